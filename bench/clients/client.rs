@@ -18,12 +18,12 @@ const ACK_CHECK_INTERVAL: u64 = 1000;
 #[tokio::main]
 async fn main() -> Result<(), Box<dyn Error>> {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
-    let [verb, topic, bytes, warm, records, settings @ ..] = &arguments[..] else {
+    let [subcommand, topic, bytes, warm, records, settings @ ..] = &arguments[..] else {
         return Err("usage: produce|consume TOPIC VALUE_BYTES WARM RECORDS KEY=VALUE...".into());
     };
     let settings = settings.iter().filter_map(|setting| setting.split_once('='));
     let progress = Progress { done: 0, warm: warm.parse()?, records: records.parse()? };
-    match verb.as_str() {
+    match subcommand.as_str() {
         "produce" => {
             let producer = Producer::new(ProducerConfig::from_pairs(settings)?)?;
             produce(&producer, topic, &vec![b'x'; bytes.parse()?], progress).await?;

@@ -12,7 +12,7 @@ const OAUTH: &str = "org.apache.kafka.common.security.oauthbearer";
 
 /// The settings of a listener `TOKENS` whose key set is the file `keys.json`, which does not exist yet.
 pub fn listener_without_keys(setup: &Setup) -> Vec<(String, String)> {
-    let url = format!("file:{}", setup.folder().join("keys.json").display());
+    let url = format!("file:{}", setup.directory().join("keys.json").display());
     let settings = [
         ("sasl.enabled.mechanisms", "OAUTHBEARER".to_owned()),
         ("oauthbearer.sasl.jaas.config", format!("{OAUTH}.OAuthBearerLoginModule required;")),
@@ -44,7 +44,7 @@ fn failing_status(broker: &Setup) -> String {
 }
 
 fn repair(node: &Setup, broker: &Setup) {
-    fs::write(node.folder().join("keys.json"), r#"{"keys": []}"#).expect("the write succeeds");
+    fs::write(node.directory().join("keys.json"), r#"{"keys": []}"#).expect("the write succeeds");
     until("the status is clean again", || status(broker).status.success().then_some(()));
 }
 
@@ -99,7 +99,7 @@ fn failing_job_of_a_separate_controller_is_shown_through_a_broker_and_its_consol
     assert!(text.contains("failing background job on controller 7"), "{text}");
     let mut browser = Browser::new(address(&broker));
     let overview = browser.await_text("/", "failing background job on controller 7");
-    overview.says("token-keys").says("No such file");
+    overview.assert_contains("token-keys").assert_contains("No such file");
 
     repair(&controller, &broker);
     until_true("the console no longer shows the job", || {

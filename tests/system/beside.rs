@@ -8,7 +8,7 @@ use std::process::Output;
 use crate::harness::node::{Node, Setup};
 use crate::harness::tools::Tools;
 use crate::harness::wait::until_true;
-use crate::security_page::run_apart;
+use crate::security_page::run_in_namespaces;
 
 /// Server, client and CA certificates.
 const CERTIFICATES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../tls/fixtures");
@@ -44,20 +44,20 @@ fn admin(setup: &Setup) -> Tools<'_> {
 }
 
 /// Writes the configuration file of an embedded server.
-fn give_file(setup: &mut Setup, part: &str, lines: &str) {
-    let path = setup.folder().join(format!("{part}.properties"));
+fn write_service_config(setup: &mut Setup, part: &str, lines: &str) {
+    let path = setup.directory().join(format!("{part}.properties"));
     fs::write(&path, lines).expect("the write succeeds");
     setup.change(&format!("ottla.{part}.config"), path.display());
 }
 
 /// Returns the address of an embedded server.
-fn beside(setup: &Setup, port: u16) -> SocketAddrV4 {
+fn service_address(setup: &Setup, port: u16) -> SocketAddrV4 {
     SocketAddrV4::new(*setup.address().ip(), port)
 }
 
 /// Runs statements, as alice if the server requires authentication.
 fn sql(setup: &Setup, statements: &str) -> Result<String, String> {
-    let url = format!("http://{}", beside(setup, 8088));
+    let url = format!("http://{}", service_address(setup, 8088));
     let mut command = setup.command();
     command.args(["sql", &url, "-o", "csv", "-u", "alice", "-p", "secret", "-e", statements]);
     let Output { status, stdout, stderr } = command.output().expect("the prompt starts");
@@ -69,14 +69,14 @@ fn sql(setup: &Setup, statements: &str) -> Result<String, String> {
 fn servers_beside_a_secured_node_stay_off_without_logins() {
     let mut setup = secured();
     for (part, port) in [("sql", 8088), ("registry", 8081)] {
-        setup.change(&format!("ottla.{part}.listener"), beside(&setup, port));
+        setup.change(&format!("ottla.{part}.listener"), service_address(&setup, port));
     }
     let is_off = |setup: &Setup, node: &Node, reason: &str| {
         for (title, port) in [("SQL", 8088), ("its schema registry", 8081)] {
-            node.says(&format!("the node runs without {title}"));
-            assert!(TcpStream::connect(beside(setup, port)).is_err(), "{title} is served");
+            node.wait_for_output(&format!("the node runs without {title}"));
+            assert!(TcpStream::connect(service_address(setup, port)).is_err(), "{title} is served");
         }
-        node.says(reason);
+        node.wait_for_output(reason);
         assert!(node.output().contains("; hint: set") && !node.output().contains("\\n"));
         admin(setup).run("topics", &["--list"]).expect("the node serves");
     };
@@ -85,7 +85,7 @@ fn servers_beside_a_secured_node_stay_off_without_logins() {
     node.stop();
     // With only Kafka credentials configured, every HTTP client would act with those credentials.
     for (part, prefix) in [("sql", ""), ("registry", "kafkastore.")] {
-        give_file(&mut setup, part, &login(part, prefix));
+        write_service_config(&mut setup, part, &login(part, prefix));
     }
     let node = setup.start();
     is_off(&setup, &node, "authentication.method=BASIC");
@@ -103,13 +103,13 @@ fn certificates_of_callers_are_a_login_at_every_address() {
     ] {
         setup.change(&format!("listener.name.sql.{key}"), value);
     }
-    give_file(&mut setup, "sql", &login("sql", ""));
-    let secure = beside(&setup, 8088);
-    let open = beside(&setup, 8089);
+    write_service_config(&mut setup, "sql", &login("sql", ""));
+    let secure = service_address(&setup, 8088);
+    let open = service_address(&setup, 8089);
     setup.change("ottla.sql.listener", format!("https://{secure},http://{open}"));
     let node = setup.start();
-    node.says("the node runs without SQL");
-    node.says(&format!("callers of SQL at http://{open} would not be authenticated"));
+    node.wait_for_output("the node runs without SQL");
+    node.wait_for_output(&format!("callers of SQL at http://{open} would not be authenticated"));
     assert!(TcpStream::connect(open).is_err() && TcpStream::connect(secure).is_err());
     node.stop();
 
@@ -119,35 +119,35 @@ fn certificates_of_callers_are_a_login_at_every_address() {
         let mut command = std::process::Command::new("curl");
         // No certificate includes the node's address.
         command.args(["-s", "-k", &format!("https://{secure}/info")]).args(certificate);
-        let answer = command.output().expect("curl");
-        String::from_utf8_lossy(&answer.stdout).contains("KsqlServerInfo")
+        let response = command.output().expect("curl");
+        String::from_utf8_lossy(&response.stdout).contains("KsqlServerInfo")
     };
     assert!(ask(&["--cert", &format!("{CERTIFICATES}/client.pem")]));
     assert!(!ask(&[]), "a caller without a certificate is answered");
 }
 
 #[test]
-fn callers_that_act_by_the_login_of_a_server_are_told_of() {
+fn unauthenticated_use_of_server_credentials_is_logged() {
     let mut setup = secured().set("allow.everyone.if.no.acl.found", true);
     let closed = setup.address();
-    let open = beside(&setup, 9094);
+    let open = service_address(&setup, 9094);
     setup.change("listeners", format!("SASL_PLAINTEXT://{closed},PLAINTEXT://{open}"));
-    setup.change("ottla.sql.listener", beside(&setup, 8088));
+    setup.change("ottla.sql.listener", service_address(&setup, 8088));
     let node = setup.start();
     sql(&setup, "SHOW TOPICS;").expect("by the open listener, as any client");
     assert!(!node.output().contains("callers of SQL"), "{}", node.output());
     node.stop();
-    give_file(&mut setup, "sql", &login("sql", ""));
+    write_service_config(&mut setup, "sql", &login("sql", ""));
     let node = setup.start();
-    node.says("need no login, and access Kafka with its credentials");
+    node.wait_for_output("need no login, and access Kafka with its credentials");
     sql(&setup, "SHOW TOPICS;").expect("a listener without login exists");
 }
 
 #[test]
 fn sql_beside_a_secured_node_may_do_what_its_own_login_may() {
     let mut setup = secured();
-    let users = setup.folder().join("users");
-    let logins = setup.folder().join("logins");
+    let users = setup.directory().join("users");
+    let logins = setup.directory().join("logins");
     fs::write(&users, "alice=secret\n").expect("the write succeeds");
     let class = "org.apache.kafka.connect.rest.basic.auth.extension.PropertyFileLoginModule";
     let context = format!("Users {{ {class} required file=\"{}\"; }};", users.display());
@@ -160,10 +160,10 @@ fn sql_beside_a_secured_node_may_do_what_its_own_login_may() {
     let secrets = format!(
         "sasl.oauthbearer.assertion.private.key.passphrase=opensesame\n\
          ksql.schema.registry.url=http://alice:opensesame@{}\n",
-        beside(&setup, 8081)
+        service_address(&setup, 8081)
     );
-    give_file(&mut setup, "sql", &(login("sql", "") + &http + &secrets));
-    setup.change("ottla.sql.listener", beside(&setup, 8088));
+    write_service_config(&mut setup, "sql", &(login("sql", "") + &http + &secrets));
+    setup.change("ottla.sql.listener", service_address(&setup, 8088));
     let _node = setup.start();
     let admin = admin(&setup);
     for topic in ["orders", "salaries"] {
@@ -177,7 +177,7 @@ fn sql_beside_a_secured_node_may_do_what_its_own_login_may() {
     let describe = ["--add", "--allow-principal", "User:sql", "--operation", "Describe"];
     admin.run("acls", &[&describe[..], &["--topic", "salaries"]].concat()).expect("added");
 
-    let url = format!("http://{}/info", beside(&setup, 8088));
+    let url = format!("http://{}/info", service_address(&setup, 8088));
     let stranger = std::process::Command::new("curl").args(["-s", &url]).output().expect("curl");
     assert!(String::from_utf8_lossy(&stranger.stdout).contains("40100"), "{stranger:?}");
     sql(&setup, "CREATE STREAM orders (a INT) WITH (KAFKA_TOPIC='orders', VALUE_FORMAT='JSON');")
@@ -190,8 +190,8 @@ fn sql_beside_a_secured_node_may_do_what_its_own_login_may() {
         "CREATE STREAM s (a INT) WITH (KAFKA_TOPIC='salaries', VALUE_FORMAT='JSON');",
         "PRINT salaries FROM BEGINNING LIMIT 1;",
     ] {
-        let said = sql(&setup, statement).unwrap_or_else(|refusal| refusal);
-        assert!(said.to_lowercase().contains("authoriz"), "{statement}: {said}");
+        let output = sql(&setup, statement).unwrap_or_else(|error| error);
+        assert!(output.to_lowercase().contains("authoriz"), "{statement}: {output}");
     }
 }
 
@@ -211,16 +211,16 @@ fn certificates_are_logins_of_the_servers_and_of_their_callers() {
     setup.change("ssl.endpoint.identification.algorithm", "");
     for (part, port, prefix) in [("sql", 8088, ""), ("registry", 8081, "kafkastore.")] {
         setup
-            .change(&format!("ottla.{part}.listener"), format!("https://{}", beside(&setup, port)));
+            .change(&format!("ottla.{part}.listener"), format!("https://{}", service_address(&setup, port)));
         let login = "security.protocol=SSL\n".to_owned() + &store("key", "client");
         let lines = login.lines().map(|line| format!("{prefix}{line}\n"));
-        give_file(&mut setup, part, &lines.collect::<String>());
+        write_service_config(&mut setup, part, &lines.collect::<String>());
     }
     let _node = setup.start();
     let ask = |port: u16, path: &str, options: &[&str]| {
         let mut curl = std::process::Command::new("curl");
         curl.args(["-sS", "--insecure"]).args(options);
-        let output = curl.arg(format!("https://{}{path}", beside(&setup, port))).output();
+        let output = curl.arg(format!("https://{}{path}", service_address(&setup, port))).output();
         let Output { status, stdout, stderr } = output.expect("curl runs");
         (status.success(), String::from_utf8_lossy(&[stdout, stderr].concat()).into_owned())
     };
@@ -231,8 +231,8 @@ fn certificates_are_logins_of_the_servers_and_of_their_callers() {
     let (_, subjects) = ask(8081, "/subjects", &["--cert", &certificate]);
     assert_eq!(subjects, r#"["t-value"]"#);
     for (port, path) in [(8088, "/info"), (8081, "/subjects")] {
-        let (is_answered, said) = ask(port, path, &[]);
-        assert!(!is_answered, "{said}");
+        let (is_responsive, output) = ask(port, path, &[]);
+        assert!(!is_responsive, "{output}");
     }
 }
 
@@ -245,7 +245,7 @@ fn end(tools: &Tools<'_>, topic: &str) -> u64 {
 #[test]
 fn queries_run_with_the_node_and_nobody_has_to_ask_for_them() {
     let mut setup = Setup::new().set("group.initial.rebalance.delay.ms", 0);
-    setup.change("ottla.sql.listener", beside(&setup, 8088));
+    setup.change("ottla.sql.listener", service_address(&setup, 8088));
     let node = setup.start();
     sql(
         &setup,
@@ -265,7 +265,7 @@ fn queries_run_with_the_node_and_nobody_has_to_ask_for_them() {
 
     setup.unset("ottla.sql.listener");
     let node = setup.start();
-    node.says("SQL is off on this node");
+    node.wait_for_output("SQL is off on this node");
     node.stop();
     // Another server may be running the queries.
     setup.change("ottla.sql.listener", "");
@@ -275,7 +275,7 @@ fn queries_run_with_the_node_and_nobody_has_to_ask_for_them() {
 
 /// Writes a line with `console-producer`. A tab separates the key from the value.
 fn produce(setup: &Setup, topic: &str, line: &str) {
-    let path = setup.folder().join("line");
+    let path = setup.directory().join("line");
     fs::write(&path, line).expect("the write succeeds");
     let mut command = setup.command();
     command.args(["console-producer", "--bootstrap-server", &setup.address().to_string()]);
@@ -288,7 +288,7 @@ fn produce(setup: &Setup, topic: &str, line: &str) {
 #[test]
 fn settings_of_earlier_statements_that_belong_to_the_server_are_skipped() {
     let mut setup = Setup::new().set("group.initial.rebalance.delay.ms", 0);
-    setup.change("ottla.sql.listener", beside(&setup, 8088));
+    setup.change("ottla.sql.listener", service_address(&setup, 8088));
     let node = setup.start();
     let topic = "_confluent-ksql-default__command_topic";
     Tools::at(&setup, setup.address().port(), "").create_topic(topic).expect("creation succeeds");
@@ -312,8 +312,8 @@ fn settings_of_earlier_statements_that_belong_to_the_server_are_skipped() {
 
 #[test]
 fn cluster_to_try_things_out_has_sql_and_schemas() {
-    let folder = tempfile::tempdir().expect("temp dir is created");
-    if !run_apart("ip link set lo up", folder.path()).status.success() {
+    let directory = tempfile::tempdir().expect("temp dir is created");
+    if !run_in_namespaces("ip link set lo up", directory.path()).status.success() {
         println!("skipped: this system allows no namespaces");
         return;
     }
@@ -327,10 +327,10 @@ fn cluster_to_try_things_out_has_sql_and_schemas() {
         curl -s localhost:8081/subjects
         kill $!
         wait $!"#;
-    let ended = run_apart(script, folder.path());
-    let said = String::from_utf8_lossy(&ended.stdout);
-    assert!(ended.status.success(), "{said}{}", String::from_utf8_lossy(&ended.stderr));
-    assert!(said.contains("error: the cluster in ottla-dev is already running"), "{said}");
+    let ended = run_in_namespaces(script, directory.path());
+    let output = String::from_utf8_lossy(&ended.stdout);
+    assert!(ended.status.success(), "{output}{}", String::from_utf8_lossy(&ended.stderr));
+    assert!(output.contains("error: the cluster in ottla-dev is already running"), "{output}");
     let services = "also     schemas on http://127.0.0.1:8081, SQL on http://127.0.0.1:8088";
-    assert!(said.contains(services) && said.contains(r#"["t-value"]"#), "{said}");
+    assert!(output.contains(services) && output.contains(r#"["t-value"]"#), "{output}");
 }

@@ -35,7 +35,7 @@ fn a_consumer_whose_output_is_blocked_stays_in_its_group() {
         .set("group.initial.rebalance.delay.ms", 0)
         .set("group.min.session.timeout.ms", 1000);
     let node = setup.start();
-    let mut client = Client::to(node.address);
+    let mut client = Client::connect(node.address);
     client.create_topic("lines", 1, &[]);
     let line = "x".repeat(1000);
     client
@@ -46,7 +46,7 @@ fn a_consumer_whose_output_is_blocked_stays_in_its_group() {
     let is = |group: &str, state: &str| {
         tools
             .run("consumer-groups", &["--describe", "--state", "--group", group])
-            .is_ok_and(|told| told.contains(state))
+            .is_ok_and(|output| output.contains(state))
     };
     let mut blocked = consumer(&setup, "blocked", 3000);
     let mut lines = BufReader::new(blocked.0.stdout.take().expect("a pipe")).lines();

@@ -18,7 +18,7 @@ const ENDPOINT: &str = "ottla.client.metrics.otlp.endpoint";
 /// Starts a node with a topic and a subscription to all metrics.
 fn start(setup: &Setup) -> Node {
     let node = setup.start();
-    Client::to(node.address).create_topic("measured", 1, &[]);
+    Client::connect(node.address).create_topic("measured", 1, &[]);
     let arguments = ["--alter", "--name", "all", "--metrics", "*", "--interval", "100"];
     Tools::at(setup, 9092, "").run("client-metrics", &arguments).expect("a subscription");
     node
@@ -119,7 +119,7 @@ fn collector_gets_the_pushes_from_before_it_was_there_and_holds_up_no_client() {
     let runtime = Runtime::new().expect("the runtime starts");
     let producer = producer(&runtime, &node);
     let id = runtime.block_on(producer.client_instance_id(WAIT_TIMEOUT)).expect("an id");
-    node.says("is not accepting client metrics");
+    node.wait_for_output("is not accepting client metrics");
     produce(&runtime, &producer, 1);
     runtime.block_on(producer.close(WAIT_TIMEOUT)).expect("close succeeds");
 
@@ -136,19 +136,19 @@ fn collector_gets_the_pushes_from_before_it_was_there_and_holds_up_no_client() {
     // The collector has not answered yet.
     produce(&runtime, &self::producer(&runtime, &node), 1);
     stream.write_all(b"HTTP/1.1 200 OK\r\ncontent-length: 0\r\n\r\n").expect("the send succeeds");
-    node.says("is accepting client metrics again");
+    node.wait_for_output("is accepting client metrics again");
     node.stop();
 }
 
 #[test]
-fn node_without_an_exporter_does_not_serve_the_apis_and_an_invalid_one_is_refused() {
+fn node_without_an_exporter_does_not_serve_the_apis_and_an_invalid_one_is_rejected() {
     let setup = Setup::new();
     let node = start(&setup);
     let runtime = Runtime::new().expect("the runtime starts");
-    let refused = runtime.block_on(producer(&runtime, &node).client_instance_id(WAIT_TIMEOUT));
-    assert_eq!(refused.expect_err("not listed").kind(), ErrorKind::Unsupported);
+    let error = runtime.block_on(producer(&runtime, &node).client_instance_id(WAIT_TIMEOUT));
+    assert_eq!(error.expect_err("not listed").kind(), ErrorKind::Unsupported);
     let request = GetTelemetrySubscriptionsRequest::default();
-    assert!(Client::to(node.address).call(&request, 0).is_err());
+    assert!(Client::connect(node.address).call(&request, 0).is_err());
     node.stop();
     let output = setup.set(ENDPOINT, "127.0.0.1:4318").fail().output;
     assert!(output.contains(&format!("invalid configuration {ENDPOINT}")), "{output}");

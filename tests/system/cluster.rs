@@ -33,7 +33,7 @@ fn nodes_stop_in_turn_and_come_back() {
         assert_ne!(cluster.active_controller(), id);
         cluster.client(id % 3 + 1).create_replicated(&format!("after-{id}"), 1, 2, &[]);
         cluster.restart(id);
-        cluster.in_sync(TOPIC, 0, 3);
+        cluster.wait_for_isr_size(TOPIC, 0, 3);
     }
 }
 
@@ -50,8 +50,8 @@ fn replicas_move_no_faster_than_their_throttle() {
             client.produce("moved", &[&value]).expect("the server responds").ok()
         });
     }
-    let folder = Setup::new();
-    let moves = folder.folder().join("moves.json");
+    let directory = Setup::new();
+    let moves = directory.directory().join("moves.json");
     let replicas = [before[0], new];
     let text = format!(
         r#"{{"version":1,"partitions":[{{"topic":"moved","partition":0,"replicas":{replicas:?}}}]}}"#
@@ -62,14 +62,14 @@ fn replicas_move_no_faster_than_their_throttle() {
         let named = ["--reassignment-json-file", &moves];
         cluster.tool("reassign-partitions", &[&named[..], arguments].concat())
     };
-    let begun = Instant::now();
+    let started_at = Instant::now();
     reassign(&["--execute", "--throttle", "500000"]);
     until("the replica has moved", || {
         let known = cluster.partition("moved", 0)?;
         (known.replica_nodes == replicas && known.isr_nodes.len() == 2).then_some(())
     });
     // 3 MB at 0.5 MB per second, minus the last response and the allowed burst.
-    assert!(begun.elapsed() > Duration::from_secs(2), "it took {:?}", begun.elapsed());
+    assert!(started_at.elapsed() > Duration::from_secs(2), "it took {:?}", started_at.elapsed());
     let verified = reassign(&["--verify"]);
     assert!(verified.contains("Clearing broker-level throttles"), "{verified}");
 }
@@ -88,11 +88,11 @@ fn node_that_waits_for_its_controllers_ends_with_the_first_signal() {
     let left = marker();
     assert!(left.is_some());
     let node = setup.spawn();
-    node.says("waiting for ");
+    node.wait_for_output("waiting for ");
     assert_eq!(marker(), None, "the marker is removed during startup");
-    let begun = Instant::now();
+    let started_at = Instant::now();
     node.stop();
-    assert!(begun.elapsed() < Duration::from_secs(10), "it took {:?}", begun.elapsed());
+    assert!(started_at.elapsed() < Duration::from_secs(10), "it took {:?}", started_at.elapsed());
     assert_eq!(marker(), left);
 }
 
@@ -118,14 +118,14 @@ fn controller_and_broker_run_apart() {
     format(&broker, &["--no-initial-controllers"]);
     let first = controller.start();
     let served = broker.start();
-    let mut client = Client::to(served.address);
+    let mut client = Client::connect(served.address);
     client.create_topic("apart", 1, &[]);
     // The broker learns about the topic slightly later than the client does.
     until("a record is written", || {
         client.produce("apart", &[b"one"]).expect("the server responds").ok()
     });
     // Apache Kafka's brokers create the internal group and transaction topics this way.
-    Client::to(meeting_point.parse().expect("an address")).create_topic("direct", 1, &[]);
+    Client::connect(meeting_point.parse().expect("an address")).create_topic("direct", 1, &[]);
     until("a record is written", || {
         client.produce("direct", &[b"one"]).expect("the server responds").ok()
     });
@@ -141,7 +141,7 @@ fn controller_and_broker_run_apart() {
 
 /// With any other error, a producer would retry on the same broker until it gives up.
 #[test]
-fn offsets_of_a_transaction_are_refused_by_those_who_do_not_coordinate_the_group() {
+fn txn_offset_commit_returns_not_coordinator_on_other_brokers() {
     let cluster = Cluster::start(3, Voters::Configured, QUICK);
     cluster.client(1).create_replicated(TOPIC, 1, 3, &[]);
     let identify = InitProducerIdRequest {
@@ -158,9 +158,9 @@ fn offsets_of_a_transaction_are_refused_by_those_who_do_not_coordinate_the_group
         });
     }
     let producer = until("a producer id", || {
-        let answers =
+        let responses =
             (1..=3).map(|id| cluster.client(id).call(&identify, 4).expect("the server responds"));
-        answers.into_iter().find(|answer| answer.error_code == 0)
+        responses.into_iter().find(|response| response.error_code == 0)
     });
     let commit = TxnOffsetCommitRequest {
         transactional_id: "copier".to_owned(),
@@ -178,8 +178,8 @@ fn offsets_of_a_transaction_are_refused_by_those_who_do_not_coordinate_the_group
     until("the coordinator takes the offsets", || {
         let mut codes: Vec<i16> = (1..=3)
             .map(|id| {
-                let answer = cluster.client(id).call(&commit, 5).expect("the server responds");
-                answer.topics[0].partitions[0].error_code
+                let response = cluster.client(id).call(&commit, 5).expect("the server responds");
+                response.topics[0].partitions[0].error_code
             })
             .collect();
         codes.sort_unstable();

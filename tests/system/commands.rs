@@ -22,13 +22,13 @@ pub(crate) fn text(bytes: &[u8]) -> String {
 }
 
 #[test]
-fn every_verb_has_help_on_standard_output() {
-    let verbs = text(&run(OTTLA, "__complete").stdout);
-    let verbs: Vec<&str> =
-        verbs.lines().filter(|verb| !verb.starts_with('-') && *verb != "help").collect();
-    assert!(verbs.contains(&"topics") && verbs.contains(&"start"), "{verbs:?}");
-    for verb in verbs {
-        for line in [format!("{verb} --help"), format!("{verb} -h"), format!("help {verb}")] {
+fn every_subcommand_has_help_on_standard_output() {
+    let subcommands = text(&run(OTTLA, "__complete").stdout);
+    let subcommands: Vec<&str> =
+        subcommands.lines().filter(|subcommand| !subcommand.starts_with('-') && *subcommand != "help").collect();
+    assert!(subcommands.contains(&"topics") && subcommands.contains(&"start"), "{subcommands:?}");
+    for subcommand in subcommands {
+        for line in [format!("{subcommand} --help"), format!("{subcommand} -h"), format!("help {subcommand}")] {
             let helped = run(OTTLA, &line);
             assert!(helped.status.success(), "{line}: {helped:?}");
             assert!(!helped.stdout.is_empty() && helped.stderr.is_empty(), "{line}: {helped:?}");
@@ -37,11 +37,11 @@ fn every_verb_has_help_on_standard_output() {
 }
 
 #[test]
-fn every_verb_completes_its_options() {
-    let verbs = text(&run(OTTLA, "__complete").stdout);
-    for verb in verbs.lines().filter(|verb| !verb.starts_with('-') && *verb != "help") {
-        let names = text(&run(OTTLA, &format!("__complete {verb}")).stdout);
-        assert!(!names.is_empty() && !names.contains(' '), "{verb}: {names}");
+fn every_subcommand_completes_its_options() {
+    let subcommands = text(&run(OTTLA, "__complete").stdout);
+    for subcommand in subcommands.lines().filter(|subcommand| !subcommand.starts_with('-') && *subcommand != "help") {
+        let names = text(&run(OTTLA, &format!("__complete {subcommand}")).stdout);
+        assert!(!names.is_empty() && !names.contains(' '), "{subcommand}: {names}");
     }
     let names = text(&run(OTTLA, "__complete topics --topic x --nonsense").stdout);
     assert!(names.contains("--bootstrap-server\n"), "{names}");
@@ -50,7 +50,7 @@ fn every_verb_completes_its_options() {
 }
 
 #[test]
-fn help_names_the_verb_and_has_single_blanks() {
+fn help_names_the_subcommand_and_has_single_blanks() {
     let help = text(&run(OTTLA, "stop --help").stdout);
     assert!(help.starts_with("usage: ottla stop "), "{help}");
     let help = text(&run(OTTLA, "features upgrade --help").stdout);
@@ -80,10 +80,10 @@ fn nodes_in_the_background_report_their_start_and_are_named_when_stopped() {
             setup.address()
         );
         let mut command = Command::new(OTTLA);
-        command.args(line.split(' ')).env_remove("OTTLA_TOOLS").env("LOG_DIR", setup.folder());
+        command.args(line.split(' ')).env_remove("OTTLA_TOOLS").env("LOG_DIR", setup.directory());
         command.env("PATH", "").output().expect("ottla can be started")
     };
-    let log = setup.folder().join("server.log");
+    let log = setup.directory().join("server.log");
     let logged = || std::fs::read_to_string(&log).expect("a log");
     let started = start();
     until_true("the node serves", || logged().contains("  stop with    kill "));
@@ -102,16 +102,16 @@ fn nodes_in_the_background_report_their_start_and_are_named_when_stopped() {
     let greeting = text(&started.stdout);
     assert!(started.status.success() && greeting.contains(&*log.to_string_lossy()), "{started:?}");
     assert!(is_late(&started) || greeting.contains("/ottla topics --bootstrap"), "{greeting}");
-    let is_refused = !second.status.success() && text(&second.stderr).contains("ss -tanp");
-    assert!(is_late(&second) || is_refused, "{second:?}");
+    let is_rejected = !second.status.success() && text(&second.stderr).contains("ss -tanp");
+    assert!(is_late(&second) || is_rejected, "{second:?}");
 }
 
 #[test]
 fn records_that_are_not_written_fail_the_console_producer() {
     let setup = Setup::new();
     let node = setup.start();
-    Client::to(node.address).create_topic("short", 1, &[("max.message.bytes", "100")]);
-    let lines = setup.folder().join("lines");
+    Client::connect(node.address).create_topic("short", 1, &[("max.message.bytes", "100")]);
+    let lines = setup.directory().join("lines");
     let code = |text: &str, tools: &str| {
         std::fs::write(&lines, text).expect("the directory is writable");
         let mut command = Command::new(OTTLA);
@@ -128,9 +128,9 @@ fn records_that_are_not_written_fail_the_console_producer() {
 
 #[test]
 fn links_with_the_names_of_apaches_scripts_behave_as_those() {
-    let folder = tempfile::tempdir().expect("temp dir is created");
+    let directory = tempfile::tempdir().expect("temp dir is created");
     for name in ["kafka-topics", "kafka-topics.sh"] {
-        let link = folder.path().join(name);
+        let link = directory.path().join(name);
         symlink(OTTLA, &link).expect("a link");
         let helped = run(&link, "--help");
         assert_eq!(helped.status.code(), Some(1));
@@ -142,9 +142,9 @@ fn links_with_the_names_of_apaches_scripts_behave_as_those() {
 }
 
 #[test]
-fn json_mistakes_are_located() {
-    let folder = tempfile::tempdir().expect("temp dir is created");
-    let path = folder.path().join("delete.json");
+fn json_errors_are_located() {
+    let directory = tempfile::tempdir().expect("temp dir is created");
+    let path = directory.path().join("delete.json");
     let line = format!("delete-records --offset-json-file {}", path.display());
     std::fs::write(
         &path,

@@ -25,7 +25,7 @@ fn completed(line: &str) -> Vec<String> {
 }
 
 #[test]
-fn bash_completes_verbs_and_options() {
+fn bash_completes_subcommands_and_options() {
     assert_eq!(completed("console-p"), ["console-producer"]);
     assert_eq!(completed("topics --bootstrap-server localhost:9092 --li"), ["--list"]);
     assert_eq!(completed("storage ver"), ["version-mapping"]);
@@ -37,14 +37,14 @@ fn bash_completes_topics_and_quotes_groups() {
     let setup = Setup::new();
     let node = setup.start();
     for topic in ["orders", "order-lines", "other"] {
-        Client::to(node.address).create_topic(topic, 1, &[]);
+        Client::connect(node.address).create_topic(topic, 1, &[]);
     }
     let tools = Tools::at(&setup, setup.address().port(), "");
     for group in ["a b'c $(echo run) *", "at:home", "a\nb", "a\u{1b}[2J"] {
         let reset = ["--reset-offsets", "--to-earliest", "--execute", "--topic", "orders"];
         tools.run("consumer-groups", &[&reset[..], &["--group", group]].concat()).expect("a group");
     }
-    let file = setup.folder().join("named.properties");
+    let file = setup.directory().join("named.properties");
     std::fs::write(&file, format!("bootstrap.servers={}", node.address))
         .expect("the write succeeds");
     let server = format!("--bootstrap-server {}", node.address);
@@ -69,18 +69,18 @@ fn bash_completes_topics_and_quotes_groups() {
 }
 
 #[test]
-fn brokers_that_do_not_answer_leave_completion_silent_and_quick() {
+fn brokers_that_do_not_respond_leave_completion_silent_and_quick() {
     let silent = TcpListener::bind("127.0.0.1:0").expect("a free port");
     for address in
         [silent.local_addr().expect("the socket is bound"), Setup::new().address().into()]
     {
         until("an attempt within a second", || {
-            let begun = Instant::now();
+            let started_at = Instant::now();
             assert_eq!(
                 completed(&format!("topics --bootstrap-server {address} --topic ")),
                 [""; 0]
             );
-            (begun.elapsed() < Duration::from_secs(1)).then_some(())
+            (started_at.elapsed() < Duration::from_secs(1)).then_some(())
         });
     }
 }

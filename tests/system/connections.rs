@@ -10,17 +10,17 @@ use ottla_wire::messages::incremental_alter_configs_request::{
 use ottla_wire::messages::{ApiVersionsRequest, ProduceRequest};
 use socket2::{Domain, Socket, Type};
 
-use crate::descriptors::claim;
+use crate::descriptors::raise_descriptor_limit;
 use crate::harness::client::{Client, batch, framed, produce_request};
 use crate::harness::node::Setup;
 use crate::harness::wait::{WAIT_TIMEOUT, until_true};
 
 /// Connects from another loopback address.
-pub fn from(source: Ipv4Addr, address: SocketAddr) -> Client {
+pub fn connect_from(source: Ipv4Addr, address: SocketAddr) -> Client {
     let socket = Socket::new(Domain::IPV4, Type::STREAM, None).expect("a socket");
     socket.bind(&SocketAddr::from((source, 0)).into()).expect("a loopback address");
     socket.connect(&address.into()).expect("connect succeeds");
-    let mut client = Client::to(address);
+    let mut client = Client::connect(address);
     client.stream = socket.into();
     client.stream.set_read_timeout(Some(WAIT_TIMEOUT)).expect("a timeout");
     client
@@ -29,16 +29,16 @@ pub fn from(source: Ipv4Addr, address: SocketAddr) -> Client {
 #[test]
 fn two_thousand_connections_are_all_served() {
     const COUNT: usize = 2_000;
-    if claim() < 2 * COUNT as u64 {
+    if raise_descriptor_limit() < 2 * COUNT as u64 {
         println!("skipped: this process may not open {COUNT} connections (ulimit -n)");
         return;
     }
     let setup = Setup::new();
     let node = setup.start();
-    let mut first = Client::to(node.address);
+    let mut first = Client::connect(node.address);
     first.create_topic("shared", 1, &[]);
     let before = node.memory();
-    let mut clients: Vec<Client> = (0..COUNT).map(|_| Client::to(node.address)).collect();
+    let mut clients: Vec<Client> = (0..COUNT).map(|_| Client::connect(node.address)).collect();
     for round in 0..2 {
         for client in &mut clients {
             client.send(&ApiVersionsRequest::default(), 0).expect("the send succeeds");
@@ -56,15 +56,15 @@ fn two_thousand_connections_are_all_served() {
     assert!(grown < 20_000 * COUNT as u64, "{grown} bytes for {COUNT} idle connections");
     drop(clients);
     until_true("connections are closed", || node.descriptors() < 100);
-    assert!(first.is_answered());
+    assert!(first.is_responsive());
     node.stop();
 }
 
 #[test]
-fn an_answer_does_not_wait_for_a_request_that_has_only_begun() {
+fn response_does_not_wait_for_a_partial_request() {
     let setup = Setup::new();
     let node = setup.start();
-    let mut client = Client::to(node.address);
+    let mut client = Client::connect(node.address);
     let first = framed(&ApiVersionsRequest::default(), 0, 0);
     client.stream.write_all(&[&first, &first[..5]].concat()).expect("the send succeeds");
     client.receive_frame().expect("answered before the rest of the second is there");
@@ -77,14 +77,14 @@ fn an_answer_does_not_wait_for_a_request_that_has_only_begun() {
 fn over_max_connections_new_ones_wait_for_room() {
     let setup = Setup::new().set("max.connections", 5);
     let node = setup.start();
-    let mut clients: Vec<Client> = (0..5).map(|_| Client::to(node.address)).collect();
-    assert!(clients.iter_mut().all(Client::is_answered));
+    let mut clients: Vec<Client> = (0..5).map(|_| Client::connect(node.address)).collect();
+    assert!(clients.iter_mut().all(Client::is_responsive));
     // The kernel accepts the connection, but the node does not read from it.
-    let mut waiting = Client::to(node.address);
+    let mut waiting = Client::connect(node.address);
     waiting.send(&ApiVersionsRequest::default(), 0).expect("the send succeeds");
     waiting.stream.set_read_timeout(Some(Duration::from_millis(300))).expect("a timeout");
     assert!(waiting.receive::<ApiVersionsRequest>(0).is_err(), "answered over the limit");
-    assert!(clients.iter_mut().all(Client::is_answered), "those within the limit are served");
+    assert!(clients.iter_mut().all(Client::is_responsive), "those within the limit are served");
     clients.pop();
     waiting.stream.set_read_timeout(Some(WAIT_TIMEOUT)).expect("a timeout");
     waiting.receive::<ApiVersionsRequest>(0).expect("answered once there is room");
@@ -98,18 +98,18 @@ fn over_max_connections_per_ip_a_connection_is_closed_at_once() {
         .set("max.connections.per.ip", 3)
         .set("max.connections.per.ip.overrides", format!("{favoured}:1"));
     let node = setup.start();
-    let mut clients: Vec<Client> = (0..3).map(|_| Client::to(node.address)).collect();
-    assert!(clients.iter_mut().all(Client::is_answered));
-    let mut refused = Client::to(node.address);
-    assert!(refused.read_to_end().expect("the connection closes").is_empty());
+    let mut clients: Vec<Client> = (0..3).map(|_| Client::connect(node.address)).collect();
+    assert!(clients.iter_mut().all(Client::is_responsive));
+    let mut rejected = Client::connect(node.address);
+    assert!(rejected.read_to_end().expect("the connection closes").is_empty());
     // Each IP address has a separate limit.
     clients.pop();
-    until_true("the connection slot is released", || Client::to(node.address).is_answered());
-    let mut other = from(favoured, node.address);
-    assert!(other.is_answered());
-    let mut second = from(favoured, node.address);
+    until_true("the connection slot is released", || Client::connect(node.address).is_responsive());
+    let mut other = connect_from(favoured, node.address);
+    assert!(other.is_responsive());
+    let mut second = connect_from(favoured, node.address);
     assert!(second.read_to_end().expect("the connection closes").is_empty());
-    assert!(other.is_answered());
+    assert!(other.is_responsive());
     node.stop();
 }
 
@@ -117,7 +117,7 @@ fn over_max_connections_per_ip_a_connection_is_closed_at_once() {
 fn limits_change_while_the_node_runs() {
     let setup = Setup::new().set("max.connections.per.ip", 1000);
     let node = setup.start();
-    let mut client = Client::to(node.address);
+    let mut client = Client::connect(node.address);
     let request = IncrementalAlterConfigsRequest {
         resources: vec![AlterConfigsResource {
             // A broker.
@@ -132,13 +132,13 @@ fn limits_change_while_the_node_runs() {
         }],
         ..IncrementalAlterConfigsRequest::default()
     };
-    let answer = client.call(&request, 1).expect("the server responds");
-    let answer = &answer.responses[0];
-    assert_eq!(answer.error_code, 0, "{:?}", answer.error_message);
-    let mut second = Client::to(node.address);
-    assert!(second.is_answered());
-    assert!(Client::to(node.address).read_to_end().expect("the connection closes").is_empty());
-    assert!(client.is_answered() && second.is_answered());
+    let response = client.call(&request, 1).expect("the server responds");
+    let response = &response.responses[0];
+    assert_eq!(response.error_code, 0, "{:?}", response.error_message);
+    let mut second = Client::connect(node.address);
+    assert!(second.is_responsive());
+    assert!(Client::connect(node.address).read_to_end().expect("the connection closes").is_empty());
+    assert!(client.is_responsive() && second.is_responsive());
     assert!(matches!(node.address.ip(), IpAddr::V4(_)));
     node.stop();
 }
@@ -151,7 +151,7 @@ fn requests_in_flight_share_syncs_and_are_answered_in_order() {
     let metrics = SocketAddr::new((*setup.address().ip()).into(), 9464);
     let setup = setup.set("ottla.http.listener", metrics);
     let node = setup.start();
-    let mut client = Client::to(node.address);
+    let mut client = Client::connect(node.address);
     client.create_topic("in-flight", 1, &[]);
     client.create_topic("other", 1, &[("ottla.durability", "os")]);
     let mut sending = client.stream.try_clone().expect("a descriptor");
@@ -173,8 +173,8 @@ fn requests_in_flight_share_syncs_and_are_answered_in_order() {
     for number in 0..COUNT {
         let mut frame = client.receive_frame().expect("the server responds");
         assert_eq!(frame.split_to(4)[..], number.to_be_bytes(), "not in order");
-        let answer = response::<ProduceRequest>(&frame, 8);
-        let partition = &answer.responses[0].partition_responses[0];
+        let reply = response::<ProduceRequest>(&frame, 8);
+        let partition = &reply.responses[0].partition_responses[0];
         let next = offsets.get_mut(topic(number)).expect("one of two");
         assert_eq!((partition.error_code, partition.base_offset), (0, *next), "{number}");
         *next += 1;

@@ -15,8 +15,8 @@ use crate::harness::wait::until_true;
 
 /// Returns the number of kills, which `OTTLA_TEST_ROUNDS` overrides.
 fn rounds(default: usize) -> usize {
-    let asked = std::env::var("OTTLA_TEST_ROUNDS").ok();
-    asked.map_or(default, |rounds| rounds.parse().expect("OTTLA_TEST_ROUNDS is a number"))
+    let requested = std::env::var("OTTLA_TEST_ROUNDS").ok();
+    requested.map_or(default, |rounds| rounds.parse().expect("OTTLA_TEST_ROUNDS is a number"))
 }
 
 #[test]
@@ -35,10 +35,10 @@ fn acknowledged_records_survive_kills_with_a_wal() {
         .set("ottla.journal.file.bytes", 1 << 20)
         .set("ottla.journal.files", 2);
     survive_kills(&setup, rounds(6));
-    let journals = ["ottla-journal-0", "ottla-journal-1"].map(|name| setup.data.join(name));
-    for journal in journals {
-        let metadata = std::fs::metadata(&journal).expect("a journal");
-        assert_eq!(metadata.len(), 1 << 20, "{}", journal.display());
+    let wal_files = ["ottla-journal-0", "ottla-journal-1"].map(|name| setup.data.join(name));
+    for wal_file in wal_files {
+        let metadata = std::fs::metadata(&wal_file).expect("a journal");
+        assert_eq!(metadata.len(), 1 << 20, "{}", wal_file.display());
     }
 }
 
@@ -48,7 +48,7 @@ fn acknowledged_records_survive_kills_with_a_wal() {
 fn a_node_by_itself_starts_after_a_kill_with_many_partitions() {
     let setup = Setup::new();
     let node = setup.start();
-    Client::to(node.address).create_topic("many", 1_001, &[]);
+    Client::connect(node.address).create_topic("many", 1_001, &[]);
     node.kill();
     setup.start().kill();
 }
@@ -86,7 +86,7 @@ fn an_idempotent_producer_loses_and_doubles_nothing() {
     const COUNT: usize = 20_000;
     let setup = Setup::new();
     let node = setup.start();
-    Client::to(node.address).create_topic("exactly", 1, &[("segment.bytes", "1048576")]);
+    Client::connect(node.address).create_topic("exactly", 1, &[("segment.bytes", "1048576")]);
     let properties = BTreeMap::from([
         ("bootstrap.servers".to_owned(), node.address.to_string()),
         ("acks".to_owned(), "all".to_owned()),
@@ -119,9 +119,9 @@ fn an_idempotent_producer_loses_and_doubles_nothing() {
         producer.close(Duration::from_secs(30)).await.expect("close succeeds");
         node.expect("it is running")
     });
-    assert!(Client::to(node.address).read_all("exactly") == values, "not what was sent");
+    assert!(Client::connect(node.address).read_all("exactly") == values, "not what was sent");
     node.kill();
     let node = setup.start();
-    assert!(Client::to(node.address).read_all("exactly") == values, "not what was there");
+    assert!(Client::connect(node.address).read_all("exactly") == values, "not what was there");
     node.stop();
 }

@@ -27,16 +27,16 @@ fn start() -> Cluster {
 }
 
 /// Returns a client that authenticates with a node.
-fn login<'a>(cluster: &'a Cluster, id: i32, name: &str, secret: &str, further: &str) -> Tools<'a> {
+fn login<'a>(cluster: &'a Cluster, id: i32, name: &str, secret: &str, extra: &str) -> Tools<'a> {
     let properties = format!(
         "security.protocol=SASL_PLAINTEXT\nsasl.mechanism=SCRAM-SHA-256\n\
          sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule required \
-         username=\"{name}\" password=\"{secret}\"{further};\n"
+         username=\"{name}\" password=\"{secret}\"{extra};\n"
     );
     Tools::at(cluster.setup(id), LOGIN, properties)
 }
 
-fn may_enter(client: &Tools<'_>) -> bool {
+fn can_authenticate(client: &Tools<'_>) -> bool {
     client.run("topics", &["--list"]).is_ok()
 }
 
@@ -61,28 +61,28 @@ fn tokens_that_one_node_makes_are_known_on_all() {
             .expect("the change succeeds");
         for id in 1..=3 {
             let user = login(&cluster, id, user, &format!("{user}-secret"), "");
-            until_true("the user can log in everywhere", || may_enter(&user));
+            until_true("the user can log in everywhere", || can_authenticate(&user));
         }
     }
     let alice = login(&cluster, first, "alice", "alice-secret", "");
     let bob = login(&cluster, second, "bob", "bob-secret", "");
-    let wish = ["--create", "--max-life-time-period", "-1", "--renewer-principal", "User:bob"];
-    let created = alice.run("delegation-tokens", &wish).expect("a token");
+    let arguments = ["--create", "--max-life-time-period", "-1", "--renewer-principal", "User:bob"];
+    let created = alice.run("delegation-tokens", &arguments).expect("a token");
     let row = created.lines().find(|line| line.contains("User:alice")).expect("a row");
     let [id, hmac] = [0, 1].map(|at| row.split_whitespace().nth(at).expect("a word").to_owned());
     let delegated: Vec<_> =
         (1..=3).map(|node| login(&cluster, node, &id, &hmac, " tokenauth=\"true\"")).collect();
     for client in &delegated {
-        until_true("the token is known everywhere", || may_enter(client));
+        until_true("the token is known everywhere", || can_authenticate(client));
     }
     until("its renewer sees it", || {
         bob.run("delegation-tokens", &["--describe"]).ok().filter(|seen| seen.contains(&id))
     });
-    let refused =
-        delegated[0].run("delegation-tokens", &wish).expect_err("a token cannot create tokens");
+    let error =
+        delegated[0].run("delegation-tokens", &arguments).expect_err("a token cannot create tokens");
     assert!(
-        refused.contains("DelegationTokenDisabled") || refused.contains("not allowed"),
-        "{refused}"
+        error.contains("DelegationTokenDisabled") || error.contains("not allowed"),
+        "{error}"
     );
     change(&bob, &hmac, ["--renew", "--renew-time-period", "3600000"])
         .expect("a renewer can renew the token");
@@ -90,7 +90,7 @@ fn tokens_that_one_node_makes_are_known_on_all() {
     change(&alice, &hmac, ["--expire", "--expiry-time-period", "1"])
         .expect("the owner can expire the token");
     for client in &delegated {
-        until_true("the token has expired everywhere", || !may_enter(client));
+        until_true("the token has expired everywhere", || !can_authenticate(client));
     }
     until_true("expired tokens are removed", || {
         let left = alice.run("delegation-tokens", &["--describe"]).expect("described");

@@ -15,18 +15,18 @@ use crate::harness::random::Random;
 const COUNT: usize = 400;
 
 /// A topic with several segments to damage, and another topic that must stay intact.
-struct Spoiled {
+struct DamagedLog {
     setup: Setup,
     values: Vec<Bytes>,
 }
 
-impl Spoiled {
-    /// Writes the records, then shuts the node down cleanly if `in_order` is set, or kills it
+impl DamagedLog {
+    /// Writes the records, then shuts the node down cleanly if `clean_shutdown` is set, or kills it
     /// otherwise.
-    fn written(in_order: bool) -> Spoiled {
+    fn written(clean_shutdown: bool) -> DamagedLog {
         let setup = Setup::new().set("log.index.interval.bytes", 1000);
         let node = setup.start();
-        let mut client = Client::to(node.address);
+        let mut client = Client::connect(node.address);
         client.create_topic("spoiled", 1, &[("segment.bytes", "1048576")]);
         client.create_topic("whole", 1, &[]);
         let value = |number| Bytes::from(format!("{number} {}", "z".repeat(8_000)));
@@ -41,23 +41,23 @@ impl Spoiled {
             .produce("whole", &[b"untouched"])
             .expect("the server responds")
             .expect("the write succeeds");
-        if in_order {
+        if clean_shutdown {
             drop(node.stop())
         } else {
             node.kill()
         }
-        let spoiled = Spoiled { setup, values };
-        spoiled.files(".log").iter().for_each(|path| cut_to_records(path));
-        spoiled
+        let damaged = DamagedLog { setup, values };
+        damaged.files(".log").iter().for_each(|path| cut_to_records(path));
+        damaged
     }
 
-    fn folder(&self) -> PathBuf {
+    fn directory(&self) -> PathBuf {
         self.setup.data.join("spoiled-0")
     }
 
     /// Returns the topic's files with this suffix, sorted.
     fn files(&self, ending: &str) -> Vec<PathBuf> {
-        files(&self.folder(), ending)
+        files(&self.directory(), ending)
     }
 
     /// Restarts the node, and checks that the first `count` records exist and that appends continue
@@ -65,7 +65,7 @@ impl Spoiled {
     #[track_caller]
     fn restarts_with(&self, count: usize) -> Node {
         let node = self.setup.start();
-        let mut client = Client::to(node.address);
+        let mut client = Client::connect(node.address);
         assert_eq!(client.read_all("whole"), ["untouched"]);
         assert!(client.read_all("spoiled") == self.values[..count], "not the first {count}");
         let next = client.produce("spoiled", &[b"next"]).expect("the server responds");
@@ -75,8 +75,8 @@ impl Spoiled {
     }
 }
 
-impl Spoiled {
-    /// Restarts the node after the record that [`Spoiled::restarts_with`] wrote was cut from the
+impl DamagedLog {
+    /// Restarts the node after the record that [`DamagedLog::restarts_with`] wrote was cut from the
     /// segment. The record is lost unless the write-ahead log has it.
     #[track_caller]
     fn restarts_without_the_next(&self, count: usize) -> Node {
@@ -84,7 +84,7 @@ impl Spoiled {
             return self.restarts_with(count);
         }
         let node = self.setup.start();
-        let mut client = Client::to(node.address);
+        let mut client = Client::connect(node.address);
         assert_eq!(client.read_all("whole"), ["untouched"]);
         let found = client.read_all("spoiled");
         assert!(found[..count] == self.values[..count], "not the first {count}");
@@ -94,8 +94,8 @@ impl Spoiled {
     }
 }
 
-fn files(folder: &Path, ending: &str) -> Vec<PathBuf> {
-    let entries = fs::read_dir(folder).expect("the directory exists");
+fn files(directory: &Path, ending: &str) -> Vec<PathBuf> {
+    let entries = fs::read_dir(directory).expect("the directory exists");
     let mut paths: Vec<PathBuf> = entries.map(|entry| entry.expect("an entry").path()).collect();
     paths.retain(|path| path.to_string_lossy().ends_with(ending));
     paths.sort();
@@ -130,33 +130,33 @@ fn overwrite(path: &Path, position: u64, bytes: &[u8]) {
 /// With `ottla.durability=fsync`, the write-ahead log restores what a segment has lost.
 #[test]
 fn only_a_torn_last_batch_is_truncated() {
-    let is_journaled = durability() == "fsync";
-    let left = if is_journaled { COUNT } else { COUNT - 1 };
+    let has_wal = durability() == "fsync";
+    let left = if has_wal { COUNT } else { COUNT - 1 };
     for torn in [1, 4_000, 8_000] {
-        let spoiled = Spoiled::written(false);
-        truncate_by(spoiled.files(".log").last().expect("a segment"), torn);
-        let node = spoiled.restarts_with(left);
-        node.says("truncating incomplete or corrupt data at the end of a segment");
-        if is_journaled {
-            node.says("records restored from the write-ahead log partition=spoiled-0 batches=1 ");
+        let damaged = DamagedLog::written(false);
+        truncate_by(damaged.files(".log").last().expect("a segment"), torn);
+        let node = damaged.restarts_with(left);
+        node.wait_for_output("truncating incomplete or corrupt data at the end of a segment");
+        if has_wal {
+            node.wait_for_output("records restored from the write-ahead log partition=spoiled-0 batches=1 ");
         }
         node.kill();
         // Also tear the batch that replaced the torn one.
-        let last = spoiled.files(".log").pop().expect("a segment");
+        let last = damaged.files(".log").pop().expect("a segment");
         cut_to_records(&last);
         truncate_by(&last, torn.min(10));
-        spoiled.restarts_without_the_next(left).stop();
+        damaged.restarts_without_the_next(left).stop();
     }
 }
 
 #[test]
-fn garbage_after_the_last_batch_goes() {
+fn garbage_after_the_last_batch_is_truncated() {
     let mut random = Random::new();
-    let spoiled = Spoiled::written(false);
-    let last = spoiled.files(".log").pop().expect("a segment");
+    let damaged = DamagedLog::written(false);
+    let last = damaged.files(".log").pop().expect("a segment");
     let length = fs::metadata(&last).expect("a file").len();
     append(&last, &random.bytes(5_000));
-    spoiled.restarts_with(COUNT).kill();
+    damaged.restarts_with(COUNT).kill();
     // A journaling file system leaves zeros if it persisted the length but not the contents.
     overwrite(&last, length, &[0; 100_000]);
     OpenOptions::new()
@@ -165,16 +165,16 @@ fn garbage_after_the_last_batch_goes() {
         .expect("a file")
         .set_len(length + 100_000)
         .expect("the file is resized");
-    spoiled.restarts_without_the_next(COUNT).kill();
+    damaged.restarts_without_the_next(COUNT).kill();
 }
 
 #[test]
 fn indexes_and_snapshots_of_any_kind_are_rebuilt() {
     let mut random = Random::new();
-    for in_order in [false, true] {
-        let spoiled = Spoiled::written(in_order);
+    for clean_shutdown in [false, true] {
+        let damaged = DamagedLog::written(clean_shutdown);
         for ending in [".index", ".timeindex", ".snapshot"] {
-            let found = spoiled.files(ending);
+            let found = damaged.files(ending);
             assert!(!found.is_empty(), "no {ending}");
             for (number, path) in found.iter().enumerate() {
                 match number % 4 {
@@ -188,33 +188,33 @@ fn indexes_and_snapshots_of_any_kind_are_rebuilt() {
                 }
             }
         }
-        spoiled.restarts_with(COUNT).stop();
+        damaged.restarts_with(COUNT).stop();
     }
 }
 
 #[test]
-fn checkpoints_of_any_kind_are_done_without() {
+fn damaged_checkpoints_are_ignored() {
     let mut random = Random::new();
-    for in_order in [false, true] {
-        let spoiled = Spoiled::written(in_order);
+    for clean_shutdown in [false, true] {
+        let damaged = DamagedLog::written(clean_shutdown);
         let noise = random.bytes(300);
-        fs::write(spoiled.folder().join("leader-epoch-checkpoint"), &noise)
+        fs::write(damaged.directory().join("leader-epoch-checkpoint"), &noise)
             .expect("the write succeeds");
         for name in [
             "recovery-point-offset-checkpoint",
             "replication-offset-checkpoint",
             "log-start-offset-checkpoint",
         ] {
-            fs::write(spoiled.setup.data.join(name), &noise).expect("the write succeeds");
+            fs::write(damaged.setup.data.join(name), &noise).expect("the write succeeds");
         }
-        spoiled.restarts_with(COUNT).stop();
+        damaged.restarts_with(COUNT).stop();
         // Stale checkpoints, as on a disk that lost its last writes.
-        fs::write(spoiled.setup.data.join("recovery-point-offset-checkpoint"), "0\n0\n")
+        fs::write(damaged.setup.data.join("recovery-point-offset-checkpoint"), "0\n0\n")
             .expect("the write succeeds");
-        fs::write(spoiled.setup.data.join("replication-offset-checkpoint"), "")
+        fs::write(damaged.setup.data.join("replication-offset-checkpoint"), "")
             .expect("the write succeeds");
-        let node = spoiled.setup.start();
-        assert_eq!(Client::to(node.address).end_offset("spoiled"), COUNT as i64 + 1);
+        let node = damaged.setup.start();
+        assert_eq!(Client::connect(node.address).end_offset("spoiled"), COUNT as i64 + 1);
         node.stop();
     }
 }
@@ -223,20 +223,20 @@ fn checkpoints_of_any_kind_are_done_without() {
 /// explanation.
 #[test]
 fn damage_beyond_repair_is_reported() {
-    let spoiled = Spoiled::written(true);
-    fs::write(spoiled.folder().join("partition.metadata"), "noise").expect("the write succeeds");
-    let node = spoiled.setup.start();
-    let mut client = Client::to(node.address);
+    let damaged = DamagedLog::written(true);
+    fs::write(damaged.directory().join("partition.metadata"), "noise").expect("the write succeeds");
+    let node = damaged.setup.start();
+    let mut client = Client::connect(node.address);
     assert_eq!(client.read_all("whole"), ["untouched"]);
-    node.says("partition.metadata");
+    node.wait_for_output("partition.metadata");
     assert!(!node.output().contains("panicked"), "{}", node.output());
     node.stop();
-    assert_eq!(spoiled.files(".log").len(), 4, "records were removed");
+    assert_eq!(damaged.files(".log").len(), 4, "records were removed");
 
-    let spoiled = Spoiled::written(true);
-    let metadata = spoiled.setup.data.join("__cluster_metadata-0");
+    let damaged = DamagedLog::written(true);
+    let metadata = damaged.setup.data.join("__cluster_metadata-0");
     fs::write(metadata.join("quorum-state"), "noise").expect("the write succeeds");
-    let ended = spoiled.setup.fail();
+    let ended = damaged.setup.fail();
     for text in ["error: ", "quorum-state", "hint: "] {
         assert!(ended.output.contains(text), "no {text:?} in {}", ended.output);
     }
@@ -246,14 +246,14 @@ fn damage_beyond_repair_is_reported() {
 #[test]
 fn a_torn_metadata_log_keeps_what_was_before() {
     let mut random = Random::new();
-    let spoiled = Spoiled::written(false);
-    let log = files(&spoiled.setup.data.join("__cluster_metadata-0"), ".log").pop().expect("a log");
+    let damaged = DamagedLog::written(false);
+    let log = files(&damaged.setup.data.join("__cluster_metadata-0"), ".log").pop().expect("a log");
     append(&log, &random.bytes(100));
-    spoiled.restarts_with(COUNT).kill();
+    damaged.restarts_with(COUNT).kill();
     // The last batch was written during startup.
     truncate_by(&log, 3);
-    let node = spoiled.setup.start();
-    let mut client = Client::to(node.address);
+    let node = damaged.setup.start();
+    let mut client = Client::connect(node.address);
     assert_eq!(client.end_offset("spoiled"), COUNT as i64 + 1);
     assert_eq!(client.read_all("whole"), ["untouched"]);
     node.stop();
@@ -263,8 +263,8 @@ fn a_torn_metadata_log_keeps_what_was_before() {
 /// must not be deleted as a result.
 #[test]
 fn a_metadata_log_that_is_broken_in_the_middle_costs_no_records() {
-    let spoiled = Spoiled::written(false);
-    let metadata = spoiled.setup.data.join("__cluster_metadata-0");
+    let damaged = DamagedLog::written(false);
+    let metadata = damaged.setup.data.join("__cluster_metadata-0");
     let log = files(&metadata, ".log").pop().expect("a log");
     let mut bytes = Vec::new();
     fs::File::open(&log).expect("a file").read_to_end(&mut bytes).expect("the read succeeds");
@@ -272,25 +272,25 @@ fn a_metadata_log_that_is_broken_in_the_middle_costs_no_records() {
     let at = bytes.windows(name.len()).position(|window| window == name).expect("its name");
     overwrite(&log, at as u64, b"SPOILED");
     let records: u64 =
-        spoiled.files(".log").iter().map(|path| fs::metadata(path).expect("a file").len()).sum();
+        damaged.files(".log").iter().map(|path| fs::metadata(path).expect("a file").len()).sum();
     // The node starts without the topics both times, and keeps their records.
     for _ in 0..2 {
-        let node = spoiled.setup.start();
-        node.says("spoiled-0.");
+        let node = damaged.setup.start();
+        node.wait_for_output("spoiled-0.");
         node.stop();
     }
-    let kept: u64 = walk(&spoiled.setup.data)
+    let kept: u64 = walk(&damaged.setup.data)
         .iter()
         .filter(|path| path.to_string_lossy().contains("spoiled-0."))
         .filter(|path| path.extension().is_some_and(|extension| extension == "log"))
         .map(|path| fs::metadata(path).expect("a file").len())
         .sum();
-    assert_eq!(kept, records, "{:#?}", walk(&spoiled.setup.data));
+    assert_eq!(kept, records, "{:#?}", walk(&damaged.setup.data));
 }
 
-fn walk(folder: &Path) -> Vec<PathBuf> {
+fn walk(directory: &Path) -> Vec<PathBuf> {
     let mut found = Vec::new();
-    for entry in fs::read_dir(folder).expect("the directory exists") {
+    for entry in fs::read_dir(directory).expect("the directory exists") {
         let path = entry.expect("an entry").path();
         if path.is_dir() { found.extend(walk(&path)) } else { found.push(path) }
     }

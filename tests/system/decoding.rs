@@ -25,7 +25,7 @@ const RECORDS: usize = 300;
 static LARGE_BATCH: LazyLock<Bytes> = LazyLock::new(|| compressed(&[MIB; RECORDS]));
 
 fn compressed(value_sizes: &[usize]) -> Bytes {
-    let compression = Compression::of(CompressionType::Zstd);
+    let compression = Compression::new(CompressionType::Zstd);
     let mut builder = BatchBuilder::new(BatchOptions { compression, ..BatchOptions::default() });
     for (index, size) in value_sizes.iter().enumerate() {
         let key = format!("key-{index}");
@@ -44,7 +44,7 @@ fn produce(client: &mut Client, topic: &str, batch: &Bytes) -> ErrorCode {
 
 /// Creates the topic `large` with [`LARGE_BATCH`] in it.
 fn write_large_batch(node: &Node, configs: &[(&str, &str)]) -> Client {
-    let mut client = Client::to(node.address);
+    let mut client = Client::connect(node.address);
     client.create_topic("large", 1, configs);
     assert_eq!(produce(&mut client, "large", &LARGE_BATCH), ErrorCode::None);
     client
@@ -93,7 +93,7 @@ fn large_batch_is_compacted_and_recovered() {
 
     node.kill();
     let node = setup.start();
-    let mut client = Client::to(node.address);
+    let mut client = Client::connect(node.address);
     let batch = until("the log is recovered", || first_batch(&mut client));
     let offsets = batch.reader().expect("a batch").map(|record| record.expect("a record").offset);
     assert!(offsets.eq(1..RECORDS as i64));
@@ -105,7 +105,7 @@ fn large_batch_is_rejected_early_by_a_topic_that_stores_it_uncompressed() {
     let setup = Setup::new();
     let node = setup.start();
     let before = node.memory_peak();
-    let mut client = Client::to(node.address);
+    let mut client = Client::connect(node.address);
     client.create_topic("plain", 1, &[("compression.type", "uncompressed")]);
     assert_eq!(produce(&mut client, "plain", &LARGE_BATCH), ErrorCode::MessageTooLarge);
     assert_bounded(&node, before);
@@ -115,7 +115,7 @@ fn large_batch_is_rejected_early_by_a_topic_that_stores_it_uncompressed() {
 fn record_above_the_limit_is_rejected_unless_the_topic_allows_it() {
     let setup = Setup::new();
     let node = setup.start();
-    let mut client = Client::to(node.address);
+    let mut client = Client::connect(node.address);
     client.create_topic("default", 1, &[]);
     client.create_topic("raised", 1, &[("max.message.bytes", "70000000")]);
     let batch = compressed(&[64 * MIB]);
@@ -136,7 +136,7 @@ fn console_reads_a_large_batch_and_names_a_record_that_it_skips() {
     client.create_topic("mixed", 1, &[]);
     assert_eq!(produce(&mut client, "mixed", &compressed(&[1, 17 * MIB, 1])), ErrorCode::None);
     let page = browser.await_text("/topics/mixed", "Some records were skipped");
-    page.says("exceeds the configured maximum record size");
+    page.assert_contains("exceeds the configured maximum record size");
     browser.await_text("/topics/mixed/record?partition=0&offset=2", "key-2");
     assert_bounded(&node, before);
 }
@@ -145,7 +145,7 @@ fn console_reads_a_large_batch_and_names_a_record_that_it_skips() {
 fn table_writer_keeps_every_record_of_a_large_batch() {
     let setup = Setup::new();
     let catalog = on_port(&setup, 8181);
-    let store = format!("file://{}", setup.folder().join("store").display());
+    let store = format!("file://{}", setup.directory().join("store").display());
     let setup = setup.set("ottla.iceberg.listener", catalog).set("ottla.remote.storage.url", store);
     let node = setup.start();
     let before = node.memory_peak();
@@ -192,7 +192,7 @@ fn forms_json_and_statements_with_too_many_parts_are_rejected() {
     let form = "a&".repeat(8 * MIB);
     let page =
         Browser::new(address(&setup)).send(Method::POST, "/topics", &[("Origin", &origin)], form);
-    assert_eq!(page.says("more than 50000 fields").status, 413);
+    assert_eq!(page.assert_contains("more than 50000 fields").status, 413);
 
     let list = format!("[{}1]", "1,".repeat(500_000));
     for (server, path) in [(sql, "/ksql"), (registry, "/subjects/a/versions")] {

@@ -10,7 +10,7 @@ const TOPIC: &str = "cut";
 /// Creates a topic that is replicated to all nodes, and writes these records.
 fn topic(cluster: &Cluster, values: &[&str]) {
     cluster.client(1).create_replicated(TOPIC, 1, 3, &[]);
-    cluster.in_sync(TOPIC, 0, 3);
+    cluster.wait_for_isr_size(TOPIC, 0, 3);
     let mut client = cluster.client(cluster.leader(TOPIC, 0));
     for value in values {
         until("a record is written", || {
@@ -56,7 +56,7 @@ fn records_are_deleted_while_a_replica_is_down() {
     // If the controller has not noticed the broker's failure yet, the response waits until it has.
     cluster.client(leader).delete_records(TOPIC, 2);
     cluster.restart(down);
-    cluster.in_sync(TOPIC, 0, 3);
+    cluster.wait_for_isr_size(TOPIC, 0, 3);
     cluster.client(leader).delete_records(TOPIC, 3);
     let before = cluster.client(leader).fetch(TOPIC, 2).expect("the server responds");
     assert_eq!(before, Err(ErrorCode::OffsetOutOfRange.code()));

@@ -23,7 +23,7 @@ const SEGMENTS_KEPT: usize = 100;
 const BYTES_PER_SEGMENT_MAX: u64 = 1024;
 
 /// Raises the file descriptor limit to the hard limit, and returns it.
-pub fn claim() -> u64 {
+pub fn raise_descriptor_limit() -> u64 {
     let Rlimit { maximum, .. } = getrlimit(Resource::Nofile);
     let _ = setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum });
     getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX)
@@ -33,10 +33,10 @@ pub fn claim() -> u64 {
 fn connections_leave_descriptors_for_the_logs() {
     let setup = Setup::new().shell("ulimit -n 96");
     let node = setup.start();
-    let mut client = Client::to(node.address);
+    let mut client = Client::connect(node.address);
     client.create_topic("before", 1, &[]);
     let crowd: Vec<Client> = (0..300).filter_map(|_| Client::open(node.address).ok()).collect();
-    node.says("the last file descriptors are reserved for the logs");
+    node.wait_for_output("the last file descriptors are reserved for the logs");
     // Existing connections keep working, even for requests that create files.
     client.create_topic("during", 2, &[]);
     for topic in ["before", "during"] {
@@ -51,7 +51,7 @@ fn connections_leave_descriptors_for_the_logs() {
     assert!(complaints < 5, "{complaints} complaints");
     drop(crowd);
     until_true("there is room again", || {
-        Client::open(node.address).is_ok_and(|mut client| client.is_answered())
+        Client::open(node.address).is_ok_and(|mut client| client.is_responsive())
     });
     node.stop();
 }
@@ -61,7 +61,7 @@ fn connections_leave_descriptors_for_the_logs() {
 fn more_partitions_than_descriptors() {
     let setup = Setup::new().shell("ulimit -n 96");
     let node = setup.start();
-    let mut client = Client::to(node.address);
+    let mut client = Client::connect(node.address);
     let topics: Vec<String> = (0..60).map(|number| format!("topic-{number}")).collect();
     for topic in &topics {
         client.create_topic(topic, 1, &[]);
@@ -74,7 +74,7 @@ fn more_partitions_than_descriptors() {
     assert!(!ended.output.contains("panicked"), "{}", ended.output);
 
     let node = setup.start();
-    let mut client = Client::to(node.address);
+    let mut client = Client::connect(node.address);
     for topic in &topics {
         assert_eq!(client.read_all(topic), [topic.as_str()]);
     }
@@ -87,7 +87,7 @@ fn fetch_of_more_partitions_than_descriptors() {
     const PARTITIONS: i32 = 200;
     let setup = Setup::new().shell("ulimit -n 128");
     let node = setup.start();
-    let mut client = Client::to(node.address);
+    let mut client = Client::connect(node.address);
     client.create_topic("wide", PARTITIONS, &[]);
     for index in 0..PARTITIONS {
         let mut request = produce_request("wide", batch(&[b"value"]));
@@ -120,41 +120,41 @@ fn fetch_of_more_partitions_than_descriptors() {
     assert!(!ended.output.contains("Too many open files"), "{}", ended.output);
 }
 
-fn segments_a_topic() -> usize {
-    let asked = std::env::var("OTTLA_TEST_SEGMENTS").ok();
-    asked.map_or(SEGMENTS, |number| number.parse().expect("a number of segments")) / TOPICS
+fn segments_per_topic() -> usize {
+    let requested = std::env::var("OTTLA_TEST_SEGMENTS").ok();
+    requested.map_or(SEGMENTS, |number| number.parse().expect("a number of segments")) / TOPICS
 }
 
 fn topic(number: usize) -> String {
     format!("topic-{number}")
 }
 
-fn file(folder: &Path, offset: usize, suffix: &str) -> PathBuf {
-    folder.join(format!("{offset:020}.{suffix}"))
+fn file(directory: &Path, offset: usize, suffix: &str) -> PathBuf {
+    directory.join(format!("{offset:020}.{suffix}"))
 }
 
 /// Expands a single-batch log to `segments` segments, each holding that batch at a different
 /// offset. Their indexes are identical, so they are links to the same two files.
-fn multiply_segments(folder: &Path, segments: usize) {
-    let [first, index, times] = ["log", "index", "timeindex"].map(|suffix| file(folder, 0, suffix));
+fn multiply_segments(directory: &Path, segments: usize) {
+    let [first, index, times] = ["log", "index", "timeindex"].map(|suffix| file(directory, 0, suffix));
     let mut batch = fs::read(first).expect("a segment");
     for offset in 1..segments {
         batch[..8].copy_from_slice(&(offset as i64).to_be_bytes());
-        fs::write(file(folder, offset, "log"), &batch).expect("the write is accepted");
-        fs::hard_link(&index, file(folder, offset, "index")).expect("a free name");
-        fs::hard_link(&times, file(folder, offset, "timeindex")).expect("a free name");
+        fs::write(file(directory, offset, "log"), &batch).expect("the write is accepted");
+        fs::hard_link(&index, file(directory, offset, "index")).expect("a free name");
+        fs::hard_link(&times, file(directory, offset, "timeindex")).expect("a free name");
     }
     // Add producer snapshots at the start of the active segment, as after a roll, and at the end,
     // as after a clean shutdown. Otherwise the node would read the whole log to rebuild producer
     // state.
-    let snapshot = file(folder, 1, "snapshot");
+    let snapshot = file(directory, 1, "snapshot");
     for offset in [segments - 1, segments] {
-        fs::copy(&snapshot, file(folder, offset, "snapshot")).expect("the write is accepted");
+        fs::copy(&snapshot, file(directory, offset, "snapshot")).expect("the write is accepted");
     }
 }
 
 fn serves_every_segment(node: &Node, segments: usize, produced: usize) {
-    let mut client = Client::to(node.address);
+    let mut client = Client::connect(node.address);
     for number in 1..TOPICS {
         let topic = topic(number);
         let end = client
@@ -176,13 +176,13 @@ fn serves_every_segment(node: &Node, segments: usize, produced: usize) {
 
 #[test]
 fn many_segments_with_a_thousand_descriptors() {
-    let segments = segments_a_topic();
+    let segments = segments_per_topic();
     let setup = Setup::new()
         .shell("ulimit -n 1024")
         .set("log.initial.task.delay.ms", 1)
         .set("log.retention.check.interval.ms", 100);
     let node = setup.start();
-    let mut client = Client::to(node.address);
+    let mut client = Client::connect(node.address);
     for number in 0..TOPICS {
         client.create_topic(&topic(number), 1, &[("file.delete.delay.ms", "0")]);
         client
@@ -203,7 +203,7 @@ fn many_segments_with_a_thousand_descriptors() {
     let started = Instant::now();
     let node = setup.start();
     println!("{} segments: listens after {:?}", TOPICS * segments, started.elapsed());
-    node.says("10/10 logs are open");
+    node.wait_for_output("10/10 logs are open");
     println!("all are open after {:?}", started.elapsed());
     serves_every_segment(&node, segments, 0);
     let per_segment = node.written_memory().saturating_sub(idle) / (TOPICS * segments) as u64;
@@ -211,12 +211,12 @@ fn many_segments_with_a_thousand_descriptors() {
     assert!(per_segment < BYTES_PER_SEGMENT_MAX, "{per_segment} bytes a segment");
 
     // Deletion covers all of these segments.
-    let folder = setup.data.join(format!("{}-0", topic(0)));
-    let mut client = Client::to(node.address);
+    let directory = setup.data.join(format!("{}-0", topic(0)));
+    let mut client = Client::connect(node.address);
     let kept = (segments - SEGMENTS_KEPT) as i64;
     client.delete_records(&topic(0), kept);
     until_true("old segments are gone", || {
-        let names = fs::read_dir(&folder).expect("a directory").count();
+        let names = fs::read_dir(&directory).expect("a directory").count();
         names < 4 * SEGMENTS_KEPT
     });
     assert!(client.fetch(&topic(0), kept - 1).expect("the server responds").is_err());
@@ -229,7 +229,7 @@ fn many_segments_with_a_thousand_descriptors() {
     node.kill();
     let started = Instant::now();
     let node = setup.start();
-    node.says("10/10 logs are open");
+    node.wait_for_output("10/10 logs are open");
     println!("after kill -9: all are open after {:?}", started.elapsed());
     serves_every_segment(&node, segments, 1);
     let ended = node.stop();

@@ -16,7 +16,7 @@ use ottla_wire::messages::{
 };
 
 use crate::harness::client::Client;
-use crate::harness::held::Held;
+use crate::harness::held::SuspendedThread;
 use crate::harness::node::Setup;
 use crate::harness::wait::until;
 
@@ -33,7 +33,7 @@ struct Disks {
 impl Disks {
     fn new() -> Disks {
         let setup = Setup::new();
-        let paths = ["a", "b", "c"].map(|name| setup.folder().join(name));
+        let paths = ["a", "b", "c"].map(|name| setup.directory().join(name));
         let listed: Vec<String> = paths.iter().map(|path| path.display().to_string()).collect();
         let setup = setup
             .set("log.dirs", listed.join(","))
@@ -98,7 +98,7 @@ fn leader(client: &mut Client, topic: &str) -> (i32, i16) {
 fn a_failed_directory_goes_offline_and_comes_back_with_its_records() {
     let disks = Disks::new();
     let node = disks.setup.start();
-    let mut client = Client::to(node.address);
+    let mut client = Client::connect(node.address);
     for topic in ["on-a", "on-b", "on-c"] {
         client.create_topic(topic, 1, &[]);
         client
@@ -106,16 +106,16 @@ fn a_failed_directory_goes_offline_and_comes_back_with_its_records() {
             .expect("the server responds")
             .expect("the write succeeds");
     }
-    let places = described(&mut client);
-    assert_eq!(places["b"], (0, vec!["on-b-0".to_owned()]), "fewest partitions first");
+    let placements = described(&mut client);
+    assert_eq!(placements["b"], (0, vec!["on-b-0".to_owned()]), "fewest partitions first");
 
     disks.pull(1);
     until("the controller has taken the leader away", || {
         (leader(&mut client, "on-b") == (-1, LEADER_NOT_AVAILABLE)).then_some(())
     });
     assert_eq!(described(&mut client)["b"], (KAFKA_STORAGE_ERROR, vec![]));
-    let refused = client.produce("on-b", &[b"lost"]).expect("the server responds");
-    assert_eq!(refused, Err(KAFKA_STORAGE_ERROR));
+    let error = client.produce("on-b", &[b"lost"]).expect("the server responds");
+    assert_eq!(error, Err(KAFKA_STORAGE_ERROR));
     assert_eq!(client.fetch("on-b", 0).expect("the server responds"), Err(KAFKA_STORAGE_ERROR));
     for topic in ["on-a", "on-c"] {
         client
@@ -130,7 +130,7 @@ fn a_failed_directory_goes_offline_and_comes_back_with_its_records() {
 
     // The directory is still missing after a restart, and its logs are not recreated elsewhere.
     let node = disks.setup.start();
-    let mut client = Client::to(node.address);
+    let mut client = Client::connect(node.address);
     assert_eq!(described(&mut client)["b"], (KAFKA_STORAGE_ERROR, vec![]));
     assert_eq!(leader(&mut client, "on-b"), (-1, LEADER_NOT_AVAILABLE));
     assert_eq!(client.read_all("later"), ["new"]);
@@ -138,7 +138,7 @@ fn a_failed_directory_goes_offline_and_comes_back_with_its_records() {
 
     disks.put_back(1);
     let node = disks.setup.start();
-    let mut client = Client::to(node.address);
+    let mut client = Client::connect(node.address);
     assert_eq!(client.read_all("on-b"), ["on-b"]);
     client.produce("on-b", &[b"again"]).expect("the server responds").expect("the write succeeds");
     assert_eq!(described(&mut client)["b"].0, 0);
@@ -181,7 +181,7 @@ fn cordoned_directories_take_nothing_new() {
     const INVALID_REQUEST: i16 = 42;
     let disks = Disks::new();
     let node = disks.setup.start();
-    let mut client = Client::to(node.address);
+    let mut client = Client::connect(node.address);
     client.create_topic("before", 1, &[]);
     let [a, b, c] = disks.paths.each_ref().map(|path| path.display().to_string());
     assert_eq!(cordon(&mut client, "/nowhere"), INVALID_REQUEST);
@@ -207,7 +207,7 @@ fn cordoned_directories_take_nothing_new() {
     });
     node.stop();
     let node = disks.setup.start();
-    let mut client = Client::to(node.address);
+    let mut client = Client::connect(node.address);
     assert_eq!(cordoned(&mut client), ["a", "b", "c"], "the setting survives a restart");
     assert_eq!(cordon(&mut client, &c), 0);
     until("the controller knows", || {
@@ -220,18 +220,18 @@ fn cordoned_directories_take_nothing_new() {
 fn the_directory_of_the_metadata_log_ends_the_node() {
     let disks = Disks::new();
     let node = disks.setup.start();
-    let mut client = Client::to(node.address);
+    let mut client = Client::connect(node.address);
     client.create_topic("kept", 1, &[]);
     client.produce("kept", &[b"value"]).expect("the server responds").expect("the write succeeds");
     disks.pull(0);
     let ended = node.wait();
     assert!(!ended.status.success());
     assert!(ended.output.contains("the directory of the metadata log"), "{}", ended.output);
-    let refused = disks.setup.fail();
-    assert!(refused.output.contains("cannot open log directory"), "{}", refused.output);
+    let error = disks.setup.fail();
+    assert!(error.output.contains("cannot open log directory"), "{}", error.output);
     disks.put_back(0);
     let node = disks.setup.start();
-    assert_eq!(Client::to(node.address).read_all("kept"), ["value"]);
+    assert_eq!(Client::connect(node.address).read_all("kept"), ["value"]);
     node.stop();
 }
 
@@ -239,7 +239,7 @@ fn the_directory_of_the_metadata_log_ends_the_node() {
 fn a_failure_that_the_controller_does_not_hear_of_ends_the_node() {
     let disks = Disks::new().set("log.dir.failure.timeout.ms", "700");
     let node = disks.setup.start();
-    let mut client = Client::to(node.address);
+    let mut client = Client::connect(node.address);
     for topic in ["on-a", "on-b"] {
         client.create_topic(topic, 1, &[]);
         client
@@ -247,26 +247,26 @@ fn a_failure_that_the_controller_does_not_hear_of_ends_the_node() {
             .expect("the server responds")
             .expect("the write succeeds");
     }
-    let Some(held) = Held::thread(&node, "metadata") else {
+    let Some(held) = SuspendedThread::thread(&node, "metadata") else {
         println!("skipped: this system lets nobody hold a thread (ptrace)");
         return node.kill();
     };
     disks.pull(1);
-    node.says("couldn't communicate offline log dir");
+    node.wait_for_output("couldn't communicate offline log dir");
     assert!(node.output().contains("stopped serving the replicas in the directory"));
     drop(held);
     let ended = node.wait();
     assert!(!ended.status.success(), "{}", ended.output);
     disks.put_back(1);
     let node = disks.setup.start();
-    assert_eq!(Client::to(node.address).read_all("on-b"), ["on-b"]);
+    assert_eq!(Client::connect(node.address).read_all("on-b"), ["on-b"]);
     node.stop();
 }
 
 #[test]
 fn a_node_without_any_directory_ends() {
     let disks = Disks::new();
-    let metadata = disks.setup.folder().join("metadata").display().to_string();
+    let metadata = disks.setup.directory().join("metadata").display().to_string();
     let disks = disks.set("metadata.log.dir", &metadata);
     let node = disks.setup.start();
     for disk in 0..3 {
@@ -281,7 +281,7 @@ fn a_node_without_any_directory_ends() {
 fn directories_may_be_added_and_an_exchanged_metadata_directory_is_noticed() {
     let disks = Disks::new();
     let node = disks.setup.start();
-    let mut client = Client::to(node.address);
+    let mut client = Client::connect(node.address);
     client.create_topic("kept", 1, &[]);
     node.stop();
     // An empty replacement for a disk without the metadata log is formatted and used.

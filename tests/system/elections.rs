@@ -22,7 +22,7 @@ fn write(cluster: &Cluster, values: &[&str]) {
 
 /// Waits until a partition has this leader, −1 for none.
 #[track_caller]
-fn led_by(cluster: &Cluster, leader: i32) {
+fn wait_for_leader(cluster: &Cluster, leader: i32) {
     until("the partition has another leader", || {
         (cluster.partition(TOPIC, 0)?.leader_id == leader).then_some(())
     });
@@ -37,11 +37,11 @@ fn preferred_leader_leads_again_when_asked() {
     cluster.kill(preferred);
     write(&cluster, &["meanwhile"]);
     cluster.restart(preferred);
-    cluster.in_sync(TOPIC, 0, 3);
+    cluster.wait_for_isr_size(TOPIC, 0, 3);
     assert_ne!(cluster.leader(TOPIC, 0), preferred);
-    let said = cluster.tool("leader-election", &[&ELECT[..], &["preferred"]].concat());
-    assert!(said.contains("Successfully completed leader election (PREFERRED)"), "{said}");
-    led_by(&cluster, preferred);
+    let output = cluster.tool("leader-election", &[&ELECT[..], &["preferred"]].concat());
+    assert!(output.contains("Successfully completed leader election (PREFERRED)"), "{output}");
+    wait_for_leader(&cluster, preferred);
     assert_eq!(cluster.client(preferred).read_all(TOPIC), ["before", "meanwhile"]);
 }
 
@@ -58,41 +58,41 @@ fn partition_waits_for_a_replica_that_has_all_records() {
     let config = ["--config", "min.insync.replicas=2"];
     let created = ["--create", "--topic", TOPIC, "--replica-assignment", &replicas];
     cluster.tool("topics", &[&created[..], &config].concat());
-    led_by(&cluster, first);
+    wait_for_leader(&cluster, first);
     write(&cluster, &["one", "two"]);
     cluster.kill(second);
     until("the leader is in sync alone, and knows it", || {
         let known = cluster.partition_known_to(first, TOPIC, 0)?;
         (known.isr_nodes == [first]).then_some(())
     });
-    let refused = cluster.client(first).produce(TOPIC, &[b"three"]).expect("the server responds");
-    assert_eq!(refused, Err(ErrorCode::NotEnoughReplicas.code()));
+    let error = cluster.client(first).produce(TOPIC, &[b"three"]).expect("the server responds");
+    assert_eq!(error, Err(ErrorCode::NotEnoughReplicas.code()));
     // The request may go to a broker that learns about the change later than the leader.
     until("the other replica is eligible", || {
         let described = cluster.tool("topics", &["--describe", "--topic", TOPIC]);
         described.contains(&format!("Elr: {second}")).then_some(())
     });
     cluster.kill(first);
-    led_by(&cluster, -1);
+    wait_for_leader(&cluster, -1);
     // This broker was killed, so it may not have all records.
     cluster.restart(second);
     assert_eq!(cluster.partition(TOPIC, 0).map(|known| known.leader_id), Some(-1));
     cluster.restart(first);
-    led_by(&cluster, first);
-    cluster.in_sync(TOPIC, 0, 2);
+    wait_for_leader(&cluster, first);
+    cluster.wait_for_isr_size(TOPIC, 0, 2);
     write(&cluster, &["three"]);
     assert_eq!(cluster.client(first).read_all(TOPIC), ["one", "two", "three"]);
 
     cluster.kill(second);
-    cluster.in_sync(TOPIC, 0, 1);
+    cluster.wait_for_isr_size(TOPIC, 0, 1);
     cluster.kill(first);
     cluster.restart(second);
-    led_by(&cluster, -1);
-    let said = cluster.tool("leader-election", &[&ELECT[..], &["unclean"]].concat());
-    assert!(said.contains("Successfully completed leader election (UNCLEAN)"), "{said}");
-    led_by(&cluster, second);
+    wait_for_leader(&cluster, -1);
+    let output = cluster.tool("leader-election", &[&ELECT[..], &["unclean"]].concat());
+    assert!(output.contains("Successfully completed leader election (UNCLEAN)"), "{output}");
+    wait_for_leader(&cluster, second);
     cluster.restart(first);
-    cluster.in_sync(TOPIC, 0, 2);
+    cluster.wait_for_isr_size(TOPIC, 0, 2);
     write(&cluster, &["four"]);
     assert_eq!(cluster.client(second).read_all(TOPIC), ["one", "two", "three", "four"]);
 }
@@ -106,10 +106,10 @@ fn emptied_replica_leaves_the_lead_to_one_with_records() {
     let second = cluster.join();
     let replicas = format!("{first}:{second}");
     cluster.tool("topics", &["--create", "--topic", TOPIC, "--replica-assignment", &replicas]);
-    led_by(&cluster, first);
+    wait_for_leader(&cluster, first);
     write(&cluster, &["one", "two"]);
     cluster.kill(second);
-    cluster.in_sync(TOPIC, 0, 1);
+    cluster.wait_for_isr_size(TOPIC, 0, 1);
     cluster.kill(first);
     cluster.wipe(first);
     cluster.restart(second);
@@ -119,10 +119,10 @@ fn emptied_replica_leaves_the_lead_to_one_with_records() {
     cluster.kill(first);
     cluster.restart(first);
     assert_eq!(cluster.partition(TOPIC, 0).map(|known| known.leader_id), Some(-1));
-    let said = cluster.tool("leader-election", &[&ELECT[..], &["unclean"]].concat());
-    assert!(said.contains("Successfully completed leader election (UNCLEAN)"), "{said}");
-    led_by(&cluster, second);
-    cluster.in_sync(TOPIC, 0, 2);
+    let output = cluster.tool("leader-election", &[&ELECT[..], &["unclean"]].concat());
+    assert!(output.contains("Successfully completed leader election (UNCLEAN)"), "{output}");
+    wait_for_leader(&cluster, second);
+    cluster.wait_for_isr_size(TOPIC, 0, 2);
     assert_eq!(cluster.client(second).read_all(TOPIC), ["one", "two"]);
 }
 
@@ -134,7 +134,7 @@ fn emptied_replicas_lead_if_there_are_no_others() {
     let second = cluster.join();
     let replicas = format!("{first}:{second}");
     cluster.tool("topics", &["--create", "--topic", TOPIC, "--replica-assignment", &replicas]);
-    led_by(&cluster, first);
+    wait_for_leader(&cluster, first);
     write(&cluster, &["one"]);
     for id in [second, first] {
         cluster.kill(id);
@@ -146,7 +146,7 @@ fn emptied_replicas_lead_if_there_are_no_others() {
     assert_eq!(cluster.client(cluster.leader(TOPIC, 0)).read_all(TOPIC), ["two"]);
 }
 
-/// Settings under which a replica that is throttled by [`hold_back`] copies only its first
+/// Settings under which a replica that is throttled by [`throttle_follower`] copies only its first
 /// kilobyte.
 const SMALL_FETCHES: &str = "replica.fetch.max.bytes=1000\n";
 
@@ -159,7 +159,7 @@ fn configure(cluster: &Cluster, kind: &str, name: &str, change: [&str; 2]) {
 }
 
 /// Throttles a broker so that it replicates only part of the topic.
-fn hold_back(cluster: &Cluster, id: i32) {
+fn throttle_follower(cluster: &Cluster, id: i32) {
     let value = "x".repeat(700);
     write(cluster, &[value.as_str(); 8]);
     configure(cluster, "topics", TOPIC, ["--add-config", &format!("{THROTTLED}=*")]);
@@ -170,16 +170,16 @@ fn hold_back(cluster: &Cluster, id: i32) {
 /// Takes the last complete replica down while another replica has only some records, and brings it
 /// back.
 #[track_caller]
-fn ends_alone(cluster: &mut Cluster, complete: i32, count: usize) {
+fn check_only_complete_replica_leads(cluster: &mut Cluster, complete: i32, count: usize) {
     let known = cluster.partition(TOPIC, 0).expect("the topic is known");
     assert_eq!(known.isr_nodes, [complete]);
     cluster.kill(complete);
-    led_by(cluster, -1);
+    wait_for_leader(cluster, -1);
     cluster.restart(complete);
-    led_by(cluster, complete);
+    wait_for_leader(cluster, complete);
     // No records are committed or readable until the other replica is in sync.
     configure(cluster, "topics", TOPIC, ["--delete-config", THROTTLED]);
-    cluster.in_sync(TOPIC, 0, 2);
+    cluster.wait_for_isr_size(TOPIC, 0, 2);
     assert_eq!(cluster.client(complete).read_all(TOPIC).len(), count);
 }
 
@@ -193,21 +193,21 @@ fn unregistered_broker_leads_only_after_it_has_copied_all_records() {
     let replicas = format!("{first}:{second}");
     let created = ["--create", "--topic", TOPIC, "--replica-assignment", &replicas];
     cluster.tool("topics", &[&created[..], &["--config", "min.insync.replicas=2"]].concat());
-    led_by(&cluster, first);
-    hold_back(&cluster, second);
+    wait_for_leader(&cluster, first);
+    throttle_follower(&cluster, second);
     cluster.stop(second);
-    cluster.in_sync(TOPIC, 0, 1);
+    cluster.wait_for_isr_size(TOPIC, 0, 1);
     cluster.tool("cluster", &["unregister", "--id", &second.to_string()]);
     cluster.wipe(second);
     cluster.restart(second);
-    ends_alone(&mut cluster, first, 8);
+    check_only_complete_replica_leads(&mut cluster, first, 8);
 }
 
 /// Adds a second log directory, which receives all new partitions. Returns the `log.dirs` values
 /// for only the first directory and for both.
 fn add_directory(cluster: &mut Cluster, id: i32) -> (String, String) {
     let first = cluster.data(id).display().to_string();
-    let second = cluster.setup(id).folder().join("second").display().to_string();
+    let second = cluster.setup(id).directory().join("second").display().to_string();
     let both = format!("{first},{second}");
     cluster.restart_with(id, "log.dirs", &both);
     let cordon = format!("cordoned.log.dirs={first}");
@@ -225,11 +225,11 @@ fn replica_of_a_removed_directory_leads_only_after_it_has_copied_all_records() {
     let replicas = format!("{first}:{second}");
     let created = ["--create", "--topic", TOPIC, "--replica-assignment", &replicas];
     cluster.tool("topics", &[&created[..], &["--config", "min.insync.replicas=2"]].concat());
-    led_by(&cluster, first);
-    hold_back(&cluster, second);
+    wait_for_leader(&cluster, first);
+    throttle_follower(&cluster, second);
     assert!(!cluster.data(second).join(format!("{TOPIC}-0")).exists());
     cluster.restart_with(second, "log.dirs", kept);
-    ends_alone(&mut cluster, first, 8);
+    check_only_complete_replica_leads(&mut cluster, first, 8);
 }
 
 /// The only complete replica is in a directory that the broker ran without for a while.
@@ -241,17 +241,17 @@ fn replica_of_a_directory_that_comes_back_leads_with_all_records() {
     let (kept, both) = add_directory(&mut cluster, second);
     let replicas = format!("{second}:{first}");
     cluster.tool("topics", &["--create", "--topic", TOPIC, "--replica-assignment", &replicas]);
-    led_by(&cluster, second);
+    wait_for_leader(&cluster, second);
     write(&cluster, &["one"]);
     cluster.kill(first);
-    cluster.in_sync(TOPIC, 0, 1);
+    cluster.wait_for_isr_size(TOPIC, 0, 1);
     write(&cluster, &["two", "three"]);
     cluster.restart_with(second, "log.dirs", kept);
-    led_by(&cluster, -1);
+    wait_for_leader(&cluster, -1);
     cluster.restart(first);
-    led_by(&cluster, -1);
+    wait_for_leader(&cluster, -1);
     cluster.restart_with(second, "log.dirs", both);
-    led_by(&cluster, second);
-    cluster.in_sync(TOPIC, 0, 2);
+    wait_for_leader(&cluster, second);
+    cluster.wait_for_isr_size(TOPIC, 0, 2);
     assert_eq!(cluster.client(second).read_all(TOPIC), ["one", "two", "three"]);
 }

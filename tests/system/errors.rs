@@ -125,12 +125,12 @@ fn assert_plain(line: &str, output: &Output, reason: &str) -> Option<String> {
 }
 
 #[test]
-fn unknown_options_of_every_verb_are_one_line_and_a_hint() {
-    let verbs = text(&run(OTTLA, "__complete").stdout);
+fn unknown_options_of_every_subcommand_are_one_line_and_a_hint() {
+    let subcommands = text(&run(OTTLA, "__complete").stdout);
     // The ZooKeeper stubs accept any arguments.
-    let has_options = |verb: &&str| !verb.starts_with(['-', 'z']) && *verb != "help";
-    for verb in verbs.lines().filter(has_options) {
-        let line = format!("{verb} --nonsense");
+    let has_options = |subcommand: &&str| !subcommand.starts_with(['-', 'z']) && *subcommand != "help";
+    for subcommand in subcommands.lines().filter(has_options) {
+        let line = format!("{subcommand} --nonsense");
         assert!(assert_plain(&line, &run(OTTLA, &line), "").is_some(), "{line} has no hint");
     }
     assert_plain("--list", &run(OTTLA, "--list"), "needs a subcommand");
@@ -156,19 +156,19 @@ fn absent_brokers_end_every_tool_with_one_line_and_a_hint() {
 }
 
 #[test]
-fn mistakes_are_one_line_and_stay_as_they_are_for_scripts() {
+fn errors_are_one_line_and_stay_as_they_are_for_scripts() {
     let setup = Setup::new();
     let node = setup.start();
-    Client::to(node.address).create_topic("there", 1, &[]);
+    Client::connect(node.address).create_topic("there", 1, &[]);
     let address = node.address.to_string();
     for (line, reason, code, apache) in INVALID_COMMANDS {
         assert_plain(line, &ended(spawn("ottla", line, &address)), reason);
         let output = ended(spawn("apache", line, &address));
-        let (said, beginning) = match apache.strip_prefix('!') {
+        let (printed, beginning) = match apache.strip_prefix('!') {
             Some(beginning) => (text(&output.stderr), beginning),
             None => (text(&output.stdout), apache),
         };
-        assert!(said.starts_with(beginning), "{line}: {output:?}");
+        assert!(printed.starts_with(beginning), "{line}: {output:?}");
         assert_eq!(output.status.code(), Some(code), "{line}");
     }
 }

@@ -38,7 +38,7 @@ fn fill(client: &mut Client, topic: &str) -> usize {
 /// Checks that, after a restart with free space, all acknowledged records exist and writes succeed.
 #[track_caller]
 fn recovered(node: &Node, topic: &str, acknowledged: usize) {
-    let mut client = Client::to(node.address);
+    let mut client = Client::connect(node.address);
     let values = client.read_all(topic);
     assert!(values.len() >= acknowledged, "{} of {acknowledged}", values.len());
     for (number, found) in values.iter().enumerate() {
@@ -53,7 +53,7 @@ fn a_file_that_may_not_grow_stops_its_partition_alone() {
     // In blocks of 512 bytes: 24 MB.
     let setup = Setup::new().shell("trap '' XFSZ; ulimit -f 49152");
     let node = setup.start();
-    let mut client = Client::to(node.address);
+    let mut client = Client::connect(node.address);
     client.create_topic("filled", 1, &[]);
     client.create_topic("other", 1, &[]);
     client
@@ -62,7 +62,7 @@ fn a_file_that_may_not_grow_stops_its_partition_alone() {
         .expect("the write succeeds");
     let acknowledged = fill(&mut client, "filled");
     assert!(acknowledged > 10, "{acknowledged}");
-    node.says("filled-0");
+    node.wait_for_output("filled-0");
     // The partition keeps returning the error, while other topics work, including new ones.
     let again = client.produce("filled", &[b"no"]).expect("the server responds");
     assert_eq!(again, Err(KAFKA_STORAGE_ERROR));
@@ -76,12 +76,12 @@ fn a_file_that_may_not_grow_stops_its_partition_alone() {
     let setup = setup.shell("");
     let node = setup.start();
     recovered(&node, "filled", acknowledged);
-    assert_eq!(Client::to(node.address).read_all("later"), ["new"]);
+    assert_eq!(Client::connect(node.address).read_all("later"), ["new"]);
     node.stop();
 }
 
 #[test]
-fn a_full_disk_refuses_records_and_loses_none() {
+fn a_full_disk_rejects_records_and_loses_none() {
     let setup = Setup::new();
     let Some(disk) = PrivateDisk::small(&setup.data, 32) else {
         println!("skipped: this system lets nobody mount a small file system (unshare, mount)");
@@ -91,7 +91,7 @@ fn a_full_disk_refuses_records_and_loses_none() {
     fs::write(disk.path("ballast"), vec![0; 8 << 20]).expect("the write is accepted");
     let setup = setup.within(&disk.prefix());
     let node = setup.start();
-    let mut client = Client::to(node.address);
+    let mut client = Client::connect(node.address);
     client.create_topic("filled", 1, &[]);
     client.create_topic("other", 1, &[]);
     client
@@ -100,18 +100,18 @@ fn a_full_disk_refuses_records_and_loses_none() {
         .expect("the write succeeds");
     let acknowledged = fill(&mut client, "filled");
     assert!(acknowledged > 5, "{acknowledged}");
-    node.says("No space left on device");
+    node.wait_for_output("No space left on device");
     // Reads succeed, and writes are rejected.
     assert_eq!(client.read_all("other"), ["before"]);
     let full = client.produce("other", &[&value(0)]).expect("the server responds");
     assert_eq!(full, Err(KAFKA_STORAGE_ERROR));
-    assert!(client.is_answered());
+    assert!(client.is_responsive());
     node.kill();
 
     fs::remove_file(disk.path("ballast")).expect("the removal succeeds");
     let node = setup.start();
     recovered(&node, "filled", acknowledged);
-    let mut client = Client::to(node.address);
+    let mut client = Client::connect(node.address);
     assert_eq!(client.read_all("other")[0], "before");
     client.produce("other", &[b"after"]).expect("the server responds").expect("the write succeeds");
     let ended = node.stop();
@@ -128,20 +128,20 @@ fn a_full_disk_does_not_end_the_node() {
     };
     let setup = setup.within(&disk.prefix());
     let node = setup.start();
-    let mut client = Client::to(node.address);
+    let mut client = Client::connect(node.address);
     client.create_topic("kept", 1, &[]);
     client.produce("kept", &[b"value"]).expect("the server responds").expect("the write succeeds");
     let ballast = fs::write(disk.path("ballast"), vec![0; 64 << 20]);
     assert!(ballast.is_err(), "64 MB fit into 32");
-    let mut refused = false;
+    let mut is_rejected = false;
     for number in 0..400 {
         let name = format!("{}-{number}", "t".repeat(200));
         if !client.try_create_topic(&name).expect("the node stays up") {
-            refused = true;
+            is_rejected = true;
             break;
         }
     }
-    assert!(refused, "400 topics were created on a full disk");
+    assert!(is_rejected, "400 topics were created on a full disk");
     assert_eq!(client.read_all("kept"), ["value"]);
     fs::remove_file(disk.path("ballast")).expect("the removal succeeds");
     until("topics can be created again", || {

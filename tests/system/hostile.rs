@@ -33,7 +33,7 @@ struct Victim {
 impl Victim {
     fn new(setup: Setup) -> Victim {
         let node = setup.start();
-        let mut neighbour = Client::to(node.address);
+        let mut neighbour = Client::connect(node.address);
         neighbour.create_topic("kept", 1, &[]);
         Victim { node, _setup: setup, neighbour, written: 0 }
     }
@@ -44,9 +44,9 @@ impl Victim {
 
     /// Checks that the well-behaved client can still produce.
     #[track_caller]
-    fn still_serves(&mut self) {
-        let answer = self.neighbour.produce("kept", &[b"value"]).expect("the neighbour is served");
-        assert_eq!(answer, Ok(self.written));
+    fn assert_still_serving(&mut self) {
+        let response = self.neighbour.produce("kept", &[b"value"]).expect("the neighbour is served");
+        assert_eq!(response, Ok(self.written));
         self.written += 1;
     }
 
@@ -70,15 +70,15 @@ impl Victim {
         let find = FindCoordinatorRequest { key: group.to_owned(), ..Default::default() };
         until_true("the coordinator takes a commit", || {
             self.neighbour.call(&find, 2).expect("the server responds");
-            let answer = self.neighbour.call(&commit, 7).expect("the server responds");
-            answer.topics[0].partitions[0].error_code == 0
+            let response = self.neighbour.call(&commit, 7).expect("the server responds");
+            response.topics[0].partitions[0].error_code == 0
         });
     }
 
     /// Checks that no records were lost and that the node shuts down cleanly.
     #[track_caller]
-    fn ends_well(mut self) {
-        self.still_serves();
+    fn verify_and_stop(mut self) {
+        self.assert_still_serving();
         assert_eq!(self.neighbour.read_all("kept").len() as i64, self.written);
         let ended = self.node.stop();
         assert!(!ended.output.contains("panicked"), "{}", ended.output);
@@ -88,7 +88,7 @@ impl Victim {
 /// Sends bytes and waits until the node closes the connection. Returns the bytes received.
 #[track_caller]
 fn sent(address: SocketAddr, bytes: &[u8]) -> Vec<u8> {
-    let mut client = Client::to(address);
+    let mut client = Client::connect(address);
     // The node may close the connection before it has read everything.
     let _ = client.stream.write_all(bytes);
     client.read_to_end().expect("the node closes the connection")
@@ -111,28 +111,28 @@ fn frame(api: ApiKey, version: i16, body: &[u8]) -> Vec<u8> {
 }
 
 #[test]
-fn lengths_that_lie() {
+fn invalid_lengths_are_rejected() {
     let mut victim = Victim::new(Setup::new().set("socket.request.max.bytes", 1 << 20));
     for length in [i32::MIN, -1, (1 << 20) + 1, i32::MAX] {
         assert!(sent(victim.address(), &length.to_be_bytes()).is_empty(), "{length}");
-        victim.node.says(&format!("a request of {length} bytes was announced"));
-        victim.still_serves();
+        victim.node.wait_for_output(&format!("a request of {length} bytes was announced"));
+        victim.assert_still_serving();
     }
     assert!(sent(victim.address(), b"GET ").is_empty());
-    victim.node.says("the client speaks HTTP");
+    victim.node.wait_for_output("the client speaks HTTP");
     // An empty frame, and frames shorter than a header.
     for length in [0u32, 1, 7] {
         let mut bytes = length.to_be_bytes().to_vec();
         bytes.resize(4 + length as usize, 0);
         assert!(sent(victim.address(), &bytes).is_empty(), "{length}");
-        victim.still_serves();
+        victim.assert_still_serving();
     }
     // A client id and a topic longer than the frame.
     for body in [&[0x7f, 0xff][..], &[0, 0, 0, 1, 0x7f, 0xff, b'x']] {
         assert!(sent(victim.address(), &frame(ApiKey::Metadata, 0, body)).is_empty());
-        victim.still_serves();
+        victim.assert_still_serving();
     }
-    victim.ends_well();
+    victim.verify_and_stop();
 }
 
 #[test]
@@ -147,19 +147,19 @@ fn unknown_apis_and_versions() {
     };
     for (key, version) in [(-1, 0), (999, 0), (i16::MAX, 3), (0, -1), (0, 99), (1, 2), (3, 14)] {
         assert!(sent(victim.address(), &header(key, version)).is_empty(), "{key} v{version}");
-        victim.still_serves();
+        victim.assert_still_serving();
     }
     // Only ApiVersions responds to an unsupported version: in version 0, with UNSUPPORTED_VERSION.
-    let mut client = Client::to(victim.address());
+    let mut client = Client::connect(victim.address());
     client.stream.write_all(&frame(ApiKey::ApiVersions, 99, &[1, 1])).expect("the send succeeds");
-    let answer = client.receive_frame().expect("the server responds");
-    assert_eq!(&answer[..6], [0, 0, 0, 7, 0, 35]);
-    assert!(client.is_answered(), "the connection goes on");
-    victim.ends_well();
+    let response = client.receive_frame().expect("the server responds");
+    assert_eq!(&response[..6], [0, 0, 0, 7, 0, 35]);
+    assert!(client.is_responsive(), "the connection goes on");
+    victim.verify_and_stop();
 }
 
 #[test]
-fn counts_that_lie() {
+fn invalid_counts_are_rejected() {
     let mut victim = Victim::new(Setup::new());
     let before = victim.node.memory();
     let most = i32::MAX.to_be_bytes();
@@ -175,11 +175,11 @@ fn counts_that_lie() {
         (ApiKey::ApiVersions, 3, [&[2, b'x', 2, b'y', 1, 0][..], &compact].concat()),
     ] {
         assert!(sent(victim.address(), &frame(api, version, &body)).is_empty(), "{api} v{version}");
-        victim.still_serves();
+        victim.assert_still_serving();
     }
     let grown = victim.node.memory_peak().saturating_sub(before);
     assert!(grown < 32 * MEGABYTE, "{grown} bytes for frames of a few");
-    victim.ends_well();
+    victim.verify_and_stop();
 }
 
 /// Two bytes in a frame can decode to a 100-byte struct, and add as much to the response.
@@ -189,18 +189,18 @@ fn a_frame_of_many_small_things_costs_no_more_than_is_bounded() {
     let count = 40_000_000usize;
     let names = [&(count as u32).to_be_bytes()[..], &vec![0; 2 * count]].concat();
     assert!(sent(victim.address(), &frame(ApiKey::Metadata, 0, &names)).is_empty());
-    victim.still_serves();
+    victim.assert_still_serving();
     // The same, nested: one topic with as many partitions as fit.
     let count = 20_000_000usize;
     let topic = [&[0, 0, 0, 1, 0, 1, b't'][..], &(count as u32).to_be_bytes()].concat();
     let partitions = [&(-1i32).to_be_bytes()[..], &topic, &vec![0; 4 * count]].concat();
-    let mut client = Client::to(victim.address());
+    let mut client = Client::connect(victim.address());
     let _ = client.stream.write_all(&frame(ApiKey::ListOffsets, 1, &partitions));
     drop(client);
-    victim.still_serves();
+    victim.assert_still_serving();
     let peak = victim.node.memory_peak();
     assert!(peak < 600 * MEGABYTE, "{peak} bytes at most");
-    victim.ends_well();
+    victim.verify_and_stop();
 }
 
 #[test]
@@ -209,7 +209,7 @@ fn frames_that_end_too_early() {
     let whole = framed(&produce_request("kept", batch(&[b"never"])), 9, 1);
     let before = victim.node.descriptors();
     for end in (0..whole.len()).step_by(7).chain([1, 3, 4, 5]) {
-        let mut client = Client::to(victim.address());
+        let mut client = Client::connect(victim.address());
         client.stream.write_all(&whole[..end]).expect("the send succeeds");
         client.stream.shutdown(Shutdown::Write).expect("half closed");
         assert!(client.read_to_end().expect("the connection closes").is_empty());
@@ -218,13 +218,13 @@ fn frames_that_end_too_early() {
     for end in (14..whole.len()).step_by(11) {
         let mut cut = whole[..end].to_vec();
         cut[..4].copy_from_slice(&((end - 4) as u32).to_be_bytes());
-        let mut client = Client::to(victim.address());
+        let mut client = Client::connect(victim.address());
         client.stream.write_all(&cut).expect("the send succeeds");
         client.stream.shutdown(Shutdown::Write).expect("half closed");
         client.read_to_end().expect("the connection closes");
     }
     until_true("connections are closed", || victim.node.descriptors() <= before);
-    victim.ends_well();
+    victim.verify_and_stop();
 }
 
 #[test]
@@ -234,19 +234,19 @@ fn random_bytes() {
     let before = victim.node.memory();
     for round in 0..600 {
         let bytes = hostile(&mut random);
-        let mut client = Client::to(victim.address());
+        let mut client = Client::connect(victim.address());
         let _ = client.stream.write_all(&bytes);
         if random.one_in(2) {
             let _ = client.stream.shutdown(Shutdown::Write);
         }
         drop(client);
         if round % 50 == 0 {
-            victim.still_serves();
+            victim.assert_still_serving();
         }
     }
     let grown = victim.node.memory_peak().saturating_sub(before);
     assert!(grown < 128 * MEGABYTE, "{grown} bytes");
-    victim.ends_well();
+    victim.verify_and_stop();
 }
 
 /// Returns random bytes (bare, after a length prefix, or after a header), or a valid request with
@@ -314,7 +314,7 @@ fn decompression_bombs_use_bounded_memory() {
     victim.neighbour.create_topic("bombed", 1, &[("compression.type", "gzip")]);
     for kind in [CompressionType::Gzip, CompressionType::Lz4, CompressionType::Zstd] {
         let mut builder = BatchBuilder::new(BatchOptions {
-            compression: Compression::of(kind),
+            compression: Compression::new(kind),
             ..BatchOptions::default()
         });
         let value = vec![0; 1 << 20];
@@ -323,14 +323,14 @@ fn decompression_bombs_use_bounded_memory() {
         }
         let bomb = builder.build().expect("a batch").freeze();
         assert!(bomb.len() < 1_000_000, "{} bytes of {kind}", bomb.len());
-        let mut client = Client::to(victim.address());
+        let mut client = Client::connect(victim.address());
         // The batch may be rejected or accepted, as long as the node responds.
         client.call(&produce_request("bombed", bomb), 9).expect("the server responds");
-        victim.still_serves();
+        victim.assert_still_serving();
     }
     let peak = victim.node.memory_peak();
     assert!(peak < 400 * MEGABYTE, "{peak} bytes at most");
-    victim.ends_well();
+    victim.verify_and_stop();
 }
 
 /// Four request bytes can ask for kilobytes of offset metadata, or for all metadata of a topic.
@@ -364,15 +364,15 @@ fn repeated_entries_use_bounded_memory() {
         (ApiKey::DescribeGroups, 0, names.clone()),
         (ApiKey::ListOffsets, 1, [listed, [0; 12].repeat(TIMES)].concat()),
     ] {
-        let mut client = Client::to(victim.address());
+        let mut client = Client::connect(victim.address());
         let _ = client.stream.write_all(&frame(api, version, &body));
         // The node may either reject the request or deduplicate its entries.
         let _ = client.receive_frame();
-        victim.still_serves();
+        victim.assert_still_serving();
         let grown = victim.node.memory_peak().saturating_sub(before);
         assert!(grown < 250 * MEGABYTE, "{api}: {grown} bytes for a request of {}", body.len());
     }
-    victim.ends_well();
+    victim.verify_and_stop();
 }
 
 /// A request's CPU time must not grow quadratically with the number of names in it.
@@ -402,18 +402,18 @@ fn as_many_names_as_fit() {
         (ApiKey::DeleteGroups, 0, bare.clone()),
         (ApiKey::JoinGroup, 0, join),
     ] {
-        let mut client = Client::to(victim.address());
+        let mut client = Client::connect(victim.address());
         // Other tests share the cores, so the limit that matters is the one on CPU time.
         client.stream.set_read_timeout(Some(5 * WAIT_TIMEOUT)).expect("an open connection");
         let before = victim.node.cpu_time();
         client.stream.write_all(&frame(api, version, &body)).expect("the send succeeds");
-        let answer = client.receive_frame().expect("the server responds in time");
-        assert_eq!(&answer[..4], [0, 0, 0, 7], "{api}");
+        let response = client.receive_frame().expect("the server responds in time");
+        assert_eq!(&response[..4], [0, 0, 0, 7], "{api}");
         let used = victim.node.cpu_time().saturating_sub(before);
         assert!(used < WAIT_TIMEOUT, "{api} took {used:?} of CPU time");
-        victim.still_serves();
+        victim.assert_still_serving();
     }
-    victim.ends_well();
+    victim.verify_and_stop();
 }
 
 /// Neither a flood of bad requests nor very long names can fill the disk with log lines, or forge a
@@ -433,7 +433,7 @@ fn clients_cannot_flood_or_forge_log_lines() {
     });
     let dirs = [&[0, 0, 0, 1][..], &path, &TIMES.to_be_bytes()].concat();
     let moves: Vec<u8> = dirs.into_iter().chain(topics).collect();
-    let mut client = Client::to(victim.address());
+    let mut client = Client::connect(victim.address());
     client
         .stream
         .write_all(&frame(ApiKey::AlterReplicaLogDirs, 1, &moves))
@@ -446,23 +446,23 @@ fn clients_cannot_flood_or_forge_log_lines() {
         "cannot move a log",
         "(cut off)",
     ] {
-        victim.node.says(text);
+        victim.node.wait_for_output(text);
     }
     let output = victim.node.output();
     assert!(output.lines().count() < 2_500, "{} lines", output.lines().count());
     assert!(output.len() < 15 << 20, "{} bytes", output.len());
     assert!(!output.lines().any(|line| line.starts_with("2026-01-01")), "a forged line");
 
-    victim.ends_well();
+    victim.verify_and_stop();
 }
 
 /// Checks that the node reads the frames that these tests build.
 #[test]
 fn the_frames_of_these_tests_are_good() {
     let victim = Victim::new(Setup::new());
-    let mut client = Client::to(victim.address());
+    let mut client = Client::connect(victim.address());
     client.stream.write_all(&frame(ApiKey::Metadata, 0, &[0, 0, 0, 0])).expect("the send succeeds");
-    let answer = client.receive_frame().expect("the server responds");
-    assert_eq!(&answer[..4], [0, 0, 0, 7]);
-    victim.ends_well();
+    let response = client.receive_frame().expect("the server responds");
+    assert_eq!(&response[..4], [0, 0, 0, 7]);
+    victim.verify_and_stop();
 }

@@ -12,7 +12,7 @@ use ottla_wire::messages::{
     SaslHandshakeRequest,
 };
 
-use crate::connections::from;
+use crate::connections::connect_from;
 use crate::harness::client::Client;
 use crate::harness::node::{Node, Setup};
 use crate::harness::wait::WAIT_TIMEOUT;
@@ -37,8 +37,8 @@ fn start(settings: &[(&str, &str)]) -> (Setup, Node) {
 
 fn handshake(client: &mut Client, mechanism: &str) -> (i16, Vec<String>) {
     let request = SaslHandshakeRequest { mechanism: mechanism.to_owned() };
-    let answer = client.call(&request, 1).expect("the server responds");
-    (answer.error_code, answer.mechanisms)
+    let response = client.call(&request, 1).expect("the server responds");
+    (response.error_code, response.mechanisms)
 }
 
 fn authenticate(client: &mut Client, user: &str, password: &str) -> SaslAuthenticateResponse {
@@ -50,17 +50,17 @@ fn authenticate(client: &mut Client, user: &str, password: &str) -> SaslAuthenti
 #[test]
 fn clients_are_served_once_they_are_logged_in() {
     let (_setup, node) = start(&[]);
-    let mut client = Client::to(node.address);
+    let mut client = Client::connect(node.address);
     // ApiVersions is allowed before authentication.
     client.call(&ApiVersionsRequest::default(), 3).expect("the server responds");
     assert_eq!(handshake(&mut client, "PLAIN"), (0, vec!["PLAIN".to_owned()]));
     assert_eq!(authenticate(&mut client, "alice", "secret").error_code, 0);
     client.create_topic("for-alice", 1, &[]);
     // Reauthentication is not expected, so it is rejected, but the connection stays open.
-    let refused = ErrorCode::IllegalSaslState.code();
-    assert_eq!(handshake(&mut client, "PLAIN").0, refused);
-    assert_eq!(authenticate(&mut client, "alice", "secret").error_code, refused);
-    assert!(client.is_answered());
+    let error = ErrorCode::IllegalSaslState.code();
+    assert_eq!(handshake(&mut client, "PLAIN").0, error);
+    assert_eq!(authenticate(&mut client, "alice", "secret").error_code, error);
+    assert!(client.is_responsive());
     node.stop();
 }
 
@@ -68,17 +68,17 @@ fn clients_are_served_once_they_are_logged_in() {
 fn failed_logins_are_answered_late_and_end_the_connection() {
     let (_setup, node) = start(&[("connection.failed.authentication.delay.ms", "300")]);
     for (user, password) in [("alice", "wrong"), ("eve", "secret")] {
-        let mut client = Client::to(node.address);
+        let mut client = Client::connect(node.address);
         handshake(&mut client, "PLAIN");
-        let begun = Instant::now();
-        let answer = authenticate(&mut client, user, password);
-        assert!(begun.elapsed().as_millis() >= 300, "{:?}", begun.elapsed());
-        let told = "Authentication failed: Invalid username or password";
-        assert_eq!(answer.error_code, ErrorCode::SaslAuthenticationFailed.code());
-        assert_eq!(answer.error_message.as_deref(), Some(told));
+        let started_at = Instant::now();
+        let response = authenticate(&mut client, user, password);
+        assert!(started_at.elapsed().as_millis() >= 300, "{:?}", started_at.elapsed());
+        let output = "Authentication failed: Invalid username or password";
+        assert_eq!(response.error_code, ErrorCode::SaslAuthenticationFailed.code());
+        assert_eq!(response.error_message.as_deref(), Some(output));
         assert!(client.read_to_end().expect("the connection closes").is_empty());
     }
-    let mut client = Client::to(node.address);
+    let mut client = Client::connect(node.address);
     let unsupported = ErrorCode::UnsupportedSaslMechanism.code();
     assert_eq!(handshake(&mut client, "GSSAPI"), (unsupported, vec!["PLAIN".to_owned()]));
     assert!(client.read_to_end().expect("the connection closes").is_empty());
@@ -92,14 +92,14 @@ fn failed_logins_are_answered_late_and_end_the_connection() {
 #[test]
 fn nothing_else_is_answered_before_a_login() {
     let (_setup, node) = start(&[("sasl.server.max.receive.size", "1000")]);
-    let mut early = Client::to(node.address);
+    let mut early = Client::connect(node.address);
     early.send(&MetadataRequest::default(), 9).expect("the send succeeds");
-    let mut during = Client::to(node.address);
+    let mut during = Client::connect(node.address);
     handshake(&mut during, "PLAIN");
     during.send(&MetadataRequest::default(), 9).expect("the send succeeds");
-    let mut large = Client::to(node.address);
+    let mut large = Client::connect(node.address);
     large.stream.write_all(&1001_u32.to_be_bytes()).expect("the send succeeds");
-    let mut encrypted = Client::to(node.address);
+    let mut encrypted = Client::connect(node.address);
     encrypted
         .stream
         .write_all(b"\x16\x03\x01\x02\x00\x01\x00\x01\xfc\x03\x03")
@@ -113,12 +113,12 @@ fn nothing_else_is_answered_before_a_login() {
 #[test]
 fn clients_that_do_not_log_in_leave_room_for_others() {
     let (_setup, node) = start(&[]);
-    let idle: Vec<Client> = (0..300).map(|_| Client::to(node.address)).collect();
-    let mut other = from(Ipv4Addr::new(127, 9, 9, 11), node.address);
+    let idle: Vec<Client> = (0..300).map(|_| Client::connect(node.address)).collect();
+    let mut other = connect_from(Ipv4Addr::new(127, 9, 9, 11), node.address);
     assert_eq!(handshake(&mut other, "PLAIN").0, 0);
     assert_eq!(authenticate(&mut other, "alice", "secret").error_code, 0);
     // The idle connections have used up the limit for their IP address.
-    let mut waiting = Client::to(node.address);
+    let mut waiting = Client::connect(node.address);
     waiting.send(&ApiVersionsRequest::default(), 0).expect("the send succeeds");
     waiting.stream.set_read_timeout(Some(Duration::from_millis(300))).expect("a timeout");
     assert!(waiting.receive::<ApiVersionsRequest>(0).is_err(), "answered over the limit");
@@ -131,22 +131,22 @@ fn clients_that_do_not_log_in_leave_room_for_others() {
 #[test]
 fn sessions_end_unless_they_are_renewed_by_the_same_user() {
     let (_setup, node) = start(&[("connections.max.reauth.ms", "5000")]);
-    let mut client = Client::to(node.address);
+    let mut client = Client::connect(node.address);
     handshake(&mut client, "PLAIN");
     assert_eq!(authenticate(&mut client, "alice", "secret").session_lifetime_ms, 5000);
     assert_eq!(handshake(&mut client, "PLAIN").0, 0);
     assert_eq!(authenticate(&mut client, "alice", "secret").error_code, 0);
-    assert!(client.is_answered());
-    let mut other = Client::to(node.address);
+    assert!(client.is_responsive());
+    let mut other = Client::connect(node.address);
     handshake(&mut other, "PLAIN");
     authenticate(&mut other, "alice", "secret");
     handshake(&mut other, "PLAIN");
-    let refused = authenticate(&mut other, "bob", "secret").error_message;
-    let told = "Cannot change principals during re-authentication from User.alice: User.bob";
-    assert_eq!(refused.as_deref(), Some(told));
+    let error = authenticate(&mut other, "bob", "secret").error_message;
+    let output = "Cannot change principals during re-authentication from User.alice: User.bob";
+    assert_eq!(error.as_deref(), Some(output));
     assert!(other.read_to_end().expect("the connection closes").is_empty());
     // After the session expires, the next request closes the connection.
-    crate::harness::wait::until_true("the session ends", || !client.is_answered());
+    crate::harness::wait::until_true("the session ends", || !client.is_responsive());
     node.stop();
 }
 
@@ -155,7 +155,7 @@ fn listeners_that_take_unsigned_tokens_say_so() {
     let key = "listener.name.sasl_plaintext.oauthbearer.sasl.jaas.config";
     let module = "org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule required;";
     let (_setup, node) = start(&[("sasl.enabled.mechanisms", "OAUTHBEARER"), (key, module)]);
-    node.says("listener sasl_plaintext accepts unsigned tokens");
+    node.wait_for_output("listener sasl_plaintext accepts unsigned tokens");
 }
 
 /// Returns a producer that authenticates as alice.
@@ -176,8 +176,8 @@ fn producer(address: std::net::SocketAddr, password: &str) -> Producer {
 #[tokio::test(flavor = "multi_thread")]
 async fn producers_keep_their_records_while_a_password_is_being_changed() {
     let (mut setup, node) = start(&[]);
-    let refused = producer(node.address, "wrong").send(ProducerRecord::new("t", "x")).await;
-    assert!(refused.is_err(), "it was never let in");
+    let error = producer(node.address, "wrong").send(ProducerRecord::new("t", "x")).await;
+    assert!(error.is_err(), "it was never let in");
     let running = producer(node.address, "secret");
     let written =
         running.send(ProducerRecord::new("t", "one")).await.expect("the record is queued").await;
@@ -188,7 +188,7 @@ async fn producers_keep_their_records_while_a_password_is_being_changed() {
     setup.change(key, USERS.replace("user_alice=\"secret\"", "user_alice=\"new\""));
     let node = setup.start();
     let kept = running.send(ProducerRecord::new("t", "two")).await.expect("the record is queued");
-    node.says("Failed authentication");
+    node.wait_for_output("Failed authentication");
     node.stop();
 
     setup.change(key, USERS);

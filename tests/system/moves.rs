@@ -30,7 +30,7 @@ struct Disks {
 impl Disks {
     fn new() -> Disks {
         let setup = Setup::new();
-        let paths = ["a", "b"].map(|name| setup.folder().join(name));
+        let paths = ["a", "b"].map(|name| setup.directory().join(name));
         let listed = format!("{},{}", paths[0].display(), paths[1].display());
         let setup = setup
             .set("log.dirs", listed)
@@ -44,12 +44,12 @@ impl Disks {
     }
 
     /// Returns the index of the disk that has the log.
-    fn place(&self, topic: &str) -> usize {
+    fn disk_index(&self, topic: &str) -> usize {
         let log = format!("{topic}-0");
-        let places: Vec<usize> =
+        let placements: Vec<usize> =
             (0..2).filter(|disk| self.paths[*disk].join(&log).is_dir()).collect();
-        assert_eq!(places.len(), 1, "{places:?}");
-        places[0]
+        assert_eq!(placements.len(), 1, "{placements:?}");
+        placements[0]
     }
 }
 
@@ -98,7 +98,7 @@ fn described(client: &mut Client, topic: &str) -> Vec<(String, DescribeLogDirsPa
 }
 
 /// Waits until the broker no longer reports a future replica.
-fn moved(client: &mut Client, topic: &str, to: &Path) {
+fn wait_until_moved(client: &mut Client, topic: &str, to: &Path) {
     until("the log has moved", || {
         let found = described(client, topic);
         let [(path, partition)] = found.as_slice() else { return None };
@@ -124,7 +124,7 @@ fn fill(client: &mut Client, topic: &str, count: usize) {
 }
 
 #[track_caller]
-fn holds_all(client: &mut Client, topic: &str, count: usize) {
+fn assert_has_records(client: &mut Client, topic: &str, count: usize) {
     // After a crash, a log of this size is recovered in the background while the node is already
     // serving requests.
     until("the log is open", || {
@@ -143,7 +143,7 @@ fn a_log_moves_there_and_back_while_it_is_written_and_read() {
 }
 
 #[test]
-fn a_log_moves_from_journal_to_journal() {
+fn a_log_moves_between_wals() {
     let disks = Disks::new();
     let setup = disks.setup.set("ottla.durability", "fsync");
     moves_under_load(&Disks { setup, paths: disks.paths });
@@ -151,14 +151,14 @@ fn a_log_moves_from_journal_to_journal() {
 
 fn moves_under_load(disks: &Disks) {
     let node = disks.setup.start();
-    let mut client = Client::to(node.address);
+    let mut client = Client::connect(node.address);
     client.create_topic("moved", 1, &[("segment.bytes", "1048576")]);
     fill(&mut client, "moved", 50);
-    let is_over = Arc::new(AtomicBool::new(false));
+    let should_stop = Arc::new(AtomicBool::new(false));
     let address = node.address;
-    let flag = Arc::clone(&is_over);
+    let flag = Arc::clone(&should_stop);
     let writer = std::thread::spawn(move || {
-        let mut client = Client::to(address);
+        let mut client = Client::connect(address);
         let mut count = 50;
         while !flag.load(Ordering::Acquire) {
             let value = format!("{count} while it moves");
@@ -169,80 +169,80 @@ fn moves_under_load(disks: &Disks) {
         count as usize
     });
     let reader = {
-        let flag = Arc::clone(&is_over);
+        let flag = Arc::clone(&should_stop);
         std::thread::spawn(move || {
-            let mut client = Client::to(address);
+            let mut client = Client::connect(address);
             while !flag.load(Ordering::Acquire) {
                 assert!(client.read_all("moved").len() >= 50);
             }
         })
     };
     for round in 0..6 {
-        let to = &disks.paths[1 - disks.place("moved")];
+        let to = &disks.paths[1 - disks.disk_index("moved")];
         assert_eq!(move_to(&mut client, "moved", to), 0, "round {round}");
-        moved(&mut client, "moved", to);
+        wait_until_moved(&mut client, "moved", to);
     }
-    is_over.store(true, Ordering::Release);
+    should_stop.store(true, Ordering::Release);
     let count = writer.join().expect("the writer did not panic");
     reader.join().expect("the reader did not panic");
-    holds_all(&mut client, "moved", count);
+    assert_has_records(&mut client, "moved", count);
     assert!((0..2).any(|disk| disks.holds(disk, |name| name.ends_with("-delete"))));
     node.kill();
     let node = disks.setup.start();
-    let mut client = Client::to(node.address);
-    holds_all(&mut client, "moved", count);
+    let mut client = Client::connect(node.address);
+    assert_has_records(&mut client, "moved", count);
     let ended = node.stop();
     assert!(!ended.output.contains("panicked"), "{}", ended.output);
 }
 
 #[test]
-fn a_move_outlives_stops_and_crashes() {
+fn a_move_survives_stops_and_crashes() {
     let disks = Disks::new();
     let setup = disks.setup;
     // Slow enough to be interrupted.
     let slow = setup.set("replica.alter.log.dirs.io.max.bytes.per.second", 1_000_000);
     let disks = Disks { setup: slow, paths: disks.paths };
     let node = disks.setup.start();
-    let mut client = Client::to(node.address);
+    let mut client = Client::connect(node.address);
     client.create_topic("moved", 1, &[("segment.bytes", "1048576")]);
     fill(&mut client, "moved", 60);
-    let from = disks.place("moved");
+    let from = disks.disk_index("moved");
     let to = disks.paths[1 - from].clone();
     assert_eq!(move_to(&mut client, "moved", &to), 0);
     until("the future replica is reported", || {
         let found = described(&mut client, "moved");
         let copy = found.iter().find(|(_, each)| each.is_future_key)?;
-        let is_begun = copy.1.partition_size > 0 && copy.1.offset_lag > 0;
-        (found.len() == 2 && copy.0 == to.display().to_string() && is_begun).then_some(())
+        let has_started = copy.1.partition_size > 0 && copy.1.offset_lag > 0;
+        (found.len() == 2 && copy.0 == to.display().to_string() && has_started).then_some(())
     });
     node.kill();
     assert!(disks.holds(1 - from, is_copy));
     let node = disks.setup.start();
-    let mut client = Client::to(node.address);
+    let mut client = Client::connect(node.address);
     until("the move resumes", || (described(&mut client, "moved").len() == 2).then_some(()));
     node.stop();
     assert!(disks.holds(1 - from, is_copy));
     let fast = disks.setup.set("replica.alter.log.dirs.io.max.bytes.per.second", i64::MAX);
     let disks = Disks { setup: fast, paths: disks.paths };
     let node = disks.setup.start();
-    let mut client = Client::to(node.address);
-    moved(&mut client, "moved", &to);
-    holds_all(&mut client, "moved", 60);
-    assert_eq!(disks.place("moved"), 1 - from);
+    let mut client = Client::connect(node.address);
+    wait_until_moved(&mut client, "moved", &to);
+    assert_has_records(&mut client, "moved", 60);
+    assert_eq!(disks.disk_index("moved"), 1 - from);
     let ended = node.stop();
     assert!(!ended.output.contains("panicked"), "{}", ended.output);
 }
 
 #[test]
-fn a_move_ends_with_its_topic_or_with_another_wish() {
+fn move_is_cancelled_by_topic_deletion_or_another_request() {
     let disks = Disks::new();
     let setup = disks.setup.set("replica.alter.log.dirs.io.max.bytes.per.second", 100_000);
     let disks = Disks { setup: setup.set("file.delete.delay.ms", 0), paths: disks.paths };
     let node = disks.setup.start();
-    let mut client = Client::to(node.address);
+    let mut client = Client::connect(node.address);
     client.create_topic("moved", 1, &[]);
     fill(&mut client, "moved", 30);
-    let from = disks.place("moved");
+    let from = disks.disk_index("moved");
     let here = disks.paths[from].clone();
     let there = disks.paths[1 - from].clone();
     assert_eq!(move_to(&mut client, "moved", &here), 0, "it is there");
@@ -264,7 +264,7 @@ fn a_move_ends_with_its_topic_or_with_another_wish() {
     });
     client.create_topic("moved", 1, &[]);
     fill(&mut client, "moved", 1);
-    holds_all(&mut client, "moved", 1);
+    assert_has_records(&mut client, "moved", 1);
     node.stop();
 }
 
@@ -272,19 +272,19 @@ fn a_move_ends_with_its_topic_or_with_another_wish() {
 fn a_failing_destination_leaves_the_log_where_it_is() {
     let disks = Disks::new();
     let setup = disks.setup.set("replica.alter.log.dirs.io.max.bytes.per.second", 100_000);
-    let metadata = setup.folder().join("metadata").display().to_string();
+    let metadata = setup.directory().join("metadata").display().to_string();
     let disks = Disks { setup: setup.set("metadata.log.dir", metadata), paths: disks.paths };
     let node = disks.setup.start();
-    let mut client = Client::to(node.address);
+    let mut client = Client::connect(node.address);
     client.create_topic("moved", 1, &[]);
     fill(&mut client, "moved", 30);
-    let from = disks.place("moved");
+    let from = disks.disk_index("moved");
     let there = disks.paths[1 - from].clone();
     assert_eq!(move_to(&mut client, "moved", &there), 0);
     fs::rename(&there, there.with_extension("away")).expect("renamed");
     fs::write(&there, "no directory").expect("the directory is writable");
     until("the copy is given up", || (described(&mut client, "moved").len() == 1).then_some(()));
-    holds_all(&mut client, "moved", 30);
+    assert_has_records(&mut client, "moved", 30);
     assert_eq!(move_to(&mut client, "moved", &there), KAFKA_STORAGE_ERROR);
     let here = disks.paths[from].clone();
     assert_eq!(move_to(&mut client, "moved", &here), 0, "where it is");
@@ -295,21 +295,21 @@ fn a_failing_destination_leaves_the_log_where_it_is() {
     let fast = disks.setup.set("replica.alter.log.dirs.io.max.bytes.per.second", i64::MAX);
     let disks = Disks { setup: fast, paths: disks.paths };
     let node = disks.setup.start();
-    let mut client = Client::to(node.address);
-    moved(&mut client, "moved", &there);
-    holds_all(&mut client, "moved", 30);
+    let mut client = Client::connect(node.address);
+    wait_until_moved(&mut client, "moved", &there);
+    assert_has_records(&mut client, "moved", 30);
     node.stop();
 }
 
 #[test]
-fn a_wish_counts_before_the_log_is_there() {
+fn requested_directory_applies_to_a_log_created_later() {
     const LOG_DIR_NOT_FOUND: i16 = 57;
     const UNKNOWN_TOPIC_OR_PARTITION: i16 = 3;
     const INVALID_TOPIC: i16 = 17;
     let disks = Disks::new();
     let node = disks.setup.start();
-    let mut client = Client::to(node.address);
-    let nowhere = disks.setup.folder().join("nowhere");
+    let mut client = Client::connect(node.address);
+    let nowhere = disks.setup.directory().join("nowhere");
     assert_eq!(move_to(&mut client, "wished", &nowhere), LOG_DIR_NOT_FOUND);
     assert_eq!(move_to(&mut client, &"t".repeat(249), &disks.paths[1]), INVALID_TOPIC);
     for topic in ["wished", "also"] {
@@ -317,9 +317,9 @@ fn a_wish_counts_before_the_log_is_there() {
     }
     for topic in ["wished", "also"] {
         client.create_topic(topic, 1, &[]);
-        assert_eq!(disks.place(topic), 1, "{topic}");
+        assert_eq!(disks.disk_index(topic), 1, "{topic}");
     }
     client.create_topic("any", 1, &[]);
-    assert_eq!(disks.place("any"), 0);
+    assert_eq!(disks.disk_index("any"), 0);
     node.stop();
 }

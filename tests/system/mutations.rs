@@ -52,7 +52,7 @@ fn spoiled_requests_of_every_api() {
     let mut random = Random::new();
     let setup = Setup::new().set("group.initial.rebalance.delay.ms", 0);
     let node = setup.start();
-    let mut neighbour = Client::to(node.address);
+    let mut neighbour = Client::connect(node.address);
     neighbour.create_topic("kept", 1, &[]);
     neighbour.create_topic("prey", 2, &[]);
     let frames = valid_frames(&mut neighbour, &mut random);
@@ -68,15 +68,15 @@ fn spoiled_requests_of_every_api() {
             }
         }
         if sent % 500 < FRAMES_PER_CONNECTION {
-            let answer = neighbour.produce("kept", &[b"value"]).expect("the neighbour is served");
-            assert_eq!(answer, Ok(written), "after {sent} frames");
+            let response = neighbour.produce("kept", &[b"value"]).expect("the neighbour is served");
+            assert_eq!(response, Ok(written), "after {sent} frames");
             written += 1;
         }
     }
-    ends_well(node, neighbour, written);
+    verify_and_stop(node, neighbour, written);
 }
 
-fn ends_well(node: Node, mut neighbour: Client, written: i64) {
+fn verify_and_stop(node: Node, mut neighbour: Client, written: i64) {
     assert_eq!(neighbour.read_all("kept").len() as i64, written);
     let peak = node.memory_peak();
     assert!(peak < MEMORY_BYTES_MAX, "{peak} bytes");
@@ -90,7 +90,7 @@ struct Target(Client);
 
 impl Target {
     fn to(address: SocketAddr) -> Target {
-        let target = Client::to(address);
+        let target = Client::connect(address);
         let wait = Some(Duration::from_millis(5));
         target.stream.set_read_timeout(wait).expect("a socket");
         Target(target)
@@ -102,8 +102,8 @@ impl Target {
         if self.0.stream.write_all(frame).is_err() {
             return false;
         }
-        let mut answer = [0; 1 << 12];
-        match self.0.stream.read(&mut answer) {
+        let mut response = [0; 1 << 12];
+        match self.0.stream.read(&mut response) {
             Ok(bytes) => bytes > 0,
             Err(error) => matches!(error.kind(), ErrorKind::Interrupted),
         }

@@ -7,20 +7,20 @@ use std::net::SocketAddrV4;
 use std::path::Path;
 
 use crate::harness::cluster::{Cluster, Voters};
-use crate::harness::node::own_host;
-use crate::harness::part::Part;
+use crate::harness::node::unique_host;
+use crate::harness::part::Service;
 
 /// Number of attempts, because a single attempt may not hit the race.
 const ATTEMPTS: usize = 3;
 
-fn worker(folder: &Path, servers: &str, group: &str) -> Part {
+fn worker(directory: &Path, servers: &str, group: &str) -> Service {
     let settings = format!(
         "bootstrap.servers={servers}\ngroup.id={group}\nconfig.storage.topic={group}-configs\n\
          offset.storage.topic={group}-offsets\nstatus.storage.topic={group}-status\n\
          key.converter=org.apache.kafka.connect.storage.StringConverter\n\
          value.converter=org.apache.kafka.connect.storage.StringConverter\n"
     );
-    Part::connect(&folder.join(group), SocketAddrV4::new(own_host(), 8083), &settings)
+    Service::connect(&directory.join(group), SocketAddrV4::new(unique_host(), 8083), &settings)
 }
 
 #[test]
@@ -28,7 +28,7 @@ fn first_start_of_connect_workers_succeeds() {
     let cluster = Cluster::start(3, Voters::Configured, "");
     for attempt in 0..ATTEMPTS {
         let group = format!("group-{attempt}");
-        let mut worker = worker(cluster.setup(1).folder(), &cluster.bootstrap(), &group);
+        let mut worker = worker(cluster.setup(1).directory(), &cluster.bootstrap(), &group);
         worker.start();
         worker.process.stop();
     }
@@ -43,8 +43,8 @@ fn registries_that_start_together_share_their_new_topic() {
                 "kafkastore.bootstrap.servers={}\nkafkastore.topic=schemas-{attempt}\n",
                 cluster.bootstrap()
             );
-            let folder = cluster.setup(id).folder().join(format!("registry-{attempt}"));
-            Part::registry(&folder, SocketAddrV4::new(own_host(), 8081), &settings)
+            let directory = cluster.setup(id).directory().join(format!("registry-{attempt}"));
+            Service::registry(&directory, SocketAddrV4::new(unique_host(), 8081), &settings)
         };
         let mut registries = [1, 2, 3].map(registry);
         std::thread::scope(|scope| {
@@ -59,8 +59,8 @@ fn registries_that_start_together_share_their_new_topic() {
 fn new_streams_are_read_at_once() {
     let cluster = Cluster::start(3, Voters::Configured, "");
     let settings = format!("bootstrap.servers={}\n", cluster.bootstrap());
-    let folder = cluster.setup(1).folder().join("sql");
-    let mut sql = Part::sql(&folder, SocketAddrV4::new(own_host(), 8088), &settings);
+    let directory = cluster.setup(1).directory().join("sql");
+    let mut sql = Service::sql(&directory, SocketAddrV4::new(unique_host(), 8088), &settings);
     sql.start();
     for attempt in 0..5 {
         let statements = format!(

@@ -11,7 +11,7 @@ use ottla_wire::messages::{
     MetadataRequest,
 };
 
-use crate::connections::from;
+use crate::connections::connect_from;
 use crate::harness::client::Client;
 use crate::harness::cluster::{Cluster, Voters};
 use crate::harness::node::Setup;
@@ -52,7 +52,7 @@ fn create_acls(client: &mut Client, creations: Vec<AclCreation>) {
 
 /// Adds a second partition to a topic, and returns the error code.
 #[track_caller]
-fn enlarge(client: &mut Client, topic: &str) -> i16 {
+fn add_partition(client: &mut Client, topic: &str) -> i16 {
     let topic = CreatePartitionsTopic {
         name: topic.to_owned(),
         count: 2,
@@ -89,41 +89,41 @@ fn topics_seen_by(client: &mut Client) -> Vec<String> {
 }
 
 #[test]
-fn acls_hold_for_hosts_and_outlive_a_restart() {
-    const REFUSED: i16 = ErrorCode::TopicAuthorizationFailed.code();
+fn acls_hold_for_hosts_and_survive_a_restart() {
+    const DENIED: i16 = ErrorCode::TopicAuthorizationFailed.code();
     let favoured = Ipv4Addr::new(127, 9, 9, 7);
     let setup = Setup::new()
         .set("authorizer.class.name", AUTHORIZER)
         .set("allow.everyone.if.no.acl.found", true);
     let node = setup.start();
-    let mut other = Client::to(node.address);
+    let mut other = Client::connect(node.address);
     other.create_topic("orders", 1, &[]);
     other.create_topic("notes", 1, &[]);
     assert_eq!(other.produce("orders", &[b"first"]).expect("the server responds"), Ok(0));
 
     // `READ` includes `DESCRIBE`.
     create_acls(&mut other, vec![entry("orders", &favoured.to_string(), READ, ALLOW)]);
-    assert_eq!(other.produce("orders", &[b"second"]).expect("the server responds"), Err(REFUSED));
-    assert_eq!(other.fetch("orders", 0).expect("the server responds"), Err(REFUSED));
+    assert_eq!(other.produce("orders", &[b"second"]).expect("the server responds"), Err(DENIED));
+    assert_eq!(other.fetch("orders", 0).expect("the server responds"), Err(DENIED));
     assert_eq!(topics_seen_by(&mut other), ["notes"]);
     assert_eq!(other.produce("notes", &[b"first"]).expect("the server responds"), Ok(0));
-    node.says(
+    node.wait_for_output(
         "Principal = User:ANONYMOUS is Denied operation = WRITE from host = 127.0.0.1 on resource = \
          Topic:LITERAL:orders for request = Produce with resourceRefCount = 1 based on rule DefaultDeny",
     );
     node.stop();
 
     let node = setup.start();
-    let mut reader = from(favoured, node.address);
+    let mut reader = connect_from(favoured, node.address);
     until_true("the log is open", || {
         reader.fetch("orders", 0).expect("the server responds").is_ok()
     });
     let values = reader.fetch("orders", 0).expect("the server responds").expect("allowed");
     assert_eq!(values, [&b"first"[..]]);
-    assert_eq!(reader.produce("orders", &[b"second"]).expect("the server responds"), Err(REFUSED));
+    assert_eq!(reader.produce("orders", &[b"second"]).expect("the server responds"), Err(DENIED));
     assert_eq!(topics_seen_by(&mut reader), ["notes", "orders"]);
 
-    let mut other = Client::to(node.address);
+    let mut other = Client::connect(node.address);
     let described = other.call(&every_acl(), 3).expect("the server responds");
     let acls = described.resources.iter().flat_map(|resource| &resource.acls);
     let hosts: Vec<&str> = acls.map(|acl| acl.host.as_str()).collect();
@@ -149,14 +149,14 @@ fn acls_hold_for_hosts_and_outlive_a_restart() {
 fn without_acls_super_users_alone_may_do_anything() {
     let setup = Setup::new().set("authorizer.class.name", AUTHORIZER);
     let node = setup.start();
-    let mut client = Client::to(node.address);
-    assert!(client.is_answered());
+    let mut client = Client::connect(node.address);
+    assert!(client.is_responsive());
     assert_eq!(client.try_create_topic("orders").ok(), Some(false));
     node.stop();
 
     let setup = setup.set("super.users", "User:admin;User:ANONYMOUS");
     let node = setup.start();
-    let mut client = Client::to(node.address);
+    let mut client = Client::connect(node.address);
     client.create_topic("orders", 1, &[]);
     assert_eq!(client.produce("orders", &[b"first"]).expect("the server responds"), Ok(0));
     node.stop();
@@ -185,8 +185,8 @@ fn cluster_with_super_nodes() -> Cluster {
 }
 
 #[test]
-fn controllers_judge_the_clients_of_every_broker() {
-    const REFUSED: i16 = ErrorCode::TopicAuthorizationFailed.code();
+fn controllers_authorize_forwarded_requests() {
+    const DENIED: i16 = ErrorCode::TopicAuthorizationFailed.code();
     let suspect = Ipv4Addr::new(127, 9, 9, 7);
     let mut cluster = cluster_with_super_nodes();
     let mut client = cluster.client(1);
@@ -198,14 +198,14 @@ fn controllers_judge_the_clients_of_every_broker() {
     }
     // At most one of the brokers is on the same node as the active controller.
     for (topic, (id, address)) in topics.iter().zip((1..).zip(cluster.addresses())) {
-        assert_eq!(enlarge(&mut from(suspect, address), topic), REFUSED, "by broker {id}");
+        assert_eq!(add_partition(&mut connect_from(suspect, address), topic), DENIED, "by broker {id}");
     }
     // A restarted node loads the ACLs.
     let address = cluster.addresses()[2];
     cluster.stop(3);
     cluster.restart(3);
-    assert_eq!(enlarge(&mut from(suspect, address), "third"), REFUSED);
+    assert_eq!(add_partition(&mut connect_from(suspect, address), "third"), DENIED);
     for (topic, id) in topics.iter().zip(1..) {
-        assert_eq!(enlarge(&mut cluster.client(id), topic), 0, "by broker {id}");
+        assert_eq!(add_partition(&mut cluster.client(id), topic), 0, "by broker {id}");
     }
 }

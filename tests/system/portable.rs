@@ -33,8 +33,8 @@ fn records_survive_a_kill_and_the_stop_command_finds_the_node() {
         .set("ottla.durability", "fsync")
         .set("ottla.journal.file.bytes", 4 << 20);
     let node = setup.start();
-    node.says(STARTUP_LINE);
-    let mut client = Client::to(node.address);
+    node.wait_for_output(STARTUP_LINE);
+    let mut client = Client::connect(node.address);
     client.create_topic(TOPIC, 1, &[("preallocate", "true"), ("segment.bytes", "2097152")]);
     let values = values();
     produce(&mut client, &values);
@@ -42,8 +42,8 @@ fn records_survive_a_kill_and_the_stop_command_finds_the_node() {
     node.kill();
 
     let node = setup.start();
-    node.says(STARTUP_LINE);
-    let mut client = Client::to(node.address);
+    node.wait_for_output(STARTUP_LINE);
+    let mut client = Client::connect(node.address);
     assert!(client.read_all(TOPIC) == values, "the records differ after the kill");
     produce(&mut client, &values);
     let twice = [values.clone(), values].concat();
@@ -66,12 +66,12 @@ fn records_survive_a_kill_and_the_stop_command_finds_the_node() {
 fn ignored_hangup_stays_ignored() {
     let setup = Setup::new().shell(&format!("{PORTABLE}; trap '' HUP"));
     let node = setup.start();
-    node.says(STARTUP_LINE);
+    node.wait_for_output(STARTUP_LINE);
     node.signal(Signal::HUP);
     // SIGUSR1 is handled after SIGHUP, so its log line shows that the node survived both signals.
     node.signal(Signal::USR1);
-    node.says("signal ignored signal=\"SIGUSR1\"");
-    assert!(Client::to(node.address).is_answered());
+    node.wait_for_output("signal ignored signal=\"SIGUSR1\"");
+    assert!(Client::connect(node.address).is_responsive());
     node.stop();
 }
 

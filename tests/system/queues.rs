@@ -26,7 +26,7 @@ use crate::harness::records::{self, at, text};
 use crate::harness::wait::WAIT_TIMEOUT;
 
 const TOPIC: &str = "jobs";
-const LETTERS: &str = "dlq.jobs";
+const DEAD_LETTERS: &str = "dlq.jobs";
 const GROUP: &str = "workers";
 const JOBS: usize = 120;
 const KEYS: usize = 6;
@@ -57,14 +57,14 @@ async fn member(servers: &str, settings: &[(&str, &str)]) -> ShareConsumer {
 async fn cluster_with_jobs() -> Cluster {
     let cluster = Cluster::start(3, Voters::Configured, SETTINGS);
     let allowed = [("errors.deadletterqueue.group.enable", "true")];
-    for (topic, configs, leader) in [(TOPIC, &[][..], 2), (LETTERS, &allowed, 3)] {
+    for (topic, configs, leader) in [(TOPIC, &[][..], 2), (DEAD_LETTERS, &allowed, 3)] {
         cluster.client(1).create_replicated(topic, 1, 3, configs);
-        cluster.in_sync(topic, 0, 3);
-        cluster.lead(topic, leader);
+        cluster.wait_for_isr_size(topic, 0, 3);
+        cluster.move_leadership(topic, leader);
     }
     let configs = format!(
         "share.auto.offset.reset=earliest,share.ordering=key,share.record.lock.duration.ms=10000,\
-         errors.deadletterqueue.topic.name={LETTERS}"
+         errors.deadletterqueue.topic.name={DEAD_LETTERS}"
     );
     cluster.tool("configs", &["--group", GROUP, "--alter", "--add-config", &configs]);
     let jobs = (0..JOBS).map(|job| {
@@ -77,14 +77,14 @@ async fn cluster_with_jobs() -> Cluster {
 
 /// Returns the source offsets of the dead-letter records.
 async fn dead_letters(cluster: &Cluster) -> BTreeSet<usize> {
-    let letters = records::read(&at(&cluster.bootstrap()), LETTERS).await;
-    let headers = letters.iter().flat_map(|letter| &letter.headers);
+    let dead_letters = records::read(&at(&cluster.bootstrap()), DEAD_LETTERS).await;
+    let headers = dead_letters.iter().flat_map(|dead_letter| &dead_letter.headers);
     let offsets = headers.filter(|header| header.key == "__dlq.errors.offset");
     offsets.map(|header| text(header.value.as_ref()).parse().expect("an offset")).collect()
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn order_and_dead_letters_outlast_a_leader_and_letters_go_back_once() {
+async fn order_and_dead_letters_survive_a_leader_and_letters_go_back_once() {
     let mut cluster = cluster_with_jobs().await;
     let mut member = member(&cluster.bootstrap(), &[]).await;
     let bad: BTreeSet<usize> = (0..JOBS).filter(|job| is_bad(*job)).collect();
@@ -92,9 +92,9 @@ async fn order_and_dead_letters_outlast_a_leader_and_letters_go_back_once() {
     let mut last: BTreeMap<usize, usize> = BTreeMap::new();
     let mut seen = BTreeSet::new();
     let mut is_killed = false;
-    let begun = Instant::now();
+    let started_at = Instant::now();
     while seen.len() < JOBS || dead_letters(&cluster).await != bad {
-        assert!(begun.elapsed() < 2 * WAIT_TIMEOUT, "only these jobs have come: {seen:?}");
+        assert!(started_at.elapsed() < 2 * WAIT_TIMEOUT, "only these jobs have come: {seen:?}");
         let records = member.poll(Duration::from_millis(100)).await.expect("the poll succeeds");
         let keys: BTreeSet<_> = records.iter().map(|record| record.key.clone()).collect();
         assert_eq!(keys.len(), records.len(), "a key has one record out");

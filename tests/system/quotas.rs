@@ -36,14 +36,14 @@ fn set(client: &mut Client, entity: (&str, Option<&str>), key: &str, value: f64)
 /// transferred. A throttled client sends one burst per quota window, so a shorter measurement would
 /// be inaccurate.
 fn rate(mut call: impl FnMut() -> usize) -> f64 {
-    let begun = Instant::now();
+    let started_at = Instant::now();
     let settled = Duration::from_secs(2);
     let total = Duration::from_secs(11);
     let mut bytes = 0;
     let mut from = None;
-    while begun.elapsed() < total {
+    while started_at.elapsed() < total {
         let moved = call();
-        if begun.elapsed() < settled {
+        if started_at.elapsed() < settled {
             continue;
         }
         match from {
@@ -60,7 +60,7 @@ fn clients_that_ignore_their_delays_keep_to_their_rates() {
     // Use few quota windows, so that they fill up quickly.
     let setup = Setup::new().set("quota.window.num", 2);
     let node = setup.start();
-    let mut client = Client::to(node.address);
+    let mut client = Client::connect(node.address);
     client.create_topic("written", 1, &[]);
     client.create_topic("read", 1, &[]);
     let value = [b'x'; 5_000];
@@ -72,8 +72,8 @@ fn clients_that_ignore_their_delays_keep_to_their_rates() {
     }
     set(&mut client, ("client-id", Some("system")), "producer_byte_rate", QUOTA);
     set(&mut client, ("client-id", Some("system")), "consumer_byte_rate", QUOTA);
-    let mut producer = Client::to(node.address);
-    let mut consumer = Client::to(node.address);
+    let mut producer = Client::connect(node.address);
+    let mut consumer = Client::connect(node.address);
     let writing = thread::spawn(move || {
         let request = produce_request("written", batch(&[&value, &value]));
         rate(|| {
@@ -102,7 +102,7 @@ fn clients_that_ignore_their_delays_keep_to_their_rates() {
 fn partitions_and_connections_have_quotas() {
     let setup = Setup::new().set("controller.quota.window.num", 2).set("quota.window.num", 3);
     let node = setup.start();
-    let mut client = Client::to(node.address);
+    let mut client = Client::connect(node.address);
     set(&mut client, ("user", None), "controller_mutation_rate", 1.0);
     assert_eq!(create(&mut client, "a", 5, 7), (0, 0));
     let (code, delay_ms) = create(&mut client, "b", 1, 7);
@@ -111,9 +111,9 @@ fn partitions_and_connections_have_quotas() {
 
     // Existing connections stay open.
     set(&mut client, ("ip", Some("127.0.0.1")), "connection_creation_rate", 1.0);
-    let refused = || -> io::Result<bool> { Ok(!Client::open(node.address)?.is_answered()) };
-    until_true("a connection is refused", || refused().expect("the write is accepted"));
-    until_true("another one is served later", || !refused().expect("the write is accepted"));
+    let is_rejected = || -> io::Result<bool> { Ok(!Client::open(node.address)?.is_responsive()) };
+    until_true("a connection is refused", || is_rejected().expect("the write is accepted"));
+    until_true("another one is served later", || !is_rejected().expect("the write is accepted"));
     node.stop();
 }
 
@@ -145,10 +145,10 @@ fn partitions_of_a_client_are_counted_for_the_whole_cluster() {
 }
 
 #[test]
-fn credentials_and_quotas_outlive_the_node() {
+fn credentials_and_quotas_survive_the_node() {
     let setup = Setup::new();
     let node = setup.start();
-    let mut client = Client::to(node.address);
+    let mut client = Client::connect(node.address);
     let upsertion = ScramCredentialUpsertion {
         name: "alice".to_owned(),
         mechanism: 2,
@@ -174,6 +174,6 @@ fn credentials_and_quotas_outlive_the_node() {
     check(&mut client);
     node.stop();
     let node = setup.start();
-    check(&mut Client::to(node.address));
+    check(&mut Client::connect(node.address));
     node.stop();
 }

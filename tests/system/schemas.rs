@@ -15,8 +15,8 @@ use rustix::process::Signal;
 use serde_json::Value;
 use tokio::runtime::Runtime;
 
-use crate::harness::node::{Node, Setup, own_host};
-use crate::harness::part::Part;
+use crate::harness::node::{Node, Setup, unique_host};
+use crate::harness::part::Service;
 use crate::harness::tools::Tools;
 use crate::harness::wait::{until, until_true};
 
@@ -53,7 +53,7 @@ const CHANGES: [(&str, &str, &str); 15] = [
 ];
 
 /// Queries that cover all state that must survive.
-const QUESTIONS: [&str; 8] = [
+const QUERIES: [&str; 8] = [
     "/schemas?deleted=true&subjectPrefix=kept",
     "/schemas?deleted=true&subjectPrefix=:.eu:",
     "/subjects?deletedOnly=true&subjectPrefix=kept",
@@ -66,7 +66,7 @@ const QUESTIONS: [&str; 8] = [
 
 /// Two registries that share a topic.
 struct Registries {
-    parts: [Part; 2],
+    parts: [Service; 2],
     setup: Setup,
     node: Option<Node>,
     runtime: Runtime,
@@ -96,13 +96,13 @@ impl Registries {
             .run("topics", &arguments)
             .expect("creation succeeds");
         let parts = ["first", "second"].map(|name| {
-            let address = SocketAddrV4::new(own_host(), 8081);
+            let address = SocketAddrV4::new(unique_host(), 8081);
             let settings = format!(
                 "kafkastore.bootstrap.servers=PLAINTEXT://{}\nkafkastore.request.timeout.ms=2000\n\
                  kafkagroup.session.timeout.ms=1000\nkafkagroup.heartbeat.interval.ms=200\n",
                 setup.address()
             );
-            let mut part = Part::registry(&setup.folder().join(name), address, &settings);
+            let mut part = Service::registry(&setup.directory().join(name), address, &settings);
             part.start();
             part
         });
@@ -114,7 +114,7 @@ impl Registries {
     fn inventory(&self) -> Vec<String> {
         until("both registries say the same", || {
             let [first, second] = self.parts.each_ref().map(|part| {
-                QUESTIONS.map(|path| format!("{path}: {}", part.told("GET", path, ""))).to_vec()
+                QUERIES.map(|path| format!("{path}: {}", part.request_ok("GET", path, ""))).to_vec()
             });
             (first == second).then_some(first)
         })
@@ -172,7 +172,7 @@ impl Registries {
         until_true("the topic is compacted", || {
             number += 1;
             let last = format!("other-{number}");
-            self.parts[0].told("PUT", &format!("/config/{last}"), r#"{"compatibility":"NONE"}"#);
+            self.parts[0].request_ok("PUT", &format!("/config/{last}"), r#"{"compatibility":"NONE"}"#);
             let keys = self.keys_to(&format!("\"{last}\""));
             let is_global = |key: &&String| key.contains("CONFIG") && key.contains("null");
             keys.iter().filter(is_global).count() == 1
@@ -184,7 +184,7 @@ impl Registries {
 struct Registrations {
     client: JoinHandle<BTreeMap<String, i32>>,
     count: Arc<AtomicUsize>,
-    is_over: Arc<AtomicBool>,
+    should_stop: Arc<AtomicBool>,
 }
 
 impl Registrations {
@@ -195,9 +195,9 @@ impl Registrations {
             ..RegistryClientConfig::new(&urls.join(","))
         };
         let count = Arc::<AtomicUsize>::default();
-        let is_over = Arc::<AtomicBool>::default();
+        let should_stop = Arc::<AtomicBool>::default();
         let counted = Arc::clone(&count);
-        let ends = Arc::clone(&is_over);
+        let ends = Arc::clone(&should_stop);
         let client = thread::spawn(move || {
             let runtime = Runtime::new().expect("the runtime starts");
             let client = RegistryClient::new(config).expect("addresses");
@@ -218,28 +218,28 @@ impl Registrations {
             }
             ids
         });
-        Registrations { client, count, is_over }
+        Registrations { client, count, should_stop }
     }
 
     /// Waits until some more schemas are registered.
     #[track_caller]
-    fn go_on(&self) {
-        let wanted = self.count.load(Ordering::Relaxed) + PROGRESS;
+    fn wait_for_progress(&self) {
+        let expected = self.count.load(Ordering::Relaxed) + PROGRESS;
         until_true("schemas are registered", || {
             assert!(!self.client.is_finished(), "the client has failed");
-            self.count.load(Ordering::Relaxed) >= wanted
+            self.count.load(Ordering::Relaxed) >= expected
         });
     }
 
     /// Stops the client and returns the IDs by subject.
     fn end(self) -> BTreeMap<String, i32> {
-        self.is_over.store(true, Ordering::Relaxed);
+        self.should_stop.store(true, Ordering::Relaxed);
         self.client.join().expect("the client has not failed")
     }
 }
 
 /// Performs a rolling restart of both registries.
-fn restart(registries: &mut Registries, end: fn(&mut Part)) {
+fn restart(registries: &mut Registries, end: fn(&mut Service)) {
     for part in &mut registries.parts {
         end(part);
         part.start();
@@ -249,19 +249,19 @@ fn restart(registries: &mut Registries, end: fn(&mut Part)) {
 #[test]
 fn schemas_stay_whatever_happens_to_registries_and_brokers() {
     let mut registries = Registries::start();
-    let mut given = BTreeSet::new();
+    let mut assigned_ids = BTreeSet::new();
     for (method, path, body) in CHANGES {
-        let answer = registries.parts[0].told(method, path, body);
-        let answer: Value = serde_json::from_str(&answer).expect("valid JSON");
-        if let Some(id) = answer["id"].as_i64().filter(|_| !path.starts_with("/contexts")) {
-            assert!(given.insert(id), "{id} is given twice");
+        let response = registries.parts[0].request_ok(method, path, body);
+        let response: Value = serde_json::from_str(&response).expect("valid JSON");
+        if let Some(id) = response["id"].as_i64().filter(|_| !path.starts_with("/contexts")) {
+            assert!(assigned_ids.insert(id), "{id} is given twice");
         }
     }
     let expected = registries.inventory();
     let registrations = Registrations::start(&registries);
-    registrations.go_on();
+    registrations.wait_for_progress();
     let check = |registries: &Registries, event: &str| {
-        registrations.go_on();
+        registrations.wait_for_progress();
         assert_eq!(registries.inventory(), expected, "after {event}");
     };
 
@@ -273,8 +273,8 @@ fn schemas_stay_whatever_happens_to_registries_and_brokers() {
         registries.parts[hanging].process.signal(Signal::STOP);
         // Only one registry is the writer, and the other must not wait for it while it hangs.
         let body = r#"{"compatibility":"NONE"}"#;
-        registries.parts[1 - hanging].told("PUT", "/config/hanging", body);
-        registrations.go_on();
+        registries.parts[1 - hanging].request_ok("PUT", "/config/hanging", body);
+        registrations.wait_for_progress();
         registries.parts[hanging].process.signal(Signal::CONT);
         check(&registries, "a take-over");
     }
@@ -290,15 +290,15 @@ fn schemas_stay_whatever_happens_to_registries_and_brokers() {
     check(&registries, "unreadable records");
 
     registries.node.take().expect("it is running").kill();
-    let begun = Instant::now();
+    let started_at = Instant::now();
     for part in &registries.parts {
-        assert_eq!(part.told("GET", "/schemas/ids/1/schema", ""), "\"int\"");
-        assert_eq!(part.ask("GET", "/schemas/ids/99999", "").map(|answer| answer.0), Some(404));
+        assert_eq!(part.request_ok("GET", "/schemas/ids/1/schema", ""), "\"int\"");
+        assert_eq!(part.request("GET", "/schemas/ids/99999", "").map(|response| response.0), Some(404));
     }
     // A client's pending write is waiting for the brokers, which must not delay the shutdown.
     registries.parts[0].process.stop();
-    assert!(begun.elapsed() < OUTAGE / 2, "stopped after {:?}", begun.elapsed());
-    while let Some(left) = OUTAGE.checked_sub(begun.elapsed()) {
+    assert!(started_at.elapsed() < OUTAGE / 2, "stopped after {:?}", started_at.elapsed());
+    while let Some(left) = OUTAGE.checked_sub(started_at.elapsed()) {
         thread::park_timeout(left);
     }
     registries.node = Some(registries.setup.start());
@@ -307,16 +307,16 @@ fn schemas_stay_whatever_happens_to_registries_and_brokers() {
 
     let ids = registrations.end();
     for id in ids.values() {
-        assert!(given.insert(i64::from(*id)), "{id} is given twice");
+        assert!(assigned_ids.insert(i64::from(*id)), "{id} is given twice");
     }
     let version =
-        registries.parts[1].told("POST", "/subjects/kept-a/versions", r#"{"schema":"\"float\""}"#);
+        registries.parts[1].request_ok("POST", "/subjects/kept-a/versions", r#"{"schema":"\"float\""}"#);
     assert!(
         version.contains("\"version\":4"),
         "the unreadable version keeps its number: {version}"
     );
     for part in &registries.parts {
-        let all = part.told("GET", "/schemas?subjectPrefix=live", "");
+        let all = part.request_ok("GET", "/schemas?subjectPrefix=live", "");
         let all: Vec<Value> = serde_json::from_str(&all).expect("a list");
         let found = |schema: &Value| {
             assert_eq!(schema["version"], 1, "{schema}");

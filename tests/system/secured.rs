@@ -62,8 +62,8 @@ fn plain(user: &str, password: &str) -> String {
     login("PLAIN", "plain.Plain", &format!("username=\"{user}\" password=\"{password}\""))
 }
 
-fn scram(user: &str, password: &str, further: &str) -> String {
-    let options = format!("username=\"{user}\" password=\"{password}\"{further}");
+fn scram(user: &str, password: &str, extra: &str) -> String {
+    let options = format!("username=\"{user}\" password=\"{password}\"{extra}");
     login("SCRAM-SHA-256", "scram.Scram", &options)
 }
 
@@ -120,8 +120,8 @@ fn every_protocol_and_kind_of_store_is_served_at_once() {
         ),
         (9094, format!("security.protocol=SASL_PLAINTEXT\n{}", scram("a", "b", "")), "not enabled"),
     ] {
-        let told = Tools::at(&setup, port, properties).create_topic("x").expect_err(reason);
-        assert!(told.contains(reason), "{told}");
+        let output = Tools::at(&setup, port, properties).create_topic("x").expect_err(reason);
+        assert!(output.contains(reason), "{output}");
     }
     node.stop();
 }
@@ -155,8 +155,8 @@ fn stored_users_and_their_tokens_log_in() {
     let hmac = words.next().expect("a secret");
     let token = scram(id, hmac, " tokenauth=\"true\"");
     until("the token is known", || by(&token).create_topic("of-token").ok());
-    let told = by(&scram(id, hmac, "")).create_topic("x").expect_err("a token ID is not a user");
-    assert!(told.contains("invalid credentials with SASL mechanism SCRAM-SHA-256"), "{told}");
+    let message = by(&scram(id, hmac, "")).create_topic("x").expect_err("a token ID is not a user");
+    assert!(message.contains("invalid credentials with SASL mechanism SCRAM-SHA-256"), "{message}");
     let output = node.stop().output;
     assert!(!output.contains(hmac) && !output.contains("key of tokens"), "{output}");
 }
@@ -184,24 +184,24 @@ fn certificates_of_clients_name_their_principals() {
     for (port, topic) in [(9093, "strict"), (9094, "open")] {
         Tools::at(&setup, port, alice.as_str()).create_topic(topic).expect(topic);
     }
-    let told = Tools::at(&setup, 9093, stranger.as_str()).create_topic("x").expect_err("required");
-    assert!(told.contains("certificate_required"), "{told}");
+    let output = Tools::at(&setup, 9093, stranger.as_str()).create_topic("x").expect_err("required");
+    assert!(output.contains("certificate_required"), "{output}");
     Tools::at(&setup, 9094, stranger).create_topic("x").expect_err("not authorized");
-    node.says("Principal = User:ANONYMOUS is Denied operation = CREATE");
+    node.wait_for_output("Principal = User:ANONYMOUS is Denied operation = CREATE");
     node.stop();
 }
 
 #[test]
 fn new_certificates_are_served_while_the_node_runs() {
-    let folder = tempfile::tempdir().expect("temp dir is created");
-    let path = folder.path().join("server.pem");
-    let place = |file: &str| {
+    let directory = tempfile::tempdir().expect("temp dir is created");
+    let path = directory.path().join("server.pem");
+    let install = |file: &str| {
         // Rename a new file over the old one, as certificate rotation tools do.
-        let new = folder.path().join("new");
+        let new = directory.path().join("new");
         fs::copy(Path::new(CERTIFICATES).join(file), &new).expect("a copy");
         fs::rename(new, &path).expect("a new file");
     };
-    place("server.pem");
+    install("server.pem");
     let location = path.to_str().expect("UTF-8");
     let settings = [
         ("listener.name.ssl.ssl.keystore.type", "PEM"),
@@ -212,7 +212,7 @@ fn new_certificates_are_served_while_the_node_runs() {
     let authority = format!("{CERTIFICATES}/below-authority.pem");
     let client = Tools::at(&setup, 9093, trusting("SSL", &authority));
     client.run("topics", &["--list"]).expect_err("not trusted");
-    place("below-authority.pem");
+    install("below-authority.pem");
     until("the changed file is served", || client.run("topics", &["--list"]).ok());
 
     let alter = |location: &str| {
@@ -220,8 +220,8 @@ fn new_certificates_are_served_while_the_node_runs() {
         let entity = ["--entity-type", "brokers", "--entity-name", "1", "--alter", "--add-config"];
         Tools::at(&setup, 9092, "").run("configs", &[&entity[..], &[&change]].concat())
     };
-    let told = alter(&format!("{CERTIFICATES}/version-1.pem")).expect_err("another subject");
-    assert!(told.contains("DistinguishedName does not match"), "{told}");
+    let output = alter(&format!("{CERTIFICATES}/version-1.pem")).expect_err("another subject");
+    assert!(output.contains("DistinguishedName does not match"), "{output}");
     alter(&format!("{CERTIFICATES}/absent.pem")).expect_err("no such file");
     client.run("topics", &["--list"]).expect("as before");
     alter(&format!("{CERTIFICATES}/server.pem")).expect("the same subject");
@@ -230,7 +230,7 @@ fn new_certificates_are_served_while_the_node_runs() {
 }
 
 #[test]
-fn mistakes_in_settings_are_told_at_the_start() {
+fn errors_in_settings_are_reported_at_the_start() {
     let pem = format!("{CERTIFICATES}/server.pem");
     let own = [("ssl.keystore.type", "PEM"), ("ssl.keystore.location", pem.as_str())];
     for (key, value, reason) in [
@@ -285,7 +285,7 @@ fn nodes_encrypt_and_log_in_among_each_other() {
     });
     let mut cluster = Cluster::start_on(setups.collect(), Voters::Configured, &between_nodes());
     cluster.client(1).create_replicated("shared", 3, 3, &[("min.insync.replicas", "2")]);
-    cluster.in_sync("shared", 0, 3);
+    cluster.wait_for_isr_size("shared", 0, 3);
     for id in 1..=3 {
         cluster.kill(id);
         let leader = cluster.leader("shared", 0);
@@ -294,16 +294,16 @@ fn nodes_encrypt_and_log_in_among_each_other() {
             cluster.client(cluster.leader("shared", 0)).produce("shared", &[b"value"]).ok()?.ok()
         });
         cluster.restart(id);
-        cluster.in_sync("shared", 0, 3);
+        cluster.wait_for_isr_size("shared", 0, 3);
     }
     // Neither listener accepts an unauthenticated client.
     let mut addresses = cluster.addresses();
     for port in [9093, 9094] {
         addresses[0].set_port(port);
-        let mut stranger = Client::to(addresses[0]);
+        let mut stranger = Client::connect(addresses[0]);
         stranger.send(&ApiVersionsRequest::default(), 0).expect("the send succeeds");
         stranger.read_to_end().expect("the connection closes");
-        assert!(!stranger.is_answered());
+        assert!(!stranger.is_responsive());
     }
 }
 
@@ -314,7 +314,7 @@ fn brokers_move_to_encrypted_connections_one_after_the_other() {
     cluster.client(1).create_replicated("moving", 1, 3, &[("min.insync.replicas", "2")]);
     let mut written = 0;
     let mut is_whole = |cluster: &Cluster| {
-        cluster.in_sync("moving", 0, 3);
+        cluster.wait_for_isr_size("moving", 0, 3);
         until("a record is written", || {
             cluster.client(cluster.leader("moving", 0)).produce("moving", &[b"value"]).ok()?.ok()
         });

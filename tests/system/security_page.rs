@@ -8,14 +8,14 @@ const PAGE: &str = include_str!("../../docs/security.md");
 
 /// Runs a script in separate namespaces, with a private localhost. Any remaining processes are
 /// killed when it exits.
-pub fn run_apart(script: &str, folder: &Path) -> Output {
+pub fn run_in_namespaces(script: &str, directory: &Path) -> Output {
     let apart = ["--user", "--map-root-user", "--net", "--pid", "--fork", "--mount-proc"];
     Command::new("timeout")
         .args(["--signal=KILL", "300", "unshare", "--kill-child"])
         .args(apart)
         .args(["bash", "-c", script])
         .env("OTTLA_BINARY", env!("CARGO_BIN_EXE_ottla"))
-        .current_dir(folder)
+        .current_dir(directory)
         .output()
         .expect("timeout can be started")
 }
@@ -30,21 +30,21 @@ fn commands(title: &str) -> String {
 
 #[test]
 fn commands_of_the_security_page_make_a_cluster_that_users_can_use() {
-    let folder = tempfile::tempdir().expect("temp dir is created");
-    if !run_apart("ip link set lo up", folder.path()).status.success() {
+    let directory = tempfile::tempdir().expect("temp dir is created");
+    if !run_in_namespaces("ip link set lo up", directory.path()).status.success() {
         println!("skipped: this system allows no namespaces");
         return;
     }
     let launchers = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../bin");
-    symlink(launchers, folder.path().join("bin")).expect("the directory is writable");
+    symlink(launchers, directory.path().join("bin")).expect("the directory is writable");
     let commands = commands("A secured cluster in ten commands");
     let stranger = "sed -i s/alice-secret/guessed/ alice.properties; ! bin/kafka-topics.sh \
                     --bootstrap-server localhost:19092 --command-config alice.properties --list";
     let beside = self::commands("HTTP interfaces");
     let script = format!("set -e\nip link set lo up\n{commands}\n{stranger}\n{beside}");
-    let ended = run_apart(&script, folder.path());
-    let said = String::from_utf8_lossy(&ended.stdout);
-    assert!(ended.status.success(), "{said}{}", String::from_utf8_lossy(&ended.stderr));
-    assert!(said.contains("\nhello\n") && said.contains("Authentication failed"), "{said}");
-    assert!(said.contains(r#""topics":[{"name":"orders""#), "{said}");
+    let ended = run_in_namespaces(&script, directory.path());
+    let output = String::from_utf8_lossy(&ended.stdout);
+    assert!(ended.status.success(), "{output}{}", String::from_utf8_lossy(&ended.stderr));
+    assert!(output.contains("\nhello\n") && output.contains("Authentication failed"), "{output}");
+    assert!(output.contains(r#""topics":[{"name":"orders""#), "{output}");
 }

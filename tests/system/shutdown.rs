@@ -45,18 +45,18 @@ fn under_load_what_was_accepted_is_finished() {
 fn waiting_clients_do_not_hold_it_up() {
     let setup = Setup::new();
     let node = setup.start();
-    let mut client = Client::to(node.address);
+    let mut client = Client::connect(node.address);
     client.create_topic("quiet", 1, &[]);
-    let mut waiting: Vec<Client> = (0..20).map(|_| Client::to(node.address)).collect();
+    let mut waiting: Vec<Client> = (0..20).map(|_| Client::connect(node.address)).collect();
     for (number, client) in waiting.iter_mut().enumerate() {
-        assert!(client.is_answered());
+        assert!(client.is_responsive());
         if number % 2 == 0 {
             client.send(&fetch_request("quiet", 0, 600_000), 12).expect("the send succeeds");
         }
     }
-    let begun = Instant::now();
+    let started_at = Instant::now();
     let ended = node.stop();
-    assert!(begun.elapsed() < Duration::from_secs(4), "it took {:?}", begun.elapsed());
+    assert!(started_at.elapsed() < Duration::from_secs(4), "it took {:?}", started_at.elapsed());
     assert!(!ended.output.contains("did not finish"), "{}", ended.output);
     assert!(setup.data.join(MARKER).exists());
 }

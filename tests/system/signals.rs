@@ -40,8 +40,8 @@ fn hangup_in_the_background_is_ignored() {
         // This is handled after the first signal, so its log line shows that the node survived
         // both.
         node.signal(Signal::USR1);
-        node.says("signal ignored signal=\"SIGUSR1\"");
-        assert!(Client::to(node.address).is_answered(), "{commands}");
+        node.wait_for_output("signal ignored signal=\"SIGUSR1\"");
+        assert!(Client::connect(node.address).is_responsive(), "{commands}");
         node.stop();
     }
 }
@@ -54,9 +54,9 @@ fn signals_sent_by_mistake_are_ignored() {
         [(Signal::USR1, "SIGUSR1"), (Signal::USR2, "SIGUSR2"), (Signal::QUIT, "SIGQUIT")]
     {
         node.signal(signal);
-        node.says(name);
+        node.wait_for_output(name);
     }
-    assert!(Client::to(node.address).is_answered());
+    assert!(Client::connect(node.address).is_responsive());
     node.stop();
 }
 
@@ -65,7 +65,7 @@ fn a_log_on_a_full_disk_stops_no_node() {
     let setup = Setup::new().shell("exec > /dev/full 2>&1");
     let node = setup.spawn();
     until_true("the node serves", || Client::open(node.address).is_ok());
-    assert!(Client::to(node.address).is_answered());
+    assert!(Client::connect(node.address).is_responsive());
     node.stop();
     assert!(setup.data.join(CLEAN_SHUTDOWN).exists());
 }

@@ -16,10 +16,10 @@ fn idle_and_stalled_connections_are_closed() {
     let setup = Setup::new().set("connections.max.idle.ms", 1000);
     let node = setup.start();
     let whole = framed(&ApiVersionsRequest::default(), 0, 1);
-    let begun = Instant::now();
+    let started_at = Instant::now();
     let mut stalled: Vec<Client> = (0..whole.len())
         .map(|end| {
-            let mut client = Client::to(node.address);
+            let mut client = Client::connect(node.address);
             client.stream.write_all(&whole[..end]).expect("the send succeeds");
             client
         })
@@ -27,25 +27,25 @@ fn idle_and_stalled_connections_are_closed() {
     for client in &mut stalled {
         assert!(client.read_to_end().expect("the connection closes").is_empty());
     }
-    assert!(begun.elapsed() >= Duration::from_millis(1000), "{:?}", begun.elapsed());
+    assert!(started_at.elapsed() >= Duration::from_millis(1000), "{:?}", started_at.elapsed());
     // A connection with occasional requests is not idle, however old it is.
-    let mut client = Client::to(node.address);
-    let begun = Instant::now();
-    while begun.elapsed() < Duration::from_millis(2500) {
-        assert!(client.is_answered());
+    let mut client = Client::connect(node.address);
+    let started_at = Instant::now();
+    while started_at.elapsed() < Duration::from_millis(2500) {
+        assert!(client.is_responsive());
     }
     node.stop();
 }
 
 #[test]
-fn a_client_that_has_said_all_it_wants_still_gets_its_answer() {
+fn half_closed_connection_gets_its_response() {
     let setup = Setup::new();
     let node = setup.start();
-    let mut client = Client::to(node.address);
+    let mut client = Client::connect(node.address);
     client.send(&ApiVersionsRequest::default(), 0).expect("the send succeeds");
     client.stream.shutdown(Shutdown::Write).expect("half closed");
-    let answer = client.receive::<ApiVersionsRequest>(0).expect("the server responds");
-    assert_eq!(answer.error_code, 0);
+    let response = client.receive::<ApiVersionsRequest>(0).expect("the server responds");
+    assert_eq!(response.error_code, 0);
     assert!(client.read_to_end().expect("the connection closes").is_empty());
     node.stop();
 }
@@ -58,12 +58,12 @@ fn stalled_requests_do_not_keep_others_out_of_memory() {
         .set("queued.max.request.bytes", 8 << 20)
         .set("socket.request.max.bytes", 4 << 20);
     let node = setup.start();
-    let mut client = Client::to(node.address);
+    let mut client = Client::connect(node.address);
     client.create_topic("served", 1, &[]);
     // Some clients send only the length prefix, and some also send part of the request.
     let stalled: Vec<Client> = (0..16)
         .map(|number| {
-            let mut stalled = Client::to(node.address);
+            let mut stalled = Client::connect(node.address);
             stalled.stream.write_all(&(4u32 << 20).to_be_bytes()).expect("the send succeeds");
             stalled.stream.write_all(&vec![0; (number % 2) * 40_000]).expect("the send succeeds");
             stalled
@@ -74,7 +74,7 @@ fn stalled_requests_do_not_keep_others_out_of_memory() {
     assert!(!node.output().contains("waiting for memory"), "small requests wait for nobody");
     let value = vec![b'x'; 900_000];
     assert_eq!(client.produce("served", &[&value]).expect("the server responds"), Ok(1));
-    node.says("while other requests were waiting for memory");
+    node.wait_for_output("while other requests were waiting for memory");
     drop(stalled);
     node.stop();
 }
@@ -87,20 +87,20 @@ fn long_polls_do_not_keep_others_out_of_memory() {
         .set("queued.max.request.bytes", 32 << 10)
         .set("socket.request.max.bytes", 32 << 10);
     let node = setup.start();
-    let mut client = Client::to(node.address);
+    let mut client = Client::connect(node.address);
     client.create_topic("polled", 1, &[]);
-    let mut polls: Vec<Client> = (0..40).map(|_| Client::to(node.address)).collect();
+    let mut polls: Vec<Client> = (0..40).map(|_| Client::connect(node.address)).collect();
     for poll in &mut polls {
         poll.send(&fetch_request("polled", 0, 60_000), 12).expect("the send succeeds");
     }
-    let begun = Instant::now();
+    let started_at = Instant::now();
     let value = vec![b'x'; 31_500];
     assert_eq!(client.produce("polled", &[&value]).expect("the server responds"), Ok(0));
     for poll in &mut polls {
-        let answer = poll.receive_frame().expect("the fetch returns");
-        assert!(answer.len() > 60);
+        let response = poll.receive_frame().expect("the fetch returns");
+        assert!(response.len() > 60);
     }
-    assert!(begun.elapsed() < Duration::from_secs(30), "{:?}", begun.elapsed());
+    assert!(started_at.elapsed() < Duration::from_secs(30), "{:?}", started_at.elapsed());
     node.stop();
 }
 
@@ -109,7 +109,7 @@ fn long_polls_do_not_keep_others_out_of_memory() {
 fn unread_responses_time_out() {
     let setup = Setup::new().set("connections.max.idle.ms", 2000);
     let node = setup.start();
-    let mut client = Client::to(node.address);
+    let mut client = Client::connect(node.address);
     client.create_topic("large", 1, &[]);
     let value = vec![b'x'; 900_000];
     for _ in 0..4 {
@@ -119,16 +119,16 @@ fn unread_responses_time_out() {
             .expect("the write succeeds");
     }
     let before = (node.memory(), node.descriptors());
-    let mut greedy: Vec<Client> = (0..20).map(|_| Client::to(node.address)).collect();
+    let mut greedy: Vec<Client> = (0..20).map(|_| Client::connect(node.address)).collect();
     for client in &mut greedy {
         // Until the node has accepted the connections, its descriptor count is low too.
-        assert!(client.is_answered());
+        assert!(client.is_responsive());
         for _ in 0..20 {
             client.send(&fetch_request("large", 0, 0), 12).expect("the send succeeds");
         }
     }
     crate::harness::wait::until_true("greedy connections are given up", || {
-        assert!(client.is_answered());
+        assert!(client.is_responsive());
         node.descriptors() <= before.1
     });
     let grown = node.memory_peak().saturating_sub(before.0);
@@ -150,7 +150,7 @@ fn large_requests_wait_for_room() {
         .set("queued.max.request.bytes", BUDGET)
         .set("socket.request.max.bytes", 4 << 20);
     let node = setup.start();
-    let mut client = Client::to(node.address);
+    let mut client = Client::connect(node.address);
     client.create_topic("crowded", 1, &[("max.message.bytes", "4194304")]);
     let value = vec![b'x'; 4_000_000];
     let request = framed(&produce_request("crowded", batch(&[&value])), 9, 1);
@@ -159,15 +159,15 @@ fn large_requests_wait_for_room() {
         let senders: Vec<_> = (0..60)
             .map(|_| {
                 scope.spawn(|| {
-                    let mut client = Client::to(node.address);
+                    let mut client = Client::connect(node.address);
                     client.stream.write_all(&request).expect("the send succeeds");
                     client.receive_frame().expect("the server responds")
                 })
             })
             .collect();
         for sender in senders {
-            let answer = sender.join().expect("no thread panicked");
-            assert!(answer.len() > 20);
+            let response = sender.join().expect("no thread panicked");
+            assert!(response.len() > 20);
         }
     });
     assert_eq!(client.end_offset("crowded"), 60);

@@ -10,11 +10,11 @@ use std::process::{Command, Output, Stdio};
 use rustix::system::uname;
 
 use crate::harness::client::Client;
-use crate::harness::node::{Ended, Setup};
+use crate::harness::node::{ProcessExit, Setup};
 
 /// Asserts that a failed startup reports the error, its cause and a hint exactly once.
 #[track_caller]
-fn tells(ended: &Ended, parts: &[&str]) {
+fn assert_startup_error(ended: &ProcessExit, parts: &[&str]) {
     let output = &ended.output;
     let errors = output.lines().filter(|line| line.starts_with("error: ")).count();
     assert_eq!(errors, 1, "{output}");
@@ -29,11 +29,11 @@ fn a_taken_port_is_found_before_anything_is_written() {
     let setup = Setup::new();
     let _taken = TcpListener::bind(setup.address()).expect("a free address");
     let address = setup.address().to_string();
-    tells(&setup.fail(), &["cannot listen on", &address, "in use"]);
+    assert_startup_error(&setup.fail(), &["cannot listen on", &address, "in use"]);
     assert!(!setup.data.exists(), "the directory was made");
 
     let setup = Setup::new().set("ottla.http.listener", &address);
-    tells(&setup.fail(), &["cannot listen on", &address, "for HTTP"]);
+    assert_startup_error(&setup.fail(), &["cannot listen on", &address, "for HTTP"]);
     assert!(!setup.data.exists(), "the directory was made");
 }
 
@@ -42,17 +42,17 @@ fn a_directory_that_cannot_be_written_to() {
     // Use a file instead of a directory, because root can access any directory.
     let setup = Setup::new();
     fs::write(&setup.data, "not a directory").expect("the directory is writable");
-    tells(&setup.fail(), &["cannot open log directory"]);
+    assert_startup_error(&setup.fail(), &["cannot open log directory"]);
     assert_eq!(fs::read_to_string(&setup.data).expect("still there"), "not a directory");
 
     // A directory in place of a file that must be written.
     let setup = Setup::new();
     fs::create_dir_all(setup.data.join(".lock")).expect("the directory is writable");
-    tells(&setup.fail(), &["cannot open log directory", ".lock"]);
+    assert_startup_error(&setup.fail(), &["cannot open log directory", ".lock"]);
 
     // A path that is readable but not writable, even for root.
     let setup = Setup::new().set("log.dirs", "/proc/self");
-    tells(&setup.fail(), &["cannot open log directory", "/proc/self"]);
+    assert_startup_error(&setup.fail(), &["cannot open log directory", "/proc/self"]);
 }
 
 #[test]
@@ -62,7 +62,7 @@ fn a_directory_of_another_cluster_or_node() {
     let properties = setup.data.join("meta.properties");
     let own = fs::read_to_string(&properties).expect("a formatted directory");
 
-    let other = setup.folder().join("other");
+    let other = setup.directory().join("other");
     fs::create_dir_all(&other).expect("the directory is writable");
     let foreign = own
         .lines()
@@ -76,25 +76,25 @@ fn a_directory_of_another_cluster_or_node() {
     fs::write(other.join("meta.properties"), foreign).expect("the directory is writable");
     let both = format!("{},{}", setup.data.display(), other.display());
     let setup = setup.set("log.dirs", both);
-    tells(&setup.fail(), &["cannot open log directory", "belongs to cluster"]);
+    assert_startup_error(&setup.fail(), &["cannot open log directory", "belongs to cluster"]);
 
     let setup = setup.set("log.dirs", other.display()).set("node.id", 9);
-    tells(&setup.fail(), &["cannot open log directory", "belongs to node 1", "this is node 9"]);
+    assert_startup_error(&setup.fail(), &["cannot open log directory", "belongs to node 1", "this is node 9"]);
 
     fs::write(other.join("meta.properties"), "version=1\nnode.id=x\n")
         .expect("the directory is writable");
-    tells(&setup.fail(), &["cannot open log directory", "meta.properties"]);
+    assert_startup_error(&setup.fail(), &["cannot open log directory", "meta.properties"]);
 }
 
 #[test]
 fn a_second_process_is_kept_out_and_harms_nothing() {
     let setup = Setup::new();
     let node = setup.start();
-    let mut client = Client::to(node.address);
+    let mut client = Client::connect(node.address);
     client.create_topic("kept", 1, &[]);
     client.produce("kept", &[b"one"]).expect("the server responds").expect("the write succeeds");
     let second = Setup::new().set("log.dirs", setup.data.display());
-    tells(&second.fail(), &["cannot open log directory", ".lock", "another"]);
+    assert_startup_error(&second.fail(), &["cannot open log directory", ".lock", "another"]);
     client.produce("kept", &[b"two"]).expect("the server responds").expect("the write succeeds");
     assert_eq!(client.read_all("kept"), ["one", "two"]);
     node.stop();
@@ -102,17 +102,17 @@ fn a_second_process_is_kept_out_and_harms_nothing() {
 }
 
 #[test]
-fn values_that_cannot_be_are_all_named() {
+fn all_invalid_values_are_reported() {
     let setup = Setup::new().set("log.retention.hours", "soon").set("num.partitions", 0);
-    tells(&setup.fail(), &["log.retention.hours", "num.partitions"]);
+    assert_startup_error(&setup.fail(), &["log.retention.hours", "num.partitions"]);
     let setup = Setup::new().set("listeners", "localhost:9092");
-    tells(&setup.fail(), &["listeners", "PLAINTEXT://localhost:9092"]);
+    assert_startup_error(&setup.fail(), &["listeners", "PLAINTEXT://localhost:9092"]);
     let setup = Setup::new().set("process.roles", "broker");
-    tells(&setup.fail(), &["controller.quorum.bootstrap.servers", "a broker needs controllers"]);
+    assert_startup_error(&setup.fail(), &["controller.quorum.bootstrap.servers", "a broker needs controllers"]);
     let setup = Setup::new().set("process.roles", "controller");
-    tells(&setup.fail(), &["listeners", "no listener for the controller", "CONTROLLER://:9093"]);
+    assert_startup_error(&setup.fail(), &["listeners", "no listener for the controller", "CONTROLLER://:9093"]);
     let setup = Setup::new().set("controller.quorum.bootstrap.servers", "a:9093,b:9093");
-    tells(
+    assert_startup_error(
         &setup.fail(),
         &["controller.quorum.bootstrap.servers", "a:9093,b:9093", "CONTROLLER://:9093"],
     );
@@ -134,7 +134,7 @@ fn controller_on_a_directory_of_no_cluster_says_how_to_format_it() {
         "process.roles=controller\nnode.id=1\ncontroller.quorum.bootstrap.servers=HOST:9093\n\
          listeners=CONTROLLER://HOST:9093\nadvertised.listeners=CONTROLLER://HOST:9093\n",
     );
-    tells(&setup.fail(), &["do not identify the cluster", "ottla storage format", "--cluster-id"]);
+    assert_startup_error(&setup.fail(), &["do not identify the cluster", "ottla storage format", "--cluster-id"]);
 }
 
 #[test]
@@ -144,7 +144,7 @@ fn broker_on_a_directory_of_no_cluster_says_how_to_format_it() {
          listeners=PLAINTEXT://HOST:9092\ninter.broker.listener.name=PLAINTEXT\n\
          advertised.listeners=PLAINTEXT://HOST:9092\n",
     );
-    tells(&setup.fail(), &["do not identify the cluster", "ottla storage format", "--cluster-id"]);
+    assert_startup_error(&setup.fail(), &["do not identify the cluster", "ottla storage format", "--cluster-id"]);
 }
 
 /// A file of Apache's distribution with the settings `own`, and the address that replaces its `HOST`.
@@ -159,8 +159,8 @@ fn shipped(own: &str) -> (Setup, String) {
 #[test]
 fn a_configuration_file_that_is_not_there() {
     let setup = Setup::new().file("");
-    fs::remove_file(setup.folder().join("server.properties")).expect("it was written");
-    tells(&setup.fail(), &["server.properties"]);
+    fs::remove_file(setup.directory().join("server.properties")).expect("it was written");
+    assert_startup_error(&setup.fail(), &["server.properties"]);
 }
 
 #[test]
@@ -180,7 +180,7 @@ fn a_file_of_zookeeper_days_starts_and_each_old_key_is_explained() {
         assert!(node.output().contains(text), "nothing of {text}:\n{}", node.output());
     }
     assert!(node.output().contains("node 7"), "{}", node.output());
-    let mut client = Client::to(node.address);
+    let mut client = Client::connect(node.address);
     client.create_topic("old", 1, &[]);
     client.produce("old", &[b"works"]).expect("the server responds").expect("the write succeeds");
     assert_eq!(client.read_all("old"), ["works"]);
@@ -209,7 +209,7 @@ fn a_file_of_kraft_days_starts_as_it_is() {
     let warned: Vec<String> =
         node.output().lines().filter(is_surprising).map(str::to_owned).collect();
     assert!(warned.is_empty(), "{warned:#?}");
-    assert!(Client::to(node.address).is_answered());
+    assert!(Client::connect(node.address).is_responsive());
     node.stop();
 }
 
@@ -220,7 +220,7 @@ fn two_nodes_on_one_host_need_other_listeners_and_directories_and_nothing_more()
     let one = first.start();
     let two = second.start();
     for node in [&one, &two] {
-        let mut client = Client::to(node.address);
+        let mut client = Client::connect(node.address);
         client.create_topic("same-name", 1, &[]);
         let text = node.address.to_string();
         client
@@ -230,7 +230,7 @@ fn two_nodes_on_one_host_need_other_listeners_and_directories_and_nothing_more()
         assert_eq!(client.read_all("same-name"), [text]);
     }
     one.stop();
-    assert!(Client::to(two.address).is_answered());
+    assert!(Client::connect(two.address).is_responsive());
     two.stop();
 }
 
@@ -288,8 +288,8 @@ fn clients_come_by_the_advertised_name_and_are_sent_on_by_it() {
     assert_eq!(String::from_utf8_lossy(&read.stderr), "Processed a total of 2 messages\n");
 
     // The broker advertises its host name, not its address.
-    let told = run("kafka-broker-api-versions.sh", &["--bootstrap-server", &by_address], "");
-    let told = String::from_utf8_lossy(&told.stdout).into_owned();
-    assert!(told.starts_with(&format!("{name}:{port} (id: 1 ")), "{told}");
+    let message = run("kafka-broker-api-versions.sh", &["--bootstrap-server", &by_address], "");
+    let message = String::from_utf8_lossy(&message.stdout).into_owned();
+    assert!(message.starts_with(&format!("{name}:{port} (id: 1 ")), "{message}");
     node.stop();
 }

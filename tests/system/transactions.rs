@@ -54,10 +54,10 @@ impl<'a> Producer<'a> {
         };
         let mut client = cluster.client(coordinator);
         until("there is a producer id", || {
-            let given = client.call(&init, 5).expect("the server responds");
-            let producer_id = given.producer_id;
-            let producer_epoch = given.producer_epoch;
-            (given.error_code == 0).then_some(Self {
+            let response = client.call(&init, 5).expect("the server responds");
+            let producer_id = response.producer_id;
+            let producer_epoch = response.producer_epoch;
+            (response.error_code == 0).then_some(Self {
                 cluster,
                 id,
                 coordinator,
@@ -114,7 +114,7 @@ impl<'a> Producer<'a> {
 
 /// Waits until the last stable offset reaches `expected`, which includes markers.
 #[track_caller]
-fn readable(cluster: &Cluster, topic: &str, leader: i32, expected: i64) {
+fn wait_for_stable_offset(cluster: &Cluster, topic: &str, leader: i32, expected: i64) {
     let partition = ListOffsetsPartition { timestamp: -1, ..ListOffsetsPartition::default() };
     let topic = ListOffsetsTopic {
         name: topic.to_owned(),
@@ -128,12 +128,12 @@ fn readable(cluster: &Cluster, topic: &str, leader: i32, expected: i64) {
         ..ListOffsetsRequest::default()
     };
     let mut client = cluster.client(leader);
-    let begun = Instant::now();
+    let started_at = Instant::now();
     until("the transaction has ended", || {
-        let answer = client.call(&request, 4).expect("the server responds");
-        (answer.topics[0].partitions[0].offset == expected).then_some(())
+        let response = client.call(&request, 4).expect("the server responds");
+        (response.topics[0].partitions[0].offset == expected).then_some(())
     });
-    assert!(begun.elapsed() < SOON, "it took {:?}", begun.elapsed());
+    assert!(started_at.elapsed() < SOON, "it took {:?}", started_at.elapsed());
 }
 
 fn create(cluster: &Cluster, topic: &str, replicas: &[i32]) {
@@ -165,9 +165,9 @@ fn hung_leader_delays_no_other_partition_of_a_transaction() {
     producer.write("healthy", healthy);
     cluster.signal(hung, Signal::STOP);
     producer.commit();
-    readable(&cluster, "healthy", healthy, 2);
+    wait_for_stable_offset(&cluster, "healthy", healthy, 2);
     cluster.signal(hung, Signal::CONT);
-    readable(&cluster, "hung", hung, 2);
+    wait_for_stable_offset(&cluster, "hung", hung, 2);
 }
 
 #[test]
@@ -177,22 +177,22 @@ fn partition_that_does_not_replicate_delays_no_other_transaction() {
     let (leader, hung) = others(&cluster, producers[0].coordinator);
     create(&cluster, "lagging", &[leader, hung]);
     create(&cluster, "healthy", &[leader]);
-    cluster.in_sync("lagging", 0, 2);
+    cluster.wait_for_isr_size("lagging", 0, 2);
     // From now on the coordinator has a connection to the leader.
     producers[3].write("healthy", leader);
     producers[3].commit();
-    readable(&cluster, "healthy", leader, 2);
+    wait_for_stable_offset(&cluster, "healthy", leader, 2);
     producers[0].write("lagging", leader);
     producers[1].write("healthy", leader);
     cluster.signal(hung, Signal::STOP);
     // The leader waits for the hung follower, and the coordinator for the leader.
     producers[0].commit();
     producers[1].commit();
-    readable(&cluster, "healthy", leader, 4);
+    wait_for_stable_offset(&cluster, "healthy", leader, 4);
     // The leader first has to ask the coordinator to add the partition to the transaction.
     producers[2].write("healthy", leader);
     producers[2].commit();
-    readable(&cluster, "healthy", leader, 6);
+    wait_for_stable_offset(&cluster, "healthy", leader, 6);
     cluster.signal(hung, Signal::CONT);
-    readable(&cluster, "lagging", leader, 2);
+    wait_for_stable_offset(&cluster, "lagging", leader, 2);
 }

@@ -33,8 +33,8 @@ pub fn remove(cluster: &Cluster, id: i32) {
     let id = id.to_string();
     let named = "--controller-directory-id";
     let arguments = ["remove-controller", "--controller-id", &id, named, &directory];
-    let said = cluster.tool("metadata-quorum", &arguments);
-    assert!(said.contains(&format!("Removed KRaft controller {id}")), "{said}");
+    let output = cluster.tool("metadata-quorum", &arguments);
+    assert!(output.contains(&format!("Removed KRaft controller {id}")), "{output}");
 }
 
 #[test]
@@ -62,7 +62,7 @@ fn quorum_moves_to_another_node() {
 
 /// The old voter, whose state was on the lost disk, counts toward the quorum until it is removed.
 #[test]
-fn node_without_its_disk_takes_its_place_again() {
+fn node_with_a_wiped_disk_rejoins_the_quorum() {
     let mut cluster = Cluster::start(3, Voters::InLog, "");
     cluster.client(1).create_replicated(TOPIC, 1, 3, &[("min.insync.replicas", "2")]);
     let mut client = cluster.client(cluster.leader(TOPIC, 0));
@@ -81,10 +81,10 @@ fn node_without_its_disk_takes_its_place_again() {
     assert!(before.is_some() && before != now, "{quorum:?}");
     remove(&cluster, lost);
     add(&cluster, lost);
-    cluster.in_sync(TOPIC, 0, 3);
+    cluster.wait_for_isr_size(TOPIC, 0, 3);
     // The node has replicated the records and can become the leader.
     let others: Vec<i32> = (1..=3).filter(|id| *id != lost).collect();
-    cluster.lead(TOPIC, lost);
+    cluster.move_leadership(TOPIC, lost);
     assert_eq!(cluster.client(lost).read_all(TOPIC), ["one", "two"]);
     cluster.stop(others[0]);
     cluster.client(lost).create_replicated("after", 1, 2, &[]);
@@ -101,7 +101,7 @@ fn quorum_is_restored_from_its_last_controller() {
     until("a record is written", || {
         client.produce(TOPIC, &[b"one"]).expect("the server responds").ok()
     });
-    cluster.in_sync(TOPIC, 0, 3);
+    cluster.wait_for_isr_size(TOPIC, 0, 3);
     let lost = directory(&cluster.quorum().current_voters, 2).expect("a voter");
     for id in 1..=3 {
         cluster.kill(id);
@@ -135,6 +135,6 @@ fn quorum_is_restored_from_its_last_controller() {
     cluster.restart(1);
     remove(&cluster, 1);
     add(&cluster, 1);
-    cluster.in_sync(TOPIC, 0, 3);
+    cluster.wait_for_isr_size(TOPIC, 0, 3);
     assert_eq!(cluster.client(cluster.leader(TOPIC, 0)).read_all(TOPIC), ["one"]);
 }

@@ -46,7 +46,7 @@ fn console_consumer_prints_windowed_counts() {
         write(&address, &[("linux", start), ("linux", start + 1_500), ("android", start + 1_999)])
             .await;
         write(&address, &[("linux", start + WINDOW_MS)]).await;
-        count(&address, setup.folder())
+        count(&address, setup.directory())
     });
 
     let command = COMMAND.replace("localhost:9092", &address);
@@ -98,8 +98,8 @@ async fn write(address: &str, records: &[(&str, i64)]) {
 }
 
 /// Starts an application that counts operating systems per window and emits every update.
-fn count(address: &str, folder: &Path) -> KafkaStreams {
-    let state = folder.join("state").display().to_string();
+fn count(address: &str, directory: &Path) -> KafkaStreams {
+    let state = directory.join("state").display().to_string();
     let config = StreamsConfig::new([
         ("application.id", "os-check"),
         ("bootstrap.servers", address),

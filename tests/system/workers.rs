@@ -5,8 +5,8 @@ use std::net::SocketAddrV4;
 use tokio::runtime::Runtime;
 
 use crate::harness::node::Setup;
-use crate::harness::own_network::{Place, PrivateNetwork};
-use crate::harness::part::Part;
+use crate::harness::own_network::{NetworkMode, PrivateNetwork};
+use crate::harness::part::Service;
 use crate::harness::records::{self, at, text};
 use crate::harness::wait::until_true;
 
@@ -14,7 +14,7 @@ use crate::harness::wait::until_true;
 const GIVES_UP: &str = "stopping tasks, other workers may run them";
 
 /// Returns a distributed worker that connects to the node.
-pub fn worker(setup: &Setup, more: &str) -> Part {
+pub fn worker(setup: &Setup, extra: &str) -> Service {
     let topics = ["config", "offset", "status"].map(|topic| {
         format!("{topic}.storage.topic=connect-{topic}\n{topic}.storage.replication.factor=1\n")
     });
@@ -22,16 +22,16 @@ pub fn worker(setup: &Setup, more: &str) -> Part {
         "bootstrap.servers={}\ngroup.id=workers\n{}offset.storage.partitions=1\nstatus.storage.partitions=1\n\
          scheduled.rebalance.max.delay.ms=0\n\
          key.converter=org.apache.kafka.connect.storage.StringConverter\n\
-         value.converter=org.apache.kafka.connect.storage.StringConverter\n{more}",
+         value.converter=org.apache.kafka.connect.storage.StringConverter\n{extra}",
         setup.address(),
         topics.concat(),
     );
     let address = SocketAddrV4::new(*setup.address().ip(), 8083);
-    Part::connect(&setup.folder().join("connect"), address, &settings)
+    Service::connect(&setup.directory().join("connect"), address, &settings)
 }
 
-fn runs(worker: &Part, connector: &str) -> bool {
-    let status = worker.ask("GET", &format!("/connectors/{connector}/status"), "");
+fn runs(worker: &Service, connector: &str) -> bool {
+    let status = worker.request("GET", &format!("/connectors/{connector}/status"), "");
     status.is_some_and(|(_, body)| body.matches("RUNNING").count() == 2)
 }
 
@@ -51,7 +51,7 @@ fn stopped_workers_leave_the_last_status_of_their_tasks() {
     let mut worker = worker(&setup, "");
     worker.start();
     let config = r#"{"connector.class":"Datagen","kafka.topic":"views","tasks.max":1}"#;
-    worker.told("PUT", "/connectors/views/config", config);
+    worker.request_ok("PUT", "/connectors/views/config", config);
     until_true("the task runs", || runs(&worker, "views"));
     worker.process.stop();
     let output = worker.process.output();
@@ -61,7 +61,7 @@ fn stopped_workers_leave_the_last_status_of_their_tasks() {
 }
 
 #[test]
-fn workers_whose_group_does_not_answer_stop_their_tasks_and_go_on_with_it() {
+fn workers_whose_group_does_not_respond_stop_their_tasks_and_continue_with_it() {
     let setup = Setup::new()
         .set("group.initial.rebalance.delay.ms", 0)
         .set("group.min.session.timeout.ms", 100);
@@ -73,15 +73,15 @@ fn workers_whose_group_does_not_answer_stop_their_tasks_and_go_on_with_it() {
     let mut worker = worker(&setup, settings);
     worker.start();
     let config = r#"{"connector.class":"Datagen","kafka.topic":"views","tasks.max":1}"#;
-    worker.told("PUT", "/connectors/views/config", config);
+    worker.request_ok("PUT", "/connectors/views/config", config);
     until_true("the task runs", || runs(&worker, "views"));
     node.kill();
     until_true("the worker gives up", || worker.process.output().contains(GIVES_UP));
     let _node = setup.start();
     until_true("the worker has its tasks again", || {
         let output = worker.process.output();
-        let behind = output.split(GIVES_UP).last();
-        behind.is_some_and(|behind| behind.contains("tasks assigned units=2"))
+        let later_output = output.split(GIVES_UP).last();
+        later_output.is_some_and(|later_output| later_output.contains("tasks assigned units=2"))
     });
     // An UNASSIGNED status precedes each start and follows each stop.
     until_true("the task has been unassigned three times", || {
@@ -106,11 +106,11 @@ fn errors_do_not_reveal_variable_values() {
     for key in ["producer.override.linger.ms", "tasks.max"] {
         for path in ["/connector-plugins/FileStreamSource/config/validate", "/connectors/c/config"]
         {
-            let (status, answer) =
-                worker.ask("PUT", path, &config(key)).expect("the server responds");
+            let (status, response) =
+                worker.request("PUT", path, &config(key)).expect("the server responds");
             assert!(
-                answer.contains(key) && !answer.contains("s3cret"),
-                "{path}: {status} {answer}"
+                response.contains(key) && !response.contains("s3cret"),
+                "{path}: {status} {response}"
             );
         }
     }
@@ -121,13 +121,13 @@ fn errors_do_not_reveal_variable_values() {
 #[test]
 fn workers_that_other_machines_reach_give_away_named_files_alone() {
     let test = "workers::workers_that_other_machines_reach_give_away_named_files_alone";
-    let Place::Own(_network) = PrivateNetwork::enter(test) else { return };
+    let NetworkMode::Own(_network) = PrivateNetwork::enter(test) else { return };
     let setup = Setup::new().set("group.initial.rebalance.delay.ms", 0);
     let _node = setup.start();
-    let shared = setup.folder().join("shared");
+    let shared = setup.directory().join("shared");
     std::fs::create_dir(&shared).expect("the directory is writable");
     let config = |file: &str| {
-        let file = setup.folder().join(file);
+        let file = setup.directory().join(file);
         format!(
             r#"{{"connector.class":"FileStreamSource","topic":"t","file":"{}"}}"#,
             file.display()
@@ -135,7 +135,7 @@ fn workers_that_other_machines_reach_give_away_named_files_alone() {
     };
     let mut worker = worker(&setup, "connect.protocol=compatible\n");
     worker.start();
-    worker.told("PUT", "/connectors/earlier/config", &config("secret"));
+    worker.request_ok("PUT", "/connectors/earlier/config", &config("secret"));
     until_true("the task runs", || runs(&worker, "earlier"));
     worker.process.stop();
 
@@ -146,14 +146,14 @@ fn workers_that_other_machines_reach_give_away_named_files_alone() {
     worker.start();
     until_true("the existing connector still runs", || runs(&worker, "earlier"));
     assert!(worker.process.output().contains("would not allow for a new connector"));
-    worker.told("PUT", "/connectors/new/config", &config("shared/lines"));
+    worker.request_ok("PUT", "/connectors/new/config", &config("shared/lines"));
     until_true("the task runs", || runs(&worker, "new"));
-    worker.told("PUT", "/connectors/earlier/config", &config("secret"));
+    worker.request_ok("PUT", "/connectors/earlier/config", &config("secret"));
     let mirror = format!(
         r#"{{"connector.class":"MirrorSource","source.cluster.alias":"a","source.cluster.bootstrap.servers":"{}",
             "source.cluster.sasl.oauthbearer.token.endpoint.url":"file:{}"}}"#,
         setup.address(),
-        setup.folder().join("secret").display()
+        setup.directory().join("secret").display()
     );
     let paths = "ottla.file.connectors.paths";
     for (method, path, body, reason) in [
@@ -164,8 +164,8 @@ fn workers_that_other_machines_reach_give_away_named_files_alone() {
         ("POST", "/connectors/new/tasks", format!("[{}]", config("secret")), paths),
         ("PUT", "/connectors/mirror/config", mirror, "oauthbearer.allowed.urls"),
     ] {
-        let (status, answer) = worker.ask(method, path, &body).expect("the server responds");
-        let is_refused = status == 400 && answer.contains(reason);
-        assert!(is_refused, "{method} {path}: {status} {answer}");
+        let (status, response) = worker.request(method, path, &body).expect("the server responds");
+        let is_rejected = status == 400 && response.contains(reason);
+        assert!(is_rejected, "{method} {path}: {status} {response}");
     }
 }

@@ -46,8 +46,8 @@ impl Captured {
 /// The output goes to files, because Wine's background processes would keep a pipe open.
 pub fn capture(command: &mut Command, input: &str) -> Result<Captured> {
     let line = line(command);
-    let folder = tempfile::tempdir()?;
-    let [stdin, stdout, stderr] = ["in", "out", "err"].map(|name| folder.path().join(name));
+    let directory = tempfile::tempdir()?;
+    let [stdin, stdout, stderr] = ["in", "out", "err"].map(|name| directory.path().join(name));
     fs::write(&stdin, input)?;
     command.stdin(File::open(&stdin)?);
     command.stdout(File::create(&stdout)?).stderr(File::create(&stderr)?);
@@ -77,8 +77,8 @@ pub fn wait_until<T>(event: &str, mut poll: impl FnMut() -> Result<Option<T>>) -
 
 /// Formats a command without its environment.
 fn line(command: &Command) -> String {
-    let words = std::iter::once(command.get_program()).chain(command.get_args());
-    words.map(|word| word.to_string_lossy()).collect::<Vec<_>>().join(" ")
+    let args = std::iter::once(command.get_program()).chain(command.get_args());
+    args.map(|word| word.to_string_lossy()).collect::<Vec<_>>().join(" ")
 }
 
 #[cfg(test)]

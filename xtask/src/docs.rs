@@ -5,7 +5,7 @@
 use std::path::Path;
 
 use anyhow::{Context as _, Result, ensure};
-use tooling::linted;
+use tooling::cargo_with_lints;
 
 use crate::tidy::generated;
 
@@ -23,11 +23,11 @@ const PAGES: [&str; 6] = [
 pub fn run(root: &Path) -> Result<()> {
     let arguments =
         ["test", "--quiet", "--workspace", "--lib", "--bin", "ottla", "--test", "documentation"];
-    let mut command = linted(root, &arguments)?;
+    let mut command = cargo_with_lints(root, &arguments)?;
     command.args(["--test", "system", "--"]).args(PAGES).env("OTTLA_WRITE_DOCS", "1");
     ensure!(
         command.status().context("cannot run cargo")?.success(),
         "cannot generate the documentation"
     );
-    generated::write_arrows(root)
+    generated::write_dependency_table(root)
 }

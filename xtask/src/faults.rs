@@ -4,7 +4,7 @@
 use std::path::Path;
 
 use anyhow::{Context as _, Result, bail};
-use tooling::linted;
+use tooling::cargo_with_lints;
 
 const BOTH_TESTS: &str = "faults::";
 const LOAD_TEST: &str = "faults::faults_of_one_node";
@@ -40,7 +40,7 @@ pub fn run(root: &Path, options: &Options) -> Result<()> {
         BOTH_TESTS
     };
     let arguments = ["test", "--quiet", "--workspace", "--test", "system", filter];
-    let mut command = linted(root, &arguments)?;
+    let mut command = cargo_with_lints(root, &arguments)?;
     // The load test measures failover times, so it must not share the CPUs with the other test.
     command.args(["--", "--nocapture", "--test-threads=1"]);
     command.env("OTTLA_TEST_MINUTES", options.minutes.to_string());

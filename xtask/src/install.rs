@@ -13,13 +13,13 @@ use crate::commands;
 /// Returns whether a directory in `PATH` contains this program.
 pub fn is_on_path(program: &str) -> bool {
     let path = env::var_os("PATH").unwrap_or_default();
-    env::split_paths(&path).any(|folder| folder.join(program).is_file())
+    env::split_paths(&path).any(|directory| directory.join(program).is_file())
 }
 
-/// Returns the value of `PATH` with `folders` in front.
-pub fn path_with(folders: Vec<PathBuf>) -> Result<OsString> {
+/// Returns the value of `PATH` with `directories` in front.
+pub fn path_with(directories: Vec<PathBuf>) -> Result<OsString> {
     let path = env::var_os("PATH").unwrap_or_default();
-    Ok(env::join_paths(folders.into_iter().chain(env::split_paths(&path)))?)
+    Ok(env::join_paths(directories.into_iter().chain(env::split_paths(&path)))?)
 }
 
 /// A set of conda-forge packages, installed in one cache directory.
@@ -36,11 +36,11 @@ pub struct CondaEnvironment<'a> {
 impl CondaEnvironment<'_> {
     /// Installs the packages unless they are present, and returns the directory.
     pub fn install(&self) -> Result<PathBuf> {
-        let folder = tooling::cache_folder()?.join(self.name);
-        let lock = File::create(folder.with_extension("lock"))?;
+        let directory = tooling::cache_directory()?.join(self.name);
+        let lock = File::create(directory.with_extension("lock"))?;
         lock.lock()?;
-        if self.packages.iter().all(|package| has_package(&folder, package)) {
-            return Ok(folder);
+        if self.packages.iter().all(|package| has_package(&directory, package)) {
+            return Ok(directory);
         }
         ensure!(
             is_on_path("micromamba"),
@@ -49,13 +49,13 @@ impl CondaEnvironment<'_> {
             self.hint
         );
         let mut create = Command::new("micromamba");
-        create.args(["create", "-y", "-p"]).arg(&folder);
+        create.args(["create", "-y", "-p"]).arg(&directory);
         create.args(["--override-channels", "-c", "conda-forge"]);
         if !self.with_dependencies {
             create.arg("--no-deps");
         }
         commands::run(create.args(self.packages))?;
-        Ok(folder)
+        Ok(directory)
     }
 }
 
@@ -86,12 +86,12 @@ mod tests {
 
     #[test]
     fn a_conda_package_is_present_only_in_its_exact_version() {
-        let folder = tempfile::tempdir().unwrap();
-        assert!(!has_package(folder.path(), "rust-src=1.95.0"));
-        fs::create_dir(folder.path().join("conda-meta")).unwrap();
-        fs::write(folder.path().join("conda-meta/rust-src-1.95.0-unix_1.json"), "").unwrap();
-        assert!(has_package(folder.path(), "rust-src=1.95.0"));
-        assert!(!has_package(folder.path(), "rust-src=1.96.0"));
-        assert!(!has_package(folder.path(), "rust=1.95.0"));
+        let directory = tempfile::tempdir().unwrap();
+        assert!(!has_package(directory.path(), "rust-src=1.95.0"));
+        fs::create_dir(directory.path().join("conda-meta")).unwrap();
+        fs::write(directory.path().join("conda-meta/rust-src-1.95.0-unix_1.json"), "").unwrap();
+        assert!(has_package(directory.path(), "rust-src=1.95.0"));
+        assert!(!has_package(directory.path(), "rust-src=1.96.0"));
+        assert!(!has_package(directory.path(), "rust=1.95.0"));
     }
 }

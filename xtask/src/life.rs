@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use anyhow::{Context as _, Result, bail, ensure};
-use tooling::{linted, target_folder};
+use tooling::{cargo_with_lints, target_directory};
 
 const TEST: &str = "life::results";
 
@@ -39,7 +39,7 @@ pub fn run(root: &Path, options: &Options) -> Result<()> {
     // Select the whole workspace, as the test build does. Selecting one package would recompile
     // many crates.
     let arguments = ["test", "--quiet", "--workspace", "--test", "system", TEST];
-    let mut command = linted(root, &arguments)?;
+    let mut command = cargo_with_lints(root, &arguments)?;
     command.args(["--", "--nocapture"]);
     command.env("OTTLA_TEST_MINUTES", options.minutes.to_string());
     if let Some(seed) = options.seed {
@@ -59,23 +59,23 @@ pub fn run(root: &Path, options: &Options) -> Result<()> {
 
 /// Returns the binary of the last release, building it on first use.
 fn previous_release(root: &Path) -> Result<PathBuf> {
-    let folder = target_folder(root).join("releases");
-    let binary = folder.join(format!("ottla-{PREVIOUS_RELEASE}"));
+    let directory = target_directory(root).join("releases");
+    let binary = directory.join(format!("ottla-{PREVIOUS_RELEASE}"));
     if binary.exists() {
         return Ok(binary);
     }
     println!("== building the last release, {PREVIOUS_RELEASE}");
-    let source = folder.join("source");
-    let build = folder.join("build");
+    let source = directory.join("source");
+    let build = directory.join("build");
     fs::create_dir_all(&source)?;
-    let archive = folder.join("source.tar");
+    let archive = directory.join("source.tar");
     let mut git = Command::new("git");
     git.current_dir(root).args(["archive", "--output"]).arg(&archive).arg(PREVIOUS_RELEASE);
-    succeed(&mut git)?;
-    succeed(Command::new("tar").arg("-xf").arg(&archive).arg("-C").arg(&source))?;
+    run_checked(&mut git)?;
+    run_checked(Command::new("tar").arg("-xf").arg(&archive).arg("-C").arg(&source))?;
     let mut cargo = Command::new("cargo");
     cargo.args(["build", "--quiet", "--package", "ottla-cli", "--bin", "ottla"]);
-    succeed(cargo.current_dir(&source).env("CARGO_TARGET_DIR", &build))?;
+    run_checked(cargo.current_dir(&source).env("CARGO_TARGET_DIR", &build))?;
     fs::copy(build.join("debug/ottla"), &binary)?;
     fs::remove_dir_all(source)?;
     fs::remove_dir_all(build)?;
@@ -83,7 +83,7 @@ fn previous_release(root: &Path) -> Result<PathBuf> {
     Ok(binary)
 }
 
-fn succeed(command: &mut Command) -> Result<()> {
+fn run_checked(command: &mut Command) -> Result<()> {
     let status = command.status().with_context(|| format!("cannot run {command:?}"))?;
     ensure!(status.success(), "{command:?} failed");
     Ok(())

@@ -44,7 +44,7 @@ mod tidy;
 
 use clap::{Parser, Subcommand};
 #[cfg(unix)]
-use programs::Words;
+use programs::ForwardedArguments;
 use std::ffi::OsString;
 use std::process::ExitCode;
 
@@ -53,29 +53,29 @@ use std::process::ExitCode;
 #[command(name = "cargo xtask", bin_name = "cargo xtask")]
 struct Arguments {
     #[command(subcommand)]
-    verb: Verb,
+    verb: Task,
 }
 
 #[derive(Debug, Subcommand)]
-enum Verb {
+enum Task {
     #[cfg(unix)]
     #[command(flatten)]
-    Unix(UnixVerb),
+    Unix(UnixTask),
     /// Run the unit tests of the libraries and tools, and start the binary; works on macOS and Windows too
     TestPortable,
 }
 
 #[cfg(unix)]
 #[derive(Debug, Subcommand)]
-enum UnixVerb {
+enum UnixTask {
     /// Generate the protocol's messages from Kafka's definitions
     Gen(generate::Options),
     /// Test a fresh server with real clients
-    Conformance(Words),
+    Conformance(ForwardedArguments),
     /// Send the same requests to Apache Kafka and Ottla, and compare the responses
-    Differ(Words),
+    Differ(ForwardedArguments),
     /// Copy a topic exactly once with each of four clients while the node is repeatedly killed
-    Drill(Words),
+    Drill(ForwardedArguments),
     /// Inject faults into a cluster under load, and into clusters whose shapes are drawn from seeds
     Faults(faults::Options),
     /// Inject failures and changes into a company's workload on three nodes, and verify the results
@@ -84,17 +84,17 @@ enum UnixVerb {
     /// Run nodes on emulators of Azure Blob Storage and Google Cloud Storage
     Clouds,
     /// Run applications on ottla-streams and on Kafka Streams, and compare their results
-    Streams(Words),
+    Streams(ForwardedArguments),
     /// Benchmark Ottla against Apache Kafka
-    Bench(Words),
+    Bench(ForwardedArguments),
     /// Regenerate the documentation that is derived from the code
     Docs,
     /// Check crate dependencies, purity, generated files and forbidden patterns
     Tidy,
     /// Send an access log through Kafka's command-line tools, with kill -9 along the way
-    Nginx(Words),
+    Nginx(ForwardedArguments),
     /// Send an access log through Kafka Connect and Kafka Streams, with kill -9 along the way
-    Pipeline(Words),
+    Pipeline(ForwardedArguments),
     /// Write archives, Debian packages and the files of an image, with checksums
     Package(package::Options),
     /// Compile for macOS, Windows and ARM64, and run what this machine can emulate
@@ -113,41 +113,41 @@ enum UnixVerb {
 
 fn main() -> ExitCode {
     let root = tooling::root();
-    let mut words: Vec<OsString> = std::env::args_os().collect();
+    let mut args: Vec<OsString> = std::env::args_os().collect();
     // Rewrite `help bench` as `bench --help`, so that the subcommand's program prints its own help.
-    if words.len() == 3 && words[1] == "help" {
-        words.swap(1, 2);
-        words[2] = "--help".into();
+    if args.len() == 3 && args[1] == "help" {
+        args.swap(1, 2);
+        args[2] = "--help".into();
     }
-    tooling::exit_code(match Arguments::parse_from(&words).verb {
+    tooling::exit_code(match Arguments::parse_from(&args).verb {
         #[cfg(unix)]
-        Verb::Unix(verb) => run_unix_verb(root, verb, &words),
-        Verb::TestPortable => portable::run(root),
+        Task::Unix(subcommand) => run_unix_task(root, subcommand, &args),
+        Task::TestPortable => portable::run(root),
     })
 }
 
 #[cfg(unix)]
-fn run_unix_verb(root: &std::path::Path, verb: UnixVerb, words: &[OsString]) -> anyhow::Result<()> {
-    match verb {
-        UnixVerb::Gen(options) => generate::run(root, &options),
-        UnixVerb::Faults(options) => faults::run(root, &options),
-        UnixVerb::Life(options) => life::run(root, &options),
-        UnixVerb::Clouds => clouds::run(root),
-        UnixVerb::Docs => docs::run(root),
-        UnixVerb::Tidy => tidy::run(root),
-        UnixVerb::Package(options) => package::run(root, &options),
-        UnixVerb::Platforms(options) => platforms::run(root, &options),
-        UnixVerb::ReleaseCheck(options) => release_check::run(root, &options),
-        UnixVerb::Sim(options) => sim::run(root, &options),
-        UnixVerb::Soak(options) => soak::run(root, &options),
-        UnixVerb::Test(options) => test::run(root, &options),
-        UnixVerb::Clients(options) => clients::run(root, &options),
-        UnixVerb::Bench(_) => programs::exec_program(root, programs::BENCH, &words[1..]),
-        UnixVerb::Conformance(_)
-        | UnixVerb::Differ(_)
-        | UnixVerb::Drill(_)
-        | UnixVerb::Streams(_)
-        | UnixVerb::Nginx(_)
-        | UnixVerb::Pipeline(_) => programs::exec_program(root, programs::JUDGES, &words[1..]),
+fn run_unix_task(root: &std::path::Path, subcommand: UnixTask, args: &[OsString]) -> anyhow::Result<()> {
+    match subcommand {
+        UnixTask::Gen(options) => generate::run(root, &options),
+        UnixTask::Faults(options) => faults::run(root, &options),
+        UnixTask::Life(options) => life::run(root, &options),
+        UnixTask::Clouds => clouds::run(root),
+        UnixTask::Docs => docs::run(root),
+        UnixTask::Tidy => tidy::run(root),
+        UnixTask::Package(options) => package::run(root, &options),
+        UnixTask::Platforms(options) => platforms::run(root, &options),
+        UnixTask::ReleaseCheck(options) => release_check::run(root, &options),
+        UnixTask::Sim(options) => sim::run(root, &options),
+        UnixTask::Soak(options) => soak::run(root, &options),
+        UnixTask::Test(options) => test::run(root, &options),
+        UnixTask::Clients(options) => clients::run(root, &options),
+        UnixTask::Bench(_) => programs::exec_program(root, programs::BENCH, &args[1..]),
+        UnixTask::Conformance(_)
+        | UnixTask::Differ(_)
+        | UnixTask::Drill(_)
+        | UnixTask::Streams(_)
+        | UnixTask::Nginx(_)
+        | UnixTask::Pipeline(_) => programs::exec_program(root, programs::JUDGES, &args[1..]),
     }
 }

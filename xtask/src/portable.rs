@@ -6,7 +6,7 @@
 use std::path::Path;
 
 use anyhow::{Context as _, Result};
-use tooling::{Outcome, cargo};
+use tooling::{TestCounts, cargo};
 
 const PACKAGES: [&str; 14] = [
     "ottla-client",
@@ -32,7 +32,7 @@ pub fn run(root: &Path) -> Result<()> {
         tests.args(["--package", package]);
     }
     let binary = cargo(root, &["run", "--locked", "--package", "ottla-cli", "--", "--version"]);
-    let mut outcome = Outcome::default();
+    let mut outcome = TestCounts::default();
     for mut command in [tests, binary] {
         if command.status().context("cannot run cargo")?.success() {
             outcome.passed += 1;
@@ -40,5 +40,5 @@ pub fn run(root: &Path) -> Result<()> {
             outcome.failed += 1;
         }
     }
-    outcome.close("checks failed")
+    outcome.finish("checks failed")
 }

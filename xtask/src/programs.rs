@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use anyhow::{Context as _, Result, ensure};
-use tooling::{linted, target_folder};
+use tooling::{cargo_with_lints, target_directory};
 
 /// A program and an integration test in its package. Building the test also builds the program.
 #[derive(Clone, Copy, Debug)]
@@ -22,7 +22,7 @@ pub const SIMULATOR: Program = Program { name: "ottla-sim-log", test: "disk" };
 /// Arguments that are passed through to the program, including `--help`.
 #[derive(Debug, clap::Args)]
 #[command(disable_help_flag = true)]
-pub struct Words {
+pub struct ForwardedArguments {
     #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
     words: Vec<OsString>,
 }
@@ -32,14 +32,14 @@ pub struct Words {
 pub fn build(root: &Path, program: Program) -> Result<PathBuf> {
     let Program { name, test } = program;
     let arguments = ["test", "--quiet", "--workspace", "--no-run", "--test", test];
-    let status = linted(root, &arguments)?.status().context("cannot run cargo")?;
+    let status = cargo_with_lints(root, &arguments)?.status().context("cannot run cargo")?;
     ensure!(status.success(), "{name} does not compile");
-    Ok(target_folder(root).join("debug").join(name))
+    Ok(target_directory(root).join("debug").join(name))
 }
 
 /// Replaces this process with `program`, passing the subcommand and its arguments.
-pub fn exec_program(root: &Path, program: Program, words: &[OsString]) -> Result<()> {
+pub fn exec_program(root: &Path, program: Program, args: &[OsString]) -> Result<()> {
     let binary = build(root, program)?;
-    let error = Command::new(&binary).args(words).exec();
+    let error = Command::new(&binary).args(args).exec();
     Err(error).with_context(|| format!("cannot run {}", binary.display()))
 }

@@ -9,7 +9,7 @@ use std::time::Instant;
 use anyhow::{Context as _, Result, ensure};
 use clap::ValueEnum;
 use serde::Deserialize;
-use tooling::{Entry, Report, cargo};
+use tooling::{ReportEntry, Report, cargo};
 
 use crate::commands::{self, stdout_of};
 use crate::install::{CondaEnvironment, is_on_path, path_with};
@@ -74,15 +74,15 @@ pub fn run(root: &Path, options: &Options) -> Result<()> {
             println!("FAILED  {name}: {error:#}");
         }
         let passed = u64::from(result.is_ok());
-        report.add(Entry {
+        report.add(ReportEntry {
             name,
             passed,
             failed: 1 - passed,
             skipped: None,
-            took: step_start.elapsed(),
+            elapsed: step_start.elapsed(),
         });
     }
-    report.close(true, start.elapsed())
+    report.finish(true, start.elapsed())
 }
 
 fn check_tag(tag: &str, version: &str) -> Result<()> {

@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use anyhow::{Context as _, Result, bail};
-use tooling::{cargo, target_folder};
+use tooling::{cargo, target_directory};
 
 use crate::programs;
 
@@ -45,13 +45,13 @@ pub fn run(root: &Path, options: &Options) -> Result<()> {
 }
 
 /// Returns the simulator from the test build, or from an optimized build.
-fn build(root: &Path, optimised: bool) -> Result<PathBuf> {
-    if !optimised {
+fn build(root: &Path, optimized: bool) -> Result<PathBuf> {
+    if !optimized {
         return programs::build(root, programs::SIMULATOR);
     }
     let arguments = ["build", "--quiet", "--release", "--package", "ottla-sim-log"];
     if !cargo(root, &arguments).status().context("cannot run cargo")?.success() {
         bail!("the simulator does not compile");
     }
-    Ok(target_folder(root).join("release/ottla-sim-log"))
+    Ok(target_directory(root).join("release/ottla-sim-log"))
 }

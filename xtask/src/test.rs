@@ -14,7 +14,7 @@ use std::process::{Command, Stdio};
 use std::time::Instant;
 
 use anyhow::{Context as _, Result};
-use tooling::{Entry, Report, cargo, linted};
+use tooling::{ReportEntry, Report, cargo, cargo_with_lints};
 
 use self::binaries::{Binary, Results};
 use self::skips::AllowedSkips;
@@ -69,14 +69,14 @@ pub fn run(root: &Path, options: &Options) -> Result<()> {
 }
 
 fn run_stages(root: &Path, scope: &Scope) -> Result<()> {
-    let begun = Instant::now();
+    let started_at = Instant::now();
     let allowed = AllowedSkips::read(root)?;
     let mut report = Report::default();
     report.add(stage("format", cargo(root, &FORMAT))?);
 
     // When no targets are selected, cargo builds each example once, as the program that the test
     // suites run.
-    let mut build = linted(root, &["test", "--quiet", "--no-run"])?;
+    let mut build = cargo_with_lints(root, &["test", "--quiet", "--no-run"])?;
     build.args(&scope.targets);
     let build = stage("lint and build the tests", build)?;
     // If the lints fail, the tests are built without lints so that they still run.
@@ -84,10 +84,10 @@ fn run_stages(root: &Path, scope: &Scope) -> Result<()> {
     report.add(build);
     if is_clean && scope.binaries.is_none() {
         let benches = ["test", "--quiet", "--no-run", "--workspace", "--bench", "*"];
-        report.add(stage("lint the benchmarks", linted(root, &benches)?)?);
+        report.add(stage("lint the benchmarks", cargo_with_lints(root, &benches)?)?);
     }
     let command = |options: &[&str], selection: &[String]| -> Result<Command> {
-        let mut command = if is_clean { linted(root, &[])? } else { cargo(root, &[]) };
+        let mut command = if is_clean { cargo_with_lints(root, &[])? } else { cargo(root, &[]) };
         command.args(["test", "--quiet"]).args(options).args(selection);
         Ok(command)
     };
@@ -99,23 +99,23 @@ fn run_stages(root: &Path, scope: &Scope) -> Result<()> {
     if let Some(packages) = &scope.doc_packages {
         report.add(documentation(command(&["--no-fail-fast", "--doc"], packages)?)?);
     }
-    report.close(false, begun.elapsed())
+    report.finish(false, started_at.elapsed())
 }
 
 /// Runs one cargo command that passes or fails as a whole.
-fn stage(name: &str, mut command: Command) -> Result<Entry> {
-    println!("== {name}: {}", words(&command));
-    let begun = Instant::now();
+fn stage(name: &str, mut command: Command) -> Result<ReportEntry> {
+    println!("== {name}: {}", format_command(&command));
+    let started_at = Instant::now();
     let status = command.status().context("cannot run cargo")?;
     let passed = u64::from(status.success());
     let name = name.to_owned();
-    Ok(Entry { name, passed, failed: 1 - passed, skipped: None, took: begun.elapsed() })
+    Ok(ReportEntry { name, passed, failed: 1 - passed, skipped: None, elapsed: started_at.elapsed() })
 }
 
 /// Runs the test binaries. In CI, a skipped test fails unless it is `allowed`.
 fn tests(binaries: Vec<Binary>, allowed: &AllowedSkips, report: &mut Report) -> Result<()> {
     println!("== tests: {} binaries", binaries.len());
-    let begun = Instant::now();
+    let started_at = Instant::now();
     let Results { passed, mut failed, skipped } = binaries::run(binaries)?;
     let is_ci = std::env::var_os("CI").is_some_and(|value| !value.is_empty());
     for skip in skipped {
@@ -131,28 +131,28 @@ fn tests(binaries: Vec<Binary>, allowed: &AllowedSkips, report: &mut Report) -> 
         }
     }
     let name = "tests".to_owned();
-    report.add(Entry { name, passed, failed, skipped: None, took: begun.elapsed() });
+    report.add(ReportEntry { name, passed, failed, skipped: None, elapsed: started_at.elapsed() });
     Ok(())
 }
 
 /// Compiles and runs the examples in the documentation.
-fn documentation(mut command: Command) -> Result<Entry> {
-    println!("== documentation: {}", words(&command));
-    let begun = Instant::now();
-    let done = command.stderr(Stdio::inherit()).output().context("cannot run cargo")?;
-    let output = String::from_utf8_lossy(&done.stdout);
+fn documentation(mut command: Command) -> Result<ReportEntry> {
+    println!("== documentation: {}", format_command(&command));
+    let started_at = Instant::now();
+    let result = command.stderr(Stdio::inherit()).output().context("cannot run cargo")?;
+    let output = String::from_utf8_lossy(&result.stdout);
     println!("{output}");
     let (passed, mut failed) = binaries::counts(&output);
     // An example that does not compile may not produce a summary line.
-    if !done.status.success() && failed == 0 {
+    if !result.status.success() && failed == 0 {
         failed = 1;
     }
     let name = "documentation".to_owned();
-    Ok(Entry { name, passed, failed, skipped: None, took: begun.elapsed() })
+    Ok(ReportEntry { name, passed, failed, skipped: None, elapsed: started_at.elapsed() })
 }
 
 /// Formats a command as it would be typed.
-fn words(command: &Command) -> String {
+fn format_command(command: &Command) -> String {
     let arguments = command.get_args().map(|argument| argument.to_string_lossy());
     std::iter::once("cargo".into()).chain(arguments).collect::<Vec<_>>().join(" ")
 }

@@ -21,15 +21,15 @@ fn dependencies(selection: &[&str]) -> BTreeMap<String, BTreeSet<String>> {
 
 #[test]
 fn tests_reuse_the_dependencies_of_cargo_run() {
-    let of_run = dependencies(&["--edges", "normal,build"]);
-    let of_tests = dependencies(&["--edges", "normal,build,dev", "--workspace"]);
-    assert!(of_run.len() > 100, "{of_run:?}");
-    for (name, features) in &of_run {
+    let run_dependencies = dependencies(&["--edges", "normal,build"]);
+    let test_dependencies = dependencies(&["--edges", "normal,build,dev", "--workspace"]);
+    assert!(run_dependencies.len() > 100, "{run_dependencies:?}");
+    for (name, features) in &run_dependencies {
         assert!(
-            features.is_subset(&of_tests[name]),
+            features.is_subset(&test_dependencies[name]),
             "{name} has {features:?} in `cargo run` and {:?} in the tests\n\
              hint: enable the missing features in tests/shared-features/Cargo.toml",
-            of_tests[name]
+            test_dependencies[name]
         );
     }
 }

@@ -3,7 +3,7 @@
 //! Every consumer reads all partitions from the latest offset and uses a fetch session, as real
 //! consumers do.
 
-use crate::lanes::{LoadConnection, Watch, open};
+use crate::lanes::{LoadConnection, Poller, open};
 use crate::peer::{Peer, encoded};
 use crate::template::now_ns;
 use anyhow::{Context, Result, ensure};
@@ -56,27 +56,27 @@ struct Consumer {
 /// Consumes records and returns the measurements.
 pub fn run(options: &Options) -> Result<Value> {
     let positions = ends(options)?;
-    let mut lanes = open(&options.bootstrap, options.consumers)?;
-    let mut watch = Watch::new(&lanes)?;
+    let mut connections = open(&options.bootstrap, options.consumers)?;
+    let mut poller = Poller::new(&connections)?;
     let mut consumers: Vec<Consumer> = Vec::new();
-    for lane in &mut lanes {
+    for connection in &mut connections {
         let consumer = Consumer { session_id: 0, epoch: 0, positions: positions.clone() };
-        consumer.ask(options, lane, 0..options.partitions)?;
+        consumer.send_fetch(options, connection, 0..options.partitions)?;
         consumers.push(consumer);
     }
     let mut ages = Histogram::<u64>::new_with_bounds(1, 600_000_000_000, 3)?;
     let mut bytes = 0;
     let mut records = 0;
     let mut scratch = vec![0; SCRATCH_BYTES];
-    let begun = Instant::now();
+    let started_at = Instant::now();
     let warm_up = Duration::from_secs_f64(options.warm_up);
-    while begun.elapsed().as_secs_f64() < options.seconds {
-        for place in watch.ready(Duration::from_millis(100))? {
-            let lane = &mut lanes[place];
-            let consumer = &mut consumers[place];
-            lane.read(&mut scratch)?;
+    while started_at.elapsed().as_secs_f64() < options.seconds {
+        for index in poller.ready(Duration::from_millis(100))? {
+            let connection = &mut connections[index];
+            let consumer = &mut consumers[index];
+            connection.read(&mut scratch)?;
             let mut frames = Vec::new();
-            lane.frames(|frame| {
+            connection.frames(|frame| {
                 frames.push(Bytes::copy_from_slice(frame));
                 Ok(())
             })?;
@@ -84,12 +84,12 @@ pub fn run(options: &Options) -> Result<Value> {
                 let mut count = |record_bytes: usize, sent_ns: u64| {
                     bytes += record_bytes as u64;
                     records += 1;
-                    if begun.elapsed() >= warm_up {
+                    if started_at.elapsed() >= warm_up {
                         ages.saturating_record(now_ns().saturating_sub(sent_ns));
                     }
                 };
-                let moved = consumer.take(options, &frame, &mut count)?;
-                consumer.ask(options, lane, moved)?;
+                let moved = consumer.handle_response(options, &frame, &mut count)?;
+                consumer.send_fetch(options, connection, moved)?;
             }
         }
     }
@@ -97,7 +97,7 @@ pub fn run(options: &Options) -> Result<Value> {
     Ok(json!({
         "records": records,
         "bytes": bytes,
-        "seconds": begun.elapsed().as_secs_f64(),
+        "seconds": started_at.elapsed().as_secs_f64(),
         "p50_us": age(0.5),
         "p99_us": age(0.99),
         "p999_us": age(0.999),
@@ -129,10 +129,10 @@ fn ends(options: &Options) -> Result<Vec<i64>> {
 }
 
 impl Consumer {
-    fn ask(
+    fn send_fetch(
         &self,
         options: &Options,
-        lane: &mut LoadConnection,
+        connection: &mut LoadConnection,
         moved: impl IntoIterator<Item = i32>,
     ) -> Result<()> {
         let mut partitions = Vec::new();
@@ -158,12 +158,12 @@ impl Consumer {
             topics: if topic.partitions.is_empty() { Vec::new() } else { vec![topic] },
             ..FetchRequest::default()
         };
-        lane.stream.write_all(&encoded(&request, FETCH_VERSION, 0)?)?;
+        connection.stream.write_all(&encoded(&request, FETCH_VERSION, 0)?)?;
         Ok(())
     }
 
     /// Processes a fetch response and returns the partitions whose position advanced.
-    fn take(
+    fn handle_response(
         &mut self,
         options: &Options,
         frame: &Bytes,

@@ -18,9 +18,9 @@ use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
 const IDS: std::ops::Range<i32> = 11..14;
-const PARTITIONS_OF_TOPIC: u32 = 5_000;
+const PARTITIONS_PER_TOPIC: u32 = 5_000;
 const HEARTBEAT_INTERVAL: Duration = Duration::from_millis(250);
-const PAUSE: Duration = Duration::from_millis(5);
+const RETRY_BACKOFF: Duration = Duration::from_millis(5);
 
 /// Options of `diskless`.
 #[derive(Debug, clap::Args)]
@@ -40,7 +40,7 @@ pub struct Options {
 
 /// Options of `await-lost`.
 #[derive(Debug, clap::Args)]
-pub struct Lost {
+pub struct AwaitLostOptions {
     /// Comma-separated host:port of the nodes to query
     #[arg(long, value_delimiter = ',')]
     bootstrap: Vec<String>,
@@ -54,7 +54,7 @@ struct Broker {
     epoch: i64,
     /// Accepts the connections that the controller uses to check that the broker is alive.
     _listener: TcpListener,
-    is_over: Arc<AtomicBool>,
+    is_stopped: Arc<AtomicBool>,
     heartbeats: JoinHandle<Result<()>>,
 }
 
@@ -64,20 +64,20 @@ pub fn run(options: &Options) -> Result<Value> {
     for id in IDS {
         brokers.push(Broker::start(options, id, -1)?);
     }
-    let begun = Instant::now();
+    let started_at = Instant::now();
     let mut peer = Peer::connect(&options.bootstrap)?;
-    for topic in 0..options.partitions / PARTITIONS_OF_TOPIC {
+    for topic in 0..options.partitions / PARTITIONS_PER_TOPIC {
         create(&mut peer, &format!("diskless-{topic}"))?;
     }
-    let created = begun.elapsed();
-    let begun = Instant::now();
-    let lost = |node| Lost { bootstrap: vec![options.bootstrap.clone()], node };
+    let created = started_at.elapsed();
+    let started_at = Instant::now();
+    let lost = |node| AwaitLostOptions { bootstrap: vec![options.bootstrap.clone()], node };
     let epoch = brokers.pop().context("no broker was started")?.stop()?;
     await_lost(&lost(IDS.end - 1))?;
-    let lost_after = begun.elapsed();
-    let begun = Instant::now();
+    let lost_after = started_at.elapsed();
+    let started_at = Instant::now();
     brokers.push(Broker::start(options, IDS.end - 1, epoch)?);
-    let back = begun.elapsed();
+    let back = started_at.elapsed();
     for (id, broker) in IDS.zip(brokers) {
         broker.stop()?;
         await_lost(&lost(id))?;
@@ -91,21 +91,21 @@ pub fn run(options: &Options) -> Result<Value> {
 
 /// Waits until every node has noticed the failure. By then the failed node's partitions have a new
 /// leader or are offline.
-pub fn await_lost(options: &Lost) -> Result<Value> {
-    let begun = Instant::now();
+pub fn await_lost(options: &AwaitLostOptions) -> Result<Value> {
+    let started_at = Instant::now();
     let request = MetadataRequest { topics: Some(Vec::new()), ..MetadataRequest::default() };
     for address in &options.bootstrap {
         let mut peer = Peer::connect(address)?;
         while peer.call(&request, 12)?.brokers.iter().any(|node| node.node_id == options.node) {
-            ensure!(begun.elapsed() < RESPONSE_TIMEOUT, "node {} is still listed", options.node);
-            thread::sleep(PAUSE);
+            ensure!(started_at.elapsed() < RESPONSE_TIMEOUT, "node {} is still listed", options.node);
+            thread::sleep(RETRY_BACKOFF);
         }
     }
-    Ok(json!({ "seconds": begun.elapsed().as_secs_f64() }))
+    Ok(json!({ "seconds": started_at.elapsed().as_secs_f64() }))
 }
 
 fn create(peer: &mut Peer, name: &str) -> Result<()> {
-    let assignments = (0..).zip(IDS.cycle()).take(PARTITIONS_OF_TOPIC as usize).map(
+    let assignments = (0..).zip(IDS.cycle()).take(PARTITIONS_PER_TOPIC as usize).map(
         |(partition_index, broker)| CreatableReplicaAssignment {
             partition_index,
             broker_ids: vec![broker],
@@ -133,13 +133,13 @@ impl Broker {
     /// Registers a broker and waits until the controller unfences it.
     fn start(options: &Options, id: i32, previous_broker_epoch: i64) -> Result<Broker> {
         let mut peer = Peer::connect(&options.controller)?;
-        let asked = ApiVersionsRequest {
+        let versions_request = ApiVersionsRequest {
             client_software_name: CLIENT_ID.to_owned(),
             client_software_version: "1".to_owned(),
             ..ApiVersionsRequest::default()
         };
         // Older versions omit features whose minimum level is 0.
-        let features = peer.call(&asked, 4)?.supported_features.into_iter().map(|known| Feature {
+        let features = peer.call(&versions_request, 4)?.supported_features.into_iter().map(|known| Feature {
             name: known.name,
             min_supported_version: known.min_version,
             max_supported_version: known.max_version,
@@ -166,24 +166,24 @@ impl Broker {
             previous_broker_epoch,
             ..BrokerRegistrationRequest::default()
         };
-        let begun = Instant::now();
+        let started_at = Instant::now();
         let epoch = loop {
-            let answer = peer.call(&registration, 4)?;
-            match ErrorCode::from_code(answer.error_code) {
-                ErrorCode::None => break answer.broker_epoch,
+            let response = peer.call(&registration, 4)?;
+            match ErrorCode::from_code(response.error_code) {
+                ErrorCode::None => break response.broker_epoch,
                 // The previous incarnation's session has not expired yet.
-                ErrorCode::DuplicateBrokerRegistration if begun.elapsed() < RESPONSE_TIMEOUT => {
-                    thread::sleep(PAUSE);
+                ErrorCode::DuplicateBrokerRegistration if started_at.elapsed() < RESPONSE_TIMEOUT => {
+                    thread::sleep(RETRY_BACKOFF);
                 }
                 code => anyhow::bail!("the registration of broker {id} was rejected: {code:?}"),
             }
         };
         while heartbeat(&mut peer, id, epoch)?.is_fenced {
-            ensure!(begun.elapsed() < RESPONSE_TIMEOUT, "broker {id} is still fenced");
-            thread::sleep(PAUSE);
+            ensure!(started_at.elapsed() < RESPONSE_TIMEOUT, "broker {id} is still fenced");
+            thread::sleep(RETRY_BACKOFF);
         }
-        let is_over = Arc::<AtomicBool>::default();
-        let end = Arc::clone(&is_over);
+        let is_stopped = Arc::<AtomicBool>::default();
+        let end = Arc::clone(&is_stopped);
         let heartbeats = thread::spawn(move || {
             while !end.load(Ordering::Relaxed) {
                 heartbeat(&mut peer, id, epoch)?;
@@ -191,12 +191,12 @@ impl Broker {
             }
             Ok(())
         });
-        Ok(Broker { epoch, _listener: listener, is_over, heartbeats })
+        Ok(Broker { epoch, _listener: listener, is_stopped, heartbeats })
     }
 
     /// Stops the broker without a controlled shutdown, and returns its epoch.
     fn stop(self) -> Result<i64> {
-        self.is_over.store(true, Ordering::Relaxed);
+        self.is_stopped.store(true, Ordering::Relaxed);
         self.heartbeats.join().map_err(|_| anyhow::anyhow!("the heartbeat thread panicked"))??;
         Ok(self.epoch)
     }
@@ -218,7 +218,7 @@ fn heartbeat(
     // A busy controller drops heartbeats that have been queued too long. Brokers simply send the
     // next heartbeat.
     let code = ErrorCode::from_code(response.error_code);
-    let is_usual = matches!(code, ErrorCode::None | ErrorCode::RequestTimedOut);
-    ensure!(is_usual, "the heartbeat of broker {broker_id} failed: {response:?}");
+    let is_expected = matches!(code, ErrorCode::None | ErrorCode::RequestTimedOut);
+    ensure!(is_expected, "the heartbeat of broker {broker_id} failed: {response:?}");
     Ok(response)
 }

@@ -1,7 +1,7 @@
 //! Fills the coordinators with state: groups with a member and committed offsets, and transactional
 //! IDs with an open transaction.
 
-use crate::membership::{Kind, Member, Protocol, ask, find, for_each, join};
+use crate::membership::{CoordinatorType, Member, Protocol, call_with_retry, find_coordinator, for_each, join};
 use crate::offsets::commit_request;
 use crate::peer::Peer;
 use crate::template::now_ns;
@@ -53,21 +53,21 @@ pub struct Options {
 
 /// Creates the groups and transactions, and returns how long that took.
 pub fn run(options: &Options) -> Result<Value> {
-    let begun = Instant::now();
+    let started_at = Instant::now();
     let names = |what: &str, count: usize| -> Vec<String> {
         (0..count).map(|index| format!("{what}-{index}")).collect()
     };
     let groups = names("group", options.groups);
     for_each(&options.bootstrap, options.connections, &groups, |peer, group| {
-        find(peer, Kind::Group, group)?;
+        find_coordinator(peer, CoordinatorType::Group, group)?;
         let member = join(peer, Protocol::Classic, group, &options.topic)?;
         commit(peer, &member, options)
     })?;
-    let groups_s = begun.elapsed().as_secs_f64();
+    let groups_s = started_at.elapsed().as_secs_f64();
     let ids = names("transactional-id", options.transactional_ids);
     let connections = options.connections.min(16);
     for_each(&options.bootstrap, connections, &ids, |peer, id| begin(peer, id, options))?;
-    let transactions_s = begun.elapsed().as_secs_f64() - groups_s;
+    let transactions_s = started_at.elapsed().as_secs_f64() - groups_s;
     Ok(json!({ "groups_s": groups_s, "transactions_s": transactions_s }))
 }
 
@@ -86,7 +86,7 @@ fn commit(peer: &mut Peer, member: &Member, options: &Options) -> Result<()> {
 
 /// Begins a transaction with the protocol from before KIP-890, and writes one record.
 fn begin(peer: &mut Peer, id: &str, options: &Options) -> Result<()> {
-    find(peer, Kind::Transaction, id)?;
+    find_coordinator(peer, CoordinatorType::Transaction, id)?;
     let request = InitProducerIdRequest {
         transactional_id: Some(id.to_owned()),
         transaction_timeout_ms: TIMEOUT_MS,
@@ -94,7 +94,7 @@ fn begin(peer: &mut Peer, id: &str, options: &Options) -> Result<()> {
         producer_epoch: -1,
         ..InitProducerIdRequest::default()
     };
-    let producer = ask(peer, &request, INIT_VERSION, |response| response.error_code)?;
+    let producer = call_with_retry(peer, &request, INIT_VERSION, |response| response.error_code)?;
     let partition = i32::try_from(producer.producer_id)?.rem_euclid(options.partitions);
     let request = AddPartitionsToTxnRequest {
         v3_and_below_transactional_id: id.to_owned(),
@@ -107,7 +107,7 @@ fn begin(peer: &mut Peer, id: &str, options: &Options) -> Result<()> {
         }],
         ..AddPartitionsToTxnRequest::default()
     };
-    ask(peer, &request, ADD_VERSION, |response| {
+    call_with_retry(peer, &request, ADD_VERSION, |response| {
         let topics = response.results_by_topic_v3_and_below.iter();
         let mut codes = topics.flat_map(|topic| &topic.results_by_partition);
         codes.next().map_or(-1, |partition| partition.partition_error_code)
@@ -120,21 +120,21 @@ fn begin(peer: &mut Peer, id: &str, options: &Options) -> Result<()> {
             name: options.topic.clone(),
             partition_data: vec![PartitionProduceData {
                 index: partition,
-                records: Some(Records::Bytes(record_of(&producer)?)),
+                records: Some(Records::Bytes(transactional_batch(&producer)?)),
                 ..PartitionProduceData::default()
             }],
             ..TopicProduceData::default()
         }],
         ..ProduceRequest::default()
     };
-    ask(peer, &request, PRODUCE_VERSION, |response| {
+    call_with_retry(peer, &request, PRODUCE_VERSION, |response| {
         let mut partitions = response.responses.iter().flat_map(|topic| &topic.partition_responses);
         partitions.next().map_or(-1, |partition| partition.error_code)
     })?;
     Ok(())
 }
 
-fn record_of(producer: &InitProducerIdResponse) -> Result<Bytes> {
+fn transactional_batch(producer: &InitProducerIdResponse) -> Result<Bytes> {
     let mut builder = BatchBuilder::new(BatchOptions {
         producer_id: producer.producer_id,
         producer_epoch: producer.producer_epoch,

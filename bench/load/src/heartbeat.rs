@@ -1,7 +1,7 @@
 //! Creates single-member groups, and sends their heartbeats at a fixed rate.
 
 use crate::lanes::open;
-use crate::membership::{Kind, Member, Protocol, find, for_each, join};
+use crate::membership::{CoordinatorType, Member, Protocol, find_coordinator, for_each, join};
 use crate::pace::{Frames, Pace, open_loop};
 use crate::peer::encoded;
 use anyhow::{Context, Result, ensure};
@@ -13,13 +13,13 @@ use std::path::PathBuf;
 const CLASSIC_VERSION: i16 = 4;
 const CONSUMER_VERSION: i16 = 1;
 /// The correlation ID follows the frame length, API key and version.
-const CORRELATION_ID_AT: usize = 8;
+const CORRELATION_ID_OFFSET: usize = 8;
 /// In both protocols, the error code follows the correlation ID, tagged fields and throttle time.
-const ERROR_CODE_AT: usize = 4 + 1 + 4;
+const ERROR_CODE_OFFSET: usize = 4 + 1 + 4;
 
 /// Options of `join`.
 #[derive(Debug, clap::Args)]
-pub struct Joining {
+pub struct JoinOptions {
     /// host:port
     #[arg(long)]
     bootstrap: String,
@@ -39,7 +39,7 @@ pub struct Joining {
 
 /// Options of `beat`.
 #[derive(Debug, clap::Args)]
-pub struct Beating {
+pub struct HeartbeatOptions {
     /// host:port
     #[arg(long)]
     bootstrap: String,
@@ -55,40 +55,40 @@ pub struct Beating {
 }
 
 /// Joins the groups and returns the members' IDs and epochs.
-pub fn join_all(options: &Joining) -> Result<Value> {
+pub fn join_all(options: &JoinOptions) -> Result<Value> {
     let names: Vec<String> =
         (0..options.members).map(|index| format!("{}-{index}", options.group)).collect();
     let members = for_each(&options.bootstrap, options.connections, &names, |peer, group| {
-        find(peer, Kind::Group, group)?;
+        find_coordinator(peer, CoordinatorType::Group, group)?;
         join(peer, options.protocol, group, &options.topic)
     })?;
-    let told = members.iter().map(|member| json!([member.group, member.id, member.epoch]));
-    Ok(Value::Array(told.collect()))
+    let entries = members.iter().map(|member| json!([member.group, member.id, member.epoch]));
+    Ok(Value::Array(entries.collect()))
 }
 
 /// Sends heartbeats and returns their latencies.
-pub fn beat(options: &Beating) -> Result<Value> {
-    let told: Vec<(String, String, i32)> = serde_json::from_slice(&fs::read(&options.members)?)?;
-    let members = told.into_iter().map(|(group, id, epoch)| Member { group, id, epoch });
+pub fn send_heartbeats(options: &HeartbeatOptions) -> Result<Value> {
+    let entries: Vec<(String, String, i32)> = serde_json::from_slice(&fs::read(&options.members)?)?;
+    let members = entries.into_iter().map(|(group, id, epoch)| Member { group, id, epoch });
     let frames = members.map(|member| frame(options.protocol, &member));
-    let beats = Beats(frames.collect::<Result<_>>()?);
+    let heartbeats = HeartbeatFrames(frames.collect::<Result<_>>()?);
     ensure!(
-        !beats.0.is_empty() && options.pace.rate > 0,
+        !heartbeats.0.is_empty() && options.pace.rate > 0,
         "there are no members to send heartbeats for"
     );
-    let lanes = open(&options.bootstrap, options.connections)?;
-    Ok(open_loop(&options.pace, lanes, beats, check)?.report())
+    let connections = open(&options.bootstrap, options.connections)?;
+    Ok(open_loop(&options.pace, connections, heartbeats, check)?.report())
 }
 
 /// Pre-encoded heartbeats, sent round-robin.
-struct Beats(Vec<Vec<u8>>);
+struct HeartbeatFrames(Vec<Vec<u8>>);
 
-impl Frames for Beats {
+impl Frames for HeartbeatFrames {
     fn frame(&mut self, number: u64, _due_ns: u64) -> Result<&[u8]> {
-        let place = usize::try_from(number)? % self.0.len();
-        let frame = &mut self.0[place];
+        let index = usize::try_from(number)? % self.0.len();
+        let frame = &mut self.0[index];
         let id = (number as u32).to_be_bytes();
-        frame[CORRELATION_ID_AT..CORRELATION_ID_AT + id.len()].copy_from_slice(&id);
+        frame[CORRELATION_ID_OFFSET..CORRELATION_ID_OFFSET + id.len()].copy_from_slice(&id);
         Ok(frame)
     }
 }
@@ -116,9 +116,9 @@ fn frame(protocol: Protocol, member: &Member) -> Result<Vec<u8>> {
     }
 }
 
-fn check(answer: &[u8]) -> Result<u32> {
-    let id = answer.first_chunk::<4>();
-    let code = answer.get(ERROR_CODE_AT..ERROR_CODE_AT + 2);
+fn check(response: &[u8]) -> Result<u32> {
+    let id = response.first_chunk::<4>();
+    let code = response.get(ERROR_CODE_OFFSET..ERROR_CODE_OFFSET + 2);
     let id = id.context("the response has no correlation ID")?;
     ensure!(code == Some(&[0, 0]), "a heartbeat was rejected: {code:?}");
     Ok(u32::from_be_bytes(*id))
@@ -132,11 +132,11 @@ mod tests {
     use ottla_wire::{Message, Reader};
 
     #[test]
-    fn a_beat_says_whose_it_is_and_carries_its_number() {
+    fn heartbeat_has_member_id_and_correlation_id() {
         let member = Member { group: "group".to_owned(), id: "member".to_owned(), epoch: 5 };
-        let mut beats = Beats(vec![frame(Protocol::Classic, &member).expect("encodes")]);
+        let mut heartbeats = HeartbeatFrames(vec![frame(Protocol::Classic, &member).expect("encodes")]);
         let frame =
-            Bytes::copy_from_slice(beats.frame(0x0102_0304, 0).expect("a frame")).slice(4..);
+            Bytes::copy_from_slice(heartbeats.frame(0x0102_0304, 0).expect("a frame")).slice(4..);
         let mut reader = Reader::new(&frame);
         let start = decode_request_header(&mut reader).expect("a header");
         assert_eq!(start.header.correlation_id, 0x0102_0304);

@@ -20,29 +20,29 @@ pub struct LoadConnection {
 
 /// Opens connections.
 pub fn open(bootstrap: &str, count: usize) -> Result<Vec<LoadConnection>> {
-    let lane = |_| {
+    let connection = |_| {
         let stream = TcpStream::connect(bootstrap).context("cannot connect")?;
         stream.set_nodelay(true)?;
         Ok(LoadConnection { stream, received: Vec::new() })
     };
-    (0..count).map(lane).collect()
+    (0..count).map(connection).collect()
 }
 
 /// Reports which connections are readable.
-pub struct Watch {
+pub struct Poller {
     epoll: OwnedFd,
     events: Vec<epoll::Event>,
 }
 
-impl Watch {
+impl Poller {
     /// Registers the connections, which are identified by their index.
-    pub fn new(lanes: &[LoadConnection]) -> Result<Watch> {
+    pub fn new(connections: &[LoadConnection]) -> Result<Poller> {
         let epoll = epoll::create(epoll::CreateFlags::CLOEXEC)?;
-        for (place, lane) in lanes.iter().enumerate() {
-            let data = epoll::EventData::new_u64(place as u64);
-            epoll::add(&epoll, &lane.stream, data, epoll::EventFlags::IN)?;
+        for (index, connection) in connections.iter().enumerate() {
+            let data = epoll::EventData::new_u64(index as u64);
+            epoll::add(&epoll, &connection.stream, data, epoll::EventFlags::IN)?;
         }
-        Ok(Watch { epoll, events: Vec::with_capacity(EVENTS_MAX) })
+        Ok(Poller { epoll, events: Vec::with_capacity(EVENTS_MAX) })
     }
 
     /// Waits up to `max_wait` and returns the indexes of the readable connections.
@@ -54,8 +54,8 @@ impl Watch {
             Err(rustix::io::Errno::INTR) => return Ok(Vec::new()),
             Err(error) => return Err(error.into()),
         }
-        let places = self.events.iter().map(|event| usize::try_from(event.data.u64()));
-        Ok(places.collect::<Result<_, _>>()?)
+        let indexes = self.events.iter().map(|event| usize::try_from(event.data.u64()));
+        Ok(indexes.collect::<Result<_, _>>()?)
     }
 }
 
@@ -73,16 +73,16 @@ impl LoadConnection {
     /// Passes each complete frame to `take`, without its length prefix. Returns the number of
     /// frames.
     pub fn frames(&mut self, mut take: impl FnMut(&[u8]) -> Result<()>) -> Result<usize> {
-        let mut at = 0;
+        let mut position = 0;
         let mut count = 0;
-        while let Some(prefix) = self.received[at..].first_chunk::<4>() {
+        while let Some(prefix) = self.received[position..].first_chunk::<4>() {
             let length = usize::try_from(u32::from_be_bytes(*prefix))?;
-            let Some(frame) = self.received.get(at + 4..at + 4 + length) else { break };
+            let Some(frame) = self.received.get(position + 4..position + 4 + length) else { break };
             take(frame)?;
-            at += 4 + length;
+            position += 4 + length;
             count += 1;
         }
-        self.received.drain(..at);
+        self.received.drain(..position);
         Ok(count)
     }
 }

@@ -15,11 +15,11 @@ const METADATA_VERSION: i16 = 12;
 /// Timeout after which the connection to an unresponsive node is abandoned.
 const NODE_TIMEOUT: Duration = Duration::from_millis(500);
 /// Interval between metadata requests.
-pub const PAUSE: Duration = Duration::from_millis(10);
+pub const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// Options of `await-leaders`.
 #[derive(Debug, clap::Args)]
-pub struct Awaiting {
+pub struct AwaitOptions {
     /// Comma-separated host:port of the nodes to query
     #[arg(long, value_delimiter = ',')]
     bootstrap: Vec<String>,
@@ -43,7 +43,7 @@ pub struct Leader {
 }
 
 /// Asks a node for a topic's partitions that have a leader, and for the addresses of all nodes.
-pub fn ask(
+pub fn fetch_metadata(
     peer: &mut Peer,
     topic: &str,
 ) -> Result<(Vec<MetadataResponsePartition>, HashMap<i32, String>)> {
@@ -76,15 +76,15 @@ pub fn connect(address: &str) -> Result<Peer> {
 }
 
 /// Waits until every node reports a leader and enough in-sync replicas for each partition.
-pub fn wait(options: &Awaiting) -> Result<Value> {
-    let begun = Instant::now();
+pub fn wait(options: &AwaitOptions) -> Result<Value> {
+    let started_at = Instant::now();
     let is_ready = |partition: &MetadataResponsePartition| {
         partition.isr_nodes.len() >= options.in_sync && Some(partition.leader_id) != options.without
     };
     for address in &options.bootstrap {
         let ready = || -> Result<usize> {
             let mut peer = Peer::connect(address)?;
-            Ok(ask(&mut peer, &options.topic)?.0.iter().filter(|each| is_ready(each)).count())
+            Ok(fetch_metadata(&mut peer, &options.topic)?.0.iter().filter(|each| is_ready(each)).count())
         };
         loop {
             let count = ready();
@@ -92,11 +92,11 @@ pub fn wait(options: &Awaiting) -> Result<Value> {
                 break;
             }
             ensure!(
-                begun.elapsed() < 3 * RESPONSE_TIMEOUT,
+                started_at.elapsed() < 3 * RESPONSE_TIMEOUT,
                 "not all partitions are ready: {count:?}"
             );
-            thread::sleep(PAUSE);
+            thread::sleep(POLL_INTERVAL);
         }
     }
-    Ok(json!({ "seconds": begun.elapsed().as_secs_f64(), "ready_at_ns": now_ns() }))
+    Ok(json!({ "seconds": started_at.elapsed().as_secs_f64(), "ready_at_ns": now_ns() }))
 }

@@ -47,11 +47,11 @@ use std::process::ExitCode;
 #[command(name = "ottla-load")]
 struct Arguments {
     #[command(subcommand)]
-    verb: Verb,
+    verb: Operation,
 }
 
 #[derive(Debug, Subcommand)]
-enum Verb {
+enum Operation {
     /// Wait for a server and report when it acknowledged its first record
     FirstAck(topics::FirstAck),
     /// Create a topic
@@ -61,9 +61,9 @@ enum Verb {
     /// Produce one record to every partition, until all are acknowledged
     AckAll(topics::AckAll),
     /// Wait until all nodes of a cluster report leaders for a topic
-    AwaitLeaders(leaders::Awaiting),
+    AwaitLeaders(leaders::AwaitOptions),
     /// Wait until all nodes of a cluster have noticed a node failure
-    AwaitLost(diskless::Lost),
+    AwaitLost(diskless::AwaitLostOptions),
     /// Create many partitions on simulated brokers, then fail one of the brokers
     Diskless(diskless::Options),
     /// Produce to a cluster and report the longest unavailability of a partition
@@ -79,15 +79,15 @@ enum Verb {
     /// Acquire and accept records as the members of a share group
     ShareConsume(share_consume::Options),
     /// Join groups, one member each
-    Join(heartbeat::Joining),
+    Join(heartbeat::JoinOptions),
     /// Send the heartbeats of members that have joined
-    Beat(heartbeat::Beating),
+    Beat(heartbeat::HeartbeatOptions),
     /// Create groups and open transactions
     Gather(gather::Options),
     /// Commit offsets for many groups that share one partition of the offsets topic
-    Commit(offsets::Committing),
+    Commit(offsets::CommitOptions),
     /// Wait until a group's offsets are loaded
-    AwaitOffsets(offsets::Awaiting),
+    AwaitOffsets(offsets::AwaitOptions),
 }
 
 fn main() -> ExitCode {
@@ -103,25 +103,25 @@ fn main() -> ExitCode {
     }
 }
 
-fn run(verb: Verb) -> Result<serde_json::Value> {
-    match verb {
-        Verb::FirstAck(options) => topics::first_ack(&options),
-        Verb::Create(options) => topics::create(&options),
-        Verb::Delete(options) => topics::delete(&options),
-        Verb::AckAll(options) => topics::ack_all(&options),
-        Verb::AwaitLeaders(options) => leaders::wait(&options),
-        Verb::AwaitLost(options) => diskless::await_lost(&options),
-        Verb::Diskless(options) => diskless::run(&options),
-        Verb::Silence(options) => silence::run(&options),
-        Verb::Produce(options) => produce::run(&options),
-        Verb::Put(options) => put::run(&options),
-        Verb::Consume(options) => consume::run(&options),
-        Verb::ShareJoin(options) => share_join::run(&options),
-        Verb::ShareConsume(options) => share_consume::run(&options),
-        Verb::Join(options) => heartbeat::join_all(&options),
-        Verb::Beat(options) => heartbeat::beat(&options),
-        Verb::Gather(options) => gather::run(&options),
-        Verb::Commit(options) => offsets::commit(&options),
-        Verb::AwaitOffsets(options) => offsets::wait(&options),
+fn run(operation: Operation) -> Result<serde_json::Value> {
+    match operation {
+        Operation::FirstAck(options) => topics::first_ack(&options),
+        Operation::Create(options) => topics::create(&options),
+        Operation::Delete(options) => topics::delete(&options),
+        Operation::AckAll(options) => topics::ack_all(&options),
+        Operation::AwaitLeaders(options) => leaders::wait(&options),
+        Operation::AwaitLost(options) => diskless::await_lost(&options),
+        Operation::Diskless(options) => diskless::run(&options),
+        Operation::Silence(options) => silence::run(&options),
+        Operation::Produce(options) => produce::run(&options),
+        Operation::Put(options) => put::run(&options),
+        Operation::Consume(options) => consume::run(&options),
+        Operation::ShareJoin(options) => share_join::run(&options),
+        Operation::ShareConsume(options) => share_consume::run(&options),
+        Operation::Join(options) => heartbeat::join_all(&options),
+        Operation::Beat(options) => heartbeat::send_heartbeats(&options),
+        Operation::Gather(options) => gather::run(&options),
+        Operation::Commit(options) => offsets::commit(&options),
+        Operation::AwaitOffsets(options) => offsets::wait(&options),
     }
 }

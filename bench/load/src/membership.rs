@@ -21,7 +21,7 @@ const JOIN_VERSION: i16 = 9;
 const SYNC_VERSION: i16 = 5;
 const CONSUMER_HEARTBEAT_VERSION: i16 = 1;
 /// Backoff before retrying a coordinator that is not ready.
-const PAUSE: Duration = Duration::from_millis(2);
+const RETRY_BACKOFF: Duration = Duration::from_millis(2);
 /// The maximum session timeout that brokers allow by default, so members do not need to heartbeat.
 const SESSION_MS: i32 = 1_800_000;
 
@@ -43,24 +43,24 @@ pub struct Member {
 
 /// The coordinator type.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Kind {
+pub enum CoordinatorType {
     Group = 0,
     Transaction = 1,
 }
 
 /// Waits until there is a coordinator.
-pub fn find(peer: &mut Peer, kind: Kind, key: &str) -> Result<()> {
+pub fn find_coordinator(peer: &mut Peer, kind: CoordinatorType, key: &str) -> Result<()> {
     let request = FindCoordinatorRequest {
         key: key.to_owned(),
         key_type: kind as i8,
         ..FindCoordinatorRequest::default()
     };
-    ask(peer, &request, FIND_VERSION, |response| response.error_code).map(|_| ())
+    call_with_retry(peer, &request, FIND_VERSION, |response| response.error_code).map(|_| ())
 }
 
 /// Retries a request until the coordinator is ready. `code` extracts the error code from a
 /// response.
-pub fn ask<R: Request>(
+pub fn call_with_retry<R: Request>(
     peer: &mut Peer,
     request: &R,
     version: i16,
@@ -76,8 +76,8 @@ pub fn ask<R: Request>(
                 | ErrorCode::CoordinatorLoadInProgress
                 | ErrorCode::NotCoordinator
                 | ErrorCode::ConcurrentTransactions,
-            ) => thread::sleep(PAUSE),
-            refused => bail!("{:?} was rejected: {refused:?}", R::API_KEY),
+            ) => thread::sleep(RETRY_BACKOFF),
+            error => bail!("{:?} was rejected: {error:?}", R::API_KEY),
         }
         ensure!(Instant::now() < deadline, "no coordinator within {RESPONSE_TIMEOUT:?}");
     }
@@ -91,15 +91,15 @@ pub fn for_each<T: Send>(
     names: &[String],
     each: impl Fn(&mut Peer, &str) -> Result<T> + Sync,
 ) -> Result<Vec<T>> {
-    let share = names.len().div_ceil(connections.max(1)).max(1);
-    let some = |names: &[String]| -> Result<Vec<T>> {
+    let chunk_size = names.len().div_ceil(connections.max(1)).max(1);
+    let run_chunk = |names: &[String]| -> Result<Vec<T>> {
         let mut peer = Peer::connect(bootstrap)?;
         names.iter().map(|name| each(&mut peer, name)).collect()
     };
-    let some = &some;
+    let run_chunk = &run_chunk;
     thread::scope(|scope| {
         let threads: Vec<_> =
-            names.chunks(share).map(|names| scope.spawn(move || some(names))).collect();
+            names.chunks(chunk_size).map(|names| scope.spawn(move || run_chunk(names))).collect();
         let mut all = Vec::new();
         for thread in threads {
             all.extend(thread.join().unwrap_or_else(|_| bail!("a thread panicked"))?);
@@ -139,10 +139,10 @@ fn join_classic(peer: &mut Peer, group: &str, topic: &str) -> Result<Member> {
         code if code == needs_id => 0,
         code => code,
     };
-    let mut joined = ask(peer, &request, JOIN_VERSION, code)?;
+    let mut joined = call_with_retry(peer, &request, JOIN_VERSION, code)?;
     if joined.error_code == needs_id {
         request.member_id = joined.member_id;
-        joined = ask(peer, &request, JOIN_VERSION, |response| response.error_code)?;
+        joined = call_with_retry(peer, &request, JOIN_VERSION, |response| response.error_code)?;
     }
     let assigned = TopicPartition { topic: topic.to_owned(), partitions: vec![0] };
     let assignment =
@@ -160,7 +160,7 @@ fn join_classic(peer: &mut Peer, group: &str, topic: &str) -> Result<Member> {
         }],
         ..SyncGroupRequest::default()
     };
-    ask(peer, &request, SYNC_VERSION, |response| response.error_code)?;
+    call_with_retry(peer, &request, SYNC_VERSION, |response| response.error_code)?;
     Ok(Member { group: group.to_owned(), id: joined.member_id, epoch: joined.generation_id })
 }
 
@@ -174,7 +174,7 @@ fn join_consumer(peer: &mut Peer, group: &str, topic: &str) -> Result<Member> {
         topic_partitions: Some(Vec::new()),
         ..ConsumerGroupHeartbeatRequest::default()
     };
-    let joined = ask(peer, &request, CONSUMER_HEARTBEAT_VERSION, |response| response.error_code)?;
+    let joined = call_with_retry(peer, &request, CONSUMER_HEARTBEAT_VERSION, |response| response.error_code)?;
     joined.assignment.context("the join response has no assignment")?;
     Ok(Member { group: group.to_owned(), id, epoch: joined.member_epoch })
 }

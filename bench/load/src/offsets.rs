@@ -1,7 +1,7 @@
 //! Commits many offsets to one partition of `__consumer_offsets`, and waits for them to be loaded
 //! after a restart.
 
-use crate::membership::{Kind, ask, find, for_each};
+use crate::membership::{CoordinatorType, call_with_retry, find_coordinator, for_each};
 use crate::peer::{Peer, RESPONSE_TIMEOUT};
 use crate::template::now_ns;
 use anyhow::{Context, Result, bail, ensure};
@@ -22,11 +22,11 @@ const OFFSET: i64 = 7;
 /// The default of `offsets.topic.num.partitions`.
 const OFFSETS_PARTITIONS: i32 = 50;
 /// Backoff before retrying a server that is not ready.
-const PAUSE: Duration = Duration::from_millis(1);
+const RETRY_BACKOFF: Duration = Duration::from_millis(1);
 
 /// Options of `commit`.
 #[derive(Debug, clap::Args)]
-pub struct Committing {
+pub struct CommitOptions {
     /// host:port
     #[arg(long)]
     bootstrap: String,
@@ -45,7 +45,7 @@ pub struct Committing {
 
 /// Options of `await-offsets`.
 #[derive(Debug, clap::Args)]
-pub struct Awaiting {
+pub struct AwaitOptions {
     /// host:port
     #[arg(long)]
     bootstrap: String,
@@ -77,19 +77,19 @@ pub fn commit_request(group: &str, topic: &str, partitions: i32) -> OffsetCommit
 
 /// Commits the offsets. Returns the names of the last group in the shared partition and of the
 /// group in another partition.
-pub fn commit(options: &Committing) -> Result<Value> {
-    let mut names = names_together(options.groups);
+pub fn commit(options: &CommitOptions) -> Result<Value> {
+    let mut names = colocated_names(options.groups);
     let last = names.last().context("at least one group is required")?.clone();
-    let place = offsets_partition(&last);
+    let index = offsets_partition(&last);
     let mut elsewhere = (0..).map(|number: u64| format!("alone-{number}"));
     let alone = elsewhere
-        .find(|name| offsets_partition(name) != place)
+        .find(|name| offsets_partition(name) != index)
         .context("cannot find a group name for another partition")?;
     names.push(alone.clone());
     for_each(&options.bootstrap, options.connections, &names, |peer, group| {
-        find(peer, Kind::Group, group)?;
+        find_coordinator(peer, CoordinatorType::Group, group)?;
         let request = commit_request(group, &options.topic, options.partitions);
-        ask(peer, &request, COMMIT_VERSION, |response| {
+        call_with_retry(peer, &request, COMMIT_VERSION, |response| {
             let partitions = response.topics.iter().flat_map(|topic| &topic.partitions);
             partitions.map(|partition| partition.error_code).find(|code| *code != 0).unwrap_or(0)
         })
@@ -98,7 +98,7 @@ pub fn commit(options: &Committing) -> Result<Value> {
 }
 
 /// Polls until the group's committed offset is available, and returns that time.
-pub fn wait(options: &Awaiting) -> Result<Value> {
+pub fn wait(options: &AwaitOptions) -> Result<Value> {
     let request = OffsetFetchRequest {
         group_id: options.group.clone(),
         topics: Some(vec![OffsetFetchRequestTopic {
@@ -111,7 +111,7 @@ pub fn wait(options: &Awaiting) -> Result<Value> {
     let deadline = Instant::now() + RESPONSE_TIMEOUT;
     let mut peer = None;
     loop {
-        match told(&mut peer, &options.bootstrap, &request) {
+        match fetch_committed_offset(&mut peer, &options.bootstrap, &request) {
             Ok(Some(OFFSET)) => return Ok(json!({ "answered_at_ns": now_ns() })),
             Ok(Some(other)) => {
                 bail!("{} has the unexpected committed offset {other}", options.group)
@@ -124,12 +124,12 @@ pub fn wait(options: &Awaiting) -> Result<Value> {
             "{} was not loaded within {RESPONSE_TIMEOUT:?}",
             options.group
         );
-        thread::sleep(PAUSE);
+        thread::sleep(RETRY_BACKOFF);
     }
 }
 
 /// Fetches the committed offset. Returns `None` if the coordinator is not ready.
-fn told(
+fn fetch_committed_offset(
     peer: &mut Option<Peer>,
     bootstrap: &str,
     request: &OffsetFetchRequest,
@@ -144,10 +144,10 @@ fn told(
 }
 
 /// Returns group names that all map to the same partition.
-fn names_together(count: usize) -> Vec<String> {
+fn colocated_names(count: usize) -> Vec<String> {
     let all = (0..).map(|number: u64| format!("group-of-consumers-{number}"));
-    let place = offsets_partition("group-of-consumers-0");
-    all.filter(|name| offsets_partition(name) == place).take(count).collect()
+    let index = offsets_partition("group-of-consumers-0");
+    all.filter(|name| offsets_partition(name) == index).take(count).collect()
 }
 
 /// Returns the `__consumer_offsets` partition of a group, based on the Java hash code of its name.
@@ -161,11 +161,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn groups_lie_where_kafka_puts_them() {
+    fn offsets_partition_matches_kafka() {
         // "group".hashCode() is 98629247.
         assert_eq!(offsets_partition("group"), 98_629_247 % 50);
         assert_eq!(offsets_partition(""), 0);
-        let together = names_together(20);
+        let together = colocated_names(20);
         assert_eq!(together.len(), 20);
         assert!(
             together.iter().all(|name| offsets_partition(name) == offsets_partition(&together[0]))

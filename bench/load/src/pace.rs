@@ -4,7 +4,7 @@
 //! `start + n / rate`, and `n` is its correlation ID, so the response alone is enough to compute
 //! the latency.
 
-use crate::lanes::{LoadConnection, Watch};
+use crate::lanes::{LoadConnection, Poller};
 use crate::peer::RESPONSE_TIMEOUT;
 use crate::template::now_ns;
 use anyhow::{Result, bail};
@@ -69,47 +69,47 @@ pub fn histogram() -> Result<Histogram<u64>> {
 /// a response without its length prefix, and returns its correlation ID.
 pub fn open_loop(
     pace: &Pace,
-    mut lanes: Vec<LoadConnection>,
+    mut connections: Vec<LoadConnection>,
     mut frames: impl Frames,
     check: impl Fn(&[u8]) -> Result<u32>,
 ) -> Result<RunStats> {
     let mut streams = Vec::new();
-    for lane in &lanes {
-        streams.push(lane.stream.try_clone()?);
+    for connection in &connections {
+        streams.push(connection.stream.try_clone()?);
     }
-    let due_all = (pace.seconds * pace.rate as f64) as u64;
+    let request_count = (pace.seconds * pace.rate as f64) as u64;
     let interval_ns = 1e9 / pace.rate as f64;
     let start_ns = now_ns() + 5_000_000;
     let due_ns = |number: u64| start_ns + (number as f64 * interval_ns) as u64;
     let warm_ns = start_ns + Duration::from_secs_f64(pace.warm_up).as_nanos() as u64;
     let sent = AtomicU64::new(0);
     let mut latencies = histogram()?;
-    let mut watch = Watch::new(&lanes)?;
+    let mut poller = Poller::new(&connections)?;
     let mut scratch = vec![0; SCRATCH_BYTES];
-    let mut answered = 0;
+    let mut response_count = 0;
     thread::scope(|scope| {
         let sender = scope.spawn(|| -> Result<()> {
-            for number in 0..due_all {
+            for number in 0..request_count {
                 let due = due_ns(number);
                 let now = now_ns();
                 if now < due {
                     thread::sleep(Duration::from_nanos(due - now));
                 }
-                let place = usize::try_from(number)? % streams.len();
-                streams[place].write_all(frames.frame(number, due)?)?;
+                let index = usize::try_from(number)? % streams.len();
+                streams[index].write_all(frames.frame(number, due)?)?;
                 sent.store(number + 1, Ordering::Release);
             }
             Ok(())
         });
-        while answered < due_all {
-            let places = watch.ready(RESPONSE_TIMEOUT)?;
-            if places.is_empty() || sender.is_finished() && sent.load(Ordering::Acquire) < due_all {
-                bail!("only {answered} of {due_all} requests received a response");
+        while response_count < request_count {
+            let indexes = poller.ready(RESPONSE_TIMEOUT)?;
+            if indexes.is_empty() || sender.is_finished() && sent.load(Ordering::Acquire) < request_count {
+                bail!("only {response_count} of {request_count} requests received a response");
             }
-            for place in places {
-                let lane = &mut lanes[place];
-                lane.read(&mut scratch)?;
-                answered += lane.frames(|frame| {
+            for index in indexes {
+                let connection = &mut connections[index];
+                connection.read(&mut scratch)?;
+                response_count += connection.frames(|frame| {
                     let due = due_ns(u64::from(check(frame)?));
                     if due >= warm_ns {
                         latencies.saturating_record(now_ns().saturating_sub(due));
@@ -121,5 +121,5 @@ pub fn open_loop(
         sender.join().unwrap_or_else(|_| bail!("the sender panicked"))
     })?;
     let seconds = now_ns().saturating_sub(start_ns) as f64 / 1e9;
-    Ok(RunStats { requests: answered, latencies, seconds })
+    Ok(RunStats { requests: response_count, latencies, seconds })
 }

@@ -1,9 +1,9 @@
 //! Produces as fast as responses arrive (closed loop) or at a fixed rate (open loop).
 
-use crate::lanes::{LoadConnection, Watch, open};
+use crate::lanes::{LoadConnection, Poller, open};
 use crate::pace::{Frames, Pace, RunStats, SCRATCH_BYTES, histogram, open_loop};
 use crate::peer::RESPONSE_TIMEOUT;
-use crate::template::{Shape, Template, now_ns};
+use crate::template::{RecordOptions, Template, now_ns};
 use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
 use std::io::Write;
@@ -32,38 +32,38 @@ pub struct Options {
     #[command(flatten)]
     pace: Pace,
     #[command(flatten)]
-    shape: Shape,
+    shape: RecordOptions,
 }
 
 /// Produces records and returns the measurements.
 pub fn run(options: &Options) -> Result<Value> {
-    let lanes = open(&options.bootstrap, options.connections)?;
-    let seen = match options.pace.rate {
-        0 => closed(options, lanes)?,
-        _ => open_loop(&options.pace, lanes, Produced::new(options)?, |answer| {
-            check(options, answer)
+    let connections = open(&options.bootstrap, options.connections)?;
+    let stats = match options.pace.rate {
+        0 => closed_loop(options, connections)?,
+        _ => open_loop(&options.pace, connections, ProduceFrames::new(options)?, |response| {
+            check(options, response)
         })?,
     };
-    let records = seen.requests * options.shape.batch_records as u64;
-    let mut report = seen.report();
+    let records = stats.requests * options.shape.batch_records as u64;
+    let mut report = stats.report();
     report["records"] = json!(records);
     report["bytes"] = json!(records * options.shape.record_bytes as u64);
     Ok(report)
 }
 
 /// Produce requests that cycle through the partitions.
-struct Produced<'a> {
+struct ProduceFrames<'a> {
     options: &'a Options,
     template: Template,
 }
 
-impl<'a> Produced<'a> {
-    fn new(options: &'a Options) -> Result<Produced<'a>> {
-        Ok(Produced { options, template: Template::new(&options.topic, &options.shape)? })
+impl<'a> ProduceFrames<'a> {
+    fn new(options: &'a Options) -> Result<ProduceFrames<'a>> {
+        Ok(ProduceFrames { options, template: Template::new(&options.topic, &options.shape)? })
     }
 }
 
-impl Frames for Produced<'_> {
+impl Frames for ProduceFrames<'_> {
     fn frame(&mut self, number: u64, due_ns: u64) -> Result<&[u8]> {
         let partition = partition_of(self.options, number)?;
         Ok(self.template.patched(number as u32 as i32, partition, due_ns))
@@ -76,21 +76,21 @@ fn partition_of(options: &Options, number: u64) -> Result<i32> {
 }
 
 fn check(options: &Options, frame: &[u8]) -> Result<u32> {
-    let at = ERROR_CODE_AFTER_NAME + options.topic.len();
+    let position = ERROR_CODE_AFTER_NAME + options.topic.len();
     let id = frame.first_chunk::<4>();
-    let code = frame.get(at..at + 2);
+    let code = frame.get(position..position + 2);
     let id = id.context("the response has no correlation ID")?;
     ensure!(code == Some(&[0, 0]), "the server rejected records: {code:?}");
     Ok(u32::from_be_bytes(*id))
 }
 
-fn closed(options: &Options, mut lanes: Vec<LoadConnection>) -> Result<RunStats> {
-    let mut frames = Produced::new(options)?;
-    let mut watch = Watch::new(&lanes)?;
+fn closed_loop(options: &Options, mut connections: Vec<LoadConnection>) -> Result<RunStats> {
+    let mut frames = ProduceFrames::new(options)?;
+    let mut poller = Poller::new(&connections)?;
     let mut scratch = vec![0; SCRATCH_BYTES];
     let mut latencies = histogram()?;
     let mut sent_at: Vec<u64> = Vec::new();
-    let begun = Instant::now();
+    let started_at = Instant::now();
     let start_ns = now_ns();
     let end = Duration::from_secs_f64(options.pace.seconds);
     let warm_ns = start_ns + Duration::from_secs_f64(options.pace.warm_up).as_nanos() as u64;
@@ -101,32 +101,32 @@ fn closed(options: &Options, mut lanes: Vec<LoadConnection>) -> Result<RunStats>
         stream.write_all(frames.frame(number, now)?)?;
         Ok(())
     };
-    for lane in &mut lanes {
+    for connection in &mut connections {
         for _ in 0..options.in_flight {
-            send(&mut lane.stream, &mut sent_at)?;
+            send(&mut connection.stream, &mut sent_at)?;
         }
     }
-    let mut answered = 0;
-    while answered < sent_at.len() as u64 {
-        let places = watch.ready(RESPONSE_TIMEOUT)?;
-        ensure!(!places.is_empty(), "no response within {RESPONSE_TIMEOUT:?}");
-        for place in places {
-            let lane = &mut lanes[place];
-            lane.read(&mut scratch)?;
-            let count = lane.frames(|frame| {
+    let mut response_count = 0;
+    while response_count < sent_at.len() as u64 {
+        let indexes = poller.ready(RESPONSE_TIMEOUT)?;
+        ensure!(!indexes.is_empty(), "no response within {RESPONSE_TIMEOUT:?}");
+        for index in indexes {
+            let connection = &mut connections[index];
+            connection.read(&mut scratch)?;
+            let count = connection.frames(|frame| {
                 let sent = sent_at[check(options, frame)? as usize];
                 if sent >= warm_ns {
                     latencies.saturating_record(now_ns().saturating_sub(sent));
                 }
                 Ok(())
             })?;
-            answered += count as u64;
-            if begun.elapsed() < end {
+            response_count += count as u64;
+            if started_at.elapsed() < end {
                 for _ in 0..count {
-                    send(&mut lane.stream, &mut sent_at)?;
+                    send(&mut connection.stream, &mut sent_at)?;
                 }
             }
         }
     }
-    Ok(RunStats { requests: answered, latencies, seconds: begun.elapsed().as_secs_f64() })
+    Ok(RunStats { requests: response_count, latencies, seconds: started_at.elapsed().as_secs_f64() })
 }

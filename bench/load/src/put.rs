@@ -32,13 +32,13 @@ pub fn run(options: &Options) -> Result<Value> {
         // The first request opens the connection, so it is not measured.
         store.put(&format!("{run}/first"), object.clone()).await?;
         let mut latencies = histogram()?;
-        let begun = Instant::now();
+        let started_at = Instant::now();
         for number in 0..options.objects {
             let sent = Instant::now();
             store.put_if_absent(&format!("{run}/{number:020}"), object.clone()).await?;
             latencies.saturating_record(u64::try_from(sent.elapsed().as_nanos())?);
         }
-        let seconds = begun.elapsed().as_secs_f64();
+        let seconds = started_at.elapsed().as_secs_f64();
         Ok(RunStats { requests: options.objects, latencies, seconds }.report())
     })
 }

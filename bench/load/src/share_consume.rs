@@ -3,7 +3,7 @@
 //! Records are counted by their acquired offsets, and are decoded only to measure latency. No
 //! heartbeats are sent, so a run must finish within the session timeout of 45 s.
 
-use crate::leaders::PAUSE;
+use crate::leaders::POLL_INTERVAL;
 use crate::pace::{RunStats, histogram};
 use crate::peer::Peer;
 use crate::share_join::member_id;
@@ -62,7 +62,7 @@ pub struct Options {
 struct Run<'a> {
     options: &'a Options,
     topic_id: Uuid,
-    begun: Instant,
+    started_at: Instant,
     warm_ns: u64,
     acquired: AtomicU64,
 }
@@ -74,7 +74,7 @@ struct Member<'a> {
     peer: Peer,
     epoch: i32,
     /// Partitions whose records are acquired and not acknowledged.
-    held: Vec<PartitionData>,
+    unacknowledged: Vec<PartitionData>,
     latencies: Histogram<u64>,
     /// Time from the start of the run until the member last received records.
     busy: Duration,
@@ -90,11 +90,11 @@ pub fn run(options: &Options) -> Result<Value> {
             .as_str()
             .context("the topic ID is missing or invalid")?
             .parse()?,
-        begun: Instant::now(),
+        started_at: Instant::now(),
         warm_ns: now_ns() + Duration::from_secs_f64(options.warm_up).as_nanos() as u64,
         acquired: AtomicU64::new(0),
     };
-    let mut seen = RunStats { requests: 0, latencies: histogram()?, seconds: 0.0 };
+    let mut stats = RunStats { requests: 0, latencies: histogram()?, seconds: 0.0 };
     thread::scope(|scope| {
         let members = members.iter().enumerate();
         let threads: Vec<_> = members
@@ -102,13 +102,13 @@ pub fn run(options: &Options) -> Result<Value> {
             .collect();
         for thread in threads {
             let member = thread.join().unwrap_or_else(|_| bail!("a member panicked"))?;
-            seen.requests += u64::try_from(member.epoch)?;
-            seen.latencies.add(&member.latencies)?;
-            seen.seconds = seen.seconds.max(member.busy.as_secs_f64());
+            stats.requests += u64::try_from(member.epoch)?;
+            stats.latencies.add(&member.latencies)?;
+            stats.seconds = stats.seconds.max(member.busy.as_secs_f64());
         }
         anyhow::Ok(())
     })?;
-    let mut report = seen.report();
+    let mut report = stats.report();
     report["records"] = json!(run.acquired.load(Ordering::Relaxed));
     Ok(report)
 }
@@ -120,15 +120,15 @@ fn consume<'a>(run: &'a Run<'a>, number: usize, partitions: &[i32]) -> Result<Me
         id: member_id(number),
         peer: Peer::connect(&options.bootstrap)?,
         epoch: 0,
-        held: Vec::new(),
+        unacknowledged: Vec::new(),
         latencies: histogram()?,
         busy: Duration::ZERO,
     };
     member.fetch(partitions)?;
     while run.acquired.load(Ordering::Relaxed) < options.records
-        && run.begun.elapsed().as_secs_f64() < options.seconds
+        && run.started_at.elapsed().as_secs_f64() < options.seconds
     {
-        if options.commit && !member.held.is_empty() {
+        if options.commit && !member.unacknowledged.is_empty() {
             member.acknowledge(member.epoch)?;
         }
         member.fetch(&[])?;
@@ -145,7 +145,7 @@ impl Member<'_> {
             partition_index,
             ..FetchPartition::default()
         });
-        let accepted = self.held.drain(..).map(|data| FetchPartition {
+        let accepted = self.unacknowledged.drain(..).map(|data| FetchPartition {
             partition_index: data.partition_index,
             acknowledgement_batches: (data.acquired_records.iter())
                 .map(|range| share_fetch_request::AcknowledgementBatch {
@@ -178,7 +178,7 @@ impl Member<'_> {
             check("an acknowledgement", data.acknowledge_error_code)?;
             if ErrorCode::from_code(data.error_code).is_retriable() {
                 // The state of the partition is being loaded.
-                thread::sleep(PAUSE);
+                thread::sleep(POLL_INTERVAL);
                 continue;
             }
             check("a partition", data.error_code)?;
@@ -186,8 +186,8 @@ impl Member<'_> {
             let count: i64 = ranges.map(|range| range.last_offset - range.first_offset + 1).sum();
             if count > 0 {
                 self.run.acquired.fetch_add(count.unsigned_abs(), Ordering::Relaxed);
-                self.busy = self.run.begun.elapsed();
-                self.held.push(data);
+                self.busy = self.run.started_at.elapsed();
+                self.unacknowledged.push(data);
             }
         }
         Ok(())
@@ -195,8 +195,8 @@ impl Member<'_> {
 
     /// Accepts the acquired records and waits until the acknowledgment is persisted.
     fn acknowledge(&mut self, epoch: i32) -> Result<()> {
-        let held = std::mem::take(&mut self.held);
-        let accepted = held.iter().map(|data| AcknowledgePartition {
+        let unacknowledged = std::mem::take(&mut self.unacknowledged);
+        let accepted = unacknowledged.iter().map(|data| AcknowledgePartition {
             partition_index: data.partition_index,
             acknowledgement_batches: (data.acquired_records.iter())
                 .map(|range| share_acknowledge_request::AcknowledgementBatch {
@@ -215,7 +215,7 @@ impl Member<'_> {
             group_id: Some(self.run.options.group.clone()),
             member_id: Some(self.id.clone()),
             share_session_epoch: epoch,
-            topics: Vec::from_iter(Some(topic).filter(|_| !held.is_empty())),
+            topics: Vec::from_iter(Some(topic).filter(|_| !unacknowledged.is_empty())),
             ..ShareAcknowledgeRequest::default()
         };
         let response = self.peer.call(&request, VERSION)?;
@@ -226,7 +226,7 @@ impl Member<'_> {
             check("an acknowledgement", data.error_code)?;
         }
         if self.run.options.commit {
-            held.iter().try_for_each(|data| self.measure(data, stored_ns))?;
+            unacknowledged.iter().try_for_each(|data| self.measure(data, stored_ns))?;
         }
         Ok(())
     }

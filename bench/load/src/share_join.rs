@@ -1,8 +1,8 @@
 //! Joins members to a share group that starts at the earliest offset, and waits until all
 //! partitions are assigned.
 
-use crate::leaders::PAUSE;
-use crate::membership::{Kind, ask, find};
+use crate::leaders::POLL_INTERVAL;
+use crate::membership::{CoordinatorType, call_with_retry, find_coordinator};
 use crate::peer::{Peer, RESPONSE_TIMEOUT};
 use anyhow::{Result, ensure};
 use ottla_client::admin::{
@@ -45,10 +45,10 @@ pub fn run(options: &Options) -> Result<Value> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     runtime.block_on(prepare(options))?;
     let mut peer = Peer::connect(&options.bootstrap)?;
-    find(&mut peer, Kind::Group, &options.group)?;
+    find_coordinator(&mut peer, CoordinatorType::Group, &options.group)?;
     let mut epochs = vec![0; options.members];
     let mut topic_id = String::new();
-    let begun = Instant::now();
+    let started_at = Instant::now();
     loop {
         let before = epochs.clone();
         let mut assigned = Vec::new();
@@ -61,7 +61,7 @@ pub fn run(options: &Options) -> Result<Value> {
                 subscribed_topic_names: Some(vec![options.topic.clone()]),
                 ..ShareGroupHeartbeatRequest::default()
             };
-            let response = ask(&mut peer, &request, HEARTBEAT_VERSION, |answer| answer.error_code)?;
+            let response = call_with_retry(&mut peer, &request, HEARTBEAT_VERSION, |response| response.error_code)?;
             *epoch = response.member_epoch;
             let topic = response.assignment.and_then(|mut own| own.topic_partitions.pop());
             if let Some(topic) = topic.filter(|topic| !topic.partitions.is_empty()) {
@@ -74,8 +74,8 @@ pub fn run(options: &Options) -> Result<Value> {
         if is_shared && before == epochs {
             return Ok(json!({ "topic_id": topic_id, "members": assigned }));
         }
-        ensure!(begun.elapsed() < RESPONSE_TIMEOUT, "the assignment is incomplete: {assigned:?}");
-        thread::sleep(10 * PAUSE);
+        ensure!(started_at.elapsed() < RESPONSE_TIMEOUT, "the assignment is incomplete: {assigned:?}");
+        thread::sleep(10 * POLL_INTERVAL);
     }
 }
 

@@ -4,9 +4,9 @@
 //! Each partition has one request in flight. The request is abandoned as soon as any node reports a
 //! new leader, which models a client that does not wait for the request timeout.
 
-use crate::leaders::{self, Leader, PAUSE};
+use crate::leaders::{self, Leader, POLL_INTERVAL};
 use crate::peer::Peer;
-use crate::template::{Codec, PRODUCE_VERSION, Shape, Template, now_ns};
+use crate::template::{Codec, PRODUCE_VERSION, RecordOptions, Template, now_ns};
 use anyhow::{Context, Result, bail, ensure};
 use bytes::Bytes;
 use ottla_wire::header::decode_response_header;
@@ -20,7 +20,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 /// Records are produced with `acks=all`.
-const SHAPE: Shape = Shape { record_bytes: 100, batch_records: 1, codec: Codec::None, acks: -1 };
+const SHAPE: RecordOptions = RecordOptions { record_bytes: 100, batch_records: 1, codec: Codec::None, acks: -1 };
 /// Pause after an acknowledgment.
 const INTERVAL: Duration = Duration::from_millis(5);
 /// Interval at which a producer that is waiting for a response checks for a new leader.
@@ -45,23 +45,23 @@ pub struct Options {
 struct Leaders(Mutex<Vec<Option<Leader>>>);
 
 impl Leaders {
-    fn of(&self, partition: usize) -> Option<Leader> {
+    fn get(&self, partition: usize) -> Option<Leader> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)[partition].clone()
     }
 
     /// Updates the leaders from one node's metadata.
-    fn ask(&self, peer: &mut Peer, topic: &str) -> Result<()> {
-        let (partitions, nodes) = leaders::ask(peer, topic)?;
+    fn refresh(&self, peer: &mut Peer, topic: &str) -> Result<()> {
+        let (partitions, nodes) = leaders::fetch_metadata(peer, topic)?;
         let mut known = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         for partition in partitions {
-            let place = known
+            let slot = known
                 .get_mut(usize::try_from(partition.partition_index)?)
                 .context("more partitions than expected")?;
             let epoch = partition.leader_epoch;
             if let Some(address) = nodes.get(&partition.leader_id)
-                && place.as_ref().is_none_or(|leader| leader.epoch < epoch)
+                && slot.as_ref().is_none_or(|leader| leader.epoch < epoch)
             {
-                *place = Some(Leader { epoch, address: address.clone() });
+                *slot = Some(Leader { epoch, address: address.clone() });
             }
         }
         Ok(())
@@ -73,7 +73,7 @@ impl Leaders {
 pub fn run(options: &Options) -> Result<Value> {
     let leaders = Leaders(Mutex::new(vec![None; options.partitions]));
     let end = Instant::now() + Duration::from_secs_f64(options.seconds);
-    let seen: Vec<(Duration, u64)> = thread::scope(|scope| {
+    let stats: Vec<(Duration, u64)> = thread::scope(|scope| {
         for address in &options.bootstrap {
             let leaders = &leaders;
             scope.spawn(move || watch(address, &options.topic, leaders, end));
@@ -82,14 +82,14 @@ pub fn run(options: &Options) -> Result<Value> {
             let leaders = &leaders;
             scope.spawn(move || produce(&options.topic, partition, leaders, end))
         };
-        let lanes: Vec<_> = (0..options.partitions).map(produce).collect();
-        let ended = lanes.into_iter().map(|lane| lane.join());
-        let seen = ended.map(|seen| seen.unwrap_or_else(|_| bail!("a producer panicked")));
-        seen.collect::<Result<_>>()
+        let threads: Vec<_> = (0..options.partitions).map(produce).collect();
+        let ended = threads.into_iter().map(|handle| handle.join());
+        let stats = ended.map(|stats| stats.unwrap_or_else(|_| bail!("a producer panicked")));
+        stats.collect::<Result<_>>()
     })?;
-    ensure!(seen.iter().all(|(_, records)| *records > 0), "a partition acknowledged no records");
-    let longest = seen.iter().map(|(silence, _)| *silence).max().unwrap_or_default();
-    let records: u64 = seen.iter().map(|(_, records)| records).sum();
+    ensure!(stats.iter().all(|(_, records)| *records > 0), "a partition acknowledged no records");
+    let longest = stats.iter().map(|(gap, _)| *gap).max().unwrap_or_default();
+    let records: u64 = stats.iter().map(|(_, records)| records).sum();
     Ok(json!({ "longest_ms": longest.as_secs_f64() * 1000.0, "records": records }))
 }
 
@@ -101,11 +101,11 @@ fn watch(address: &str, topic: &str, leaders: &Leaders, end: Instant) {
             peer = leaders::connect(address).ok();
         }
         if let Some(open) = &mut peer
-            && leaders.ask(open, topic).is_err()
+            && leaders.refresh(open, topic).is_err()
         {
             peer = None;
         }
-        thread::sleep(PAUSE);
+        thread::sleep(POLL_INTERVAL);
     }
 }
 
@@ -119,20 +119,20 @@ fn produce(
 ) -> Result<(Duration, u64)> {
     let mut template = Template::new(topic, &SHAPE)?;
     let index = i32::try_from(partition)?;
-    let mut lane: Option<(Leader, TcpStream)> = None;
+    let mut connection: Option<(Leader, TcpStream)> = None;
     let mut last = Instant::now();
     let mut longest = Duration::ZERO;
     let mut records = 0;
     while Instant::now() < end {
-        let leader = leaders.of(partition);
-        if lane.as_ref().map(|(leader, _)| leader) != leader.as_ref() {
-            lane = leader.and_then(|leader| Some((leader.clone(), connect(&leader.address).ok()?)));
+        let leader = leaders.get(partition);
+        if connection.as_ref().map(|(leader, _)| leader) != leader.as_ref() {
+            connection = leader.and_then(|leader| Some((leader.clone(), connect(&leader.address).ok()?)));
         }
-        let Some((leader, stream)) = &mut lane else {
+        let Some((leader, stream)) = &mut connection else {
             thread::sleep(INTERVAL);
             continue;
         };
-        let should_wait = || Instant::now() < end && leaders.of(partition).as_ref() == Some(leader);
+        let should_wait = || Instant::now() < end && leaders.get(partition).as_ref() == Some(leader);
         match exchange(stream, template.patched(0, index, now_ns()), should_wait) {
             Ok(true) => {
                 longest = longest.max(last.elapsed());
@@ -140,7 +140,7 @@ fn produce(
                 records += 1;
             }
             Ok(false) => {}
-            Err(_) => lane = None,
+            Err(_) => connection = None,
         }
         thread::sleep(INTERVAL);
     }
@@ -171,10 +171,10 @@ fn exchange(stream: &mut TcpStream, frame: &[u8], should_wait: impl Fn() -> bool
         }
         ensure!(should_wait(), "the leader changed");
     }
-    let mut answer = vec![0; 4 + usize::try_from(u32::from_be_bytes(length))?];
-    stream.read_exact(&mut answer)?;
-    let answer = Bytes::from(answer).slice(4..);
-    let mut reader = Reader::new(&answer);
+    let mut result = vec![0; 4 + usize::try_from(u32::from_be_bytes(length))?];
+    stream.read_exact(&mut result)?;
+    let result = Bytes::from(result).slice(4..);
+    let mut reader = Reader::new(&result);
     decode_response_header(&mut reader, ApiKey::Produce, PRODUCE_VERSION)?;
     let response = ProduceResponse::decode(&mut reader, PRODUCE_VERSION)?;
     let partitions = response.responses.iter().flat_map(|topic| &topic.partition_responses);

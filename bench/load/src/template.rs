@@ -18,16 +18,16 @@ use std::time::{SystemTime, UNIX_EPOCH};
 /// The latest version that identifies topics by name. It includes leader hints.
 pub const PRODUCE_VERSION: i16 = 12;
 
-const CORRELATION_ID_AT: usize = 8;
-const CRC_AT: usize = 17;
-const CHECKED_FROM: usize = 21;
+const CORRELATION_ID_OFFSET: usize = 8;
+const CRC_OFFSET: usize = 17;
+const CHECKSUM_START: usize = 21;
 const STAMP_BYTES: usize = 8;
 /// Placeholder for the scheduled send time. This byte sequence occurs nowhere else in the frame.
 const STAMP: [u8; STAMP_BYTES] = *b"\0\x01due\x02\x03\0";
 
 /// Shape of the records.
 #[derive(Clone, Debug, clap::Args)]
-pub struct Shape {
+pub struct RecordOptions {
     /// Size of a record's value in bytes
     #[arg(long, default_value_t = 1024)]
     pub record_bytes: usize,
@@ -52,7 +52,7 @@ pub enum Codec {
 
 impl Codec {
     fn compression(self) -> Compression {
-        Compression::of(match self {
+        Compression::new(match self {
             Codec::None => CompressionType::None,
             Codec::Lz4 => CompressionType::Lz4,
             Codec::Zstd => CompressionType::Zstd,
@@ -71,7 +71,7 @@ pub struct Template {
 
 impl Template {
     /// Builds the frame.
-    pub fn new(topic: &str, shape: &Shape) -> Result<Template> {
+    pub fn new(topic: &str, shape: &RecordOptions) -> Result<Template> {
         let batch = batch(shape)?;
         let length_bytes = varint_bytes(batch.len() + 1);
         let request = ProduceRequest {
@@ -91,9 +91,9 @@ impl Template {
         let batch_at = find(&frame, &batch, 0).context("cannot find the batch in the frame")?;
         let mut stamps = Vec::new();
         let mut from = batch_at;
-        while let Some(at) = find(&frame, &STAMP, from) {
-            stamps.push(at);
-            from = at + STAMP_BYTES;
+        while let Some(position) = find(&frame, &STAMP, from) {
+            stamps.push(position);
+            from = position + STAMP_BYTES;
         }
         Ok(Template { batch_at, partition_at: batch_at - length_bytes - 4, stamps, frame })
     }
@@ -103,26 +103,26 @@ impl Template {
         let length = u32::from_be_bytes(
             self.frame[self.batch_at + 8..self.batch_at + 12].try_into().unwrap_or_default(),
         );
-        self.put(CORRELATION_ID_AT, &correlation_id.to_be_bytes());
+        self.put(CORRELATION_ID_OFFSET, &correlation_id.to_be_bytes());
         self.put(self.partition_at, &partition.to_be_bytes());
         if !self.stamps.is_empty() {
             for index in 0..self.stamps.len() {
                 self.put(self.stamps[index], &due_ns.to_be_bytes());
             }
             let end = self.batch_at + 12 + length as usize;
-            let crc = crc32c(&self.frame[self.batch_at + CHECKED_FROM..end]);
-            self.put(self.batch_at + CRC_AT, &crc.to_be_bytes());
+            let crc = crc32c(&self.frame[self.batch_at + CHECKSUM_START..end]);
+            self.put(self.batch_at + CRC_OFFSET, &crc.to_be_bytes());
         }
         &self.frame
     }
 
-    fn put(&mut self, at: usize, value: &[u8]) {
-        self.frame[at..at + value.len()].copy_from_slice(value);
+    fn put(&mut self, position: usize, value: &[u8]) {
+        self.frame[position..position + value.len()].copy_from_slice(value);
     }
 }
 
 /// Builds a batch of records whose values are random letters.
-pub fn batch(shape: &Shape) -> Result<Bytes> {
+pub fn batch(shape: &RecordOptions) -> Result<Bytes> {
     let options =
         BatchOptions { compression: shape.codec.compression(), ..BatchOptions::default() };
     let now_ms = i64::try_from(now_ns() / 1_000_000)?;
@@ -160,8 +160,8 @@ fn varint_bytes(value: usize) -> usize {
     bits.div_ceil(7) as usize
 }
 
-fn find(within: &[u8], wanted: &[u8], from: usize) -> Option<usize> {
-    let found = within.get(from..)?.windows(wanted.len()).position(|window| window == wanted)?;
+fn find(haystack: &[u8], needle: &[u8], from: usize) -> Option<usize> {
+    let found = haystack.get(from..)?.windows(needle.len()).position(|window| window == needle)?;
     Some(from + found)
 }
 
@@ -173,9 +173,9 @@ mod tests {
     use ottla_wire::{Message, Reader};
 
     #[test]
-    fn a_patched_frame_says_what_was_patched() {
+    fn patched_frame_decodes_to_the_patched_values() {
         for (batch_records, codec) in [(1, Codec::None), (20, Codec::None), (20, Codec::Lz4)] {
-            let shape = Shape { record_bytes: 1000, batch_records, codec, acks: 1 };
+            let shape = RecordOptions { record_bytes: 1000, batch_records, codec, acks: 1 };
             let mut template = Template::new("topic", &shape).expect("builds");
             let frame = template.patched(77, 13, 0x0102_0304_0506_0708).to_vec();
             let length = u32::from_be_bytes(frame[..4].try_into().expect("four bytes"));

@@ -1,7 +1,7 @@
 //! Creates topics and waits until they accept writes.
 
 use crate::peer::{Peer, RESPONSE_TIMEOUT};
-use crate::template::{Codec, PRODUCE_VERSION, Shape, batch, now_ns};
+use crate::template::{Codec, PRODUCE_VERSION, RecordOptions, batch, now_ns};
 use anyhow::{Context, Result, bail, ensure};
 use ottla_wire::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
 use ottla_wire::messages::delete_topics_request::DeleteTopicState;
@@ -15,9 +15,9 @@ use std::time::{Duration, Instant};
 const CREATE_VERSION: i16 = 7;
 const DELETE_VERSION: i16 = 6;
 /// Backoff before retrying a server that is not ready.
-const PAUSE: Duration = Duration::from_micros(300);
+const RETRY_BACKOFF: Duration = Duration::from_micros(300);
 /// Partitions per request, with one batch each.
-const PARTITIONS_AT_ONCE: i32 = 500;
+const PARTITIONS_PER_REQUEST: i32 = 500;
 
 /// Options of `first-ack`.
 #[derive(Debug, clap::Args)]
@@ -73,28 +73,28 @@ pub struct AckAll {
     #[arg(long)]
     partitions: i32,
     #[command(flatten)]
-    shape: Shape,
+    shape: RecordOptions,
 }
 
 /// Retries until a record is acknowledged, and returns that time.
 pub fn first_ack(options: &FirstAck) -> Result<Value> {
     let deadline = Instant::now() + RESPONSE_TIMEOUT;
     let mut created = options.existing;
-    let shape = Shape { record_bytes: 100, batch_records: 1, codec: Codec::None, acks: 1 };
+    let shape = RecordOptions { record_bytes: 100, batch_records: 1, codec: Codec::None, acks: 1 };
     let data = vec![PartitionProduceData {
         records: Some(Records::Bytes(batch(&shape)?)),
         ..PartitionProduceData::default()
     }];
     let produce = produce_request(&options.topic, data, shape.acks);
     loop {
-        let tried = try_once(options, &mut created, &produce);
-        if matches!(tried, Ok(true)) {
+        let attempt = try_once(options, &mut created, &produce);
+        if matches!(attempt, Ok(true)) {
             return Ok(json!({ "acked_at_ns": now_ns() }));
         }
         if Instant::now() > deadline {
-            bail!("nothing was acknowledged within {RESPONSE_TIMEOUT:?}: {tried:?}");
+            bail!("nothing was acknowledged within {RESPONSE_TIMEOUT:?}: {attempt:?}");
         }
-        thread::sleep(PAUSE);
+        thread::sleep(RETRY_BACKOFF);
     }
 }
 
@@ -111,7 +111,7 @@ fn try_once(options: &FirstAck, created: &mut bool, produce: &ProduceRequest) ->
         if failed_partitions(&mut peer, produce)?.is_empty() {
             return Ok(true);
         }
-        thread::sleep(PAUSE);
+        thread::sleep(RETRY_BACKOFF);
     }
     Ok(false)
 }
@@ -138,8 +138,8 @@ fn create_topics(
     };
     let response = peer.call(&request, CREATE_VERSION)?;
     ensure!(response.topics.len() == names.len(), "the response does not list every topic");
-    let wanted = [ErrorCode::None.code(), ErrorCode::TopicAlreadyExists.code()];
-    Ok(response.topics.iter().all(|topic| wanted.contains(&topic.error_code)))
+    let accepted_codes = [ErrorCode::None.code(), ErrorCode::TopicAlreadyExists.code()];
+    Ok(response.topics.iter().all(|topic| accepted_codes.contains(&topic.error_code)))
 }
 
 /// Creates topics, and reports how long that took.
@@ -159,11 +159,11 @@ pub fn create(options: &Create) -> Result<Value> {
         Some(count) => (1..=count).map(|number| format!("{}-{number}", options.topic)).collect(),
         None => vec![options.topic.clone()],
     };
-    let begun = Instant::now();
+    let started_at = Instant::now();
     if !create_topics(&mut peer, &names, options.partitions, options.replicas, &configs)? {
         bail!("{} was not created", options.topic);
     }
-    Ok(json!({ "seconds": begun.elapsed().as_secs_f64() }))
+    Ok(json!({ "seconds": started_at.elapsed().as_secs_f64() }))
 }
 
 /// Deletes a topic.
@@ -176,27 +176,27 @@ pub fn delete(options: &Delete) -> Result<Value> {
         timeout_ms: 60_000,
         ..DeleteTopicsRequest::default()
     };
-    let begun = Instant::now();
+    let started_at = Instant::now();
     let response = Peer::connect(&options.bootstrap)?.call(&request, DELETE_VERSION)?;
-    if response.responses.iter().any(|answer| answer.error_code != 0) {
+    if response.responses.iter().any(|result| result.error_code != 0) {
         bail!("{} was not deleted", options.topic);
     }
-    Ok(json!({ "seconds": begun.elapsed().as_secs_f64() }))
+    Ok(json!({ "seconds": started_at.elapsed().as_secs_f64() }))
 }
 
 /// Produces a batch to every partition, retrying failed partitions until all have accepted it.
 pub fn ack_all(options: &AckAll) -> Result<Value> {
-    let begun = Instant::now();
+    let started_at = Instant::now();
     let records = batch(&options.shape)?;
     let mut waiting: Vec<i32> = (0..options.partitions).collect();
     let mut peer: Option<Peer> = None;
     while !waiting.is_empty() {
-        if begun.elapsed() > 2 * RESPONSE_TIMEOUT {
+        if started_at.elapsed() > 2 * RESPONSE_TIMEOUT {
             bail!("{} partitions did not acknowledge", waiting.len());
         }
-        let mut refused = Vec::new();
-        for some in waiting.chunks(usize::try_from(PARTITIONS_AT_ONCE)?) {
-            let data = some.iter().map(|index| PartitionProduceData {
+        let mut rejected = Vec::new();
+        for chunk in waiting.chunks(usize::try_from(PARTITIONS_PER_REQUEST)?) {
+            let data = chunk.iter().map(|index| PartitionProduceData {
                 index: *index,
                 records: Some(Records::Bytes(records.clone())),
                 ..PartitionProduceData::default()
@@ -206,22 +206,22 @@ pub fn ack_all(options: &AckAll) -> Result<Value> {
                 Some(peer) => Ok(peer),
                 None => Peer::connect(&options.bootstrap),
             };
-            let answered = connected.and_then(|mut connected| {
+            let result = connected.and_then(|mut connected| {
                 let failed = failed_partitions(&mut connected, &request)?;
                 peer = Some(connected);
                 Ok(failed)
             });
-            match answered {
-                Ok(failed) => refused.extend(failed),
-                Err(_) => refused.extend_from_slice(some),
+            match result {
+                Ok(failed) => rejected.extend(failed),
+                Err(_) => rejected.extend_from_slice(chunk),
             }
         }
-        if !refused.is_empty() {
-            thread::sleep(PAUSE);
+        if !rejected.is_empty() {
+            thread::sleep(RETRY_BACKOFF);
         }
-        waiting = refused;
+        waiting = rejected;
     }
-    Ok(json!({ "seconds": begun.elapsed().as_secs_f64(), "acked_at_ns": now_ns() }))
+    Ok(json!({ "seconds": started_at.elapsed().as_secs_f64(), "acked_at_ns": now_ns() }))
 }
 
 fn produce_request(topic: &str, data: Vec<PartitionProduceData>, acks: i16) -> ProduceRequest {

@@ -2,8 +2,8 @@
 //! Ottla node.
 
 use super::produce::{delete_topic, fresh_topic};
-use super::server::{Home, Process, Side};
-use super::suite::{Figures, Suite};
+use super::server::{ServerDirectory, Process, Side};
+use super::suite::{Metrics, Suite};
 use super::usage::{cpu_seconds, peak_mb};
 use anyhow::{Context, Result};
 use std::fmt;
@@ -48,8 +48,8 @@ impl fmt::Display for Library {
 
 /// Runs benchmark L1.
 pub fn libraries(suite: &mut Suite) -> Result<()> {
-    let mut home = Home::prepare(&suite.tools, Side::Ottla)?;
-    let node = home.start()?;
+    let mut server_dir = ServerDirectory::prepare(&suite.tools, Side::Ottla)?;
+    let node = server_dir.start()?;
     for (size, bytes, records) in [("100 B", 100, 10_000_000), ("1 KB", 1000, 2_000_000)] {
         let load = Load { bytes, records: suite.scaled(records) };
         let input = fresh_topic(suite, &node, PARTITIONS, &[])?;
@@ -61,9 +61,9 @@ pub fn libraries(suite: &mut Suite) -> Result<()> {
                 sides,
                 |suite, library| {
                     let topic = fresh_topic(suite, &node, PARTITIONS, &[])?;
-                    let figures = load.produce(suite, &node, library, &topic)?;
+                    let metrics = load.produce(suite, &node, library, &topic)?;
                     delete_topic(suite, &node, &topic)?;
-                    Ok(figures)
+                    Ok(metrics)
                 },
             )?;
             let mut groups = 0..;
@@ -96,7 +96,7 @@ impl Load {
         node: &Process,
         library: Library,
         topic: &str,
-    ) -> Result<Figures> {
+    ) -> Result<Metrics> {
         self.measure(suite, node, library, ["produce", topic], &PRODUCER)
     }
 
@@ -108,18 +108,18 @@ impl Load {
         library: Library,
         what: [&str; 2],
         settings: &[&str],
-    ) -> Result<Figures> {
+    ) -> Result<Metrics> {
         let warm = self.records * WARM_TENTHS / 10;
         let mut command = suite.tools.client(library)?;
         command.args(what).args([self.bytes, warm, self.records].map(|number| number.to_string()));
         command.arg(format!("bootstrap.servers={}", node.bootstrap())).args(settings);
         let mut client = Client::start(command)?;
-        let (begun, begun_cpu) = client.reach()?;
-        let (ended, ended_cpu) = client.reach()?;
+        let (started_at, start_cpu) = client.wait_for_progress()?;
+        let (ended_at, end_cpu) = client.wait_for_progress()?;
         let records = (self.records - warm) as f64;
         Ok(vec![
-            ("records_per_s", records / (ended - begun).as_secs_f64()),
-            ("cpu_us_per_record", (ended_cpu - begun_cpu) * 1e6 / records),
+            ("records_per_s", records / (ended_at - started_at).as_secs_f64()),
+            ("cpu_us_per_record", (end_cpu - start_cpu) * 1e6 / records),
             ("peak_mb", peak_mb(client.child.id())?),
         ])
     }
@@ -142,7 +142,7 @@ impl Client {
 
     /// Waits for the client's next progress line. Returns the current time and the client's CPU
     /// time so far.
-    fn reach(&mut self) -> Result<(Instant, f64)> {
+    fn wait_for_progress(&mut self) -> Result<(Instant, f64)> {
         self.lines.next().context("the client exited early")??;
         Ok((Instant::now(), cpu_seconds(self.child.id())?))
     }

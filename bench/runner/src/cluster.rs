@@ -4,9 +4,9 @@
 pub mod metadata;
 
 use super::produce::{GIGABYTE, PRODUCERS, records_per_second};
-use super::server::{Home, Ports, Process, Side};
-use super::suite::{Figures, Suite, number};
-use super::tools::{Running, Tools};
+use super::server::{ServerDirectory, Ports, Process, Side};
+use super::suite::{Metrics, Suite, number};
+use super::tools::{ChildProcess, Tools};
 use anyhow::{Context, Result};
 use serde_json::Value;
 use std::path::Path;
@@ -18,26 +18,26 @@ const NODES: usize = 3;
 /// Number of partitions in the failover benchmark.
 const PARTITIONS: u64 = 12;
 /// How long the load runs before the fault.
-const BEFORE: Duration = Duration::from_secs(2);
+const LOAD_BEFORE_FAULT: Duration = Duration::from_secs(2);
 
 /// How the leader is taken down.
 #[derive(Clone, Copy, Debug)]
-enum End {
+enum Fault {
     Killed,
     Stopped,
     Restarted,
 }
 
 /// A cluster of three combined broker and controller nodes.
-struct Trio {
-    homes: Vec<Home>,
+struct ThreeNodeCluster {
+    server_dirs: Vec<ServerDirectory>,
     processes: Vec<Option<Process>>,
     /// The node to take down next. The previous one does not lead any partitions yet.
     next: usize,
 }
 
-impl Trio {
-    fn start(tools: &Tools, side: Side) -> Result<Trio> {
+impl ThreeNodeCluster {
+    fn start(tools: &Tools, side: Side) -> Result<ThreeNodeCluster> {
         let ports = |_| Ok(Ports { clients: free_port()?, controller: free_port()? });
         let ports: Vec<Ports> = (0..NODES).map(ports).collect::<Result<_>>()?;
         let voters: Vec<String> = (1..)
@@ -45,32 +45,32 @@ impl Trio {
             .map(|(id, ports)| format!("{id}@127.0.0.1:{}", ports.controller))
             .collect();
         let voters = voters.join(",");
-        let home = |(id, ports): (usize, &Ports)| {
-            Home::formatted(tools, side, *ports, |data| settings(id, *ports, data, &voters))
+        let server_dir = |(id, ports): (usize, &Ports)| {
+            ServerDirectory::formatted(tools, side, *ports, |data| settings(id, *ports, data, &voters))
         };
-        let mut homes: Vec<Home> = (1..).zip(&ports).map(home).collect::<Result<_>>()?;
+        let mut server_dirs: Vec<ServerDirectory> = (1..).zip(&ports).map(server_dir).collect::<Result<_>>()?;
         // A single controller has no quorum, so start all nodes before waiting for any of them.
         let processes: Vec<_> =
-            homes.iter_mut().map(|home| home.spawn().map(Some)).collect::<Result<_>>()?;
-        Ok(Trio { homes, processes, next: 0 })
+            server_dirs.iter_mut().map(|server_dir| server_dir.spawn().map(Some)).collect::<Result<_>>()?;
+        Ok(ThreeNodeCluster { server_dirs, processes, next: 0 })
     }
 
     fn bootstrap(&self, without: Option<usize>) -> String {
-        let numbered = self.homes.iter().enumerate();
-        let others = numbered.filter(|(place, _)| Some(*place) != without);
-        others.map(|(_, home)| home.bootstrap()).collect::<Vec<_>>().join(",")
+        let numbered = self.server_dirs.iter().enumerate();
+        let others = numbered.filter(|(index, _)| Some(*index) != without);
+        others.map(|(_, server_dir)| server_dir.bootstrap()).collect::<Vec<_>>().join(",")
     }
 
     /// Creates a topic with three replicas, and waits until all are in sync.
     fn create(&self, tools: &Tools, topic: &str, partitions: u64) -> Result<Value> {
-        let address = self.homes[0].bootstrap();
+        let address = self.server_dirs[0].bootstrap();
         let count = partitions.to_string();
         let arguments =
             ["create", "--bootstrap", address, "--topic", topic, "--partitions", &count];
-        let wanted = ["--replicas", "3"];
+        let requested = ["--replicas", "3"];
         // The first node is up before it has learned about the others.
         let mut tries = 0;
-        while let Err(error) = tools.load(&[&arguments[..], &wanted].concat()) {
+        while let Err(error) = tools.load(&[&arguments[..], &requested].concat()) {
             tries += 1;
             if tries == 600 {
                 return Err(error);
@@ -90,20 +90,20 @@ impl Trio {
         topic: &str,
         partitions: u64,
         without: Option<usize>,
-        more: &[&str],
+        extra: &[&str],
     ) -> Result<Value> {
         let nodes = self.bootstrap(without);
         let partitions = partitions.to_string();
         let arguments = ["await-leaders", "--bootstrap", &nodes, "--topic", topic, "--partitions"];
-        tools.load(&[&arguments[..], &[&partitions], more].concat())
+        tools.load(&[&arguments[..], &[&partitions], extra].concat())
     }
 
-    fn process(&mut self, place: usize) -> Result<Process> {
-        self.processes[place].take().context("the node is not running")
+    fn process(&mut self, index: usize) -> Result<Process> {
+        self.processes[index].take().context("the node is not running")
     }
 
-    fn restart(&mut self, place: usize) -> Result<()> {
-        self.processes[place] = Some(self.homes[place].start()?);
+    fn restart(&mut self, index: usize) -> Result<()> {
+        self.processes[index] = Some(self.server_dirs[index].start()?);
         Ok(())
     }
 
@@ -126,23 +126,23 @@ fn settings(id: usize, ports: Ports, data: &Path, voters: &str) -> String {
 }
 
 /// Runs benchmark H3.
-pub fn silences(suite: &mut Suite) -> Result<()> {
-    let mut trios =
-        [Trio::start(&suite.tools, Side::Ottla)?, Trio::start(&suite.tools, Side::Kafka)?];
-    for trio in &trios {
-        trio.create(&suite.tools, "silence", PARTITIONS)?;
+pub fn failover(suite: &mut Suite) -> Result<()> {
+    let mut clusters =
+        [ThreeNodeCluster::start(&suite.tools, Side::Ottla)?, ThreeNodeCluster::start(&suite.tools, Side::Kafka)?];
+    for cluster in &clusters {
+        cluster.create(&suite.tools, "silence", PARTITIONS)?;
     }
     for (case, end) in [
-        ("leader killed", End::Killed),
-        ("leader stopped (SIGSTOP)", End::Stopped),
-        ("rolling restart", End::Restarted),
+        ("leader killed", Fault::Killed),
+        ("leader stopped (SIGSTOP)", Fault::Stopped),
+        ("rolling restart", Fault::Restarted),
     ] {
         suite.pairs(case, |suite, side| {
-            let trio = &mut trios[usize::from(side == Side::Kafka)];
-            let nodes = if matches!(end, End::Restarted) { NODES } else { 1 };
+            let cluster = &mut clusters[usize::from(side == Side::Kafka)];
+            let nodes = if matches!(end, Fault::Restarted) { NODES } else { 1 };
             let mut longest = 0.0_f64;
             for _ in 0..nodes {
-                longest = longest.max(silence(suite, side, trio, end)?);
+                longest = longest.max(measure_downtime(suite, side, cluster, end)?);
             }
             Ok(vec![("silence_ms", longest)])
         })?;
@@ -152,39 +152,39 @@ pub fn silences(suite: &mut Suite) -> Result<()> {
 
 /// Takes a node down and brings it back. Returns the longest unavailability of any partition, in
 /// milliseconds.
-fn silence(suite: &Suite, side: Side, trio: &mut Trio, end: End) -> Result<f64> {
+fn measure_downtime(suite: &Suite, side: Side, cluster: &mut ThreeNodeCluster, end: Fault) -> Result<f64> {
     // Apache Kafka notices after `broker.session.timeout.ms`, 9 s.
     let seconds = if side == Side::Kafka { 20 } else { 10 };
-    trio.await_replicas(&suite.tools, "silence", PARTITIONS)?;
-    let load = silence_load(suite, trio, seconds)?;
-    thread::sleep(BEFORE);
-    let node = trio.next;
-    trio.next = (node + 1) % NODES;
-    let process = trio.process(node)?;
+    cluster.await_replicas(&suite.tools, "silence", PARTITIONS)?;
+    let load = failover_load(suite, cluster, seconds)?;
+    thread::sleep(LOAD_BEFORE_FAULT);
+    let node = cluster.next;
+    cluster.next = (node + 1) % NODES;
+    let process = cluster.process(node)?;
     match end {
-        End::Killed => {
+        Fault::Killed => {
             process.kill()?;
-            let silence = longest_ms(load)?;
-            trio.restart(node)?;
-            Ok(silence)
+            let downtime = longest_ms(load)?;
+            cluster.restart(node)?;
+            Ok(downtime)
         }
-        End::Stopped => {
+        Fault::Stopped => {
             process.signal("STOP")?;
-            let silence = longest_ms(load)?;
+            let downtime = longest_ms(load)?;
             process.signal("CONT")?;
-            trio.processes[node] = Some(process);
-            Ok(silence)
+            cluster.processes[node] = Some(process);
+            Ok(downtime)
         }
-        End::Restarted => {
+        Fault::Restarted => {
             process.stop()?;
-            trio.restart(node)?;
+            cluster.restart(node)?;
             longest_ms(load)
         }
     }
 }
 
-fn silence_load(suite: &Suite, trio: &Trio, seconds: u64) -> Result<Running> {
-    let nodes = trio.bootstrap(None);
+fn failover_load(suite: &Suite, cluster: &ThreeNodeCluster, seconds: u64) -> Result<ChildProcess> {
+    let nodes = cluster.bootstrap(None);
     let partitions = PARTITIONS.to_string();
     let topic = ["--topic", "silence", "--partitions", &partitions];
     let seconds = seconds.to_string();
@@ -192,17 +192,17 @@ fn silence_load(suite: &Suite, trio: &Trio, seconds: u64) -> Result<Running> {
     suite.tools.spawn_load(&[&arguments[..], &topic].concat())
 }
 
-fn longest_ms(load: Running) -> Result<f64> {
+fn longest_ms(load: ChildProcess) -> Result<f64> {
     number(&load.report()?, "longest_ms")
 }
 
 /// Runs benchmark P6.
 pub fn replicated(suite: &mut Suite) -> Result<()> {
-    let trios = [Trio::start(&suite.tools, Side::Ottla)?, Trio::start(&suite.tools, Side::Kafka)?];
+    let clusters = [ThreeNodeCluster::start(&suite.tools, Side::Ottla)?, ThreeNodeCluster::start(&suite.tools, Side::Kafka)?];
     let mut number = 0;
     let mut produce = |suite: &Suite, side: Side| {
         number += 1;
-        load_replicated(suite, &trios[usize::from(side == Side::Kafka)], &format!("load-{number}"))
+        load_replicated(suite, &clusters[usize::from(side == Side::Kafka)], &format!("load-{number}"))
     };
     // One round warms up the JIT compiler and the caches.
     for side in Side::BOTH {
@@ -211,28 +211,28 @@ pub fn replicated(suite: &mut Suite) -> Result<()> {
     suite.pairs("3 replicas, acks=all", produce)
 }
 
-fn load_replicated(suite: &Suite, trio: &Trio, topic: &str) -> Result<Figures> {
-    trio.create(&suite.tools, topic, 16)?;
+fn load_replicated(suite: &Suite, cluster: &ThreeNodeCluster, topic: &str) -> Result<Metrics> {
+    cluster.create(&suite.tools, topic, 16)?;
     let records = suite.scaled(1_000_000) / PRODUCERS;
     let count = records.to_string();
-    let servers = format!("bootstrap.servers={}", trio.bootstrap(None));
+    let servers = format!("bootstrap.servers={}", cluster.bootstrap(None));
     let arguments = [
         &["--topic", topic, "--num-records", &count, "--record-size", "1024"][..],
         &["--throughput", "-1", "--producer-props", &servers, "acks=all", "linger.ms=5"],
     ]
     .concat();
-    let before = trio.cpu_seconds()?;
+    let before = cluster.cpu_seconds()?;
     let class = "org.apache.kafka.tools.ProducerPerformance";
-    let producers: Vec<Running> = (0..PRODUCERS)
+    let producers: Vec<ChildProcess> = (0..PRODUCERS)
         .map(|_| suite.tools.spawn_kafka_tool(class, &arguments))
         .collect::<Result<_>>()?;
     let mut records_per_s = 0.0;
     for producer in producers {
         records_per_s += records_per_second(&producer.output()?)?;
     }
-    trio.await_replicas(&suite.tools, topic, 16)?;
-    let cpu = trio.cpu_seconds()? - before;
-    suite.tools.load(&["delete", "--bootstrap", trio.homes[0].bootstrap(), "--topic", topic])?;
+    cluster.await_replicas(&suite.tools, topic, 16)?;
+    let cpu = cluster.cpu_seconds()? - before;
+    suite.tools.load(&["delete", "--bootstrap", cluster.server_dirs[0].bootstrap(), "--topic", topic])?;
     let gigabytes = (records * PRODUCERS * 1024) as f64 / GIGABYTE;
     Ok(vec![("cpu_s_per_gb", cpu / gigabytes), ("records_per_s", records_per_s)])
 }
@@ -242,20 +242,20 @@ pub fn partitions(suite: &mut Suite) -> Result<()> {
     let partitions = suite.scaled(9_999);
     suite.pairs(&format!("{partitions} partitions, 3 replicas"), |suite, side| {
         let tools = &suite.tools;
-        let mut trio = Trio::start(tools, side)?;
-        trio.create(tools, "first", 1)?;
-        let begun = Instant::now();
-        trio.create(tools, "many", partitions)?;
-        let created = begun.elapsed().as_secs_f64();
-        let begun = Instant::now();
-        trio.process(0)?.stop()?;
-        trio.restart(0)?;
-        trio.await_replicas(tools, "many", partitions)?;
-        let restarted = begun.elapsed().as_secs_f64();
-        let begun = Instant::now();
-        trio.process(1)?.kill()?;
-        trio.await_leaders(tools, "many", partitions, Some(1), &["--without", "2"])?;
-        let lost = begun.elapsed().as_secs_f64();
+        let mut cluster = ThreeNodeCluster::start(tools, side)?;
+        cluster.create(tools, "first", 1)?;
+        let started_at = Instant::now();
+        cluster.create(tools, "many", partitions)?;
+        let created = started_at.elapsed().as_secs_f64();
+        let started_at = Instant::now();
+        cluster.process(0)?.stop()?;
+        cluster.restart(0)?;
+        cluster.await_replicas(tools, "many", partitions)?;
+        let restarted = started_at.elapsed().as_secs_f64();
+        let started_at = Instant::now();
+        cluster.process(1)?.kill()?;
+        cluster.await_leaders(tools, "many", partitions, Some(1), &["--without", "2"])?;
+        let lost = started_at.elapsed().as_secs_f64();
         Ok(vec![("create_s", created), ("restart_s", restarted), ("lost_s", lost)])
     })
 }

@@ -13,34 +13,34 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
 
-use super::server::{Home, Process, Side, now_ns};
+use super::server::{ServerDirectory, Process, Side, now_ns};
 use super::suite::Suite;
 use super::tools::Tools;
 
 const WAIT_TIMEOUT: Duration = Duration::from_secs(300);
-const LOOK_AGAIN: Duration = Duration::from_millis(2);
+const POLL_INTERVAL: Duration = Duration::from_millis(2);
 const LINE: &str = r#"203.0.113.7 - - [07/Nov/2020:11:22:33 +0800] "GET /page HTTP/1.1" 200 512 "-" "Mozilla/5.0""#;
 /// Kafka's file source can hold back up to one batch of lines at the end of the file.
-const REST: u64 = 2000;
+const HELD_BACK_LINES: u64 = 2000;
 
 /// Runs benchmark K1.
 pub fn files(suite: &mut Suite) -> Result<()> {
-    let mut home = Home::prepare(&suite.tools, Side::Ottla)?;
-    let node = home.start()?;
+    let mut server_dir = ServerDirectory::prepare(&suite.tools, Side::Ottla)?;
+    let node = server_dir.start()?;
     let lines = suite.scaled(2_000_000);
     suite.pairs(&format!("{lines} lines"), |suite, side| {
-        let place = PipelineFiles::new(&suite.tools)?;
-        place.append(lines)?;
-        let (ready_ms, worker) = place.start(&suite.tools, side, node.bootstrap())?;
-        let begun = Instant::now();
-        place.await_lines(lines - REST, &worker)?;
-        let seconds = begun.elapsed().as_secs_f64();
+        let pipeline = PipelineFiles::new(&suite.tools)?;
+        pipeline.append(lines)?;
+        let (ready_ms, worker) = pipeline.start(&suite.tools, side, node.bootstrap())?;
+        let started_at = Instant::now();
+        pipeline.await_lines(lines - HELD_BACK_LINES, &worker)?;
+        let seconds = started_at.elapsed().as_secs_f64();
         let memory = worker.resident_mb()?;
         let cpu = worker.cpu_seconds()?;
         worker.stop()?;
         Ok(vec![
             ("ready_ms", ready_ms),
-            ("lines_per_s", (lines - REST) as f64 / seconds),
+            ("lines_per_s", (lines - HELD_BACK_LINES) as f64 / seconds),
             ("resident_mb", memory),
             ("cpu_us_per_line", cpu * 1e6 / lines as f64),
         ])
@@ -48,23 +48,23 @@ pub fn files(suite: &mut Suite) -> Result<()> {
     let rate = 20_000;
     let seconds = suite.seconds(20);
     suite.pairs("20,000 lines a second", |suite, side| {
-        let place = PipelineFiles::new(&suite.tools)?;
-        let (_, worker) = place.start(&suite.tools, side, node.bootstrap())?;
+        let pipeline = PipelineFiles::new(&suite.tools)?;
+        let (_, worker) = pipeline.start(&suite.tools, side, node.bootstrap())?;
         let before = worker.cpu_seconds()?;
-        let begun = Instant::now();
+        let started_at = Instant::now();
         for part in 1..=seconds * 10 {
-            place.append(rate / 10)?;
-            let due = begun + Duration::from_millis(part * 100);
+            pipeline.append(rate / 10)?;
+            let due = started_at + Duration::from_millis(part * 100);
             thread::sleep(due.saturating_duration_since(Instant::now()));
         }
-        let behind = (rate * seconds).saturating_sub(place.lines_out()?);
+        let lag = (rate * seconds).saturating_sub(pipeline.lines_out()?);
         let memory = worker.resident_mb()?;
         let cpu = worker.cpu_seconds()? - before;
         worker.stop()?;
         Ok(vec![
             ("resident_mb", memory),
             ("cpu_share", cpu / seconds as f64),
-            ("lines_behind", behind as f64),
+            ("lines_behind", lag as f64),
         ])
     })?;
     node.stop()
@@ -72,22 +72,22 @@ pub fn files(suite: &mut Suite) -> Result<()> {
 
 /// The files of one measurement. Its topic and connectors use the same name.
 struct PipelineFiles {
-    folder: PathBuf,
+    directory: PathBuf,
     name: String,
 }
 
 impl PipelineFiles {
     fn new(tools: &Tools) -> Result<PipelineFiles> {
         let name = format!("lines-{}", now_ns());
-        let folder = tools.folder.join(&name);
-        fs::create_dir_all(&folder)?;
-        File::create(folder.join("in.txt"))?;
-        File::create(folder.join("out.txt"))?;
-        Ok(PipelineFiles { folder, name })
+        let directory = tools.directory.join(&name);
+        fs::create_dir_all(&directory)?;
+        File::create(directory.join("in.txt"))?;
+        File::create(directory.join("out.txt"))?;
+        Ok(PipelineFiles { directory, name })
     }
 
     fn append(&self, lines: u64) -> Result<()> {
-        let file = OpenOptions::new().append(true).open(self.folder.join("in.txt"))?;
+        let file = OpenOptions::new().append(true).open(self.directory.join("in.txt"))?;
         let mut file = BufWriter::new(file);
         for _ in 0..lines {
             writeln!(file, "{LINE}")?;
@@ -97,7 +97,7 @@ impl PipelineFiles {
 
     /// Returns the number of lines that the sink has written.
     fn lines_out(&self) -> Result<u64> {
-        let bytes = fs::metadata(self.folder.join("out.txt"))?.len();
+        let bytes = fs::metadata(self.directory.join("out.txt"))?.len();
         Ok(bytes / (LINE.len() as u64 + 1))
     }
 
@@ -110,14 +110,14 @@ impl PipelineFiles {
                 "only {} of {lines} lines arrived",
                 self.lines_out()?
             );
-            thread::sleep(LOOK_AGAIN);
+            thread::sleep(POLL_INTERVAL);
         }
         Ok(())
     }
 
     /// Starts a standalone worker with both connectors. Returns the milliseconds until it was healthy.
     fn start(&self, tools: &Tools, side: Side, bootstrap: &str) -> Result<(f64, Process)> {
-        let file = |name: &str| self.folder.join(name);
+        let file = |name: &str| self.directory.join(name);
         let mut settings = format!("bootstrap.servers={bootstrap}\n");
         for side in ["key", "value"] {
             writeln!(
@@ -135,7 +135,7 @@ impl PipelineFiles {
         fs::write(file("source.properties"), connector("Source", "topic", file("in.txt")))?;
         fs::write(file("sink.properties"), connector("Sink", "topics", file("out.txt")))?;
         let connectors = [file("source.properties"), file("sink.properties")];
-        let worker = worker::start(tools, side, &self.folder, &settings, &connectors)?;
+        let worker = worker::start(tools, side, &self.directory, &settings, &connectors)?;
         Ok(((now_ns() - worker.started_ns) as f64 / 1e6, worker))
     }
 }
@@ -143,6 +143,6 @@ impl PipelineFiles {
 impl Drop for PipelineFiles {
     fn drop(&mut self) {
         // Errors are ignored because the files are in a temporary directory.
-        let _ = fs::remove_dir_all(&self.folder);
+        let _ = fs::remove_dir_all(&self.directory);
     }
 }

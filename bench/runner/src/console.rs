@@ -7,7 +7,7 @@ use anyhow::{Result, ensure};
 use tooling::free_port;
 
 use super::http::{Connection, median_us};
-use super::server::{Duo, Process, Side, now_ns};
+use super::server::{ServerPair, Process, Side, now_ns};
 use super::suite::Suite;
 
 const TOPICS: &str = "5000";
@@ -18,9 +18,9 @@ const PAGE: &str = "/topics?filter=many-&whole";
 
 /// Runs benchmark W1.
 pub fn topic_list(suite: &mut Suite) -> Result<()> {
-    let brokers = Duo::start(&suite.tools)?;
+    let brokers = ServerPair::start(&suite.tools)?;
     for side in Side::BOTH {
-        let bootstrap = brokers.of(side).bootstrap();
+        let bootstrap = brokers.get(side).bootstrap();
         let create = ["create", "--bootstrap", bootstrap, "--topic", "many", "--count", TOPICS];
         suite.tools.load(&create)?;
         // Once the last topic accepts a record, the broker has created all logs.
@@ -36,12 +36,12 @@ pub fn topic_list(suite: &mut Suite) -> Result<()> {
     }
     suite.pairs("5,000 topics", |suite, side| {
         let address = format!("127.0.0.1:{}", free_port()?);
-        let folder = suite.tools.folder.join(format!("console-{}", now_ns()));
-        fs::create_dir_all(&folder)?;
+        let directory = suite.tools.directory.join(format!("console-{}", now_ns()));
+        fs::create_dir_all(&directory)?;
         let mut command = Command::new(&suite.tools.binary);
-        command.args(["console", "--bootstrap-server", brokers.of(side).bootstrap()]);
+        command.args(["console", "--bootstrap-server", brokers.get(side).bootstrap()]);
         command.args(["--listener", &address]);
-        let console = Process::spawn(&mut command, &folder, &address)?;
+        let console = Process::spawn(&mut command, &directory, &address)?;
         let mut connection = Connection::wait_for(&console)?;
         let page_us = median_us(PAGE_LOADS, |_| {
             let page = connection.send("GET", PAGE, "")?;

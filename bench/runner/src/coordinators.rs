@@ -1,9 +1,9 @@
 //! H1: heartbeats. G1: memory usage of groups and open transactions. G2: loading a million offsets.
 
-use super::produce::{fresh_topic, warm_duo};
-use super::server::{Home, Process, Side};
-use super::suite::{Figures, Suite, number};
-use super::tools::{Running, Tools};
+use super::produce::{fresh_topic, warm_servers};
+use super::server::{ServerDirectory, Process, Side};
+use super::suite::{Metrics, Suite, number};
+use super::tools::{ChildProcess, Tools};
 use anyhow::{Context, Result};
 use std::fs;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -27,24 +27,24 @@ static NEXT_GROUP: AtomicU64 = AtomicU64::new(0);
 
 /// Runs benchmark H1.
 pub fn heartbeats(suite: &mut Suite) -> Result<()> {
-    let duo = warm_duo(suite)?;
+    let servers = warm_servers(suite)?;
     for (case, protocol) in [("classic", "classic"), ("consumer protocol", "consumer")] {
         // So far only the produce path has been warmed up.
         let seconds = suite.seconds(WARM_UP_SECONDS);
-        beat(suite, duo.of(Side::Kafka), protocol, seconds)?;
-        suite.pairs(case, |suite, side| beat(suite, duo.of(side), protocol, suite.seconds(10)))?;
+        measure_heartbeats(suite, servers.get(Side::Kafka), protocol, seconds)?;
+        suite.pairs(case, |suite, side| measure_heartbeats(suite, servers.get(side), protocol, suite.seconds(10)))?;
     }
     Ok(())
 }
 
 /// Measures the heartbeats of 1,000 single-member groups.
-fn beat(suite: &Suite, process: &Process, protocol: &str, seconds: u64) -> Result<Figures> {
+fn measure_heartbeats(suite: &Suite, process: &Process, protocol: &str, seconds: u64) -> Result<Metrics> {
     let topic = fresh_topic(suite, process, 1, &[])?;
     let group = format!("beating-{}", NEXT_GROUP.fetch_add(1, Ordering::Relaxed));
     let common = ["--bootstrap", process.bootstrap(), "--protocol", protocol];
     let join = ["--topic", &topic, "--group", &group, "--connections", "200"];
     let members = suite.tools.load(&[&["join"], &common[..], &join].concat())?;
-    let path = suite.tools.folder.join("members.json");
+    let path = suite.tools.directory.join("members.json");
     fs::write(&path, members.to_string())?;
     let path = path.to_str().context("the path is not valid UTF-8")?;
     let seconds = seconds.to_string();
@@ -65,8 +65,8 @@ pub fn memory(suite: &mut Suite) -> Result<()> {
     let groups = suite.scaled(5_000);
     let ids = suite.scaled(10_000);
     suite.pairs(&format!("{groups} groups, {ids} open transactions"), |suite, side| {
-        let mut home = Home::prepare(&suite.tools, side)?;
-        let process = home.start()?;
+        let mut server_dir = ServerDirectory::prepare(&suite.tools, side)?;
+        let process = server_dir.start()?;
         let topic = fresh_topic(suite, &process, PARTITIONS, &[])?;
         let before = process.resident_mb()?;
         let numbers = [PARTITIONS, groups, ids, groups / GROUPS_PER_CONNECTION];
@@ -106,36 +106,36 @@ pub fn loading(suite: &mut Suite) -> Result<()> {
     let groups = suite.scaled(10_000);
     let offsets = groups * PARTITIONS;
     suite.pairs(&format!("{offsets} offsets in one partition"), |suite, side| {
-        let mut home = Home::prepare(&suite.tools, side)?;
-        let process = home.start()?;
+        let mut server_dir = ServerDirectory::prepare(&suite.tools, side)?;
+        let process = server_dir.start()?;
         let topic = fresh_topic(suite, &process, PARTITIONS, &[])?;
         let [partitions, groups] = [PARTITIONS, groups].map(|number| number.to_string());
         let arguments = ["commit", "--bootstrap", process.bootstrap(), "--topic", &topic];
         let sizes = ["--partitions", &partitions, "--groups", &groups];
         let names = suite.tools.load(&[&arguments[..], &sizes].concat())?;
         process.stop()?;
-        let awaited = |name: &str| -> Result<Running> {
+        let awaited = |name: &str| -> Result<ChildProcess> {
             let group = names[name].as_str().context("the report has no group name")?;
-            await_offsets(&suite.tools, home.bootstrap(), &topic, group)
+            await_offsets(&suite.tools, server_dir.bootstrap(), &topic, group)
         };
         let waiting = [awaited("last")?, awaited("alone")?];
-        let process = home.spawn()?;
-        let [last, alone] = waiting.map(|asking| {
-            let answered = number(&asking.report()?, "answered_at_ns")?;
-            anyhow::Ok((answered - process.started_ns as f64) / 1e6)
+        let process = server_dir.spawn()?;
+        let [last, alone] = waiting.map(|poller| {
+            let responded_at_ns = number(&poller.report()?, "answered_at_ns")?;
+            anyhow::Ok((responded_at_ns - process.started_ns as f64) / 1e6)
         });
-        let figures = vec![
+        let metrics = vec![
             ("all_ms", last?),
             ("another_ms", alone?),
             ("resident_mb", process.resident_mb()?),
         ];
         process.stop()?;
-        Ok(figures)
+        Ok(metrics)
     })
 }
 
 /// Starts a process that polls until the group's offsets are loaded.
-fn await_offsets(tools: &Tools, bootstrap: &str, topic: &str, group: &str) -> Result<Running> {
+fn await_offsets(tools: &Tools, bootstrap: &str, topic: &str, group: &str) -> Result<ChildProcess> {
     let arguments = ["await-offsets", "--bootstrap", bootstrap, "--topic", topic];
     tools.spawn_load(&[&arguments[..], &["--group", group]].concat())
 }

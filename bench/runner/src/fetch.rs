@@ -1,8 +1,8 @@
 //! F1: fetching from the page cache, and tailing a producer. F2: catch-up reads while producing.
 
-use super::produce::{LoadSettings, delete_topic, fresh_topic, warm_duo};
+use super::produce::{LoadSettings, delete_topic, fresh_topic, warm_servers};
 use super::server::{Process, Side};
-use super::suite::{Figures, Suite, number};
+use super::suite::{Metrics, Suite, number};
 use anyhow::Result;
 
 const PARTITIONS: u64 = 16;
@@ -10,19 +10,19 @@ const RECORD_BYTES: u64 = 1024;
 
 /// Runs benchmark F1.
 pub fn cached(suite: &mut Suite) -> Result<()> {
-    let duo = warm_duo(suite)?;
+    let servers = warm_servers(suite)?;
     let bytes = suite.scaled(2_000_000_000);
     let topics =
-        [filled(suite, duo.of(Side::Ottla), bytes)?, filled(suite, duo.of(Side::Kafka), bytes)?];
+        [filled(suite, servers.get(Side::Ottla), bytes)?, filled(suite, servers.get(Side::Kafka), bytes)?];
     suite.pairs("cached, Kafka's consumer", |suite, side| {
-        read_all(suite, duo.of(side), &topics[usize::from(side == Side::Kafka)], bytes)
+        read_all(suite, servers.get(side), &topics[usize::from(side == Side::Kafka)], bytes)
     })?;
     for side in Side::BOTH {
-        delete_topic(suite, duo.of(side), &topics[usize::from(side == Side::Kafka)])?;
+        delete_topic(suite, servers.get(side), &topics[usize::from(side == Side::Kafka)])?;
     }
     for consumers in [1, 8, 32] {
         suite.pairs(&format!("tail, {consumers} consumers"), |suite, side| {
-            tail(suite, duo.of(side), consumers)
+            tail(suite, servers.get(side), consumers)
         })?;
     }
     Ok(())
@@ -41,7 +41,7 @@ pub fn filled_with(
     configs: &[&str],
 ) -> Result<String> {
     let topic = fresh_topic(suite, process, PARTITIONS, configs)?;
-    let own = LoadSettings {
+    let load_settings = LoadSettings {
         partitions: PARTITIONS,
         batch_records: 16,
         connections: 4,
@@ -50,7 +50,7 @@ pub fn filled_with(
     };
     let mut written = 0.0;
     while written < bytes as f64 {
-        let arguments = LoadSettings { seconds: 1, ..own.clone() }.arguments(process, &topic);
+        let arguments = LoadSettings { seconds: 1, ..load_settings.clone() }.arguments(process, &topic);
         let arguments: Vec<&str> = arguments.iter().map(String::as_str).collect();
         written += number(&suite.tools.load(&arguments)?, "bytes")?;
     }
@@ -58,7 +58,7 @@ pub fn filled_with(
 }
 
 /// Reads a topic from the beginning with Kafka's consumer performance tool.
-pub fn read_all(suite: &Suite, process: &Process, topic: &str, bytes: u64) -> Result<Figures> {
+pub fn read_all(suite: &Suite, process: &Process, topic: &str, bytes: u64) -> Result<Metrics> {
     read_all_through(suite, process, topic, bytes, process.bootstrap(), &[])
 }
 
@@ -69,8 +69,8 @@ pub fn read_all_through(
     topic: &str,
     bytes: u64,
     address: &str,
-    more: &[&str],
-) -> Result<Figures> {
+    extra: &[&str],
+) -> Result<Metrics> {
     let messages = (bytes / RECORD_BYTES).to_string();
     let group = format!("readers-{topic}-{}", process.cpu_seconds()?);
     let arguments = [
@@ -85,14 +85,14 @@ pub fn read_all_through(
         "--timeout",
         "60000",
     ];
-    let arguments = [&arguments[..], more].concat();
+    let arguments = [&arguments[..], extra].concat();
     let before = process.cpu_seconds()?;
     let tool =
         suite.tools.spawn_kafka_tool("org.apache.kafka.tools.ConsumerPerformance", &arguments)?;
     let text = tool.output()?;
     let cpu = process.cpu_seconds()? - before;
     let row: Vec<&str> = text.lines().last().unwrap_or_default().split(", ").collect();
-    let field = |at: usize| row.get(at).and_then(|text| text.trim().parse::<f64>().ok());
+    let field = |index: usize| row.get(index).and_then(|text| text.trim().parse::<f64>().ok());
     // Columns: start, end, MB, MB/s, messages, messages/s, rebalance ms, fetch ms, fetch MB/s, ...
     let (Some(megabytes), Some(fetch_rate)) = (field(2), field(8)) else {
         anyhow::bail!("cannot parse the report: {text}");
@@ -102,10 +102,10 @@ pub fn read_all_through(
 }
 
 /// Measures consumers that tail a fixed-rate producer.
-fn tail(suite: &Suite, process: &Process, consumers: u64) -> Result<Figures> {
+fn tail(suite: &Suite, process: &Process, consumers: u64) -> Result<Metrics> {
     let topic = fresh_topic(suite, process, PARTITIONS, &[])?;
     let seconds = suite.seconds(10);
-    let own = LoadSettings {
+    let load_settings = LoadSettings {
         partitions: PARTITIONS,
         connections: 1,
         rate: 2000,
@@ -131,7 +131,7 @@ fn tail(suite: &Suite, process: &Process, consumers: u64) -> Result<Figures> {
         "--warm-up",
         "1",
     ])?;
-    let producing = own.arguments(process, &topic);
+    let producing = load_settings.arguments(process, &topic);
     suite.tools.load(&producing.iter().map(String::as_str).collect::<Vec<_>>())?;
     let report = consuming.report()?;
     let cpu = process.cpu_seconds()? - before;
@@ -147,31 +147,31 @@ fn tail(suite: &Suite, process: &Process, consumers: u64) -> Result<Figures> {
 /// Runs benchmark F2: a consumer reads a whole topic, from disk or from the page cache, while a
 /// producer writes at a fixed rate.
 pub fn catch_up(suite: &mut Suite) -> Result<()> {
-    let duo = warm_duo(suite)?;
+    let servers = warm_servers(suite)?;
     let bytes = suite.scaled(4_000_000_000);
     let topics =
-        [filled(suite, duo.of(Side::Ottla), bytes)?, filled(suite, duo.of(Side::Kafka), bytes)?];
+        [filled(suite, servers.get(Side::Ottla), bytes)?, filled(suite, servers.get(Side::Kafka), bytes)?];
     for (case, is_cold) in [("cold, 50 MB/s produced", true), ("cached, 50 MB/s produced", false)] {
         suite.pairs(case, |suite, side| {
-            let process = duo.of(side);
+            let process = servers.get(side);
             let topic = &topics[usize::from(side == Side::Kafka)];
             if is_cold {
                 process.evict(topic)?;
             }
-            read_beside_a_producer(suite, process, topic, bytes)
+            read_while_producing(suite, process, topic, bytes)
         })?;
     }
     Ok(())
 }
 
-fn read_beside_a_producer(
+fn read_while_producing(
     suite: &Suite,
     process: &Process,
     topic: &str,
     bytes: u64,
-) -> Result<Figures> {
+) -> Result<Metrics> {
     let other = fresh_topic(suite, process, PARTITIONS, &[])?;
-    let own = LoadSettings {
+    let load_settings = LoadSettings {
         partitions: PARTITIONS,
         connections: 4,
         batch_records: 16,
@@ -179,14 +179,14 @@ fn read_beside_a_producer(
         seconds: suite.seconds(12),
         ..LoadSettings::default()
     };
-    let arguments = own.arguments(process, &other);
+    let arguments = load_settings.arguments(process, &other);
     let arguments: Vec<&str> = arguments.iter().map(String::as_str).collect();
     let producing = suite.tools.spawn_load(&arguments)?;
-    let mut figures = read_all(suite, process, topic, bytes)?;
+    let mut metrics = read_all(suite, process, topic, bytes)?;
     let report = producing.report()?;
     delete_topic(suite, process, &other)?;
-    figures.push(("produce_p99_us", number(&report, "p99_us")?));
-    figures.push(("produce_p999_us", number(&report, "p999_us")?));
-    figures.retain(|(name, _)| *name != "cpu_s_per_gb");
-    Ok(figures)
+    metrics.push(("produce_p99_us", number(&report, "p99_us")?));
+    metrics.push(("produce_p999_us", number(&report, "p999_us")?));
+    metrics.retain(|(name, _)| *name != "cpu_s_per_gb");
+    Ok(metrics)
 }

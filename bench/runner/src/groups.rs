@@ -1,14 +1,14 @@
 //! H2: time until every partition is consumed again after members join or leave a group.
 
-use super::produce::{fresh_topic, warm_duo};
+use super::produce::{fresh_topic, warm_servers};
 use super::server::Process;
-use super::suite::{Figures, Suite, number};
+use super::suite::{Metrics, Suite, number};
 use anyhow::{Context, Result};
 use serde_json::Value;
 
 const PARTITIONS: u64 = 200;
 /// The measurements that `bench/members` reports.
-const FIGURES: [&str; 8] = [
+const METRICS: [&str; 8] = [
     "start_ms",
     "start_stall_ms",
     "join_ms",
@@ -21,7 +21,7 @@ const FIGURES: [&str; 8] = [
 
 /// Runs benchmark H2.
 pub fn rebalances(suite: &mut Suite) -> Result<()> {
-    let duo = warm_duo(suite)?;
+    let servers = warm_servers(suite)?;
     let assignor = |name: &str| {
         format!("partition.assignment.strategy=org.apache.kafka.clients.consumer.{name}Assignor")
     };
@@ -33,13 +33,13 @@ pub fn rebalances(suite: &mut Suite) -> Result<()> {
         ("consumer protocol", vec!["group.protocol=consumer".to_owned()]),
     ];
     for (case, settings) in cases {
-        suite.pairs(case, |suite, side| come_and_go(suite, duo.of(side), &settings))?;
+        suite.pairs(case, |suite, side| measure_rebalances(suite, servers.get(side), &settings))?;
     }
     Ok(())
 }
 
 /// Runs Java consumers in one process through all membership changes.
-fn come_and_go(suite: &Suite, process: &Process, settings: &[String]) -> Result<Figures> {
+fn measure_rebalances(suite: &Suite, process: &Process, settings: &[String]) -> Result<Metrics> {
     let topic = fresh_topic(suite, process, PARTITIONS, &[])?;
     let mut arguments = vec![process.bootstrap(), &topic];
     arguments.extend(settings.iter().map(String::as_str));
@@ -47,6 +47,6 @@ fn come_and_go(suite: &Suite, process: &Process, settings: &[String]) -> Result<
     let line = text.lines().last().unwrap_or_default();
     let report: Value =
         serde_json::from_str(line).with_context(|| format!("cannot parse the report: {text}"))?;
-    let told = FIGURES.iter().filter(|name| !report[**name].is_null());
-    told.map(|name| Ok((*name, number(&report, name)?))).collect()
+    let reported = METRICS.iter().filter(|name| !report[**name].is_null());
+    reported.map(|name| Ok((*name, number(&report, name)?))).collect()
 }

@@ -13,12 +13,12 @@ const TIMEOUT: Duration = Duration::from_secs(60);
 const POLL_INTERVAL: Duration = Duration::from_millis(1);
 
 /// Returns the median request latency in microseconds.
-pub fn median_us(count: u64, mut ask: impl FnMut(u64) -> Result<()>) -> Result<f64> {
+pub fn median_us(count: u64, mut request: impl FnMut(u64) -> Result<()>) -> Result<f64> {
     let mut times = Vec::new();
     for number in 0..count {
-        let begun = Instant::now();
-        ask(number)?;
-        times.push(begun.elapsed().as_secs_f64() * 1e6);
+        let started_at = Instant::now();
+        request(number)?;
+        times.push(started_at.elapsed().as_secs_f64() * 1e6);
     }
     times.sort_by(f64::total_cmp);
     times.get(times.len() / 2).copied().context("no requests were sent")
@@ -73,9 +73,9 @@ impl Connection {
                 length = value.trim().parse()?;
             }
         }
-        let mut answer = vec![0; length];
-        self.stream.read_exact(&mut answer)?;
-        let shown = String::from_utf8_lossy(&answer);
+        let mut response = vec![0; length];
+        self.stream.read_exact(&mut response)?;
+        let shown = String::from_utf8_lossy(&response);
         ensure!(status.contains(" 200 "), "{method} {path}: {} {shown}", status.trim());
         Ok(shown.into_owned())
     }

@@ -40,7 +40,7 @@ use suite::Suite;
 /// The xtask subcommand that this program implements
 #[derive(Debug, Parser)]
 #[command(name = "cargo xtask", bin_name = "cargo xtask")]
-enum Verb {
+enum Task {
     /// Benchmark Ottla against Apache Kafka
     Bench(Options),
 }
@@ -143,7 +143,7 @@ enum Workload {
 }
 
 impl Workload {
-    const USUAL: [Workload; 4] = [Workload::S1, Workload::S2, Workload::P1, Workload::P2];
+    const DEFAULT: [Workload; 4] = [Workload::S1, Workload::S2, Workload::P1, Workload::P2];
 
     /// Returns whether the workload leaves no state and measures no memory, so that consecutive
     /// workloads can share warmed-up servers.
@@ -165,7 +165,7 @@ impl fmt::Display for Workload {
 }
 
 fn main() -> ExitCode {
-    let Verb::Bench(options) = Verb::parse();
+    let Task::Bench(options) = Task::parse();
     tooling::exit_code(run(tooling::root(), &options))
 }
 
@@ -176,7 +176,7 @@ fn run(root: &Path, options: &Options) -> Result<()> {
     }
     let workloads = match options.workloads.as_slice() {
         _ if options.all => Workload::value_variants().to_vec(),
-        [] => Workload::USUAL.to_vec(),
+        [] => Workload::DEFAULT.to_vec(),
         named => named.to_vec(),
     };
     let mut suite = Suite::prepare(root, options, &workloads)?;
@@ -197,7 +197,7 @@ fn run(root: &Path, options: &Options) -> Result<()> {
             Workload::C1 => many::connections(&mut suite)?,
             Workload::M1 => many::partitions(&mut suite)?,
             Workload::S3 => many::killed(&mut suite)?,
-            Workload::H3 => cluster::silences(&mut suite)?,
+            Workload::H3 => cluster::failover(&mut suite)?,
             Workload::P6 => cluster::replicated(&mut suite)?,
             Workload::M3 => cluster::partitions(&mut suite)?,
             Workload::M4 => cluster::metadata::partitions(&mut suite)?,
@@ -211,13 +211,13 @@ fn run(root: &Path, options: &Options) -> Result<()> {
             Workload::K2 => connect::changes::table(&mut suite)?,
             Workload::X1 => streams::applications(&mut suite)?,
             Workload::X2 => sql::queries(&mut suite)?,
-            Workload::R1 => registry::ten_thousand(&mut suite)?,
+            Workload::R1 => registry::ten_thousand_schemas(&mut suite)?,
             Workload::W1 => console::topic_list(&mut suite)?,
             Workload::L1 => clients::libraries(&mut suite)?,
             Workload::O1 => store::old_records(&mut suite)?,
             Workload::O2 => store::diskless(&mut suite)?,
         }
-        suite.keep()?;
+        suite.record()?;
     }
     println!("{}", suite.summary());
     Ok(())

@@ -1,7 +1,7 @@
 //! C1: many connections. M1: many partitions. S3: crash recovery with a lot of data.
 
-use super::produce::{LoadSettings, delete_topic, fresh_topic, keep, run_load, warm_duo};
-use super::server::{Home, Process};
+use super::produce::{LoadSettings, delete_topic, fresh_topic, select_metrics, run_load, warm_servers};
+use super::server::{ServerDirectory, Process};
 use super::suite::{Suite, number};
 use super::tools::Tools;
 use anyhow::Result;
@@ -9,11 +9,11 @@ use serde_json::Value;
 
 /// C1: memory per connection, at 10,000 requests per second across all connections.
 pub fn connections(suite: &mut Suite) -> Result<()> {
-    let duo = warm_duo(suite)?;
+    let servers = warm_servers(suite)?;
     let connections = suite.scaled(5000);
     suite.pairs(&format!("{connections} connections"), |suite, side| {
-        let process = duo.of(side);
-        let own = LoadSettings {
+        let process = servers.get(side);
+        let load_settings = LoadSettings {
             connections,
             rate: 10_000,
             record_bytes: 100,
@@ -21,12 +21,12 @@ pub fn connections(suite: &mut Suite) -> Result<()> {
             seconds: suite.seconds(12),
             ..LoadSettings::default()
         };
-        let topic = fresh_topic(suite, process, own.partitions, &[])?;
+        let topic = fresh_topic(suite, process, load_settings.partitions, &[])?;
         let before = process.resident_mb()?;
-        let arguments = own.arguments(process, &topic);
+        let arguments = load_settings.arguments(process, &topic);
         let load =
             suite.tools.spawn_load(&arguments.iter().map(String::as_str).collect::<Vec<_>>())?;
-        std::thread::sleep(std::time::Duration::from_millis(own.seconds * 700));
+        std::thread::sleep(std::time::Duration::from_millis(load_settings.seconds * 700));
         let grown = process.resident_mb()? - before;
         let report = load.report()?;
         delete_topic(suite, process, &topic)?;
@@ -37,9 +37,9 @@ pub fn connections(suite: &mut Suite) -> Result<()> {
         ])
     })?;
     suite.pairs("afterwards, 64 connections", |suite, side| {
-        let own =
+        let load_settings =
             LoadSettings { rate: 10_000, seconds: suite.seconds(6), ..LoadSettings::default() };
-        Ok(keep(run_load(suite, duo.of(side), &own)?, &["p99_us", "p999_us"]))
+        Ok(select_metrics(run_load(suite, servers.get(side), &load_settings)?, &["p99_us", "p999_us"]))
     })
 }
 
@@ -47,15 +47,15 @@ pub fn connections(suite: &mut Suite) -> Result<()> {
 pub fn partitions(suite: &mut Suite) -> Result<()> {
     let partitions = suite.scaled(9_999);
     suite.pairs(&format!("{partitions} partitions"), |suite, side| {
-        let mut home = Home::prepare(&suite.tools, side)?;
-        let process = home.start()?;
+        let mut server_dir = ServerDirectory::prepare(&suite.tools, side)?;
+        let process = server_dir.start()?;
         let before = process.resident_mb()?;
         let created = on_topic(&suite.tools, &process, "create", partitions)?;
         let produced = on_topic(&suite.tools, &process, "ack-all", partitions)?;
         let grown = process.resident_mb()? - before;
         let descriptors = process.descriptors()?;
         process.stop()?;
-        let process = home.spawn()?;
+        let process = server_dir.spawn()?;
         let back = on_topic(&suite.tools, &process, "ack-all", partitions)?;
         let restart = (number(&back, "acked_at_ns")? - process.started_ns as f64) / 1e9;
         process.stop()?;
@@ -78,8 +78,8 @@ pub fn partitions(suite: &mut Suite) -> Result<()> {
 pub fn killed(suite: &mut Suite) -> Result<()> {
     let partitions = suite.scaled(1000);
     suite.pairs(&format!("{partitions} partitions, 4 MB each"), |suite, side| {
-        let mut home = Home::prepare(&suite.tools, side)?;
-        let process = home.start()?;
+        let mut server_dir = ServerDirectory::prepare(&suite.tools, side)?;
+        let process = server_dir.start()?;
         on_topic(&suite.tools, &process, "create", partitions)?;
         let count = partitions.to_string();
         for _ in 0..40 {
@@ -96,7 +96,7 @@ pub fn killed(suite: &mut Suite) -> Result<()> {
             ])?;
         }
         process.kill()?;
-        let process = home.spawn()?;
+        let process = server_dir.spawn()?;
         let back = on_topic(&suite.tools, &process, "ack-all", partitions)?;
         let seconds = (number(&back, "acked_at_ns")? - process.started_ns as f64) / 1e9;
         process.stop()?;
@@ -104,8 +104,8 @@ pub fn killed(suite: &mut Suite) -> Result<()> {
     })
 }
 
-fn on_topic(tools: &Tools, process: &Process, verb: &str, partitions: u64) -> Result<Value> {
+fn on_topic(tools: &Tools, process: &Process, subcommand: &str, partitions: u64) -> Result<Value> {
     let count = partitions.to_string();
     let bootstrap = process.bootstrap();
-    tools.load(&[verb, "--bootstrap", bootstrap, "--topic", "many", "--partitions", &count])
+    tools.load(&[subcommand, "--bootstrap", bootstrap, "--topic", "many", "--partitions", &count])
 }

@@ -1,7 +1,7 @@
 //! P1 to P4: produce benchmarks.
 
-use super::server::{Duo, Process, Side};
-use super::suite::{Figures, Suite, number};
+use super::server::{ServerPair, Process, Side};
+use super::suite::{Metrics, Suite, number};
 use anyhow::{Context, Result};
 use std::rc::Rc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -58,18 +58,18 @@ pub fn delete_topic(suite: &Suite, process: &Process, topic: &str) -> Result<()>
 
 /// Returns both servers, warmed up with batches and single records. Reuses the previous workload's
 /// servers if they are still running.
-pub fn warm_duo(suite: &mut Suite) -> Result<Rc<Duo>> {
-    if let Some(duo) = &suite.warm {
-        return Ok(Rc::clone(duo));
+pub fn warm_servers(suite: &mut Suite) -> Result<Rc<ServerPair>> {
+    if let Some(servers) = &suite.warm {
+        return Ok(Rc::clone(servers));
     }
-    let duo = Rc::new(Duo::start(&suite.tools)?);
-    warm_up(suite, &duo)?;
-    suite.warm = Some(Rc::clone(&duo));
-    Ok(duo)
+    let servers = Rc::new(ServerPair::start(&suite.tools)?);
+    warm_up(suite, &servers)?;
+    suite.warm = Some(Rc::clone(&servers));
+    Ok(servers)
 }
 
 /// Warms up both servers with batches and single records.
-pub fn warm_up(suite: &Suite, duo: &Duo) -> Result<()> {
+pub fn warm_up(suite: &Suite, servers: &ServerPair) -> Result<()> {
     for side in Side::BOTH {
         let seconds = match side {
             Side::Kafka => suite.seconds(WARM_UP_SECONDS) / 2,
@@ -79,7 +79,7 @@ pub fn warm_up(suite: &Suite, duo: &Duo) -> Result<()> {
         for batch_records in [1, 16] {
             run_load(
                 suite,
-                duo.of(side),
+                servers.get(side),
                 &LoadSettings { batch_records, seconds, ..LoadSettings::default() },
             )?;
         }
@@ -89,17 +89,17 @@ pub fn warm_up(suite: &Suite, duo: &Duo) -> Result<()> {
 
 /// P1: four instances of Kafka's producer performance tool.
 pub fn batches(suite: &mut Suite) -> Result<()> {
-    let duo = warm_duo(suite)?;
+    let servers = warm_servers(suite)?;
     for acks in [Acks::One, Acks::All] {
         let case = format!("acks={}", acks.name());
-        suite.pairs(&case, |suite, side| load_batches(suite, duo.of(side), acks))?;
+        suite.pairs(&case, |suite, side| load_batches(suite, servers.get(side), acks))?;
     }
     for (case, record_bytes, batch_records) in [
         ("own load, 1 KB", 1024, 16),
         ("own load, 100 B", 100, 160),
         ("own load, 10 KB", 10_240, 2),
     ] {
-        let own = LoadSettings {
+        let load_settings = LoadSettings {
             record_bytes,
             batch_records,
             connections: PRODUCERS,
@@ -109,15 +109,15 @@ pub fn batches(suite: &mut Suite) -> Result<()> {
             ..LoadSettings::default()
         };
         suite.pairs(case, |suite, side| {
-            let all = run_load(suite, duo.of(side), &own)?;
-            Ok(keep(all, &["cpu_s_per_gb", "records_per_s", "p99_us"]))
+            let all = run_load(suite, servers.get(side), &load_settings)?;
+            Ok(select_metrics(all, &["cpu_s_per_gb", "records_per_s", "p99_us"]))
         })?;
     }
     Ok(())
 }
 
 /// Takes one measurement of P1.
-pub fn load_batches(suite: &Suite, process: &Process, acks: Acks) -> Result<Figures> {
+pub fn load_batches(suite: &Suite, process: &Process, acks: Acks) -> Result<Metrics> {
     load_batches_through(suite, process, acks, process.bootstrap(), &[])
 }
 
@@ -127,8 +127,8 @@ pub fn load_batches_through(
     process: &Process,
     acks: Acks,
     address: &str,
-    more: &[String],
-) -> Result<Figures> {
+    extra: &[String],
+) -> Result<Metrics> {
     let topic = fresh_topic(suite, process, 16, &[])?;
     let records = suite.scaled(1_000_000) / PRODUCERS;
     let properties = [
@@ -140,7 +140,7 @@ pub fn load_batches_through(
     let count = records.to_string();
     let mut arguments = vec!["--topic", &topic, "--num-records", &count, "--record-size", "1024"];
     arguments.extend(["--throughput", "-1", "--producer-props"]);
-    arguments.extend(properties.iter().chain(more).map(String::as_str));
+    arguments.extend(properties.iter().chain(extra).map(String::as_str));
     let before = process.cpu_seconds()?;
     let mut tools = Vec::new();
     for _ in 0..PRODUCERS {
@@ -202,12 +202,12 @@ impl Default for LoadSettings {
 }
 
 /// Runs `ottla-load produce` on a new topic.
-pub fn run_load(suite: &Suite, process: &Process, own: &LoadSettings) -> Result<Figures> {
-    let topic = fresh_topic(suite, process, own.partitions, own.configs)?;
+pub fn run_load(suite: &Suite, process: &Process, load_settings: &LoadSettings) -> Result<Metrics> {
+    let topic = fresh_topic(suite, process, load_settings.partitions, load_settings.configs)?;
     let before = process.cpu_seconds()?;
     let report = suite
         .tools
-        .load(&own.arguments(process, &topic).iter().map(String::as_str).collect::<Vec<_>>())?;
+        .load(&load_settings.arguments(process, &topic).iter().map(String::as_str).collect::<Vec<_>>())?;
     let cpu = process.cpu_seconds()? - before;
     delete_topic(suite, process, &topic)?;
     let requests = number(&report, "requests")?;
@@ -254,25 +254,25 @@ impl LoadSettings {
 }
 
 /// Keeps only the named measurements.
-pub fn keep(figures: Figures, names: &[&str]) -> Figures {
-    figures.into_iter().filter(|(name, _)| names.contains(name)).collect()
+pub fn select_metrics(metrics: Metrics, names: &[&str]) -> Metrics {
+    metrics.into_iter().filter(|(name, _)| names.contains(name)).collect()
 }
 
 /// Runs benchmark P2.
 pub fn single_records(suite: &mut Suite) -> Result<()> {
-    let duo = warm_duo(suite)?;
-    let own = LoadSettings { seconds: suite.seconds(6), ..LoadSettings::default() };
+    let servers = warm_servers(suite)?;
+    let load_settings = LoadSettings { seconds: suite.seconds(6), ..LoadSettings::default() };
     suite.pairs("64 producers", |suite, side| {
-        let all = run_load(suite, duo.of(side), &own)?;
-        Ok(keep(all, &["cpu_us_per_request", "requests_per_s", "p50_us", "p99_us", "p999_us"]))
+        let all = run_load(suite, servers.get(side), &load_settings)?;
+        Ok(select_metrics(all, &["cpu_us_per_request", "requests_per_s", "p50_us", "p99_us", "p999_us"]))
     })
 }
 
 /// Runs benchmark P3.
 pub fn compressed(suite: &mut Suite) -> Result<()> {
-    let duo = warm_duo(suite)?;
+    let servers = warm_servers(suite)?;
     for codec in ["lz4", "zstd"] {
-        let own = LoadSettings {
+        let load_settings = LoadSettings {
             codec,
             // lz4 cannot compress random letters, and this count keeps the batch just below 1 MB.
             batch_records: 1000,
@@ -283,8 +283,8 @@ pub fn compressed(suite: &mut Suite) -> Result<()> {
             ..LoadSettings::default()
         };
         suite.pairs(codec, |suite, side| {
-            let all = run_load(suite, duo.of(side), &own)?;
-            Ok(keep(all, &["cpu_s_per_gb", "mb_per_s"]))
+            let all = run_load(suite, servers.get(side), &load_settings)?;
+            Ok(select_metrics(all, &["cpu_s_per_gb", "mb_per_s"]))
         })?;
     }
     Ok(())
@@ -292,20 +292,20 @@ pub fn compressed(suite: &mut Suite) -> Result<()> {
 
 /// P4: latency at fixed fractions of Kafka's maximum throughput on this machine.
 pub fn latency(suite: &mut Suite) -> Result<()> {
-    let duo = warm_duo(suite)?;
+    let servers = warm_servers(suite)?;
     let probe = LoadSettings { seconds: suite.seconds(10), ..LoadSettings::default() };
-    let seen = run_load(suite, duo.of(Side::Kafka), &probe)?;
-    let most = seen
+    let seen = run_load(suite, servers.get(Side::Kafka), &probe)?;
+    let max = seen
         .iter()
         .find(|(name, _)| *name == "requests_per_s")
         .context("the report has no request rate")?
         .1;
     for percent in [20_u32, 50, 80] {
-        let rate = (most * f64::from(percent) / 100.0) as u64;
-        let own = LoadSettings { rate, seconds: suite.seconds(30), ..LoadSettings::default() };
+        let rate = (max * f64::from(percent) / 100.0) as u64;
+        let load_settings = LoadSettings { rate, seconds: suite.seconds(30), ..LoadSettings::default() };
         suite.pairs(&format!("{percent} % of Kafka's most"), |suite, side| {
-            let all = run_load(suite, duo.of(side), &own)?;
-            Ok(keep(all, &["p50_us", "p99_us", "p999_us", "cpu_us_per_request"]))
+            let all = run_load(suite, servers.get(side), &load_settings)?;
+            Ok(select_metrics(all, &["p50_us", "p99_us", "p999_us", "cpu_us_per_request"]))
         })?;
     }
     Ok(())

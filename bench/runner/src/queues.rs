@@ -1,9 +1,9 @@
 //! Q1: a share group drains a backlog, and keeps up with a producer.
 
-use super::produce::{LoadSettings, delete_topic, fresh_topic, warm_duo};
+use super::produce::{LoadSettings, delete_topic, fresh_topic, warm_servers};
 use super::server::{Process, Side};
-use super::suite::{Figures, Suite, number};
-use super::tools::Running;
+use super::suite::{Metrics, Suite, number};
+use super::tools::ChildProcess;
 use anyhow::Result;
 
 const PARTITIONS: u64 = 4;
@@ -17,22 +17,22 @@ struct Backlog(u64, u64, u64);
 
 /// Runs benchmark Q1.
 pub fn share_groups(suite: &mut Suite) -> Result<()> {
-    let duo = warm_duo(suite)?;
+    let servers = warm_servers(suite)?;
     let backlogs = [Backlog(100, 10_000, 500), Backlog(10, 10_000, 10)];
     // So far only the produce path has been warmed up.
     for backlog in backlogs {
-        drain_backlog(suite, duo.of(Side::Kafka), backlog)?;
+        drain_backlog(suite, servers.get(Side::Kafka), backlog)?;
     }
-    keep_up(suite, duo.of(Side::Kafka))?;
+    keep_up(suite, servers.get(Side::Kafka))?;
     for backlog in backlogs {
         let case = format!("backlog, {} records a fetch", backlog.2);
-        suite.pairs(&case, |suite, side| drain_backlog(suite, duo.of(side), backlog))?;
+        suite.pairs(&case, |suite, side| drain_backlog(suite, servers.get(side), backlog))?;
     }
-    suite.pairs("behind 5000 records a second", |suite, side| keep_up(suite, duo.of(side)))
+    suite.pairs("behind 5000 records a second", |suite, side| keep_up(suite, servers.get(side)))
 }
 
 /// Measures members that accept existing records until the backlog is drained or the time is up.
-fn drain_backlog(suite: &Suite, process: &Process, backlog: Backlog) -> Result<Figures> {
+fn drain_backlog(suite: &Suite, process: &Process, backlog: Backlog) -> Result<Metrics> {
     let Backlog(batch_records, rate, fetch_records) = backlog;
     let topic = fresh_topic(suite, process, PARTITIONS, &[])?;
     let records = produce(suite, process, &topic, batch_records, suite.scaled(rate))?.to_string();
@@ -50,7 +50,7 @@ fn drain_backlog(suite: &Suite, process: &Process, backlog: Backlog) -> Result<F
 }
 
 /// Measures members that tail a fixed-rate producer of single records.
-fn keep_up(suite: &Suite, process: &Process) -> Result<Figures> {
+fn keep_up(suite: &Suite, process: &Process) -> Result<Metrics> {
     let topic = fresh_topic(suite, process, PARTITIONS, &[])?;
     let joined = join(suite, process, &topic)?;
     let before = process.cpu_seconds()?;
@@ -75,7 +75,7 @@ fn produce(
     batch_records: u64,
     rate: u64,
 ) -> Result<u64> {
-    let own = LoadSettings {
+    let load_settings = LoadSettings {
         partitions: PARTITIONS,
         connections: 4,
         record_bytes: RECORD_BYTES,
@@ -84,7 +84,7 @@ fn produce(
         seconds: suite.seconds(SECONDS),
         ..LoadSettings::default()
     };
-    let arguments = own.arguments(process, topic);
+    let arguments = load_settings.arguments(process, topic);
     let report = suite.tools.load(&arguments.iter().map(String::as_str).collect::<Vec<_>>())?;
     Ok(number(&report, "records")? as u64)
 }
@@ -101,9 +101,9 @@ fn consume(
     process: &Process,
     topic: &str,
     joined: &str,
-    more: &[&str],
-) -> Result<Running> {
+    extra: &[&str],
+) -> Result<ChildProcess> {
     let group = ["share-consume", "--bootstrap", process.bootstrap(), "--group", topic];
     let run = ["--joined", joined, "--seconds", &suite.seconds(SECONDS).to_string()];
-    suite.tools.spawn_load(&[&group[..], &run, more].concat())
+    suite.tools.spawn_load(&[&group[..], &run, extra].concat())
 }

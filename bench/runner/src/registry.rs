@@ -10,7 +10,7 @@ use std::process::{Command, Stdio};
 use anyhow::{Context as _, Result, ensure};
 
 use super::http::{Connection, median_us};
-use super::server::{Duo, Process, Side, now_ns};
+use super::server::{ServerPair, Process, Side, now_ns};
 use super::suite::Suite;
 use tooling::free_port;
 
@@ -18,24 +18,24 @@ const SCHEMAS: u64 = 10_000;
 const LOOKUPS: u64 = 5_000;
 
 /// Runs benchmark R1.
-pub fn ten_thousand(suite: &mut Suite) -> Result<()> {
-    let brokers = Duo::start(&suite.tools)?;
+pub fn ten_thousand_schemas(suite: &mut Suite) -> Result<()> {
+    let brokers = ServerPair::start(&suite.tools)?;
     let binary = suite.tools.binary.clone();
     for side in Side::BOTH {
-        fill(&binary, brokers.of(side).bootstrap())?;
+        fill(&binary, brokers.get(side).bootstrap())?;
     }
     suite.pairs("10,000 schemas", |suite, side| {
         let address = format!("127.0.0.1:{}", free_port()?);
-        let folder = suite.tools.folder.join(format!("registry-{}", now_ns()));
-        fs::create_dir_all(&folder)?;
-        let file = folder.join("schema-registry.properties");
-        let bootstrap = brokers.of(side).bootstrap();
+        let directory = suite.tools.directory.join(format!("registry-{}", now_ns()));
+        fs::create_dir_all(&directory)?;
+        let file = directory.join("schema-registry.properties");
+        let bootstrap = brokers.get(side).bootstrap();
         let settings =
             format!("listeners=http://{address}\nkafkastore.bootstrap.servers={bootstrap}\n");
         fs::write(&file, settings)?;
         let mut command = Command::new(&binary);
         command.arg("registry").arg(&file);
-        let registry = Process::spawn(&mut command, &folder, &address)?;
+        let registry = Process::spawn(&mut command, &directory, &address)?;
         let mut connection = Connection::wait_for(&registry)?;
         // Once the last schema is available, all schemas are loaded.
         connection.send("GET", &format!("/schemas/ids/{SCHEMAS}"), "")?;

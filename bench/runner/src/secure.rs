@@ -2,7 +2,7 @@
 
 use super::fetch::{filled, read_all_through};
 use super::produce::{Acks, delete_topic, load_batches_through, warm_up};
-use super::server::{Duo, Ports, Side};
+use super::server::{ServerPair, Ports, Side};
 use super::suite::Suite;
 use anyhow::{Context, Result, ensure};
 use std::fs;
@@ -15,22 +15,22 @@ const CERTIFICATE: &str = "certificate.pem";
 
 /// Runs benchmark F3.
 pub fn encrypted(suite: &mut Suite) -> Result<()> {
-    let certificate = certificate(&suite.tools.folder)?;
+    let certificate = certificate(&suite.tools.directory)?;
     let ottla = free_port()?;
     let kafka = free_port()?;
     let port = |side: Side| if side == Side::Ottla { ottla } else { kafka };
-    let duo = Duo::start_with(&suite.tools, |side, ports| {
+    let servers = ServerPair::start_with(&suite.tools, |side, ports| {
         listeners(side, ports, port(side), &certificate)
     })?;
-    warm_up(suite, &duo)?;
+    warm_up(suite, &servers)?;
     let address = |side: Side| format!("localhost:{}", port(side));
     let trusted = certificate.with_file_name(CERTIFICATE);
-    let client = client_settings(&suite.tools.folder, &trusted)?;
+    let client = client_settings(&suite.tools.directory, &trusted)?;
     let properties = format!("ssl.truststore.location={}", trusted.display());
     let properties =
         ["security.protocol=SSL".to_owned(), "ssl.truststore.type=PEM".to_owned(), properties];
     let produce = |suite: &Suite, side: Side| {
-        load_batches_through(suite, duo.of(side), Acks::All, &address(side), &properties)
+        load_batches_through(suite, servers.get(side), Acks::All, &address(side), &properties)
     };
     // The TLS code paths need warming up too.
     for side in Side::BOTH {
@@ -39,36 +39,36 @@ pub fn encrypted(suite: &mut Suite) -> Result<()> {
     suite.pairs("produce", produce)?;
     let bytes = suite.scaled(2_000_000_000);
     let topics =
-        [filled(suite, duo.of(Side::Ottla), bytes)?, filled(suite, duo.of(Side::Kafka), bytes)?];
+        [filled(suite, servers.get(Side::Ottla), bytes)?, filled(suite, servers.get(Side::Kafka), bytes)?];
     let fetch = |suite: &Suite, side: Side| {
         let topic = &topics[usize::from(side == Side::Kafka)];
-        let more = ["--command-config", client.as_str()];
-        read_all_through(suite, duo.of(side), topic, bytes, &address(side), &more)
+        let extra = ["--command-config", client.as_str()];
+        read_all_through(suite, servers.get(side), topic, bytes, &address(side), &extra)
     };
     for side in Side::BOTH {
         fetch(suite, side)?;
     }
     suite.pairs("fetch", fetch)?;
     for side in Side::BOTH {
-        delete_topic(suite, duo.of(side), &topics[usize::from(side == Side::Kafka)])?;
+        delete_topic(suite, servers.get(side), &topics[usize::from(side == Side::Kafka)])?;
     }
     Ok(())
 }
 
 /// Writes a file with a private key and its self-signed certificate.
-fn certificate(folder: &Path) -> Result<PathBuf> {
-    let path = folder.join("server.pem");
-    let done = Command::new("openssl")
+fn certificate(directory: &Path) -> Result<PathBuf> {
+    let path = directory.join("server.pem");
+    let output = Command::new("openssl")
         .args(["req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes"])
         .args(["-days", "2", "-subj", "/CN=localhost", "-addext", "subjectAltName=DNS:localhost"])
         .arg("-keyout")
         .arg(&path)
         .arg("-out")
-        .arg(folder.join(CERTIFICATE))
+        .arg(directory.join(CERTIFICATE))
         .output()
         .context("cannot start openssl")?;
-    ensure!(done.status.success(), "openssl: {}", String::from_utf8_lossy(&done.stderr));
-    let certificate = fs::read_to_string(folder.join(CERTIFICATE))?;
+    ensure!(output.status.success(), "openssl: {}", String::from_utf8_lossy(&output.stderr));
+    let certificate = fs::read_to_string(directory.join(CERTIFICATE))?;
     fs::write(&path, fs::read_to_string(&path)? + &certificate)?;
     Ok(path)
 }
@@ -92,8 +92,8 @@ fn listeners(side: Side, ports: Ports, encrypted: u16, certificate: &Path) -> St
 }
 
 /// Writes the client's TLS settings and returns the file's path.
-fn client_settings(folder: &Path, trusted: &Path) -> Result<String> {
-    let path = folder.join("client.properties");
+fn client_settings(directory: &Path, trusted: &Path) -> Result<String> {
+    let path = directory.join("client.properties");
     let trusted = trusted.display();
     let settings = format!(
         "security.protocol=SSL\nssl.truststore.type=PEM\nssl.truststore.location={trusted}\n"

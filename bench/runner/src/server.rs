@@ -12,7 +12,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::thread;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
-use tooling::{CLUSTER_ID, free_port, last_lines, single_kafka};
+use tooling::{CLUSTER_ID, free_port, last_lines, single_node_kafka_settings};
 
 const STARTUP_TIMEOUT: Duration = Duration::from_secs(180);
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(180);
@@ -48,36 +48,36 @@ pub struct Ports {
 }
 
 /// A server's directory, and the command that starts a server on it. Dropping it removes the directory.
-pub struct Home {
-    folder: PathBuf,
+pub struct ServerDirectory {
+    directory: PathBuf,
     command: Command,
     bootstrap: String,
 }
 
-impl Home {
+impl ServerDirectory {
     /// Creates a server directory. For Kafka it is also formatted, which is not part of any
     /// measurement.
-    pub fn prepare(tools: &Tools, side: Side) -> Result<Home> {
-        Home::prepare_with(tools, side, |_| String::new())
+    pub fn prepare(tools: &Tools, side: Side) -> Result<ServerDirectory> {
+        ServerDirectory::prepare_with(tools, side, |_| String::new())
     }
 
     /// Like `prepare`, with extra settings that may depend on the ports.
-    pub fn prepare_with(tools: &Tools, side: Side, more: impl Fn(Ports) -> String) -> Result<Home> {
+    pub fn prepare_with(tools: &Tools, side: Side, extra: impl Fn(Ports) -> String) -> Result<ServerDirectory> {
         let port = free_port()?;
         let controller_port = free_port()?;
-        let more = more(Ports { clients: port, controller: controller_port });
-        let folder = tools.folder.join(format!("{side}-{port}"));
-        fs::create_dir_all(&folder)?;
-        let properties = folder.join("server.properties");
+        let extra = extra(Ports { clients: port, controller: controller_port });
+        let directory = tools.directory.join(format!("{side}-{port}"));
+        fs::create_dir_all(&directory)?;
+        let properties = directory.join("server.properties");
         let command = match side {
             Side::Ottla => {
-                fs::write(&properties, ottla_settings(&folder, port) + &more)?;
+                fs::write(&properties, ottla_settings(&directory, port) + &extra)?;
                 let mut command = Command::new(&tools.binary);
-                command.arg("start").arg(properties).current_dir(&folder);
+                command.arg("start").arg(properties).current_dir(&directory);
                 command
             }
             Side::Kafka => {
-                let settings = single_kafka(&folder, port, controller_port) + &more;
+                let settings = single_node_kafka_settings(&directory, port, controller_port) + &extra;
                 fs::write(&properties, settings)?;
                 let mut format = tools.server_java();
                 format.arg("kafka.tools.StorageTool");
@@ -87,7 +87,7 @@ impl Home {
                 command
             }
         };
-        Ok(Home { folder, command, bootstrap: format!("127.0.0.1:{port}") })
+        Ok(ServerDirectory { directory, command, bootstrap: format!("127.0.0.1:{port}") })
     }
 
     /// Creates a directory for a cluster node, formatted with that server's storage tool.
@@ -97,18 +97,18 @@ impl Home {
         side: Side,
         ports: Ports,
         settings: impl Fn(&Path) -> String,
-    ) -> Result<Home> {
-        let folder = tools.folder.join(format!("{side}-{}", ports.clients));
-        fs::create_dir_all(&folder)?;
-        let properties = folder.join("server.properties");
-        fs::write(&properties, settings(&folder.join("data")))?;
+    ) -> Result<ServerDirectory> {
+        let directory = tools.directory.join(format!("{side}-{}", ports.clients));
+        fs::create_dir_all(&directory)?;
+        let properties = directory.join("server.properties");
+        fs::write(&properties, settings(&directory.join("data")))?;
         let command = match side {
             Side::Ottla => {
                 let mut format = Command::new(&tools.binary);
                 format.arg("storage");
                 format_storage(format, &properties)?;
                 let mut command = Command::new(&tools.binary);
-                command.arg("start").arg(properties).current_dir(&folder);
+                command.arg("start").arg(properties).current_dir(&directory);
                 command
             }
             Side::Kafka => {
@@ -120,7 +120,7 @@ impl Home {
                 command
             }
         };
-        Ok(Home { folder, command, bootstrap: format!("127.0.0.1:{}", ports.clients) })
+        Ok(ServerDirectory { directory, command, bootstrap: format!("127.0.0.1:{}", ports.clients) })
     }
 
     pub fn bootstrap(&self) -> &str {
@@ -134,7 +134,7 @@ impl Home {
 
     /// Starts the server and does not wait for it.
     pub fn spawn(&mut self) -> Result<Process> {
-        Process::spawn(&mut self.command, &self.folder, &self.bootstrap)
+        Process::spawn(&mut self.command, &self.directory, &self.bootstrap)
     }
 
     /// Starts the server and waits until it accepts connections.
@@ -151,10 +151,10 @@ impl Home {
     }
 }
 
-impl Drop for Home {
+impl Drop for ServerDirectory {
     fn drop(&mut self) {
         // Errors are ignored because the files are in a temporary directory.
-        let _ = fs::remove_dir_all(&self.folder);
+        let _ = fs::remove_dir_all(&self.directory);
     }
 }
 
@@ -168,9 +168,9 @@ pub struct Process {
 }
 
 impl Process {
-    /// Starts a command that listens on `address`, with its log in `folder`.
-    pub fn spawn(command: &mut Command, folder: &Path, address: &str) -> Result<Process> {
-        let path = folder.join("server.log");
+    /// Starts a command that listens on `address`, with its log in `directory`.
+    pub fn spawn(command: &mut Command, directory: &Path, address: &str) -> Result<Process> {
+        let path = directory.join("server.log");
         let log = File::create(&path)?;
         command.stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log);
         let started_ns = now_ns();
@@ -184,17 +184,17 @@ impl Process {
 
     /// Returns the user and system CPU time since the process started.
     pub fn cpu_seconds(&self) -> Result<f64> {
-        self.told(usage::cpu_seconds(self.child.id()))
+        self.with_log_context(usage::cpu_seconds(self.child.id()))
     }
 
     /// Returns the resident memory in MB (10^6 bytes).
     pub fn resident_mb(&self) -> Result<f64> {
-        self.told(usage::resident_mb(self.child.id()))
+        self.with_log_context(usage::resident_mb(self.child.id()))
     }
 
     /// Returns the peak resident memory in MB (10^6 bytes).
     pub fn peak_mb(&self) -> Result<f64> {
-        self.told(usage::peak_mb(self.child.id()))
+        self.with_log_context(usage::peak_mb(self.child.id()))
     }
 
     /// Returns the last lines of the server's log.
@@ -228,10 +228,10 @@ impl Process {
     fn files(&self, topic: &str) -> Result<Vec<PathBuf>> {
         let prefix = format!("{topic}-");
         let mut files = Vec::new();
-        for folder in fs::read_dir(self.log.with_file_name("data"))? {
-            let folder = folder?;
-            if folder.file_name().to_string_lossy().starts_with(&prefix) {
-                for file in fs::read_dir(folder.path())? {
+        for directory in fs::read_dir(self.log.with_file_name("data"))? {
+            let directory = directory?;
+            if directory.file_name().to_string_lossy().starts_with(&prefix) {
+                for file in fs::read_dir(directory.path())? {
                     files.push(file?.path());
                 }
             }
@@ -240,8 +240,8 @@ impl Process {
     }
 
     /// Adds the end of the log to a failed measurement, which means that the server has exited.
-    fn told(&self, figure: Result<f64>) -> Result<f64> {
-        figure.with_context(|| format!("the server exited:\n{}", self.log()))
+    fn with_log_context(&self, metric: Result<f64>) -> Result<f64> {
+        metric.with_context(|| format!("the server exited:\n{}", self.log()))
     }
 
     /// Sends the named signal to the server.
@@ -280,25 +280,25 @@ impl Drop for Process {
 }
 
 /// Both servers, kept running so that they stay warm.
-pub struct Duo {
+pub struct ServerPair {
     processes: [Process; 2],
-    _homes: [Home; 2],
+    _server_dirs: [ServerDirectory; 2],
 }
 
-impl Duo {
-    pub fn start(tools: &Tools) -> Result<Duo> {
-        Duo::start_with(tools, |_, _| String::new())
+impl ServerPair {
+    pub fn start(tools: &Tools) -> Result<ServerPair> {
+        ServerPair::start_with(tools, |_, _| String::new())
     }
 
     /// Starts both servers with extra settings that may depend on their ports.
-    pub fn start_with(tools: &Tools, more: impl Fn(Side, Ports) -> String) -> Result<Duo> {
-        let home = |side| Home::prepare_with(tools, side, |ports| more(side, ports));
-        let mut homes = [home(Side::Ottla)?, home(Side::Kafka)?];
-        let processes = [homes[0].start()?, homes[1].start()?];
-        Ok(Duo { processes, _homes: homes })
+    pub fn start_with(tools: &Tools, extra: impl Fn(Side, Ports) -> String) -> Result<ServerPair> {
+        let server_dir = |side| ServerDirectory::prepare_with(tools, side, |ports| extra(side, ports));
+        let mut server_dirs = [server_dir(Side::Ottla)?, server_dir(Side::Kafka)?];
+        let processes = [server_dirs[0].start()?, server_dirs[1].start()?];
+        Ok(ServerPair { processes, _server_dirs: server_dirs })
     }
 
-    pub fn of(&self, side: Side) -> &Process {
+    pub fn get(&self, side: Side) -> &Process {
         match side {
             Side::Ottla => &self.processes[0],
             Side::Kafka => &self.processes[1],
@@ -306,19 +306,19 @@ impl Duo {
     }
 }
 
-fn ottla_settings(folder: &Path, port: u16) -> String {
-    let data = folder.join("data");
+fn ottla_settings(directory: &Path, port: u16) -> String {
+    let data = directory.join("data");
     format!("listeners=PLAINTEXT://127.0.0.1:{port}\nlog.dirs={}\n", data.display())
 }
 
 /// Formats the log directory with the server's own storage tool.
 fn format_storage(mut tool: Command, properties: &Path) -> Result<()> {
     tool.args(["format", "--cluster-id", CLUSTER_ID, "--config"]);
-    let done = tool.arg(properties).output().with_context(|| format!("cannot start {tool:?}"))?;
+    let output = tool.arg(properties).output().with_context(|| format!("cannot start {tool:?}"))?;
     ensure!(
-        done.status.success(),
+        output.status.success(),
         "cannot format the log directory: {}",
-        String::from_utf8_lossy(&done.stderr)
+        String::from_utf8_lossy(&output.stderr)
     );
     Ok(())
 }

@@ -1,8 +1,8 @@
 //! X2: compares queries on the SQL server with equivalent handwritten topologies.
 
 use super::server::Side;
-use super::streams::{Running, Stage, output};
-use super::suite::{Figures, Suite, number_of};
+use super::streams::{Application, Testbed, output};
+use super::suite::{Metrics, Suite, metric_value};
 use super::usage::cpu_seconds;
 use anyhow::Result;
 use std::fmt;
@@ -54,16 +54,16 @@ const QUERIES: [(&str, u64, &str, &str); 3] = [
 
 /// Ways to run a topology.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Way {
+enum Implementation {
     Sql,
-    ByHand,
+    Handwritten,
 }
 
-impl fmt::Display for Way {
+impl fmt::Display for Implementation {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         formatter.write_str(match self {
-            Way::Sql => "ottla",
-            Way::ByHand => "by hand",
+            Implementation::Sql => "ottla",
+            Implementation::Handwritten => "by hand",
         })
     }
 }
@@ -71,66 +71,66 @@ impl fmt::Display for Way {
 /// Runs benchmark X2.
 pub fn queries(suite: &mut Suite) -> Result<()> {
     for (topology, records, values, statements) in QUERIES {
-        let stage = Stage::prepare(&suite.tools)?;
+        let testbed = Testbed::prepare(&suite.tools)?;
         if topology == "stream-table-join" {
-            stage.feed("rows", KEYS, KEYS)?;
+            testbed.feed("rows", KEYS, KEYS)?;
         }
-        stage.feed("input", suite.scaled(records), KEYS)?;
-        suite.compare(topology, [Way::Sql, Way::ByHand], |suite, way| match way {
-            Way::ByHand => stage.throughput(topology, Side::Ottla),
-            Way::Sql => {
-                let id = stage.application(topology)?;
+        testbed.feed("input", suite.scaled(records), KEYS)?;
+        suite.compare(topology, [Implementation::Sql, Implementation::Handwritten], |suite, implementation| match implementation {
+            Implementation::Handwritten => testbed.throughput(topology, Side::Ottla),
+            Implementation::Sql => {
+                let id = testbed.application(topology)?;
                 let statements = statements.replace("$results", &format!("{id}.results"));
-                let (mut server, _) = serve(suite, &stage, &id, values, &statements)?;
-                server.find_group(&stage, &format!("_confluent-ksql-{id}_query_"))?;
-                stage.measured(server)
+                let (mut server, _) = serve(suite, &testbed, &id, values, &statements)?;
+                server.find_group(&testbed, &format!("_confluent-ksql-{id}_query_"))?;
+                testbed.measured(server)
             }
         })?;
     }
-    let stage = Stage::prepare(&suite.tools)?;
+    let testbed = Testbed::prepare(&suite.tools)?;
     let records = suite.scaled(6_000_000);
-    stage.feed("input", records, KEYS)?;
-    suite.compare("SELECT over a stream", [Way::Sql, Way::ByHand], |suite, way| {
-        let records_per_cpu_s = match way {
-            Way::ByHand => {
-                number_of(&stage.throughput("filter-and-map", Side::Ottla)?, "records_per_cpu_s")
+    testbed.feed("input", records, KEYS)?;
+    suite.compare("SELECT over a stream", [Implementation::Sql, Implementation::Handwritten], |suite, implementation| {
+        let records_per_cpu_s = match implementation {
+            Implementation::Handwritten => {
+                metric_value(&testbed.throughput("filter-and-map", Side::Ottla)?, "records_per_cpu_s")
             }
-            Way::Sql => selected(suite, &stage, records)?,
+            Implementation::Sql => selected(suite, &testbed, records)?,
         };
-        Ok(vec![("mb_per_cpu_s", records_per_cpu_s * RECORD_BYTES / 1e6)]) as Result<Figures>
+        Ok(vec![("mb_per_cpu_s", records_per_cpu_s * RECORD_BYTES / 1e6)]) as Result<Metrics>
     })
 }
 
 /// Starts a server that runs these statements and no others. Returns it with its address.
 fn serve(
     suite: &Suite,
-    stage: &Stage,
+    testbed: &Testbed,
     id: &str,
     values: &str,
     statements: &str,
-) -> Result<(Running, String)> {
+) -> Result<(Application, String)> {
     let address = format!("127.0.0.1:{}", free_port()?);
-    let file = |kind: &str| suite.tools.folder.join(format!("{id}.{kind}"));
+    let file = |kind: &str| suite.tools.directory.join(format!("{id}.{kind}"));
     let sources = SOURCES.replace("$values", values);
     fs::write(file("sql"), format!("{sources}{statements}\n"))?;
     let settings = [
-        format!("bootstrap.servers={}", stage.bootstrap()),
+        format!("bootstrap.servers={}", testbed.bootstrap()),
         format!("listeners=http://{address}"),
         format!("ksql.service.id={id}_"),
-        format!("ksql.streams.state.dir={}", stage.state(id).display()),
+        format!("ksql.streams.state.dir={}", testbed.state(id).display()),
         "ksql.streams.auto.offset.reset=earliest".to_owned(),
         "ksql.streams.commit.interval.ms=500".to_owned(),
     ];
     fs::write(file("properties"), settings.join("\n"))?;
     let mut command = Command::new(&suite.tools.binary);
     command.arg("sql-server").arg(file("properties")).arg("--queries-file").arg(file("sql"));
-    Ok((Running::spawn(stage, command, id)?, address))
+    Ok((Application::spawn(testbed, command, id)?, address))
 }
 
 /// Returns the records scanned per CPU second by a highly selective query.
-fn selected(suite: &Suite, stage: &Stage, records: u64) -> Result<f64> {
-    let id = stage.application("select")?;
-    let (mut server, address) = serve(suite, stage, &id, PLAIN, "")?;
+fn selected(suite: &Suite, testbed: &Testbed, records: u64) -> Result<f64> {
+    let id = testbed.application("select")?;
+    let (mut server, address) = serve(suite, testbed, &id, PLAIN, "")?;
     server.wait(|_| Ok(TcpStream::connect(&address).is_ok()))?;
     let mut query = Command::new(&suite.tools.binary);
     query.args(["sql", &format!("http://{address}"), "--output", "csv", "--execute"]);

@@ -2,8 +2,8 @@
 //! diskless topic with direct writes to object storage.
 
 use super::fetch::{filled_with, read_all};
-use super::produce::{LoadSettings, delete_topic, keep, run_load};
-use super::server::{Home, Process, Side};
+use super::produce::{LoadSettings, delete_topic, select_metrics, run_load};
+use super::server::{ServerDirectory, Process, Side};
 use super::suite::{Suite, number};
 use anyhow::{Context, Result, ensure};
 use std::fs;
@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 use tooling::{free_port, minio};
 
 const TIMEOUT: Duration = Duration::from_secs(600);
-const PAUSE: Duration = Duration::from_millis(200);
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 const SEGMENTS: &str = "segment.bytes=67108864";
 /// Settings for a topic that moves all of its records to object storage.
@@ -22,28 +22,28 @@ const TIERED: [&str; 3] = [SEGMENTS, "remote.storage.enable=true", "local.retent
 const UPLOADS_PER_S: u64 = 100;
 
 /// A node with MinIO as its object storage.
-struct Stage {
+struct Testbed {
     node: Process,
     store: Process,
     /// Environment variables with the MinIO endpoint and credentials.
     variables: [(&'static str, String); 3],
-    _home: Home,
+    _server_dir: ServerDirectory,
 }
 
-impl Stage {
-    fn start(suite: &Suite) -> Result<Stage> {
+impl Testbed {
+    fn start(suite: &Suite) -> Result<Testbed> {
         let port = free_port()?;
-        let folder = suite.tools.folder.join(format!("minio-{port}"));
-        fs::create_dir_all(&folder)?;
+        let directory = suite.tools.directory.join(format!("minio-{port}"));
+        fs::create_dir_all(&directory)?;
         let mut command = Command::new("env");
-        command.args(minio::prepare("minio".as_ref(), &folder, port)?).current_dir(&folder);
-        let store = Process::spawn(&mut command, &folder, &format!("127.0.0.1:{port}"))?;
+        command.args(minio::prepare("minio".as_ref(), &directory, port)?).current_dir(&directory);
+        let store = Process::spawn(&mut command, &directory, &format!("127.0.0.1:{port}"))?;
         let variables = [
             ("AWS_ENDPOINT_URL_S3", format!("http://{}", store.bootstrap())),
             ("AWS_ACCESS_KEY_ID", minio::KEY_ID.to_owned()),
             ("AWS_SECRET_ACCESS_KEY", minio::SECRET.to_owned()),
         ];
-        let mut home = Home::prepare_with(&suite.tools, Side::Ottla, |_| {
+        let mut server_dir = ServerDirectory::prepare_with(&suite.tools, Side::Ottla, |_| {
             format!(
                 "remote.log.storage.system.enable=true\nottla.remote.storage.url=s3://{}/node\n\
                  remote.log.manager.task.interval.ms=500\nlog.retention.check.interval.ms=500\n\
@@ -51,13 +51,13 @@ impl Stage {
                 minio::BUCKET
             )
         })?;
-        home.set_variables(&variables);
-        let stage = Stage { node: home.start()?, store, variables, _home: home };
-        until("MinIO to accept an object", || {
-            stage.store.cpu_seconds().context("hint: put minio on the PATH")?;
-            Ok(stage.put(suite, 1, 1).is_ok())
+        server_dir.set_variables(&variables);
+        let testbed = Testbed { node: server_dir.start()?, store, variables, _server_dir: server_dir };
+        wait_until("MinIO to accept an object", || {
+            testbed.store.cpu_seconds().context("hint: put minio on the PATH")?;
+            Ok(testbed.put(suite, 1, 1).is_ok())
         })?;
-        Ok(stage)
+        Ok(testbed)
     }
 
     /// Writes objects directly, bypassing the node.
@@ -70,22 +70,22 @@ impl Stage {
     }
 }
 
-fn until(what: &str, is_so: impl Fn() -> Result<bool>) -> Result<()> {
+fn wait_until(what: &str, condition: impl Fn() -> Result<bool>) -> Result<()> {
     let deadline = Instant::now() + TIMEOUT;
-    while !is_so()? {
+    while !condition()? {
         ensure!(Instant::now() < deadline, "timed out waiting for {what}");
-        thread::sleep(PAUSE);
+        thread::sleep(POLL_INTERVAL);
     }
     Ok(())
 }
 
 /// Runs benchmark O1.
 pub fn old_records(suite: &mut Suite) -> Result<()> {
-    let stage = Stage::start(suite)?;
-    let node = &stage.node;
+    let testbed = Testbed::start(suite)?;
+    let node = &testbed.node;
     let bytes = suite.scaled(2_000_000_000);
     let remote = filled_with(suite, node, bytes, &TIERED)?;
-    until("the local segments to be deleted", || Ok(node.bytes_on_disk(&remote)? == 0))?;
+    wait_until("the local segments to be deleted", || Ok(node.bytes_on_disk(&remote)? == 0))?;
     let local = filled_with(suite, node, bytes, &[SEGMENTS])?;
     for (case, is_cold) in [("beside the page cache", false), ("beside the disk", true)] {
         suite.compare(case, ["store", "disk"], |suite, side| {
@@ -103,13 +103,13 @@ pub fn diskless(suite: &mut Suite) -> Result<()> {
     // MinIO syncs each object, and would otherwise wait for gigabytes of dirty pages from earlier
     // workloads.
     rustix::fs::sync();
-    let stage = Stage::start(suite)?;
+    let testbed = Testbed::start(suite)?;
     for (case, rate, batch_records, connections) in [
         ("20 requests of 1 KB a second", 20, 1, 1),
         ("2,000 requests of 1 KB a second", 2000, 1, 16),
         ("1,000 requests of 16 KB a second", 1000, 16, 16),
     ] {
-        let own = LoadSettings {
+        let load_settings = LoadSettings {
             rate,
             batch_records,
             connections,
@@ -120,10 +120,10 @@ pub fn diskless(suite: &mut Suite) -> Result<()> {
         };
         suite.compare(case, ["diskless", "the store alone"], |suite, side| {
             if side == "diskless" {
-                return Ok(keep(run_load(suite, &stage.node, &own)?, &["p50_us", "p99_us"]));
+                return Ok(select_metrics(run_load(suite, &testbed.node, &load_settings)?, &["p50_us", "p99_us"]));
             }
-            let bytes = own.record_bytes * batch_records * rate.div_ceil(UPLOADS_PER_S);
-            let report = stage.put(suite, bytes, suite.scaled(500))?;
+            let bytes = load_settings.record_bytes * batch_records * rate.div_ceil(UPLOADS_PER_S);
+            let report = testbed.put(suite, bytes, suite.scaled(500))?;
             Ok(vec![("p50_us", number(&report, "p50_us")?), ("p99_us", number(&report, "p99_us")?)])
         })?;
     }

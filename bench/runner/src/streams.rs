@@ -1,7 +1,7 @@
 //! X1: compares applications on `ottla-streams` and on Kafka Streams. Both use the same Ottla node.
 
-use super::server::{Home, Process, Side};
-use super::suite::{Figures, Suite};
+use super::server::{ServerDirectory, Process, Side};
+use super::suite::{Metrics, Suite};
 use super::tools::Tools;
 use super::usage::{cpu_seconds, peak_mb};
 use anyhow::{Context, Result, ensure};
@@ -17,7 +17,7 @@ const KEYS: u64 = 100_000;
 const MINUTES_MS: u128 = 60_000;
 /// Percentage of the input that is not measured, to let the JVM's JIT compiler warm up.
 const WARM_PERCENT: i64 = 30;
-const LOOK_AGAIN: Duration = Duration::from_millis(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 const TIMEOUT: Duration = Duration::from_secs(900);
 /// The options of `kafka-run-class.sh`, with twice its heap size.
 const JVM_OPTIONS: [&str; 6] = [
@@ -36,24 +36,24 @@ pub fn applications(suite: &mut Suite) -> Result<()> {
         ("windowed-count", 3_000_000),
         ("stream-table-join", 3_000_000),
     ] {
-        let stage = Stage::prepare(&suite.tools)?;
+        let testbed = Testbed::prepare(&suite.tools)?;
         if topology == "stream-table-join" {
-            stage.feed("rows", KEYS, KEYS)?;
+            testbed.feed("rows", KEYS, KEYS)?;
         }
-        stage.feed("input", suite.scaled(records), KEYS)?;
-        suite.pairs(topology, |_, side| stage.throughput(topology, side))?;
+        testbed.feed("input", suite.scaled(records), KEYS)?;
+        suite.pairs(topology, |_, side| testbed.throughput(topology, side))?;
     }
     let keys = suite.scaled(1_000_000);
-    let stage = Stage::prepare(&suite.tools)?;
-    stage.feed("input", keys, keys)?;
-    suite.pairs(&format!("restore of {keys} keys"), |_, side| stage.restored(keys, side))
+    let testbed = Testbed::prepare(&suite.tools)?;
+    testbed.feed("input", keys, keys)?;
+    suite.pairs(&format!("restore of {keys} keys"), |_, side| testbed.restored(keys, side))
 }
 
 /// A node with input, and the programs of both libraries.
-pub(super) struct Stage {
+pub(super) struct Testbed {
     node: Process,
-    _home: Home,
-    folder: PathBuf,
+    _server_dir: ServerDirectory,
+    directory: PathBuf,
     /// The `ottla` binary, for its command-line tools.
     binary: PathBuf,
     /// The `ottla-streams` program, which also generates the input.
@@ -64,15 +64,15 @@ pub(super) struct Stage {
     applications: Cell<u32>,
 }
 
-impl Stage {
-    pub(super) fn prepare(tools: &Tools) -> Result<Stage> {
+impl Testbed {
+    pub(super) fn prepare(tools: &Tools) -> Result<Testbed> {
         let (instance, classpath) = tools.streams()?;
-        let mut home = Home::prepare(tools, Side::Ottla)?;
-        let node = home.start()?;
-        let folder = tools.folder.clone();
+        let mut server_dir = ServerDirectory::prepare(tools, Side::Ottla)?;
+        let node = server_dir.start()?;
+        let directory = tools.directory.clone();
         let binary = tools.binary.clone();
         let applications = Cell::new(0);
-        Ok(Stage { node, _home: home, folder, binary, instance, classpath, applications })
+        Ok(Testbed { node, _server_dir: server_dir, directory, binary, instance, classpath, applications })
     }
 
     /// Creates a topic and writes `records` records to it.
@@ -105,61 +105,61 @@ impl Stage {
     }
 
     /// Runs an application over the whole input.
-    pub(super) fn throughput(&self, topology: &str, side: Side) -> Result<Figures> {
+    pub(super) fn throughput(&self, topology: &str, side: Side) -> Result<Metrics> {
         let id = self.application(topology)?;
-        self.measured(Running::start(self, side, topology, &id)?)
+        self.measured(Application::start(self, side, topology, &id)?)
     }
 
     /// Measures an application until it reaches the end of the input.
-    pub(super) fn measured(&self, mut running: Running) -> Result<Figures> {
+    pub(super) fn measured(&self, mut running: Application) -> Result<Metrics> {
         let id = running.id.clone();
-        let (begun, begun_cpu, before) = running.reach(self, WARM_PERCENT)?;
-        let (ended, ended_cpu, after) = running.reach(self, 100)?;
+        let (started_at, start_cpu, before) = running.wait_for_progress(self, WARM_PERCENT)?;
+        let (ended_at, end_cpu, after) = running.wait_for_progress(self, 100)?;
         let records = (after - before) as f64;
-        let figures = vec![
-            ("records_per_cpu_s", records / (ended_cpu - begun_cpu)),
-            ("records_per_s", records / (ended - begun).as_secs_f64()),
+        let metrics = vec![
+            ("records_per_cpu_s", records / (end_cpu - start_cpu)),
+            ("records_per_s", records / (ended_at - started_at).as_secs_f64()),
             ("peak_mb", peak_mb(running.child.id())?),
         ];
         running.stop()?;
-        self.forget(&id)?;
-        Ok(figures)
+        self.clean_up(&id)?;
+        Ok(metrics)
     }
 
     /// Counts by key, deletes the local state, and measures the restart that restores it.
-    fn restored(&self, keys: u64, side: Side) -> Result<Figures> {
+    fn restored(&self, keys: u64, side: Side) -> Result<Metrics> {
         let id = self.application("restore")?;
-        let mut first = Running::start(self, side, "restore", &id)?;
-        first.reach(self, 100)?;
+        let mut first = Application::start(self, side, "restore", &id)?;
+        first.wait_for_progress(self, 100)?;
         first.stop()?;
         fs::remove_dir_all(self.state(&id))?;
-        let begun = Instant::now();
-        let mut running = Running::start(self, side, "restore", &id)?;
+        let started_at = Instant::now();
+        let mut running = Application::start(self, side, "restore", &id)?;
         running.wait(|running| Ok(running.log()?.lines().any(|line| line == "RUNNING")))?;
-        let seconds = begun.elapsed().as_secs_f64();
+        let seconds = started_at.elapsed().as_secs_f64();
         let cpu = cpu_seconds(running.child.id())?;
-        let figures = vec![
+        let metrics = vec![
             ("records_per_cpu_s", keys as f64 / cpu),
             ("records_per_s", keys as f64 / seconds),
             ("peak_mb", peak_mb(running.child.id())?),
         ];
         running.stop()?;
-        self.forget(&id)?;
-        Ok(figures)
+        self.clean_up(&id)?;
+        Ok(metrics)
     }
 
     /// Deletes the state and the topics of an application, so that they do not fill the disk.
-    fn forget(&self, id: &str) -> Result<()> {
+    fn clean_up(&self, id: &str) -> Result<()> {
         // An application without stores has no state.
         if self.state(id).exists() {
             fs::remove_dir_all(self.state(id))?;
         }
-        let own = format!("{id}[.-].*");
-        self.tool(&["topics", "--delete", "--topic", &own]).map(|_| ())
+        let topic_pattern = format!("{id}[.-].*");
+        self.tool(&["topics", "--delete", "--topic", &topic_pattern]).map(|_| ())
     }
 
     pub(super) fn state(&self, id: &str) -> PathBuf {
-        self.folder.join(format!("{id}-state"))
+        self.directory.join(format!("{id}-state"))
     }
 
     /// Returns the number of input records that the group has committed, and the total number.
@@ -186,7 +186,7 @@ impl Stage {
 }
 
 /// A running instance, which is killed on drop.
-pub(super) struct Running {
+pub(super) struct Application {
     id: String,
     /// Its consumer group.
     group: String,
@@ -194,26 +194,26 @@ pub(super) struct Running {
     log: PathBuf,
 }
 
-impl Running {
-    fn start(stage: &Stage, side: Side, topology: &str, id: &str) -> Result<Running> {
+impl Application {
+    fn start(testbed: &Testbed, side: Side, topology: &str, id: &str) -> Result<Application> {
         let mut command = match side {
-            Side::Ottla => Command::new(&stage.instance),
+            Side::Ottla => Command::new(&testbed.instance),
             Side::Kafka => {
                 let mut command = Command::new("java");
                 command.args(JVM_OPTIONS).arg("-Dorg.slf4j.simpleLogger.defaultLogLevel=error");
-                command.args(["-cp", &stage.classpath, "Instance"]);
+                command.args(["-cp", &testbed.classpath, "Instance"]);
                 command
             }
         };
         command.args([topology, &format!("application.id={id}"), "commit.interval.ms=500"]);
-        command.arg(format!("bootstrap.servers={}", stage.node.bootstrap()));
-        command.arg(format!("state.dir={}", stage.state(id).display()));
-        Running::spawn(stage, command, id)
+        command.arg(format!("bootstrap.servers={}", testbed.node.bootstrap()));
+        command.arg(format!("state.dir={}", testbed.state(id).display()));
+        Application::spawn(testbed, command, id)
     }
 
     /// Starts a command as the application `id`.
-    pub(super) fn spawn(stage: &Stage, mut command: Command, id: &str) -> Result<Running> {
-        let log = stage.folder.join("instance.log");
+    pub(super) fn spawn(testbed: &Testbed, mut command: Command, id: &str) -> Result<Application> {
+        let log = testbed.directory.join("instance.log");
         let file = File::create(&log)?;
         let child = command
             .stdin(Stdio::null())
@@ -221,16 +221,16 @@ impl Running {
             .stderr(file)
             .spawn()
             .with_context(|| format!("cannot start {command:?}"))?;
-        Ok(Running { id: id.to_owned(), group: id.to_owned(), child, log })
+        Ok(Application { id: id.to_owned(), group: id.to_owned(), child, log })
     }
 
     /// Waits for a consumer group whose name starts with `prefix`, and tracks that group.
-    pub(super) fn find_group(&mut self, stage: &Stage, prefix: &str) -> Result<()> {
+    pub(super) fn find_group(&mut self, testbed: &Testbed, prefix: &str) -> Result<()> {
         let found = RefCell::new(None);
         self.wait(|_| {
-            let groups = stage.tool(&["consumer-groups", "--list"])?;
-            let own = groups.lines().find(|group| group.starts_with(prefix));
-            found.replace(own.map(str::to_owned));
+            let groups = testbed.tool(&["consumer-groups", "--list"])?;
+            let topic_pattern = groups.lines().find(|group| group.starts_with(prefix));
+            found.replace(topic_pattern.map(str::to_owned));
             Ok(found.borrow().is_some())
         })?;
         self.group = found.take().context("cannot find the consumer group")?;
@@ -239,22 +239,22 @@ impl Running {
 
     /// Waits until `percent` of the input is committed. Returns the time, the CPU time and the
     /// number of committed records.
-    fn reach(&mut self, stage: &Stage, percent: i64) -> Result<(Instant, f64, i64)> {
+    fn wait_for_progress(&mut self, testbed: &Testbed, percent: i64) -> Result<(Instant, f64, i64)> {
         let reached = Cell::new(0);
         self.wait(|running| {
-            let (committed, records) = stage.progress(&running.group)?;
+            let (committed, records) = testbed.progress(&running.group)?;
             reached.set(committed);
             Ok(records > 0 && committed * 100 >= records * percent)
         })?;
         Ok((Instant::now(), cpu_seconds(self.child.id())?, reached.get()))
     }
 
-    pub(super) fn wait(&mut self, is_there: impl Fn(&Running) -> Result<bool>) -> Result<()> {
+    pub(super) fn wait(&mut self, condition: impl Fn(&Application) -> Result<bool>) -> Result<()> {
         let deadline = Instant::now() + TIMEOUT;
-        while !is_there(self)? {
+        while !condition(self)? {
             let runs = self.child.try_wait()?.is_none();
             ensure!(runs && Instant::now() < deadline, "{} has stopped:\n{}", self.id, self.log()?);
-            thread::sleep(LOOK_AGAIN);
+            thread::sleep(POLL_INTERVAL);
         }
         Ok(())
     }
@@ -264,14 +264,14 @@ impl Running {
     }
 
     pub(super) fn stop(mut self) -> Result<()> {
-        let asked = Command::new("kill").arg(self.child.id().to_string()).status()?;
-        ensure!(asked.success(), "cannot stop {}", self.id);
+        let status = Command::new("kill").arg(self.child.id().to_string()).status()?;
+        ensure!(status.success(), "cannot stop {}", self.id);
         self.child.wait()?;
         Ok(())
     }
 }
 
-impl Drop for Running {
+impl Drop for Application {
     fn drop(&mut self) {
         // Both calls fail only if the process has already exited.
         let _ = self.child.kill();
@@ -280,9 +280,9 @@ impl Drop for Running {
 }
 
 pub(super) fn output(command: &mut Command) -> Result<String> {
-    let done = command.output().with_context(|| format!("cannot run {command:?}"))?;
-    let out = String::from_utf8_lossy(&done.stdout);
-    let err = String::from_utf8_lossy(&done.stderr);
-    ensure!(done.status.success(), "{command:?}: {out}{err}");
+    let output = command.output().with_context(|| format!("cannot run {command:?}"))?;
+    let out = String::from_utf8_lossy(&output.stdout);
+    let err = String::from_utf8_lossy(&output.stderr);
+    ensure!(output.status.success(), "{command:?}: {out}{err}");
     Ok(out.into_owned())
 }

@@ -1,7 +1,7 @@
 //! The state of a benchmark run: its options, its tools and its results so far.
 
 use super::results::{Measurement, Results};
-use super::server::{Duo, Side};
+use super::server::{ServerPair, Side};
 use super::tools::Tools;
 use super::{Options, Workload};
 use anyhow::{Context, Result};
@@ -11,19 +11,19 @@ use std::path::{Path, PathBuf};
 use std::rc::Rc;
 
 /// The named metrics of one measurement.
-pub type Figures = Vec<(&'static str, f64)>;
+pub type Metrics = Vec<(&'static str, f64)>;
 
 /// A run of some workloads.
 pub struct Suite {
     /// Warmed-up servers. They must be dropped before `tools`, which removes their directory.
-    pub warm: Option<Rc<Duo>>,
+    pub warm: Option<Rc<ServerPair>>,
     pub tools: Tools,
     pub is_smoke: bool,
     /// Only runs of the release build are recorded, because the tables describe that build.
     is_recorded: bool,
     pairs: usize,
     /// Only cases whose name contains this string are measured.
-    wanted: String,
+    case_filter: String,
     root: PathBuf,
     workload: Workload,
     results: Results,
@@ -37,7 +37,7 @@ impl Suite {
         let is_smoke = options.smoke;
         let root = root.to_owned();
         let pairs = if is_smoke { 1 } else { options.pairs };
-        let wanted = options.case.clone().unwrap_or_default();
+        let case_filter = options.case.clone().unwrap_or_default();
         let workload = Workload::S1;
         let is_recorded = !is_smoke && options.binary.is_none();
         Ok(Suite {
@@ -46,7 +46,7 @@ impl Suite {
             is_smoke,
             is_recorded,
             pairs,
-            wanted,
+            case_filter,
             root,
             workload,
             results,
@@ -74,7 +74,7 @@ impl Suite {
     pub fn pairs(
         &mut self,
         case: &str,
-        measure: impl FnMut(&Suite, Side) -> Result<Figures>,
+        measure: impl FnMut(&Suite, Side) -> Result<Metrics>,
     ) -> Result<()> {
         self.compare(case, Side::BOTH, measure)
     }
@@ -84,9 +84,9 @@ impl Suite {
         &mut self,
         case: &str,
         sides: [S; 2],
-        mut measure: impl FnMut(&Suite, S) -> Result<Figures>,
+        mut measure: impl FnMut(&Suite, S) -> Result<Metrics>,
     ) -> Result<()> {
-        if !case.contains(&self.wanted) {
+        if !case.contains(&self.case_filter) {
             return Ok(());
         }
         for pair in 0..self.pairs {
@@ -95,22 +95,22 @@ impl Suite {
                 order.reverse();
             }
             for side in order {
-                let figures = measure(self, side)
+                let metrics = measure(self, side)
                     .with_context(|| format!("{} {case} on {side}", self.workload))?;
                 let shown: Vec<String> =
-                    figures.iter().map(|(name, value)| format!("{name} {value:.3}")).collect();
+                    metrics.iter().map(|(name, value)| format!("{name} {value:.3}")).collect();
                 println!("  {} {case} pair {pair} {side}: {}", self.workload, shown.join(", "));
                 let workload = self.workload.to_string();
                 let case = case.to_owned();
                 let side = side.to_string();
-                self.results.note(Measurement::new(workload, case, side, pair, figures));
+                self.results.add(Measurement::new(workload, case, side, pair, metrics));
             }
         }
         Ok(())
     }
 
     /// Records what the workload has measured, so that the failure of a later workload cannot lose it.
-    pub fn keep(&mut self) -> Result<()> {
+    pub fn record(&mut self) -> Result<()> {
         if !self.is_recorded {
             return Ok(());
         }
@@ -125,8 +125,8 @@ impl Suite {
 }
 
 /// Returns the named metric, or NaN if it is missing.
-pub fn number_of(figures: &Figures, name: &str) -> f64 {
-    let found = figures.iter().find(|(known, _)| *known == name);
+pub fn metric_value(metrics: &Metrics, name: &str) -> f64 {
+    let found = metrics.iter().find(|(known, _)| *known == name);
     found.map_or(f64::NAN, |(_, value)| *value)
 }
 

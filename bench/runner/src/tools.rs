@@ -6,7 +6,7 @@ use serde_json::Value;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Output, Stdio};
-use tooling::{Clients, cache_folder, target_folder};
+use tooling::{Clients, cache_directory, target_directory};
 
 const LOAD: &str = "ottla-load";
 /// The Ottla client program for L1.
@@ -27,7 +27,7 @@ const SERVER_OPTIONS: [&str; 8] = [
 /// Paths and addresses of the run.
 pub struct Tools {
     /// The run's data directory, which is removed on drop.
-    pub folder: PathBuf,
+    pub directory: PathBuf,
     /// A copy of the binary, so that a concurrent build cannot change what is measured.
     pub binary: PathBuf,
     jars: String,
@@ -45,15 +45,15 @@ impl Tools {
         needs_load: bool,
     ) -> Result<Tools> {
         let loads: &[&str] = if needs_load { &[LOAD, CLIENT_LOAD] } else { &[] };
-        let mut wanted: Vec<_> = loads.iter().map(|name| ("ottla-load", "--bin", *name)).collect();
+        let mut targets: Vec<_> = loads.iter().map(|name| ("ottla-load", "--bin", *name)).collect();
         if binary.is_none() {
-            wanted.push(("ottla-cli", "--bin", "ottla"));
+            targets.push(("ottla-cli", "--bin", "ottla"));
         }
-        let built = build(root, is_smoke, &wanted)?;
-        let folder = std::env::temp_dir().join(format!("ottla-bench-{}", std::process::id()));
-        fs::create_dir_all(&folder)?;
+        let built = build(root, is_smoke, &targets)?;
+        let directory = std::env::temp_dir().join(format!("ottla-bench-{}", std::process::id()));
+        fs::create_dir_all(&directory)?;
         let copied = |from: &Path, name: &str| -> Result<PathBuf> {
-            let copy = folder.join(name);
+            let copy = directory.join(name);
             fs::copy(from, &copy).with_context(|| from.display().to_string())?;
             Ok(copy)
         };
@@ -61,9 +61,9 @@ impl Tools {
             copied(&built.join(name), name)?;
         }
         let binary = copied(binary.unwrap_or(&built.join("ottla")), "ottla")?;
-        let clients = Clients { root: root.to_owned(), cache: cache_folder()? };
+        let clients = Clients { root: root.to_owned(), cache: cache_directory()? };
         let jars = clients.jars()?;
-        Ok(Tools { folder, binary, jars, root: root.to_owned(), is_smoke })
+        Ok(Tools { directory, binary, jars, root: root.to_owned(), is_smoke })
     }
 
     /// Returns a `java` command with the options that Kafka's scripts use for a server.
@@ -76,7 +76,7 @@ impl Tools {
 
     /// Returns a `java` command with the options that Kafka's scripts use for a Connect worker.
     pub fn worker_java(&self) -> Result<Command> {
-        let clients = Clients { root: self.root.clone(), cache: cache_folder()? };
+        let clients = Clients { root: self.root.clone(), cache: cache_directory()? };
         let classpath = clients.compiled(&[self.root.join("bench/connect")])?;
         let mut command = Command::new("java");
         command.args(["-Xms256M", "-Xmx2G"]).args(&SERVER_OPTIONS[2..]);
@@ -86,23 +86,23 @@ impl Tools {
 
     /// Returns a `plugin.path` that contains Debezium's MariaDB connector.
     pub fn debezium(&self) -> Result<PathBuf> {
-        Clients { root: self.root.clone(), cache: cache_folder()? }.debezium()
+        Clients { root: self.root.clone(), cache: cache_directory()? }.debezium()
     }
 
     /// Returns the command that runs the L1 program for a client library.
     pub fn client(&self, library: Library) -> Result<Command> {
         let sources = self.root.join("bench/clients");
-        let clients = Clients { root: self.root.clone(), cache: cache_folder()? };
+        let clients = Clients { root: self.root.clone(), cache: cache_directory()? };
         match library {
-            Library::Ottla => Ok(Command::new(self.folder.join(CLIENT_LOAD))),
+            Library::Ottla => Ok(Command::new(self.directory.join(CLIENT_LOAD))),
             Library::Librdkafka => {
-                let program = self.folder.join("librdkafka-client");
+                let program = self.directory.join("librdkafka-client");
                 if !program.exists() {
                     let library = clients.librdkafka()?;
-                    let folder = library.parent().context("librdkafka has no parent directory")?;
+                    let directory = library.parent().context("librdkafka has no parent directory")?;
                     let mut compiler = Command::new("cc");
                     compiler.arg("-O2").arg(sources.join("client.c")).arg(&library).arg("-o");
-                    compiler.arg(&program).arg(format!("-Wl,-rpath,{}", folder.display()));
+                    compiler.arg(&program).arg(format!("-Wl,-rpath,{}", directory.display()));
                     ensure!(compiler.status()?.success(), "{compiler:?} failed");
                 }
                 Ok(Command::new(program))
@@ -118,10 +118,10 @@ impl Tools {
     }
 
     /// Starts `ottla-load`.
-    pub fn spawn_load(&self, arguments: &[&str]) -> Result<Running> {
-        let mut command = Command::new(self.folder.join(LOAD));
+    pub fn spawn_load(&self, arguments: &[&str]) -> Result<ChildProcess> {
+        let mut command = Command::new(self.directory.join(LOAD));
         command.args(arguments);
-        Running::spawn(command)
+        ChildProcess::spawn(command)
     }
 
     /// Runs `ottla-load` and returns its report.
@@ -131,82 +131,82 @@ impl Tools {
 
     /// Like `load`, with extra environment variables.
     pub fn load_with(&self, arguments: &[&str], variables: &[(&str, String)]) -> Result<Value> {
-        let mut command = Command::new(self.folder.join(LOAD));
+        let mut command = Command::new(self.directory.join(LOAD));
         command.args(arguments).envs(variables.iter().cloned());
-        Running::spawn(command)?.report()
+        ChildProcess::spawn(command)?.report()
     }
 
     /// Starts the members of a group, with Kafka's own consumers.
-    pub fn spawn_members(&self, arguments: &[&str]) -> Result<Running> {
-        let clients = Clients { root: self.root.clone(), cache: cache_folder()? };
+    pub fn spawn_members(&self, arguments: &[&str]) -> Result<ChildProcess> {
+        let clients = Clients { root: self.root.clone(), cache: cache_directory()? };
         let classpath = clients.compiled(&[self.root.join("bench/members")])?;
         let mut command = Command::new("java");
         command.args(["-Xmx1g", "-Dorg.slf4j.simpleLogger.defaultLogLevel=off", "-cp"]);
         command.arg(classpath).arg("Members").args(arguments);
-        Running::spawn(command)
+        ChildProcess::spawn(command)
     }
 
     /// Builds the `ottla-streams` program. Returns its path and the class path of its Kafka Streams
     /// counterpart.
     pub fn streams(&self) -> Result<(PathBuf, String)> {
         let name = "streams-instance";
-        let instance = self.folder.join(name);
+        let instance = self.directory.join(name);
         if !instance.exists() {
             let built = build(&self.root, self.is_smoke, &[("ottla-streams", "--example", name)])?;
             let built = built.join("examples").join(name);
             fs::copy(&built, &instance).with_context(|| built.display().to_string())?;
         }
-        let clients = Clients { root: self.root.clone(), cache: cache_folder()? };
+        let clients = Clients { root: self.root.clone(), cache: cache_directory()? };
         Ok((instance, clients.streams()?))
     }
 
     /// Starts one of Kafka's tools.
-    pub fn spawn_kafka_tool(&self, class: &str, arguments: &[&str]) -> Result<Running> {
+    pub fn spawn_kafka_tool(&self, class: &str, arguments: &[&str]) -> Result<ChildProcess> {
         let mut command = Command::new("java");
         command.args(["-Xmx512M", "-Dorg.slf4j.simpleLogger.defaultLogLevel=error", "-cp"]);
         command.arg(&self.jars).arg(class).args(arguments);
-        Running::spawn(command)
+        ChildProcess::spawn(command)
     }
 }
 
 /// Builds the programs given by package, kind and name, and returns their directory. A smoke test
 /// does not measure performance, so it uses the development build.
-fn build(root: &Path, is_smoke: bool, wanted: &[(&str, &str, &str)]) -> Result<PathBuf> {
+fn build(root: &Path, is_smoke: bool, targets: &[(&str, &str, &str)]) -> Result<PathBuf> {
     let mut cargo = tooling::cargo(root, &["build"]);
     cargo.arg(if is_smoke { "--workspace" } else { "--release" });
-    for (package, kind, name) in wanted {
+    for (package, kind, name) in targets {
         if !is_smoke {
             cargo.args(["--package", package]);
         }
         cargo.args([kind, name]);
     }
-    ensure!(wanted.is_empty() || cargo.status()?.success(), "the build failed");
-    Ok(target_folder(root).join(if is_smoke { "debug" } else { "release" }))
+    ensure!(targets.is_empty() || cargo.status()?.success(), "the build failed");
+    Ok(target_directory(root).join(if is_smoke { "debug" } else { "release" }))
 }
 
 impl Drop for Tools {
     fn drop(&mut self) {
         // Errors are ignored because the files are in a temporary directory.
-        let _ = fs::remove_dir_all(&self.folder);
+        let _ = fs::remove_dir_all(&self.directory);
     }
 }
 
 /// A running tool, which is killed on drop.
-pub struct Running {
+pub struct ChildProcess {
     child: Option<Child>,
-    called: String,
+    command_line: String,
 }
 
-impl Running {
-    fn spawn(mut command: Command) -> Result<Running> {
-        let called = format!("{command:?}");
+impl ChildProcess {
+    fn spawn(mut command: Command) -> Result<ChildProcess> {
+        let command_line = format!("{command:?}");
         let child = command
             .stdin(Stdio::null())
             .stdout(Stdio::piped())
             .stderr(Stdio::piped())
             .spawn()
-            .with_context(|| format!("cannot start {called}"))?;
-        Ok(Running { child: Some(child), called })
+            .with_context(|| format!("cannot start {command_line}"))?;
+        Ok(ChildProcess { child: Some(child), command_line })
     }
 
     /// Waits for the tool to exit and returns its standard output.
@@ -215,7 +215,7 @@ impl Running {
         let Output { status, stdout, stderr } = child.wait_with_output()?;
         let text = String::from_utf8_lossy(&stdout).into_owned();
         if !status.success() {
-            bail!("{} failed:\n{text}{}", self.called, String::from_utf8_lossy(&stderr));
+            bail!("{} failed:\n{text}{}", self.command_line, String::from_utf8_lossy(&stderr));
         }
         Ok(text)
     }
@@ -227,7 +227,7 @@ impl Running {
     }
 }
 
-impl Drop for Running {
+impl Drop for ChildProcess {
     fn drop(&mut self) {
         if let Some(child) = &mut self.child {
             // Both calls fail only if the process has already exited.

@@ -1,6 +1,6 @@
 //! T1: the overhead of transactions that commit every 100 ms.
 
-use super::produce::{delete_topic, fresh_topic, records_per_second, warm_duo};
+use super::produce::{delete_topic, fresh_topic, records_per_second, warm_servers};
 use super::server::Process;
 use super::suite::Suite;
 use anyhow::Result;
@@ -10,9 +10,9 @@ const PARTITIONS: u64 = 16;
 /// Runs benchmark T1: Kafka's producer with a commit every 100 ms, compared with the same producer
 /// without transactions.
 pub fn commits(suite: &mut Suite) -> Result<()> {
-    let duo = warm_duo(suite)?;
+    let servers = warm_servers(suite)?;
     suite.pairs("one producer, a commit every 100 ms", |suite, side| {
-        let process = duo.of(side);
+        let process = servers.get(side);
         let plain = produced(suite, process, &[])?;
         let id = format!("bench-{}", process.cpu_seconds()?);
         let transactions = ["--transactional-id", &id, "--transaction-duration-ms", "100"];
@@ -22,13 +22,13 @@ pub fn commits(suite: &mut Suite) -> Result<()> {
 }
 
 /// Returns the throughput of one idempotent producer, in records per second.
-fn produced(suite: &Suite, process: &Process, more: &[&str]) -> Result<f64> {
+fn produced(suite: &Suite, process: &Process, extra: &[&str]) -> Result<f64> {
     let topic = fresh_topic(suite, process, PARTITIONS, &[])?;
     let records = suite.scaled(1_000_000).to_string();
     let bootstrap = format!("bootstrap.servers={}", process.bootstrap());
     let mut arguments = vec!["--topic", &topic, "--num-records", &records, "--record-size", "1024"];
     arguments.extend(["--throughput", "-1"]);
-    arguments.extend(more);
+    arguments.extend(extra);
     arguments.extend(["--producer-props", &bootstrap, "acks=all", "linger.ms=5"]);
     let class = "org.apache.kafka.tools.ProducerPerformance";
     let text = suite.tools.spawn_kafka_tool(class, &arguments)?.output()?;

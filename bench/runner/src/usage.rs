@@ -11,8 +11,8 @@ pub fn cpu_seconds(process: u32) -> Result<f64> {
     let text = read(process, "stat")?;
     // The name in parentheses may contain any character. utime and stime are the 12th and 13th
     // fields after it.
-    let (_, behind) = text.rsplit_once(')').context("cannot parse the process statistics")?;
-    let mut fields = behind.split_whitespace().skip(11);
+    let (_, rest) = text.rsplit_once(')').context("cannot parse the process statistics")?;
+    let mut fields = rest.split_whitespace().skip(11);
     let mut ticks = || fields.next().and_then(|field| field.parse::<f64>().ok());
     let user = ticks().context("cannot parse utime")?;
     let system = ticks().context("cannot parse stime")?;

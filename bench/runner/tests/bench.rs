@@ -3,9 +3,9 @@
 use std::process::Command;
 
 #[test]
-fn the_command_of_xtask_is_understood() {
+fn accepts_the_xtask_command_line() {
     let mut program = Command::new(env!("CARGO_BIN_EXE_ottla-bench"));
-    let done = program.args(["bench", "--help"]).output().expect("the program runs");
+    let output = program.args(["bench", "--help"]).output().expect("the program runs");
     let usage = "Usage: cargo xtask bench";
-    assert!(String::from_utf8_lossy(&done.stdout).contains(usage), "{done:?}");
+    assert!(String::from_utf8_lossy(&output.stdout).contains(usage), "{output:?}");
 }

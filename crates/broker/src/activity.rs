@@ -14,9 +14,9 @@ use std::fmt;
 use std::net::IpAddr;
 use std::sync::Arc;
 
-pub(crate) use asked::Asked;
+pub(crate) use asked::RequestedChanges;
 pub(crate) use changes::Changes;
-use events::{Events, cut};
+use events::{Events, truncate};
 use ottla_security::acl::ResourceType;
 use ottla_security::sasl::Claim;
 use ottla_wire::additions::{Event, EventKind, NodeActivity};
@@ -29,7 +29,7 @@ use crate::forward::Requester;
 /// The recent events of one broker.
 pub struct Activity {
     clock: Arc<dyn Clock>,
-    begun_ms: i64,
+    started_ms: i64,
     /// One queue per event kind, so that an unauthorized client cannot evict the recorded changes.
     events: [Mutex<Events>; 3],
 }
@@ -42,11 +42,11 @@ impl fmt::Debug for Activity {
 
 impl Activity {
     pub(crate) fn new(clock: Arc<dyn Clock>) -> Self {
-        Self { begun_ms: clock.now_ms(), clock, events: Default::default() }
+        Self { started_ms: clock.now_ms(), clock, events: Default::default() }
     }
 
     /// Records the changes that a client requested, and logs the successful ones.
-    pub(crate) fn changed(&self, requester: Requester<'_>, changes: Changes) {
+    pub(crate) fn record_changes(&self, requester: Requester<'_>, changes: Changes) {
         let is_routine = changes.are_routine();
         let principal = requester.principal;
         let address = requester.host.trim_start_matches('/');
@@ -59,18 +59,18 @@ impl Activity {
                 let change = event.detail.as_str();
                 tracing::info!(resource, change, principal, address, "a client has made a change");
             }
-            self.note(Event { principal: cut(principal), address: cut(address), ..event });
+            self.record(Event { principal: truncate(principal), address: truncate(address), ..event });
         }
     }
 
     /// Records that the authorizer denied an action.
-    pub(crate) fn refused(&self, client: Client<'_>, action: Action<'_>) {
-        self.note(Event {
+    pub(crate) fn record_denial(&self, client: Client<'_>, action: Action<'_>) {
+        self.record(Event {
             kind: EventKind::Refusal,
             missing_operation: Some(action.operation.code()),
             resource_type: action.resource.code(),
-            resource: cut(action.name),
-            principal: cut(client.principal),
+            resource: truncate(action.name),
+            principal: truncate(client.principal),
             address: client.address.to_string(),
             request: client.api.name().to_owned(),
             ..Event::default()
@@ -78,28 +78,28 @@ impl Activity {
     }
 
     /// Records a failed authentication or TLS handshake.
-    pub fn login_refused(&self, address: IpAddr, claim: Option<&Claim>, reason: &str) {
+    pub fn record_authentication_failure(&self, address: IpAddr, claim: Option<&Claim>, reason: &str) {
         let user = claim.and_then(|claim| claim.user.as_ref());
-        self.note(Event {
+        self.record(Event {
             kind: EventKind::RefusedLogin,
-            principal: user.map(|user| cut(&format!("User:{user}"))).unwrap_or_default(),
+            principal: user.map(|user| truncate(&format!("User:{user}"))).unwrap_or_default(),
             address: address.to_string(),
             request: claim.map(|claim| claim.mechanism.name().to_owned()).unwrap_or_default(),
-            detail: cut(reason),
+            detail: truncate(reason),
             ..Event::default()
         });
     }
 
     /// Returns all retained events.
     pub(crate) fn report(&self) -> NodeActivity {
-        let mut report = NodeActivity { complete_since_ms: self.begun_ms, events: Vec::new() };
+        let mut report = NodeActivity { complete_since_ms: self.started_ms, events: Vec::new() };
         for events in &self.events {
             events.lock().add_to(&mut report);
         }
         report
     }
 
-    fn note(&self, event: Event) {
+    fn record(&self, event: Event) {
         self.events[event.kind as usize].lock().add(event, self.clock.now_ms());
     }
 }

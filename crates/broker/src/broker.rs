@@ -8,9 +8,9 @@ use std::fmt;
 use std::sync::{Arc, OnceLock};
 
 use arc_swap::{ArcSwap, Guard};
-use ottla_coordinator_runtime::metrics::Families;
+use ottla_coordinator_runtime::metrics::MetricsWriter;
 use ottla_coordinator_runtime::{
-    GatheredRequests, GroupCoordinators, GroupsSnapshot, ShareCoordinators, TransactionCoordinators,
+    RequestBatcher, GroupCoordinators, GroupsSnapshot, ShareCoordinators, TransactionCoordinators,
 };
 use ottla_group_coordinator::{DeletedTopic, TopicChanges};
 use ottla_ids::NodeId;
@@ -27,11 +27,11 @@ use parking_lot::Mutex;
 
 use crate::accounts::Accounts;
 use crate::activity::Activity;
-use crate::api::configs::ValuesCheck;
+use crate::api::configs::ConfigValidator;
 use crate::api::transactions::{ProducerIds, TransactionPartitions};
 use crate::authorization::Permissions;
 use crate::forward::ControllerChannel;
-use crate::internal_topics::{COORDINATED, OFFSETS_TOPIC, TRANSACTIONS_TOPIC, TopicCreator};
+use crate::internal_topics::{COORDINATOR_TOPICS, OFFSETS_TOPIC, TRANSACTIONS_TOPIC, TopicCreator};
 use crate::log_levels::Logging;
 use crate::metrics;
 use crate::metrics::clients::ClientMetrics;
@@ -63,7 +63,7 @@ pub struct BrokerParts {
 /// Snapshots of coordinator state, for metrics.
 pub struct CoordinatorSnapshots {
     groups: Vec<GroupsSnapshot>,
-    transactions: Vec<BTreeMap<ottla_transaction_coordinator::State, usize>>,
+    transactions: Vec<BTreeMap<ottla_transaction_coordinator::TxnState, usize>>,
 }
 
 /// One broker.
@@ -80,7 +80,7 @@ pub struct Broker {
     pub(crate) transactions: Arc<TransactionCoordinators>,
     pub(crate) shares: Arc<ShareCoordinators>,
     /// Requests to transaction coordinators on other brokers.
-    pub(crate) transaction_partitions: Arc<GatheredRequests<TransactionPartitions>>,
+    pub(crate) transaction_partitions: Arc<RequestBatcher<TransactionPartitions>>,
     /// Client for the share coordinators, which store share partition state.
     pub(crate) persister: Arc<Persister>,
     pub(crate) share_groups: Arc<ShareGroups>,
@@ -90,7 +90,7 @@ pub struct Broker {
     /// The log levels of this process.
     pub log_levels: Logging,
     /// Optional hook through which the process validates configuration changes beyond their syntax.
-    pub values_check: OnceLock<ValuesCheck>,
+    pub config_validator: OnceLock<ConfigValidator>,
     /// Compacts logs.
     pub cleaner: Cleaner,
     /// Copies logs that move to other directories.
@@ -112,7 +112,7 @@ pub struct Broker {
     settings: Arc<ArcSwap<Settings>>,
     image: Arc<ArcSwap<MetadataImage>>,
     /// Held while coordinators start and stop.
-    coordinating: Mutex<()>,
+    coordinator_lock: Mutex<()>,
 }
 
 impl Broker {
@@ -132,7 +132,7 @@ impl Broker {
         let activity = Arc::new(Activity::new(Arc::clone(&parts.clock)));
         let history = Mutex::new(History::new(parts.clock.monotonic_time()));
         let permissions =
-            Permissions::new(parts.settings.values.file()).noting(Arc::clone(&activity));
+            Permissions::new(parts.settings.values.file()).with_activity(Arc::clone(&activity));
         let fetch_sessions = Arc::new(FetchSessions::new(parts.settings.fetch_sessions_max));
         let topics = TopicCreator {
             controller: Arc::clone(&parts.controller),
@@ -162,7 +162,7 @@ impl Broker {
             clock: parts.clock,
             random: parts.random,
             controller: parts.controller,
-            transaction_partitions: GatheredRequests::new(Arc::clone(&parts.replicas)),
+            transaction_partitions: RequestBatcher::new(Arc::clone(&parts.replicas)),
             persister: Arc::new(persister),
             share_groups: Arc::default(),
             dead_letters: Arc::new(dead_letters),
@@ -174,7 +174,7 @@ impl Broker {
             shares: parts.shares,
             streams_topics: StreamsTopics::default(),
             log_levels: Logging::default(),
-            values_check: OnceLock::new(),
+            config_validator: OnceLock::new(),
             cleaner,
             copiers,
             requests: RequestMetrics::default(),
@@ -188,7 +188,7 @@ impl Broker {
             settings: Arc::clone(&topics.settings),
             image: Arc::clone(&topics.image),
             topics,
-            coordinating: Mutex::default(),
+            coordinator_lock: Mutex::default(),
         }
     }
 
@@ -217,7 +217,7 @@ impl Broker {
         // of the new image deletes the state of any topic missing from its own copy of the
         // metadata.
         let has_deleted =
-            changes.topics.values().any(|change| change.fate == TopicChangeKind::Deleted);
+            changes.topics.values().any(|change| change.kind == TopicChangeKind::Deleted);
         if has_deleted || has_new_partitions(changes, &self.image(), image) {
             self.shares.metadata_changed(image, has_deleted);
         }
@@ -228,15 +228,15 @@ impl Broker {
         self.notify_groups(image, changes);
         let has_changed =
             |name: &str| changes.topics.values().any(|change| change.name.as_ref() == name);
-        for topic in COORDINATED {
+        for topic in COORDINATOR_TOPICS {
             if has_changed(topic) {
-                self.coordinate(topic);
+                self.update_coordinators(topic);
             }
         }
         let deleted: Vec<DeletedTopic> = changes
             .topics
             .iter()
-            .filter(|(_, change)| change.fate == TopicChangeKind::Deleted)
+            .filter(|(_, change)| change.kind == TopicChangeKind::Deleted)
             .map(|(id, change)| DeletedTopic { name: change.name.to_string(), id: *id })
             .collect();
         if !deleted.is_empty() {
@@ -247,12 +247,12 @@ impl Broker {
     /// Notifies the group coordinators of changed topics, brokers (for their racks) and configurations.
     fn notify_groups(&self, image: &Arc<MetadataImage>, changes: &Changes) {
         let topics =
-            if changes.topics.values().any(|change| change.fate == TopicChangeKind::Created) {
-                TopicChanges::New
+            if changes.topics.values().any(|change| change.kind == TopicChangeKind::Created) {
+                TopicChanges::Created
             } else if changes.topics.is_empty() {
                 TopicChanges::None
             } else {
-                TopicChanges::Known
+                TopicChanges::Modified
             };
         let sets = |resource: &ConfigResource| {
             matches!(resource.kind, ResourceType::Group | ResourceType::Broker)
@@ -273,8 +273,8 @@ impl Broker {
     pub fn load_logs(self: &Arc<Self>, image: &Arc<MetadataImage>) -> Result<(), LoadError> {
         let broker = Arc::clone(self);
         self.replicas.start_loading(image, move |opened| {
-            if COORDINATED.contains(&&*opened.topic) {
-                broker.coordinate(&opened.topic);
+            if COORDINATOR_TOPICS.contains(&&*opened.topic) {
+                broker.update_coordinators(&opened.topic);
             }
         })
     }
@@ -282,19 +282,19 @@ impl Broker {
     /// Retries the creation of logs that previously failed.
     pub fn create_missing_logs(&self, now_ms: i64) {
         let created = self.replicas.create_missing(now_ms);
-        for topic in COORDINATED {
+        for topic in COORDINATOR_TOPICS {
             if created.iter().any(|name| &*name.topic == topic) {
-                self.coordinate(topic);
+                self.update_coordinators(topic);
             }
         }
     }
 
     /// Starts and stops coordinators, one for each partition of an internal topic that this broker leads.
-    fn coordinate(&self, topic: &str) {
+    fn update_coordinators(&self, topic: &str) {
         // Both the metadata thread and the log loading threads call this. The lock ensures that the
         // last caller sees the latest state and that its result is not overwritten.
-        let _coordinating = self.coordinating.lock();
-        let (count, led) = self.led(topic, &self.image());
+        let _guard = self.coordinator_lock.lock();
+        let (count, led) = self.led_partitions(topic, &self.image());
         let jobs = self.replicas.jobs();
         match topic {
             OFFSETS_TOPIC => self.groups.reconcile(count, &led, jobs),
@@ -317,14 +317,14 @@ impl Broker {
     }
 
     /// Stops every coordinator. Waiting clients get an error and look up their new coordinator.
-    pub fn stop_coordinating(&self) {
+    pub fn stop_coordinators(&self) {
         self.groups.shutdown();
         self.transactions.shutdown();
         self.shares.shutdown();
     }
 
     /// Returns an internal topic's partition count and the partitions that this broker leads.
-    fn led(&self, topic: &str, image: &MetadataImage) -> (i32, Vec<Arc<Partition>>) {
+    fn led_partitions(&self, topic: &str, image: &MetadataImage) -> (i32, Vec<Arc<Partition>>) {
         let count = image.topics.by_name(topic).map_or(0, |topic| topic.partitions.len());
         let count = i32::try_from(count).unwrap_or(i32::MAX);
         let led = (0..count)
@@ -361,14 +361,14 @@ impl Broker {
 
     /// Returns the monotonic time used to measure request phases.
     #[must_use]
-    pub fn monotonic(&self) -> MonotonicTime {
+    pub fn monotonic_time(&self) -> MonotonicTime {
         self.clock.monotonic_time()
     }
 
     /// Returns the number of denied client actions, or `None` if there is no authorizer.
     #[must_use]
-    pub fn refusals(&self) -> Option<u64> {
-        self.permissions.refusals()
+    pub fn denial_count(&self) -> Option<u64> {
+        self.permissions.denial_count()
     }
 
     /// Collects the coordinator state that the metrics need.
@@ -385,17 +385,17 @@ impl Broker {
     /// Fails if the output cannot be written.
     pub fn write_metrics(
         &self,
-        metrics: &mut Families<'_>,
+        metrics: &mut MetricsWriter<'_>,
         snapshots: &CoordinatorSnapshots,
     ) -> fmt::Result {
         metrics::partitions::write(metrics, &self.replicas, &self.fetch_sessions)?;
         metrics::remote::write(metrics, &self.replicas)?;
         metrics::log_store::write(metrics, &self.replicas)?;
         self.requests.write(metrics)?;
-        metrics::quotas::write(metrics, &self.quotas, self.monotonic())?;
-        self.client_metrics.write(metrics, self.monotonic())?;
+        metrics::quotas::write(metrics, &self.quotas, self.monotonic_time())?;
+        self.client_metrics.write(metrics, self.monotonic_time())?;
         metrics::text::cleaner(metrics, &self.cleaner.report())?;
-        metrics::text::journals(metrics, &self.replicas)?;
+        metrics::text::wals(metrics, &self.replicas)?;
         metrics::text::loading(metrics, &self.replicas)?;
         metrics::coordinators::groups(metrics, &snapshots.groups, &self.replicas)?;
         self.groups.write_metrics(metrics)?;

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
 
-use ottla_coordinator_runtime::metrics::page;
+use ottla_coordinator_runtime::metrics::render_page;
 use ottla_coordinator_runtime::{
     CoordinatorLogConfig, GroupCoordinators, MarkerWriter, ShareCoordinators,
     TransactionCoordinators, TransactionParts,
@@ -13,13 +13,13 @@ use ottla_ids::NodeId;
 use ottla_metadata::config::broker::authorizer::{AUTHORIZER, STANDARD_AUTHORIZER};
 use ottla_metadata::config::{BrokerValues, Values};
 use ottla_metadata::{MetadataDelta, MetadataImage};
-use ottla_replicas::fixture::{HostFixture, HostParts, Hosts};
+use ottla_replicas::fixture::{HostFixture, HostParts, PartitionHost};
 use ottla_replicas::{LoadError, ReplicaManager};
 use ottla_wire::messages::{AllocateProducerIdsResponse, RequestBody, ResponseBody};
 use ottla_wire::{ApiKey, ErrorCode};
 
-use crate::api::refuse;
-use crate::authorization::Gate;
+use crate::api::error_response;
+use crate::authorization::AuthorizingController;
 use crate::broker::{Broker, BrokerParts};
 use crate::forward::{ControllerChannel, ControllerFuture, Requester};
 use crate::metrics::requests::WorkTime;
@@ -36,13 +36,13 @@ pub(crate) type Fixture = HostFixture<Broker>;
 /// A fake controller that allocates producer IDs in blocks of ten and rejects everything else with
 /// `NOT_CONTROLLER`.
 #[derive(Debug, Default)]
-struct Allocator {
+struct FakeController {
     next: AtomicI64,
 }
 
-impl ControllerChannel for Allocator {
-    fn ask(&self, request: RequestBody, version: i16, _: Requester<'_>) -> ControllerFuture<'_> {
-        let answer = match request {
+impl ControllerChannel for FakeController {
+    fn send(&self, request: RequestBody, version: i16, _: Requester<'_>) -> ControllerFuture<'_> {
+        let response = match request {
             RequestBody::AllocateProducerIds(_) => {
                 let producer_id_start = self.next.fetch_add(10, Ordering::Relaxed);
                 let response = AllocateProducerIdsResponse {
@@ -53,10 +53,10 @@ impl ControllerChannel for Allocator {
                 Ok(ResponseBody::AllocateProducerIds(Box::new(response)))
             }
             other => {
-                refuse(&other, version, ErrorCode::NotController).ok_or(ErrorCode::NotController)
+                error_response(&other, version, ErrorCode::NotController).ok_or(ErrorCode::NotController)
             }
         };
-        Box::pin(std::future::ready(answer))
+        Box::pin(std::future::ready(response))
     }
 }
 
@@ -66,24 +66,24 @@ fn properties(image: &MetadataImage) -> Values {
     authorizer.into_iter().filter(|_| !image.security.acls.is_empty()).collect()
 }
 
-impl Hosts for Broker {
-    fn of(HostParts { clock, random, partitions, image }: HostParts<'_>) -> Self {
+impl PartitionHost for Broker {
+    fn from_parts(HostParts { clock, random, partitions, image }: HostParts<'_>) -> Self {
         let runtime = tokio::runtime::Handle::current();
         let committed = Arc::new(image.clone());
         let file = Arc::new(properties(image));
         let values = BrokerValues::new(Arc::clone(&file), NodeId(BROKER), image);
-        let terms = CoordinatorLogConfig {
+        let log_config = CoordinatorLogConfig {
             commit_timeout: Some(std::time::Duration::from_millis(20)),
-            ..CoordinatorLogConfig::of_groups(&values)
+            ..CoordinatorLogConfig::for_groups(&values)
         };
         let time = clock.clone();
-        let groups = GroupCoordinators::new(runtime.clone(), time, Config::default(), terms);
+        let groups = GroupCoordinators::new(runtime.clone(), time, Config::default(), log_config);
         let groups = Arc::new(groups);
         let shares = ShareCoordinators::new(
             runtime.clone(),
             clock.clone(),
             ottla_share_coordinator::Config::default(),
-            CoordinatorLogConfig::of_shares(&values),
+            CoordinatorLogConfig::for_shares(&values),
         );
         let markers = MarkerWriter::new(partitions.clone(), groups.clone(), clock.clone());
         let transactions = TransactionCoordinators::new(TransactionParts {
@@ -92,7 +92,7 @@ impl Hosts for Broker {
             config: ottla_transaction_coordinator::Config::default(),
             log_config: CoordinatorLogConfig {
                 load_bytes: 1_000,
-                ..CoordinatorLogConfig::of_transactions(&values)
+                ..CoordinatorLogConfig::for_transactions(&values)
             },
             markers: Arc::new(markers),
         });
@@ -103,8 +103,8 @@ impl Hosts for Broker {
             settings: Settings::new(values),
             clock,
             random,
-            controller: Arc::new(Gate::new(
-                Arc::new(Allocator::default()),
+            controller: Arc::new(AuthorizingController::new(
+                Arc::new(FakeController::default()),
                 Box::new(move || Some(Arc::clone(&committed))),
                 &file,
             )),
@@ -155,5 +155,5 @@ pub(crate) fn context(version: i16) -> RequestContext {
 pub(crate) async fn metrics(fixture: &Fixture) -> String {
     let broker = Arc::clone(&fixture.broker);
     let snapshots = broker.snapshots().await;
-    page(move |metrics| broker.write_metrics(metrics, &snapshots))
+    render_page(move |metrics| broker.write_metrics(metrics, &snapshots))
 }

@@ -43,7 +43,7 @@ pub trait ControllerChannel: Send + Sync {
     /// Sends a request to the controller. An `Err` (`NOT_CONTROLLER` or `REQUEST_TIMED_OUT`) means
     /// that the controller could not be reached. If the controller rejects the request, the error
     /// is in the response.
-    fn ask(
+    fn send(
         &self,
         request: RequestBody,
         version: i16,

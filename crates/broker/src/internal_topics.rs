@@ -10,13 +10,13 @@ use ottla_wire::ApiKey;
 use ottla_wire::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
 use ottla_wire::messages::{CreateTopicsRequest, RequestBody};
 
-use crate::activity::{Activity, Asked, Changes};
+use crate::activity::{Activity, RequestedChanges, Changes};
 use crate::forward::{ControllerChannel, Requester};
-use crate::remote_metadata::MetadataTopicShape;
+use crate::remote_metadata::MetadataTopicConfig;
 use crate::settings::Settings;
 
 /// The topics whose partition leaders act as coordinators.
-pub(crate) const COORDINATED: [&str; 3] = [OFFSETS_TOPIC, TRANSACTIONS_TOPIC, SHARE_STATE_TOPIC];
+pub(crate) const COORDINATOR_TOPICS: [&str; 3] = [OFFSETS_TOPIC, TRANSACTIONS_TOPIC, SHARE_STATE_TOPIC];
 
 /// The newest version of CreateTopics.
 pub(crate) const CREATE_TOPICS_VERSION: i16 = 7;
@@ -31,7 +31,7 @@ const INTERNAL_REPLICAS: i16 = 3;
 /// Returns true for topics that are reported to clients as internal.
 #[must_use]
 pub(crate) fn is_internal(topic: &str) -> bool {
-    COORDINATED.contains(&topic)
+    COORDINATOR_TOPICS.contains(&topic)
 }
 
 /// Asks the controller to create topics with the broker's defaults.
@@ -45,7 +45,7 @@ pub(crate) struct TopicCreator {
     pub settings: Arc<ArcSwap<Settings>>,
     pub image: Arc<ArcSwap<MetadataImage>>,
     /// Set if tiered storage is enabled.
-    pub remote_metadata: Arc<OnceLock<MetadataTopicShape>>,
+    pub remote_metadata: Arc<OnceLock<MetadataTopicConfig>>,
 }
 
 impl TopicCreator {
@@ -56,9 +56,9 @@ impl TopicCreator {
             let settings = self.settings.load();
             let image = self.image.load();
             let active = image.brokers.values().filter(|known| known.is_active()).count();
-            let most = if self.in_cluster { usize::MAX } else { active };
-            let shape = self.remote_metadata.get();
-            names.iter().map(|name| wanted(name, &settings, shape, most)).collect()
+            let replica_limit = if self.in_cluster { usize::MAX } else { active };
+            let topic_config = self.remote_metadata.get();
+            names.iter().map(|name| topic_definition(name, &settings, topic_config, replica_limit)).collect()
         };
         self.create_as(topics, requester).await;
     }
@@ -73,12 +73,12 @@ impl TopicCreator {
         let request =
             CreateTopicsRequest { topics, timeout_ms: CREATE_TIMEOUT_MS, ..Default::default() };
         let body = RequestBody::CreateTopics(Box::new(request));
-        match self.controller.ask(body, CREATE_TOPICS_VERSION, requester).await {
+        match self.controller.send(body, CREATE_TOPICS_VERSION, requester).await {
             Err(code) => tracing::warn!(?names, ?code, "cannot create topics"),
             Ok(_) if requester.is_node || names.iter().all(|name| is_internal(name)) => {}
             Ok(response) => {
-                let changes = Changes::of(ApiKey::Metadata, &Asked::default(), &response);
-                self.activity.changed(requester, changes);
+                let changes = Changes::from_response(ApiKey::Metadata, &RequestedChanges::default(), &response);
+                self.activity.record_changes(requester, changes);
             }
         }
     }
@@ -95,19 +95,19 @@ impl TopicCreator {
 /// at the replication factor.
 const MIN_ISR: i32 = 2;
 
-fn wanted(
+fn topic_definition(
     name: &str,
     settings: &Settings,
-    remote_metadata: Option<&MetadataTopicShape>,
+    remote_metadata: Option<&MetadataTopicConfig>,
     most_replicas: usize,
 ) -> CreatableTopic {
-    let most = i16::try_from(most_replicas).unwrap_or(i16::MAX).max(1);
-    let replicas = |given: Option<i16>| given.unwrap_or(INTERNAL_REPLICAS.min(most));
+    let replica_limit = i16::try_from(most_replicas).unwrap_or(i16::MAX).max(1);
+    let replicas = |configured: Option<i16>| configured.unwrap_or(INTERNAL_REPLICAS.min(replica_limit));
     let topic =
         |partitions, replicas, configs: &[(&str, &str)]| topic(name, partitions, replicas, configs);
-    if let (METADATA_TOPIC, Some(shape)) = (name, remote_metadata) {
-        let replicas = replicas(shape.replication);
-        let min_isr = shape.min_isr.unwrap_or(MIN_ISR.min(i32::from(replicas)));
+    if let (METADATA_TOPIC, Some(topic_config)) = (name, remote_metadata) {
+        let replicas = replicas(topic_config.replication);
+        let min_isr = topic_config.min_isr.unwrap_or(MIN_ISR.min(i32::from(replicas)));
         let configs = [
             ("cleanup.policy", "delete"),
             // Local segments are deleted based on these events, so the events must survive a power
@@ -118,7 +118,7 @@ fn wanted(
             ("retention.ms", "-1"),
             ("unclean.leader.election.enable", "false"),
         ];
-        return topic(shape.partitions, replicas, &configs);
+        return topic(topic_config.partitions, replicas, &configs);
     }
     match name {
         OFFSETS_TOPIC => topic(

@@ -43,11 +43,11 @@ mod tests;
 
 pub use accounts::Accounts;
 pub use api::cluster::controller_api_versions;
-pub use api::configs::ValuesCheck;
+pub use api::configs::ConfigValidator;
 pub use api::node_error;
-pub use authorization::Gate;
+pub use authorization::AuthorizingController;
 pub use broker::{Broker, BrokerParts, CoordinatorSnapshots};
 pub use forward::{ControllerChannel, ControllerFuture, Requester};
-pub use remote_metadata::{MetadataTopicShape, RemoteMetadata, RemoteMetadataParts};
-pub use request::{Answer, Connection, DelayedProduce, Mute, Outcome, Piece, RequestContext};
+pub use remote_metadata::{MetadataTopicConfig, RemoteMetadata, RemoteMetadataParts};
+pub use request::{Completion, Connection, DelayedProduce, Mute, RequestOutcome, ResponseChunk, RequestContext};
 pub use settings::Settings;

@@ -27,7 +27,7 @@ pub struct Logging(Arc<OnceLock<Arc<dyn LogLevels>>>);
 
 impl Logging {
     /// Installs the filter. Later calls have no effect.
-    pub fn begin(&self, levels: Arc<dyn LogLevels>) {
+    pub fn install(&self, levels: Arc<dyn LogLevels>) {
         let _ = self.0.set(levels);
     }
 

@@ -4,15 +4,15 @@ use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use ottla_coordinator_runtime::{GatheredRequest, GatheredRequests};
+use ottla_coordinator_runtime::{BatchedRequest, RequestBatcher};
 use ottla_ids::NodeId;
 use ottla_log::{AppendOrigin, Verification};
-use ottla_replicas::{Append, ReplicaManager};
+use ottla_replicas::{AppendOptions, ReplicaManager};
 use ottla_wire::messages::produce_request::{PartitionProduceData, TopicProduceData};
 use ottla_wire::messages::{ProduceRequest, ProduceResponse};
 use ottla_wire::{ErrorCode, Records};
 
-use crate::api::records::produce_appended::replicated;
+use crate::api::records::produce_appended::wait_for_replication;
 
 /// Timeout for replicating a batch.
 const TIMEOUT_MS: i32 = 20_000;
@@ -28,25 +28,25 @@ pub(crate) struct OutgoingBatch {
 }
 
 /// Produces records on the broker's own behalf.
-pub(crate) struct Producer {
+pub(crate) struct InternalProducer {
     node_id: NodeId,
     replicas: Arc<ReplicaManager>,
     /// Name of the connections to other brokers.
     connection: &'static str,
-    others: Arc<GatheredRequests<OutgoingBatches>>,
+    remote_requests: Arc<RequestBatcher<OutgoingBatches>>,
 }
 
-impl Producer {
+impl InternalProducer {
     pub fn new(node_id: NodeId, replicas: &Arc<ReplicaManager>, connection: &'static str) -> Self {
-        let others = GatheredRequests::new(Arc::clone(replicas));
-        Self { node_id, replicas: Arc::clone(replicas), connection, others }
+        let remote_requests = RequestBatcher::new(Arc::clone(replicas));
+        Self { node_id, replicas: Arc::clone(replicas), connection, remote_requests }
     }
 
     /// Sends a batch and waits until all in-sync replicas have it.
     pub async fn send(
         &self,
         leader: NodeId,
-        parcel: OutgoingBatch,
+        outgoing: OutgoingBatch,
         now_ms: i64,
     ) -> Result<(), ErrorCode> {
         let code = match leader {
@@ -54,9 +54,9 @@ impl Producer {
             _ if leader == self.node_id => {
                 let partition = self
                     .replicas
-                    .get(&parcel.topic, parcel.partition)
+                    .get(&outgoing.topic, outgoing.partition)
                     .ok_or(ErrorCode::NotLeaderOrFollower)?;
-                let append = Append {
+                let append = AppendOptions {
                     origin: AppendOrigin::Client,
                     required_acks: -1,
                     now_ms,
@@ -64,12 +64,12 @@ impl Producer {
                     verification: Verification::NotRequired,
                 };
                 let appended =
-                    partition.append(parcel.batch, append).map_err(|failure| failure.code)?;
-                replicated(partition, appended, TIMEOUT_MS).await
+                    partition.append(outgoing.batch, append).map_err(|failure| failure.code)?;
+                wait_for_replication(partition, appended, TIMEOUT_MS).await
             }
             _ => {
-                let answer = self.others.ask((leader, self.connection), parcel).await;
-                answer.unwrap_or(ErrorCode::NetworkException)
+                let response = self.remote_requests.request((leader, self.connection), outgoing).await;
+                response.unwrap_or(ErrorCode::NetworkException)
             }
         };
         if code == ErrorCode::None { Ok(()) } else { Err(code) }
@@ -79,7 +79,7 @@ impl Producer {
 /// Combines batches for different partitions into one produce request.
 struct OutgoingBatches;
 
-impl GatheredRequest for OutgoingBatches {
+impl BatchedRequest for OutgoingBatches {
     type Request = ProduceRequest;
     type Part = OutgoingBatch;
     type Answer = ErrorCode;
@@ -87,23 +87,23 @@ impl GatheredRequest for OutgoingBatches {
     /// The versions that identify topics by name.
     const VERSIONS: RangeInclusive<i16> = 3..=12;
 
-    fn add(request: &mut ProduceRequest, parcel: &OutgoingBatch) -> bool {
+    fn add(request: &mut ProduceRequest, outgoing: &OutgoingBatch) -> bool {
         let topics = &mut request.topic_data;
-        let at = topics.iter().position(|topic| topic.name == parcel.topic);
-        let is_taken = at.is_some_and(|at| {
-            topics[at].partition_data.iter().any(|taken| taken.index == parcel.partition)
+        let index = topics.iter().position(|topic| topic.name == outgoing.topic);
+        let is_taken = index.is_some_and(|index| {
+            topics[index].partition_data.iter().any(|taken| taken.index == outgoing.partition)
         });
         let batches: usize = topics.iter().map(|topic| topic.partition_data.len()).sum();
         if is_taken || batches == BATCHES_MAX {
             return false;
         }
-        let at = at.unwrap_or_else(|| {
-            topics.push(TopicProduceData { name: parcel.topic.clone(), ..Default::default() });
+        let index = index.unwrap_or_else(|| {
+            topics.push(TopicProduceData { name: outgoing.topic.clone(), ..Default::default() });
             topics.len() - 1
         });
-        topics[at].partition_data.push(PartitionProduceData {
-            index: parcel.partition,
-            records: Some(Records::Bytes(parcel.batch.clone())),
+        topics[index].partition_data.push(PartitionProduceData {
+            index: outgoing.partition,
+            records: Some(Records::Bytes(outgoing.batch.clone())),
             ..Default::default()
         });
         request.acks = -1;
@@ -111,10 +111,10 @@ impl GatheredRequest for OutgoingBatches {
         true
     }
 
-    fn answer(response: &ProduceResponse, parcel: &OutgoingBatch) -> ErrorCode {
-        let topics = response.responses.iter().filter(|topic| topic.name == parcel.topic);
+    fn extract_result(response: &ProduceResponse, outgoing: &OutgoingBatch) -> ErrorCode {
+        let topics = response.responses.iter().filter(|topic| topic.name == outgoing.topic);
         let mut partitions = topics.flat_map(|topic| &topic.partition_responses);
-        let found = partitions.find(|partition| partition.index == parcel.partition);
+        let found = partitions.find(|partition| partition.index == outgoing.partition);
         found.map_or(ErrorCode::UnknownServerError, |found| ErrorCode::from_code(found.error_code))
     }
 }

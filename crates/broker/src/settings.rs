@@ -86,14 +86,14 @@ impl Settings {
             selects_by_rack: selector.ends_with(".RackAwareReplicaSelector"),
             request_partitions_max: values.int("max.request.partition.size.limit"),
             offsets_partitions: values.int("offsets.topic.num.partitions"),
-            offsets_replication: given_short(&values, "offsets.topic.replication.factor"),
+            offsets_replication: explicit_short(&values, "offsets.topic.replication.factor"),
             offsets_segment_bytes: values.int("offsets.topic.segment.bytes"),
             transactions: TransactionSettings::new(&values),
             shares: ShareStateSettings::new(&values),
             consumer_protocol: list_items(&protocols).any(|protocol| protocol == "consumer"),
             share_sessions_max: values
                 .number("group.share.max.share.sessions")
-                .map_or(SHARE_SESSIONS_MAX, |most| usize::try_from(most).unwrap_or(0)),
+                .map_or(SHARE_SESSIONS_MAX, |max| usize::try_from(max).unwrap_or(0)),
             streams_protocol: list_items(&protocols).any(|protocol| protocol == "streams"),
             unstable_versions: values.flag("unstable.api.versions.enable"),
             delegation_tokens: delegation_tokens(&values),
@@ -107,8 +107,8 @@ impl ShareStateSettings {
         let min_isr = "share.coordinator.state.topic.min.isr";
         Self {
             partitions: values.int("share.coordinator.state.topic.num.partitions"),
-            replication: given_short(values, "share.coordinator.state.topic.replication.factor"),
-            min_isr: values.is_given(min_isr).then(|| values.int(min_isr)),
+            replication: explicit_short(values, "share.coordinator.state.topic.replication.factor"),
+            min_isr: values.is_configured(min_isr).then(|| values.int(min_isr)),
             segment_bytes: values.int("share.coordinator.state.topic.segment.bytes"),
         }
     }
@@ -116,12 +116,12 @@ impl ShareStateSettings {
 
 impl TransactionSettings {
     fn new(values: &BrokerValues) -> Self {
-        let millis = |name: &str| u64::try_from(values.whole(name)).unwrap_or(0);
+        let millis = |name: &str| u64::try_from(values.long(name)).unwrap_or(0);
         let min_isr = "transaction.state.log.min.isr";
         Self {
             partitions: values.int("transaction.state.log.num.partitions"),
-            replication: given_short(values, "transaction.state.log.replication.factor"),
-            min_isr: values.is_given(min_isr).then(|| values.int(min_isr)),
+            replication: explicit_short(values, "transaction.state.log.replication.factor"),
+            min_isr: values.is_configured(min_isr).then(|| values.int(min_isr)),
             segment_bytes: values.int("transaction.state.log.segment.bytes"),
             verifies_partitions: values.flag("transaction.partition.verification.enable"),
             add_retry_ms: millis("add.partitions.to.txn.retry.backoff.ms"),
@@ -131,10 +131,10 @@ impl TransactionSettings {
 }
 
 fn short(values: &BrokerValues, name: &str) -> i16 {
-    i16::try_from(values.whole(name)).unwrap_or(i16::MAX)
+    i16::try_from(values.long(name)).unwrap_or(i16::MAX)
 }
 
 /// Returns a value only if it is set explicitly.
-fn given_short(values: &BrokerValues, name: &str) -> Option<i16> {
-    values.is_given(name).then(|| short(values, name))
+fn explicit_short(values: &BrokerValues, name: &str) -> Option<i16> {
+    values.is_configured(name).then(|| short(values, name))
 }

@@ -26,21 +26,21 @@ pub(crate) struct StreamsTopics(Arc<Mutex<BTreeMap<String, Attempt>>>);
 
 #[derive(Debug)]
 enum Attempt {
-    UnderWay,
+    InProgress,
     Failed { message: String, until_ms: i64 },
 }
 
 impl StreamsTopics {
     /// Starts creating the topics as the client's principal, without waiting. Failures are kept for
-    /// `kept_ms`.
+    /// `retention_ms`.
     pub(crate) fn create(
         &self,
         broker: &Broker,
         context: &RequestContext,
         topics: Vec<CreatableTopic>,
-        kept_ms: i64,
+        retention_ms: i64,
     ) {
-        let topics = self.begin(topics, broker.clock.now_ms());
+        let topics = self.mark_pending(topics, broker.clock.now_ms());
         if topics.is_empty() {
             return;
         }
@@ -53,8 +53,8 @@ impl StreamsTopics {
             let request =
                 CreateTopicsRequest { topics, timeout_ms: CREATE_TIMEOUT_MS, ..Default::default() };
             let body = RequestBody::CreateTopics(Box::new(request));
-            let answer = controller.ask(body, CREATE_TOPICS_VERSION, context.requester()).await;
-            attempts.end(&names, &answer, clock.now_ms().saturating_add(kept_ms));
+            let response = controller.send(body, CREATE_TOPICS_VERSION, context.requester()).await;
+            attempts.complete(&names, &response, clock.now_ms().saturating_add(retention_ms));
         });
     }
 
@@ -76,16 +76,16 @@ impl StreamsTopics {
 
     /// Marks topics as pending and returns them, skipping any that are already pending or failed
     /// recently.
-    fn begin(&self, mut topics: Vec<CreatableTopic>, now_ms: i64) -> Vec<CreatableTopic> {
+    fn mark_pending(&self, mut topics: Vec<CreatableTopic>, now_ms: i64) -> Vec<CreatableTopic> {
         let mut attempts = self.0.lock();
         attempts.retain(|_, attempt| match attempt {
-            Attempt::UnderWay => true,
+            Attempt::InProgress => true,
             Attempt::Failed { until_ms, .. } => *until_ms > now_ms,
         });
         topics.retain(|topic| {
             let is_free = attempts.len() < ATTEMPTS_MAX && !attempts.contains_key(&topic.name);
             if is_free {
-                attempts.insert(topic.name.clone(), Attempt::UnderWay);
+                attempts.insert(topic.name.clone(), Attempt::InProgress);
             }
             is_free
         });
@@ -93,8 +93,8 @@ impl StreamsTopics {
     }
 
     /// Records the controller's response. Failures are kept until `until_ms`.
-    fn end(&self, names: &[String], answer: &Result<ResponseBody, ErrorCode>, until_ms: i64) {
-        let failures: Vec<(&str, String)> = match answer {
+    fn complete(&self, names: &[String], result: &Result<ResponseBody, ErrorCode>, until_ms: i64) {
+        let failures: Vec<(&str, String)> = match result {
             Ok(ResponseBody::CreateTopics(response)) => {
                 response.topics.iter().filter_map(failure).collect()
             }
@@ -132,11 +132,11 @@ mod tests {
     use super::*;
 
     fn topics(count: usize) -> Vec<CreatableTopic> {
-        let topic = |at| CreatableTopic { name: format!("t{at:04}"), ..Default::default() };
+        let topic = |index| CreatableTopic { name: format!("t{index:04}"), ..Default::default() };
         (0..count).map(topic).collect()
     }
 
-    fn answered(errors: &[(&str, ErrorCode)]) -> Result<ResponseBody, ErrorCode> {
+    fn response_with(errors: &[(&str, ErrorCode)]) -> Result<ResponseBody, ErrorCode> {
         let topics = errors.iter().map(|(name, code)| CreatableTopicResult {
             name: (*name).to_owned(),
             error_code: code.code(),
@@ -150,25 +150,25 @@ mod tests {
     #[test]
     fn topics_are_retried_after_their_failure_was_reported() {
         let attempts = StreamsTopics::default();
-        assert_eq!(attempts.begin(topics(3), 0).len(), 3);
-        assert_eq!(attempts.begin(topics(3), 0).len(), 0, "they are under way");
+        assert_eq!(attempts.mark_pending(topics(3), 0).len(), 3);
+        assert_eq!(attempts.mark_pending(topics(3), 0).len(), 0, "they are under way");
         let names: Vec<String> = topics(3).into_iter().map(|topic| topic.name).collect();
         let errors = [
             ("t0000", ErrorCode::None),
             ("t0001", ErrorCode::TopicAlreadyExists),
             ("t0002", ErrorCode::InvalidReplicationFactor),
         ];
-        attempts.end(&names, &answered(&errors), 10);
+        attempts.complete(&names, &response_with(&errors), 10);
         let names = || names.iter().map(String::as_str);
         assert_eq!(attempts.failures(names(), 9), [("t0002", "no room".to_owned())]);
-        assert_eq!(attempts.begin(topics(3), 9).len(), 2);
+        assert_eq!(attempts.mark_pending(topics(3), 9).len(), 2);
         assert_eq!(attempts.failures(names(), 10), []);
-        assert_eq!(attempts.begin(topics(3), 10).len(), 1);
+        assert_eq!(attempts.mark_pending(topics(3), 10).len(), 1);
     }
 
     #[test]
-    fn topics_under_way_are_bounded() {
+    fn pending_topics_are_bounded() {
         let attempts = StreamsTopics::default();
-        assert_eq!(attempts.begin(topics(ATTEMPTS_MAX + 5), 0).len(), ATTEMPTS_MAX);
+        assert_eq!(attempts.mark_pending(topics(ATTEMPTS_MAX + 5), 0).len(), ATTEMPTS_MAX);
     }
 }

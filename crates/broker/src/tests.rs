@@ -9,7 +9,7 @@ use crate::fixture::{Fixture, START_MS, context};
 use crate::internal_topics::OFFSETS_TOPIC;
 
 #[tokio::test]
-async fn requests_take_little_memory_of_a_connection() {
+async fn request_future_is_small() {
     let fixture = Fixture::new();
     let connection = context(0).connection;
     let bytes = size_of_val(&fixture.broker.handle(&connection, Bytes::new()));
@@ -24,11 +24,11 @@ async fn coordinators_start_once_their_log_is_open() {
     let Fixture { disk, clock, image, broker } = fixture;
     drop(broker);
     let fixture = Fixture::loading_on(disk, clock, image.as_ref().clone());
-    let ask = || {
+    let send = || {
         let body = Body::TopicsDeleted(Vec::new());
-        fixture.broker.groups.ask("g", Request { caller: Caller::default(), body })
+        fixture.broker.groups.call("g", Request { caller: Caller::default(), body })
     };
-    assert_eq!(ask().await.err(), Some(ErrorCode::NotCoordinator));
+    assert_eq!(send().await.err(), Some(ErrorCode::NotCoordinator));
     fixture.load();
-    assert_ne!(ask().await.err(), Some(ErrorCode::NotCoordinator), "it answers, or is loading");
+    assert_ne!(send().await.err(), Some(ErrorCode::NotCoordinator), "it answers, or is loading");
 }

@@ -8,7 +8,7 @@ use std::fmt::Display;
 use std::process::ExitCode;
 
 use ottla_tool_options::mode::Mode;
-use ottla_tool_options::options::{Stop, end};
+use ottla_tool_options::options::{EarlyExit, finish};
 
 use crate::{platform, verbs};
 
@@ -43,16 +43,16 @@ const OPTIONS: [(&str, &[&str]); 3] = [
 /// Runs the subcommand.
 pub(crate) fn run(arguments: &[String]) -> ExitCode {
     let shell = arguments.first().map(String::as_str);
-    end(Err(match SCRIPTS.iter().find(|(name, _)| shell == Some(name)) {
-        Some((_, script)) => Stop::printed(*script),
-        None if matches!(shell, Some("-h" | "--help")) => Stop::printed(format!("{USAGE}\n")),
-        None => Stop::with_usage(USAGE, "specify a shell: bash, zsh or fish"),
+    finish(Err(match SCRIPTS.iter().find(|(name, _)| shell == Some(name)) {
+        Some((_, script)) => EarlyExit::with_output(*script),
+        None if matches!(shell, Some("-h" | "--help")) => EarlyExit::with_output(format!("{USAGE}\n")),
+        None => EarlyExit::with_usage(USAGE, "specify a shell: bash, zsh or fish"),
     }))
 }
 
 /// Prints the names that may follow these words, one per line.
 pub(crate) fn print_candidates(words: &[String]) -> ExitCode {
-    Mode::Complete.choose();
+    Mode::Complete.set_current();
     let cursor = words.iter().position(|word| word == CURSOR).unwrap_or(words.len());
     let before = &words[..cursor];
     let word = words.get(cursor + 1);
@@ -61,7 +61,7 @@ pub(crate) fn print_candidates(words: &[String]) -> ExitCode {
     if (word.is_some() || before.len() > 1)
         && let Some(names) = names::candidates(before, word.map_or("", String::as_str), &line)
     {
-        return end(Err(Stop::printed(lines(&names))));
+        return finish(Err(EarlyExit::with_output(lines(&names))));
     }
     print_options(before)
 }
@@ -74,19 +74,19 @@ fn lines(names: &[impl Display]) -> String {
 fn print_options(words: &[String]) -> ExitCode {
     let Some((name, rest)) = words.split_first() else {
         let names: Vec<&str> = verbs::names().chain(["help", "--help", "--version"]).collect();
-        return end(Err(Stop::printed(lines(&names))));
+        return finish(Err(EarlyExit::with_output(lines(&names))));
     };
     if name == "help" {
         return print_options(rest);
     }
     let mut options = OPTIONS.iter().chain(platform::SERVER_OPTIONS);
-    if let Some((_, names)) = options.find(|(verb, _)| verb == name) {
-        return end(Err(Stop::printed(lines(names))));
+    if let Some((_, names)) = options.find(|(subcommand, _)| subcommand == name) {
+        return finish(Err(EarlyExit::with_output(lines(names))));
     }
     match verbs::find(name) {
         // In completion mode, the option parser prints its names for any command line, but parsers
         // with subcommands do so only for `--help`.
-        Some(verb) => (verb.run)(&[rest, &["--help".to_owned()]].concat()),
+        Some(subcommand) => (subcommand.run)(&[rest, &["--help".to_owned()]].concat()),
         None => ExitCode::SUCCESS,
     }
 }

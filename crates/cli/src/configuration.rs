@@ -25,7 +25,7 @@ pub(crate) fn read(
     let read = file.map(files::properties).transpose().map_err(ConfigurationError::File)?;
     let mut properties = read.unwrap_or_default();
     let readable = file.and_then(|file| readable_secrets(file, &properties));
-    let moved = use_directories_of_kafka(&mut properties);
+    let moved = use_kafka_directories(&mut properties);
     properties.extend(overrides.iter().map(|(key, value)| Property {
         line: 0,
         key: key.clone(),
@@ -52,11 +52,11 @@ fn readable_secrets(file: &Path, properties: &[Property]) -> Option<String> {
     };
     // A login module without options contains no secrets.
     let is_bare = |one: &Property| one.key.ends_with(".jaas.config") && !one.value.contains('=');
-    let is_here = |one: &&Property| {
+    let is_inline = |one: &&Property| {
         !one.value.trim().is_empty() && !one.value.contains("${") && !is_bare(one)
     };
-    let mut given = properties.iter().filter(is_here);
-    let Property { key, .. } = given.find(|one| is_secret(&one.key))?;
+    let mut configured = properties.iter().filter(is_inline);
+    let Property { key, .. } = configured.find(|one| is_secret(&one.key))?;
     let mode = std::fs::metadata(file).ok()?.permissions().mode();
     (mode & READABLE_BY_ALL != 0).then(|| {
         let file = file.display();
@@ -71,18 +71,18 @@ fn readable_secrets(file: &Path, properties: &[Property]) -> Option<String> {
 ///
 /// Kafka reads the file as Latin-1, so `café` in UTF-8 becomes `cafÃ©`. A node that is started with
 /// Kafka's configuration file must find Kafka's logs.
-fn use_directories_of_kafka(properties: &mut [Property]) -> Vec<String> {
+fn use_kafka_directories(properties: &mut [Property]) -> Vec<String> {
     let mut warnings = Vec::new();
     let named = properties.iter_mut().filter(|one| DIRECTORY_KEYS.contains(&one.key.as_str()));
     for property in named.filter(|one| !one.value.is_ascii()) {
         let key = &property.key;
-        let directories = property.value.split(',').map(str::trim).map(|given| {
-            let latin1: String = given.bytes().map(char::from).collect();
-            if Path::new(given).exists() || !Path::new(&latin1).exists() {
-                return given.to_owned();
+        let directories = property.value.split(',').map(str::trim).map(|configured| {
+            let latin1: String = configured.bytes().map(char::from).collect();
+            if Path::new(configured).exists() || !Path::new(&latin1).exists() {
+                return configured.to_owned();
             }
             warnings.push(format!(
-                "{key}: {given} does not exist; using {latin1:?}, which is how Kafka reads the \
+                "{key}: {configured} does not exist; using {latin1:?}, which is how Kafka reads the \
                  name in this file"
             ));
             latin1
@@ -98,9 +98,9 @@ mod tests {
 
     #[test]
     fn variables_are_looked_up_by_their_providers() {
-        let folder = tempfile::tempdir().expect("a folder");
-        let file = folder.path().join("server.properties");
-        let secrets = folder.path().join("secrets").display().to_string();
+        let directory = tempfile::tempdir().expect("a folder");
+        let file = directory.path().join("server.properties");
+        let secrets = directory.path().join("secrets").display().to_string();
         std::fs::write(&secrets, "keystore=s3cret\n").expect("written");
         let text = format!(
             "config.providers=file\n\
@@ -116,9 +116,9 @@ mod tests {
     }
 
     #[test]
-    fn files_with_secrets_that_all_can_read_are_warned_of() {
-        let folder = tempfile::tempdir().expect("a folder");
-        let file = folder.path().join("server.properties");
+    fn world_readable_secrets_cause_a_warning() {
+        let directory = tempfile::tempdir().expect("a folder");
+        let file = directory.path().join("server.properties");
         for (line, mode, count) in [
             ("ssl.keystore.password=x", 0o644, 1),
             ("listener.name.a.plain.sasl.jaas.config=x required user_a=\"b\";", 0o644, 1),
@@ -138,9 +138,9 @@ mod tests {
 
     #[test]
     fn directories_that_kafka_created_from_a_utf8_file_are_used() {
-        let folder = tempfile::tempdir().expect("a folder");
-        let data = |name: &str| folder.path().join(name).display().to_string();
-        let file = folder.path().join("server.properties");
+        let directory = tempfile::tempdir().expect("a folder");
+        let data = |name: &str| directory.path().join(name).display().to_string();
+        let file = directory.path().join("server.properties");
         std::fs::write(&file, format!("log.dirs={},{}\n", data("größe"), data("ä")))
             .expect("written");
         let directories = || {

@@ -4,7 +4,7 @@
 use std::process::ExitCode;
 
 use anyhow::{Context as _, Result};
-use ottla_tool_options::options::{Stop, end};
+use ottla_tool_options::options::{EarlyExit, finish};
 
 use crate::connect_worker::read_properties;
 
@@ -18,18 +18,18 @@ Usage: ottla connect-internal-topics create --worker-config WORKER.properties
 /// Runs the subcommand.
 pub(crate) fn run(arguments: &[String]) -> ExitCode {
     let words: Vec<&str> = arguments.iter().map(String::as_str).collect();
-    let refused = |mistake: &str| Stop::with_usage(USAGE, mistake);
-    end(Err(match words.as_slice() {
-        [] => refused("No subcommand specified"),
+    let usage_error = |message: &str| EarlyExit::with_usage(USAGE, message);
+    finish(Err(match words.as_slice() {
+        [] => usage_error("No subcommand specified"),
         words if words.iter().any(|word| matches!(*word, "-h" | "--help")) => {
-            Stop::printed(format!("{USAGE}\n"))
+            EarlyExit::with_output(format!("{USAGE}\n"))
         }
         ["create", "--worker-config", file] => match create(file) {
-            Ok(text) => Stop::printed(text),
-            Err(error) => Stop::refused(format_args!("{error:#}")),
+            Ok(text) => EarlyExit::with_output(text),
+            Err(error) => EarlyExit::error(format_args!("{error:#}")),
         },
-        ["create", ..] => refused("--worker-config must be specified and non-blank"),
-        [other, ..] => refused(&format!("Unrecognized subcommand: '{other}'")),
+        ["create", ..] => usage_error("--worker-config must be specified and non-blank"),
+        [other, ..] => usage_error(&format!("Unrecognized subcommand: '{other}'")),
     }))
 }
 

@@ -9,13 +9,13 @@ use ottla_connect::api::config::Properties;
 use ottla_connect::{ConnectorFile, LogLevels, Mode, Plugins, Worker};
 use ottla_connectors::mirror::{MirrorCheckpoint, MirrorHeartbeat, MirrorSource};
 use ottla_connectors::{
-    Datagen, FileStreamSink, FileStreamSource, JdbcSource, PostgresSink, PostgresSource,
+    Datagen, FileStreamSink, FileStreamSource, JdbcSource, JdbcSink, PostgresSource,
 };
 use ottla_node::LogLevels as _;
 use ottla_object_store::Environment;
 use ottla_tool_options::java_options;
 use ottla_tool_options::mode;
-use ottla_tool_options::options::{Stop, end};
+use ottla_tool_options::options::{EarlyExit, finish};
 
 use crate::start::log_levels::{self, Levels};
 use crate::start::output::Output;
@@ -40,41 +40,41 @@ Usage: ottla connect-distributed WORKER.properties
 Create connectors through the REST API, at http://127.0.0.1:8083 unless `listeners` is set.";
 
 /// The exit code when a connector is rejected, as in Apache Kafka.
-const CONNECTOR_REFUSED: u8 = 3;
+const EXIT_CONNECTOR_REJECTED: u8 = 3;
 
 /// Runs a distributed worker until it is stopped.
 pub(crate) fn run_distributed(arguments: &[String]) -> ExitCode {
-    if let Some(stop) = early_end(arguments, DISTRIBUTED_USAGE, &[]) {
-        return end(Err(stop));
+    if let Some(stop) = early_exit(arguments, DISTRIBUTED_USAGE, &[]) {
+        return finish(Err(stop));
     }
     let [worker] = arguments else {
-        let mistake = "expected exactly one argument, WORKER.properties";
-        return end(Err(Stop::with_usage(DISTRIBUTED_USAGE, mistake)));
+        let message = "expected exactly one argument, WORKER.properties";
+        return finish(Err(EarlyExit::with_usage(DISTRIBUTED_USAGE, message)));
     };
     serve(|levels| run_worker(Mode::Distributed, worker, &[], levels))
 }
 
 /// Runs a standalone worker until it is stopped.
 pub(crate) fn run_standalone(arguments: &[String]) -> ExitCode {
-    if let Some(stop) = early_end(arguments, STANDALONE_USAGE, &[]) {
-        return end(Err(stop));
+    if let Some(stop) = early_exit(arguments, STANDALONE_USAGE, &[]) {
+        return finish(Err(stop));
     }
     let Some((worker, connectors)) = arguments.split_first() else {
-        return end(Err(Stop::with_usage(STANDALONE_USAGE, "no WORKER.properties given")));
+        return finish(Err(EarlyExit::with_usage(STANDALONE_USAGE, "no WORKER.properties given")));
     };
     serve(|levels| run_worker(Mode::Standalone, worker, connectors, levels))
 }
 
 /// Returns the help if it was requested, or an error for an option that is not in `options`. The
 /// Apache tools treat an unknown option as a file name.
-pub(crate) fn early_end(arguments: &[String], usage: &str, options: &[&str]) -> Option<Stop> {
+pub(crate) fn early_exit(arguments: &[String], usage: &str, options: &[&str]) -> Option<EarlyExit> {
     if arguments.iter().any(|word| matches!(word.as_str(), "-h" | "--help")) {
-        return Some(Stop::printed(format!("{usage}\n")));
+        return Some(EarlyExit::with_output(format!("{usage}\n")));
     }
-    let mut given = arguments.iter().filter(|word| word.starts_with('-'));
-    let unknown = given.find(|word| !options.contains(&word.as_str()))?;
-    let is_refused = mode::Mode::current() == mode::Mode::Ottla;
-    is_refused.then(|| Stop::misused(format_args!("unknown option {unknown}")))
+    let mut flags = arguments.iter().filter(|word| word.starts_with('-'));
+    let unknown = flags.find(|word| !options.contains(&word.as_str()))?;
+    let is_rejected = mode::Mode::current() == mode::Mode::Ottla;
+    is_rejected.then(|| EarlyExit::usage_error(format_args!("unknown option {unknown}")))
 }
 
 /// Exposes the process's log levels to the worker's REST API.
@@ -100,9 +100,9 @@ pub(crate) fn serve<F: Future<Output = Result<u8>>>(
 ) -> ExitCode {
     let output = match Output::start() {
         Ok(output) => output,
-        Err(error) => return end(Err(Stop::refused(format_args!("error: cannot print: {error}")))),
+        Err(error) => return finish(Err(EarlyExit::error(format_args!("error: cannot print: {error}")))),
     };
-    let levels = WorkerLevels(log_levels::begin(&output));
+    let levels = WorkerLevels(log_levels::init(&output));
     ottla_world::real::raise_open_files_limit();
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build();
     let outcome = runtime.context("cannot start").and_then(|runtime| {
@@ -122,7 +122,7 @@ fn read(path: &str) -> Result<String> {
     let bytes = std::fs::read(path).with_context(|| format!("cannot read {path}"))?;
     match ottla_text_files::decode(&bytes) {
         Ok(text) => Ok(text),
-        Err(mistake) => bail!("{path}: {mistake}"),
+        Err(message) => bail!("{path}: {message}"),
     }
 }
 
@@ -130,7 +130,7 @@ fn read(path: &str) -> Result<String> {
 pub(crate) fn read_properties(file: &str) -> Result<Properties> {
     let text = read(file)?;
     let entries = ottla_text_files::properties::parse(&text)
-        .map_err(|mistake| anyhow::anyhow!("{file}: {mistake}"))?;
+        .map_err(|message| anyhow::anyhow!("{file}: {message}"))?;
     Ok(entries.into_iter().map(|entry| (entry.key, entry.value)).collect())
 }
 
@@ -166,7 +166,7 @@ pub(crate) fn plugins() -> Plugins {
         .with_source(MirrorHeartbeat)
         .with_source(PostgresSource)
         .with_source(JdbcSource)
-        .with_sink(PostgresSink)
+        .with_sink(JdbcSink)
         .with_converters(&ottla_registry_converters::CONVERTERS)
 }
 
@@ -195,10 +195,10 @@ async fn run_worker(
         if let Err(error) = created {
             tracing::error!("the connector in {path} was rejected: {error:#}");
             worker.stop().await;
-            return Ok(CONNECTOR_REFUSED);
+            return Ok(EXIT_CONNECTOR_REJECTED);
         }
     }
-    let signal = signals.stop().await;
+    let signal = signals.wait_for_stop().await;
     tracing::info!(signal, "stopping");
     worker.stop().await;
     Ok(0)

@@ -12,11 +12,11 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command as Process, ExitCode, Stdio};
 use std::time::{Duration, Instant};
 
-use ottla_tool_options::options::{Argument, Command, Stop, end};
+use ottla_tool_options::options::{Argument, Command, EarlyExit, finish};
 use ottla_tool_options::output;
 use rustix::process::{Pid, Signal, kill_process};
 
-use crate::start::daemon::{SERVES, output_since};
+use crate::start::daemon::{READY_MARKER, output_since};
 use crate::start::signals::Signals;
 use crate::start::{console, registry, sql};
 use crate::storage::random_id;
@@ -70,33 +70,33 @@ fn command() -> Command {
 
 /// Runs the subcommand.
 pub(crate) fn run(arguments: &[String]) -> ExitCode {
-    end(execute(arguments))
+    finish(execute(arguments))
 }
 
-fn execute(arguments: &[String]) -> Result<(), Stop> {
+fn execute(arguments: &[String]) -> Result<(), EarlyExit> {
     let parsed = command().parse(arguments)?;
     let count = parsed.number::<u16>("nodes").unwrap_or(3);
     if !(1..=NODES_MAX).contains(&count) {
-        return Err(Stop::refused(format!(
+        return Err(EarlyExit::error(format!(
             "error: --nodes is {count}\n  hint: run 1 to {NODES_MAX} nodes"
         )));
     }
-    let directory = PathBuf::from(parsed.text("directory").unwrap_or("ottla-dev"));
+    let directory = PathBuf::from(parsed.value("directory").unwrap_or("ottla-dev"));
     let failed = |error: io::Error| {
         let directory = directory.display();
-        Stop::refused(format!(
+        EarlyExit::error(format!(
             "error: cannot use {directory}\n  {error}\n  hint: choose another directory with \
              --directory"
         ))
     };
     clear_unfinished(&directory).map_err(failed)?;
-    let mut nodes = Node::found(&directory).map_err(failed)?;
-    refuse_running(&directory, &nodes)?;
+    let mut nodes = Node::discover(&directory).map_err(failed)?;
+    require_stopped(&directory, &nodes)?;
     if nodes.is_empty() {
-        let host = parsed.text("host").unwrap_or("localhost");
+        let host = parsed.value("host").unwrap_or("localhost");
         nodes = create(&directory, host, count)?;
     } else if parsed.has("nodes") && nodes.len() != usize::from(count) {
-        return Err(Stop::refused(format!(
+        return Err(EarlyExit::error(format!(
             "error: the cluster in {} has {} nodes\n  hint: use --directory to create another \
              cluster",
             directory.display(),
@@ -108,7 +108,7 @@ fn execute(arguments: &[String]) -> Result<(), Stop> {
 }
 
 /// Fails if any node of the cluster is already running.
-fn refuse_running(directory: &Path, nodes: &[Node]) -> Result<(), Stop> {
+fn require_stopped(directory: &Path, nodes: &[Node]) -> Result<(), EarlyExit> {
     let mut processes = Vec::new();
     for node in nodes {
         let ids = crate::stop::processes_of(&node.configuration())?;
@@ -117,7 +117,7 @@ fn refuse_running(directory: &Path, nodes: &[Node]) -> Result<(), Stop> {
     if processes.is_empty() {
         return Ok(());
     }
-    Err(Stop::refused(format!(
+    Err(EarlyExit::error(format!(
         "error: the cluster in {} is already running\n  hint: Ctrl-C in its terminal or `kill \
          {}` stops it; use --directory to create another cluster",
         directory.display(),
@@ -129,27 +129,27 @@ fn refuse_running(directory: &Path, nodes: &[Node]) -> Result<(), Stop> {
 struct Node {
     id: u16,
     /// The directory with the node's configuration, data and log output.
-    folder: PathBuf,
+    directory: PathBuf,
 }
 
 impl Node {
     /// Returns the existing nodes in `directory`, sorted by ID.
-    fn found(directory: &Path) -> io::Result<Vec<Self>> {
+    fn discover(directory: &Path) -> io::Result<Vec<Self>> {
         let nodes = (1..=NODES_MAX).map(|id| Self::new(directory, id));
-        let is_there = |node: &Self| node.configuration().exists();
-        Ok(nodes.take_while(is_there).collect())
+        let exists = |node: &Self| node.configuration().exists();
+        Ok(nodes.take_while(exists).collect())
     }
 
     fn new(directory: &Path, id: u16) -> Self {
-        Self { id, folder: directory.join(format!("node-{id}")) }
+        Self { id, directory: directory.join(format!("node-{id}")) }
     }
 
     fn configuration(&self) -> PathBuf {
-        self.folder.join("server.properties")
+        self.directory.join("server.properties")
     }
 
     fn output(&self) -> PathBuf {
-        self.folder.join("server.log")
+        self.directory.join("server.log")
     }
 
     /// Reads a setting from the node's configuration.
@@ -190,7 +190,7 @@ fn clear_unfinished(directory: &Path) -> io::Result<()> {
     let mut ids = String::new();
     marker.read_to_string(&mut ids)?;
     for id in ids.lines().filter_map(|id| id.parse().ok()) {
-        match fs::remove_dir_all(Node::new(directory, id).folder) {
+        match fs::remove_dir_all(Node::new(directory, id).directory) {
             Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
             _ => {}
         }
@@ -199,21 +199,21 @@ fn clear_unfinished(directory: &Path) -> io::Result<()> {
 }
 
 /// Creates a cluster, and rolls back if that fails.
-fn create(directory: &Path, host: &str, count: u16) -> Result<Vec<Node>, Stop> {
+fn create(directory: &Path, host: &str, count: u16) -> Result<Vec<Node>, EarlyExit> {
     let failed = |error: io::Error| {
-        Stop::refused(format!("error: cannot create {}\n  {error}", directory.display()))
+        EarlyExit::error(format!("error: cannot create {}\n  {error}", directory.display()))
     };
     let marked = || -> io::Result<File> {
         fs::create_dir_all(directory)?;
         let mut marker = File::create(directory.join(UNFINISHED))?;
         marker.lock()?;
-        let new = (1..=count).filter(|id| !Node::new(directory, *id).folder.exists());
+        let new = (1..=count).filter(|id| !Node::new(directory, *id).directory.exists());
         let ids: Vec<String> = new.map(|id| id.to_string()).collect();
         marker.write_all(ids.join("\n").as_bytes())?;
         Ok(marker)
     };
     let marker = marked().map_err(failed)?;
-    let created = form(directory, host, count);
+    let created = format_nodes(directory, host, count);
     match &created {
         Ok(_) => fs::remove_file(directory.join(UNFINISHED)).map_err(failed)?,
         Err(_) => {
@@ -225,12 +225,12 @@ fn create(directory: &Path, host: &str, count: u16) -> Result<Vec<Node>, Stop> {
 }
 
 /// Chooses the ports of a new cluster, and formats its nodes.
-fn form(directory: &Path, host: &str, count: u16) -> Result<Vec<Node>, Stop> {
+fn format_nodes(directory: &Path, host: &str, count: u16) -> Result<Vec<Node>, EarlyExit> {
     let failed = |error: io::Error| {
-        Stop::refused(format!("error: cannot create {}\n  {error}", directory.display()))
+        EarlyExit::error(format!("error: cannot create {}\n  {error}", directory.display()))
     };
     let port = first_free_port(host, FIRST_PORT, 2 * count).ok_or_else(|| {
-        Stop::refused(format!(
+        EarlyExit::error(format!(
             "error: {host} has no free ports\n  hint: stop other servers on this machine"
         ))
     })?;
@@ -243,8 +243,8 @@ fn form(directory: &Path, host: &str, count: u16) -> Result<Vec<Node>, Stop> {
     for node in &nodes {
         let id = node.id;
         let replicas = count.min(3);
-        let data = std::path::absolute(node.folder.join("data")).map_err(failed)?;
-        fs::create_dir_all(&node.folder).map_err(failed)?;
+        let data = std::path::absolute(node.directory.join("data")).map_err(failed)?;
+        fs::create_dir_all(&node.directory).map_err(failed)?;
         let text = format!(
             "process.roles=broker,controller\nnode.id={id}\nbroker.rack=rack-{id}\n\
              listeners=PLAINTEXT://{host}:{},CONTROLLER://{}\n\
@@ -259,7 +259,7 @@ fn form(directory: &Path, host: &str, count: u16) -> Result<Vec<Node>, Stop> {
             replicas.min(2),
             services(host, id),
         );
-        let part = node.folder.join("server.properties.part");
+        let part = node.directory.join("server.properties.part");
         fs::write(&part, text).map_err(failed)?;
         // Rename the file into place last, because its presence marks the node as existing.
         fs::rename(&part, node.configuration()).map_err(failed)?;
@@ -276,7 +276,7 @@ fn form(directory: &Path, host: &str, count: u16) -> Result<Vec<Node>, Stop> {
         if !formatted.map_err(failed)?.success() {
             let output = node.output();
             let _ = fs::remove_file(node.configuration());
-            return Err(Stop::refused(format!(
+            return Err(EarlyExit::error(format!(
                 "error: cannot format node {id}\n  {}",
                 last_line(&output)
             )));
@@ -303,81 +303,81 @@ fn first_free_port(host: &str, first: u16, count: u16) -> Option<u16> {
 }
 
 /// Runs the nodes until a shutdown signal arrives.
-async fn serve(nodes: Vec<Node>) -> Result<(), Stop> {
-    let failed = |error: io::Error| Stop::refused(format!("error: cannot start\n  {error}"));
+async fn serve(nodes: Vec<Node>) -> Result<(), EarlyExit> {
+    let failed = |error: io::Error| EarlyExit::error(format!("error: cannot start\n  {error}"));
     let mut signals = Signals::listen().map_err(failed)?;
     let mut running = Vec::new();
     for node in nodes {
-        let known = fs::metadata(node.output()).map_or(0, |output| output.len());
+        let log_start = fs::metadata(node.output()).map_or(0, |output| output.len());
         let process = node.process(&["start"]).and_then(|mut process| process.spawn());
-        running.push(Running { node, process: process.map_err(failed)?, known });
+        running.push(NodeProcess { node, process: process.map_err(failed)?, log_start });
     }
     let outcome = tokio::select! {
-        started = started(&mut running) => started,
-        _ = signals.stop() => Err(Stop::printed("")),
+        started = wait_until_ready(&mut running) => started,
+        _ = signals.wait_for_stop() => Err(EarlyExit::with_output("")),
     };
     let outcome = match outcome {
         Ok(()) => {
-            greet(&running)?;
+            print_summary(&running)?;
             tokio::select! {
                 failed = watch(&mut running) => failed,
-                _ = signals.stop() => Ok(()),
+                _ = signals.wait_for_stop() => Ok(()),
             }
         }
-        refused => refused,
+        failure => failure,
     };
     stop(&mut running).await;
     outcome
 }
 
 /// A node's process.
-struct Running {
+struct NodeProcess {
     node: Node,
     process: Child,
     /// The size of the node's log file before this run.
-    known: u64,
+    log_start: u64,
 }
 
-impl Running {
+impl NodeProcess {
     /// Returns the node's output from this run.
-    fn said(&self) -> String {
-        output_since(&self.node.output(), self.known)
+    fn output(&self) -> String {
+        output_since(&self.node.output(), self.log_start)
     }
 
-    fn serves(&self) -> bool {
-        self.said().contains(SERVES)
+    fn is_ready(&self) -> bool {
+        self.output().contains(READY_MARKER)
     }
 
     /// Extracts the embedded services and their addresses from the startup message.
     fn services(&self) -> Option<String> {
-        let said = self.said();
-        let listening = said.lines().find_map(|line| line.trim().strip_prefix("listening on "))?;
+        let output = self.output();
+        let listening = output.lines().find_map(|line| line.trim().strip_prefix("listening on "))?;
         let starts = [", schemas on ", ", SQL on ", ", console on "].into_iter();
         let start = starts.filter_map(|start| listening.find(start)).min()?;
         Some(listening[start + 2..].to_owned())
     }
 
-    fn has_ended(&mut self) -> bool {
+    fn has_exited(&mut self) -> bool {
         self.process.try_wait().is_ok_and(|status| status.is_some())
     }
 }
 
 /// Waits until every node is ready.
-async fn started(running: &mut [Running]) -> Result<(), Stop> {
-    let begun = Instant::now();
-    while !running.iter().all(Running::serves) {
-        if let Some(ended) = running.iter_mut().find_map(|one| one.has_ended().then_some(&one.node))
+async fn wait_until_ready(running: &mut [NodeProcess]) -> Result<(), EarlyExit> {
+    let started_at = Instant::now();
+    while !running.iter().all(NodeProcess::is_ready) {
+        if let Some(ended) = running.iter_mut().find_map(|one| one.has_exited().then_some(&one.node))
         {
             let id = ended.id;
             let output = ended.output();
-            return Err(Stop::refused(format!(
+            return Err(EarlyExit::error(format!(
                 "error: node {id} exited\n  {}\n  hint: see {} for its full output",
                 last_line(&output),
                 output.display()
             )));
         }
-        if begun.elapsed() > WAIT_TIMEOUT {
-            return Err(Stop::refused(
+        if started_at.elapsed() > WAIT_TIMEOUT {
+            return Err(EarlyExit::error(
                 "error: the nodes did not find each other\n  hint: look at their server.log",
             ));
         }
@@ -387,18 +387,18 @@ async fn started(running: &mut [Running]) -> Result<(), Stop> {
 }
 
 /// Prints a line for each node, and a first command to try.
-fn greet(running: &[Running]) -> Result<(), Stop> {
-    for Running { node, process, .. } in running {
+fn print_summary(running: &[NodeProcess]) -> Result<(), EarlyExit> {
+    for NodeProcess { node, process, .. } in running {
         output::line(format_args!(
             "node {}   {}   {}   process {}   {}",
             node.id,
             node.address(),
             node.setting("broker.rack"),
             process.id(),
-            node.folder.display()
+            node.directory.display()
         ))?;
     }
-    if let Some(services) = running.iter().find_map(Running::services) {
+    if let Some(services) = running.iter().find_map(NodeProcess::services) {
         output::line(format_args!("also     {services}"))?;
     }
     let first = running.first().map(|first| first.node.address()).unwrap_or_default();
@@ -409,12 +409,12 @@ fn greet(running: &[Running]) -> Result<(), Stop> {
 }
 
 /// Reports nodes that exit while the others keep running.
-async fn watch(running: &mut [Running]) -> Result<(), Stop> {
-    let mut has_ended = vec![false; running.len()];
+async fn watch(running: &mut [NodeProcess]) -> Result<(), EarlyExit> {
+    let mut has_exited = vec![false; running.len()];
     loop {
-        for (one, known) in running.iter_mut().zip(&mut has_ended) {
-            if !*known && one.has_ended() {
-                *known = true;
+        for (one, log_start) in running.iter_mut().zip(&mut has_exited) {
+            if !*log_start && one.has_exited() {
+                *log_start = true;
                 output::line(format_args!(
                     "node {} has ended; start it again: ottla start {}",
                     one.node.id,
@@ -427,9 +427,9 @@ async fn watch(running: &mut [Running]) -> Result<(), Stop> {
 }
 
 /// Shuts all nodes down cleanly in parallel, and kills them after a timeout.
-async fn stop(running: &mut [Running]) {
-    let signal_all = |running: &mut [Running], signal: Signal| {
-        for one in running.iter_mut().filter_map(|one| (!one.has_ended()).then_some(&one.process)) {
+async fn stop(running: &mut [NodeProcess]) {
+    let signal_all = |running: &mut [NodeProcess], signal: Signal| {
+        for one in running.iter_mut().filter_map(|one| (!one.has_exited()).then_some(&one.process)) {
             if let Some(process) = i32::try_from(one.id()).ok().and_then(Pid::from_raw) {
                 // The process may have just exited.
                 let _ = kill_process(process, signal);
@@ -437,9 +437,9 @@ async fn stop(running: &mut [Running]) {
         }
     };
     signal_all(running, Signal::TERM);
-    let begun = Instant::now();
-    while !running.iter_mut().all(Running::has_ended) {
-        if begun.elapsed() > WAIT_TIMEOUT {
+    let started_at = Instant::now();
+    while !running.iter_mut().all(NodeProcess::has_exited) {
+        if started_at.elapsed() > WAIT_TIMEOUT {
             return signal_all(running, Signal::KILL);
         }
         tokio::time::sleep(CHECK_INTERVAL).await;
@@ -458,35 +458,35 @@ mod tests {
 
     #[test]
     fn cluster_is_created_once_and_found_again() {
-        let folder = tempfile::tempdir().expect("a folder");
-        let node = Node::new(folder.path(), 1);
-        fs::create_dir_all(&node.folder).expect("a writable folder");
-        assert!(Node::found(folder.path()).expect("readable").is_empty());
+        let directory = tempfile::tempdir().expect("a folder");
+        let node = Node::new(directory.path(), 1);
+        fs::create_dir_all(&node.directory).expect("a writable folder");
+        assert!(Node::discover(directory.path()).expect("readable").is_empty());
         fs::write(node.configuration(), "broker.rack=rack-1\nlisteners=PLAINTEXT://h:7,C://h:8\n")
             .expect("a writable folder");
-        let found = Node::found(folder.path()).expect("readable");
+        let found = Node::discover(directory.path()).expect("readable");
         assert_eq!((found.len(), found[0].address().as_str()), (1, "h:7"));
         assert_eq!(found[0].setting("broker.rack"), "rack-1");
     }
 
     #[test]
     fn nodes_of_an_interrupted_creation_are_removed() {
-        let folder = tempfile::tempdir().expect("a folder");
+        let directory = tempfile::tempdir().expect("a folder");
         for id in [1, 2, 3] {
-            let node = Node::new(folder.path(), id);
-            fs::create_dir_all(&node.folder).expect("a writable folder");
+            let node = Node::new(directory.path(), id);
+            fs::create_dir_all(&node.directory).expect("a writable folder");
             fs::write(node.configuration(), "").expect("a writable folder");
         }
-        clear_unfinished(folder.path()).expect("nothing is unfinished");
-        let path = folder.path().join(UNFINISHED);
+        clear_unfinished(directory.path()).expect("nothing is unfinished");
+        let path = directory.path().join(UNFINISHED);
         fs::write(&path, "1\n2\n4").expect("a writable folder");
         let creating = File::open(&path).expect("written");
         creating.lock().expect("a lock");
-        clear_unfinished(folder.path()).expect_err("somebody creates it now");
+        clear_unfinished(directory.path()).expect_err("somebody creates it now");
         drop(creating);
-        clear_unfinished(folder.path()).expect("removed");
-        let is_there = |id| Node::new(folder.path(), id).folder.exists();
-        assert!(!is_there(1) && !is_there(2) && is_there(3) && !path.exists());
+        clear_unfinished(directory.path()).expect("removed");
+        let exists = |id| Node::new(directory.path(), id).directory.exists();
+        assert!(!exists(1) && !exists(2) && exists(3) && !path.exists());
     }
 
     // Only Linux has loopback addresses other than 127.0.0.1 by default.

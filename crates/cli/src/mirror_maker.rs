@@ -12,10 +12,10 @@ use ottla_connect::api::json::Json;
 use ottla_connect::worker_keys::{COMMON_KEYS, DISTRIBUTED_KEYS};
 use ottla_connect::{ConnectorFile, InternalServer, LogLevels, Namespace, Worker};
 use ottla_connectors::mirror::flows::{FileKeys, Flow, plan};
-use ottla_tool_options::options::{Stop, end};
+use ottla_tool_options::options::{EarlyExit, finish};
 use tokio::sync::watch;
 
-use crate::connect_worker::{WorkerLevels, early_end, plugins, read_properties, serve};
+use crate::connect_worker::{WorkerLevels, early_exit, plugins, read_properties, serve};
 use crate::start::signals::Signals;
 
 const USAGE: &str = "Replicates topics, their configurations and consumer group offsets between clusters.
@@ -27,19 +27,19 @@ Usage: ottla connect-mirror-maker MM2.properties [--clusters CLUSTER...]
   --clusters CLUSTER... Replicate only to these clusters. List the clusters that are close to this process.";
 
 /// Exit codes of Apache's MirrorMaker.
-const INVALID: u8 = 2;
-const NOT_STARTED: u8 = 3;
+const EXIT_INVALID: u8 = 2;
+const EXIT_NOT_STARTED: u8 = 3;
 
 const CLUSTERS: &str = "--clusters";
 
 /// Runs MirrorMaker until it is stopped.
 pub(crate) fn run(arguments: &[String]) -> ExitCode {
-    if let Some(stop) = early_end(arguments, USAGE, &[CLUSTERS]) {
-        return end(Err(stop));
+    if let Some(stop) = early_exit(arguments, USAGE, &[CLUSTERS]) {
+        return finish(Err(stop));
     }
     match read_arguments(arguments) {
         Ok((file, targets)) => serve(|levels| replicate(file, targets, levels)),
-        Err(mistake) => end(Err(Stop::with_usage(USAGE, mistake))),
+        Err(message) => finish(Err(EarlyExit::with_usage(USAGE, message))),
     }
 }
 
@@ -84,7 +84,7 @@ async fn replicate(file: &str, targets: &[String], levels: WorkerLevels) -> Resu
         Ok(plan) => plan,
         Err(error) => {
             tracing::error!("{error:#}");
-            return Ok(INVALID);
+            return Ok(EXIT_INVALID);
         }
     };
     for warning in &plan.warnings {
@@ -94,7 +94,7 @@ async fn replicate(file: &str, targets: &[String], levels: WorkerLevels) -> Resu
         Ok(server) => server,
         Err(error) => {
             tracing::error!("the internal REST server failed to start: {error}");
-            return Ok(NOT_STARTED);
+            return Ok(EXIT_NOT_STARTED);
         }
     };
     let levels = Arc::new(levels);
@@ -126,14 +126,14 @@ async fn replicate(file: &str, targets: &[String], levels: WorkerLevels) -> Resu
     }
     if is_started && !*stopping.borrow() {
         tracing::info!(flows = workers.len(), "MirrorMaker started");
-        let signal = signals.stop().await;
+        let signal = signals.wait_for_stop().await;
         tracing::info!(signal, "stopping");
     }
     server.stop().await;
     for worker in workers {
         worker.stop().await;
     }
-    Ok(if is_started { 0 } else { NOT_STARTED })
+    Ok(if is_started { 0 } else { EXIT_NOT_STARTED })
 }
 
 /// Starts the worker for one flow and creates its connectors. Returns early once `stopping` is set,
@@ -145,13 +145,13 @@ async fn start(
     mut stopping: watch::Receiver<bool>,
 ) -> Result<Option<Worker>> {
     // Anyone who supplies the MirrorMaker configuration also has access to the credential files.
-    let plugins = plugins().with_trusted_logins();
+    let plugins = plugins().with_trusted_credential_sources();
     let starting = Worker::start_in(namespace, &flow.worker, plugins, Box::new(levels));
-    let Some(worker) = unless(&mut stopping, starting).await.transpose()? else { return Ok(None) };
+    let Some(worker) = unless_stopping(&mut stopping, starting).await.transpose()? else { return Ok(None) };
     for connector in flow.connectors {
         let name = connector.get("name").cloned().unwrap_or_default();
         // As in Kafka, a rejected connector does not stop the others.
-        match unless(&mut stopping, worker.create(connector_file(connector)?)).await {
+        match unless_stopping(&mut stopping, worker.create(connector_file(connector)?)).await {
             Some(Ok(())) => {}
             Some(Err(error)) => {
                 tracing::error!("{name} of {}->{} was rejected: {error}", flow.source, flow.target);
@@ -163,13 +163,13 @@ async fn start(
 }
 
 /// Runs a startup step, or returns `None` if shutdown begins first.
-async fn unless<T>(
+async fn unless_stopping<T>(
     stopping: &mut watch::Receiver<bool>,
-    part: impl Future<Output = T>,
+    step: impl Future<Output = T>,
 ) -> Option<T> {
     tokio::select! {
         _ = stopping.wait_for(|stopping| *stopping) => None,
-        done = part => Some(done),
+        done = step => Some(done),
     }
 }
 
@@ -183,7 +183,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn clusters_may_stand_on_either_side_of_the_file() {
+    fn clusters_may_come_before_or_after_the_file() {
         let read = |words: &[&str]| {
             let words: Vec<String> = words.iter().map(|word| (*word).to_owned()).collect();
             read_arguments(&words).map(|(file, clusters)| (file.to_owned(), clusters.to_vec()))
@@ -192,8 +192,8 @@ mod tests {
         assert_eq!(read(&["f"]), Ok(("f".to_owned(), vec![])));
         assert_eq!(read(&["f", "--clusters", "a", "b"]), Ok(("f".to_owned(), clusters.clone())));
         assert_eq!(read(&["--clusters", "a", "b", "f"]), Ok(("f".to_owned(), clusters)));
-        for mistake in [&[][..], &["--clusters"], &["f", "--clusters"], &["f", "g"]] {
-            assert!(read(mistake).is_err(), "{mistake:?}");
+        for message in [&[][..], &["--clusters"], &["f", "--clusters"], &["f", "g"]] {
+            assert!(read(message).is_err(), "{message:?}");
         }
     }
 }

@@ -3,7 +3,7 @@
 
 use std::process::ExitCode;
 
-use ottla_tool_options::options::{Stop, end};
+use ottla_tool_options::options::{EarlyExit, finish};
 
 use crate::verbs;
 
@@ -49,26 +49,26 @@ const CLASSES: [(&str, &str); 34] = [
 /// Runs the subcommand that corresponds to a class.
 pub(crate) fn run(arguments: &[String]) -> ExitCode {
     let Some((class, rest)) = arguments.split_first() else {
-        return end(Err(Stop::refused("usage: ottla run-class CLASS [OPTION]...")));
+        return finish(Err(EarlyExit::error("usage: ottla run-class CLASS [OPTION]...")));
     };
     if matches!(class.as_str(), "-h" | "--help") {
         let classes: String =
-            CLASSES.iter().map(|(class, verb)| format!("  {class:<39}{verb}\n")).collect();
+            CLASSES.iter().map(|(class, subcommand)| format!("  {class:<39}{subcommand}\n")).collect();
         let usage = "usage: ottla run-class CLASS [OPTION]...\n\n\
              Classes (the package is optional) and their subcommands:\n";
-        return end(Err(Stop::printed(format!("{usage}{classes}"))));
+        return finish(Err(EarlyExit::with_output(format!("{usage}{classes}"))));
     }
-    match verb(class).and_then(verbs::find) {
-        Some(verb) => (verb.run)(rest),
-        None => end(Err(Stop::refused(format_args!(
+    match subcommand_for(class).and_then(verbs::find) {
+        Some(subcommand) => (subcommand.run)(rest),
+        None => finish(Err(EarlyExit::error(format_args!(
             "error: no tool for the class {class}\n  hint: `ottla --help` lists the subcommands"
         )))),
     }
 }
 
-fn verb(class: &str) -> Option<&'static str> {
+fn subcommand_for(class: &str) -> Option<&'static str> {
     let name = class.rsplit('.').next().unwrap_or_default();
-    CLASSES.iter().find(|(known, _)| *known == name).map(|(_, verb)| *verb)
+    CLASSES.iter().find(|(known, _)| *known == name).map(|(_, subcommand)| *subcommand)
 }
 
 #[cfg(test)]
@@ -76,12 +76,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_class_has_a_verb_in_any_package() {
+    fn every_class_has_a_subcommand_in_any_package() {
         for (class, name) in CLASSES {
             assert!(verbs::find(name).is_some(), "{class}");
         }
-        assert_eq!(verb("kafka.tools.GetOffsetShell"), Some("get-offsets"));
-        assert_eq!(verb("org.apache.kafka.tools.GetOffsetShell"), Some("get-offsets"));
-        assert_eq!(verb("kafka.tools.Nonsense"), None);
+        assert_eq!(subcommand_for("kafka.tools.GetOffsetShell"), Some("get-offsets"));
+        assert_eq!(subcommand_for("org.apache.kafka.tools.GetOffsetShell"), Some("get-offsets"));
+        assert_eq!(subcommand_for("kafka.tools.Nonsense"), None);
     }
 }

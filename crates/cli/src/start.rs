@@ -26,11 +26,11 @@ use std::time::Duration;
 use anyhow::{Context as _, Result, bail};
 use ottla_metadata::config::{Notice, ServerConfig};
 use ottla_node::{Environment, Node};
-use ottla_tool_options::options::{Stop, end, most_similar};
+use ottla_tool_options::options::{EarlyExit, finish, most_similar};
 
 use self::output::Output;
-use self::own_client::reachable;
-use self::parts::{Parts, PartsRuntime};
+use self::own_client::local_address;
+use self::parts::{EmbeddedServices, ServicesRuntime};
 use self::signals::{BACKGROUND, Signals};
 use crate::configuration::{self, ConfigurationError};
 
@@ -58,10 +58,10 @@ const EMBEDDED: [(&str, &str); 3] = [
 /// The schema registry, SQL and console addresses of a node that is started without a file. A node
 /// with custom listeners is probably not the only one on the machine, so it runs these services
 /// only if they are configured.
-const EMBEDDED_PARTS: [(&str, &str); 3] = [
+const EMBEDDED_SERVICES: [(&str, &str); 3] = [
     (registry::LISTENER, "localhost:8081"),
     (sql::LISTENER, "localhost:8088"),
-    (console::LISTENER, console::USUAL_ADDRESS),
+    (console::LISTENER, console::DEFAULT_ADDRESS),
 ];
 
 /// How long a runtime's remaining tasks may take after the node has stopped.
@@ -80,23 +80,23 @@ pub(crate) struct Options {
 pub(crate) fn run(arguments: &[String]) -> ExitCode {
     let options = match options(arguments) {
         Ok(options) => options,
-        Err(error) => return end(Err(Stop::with_usage(USAGE, error))),
+        Err(error) => return finish(Err(EarlyExit::with_usage(USAGE, error))),
     };
     if options.help {
-        return end(Err(Stop::printed(format!("{USAGE}\n"))));
+        return finish(Err(EarlyExit::with_output(format!("{USAGE}\n"))));
     }
     if options.daemon {
-        return end(daemon::start(arguments));
+        return finish(daemon::start(arguments));
     }
     match Output::start() {
         Ok(output) => run_node(&options, &output),
-        Err(error) => end(Err(Stop::refused(format_args!("error: cannot print: {error}")))),
+        Err(error) => finish(Err(EarlyExit::error(format_args!("error: cannot print: {error}")))),
     }
 }
 
 /// Runs a node until it is stopped. All that it prints goes through `output`.
 fn run_node(options: &Options, output: &Output) -> ExitCode {
-    let environment = Environment::real(Arc::new(log_levels::begin(output)));
+    let environment = Environment::real(Arc::new(log_levels::init(output)));
     let outcome = serve(options, environment, output);
     if let Err(error) = &outcome {
         output.print_error(&format!("error: {error:#}\n"));
@@ -122,9 +122,9 @@ pub(crate) fn options(arguments: &[String]) -> Result<Options> {
             other => match other.strip_prefix("--override=") {
                 Some(pair) => pair,
                 None if other.starts_with('-') => {
-                    let meant = most_similar(other.trim_start_matches('-'), OPTIONS.into_iter());
-                    let meant = meant.map(|meant| format!(", did you mean {meant}?"));
-                    bail!("unknown option {other}{}", meant.unwrap_or_default())
+                    let suggestion = most_similar(other.trim_start_matches('-'), OPTIONS.into_iter());
+                    let suggestion = suggestion.map(|suggestion| format!(", did you mean {suggestion}?"));
+                    bail!("unknown option {other}{}", suggestion.unwrap_or_default())
                 }
                 None if options.file.is_some() => {
                     bail!("only one configuration file is allowed: {other}")
@@ -152,20 +152,20 @@ pub(crate) fn configuration(options: &Options) -> Result<(ServerConfig, Vec<Noti
                 "{error}\n  hint: specify a readable file, or omit it to start a broker with \
                  defaults on localhost:9092"
             ),
-            ConfigurationError::Invalid(mistakes) => anyhow::anyhow!(
+            ConfigurationError::Invalid(errors) => anyhow::anyhow!(
                 "invalid configuration\n  {}\n  hint: correct these values in the file or after \
                  --override; the names and defaults are Kafka's",
-                mistakes.join("\n  ")
+                errors.join("\n  ")
             ),
         })?;
     if options.file.is_none() {
-        if !config.is_given("listeners") {
-            for (key, value) in EMBEDDED_PARTS {
+        if !config.is_configured("listeners") {
+            for (key, value) in EMBEDDED_SERVICES {
                 config.set_default(key, value);
             }
         }
         for (key, value) in EMBEDDED {
-            if !(key == "log.dirs" && config.is_given("log.dir")) {
+            if !(key == "log.dirs" && config.is_configured("log.dir")) {
                 config.set_default(key, value);
             }
         }
@@ -174,10 +174,10 @@ pub(crate) fn configuration(options: &Options) -> Result<(ServerConfig, Vec<Noti
 }
 
 fn serve(options: &Options, environment: Environment, output: &Output) -> Result<()> {
-    let begun = std::time::Instant::now();
+    let started_at = std::time::Instant::now();
     panics::install_hook(output, &environment.jobs);
     let (config, notices) = configuration(options)?;
-    let parts_config = config.clone();
+    let services_config = config.clone();
     for notice in notices {
         match notice {
             Notice::Info(text) => tracing::info!("{text}"),
@@ -185,11 +185,11 @@ fn serve(options: &Options, environment: Environment, output: &Output) -> Result
         }
     }
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;
-    let parts_runtime = PartsRuntime::new(&config)?;
+    let services_runtime = ServicesRuntime::new(&config)?;
     let outcome = runtime.block_on(async {
         let mut signals = Signals::listen()?;
         let stopped = async {
-            let signal = signals.stop().await;
+            let signal = signals.wait_for_stop().await;
             tracing::info!(signal, "stopping before the start is complete");
         };
         let started = Node::start_until(config, environment, stopped).await;
@@ -197,21 +197,21 @@ fn serve(options: &Options, environment: Environment, output: &Output) -> Result
             tracing::info!("stopped");
             return Ok(());
         };
-        let mut parts = Parts::default();
+        let mut services = EmbeddedServices::default();
         let uses_defaults = options.file.is_none();
-        let beside = parts_runtime.enter(parts.start(&node, &parts_config, uses_defaults));
+        let embedded = services_runtime.enter(services.start(&node, &services_config, uses_defaults));
         let mut failure = None;
-        if signals.unless_stopped(beside).await.is_some() {
-            output.print(&greeting(&node, &parts, begun.elapsed()));
+        if signals.unless_stopped(embedded).await.is_some() {
+            output.print(&startup_message(&node, &services, started_at.elapsed()));
             tokio::select! {
-                signal = signals.stop() => tracing::info!(signal, "stopping"),
+                signal = signals.wait_for_stop() => tracing::info!(signal, "stopping"),
                 error = node.failed() => {
                     tracing::info!("stopping");
                     failure = Some(error);
                 }
             }
         }
-        parts_runtime.enter(parts.stop()).await;
+        services_runtime.enter(services.stop()).await;
         node.stop().await;
         tracing::info!("stopped");
         match failure {
@@ -219,21 +219,21 @@ fn serve(options: &Options, environment: Environment, output: &Output) -> Result
             Some(error) => bail!("the node had to stop\n  {error}\n  hint: {}", error.hint()),
         }
     });
-    parts_runtime.shut_down(TASKS_TIMEOUT);
+    services_runtime.shut_down(TASKS_TIMEOUT);
     runtime.shutdown_timeout(TASKS_TIMEOUT);
     outcome
 }
 
 /// Returns the startup message: addresses, data directories, the build profile and a first command
 /// to try.
-fn greeting(node: &Node, parts: &Parts, took: Duration) -> String {
+fn startup_message(node: &Node, services: &EmbeddedServices, elapsed: Duration) -> String {
     let directories: Vec<String> =
         node.directories.iter().map(|path| path.display().to_string()).collect();
     let http =
         node.http.as_ref().map(|at| format!(", metrics on {at}/metrics")).unwrap_or_default();
-    let parts = parts.addresses();
-    let address = reachable(node.listening.first().map_or("", String::as_str));
-    let login = if node.is_open { "" } else { " --command-config client.properties" };
+    let services = services.addresses();
+    let address = local_address(node.listening.first().map_or("", String::as_str));
+    let login = if node.is_plaintext { "" } else { " --command-config client.properties" };
     let first_command = if node.serves_clients {
         format!("try          {} topics --bootstrap-server {address}{login} --list\n  ", program())
     } else {
@@ -245,12 +245,12 @@ fn greeting(node: &Node, parts: &Parts, took: Duration) -> String {
     };
     format!(
         "Ottla {} started in {} ms: node {}, cluster {}\n  \
-         listening on {}{http}{parts}\n  \
+         listening on {}{http}{services}\n  \
          data in      {}\n  \
          build        {}\n  \
          {first_command}stop with    {stop}\n",
         env!("CARGO_PKG_VERSION"),
-        took.as_millis(),
+        elapsed.as_millis(),
         node.node_id,
         node.cluster_id,
         node.listening.join(", "),
@@ -265,8 +265,8 @@ pub(crate) fn program() -> String {
     let Ok(own) = std::env::current_exe().and_then(|path| path.canonicalize()) else {
         return "ottla".to_owned();
     };
-    let folders = std::env::var_os("PATH").unwrap_or_default();
-    let mut named = std::env::split_paths(&folders).map(|folder| folder.join("ottla"));
+    let directories = std::env::var_os("PATH").unwrap_or_default();
+    let mut named = std::env::split_paths(&directories).map(|directory| directory.join("ottla"));
     if named.find_map(|path| path.canonicalize().ok()).is_some_and(|found| found == own) {
         return "ottla".to_owned();
     }

@@ -17,7 +17,7 @@ use ottla_ids::NodeId;
 use ottla_metadata::config::ServerConfig;
 use ottla_node::{has_role, node_id};
 use ottla_tool_options::mode::Mode;
-use ottla_tool_options::options::{Argument, Command, Stop, end};
+use ottla_tool_options::options::{Argument, Command, EarlyExit, finish};
 use ottla_tool_options::output;
 use rustix::process::{Pid, Signal, kill_process};
 
@@ -31,7 +31,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// Runs the subcommand.
 pub(crate) fn run(arguments: &[String]) -> ExitCode {
-    end(execute(arguments))
+    finish(execute(arguments))
 }
 
 fn command() -> Command {
@@ -51,52 +51,52 @@ fn command() -> Command {
         )
 }
 
-fn execute(arguments: &[String]) -> Result<(), Stop> {
+fn execute(arguments: &[String]) -> Result<(), EarlyExit> {
     let parsed = command().parse(arguments)?;
     let signal = signal()?;
     let id: Option<NodeId> = parsed.number("node-id");
-    let role = parsed.text("process-role").filter(|_| id.is_none());
+    let role = parsed.value("process-role").filter(|_| id.is_none());
     if id.is_some() && parsed.has("process-role") {
         output::line("Both --node-id and --process-role are given; --node-id is used.")?;
     }
-    let wanted = |node: &RunningNode| match (id, role) {
+    let selected = |node: &RunningNode| match (id, role) {
         (None, None) => true,
         (Some(id), _) => node.matches(|config| node_id(config).is_ok_and(|own| own == id)),
         (None, Some(role)) => node.matches(|config| has_role(config, role)),
     };
-    let nodes = running()?;
-    let wanted: Vec<&RunningNode> = nodes.iter().filter(|node| wanted(node)).collect();
+    let nodes = running_nodes()?;
+    let selected: Vec<&RunningNode> = nodes.iter().filter(|node| selected(node)).collect();
     let is_apache = Mode::current() == Mode::Apache;
-    if wanted.is_empty() && !is_apache {
+    if selected.is_empty() && !is_apache {
         let such = if nodes.is_empty() { "" } else { "such " };
-        return Err(Stop::refused(format!(
+        return Err(EarlyExit::error(format!(
             "error: no {such}node is running on this machine for the current user"
         )));
     }
-    if wanted.is_empty() {
+    if selected.is_empty() {
         output::line("No kafka server to stop")?;
-        return Err(Stop { out: String::new(), err: String::new(), code: 1 });
+        return Err(EarlyExit { out: String::new(), err: String::new(), code: 1 });
     }
-    let described: Vec<String> = wanted.iter().map(|node| node.description()).collect();
-    for node in &wanted {
+    let described: Vec<String> = selected.iter().map(|node| node.description()).collect();
+    for node in &selected {
         kill_process(node.process, signal).map_err(|error| {
             let process = node.process.as_raw_nonzero();
-            Stop::refused(format!("error: cannot stop process {process}\n  {error}"))
+            EarlyExit::error(format!("error: cannot stop process {process}\n  {error}"))
         })?;
     }
     if is_apache {
         return Ok(());
     }
     output::line(format!("stopping {}", described.join("\nstopping ")))?;
-    wait_for_exit(&wanted)
+    wait_for_exit(&selected)
 }
 
-fn wait_for_exit(nodes: &[&RunningNode]) -> Result<(), Stop> {
+fn wait_for_exit(nodes: &[&RunningNode]) -> Result<(), EarlyExit> {
     let deadline = Instant::now() + EXIT_TIMEOUT;
     for node in nodes {
         while !processes::has_exited(node.process)? {
             if Instant::now() >= deadline {
-                return Err(Stop::refused(format!(
+                return Err(EarlyExit::error(format!(
                     "error: process {} is still running after {} minutes\n  hint: its log \
                      shows what it is waiting for; SIGNAL=KILL ottla stop kills it immediately",
                     node.process.as_raw_nonzero(),
@@ -110,23 +110,23 @@ fn wait_for_exit(nodes: &[&RunningNode]) -> Result<(), Stop> {
 }
 
 /// Returns the IDs of the current user's processes that run a node with this configuration file.
-pub(crate) fn processes_of(file: &Path) -> Result<Vec<i32>, Stop> {
+pub(crate) fn processes_of(file: &Path) -> Result<Vec<i32>, EarlyExit> {
     let Ok(file) = file.canonicalize() else { return Ok(Vec::new()) };
     let has_file = |node: &RunningNode| {
         let own = start::options(&node.arguments).ok().and_then(|options| options.file);
-        own.is_some_and(|own| node.folder.join(own).canonicalize().is_ok_and(|own| own == file))
+        own.is_some_and(|own| node.working_directory.join(own).canonicalize().is_ok_and(|own| own == file))
     };
-    let nodes = running()?.into_iter().filter(has_file);
+    let nodes = running_nodes()?.into_iter().filter(has_file);
     Ok(nodes.map(|node| node.process.as_raw_nonzero().get()).collect())
 }
 
 /// Returns the signal in the `SIGNAL` environment variable, which Kafka's script also reads.
-fn signal() -> Result<Signal, Stop> {
+fn signal() -> Result<Signal, EarlyExit> {
     match std::env::var("SIGNAL").as_deref() {
         Err(_) | Ok("" | "TERM" | "SIGTERM") => Ok(Signal::TERM),
         Ok("INT" | "SIGINT") => Ok(Signal::INT),
         Ok("KILL" | "SIGKILL") => Ok(Signal::KILL),
-        Ok(other) => Err(Stop::refused(format!(
+        Ok(other) => Err(EarlyExit::error(format!(
             "error: SIGNAL={other} does not stop a node\n  hint: use TERM, INT or KILL"
         ))),
     }
@@ -135,7 +135,7 @@ fn signal() -> Result<Signal, Stop> {
 struct RunningNode {
     process: Pid,
     arguments: Vec<String>,
-    folder: PathBuf,
+    working_directory: PathBuf,
 }
 
 impl RunningNode {
@@ -151,23 +151,23 @@ impl RunningNode {
         format!(
             "{node}, process {}, started in {}",
             self.process.as_raw_nonzero(),
-            self.folder.display()
+            self.working_directory.display()
         )
     }
 
     /// Loads the configuration given on the node's command line.
     fn configuration(&self) -> Option<ServerConfig> {
         let options = start::options(&self.arguments).ok()?;
-        let file = options.file.map(|file| self.folder.join(file));
+        let file = options.file.map(|file| self.working_directory.join(file));
         configuration::read(file.as_deref(), &options.overrides).ok().map(|(config, _)| config)
     }
 }
 
 /// Returns the current user's running nodes.
-fn running() -> Result<Vec<RunningNode>, Stop> {
+fn running_nodes() -> Result<Vec<RunningNode>, EarlyExit> {
     let nodes = processes::list()?.into_iter().filter_map(|process| {
         let arguments = node_arguments(&mut process.command_line.into_iter())?;
-        Some(RunningNode { process: process.id, arguments, folder: process.working_directory })
+        Some(RunningNode { process: process.id, arguments, working_directory: process.working_directory })
     });
     Ok(nodes.collect())
 }
@@ -176,7 +176,7 @@ fn running() -> Result<Vec<RunningNode>, Stop> {
 fn node_arguments(words: &mut impl Iterator<Item = String>) -> Option<Vec<String>> {
     let program = words.next()?;
     let program = Path::new(&program).file_name()?.to_str()?;
-    if verbs::of_script(program).is_some_and(|verb| verb.name == "start") {
+    if verbs::for_script(program).is_some_and(|subcommand| subcommand.name == "start") {
         return Some(words.collect());
     }
     if program.trim_end_matches(".exe") != "ottla" {
@@ -211,11 +211,11 @@ mod tests {
         }
     }
 
-    fn node(folder: &Path, arguments: &[&str]) -> RunningNode {
+    fn node(directory: &Path, arguments: &[&str]) -> RunningNode {
         RunningNode {
             process: Pid::from_raw(1).expect("a process id"),
             arguments: arguments.iter().map(|word| (*word).to_owned()).collect(),
-            folder: folder.to_owned(),
+            working_directory: directory.to_owned(),
         }
     }
 
@@ -238,13 +238,13 @@ mod tests {
 
     #[test]
     fn overrides_replace_values_of_the_file() {
-        let folder = tempfile::tempdir().expect("a folder");
+        let directory = tempfile::tempdir().expect("a folder");
         std::fs::write(
-            folder.path().join("s.properties"),
+            directory.path().join("s.properties"),
             "node.id=7\nprocess.roles=broker,controller\n",
         )
         .expect("written");
-        let node = |arguments: &[&str]| node(folder.path(), arguments);
+        let node = |arguments: &[&str]| node(directory.path(), arguments);
         let seven = |config: &ServerConfig| config.number("node.id") == Some(7);
         assert!(node(&["s.properties"]).matches(seven));
         assert!(!node(&["s.properties", "--override", "node.id=8"]).matches(seven));

@@ -7,8 +7,8 @@ use ottla_console_tools::{
     console_consumer, console_producer, consumer_perf_test, producer_perf_test, schema_formats,
     tail, verifiable_consumer, verifiable_producer,
 };
-use ottla_tool_options::mode::{Mode, name_verb};
-use ottla_tool_options::options::{KAFKA_VERSION, Stop, end, most_similar};
+use ottla_tool_options::mode::{Mode, set_subcommand};
+use ottla_tool_options::options::{KAFKA_VERSION, EarlyExit, finish, most_similar};
 use ottla_tools::{
     acls, broker_api_versions, client_metrics, cluster, configs, consumer_groups,
     delegation_tokens, delete_records, dump_log, features, get_offsets, groups, leader_election,
@@ -23,20 +23,20 @@ use crate::{completion, platform, run_class};
 const MODE: &str = "OTTLA_TOOLS";
 
 /// A subcommand of `ottla`. The help shows `about` next to its name.
-pub(crate) struct Verb {
+pub(crate) struct Subcommand {
     pub(crate) name: &'static str,
     about: &'static str,
     pub(crate) run: fn(&[String]) -> ExitCode,
 }
 
-const fn verb(name: &'static str, about: &'static str, run: fn(&[String]) -> ExitCode) -> Verb {
-    Verb { name, about, run }
+const fn subcommand(name: &'static str, about: &'static str, run: fn(&[String]) -> ExitCode) -> Subcommand {
+    Subcommand { name, about, run }
 }
 
 /// The parts of `ottla --help` that depend on the operating system.
 pub(crate) struct PlatformHelp {
     /// The description of `ottla` without a subcommand.
-    pub(crate) without_verb: &'static str,
+    pub(crate) without_subcommand: &'static str,
     /// Text that follows the heading of the server commands.
     pub(crate) servers_note: &'static str,
     /// The command that starts a node for the examples.
@@ -47,90 +47,90 @@ pub(crate) struct PlatformHelp {
 const SERVERS: &str = "Run a node";
 
 /// All subcommands, grouped as in the help.
-const GROUPS: &[(&str, &[Verb])] = &[
+const GROUPS: &[(&str, &[Subcommand])] = &[
     (
         SERVERS,
         &[
-            verb("start", "start a broker and its controller", platform::start),
-            verb("dev", "run a cluster on this machine, to try things out", platform::dev),
-            verb("stop", "stop the nodes that run on this machine", platform::stop),
-            verb("storage", "format, inspect and restore log directories", platform::storage),
-            verb("console", "serve the web console for any Kafka cluster", platform::console),
-            verb("registry", "run a schema registry for a cluster", platform::registry),
-            verb("sql-server", "run a SQL server for streams and tables", platform::sql_server),
-            verb(
+            subcommand("start", "start a broker and its controller", platform::start),
+            subcommand("dev", "run a cluster on this machine, to try things out", platform::dev),
+            subcommand("stop", "stop the nodes that run on this machine", platform::stop),
+            subcommand("storage", "format, inspect and restore log directories", platform::storage),
+            subcommand("console", "serve the web console for any Kafka cluster", platform::console),
+            subcommand("registry", "run a schema registry for a cluster", platform::registry),
+            subcommand("sql-server", "run a SQL server for streams and tables", platform::sql_server),
+            subcommand(
                 "connect-standalone",
                 "run Kafka Connect connectors in one process",
                 platform::connect_standalone,
             ),
-            verb(
+            subcommand(
                 "connect-distributed",
                 "run connectors in a group of workers",
                 platform::connect_distributed,
             ),
-            verb(
+            subcommand(
                 "connect-internal-topics",
                 "create Kafka Connect's internal topics",
                 platform::connect_internal_topics,
             ),
-            verb(
+            subcommand(
                 "connect-mirror-maker",
                 "replicate topics and groups between clusters",
                 platform::connect_mirror_maker,
             ),
-            verb(
+            subcommand(
                 "zookeeper-start",
                 "explain that ZooKeeper is not needed",
                 platform::zookeeper_start,
             ),
-            verb("zookeeper-stop", "do nothing, for old scripts", platform::zookeeper_stop),
+            subcommand("zookeeper-stop", "do nothing, for old scripts", platform::zookeeper_stop),
         ],
     ),
     (
         "Write and read records",
         &[
-            verb("tail", "print a topic's records as they arrive, decoded and filtered", tail::run),
-            verb(
+            subcommand("tail", "print a topic's records as they arrive, decoded and filtered", tail::run),
+            subcommand(
                 "console-producer",
                 "send each line of standard input to a topic",
                 console_producer::run,
             ),
-            verb(
+            subcommand(
                 "console-consumer",
                 "print the records of topics to standard output",
                 console_consumer::run,
             ),
-            verb(
+            subcommand(
                 "producer-perf-test",
                 "measure how fast records are written",
                 producer_perf_test::run,
             ),
-            verb(
+            subcommand(
                 "consumer-perf-test",
                 "measure how fast records are read",
                 consumer_perf_test::run,
             ),
-            verb(
+            subcommand(
                 "verifiable-producer",
                 "write numbers, report each acknowledgement",
                 verifiable_producer::run,
             ),
-            verb(
+            subcommand(
                 "verifiable-consumer",
                 "read as a member of a group, report each event",
                 verifiable_consumer::run,
             ),
-            verb(
+            subcommand(
                 "console-share-consumer",
                 "print and acknowledge records as a member of a share group",
                 console_consumer::share::run,
             ),
-            verb(
+            subcommand(
                 "share-consumer-perf-test",
                 "measure how fast a share group reads",
                 consumer_perf_test::share::run,
             ),
-            verb(
+            subcommand(
                 "verifiable-share-consumer",
                 "read as a member of a share group, report each event",
                 verifiable_consumer::share::run,
@@ -139,46 +139,46 @@ const GROUPS: &[(&str, &[Verb])] = &[
     ),
     (
         "Query streams and tables",
-        &[verb("sql", "open a SQL prompt, or run statements", ottla_sql_prompt::run)],
+        &[subcommand("sql", "open a SQL prompt, or run statements", ottla_sql_prompt::run)],
     ),
     (
         "Manage a cluster",
         &[
-            verb("status", "show what needs attention, on one screen", ottla_tools::status::run),
-            verb("topics", "create, list, describe, alter and delete topics", topics::run),
-            verb("configs", "show and change configuration while a cluster runs", configs::run),
-            verb("acls", "add, remove and list ACLs", acls::run),
-            verb(
+            subcommand("status", "show what needs attention, on one screen", ottla_tools::status::run),
+            subcommand("topics", "create, list, describe, alter and delete topics", topics::run),
+            subcommand("configs", "show and change configuration while a cluster runs", configs::run),
+            subcommand("acls", "add, remove and list ACLs", acls::run),
+            subcommand(
                 "delegation-tokens",
                 "create, renew and expire short-lived credentials",
                 delegation_tokens::run,
             ),
-            verb("get-offsets", "print offsets of partitions", get_offsets::run),
-            verb("delete-records", "delete records before an offset", delete_records::run),
-            verb(
+            subcommand("get-offsets", "print offsets of partitions", get_offsets::run),
+            subcommand("delete-records", "delete records before an offset", delete_records::run),
+            subcommand(
                 "cluster",
                 "print the cluster ID and brokers, drain or unregister a broker",
                 cluster::run,
             ),
-            verb("features", "show and change the feature levels of a cluster", features::run),
-            verb("log-dirs", "print the sizes of replicas by log directory", log_dirs::run),
-            verb(
+            subcommand("features", "show and change the feature levels of a cluster", features::run),
+            subcommand("log-dirs", "print the sizes of replicas by log directory", log_dirs::run),
+            subcommand(
                 "reassign-partitions",
                 "move partitions to other brokers and directories",
                 reassign_partitions::run,
             ),
-            verb(
+            subcommand(
                 "replica-verification",
                 "check that replicas hold the same records",
                 replica_verification::run,
             ),
-            verb(
+            subcommand(
                 "leader-election",
                 "trigger preferred or unclean leader elections",
                 leader_election::run,
             ),
-            verb("metadata-quorum", "show the controllers and their lag", metadata_quorum::run),
-            verb(
+            subcommand("metadata-quorum", "show the controllers and their lag", metadata_quorum::run),
+            subcommand(
                 "broker-api-versions",
                 "print the API versions of each broker",
                 broker_api_versions::run,
@@ -188,29 +188,29 @@ const GROUPS: &[(&str, &[Verb])] = &[
     (
         "Manage consumers and producers",
         &[
-            verb(
+            subcommand(
                 "consumer-groups",
                 "list and describe groups, reset and delete offsets",
                 consumer_groups::run,
             ),
-            verb(
+            subcommand(
                 "streams-groups",
                 "list and describe streams groups, reset and delete offsets",
                 streams_groups::run,
             ),
-            verb("client-metrics", "choose the metrics that clients push", client_metrics::run),
-            verb(
+            subcommand("client-metrics", "choose the metrics that clients push", client_metrics::run),
+            subcommand(
                 "share-groups",
                 "list and describe share groups, reset and delete offsets",
                 share_groups::run,
             ),
-            verb("groups", "list groups of all types", groups::run),
-            verb(
+            subcommand("groups", "list groups of all types", groups::run),
+            subcommand(
                 "transactions",
                 "list and describe transactions, abort hanging ones",
                 transactions::run,
             ),
-            verb(
+            subcommand(
                 "streams-application-reset",
                 "reset a Kafka Streams application to reprocess its input",
                 streams_application_reset::run,
@@ -219,25 +219,25 @@ const GROUPS: &[(&str, &[Verb])] = &[
     ),
     (
         "Inspect files",
-        &[verb("dump-log", "print segments, indexes and snapshots of logs", dump_log::run)],
+        &[subcommand("dump-log", "print segments, indexes and snapshots of logs", dump_log::run)],
     ),
     (
         "Use from a shell",
         &[
-            verb("completion", "print a completion script for bash, zsh or fish", completion::run),
-            verb("run-class", "run a tool by the name of its Java class", run_class::run),
+            subcommand("completion", "print a completion script for bash, zsh or fish", completion::run),
+            subcommand("run-class", "run a tool by the name of its Java class", run_class::run),
         ],
     ),
 ];
 
 /// The console tools for records with schemas, which the help summarizes in one line.
-const SCHEMA_TOOLS: [Verb; 6] = [
-    verb("avro-console-producer", "", schema_formats::avro_producer),
-    verb("avro-console-consumer", "", schema_formats::avro_consumer),
-    verb("json-schema-console-producer", "", schema_formats::json_schema_producer),
-    verb("json-schema-console-consumer", "", schema_formats::json_schema_consumer),
-    verb("protobuf-console-producer", "", schema_formats::protobuf_producer),
-    verb("protobuf-console-consumer", "", schema_formats::protobuf_consumer),
+const SCHEMA_TOOLS: [Subcommand; 6] = [
+    subcommand("avro-console-producer", "", schema_formats::avro_producer),
+    subcommand("avro-console-consumer", "", schema_formats::avro_consumer),
+    subcommand("json-schema-console-producer", "", schema_formats::json_schema_producer),
+    subcommand("json-schema-console-consumer", "", schema_formats::json_schema_consumer),
+    subcommand("protobuf-console-producer", "", schema_formats::protobuf_producer),
+    subcommand("protobuf-console-consumer", "", schema_formats::protobuf_consumer),
 ];
 
 /// Runs the subcommand selected by the program name or the first argument.
@@ -248,68 +248,68 @@ pub(crate) fn run(program: &str, arguments: &[String]) -> ExitCode {
         return completion::print_candidates(words);
     }
     let program = Path::new(program).file_name().and_then(|name| name.to_str());
-    let script = program.and_then(of_script);
+    let script = program.and_then(for_script);
     match std::env::var(MODE).as_deref() {
         Ok("apache") => Mode::Apache,
         Ok("ottla") => Mode::Ottla,
         _ if script.is_some() => Mode::Apache,
         _ => Mode::Ottla,
     }
-    .choose();
-    if let Some(verb) = script {
-        name_verb(verb.name);
-        return (verb.run)(arguments);
+    .set_current();
+    if let Some(subcommand) = script {
+        set_subcommand(subcommand.name);
+        return (subcommand.run)(arguments);
     }
     let Some((name, rest)) = arguments.split_first() else { return platform::start(&[]) };
     match (name.as_str(), rest) {
         ("help", [name, rest @ ..]) if find(name).is_some() => {
-            run_verb(name, &[rest, &["--help".to_owned()]].concat())
+            run_subcommand(name, &[rest, &["--help".to_owned()]].concat())
         }
-        ("-h" | "--help" | "help", _) => end(Err(Stop::printed(help(&platform::HELP)))),
+        ("-h" | "--help" | "help", _) => finish(Err(EarlyExit::with_output(help(&platform::HELP)))),
         ("-V" | "--version" | "version", _) => {
             let version = env!("CARGO_PKG_VERSION");
-            end(Err(Stop::printed(format!(
+            finish(Err(EarlyExit::with_output(format!(
                 "ottla {version} (protocol and tools of Kafka {KAFKA_VERSION})\n"
             ))))
         }
-        _ => run_verb(name, rest),
+        _ => run_subcommand(name, rest),
     }
 }
 
-fn run_verb(name: &str, arguments: &[String]) -> ExitCode {
-    if let Some(verb) = find(name) {
-        name_verb(verb.name);
-        return (verb.run)(arguments);
+fn run_subcommand(name: &str, arguments: &[String]) -> ExitCode {
+    if let Some(subcommand) = find(name) {
+        set_subcommand(subcommand.name);
+        return (subcommand.run)(arguments);
     }
     if name.starts_with('-') {
         let err = format!(
             "error: {name} needs a subcommand before it\n  hint: `ottla --help` lists the \
              subcommands\n"
         );
-        return end(Err(Stop { out: String::new(), err, code: 2 }));
+        return finish(Err(EarlyExit { out: String::new(), err, code: 2 }));
     }
-    let suggestion = nearest(name).map(|verb| format!(", did you mean {verb}?"));
+    let suggestion = nearest(name).map(|subcommand| format!(", did you mean {subcommand}?"));
     let err = format!(
         "error: unknown subcommand {name}{}\n  hint: `ottla --help` lists the subcommands\n",
         suggestion.unwrap_or_default()
     );
-    end(Err(Stop { out: String::new(), err, code: 2 }))
+    finish(Err(EarlyExit { out: String::new(), err, code: 2 }))
 }
 
 /// Returns the names of all subcommands, in the order of the help.
 pub(crate) fn names() -> impl Iterator<Item = &'static str> {
-    GROUPS.iter().flat_map(|(_, verbs)| verbs.iter()).map(|verb| verb.name)
+    GROUPS.iter().flat_map(|(_, subcommands)| subcommands.iter()).map(|subcommand| subcommand.name)
 }
 
 /// Looks up a subcommand by name.
-pub(crate) fn find(name: &str) -> Option<&'static Verb> {
-    let listed = GROUPS.iter().flat_map(|(_, verbs)| verbs.iter());
-    listed.chain(&SCHEMA_TOOLS).find(|verb| verb.name == name)
+pub(crate) fn find(name: &str) -> Option<&'static Subcommand> {
+    let listed = GROUPS.iter().flat_map(|(_, subcommands)| subcommands.iter());
+    listed.chain(&SCHEMA_TOOLS).find(|subcommand| subcommand.name == name)
 }
 
 /// Returns the subcommand for an Apache script name such as `kafka-topics.sh`. Packaged
 /// distributions omit the extension.
-pub(crate) fn of_script(name: &str) -> Option<&'static Verb> {
+pub(crate) fn for_script(name: &str) -> Option<&'static Subcommand> {
     // Windows passes the program name as it was typed, in uppercase or lowercase.
     let name = name.to_ascii_lowercase();
     let name = name.trim_end_matches(".sh").trim_end_matches(".bat").trim_end_matches(".exe");
@@ -332,24 +332,24 @@ pub(crate) fn of_script(name: &str) -> Option<&'static Verb> {
 /// Suggests a subcommand for a script name, a prefix or a misspelling. `stop` is never guessed,
 /// because it stops all of the user's nodes.
 fn nearest(name: &str) -> Option<&'static str> {
-    let of_console = format!("console-{name}");
-    let of_console = names().find(|verb| name.len() > 3 && verb.starts_with(&of_console));
-    let guessed = || most_similar(name, names().filter(|verb| *verb != "stop"));
-    of_script(name).map(|verb| verb.name).or(of_console).or_else(guessed)
+    let console_name = format!("console-{name}");
+    let console_name = names().find(|subcommand| name.len() > 3 && subcommand.starts_with(&console_name));
+    let guessed = || most_similar(name, names().filter(|subcommand| *subcommand != "stop"));
+    for_script(name).map(|subcommand| subcommand.name).or(console_name).or_else(guessed)
 }
 
 fn help(platform: &PlatformHelp) -> String {
-    let PlatformHelp { without_verb, servers_note, start_example } = platform;
+    let PlatformHelp { without_subcommand, servers_note, start_example } = platform;
     let mut text = format!(
         "Ottla is Kafka in one binary: broker, controller and the classic tools.\n\n\
-         Usage: ottla                      {without_verb}\n       ottla COMMAND [OPTION]...  \
+         Usage: ottla                      {without_subcommand}\n       ottla COMMAND [OPTION]...  \
          run one of the commands below\n       ottla COMMAND --help       show its options\n",
     );
-    for (group, verbs) in GROUPS {
+    for (group, subcommands) in GROUPS {
         let note = if *group == SERVERS { servers_note } else { "" };
         text.push_str(&format!("\n{group}{note}\n"));
-        for verb in *verbs {
-            text.push_str(&format!("  {:<27}{}\n", verb.name, verb.about));
+        for subcommand in *subcommands {
+            text.push_str(&format!("  {:<27}{}\n", subcommand.name, subcommand.about));
         }
     }
     text.push_str(&format!(
@@ -370,13 +370,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn help_lists_each_verb_once() {
+    fn help_lists_each_subcommand_once() {
         let help = help(&platform::HELP);
-        for verb in GROUPS.iter().flat_map(|(_, verbs)| verbs.iter()) {
+        for subcommand in GROUPS.iter().flat_map(|(_, subcommands)| subcommands.iter()) {
             let rows =
-                help.lines().filter(|line| line.trim().starts_with(&format!("{} ", verb.name)));
-            assert_eq!(rows.count(), 1, "{}", verb.name);
-            assert!(verb.name.len() < 27, "{} is too long for its column", verb.name);
+                help.lines().filter(|line| line.trim().starts_with(&format!("{} ", subcommand.name)));
+            assert_eq!(rows.count(), 1, "{}", subcommand.name);
+            assert!(subcommand.name.len() < 27, "{} is too long for its column", subcommand.name);
         }
     }
 
@@ -392,8 +392,8 @@ mod tests {
     }
 
     #[test]
-    fn names_of_scripts_are_verbs() {
-        for (script, verb) in [
+    fn script_names_map_to_subcommands() {
+        for (script, subcommand) in [
             ("kafka-topics.sh", Some("topics")),
             ("kafka-topics", Some("topics")),
             ("kafka-server-start.sh", Some("start")),
@@ -406,13 +406,13 @@ mod tests {
             ("topics", None),
             ("ottla", None),
         ] {
-            assert_eq!(of_script(script).map(|verb| verb.name), verb, "{script}");
+            assert_eq!(for_script(script).map(|subcommand| subcommand.name), subcommand, "{script}");
         }
     }
 
     #[test]
-    fn misspelt_verbs_suggest_the_nearest() {
-        for (typed, meant) in [
+    fn misspelled_subcommands_suggest_the_nearest() {
+        for (typed, suggestion) in [
             ("kafka-topics.sh", Some("topics")),
             ("topcs", Some("topics")),
             ("console-con", Some("console-consumer")),
@@ -420,7 +420,7 @@ mod tests {
             ("produce", Some("console-producer")),
             ("xxxxxxxxxxxx", None),
         ] {
-            assert_eq!(nearest(typed), meant, "{typed}");
+            assert_eq!(nearest(typed), suggestion, "{typed}");
         }
         assert_ne!(nearest("stpo"), Some("stop"));
     }

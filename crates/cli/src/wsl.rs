@@ -5,12 +5,12 @@
 use std::process::ExitCode;
 
 use ottla_tool_options::mode::Mode;
-use ottla_tool_options::options::{Stop, end};
+use ottla_tool_options::options::{EarlyExit, finish};
 
 use crate::verbs::PlatformHelp;
 
 pub(crate) const HELP: PlatformHelp = PlatformHelp {
-    without_verb: "explain how to start a node in WSL 2",
+    without_subcommand: "explain how to start a node in WSL 2",
     servers_note: " (on Windows, these commands need WSL 2)",
     start_example: "ottla start                (in WSL 2)",
 };
@@ -27,14 +27,14 @@ error: Ottla's server commands do not run on Windows itself
 
 /// Runs in place of a server command, and fails with instructions for WSL 2.
 pub(crate) fn explain(_arguments: &[String]) -> ExitCode {
-    end(outcome(Mode::current()))
+    finish(outcome(Mode::current()))
 }
 
-fn outcome(mode: Mode) -> Result<(), Stop> {
+fn outcome(mode: Mode) -> Result<(), EarlyExit> {
     if mode == Mode::Complete {
         return Ok(());
     }
-    Err(Stop { out: String::new(), err: EXPLANATION.to_owned(), code: 1 })
+    Err(EarlyExit { out: String::new(), err: EXPLANATION.to_owned(), code: 1 })
 }
 
 #[cfg(test)]

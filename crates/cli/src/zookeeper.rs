@@ -8,7 +8,7 @@
 use std::process::ExitCode;
 
 use ottla_tool_options::connect;
-use ottla_tool_options::options::{Stop, end};
+use ottla_tool_options::options::{EarlyExit, finish};
 use ottla_tool_options::output;
 use tokio::signal::unix::{SignalKind, signal};
 
@@ -20,10 +20,10 @@ const EXPLANATION: &str =
 /// Runs `zookeeper-start`: prints an explanation, and waits for a signal unless `-daemon` or
 /// `--help` is given.
 pub(crate) fn start(arguments: &[String]) -> ExitCode {
-    end(explain_and_wait(arguments))
+    finish(explain_and_wait(arguments))
 }
 
-fn explain_and_wait(arguments: &[String]) -> Result<(), Stop> {
+fn explain_and_wait(arguments: &[String]) -> Result<(), EarlyExit> {
     output::line(EXPLANATION)?;
     let ends_at_once = ["-daemon", "--daemon", "-h", "--help"];
     if arguments.iter().any(|word| ends_at_once.contains(&word.as_str())) {
@@ -42,7 +42,7 @@ fn explain_and_wait(arguments: &[String]) -> Result<(), Stop> {
 
 /// Runs `zookeeper-stop`.
 pub(crate) fn stop(_arguments: &[String]) -> ExitCode {
-    end(output::line(
+    finish(output::line(
         "There is no ZooKeeper to stop: the node keeps the cluster's metadata itself.",
     ))
 }

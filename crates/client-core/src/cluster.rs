@@ -51,7 +51,7 @@ use pool::{Peer, Pool, Purpose};
 
 /// A boxed future. It is compiled once in this crate instead of once per request type in every
 /// crate that awaits it.
-type Boxed<'a, T> = Pin<Box<dyn Future<Output = Result<T, Error>> + Send + 'a>>;
+type BoxedFuture<'a, T> = Pin<Box<dyn Future<Output = Result<T, Error>> + Send + 'a>>;
 
 /// A handle to a cluster. Cheap to clone; all clones share connections and metadata.
 #[derive(Clone)]
@@ -72,7 +72,7 @@ struct Inner {
     unresolved_since: Mutex<Option<Instant>>,
     refreshing: tokio::sync::Mutex<()>,
     /// Whether the next metadata refresh queries several brokers.
-    asks_several: AtomicBool,
+    queries_several: AtomicBool,
     coordinators: Coordinators,
 }
 
@@ -112,7 +112,7 @@ impl Cluster {
                 failing_since: Mutex::default(),
                 unresolved_since: Mutex::default(),
                 refreshing: tokio::sync::Mutex::default(),
-                asks_several: AtomicBool::default(),
+                queries_several: AtomicBool::default(),
                 coordinators: Coordinators::default(),
             }),
         })
@@ -151,8 +151,8 @@ impl Cluster {
         request: &R,
     ) -> Result<R::Response, Error> {
         let versions = <R as Message>::VERSIONS;
-        let answered = self.send_versioned(target, versions, |_| request.clone()).await;
-        answered.map(|(response, _)| response)
+        let result = self.send_versioned(target, versions, |_| request.clone()).await;
+        result.map(|(response, _)| response)
     }
 
     /// Like [`send`](Self::send), for requests whose fields depend on the version. `build` receives
@@ -167,9 +167,9 @@ impl Cluster {
         let mut retry = self.retry(R::API_KEY.name());
         loop {
             match self.attempt(target, &versions, &build, None).await {
-                Ok(answered) => return Ok(answered),
+                Ok(result) => return Ok(result),
                 Err(error) => {
-                    self.suspect(target, &error);
+                    self.invalidate_on_error(target, &error);
                     retry.again(error).await?;
                 }
             }
@@ -186,7 +186,7 @@ impl Cluster {
         timeout: Option<Duration>,
     ) -> Result<(R::Response, i16), Error> {
         let connection = self.connection(target).await?;
-        self.ask(&connection, versions, build, timeout).await
+        self.send_on(&connection, versions, build, timeout).await
     }
 
     /// Sends a request to any broker. Used for the requests that routing itself depends on.
@@ -195,10 +195,10 @@ impl Cluster {
         build: &(impl Fn(i16) -> R + Send + Sync),
     ) -> Result<(R::Response, i16), Error> {
         let connection = self.any_connection().await?;
-        self.ask(&connection, &<R as Message>::VERSIONS, build, None).await
+        self.send_on(&connection, &<R as Message>::VERSIONS, build, None).await
     }
 
-    async fn ask<R: Request>(
+    async fn send_on<R: Request>(
         &self,
         connection: &Connection,
         versions: &RangeInclusive<i16>,
@@ -218,7 +218,7 @@ impl Cluster {
         self.connect(target).await
     }
 
-    fn connect<'a>(&'a self, target: &'a Target) -> Boxed<'a, Connection> {
+    fn connect<'a>(&'a self, target: &'a Target) -> BoxedFuture<'a, Connection> {
         Box::pin(self.find_connection(target))
     }
 
@@ -238,7 +238,7 @@ impl Cluster {
         };
         let connection = self.inner.pool.get(&self.peer(&node), purpose).await;
         connection.map_err(|error| match error.code() {
-            Some(ErrorCode::RebootstrapRequired) => self.bootstrap_again(),
+            Some(ErrorCode::RebootstrapRequired) => self.rebootstrap(),
             _ => error,
         })
     }
@@ -259,41 +259,49 @@ impl Cluster {
 
     /// Like [`retry`](Self::retry), but with a custom timeout.
     pub fn retry_within(&self, operation: &str, limit: Duration) -> Retry {
-        self.attempts(operation, limit, self.inner.config.retries)
+        self.new_retry(operation, limit, self.inner.config.retries)
     }
 
     /// Like [`retry_within`](Self::retry_within), but limited only by time. Use it to wait for a
     /// cluster to become reachable, which does not count toward `retries`.
     pub fn wait_within(&self, operation: &str, limit: Duration) -> Retry {
-        self.attempts(operation, limit, u32::MAX)
+        self.new_retry(operation, limit, u32::MAX)
     }
 
-    fn attempts(&self, operation: &str, limit: Duration, retries: u32) -> Retry {
+    fn new_retry(&self, operation: &str, limit: Duration, retries: u32) -> Retry {
         let config = &self.inner.config;
         let backoff = Backoff::new(config.retry_backoff, config.retry_backoff_max);
         Retry::new(operation, limit, retries, backoff, Arc::clone(&self.inner.random))
     }
 
     /// Drops the cached coordinator, leader or controller that `error` shows to be stale.
-    pub fn suspect(&self, target: &Target, error: &Error) {
+    pub fn invalidate_on_error(&self, target: &Target, error: &Error) {
         match target {
-            Target::Group(_) | Target::Transaction(_) => self.inner.coordinators.forget(target),
+            Target::Group(_) | Target::Transaction(_) => self.inner.coordinators.remove(target),
             Target::Any => {}
             Target::Node(_) | Target::Controller | Target::Leader(_) => {
                 if error.is_retriable() {
-                    self.metadata_is_stale();
+                    self.invalidate_metadata();
                 }
             }
         }
     }
 
+/// The former name of [`Self::invalidate_on_error`].
+#[deprecated(note = "use `invalidate_on_error`")]
+pub fn suspect(&self, target: &Target, error: &Error) { self.invalidate_on_error(target, error) }
+
     /// Returns whether an error may be transient. This covers [`Error::is_retriable`] and, once the
     /// client has authenticated successfully, authentication failures. Credentials and certificates
     /// are rotated while clients run, and token issuers can be temporarily unavailable.
-    pub fn may_pass(&self, error: &Error) -> bool {
-        let is_refusal = error.kind() == ErrorKind::Authentication;
-        error.is_retriable() || is_refusal && self.inner.pool.is_admitted()
+    pub fn is_transient(&self, error: &Error) -> bool {
+        let is_auth_failure = error.kind() == ErrorKind::Authentication;
+        error.is_retriable() || is_auth_failure && self.inner.pool.has_authenticated()
     }
+
+/// The former name of [`Self::is_transient`].
+#[deprecated(note = "use `is_transient`")]
+pub fn may_pass(&self, error: &Error) -> bool { self.is_transient(error) }
 
     /// Closes all connections. In-flight requests fail with [`Error::Closed`]. If a broker
     /// subscribes to the client's metrics, they are first pushed one last time, which takes at most
@@ -306,11 +314,11 @@ impl Cluster {
     async fn any_connection(&self) -> Result<Connection, Error> {
         let image = self.metadata();
         let known: Vec<Peer> = image.nodes.values().map(|node| self.peer(node)).collect();
-        if let Some(connection) = self.inner.pool.least_busy(&known) {
+        if let Some(connection) = self.inner.pool.least_loaded(&known) {
             return Ok(connection);
         }
-        let outcome = self.inner.pool.first_reachable(known).await;
-        match outcome {
+        let result = self.inner.pool.first_reachable(known).await;
+        match result {
             Some(Ok(connection)) => Ok(connection),
             Some(Err(error))
                 if self.inner.config.keeps_metadata()
@@ -325,15 +333,15 @@ impl Cluster {
     async fn bootstrap_connection(&self) -> Result<Connection, Error> {
         let addresses = target::bootstrap_addresses(&self.inner.config).await?;
         if !self.inner.config.bootstrap_resolve_timeout.is_zero() {
-            self.limit_resolving(&addresses).await?;
+            self.check_resolve_timeout(&addresses).await?;
         }
         let peers = addresses.into_iter().map(Peer::bootstrap).collect();
-        let outcome = self.inner.pool.first_reachable(peers).await;
-        outcome.unwrap_or(Err(Error::Closed))
+        let result = self.inner.pool.first_reachable(peers).await;
+        result.unwrap_or(Err(Error::Closed))
     }
 
     /// Fails if no bootstrap host name has resolved for `bootstrap.resolve.timeout.ms` (KIP-909).
-    async fn limit_resolving(&self, addresses: &[String]) -> Result<(), Error> {
+    async fn check_resolve_timeout(&self, addresses: &[String]) -> Result<(), Error> {
         let mut last = io::Error::new(
             io::ErrorKind::NotFound,
             "the host names did not resolve to any address",

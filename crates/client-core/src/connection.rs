@@ -20,7 +20,7 @@ use ottla_wire::api::Request;
 
 use crate::config::ClientConfig;
 use crate::error::Error;
-use crate::metrics::{RequestMeter, Timing};
+use crate::metrics::{RequestMeter, RequestTimer};
 
 /// The transport used to reach brokers: TCP or a simulation.
 pub trait Network: Send + Sync {
@@ -110,7 +110,7 @@ impl Connection {
         Ok(dialer.open(&network, options).await?.into())
     }
 
-    pub(crate) fn measured_by(self, meter: RequestMeter) -> Self {
+    pub(crate) fn with_meter(self, meter: RequestMeter) -> Self {
         Self { meter: Some(Arc::new(meter)), ..self }
     }
 
@@ -151,9 +151,9 @@ impl Connection {
         version: i16,
         timeout: Duration,
     ) -> Result<R::Response, Error> {
-        let timing = self.timing(R::API_KEY);
+        let timer = self.timer(R::API_KEY);
         let response = self.inner.call(request, version, timeout).await?;
-        timing.into_iter().for_each(Timing::answered);
+        timer.into_iter().for_each(RequestTimer::finish);
         Ok(response)
     }
 
@@ -165,23 +165,31 @@ impl Connection {
         version: i16,
     ) -> Result<Pending<R::Response>, Error> {
         let response = self.inner.start(request, version).await?;
-        Ok(Pending { response, timing: self.timing(R::API_KEY) })
+        Ok(Pending { response, timer: self.timer(R::API_KEY) })
     }
 
     /// Sends a request that gets no response (Produce with `acks=0`), and returns once it has been
     /// written.
-    pub async fn start_unanswered<R: Request>(
+    pub async fn send_without_response<R: Request>(
         &self,
         request: &R,
         version: i16,
     ) -> Result<(), Error> {
-        self.timing(R::API_KEY);
+        self.timer(R::API_KEY);
         Ok(self.inner.start_unanswered(request, version).await?)
     }
 
+/// The former name of [`Self::send_without_response`].
+#[deprecated(note = "use `send_without_response`")]
+pub async fn start_unanswered<R: Request>(
+        &self,
+        request: &R,
+        version: i16,
+    ) -> Result<(), Error> { self.send_without_response(request, version).await }
+
     /// Counts a request and starts timing it, if a broker subscribes to metrics.
-    fn timing(&self, api: ApiKey) -> Option<Timing> {
-        self.meter.as_ref()?.begin(api)
+    fn timer(&self, api: ApiKey) -> Option<RequestTimer> {
+        self.meter.as_ref()?.start_timer(api)
     }
 }
 
@@ -196,14 +204,18 @@ impl From<ottla_connection::Connection> for Connection {
 #[derive(Debug)]
 pub struct Pending<T> {
     response: PendingResponse<T>,
-    timing: Option<Timing>,
+    timer: Option<RequestTimer>,
 }
 
 impl<T> Pending<T> {
     /// Waits for the response. Closes the connection if `timeout` expires.
-    pub async fn answer(self, timeout: Duration) -> Result<T, Error> {
+    pub async fn response(self, timeout: Duration) -> Result<T, Error> {
         let response = self.response.response(timeout).await?;
-        self.timing.into_iter().for_each(Timing::answered);
+        self.timer.into_iter().for_each(RequestTimer::finish);
         Ok(response)
     }
+
+/// The former name of [`Self::response`].
+#[deprecated(note = "use `response`")]
+pub async fn answer(self, timeout: Duration) -> Result<T, Error> { self.response(timeout).await }
 }

@@ -250,7 +250,7 @@ impl Error {
             | Error::Disconnected { .. }
             | Error::RequestTimeout { .. }
             | Error::UnknownNode { .. } => true,
-            Error::Api(refusal) => refusal.code.is_retriable(),
+            Error::Api(error) => error.code.is_retriable(),
             _ => self.kind() == ErrorKind::BufferFull,
         }
     }
@@ -259,7 +259,7 @@ impl Error {
     /// code of the cause.
     pub fn code(&self) -> Option<ErrorCode> {
         match self {
-            Error::Api(refusal) => Some(refusal.code),
+            Error::Api(error) => Some(error.code),
             Error::UnsupportedVersion { .. } => Some(ErrorCode::UnsupportedVersion),
             Error::TransactionFailed { cause, .. } | Error::ProducerFailed { cause, .. } => {
                 cause.code()
@@ -320,15 +320,15 @@ fn describe(source: &io::Error) -> String {
     }
 }
 
-fn after(detail: &str) -> String {
+fn detail_suffix(detail: &str) -> String {
     if detail.is_empty() { String::new() } else { format!(": {detail}") }
 }
 
-fn because(last: &Option<Box<Error>>) -> String {
+fn cause_suffix(last: &Option<Box<Error>>) -> String {
     last.as_ref().map(|last| format!(": {last}")).unwrap_or_default()
 }
 
-fn listed(partitions: &[TopicPartition]) -> String {
+fn format_partitions(partitions: &[TopicPartition]) -> String {
     let names: Vec<String> = partitions.iter().map(ToString::to_string).collect();
     names.join(", ")
 }

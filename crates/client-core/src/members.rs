@@ -59,7 +59,7 @@ pub struct Subscription {
 
 /// Decodes a subscription; `None` if the bytes are malformed.
 pub fn subscription(bytes: &Bytes) -> Option<Subscription> {
-    let message: ConsumerProtocolSubscription = versioned(bytes)?;
+    let message: ConsumerProtocolSubscription = decode_versioned(bytes)?;
     let mut owned = Vec::new();
     for topic in message.owned_partitions {
         let name: Arc<str> = topic.topic.into();
@@ -101,7 +101,7 @@ pub fn assignment_with_data(bytes: &Bytes) -> Option<(Vec<TopicPartition>, Optio
     if bytes.is_empty() {
         return Some((Vec::new(), None));
     }
-    let message: ConsumerProtocolAssignment = versioned(bytes)?;
+    let message: ConsumerProtocolAssignment = decode_versioned(bytes)?;
     let mut partitions = Vec::new();
     for topic in message.assigned_partitions {
         let name: Arc<str> = topic.topic.into();
@@ -133,7 +133,7 @@ pub fn encode_assignment_with_data(
     encode(&message)
 }
 
-fn versioned<M: Message>(bytes: &Bytes) -> Option<M> {
+fn decode_versioned<M: Message>(bytes: &Bytes) -> Option<M> {
     let mut reader = Reader::new(bytes);
     let version = reader.i16().ok()?;
     if version < *M::VERSIONS.start() {

@@ -15,10 +15,10 @@ async fn main() -> Result<(), Error> {
     for (name, created) in admin.create_topics(&[topic], CreateTopicsOptions::default()).await? {
         match created {
             Ok(created) => println!("created {name} with {} partitions", created.partitions),
-            Err(refusal) if refusal.code == ErrorCode::TopicAlreadyExists => {
+            Err(error) if error.code == ErrorCode::TopicAlreadyExists => {
                 println!("{name} exists")
             }
-            Err(refusal) => return Err(refusal.into()),
+            Err(error) => return Err(error.into()),
         }
     }
     for topic in admin.list_topics(false).await? {

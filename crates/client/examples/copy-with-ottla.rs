@@ -14,8 +14,8 @@ use ottla_client::{
     ProducerRecord, TopicPartition,
 };
 
-const IDLE: Duration = Duration::from_secs(5);
-const CLOSE: Duration = Duration::from_secs(20);
+const IDLE_TIMEOUT: Duration = Duration::from_secs(5);
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(20);
 
 #[tokio::main]
 async fn main() -> ExitCode {
@@ -35,7 +35,7 @@ async fn main() -> ExitCode {
             ("transaction.timeout.ms", timeout_ms),
             ("linger.ms", "5"),
         ])?)?;
-        repeated(|| producer.init_transactions()).await?;
+        retry_on_timeout(|| producer.init_transactions()).await?;
         let mut consumer = Consumer::new(ConsumerConfig::from_pairs([
             ("bootstrap.servers", bootstrap),
             ("group.id", group),
@@ -47,8 +47,8 @@ async fn main() -> ExitCode {
         ])?)?;
         consumer.subscribe([input]).await?;
         copy_all(&mut consumer, &producer, output).await?;
-        consumer.close(CLOSE).await?;
-        producer.close(CLOSE).await
+        consumer.close(CLOSE_TIMEOUT).await?;
+        producer.close(CLOSE_TIMEOUT).await
     };
     match copied.await {
         Ok(()) => ExitCode::SUCCESS,
@@ -64,7 +64,7 @@ async fn copy_all(consumer: &mut Consumer, producer: &Producer, output: &str) ->
     loop {
         let records = consumer.poll(Duration::from_millis(200)).await?;
         if records.is_empty() {
-            if copied_at.elapsed() > IDLE && is_at_end(consumer).await {
+            if copied_at.elapsed() > IDLE_TIMEOUT && is_at_end(consumer).await {
                 return Ok(());
             }
             continue;
@@ -72,7 +72,7 @@ async fn copy_all(consumer: &mut Consumer, producer: &Producer, output: &str) ->
         match copy(consumer, producer, output, records).await {
             Err(error) if error.kind() == ErrorKind::TransactionFailed => {
                 eprintln!("aborted: {error}");
-                repeated(|| producer.abort_transaction()).await?;
+                retry_on_timeout(|| producer.abort_transaction()).await?;
                 rewind(consumer).await?;
             }
             copied => copied?,
@@ -106,16 +106,16 @@ async fn copy(
         drop(producer.send(copy).await?);
     }
     let offsets: Vec<_> = offsets.into_iter().collect();
-    repeated(|| producer.send_offsets_to_transaction(&offsets, &group)).await?;
-    repeated(|| producer.commit_transaction()).await
+    retry_on_timeout(|| producer.send_offsets_to_transaction(&offsets, &group)).await?;
+    retry_on_timeout(|| producer.commit_transaction()).await
 }
 
 /// Retries `call` for as long as it times out.
-async fn repeated(call: impl AsyncFn() -> Result<(), Error>) -> Result<(), Error> {
+async fn retry_on_timeout(call: impl AsyncFn() -> Result<(), Error>) -> Result<(), Error> {
     loop {
         match call().await {
             Err(error) if error.kind() == ErrorKind::Timeout => eprintln!("retrying: {error}"),
-            outcome => return outcome,
+            result => return result,
         }
     }
 }

@@ -12,17 +12,17 @@ use tokio::sync::Mutex;
 use tokio::task::JoinSet;
 
 mod queue;
-use queue::{CLOSE, Outcome, POLL, Queue};
+use queue::{CLOSE_TIMEOUT, ExampleResult, POLL_TIMEOUT, Queue};
 
 pub const ORDERS: usize = 5;
 pub const STEPS: [&str; 4] = ["placed", "paid", "packed", "shipped"];
 const WORKERS: usize = 3;
 
 /// The completed steps of each order.
-type Done = BTreeMap<String, Vec<String>>;
+type CompletedSteps = BTreeMap<String, Vec<String>>;
 
 #[tokio::main]
-async fn main() -> Outcome {
+async fn main() -> ExampleResult {
     for (order, steps) in run(&queue::address()).await? {
         println!("{order}: {}", steps.join(", "));
     }
@@ -30,25 +30,25 @@ async fn main() -> Outcome {
 }
 
 /// Returns the steps of each order in the sequence in which they completed.
-pub async fn run(address: &str) -> Outcome<Done> {
+pub async fn run(address: &str) -> ExampleResult<CompletedSteps> {
     let queue = Queue::create(address, "orders").await?;
     queue.configure(&[("share.ordering", "key")]).await?;
     let steps_of = |order| STEPS.map(|step| (format!("order-{order}"), step.to_owned()));
     queue.send((0..ORDERS).flat_map(steps_of)).await?;
-    let done = Arc::new(Mutex::new(Done::new()));
+    let done = Arc::new(Mutex::new(CompletedSteps::new()));
     let mut workers = JoinSet::new();
     for number in 0..WORKERS {
         workers.spawn(work(number, queue.worker().await?, Arc::clone(&done)));
     }
-    while let Some(ended) = workers.join_next().await {
-        ended??;
+    while let Some(finished) = workers.join_next().await {
+        finished??;
     }
     Ok(done.lock().await.clone())
 }
 
-async fn work(number: usize, mut consumer: ShareConsumer, done: Arc<Mutex<Done>>) -> Outcome {
+async fn work(number: usize, mut consumer: ShareConsumer, done: Arc<Mutex<CompletedSteps>>) -> ExampleResult {
     while done.lock().await.values().flatten().count() < ORDERS * STEPS.len() {
-        for job in consumer.poll(POLL).await? {
+        for job in consumer.poll(POLL_TIMEOUT).await? {
             let order = job.key_str().unwrap_or_default();
             let step = job.value_str().unwrap_or_default();
             // Each payment is slow and fails once. Packing still waits for the payment.
@@ -63,5 +63,5 @@ async fn work(number: usize, mut consumer: ShareConsumer, done: Arc<Mutex<Done>>
             consumer.acknowledge(&job, AcknowledgeType::Accept)?;
         }
     }
-    Ok(consumer.close(CLOSE).await?)
+    Ok(consumer.close(CLOSE_TIMEOUT).await?)
 }

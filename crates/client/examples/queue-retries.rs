@@ -7,25 +7,25 @@ use std::time::Instant;
 use ottla_client::{AcknowledgeType, Consumer, ConsumerConfig, TopicPartition};
 
 mod queue;
-use queue::{CLOSE, Outcome, POLL, Queue};
+use queue::{CLOSE_TIMEOUT, ExampleResult, POLL_TIMEOUT, Queue};
 
-const ATTEMPTS: i16 = 3;
+const MAX_ATTEMPTS: i16 = 3;
 const MAILS: [&str; 4] = ["ada@fine.example", "bob@busy.example", "eve@down.example", "no address"];
 
 #[tokio::main]
-async fn main() -> Outcome {
+async fn main() -> ExampleResult {
     println!("dead letters: {:?}", run(&queue::address()).await?);
     Ok(())
 }
 
 /// Returns the values of the dead-letter records.
-pub async fn run(address: &str) -> Outcome<Vec<String>> {
+pub async fn run(address: &str) -> ExampleResult<Vec<String>> {
     let queue = Queue::create(address, "mails").await?;
     let dead_letters = format!("dlq.{}", queue.name);
     queue.create_topic(&dead_letters, &[("errors.deadletterqueue.group.enable", "true")]).await?;
     let settings = [
         ("share.release.backoff.ms", "1000"),
-        ("share.delivery.count.limit", &ATTEMPTS.to_string()),
+        ("share.delivery.count.limit", &MAX_ATTEMPTS.to_string()),
         ("errors.deadletterqueue.topic.name", &dead_letters),
         ("errors.deadletterqueue.copy.record.enable", "true"),
     ];
@@ -34,22 +34,22 @@ pub async fn run(address: &str) -> Outcome<Vec<String>> {
 
     let mut consumer = queue.worker().await?;
     let started = Instant::now();
-    let mut ended = 0;
+    let mut finished = 0;
     let mut failed = 0;
-    while ended < MAILS.len() {
-        for mail in consumer.poll(POLL).await? {
+    while finished < MAILS.len() {
+        for mail in consumer.poll(POLL_TIMEOUT).await? {
             let to = mail.value_str().unwrap_or_default();
             let attempt = mail.delivery_count;
             let decision = send_mail(to, attempt);
             println!("{:.1?}: {to}, attempt {attempt}: {decision:?}", started.elapsed());
             consumer.acknowledge(&mail, decision)?;
-            if decision != AcknowledgeType::Release || attempt == ATTEMPTS {
-                ended += 1;
+            if decision != AcknowledgeType::Release || attempt == MAX_ATTEMPTS {
+                finished += 1;
                 failed += usize::from(decision != AcknowledgeType::Accept);
             }
         }
     }
-    consumer.close(CLOSE).await?;
+    consumer.close(CLOSE_TIMEOUT).await?;
     read(address, &dead_letters, failed).await
 }
 
@@ -64,14 +64,14 @@ fn send_mail(to: &str, attempt: i16) -> AcknowledgeType {
 }
 
 /// Reads the dead-letter queue, which is an ordinary topic.
-async fn read(address: &str, topic: &str, count: usize) -> Outcome<Vec<String>> {
+async fn read(address: &str, topic: &str, count: usize) -> ExampleResult<Vec<String>> {
     let settings = [("bootstrap.servers", address), ("auto.offset.reset", "earliest")];
     let mut consumer = Consumer::new(ConsumerConfig::from_pairs(settings)?)?;
     consumer.assign(&[TopicPartition::new(topic, 0)]).await?;
-    let mut letters = Vec::new();
-    while letters.len() < count {
-        letters.push(consumer.recv().await?.value_str().unwrap_or_default().to_owned());
+    let mut dead_letters = Vec::new();
+    while dead_letters.len() < count {
+        dead_letters.push(consumer.recv().await?.value_str().unwrap_or_default().to_owned());
     }
-    consumer.close(CLOSE).await?;
-    Ok(letters)
+    consumer.close(CLOSE_TIMEOUT).await?;
+    Ok(dead_letters)
 }

@@ -10,19 +10,19 @@ use tokio::sync::Mutex;
 use tokio::task::JoinSet;
 
 mod queue;
-use queue::{CLOSE, Outcome, POLL, Queue};
+use queue::{CLOSE_TIMEOUT, ExampleResult, POLL_TIMEOUT, Queue};
 
 pub const JOBS: usize = 40;
 const WORKERS: usize = 4;
 
 #[tokio::main]
-async fn main() -> Outcome {
+async fn main() -> ExampleResult {
     println!("{} jobs are done", run(&queue::address()).await?.len());
     Ok(())
 }
 
 /// Returns the jobs in order of completion.
-pub async fn run(address: &str) -> Outcome<Vec<String>> {
+pub async fn run(address: &str) -> ExampleResult<Vec<String>> {
     let queue = Queue::create(address, "thumbnails").await?;
     queue.send((0..JOBS).map(|job| (job.to_string(), format!("picture-{job}.jpg")))).await?;
     let done = Arc::new(Mutex::new(Vec::new()));
@@ -30,8 +30,8 @@ pub async fn run(address: &str) -> Outcome<Vec<String>> {
     for number in 0..WORKERS {
         workers.spawn(work(number, queue.worker().await?, Arc::clone(&done)));
     }
-    while let Some(ended) = workers.join_next().await {
-        ended??;
+    while let Some(finished) = workers.join_next().await {
+        finished??;
     }
     Ok(done.lock().await.clone())
 }
@@ -40,9 +40,9 @@ async fn work(
     number: usize,
     mut consumer: ShareConsumer,
     done: Arc<Mutex<Vec<String>>>,
-) -> Outcome {
+) -> ExampleResult {
     while done.lock().await.len() < JOBS {
-        for job in consumer.poll(POLL).await? {
+        for job in consumer.poll(POLL_TIMEOUT).await? {
             let picture = job.value_str().unwrap_or_default();
             tokio::time::sleep(Duration::from_millis(50)).await;
             println!("worker {number}: {picture}");
@@ -52,5 +52,5 @@ async fn work(
             consumer.acknowledge(&job, AcknowledgeType::Accept)?;
         }
     }
-    Ok(consumer.close(CLOSE).await?)
+    Ok(consumer.close(CLOSE_TIMEOUT).await?)
 }

@@ -92,7 +92,7 @@ fn reading_a_zstd_batch_names_the_feature() {
     use ottla_client::wire::records::{Batch, BatchBuilder, BatchOptions};
 
     /// The low byte of a batch's attributes, which holds the codec.
-    const CODEC_AT: usize = 22;
+    const CODEC_OFFSET: usize = 22;
 
     let mut builder = BatchBuilder::new(BatchOptions::default());
     builder.append(0, None, Some(b"value"), &[]).expect("the record fits");
@@ -111,7 +111,7 @@ fn compression_fails_exactly_when_it_is_reported_as_unsupported() {
     use ottla_client::{Compression, CompressionType};
 
     let high = Compression::with_level(CompressionType::Lz4, 12).expect("LZ4 has this level");
-    for compression in CompressionType::ALL.map(Compression::of).into_iter().chain([high]) {
+    for compression in CompressionType::ALL.map(Compression::new).into_iter().chain([high]) {
         let error = compress(compression, b"value", &mut Vec::new()).err();
         let expected = compression.unsupported_reason();
         assert_eq!(

@@ -20,7 +20,7 @@ use ottla_client::{
 fn settings_in_code_use_types_of_this_crate() {
     let producer = ProducerConfig {
         acks: Acks::All,
-        compression: Compression::of(CompressionType::Zstd),
+        compression: Compression::new(CompressionType::Zstd),
         partitioning: Partitioning::RoundRobin,
         ..ProducerConfig::new("127.0.0.1:9092")
     };
@@ -100,8 +100,8 @@ mod program {
         let changes = vec![("retention.ms".to_owned(), AlterConfigOp::Set("1000".to_owned()))];
         let altered: PerItem<ConfigResource, ()> =
             admin.alter_configs(&[ConfigAlteration { resource, changes }], false).await?;
-        for (_, outcome) in altered {
-            outcome?;
+        for (_, result) in altered {
+            result?;
         }
         let topics: Vec<TopicListing> = admin.list_topics(false).await?;
         Ok(topics.into_iter().map(|topic| topic.topic_id).collect())

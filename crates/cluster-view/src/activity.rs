@@ -9,7 +9,7 @@ use ottla_client::cluster::MetadataImage;
 use ottla_client::wire::additions::NodeActivity;
 pub use ottla_client::wire::additions::{Event, EventKind};
 
-use crate::traffic::{ReportError, ask_brokers};
+use crate::traffic::{ReportError, query_brokers};
 
 /// The events of all brokers.
 #[derive(Clone, Debug, Default)]
@@ -19,19 +19,19 @@ pub struct Activity {
     /// Time since which the events of all responding brokers are complete.
     pub complete_since_ms: Option<i64>,
     /// Brokers that did not report their events, with the reason.
-    pub untold: Vec<(i32, ReportError)>,
+    pub failed_brokers: Vec<(i32, ReportError)>,
 }
 
 /// Asks each broker in `image`, and merges their events by time.
 pub async fn activity(admin: &Admin, image: &MetadataImage) -> Activity {
     let mut all = Activity::default();
-    for (broker, told) in ask_brokers::<NodeActivity>(admin, image).await {
-        match told {
-            Ok(told) => {
-                all.complete_since_ms = all.complete_since_ms.max(Some(told.complete_since_ms));
-                all.events.extend(told.events.into_iter().rev().map(|event| (broker, event)));
+    for (broker, result) in query_brokers::<NodeActivity>(admin, image).await {
+        match result {
+            Ok(result) => {
+                all.complete_since_ms = all.complete_since_ms.max(Some(result.complete_since_ms));
+                all.events.extend(result.events.into_iter().rev().map(|event| (broker, event)));
             }
-            Err(untold) => all.untold.push((broker, untold)),
+            Err(error) => all.failed_brokers.push((broker, error)),
         }
     }
     all.events.sort_by_key(|(_, event)| Reverse(event.last_ms));
@@ -50,7 +50,7 @@ pub fn missing_permission(event: &Event) -> Option<(AclOperation, ResourceType)>
 /// Returns `None` if a name was truncated or is `*`. In an ACL, `*` is a wildcard, so a client
 /// could trick an administrator into granting more than it requested.
 #[must_use]
-pub fn allowing_arguments(event: &Event) -> Option<Vec<String>> {
+pub fn allow_acl_arguments(event: &Event) -> Option<Vec<String>> {
     let (operation, resource_type) = missing_permission(event)?;
     let is_exact =
         |name: &str| !name.ends_with(Event::CUT) && name.trim() == name && !name.is_empty();
@@ -79,7 +79,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_refusal_is_allowed_by_an_acl_for_exactly_its_resource() {
+    fn suggested_acl_covers_exactly_the_denied_resource() {
         let arguments = |resource: &str, missing: Option<AclOperation>| {
             let event = Event {
                 principal: "User:bob".to_owned(),
@@ -88,7 +88,7 @@ mod tests {
                 missing_operation: missing.map(AclOperation::code),
                 ..Event::default()
             };
-            allowing_arguments(&event).map(|words| words.join(" "))
+            allow_acl_arguments(&event).map(|words| words.join(" "))
         };
         let missing = Some(AclOperation::AlterConfigs);
         let expected = "--add --allow-principal User:bob --operation AlterConfigs --topic=orders";

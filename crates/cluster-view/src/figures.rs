@@ -21,14 +21,14 @@ pub fn count(number: impl TryInto<i128>) -> String {
 
 /// Formats a number with a noun, adding an `s` for the plural: `1 topic`, `1,204 topics`.
 #[must_use]
-pub fn counted(number: impl TryInto<i128>, noun: &str) -> String {
+pub fn pluralize(number: impl TryInto<i128>, noun: &str) -> String {
     let number = count(number);
     let plural = if number == "1" { "" } else { "s" };
     format!("{number} {noun}{plural}")
 }
 
 /// Joins the first `names_max` names with commas, followed by a count of the rest.
-pub fn first_of(names: impl IntoIterator<Item = impl Display>, names_max: usize) -> String {
+pub fn join_truncated(names: impl IntoIterator<Item = impl Display>, names_max: usize) -> String {
     let mut names = names.into_iter();
     let first: Vec<String> = names.by_ref().take(names_max).map(|name| name.to_string()).collect();
     match names.count() {
@@ -85,8 +85,8 @@ pub fn duration(ms: i64) -> String {
 /// Formats a timestamp in UTC: `2026-03-01T14:31:07.912Z`. Returns `None` if the timestamp is out
 /// of range, which can happen with record timestamps.
 #[must_use]
-pub fn moment(epoch_ms: i64) -> Option<String> {
-    Timestamp::from_millisecond(epoch_ms).ok().map(|moment| format!("{moment:.3}"))
+pub fn format_timestamp(epoch_ms: i64) -> Option<String> {
+    Timestamp::from_millisecond(epoch_ms).ok().map(|timestamp| format!("{timestamp:.3}"))
 }
 
 #[cfg(test)]
@@ -97,7 +97,7 @@ mod tests {
     fn counts_are_exact_with_commas() {
         let counts = [0, 999, -1000, i64::MAX].map(count);
         assert_eq!(counts, ["0", "999", "-1,000", "9,223,372,036,854,775,807"]);
-        assert_eq!([1, 2000].map(|number| counted(number, "topic")), ["1 topic", "2,000 topics"]);
+        assert_eq!([1, 2000].map(|number| pluralize(number, "topic")), ["1 topic", "2,000 topics"]);
         assert_eq!([0.0, 0.01, 0.44, 9.97, 1312.2].map(rate), ["0", "<0.1", "0.4", "10", "1,312"]);
     }
 
@@ -114,8 +114,8 @@ mod tests {
     }
 
     #[test]
-    fn moments_outside_the_calendar_have_no_text() {
-        assert_eq!(moment(1500).as_deref(), Some("1970-01-01T00:00:01.500Z"));
-        assert_eq!(moment(i64::MAX), None);
+    fn out_of_range_timestamps_are_not_formatted() {
+        assert_eq!(format_timestamp(1500).as_deref(), Some("1970-01-01T00:00:01.500Z"));
+        assert_eq!(format_timestamp(i64::MAX), None);
     }
 }

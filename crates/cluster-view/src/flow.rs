@@ -12,8 +12,8 @@ mod derived;
 mod sources;
 mod way;
 
-pub use self::backlog::{backlog, waiting};
-pub use self::derived::{Derived, DerivedRecords, Evidence};
+pub use self::backlog::{backlog, unread_count};
+pub use self::derived::{DerivedRecord, DerivedRecords, Evidence};
 pub use self::way::RecordStatus;
 use crate::groups::{Group, Position};
 use crate::services::connect::{Connector, FAILED, Failure};
@@ -60,27 +60,27 @@ impl Flow {
     /// Finds the writers and readers of `topic`. `groups` are the groups that consume the topic,
     /// and each connector is paired with its active topics. The group of a query or sink is not
     /// listed separately.
-    fn of(
+    fn new(
         topic: &str,
         mut groups: Vec<Group>,
         connectors: &[(Connector, Vec<String>)],
         catalog: Catalog,
     ) -> Self {
         let mut flow = Self::default();
-        let queries = catalog.queries.iter().map(Neighbor::of_query);
-        for mut one in
-            queries.chain(connectors.iter().map(|(one, used)| Neighbor::of_connector(one, used)))
+        let queries = catalog.queries.iter().map(Neighbor::from_query);
+        for mut item in
+            queries.chain(connectors.iter().map(|(item, used)| Neighbor::from_connector(item, used)))
         {
-            if one.outputs.iter().any(|output| output == topic) {
-                flow.writers.push(one.clone());
+            if item.outputs.iter().any(|output| output == topic) {
+                flow.writers.push(item.clone());
             }
-            let own = groups.iter().position(|group| one.group.as_ref() == Some(&group.id));
-            if one.inputs.iter().any(|input| input == topic) {
-                one.positions = own.map(|index| groups.remove(index).positions).unwrap_or_default();
-                flow.readers.push(one);
+            let own = groups.iter().position(|group| item.group.as_ref() == Some(&group.id));
+            if item.inputs.iter().any(|input| input == topic) {
+                item.positions = own.map(|index| groups.remove(index).positions).unwrap_or_default();
+                flow.readers.push(item);
             }
         }
-        flow.readers.splice(..0, groups.into_iter().map(Neighbor::of_group));
+        flow.readers.splice(..0, groups.into_iter().map(Neighbor::from_group));
         Self { catalog, ..flow }
     }
 }
@@ -106,14 +106,14 @@ impl Neighbor {
         }
     }
 
-    fn of_group(group: Group) -> Self {
+    fn from_group(group: Group) -> Self {
         Self {
             positions: group.positions,
             ..Self::new(NeighborKind::Group, &group.id, &group.state)
         }
     }
 
-    fn of_query(query: &Query) -> Self {
+    fn from_query(query: &Query) -> Self {
         Self {
             has_failed: query.has_failed(),
             inputs: query.topics(),
@@ -123,11 +123,11 @@ impl Neighbor {
         }
     }
 
-    fn of_connector(connector: &Connector, used: &[String]) -> Self {
+    fn from_connector(connector: &Connector, used: &[String]) -> Self {
         let failures: Vec<_> = connector.failures().map(|(_, failure)| failure.clone()).collect();
         let (inputs, outputs) = match connector.group {
             Some(_) => {
-                (connector.read_topics(used), connector.dead_letters.iter().cloned().collect())
+                (connector.read_topics(used), connector.dead_letter_topic.iter().cloned().collect())
             }
             None => (Vec::new(), used.to_vec()),
         };
@@ -150,10 +150,10 @@ mod tests {
     use crate::groups::GroupKind;
 
     #[test]
-    fn sinks_stand_in_place_of_their_groups() {
+    fn sinks_replace_their_consumer_groups() {
         let group = |id: &str| {
-            let place = Position::new(TopicPartition::new("t", 0));
-            let positions = vec![Position { committed: Some(1), log: Some(0..5), ..place }];
+            let position = Position::new(TopicPartition::new("t", 0));
+            let positions = vec![Position { committed: Some(1), log: Some(0..5), ..position }];
             Group { positions, ..Group::new(id.to_owned(), GroupKind::Classic) }
         };
         let named = |name: &str| Connector { name: name.to_owned(), ..Connector::default() };
@@ -165,11 +165,11 @@ mod tests {
         let connectors =
             [(sink, Vec::new()), (named("in"), vec!["t".to_owned()]), (named("other"), Vec::new())];
         let flow =
-            Flow::of("t", vec![group("connect-out"), group("g")], &connectors, Catalog::default());
-        let told = |all: &[Neighbor]| {
-            all.iter().map(|one| (one.name.clone(), one.lag())).collect::<Vec<_>>()
+            Flow::new("t", vec![group("connect-out"), group("g")], &connectors, Catalog::default());
+        let summarize = |all: &[Neighbor]| {
+            all.iter().map(|item| (item.name.clone(), item.lag())).collect::<Vec<_>>()
         };
-        assert_eq!(told(&flow.writers), [("in".to_owned(), None)]);
-        assert_eq!(told(&flow.readers), [("g".to_owned(), Some(4)), ("out".to_owned(), Some(4))]);
+        assert_eq!(summarize(&flow.writers), [("in".to_owned(), None)]);
+        assert_eq!(summarize(&flow.readers), [("g".to_owned(), Some(4)), ("out".to_owned(), Some(4))]);
     }
 }

@@ -25,7 +25,7 @@ use ottla_client::{Admin, Error};
 
 pub use group::{Group, GroupKind, History, Member, Position, Trend};
 pub(crate) use logs::offsets_at;
-pub use logs::waiting_times;
+pub use logs::time_lags;
 
 /// Groups that the user may describe.
 #[derive(Debug, Default)]
@@ -33,7 +33,7 @@ pub struct Groups {
     /// Sorted by id.
     pub groups: Vec<Group>,
     /// Brokers whose groups are missing, with the reason.
-    pub silent: Vec<(i32, Error)>,
+    pub failed_brokers: Vec<(i32, Error)>,
 }
 
 /// Returns all groups.
@@ -41,8 +41,8 @@ pub struct Groups {
 /// # Errors
 /// Fails if no broker responds.
 pub async fn all(admin: &Admin) -> Result<Groups, Error> {
-    let mut found = without_logs(admin).await?;
-    logs::add_to(admin, &mut found.groups).await;
+    let mut found = without_log_offsets(admin).await?;
+    logs::add_log_offsets(admin, &mut found.groups).await;
     Ok(found)
 }
 
@@ -51,13 +51,13 @@ pub async fn all(admin: &Admin) -> Result<Groups, Error> {
 ///
 /// # Errors
 /// Fails if no broker responds.
-pub async fn of_topic(admin: &Admin, topic: &str) -> Result<Groups, Error> {
-    let mut found = without_logs(admin).await?;
+pub async fn for_topic(admin: &Admin, topic: &str) -> Result<Groups, Error> {
+    let mut found = without_log_offsets(admin).await?;
     found.groups.retain_mut(|group| {
         group.positions.retain(|position| *position.partition.topic == *topic);
         !group.positions.is_empty()
     });
-    logs::add_to(admin, &mut found.groups).await;
+    logs::add_log_offsets(admin, &mut found.groups).await;
     Ok(found)
 }
 
@@ -65,17 +65,17 @@ pub async fn of_topic(admin: &Admin, topic: &str) -> Result<Groups, Error> {
 ///
 /// # Errors
 /// Fails if a broker that could be the group's coordinator does not respond.
-pub async fn one(admin: &Admin, id: &str) -> Result<Option<Group>, Error> {
+pub async fn find(admin: &Admin, id: &str) -> Result<Option<Group>, Error> {
     // FindCoordinator would create the offsets topic, and it does not return the group type.
     let image = admin.cluster().refresh(Topics::None).await?;
-    let ask = |broker: &i32| coordinator::groups(admin.cluster(), *broker, Some(id));
-    let mut answers: FuturesUnordered<_> = image.nodes.keys().map(ask).collect();
+    let fetch = |broker: &i32| coordinator::groups(admin.cluster(), *broker, Some(id));
+    let mut results: FuturesUnordered<_> = image.nodes.keys().map(fetch).collect();
     let mut outcome = Ok(None);
-    while let Some(answer) = answers.next().await {
-        match answer {
+    while let Some(response) = results.next().await {
+        match response {
             Ok(groups) if groups.is_empty() => {}
             Ok(mut groups) => {
-                logs::add_to(admin, &mut groups).await;
+                logs::add_log_offsets(admin, &mut groups).await;
                 return Ok(groups.pop());
             }
             Err(error) => outcome = Err(error),
@@ -84,15 +84,15 @@ pub async fn one(admin: &Admin, id: &str) -> Result<Option<Group>, Error> {
     outcome
 }
 
-async fn without_logs(admin: &Admin) -> Result<Groups, Error> {
+async fn without_log_offsets(admin: &Admin) -> Result<Groups, Error> {
     let image = admin.cluster().refresh(Topics::None).await?;
-    let ask = |broker: &i32| coordinator::groups(admin.cluster(), *broker, None);
-    let answers = join_all(image.nodes.keys().map(ask)).await;
+    let fetch = |broker: &i32| coordinator::groups(admin.cluster(), *broker, None);
+    let results = join_all(image.nodes.keys().map(fetch)).await;
     let mut found = Groups::default();
-    for (broker, answer) in image.nodes.keys().zip(answers) {
-        match answer {
+    for (broker, response) in image.nodes.keys().zip(results) {
+        match response {
             Ok(groups) => found.groups.extend(groups),
-            Err(error) => found.silent.push((*broker, error)),
+            Err(error) => found.failed_brokers.push((*broker, error)),
         }
     }
     found.groups.sort_by(|left, right| left.id.cmp(&right.id));

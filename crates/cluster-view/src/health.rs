@@ -34,7 +34,7 @@ pub struct Sources<'a> {
     pub optional: &'a [ServiceKind],
     /// Whether credentials for the services are configured, so that an authentication failure is a
     /// fault.
-    pub has_logins: bool,
+    pub has_credentials: bool,
 }
 
 /// The result of one health check.
@@ -50,19 +50,19 @@ impl Health {
     ///
     /// # Errors
     /// Fails if no broker responds.
-    pub async fn look(admin: &Admin, sources: &Sources<'_>) -> Result<Self, Error> {
-        Ok(Self::of(gather::facts(admin, sources).await?))
+    pub async fn check(admin: &Admin, sources: &Sources<'_>) -> Result<Self, Error> {
+        Ok(Self::from_facts(gather::facts(admin, sources).await?))
     }
 
     #[must_use]
-    pub fn of(facts: Facts) -> Self {
+    pub fn from_facts(facts: Facts) -> Self {
         Self { findings: rules::findings(&facts), facts }
     }
 
     /// Returns whether there is an urgent finding, or a required source did not respond.
     #[must_use]
     pub fn needs_attention(&self) -> bool {
-        self.findings.iter().any(|finding| finding.urgency < Urgency::Look)
+        self.findings.iter().any(|finding| finding.urgency < Urgency::Info)
             || self.facts.gaps.iter().any(|gap| gap.is_fault)
     }
 
@@ -92,10 +92,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn all_is_well_only_if_everything_was_seen() {
+    fn healthy_only_if_every_source_was_checked() {
         let mut facts = cluster(3);
         topic(&mut facts, "single", &[1], &[1]);
-        let mut health = Health::of(facts);
+        let mut health = Health::from_facts(facts);
         assert_eq!((health.findings.len(), health.verdict()), (1, "All is well"));
         health.facts.gaps.push(Gap::limit("disks", "no permission"));
         assert!(!health.needs_attention() && health.verdict() != "All is well");

@@ -14,7 +14,7 @@
 //! - [`moves`]: brokers and partition reassignments
 //! - [`transactions`]: open transactions
 //! - [`records`]: reading, decoding, filtering and producing records
-//! - [`rights`]: a user's authorized operations
+//! - [`authorized_operations`]: a user's authorized operations
 //! - [`permissions`]: ACL evaluation
 //! - [`logins`]: verifying users' passwords and tokens against the cluster
 //! - [`flow`]: writers and readers of a topic, and the path of a record

@@ -25,7 +25,7 @@ use ottla_client::admin::{AlterConfigOp, ConfigResourceKind};
 use ottla_client::{Admin, Error, ErrorCode, TopicPartition};
 
 pub use self::drain::{Drain, Step};
-pub use self::obstacle::{ReassignmentError, some_of};
+pub use self::obstacle::{ReassignmentError, format_names};
 pub use self::placement::{Broker, BrokerState, Load, Partition, Placement};
 pub use self::plan::{Move, Plan};
 pub use self::progress::Progress;
@@ -54,7 +54,7 @@ pub async fn start(
         if let Some(rate) = rate {
             throttle::set(admin, placement, plan, rate).await?;
         }
-        let target = |one: &Move| (one.partition.clone(), Some(one.to.clone()));
+        let target = |planned_move: &Move| (planned_move.partition.clone(), Some(planned_move.to.clone()));
         reassign(admin, &plan.moves.iter().map(target).collect::<Vec<_>>()).await
     };
     let outcome = started.await;
@@ -89,7 +89,7 @@ async fn reassign(
     targets: &[(TopicPartition, Option<Vec<i32>>)],
 ) -> Result<(), Error> {
     // The topic was deleted, or the reassignment finished, since the placement was read.
-    const OVERTAKEN: [ErrorCode; 2] =
+    const IGNORED_ERRORS: [ErrorCode; 2] =
         [ErrorCode::UnknownTopicOrPartition, ErrorCode::NoReassignmentInProgress];
     for targets in targets.chunks(PARTITIONS_PER_REQUEST_MAX) {
         // KIP-860: the controller rejects a plan based on stale metadata if it would change a
@@ -100,9 +100,9 @@ async fn reassign(
             }
             outcomes => outcomes,
         };
-        let mut refusals = outcomes?.into_iter().filter_map(|(_, outcome)| outcome.err());
-        if let Some(refusal) = refusals.find(|refusal| !OVERTAKEN.contains(&refusal.code)) {
-            return Err(refusal.into());
+        let mut errors = outcomes?.into_iter().filter_map(|(_, outcome)| outcome.err());
+        if let Some(error) = errors.find(|error| !IGNORED_ERRORS.contains(&error.code)) {
+            return Err(error.into());
         }
     }
     Ok(())

@@ -9,7 +9,7 @@ use ottla_client::{Admin, Error, TopicPartition};
 
 /// An idempotent or transactional producer, aggregated across the requested partitions.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Writer {
+pub struct ProducerSummary {
     pub producer_id: i64,
     pub partitions: Vec<i32>,
     /// The timestamp of its latest record.
@@ -28,7 +28,7 @@ pub fn awaits_preferred_leader(partition: &PartitionMetadata) -> bool {
 
 /// Explains why a partition has no leader and how to restore it.
 #[must_use]
-pub fn outage(partition: &PartitionDescription) -> String {
+pub fn explain_outage(partition: &PartitionDescription) -> String {
     let eligible = partition.eligible_leaders.iter().flatten();
     let mut complete: Vec<&Node> = partition.in_sync.iter().chain(eligible).collect();
     if complete.is_empty() {
@@ -44,22 +44,22 @@ pub fn outage(partition: &PartitionDescription) -> String {
         (false, false) => format!("broker {} is back and is about to become the leader", node.id),
     };
     let steps: Vec<String> = complete.iter().map(step).collect();
-    let mut words = if steps.is_empty() {
+    let mut message = if steps.is_empty() {
         "No replica is known to have all its records.".to_owned()
     } else {
         format!("It needs one replica that has all its records; {}.", steps.join("; "))
     };
-    let is_behind = |node: &&Node| {
-        !node.host.is_empty() && !is_offline(node) && complete.iter().all(|one| one.id != node.id)
+    let is_lagging = |node: &&Node| {
+        !node.host.is_empty() && !is_offline(node) && complete.iter().all(|item| item.id != node.id)
     };
-    if let Some(behind) = partition.replicas.iter().find(is_behind) {
-        words += &format!(
+    if let Some(lagging) = partition.replicas.iter().find(is_lagging) {
+        message += &format!(
             " As a last resort, an unclean election can make an out-of-sync replica the \
              leader, such as the replica on broker {}. Any records that it is missing are lost.",
-            behind.id
+            lagging.id
         );
     }
-    words
+    message
 }
 
 /// Returns the producers known to the partition leaders, most recently active first. Requires Read
@@ -67,8 +67,8 @@ pub fn outage(partition: &PartitionDescription) -> String {
 ///
 /// # Errors
 /// Fails if the cluster does not respond or returns an error for a partition.
-pub async fn writers(admin: &Admin, partitions: &[TopicPartition]) -> Result<Vec<Writer>, Error> {
-    let mut writers: BTreeMap<i64, Writer> = BTreeMap::new();
+pub async fn active_producers(admin: &Admin, partitions: &[TopicPartition]) -> Result<Vec<ProducerSummary>, Error> {
+    let mut writers: BTreeMap<i64, ProducerSummary> = BTreeMap::new();
     for (key, producers) in admin.describe_producers(partitions, None).await? {
         for producer in producers? {
             let writer = writers.entry(producer.producer_id).or_default();
@@ -79,7 +79,7 @@ pub async fn writers(admin: &Admin, partitions: &[TopicPartition]) -> Result<Vec
             writer.is_in_transaction |= producer.transaction_start_offset.is_some();
         }
     }
-    let mut writers: Vec<Writer> = writers.into_values().collect();
+    let mut writers: Vec<ProducerSummary> = writers.into_values().collect();
     writers.sort_by_key(|writer| Reverse(writer.last_ms));
     Ok(writers)
 }
@@ -89,7 +89,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_outage_names_each_complete_replica_and_the_price_of_another() {
+    fn outage_lists_complete_replicas_and_warns_about_data_loss() {
         let alive = |id| Node { id, host: "host".to_owned(), port: 1, rack: None };
         let mut partition = PartitionDescription {
             partition: 0,
@@ -101,15 +101,15 @@ mod tests {
             eligible_leaders: Some(vec![Node::unreachable(1), alive(2)]),
             last_known_eligible_leaders: None,
         };
-        let words = outage(&partition);
+        let message = explain_outage(&partition);
         for part in [
             "broker 1 is down",
             "broker 2 has it in a failed log directory",
             "the replica on broker 3",
         ] {
-            assert!(words.contains(part), "{words}");
+            assert!(message.contains(part), "{message}");
         }
         partition.replicas.pop();
-        assert!(!outage(&partition).contains("unclean"));
+        assert!(!explain_outage(&partition).contains("unclean"));
     }
 }

@@ -17,7 +17,7 @@ pub use ottla_security::acl::CLUSTER_NAME;
 use ottla_security::acl::{Authorizer, Caller, Rule, Verdict, WILDCARD, WILDCARD_PRINCIPAL};
 pub use ottla_security::scram::ITERATIONS_DEFAULT;
 
-use crate::timeouts::within;
+use crate::timeouts::with_timeout;
 
 /// Broker settings that affect authorization in addition to ACLs.
 pub const SUPER_USERS: &str = "super.users";
@@ -25,7 +25,7 @@ pub const ALLOW_WITHOUT_ACL: &str = "allow.everyone.if.no.acl.found";
 
 /// An authorization check for a principal, an operation and a resource.
 #[derive(Clone, Debug)]
-pub struct Question {
+pub struct AccessCheck {
     /// For example, `User:bob`.
     pub principal: String,
     /// The client's address. If `None`, only ACLs for all hosts apply.
@@ -43,12 +43,12 @@ pub struct Decision {
     pub acl: Option<Acl>,
     /// Whether no ACL matches the resource, so that [`ALLOW_WITHOUT_ACL`] would allow the
     /// operation.
-    pub is_unguarded: bool,
+    pub has_no_acls: bool,
     /// Whether no address was given and the principal has host-specific ACLs on the resource.
     pub depends_on_host: bool,
 }
 
-impl Question {
+impl AccessCheck {
     /// Evaluates the check against `acls`. No I/O.
     #[must_use]
     pub fn decide(&self, acls: &[Acl]) -> Decision {
@@ -64,7 +64,7 @@ impl Question {
         let Verdict { is_allowed, rule } = on_cluster(false).unwrap_or(own);
         let is_open = on_cluster(true).is_some()
             || self.verdict(acls, true, self.resource, &self.name).is_allowed;
-        let filter = applying_to(self.resource, &self.name);
+        let filter = matching_filter(self.resource, &self.name);
         let is_for_host = |acl: &Acl| {
             let is_own = [self.principal.as_str(), WILDCARD_PRINCIPAL].contains(&&*acl.principal);
             is_own && &*acl.host != WILDCARD && filter.matches(acl)
@@ -75,7 +75,7 @@ impl Question {
                 Rule::MatchingAcl(acl) => Some(Acl::clone(&acl)),
                 Rule::SuperUser | Rule::Default { .. } => None,
             },
-            is_unguarded: is_open && !is_allowed,
+            has_no_acls: is_open && !is_allowed,
             depends_on_host: self.address.is_none() && acls.iter().any(is_for_host),
         }
     }
@@ -89,7 +89,7 @@ impl Question {
     ) -> Verdict {
         let mut authorizer =
             Authorizer::new("", allows_without_acl).expect("no super user is named");
-        let filter = applying_to(resource, name);
+        let filter = matching_filter(resource, name);
         for acl in acls.iter().filter(|acl| filter.matches(acl)) {
             authorizer.insert(acl.clone());
         }
@@ -103,7 +103,7 @@ impl Question {
 ///
 /// # Errors
 /// Fails if the user may not describe the broker's configuration, or if the request times out.
-pub async fn set_keys(admin: &Admin) -> Result<Vec<String>, Error> {
+pub async fn configured_settings(admin: &Admin) -> Result<Vec<String>, Error> {
     let image = admin.cluster().refresh(Topics::None).await?;
     let broker = image.controller_id.or_else(|| image.nodes.keys().next().copied());
     let name = broker.unwrap_or_default().to_string();
@@ -112,7 +112,7 @@ pub async fn set_keys(admin: &Admin) -> Result<Vec<String>, Error> {
     let options = DescribeConfigsOptions { keys, ..DescribeConfigsOptions::default() };
     let mut set = Vec::new();
     for (_, entries) in
-        within("DescribeConfigs", admin.describe_configs(&resources, &options)).await?
+        with_timeout("DescribeConfigs", admin.describe_configs(&resources, &options)).await?
     {
         set.extend(entries?.into_iter().map(|entry| entry.name));
     }
@@ -121,7 +121,7 @@ pub async fn set_keys(admin: &Admin) -> Result<Vec<String>, Error> {
 
 /// Returns a filter for all ACLs that apply to a resource by literal name, prefix or `*`.
 #[must_use]
-pub fn applying_to(resource: ResourceType, name: &str) -> AclFilter {
+pub fn matching_filter(resource: ResourceType, name: &str) -> AclFilter {
     AclFilter {
         resource: Some(resource),
         name: Some(name.to_owned()),
@@ -132,7 +132,7 @@ pub fn applying_to(resource: ResourceType, name: &str) -> AclFilter {
 
 /// Returns a filter that matches only `acl`.
 #[must_use]
-pub fn exactly(acl: &Acl) -> AclFilter {
+pub fn exact_filter(acl: &Acl) -> AclFilter {
     AclFilter {
         resource: Some(acl.resource),
         name: Some(acl.name.to_string()),
@@ -146,7 +146,7 @@ pub fn exactly(acl: &Acl) -> AclFilter {
 
 /// Returns an operation's command-line spelling, such as `DescribeConfigs`.
 #[must_use]
-pub fn title(operation: AclOperation) -> String {
+pub fn operation_name(operation: AclOperation) -> String {
     let words = operation.name().split('_');
     words.map(|word| format!("{}{}", &word[..1], word[1..].to_ascii_lowercase())).collect()
 }
@@ -172,7 +172,7 @@ mod tests {
     }
 
     #[test]
-    fn a_decision_has_its_acl_and_names_what_could_overturn_it() {
+    fn decision_includes_the_deciding_acl_and_its_caveats() {
         let acls = [
             acl(Allow, Write, "shop.", "*"),
             acl(Deny, Write, "shop.pay", "*"),
@@ -191,20 +191,20 @@ mod tests {
             (Read, "logs", "10.1.2.3", (true, Some(2), false, false)),
             (Create, "other", "", (true, Some(3), false, false)),
         ] {
-            let question = Question {
+            let check = AccessCheck {
                 principal: "User:bob".to_owned(),
                 address: address.parse().ok(),
                 operation,
                 resource: ResourceType::Topic,
                 name: name.to_owned(),
             };
-            let Decision { is_allowed, acl, is_unguarded, depends_on_host } =
-                question.decide(&acls);
+            let Decision { is_allowed, acl, has_no_acls, depends_on_host } =
+                check.decide(&acls);
             let index = acls.iter().position(|known| Some(known) == acl.as_ref());
             assert_eq!(
-                (is_allowed, index, is_unguarded, depends_on_host),
+                (is_allowed, index, has_no_acls, depends_on_host),
                 expected,
-                "{question:?}"
+                "{check:?}"
             );
         }
     }

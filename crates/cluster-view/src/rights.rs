@@ -7,14 +7,14 @@ use ottla_client::{Admin, ApiError, Error, Target};
 
 /// The `authorizedOperations` bit field of one resource, or `None` if the broker did not report it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Rights(pub Option<i32>);
+pub struct AuthorizedOperations(pub Option<i32>);
 
-impl Rights {
+impl AuthorizedOperations {
     /// Fetches the user's authorized operations on the cluster resource.
     ///
     /// # Errors
     /// Fails if no broker responds.
-    pub async fn on_cluster(admin: &Admin) -> Result<Self, Error> {
+    pub async fn for_cluster(admin: &Admin) -> Result<Self, Error> {
         let request = DescribeClusterRequest {
             include_cluster_authorized_operations: true,
             ..DescribeClusterRequest::default()
@@ -27,13 +27,13 @@ impl Rights {
     /// Returns whether to offer an action: true unless the broker reported that it is not
     /// authorized.
     #[must_use]
-    pub fn offers(self, operation: AclOperation) -> bool {
-        self.0.is_none() || self.grants(operation)
+    pub fn may_allow(self, operation: AclOperation) -> bool {
+        self.0.is_none() || self.allows(operation)
     }
 
     /// Returns whether the broker reported that the operation is authorized.
     #[must_use]
-    pub fn grants(self, operation: AclOperation) -> bool {
+    pub fn allows(self, operation: AclOperation) -> bool {
         self.0.is_some_and(|bits| bits & (1 << operation.code()) != 0)
     }
 }

@@ -6,18 +6,18 @@ use std::borrow::Cow;
 /// single line that cannot control a terminal or spoof other text.
 #[must_use]
 pub fn visible(text: &str) -> Cow<'_, str> {
-    with_signs(text, is_hidden)
+    with_symbols(text, is_hidden)
 }
 
 /// Like [`visible`], but keeps line feeds and tabs.
 #[must_use]
 pub fn visible_lines(text: &str) -> Cow<'_, str> {
-    with_signs(text, |character| !matches!(character, '\n' | '\t') && is_hidden(character))
+    with_symbols(text, |character| !matches!(character, '\n' | '\t') && is_hidden(character))
 }
 
 /// Quotes a shell argument if necessary.
 #[must_use]
-pub fn shell_word(word: &str) -> Cow<'_, str> {
+pub fn shell_quote(word: &str) -> Cow<'_, str> {
     let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"_-.,:/=@+".contains(&byte);
     if !word.is_empty() && word.bytes().all(is_plain) {
         word.into()
@@ -26,14 +26,14 @@ pub fn shell_word(word: &str) -> Cow<'_, str> {
     }
 }
 
-fn with_signs(text: &str, needs_sign: impl Fn(char) -> bool) -> Cow<'_, str> {
-    if !text.chars().any(&needs_sign) {
+fn with_symbols(text: &str, needs_symbol: impl Fn(char) -> bool) -> Cow<'_, str> {
+    if !text.chars().any(&needs_symbol) {
         return text.into();
     }
     let mut shown = String::with_capacity(text.len() + 8);
     for character in text.chars() {
         match u32::from(character) {
-            _ if !needs_sign(character) => shown.push(character),
+            _ if !needs_symbol(character) => shown.push(character),
             // Unicode's Control Pictures block is in the same order as the control characters.
             code @ ..0x20 => shown.extend(char::from_u32(0x2400 + code)),
             code => shown.push_str(&format!("<U+{code:04X}>")),
@@ -61,7 +61,7 @@ mod tests {
     }
 
     #[test]
-    fn words_for_a_shell_are_quoted_where_needed() {
-        assert_eq!(["a.b=1", "", "it's $x"].map(shell_word), ["a.b=1", "''", r"'it'\''s $x'"]);
+    fn shell_arguments_are_quoted_where_needed() {
+        assert_eq!(["a.b=1", "", "it's $x"].map(shell_quote), ["a.b=1", "''", r"'it'\''s $x'"]);
     }
 }

@@ -15,11 +15,11 @@ pub const WAIT_TIMEOUT: Duration = Duration::from_secs(3);
 ///
 /// # Errors
 /// Returns the request's error, or a timeout error that names `operation`.
-pub async fn within<T>(
+pub async fn with_timeout<T>(
     operation: &str,
-    answer: impl Future<Output = Result<T, Error>>,
+    future: impl Future<Output = Result<T, Error>>,
 ) -> Result<T, Error> {
-    tokio::time::timeout(WAIT_TIMEOUT, answer).await.unwrap_or_else(|_| {
+    tokio::time::timeout(WAIT_TIMEOUT, future).await.unwrap_or_else(|_| {
         let timeout_ms = WAIT_TIMEOUT.as_secs() * 1000;
         Err(Error::Timeout { operation: operation.to_owned(), timeout_ms, last: None })
     })
@@ -30,10 +30,10 @@ pub async fn within<T>(
 ///
 /// While there is no active controller, a broker holds such a request, which blocks all later
 /// requests on the same connection.
-pub async fn for_controllers(shared: &Admin) -> Admin {
+pub async fn controller_client(shared: &Admin) -> Admin {
     let Ok(own) = Cluster::new(shared.cluster().config().clone()) else { return shared.clone() };
     // The bootstrap servers may have gone away since the shared client was created.
-    let is_connected = within("Metadata", own.refresh_once(Topics::None)).await.is_ok();
+    let is_connected = with_timeout("Metadata", own.refresh_once(Topics::None)).await.is_ok();
     if is_connected { Admin::new(own) } else { shared.clone() }
 }
 
@@ -45,16 +45,16 @@ pub(crate) fn by_leader<T>(
     partition_of: fn(&T) -> &TopicPartition,
 ) -> BTreeMap<i32, Vec<T>> {
     let image = admin.cluster().metadata();
-    let mut shares: BTreeMap<i32, Vec<T>> = BTreeMap::new();
+    let mut batches: BTreeMap<i32, Vec<T>> = BTreeMap::new();
     for item in items {
         let key = partition_of(&item);
         if let Some(leader) =
             image.partition(&key.topic, key.partition).and_then(|known| known.leader)
         {
-            shares.entry(leader).or_default().push(item);
+            batches.entry(leader).or_default().push(item);
         }
     }
-    shares
+    batches
 }
 
 /// Lists offsets, omitting partitions whose leaders do not respond in time.
@@ -63,15 +63,15 @@ pub(crate) async fn list_offsets(
     queries: Vec<(TopicPartition, OffsetSpec)>,
     isolation: IsolationLevel,
 ) -> HashMap<TopicPartition, ResolvedOffset> {
-    let shares = by_leader(admin, queries, |(partition, _)| partition);
-    let answers = join_all(
-        shares.values().map(|share| within("ListOffsets", admin.list_offsets(share, isolation))),
+    let batches = by_leader(admin, queries, |(partition, _)| partition);
+    let results = join_all(
+        batches.values().map(|batch| with_timeout("ListOffsets", admin.list_offsets(batch, isolation))),
     )
     .await;
-    answers
+    results
         .into_iter()
         .flatten()
         .flatten()
-        .filter_map(|(key, answer)| Some((key, answer.ok()?)))
+        .filter_map(|(key, response)| Some((key, response.ok()?)))
         .collect()
 }

@@ -13,7 +13,7 @@ use ottla_client::wire::messages::{DescribeClusterRequest, ListOffsetsRequest};
 use ottla_client::{Admin, TopicPartition};
 use tokio::time::timeout;
 
-use crate::rights::Rights;
+use crate::rights::AuthorizedOperations;
 use crate::timeouts::{WAIT_TIMEOUT, by_leader};
 
 pub const MINUTE_MS: i64 = 60_000;
@@ -31,7 +31,7 @@ pub enum ReportError {
     #[error("this requires Describe on the cluster")]
     Forbidden,
     #[error("this broker does not answer: {0}")]
-    Away(String),
+    Unavailable(String),
 }
 
 /// Returns each partition's rates over the last 30 to 60 seconds. Partitions led by Apache Kafka
@@ -39,11 +39,11 @@ pub enum ReportError {
 ///
 /// Leaders are taken from the client's cached metadata.
 pub async fn rates(admin: &Admin, partitions: &[TopicPartition]) -> HashMap<TopicPartition, Rates> {
-    let mut asking = Vec::new();
-    for (leader, share) in by_leader(admin, partitions.to_vec(), |key| key) {
-        asking.push(rates_at(admin, leader, question(&share)));
+    let mut requests = Vec::new();
+    for (leader, batch) in by_leader(admin, partitions.to_vec(), |key| key) {
+        requests.push(fetch_rates(admin, leader, rates_request(&batch)));
     }
-    join_all(asking).await.into_iter().flatten().collect()
+    join_all(requests).await.into_iter().flatten().collect()
 }
 
 /// Sums rates of partitions by topic.
@@ -61,7 +61,7 @@ pub async fn reports(
     admin: &Admin,
     image: &MetadataImage,
 ) -> BTreeMap<i32, Result<NodeReport, ReportError>> {
-    ask_brokers(admin, image).await
+    query_brokers(admin, image).await
 }
 
 /// Returns one value for each of the `minutes` before `end_ms`, oldest first, summed across nodes.
@@ -70,7 +70,7 @@ pub async fn reports(
 #[must_use]
 pub fn series(
     reports: &[&NodeReport],
-    figure: impl Fn(&Point) -> f64,
+    metric: impl Fn(&Point) -> f64,
     end_ms: i64,
     minutes: usize,
 ) -> Vec<Option<f64>> {
@@ -85,7 +85,7 @@ pub fn series(
             if let Some(point) =
                 points.peek().filter(|point| point.at_ms - at_ms <= MINUTE_MS * 5 / 4)
             {
-                *sum = Some(sum.unwrap_or(0.0) + figure(point));
+                *sum = Some(sum.unwrap_or(0.0) + metric(point));
             }
         }
     }
@@ -96,7 +96,7 @@ pub fn series(
 /// growth history. Returns `None` if the logs are not growing or the node has been up for less than
 /// 30 minutes.
 #[must_use]
-pub fn full_in_ms(report: &NodeReport) -> Option<i64> {
+pub fn time_until_full_ms(report: &NodeReport) -> Option<i64> {
     let first = report.history.first()?;
     let last = report.history.last()?;
     let span_ms = last.at_ms.saturating_sub(first.at_ms);
@@ -109,38 +109,38 @@ pub fn full_in_ms(report: &NodeReport) -> Option<i64> {
 }
 
 /// Requests an Ottla extension of DescribeCluster from each broker.
-pub(crate) async fn ask_brokers<A: Addition>(
+pub(crate) async fn query_brokers<A: Addition>(
     admin: &Admin,
     image: &MetadataImage,
 ) -> BTreeMap<i32, Result<A, ReportError>> {
     let brokers: Vec<i32> = image.nodes.keys().copied().collect();
-    let mut asking = Vec::new();
+    let mut requests = Vec::new();
     for broker in &brokers {
-        asking.push(ask_broker::<A>(admin, *broker));
+        requests.push(query_broker::<A>(admin, *broker));
     }
-    let answers = join_all(asking).await;
-    brokers.into_iter().zip(answers).collect()
+    let results = join_all(requests).await;
+    brokers.into_iter().zip(results).collect()
 }
 
-async fn ask_broker<A: Addition>(admin: &Admin, broker: i32) -> Result<A, ReportError> {
+async fn query_broker<A: Addition>(admin: &Admin, broker: i32) -> Result<A, ReportError> {
     let request = DescribeClusterRequest {
         include_cluster_authorized_operations: true,
         unknown_tagged_fields: vec![A::question()],
         ..DescribeClusterRequest::default()
     };
-    let answered = timeout(WAIT_TIMEOUT, admin.cluster().call(broker, &request))
+    let result = timeout(WAIT_TIMEOUT, admin.cluster().call(broker, &request))
         .await
-        .map_err(|_| ReportError::Away(format!("timed out after {} s", WAIT_TIMEOUT.as_secs())))?;
-    let response = answered.map_err(|error| ReportError::Away(error.to_string()))?;
-    let rights = Rights(Some(response.cluster_authorized_operations).filter(|bits| *bits >= 0));
+        .map_err(|_| ReportError::Unavailable(format!("timed out after {} s", WAIT_TIMEOUT.as_secs())))?;
+    let response = result.map_err(|error| ReportError::Unavailable(error.to_string()))?;
+    let authorized_operations = AuthorizedOperations(Some(response.cluster_authorized_operations).filter(|bits| *bits >= 0));
     match A::find(&response.unknown_tagged_fields) {
         Ok(Some(addition)) => Ok(addition),
-        _ if rights.offers(AclOperation::Describe) => Err(ReportError::NotSupported),
+        _ if authorized_operations.may_allow(AclOperation::Describe) => Err(ReportError::NotSupported),
         _ => Err(ReportError::Forbidden),
     }
 }
 
-fn question(partitions: &[TopicPartition]) -> ListOffsetsRequest {
+fn rates_request(partitions: &[TopicPartition]) -> ListOffsetsRequest {
     const LATEST: i64 = -1;
     let mut topics: BTreeMap<&str, Vec<i32>> = BTreeMap::new();
     for key in partitions {
@@ -165,23 +165,23 @@ fn question(partitions: &[TopicPartition]) -> ListOffsetsRequest {
     }
 }
 
-async fn rates_at(
+async fn fetch_rates(
     admin: &Admin,
     leader: i32,
     request: ListOffsetsRequest,
 ) -> Vec<(TopicPartition, Rates)> {
-    let mut told = Vec::new();
+    let mut reported = Vec::new();
     if let Ok(Ok(response)) = timeout(WAIT_TIMEOUT, admin.cluster().call(leader, &request)).await {
         for topic in response.topics {
             let name: Arc<str> = topic.name.into();
             for partition in topic.partitions {
                 let key = TopicPartition::new(Arc::clone(&name), partition.partition_index);
                 let rates = Rates::find(&partition.unknown_tagged_fields).ok().flatten();
-                told.extend(rates.map(|rates| (key, rates)));
+                reported.extend(rates.map(|rates| (key, rates)));
             }
         }
     }
-    told
+    reported
 }
 
 #[cfg(test)]
@@ -212,7 +212,7 @@ mod tests {
         let full_in = |minutes: i64, stored_bytes, free_bytes| {
             let first = Point { free_bytes: 1000, ..Point::default() };
             let last = Point { at_ms: minutes * MINUTE_MS, stored_bytes, free_bytes, ..first };
-            full_in_ms(&NodeReport { history: vec![first, last], ..Default::default() })
+            time_until_full_ms(&NodeReport { history: vec![first, last], ..Default::default() })
         };
         assert_eq!(full_in(60, 200, 800), Some(240 * MINUTE_MS));
         assert_eq!(full_in(29, 200, 800), None);

@@ -16,10 +16,10 @@ use ottla_client::wire::messages::describe_transactions_response::TransactionSta
 use ottla_client::wire::messages::{DescribeTransactionsRequest, ListTransactionsRequest};
 use ottla_client::{Admin, ApiError, Error, ErrorCode, Target, TopicPartition};
 
-pub use self::parts::{Part, parts};
+pub use self::parts::{PartitionTransaction, open_in_partitions};
 pub(crate) use self::quiet::ALL_IDS;
-pub use self::quiet::{Quiet, QuietTransaction, quiet};
-use crate::timeouts::within;
+pub use self::quiet::{IdleTransactions, IdleTransaction, find_idle};
+use crate::timeouts::with_timeout;
 
 /// State of a transaction that its producer may still add to.
 pub const ONGOING: &str = "Ongoing";
@@ -46,7 +46,7 @@ pub struct OpenTransactions {
     /// Oldest first.
     pub transactions: Vec<OpenTransaction>,
     /// Brokers whose transactions are missing, with the reason.
-    pub silent: Vec<(i32, Error)>,
+    pub failed_brokers: Vec<(i32, Error)>,
 }
 
 impl OpenTransaction {
@@ -92,21 +92,21 @@ impl OpenTransaction {
 ///
 /// # Errors
 /// Fails if no broker responds.
-pub async fn open(admin: &Admin) -> Result<OpenTransactions, Error> {
+pub async fn list_open(admin: &Admin) -> Result<OpenTransactions, Error> {
     let image = admin.cluster().refresh(Topics::None).await?;
-    let ask = |id: i32| async move { (id, within("ListTransactions", open_at(admin, id)).await) };
+    let fetch = |id: i32| async move { (id, with_timeout("ListTransactions", list_open_on_broker(admin, id)).await) };
     let mut open = OpenTransactions::default();
-    for (id, answer) in join_all(image.nodes.keys().copied().map(ask)).await {
-        match answer {
+    for (id, response) in join_all(image.nodes.keys().copied().map(fetch)).await {
+        match response {
             Ok(transactions) => open.transactions.extend(transactions),
-            Err(error) => open.silent.push((id, error)),
+            Err(error) => open.failed_brokers.push((id, error)),
         }
     }
     open.transactions.sort_by_key(|transaction| transaction.start_ms);
     Ok(open)
 }
 
-async fn open_at(admin: &Admin, broker: i32) -> Result<Vec<OpenTransaction>, Error> {
+async fn list_open_on_broker(admin: &Admin, broker: i32) -> Result<Vec<OpenTransaction>, Error> {
     let cluster = admin.cluster();
     let target = Target::Node(broker);
     let state_filters = OPEN.map(str::to_owned).into();
@@ -116,14 +116,14 @@ async fn open_at(admin: &Admin, broker: i32) -> Result<Vec<OpenTransaction>, Err
         let listed = cluster.send(&target, &request).await?;
         match ApiError::check(listed.error_code, None) {
             Ok(()) => break listed.transaction_states,
-            Err(refusal) => retry.again(refusal.into()).await?,
+            Err(error) => retry.again(error.into()).await?,
         }
     };
     if listed.is_empty() {
         return Ok(Vec::new());
     }
     let request = DescribeTransactionsRequest {
-        transactional_ids: listed.into_iter().map(|one| one.transactional_id).collect(),
+        transactional_ids: listed.into_iter().map(|item| item.transactional_id).collect(),
         ..DescribeTransactionsRequest::default()
     };
     Ok(still_open(broker, cluster.send(&target, &request).await?.transaction_states)?)
@@ -135,12 +135,12 @@ fn still_open(
     described: Vec<TransactionState>,
 ) -> Result<Vec<OpenTransaction>, ApiError> {
     let mut open = Vec::new();
-    for one in described {
-        if one.error_code != ErrorCode::TransactionalIdNotFound.code() {
-            ApiError::check(one.error_code, None)?;
+    for item in described {
+        if item.error_code != ErrorCode::TransactionalIdNotFound.code() {
+            ApiError::check(item.error_code, None)?;
         }
-        if OPEN.contains(&one.transaction_state.as_str()) {
-            open.push(OpenTransaction::new(broker, one));
+        if OPEN.contains(&item.transaction_state.as_str()) {
+            open.push(OpenTransaction::new(broker, item));
         }
     }
     Ok(open)
@@ -151,12 +151,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn transaction_whose_coordinator_has_moved_is_not_taken_for_ended() {
+    fn transaction_is_not_treated_as_ended_when_its_coordinator_moves() {
         let described = |code: ErrorCode, state: &str| {
             let error_code = code.code();
             let transaction_state = state.to_owned();
-            let one = TransactionState { error_code, transaction_state, ..Default::default() };
-            still_open(1, vec![one]).map(|open| open.len()).ok()
+            let item = TransactionState { error_code, transaction_state, ..Default::default() };
+            still_open(1, vec![item]).map(|open| open.len()).ok()
         };
         assert_eq!(described(ErrorCode::None, ONGOING), Some(1));
         assert_eq!(described(ErrorCode::None, "CompleteCommit"), Some(0));

@@ -124,7 +124,7 @@ impl ConfigProviders {
                 let text =
                     ottla_text_files::decode(&bytes).map_err(|error| format!("{path}: {error}"))?;
                 let entries = ottla_text_files::properties::parse(&text)
-                    .map_err(|mistake| format!("{path}: {mistake}"))?;
+                    .map_err(|error| format!("{path}: {error}"))?;
                 Ok(entries.into_iter().rfind(|entry| entry.key == key).map(|entry| entry.value))
             }
             Some(Provider::Directory { allowed }) => {
@@ -166,14 +166,14 @@ mod tests {
 
     #[test]
     fn variables_are_looked_up_within_allowed_paths() {
-        let folder = tempfile::tempdir().expect("a directory");
-        let secrets = folder.path().join("secrets");
+        let directory = tempfile::tempdir().expect("a directory");
+        let secrets = directory.path().join("secrets");
         std::fs::create_dir(&secrets).expect("created");
         std::fs::write(secrets.join("db.properties"), "password=s3\nuser=me\n")
             .expect("the write succeeds");
-        std::fs::write(folder.path().join("outside.properties"), "a=b\n")
+        std::fs::write(directory.path().join("outside.properties"), "a=b\n")
             .expect("the write succeeds");
-        let path = |name: &str| folder.path().join(name).display().to_string();
+        let path = |name: &str| directory.path().join(name).display().to_string();
         let providers = ConfigProviders::new(&properties(&[
             ("config.providers", "file,dir".to_owned()),
             (
@@ -204,13 +204,13 @@ mod tests {
     }
 
     #[test]
-    fn settings_of_providers_are_done_with_after_the_look_up() {
-        let folder = tempfile::tempdir().expect("a directory");
-        std::fs::write(folder.path().join("password"), "s3").expect("the write succeeds");
+    fn provider_settings_are_removed_after_resolution() {
+        let directory = tempfile::tempdir().expect("a directory");
+        std::fs::write(directory.path().join("password"), "s3").expect("the write succeeds");
         let mut settings = properties(&[
             ("config.providers", "dir".to_owned()),
             ("config.providers.dir.class", "DirectoryConfigProvider".to_owned()),
-            ("k", format!("${{dir:{}:password}}", folder.path().display())),
+            ("k", format!("${{dir:{}:password}}", directory.path().display())),
         ]);
         look_up(&mut settings).expect("the file exists");
         let expected = [("config.providers", "dir".to_owned()), ("k", "s3".to_owned())];

@@ -426,32 +426,32 @@ impl Settings {
 pub mod checks {
     use super::{ConfigValue, Regex, invalid};
 
-    type Checked = Result<(), String>;
+    type CheckResult = Result<(), String>;
 
-    fn refuse(name: &str, value: &ConfigValue, reason: &str) -> Checked {
+    fn reject(name: &str, value: &ConfigValue, reason: &str) -> CheckResult {
         Err(invalid(name, &value.to_string(), reason))
     }
 
     /// Accepts a non-empty string or null.
-    pub fn non_empty(name: &str, value: &ConfigValue) -> Checked {
+    pub fn non_empty(name: &str, value: &ConfigValue) -> CheckResult {
         match value {
             ConfigValue::Text(text) if text.is_empty() => {
-                refuse(name, value, "String must be non-empty")
+                reject(name, value, "String must be non-empty")
             }
             _ => Ok(()),
         }
     }
 
     /// Rejects null.
-    pub fn non_null(name: &str, value: &ConfigValue) -> Checked {
+    pub fn non_null(name: &str, value: &ConfigValue) -> CheckResult {
         match value {
-            ConfigValue::Null => refuse(name, value, "entry must be non null"),
+            ConfigValue::Null => reject(name, value, "entry must be non null"),
             _ => Ok(()),
         }
     }
 
     /// Accepts a non-empty list with no empty or duplicate elements.
-    pub fn non_empty_list(name: &str, value: &ConfigValue) -> Checked {
+    pub fn non_empty_list(name: &str, value: &ConfigValue) -> CheckResult {
         match value {
             ConfigValue::Null => Err(format!("Configuration '{name}' values must not be null.")),
             ConfigValue::List(items) if items.is_empty() => Err(format!(
@@ -462,15 +462,15 @@ pub mod checks {
     }
 
     /// Accepts any non-empty list.
-    pub fn filled_list(name: &str, value: &ConfigValue) -> Checked {
+    pub fn filled_list(name: &str, value: &ConfigValue) -> CheckResult {
         match value {
             ConfigValue::List(items) if !items.is_empty() => Ok(()),
-            _ => refuse(name, value, "Empty list"),
+            _ => reject(name, value, "Empty list"),
         }
     }
 
     /// Rejects a list with empty or duplicate elements. The list itself may be empty.
-    pub fn distinct(name: &str, value: &ConfigValue) -> Checked {
+    pub fn distinct(name: &str, value: &ConfigValue) -> CheckResult {
         let ConfigValue::List(items) = value else { return Ok(()) };
         let is_repeated = |(index, item): (usize, &String)| items[..index].contains(item);
         if items.iter().enumerate().any(is_repeated) {
@@ -484,51 +484,51 @@ pub mod checks {
     }
 
     /// Accepts a number that is at least 1.
-    pub fn at_least_one(name: &str, value: &ConfigValue) -> Checked {
+    pub fn at_least_one(name: &str, value: &ConfigValue) -> CheckResult {
         at_least(name, value, 1)
     }
 
     /// Accepts a number that is at least 0.
-    pub fn at_least_zero(name: &str, value: &ConfigValue) -> Checked {
+    pub fn at_least_zero(name: &str, value: &ConfigValue) -> CheckResult {
         at_least(name, value, 0)
     }
 
-    fn at_least(name: &str, value: &ConfigValue, least: i64) -> Checked {
+    fn at_least(name: &str, value: &ConfigValue, min: i64) -> CheckResult {
         match value {
-            ConfigValue::Number(number) if *number >= least => Ok(()),
-            ConfigValue::Null => refuse(name, value, "Value must be non-null"),
-            _ => refuse(name, value, &format!("Value must be at least {least}")),
+            ConfigValue::Number(number) if *number >= min => Ok(()),
+            ConfigValue::Null => reject(name, value, "Value must be non-null"),
+            _ => reject(name, value, &format!("Value must be at least {min}")),
         }
     }
 
     /// Accepts one of `choices`.
-    pub fn one_of(name: &str, value: &ConfigValue, choices: &[&str]) -> Checked {
+    pub fn one_of(name: &str, value: &ConfigValue, choices: &[&str]) -> CheckResult {
         match value {
             ConfigValue::Text(text) if choices.contains(&text.as_str()) => Ok(()),
-            _ => refuse(name, value, &format!("String must be one of: {}", choices.join(", "))),
+            _ => reject(name, value, &format!("String must be one of: {}", choices.join(", "))),
         }
     }
 
     /// Accepts one of `choices`, ignoring case.
-    pub fn one_of_any_case(name: &str, value: &ConfigValue, choices: &[&str]) -> Checked {
+    pub fn one_of_any_case(name: &str, value: &ConfigValue, choices: &[&str]) -> CheckResult {
         let is = |text: &str| choices.iter().any(|choice| choice.eq_ignore_ascii_case(text));
         match value {
             ConfigValue::Text(text) if is(text) => Ok(()),
             _ => {
                 let choices = choices.join(", ");
-                refuse(name, value, &format!("String must be one of (case insensitive): {choices}"))
+                reject(name, value, &format!("String must be one of (case insensitive): {choices}"))
             }
         }
     }
 
     /// Accepts a valid regular expression.
-    pub fn regex(name: &str, value: &ConfigValue) -> Checked {
+    pub fn regex(name: &str, value: &ConfigValue) -> CheckResult {
         match value {
             ConfigValue::Text(text) => match Regex::new(text) {
                 Ok(_) => Ok(()),
-                Err(error) => refuse(name, value, &format!("Invalid regex: {error}")),
+                Err(error) => reject(name, value, &format!("Invalid regex: {error}")),
             },
-            _ => refuse(name, value, "Invalid regex: null"),
+            _ => reject(name, value, "Invalid regex: null"),
         }
     }
 }
@@ -538,15 +538,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn secrets_are_in_no_message() {
-        let refused =
+    fn secrets_never_appear_in_messages() {
+        let rejected =
             |name: &str, value: &ConfigValue| Err(invalid(name, &value.to_string(), "No"));
         let key = ConfigKey::new("a.password", ConfigType::String, "");
-        let definition = ConfigDef::new([ConfigKey { checks: vec![refused], ..key.clone() }]);
-        let given = Properties::from([("a.password".to_owned(), "xyzzy".to_owned())]);
-        let errors = &definition.validate(&given)[0].errors;
+        let definition = ConfigDef::new([ConfigKey { checks: vec![rejected], ..key.clone() }]);
+        let provided = Properties::from([("a.password".to_owned(), "xyzzy".to_owned())]);
+        let errors = &definition.validate(&provided)[0].errors;
         assert_eq!(errors[..], ["Invalid value [hidden] for configuration a.password: No"]);
-        let settings = ConfigDef::new([key]).parse(&given).expect("valid");
+        let settings = ConfigDef::new([key]).parse(&provided).expect("valid");
         let secret = settings.secret("a.password");
         assert_eq!((secret.reveal(), format!("{secret:?}").as_str()), ("xyzzy", "[hidden]"));
         assert!(!format!("{settings:?}").contains("xyzzy"));

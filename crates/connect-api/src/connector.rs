@@ -145,7 +145,7 @@ pub struct SourceRecord {
 
 /// The position of a record in Kafka.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct RecordPlace {
+pub struct RecordPosition {
     /// The name of the topic.
     pub topic: Arc<str>,
     /// The partition index.
@@ -153,6 +153,10 @@ pub struct RecordPlace {
     /// The offset of the record in the partition.
     pub offset: i64,
 }
+
+/// The former name of [`RecordPosition`].
+#[deprecated(note = "use `RecordPosition`")]
+pub use self::RecordPosition as RecordPlace;
 
 /// A task that imports records into Kafka. The worker drops the task to stop it.
 pub trait SourceTask: Send {
@@ -190,13 +194,13 @@ pub trait SourceTask: Send {
         (partition, offset)
     }
 
-    /// Called for each record, in `poll` order, once the brokers have acknowledged it. `place` is
+    /// Called for each record, in `poll` order, once the brokers have acknowledged it. `position` is
     /// `None` if the record was filtered out or skipped.
     ///
     /// Tasks in an external program are notified before the next `poll`, and only if
     /// [`SourceConnector::wants_places`] returns `true`.
-    fn acknowledged(&mut self, partition: &Json, offset: &Json, place: Option<&RecordPlace>) {
-        let _ = (partition, offset, place);
+    fn acknowledged(&mut self, partition: &Json, offset: &Json, position: Option<&RecordPosition>) {
+        let _ = (partition, offset, position);
     }
 
     /// Called after each offset commit, including the final commit when the task stops. Records up
@@ -263,9 +267,9 @@ pub trait SinkTask: Send {
     fn put_from<'a>(
         &'a mut self,
         records: &'a [ConnectRecord],
-        places: &'a [RecordPlace],
+        positions: &'a [RecordPosition],
     ) -> BoxFuture<'a, Result<(), ConnectError>> {
-        let _ = places;
+        let _ = positions;
         self.put(records)
     }
 
@@ -276,7 +280,7 @@ pub trait SinkTask: Send {
         Vec::new()
     }
 
-    /// Called when partitions are assigned (`given`), before their first records arrive, and when
+    /// Called when partitions are assigned (`provided`), before their first records arrive, and when
     /// partitions are revoked (`taken`). The task must discard records buffered for revoked
     /// partitions, because their new owner resumes from the committed offset.
     ///
@@ -284,10 +288,10 @@ pub trait SinkTask: Send {
     /// An error fails the task.
     fn assigned<'a>(
         &'a mut self,
-        given: &'a [SinkPartition],
+        provided: &'a [SinkPartition],
         taken: &'a [SinkPartition],
     ) -> BoxFuture<'a, Result<(), ConnectError>> {
-        let _ = (given, taken);
+        let _ = (provided, taken);
         Box::pin(ready(Ok(())))
     }
 

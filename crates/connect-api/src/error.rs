@@ -26,23 +26,27 @@ const CONFIG: &str = "org.apache.kafka.common.config.ConfigException";
 
 impl ConnectError {
     /// Creates an error with the given Java exception class.
-    pub fn of_class(class: &'static str, message: impl Into<String>) -> Self {
+    pub fn with_class(class: &'static str, message: impl Into<String>) -> Self {
         Self { class: Cow::Borrowed(class), message: message.into(), cause: None }
     }
 
+/// The former name of [`Self::with_class`].
+#[deprecated(note = "use `with_class`")]
+pub fn of_class(class: &'static str, message: impl Into<String>) -> Self { Self::with_class(class, message) }
+
     /// Creates a `ConnectException`, for a failure in a connector or its external system.
     pub fn connect(message: impl Into<String>) -> Self {
-        Self::of_class(CONNECT, message)
+        Self::with_class(CONNECT, message)
     }
 
     /// Creates a `DataException`, for invalid data.
     pub fn data(message: impl Into<String>) -> Self {
-        Self::of_class(DATA, message)
+        Self::with_class(DATA, message)
     }
 
     /// Creates a `ConfigException`, for an invalid setting.
     pub fn config(message: impl Into<String>) -> Self {
-        Self::of_class(CONFIG, message)
+        Self::with_class(CONFIG, message)
     }
 
     /// Creates the error for a missing required setting.
@@ -57,7 +61,7 @@ impl ConnectError {
 
     /// Creates a `RetriableException`, for a call that may succeed if it is retried.
     pub fn retriable(message: impl Into<String>) -> Self {
-        Self::of_class(RETRIABLE, message)
+        Self::with_class(RETRIABLE, message)
     }
 
     /// Sets the cause of the error.

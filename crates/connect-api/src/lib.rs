@@ -31,7 +31,7 @@ pub mod transform;
 pub mod unread;
 
 pub use connector::{
-    BoxFuture, Connector, RecordPlace, SinkConnector, SinkOffsets, SinkPartition, SinkTask,
+    BoxFuture, Connector, RecordPosition, SinkConnector, SinkOffsets, SinkPartition, SinkTask,
     SourceConnector, SourceOffsets, SourceRecord, SourceTask, TransactionEnd,
 };
 pub use error::ConnectError;

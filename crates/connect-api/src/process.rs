@@ -335,13 +335,13 @@ pub fn parse_committed(line: &str) -> Option<Vec<(Json, Json)>> {
 }
 
 /// Encodes a sink program's response to `put`, listing the rejected records.
-pub fn taken_line(refused: &[(usize, ConnectError)]) -> String {
-    let refusal = |(index, error): &(usize, ConnectError)| {
+pub fn taken_line(rejected: &[(usize, ConnectError)]) -> String {
+    let rejection = |(index, error): &(usize, ConnectError)| {
         Json::Array(vec![Json::Integer(*index as i64), error.message.as_str().into()])
     };
     let mut members = vec![("done", Json::Boolean(true))];
-    if !refused.is_empty() {
-        members.push(("refused", Json::Array(refused.iter().map(refusal).collect())));
+    if !rejected.is_empty() {
+        members.push(("refused", Json::Array(rejected.iter().map(rejection).collect())));
     }
     Json::object(members).to_string()
 }
@@ -349,7 +349,7 @@ pub fn taken_line(refused: &[(usize, ConnectError)]) -> String {
 /// Returns the index and error of each record that a `put` response rejects.
 pub fn parse_refused(line: &str) -> Vec<(usize, ConnectError)> {
     let Ok(json) = Json::parse(line.as_bytes()) else { return Vec::new() };
-    let refusal = |item: &Json| match item {
+    let rejection = |item: &Json| match item {
         Json::Array(pair) => match pair.as_slice() {
             [Json::Integer(index), Json::String(message)] => {
                 Some((usize::try_from(*index).ok()?, ConnectError::data(message.clone())))
@@ -358,7 +358,7 @@ pub fn parse_refused(line: &str) -> Vec<(usize, ConnectError)> {
         },
         _ => None,
     };
-    items(&json, "refused").iter().filter_map(refusal).collect()
+    items(&json, "refused").iter().filter_map(rejection).collect()
 }
 
 /// Encodes and decodes messages.
@@ -422,8 +422,8 @@ impl Codec {
     ///
     /// # Errors
     /// Fails if a record cannot be represented in JSON.
-    pub fn answer(&self, answer: &Answer) -> Result<String, ConnectError> {
-        Ok(match answer {
+    pub fn answer(&self, response: &Answer) -> Result<String, ConnectError> {
+        Ok(match response {
             Answer::Done => r#"{"done":true}"#.to_owned(),
             Answer::Failed(error) => {
                 let members = [
@@ -549,7 +549,7 @@ mod tests {
     use crate::data::{Schema, SchemaType, Value};
 
     #[test]
-    fn messages_survive() {
+    fn messages_round_trip() {
         let codec = Codec::new();
         let number = SchemaAndValue::new(Schema::new(SchemaType::Int16), Value::Int16(7));
         let record = ConnectRecord {
@@ -575,8 +575,8 @@ mod tests {
         let offset = Json::Integer(4);
         let records = vec![SourceRecord { record: record.clone(), partition, offset }];
         let line = codec.answer(&Answer::Records { records, ended: vec![Json::from("q")] });
-        let answer = codec.parse_answer(&line.expect("a line")).expect("a response");
-        let Answer::Records { records, ended } = answer else { panic!("records") };
+        let response = codec.parse_answer(&line.expect("a line")).expect("a response");
+        let Answer::Records { records, ended } = response else { panic!("records") };
         assert_eq!((&records[0].record, ended), (&record, vec![Json::from("q")]));
         let failed =
             codec.answer(&Answer::Failed(ConnectError::retriable("busy"))).expect("a line");
@@ -586,25 +586,25 @@ mod tests {
     }
 
     #[test]
-    fn more_messages_survive() {
+    fn more_messages_round_trip() {
         let config = Properties::from([("a".to_owned(), "b".to_owned())]);
         let division = Division { config: config.clone(), tasks_max: 3 };
         assert_eq!(Division::parse(&division.line()), Ok(division));
         let tasks = Ok(vec![config.clone(), config]);
         assert_eq!(Division::parse_answer(&Division::answer(&tasks)), Some(tasks));
-        let refused = Err(ConnectError::connect("no table"));
-        assert_eq!(Division::parse_answer(&Division::answer(&refused)), Some(refused));
+        let rejected = Err(ConnectError::connect("no table"));
+        assert_eq!(Division::parse_answer(&Division::answer(&rejected)), Some(rejected));
         assert_eq!(Division::parse_answer(r#"{"error":{"message":"unknown request"}}"#), None);
         let offsets = vec![(Json::from("p"), Json::Integer(3))];
         assert_eq!(parse_committed(&committed_line(&offsets)), Some(offsets));
         assert_eq!(parse_committed(r#"{"poll":true}"#), None);
-        let refused = vec![(1, ConnectError::data("too long"))];
-        assert_eq!(parse_refused(&taken_line(&refused)), refused);
+        let rejected = vec![(1, ConnectError::data("too long"))];
+        assert_eq!(parse_refused(&taken_line(&rejected)), rejected);
         assert_eq!(taken_line(&[]), r#"{"done":true}"#);
     }
 
     #[test]
-    fn descriptions_survive() {
+    fn descriptions_round_trip() {
         let line = concat!(
             r#"{"class":"com.acme.Numbers","type":"source","version":"1","many_tasks":true,"exactly_once":true,"#,
             r#""config":[{"name":"topic","type":"STRING","importance":"HIGH","documentation":"Topic."},"#,

@@ -39,7 +39,7 @@ const WORKER_SETTINGS: [&str; 5] = [
 
 /// Substrings that identify settings that exclude data or prevent it from being copied in clear
 /// text.
-const PROTECTING: [&str; 15] = [
+const DATA_PROTECTION_KEYWORDS: [&str; 15] = [
     ".mask.",
     ".truncate.",
     "encrypt",
@@ -77,12 +77,12 @@ pub fn refused<'a>(connector: &dyn Connector, config: &'a Properties) -> Vec<(&'
         return Vec::new();
     }
     let unread = unread(connector, config).into_iter();
-    unread.filter_map(|key| Some((key, refusal(key)?))).collect()
+    unread.filter_map(|key| Some((key, rejection_message(key)?))).collect()
 }
 
 /// Returns the error message for an unsupported setting, or `None` if ignoring it exposes no data.
-fn refusal(key: &str) -> Option<String> {
-    let is_protecting = key == "query" || PROTECTING.iter().any(|word| key.contains(word));
+fn rejection_message(key: &str) -> Option<String> {
+    let is_protecting = key == "query" || DATA_PROTECTION_KEYWORDS.iter().any(|word| key.contains(word));
     is_protecting.then(|| {
         format!(
             "Invalid configuration {key}: the connector does not support it, and ignoring it \
@@ -98,7 +98,7 @@ fn refusal(key: &str) -> Option<String> {
 /// Fails if one of these settings is meant to protect the copied data.
 pub fn check(connector: &dyn Connector, config: &Properties) -> Result<Vec<String>, ConnectError> {
     match refused(connector, config).into_iter().next() {
-        Some((_, sentence)) => Err(ConnectError::config(sentence)),
+        Some((_, message)) => Err(ConnectError::config(message)),
         None => Ok(unread(connector, config).into_iter().map(str::to_owned).collect()),
     }
 }
@@ -144,7 +144,7 @@ mod tests {
     }
 
     #[test]
-    fn settings_that_protect_are_read_or_refused() {
+    fn unsupported_data_protection_settings_are_rejected() {
         let check = |keys: &[&str]| {
             let config = keys.iter().map(|key| ((*key).to_owned(), String::new())).collect();
             check(&Plain::default(), &config)
@@ -166,11 +166,11 @@ mod tests {
     #[test]
     fn connectors_that_may_read_more_than_they_list_are_left_alone() {
         let config = Properties::from([("query".to_owned(), "SELECT 1".to_owned())]);
-        for (lists_all_keys, is_refused) in [(None, true), (Some(true), true), (Some(false), false)]
+        for (lists_all_keys, is_rejected) in [(None, true), (Some(true), true), (Some(false), false)]
         {
             let checked = check(&Plain { lists_all_keys }, &config);
-            assert_eq!(checked.is_err(), is_refused, "{lists_all_keys:?}");
-            assert!(is_refused || checked == Ok(vec!["query".to_owned()]));
+            assert_eq!(checked.is_err(), is_rejected, "{lists_all_keys:?}");
+            assert!(is_rejected || checked == Ok(vec!["query".to_owned()]));
         }
     }
 }

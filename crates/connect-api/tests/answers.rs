@@ -11,7 +11,7 @@ use ottla_connect_api::record::{ConnectRecord, Header};
 use ottla_connect_api::transform::{self, Found};
 
 /// Deliberate differences from Kafka: a substring of the test case, and the reason.
-const DIFFERENT: [(&str, &str); 14] = [
+const KNOWN_DIFFERENCES: [(&str, &str); 14] = [
     (
         "\"fields\":\"id,name,score,flag,at,price",
         "Kafka masks a decimal with a zero that its schema refuses",
@@ -41,7 +41,7 @@ const DIFFERENT: [(&str, &str); 14] = [
 ];
 
 /// Messages that end in Java-specific details and are compared only up to these phrases.
-const OWN_WORDS: [&str; 4] = [
+const JAVA_SPECIFIC_MARKERS: [&str; 4] = [
     "No value specified for static field",
     "Timestamp missing on record",
     "Invalid regex",
@@ -73,23 +73,23 @@ impl Envelope {
     }
 }
 
-fn config(question: &Json) -> Properties {
-    let Some(Json::Object(members)) = question.get("config") else { return Properties::new() };
+fn config(case: &Json) -> Properties {
+    let Some(Json::Object(members)) = case.get("config") else { return Properties::new() };
     let text = |value: &Json| value.as_str().expect("a valid string").to_owned();
     members.iter().map(|(key, value)| (key.clone(), text(value))).collect()
 }
 
-fn transformed(question: &Json, envelope: &Envelope) -> Result<Json, ConnectError> {
-    let name = question.get("transform").and_then(Json::as_str).expect("a name");
+fn transformed(case: &Json, envelope: &Envelope) -> Result<Json, ConnectError> {
+    let name = case.get("transform").and_then(Json::as_str).expect("a name");
     let Found::Transform(plugin) = transform::find(name) else { panic!("no transform {name}") };
-    let transform = plugin.create(&config(question))?;
-    let number = |name: &str| question.get(name).and_then(Json::as_i64);
-    let mut record = ConnectRecord::new("topic", envelope.read(question.get("value"))?);
-    record.key = envelope.read(question.get("key"))?;
+    let transform = plugin.create(&config(case))?;
+    let number = |name: &str| case.get(name).and_then(Json::as_i64);
+    let mut record = ConnectRecord::new("topic", envelope.read(case.get("value"))?);
+    record.key = envelope.read(case.get("key"))?;
     record.offset = number("offset");
     record.partition = record.offset.map(|_| 3);
     record.timestamp = number("timestamp");
-    if let Some(Json::Array(headers)) = question.get("headers") {
+    if let Some(Json::Array(headers)) = case.get("headers") {
         for header in headers {
             let Json::Array(header) = header else { panic!("a pair") };
             let key = header[0].as_str().expect("a valid string").to_owned();
@@ -99,7 +99,7 @@ fn transformed(question: &Json, envelope: &Envelope) -> Result<Json, ConnectErro
     let Some(changed) = transform.apply(record)? else {
         return Ok(Json::object([("dropped", Json::Boolean(true))]));
     };
-    let mut answer = vec![
+    let mut result = vec![
         ("topic", Json::from(changed.topic)),
         ("key", envelope.write(&changed.key)),
         ("value", envelope.write(&changed.value)),
@@ -111,30 +111,30 @@ fn transformed(question: &Json, envelope: &Envelope) -> Result<Json, ConnectErro
                 ("value", envelope.write(&header.value)),
             ])
         };
-        answer.push(("headers", Json::Array(changed.headers.iter().map(header).collect())));
+        result.push(("headers", Json::Array(changed.headers.iter().map(header).collect())));
     }
-    Ok(Json::object(answer))
+    Ok(Json::object(result))
 }
 
 /// Runs a converter test case. Bytes are encoded as a string with one character per byte.
-fn converted(question: &Json, envelope: &Envelope) -> Result<Json, ConnectError> {
-    let name = question.get("converter").and_then(Json::as_str).expect("a name");
+fn converted(case: &Json, envelope: &Envelope) -> Result<Json, ConnectError> {
+    let name = case.get("converter").and_then(Json::as_str).expect("a name");
     let plugin = convert::find(&format!("org.apache.kafka.connect.{name}")).expect("a converter");
-    let mut config = config(question);
+    let mut config = config(case);
     config.insert("converter.type".to_owned(), "value".to_owned());
     let converter = plugin.create(&config)?;
-    if let Some(bytes) = question.get("bytes").and_then(Json::as_str) {
+    if let Some(bytes) = case.get("bytes").and_then(Json::as_str) {
         let bytes: Vec<u8> = bytes.chars().map(|character| character as u8).collect();
         let value = converter.to_value("t", Some(&bytes.into()))?;
         return Ok(Json::object([("value", envelope.write(&value))]));
     }
-    let bytes = converter.to_bytes("t", &envelope.read(question.get("value"))?)?;
+    let bytes = converter.to_bytes("t", &envelope.read(case.get("value"))?)?;
     let text = bytes.map(|bytes| bytes.iter().map(|byte| *byte as char).collect::<String>());
     Ok(Json::object([("bytes", Json::text_or_null(text))]))
 }
 
-fn parsed(question: &str, envelope: &Envelope) -> Json {
-    let value = text::parse(question);
+fn parsed(case: &str, envelope: &Envelope) -> Json {
+    let value = text::parse(case);
     let text = (!value.value.is_null()).then(|| text::to_text(&value.value));
     Json::object([("value", envelope.write(&value)), ("text", Json::text_or_null(text))])
 }
@@ -158,7 +158,7 @@ fn is_same(ours: &Json, theirs: &Json) -> bool {
     match (message(ours), message(theirs)) {
         (Some(_), Some(their)) if their.starts_with("Cannot invoke") => true,
         (Some(our), Some(their)) => {
-            let own = OWN_WORDS.iter().find_map(|words| their.find(words));
+            let own = JAVA_SPECIFIC_MARKERS.iter().find_map(|words| their.find(words));
             ours.get("error") == theirs.get("error")
                 && own.map_or(our == their, |at| our.starts_with(&their[..at]))
         }
@@ -168,32 +168,32 @@ fn is_same(ours: &Json, theirs: &Json) -> bool {
 
 #[test]
 fn results_match_apache_kafka() {
-    let questions = Json::parse(include_bytes!("data/answers.json")).expect("JSON");
-    let Json::Array(questions) = questions else { panic!("a list") };
+    let cases = Json::parse(include_bytes!("data/answers.json")).expect("JSON");
+    let Json::Array(cases) = cases else { panic!("a list") };
     let envelope = Envelope::new();
     let mut differences = Vec::new();
-    for question in &questions {
-        let answer = if question.get("transform").is_some() {
-            transformed(question, &envelope)
-        } else if let Some(text) = question.get("text").and_then(Json::as_str) {
+    for case in &cases {
+        let result = if case.get("transform").is_some() {
+            transformed(case, &envelope)
+        } else if let Some(text) = case.get("text").and_then(Json::as_str) {
             Ok(parsed(text, &envelope))
         } else {
-            converted(question, &envelope)
+            converted(case, &envelope)
         };
-        let ours = sorted(answer.unwrap_or_else(|error| {
+        let ours = sorted(result.unwrap_or_else(|error| {
             Json::object([
                 ("error", Json::from(error.class.as_ref())),
                 ("message", error.message.into()),
             ])
         }));
-        let theirs = sorted(question.get("answer").expect("a response").clone());
-        let shown = question.to_string();
-        if !is_same(&ours, &theirs) && !DIFFERENT.iter().any(|(part, _)| shown.contains(part)) {
-            let question = shown.split(",\"answer\"").next().unwrap_or_default();
-            differences.push(format!("{question}\n  ours   {ours}\n  theirs {theirs}"));
+        let theirs = sorted(case.get("answer").expect("a response").clone());
+        let shown = case.to_string();
+        if !is_same(&ours, &theirs) && !KNOWN_DIFFERENCES.iter().any(|(part, _)| shown.contains(part)) {
+            let case = shown.split(",\"answer\"").next().unwrap_or_default();
+            differences.push(format!("{case}\n  ours   {ours}\n  theirs {theirs}"));
         }
     }
-    assert!(questions.len() > 1000);
+    assert!(cases.len() > 1000);
     assert!(
         differences.is_empty(),
         "{} differences\n{}",

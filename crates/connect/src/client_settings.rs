@@ -9,7 +9,7 @@ use ottla_connect_api::config::Properties;
 use crate::settings::{WorkerConfig, with_prefix};
 
 /// About 24 days, the maximum of a Java int. Kafka also uses the largest possible timeouts here.
-const LONG_MS: &str = "2147483647";
+const MAX_TIMEOUT_MS: &str = "2147483647";
 
 /// `connector.client.config.override.policy`.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -34,7 +34,7 @@ impl OverridePolicy {
     }
 
     /// Returns Kafka's error message if the policy forbids overriding the setting.
-    pub fn refusal(&self, key: &str) -> Option<String> {
+    pub fn override_error(&self, key: &str) -> Option<String> {
         const PRINCIPAL: [&str; 3] = ["security.protocol", "sasl.jaas.config", "sasl.mechanism"];
         let (name, is_allowed) = match self {
             Self::All => return None,
@@ -52,16 +52,16 @@ impl OverridePolicy {
 pub const TOKEN_URL: &str = "sasl.oauthbearer.token.endpoint.url";
 
 /// Java system properties. They apply to all clients, and connectors cannot override them.
-pub const LOGIN_FILE: &str = "java.security.auth.login.config";
+pub const JAAS_FILE: &str = "java.security.auth.login.config";
 pub const TOKEN_URLS: &str = "org.apache.kafka.sasl.oauthbearer.allowed.urls";
 
 /// Returns the worker's security settings, which its clients inherit.
 fn security(worker: &WorkerConfig) -> impl Iterator<Item = (String, String)> + '_ {
-    let is_of_clients = |key: &str| {
+    let is_client_setting = |key: &str| {
         let is_secure = ["security.", "ssl.", "sasl."].iter().any(|start| key.starts_with(start));
         is_secure && key != "ssl.client.auth"
     };
-    let own = worker.properties.iter().filter(move |(key, _)| is_of_clients(key));
+    let own = worker.properties.iter().filter(move |(key, _)| is_client_setting(key));
     own.map(|(key, value)| (key.clone(), value.clone()))
 }
 
@@ -72,14 +72,14 @@ pub fn is_file(url: &str) -> bool {
 
 /// Returns whether a setting holds a client's credentials, as opposed to connection details.
 fn is_credential(key: &str, value: &str) -> bool {
-    const BEGINNINGS: [&str; 5] = [
+    const PREFIXES: [&str; 5] = [
         "sasl.jaas.config",
         "sasl.oauthbearer.assertion.",
         "sasl.oauthbearer.client.credentials.",
         "ssl.key.",
         "ssl.keystore.",
     ];
-    BEGINNINGS.iter().any(|start| key.starts_with(start)) || key == TOKEN_URL && is_file(value)
+    PREFIXES.iter().any(|start| key.starts_with(start)) || key == TOKEN_URL && is_file(value)
 }
 
 /// Merges the layers of client settings, with later layers taking precedence. A client type that
@@ -113,8 +113,8 @@ fn layers(
         // A connector must not be able to make the worker contact other hosts or read files.
         token_urls = token_urls.or(Some(own_url.unwrap_or_default()));
     }
-    let login_file = worker.properties.get(LOGIN_FILE).filter(|_| !withholds_credentials);
-    for (key, value) in [(LOGIN_FILE, login_file.cloned()), (TOKEN_URLS, token_urls)] {
+    let jaas_file = worker.properties.get(JAAS_FILE).filter(|_| !withholds_credentials);
+    for (key, value) in [(JAAS_FILE, jaas_file.cloned()), (TOKEN_URLS, token_urls)] {
         match value {
             Some(value) => values.insert(key.to_owned(), value),
             None => values.remove(key),
@@ -133,8 +133,8 @@ pub fn producer(
         ("client.id", client_id.to_owned()),
         ("acks", "all".to_owned()),
         // A task waits for unavailable brokers instead of failing.
-        ("max.block.ms", LONG_MS.to_owned()),
-        ("delivery.timeout.ms", LONG_MS.to_owned()),
+        ("max.block.ms", MAX_TIMEOUT_MS.to_owned()),
+        ("delivery.timeout.ms", MAX_TIMEOUT_MS.to_owned()),
     ];
     let values = layers(worker, &own, "producer", connector);
     let configured = ProducerConfig::from_properties(&values);
@@ -155,15 +155,15 @@ pub fn transactional(
     let own = [
         ("client.id", client_id.to_owned()),
         ("acks", "all".to_owned()),
-        ("max.block.ms", LONG_MS.to_owned()),
-        ("delivery.timeout.ms", LONG_MS.to_owned()),
+        ("max.block.ms", MAX_TIMEOUT_MS.to_owned()),
+        ("delivery.timeout.ms", MAX_TIMEOUT_MS.to_owned()),
     ];
     let mut values = layers(worker, &own, "producer", connector);
     for (key, needed) in [("enable.idempotence", "true"), ("transactional.id", transactional_id)] {
-        let given = values.insert(key.to_owned(), needed.to_owned());
-        if let Some(given) = given.filter(|given| given != needed) {
+        let previous = values.insert(key.to_owned(), needed.to_owned());
+        if let Some(previous) = previous.filter(|previous| previous != needed) {
             tracing::warn!(
-                "the value '{given}' for '{key}' is ignored: exactly-once sources need '{needed}'"
+                "the value '{previous}' for '{key}' is ignored: exactly-once sources need '{needed}'"
             );
         }
     }
@@ -172,7 +172,7 @@ pub fn transactional(
 }
 
 /// Returns a sink's consumer group ID, which is `connect-{name}` unless it is overridden.
-pub fn group_of_sink(worker: &WorkerConfig, name: &str, connector: &Properties) -> String {
+pub fn sink_group_id(worker: &WorkerConfig, name: &str, connector: &Properties) -> String {
     let own = connector.get("consumer.override.group.id");
     let group = own.or_else(|| worker.properties.get("consumer.group.id"));
     group.map_or_else(|| format!("connect-{name}"), |group| group.trim().to_owned())
@@ -217,7 +217,7 @@ mod tests {
     use crate::settings::Mode;
 
     #[test]
-    fn connectors_ask_for_tokens_only_where_the_worker_lets_them() {
+    fn connectors_use_only_allowed_token_endpoints() {
         let worker = |more: &[(&str, &str)]| {
             let module = "org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule";
             let jaas = format!("{module} required clientId=\"a\" clientSecret=\"b\";");
@@ -267,7 +267,7 @@ mod tests {
                 ("sasl.jaas.config", login),
                 ("ssl.keystore.location", "/worker"),
                 ("ssl.truststore.location", "/trusted"),
-                (LOGIN_FILE, "/jaas"),
+                (JAAS_FILE, "/jaas"),
                 ("connector.client.config.override.policy", policy),
             ];
             let pairs = pairs
@@ -281,14 +281,14 @@ mod tests {
             layers(&worker, &[], "producer", connector)
         };
         let values = |policy: &str, prefix: &str| layers_with(policy, prefix, &[]);
-        let of_task = values("Principal", "task");
-        assert!(!of_task.contains_key(LOGIN_FILE), "the file may hold the worker's credentials");
-        assert!(!of_task.contains_key("sasl.jaas.config"));
-        assert!(!of_task.contains_key("ssl.keystore.location"));
-        assert!(of_task.contains_key("ssl.truststore.location"));
+        let task_settings = values("Principal", "task");
+        assert!(!task_settings.contains_key(JAAS_FILE), "the file may hold the worker's credentials");
+        assert!(!task_settings.contains_key("sasl.jaas.config"));
+        assert!(!task_settings.contains_key("ssl.keystore.location"));
+        assert!(task_settings.contains_key("ssl.truststore.location"));
         for (policy, client) in [("Principal", "worker"), ("All", "task")] {
             let values = values(policy, client);
-            for key in ["sasl.jaas.config", LOGIN_FILE] {
+            for key in ["sasl.jaas.config", JAAS_FILE] {
                 assert!(values.contains_key(key), "{policy} {client} {key}");
             }
         }
@@ -301,10 +301,10 @@ mod tests {
             url("https://issuer.invalid/token").as_deref(),
             Some("https://issuer.invalid/token")
         );
-        let of_producers = [("producer.security.protocol", "SASL_SSL")];
-        let given = layers_with("Principal", "task", &of_producers);
+        let producer_settings = [("producer.security.protocol", "SASL_SSL")];
+        let previous = layers_with("Principal", "task", &producer_settings);
         assert!(
-            given.contains_key(LOGIN_FILE),
+            previous.contains_key(JAAS_FILE),
             "the worker's configuration gives producers credentials"
         );
     }

@@ -49,7 +49,7 @@ impl ConnectorFile {
                 }
                 Err(_) => {
                     let entries = ottla_text_files::properties::parse(text)
-                        .map_err(|mistake| ConnectError::config(mistake.to_string()))?;
+                        .map_err(|error| ConnectError::config(error.to_string()))?;
                     // If a setting appears twice, the last value wins.
                     let entries: std::collections::BTreeMap<String, String> =
                         entries.into_iter().map(|entry| (entry.key, entry.value)).collect();

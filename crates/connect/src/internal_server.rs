@@ -13,8 +13,8 @@ use ottla_http_client::{HttpClient, escaped};
 use ottla_settings::{Values, review};
 use parking_lot::Mutex;
 
-use crate::herder::Refusal;
-use crate::rest::{Handler, Reply, Request, RestConfig, RestServer};
+use crate::herder::RestError;
+use crate::rest::{Handler, RestResponse, Request, RestConfig, RestServer};
 use crate::settings::Mode;
 use crate::worker_keys;
 
@@ -88,12 +88,12 @@ impl Drop for Namespace {
 
 /// Passes each request to the worker that its namespace names, without the namespace.
 fn dispatch(handlers: Handlers) -> Handler {
-    Arc::new(move |mut request: Request| -> BoxFuture<'static, Reply> {
+    Arc::new(move |mut request: Request| -> BoxFuture<'static, RestResponse> {
         let namespace: Vec<String> = request.path.drain(..request.path.len().min(2)).collect();
         let Some(handler) = handlers.lock().get(&namespace).cloned() else {
-            let refusal =
-                Refusal::not_found(format!("No replication flow {}", namespace.join("->")));
-            return Box::pin(async { refusal.into() });
+            let error =
+                RestError::not_found(format!("No replication flow {}", namespace.join("->")));
+            return Box::pin(async { error.into() });
         };
         request.target = format!("/{}", request.target.splitn(4, '/').nth(3).unwrap_or_default());
         handler(request)

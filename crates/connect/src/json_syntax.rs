@@ -12,7 +12,7 @@ pub type Parser = fn(&[u8]) -> Result<Json, String>;
 /// The text is not JSON. The message is worded like that of the command-line tools.
 pub fn parse(text: &[u8], parser: Parser) -> Result<Json, String> {
     parser(text).map_err(|message| match locate(text) {
-        Some(mistake) => format!("Invalid JSON at {mistake}"),
+        Some(error) => format!("Invalid JSON at {error}"),
         None => message,
     })
 }

@@ -8,12 +8,12 @@
 use ottla_connect_api::config::Properties;
 use ottla_connect_api::{ConnectError, Connector};
 
-use crate::client_settings::{LOGIN_FILE, TOKEN_URL, TOKEN_URLS, is_file};
+use crate::client_settings::{JAAS_FILE, TOKEN_URL, TOKEN_URLS, is_file};
 use crate::plugins::Plugins;
 use crate::settings::WorkerConfig;
 
 /// Client settings that name files that are sent to the token issuer or used to authenticate to it.
-const ISSUERS_FILES: [&str; 3] = [
+const OAUTH_FILE_SETTINGS: [&str; 3] = [
     "sasl.oauthbearer.assertion.file",
     "sasl.oauthbearer.assertion.private.key.file",
     "sasl.oauthbearer.assertion.template.file",
@@ -29,36 +29,36 @@ pub fn check(
     connector: &dyn Connector,
     config: &Properties,
 ) -> Result<(), ConnectError> {
-    match refused(plugins, worker, connector, config).into_iter().next() {
-        Some((_, sentence)) => Err(ConnectError::config(sentence)),
+    match disallowed_settings(plugins, worker, connector, config).into_iter().next() {
+        Some((_, message)) => Err(ConnectError::config(message)),
         None => Ok(()),
     }
 }
 
 /// Returns the settings that load credentials from a disallowed location, each with an error
 /// message. The message omits the value, which may have come from a config provider.
-pub fn refused<'c>(
+pub fn disallowed_settings<'c>(
     plugins: &Plugins,
     worker: &WorkerConfig,
     connector: &dyn Connector,
     config: &'c Properties,
 ) -> Vec<(&'c str, String)> {
-    if plugins.has_trusted_logins || !connector.makes_clients() {
+    if plugins.trusts_credential_sources || !connector.makes_clients() {
         return Vec::new();
     }
-    let given = config.iter().filter(|(_, value)| !value.trim().is_empty());
-    let refusal = |(key, value): (&'c String, &'c String)| {
+    let configured = config.iter().filter(|(_, value)| !value.trim().is_empty());
+    let check_setting = |(key, value): (&'c String, &'c String)| {
         // Overrides apply to the clients that the worker creates.
         let is = |name: &str| {
             let prefix = key.strip_suffix(name);
             prefix.is_some_and(|prefix| prefix.ends_with('.') && !prefix.ends_with(".override."))
         };
-        let hint = if is(LOGIN_FILE) {
-            format!("set {} instead", key.replace(LOGIN_FILE, "sasl.jaas.config"))
+        let hint = if is(JAAS_FILE) {
+            format!("set {} instead", key.replace(JAAS_FILE, "sasl.jaas.config"))
         } else {
             let url = match value.trim() {
                 url if is(TOKEN_URL) => url.to_owned(),
-                path if ISSUERS_FILES.into_iter().any(is) => format!("file:{path}"),
+                path if OAUTH_FILE_SETTINGS.into_iter().any(is) => format!("file:{path}"),
                 _ => return None,
             };
             if allows(worker, &url) {
@@ -67,13 +67,13 @@ pub fn refused<'c>(
             let form = if is_file(&url) { ", as file:/path" } else { "" };
             format!("add it to {TOKEN_URLS} in the worker's configuration{form}")
         };
-        let sentence = format!(
+        let message = format!(
             "Invalid value for configuration {key}: the worker does not allow its connectors \
              to use these credentials; hint: {hint}"
         );
-        Some((key.as_str(), sentence))
+        Some((key.as_str(), message))
     };
-    given.filter_map(refusal).collect()
+    configured.filter_map(check_setting).collect()
 }
 
 /// Returns whether connectors may fetch tokens from `url`. It must be on the worker's allowlist or,
@@ -141,19 +141,19 @@ mod tests {
 
     #[test]
     fn connector_clients_load_only_allowed_credentials() {
-        let of_source = |end: &str| format!("source.cluster.{end}");
-        let url = of_source(TOKEN_URL);
+        let source_key = |end: &str| format!("source.cluster.{end}");
+        let url = source_key(TOKEN_URL);
         let assertion = "source.admin.sasl.oauthbearer.assertion.private.key.file";
-        let login_file = format!("consumer.{LOGIN_FILE}");
-        let refused = |worker: &WorkerConfig, key: &str, value: &str| {
+        let jaas_file = format!("consumer.{JAAS_FILE}");
+        let rejection = |worker: &WorkerConfig, key: &str, value: &str| {
             let connector = Mirror { makes_clients: true };
             let checked =
                 check(&Plugins::default(), worker, &connector, &properties(&[(key, value)]));
-            let refusal = checked.err().map(|error| error.message);
-            if let Some(sentence) = &refusal {
-                assert!(sentence.contains(key) && !sentence.contains(value), "{sentence}");
+            let check_setting = checked.err().map(|error| error.message);
+            if let Some(message) = &check_setting {
+                assert!(message.contains(key) && !message.contains(value), "{message}");
             }
-            refusal.is_some()
+            check_setting.is_some()
         };
         let strict = worker(&[]);
         let own = worker(&[(TOKEN_URL, "https://own.invalid/")]);
@@ -162,7 +162,7 @@ mod tests {
         for (worker, key, value, expected) in [
             (&strict, url.as_str(), "file:/run/secret", true),
             (&strict, &url, "https://a.invalid/", true),
-            (&strict, &login_file, "/run/jaas.conf", true),
+            (&strict, &jaas_file, "/run/jaas.conf", true),
             (&strict, assertion, "/run/key", true),
             (&own, &url, "https://own.invalid/", false),
             (&with_token, &url, "file:/run/token", true),
@@ -170,22 +170,22 @@ mod tests {
             (&open, &url, "file:/run/token", false),
             (&open, &url, "file:/run/other", true),
             (&open, assertion, "/run/key", false),
-            (&open, &login_file, "/run/key", true),
+            (&open, &jaas_file, "/run/key", true),
             (&strict, "source.cluster.sasl.mechanism", "OAUTHBEARER", false),
             (&strict, "producer.override.java.security.auth.login.config", "/ignored", false),
         ] {
-            assert_eq!(refused(worker, key, value), expected, "{key} {value}");
+            assert_eq!(rejection(worker, key, value), expected, "{key} {value}");
         }
     }
 
     #[test]
     fn credentials_in_the_startup_file_are_trusted() {
         let config = properties(&[("source.consumer.java.security.auth.login.config", "/jaas")]);
-        let is_refused = |plugins: Plugins, makes_clients: bool| {
+        let is_rejected = |plugins: Plugins, makes_clients: bool| {
             check(&plugins, &worker(&[]), &Mirror { makes_clients }, &config).is_err()
         };
-        assert!(is_refused(Plugins::default(), true));
-        assert!(!is_refused(Plugins::default().with_trusted_logins(), true));
-        assert!(!is_refused(Plugins::default(), false), "the connector creates no clients");
+        assert!(is_rejected(Plugins::default(), true));
+        assert!(!is_rejected(Plugins::default().with_trusted_credential_sources(), true));
+        assert!(!is_rejected(Plugins::default(), false), "the connector creates no clients");
     }
 }

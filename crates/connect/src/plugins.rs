@@ -47,7 +47,7 @@ pub struct Plugins {
     fallbacks: Vec<ConnectorPlugin>,
     converters: Vec<&'static ConverterPlugin>,
     /// Whether clients that connectors create may load credentials from any location.
-    pub(crate) has_trusted_logins: bool,
+    pub(crate) trusts_credential_sources: bool,
 }
 
 impl Plugins {
@@ -78,8 +78,8 @@ impl Plugins {
 
     /// Allows clients that connectors create to load credentials from any location. Use this only
     /// if all connectors come from the configuration file that the process was started with.
-    pub fn with_trusted_logins(self) -> Self {
-        Self { has_trusted_logins: true, ..self }
+    pub fn with_trusted_credential_sources(self) -> Self {
+        Self { trusts_credential_sources: true, ..self }
     }
 
     /// Looks up a converter by class name or alias.

@@ -124,7 +124,7 @@ impl WorkerConfig {
             return Err(ConnectError::missing(missing));
         }
         let notices = review(properties, worker_keys::all(mode))
-            .map_err(|mistakes| ConnectError::config(mistakes[0].to_string()))?;
+            .map_err(|errors| ConnectError::config(errors[0].to_string()))?;
         let settings = Values::read(properties, worker_keys::all(mode));
         let warnings = warnings(&notices, properties);
         let exactly_once =
@@ -207,16 +207,16 @@ fn topic_configs(properties: &Properties, prefix: &str) -> Properties {
 }
 
 fn warnings(notices: &[Notice], properties: &Properties) -> Vec<String> {
-    let is_of_others = |key: &str| {
+    let is_known_elsewhere = |key: &str| {
         let mut workers =
             [Mode::Standalone, Mode::Distributed].into_iter().flat_map(worker_keys::all);
         workers.any(|known| known.name == key)
-            || rest::is_of_listener(key)
+            || rest::is_listener_setting(key)
             || PREFIXES.iter().any(|prefix| key.starts_with(prefix))
             || of_client(ADMIN).any(|(_, known)| known.name == key)
     };
     let notices = notices.iter().filter(|notice| match notice {
-        Notice::Unknown { key, .. } => !is_of_others(key),
+        Notice::Unknown { key, .. } => !is_known_elsewhere(key),
         Notice::NoEffect { .. } => true,
     });
     let mut warnings: Vec<String> = notices.map(Notice::to_string).collect();
@@ -263,7 +263,7 @@ mod tests {
     }
 
     #[test]
-    fn unknown_keys_warn_and_dangerous_ones_are_refused() {
+    fn unknown_settings_warn_and_dangerous_settings_are_rejected() {
         let file = ("offset.storage.file.filename", "/tmp/o");
         let read =
             |key, value| WorkerConfig::read(Mode::Standalone, &properties(&[file, (key, value)]));

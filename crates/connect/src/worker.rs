@@ -16,27 +16,27 @@ use tokio::time::{sleep, timeout};
 use crate::client_settings;
 use crate::connector_file::ConnectorFile;
 use crate::group::{self, ConfigWriter, Leader, Logs, Membership, OpenLogs};
-use crate::herder::{Herder, Refusal};
+use crate::herder::{Herder, RestError};
 use crate::internal_server::Namespace;
 use crate::plugins::Plugins;
 use crate::programs;
-use crate::rest::{Api, Handler, LogLevels, Loggers, Reply, Request, RestServer};
+use crate::rest::{Api, Handler, LogLevels, Loggers, RestResponse, Request, RestServer};
 use crate::runtime::Context;
 use crate::settings::{ClusterConfig, Mode, WorkerConfig};
-use crate::store::{Offsets, Statuses};
+use crate::store::{OffsetStore, StatusStore};
 
 /// How long a health check waits for the worker to finish starting.
 const HEALTH_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Attempts to write a connector's configuration, and the pause between them.
 const WRITE_ATTEMPTS: u32 = 10;
-const WRITE_RETRY_PAUSE: Duration = Duration::from_millis(500);
+const WRITE_RETRY_BACKOFF: Duration = Duration::from_millis(500);
 
 /// A running worker.
 pub struct Worker {
     herder: Arc<Herder>,
     endpoint: Endpoint,
-    group: Option<GroupPart>,
+    group: Option<GroupRuntime>,
 }
 
 /// The server on which a worker receives requests.
@@ -62,7 +62,7 @@ impl Endpoint {
 }
 
 /// Parts that only a distributed worker has.
-struct GroupPart {
+struct GroupRuntime {
     stop: watch::Sender<bool>,
     member: JoinHandle<()>,
     logs: OpenLogs,
@@ -78,7 +78,7 @@ struct Base {
 }
 
 impl Base {
-    fn context(self, offsets: Offsets, statuses: Arc<Statuses>) -> Arc<Context> {
+    fn context(self, offsets: OffsetStore, statuses: Arc<StatusStore>) -> Arc<Context> {
         Arc::new(Context {
             config: self.config,
             plugins: self.plugins,
@@ -108,7 +108,7 @@ impl Worker {
         plugins: Plugins,
         levels: Box<dyn LogLevels>,
     ) -> BoxFuture<'a, Result<Worker, ConnectError>> {
-        Box::pin(Self::begin(mode, properties, plugins, levels, None))
+        Box::pin(Self::start_inner(mode, properties, plugins, levels, None))
     }
 
     /// Starts a distributed worker without a REST interface. Other workers reach it through `namespace`.
@@ -121,10 +121,10 @@ impl Worker {
         plugins: Plugins,
         levels: Box<dyn LogLevels>,
     ) -> BoxFuture<'a, Result<Worker, ConnectError>> {
-        Box::pin(Self::begin(Mode::Distributed, properties, plugins, levels, Some(namespace)))
+        Box::pin(Self::start_inner(Mode::Distributed, properties, plugins, levels, Some(namespace)))
     }
 
-    async fn begin(
+    async fn start_inner(
         mode: Mode,
         properties: &Properties,
         plugins: Plugins,
@@ -141,7 +141,7 @@ impl Worker {
         let plugins = programs::add(plugins, plugin_path.unwrap_or_default()).await;
         // The health endpoint is available from this point on.
         let (ready, api) = watch::channel(None);
-        let handler = answer_when_ready(api);
+        let handler = handler_when_ready(api);
         let endpoint = match namespace {
             None => Endpoint::Own(RestServer::start(&config.rest, handler).await?),
             Some(namespace) => {
@@ -186,10 +186,10 @@ impl Worker {
                 attempts_left -= 1;
                 match self.herder.put_file(&connector.name, connector.config.clone()).await {
                     Ok(_) => return Ok(()),
-                    Err(refusal) if refusal.status >= 500 && attempts_left > 0 => {
-                        sleep(WRITE_RETRY_PAUSE).await;
+                    Err(error) if error.status >= 500 && attempts_left > 0 => {
+                        sleep(WRITE_RETRY_BACKOFF).await;
                     }
-                    Err(refusal) => return Err(ConnectError::config(refusal.message)),
+                    Err(error) => return Err(ConnectError::config(error.message)),
                 }
             }
         })
@@ -197,10 +197,10 @@ impl Worker {
 
     /// Stops the tasks, commits their offsets and shuts the worker down.
     pub fn stop(self) -> BoxFuture<'static, ()> {
-        Box::pin(self.end())
+        Box::pin(self.shut_down())
     }
 
-    async fn end(self) {
+    async fn shut_down(self) {
         if let Endpoint::Own(server) = self.endpoint {
             server.stop().await;
         }
@@ -222,8 +222,8 @@ impl Worker {
 }
 
 /// Builds the request handler. Until the worker has started, it serves only health checks.
-fn answer_when_ready(api: watch::Receiver<Option<Arc<Api>>>) -> Handler {
-    let answer = move |request: Request| -> BoxFuture<'static, Reply> {
+fn handler_when_ready(api: watch::Receiver<Option<Arc<Api>>>) -> Handler {
+    let handler = move |request: Request| -> BoxFuture<'static, RestResponse> {
         let mut api = api.clone();
         Box::pin(async move {
             if request.path == ["health"] {
@@ -232,13 +232,13 @@ fn answer_when_ready(api: watch::Receiver<Option<Arc<Api>>>) -> Handler {
             }
             let ready = api.borrow().clone();
             match ready {
-                Some(api) => api.answer(&request).await,
-                None if request.path == ["health"] => Reply::starting(),
-                None => Refusal::not_found("HTTP 404 Not Found").into(),
+                Some(api) => api.handle(&request).await,
+                None if request.path == ["health"] => RestResponse::starting(),
+                None => RestError::not_found("HTTP 404 Not Found").into(),
             }
         })
     };
-    Arc::new(answer)
+    Arc::new(handler)
 }
 
 async fn admin(config: &WorkerConfig) -> Result<Admin, ConnectError> {
@@ -260,7 +260,7 @@ async fn admin(config: &WorkerConfig) -> Result<Admin, ConnectError> {
 
 fn start_standalone(base: Base, admin: Admin) -> Result<Arc<Herder>, ConnectError> {
     let file = base.config.offset_file.clone().unwrap_or_default();
-    let context = base.context(Offsets::in_file(file)?, Arc::default());
+    let context = base.context(OffsetStore::from_file(file)?, Arc::default());
     Ok(Arc::new(Herder::new(context, admin, Arc::default(), None)))
 }
 
@@ -270,7 +270,7 @@ async fn start_distributed(
     admin: Admin,
     cluster: &ClusterConfig,
     loggers: &Arc<Loggers>,
-) -> Result<(Arc<Herder>, Arc<Membership>, GroupPart), ConnectError> {
+) -> Result<(Arc<Herder>, Arc<Membership>, GroupRuntime), ConnectError> {
     let logs = Logs::open(&base.config, cluster).await?;
     let writer = ConfigWriter::new(&base.config, cluster, Arc::clone(&logs.config_log))?;
     let writer = Arc::new(writer);
@@ -284,7 +284,7 @@ async fn start_distributed(
     // This cannot fail, because the context was just created.
     let _ = context.fencing.set(Box::new(leader.clone()));
     let (stop, stopping) = watch::channel(false);
-    let parts = group::Parts {
+    let parts = group::WorkerComponents {
         herder: Arc::clone(&herder),
         loggers: Arc::clone(loggers),
         configs,
@@ -297,5 +297,5 @@ async fn start_distributed(
     };
     let member = group::join(parts, cluster, stopping)?;
     membership.leader_url().await;
-    Ok((herder, membership, GroupPart { stop, member, logs: logs.open }))
+    Ok((herder, membership, GroupRuntime { stop, member, logs: logs.open }))
 }

@@ -170,8 +170,8 @@ pub static REST_KEYS: &[Key] = &[
 pub static STANDALONE_KEYS: &[Key] =
     &[Key::new("offset.storage.file.filename", Text, "File that stores source offsets. Required.")];
 
-const fn number(name: &'static str, default: &'static str, least: i64, doc: &'static str) -> Key {
-    Key::new(name, Int, doc).or(default).rule(Rule::AtLeast(least))
+const fn number(name: &'static str, default: &'static str, min: i64, doc: &'static str) -> Key {
+    Key::new(name, Int, doc).or(default).rule(Rule::AtLeast(min))
 }
 
 /// Settings for distributed mode.

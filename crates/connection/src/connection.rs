@@ -23,15 +23,15 @@ use tokio::time::Instant;
 
 use crate::dial::{Dialer, Network, Stream};
 use crate::error::Error;
-use crate::exchange::{Exchange, QueuedRequest, ReplyTo};
+use crate::exchange::{SocketTask, QueuedRequest, ReplyTo};
 use crate::options::{ConnectionOptions, ExpectedPeer};
-use crate::response::{Awaited, PendingResponse, Received};
-use crate::security::{Renewal, encrypt, log_in};
+use crate::response::{InFlightRequest, PendingResponse, RawResponse};
+use crate::security::{Reauthenticator, encrypt, authenticate};
 use crate::versions::{self, VersionRanges, newest_version};
 
 /// A boxed future. It is compiled once in this crate instead of once per request type in every
 /// crate that awaits it.
-pub(crate) type Boxed<'a, T> = Pin<Box<dyn Future<Output = Result<T, Error>> + Send + 'a>>;
+pub(crate) type BoxedFuture<'a, T> = Pin<Box<dyn Future<Output = Result<T, Error>> + Send + 'a>>;
 
 /// A type-erased request.
 trait Body: Sync {
@@ -55,7 +55,7 @@ pub struct Connection {
     api_versions: Arc<ApiVersionsResponse>,
     ranges: Arc<VersionRanges>,
     /// Whether this handle sends authentication requests, for which all other requests wait.
-    is_for_login: bool,
+    is_for_authentication: bool,
 }
 
 /// State that the task and the connection's users share.
@@ -68,20 +68,20 @@ pub(crate) struct Shared {
     /// End of the throttle time of the latest response that had one.
     pub(crate) throttled_until: Mutex<Option<Instant>>,
     /// Set if the SASL session has a limited lifetime.
-    renewal: OnceLock<Renewal>,
-    ended: OnceLock<Error>,
+    renewal: OnceLock<Reauthenticator>,
+    close_reason: OnceLock<Error>,
     pub(crate) close: Notify,
 }
 
 impl Shared {
     /// Records why the connection closed. Only the first reason is kept, because later errors are
     /// its consequences.
-    pub(crate) fn end(&self, reason: Error) {
-        let _ = self.ended.set(reason);
+    pub(crate) fn close_with(&self, reason: Error) {
+        let _ = self.close_reason.set(reason);
     }
 
     pub(crate) fn reason(&self) -> Error {
-        self.ended
+        self.close_reason
             .get()
             .cloned()
             .unwrap_or(Error::Disconnected { address: self.address.clone(), detail: String::new() })
@@ -103,14 +103,14 @@ impl Connection {
         loop {
             match dialer.open(network, options).await {
                 Err(Error::ConnectTimeout { .. }) if dialer.has_untried() => {}
-                outcome => return outcome,
+                result => return result,
             }
         }
     }
 
     /// Sets up a connection on an open stream: performs TLS and SASL as configured, and negotiates
     /// versions.
-    pub(crate) async fn over(
+    pub(crate) async fn from_stream(
         stream: Stream,
         address: &str,
         options: &ConnectionOptions,
@@ -127,7 +127,7 @@ impl Connection {
             return Ok(connection);
         };
         connection.negotiate(None, timeout).await?;
-        let lifetime = log_in(&connection, &options.security, login, timeout).await?;
+        let lifetime = authenticate(&connection, &options.security, login, timeout).await?;
         // Peers check the expected identity only after authentication.
         if expected.is_some() {
             connection.negotiate(expected, timeout).await?;
@@ -135,7 +135,7 @@ impl Connection {
         if let Some(lifetime) = lifetime {
             let security = options.security.clone();
             let login = Arc::clone(login);
-            let renewal = Renewal::new(security, login, timeout, lifetime);
+            let renewal = Reauthenticator::new(security, login, timeout, lifetime);
             let _ = connection.shared.renewal.set(renewal);
         }
         Ok(connection)
@@ -150,23 +150,23 @@ impl Connection {
             in_flight: AtomicUsize::new(0),
             throttled_until: Mutex::new(None),
             renewal: OnceLock::new(),
-            ended: OnceLock::new(),
+            close_reason: OnceLock::new(),
             close: Notify::new(),
         });
         let (requests, queued) = mpsc::channel(REQUESTS_QUEUED_MAX);
-        tokio::spawn(Exchange::new(stream, queued, Arc::clone(&shared), options).run());
+        tokio::spawn(SocketTask::new(stream, queued, Arc::clone(&shared), options).run());
         Connection {
             requests,
             shared,
             api_versions: Arc::default(),
             ranges: Arc::default(),
-            is_for_login: false,
+            is_for_authentication: false,
         }
     }
 
     /// Returns a handle to this connection for sending authentication requests.
-    pub(crate) fn for_login(&self) -> Self {
-        Self { is_for_login: true, ..self.clone() }
+    pub(crate) fn for_authentication(&self) -> Self {
+        Self { is_for_authentication: true, ..self.clone() }
     }
 
     /// Returns the peer's `host:port`.
@@ -179,15 +179,15 @@ impl Connection {
         &self.api_versions
     }
 
-    /// Returns the highest version of `R` in `wanted` that both sides support. Fails with
+    /// Returns the highest version of `R` in `requested` that both sides support. Fails with
     /// `Error::UnsupportedVersion` if there is none.
-    pub fn newest_version<R: Request>(&self, wanted: &RangeInclusive<i16>) -> Result<i16, Error> {
-        newest_version::<R>(&self.ranges, self.address(), wanted)
+    pub fn newest_version<R: Request>(&self, requested: &RangeInclusive<i16>) -> Result<i16, Error> {
+        newest_version::<R>(&self.ranges, self.address(), requested)
     }
 
     /// Returns whether the connection is closed.
     pub fn is_closed(&self) -> bool {
-        self.shared.ended.get().is_some() || self.requests.is_closed()
+        self.shared.close_reason.get().is_some() || self.requests.is_closed()
     }
 
     /// Returns the number of requests awaiting a response.
@@ -203,11 +203,11 @@ impl Connection {
 
     /// Closes the connection. In-flight requests fail with [`Error::Closed`] and `reason`.
     pub fn close(&self, reason: impl std::error::Error + Send + Sync + 'static) {
-        self.end(Error::Closed { reason: Arc::new(reason) });
+        self.close_with(Error::Closed { reason: Arc::new(reason) });
     }
 
-    pub(crate) fn end(&self, reason: Error) {
-        self.shared.end(reason);
+    pub(crate) fn close_with(&self, reason: Error) {
+        self.shared.close_with(reason);
         self.shared.close.notify_one();
     }
 
@@ -228,8 +228,8 @@ impl Connection {
         request: &R,
         version: i16,
     ) -> Result<PendingResponse<R::Response>, Error> {
-        let awaited = self.queue_answered(R::API_KEY, version, request).await?;
-        Ok(PendingResponse { awaited, decode: Received::decode::<R::Response> })
+        let in_flight = self.queue_with_response(R::API_KEY, version, request).await?;
+        Ok(PendingResponse { in_flight, decode: RawResponse::decode::<R::Response> })
     }
 
     /// Sends a request that gets no response (Produce with `acks=0`), and returns once it has been
@@ -250,22 +250,22 @@ impl Connection {
         version: i16,
         body: &'a dyn Body,
         timeout: Duration,
-    ) -> Boxed<'a, Received> {
+    ) -> BoxedFuture<'a, RawResponse> {
         Box::pin(
-            async move { self.queue_answered(api, version, body).await?.response(timeout).await },
+            async move { self.queue_with_response(api, version, body).await?.response(timeout).await },
         )
     }
 
-    fn queue_answered<'a>(
+    fn queue_with_response<'a>(
         &'a self,
         api: ApiKey,
         version: i16,
         body: &'a dyn Body,
-    ) -> Boxed<'a, Awaited> {
+    ) -> BoxedFuture<'a, InFlightRequest> {
         Box::pin(async move {
             let (sender, receiver) = oneshot::channel();
             self.queue(api, version, body, ReplyTo::Response(sender)).await?;
-            Ok(Awaited { api, version, receiver, connection: self.clone() })
+            Ok(InFlightRequest { api, version, receiver, connection: self.clone() })
         })
     }
 
@@ -277,8 +277,8 @@ impl Connection {
         reply_to: ReplyTo,
     ) -> Result<(), Error> {
         self.wait_for_throttle().await;
-        let _pass = match self.shared.renewal.get().filter(|_| !self.is_for_login) {
-            Some(renewal) => Some(renewal.pass(self).await?),
+        let _guard = match self.shared.renewal.get().filter(|_| !self.is_for_authentication) {
+            Some(renewal) => Some(renewal.acquire(self).await?),
             None => None,
         };
         // Count the request only after reserving a slot, so that a canceled caller does not leak

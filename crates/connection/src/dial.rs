@@ -105,10 +105,10 @@ impl Dialer {
         options: &ConnectionOptions,
     ) -> Result<Connection, Error> {
         if self.untried.is_empty() {
-            let found = self.within_limit(network.resolve(&self.address), options).await?;
+            let found = self.with_timeout(network.resolve(&self.address), options).await?;
             self.untried = found.into();
         }
-        let mut outcome = Err(Error::Connect {
+        let mut result = Err(Error::Connect {
             address: self.address.clone(),
             source: Arc::new(io::Error::new(
                 io::ErrorKind::NotFound,
@@ -117,27 +117,27 @@ impl Dialer {
         });
         // Remove the address first, so that it counts as tried even if the attempt is canceled.
         while let Some(next) = self.untried.pop_front() {
-            outcome = self.within_limit(network.connect(&next, options), options).await;
-            if !matches!(outcome, Err(Error::Connect { .. })) {
+            result = self.with_timeout(network.connect(&next, options), options).await;
+            if !matches!(result, Err(Error::Connect { .. })) {
                 break;
             }
         }
         // Boxed because callers nest this future deeply.
         let opening: Pin<Box<dyn Future<Output = Result<Connection, Error>> + Send + '_>> =
-            Box::pin(Connection::over(outcome?, &self.address, options));
+            Box::pin(Connection::from_stream(result?, &self.address, options));
         let connection = opening.await?;
         self.untried.clear();
         Ok(connection)
     }
 
-    async fn within_limit<T>(
+    async fn with_timeout<T>(
         &self,
         attempt: impl Future<Output = io::Result<T>>,
         options: &ConnectionOptions,
     ) -> Result<T, Error> {
         let address = || self.address.clone();
         match tokio::time::timeout(options.connect_timeout, attempt).await {
-            Ok(outcome) => outcome
+            Ok(result) => result
                 .map_err(|source| Error::Connect { address: address(), source: Arc::new(source) }),
             Err(_) => Err(Error::ConnectTimeout {
                 address: address(),

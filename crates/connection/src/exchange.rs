@@ -56,20 +56,20 @@ pub(crate) enum ReplyTo {
 }
 
 /// Correlation ids and callers of the requests that were written, in the order of their responses.
-type Unanswered = Mutex<VecDeque<(i32, oneshot::Sender<Bytes>)>>;
+type PendingRequests = Mutex<VecDeque<(i32, oneshot::Sender<Bytes>)>>;
 
 /// The owner of a socket.
-pub(crate) struct Exchange {
+pub(crate) struct SocketTask {
     stream: Stream,
     queued: mpsc::Receiver<QueuedRequest>,
     shared: Arc<Shared>,
     idle_timeout: Option<Duration>,
     response_bytes_max: usize,
     has_tls: bool,
-    has_login: bool,
+    has_sasl: bool,
 }
 
-impl Exchange {
+impl SocketTask {
     pub(crate) fn new(
         stream: Stream,
         queued: mpsc::Receiver<QueuedRequest>,
@@ -79,8 +79,8 @@ impl Exchange {
         let idle_timeout = options.idle_timeout;
         let response_bytes_max = options.response_bytes_max;
         let has_tls = options.security.tls.is_some();
-        let has_login = options.security.login.is_some();
-        Self { stream, queued, shared, idle_timeout, response_bytes_max, has_tls, has_login }
+        let has_sasl = options.security.login.is_some();
+        Self { stream, queued, shared, idle_timeout, response_bytes_max, has_tls, has_sasl }
     }
 
     /// Runs until the connection closes, then fails the requests that are still queued.
@@ -95,28 +95,28 @@ impl Exchange {
 
     /// Writes requests and reads responses until the connection closes, and records the reason.
     async fn transfer(&mut self) {
-        let unanswered = Unanswered::default();
+        let pending = PendingRequests::default();
         let last_used = Mutex::new(Instant::now());
         let Stream { incoming, outgoing } = &mut self.stream;
-        let responses = Responses {
-            unanswered: &unanswered,
+        let responses = ResponseReader {
+            pending: &pending,
             shared: &self.shared,
             last_used: &last_used,
             bytes_max: self.response_bytes_max,
             has_tls: self.has_tls,
-            has_login: self.has_login,
+            has_sasl: self.has_sasl,
         };
         let mut read = pin!(responses.read(incoming.as_mut()));
         let reason = tokio::select! {
             biased;
             reason = &mut read => reason,
-            written = write(outgoing.as_mut(), &mut self.queued, &unanswered, &self.shared, &last_used) => {
+            written = write(outgoing.as_mut(), &mut self.queued, &pending, &self.shared, &last_used) => {
                 match written {
                     Ok(()) => "it is no longer in use".into(),
                     // The peer may have sent an explanation before closing.
                     Err(error) => {
                         let last_words = tokio::time::timeout(FINAL_READ_TIMEOUT, read).await;
-                        last_words.unwrap_or(Reason::Failure(error))
+                        last_words.unwrap_or(CloseReason::Failure(error))
                     }
                 }
             }
@@ -125,31 +125,31 @@ impl Exchange {
         };
         let reason = reason.into_error(&self.shared.address);
         tracing::debug!(address = %self.shared.address, %reason, "connection ended");
-        self.shared.end(reason);
+        self.shared.close_with(reason);
         self.shared.in_flight.store(0, Ordering::Relaxed);
     }
 }
 
 /// Why a connection closed.
-enum Reason {
+enum CloseReason {
     Detail(String),
     Failure(io::Error),
     /// The peer responded to a plaintext request with a TLS alert.
     ExpectsTls,
 }
 
-impl Reason {
+impl CloseReason {
     fn into_error(self, address: &str) -> Error {
         let address = address.to_owned();
         let detail = match self {
-            Reason::Detail(detail) => detail,
-            Reason::ExpectsTls => {
+            CloseReason::Detail(detail) => detail,
+            CloseReason::ExpectsTls => {
                 let detail = "it expects TLS; hint: set security.protocol to SSL or SASL_SSL";
                 return AuthenticationError::Tls { address, detail: detail.to_owned() }.into();
             }
             // In TLS 1.3, the server rejects a client certificate only after the client has
             // finished its handshake.
-            Reason::Failure(error) => match TlsFailure::of(&error) {
+            CloseReason::Failure(error) => match TlsFailure::of(&error) {
                 Some(failure) => {
                     let detail = failure.to_string();
                     return AuthenticationError::Tls { address, detail }.into();
@@ -165,36 +165,36 @@ impl Reason {
     }
 }
 
-impl From<&str> for Reason {
+impl From<&str> for CloseReason {
     fn from(detail: &str) -> Self {
-        Reason::Detail(detail.to_owned())
+        CloseReason::Detail(detail.to_owned())
     }
 }
 
-impl From<String> for Reason {
+impl From<String> for CloseReason {
     fn from(detail: String) -> Self {
-        Reason::Detail(detail)
+        CloseReason::Detail(detail)
     }
 }
 
 /// The reading side of a connection.
-struct Responses<'a> {
-    unanswered: &'a Unanswered,
+struct ResponseReader<'a> {
+    pending: &'a PendingRequests,
     shared: &'a Shared,
     last_used: &'a Mutex<Instant>,
     bytes_max: usize,
     has_tls: bool,
-    has_login: bool,
+    has_sasl: bool,
 }
 
-impl Responses<'_> {
+impl ResponseReader<'_> {
     /// Reads until the connection ends; returns the reason.
-    async fn read(&self, half: &mut (dyn AsyncRead + Send + Unpin)) -> Reason {
+    async fn read(&self, half: &mut (dyn AsyncRead + Send + Unpin)) -> CloseReason {
         let mut buffer = BytesMut::new();
         let mut responses = 0_u64;
         loop {
             if !self.has_tls && responses == 0 && buffer.starts_with(&TLS_ALERT) {
-                return Reason::ExpectsTls;
+                return CloseReason::ExpectsTls;
             }
             match next_frame(&mut buffer, self.bytes_max) {
                 Err(detail) => return detail.into(),
@@ -208,12 +208,12 @@ impl Responses<'_> {
                 Ok(None) => match half.read_buf(&mut buffer).await {
                     // A peer that requires SASL still responds to ApiVersions before it closes the
                     // connection.
-                    Ok(0) if !self.has_tls && !self.has_login && responses <= 1 => {
+                    Ok(0) if !self.has_tls && !self.has_sasl && responses <= 1 => {
                         return CLOSED_EARLY.into();
                     }
                     Ok(0) => return "the broker closed it".into(),
                     Ok(_) => {}
-                    Err(error) => return Reason::Failure(error),
+                    Err(error) => return CloseReason::Failure(error),
                 },
             }
         }
@@ -225,7 +225,7 @@ impl Responses<'_> {
         };
         let correlation_id = i32::from_be_bytes(*prefix);
         let (expected, caller) = self
-            .unanswered
+            .pending
             .lock()
             .pop_front()
             .ok_or("received a response with no matching request")?;
@@ -244,7 +244,7 @@ impl Responses<'_> {
 async fn write(
     half: &mut (dyn AsyncWrite + Send + Unpin),
     queued: &mut mpsc::Receiver<QueuedRequest>,
-    unanswered: &Unanswered,
+    pending: &PendingRequests,
     shared: &Shared,
     last_used: &Mutex<Instant>,
 ) -> io::Result<()> {
@@ -256,7 +256,7 @@ async fn write(
             pieces.extend(request.chunks);
             match request.reply_to {
                 ReplyTo::Response(caller) => {
-                    unanswered.lock().push_back((request.correlation_id, caller));
+                    pending.lock().push_back((request.correlation_id, caller));
                 }
                 ReplyTo::Written(caller) => written.push(caller),
             }

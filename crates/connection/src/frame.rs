@@ -52,7 +52,7 @@ mod tests {
     }
 
     #[test]
-    fn large_lengths_reserve_little_and_invalid_ones_are_refused() {
+    fn large_lengths_reserve_little_and_invalid_ones_are_rejected() {
         let mut buffer = BytesMut::from(&i32::MAX.to_be_bytes()[..]);
         assert_eq!(next_frame(&mut buffer, usize::MAX), Ok(None));
         assert!(buffer.capacity() <= 2 * RESERVE_BYTES_MAX, "{}", buffer.capacity());

@@ -10,7 +10,7 @@ use ottla_wire::header::decode_response_header;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
-use crate::connection::{Boxed, Connection};
+use crate::connection::{BoxedFuture, Connection};
 use crate::error::Error;
 use crate::throttle::throttle_time;
 use crate::versions;
@@ -18,32 +18,32 @@ use crate::versions;
 /// The pending response to a queued request.
 #[derive(Debug)]
 pub struct PendingResponse<T> {
-    pub(crate) awaited: Awaited,
-    pub(crate) decode: fn(Received) -> Result<T, Error>,
+    pub(crate) in_flight: InFlightRequest,
+    pub(crate) decode: fn(RawResponse) -> Result<T, Error>,
 }
 
 impl<T> PendingResponse<T> {
     /// Waits for the response. Closes the connection if `timeout` expires.
     pub async fn response(self, timeout: Duration) -> Result<T, Error> {
-        (self.decode)(self.awaited.response(timeout).await?)
+        (self.decode)(self.in_flight.response(timeout).await?)
     }
 }
 
 /// A request that is awaiting its response.
 #[derive(Debug)]
-pub(crate) struct Awaited {
+pub(crate) struct InFlightRequest {
     pub(crate) api: ApiKey,
     pub(crate) version: i16,
     pub(crate) receiver: oneshot::Receiver<Bytes>,
     pub(crate) connection: Connection,
 }
 
-impl Awaited {
-    pub(crate) fn response(self, timeout: Duration) -> Boxed<'static, Received> {
+impl InFlightRequest {
+    pub(crate) fn response(self, timeout: Duration) -> BoxedFuture<'static, RawResponse> {
         Box::pin(async move {
-            let Awaited { api, version, receiver, connection } = self;
+            let InFlightRequest { api, version, receiver, connection } = self;
             match tokio::time::timeout(timeout, receiver).await {
-                Ok(Ok(bytes)) => Ok(Received { api, version, bytes, connection }),
+                Ok(Ok(bytes)) => Ok(RawResponse { api, version, bytes, connection }),
                 Ok(Err(_)) => Err(connection.shared.reason()),
                 Err(_) => {
                     let error = Error::RequestTimeout {
@@ -51,7 +51,7 @@ impl Awaited {
                         address: connection.address().to_owned(),
                         timeout_ms: u64::try_from(timeout.as_millis()).unwrap_or(u64::MAX),
                     };
-                    connection.end(error.clone());
+                    connection.close_with(error.clone());
                     Err(error)
                 }
             }
@@ -60,14 +60,14 @@ impl Awaited {
 }
 
 /// A raw response, including its header. The socket task has already checked its correlation ID.
-pub(crate) struct Received {
+pub(crate) struct RawResponse {
     api: ApiKey,
     version: i16,
     bytes: Bytes,
     connection: Connection,
 }
 
-impl Received {
+impl RawResponse {
     /// Decodes the response. Closes the connection if it is malformed.
     pub(crate) fn decode<T: Message>(self) -> Result<T, Error> {
         let (mut reader, version) = self.body()?;
@@ -98,7 +98,7 @@ impl Received {
         let api = self.api.name();
         let address = self.connection.address().to_owned();
         let error = Error::Malformed { api, address, detail: detail.to_string() };
-        self.connection.end(error.clone());
+        self.connection.close_with(error.clone());
         error
     }
 }

@@ -21,14 +21,14 @@ pub(crate) fn ranges(response: &ApiVersionsResponse) -> VersionRanges {
     response.api_keys.iter().map(range).collect()
 }
 
-/// Returns the highest version of `R` in `wanted` that both this crate and the peer at `address`
+/// Returns the highest version of `R` in `requested` that both this crate and the peer at `address`
 /// support. Fails with `Error::UnsupportedVersion` if there is none.
 pub fn newest_version<R: Request>(
     ranges: &VersionRanges,
     address: &str,
-    wanted: &RangeInclusive<i16>,
+    requested: &RangeInclusive<i16>,
 ) -> Result<i16, Error> {
-    newest_common(ranges, R::API_KEY, &<R as Message>::VERSIONS, address, wanted)
+    newest_common(ranges, R::API_KEY, &<R as Message>::VERSIONS, address, requested)
 }
 
 fn newest_common(
@@ -36,22 +36,22 @@ fn newest_common(
     api: ApiKey,
     ours: &RangeInclusive<i16>,
     address: &str,
-    wanted: &RangeInclusive<i16>,
+    requested: &RangeInclusive<i16>,
 ) -> Result<i16, Error> {
     let unsupported = |detail: String| Error::UnsupportedVersion {
         api: api.name(),
         address: address.to_owned(),
         detail,
     };
-    let Some((least, most)) = ranges.get(&api.number()) else {
+    let Some((min, max)) = ranges.get(&api.number()) else {
         return Err(unsupported(String::new()));
     };
-    let newest = (*most).min(*ours.end()).min(*wanted.end());
-    let oldest = (*least).max(*ours.start()).max(*wanted.start());
+    let newest = (*max).min(*ours.end()).min(*requested.end());
+    let oldest = (*min).max(*ours.start()).max(*requested.start());
     if newest < oldest {
-        let first = wanted.start().max(ours.start());
-        let last = wanted.end().min(ours.end());
-        return Err(unsupported(format!(" in versions {first} to {last}, only {least} to {most}")));
+        let first = requested.start().max(ours.start());
+        let last = requested.end().min(ours.end());
+        return Err(unsupported(format!(" in versions {first} to {last}, only {min} to {max}")));
     }
     Ok(newest)
 }
@@ -68,13 +68,13 @@ pub(crate) fn request(expected: Option<&ExpectedPeer>) -> ApiVersionsRequest {
     }
 }
 
-/// Returns the ApiVersions version to try after the peer rejected version `refused`.
-pub(crate) fn fallback(response: &ApiVersionsResponse, refused: i16) -> i16 {
+/// Returns the ApiVersions version to try after the peer rejected version `rejected`.
+pub(crate) fn fallback(response: &ApiVersionsResponse, rejected: i16) -> i16 {
     let key = ApiKey::ApiVersions.number();
     let offered = response.api_keys.iter().find(|api| api.api_key == key);
     // Brokers older than 2.4 send an empty list. Always choose a lower version, so that negotiation
     // terminates.
-    offered.map_or(0, |api| api.max_version.clamp(0, refused - 1))
+    offered.map_or(0, |api| api.max_version.clamp(0, rejected - 1))
 }
 
 /// Returns the version that an ApiVersions response is encoded in. A peer that does not support the
@@ -105,10 +105,10 @@ mod tests {
             (Some((90, 99)), 0..=i16::MAX, None),
             (None, 0..=i16::MAX, None),
         ];
-        for (peer, wanted, chosen) in cases {
+        for (peer, requested, chosen) in cases {
             let ranges = peer.map(|range| (ApiKey::Metadata.number(), range)).into_iter().collect();
-            let found = newest_version::<MetadataRequest>(&ranges, "b:1", &wanted).ok();
-            assert_eq!(found, chosen, "{peer:?} {wanted:?}");
+            let found = newest_version::<MetadataRequest>(&ranges, "b:1", &requested).ok();
+            assert_eq!(found, chosen, "{peer:?} {requested:?}");
         }
     }
 }

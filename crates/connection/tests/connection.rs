@@ -113,7 +113,7 @@ async fn each_resolved_address_has_its_own_timeout() {
     let (network, mut attempted) = network(&["closed", "silent", "silent", "open"]);
     let options = ConnectionOptions::default();
     let mut dialer = Dialer::new("name:9092");
-    let begun = Instant::now();
+    let started_at = Instant::now();
     for tried in [&["closed", "silent"][..], &["silent"]] {
         let error = dialer.open(&*network, &options).await.expect_err("silence");
         assert!(matches!(error, Error::ConnectTimeout { .. }), "{error}");
@@ -121,7 +121,7 @@ async fn each_resolved_address_has_its_own_timeout() {
     }
     dialer.open(&*network, &options).await.expect("the last one accepts");
     assert_eq!(drain(&mut attempted), ["open"]);
-    assert_eq!(begun.elapsed().as_secs(), 20);
+    assert_eq!(started_at.elapsed().as_secs(), 20);
     Connection::open(&*network, "name:9092", &options).await.expect("one call tries them all");
     assert_eq!(drain(&mut attempted), ["closed", "silent", "silent", "open"]);
 }
@@ -141,20 +141,20 @@ async fn a_throttled_connection_holds_back_every_request() {
     let (network, _attempted) = network(&["open"]);
     let options = ConnectionOptions::default();
     let connection = Connection::open(&*network, "name:9092", &options).await.expect("open");
-    let begun = Instant::now();
+    let started_at = Instant::now();
     let heartbeat =
         async || connection.call(&HeartbeatRequest::default(), 4, Duration::from_secs(1)).await;
     heartbeat().await.expect("a response");
     assert!(connection.is_throttled());
     heartbeat().await.expect("waiting does not count as the peer's time");
-    assert_eq!(begun.elapsed().as_secs(), THROTTLE.as_secs());
+    assert_eq!(started_at.elapsed().as_secs(), THROTTLE.as_secs());
     connection.close(Error::Refused { code: ErrorCode::None });
     heartbeat().await.expect_err("closed");
-    assert_eq!(begun.elapsed().as_secs(), THROTTLE.as_secs(), "a closed one fails at once");
+    assert_eq!(started_at.elapsed().as_secs(), THROTTLE.as_secs(), "a closed one fails at once");
 }
 
 #[tokio::test(start_paused = true)]
-async fn requests_that_were_given_up_before_they_were_queued_are_not_in_flight() {
+async fn requests_cancelled_before_queuing_are_not_in_flight() {
     let (network, _attempted) = network(&["open"]);
     let options = ConnectionOptions::default();
     let connection = Connection::open(&*network, "name:9092", &options).await.expect("open");
@@ -175,7 +175,7 @@ async fn requests_that_were_given_up_before_they_were_queued_are_not_in_flight()
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_node_that_is_not_the_expected_one_refuses() {
+async fn unexpected_node_rejects_the_connection() {
     let (network, _attempted) = network(&["open"]);
     for (cluster_id, node_id, is_accepted) in [("c", 1, true), ("d", 1, false), ("c", 2, false)] {
         let expected_peer = Some(ExpectedPeer { cluster_id: cluster_id.to_owned(), node_id });

@@ -36,7 +36,7 @@ struct Broker {
     tls: Option<ServerTls>,
     sessions: Option<Arc<SessionSettings>>,
     handshakes: Arc<AtomicUsize>,
-    begun: Instant,
+    started_at: Instant,
 }
 
 /// `alice` with the password `secret`.
@@ -71,7 +71,7 @@ impl Broker {
             tls: (!tls.is_empty()).then(|| ServerTls::load(&settings(tls)).expect("valid")),
             sessions: (!mechanisms.is_empty()).then(|| Arc::new(SessionSettings { mechanisms })),
             handshakes: Arc::default(),
-            begun: Instant::now(),
+            started_at: Instant::now(),
         }
     }
 
@@ -89,7 +89,7 @@ impl Broker {
     /// Returns the broker's time, against which unsecured tokens are validated.
     fn now_ms(&self) -> i64 {
         let since = std::time::UNIX_EPOCH.elapsed().expect("after 1970");
-        since.as_millis() as i64 + self.begun.elapsed().as_millis() as i64
+        since.as_millis() as i64 + self.started_at.elapsed().as_millis() as i64
     }
 
     /// Responds to requests until one is invalid in the current state.
@@ -135,9 +135,9 @@ impl Broker {
             }
             ApiKey::Heartbeat => {
                 let is_expired = session.expires_at_ms().is_some_and(|end| end < now_ms);
-                let may_ask = settings.is_none() || (session.login().is_some() && !is_expired);
+                let is_authenticated = settings.is_none() || (session.login().is_some() && !is_expired);
                 let response = HeartbeatResponse::default();
-                may_ask.then(|| frame::<HeartbeatRequest>(&response, version, id))
+                is_authenticated.then(|| frame::<HeartbeatRequest>(&response, version, id))
             }
             other => panic!("{other:?}"),
         }
@@ -192,7 +192,7 @@ async fn heartbeat(connection: &Connection) -> Result<HeartbeatResponse, Error> 
 }
 
 /// Connects and sends one request.
-async fn ask(broker: &Broker, pairs: &[(&str, &str)]) -> Result<(), AuthenticationError> {
+async fn connect_and_send(broker: &Broker, pairs: &[(&str, &str)]) -> Result<(), AuthenticationError> {
     let connected = async {
         let connection = Connection::open(broker, "localhost:9092", &options(pairs)).await?;
         heartbeat(&connection).await
@@ -219,13 +219,13 @@ async fn every_mechanism_authenticates_or_reports_the_failure() {
         for password in ["secret", "wrong"] {
             let jaas = by_password(mechanism, password);
             let pairs = [SASL, ("sasl.mechanism", mechanism.name()), ("sasl.jaas.config", &jaas)];
-            let outcome = ask(&broker, &pairs).await;
+            let result = connect_and_send(&broker, &pairs).await;
             if password == "secret" {
-                assert_eq!(outcome, Ok(()), "{mechanism}");
+                assert_eq!(result, Ok(()), "{mechanism}");
                 continue;
             }
-            let Err(AuthenticationError::Sasl { code, message }) = outcome else {
-                panic!("{mechanism}: {outcome:?}")
+            let Err(AuthenticationError::Sasl { code, message }) = result else {
+                panic!("{mechanism}: {result:?}")
             };
             assert_eq!(code, ErrorCode::SaslAuthenticationFailed);
             assert!(message.starts_with("Authentication failed"), "{message}");
@@ -238,8 +238,8 @@ async fn every_mechanism_authenticates_or_reports_the_failure() {
     let pairs = [SASL, ("sasl.mechanism", "OAUTHBEARER"), ("sasl.jaas.config", &jaas)];
     let expected = "Client SASL mechanism 'OAUTHBEARER' not enabled in the server, enabled mechanisms are \
                     [PLAIN, SCRAM-SHA-256, SCRAM-SHA-512]";
-    assert_eq!(ask(&broker, &pairs).await.expect_err("not enabled").to_string(), expected);
-    assert_eq!(ask(&Broker::new(&[], &[Mechanism::OAuthBearer], 0), &pairs).await, Ok(()));
+    assert_eq!(connect_and_send(&broker, &pairs).await.expect_err("not enabled").to_string(), expected);
+    assert_eq!(connect_and_send(&Broker::new(&[], &[Mechanism::OAuthBearer], 0), &pairs).await, Ok(()));
 }
 
 #[tokio::test]
@@ -247,14 +247,14 @@ async fn sasl_works_over_tls_and_failures_are_reported() {
     let server = format!("{FIXTURES}/server.pem");
     let client = format!("{FIXTURES}/client.pem");
     let root = format!("{FIXTURES}/root.pem");
-    let of_server = [
+    let server_settings = [
         ("ssl.keystore.type", "PEM"),
         ("ssl.keystore.location", server.as_str()),
         ("ssl.truststore.type", "PEM"),
         ("ssl.truststore.location", &root),
         ("ssl.client.auth", "required"),
     ];
-    let broker = Broker::new(&of_server, &[Mechanism::Plain], 0);
+    let broker = Broker::new(&server_settings, &[Mechanism::Plain], 0);
     let jaas = by_password(Mechanism::Plain, "secret");
     let all = [
         ("ssl.truststore.type", "PEM"),
@@ -265,12 +265,12 @@ async fn sasl_works_over_tls_and_failures_are_reported() {
         ("ssl.keystore.type", "PEM"),
         ("ssl.keystore.location", &client),
     ];
-    assert_eq!(ask(&broker, &all).await, Ok(()));
-    let error = ask(&broker, &all[..5]).await.expect_err("no certificate").to_string();
+    assert_eq!(connect_and_send(&broker, &all).await, Ok(()));
+    let error = connect_and_send(&broker, &all[..5]).await.expect_err("no certificate").to_string();
     let expected =
         "SSL handshake with localhost:9092 failed: Received fatal alert: certificate_required";
     assert!(error.starts_with(expected), "{error}");
-    let error = ask(&broker, &all[2..]).await.expect_err("no trust").to_string();
+    let error = connect_and_send(&broker, &all[2..]).await.expect_err("no trust").to_string();
     assert!(error.contains("was not issued by a trusted authority"), "{error}");
 }
 
@@ -281,8 +281,8 @@ async fn plaintext_client_reports_that_the_peer_expects_tls() {
     let broker = Broker::new(&pairs, &[], 0);
     let opened = Connection::open(&broker, "localhost:9092", &ConnectionOptions::default()).await;
     let error = opened.expect_err("TLS");
-    let refusal = error.authentication().expect("no other attempt will do").to_string();
-    assert!(refusal.contains("it expects TLS"), "{refusal}");
+    let rejection = error.authentication().expect("no other attempt will do").to_string();
+    assert!(rejection.contains("it expects TLS"), "{rejection}");
 }
 
 #[tokio::test(start_paused = true)]
@@ -333,7 +333,7 @@ fn http(status: &str, body: &str) -> String {
 }
 
 #[tokio::test]
-async fn tokens_come_from_their_issuer_and_are_kept() {
+async fn tokens_are_fetched_from_the_issuer_and_cached() {
     let module = Mechanism::OAuthBearer.login_module();
     let unsecured = format!(r#"{module} required unsecuredLoginStringClaim_sub="alice";"#);
     let unsecured = LoginModule::parse(&unsecured).expect("valid");
@@ -363,12 +363,12 @@ async fn tokens_come_from_their_issuer_and_are_kept() {
     let (url, _served) =
         issuer(vec![http("401 Unauthorized", r#"{"error":"invalid_client"}"#)]).await;
     let pairs = [&pairs[..3], &[("sasl.oauthbearer.token.endpoint.url", url.as_str())]].concat();
-    let error = ask(&broker, &pairs).await.expect_err("refused for good").to_string();
+    let error = connect_and_send(&broker, &pairs).await.expect_err("refused for good").to_string();
     assert!(error.contains("invalid_client") && !error.contains("hush"), "{error}");
 }
 
 #[tokio::test]
-async fn only_allowed_urls_are_asked_for_tokens() {
+async fn tokens_are_requested_only_from_allowed_urls() {
     let pairs = [
         SASL,
         ("sasl.mechanism", "OAUTHBEARER"),

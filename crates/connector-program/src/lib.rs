@@ -51,19 +51,19 @@ use tokio::runtime::Runtime;
 /// Runs a source connector until the worker stops it.
 pub fn source(connector: impl SourceConnector) -> ExitCode {
     let config = Properties::new();
-    let is_exact = connector.exactly_once(&config);
+    let is_exactly_once = connector.exactly_once(&config);
     let calls = source_calls(connector.wants_places(), connector.chooses_transactions(&config));
     if std::env::args().nth(1).as_deref() == Some(OFFSET) {
-        return ended(check_offset(&connector));
+        return exit_code(check_offset(&connector));
     }
-    main_of(&connector, Some(is_exact), &calls, |runtime, input, output| {
+    run_main(&connector, Some(is_exactly_once), &calls, |runtime, input, output| {
         let task: RefCell<Option<Box<dyn SourceTask>>> = RefCell::default();
         let codec = Codec::new();
         let other = |line: &str| {
             let mut task = task.borrow_mut();
             let task = task.as_mut()?;
             if let Some(call) = Call::parse(line) {
-                return answer_of(
+                return response_line(
                     &codec,
                     call.and_then(|call| handle_source_call(&mut **task, call)),
                 );
@@ -73,15 +73,15 @@ pub fn source(connector: impl SourceConnector) -> ExitCode {
                 return Some(taken_line(&[]));
             }
             // Polls are handled here so that the task's marks can be added to the response.
-            let answer = match codec.parse_request(line) {
+            let response = match codec.parse_request(line) {
                 Ok(Request::Poll) => {
                     runtime.block_on(task.poll()).map(|polled| records(&**task, polled))
                 }
                 _ => return None,
             };
-            let answer =
-                answer.map(|records| Answer::Records { records, ended: task.ended_partitions() });
-            let line = codec.answer(&answer.unwrap_or_else(Answer::Failed)).ok()?;
+            let response =
+                response.map(|records| Answer::Records { records, ended: task.ended_partitions() });
+            let line = codec.answer(&response.unwrap_or_else(Answer::Failed)).ok()?;
             Some(Marks::of(&mut **task).added_to(&line))
         };
         serve(input, output, other, |request| match (request, &mut *task.borrow_mut()) {
@@ -106,8 +106,8 @@ fn records(task: &dyn SourceTask, polled: Vec<SourceRecord>) -> Vec<SourceRecord
 
 fn handle_source_call(task: &mut dyn SourceTask, call: Call) -> Result<String, ConnectError> {
     let Call::Acknowledged(records) = call else { return Err(unknown("a source")) };
-    for (partition, offset, place) in &records {
-        task.acknowledged(partition, offset, place.as_ref());
+    for (partition, offset, position) in &records {
+        task.acknowledged(partition, offset, position.as_ref());
     }
     Ok(taken_line(&[]))
 }
@@ -117,29 +117,29 @@ fn unknown(who: &str) -> ConnectError {
 }
 
 /// Returns the response line, encoding an error as a failure response.
-fn answer_of(codec: &Codec, answer: Result<String, ConnectError>) -> Option<String> {
-    answer.or_else(|error| codec.answer(&Answer::Failed(error))).ok()
+fn response_line(codec: &Codec, response: Result<String, ConnectError>) -> Option<String> {
+    response.or_else(|error| codec.answer(&Answer::Failed(error))).ok()
 }
 
 /// Validates a user-supplied offset from standard input and prints the result.
 fn check_offset(connector: &impl SourceConnector) -> std::io::Result<()> {
     let mut line = String::new();
     std::io::stdin().lock().read_line(&mut line)?;
-    let given = Json::parse(line.as_bytes()).map_err(std::io::Error::other)?;
-    let checked = match &given {
+    let provided = Json::parse(line.as_bytes()).map_err(std::io::Error::other)?;
+    let checked = match &provided {
         Json::Array(pair) if pair.len() == 2 => connector.check_offset(&pair[0], &pair[1]),
         _ => Err(unknown("a source")),
     };
-    let answer = match checked {
+    let response = match checked {
         Ok(()) => Json::object([("done", Json::Boolean(true))]),
         Err(error) => Json::object([("refused", Json::from(error.message.as_str()))]),
     };
-    writeln!(std::io::stdout(), "{answer}")
+    writeln!(std::io::stdout(), "{response}")
 }
 
 /// Runs a sink connector until the worker stops it.
 pub fn sink(connector: impl SinkConnector) -> ExitCode {
-    main_of(&connector, None, &SINK_CALLS, |runtime, input, output| {
+    run_main(&connector, None, &SINK_CALLS, |runtime, input, output| {
         let task: RefCell<Option<Box<dyn SinkTask>>> = RefCell::default();
         let codec = Codec::new();
         // The response to `put` lists the rejected records.
@@ -147,13 +147,13 @@ pub fn sink(connector: impl SinkConnector) -> ExitCode {
             let mut task = task.borrow_mut();
             let task = task.as_mut()?;
             if let Some(call) = Call::parse(line) {
-                let answer = async { handle_sink_call(&mut **task, call?).await };
-                return answer_of(&codec, runtime.block_on(answer));
+                let response = async { handle_sink_call(&mut **task, call?).await };
+                return response_line(&codec, runtime.block_on(response));
             }
             let Ok(Request::Put(records)) = codec.parse_request(line) else { return None };
             let taken = parse_places(line, &records)
-                .and_then(|places| runtime.block_on(task.put_from(&records, &places)));
-            answer_of(&codec, taken.map(|()| taken_line(&task.refused_records())))
+                .and_then(|positions| runtime.block_on(task.put_from(&records, &positions)));
+            response_line(&codec, taken.map(|()| taken_line(&task.refused_records())))
         };
         serve(input, output, put, |request| match request {
             Request::Start { config, .. } => {
@@ -167,7 +167,7 @@ pub fn sink(connector: impl SinkConnector) -> ExitCode {
 
 async fn handle_sink_call(task: &mut dyn SinkTask, call: Call) -> Result<String, ConnectError> {
     match call {
-        Call::Assigned { given, taken } => task.assigned(&given, &taken).await?,
+        Call::Assigned { given: assigned, taken } => task.assigned(&assigned, &taken).await?,
         Call::Tick => task.tick().await?,
         Call::Committable(reached) => {
             return Ok(committable_line(&task.committable(&reached).await?));
@@ -177,13 +177,13 @@ async fn handle_sink_call(task: &mut dyn SinkTask, call: Call) -> Result<String,
     Ok(taken_line(&[]))
 }
 
-fn main_of(
+fn run_main(
     connector: &dyn Connector,
     source: Option<Option<bool>>,
     calls: &[&str],
     run: impl FnOnce(&Runtime, &mut dyn BufRead, &mut dyn Write) -> std::io::Result<()>,
 ) -> ExitCode {
-    let outcome = match std::env::args().nth(1).as_deref() {
+    let result = match std::env::args().nth(1).as_deref() {
         Some(DESCRIBE) => {
             let description = description(connector, source);
             let line = match connector.lists_all_keys() {
@@ -211,11 +211,11 @@ fn main_of(
             connector.class()
         ))),
     };
-    ended(outcome)
+    exit_code(result)
 }
 
-fn ended(outcome: std::io::Result<()>) -> ExitCode {
-    match outcome {
+fn exit_code(result: std::io::Result<()>) -> ExitCode {
+    match result {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
             eprintln!("error: {error}");
@@ -245,7 +245,7 @@ fn serve(
     input: &mut dyn BufRead,
     output: &mut dyn Write,
     other: impl Fn(&str) -> Option<String>,
-    mut answer: impl FnMut(Request) -> Result<Answer, ConnectError>,
+    mut handle: impl FnMut(Request) -> Result<Answer, ConnectError>,
 ) -> std::io::Result<()> {
     let codec = Codec::new();
     let mut line = String::new();
@@ -257,10 +257,10 @@ fn serve(
         let text = match other(&line) {
             Some(text) => text,
             None => {
-                let answered =
-                    codec.parse_request(&line).and_then(&mut answer).unwrap_or_else(Answer::Failed);
+                let result =
+                    codec.parse_request(&line).and_then(&mut handle).unwrap_or_else(Answer::Failed);
                 let text =
-                    codec.answer(&answered).or_else(|error| codec.answer(&Answer::Failed(error)));
+                    codec.answer(&result).or_else(|error| codec.answer(&Answer::Failed(error)));
                 text.map_err(std::io::Error::other)?
             }
         };
@@ -291,23 +291,23 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_request_gets_an_answer() {
+    fn every_request_gets_a_response() {
         let input = b"{\"poll\":true}\nno request\n{\"put\":[]}\n";
         let mut output = Vec::new();
-        let mut asked = 0;
+        let mut requests = 0;
         let served = serve(
             &mut &input[..],
             &mut output,
             |_| None,
             |request| {
-                asked += 1;
+                requests += 1;
                 match request {
                     Request::Poll => Ok(Answer::Records { records: Vec::new(), ended: Vec::new() }),
                     _ => Err(ConnectError::retriable("busy")),
                 }
             },
         );
-        assert!(served.is_ok() && asked == 2);
+        assert!(served.is_ok() && requests == 2);
         let lines: Vec<String> =
             String::from_utf8_lossy(&output).lines().map(str::to_owned).collect();
         assert_eq!(lines.len(), 3);

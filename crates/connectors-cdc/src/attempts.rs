@@ -9,7 +9,7 @@ use tokio::time::{Instant, sleep};
 use crate::config::CdcConfig;
 
 /// Initial retry backoff, which doubles after each failure.
-const RETRY_PAUSE_MIN: Duration = Duration::from_millis(500);
+const RETRY_BACKOFF_MIN: Duration = Duration::from_millis(500);
 
 /// Number of consecutive snapshots that may fail with the same error before the task fails.
 const SAME_SNAPSHOT_FAILURES_MAX: u32 = 5;
@@ -23,13 +23,13 @@ pub fn now_ns() -> i64 {
 /// Tracks consecutive failures and the resulting backoff.
 pub struct Attempts {
     failures: u64,
-    begun: Instant,
+    started_at: Instant,
 }
 
 impl Attempts {
     /// Starts the first attempt.
-    pub fn begin() -> Attempts {
-        Attempts { failures: 0, begun: Instant::now() }
+    pub fn start() -> Attempts {
+        Attempts { failures: 0, started_at: Instant::now() }
     }
 
     /// Waits until the next attempt is due.
@@ -37,13 +37,13 @@ impl Attempts {
     /// # Errors
     /// Returns the error that fails the task if `error` is not retriable or the retries are
     /// exhausted.
-    pub async fn pause(
+    pub async fn back_off(
         &mut self,
         config: &CdcConfig,
         error: ConnectError,
     ) -> Result<(), ConnectError> {
-        if self.begun.elapsed() > config.retry_pause {
-            *self = Attempts::begin();
+        if self.started_at.elapsed() > config.retry_backoff {
+            *self = Attempts::start();
         }
         self.failures += 1;
         if !error.is_retriable() {
@@ -55,9 +55,9 @@ impl Attempts {
         }
         tracing::warn!(connector = config.name, "{error}, will retry");
         let backoff =
-            ExponentialBackoff::new(RETRY_PAUSE_MIN, config.retry_pause.max(RETRY_PAUSE_MIN));
+            ExponentialBackoff::new(RETRY_BACKOFF_MIN, config.retry_backoff.max(RETRY_BACKOFF_MIN));
         sleep(backoff.delay_after(self.failures.try_into().unwrap_or(u32::MAX))).await;
-        self.begun = Instant::now();
+        self.started_at = Instant::now();
         Ok(())
     }
 }

@@ -8,7 +8,7 @@ use ottla_connect_api::config::{Properties, Settings};
 use ottla_connect_api::json::Json;
 
 use crate::envelope::Operation;
-use crate::filters::{Filter, KeyColumns, Names};
+use crate::filters::{Filter, KeyColumns, NamePatterns};
 use crate::keys::{KEY_COLUMNS, SELECTS};
 use crate::masks::Masks;
 use crate::naming::{Adjustment, Naming, topic_name};
@@ -20,7 +20,7 @@ pub struct CdcConfig {
     pub name: String,
     pub naming: Naming,
     /// `database.initial.statements`
-    pub first_statements: String,
+    pub initial_statements: String,
     pub filter: Filter,
     pub has_tombstones: bool,
     /// Codes of the operations that produce no events.
@@ -30,7 +30,7 @@ pub struct CdcConfig {
     /// Custom `SELECT` statements for the initial snapshot, by qualified table name.
     pub selects: BTreeMap<String, String>,
     /// Tables to include in the initial snapshot; empty means all.
-    pub snapshot_tables: Names,
+    pub snapshot_tables: NamePatterns,
     pub lock_timeout: Duration,
     pub skips_unchanged: bool,
     tables_max: Option<usize>,
@@ -41,7 +41,7 @@ pub struct CdcConfig {
     pub heartbeat_query: Option<String>,
     pub heartbeat_topic: String,
     pub batch_max: usize,
-    pub retry_pause: Duration,
+    pub retry_backoff: Duration,
     pub signals: SignalConfig,
 }
 
@@ -63,17 +63,17 @@ impl CdcConfig {
             naming: Naming {
                 server: settings.string("topic.prefix"),
                 delimiter: settings.string("topic.delimiter"),
-                schemas: Adjustment::named(&settings.string("schema.name.adjustment.mode")),
-                fields: Adjustment::named(&settings.string("field.name.adjustment.mode")),
+                schemas: Adjustment::from_name(&settings.string("schema.name.adjustment.mode")),
+                fields: Adjustment::from_name(&settings.string("field.name.adjustment.mode")),
             },
-            first_statements: settings.string("database.initial.statements").replace(";;", ";"),
+            initial_statements: settings.string("database.initial.statements").replace(";;", ";"),
             filter: Filter::new(settings, schemas)?,
             has_tombstones: settings.flag("tombstones.on.delete"),
             skipped: settings.list("skipped.operations").to_vec(),
             masks: Masks::new(properties)?,
             keys: KeyColumns::new(&settings.string(KEY_COLUMNS))?,
             selects: selects(settings, properties)?,
-            snapshot_tables: Names::new(
+            snapshot_tables: NamePatterns::new(
                 "snapshot.include.collection.list",
                 &settings.list("snapshot.include.collection.list").join(","),
             )?,
@@ -95,7 +95,7 @@ impl CdcConfig {
                 name => name,
             },
             batch_max: number("max.batch.size") as usize,
-            retry_pause: millis("retriable.restart.connector.wait.ms"),
+            retry_backoff: millis("retriable.restart.connector.wait.ms"),
             signals: SignalConfig::new(settings, properties),
         })
     }
@@ -107,7 +107,7 @@ impl CdcConfig {
 
     /// Returns true if the operation produces no events.
     pub fn skips(&self, operation: Operation) -> bool {
-        self.skipped.iter().any(|letter| letter == operation.letter())
+        self.skipped.iter().any(|letter| letter == operation.code())
     }
 
     /// Checks the number of captured tables against `guardrail.collections.max`.

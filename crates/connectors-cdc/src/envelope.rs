@@ -23,7 +23,7 @@ pub enum Operation {
 
 impl Operation {
     /// Returns the code used in the `op` field of events.
-    pub fn letter(self) -> &'static str {
+    pub fn code(self) -> &'static str {
         match self {
             Operation::Read => "r",
             Operation::Create => "c",

@@ -21,7 +21,7 @@ pub struct EventColumn {
     /// Maximum string length of the column.
     pub length: Option<usize>,
     /// Placeholder for a value that the server did not send.
-    pub unsent: Option<Value>,
+    pub placeholder: Option<Value>,
 }
 
 /// Schemas of a table's events.
@@ -170,7 +170,7 @@ impl TableEvents {
             row(after),
             source,
             Value::Null,
-            Value::String(operation.letter().to_owned()),
+            Value::String(operation.code().to_owned()),
             Value::Int64(now_ns / 1_000_000),
             Value::Int64(now_ns / 1000),
             Value::Int64(now_ns),
@@ -189,7 +189,7 @@ impl TableEvents {
             let Some(mask) = mask else { continue };
             // The placeholder for an unsent value reveals nothing, and once altered it would be
             // mistaken for a real value.
-            if matches!(mask, Mask::Stars(_)) || column.unsent.as_ref() != Some(&*value) {
+            if matches!(mask, Mask::Asterisks(_)) || column.placeholder.as_ref() != Some(&*value) {
                 *value = mask.apply(value, column.length);
             }
         }
@@ -205,8 +205,8 @@ fn with_mask(
     key: &[String],
 ) -> Result<(EventColumn, Option<Mask>), ConnectError> {
     let full = format!("{table}.{}", column.name);
-    let Some(mask) = config.masks.of(&full, &column.schema)? else { return Ok((column, None)) };
-    if matches!(mask, Mask::Stars(_)) && key.contains(&column.name) {
+    let Some(mask) = config.masks.for_column(&full, &column.schema)? else { return Ok((column, None)) };
+    if matches!(mask, Mask::Asterisks(_)) && key.contains(&column.name) {
         return Err(ConnectError::config(format!(
             "column {full} is part of the key, so masking it would give all rows the same key: \
              use column.mask.hash.v2, or list other columns in message.key.columns"

@@ -7,17 +7,17 @@ use ottla_connect_api::config::{Settings, invalid};
 use crate::keys::KEY_COLUMNS;
 
 /// Regular expressions that match whole names, ignoring case.
-pub struct Names {
+pub struct NamePatterns {
     items: Vec<String>,
     regexes: Vec<Regex>,
 }
 
-impl Names {
+impl NamePatterns {
     /// Parses the comma-separated value of the setting `key`.
     ///
     /// # Errors
     /// An expression is invalid.
-    pub fn new(key: &str, list: &str) -> Result<Names, ConnectError> {
+    pub fn new(key: &str, list: &str) -> Result<NamePatterns, ConnectError> {
         let regex = |item: &str| {
             Regex::new(&format!("(?i)\\A(?:{item})\\z"))
                 .map_err(|error| ConnectError::config(invalid(key, item, &error.to_string())))
@@ -29,7 +29,7 @@ impl Names {
             .map(str::to_owned)
             .collect();
         let regexes = items.iter().map(|item| regex(item)).collect::<Result<_, _>>()?;
-        Ok(Names { items, regexes })
+        Ok(NamePatterns { items, regexes })
     }
 
     /// Returns true if there are no expressions.
@@ -38,55 +38,55 @@ impl Names {
     }
 
     /// Returns true if any expression matches `name`.
-    pub fn has(&self, name: &str) -> bool {
+    pub fn matches(&self, name: &str) -> bool {
         self.regexes.iter().any(|regex| regex.is_match(name).unwrap_or(false))
     }
 
     /// Returns the expressions that match none of `names`.
-    pub fn idle(&self, names: &[String]) -> Vec<&str> {
-        let is_idle =
+    pub fn unmatched(&self, names: &[String]) -> Vec<&str> {
+        let is_unmatched =
             |regex: &Regex| !names.iter().any(|name| regex.is_match(name).unwrap_or(false));
-        let idle = self.items.iter().zip(&self.regexes).filter(|(_, regex)| is_idle(regex));
-        idle.map(|(item, _)| item.as_str()).collect()
+        let unmatched = self.items.iter().zip(&self.regexes).filter(|(_, regex)| is_unmatched(regex));
+        unmatched.map(|(item, _)| item.as_str()).collect()
     }
 }
 
 /// The settings `PART.include.list` and `PART.exclude.list`.
-pub struct Lists {
+pub struct NameFilter {
     part: &'static str,
-    include: Names,
-    exclude: Names,
+    include: NamePatterns,
+    exclude: NamePatterns,
 }
 
-impl Lists {
+impl NameFilter {
     /// Reads both settings.
     ///
     /// # Errors
     /// An expression is invalid.
-    pub fn new(settings: &Settings, part: &'static str) -> Result<Lists, ConnectError> {
+    pub fn new(settings: &Settings, part: &'static str) -> Result<NameFilter, ConnectError> {
         let names = |side: &str| {
             let key = format!("{part}.{side}.list");
-            Names::new(&key, &settings.list(&key).join(","))
+            NamePatterns::new(&key, &settings.list(&key).join(","))
         };
-        Ok(Lists { part, include: names("include")?, exclude: names("exclude")? })
+        Ok(NameFilter { part, include: names("include")?, exclude: names("exclude")? })
     }
 
     /// Returns true if `name` is included and not excluded.
-    pub fn has(&self, name: &str) -> bool {
-        (self.include.is_empty() || self.include.has(name)) && !self.exclude.has(name)
+    pub fn matches(&self, name: &str) -> bool {
+        (self.include.is_empty() || self.include.matches(name)) && !self.exclude.matches(name)
     }
 
-    fn idle(&self, names: &[String]) -> Vec<String> {
-        let idle = self.include.idle(names).into_iter();
-        idle.map(|item| format!("{}.include.list={item}", self.part)).collect()
+    fn unmatched(&self, names: &[String]) -> Vec<String> {
+        let unmatched = self.include.unmatched(names).into_iter();
+        unmatched.map(|item| format!("{}.include.list={item}", self.part)).collect()
     }
 }
 
 /// Selects the tables and columns to capture.
 pub struct Filter {
-    schemas: Lists,
-    tables: Lists,
-    columns: Lists,
+    schemas: NameFilter,
+    tables: NameFilter,
+    columns: NameFilter,
 }
 
 impl Filter {
@@ -97,39 +97,39 @@ impl Filter {
     /// An expression is invalid.
     pub fn new(settings: &Settings, schemas: &'static str) -> Result<Filter, ConnectError> {
         Ok(Filter {
-            schemas: Lists::new(settings, schemas)?,
-            tables: Lists::new(settings, "table")?,
-            columns: Lists::new(settings, "column")?,
+            schemas: NameFilter::new(settings, schemas)?,
+            tables: NameFilter::new(settings, "table")?,
+            columns: NameFilter::new(settings, "column")?,
         })
     }
 
     /// Returns true if tables in this schema may be captured.
     pub fn has_schema(&self, schema: &str) -> bool {
-        self.schemas.has(schema)
+        self.schemas.matches(schema)
     }
 
     /// Returns true if the table is captured.
     pub fn has_table(&self, schema: &str, table: &str) -> bool {
-        self.has_schema(schema) && self.tables.has(&format!("{schema}.{table}"))
+        self.has_schema(schema) && self.tables.matches(&format!("{schema}.{table}"))
     }
 
     /// Returns true if the column is captured.
     pub fn has_column(&self, schema: &str, table: &str, column: &str) -> bool {
-        self.columns.has(&format!("{schema}.{table}.{column}"))
+        self.columns.matches(&format!("{schema}.{table}.{column}"))
     }
 
     /// Returns the schema and table include patterns that match none of the given tables, as
     /// `setting=pattern`.
-    pub fn idle<'a>(&self, all: impl Iterator<Item = (&'a str, &'a str)>) -> Vec<String> {
+    pub fn unmatched<'a>(&self, all: impl Iterator<Item = (&'a str, &'a str)>) -> Vec<String> {
         let names = all.map(|(schema, table)| (schema.to_owned(), format!("{schema}.{table}")));
         let (schemas, tables): (Vec<String>, Vec<String>) = names.unzip();
-        [self.schemas.idle(&schemas), self.tables.idle(&tables)].concat()
+        [self.schemas.unmatched(&schemas), self.tables.unmatched(&tables)].concat()
     }
 }
 
 /// Custom key columns that override the tables' primary keys (`message.key.columns`).
 #[derive(Default)]
-pub struct KeyColumns(Vec<Names>);
+pub struct KeyColumns(Vec<NamePatterns>);
 
 impl KeyColumns {
     /// Parses `TABLES:COLUMN,COLUMN;TABLES:COLUMN`, where `TABLES` is a regular expression.
@@ -137,25 +137,25 @@ impl KeyColumns {
     /// # Errors
     /// The value is malformed.
     pub fn new(text: &str) -> Result<KeyColumns, ConnectError> {
-        let refused = || {
+        let to_error = || {
             let reason = "expected the form SCHEMA.TABLE:COLUMN,COLUMN;SCHEMA.TABLE:COLUMN";
             ConnectError::config(invalid(KEY_COLUMNS, text, reason))
         };
         let mut names = Vec::new();
         for part in text.split(';').map(str::trim).filter(|part| !part.is_empty()) {
-            let (tables, columns) = part.rsplit_once(':').ok_or_else(refused)?;
+            let (tables, columns) = part.rsplit_once(':').ok_or_else(to_error)?;
             for column in columns.split(',').map(str::trim) {
                 if tables.trim().is_empty() || column.is_empty() {
-                    return Err(refused());
+                    return Err(to_error());
                 }
-                names.push(Names::new(KEY_COLUMNS, &format!("(?:{})\\.{column}", tables.trim()))?);
+                names.push(NamePatterns::new(KEY_COLUMNS, &format!("(?:{})\\.{column}", tables.trim()))?);
             }
         }
         Ok(KeyColumns(names))
     }
 
     /// Returns the custom key columns of a table, or `None` if its key is not overridden.
-    pub fn of<'a>(
+    pub fn for_table<'a>(
         &self,
         schema: &str,
         table: &str,
@@ -163,7 +163,7 @@ impl KeyColumns {
     ) -> Option<Vec<String>> {
         let is_key = |column: &&str| {
             let full = format!("{schema}.{table}.{column}");
-            self.0.iter().any(|names| names.has(&full))
+            self.0.iter().any(|names| names.matches(&full))
         };
         let key: Vec<String> = columns.filter(is_key).map(str::to_owned).collect();
         (!key.is_empty()).then_some(key)

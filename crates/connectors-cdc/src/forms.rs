@@ -48,7 +48,7 @@ pub enum Unit {
 
 impl DecimalMode {
     /// Returns the configured mode.
-    pub fn of(settings: &Settings) -> DecimalMode {
+    pub fn from_settings(settings: &Settings) -> DecimalMode {
         match settings.text("decimal.handling.mode") {
             Some("double") => DecimalMode::Double,
             Some("string") => DecimalMode::String,
@@ -59,7 +59,7 @@ impl DecimalMode {
 
 impl TimeMode {
     /// Returns the configured mode.
-    pub fn of(settings: &Settings) -> TimeMode {
+    pub fn from_settings(settings: &Settings) -> TimeMode {
         match settings.text("time.precision.mode") {
             Some("adaptive_time_microseconds") => TimeMode::AdaptiveTimeMicroseconds,
             Some("microseconds") => TimeMode::Microseconds,
@@ -129,7 +129,7 @@ impl Unit {
 
 impl BinaryMode {
     /// Returns the configured mode.
-    pub fn of(settings: &Settings) -> BinaryMode {
+    pub fn from_settings(settings: &Settings) -> BinaryMode {
         match settings.text("binary.handling.mode") {
             Some("base64") => BinaryMode::Base64,
             Some("base64-url-safe") => BinaryMode::Base64UrlSafe,

@@ -199,7 +199,7 @@ pub fn common() -> Vec<ConfigKey> {
 }
 
 /// Returns true if the setting's name contains a user-defined part.
-pub fn is_open_key(name: &str) -> bool {
+pub fn is_dynamic_key(name: &str) -> bool {
     masks::is_key(name)
         || signals::is_consumer_key(name)
         || name.strip_prefix(SELECTS).is_some_and(|rest| rest.starts_with('.'))

@@ -8,16 +8,16 @@ use ottla_connect_api::data::{Schema, SchemaType, Value};
 use sha1::Sha1;
 use sha2::{Sha256, Sha384, Sha512};
 
-use crate::filters::Names;
+use crate::filters::NamePatterns;
 
 /// A transformation of a column's values.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Mask {
     /// Replaces every value with this many asterisks.
-    Stars(usize),
+    Asterisks(usize),
     Hash(Hash),
     /// Truncates values to this many characters or bytes.
-    Cut(usize),
+    Truncate(usize),
 }
 
 /// A hash of a salt followed by the value.
@@ -39,7 +39,7 @@ enum Algorithm {
 }
 
 impl Algorithm {
-    fn named(name: &str) -> Option<Algorithm> {
+    fn from_name(name: &str) -> Option<Algorithm> {
         Some(match name.to_ascii_uppercase().as_str() {
             "MD5" => Algorithm::Md5,
             "SHA" | "SHA1" | "SHA-1" => Algorithm::Sha1,
@@ -93,7 +93,7 @@ fn java_object(text: &str) -> Vec<u8> {
 }
 
 impl Hash {
-    fn of(&self, text: &str) -> String {
+    fn hash(&self, text: &str) -> String {
         let mut data = self.salt.clone().into_bytes();
         if self.is_java_object {
             data.extend(java_object(text))
@@ -105,10 +105,10 @@ impl Hash {
 }
 
 /// Truncates a string to `len` UTF-16 code units, which is how Java counts characters.
-fn cut(text: &str, len: usize) -> String {
+fn truncate(text: &str, len: usize) -> String {
     let mut units = 0;
-    let is_within = |one: &char| {
-        units += one.len_utf16();
+    let is_within = |character: &char| {
+        units += character.len_utf16();
         units <= len
     };
     text.chars().take_while(is_within).collect()
@@ -118,12 +118,12 @@ impl Mask {
     /// Returns the masked value. `length` is the column's maximum string length.
     pub fn apply(&self, value: &Value, length: Option<usize>) -> Value {
         match (self, value) {
-            (Mask::Stars(count), _) => Value::String("*".repeat(*count)),
+            (Mask::Asterisks(count), _) => Value::String("*".repeat(*count)),
             (Mask::Hash(hash), Value::String(text)) => {
-                Value::String(cut(&hash.of(text), length.unwrap_or(usize::MAX)))
+                Value::String(truncate(&hash.hash(text), length.unwrap_or(usize::MAX)))
             }
-            (Mask::Cut(count), Value::String(text)) => Value::String(cut(text, *count)),
-            (Mask::Cut(count), Value::Bytes(bytes)) => {
+            (Mask::Truncate(count), Value::String(text)) => Value::String(truncate(text, *count)),
+            (Mask::Truncate(count), Value::Bytes(bytes)) => {
                 Value::Bytes(bytes.slice(..bytes.len().min(*count)))
             }
             (_, other) => other.clone(),
@@ -133,8 +133,8 @@ impl Mask {
     /// Records in a column's schema that its values are masked or truncated.
     pub fn describe(&self, schema: &mut Schema) {
         let (name, value) = match self {
-            Mask::Cut(count) => ("truncateLength", count.to_string()),
-            Mask::Stars(_) | Mask::Hash(_) => ("masked", "true".to_owned()),
+            Mask::Truncate(count) => ("truncateLength", count.to_string()),
+            Mask::Asterisks(_) | Mask::Hash(_) => ("masked", "true".to_owned()),
         };
         schema.parameters.push((name.to_owned(), value));
     }
@@ -142,7 +142,7 @@ impl Mask {
 
 /// All configured masks and the columns they apply to.
 #[derive(Default)]
-pub struct Masks(Vec<(Mask, Names)>);
+pub struct Masks(Vec<(Mask, NamePatterns)>);
 
 /// Returns true if `name` is a masking or truncation setting.
 pub fn is_key(name: &str) -> bool {
@@ -152,22 +152,22 @@ pub fn is_key(name: &str) -> bool {
 
 /// Parses the mask from a setting name. Returns `None` for unrelated settings.
 fn mask(key: &str, columns: &str) -> Result<Option<Mask>, ConnectError> {
-    let refused = |reason: &str| ConnectError::config(invalid(key, columns, reason));
+    let to_error = |reason: &str| ConnectError::config(invalid(key, columns, reason));
     let count = |prefix: &str| {
         let count = key.strip_prefix(prefix)?.strip_suffix(".chars")?;
         Some(
             count
                 .parse::<usize>()
-                .map_err(|_| refused("the length in the setting name must be a number")),
+                .map_err(|_| to_error("the length in the setting name must be a number")),
         )
     };
     if let Some(count) = count("column.mask.with.") {
-        return count.map(|count| Some(Mask::Stars(count)));
+        return count.map(|count| Some(Mask::Asterisks(count)));
     }
     if let Some(count) = count("column.truncate.to.") {
         return match count? {
-            0 => Err(refused("Maximum length must be positive")),
-            count => Ok(Some(Mask::Cut(count))),
+            0 => Err(to_error("Maximum length must be positive")),
+            count => Ok(Some(Mask::Truncate(count))),
         };
     }
     let Some(rest) = key.strip_prefix("column.mask.hash.") else { return Ok(None) };
@@ -176,10 +176,10 @@ fn mask(key: &str, columns: &str) -> Result<Option<Mask>, ConnectError> {
         None => (rest, true),
     };
     let (name, salt) = rest.split_once(".with.salt.").ok_or_else(|| {
-        refused("the setting name must have the form column.mask.hash.v2.ALGORITHM.with.salt.SALT")
+        to_error("the setting name must have the form column.mask.hash.v2.ALGORITHM.with.salt.SALT")
     })?;
-    let algorithm = Algorithm::named(name)
-        .ok_or_else(|| refused("the algorithm must be MD5, SHA-1, SHA-256, SHA-384 or SHA-512"))?;
+    let algorithm = Algorithm::from_name(name)
+        .ok_or_else(|| to_error("the algorithm must be MD5, SHA-1, SHA-256, SHA-384 or SHA-512"))?;
     Ok(Some(Mask::Hash(Hash { algorithm, salt: salt.to_owned(), is_java_object })))
 }
 
@@ -192,11 +192,11 @@ impl Masks {
         let mut masks = Vec::new();
         for (key, columns) in properties {
             if let Some(mask) = mask(key, columns)? {
-                masks.push((mask, Names::new(key, columns)?));
+                masks.push((mask, NamePatterns::new(key, columns)?));
             }
         }
         // Masking takes precedence over truncation.
-        masks.sort_by_key(|(mask, _)| matches!(mask, Mask::Cut(_)));
+        masks.sort_by_key(|(mask, _)| matches!(mask, Mask::Truncate(_)));
         Ok(Masks(masks))
     }
 
@@ -204,17 +204,17 @@ impl Masks {
     ///
     /// # Errors
     /// A mask is configured for the column, but its values are not strings.
-    pub fn of(&self, column: &str, schema: &Schema) -> Result<Option<&Mask>, ConnectError> {
-        let Some((mask, _)) = self.0.iter().find(|(_, names)| names.has(column)) else {
+    pub fn for_column(&self, column: &str, schema: &Schema) -> Result<Option<&Mask>, ConnectError> {
+        let Some((mask, _)) = self.0.iter().find(|(_, names)| names.matches(column)) else {
             return Ok(None);
         };
         match mask {
             _ if schema.kind == SchemaType::String => Ok(Some(mask)),
             // A named bytes schema holds decimals or bit strings, which must not be truncated.
-            Mask::Cut(_) if schema.kind == SchemaType::Bytes && schema.name.is_none() => {
+            Mask::Truncate(_) if schema.kind == SchemaType::Bytes && schema.name.is_none() => {
                 Ok(Some(mask))
             }
-            Mask::Cut(_) => Ok(None),
+            Mask::Truncate(_) => Ok(None),
             _ => Err(ConnectError::config(format!(
                 "column {column} cannot be masked because its values are not strings: add it \
                  to column.exclude.list"
@@ -234,7 +234,7 @@ mod tests {
     }
 
     #[test]
-    fn texts_are_masked_hashed_and_cut() {
+    fn strings_are_masked_hashed_and_truncated() {
         let masks = masks(&[
             ("column.mask.with.5.chars", "public.users.email"),
             ("column.mask.hash.v2.SHA-256.with.salt.CzQMA0cB5K", "public.users.name"),
@@ -244,7 +244,7 @@ mod tests {
         .expect("valid");
         let text = Schema::new(SchemaType::String);
         let masked = |column: &str, value: &str| {
-            let mask = masks.of(&format!("public.users.{column}"), &text).expect("a text");
+            let mask = masks.for_column(&format!("public.users.{column}"), &text).expect("a text");
             match mask.expect("a mask").apply(&Value::String(value.to_owned()), Some(20)) {
                 Value::String(text) => text,
                 other => panic!("{other}"),
@@ -256,17 +256,17 @@ mod tests {
         assert_eq!(masked("name", "ann").len(), 20);
         assert_eq!(masked("old", "ann").len(), 20);
         assert_ne!(masked("name", "ann"), masked("name", "bob"));
-        let of_bytes = masks.of("public.users.photo", &Schema::new(SchemaType::Bytes));
+        let bytes_mask = masks.for_column("public.users.photo", &Schema::new(SchemaType::Bytes));
         let photo = Value::Bytes(b"abcde"[..].into());
-        let cut = of_bytes.expect("bytes").expect("a mask").apply(&photo, None);
-        assert_eq!(cut, Value::Bytes(b"abc"[..].into()));
+        let truncated = bytes_mask.expect("bytes").expect("a mask").apply(&photo, None);
+        assert_eq!(truncated, Value::Bytes(b"abc"[..].into()));
         let number = Schema::new(SchemaType::Int32);
-        assert!(masks.of("public.users.email", &number).is_err());
-        assert_eq!(masks.of("public.users.id", &number), Ok(None));
+        assert!(masks.for_column("public.users.email", &number).is_err());
+        assert_eq!(masks.for_column("public.users.id", &number), Ok(None));
     }
 
     #[test]
-    fn hashes_are_those_of_java() {
+    fn hashes_match_java() {
         let hash = |is_java_object| Hash {
             algorithm: Algorithm::Sha256,
             salt: String::new(),
@@ -275,13 +275,13 @@ mod tests {
         // The output of `printf abc | sha256sum`, and the same with Java's serialization header
         // prepended.
         let plain = "ba7816bf8f01cfea414140de5dae2223b00361a396177a9cb410ff61f20015ad";
-        assert_eq!(hash(false).of("abc"), plain);
+        assert_eq!(hash(false).hash("abc"), plain);
         assert_eq!(java_object("aé"), [0xac, 0xed, 0, 5, 0x74, 0, 3, b'a', 0xc3, 0xa9]);
-        assert_ne!(hash(true).of("abc"), plain);
+        assert_ne!(hash(true).hash("abc"), plain);
     }
 
     #[test]
-    fn keys_that_say_too_little_are_refused() {
+    fn incomplete_mask_settings_are_rejected() {
         for key in [
             "column.mask.with.x.chars",
             "column.truncate.to.0.chars",

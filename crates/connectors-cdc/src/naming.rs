@@ -28,7 +28,7 @@ pub fn topic_name(parts: &[&str], delimiter: &str) -> String {
 
 impl Adjustment {
     /// Parses the value of an adjustment setting.
-    pub fn named(name: &str) -> Adjustment {
+    pub fn from_name(name: &str) -> Adjustment {
         match name {
             "avro" => Adjustment::Avro,
             "avro_unicode" => Adjustment::AvroUnicode,
@@ -88,12 +88,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_are_those_that_avro_takes() {
+    fn names_are_adjusted_for_avro() {
         let naming = |mode: &str| Naming {
             server: "my-shop".to_owned(),
             delimiter: ".".to_owned(),
-            schemas: Adjustment::named(mode),
-            fields: Adjustment::named(mode),
+            schemas: Adjustment::from_name(mode),
+            fields: Adjustment::from_name(mode),
         };
         let topic = naming("avro").topic(&["public", "a\u{e9}_b"]);
         assert_eq!(topic, "my-shop.public.a__b");

@@ -11,7 +11,7 @@ const DEPTH_MAX: usize = 32;
 #[derive(Debug)]
 pub struct Column {
     pub name: String,
-    pub kind: Kind,
+    pub kind: ColumnType,
     /// Whether the column is not nullable and has no default, so the server would invent a value if
     /// it were omitted.
     pub is_required: bool,
@@ -19,7 +19,7 @@ pub struct Column {
 
 /// The type of a column or nested element.
 #[derive(Debug, PartialEq, Eq)]
-pub enum Kind {
+pub enum ColumnType {
     Integer(RangeInclusive<i128>),
     Text,
     /// A date, with its valid range in days since 1970.
@@ -27,16 +27,16 @@ pub enum Kind {
     DateTime,
     /// A timestamp, with its number of fractional digits.
     DateTime64(u32),
-    Array(Box<Kind>),
+    Array(Box<ColumnType>),
     /// A map, with its value type.
-    Map(Box<Kind>),
-    Tuple(Vec<(String, Kind)>),
+    Map(Box<ColumnType>),
+    Tuple(Vec<(String, ColumnType)>),
     Other,
 }
 
 impl Column {
     /// Reads a row of `DESCRIBE TABLE`; `None` for a column that the server computes.
-    pub fn described(row: &Json) -> Option<Column> {
+    pub fn from_description(row: &Json) -> Option<Column> {
         let name = row.get("name")?.as_str()?;
         let kind = row.get("type")?.as_str()?;
         let default = row.get("default_type")?.as_str()?;
@@ -44,61 +44,61 @@ impl Column {
             ["Nullable(", "Array(", "Map(", "Nested(", "Variant(", "Dynamic", "JSON"];
         let is_required =
             default.is_empty() && !may_be_empty.iter().any(|word| kind.contains(word));
-        let column = Column { name: name.to_owned(), kind: Kind::parse(kind, 0), is_required };
+        let column = Column { name: name.to_owned(), kind: ColumnType::parse(kind, 0), is_required };
         (!["MATERIALIZED", "ALIAS"].contains(&default)).then_some(column)
     }
 }
 
-impl Kind {
-    fn parse(text: &str, depth: usize) -> Kind {
+impl ColumnType {
+    fn parse(text: &str, depth: usize) -> ColumnType {
         let text = text.trim();
         let (name, rest) = text.split_once('(').unwrap_or((text, ""));
         let arguments = arguments(rest.strip_suffix(')').unwrap_or(rest));
-        let last = || Kind::parse(arguments.last().unwrap_or(&""), depth + 1);
+        let last = || ColumnType::parse(arguments.last().unwrap_or(&""), depth + 1);
         let tuple =
-            || Kind::Tuple(arguments.iter().filter_map(|text| element(text, depth)).collect());
+            || ColumnType::Tuple(arguments.iter().filter_map(|text| element(text, depth)).collect());
         match name {
-            _ if depth > DEPTH_MAX => Kind::Other,
+            _ if depth > DEPTH_MAX => ColumnType::Other,
             "Nullable" | "LowCardinality" | "SimpleAggregateFunction" => last(),
-            "Array" => Kind::Array(Box::new(last())),
-            "Map" => Kind::Map(Box::new(last())),
+            "Array" => ColumnType::Array(Box::new(last())),
+            "Map" => ColumnType::Map(Box::new(last())),
             "Tuple" => tuple(),
-            "Nested" => Kind::Array(Box::new(tuple())),
-            "String" | "FixedString" => Kind::Text,
-            "Date" => Kind::Date(0..=u16::MAX.into()),
-            "Date32" => Kind::Date(-25_567..=120_529),
-            "DateTime" => Kind::DateTime,
-            "DateTime64" => Kind::DateTime64(arguments[0].trim().parse().unwrap_or(3).min(9)),
+            "Nested" => ColumnType::Array(Box::new(tuple())),
+            "String" | "FixedString" => ColumnType::Text,
+            "Date" => ColumnType::Date(0..=u16::MAX.into()),
+            "Date32" => ColumnType::Date(-25_567..=120_529),
+            "DateTime" => ColumnType::DateTime,
+            "DateTime64" => ColumnType::DateTime64(arguments[0].trim().parse().unwrap_or(3).min(9)),
             _ => match name.split_once("Int").map(|(sign, bits)| (sign, bits.parse::<u32>())) {
-                Some(("U", Ok(bits @ 8..=64))) => Kind::Integer(0..=(1 << bits) - 1),
+                Some(("U", Ok(bits @ 8..=64))) => ColumnType::Integer(0..=(1 << bits) - 1),
                 Some(("", Ok(bits @ 8..=64))) => {
-                    Kind::Integer(-1 << (bits - 1)..=(1 << (bits - 1)) - 1)
+                    ColumnType::Integer(-1 << (bits - 1)..=(1 << (bits - 1)) - 1)
                 }
-                _ => Kind::Other,
+                _ => ColumnType::Other,
             },
         }
     }
 
     /// Returns the type of the named map entry or tuple element.
-    pub fn member(&self, name: &str) -> &Kind {
+    pub fn member(&self, name: &str) -> &ColumnType {
         match self {
-            Kind::Map(values) => values,
-            Kind::Tuple(elements) => elements
+            ColumnType::Map(values) => values,
+            ColumnType::Tuple(elements) => elements
                 .iter()
                 .find(|element| element.0 == name)
-                .map_or(&Kind::Other, |found| &found.1),
-            _ => &Kind::Other,
+                .map_or(&ColumnType::Other, |found| &found.1),
+            _ => &ColumnType::Other,
         }
     }
 }
 
 /// Parses the name and type of a tuple element.
-fn element(text: &str, depth: usize) -> Option<(String, Kind)> {
+fn element(text: &str, depth: usize) -> Option<(String, ColumnType)> {
     let (name, kind) = match text.trim().strip_prefix('`') {
         Some(quoted) => quoted.split_once('`')?,
         None => text.trim().split_once(' ')?,
     };
-    Some((name.to_owned(), Kind::parse(kind, depth + 1)))
+    Some((name.to_owned(), ColumnType::parse(kind, depth + 1)))
 }
 
 /// Splits at the commas outside parentheses and quotes.

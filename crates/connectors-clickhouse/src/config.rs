@@ -7,7 +7,7 @@ use ottla_connect_api::config::{
     ConfigDef, ConfigKey, ConfigType, Properties, Settings, checks, invalid,
 };
 use ottla_connectors_common::keys::{
-    flag, given, is, mistake, number, required, text, unsupported,
+    flag, non_empty_text, is_set_to, invalid_setting, number, required, text, unsupported,
 };
 
 /// Left out of the definition on purpose, because validation responses would expose any password in
@@ -122,7 +122,7 @@ impl SinkConfig {
         let waits = config.server_settings.get("wait_for_async_insert");
         if waits.is_some_and(|waits| waits == "0" || waits.eq_ignore_ascii_case("false")) {
             let reason = "With wait_for_async_insert=0 records would be lost unnoticed";
-            return Err(mistake("clickhouseSettings", reason));
+            return Err(invalid_setting("clickhouseSettings", reason));
         }
         config.read_connection(
             properties.get(CONNECTION_PROPERTIES).map_or("", |text| text.trim()),
@@ -139,7 +139,7 @@ impl SinkConfig {
                 ("sslmode", "none") => self.verifies_server = false,
                 ("sslrootcert", _) => self.root_certificates = Some(value.to_owned()),
                 _ => {
-                    return Err(mistake(
+                    return Err(invalid_setting(
                         CONNECTION_PROPERTIES,
                         "Only ssl, sslmode and sslrootcert are supported",
                     ));
@@ -147,7 +147,7 @@ impl SinkConfig {
             }
         }
         if self.root_certificates.is_some() && !self.is_encrypted {
-            Err(mistake(CONNECTION_PROPERTIES, "sslrootcert needs ssl=true"))
+            Err(invalid_setting(CONNECTION_PROPERTIES, "sslrootcert needs ssl=true"))
         } else {
             Ok(())
         }
@@ -155,7 +155,7 @@ impl SinkConfig {
 
     /// Returns the table for a topic.
     pub fn table(&self, topic: &str) -> Table {
-        let separator = given(&self.settings, "dbTopicSplitChar")
+        let separator = non_empty_text(&self.settings, "dbTopicSplitChar")
             .filter(|_| self.settings.flag("enableDbTopicSplit"));
         let split =
             separator.and_then(|at| topic.split_once(at).filter(|parts| !parts.1.contains(at)));
@@ -168,7 +168,7 @@ impl SinkConfig {
     pub fn text_format(&self) -> &'static str {
         let mut formats = ["CSV", "TSV"].into_iter();
         formats
-            .find(|format| is(&self.settings, "insertFormat", format))
+            .find(|format| is_set_to(&self.settings, "insertFormat", format))
             .unwrap_or(super::rows::JSON)
     }
 }
@@ -205,7 +205,7 @@ mod tests {
     }
 
     #[test]
-    fn promises_that_are_not_kept_are_refused() {
+    fn unsupported_guarantees_are_rejected() {
         for (line, reason) in [
             ("exactlyOnce=true", "duplicated"),
             ("clickhouseSettings=async_insert=1,wait_for_async_insert=0", "lost"),

@@ -11,7 +11,7 @@ use ottla_connect_api::data::calendar::{DAY_MS, DateTime};
 use ottla_connect_api::data::{Schema, SchemaAndValue, Value, logical, long_decimal};
 use ottla_connect_api::json::Json;
 
-use crate::columns::{Column, Kind};
+use crate::columns::{Column, ColumnType};
 
 pub const JSON: &str = "JSONEachRow";
 /// The range of `DateTime64` in seconds since 1970: the years 1900 to 2299.
@@ -40,7 +40,7 @@ pub fn row(
         }
     }
     let kind_of = |name: &str| {
-        columns.iter().find(|column| column.name == name).map_or(&Kind::Other, |found| &found.kind)
+        columns.iter().find(|column| column.name == name).map_or(&ColumnType::Other, |found| &found.kind)
     };
     let mut out = Vec::new();
     write_object(&mut out, &members, &kind_of).map_err(|name| {
@@ -76,7 +76,7 @@ fn members<'a>(schema: Option<&'a Schema>, value: &'a Value) -> Option<Vec<Membe
 fn write_object<'k>(
     out: &mut Vec<u8>,
     members: &[Member<'_>],
-    kind_of: &dyn Fn(&str) -> &'k Kind,
+    kind_of: &dyn Fn(&str) -> &'k ColumnType,
 ) -> Result<(), String> {
     out.push(b'{');
     for (index, (name, schema, value)) in members.iter().enumerate() {
@@ -92,19 +92,19 @@ fn write_object<'k>(
 /// Writes a value. Returns `None` if it is out of range.
 fn write_value(
     out: &mut Vec<u8>,
-    kind: &Kind,
+    kind: &ColumnType,
     schema: Option<&Schema>,
     value: &Value,
 ) -> Option<()> {
     let decimal = |digits: String| {
-        if *kind == Kind::Text { Json::String(digits) } else { Json::Number(digits) }
+        if *kind == ColumnType::Text { Json::String(digits) } else { Json::Number(digits) }
     };
     let scalar = match value {
         Value::Struct(_) | Value::Map(_) => {
             return write_object(out, &members(schema, value)?, &|name| kind.member(name)).ok();
         }
         Value::Array(items) => {
-            let kind = if let Kind::Array(element) = kind { element } else { &Kind::Other };
+            let kind = if let ColumnType::Array(element) = kind { element } else { &ColumnType::Other };
             out.push(b'[');
             for (index, item) in items.iter().enumerate() {
                 out.extend((index > 0).then_some(b','));
@@ -133,32 +133,32 @@ fn write_value(
         Value::Int16(number) => integer(kind, schema, (*number).into())?,
         Value::Int32(number) => integer(kind, schema, (*number).into())?,
         Value::Int64(number) => integer(kind, schema, *number)?,
-        Value::Date(ms) => moment(kind, schema, *ms)?,
+        Value::Date(ms) => temporal(kind, schema, *ms)?,
     };
     out.extend(scalar.to_string().bytes());
     Some(())
 }
 
 /// Converts an integer. For a date or time column, it is interpreted in the column's unit.
-fn integer(kind: &Kind, schema: Option<&Schema>, number: i64) -> Option<Json> {
+fn integer(kind: &ColumnType, schema: Option<&Schema>, number: i64) -> Option<Json> {
     match kind {
-        Kind::Integer(range) => range.contains(&number.into()).then_some(Json::Integer(number)),
-        Kind::DateTime => u32::try_from(number).ok().map(|_| Json::Integer(number)),
-        Kind::Date(range) => range
+        ColumnType::Integer(range) => range.contains(&number.into()).then_some(Json::Integer(number)),
+        ColumnType::DateTime => u32::try_from(number).ok().map(|_| Json::Integer(number)),
+        ColumnType::Date(range) => range
             .contains(&number)
             .then(|| DateTime::from_ms(number * DAY_MS).local_date_text().into()),
-        Kind::DateTime64(digits) if schema.is_some() => instant(number, *digits),
+        ColumnType::DateTime64(digits) if schema.is_some() => instant(number, *digits),
         _ => Some(Json::Integer(number)),
     }
 }
 
 /// Converts a value of the logical type `Date`, `Time` or `Timestamp`.
-fn moment(kind: &Kind, schema: Option<&Schema>, ms: i64) -> Option<Json> {
+fn temporal(kind: &ColumnType, schema: Option<&Schema>, ms: i64) -> Option<Json> {
     let is_day = schema.is_some_and(|schema| schema.is(logical::DATE));
     let units = match kind {
-        Kind::DateTime64(_) => return instant(ms, 3),
-        Kind::DateTime => ms.div_euclid(1000),
-        _ if is_day || matches!(kind, Kind::Date(_)) => ms.div_euclid(DAY_MS),
+        ColumnType::DateTime64(_) => return instant(ms, 3),
+        ColumnType::DateTime => ms.div_euclid(1000),
+        _ if is_day || matches!(kind, ColumnType::Date(_)) => ms.div_euclid(DAY_MS),
         _ => ms,
     };
     integer(kind, schema, units)
@@ -168,11 +168,11 @@ fn moment(kind: &Kind, schema: Option<&Schema>, ms: i64) -> Option<Json> {
 fn instant(ticks: i64, digits: u32) -> Option<Json> {
     let seconds = ticks.div_euclid(10i64.pow(digits));
     let fraction = ticks.rem_euclid(10i64.pow(digits));
-    let moment = WIDE_SECONDS.contains(&seconds).then(|| DateTime::from_ms(seconds * 1000))?;
-    let day = moment.local_date_text();
-    let of_day = moment.ms_of_day / 1000;
+    let date_time = WIDE_SECONDS.contains(&seconds).then(|| DateTime::from_ms(seconds * 1000))?;
+    let day = date_time.local_date_text();
+    let second_of_day = date_time.ms_of_day / 1000;
     let width = digits as usize;
-    let time = format!("{:02}:{:02}:{:02}", of_day / 3600, of_day / 60 % 60, of_day % 60);
+    let time = format!("{:02}:{:02}:{:02}", second_of_day / 3600, second_of_day / 60 % 60, second_of_day % 60);
     Some(format!("{day}T{time}.{fraction:0width$}Z").into())
 }
 
@@ -208,7 +208,7 @@ mod tests {
         );
         let data =
             JsonConverter::with_schemas().read(&Json::parse(json.as_bytes()).expect(&json))?;
-        let row = row(&[Column::described(&described).expect("a column")], &data, true)?;
+        let row = row(&[Column::from_description(&described).expect("a column")], &data, true)?;
         Ok(String::from_utf8_lossy(&row).into_owned())
     }
 

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use ottla_connect_api::ConnectError;
 use ottla_connect_api::json::Json;
 use ottla_connectors_common::keys::duration;
-use ottla_connectors_common::outbound::{Failure, client_tls};
+use ottla_connectors_common::outbound::{AttemptError, client_tls};
 use ottla_http_client::header::{AUTHORIZATION, HeaderValue};
 use ottla_http_client::{HttpClient, Request, Response, authority, authorization, escaped};
 use ottla_tls::ClientTls;
@@ -30,7 +30,7 @@ const ROW_ERROR_CODES: [u32; 28] = [
     395, 407, 467, 469, 675, 676, 691,
 ];
 /// Phrases that identify a row error when the error code is ambiguous.
-const ABOUT_ROWS: [&str; 2] = ["(at row ", "the value of key "];
+const ROW_ERROR_PHRASES: [&str; 2] = ["(at row ", "the value of key "];
 /// Identifies an insert that succeeds only if it is split. It shares its code with the transient
 /// "too many parts" error.
 const TOO_WIDE: &str = "Too many partitions for single INSERT";
@@ -46,19 +46,19 @@ const DEFAULT_INSERT_SETTINGS: [(&str, &str); 5] = [
 ];
 
 /// Failure of a statement.
-pub enum Refusal {
+pub enum StatementError {
     /// At least one row is bad.
     Rows(ConnectError),
     /// The table does not exist. That is retriable, as a migration may be replacing it.
-    Missing(Failure),
-    Other(Failure),
+    Missing(AttemptError),
+    Other(AttemptError),
 }
 
-impl From<Refusal> for Failure {
-    fn from(refusal: Refusal) -> Failure {
-        match refusal {
-            Refusal::Rows(error) => error.into(),
-            Refusal::Missing(failure) | Refusal::Other(failure) => failure,
+impl From<StatementError> for AttemptError {
+    fn from(rejection: StatementError) -> AttemptError {
+        match rejection {
+            StatementError::Rows(error) => error.into(),
+            StatementError::Missing(failure) | StatementError::Other(failure) => failure,
         }
     }
 }
@@ -67,7 +67,7 @@ impl From<Refusal> for Failure {
 pub struct Server {
     client: HttpClient,
     url: String,
-    login: HeaderValue,
+    authorization: HeaderValue,
     query_timeout: Duration,
     insert_timeout: Duration,
     /// The user's settings, which override the defaults.
@@ -89,7 +89,7 @@ impl Server {
         Ok(Server {
             client: HttpClient::new(config.is_encrypted.then(|| tls(config)).transpose()?),
             url: format!("http{}://{address}", if config.is_encrypted { "s" } else { "" }),
-            login: authorization(&format!("{user}:{}", password.reveal())),
+            authorization: authorization(&format!("{user}:{}", password.reveal())),
             query_timeout: duration(settings, "timeoutSeconds") * 1000,
             insert_timeout: duration(settings, "clickhouseClientInsertTimeoutMs"),
             settings: config.server_settings.clone(),
@@ -101,9 +101,9 @@ impl Server {
     ///
     /// # Errors
     /// Fails if `DESCRIBE TABLE` fails.
-    pub async fn columns(&self, table: &Table) -> Result<Vec<Column>, Refusal> {
+    pub async fn columns(&self, table: &Table) -> Result<Vec<Column>, StatementError> {
         let rows = self.query(&format!("DESCRIBE TABLE {}", quoted(table))).await?;
-        Ok(rows.iter().filter_map(Column::described).collect())
+        Ok(rows.iter().filter_map(Column::from_description).collect())
     }
 
     /// Inserts rows. A table with deduplication accepts each `token` only once.
@@ -116,23 +116,23 @@ impl Server {
         format: &str,
         rows: Vec<u8>,
         token: &str,
-    ) -> Result<(), Refusal> {
+    ) -> Result<(), StatementError> {
         if self.known.is_none() {
             self.known = Some(self.known_settings().await?);
         }
-        let usual = self
+        let default = self
             .known
             .iter()
             .flatten()
             .map(|&(name, value)| (name, if name == TOKEN { token } else { value }));
         let own = self.settings.iter().map(|(name, value)| (name.as_str(), value.as_str()));
         let statement = format!("INSERT INTO {} FORMAT {format}", quoted(table));
-        let mut parameters: BTreeMap<&str, &str> = usual.chain(own).collect();
+        let mut parameters: BTreeMap<&str, &str> = default.chain(own).collect();
         parameters.insert("query", &statement);
         self.post(&parameters, rows.into(), self.insert_timeout).await.map(drop)
     }
 
-    async fn known_settings(&self) -> Result<Vec<(&'static str, &'static str)>, Refusal> {
+    async fn known_settings(&self) -> Result<Vec<(&'static str, &'static str)>, StatementError> {
         let names = DEFAULT_INSERT_SETTINGS.map(|(name, _)| format!("'{name}'")).join(", ");
         let rows = self
             .query(&format!("SELECT name FROM system.settings WHERE name IN ({names})"))
@@ -141,12 +141,12 @@ impl Server {
         Ok(DEFAULT_INSERT_SETTINGS.into_iter().filter(|(name, _)| has(name)).collect())
     }
 
-    async fn query(&self, statement: &str) -> Result<Vec<Json>, Refusal> {
+    async fn query(&self, statement: &str) -> Result<Vec<Json>, StatementError> {
         let body = format!("{statement} FORMAT JSONEachRow").into();
-        let answer = self.post(&BTreeMap::new(), body, self.query_timeout).await?;
-        let lines = answer.body().split(|byte| *byte == b'\n').filter(|line| !line.is_empty());
+        let response = self.post(&BTreeMap::new(), body, self.query_timeout).await?;
+        let lines = response.body().split(|byte| *byte == b'\n').filter(|line| !line.is_empty());
         let rows: Result<_, _> = lines.map(Json::parse).collect();
-        rows.map_err(|_| Refusal::Other(Failure::from_response(&self.url, &answer)))
+        rows.map_err(|_| StatementError::Other(AttemptError::from_response(&self.url, &response)))
     }
 
     async fn post(
@@ -154,47 +154,47 @@ impl Server {
         parameters: &BTreeMap<&str, &str>,
         body: Bytes,
         timeout: Duration,
-    ) -> Result<Response<Bytes>, Refusal> {
+    ) -> Result<Response<Bytes>, StatementError> {
         // Without this parameter an error may follow the status 200.
         let mut url = format!("{}/?wait_end_of_query=1", self.url);
         url.extend(
             parameters.iter().map(|(name, value)| format!("&{}={}", escaped(name), escaped(value))),
         );
         let request = Request::post(url)
-            .header(AUTHORIZATION, self.login.clone())
+            .header(AUTHORIZATION, self.authorization.clone())
             .body(body)
             .map_err(|error| {
-                Refusal::Other(
+                StatementError::Other(
                     ConnectError::config(format!("Invalid hostname or port: {error}")).into(),
                 )
             })?;
         match self.client.exchange(request, timeout).await {
-            Ok(answer) if answer.status().is_success() => Ok(answer),
-            Ok(answer) => Err(refusal(&self.url, &answer)),
-            Err(error) => Err(Refusal::Other(error.into())),
+            Ok(response) if response.status().is_success() => Ok(response),
+            Ok(response) => Err(classify_error(&self.url, &response)),
+            Err(error) => Err(StatementError::Other(error.into())),
         }
     }
 }
 
-fn refusal(server: &str, answer: &Response<Bytes>) -> Refusal {
-    let failure = Failure::from_response(server, answer);
-    let text = String::from_utf8_lossy(answer.body());
+fn classify_error(server: &str, response: &Response<Bytes>) -> StatementError {
+    let failure = AttemptError::from_response(server, response);
+    let text = String::from_utf8_lossy(response.body());
     let code =
         text.split_once("Code: ").and_then(|(_, rest)| rest.split([',', '.']).next()?.parse().ok());
     // A response without an error code comes from a proxy.
-    let Some(code) = code else { return Refusal::Other(failure) };
+    let Some(code) = code else { return StatementError::Other(failure) };
     let message = failure.error.message;
-    let passes = TRANSIENT_CODES.contains(&code);
+    let is_transient = TRANSIENT_CODES.contains(&code);
     // A server that runs out of memory or time names the row that it was reading.
-    let is_about_rows = ABOUT_ROWS.iter().any(|words| text.contains(words)) && !passes;
-    if ROW_ERROR_CODES.contains(&code) || is_about_rows || text.contains(TOO_WIDE) {
-        Refusal::Rows(ConnectError::data(message))
+    let is_row_error = ROW_ERROR_PHRASES.iter().any(|words| text.contains(words)) && !is_transient;
+    if ROW_ERROR_CODES.contains(&code) || is_row_error || text.contains(TOO_WIDE) {
+        StatementError::Rows(ConnectError::data(message))
     } else if MISSING.contains(&code) {
-        Refusal::Missing(ConnectError::retriable(message).into())
-    } else if passes {
-        Refusal::Other(ConnectError::retriable(message).into())
+        StatementError::Missing(ConnectError::retriable(message).into())
+    } else if is_transient {
+        StatementError::Other(ConnectError::retriable(message).into())
     } else {
-        Refusal::Other(ConnectError::connect(message).into())
+        StatementError::Other(ConnectError::connect(message).into())
     }
 }
 
@@ -204,12 +204,12 @@ fn quoted((database, name): &Table) -> String {
 }
 
 fn tls(config: &SinkConfig) -> Result<ClientTls, ConnectError> {
-    let value_of = |key: &str| match (key, &config.root_certificates) {
+    let lookup = |key: &str| match (key, &config.root_certificates) {
         ("ssl.truststore.type", Some(_)) => Some("PEM".to_owned()),
         ("ssl.truststore.location", path) => path.clone(),
         _ => None,
     };
-    client_tls("ssl", &value_of, config.verifies_server)
+    client_tls("ssl", &lookup, config.verifies_server)
 }
 
 #[cfg(test)]
@@ -217,7 +217,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn errors_are_told_apart_by_their_codes() {
+    fn errors_are_classified_by_code() {
         for (body, expected) in [
             ("Code: 27. DB::Exception: Cannot parse input", "rows"),
             ("Code: 49, e.displayText() = Unknown element (while read the value of key e)", "rows"),
@@ -228,12 +228,12 @@ mod tests {
             ("Code: 497. DB::Exception: Not enough privileges", "fails"),
             ("upstream connect error", "passes"),
         ] {
-            let answer = Response::builder().status(500).body(Bytes::from(body)).expect("valid");
-            let found = match refusal("h:1", &answer) {
-                Refusal::Rows(_) => "rows",
-                Refusal::Missing(_) => "missing",
-                Refusal::Other(failure) if failure.error.is_retriable() => "passes",
-                Refusal::Other(_) => "fails",
+            let response = Response::builder().status(500).body(Bytes::from(body)).expect("valid");
+            let found = match classify_error("h:1", &response) {
+                StatementError::Rows(_) => "rows",
+                StatementError::Missing(_) => "missing",
+                StatementError::Other(failure) if failure.error.is_retriable() => "passes",
+                StatementError::Other(_) => "fails",
             };
             assert_eq!(found, expected, "{body}");
         }

@@ -12,17 +12,17 @@ use ottla_connect_api::record::ConnectRecord;
 use ottla_connect_api::{
     BoxFuture, ConnectError, Connector, SinkConnector, SinkPartition, SinkTask,
 };
-use ottla_connectors_common::outbound::{Backoff, Failure};
+use ottla_connectors_common::outbound::{Backoff, AttemptError};
 use sha2::{Digest as _, Sha256};
 
 use crate::columns::Column;
 use crate::config::{CONNECTION_PROPERTIES, SinkConfig, Table, definition};
 use crate::rows::{JSON, row, unknown_fields};
-use crate::server::{Refusal, Server};
+use crate::server::{StatementError, Server};
 
-const FIRST_PAUSE: Duration = Duration::from_millis(100);
+const INITIAL_BACKOFF: Duration = Duration::from_millis(100);
 /// The maximum number of unmatched fields to log.
-const NAMED_FIELDS_MAX: usize = 100;
+const LOGGED_FIELDS_MAX: usize = 100;
 
 /// ClickHouse's `ClickHouseSinkConnector`.
 pub struct ClickHouseSink;
@@ -68,10 +68,10 @@ impl SinkConnector for ClickHouseSink {
             let task = ClickHouseTask {
                 server: Server::new(&config)?,
                 config,
-                backoff: Backoff::new(FIRST_PAUSE, None),
+                backoff: Backoff::new(INITIAL_BACKOFF, None),
                 queue: VecDeque::new(),
-                refused: Vec::new(),
-                named_fields: BTreeSet::new(),
+                rejected: Vec::new(),
+                logged_fields: BTreeSet::new(),
             };
             Ok(Box::new(task) as Box<dyn SinkTask>)
         })
@@ -92,9 +92,9 @@ struct ClickHouseTask {
     backoff: Backoff,
     /// Empty between batches.
     queue: VecDeque<Insert>,
-    refused: Vec<(usize, ConnectError)>,
+    rejected: Vec<(usize, ConnectError)>,
     /// The unmatched fields that have been logged, as topic and field name.
-    named_fields: BTreeSet<(String, String)>,
+    logged_fields: BTreeSet<(String, String)>,
 }
 
 impl SinkTask for ClickHouseTask {
@@ -111,8 +111,8 @@ impl SinkTask for ClickHouseTask {
     }
 
     fn refused_records(&mut self) -> Vec<(usize, ConnectError)> {
-        self.refused.sort_by_key(|(index, _)| *index);
-        std::mem::take(&mut self.refused)
+        self.rejected.sort_by_key(|(index, _)| *index);
+        std::mem::take(&mut self.rejected)
     }
 
     fn assigned<'a>(
@@ -130,7 +130,7 @@ impl SinkTask for ClickHouseTask {
 }
 
 impl ClickHouseTask {
-    async fn write(&mut self, records: &[ConnectRecord]) -> Result<(), Failure> {
+    async fn write(&mut self, records: &[ConnectRecord]) -> Result<(), AttemptError> {
         if self.queue.is_empty() {
             let columns = self.columns(records).await?;
             self.prepare(records, &columns);
@@ -142,17 +142,17 @@ impl ClickHouseTask {
             let token = token(records, &insert, &body);
             match self.server.insert(&insert.table, insert.format, body, &token).await {
                 Ok(()) => {}
-                Err(Refusal::Rows(error)) if insert.rows.len() == 1 => {
-                    self.refused.push((insert.rows[0].0, error));
+                Err(StatementError::Rows(error)) if insert.rows.len() == 1 => {
+                    self.rejected.push((insert.rows[0].0, error));
                 }
-                Err(Refusal::Rows(_)) => {
+                Err(StatementError::Rows(_)) => {
                     let rows = insert.rows.split_off(insert.rows.len() / 2);
                     self.queue.push_front(Insert { table: insert.table.clone(), rows, ..insert });
                     self.queue.push_front(insert);
                 }
-                Err(refusal) => {
+                Err(error) => {
                     self.queue.push_front(insert);
-                    return Err(refusal.into());
+                    return Err(error.into());
                 }
             }
         }
@@ -164,27 +164,27 @@ impl ClickHouseTask {
     async fn columns<'r>(
         &self,
         records: &'r [ConnectRecord],
-    ) -> Result<BTreeMap<&'r str, Vec<Column>>, Failure> {
+    ) -> Result<BTreeMap<&'r str, Vec<Column>>, AttemptError> {
         let skips = self.config.settings.flag("suppressTableExistenceException");
         let topics: BTreeSet<&str> = records.iter().map(|record| record.topic.as_str()).collect();
         let mut all = BTreeMap::new();
         for topic in topics {
             match self.server.columns(&self.config.table(topic)).await {
                 Ok(columns) => drop(all.insert(topic, columns)),
-                Err(Refusal::Missing(_)) if skips => {
+                Err(StatementError::Missing(_)) if skips => {
                     tracing::warn!(
                         topic,
                         "records skipped: their table in ClickHouse does not exist"
                     );
                 }
-                Err(refusal) => return Err(refusal.into()),
+                Err(error) => return Err(error.into()),
             }
         }
         Ok(all)
     }
 
     fn prepare(&mut self, records: &[ConnectRecord], tables: &BTreeMap<&str, Vec<Column>>) {
-        self.refused.clear();
+        self.rejected.clear();
         let validates = !self.config.settings.flag("bypassSchemaValidation");
         let splits = !self.config.settings.flag("ignorePartitionsWhenBatching");
         let mut groups: BTreeMap<_, Vec<_>> = BTreeMap::new();
@@ -200,20 +200,20 @@ impl ClickHouseTask {
             let group = (record.topic.as_str(), record.partition.filter(|_| splits), format);
             match row {
                 Ok(row) => groups.entry(group).or_default().push((index, row)),
-                Err(error) => self.refused.push((index, error)),
+                Err(error) => self.rejected.push((index, error)),
             }
         }
         for ((topic, _, format), rows) in groups {
             let newest = &records[rows[rows.len() - 1].0].value.value;
-            self.name_fields(topic, unknown_fields(&tables[topic], newest));
+            self.log_unmatched_fields(topic, unknown_fields(&tables[topic], newest));
             self.queue.push_back(Insert { table: self.config.table(topic), format, rows });
         }
     }
 
-    fn name_fields(&mut self, topic: &str, fields: Vec<String>) {
+    fn log_unmatched_fields(&mut self, topic: &str, fields: Vec<String>) {
         for field in fields {
-            if self.named_fields.len() < NAMED_FIELDS_MAX
-                && self.named_fields.insert((topic.to_owned(), field.clone()))
+            if self.logged_fields.len() < LOGGED_FIELDS_MAX
+                && self.logged_fields.insert((topic.to_owned(), field.clone()))
             {
                 tracing::warn!(topic, field, "the table in ClickHouse has no column for a field");
             }

@@ -51,12 +51,12 @@ macro_rules! unsupported {
 pub use unsupported;
 
 /// Builds an invalid-value error that hides the value, which may contain a secret.
-pub fn mistake(name: &str, reason: &str) -> ConnectError {
+pub fn invalid_setting(name: &str, reason: &str) -> ConnectError {
     ConnectError::config(invalid(name, HIDDEN, reason))
 }
 
 /// Returns a string setting, or `None` if it is null or empty.
-pub fn given<'a>(settings: &'a Settings, name: &str) -> Option<&'a str> {
+pub fn non_empty_text<'a>(settings: &'a Settings, name: &str) -> Option<&'a str> {
     settings.text(name).filter(|text| !text.is_empty())
 }
 
@@ -64,12 +64,12 @@ pub fn given<'a>(settings: &'a Settings, name: &str) -> Option<&'a str> {
 ///
 /// # Errors
 /// Fails if the setting is missing or empty.
-pub fn needed<'a>(settings: &'a Settings, name: &str) -> Result<&'a str, ConnectError> {
-    given(settings, name).ok_or_else(|| ConnectError::missing(name))
+pub fn required_text<'a>(settings: &'a Settings, name: &str) -> Result<&'a str, ConnectError> {
+    non_empty_text(settings, name).ok_or_else(|| ConnectError::missing(name))
 }
 
 /// Returns whether a setting equals `choice`, ignoring case.
-pub fn is(settings: &Settings, name: &str, choice: &str) -> bool {
+pub fn is_set_to(settings: &Settings, name: &str, choice: &str) -> bool {
     settings.text(name).is_some_and(|text| text.eq_ignore_ascii_case(choice))
 }
 

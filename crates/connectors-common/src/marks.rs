@@ -24,25 +24,25 @@ pub const PLACEHOLDER: &str = "__debezium_unavailable_value";
 pub fn placeholder(setting: &str) -> Result<String, ConnectError> {
     let Some(digits) = setting.strip_prefix("hex:") else { return Ok(setting.to_owned()) };
     let text = from_hex(digits).and_then(|bytes| String::from_utf8(bytes).ok());
-    let refused = || {
+    let to_error = || {
         let key = "unavailable.value.placeholder";
         ConnectError::config(invalid(key, setting, "the digits after hex: do not decode to text"))
     };
-    text.filter(|text| !text.is_empty()).ok_or_else(refused)
+    text.filter(|text| !text.is_empty()).ok_or_else(to_error)
 }
 
 /// The per-type placeholder values derived from one placeholder string.
 #[derive(Clone, Debug)]
-pub struct Marks {
+pub struct Placeholders {
     placeholder: String,
     /// The placeholder in each string encoding of `binary.handling.mode`.
     encoded: [String; 3],
 }
 
-impl Marks {
-    pub fn new(placeholder: &str) -> Marks {
+impl Placeholders {
+    pub fn new(placeholder: &str) -> Placeholders {
         let hex = placeholder.bytes().map(|byte| format!("{byte:02x}")).collect();
-        Marks {
+        Placeholders {
             encoded: [
                 BASE64_STANDARD.encode(placeholder),
                 BASE64_URL_SAFE.encode(placeholder),
@@ -54,7 +54,7 @@ impl Marks {
 
     /// Returns the placeholder for a column with this schema, or `None` if values of its type are
     /// always sent.
-    pub fn of(&self, schema: &Schema) -> Option<Value> {
+    pub fn for_schema(&self, schema: &Schema) -> Option<Value> {
         let bytes = || self.placeholder.clone().into_bytes();
         Some(match schema.kind {
             SchemaType::String => Value::String(self.placeholder.clone()),
@@ -64,8 +64,8 @@ impl Marks {
             SchemaType::Bytes => Value::Bytes(bytes().into()),
             SchemaType::Array => {
                 let element = schema.element.as_deref()?;
-                Value::Array(match self.of(element) {
-                    Some(mark) => vec![mark],
+                Value::Array(match self.for_schema(element) {
+                    Some(placeholder) => vec![placeholder],
                     None => {
                         bytes().iter().map(|byte| number(element, *byte)).collect::<Option<_>>()?
                     }
@@ -74,7 +74,7 @@ impl Marks {
             SchemaType::Map => {
                 let key = schema.key.as_deref()?;
                 let element = schema.element.as_deref()?;
-                Value::Map(match (self.of(key), self.of(element)) {
+                Value::Map(match (self.for_schema(key), self.for_schema(element)) {
                     (Some(key), Some(element)) => vec![(key, element)],
                     _ => {
                         let entry = |(index, byte)| {
@@ -85,14 +85,14 @@ impl Marks {
                 })
             }
             SchemaType::Struct => {
-                let field = |schema: &Schema| match self.of(schema) {
+                let field = |schema: &Schema| match self.for_schema(schema) {
                     Some(Value::Map(_)) if schema.optional => Some(Value::Null),
-                    Some(mark) => Some(mark),
+                    Some(placeholder) => Some(placeholder),
                     None if schema.optional => Some(Value::Null),
                     None => number(schema, 0),
                 };
                 let values =
-                    schema.fields.iter().map(|one| field(&one.schema)).collect::<Option<_>>()?;
+                    schema.fields.iter().map(|item| field(&item.schema)).collect::<Option<_>>()?;
                 Value::Struct(Struct { schema: schema.clone().into(), values })
             }
             _ => return None,
@@ -100,14 +100,14 @@ impl Marks {
     }
 
     /// Returns true if `value` is the placeholder for a column with this schema.
-    pub fn is_mark(&self, schema: &Schema, value: &Value) -> bool {
+    pub fn is_placeholder(&self, schema: &Schema, value: &Value) -> bool {
         match value {
             Value::String(text) => *text == self.placeholder || self.encoded.contains(text),
             Value::Bytes(bytes) => **bytes == *self.placeholder.as_bytes(),
             Value::Array(items) if items.len() == 1 || items.len() == self.placeholder.len() => {
-                self.of(schema).as_ref() == Some(value)
+                self.for_schema(schema).as_ref() == Some(value)
             }
-            Value::Map(_) | Value::Struct(_) => self.of(schema).as_ref() == Some(value),
+            Value::Map(_) | Value::Struct(_) => self.for_schema(schema).as_ref() == Some(value),
             _ => false,
         }
     }
@@ -143,8 +143,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn marks_are_told_from_values_of_each_type() {
-        let marks = Marks::new("abc");
+    fn placeholders_are_distinguished_from_values_of_each_type() {
+        let placeholders = Placeholders::new("abc");
         let array = |kind| Schema::array(Schema::optional(kind).into());
         for (schema, expected) in [
             (Schema::new(SchemaType::String), Value::String("abc".to_owned())),
@@ -159,32 +159,32 @@ mod tests {
                 Value::Array([true, false, true].map(Value::Boolean).into()),
             ),
         ] {
-            let mark = marks.of(&schema);
-            assert_eq!(mark.as_ref(), Some(&expected));
-            assert!(marks.is_mark(&schema, &expected));
+            let placeholder = placeholders.for_schema(&schema);
+            assert_eq!(placeholder.as_ref(), Some(&expected));
+            assert!(placeholders.is_placeholder(&schema, &expected));
         }
         let part = |kind| Schema::new(kind).into();
         let entries = Schema::map(part(SchemaType::Int16), part(SchemaType::Float64));
-        let mark = marks.of(&entries).expect("a mark");
-        assert_eq!(mark.to_string(), "{1=97.0, 2=98.0, 3=99.0}");
+        let placeholder = placeholders.for_schema(&entries).expect("a mark");
+        assert_eq!(placeholder.to_string(), "{1=97.0, 2=98.0, 3=99.0}");
         let numbers = array(SchemaType::Int32);
         for value in [vec![], vec![Value::Int32(97)], [97, 98, 98].map(Value::Int32).into()] {
-            assert!(!marks.is_mark(&numbers, &Value::Array(value)));
+            assert!(!placeholders.is_placeholder(&numbers, &Value::Array(value)));
         }
-        assert_eq!(marks.of(&Schema::new(SchemaType::Int64)), None);
+        assert_eq!(placeholders.for_schema(&Schema::new(SchemaType::Int64)), None);
         let text = Schema::new(SchemaType::String);
-        assert!(marks.is_mark(&text, &Value::String("YWJj".to_owned())));
-        assert!(!marks.is_mark(&text, &Value::String("abcd".to_owned())));
+        assert!(placeholders.is_placeholder(&text, &Value::String("YWJj".to_owned())));
+        assert!(!placeholders.is_placeholder(&text, &Value::String("abcd".to_owned())));
     }
 
     #[test]
     fn hstore_map_placeholder_is_recognized() {
-        let marks = Marks::new("abc");
+        let placeholders = Placeholders::new("abc");
         let string = || Schema::new(SchemaType::String).into();
         let schema = Schema::map(string(), string());
-        assert!(marks.is_mark(&schema, &marks.of(&schema).expect("a placeholder")));
+        assert!(placeholders.is_placeholder(&schema, &placeholders.for_schema(&schema).expect("a placeholder")));
         let entry = (Value::String("abc".to_owned()), Value::String("other".to_owned()));
-        assert!(!marks.is_mark(&schema, &Value::Map(vec![entry])));
-        assert!(!marks.is_mark(&schema, &Value::Map(Vec::new())));
+        assert!(!placeholders.is_placeholder(&schema, &Value::Map(vec![entry])));
+        assert!(!placeholders.is_placeholder(&schema, &Value::Map(Vec::new())));
     }
 }

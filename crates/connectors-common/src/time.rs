@@ -59,8 +59,8 @@ pub fn timestamp_us(text: &str) -> Option<i64> {
     let (text, era) = text.strip_suffix(" BC").map_or((text, ""), |text| (text, " BC"));
     let (date, time) = text.split_once(' ').unwrap_or((text, "00:00:00"));
     let (time, zone) = time.split_at(time.find(['+', '-', 'Z']).unwrap_or(time.len()));
-    let of_day_us = time_us(time)?.checked_sub(offset_us(zone)?)?;
-    days(&format!("{date}{era}"))?.checked_mul(DAY_US)?.checked_add(of_day_us)
+    let time_of_day_us = time_us(time)?.checked_sub(offset_us(zone)?)?;
+    days(&format!("{date}{era}"))?.checked_mul(DAY_US)?.checked_add(time_of_day_us)
 }
 
 /// Parses an offset such as `+02`, `-03:30` or `+00:53:28` into microseconds. An empty offset and
@@ -113,8 +113,8 @@ fn day_text(days: i64) -> (String, &'static str) {
 }
 
 /// Formats a time of day with microsecond precision.
-pub fn clock_text(of_day_us: i64) -> String {
-    format!("{}.{:06}", clock(of_day_us), of_day_us % SECOND_US)
+pub fn clock_text(time_of_day_us: i64) -> String {
+    format!("{}.{:06}", clock(time_of_day_us), time_of_day_us % SECOND_US)
 }
 
 /// Converts a timestamp to an ISO string in UTC with `digits` fractional digits.
@@ -124,12 +124,12 @@ pub fn zoned_timestamp(text: &str, digits: usize) -> Option<String> {
     }
     let us = timestamp_us(text)?;
     let date = DateTime::from_ms(us.div_euclid(DAY_US) * DAY_MS);
-    let of_day = us.rem_euclid(DAY_US);
+    let time_of_day = us.rem_euclid(DAY_US);
     let fraction = match digits {
         0 => String::new(),
-        digits => format!(".{}", &format!("{:06}", of_day % SECOND_US)[..digits.min(6)]),
+        digits => format!(".{}", &format!("{:06}", time_of_day % SECOND_US)[..digits.min(6)]),
     };
-    let clock = clock(of_day);
+    let clock = clock(time_of_day);
     Some(format!("{}T{clock}{fraction}Z", date.local_date_text()))
 }
 
@@ -144,8 +144,8 @@ pub fn zoned_text(text: &str) -> String {
     }
 }
 
-fn clock(of_day_us: i64) -> String {
-    let seconds = of_day_us / SECOND_US;
+fn clock(time_of_day_us: i64) -> String {
+    let seconds = time_of_day_us / SECOND_US;
     format!("{:02}:{:02}:{:02}", seconds / 3600, seconds / 60 % 60, seconds % 60)
 }
 
@@ -229,7 +229,7 @@ mod tests {
     }
 
     #[test]
-    fn zoned_texts_are_in_utc() {
+    fn zoned_timestamps_are_formatted_in_utc() {
         let text = |text, digits| zoned_timestamp(text, digits).expect("a timestamp");
         assert_eq!(text("2024-01-01 00:00:00+00", 6), "2024-01-01T00:00:00.000000Z");
         assert_eq!(text("2024-01-01 00:00:00.1+00", 3), "2024-01-01T00:00:00.100Z");

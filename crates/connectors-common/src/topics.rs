@@ -9,12 +9,12 @@ const LOG_TARGET: &str = "ottla_connectors::mirror::internal_topics";
 /// Creates topics. If a replication factor exceeds the number of brokers, the cluster's default is
 /// used instead.
 pub async fn create(admin: &Admin, topics: Vec<NewTopic>) -> Result<(), Error> {
-    let mut again = Vec::new();
+    let mut retries = Vec::new();
     for (name, outcome) in admin.create_topics(&topics, CreateTopicsOptions::default()).await? {
         match outcome {
             Ok(_) => tracing::info!(target: LOG_TARGET, topic = name, "topic created"),
-            Err(refusal) if refusal.code == ErrorCode::TopicAlreadyExists => {}
-            Err(refusal) if refusal.code == ErrorCode::InvalidReplicationFactor => {
+            Err(error) if error.code == ErrorCode::TopicAlreadyExists => {}
+            Err(error) if error.code == ErrorCode::InvalidReplicationFactor => {
                 let Some(topic) = topics.iter().find(|topic| topic.name == name) else { continue };
                 if topic.replication_factor.is_some() {
                     let factor = topic.replication_factor.unwrap_or_default();
@@ -23,18 +23,18 @@ pub async fn create(admin: &Admin, topics: Vec<NewTopic>) -> Result<(), Error> {
                         topic = name,
                         "the cluster has fewer than {factor} brokers: the topic gets the cluster's default number of replicas"
                     );
-                    again.push(NewTopic { replication_factor: None, ..topic.clone() });
+                    retries.push(NewTopic { replication_factor: None, ..topic.clone() });
                 } else {
-                    tracing::warn!(target: LOG_TARGET, topic = name, %refusal, "topic not created");
+                    tracing::warn!(target: LOG_TARGET, topic = name, %error, "topic not created");
                 }
             }
-            Err(refusal) => {
-                tracing::warn!(target: LOG_TARGET, topic = name, %refusal, "topic not created")
+            Err(error) => {
+                tracing::warn!(target: LOG_TARGET, topic = name, %error, "topic not created")
             }
         }
     }
-    if again.is_empty() {
+    if retries.is_empty() {
         return Ok(());
     }
-    Box::pin(create(admin, again)).await
+    Box::pin(create(admin, retries)).await
 }

@@ -17,7 +17,7 @@ pub struct Zone(TimeZone);
 
 impl Zone {
     /// Finds the zone with a name such as `Europe/Berlin`, or an offset such as `+01:00`. An empty name is UTC.
-    pub fn named(name: &str) -> Option<Zone> {
+    pub fn from_name(name: &str) -> Option<Zone> {
         let zone = match read_zone(name) {
             _ if name.is_empty() => TimeZone::UTC,
             Some((date_pattern::Zone::Offset(ms), "")) => {
@@ -34,7 +34,7 @@ impl Zone {
     /// There is no such zone.
     pub fn parse(key: &str, name: &str) -> Result<Zone, String> {
         let reason = "expected a time zone such as Europe/Berlin, or an offset such as +01:00";
-        Zone::named(name).ok_or_else(|| invalid(key, name, reason))
+        Zone::from_name(name).ok_or_else(|| invalid(key, name, reason))
     }
 
     /// Reads a setting.
@@ -139,12 +139,12 @@ mod tests {
     }
 
     fn berlin() -> Zone {
-        Zone::named("Europe/Berlin").expect("a zone")
+        Zone::from_name("Europe/Berlin").expect("a zone")
     }
 
     #[test]
     fn only_zones_that_never_have_an_offset_are_utc() {
-        let is_utc = |name| Zone::named(name).expect(name).is_utc();
+        let is_utc = |name| Zone::from_name(name).expect(name).is_utc();
         assert!(["UTC", "utc", "Etc/UTC", "GMT", "+00:00"].into_iter().all(is_utc));
         assert!(!["Europe/Lisbon", "Europe/London", "-05:00"].into_iter().any(is_utc));
     }

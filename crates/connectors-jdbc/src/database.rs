@@ -109,7 +109,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn urls_choose_the_dialect_and_other_databases_are_refused() {
+    fn urls_choose_the_dialect_and_other_databases_are_rejected() {
         let read = |url: &str, dialect: &str| {
             let pairs =
                 [("connection.url", url), ("connection.user", "u"), ("dialect.name", dialect)];
@@ -120,9 +120,9 @@ mod tests {
         assert!(matches!(read("jdbc:mysql://h/d", MYSQL), Ok(Database::MySql(_))));
         assert!(matches!(read("jdbc:mariadb://h/d", ""), Ok(Database::MySql(_))));
         assert!(read("jdbc:mysql://h/d", POSTGRES).is_err());
-        let refusal =
+        let error =
             read("jdbc:sqlserver://h;password=secret", "").expect_err("not served").message;
-        assert!(refusal.contains("only PostgreSQL, MySQL and MariaDB"), "{refusal}");
-        assert!(!refusal.contains("secret"), "{refusal}");
+        assert!(error.contains("only PostgreSQL, MySQL and MariaDB"), "{error}");
+        assert!(!error.contains("secret"), "{error}");
     }
 }

@@ -27,13 +27,13 @@ pub trait Dialect: Sized + Send + 'static {
 pub trait DatabaseError: Display + Send + Sized {
     /// Returns true if a row's values caused the error, so the statement may succeed with other
     /// rows.
-    fn is_of_row(&self) -> bool;
+    fn is_row_error(&self) -> bool;
 
     /// Returns true if a table or column to be created already exists.
-    fn is_made_already(&self) -> bool;
+    fn is_already_exists(&self) -> bool;
 
     /// Converts the error to a retriable or fatal task error. `action` describes what failed.
-    fn of_task(self, action: &str) -> ConnectError;
+    fn into_task_error(self, action: &str) -> ConnectError;
 }
 
 /// A table name, optionally qualified by a schema, which MySQL calls a database.

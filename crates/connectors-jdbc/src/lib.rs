@@ -17,5 +17,5 @@ mod source;
 mod times;
 
 use dialect::{DatabaseError, Dialect, Quotes, TableName};
-pub use sink::{AivenJdbcSink, PostgresSink};
+pub use sink::{AivenJdbcSink, JdbcSink};
 pub use source::{AivenJdbcSource, JdbcSource};

@@ -14,7 +14,7 @@ use crate::sink::config::SinkConfig;
 use crate::sink::writes::writes;
 use crate::source::config::partition;
 use crate::source::keys::definition;
-use crate::source::records::Records;
+use crate::source::records::RecordBuilder;
 use crate::{MongoSink, MongoSource};
 
 const GOLDEN: &str = include_str!("../fixtures/golden.txt");
@@ -39,8 +39,8 @@ fn source(settings: &str, events: &[Document]) -> Vec<String> {
             String::from_utf8_lossy(&bytes.expect("valid").expect("not null")).into_owned()
         }
     };
-    let records = Records::new(&properties, &settings).expect("valid");
-    let records = events.iter().filter_map(|event| records.of(event).expect("fits"));
+    let records = RecordBuilder::new(&properties, &settings).expect("valid");
+    let records = events.iter().filter_map(|event| records.build(event).expect("fits"));
     let line = |ConnectRecord { topic, key, value, .. }| {
         format!("{partition} | {topic} | {} | {}", shown(&key), shown(&value))
     };
@@ -64,7 +64,7 @@ fn sink(settings: &str, key: &str, value: &str) -> String {
     let offset = Some(7);
     let record = ConnectRecord { key, partition, offset, ..ConnectRecord::new("t", data(value)) };
     let config = SinkConfig::new(&properties(settings)).expect(settings);
-    let Ok(((database, collection), writes)) = writes(config.of("t"), &record, 0) else {
+    let Ok(((database, collection), writes)) = writes(config.for_topic("t"), &record, 0) else {
         return "refused".to_owned();
     };
     let writes: Vec<_> = writes.iter().map(|write| write.element.to_json(Style::Legacy)).collect();
@@ -77,7 +77,7 @@ fn records_and_writes_match_the_java_connector() {
     let mut events = Vec::new();
     let mut mismatches = Vec::new();
     while let Some(line) = lines.next() {
-        let answers = match line.split(" | ").collect::<Vec<_>>()[..] {
+        let responses = match line.split(" | ").collect::<Vec<_>>()[..] {
             ["source", settings] => source(settings, &events),
             ["sink", settings, key, value] => vec![sink(settings, key, value)],
             ["event", json] => {
@@ -94,15 +94,15 @@ fn records_and_writes_match_the_java_connector() {
             std::iter::from_fn(|| lines.next_if(|line| line.starts_with("= ")))
                 .map(|line| &line[2..])
                 .collect();
-        if answers != recorded {
-            mismatches.push(format!("{line}\n{}\n{}", recorded.join("\n"), answers.join("\n")));
+        if responses != recorded {
+            mismatches.push(format!("{line}\n{}\n{}", recorded.join("\n"), responses.join("\n")));
         }
     }
     assert!(mismatches.is_empty(), "{}", mismatches.join("\n\n"));
 }
 
 #[test]
-fn ids_that_would_find_other_documents_are_refused() {
+fn ids_that_would_find_other_documents_are_rejected() {
     let settings = "document.id.strategy=~sink.processor.id.strategy.ProvidedInKeyStrategy ; delete.on.null.values=true";
     for key in ["text {_id: {$ne: null}}", "text {_id: /./}"] {
         assert_eq!(sink(settings, key, "null"), "refused", "{key}");
@@ -115,8 +115,8 @@ fn ids_that_would_find_other_documents_are_refused() {
 
 #[test]
 fn unavailable_fields_are_preserved_and_arrays_are_truncated() {
-    let marked = sink("", "null", r#"{"_id":"a","large":"__debezium_unavailable_value"}"#);
-    assert_eq!(marked, r#"d.t | {"q": {"_id": "a"}, "u": {"$set": {"_id": "a"}}, "upsert": true}"#);
+    let unavailable = sink("", "null", r#"{"_id":"a","large":"__debezium_unavailable_value"}"#);
+    assert_eq!(unavailable, r#"d.t | {"q": {"_id": "a"}, "u": {"$set": {"_id": "a"}}, "upsert": true}"#);
     let handler = "change.data.capture.handler=~sink.cdc.mongodb.ChangeStreamHandler";
     let event = "text {operationType: 'update', documentKey: {_id: 1}, fullDocument: null, updateDescription: {updatedFields: {}, truncatedArrays: [{field: 'a', newSize: 1}]}}";
     assert!(sink(handler, "null", event).contains(r#"{"$push": {"a": {"$each": [], "$slice""#));

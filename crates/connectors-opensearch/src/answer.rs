@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use ottla_connect_api::ConnectError;
 use ottla_connect_api::json::Json;
-use ottla_connectors_common::outbound::passes;
+use ottla_connectors_common::outbound::is_transient_status;
 use ottla_http_client::StatusCode;
 
 use crate::operation::Operation;
@@ -18,7 +18,7 @@ const REASON_CHARACTERS_MAX: usize = 500;
 
 /// The outcome of one operation. The strings hold the server's reason.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Outcome {
+pub enum OperationOutcome {
     /// The operation succeeded. This includes deleting a document that does not exist.
     Written,
     /// The document already exists with the same or a later version.
@@ -27,7 +27,7 @@ pub enum Outcome {
     Malformed(String),
     /// The operation must be retried, because it or an earlier operation on its document failed
     /// transiently.
-    Later(String),
+    Retry(String),
     /// The user is not authorized to write to the target.
     Denied(String),
 }
@@ -36,10 +36,10 @@ pub enum Outcome {
 ///
 /// # Errors
 /// Fails if the response does not have one result per operation.
-pub fn outcomes(body: &[u8], operations: &[&Operation]) -> Result<Vec<Outcome>, ConnectError> {
-    let answer = Json::parse(body).unwrap_or(Json::Null);
-    let items = answer.get("items").map(Json::elements).unwrap_or_default();
-    let outcomes: Option<Vec<Outcome>> = items.iter().map(outcome).collect();
+pub fn outcomes(body: &[u8], operations: &[&Operation]) -> Result<Vec<OperationOutcome>, ConnectError> {
+    let response = Json::parse(body).unwrap_or(Json::Null);
+    let items = response.get("items").map(Json::elements).unwrap_or_default();
+    let outcomes: Option<Vec<OperationOutcome>> = items.iter().map(outcome).collect();
     let Some(mut outcomes) = outcomes.filter(|read| read.len() == operations.len()) else {
         return Err(ConnectError::connect(
             "the response to POST /_bulk lacks the outcomes of its operations: check \
@@ -51,10 +51,10 @@ pub fn outcomes(body: &[u8], operations: &[&Operation]) -> Result<Vec<Outcome>, 
     for (outcome, operation) in outcomes.iter_mut().zip(operations) {
         let Some(id) = &operation.id else { continue };
         let document = (&operation.target, id);
-        if matches!(outcome, Outcome::Later(_)) {
+        if matches!(outcome, OperationOutcome::Retry(_)) {
             waiting.insert(document);
-        } else if *outcome == Outcome::Written && waiting.contains(&document) {
-            *outcome = Outcome::Later(
+        } else if *outcome == OperationOutcome::Written && waiting.contains(&document) {
+            *outcome = OperationOutcome::Retry(
                 "an earlier record for the same document is being retried".to_owned(),
             );
         }
@@ -63,8 +63,8 @@ pub fn outcomes(body: &[u8], operations: &[&Operation]) -> Result<Vec<Outcome>, 
 }
 
 /// Returns the error type and reason in a response or item, or `None` if there is no error.
-pub fn error_in(answer: &Json) -> Option<(&str, String)> {
-    let error = answer.get("error")?;
+pub fn error_in(response: &Json) -> Option<(&str, String)> {
+    let error = response.get("error")?;
     let kind = error.get("type")?.as_str()?;
     let errors = std::iter::successors(Some(error), |error| error.get("caused_by"));
     let reasons: Vec<&str> = errors.filter_map(|error| error.get("reason")?.as_str()).collect();
@@ -72,24 +72,24 @@ pub fn error_in(answer: &Json) -> Option<(&str, String)> {
     Some((kind, format!("{kind}: {reason}")))
 }
 
-fn outcome(item: &Json) -> Option<Outcome> {
+fn outcome(item: &Json) -> Option<OperationOutcome> {
     let (action, item) = item.members().first()?;
     let status = StatusCode::from_u16(u16::try_from(item.get("status")?.as_i64()?).ok()?).ok()?;
     if item.get("error").is_none() {
-        return Some(Outcome::Written);
+        return Some(OperationOutcome::Written);
     }
     let (kind, reason) = error_in(item)?;
     Some(match kind {
         // An upsert has no version, so a conflict means that it lost a race with another writer.
-        "version_conflict_engine_exception" if action == "update" => Outcome::Later(reason),
-        "version_conflict_engine_exception" => Outcome::Conflict(reason),
+        "version_conflict_engine_exception" if action == "update" => OperationOutcome::Retry(reason),
+        "version_conflict_engine_exception" => OperationOutcome::Conflict(reason),
         // The index is read-only, closed, or being replaced.
         "cluster_block_exception" | "index_closed_exception" | "index_not_found_exception" => {
-            Outcome::Later(reason)
+            OperationOutcome::Retry(reason)
         }
-        _ if passes(status) => Outcome::Later(reason),
-        _ if matches!(status.as_u16(), 401 | 403) => Outcome::Denied(reason),
-        _ => Outcome::Malformed(reason),
+        _ if is_transient_status(status) => OperationOutcome::Retry(reason),
+        _ if matches!(status.as_u16(), 401 | 403) => OperationOutcome::Denied(reason),
+        _ => OperationOutcome::Malformed(reason),
     })
 }
 
@@ -122,7 +122,7 @@ mod tests {
             assert_eq!(failed(action, status, kind), format!(r#"{expected}("KIND: a: b")"#));
         }
         let absent = br#"{"items":[{"delete":{"status":404}}]}"#;
-        assert_eq!(outcomes(absent, &[&on("1")]), Ok(vec![Outcome::Written]));
+        assert_eq!(outcomes(absent, &[&on("1")]), Ok(vec![OperationOutcome::Written]));
         for body in [&absent[..], &b"<html>"[..], &br#"{"items":[{},{}]}"#[..]] {
             assert!(outcomes(body, &[&on("1"), &on("2")]).is_err());
         }

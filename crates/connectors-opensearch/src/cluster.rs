@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use ottla_connect_api::ConnectError;
-use ottla_connectors_common::outbound::{Failure, client_tls, passes};
+use ottla_connectors_common::outbound::{AttemptError, client_tls, is_transient_status};
 use ottla_http_client::header::{AUTHORIZATION, CONTENT_TYPE, HeaderValue};
 use ottla_http_client::{HttpClient, HttpError, Method, Request, Response, authorization};
 use ottla_tls::ClientTls;
@@ -22,7 +22,7 @@ pub struct Cluster {
     urls: Vec<String>,
     /// Index of the URL in use.
     current: usize,
-    login: Option<HeaderValue>,
+    authorization: Option<HeaderValue>,
     timeout: Duration,
     doublings: u32,
 }
@@ -42,7 +42,7 @@ impl Cluster {
             client: HttpClient::new(tls.transpose()?),
             urls: config.urls.clone(),
             current: 0,
-            login: user.map(|user| authorization(&format!("{user}:{}", password.reveal()))),
+            authorization: user.map(|user| authorization(&format!("{user}:{}", password.reveal()))),
             timeout: config.duration("connection.timeout.ms") + config.duration("read.timeout.ms"),
             doublings: 0,
         })
@@ -52,12 +52,12 @@ impl Cluster {
     ///
     /// # Errors
     /// Fails if no server responds or the response is a transient error.
-    pub async fn ask(
+    pub async fn send(
         &mut self,
         method: Method,
         path: &str,
         body: String,
-    ) -> Result<Response<Bytes>, Failure> {
+    ) -> Result<Response<Bytes>, AttemptError> {
         let body = Bytes::from(body);
         let mut untried = self.urls.len();
         loop {
@@ -65,16 +65,16 @@ impl Cluster {
             let timeout = self.timeout.saturating_mul(1 << self.doublings);
             untried -= 1;
             let (failure, is_unsent) = match self.client.exchange(request, timeout).await {
-                Ok(answer) if passes(answer.status()) => (self.failure(&answer), false),
-                Ok(answer) => {
+                Ok(response) if is_transient_status(response.status()) => (self.failure(&response), false),
+                Ok(response) => {
                     self.doublings = 0;
-                    return Ok(answer);
+                    return Ok(response);
                 }
                 Err(error) => {
-                    let is_late = matches!(error, HttpError::Timeout { .. });
-                    self.doublings = DOUBLINGS_MAX.min(self.doublings + u32::from(is_late));
+                    let is_timeout = matches!(error, HttpError::Timeout { .. });
+                    self.doublings = DOUBLINGS_MAX.min(self.doublings + u32::from(is_timeout));
                     let is_unsent = matches!(error, HttpError::Connect { .. });
-                    (Failure::from(error), is_unsent)
+                    (AttemptError::from(error), is_unsent)
                 }
             };
             self.current = (self.current + 1) % self.urls.len();
@@ -85,8 +85,8 @@ impl Cluster {
     }
 
     /// Converts the most recent response to a failure.
-    pub fn failure(&self, answer: &Response<Bytes>) -> Failure {
-        Failure::from_response(&self.urls[self.current], answer)
+    pub fn failure(&self, response: &Response<Bytes>) -> AttemptError {
+        AttemptError::from_response(&self.urls[self.current], response)
     }
 
     fn request(
@@ -98,8 +98,8 @@ impl Cluster {
         let kind = if path == BULK_PATH { "application/x-ndjson" } else { "application/json" };
         let url = format!("{}{path}", self.urls[self.current]);
         let mut request = Request::builder().method(method).uri(url).header(CONTENT_TYPE, kind);
-        if let Some(login) = &self.login {
-            request = request.header(AUTHORIZATION, login.clone());
+        if let Some(authorization) = &self.authorization {
+            request = request.header(AUTHORIZATION, authorization.clone());
         }
         request.body(body).map_err(|error| {
             ConnectError::connect(format!("cannot build the request for {path}: {error}"))
@@ -113,9 +113,9 @@ fn tls(config: &SinkConfig) -> Result<ClientTls, ConnectError> {
     if !settings.flag("connection.trust.all.certificates") {
         return keys.load(settings);
     }
-    let value_of = |key: &str| {
+    let lookup = |key: &str| {
         let value = settings.text(&format!("{}{}", keys.0, key.strip_prefix("ssl.")?))?;
         (!value.is_empty()).then(|| value.to_owned())
     };
-    client_tls(keys.0, &value_of, false)
+    client_tls(keys.0, &lookup, false)
 }

@@ -17,26 +17,26 @@ use crate::keys::Vendor;
 pub const TIMESTAMP: &str = "@timestamp";
 
 /// Builds documents from records.
-pub struct Documents<'a> {
+pub struct DocumentBuilder<'a> {
     config: &'a SinkConfig,
     converter: JsonConverter,
     fills_defaults: bool,
     has_compact_maps: bool,
 }
 
-impl<'a> Documents<'a> {
-    pub fn new(config: &'a SinkConfig) -> Documents<'a> {
+impl<'a> DocumentBuilder<'a> {
+    pub fn new(config: &'a SinkConfig) -> DocumentBuilder<'a> {
         let fills_defaults = config.settings.flag("replace.null.with.default");
         let converter = JsonConverter::without_schemas(false).keeping_nulls(!fills_defaults);
         let has_compact_maps = config.settings.flag("compact.map.entries");
-        Documents { config, converter, fills_defaults, has_compact_maps }
+        DocumentBuilder { config, converter, fills_defaults, has_compact_maps }
     }
 
     /// Builds the document for a record with a non-null value.
     ///
     /// # Errors
     /// Fails if the value does not match its schema or is not valid for a data stream.
-    pub fn of(&self, record: &ConnectRecord) -> Result<Json, ConnectError> {
+    pub fn build(&self, record: &ConnectRecord) -> Result<Json, ConnectError> {
         let value = &record.value.value;
         let mut document = match record.value.schema.as_deref() {
             Some(schema) if !self.config.ignores_schema(&record.topic) => {
@@ -47,8 +47,8 @@ impl<'a> Documents<'a> {
         if self.config.upserts
             && let Json::Object(members) = &mut document
         {
-            let marked = self.marked_fields(value);
-            members.retain(|(name, _)| !marked.contains(&name.as_str()));
+            let unavailable = self.unavailable_fields(value);
+            members.retain(|(name, _)| !unavailable.contains(&name.as_str()));
         }
         if self.config.targets.is_stream {
             self.add_timestamp(&mut document, record.timestamp)?;
@@ -112,18 +112,18 @@ impl<'a> Documents<'a> {
     }
 
     /// Returns the fields that hold the placeholder for an unavailable value.
-    fn marked_fields<'v>(&self, value: &'v Value) -> Vec<&'v str> {
-        let marks = &self.config.marks;
+    fn unavailable_fields<'v>(&self, value: &'v Value) -> Vec<&'v str> {
+        let placeholders = &self.config.placeholders;
         match value {
             Value::Struct(record) => {
-                let marked =
-                    record.fields().filter(|(field, value)| marks.is_mark(&field.schema, value));
-                marked.map(|(field, _)| field.name.as_str()).collect()
+                let unavailable =
+                    record.fields().filter(|(field, value)| placeholders.is_placeholder(&field.schema, value));
+                unavailable.map(|(field, _)| field.name.as_str()).collect()
             }
             Value::Map(entries) => {
                 let text = Schema::new(SchemaType::String);
-                let marked = entries.iter().filter(|(_, value)| marks.is_mark(&text, value));
-                marked.filter_map(|(name, _)| name.as_str()).collect()
+                let unavailable = entries.iter().filter(|(_, value)| placeholders.is_placeholder(&text, value));
+                unavailable.filter_map(|(name, _)| name.as_str()).collect()
             }
             _ => Vec::new(),
         }
@@ -132,16 +132,16 @@ impl<'a> Documents<'a> {
     fn add_timestamp(
         &self,
         document: &mut Json,
-        of_record: Option<i64>,
+        record_timestamp: Option<i64>,
     ) -> Result<(), ConnectError> {
         const KEY: &str = "data.stream.timestamp.field";
         let settings = &self.config.settings;
-        let of_record = || {
+        let record_timestamp = || {
             let missing = || ConnectError::data("The record has no timestamp for its data stream");
-            of_record.map(Json::Integer).ok_or_else(missing)
+            record_timestamp.map(Json::Integer).ok_or_else(missing)
         };
         let timestamp = match (self.config.vendor, settings.list(KEY)) {
-            (Vendor::Confluent, []) => Some(of_record()?),
+            (Vendor::Confluent, []) => Some(record_timestamp()?),
             (Vendor::Confluent, fields) => {
                 let found = fields.iter().find_map(|field| document.get(field));
                 found.map(|found| {
@@ -151,7 +151,7 @@ impl<'a> Documents<'a> {
             (Vendor::Aiven, _) => {
                 let is_missing =
                     settings.text(KEY) == Some(TIMESTAMP) && document.get(TIMESTAMP).is_none();
-                is_missing.then(of_record).transpose()?
+                is_missing.then(record_timestamp).transpose()?
             }
         };
         let Json::Object(members) = document else {
@@ -174,13 +174,13 @@ mod tests {
 
     fn document(vendor: Vendor, pairs: &[(&str, &str)], record: &ConnectRecord) -> String {
         let config = config(vendor, pairs).expect("valid");
-        Documents::new(&config)
-            .of(record)
+        DocumentBuilder::new(&config)
+            .build(record)
             .map_or_else(|error| error.message, |json| json.to_string())
     }
 
     #[test]
-    fn decimals_maps_dates_and_defaults_have_the_forms_of_the_originals() {
+    fn documents_match_the_java_connectors() {
         let with = |key, value| document(Vendor::Confluent, &[(key, value)], &typed());
         assert_eq!(
             with("name", "plain"),
@@ -197,7 +197,7 @@ mod tests {
     }
 
     #[test]
-    fn upserts_leave_out_values_that_the_source_was_not_sent() {
+    fn upserts_omit_unavailable_values() {
         let record = record("1", r#"{"a":1,"b":"__debezium_unavailable_value"}"#, 0);
         assert_eq!(
             document(Vendor::Confluent, &[("write.method", "upsert")], &record),
@@ -206,7 +206,7 @@ mod tests {
     }
 
     #[test]
-    fn documents_of_data_streams_get_their_time() {
+    fn data_stream_documents_get_a_timestamp() {
         let own = record("1", r#"{"@timestamp":5}"#, 0);
         let other = record("1", r#"{"at":6}"#, 0);
         let confluent = [

@@ -9,13 +9,13 @@ use bytes::Bytes;
 use ottla_connect_api::ConnectError;
 use ottla_connect_api::data::Schema;
 use ottla_connect_api::json::Json;
-use ottla_connectors_common::outbound::Failure;
+use ottla_connectors_common::outbound::AttemptError;
 use ottla_http_client::{Method, Response, StatusCode, escaped};
 
 use crate::answer::error_in;
 use crate::cluster::Cluster;
 use crate::config::SinkConfig;
-use crate::document::{Documents, TIMESTAMP};
+use crate::document::{DocumentBuilder, TIMESTAMP};
 use crate::keys::Vendor;
 use crate::mapping::properties;
 
@@ -43,17 +43,17 @@ impl Indices {
         config: &SinkConfig,
         name: &str,
         schema: Option<&Schema>,
-    ) -> Result<(), Failure> {
+    ) -> Result<(), AttemptError> {
         if self.known.get(name).is_some_and(|is_mapped| *is_mapped || schema.is_none()) {
             return Ok(());
         }
         let path = format!("/{}/_mapping", escaped(name));
-        let mut found = cluster.ask(Method::GET, &path, String::new()).await?;
+        let mut found = cluster.send(Method::GET, &path, String::new()).await?;
         let mut is_new = false;
         if found.status() == StatusCode::NOT_FOUND && config.targets.are_created() {
             is_new = create(cluster, config, name).await?;
             // A template may have added a mapping.
-            found = cluster.ask(Method::GET, &path, String::new()).await?;
+            found = cluster.send(Method::GET, &path, String::new()).await?;
         }
         if found.status() == StatusCode::NOT_FOUND {
             // This is retriable because a server that is still starting reports no indices.
@@ -81,33 +81,33 @@ impl Indices {
 }
 
 /// Parses a response body, or returns null if it is not JSON.
-pub fn json_of(answer: &Response<Bytes>) -> Json {
-    Json::parse(answer.body()).unwrap_or(Json::Null)
+pub fn json_of(response: &Response<Bytes>) -> Json {
+    Json::parse(response.body()).unwrap_or(Json::Null)
 }
 
 /// Returns whether any index in the response has a mapping.
-fn has_mapping(answer: &Response<Bytes>) -> bool {
-    let indices = json_of(answer);
+fn has_mapping(response: &Response<Bytes>) -> bool {
+    let indices = json_of(response);
     let mut mappings = indices.members().iter().filter_map(|(_, index)| index.get("mappings"));
     mappings.any(|mapping| !mapping.members().is_empty())
 }
 
 /// Creates an index or data stream. Returns `false` if it already exists.
-async fn create(cluster: &mut Cluster, config: &SinkConfig, name: &str) -> Result<bool, Failure> {
+async fn create(cluster: &mut Cluster, config: &SinkConfig, name: &str) -> Result<bool, AttemptError> {
     if config.targets.is_stream && config.vendor == Vendor::Aiven {
         create_template(cluster, config, name).await?;
     }
     let kind = if config.targets.is_stream { "/_data_stream" } else { "" };
     let path = format!("{kind}/{}", escaped(name));
-    let answer = cluster.ask(Method::PUT, &path, String::new()).await?;
-    if answer.status().is_success() {
+    let response = cluster.send(Method::PUT, &path, String::new()).await?;
+    if response.status().is_success() {
         tracing::info!(connector = config.connector, name, "index or data stream created");
         return Ok(true);
     }
-    match error_in(&json_of(&answer)) {
+    match error_in(&json_of(&response)) {
         // Another task was faster.
         Some(("resource_already_exists_exception", _)) => Ok(false),
-        _ => Err(refusal(cluster, &answer)),
+        _ => Err(response_error(cluster, &response)),
     }
 }
 
@@ -115,16 +115,16 @@ async fn create_template(
     cluster: &mut Cluster,
     config: &SinkConfig,
     stream: &str,
-) -> Result<(), Failure> {
-    let given = config
+) -> Result<(), AttemptError> {
+    let configured = config
         .settings
         .text("data.streams.existing.index.template.name")
         .filter(|name| !name.is_empty());
     let name =
-        given.map_or_else(|| format!("{stream}-connector-data-stream-template"), str::to_owned);
+        configured.map_or_else(|| format!("{stream}-connector-data-stream-template"), str::to_owned);
     let path = format!("/_index_template/{}", escaped(&name));
-    let mut answer = cluster.ask(Method::GET, &path, String::new()).await?;
-    if answer.status() == StatusCode::NOT_FOUND {
+    let mut response = cluster.send(Method::GET, &path, String::new()).await?;
+    if response.status() == StatusCode::NOT_FOUND {
         let field = Json::object([("name", timestamp_field(config).into())]);
         let template = Json::object([
             ("index_patterns", Json::Array(vec![stream.into()])),
@@ -134,12 +134,12 @@ async fn create_template(
         // A starting server can report an existing template as missing, and it must not be
         // overwritten.
         let path = format!("{path}?create=true");
-        answer = cluster.ask(Method::PUT, &path, template.to_string()).await?;
+        response = cluster.send(Method::PUT, &path, template.to_string()).await?;
     }
-    match error_in(&json_of(&answer)) {
-        _ if answer.status().is_success() => Ok(()),
+    match error_in(&json_of(&response)) {
+        _ if response.status().is_success() => Ok(()),
         Some((_, reason)) if reason.ends_with("already exists") => Ok(()),
-        _ => Err(refusal(cluster, &answer)),
+        _ => Err(response_error(cluster, &response)),
     }
 }
 
@@ -148,20 +148,20 @@ async fn put_mapping(
     config: &SinkConfig,
     path: &str,
     schema: &Schema,
-) -> Result<(), Failure> {
-    let mut fields = properties(&Documents::new(config), schema);
+) -> Result<(), AttemptError> {
+    let mut fields = properties(&DocumentBuilder::new(config), schema);
     // A data stream's timestamp field is always a date, regardless of its type in the schema.
     fields.retain(|(name, _)| !config.targets.is_stream || name != timestamp_field(config));
     if fields.is_empty() {
         return Ok(());
     }
     let mapping = Json::object([("properties", Json::Object(fields))]).to_string();
-    let answer = cluster.ask(Method::PUT, path, mapping).await?;
-    match error_in(&json_of(&answer)) {
-        _ if answer.status().is_success() => Ok(()),
+    let response = cluster.send(Method::PUT, path, mapping).await?;
+    match error_in(&json_of(&response)) {
+        _ if response.status().is_success() => Ok(()),
         // The schema may come from a single bad record, so let the server accept or reject each
         // document.
-        Some((_, reason)) if answer.status() == StatusCode::BAD_REQUEST => {
+        Some((_, reason)) if response.status() == StatusCode::BAD_REQUEST => {
             tracing::warn!(
                 connector = config.connector,
                 path,
@@ -170,7 +170,7 @@ async fn put_mapping(
             );
             Ok(())
         }
-        _ => Err(refusal(cluster, &answer)),
+        _ => Err(response_error(cluster, &response)),
     }
 }
 
@@ -181,11 +181,11 @@ fn timestamp_field(config: &SinkConfig) -> &str {
 
 /// Converts an error response to a failure, which is retriable if the cluster is temporarily
 /// read-only.
-pub fn refusal(cluster: &Cluster, answer: &Response<Bytes>) -> Failure {
-    match error_in(&json_of(answer)) {
+pub fn response_error(cluster: &Cluster, response: &Response<Bytes>) -> AttemptError {
+    match error_in(&json_of(response)) {
         Some(("cluster_block_exception" | "index_create_block_exception", reason)) => {
             ConnectError::retriable(reason).into()
         }
-        _ => cluster.failure(answer),
+        _ => cluster.failure(response),
     }
 }

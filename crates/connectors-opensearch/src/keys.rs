@@ -20,8 +20,8 @@ impl Vendor {
     /// Returns the definitions of all settings.
     pub fn definition(self) -> ConfigDef {
         let own = match self {
-            Vendor::Confluent => [of_confluent(), targets_of_confluent()],
-            Vendor::Aiven => [of_aiven(), targets_of_aiven()],
+            Vendor::Confluent => [confluent_keys(), confluent_target_keys()],
+            Vendor::Aiven => [aiven_keys(), aiven_target_keys()],
         };
         let groups = [connection(), documents()].into_iter().chain(own).chain([self.tls().keys()]);
         ConfigDef::new(groups.flatten())
@@ -61,7 +61,7 @@ fn number(name: &'static str, documentation: &'static str) -> ConfigKey {
 
 /// Defines a setting that must be empty, because ignoring it would bypass a proxy or skip
 /// authentication.
-fn refused(name: &'static str, documentation: &'static str) -> ConfigKey {
+fn unsupported(name: &'static str, documentation: &'static str) -> ConfigKey {
     text(name, documentation).or_null().importance(Importance::Low).check(|name, value| {
         const REASON: &str =
             "the connector connects directly to connection.url and authenticates with a \
@@ -158,7 +158,7 @@ fn null_values() -> ConfigKey {
     .check(one_of!("ignore", "delete", "fail"))
 }
 
-fn of_confluent() -> Vec<ConfigKey> {
+fn confluent_keys() -> Vec<ConfigKey> {
     vec![
         write_method("write.method"),
         null_values().or("fail"),
@@ -183,19 +183,19 @@ fn of_confluent() -> Vec<ConfigKey> {
         )
         .or("PLAINTEXT")
         .check(one_of!("PLAINTEXT", "SSL")),
-        refused("proxy.host", "Must not be set: proxies are not supported."),
-        refused(
+        unsupported("proxy.host", "Must not be set: proxies are not supported."),
+        unsupported(
             "kerberos.user.principal",
             "Must not be set: Kerberos authentication is not supported.",
         ),
-        refused(
+        unsupported(
             "kerberos.keytab.path",
             "Must not be set: Kerberos authentication is not supported.",
         ),
     ]
 }
 
-fn targets_of_confluent() -> Vec<ConfigKey> {
+fn confluent_target_keys() -> Vec<ConfigKey> {
     vec![
         text(
             "data.stream.type",
@@ -234,7 +234,7 @@ fn targets_of_confluent() -> Vec<ConfigKey> {
     ]
 }
 
-fn of_aiven() -> Vec<ConfigKey> {
+fn aiven_keys() -> Vec<ConfigKey> {
     vec![
         write_method("index.write.method"),
         null_values().or("ignore"),
@@ -264,13 +264,13 @@ fn of_aiven() -> Vec<ConfigKey> {
         text("routing.type.record.value.path", "JSON Pointer to the field used for shard routing.")
             .or_null(),
         flag("connection.trust.all.certificates", "Accept any server certificate."),
-        refused("aws.access_key_id", "Must not be set: requests are not signed for AWS."),
-        refused("aws.sts.role.arn", "Must not be set: requests are not signed for AWS."),
-        refused("aws.region", "Must not be set: requests are not signed for AWS."),
+        unsupported("aws.access_key_id", "Must not be set: requests are not signed for AWS."),
+        unsupported("aws.sts.role.arn", "Must not be set: requests are not signed for AWS."),
+        unsupported("aws.region", "Must not be set: requests are not signed for AWS."),
     ]
 }
 
-fn targets_of_aiven() -> Vec<ConfigKey> {
+fn aiven_target_keys() -> Vec<ConfigKey> {
     vec![
         flag("data.stream.enabled", "Write to data streams instead of indices."),
         text(

@@ -3,13 +3,13 @@
 use ottla_connect_api::data::{Schema, SchemaType, Value, logical};
 use ottla_connect_api::json::Json;
 
-use crate::document::Documents;
+use crate::document::DocumentBuilder;
 
 /// The longest string that is indexed in the `keyword` subfield for sorting and aggregation.
 const KEYWORD_CHARACTERS_MAX: i64 = 256;
 
 /// Returns the field mappings for a schema. The result is empty unless it is a struct or map.
-pub fn properties(documents: &Documents<'_>, schema: &Schema) -> Vec<(String, Json)> {
+pub fn properties(documents: &DocumentBuilder<'_>, schema: &Schema) -> Vec<(String, Json)> {
     let parts = [("key", &schema.key), ("value", &schema.element)].into_iter();
     // The Java connectors add `key` and `value` fields for every map, even if it is written as an
     // object.
@@ -24,7 +24,7 @@ pub fn properties(documents: &Documents<'_>, schema: &Schema) -> Vec<(String, Js
 }
 
 /// Returns a field's mapping, or `None` for a list of mixed types, which is left to the server.
-fn field(documents: &Documents<'_>, schema: &Schema) -> Option<Json> {
+fn field(documents: &DocumentBuilder<'_>, schema: &Schema) -> Option<Json> {
     let kind = match (schema.name.as_deref(), schema.kind) {
         (Some(logical::DATE | logical::TIME | logical::TIMESTAMP), _) => "date",
         (Some(logical::DECIMAL), _) | (_, SchemaType::Float64) => "double",
@@ -65,9 +65,9 @@ mod tests {
     use crate::tests::{config, typed};
 
     #[test]
-    fn schemas_give_the_mappings_of_the_originals() {
+    fn mappings_match_the_java_connectors() {
         let config = config(Vendor::Aiven, &[]).expect("valid");
-        let documents = Documents::new(&config);
+        let documents = DocumentBuilder::new(&config);
         let mapped = properties(&documents, &typed().value.schema.expect("a schema"));
         let expected = r#"{"price": {"type": "double"}, "long": {"type": "double"},
             "day": {"type": "date", "null_value": 86400000}, "at": {"type": "date"},

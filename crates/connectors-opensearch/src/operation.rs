@@ -4,10 +4,10 @@ use ottla_connect_api::data::Value;
 use ottla_connect_api::data::text::to_text;
 use ottla_connect_api::json::Json;
 use ottla_connect_api::record::ConnectRecord;
-use ottla_connect_api::{ConnectError, RecordPlace};
+use ottla_connect_api::{ConnectError, RecordPosition};
 
-use crate::config::{Ids, OnNull, Routing, SinkConfig};
-use crate::document::Documents;
+use crate::config::{IdStrategy, OnNull, Routing, SinkConfig};
+use crate::document::DocumentBuilder;
 
 /// How many times the server retries an upsert if another writer changes the document concurrently.
 const UPSERT_RETRIES: i64 = 3;
@@ -30,14 +30,14 @@ pub struct Operation {
 /// Fails if the record cannot be converted to a valid operation.
 pub fn operation(
     config: &SinkConfig,
-    documents: &Documents<'_>,
+    documents: &DocumentBuilder<'_>,
     record: &ConnectRecord,
-    place: &RecordPlace,
+    position: &RecordPosition,
 ) -> Result<Option<Operation>, ConnectError> {
     let ids = config.ids(&record.topic);
     let document = match (record.value.value.is_null(), config.on_null) {
-        (false, _) => Some(documents.of(record)?),
-        (true, OnNull::Delete) if ids == Ids::Key && !record.key.value.is_null() => None,
+        (false, _) => Some(documents.build(record)?),
+        (true, OnNull::Delete) if ids == IdStrategy::Key && !record.key.value.is_null() => None,
         (true, OnNull::Delete | OnNull::Ignore) => return Ok(None),
         (true, OnNull::Fail) => {
             return Err(ConnectError::data(
@@ -45,46 +45,46 @@ pub fn operation(
             ));
         }
     };
-    let target = config.targets.of(&record.topic)?;
-    let partition = record.partition.unwrap_or(place.partition);
+    let target = config.targets.for_topic(&record.topic)?;
+    let partition = record.partition.unwrap_or(position.partition);
     let id = match ids {
-        Ids::Key => Some(key_text(&record.key.value)?),
-        Ids::Place => Some(format!("{}+{partition}+{}", record.topic, place.offset)),
-        Ids::Generated => None,
+        IdStrategy::Key => Some(key_text(&record.key.value)?),
+        IdStrategy::TopicPartitionOffset => Some(format!("{}+{partition}+{}", record.topic, position.offset)),
+        IdStrategy::Generated => None,
     };
-    let mut about = vec![("_index", Json::from(target.as_str()))];
-    about.extend(id.as_deref().map(|id| ("_id", Json::from(id))));
-    about.extend(routing(config, record, document.as_ref())?.map(|by| ("routing", Json::from(by))));
+    let mut metadata = vec![("_index", Json::from(target.as_str()))];
+    metadata.extend(id.as_deref().map(|id| ("_id", Json::from(id))));
+    metadata.extend(routing(config, record, document.as_ref())?.map(|by| ("routing", Json::from(by))));
     // Upserts use internal versioning, so a delete versioned by offset could have a lower version
     // than the document.
-    if ids == Ids::Key && !config.upserts && !config.targets.is_stream {
-        about.push(("version", version(config, record, place)?.into()));
-        about.push(("version_type", "external".into()));
+    if ids == IdStrategy::Key && !config.upserts && !config.targets.is_stream {
+        metadata.push(("version", version(config, record, position)?.into()));
+        metadata.push(("version_type", "external".into()));
     }
     let (action, source) = match document {
         None => ("delete", String::new()),
         Some(document) if config.upserts => {
-            about.push(("retry_on_conflict", UPSERT_RETRIES.into()));
+            metadata.push(("retry_on_conflict", UPSERT_RETRIES.into()));
             let update = Json::object([("doc", document), ("doc_as_upsert", true.into())]);
             ("update", format!("{update}\n"))
         }
         Some(document) if config.targets.is_stream => ("create", format!("{document}\n")),
         Some(document) => ("index", format!("{document}\n")),
     };
-    let lines = format!("{}\n{source}", Json::object([(action, Json::object(about))]));
+    let lines = format!("{}\n{source}", Json::object([(action, Json::object(metadata))]));
     Ok(Some(Operation { target, id, lines }))
 }
 
 fn key_text(key: &Value) -> Result<String, ConnectError> {
-    let refused =
+    let reject =
         |reason: &str| Err(ConnectError::data(format!("Key is used as document id and {reason}")));
     match key {
-        Value::Null => refused("can not be null."),
-        Value::String(text) if text.is_empty() => refused("can not be empty."),
+        Value::Null => reject("can not be null."),
+        Value::String(text) if text.is_empty() => reject("can not be empty."),
         Value::String(_) | Value::Int8(_) | Value::Int16(_) | Value::Int32(_) | Value::Int64(_) => {
             Ok(key.to_string())
         }
-        _ => refused(&format!(
+        _ => reject(&format!(
             "must be a string or an integer, not {}: extract a single field with \
              ExtractField$Key, or set key.ignore",
             key.kind().map_or("a logical type", |kind| kind.name())
@@ -100,7 +100,7 @@ fn routing(
     match &config.routing {
         Routing::None => Ok(None),
         Routing::Key => key_text(&record.key.value).map(Some),
-        Routing::Value(pointer) => match document.and_then(|document| at(document, pointer)) {
+        Routing::Value(pointer) => match document.and_then(|document| resolve_pointer(document, pointer)) {
             Some(Json::String(text)) if !text.is_empty() => Ok(Some(text.clone())),
             Some(number @ (Json::Integer(_) | Json::Double(_) | Json::Number(_))) => {
                 Ok(Some(number.to_string()))
@@ -113,7 +113,7 @@ fn routing(
 }
 
 /// Resolves a JSON Pointer (RFC 6901).
-fn at<'a>(document: &'a Json, pointer: &str) -> Option<&'a Json> {
+fn resolve_pointer<'a>(document: &'a Json, pointer: &str) -> Option<&'a Json> {
     pointer.split('/').skip(1).try_fold(document, |json, step| match json {
         Json::Array(items) => items.get(step.parse::<usize>().ok()?),
         _ => json.get(&step.replace("~1", "/").replace("~0", "~")),
@@ -123,9 +123,9 @@ fn at<'a>(document: &'a Json, pointer: &str) -> Option<&'a Json> {
 fn version(
     config: &SinkConfig,
     record: &ConnectRecord,
-    place: &RecordPlace,
+    position: &RecordPosition,
 ) -> Result<i64, ConnectError> {
-    let Some(name) = &config.version_header else { return Ok(place.offset) };
+    let Some(name) = &config.version_header else { return Ok(position.offset) };
     let header = record.headers.iter().rfind(|header| header.key == *name);
     let version = header.and_then(|header| to_text(&header.value.value).parse::<i64>().ok());
     version.filter(|version| *version >= 0).ok_or_else(|| {
@@ -142,16 +142,16 @@ mod tests {
 
     use super::*;
     use crate::keys::Vendor::{self, Aiven, Confluent};
-    use crate::tests::{config, place, record};
+    use crate::tests::{config, position, record};
 
     /// Returns the bulk lines for a record from the topic `read`, with `'` for quotes and `|` for
     /// newlines.
     fn lines(vendor: Vendor, pairs: &[(&str, &str)], record: &ConnectRecord) -> String {
         let config = config(vendor, pairs).expect("valid");
-        let place = RecordPlace { topic: "read".into(), ..place(9) };
-        match operation(&config, &Documents::new(&config), record, &place) {
-            Ok(made) => {
-                made.map(|made| made.lines).unwrap_or_default().replace('"', "'").replace('\n', "|")
+        let location = RecordPosition { topic: "read".into(), ..position(9) };
+        match operation(&config, &DocumentBuilder::new(&config), record, &location) {
+            Ok(built) => {
+                built.map(|built| built.lines).unwrap_or_default().replace('"', "'").replace('\n', "|")
             }
             Err(error) => error.message,
         }
@@ -163,8 +163,8 @@ mod tests {
         let by_key =
             "{'index':{'_index':'t','_id':'5','version':9,'version_type':'external'}}|{'a':[1]}|";
         assert_eq!(lines(Confluent, &[], &record), by_key);
-        let by_place = "{'index':{'_index':'t','_id':'t+0+9'}}|{'a':[1]}|";
-        assert_eq!(lines(Confluent, &[("topic.key.ignore", "t")], &record), by_place);
+        let by_position = "{'index':{'_index':'t','_id':'t+0+9'}}|{'a':[1]}|";
+        assert_eq!(lines(Confluent, &[("topic.key.ignore", "t")], &record), by_position);
         let generated = "{'index':{'_index':'t'}}|{'a':[1]}|";
         assert_eq!(lines(Confluent, &[("use.autogenerated.ids", "true")], &record), generated);
         for (strategy, expected) in [("none", generated), ("record.key", by_key)] {

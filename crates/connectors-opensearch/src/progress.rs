@@ -6,11 +6,11 @@
 
 use std::collections::BTreeMap;
 
-use ottla_connect_api::{ConnectError, RecordPlace, SinkPartition};
+use ottla_connect_api::{ConnectError, RecordPosition, SinkPartition};
 
 /// Progress of all partitions of a task.
 #[derive(Debug, Default)]
-pub struct Progress {
+pub struct TaskProgress {
     partitions: BTreeMap<SinkPartition, Partition>,
 }
 
@@ -32,7 +32,7 @@ struct Partition {
     settled: BTreeMap<i64, Option<ConnectError>>,
 }
 
-impl Progress {
+impl TaskProgress {
     /// Discards the batch state of a partition that was assigned or revoked.
     pub fn reassigned(&mut self, key: &SinkPartition) {
         if let Some(partition) = self.partitions.get_mut(key) {
@@ -45,58 +45,58 @@ impl Progress {
         self.partitions.values().map(|partition| partition.settled.len()).sum()
     }
 
-    pub fn is_settled(&mut self, place: &RecordPlace) -> bool {
-        self.partition(place).settled.contains_key(&place.offset)
+    pub fn is_settled(&mut self, position: &RecordPosition) -> bool {
+        self.partition(position).settled.contains_key(&position.offset)
     }
 
     /// Counts a request that may write the record.
-    pub fn sending(&mut self, place: &RecordPlace) {
-        let attempts = self.partition(place).attempts.entry(place.offset).or_default();
+    pub fn sending(&mut self, position: &RecordPosition) {
+        let attempts = self.partition(position).attempts.entry(position.offset).or_default();
         *attempts = attempts.saturating_add(1);
     }
 
     /// Settles a record that was new to the server.
-    pub fn written(&mut self, place: &RecordPlace) {
-        self.partition(place).has_written = true;
-        self.settle(place, None);
+    pub fn written(&mut self, position: &RecordPosition) {
+        self.partition(position).has_written = true;
+        self.settle(position, None);
     }
 
     /// Marks a record as settled. If there is an error, it is reported to the worker.
-    pub fn settle(&mut self, place: &RecordPlace, refusal: Option<ConnectError>) {
-        self.partition(place).settled.insert(place.offset, refusal);
+    pub fn settle(&mut self, position: &RecordPosition, error: Option<ConnectError>) {
+        self.partition(position).settled.insert(position.offset, error);
     }
 
     /// Records a version conflict. Returns whether an earlier request or task may already have
     /// written this same record. Offsets that go backward while the task runs indicate a recreated
     /// topic instead.
-    pub fn explain_conflict(&mut self, place: &RecordPlace) -> bool {
-        let partition = self.partition(place);
+    pub fn explain_conflict(&mut self, position: &RecordPosition) -> bool {
+        let partition = self.partition(position);
         partition.has_conflicts = true;
-        partition.attempts.get(&place.offset).is_some_and(|attempts| *attempts > 1)
-            || (!partition.has_caught_up && place.offset >= partition.end_offset)
+        partition.attempts.get(&position.offset).is_some_and(|attempts| *attempts > 1)
+            || (!partition.has_caught_up && position.offset >= partition.end_offset)
     }
 
     /// Finishes a batch and returns its rejected records by index.
-    pub fn finish(&mut self, places: &[RecordPlace]) -> Vec<(usize, ConnectError)> {
-        let mut refused = Vec::new();
-        for (index, place) in places.iter().enumerate() {
-            let partition = self.partition(place);
-            partition.has_caught_up |= place.offset < partition.end_offset;
-            partition.end_offset = place.offset + 1;
-            partition.attempts.remove(&place.offset);
-            let refusal = partition.settled.remove(&place.offset).flatten();
-            refused.extend(refusal.map(|error| (index, error)));
+    pub fn finish(&mut self, positions: &[RecordPosition]) -> Vec<(usize, ConnectError)> {
+        let mut rejected = Vec::new();
+        for (index, position) in positions.iter().enumerate() {
+            let partition = self.partition(position);
+            partition.has_caught_up |= position.offset < partition.end_offset;
+            partition.end_offset = position.offset + 1;
+            partition.attempts.remove(&position.offset);
+            let rejection = partition.settled.remove(&position.offset).flatten();
+            rejected.extend(rejection.map(|error| (index, error)));
         }
         for partition in self.partitions.values_mut() {
             partition.has_caught_up |= partition.has_written && !partition.has_conflicts;
             partition.has_written = false;
             partition.has_conflicts = false;
         }
-        refused
+        rejected
     }
 
-    fn partition(&mut self, place: &RecordPlace) -> &mut Partition {
-        let key = SinkPartition { topic: place.topic.clone(), partition: place.partition };
+    fn partition(&mut self, position: &RecordPosition) -> &mut Partition {
+        let key = SinkPartition { topic: position.topic.clone(), partition: position.partition };
         self.partitions.entry(key).or_default()
     }
 }
@@ -104,28 +104,28 @@ impl Progress {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::tests::place;
+    use crate::tests::position;
 
     #[test]
-    fn starts_and_second_attempts_explain_conflicts_and_new_topics_do_not() {
-        let mut progress = Progress::default();
+    fn restarts_and_retries_explain_conflicts_but_recreated_topics_do_not() {
+        let mut progress = TaskProgress::default();
         let key = SinkPartition { topic: "t".into(), partition: 0 };
-        progress.written(&place(3));
-        assert!(progress.explain_conflict(&place(4)));
-        progress.finish(&[3, 4].map(place));
-        assert!(progress.explain_conflict(&place(5)));
-        progress.finish(&[place(5)]);
-        progress.written(&place(6));
-        progress.finish(&[place(6)]);
-        progress.sending(&place(7));
-        assert!(!progress.explain_conflict(&place(7)));
-        progress.sending(&place(7));
-        assert!(progress.explain_conflict(&place(7)));
-        progress.finish(&[place(7)]);
+        progress.written(&position(3));
+        assert!(progress.explain_conflict(&position(4)));
+        progress.finish(&[3, 4].map(position));
+        assert!(progress.explain_conflict(&position(5)));
+        progress.finish(&[position(5)]);
+        progress.written(&position(6));
+        progress.finish(&[position(6)]);
+        progress.sending(&position(7));
+        assert!(!progress.explain_conflict(&position(7)));
+        progress.sending(&position(7));
+        assert!(progress.explain_conflict(&position(7)));
+        progress.finish(&[position(7)]);
         progress.reassigned(&key);
-        assert!(progress.explain_conflict(&place(8)) && !progress.explain_conflict(&place(0)));
-        progress.finish(&[place(0)]);
-        assert!(!progress.explain_conflict(&place(1)));
+        assert!(progress.explain_conflict(&position(8)) && !progress.explain_conflict(&position(0)));
+        progress.finish(&[position(0)]);
+        assert!(!progress.explain_conflict(&position(1)));
         assert_eq!(progress.settled_count(), 0);
     }
 }

@@ -57,7 +57,7 @@ impl Targets {
             (Naming::Topic(vendor, prefix), is_stream)
         };
         let targets = Targets { naming, is_stream };
-        targets.of("topic").map_err(|error| ConnectError::config(error.message))?;
+        targets.for_topic("topic").map_err(|error| ConnectError::config(error.message))?;
         Ok(targets)
     }
 
@@ -71,7 +71,7 @@ impl Targets {
     /// # Errors
     /// Fails if the topic is unmapped or produces an invalid name. A transform can set an arbitrary
     /// topic name.
-    pub fn of(&self, topic: &str) -> Result<String, ConnectError> {
+    pub fn for_topic(&self, topic: &str) -> Result<String, ConnectError> {
         let name = match &self.naming {
             Naming::Topic(vendor, prefix) => format!("{prefix}{}", index_name(*vendor, topic)),
             Naming::Namespace(prefix, namespace) => {
@@ -94,16 +94,16 @@ impl Targets {
 
 fn existing(key: &str, pairs: &[String]) -> Result<BTreeMap<String, String>, ConnectError> {
     let reason = "it must be TOPIC:NAME,… with one valid name for each topic";
-    let refusal = || ConnectError::config(invalid(key, &pairs.join(","), reason));
+    let error = || ConnectError::config(invalid(key, &pairs.join(","), reason));
     let mut names = BTreeMap::new();
     for pair in pairs {
-        let (topic, name) = pair.split_once(':').ok_or_else(refusal)?;
+        let (topic, name) = pair.split_once(':').ok_or_else(error)?;
         let earlier = names.insert(topic.trim().to_owned(), name.trim().to_owned());
         if earlier.is_some() || !is_valid(name.trim()) {
-            return Err(refusal());
+            return Err(error());
         }
     }
-    if names.is_empty() { Err(refusal()) } else { Ok(names) }
+    if names.is_empty() { Err(error()) } else { Ok(names) }
 }
 
 fn index_name(vendor: Vendor, topic: &str) -> String {
@@ -122,7 +122,7 @@ fn index_name(vendor: Vendor, topic: &str) -> String {
 /// several indices.
 fn is_valid(name: &str) -> bool {
     let is_forbidden =
-        |one: char| one.is_uppercase() || one.is_control() || r#"\/*?"<>| ,#:"#.contains(one);
+        |item: char| item.is_uppercase() || item.is_control() || r#"\/*?"<>| ,#:"#.contains(item);
     (1..=NAME_CHARACTERS_MAX).contains(&name.len())
         && !name.starts_with(['-', '_', '+'])
         && !name.contains(is_forbidden)
@@ -134,9 +134,9 @@ mod tests {
     use crate::tests::config;
 
     #[test]
-    fn topics_give_the_names_that_the_originals_give() {
+    fn index_names_match_the_java_connectors() {
         let name = |vendor, pairs: &[(&str, &str)], topic| {
-            config(vendor, pairs).expect("valid").targets.of(topic).unwrap_or_default()
+            config(vendor, pairs).expect("valid").targets.for_topic(topic).unwrap_or_default()
         };
         let plain = ["Shop.Orders", "_a", "..", "a:b", "*", "a,b", "__all", ""];
         let expected = ["shop.orders", "a", "dotdot", "", "", "", "", ""];

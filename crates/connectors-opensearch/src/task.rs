@@ -2,22 +2,22 @@
 //! order.
 
 use ottla_connect_api::record::ConnectRecord;
-use ottla_connect_api::{BoxFuture, ConnectError, RecordPlace, SinkPartition, SinkTask};
-use ottla_connectors_common::outbound::{Backoff, Failure};
+use ottla_connect_api::{BoxFuture, ConnectError, RecordPosition, SinkPartition, SinkTask};
+use ottla_connectors_common::outbound::{Backoff, AttemptError};
 use ottla_http_client::{Method, StatusCode};
 
-use crate::answer::{BULK_PATH, Outcome, error_in, outcomes};
+use crate::answer::{BULK_PATH, OperationOutcome, error_in, outcomes};
 use crate::cluster::Cluster;
-use crate::config::{Handling, SinkConfig};
-use crate::document::Documents;
-use crate::indices::{Indices, json_of, refusal};
+use crate::config::{FailureHandling, SinkConfig};
+use crate::document::DocumentBuilder;
+use crate::indices::{Indices, json_of, response_error};
 use crate::operation::{Operation, operation};
-use crate::progress::Progress;
+use crate::progress::TaskProgress;
 
 /// A record that is still to be written.
-struct Pending<'a> {
+struct PendingRecord<'a> {
     record: &'a ConnectRecord,
-    place: &'a RecordPlace,
+    position: &'a RecordPosition,
     operation: Operation,
 }
 
@@ -26,10 +26,10 @@ pub struct SearchTask {
     config: SinkConfig,
     cluster: Cluster,
     indices: Indices,
-    progress: Progress,
+    progress: TaskProgress,
     backoff: Backoff,
     /// The rejected records of the last batch, to be reported to the worker.
-    refused: Vec<(usize, ConnectError)>,
+    rejected: Vec<(usize, ConnectError)>,
 }
 
 impl SearchTask {
@@ -43,9 +43,9 @@ impl SearchTask {
         Ok(SearchTask {
             cluster: Cluster::new(&config)?,
             indices: Indices::default(),
-            progress: Progress::default(),
+            progress: TaskProgress::default(),
             backoff: Backoff::new(config.duration("retry.backoff.ms"), retries_max),
-            refused: Vec::new(),
+            rejected: Vec::new(),
             config,
         })
     }
@@ -53,26 +53,26 @@ impl SearchTask {
     async fn attempt(
         &mut self,
         records: &[ConnectRecord],
-        places: &[RecordPlace],
+        positions: &[RecordPosition],
     ) -> Result<(), ConnectError> {
         self.backoff.ready().await?;
         let settled_before = self.progress.settled_count();
-        let written = self.write(records, places).await;
+        let written = self.write(records, positions).await;
         if written.is_ok() || self.progress.settled_count() > settled_before {
             self.backoff.succeeded();
         }
         written.map_err(|failure| self.backoff.failed(failure))?;
-        self.refused = self.progress.finish(places);
+        self.rejected = self.progress.finish(positions);
         Ok(())
     }
 
     async fn write(
         &mut self,
         records: &[ConnectRecord],
-        places: &[RecordPlace],
-    ) -> Result<(), Failure> {
-        let pending = self.pending(records, places);
-        for Pending { record, operation, .. } in &pending {
+        positions: &[RecordPosition],
+    ) -> Result<(), AttemptError> {
+        let pending = self.pending(records, positions);
+        for PendingRecord { record, operation, .. } in &pending {
             let is_used =
                 !record.value.value.is_null() && !self.config.ignores_schema(&record.topic);
             let schema = record.value.schema.as_deref().filter(|_| is_used);
@@ -93,32 +93,32 @@ impl SearchTask {
     fn pending<'a>(
         &mut self,
         records: &'a [ConnectRecord],
-        places: &'a [RecordPlace],
-    ) -> Vec<Pending<'a>> {
-        let documents = Documents::new(&self.config);
+        positions: &'a [RecordPosition],
+    ) -> Vec<PendingRecord<'a>> {
+        let documents = DocumentBuilder::new(&self.config);
         let mut pending = Vec::new();
         let mut invalid = Vec::new();
-        for (record, place) in records.iter().zip(places) {
-            if self.progress.is_settled(place) {
+        for (record, position) in records.iter().zip(positions) {
+            if self.progress.is_settled(position) {
                 continue;
             }
-            match operation(&self.config, &documents, record, place) {
-                Ok(Some(operation)) => pending.push(Pending { record, place, operation }),
-                Ok(None) => self.progress.settle(place, None),
-                Err(error) => invalid.push((place, error)),
+            match operation(&self.config, &documents, record, position) {
+                Ok(Some(operation)) => pending.push(PendingRecord { record, position, operation }),
+                Ok(None) => self.progress.settle(position, None),
+                Err(error) => invalid.push((position, error)),
             }
         }
-        for (place, error) in invalid {
-            self.skip(place, self.config.on_invalid, error);
+        for (position, error) in invalid {
+            self.skip(position, self.config.on_invalid, error);
         }
         pending
     }
 
     /// Returns how many records go into the next request, which is at least one.
-    fn request_length(&self, pending: &[Pending<'_>]) -> usize {
+    fn request_length(&self, pending: &[PendingRecord<'_>]) -> usize {
         let mut bytes = 0;
-        let fitting = pending.iter().take(self.config.request_records_max).take_while(|one| {
-            bytes += one.operation.lines.len();
+        let fitting = pending.iter().take(self.config.request_records_max).take_while(|item| {
+            bytes += item.operation.lines.len();
             bytes <= self.config.request_bytes_max
         });
         fitting.count().max(1)
@@ -126,27 +126,27 @@ impl SearchTask {
 
     /// Sends a request. If it is rejected as a whole, it is bisected to isolate the offending
     /// record.
-    async fn send(&mut self, request: &[Pending<'_>]) -> Result<(), Failure> {
-        request.iter().for_each(|one| self.progress.sending(one.place));
+    async fn send(&mut self, request: &[PendingRecord<'_>]) -> Result<(), AttemptError> {
+        request.iter().for_each(|item| self.progress.sending(item.position));
         let mut parts = vec![request];
         while let Some(part) = parts.pop() {
-            let operations: Vec<&Operation> = part.iter().map(|one| &one.operation).collect();
-            let body: String = operations.iter().map(|one| one.lines.as_str()).collect();
-            let answer = self.cluster.ask(Method::POST, BULK_PATH, body).await?;
-            let status = answer.status();
+            let operations: Vec<&Operation> = part.iter().map(|item| &item.operation).collect();
+            let body: String = operations.iter().map(|item| item.lines.as_str()).collect();
+            let response = self.cluster.send(Method::POST, BULK_PATH, body).await?;
+            let status = response.status();
             if status.is_success() {
-                self.settle(part, outcomes(answer.body(), &operations)?)?;
+                self.settle(part, outcomes(response.body(), &operations)?)?;
                 continue;
             }
             // A 400 that names no error comes from a proxy, and says nothing about records.
-            let is_about_records = status == StatusCode::PAYLOAD_TOO_LARGE
-                || (status == StatusCode::BAD_REQUEST && error_in(&json_of(&answer)).is_some());
-            let failure = refusal(&self.cluster, &answer);
+            let is_record_error = status == StatusCode::PAYLOAD_TOO_LARGE
+                || (status == StatusCode::BAD_REQUEST && error_in(&json_of(&response)).is_some());
+            let failure = response_error(&self.cluster, &response);
             match part {
-                _ if !is_about_records => return Err(failure),
-                [one] => {
+                _ if !is_record_error => return Err(failure),
+                [item] => {
                     let error = ConnectError::data(failure.error.message);
-                    self.skip(one.place, self.config.on_malformed, error);
+                    self.skip(item.position, self.config.on_malformed, error);
                 }
                 _ => {
                     let (first, second) = part.split_at(part.len() / 2);
@@ -163,50 +163,50 @@ impl SearchTask {
     /// Fails if a record must be retried or the write is not authorized.
     fn settle(
         &mut self,
-        request: &[Pending<'_>],
-        outcomes: Vec<Outcome>,
+        request: &[PendingRecord<'_>],
+        outcomes: Vec<OperationOutcome>,
     ) -> Result<(), ConnectError> {
         let mut failure = None;
         let mut dropped = Vec::new();
         let mut is_suspect = false;
-        for (Pending { place, operation, .. }, outcome) in request.iter().zip(outcomes) {
+        for (PendingRecord { position, operation, .. }, outcome) in request.iter().zip(outcomes) {
             let about = |reason: String| {
                 format!("'{}' did not accept a record: {reason}", operation.target)
             };
             match outcome {
-                Outcome::Written => self.progress.written(place),
-                Outcome::Conflict(reason) => {
-                    let is_explained = self.progress.explain_conflict(place);
-                    let is_refused = !is_explained && self.config.on_conflict == Handling::Refuse;
+                OperationOutcome::Written => self.progress.written(position),
+                OperationOutcome::Conflict(reason) => {
+                    let is_explained = self.progress.explain_conflict(position);
+                    let is_rejected = !is_explained && self.config.on_conflict == FailureHandling::Reject;
                     self.progress
-                        .settle(place, is_refused.then(|| ConnectError::data(about(reason))));
-                    if !is_refused {
+                        .settle(position, is_rejected.then(|| ConnectError::data(about(reason))));
+                    if !is_rejected {
                         // A topic that was recreated while no task was running looks like a
                         // redelivery from offset 0.
-                        is_suspect |= !is_explained || place.offset == 0;
-                        dropped.push(*place);
+                        is_suspect |= !is_explained || position.offset == 0;
+                        dropped.push(*position);
                     }
                 }
-                Outcome::Malformed(reason) => {
-                    self.skip(place, self.config.on_malformed, ConnectError::data(about(reason)));
+                OperationOutcome::Malformed(reason) => {
+                    self.skip(position, self.config.on_malformed, ConnectError::data(about(reason)));
                 }
-                Outcome::Later(reason) => {
+                OperationOutcome::Retry(reason) => {
                     self.indices.forget(&operation.target);
                     failure = failure.or_else(|| Some(ConnectError::retriable(about(reason))));
                 }
-                Outcome::Denied(reason) => return Err(ConnectError::connect(about(reason))),
+                OperationOutcome::Denied(reason) => return Err(ConnectError::connect(about(reason))),
             }
         }
         self.log_conflicts(&dropped, is_suspect);
         failure.map_or(Ok(()), Err)
     }
 
-    fn log_conflicts(&self, dropped: &[&RecordPlace], is_suspect: bool) {
-        let Some(RecordPlace { topic, partition, offset }) = dropped.first() else { return };
+    fn log_conflicts(&self, dropped: &[&RecordPosition], is_suspect: bool) {
+        let Some(RecordPosition { topic, partition, offset }) = dropped.first() else { return };
         let connector = &self.config.connector;
         let count = dropped.len();
         match self.config.on_conflict {
-            Handling::Ignore => {}
+            FailureHandling::Ignore => {}
             _ if is_suspect => tracing::warn!(
                 %connector, %topic, partition, offset, count,
                 "records dropped because their documents already exist with the same or a \
@@ -221,13 +221,13 @@ impl SearchTask {
     }
 
     /// Settles an invalid record according to `handling`.
-    fn skip(&mut self, place: &RecordPlace, handling: Handling, error: ConnectError) {
-        if handling == Handling::Warn {
-            let RecordPlace { topic, partition, offset } = place;
+    fn skip(&mut self, position: &RecordPosition, handling: FailureHandling, error: ConnectError) {
+        if handling == FailureHandling::Warn {
+            let RecordPosition { topic, partition, offset } = position;
             let connector = &self.config.connector;
             tracing::warn!(%connector, %topic, partition, offset, %error, "record skipped");
         }
-        self.progress.settle(place, (handling == Handling::Refuse).then_some(error));
+        self.progress.settle(position, (handling == FailureHandling::Reject).then_some(error));
     }
 }
 
@@ -236,35 +236,35 @@ impl SinkTask for SearchTask {
         &'a mut self,
         records: &'a [ConnectRecord],
     ) -> BoxFuture<'a, Result<(), ConnectError>> {
-        let place = |record: &ConnectRecord| {
+        let position = |record: &ConnectRecord| {
             let topic = record.topic.as_str().into();
-            Some(RecordPlace { topic, partition: record.partition?, offset: record.offset? })
+            Some(RecordPosition { topic, partition: record.partition?, offset: record.offset? })
         };
-        let places: Option<Vec<RecordPlace>> = records.iter().map(place).collect();
+        let positions: Option<Vec<RecordPosition>> = records.iter().map(position).collect();
         Box::pin(async move {
-            let places = places.ok_or_else(|| ConnectError::connect("a record has no offset"))?;
-            self.attempt(records, &places).await
+            let positions = positions.ok_or_else(|| ConnectError::connect("a record has no offset"))?;
+            self.attempt(records, &positions).await
         })
     }
 
     fn put_from<'a>(
         &'a mut self,
         records: &'a [ConnectRecord],
-        places: &'a [RecordPlace],
+        positions: &'a [RecordPosition],
     ) -> BoxFuture<'a, Result<(), ConnectError>> {
-        Box::pin(self.attempt(records, places))
+        Box::pin(self.attempt(records, positions))
     }
 
     fn refused_records(&mut self) -> Vec<(usize, ConnectError)> {
-        std::mem::take(&mut self.refused)
+        std::mem::take(&mut self.rejected)
     }
 
     fn assigned<'a>(
         &'a mut self,
-        given: &'a [SinkPartition],
+        configured: &'a [SinkPartition],
         taken: &'a [SinkPartition],
     ) -> BoxFuture<'a, Result<(), ConnectError>> {
-        given.iter().chain(taken).for_each(|key| self.progress.reassigned(key));
+        configured.iter().chain(taken).for_each(|key| self.progress.reassigned(key));
         Box::pin(std::future::ready(Ok(())))
     }
 }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use ottla_connect_api::convert::JsonConverter;
 use ottla_connect_api::json::Json;
 use ottla_connect_api::record::ConnectRecord;
-use ottla_connect_api::{ConnectError, RecordPlace, SinkTask as _};
+use ottla_connect_api::{ConnectError, RecordPosition, SinkTask as _};
 use ottla_http_client::Stream;
 use ottla_tls::ServerTls;
 use parking_lot::Mutex;
@@ -27,8 +27,8 @@ pub fn config(vendor: Vendor, pairs: &[(&str, &str)]) -> Result<SinkConfig, Conn
     SinkConfig::new(vendor, &pairs.collect())
 }
 
-pub fn place(offset: i64) -> RecordPlace {
-    RecordPlace { topic: "t".into(), partition: 0, offset }
+pub fn position(offset: i64) -> RecordPosition {
+    RecordPosition { topic: "t".into(), partition: 0, offset }
 }
 
 /// Builds a record for the topic `t` from schemaless JSON.
@@ -73,13 +73,13 @@ struct Mock {
 }
 
 impl Mock {
-    async fn start(tls: Option<ServerTls>, answers: Vec<(u16, String)>) -> Mock {
+    async fn start(tls: Option<ServerTls>, responses: Vec<(u16, String)>) -> Mock {
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
         let address = listener.local_addr().expect("bound").to_string();
         let requests = Arc::new(Mutex::new(Vec::new()));
         let seen = Arc::clone(&requests);
         tokio::spawn(async move {
-            let mut answers = answers.into_iter();
+            let mut responses = responses.into_iter();
             while let Ok((plain, _)) = listener.accept().await {
                 let mut stream: Box<dyn Stream> = match &tls {
                     None => Box::new(plain),
@@ -91,15 +91,15 @@ impl Mock {
                 let request = read_request(&mut stream).await;
                 let (status, body) = if request.starts_with("POST /_bulk") {
                     seen.lock().push(request);
-                    answers.next().expect("one more answer")
+                    responses.next().expect("one more answer")
                 } else {
                     (200, "{}".to_owned())
                 };
                 let length = body.len();
-                let answer = format!(
+                let response = format!(
                     "HTTP/1.1 {status} X\r\nconnection: close\r\ncontent-length: {length}\r\n\r\n{body}"
                 );
-                stream.write_all(answer.as_bytes()).await.expect("a client");
+                stream.write_all(response.as_bytes()).await.expect("a client");
                 stream.flush().await.expect("a client");
             }
         });
@@ -149,14 +149,14 @@ fn numbered(keys: &[&str]) -> Vec<ConnectRecord> {
     numbered.map(|(key, offset)| record(key, &format!(r#"{{"n":{offset}}}"#), offset)).collect()
 }
 
-fn refused(task: &mut SearchTask) -> Vec<usize> {
+fn rejected(task: &mut SearchTask) -> Vec<usize> {
     task.refused_records().into_iter().map(|(index, _)| index).collect()
 }
 
 #[tokio::test]
 async fn throttled_items_are_retried_with_later_items_for_the_same_key() {
-    let answers = vec![items(&[200, 429, 400, 200, 200]), (503, String::new()), items(&[200, 200])];
-    let server = Mock::start(None, answers).await;
+    let responses = vec![items(&[200, 429, 400, 200, 200]), (503, String::new()), items(&[200, 200])];
+    let server = Mock::start(None, responses).await;
     let mut task = task(Vendor::Confluent, &server.address, &[("write.method", "upsert")]);
     let records = numbered(&["1", "2", "3", "2", "1"]);
     for _ in 0..2 {
@@ -164,18 +164,18 @@ async fn throttled_items_are_retried_with_later_items_for_the_same_key() {
     }
     task.put(&records).await.expect("written");
     assert_eq!(server.numbers(), ["01234", "13", "13"]);
-    assert_eq!(refused(&mut task), [2]);
+    assert_eq!(rejected(&mut task), [2]);
 }
 
 #[tokio::test]
-async fn requests_keep_their_bounds_and_are_halved_when_they_are_too_large() {
+async fn requests_respect_limits_and_are_split_when_too_large() {
     let large = || (413, String::new());
-    let answers = vec![large(), items(&[200]), large(), large(), items(&[200]), items(&[200])];
-    let server = Mock::start(None, answers).await;
+    let responses = vec![large(), items(&[200]), large(), large(), items(&[200]), items(&[200])];
+    let server = Mock::start(None, responses).await;
     let mut by_count = task(Vendor::Aiven, &server.address, &[("batch.size", "3")]);
     by_count.put(&numbered(&["1", "2", "3", "4"])).await.expect("written");
     assert_eq!(server.numbers(), ["012", "0", "12", "1", "2", "3"]);
-    assert_eq!(refused(&mut by_count), [1]);
+    assert_eq!(rejected(&mut by_count), [1]);
 
     let server = Mock::start(None, vec![items(&[200]), (429, String::new()), items(&[429])]).await;
     let mut by_size =
@@ -194,25 +194,25 @@ async fn conflicts_are_ignored_after_a_restart_but_reported_when_offsets_reset()
         task(Vendor::Aiven, &server.address, &[("behavior.on.version.conflict", "report")]);
     for expected in [vec![], vec![0, 1]] {
         task.put(&numbered(&["1", "2"])).await.expect("settled");
-        assert_eq!(refused(&mut task), expected);
+        assert_eq!(rejected(&mut task), expected);
     }
 }
 
 #[tokio::test]
 async fn fails_over_to_the_next_server_with_tls_and_credentials() {
-    let value_of = |key: &str| match key {
+    let lookup = |key: &str| match key {
         "ssl.keystore.location" => Some(format!("{FIXTURES}/keystore.p12")),
         "ssl.keystore.type" => Some("PKCS12".to_owned()),
         "ssl.keystore.password" => Some("secret".to_owned()),
         _ => None,
     };
-    let tls = ServerTls::load(&value_of).expect("a key store");
+    let tls = ServerTls::load(&lookup).expect("a key store");
     let server =
         Mock::start(Some(tls), vec![items(&[200]), items(&[200]), (401, String::new())]).await;
     // This test has bound the port but does not listen on it.
-    let away = TcpSocket::new_v4().expect("a socket");
-    away.bind(([127, 0, 0, 1], 0).into()).expect("a port");
-    let urls = format!("https://{},https://{}", away.local_addr().expect("bound"), server.address);
+    let unreachable = TcpSocket::new_v4().expect("a socket");
+    unreachable.bind(([127, 0, 0, 1], 0).into()).expect("a port");
+    let urls = format!("https://{},https://{}", unreachable.local_addr().expect("bound"), server.address);
     let root = format!("{FIXTURES}/root.pem");
     let records = numbered(&["1"]);
     let trusting = [
@@ -225,10 +225,10 @@ async fn fails_over_to_the_next_server_with_tls_and_credentials() {
     secure.put(&records).await.expect("written");
     assert!(server.requests.lock()[0].contains("authorization: Basic dXNlcjp4eXp6eQ==\r\n"));
 
-    let stranger = task(Vendor::Aiven, &urls, &[]).put(&records).await.expect_err("not trusted");
-    assert!(!stranger.is_retriable(), "{stranger}");
-    let mut careless = task(Vendor::Aiven, &urls, &[("connection.trust.all.certificates", "true")]);
-    careless.put(&records).await.expect("written");
+    let untrusted = task(Vendor::Aiven, &urls, &[]).put(&records).await.expect_err("not trusted");
+    assert!(!untrusted.is_retriable(), "{untrusted}");
+    let mut trust_all = task(Vendor::Aiven, &urls, &[("connection.trust.all.certificates", "true")]);
+    trust_all.put(&records).await.expect("written");
 
     let denied = secure.put(&records).await.expect_err("another password");
     assert!(!denied.is_retriable() && denied.message.contains("401"), "{denied}");

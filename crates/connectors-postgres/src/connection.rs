@@ -30,14 +30,14 @@ const PIPELINED_MAX: usize = 200;
 const KEEPALIVE: Duration = Duration::from_secs(30);
 /// Maximum time that sent data may remain unacknowledged before the connection is dropped.
 #[cfg(target_os = "linux")]
-const SILENCE_MAX: Duration = Duration::from_secs(60);
+const TCP_USER_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Tag of `CopyBothResponse`, which starts a bidirectional stream. The protocol library does not
 /// support it.
 const COPY_BOTH: u8 = b'W';
 
 /// The server's response when it accepts TLS.
-const ENCRYPTS: u8 = b'S';
+const TLS_ACCEPTED: u8 = b'S';
 
 /// A row's values as strings; `None` represents null.
 pub type Row = Vec<Option<String>>;
@@ -87,28 +87,28 @@ impl Connection {
         } else {
             server.encryption.mode().attempts()
         };
-        let mut refusal = PgError::protocol("no connection attempt was possible");
+        let mut last_error = PgError::protocol("no connection attempt was possible");
         for attempt in attempts {
-            let error = match Self::open_by(server, purpose, *attempt).await {
+            let error = match Self::open_with(server, purpose, *attempt).await {
                 Ok(connection) => return Ok(connection),
                 Err(error) => error,
             };
             // The server may require or forbid encryption.
-            let is_final = !error.is_about_encryption();
+            let is_final = !error.is_encryption_mismatch();
             // An error from the server is more informative than a report that it does not support
             // TLS.
             let is_server_error = |error: &PgError| matches!(error, PgError::Server { .. });
-            if !is_server_error(&refusal) || is_server_error(&error) {
-                refusal = error;
+            if !is_server_error(&last_error) || is_server_error(&error) {
+                last_error = error;
             }
             if is_final {
                 break;
             }
         }
-        Err(refusal)
+        Err(last_error)
     }
 
-    async fn open_by(
+    async fn open_with(
         server: &Server,
         purpose: Purpose,
         attempt: Attempt,
@@ -145,7 +145,7 @@ impl Connection {
         if purpose != Purpose::UserQueries {
             parameters.extend([("DateStyle", "ISO, MDY"), ("TimeZone", "UTC")]);
         }
-        parameters.retain(|(name, _)| !server.session.iter().any(|(given, _)| given == name));
+        parameters.retain(|(name, _)| !server.session.iter().any(|(configured, _)| configured == name));
         parameters.extend(server.session.iter().map(|(name, value)| (*name, value.as_str())));
         if purpose == Purpose::Replication {
             parameters.push(("replication", "database"));
@@ -363,8 +363,8 @@ impl Connection {
     }
 
     /// Sends a `CopyData` message.
-    pub async fn send(&mut self, piece: &[u8]) -> Result<(), PgError> {
-        frontend::CopyData::new(piece)?.write(&mut self.output);
+    pub async fn send(&mut self, payload: &[u8]) -> Result<(), PgError> {
+        frontend::CopyData::new(payload)?.write(&mut self.output);
         self.flush().await
     }
 
@@ -426,7 +426,7 @@ async fn dial(server: &Server, attempt: Attempt) -> Result<Box<dyn Stream>, PgEr
     let socket = SockRef::from(&stream);
     socket.set_tcp_keepalive(&keepalive)?;
     #[cfg(target_os = "linux")]
-    socket.set_tcp_user_timeout(Some(SILENCE_MAX))?;
+    socket.set_tcp_user_timeout(Some(TCP_USER_TIMEOUT))?;
     if attempt == Attempt::Plain {
         return Ok(Box::new(stream));
     }
@@ -435,7 +435,7 @@ async fn dial(server: &Server, attempt: Attempt) -> Result<Box<dyn Stream>, PgEr
     stream.write_all(&request).await?;
     // Read exactly one byte, because everything after it belongs to TLS.
     match stream.read_u8().await? {
-        ENCRYPTS => {
+        TLS_ACCEPTED => {
             let tls = server.encryption.tls().map_err(|error| PgError::Protocol(error.message))?;
             Ok(Box::new(tls.connect(&server.host, stream).await?))
         }

@@ -44,7 +44,7 @@ pub struct Encryption {
     /// `sslmode`, which takes precedence over the older `ssl` and `sslfactory`.
     mode: Option<SslMode>,
     /// `ssl`
-    is_wanted: bool,
+    is_enabled: bool,
     /// Whether `sslfactory` is `NonValidatingFactory`, which accepts any certificate.
     accepts_any_certificate: bool,
     /// `sslrootcert`: PEM file with the CA certificates.
@@ -61,7 +61,7 @@ impl SslMode {
     ///
     /// # Errors
     /// The name is unknown.
-    pub fn named(name: &str) -> Result<SslMode, ConnectError> {
+    pub fn tables_to_publish(name: &str) -> Result<SslMode, ConnectError> {
         Ok(match name.to_ascii_lowercase().as_str() {
             "disable" => SslMode::Disable,
             "allow" => SslMode::Allow,
@@ -93,7 +93,7 @@ impl SslMode {
 impl Encryption {
     /// Returns the effective mode.
     pub fn mode(&self) -> SslMode {
-        self.mode.unwrap_or(match (self.is_wanted, self.accepts_any_certificate) {
+        self.mode.unwrap_or(match (self.is_enabled, self.accepts_any_certificate) {
             (true, true) => SslMode::Require,
             (true, false) => SslMode::VerifyFull,
             (false, _) => SslMode::Prefer,
@@ -107,8 +107,8 @@ impl Encryption {
     pub fn set(&mut self, name: &str, value: &str) -> Result<bool, ConnectError> {
         let text = Some(value.to_owned()).filter(|value| !value.is_empty());
         match name {
-            "sslmode" => self.mode = Some(SslMode::named(value)?),
-            "ssl" => self.is_wanted = !value.eq_ignore_ascii_case("false"),
+            "sslmode" => self.mode = Some(SslMode::tables_to_publish(value)?),
+            "ssl" => self.is_enabled = !value.eq_ignore_ascii_case("false"),
             "sslrootcert" => self.roots = text,
             "sslcert" => self.certificate = text,
             "sslkey" => self.key = text,
@@ -135,11 +135,11 @@ impl Encryption {
         let verifies = matches!(self.mode(), SslMode::VerifyCa | SslMode::VerifyFull);
         let mut settings = self.identity()?;
         if verifies {
-            let usual = || {
+            let default = || {
                 let path = Path::new(&std::env::var_os("HOME")?).join(DEFAULT_ROOTS);
                 path.exists().then(|| path.display().to_string())
             };
-            if let Some(roots) = self.roots.clone().or_else(usual) {
+            if let Some(roots) = self.roots.clone().or_else(default) {
                 settings.insert("ssl.truststore.type", "PEM".to_owned());
                 settings.insert("ssl.truststore.location", roots);
             }
@@ -151,11 +151,11 @@ impl Encryption {
                  certificates"
             );
         }
-        let value_of = |key: &str| settings.get(key).cloned();
+        let lookup = |key: &str| settings.get(key).cloned();
         let loaded = if verifies {
-            ClientTls::load(&value_of)
+            ClientTls::load(&lookup)
         } else {
-            ClientTls::load_unverified(&value_of)
+            ClientTls::load_unverified(&lookup)
         };
         loaded.map_err(|error| {
             ConnectError::config(format!(
@@ -186,7 +186,7 @@ impl Encryption {
         let chain = String::from_utf8_lossy(&read("sslcert", certificate)?).into_owned();
         let mut settings = BTreeMap::from([
             ("ssl.keystore.type", "PEM".to_owned()),
-            ("ssl.keystore.key", in_pem(&read("sslkey", key)?)),
+            ("ssl.keystore.key", to_pem(&read("sslkey", key)?)),
             ("ssl.keystore.certificate.chain", chain),
         ]);
         settings.extend(password.map(|password| ("ssl.key.password", password)));
@@ -195,7 +195,7 @@ impl Encryption {
 }
 
 /// Returns a key in PEM format, converting it from DER if necessary.
-fn in_pem(key: &[u8]) -> String {
+fn to_pem(key: &[u8]) -> String {
     const SEQUENCE: u8 = 0x30;
     if key.first() != Some(&SEQUENCE) {
         return String::from_utf8_lossy(key).into_owned();
@@ -228,7 +228,7 @@ mod tests {
     }
 
     #[test]
-    fn names_of_the_driver_are_understood() {
+    fn jdbc_driver_properties_are_recognized() {
         for (pairs, mode) in [
             (vec![], SslMode::Prefer),
             (vec![("ssl", "true")], SslMode::VerifyFull),
@@ -242,11 +242,11 @@ mod tests {
         ] {
             assert_eq!(encryption(&pairs).mode(), mode, "{pairs:?}");
         }
-        let mut one = Encryption::default();
+        let mut settings = Encryption::default();
         assert!(
-            one.set("sslmode", "maybe").is_err() && one.set("sslfactory", "com.acme.F").is_err()
+            settings.set("sslmode", "maybe").is_err() && settings.set("sslfactory", "com.acme.F").is_err()
         );
-        assert_eq!(one.set("user", "x").ok(), Some(false));
+        assert_eq!(settings.set("user", "x").ok(), Some(false));
     }
 
     #[test]
@@ -266,13 +266,13 @@ mod tests {
         let text = std::fs::read_to_string(&pem).expect("a key");
         let base64: String = text.lines().filter(|line| !line.starts_with('-')).collect();
         let der = STANDARD.decode(base64).expect("base64");
-        assert_eq!(in_pem(&der), text);
-        for wrong in [
+        assert_eq!(to_pem(&der), text);
+        for invalid in [
             vec![("sslmode", "verify-ca"), ("sslrootcert", "/none")],
             vec![("sslkey", &pem[..])],
             vec![("sslkey", &store), ("sslpassword", "wrong")],
         ] {
-            assert!(encryption(&wrong).tls().is_err(), "{wrong:?}");
+            assert!(encryption(&invalid).tls().is_err(), "{invalid:?}");
         }
     }
 }

@@ -60,7 +60,7 @@ impl PgError {
 
     /// Returns true if the connection may succeed with encryption switched on or off, because no
     /// `pg_hba.conf` rule allowed it or TLS failed.
-    pub(crate) fn is_about_encryption(&self) -> bool {
+    pub(crate) fn is_encryption_mismatch(&self) -> bool {
         match self {
             PgError::Io(error) => TlsFailure::of(error).is_some(),
             PgError::Server { code, .. } => code == "28000",
@@ -93,7 +93,7 @@ impl PgError {
         if self.is_transient() {
             return ConnectError::retriable(message);
         }
-        let cause = ConnectError::of_class("org.postgresql.util.PSQLException", self.to_string());
+        let cause = ConnectError::with_class("org.postgresql.util.PSQLException", self.to_string());
         ConnectError::connect(message).caused_by(cause)
     }
 }

@@ -1,12 +1,12 @@
 //! Entry point for fuzzing the replication stream parser.
 
 use crate::source::arrays;
-use crate::source::pgoutput::{self, Cell, Message, Piece};
+use crate::source::pgoutput::{self, Cell, Message, ReplicationMessage};
 
 /// Reads a message of PostgreSQL's replication stream, and the arrays in a new row. Returns true if it is valid.
 pub fn pgoutput(bytes: &[u8]) -> bool {
-    let message = match pgoutput::piece(bytes) {
-        Some(Piece::Change { message, .. }) => pgoutput::message(message),
+    let message = match pgoutput::replication_message(bytes) {
+        Some(ReplicationMessage::Change { message, .. }) => pgoutput::message(message),
         other => return other.is_some(),
     };
     if let Some(Message::Insert { new, .. } | Message::Update { new, .. }) = &message {

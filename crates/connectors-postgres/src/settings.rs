@@ -88,44 +88,44 @@ impl Server {
         user: Option<&str>,
         password: Option<&str>,
     ) -> Result<Server, ConnectError> {
-        let refused = |reason: &str| {
+        let to_error = |reason: &str| {
             ConnectError::config(format!(
                 "Invalid value for configuration connection.url: {reason}"
             ))
         };
         let rest = strip_scheme(url)
-            .ok_or_else(|| refused("expected jdbc:postgresql://HOST:PORT/DATABASE"))?;
+            .ok_or_else(|| to_error("expected jdbc:postgresql://HOST:PORT/DATABASE"))?;
         let (location, options) = rest.split_once('?').unwrap_or((rest, ""));
         let (address, database) = match location.strip_prefix("//") {
             Some(location) => location.split_once('/').unwrap_or((location, "")),
             None => ("", location),
         };
-        let (login, address) = address.rsplit_once('@').unwrap_or(("", address));
-        let (login_user, login_password) = login.split_once(':').unwrap_or((login, ""));
+        let (credentials, address) = address.rsplit_once('@').unwrap_or(("", address));
+        let (login_user, login_password) = credentials.split_once(':').unwrap_or((credentials, ""));
         let (host, port) = match address.rsplit_once(':') {
             Some((host, port)) if !port.ends_with(']') => (host, port),
             _ => (address, ""),
         };
         let port = match port {
             "" => PORT,
-            port => port.parse().map_err(|_| refused("the port is not a number"))?,
+            port => port.parse().map_err(|_| to_error("the port is not a number"))?,
         };
         let mut server = Server {
             host: host.trim_matches(['[', ']']).to_owned(),
             port,
-            database: decoded(database),
-            user: decoded(login_user),
-            password: Secret::new(decoded(login_password)),
+            database: decode(database),
+            user: decode(login_user),
+            password: Secret::new(decode(login_password)),
             encryption: Encryption::default(),
             session: Vec::new(),
         };
         for option in options.split('&').filter(|option| !option.is_empty()) {
             let (name, value) = option.split_once('=').unwrap_or((option, ""));
             match name {
-                "user" => server.user = decoded(value),
-                "password" => server.password = Secret::new(decoded(value)),
-                "host" => server.host = decoded(value),
-                _ => server.set(name, &decoded(value))?,
+                "user" => server.user = decode(value),
+                "password" => server.password = Secret::new(decode(value)),
+                "host" => server.host = decode(value),
+                _ => server.set(name, &decode(value))?,
             }
         }
         if let Some(user) = user {
@@ -148,7 +148,7 @@ impl Server {
 }
 
 /// Decodes `%XX` escapes.
-fn decoded(text: &str) -> String {
+fn decode(text: &str) -> String {
     let mut bytes = Vec::with_capacity(text.len());
     let mut rest = text.as_bytes();
     while let [first, remainder @ ..] = rest {
@@ -188,8 +188,8 @@ mod tests {
         assert_eq!(encrypted.encryption.mode(), SslMode::VerifyFull);
         let in_schema = read("jdbc:postgresql://h/d?user=u&currentSchema=shop");
         assert_eq!(in_schema.session, [("search_path", "shop".to_owned())]);
-        let given = Server::from_url("jdbc:postgresql://h/d?user=u", Some("v"), Some("p"));
-        assert_eq!(given.expect("valid").user, "v");
+        let configured = Server::from_url("jdbc:postgresql://h/d?user=u", Some("v"), Some("p"));
+        assert_eq!(configured.expect("valid").user, "v");
     }
 
     #[test]

@@ -8,7 +8,7 @@ use crate::connection::Connection;
 use crate::errors::{Cause, cause, error_of};
 
 /// Records that were not written, by their index in the batch.
-pub type Refused = Vec<(usize, ConnectError)>;
+pub type RejectedRecords = Vec<(usize, ConnectError)>;
 
 /// The commands of a record, with its index in the batch.
 pub struct Write {
@@ -23,10 +23,10 @@ pub struct Write {
 pub async fn write_pipeline(
     connection: &Connection,
     writes: &[Write],
-) -> Result<Refused, ConnectError> {
+) -> Result<RejectedRecords, ConnectError> {
     let mut pipeline = Pipeline::new();
     append(&mut pipeline, writes);
-    refused_by(connection, writes, &connection.send(&pipeline).await?)
+    rejected_records(connection, writes, &connection.send(&pipeline).await?)
 }
 
 /// Writes records between `MULTI` and `EXEC`. A command that the server rejects before `EXEC` discards the transaction, which is
@@ -37,32 +37,32 @@ pub async fn write_pipeline(
 pub async fn write_transaction(
     connection: &Connection,
     mut writes: Vec<Write>,
-) -> Result<Refused, ConnectError> {
-    let mut refused = Vec::new();
+) -> Result<RejectedRecords, ConnectError> {
+    let mut rejected = Vec::new();
     loop {
         let mut pipeline = Pipeline::new();
         pipeline.add_command(cmd("MULTI"));
         append(&mut pipeline, &writes);
         pipeline.add_command(cmd("EXEC"));
         let replies = connection.send(&pipeline).await?;
-        let [begun, queued @ .., executed] = replies.as_slice() else {
+        let [multi_reply, queued @ .., executed] = replies.as_slice() else {
             return Err(connection.malformed());
         };
-        if let Some(error) = error_of(begun) {
+        if let Some(error) = error_of(multi_reply) {
             return Err(connection.server_error(&error));
         }
-        let unqueued = refused_by(connection, &writes, queued)?;
+        let unqueued = rejected_records(connection, &writes, queued)?;
         match (executed, error_of(executed)) {
             (Value::Array(results), _) if unqueued.is_empty() && results.len() == queued.len() => {
-                refused.extend(refused_by(connection, &writes, results)?);
-                return Ok(refused);
+                rejected.extend(rejected_records(connection, &writes, results)?);
+                return Ok(rejected);
             }
             (_, Some(error)) if unqueued.is_empty() => return Err(connection.server_error(&error)),
             (_, Some(_)) => {
                 writes.retain(|write| {
-                    unqueued.binary_search_by_key(&write.index, |one| one.0).is_err()
+                    unqueued.binary_search_by_key(&write.index, |item| item.0).is_err()
                 });
-                refused.extend(unqueued);
+                rejected.extend(unqueued);
             }
             (_, None) => return Err(connection.malformed()),
         }
@@ -73,7 +73,7 @@ pub async fn write_transaction(
 ///
 /// # Errors
 /// Fails if any of the errors was not caused by the record.
-pub fn refusal(
+pub fn record_error(
     connection: &Connection,
     errors: &[String],
 ) -> Result<Option<ConnectError>, ConnectError> {
@@ -89,17 +89,17 @@ fn append(pipeline: &mut Pipeline, writes: &[Write]) {
     }
 }
 
-fn refused_by(
+fn rejected_records(
     connection: &Connection,
     writes: &[Write],
     replies: &[Value],
-) -> Result<Refused, ConnectError> {
+) -> Result<RejectedRecords, ConnectError> {
     let mut replies = replies.iter();
-    let mut refused = Vec::new();
+    let mut rejected = Vec::new();
     for write in writes {
         let own = replies.by_ref().take(write.commands.list.len());
         let errors: Vec<String> = own.filter_map(error_of).collect();
-        refused.extend(refusal(connection, &errors)?.map(|error| (write.index, error)));
+        rejected.extend(record_error(connection, &errors)?.map(|error| (write.index, error)));
     }
-    Ok(refused)
+    Ok(rejected)
 }

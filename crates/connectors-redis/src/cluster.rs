@@ -11,7 +11,7 @@ use ottla_connectors_common::outbound::Address;
 use redis::cluster_routing::Slot;
 use redis::{Pipeline, Value, cmd};
 
-use crate::batch::{Refused, Write, refusal};
+use crate::batch::{RejectedRecords, Write, record_error};
 use crate::connection::{Connection, Transport};
 use crate::errors::{Redirection, announced, error_of, redirection};
 use crate::server::Server;
@@ -33,7 +33,7 @@ pub struct Cluster {
 }
 
 /// A record that has been routed to a node.
-struct Routed {
+struct RoutedWrite {
     write: Write,
     /// Whether the node is importing the slot, so that each command must be preceded by `ASKING`.
     is_asking: bool,
@@ -72,9 +72,9 @@ impl Cluster {
         transport: &Transport,
         server: &Server,
         writes: Vec<Write>,
-    ) -> Result<Refused, ConnectError> {
+    ) -> Result<RejectedRecords, ConnectError> {
         self.written.clear();
-        let mut refused = Vec::new();
+        let mut rejected = Vec::new();
         let mut pending = writes;
         let mut importers = HashMap::new();
         for _ in 0..ROUNDS_MAX {
@@ -94,7 +94,7 @@ impl Cluster {
             let outcomes = try_join_all(sends).await?;
             importers.clear();
             for outcome in outcomes {
-                refused.extend(outcome.refused);
+                rejected.extend(outcome.rejected);
                 pending.extend(outcome.unwritten);
                 for (key, Redirection { address, is_temporary }) in outcome.redirections {
                     if is_temporary {
@@ -105,7 +105,7 @@ impl Cluster {
                 }
             }
             if pending.is_empty() {
-                return Ok(refused);
+                return Ok(rejected);
             }
         }
         Err(ConnectError::retriable("the nodes of the Redis Cluster keep redirecting a key"))
@@ -140,8 +140,8 @@ impl Cluster {
             for slot in slots {
                 self.owners.insert(Slot::new(slot)?, primary.clone());
             }
-            let room = NODES_MAX.saturating_sub(self.nodes.len());
-            self.nodes.extend(members.iter().filter_map(node).take(room));
+            let remaining = NODES_MAX.saturating_sub(self.nodes.len());
+            self.nodes.extend(members.iter().filter_map(node).take(remaining));
         }
         Some(())
     }
@@ -151,8 +151,8 @@ impl Cluster {
         &self,
         writes: Vec<Write>,
         importers: &HashMap<Vec<u8>, Address>,
-    ) -> Result<BTreeMap<Address, Vec<Routed>>, ConnectError> {
-        let mut routes: BTreeMap<Address, Vec<Routed>> = BTreeMap::new();
+    ) -> Result<BTreeMap<Address, Vec<RoutedWrite>>, ConnectError> {
+        let mut routes: BTreeMap<Address, Vec<RoutedWrite>> = BTreeMap::new();
         for write in writes {
             let importer = importers.get(&write.commands.key);
             let owner = importer
@@ -163,7 +163,7 @@ impl Cluster {
             routes
                 .entry(owner.clone())
                 .or_default()
-                .push(Routed { write, is_asking: importer.is_some() });
+                .push(RoutedWrite { write, is_asking: importer.is_some() });
         }
         Ok(routes)
     }
@@ -172,15 +172,15 @@ impl Cluster {
 /// The result of one node's pipeline.
 #[derive(Default)]
 struct Outcome {
-    refused: Refused,
+    rejected: RejectedRecords,
     /// The records to send again, in their order.
     unwritten: Vec<Write>,
     redirections: Vec<(Vec<u8>, Redirection)>,
 }
 
-async fn send(connection: &Connection, routed: Vec<Routed>) -> Result<Outcome, ConnectError> {
+async fn send(connection: &Connection, routed: Vec<RoutedWrite>) -> Result<Outcome, ConnectError> {
     let mut pipeline = Pipeline::new();
-    for Routed { write, is_asking } in &routed {
+    for RoutedWrite { write, is_asking } in &routed {
         for command in &write.commands.list {
             if *is_asking {
                 pipeline.add_command(cmd("ASKING"));
@@ -192,7 +192,7 @@ async fn send(connection: &Connection, routed: Vec<Routed>) -> Result<Outcome, C
     let mut replies = replies.iter();
     let mut outcome = Outcome::default();
     let mut redirected_keys = HashSet::new();
-    for Routed { write, is_asking } in routed {
+    for RoutedWrite { write, is_asking } in routed {
         let count = write.commands.list.len() * if is_asking { 2 } else { 1 };
         let errors: Vec<String> = replies.by_ref().take(count).filter_map(error_of).collect();
         let key = &write.commands.key;
@@ -204,7 +204,7 @@ async fn send(connection: &Connection, routed: Vec<Routed>) -> Result<Outcome, C
         if redirected_keys.contains(key) {
             outcome.unwritten.push(write);
         } else {
-            outcome.refused.extend(refusal(connection, &errors)?.map(|error| (write.index, error)));
+            outcome.rejected.extend(record_error(connection, &errors)?.map(|error| (write.index, error)));
         }
     }
     Ok(outcome)

@@ -6,7 +6,7 @@ use ottla_connect_api::ConnectError;
 use ottla_connect_api::convert::JsonConverter;
 use ottla_connect_api::data::Value;
 use ottla_connect_api::record::ConnectRecord;
-use ottla_connectors_common::marks::{Marks, PLACEHOLDER};
+use ottla_connectors_common::marks::{Placeholders, PLACEHOLDER};
 use redis::{Cmd, cmd};
 
 use crate::config::{SinkConfig, TIME_TO_LIVE, Target};
@@ -35,7 +35,7 @@ impl Commands {
 /// Fails if the key or value is incompatible with the Redis data type.
 pub fn commands(
     config: &SinkConfig,
-    marks: &Marks,
+    placeholders: &Placeholders,
     record: &ConnectRecord,
 ) -> Result<Commands, ConnectError> {
     let key = key(config, record)?;
@@ -53,12 +53,12 @@ pub fn commands(
         return Ok(commands);
     }
     match config.target {
-        Target::Hash => write_hash(&mut commands, key, &fields(value, Some(marks))?),
+        Target::Hash => write_hash(&mut commands, key, &fields(value, Some(placeholders))?),
         Target::Stream => write_entry(&mut commands, key, &fields(value, None)?)?,
         Target::String => match value {
             Value::String(_) | Value::Bytes(_) => commands.push("SET", &[key, &text(value)]),
             _ => {
-                return Err(unfit(
+                return Err(type_error(
                     "value",
                     "a string or bytes, as produced by StringConverter or ByteArrayConverter",
                 ));
@@ -93,7 +93,7 @@ fn key(config: &SinkConfig, record: &ConnectRecord) -> Result<Vec<u8>, ConnectEr
 /// Returns the record key, for use as a collection member or as the suffix of a Redis key.
 fn member(record: &ConnectRecord) -> Result<Text<'_>, ConnectError> {
     match &record.key.value {
-        Value::Null => Err(unfit("key", "non-null")),
+        Value::Null => Err(type_error("key", "non-null")),
         key => Ok(text(key)),
     }
 }
@@ -107,24 +107,24 @@ fn text(value: &Value) -> Text<'_> {
     }
 }
 
-fn is_whole(value: &Value) -> bool {
+fn is_integer(value: &Value) -> bool {
     matches!(value, Value::Int8(_) | Value::Int16(_) | Value::Int32(_) | Value::Int64(_))
 }
 
 fn number(value: &Value) -> Result<Text<'_>, ConnectError> {
-    if is_whole(value) || matches!(value, Value::Float32(_) | Value::Float64(_) | Value::Decimal(_))
+    if is_integer(value) || matches!(value, Value::Float32(_) | Value::Float64(_) | Value::Decimal(_))
     {
         Ok(text(value))
     } else {
-        Err(unfit("value", "a number"))
+        Err(type_error("value", "a number"))
     }
 }
 
 fn time(record: &ConnectRecord) -> Result<Text<'_>, ConnectError> {
     match &record.key.value {
         Value::Date(ms) => Ok(Cow::Owned(ms.to_string().into_bytes())),
-        key if is_whole(key) => Ok(text(key)),
-        _ => Err(unfit("key", "a whole number of milliseconds")),
+        key if is_integer(key) => Ok(text(key)),
+        _ => Err(type_error("key", "a whole number of milliseconds")),
     }
 }
 
@@ -138,17 +138,17 @@ fn json(record: &ConnectRecord) -> Result<Text<'_>, ConnectError> {
     Ok(Cow::Owned(json.to_string().into_bytes()))
 }
 
-/// Returns the fields of a struct or map, except for unavailable-value placeholders (`marks`). Null
+/// Returns the fields of a struct or map, except for unavailable-value placeholders (`placeholders`). Null
 /// becomes `None`.
 fn fields<'a>(
     value: &'a Value,
-    marks: Option<&Marks>,
+    placeholders: Option<&Placeholders>,
 ) -> Result<Vec<(Text<'a>, Option<Text<'a>>)>, ConnectError> {
     let present = |value: &'a Value| (!value.is_null()).then(|| text(value));
     match value {
         Value::Struct(row) => {
             let sent = row.fields().filter(|(field, value)| {
-                !marks.is_some_and(|marks| marks.is_mark(&field.schema, value))
+                !placeholders.is_some_and(|placeholders| placeholders.is_placeholder(&field.schema, value))
             });
             Ok(sent
                 .map(|(field, value)| (Cow::Borrowed(field.name.as_bytes()), present(value)))
@@ -157,10 +157,10 @@ fn fields<'a>(
         Value::Map(entries) => {
             let sent = entries
                 .iter()
-                .filter(|(_, value)| marks.is_none() || value.as_str() != Some(PLACEHOLDER));
+                .filter(|(_, value)| placeholders.is_none() || value.as_str() != Some(PLACEHOLDER));
             Ok(sent.map(|(name, value)| (text(name), present(value))).collect())
         }
-        _ => Err(unfit("value", "a struct or a map, such as an Avro record or a JSON object")),
+        _ => Err(type_error("value", "a struct or a map, such as an Avro record or a JSON object")),
     }
 }
 
@@ -189,7 +189,7 @@ fn write_entry(
     let pairs = fields.iter().filter_map(|(name, value)| Some([&name[..], value.as_deref()?]));
     let arguments: Vec<&[u8]> = [key, &b"*"[..]].into_iter().chain(pairs.flatten()).collect();
     if arguments.len() == 2 {
-        return Err(unfit("value", "a struct or map with at least one field that is not null"));
+        return Err(type_error("value", "a struct or map with at least one field that is not null"));
     }
     commands.push("XADD", &arguments);
     Ok(())
@@ -204,7 +204,7 @@ fn time_to_live(record: &ConnectRecord) -> Option<i64> {
     seconds.filter(|seconds| *seconds > 0)
 }
 
-fn unfit(part: &str, expected: &str) -> ConnectError {
+fn type_error(part: &str, expected: &str) -> ConnectError {
     ConnectError::data(format!("For this redis.type the {part} of a record must be {expected}"))
 }
 
@@ -228,7 +228,7 @@ mod tests {
         let config = definition()
             .parse(&properties)
             .and_then(|settings| SinkConfig::new(&properties, &settings));
-        match config.and_then(|config| commands(&config, &Marks::new(PLACEHOLDER), &record)) {
+        match config.and_then(|config| commands(&config, &Placeholders::new(PLACEHOLDER), &record)) {
             Ok(commands) => {
                 let bytes = commands.list.iter().flat_map(Cmd::get_packed_command).collect();
                 let bytes = String::from_utf8(bytes).expect("text");

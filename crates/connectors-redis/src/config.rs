@@ -54,7 +54,7 @@ const COMMANDS: [(&str, Target); 10] = [
 
 /// Returns the definitions of all settings except `redis.uri`.
 pub fn definition() -> ConfigDef {
-    ConfigDef::new(server_keys().into_iter().chain(writing_keys()))
+    ConfigDef::new(server_keys().into_iter().chain(write_keys()))
 }
 
 fn text(name: &'static str, documentation: &'static str) -> ConfigKey {
@@ -115,7 +115,7 @@ fn server_keys() -> Vec<ConfigKey> {
     ]
 }
 
-fn writing_keys() -> Vec<ConfigKey> {
+fn write_keys() -> Vec<ConfigKey> {
     vec![
         text("redis.type", "Redis data type to write: STREAM, HASH, STRING, JSON, LIST, SET, ZSET or TIMESERIES.")
             .or("STREAM")
@@ -177,17 +177,17 @@ impl SinkConfig {
     pub fn new(properties: &Properties, settings: &Settings) -> Result<SinkConfig, ConnectError> {
         let number = |key: &str| settings.number(key).unwrap_or_default();
         let named = |key: &str, targets: &[(&str, Target)]| {
-            let given = settings.text(key)?;
-            targets.iter().find(|(name, _)| name.eq_ignore_ascii_case(given)).map(|found| found.1)
+            let configured = settings.text(key)?;
+            targets.iter().find(|(name, _)| name.eq_ignore_ascii_case(configured)).map(|found| found.1)
         };
         let is_left = settings.string("redis.push.direction").eq_ignore_ascii_case("LEFT");
         let target = match named("redis.type", &TYPES).unwrap_or(Target::Stream) {
             Target::List(_) if is_left => Target::List("LPUSH"),
             target => target,
         };
-        let older_target = ("redis.command", named("redis.command", &COMMANDS));
+        let legacy_target = ("redis.command", named("redis.command", &COMMANDS));
         let keyspace = ("redis.keyspace", settings.string("redis.keyspace"));
-        let older_keyspace = ("redis.key", settings.text("redis.key").map(str::to_owned));
+        let legacy_keyspace = ("redis.key", settings.text("redis.key").map(str::to_owned));
         let timeout = Duration::from_secs(number("redis.timeout").unsigned_abs());
         if settings.flag("redis.cluster") && settings.flag("redis.multiexec") {
             return Err(ConnectError::config(
@@ -197,8 +197,8 @@ impl SinkConfig {
         Ok(SinkConfig {
             server: Server::new(properties.get(URI).map_or("", |uri| uri.trim()), settings)?,
             timeout,
-            target: either(properties, ("redis.type", target), older_target)?,
-            keyspace: either(properties, keyspace, older_keyspace)?,
+            target: current_or_legacy(properties, ("redis.type", target), legacy_target)?,
+            keyspace: current_or_legacy(properties, keyspace, legacy_keyspace)?,
             separator: settings.string("redis.separator"),
             time_to_live_seconds: settings.number(TIME_TO_LIVE).filter(|seconds| *seconds > 0),
             is_transactional: settings.flag("redis.multiexec"),
@@ -213,15 +213,15 @@ impl SinkConfig {
 }
 
 /// Returns a setting's value, or the value of its legacy name if only that is set.
-fn either<T: PartialEq>(
+fn current_or_legacy<T: PartialEq>(
     properties: &Properties,
     (key, value): (&str, T),
-    (older_key, older_value): (&str, Option<T>),
+    (legacy_key, legacy_value): (&str, Option<T>),
 ) -> Result<T, ConnectError> {
-    match older_value {
-        Some(older) if older != value && properties.contains_key(key) => Err(ConnectError::config(
-            format!("{key} and its older form {older_key} contradict each other"),
+    match legacy_value {
+        Some(legacy) if legacy != value && properties.contains_key(key) => Err(ConnectError::config(
+            format!("{key} and its older form {legacy_key} contradict each other"),
         )),
-        older => Ok(older.unwrap_or(value)),
+        legacy => Ok(legacy.unwrap_or(value)),
     }
 }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ottla_connect_api::ConnectError;
-use ottla_connectors_common::outbound::{Address, within};
+use ottla_connectors_common::outbound::{Address, with_timeout};
 use ottla_tls::ClientTls;
 use parking_lot::Mutex;
 use redis::aio::MultiplexedConnection;
@@ -53,7 +53,7 @@ impl Connection {
     ) -> Result<Connection, ConnectError> {
         let name = format!("Redis at {address}");
         let socket =
-            within(&name, transport.timeout, address.connect(transport.tls.as_ref())).await?;
+            with_timeout(&name, transport.timeout, address.connect(transport.tls.as_ref())).await?;
         let state = Arc::new(Mutex::new(StreamState {
             allowance: REPLY_BYTES_MAX,
             ..StreamState::default()
@@ -193,7 +193,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn foreign_and_endless_replies_fail_the_task() {
+    async fn malformed_and_oversized_replies_fail_the_task() {
         let endless = ["+", "$9223372036854775807\r\n", "*9223372036854775807\r\n+"];
         let endless =
             endless.map(|start| [start.as_bytes(), &vec![b'a'; REPLY_BYTES_MAX]].concat());

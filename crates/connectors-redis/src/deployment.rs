@@ -9,7 +9,7 @@ use ottla_connect_api::ConnectError;
 use ottla_connectors_common::outbound::Address;
 use redis::{Value, cmd};
 
-use crate::batch::{Refused, Write, write_pipeline, write_transaction};
+use crate::batch::{RejectedRecords, Write, write_pipeline, write_transaction};
 use crate::cluster::Cluster;
 use crate::config::SinkConfig;
 use crate::connection::{Connection, Transport};
@@ -69,7 +69,7 @@ impl Deployment {
         transport: &Transport,
         config: &SinkConfig,
         writes: Vec<Write>,
-    ) -> Result<Refused, ConnectError> {
+    ) -> Result<RejectedRecords, ConnectError> {
         match self {
             Deployment::Single(connection) | Deployment::Monitored { primary: connection, .. }
                 if config.is_transactional =>
@@ -122,12 +122,12 @@ impl Deployment {
             Ok(named) => named,
             Err(error) => {
                 tracing::debug!(%error, "cannot ask the last sentinel, asking all sentinels");
-                let answers = server
+                let responses = server
                     .addresses
                     .iter()
-                    .map(|address| ask_sentinel(transport, settings, address));
-                let (asked, named) = first_success(answers).await?;
-                **sentinel = asked;
+                    .map(|address| query_sentinel(transport, settings, address));
+                let (sentinel_connection, named) = first_success(responses).await?;
+                **sentinel = sentinel_connection;
                 named
             }
         };
@@ -163,7 +163,7 @@ async fn primary(
     sentinel: &Sentinel,
     address: &Address,
 ) -> Result<Deployment, ConnectError> {
-    let (asked, address) = ask_sentinel(transport, sentinel, address).await?;
+    let (sentinel_connection, address) = query_sentinel(transport, sentinel, address).await?;
     let connection =
         Connection::open(transport, &address, &server.credentials, server.database).await?;
     // A sentinel may not know of a failover yet. If the user may not run ROLE, the first write to a replica shows it.
@@ -172,32 +172,32 @@ async fn primary(
         Some([Value::BulkString(role), ..]) if role != b"master" => {
             Err(ConnectError::retriable(format!("Redis at {address} is no longer the primary")))
         }
-        _ => Ok(Deployment::Monitored { primary: connection, sentinel: Box::new(asked) }),
+        _ => Ok(Deployment::Monitored { primary: connection, sentinel: Box::new(sentinel_connection) }),
     }
 }
 
 /// Connects to the sentinel at `address`, and returns the connection and the address of the primary.
-async fn ask_sentinel(
+async fn query_sentinel(
     transport: &Transport,
     sentinel: &Sentinel,
     address: &Address,
 ) -> Result<(Connection, Address), ConnectError> {
-    let asked = Connection::open(transport, address, &sentinel.credentials, 0).await?;
-    let named = primary_address(&asked, sentinel).await?;
-    Ok((asked, named))
+    let sentinel_connection = Connection::open(transport, address, &sentinel.credentials, 0).await?;
+    let named = primary_address(&sentinel_connection, sentinel).await?;
+    Ok((sentinel_connection, named))
 }
 
-async fn primary_address(asked: &Connection, sentinel: &Sentinel) -> Result<Address, ConnectError> {
+async fn primary_address(sentinel_connection: &Connection, sentinel: &Sentinel) -> Result<Address, ConnectError> {
     let name = &sentinel.primary_name;
-    let reply = asked.run(cmd("SENTINEL").arg("get-master-addr-by-name").arg(name)).await?;
+    let reply = sentinel_connection.run(cmd("SENTINEL").arg("get-master-addr-by-name").arg(name)).await?;
     if reply == Value::Nil {
         return Err(ConnectError::connect(format!(
             "the sentinel at {} does not monitor the primary that redis.uri names; hint: SENTINEL MASTERS lists the names",
-            asked.address
+            sentinel_connection.address
         )));
     }
     let (host, port) =
-        redis::from_redis_value::<(String, u16)>(reply).map_err(|_| asked.malformed())?;
+        redis::from_redis_value::<(String, u16)>(reply).map_err(|_| sentinel_connection.malformed())?;
     Ok(Address { host, port })
 }
 

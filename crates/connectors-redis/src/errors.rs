@@ -49,10 +49,10 @@ pub fn error_of(reply: &Value) -> Option<String> {
 
 /// Finds the cause of an error by its text.
 pub fn cause(error: &str) -> Cause {
-    let (code, sentence) = error.split_once(' ').unwrap_or((error, ""));
+    let (code, message) = error.split_once(' ').unwrap_or((error, ""));
     let is_transient = TRANSIENT.contains(&code)
-        || sentence.starts_with("WAIT cannot be used with replica")
-        || sentence.starts_with("max number of clients");
+        || message.starts_with("WAIT cannot be used with replica")
+        || message.starts_with("max number of clients");
     match code {
         _ if is_transient => Cause::Transient,
         "MOVED" | "ASK" | "CROSSSLOT" => {
@@ -61,19 +61,19 @@ pub fn cause(error: &str) -> Cause {
         "NOAUTH" | "WRONGPASS" | "DENIED" => Cause::Settings(
             "check redis.username and redis.password, or redis.uri; a sentinel gets redis.sentinel.username and redis.sentinel.password",
         ),
-        "NOPERM" if sentence.contains(" to run ") => {
+        "NOPERM" if message.contains(" to run ") => {
             Cause::Settings("grant the command to the user with ACL SETUSER")
         }
-        _ if sentence.contains("cluster support disabled") => {
+        _ if message.contains("cluster support disabled") => {
             Cause::Settings("set redis.cluster=false for a server that is not part of a cluster")
         }
-        _ if sentence.starts_with("unknown command") && sentence.contains("SENTINEL") => {
+        _ if message.starts_with("unknown command") && message.contains("SENTINEL") => {
             Cause::Settings("redis-sentinel:// takes the addresses of the sentinels")
         }
-        _ if sentence.starts_with("unknown command") => Cause::Settings(
+        _ if message.starts_with("unknown command") => Cause::Settings(
             "JSON and TIMESERIES need Redis 8, or the modules RedisJSON and RedisTimeSeries",
         ),
-        _ if sentence.starts_with("Protocol error") => {
+        _ if message.starts_with("Protocol error") => {
             Cause::Settings("a value may be larger than the server's proto-max-bulk-len")
         }
         _ => Cause::Command,

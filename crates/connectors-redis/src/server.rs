@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use ottla_connect_api::ConnectError;
 use ottla_connect_api::config::{HIDDEN, Secret, Settings, invalid};
-use ottla_connectors_common::keys::mistake;
+use ottla_connectors_common::keys::invalid_setting;
 use ottla_connectors_common::outbound::{Address, client_tls};
 use ottla_tls::ClientTls;
 use percent_encoding::percent_decode_str;
@@ -55,9 +55,9 @@ impl Server {
     ///
     /// # Errors
     /// Kafka's message about an invalid value.
-    pub fn of_uri(uri: &str) -> Result<Server, String> {
-        let refused = |reason: &str| invalid(URI, HIDDEN, reason);
-        let malformed = || refused(FORMS);
+    pub fn from_uri(uri: &str) -> Result<Server, String> {
+        let to_error = |reason: &str| invalid(URI, HIDDEN, reason);
+        let malformed = || to_error(FORMS);
         let (scheme, rest) = uri.split_once("://").ok_or_else(malformed)?;
         let (is_encrypted, is_sentinel) = match scheme {
             "redis" => (false, false),
@@ -65,13 +65,13 @@ impl Server {
             "redis-sentinel" => (false, true),
             "rediss-sentinel" => (true, true),
             _ => {
-                return Err(refused(
+                return Err(to_error(
                     "The scheme must be redis, rediss, redis-sentinel or rediss-sentinel",
                 ));
             }
         };
-        let (login, rest) = rest.rsplit_once('@').unwrap_or(("", rest));
-        let (user, password) = login.split_once(':').unwrap_or(("", login));
+        let (user_info, rest) = rest.rsplit_once('@').unwrap_or(("", rest));
+        let (user, password) = user_info.split_once(':').unwrap_or(("", user_info));
         let (rest, mut primary_name) = rest.split_once('#').unwrap_or((rest, ""));
         let (rest, parameters) = rest.split_once('?').unwrap_or((rest, ""));
         let (addresses, mut database) = rest.split_once('/').unwrap_or((rest, ""));
@@ -83,7 +83,7 @@ impl Server {
                 // connector too.
                 Some(("timeout" | "clientName", _)) => {}
                 _ => {
-                    return Err(refused(
+                    return Err(to_error(
                         "The supported parameters are database, sentinelMasterId, timeout and clientName",
                     ));
                 }
@@ -137,7 +137,7 @@ impl Server {
                 database: 0,
             }
         } else {
-            Server::of_uri(uri).map_err(ConnectError::config)?
+            Server::from_uri(uri).map_err(ConnectError::config)?
         };
         server.is_encrypted |= settings.flag("redis.tls");
         let user = settings.string("redis.username");
@@ -157,7 +157,7 @@ impl Server {
         let is_cluster = settings.flag("redis.cluster");
         match &mut server.topology {
             Topology::Sentinel(_) if is_cluster => {
-                return Err(mistake(URI, "Sentinels cannot be used with redis.cluster=true"));
+                return Err(invalid_setting(URI, "Sentinels cannot be used with redis.cluster=true"));
             }
             Topology::Sentinel(sentinel) => {
                 sentinel.credentials.user = settings.string("redis.sentinel.username");
@@ -165,7 +165,7 @@ impl Server {
             }
             topology if is_cluster => *topology = Topology::Cluster,
             _ if server.addresses.len() > 1 => {
-                return Err(mistake(
+                return Err(invalid_setting(
                     URI,
                     "Several hosts need redis.cluster=true or redis-sentinel://",
                 ));
@@ -180,22 +180,22 @@ impl Server {
     /// # Errors
     /// A file can't be read, or one is named for a connection in clear text.
     pub fn tls(&self, settings: &Settings) -> Result<Option<ClientTls>, ConnectError> {
-        let given = |key: &str| Some(settings.string(key)).filter(|value| !value.is_empty());
+        let configured = |key: &str| Some(settings.string(key)).filter(|value| !value.is_empty());
         let read = |key: &str| {
-            let path = given(key).ok_or_else(|| ConnectError::missing(key))?;
+            let path = configured(key).ok_or_else(|| ConnectError::missing(key))?;
             std::fs::read_to_string(&path)
                 .map_err(|error| ConnectError::config(invalid(key, &path, &error.to_string())))
         };
         let mut stores = BTreeMap::new();
-        if let Some(path) = given("redis.cacert") {
+        if let Some(path) = configured("redis.cacert") {
             stores.insert("ssl.truststore.type", "PEM".to_owned());
             stores.insert("ssl.truststore.location", path);
         }
-        if given("redis.key.file").is_some() {
+        if configured("redis.key.file").is_some() {
             stores.insert("ssl.keystore.type", "PEM".to_owned());
             stores.insert("ssl.keystore.key", read("redis.key.file")?);
             stores.insert("ssl.keystore.certificate.chain", read("redis.key.cert")?);
-            stores.extend(given("redis.key.password").map(|text| ("ssl.key.password", text)));
+            stores.extend(configured("redis.key.password").map(|text| ("ssl.key.password", text)));
         }
         if self.is_encrypted {
             let verifies = !settings.flag("redis.insecure");
@@ -225,18 +225,18 @@ mod tests {
             ("redis-sentinel://h?sentinelMasterId=main", "h:26379 false   0"),
         ] {
             let Server { addresses, is_encrypted, credentials, database, .. } =
-                Server::of_uri(uri).expect(uri);
+                Server::from_uri(uri).expect(uri);
             let addresses: Vec<String> = addresses.iter().map(Address::to_string).collect();
-            let login = format!("{} {}", credentials.user, credentials.password.reveal());
+            let user_info = format!("{} {}", credentials.user, credentials.password.reveal());
             assert_eq!(
-                format!("{} {is_encrypted} {login} {database}", addresses.join(",")),
+                format!("{} {is_encrypted} {user_info} {database}", addresses.join(",")),
                 expected
             );
         }
     }
 
     #[test]
-    fn refusals_do_not_quote_the_uri() {
+    fn errors_do_not_quote_the_uri() {
         for uri in [
             "xyzzy@h",
             "redis://ann:xyzzy",
@@ -244,7 +244,7 @@ mod tests {
             "redis-sentinel://xyzzy@h",
             "redis://h?password=xyzzy",
         ] {
-            let message = Server::of_uri(uri).expect_err(uri);
+            let message = Server::from_uri(uri).expect_err(uri);
             assert!(message.contains(URI) && !message.contains("xyzzy"), "{message}");
         }
     }

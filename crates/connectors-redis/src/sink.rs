@@ -9,10 +9,10 @@ use ottla_connect_api::record::ConnectRecord;
 use ottla_connect_api::{
     BoxFuture, ConnectError, Connector, SinkConnector, SinkPartition, SinkTask,
 };
-use ottla_connectors_common::marks::{Marks, PLACEHOLDER};
+use ottla_connectors_common::marks::{Placeholders, PLACEHOLDER};
 use ottla_connectors_common::outbound::{Address, Backoff};
 
-use crate::batch::{Refused, Write};
+use crate::batch::{RejectedRecords, Write};
 use crate::commands::commands;
 use crate::config::{SinkConfig, definition};
 use crate::connection::Transport;
@@ -20,7 +20,7 @@ use crate::deployment::Deployment;
 use crate::server::URI;
 
 /// Pause after the first failure.
-const FIRST_PAUSE: Duration = Duration::from_millis(100);
+const INITIAL_BACKOFF: Duration = Duration::from_millis(100);
 
 /// Redis's `RedisSinkConnector`.
 pub struct RedisSink;
@@ -72,11 +72,11 @@ impl SinkConnector for RedisSink {
                     timeout: config.timeout.saturating_add(config.replicas_timeout),
                 },
                 config,
-                marks: Marks::new(PLACEHOLDER),
+                placeholders: Placeholders::new(PLACEHOLDER),
                 deployment: None,
                 known_nodes: BTreeSet::new(),
-                backoff: Backoff::new(FIRST_PAUSE, None),
-                refused: Vec::new(),
+                backoff: Backoff::new(INITIAL_BACKOFF, None),
+                rejected: Vec::new(),
                 awaits_confirmation: false,
             };
             Ok(Box::new(task) as Box<dyn SinkTask>)
@@ -87,11 +87,11 @@ impl SinkConnector for RedisSink {
 struct RedisTask {
     config: SinkConfig,
     transport: Transport,
-    marks: Marks,
+    placeholders: Placeholders,
     deployment: Option<Deployment>,
     known_nodes: BTreeSet<Address>,
     backoff: Backoff,
-    refused: Refused,
+    rejected: RejectedRecords,
     /// Whether the batch has been written on the open connections and only awaits confirmation from
     /// replicas or a sentinel. Rewriting it on every attempt would fill streams and lists with
     /// duplicates.
@@ -111,8 +111,8 @@ impl SinkTask for RedisTask {
         })
     }
 
-    fn refused_records(&mut self) -> Refused {
-        std::mem::take(&mut self.refused)
+    fn refused_records(&mut self) -> RejectedRecords {
+        std::mem::take(&mut self.rejected)
     }
 
     fn assigned<'a>(
@@ -138,18 +138,18 @@ impl RedisTask {
         };
         if !is_written {
             let mut writes = Vec::new();
-            let mut refused = Vec::new();
+            let mut rejected = Vec::new();
             for (index, record) in records.iter().enumerate() {
-                match commands(config, &self.marks, record) {
+                match commands(config, &self.placeholders, record) {
                     Ok(commands) => writes.push(Write { index, commands }),
-                    Err(error) => refused.push((index, error)),
+                    Err(error) => rejected.push((index, error)),
                 }
             }
-            refused.extend(deployment.write(&self.transport, config, writes).await?);
-            refused.sort_by_key(|(index, _)| *index);
-            self.refused = refused;
+            rejected.extend(deployment.write(&self.transport, config, writes).await?);
+            rejected.sort_by_key(|(index, _)| *index);
+            self.rejected = rejected;
         }
-        let lacking = deployment.await_replicas(config).await?;
+        let missing = deployment.await_replicas(config).await?;
         let new_primary = deployment.new_primary(&self.transport, &config.server).await;
         if let Ok(Some(address)) = &new_primary {
             // The connections are dropped, so the next attempt writes the batch to the new primary.
@@ -162,7 +162,7 @@ impl RedisTask {
             self.awaits_confirmation = true;
             return Err(error);
         }
-        if let Some((address, replicas)) = lacking {
+        if let Some((address, replicas)) = missing {
             self.awaits_confirmation = true;
             return Err(ConnectError::retriable(format!(
                 "{replicas} replicas of Redis at {address} have the records, and redis.wait.replicas is {}",

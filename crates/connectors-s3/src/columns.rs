@@ -27,13 +27,13 @@ fn fields(schema: &Schema) -> Result<Vec<Field>, ConnectError> {
 }
 
 fn field(name: &str, schema: Option<&Schema>) -> Result<Field, ConnectError> {
-    let refused =
+    let to_error =
         |reason| ConnectError::data(format!("field {name} cannot be a Parquet column: {reason}"));
-    let schema = schema.ok_or_else(|| refused("it has no schema"))?;
+    let schema = schema.ok_or_else(|| to_error("it has no schema"))?;
     let unit = TimeUnit::Milliseconds;
     let is_utc = true;
     let kind = match (schema.kind, schema.name.as_deref()) {
-        _ if schema.repeats().is_some() => return Err(refused("its struct is recursive")),
+        _ if schema.repeats().is_some() => return Err(to_error("its struct is recursive")),
         (SchemaType::Int32, Some(logical::DATE)) => Primitive::Date.into(),
         (SchemaType::Int32, Some(logical::TIME)) => Primitive::Time { unit, is_utc }.into(),
         (SchemaType::Int64, Some(logical::TIMESTAMP)) => {
@@ -50,7 +50,7 @@ fn field(name: &str, schema: Option<&Schema>) -> Result<Field, ConnectError> {
                 .scale()
                 .unwrap_or(0)
                 .try_into()
-                .map_err(|_| refused("its scale is negative"))?;
+                .map_err(|_| to_error("its scale is negative"))?;
             Primitive::Decimal { precision, scale }.into()
         }
         (SchemaType::Int8 | SchemaType::Int16 | SchemaType::Int32, _) => Primitive::Int.into(),

@@ -16,7 +16,7 @@ use crate::shape::Part;
 /// How to handle a record with a null value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum OnNull {
-    Refuse,
+    Reject,
     Ignore,
     Write,
 }
@@ -31,7 +31,7 @@ pub struct SinkConfig {
     pub offset_digits: usize,
     pub part_bytes: usize,
     pub memory_bytes_max: usize,
-    pub first_pause: Duration,
+    pub initial_backoff: Duration,
     pub is_conditional: bool,
 }
 
@@ -40,7 +40,7 @@ pub struct Rotation {
     pub records_max: u64,
     pub files_max: usize,
     pub interval_ms: Option<i64>,
-    pub is_at_folder_change: bool,
+    pub is_at_directory_change: bool,
     pub schedule: Option<(i64, Zone)>,
 }
 
@@ -70,7 +70,7 @@ impl SinkConfig {
             files_max: positive("partitioner.max.open.files")
                 .map_or(usize::MAX, |max| max as usize),
             interval_ms,
-            is_at_folder_change: interval_ms.is_some()
+            is_at_directory_change: interval_ms.is_some()
                 && partitioner.is_by_time()
                 && settings.flag("rotate.file.on.partition.change"),
             schedule: positive("rotate.schedule.interval.ms").map(|period_ms| (period_ms, zone)),
@@ -79,12 +79,12 @@ impl SinkConfig {
             parts,
             partitioner,
             rotation,
-            compatibility: Compatibility::named(&settings.string("schema.compatibility")),
+            compatibility: Compatibility::from_name(&settings.string("schema.compatibility")),
             on_null: on_null(properties, settings)?,
             offset_digits: number("filename.offset.zero.pad.width") as usize,
             part_bytes: number("s3.part.size") as usize,
             memory_bytes_max: usize::try_from(number("s3.buffer.memory")).unwrap_or(usize::MAX),
-            first_pause: Duration::from_millis(number("s3.retry.backoff.ms").unsigned_abs()),
+            initial_backoff: Duration::from_millis(number("s3.retry.backoff.ms").unsigned_abs()),
             is_conditional: settings.flag("enable.conditional.writes"),
         })
     }
@@ -96,17 +96,17 @@ impl SinkConfig {
 }
 
 fn on_null(properties: &Properties, settings: &Settings) -> Result<OnNull, ConnectError> {
-    let of_worker = |key: &str| properties.get(key).map_or("", |value| value.trim());
-    let makes_dead_letters = settings.flag("report.null.values.to.dlq")
-        && of_worker("errors.tolerance").eq_ignore_ascii_case("all")
-        && !of_worker("errors.deadletterqueue.topic.name").is_empty();
+    let worker_setting = |key: &str| properties.get(key).map_or("", |value| value.trim());
+    let reports_to_dlq = settings.flag("report.null.values.to.dlq")
+        && worker_setting("errors.tolerance").eq_ignore_ascii_case("all")
+        && !worker_setting("errors.deadletterqueue.topic.name").is_empty();
     match settings.string("behavior.on.null.values").to_ascii_lowercase().as_str() {
         "write" if settings.flag("store.kafka.keys") => Ok(OnNull::Write),
         "write" => {
             Err(ConnectError::config("behavior.on.null.values=write needs store.kafka.keys=true"))
         }
-        "ignore" if !makes_dead_letters => Ok(OnNull::Ignore),
-        _ => Ok(OnNull::Refuse),
+        "ignore" if !reports_to_dlq => Ok(OnNull::Ignore),
+        _ => Ok(OnNull::Reject),
     }
 }
 
@@ -121,7 +121,7 @@ pub fn store_settings(
     settings: &Settings,
     environment: &Environment,
 ) -> Result<StoreSettings, ConnectError> {
-    let given = |key| Some(settings.string(key)).filter(|text| !text.is_empty());
+    let configured = |key| Some(settings.string(key)).filter(|text| !text.is_empty());
     let bucket = settings.string("s3.bucket.name");
     if bucket.contains('/') {
         return Err(ConnectError::config(
@@ -129,10 +129,10 @@ pub fn store_settings(
         ));
     }
     let mut store = StoreSettings::new(&format!("s3://{bucket}"), environment.clone());
-    store.endpoint = given("store.url");
-    store.region = given("s3.region");
-    store.is_bucket_in_host = !settings.flag("s3.path.style.access.enabled");
-    store.credentials = match (given("aws.access.key.id"), given("aws.secret.access.key")) {
+    store.endpoint = configured("store.url");
+    store.region = configured("s3.region");
+    store.is_virtual_hosted = !settings.flag("s3.path.style.access.enabled");
+    store.credentials = match (configured("aws.access.key.id"), configured("aws.secret.access.key")) {
         (Some(key_id), Some(secret)) => {
             Some(Credentials { key_id, secret: Secret(secret), session_token: None })
         }
@@ -146,7 +146,7 @@ pub fn store_settings(
     let customer_key =
         properties.get(CUSTOMER_KEY).map(|key| key.trim()).filter(|key| !key.is_empty());
     store.encryption =
-        match (given("s3.ssea.name").as_deref(), given("s3.sse.kms.key.id"), customer_key) {
+        match (configured("s3.ssea.name").as_deref(), configured("s3.sse.kms.key.id"), customer_key) {
             (None, None, None) => None,
             (Some("AES256"), None, None) => Some(Encryption::Managed),
             (None | Some("aws:kms"), key_id, None) => Some(Encryption::Kms(key_id)),

@@ -8,7 +8,7 @@ use crate::config::SinkConfig;
 
 /// Limits on cached directories and object names. Beyond them, the cache is cleared and refilled on
 /// demand.
-const FOLDERS_MAX: usize = 10_000;
+const DIRECTORIES_MAX: usize = 10_000;
 const NAMES_MAX: usize = 100_000;
 /// The assumed maximum number of records that a task has written past its committed offset.
 const RECORDS_AHEAD_MAX: i64 = 100_000_000;
@@ -16,16 +16,16 @@ const RECORDS_AHEAD_MAX: i64 = 100_000_000;
 /// A cache of listings. Each directory is listed once, because afterward only this task writes the
 /// partition's objects there.
 #[derive(Default)]
-pub struct Existing {
+pub struct ExistingObjects {
     /// The start offsets of upcoming objects, by key prefix.
     offsets: HashMap<String, BTreeSet<i64>>,
     name_count: usize,
 }
 
-impl Existing {
+impl ExistingObjects {
     /// Returns whether an existing object starts at `offset`. Each prefix must be queried in offset
     /// order.
-    pub async fn has(
+    pub async fn contains(
         &mut self,
         store: &dyn ObjectStore,
         config: &SinkConfig,
@@ -34,7 +34,7 @@ impl Existing {
     ) -> Result<bool, StoreError> {
         if !self.offsets.contains_key(prefix) {
             let listed = list(store, config, prefix, offset).await?;
-            if self.offsets.len() >= FOLDERS_MAX || self.name_count >= NAMES_MAX {
+            if self.offsets.len() >= DIRECTORIES_MAX || self.name_count >= NAMES_MAX {
                 *self = Self::default();
             }
             self.name_count += listed.len();

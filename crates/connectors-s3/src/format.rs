@@ -140,7 +140,7 @@ fn avro_kind(settings: &Settings) -> Kind {
         .chain([("ignore.default.for.nullables", true)]);
     Kind::Avro {
         settings: flags.map(|(key, flag)| (key.to_owned(), flag.to_string())).collect(),
-        codec: avro::Codec::named(&settings.string("avro.codec")).unwrap_or(avro::Codec::Null),
+        codec: avro::Codec::from_name(&settings.string("avro.codec")).unwrap_or(avro::Codec::Null),
     }
 }
 
@@ -190,7 +190,7 @@ impl Encoder {
             Self::Parquet(schema, codec) => {
                 let options = parquet::Options { codec: *codec, ..parquet::Options::default() };
                 Writer::Parquet(Box::new(
-                    parquet::Writer::new(schema.clone(), &options).map_err(fault)?,
+                    parquet::Writer::new(schema.clone(), &options).map_err(encoding_error)?,
                 ))
             }
         })
@@ -204,10 +204,10 @@ impl Writer {
     /// Fails if compression fails, which leaves the object unusable.
     pub fn append(&mut self, datum: &Datum) -> Result<(), ConnectError> {
         match (self, datum) {
-            (Self::Plain(out), Datum::Bytes(bytes)) => out.write_all(bytes).map_err(fault),
-            (Self::Gzip(out), Datum::Bytes(bytes)) => out.write_all(bytes).map_err(fault),
-            (Self::Avro(writer), Datum::Bytes(bytes)) => writer.append(bytes).map_err(fault),
-            (Self::Parquet(writer), Datum::Row(row)) => writer.append(row).map_err(fault),
+            (Self::Plain(out), Datum::Bytes(bytes)) => out.write_all(bytes).map_err(encoding_error),
+            (Self::Gzip(out), Datum::Bytes(bytes)) => out.write_all(bytes).map_err(encoding_error),
+            (Self::Avro(writer), Datum::Bytes(bytes)) => writer.append(bytes).map_err(encoding_error),
+            (Self::Parquet(writer), Datum::Row(row)) => writer.append(row).map_err(encoding_error),
             _ => unreachable!("writer and datum are of the same encoder"),
         }
     }
@@ -226,9 +226,9 @@ impl Writer {
     pub fn finish(self) -> Result<Vec<u8>, ConnectError> {
         match self {
             Self::Plain(out) => Ok(out),
-            Self::Gzip(out) => out.finish().map_err(fault),
-            Self::Avro(writer) => writer.finish().map_err(fault),
-            Self::Parquet(writer) => writer.finish().map(|(rest, _)| rest).map_err(fault),
+            Self::Gzip(out) => out.finish().map_err(encoding_error),
+            Self::Avro(writer) => writer.finish().map_err(encoding_error),
+            Self::Parquet(writer) => writer.finish().map(|(rest, _)| rest).map_err(encoding_error),
         }
     }
 
@@ -242,6 +242,6 @@ impl Writer {
     }
 }
 
-fn fault(error: impl std::fmt::Display) -> ConnectError {
+fn encoding_error(error: impl std::fmt::Display) -> ConnectError {
     ConnectError::connect(format!("cannot encode an object: {error}"))
 }

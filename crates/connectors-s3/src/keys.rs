@@ -296,8 +296,8 @@ fn within(name: &str, value: &ConfigValue, range: RangeInclusive<i64>) -> Result
 
 /// Accepts only the supported values. The error omits the value, because a proxy URL may contain
 /// credentials.
-fn only(name: &str, value: &ConfigValue, served: &[&str], reason: &str) -> Result<(), String> {
-    if served.contains(&value.to_string().as_str()) {
+fn only(name: &str, value: &ConfigValue, supported: &[&str], reason: &str) -> Result<(), String> {
+    if supported.contains(&value.to_string().as_str()) {
         Ok(())
     } else {
         Err(format!("Invalid value for configuration {name}: {reason}"))

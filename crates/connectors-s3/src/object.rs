@@ -16,7 +16,7 @@ const EMPTY_BYTES: usize = 8 << 10;
 
 /// The leftovers that a previous task may have under an object key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Earlier {
+pub enum Leftover {
     Nothing,
     Upload,
     /// A complete object, and possibly an unfinished upload too.
@@ -32,7 +32,7 @@ pub struct Object {
     /// The number of bytes passed to the upload.
     bytes: u64,
     part_bytes: u64,
-    earlier: Earlier,
+    leftover: Leftover,
     has_aborted_uploads: bool,
     is_conditional: bool,
     is_stored: bool,
@@ -52,7 +52,7 @@ impl Object {
         config: &SinkConfig,
         key: String,
         encoder: &Encoder,
-        earlier: Earlier,
+        leftover: Leftover,
     ) -> Result<Self, ConnectError> {
         Ok(Self {
             store: Arc::clone(store),
@@ -61,9 +61,9 @@ impl Object {
             key,
             bytes: 0,
             part_bytes: config.part_bytes as u64,
-            earlier,
+            leftover,
             has_aborted_uploads: false,
-            is_conditional: config.is_conditional && earlier != Earlier::Object,
+            is_conditional: config.is_conditional && leftover != Leftover::Object,
             is_stored: false,
         })
     }
@@ -129,7 +129,7 @@ impl Object {
     }
 
     async fn abort_earlier_uploads(&mut self) -> Result<(), ConnectError> {
-        if self.earlier != Earlier::Nothing && !self.has_aborted_uploads {
+        if self.leftover != Leftover::Nothing && !self.has_aborted_uploads {
             self.store.abort_uploads(&self.key).await.map_err(store_failure)?;
             self.has_aborted_uploads = true;
         }

@@ -8,9 +8,9 @@ use ottla_connect_api::record::ConnectRecord;
 use ottla_object_store::ObjectStore;
 
 use crate::config::SinkConfig;
-use crate::existing::Existing;
+use crate::existing::ExistingObjects;
 use crate::format::Datum;
-use crate::object::{Earlier, Object};
+use crate::object::{Leftover, Object};
 use crate::round::{Arrival, File, Round};
 use crate::shape::Shape;
 
@@ -19,7 +19,7 @@ const SHAPES_MAX: usize = 100;
 
 #[derive(Default)]
 pub struct Partition {
-    pub existing: Existing,
+    pub existing: ExistingObjects,
     open: Option<Round>,
     /// Ended rounds that are waiting for upload, oldest first. No records are accepted in the
     /// meantime, so there are at most two.
@@ -29,11 +29,11 @@ pub struct Partition {
     /// The offset after the last record.
     next_offset: i64,
     /// True after a round that overwrote nothing, which shows that no previous task got further.
-    is_beyond_earlier: bool,
+    is_past_leftovers: bool,
 }
 
 /// An encoded record and its destination file.
-pub struct Placed {
+pub struct RoutedRecord {
     ends_round: bool,
     /// Index in the open round; `None` for a new file.
     file: Option<usize>,
@@ -43,7 +43,7 @@ pub struct Placed {
 
 impl Partition {
     /// Resets the state if offsets go backward, as they do when the topic is recreated.
-    pub fn follow(&mut self, offset: i64) {
+    pub fn reset_if_rewound(&mut self, offset: i64) {
         if offset < self.next_offset {
             self.end_round();
             *self = Self { ended: std::mem::take(&mut self.ended), ..Self::default() };
@@ -54,12 +54,12 @@ impl Partition {
     ///
     /// # Errors
     /// Fails if the record is rejected.
-    pub fn place(
+    pub fn route(
         &mut self,
         config: &SinkConfig,
         record: &ConnectRecord,
         arrival: &Arrival,
-    ) -> Result<Placed, ConnectError> {
+    ) -> Result<RoutedRecord, ConnectError> {
         let mut ends_round =
             self.open.as_ref().is_some_and(|round| round.ends_before(&config.rotation, arrival));
         let known = self.shapes.iter().find(|shape| shape.fits(record)).cloned();
@@ -72,9 +72,9 @@ impl Partition {
                 })
             };
             ends_round = match own.or_else(projected) {
-                Some(((index, shape), value)) if !arrival.has_name => {
+                Some(((index, shape), value)) if !arrival.object_exists => {
                     let datums = shape.encode(record, value.as_ref().unwrap_or(&record.value))?;
-                    return Ok(Placed {
+                    return Ok(RoutedRecord {
                         ends_round: false,
                         file: Some(index),
                         shape: Arc::clone(shape),
@@ -94,13 +94,13 @@ impl Partition {
             };
         }
         let is_known = known.is_some();
-        let shape = known.map_or_else(|| Shape::of(record, &config.parts).map(Arc::new), Ok)?;
+        let shape = known.map_or_else(|| Shape::for_record(record, &config.parts).map(Arc::new), Ok)?;
         let datums = shape.encode(record, &record.value)?;
         if !is_known {
             self.shapes.push_front(Arc::clone(&shape));
             self.shapes.truncate(SHAPES_MAX);
         }
-        Ok(Placed { ends_round, file: None, shape, datums })
+        Ok(RoutedRecord { ends_round, file: None, shape, datums })
     }
 
     /// Appends a record to its file, and returns the increase in memory use in bytes.
@@ -108,38 +108,38 @@ impl Partition {
         &mut self,
         store: &Arc<dyn ObjectStore>,
         config: &SinkConfig,
-        placed: Placed,
+        routed: RoutedRecord,
         arrival: Arrival,
     ) -> Result<usize, ConnectError> {
-        if placed.ends_round {
+        if routed.ends_round {
             self.end_round();
         }
         self.next_offset = arrival.offset.saturating_add(1);
-        let earlier = match (arrival.has_name, self.is_beyond_earlier) {
-            (true, _) => Earlier::Object,
-            (false, false) => Earlier::Upload,
-            (false, true) => Earlier::Nothing,
+        let leftover = match (arrival.object_exists, self.is_past_leftovers) {
+            (true, _) => Leftover::Object,
+            (false, false) => Leftover::Upload,
+            (false, true) => Leftover::Nothing,
         };
         let round = self.open.get_or_insert_with(|| Round::new(&config.rotation, &arrival));
-        let (index, opened_bytes) = match placed.file {
+        let (index, opened_bytes) = match routed.file {
             Some(index) => (index, 0),
             None => {
                 let stem = config.stem(&arrival.prefix, arrival.offset);
-                let objects = placed.shape.views.iter().map(|view| {
+                let objects = routed.shape.views.iter().map(|view| {
                     Object::new(
                         store,
                         config,
                         format!("{stem}{}", view.extension),
                         &view.encoder,
-                        earlier,
+                        leftover,
                     )
                 });
                 let objects = objects.collect::<Result<Vec<_>, _>>()?;
                 let opened_bytes = objects.iter().map(Object::memory_bytes).sum();
-                (round.open(&arrival.prefix, File { shape: placed.shape, objects }), opened_bytes)
+                (round.open(&arrival.prefix, File { shape: routed.shape, objects }), opened_bytes)
             }
         };
-        let grown_bytes = round.append(index, &placed.datums, arrival)?;
+        let grown_bytes = round.append(index, &routed.datums, arrival)?;
         if round.is_full(&config.rotation) {
             self.end_round();
         }
@@ -160,7 +160,7 @@ impl Partition {
 
     pub fn end_round(&mut self) {
         if let Some(round) = self.open.take() {
-            self.is_beyond_earlier = !round.replaces;
+            self.is_past_leftovers = !round.replaces;
             self.ended.push_back(round);
         }
     }

@@ -3,7 +3,7 @@
 use ottla_connect_api::config::{Settings, invalid};
 use ottla_connect_api::data::Value;
 use ottla_connect_api::record::ConnectRecord;
-use ottla_connect_api::{ConnectError, RecordPlace};
+use ottla_connect_api::{ConnectError, RecordPosition};
 use ottla_connectors_common::zone::Zone;
 use ottla_java::calendar::DAY_MS;
 
@@ -11,27 +11,27 @@ use crate::time::{PathFormat, ms_of};
 
 /// S3's maximum key length, minus room for the offset and extension.
 const PREFIX_BYTES_MAX: usize = 1024 - 140;
-const INVALID_FOLDER: &str = "a directory name cannot be . or .., or contain control characters";
+const INVALID_DIRECTORY: &str = "a directory name cannot be . or .., or contain control characters";
 const EXTRACTOR_CLASSES: &str = "io.confluent.connect.storage.partitioner.TimeBasedPartitioner$";
 
 pub struct Partitioner {
     /// The top-level directory, which is either empty or ends with the delimiter.
     top: String,
-    folder_delimiter: String,
+    directory_delimiter: String,
     name_delimiter: String,
-    folders: Folders,
-    schema_folder: Option<Affix>,
-    tombstone_folder: String,
+    directories: DirectoryLayout,
+    schema_directory: Option<Affix>,
+    tombstone_directory: String,
     extractor: Extractor,
 }
 
-enum Folders {
+enum DirectoryLayout {
     Partitions,
     Fields(Vec<String>),
-    Times(TimeFolders),
+    Times(TimeDirectories),
 }
 
-struct TimeFolders {
+struct TimeDirectories {
     duration_ms: i64,
     format: PathFormat,
     zone: Zone,
@@ -53,12 +53,12 @@ enum Extractor {
 
 impl Partitioner {
     pub fn new(settings: &Settings, zone: &Zone) -> Result<Self, ConnectError> {
-        let given_top = settings.string("topics.dir");
-        let folder_delimiter = settings.string("directory.delim");
-        let top = without_empty_folders(&given_top);
-        let top = if top.is_empty() { top } else { top + &folder_delimiter };
+        let topics_dir = settings.string("topics.dir");
+        let directory_delimiter = settings.string("directory.delim");
+        let top = normalize_slashes(&topics_dir);
+        let top = if top.is_empty() { top } else { top + &directory_delimiter };
         if !is_key(&format!("{top}topic")) {
-            return Err(ConnectError::config(invalid("topics.dir", &given_top, INVALID_FOLDER)));
+            return Err(ConnectError::config(invalid("topics.dir", &topics_dir, INVALID_DIRECTORY)));
         }
         let extractor = settings.string("timestamp.extractor");
         let extractor = match extractor
@@ -76,10 +76,10 @@ impl Partitioner {
         };
         Ok(Self {
             top,
-            folders: Folders::new(settings, &folder_delimiter, zone)?,
-            folder_delimiter,
+            directories: DirectoryLayout::new(settings, &directory_delimiter, zone)?,
+            directory_delimiter,
             name_delimiter: settings.string("file.delim"),
-            schema_folder: match settings
+            schema_directory: match settings
                 .string("s3.schema.partition.affix.type")
                 .to_ascii_uppercase()
                 .as_str()
@@ -88,13 +88,13 @@ impl Partitioner {
                 "SUFFIX" => Some(Affix::Suffix),
                 _ => None,
             },
-            tombstone_folder: settings.string("tombstone.encoded.partition"),
+            tombstone_directory: settings.string("tombstone.encoded.partition"),
             extractor,
         })
     }
 
     pub fn is_by_time(&self) -> bool {
-        matches!(self.folders, Folders::Times(_))
+        matches!(self.directories, DirectoryLayout::Times(_))
     }
 
     /// Returns whether record timestamps come from the wall clock.
@@ -124,18 +124,18 @@ impl Partitioner {
     pub fn prefix(
         &mut self,
         record: &ConnectRecord,
-        place: &RecordPlace,
+        position: &RecordPosition,
         time_ms: Option<i64>,
     ) -> Result<String, ConnectError> {
-        let folder = if record.value.value.is_null() {
-            self.tombstone_folder.clone()
+        let directory = if record.value.value.is_null() {
+            self.tombstone_directory.clone()
         } else {
-            self.folder(record, place, time_ms)?
+            self.directory(record, position, time_ms)?
         };
-        let Self { top, folder_delimiter: slash, name_delimiter: plus, .. } = self;
-        let RecordPlace { topic, partition, .. } = place;
+        let Self { top, directory_delimiter: slash, name_delimiter: plus, .. } = self;
+        let RecordPosition { topic, partition, .. } = position;
         let prefix =
-            format!("{top}{}{slash}{folder}{slash}{topic}{plus}{partition}{plus}", record.topic);
+            format!("{top}{}{slash}{directory}{slash}{topic}{plus}{partition}{plus}", record.topic);
         if prefix.len() > PREFIX_BYTES_MAX || !is_key(&prefix) {
             return Err(ConnectError::data(
                 "the record's directory path is too long, has control characters, or has a \
@@ -145,21 +145,21 @@ impl Partitioner {
         Ok(prefix)
     }
 
-    fn folder(
+    fn directory(
         &mut self,
         record: &ConnectRecord,
-        place: &RecordPlace,
+        position: &RecordPosition,
         time_ms: Option<i64>,
     ) -> Result<String, ConnectError> {
-        let delimiter = &self.folder_delimiter;
-        let folder = match &mut self.folders {
-            Folders::Partitions => format!("partition={}", place.partition),
-            Folders::Fields(paths) => {
-                let folders = paths.iter().map(|path| field_folder(&record.value.value, path));
-                folders.collect::<Result<Vec<_>, _>>()?.join(delimiter)
+        let delimiter = &self.directory_delimiter;
+        let directory = match &mut self.directories {
+            DirectoryLayout::Partitions => format!("partition={}", position.partition),
+            DirectoryLayout::Fields(paths) => {
+                let directories = paths.iter().map(|path| field_directory(&record.value.value, path));
+                directories.collect::<Result<Vec<_>, _>>()?.join(delimiter)
             }
-            Folders::Times(folders) => {
-                time_ms.and_then(|time_ms| folders.of(time_ms)).ok_or_else(|| {
+            DirectoryLayout::Times(directories) => {
+                time_ms.and_then(|time_ms| directories.path_at(time_ms)).ok_or_else(|| {
                     ConnectError::data("the time of the record is beyond the year 9999")
                 })?
             }
@@ -170,15 +170,15 @@ impl Partitioner {
             .as_ref()
             .and_then(|schema| schema.name.as_deref())
             .unwrap_or("null");
-        Ok(match self.schema_folder {
-            None => folder,
-            Some(Affix::Prefix) => format!("schema_name={schema}{delimiter}{folder}"),
-            Some(Affix::Suffix) => format!("{folder}{delimiter}schema_name={schema}"),
+        Ok(match self.schema_directory {
+            None => directory,
+            Some(Affix::Prefix) => format!("schema_name={schema}{delimiter}{directory}"),
+            Some(Affix::Suffix) => format!("{directory}{delimiter}schema_name={schema}"),
         })
     }
 }
 
-impl Folders {
+impl DirectoryLayout {
     fn new(settings: &Settings, delimiter: &str, zone: &Zone) -> Result<Self, ConnectError> {
         let days = ["'year'=YYYY", "'month'=MM", "'day'=dd"].join(delimiter);
         let (duration_ms, pattern) = match settings.string("partitioner.class").rsplit('.').next() {
@@ -200,37 +200,37 @@ impl Folders {
             pattern.strip_suffix(delimiter).unwrap_or(&pattern),
             &settings.string("locale"),
         )?;
-        let example = without_empty_folders(&format.format(0, zone).unwrap_or_default());
+        let example = normalize_slashes(&format.format(0, zone).unwrap_or_default());
         if example.is_empty() {
             return Err(ConnectError::config(
                 "path.format must name at least one directory for TimeBasedPartitioner",
             ));
         }
         if !is_key(&example) {
-            return Err(ConnectError::config(invalid("path.format", &pattern, INVALID_FOLDER)));
+            return Err(ConnectError::config(invalid("path.format", &pattern, INVALID_DIRECTORY)));
         }
         if duration_ms <= 0 {
             return Err(ConnectError::config(
                 "partition.duration.ms must be positive for TimeBasedPartitioner",
             ));
         }
-        Ok(Self::Times(TimeFolders { duration_ms, format, zone: zone.clone(), last: None }))
+        Ok(Self::Times(TimeDirectories { duration_ms, format, zone: zone.clone(), last: None }))
     }
 }
 
-impl TimeFolders {
-    fn of(&mut self, time_ms: i64) -> Option<String> {
+impl TimeDirectories {
+    fn path_at(&mut self, time_ms: i64) -> Option<String> {
         let local_ms = self.zone.local_us(time_ms.checked_mul(1000)?) / 1000;
         let start_ms = local_ms.checked_sub(local_ms.rem_euclid(self.duration_ms))?;
         if self.last.as_ref().is_none_or(|(last_ms, _)| *last_ms != start_ms) {
             self.last =
-                Some((start_ms, without_empty_folders(&self.format.format(start_ms, &self.zone)?)));
+                Some((start_ms, normalize_slashes(&self.format.format(start_ms, &self.zone)?)));
         }
-        self.last.as_ref().map(|(_, folder)| folder.clone())
+        self.last.as_ref().map(|(_, directory)| directory.clone())
     }
 }
 
-fn field_folder(value: &Value, path: &str) -> Result<String, ConnectError> {
+fn field_directory(value: &Value, path: &str) -> Result<String, ConnectError> {
     match field(value, path) {
         Some(
             found @ (Value::Null
@@ -260,8 +260,8 @@ fn field<'a>(value: &'a Value, path: &str) -> Option<&'a Value> {
 
 /// Removes leading, trailing and repeated slashes. Confluent's sink keeps them as unnamed
 /// directories, which the storage client and most query engines cannot address.
-fn without_empty_folders(path: &str) -> String {
-    path.split('/').filter(|folder| !folder.is_empty()).collect::<Vec<_>>().join("/")
+fn normalize_slashes(path: &str) -> String {
+    path.split('/').filter(|directory| !directory.is_empty()).collect::<Vec<_>>().join("/")
 }
 
 /// Returns whether `text` is a valid object key that cannot resolve to a different directory.

@@ -13,7 +13,7 @@ pub enum Compatibility {
 }
 
 impl Compatibility {
-    pub fn named(name: &str) -> Self {
+    pub fn from_name(name: &str) -> Self {
         match name.to_ascii_uppercase().as_str() {
             "BACKWARD" | "FULL" => Self::Older,
             "FORWARD" => Self::Newer,

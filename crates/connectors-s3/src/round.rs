@@ -23,7 +23,7 @@ pub struct Arrival {
     pub time_ms: Option<i64>,
     pub now_ms: i64,
     /// Whether the bucket already has an object that starts at this record.
-    pub has_name: bool,
+    pub object_exists: bool,
 }
 
 /// The records of one directory and shape, stored as one object per view.
@@ -38,7 +38,7 @@ pub struct Round {
     pub replaces: bool,
     files: Vec<File>,
     /// Indexes of the files, by the prefix of their keys.
-    folders: HashMap<String, Vec<usize>>,
+    directories: HashMap<String, Vec<usize>>,
     /// Index of the file that has the last record.
     last_file: usize,
     record_count: u64,
@@ -57,7 +57,7 @@ impl Round {
             first_offset: first.offset,
             replaces: false,
             files: Vec::new(),
-            folders: HashMap::new(),
+            directories: HashMap::new(),
             last_file: 0,
             record_count: 0,
             first_time_ms: None,
@@ -74,17 +74,17 @@ impl Round {
 
     /// Iterates over the index and shape of each file in a directory.
     pub fn files_in(&self, prefix: &str) -> impl Iterator<Item = (usize, &Arc<Shape>)> + Clone {
-        let indexes = self.folders.get(prefix).map_or(&[][..], Vec::as_slice);
+        let indexes = self.directories.get(prefix).map_or(&[][..], Vec::as_slice);
         indexes.iter().map(|index| (*index, &self.files[*index].shape))
     }
 
     /// Returns whether the record's timestamp or the wall clock requires a new round.
     pub fn ends_before(&self, rotation: &Rotation, next: &Arrival) -> bool {
-        let is_other_folder = self.timed_prefix.as_ref().is_some_and(|last| *last != next.prefix);
+        let is_other_directory = self.timed_prefix.as_ref().is_some_and(|last| *last != next.prefix);
         self.is_past_schedule(next.now_ms)
             || next.time_ms.is_some_and(|time_ms| {
                 is_past(rotation, self.first_time_ms, time_ms)
-                    || (rotation.is_at_folder_change && is_other_folder)
+                    || (rotation.is_at_directory_change && is_other_directory)
             })
     }
 
@@ -102,7 +102,7 @@ impl Round {
 
     /// Adds a file, and returns its index.
     pub fn open(&mut self, prefix: &str, file: File) -> usize {
-        self.folders.entry(prefix.to_owned()).or_default().push(self.files.len());
+        self.directories.entry(prefix.to_owned()).or_default().push(self.files.len());
         self.files.push(file);
         self.files.len() - 1
     }
@@ -123,7 +123,7 @@ impl Round {
         self.last_file = index;
         self.appended_ms = arrival.now_ms;
         self.record_count += 1;
-        self.replaces |= arrival.has_name;
+        self.replaces |= arrival.object_exists;
         if arrival.time_ms.is_some() {
             self.first_time_ms = self.first_time_ms.or(arrival.time_ms);
             self.timed_prefix = Some(arrival.prefix);

@@ -10,7 +10,7 @@ use std::time::{Duration, Instant, SystemTime};
 
 use ottla_connect_api::record::ConnectRecord;
 use ottla_connect_api::{
-    BoxFuture, ConnectError, RecordPlace, SinkOffsets, SinkPartition, SinkTask,
+    BoxFuture, ConnectError, RecordPosition, SinkOffsets, SinkPartition, SinkTask,
 };
 use ottla_connectors_common::outbound::Backoff;
 use ottla_object_store::ObjectStore;
@@ -31,7 +31,7 @@ pub struct S3Task {
     partitions: BTreeMap<SinkPartition, Partition>,
     /// Progress in the current batch.
     batch: BTreeMap<SinkPartition, Progress>,
-    refused: Vec<(usize, ConnectError)>,
+    rejected: Vec<(usize, ConnectError)>,
     /// The growth in memory use since it was last computed.
     grown_bytes: usize,
     has_warned_of_memory: bool,
@@ -44,7 +44,7 @@ pub struct S3Task {
 struct Progress {
     /// The offset after the records that have been appended, ignored or rejected.
     next_offset: i64,
-    refused: BTreeMap<i64, ConnectError>,
+    rejected: BTreeMap<i64, ConnectError>,
 }
 
 impl S3Task {
@@ -59,12 +59,12 @@ impl S3Task {
         clock: Box<dyn Fn() -> i64 + Send>,
     ) -> Self {
         Self {
-            backoff: Backoff::new(config.first_pause, None),
+            backoff: Backoff::new(config.initial_backoff, None),
             config,
             store,
             partitions: BTreeMap::new(),
             batch: BTreeMap::new(),
-            refused: Vec::new(),
+            rejected: Vec::new(),
             grown_bytes: 0,
             has_warned_of_memory: false,
             clock,
@@ -75,10 +75,10 @@ impl S3Task {
     async fn attempt(
         &mut self,
         records: &[ConnectRecord],
-        places: &[RecordPlace],
+        positions: &[RecordPosition],
     ) -> Result<(), ConnectError> {
         self.backoff.ready().await?;
-        let written = self.write(records, places, Instant::now() + CALL_TIME_MAX).await;
+        let written = self.write(records, positions, Instant::now() + CALL_TIME_MAX).await;
         let is_done = written.map_err(|error| self.backoff.failed(error))?;
         self.backoff.succeeded();
         if is_done {
@@ -92,7 +92,7 @@ impl S3Task {
     async fn write(
         &mut self,
         records: &[ConnectRecord],
-        places: &[RecordPlace],
+        positions: &[RecordPosition],
         end: Instant,
     ) -> Result<bool, ConnectError> {
         for partition in self.partitions.values_mut() {
@@ -101,15 +101,15 @@ impl S3Task {
             }
         }
         let now_ms = (self.clock)();
-        for (record, place) in records.iter().zip(places) {
-            let key = partition_of(place);
-            if self.batch.get(&key).is_some_and(|progress| place.offset < progress.next_offset) {
+        for (record, position) in records.iter().zip(positions) {
+            let key = partition_of(position);
+            if self.batch.get(&key).is_some_and(|progress| position.offset < progress.next_offset) {
                 continue;
             }
-            let refusal = self.take(record, place, now_ms).await?.err();
+            let rejection = self.append(record, position, now_ms).await?.err();
             let progress = self.batch.entry(key.clone()).or_default();
-            progress.next_offset = place.offset + 1;
-            progress.refused.extend(refusal.map(|error| (place.offset, error)));
+            progress.next_offset = position.offset + 1;
+            progress.rejected.extend(rejection.map(|error| (position.offset, error)));
             for key in [key].into_iter().chain(self.end_rounds_beyond_memory()) {
                 if !upload(self.partitions.entry(key).or_default(), end).await? {
                     return Ok(false);
@@ -121,25 +121,25 @@ impl S3Task {
 
     /// Appends a record to its file. The inner error rejects the record; the outer error means that
     /// it was not processed.
-    async fn take(
+    async fn append(
         &mut self,
         record: &ConnectRecord,
-        place: &RecordPlace,
+        position: &RecordPosition,
         now_ms: i64,
     ) -> Result<Result<(), ConnectError>, ConnectError> {
-        let mut arrival = match arrival(&mut self.config, record, place, now_ms) {
+        let mut arrival = match arrival(&mut self.config, record, position, now_ms) {
             Ok(Some(arrival)) => arrival,
             other => return Ok(other.map(drop)),
         };
         let store = &self.store;
         let config = &self.config;
-        let partition = self.partitions.entry(partition_of(place)).or_default();
-        partition.follow(place.offset);
-        let has_name = partition.existing.has(&**store, config, &arrival.prefix, place.offset);
-        arrival.has_name = has_name.await.map_err(store_failure)?;
-        match partition.place(config, record, &arrival) {
-            Ok(placed) => self.grown_bytes += partition.append(store, config, placed, arrival)?,
-            Err(refusal) => return Ok(Err(refusal)),
+        let partition = self.partitions.entry(partition_of(position)).or_default();
+        partition.reset_if_rewound(position.offset);
+        let object_exists = partition.existing.contains(&**store, config, &arrival.prefix, position.offset);
+        arrival.object_exists = object_exists.await.map_err(store_failure)?;
+        match partition.route(config, record, &arrival) {
+            Ok(routed) => self.grown_bytes += partition.append(store, config, routed, arrival)?,
+            Err(error) => return Ok(Err(error)),
         }
         Ok(Ok(()))
     }
@@ -189,23 +189,23 @@ impl SinkTask for S3Task {
     fn put_from<'a>(
         &'a mut self,
         records: &'a [ConnectRecord],
-        places: &'a [RecordPlace],
+        positions: &'a [RecordPosition],
     ) -> BoxFuture<'a, Result<(), ConnectError>> {
         Box::pin(async move {
-            self.attempt(records, places).await?;
+            self.attempt(records, positions).await?;
             // Indexes are final only now, because revoking a partition between attempts removes
             // records from the batch.
             let mut batch = std::mem::take(&mut self.batch);
-            let refused = places.iter().enumerate().filter_map(|(index, place)| {
-                Some((index, batch.get_mut(&partition_of(place))?.refused.remove(&place.offset)?))
+            let rejected = positions.iter().enumerate().filter_map(|(index, position)| {
+                Some((index, batch.get_mut(&partition_of(position))?.rejected.remove(&position.offset)?))
             });
-            self.refused = refused.collect();
+            self.rejected = rejected.collect();
             Ok(())
         })
     }
 
     fn refused_records(&mut self) -> Vec<(usize, ConnectError)> {
-        std::mem::take(&mut self.refused)
+        std::mem::take(&mut self.rejected)
     }
 
     /// Drops revoked partitions without aborting their uploads. The new owner may have started
@@ -250,28 +250,28 @@ impl SinkTask for S3Task {
     }
 }
 
-fn partition_of(place: &RecordPlace) -> SinkPartition {
-    SinkPartition { topic: Arc::clone(&place.topic), partition: place.partition }
+fn partition_of(position: &RecordPosition) -> SinkPartition {
+    SinkPartition { topic: Arc::clone(&position.topic), partition: position.partition }
 }
 
 /// Computes a record's directory and timestamp. Returns `None` if the record is ignored.
 fn arrival(
     config: &mut SinkConfig,
     record: &ConnectRecord,
-    place: &RecordPlace,
+    position: &RecordPosition,
     now_ms: i64,
 ) -> Result<Option<Arrival>, ConnectError> {
     let needs_time = config.partitioner.is_by_time() || config.rotation.interval_ms.is_some();
     let time_ms = match (record.value.value.is_null(), config.on_null) {
         (true, OnNull::Ignore) => return Ok(None),
-        (true, OnNull::Refuse) => {
+        (true, OnNull::Reject) => {
             return Err(ConnectError::data("the value is null: see behavior.on.null.values"));
         }
         (false, _) if needs_time => Some(config.partitioner.time_ms(record, now_ms)?),
         _ => None,
     };
-    let prefix = config.partitioner.prefix(record, place, time_ms)?;
-    Ok(Some(Arrival { prefix, offset: place.offset, time_ms, now_ms, has_name: false }))
+    let prefix = config.partitioner.prefix(record, position, time_ms)?;
+    Ok(Some(Arrival { prefix, offset: position.offset, time_ms, now_ms, object_exists: false }))
 }
 
 /// Uploads the ended rounds and the open round's full parts. Returns `false` if the deadline passes

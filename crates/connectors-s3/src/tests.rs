@@ -10,7 +10,7 @@ use ottla_connect_api::data::{
     Decimal, Field, Schema, SchemaAndValue, SchemaType, Struct, Value, logical,
 };
 use ottla_connect_api::record::{ConnectRecord, Header};
-use ottla_connect_api::{Connector as _, RecordPlace, SinkOffsets, SinkPartition, SinkTask as _};
+use ottla_connect_api::{Connector as _, RecordPosition, SinkOffsets, SinkPartition, SinkTask as _};
 use ottla_file_formats::{avro, parquet};
 use ottla_object_store::{Encryption, Environment, Faults, MemoryStore, ObjectStore as _};
 
@@ -63,14 +63,14 @@ impl Sink {
     /// Makes one attempt. Returns the offsets of rejected records, or `None` after a transient
     /// failure.
     async fn attempt(&mut self, records: &[ConnectRecord]) -> Option<Vec<i64>> {
-        let place = |offset| RecordPlace { topic: "t".into(), partition: 0, offset };
-        let places: Vec<_> = (self.reached..).take(records.len()).map(place).collect();
-        if let Err(error) = self.task.put_from(records, &places).await {
+        let position = |offset| RecordPosition { topic: "t".into(), partition: 0, offset };
+        let positions: Vec<_> = (self.reached..).take(records.len()).map(position).collect();
+        if let Err(error) = self.task.put_from(records, &positions).await {
             assert!(error.is_retriable(), "{error}");
             return None;
         }
         self.reached += records.len() as i64;
-        Some(self.task.refused_records().iter().map(|(index, _)| places[*index].offset).collect())
+        Some(self.task.refused_records().iter().map(|(index, _)| positions[*index].offset).collect())
     }
 
     async fn put(&mut self, records: impl IntoIterator<Item = ConnectRecord>) -> Vec<i64> {
@@ -102,12 +102,12 @@ impl Sink {
     async fn objects(&self) -> Vec<String> {
         let mut objects = Vec::new();
         for key in self.store.keys() {
-            let (folder, name) =
+            let (directory, name) =
                 key.trim_start_matches("topics/t/").split_once("t+0+").expect("a name");
             let offset: i64 = name.trim_end_matches(".json").parse().expect("an offset");
             let ids: Vec<_> =
                 self.text(&key).await.lines().map(|line| id_in(line).to_string()).collect();
-            objects.push(format!("{folder}{offset}: {}", ids.join(" ")));
+            objects.push(format!("{directory}{offset}: {}", ids.join(" ")));
         }
         objects
     }

@@ -11,7 +11,7 @@ use ottla_java::date_pattern;
 /// Reads epoch milliseconds from a number, a numeric string or an ISO 8601 string, which defaults
 /// to UTC.
 pub fn ms_of(value: &Value) -> Option<i64> {
-    let of_iso = |text: &str| {
+    let parse_iso = |text: &str| {
         let without_offset = || Offset::UTC.to_timestamp(text.parse::<civil::DateTime>()?);
         text.parse::<Timestamp>().or_else(|_| without_offset()).ok().map(Timestamp::as_millisecond)
     };
@@ -19,17 +19,17 @@ pub fn ms_of(value: &Value) -> Option<i64> {
         Value::Int32(ms) => Some((*ms).into()),
         Value::Int64(ms) | Value::Date(ms) => Some(*ms),
         Value::Float64(ms) if ms.is_finite() => Some(*ms as i64),
-        Value::String(text) => text.parse().ok().or_else(|| of_iso(text)),
+        Value::String(text) => text.parse().ok().or_else(|| parse_iso(text)),
         _ => None,
     }
 }
 
 /// A parsed Joda-Time pattern.
 #[derive(Debug)]
-pub struct PathFormat(Vec<Piece>);
+pub struct PathFormat(Vec<Segment>);
 
 #[derive(Debug)]
-enum Piece {
+enum Segment {
     /// A fragment in `SimpleDateFormat` syntax.
     Simple(String),
     /// The week number, with its minimum width. Joda uses ISO 8601 weeks, but `SimpleDateFormat`
@@ -49,53 +49,53 @@ enum Piece {
 
 impl PathFormat {
     pub fn new(pattern: &str, locale: &str) -> Result<Self, ConnectError> {
-        let refused = |reason: &str| ConnectError::config(invalid("path.format", pattern, reason));
+        let to_error = |reason: &str| ConnectError::config(invalid("path.format", pattern, reason));
         let language = locale.split(['-', '_']).next().unwrap_or_default().to_ascii_lowercase();
         let is_english = matches!(language.as_str(), "" | "en" | "us");
-        let mut pieces = Vec::new();
+        let mut segments = Vec::new();
         let mut rest = pattern;
         let mut is_quoted = false;
         while let Some(letter) = rest.chars().next() {
             let (run, remainder) =
                 rest.split_at(rest.len() - rest.trim_start_matches(letter).len());
             is_quoted ^= letter == '\'' && run.len() % 2 == 1;
-            let piece = match (letter, run.len()) {
-                _ if is_quoted || !letter.is_ascii_alphabetic() => Piece::Simple(run.to_owned()),
+            let segment = match (letter, run.len()) {
+                _ if is_quoted || !letter.is_ascii_alphabetic() => Segment::Simple(run.to_owned()),
                 ('E' | 'a' | 'G', _) | ('M', 3..) if !is_english => {
-                    return Err(refused(
+                    return Err(to_error(
                         "month and day names are available only in English, but locale selects \
                          another language",
                     ));
                 }
-                ('w', digits) => Piece::Week(digits),
-                ('x', digits) => Piece::YearOfWeek(digits),
-                ('C', digits) => Piece::Century(digits),
-                ('S', digits) => Piece::Fraction(digits),
-                ('Z', count @ ..=2) => Piece::Offset { has_colon: count == 2 },
-                ('Z', _) => Piece::ZoneName,
-                ('z', ..=3) => Piece::ZoneAbbreviation,
+                ('w', digits) => Segment::Week(digits),
+                ('x', digits) => Segment::YearOfWeek(digits),
+                ('C', digits) => Segment::Century(digits),
+                ('S', digits) => Segment::Fraction(digits),
+                ('Z', count @ ..=2) => Segment::Offset { has_colon: count == 2 },
+                ('Z', _) => Segment::ZoneName,
+                ('z', ..=3) => Segment::ZoneAbbreviation,
                 ('z', _) => {
-                    return Err(refused(
+                    return Err(to_error(
                         "the long names of zones are not supported; ZZZ gives the zone's id",
                     ));
                 }
-                ('G', _) => Piece::Simple("G".to_owned()),
-                ('Y', count) => Piece::Simple("y".repeat(count)),
-                ('e', count) => Piece::Simple("u".repeat(count)),
-                _ if "yMdDEaHhKkms".contains(letter) => Piece::Simple(run.to_owned()),
+                ('G', _) => Segment::Simple("G".to_owned()),
+                ('Y', count) => Segment::Simple("y".repeat(count)),
+                ('e', count) => Segment::Simple("u".repeat(count)),
+                _ if "yMdDEaHhKkms".contains(letter) => Segment::Simple(run.to_owned()),
                 _ => {
-                    return Err(refused(&format!(
+                    return Err(to_error(&format!(
                         "{letter} is not a pattern letter; put text in single quotes"
                     )));
                 }
             };
-            match (pieces.last_mut(), piece) {
-                (Some(Piece::Simple(pattern)), Piece::Simple(more)) => pattern.push_str(&more),
-                (_, piece) => pieces.push(piece),
+            match (segments.last_mut(), segment) {
+                (Some(Segment::Simple(pattern)), Segment::Simple(more)) => pattern.push_str(&more),
+                (_, segment) => segments.push(segment),
             }
             rest = remainder;
         }
-        if is_quoted { Err(refused("a quote is not closed")) } else { Ok(Self(pieces)) }
+        if is_quoted { Err(to_error("a quote is not closed")) } else { Ok(Self(segments)) }
     }
 
     /// Formats a local time in `zone`. Returns `None` after the year 9999.
@@ -109,19 +109,19 @@ impl PathFormat {
             format!("{sign}{:02}{colon}{:02}", minutes.abs() / 60, minutes.abs() % 60)
         };
         let or_offset = |name: Option<&str>| name.map_or_else(|| offset(":"), str::to_owned);
-        let piece = |piece: &Piece| {
-            Some(match *piece {
-                Piece::Simple(ref pattern) => date_pattern::format(local_ms, pattern).ok()?,
-                Piece::Week(digits) => format!("{:0digits$}", week.week()),
-                Piece::YearOfWeek(2) => format!("{:02}", week.year() % 100),
-                Piece::YearOfWeek(digits) => format!("{:0digits$}", week.year()),
-                Piece::Century(digits) => format!("{:0digits$}", local.year() / 100),
-                Piece::Fraction(digits) => {
+        let segment = |segment: &Segment| {
+            Some(match *segment {
+                Segment::Simple(ref pattern) => date_pattern::format(local_ms, pattern).ok()?,
+                Segment::Week(digits) => format!("{:0digits$}", week.week()),
+                Segment::YearOfWeek(2) => format!("{:02}", week.year() % 100),
+                Segment::YearOfWeek(digits) => format!("{:0digits$}", week.year()),
+                Segment::Century(digits) => format!("{:0digits$}", local.year() / 100),
+                Segment::Fraction(digits) => {
                     format!("{:0<digits$.digits$}", format!("{:03}", local.millisecond()))
                 }
-                Piece::Offset { has_colon } => offset(if has_colon { ":" } else { "" }),
-                Piece::ZoneName => or_offset(zone.name()),
-                Piece::ZoneAbbreviation => {
+                Segment::Offset { has_colon } => offset(if has_colon { ":" } else { "" }),
+                Segment::ZoneName => or_offset(zone.name()),
+                Segment::ZoneAbbreviation => {
                     let abbreviation = zone.abbreviation(instant_us);
                     or_offset(
                         abbreviation
@@ -131,7 +131,7 @@ impl PathFormat {
                 }
             })
         };
-        self.0.iter().map(piece).collect()
+        self.0.iter().map(segment).collect()
     }
 }
 
@@ -154,8 +154,8 @@ mod tests {
     }
 
     #[test]
-    fn letters_are_those_of_joda() {
-        let zone = Zone::named("America/St_Johns").unwrap();
+    fn pattern_letters_match_joda() {
+        let zone = Zone::from_name("America/St_Johns").unwrap();
         let format = |pattern| {
             PathFormat::new(pattern, "en-US").unwrap().format(ms("2021-01-03T07:08:09.045Z"), &zone)
         };

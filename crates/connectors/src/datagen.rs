@@ -154,17 +154,17 @@ fn schema(kind: &str) -> Schema {
     Schema::structure(fields.collect()).named(&format!("datagen.{kind}"))
 }
 
-/// Returns a pseudorandom number less than `below` for a seed and index, using SplitMix64.
-fn draw(seed: u64, index: u64, below: u64) -> u64 {
+/// Returns a pseudorandom number less than `bound` for a seed and index, using SplitMix64.
+fn random_below(seed: u64, index: u64, bound: u64) -> u64 {
     let mut mixed = seed.wrapping_add(index.wrapping_mul(0x9e37_79b9_7f4a_7c15));
     mixed = (mixed ^ (mixed >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
     mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-    (mixed ^ (mixed >> 31)) % below
+    (mixed ^ (mixed >> 31)) % bound
 }
 
 impl DatagenTask {
     fn record(&self, number: u64, now_ms: i64) -> SourceRecord {
-        let draw = |index, below| draw(number ^ (self.id << 40), index, below);
+        let random = |index, bound| random_below(number ^ (self.id << 40), index, bound);
         let text = |text: String| Value::String(text);
         let (key, values) = match self.kind.as_str() {
             "clickstream" => {
@@ -175,18 +175,18 @@ impl DatagenTask {
                     "Mozilla/5.0 (Macintosh; Intel Mac OS X 14_0)",
                     "Mozilla/5.0 (X11; Linux x86_64)",
                 ];
-                let ip = format!("111.{}.{}.{}", draw(1, 256), draw(2, 256), draw(3, 256));
-                let request = format!("GET /{} HTTP/1.1", PAGES[draw(4, 4) as usize]);
-                let status = ["200", "200", "200", "302", "404", "406"][draw(5, 6) as usize];
-                let user = draw(6, 40) as i32;
+                let ip = format!("111.{}.{}.{}", random(1, 256), random(2, 256), random(3, 256));
+                let request = format!("GET /{} HTTP/1.1", PAGES[random(4, 4) as usize]);
+                let status = ["200", "200", "200", "302", "404", "406"][random(5, 6) as usize];
+                let user = random(6, 40) as i32;
                 let values = vec![
                     text(ip.clone()),
                     Value::Int32(user),
                     Value::Int64(now_ms),
                     text(request),
                     text(status.to_owned()),
-                    text((draw(7, 16) * 1024 + 278).to_string()),
-                    text(AGENTS[draw(8, 3) as usize].to_owned()),
+                    text((random(7, 16) * 1024 + 278).to_string()),
+                    text(AGENTS[random(8, 3) as usize].to_owned()),
                 ];
                 (ip, values)
             }
@@ -194,14 +194,14 @@ impl DatagenTask {
                 let values = vec![
                     Value::Int64(now_ms),
                     Value::Int32(number as i32),
-                    text(format!("Item_{}", draw(1, 1000))),
-                    Value::Float64(draw(2, 10_000) as f64 / 1000.0),
+                    text(format!("Item_{}", random(1, 1000))),
+                    Value::Float64(random(2, 10_000) as f64 / 1000.0),
                 ];
                 (number.to_string(), values)
             }
             _ => {
-                let user = format!("User_{}", draw(1, 9) + 1);
-                let page = text(format!("Page_{}", draw(2, 90) + 10));
+                let user = format!("User_{}", random(1, 9) + 1);
+                let page = text(format!("Page_{}", random(2, 90) + 10));
                 (user.clone(), vec![Value::Int64(now_ms), text(user), page])
             }
         };

@@ -6,7 +6,7 @@ use ottla_connect_api::json::Json;
 use ottla_connect_api::{
     ConnectError, Connector, SinkConnector, SourceConnector, SourceOffsets, unread,
 };
-use ottla_connectors::{JdbcSource, PostgresSink, PostgresSource};
+use ottla_connectors::{JdbcSource, JdbcSink, PostgresSource};
 
 const DOCUMENTED: &str = include_str!("documented.txt");
 
@@ -49,7 +49,7 @@ impl Kind {
     }
 
     /// Returns the first error that prevents the connector from running with these settings.
-    async fn refusal(&self, config: &Properties) -> Option<String> {
+    async fn first_error(&self, config: &Properties) -> Option<String> {
         let connector = self.connector();
         let errors = connector.config().validate(config).into_iter().flat_map(|key| key.errors);
         let later = [unread::check(connector, config).err(), self.start(config).await.err()];
@@ -58,9 +58,9 @@ impl Kind {
 }
 
 #[tokio::test]
-async fn documented_settings_work_or_are_refused_with_the_reason() {
-    let folder = tempfile::TempDir::new().expect("a temporary directory");
-    let socket = folder.path().display().to_string();
+async fn documented_settings_work_or_are_rejected_with_a_reason() {
+    let directory = tempfile::TempDir::new().expect("a temporary directory");
+    let socket = directory.path().display().to_string();
     let url = format!("jdbc:postgresql:///d?user=u&host={socket}");
     let base = [
         ("database.hostname", socket.as_str()),
@@ -71,9 +71,9 @@ async fn documented_settings_work_or_are_refused_with_the_reason() {
         ("topic.prefix", "p"),
     ];
     let kinds =
-        [Kind::Source(&PostgresSource), Kind::Source(&JdbcSource), Kind::Sink(&PostgresSink)];
+        [Kind::Source(&PostgresSource), Kind::Source(&JdbcSource), Kind::Sink(&JdbcSink)];
     let mut kind = &kinds[0];
-    let mut mistakes = Vec::new();
+    let mut mismatches = Vec::new();
     for line in DOCUMENTED.lines().filter(|line| !line.is_empty() && !line.starts_with('#')) {
         if let Some((class, _)) = line.strip_prefix('[').and_then(|line| line.split_once(']')) {
             let found = kinds.iter().find(|kind| kind.connector().class() == class);
@@ -88,7 +88,7 @@ async fn documented_settings_work_or_are_refused_with_the_reason() {
         let columns = columns.iter().filter(|_| setting.0 == "mode");
         let pairs = needed.chain(columns).chain([&setting]);
         let config = pairs.map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect();
-        let outcome = match kind.refusal(&config).await {
+        let outcome = match kind.first_error(&config).await {
             Some(reason) => format!("refused {reason}"),
             None => if kind.has(setting.0) { "served" } else { "idle" }.to_owned(),
         };
@@ -97,8 +97,8 @@ async fn documented_settings_work_or_are_refused_with_the_reason() {
             None => outcome == expected,
         };
         if !is_right {
-            mistakes.push(format!("{line}\n  {outcome}"));
+            mismatches.push(format!("{line}\n  {outcome}"));
         }
     }
-    assert!(mistakes.is_empty(), "{}", mistakes.join("\n"));
+    assert!(mismatches.is_empty(), "{}", mismatches.join("\n"));
 }

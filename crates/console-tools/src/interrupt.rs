@@ -4,7 +4,7 @@
 
 use std::io;
 
-use ottla_tool_options::options::Stop;
+use ottla_tool_options::options::EarlyExit;
 
 #[cfg_attr(unix, path = "interrupt/unix.rs")]
 #[cfg_attr(windows, path = "interrupt/windows.rs")]
@@ -27,26 +27,26 @@ impl Interrupt {
     }
 
     /// Waits for a signal and returns the corresponding exit code.
-    pub(crate) async fn heard(&mut self) -> u8 {
+    pub(crate) async fn recv(&mut self) -> u8 {
         self.signals.recv().await
     }
 
-    /// Runs `farewell` to completion, or returns `None` if another signal arrives first.
+    /// Runs `shutdown` to completion, or returns `None` if another signal arrives first.
     pub(crate) async fn unless_interrupted<T>(
         &mut self,
-        farewell: impl Future<Output = T>,
+        shutdown: impl Future<Output = T>,
     ) -> Option<T> {
         tokio::select! {
-            done = farewell => Some(done),
-            _ = self.heard() => None,
+            done = shutdown => Some(done),
+            _ = self.recv() => None,
         }
     }
 }
 
 /// Exits with this code without printing anything.
-pub(crate) fn exit_with(code: u8) -> Result<(), Stop> {
+pub(crate) fn exit_with(code: u8) -> Result<(), EarlyExit> {
     match code {
         0 => Ok(()),
-        code => Err(Stop { out: String::new(), err: String::new(), code }),
+        code => Err(EarlyExit { out: String::new(), err: String::new(), code }),
     }
 }

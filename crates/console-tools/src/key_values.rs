@@ -3,25 +3,25 @@
 
 use ottla_client::config::{ConfigError, Configured};
 use ottla_tool_options::connect::{self, Properties};
-use ottla_tool_options::options::{Options, Stop};
+use ottla_tool_options::options::{Options, EarlyExit};
 use ottla_tool_options::output;
 
 /// Reads the properties file given by the option `file`, and overrides it with the values of the
-/// option `single`.
-pub(crate) fn collect(options: &Options<'_>, file: &str, single: &str) -> Result<Properties, Stop> {
-    let mut properties = in_file(options, file)?;
-    properties.extend(given(options.texts(single)));
+/// option `property_option`.
+pub(crate) fn collect(options: &Options<'_>, file: &str, property_option: &str) -> Result<Properties, EarlyExit> {
+    let mut properties = read_file(options, file)?;
+    properties.extend(parse_entries(options.values(property_option)));
     Ok(properties)
 }
 
 /// Reads the properties file given by the option `file`. The result is empty if the option is
 /// absent.
-pub(crate) fn in_file(options: &Options<'_>, file: &str) -> Result<Properties, Stop> {
-    options.text(file)?.map_or_else(|| Ok(Properties::new()), connect::properties_file)
+pub(crate) fn read_file(options: &Options<'_>, file: &str) -> Result<Properties, EarlyExit> {
+    options.value(file)?.map_or_else(|| Ok(Properties::new()), connect::properties_file)
 }
 
 /// Parses `key=value` entries. As in the Apache tools, an entry without `=` has an empty value.
-pub(crate) fn given(entries: &[String]) -> impl Iterator<Item = (String, String)> {
+pub(crate) fn parse_entries(entries: &[String]) -> impl Iterator<Item = (String, String)> {
     let entries = entries.iter().filter(|entry| !entry.is_empty());
     entries.map(|entry| {
         let (key, value) = entry.split_once('=').unwrap_or((entry, ""));
@@ -36,9 +36,9 @@ pub(crate) fn merge(
     key: &str,
     options: &Options<'_>,
     option: &str,
-) -> Result<(), Stop> {
+) -> Result<(), EarlyExit> {
     if options.has(option) || !properties.contains_key(key) {
-        match options.text(option)? {
+        match options.value(option)? {
             Some(value) => properties.insert(key.to_owned(), value.to_owned()),
             None => properties.remove(key),
         };
@@ -48,7 +48,7 @@ pub(crate) fn merge(
 
 /// Returns a client configuration after printing its warnings, or the Java exception text if it is
 /// invalid.
-pub(crate) fn configured<T>(read: Result<Configured<T>, ConfigError>) -> Result<T, String> {
+pub(crate) fn unwrap_config<T>(read: Result<Configured<T>, ConfigError>) -> Result<T, String> {
     let Configured { config, warnings } =
         read.map_err(|error| format!("org.apache.kafka.common.config.ConfigException: {error}"))?;
     warnings.iter().for_each(output::warn);

@@ -32,7 +32,7 @@ const CLASSES: [(SchemaType, &str, &str); 3] = [
 ];
 
 /// Returns the format of a message reader class.
-pub(crate) fn of_reader(class: &str) -> Option<SchemaType> {
+pub(crate) fn reader_format(class: &str) -> Option<SchemaType> {
     CLASSES.iter().find(|(_, reader, _)| *reader == class).map(|(format, _, _)| *format)
 }
 
@@ -81,18 +81,18 @@ pub fn protobuf_consumer(arguments: &[String]) -> ExitCode {
 
 fn produce(format: SchemaType, arguments: &[String]) -> ExitCode {
     let class = CLASSES.iter().find(|(known, _, _)| *known == format).map_or("", |row| row.1);
-    console_producer::run(&with("--line-reader", class, arguments))
+    console_producer::run(&with_default_option("--line-reader", class, arguments))
 }
 
 fn consume(format: SchemaType, arguments: &[String]) -> ExitCode {
     let class = CLASSES.iter().find(|(known, _, _)| *known == format).map_or("", |row| row.2);
-    console_consumer::run(&with("--formatter", class, arguments))
+    console_consumer::run(&with_default_option("--formatter", class, arguments))
 }
 
 /// Prepends an option to the arguments, unless they already contain it.
-fn with(option: &str, value: &str, arguments: &[String]) -> Vec<String> {
-    let is_given = |word: &String| word == option || word.starts_with(&format!("{option}="));
-    let own = if arguments.iter().any(is_given) {
+fn with_default_option(option: &str, value: &str, arguments: &[String]) -> Vec<String> {
+    let is_specified = |word: &String| word == option || word.starts_with(&format!("{option}="));
+    let own = if arguments.iter().any(is_specified) {
         Vec::new()
     } else {
         vec![option.to_owned(), value.to_owned()]

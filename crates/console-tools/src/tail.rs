@@ -2,7 +2,7 @@
 //! console. It does not join a consumer group.
 //!
 //! # Layout
-//! - `declared`: the options
+//! - `args`: the options
 
 mod declared;
 
@@ -13,33 +13,33 @@ use std::time::Duration;
 use ottla_client::cluster::Topics;
 use ottla_client::wire::murmur2::partition_for_key;
 use ottla_client::{Admin, ApiError, ConsumerRecord, Error, ErrorCode};
-use ottla_cluster_view::figures::moment;
+use ottla_cluster_view::figures::format_timestamp;
 use ottla_cluster_view::records::export::json_line;
-use ottla_cluster_view::records::{Content, Cursor, Live, Record, Search, Selector, Source, Start};
+use ottla_cluster_view::records::{Content, Cursor, LiveReader, Record, Search, Selector, Source, StartPosition};
 use ottla_cluster_view::text::visible;
-use ottla_tool_options::options::{Stop, end};
+use ottla_tool_options::options::{EarlyExit, finish};
 use ottla_tool_options::{connect, output};
 
-use self::declared::Declared;
+use self::declared::Args;
 
 /// The poll timeout, after which pending warnings are printed.
-const POLL: Duration = Duration::from_secs(1);
+const POLL_TIMEOUT: Duration = Duration::from_secs(1);
 /// On a busy topic, the number of records to read before warning about a filter field that none of
 /// them has.
-const DOUBT_AFTER: u64 = 1000;
+const WARN_AFTER_RECORDS: u64 = 1000;
 
 /// Runs the subcommand.
 pub fn run(arguments: &[String]) -> ExitCode {
-    end(Declared::read(arguments).and_then(|declared| connect::block_on(tail(declared))))
+    finish(Args::read(arguments).and_then(|args| connect::block_on(tail(args))))
 }
 
-async fn tail(declared: Declared) -> Result<(), Stop> {
-    let admin = connect::admin(declared.servers.as_deref(), declared.client.clone())?;
-    let (start, selector) = declared.search(admin.cluster().now_ms())?;
-    let source = source(admin, &declared).await?;
-    let mut printer = Printer { declared, selector, doubts: 0, gaps: Vec::new() };
+async fn tail(args: Args) -> Result<(), EarlyExit> {
+    let admin = connect::admin(args.servers.as_deref(), args.client.clone())?;
+    let (start, selector) = args.search(admin.cluster().now_ms())?;
+    let source = source(admin, &args).await?;
+    let mut printer = Printer { args, selector, filter_warning_count: 0, gaps: Vec::new() };
     let mut cursor = Cursor::default();
-    if start != Start::Newest {
+    if start != StartPosition::Newest {
         let mut search = Search::open(&source, start, &cursor).await.map_err(failed)?;
         while !search.is_done() {
             match search.take().await.map_err(failed)? {
@@ -50,14 +50,14 @@ async fn tail(declared: Declared) -> Result<(), Stop> {
         printer.warn(search.gaps(), true);
         cursor = search.cursor();
     }
-    let mut live = Live::open(&source, cursor).await.map_err(failed)?;
-    if start == Start::Newest && io::stderr().is_terminal() {
+    let mut live = LiveReader::open(&source, cursor).await.map_err(failed)?;
+    if start == StartPosition::Newest && io::stderr().is_terminal() {
         output::plain_error(
             "Waiting for new records; --from 10m or --from oldest shows earlier ones.",
         );
     }
     loop {
-        let records = live.poll(POLL).await.map_err(failed)?;
+        let records = live.poll(POLL_TIMEOUT).await.map_err(failed)?;
         for record in &records {
             printer.print(record).await?;
         }
@@ -65,8 +65,8 @@ async fn tail(declared: Declared) -> Result<(), Stop> {
     }
 }
 
-async fn source(admin: Admin, declared: &Declared) -> Result<Source, Stop> {
-    let name = declared.topic.as_str();
+async fn source(admin: Admin, args: &Args) -> Result<Source, EarlyExit> {
+    let name = args.topic.as_str();
     let image = admin
         .cluster()
         .refresh(Topics::Named { names: &[name], create: false })
@@ -75,41 +75,41 @@ async fn source(admin: Admin, declared: &Declared) -> Result<Source, Stop> {
     let Some(topic) = image.topic(name).cloned() else {
         return Err(match image.refused.get(name) {
             None | Some(ErrorCode::UnknownTopicOrPartition) => {
-                Stop::refused(format!("the topic {} does not exist", visible(name)))
+                EarlyExit::error(format!("the topic {} does not exist", visible(name)))
             }
             Some(code) => failed(ApiError::new(*code).into()),
         });
     };
     let count = i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX).max(1);
-    let of_key = declared.key.as_ref().map(|key| partition_for_key(key.as_bytes(), count));
-    match declared.partition.or(of_key) {
-        Some(partition) if !(0..count).contains(&partition) => Err(Stop::refused(format!(
+    let key_partition = args.key.as_ref().map(|key| partition_for_key(key.as_bytes(), count));
+    match args.partition.or(key_partition) {
+        Some(partition) if !(0..count).contains(&partition) => Err(EarlyExit::error(format!(
             "{name} has no partition {partition}\n  hint: its last partition is {}",
             count - 1
         ))),
-        partition => Ok(Source { admin, topic, partition, isolation: declared.isolation }),
+        partition => Ok(Source { admin, topic, partition, isolation: args.isolation }),
     }
 }
 
-fn failed(error: Error) -> Stop {
-    Stop::refused(visible(&connect::message(&error)))
+fn failed(error: Error) -> EarlyExit {
+    EarlyExit::error(visible(&connect::message(&error)))
 }
 
 /// Prints the records that match the filter, and each warning only once.
 struct Printer {
-    declared: Declared,
+    args: Args,
     selector: Selector,
     /// The number of filter warnings already printed.
-    doubts: usize,
+    filter_warning_count: usize,
     gaps: Vec<String>,
 }
 
 impl Printer {
     /// Prints a matching record. Exits quietly after the requested number of records, or when the
     /// pipe is closed.
-    async fn print(&mut self, consumed: &ConsumerRecord) -> Result<(), Stop> {
+    async fn print(&mut self, consumed: &ConsumerRecord) -> Result<(), EarlyExit> {
         if self
-            .declared
+            .args
             .key
             .as_ref()
             .is_some_and(|key| consumed.key.as_deref() != Some(key.as_bytes()))
@@ -117,14 +117,14 @@ impl Printer {
             return Ok(());
         }
         let Some(record) = self.selector.select(consumed).await else { return Ok(()) };
-        let line = if self.declared.is_json { json_line(&record) } else { line(&record) };
+        let line = if self.args.is_json { json_line(&record) } else { line(&record) };
         let written = io::stdout().write_all(line.as_bytes());
         match written {
-            Err(error) if error.kind() == ErrorKind::BrokenPipe => Err(Stop::printed("")),
-            Err(error) => Err(Stop::refused(format!("cannot write the output: {error}"))),
-            Ok(()) if self.declared.count == Some(self.selector.tally.matched) => {
+            Err(error) if error.kind() == ErrorKind::BrokenPipe => Err(EarlyExit::with_output("")),
+            Err(error) => Err(EarlyExit::error(format!("cannot write the output: {error}"))),
+            Ok(()) if self.args.count == Some(self.selector.counts.matched) => {
                 self.warn(self.gaps.clone(), true);
-                Err(Stop::printed(""))
+                Err(EarlyExit::with_output(""))
             }
             Ok(()) => Ok(()),
         }
@@ -133,21 +133,21 @@ impl Printer {
     /// Warns about reasons that records may be missing. Filter warnings are delayed until the end
     /// of the topic is reached or many records have been read.
     fn warn(&mut self, gaps: Vec<String>, is_at_end: bool) {
-        let mut told: Vec<_> =
+        let mut warnings: Vec<_> =
             gaps.iter().filter(|gap| !self.gaps.contains(gap)).cloned().collect();
-        let doubts = self.selector.doubts();
-        if doubts.len() > self.doubts && (is_at_end || self.selector.tally.read >= DOUBT_AFTER) {
-            self.doubts = doubts.len();
-            told.extend(doubts);
+        let filter_warnings = self.selector.warnings();
+        if filter_warnings.len() > self.filter_warning_count && (is_at_end || self.selector.counts.read >= WARN_AFTER_RECORDS) {
+            self.filter_warning_count = filter_warnings.len();
+            warnings.extend(filter_warnings);
         }
-        told.iter().for_each(|sentence| output::warn(visible(sentence)));
+        warnings.iter().for_each(|warning| output::warn(visible(warning)));
         self.gaps = gaps;
     }
 }
 
 /// Formats the UTC time, partition, offset, key and value of a record.
 fn line(record: &Record) -> String {
-    let time = moment(record.timestamp_ms).unwrap_or_else(|| record.timestamp_ms.to_string());
+    let time = format_timestamp(record.timestamp_ms).unwrap_or_else(|| record.timestamp_ms.to_string());
     let [key, value] = [&record.key, &record.value].map(|part| match part.content {
         Content::Null => "null".to_owned(),
         Content::Bytes(_) => format!("hex {}", part.content.text()),

@@ -9,12 +9,12 @@ use parking_lot::Mutex;
 use tokio::task::JoinSet;
 
 /// The records of a batch after the first, or `None` once the batch has completed.
-type Followers<T> = Arc<Mutex<Option<Vec<(T, Delivery)>>>>;
+type BatchRecords<T> = Arc<Mutex<Option<Vec<(T, Delivery)>>>>;
 
 /// In-flight records, each with the context `T` that the tool needs to report its result.
 pub(crate) struct InFlight<T, R> {
     report: Arc<R>,
-    batches: HashMap<usize, Followers<T>>,
+    batches: HashMap<usize, BatchRecords<T>>,
     waiting: JoinSet<()>,
 }
 
@@ -35,21 +35,21 @@ where
             Err(error) => return (self.report)(record, Err(error)),
         };
         let batch = delivery.batch();
-        if let Some(followers) = self.batches.get(&batch)
-            && let Some(followers) = &mut *followers.lock()
+        if let Some(batch_records) = self.batches.get(&batch)
+            && let Some(batch_records) = &mut *batch_records.lock()
         {
-            followers.push((record, delivery));
+            batch_records.push((record, delivery));
             return;
         }
         while self.waiting.try_join_next().is_some() {}
-        self.batches.retain(|_, followers| followers.lock().is_some());
-        let followers = Followers::new(Mutex::new(Some(Vec::new())));
-        self.batches.insert(batch, Arc::clone(&followers));
+        self.batches.retain(|_, batch_records| batch_records.lock().is_some());
+        let batch_records = BatchRecords::new(Mutex::new(Some(Vec::new())));
+        self.batches.insert(batch, Arc::clone(&batch_records));
         let report = Arc::clone(&self.report);
         self.waiting.spawn(async move {
             report(record, delivery.await);
-            let followers = followers.lock().take();
-            for (record, delivery) in followers.into_iter().flatten() {
+            let batch_records = batch_records.lock().take();
+            for (record, delivery) in batch_records.into_iter().flatten() {
                 report(record, delivery.await);
             }
         });

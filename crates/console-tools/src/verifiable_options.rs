@@ -1,7 +1,7 @@
 //! Options that both verifiable tools share.
 
 use ottla_tool_options::connect::{self, Properties};
-use ottla_tool_options::options::{Argument, Arguments, Command, Stop};
+use ottla_tool_options::options::{Argument, Arguments, Command, EarlyExit};
 use ottla_tool_options::output;
 
 /// Declares `--bootstrap-server` with the Apache tool's help text.
@@ -10,7 +10,7 @@ pub(crate) fn bootstrap_server(about: &'static str) -> Argument {
 }
 
 /// Declares the connection options.
-pub(crate) fn connecting(command: Command, server: Argument) -> Command {
+pub(crate) fn with_connection_options(command: Command, server: Argument) -> Command {
     let config = "Config properties file (config options shared with command line parameters will be \
                   overridden).";
     command
@@ -24,15 +24,15 @@ pub(crate) fn read(
     command: &Command,
     arguments: &[String],
     old: &'static str,
-) -> Result<(Arguments, Properties), Stop> {
+) -> Result<(Arguments, Properties), EarlyExit> {
     if arguments.is_empty() {
         let help = command.parse(&["--help".to_owned()]).expect_err("help ends the tool");
-        return Err(Stop { code: 0, ..help });
+        return Err(EarlyExit { code: 0, ..help });
     }
     let parsed = command.parse(arguments)?;
     if parsed.has(old) && parsed.has("command-config") {
-        let refusal = format!("Options --{old} and --command-config are mutually exclusive.");
-        return Err(command.refuse(&refusal));
+        let message = format!("Options --{old} and --command-config are mutually exclusive.");
+        return Err(command.usage_error(&message));
     }
     if parsed.has(old) {
         output::deprecation(format!(
@@ -40,7 +40,7 @@ pub(crate) fn read(
              --command-config instead."
         ))?;
     }
-    let file = parsed.text("command-config").or_else(|| parsed.text(old));
+    let file = parsed.value("command-config").or_else(|| parsed.value(old));
     let properties = file.map_or_else(|| Ok(Properties::new()), connect::properties_file)?;
     Ok((parsed, properties))
 }

@@ -17,7 +17,7 @@ use super::commits::{Commit, Committer};
 use super::config::{ConsumerConfig, GroupProtocol, OffsetReset};
 use super::fetcher::{FetchOutcome, Fetcher};
 use super::group::{
-    GroupMetadata, Joined, Membership, PartitionAssignor, consumer_protocol, leave,
+    GroupMetadata, JoinResult, Membership, PartitionAssignor, consumer_protocol, leave,
 };
 use super::offsets::{FoundPositions, PositionFinder, TopicResets};
 use super::polling::MetadataRefresh;
@@ -28,7 +28,7 @@ use super::rebalance::ActiveSubscription;
 const EVENTS_MAX: usize = 64;
 
 /// The counter used in each consumer's default `client.id`.
-static CONSUMERS: AtomicU32 = AtomicU32::new(1);
+static CONSUMER_ID_SEQUENCE: AtomicU32 = AtomicU32::new(1);
 
 /// Event that a background task sends to the consumer.
 pub(super) enum Event {
@@ -39,7 +39,7 @@ pub(super) enum Event {
     /// A metadata request succeeded or failed.
     MetadataRefreshed(Result<(), Error>),
     /// The join attempt with this number succeeded or failed.
-    Joined(u64, Result<Joined, Error>),
+    Joined(u64, Result<JoinResult, Error>),
     /// The offset commit for the reconciliation with this number has finished.
     Reconciled(u64),
     /// The member must rejoin, or has a new target assignment.
@@ -109,15 +109,15 @@ impl Consumer {
             let group = config.group_id.as_deref().unwrap_or("null");
             config.client.client_id = match &config.group_instance_id {
                 Some(instance) => format!("consumer-{group}-{instance}"),
-                None => format!("consumer-{group}-{}", CONSUMERS.fetch_add(1, Ordering::Relaxed)),
+                None => format!("consumer-{group}-{}", CONSUMER_ID_SEQUENCE.fetch_add(1, Ordering::Relaxed)),
             };
         }
         let cluster = Cluster::new(config.client.clone())?;
-        Ok(Self::over(cluster, config))
+        Ok(Self::with_cluster(cluster, config))
     }
 
     /// Creates a consumer that shares the connections of `cluster`.
-    pub fn over(cluster: Cluster, config: ConsumerConfig) -> Consumer {
+    pub fn with_cluster(cluster: Cluster, config: ConsumerConfig) -> Consumer {
         let attributes = [("group_id", config.group_id.as_deref())];
         cluster.push_metrics(ClientKind::Consumer, &config.client, &attributes);
         let (event_sender, events) = mpsc::channel(EVENTS_MAX);
@@ -156,6 +156,10 @@ impl Consumer {
         }
     }
 
+/// The former name of [`Self::with_cluster`].
+#[deprecated(note = "use `with_cluster`")]
+pub fn over(cluster: Cluster, config: ConsumerConfig) -> Consumer { Self::with_cluster(cluster, config) }
+
     /// Creates a consumer that uses the custom `assignor` instead of
     /// `partition.assignment.strategy`. Fails unless `group.protocol` is `classic`, the only
     /// protocol with client-side assignors.
@@ -167,7 +171,7 @@ impl Consumer {
     }
 
     /// Like [`with_assignor`](Self::with_assignor), for a consumer that was created with
-    /// [over](Self::over) and has not subscribed yet.
+    /// [over](Self::with_cluster) and has not subscribed yet.
     pub fn assigned_by(mut self, assignor: Arc<dyn PartitionAssignor>) -> Result<Consumer, Error> {
         if self.config.group_protocol != GroupProtocol::Classic {
             let detail = "a client-side assignor cannot be set when group.protocol=CONSUMER";
@@ -179,12 +183,19 @@ impl Consumer {
 
     /// Sets a per-topic offset reset policy for partitions whose committed offset is missing or out
     /// of range. If `policy` returns `None` for a topic, `auto.offset.reset` applies.
-    pub fn begin_by(
+    pub fn set_offset_reset_policy(
         &mut self,
         policy: impl Fn(&str) -> Option<OffsetReset> + Send + Sync + 'static,
     ) {
         self.topic_resets = Some(Arc::new(policy));
     }
+
+/// The former name of [`Self::set_offset_reset_policy`].
+#[deprecated(note = "use `set_offset_reset_policy`")]
+pub fn begin_by(
+        &mut self,
+        policy: impl Fn(&str) -> Option<OffsetReset> + Send + Sync + 'static,
+    ) { self.set_offset_reset_policy(policy) }
 
     /// Returns the cluster that this consumer uses.
     pub fn cluster(&self) -> &Cluster {
@@ -311,17 +322,17 @@ impl Consumer {
 
     /// Commits if `enable.auto.commit` is on, leaves the group and disconnects. Gives up after `timeout`.
     pub async fn close(self, timeout: Duration) -> Result<(), Error> {
-        self.end(timeout, true).await
+        self.shut_down(timeout, true).await
     }
 
     /// Like [`close`](Self::close), but does not leave the group, so the partitions stay assigned
     /// until the session times out. Corresponds to Kafka's
     /// `GroupMembershipOperation.REMAIN_IN_GROUP`.
     pub async fn close_and_remain_in_group(self, timeout: Duration) -> Result<(), Error> {
-        self.end(timeout, false).await
+        self.shut_down(timeout, false).await
     }
 
-    async fn end(mut self, timeout: Duration, leaves: bool) -> Result<(), Error> {
+    async fn shut_down(mut self, timeout: Duration, leaves: bool) -> Result<(), Error> {
         let cluster = self.cluster.clone();
         let closing = async move {
             let committed = self.commit_before_leaving().await;
@@ -346,9 +357,9 @@ impl Consumer {
 
     async fn commit_before_leaving(&mut self) -> Result<(), Error> {
         let commit = self.commit_automatically(self.positions.consumed());
-        let revoked = self.revoke_everything();
-        let of_listener = self.submit(revoked);
-        for commit in [commit, of_listener, self.earlier_commits()].into_iter().flatten() {
+        let revoked = self.revoke_all();
+        let listener_commit = self.submit(revoked);
+        for commit in [commit, listener_commit, self.earlier_commits()].into_iter().flatten() {
             commit.await?;
         }
         Ok(())
@@ -363,7 +374,7 @@ impl Consumer {
         drop(subscribed);
         let Some(membership) = &self.membership else { return };
         let metadata = membership.metadata();
-        membership.left();
+        membership.mark_left();
         match membership.protocol {
             GroupProtocol::Classic => leave(&self.cluster, &metadata, reason, is_joining).await,
             GroupProtocol::Consumer if has_joined => {

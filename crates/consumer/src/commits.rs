@@ -58,14 +58,14 @@ impl Committer {
         tokio::spawn(async move {
             while let Some(PendingCommit { offsets, waits_for_topics, done }) = jobs.recv().await {
                 let offsets: Vec<_> = offsets.into_iter().collect();
-                let outcome =
+                let result =
                     group::commit(&cluster, &membership, &offsets, waits_for_topics).await;
-                if let Err(error) = &outcome {
+                if let Err(error) = &result {
                     let group = membership.metadata().group_id;
                     tracing::warn!(%group, %error, "offset commit failed");
                 }
                 // The receiver is gone if the caller dropped the `Commit`.
-                let _ = done.send(outcome);
+                let _ = done.send(result);
             }
         });
         Self(sender)
@@ -136,7 +136,7 @@ impl Consumer {
         &mut self,
         partitions: &[TopicPartition],
     ) -> Result<Vec<(TopicPartition, Option<CommittedOffset>)>, Error> {
-        self.need_group()?;
+        self.require_group()?;
         let mut committed = self.position_finder().committed(partitions).await?;
         let keys = partitions.iter().cloned();
         Ok(keys.map(|key| (key.clone(), committed.remove(&key).flatten())).collect())
@@ -145,8 +145,8 @@ impl Consumer {
     /// Starts an automatic commit if `auto.commit.interval.ms` has passed since the last one.
     pub(super) fn step_auto_commit(&mut self) {
         let Some(interval) = self.config.auto_commit else { return };
-        let under_way = self.auto_commit.as_mut().is_some_and(Commit::is_in_progress);
-        if Instant::now() < self.auto_commit_at || under_way || self.is_rebalancing() {
+        let in_progress = self.auto_commit.as_mut().is_some_and(Commit::is_in_progress);
+        if Instant::now() < self.auto_commit_at || in_progress || self.is_rebalancing() {
             return;
         }
         self.auto_commit_at = Instant::now() + interval;
@@ -181,7 +181,7 @@ impl Consumer {
     }
 
     fn begin_commit(&mut self, offsets: Offsets, waits_for_topics: bool) -> Result<Commit, Error> {
-        self.need_group()?;
+        self.require_group()?;
         if let Some((key, offset)) = offsets.iter().find(|(_, offset)| offset.offset < 0) {
             let detail = format!("Invalid negative offset {} for partition {key}", offset.offset);
             return Err(misuse(detail));
@@ -209,7 +209,7 @@ impl Consumer {
         self.subscribed.is_none() || generation.is_some_and(|generation| generation >= 0)
     }
 
-    pub(super) fn need_group(&self) -> Result<(), Error> {
+    pub(super) fn require_group(&self) -> Result<(), Error> {
         if self.membership.is_some() {
             return Ok(());
         }

@@ -215,16 +215,16 @@ const CLASSIC_ONLY: [&str; 3] =
 fn group_protocol(properties: &mut Properties<'_>) -> Result<GroupProtocol, ConfigError> {
     let choices = [("classic", GroupProtocol::Classic), ("consumer", GroupProtocol::Consumer)];
     let protocol = properties.choice("group.protocol", &choices)?;
-    let (name, refused): (_, &[&'static str]) = match protocol {
+    let (name, unsupported): (_, &[&'static str]) = match protocol {
         GroupProtocol::Classic => ("CLASSIC", &["group.remote.assignor"]),
         GroupProtocol::Consumer => ("CONSUMER", &CLASSIC_ONLY),
     };
-    let given: Vec<&str> =
-        refused.iter().copied().filter(|key| properties.text(key).is_some()).collect();
-    if given.is_empty() {
+    let configured: Vec<&str> =
+        unsupported.iter().copied().filter(|key| properties.text(key).is_some()).collect();
+    if configured.is_empty() {
         return Ok(protocol);
     }
-    let detail = format!("{} cannot be set when group.protocol={name}", given.join(", "));
+    let detail = format!("{} cannot be set when group.protocol={name}", configured.join(", "));
     Err(ConfigError::Conflict { detail })
 }
 
@@ -333,7 +333,7 @@ mod tests {
         let both = [("group.protocol", "consumer"), ("heartbeat.interval.ms", "3")];
         let expected = "heartbeat.interval.ms cannot be set when group.protocol=CONSUMER";
         assert_eq!(read(&both).expect_err("the setting belongs to the other protocol"), expected);
-        let refused: [&[(&str, &str)]; 10] = [
+        let unsupported: [&[(&str, &str)]; 10] = [
             &[("auto.offset.reset", "middle")],
             &[("auto.offset.reset", "by_duration:PT-5S")],
             &[("enable.auto.commit", "true")],
@@ -345,7 +345,7 @@ mod tests {
             &[("group.remote.assignor", "uniform")],
             &[("partition.assignment.strategy", "com.example.Mine")],
         ];
-        for entries in refused {
+        for entries in unsupported {
             assert!(read(entries).is_err(), "{entries:?}");
         }
     }

@@ -12,14 +12,14 @@ use super::config::ConsumerConfig;
 use super::session::SessionRequest;
 
 /// First version that names topics by id (KIP-516).
-const TOPIC_IDS_FROM: i16 = 13;
+const TOPIC_IDS_MIN_VERSION: i16 = 13;
 
 /// First version with sessions (KIP-227).
-const SESSIONS_FROM: i16 = 7;
+const SESSIONS_MIN_VERSION: i16 = 7;
 
 /// Returns the versions that can close a session.
 pub(super) fn closing_versions() -> RangeInclusive<i16> {
-    SESSIONS_FROM..=*<FetchRequest as Message>::VERSIONS.end()
+    SESSIONS_MIN_VERSION..=*<FetchRequest as Message>::VERSIONS.end()
 }
 
 /// Returns the versions that can represent `request`. Topic IDs are used only if all of them are
@@ -27,8 +27,8 @@ pub(super) fn closing_versions() -> RangeInclusive<i16> {
 pub(super) fn versions(request: &SessionRequest) -> RangeInclusive<i16> {
     let has_ids = !request.partitions.iter().any(|(_, fetch)| fetch.topic_id.is_zero())
         && !request.forgotten.iter().any(|(_, id)| id.is_zero());
-    let newest = *<FetchRequest as Message>::VERSIONS.end();
-    4..=if has_ids { newest } else { TOPIC_IDS_FROM - 1 }
+    let max_version = *<FetchRequest as Message>::VERSIONS.end();
+    4..=if has_ids { max_version } else { TOPIC_IDS_MIN_VERSION - 1 }
 }
 
 pub(super) fn build(session: &SessionRequest, config: &ConsumerConfig) -> FetchRequest {
@@ -82,14 +82,14 @@ pub(super) fn build(session: &SessionRequest, config: &ConsumerConfig) -> FetchR
 
 /// Clears the fields that `version` lacks: the last fetched epoch before v12, and forgotten topics
 /// before v7.
-pub(super) fn in_version(request: &FetchRequest, version: i16) -> FetchRequest {
+pub(super) fn for_version(request: &FetchRequest, version: i16) -> FetchRequest {
     let mut request = request.clone();
     if version < 12 {
         for topic in &mut request.topics {
             topic.partitions.iter_mut().for_each(|partition| partition.last_fetched_epoch = -1);
         }
     }
-    if version < SESSIONS_FROM {
+    if version < SESSIONS_MIN_VERSION {
         request.forgotten_topics_data.clear();
     }
     request

@@ -39,7 +39,7 @@ impl PollBudget {
         Self { records, decompressed_bytes: POLL_BYTES_MAX }
     }
 
-    pub(super) fn is_spent(&self) -> bool {
+    pub(super) fn is_exhausted(&self) -> bool {
         self.records == 0 || self.decompressed_bytes == 0
     }
 
@@ -52,7 +52,7 @@ impl PollBudget {
 }
 
 /// The buffered batches of one partition.
-pub(super) struct Fetched {
+pub(super) struct CompletedFetch {
     pub(super) partition: TopicPartition,
     /// The position version that the batches were fetched for.
     pub(super) version: u64,
@@ -69,7 +69,7 @@ pub(super) struct Fetched {
     options: ReadOptions,
 }
 
-impl Fetched {
+impl CompletedFetch {
     pub(super) fn new(
         partition: TopicPartition,
         version: u64,
@@ -108,7 +108,7 @@ impl Fetched {
                     detail: error.to_string(),
                 });
             }
-            if budget.is_spent() {
+            if budget.is_exhausted() {
                 return Ok((self.next, false));
             }
             match self.batches.next() {
@@ -131,7 +131,7 @@ impl Fetched {
         records: &mut Vec<ConsumerRecord>,
     ) -> Result<(), BatchError> {
         let Some((batch, reader)) = &mut self.current else { return Ok(()) };
-        while !budget.is_spent()
+        while !budget.is_exhausted()
             && let Some(record) = reader.next()
         {
             let record = record?;
@@ -246,15 +246,15 @@ mod tests {
     use super::samples::{batch, compressed, marker};
     use super::*;
 
-    fn fetched(parts: &[Vec<u8>], offset: i64, aborted: &[(i64, i64)], committed: bool) -> Fetched {
+    fn fetched(parts: &[Vec<u8>], offset: i64, aborted: &[(i64, i64)], committed: bool) -> CompletedFetch {
         let position = Position { offset, leader_epoch: None };
         let options =
             ReadOptions { check_crcs: true, committed_only: committed, record_bytes_max: 2 << 20 };
         let key = TopicPartition::new("t", 0);
-        Fetched::new(key, 0, parts.concat().into(), position, aborted.to_vec(), options)
+        CompletedFetch::new(key, 0, parts.concat().into(), position, aborted.to_vec(), options)
     }
 
-    fn offsets(fetched: &mut Fetched, max: usize) -> (Vec<i64>, i64, bool) {
+    fn offsets(fetched: &mut CompletedFetch, max: usize) -> (Vec<i64>, i64, bool) {
         let mut records = Vec::new();
         let (position, done) =
             fetched.take(&mut PollBudget::new(max), &mut records).expect("readable");
@@ -321,7 +321,7 @@ mod tests {
 
     #[test]
     fn record_above_the_limit_after_a_gap_fails_at_its_own_offset() {
-        let compression = Compression::of(CompressionType::Zstd);
+        let compression = Compression::new(CompressionType::Zstd);
         let options = BatchOptions { base_offset: 1000, compression, ..BatchOptions::default() };
         let mut builder = BatchBuilder::new(options);
         let value = vec![0; 3 << 20];

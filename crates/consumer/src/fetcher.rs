@@ -21,10 +21,10 @@ use tokio::time::Instant;
 use super::Event;
 use super::config::{ConsumerConfig, OffsetReset};
 use super::fetch_request;
-use super::fetched::{Fetched, PollBudget, ReadOptions};
+use super::fetched::{CompletedFetch, PollBudget, ReadOptions};
 use super::positions::{Lookup, Position, Positions};
 use super::record::ConsumerRecord;
-use super::session::{PartitionFetch, Session};
+use super::session::{PartitionFetch, FetchSession};
 
 /// Bounds the lease of a preferred replica, since `metadata.max.age.ms` may be too long for an `Instant`.
 const LEASE_MAX: Duration = Duration::from_hours(24 * 365);
@@ -55,10 +55,10 @@ struct DeferredError {
 pub(super) struct Fetcher {
     cluster: Cluster,
     events: mpsc::Sender<Event>,
-    sessions: HashMap<i32, Session>,
+    sessions: HashMap<i32, FetchSession>,
     /// Brokers with a request in flight.
     in_flight: HashSet<i32>,
-    waiting: VecDeque<Fetched>,
+    completed_fetches: VecDeque<CompletedFetch>,
     deferred_error: Option<DeferredError>,
     options: ReadOptions,
     /// Records that were returned since the last step, for the metrics.
@@ -77,7 +77,7 @@ impl Fetcher {
             events,
             sessions: HashMap::new(),
             in_flight: HashSet::new(),
-            waiting: VecDeque::new(),
+            completed_fetches: VecDeque::new(),
             deferred_error: None,
             options: ReadOptions {
                 check_crcs: config.check_crcs,
@@ -108,7 +108,7 @@ impl Fetcher {
         let mut by_node: BTreeMap<i32, BTreeMap<TopicPartition, RequestedPartition>> =
             BTreeMap::new();
         let waiting: HashMap<&TopicPartition, u64> =
-            self.waiting.iter().map(|fetched| (&fetched.partition, fetched.version)).collect();
+            self.completed_fetches.iter().map(|fetched| (&fetched.partition, fetched.version)).collect();
         for (key, state) in positions.iter() {
             let topic_id = image.topic(&key.topic).map(|topic| topic.topic_id).unwrap_or_default();
             let Some(position) = state.position_in(topic_id) else { continue };
@@ -137,28 +137,28 @@ impl Fetcher {
     }
 
     /// Buffers a response's records for later polls and handles its errors.
-    pub(super) fn responded(
+    pub(super) fn handle_response(
         &mut self,
-        outcome: FetchOutcome,
+        result: FetchOutcome,
         positions: &mut Positions,
         config: &ConsumerConfig,
     ) -> Result<(), Error> {
-        self.in_flight.remove(&outcome.node);
-        let session = self.sessions.entry(outcome.node).or_default();
-        let response = match outcome.response {
+        self.in_flight.remove(&result.node);
+        let session = self.sessions.entry(result.node).or_default();
+        let response = match result.response {
             Ok(response) => response,
             Err(error) => {
-                session.failed();
-                self.cluster.metadata_is_stale();
+                session.handle_error();
+                self.cluster.invalidate_metadata();
                 // A follower that can't be reached must not hold up its partitions.
-                for key in outcome.requested.keys() {
+                for key in result.requested.keys() {
                     positions.forget_preferred_replica(key);
                 }
                 return if error.is_retriable() { Ok(()) } else { Err(error) };
             }
         };
         let code = ErrorCode::from_code(response.error_code);
-        session.responded(code, response.session_id);
+        session.handle_response(code, response.session_id);
         if code.is_error() {
             return if code.is_retriable() || code == ErrorCode::FetchSessionTopicIdError {
                 Ok(())
@@ -169,21 +169,21 @@ impl Fetcher {
         let mut first_error = Ok(());
         let mut ends = Vec::new();
         for topic in response.responses {
-            let name = topic_name(&topic.topic, topic.topic_id, &outcome.requested);
+            let name = topic_name(&topic.topic, topic.topic_id, &result.requested);
             let Some(name) = name else { continue };
             for data in topic.partitions {
                 let key = TopicPartition::new(Arc::clone(&name), data.partition_index);
-                let Some(requested) = outcome.requested.get(&key) else { continue };
+                let Some(requested) = result.requested.get(&key) else { continue };
                 if data.error_code == 0 {
                     ends.push((key.clone(), end(&data, config)));
                 }
-                let taken = self.partition_responded(key, *requested, data, positions, config);
+                let taken = self.handle_partition_data(key, *requested, data, positions, config);
                 first_error = first_error.and(taken);
             }
         }
-        let session = self.sessions.entry(outcome.node).or_default();
-        ends.into_iter().for_each(|(key, end)| session.ends_at(key, end));
-        for (key, requested) in &outcome.requested {
+        let session = self.sessions.entry(result.node).or_default();
+        ends.into_iter().for_each(|(key, end)| session.set_end_offset(key, end));
+        for (key, requested) in &result.requested {
             let state = positions.get_mut(key);
             let state = state.filter(|state| state.version == requested.version);
             if let Some(state) = state.filter(|state| state.end.is_none()) {
@@ -210,8 +210,8 @@ impl Fetcher {
         let mut records = Vec::new();
         let mut paused = VecDeque::new();
         let mut budget = PollBudget::new(records_max);
-        while !budget.is_spent() {
-            let Some(mut fetched) = self.waiting.pop_front() else { break };
+        while !budget.is_exhausted() {
+            let Some(mut fetched) = self.completed_fetches.pop_front() else { break };
             let state = positions.get(&fetched.partition);
             // Records from before a seek or a revocation are dropped.
             let Some(state) = state.filter(|state| state.version == fetched.version) else {
@@ -225,13 +225,13 @@ impl Fetcher {
                 Ok((position, done)) => {
                     positions.advance(&fetched.partition, position);
                     if !done {
-                        self.waiting.push_front(fetched);
+                        self.completed_fetches.push_front(fetched);
                     }
                 }
                 // Records before the unreadable one are returned first. The error is kept, because another fetch could
                 // place this partition after a busy one again.
                 Err(error) if !records.is_empty() => {
-                    if let Some(position) = after_last_of(&fetched.partition, &records) {
+                    if let Some(position) = position_after_last(&fetched.partition, &records) {
                         positions.advance(&fetched.partition, position);
                     }
                     self.deferred_error = Some(DeferredError {
@@ -244,7 +244,7 @@ impl Fetcher {
                 Err(error) => return Err(error),
             }
         }
-        self.waiting.extend(paused);
+        self.completed_fetches.extend(paused);
         self.taken += records.len() as u64;
         Ok(records)
     }
@@ -262,7 +262,7 @@ impl Fetcher {
             let cluster = self.cluster.clone();
             requests.spawn(async move {
                 let versions = fetch_request::closing_versions();
-                let build = |version| fetch_request::in_version(&request, version);
+                let build = |version| fetch_request::for_version(&request, version);
                 // The broker evicts the session if this fails.
                 let _ = cluster.attempt(&Target::Node(node), &versions, &build, None).await;
             });
@@ -270,7 +270,7 @@ impl Fetcher {
         while requests.join_next().await.is_some() {}
     }
 
-    fn partition_responded(
+    fn handle_partition_data(
         &mut self,
         key: TopicPartition,
         requested: RequestedPartition,
@@ -290,16 +290,16 @@ impl Fetcher {
             return Ok(());
         }
         if code.is_error() {
-            return self.partition_failed(key, code, positions, config);
+            return self.handle_partition_error(key, code, positions, config);
         }
         // If the topic was recreated, discard the old topic's leader epoch now, even if the new
         // topic stays empty.
         let position = state.position_in(fetch.topic_id).unwrap_or(position);
         state.position = Ok(position);
         state.topic_id = Some(fetch.topic_id);
-        state.refused_since = None;
+        state.epoch_rejected_since = None;
         if data.diverging_epoch.end_offset >= 0 {
-            return truncated(key, position, data.diverging_epoch.end_offset, positions, config);
+            return handle_truncation(key, position, data.diverging_epoch.end_offset, positions, config);
         }
         if data.preferred_read_replica >= 0 {
             let now = Instant::now();
@@ -311,7 +311,7 @@ impl Fetcher {
         let Some(bytes) = records.filter(|bytes| !bytes.is_empty()) else { return Ok(()) };
         let aborted = data.aborted_transactions.unwrap_or_default();
         let aborted = aborted.iter().map(|entry| (entry.producer_id, entry.first_offset)).collect();
-        let fetched = Fetched::new(key, version, bytes, position, aborted, self.options);
+        let fetched = CompletedFetch::new(key, version, bytes, position, aborted, self.options);
         if fetched.is_truncated_at_start() {
             return Err(Error::Unreadable {
                 partition: fetched.partition,
@@ -320,11 +320,11 @@ impl Fetcher {
                     .to_owned(),
             });
         }
-        self.waiting.push_back(fetched);
+        self.completed_fetches.push_back(fetched);
         Ok(())
     }
 
-    fn partition_failed(
+    fn handle_partition_error(
         &self,
         key: TopicPartition,
         code: ErrorCode,
@@ -340,11 +340,11 @@ impl Fetcher {
                 }
             },
             code if code.is_retriable() => {
-                self.cluster.metadata_is_stale();
+                self.cluster.invalidate_metadata();
                 if code == ErrorCode::UnknownLeaderEpoch {
                     self.cluster.metadata_may_be_behind();
                     if let Some(state) = positions.get_mut(&key) {
-                        state.epoch_refused(&key, config.client.retry_backoff);
+                        state.handle_unknown_epoch(&key, config.client.retry_backoff);
                     }
                 }
                 // The partition may have moved off the follower.
@@ -365,14 +365,14 @@ impl Fetcher {
         requested: BTreeMap<TopicPartition, RequestedPartition>,
         config: &ConsumerConfig,
     ) {
-        let wanted = requested.iter().map(|(key, one)| (key.clone(), one.fetch)).collect();
-        let session_request = self.sessions.entry(node).or_default().request(wanted);
+        let expected = requested.iter().map(|(key, one)| (key.clone(), one.fetch)).collect();
+        let session_request = self.sessions.entry(node).or_default().request(expected);
         let versions = fetch_request::versions(&session_request);
         let request = fetch_request::build(&session_request, config);
         let cluster = self.cluster.clone();
         let events = self.events.clone();
         tokio::spawn(async move {
-            let build = |version| fetch_request::in_version(&request, version);
+            let build = |version| fetch_request::for_version(&request, version);
             let attempt = cluster.attempt(&Target::Node(node), &versions, &build, None).await;
             if attempt.is_err() {
                 tokio::time::sleep(cluster.config().retry_backoff).await;
@@ -419,16 +419,16 @@ fn partition_fetch(
     }
 }
 
-fn after_last_of(key: &TopicPartition, records: &[ConsumerRecord]) -> Option<Position> {
-    let is_of_it =
+fn position_after_last(key: &TopicPartition, records: &[ConsumerRecord]) -> Option<Position> {
+    let is_in_partition =
         |record: &&ConsumerRecord| record.topic == key.topic && record.partition == key.partition;
-    let last = records.iter().rfind(is_of_it)?;
+    let last = records.iter().rfind(is_in_partition)?;
     Some(Position { offset: last.offset + 1, leader_epoch: last.leader_epoch })
 }
 
 /// Handles log truncation below the position by resuming at the end of the last common epoch
 /// (KIP-320).
-fn truncated(
+fn handle_truncation(
     key: TopicPartition,
     position: Position,
     end_offset: i64,

@@ -44,7 +44,7 @@ impl PositionFinder {
                 Lookup::Committed => uncommitted.push((key, version)),
                 Lookup::Reset(policy) => resets.push((key, policy, version)),
                 Lookup::OutOfRange => {
-                    let policy = self.reset_of(&key);
+                    let policy = self.reset_policy(&key);
                     resets.push((key, policy, version));
                 }
             }
@@ -60,7 +60,7 @@ impl PositionFinder {
                         found.push((key, version, position));
                     }
                     None => {
-                        let policy = self.reset_of(&key);
+                        let policy = self.reset_policy(&key);
                         resets.push((key, policy, version));
                     }
                 }
@@ -71,8 +71,8 @@ impl PositionFinder {
     }
 
     /// Returns the topic's reset policy, falling back to the consumer's.
-    fn reset_of(&self, key: &TopicPartition) -> OffsetReset {
-        let own = self.topic_resets.as_ref().and_then(|of| of(&key.topic));
+    fn reset_policy(&self, key: &TopicPartition) -> OffsetReset {
+        let own = self.topic_resets.as_ref().and_then(|policy_for| policy_for(&key.topic));
         own.unwrap_or(self.offset_reset)
     }
 
@@ -99,7 +99,7 @@ impl PositionFinder {
             };
             // UNSTABLE_OFFSET_COMMIT comes from the right coordinator, so there is no need to look it up again.
             if error.code() != Some(ErrorCode::UnstableOffsetCommit) {
-                self.cluster.suspect(&target, &error);
+                self.cluster.invalidate_on_error(&target, &error);
             }
             retry.again(error).await?;
         }
@@ -109,13 +109,13 @@ impl PositionFinder {
         &self,
         resets: Vec<(TopicPartition, OffsetReset, u64)>,
     ) -> Result<FoundPositions, Error> {
-        let nowhere: Vec<_> = resets
+        let without_policy: Vec<_> = resets
             .iter()
             .filter(|(_, policy, _)| *policy == OffsetReset::None)
             .map(|(key, ..)| key.clone())
             .collect();
-        if !nowhere.is_empty() {
-            return Err(Error::NoOffset { partitions: nowhere });
+        if !without_policy.is_empty() {
+            return Err(Error::NoOffset { partitions: without_policy });
         }
         if resets.is_empty() {
             return Ok(Vec::new());
@@ -136,8 +136,8 @@ impl PositionFinder {
         }
         let mut found = Vec::new();
         for (key, _, version) in resets {
-            if let Some(outcome) = offsets.remove(&key) {
-                let resolved = outcome?;
+            if let Some(result) = offsets.remove(&key) {
+                let resolved = result?;
                 let leader_epoch = resolved.leader_epoch;
                 found.push((key, version, Position { offset: resolved.offset, leader_epoch }));
             }

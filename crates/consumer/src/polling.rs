@@ -56,7 +56,7 @@ impl Consumer {
         }
         self.stepped_at = Instant::now();
         if let Some(membership) = &self.membership {
-            membership.polled();
+            membership.record_poll();
         }
         while let Ok(event) = self.events.try_recv() {
             self.handle_event(event)?;
@@ -132,12 +132,12 @@ impl Consumer {
 
     pub(super) fn handle_event(&mut self, event: Event) -> Result<(), Error> {
         match event {
-            Event::Fetched(outcome) => {
-                self.fetcher.responded(outcome, &mut self.positions, &self.config)
+            Event::Fetched(result) => {
+                self.fetcher.handle_response(result, &mut self.positions, &self.config)
             }
-            Event::PositionsFound(outcome) => {
+            Event::PositionsFound(result) => {
                 self.position_task = None;
-                match outcome {
+                match result {
                     Ok(found) => {
                         for (key, version, position) in found {
                             let state = self.positions.get(&key);
@@ -152,15 +152,15 @@ impl Consumer {
                     }
                 }
             }
-            Event::MetadataRefreshed(outcome) => {
+            Event::MetadataRefreshed(result) => {
                 self.metadata_refresh.task = None;
-                self.refreshed(outcome)
+                self.handle_metadata_result(result)
             }
-            Event::Joined(number, outcome) => {
-                self.joined(number, outcome).map_err(|error| self.with_group(error))
+            Event::Joined(number, result) => {
+                self.complete_join(number, result).map_err(|error| self.with_group(error))
             }
             Event::Reconciled(number) => {
-                self.reconciled(number);
+                self.continue_reconciliation(number);
                 Ok(())
             }
             Event::GroupChanged => Ok(()),
@@ -169,14 +169,14 @@ impl Consumer {
 
     /// Refreshes the metadata if it is stale or lacks a required topic or leader.
     fn step_metadata(&mut self) {
-        let wanted = self.wanted_topics();
+        let required = self.required_topics();
         let is_pattern = self.subscribed.as_ref().is_some_and(|own| own.is_pattern());
         let unresolved = self.unresolved_topics();
-        if wanted.is_empty() && unresolved.is_empty() && !is_pattern {
+        if required.is_empty() && unresolved.is_empty() && !is_pattern {
             return;
         }
-        let knows_wanted = self.knows(&wanted);
-        if knows_wanted && unresolved.is_empty() {
+        let has_required = self.has_metadata_for(&required);
+        if has_required && unresolved.is_empty() {
             self.metadata_refresh.attempts = 0;
             self.metadata_refresh.not_before = None;
             if self.cluster.is_fresh() {
@@ -190,17 +190,17 @@ impl Consumer {
         self.metadata_refresh.attempts += 1;
         let client = &self.config.client;
         let backoff = Backoff::new(client.retry_backoff, client.retry_backoff_max);
-        let chance = self.cluster.random().next_u64();
-        let pause = backoff.after(self.metadata_refresh.attempts, chance);
-        self.metadata_refresh.not_before = Some(Instant::now() + pause);
+        let random = self.cluster.random().next_u64();
+        let delay = backoff.after(self.metadata_refresh.attempts, random);
+        self.metadata_refresh.not_before = Some(Instant::now() + delay);
         let cluster = self.cluster.clone();
         let event_sender = self.event_sender.clone();
         let create = self.config.create_topics;
         // A request names topics either by name or by id.
         let by_id = !unresolved.is_empty()
-            && (knows_wanted || self.metadata_refresh.attempts.is_multiple_of(2));
+            && (has_required || self.metadata_refresh.attempts.is_multiple_of(2));
         self.metadata_refresh.task = Some(AbortOnDrop::new(async move {
-            let names: Vec<&str> = wanted.iter().map(String::as_str).collect();
+            let names: Vec<&str> = required.iter().map(String::as_str).collect();
             let topics = if by_id {
                 Topics::WithIds(&unresolved)
             } else if is_pattern {
@@ -208,22 +208,22 @@ impl Consumer {
             } else {
                 Topics::Named { names: &names, create }
             };
-            let outcome = cluster.refresh_once(topics).await.map(|_| ());
+            let result = cluster.refresh_once(topics).await.map(|_| ());
             // Sending fails only after the consumer was dropped.
-            let _ = event_sender.send(Event::MetadataRefreshed(outcome)).await;
+            let _ = event_sender.send(Event::MetadataRefreshed(result)).await;
         }));
     }
 
-    fn refreshed(&mut self, outcome: Result<(), Error>) -> Result<(), Error> {
-        if let Err(error) = outcome {
+    fn handle_metadata_result(&mut self, result: Result<(), Error>) -> Result<(), Error> {
+        if let Err(error) = result {
             return log_if_retriable(error, "metadata request failed");
         }
         let image = self.cluster.metadata();
-        let wanted = self.wanted_topics();
-        if let Some(refusal) = image.refusal(wanted.iter().map(String::as_str)) {
-            return Err(refusal.into());
+        let required = self.required_topics();
+        if let Some(error) = image.refusal(required.iter().map(String::as_str)) {
+            return Err(error.into());
         }
-        for topic in &wanted {
+        for topic in &required {
             if let Some(code) = image.refused.get(topic.as_str()) {
                 tracing::warn!(%topic, code = code.name(), "topic not available yet");
             }
@@ -233,17 +233,17 @@ impl Consumer {
     }
 
     /// Returns the topics to request metadata for.
-    fn wanted_topics(&self) -> BTreeSet<String> {
-        let mut wanted: BTreeSet<String> =
+    fn required_topics(&self) -> BTreeSet<String> {
+        let mut required: BTreeSet<String> =
             self.positions.iter().map(|(key, _)| key.topic.to_string()).collect();
         if let Some(subscribed) = &self.subscribed {
-            wanted.extend(subscribed.topics_of_interest().cloned());
+            required.extend(subscribed.topics_of_interest().cloned());
         }
-        wanted
+        required
     }
 
     /// Returns whether the metadata contains these topics and a leader for each assigned partition.
-    fn knows(&self, topics: &BTreeSet<String>) -> bool {
+    fn has_metadata_for(&self, topics: &BTreeSet<String>) -> bool {
         let image = self.cluster.metadata();
         topics.iter().all(|topic| image.topic(topic).is_some())
             && self.positions.iter().all(|(key, _)| image.leader(key).is_ok())
@@ -263,9 +263,9 @@ impl Consumer {
         let finder = self.position_finder();
         let event_sender = self.event_sender.clone();
         self.position_task = Some(AbortOnDrop::new(async move {
-            let outcome = finder.find(lookups).await;
+            let result = finder.find(lookups).await;
             // Sending fails only after the consumer was dropped.
-            let _ = event_sender.send(Event::PositionsFound(outcome)).await;
+            let _ = event_sender.send(Event::PositionsFound(result)).await;
         }));
     }
 }
@@ -273,8 +273,8 @@ impl Consumer {
 /// Logs a transient error, and returns any other error.
 fn log_if_retriable(error: Error, what: &str) -> Result<(), Error> {
     let is_unsupported = error.code() == Some(ErrorCode::UnsupportedVersion);
-    let passes = error.is_retriable() && !is_unsupported;
-    if !passes && !matches!(error, Error::Timeout { .. }) {
+    let is_transient = error.is_retriable() && !is_unsupported;
+    if !is_transient && !matches!(error, Error::Timeout { .. }) {
         return Err(error);
     }
     tracing::warn!(%error, "{what}, will retry");

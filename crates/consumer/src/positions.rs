@@ -45,7 +45,7 @@ pub(super) struct PartitionState {
     /// The topic ID that the last response referred to.
     pub(super) topic_id: Option<Uuid>,
     /// When the leader first rejected the position's leader epoch as unknown.
-    pub(super) refused_since: Option<Instant>,
+    pub(super) epoch_rejected_since: Option<Instant>,
     /// The end of the backoff after that rejection.
     pub(super) resumes_at: Option<Instant>,
     /// The position version, which changes on every assignment or seek. Responses for an older
@@ -69,15 +69,15 @@ impl PartitionState {
 
     /// Backs off to wait for a leader that recognizes the position's epoch. If none appears in
     /// time, assumes that the epoch belongs to a deleted topic with the same name and discards it.
-    pub(super) fn epoch_refused(&mut self, partition: &TopicPartition, pause: Duration) {
+    pub(super) fn handle_unknown_epoch(&mut self, partition: &TopicPartition, delay: Duration) {
         let now = Instant::now();
-        self.resumes_at = Some(now + pause);
-        let since = *self.refused_since.get_or_insert(now);
-        let is_given_up = now.duration_since(since) >= EPOCH_WAIT_MAX;
-        if let Some(position) = self.position.as_mut().ok().filter(|_| is_given_up) {
+        self.resumes_at = Some(now + delay);
+        let since = *self.epoch_rejected_since.get_or_insert(now);
+        let has_timed_out = now.duration_since(since) >= EPOCH_WAIT_MAX;
+        if let Some(position) = self.position.as_mut().ok().filter(|_| has_timed_out) {
             tracing::warn!(%partition, epoch = position.leader_epoch, "no leader recognizes the position's leader epoch; discarding the epoch");
             position.leader_epoch = None;
-            self.refused_since = None;
+            self.epoch_rejected_since = None;
         }
     }
 
@@ -113,7 +113,7 @@ impl Positions {
                 end: None,
                 preferred: None,
                 topic_id: None,
-                refused_since: None,
+                epoch_rejected_since: None,
                 resumes_at: None,
                 version: self.last_version,
             });
@@ -164,7 +164,7 @@ impl Positions {
         state.version = self.last_version;
         state.position = position;
         state.preferred = None;
-        state.refused_since = None;
+        state.epoch_rejected_since = None;
         true
     }
 

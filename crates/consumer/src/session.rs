@@ -18,7 +18,7 @@ pub(super) struct PartitionFetch {
 
 /// Fetch session with one broker.
 #[derive(Debug, Default)]
-pub(super) struct Session {
+pub(super) struct FetchSession {
     id: i32,
     /// Epoch of the next request; 0 begins a new session.
     epoch: i32,
@@ -38,20 +38,20 @@ pub(super) struct SessionRequest {
     pub(super) forgotten: Vec<(TopicPartition, Uuid)>,
 }
 
-impl Session {
-    /// Builds the request that makes the session fetch exactly `wanted`.
+impl FetchSession {
+    /// Builds the request that makes the session fetch exactly `requested`.
     pub(super) fn request(
         &mut self,
-        wanted: BTreeMap<TopicPartition, PartitionFetch>,
+        requested: BTreeMap<TopicPartition, PartitionFetch>,
     ) -> SessionRequest {
         if self.epoch == 0 {
-            let partitions = wanted.iter().map(|(key, fetch)| (key.clone(), *fetch)).collect();
-            self.partitions = wanted;
+            let partitions = requested.iter().map(|(key, fetch)| (key.clone(), *fetch)).collect();
+            self.partitions = requested;
             let session_id = self.id;
             let session_epoch = 0;
             return SessionRequest { session_id, session_epoch, partitions, forgotten: Vec::new() };
         }
-        let before = std::mem::replace(&mut self.partitions, wanted);
+        let before = std::mem::replace(&mut self.partitions, requested);
         let changed = self.partitions.iter().filter(|(key, fetch)| before.get(key) != Some(fetch));
         let partitions = changed.map(|(key, fetch)| (key.clone(), *fetch)).collect();
         // A topic that was deleted and created again keeps its name and gets another id.
@@ -66,7 +66,7 @@ impl Session {
     }
 
     /// Records a partition's end offset.
-    pub(super) fn ends_at(&mut self, partition: TopicPartition, end: i64) {
+    pub(super) fn set_end_offset(&mut self, partition: TopicPartition, end: i64) {
         self.ends.insert(partition, end);
     }
 
@@ -86,7 +86,7 @@ impl Session {
     }
 
     /// Updates the session from a response's error code and session ID.
-    pub(super) fn responded(&mut self, code: ErrorCode, session_id: i32) {
+    pub(super) fn handle_response(&mut self, code: ErrorCode, session_id: i32) {
         match code {
             ErrorCode::None if session_id == 0 => *self = Self::default(),
             ErrorCode::None if self.epoch == 0 => {
@@ -95,13 +95,13 @@ impl Session {
             }
             ErrorCode::None => self.epoch = if self.epoch == i32::MAX { 1 } else { self.epoch + 1 },
             ErrorCode::FetchSessionIdNotFound => *self = Self::default(),
-            _ => self.failed(),
+            _ => self.handle_error(),
         }
     }
 
     /// Handles a lost request. The next request replaces the session, which the broker may still
     /// have.
-    pub(super) fn failed(&mut self) {
+    pub(super) fn handle_error(&mut self) {
         self.epoch = 0;
     }
 }
@@ -110,7 +110,7 @@ impl Session {
 mod tests {
     use super::*;
 
-    fn wanted(offsets: &[(i32, i64)]) -> BTreeMap<TopicPartition, PartitionFetch> {
+    fn fetch_partitions(offsets: &[(i32, i64)]) -> BTreeMap<TopicPartition, PartitionFetch> {
         let fetch = |offset| PartitionFetch {
             topic_id: Uuid::ZERO,
             offset,
@@ -123,8 +123,8 @@ mod tests {
     }
 
     /// Returns the next request's session ID, epoch, partitions and forgotten partitions.
-    fn next(session: &mut Session, offsets: &[(i32, i64)]) -> (i32, i32, Vec<i32>, Vec<i32>) {
-        let request = session.request(wanted(offsets));
+    fn next(session: &mut FetchSession, offsets: &[(i32, i64)]) -> (i32, i32, Vec<i32>, Vec<i32>) {
+        let request = session.request(fetch_partitions(offsets));
         (
             request.session_id,
             request.session_epoch,
@@ -135,17 +135,17 @@ mod tests {
 
     #[test]
     fn requests_carry_only_changes_until_the_session_is_lost() {
-        let mut session = Session::default();
+        let mut session = FetchSession::default();
         assert_eq!(next(&mut session, &[(0, 0), (1, 0)]), (0, 0, vec![0, 1], vec![]));
-        session.responded(ErrorCode::None, 7);
+        session.handle_response(ErrorCode::None, 7);
         assert_eq!(next(&mut session, &[(0, 5), (1, 0)]), (7, 1, vec![0], vec![]));
-        session.responded(ErrorCode::None, 7);
+        session.handle_response(ErrorCode::None, 7);
         assert_eq!(next(&mut session, &[(0, 5), (2, 0)]), (7, 2, vec![2], vec![1]));
-        session.failed();
+        session.handle_error();
         assert_eq!(next(&mut session, &[(0, 5)]), (7, 0, vec![0], vec![]));
-        session.responded(ErrorCode::FetchSessionIdNotFound, 0);
+        session.handle_response(ErrorCode::FetchSessionIdNotFound, 0);
         assert_eq!(next(&mut session, &[(0, 5)]), (0, 0, vec![0], vec![]));
-        session.responded(ErrorCode::None, 0);
+        session.handle_response(ErrorCode::None, 0);
         let expected = (0, 0, vec![0], vec![]);
         assert_eq!(next(&mut session, &[(0, 5)]), expected, "the broker has no room for a session");
     }

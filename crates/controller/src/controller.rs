@@ -11,13 +11,13 @@ use ottla_wire::TopicIdPartition;
 use ottla_wire::messages::{MetadataRecord, RequestBody as WireRequest, ResponseBody};
 
 use crate::access::without_requester_before_v3;
-use crate::brokers::sessions::{SessionTouch, Sessions};
-use crate::draw::Draw;
-use crate::index::Index;
+use crate::brokers::sessions::{SessionUpdate, Sessions};
+use crate::draw::SeededRng;
+use crate::index::PartitionIndex;
 use crate::mutation_quota::{MutationQuota, Mutations};
 use crate::partitions::leaders::ScanDue;
 use crate::partitions::raise_epochs::RAISE_EPOCHS_VERSION;
-use crate::partitions::take_over::TAKE_OVER_VERSION;
+use crate::partitions::take_over::FAILOVER_VERSION;
 use crate::request::{Request, RequestBody, Response, Settings};
 
 /// Maximum number of records that one request may produce.
@@ -25,9 +25,9 @@ pub(crate) const RECORDS_PER_REQUEST_MAX: usize = 10_000;
 
 /// A change of soft state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Touch {
+pub enum SoftStateUpdate {
     /// A broker's session.
-    Session(SessionTouch),
+    Session(SessionUpdate),
     /// Due time of the next preferred leader election.
     BalanceDue(ScanDue),
     /// Due time of the next unclean leader election.
@@ -41,25 +41,25 @@ pub enum Touch {
 }
 
 /// A handler's result.
-pub(crate) struct Outcome {
+pub(crate) struct ControllerResult {
     pub records: Vec<MetadataRecord>,
-    pub touches: Vec<Touch>,
+    pub updates: Vec<SoftStateUpdate>,
     pub response: ResponseBody,
 }
 
-impl Outcome {
+impl ControllerResult {
     /// Creates an outcome whose response is sent once its records are committed.
     pub fn new(records: Vec<MetadataRecord>, response: impl Into<ResponseBody>) -> Self {
-        Self { records, touches: Vec::new(), response: response.into() }
+        Self { records, updates: Vec::new(), response: response.into() }
     }
 
     /// Creates an outcome without records.
-    pub fn answer(response: impl Into<ResponseBody>) -> Self {
+    pub fn build_result(response: impl Into<ResponseBody>) -> Self {
         Self::new(Vec::new(), response)
     }
 
-    pub fn touching(mut self, touches: impl IntoIterator<Item = SessionTouch>) -> Self {
-        self.touches.extend(touches.into_iter().map(Touch::Session));
+    pub fn with_session_updates(mut self, updates: impl IntoIterator<Item = SessionUpdate>) -> Self {
+        self.updates.extend(updates.into_iter().map(SoftStateUpdate::Session));
         self
     }
 }
@@ -69,7 +69,7 @@ impl Outcome {
 pub struct Controller {
     pub(crate) settings: Settings,
     pub(crate) image: MetadataImage,
-    pub(crate) index: Index,
+    pub(crate) index: PartitionIndex,
     pub(crate) sessions: Sessions,
     /// Offset of each broker's registration.
     pub(crate) registered_at: BTreeMap<NodeId, Offset>,
@@ -84,7 +84,7 @@ pub struct Controller {
     wall_clock_lead: Millis,
     /// The image from before an open metadata transaction.
     before_transaction: Option<MetadataImage>,
-    fault: Option<ApplyError>,
+    apply_error: Option<ApplyError>,
 }
 
 impl Controller {
@@ -99,7 +99,7 @@ impl Controller {
     pub fn from_image(settings: Settings, image: MetadataImage) -> Self {
         Self {
             settings,
-            index: Index::of(&image),
+            index: PartitionIndex::from_image(&image),
             sessions: Sessions::default(),
             registered_at: image.brokers.keys().map(|id| (*id, image.provenance.offset)).collect(),
             next_offset: image.provenance.offset + 1,
@@ -110,7 +110,7 @@ impl Controller {
             tokens_due: None,
             wall_clock_lead: 0,
             before_transaction: None,
-            fault: None,
+            apply_error: None,
             image,
         }
     }
@@ -125,8 +125,8 @@ impl Controller {
     /// Returns the error for the first record that could not be applied. In that case the log is
     /// corrupt or from a newer version, and the node must not lead.
     #[must_use]
-    pub fn fault(&self) -> Option<&ApplyError> {
-        self.fault.as_ref()
+    pub fn apply_error(&self) -> Option<&ApplyError> {
+        self.apply_error.as_ref()
     }
 
     /// Returns the current `metadata.version`, or the latest version if the log has none yet.
@@ -155,19 +155,19 @@ impl Controller {
         version: i16,
         requester: &Principal,
         mutations: MutationQuota,
-        draw: &mut Draw,
+        rng: &mut SeededRng,
         now: MonotonicMillis,
-    ) -> Option<Outcome> {
+    ) -> Option<ControllerResult> {
         use WireRequest as R;
         let counted = |first_strict| Mutations::new(mutations, first_strict, version, now);
         Some(match request {
-            R::CreateTopics(request) => self.create_topics(*request, draw, counted(6)),
+            R::CreateTopics(request) => self.create_topics(*request, rng, counted(6)),
             R::DeleteTopics(request) => self.delete_topics(*request, version, counted(5)),
-            R::CreatePartitions(request) => self.create_partitions(*request, draw, counted(3)),
+            R::CreatePartitions(request) => self.create_partitions(*request, rng, counted(3)),
             R::IncrementalAlterConfigs(request) => self.incremental_alter_configs(*request),
             R::AlterConfigs(request) => self.alter_configs(*request),
             R::ElectLeaders(request) => self.elect_leaders(*request),
-            R::AlterPartition(request) if version == TAKE_OVER_VERSION => self.take_over(*request),
+            R::AlterPartition(request) if version == FAILOVER_VERSION => self.fail_over(*request),
             R::AlterPartition(request) if version == RAISE_EPOCHS_VERSION => {
                 self.raise_leader_epochs(*request)
             }
@@ -182,12 +182,12 @@ impl Controller {
             R::UnregisterController(request) => self.unregister_controller(*request),
             R::AllocateProducerIds(request) => self.allocate_producer_ids(*request, now),
             R::UpdateFeatures(request) => self.update_features(*request, version),
-            R::CreateAcls(request) => self.create_acls(*request, draw),
+            R::CreateAcls(request) => self.create_acls(*request, rng),
             R::DeleteAcls(request) => self.delete_acls(*request),
             R::AlterUserScramCredentials(request) => self.alter_user_scram_credentials(*request),
             R::AlterClientQuotas(request) => self.alter_client_quotas(*request),
             R::CreateDelegationToken(request) => {
-                let created = self.create_delegation_token(*request, requester, draw, now);
+                let created = self.create_delegation_token(*request, requester, rng, now);
                 without_requester_before_v3(created, version)
             }
             R::RenewDelegationToken(request) => {
@@ -201,7 +201,7 @@ impl Controller {
     }
 
     /// Applies one record to the image and the index.
-    fn take(&mut self, offset: Offset, record: &MetadataRecord) -> Result<(), ApplyError> {
+    fn apply_record(&mut self, offset: Offset, record: &MetadataRecord) -> Result<(), ApplyError> {
         use MetadataRecord as R;
         match record {
             R::RegisterBroker(record) => {
@@ -221,15 +221,15 @@ impl Controller {
             }
             R::Partition(changed) => {
                 let key = TopicIdPartition::new(changed.topic_id, changed.partition_id);
-                return self.take_partition(key, record);
+                return self.apply_partition_record(key, record);
             }
             R::PartitionChange(changed) => {
                 let key = TopicIdPartition::new(changed.topic_id, changed.partition_id);
-                return self.take_partition(key, record);
+                return self.apply_partition_record(key, record);
             }
             R::ClearElr(_) => {
                 self.image.apply(record)?;
-                self.index = Index::of(&self.image);
+                self.index = PartitionIndex::from_image(&self.image);
                 return Ok(());
             }
             R::Topic(created) => {
@@ -246,7 +246,7 @@ impl Controller {
         self.image.apply(record)
     }
 
-    fn take_partition(
+    fn apply_partition_record(
         &mut self,
         key: TopicIdPartition,
         record: &MetadataRecord,
@@ -257,7 +257,7 @@ impl Controller {
         let old = state(&self.image);
         self.image.apply(record)?;
         let new = state(&self.image);
-        self.index.partition(key, old.as_deref(), new.as_deref());
+        self.index.update_partition(key, old.as_deref(), new.as_deref());
         Ok(())
     }
 }
@@ -266,10 +266,10 @@ impl Machine for Controller {
     type Request = Request;
     type Response = Response;
     type Record = MetadataRecord;
-    type Touch = Touch;
+    type Touch = SoftStateUpdate;
 
     fn decide(&self, token: Token, request: Request, now: MonotonicMillis) -> Decision<Self> {
-        let mut draw = Draw::new(request.seed);
+        let mut rng = SeededRng::new(request.seed);
         let (body, version) = match request.body {
             RequestBody::Activate => return self.activate(token, now),
             RequestBody::Call { body, version } => (body, version),
@@ -277,17 +277,17 @@ impl Machine for Controller {
         let api = body.api_key();
         let requester = &request.requester;
         let mutations = request.mutations;
-        match self.call(body, version, requester, mutations, &mut draw, now) {
-            None => Decision::answer(token, Response::NotDecidedHere(api)),
-            Some(Outcome { records, touches, response }) => {
-                Decision { records, touches, ..Decision::answer(token, Response::Body(response)) }
+        match self.call(body, version, requester, mutations, &mut rng, now) {
+            None => Decision::answer(token, Response::UnsupportedApi(api)),
+            Some(ControllerResult { records, updates, response }) => {
+                Decision { records, touches: updates, ..Decision::answer(token, Response::Body(response)) }
             }
         }
     }
 
     fn expire(&self, now: MonotonicMillis) -> Decision<Self> {
         let one_broker = self
-            .clear_one_returning()
+            .continue_reregistration()
             .or_else(|| self.fence_one_stale_broker(now))
             .or_else(|| self.continue_controlled_shutdown());
         if let Some(decision) = one_broker {
@@ -304,14 +304,14 @@ impl Machine for Controller {
     }
 
     fn next_deadline(&self) -> Option<MonotonicMillis> {
-        if self.sessions.returning().is_some() || self.next_leaving().is_some() {
+        if self.sessions.reregistering().is_some() || self.next_shutting_down().is_some() {
             return Some(MonotonicMillis(i64::MIN));
         }
         let session = self.next_stale_broker().map(|(at, _)| at);
-        let looks = [self.missing_leaders_due, self.balance_due, self.unclean_election_due];
-        let looks = looks.map(|due| due.map(|due| due.at));
+        let scans = [self.missing_leaders_due, self.balance_due, self.unclean_election_due];
+        let scans = scans.map(|due| due.map(|due| due.at));
         let others = [session, self.no_op_due, self.tokens_due];
-        looks.into_iter().chain(others).flatten().min()
+        scans.into_iter().chain(others).flatten().min()
     }
 
     fn apply(&mut self, offset: Offset, record: &MetadataRecord) {
@@ -323,26 +323,26 @@ impl Machine for Controller {
             MetadataRecord::EndTransaction(_) => self.before_transaction = None,
             MetadataRecord::AbortTransaction(_) => {
                 if let Some(image) = self.before_transaction.take() {
-                    self.index = Index::of(&image);
+                    self.index = PartitionIndex::from_image(&image);
                     self.image = image;
                 }
             }
             other => {
-                if let Err(error) = self.take(offset, other) {
-                    self.fault.get_or_insert(error);
+                if let Err(error) = self.apply_record(offset, other) {
+                    self.apply_error.get_or_insert(error);
                 }
             }
         }
     }
 
-    fn touch(&mut self, touch: Touch) {
-        match touch {
-            Touch::Session(touch) => self.sessions.touch(touch),
-            Touch::BalanceDue(at) => self.balance_due = Some(at),
-            Touch::UncleanElectionDue(at) => self.unclean_election_due = Some(at),
-            Touch::MissingLeadersDue(due) => self.missing_leaders_due = due,
-            Touch::NoOpDue(at) => self.no_op_due = Some(at),
-            Touch::TokensDue(at) => self.tokens_due = Some(at),
+    fn touch(&mut self, update: SoftStateUpdate) {
+        match update {
+            SoftStateUpdate::Session(update) => self.sessions.update(update),
+            SoftStateUpdate::BalanceDue(at) => self.balance_due = Some(at),
+            SoftStateUpdate::UncleanElectionDue(at) => self.unclean_election_due = Some(at),
+            SoftStateUpdate::MissingLeadersDue(due) => self.missing_leaders_due = due,
+            SoftStateUpdate::NoOpDue(at) => self.no_op_due = Some(at),
+            SoftStateUpdate::TokensDue(at) => self.tokens_due = Some(at),
         }
     }
 

@@ -4,13 +4,13 @@ use ottla_wire::Uuid;
 
 /// A random number generator.
 #[derive(Clone, Debug)]
-pub(crate) struct Draw {
-    lanes: [u64; 2],
+pub(crate) struct SeededRng {
+    states: [u64; 2],
 }
 
-impl Draw {
+impl SeededRng {
     pub fn new(seed: [u64; 2]) -> Self {
-        Self { lanes: seed }
+        Self { states: seed }
     }
 
     /// Returns a number below `bound`, which must not be zero.
@@ -23,7 +23,7 @@ impl Draw {
     /// Generates a version 4 UUID. As in Kafka, an ID whose string form has a dash is discarded,
     /// because command lines can mistake the dash for an option and editors treat it as a word
     /// boundary.
-    pub fn id(&mut self) -> Uuid {
+    pub fn uuid(&mut self) -> Uuid {
         loop {
             let bits = (u128::from(self.next(0)) << 64) | u128::from(self.next(1));
             let id = Uuid::from_random(bits.to_be_bytes());
@@ -40,9 +40,9 @@ impl Draw {
         }
     }
 
-    fn next(&mut self, lane: usize) -> u64 {
-        self.lanes[lane] = self.lanes[lane].wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let mut mixed = self.lanes[lane];
+    fn next(&mut self, stream: usize) -> u64 {
+        self.states[stream] = self.states[stream].wrapping_add(0x9e37_79b9_7f4a_7c15);
+        let mut mixed = self.states[stream];
         mixed = (mixed ^ (mixed >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
         mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
         mixed ^ (mixed >> 31)
@@ -55,7 +55,7 @@ mod tests {
 
     #[test]
     fn ids_have_no_dash() {
-        let mut draw = Draw::new([1, 2]);
-        assert!((0..1_000).all(|_| !draw.id().to_string().contains('-')));
+        let mut rng = SeededRng::new([1, 2]);
+        assert!((0..1_000).all(|_| !rng.uuid().to_string().contains('-')));
     }
 }

@@ -6,7 +6,7 @@ use ottla_metadata::config::ServerConfig;
 use ottla_metadata::config::properties::parse;
 use ottla_metadata::config::tiering::{STORE_URL, SYSTEM_ENABLE};
 use ottla_metadata::image::VersionRange;
-use ottla_metadata::version::{DISKLESS_MARK, ELR_VERSION, SUPPORTED_FEATURES};
+use ottla_metadata::version::{DISKLESS_FEATURE, ELR_VERSION, SUPPORTED_FEATURES};
 use ottla_state_machine::{Decision, Machine, Offset, Token};
 use ottla_time::MonotonicMillis;
 use ottla_wire::Uuid;
@@ -23,7 +23,7 @@ use ottla_wire::messages::{
 };
 
 use crate::controller::Controller;
-use crate::index::Index;
+use crate::index::PartitionIndex;
 use crate::request::{Request, Response, Settings};
 
 /// Builds the registration record for a broker.
@@ -59,38 +59,38 @@ pub(crate) struct TestController {
     pub now: MonotonicMillis,
     pub offset: Offset,
     /// Features that registering brokers advertise in addition to Kafka's.
-    pub marks: Vec<(&'static str, VersionRange)>,
+    pub extra_features: Vec<(&'static str, VersionRange)>,
     seed: u64,
 }
 
 impl TestController {
     /// Creates an active controller on a new log.
     pub fn new() -> Self {
-        Self::begun_with(Settings::new("cluster", NodeId(1), ServerConfig::default()))
+        Self::with_settings(Settings::new("cluster", NodeId(1), ServerConfig::default()))
     }
 
-    pub fn begun_with(settings: Settings) -> Self {
+    pub fn with_settings(settings: Settings) -> Self {
         let controller = Controller::new(settings);
-        let mut lab =
-            Self { controller, now: MonotonicMillis(1_000), offset: 0, marks: Vec::new(), seed: 0 };
-        lab.run(Request::activate([0, 0]));
-        lab
+        let mut fixture =
+            Self { controller, now: MonotonicMillis(1_000), offset: 0, extra_features: Vec::new(), seed: 0 };
+        fixture.run(Request::activate([0, 0]));
+        fixture
     }
 
     /// Creates a controller with unfenced brokers.
     pub fn with_brokers(brokers: &[i32]) -> Self {
-        let mut lab = Self::new();
-        lab.add_brokers(brokers);
-        lab
+        let mut fixture = Self::new();
+        fixture.add_brokers(brokers);
+        fixture
     }
 
     /// Creates a controller with unfenced brokers and eligible leader replicas disabled.
     pub fn without_elr(brokers: &[i32]) -> Self {
         let mut settings = Settings::new("cluster", NodeId(1), ServerConfig::default());
         settings.bootstrap_features.retain(|(name, _)| name != ELR_VERSION);
-        let mut lab = Self::begun_with(settings);
-        lab.add_brokers(brokers);
-        lab
+        let mut fixture = Self::with_settings(settings);
+        fixture.add_brokers(brokers);
+        fixture
     }
 
     /// Creates a controller with unfenced brokers that all have object storage.
@@ -100,10 +100,10 @@ impl TestController {
         let (server, _) = ServerConfig::new(parse(&file)).expect("valid");
         let mut settings = Settings::new("cluster", NodeId(1), server);
         settings.bootstrap_features.retain(|(name, _)| has_elr || name != ELR_VERSION);
-        let mut lab = Self::begun_with(settings);
-        lab.marks.push(DISKLESS_MARK);
-        lab.add_brokers(brokers);
-        lab
+        let mut fixture = Self::with_settings(settings);
+        fixture.extra_features.push(DISKLESS_FEATURE);
+        fixture.add_brokers(brokers);
+        fixture
     }
 
     pub fn add_brokers(&mut self, brokers: &[i32]) {
@@ -116,28 +116,28 @@ impl TestController {
     /// Processes a request, applies its records, and returns them with the response.
     pub fn run(&mut self, request: Request) -> (Vec<MetadataRecord>, Response) {
         let mut decision = self.controller.decide(Token(1), request, self.now);
-        let answer = decision.answers.pop().expect("every request is answered at once");
-        (self.take(decision), answer.response)
+        let response = decision.answers.pop().expect("every request is answered at once");
+        (self.apply(decision), response.response)
     }
 
     /// Runs the next step that is due by now.
     pub fn expire(&mut self) -> Vec<MetadataRecord> {
         let decision = self.controller.expire(self.now);
-        self.take(decision)
+        self.apply(decision)
     }
 
-    fn take(&mut self, decision: Decision<Controller>) -> Vec<MetadataRecord> {
+    fn apply(&mut self, decision: Decision<Controller>) -> Vec<MetadataRecord> {
         for record in &decision.records {
             let version = self.controller.metadata_version().record_version(record);
             record.encode(version).expect("a decided record can be written");
             self.controller.apply(self.offset, record);
             self.offset += 1;
         }
-        for touch in decision.touches {
-            self.controller.touch(touch);
+        for update in decision.touches {
+            self.controller.touch(update);
         }
-        assert_eq!(self.controller.fault(), None);
-        assert_eq!(self.controller.index, Index::of(&self.controller.image));
+        assert_eq!(self.controller.apply_error(), None);
+        assert_eq!(self.controller.index, PartitionIndex::from_image(&self.controller.image));
         decision.records
     }
 
@@ -153,7 +153,7 @@ impl TestController {
     }
 
     pub fn register(&mut self, broker: i32, incarnation: u64, previous_epoch: i64) -> i16 {
-        let features = SUPPORTED_FEATURES.iter().chain(&self.marks).map(|(name, range)| Feature {
+        let features = SUPPORTED_FEATURES.iter().chain(&self.extra_features).map(|(name, range)| Feature {
             name: (*name).to_owned(),
             min_supported_version: range.min,
             max_supported_version: range.max,

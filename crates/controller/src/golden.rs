@@ -45,12 +45,12 @@ fn kafkas_log_is_replayed_without_loss() {
         let last = batch.last().expect("a batch has records").0;
         let provenance = Provenance { offset: last, epoch: LeaderEpoch(1), timestamp_ms: 0 };
         let records = batch.iter().map(|(_, record, ..)| record);
-        replayer.batch(records, provenance).expect("Kafka's records fit");
+        replayer.apply_batch(records, provenance).expect("Kafka's records fit");
         for (offset, record, ..) in &batch {
             controller.apply(*offset, record);
         }
     }
-    assert_eq!(controller.fault(), None);
+    assert_eq!(controller.apply_error(), None);
     let image = MetadataImage { provenance: Provenance::EMPTY, ..replayer.image().clone() };
     assert_eq!(*controller.image(), image);
 

@@ -12,7 +12,7 @@ use ottla_wire::{TopicIdPartition, Uuid};
 
 /// Partitions by broker, directory and state, and topics by normalized name.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub(crate) struct Index {
+pub(crate) struct PartitionIndex {
     /// Partitions by ISR member. Leaderless partitions are listed under `NO_LEADER` in `led`.
     in_sync: BTreeMap<NodeId, BTreeSet<TopicIdPartition>>,
     /// Leaderless partitions with a single ISR member, by that broker. They are not in `in_sync`.
@@ -27,13 +27,13 @@ pub(crate) struct Index {
     collisions: BTreeMap<String, BTreeSet<Arc<str>>>,
 }
 
-impl Index {
-    pub fn of(image: &MetadataImage) -> Self {
+impl PartitionIndex {
+    pub fn from_image(image: &MetadataImage) -> Self {
         let mut index = Self::default();
         for topic in image.topics.iter() {
             index.add_topic(&topic.name);
             for (partition, state) in &topic.partitions {
-                index.partition(TopicIdPartition::new(topic.id, *partition), None, Some(state));
+                index.update_partition(TopicIdPartition::new(topic.id, *partition), None, Some(state));
             }
         }
         index
@@ -55,12 +55,12 @@ impl Index {
             }
         }
         for (partition, state) in &topic.partitions {
-            self.partition(TopicIdPartition::new(topic.id, *partition), Some(state), None);
+            self.update_partition(TopicIdPartition::new(topic.id, *partition), Some(state), None);
         }
     }
 
     /// Updates the indexes for a partition that changed from `old` to `new`.
-    pub fn partition(
+    pub fn update_partition(
         &mut self,
         key: TopicIdPartition,
         old: Option<&PartitionImage>,
@@ -175,9 +175,9 @@ fn following(
 
 fn members<K: Ord>(
     sets: &BTreeMap<K, BTreeSet<TopicIdPartition>>,
-    of: K,
+    resource: K,
 ) -> impl Iterator<Item = TopicIdPartition> {
-    sets.get(&of).into_iter().flatten().copied()
+    sets.get(&resource).into_iter().flatten().copied()
 }
 
 fn remove<K: Ord>(

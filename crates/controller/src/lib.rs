@@ -35,8 +35,8 @@ mod golden;
 #[cfg(test)]
 mod model;
 
-pub use controller::{Controller, Touch};
+pub use controller::{Controller, SoftStateUpdate};
 pub use mutation_quota::MutationQuota;
 pub use partitions::raise_epochs::RAISE_EPOCHS_VERSION;
-pub use partitions::take_over::{TAKE_OVER_VERSION, is_whole_in_store, may_take_over};
+pub use partitions::take_over::{FAILOVER_VERSION, is_complete_in_storage, is_failover_target};
 pub use request::{Request, RequestBody, Response, Settings};

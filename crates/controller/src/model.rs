@@ -7,62 +7,62 @@ use ottla_wire::messages::create_topics_request::CreatableTopic;
 use ottla_wire::messages::delete_topics_request::DeleteTopicState;
 use ottla_wire::messages::{CreatePartitionsRequest, CreateTopicsRequest, DeleteTopicsRequest};
 
-use crate::draw::Draw;
+use crate::draw::SeededRng;
 use crate::fixture::TestController;
 
-fn step(lab: &mut TestController, draw: &mut Draw) {
-    let broker = draw.below(4) as i32;
-    let name = ["a", "b", "c.d", "c_d", "!"][draw.below(5)].to_owned();
-    match draw.below(9) {
+fn step(fixture: &mut TestController, rng: &mut SeededRng) {
+    let broker = rng.below(4) as i32;
+    let name = ["a", "b", "c.d", "c_d", "!"][rng.below(5)].to_owned();
+    match rng.below(9) {
         0 => {
-            let incarnation = draw.below(1_000) as u64;
-            let previous = if draw.below(2) == 0 { lab.epoch(broker) } else { -1 };
-            lab.register(broker, incarnation, previous);
+            let incarnation = rng.below(1_000) as u64;
+            let previous = if rng.below(2) == 0 { fixture.epoch(broker) } else { -1 };
+            fixture.register(broker, incarnation, previous);
         }
         1 | 2 => {
-            lab.heartbeat(broker, false);
+            fixture.heartbeat(broker, false);
         }
         3 => {
-            lab.heartbeat(broker, true);
+            fixture.heartbeat(broker, true);
         }
         4 => {
             let topic = CreatableTopic {
                 name,
-                num_partitions: draw.below(5) as i32 - 1,
-                replication_factor: draw.below(5) as i16 - 1,
+                num_partitions: rng.below(5) as i32 - 1,
+                replication_factor: rng.below(5) as i16 - 1,
                 ..Default::default()
             };
-            lab.call(CreateTopicsRequest { topics: vec![topic], ..Default::default() }, 7);
+            fixture.call(CreateTopicsRequest { topics: vec![topic], ..Default::default() }, 7);
         }
-        5 if draw.below(4) == 0 => {
+        5 if rng.below(4) == 0 => {
             let state = DeleteTopicState { name: Some(name), ..Default::default() };
-            lab.call(DeleteTopicsRequest { topics: vec![state], ..Default::default() }, 6);
+            fixture.call(DeleteTopicsRequest { topics: vec![state], ..Default::default() }, 6);
         }
         6 => {
             let topic =
-                CreatePartitionsTopic { name, count: draw.below(9) as i32, ..Default::default() };
-            lab.call(CreatePartitionsRequest { topics: vec![topic], ..Default::default() }, 3);
+                CreatePartitionsTopic { name, count: rng.below(9) as i32, ..Default::default() };
+            fixture.call(CreatePartitionsRequest { topics: vec![topic], ..Default::default() }, 3);
         }
         7 => {
-            let value = ["1", "2", "true", "x"][draw.below(4)];
-            let key = ["min.insync.replicas", "unclean.leader.election.enable"][draw.below(2)];
-            lab.set_topic_config(&name, key, value);
+            let value = ["1", "2", "true", "x"][rng.below(4)];
+            let key = ["min.insync.replicas", "unclean.leader.election.enable"][rng.below(2)];
+            fixture.set_topic_config(&name, key, value);
         }
         _ => {
-            lab.now += draw.below(5_000) as i64;
-            lab.expire();
+            fixture.now += rng.below(5_000) as i64;
+            fixture.expire();
         }
     }
 }
 
-fn check(lab: &TestController, seed: u64) {
-    for topic in lab.controller.image().topics.iter() {
+fn check(fixture: &TestController, seed: u64) {
+    for topic in fixture.controller.image().topics.iter() {
         for (index, partition) in &topic.partitions {
             let at = format!("seed {seed}: {}-{index}: {partition:?}", topic.name);
             assert_eq!(partition.replicas.len(), partition.directories.len(), "{at}");
             if partition.leader != NO_LEADER {
                 assert!(partition.isr.contains(&partition.leader), "{at}");
-                let leader = lab.controller.image().broker(partition.leader);
+                let leader = fixture.controller.image().broker(partition.leader);
                 assert!(leader.is_some_and(|leader| !leader.fenced), "{at}");
             }
             let both = partition.elr.iter().any(|id| partition.isr.contains(id));
@@ -74,11 +74,11 @@ fn check(lab: &TestController, seed: u64) {
 #[test]
 fn random_requests_keep_partitions_consistent() {
     for seed in 0..60 {
-        let mut draw = Draw::new([seed, !seed]);
-        let mut lab = TestController::with_brokers(&[0, 1, 2]);
+        let mut rng = SeededRng::new([seed, !seed]);
+        let mut fixture = TestController::with_brokers(&[0, 1, 2]);
         for _ in 0..150 {
-            step(&mut lab, &mut draw);
-            check(&lab, seed);
+            step(&mut fixture, &mut rng);
+            check(&fixture, seed);
         }
     }
 }

@@ -8,7 +8,7 @@ use ottla_security::quota::MutationQuotas;
 use ottla_time::MonotonicMillis;
 use ottla_wire::ErrorCode;
 
-use crate::refusal::Refusal;
+use crate::refusal::ApiError;
 
 /// The quota of the client that sent a request. The default is unlimited.
 #[derive(Clone, Default)]
@@ -67,7 +67,7 @@ impl Mutations {
     ///
     /// # Errors
     /// The client has used up its quota.
-    pub fn record(&mut self, partitions: usize) -> Result<(), Refusal> {
+    pub fn record(&mut self, partitions: usize) -> Result<(), ApiError> {
         let Some(Client { quotas, user, client_id }) = &self.quota.client else { return Ok(()) };
         let mut quotas = quotas.lock().unwrap_or_else(PoisonError::into_inner);
         let partitions = partitions as f64;
@@ -77,7 +77,7 @@ impl Mutations {
         }
         quotas.record_strictly(user, client_id, partitions, self.now.0).map_err(|delay_ms| {
             self.delay_ms = delay_ms;
-            Refusal::silent(ErrorCode::ThrottlingQuotaExceeded)
+            ApiError::without_message(ErrorCode::ThrottlingQuotaExceeded)
         })
     }
 
@@ -114,14 +114,14 @@ mod tests {
     }
 
     /// Sends a request and returns its error codes, throttle time and number of records.
-    fn ask(
-        lab: &mut TestController,
+    fn send(
+        fixture: &mut TestController,
         quotas: &Arc<Mutex<MutationQuotas>>,
         body: impl Into<RequestBody>,
         version: i16,
     ) -> (Vec<i16>, i32, usize) {
         let quota = MutationQuota::new(Arc::clone(quotas), "u", "c");
-        let (records, response) = lab.run(Request::call(body, version, [1, 2]).under(quota));
+        let (records, response) = fixture.run(Request::call(body, version, [1, 2]).with_quota(quota));
         let (codes, throttle_time_ms) = match response.into_body().expect("decided here") {
             ResponseBody::CreateTopics(response) => (
                 response.topics.iter().map(|topic| topic.error_code).collect(),
@@ -151,11 +151,11 @@ mod tests {
     }
 
     #[test]
-    fn partitions_over_the_quota_are_refused_until_it_has_grown() {
-        let mut lab = TestController::with_brokers(&[1]);
+    fn partitions_over_the_quota_are_rejected_until_it_has_grown() {
+        let mut fixture = TestController::with_brokers(&[1]);
         let quotas = one_per_second();
         let first = create(&[("a", 10), ("b", 3), ("c", 1)]);
-        assert_eq!(ask(&mut lab, &quotas, first, 7), (vec![0, 0, 89], 2000, 15));
+        assert_eq!(send(&mut fixture, &quotas, first, 7), (vec![0, 0, 89], 2000, 15));
         let more = CreatePartitionsRequest {
             topics: vec![CreatePartitionsTopic {
                 name: "a".to_owned(),
@@ -165,21 +165,21 @@ mod tests {
             }],
             ..CreatePartitionsRequest::default()
         };
-        assert_eq!(ask(&mut lab, &quotas, more.clone(), 3), (vec![89], 2000, 0));
+        assert_eq!(send(&mut fixture, &quotas, more.clone(), 3), (vec![89], 2000, 0));
         let delete =
             DeleteTopicsRequest { topic_names: vec!["b".to_owned()], ..Default::default() };
-        assert_eq!(ask(&mut lab, &quotas, delete.clone(), 5), (vec![89], 2000, 0));
-        lab.now += 2000;
-        assert_eq!(ask(&mut lab, &quotas, more, 3), (vec![0], 0, 1));
-        assert_eq!(ask(&mut lab, &quotas, delete, 5), (vec![89], 1000, 0));
+        assert_eq!(send(&mut fixture, &quotas, delete.clone(), 5), (vec![89], 2000, 0));
+        fixture.now += 2000;
+        assert_eq!(send(&mut fixture, &quotas, more, 3), (vec![0], 0, 1));
+        assert_eq!(send(&mut fixture, &quotas, delete, 5), (vec![89], 1000, 0));
     }
 
     #[test]
-    fn requests_of_old_versions_are_done_and_delayed() {
-        let mut lab = TestController::with_brokers(&[1]);
+    fn old_request_versions_are_executed_and_throttled() {
+        let mut fixture = TestController::with_brokers(&[1]);
         let quotas = one_per_second();
-        assert_eq!(ask(&mut lab, &quotas, create(&[("a", 12)]), 5), (vec![0], 1000, 13));
-        assert_eq!(ask(&mut lab, &quotas, create(&[("b", 1)]), 5), (vec![0], 2000, 2));
-        assert_eq!(ask(&mut lab, &quotas, create(&[("c", 1)]), 6), (vec![89], 2000, 0));
+        assert_eq!(send(&mut fixture, &quotas, create(&[("a", 12)]), 5), (vec![0], 1000, 13));
+        assert_eq!(send(&mut fixture, &quotas, create(&[("b", 1)]), 5), (vec![0], 2000, 2));
+        assert_eq!(send(&mut fixture, &quotas, create(&[("c", 1)]), 6), (vec![89], 2000, 0));
     }
 }

@@ -4,24 +4,24 @@ use ottla_wire::ErrorCode;
 
 /// An error code and its message, which is `None` where Kafka sends null.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Refusal {
+pub(crate) struct ApiError {
     pub code: ErrorCode,
     pub message: Option<String>,
 }
 
-impl Refusal {
+impl ApiError {
     /// Creates an error with a custom message.
     pub fn new(code: ErrorCode, message: impl Into<String>) -> Self {
         Self { code, message: Some(message.into()) }
     }
 
     /// Creates an error with the code's default message.
-    pub fn plain(code: ErrorCode) -> Self {
+    pub fn from_code(code: ErrorCode) -> Self {
         Self::new(code, code.message())
     }
 
     /// Creates an error without a message.
-    pub fn silent(code: ErrorCode) -> Self {
+    pub fn without_message(code: ErrorCode) -> Self {
         Self { code, message: None }
     }
 
@@ -37,9 +37,9 @@ impl Refusal {
 }
 
 /// Converts a result to the error code and message fields of a response.
-pub(crate) fn code_and_message(result: Result<(), Refusal>) -> (i16, Option<String>) {
+pub(crate) fn code_and_message(result: Result<(), ApiError>) -> (i16, Option<String>) {
     match result {
         Ok(()) => (ErrorCode::None.code(), None),
-        Err(refusal) => (refusal.code.code(), refusal.message),
+        Err(error) => (error.code.code(), error.message),
     }
 }

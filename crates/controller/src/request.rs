@@ -58,7 +58,7 @@ impl Request {
 
     /// Sets the mutation quota.
     #[must_use]
-    pub fn under(self, mutations: MutationQuota) -> Self {
+    pub fn with_quota(self, mutations: MutationQuota) -> Self {
         Self { mutations, ..self }
     }
 }
@@ -71,7 +71,7 @@ pub enum Response {
     /// A Kafka protocol response.
     Body(ResponseBody),
     /// The controller does not handle this API.
-    NotDecidedHere(ApiKey),
+    UnsupportedApi(ApiKey),
 }
 
 impl Response {
@@ -80,7 +80,7 @@ impl Response {
     pub fn into_body(self) -> Option<ResponseBody> {
         match self {
             Self::Body(body) => Some(body),
-            Self::Activated | Self::NotDecidedHere(_) => None,
+            Self::Activated | Self::UnsupportedApi(_) => None,
         }
     }
 }

@@ -3,7 +3,7 @@
 
 use bytes::{Bytes, BytesMut};
 use ottla_log::{AppendOrigin, Verification};
-use ottla_replicas::Append;
+use ottla_replicas::AppendOptions;
 use ottla_wire::ErrorCode;
 use ottla_wire::records::{
     BatchBuilder, BatchOptions, Compression, EndedTransaction, ProducerIdAndEpoch,
@@ -19,13 +19,13 @@ const HEADER_BYTES: usize = 61;
 
 /// One record, encoded.
 #[derive(Clone, Debug)]
-pub(super) struct Entry {
+pub(super) struct EncodedRecord {
     pub now_ms: i64,
     pub key: Bytes,
     pub value: Option<Bytes>,
 }
 
-impl Entry {
+impl EncodedRecord {
     /// Returns an upper bound on the record's uncompressed size in a batch.
     pub(super) fn bytes_max(&self) -> usize {
         self.key.len() + self.value.as_ref().map_or(0, Bytes::len) + RECORD_OVERHEAD_MAX
@@ -35,8 +35,8 @@ impl Entry {
 /// Returns true if this many bytes of records fit into a batch of `bytes_max`, however badly they compress.
 pub(super) fn fits(bytes: usize, compression: Compression, bytes_max: usize) -> bool {
     // No codec expands incompressible data by more than a sixth.
-    let spare = if compression == Compression::NONE { 0 } else { bytes / 6 };
-    HEADER_BYTES + bytes + spare <= bytes_max
+    let headroom = if compression == Compression::NONE { 0 } else { bytes / 6 };
+    HEADER_BYTES + bytes + headroom <= bytes_max
 }
 
 /// Builds the batches for records that may be too large or must not share a batch. Tombstones are
@@ -44,9 +44,9 @@ pub(super) fn fits(bytes: usize, compression: Compression, bytes_max: usize) -> 
 ///
 /// # Errors
 /// Returns `UNKNOWN_SERVER_ERROR` if the records exceed `bytes_max` and cannot be split.
-pub(super) fn divide(
+pub(super) fn split_into_batches(
     batch_type: BatchType,
-    entries: &[Entry],
+    entries: &[EncodedRecord],
     compression: Compression,
     bytes_max: usize,
     now_ms: i64,
@@ -55,15 +55,15 @@ pub(super) fn divide(
     if batch.len() <= bytes_max {
         return Ok(vec![batch]);
     }
-    let is_divisible = matches!(batch_type, BatchType::Plain { .. })
+    let can_split = matches!(batch_type, BatchType::Plain { .. })
         && entries.len() > 1
         && entries.iter().all(|entry| entry.value.is_none());
-    if !is_divisible {
+    if !can_split {
         return Err(ErrorCode::UnknownServerError);
     }
     let (first, second) = entries.split_at(entries.len() / 2);
-    let mut batches = divide(batch_type, first, compression, bytes_max, now_ms)?;
-    batches.extend(divide(batch_type, second, compression, bytes_max, now_ms)?);
+    let mut batches = split_into_batches(batch_type, first, compression, bytes_max, now_ms)?;
+    batches.extend(split_into_batches(batch_type, second, compression, bytes_max, now_ms)?);
     Ok(batches)
 }
 
@@ -73,7 +73,7 @@ pub(super) fn divide(
 /// Returns `UNKNOWN_SERVER_ERROR` if the records cannot be encoded as a batch.
 pub(super) fn build_batch(
     batch_type: BatchType,
-    entries: &[Entry],
+    entries: &[EncodedRecord],
     compression: Compression,
     now_ms: i64,
 ) -> Result<Bytes, ErrorCode> {
@@ -96,7 +96,7 @@ pub(super) fn build_batch(
         }
     };
     let mut builder = BatchBuilder::new(options);
-    for Entry { now_ms, key, value } in entries {
+    for EncodedRecord { now_ms, key, value } in entries {
         let appended = builder.append(*now_ms, Some(key), value.as_deref(), &[]);
         appended.map_err(|_| ErrorCode::UnknownServerError)?;
     }
@@ -104,13 +104,13 @@ pub(super) fn build_batch(
 }
 
 /// Returns the append options for a batch type.
-pub(super) fn append(batch_type: BatchType, verification: Verification, now_ms: i64) -> Append {
+pub(super) fn append_options(batch_type: BatchType, verification: Verification, now_ms: i64) -> AppendOptions {
     let transaction_version = match batch_type {
         BatchType::Marker(EndedTransaction { transaction_version, .. }) => transaction_version,
         BatchType::Plain { .. } | BatchType::Transaction(_) => 0,
     };
     let origin = AppendOrigin::Coordinator;
-    Append { origin, required_acks: -1, now_ms, transaction_version, verification }
+    AppendOptions { origin, required_acks: -1, now_ms, transaction_version, verification }
 }
 
 /// Maps an append error to the error that a coordinator's clients receive.

@@ -27,7 +27,7 @@ const WRITE: JobKind = JobKind {
 /// A shard is considered recovered after this long without a failed write. It cannot wait for a
 /// successful write, because it does not retry and its clients may give up. This is shorter than
 /// the grace period, so a single failure is never listed.
-const RECOVERY: Duration = Duration::from_secs(12);
+const RECOVERY_PERIOD: Duration = Duration::from_secs(12);
 
 /// Reports the failures of one shard.
 pub(crate) struct ShardFailures {
@@ -55,11 +55,11 @@ impl ShardFailures {
 
     pub fn write_failed(&self, code: ErrorCode, now: MonotonicTime) {
         self.write.failed(&self.subject, format_args!("{}: {}", code.name(), code.message()));
-        *self.recovers_at.lock() = Some(now + RECOVERY);
+        *self.recovers_at.lock() = Some(now + RECOVERY_PERIOD);
     }
 
     /// Returns when [`ShardFailures::check_recovery`] should next be called.
-    pub fn due(&self) -> Option<MonotonicTime> {
+    pub fn deadline(&self) -> Option<MonotonicTime> {
         *self.recovers_at.lock()
     }
 

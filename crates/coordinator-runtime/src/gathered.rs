@@ -23,7 +23,7 @@ const RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);
 const PARTS_MAX: usize = 1_000;
 
 /// A request type that can combine parts from many callers.
-pub trait GatheredRequest: 'static {
+pub trait BatchedRequest: 'static {
     type Request: Request + Default + Send + Sync;
     /// One caller's part of the request.
     type Part: Send + Sync + 'static;
@@ -38,7 +38,7 @@ pub trait GatheredRequest: 'static {
     fn add(request: &mut Self::Request, part: &Self::Part) -> bool;
 
     /// Extracts one part's result from the response.
-    fn answer(response: &ResponseOf<Self>, part: &Self::Part) -> Self::Answer;
+    fn extract_result(response: &ResponseOf<Self>, part: &Self::Part) -> Self::Answer;
 }
 
 type ResponseOf<R> = <<R as GatheredRequest>::Request as Request>::Response;
@@ -47,19 +47,19 @@ type ResponseOf<R> = <<R as GatheredRequest>::Request as Request>::Response;
 pub type Destination = (NodeId, &'static str);
 
 /// Sends batched requests of one type. Callers wait for their results, which bounds the queue.
-pub struct GatheredRequests<R: GatheredRequest> {
+pub struct RequestBatcher<R: BatchedRequest> {
     partitions: Arc<ReplicaManager>,
     /// The parts queued for the next request. A destination has an entry while its sender task is
     /// running.
-    waiting: Mutex<HashMap<Destination, Vec<Waiting<R>>>>,
+    waiting: Mutex<HashMap<Destination, Vec<QueuedPart<R>>>>,
 }
 
-struct Waiting<R: GatheredRequest> {
+struct QueuedPart<R: BatchedRequest> {
     part: R::Part,
-    answer: oneshot::Sender<R::Answer>,
+    sender: oneshot::Sender<R::Answer>,
 }
 
-impl<R: GatheredRequest> GatheredRequests<R> {
+impl<R: BatchedRequest> RequestBatcher<R> {
     /// Creates a sender that uses the replica manager's inter-broker connections.
     #[must_use]
     pub fn new(partitions: Arc<ReplicaManager>) -> Arc<Self> {
@@ -68,7 +68,7 @@ impl<R: GatheredRequest> GatheredRequests<R> {
 
     /// Sends one part and waits for its result. Returns `None` if the broker is unreachable or the
     /// request times out.
-    pub async fn ask(
+    pub async fn request(
         self: &Arc<Self>,
         destination: Destination,
         part: R::Part,
@@ -84,11 +84,11 @@ impl<R: GatheredRequest> GatheredRequests<R> {
         destination: Destination,
         parts: Vec<R::Part>,
     ) -> Vec<oneshot::Receiver<R::Answer>> {
-        let (parts, answers): (Vec<Waiting<R>>, Vec<_>) = parts
+        let (parts, receivers): (Vec<QueuedPart<R>>, Vec<_>) = parts
             .into_iter()
             .map(|part| {
-                let (answer, answered) = oneshot::channel();
-                (Waiting { part, answer }, answered)
+                let (sender, receiver) = oneshot::channel();
+                (QueuedPart { part, sender }, receiver)
             })
             .unzip();
         match self.waiting.lock().entry(destination) {
@@ -98,38 +98,38 @@ impl<R: GatheredRequest> GatheredRequests<R> {
                 tokio::spawn(Arc::clone(self).send_all(destination));
             }
         }
-        answers
+        receivers
     }
 
     /// Sends requests one at a time until the queue is empty.
     async fn send_all(self: Arc<Self>, destination: Destination) {
         let (broker, purpose) = destination;
-        while let Some((request, parts)) = self.next(destination) {
+        while let Some((request, parts)) = self.next_request(destination) {
             let Some(response) = self.call(broker, purpose, &request).await else {
                 // Dropping the parts closes their channels. Fail the queued parts too, so that a
                 // hung broker does not cost a caller more than one timeout.
                 self.waiting.lock().entry(destination).and_modify(Vec::clear);
                 continue;
             };
-            for Waiting { part, answer } in parts {
-                let _ = answer.send(R::answer(&response, &part));
+            for QueuedPart { part, sender: result } in parts {
+                let _ = result.send(R::extract_result(&response, &part));
             }
         }
     }
 
     /// Builds the next request and returns it with its parts, or returns `None` if the queue is
     /// empty.
-    fn next(&self, destination: Destination) -> Option<(R::Request, Vec<Waiting<R>>)> {
+    fn next_request(&self, destination: Destination) -> Option<(R::Request, Vec<QueuedPart<R>>)> {
         let mut all = self.waiting.lock();
         let waiting = all.get_mut(&destination)?;
         let mut request = R::Request::default();
         let mut parts = Vec::new();
         let mut later = Vec::new();
-        for each in waiting.drain(..).filter(|each| !each.answer.is_closed()) {
-            if parts.len() < PARTS_MAX && R::add(&mut request, &each.part) {
-                parts.push(each);
+        for queued in waiting.drain(..).filter(|queued| !queued.sender.is_closed()) {
+            if parts.len() < PARTS_MAX && R::add(&mut request, &queued.part) {
+                parts.push(queued);
             } else {
-                later.push(each);
+                later.push(queued);
             }
         }
         if parts.is_empty() {
@@ -155,11 +155,11 @@ impl<R: GatheredRequest> GatheredRequests<R> {
                     return None;
                 }
             };
-        let answer = match connection.newest_version::<R::Request>(&R::VERSIONS) {
+        let response = match connection.newest_version::<R::Request>(&R::VERSIONS) {
             Ok(version) => connection.call(request, version, RESPONSE_TIMEOUT).await,
             Err(error) => Err(error),
         };
-        answer
+        response
             .map_err(
                 |error| tracing::debug!(broker = broker.0, api, %error, "another broker is not responding"),
             )
@@ -178,7 +178,7 @@ mod tests {
     /// Batches transactions, keyed by transactional ID.
     struct Transactions;
 
-    impl GatheredRequest for Transactions {
+    impl BatchedRequest for Transactions {
         type Request = AddPartitionsToTxnRequest;
         type Part = &'static str;
         type Answer = ();
@@ -197,21 +197,21 @@ mod tests {
             is_new
         }
 
-        fn answer(_: &AddPartitionsToTxnResponse, _: &&'static str) {}
+        fn extract_result(_: &AddPartitionsToTxnResponse, _: &&'static str) {}
     }
 
     #[tokio::test]
-    async fn parts_that_wait_go_with_the_next_request() {
+    async fn queued_parts_share_the_next_request() {
         let fixture = Fixture::new();
-        let requests = GatheredRequests::<Transactions>::new(Arc::clone(fixture.partitions()));
+        let requests = RequestBatcher::<Transactions>::new(Arc::clone(fixture.partitions()));
         // The sender task has not run yet.
-        let mut answers = requests.send((NodeId(2), "test"), vec!["a", "b"]);
-        answers.extend(requests.send((NodeId(2), "test"), vec!["a", "c", "d"]));
-        answers.extend(requests.send((NodeId(3), "test"), vec!["e"]));
-        answers.pop();
-        drop(answers.remove(4));
+        let mut receivers = requests.send((NodeId(2), "test"), vec!["a", "b"]);
+        receivers.extend(requests.send((NodeId(2), "test"), vec!["a", "c", "d"]));
+        receivers.extend(requests.send((NodeId(3), "test"), vec!["e"]));
+        receivers.pop();
+        drop(receivers.remove(4));
         let next = |broker| {
-            let (request, parts) = requests.next((broker, "test"))?;
+            let (request, parts) = requests.next_request((broker, "test"))?;
             assert_eq!(request.transactions.len(), parts.len());
             Some(parts.iter().map(|waiting| waiting.part).collect::<Vec<_>>())
         };
@@ -222,11 +222,11 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn broker_out_of_reach_leaves_no_caller_waiting() {
+    async fn unreachable_broker_leaves_no_caller_waiting() {
         let fixture = Fixture::new();
-        let requests = GatheredRequests::<Transactions>::new(Arc::clone(fixture.partitions()));
-        for answer in requests.send((NodeId(2), "test"), vec!["a", "a", "b"]) {
-            assert!(answer.await.is_err());
+        let requests = RequestBatcher::<Transactions>::new(Arc::clone(fixture.partitions()));
+        for response in requests.send((NodeId(2), "test"), vec!["a", "a", "b"]) {
+            assert!(response.await.is_err());
         }
     }
 }

@@ -44,8 +44,8 @@ mod tests;
 
 use ottla_java::order::HashCode;
 
-pub use gathered::{GatheredRequest, GatheredRequests};
-pub use groups::{GroupCoordinators, GroupsSnapshot, OffsetSnapshot, lag_behind};
+pub use gathered::{BatchedRequest, RequestBatcher};
+pub use groups::{GroupCoordinators, GroupsSnapshot, OffsetSnapshot, consumer_lag};
 pub use log_config::{CoordinatorLogConfig, Linger};
 pub use ottla_share_coordinator::SHARE_STATE_TOPIC;
 pub use runtime::CoordinatorRuntime;

@@ -15,7 +15,7 @@ use tokio::time::{sleep, timeout};
 
 use super::runtime::{Command, QUEUE_MAX, QueuedRequest, ShardContext};
 use super::shard::{CoordinatorShard, RequestOf};
-use crate::metrics::{Span, Stage};
+use crate::metrics::{Span, ShardState};
 
 /// How long requests wait for a loading shard before they are rejected. Some clients interpret a
 /// failed OffsetFetch as "no committed offsets" and restart from the beginning.
@@ -31,7 +31,7 @@ const PARKED_MAX: usize = 100_000;
 const DECODED_MAX: usize = 1_000;
 
 /// Commands that were received while the shard was loading.
-pub(super) struct Deferred<S: CoordinatorShard> {
+pub(super) struct DeferredCommands<S: CoordinatorShard> {
     pub(super) internal: Vec<RequestOf<S>>,
     pub(super) requests: Vec<Box<QueuedRequest<S>>>,
 }
@@ -40,30 +40,30 @@ pub(super) struct Deferred<S: CoordinatorShard> {
 /// rejected after that. Returns `None` if the queue is closed.
 pub(super) async fn load<S: CoordinatorShard>(
     context: &ShardContext<S>,
-    load_turns: &Arc<Semaphore>,
+    load_permits: &Arc<Semaphore>,
     commands: &mut mpsc::Receiver<Command<S>>,
-    deferred: &mut Deferred<S>,
+    deferred: &mut DeferredCommands<S>,
 ) -> Option<Runner<S::Machine>> {
     let coordinator = S::NAME;
     let partition = context.partition.index();
     let metrics = &context.metrics;
     loop {
-        let at_loading = metrics.at(Stage::Loading);
-        let begun = metrics.now();
-        let mut loading = pin!(replay(context, load_turns));
+        let loading_guard = metrics.enter(ShardState::Loading);
+        let started_at = metrics.now();
+        let mut loading = pin!(replay(context, load_permits));
         let soon = timeout(LOAD_TIMEOUT, &mut loading);
-        let loaded = match deferred.until(soon, commands, None).await? {
+        let loaded = match deferred.defer_until(soon, commands, None).await? {
             Ok(loaded) => loaded,
             Err(_) => {
                 let code = ErrorCode::CoordinatorLoadInProgress;
-                deferred.refuse(code);
-                deferred.until(loading, commands, Some(code)).await?
+                deferred.reject_all(code);
+                deferred.defer_until(loading, commands, Some(code)).await?
             }
         };
         context.failures.report_load(&loaded);
         match loaded {
             Ok(runner) => {
-                metrics.note(Span::Load, begun);
+                metrics.record(Span::Load, started_at);
                 tracing::debug!(coordinator, partition, "coordinator loaded");
                 return Some(runner);
             }
@@ -83,24 +83,24 @@ pub(super) async fn load<S: CoordinatorShard>(
                 );
             }
         }
-        drop(at_loading);
-        let _failed = metrics.at(Stage::Failed);
+        drop(loading_guard);
+        let _failed = metrics.enter(ShardState::Failed);
         let code = ErrorCode::NotCoordinator;
-        deferred.refuse(code);
-        deferred.until(sleep(RELOAD_BACKOFF), commands, Some(code)).await?;
+        deferred.reject_all(code);
+        deferred.defer_until(sleep(RELOAD_BACKOFF), commands, Some(code)).await?;
     }
 }
 
-impl<S: CoordinatorShard> Default for Deferred<S> {
+impl<S: CoordinatorShard> Default for DeferredCommands<S> {
     fn default() -> Self {
         Self { internal: Vec::new(), requests: Vec::new() }
     }
 }
 
-impl<S: CoordinatorShard> Deferred<S> {
+impl<S: CoordinatorShard> DeferredCommands<S> {
     /// Receives commands until `event` completes. If `code` is set, requests are rejected with it.
     /// Returns `None` if the queue is closed.
-    pub(super) async fn until<Output>(
+    pub(super) async fn defer_until<Output>(
         &mut self,
         event: impl Future<Output = Output>,
         commands: &mut mpsc::Receiver<Command<S>>,
@@ -122,7 +122,7 @@ impl<S: CoordinatorShard> Deferred<S> {
                 }
                 Command::Request(queued) => {
                     let code = code.unwrap_or(ErrorCode::CoordinatorLoadInProgress);
-                    let _ = queued.answer.send(Err(code));
+                    let _ = queued.responder.send(Err(code));
                 }
                 Command::Internal(request) => self.internal.push(request),
                 Command::Inspect(_) => {}
@@ -131,9 +131,9 @@ impl<S: CoordinatorShard> Deferred<S> {
     }
 
     /// Rejects all deferred requests.
-    fn refuse(&mut self, code: ErrorCode) {
+    fn reject_all(&mut self, code: ErrorCode) {
         for queued in self.requests.drain(..) {
-            let _ = queued.answer.send(Err(code));
+            let _ = queued.responder.send(Err(code));
         }
     }
 }
@@ -142,21 +142,21 @@ impl<S: CoordinatorShard> Deferred<S> {
 /// or other requests.
 async fn replay<S: CoordinatorShard>(
     context: &ShardContext<S>,
-    turns: &Arc<Semaphore>,
+    permits: &Arc<Semaphore>,
 ) -> Result<Runner<S::Machine>, LoadError> {
-    context.partition.released().await;
+    context.partition.serving_unblocked().await;
     let load_bytes = context.parts.log_config.load_bytes;
     let mut loader = Loader::new(&*context.shard, Arc::clone(&context.partition), load_bytes)?;
     loop {
-        let turn = Arc::clone(turns).acquire_owned().await.expect("the semaphore is never closed");
-        let piece = tokio::task::spawn_blocking(move || {
-            let loaded = loader.replay_piece();
-            drop(turn);
+        let permit = Arc::clone(permits).acquire_owned().await.expect("the semaphore is never closed");
+        let chunk = tokio::task::spawn_blocking(move || {
+            let loaded = loader.replay_chunk();
+            drop(permit);
             loaded
         });
-        match piece.await?? {
-            Loaded::Piece(more) => loader = more,
-            Loaded::All(runner) => return Ok(runner),
+        match chunk.await?? {
+            LoadProgress::Partial(more) => loader = more,
+            LoadProgress::Complete(runner) => return Ok(runner),
         }
     }
 }
@@ -180,34 +180,34 @@ pub(super) struct Loader<S: CoordinatorShard> {
     runner: Runner<S::Machine>,
     /// Offset at which the next chunk starts.
     next: i64,
-    piece_bytes: usize,
+    chunk_bytes: usize,
 }
 
 /// The result of replaying one chunk.
-pub(super) enum Loaded<S: CoordinatorShard> {
+pub(super) enum LoadProgress<S: CoordinatorShard> {
     /// There may be more to replay.
-    Piece(Loader<S>),
-    All(Runner<S::Machine>),
+    Partial(Loader<S>),
+    Complete(Runner<S::Machine>),
 }
 
 impl<S: CoordinatorShard> Loader<S> {
     pub(super) fn new(
         shard: &S,
         partition: Arc<Partition>,
-        piece_bytes: usize,
+        chunk_bytes: usize,
     ) -> Result<Self, LoadError> {
         let next = partition.log_offsets().map_err(|_| LoadError::Closed)?.log_start;
-        let runner = Runner::new(shard.machine(), PARKED_MAX);
-        Ok(Self { partition, runner, next, piece_bytes })
+        let runner = Runner::new(shard.new_machine(), PARKED_MAX);
+        Ok(Self { partition, runner, next, chunk_bytes })
     }
 
     /// Replays one chunk. This reads from disk, so it must not run on a request thread.
-    pub(super) fn replay_piece(mut self) -> Result<Loaded<S>, LoadError> {
+    pub(super) fn replay_chunk(mut self) -> Result<LoadProgress<S>, LoadError> {
         let begin = self.next;
         let failed = |detail: String| LoadError::Read { offset: begin, detail };
         let options = ReadOptions {
             start_offset: begin,
-            max_bytes: self.piece_bytes,
+            max_bytes: self.chunk_bytes,
             min_one_batch: true,
             isolation: Isolation::LogEnd,
         };
@@ -219,23 +219,23 @@ impl<S: CoordinatorShard> Loader<S> {
         if read.slice.is_empty() {
             let Offsets { log_end, high_watermark, .. } = read.offsets;
             self.runner.loaded_uncommitted(log_end, high_watermark);
-            return Ok(Loaded::All(self.runner));
+            return Ok(LoadProgress::Complete(self.runner));
         }
         let bytes = read.slice.read().map_err(|error| failed(error.to_string()))?;
         for batch in Batches::new(bytes) {
             let offset = self.next;
-            let damaged = |detail: String| LoadError::Batch { offset, detail };
-            let batch = batch.map_err(|error| damaged(error.to_string()))?;
+            let corrupt = |detail: String| LoadError::Batch { offset, detail };
+            let batch = batch.map_err(|error| corrupt(error.to_string()))?;
             let last_offset = batch.view().header().last_offset();
             if last_offset >= offset {
-                self.replay(&batch).map_err(damaged)?;
+                self.replay(&batch).map_err(corrupt)?;
             }
             self.next = offset.max(last_offset + 1);
         }
         if self.next == begin {
             return Err(failed("no complete batch was found".to_owned()));
         }
-        Ok(Loaded::Piece(self))
+        Ok(LoadProgress::Partial(self))
     }
 
     fn replay(&mut self, batch: &Batch) -> Result<(), String> {

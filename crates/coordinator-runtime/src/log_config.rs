@@ -22,7 +22,7 @@ pub struct CoordinatorLogConfig {
 pub enum Linger {
     /// Until all requests that are already queued have been processed.
     Adaptive,
-    For(Duration),
+    Fixed(Duration),
 }
 
 impl CoordinatorLogConfig {
@@ -30,7 +30,7 @@ impl CoordinatorLogConfig {
     /// `offsets.load.buffer.size`, `offsets.commit.timeout.ms` and
     /// `group.coordinator.append.linger.ms`.
     #[must_use]
-    pub fn of_groups(values: &BrokerValues) -> Self {
+    pub fn for_groups(values: &BrokerValues) -> Self {
         Self {
             compression: compression(values, "offsets.topic.compression.codec"),
             load_bytes: values.size("offsets.load.buffer.size"),
@@ -43,7 +43,7 @@ impl CoordinatorLogConfig {
     /// `share.coordinator.load.buffer.size`, `share.coordinator.write.timeout.ms` and
     /// `share.coordinator.append.linger.ms`.
     #[must_use]
-    pub fn of_shares(values: &BrokerValues) -> Self {
+    pub fn for_shares(values: &BrokerValues) -> Self {
         Self {
             compression: compression(values, "share.coordinator.state.topic.compression.codec"),
             load_bytes: values.size("share.coordinator.load.buffer.size"),
@@ -55,18 +55,18 @@ impl CoordinatorLogConfig {
     /// Reads the transaction coordinator's settings: `transaction.state.log.load.buffer.size` and
     /// `request.timeout.ms`.
     #[must_use]
-    pub fn of_transactions(values: &BrokerValues) -> Self {
+    pub fn for_transactions(values: &BrokerValues) -> Self {
         Self {
             compression: Compression::NONE,
             load_bytes: values.size("transaction.state.log.load.buffer.size"),
             commit_timeout: values.duration("request.timeout.ms"),
-            linger: Linger::For(Duration::ZERO),
+            linger: Linger::Fixed(Duration::ZERO),
         }
     }
 }
 
 fn compression(values: &BrokerValues, key: &str) -> Compression {
-    Compression::of(match values.whole(key) {
+    Compression::new(match values.long(key) {
         1 => CompressionType::Gzip,
         2 => CompressionType::Snappy,
         3 => CompressionType::Lz4,
@@ -77,5 +77,5 @@ fn compression(values: &BrokerValues, key: &str) -> Compression {
 
 /// A negative value means adaptive.
 fn linger(values: &BrokerValues, key: &str) -> Linger {
-    values.duration(key).map_or(Linger::Adaptive, Linger::For)
+    values.duration(key).map_or(Linger::Adaptive, Linger::Fixed)
 }

@@ -23,7 +23,7 @@ use super::log_config::CoordinatorLogConfig;
 use super::partition_for;
 use super::shard::{CoordinatorShard, RequestOf, ResponseOf};
 use super::task;
-use crate::metrics::{Families, LoopMetrics};
+use crate::metrics::{MetricsWriter, ShardMetrics};
 
 /// Capacity of a shard's queue. When it is full, requests are rejected with
 /// `COORDINATOR_LOAD_IN_PROGRESS`.
@@ -48,7 +48,7 @@ pub struct ShardContext<S: CoordinatorShard> {
     /// The shard's own queue, for its background tasks. It is weak so that the queue closes when
     /// the runtime drops its handle.
     pub(crate) queue: WeakQueue<S>,
-    pub(crate) metrics: Arc<LoopMetrics>,
+    pub(crate) metrics: Arc<ShardMetrics>,
     pub(crate) failures: ShardFailures,
 }
 
@@ -64,7 +64,7 @@ impl<S: CoordinatorShard> ShardContext<S> {
 pub struct CoordinatorRuntime<S: CoordinatorShard> {
     shard: Arc<S>,
     parts: RuntimeParts,
-    metrics: Arc<LoopMetrics>,
+    metrics: Arc<ShardMetrics>,
     /// Limits concurrent loading. A permit is held for one chunk of a partition at a time.
     pub(super) load_permits: Arc<Semaphore>,
     tasks: Mutex<Tasks<S>>,
@@ -92,12 +92,12 @@ impl<S: CoordinatorShard> Task<S> {
 
 impl<S: CoordinatorShard> CoordinatorRuntime<S> {
     /// Creates a runtime with no shards.
-    pub(crate) fn of(shard: S, parts: RuntimeParts) -> Self {
+    pub(crate) fn with_shard(shard: S, parts: RuntimeParts) -> Self {
         // Use at most half of the CPUs for loading, so that loaded shards stay responsive.
-        let processors = std::thread::available_parallelism().map_or(1, usize::from);
-        let load_permits = Arc::new(Semaphore::new((processors / 2).max(1)));
+        let cpus = std::thread::available_parallelism().map_or(1, usize::from);
+        let load_permits = Arc::new(Semaphore::new((cpus / 2).max(1)));
         let tasks = Tasks { partitions: 0, by_partition: BTreeMap::new() };
-        let metrics = Arc::new(LoopMetrics::new(Arc::clone(&parts.clock)));
+        let metrics = Arc::new(ShardMetrics::new(Arc::clone(&parts.clock)));
         Self { shard: Arc::new(shard), parts, metrics, load_permits, tasks: Mutex::new(tasks) }
     }
 
@@ -156,8 +156,8 @@ impl<S: CoordinatorShard> CoordinatorRuntime<S> {
 
     /// Returns true if this broker coordinates a group or transactional id: it leads the partition, and the log is open.
     #[must_use]
-    pub fn has(&self, name: &str) -> bool {
-        self.of_name(name).is_ok()
+    pub fn is_coordinator_for(&self, name: &str) -> bool {
+        self.queue_for(name).is_ok()
     }
 
     /// Runs stateless validation, then sends a request to the coordinator of a group or
@@ -165,45 +165,45 @@ impl<S: CoordinatorShard> CoordinatorRuntime<S> {
     ///
     /// # Errors
     /// Returns `NOT_COORDINATOR`, `COORDINATOR_NOT_AVAILABLE` or `COORDINATOR_LOAD_IN_PROGRESS`.
-    pub async fn ask(&self, name: &str, request: RequestOf<S>) -> Result<ResponseOf<S>, ErrorCode> {
-        self.ask_in_transaction(name, request, Verification::NotRequired).await
+    pub async fn call(&self, name: &str, request: RequestOf<S>) -> Result<ResponseOf<S>, ErrorCode> {
+        self.call_in_transaction(name, request, Verification::NotRequired).await
     }
 
-    /// Like [`CoordinatorRuntime::ask`], but for a transactional write. `verification` is passed to
+    /// Like [`CoordinatorRuntime::call`], but for a transactional write. `verification` is passed to
     /// the log.
     ///
     /// # Errors
     /// Fails like `ask`, and also if the log rejects the producer.
-    pub async fn ask_in_transaction(
+    pub async fn call_in_transaction(
         &self,
         name: &str,
         request: RequestOf<S>,
         verification: Verification,
     ) -> Result<ResponseOf<S>, ErrorCode> {
-        if let Some(refusal) = self.shard.refusal(&request) {
-            return Ok(refusal);
+        if let Some(rejection) = self.shard.reject_invalid(&request) {
+            return Ok(rejection);
         }
-        self.of_name(name)?.ask(request, verification).await
+        self.queue_for(name)?.call(request, verification).await
     }
 
     /// Returns the queue of the shard that coordinates a group or transactional ID.
-    fn of_name(&self, name: &str) -> Result<Queue<S>, ErrorCode> {
+    fn queue_for(&self, name: &str) -> Result<Queue<S>, ErrorCode> {
         let index = self.partition_of(name).ok_or(ErrorCode::NotCoordinator)?;
-        self.at(index)
+        self.queue_at(index)
     }
 
     /// Returns the queue of a partition's shard.
     ///
     /// # Errors
     /// Returns `NOT_COORDINATOR` if there is no such shard.
-    pub(crate) fn at(&self, index: i32) -> Result<Queue<S>, ErrorCode> {
+    pub(crate) fn queue_at(&self, index: i32) -> Result<Queue<S>, ErrorCode> {
         let tasks = self.tasks.lock();
         let task = tasks.by_partition.get(&index).ok_or(ErrorCode::NotCoordinator)?;
         Ok(task.queue.clone())
     }
 
     /// Returns the queues of all shards.
-    pub(crate) fn all(&self) -> Vec<Queue<S>> {
+    pub(crate) fn queues(&self) -> Vec<Queue<S>> {
         self.tasks.lock().by_partition.values().map(|task| task.queue.clone()).collect()
     }
 
@@ -218,19 +218,19 @@ impl<S: CoordinatorShard> CoordinatorRuntime<S> {
     ///
     /// # Errors
     /// Fails if the output cannot be written.
-    pub fn write_metrics(&self, metrics: &mut Families<'_>) -> fmt::Result {
+    pub fn write_metrics(&self, metrics: &mut MetricsWriter<'_>) -> fmt::Result {
         let queued = self.tasks.lock().by_partition.values().map(|task| task.queue.len()).sum();
         let prefix = format!("kafka_server_{}_coordinator_metrics_", S::NAME);
         self.metrics.write(metrics, &prefix, queued)
     }
 
     /// Sends a request to all shards concurrently and collects the responses.
-    pub async fn ask_all(
+    pub async fn call_all(
         &self,
         mut request: impl FnMut() -> RequestOf<S>,
     ) -> Vec<Result<ResponseOf<S>, ErrorCode>> {
-        let queues = self.all().into_iter();
-        join_all(queues.map(|queue| queue.ask(request(), Verification::NotRequired))).await
+        let queues = self.queues().into_iter();
+        join_all(queues.map(|queue| queue.call(request(), Verification::NotRequired))).await
     }
 }
 
@@ -251,7 +251,7 @@ pub(super) struct QueuedRequest<S: CoordinatorShard> {
     pub queued_at: MonotonicTime,
     /// Evidence for the log that the partition has been added to the transaction.
     pub verification: Verification,
-    pub answer: oneshot::Sender<Result<ResponseOf<S>, ErrorCode>>,
+    pub responder: oneshot::Sender<Result<ResponseOf<S>, ErrorCode>>,
 }
 
 /// The pending response to a request.
@@ -260,11 +260,11 @@ pub(crate) type PendingResponse<S> = oneshot::Receiver<Result<ResponseOf<S>, Err
 /// The sending half of a shard's queue. The task exits when the last sender is dropped.
 pub(crate) struct Queue<S: CoordinatorShard> {
     commands: mpsc::Sender<Command<S>>,
-    metrics: Arc<LoopMetrics>,
+    metrics: Arc<ShardMetrics>,
 }
 
 impl<S: CoordinatorShard> Queue<S> {
-    pub(super) fn new(metrics: Arc<LoopMetrics>) -> (Self, mpsc::Receiver<Command<S>>) {
+    pub(super) fn new(metrics: Arc<ShardMetrics>) -> (Self, mpsc::Receiver<Command<S>>) {
         let (commands, received) = mpsc::channel(QUEUE_MAX);
         (Self { commands, metrics }, received)
     }
@@ -284,7 +284,7 @@ impl<S: CoordinatorShard> Queue<S> {
     /// # Errors
     /// Returns `NOT_COORDINATOR`, `COORDINATOR_NOT_AVAILABLE` or `COORDINATOR_LOAD_IN_PROGRESS`. A
     /// transactional write also fails if the log rejects the producer.
-    pub(crate) async fn ask(
+    pub(crate) async fn call(
         self,
         request: RequestOf<S>,
         verification: Verification,
@@ -302,13 +302,13 @@ impl<S: CoordinatorShard> Queue<S> {
         request: RequestOf<S>,
         verification: Verification,
     ) -> Result<PendingResponse<S>, ErrorCode> {
-        let (answer, answered) = oneshot::channel();
+        let (responder, receiver) = oneshot::channel();
         let queued_at = self.metrics.now();
-        let queued = QueuedRequest { request, queued_at, verification, answer };
+        let queued = QueuedRequest { request, queued_at, verification, responder };
         // Consume `self` here. Holding the sender until the response would keep the task alive
         // after it loses its partition.
         match self.commands.try_send(Command::Request(Box::new(queued))) {
-            Ok(()) => Ok(answered),
+            Ok(()) => Ok(receiver),
             // The coordinator cannot keep up, so make the client back off and retry.
             Err(TrySendError::Full(_)) => Err(ErrorCode::CoordinatorLoadInProgress),
             Err(TrySendError::Closed(_)) => Err(ErrorCode::NotCoordinator),
@@ -321,15 +321,15 @@ impl<S: CoordinatorShard> Queue<S> {
     }
 
     /// Sends an internal request as soon as there is room.
-    pub(crate) async fn send_internal_when_room(&self, request: RequestOf<S>) {
-        if let Some(room) = self.room().await {
-            room.send_internal(request);
+    pub(crate) async fn send_internal_when_ready(&self, request: RequestOf<S>) {
+        if let Some(permit) = self.reserve().await {
+            permit.send_internal(request);
         }
     }
 
     /// Reserves a slot for an internal request. Returns `None` if the task has exited.
-    pub(crate) async fn room(&self) -> Option<Room<'_, S>> {
-        self.commands.reserve().await.ok().map(Room)
+    pub(crate) async fn reserve(&self) -> Option<QueuePermit<'_, S>> {
+        self.commands.reserve().await.ok().map(QueuePermit)
     }
 
     /// Runs `inspect` on the state machine. Returns `None` if the shard is not loaded or its queue
@@ -338,12 +338,12 @@ impl<S: CoordinatorShard> Queue<S> {
         &self,
         inspect: impl FnOnce(&S::Machine) -> Seen + Send + 'static,
     ) -> Option<Seen> {
-        let (answer, answered) = oneshot::channel();
+        let (responder, receiver) = oneshot::channel();
         let inspect = move |machine: &S::Machine| {
-            let _ = answer.send(inspect(machine));
+            let _ = responder.send(inspect(machine));
         };
         self.commands.try_send(Command::Inspect(Box::new(inspect))).ok()?;
-        answered.await.ok()
+        receiver.await.ok()
     }
 }
 
@@ -354,9 +354,9 @@ impl<S: CoordinatorShard> Clone for Queue<S> {
 }
 
 /// A free slot in a queue.
-pub(crate) struct Room<'a, S: CoordinatorShard>(mpsc::Permit<'a, Command<S>>);
+pub(crate) struct QueuePermit<'a, S: CoordinatorShard>(mpsc::Permit<'a, Command<S>>);
 
-impl<S: CoordinatorShard> Room<'_, S> {
+impl<S: CoordinatorShard> QueuePermit<'_, S> {
     pub(crate) fn send_internal(self, request: RequestOf<S>) {
         self.0.send(Command::Internal(request));
     }
@@ -365,7 +365,7 @@ impl<S: CoordinatorShard> Room<'_, S> {
 /// A queue handle that does not keep the task alive.
 pub(crate) struct WeakQueue<S: CoordinatorShard> {
     commands: mpsc::WeakSender<Command<S>>,
-    metrics: Arc<LoopMetrics>,
+    metrics: Arc<ShardMetrics>,
 }
 
 impl<S: CoordinatorShard> WeakQueue<S> {

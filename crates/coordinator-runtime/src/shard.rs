@@ -24,12 +24,12 @@ pub trait CoordinatorShard: Send + Sync + Sized + 'static {
     /// Returns an error response if the request is invalid regardless of coordinator state. This
     /// runs before the shard is looked up. The group state machine relies on it and does not repeat
     /// the checks.
-    fn refusal(&self, _request: &RequestOf<Self>) -> Option<ResponseOf<Self>> {
+    fn reject_invalid(&self, _request: &RequestOf<Self>) -> Option<ResponseOf<Self>> {
         None
     }
 
     /// Creates the state machine for an empty log.
-    fn machine(&self) -> Self::Machine;
+    fn new_machine(&self) -> Self::Machine;
 
     /// Decodes a log record. Returns `None` if the record should be ignored.
     ///
@@ -57,12 +57,12 @@ pub trait CoordinatorShard: Send + Sync + Sized + 'static {
 
     /// Returns a sample record if `request` is a transactional write. The log uses it to validate
     /// the producer before the request is processed, because a decision cannot be rolled back.
-    fn writes_in_transaction(_request: &RequestOf<Self>) -> Option<RecordOf<Self>> {
+    fn transactional_record(_request: &RequestOf<Self>) -> Option<RecordOf<Self>> {
         None
     }
 
     /// Called when records at the offsets `newly` have been committed, including those from before the load.
-    fn committed(_context: &ShardContext<Self>, _machine: &Self::Machine, _newly: Range<i64>) {}
+    fn on_commit(_context: &ShardContext<Self>, _machine: &Self::Machine, _offsets: Range<i64>) {}
 
     /// Returns an internal request to process immediately after loading.
     fn first_command() -> Option<RequestOf<Self>> {

@@ -13,13 +13,13 @@ use ottla_world::SteadyClock;
 use tokio::sync::{Semaphore, mpsc, oneshot};
 use tokio::time::{Instant, sleep_until};
 
-use super::commits::Commits;
-use super::loading::{Deferred, load};
+use super::commits::CommitWatcher;
+use super::loading::{DeferredCommands, load};
 use super::runtime::{Command, QueuedRequest, ShardContext};
 use super::shard::{CoordinatorShard, RequestOf, ResponseOf};
 use super::timer::DeadlineTimer;
-use super::writes::Writes;
-use crate::metrics::{Span, Stage};
+use super::writes::WriteBuffer;
+use crate::metrics::{Span, ShardState};
 
 /// Minimum interval between loads, so that a log that rejects every append does not cause a busy
 /// loop.
@@ -28,28 +28,28 @@ const RELOAD_INTERVAL_MIN: Duration = Duration::from_millis(100);
 /// Runs a shard until its queue closes.
 pub(super) async fn run<S: CoordinatorShard>(
     context: ShardContext<S>,
-    load_turns: Arc<Semaphore>,
+    load_permits: Arc<Semaphore>,
     mut commands: mpsc::Receiver<Command<S>>,
 ) {
-    let mut deferred = Deferred::default();
-    while let Some(runner) = load(&context, &load_turns, &mut commands, &mut deferred).await {
+    let mut deferred = DeferredCommands::default();
+    while let Some(runner) = load(&context, &load_permits, &mut commands, &mut deferred).await {
         let loaded_at = Instant::now();
-        let _active = context.metrics.at(Stage::Active);
+        let _active = context.metrics.enter(ShardState::Active);
         let waiting = std::mem::take(&mut deferred);
-        match Serving::new(&context, runner).run(&mut commands, waiting).await {
-            ServingEnd::QueueClosed => return,
-            ServingEnd::LogFailed if context.may_write() => {
-                let pause = sleep_until(loaded_at + RELOAD_INTERVAL_MIN);
-                if deferred.until(pause, &mut commands, None).await.is_none() {
+        match ActiveShard::new(&context, runner).run(&mut commands, waiting).await {
+            StopReason::QueueClosed => return,
+            StopReason::LogFailed if context.may_write() => {
+                let backoff = sleep_until(loaded_at + RELOAD_INTERVAL_MIN);
+                if deferred.defer_until(backoff, &mut commands, None).await.is_none() {
                     return;
                 }
             }
-            ServingEnd::LogFailed => {
+            StopReason::LogFailed => {
                 // The leader epoch has changed. The queue closes once this broker publishes the new
                 // metadata.
                 while let Some(command) = commands.recv().await {
                     if let Command::Request(queued) = command {
-                        let _ = queued.answer.send(Err(ErrorCode::NotCoordinator));
+                        let _ = queued.responder.send(Err(ErrorCode::NotCoordinator));
                     }
                 }
                 return;
@@ -59,7 +59,7 @@ pub(super) async fn run<S: CoordinatorShard>(
 }
 
 /// The reason why a state machine is dropped.
-enum ServingEnd {
+enum StopReason {
     /// The partition has a new leader, or the broker is shutting down.
     QueueClosed,
     /// The log rejected an append or failed. All waiting requests have received the error.
@@ -77,7 +77,7 @@ enum Event<S: CoordinatorShard> {
 type ResponseSender<S> = oneshot::Sender<Result<ResponseOf<S>, ErrorCode>>;
 
 /// A loaded state machine that is serving requests.
-struct Serving<'a, S: CoordinatorShard> {
+struct ActiveShard<'a, S: CoordinatorShard> {
     context: &'a ShardContext<S>,
     runner: Runner<S::Machine>,
     /// Monotonic time for deadlines, so that a wall clock jump does not expire sessions.
@@ -85,14 +85,14 @@ struct Serving<'a, S: CoordinatorShard> {
     /// Requests awaiting a response, each with the time at which it was processed.
     waiting: HashMap<Token, (ResponseSender<S>, MonotonicTime)>,
     next_token: u64,
-    writes: Writes<S>,
-    commits: Commits,
-    /// Offset up to which [`CoordinatorShard::committed`] was called.
+    writes: WriteBuffer<S>,
+    commits: CommitWatcher,
+    /// Offset up to which [`CoordinatorShard::on_commit`] was called.
     committed_reported: i64,
     timer: DeadlineTimer,
 }
 
-impl<'a, S: CoordinatorShard> Serving<'a, S> {
+impl<'a, S: CoordinatorShard> ActiveShard<'a, S> {
     fn new(context: &'a ShardContext<S>, runner: Runner<S::Machine>) -> Self {
         let log_config = context.parts.log_config;
         let partition = &context.partition;
@@ -102,8 +102,8 @@ impl<'a, S: CoordinatorShard> Serving<'a, S> {
             clock: SteadyClock::new(Arc::clone(&context.parts.clock)),
             waiting: HashMap::new(),
             next_token: 0,
-            writes: Writes::new(Arc::clone(partition), context.leader_epoch, log_config),
-            commits: Commits::new(
+            writes: WriteBuffer::new(Arc::clone(partition), context.leader_epoch, log_config),
+            commits: CommitWatcher::new(
                 Arc::clone(partition),
                 context.leader_epoch,
                 log_config.commit_timeout,
@@ -118,8 +118,8 @@ impl<'a, S: CoordinatorShard> Serving<'a, S> {
     async fn run(
         mut self,
         commands: &mut mpsc::Receiver<Command<S>>,
-        deferred: Deferred<S>,
-    ) -> ServingEnd {
+        deferred: DeferredCommands<S>,
+    ) -> StopReason {
         for request in deferred.internal.into_iter().chain(S::first_command()) {
             self.decide(request, Verification::NotRequired, None);
         }
@@ -128,30 +128,30 @@ impl<'a, S: CoordinatorShard> Serving<'a, S> {
         let mut outcome = self.tick();
         loop {
             let queued_commands = commands.len() + requests.len();
-            if let Err(code) = outcome.and_then(|()| self.settle(queued_commands)) {
+            if let Err(code) = outcome.and_then(|()| self.flush_and_respond(queued_commands)) {
                 if self.context.may_write() {
                     self.context
                         .failures
                         .write_failed(code, self.context.parts.clock.monotonic_time());
                 }
-                self.refuse_waiting(code);
+                self.fail_waiting(code);
                 self.context.shard.retire(self.runner.machine());
-                return ServingEnd::LogFailed;
+                return StopReason::LogFailed;
             }
             if let Some(queued) = requests.next() {
-                self.carry_out(Command::Request(queued));
+                self.execute(Command::Request(queued));
                 continue;
             }
-            outcome = match self.next(commands).await {
+            outcome = match self.next_event(commands).await {
                 Event::QueueClosed => {
                     let last = S::unload(self.runner.machine());
                     self.reply(last);
-                    self.refuse_waiting(ErrorCode::NotCoordinator);
+                    self.fail_waiting(ErrorCode::NotCoordinator);
                     self.context.shard.retire(self.runner.machine());
-                    return ServingEnd::QueueClosed;
+                    return StopReason::QueueClosed;
                 }
                 Event::Command(command) => {
-                    self.carry_out(command);
+                    self.execute(command);
                     Ok(())
                 }
                 Event::DeadlineReached => self.tick(),
@@ -161,7 +161,7 @@ impl<'a, S: CoordinatorShard> Serving<'a, S> {
     }
 
     /// Waits for the next event. Commits take priority, so that new requests never delay responses.
-    async fn next(&mut self, commands: &mut mpsc::Receiver<Command<S>>) -> Event<S> {
+    async fn next_event(&mut self, commands: &mut mpsc::Receiver<Command<S>>) -> Event<S> {
         let Self { context, runner, clock, writes, commits, timer, .. } = self;
         let until_due = async {
             let expiry = runner.next_deadline().map(|at| {
@@ -169,9 +169,9 @@ impl<'a, S: CoordinatorShard> Serving<'a, S> {
                 Duration::from_millis(u64::try_from(millis).unwrap_or(0))
             });
             let now = context.parts.clock.monotonic_time();
-            let dues = [commits.due(), writes.due(), context.failures.due()].into_iter().flatten();
-            match dues.map(|at| at.duration_since(now)).chain(expiry).min() {
-                Some(pause) => timer.wait_at_most(pause).await,
+            let deadlines = [commits.deadline(), writes.deadline(), context.failures.deadline()].into_iter().flatten();
+            match deadlines.map(|at| at.duration_since(now)).chain(expiry).min() {
+                Some(backoff) => timer.wait_at_most(backoff).await,
                 None => std::future::pending().await,
             }
         };
@@ -183,12 +183,12 @@ impl<'a, S: CoordinatorShard> Serving<'a, S> {
         }
     }
 
-    fn carry_out(&mut self, command: Command<S>) {
+    fn execute(&mut self, command: Command<S>) {
         match command {
             Command::Request(queued) => {
-                let QueuedRequest { request, queued_at, verification, answer } = *queued;
-                self.context.metrics.note(Span::Queue, queued_at);
-                self.decide(request, verification, Some(answer));
+                let QueuedRequest { request, queued_at, verification, responder } = *queued;
+                self.context.metrics.record(Span::Queue, queued_at);
+                self.decide(request, verification, Some(responder));
             }
             Command::Internal(request) => self.decide(request, Verification::NotRequired, None),
             Command::Inspect(inspect) => inspect(self.runner.machine()),
@@ -201,32 +201,32 @@ impl<'a, S: CoordinatorShard> Serving<'a, S> {
         &mut self,
         request: RequestOf<S>,
         verification: Verification,
-        answer: Option<ResponseSender<S>>,
+        responder: Option<ResponseSender<S>>,
     ) {
         let token = Token(self.next_token);
         self.next_token += 1;
         let (now, wall_ms) = self.read_clocks();
-        let begun = self.context.metrics.now();
+        let started_at = self.context.metrics.now();
         let Self { runner, writes, .. } = self;
-        let admitted = match S::writes_in_transaction(&request) {
-            Some(record) => writes.would_take(&record, verification, wall_ms),
+        let admitted = match S::transactional_record(&request) {
+            Some(record) => writes.check_append(&record, verification, wall_ms),
             None => Ok(()),
         };
         let decided = admitted.and_then(|()| {
             let add = |records: &[_]| writes.add(records, wall_ms);
-            runner.submit_if(token, request, now, add).map_err(|refused| match refused {
+            runner.submit_if(token, request, now, add).map_err(|error| match error {
                 NotTaken::Busy => ErrorCode::CoordinatorLoadInProgress,
                 NotTaken::TurnedAway(code) => code,
             })
         });
-        let decided_at = self.context.metrics.note(Span::Processing, begun);
-        match (decided, answer) {
-            (Ok(step), answer) => {
-                self.waiting.extend(answer.map(|answer| (token, (answer, decided_at))));
+        let decided_at = self.context.metrics.record(Span::Processing, started_at);
+        match (decided, responder) {
+            (Ok(step), responder) => {
+                self.waiting.extend(responder.map(|responder| (token, (responder, decided_at))));
                 self.reply(step.replies);
             }
-            (Err(code), Some(answer)) => {
-                let _ = answer.send(Err(code));
+            (Err(code), Some(responder)) => {
+                let _ = responder.send(Err(code));
             }
             (Err(code), None) => {
                 tracing::debug!(coordinator = S::NAME, ?code, "internal request rejected");
@@ -254,7 +254,7 @@ impl<'a, S: CoordinatorShard> Serving<'a, S> {
 
     /// Appends writes whose linger has elapsed, and sends responses whose records are committed.
     /// `queued_commands` is the number of queued commands.
-    fn settle(&mut self, queued_commands: usize) -> Result<(), ErrorCode> {
+    fn flush_and_respond(&mut self, queued_commands: usize) -> Result<(), ErrorCode> {
         let now = self.context.parts.clock.monotonic_time();
         self.context.failures.check_recovery(now);
         if self.writes.is_due(queued_commands, now) {
@@ -272,7 +272,7 @@ impl<'a, S: CoordinatorShard> Serving<'a, S> {
                 );
             });
             self.runner.appended(appended?);
-            self.context.metrics.note(Span::Flush, now);
+            self.context.metrics.record(Span::Flush, now);
         }
         let progress = self.commits.check(now).map_err(super::batches::error_for_client)?;
         let replies = self.runner.committed(progress.committed);
@@ -281,31 +281,31 @@ impl<'a, S: CoordinatorShard> Serving<'a, S> {
             self.context.failures.write_failed(ErrorCode::RequestTimedOut, now);
         }
         for token in progress.overdue.map(|end| self.runner.abandon(end)).unwrap_or_default() {
-            if let Some((answer, _)) = self.waiting.remove(&token) {
-                let _ = answer.send(Err(ErrorCode::CoordinatorNotAvailable));
+            if let Some((responder, _)) = self.waiting.remove(&token) {
+                let _ = responder.send(Err(ErrorCode::CoordinatorNotAvailable));
             }
         }
         if self.committed_reported < progress.committed {
-            let newly = self.committed_reported..progress.committed;
+            let offsets = self.committed_reported..progress.committed;
             self.committed_reported = progress.committed;
-            S::committed(self.context, self.runner.machine(), newly);
+            S::on_commit(self.context, self.runner.machine(), offsets);
         }
         Ok(())
     }
 
-    fn reply(&mut self, answers: Vec<Answer<ResponseOf<S>>>) {
-        for Answer { token, response } in answers {
-            if let Some((answer, decided_at)) = self.waiting.remove(&token) {
-                self.context.metrics.note(Span::Purgatory, decided_at);
+    fn reply(&mut self, responses: Vec<Answer<ResponseOf<S>>>) {
+        for Answer { token, response } in responses {
+            if let Some((responder, decided_at)) = self.waiting.remove(&token) {
+                self.context.metrics.record(Span::Purgatory, decided_at);
                 // The receiver is gone when the client has closed its connection.
-                let _ = answer.send(Ok(response));
+                let _ = responder.send(Ok(response));
             }
         }
     }
 
-    fn refuse_waiting(&mut self, code: ErrorCode) {
-        for (_, (answer, _)) in self.waiting.drain() {
-            let _ = answer.send(Err(code));
+    fn fail_waiting(&mut self, code: ErrorCode) {
+        for (_, (responder, _)) in self.waiting.drain() {
+            let _ = responder.send(Err(code));
         }
     }
 }

@@ -18,7 +18,7 @@ use ottla_wire::codec::EncodeError;
 use ottla_wire::records::{BatchHeader, Batches, Compression, CompressionType, Record};
 use tokio::sync::OwnedSemaphorePermit;
 
-use super::writes::Writes;
+use super::writes::WriteBuffer;
 use super::{
     CoordinatorLogConfig, CoordinatorRuntime, CoordinatorShard, Linger, RuntimeParts, ShardContext,
     partition_for,
@@ -27,42 +27,42 @@ use crate::OFFSETS_TOPIC;
 
 /// Counts words.
 #[derive(Debug, Default)]
-struct Words {
+struct WordCounter {
     /// Set by the first `expire`.
     has_started: bool,
     count: i64,
     offsets: Vec<Offset>,
 }
 
-enum Ask {
+enum WordRequest {
     /// Records words in one decision and responds with the previous count.
-    Say(Vec<&'static str>),
+    Add(Vec<&'static str>),
     Count,
     /// Never gets a response from the state machine.
     Wait,
 }
 
-impl Machine for Words {
-    type Request = Ask;
+impl Machine for WordCounter {
+    type Request = WordRequest;
     type Response = i64;
     /// A word, or its tombstone.
     type Record = (Bytes, bool);
     type Touch = ();
 
-    fn decide(&self, token: Token, request: Ask, _now: MonotonicMillis) -> Decision<Self> {
+    fn decide(&self, token: Token, request: WordRequest, _now: MonotonicMillis) -> Decision<Self> {
         match request {
-            Ask::Say(words) => {
+            WordRequest::Add(words) => {
                 let mut decision = Decision::answer(token, self.count);
                 let words =
                     words.into_iter().map(|word| (Bytes::from_static(word.as_bytes()), true));
                 decision.records.extend(words);
                 decision
             }
-            Ask::Count => {
+            WordRequest::Count => {
                 assert!(self.has_started, "a request came before the timers were started");
                 Decision::answer(token, self.count)
             }
-            Ask::Wait => Decision::nothing(),
+            WordRequest::Wait => Decision::nothing(),
         }
     }
 
@@ -91,12 +91,12 @@ struct WordShard {
 }
 
 impl CoordinatorShard for WordShard {
-    type Machine = Words;
+    type Machine = WordCounter;
 
     const NAME: &'static str = "test";
 
-    fn machine(&self) -> Words {
-        Words::default()
+    fn new_machine(&self) -> WordCounter {
+        WordCounter::default()
     }
 
     fn decode(
@@ -109,14 +109,14 @@ impl CoordinatorShard for WordShard {
         }
     }
 
-    fn encode((word, said): &(Bytes, bool)) -> Result<(Bytes, Option<Bytes>), EncodeError> {
-        Ok((word.clone(), said.then(Bytes::new)))
+    fn encode((word, additions): &(Bytes, bool)) -> Result<(Bytes, Option<Bytes>), EncodeError> {
+        Ok((word.clone(), additions.then(Bytes::new)))
     }
 
-    fn committed(context: &ShardContext<Self>, _machine: &Words, newly: Range<i64>) {
-        let before = context.shard.committed.swap(newly.end, Ordering::SeqCst);
+    fn on_commit(context: &ShardContext<Self>, _machine: &WordCounter, offsets: Range<i64>) {
+        let before = context.shard.committed.swap(offsets.end, Ordering::SeqCst);
         // After a reload the whole log is reported.
-        assert!(newly.start == before || newly.start == 0, "{newly:?} after {before}");
+        assert!(offsets.start == before || offsets.start == 0, "{offsets:?} after {before}");
     }
 }
 
@@ -133,7 +133,7 @@ fn shards(fixture: &Fixture, linger: Linger) -> CoordinatorRuntime<WordShard> {
     let runtime = tokio::runtime::Handle::current();
     let parts =
         RuntimeParts { runtime, clock: fixture.clock.clone(), log_config: log_config(linger) };
-    let shards = CoordinatorRuntime::of(WordShard::default(), parts);
+    let shards = CoordinatorRuntime::with_shard(WordShard::default(), parts);
     shards.reconcile(1, &[fixture.partition(OFFSETS_TOPIC, 0)], fixture.partitions().jobs());
     shards
 }
@@ -144,34 +144,34 @@ fn fixture() -> Fixture {
     fixture
 }
 
-async fn ask(
+async fn call(
     shards: &CoordinatorRuntime<WordShard>,
-    mut request: impl FnMut() -> Ask,
+    mut request: impl FnMut() -> WordRequest,
 ) -> Result<i64, ErrorCode> {
     loop {
-        match shards.at(0)?.ask(request(), Verification::NotRequired).await {
+        match shards.queue_at(0)?.call(request(), Verification::NotRequired).await {
             Err(ErrorCode::CoordinatorLoadInProgress) => tokio::task::yield_now().await,
-            answer => return answer,
+            response => return response,
         }
     }
 }
 
 /// Returns shards that do not load until the permit is dropped.
-fn held(fixture: &Fixture) -> (CoordinatorRuntime<WordShard>, OwnedSemaphorePermit) {
+fn blocked_shards(fixture: &Fixture) -> (CoordinatorRuntime<WordShard>, OwnedSemaphorePermit) {
     let shards = shards(fixture, Linger::Adaptive);
-    let turns = Arc::clone(&shards.load_permits);
-    let every = u32::try_from(turns.available_permits()).expect("few");
-    let held = turns.try_acquire_many_owned(every).expect("no shard loads yet");
+    let permits = Arc::clone(&shards.load_permits);
+    let every = u32::try_from(permits.available_permits()).expect("few");
+    let held = permits.try_acquire_many_owned(every).expect("no shard loads yet");
     (shards, held)
 }
 
 #[tokio::test]
 async fn requests_wait_while_the_shard_loads() {
     let fixture = fixture();
-    let (shards, held) = held(&fixture);
+    let (shards, held) = blocked_shards(&fixture);
     let [first, second] = [(); 2].map(|()| {
-        let queue = shards.at(0).expect("a task");
-        tokio::spawn(queue.ask(Ask::Say(vec!["a"]), Verification::NotRequired))
+        let queue = shards.queue_at(0).expect("a task");
+        tokio::spawn(queue.call(WordRequest::Add(vec!["a"]), Verification::NotRequired))
     });
     for _ in 0..9 {
         tokio::task::yield_now().await;
@@ -182,31 +182,31 @@ async fn requests_wait_while_the_shard_loads() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn requests_are_refused_when_loading_takes_long() {
+async fn requests_are_rejected_when_loading_takes_long() {
     let fixture = fixture();
-    let (shards, held) = held(&fixture);
+    let (shards, held) = blocked_shards(&fixture);
     for _ in 0..2 {
-        let queue = shards.at(0).expect("a task");
-        let answer = queue.ask(Ask::Count, Verification::NotRequired).await;
-        assert_eq!(answer, Err(ErrorCode::CoordinatorLoadInProgress));
+        let queue = shards.queue_at(0).expect("a task");
+        let response = queue.call(WordRequest::Count, Verification::NotRequired).await;
+        assert_eq!(response, Err(ErrorCode::CoordinatorLoadInProgress));
     }
     drop(held);
-    assert_eq!(ask(&shards, || Ask::Count).await, Ok(0));
+    assert_eq!(call(&shards, || WordRequest::Count).await, Ok(0));
 }
 
 #[tokio::test]
 async fn queued_requests_share_a_batch() {
     let fixture = fixture();
     let shards = shards(&fixture, Linger::Adaptive);
-    assert_eq!(ask(&shards, || Ask::Say(vec!["alone"])).await, Ok(0));
+    assert_eq!(call(&shards, || WordRequest::Add(vec!["alone"])).await, Ok(0));
     let together = [vec!["a"], vec!["b", "c"], vec!["d"]].map(|words| {
-        let queue = shards.at(0).expect("a task");
-        tokio::spawn(queue.ask(Ask::Say(words), Verification::NotRequired))
+        let queue = shards.queue_at(0).expect("a task");
+        tokio::spawn(queue.call(WordRequest::Add(words), Verification::NotRequired))
     });
-    for (asked, expected) in together.into_iter().zip([1, 2, 4]) {
-        assert_eq!(asked.await.expect("no panic"), Ok(expected));
+    for (pending, expected) in together.into_iter().zip([1, 2, 4]) {
+        assert_eq!(pending.await.expect("no panic"), Ok(expected));
     }
-    assert_eq!(ask(&shards, || Ask::Count).await, Ok(5));
+    assert_eq!(call(&shards, || WordRequest::Count).await, Ok(5));
     let partition = fixture.partition(OFFSETS_TOPIC, 0);
     assert_eq!(records_per_batch(&partition), [1, 4]);
 }
@@ -215,28 +215,28 @@ async fn queued_requests_share_a_batch() {
 async fn reads_wait_for_lingering_records() {
     let fixture = fixture();
     let linger = Duration::from_millis(5);
-    let shards = shards(&fixture, Linger::For(linger));
-    assert_eq!(ask(&shards, || Ask::Count).await, Ok(0));
+    let shards = shards(&fixture, Linger::Fixed(linger));
+    assert_eq!(call(&shards, || WordRequest::Count).await, Ok(0));
     let partition = fixture.partition(OFFSETS_TOPIC, 0);
-    let asked = [Ask::Say(vec!["a"]), Ask::Count, Ask::Say(vec!["b"])].map(|request| {
-        let queue = shards.at(0).expect("a task");
-        tokio::spawn(queue.ask(request, Verification::NotRequired))
+    let pending = [WordRequest::Add(vec!["a"]), WordRequest::Count, WordRequest::Add(vec!["b"])].map(|request| {
+        let queue = shards.queue_at(0).expect("a task");
+        tokio::spawn(queue.call(request, Verification::NotRequired))
     });
     // The clock is stopped, so all requests are processed but no records are written.
     while inspected_count(&shards).await < 2 {
         tokio::task::yield_now().await;
     }
     assert_eq!(records_per_batch(&partition), [] as [i32; 0]);
-    assert!(asked.iter().all(|asked| !asked.is_finished()));
+    assert!(pending.iter().all(|pending| !pending.is_finished()));
     fixture.clock.advance(linger);
-    for (asked, expected) in asked.into_iter().zip([0, 1, 1]) {
-        assert_eq!(asked.await.expect("no panic"), Ok(expected));
+    for (pending, expected) in pending.into_iter().zip([0, 1, 1]) {
+        assert_eq!(pending.await.expect("no panic"), Ok(expected));
     }
     assert_eq!(records_per_batch(&partition), [2]);
 }
 
 async fn inspected_count(shards: &CoordinatorRuntime<WordShard>) -> i64 {
-    let queue = shards.at(0).expect("a task");
+    let queue = shards.queue_at(0).expect("a task");
     queue.inspect(|machine| machine.count).await.unwrap_or_default()
 }
 
@@ -244,20 +244,20 @@ async fn inspected_count(shards: &CoordinatorRuntime<WordShard>) -> i64 {
 async fn batches_respect_the_size_limit_and_never_split_decisions() {
     let fixture = fixture();
     let partition = fixture.partition(OFFSETS_TOPIC, 0);
-    let mut writes = Writes::<WordShard>::new(
+    let mut writes = WriteBuffer::<WordShard>::new(
         Arc::clone(&partition),
         LeaderEpoch(0),
         log_config(Linger::Adaptive),
     );
-    let said = |words: usize| vec![(Bytes::from_static(b"word"), true); words];
+    let additions = |words: usize| vec![(Bytes::from_static(b"word"), true); words];
     for words in [3, 3, 3, 3, 1] {
-        writes.add(&said(words), START_MS).expect("small");
+        writes.add(&additions(words), START_MS).expect("small");
     }
-    assert_eq!(writes.add(&said(100), START_MS), Err(ErrorCode::UnknownServerError));
+    assert_eq!(writes.add(&additions(100), START_MS), Err(ErrorCode::UnknownServerError));
     assert_eq!(writes.flush(), Ok(13));
     assert_eq!(records_per_batch(&partition), [9, 4]);
-    let forgotten = vec![(Bytes::from_static(b"word"), false); 100];
-    writes.add(&forgotten, START_MS).expect("tombstones can be divided");
+    let tombstones = vec![(Bytes::from_static(b"word"), false); 100];
+    writes.add(&tombstones, START_MS).expect("tombstones can be divided");
     assert_eq!(writes.flush(), Ok(113));
     assert!(records_per_batch(&partition).len() > 4);
 }
@@ -268,11 +268,11 @@ async fn records_are_compressed_as_configured() {
     let partition = fixture.partition(OFFSETS_TOPIC, 0);
     for codec in [CompressionType::None, CompressionType::Gzip, CompressionType::Zstd] {
         let log_config = CoordinatorLogConfig {
-            compression: Compression::of(codec),
+            compression: Compression::new(codec),
             ..log_config(Linger::Adaptive)
         };
         let mut writes =
-            Writes::<WordShard>::new(Arc::clone(&partition), LeaderEpoch(0), log_config);
+            WriteBuffer::<WordShard>::new(Arc::clone(&partition), LeaderEpoch(0), log_config);
         writes.add(&vec![(Bytes::from_static(b"word"), true); 9], START_MS).expect("small");
         let end = writes.flush().expect("written");
         let options = ReadOptions {
@@ -293,25 +293,25 @@ async fn reloaded_shard_has_its_records_and_deferred_commands() {
     let fixture = fixture();
     let first = shards(&fixture, Linger::Adaptive);
     for words in [vec!["a", "b"], vec!["unreadable"], vec!["c"]] {
-        ask(&first, || Ask::Say(words.clone())).await.expect("written");
+        call(&first, || WordRequest::Add(words.clone())).await.expect("written");
     }
-    let queue = first.at(0).expect("a task");
-    let waiting = tokio::spawn(queue.ask(Ask::Wait, Verification::NotRequired));
+    let queue = first.queue_at(0).expect("a task");
+    let waiting = tokio::spawn(queue.call(WordRequest::Wait, Verification::NotRequired));
     tokio::task::yield_now().await;
-    assert_eq!(ask(&first, || Ask::Count).await, Ok(4));
+    assert_eq!(call(&first, || WordRequest::Count).await, Ok(4));
     first.shutdown();
     assert_eq!(waiting.await.expect("no panic"), Err(ErrorCode::NotCoordinator));
     assert_eq!(first.shard().committed.load(Ordering::SeqCst), 4);
 
     let second = shards(&fixture, Linger::Adaptive);
     // The task has not begun to load yet.
-    assert!(second.at(0).expect("a task").send_internal(Ask::Say(vec!["d"])));
+    assert!(second.queue_at(0).expect("a task").send_internal(WordRequest::Add(vec!["d"])));
     assert_eq!(
-        ask(&second, || Ask::Count).await,
+        call(&second, || WordRequest::Count).await,
         Ok(4),
         "one record can't be read, one was deferred"
     );
-    let queue = second.at(0).expect("a task");
+    let queue = second.queue_at(0).expect("a task");
     let offsets = queue.inspect(|machine| machine.offsets.clone()).await;
     assert_eq!(offsets, Some(vec![0, 1, 3, 4]));
     assert_eq!(second.shard().committed.load(Ordering::SeqCst), 5);
@@ -323,7 +323,7 @@ async fn reloaded_shard_does_not_reveal_uncommitted_records() {
     let mut fixture = Fixture::new();
     fixture.create_replicated(OFFSETS_TOPIC, 1, &[], &[BROKER, 2], &[BROKER, 2]);
     let partition = fixture.partition(OFFSETS_TOPIC, 0);
-    let mut writes = Writes::<WordShard>::new(
+    let mut writes = WriteBuffer::<WordShard>::new(
         Arc::clone(&partition),
         LeaderEpoch(0),
         log_config(Linger::Adaptive),
@@ -331,31 +331,31 @@ async fn reloaded_shard_does_not_reveal_uncommitted_records() {
     writes.add(&[(Bytes::from_static(b"a"), true)], START_MS).expect("small");
     assert_eq!(writes.flush(), Ok(1));
     let shards = shards(&fixture, Linger::Adaptive);
-    let queue = shards.at(0).expect("a task");
-    let asked = tokio::spawn(queue.ask(Ask::Count, Verification::NotRequired));
+    let queue = shards.queue_at(0).expect("a task");
+    let pending = tokio::spawn(queue.call(WordRequest::Count, Verification::NotRequired));
     while inspected_count(&shards).await == 0 {
         tokio::task::yield_now().await;
     }
-    assert!(!asked.is_finished());
+    assert!(!pending.is_finished());
     follow(&partition, 2, 0, 1);
-    assert_eq!(asked.await.expect("no panic"), Ok(1));
+    assert_eq!(pending.await.expect("no panic"), Ok(1));
 }
 
 #[tokio::test]
 async fn deleted_log_ends_waiting_requests() {
     let mut fixture = fixture();
     let topic_id = fixture.partition(OFFSETS_TOPIC, 0).topic_id();
-    let shards = shards(&fixture, Linger::For(Duration::from_secs(60)));
-    assert_eq!(ask(&shards, || Ask::Count).await, Ok(0));
-    let queue = shards.at(0).expect("a task");
-    let asked = tokio::spawn(queue.ask(Ask::Say(vec!["a"]), Verification::NotRequired));
+    let shards = shards(&fixture, Linger::Fixed(Duration::from_secs(60)));
+    assert_eq!(call(&shards, || WordRequest::Count).await, Ok(0));
+    let queue = shards.queue_at(0).expect("a task");
+    let pending = tokio::spawn(queue.call(WordRequest::Add(vec!["a"]), Verification::NotRequired));
     while inspected_count(&shards).await == 0 {
         tokio::task::yield_now().await;
     }
     fixture.delete(topic_id);
     shards.reconcile(0, &[], fixture.partitions().jobs());
-    assert_eq!(asked.await.expect("no panic"), Err(ErrorCode::NotCoordinator));
-    assert!(!shards.has("group"));
+    assert_eq!(pending.await.expect("no panic"), Err(ErrorCode::NotCoordinator));
+    assert!(!shards.is_coordinator_for("group"));
 }
 
 #[tokio::test]
@@ -363,13 +363,13 @@ async fn shard_writes_nothing_in_a_later_leader_epoch() {
     let mut fixture = fixture();
     let partition = fixture.partition(OFFSETS_TOPIC, 0);
     let shards = shards(&fixture, Linger::Adaptive);
-    assert_eq!(ask(&shards, || Ask::Count).await, Ok(0));
-    fixture.lead_elsewhere(partition.topic_id(), BROKER);
-    let refused = ask(&shards, || Ask::Say(vec!["a"])).await;
-    assert_eq!(refused, Err(ErrorCode::NotCoordinator));
+    assert_eq!(call(&shards, || WordRequest::Count).await, Ok(0));
+    fixture.move_leadership(partition.topic_id(), BROKER);
+    let rejected = call(&shards, || WordRequest::Add(vec!["a"])).await;
+    assert_eq!(rejected, Err(ErrorCode::NotCoordinator));
     assert_eq!(partition.log_offsets().expect("open").log_end, 0);
     shards.reconcile(1, &[partition], fixture.partitions().jobs());
-    assert_eq!(ask(&shards, || Ask::Count).await, Ok(0));
+    assert_eq!(call(&shards, || WordRequest::Count).await, Ok(0));
 }
 
 #[tokio::test]
@@ -386,41 +386,41 @@ async fn writes_that_keep_failing_are_listed_until_they_stop() {
     let jobs = fixture.partitions().jobs();
     for _ in 0..4 {
         assert_eq!(jobs.failing(), []);
-        let refused = ask(&shards, || Ask::Say(vec!["a"])).await;
-        assert_eq!(refused, Err(ErrorCode::CoordinatorNotAvailable));
+        let rejected = call(&shards, || WordRequest::Add(vec!["a"])).await;
+        assert_eq!(rejected, Err(ErrorCode::CoordinatorNotAvailable));
         fixture.clock.advance(Duration::from_secs(4));
     }
     let failing = jobs.failing();
     assert_eq!(failing[0].kind.name, "coordinator-write");
     assert_eq!(failing[0].subjects, ["__consumer_offsets-0"]);
     fixture.clock.advance(Duration::from_secs(12));
-    assert_eq!(ask(&shards, || Ask::Count).await, Ok(0));
+    assert_eq!(call(&shards, || WordRequest::Count).await, Ok(0));
     assert_eq!(jobs.failing(), []);
 }
 
 #[test]
 fn linger_is_read_from_the_configuration() {
-    for (given, expected) in [
+    for (configured, expected) in [
         (None, Linger::Adaptive),
         (Some("-1"), Linger::Adaptive),
-        (Some("0"), Linger::For(Duration::ZERO)),
-        (Some("5"), Linger::For(Duration::from_millis(5))),
+        (Some("0"), Linger::Fixed(Duration::ZERO)),
+        (Some("5"), Linger::Fixed(Duration::from_millis(5))),
     ] {
         let key = "group.coordinator.append.linger.ms".to_owned();
-        let file = given.map(|value| (key, value.to_owned())).into_iter().collect();
+        let file = configured.map(|value| (key, value.to_owned())).into_iter().collect();
         let image = ottla_metadata::MetadataImage::empty();
         let values = BrokerValues::new(Arc::new(file), NodeId(1), &image);
-        assert_eq!(CoordinatorLogConfig::of_groups(&values).linger, expected, "{given:?}");
+        assert_eq!(CoordinatorLogConfig::for_groups(&values).linger, expected, "{configured:?}");
     }
 }
 
 #[tokio::test]
-async fn small_partition_loads_beside_a_large_one() {
+async fn large_partition_does_not_block_loading_a_small_one() {
     let mut fixture = Fixture::new();
     fixture.create(OFFSETS_TOPIC, 2, &[]);
     let large = fixture.partition(OFFSETS_TOPIC, 0);
     let mut writes =
-        Writes::<WordShard>::new(Arc::clone(&large), LeaderEpoch(0), log_config(Linger::Adaptive));
+        WriteBuffer::<WordShard>::new(Arc::clone(&large), LeaderEpoch(0), log_config(Linger::Adaptive));
     for _ in 0..2_000 {
         writes.add(&[(Bytes::from_static(b"word"), true)], START_MS).expect("small");
         writes.flush().expect("written");
@@ -431,19 +431,19 @@ async fn small_partition_loads_beside_a_large_one() {
         clock: fixture.clock.clone(),
         log_config: log_config(Linger::Adaptive),
     };
-    let shards = CoordinatorRuntime::of(WordShard::default(), parts);
+    let shards = CoordinatorRuntime::with_shard(WordShard::default(), parts);
     shards.reconcile(2, &[large, fixture.partition(OFFSETS_TOPIC, 1)], fixture.partitions().jobs());
-    let small = shards.at(1).expect("a task");
+    let small = shards.queue_at(1).expect("a task");
     while small.inspect(|machine| machine.count).await.is_none() {
         tokio::task::yield_now().await;
     }
-    assert_eq!(shards.at(0).expect("a task").inspect(|machine| machine.count).await, None);
-    assert_eq!(ask(&shards, || Ask::Count).await, Ok(2_000));
+    assert_eq!(shards.queue_at(0).expect("a task").inspect(|machine| machine.count).await, None);
+    assert_eq!(call(&shards, || WordRequest::Count).await, Ok(2_000));
 }
 
 /// Expected values were printed by `Utils.abs("…".hashCode()) % n` of Apache Kafka 4.3.1.
 #[test]
-fn partition_is_the_one_that_java_computes() {
+fn partition_matches_java() {
     for (name, partitions, expected) in [
         ("", 50, 0),
         ("a", 50, 47),

@@ -15,11 +15,11 @@ impl DeadlineTimer {
         Self(Box::pin(sleep(Duration::ZERO)))
     }
 
-    /// Waits for at most `pause`.
-    pub(super) async fn wait_at_most(&mut self, pause: Duration) {
-        let wanted = Instant::now() + pause;
-        if self.0.is_elapsed() || wanted < self.0.deadline() {
-            self.0.as_mut().reset(wanted);
+    /// Waits for at most `duration`.
+    pub(super) async fn wait_at_most(&mut self, duration: Duration) {
+        let deadline = Instant::now() + duration;
+        if self.0.is_elapsed() || deadline < self.0.deadline() {
+            self.0.as_mut().reset(deadline);
         }
         self.0.as_mut().await;
     }
@@ -30,18 +30,18 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn timer_fires_at_latest_when_asked() {
+    async fn timer_fires_no_later_than_its_deadline() {
         let mut timer = DeadlineTimer::new();
         for seconds in [5, 2, 9, 9, 1] {
-            let wanted = Instant::now() + Duration::from_secs(seconds);
-            let given_up =
+            let deadline = Instant::now() + Duration::from_secs(seconds);
+            let cancelled =
                 tokio::time::timeout(Duration::ZERO, timer.wait_at_most(Duration::from_secs(60)));
             // Another event came first.
-            let _ = given_up.await;
-            while Instant::now() < wanted {
-                timer.wait_at_most(wanted - Instant::now()).await;
+            let _ = cancelled.await;
+            while Instant::now() < deadline {
+                timer.wait_at_most(deadline - Instant::now()).await;
             }
-            assert_eq!(Instant::now(), wanted);
+            assert_eq!(Instant::now(), deadline);
         }
     }
 }

@@ -8,24 +8,24 @@ use std::sync::Arc;
 use bytes::Bytes;
 use ottla_ids::LeaderEpoch;
 use ottla_log::Verification;
-use ottla_replicas::{Append, Partition};
+use ottla_replicas::{AppendOptions, Partition};
 use ottla_time::MonotonicTime;
 use ottla_wire::ErrorCode;
 
-use super::batches::{self, Entry};
+use super::batches::{self, EncodedRecord};
 use super::log_config::{CoordinatorLogConfig, Linger};
 use super::shard::{BatchType, CoordinatorShard, RecordOf};
 
 /// Records that have been applied but not yet appended.
-pub(super) struct Writes<S: CoordinatorShard> {
+pub(super) struct WriteBuffer<S: CoordinatorShard> {
     partition: Arc<Partition>,
     /// The leader epoch in which the shard is the partition's only writer.
     leader_epoch: LeaderEpoch,
     log_config: CoordinatorLogConfig,
     /// Complete batches, in log order.
-    sealed: Vec<(Bytes, Append)>,
+    sealed: Vec<(Bytes, AppendOptions)>,
     /// Records of the next batch.
-    open: Vec<Entry>,
+    open: Vec<EncodedRecord>,
     open_bytes: usize,
     flush: Option<Flush>,
     shard: PhantomData<fn(S)>,
@@ -34,11 +34,11 @@ pub(super) struct Writes<S: CoordinatorShard> {
 /// Condition for appending the open batch.
 enum Flush {
     /// After this many iterations of the shard's loop.
-    Turns(usize),
+    AfterIterations(usize),
     At(MonotonicTime),
 }
 
-impl<S: CoordinatorShard> Writes<S> {
+impl<S: CoordinatorShard> WriteBuffer<S> {
     pub(super) fn new(
         partition: Arc<Partition>,
         leader_epoch: LeaderEpoch,
@@ -61,17 +61,17 @@ impl<S: CoordinatorShard> Writes<S> {
     ///
     /// # Errors
     /// Returns the error that the append would fail with.
-    pub(super) fn would_take(
+    pub(super) fn check_append(
         &self,
         record: &RecordOf<S>,
         verification: Verification,
         now_ms: i64,
     ) -> Result<(), ErrorCode> {
         let batch_type = S::batch_type(record);
-        let entries = encoded::<S>(std::slice::from_ref(record), now_ms)?;
+        let entries = encode_records::<S>(std::slice::from_ref(record), now_ms)?;
         let batch =
             batches::build_batch(batch_type, &entries, self.log_config.compression, now_ms)?;
-        let append = batches::append(batch_type, verification, now_ms);
+        let append = batches::append_options(batch_type, verification, now_ms);
         self.partition.would_append(batch, append).map_err(|failure| {
             tracing::debug!(code = ?failure.code, reason = %failure.message, "transactional record rejected");
             match failure.code {
@@ -90,10 +90,10 @@ impl<S: CoordinatorShard> Writes<S> {
     pub(super) fn add(&mut self, records: &[RecordOf<S>], now_ms: i64) -> Result<(), ErrorCode> {
         let Some(first) = records.first() else { return Ok(()) };
         let batch_type = S::batch_type(first);
-        let entries = encoded::<S>(records, now_ms)?;
+        let entries = encode_records::<S>(records, now_ms)?;
         let bytes_max = usize::try_from(self.partition.settings().log.max_message_bytes);
         let bytes_max = bytes_max.unwrap_or(0);
-        let bytes: usize = entries.iter().map(Entry::bytes_max).sum();
+        let bytes: usize = entries.iter().map(EncodedRecord::bytes_max).sum();
         let fits = batches::fits(bytes, self.log_config.compression, bytes_max);
         if matches!(batch_type, BatchType::Plain { .. }) && fits {
             if !batches::fits(self.open_bytes + bytes, self.log_config.compression, bytes_max) {
@@ -103,9 +103,9 @@ impl<S: CoordinatorShard> Writes<S> {
             self.open.extend(entries);
             return Ok(());
         }
-        let divided =
-            batches::divide(batch_type, &entries, self.log_config.compression, bytes_max, now_ms);
-        let batches = divided.inspect_err(|_| {
+        let split =
+            batches::split_into_batches(batch_type, &entries, self.log_config.compression, bytes_max, now_ms);
+        let batches = split.inspect_err(|_| {
             let coordinator = S::NAME;
             let partition = self.partition.index();
             tracing::warn!(
@@ -117,7 +117,7 @@ impl<S: CoordinatorShard> Writes<S> {
             );
         })?;
         self.seal()?;
-        let append = batches::append(batch_type, Verification::NotRequired, now_ms);
+        let append = batches::append_options(batch_type, Verification::NotRequired, now_ms);
         self.sealed.extend(batches.into_iter().map(|batch| (batch, append)));
         Ok(())
     }
@@ -128,7 +128,7 @@ impl<S: CoordinatorShard> Writes<S> {
         let batch_type = S::PLAIN;
         let compression = self.log_config.compression;
         let batch = batches::build_batch(batch_type, &self.open, compression, now_ms)?;
-        let append = batches::append(batch_type, Verification::NotRequired, now_ms);
+        let append = batches::append_options(batch_type, Verification::NotRequired, now_ms);
         self.sealed.push((batch, append));
         self.open.clear();
         self.open_bytes = 0;
@@ -147,25 +147,25 @@ impl<S: CoordinatorShard> Writes<S> {
         match &mut self.flush {
             None => {
                 let (flush, is_due) = match self.log_config.linger {
-                    Linger::Adaptive => (Flush::Turns(queued_commands), queued_commands == 0),
-                    Linger::For(time) => (Flush::At(now.saturating_add(time)), time.is_zero()),
+                    Linger::Adaptive => (Flush::AfterIterations(queued_commands), queued_commands == 0),
+                    Linger::Fixed(time) => (Flush::At(now.saturating_add(time)), time.is_zero()),
                 };
                 self.flush = Some(flush);
                 is_due
             }
-            Some(Flush::Turns(turns)) => {
-                *turns = turns.saturating_sub(1);
-                *turns == 0
+            Some(Flush::AfterIterations(iterations)) => {
+                *iterations = iterations.saturating_sub(1);
+                *iterations == 0
             }
             Some(Flush::At(at)) => *at <= now,
         }
     }
 
     /// Returns when the open batch's linger time ends.
-    pub(super) fn due(&self) -> Option<MonotonicTime> {
+    pub(super) fn deadline(&self) -> Option<MonotonicTime> {
         match self.flush {
             Some(Flush::At(at)) => Some(at),
-            Some(Flush::Turns(_)) | None => None,
+            Some(Flush::AfterIterations(_)) | None => None,
         }
     }
 
@@ -187,13 +187,13 @@ impl<S: CoordinatorShard> Writes<S> {
     }
 }
 
-fn encoded<S: CoordinatorShard>(
+fn encode_records<S: CoordinatorShard>(
     records: &[RecordOf<S>],
     now_ms: i64,
-) -> Result<Vec<Entry>, ErrorCode> {
+) -> Result<Vec<EncodedRecord>, ErrorCode> {
     let entry = |record| {
         let (key, value) = S::encode(record).map_err(|_| ErrorCode::UnknownServerError)?;
-        Ok(Entry { now_ms, key, value })
+        Ok(EncodedRecord { now_ms, key, value })
     };
     records.iter().map(entry).collect()
 }

@@ -10,7 +10,7 @@ use crate::error::{Error, Result};
 
 /// A reader for the remaining batches in an offset range.
 #[derive(Clone, Debug)]
-pub(crate) struct Batches {
+pub(crate) struct BatchReader {
     offsets: Range<i64>,
     slices: VecDeque<FileSlice>,
 }
@@ -20,12 +20,12 @@ pub(crate) struct Batches {
 pub(crate) struct Chunk {
     pub(crate) offsets: Range<i64>,
     /// The offset after the last compaction gap, or the start offset if there are no gaps.
-    pub(crate) thinned_to: i64,
+    pub(crate) compacted_to: i64,
     pub(crate) bytes: Bytes,
 }
 
-impl Batches {
-    pub(crate) fn of(log: &Log, offsets: Range<i64>) -> Result<Self> {
+impl BatchReader {
+    pub(crate) fn new(log: &Log, offsets: Range<i64>) -> Result<Self> {
         Ok(Self { slices: log.slices(offsets.clone())?.into(), offsets })
     }
 
@@ -38,7 +38,7 @@ impl Batches {
     }
 
     /// Extends the range with the batches that immediately follow it.
-    pub(crate) fn extend(&mut self, next: Batches) {
+    pub(crate) fn extend(&mut self, next: BatchReader) {
         self.offsets.end = next.offsets.end;
         self.slices.extend(next.slices);
     }
@@ -48,7 +48,7 @@ impl Batches {
     pub(crate) fn read(&mut self, bytes_max: usize) -> Result<Chunk> {
         let start = self.offsets.start;
         let mut next = start;
-        let mut thinned_to = start;
+        let mut compacted_to = start;
         let mut parts = Vec::new();
         let mut taken = 0;
         while let Some(slice) = self.slices.pop_front() {
@@ -64,9 +64,9 @@ impl Batches {
                 let batch = batch.map_err(|error| damaged(next, error))?;
                 batch.check_crc().map_err(|error| damaged(next, error))?;
                 if i64::from(batch.count) < batch.next_offset() - batch.base_offset {
-                    thinned_to = batch.next_offset();
+                    compacted_to = batch.next_offset();
                 } else if batch.base_offset > next {
-                    thinned_to = batch.base_offset;
+                    compacted_to = batch.base_offset;
                 }
                 next = batch.next_offset();
                 whole += batch.size();
@@ -83,11 +83,11 @@ impl Batches {
         }
         if self.slices.is_empty() && next < self.offsets.end {
             next = self.offsets.end;
-            thinned_to = self.offsets.end;
+            compacted_to = self.offsets.end;
         }
         self.offsets.start = next;
         let bytes = if parts.len() == 1 { parts.remove(0) } else { parts.concat().into() };
-        Ok(Chunk { offsets: start..next, thinned_to, bytes })
+        Ok(Chunk { offsets: start..next, compacted_to, bytes })
     }
 }
 

@@ -12,7 +12,7 @@ pub type Result<T> = std::result::Result<T, Error>;
 pub enum Error {
     /// The log is gone or leadership has ended. This does not need to be reported.
     #[error("the replica's role has changed, or it is no longer hosted on this broker")]
-    Over,
+    Cancelled,
     /// A newer leader has written to object storage, so this leader must stop.
     #[error("superseded in object storage by the leader of epoch {leader_epoch}")]
     Superseded { leader_epoch: LeaderEpoch },
@@ -30,13 +30,13 @@ pub enum Error {
     Unreadable { url: String, detail: String },
     /// An object has the format of a later release.
     #[error("cannot read {url}: it has version {version}, which needs a later release of Ottla")]
-    Version { url: String, version: i16 },
+    UnsupportedVersion { url: String, version: i16 },
     /// The object store ignores conditional writes, so a previous leader cannot be fenced.
     #[error(
         "the object store overwrote {url} despite If-None-Match: diskless topics need a server \
          with conditional writes"
     )]
-    Unconditional { url: String },
+    ConditionalWritesUnsupported { url: String },
     /// The controller has read a claim for the partition, but this broker cannot find it.
     #[error(
         "this broker finds no snapshot that claims the partition in {url}*, although the controller has read one: both must use the same bucket and prefix"
@@ -44,7 +44,7 @@ pub enum Error {
     ClaimMissing { url: String },
     /// Repeated attempts conflicted with another broker's writes.
     #[error("another broker modified the partition's objects concurrently")]
-    Contended,
+    Conflict,
     /// The snapshot of a tiered log has to list remote segments that the node does not know yet.
     #[error("__remote_log_metadata is not loaded yet")]
     NotLoaded,
@@ -53,8 +53,8 @@ pub enum Error {
 impl From<AppendError> for Error {
     fn from(error: AppendError) -> Self {
         match error {
-            AppendError::Refused(refusal) => Self::Batch { detail: refusal.message },
-            AppendError::Fault(error) => Self::Log(error),
+            AppendError::Rejected(rejection) => Self::Batch { detail: rejection.message },
+            AppendError::Storage(error) => Self::Log(error),
         }
     }
 }

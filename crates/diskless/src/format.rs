@@ -8,24 +8,24 @@ use ottla_wire::codec::{DecodeError, Reader};
 use ottla_wire::records::crc32c;
 
 const VERSION: i16 = 1;
-const HEAD_BYTES: usize = 10;
+const HEADER_BYTES: usize = 10;
 const CRC_BYTES: usize = 4;
 
 /// The reason that an object cannot be decoded.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum FormatError {
-    Damaged(String),
-    Version(i16),
+    Corrupt(String),
+    UnsupportedVersion(i16),
 }
 
 impl From<DecodeError> for FormatError {
     fn from(error: DecodeError) -> Self {
-        Self::Damaged(error.to_string())
+        Self::Corrupt(error.to_string())
     }
 }
 
 pub(crate) fn frame(magic: &[u8; 4], body: &[u8]) -> Vec<u8> {
-    let mut bytes = Vec::with_capacity(HEAD_BYTES + body.len() + CRC_BYTES);
+    let mut bytes = Vec::with_capacity(HEADER_BYTES + body.len() + CRC_BYTES);
     bytes.put_slice(magic);
     bytes.put_i16(VERSION);
     put_bytes(&mut bytes, body);
@@ -36,8 +36,8 @@ pub(crate) fn frame(magic: &[u8; 4], body: &[u8]) -> Vec<u8> {
 /// Returns the total length of the frame that starts at `bytes`, or `None` if its header is
 /// incomplete.
 pub(crate) fn frame_bytes(bytes: &[u8]) -> Option<usize> {
-    let length = bytes.get(HEAD_BYTES - 4..)?.first_chunk()?;
-    Some(HEAD_BYTES + u32::from_be_bytes(*length) as usize + CRC_BYTES)
+    let length = bytes.get(HEADER_BYTES - 4..)?.first_chunk()?;
+    Some(HEADER_BYTES + u32::from_be_bytes(*length) as usize + CRC_BYTES)
 }
 
 /// Validates the frame at the start of `bytes` and returns its body.
@@ -45,13 +45,13 @@ pub(crate) fn body(magic: &[u8; 4], bytes: &Bytes) -> Result<Bytes, FormatError>
     let whole = frame_bytes(bytes).and_then(|length| bytes.get(..length));
     let (checked, crc) = (whole.filter(|whole| whole.starts_with(magic)))
         .and_then(<[u8]>::split_last_chunk::<CRC_BYTES>)
-        .ok_or_else(|| FormatError::Damaged("it is truncated or has the wrong type".to_owned()))?;
+        .ok_or_else(|| FormatError::Corrupt("it is truncated or has the wrong type".to_owned()))?;
     if crc32c(checked) != u32::from_be_bytes(*crc) {
-        return Err(FormatError::Damaged("its checksum does not match".to_owned()));
+        return Err(FormatError::Corrupt("its checksum does not match".to_owned()));
     }
     match i16::from_be_bytes([checked[4], checked[5]]) {
-        VERSION => Ok(bytes.slice(HEAD_BYTES..checked.len())),
-        version => Err(FormatError::Version(version)),
+        VERSION => Ok(bytes.slice(HEADER_BYTES..checked.len())),
+        version => Err(FormatError::UnsupportedVersion(version)),
     }
 }
 

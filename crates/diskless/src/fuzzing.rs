@@ -3,7 +3,7 @@
 use bytes::Bytes;
 
 use crate::format::frame;
-use crate::journal::object::{self, Index};
+use crate::journal::object::{self, ObjectIndex};
 use crate::snapshot::{MANIFEST_MAGIC, Manifest};
 
 /// Reads the body of a snapshot's manifest. Returns true if it is valid.
@@ -16,7 +16,7 @@ pub fn manifest(body: &[u8]) -> bool {
 
 /// Reads the body of a journal object's index. Returns true if it is valid.
 pub fn journal_index(body: &[u8]) -> bool {
-    let Ok(index) = Index::decode(&frame(object::MAGIC, body).into()) else { return false };
-    assert_eq!(Index::decode(&Bytes::from(index.encode())).as_ref(), Ok(&index));
+    let Ok(index) = ObjectIndex::decode(&frame(object::MAGIC, body).into()) else { return false };
+    assert_eq!(ObjectIndex::decode(&Bytes::from(index.encode())).as_ref(), Ok(&index));
     true
 }

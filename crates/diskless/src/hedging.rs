@@ -54,7 +54,7 @@ mod tests {
             let (seconds, succeeds) = attempts[index];
             async move {
                 sleep(Duration::from_secs(seconds)).await;
-                if succeeds { Ok(index) } else { Err(Error::Contended) }
+                if succeeds { Ok(index) } else { Err(Error::Conflict) }
             }
         };
         let outcome = hedged(bytes, attempt).await;

@@ -11,10 +11,10 @@ use std::fmt;
 use ottla_ids::{BrokerEpoch, NodeId};
 use ottla_wire::TopicIdPartition;
 
-pub(crate) const SNAPSHOTS: &str = "snapshots/";
-pub(crate) const JOURNALS: &str = "wal/";
+pub(crate) const SNAPSHOTS_PREFIX: &str = "snapshots/";
+pub(crate) const JOURNALS_PREFIX: &str = "wal/";
 /// A temporary object whose modification time reveals the object store's clock.
-pub(crate) const CLOCK: &str = "snapshots/clock";
+pub(crate) const CLOCK_KEY: &str = "snapshots/clock";
 
 /// The unique name of a piece within its partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -44,7 +44,7 @@ pub(crate) enum JournalName {
     Start(u64),
 }
 
-/// Returns `TOPICID/INDEX`, the partition's directory under [`SNAPSHOTS`].
+/// Returns `TOPICID/INDEX`, the partition's directory under [`SNAPSHOTS_PREFIX`].
 pub(crate) fn partition_path(partition: TopicIdPartition) -> impl fmt::Display {
     fmt::from_fn(move |formatter| {
         write!(formatter, "{}/{}", partition.topic_id, partition.partition)
@@ -52,7 +52,7 @@ pub(crate) fn partition_path(partition: TopicIdPartition) -> impl fmt::Display {
 }
 
 pub(crate) fn manifest_prefix(partition: TopicIdPartition) -> String {
-    format!("{SNAPSHOTS}{}/manifest-", partition_path(partition))
+    format!("{SNAPSHOTS_PREFIX}{}/manifest-", partition_path(partition))
 }
 
 pub(crate) fn manifest_key(partition: TopicIdPartition, number: u64) -> String {
@@ -60,7 +60,7 @@ pub(crate) fn manifest_key(partition: TopicIdPartition, number: u64) -> String {
 }
 
 pub(crate) fn piece_prefix(partition: TopicIdPartition) -> String {
-    format!("{SNAPSHOTS}{}/piece-", partition_path(partition))
+    format!("{SNAPSHOTS_PREFIX}{}/piece-", partition_path(partition))
 }
 
 pub(crate) fn piece_key(partition: TopicIdPartition, id: PieceId) -> String {
@@ -69,7 +69,7 @@ pub(crate) fn piece_key(partition: TopicIdPartition, id: PieceId) -> String {
 
 impl SnapshotName {
     pub(crate) fn parse(key: &str) -> Option<(TopicIdPartition, Self)> {
-        let (topic_id, rest) = key.strip_prefix(SNAPSHOTS)?.split_once('/')?;
+        let (topic_id, rest) = key.strip_prefix(SNAPSHOTS_PREFIX)?.split_once('/')?;
         let (index, name) = rest.split_once('/')?;
         let name = match name.split_once('-')? {
             ("manifest", number) => Self::Manifest(number.parse().ok()?),
@@ -85,24 +85,24 @@ impl SnapshotName {
 }
 
 impl JournalId {
-    pub(crate) fn folder(self) -> String {
-        format!("{JOURNALS}{}/{}/", self.node_id, self.broker_epoch)
+    pub(crate) fn prefix(self) -> String {
+        format!("{JOURNALS_PREFIX}{}/{}/", self.node_id, self.broker_epoch)
     }
 
-    pub(crate) fn object(self, number: u64) -> String {
-        format!("{}{number:020}", self.folder())
+    pub(crate) fn object_key(self, number: u64) -> String {
+        format!("{}{number:020}", self.prefix())
     }
 
-    pub(crate) fn starts(self) -> String {
-        format!("{}start-", self.folder())
+    pub(crate) fn start_marker_prefix(self) -> String {
+        format!("{}start-", self.prefix())
     }
 
-    pub(crate) fn start(self, number: u64) -> String {
-        format!("{}{number:020}", self.starts())
+    pub(crate) fn start_marker_key(self, number: u64) -> String {
+        format!("{}{number:020}", self.start_marker_prefix())
     }
 
     pub(crate) fn parse(key: &str) -> Option<(Self, JournalName)> {
-        let (node_id, rest) = key.strip_prefix(JOURNALS)?.split_once('/')?;
+        let (node_id, rest) = key.strip_prefix(JOURNALS_PREFIX)?.split_once('/')?;
         let (epoch, name) = rest.split_once('/')?;
         let name = match name.strip_prefix("start-") {
             Some(number) => JournalName::Start(number.parse().ok()?),

@@ -25,11 +25,11 @@ use crate::error::{Error, Result};
 use crate::format::FormatError;
 use crate::journal::Journal;
 use crate::keys::{manifest_key, manifest_prefix};
-use crate::seams::{Journaled, LeaderLog};
+use crate::seams::{JournaledOffsets, LeaderLog};
 use crate::snapshot::{
-    Claim, Compactions, Manifest, Newest, PieceWriter, Plan, PlanOptions, Rank, Remote,
+    Claim, CompactionVersion, Manifest, LatestManifest, PieceWriter, SnapshotPlan, PlanOptions, FencingToken, RemoteSegments,
 };
-use crate::storage::{LogStore, TRIES_MAX, locked};
+use crate::storage::{LogStore, ATTEMPTS_MAX, with_locked_log};
 
 /// The amount by which leader epochs are raised after a restore. A snapshot at least this far below
 /// its leader's epoch predates the restore and may have different records in the same leader
@@ -49,7 +49,7 @@ pub struct Leadership {
 /// Outcome of [`Leader::snapshot`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
-pub struct Snapshotted {
+pub struct SnapshotOutcome {
     /// False when nothing had changed.
     pub is_written: bool,
     /// Bytes of the pieces that were uploaded.
@@ -68,15 +68,15 @@ pub struct Leader<L: LeaderLog> {
     log: Arc<L>,
     leadership: Leadership,
     key: TopicIdPartition,
-    rank: Rank,
-    ticket: u64,
+    fencing_token: FencingToken,
+    leadership_id: u64,
     is_claiming: bool,
     /// True if the controller has read a claim, so a missing claim is an error.
     requires_claim: bool,
     /// This leader's last committed manifest. Cleared when another commit begins.
-    own: Option<Arc<Manifest>>,
-    /// The log's compaction state when the pieces of `own` were last known to match it.
-    compared: Option<Compactions>,
+    last_manifest: Option<Arc<Manifest>>,
+    /// The log's compaction state when the pieces of `last_manifest` were last known to match it.
+    verified_compactions: Option<CompactionVersion>,
     must_compare: bool,
     /// This leader has committed a manifest.
     has_committed: bool,
@@ -103,8 +103,8 @@ impl<L: LeaderLog> Leader<L> {
         let key = leadership.partition.key();
         let broker_epoch = journal.id.broker_epoch;
         Self {
-            rank: Rank { leader_epoch: leadership.leader_epoch, broker_epoch },
-            ticket: store.ticket(),
+            fencing_token: FencingToken { leader_epoch: leadership.leader_epoch, broker_epoch },
+            leadership_id: store.next_leadership_id(),
             pieces: PieceWriter::new(key, 0),
             journal,
             store,
@@ -113,8 +113,8 @@ impl<L: LeaderLog> Leader<L> {
             key,
             is_claiming: false,
             requires_claim: false,
-            own: None,
-            compared: None,
+            last_manifest: None,
+            verified_compactions: None,
             must_compare: false,
             has_committed: false,
             building_from: None,
@@ -123,11 +123,11 @@ impl<L: LeaderLog> Leader<L> {
 
     /// Includes the partition in this node's next fence, so that its failover does not need a
     /// separate fence.
-    pub fn expect_take_over(&mut self) {
-        self.store.failover_state.lock().expect(self.key, self.ticket, self.rank);
+    pub fn register_failover(&mut self) {
+        self.store.failover_state.lock().register(self.key, self.leadership_id, self.fencing_token);
     }
 
-    /// Makes [`Leader::take_over`] fail with [`Error::ClaimMissing`] until a claim is found in the
+    /// Makes [`Leader::fail_over`] fail with [`Error::ClaimMissing`] until a claim is found in the
     /// bucket.
     pub fn require_claim(&mut self) {
         self.requires_claim = true;
@@ -138,51 +138,51 @@ impl<L: LeaderLog> Leader<L> {
     /// epoch than the snapshot is left unchanged.
     ///
     /// # Errors
-    /// After any error except [`Error::Over`] and [`Error::Superseded`], another call resumes the
+    /// After any error except [`Error::Cancelled`] and [`Error::Superseded`], another call resumes the
     /// failover.
-    pub async fn take_over(&mut self) -> Result<()> {
+    pub async fn fail_over(&mut self) -> Result<()> {
         self.is_claiming = true;
-        self.catch_up().await
+        self.recover_and_commit().await
     }
 
-    /// Like `take_over`, but does not claim the journal. Used if diskless mode was disabled before
+    /// Like `fail_over`, but does not claim the journal. Used if diskless mode was disabled before
     /// the failover completed.
     ///
     /// # Errors
-    /// The same as for [`Leader::take_over`].
+    /// The same as for [`Leader::fail_over`].
     pub async fn recover(&mut self) -> Result<()> {
         self.is_claiming = false;
-        self.journal.leave(self.key, self.ticket);
-        self.catch_up().await
+        self.journal.leave(self.key, self.leadership_id);
+        self.recover_and_commit().await
     }
 
-    async fn catch_up(&mut self) -> Result<()> {
-        self.expect_take_over();
-        self.own = None;
+    async fn recover_and_commit(&mut self) -> Result<()> {
+        self.register_failover();
+        self.last_manifest = None;
         self.journal.open().await?;
-        for _ in 0..TRIES_MAX {
-            let newest = self.read_newest(false).await?;
-            let outcome = match self.recover_log(&newest).await {
+        for _ in 0..ATTEMPTS_MAX {
+            let latest = self.read_latest(false).await?;
+            let outcome = match self.recover_log(&latest).await {
                 // The commit fails unless it directly follows the manifest that the log was built
                 // from.
-                Ok(()) => self.write_after(&newest, true).await,
+                Ok(()) => self.write_next_manifest(&latest, true).await,
                 Err(error) => {
-                    Err(self.store.unless_replaced(self.key, newest.number(), error).await)
+                    Err(self.store.conflict_if_replaced(self.key, latest.number(), error).await)
                 }
             };
-            if !matches!(outcome, Err(Error::Contended)) {
+            if !matches!(outcome, Err(Error::Conflict)) {
                 return outcome
-                    .map(|_| self.store.failover_state.lock().forget(self.key, self.ticket));
+                    .map(|_| self.store.failover_state.lock().unregister(self.key, self.leadership_id));
             }
         }
-        Err(Error::Contended)
+        Err(Error::Conflict)
     }
 
     /// Claims this node's journal for a log that already has every acknowledged record. The caller
-    /// must first stop the high watermark from advancing until [`LeaderLog::journaled`] allows it.
+    /// must first stop the high watermark from advancing until [`LeaderLog::on_journaled`] allows it.
     ///
     /// # Errors
-    /// The same as for [`Leader::take_over`].
+    /// The same as for [`Leader::fail_over`].
     pub async fn claim(&mut self) -> Result<()> {
         self.is_claiming = true;
         self.snapshot().await.map(drop)
@@ -192,145 +192,145 @@ impl<L: LeaderLog> Leader<L> {
     /// journal. Makes no requests if this leader's last snapshot is up to date.
     ///
     /// # Errors
-    /// The same as for [`Leader::take_over`].
-    pub async fn snapshot(&mut self) -> Result<Snapshotted> {
-        for _ in 0..TRIES_MAX {
-            let newest = match &self.own {
-                Some(own) => Newest::Whole(Arc::clone(own)),
-                None => self.read_newest(!self.is_claiming).await?,
+    /// The same as for [`Leader::fail_over`].
+    pub async fn snapshot(&mut self) -> Result<SnapshotOutcome> {
+        for _ in 0..ATTEMPTS_MAX {
+            let latest = match &self.last_manifest {
+                Some(last_manifest) => LatestManifest::Valid(Arc::clone(last_manifest)),
+                None => self.read_latest(!self.is_claiming).await?,
             };
-            match self.write_after(&newest, false).await {
-                Err(Error::Contended) => {}
+            match self.write_next_manifest(&latest, false).await {
+                Err(Error::Conflict) => {}
                 outcome => return outcome,
             }
         }
-        Err(Error::Contended)
+        Err(Error::Conflict)
     }
 
-    async fn read_newest(&mut self, may_replace_damaged: bool) -> Result<Newest> {
-        self.compared = None;
-        let newest = self.store.newest(self.key).await?;
-        match &newest {
-            Newest::Whole(manifest) if manifest.rank > self.rank => {
-                return Err(Error::Superseded { leader_epoch: manifest.rank.leader_epoch });
+    async fn read_latest(&mut self, may_replace_damaged: bool) -> Result<LatestManifest> {
+        self.verified_compactions = None;
+        let latest = self.store.latest_manifest(self.key).await?;
+        match &latest {
+            LatestManifest::Valid(manifest) if manifest.fencing_token > self.fencing_token => {
+                return Err(Error::Superseded { leader_epoch: manifest.fencing_token.leader_epoch });
             }
-            Newest::Invalid { number, flaw } => {
-                let error = self.store.format_error(&manifest_key(self.key, *number), flaw.clone());
-                if !may_replace_damaged || matches!(flaw, FormatError::Version(_)) {
+            LatestManifest::Invalid { number, cause } => {
+                let error = self.store.format_error(&manifest_key(self.key, *number), cause.clone());
+                if !may_replace_damaged || matches!(cause, FormatError::UnsupportedVersion(_)) {
                     return Err(error);
                 }
                 tracing::warn!(partition = %self.leadership.partition, %error, "replacing a damaged snapshot");
             }
-            Newest::Whole(_) | Newest::None => {}
+            LatestManifest::Valid(_) | LatestManifest::None => {}
         }
-        Ok(newest)
+        Ok(latest)
     }
 
-    async fn recover_log(&mut self, newest: &Newest) -> Result<()> {
-        if self.requires_claim && newest.snapshot().is_none_or(|manifest| manifest.claim.is_none())
+    async fn recover_log(&mut self, latest: &LatestManifest) -> Result<()> {
+        if self.requires_claim && latest.snapshot().is_none_or(|manifest| manifest.claim.is_none())
         {
             return Err(Error::ClaimMissing {
                 url: self.store.parts.store.url(&manifest_prefix(self.key)),
             });
         }
-        if matches!(newest, Newest::None) {
+        if matches!(latest, LatestManifest::None) {
             self.store.check_never_written(self.key).await?;
         }
-        if let Some(manifest) = newest.snapshot() {
-            let tail = self.store.fenced_tail(self.key, self.ticket, manifest).await?;
+        if let Some(manifest) = latest.snapshot() {
+            let tail = self.store.fence_and_read_tail(self.key, self.leadership_id, manifest).await?;
             let log = self.log.as_ref();
             let building_from = &mut self.building_from;
             self.store.build(self.key, manifest, tail, log, building_from).await?;
         }
-        locked(self.log.as_ref(), |log| {
+        with_locked_log(self.log.as_ref(), |log| {
             // Without a claim, the local disk is the source of truth again, so the records must be
             // durable there.
             if !self.is_claiming {
                 log.flush(self.store.now_ms())?;
             }
-            Ok(log.assign_epoch_start(self.rank.leader_epoch)?)
+            Ok(log.assign_epoch_start(self.fencing_token.leader_epoch)?)
         })
     }
 
-    /// Writes the manifest after `newest`, and its pieces.
-    async fn write_after(&mut self, newest: &Newest, is_take_over: bool) -> Result<Snapshotted> {
-        if self.is_claiming && self.own.is_none() {
+    /// Writes the manifest after `latest`, and its pieces.
+    async fn write_next_manifest(&mut self, latest: &LatestManifest, is_failover: bool) -> Result<SnapshotOutcome> {
+        if self.is_claiming && self.last_manifest.is_none() {
             // A failover only appends to the local log, so a power failure must leave a prefix of
             // it.
-            locked(self.log.as_ref(), |log| Ok(log.make_whole()?))?;
+            with_locked_log(self.log.as_ref(), |log| Ok(log.ensure_prefix_guarantee()?))?;
         }
         // Choose the sequence number before planning, so that every record not in the plan goes
         // into that object or a later one.
-        let seat = if self.is_claiming {
-            Some(self.journal.seat(self.key, self.ticket, self.rank, &self.log).await?)
+        let membership = if self.is_claiming {
+            Some(self.journal.join(self.key, self.leadership_id, self.fencing_token, &self.log).await?)
         } else {
             None
         };
-        let previous = newest.snapshot().map(Arc::as_ref);
-        let is_urgent = is_take_over || seat.is_some_and(|seat| seat.is_waiting);
-        let plan = self.plan(previous, is_urgent, is_take_over)?;
-        let mut manifest = self.manifest_of(&plan, newest.number() + 1);
+        let previous = latest.snapshot().map(Arc::as_ref);
+        let is_urgent = is_failover || membership.is_some_and(|membership| membership.is_waiting);
+        let plan = self.plan(previous, is_urgent, is_failover)?;
+        let mut manifest = self.build_manifest(&plan, latest.number() + 1);
         if manifest.number == 1 && !plan.rest.is_done() {
             // Commit a placeholder first, because a sweep treats pieces without a manifest as the
             // remains of a deleted topic.
-            self.store.commit(self.key, &manifest.blank(1)).await?;
+            self.store.commit(self.key, &manifest.placeholder(1)).await?;
             manifest.number = 2;
         }
-        let compared = plan.is_exact.then(|| plan.compactions.clone());
-        let bytes = self.fill(&mut manifest, plan, previous).await?;
+        let verified_compactions = plan.is_exact.then(|| plan.compactions.clone());
+        let bytes = self.upload_pieces(&mut manifest, plan, previous).await?;
         let Manifest { log_start, end, .. } = manifest;
         let needs_remote_segments = manifest.remote.is_some();
-        let is_needed = seat.is_some_and(|seat| seat.is_waiting || seat.pins_objects);
-        if !is_needed && self.own.as_ref().is_some_and(|own| is_same_log(own, &manifest)) {
-            self.compared = compared.or(self.compared.take());
-            return Ok(Snapshotted { is_written: false, bytes, end, needs_remote_segments });
+        let is_needed = membership.is_some_and(|membership| membership.is_waiting || membership.pins_objects);
+        if !is_needed && self.last_manifest.as_ref().is_some_and(|last_manifest| is_same_log(last_manifest, &manifest)) {
+            self.verified_compactions = verified_compactions.or(self.verified_compactions.take());
+            return Ok(SnapshotOutcome { is_written: false, bytes, end, needs_remote_segments });
         }
         let journal = self.journal.id;
         manifest.claim =
-            seat.map(|seat| Claim { journal, first: seat.first, moved: Vec::new(), log_start });
+            membership.map(|membership| Claim { journal, first: membership.first, moved: Vec::new(), log_start });
         // A follower may truncate its log, so the bytes are valid only if this broker is still the
         // leader.
-        locked(self.log.as_ref(), |_| Ok(()))?;
-        self.own = None;
+        with_locked_log(self.log.as_ref(), |_| Ok(()))?;
+        self.last_manifest = None;
         self.store.commit(self.key, &manifest).await?;
         let manifest = Arc::new(manifest);
-        self.own = Some(Arc::clone(&manifest));
-        self.compared = compared;
+        self.last_manifest = Some(Arc::clone(&manifest));
+        self.verified_compactions = verified_compactions;
         self.must_compare = false;
         self.has_committed = true;
-        if let Some(seat) = seat {
-            self.journal.cover(self.key, self.ticket, seat.first, Journaled { end, log_start })?;
+        if let Some(membership) = membership {
+            self.journal.on_snapshot_committed(self.key, self.leadership_id, membership.first, JournaledOffsets { end, log_start })?;
         }
         self.store.delete_replaced(self.key, previous, &manifest).await;
-        Ok(Snapshotted { is_written: true, bytes, end, needs_remote_segments })
+        Ok(SnapshotOutcome { is_written: true, bytes, end, needs_remote_segments })
     }
 
     fn plan(
         &self,
         previous: Option<&Manifest>,
         is_urgent: bool,
-        is_take_over: bool,
-    ) -> Result<Plan> {
+        is_failover: bool,
+    ) -> Result<SnapshotPlan> {
         // A log that lost its tail in a crash, or was restored from a backup, may now have
         // different records in the same leader epoch. After a restore, the broker epoch can repeat
         // too.
         let is_restarted = !self.has_committed
-            && previous.is_some_and(|it| it.rank.leader_epoch == self.rank.leader_epoch);
+            && previous.is_some_and(|it| it.fencing_token.leader_epoch == self.fencing_token.leader_epoch);
         let is_restored = previous.is_some_and(|previous| {
-            self.rank.leader_epoch.0.saturating_sub(previous.rank.leader_epoch.0)
+            self.fencing_token.leader_epoch.0.saturating_sub(previous.fencing_token.leader_epoch.0)
                 >= LEADER_EPOCH_GAP
         });
         let options = PlanOptions {
             previous,
-            is_own: self.own.is_some(),
-            leader_epoch: self.rank.leader_epoch,
-            reaches_log_end: self.is_claiming || is_take_over,
-            compared: self.compared.as_ref(),
-            must_compare: self.must_compare || ((is_restarted || is_restored) && !is_take_over),
+            is_own: self.last_manifest.is_some(),
+            leader_epoch: self.fencing_token.leader_epoch,
+            includes_uncommitted: self.is_claiming || is_failover,
+            verified_compactions: self.verified_compactions.as_ref(),
+            must_compare: self.must_compare || ((is_restarted || is_restored) && !is_failover),
             is_urgent,
             piece_bytes: self.store.object_bytes,
         };
-        let plan = locked(self.log.as_ref(), |log| Plan::of(log, &options))?;
+        let plan = with_locked_log(self.log.as_ref(), |log| SnapshotPlan::new(log, &options))?;
         if let Some(previous) = previous.filter(|_| plan.drops_records) {
             tracing::warn!(
                 partition = %self.leadership.partition, snapshot_end = previous.end, end = plan.end,
@@ -341,13 +341,13 @@ impl<L: LeaderLog> Leader<L> {
         Ok(plan)
     }
 
-    fn manifest_of(&self, plan: &Plan, number: u64) -> Manifest {
+    fn build_manifest(&self, plan: &SnapshotPlan, number: u64) -> Manifest {
         Manifest {
             number,
             cluster_id: self.store.parts.cluster_id.clone(),
             metadata_offset: self.leadership.metadata_offset,
             time_ms: self.store.now_ms(),
-            rank: self.rank,
+            fencing_token: self.fencing_token,
             has_log: true,
             log_start: plan.log_start,
             start: plan.start,
@@ -359,30 +359,30 @@ impl<L: LeaderLog> Leader<L> {
 
     /// Uploads the pieces and fills in the manifest's pieces and producer state. Returns the number
     /// of bytes uploaded.
-    async fn fill(
+    async fn upload_pieces(
         &mut self,
         manifest: &mut Manifest,
-        plan: Plan,
+        plan: SnapshotPlan,
         previous: Option<&Manifest>,
     ) -> Result<u64> {
         let store = self.store.as_ref();
         let now_ms = manifest.time_ms;
-        let Plan { producers, remote_producers, kept, rest, is_exact, .. } = plan;
+        let SnapshotPlan { producers, remote_producers, reused, rest, is_exact, .. } = plan;
         self.pieces.set_manifest_number(manifest.number);
         let bytes_before = self.pieces.bytes;
-        let kept_count = kept.len();
+        let reused_count = reused.len();
         if let Some(producers) = remote_producers {
             let partition = &self.leadership.partition;
             let offsets = manifest.log_start..manifest.start;
             let segments =
                 store.segment_list(partition, offsets, previous, &mut self.pieces).await?;
             let producers = store.blocking(move || Ok(producers.read(now_ms)?)).await?;
-            manifest.remote = Some(Remote { producers, segments });
+            manifest.remote = Some(RemoteSegments { producers, segments });
         }
-        manifest.pieces = self.pieces.write_all(store, kept, rest).await?;
-        if !is_exact && manifest.pieces[kept_count..].iter().any(|piece| piece.has_gaps()) {
+        manifest.pieces = self.pieces.write_all(store, reused, rest).await?;
+        if !is_exact && manifest.pieces[reused_count..].iter().any(|piece| piece.has_gaps()) {
             self.must_compare = true;
-            return Err(Error::Contended);
+            return Err(Error::Conflict);
         }
         manifest.producers = store.blocking(move || Ok(producers.read(now_ms)?)).await?;
         Ok(self.pieces.bytes - bytes_before)
@@ -391,8 +391,8 @@ impl<L: LeaderLog> Leader<L> {
 
 impl<L: LeaderLog> Drop for Leader<L> {
     fn drop(&mut self) {
-        self.store.failover_state.lock().forget(self.key, self.ticket);
-        self.journal.leave(self.key, self.ticket);
+        self.store.failover_state.lock().unregister(self.key, self.leadership_id);
+        self.journal.leave(self.key, self.leadership_id);
     }
 }
 

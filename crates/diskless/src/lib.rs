@@ -43,12 +43,12 @@ mod storage;
 mod sweep;
 
 pub use error::{Error, Result};
-pub use journal::{Journal, Uploaded};
+pub use journal::{Journal, UploadStats};
 pub use keys::JournalId;
-pub use leader::{LEADER_EPOCH_GAP, Leader, Leadership, Snapshotted};
+pub use leader::{LEADER_EPOCH_GAP, Leader, Leadership, SnapshotOutcome};
 pub use ottla_tiered::{LockedLog, PartitionId};
-pub use rebuild::Stored;
-pub use seams::{ClusterView, Journaled, LeaderLog};
+pub use rebuild::StoredLog;
+pub use seams::{ClusterView, JournaledOffsets, LeaderLog};
 pub use snapshot::StoredLeader;
-pub use storage::{LogStore, Parts};
-pub use sweep::{SWEEP_GRACE, Swept};
+pub use storage::{LogStore, LogStoreDependencies};
+pub use sweep::{SWEEP_GRACE, SweepStats};

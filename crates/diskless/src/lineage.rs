@@ -16,7 +16,7 @@ pub(crate) struct Lineage {
 
 /// Facts about a local log that its epochs do not show.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Local {
+pub(crate) struct RepairContext {
     /// End offset of the snapshot and its journal.
     pub(crate) stored_end: i64,
     /// True if an earlier attempt had started building the log from this manifest.
@@ -27,14 +27,14 @@ pub(crate) struct Local {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Repair {
     /// Leave the local log unchanged, because its history is newer.
-    Leave,
+    KeepAll,
     /// Keep the local records below this offset.
     KeepUpTo(i64),
-    StartOver,
+    Rebuild,
 }
 
 impl Lineage {
-    pub(crate) fn of(log: &Log) -> Self {
+    pub(crate) fn from_log(log: &Log) -> Self {
         Self::up_to(log.leader_epochs(), log.log_end_offset())
     }
 
@@ -46,7 +46,7 @@ impl Lineage {
     /// leader's epoch, whether or not they reached the journal.
     pub(crate) fn with_journal(manifest: &Manifest) -> Self {
         let mut stored = manifest.lineage();
-        let leader_epoch = manifest.rank.leader_epoch;
+        let leader_epoch = manifest.fencing_token.leader_epoch;
         if manifest.claim.is_some() {
             if stored.epochs.last().is_none_or(|last| last.leader_epoch < leader_epoch) {
                 stored.epochs.push(EpochStart { leader_epoch, start_offset: manifest.end });
@@ -69,34 +69,34 @@ impl Lineage {
     }
 
     /// Decides how to repair this local log.
-    pub(crate) fn repair(&self, manifest: &Manifest, local: Local) -> Repair {
-        let Local { stored_end, is_resumed } = local;
-        let leader_epoch = manifest.rank.leader_epoch;
+    pub(crate) fn repair(&self, manifest: &Manifest, local: RepairContext) -> Repair {
+        let RepairContext { stored_end, is_resumed } = local;
+        let leader_epoch = manifest.fencing_token.leader_epoch;
         let Some(last) = self.epochs.last() else {
             return match self.end {
-                end if end > stored_end => Repair::Leave,
+                end if end > stored_end => Repair::KeepAll,
                 end if end == manifest.start && manifest.remote.is_none() => Repair::KeepUpTo(end),
-                _ => Repair::StartOver,
+                _ => Repair::Rebuild,
             };
         };
         // The claim is stale: a later leader acknowledged records without using object storage.
         if last.leader_epoch > leader_epoch {
-            return Repair::Leave;
+            return Repair::KeepAll;
         }
         let shared = match self.shared_end(&Self::with_journal(manifest)) {
             Some(shared) if manifest.claim.is_some() || shared == self.end => shared,
             None if manifest.claim.is_some() || self.end <= manifest.start => {
-                return Repair::StartOver;
+                return Repair::Rebuild;
             }
             // Without a claim, the local log may have acknowledged records that are not in object
             // storage.
-            _ => return Repair::Leave,
+            _ => return Repair::KeepAll,
         };
         // Compaction may have removed the tombstone or marker for a record that the local log still
         // has.
-        let lacks_removals = manifest.start < shared && shared < manifest.thinned_to();
+        let lacks_removals = manifest.start < shared && shared < manifest.compacted_to();
         if shared < manifest.start || (lacks_removals && !is_resumed) {
-            return Repair::StartOver;
+            return Repair::Rebuild;
         }
         Repair::KeepUpTo(shared)
     }

@@ -18,14 +18,14 @@ use tokio::sync::SemaphorePermit;
 use crate::batches::from_offset;
 use crate::error::{Error, Result};
 use crate::keys::piece_key;
-use crate::lineage::{Lineage, Local, Repair};
+use crate::lineage::{Lineage, RepairContext, Repair};
 use crate::snapshot::{Manifest, Piece};
-use crate::storage::{LogStore, REQUESTS_MAX, TRIES_MAX, locked};
+use crate::storage::{LogStore, REQUESTS_MAX, ATTEMPTS_MAX, with_locked_log};
 
 /// The state of a partition in object storage.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
-pub struct Stored {
+pub struct StoredLog {
     pub cluster_id: String,
     /// Epoch of the leader that wrote the latest snapshot. A leader with a lower epoch cannot
     /// write.
@@ -40,7 +40,7 @@ pub struct Stored {
 
 /// The location of batches within an object.
 #[derive(Clone, Debug)]
-pub(crate) struct Source {
+pub(crate) struct BatchLocation {
     pub(crate) key: String,
     pub(crate) position: u64,
     pub(crate) bytes: usize,
@@ -52,16 +52,16 @@ pub(crate) struct Source {
 
 /// The part of a log that follows its snapshot.
 #[derive(Debug, Default)]
-pub(crate) struct Tail {
+pub(crate) struct JournalTail {
     /// The sources in offset order. They may overlap each other and the snapshot.
-    pub(crate) sources: Vec<Source>,
+    pub(crate) sources: Vec<BatchLocation>,
     pub(crate) log_start: i64,
     pub(crate) time_ms: i64,
 }
 
-struct Offline<'a>(Mutex<&'a mut Log>);
+struct OfflineLog<'a>(Mutex<&'a mut Log>);
 
-impl LockedLog for Offline<'_> {
+impl LockedLog for OfflineLog<'_> {
     fn with_log<T>(&self, work: impl FnOnce(&mut Log) -> T) -> Option<T> {
         Some(work(&mut self.0.lock()))
     }
@@ -83,9 +83,9 @@ impl LogStore {
     ///
     /// # Errors
     /// The same as for [`LogStore::claimed_epoch`].
-    pub async fn describe(&self, partition: &PartitionId) -> Result<Option<Stored>> {
-        let manifest = self.newest_snapshot(partition.key()).await?;
-        Ok(manifest.map(|manifest| Tail::default().after(&manifest)))
+    pub async fn describe(&self, partition: &PartitionId) -> Result<Option<StoredLog>> {
+        let manifest = self.latest_snapshot(partition.key()).await?;
+        Ok(manifest.map(|manifest| JournalTail::default().describe_log(&manifest)))
     }
 
     /// Fills a new log from the latest snapshot and its journal, and marks all records as
@@ -95,32 +95,32 @@ impl LogStore {
     /// # Errors
     /// Fails on object storage errors, log errors and corrupt objects. The call can be retried with
     /// the same log.
-    pub async fn rebuild(&self, partition: &PartitionId, log: &mut Log) -> Result<Option<Stored>> {
+    pub async fn rebuild(&self, partition: &PartitionId, log: &mut Log) -> Result<Option<StoredLog>> {
         let key = partition.key();
-        let log = Offline(Mutex::new(log));
-        for _ in 0..TRIES_MAX {
-            let Some(manifest) = self.newest_snapshot(key).await? else { return Ok(None) };
+        let log = OfflineLog(Mutex::new(log));
+        for _ in 0..ATTEMPTS_MAX {
+            let Some(manifest) = self.latest_snapshot(key).await? else { return Ok(None) };
             let built = async {
-                let tail = self.listed_tail(key, &manifest).await?;
-                let stored = tail.after(&manifest);
+                let tail = self.read_unfenced_tail(key, &manifest).await?;
+                let stored = tail.describe_log(&manifest);
                 self.build(key, &manifest, tail, &log, &mut None).await?;
-                locked(&log, |log| Ok(log.update_high_watermark(stored.log_end)?))?;
+                with_locked_log(&log, |log| Ok(log.update_high_watermark(stored.log_end)?))?;
                 Ok(stored)
             };
             match built.await {
                 Ok(stored) => return Ok(Some(stored)),
-                Err(error) => match self.unless_replaced(key, manifest.number, error).await {
-                    Error::Contended => {}
+                Err(error) => match self.conflict_if_replaced(key, manifest.number, error).await {
+                    Error::Conflict => {}
                     error => return Err(error),
                 },
             }
         }
-        Err(Error::Contended)
+        Err(Error::Conflict)
     }
 
-    /// Converts a missing-object error to [`Error::Contended`] if there is a newer manifest, which
+    /// Converts a missing-object error to [`Error::Conflict`] if there is a newer manifest, which
     /// may have made that object obsolete.
-    pub(crate) async fn unless_replaced(
+    pub(crate) async fn conflict_if_replaced(
         &self,
         key: TopicIdPartition,
         number: u64,
@@ -129,9 +129,9 @@ impl LogStore {
         if !matches!(error, Error::Unreadable { .. }) {
             return error;
         }
-        match self.newest_number(key).await {
-            Ok(newest) if newest == number => error,
-            Ok(_) => Error::Contended,
+        match self.latest_manifest_number(key).await {
+            Ok(latest) if latest == number => error,
+            Ok(_) => Error::Conflict,
             Err(error) => error,
         }
     }
@@ -142,26 +142,26 @@ impl LogStore {
         &self,
         key: TopicIdPartition,
         manifest: &Manifest,
-        tail: Tail,
+        tail: JournalTail,
         log: &impl LockedLog,
         building_from: &mut Option<u64>,
     ) -> Result<()> {
-        let stored = tail.after(manifest);
+        let stored = tail.describe_log(manifest);
         let now_ms = self.now_ms();
         let is_resumed = *building_from == Some(manifest.number);
-        let local = Local { stored_end: stored.log_end, is_resumed };
-        if !locked(log, |log| prepare(log, manifest, local, now_ms))? {
+        let local = RepairContext { stored_end: stored.log_end, is_resumed };
+        if !with_locked_log(log, |log| truncate_divergent(log, manifest, local, now_ms))? {
             return Ok(());
         }
         *building_from = Some(manifest.number);
         let pieces = manifest.pieces.iter().filter(|piece| piece.bytes > 0);
-        self.append_all(pieces.map(|piece| Source::piece(key, piece)).collect(), log, true).await?;
+        self.append_all(pieces.map(|piece| BatchLocation::from_piece(key, piece)).collect(), log, true).await?;
         let epochs = Lineage::with_journal(manifest).epochs;
-        locked(log, |log| {
+        with_locked_log(log, |log| {
             Ok(log.adopt_history(manifest.end, &epochs, &manifest.producers, now_ms)?)
         })?;
         self.append_all(tail.sources, log, false).await?;
-        locked(log, |log| {
+        with_locked_log(log, |log| {
             let log_start = stored.log_start.min(log.log_end_offset());
             log.update_high_watermark(log.high_watermark().max(log_start))?;
             Ok(log.increment_log_start_offset(log_start).map(drop)?)
@@ -170,27 +170,27 @@ impl LogStore {
 
     async fn append_all(
         &self,
-        mut sources: Vec<Source>,
+        mut sources: Vec<BatchLocation>,
         log: &impl LockedLog,
         allows_gaps: bool,
     ) -> Result<()> {
-        let end = locked(log, |log| Ok(log.log_end_offset()))?;
+        let end = with_locked_log(log, |log| Ok(log.log_end_offset()))?;
         sources.retain(|source| source.offsets.end > end);
         let downloads = stream::iter(sources).map(|source| self.download_within_memory(source));
         let mut downloads = pin!(downloads.buffered(REQUESTS_MAX));
         while let Some((source, bytes, _memory)) = downloads.try_next().await? {
-            locked(log, |log| {
+            with_locked_log(log, |log| {
                 let end = log.log_end_offset();
                 if source.offsets.start > end && !allows_gaps {
-                    return Err(self.gap_before(&source, end));
+                    return Err(self.gap_error(&source, end));
                 }
-                let lacking = from_offset(&bytes, end);
-                if !lacking.is_empty() {
+                let missing = from_offset(&bytes, end);
+                if !missing.is_empty() {
                     // Drop the new leader's epoch, which was already announced at the log end
                     // offset. Otherwise, appending more records of the previous epoch would also
                     // remove that epoch's start offset.
                     log.truncate_to(end, self.now_ms())?;
-                    log.append_as_follower(lacking, LeaderEpoch(i32::MAX), self.now_ms())?;
+                    log.append_as_follower(missing, LeaderEpoch(i32::MAX), self.now_ms())?;
                 }
                 if log.needs_flush_before_roll() {
                     log.flush(self.now_ms())?;
@@ -201,7 +201,7 @@ impl LogStore {
         Ok(())
     }
 
-    pub(crate) fn gap_before(&self, source: &Source, end: i64) -> Error {
+    pub(crate) fn gap_error(&self, source: &BatchLocation, end: i64) -> Error {
         let last = source.offsets.start - 1;
         let detail =
             format!("the preceding object, with offsets {end} to {last}, is lost or damaged");
@@ -210,30 +210,30 @@ impl LogStore {
 
     async fn download_within_memory(
         &self,
-        source: Source,
-    ) -> Result<(Source, Bytes, SemaphorePermit<'_>)> {
+        source: BatchLocation,
+    ) -> Result<(BatchLocation, Bytes, SemaphorePermit<'_>)> {
         let memory = self.reserve(source.bytes).await?;
         let bytes = self.download(&source).await?;
         Ok((source, bytes, memory))
     }
 
     /// Downloads a non-empty source and verifies its checksum.
-    pub(crate) async fn download(&self, source: &Source) -> Result<Bytes> {
+    pub(crate) async fn download(&self, source: &BatchLocation) -> Result<Bytes> {
         let range = source.position..source.position + source.bytes as u64;
-        let is_whole = |bytes: &Bytes| bytes.len() == source.bytes && crc32c(bytes) == source.crc;
-        if let Some(cached) = source.cached.clone().filter(is_whole) {
+        let is_intact = |bytes: &Bytes| bytes.len() == source.bytes && crc32c(bytes) == source.crc;
+        if let Some(cached) = source.cached.clone().filter(is_intact) {
             return Ok(cached);
         }
         match self.get_range(&source.key, range).await? {
-            Some(bytes) if is_whole(&bytes) => Ok(bytes),
+            Some(bytes) if is_intact(&bytes) => Ok(bytes),
             Some(_) => Err(self.unreadable(&source.key, "its checksum does not match")),
             None => Err(self.unreadable(&source.key, "it does not exist")),
         }
     }
 }
 
-impl Source {
-    pub(crate) fn piece(partition: TopicIdPartition, piece: &Piece) -> Self {
+impl BatchLocation {
+    pub(crate) fn from_piece(partition: TopicIdPartition, piece: &Piece) -> Self {
         let Piece { id, bytes, crc, .. } = *piece;
         let key = piece_key(partition, id);
         let offsets = piece.offsets.clone();
@@ -241,13 +241,13 @@ impl Source {
     }
 }
 
-impl Tail {
+impl JournalTail {
     /// Describes the log that consists of a snapshot followed by this tail.
-    pub(crate) fn after(&self, manifest: &Manifest) -> Stored {
+    pub(crate) fn describe_log(&self, manifest: &Manifest) -> StoredLog {
         let ends = self.sources.iter().map(|source| source.offsets.end);
-        Stored {
+        StoredLog {
             cluster_id: manifest.cluster_id.clone(),
-            leader_epoch: manifest.rank.leader_epoch,
+            leader_epoch: manifest.fencing_token.leader_epoch,
             as_of_ms: manifest.time_ms.max(self.time_ms),
             log_start: manifest.log_start.max(self.log_start),
             log_end: ends.fold(manifest.end, i64::max),
@@ -258,16 +258,16 @@ impl Tail {
 
 /// Truncates the local records that diverge from the stored log or cannot be kept. Returns false if
 /// the log must be left unchanged.
-fn prepare(log: &mut Log, manifest: &Manifest, local: Local, now_ms: i64) -> Result<bool> {
-    let lineage = Lineage::of(log);
+fn truncate_divergent(log: &mut Log, manifest: &Manifest, local: RepairContext, now_ms: i64) -> Result<bool> {
+    let lineage = Lineage::from_log(log);
     match lineage.repair(manifest, local) {
-        Repair::Leave => return Ok(false),
+        Repair::KeepAll => return Ok(false),
         Repair::KeepUpTo(offset) if offset == lineage.end => {}
         // The cleaner may have worked with any record below the high watermark.
         Repair::KeepUpTo(offset) if offset >= log.high_watermark() => {
             log.truncate_to(offset, now_ms)?;
         }
-        Repair::KeepUpTo(_) | Repair::StartOver => {
+        Repair::KeepUpTo(_) | Repair::Rebuild => {
             let producers = manifest.remote.as_ref().map(|remote| remote.producers.clone());
             let part = RemotePart {
                 log_start: manifest.log_start,
@@ -278,6 +278,6 @@ fn prepare(log: &mut Log, manifest: &Manifest, local: Local, now_ms: i64) -> Res
             log.start_after_remote(&part, now_ms)?;
         }
     }
-    log.make_whole()?;
+    log.ensure_prefix_guarantee()?;
     Ok(true)
 }

@@ -5,22 +5,22 @@ use ottla_wire::Uuid;
 
 /// The part of a log that is in object storage.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Journaled {
+pub struct JournaledOffsets {
     /// Every future leader will have the records below this offset.
     pub end: i64,
     /// No future leader will have the records below this offset.
     pub log_start: i64,
 }
 
-impl Journaled {
-    pub(crate) const NOTHING: Self = Self { end: -1, log_start: -1 };
+impl JournaledOffsets {
+    pub(crate) const NONE: Self = Self { end: -1, log_start: -1 };
 
-    pub(crate) fn with(self, other: Self) -> Self {
+    pub(crate) fn merge(self, other: Self) -> Self {
         Self { end: self.end.max(other.end), log_start: self.log_start.max(other.log_start) }
     }
 
     pub(crate) fn covers(self, other: Self) -> bool {
-        self.with(other) == self
+        self.merge(other) == self
     }
 }
 
@@ -29,14 +29,14 @@ impl Journaled {
 pub trait LeaderLog: LockedLog + 'static {
     /// Reports an upload, after which the high watermark may advance to its end offset. Calls may
     /// arrive out of order.
-    fn journaled(&self, stored: Journaled);
+    fn on_journaled(&self, stored: JournaledOffsets);
 
     /// Reports that a newer leader has fenced the partition. No more records will be uploaded.
-    fn fenced(&self);
+    fn on_fenced(&self);
 
     /// Requests a prompt call to [`crate::Leader::snapshot`]. Acknowledgments may be waiting for
     /// it.
-    fn wants_snapshot(&self);
+    fn request_snapshot(&self);
 }
 
 /// One image of the cluster's metadata.
@@ -45,7 +45,7 @@ pub trait ClusterView: Sync {
     fn metadata_offset(&self) -> i64;
 
     /// Returns whether a topic has snapshots enabled, or `None` if the topic does not exist.
-    fn wants_snapshots(&self, topic_id: Uuid) -> Option<bool>;
+    fn snapshots_enabled(&self, topic_id: Uuid) -> Option<bool>;
 
     /// Returns a broker's epoch, or `None` if it is not registered.
     fn broker_epoch(&self, node_id: NodeId) -> Option<BrokerEpoch>;

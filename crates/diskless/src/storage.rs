@@ -8,7 +8,7 @@ use bytes::Bytes;
 use futures_util::{StreamExt, TryStreamExt, stream};
 use ottla_log::Log;
 use ottla_object_store::{Object, ObjectStore, StoreError};
-use ottla_tiered::{Catalogue, LockedLog};
+use ottla_tiered::{Catalog, LockedLog};
 use ottla_world::{Clock, Random};
 use parking_lot::Mutex;
 use tokio::sync::{Semaphore, SemaphorePermit};
@@ -18,7 +18,7 @@ use crate::format::FormatError;
 use crate::journal::FailoverState;
 
 /// Timeout for a request without a payload.
-const REQUEST_TIME_MAX: Duration = Duration::from_secs(30);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 /// Minimum transfer rate, used to extend the timeout of a request with a payload.
 const BYTES_PER_SECOND_MIN: u64 = 32 << 10;
 /// Target size of a piece or journal object. A single batch may exceed it.
@@ -33,27 +33,27 @@ pub(crate) const REQUESTS_MAX: usize = 32;
 /// Number of pending deletions per concurrent delete request.
 const BACKLOG_PER_DELETION: usize = 2048;
 /// Maximum number of attempts when an operation conflicts with other brokers.
-pub(crate) const TRIES_MAX: usize = 5;
+pub(crate) const ATTEMPTS_MAX: usize = 5;
 
 /// The dependencies of a `LogStore`.
-pub struct Parts {
+pub struct LogStoreDependencies {
     pub store: Arc<dyn ObjectStore>,
     pub clock: Arc<dyn Clock>,
     pub random: Arc<dyn Random>,
     pub cluster_id: String,
     /// The catalog of remote segments, for snapshots of tiered logs. Only leaders need it.
-    pub catalogue: Option<Arc<Catalogue>>,
+    pub catalog: Option<Arc<Catalog>>,
 }
 
 /// A node's access to snapshots and journals, shared through a [`crate::Journal`]. Its main methods
 /// are in `rebuild` and `sweep`.
 pub struct LogStore {
-    pub(crate) parts: Parts,
+    pub(crate) parts: LogStoreDependencies,
     pub(crate) failover_state: Mutex<FailoverState>,
     pub(crate) object_bytes: usize,
     pub(crate) pinned_objects_max: u64,
     memory: Semaphore,
-    tickets: AtomicU64,
+    next_leadership_id: AtomicU64,
     has_threads: bool,
 }
 
@@ -66,14 +66,14 @@ impl std::fmt::Debug for LogStore {
 impl LogStore {
     /// Creates a store that reads logs on Tokio's blocking thread pool.
     #[must_use]
-    pub fn new(parts: Parts) -> Self {
+    pub fn new(parts: LogStoreDependencies) -> Self {
         Self {
             parts,
             failover_state: Mutex::default(),
             object_bytes: OBJECT_BYTES,
             pinned_objects_max: PINNED_OBJECTS_MAX,
             memory: Semaphore::new(MEMORY_BYTES_MAX),
-            tickets: AtomicU64::new(0),
+            next_leadership_id: AtomicU64::new(0),
             has_threads: true,
         }
     }
@@ -81,19 +81,19 @@ impl LogStore {
     /// Creates a store for simulations, which uses no other threads, writes objects of
     /// `object_bytes` bytes, and keeps journals short.
     #[must_use]
-    pub fn simulated(parts: Parts, object_bytes: usize) -> Self {
+    pub fn simulated(parts: LogStoreDependencies, object_bytes: usize) -> Self {
         let object_bytes = object_bytes.max(1);
         Self { object_bytes, pinned_objects_max: 8, has_threads: false, ..Self::new(parts) }
     }
 
     /// Returns an increasing number that uniquely identifies a [`crate::Leader`] on this node.
-    pub(crate) fn ticket(&self) -> u64 {
-        self.tickets.fetch_add(1, Ordering::Relaxed)
+    pub(crate) fn next_leadership_id(&self) -> u64 {
+        self.next_leadership_id.fetch_add(1, Ordering::Relaxed)
     }
 
     /// Reserves `bytes` of the memory limit, waiting if necessary.
     pub(crate) async fn reserve(&self, bytes: usize) -> Result<SemaphorePermit<'_>> {
-        self.memory.acquire_many(bytes.min(MEMORY_BYTES_MAX) as u32).await.map_err(|_| Error::Over)
+        self.memory.acquire_many(bytes.min(MEMORY_BYTES_MAX) as u32).await.map_err(|_| Error::Cancelled)
     }
 
     pub(crate) async fn put(&self, key: &str, bytes: Bytes) -> Result<()> {
@@ -112,12 +112,12 @@ impl LogStore {
 
     /// Reads an object. Returns `None` if it does not exist.
     pub(crate) async fn get(&self, key: &str) -> Result<Option<Bytes>> {
-        found(self.request(key, self.object_bytes as u64, self.parts.store.get(key)).await)
+        none_if_not_found(self.request(key, self.object_bytes as u64, self.parts.store.get(key)).await)
     }
 
     pub(crate) async fn get_range(&self, key: &str, range: Range<u64>) -> Result<Option<Bytes>> {
         let length = range.end - range.start;
-        found(self.request(key, length, self.parts.store.get_range(key, range)).await)
+        none_if_not_found(self.request(key, length, self.parts.store.get_range(key, range)).await)
     }
 
     /// Lists all objects under `prefix`.
@@ -160,9 +160,9 @@ impl LogStore {
         bytes: u64,
         request: impl Future<Output = std::result::Result<T, StoreError>>,
     ) -> Result<T> {
-        let time = REQUEST_TIME_MAX + Duration::from_secs(bytes / BYTES_PER_SECOND_MIN);
-        let outcome = tokio::time::timeout(time, request).await.unwrap_or_else(|_| {
-            let detail = format!("no response within {} s", time.as_secs());
+        let timeout = REQUEST_TIMEOUT + Duration::from_secs(bytes / BYTES_PER_SECOND_MIN);
+        let outcome = tokio::time::timeout(timeout, request).await.unwrap_or_else(|_| {
+            let detail = format!("no response within {} s", timeout.as_secs());
             Err(StoreError::Failed { url: self.parts.store.url(key), detail })
         });
         Ok(outcome?)
@@ -179,7 +179,7 @@ impl LogStore {
         tokio::task::spawn_blocking(work).await.map_err(|error| match error.try_into_panic() {
             Ok(panic) => std::panic::resume_unwind(panic),
             // The runtime is shutting down.
-            Err(_) => Error::Over,
+            Err(_) => Error::Cancelled,
         })?
     }
 
@@ -191,25 +191,25 @@ impl LogStore {
         Error::Unreadable { url: self.parts.store.url(key), detail: detail.to_string() }
     }
 
-    pub(crate) fn format_error(&self, key: &str, flaw: FormatError) -> Error {
-        match flaw {
-            FormatError::Damaged(detail) => self.unreadable(key, detail),
-            FormatError::Version(version) => {
-                Error::Version { url: self.parts.store.url(key), version }
+    pub(crate) fn format_error(&self, key: &str, cause: FormatError) -> Error {
+        match cause {
+            FormatError::Corrupt(detail) => self.unreadable(key, detail),
+            FormatError::UnsupportedVersion(version) => {
+                Error::UnsupportedVersion { url: self.parts.store.url(key), version }
             }
         }
     }
 }
 
 /// Runs `work` under the lock of a log.
-pub(crate) fn locked<T>(
+pub(crate) fn with_locked_log<T>(
     log: &impl LockedLog,
     work: impl FnOnce(&mut Log) -> Result<T>,
 ) -> Result<T> {
-    log.with_log(work).unwrap_or(Err(Error::Over))
+    log.with_log(work).unwrap_or(Err(Error::Cancelled))
 }
 
-fn found(outcome: Result<Bytes>) -> Result<Option<Bytes>> {
+fn none_if_not_found(outcome: Result<Bytes>) -> Result<Option<Bytes>> {
     match outcome {
         Err(Error::Store(StoreError::NotFound { .. })) => Ok(None),
         outcome => outcome.map(Some),

@@ -15,12 +15,12 @@ use ottla_wire::TopicIdPartition;
 use tokio::sync::OnceCell;
 
 use crate::error::{Error, Result};
-use crate::journal::Listing;
+use crate::journal::JournalListing;
 use crate::keys::{
-    CLOCK, JOURNALS, JournalId, SNAPSHOTS, SnapshotName, manifest_key, partition_path,
+    CLOCK_KEY, JOURNALS_PREFIX, JournalId, SNAPSHOTS_PREFIX, SnapshotName, manifest_key, partition_path,
 };
 use crate::seams::ClusterView;
-use crate::snapshot::{Manifest, Newest};
+use crate::snapshot::{Manifest, LatestManifest};
 use crate::storage::{LogStore, REQUESTS_MAX};
 
 /// How long after its last write a snapshot is kept if its topic has disabled snapshots. A deleted
@@ -28,12 +28,12 @@ use crate::storage::{LogStore, REQUESTS_MAX};
 pub const SWEEP_GRACE: Duration = Duration::from_secs(3600);
 /// How long the fences in a departed broker's journal are kept, since its process may only be
 /// paused.
-pub(crate) const FENCE_LIFE: Duration = Duration::from_secs(24 * 3600);
+pub(crate) const FENCE_RETENTION: Duration = Duration::from_secs(24 * 3600);
 
 /// Outcome of [`LogStore::sweep`].
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
-pub struct Swept {
+pub struct SweepStats {
     /// Number of objects deleted.
     pub objects: u64,
 }
@@ -54,10 +54,10 @@ struct Sweep<'a, View> {
 }
 
 /// The journal that a partition needs.
-enum Needs {
-    Journal(Option<JournalId>),
+enum RequiredJournals {
+    Claimed(Option<JournalId>),
     /// The manifest belongs to another cluster, whose brokers are not in the metadata image.
-    AllJournals,
+    All,
 }
 
 impl LogStore {
@@ -67,28 +67,28 @@ impl LogStore {
     /// # Errors
     /// Returns the first failure. The other partitions are still swept, but journal records are
     /// kept unless every manifest could be read.
-    pub async fn sweep(&self, cluster: &impl ClusterView, grace: Duration) -> Result<Swept> {
+    pub async fn sweep(&self, cluster: &impl ClusterView, grace: Duration) -> Result<SweepStats> {
         let sweep = Sweep { store: self, cluster, grace, now_ms: OnceCell::new() };
         // List journals first. Entries are written after their claim, so the manifests read later
         // include all claims on these entries.
-        let mut journals: BTreeMap<JournalId, Listing> = BTreeMap::new();
-        for object in self.list(JOURNALS).await? {
+        let mut journals: BTreeMap<JournalId, JournalListing> = BTreeMap::new();
+        for object in self.list(JOURNALS_PREFIX).await? {
             if let Some((id, name)) = JournalId::parse(&object.key) {
                 journals.entry(id).or_default().add(name, &object);
             }
         }
-        let mut folders: BTreeMap<TopicIdPartition, PartitionObjects> = BTreeMap::new();
-        for object in self.list(SNAPSHOTS).await? {
+        let mut by_partition: BTreeMap<TopicIdPartition, PartitionObjects> = BTreeMap::new();
+        for object in self.list(SNAPSHOTS_PREFIX).await? {
             if let Some((key, name)) = SnapshotName::parse(&object.key) {
-                let folder = folders.entry(key).or_default();
-                folder.modified_ms = folder.modified_ms.max(object.modified_ms);
-                folder.objects.push((name, object.key));
-            } else if object.key == CLOCK {
+                let partition_objects = by_partition.entry(key).or_default();
+                partition_objects.modified_ms = partition_objects.modified_ms.max(object.modified_ms);
+                partition_objects.objects.push((name, object.key));
+            } else if object.key == CLOCK_KEY {
                 self.delete(vec![object.key]).await?;
             }
         }
         let partitions: Vec<_> =
-            folders.into_iter().map(|(key, it)| sweep.partition(key, it)).collect();
+            by_partition.into_iter().map(|(key, it)| sweep.partition(key, it)).collect();
         let outcomes: Vec<_> = stream::iter(partitions).buffered(REQUESTS_MAX).collect().await;
         let mut objects = 0;
         let mut claimed = BTreeSet::new();
@@ -97,18 +97,18 @@ impl LogStore {
         for outcome in outcomes {
             let (deleted, needs) = outcome.unwrap_or_else(|error| {
                 failure.get_or_insert(error);
-                (0, Needs::AllJournals)
+                (0, RequiredJournals::All)
             });
             objects += deleted;
             match needs {
-                Needs::Journal(id) => claimed.extend(id),
-                Needs::AllJournals => knows_all = false,
+                RequiredJournals::Claimed(id) => claimed.extend(id),
+                RequiredJournals::All => knows_all = false,
             }
         }
         for (id, listing) in journals {
             objects += sweep.journal(id, &listing, knows_all && !claimed.contains(&id)).await?;
         }
-        failure.map_or(Ok(Swept { objects }), Err)
+        failure.map_or(Ok(SweepStats { objects }), Err)
     }
 }
 
@@ -116,57 +116,57 @@ impl<View: ClusterView> Sweep<'_, View> {
     async fn partition(
         &self,
         key: TopicIdPartition,
-        folder: PartitionObjects,
-    ) -> Result<(u64, Needs)> {
+        partition_objects: PartitionObjects,
+    ) -> Result<(u64, RequiredJournals)> {
         let store = self.store;
-        let is_wanted = self.cluster.wants_snapshots(key.topic_id);
-        let manifest = match self.newest(key, &folder).await? {
-            Newest::Whole(manifest) => manifest,
-            Newest::Invalid { number, flaw } => {
-                return Err(store.format_error(&manifest_key(key, number), flaw));
+        let snapshots_enabled = self.cluster.snapshots_enabled(key.topic_id);
+        let manifest = match self.latest_manifest(key, &partition_objects).await? {
+            LatestManifest::Valid(manifest) => manifest,
+            LatestManifest::Invalid { number, cause } => {
+                return Err(store.format_error(&manifest_key(key, number), cause));
             }
             // The last manifest of a topic that exists is never deleted, so it was lost, and the pieces may be the only
             // copy of their records.
-            Newest::None if is_wanted == Some(true) => {
+            LatestManifest::None if snapshots_enabled == Some(true) => {
                 let detail = "the partition has pieces, but no manifest; put the manifest back, or delete the folder";
                 return Err(
-                    store.unreadable(&format!("{SNAPSHOTS}{}/", partition_path(key)), detail)
+                    store.unreadable(&format!("{SNAPSHOTS_PREFIX}{}/", partition_path(key)), detail)
                 );
             }
             // A leader writes a manifest before its first piece, so these pieces are from delayed
             // requests.
-            Newest::None => {
-                let is_due = self.has_passed(folder.modified_ms, self.grace).await?;
-                let keys = folder.keys(|_| is_due);
-                return Ok((store.delete(keys).await?, Needs::Journal(None)));
+            LatestManifest::None => {
+                let is_due = self.has_elapsed(partition_objects.modified_ms, self.grace).await?;
+                let keys = partition_objects.keys(|_| is_due);
+                return Ok((store.delete(keys).await?, RequiredJournals::Claimed(None)));
             }
         };
         if manifest.cluster_id != store.parts.cluster_id {
-            return Ok((0, Needs::AllJournals));
+            return Ok((0, RequiredJournals::All));
         }
-        let is_due = (is_wanted.is_none() || (is_wanted == Some(false) && manifest.has_log))
+        let is_due = (snapshots_enabled.is_none() || (snapshots_enabled == Some(false) && manifest.has_log))
             && manifest.metadata_offset <= self.cluster.metadata_offset()
-            && (is_wanted.is_none() || self.has_passed(folder.modified_ms, self.grace).await?);
+            && (snapshots_enabled.is_none() || self.has_elapsed(partition_objects.modified_ms, self.grace).await?);
         if !is_due {
-            let needs = Needs::Journal(manifest.claim.as_ref().map(|claim| claim.journal));
-            return Ok((store.delete(folder.obsolete_after(&manifest)).await?, needs));
+            let needs = RequiredJournals::Claimed(manifest.claim.as_ref().map(|claim| claim.journal));
+            return Ok((store.delete(partition_objects.obsolete_after(&manifest)).await?, needs));
         }
-        let blank = manifest.blank(manifest.number + 1);
-        let deleted = if is_wanted.is_some() {
+        let placeholder = manifest.placeholder(manifest.number + 1);
+        let deleted = if snapshots_enabled.is_some() {
             // Snapshots may have been re-enabled. Commit a placeholder so that the leader cannot
             // reuse pieces that are being deleted.
-            store.commit(key, &blank).await?;
-            store.delete(folder.obsolete_after(&blank)).await?
+            store.commit(key, &placeholder).await?;
+            store.delete(partition_objects.obsolete_after(&placeholder)).await?
         } else {
-            let pieces = folder.keys(|name| matches!(name, SnapshotName::Piece(_)));
-            let manifests = folder.keys(|name| matches!(name, SnapshotName::Manifest(_)));
+            let pieces = partition_objects.keys(|name| matches!(name, SnapshotName::Piece(_)));
+            let manifests = partition_objects.keys(|name| matches!(name, SnapshotName::Manifest(_)));
             store.delete(pieces).await? + store.delete(manifests).await?
         };
-        Ok((deleted, Needs::Journal(None)))
+        Ok((deleted, RequiredJournals::Claimed(None)))
     }
 
-    async fn newest(&self, key: TopicIdPartition, folder: &PartitionObjects) -> Result<Newest> {
-        let numbers = folder.objects.iter().filter_map(|(name, _)| match name {
+    async fn latest_manifest(&self, key: TopicIdPartition, partition_objects: &PartitionObjects) -> Result<LatestManifest> {
+        let numbers = partition_objects.objects.iter().filter_map(|(name, _)| match name {
             SnapshotName::Manifest(number) => Some(*number),
             SnapshotName::Piece(_) => None,
         });
@@ -175,43 +175,43 @@ impl<View: ClusterView> Sweep<'_, View> {
         {
             return Ok(listed);
         }
-        self.store.newest(key).await
+        self.store.latest_manifest(key).await
     }
 
-    async fn journal(&self, id: JournalId, listing: &Listing, is_unclaimed: bool) -> Result<u64> {
+    async fn journal(&self, id: JournalId, listing: &JournalListing, is_unclaimed: bool) -> Result<u64> {
         // A broker epoch is an offset of the metadata log.
-        let is_over = match self.cluster.broker_epoch(id.node_id) {
+        let is_epoch_ended = match self.cluster.broker_epoch(id.node_id) {
             Some(epoch) => epoch > id.broker_epoch,
             None => BrokerEpoch(self.cluster.metadata_offset()) > id.broker_epoch,
         };
         if !is_unclaimed {
             return self.store.trim_journal(id, listing, listing.start()).await;
         }
-        if !is_over {
+        if !is_epoch_ended {
             // A broker trims its own journal, unless it never returns. Its fences stay for as long as it is registered.
             let end = self.store.written_end(id, listing).await?;
             let is_abandoned =
-                end > listing.start() && self.has_passed(listing.modified_ms, self.grace).await?;
+                end > listing.start() && self.has_elapsed(listing.modified_ms, self.grace).await?;
             let start = if is_abandoned { end } else { listing.start() };
             return self.store.trim_journal(id, listing, start).await;
         }
-        if self.has_passed(listing.modified_ms, FENCE_LIFE).await? {
+        if self.has_elapsed(listing.modified_ms, FENCE_RETENTION).await? {
             return self.store.delete(listing.keys_before(id, u64::MAX)).await;
         }
         self.store.trim_journal(id, listing, self.store.written_end(id, listing).await?).await
     }
 
     /// Returns true if `time` has elapsed since `since_ms` on the object store's clock.
-    async fn has_passed(&self, since_ms: i64, time: Duration) -> Result<bool> {
+    async fn has_elapsed(&self, since_ms: i64, time: Duration) -> Result<bool> {
         let now_ms = self.now_ms.get_or_try_init(|| self.read_clock()).await?;
-        Ok(u128::try_from(now_ms - since_ms).is_ok_and(|passed_ms| passed_ms >= time.as_millis()))
+        Ok(u128::try_from(now_ms - since_ms).is_ok_and(|elapsed_ms| elapsed_ms >= time.as_millis()))
     }
 
     async fn read_clock(&self) -> Result<i64> {
-        self.store.put(CLOCK, Bytes::new()).await?;
-        let listed = self.store.list(CLOCK).await?;
-        self.store.delete(vec![CLOCK.to_owned()]).await?;
-        listed.first().map(|clock| clock.modified_ms).ok_or(Error::Contended)
+        self.store.put(CLOCK_KEY, Bytes::new()).await?;
+        let listed = self.store.list(CLOCK_KEY).await?;
+        self.store.delete(vec![CLOCK_KEY.to_owned()]).await?;
+        listed.first().map(|clock| clock.modified_ms).ok_or(Error::Conflict)
     }
 }
 

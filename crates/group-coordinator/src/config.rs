@@ -66,7 +66,7 @@ pub struct ConsumerConfig {
     /// `group.consumer.assignors`. Never empty; the first assignor is the default.
     pub assignors: Vec<Assignor>,
     /// `group.consumer.migration.policy`
-    pub migration: Migration,
+    pub migration: MigrationPolicy,
     /// `group.consumer.assignment.interval.ms`. A dynamic per-broker or cluster-wide value
     /// overrides it.
     pub assignment_interval_ms: i32,
@@ -82,7 +82,7 @@ impl Default for ConsumerConfig {
             heartbeat_interval_ms: 5_000,
             max_size: i32::MAX,
             assignors: vec![Assignor::Uniform, Assignor::Range],
-            migration: Migration::Bidirectional,
+            migration: MigrationPolicy::Bidirectional,
             assignment_interval_ms: 1_000,
             regex_refresh_interval_ms: 600_000,
         }
@@ -90,7 +90,7 @@ impl Default for ConsumerConfig {
 }
 
 impl ConsumerConfig {
-    fn of(values: &BrokerValues, broker_id: NodeId) -> Self {
+    fn from_config(values: &BrokerValues, broker_id: NodeId) -> Self {
         let assignors = values.text("group.consumer.assignors").unwrap_or_default();
         let migration = values.text("group.consumer.migration.policy");
         Self {
@@ -98,10 +98,10 @@ impl ConsumerConfig {
             session_timeout_ms: values.int("group.consumer.session.timeout.ms"),
             heartbeat_interval_ms: values.int("group.consumer.heartbeat.interval.ms"),
             max_size: values.int("group.consumer.max.size"),
-            assignors: list_items(&assignors).filter_map(Assignor::of_name).collect(),
+            assignors: list_items(&assignors).filter_map(Assignor::from_name).collect(),
             migration: migration
-                .and_then(|policy| Migration::of_name(&policy))
-                .unwrap_or(Migration::Bidirectional),
+                .and_then(|policy| MigrationPolicy::from_name(&policy))
+                .unwrap_or(MigrationPolicy::Bidirectional),
             assignment_interval_ms: values.int("group.consumer.assignment.interval.ms"),
             regex_refresh_interval_ms: values.int("group.consumer.regex.refresh.interval.ms"),
         }
@@ -143,7 +143,7 @@ impl Default for ShareConfig {
 }
 
 impl ShareConfig {
-    fn of(values: &BrokerValues) -> Self {
+    fn from_config(values: &BrokerValues) -> Self {
         Self {
             session_timeout_ms: values.int("group.share.session.timeout.ms"),
             heartbeat_interval_ms: values.int("group.share.heartbeat.interval.ms"),
@@ -156,7 +156,7 @@ impl ShareConfig {
 
 /// The online migration policy: which protocol changes are allowed for a non-empty group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Migration {
+pub enum MigrationPolicy {
     /// From classic to consumer and back.
     Bidirectional,
     /// From classic to consumer.
@@ -167,10 +167,10 @@ pub enum Migration {
     Disabled,
 }
 
-impl Migration {
+impl MigrationPolicy {
     /// Parses a policy name, ignoring case.
     #[must_use]
-    pub fn of_name(name: &str) -> Option<Self> {
+    pub fn from_name(name: &str) -> Option<Self> {
         match name.to_ascii_lowercase().as_str() {
             "bidirectional" => Some(Self::Bidirectional),
             "upgrade" => Some(Self::Upgrade),
@@ -192,19 +192,19 @@ impl Migration {
 impl Config {
     /// Reads a broker's static group settings. Groups look up dynamic settings in the metadata.
     #[must_use]
-    pub fn of(values: &BrokerValues, broker_id: NodeId) -> Self {
+    pub fn from_config(values: &BrokerValues, broker_id: NodeId) -> Self {
         Self {
             group_min_session_timeout_ms: values.int("group.min.session.timeout.ms"),
             group_max_session_timeout_ms: values.int("group.max.session.timeout.ms"),
             group_initial_rebalance_delay_ms: values.int("group.initial.rebalance.delay.ms"),
             group_max_size: values.int("group.max.size"),
-            consumer: ConsumerConfig::of(values, broker_id),
-            share: ShareConfig::of(values),
-            streams: StreamsConfig::of(values),
+            consumer: ConsumerConfig::from_config(values, broker_id),
+            share: ShareConfig::from_config(values),
+            streams: StreamsConfig::from_config(values),
             offset_metadata_max_bytes: values.int("offset.metadata.max.bytes"),
             offsets_retention_minutes: values.int("offsets.retention.minutes"),
             offsets_retention_check_interval_ms: values
-                .whole("offsets.retention.check.interval.ms"),
+                .long("offsets.retention.check.interval.ms"),
         }
     }
 

@@ -15,9 +15,9 @@ use ottla_wire::messages::OffsetCommitKey;
 use crate::classic::{ClassicGroup, Draft, Member};
 use crate::config::Config;
 use crate::consumer::{Consumer, ConsumerGroup};
-use crate::group::{Event, Group, GroupCounters, History, Metadata, State};
+use crate::group::{RebalanceEvent, Group, GroupCounters, RebalanceHistory, Metadata, GroupState};
 use crate::modern::{self, SoftState};
-use crate::offsets::{Committed, Offsets};
+use crate::offsets::{OffsetAndMetadata, Offsets};
 use crate::record::{ConsumerRecord, Record};
 use crate::request::{Body, Request, Response};
 use crate::share::{Share, ShareGroup};
@@ -31,21 +31,21 @@ pub struct GroupCoordinator {
     groups: BTreeMap<String, Group>,
     /// Share and streams groups that are shadowed by a classic or consumer group with the same ID.
     /// Versions that did not support these group types let consumers reuse their IDs.
-    hidden: BTreeMap<String, Group>,
+    shadowed: BTreeMap<String, Group>,
     /// Groups with deadlines, ordered by wake-up time. The wake-up time is never later than the
     /// group's earliest deadline.
-    wakes: BTreeSet<(MonotonicMillis, String)>,
+    wakeups: BTreeSet<(MonotonicMillis, String)>,
     offsets: Offsets,
     metadata: Metadata,
     /// Recent rebalances of each group.
-    histories: BTreeMap<String, History>,
-    work: GroupCounters,
+    histories: BTreeMap<String, RebalanceHistory>,
+    counters: GroupCounters,
     /// When the partition was loaded. Rebalance histories start at this time.
     started_at: Option<MonotonicMillis>,
     /// When to next scan for expired offsets. `None` until the first `expire`.
     next_offset_check: Option<MonotonicMillis>,
     /// Wall-clock time minus monotonic time.
-    wall_clock_lead: Millis,
+    wall_clock_offset: Millis,
 }
 
 /// A committed offset of a group.
@@ -55,7 +55,7 @@ pub struct CommittedOffset<'a> {
     pub topic: &'a str,
     pub partition: i32,
     pub offset: i64,
-    pub(crate) committed: &'a Committed,
+    pub(crate) committed: &'a OffsetAndMetadata,
 }
 
 impl CommittedOffset<'_> {
@@ -68,7 +68,7 @@ impl CommittedOffset<'_> {
 
 /// A change of soft state.
 #[derive(Debug)]
-pub struct Touch(SoftChange);
+pub struct SoftStateUpdate(SoftChange);
 
 #[derive(Debug)]
 enum SoftChange {
@@ -97,14 +97,14 @@ enum SoftChange {
     CheckOffsetsAt(MonotonicMillis),
     Rebalance {
         group_id: String,
-        events: Vec<Event>,
+        events: Vec<RebalanceEvent>,
     },
     ForgetHistory(String),
-    Worked(GroupCounters),
+    AddCounters(GroupCounters),
     Started(MonotonicMillis),
 }
 
-impl Touch {
+impl SoftStateUpdate {
     pub(crate) fn put_group(group: Group) -> Self {
         Self(SoftChange::PutGroup(Box::new(group)))
     }
@@ -130,7 +130,7 @@ impl Touch {
     }
 
     /// Adds events to the group's history. Returns `None` if there are no events.
-    pub(crate) fn rebalance(group_id: &str, events: Vec<Event>) -> Option<Self> {
+    pub(crate) fn rebalance(group_id: &str, events: Vec<RebalanceEvent>) -> Option<Self> {
         let group_id = (!events.is_empty()).then(|| group_id.to_owned())?;
         Some(Self(SoftChange::Rebalance { group_id, events }))
     }
@@ -142,8 +142,8 @@ impl Touch {
     }
 
     /// Increments the counters. Returns `None` if there is nothing to add.
-    pub(crate) fn worked(work: GroupCounters) -> Option<Self> {
-        (work != GroupCounters::default()).then_some(Self(SoftChange::Worked(work)))
+    pub(crate) fn add_counters(counters: GroupCounters) -> Option<Self> {
+        (counters != GroupCounters::default()).then_some(Self(SoftChange::AddCounters(counters)))
     }
 
     pub(crate) fn check_offsets_at(at: MonotonicMillis) -> Self {
@@ -155,9 +155,9 @@ impl Machine for GroupCoordinator {
     type Request = Request;
     type Response = Response;
     type Record = Record;
-    type Touch = Touch;
+    type Touch = SoftStateUpdate;
 
-    /// Handles a request that has passed the validation in [`Request::refusal`].
+    /// Handles a request that has passed the validation in [`Request::reject_invalid`].
     fn decide(&self, token: Token, request: Request, now: MonotonicMillis) -> Decision<Self> {
         let Request { caller, body } = request;
         match body {
@@ -200,9 +200,9 @@ impl Machine for GroupCoordinator {
             Body::StreamsGroupDescribe(request) => self.describe_streams_groups(token, &request),
             Body::ExplainGroup(group_id) => self.explain_group(token, &group_id, now),
             Body::MetadataChanged(metadata) => {
-                let mut decision = Decision::answer(token, Response::MetadataTaken);
+                let mut decision = Decision::answer(token, Response::MetadataApplied);
                 if metadata.version() > self.metadata.version() {
-                    decision.touches.push(Touch(SoftChange::Metadata(metadata)));
+                    decision.touches.push(SoftStateUpdate(SoftChange::Metadata(metadata)));
                 }
                 decision
             }
@@ -214,7 +214,7 @@ impl Machine for GroupCoordinator {
     fn expire(&self, now: MonotonicMillis) -> Decision<Self> {
         let Some(next_offset_check) = self.next_offset_check else { return self.start(now) };
         let mut decision = Decision::nothing();
-        let due = self.wakes.iter().take_while(|(at, _)| *at <= now);
+        let due = self.wakeups.iter().take_while(|(at, _)| *at <= now);
         for group in due.filter_map(|(_, group_id)| self.groups.get(group_id)) {
             decision.extend(match group {
                 Group::Classic(group) => self.expire_classic_group(group, now),
@@ -235,19 +235,19 @@ impl Machine for GroupCoordinator {
         let Some(next_offset_check) = self.next_offset_check else {
             return Some(MonotonicMillis(i64::MIN));
         };
-        let wake = self.wakes.first().map(|(at, _)| *at);
+        let wake = self.wakeups.first().map(|(at, _)| *at);
         Some(wake.map_or(next_offset_check, |at| at.min(next_offset_check)))
     }
 
     fn apply(&mut self, offset: Offset, record: &Record) {
         match record {
             Record::OffsetCommit { key, value: Some(value) } => {
-                self.apply_offsets(key, vec![(key.partition, Committed::new(offset, value))]);
+                self.apply_offsets(key, vec![(key.partition, OffsetAndMetadata::new(offset, value))]);
             }
             Record::OffsetCommit { key, value: None } => self.offsets.remove(key),
             Record::TransactionalOffset { producer, key, value: Some(value) } => {
-                self.expect_group(&key.group);
-                let pending = Committed::new(offset, value);
+                self.ensure_group(&key.group);
+                let pending = OffsetAndMetadata::new(offset, value);
                 self.offsets.insert_pending(producer.producer_id, key, pending);
             }
             // No client deletes offsets in a transaction.
@@ -300,18 +300,18 @@ impl Machine for GroupCoordinator {
                 let Record::OffsetCommit { key: next, value: Some(value) } = record else {
                     return None;
                 };
-                let is_next_to_it = next.group == key.group && next.topic == key.topic;
-                is_next_to_it.then(|| records.next())?;
-                Some((next.partition, Committed::new(offset, value)))
+                let is_same_topic = next.group == key.group && next.topic == key.topic;
+                is_same_topic.then(|| records.next())?;
+                Some((next.partition, OffsetAndMetadata::new(offset, value)))
             });
-            let first = (key.partition, Committed::new(offset, value));
+            let first = (key.partition, OffsetAndMetadata::new(offset, value));
             let commits = std::iter::once(first).chain(following).collect();
             self.apply_offsets(key, commits);
         }
     }
 
-    fn touch(&mut self, touch: Touch) {
-        match touch.0 {
+    fn touch(&mut self, update: SoftStateUpdate) {
+        match update.0 {
             SoftChange::PutGroup(group) => self.put_group(*group),
             SoftChange::RenewSession { group_id, member_id, deadline } => {
                 self.change_group(&group_id, |group| {
@@ -344,20 +344,20 @@ impl Machine for GroupCoordinator {
             SoftChange::Metadata(metadata) => self.metadata = metadata,
             SoftChange::CheckOffsetsAt(at) => self.next_offset_check = Some(at),
             SoftChange::Rebalance { group_id, events } => {
-                self.work.add(GroupCounters::for_rebalance(self.group(&group_id), &events));
+                self.counters.add(GroupCounters::for_rebalance(self.group(&group_id), &events));
                 let history = self.histories.entry(group_id).or_default();
                 events.into_iter().for_each(|event| history.add(event));
             }
             SoftChange::ForgetHistory(group_id) => {
                 self.histories.remove(&group_id);
             }
-            SoftChange::Worked(work) => self.work.add(work),
+            SoftChange::AddCounters(counters) => self.counters.add(counters),
             SoftChange::Started(now) => self.started_at = Some(now),
         }
     }
 
     fn set_wall_clock_lead(&mut self, lead: Millis) {
-        self.wall_clock_lead = lead;
+        self.wall_clock_offset = lead;
     }
 }
 
@@ -369,14 +369,14 @@ impl GroupCoordinator {
             config,
             metadata,
             groups: BTreeMap::new(),
-            hidden: BTreeMap::new(),
-            wakes: BTreeSet::new(),
+            shadowed: BTreeMap::new(),
+            wakeups: BTreeSet::new(),
             offsets: Offsets::default(),
             histories: BTreeMap::new(),
-            work: GroupCounters::default(),
+            counters: GroupCounters::default(),
             started_at: None,
             next_offset_check: None,
-            wall_clock_lead: 0,
+            wall_clock_offset: 0,
         }
     }
 
@@ -384,12 +384,12 @@ impl GroupCoordinator {
     /// a pending join or sync to find the new coordinator.
     #[must_use]
     pub fn unload(&self) -> Vec<Answer<Response>> {
-        self.groups().flat_map(|group| group.refuse_all(ErrorCode::NotCoordinator)).collect()
+        self.groups().flat_map(|group| group.fail_pending(ErrorCode::NotCoordinator)).collect()
     }
 
     /// Counts the groups in each state.
     #[must_use]
-    pub fn groups_by_state(&self) -> BTreeMap<State, usize> {
+    pub fn groups_by_state(&self) -> BTreeMap<GroupState, usize> {
         let mut counts = BTreeMap::new();
         for state in self.groups().map(Group::state) {
             *counts.entry(state).or_default() += 1;
@@ -399,8 +399,8 @@ impl GroupCoordinator {
 
     /// Returns the event counts since the coordinator was loaded.
     #[must_use]
-    pub fn work(&self) -> GroupCounters {
-        self.work
+    pub fn counters(&self) -> GroupCounters {
+        self.counters
     }
 
     /// Returns all committed offsets.
@@ -422,8 +422,8 @@ impl GroupCoordinator {
 
     /// Returns the share or streams group that is shadowed by a classic or consumer group with this
     /// ID.
-    pub(crate) fn hidden(&self, group_id: &str) -> Option<&Group> {
-        self.hidden.get(group_id)
+    pub(crate) fn shadowed(&self, group_id: &str) -> Option<&Group> {
+        self.shadowed.get(group_id)
     }
 
     pub(crate) fn metadata(&self) -> &Metadata {
@@ -434,7 +434,7 @@ impl GroupCoordinator {
         &self.offsets
     }
 
-    pub(crate) fn history_of(&self, group_id: &str) -> Option<&History> {
+    pub(crate) fn history_of(&self, group_id: &str) -> Option<&RebalanceHistory> {
         self.histories.get(group_id)
     }
 
@@ -450,7 +450,7 @@ impl GroupCoordinator {
     /// Converts the monotonic time `now` to wall-clock time, for writing or comparing with
     /// timestamps in records.
     pub(crate) fn wall_time(&self, now: MonotonicMillis) -> Millis {
-        now.0.saturating_add(self.wall_clock_lead)
+        now.0.saturating_add(self.wall_clock_offset)
     }
 
     fn start(&self, now: MonotonicMillis) -> Decision<Self> {
@@ -467,8 +467,8 @@ impl GroupCoordinator {
                     .into_decision(),
             });
         }
-        decision.touches.push(Touch(SoftChange::Started(now)));
-        decision.touches.push(Touch::check_offsets_at(self.next_check_after(now)));
+        decision.touches.push(SoftStateUpdate(SoftChange::Started(now)));
+        decision.touches.push(SoftStateUpdate::check_offsets_at(self.next_check_after(now)));
         decision
     }
 
@@ -477,13 +477,13 @@ impl GroupCoordinator {
     }
 
     /// Applies offsets of the key's group and topic.
-    fn apply_offsets(&mut self, key: &OffsetCommitKey, commits: Vec<(i32, Committed)>) {
-        self.expect_group(&key.group);
+    fn apply_offsets(&mut self, key: &OffsetCommitKey, commits: Vec<(i32, OffsetAndMetadata)>) {
+        self.ensure_group(&key.group);
         self.offsets.insert_all(&key.group, &key.topic, commits);
     }
 
     /// Creates an empty group to hold offsets if the group does not exist.
-    fn expect_group(&mut self, group_id: &str) {
+    fn ensure_group(&mut self, group_id: &str) {
         if self.group(group_id).is_none() {
             self.put_group(Group::simple(group_id.to_owned(), None));
         }
@@ -499,16 +499,16 @@ impl GroupCoordinator {
     ) {
         let new = new();
         let group_id = new.id().to_owned();
-        let known = self.hidden.get(&group_id).or_else(|| self.groups.get(&group_id));
+        let known = self.shadowed.get(&group_id).or_else(|| self.groups.get(&group_id));
         if !known.is_some_and(|known| discriminant(known) == discriminant(&new)) {
             if is_tombstone {
                 return;
             }
-            self.introduce(new);
+            self.add_group(new);
         }
-        if let Some(group) = self.hidden.get_mut(&group_id) {
+        if let Some(group) = self.shadowed.get_mut(&group_id) {
             if apply(group) {
-                self.hidden.remove(&group_id);
+                self.shadowed.remove(&group_id);
             }
             return;
         }
@@ -517,21 +517,21 @@ impl GroupCoordinator {
         if is_gone {
             self.remove_group(&group_id);
             if self.offsets.has_any(&group_id) {
-                self.expect_group(&group_id);
+                self.ensure_group(&group_id);
             }
         }
     }
 
     /// Adds a share or streams group. Its offsets may precede it in the log, in which case it
     /// replaces the simple group created for them.
-    fn introduce(&mut self, group: Group) {
+    fn add_group(&mut self, group: Group) {
         let is_taken = match self.groups.get(group.id()) {
             Some(Group::Classic(known)) => !known.holds_only_offsets(),
             Some(Group::Consumer(_)) => true,
             None | Some(Group::Share(_) | Group::Streams(_)) => false,
         };
         if is_taken {
-            self.hidden.insert(group.id().to_owned(), group);
+            self.shadowed.insert(group.id().to_owned(), group);
         } else {
             self.put_group(group);
         }
@@ -569,10 +569,10 @@ impl GroupCoordinator {
             return;
         }
         if let Some(at) = before {
-            self.wakes.remove(&(at, group_id.to_owned()));
+            self.wakeups.remove(&(at, group_id.to_owned()));
         }
         if let Some(at) = after {
-            self.wakes.insert((at, group_id.to_owned()));
+            self.wakeups.insert((at, group_id.to_owned()));
         }
     }
 
@@ -582,25 +582,25 @@ impl GroupCoordinator {
         if let Some(known) = known.filter(|known| !known.is_for_consumers())
             && group.is_for_consumers()
         {
-            self.hidden.insert(group_id.clone(), known);
+            self.shadowed.insert(group_id.clone(), known);
         }
         if let Some(at) = group.wake_at() {
-            self.wakes.insert((at, group_id.clone()));
+            self.wakeups.insert((at, group_id.clone()));
         }
         self.groups.insert(group_id, group);
     }
 
     fn remove_group(&mut self, group_id: &str) {
         self.take_group(group_id);
-        if let Some(hidden) = self.hidden.remove(group_id) {
-            self.put_group(hidden);
+        if let Some(shadowed) = self.shadowed.remove(group_id) {
+            self.put_group(shadowed);
         }
     }
 
     fn take_group(&mut self, group_id: &str) -> Option<Group> {
         let group = self.groups.remove(group_id)?;
         if let Some(at) = group.wake_at() {
-            self.wakes.remove(&(at, group_id.to_owned()));
+            self.wakeups.remove(&(at, group_id.to_owned()));
         }
         Some(group)
     }

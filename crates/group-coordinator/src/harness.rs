@@ -20,7 +20,7 @@ use ottla_wire::messages::{
 };
 use ottla_wire::{ErrorCode, Uuid};
 
-use crate::classic::State;
+use crate::classic::ClassicGroupState;
 use crate::consumer::ConsumerGroup;
 use crate::group::Group;
 use crate::share::ShareGroup;
@@ -35,7 +35,7 @@ pub(crate) const GROUP: &str = "group";
 pub(crate) const SESSION_MS: i32 = 10_000;
 pub(crate) const REBALANCE_MS: i32 = 60_000;
 /// Time at the start of a test.
-pub(crate) const BEGIN: Millis = 1_700_000_000_000;
+pub(crate) const START_MS: Millis = 1_700_000_000_000;
 
 /// The groups of one partition.
 pub(crate) struct Groups {
@@ -50,11 +50,11 @@ impl Subject for Groups {
         GroupCoordinator::new(self.config.clone(), self.metadata.clone())
     }
 
-    fn refusal(&self, request: &Request) -> Option<Response> {
-        request.refusal(&self.config)
+    fn early_rejection(&self, request: &Request) -> Option<Response> {
+        request.reject_invalid(&self.config)
     }
 
-    fn reread(record: &Record) -> Record {
+    fn round_trip(record: &Record) -> Record {
         let (key, value) = record.encode().expect("records encode");
         // A transactional producer's ID is stored in the batch header, not in the record.
         match record {
@@ -69,30 +69,30 @@ impl Subject for Groups {
 
 /// A coordinator backed by an in-memory log.
 pub(crate) struct Harness {
-    trial: ottla_sim::Trial<Groups>,
+    inner: ottla_sim::MachineHarness<Groups>,
     /// The topics that clients are authorized to describe.
     pub(crate) visible_topics: VisibleTopics,
 }
 
 impl Deref for Harness {
-    type Target = ottla_sim::Trial<Groups>;
+    type Target = ottla_sim::MachineHarness<Groups>;
 
     fn deref(&self) -> &Self::Target {
-        &self.trial
+        &self.inner
     }
 }
 
 impl DerefMut for Harness {
     fn deref_mut(&mut self) -> &mut Self::Target {
-        &mut self.trial
+        &mut self.inner
     }
 }
 
 impl Harness {
     pub(crate) fn new(config: Config) -> Self {
         let metadata = Metadata::new(Arc::new(MetadataImage::empty()));
-        let trial = ottla_sim::Trial::new(Groups { config, metadata }, MonotonicMillis(BEGIN));
-        Self { trial, visible_topics: VisibleTopics::default() }
+        let inner = ottla_sim::MachineHarness::new(Groups { config, metadata }, MonotonicMillis(START_MS));
+        Self { inner, visible_topics: VisibleTopics::default() }
     }
 
     /// Returns the log as encoded keys and values.
@@ -100,7 +100,7 @@ impl Harness {
         self.log.iter().map(|record| record.encode().expect("records encode")).collect()
     }
 
-    pub(crate) fn ask(&mut self, api_version: i16, body: Body) -> Token {
+    pub(crate) fn send_request(&mut self, api_version: i16, body: Body) -> Token {
         let visible_topics = self.visible_topics.clone();
         let caller = |token: Token| Caller {
             api_version,
@@ -109,25 +109,25 @@ impl Harness {
             random: u128::from(token.0) << 80 | u128::from(token.0),
             visible_topics: visible_topics.clone(),
         };
-        self.trial.ask(|token| Request { caller: caller(token), body })
+        self.inner.submit(|token| Request { caller: caller(token), body })
     }
 
     /// Sends a request and expects an immediate response.
     pub(crate) fn call(&mut self, api_version: i16, body: Body) -> Response {
-        let token = self.ask(api_version, body);
-        self.answer(token).expect("answered at once")
+        let token = self.send_request(api_version, body);
+        self.take_response(token).expect("answered at once")
     }
 
     /// Replaces the cluster's topics with these names and partition counts.
     pub(crate) fn set_topics(&mut self, topics: &[(&str, i32)]) {
         let before = &self.subject.metadata;
         let is_new = topics.iter().any(|(name, _)| before.id_of(name).is_none());
-        let changes = if is_new { TopicChanges::New } else { TopicChanges::Known };
+        let changes = if is_new { TopicChanges::Created } else { TopicChanges::Modified };
         let image = Arc::new(image_of(topics, before.version() + 1));
         let metadata = before.next(image, changes);
         let config = self.subject.config.clone();
         self.set_subject(Groups { config, metadata: metadata.clone() });
-        self.ask(0, Body::MetadataChanged(metadata));
+        self.send_request(0, Body::MetadataChanged(metadata));
     }
 
     /// Returns a topic's partition count.
@@ -139,14 +139,14 @@ impl Harness {
     }
 
     pub(crate) fn joined(&mut self, token: Token) -> JoinGroupResponse {
-        match self.answer(token) {
+        match self.take_response(token) {
             Some(Response::JoinGroup(response)) => response,
             other => panic!("expected a JoinGroup response: {other:?}"),
         }
     }
 
     pub(crate) fn synced(&mut self, token: Token) -> SyncGroupResponse {
-        match self.answer(token) {
+        match self.take_response(token) {
             Some(Response::SyncGroup(response)) => response,
             other => panic!("expected a SyncGroup response: {other:?}"),
         }
@@ -205,15 +205,15 @@ impl Harness {
 
     /// Obtains an ID for a new dynamic member and joins with it.
     pub(crate) fn join_new(&mut self) -> (String, Token) {
-        let token = self.ask(9, Body::JoinGroup(join_request("")));
-        let refusal = self.joined(token);
-        assert_eq!(code(refusal.error_code), ErrorCode::MemberIdRequired);
-        let token = self.ask(9, Body::JoinGroup(join_request(&refusal.member_id)));
-        (refusal.member_id, token)
+        let token = self.send_request(9, Body::JoinGroup(join_request("")));
+        let error = self.joined(token);
+        assert_eq!(code(error.error_code), ErrorCode::MemberIdRequired);
+        let token = self.send_request(9, Body::JoinGroup(join_request(&error.member_id)));
+        (error.member_id, token)
     }
 
     pub(crate) fn rejoin(&mut self, member_id: &str) -> Token {
-        self.ask(9, Body::JoinGroup(join_request(member_id)))
+        self.send_request(9, Body::JoinGroup(join_request(member_id)))
     }
 
     pub(crate) fn sync(
@@ -222,7 +222,7 @@ impl Harness {
         generation: i32,
         assignments: &[(&str, &str)],
     ) -> Token {
-        self.ask(5, Body::SyncGroup(sync_request(member_id, generation, assignments)))
+        self.send_request(5, Body::SyncGroup(sync_request(member_id, generation, assignments)))
     }
 
     /// Creates a harness with a stable group of `size` members. The leader's ID is returned first.
@@ -234,7 +234,7 @@ impl Harness {
 
     fn fill(&mut self, size: usize) -> Vec<String> {
         let joins: Vec<(String, Token)> = (0..size).map(|_| self.join_new()).collect();
-        self.await_answer(joins[0].1);
+        self.await_response(joins[0].1);
         let mut leader = None;
         for (member_id, token) in &joins {
             let response = self.joined(*token);
@@ -271,8 +271,8 @@ impl Harness {
 
 /// Hard state, which must survive a reload.
 #[derive(Debug, PartialEq)]
-pub(crate) enum Hard<'a> {
-    Classic(State, &'a str, Box<GroupMetadataValue>),
+pub(crate) enum HardState<'a> {
+    Classic(ClassicGroupState, &'a str, Box<GroupMetadataValue>),
     Consumer(Box<ConsumerGroup>),
     Share(Box<ShareGroup>),
     Streams(Box<StreamsGroup>),
@@ -280,7 +280,7 @@ pub(crate) enum Hard<'a> {
 }
 
 /// Returns the hard state of all groups and offsets.
-pub(crate) fn hard_state(coordinator: &GroupCoordinator) -> Vec<Hard<'_>> {
+pub(crate) fn hard_state(coordinator: &GroupCoordinator) -> Vec<HardState<'_>> {
     let groups = coordinator.groups().map(|group| match group {
         Group::Classic(group) => {
             let mut record = group.to_record();
@@ -288,13 +288,13 @@ pub(crate) fn hard_state(coordinator: &GroupCoordinator) -> Vec<Hard<'_>> {
                 // The time at which a group became stable is not recorded, as in Kafka.
                 record.current_state_timestamp = -1;
             }
-            Hard::Classic(group.state(), &group.id, Box::new(record))
+            HardState::Classic(group.state(), &group.id, Box::new(record))
         }
-        Group::Consumer(group) => Hard::Consumer(Box::new(group.hard_state())),
-        Group::Share(group) => Hard::Share(Box::new(group.hard_state())),
-        Group::Streams(group) => Hard::Streams(Box::new(group.hard_state())),
+        Group::Consumer(group) => HardState::Consumer(Box::new(group.hard_state())),
+        Group::Share(group) => HardState::Share(Box::new(group.hard_state())),
+        Group::Streams(group) => HardState::Streams(Box::new(group.hard_state())),
     });
-    groups.chain(coordinator.committed_offsets().map(Hard::Offset)).collect()
+    groups.chain(coordinator.committed_offsets().map(HardState::Offset)).collect()
 }
 
 /// Builds a metadata image with these topics. Topic IDs are derived from the names.

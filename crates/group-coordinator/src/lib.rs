@@ -34,9 +34,9 @@ mod share;
 mod streams;
 
 pub use assignor::Assignor;
-pub use config::{Config, ConsumerConfig, Migration, ShareConfig, StreamsConfig};
-pub use coordinator::{CommittedOffset, GroupCoordinator, Touch};
-pub use group::{GroupCounters, GroupFilter, Metadata, State, TopicChanges};
+pub use config::{Config, ConsumerConfig, MigrationPolicy, ShareConfig, StreamsConfig};
+pub use coordinator::{CommittedOffset, GroupCoordinator, SoftStateUpdate};
+pub use group::{GroupCounters, GroupFilter, Metadata, GroupState, TopicChanges};
 pub use record::{ConsumerRecord, Record, RecordError, ShareRecord, StreamsRecord};
 pub use request::{Body, Caller, DeletedTopic, Request, Response, SharePartitions, VisibleTopics};
 pub use streams::StreamsHeartbeat;

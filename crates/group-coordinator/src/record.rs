@@ -16,7 +16,7 @@ use ottla_wire::messages::{
 };
 use ottla_wire::records::{EndedTransaction, ProducerIdAndEpoch};
 
-pub use entry::Entry;
+pub use entry::KeyedRecord;
 pub use modern::{ConsumerRecord, ShareRecord, StreamsRecord};
 pub(crate) use modern::{GroupRecord, TargetMetadata};
 

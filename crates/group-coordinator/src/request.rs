@@ -186,6 +186,6 @@ pub enum Response {
     StreamsGroupDescribe(StreamsGroupDescribeResponse),
     /// `None` if there is no such group.
     GroupExplained(Option<Box<GroupExplanation>>),
-    MetadataTaken,
+    MetadataApplied,
     TopicsDeleted,
 }

@@ -21,8 +21,8 @@ mod transactions;
 
 use classic_group::ClassicGroupRun;
 use mixed_group::MixedGroup;
-use ottla_sim::{Crash, Dice, Seed, seeds};
-use reload_checks::check_cleaned;
+use ottla_sim::{Crash, SimRng, SeedGuard, seeds};
+use reload_checks::check_compacted;
 use share_group::ShareGroupRun;
 use streams_group::StreamsGroupRun;
 
@@ -42,40 +42,40 @@ const STEPS: usize = 400;
 
 /// Injects random faults: a crash at an upcoming append, an immediate loss of leadership, or
 /// replicas that fall behind or catch up.
-fn disturb(harness: &mut Harness, dice: &Dice) {
-    let kept = dice.pick(&[0, 1, 2, usize::MAX]);
-    if dice.one_in(15) {
-        harness.crash = Some(Crash { after: dice.below(4), kept });
+fn inject_faults(harness: &mut Harness, rng: &SimRng) {
+    let kept = rng.pick(&[0, 1, 2, usize::MAX]);
+    if rng.one_in(15) {
+        harness.crash = Some(Crash { after: rng.below(4), kept });
     }
-    if dice.one_in(60) {
-        harness.depose(kept);
+    if rng.one_in(60) {
+        harness.change_leader(kept);
     }
-    if dice.one_in(8) {
-        harness.lags = dice.one_in(2);
+    if rng.one_in(8) {
+        harness.defers_commits = rng.one_in(2);
     }
-    if !harness.lags {
+    if !harness.defers_commits {
         harness.commit_all();
-    } else if dice.one_in(3) {
-        harness.commit_appends(dice.below(4) as usize);
+    } else if rng.one_in(3) {
+        harness.commit_appends(rng.below(4) as usize);
     }
 }
 
 /// Stops injecting faults.
 fn end_faults(harness: &mut Harness) {
     harness.crash = None;
-    harness.lags = false;
+    harness.defers_commits = false;
     harness.commit_all();
 }
 
 fn run_classic(seed: u64) -> ClassicGroupRun {
-    let _seed = Seed(seed);
-    let mut group = ClassicGroupRun::new(Dice::new(seed));
+    let _seed = SeedGuard(seed);
+    let mut group = ClassicGroupRun::new(SimRng::new(seed));
     for _ in 0..STEPS {
         group.step_with_faults();
     }
-    check_cleaned(&mut group.harness);
+    check_compacted(&mut group.harness);
     group.heal();
-    check_cleaned(&mut group.harness);
+    check_compacted(&mut group.harness);
     group
 }
 
@@ -106,14 +106,14 @@ fn groups_survive_faults() {
 }
 
 fn run_mixed(seed: u64, only_consumers: bool) -> MixedGroup {
-    let _seed = Seed(seed);
-    let mut group = MixedGroup::new(Dice::new(seed), only_consumers);
+    let _seed = SeedGuard(seed);
+    let mut group = MixedGroup::new(SimRng::new(seed), only_consumers);
     for _ in 0..STEPS {
         group.step_with_faults();
     }
-    check_cleaned(&mut group.harness);
+    check_compacted(&mut group.harness);
     group.heal();
-    check_cleaned(&mut group.harness);
+    check_compacted(&mut group.harness);
     group
 }
 
@@ -124,7 +124,7 @@ fn groups_of_both_protocols_survive_faults() {
     let mut epochs = 0;
     let mut migrations = 0;
     let mut commits = 0;
-    let mut refused = 0;
+    let mut rejected = 0;
     let mut transactions = 0;
     let seeds = seeds(MIXED_SEEDS);
     let runs = (seeds.end - seeds.start) as usize;
@@ -134,19 +134,19 @@ fn groups_of_both_protocols_survive_faults() {
         epochs += group.epochs();
         migrations += group.migrations();
         commits += group.commits();
-        refused += group.refused();
+        rejected += group.rejected();
         transactions += group.transactions;
     }
     println!(
         "{runs} seeds: {crashes} crashes, {epochs} epochs, {migrations} upgrades and downgrades, {commits} commits, \
-         {transactions} transactions, {refused} late commits"
+         {transactions} transactions, {rejected} late commits"
     );
     assert!(runs == 1 || crashes > runs, "{crashes} crashes");
     assert!(runs == 1 || epochs > 20 * runs, "{epochs} epochs");
     assert!(runs == 1 || 2 * migrations > 3 * runs, "{migrations} upgrades and downgrades");
     assert!(runs == 1 || transactions > runs, "{transactions} transactions");
     assert!(runs == 1 || commits + transactions > 10 * runs, "{commits} commits");
-    assert!(runs == 1 || refused > runs / 2, "{refused} late commits");
+    assert!(runs == 1 || rejected > runs / 2, "{rejected} late commits");
 }
 
 /// Members of the consumer protocol only: the group is never replaced by an upgrade or a downgrade.
@@ -155,7 +155,7 @@ fn groups_of_consumers_survive_faults() {
     let mut crashes = 0;
     let mut epochs = 0;
     let mut commits = 0;
-    let mut refused = 0;
+    let mut rejected = 0;
     let mut transactions = 0;
     let seeds = seeds(CONSUMER_SEEDS);
     let runs = (seeds.end - seeds.start) as usize;
@@ -164,41 +164,41 @@ fn groups_of_consumers_survive_faults() {
         crashes += group.crashes();
         epochs += group.epochs();
         commits += group.commits();
-        refused += group.refused();
+        rejected += group.rejected();
         transactions += group.transactions;
     }
     println!(
         "{runs} seeds: {crashes} crashes, {epochs} epochs, {commits} commits, {transactions} transactions, \
-         {refused} late commits"
+         {rejected} late commits"
     );
     assert!(runs == 1 || crashes > runs, "{crashes} crashes");
     assert!(runs == 1 || epochs > 20 * runs, "{epochs} epochs");
     assert!(runs == 1 || commits + transactions > 10 * runs, "{commits} commits");
     assert!(runs == 1 || transactions > runs, "{transactions} transactions");
-    assert!(runs == 1 || refused > runs / 2, "{refused} late commits");
+    assert!(runs == 1 || rejected > runs / 2, "{rejected} late commits");
 }
 
 fn run_share(seed: u64) -> ShareGroupRun {
-    let _seed = Seed(seed);
-    let mut group = ShareGroupRun::new(Dice::new(seed));
+    let _seed = SeedGuard(seed);
+    let mut group = ShareGroupRun::new(SimRng::new(seed));
     for _ in 0..STEPS {
         group.step_with_faults();
     }
-    check_cleaned(&mut group.harness);
+    check_compacted(&mut group.harness);
     group.heal();
-    check_cleaned(&mut group.harness);
+    check_compacted(&mut group.harness);
     group
 }
 
 fn run_streams(seed: u64) -> StreamsGroupRun {
-    let _seed = Seed(seed);
-    let mut group = StreamsGroupRun::new(Dice::new(seed));
+    let _seed = SeedGuard(seed);
+    let mut group = StreamsGroupRun::new(SimRng::new(seed));
     for _ in 0..STEPS {
         group.step_with_faults();
     }
-    check_cleaned(&mut group.harness);
+    check_compacted(&mut group.harness);
     group.heal();
-    check_cleaned(&mut group.harness);
+    check_compacted(&mut group.harness);
     group
 }
 
@@ -239,14 +239,14 @@ fn streams_groups_survive_faults() {
 }
 
 fn run_transactions(seed: u64) -> transactions::Cluster {
-    let _seed = Seed(seed);
+    let _seed = SeedGuard(seed);
     let mut cluster = transactions::Cluster::new(seed);
     for _ in 0..STEPS {
         cluster.step_with_faults();
     }
-    cluster.groups().for_each(check_cleaned);
+    cluster.groups().for_each(check_compacted);
     cluster.heal();
-    cluster.groups().for_each(check_cleaned);
+    cluster.groups().for_each(check_compacted);
     cluster
 }
 

@@ -58,8 +58,8 @@ impl HttpClient {
                 let (parts, mut body) = self.send(&server, request).await?.into_parts();
                 Ok(Response::from_parts(parts, body.read(bytes_max).await?))
             };
-            let answered = tokio::time::timeout(timeout, exchange).await;
-            answered.unwrap_or_else(|_| Err(timeout_error(&server, timeout)))
+            let result = tokio::time::timeout(timeout, exchange).await;
+            result.unwrap_or_else(|_| Err(timeout_error(&server, timeout)))
         })
     }
 
@@ -68,8 +68,8 @@ impl HttpClient {
     pub fn open(&self, mut request: Request<Bytes>, timeout: Duration) -> Answer<'_, OpenBody> {
         let server = server_of(&mut request);
         Box::pin(async move {
-            let answered = tokio::time::timeout(timeout, self.send(&server, request)).await;
-            answered.unwrap_or_else(|_| Err(timeout_error(&server, timeout)))
+            let result = tokio::time::timeout(timeout, self.send(&server, request)).await;
+            result.unwrap_or_else(|_| Err(timeout_error(&server, timeout)))
         })
     }
 
@@ -100,11 +100,11 @@ impl HttpClient {
         request: Request<Bytes>,
     ) -> Result<Response<OpenBody>, HttpError> {
         let request = request.map(Full::new);
-        let Some(kept) = self.idle.take(server) else {
+        let Some(pooled) = self.idle.take(server) else {
             return self.send_on_new_connection(server, request).await;
         };
         let copy = request.method().is_idempotent().then(|| request.clone());
-        let mut error = match self.send_over(kept, server, request).await {
+        let mut error = match self.send_over(pooled, server, request).await {
             Ok(response) => return Ok(response),
             Err(error) => error,
         };
@@ -117,7 +117,7 @@ impl HttpClient {
         match self.send_on_new_connection(server, copy).await {
             // The first attempt may have reached the server.
             Err(HttpError::Connect { .. }) => Err(interrupted),
-            answered => answered,
+            result => result,
         }
     }
 
@@ -128,8 +128,8 @@ impl HttpClient {
         request: Request<Full<Bytes>>,
     ) -> Result<Response<OpenBody>, HttpError> {
         let connection = Connection::open(self.tls(server)?, server).await?;
-        let answered = self.send_over(connection, server, request).await;
-        answered.map_err(|error| HttpError::interrupted(server, error.error()))
+        let result = self.send_over(connection, server, request).await;
+        result.map_err(|error| HttpError::interrupted(server, error.error()))
     }
 
     async fn send_over(
@@ -230,7 +230,7 @@ mod tests {
 
     /// Responds with the connection number. Special cases: `/silent` never responds, `/secure`
     /// returns a TLS alert, and `/lost` succeeds only on a new connection.
-    async fn answer(mut stream: TcpStream, number: usize) {
+    async fn respond(mut stream: TcpStream, number: usize) {
         let mut head = Vec::new();
         let mut is_new = true;
         while let Ok(byte) = stream.read_u8().await {
@@ -239,13 +239,13 @@ mod tests {
                 continue;
             }
             let text = String::from_utf8_lossy(&head).into_owned();
-            let answer = match text.split(' ').nth(1) {
+            let response = match text.split(' ').nth(1) {
                 Some("/silent") => continue,
                 Some("/secure") => "\x15\x03\x01\0\x02\x02\x46".to_owned(),
                 Some("/lost") if !is_new => return,
                 _ => format!("HTTP/1.1 200 OK\r\ncontent-length: 1\r\n\r\n{number}"),
             };
-            stream.write_all(answer.as_bytes()).await.expect("a client");
+            stream.write_all(response.as_bytes()).await.expect("a client");
             head.clear();
             is_new = false;
         }
@@ -258,28 +258,28 @@ mod tests {
         tokio::spawn(async move {
             for number in 0.. {
                 let (stream, _) = listener.accept().await.expect("a connection");
-                tokio::spawn(answer(stream, number));
+                tokio::spawn(respond(stream, number));
             }
         });
         url
     }
 
-    async fn ask(
+    async fn fetch(
         client: &HttpClient,
         (method, url): (Method, String),
         timeout: Duration,
     ) -> Result<Bytes, HttpError> {
         let request = Request::builder().method(method).uri(url).body(Bytes::new());
-        let answer = client.exchange(request.expect("valid"), timeout).await;
-        answer.map(Response::into_body)
+        let response = client.exchange(request.expect("valid"), timeout).await;
+        response.map(Response::into_body)
     }
 
     #[tokio::test]
-    async fn connections_are_used_again_and_answers_have_a_time_limit() {
+    async fn connections_are_reused_and_responses_time_out() {
         let client = HttpClient::default();
         let url = serve().await;
         let get = async |path, timeout| {
-            ask(&client, (Method::GET, format!("{url}{path}")), timeout).await
+            fetch(&client, (Method::GET, format!("{url}{path}")), timeout).await
         };
         for _ in 0..3 {
             assert_eq!(get("/", Duration::MAX).await.expect("an answer"), "0");
@@ -293,11 +293,11 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn requests_that_a_closed_connection_has_lost_are_repeated_if_that_changes_nothing() {
+    async fn idempotent_requests_are_retried_after_a_closed_connection() {
         let client = HttpClient::default();
         let url = serve().await;
         let lose = async |method| {
-            ask(&client, (method, format!("{url}/lost")), Duration::from_secs(10)).await
+            fetch(&client, (method, format!("{url}/lost")), Duration::from_secs(10)).await
         };
         assert_eq!(lose(Method::GET).await.expect("an answer"), "0");
         assert_eq!(lose(Method::GET).await.expect("an answer"), "1");

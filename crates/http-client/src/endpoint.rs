@@ -12,7 +12,7 @@ use crate::client::server_at;
 use crate::{HttpClient, HttpError};
 
 /// Maximum response size.
-const ANSWER_BYTES_MAX: usize = 1 << 20;
+const RESPONSE_BYTES_MAX: usize = 1 << 20;
 
 /// A URL with its TLS settings and timeouts.
 #[derive(Clone, Debug)]
@@ -53,7 +53,7 @@ impl Endpoint {
     /// # Errors
     /// Fails if the server is unreachable or does not respond in time.
     pub async fn get(&self) -> Result<Response<String>, String> {
-        self.ask(Method::GET, &[], String::new()).await
+        self.request_text(Method::GET, &[], String::new()).await
     }
 
     /// Sends a POST request with additional headers.
@@ -65,10 +65,10 @@ impl Endpoint {
         headers: &[(&str, &str)],
         body: String,
     ) -> Result<Response<String>, String> {
-        self.ask(Method::POST, headers, body).await
+        self.request_text(Method::POST, headers, body).await
     }
 
-    async fn ask(
+    async fn request_text(
         &self,
         method: Method,
         headers: &[(&str, &str)],
@@ -83,8 +83,8 @@ impl Endpoint {
             request = request.header(*name, *value);
         }
         let request = request.body(Bytes::from(body)).map_err(|error| error.to_string())?;
-        let answer = self.send(request).await.map_err(|error| error.to_string())?;
-        Ok(answer.map(|body| String::from_utf8_lossy(&body).into_owned()))
+        let response = self.send(request).await.map_err(|error| error.to_string())?;
+        Ok(response.map(|body| String::from_utf8_lossy(&body).into_owned()))
     }
 
     async fn send(&self, request: Request<Bytes>) -> Result<Response<Bytes>, HttpError> {
@@ -95,7 +95,7 @@ impl Endpoint {
             let authority = server_at(&self.uri).authority;
             Err(HttpError::Connect { authority, source: io::ErrorKind::TimedOut.into() })
         })?;
-        client.exchange_up_to(ANSWER_BYTES_MAX, request, self.response_timeout).await
+        client.exchange_up_to(RESPONSE_BYTES_MAX, request, self.response_timeout).await
     }
 }
 

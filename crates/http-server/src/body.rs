@@ -15,8 +15,8 @@ use tokio::time::{Instant, timeout_at};
 use crate::parameters;
 
 /// Maximum wait for the next chunk of a body.
-const PAUSE_MAX: Duration = Duration::from_secs(30);
-/// Minimum average transfer rate, after an initial grace period of [`PAUSE_MAX`].
+const CHUNK_TIMEOUT: Duration = Duration::from_secs(30);
+/// Minimum average transfer rate, after an initial grace period of [`CHUNK_TIMEOUT`].
 const BYTES_PER_SECOND_MIN: usize = 16 << 10;
 /// Number of bytes past a body's limit that are read and discarded. A client that is cut off while
 /// sending would see a broken connection instead of the response.
@@ -103,7 +103,7 @@ impl BodyCharge {
 #[must_use]
 pub fn body_deadline(started_at: Instant, read_bytes: usize) -> Instant {
     let earned = Duration::from_secs((read_bytes / BYTES_PER_SECOND_MIN) as u64);
-    Instant::now().min(started_at + earned) + PAUSE_MAX
+    Instant::now().min(started_at + earned) + CHUNK_TIMEOUT
 }
 
 /// The bytes of a body, which are charged to a budget until they are dropped.
@@ -117,9 +117,9 @@ impl Buffer {
         Self { bytes: Vec::new(), charge: BodyCharge { budget, permit: None } }
     }
 
-    fn append(&mut self, piece: &[u8]) -> Result<(), BodyError> {
-        self.charge.set(self.bytes.len() + piece.len())?;
-        self.bytes.extend_from_slice(piece);
+    fn append(&mut self, chunk: &[u8]) -> Result<(), BodyError> {
+        self.charge.set(self.bytes.len() + chunk.len())?;
+        self.bytes.extend_from_slice(chunk);
         Ok(())
     }
 }
@@ -150,27 +150,27 @@ async fn read_within(
         return Err(BodyError::TooLarge);
     }
     let started_at = Instant::now();
-    let mut outcome = Ok(Buffer::new(budget));
+    let mut result = Ok(Buffer::new(budget));
     let mut read = 0;
     loop {
         let deadline = body_deadline(started_at, read);
         let frame = match timeout_at(deadline, body.frame()).await {
             Ok(Some(frame)) => frame.map_err(|_| BodyError::Broken)?,
-            Ok(None) => return outcome.map(Bytes::from_owner),
+            Ok(None) => return result.map(Bytes::from_owner),
             Err(_) => return Err(BodyError::Stalled),
         };
         // Ignore trailers.
-        let Ok(piece) = frame.into_data() else { continue };
-        read += piece.len();
+        let Ok(chunk) = frame.into_data() else { continue };
+        read += chunk.len();
         if read > read_max {
             return Err(BodyError::TooLarge);
         }
         if read > bytes_max {
-            outcome = Err(BodyError::TooLarge);
-        } else if let Ok(buffer) = &mut outcome
-            && let Err(error) = buffer.append(&piece)
+            result = Err(BodyError::TooLarge);
+        } else if let Ok(buffer) = &mut result
+            && let Err(error) = buffer.append(&chunk)
         {
-            outcome = Err(error);
+            result = Err(error);
         }
     }
 }

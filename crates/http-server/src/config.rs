@@ -7,7 +7,7 @@ use std::sync::Arc;
 use ottla_settings::{Invalid, Key, Kind};
 
 use crate::{
-    Asked, CrossOrigin, Denied, Gate, HttpListener, Https, Login, Pages, ResponseHeaders, caller,
+    RequestInfo, CorsPolicy, AccessError, Gate, HttpListener, Https, BasicAuth, OriginPolicy, ResponseHeaders, caller,
     login,
 };
 
@@ -73,43 +73,43 @@ pub struct HttpConfig {
     /// Certificates for listeners with `https://`.
     pub https: Option<Https>,
     /// Basic authentication. `None` allows anyone to send requests.
-    pub login: Option<Arc<Login>>,
+    pub login: Option<Arc<BasicAuth>>,
     /// The CORS policy.
-    pub cross_origin: Option<CrossOrigin>,
+    pub cors: Option<CorsPolicy>,
     pub response_headers: ResponseHeaders,
 }
 
 impl HttpConfig {
     /// Builds the request gate for a listener.
     #[must_use]
-    pub fn gate(&self, listener: &HttpListener, pages: Pages) -> Gate {
-        let sites = self.cross_origin.clone();
+    pub fn gate(&self, listener: &HttpListener, origin_policy: OriginPolicy) -> Gate {
+        let cors = self.cors.clone();
         let headers = self.response_headers.clone();
-        Gate::new(listener, pages, sites, headers)
+        Gate::new(listener, origin_policy, cors, headers)
     }
 
     /// Returns whether callers must authenticate, either with a password or, if the listener
     /// `is_secure`, with a certificate.
     #[must_use]
-    pub fn asks_for_login(&self, is_secure: bool) -> bool {
-        let asks_for_certificate = || self.https.as_ref().is_some_and(Https::requires_certificate);
-        self.login.is_some() || is_secure && asks_for_certificate()
+    pub fn requires_authentication(&self, is_secure: bool) -> bool {
+        let requires_certificate = || self.https.as_ref().is_some_and(Https::requires_certificate);
+        self.login.is_some() || is_secure && requires_certificate()
     }
 
     /// Authenticates a request unless its path is exempt, and writes the decision to the audit log.
     ///
     /// # Errors
     /// Fails if the credentials are missing or invalid, or if the user lacks a required role.
-    pub fn authenticate<'r>(&self, request: impl Into<Asked<'r>>) -> Result<(), Denied> {
-        let asked = request.into();
-        let Some(login) = self.login.as_ref().filter(|login| !login.is_open(asked.path)) else {
-            caller::log(asked, None, None);
+    pub fn authenticate<'r>(&self, request: impl Into<RequestInfo<'r>>) -> Result<(), AccessError> {
+        let info = request.into();
+        let Some(login) = self.login.as_ref().filter(|login| !login.is_open(info.path)) else {
+            caller::log(info, None, None);
             return Ok(());
         };
-        let outcome = login.user(asked.headers);
-        let shown = login::claimed_user(asked.headers);
-        caller::log(asked, shown.as_deref(), outcome.as_ref().err().copied());
-        outcome.map(drop)
+        let result = login.user(info.headers);
+        let shown = login::claimed_user(info.headers);
+        caller::log(info, shown.as_deref(), result.as_ref().err().copied());
+        result.map(drop)
     }
 }
 

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use ottla_settings::{Key, Kind, Notice, Rule, list_items, review};
 
 use crate::{
-    Address, ConfigError, CrossOrigin, HttpConfig, Https, Login, ResponseHeaders, tls_settings,
+    Address, ConfigError, CorsPolicy, HttpConfig, Https, BasicAuth, ResponseHeaders, tls_settings,
 };
 
 /// Confluent extension classes that only add features, each with the effect of ignoring it.
@@ -100,8 +100,8 @@ pub const KEYS: &[Key] = &[
 ];
 
 /// Prefixes of the TLS settings. For `https://` listeners, the second prefix takes precedence.
-const PREFIXES: [&str; 2] = ["ssl.", OF_LISTENER];
-const OF_LISTENER: &str = "listener.name.https.";
+const PREFIXES: [&str; 2] = ["ssl.", LISTENER_PREFIX];
+const LISTENER_PREFIX: &str = "listener.name.https.";
 
 /// Parses `listeners`, whose entries are `host:port` or `https://host:port`. The default scheme is
 /// HTTP.
@@ -172,13 +172,13 @@ pub fn read(
     let config = HttpConfig {
         https,
         login,
-        cross_origin: CrossOrigin::read(|key| values.get(key).cloned())?,
+        cors: CorsPolicy::read(|key| values.get(key).cloned())?,
         response_headers: ResponseHeaders::parse(text("response.http.headers.config"))?,
     };
     Ok((config, notices))
 }
 
-fn login(values: &BTreeMap<String, String>) -> Result<Login, ConfigError> {
+fn login(values: &BTreeMap<String, String>) -> Result<BasicAuth, ConfigError> {
     let text = |key: &str| values.get(key).map(|value| value.trim()).unwrap_or_default();
     let list = |key: &str| {
         let items = list_items(text(key)).filter(|item| !item.is_empty());
@@ -195,7 +195,7 @@ fn login(values: &BTreeMap<String, String>) -> Result<Login, ConfigError> {
         roles => roles,
     };
     let login =
-        Login::load(realm, values.get("java.security.auth.login.config").map(String::as_str))?;
+        BasicAuth::load(realm, values.get("java.security.auth.login.config").map(String::as_str))?;
     Ok(login.with_roles(&roles).with_open_paths(&list("authentication.skip.paths")))
 }
 
@@ -211,7 +211,7 @@ pub fn tls(
             .map(|(key, value)| (key.to_owned(), value.clone()))
     };
     // Listener-specific settings take precedence.
-    let find = tls_settings(named("").chain(named(OF_LISTENER)).collect());
+    let find = tls_settings(named("").chain(named(LISTENER_PREFIX)).collect());
     move |key| {
         if key != "ssl.client.auth" {
             return find(key);
@@ -236,7 +236,7 @@ mod tests {
     }
 
     #[test]
-    fn client_certificates_are_asked_for_by_confluents_names() {
+    fn client_auth_accepts_confluents_setting_names() {
         for (text, expected) in [
             ("", None),
             ("ssl.client.auth=true", Some("required")),
@@ -257,7 +257,7 @@ mod tests {
     }
 
     #[test]
-    fn logins_that_are_not_served_are_refused() {
+    fn unsupported_authentication_is_rejected() {
         for text in [
             "authentication.method=BEARER",
             "authentication.method=BASIC",

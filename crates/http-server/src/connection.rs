@@ -69,20 +69,20 @@ pub(crate) async fn serve(
             (Box::new(stream), principal)
         }
     };
-    answer(stream, Peer { address, principal }, routes, stop).await;
+    serve_http(stream, Peer { address, principal }, routes, stop).await;
 }
 
-async fn answer(
+async fn serve_http(
     stream: Box<dyn Stream>,
     peer: Peer,
     routes: Router,
     mut stop: watch::Receiver<bool>,
 ) {
-    let has_asked = Arc::new(AtomicBool::new(false));
+    let has_request = Arc::new(AtomicBool::new(false));
     let service = {
-        let has_asked = Arc::clone(&has_asked);
+        let has_request = Arc::clone(&has_request);
         service_fn(move |request: Request<Incoming>| {
-            has_asked.store(true, Ordering::Relaxed);
+            has_request.store(true, Ordering::Relaxed);
             let mut request = request.map(Body::new);
             request.extensions_mut().insert(peer.clone());
             routes.clone().oneshot(request)
@@ -106,7 +106,7 @@ async fn answer(
                 return;
             }
             () = first_request.as_mut(), if is_new => {
-                if !has_asked.load(Ordering::Relaxed) {
+                if !has_request.load(Ordering::Relaxed) {
                     return;
                 }
                 is_new = false;

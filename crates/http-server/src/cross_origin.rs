@@ -17,14 +17,14 @@ const MAX_AGE_SECONDS: &str = "60";
 
 /// A CORS policy.
 #[derive(Clone, Debug)]
-pub struct CrossOrigin {
+pub struct CorsPolicy {
     /// Regular expressions that must match the whole origin, such as `https://.*\.example\.org`.
     allowed: Vec<Regex>,
     methods: HeaderValue,
     headers: HeaderValue,
 }
 
-impl CrossOrigin {
+impl CorsPolicy {
     /// Reads the settings through `value_of`. Returns `None` if no origins are allowed.
     ///
     /// # Errors
@@ -43,9 +43,9 @@ impl CrossOrigin {
                 ConfigError::invalid(ORIGINS, &origins, format!("Invalid regex: {error}"))
             })
         };
-        let header = |key: &str, usual: &str| {
-            let given = text(key);
-            let value = if given.is_empty() { usual } else { &given };
+        let header = |key: &str, default: &str| {
+            let provided = text(key);
+            let value = if provided.is_empty() { default } else { &provided };
             HeaderValue::from_str(value).map_err(|error| ConfigError::invalid(key, value, error))
         };
         let allowed = origins.split(',').map(str::trim).filter(|origin| !origin.is_empty());
@@ -64,14 +64,14 @@ impl CrossOrigin {
 
     /// Returns whether this is a preflight request from an allowed origin.
     #[must_use]
-    pub fn is_question(&self, method: &Method, request: &HeaderMap) -> bool {
+    pub fn is_preflight(&self, method: &Method, request: &HeaderMap) -> bool {
         method == Method::OPTIONS
             && request.contains_key(header::ACCESS_CONTROL_REQUEST_METHOD)
-            && self.site(request).is_some()
+            && self.allowed_origin(request).is_some()
     }
 
     /// Returns the request's origin if it is allowed.
-    fn site<'r>(&self, request: &'r HeaderMap) -> Option<&'r HeaderValue> {
+    fn allowed_origin<'r>(&self, request: &'r HeaderMap) -> Option<&'r HeaderValue> {
         let is_allowed = |origin: &&HeaderValue| origin.to_str().is_ok_and(|one| self.allows(one));
         request.get(header::ORIGIN).filter(is_allowed)
     }
@@ -81,10 +81,10 @@ impl CrossOrigin {
     pub fn headers(&self, method: &Method, request: &HeaderMap) -> Vec<(HeaderName, HeaderValue)> {
         let fixed = HeaderValue::from_static;
         let mut headers = vec![(header::VARY, fixed("Origin"))];
-        let Some(origin) = self.site(request) else { return headers };
+        let Some(origin) = self.allowed_origin(request) else { return headers };
         headers.push((header::ACCESS_CONTROL_ALLOW_ORIGIN, origin.clone()));
         // Browsers send a preflight before any request that a plain form could not send.
-        if self.is_question(method, request) {
+        if self.is_preflight(method, request) {
             headers.push((header::ACCESS_CONTROL_ALLOW_METHODS, self.methods.clone()));
             headers.push((header::ACCESS_CONTROL_ALLOW_HEADERS, self.headers.clone()));
             headers.push((header::ACCESS_CONTROL_MAX_AGE, fixed(MAX_AGE_SECONDS)));
@@ -100,22 +100,22 @@ mod tests {
     #[test]
     fn only_named_sites_get_headers() {
         let read = |origins: &'static str| {
-            CrossOrigin::read(|key| (key == ORIGINS).then(|| origins.to_owned()))
+            CorsPolicy::read(|key| (key == ORIGINS).then(|| origins.to_owned()))
         };
         assert!(read(" ").expect("valid").is_none());
         assert!(read("(").is_err());
-        let sites = read("http://a.org, https://.*\\.b\\.org").expect("valid").expect("sites");
+        let cors = read("http://a.org, https://.*\\.b\\.org").expect("valid").expect("sites");
         let names = |method: Method, headers: &[(HeaderName, &'static str)]| {
             let pairs = headers.iter().map(|(name, value)| (name.clone(), *value));
             let request = pairs.map(|(name, value)| (name, HeaderValue::from_static(value)));
-            sites.headers(&method, &request.collect()).len()
+            cors.headers(&method, &request.collect()).len()
         };
         let site = (header::ORIGIN, "https://x.b.org");
         assert_eq!(names(Method::GET, &[]), 1);
         assert_eq!(names(Method::GET, &[(header::ORIGIN, "https://b.org.evil")]), 1);
         assert_eq!(names(Method::GET, std::slice::from_ref(&site)), 2);
-        let question = (header::ACCESS_CONTROL_REQUEST_METHOD, "PUT");
-        assert_eq!(names(Method::OPTIONS, &[site, question]), 5);
+        let preflight = (header::ACCESS_CONTROL_REQUEST_METHOD, "PUT");
+        assert_eq!(names(Method::OPTIONS, &[site, preflight]), 5);
         assert!(read("*").expect("valid").expect("sites").allows("null"));
     }
 }

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use axum::extract::Request;
 use axum::response::Response;
 
-use crate::guard::{self, Foreign, Pages};
-use crate::{CrossOrigin, HttpListener, ResponseHeaders};
+use crate::guard::{self, CrossSite, OriginPolicy};
+use crate::{CorsPolicy, HttpListener, ResponseHeaders};
 
 /// Middleware between a listener and its routes.
 #[derive(Clone, Debug)]
@@ -18,37 +18,37 @@ pub struct Gate {
 struct Rules {
     is_loopback: bool,
     is_secure: bool,
-    pages: Pages,
-    sites: Option<CrossOrigin>,
+    origin_policy: OriginPolicy,
+    cors: Option<CorsPolicy>,
     headers: ResponseHeaders,
 }
 
 impl Gate {
     pub(crate) fn new(
         listener: &HttpListener,
-        pages: Pages,
-        sites: Option<CrossOrigin>,
+        origin_policy: OriginPolicy,
+        cors: Option<CorsPolicy>,
         headers: ResponseHeaders,
     ) -> Self {
         let is_loopback = listener.address().ip().is_loopback();
         let is_secure = listener.is_secure();
-        Self { rules: Arc::new(Rules { is_loopback, is_secure, pages, sites, headers }) }
+        Self { rules: Arc::new(Rules { is_loopback, is_secure, origin_policy, cors, headers }) }
     }
 
-    /// Handles a request with `answer`, or with `refuse` if it may be a disallowed cross-site
+    /// Handles a request with `respond`, or with `reject` if it may be a disallowed cross-site
     /// request.
-    pub async fn pass<A: Future<Output = Response>>(
+    pub async fn handle<A: Future<Output = Response>>(
         &self,
         request: Request,
-        refuse: impl FnOnce(Foreign<'_>) -> Response,
-        answer: impl FnOnce(Request) -> A,
+        reject: impl FnOnce(CrossSite<'_>) -> Response,
+        respond: impl FnOnce(Request) -> A,
     ) -> Response {
-        let sites = self.rules.sites.as_ref();
-        let headers = sites.map(|sites| sites.headers(request.method(), request.headers()));
-        let refused = self.foreign(&request).map(refuse);
-        let mut response = match refused {
-            Some(refused) => refused,
-            None => answer(request).await,
+        let cors = self.rules.cors.as_ref();
+        let headers = cors.map(|cors| cors.headers(request.method(), request.headers()));
+        let rejected = self.find_cross_site(&request).map(reject);
+        let mut response = match rejected {
+            Some(rejected) => rejected,
+            None => respond(request).await,
         };
         response.headers_mut().extend(headers.into_iter().flatten());
         self.rules.headers.add_to(response.headers_mut());
@@ -57,22 +57,22 @@ impl Gate {
 
     /// Returns whether this is a CORS preflight request from an allowed origin.
     #[must_use]
-    pub fn is_question(&self, request: &Request) -> bool {
-        let sites = self.rules.sites.as_ref();
-        sites.is_some_and(|sites| sites.is_question(request.method(), request.headers()))
+    pub fn is_preflight(&self, request: &Request) -> bool {
+        let cors = self.rules.cors.as_ref();
+        cors.is_some_and(|cors| cors.is_preflight(request.method(), request.headers()))
     }
 
-    fn foreign<'r>(&self, request: &'r Request) -> Option<Foreign<'r>> {
-        let Rules { is_loopback, is_secure, pages, .. } = *self.rules;
+    fn find_cross_site<'r>(&self, request: &'r Request) -> Option<CrossSite<'r>> {
+        let Rules { is_loopback, is_secure, origin_policy, .. } = *self.rules;
         let address = request.uri();
         let headers = request.headers();
         let found = if is_loopback {
-            guard::find(address, headers, pages, is_secure)
+            guard::find(address, headers, origin_policy, is_secure)
         } else {
             guard::find_without_preflight(request.method(), address, headers)
         };
         let is_named =
-            |origin: &str| self.rules.sites.as_ref().is_some_and(|sites| sites.allows(origin));
-        found.filter(|found| !matches!(found, Foreign::Origin(origin) if is_named(origin)))
+            |origin: &str| self.rules.cors.as_ref().is_some_and(|cors| cors.allows(origin));
+        found.filter(|found| !matches!(found, CrossSite::Origin(origin) if is_named(origin)))
     }
 }

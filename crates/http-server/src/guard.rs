@@ -17,18 +17,18 @@ use axum::http::{HeaderMap, Method, Uri};
 
 /// The origins that may send requests to a server on loopback.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Pages {
+pub enum OriginPolicy {
     /// Any origin on this machine.
-    OfThisMachine,
+    SameHost,
     /// Only this server's origin. Requests must include a host.
-    OfThisServer,
+    SameOrigin,
 }
 
 /// The part of a request that marks it as cross-site.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Foreign<'r> {
+pub enum CrossSite<'r> {
     /// There is no `Host`.
-    Unnamed,
+    MissingHost,
     Host(&'r str),
     Origin(&'r str),
 }
@@ -38,27 +38,27 @@ pub enum Foreign<'r> {
 pub(crate) fn find<'r>(
     address: &'r Uri,
     headers: &'r HeaderMap,
-    pages: Pages,
+    origin_policy: OriginPolicy,
     is_secure: bool,
-) -> Option<Foreign<'r>> {
+) -> Option<CrossSite<'r>> {
     let text = |name: HeaderName| headers.get(name).map(|value| value.to_str().unwrap_or("?"));
     // In HTTP/2, the host is part of the URI.
     let hosts = [text(HOST), address.authority().map(|authority| authority.as_str())];
     let mut hosts = hosts.into_iter().flatten().peekable();
     let host = hosts.peek().copied();
-    if host.is_none() && pages == Pages::OfThisServer {
-        return Some(Foreign::Unnamed);
+    if host.is_none() && origin_policy == OriginPolicy::SameOrigin {
+        return Some(CrossSite::MissingHost);
     }
     if !is_secure && let Some(host) = hosts.find(|host| !is_loopback(host)) {
-        return Some(Foreign::Host(host));
+        return Some(CrossSite::Host(host));
     }
     let origin = text(ORIGIN)?;
     let page = origin.split_once("://").map(|(_, page)| page);
     let is_own = |page: &str| {
         host.is_some_and(|host| page.eq_ignore_ascii_case(host))
-            || pages == Pages::OfThisMachine && is_loopback(page)
+            || origin_policy == OriginPolicy::SameHost && is_loopback(page)
     };
-    (!page.is_some_and(is_own)).then_some(Foreign::Origin(origin))
+    (!page.is_some_and(is_own)).then_some(CrossSite::Origin(origin))
 }
 
 /// Checks whether a request to a non-loopback address is a cross-site request that needed no
@@ -67,7 +67,7 @@ pub(crate) fn find_without_preflight<'r>(
     method: &Method,
     address: &'r Uri,
     headers: &'r HeaderMap,
-) -> Option<Foreign<'r>> {
+) -> Option<CrossSite<'r>> {
     let origin = headers.get(ORIGIN)?.to_str().unwrap_or("?");
     let text = |name: HeaderName| headers.get(name).and_then(|value| value.to_str().ok());
     let content = text(CONTENT_TYPE).unwrap_or_default().to_ascii_lowercase();
@@ -79,7 +79,7 @@ pub(crate) fn find_without_preflight<'r>(
     let host = text(HOST).or_else(|| address.authority().map(|authority| authority.as_str()));
     let page = origin.split_once("://").map(|(_, page)| page);
     let is_own = page.zip(host).is_some_and(|(page, host)| page.eq_ignore_ascii_case(host));
-    (!is_own).then_some(Foreign::Origin(origin))
+    (!is_own).then_some(CrossSite::Origin(origin))
 }
 
 /// Returns whether `host`, with or without a port, is a loopback name or address.
@@ -102,22 +102,22 @@ mod tests {
     use super::*;
 
     /// Returns whether a request to `address` with these headers is rejected.
-    fn refuses(pages: Pages, is_secure: bool, address: &str, host: &str, origin: &str) -> bool {
+    fn rejects(origin_policy: OriginPolicy, is_secure: bool, address: &str, host: &str, origin: &str) -> bool {
         let mut headers = HeaderMap::new();
         for (name, value) in [(HOST, host), (ORIGIN, origin)] {
             if value != "-" {
                 headers.insert(name, HeaderValue::from_str(value).expect("a value"));
             }
         }
-        find(&address.parse().expect("an address"), &headers, pages, is_secure).is_some()
+        find(&address.parse().expect("an address"), &headers, origin_policy, is_secure).is_some()
     }
 
     #[test]
-    fn names_of_other_machines_are_refused() {
-        for pages in [Pages::OfThisMachine, Pages::OfThisServer] {
+    fn non_loopback_hosts_are_rejected() {
+        for origin_policy in [OriginPolicy::SameHost, OriginPolicy::SameOrigin] {
             for host in ["localhost:8088", "127.9.9.9", "[::1]:8088", "LOCALHOST.", "a.localhost:1"]
             {
-                assert!(!refuses(pages, false, "/", host, "-"), "{host}");
+                assert!(!rejects(origin_policy, false, "/", host, "-"), "{host}");
             }
             for host in [
                 "example.org:1",
@@ -127,19 +127,19 @@ mod tests {
                 "",
                 "é",
             ] {
-                assert!(refuses(pages, false, "/", host, "-"), "{host}");
+                assert!(rejects(origin_policy, false, "/", host, "-"), "{host}");
             }
-            assert!(!refuses(pages, true, "/", "example.org:1", "-"));
-            assert!(refuses(pages, false, "http://example.org/", "-", "-"));
-            assert!(!refuses(pages, false, "http://[::1]:8088/", "-", "-"));
+            assert!(!rejects(origin_policy, true, "/", "example.org:1", "-"));
+            assert!(rejects(origin_policy, false, "http://example.org/", "-", "-"));
+            assert!(!rejects(origin_policy, false, "http://[::1]:8088/", "-", "-"));
         }
-        assert!(refuses(Pages::OfThisServer, false, "/", "-", "-"));
-        assert!(!refuses(Pages::OfThisMachine, false, "/", "-", "-"));
+        assert!(rejects(OriginPolicy::SameOrigin, false, "/", "-", "-"));
+        assert!(!rejects(OriginPolicy::SameHost, false, "/", "-", "-"));
     }
 
     #[test]
-    fn browsers_ask_before_they_send_json_to_other_machines() {
-        let refuses = |method: Method, headers: &[(HeaderName, &'static str)]| {
+    fn cross_site_requests_without_a_preflight_are_rejected() {
+        let rejects = |method: Method, headers: &[(HeaderName, &'static str)]| {
             let host = (HOST, "sql.example.org:8088");
             let pairs = headers.iter().cloned().chain([host]);
             let headers = pairs.map(|(name, value)| (name, HeaderValue::from_static(value)));
@@ -149,28 +149,28 @@ mod tests {
         let own = "http://sql.example.org:8088";
         let other = "http://wiki.example.org";
         let json = (CONTENT_TYPE, "application/vnd.ksql.v1+json; charset=utf-8");
-        assert!(refuses(Method::POST, &[(ORIGIN, other)]));
-        assert!(refuses(Method::POST, &[(ORIGIN, other), (CONTENT_TYPE, "text/plain")]));
-        assert!(refuses(Method::GET, &[(ORIGIN, other), (UPGRADE, "websocket")]));
-        assert!(refuses(Method::POST, &[(ORIGIN, "null")]));
-        assert!(!refuses(Method::POST, &[(ORIGIN, other), json]));
-        assert!(!refuses(Method::POST, &[(ORIGIN, own)]));
-        assert!(!refuses(Method::GET, &[(ORIGIN, own), (UPGRADE, "websocket")]));
-        assert!(!refuses(Method::GET, &[(ORIGIN, other)]));
-        assert!(!refuses(Method::POST, &[(CONTENT_TYPE, "text/plain")]), "no browser sent it");
+        assert!(rejects(Method::POST, &[(ORIGIN, other)]));
+        assert!(rejects(Method::POST, &[(ORIGIN, other), (CONTENT_TYPE, "text/plain")]));
+        assert!(rejects(Method::GET, &[(ORIGIN, other), (UPGRADE, "websocket")]));
+        assert!(rejects(Method::POST, &[(ORIGIN, "null")]));
+        assert!(!rejects(Method::POST, &[(ORIGIN, other), json]));
+        assert!(!rejects(Method::POST, &[(ORIGIN, own)]));
+        assert!(!rejects(Method::GET, &[(ORIGIN, own), (UPGRADE, "websocket")]));
+        assert!(!rejects(Method::GET, &[(ORIGIN, other)]));
+        assert!(!rejects(Method::POST, &[(CONTENT_TYPE, "text/plain")]), "no browser sent it");
     }
 
     #[test]
-    fn pages_of_other_sites_are_refused() {
-        for pages in [Pages::OfThisMachine, Pages::OfThisServer] {
-            let refuses = |origin: &str| refuses(pages, false, "/", "localhost:8083", origin);
-            assert!(!refuses("http://localhost:8083"));
-            assert_eq!(refuses("http://localhost:9000"), pages == Pages::OfThisServer);
+    fn foreign_origins_are_rejected() {
+        for origin_policy in [OriginPolicy::SameHost, OriginPolicy::SameOrigin] {
+            let is_rejected = |origin: &str| rejects(origin_policy, false, "/", "localhost:8083", origin);
+            assert!(!is_rejected("http://localhost:8083"));
+            assert_eq!(is_rejected("http://localhost:9000"), origin_policy == OriginPolicy::SameOrigin);
             for origin in ["http://example.org", "null", ""] {
-                assert!(refuses(origin), "{origin}");
+                assert!(is_rejected(origin), "{origin}");
             }
         }
-        let of_named = |origin| refuses(Pages::OfThisMachine, true, "/", "example.org:1", origin);
-        assert!(!of_named("https://example.org:1") && of_named("https://example.com"));
+        let rejects_origin = |origin| rejects(OriginPolicy::SameHost, true, "/", "example.org:1", origin);
+        assert!(!rejects_origin("https://example.org:1") && rejects_origin("https://example.com"));
     }
 }

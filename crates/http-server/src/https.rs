@@ -56,7 +56,7 @@ impl Https {
     /// Returns whether clients must present a trusted certificate.
     pub(crate) fn requires_certificate(&self) -> bool {
         let client_auth = (self.settings)("ssl.client.auth");
-        client_auth.is_some_and(|wanted| wanted.trim().eq_ignore_ascii_case("required"))
+        client_auth.is_some_and(|requested| requested.trim().eq_ignore_ascii_case("required"))
     }
 
     /// Performs the TLS handshake and maps the client certificate to a principal. Returns `None` if

@@ -49,14 +49,14 @@ pub use address::{Address, machine_name};
 pub use body::{
     BodyCharge, BodyError, body_deadline, check_json_size, form_fields, read_body, read_json,
 };
-pub use caller::{Asked, Peer};
+pub use caller::{RequestInfo, Peer};
 pub use config::{ConfigError, HttpConfig, KEYS, tls_settings};
-pub use cross_origin::CrossOrigin;
+pub use cross_origin::CorsPolicy;
 pub use gate::Gate;
-pub use guard::{Foreign, Pages, is_loopback};
+pub use guard::{CrossSite, OriginPolicy, is_loopback};
 pub use https::Https;
 pub use listener::HttpListener;
-pub use login::{Denied, Login, authorization_of_file};
+pub use login::{AccessError, BasicAuth, authorization_from_file};
 pub use proxies::TrustedProxies;
 pub use query::parameters;
 pub use quota::{Quota, QuotaPermit};

@@ -36,7 +36,7 @@ enum Roles {
 
 /// The users of a server and the roles that it requires.
 #[derive(Debug)]
-pub struct Login {
+pub struct BasicAuth {
     context: String,
     users: Users,
     roles: Roles,
@@ -46,14 +46,14 @@ pub struct Login {
 
 /// The reason why a request is denied.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Denied {
+pub enum AccessError {
     /// 401: the credentials are missing or invalid.
     Unauthorized,
     /// 403: the user lacks a role.
     Forbidden,
 }
 
-impl Login {
+impl BasicAuth {
     /// Loads the users of a JAAS context. `file` is the value of [`LOGIN_FILE`].
     ///
     /// # Errors
@@ -71,7 +71,7 @@ impl Login {
         let text = std::fs::read_to_string(path).map_err(|error| failed(&error))?;
         let file = LoginFile::parse(&text).map_err(|error| failed(&error))?;
         let users = match file.modules(context) {
-            [module] => Users::of_module(module).map_err(|problem| failed(&problem))?,
+            [module] => Users::from_module(module).map_err(|problem| failed(&problem))?,
             [] => return Err(failed(&format_args!("the file has no context {context}"))),
             _ => {
                 return Err(failed(&format_args!(
@@ -86,7 +86,7 @@ impl Login {
     /// user who has a role.
     #[must_use]
     pub fn with_roles(self, roles: &[String]) -> Self {
-        let has = |wanted: &str| roles.iter().any(|role| role == wanted);
+        let has = |requested: &str| roles.iter().any(|role| role == requested);
         let roles = match (has("**"), has("*")) {
             (true, _) => Roles::None,
             (_, true) => Roles::Any,
@@ -114,15 +114,15 @@ impl Login {
     ///
     /// # Errors
     /// Fails if the credentials are missing or invalid, or if the user has no permitted role.
-    pub fn user(&self, headers: &HeaderMap) -> Result<String, Denied> {
-        let (name, password) = credentials(headers).ok_or(Denied::Unauthorized)?;
-        let roles = self.users.roles(&name, &password).ok_or(Denied::Unauthorized)?;
+    pub fn user(&self, headers: &HeaderMap) -> Result<String, AccessError> {
+        let (name, password) = credentials(headers).ok_or(AccessError::Unauthorized)?;
+        let roles = self.users.roles(&name, &password).ok_or(AccessError::Unauthorized)?;
         let is_allowed = match &self.roles {
             Roles::None => true,
             Roles::Any => !roles.is_empty(),
             Roles::Named(allowed) => roles.iter().any(|role| allowed.contains(role)),
         };
-        if is_allowed { Ok(name) } else { Err(Denied::Forbidden) }
+        if is_allowed { Ok(name) } else { Err(AccessError::Forbidden) }
     }
 
     /// Returns the `WWW-Authenticate` value that makes a browser prompt for credentials.
@@ -167,11 +167,11 @@ fn matches(pattern: &str, text: &str) -> bool {
 ///
 /// # Errors
 /// Fails if the file cannot be read or lacks either property.
-pub fn authorization_of_file(path: &str) -> Result<HeaderValue, ConfigError> {
+pub fn authorization_from_file(path: &str) -> Result<HeaderValue, ConfigError> {
     let failed = |problem: &dyn std::fmt::Display| ConfigError(format!("{path}: {problem}"));
     let bytes = std::fs::read(path).map_err(|error| failed(&error))?;
-    let text = ottla_text_files::decode(&bytes).map_err(|mistake| failed(&mistake))?;
-    let entries = ottla_text_files::properties::parse(&text).map_err(|mistake| failed(&mistake))?;
+    let text = ottla_text_files::decode(&bytes).map_err(|error| failed(&error))?;
+    let entries = ottla_text_files::properties::parse(&text).map_err(|error| failed(&error))?;
     let value =
         |key: &str| entries.iter().rfind(|entry| entry.key == key).map(|entry| &entry.value);
     let (Some(name), Some(password)) = (value("username"), value("password")) else {
@@ -201,16 +201,16 @@ mod tests {
     const APACHE: &str =
         "org.apache.kafka.connect.rest.basic.auth.extension.PropertyFileLoginModule";
 
-    fn login(class: &str, users: &str) -> (tempfile::TempDir, Result<Login, ConfigError>) {
-        let folder = tempfile::tempdir().expect("a folder");
-        let jaas = folder.path().join("jaas.conf");
-        let file = folder.path().join("users");
+    fn login(class: &str, users: &str) -> (tempfile::TempDir, Result<BasicAuth, ConfigError>) {
+        let directory = tempfile::tempdir().expect("a folder");
+        let jaas = directory.path().join("jaas.conf");
+        let file = directory.path().join("users");
         fs::write(&file, users).expect("written");
         let text =
             format!("Realm {{ {class} required file=\"{}\" debug=\"false\"; }};", file.display());
         fs::write(&jaas, text).expect("written");
-        let login = Login::load("Realm", jaas.to_str());
-        (folder, login)
+        let login = BasicAuth::load("Realm", jaas.to_str());
+        (directory, login)
     }
 
     fn shown(text: &str) -> HeaderMap {
@@ -220,28 +220,28 @@ mod tests {
 
     #[test]
     fn users_need_their_password_and_a_role() {
-        let (_folder, login) = login(
+        let (_directory, login) = login(
             JETTY,
             "alice: secret,admin\nbob: p:w\nmd5: MD5:5ebe2294ecd0e0f08eab7690d2a6ee69,user\n",
         );
         let login = login.expect("valid");
-        let outcome = |login: &Login, text: &str| login.user(&shown(text));
-        assert_eq!(outcome(&login, "alice:secret"), Ok("alice".to_owned()));
-        assert_eq!(outcome(&login, "bob:p:w"), Ok("bob".to_owned()));
-        assert_eq!(outcome(&login, "md5:secret"), Ok("md5".to_owned()));
+        let result = |login: &BasicAuth, text: &str| login.user(&shown(text));
+        assert_eq!(result(&login, "alice:secret"), Ok("alice".to_owned()));
+        assert_eq!(result(&login, "bob:p:w"), Ok("bob".to_owned()));
+        assert_eq!(result(&login, "md5:secret"), Ok("md5".to_owned()));
         for wrong in
             ["alice:secre", "alice:secret,admin", "carol:secret", "alice", ":secret", "alice:"]
         {
-            assert_eq!(outcome(&login, wrong), Err(Denied::Unauthorized), "{wrong}");
+            assert_eq!(result(&login, wrong), Err(AccessError::Unauthorized), "{wrong}");
         }
-        assert_eq!(login.user(&HeaderMap::new()), Err(Denied::Unauthorized));
+        assert_eq!(login.user(&HeaderMap::new()), Err(AccessError::Unauthorized));
         assert_eq!(claimed_user(&shown("eve:x")).as_deref(), Some("eve"));
         assert_eq!(claimed_user(&shown("eve\nadmin:x")), None, "it would be a line of the log");
         let login = login.with_roles(&["*".to_owned()]);
-        assert_eq!(outcome(&login, "bob:p:w"), Err(Denied::Forbidden));
+        assert_eq!(result(&login, "bob:p:w"), Err(AccessError::Forbidden));
         let login = login.with_roles(&["admin".to_owned(), "other".to_owned()]);
-        assert_eq!(outcome(&login, "alice:secret"), Ok("alice".to_owned()));
-        assert_eq!(outcome(&login, "md5:secret"), Err(Denied::Forbidden));
+        assert_eq!(result(&login, "alice:secret"), Ok("alice".to_owned()));
+        assert_eq!(result(&login, "md5:secret"), Err(AccessError::Forbidden));
         assert_eq!(login.challenge(), "Basic realm=\"Realm\"");
         let login =
             login.with_open_paths(&["/".to_owned(), "/v1/*".to_owned(), "*.css".to_owned()]);
@@ -259,19 +259,19 @@ mod tests {
 
     #[test]
     fn apaches_file_has_no_roles() {
-        let (folder, login) = login(APACHE, "alice=se,cret\n");
+        let (directory, login) = login(APACHE, "alice=se,cret\n");
         let login = login.expect("valid");
         assert_eq!(login.user(&shown("alice:se,cret")), Ok("alice".to_owned()));
         assert!(!format!("{login:?}").contains("cret"), "passwords stay out of logs");
-        let client = folder.path().join("client");
+        let client = directory.path().join("client");
         fs::write(&client, "username=alice\npassword=se,cret\n").expect("written");
-        let client = authorization_of_file(&client.display().to_string()).expect("valid");
+        let client = authorization_from_file(&client.display().to_string()).expect("valid");
         assert_eq!(
             login.user(&[(AUTHORIZATION, client)].into_iter().collect()),
             Ok("alice".to_owned())
         );
         // A changed file takes effect immediately.
-        let file = folder.path().join("users");
+        let file = directory.path().join("users");
         fs::write(&file, "alice=another\n").expect("written");
         let later = std::time::SystemTime::now() + std::time::Duration::from_secs(5);
         fs::File::options()
@@ -280,25 +280,25 @@ mod tests {
             .and_then(|file| file.set_modified(later))
             .expect("set");
         assert_eq!(login.user(&shown("alice:another")), Ok("alice".to_owned()));
-        assert_eq!(login.user(&shown("alice:se,cret")), Err(Denied::Unauthorized));
+        assert_eq!(login.user(&shown("alice:se,cret")), Err(AccessError::Unauthorized));
     }
 
     #[test]
     fn last_user_can_be_removed() {
-        let (folder, login) = login(APACHE, "alice=secret\n");
+        let (directory, login) = login(APACHE, "alice=secret\n");
         let login = login.expect("a valid file");
-        fs::write(folder.path().join("users"), "# nobody\n").expect("written");
-        assert_eq!(login.user(&shown("alice:secret")), Err(Denied::Unauthorized));
+        fs::write(directory.path().join("users"), "# nobody\n").expect("written");
+        assert_eq!(login.user(&shown("alice:secret")), Err(AccessError::Unauthorized));
     }
 
     #[test]
-    fn files_that_would_let_everybody_in_are_refused() {
+    fn files_that_would_let_everybody_in_are_rejected() {
         assert!(login(APACHE, "# nobody\n").1.is_err());
         assert!(login("com.acme.LdapLoginModule", "a=b").1.is_err());
         assert!(login(JETTY, "a: CRYPT:xyz").1.is_err());
-        assert!(Login::load("Realm", None).is_err());
-        let (folder, _) = login(JETTY, "a: b");
-        let path = folder.path().join("jaas.conf");
-        assert!(Login::load("Other", path.to_str()).is_err());
+        assert!(BasicAuth::load("Realm", None).is_err());
+        let (directory, _) = login(JETTY, "a: b");
+        let path = directory.path().join("jaas.conf");
+        assert!(BasicAuth::load("Other", path.to_str()).is_err());
     }
 }

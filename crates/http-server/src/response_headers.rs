@@ -76,9 +76,9 @@ fn split(text: &str) -> Vec<String> {
 }
 
 fn rule(text: &str) -> Result<Rule, ConfigError> {
-    let refused = |problem: String| Err(ConfigError(problem));
+    let invalid = |problem: String| Err(ConfigError(problem));
     let Some((action, header)) = text.split_once(char::is_whitespace) else {
-        return refused(format!(
+        return invalid(format!(
             "Invalid format of header config '{text}'. Expected: '[action] [header name]:[header value]'"
         ));
     };
@@ -88,21 +88,21 @@ fn rule(text: &str) -> Result<Rule, ConfigError> {
         "setdate" => (false, true),
         "adddate" => (true, true),
         _ => {
-            return refused(format!(
+            return invalid(format!(
                 "Invalid header config action: '{action}'. Expected one of [set, add, setDate, addDate]"
             ));
         }
     };
     let header = header.trim();
     let Some((name, value)) = header.split_once(':').filter(|(_, value)| !value.is_empty()) else {
-        return refused(format!(
+        return invalid(format!(
             "Invalid format of header name and header value pair '{header}'. Expected: '[header name]:[header value]'"
         ));
     };
     let name = name.trim();
     let value = value.trim();
     let Ok(known) = HeaderName::from_bytes(name.as_bytes()) else {
-        return refused(format!(
+        return invalid(format!(
             "Invalid header name '{name}'. The '[header name]' cannot contain whitespace"
         ));
     };
@@ -113,7 +113,7 @@ fn rule(text: &str) -> Result<Rule, ConfigError> {
     };
     match parsed {
         Some(value) => Ok(Rule { name: known, value, is_added }),
-        None => refused(format!("Invalid value '{value}' for the header {name}")),
+        None => invalid(format!("Invalid value '{value}' for the header {name}")),
     }
 }
 

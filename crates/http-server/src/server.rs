@@ -86,7 +86,7 @@ fn usable_descriptors() -> u64 {
 
 /// Returns whether a connection has a reserved file descriptor. This works because the OS assigns
 /// the lowest free number.
-fn takes_last(stream: &TcpStream) -> bool {
+fn uses_reserved_descriptor(stream: &TcpStream) -> bool {
     u64::try_from(stream.as_raw_fd()).is_ok_and(|number| number >= usable_descriptors())
 }
 
@@ -105,7 +105,7 @@ async fn serve(
             () = stopped(&mut stop) => break,
             accepted = listener.accept() => accepted,
         };
-        if takes_last(&accepted.0) {
+        if uses_reserved_descriptor(&accepted.0) {
             tracing::warn!("closing new HTTP connections: too few file descriptors are left");
             continue;
         }
@@ -149,41 +149,41 @@ mod tests {
     async fn exchange(address: SocketAddr, text: &str) -> String {
         let mut stream = TcpStream::connect(address).await.expect("a server");
         stream.write_all(text.as_bytes()).await.expect("sent");
-        let mut answer = String::new();
-        stream.read_to_string(&mut answer).await.expect("text");
-        answer
+        let mut response = String::new();
+        stream.read_to_string(&mut response).await.expect("text");
+        response
     }
 
     #[tokio::test(start_paused = true)]
     async fn clients_that_send_no_request_are_disconnected() {
         let server = start(Router::new().route("/", get(|| async { "done" }))).await;
         for text in ["", "GET / HT", REQUEST] {
-            let begun = Instant::now();
-            let answer = exchange(server.address, text).await;
-            assert_eq!(answer.ends_with("done"), text == REQUEST, "{answer}");
-            assert!(begun.elapsed() >= Duration::from_secs(30), "{text}");
+            let started_at = Instant::now();
+            let response = exchange(server.address, text).await;
+            assert_eq!(response.ends_with("done"), text == REQUEST, "{response}");
+            assert!(started_at.elapsed() >= Duration::from_secs(30), "{text}");
         }
     }
 
     #[tokio::test]
-    async fn a_client_that_sends_too_much_before_it_reads_gets_the_answer() {
+    async fn oversized_request_still_gets_a_response() {
         let limited = |body| async { crate::read_body(body, 10).await.map_err(BodyError::status) };
         let server = start(Router::new().route("/", get(limited))).await;
         let body = " ".repeat(12 << 20);
         let head = format!("Host: x\r\nConnection: close\r\nContent-Length: {}", body.len());
-        let answer =
+        let response =
             exchange(server.address, &format!("GET / HTTP/1.1\r\n{head}\r\n\r\n{body}")).await;
-        assert!(answer.starts_with("HTTP/1.1 413 "), "{answer}");
+        assert!(response.starts_with("HTTP/1.1 413 "), "{response}");
     }
 
     #[tokio::test]
-    async fn kept_connections_end_when_the_server_closes() {
+    async fn keep_alive_connections_close_with_the_server() {
         let server = start(Router::new().route("/", get(|| async { "done" }))).await;
         let mut stream = TcpStream::connect(server.address).await.expect("a server");
         stream.write_all(REQUEST.as_bytes()).await.expect("sent");
-        let mut answer = Vec::new();
-        while !answer.ends_with(b"done") {
-            answer.push(stream.read_u8().await.expect("an answer"));
+        let mut response = Vec::new();
+        while !response.ends_with(b"done") {
+            response.push(stream.read_u8().await.expect("an answer"));
         }
         server.close();
         let end = timeout(Duration::from_secs(10), stream.read_u8()).await;
@@ -191,17 +191,17 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn requests_under_way_are_answered_before_the_end() {
-        let (begin, mut begun) = watch::channel(false);
+    async fn in_flight_requests_complete_before_shutdown() {
+        let (begin, mut started) = watch::channel(false);
         let slow = move || async move {
             begin.send_replace(true);
             sleep(Duration::from_millis(50)).await;
             "done"
         };
         let server = start(Router::new().route("/", get(slow))).await;
-        let asking = tokio::spawn(exchange(server.address, REQUEST));
-        begun.wait_for(|begun| *begun).await.expect("a request");
+        let request = tokio::spawn(exchange(server.address, REQUEST));
+        started.wait_for(|started| *started).await.expect("a request");
         server.stop(Duration::from_secs(60)).await;
-        assert!(asking.await.expect("an answer").ends_with("done"));
+        assert!(request.await.expect("an answer").ends_with("done"));
     }
 }

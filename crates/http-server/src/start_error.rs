@@ -21,7 +21,7 @@ impl StartError {
     }
 
     /// Creates an error for the step `primary`, caused by `error` and its sources.
-    pub fn caused(primary: impl Into<String>, error: &dyn std::error::Error) -> Self {
+    pub fn caused_by(primary: impl Into<String>, error: &dyn std::error::Error) -> Self {
         let mut detail = error.to_string();
         let mut next = error.source();
         while let Some(source) = next {
@@ -47,7 +47,7 @@ impl StartError {
 
     /// Creates an error for an unusable log directory, caused by `error` and its sources.
     pub fn directory_failed(path: &Path, error: &dyn std::error::Error) -> Self {
-        Self::caused(format!("cannot open log directory {}", path.display()), error)
+        Self::caused_by(format!("cannot open log directory {}", path.display()), error)
     }
 
     /// Adds a hint.

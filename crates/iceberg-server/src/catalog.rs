@@ -13,7 +13,7 @@ use ottla_iceberg::{Commit, Mode, TableMetadata};
 use ottla_world::{Clock as _, OsRandom, Random as _, SystemClock};
 
 pub(crate) use self::bucket::BucketCatalog;
-pub(crate) use self::foreign::ForeignCatalog;
+pub(crate) use self::foreign::ExternalCatalog;
 use crate::error::Error;
 
 /// The namespace that contains the topics' tables.
@@ -21,7 +21,7 @@ pub(crate) const NAMESPACE: &str = "topics";
 
 /// One version of a table.
 #[derive(Clone, Debug)]
-pub(crate) struct Version {
+pub(crate) struct TableVersion {
     /// Location of its metadata file.
     pub location: String,
     pub table: TableMetadata,
@@ -30,11 +30,11 @@ pub(crate) struct Version {
 #[async_trait]
 pub(crate) trait Catalog: Send + Sync {
     /// Returns the current version of a table, creating the table if it does not exist.
-    async fn open(&self, name: &str, mode: Mode) -> Result<Version, Error>;
+    async fn open(&self, name: &str, mode: Mode) -> Result<TableVersion, Error>;
 
     /// Applies a commit to `base` and returns the new version. After an error, the commit may have
     /// been applied or may still be applied later.
-    async fn commit(&self, name: &str, base: &Version, commit: &Commit) -> Result<Version, Error>;
+    async fn commit(&self, name: &str, base: &TableVersion, commit: &Commit) -> Result<TableVersion, Error>;
 }
 
 pub(crate) fn now_ms() -> i64 {

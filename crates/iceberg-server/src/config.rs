@@ -43,9 +43,9 @@ const KEYS: &[Key] = &[
 
 /// Setting prefixes for the external catalog's TLS, the listener's TLS, and the schema registry
 /// client.
-const OF_CATALOG_TLS: &str = "iceberg.catalog.ssl.";
-const OF_LISTENER: &str = "listener.name.https.";
-const OF_REGISTRY: [&str; 3] = ["schema.registry.", "basic.auth.", "bearer.auth."];
+const CATALOG_TLS_PREFIX: &str = "iceberg.catalog.ssl.";
+const LISTENER_PREFIX: &str = "listener.name.https.";
+const REGISTRY_PREFIXES: [&str; 3] = ["schema.registry.", "basic.auth.", "bearer.auth."];
 
 /// Validated settings of a [`TableServer`](crate::TableServer).
 #[derive(Clone)]
@@ -53,13 +53,13 @@ pub struct TablesConfig {
     pub(crate) store: StoreSettings,
     pub(crate) client: ClientConfig,
     pub(crate) registry: Option<RegistryClientConfig>,
-    pub(crate) foreign: Option<ForeignConfig>,
+    pub(crate) external: Option<ExternalCatalogConfig>,
     pub(crate) memory_bytes: usize,
 }
 
 /// Settings for an external REST catalog.
 #[derive(Clone)]
-pub(crate) struct ForeignConfig {
+pub(crate) struct ExternalCatalogConfig {
     /// The base URI, without a trailing slash.
     pub uri: String,
     pub warehouse: Option<String>,
@@ -93,19 +93,19 @@ impl TablesConfig {
         values: &Properties,
         store: StoreSettings,
     ) -> Result<(Self, Vec<String>), StartError> {
-        let mut own = Properties::new();
+        let mut iceberg_settings = Properties::new();
         let mut client = Properties::new();
         client.insert("client.id".to_owned(), "ottla-tables".to_owned());
         client.insert("enable.metrics.push".to_owned(), "false".to_owned());
         for (key, value) in values {
-            let mut elsewhere =
-                OF_REGISTRY.into_iter().chain([OF_CATALOG_TLS, OF_LISTENER, "listeners"]);
-            if !elsewhere.any(|prefix| key.starts_with(prefix)) {
-                let part = if key.starts_with("iceberg.") { &mut own } else { &mut client };
+            let mut other_prefixes =
+                REGISTRY_PREFIXES.into_iter().chain([CATALOG_TLS_PREFIX, LISTENER_PREFIX, "listeners"]);
+            if !other_prefixes.any(|prefix| key.starts_with(prefix)) {
+                let part = if key.starts_with("iceberg.") { &mut iceberg_settings } else { &mut client };
                 part.insert(key.clone(), value.clone());
             }
         }
-        let notices = review(&own, KEYS.iter())
+        let notices = review(&iceberg_settings, KEYS.iter())
             .map_err(ottla_http_server::ConfigError::from)
             .map_err(invalid)?;
         let client = ClientConfig::from_properties(&client).map_err(invalid)?;
@@ -116,17 +116,17 @@ impl TablesConfig {
             .then(|| RegistryClientConfig::from_properties(values))
             .transpose()
             .map_err(invalid)?;
-        let foreign = ForeignConfig::read(values)?;
-        if foreign.is_none() {
-            let idle = own.keys().filter(|key| key.starts_with("iceberg.catalog.") && *key != URI);
-            warnings.extend(idle.map(|key| format!("{key} has no effect without {URI}")));
+        let external = ExternalCatalogConfig::read(values)?;
+        if external.is_none() {
+            let unused = iceberg_settings.keys().filter(|key| key.starts_with("iceberg.catalog.") && *key != URI);
+            warnings.extend(unused.map(|key| format!("{key} has no effect without {URI}")));
         }
         let memory_bytes = Values::read(values, KEYS).number(MEMORY).unwrap_or(usize::MAX);
-        Ok((Self { store, client: client.config, registry, foreign, memory_bytes }, warnings))
+        Ok((Self { store, client: client.config, registry, external, memory_bytes }, warnings))
     }
 }
 
-impl ForeignConfig {
+impl ExternalCatalogConfig {
     fn read(values: &Properties) -> Result<Option<Self>, StartError> {
         let Some(uri) = text(values, URI) else { return Ok(None) };
         let uri = uri.trim_end_matches('/').to_owned();
@@ -141,9 +141,9 @@ impl ForeignConfig {
                 ));
             }
         }
-        let has_tls = values.keys().any(|key| key.starts_with(OF_CATALOG_TLS));
+        let has_tls = values.keys().any(|key| key.starts_with(CATALOG_TLS_PREFIX));
         let tls =
-            has_tls.then(|| ClientTls::load(&tls_settings(below(values, "iceberg.catalog."))));
+            has_tls.then(|| ClientTls::load(&tls_settings(with_prefix(values, "iceberg.catalog."))));
         let defaults = Values::read(values, KEYS);
         Ok(Some(Self {
             uri,
@@ -183,7 +183,7 @@ impl CatalogConfig {
             listener.ok_or_else(|| StartError::config("ottla.iceberg.listener", expected))?;
         let https = listener
             .is_secure
-            .then(|| Https::load(tls_settings(below(values, OF_LISTENER))))
+            .then(|| Https::load(tls_settings(with_prefix(values, LISTENER_PREFIX))))
             .transpose()
             .map_err(invalid)?;
         let endpoint = text(values, "iceberg.s3.endpoint")
@@ -198,9 +198,9 @@ fn text(values: &Properties, key: &str) -> Option<String> {
 }
 
 /// Returns the settings that start with `prefix`, with the prefix removed.
-fn below(values: &Properties, prefix: &str) -> BTreeMap<String, String> {
-    let below = values.iter().filter_map(|(key, value)| Some((key.strip_prefix(prefix)?, value)));
-    below.map(|(key, value)| (key.to_owned(), value.clone())).collect()
+fn with_prefix(values: &Properties, prefix: &str) -> BTreeMap<String, String> {
+    let prefixed = values.iter().filter_map(|(key, value)| Some((key.strip_prefix(prefix)?, value)));
+    prefixed.map(|(key, value)| (key.to_owned(), value.clone())).collect()
 }
 
 pub(crate) fn invalid(error: impl std::fmt::Display) -> StartError {
@@ -222,10 +222,10 @@ mod tests {
     }
 
     #[test]
-    fn keys_that_are_misspelt_or_idle_are_named() {
+    fn misspelled_or_unused_settings_cause_warnings() {
         let lines = ["iceberg.catalog.url=http://c", "schema.registry.url=http://r", "acks=1"];
         let (config, warnings) = read(&lines).expect("valid");
-        assert!(config.registry.is_some() && config.foreign.is_none());
+        assert!(config.registry.is_some() && config.external.is_none());
         let all = warnings.join("\n");
         assert!(all.contains("did you mean iceberg.catalog.uri") && all.contains("acks"), "{all}");
         assert!(!all.contains("schema.registry"), "{all}");

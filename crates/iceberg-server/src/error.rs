@@ -9,8 +9,8 @@ use ottla_supervision::{Job, JobKind, JobMonitor};
 use ottla_world::{OsRandom, Random as _};
 use tokio::time::{Instant, Sleep, sleep};
 
-const PAUSE_FIRST: Duration = Duration::from_millis(100);
-const PAUSE_MAX: Duration = Duration::from_secs(10);
+const BACKOFF_INITIAL: Duration = Duration::from_millis(100);
+const BACKOFF_MAX: Duration = Duration::from_secs(10);
 /// Minimum interval between warnings about the same outage.
 const WARNING_INTERVAL: Duration = Duration::from_mins(1);
 
@@ -25,7 +25,7 @@ pub(crate) const COMMIT: JobKind = JobKind {
 
 /// Merging files, expiring snapshots and deleting orphans. The subject is the topic. One round may lose a race with
 /// another writer, so the grace period includes the next round.
-pub(crate) const UPKEEP: JobKind = JobKind {
+pub(crate) const MAINTENANCE: JobKind = JobKind {
     name: "iceberg-upkeep",
     summary: "Iceberg tables cannot be maintained",
     hint: "Small files and old snapshots accumulate, so queries slow down and storage grows. Check the permissions on \
@@ -74,7 +74,7 @@ impl<'a> Outage<'a> {
 
     /// Records a failure, logs a rate-limited warning, and returns the backoff before the next
     /// attempt.
-    pub fn pause(&mut self, error: &impl Display) -> Sleep {
+    pub fn back_off(&mut self, error: &impl Display) -> Sleep {
         self.failures = self.failures.saturating_add(1);
         self.job.failed(self.topic, format_args!("cannot {}: {error}", self.step));
         if self.warned_at.is_none_or(|at| at.elapsed() >= WARNING_INTERVAL) {
@@ -83,7 +83,7 @@ impl<'a> Outage<'a> {
             let step = self.step;
             tracing::warn!(topic, %error, "the Iceberg table is held up: cannot {step}, will retry");
         }
-        sleep(Backoff::new(PAUSE_FIRST, PAUSE_MAX).after(self.failures, OsRandom.next_u64()))
+        sleep(Backoff::new(BACKOFF_INITIAL, BACKOFF_MAX).after(self.failures, OsRandom.next_u64()))
     }
 
     /// Notes that the step has succeeded.

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use ottla_iceberg::{Error, Files};
+use ottla_iceberg::{Error, FileIo};
 use ottla_object_store::{ObjectStore, StoreError, list_all};
 use ottla_supervision::JobMonitor;
 
@@ -16,7 +16,7 @@ use crate::error::Outage;
 pub(crate) const ROOT: &str = "iceberg/";
 
 /// The directory `iceberg/CATALOG/TABLE/`.
-pub(crate) struct TableFolder {
+pub(crate) struct TableDirectory {
     store: Arc<dyn ObjectStore>,
     /// The directory's key prefix and location, both with a trailing slash.
     key: String,
@@ -26,22 +26,22 @@ pub(crate) struct TableFolder {
 /// The files in a table's directory. Reads and writes are retried while object storage is
 /// unavailable.
 pub(crate) struct TableFiles {
-    pub folder: TableFolder,
+    pub directory: TableDirectory,
     pub topic: String,
     pub jobs: JobMonitor,
 }
 
-impl TableFolder {
+impl TableDirectory {
     /// Returns the directory at a table's location.
     pub fn new(store: Arc<dyn ObjectStore>, location: &str) -> Result<Self, Error> {
         let root = store.url(ROOT);
         let location = location.trim_end_matches('/');
-        let Some(folder) = location.strip_prefix(&root).filter(|folder| folder.contains('/'))
+        let Some(directory) = location.strip_prefix(&root).filter(|directory| directory.contains('/'))
         else {
             let reason = format!("its location {location} is not a table directory under {root}");
             return Err(Error::Unsupported(reason));
         };
-        let key = format!("{ROOT}{folder}/");
+        let key = format!("{ROOT}{directory}/");
         let location = format!("{location}/");
         Ok(Self { store, key, location })
     }
@@ -68,33 +68,33 @@ impl TableFolder {
 
 impl TableFiles {
     /// Retries a request until object storage gives a definitive response.
-    async fn answered<T, A>(&self, request: impl Fn() -> A) -> Result<T, Error>
+    async fn with_retries<T, A>(&self, request: impl Fn() -> A) -> Result<T, Error>
     where
         A: Future<Output = Result<T, StoreError>>,
     {
         let mut outage = Outage::new(&self.topic, "reach object storage", &self.jobs);
         loop {
-            let pause = match request().await {
-                Err(error @ StoreError::Failed { .. }) => outage.pause(&error),
-                answer => {
+            let backoff = match request().await {
+                Err(error @ StoreError::Failed { .. }) => outage.back_off(&error),
+                result => {
                     outage.end();
-                    return answer.map_err(|error| Error::Store(error.to_string()));
+                    return result.map_err(|error| Error::Store(error.to_string()));
                 }
             };
-            pause.await;
+            backoff.await;
         }
     }
 }
 
 #[async_trait]
-impl Files for TableFiles {
+impl FileIo for TableFiles {
     async fn read(&self, location: &str) -> Result<Bytes, Error> {
-        let key = self.folder.key_of(location)?;
-        self.answered(|| self.folder.store.get(&key)).await
+        let key = self.directory.key_of(location)?;
+        self.with_retries(|| self.directory.store.get(&key)).await
     }
 
     async fn write(&self, location: &str, bytes: Bytes) -> Result<(), Error> {
-        let key = self.folder.key_of(location)?;
-        self.answered(|| self.folder.store.put(&key, bytes.clone())).await
+        let key = self.directory.key_of(location)?;
+        self.with_retries(|| self.directory.store.put(&key, bytes.clone())).await
     }
 }

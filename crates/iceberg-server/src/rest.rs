@@ -17,11 +17,11 @@ use axum::Router;
 use axum::extract::{Request, State};
 use axum::response::{IntoResponse as _, Response};
 use ottla_http_server::{
-    Gate, HttpConfig, HttpListener, HttpServer, Pages, StartError, is_loopback,
+    Gate, HttpConfig, HttpListener, HttpServer, OriginPolicy, StartError, is_loopback,
 };
 use serde_json::{Value, json};
 
-use self::refusal::Refusal;
+use self::refusal::RestError;
 use self::users::Users;
 use crate::catalog::BucketCatalog;
 use crate::config::{CatalogConfig, invalid};
@@ -32,11 +32,11 @@ const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(1);
 /// A running REST catalog server.
 pub struct CatalogServer {
     http: HttpServer,
-    asks_for_login: bool,
+    requires_authentication: bool,
 }
 
 /// State that all requests share.
-struct Rest {
+struct RestState {
     gate: Gate,
     catalog: BucketCatalog,
     users: Users,
@@ -59,17 +59,17 @@ impl CatalogServer {
                 StartError::new(format!("cannot listen on {address}"), error)
                     .hint("set ottla.iceberg.listener to another address")
             })?;
-        let asks_for_login = users.must_log_in();
-        if asks_for_login && !address.is_secure && !is_loopback(&address.authority) {
+        let requires_authentication = users.requires_authentication();
+        if requires_authentication && !address.is_secure && !is_loopback(&address.authority) {
             tracing::warn!(
                 "credentials reach the Iceberg catalog at {address} unencrypted; hint: listen \
                  on https://"
             );
         }
-        let gate = HttpConfig::default().gate(&listener, Pages::OfThisMachine);
-        let rest = Arc::new(Rest { gate, catalog, users, reader_config: reader_config(&config) });
+        let gate = HttpConfig::default().gate(&listener, OriginPolicy::SameHost);
+        let rest = Arc::new(RestState { gate, catalog, users, reader_config: reader_config(&config) });
         let http = HttpServer::start(listener, || Router::new().fallback(serve).with_state(rest));
-        Ok(Self { http, asks_for_login })
+        Ok(Self { http, requires_authentication })
     }
 
     /// Returns the listener's URL.
@@ -80,8 +80,8 @@ impl CatalogServer {
 
     /// Returns true if readers must authenticate.
     #[must_use]
-    pub fn asks_for_login(&self) -> bool {
-        self.asks_for_login
+    pub fn requires_authentication(&self) -> bool {
+        self.requires_authentication
     }
 
     /// Stops listening.
@@ -95,9 +95,9 @@ fn reader_config(CatalogConfig { store, endpoint, .. }: &CatalogConfig) -> Value
     json!(store.iceberg_properties(endpoint.as_deref()))
 }
 
-async fn serve(State(rest): State<Arc<Rest>>, request: Request) -> Response {
+async fn serve(State(rest): State<Arc<RestState>>, request: Request) -> Response {
     let rest = &*rest;
     let foreign = "Host or Origin names another site";
-    let answer = |request| async move { routes::answer(rest, request).await.into_response() };
-    rest.gate.pass(request, |_| Refusal::forbidden(foreign).into_response(), answer).await
+    let handle = |request| async move { routes::route(rest, request).await.into_response() };
+    rest.gate.handle(request, |_| RestError::forbidden(foreign).into_response(), handle).await
 }

@@ -35,9 +35,9 @@ use tokio::task::JoinHandle;
 use tokio::time::{sleep, timeout};
 
 use self::election::{Election, Member};
-use self::memory::Memory;
+use self::memory::MemoryBudget;
 use self::tasks::Tasks;
-use crate::catalog::{BucketCatalog, Catalog, ForeignCatalog};
+use crate::catalog::{BucketCatalog, Catalog, ExternalCatalog};
 use crate::config::{TablesConfig, invalid};
 use crate::error::COMMIT;
 use crate::topics::{DesiredTables, LOOKUP_INTERVAL};
@@ -59,12 +59,12 @@ struct Shared {
     store: Arc<dyn ObjectStore>,
     catalog: Arc<dyn Catalog>,
     registry: Option<RegistryClient>,
-    memory: Arc<Memory>,
+    memory: Arc<MemoryBudget>,
     jobs: JobMonitor,
 }
 
 impl TableServer {
-    /// Starts writing this node's share of the tables returned by `wanted`, which is polled
+    /// Starts writing this node's share of the tables returned by `desired_tables`, which is polled
     /// periodically. No connections are opened until there is a table. `guard` wraps the object
     /// store in the node's check that the bucket belongs to this cluster.
     ///
@@ -75,20 +75,20 @@ impl TableServer {
         node_id: i32,
         jobs: JobMonitor,
         guard: impl FnOnce(Arc<dyn ObjectStore>) -> Arc<dyn ObjectStore>,
-        wanted: impl Fn() -> DesiredTables + Send + 'static,
+        desired_tables: impl Fn() -> DesiredTables + Send + 'static,
     ) -> Result<Self, StartError> {
         let store = guard(config.store.open().map_err(invalid)?);
-        let catalog: Arc<dyn Catalog> = match config.foreign {
-            Some(foreign) => Arc::new(ForeignCatalog::new(foreign, Arc::clone(&store))),
+        let catalog: Arc<dyn Catalog> = match config.external {
+            Some(external) => Arc::new(ExternalCatalog::new(external, Arc::clone(&store))),
             None => Arc::new(BucketCatalog::new(Arc::clone(&store))),
         };
         let registry = config.registry.map(RegistryClient::new).transpose().map_err(invalid)?;
         let member = Member { node_id, has_registry: registry.is_some() };
-        let memory = Arc::new(Memory::new(config.memory_bytes));
+        let memory = Arc::new(MemoryBudget::new(config.memory_bytes));
         let shared =
             Arc::new(Shared { client: config.client, store, catalog, registry, memory, jobs });
         let (stop, stopped) = oneshot::channel();
-        let supervisor = tokio::spawn(supervise(shared, member, Box::new(wanted), stopped));
+        let supervisor = tokio::spawn(supervise(shared, member, Box::new(desired_tables), stopped));
         Ok(Self { stop, supervisor })
     }
 
@@ -103,22 +103,22 @@ impl TableServer {
 async fn supervise(
     shared: Arc<Shared>,
     member: Member,
-    wanted: Box<dyn Fn() -> DesiredTables + Send>,
+    desired_tables: Box<dyn Fn() -> DesiredTables + Send>,
     mut stopped: oneshot::Receiver<()>,
 ) {
     let mut tasks = Tasks::new(Arc::clone(&shared));
     let mut election = None;
     let mut is_stopping = false;
     loop {
-        let DesiredTables { mut topics, has_other_brokers } = wanted();
+        let DesiredTables { mut topics, has_other_brokers } = desired_tables();
         if has_other_brokers && !topics.is_empty() {
             let join = || Election::join(&shared.client, member, shared.jobs.job(&COMMIT));
             let election = election.get_or_insert_with(join);
-            for topic in topics.extract_if(.., |topic| !election.is_won(topic)) {
+            for topic in topics.extract_if(.., |topic| !election.is_owner(topic)) {
                 tasks.hand_over(&topic);
             }
         }
-        tasks.keep(topics);
+        tasks.reconcile(topics);
         if is_stopping {
             break;
         }

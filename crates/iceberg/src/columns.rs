@@ -32,7 +32,7 @@ use ottla_registry::framing::{Framed, SchemaId, VALUE_HEADER};
 use ottla_registry::schema::ParsedSchema;
 
 use self::decoder::Decoders;
-pub use self::layout::{Columns, ERROR, KAFKA, first_schema};
+pub use self::layout::{Columns, ERROR, KAFKA, initial_schema};
 use self::layout::{Layout, error_field, value_field};
 pub use self::legacy::{LAST_LEGACY_ID, last_legacy_id};
 pub use self::placement::Placement;
@@ -43,7 +43,7 @@ const SCHEMAS_MAX: usize = 1000;
 
 /// The effect of a record on the table.
 #[derive(Debug)]
-pub enum Outcome {
+pub enum RecordEffect {
     /// A row with a value for each current column.
     Row(Vec<Value>),
     /// The row for a record that cannot be decoded, and the error.
@@ -54,7 +54,7 @@ pub enum Outcome {
 
 /// Converts a topic's records to rows.
 #[derive(Debug)]
-pub struct Rows {
+pub struct RowConverter {
     pub columns: Columns,
     mode: Mode,
     write_mode: WriteMode,
@@ -64,16 +64,16 @@ pub struct Rows {
     bad: Layout,
 }
 
-impl Rows {
+impl RowConverter {
     pub fn new(columns: Columns, source: &Source) -> Self {
         Self {
             columns,
             mode: source.mode,
             write_mode: source.write_mode,
             schemas: HashMap::new(),
-            tombstone: Layout::own(None),
-            raw: Layout::own(Some(value_field())),
-            bad: Layout::own(Some(error_field())),
+            tombstone: Layout::built_in(None),
+            raw: Layout::built_in(Some(value_field())),
+            bad: Layout::built_in(Some(error_field())),
         }
     }
 
@@ -82,7 +82,7 @@ impl Rows {
         (!self.schemas.contains_key(&id)).then_some(id)
     }
 
-    pub fn learn(&mut self, id: SchemaId, schema: Result<ParsedSchema, String>) {
+    pub fn add_schema(&mut self, id: SchemaId, schema: Result<ParsedSchema, String>) {
         if self.schemas.len() >= SCHEMAS_MAX {
             self.schemas.clear();
         }
@@ -92,38 +92,38 @@ impl Rows {
 
     /// Forgets failed schema lookups so that they are retried. The schemas may have been imported
     /// in the meantime.
-    pub fn forget_missing(&mut self) {
+    pub fn clear_failed_schemas(&mut self) {
         self.schemas.retain(|_, schema| schema.is_ok());
     }
 
-    pub fn outcome(&mut self, record: &Record<'_>) -> Outcome {
+    pub fn convert(&mut self, record: &Record<'_>) -> RecordEffect {
         let Some(value) = record.value else {
             return match (self.write_mode, record.key) {
-                (WriteMode::Upsert | WriteMode::Debezium, Some(_)) => Outcome::Deletion,
-                _ => Outcome::Row(self.columns.own_row(&mut self.tombstone, record, None)),
+                (WriteMode::Upsert | WriteMode::Debezium, Some(_)) => RecordEffect::Deletion,
+                _ => RecordEffect::Row(self.columns.built_in_row(&mut self.tombstone, record, None)),
             };
         };
         let bytes = || Value::Bytes(value.to_vec());
         if self.mode == Mode::Raw {
-            return Outcome::Row(self.columns.own_row(&mut self.raw, record, Some(bytes())));
+            return RecordEffect::Row(self.columns.built_in_row(&mut self.raw, record, Some(bytes())));
         }
         self.decode(record).unwrap_or_else(|reason| {
             let error = Value::Struct(vec![Value::String(reason.clone()), bytes()]);
-            Outcome::Bad(self.columns.own_row(&mut self.bad, record, Some(error)), reason)
+            RecordEffect::Bad(self.columns.built_in_row(&mut self.bad, record, Some(error)), reason)
         })
     }
 
-    fn decode(&mut self, record: &Record<'_>) -> Result<Outcome, String> {
+    fn decode(&mut self, record: &Record<'_>) -> Result<RecordEffect, String> {
         let framed = framed(record).ok_or("the value does not begin with the id of a schema")?;
-        let of_schema = |reason: &str| format!("schema {}: {reason}", framed.id);
+        let with_schema_id = |reason: &str| format!("schema {}: {reason}", framed.id);
         let decoders = match self.schemas.get_mut(&framed.id) {
             Some(Ok(decoders)) => decoders,
-            Some(Err(reason)) => return Err(of_schema(reason)),
-            None => return Err(of_schema("it was not looked up")),
+            Some(Err(reason)) => return Err(with_schema_id(reason)),
+            None => return Err(with_schema_id("it was not looked up")),
         };
-        match decoders.decode(framed, &self.columns).map_err(|reason| of_schema(&reason))? {
-            Some((layout, values)) => self.columns.row(layout, record, values).map(Outcome::Row),
-            None if record.key.is_some() => Ok(Outcome::Deletion),
+        match decoders.decode(framed, &self.columns).map_err(|reason| with_schema_id(&reason))? {
+            Some((layout, values)) => self.columns.row(layout, record, values).map(RecordEffect::Row),
+            None if record.key.is_some() => Ok(RecordEffect::Deletion),
             None => Err("a deletion without a key names no row".to_owned()),
         }
     }

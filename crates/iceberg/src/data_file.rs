@@ -10,13 +10,13 @@ use ottla_file_formats::parquet::{self, Codec, Options, Reader, TimeUnit, Value,
 
 use crate::columns::{Budget, Placement};
 use crate::error::Error;
-use crate::files::Files;
+use crate::files::FileIo;
 use crate::manifest::DataFile;
 use crate::metadata::{Field, Primitive, Type};
 use crate::partitioning::Partition;
 
 /// The file name suffix of data files written by Ottla.
-pub const OWN_SUFFIX: &str = "-ottla.parquet";
+pub const DATA_FILE_SUFFIX: &str = "-ottla.parquet";
 
 /// A data file that is being built in memory.
 pub struct OpenFile {
@@ -27,13 +27,13 @@ pub struct OpenFile {
 
 impl OpenFile {
     pub fn new(location: String, fields: &[Field], partition: Partition) -> Result<Self, Error> {
-        let schema = parquet::Schema { name: "table".to_owned(), fields: stored_fields(fields)? };
+        let schema = parquet::Schema { name: "table".to_owned(), fields: parquet_fields(fields)? };
         let options = Options { codec: Codec::Zstd, ..Options::default() };
-        Ok(Self { location, partition, writer: Writer::new(schema, &options).map_err(unwritable)? })
+        Ok(Self { location, partition, writer: Writer::new(schema, &options).map_err(write_error)? })
     }
 
     pub fn push(&mut self, row: &[Value]) -> Result<(), Error> {
-        self.writer.append(row).map_err(unwritable)
+        self.writer.append(row).map_err(write_error)
     }
 
     /// Returns the number of buffered bytes.
@@ -42,11 +42,11 @@ impl OpenFile {
     }
 
     /// Finishes and uploads the file. Returns `None` if it has no rows.
-    pub async fn write(self, files: &dyn Files) -> Result<Option<DataFile>, Error> {
+    pub async fn write(self, files: &dyn FileIo) -> Result<Option<DataFile>, Error> {
         if self.writer.row_count() == 0 {
             return Ok(None);
         }
-        let (bytes, summary) = self.writer.finish().map_err(unwritable)?;
+        let (bytes, summary) = self.writer.finish().map_err(write_error)?;
         files.write(&self.location, bytes.into()).await?;
         let file = statistics::describe(self.location, &summary);
         Ok(Some(DataFile { partition: self.partition, ..file }))
@@ -55,56 +55,56 @@ impl OpenFile {
 
 /// Converts a Parquet write error. Rows always match their columns unless another program has added
 /// a required column.
-fn unwritable(error: ottla_file_formats::Error) -> Error {
+fn write_error(error: ottla_file_formats::Error) -> Error {
     Error::Unsupported(error.to_string())
 }
 
-/// Calls `take` with each row of a file, projected onto `fields` regardless of the schema that the
+/// Calls `on_row` with each row of a file, projected onto `fields` regardless of the schema that the
 /// file was written with.
 pub fn read(
     location: &str,
     bytes: Bytes,
     fields: &[Field],
-    mut take: impl FnMut(Vec<Value>) -> Result<(), Error>,
+    mut on_row: impl FnMut(Vec<Value>) -> Result<(), Error>,
 ) -> Result<(), Error> {
-    rows(location, bytes, fields)?.try_for_each(|row| take(row?))
+    rows(location, bytes, fields)?.try_for_each(|row| on_row(row?))
 }
 
 /// Like `read`, but returns an iterator.
-pub fn rows(location: &str, bytes: Bytes, fields: &[Field]) -> Result<Rows, Error> {
+pub fn rows(location: &str, bytes: Bytes, fields: &[Field]) -> Result<RowIter, Error> {
     let reader = Reader::new(bytes).map_err(|error| Error::invalid(location, error))?;
-    let placement = by_id(&reader.schema().fields, fields);
-    Ok(Rows { location: location.to_owned(), reader, placement })
+    let placement = placement_by_id(&reader.schema().fields, fields);
+    Ok(RowIter { location: location.to_owned(), reader, placement })
 }
 
-pub struct Rows {
+pub struct RowIter {
     location: String,
     reader: Reader,
     placement: Placement,
 }
 
-impl Iterator for Rows {
+impl Iterator for RowIter {
     type Item = Result<Vec<Value>, Error>;
 
     fn next(&mut self) -> Option<Self::Item> {
         let row = self.reader.next()?.map_err(|error| Error::invalid(&self.location, error));
         Some(row.map(|row| {
-            self.placement.row(row, Budget::unlimited()).expect("the budget is unlimited")
+            self.placement.map_row(row, Budget::unlimited()).expect("the budget is unlimited")
         }))
     }
 }
 
-fn by_id(stored: &[parquet::Field], fields: &[Field]) -> Placement {
-    let places = stored.iter().map(|stored| {
-        let place = fields.iter().position(|field| Some(field.id) == stored.id)?;
-        Some((place, placement(stored, &fields[place].kind)))
+fn placement_by_id(stored: &[parquet::Field], fields: &[Field]) -> Placement {
+    let indexes = stored.iter().map(|stored| {
+        let index = fields.iter().position(|field| Some(field.id) == stored.id)?;
+        Some((index, placement(stored, &fields[index].kind)))
     });
-    Placement::Struct { width: fields.len(), places: places.collect() }
+    Placement::Struct { width: fields.len(), places: indexes.collect() }
 }
 
 fn placement(stored: &parquet::Field, kind: &Type) -> Placement {
     match (&stored.kind, kind) {
-        (parquet::Type::Struct(stored), Type::Struct { fields }) => by_id(stored, fields),
+        (parquet::Type::Struct(stored), Type::Struct { fields }) => placement_by_id(stored, fields),
         (parquet::Type::List(stored), Type::List { element, .. }) => {
             Placement::List { leaves: 0, element: Box::new(placement(stored, element)) }
         }
@@ -116,29 +116,29 @@ fn placement(stored: &parquet::Field, kind: &Type) -> Placement {
     }
 }
 
-fn stored_fields(fields: &[Field]) -> Result<Vec<parquet::Field>, Error> {
-    fields.iter().map(|field| stored(field.id, &field.name, field.required, &field.kind)).collect()
+fn parquet_fields(fields: &[Field]) -> Result<Vec<parquet::Field>, Error> {
+    fields.iter().map(|field| parquet_field(field.id, &field.name, field.required, &field.kind)).collect()
 }
 
-fn stored(id: i32, name: &str, is_required: bool, kind: &Type) -> Result<parquet::Field, Error> {
+fn parquet_field(id: i32, name: &str, is_required: bool, kind: &Type) -> Result<parquet::Field, Error> {
     let kind = match kind {
-        Type::Struct { fields } => parquet::Type::Struct(stored_fields(fields)?),
+        Type::Struct { fields } => parquet::Type::Struct(parquet_fields(fields)?),
         Type::List { element_id, element, element_required } => {
-            parquet::Type::List(stored(*element_id, "element", *element_required, element)?.into())
+            parquet::Type::List(parquet_field(*element_id, "element", *element_required, element)?.into())
         }
         Type::Map { key_id, key, value_id, value, value_required } => parquet::Type::Map(
-            stored(*key_id, "key", true, key)?.into(),
-            stored(*value_id, "value", *value_required, value)?.into(),
+            parquet_field(*key_id, "key", true, key)?.into(),
+            parquet_field(*value_id, "value", *value_required, value)?.into(),
         ),
         Type::Primitive(primitive) => {
             let unknown = || Error::Unsupported(format!("field {name} has the type {primitive}"));
-            stored_primitive(primitive).ok_or_else(unknown)?.into()
+            parquet_primitive(primitive).ok_or_else(unknown)?.into()
         }
     };
     Ok(parquet::Field { name: name.to_owned(), id: Some(id), is_optional: !is_required, kind })
 }
 
-fn stored_primitive(primitive: &Primitive) -> Option<parquet::Primitive> {
+fn parquet_primitive(primitive: &Primitive) -> Option<parquet::Primitive> {
     use parquet::Primitive as Stored;
     let unit = TimeUnit::Microseconds;
     Some(match primitive {

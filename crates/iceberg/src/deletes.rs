@@ -7,18 +7,18 @@ use ottla_file_formats::parquet::Value;
 
 use crate::data_file::{self, OpenFile};
 use crate::error::Error;
-use crate::files::{Files, Names};
+use crate::files::{FileIo, NameGenerator};
 use crate::manifest::{DATA, DataFile, POSITION_DELETES};
 use crate::metadata::{Field, Primitive};
 use crate::partitioning::Partition;
-use crate::snapshot::Live;
+use crate::snapshot::LiveFile;
 
 /// Deleted rows, by the location of their data file.
 #[derive(Debug, Default)]
-pub struct Deletes(BTreeMap<String, Deleted>);
+pub struct PositionDeletes(BTreeMap<String, FileDeletes>);
 
 #[derive(Debug)]
-struct Deleted {
+struct FileDeletes {
     /// The partition of the data file.
     partition: Partition,
     /// In ascending order.
@@ -33,11 +33,11 @@ fn fields() -> [Field; 2] {
     ]
 }
 
-impl Deletes {
+impl PositionDeletes {
     /// Reads the position delete files among `live`.
-    pub async fn read(files: &dyn Files, live: &[Live]) -> Result<Self, Error> {
+    pub async fn read(files: &dyn FileIo, live: &[LiveFile]) -> Result<Self, Error> {
         let mut deletes = BTreeMap::<String, Vec<i64>>::new();
-        for Live { file, .. } in live.iter().filter(|live| live.file.content == POSITION_DELETES) {
+        for LiveFile { file, .. } in live.iter().filter(|live| live.file.content == POSITION_DELETES) {
             let bytes = files.read(&file.location).await?;
             data_file::read(&file.location, bytes, &fields(), |row| {
                 let Ok([Value::String(location), Value::Long(position)]) = <[_; 2]>::try_from(row)
@@ -51,7 +51,7 @@ impl Deletes {
         // Keep only deletes of live files. Other programs leave stale deletes after compacting
         // files.
         let mut kept = Self::default();
-        for Live { file, .. } in live.iter().filter(|live| live.file.content == DATA) {
+        for LiveFile { file, .. } in live.iter().filter(|live| live.file.content == DATA) {
             let mut positions = deletes.remove(&file.location).unwrap_or_default();
             positions.sort_unstable();
             positions.dedup();
@@ -64,7 +64,7 @@ impl Deletes {
     pub fn add(&mut self, file: &DataFile, positions: impl Iterator<Item = i64>) {
         let positions: Vec<_> = positions.collect();
         if !positions.is_empty() {
-            let deleted = Deleted { partition: file.partition.clone(), positions };
+            let deleted = FileDeletes { partition: file.partition.clone(), positions };
             self.0.insert(file.location.clone(), deleted);
         }
     }
@@ -78,7 +78,7 @@ impl Deletes {
         self.0.retain(|_, deleted| is_kept(&deleted.partition));
     }
 
-    pub fn of(&self, location: &str) -> &[i64] {
+    pub fn positions(&self, location: &str) -> &[i64] {
         self.0.get(location).map(|deleted| deleted.positions.as_slice()).unwrap_or_default()
     }
 
@@ -89,13 +89,13 @@ impl Deletes {
     /// Writes one file for each partition that has deleted rows.
     pub async fn write(
         &self,
-        files: &dyn Files,
-        names: &mut Names,
+        files: &dyn FileIo,
+        names: &mut NameGenerator,
     ) -> Result<Vec<DataFile>, Error> {
         let mut by_partition = BTreeMap::<&Partition, Vec<(&String, &[i64])>>::new();
         for (location, deleted) in &self.0 {
-            let of_file = (location, deleted.positions.as_slice());
-            by_partition.entry(&deleted.partition).or_default().push(of_file);
+            let file_deletes = (location, deleted.positions.as_slice());
+            by_partition.entry(&deleted.partition).or_default().push(file_deletes);
         }
         let mut written = Vec::new();
         for (partition, deletes) in by_partition {

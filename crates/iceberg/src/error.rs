@@ -5,14 +5,14 @@
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum Error {
-    /// An object storage error, as reported by [`Files`](crate::Files).
+    /// An object storage error, as reported by [`FileIo`](crate::FileIo).
     #[error("{0}")]
     Store(String),
     #[error("{location} is not a valid file of an Iceberg table: {reason}")]
     Invalid { location: String, reason: String },
     /// Another writer has moved the table's offsets or changed its columns.
     #[error("the table was changed by another writer: {0}")]
-    Overtaken(&'static str),
+    ConcurrentWrite(&'static str),
     /// Persists until the table or the settings of its topic are changed.
     #[error("the table cannot be written: {0}")]
     Unsupported(String),

@@ -9,24 +9,24 @@ use crate::error::Error;
 /// Reads and writes whole files by location, such as `s3://bucket/prefix/t/data/….parquet`.
 /// Failures are reported as [`Error::Store`].
 #[async_trait]
-pub trait Files: Send + Sync {
+pub trait FileIo: Send + Sync {
     async fn read(&self, location: &str) -> Result<Bytes, Error>;
 
     /// Durably stores a file under the table's location. A location is never rewritten with
     /// different content, so retries are safe. Files are at most about
-    /// [`Limits::file_bytes`](crate::upkeep::Limits::file_bytes) in size.
+    /// [`MaintenanceLimits::file_bytes`](crate::upkeep::MaintenanceLimits::file_bytes) in size.
     async fn write(&self, location: &str, bytes: Bytes) -> Result<(), Error>;
 }
 
 /// Generates names that are unique across writers, provided that their seeds differ.
 #[derive(Debug)]
-pub(crate) struct Names {
+pub(crate) struct NameGenerator {
     table: String,
     seed: u128,
     count: u64,
 }
 
-impl Names {
+impl NameGenerator {
     pub fn new(table_location: &str, seed: u128) -> Self {
         Self { table: table_location.trim_end_matches('/').to_owned(), seed, count: 0 }
     }
@@ -37,9 +37,9 @@ impl Names {
     }
 
     /// Returns a new file location, such as `data/….parquet` under the table's location.
-    pub fn location(&mut self, folder: &str, suffix: &str) -> String {
+    pub fn location(&mut self, directory: &str, suffix: &str) -> String {
         let name = self.unique();
-        format!("{}/{folder}/{name}{suffix}", self.table)
+        format!("{}/{directory}/{name}{suffix}", self.table)
     }
 
     /// Returns a new positive snapshot ID.

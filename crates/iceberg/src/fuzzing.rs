@@ -8,13 +8,13 @@ use bytes::Bytes;
 use serde_json::json;
 
 use crate::manifest::read_list;
-use crate::{Error, Files};
+use crate::{Error, FileIo};
 
 /// The same contents at every location.
 struct OneFile(Bytes);
 
 #[async_trait]
-impl Files for OneFile {
+impl FileIo for OneFile {
     async fn read(&self, _: &str) -> Result<Bytes, Error> {
         Ok(self.0.clone())
     }

@@ -1,6 +1,6 @@
 //! Pure. Writes topics as Apache Iceberg tables (format version 2): columns, files and snapshots.
 //!
-//! All I/O goes through the caller's [`Files`], and the time and random seeds are arguments. This
+//! All I/O goes through the caller's [`FileIo`], and the time and random seeds are arguments. This
 //! crate never modifies a table or deletes a file. It writes files under new names, and they become
 //! part of the table once a catalog accepts the [`Commit`] that references them.
 //!
@@ -38,9 +38,9 @@ pub mod upkeep;
 mod writer;
 
 pub use error::Error;
-pub use files::Files;
+pub use files::FileIo;
 pub use memory::MemoryPool;
-pub use metadata::{Applied, Commit, Refusal, TableMetadata};
+pub use metadata::{AppliedCommit, Commit, CommitError, TableMetadata};
 pub use partitioning::PartitionBy;
 pub use progress::{History, Incidents, LastRecord, PartitionHistory, Progress};
 pub use record::{Mode, Record, Source, WriteMode};

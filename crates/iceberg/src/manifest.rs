@@ -31,7 +31,7 @@ pub struct Manifest {
     pub sequence_number: i64,
     pub min_sequence_number: i64,
     pub snapshot_id: i64,
-    /// Counts for each [`Status`], in the order added, existing, deleted.
+    /// Counts for each [`EntryStatus`], in the order added, existing, deleted.
     pub files: [i64; 3],
     pub rows: [i64; 3],
     /// One summary per field of the partition spec.
@@ -47,7 +47,7 @@ pub struct PartitionSummary {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Status {
+pub enum EntryStatus {
     Existing = 0,
     Added = 1,
     Deleted = 2,
@@ -55,8 +55,8 @@ pub enum Status {
 
 /// A manifest entry, with the inherited snapshot ID and sequence numbers filled in.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Entry {
-    pub status: Status,
+pub struct ManifestEntry {
+    pub status: EntryStatus,
     pub snapshot_id: i64,
     pub sequence_number: i64,
     pub file_sequence_number: i64,
@@ -69,7 +69,7 @@ pub struct DataFile {
     pub content: i64,
     pub location: String,
     pub format: String,
-    /// The value is meaningless if the spec is not one of [`Spec::all_of`](crate::partitioning::Spec::all_of).
+    /// The value is meaningless if the spec is not one of [`BoundSpec::all_supported`](crate::partitioning::BoundSpec::all_supported).
     pub partition: Partition,
     pub rows: i64,
     pub bytes: i64,

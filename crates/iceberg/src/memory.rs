@@ -32,7 +32,7 @@ impl MemoryPool {
         self.0.used.load(Ordering::Relaxed)
     }
 
-    pub(crate) fn join(&self) -> Reservation {
+    pub(crate) fn reserve(&self) -> Reservation {
         self.0.users.fetch_add(1, Ordering::Relaxed);
         Reservation { usage: Arc::clone(&self.0), bytes: 0 }
     }
@@ -66,12 +66,12 @@ impl Reservation {
     /// Reserves more bytes for a cache, unless the pool is full.
     pub fn try_grow(&mut self, bytes: usize) -> bool {
         let grow = |used: usize| used.checked_add(bytes).filter(|sum| *sum <= self.usage.limit);
-        let has_room =
+        let has_capacity =
             self.usage.used.fetch_update(Ordering::Relaxed, Ordering::Relaxed, grow).is_ok();
-        if has_room {
+        if has_capacity {
             self.bytes += bytes;
         }
-        has_room
+        has_capacity
     }
 }
 

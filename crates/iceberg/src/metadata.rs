@@ -12,7 +12,7 @@ mod schema;
 
 use std::collections::{BTreeMap, HashMap};
 
-pub use apply::{Applied, Refusal};
+pub use apply::{AppliedCommit, CommitError};
 pub use commit::{Commit, Requirement, Update};
 pub use schema::{Field, Primitive, Schema, Type};
 use serde::{Deserialize, Serialize};
@@ -34,7 +34,7 @@ const LAST_PARTITION_ID: &str = "last-partition-id";
 pub type Properties = BTreeMap<String, String>;
 
 /// JSON fields that are preserved without being modeled.
-pub type Other = serde_json::Map<String, Value>;
+pub type ExtraFields = serde_json::Map<String, Value>;
 
 /// One version of a table.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -58,13 +58,13 @@ pub struct TableMetadata {
     #[serde(default)]
     pub snapshots: Vec<Snapshot>,
     #[serde(default)]
-    pub refs: BTreeMap<String, Reference>,
+    pub refs: BTreeMap<String, SnapshotRef>,
     #[serde(default)]
     pub snapshot_log: Vec<SnapshotLogEntry>,
     #[serde(default)]
     pub metadata_log: Vec<MetadataLogEntry>,
     #[serde(flatten)]
-    pub other: Other,
+    pub other: ExtraFields,
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -90,19 +90,19 @@ pub struct Snapshot {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub schema_id: Option<i32>,
     #[serde(flatten)]
-    pub other: Other,
+    pub other: ExtraFields,
 }
 
 /// A branch or a tag.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub struct Reference {
+pub struct SnapshotRef {
     pub snapshot_id: i64,
     /// `branch` or `tag`.
     #[serde(rename = "type")]
     pub kind: String,
     #[serde(flatten)]
-    pub other: Other,
+    pub other: ExtraFields,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -124,7 +124,7 @@ impl TableMetadata {
     /// becomes the table's UUID.
     #[must_use]
     pub fn new(location: &str, mode: Mode, seed: u128, now_ms: i64) -> Self {
-        let (schema, last_column_id) = columns::first_schema(mode);
+        let (schema, last_column_id) = columns::initial_schema(mode);
         let table = json!({
             "format-version": 2,
             "table-uuid": uuid::Builder::from_random_bytes(seed.to_be_bytes()).into_uuid().to_string(),
@@ -148,7 +148,7 @@ impl TableMetadata {
     pub fn create_request(name: &str, location: Option<&str>, mode: Mode) -> Value {
         let mut request = json!({
             "name": name,
-            "schema": columns::first_schema(mode).0,
+            "schema": columns::initial_schema(mode).0,
             "partition-spec": {"spec-id": 0, "fields": []},
             "stage-create": false,
             "properties": {
@@ -222,7 +222,7 @@ impl TableMetadata {
 
     /// Checks that Ottla can write to the table. Returns the current schema and the ID of the
     /// unpartitioned spec.
-    pub(crate) fn writable(&self) -> Result<(&Schema, i32), Error> {
+    pub(crate) fn check_writable(&self) -> Result<(&Schema, i32), Error> {
         let unsupported = |reason: &str| Error::Unsupported(reason.to_owned());
         if self.format_version != 2 {
             let version = self.format_version;

@@ -68,7 +68,7 @@ pub struct PartitionField {
 
 /// A partition spec that Ottla can read and write.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Spec {
+pub struct BoundSpec {
     pub id: i64,
     pub field: Option<PartitionField>,
 }
@@ -90,7 +90,7 @@ impl PartitionBy {
     ///
     /// # Errors
     /// Fails if the source column is missing or has an unsupported type.
-    pub(crate) fn spec(&self, columns: &[Field], specs: &Specs) -> Result<Spec, String> {
+    pub(crate) fn spec(&self, columns: &[Field], specs: &Specs) -> Result<BoundSpec, String> {
         let is_source = |name: &str, _: &Field| name == self.column;
         let (path, source) = find_column(columns, "", &is_source)
             .ok_or_else(|| format!("the table has no column {}", self.column))?;
@@ -110,14 +110,14 @@ impl PartitionBy {
             transform: self.transform,
             path,
         };
-        let mut known = specs.all.iter().filter_map(|spec| Spec::bind(spec, columns));
-        let is_same = |spec: &Spec| {
+        let mut known = specs.all.iter().filter_map(|spec| BoundSpec::bind(spec, columns));
+        let is_same = |spec: &BoundSpec| {
             spec.field.as_ref().is_some_and(|known| {
                 known.source_id == field.source_id && known.transform == field.transform
             })
         };
         let next_id = specs.all.iter().map(|spec| i64::from(spec.spec_id) + 1).max().unwrap_or(0);
-        Ok(known.find(is_same).unwrap_or(Spec { id: next_id, field: Some(field) }))
+        Ok(known.find(is_same).unwrap_or(BoundSpec { id: next_id, field: Some(field) }))
     }
 }
 
@@ -135,14 +135,14 @@ pub struct Specs {
 }
 
 impl Specs {
-    pub fn of(table: &TableMetadata) -> Self {
+    pub fn from_table(table: &TableMetadata) -> Self {
         Self { all: table.partition_specs.clone(), last_field_id: table.last_partition_id() }
     }
 }
 
-impl Spec {
+impl BoundSpec {
     /// Returns the supported specs of a table. Other programs may have added unsupported specs.
-    pub fn all_of(table: &TableMetadata, schema: &Schema) -> Vec<Self> {
+    pub fn all_supported(table: &TableMetadata, schema: &Schema) -> Vec<Self> {
         table.partition_specs.iter().filter_map(|spec| Self::bind(spec, &schema.fields)).collect()
     }
 
@@ -251,15 +251,15 @@ impl Transform {
 fn find_column<'a>(
     fields: &'a [Field],
     prefix: &str,
-    is_wanted: &dyn Fn(&str, &Field) -> bool,
+    predicate: &dyn Fn(&str, &Field) -> bool,
 ) -> Option<(Vec<usize>, &'a Field)> {
     fields.iter().enumerate().find_map(|(index, field)| {
         let name = format!("{prefix}{}", field.name);
-        if is_wanted(&name, field) {
+        if predicate(&name, field) {
             return Some((vec![index], field));
         }
         let Type::Struct { fields } = &field.kind else { return None };
-        let (mut path, found) = find_column(fields, &format!("{name}."), is_wanted)?;
+        let (mut path, found) = find_column(fields, &format!("{name}."), predicate)?;
         path.insert(0, index);
         Some((path, found))
     })

@@ -91,7 +91,7 @@ impl Progress {
     /// rolled-back table is refilled. Falls back to the table properties if other programs have
     /// expired all such snapshots. Returns `None` for a new table.
     #[must_use]
-    pub fn of(table: &TableMetadata) -> Option<Self> {
+    pub fn from_table(table: &TableMetadata) -> Option<Self> {
         let summaries = table.ancestors().map(|snapshot| &snapshot.summary);
         let mut progress = summaries.chain([&table.properties]).find_map(Self::read)?;
         progress.history = progress.read_history(&table.properties).unwrap_or_default();
@@ -178,10 +178,10 @@ impl History {
         let partitions = || self.partitions.values();
         let earlier = PartitionHistory {
             last_record: None,
-            bad_records: Incidents::of_earlier_topic(
+            bad_records: Incidents::for_previous_topic(
                 partitions().filter_map(|one| one.bad_records.as_ref()),
             ),
-            gaps: Incidents::of_earlier_topic(partitions().filter_map(|one| one.gaps.as_ref())),
+            gaps: Incidents::for_previous_topic(partitions().filter_map(|one| one.gaps.as_ref())),
         };
         let mut history = Self { since_ms: Self::NOT_STARTED, ..Self::default() };
         if earlier != PartitionHistory::default() {
@@ -216,7 +216,7 @@ impl History {
 
 impl Incidents {
     /// Adds up the incidents of a deleted topic's partitions.
-    fn of_earlier_topic<'a>(all: impl Iterator<Item = &'a Self>) -> Option<Self> {
+    fn for_previous_topic<'a>(all: impl Iterator<Item = &'a Self>) -> Option<Self> {
         const PREFIX: &str = "in an earlier topic of this name, ";
         let all: Vec<&Self> = all.collect();
         let newest = all.iter().max_by_key(|incidents| incidents.last_ms)?;

@@ -10,34 +10,34 @@ use std::collections::{BTreeMap, HashSet};
 
 use self::summary::Totals;
 use crate::error::Error;
-use crate::files::{Files, Names};
+use crate::files::{FileIo, NameGenerator};
 use crate::manifest::{
-    self, DATA, DataFile, Entry, Manifest, POSITION_DELETES, PartitionSummary, Status,
+    self, DATA, DataFile, ManifestEntry, Manifest, POSITION_DELETES, PartitionSummary, EntryStatus,
 };
 use crate::metadata::{
-    Commit, MAIN, Other, Reference, Requirement, Schema, Snapshot, TableMetadata, Update,
+    Commit, MAIN, ExtraFields, SnapshotRef, Requirement, Schema, Snapshot, TableMetadata, Update,
 };
-use crate::partitioning::{PartitionField, PartitionValue, Spec};
+use crate::partitioning::{PartitionField, PartitionValue, BoundSpec};
 use crate::progress::Progress;
 
 /// A snapshot under construction.
-pub struct Draft<'a> {
-    files: &'a dyn Files,
+pub struct SnapshotBuilder<'a> {
+    files: &'a dyn FileIo,
     table: &'a TableMetadata,
     schema: &'a Schema,
     /// The supported partition specs. Manifests of other specs are never rewritten.
-    pub specs: Vec<Spec>,
-    names: &'a mut Names,
+    pub specs: Vec<BoundSpec>,
+    names: &'a mut NameGenerator,
     snapshot_id: i64,
     sequence_number: i64,
     pub manifests: Vec<Manifest>,
     /// The totals of the added files minus those of the removed files.
-    change: Totals,
+    delta: Totals,
 }
 
 /// A file of the current snapshot.
 #[derive(Clone)]
-pub struct Live {
+pub struct LiveFile {
     pub file: DataFile,
     pub sequence_number: i64,
     /// Location of its manifest.
@@ -46,16 +46,16 @@ pub struct Live {
     pub is_foreign: bool,
 }
 
-impl<'a> Draft<'a> {
+impl<'a> SnapshotBuilder<'a> {
     /// Starts from the manifests of the current snapshot. `schema` is the table's schema after the
     /// commit.
     pub async fn begin(
-        files: &'a dyn Files,
+        files: &'a dyn FileIo,
         table: &'a TableMetadata,
         schema: &'a Schema,
-        names: &'a mut Names,
+        names: &'a mut NameGenerator,
     ) -> Result<Self, Error> {
-        let specs = Spec::all_of(table, schema);
+        let specs = BoundSpec::all_supported(table, schema);
         let mut manifests = match table.current_snapshot() {
             Some(current) => manifest::read_list(files, current).await?,
             None => Vec::new(),
@@ -71,21 +71,21 @@ impl<'a> Draft<'a> {
             snapshot_id,
             sequence_number: table.last_sequence_number.saturating_add(1),
             manifests,
-            change: Totals::default(),
+            delta: Totals::default(),
         })
     }
 
-    pub fn spec(&self, id: i64) -> Option<&Spec> {
+    pub fn spec(&self, id: i64) -> Option<&BoundSpec> {
         self.specs.iter().find(|spec| spec.id == id)
     }
 
     /// Returns all live files, without their statistics.
-    pub async fn live(&self) -> Result<Vec<Live>, Error> {
+    pub async fn live_files(&self) -> Result<Vec<LiveFile>, Error> {
         let mut live = Vec::new();
         for manifest in &self.manifests {
             for entry in manifest::read_entries(self.files, manifest).await? {
                 let DataFile { content, location, format, partition, rows, bytes, .. } = entry.file;
-                live.push(Live {
+                live.push(LiveFile {
                     file: DataFile {
                         content,
                         location,
@@ -104,15 +104,15 @@ impl<'a> Draft<'a> {
         Ok(live)
     }
 
-    pub fn names(&mut self) -> &mut Names {
+    pub fn names(&mut self) -> &mut NameGenerator {
         self.names
     }
 
     /// Adds files, which must be all data files or all delete files.
     pub async fn add(&mut self, files: &[DataFile]) -> Result<(), Error> {
-        files.iter().for_each(|file| self.change.add(file));
-        let entries = files.iter().map(|file| Entry {
-            status: Status::Added,
+        files.iter().for_each(|file| self.delta.add(file));
+        let entries = files.iter().map(|file| ManifestEntry {
+            status: EntryStatus::Added,
             snapshot_id: self.snapshot_id,
             sequence_number: self.sequence_number,
             file_sequence_number: self.sequence_number,
@@ -123,15 +123,15 @@ impl<'a> Draft<'a> {
     }
 
     /// Removes files, which must be all data files or all delete files.
-    pub async fn remove(&mut self, files: &[&Live]) -> Result<(), Error> {
-        files.iter().for_each(|live| self.change.subtract(&live.file));
+    pub async fn remove(&mut self, files: &[&LiveFile]) -> Result<(), Error> {
+        files.iter().for_each(|live| self.delta.subtract(&live.file));
         let manifests: Vec<_> = files.iter().map(|live| live.manifest.clone()).collect();
         self.rewrite(&manifests, files).await
     }
 
     /// Merges the manifests at `locations` into one per partition spec, marking `removed` as
     /// deleted. The manifests must have the same content type.
-    pub async fn rewrite(&mut self, locations: &[String], removed: &[&Live]) -> Result<(), Error> {
+    pub async fn rewrite(&mut self, locations: &[String], removed: &[&LiveFile]) -> Result<(), Error> {
         let is_chosen = |manifest: &mut Manifest| locations.contains(&manifest.location);
         let chosen: Vec<_> = self.manifests.extract_if(.., is_chosen).collect();
         let mut entries = Vec::new();
@@ -140,17 +140,17 @@ impl<'a> Draft<'a> {
         }
         let removed: HashSet<_> = removed.iter().map(|live| &live.file.location).collect();
         for entry in &mut entries {
-            entry.status = Status::Existing;
+            entry.status = EntryStatus::Existing;
             if removed.contains(&entry.file.location) {
-                entry.status = Status::Deleted;
+                entry.status = EntryStatus::Deleted;
                 entry.snapshot_id = self.snapshot_id;
             }
         }
         self.write_manifests(entries).await
     }
 
-    async fn write_manifests(&mut self, entries: Vec<Entry>) -> Result<(), Error> {
-        let mut by_spec = BTreeMap::<i64, Vec<Entry>>::new();
+    async fn write_manifests(&mut self, entries: Vec<ManifestEntry>) -> Result<(), Error> {
+        let mut by_spec = BTreeMap::<i64, Vec<ManifestEntry>>::new();
         for entry in entries {
             by_spec.entry(entry.file.partition.spec_id).or_default().push(entry);
         }
@@ -163,12 +163,12 @@ impl<'a> Draft<'a> {
         Ok(())
     }
 
-    async fn write_manifest(&mut self, spec: &Spec, entries: &[Entry]) -> Result<(), Error> {
+    async fn write_manifest(&mut self, spec: &BoundSpec, entries: &[ManifestEntry]) -> Result<(), Error> {
         let Some(first) = entries.first() else { return Ok(()) };
         let with = |status| entries.iter().filter(move |entry| entry.status == status);
-        let live = with(Status::Added).chain(with(Status::Existing));
+        let live = with(EntryStatus::Added).chain(with(EntryStatus::Existing));
         let oldest = live.map(|entry| entry.sequence_number).min();
-        let statuses = [Status::Added, Status::Existing, Status::Deleted];
+        let statuses = [EntryStatus::Added, EntryStatus::Existing, EntryStatus::Deleted];
         let mut manifest = Manifest {
             location: self.names.location("metadata", "-manifest.avro"),
             spec_id: spec.id,
@@ -211,13 +211,13 @@ impl<'a> Draft<'a> {
             manifest_list: self.names.location("metadata", "-snapshot.avro"),
             summary,
             schema_id: Some(self.schema.schema_id),
-            other: Other::new(),
+            other: ExtraFields::new(),
         };
         let list = manifest::list_bytes(&snapshot, &self.manifests);
         self.files.write(&snapshot.manifest_list, list.into()).await?;
         // Preserve the branch's retention settings.
         let other = table.refs.get(MAIN).map(|main| main.other.clone()).unwrap_or_default();
-        let reference = Reference { snapshot_id, kind: "branch".to_owned(), other };
+        let reference = SnapshotRef { snapshot_id, kind: "branch".to_owned(), other };
         Ok(Commit {
             requirements: vec![
                 Requirement::TableUuid { uuid: table.table_uuid.clone() },
@@ -235,16 +235,16 @@ impl<'a> Draft<'a> {
     async fn totals(&self) -> Result<Totals, Error> {
         let parent = self.table.current_snapshot();
         if let Some(totals) = parent.and_then(|parent| Totals::from_summary(&parent.summary)) {
-            return Ok(totals.plus(self.change));
+            return Ok(totals.plus(self.delta));
         }
         let mut totals = Totals::default();
-        self.live().await?.iter().for_each(|live| totals.add(&live.file));
+        self.live_files().await?.iter().for_each(|live| totals.add(&live.file));
         Ok(totals)
     }
 }
 
 /// Returns the range of partition values in a manifest, which lets readers skip it.
-fn partition_summary(field: &PartitionField, entries: &[Entry]) -> PartitionSummary {
+fn partition_summary(field: &PartitionField, entries: &[ManifestEntry]) -> PartitionSummary {
     let values = || entries.iter().map(|entry| &entry.file.partition.value);
     let present = || values().filter(|value| **value != PartitionValue::Null);
     PartitionSummary {

@@ -23,13 +23,13 @@ pub use merge_manifests::merge_manifests;
 pub use orphans::orphans;
 
 use crate::error::Error;
-use crate::files::Files;
+use crate::files::FileIo;
 use crate::manifest::{self, Manifest};
 use crate::metadata::{Snapshot, TableMetadata};
 
 /// Target sizes and retention for table maintenance.
 #[derive(Clone, Debug)]
-pub struct Limits {
+pub struct MaintenanceLimits {
     /// Target size of a merged file, which is built in memory.
     pub file_bytes: u64,
     /// The number of similarly sized files that triggers a merge. A row is rewritten each time its
@@ -44,7 +44,7 @@ pub struct Limits {
     pub snapshots_max: usize,
 }
 
-impl Default for Limits {
+impl Default for MaintenanceLimits {
     fn default() -> Self {
         Self {
             file_bytes: 128 << 20,
@@ -64,7 +64,7 @@ fn may_delete(table: &TableMetadata) -> bool {
 
 /// Returns the distinct manifests of these snapshots, by location.
 async fn manifests_of(
-    files: &dyn Files,
+    files: &dyn FileIo,
     snapshots: &[&Snapshot],
 ) -> Result<BTreeMap<String, Manifest>, Error> {
     let mut manifests = BTreeMap::new();
@@ -84,9 +84,9 @@ fn file_name(location: &str) -> &str {
 
 /// Candidates for deletion. A file is removed from the set if a snapshot references it.
 #[derive(Default)]
-struct Unused(BTreeMap<String, String>);
+struct DeletionCandidates(BTreeMap<String, String>);
 
-impl Unused {
+impl DeletionCandidates {
     fn add(&mut self, location: String) {
         self.0.insert(file_name(&location).to_owned(), location);
     }
@@ -96,9 +96,9 @@ impl Unused {
     }
 
     /// Keeps these manifests and the files that they reference.
-    async fn keep_named(
+    async fn keep_referenced(
         &mut self,
-        files: &dyn Files,
+        files: &dyn FileIo,
         manifests: &BTreeMap<String, Manifest>,
     ) -> Result<(), Error> {
         manifests.keys().for_each(|location| self.keep(location));

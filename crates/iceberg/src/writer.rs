@@ -29,7 +29,7 @@
 //! Each batch of rows has a unique ID that is stored with its offsets. If the table has that ID,
 //! the commit succeeded. If the table's progress, schema and partition specs are unchanged, the
 //! writer plans the commit again on the current snapshot. Otherwise another writer has changed the
-//! table, and this writer fails with `Error::Overtaken`.
+//! table, and this writer fails with `Error::ConcurrentWrite`.
 //!
 //! # Layout
 //! - `pending`: the data files of uncommitted rows
@@ -48,19 +48,19 @@ use ottla_file_formats::parquet::Value;
 use ottla_registry::framing::SchemaId;
 use ottla_registry::schema::ParsedSchema;
 
-use self::keys::Keys;
-use self::pending::Pending;
+use self::keys::KeyIndex;
+use self::pending::PendingFiles;
 use self::placeholder::Placeholder;
-use self::unchanged::Unchanged;
-use crate::columns::{Columns, LAST_LEGACY_ID, Outcome, Rows, last_legacy_id};
+use self::unchanged::UnchangedValues;
+use crate::columns::{Columns, LAST_LEGACY_ID, RecordEffect, RowConverter, last_legacy_id};
 use crate::error::Error;
-use crate::files::{Files, Names, digest};
+use crate::files::{FileIo, NameGenerator, digest};
 use crate::memory::{MemoryPool, Reservation};
 use crate::metadata::{Commit, Requirement, Schema, TableMetadata, Update};
-use crate::partitioning::{PartitionBy, Spec, Specs};
+use crate::partitioning::{PartitionBy, BoundSpec, Specs};
 use crate::progress::{LastRecord, Progress};
 use crate::record::{Mode, Record, Source, WriteMode};
-use crate::snapshot::Draft;
+use crate::snapshot::SnapshotBuilder;
 
 /// The number of pending key changes that triggers a commit.
 const PENDING_CHANGES_MAX: usize = 1_000_000;
@@ -91,18 +91,18 @@ impl Default for WriterOptions {
 
 /// Writes one topic into one table.
 pub struct Writer {
-    files: Arc<dyn Files>,
-    names: Names,
-    rows: Rows,
+    files: Arc<dyn FileIo>,
+    names: NameGenerator,
+    rows: RowConverter,
     /// `None` if records are only appended.
     upserts: Option<Upserts>,
-    base: Base,
+    base: BaseState,
     /// Includes the pending records.
     progress: Progress,
     has_pending: bool,
     /// True once a commit of the pending records has been returned to the caller.
     is_committing: bool,
-    pending: Pending,
+    pending: PendingFiles,
     memory: Reservation,
     bad_records: u64,
     last_bad_reason: Option<String>,
@@ -110,14 +110,14 @@ pub struct Writer {
 
 /// The state that only upserts need.
 struct Upserts {
-    keys: Keys,
-    unchanged: Unchanged,
+    keys: KeyIndex,
+    unchanged: UnchangedValues,
 }
 
 /// The table state that the pending records are based on. Snapshots created by maintenance or by
 /// other programs do not change it.
 #[derive(Debug, PartialEq)]
-struct Base {
+struct BaseState {
     uuid: String,
     progress: Option<Progress>,
     schema_id: i32,
@@ -125,14 +125,14 @@ struct Base {
     specs: Specs,
 }
 
-impl Base {
-    fn of(table: &TableMetadata) -> Self {
+impl BaseState {
+    fn from_table(table: &TableMetadata) -> Self {
         Self {
             uuid: table.table_uuid.clone(),
-            progress: Progress::of(table),
+            progress: Progress::from_table(table),
             schema_id: table.current_schema_id,
             last_column_id: table.last_column_id,
-            specs: Specs::of(table),
+            specs: Specs::from_table(table),
         }
     }
 }
@@ -145,7 +145,7 @@ impl Writer {
     /// # Errors
     /// Fails if the table format is unsupported or the modes are incompatible.
     pub fn open(
-        files: Arc<dyn Files>,
+        files: Arc<dyn FileIo>,
         table: &TableMetadata,
         source: Source,
         seed: u128,
@@ -158,7 +158,7 @@ impl Writer {
     /// # Errors
     /// See [`Writer::open`].
     pub fn open_with(
-        files: Arc<dyn Files>,
+        files: Arc<dyn FileIo>,
         table: &TableMetadata,
         source: Source,
         options: WriterOptions,
@@ -168,13 +168,13 @@ impl Writer {
             let reason = "ottla.iceberg.write.mode=debezium needs ottla.iceberg.mode=schema";
             return Err(Error::Unsupported(reason.to_owned()));
         }
-        let (schema, unpartitioned_id) = table.writable()?;
+        let (schema, unpartitioned_id) = table.check_writable()?;
         let mut columns =
             Columns::new(schema.fields.clone(), table.last_column_id, last_legacy_id(table));
         if let Some(placeholder) = options.placeholder {
             columns.placeholder = placeholder;
         }
-        let base = Base::of(table);
+        let base = BaseState::from_table(table);
         let progress = match base.progress.clone() {
             Some(found) if found.topic_id == source.topic_id => found,
             earlier => Progress {
@@ -186,20 +186,20 @@ impl Writer {
         let placeholder =
             (source.mode == Mode::Schema).then(|| Placeholder::new(&columns.placeholder));
         let upserts = (source.write_mode != WriteMode::Append).then(|| Upserts {
-            keys: Keys::new(&options.key_memory),
-            unchanged: Unchanged::new(placeholder),
+            keys: KeyIndex::new(&options.key_memory),
+            unchanged: UnchangedValues::new(placeholder),
         });
         Ok(Self {
             files,
-            names: Names::new(&table.location, seed),
-            rows: Rows::new(columns, &source),
+            names: NameGenerator::new(&table.location, seed),
+            rows: RowConverter::new(columns, &source),
             upserts,
-            pending: Pending::new(unpartitioned_id.into(), options.partition_by, Specs::of(table)),
+            pending: PendingFiles::new(unpartitioned_id.into(), options.partition_by, Specs::from_table(table)),
             base,
             progress,
             has_pending: false,
             is_committing: false,
-            memory: options.row_memory.join(),
+            memory: options.row_memory.reserve(),
             bad_records: 0,
             last_bad_reason: None,
         })
@@ -236,7 +236,7 @@ impl Writer {
     }
 
     /// Remembers the record that was just appended, so that a later writer can detect a truncation.
-    pub fn note_last_record(&mut self, record: &Record<'_>, leader_epoch: i32) {
+    pub fn set_last_record(&mut self, record: &Record<'_>, leader_epoch: i32) {
         let last = &mut self.progress.history.partition(record.partition).last_record;
         let epoch_start = match *last {
             Some(previous) if previous.leader_epoch == leader_epoch => previous.epoch_start,
@@ -248,12 +248,12 @@ impl Writer {
     }
 
     /// Notes that the table differs from a partition. The gap is stored with the next commit.
-    pub fn note_gap(&mut self, partition: i32, description: String) {
+    pub fn record_gap(&mut self, partition: i32, description: String) {
         self.progress.history.partition(partition).gaps.get_or_insert_default().add(description);
         self.has_pending = true;
     }
 
-    /// Returns the ID of the schema, if any, that must be [learned](Self::learn) before this record
+    /// Returns the ID of the schema, if any, that must be [learned](Self::add_schema) before this record
     /// is appended.
     #[must_use]
     pub fn missing_schema(&self, record: &Record<'_>) -> Option<SchemaId> {
@@ -263,8 +263,8 @@ impl Writer {
     /// Provides a schema, or the reason why the registry does not have it, in which case its
     /// records are stored as bad records. The caller must wait out a registry outage instead of
     /// reporting it here.
-    pub fn learn(&mut self, id: SchemaId, schema: Result<ParsedSchema, String>) {
-        self.rows.learn(id, schema);
+    pub fn add_schema(&mut self, id: SchemaId, schema: Result<ParsedSchema, String>) {
+        self.rows.add_schema(id, schema);
     }
 
     /// Appends a record, ignoring it if its offset is before the next offset. Uploads a data file
@@ -281,14 +281,14 @@ impl Writer {
         if self.next_offset(record.partition).is_some_and(|next| record.offset < next) {
             return Ok(());
         }
-        match self.rows.outcome(record) {
-            Outcome::Row(row) => self.push(&row, record).await?,
-            Outcome::Bad(row, reason) => {
-                let problem = "cannot be decoded; see the column kafka_error";
-                self.note_bad_record(record.partition, record.offset, problem, reason);
+        match self.rows.convert(record) {
+            RecordEffect::Row(row) => self.push(&row, record).await?,
+            RecordEffect::Bad(row, reason) => {
+                let error = "cannot be decoded; see the column kafka_error";
+                self.record_bad_record(record.partition, record.offset, error, reason);
                 self.push(&row, record).await?;
             }
-            Outcome::Deletion => {
+            RecordEffect::Deletion => {
                 if let (Some(upserts), Some(key)) = (&mut self.upserts, record.key.map(digest)) {
                     upserts.unchanged.delete(key, record, &upserts.keys);
                     upserts.keys.delete(key);
@@ -343,16 +343,16 @@ impl Writer {
         if !self.has_pending {
             return Ok(None);
         }
-        let found = Base::of(table);
+        let found = BaseState::from_table(table);
         if self.is_committing && found.progress.as_ref() == Some(&self.progress) {
-            self.committed(table)?;
+            self.on_commit(table)?;
             return Ok(None);
         }
         if found.progress != self.base.progress || found.uuid != self.base.uuid {
-            return Err(Error::Overtaken("its offsets have changed"));
+            return Err(Error::ConcurrentWrite("its offsets have changed"));
         }
         if found != self.base {
-            return Err(Error::Overtaken("its columns or partition specs have changed"));
+            return Err(Error::ConcurrentWrite("its columns or partition specs have changed"));
         }
         if !self.is_committing {
             self.fill_unchanged_values(table).await?;
@@ -381,14 +381,14 @@ impl Writer {
     /// Flushes open files, largest first, while this writer exceeds its share of memory.
     async fn limit_memory(&mut self) -> Result<(), Error> {
         loop {
-            let of_upserts = self
+            let upsert_bytes = self
                 .upserts
                 .as_ref()
                 .map_or(0, |upserts| upserts.keys.pending_bytes() + upserts.unchanged.bytes());
-            self.memory.resize(self.pending.open_bytes() + of_upserts);
+            self.memory.resize(self.pending.open_bytes() + upsert_bytes);
             // If keys take most of the memory, flushing would only create small files. Only a
             // commit releases the keys.
-            let has_large_files = self.pending.open_bytes() > of_upserts;
+            let has_large_files = self.pending.open_bytes() > upsert_bytes;
             if !self.memory.is_exceeded() || !has_large_files {
                 return Ok(());
             }
@@ -396,9 +396,9 @@ impl Writer {
         }
     }
 
-    fn note_bad_record(&mut self, partition: i32, offset: i64, problem: &str, reason: String) {
+    fn record_bad_record(&mut self, partition: i32, offset: i64, error: &str, reason: String) {
         let incidents = &mut self.progress.history.partition(partition).bad_records;
-        incidents.get_or_insert_default().add(format!("the record at offset {offset} {problem}"));
+        incidents.get_or_insert_default().add(format!("the record at offset {offset} {error}"));
         self.bad_records += 1;
         self.last_bad_reason = Some(reason);
     }
@@ -412,8 +412,8 @@ impl Writer {
         let files = Arc::clone(&self.files);
         let columns = self.rows.columns.fields.clone();
         self.pending.close_all(&*files).await?;
-        let live = Draft::begin(&*files, table, table.writable()?.0, &mut self.names).await?;
-        let live = live.live().await?;
+        let live = SnapshotBuilder::begin(&*files, table, table.check_writable()?.0, &mut self.names).await?;
+        let live = live.live_files().await?;
         let pending = self.pending.files();
         let mut filling =
             upserts.unchanged.begin(&*files, &columns, pending, &live, &mut upserts.keys).await?;
@@ -424,8 +424,8 @@ impl Writer {
                      are null; hint: take a new snapshot, or set REPLICA IDENTITY FULL in PostgreSQL",
                     filled.missing.join(", ")
                 );
-                let problem = "leaves out unchanged values that the table does not have";
-                self.note_bad_record(filled.partition, filled.offset, problem, reason);
+                let error = "leaves out unchanged values that the table does not have";
+                self.record_bad_record(filled.partition, filled.offset, error, reason);
             }
             let position = self
                 .pending
@@ -442,23 +442,23 @@ impl Writer {
     async fn plan(&mut self, table: &TableMetadata, now_ms: i64) -> Result<Commit, Error> {
         let files = &*self.files;
         let columns = &self.rows.columns;
-        let current = table.writable()?.0;
+        let current = table.check_writable()?.0;
         let is_changed = columns.fields != current.fields;
         let schema_id = if is_changed { table.next_schema_id() } else { current.schema_id };
         let schema =
             Schema { schema_id, fields: columns.fields.clone(), other: current.other.clone() };
-        let mut draft = Draft::begin(files, table, &schema, &mut self.names).await?;
+        let mut builder = SnapshotBuilder::begin(files, table, &schema, &mut self.names).await?;
         let spec = self.pending.spec(columns).cloned();
-        draft.specs.extend(spec.clone());
+        builder.specs.extend(spec.clone());
         let added = self.pending.files();
         let mut deletes = Vec::new();
         if let Some(upserts) = self.upserts.as_mut().filter(|upserts| upserts.keys.changes() > 0) {
-            let live = draft.live().await?;
+            let live = builder.live_files().await?;
             let replaced = upserts.keys.replaced(files, &schema.fields, &live, &added).await?;
-            deletes = replaced.write(files, draft.names()).await?;
+            deletes = replaced.write(files, builder.names()).await?;
         }
-        draft.add(&added).await?;
-        draft.add(&deletes).await?;
+        builder.add(&added).await?;
+        builder.add(&deletes).await?;
         let operation = if deletes.is_empty() {
             "append"
         } else if added.is_empty() {
@@ -466,7 +466,7 @@ impl Writer {
         } else {
             "overwrite"
         };
-        let mut commit = draft.finish(operation, Some(&self.progress), now_ms).await?;
+        let mut commit = builder.finish(operation, Some(&self.progress), now_ms).await?;
         let mut properties = self.progress.properties();
         properties.insert(LAST_LEGACY_ID.to_owned(), columns.last_legacy_id.to_string());
         commit.updates.push(Update::SetProperties { updates: properties });
@@ -474,9 +474,9 @@ impl Writer {
             set_default_spec(&mut commit, table, &spec);
         } else if let Some(id) = self.pending.unpartitioned_spec_id() {
             // A spec that the setting cannot express was chosen by another program, and stays the default.
-            let known = Spec::all_of(table, current);
+            let known = BoundSpec::all_supported(table, current);
             if known.iter().any(|spec| spec.id == table.default_spec_id()) {
-                set_default_spec(&mut commit, table, &Spec { id, field: None });
+                set_default_spec(&mut commit, table, &BoundSpec { id, field: None });
             }
         }
         if is_changed {
@@ -490,16 +490,16 @@ impl Writer {
         Ok(commit)
     }
 
-    fn committed(&mut self, table: &TableMetadata) -> Result<(), Error> {
-        self.rows.columns.replace(table.writable()?.0.fields.clone(), table.last_column_id);
-        self.rows.forget_missing();
+    fn on_commit(&mut self, table: &TableMetadata) -> Result<(), Error> {
+        self.rows.columns.replace(table.check_writable()?.0.fields.clone(), table.last_column_id);
+        self.rows.clear_failed_schemas();
         if let Some(upserts) = &mut self.upserts {
-            upserts.keys.committed(&self.pending.files());
+            upserts.keys.on_commit(&self.pending.files());
             upserts.unchanged.clear();
         }
-        self.pending.committed(Specs::of(table));
+        self.pending.on_commit(Specs::from_table(table));
         self.memory.resize(0);
-        self.base = Base::of(table);
+        self.base = BaseState::from_table(table);
         self.has_pending = false;
         self.is_committing = false;
         Ok(())
@@ -507,7 +507,7 @@ impl Writer {
 }
 
 /// Prepends the updates that make `spec` the table's default, adding the spec if it is new.
-fn set_default_spec(commit: &mut Commit, table: &TableMetadata, spec: &Spec) {
+fn set_default_spec(commit: &mut Commit, table: &TableMetadata, spec: &BoundSpec) {
     let default_spec_id = table.default_spec_id();
     if spec.id == default_spec_id {
         return;

@@ -48,8 +48,8 @@ impl Decimal {
             Some((mantissa, exponent)) => (mantissa, exponent.parse::<i32>().ok()?),
             None => (text, 0),
         };
-        let (whole, fraction) = mantissa.split_once('.').unwrap_or((mantissa, ""));
-        let digits = whole.strip_prefix(['+', '-']).unwrap_or(whole);
+        let (integer, fraction) = mantissa.split_once('.').unwrap_or((mantissa, ""));
+        let digits = integer.strip_prefix(['+', '-']).unwrap_or(integer);
         let are_digits = |text: &str| text.bytes().all(|byte| byte.is_ascii_digit());
         if digits.len() + fraction.len() == 0
             || !are_digits(digits)
@@ -58,7 +58,7 @@ impl Decimal {
         {
             return None;
         }
-        let unscaled: BigInt = format!("{whole}{fraction}").parse().ok()?;
+        let unscaled: BigInt = format!("{integer}{fraction}").parse().ok()?;
         Some(Self::new(unscaled, i32::try_from(fraction.len()).ok()? - exponent))
     }
 
@@ -110,8 +110,8 @@ impl Decimal {
     /// Returns the exact sum.
     #[must_use]
     pub fn plus(&self, other: &Self) -> Self {
-        let (one, two, scale) = self.aligned(other);
-        Self::new(one + two, scale)
+        let (left, right, scale) = self.aligned(other);
+        Self::new(left + right, scale)
     }
 
     /// Returns the exact difference.
@@ -134,18 +134,18 @@ impl Decimal {
         // self / other = (a / b) * 10^(other.scale - self.scale)
         let shift = scale + other.scale - self.scale;
         let factor = power(shift.unsigned_abs());
-        let (one, two) = if shift >= 0 {
+        let (left, right) = if shift >= 0 {
             (&self.unscaled * factor, other.unscaled.clone())
         } else {
             (self.unscaled.clone(), &other.unscaled * factor)
         };
-        Some(Self::new(divide(&one, &two, Rounding::HalfUp), scale))
+        Some(Self::new(divide(&left, &right, Rounding::HalfUp), scale))
     }
 
     /// Returns the remainder, or `None` on division by zero.
     pub fn remainder(&self, other: &Self) -> Option<Self> {
-        let (one, two, scale) = self.aligned(other);
-        (two.sign() != Sign::NoSign).then(|| Self::new(one % two, scale))
+        let (left, right, scale) = self.aligned(other);
+        (right.sign() != Sign::NoSign).then(|| Self::new(left % right, scale))
     }
 
     /// Returns the negated number.
@@ -166,9 +166,9 @@ impl Decimal {
 
     /// Returns the integer part, wrapped to 64 bits as in Java.
     pub fn to_bigint(&self) -> i64 {
-        let whole = self.with_scale(0, Rounding::Down).unscaled;
-        let bytes = whole.to_signed_bytes_le();
-        let fill = if whole.sign() == Sign::Minus { 0xff } else { 0 };
+        let integer = self.with_scale(0, Rounding::Down).unscaled;
+        let bytes = integer.to_signed_bytes_le();
+        let fill = if integer.sign() == Sign::Minus { 0xff } else { 0 };
         let mut low = [fill; 8];
         for (to, from) in low.iter_mut().zip(&bytes) {
             *to = *from;
@@ -183,25 +183,25 @@ impl Decimal {
     /// Formats without an exponent, like `BigDecimal.toPlainString`.
     pub fn plain(&self) -> String {
         let (sign, digits) = self.sign_and_digits();
-        let places = self.scale.unsigned_abs() as usize;
+        let indexes = self.scale.unsigned_abs() as usize;
         if self.scale <= 0 {
-            return format!("{sign}{digits}{}", "0".repeat(if digits == "0" { 0 } else { places }));
+            return format!("{sign}{digits}{}", "0".repeat(if digits == "0" { 0 } else { indexes }));
         }
-        let digits = "0".repeat((places + 1).saturating_sub(digits.len())) + &digits;
-        let (whole, fraction) = digits.split_at(digits.len() - places);
-        format!("{sign}{whole}.{fraction}")
+        let digits = "0".repeat((indexes + 1).saturating_sub(digits.len())) + &digits;
+        let (integer, fraction) = digits.split_at(digits.len() - indexes);
+        format!("{sign}{integer}.{fraction}")
     }
 }
 
-fn divide(one: &BigInt, two: &BigInt, rounding: Rounding) -> BigInt {
-    let quotient = one / two;
-    let rest = one % two;
+fn divide(left: &BigInt, right: &BigInt, rounding: Rounding) -> BigInt {
+    let quotient = left / right;
+    let rest = left % right;
     if rest.sign() == Sign::NoSign {
         return quotient;
     }
-    let is_negative = (rest.sign() == Sign::Minus) != (two.sign() == Sign::Minus);
+    let is_negative = (rest.sign() == Sign::Minus) != (right.sign() == Sign::Minus);
     let away = if is_negative { quotient.clone() - 1 } else { quotient.clone() + 1 };
-    let is_half = rest.magnitude() * 2u32 >= *two.magnitude();
+    let is_half = rest.magnitude() * 2u32 >= *right.magnitude();
     match rounding {
         Rounding::HalfUp if is_half => away,
         Rounding::Floor if is_negative => away,
@@ -228,8 +228,8 @@ impl fmt::Display for Decimal {
 
 impl Ord for Decimal {
     fn cmp(&self, other: &Self) -> Ordering {
-        let (one, two, _) = self.aligned(other);
-        one.cmp(&two)
+        let (left, right, _) = self.aligned(other);
+        left.cmp(&right)
     }
 }
 

@@ -31,9 +31,9 @@ fn duration(text: &str) -> Option<i64> {
     for (mut section, mut units) in [(days, &DAYS[..]), (times, &TIMES)] {
         while !section.is_empty() {
             let end = section.find(|character: char| character.is_ascii_alphabetic())?;
-            let at = units.iter().position(|(name, _)| section[end..].starts_with(*name))?;
-            total_ms = total_ms.checked_add(amount(&section[..end], units[at])?)?;
-            units = &units[at + 1..];
+            let index = units.iter().position(|(name, _)| section[end..].starts_with(*name))?;
+            total_ms = total_ms.checked_add(amount(&section[..end], units[index])?)?;
+            units = &units[index + 1..];
             section = &section[end + 1..];
         }
     }
@@ -42,16 +42,16 @@ fn duration(text: &str) -> Option<i64> {
 
 /// Converts an amount of a unit to milliseconds. Seconds may have up to nine fractional digits.
 fn amount(number: &str, (unit, unit_ms): (char, i64)) -> Option<i64> {
-    let (whole, fraction) = match number.split_once(['.', ',']) {
-        Some((whole, fraction)) if unit == 'S' && fraction.len() <= 9 => (whole, fraction),
+    let (integer, fraction) = match number.split_once(['.', ',']) {
+        Some((integer, fraction)) if unit == 'S' && fraction.len() <= 9 => (integer, fraction),
         Some(_) => return None,
         None => (number, "0"),
     };
-    let unsigned = whole.strip_prefix(['+', '-']).unwrap_or(whole);
+    let unsigned = integer.strip_prefix(['+', '-']).unwrap_or(integer);
     if !unsigned.bytes().chain(fraction.bytes()).all(|byte| byte.is_ascii_digit()) {
         return None;
     }
     let fraction_ms: i64 = format!("{fraction:0<3}")[..3].parse().ok()?;
     let total = unsigned.parse::<i64>().ok()?.checked_mul(unit_ms)?.checked_add(fraction_ms)?;
-    Some(if whole.starts_with('-') { -total } else { total })
+    Some(if integer.starts_with('-') { -total } else { total })
 }

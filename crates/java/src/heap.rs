@@ -14,14 +14,14 @@ impl<K: PartialOrd, T> Heap<K, T> {
     /// Adds an element.
     pub fn push(&mut self, key: K, element: T) {
         self.0.push((key, element));
-        let mut at = self.0.len() - 1;
-        while at > 0 {
-            let parent = (at - 1) / 2;
-            if self.0[at].0 >= self.0[parent].0 {
+        let mut index = self.0.len() - 1;
+        while index > 0 {
+            let parent = (index - 1) / 2;
+            if self.0[index].0 >= self.0[parent].0 {
                 break;
             }
-            self.0.swap(at, parent);
-            at = parent;
+            self.0.swap(index, parent);
+            index = parent;
         }
     }
 
@@ -31,20 +31,20 @@ impl<K: PartialOrd, T> Heap<K, T> {
             return None;
         }
         let top = self.0.swap_remove(0);
-        let mut at = 0;
+        let mut index = 0;
         loop {
-            let mut child = 2 * at + 1;
+            let mut child = 2 * index + 1;
             if child >= self.0.len() {
                 break;
             }
             if child + 1 < self.0.len() && self.0[child].0 > self.0[child + 1].0 {
                 child += 1;
             }
-            if self.0[at].0 <= self.0[child].0 {
+            if self.0[index].0 <= self.0[child].0 {
                 break;
             }
-            self.0.swap(at, child);
-            at = child;
+            self.0.swap(index, child);
+            index = child;
         }
         Some(top)
     }
@@ -67,7 +67,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn elements_leave_by_key() {
+    fn elements_are_popped_in_key_order() {
         let mut heap = Heap::default();
         for key in [5, 1, 4, 1, 3] {
             heap.push(key, ());
@@ -80,7 +80,7 @@ mod tests {
 
     /// The expected order comes from a `PriorityQueue` that compares only the first letter.
     #[test]
-    fn equal_keys_leave_as_in_java() {
+    fn equal_keys_are_popped_as_in_java() {
         let mut heap = Heap::default();
         for name in ["b1", "a1", "a2", "b2", "a3"] {
             heap.push(&name[..1], name);

@@ -39,7 +39,7 @@ impl Json {
     /// # Errors
     /// Describes the syntax error and its position. Trailing text is an error.
     pub fn parse(text: &[u8]) -> Result<Json, String> {
-        Reader::new(text, number).only()
+        Reader::new(text, number).parse_document()
     }
 
     /// Parses the first value and ignores any trailing text.
@@ -56,7 +56,7 @@ impl Json {
     /// # Errors
     /// See [`parse`](Self::parse).
     pub fn parse_exact(text: impl AsRef<[u8]>) -> Result<Json, String> {
-        Reader::new(text.as_ref(), |digits| Json::Number(digits.to_owned())).only()
+        Reader::new(text.as_ref(), |digits| Json::Number(digits.to_owned())).parse_document()
     }
 
     /// Parses a single value, converting numbers verbatim to strings, as needed for configuration
@@ -65,7 +65,7 @@ impl Json {
     /// # Errors
     /// See [`parse`](Self::parse).
     pub fn parse_as_texts(text: &[u8]) -> Result<Json, String> {
-        Reader::new(text, |digits| Json::String(digits.to_owned())).only()
+        Reader::new(text, |digits| Json::String(digits.to_owned())).parse_document()
     }
 
     /// Creates an object from its members.
@@ -181,7 +181,7 @@ impl fmt::Display for Json {
 fn write_string(out: &mut fmt::Formatter<'_>, text: &str) -> fmt::Result {
     out.write_str("\"")?;
     let mut from = 0;
-    for (at, character) in text.char_indices() {
+    for (index, character) in text.char_indices() {
         let escape = match character {
             '"' => "\\\"",
             '\\' => "\\\\",
@@ -194,8 +194,8 @@ fn write_string(out: &mut fmt::Formatter<'_>, text: &str) -> fmt::Result {
             '\u{10000}'.. if !out.alternate() => "",
             _ => continue,
         };
-        out.write_str(&text[from..at])?;
-        from = at + character.len_utf8();
+        out.write_str(&text[from..index])?;
+        from = index + character.len_utf8();
         match escape {
             "" => {
                 for unit in character.encode_utf16(&mut [0; 2]) {
@@ -212,7 +212,7 @@ fn write_string(out: &mut fmt::Formatter<'_>, text: &str) -> fmt::Result {
 /// Converts a number literal to an integer of any size, or to a double.
 fn number(digits: &str) -> Json {
     match digits.parse() {
-        Ok(whole) => Json::Integer(whole),
+        Ok(integer) => Json::Integer(integer),
         Err(_) if !digits.contains(['.', 'e', 'E']) => Json::Number(digits.to_owned()),
         Err(_) => Json::Double(digits.parse().unwrap_or(f64::NAN)),
     }

@@ -8,10 +8,10 @@ const EDITS_MAX: usize = 4;
 /// Returns the candidate with the smallest case-insensitive edit distance from `word`, or `None` if
 /// none is close.
 pub fn nearest<'c>(word: &str, candidates: impl IntoIterator<Item = &'c str>) -> Option<&'c str> {
-    let wanted = word.to_lowercase();
-    let edits = |candidate: &'c str| (osa_distance(&wanted, &candidate.to_lowercase()), candidate);
+    let lowercase = word.to_lowercase();
+    let edits = |candidate: &'c str| (osa_distance(&lowercase, &candidate.to_lowercase()), candidate);
     let (distance, candidate) = candidates.into_iter().map(edits).min()?;
-    (distance <= (1 + wanted.chars().count() / 4).min(EDITS_MAX)).then_some(candidate)
+    (distance <= (1 + lowercase.chars().count() / 4).min(EDITS_MAX)).then_some(candidate)
 }
 
 #[cfg(test)]
@@ -19,7 +19,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn misspelt_names_find_the_nearest_known_one() {
+    fn nearest_corrects_misspelled_names() {
         let known =
             ["log.retention.ms", "auto.create.topics.enable", "log.cleaner.enable", "ROWTIME"];
         for (word, expected) in [

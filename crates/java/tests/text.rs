@@ -35,8 +35,8 @@ fn doubles_are_read_as_java_reads_them() {
     for (text, expected) in [(" .5 ", 0.5), ("0.7f", 0.7), ("1.D", 1.0), ("+1e-3", 0.001)] {
         assert_eq!(parse_double(text), Some(expected), "{text}");
     }
-    for wrong in ["inf", "nan", "infinity", "1_000", "f", "", "1ff", ".", "e5"] {
-        assert_eq!(parse_double(wrong), None, "{wrong}");
+    for invalid in ["inf", "nan", "infinity", "1_000", "f", "", "1ff", ".", "e5"] {
+        assert_eq!(parse_double(invalid), None, "{invalid}");
     }
 }
 
@@ -59,21 +59,21 @@ fn decimals_have_javas_text() {
 fn decimals_are_rounded_and_computed_as_in_java() {
     use Rounding::{Ceiling, Down, Floor, HalfUp};
     for row in rows(include_str!("data/arithmetic.tsv")) {
-        let one = Decimal::parse(row[1]).expect("a number");
+        let left = Decimal::parse(row[1]).expect("a number");
         let found = match row[0] {
             "scale" => {
                 let scale = row[2].parse().expect("a scale");
-                let rounded = [Down, HalfUp, Floor, Ceiling].map(|way| one.with_scale(scale, way));
-                rounded.into_iter().map(Some).chain([one.with_exact_scale(scale)]).collect()
+                let rounded = [Down, HalfUp, Floor, Ceiling].map(|rounding| left.with_scale(scale, rounding));
+                rounded.into_iter().map(Some).chain([left.with_exact_scale(scale)]).collect()
             }
             "both" => {
-                let two = Decimal::parse(row[2]).expect("a number");
-                let found = [one.plus(&two), one.minus(&two), one.times(&two)];
-                let divided = [one.divided_by(&two, 4), one.remainder(&two)];
+                let right = Decimal::parse(row[2]).expect("a number");
+                let found = [left.plus(&right), left.minus(&right), left.times(&right)];
+                let divided = [left.divided_by(&right, 4), left.remainder(&right)];
                 found.into_iter().map(Some).chain(divided).collect::<Vec<_>>()
             }
             _ => {
-                let found = [one.precision().to_string(), one.to_bigint().to_string()];
+                let found = [left.precision().to_string(), left.to_bigint().to_string()];
                 assert_eq!(found, row[2..], "{row:?}");
                 continue;
             }
@@ -98,7 +98,7 @@ fn json_is_read_and_written_as_by_jackson() {
 }
 
 #[test]
-fn numbers_of_json_keep_their_digits_if_asked() {
+fn exact_parsing_preserves_number_digits() {
     let text = r#"{"a\"1":[1.50,-1e3,0],"b":"x\\","c":true,"d":99999999999999999999,"e":1e999}"#;
     let read = Json::parse_exact(text).expect("JSON");
     assert_eq!(read.to_string(), text);
@@ -108,7 +108,7 @@ fn numbers_of_json_keep_their_digits_if_asked() {
 }
 
 #[test]
-fn halves_of_characters_in_json_become_question_marks() {
+fn lone_surrogates_become_question_marks() {
     let text = r#"["\ud83d\ude00","\ud83d","\\ud83d\ude00x"]"#;
     let expected = r#"["😀","?","\\ud83d?x"]"#;
     assert_eq!(
@@ -134,7 +134,7 @@ fn members_and_depths_of_json_have_limits_of_their_own() {
 }
 
 #[test]
-fn hashes_and_orders_of_maps_are_those_of_java() {
+fn hash_codes_and_map_order_match_java() {
     for row in rows(include_str!("data/hashes.tsv")) {
         if let [kind, value, hash] = row[..] {
             let found = match kind {

@@ -6,7 +6,7 @@ use ottla_java::duration::parse_duration;
 
 const TABLE: &str = include_str!("data/dates.tsv");
 /// The timestamp of each column that follows the pattern.
-const MOMENTS: [i64; 8] = [
+const INSTANTS: [i64; 8] = [
     1_700_000_000_123,
     -1,
     1_709_164_800_000,
@@ -26,7 +26,7 @@ fn compile(class: &str, pattern: &str) -> Result<Pattern, String> {
 }
 
 #[test]
-fn moments_and_durations_are_those_of_java() {
+fn instants_and_durations_match_java() {
     for row in TABLE.lines().skip(1).map(|line| line.split('\t').collect::<Vec<_>>()) {
         match row[..] {
             ["duration", text, ms] => {
@@ -40,7 +40,7 @@ fn moments_and_durations_are_those_of_java() {
                 assert_eq!(found.ok(), ms.parse().ok(), "{class} {pattern}: {text}");
             }
             [class, zone, pattern, ref expected @ ..] => {
-                for (ms, expected) in MOMENTS.into_iter().zip(expected) {
+                for (ms, expected) in INSTANTS.into_iter().zip(expected) {
                     let (offset_ms, zone_id, zone_name) = match zone {
                         "UTC" => (0, Some("UTC"), "UTC"),
                         "Europe/Berlin" => (3_600_000, Some(zone), "CET"),
@@ -59,7 +59,7 @@ fn moments_and_durations_are_those_of_java() {
 }
 
 #[test]
-fn patterns_that_java_refuses_are_read_for_streams_that_have_them() {
+fn unchecked_accepts_legacy_patterns() {
     for (pattern, text) in [
         ("yyyy-MM-dd hh:mm aa", "2023-11-14 10:13 PM"),
         ("yyyy-MM-ddd HHH:mm", "2023-11-14 22:13"),
@@ -72,7 +72,7 @@ fn patterns_that_java_refuses_are_read_for_streams_that_have_them() {
 }
 
 #[test]
-fn dates_survive_the_calendar() {
+fn dates_round_trip() {
     for day in [-800_000, -1, 0, 59, 60, 11_016, 11_017, 18_321, 3_000_000, 1_000_000_000] {
         let date = DateTime::from_ms(day * DAY_MS);
         assert_eq!(days(date.year, date.month, date.day), day);

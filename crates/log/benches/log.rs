@@ -6,8 +6,8 @@ use bytes::Bytes;
 use criterion::{Criterion, Throughput, criterion_group, criterion_main};
 use ottla_ids::LeaderEpoch;
 use ottla_log::{
-    AppendOrigin, CleanerMemory, CleanupPolicy, FullSpeed, Isolation, LeaderAppend, Log, LogConfig,
-    OpenLog, ReadOptions, Verification,
+    AppendOrigin, CleanerMemory, CleanupPolicy, Unthrottled, Isolation, LeaderAppendOptions, Log, LogConfig,
+    OpenLogOptions, ReadOptions, Verification,
 };
 use ottla_wire::records::{BatchBuilder, BatchOptions};
 use ottla_world::memory::MemoryDisk;
@@ -24,8 +24,8 @@ fn batch(count: i64) -> Bytes {
     builder.build().expect("a batch").freeze()
 }
 
-fn options() -> LeaderAppend {
-    LeaderAppend {
+fn options() -> LeaderAppendOptions {
+    LeaderAppendOptions {
         leader_epoch: LeaderEpoch(0),
         now_ms: 0,
         transaction_version: 0,
@@ -36,7 +36,7 @@ fn options() -> LeaderAppend {
 fn open() -> Log {
     let disk = Arc::new(MemoryDisk::new(1));
     let config = Arc::new(LogConfig::default());
-    Log::open(disk, OpenLog::new("/data/topic-0", config, 0)).expect("a log")
+    Log::open(disk, OpenLogOptions::new("/data/topic-0", config, 0)).expect("a log")
 }
 
 fn append(criterion: &mut Criterion) {
@@ -94,7 +94,7 @@ fn compact(criterion: &mut Criterion) {
         min_cleanable_dirty_ratio: 0.0,
         ..LogConfig::default()
     };
-    let opened = OpenLog::new("/data/topic-0", Arc::new(config), 0);
+    let opened = OpenLogOptions::new("/data/topic-0", Arc::new(config), 0);
     let mut log = Log::open(Arc::new(MemoryDisk::new(1)), opened).expect("a log");
     for number in 0..100u32 {
         let mut builder = BatchBuilder::new(BatchOptions::default());
@@ -113,7 +113,7 @@ fn compact(criterion: &mut Criterion) {
     let mut group = criterion.benchmark_group("compact");
     group.throughput(Throughput::Elements(10_000));
     group.bench_function("distinct-keys", |bencher| {
-        bencher.iter(|| plan.run(black_box(&memory), 0, &FullSpeed).expect("compacted"));
+        bencher.iter(|| plan.run(black_box(&memory), 0, &Unthrottled).expect("compacted"));
     });
     group.finish();
 }

@@ -42,7 +42,7 @@ pub enum AppendOrigin {
 /// Kafka includes the message in a ProduceResponse only if there are record errors.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{message}")]
-pub struct Refusal {
+pub struct AppendRejection {
     /// Error code for the response.
     pub code: ErrorCode,
     /// Kafka's message.
@@ -51,9 +51,9 @@ pub struct Refusal {
     pub record_errors: Vec<RecordError>,
 }
 
-impl Refusal {
-    pub(crate) fn new(code: ErrorCode, message: String) -> Refusal {
-        Refusal { code, message, record_errors: Vec::new() }
+impl AppendRejection {
+    pub(crate) fn new(code: ErrorCode, message: String) -> AppendRejection {
+        AppendRejection { code, message, record_errors: Vec::new() }
     }
 }
 
@@ -115,7 +115,7 @@ impl AppendPolicy {
         records: Bytes,
         origin: AppendOrigin,
         now_ms: i64,
-    ) -> Result<ValidatedBatches, Refusal> {
+    ) -> Result<ValidatedBatches, AppendRejection> {
         match origin {
             AppendOrigin::Client | AppendOrigin::Coordinator => {
                 self.validate_one(records, origin, now_ms)
@@ -131,20 +131,20 @@ impl AppendPolicy {
         mut records: Bytes,
         origin: AppendOrigin,
         now_ms: i64,
-    ) -> Result<ValidatedBatches, Refusal> {
-        let refuse = |error| self.refusal(error);
+    ) -> Result<ValidatedBatches, AppendRejection> {
+        let reject = |error| self.rejection(error);
         let mut batches = BatchViews::new(&records);
-        let batch = batches.next().ok_or(BatchError::NoBatch).flatten().map_err(refuse)?;
-        self.check_head(&batch, origin)?;
+        let batch = batches.next().ok_or(BatchError::NoBatch).flatten().map_err(reject)?;
+        self.check_header(&batch, origin)?;
         if batches.next().is_some() {
-            return Err(refuse(BatchError::MoreThanOneBatch));
+            return Err(reject(BatchError::MoreThanOneBatch));
         }
         let rules = self.record_rules(now_ms);
         let summary =
-            check_new_records(&batch, &rules, &self.decompression_limits()).map_err(refuse)?;
-        let rewritten = self.rewritten(&batch, &summary, now_ms)?;
+            check_new_records(&batch, &rules, &self.decompression_limits()).map_err(reject)?;
+        let rewritten = self.rewrite_if_needed(&batch, &summary, now_ms)?;
         let batch = match &rewritten {
-            Some(rewritten) => BatchView::first(rewritten).map_err(refuse)?,
+            Some(rewritten) => BatchView::first(rewritten).map_err(reject)?,
             None => batch,
         };
         let validated = ValidatedBatch { header: *batch.header(), marker: self.marker_of(&batch)? };
@@ -157,17 +157,17 @@ impl AppendPolicy {
     }
 
     /// Checks the header and the CRC.
-    fn check_head(&self, batch: &BatchView<'_>, origin: AppendOrigin) -> Result<(), Refusal> {
+    fn check_header(&self, batch: &BatchView<'_>, origin: AppendOrigin) -> Result<(), AppendRejection> {
         let limits = BatchLimits { bytes_max: self.bytes_max() };
         if origin == AppendOrigin::Client {
-            return check_batch(batch, &limits).map_err(|error| self.refusal(error));
+            return check_batch(batch, &limits).map_err(|error| self.rejection(error));
         }
         if batch.size() > limits.bytes_max {
             let size = batch.size();
             let maximum = limits.bytes_max;
-            return Err(self.refusal(BatchError::TooLarge { size, maximum }));
+            return Err(self.rejection(BatchError::TooLarge { size, maximum }));
         }
-        batch.check_crc().map_err(|error| self.refusal(error))
+        batch.check_crc().map_err(|error| self.rejection(error))
     }
 
     fn decompression_limits(&self) -> DecompressionLimits {
@@ -190,34 +190,34 @@ impl AppendPolicy {
     }
 
     /// Returns the rewritten batch, or `None` if the batch can be written as it was received.
-    fn rewritten(
+    fn rewrite_if_needed(
         &self,
         batch: &BatchView<'_>,
         summary: &Summary,
         now_ms: i64,
-    ) -> Result<Option<Bytes>, Refusal> {
+    ) -> Result<Option<Bytes>, AppendRejection> {
         let (timestamp_type, max_timestamp) = match self.config.timestamp_type {
             TimestampType::LogAppendTime => (TimestampType::LogAppendTime, now_ms),
             TimestampType::CreateTime => (TimestampType::CreateTime, summary.max_timestamp),
         };
         let compression = self.target_compression(batch, summary.compression);
         let as_sent = compression.kind() == summary.compression && summary.has_consecutive_offsets;
-        let timestamps_stay =
+        let timestamps_unchanged =
             batch.timestamp_type() == timestamp_type && batch.max_timestamp == max_timestamp;
-        if as_sent && timestamps_stay {
+        if as_sent && timestamps_unchanged {
             return Ok(None);
         }
         let mut bytes = if as_sent {
             BytesMut::from(batch.bytes())
         } else {
             let rebuilt = rebuild_within(batch, compression, self.bytes_max());
-            rebuilt.map_err(|error| self.refusal(error))?
+            rebuilt.map_err(|error| self.rejection(error))?
         };
         BatchMut::first(&mut bytes)
-            .map_err(|error| self.refusal(error))?
+            .map_err(|error| self.rejection(error))?
             .set_max_timestamp(timestamp_type, max_timestamp);
         if bytes.len() > self.bytes_max() {
-            return Err(Refusal::new(
+            return Err(AppendRejection::new(
                 ErrorCode::MessageTooLarge,
                 format!(
                     "Message batch size is {} bytes in append topartition {} which exceeds the maximum \
@@ -249,16 +249,16 @@ impl AppendPolicy {
         mut records: Bytes,
         origin: AppendOrigin,
         now_ms: i64,
-    ) -> Result<ValidatedBatches, Refusal> {
+    ) -> Result<ValidatedBatches, AppendRejection> {
         let mut batches: Vec<ValidatedBatch> = Vec::new();
         let mut views = BatchViews::new(&records);
         for batch in views.by_ref() {
-            let batch = batch.map_err(|error| self.refusal(error))?;
-            batch.check_crc().map_err(|error| self.refusal(error))?;
+            let batch = batch.map_err(|error| self.rejection(error))?;
+            batch.check_crc().map_err(|error| self.rejection(error))?;
             let out_of_order =
                 batches.last().is_some_and(|last| last.header.last_offset() >= batch.last_offset());
             if out_of_order || batch.last_offset() < batch.base_offset {
-                return Err(Refusal::new(
+                return Err(AppendRejection::new(
                     ErrorCode::UnknownServerError,
                     format!("Out of order offsets found in append to {}", self.partition),
                 ));
@@ -272,15 +272,15 @@ impl AppendPolicy {
     }
 
     /// Returns the marker if the batch is a control batch that ends a transaction.
-    fn marker_of(&self, batch: &BatchView<'_>) -> Result<Option<Marker>, Refusal> {
+    fn marker_of(&self, batch: &BatchView<'_>) -> Result<Option<Marker>, AppendRejection> {
         transaction_marker(batch).map_err(|detail| {
             let message = format!("{detail} in topic partition {}", self.partition);
-            Refusal::new(ErrorCode::InvalidRecord, message)
+            AppendRejection::new(ErrorCode::InvalidRecord, message)
         })
     }
 
     /// Converts a batch error, using Kafka's message wherever that message includes the partition.
-    fn refusal(&self, error: BatchError) -> Refusal {
+    fn rejection(&self, error: BatchError) -> AppendRejection {
         let partition = &self.partition;
         let message = match &error {
             BatchError::NoBatch => "Record batch has no batches at all".to_owned(),
@@ -316,13 +316,13 @@ impl AppendPolicy {
                 "Invalid sequence number {base_sequence} in record batch with producerId {producer_id} in \
                  topic partition {partition}"
             ),
-            BatchError::Records(faults) => return self.record_refusal(faults),
+            BatchError::Records(faults) => return self.record_rejection(faults),
             other => other.to_string(),
         };
-        Refusal::new(error.error_code(), message)
+        AppendRejection::new(error.error_code(), message)
     }
 
-    fn record_refusal(&self, faults: &[RecordFault]) -> Refusal {
+    fn record_rejection(&self, faults: &[RecordFault]) -> AppendRejection {
         let record_errors: Vec<RecordError> = faults
             .iter()
             .map(|fault| RecordError {
@@ -343,7 +343,7 @@ impl AppendPolicy {
                 shown.join(", ")
             )
         };
-        Refusal { code, message, record_errors }
+        AppendRejection { code, message, record_errors }
     }
 }
 

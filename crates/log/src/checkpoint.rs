@@ -101,9 +101,9 @@ mod tests {
     }
 
     #[test]
-    fn malformed_files_are_refused() {
+    fn malformed_files_are_rejected() {
         let path = Path::new("/file");
-        for (contents, complaint) in [
+        for (contents, expected_error) in [
             ("1\n0\n", "version"),
             ("0\nx\n", "count"),
             ("0\n", "count"),
@@ -116,7 +116,7 @@ mod tests {
             let disk = MemoryDisk::new(1);
             replace_file(&disk, path, contents.as_bytes()).unwrap();
             let error = read_offsets(&disk, path).unwrap_err().to_string();
-            assert!(error.contains(complaint), "{contents:?}: {error}");
+            assert!(error.contains(expected_error), "{contents:?}: {error}");
         }
         let disk = MemoryDisk::new(1);
         replace_file(&disk, path, b"").unwrap();

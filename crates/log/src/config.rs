@@ -158,6 +158,6 @@ impl BrokerCompression {
             BrokerCompression::Zstd(level) => (CompressionType::Zstd, Some(level)),
         };
         let with_level = level.and_then(|level| Compression::with_level(kind, level));
-        with_level.unwrap_or(Compression::of(kind))
+        with_level.unwrap_or(Compression::new(kind))
     }
 }

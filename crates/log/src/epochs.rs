@@ -134,8 +134,8 @@ impl LeaderEpochs {
     /// Records that `leader_epoch` starts at `start_offset`. Conflicting entries are removed,
     /// because their records were truncated.
     pub(crate) fn assign(&mut self, leader_epoch: LeaderEpoch, start_offset: i64) -> Result<()> {
-        self.announce(leader_epoch, start_offset);
-        self.write_announced()
+        self.assign_in_memory(leader_epoch, start_offset);
+        self.write_pending()
     }
 
     /// Like `assign`, but tolerates a full disk. Used for records that are already in the log.
@@ -144,14 +144,14 @@ impl LeaderEpochs {
         leader_epoch: LeaderEpoch,
         start_offset: i64,
     ) -> Result<()> {
-        self.announce(leader_epoch, start_offset);
-        self.write_announced_unless_full()
+        self.assign_in_memory(leader_epoch, start_offset);
+        self.write_pending_unless_full()
     }
 
     /// Adds an epoch that has no records yet, in memory only. The file is written with the epoch's
     /// first records or before the next sync, so a node with thousands of logs writes none of these
     /// files at startup.
-    pub(crate) fn announce(&mut self, leader_epoch: LeaderEpoch, start_offset: i64) {
+    pub(crate) fn assign_in_memory(&mut self, leader_epoch: LeaderEpoch, start_offset: i64) {
         if let Some(latest) = self.latest()
             && latest.leader_epoch == leader_epoch
             && latest.start_offset <= start_offset
@@ -186,17 +186,17 @@ impl LeaderEpochs {
     }
 
     /// Writes the file if it lacks an announced epoch.
-    pub(crate) fn write_announced(&mut self) -> Result<()> {
+    pub(crate) fn write_pending(&mut self) -> Result<()> {
         if self.unwritten { self.write() } else { Ok(()) }
     }
 
-    /// Like `write_announced`, but tolerates a full disk.
-    pub(crate) fn write_announced_unless_full(&mut self) -> Result<()> {
+    /// Like `write_pending`, but tolerates a full disk.
+    pub(crate) fn write_pending_unless_full(&mut self) -> Result<()> {
         if self.unwritten { self.write_unless_full() } else { Ok(()) }
     }
 
     /// Rewrites the file with the current entries.
-    pub(crate) fn write_again(&mut self) -> Result<()> {
+    pub(crate) fn rewrite(&mut self) -> Result<()> {
         if self.entries.is_empty() { Ok(()) } else { self.write() }
     }
 
@@ -248,7 +248,7 @@ impl LeaderEpochs {
     /// are dropped at startup, and the next append writes the file first.
     fn write_unless_full(&mut self) -> Result<()> {
         match self.write() {
-            Err(error) if error.is_out_of_room() => {
+            Err(error) if error.is_disk_full() => {
                 self.unwritten = true;
                 Ok(())
             }
@@ -310,8 +310,8 @@ mod tests {
         let disk: Arc<dyn Disk> = Arc::new(MemoryDisk::new(1));
         let mut epochs = LeaderEpochs::empty(Arc::clone(&disk), Path::new("/"));
         epochs.assign(LeaderEpoch(1), 0).unwrap();
-        epochs.announce(LeaderEpoch(2), 10);
-        epochs.announce(LeaderEpoch(3), 10);
+        epochs.assign_in_memory(LeaderEpoch(2), 10);
+        epochs.assign_in_memory(LeaderEpoch(3), 10);
         let in_file = || pairs(&LeaderEpochs::open(Arc::clone(&disk), Path::new("/")).unwrap());
         assert_eq!((pairs(&epochs), in_file()), (vec![(1, 0), (3, 10)], vec![(1, 0)]));
         epochs.assign(LeaderEpoch(3), 10).unwrap();
@@ -334,7 +334,7 @@ mod tests {
     #[test]
     fn epochs_end_where_the_next_starts() {
         let epochs = epochs(&[(2, 5), (3, 10), (5, 20)]);
-        for (asked, expected) in [
+        for (requested, expected) in [
             (-1, None),
             (-2, Some((-2, 5))),
             (0, Some((0, 5))),
@@ -345,9 +345,9 @@ mod tests {
             (6, None),
         ] {
             let found = epochs
-                .end_of(LeaderEpoch(asked), 33)
+                .end_of(LeaderEpoch(requested), 33)
                 .map(|end| (end.leader_epoch.0, end.end_offset));
-            assert_eq!(found, expected, "{asked}");
+            assert_eq!(found, expected, "{requested}");
         }
         for (offset, expected) in [(4, None), (5, Some(2)), (19, Some(3)), (100, Some(5))] {
             assert_eq!(epochs.epoch_of(offset), expected.map(LeaderEpoch), "{offset}");
@@ -355,7 +355,7 @@ mod tests {
     }
 
     #[test]
-    fn truncation() {
+    fn epochs_are_truncated_from_both_ends() {
         let start = [(2, 5), (3, 10), (5, 20)];
         for (end, kept) in [(21, &start[..]), (20, &start[..2]), (10, &start[..1]), (0, &[])] {
             let mut epochs = epochs(&start);

@@ -1,12 +1,12 @@
 //! Error types. A storage failure is an [`Error`], and a request that violates Kafka's rules is a
-//! [`Refusal`].
+//! [`AppendRejection`].
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 
 use ottla_wire::records::{BatchError, RecordError};
-use ottla_world::disk::{describe_error, is_out_of_descriptors, is_without_room};
+use ottla_world::disk::{describe_error, is_out_of_descriptors, is_disk_full};
 
-use crate::append::Refusal;
+use crate::append::AppendRejection;
 
 /// The result of an operation that can fail only with a storage error.
 pub type Result<T> = std::result::Result<T, Error>;
@@ -56,7 +56,7 @@ pub enum Error {
     /// The disk is full. The log rejects writes until space is available (see
     /// [`crate::Log::try_resume`]).
     #[error("{} is not accepting writes: its disk is full", path.display())]
-    OutOfRoom {
+    DiskFull {
         /// Directory of the log.
         path: PathBuf,
     },
@@ -90,7 +90,7 @@ impl Error {
     pub fn is_disk_failure(&self) -> bool {
         let Error::Io { cause, .. } = self else { return false };
         !is_out_of_descriptors(cause)
-            && !is_without_room(cause)
+            && !is_disk_full(cause)
             && !matches!(
                 cause.kind(),
                 ErrorKind::OutOfMemory
@@ -105,12 +105,12 @@ impl Error {
     }
 
     /// Returns true if the disk is full (`ENOSPC`) or a quota is exceeded (`EDQUOT`).
-    pub fn is_out_of_room(&self) -> bool {
+    pub fn is_disk_full(&self) -> bool {
         match self {
             Error::Io { cause, .. } => {
                 matches!(cause.kind(), ErrorKind::StorageFull | ErrorKind::QuotaExceeded)
             }
-            Error::OutOfRoom { .. } => true,
+            Error::DiskFull { .. } => true,
             _ => false,
         }
     }
@@ -138,7 +138,7 @@ impl Error {
             | Error::Corrupt { path, .. }
             | Error::RecordTooLarge { path, .. }
             | Error::Offline { path }
-            | Error::OutOfRoom { path }
+            | Error::DiskFull { path }
             | Error::Stopped { path }
             | Error::Occupied { path }
             | Error::Locked { path } => Some(path),
@@ -183,10 +183,10 @@ impl From<ottla_wal::Error> for Error {
 pub enum AppendError {
     /// The records were rejected, and the log is unchanged.
     #[error("{0}")]
-    Refused(#[from] Refusal),
+    Rejected(#[from] AppendRejection),
     /// The log failed; it is offline now.
     #[error(transparent)]
-    Fault(#[from] Error),
+    Storage(#[from] Error),
 }
 
 /// An error returned by a read.
@@ -206,7 +206,7 @@ pub enum ReadError {
     },
     /// The log failed.
     #[error(transparent)]
-    Fault(#[from] Error),
+    Storage(#[from] Error),
 }
 
 #[cfg(test)]

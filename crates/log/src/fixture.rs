@@ -7,7 +7,7 @@ use ottla_wire::records::{BatchOptions, EndTransactionMarker};
 use ottla_world::Disk;
 use ottla_world::memory::MemoryDisk;
 
-use crate::{Isolation, LeaderAppend, ReadOptions, Verification};
+use crate::{Isolation, LeaderAppendOptions, ReadOptions, Verification};
 
 /// The current time in tests.
 pub(crate) const NOW: i64 = 1_700_000_000_000;
@@ -21,8 +21,8 @@ pub(crate) fn disk(seed: u64) -> MemoryDisk {
 }
 
 /// Returns options for an append in `leader_epoch` without transaction verification.
-pub(crate) fn leader(leader_epoch: i32) -> LeaderAppend {
-    LeaderAppend {
+pub(crate) fn leader(leader_epoch: i32) -> LeaderAppendOptions {
+    LeaderAppendOptions {
         leader_epoch: LeaderEpoch(leader_epoch),
         now_ms: NOW,
         transaction_version: 0,

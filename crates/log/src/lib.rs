@@ -29,26 +29,26 @@ mod names;
 pub mod producers;
 mod segment;
 
-pub use append::{AppendOrigin, AppendPolicy, RecordError, Refusal, ValidatedBatches};
+pub use append::{AppendOrigin, AppendPolicy, RecordError, AppendRejection, ValidatedBatches};
 pub use cleaner::{
-    Cleaned, CleanerMemory, CleanerStats, Compaction, CompactionNeed, FullSpeed, Pace,
+    CleanedSegments, CleanerMemory, CleanerStats, Compaction, DirtyStats, Unthrottled, IoThrottle,
 };
 pub use config::{BrokerCompression, CleanupPolicy, Durability, LogConfig};
 pub use directory::{
-    FutureLog, Inventory, Listing, LoadOptions, LoadedLogs, LogContents, LogDirectory,
+    FutureLog, Inventory, DirectoryListing, LoadOptions, LoadedLogs, LogContents, LogDirectory,
     OffsetsByPartition, can_move,
 };
 pub use epochs::{EpochEnd, EpochStart};
 pub use error::{AppendError, Error, ReadError, Result};
 pub use log::{
-    AbortedTransaction, Appended, ClosedSegment, DOUBT_FILE, FileSlice, FlushedTo, Isolation,
-    LeaderAppend, Log, LogRead, Offsets, OpenLog, PendingFlush, ProducersAt, ReadOptions,
-    RecoveryWatch, RemotePart, SegmentIndexes, SegmentSummary, SliceBatch, SliceBatches, TableHold,
-    TablePosition, Tiering, TimestampOffset, UnopenedLog,
+    AbortedTransaction, AppendInfo, ClosedSegment, RECOVERY_MARKER_FILE, FileSlice, FlushedTo, Isolation,
+    LeaderAppendOptions, Log, LogRead, Offsets, OpenLogOptions, PendingFlush, ProducersAt, ReadOptions,
+    RecoveryProgress, RemotePart, SegmentIndexes, SegmentSummary, SliceBatch, SliceBatches, TableHold,
+    TablePosition, TieringConfig, TimestampOffset, UnopenedLog,
 };
 pub use names::parse_directory_name;
-pub use ottla_wal::{Commit, Committed, Journal, JournalSize, JournalStats, Replay};
+pub use ottla_wal::{CommitOutcome, DurablePosition, Wal, WalSize, WalStats, Replay};
 pub use ottla_wire::records::TimestampType;
-pub use ottla_world::Descriptors;
+pub use ottla_world::DescriptorCache;
 pub use producers::ActiveProducer;
-pub use producers::verification::{Verification, VerificationGuard, Verifying};
+pub use producers::verification::{Verification, VerificationGuard, VerificationRequest};

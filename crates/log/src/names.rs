@@ -80,7 +80,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn directory_names() {
+    fn directory_names_are_parsed() {
         for (name, expected) in [
             ("topic-0", Some(("topic", 0))),
             ("my-topic-12", Some(("my-topic", 12))),
@@ -101,7 +101,7 @@ mod tests {
     }
 
     #[test]
-    fn file_names() {
+    fn file_names_are_parsed() {
         let path = FileKind::TimeIndex.path(Path::new("/d"), 42);
         assert_eq!(path, Path::new("/d/00000000000000000042.timeindex"));
         assert_eq!(

@@ -25,7 +25,7 @@ pub enum TopicChangeKind {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TopicChange {
     pub name: Arc<str>,
-    pub fate: TopicChangeKind,
+    pub kind: TopicChangeKind,
     /// Partitions that were created, changed, or deleted with their topic.
     pub partitions: BTreeSet<i32>,
 }
@@ -90,9 +90,9 @@ impl MetadataDelta {
         };
         self.next.apply(record)?;
         if let Some(topic) = removed {
-            self.note_deleted(topic.id, &topic.name);
+            self.track_deletion(topic.id, &topic.name);
         } else {
-            self.note(record);
+            self.track_change(record);
         }
         Ok(())
     }
@@ -121,7 +121,7 @@ impl MetadataDelta {
         MetadataImage { provenance, ..self.next.clone() }
     }
 
-    fn note(&mut self, record: &MetadataRecord) {
+    fn track_change(&mut self, record: &MetadataRecord) {
         use MetadataRecord as R;
         let changes = &mut self.changes;
         match record {
@@ -138,12 +138,12 @@ impl MetadataDelta {
             R::UnregisterController(record) => {
                 changes.controllers.extend([NodeId(record.controller_id)]);
             }
-            R::Topic(record) => self.note_topic(record.topic_id, None),
-            R::Partition(record) => self.note_topic(record.topic_id, Some(record.partition_id)),
+            R::Topic(record) => self.track_topic(record.topic_id, None),
+            R::Partition(record) => self.track_topic(record.topic_id, Some(record.partition_id)),
             R::PartitionChange(record) => {
-                self.note_topic(record.topic_id, Some(record.partition_id));
+                self.track_topic(record.topic_id, Some(record.partition_id));
             }
-            R::ClearElr(_) => self.note_cleared_elr(),
+            R::ClearElr(_) => self.track_cleared_elr(),
             R::Config(record) => {
                 if let Some(kind) = ResourceType::from_code(record.resource_type) {
                     let name = record.resource_name.clone();
@@ -166,18 +166,18 @@ impl MetadataDelta {
         }
     }
 
-    fn note_topic(&mut self, id: Uuid, partition: Option<i32>) {
+    fn track_topic(&mut self, id: Uuid, partition: Option<i32>) {
         let Some(topic) = self.next.topics.by_id(id) else { return };
         let created = self.base.topics.by_id(id).is_none();
         let change = self.changes.topics.entry(id).or_insert_with(|| TopicChange {
             name: topic.name.clone(),
-            fate: if created { TopicChangeKind::Created } else { TopicChangeKind::Changed },
+            kind: if created { TopicChangeKind::Created } else { TopicChangeKind::Changed },
             partitions: BTreeSet::new(),
         });
         change.partitions.extend(partition);
     }
 
-    fn note_deleted(&mut self, id: Uuid, name: &Arc<str>) {
+    fn track_deletion(&mut self, id: Uuid, name: &Arc<str>) {
         let resource = ConfigResource::topic(name);
         if self.base.configs.get(&resource).is_some() {
             self.changes.configs.insert(resource);
@@ -193,16 +193,16 @@ impl MetadataDelta {
             Some(topic) => {
                 let partitions = topic.partitions.keys().copied().collect();
                 let name = name.clone();
-                let change = TopicChange { name, fate: TopicChangeKind::Deleted, partitions };
+                let change = TopicChange { name, kind: TopicChangeKind::Deleted, partitions };
                 self.changes.topics.insert(id, change);
             }
         }
     }
 
-    fn note_cleared_elr(&mut self) {
+    fn track_cleared_elr(&mut self) {
         for (id, change) in topic_changes(&self.base, &self.next) {
             for partition in change.partitions {
-                self.note_topic(id, Some(partition));
+                self.track_topic(id, Some(partition));
             }
         }
     }
@@ -227,7 +227,7 @@ fn difference(base: &MetadataImage, next: &MetadataImage) -> Changes {
 fn topic_changes(base: &MetadataImage, next: &MetadataImage) -> BTreeMap<Uuid, TopicChange> {
     let mut changes = BTreeMap::new();
     for id in base.topics.differing_ids(&next.topics) {
-        let (topic, fate, partitions) = match (base.topics.by_id(id), next.topics.by_id(id)) {
+        let (topic, kind, partitions) = match (base.topics.by_id(id), next.topics.by_id(id)) {
             (Some(old), Some(new)) => {
                 (new, TopicChangeKind::Changed, differing(&old.partitions, &new.partitions))
             }
@@ -239,7 +239,7 @@ fn topic_changes(base: &MetadataImage, next: &MetadataImage) -> BTreeMap<Uuid, T
             }
             (None, None) => continue,
         };
-        changes.insert(id, TopicChange { name: topic.name.clone(), fate, partitions });
+        changes.insert(id, TopicChange { name: topic.name.clone(), kind, partitions });
     }
     changes
 }

@@ -7,7 +7,7 @@
 //! - [`topic`], [`partition`], [`broker`], [`config`](self::config), [`security`]: the components
 //!   of an image
 //! - [`apply`]: applies each record type
-//! - [`snapshot`]: converts an image to records
+//! - [`load_snapshot`]: converts an image to records
 mod apply;
 mod broker;
 mod config;

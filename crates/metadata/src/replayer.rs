@@ -14,14 +14,14 @@ use crate::image::{ApplyError, MetadataImage, Provenance};
 pub struct Replayer {
     image: MetadataImage,
     /// Records of an open metadata transaction.
-    open: Option<MetadataDelta>,
+    open_transaction: Option<MetadataDelta>,
 }
 
 impl Replayer {
     /// Starts replaying on top of `image`.
     #[must_use]
     pub fn new(image: MetadataImage) -> Self {
-        Self { image, open: None }
+        Self { image, open_transaction: None }
     }
 
     /// Returns the last committed image.
@@ -33,7 +33,7 @@ impl Replayer {
     /// Returns true while a metadata transaction is open.
     #[must_use]
     pub fn is_in_transaction(&self) -> bool {
-        self.open.is_some()
+        self.open_transaction.is_some()
     }
 
     /// Applies one committed batch, whose last record is identified by `provenance`. Returns the
@@ -42,7 +42,7 @@ impl Replayer {
     /// # Errors
     /// Returns [`ApplyError`] if a record is inconsistent with the image. Replay cannot continue
     /// after that.
-    pub fn batch<'a>(
+    pub fn apply_batch<'a>(
         &mut self,
         records: impl IntoIterator<Item = &'a MetadataRecord>,
         provenance: Provenance,
@@ -51,19 +51,19 @@ impl Replayer {
         for record in records {
             match record {
                 MetadataRecord::BeginTransaction(_) => {
-                    self.open = Some(MetadataDelta::new(settled.next().clone()));
+                    self.open_transaction = Some(MetadataDelta::new(settled.next().clone()));
                 }
                 MetadataRecord::EndTransaction(_) => {
-                    if let Some(open) = self.open.take() {
+                    if let Some(open) = self.open_transaction.take() {
                         settled = MetadataDelta::between(self.image.clone(), open.next().clone());
                     }
                 }
-                MetadataRecord::AbortTransaction(_) => self.open = None,
-                other => self.open.as_mut().unwrap_or(&mut settled).apply(other)?,
+                MetadataRecord::AbortTransaction(_) => self.open_transaction = None,
+                other => self.open_transaction.as_mut().unwrap_or(&mut settled).apply(other)?,
             }
         }
         self.image = settled.image(provenance);
-        let should_publish = self.open.is_none() || !settled.changes().is_empty();
+        let should_publish = self.open_transaction.is_none() || !settled.changes().is_empty();
         Ok(should_publish.then_some(settled))
     }
 
@@ -77,7 +77,7 @@ impl Replayer {
     /// # Errors
     /// Returns [`ApplyError`] if a record is inconsistent, which means that the snapshot is
     /// corrupt.
-    pub fn snapshot<'a>(
+    pub fn load_snapshot<'a>(
         &mut self,
         records: impl IntoIterator<Item = &'a MetadataRecord>,
         provenance: Provenance,
@@ -89,7 +89,7 @@ impl Replayer {
         next.provenance = provenance;
         let delta = MetadataDelta::between(self.image.clone(), next.clone());
         self.image = next;
-        self.open = None;
+        self.open_transaction = None;
         Ok(delta)
     }
 }

@@ -29,7 +29,7 @@ mod tests {
     use super::check;
 
     #[test]
-    fn invalid_names_are_refused_with_kafkas_messages() {
+    fn invalid_names_are_rejected_with_kafkas_messages() {
         let long = "a".repeat(250);
         let cases = [
             ("a", None),

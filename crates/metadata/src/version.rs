@@ -40,16 +40,16 @@ pub const SUPPORTED_FEATURES: [(&str, VersionRange); 7] = [
 
 /// A pseudo-feature that a broker registers to advertise support for Ottla-specific group settings.
 /// It is never finalized, and Kafka controllers preserve unknown features whose range includes 0.
-pub const OWN_GROUP_KEYS_MARK: (&str, VersionRange) =
+pub const OTTLA_GROUP_CONFIGS_FEATURE: (&str, VersionRange) =
     ("ottla.group.keys", VersionRange { min: 0, max: 1 });
 
-/// A pseudo-feature, like [`OWN_GROUP_KEYS_MARK`], that advertises that an Ottla broker has tiered
+/// A pseudo-feature, like [`OTTLA_GROUP_CONFIGS_FEATURE`], that advertises that an Ottla broker has tiered
 /// storage enabled.
-pub const TIERING_MARK: (&str, VersionRange) = ("ottla.tiering", VersionRange { min: 0, max: 1 });
+pub const TIERING_FEATURE: (&str, VersionRange) = ("ottla.tiering", VersionRange { min: 0, max: 1 });
 
-/// A pseudo-feature, like [`OWN_GROUP_KEYS_MARK`], that advertises that a broker has object storage
+/// A pseudo-feature, like [`OTTLA_GROUP_CONFIGS_FEATURE`], that advertises that a broker has object storage
 /// for snapshots and diskless topics.
-pub const DISKLESS_MARK: (&str, VersionRange) = ("ottla.diskless", VersionRange { min: 0, max: 1 });
+pub const DISKLESS_FEATURE: (&str, VersionRange) = ("ottla.diskless", VersionRange { min: 0, max: 1 });
 
 /// The levels that a new cluster begins with, in the order in which Kafka writes them.
 pub const BOOTSTRAP_FEATURES: [(&str, i16); 6] = [

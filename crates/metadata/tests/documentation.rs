@@ -3,10 +3,10 @@
 
 use std::fmt::Write as _;
 
-use ottla_metadata::config::Update;
+use ottla_metadata::config::UpdateMode;
 use ottla_metadata::config::broker::{self, BrokerKey, absent};
-use ottla_metadata::config::group::{CLIENT_METRICS_KEYS, GROUP_KEYS, OWN_GROUP_KEYS};
-use ottla_metadata::config::requirements::GUARDS;
+use ottla_metadata::config::group::{CLIENT_METRICS_KEYS, GROUP_KEYS, OTTLA_GROUP_KEYS};
+use ottla_metadata::config::requirements::POLICY_CLASS_SETTINGS;
 use ottla_metadata::config::topic::TOPIC_KEYS;
 use ottla_settings::page::{rows, rows_with};
 
@@ -58,16 +58,16 @@ fn broker_rows<'k>(keys: impl IntoIterator<Item = &'k BrokerKey>) -> String {
         "Update mode",
         keys.into_iter().map(|entry| {
             let change = match entry.update {
-                Update::ReadOnly => "no",
-                Update::PerBroker => "broker",
-                Update::ClusterWide => "cluster",
+                UpdateMode::ReadOnly => "no",
+                UpdateMode::PerBroker => "broker",
+                UpdateMode::ClusterWide => "cluster",
             };
             (&entry.key, change.to_owned())
         }),
     )
 }
 
-fn wanted() -> String {
+fn expected_page() -> String {
     let first = FIRST.map(|name| broker::find(name).expect("a key of brokers"));
     let mut keys: Vec<&BrokerKey> = broker::all().collect();
     keys.sort_unstable_by_key(|entry| entry.key.name);
@@ -90,7 +90,7 @@ fn wanted() -> String {
         "\n\
          The following settings are specific to Ottla ([queues.md](queues.md)). They are \
          rejected while an Apache Kafka broker is registered.\n\n",
-        &rows(OWN_GROUP_KEYS.iter().map(|entry| &entry.key)),
+        &rows(OTTLA_GROUP_KEYS.iter().map(|entry| &entry.key)),
         "\n## Client metrics subscription\n\n",
         &rows(CLIENT_METRICS_KEYS),
         "\n\
@@ -100,7 +100,7 @@ fn wanted() -> String {
     ] {
         page += part;
     }
-    let is_guard = |name: &str| GUARDS.iter().any(|(guard, _)| *guard == name);
+    let is_guard = |name: &str| POLICY_CLASS_SETTINGS.iter().any(|(guard, _)| *guard == name);
     let mut names: Vec<&str> = absent::all().filter(|name| !is_guard(name)).collect();
     names.sort_unstable();
     for name in names {
@@ -109,7 +109,7 @@ fn wanted() -> String {
     page += "\n\
          The following settings name Java classes that restrict clients. A node does not start if \
          one is set, because ignoring it would lift the restriction:\n\n";
-    for (name, instead) in GUARDS {
+    for (name, instead) in POLICY_CLASS_SETTINGS {
         let _ = writeln!(page, "- `{name}`: {instead}");
     }
     page
@@ -117,5 +117,5 @@ fn wanted() -> String {
 
 #[test]
 fn the_page_of_keys_is_current() {
-    page::check("configuration.md", &wanted());
+    page::check("configuration.md", &expected_page());
 }

@@ -34,7 +34,7 @@ pub(crate) struct DirectoryWatch {
 }
 
 /// The running thread.
-struct Watching {
+struct DirectoryMonitor {
     watch: DirectoryWatch,
     stopper: NodeStopper,
 }
@@ -52,35 +52,35 @@ impl DirectoryWatch {
     /// The thread cannot be spawned.
     pub fn start(self, stopper: NodeStopper) -> Result<JoinHandle<()>, StartError> {
         let runtime = Handle::current();
-        let news = self
+        let events = self
             .partitions
             .directory_events()
             .ok_or_else(|| StartError::new("cannot watch log directories", "twice"))?;
         std::thread::Builder::new()
             .name("directories".to_owned())
-            .spawn(move || Watching { watch: self, stopper }.run(&news, &runtime))
+            .spawn(move || DirectoryMonitor { watch: self, stopper }.run(&events, &runtime))
             .map_err(|error| {
                 StartError::new("cannot start the thread that watches log directories", error)
             })
     }
 }
 
-impl Watching {
-    fn run(&self, news: &Receiver<DirectoryEvent>, runtime: &Handle) {
+impl DirectoryMonitor {
+    fn run(&self, events: &Receiver<DirectoryEvent>, runtime: &Handle) {
         let mut unreported: Vec<UnreportedFailure> = Vec::new();
         let mut is_assigning = false;
         let mut is_cordoning = false;
         loop {
             let next = if unreported.is_empty() && !is_assigning && !is_cordoning {
-                news.recv().map_err(|_| RecvTimeoutError::Disconnected)
+                events.recv().map_err(|_| RecvTimeoutError::Disconnected)
             } else {
-                news.recv_timeout(REPORT_INTERVAL)
+                events.recv_timeout(REPORT_INTERVAL)
             };
             match next {
                 Ok(DirectoryEvent::Stop) | Err(RecvTimeoutError::Disconnected) => return,
                 Ok(DirectoryEvent::Failed(directory)) => {
                     let due = self.watch.clock.monotonic_time() + self.watch.failure_timeout;
-                    if self.failed(directory) {
+                    if self.handle_failure(directory) {
                         unreported.push(UnreportedFailure { directory, due });
                     }
                 }
@@ -104,7 +104,7 @@ impl Watching {
 
     /// Takes the directory's partitions offline. Returns false if the node cannot run without the
     /// directory.
-    fn failed(&self, directory: usize) -> bool {
+    fn handle_failure(&self, directory: usize) -> bool {
         let partitions = self.watch.partitions.take_offline(directory);
         let path = self.watch.partitions.path(directory);
         tracing::error!(

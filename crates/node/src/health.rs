@@ -4,14 +4,14 @@ use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use ottla_broker::{Broker, CoordinatorSnapshots, Gate};
-use ottla_coordinator_runtime::metrics::{Families, page};
+use ottla_broker::{Broker, CoordinatorSnapshots, AuthorizingController};
+use ottla_coordinator_runtime::metrics::{MetricsWriter, render_page};
 use ottla_ids::NodeId;
 use ottla_supervision::JobMonitor;
 use ottla_supervision::panics::Scope;
 
-use crate::authentication::{ListenerAuthentication, LoginCounts};
-use crate::http::{HealthSource, Metrics};
+use crate::authentication::{ListenerAuthentication, AuthCounters};
+use crate::http::{HealthSource, MetricsFuture};
 use crate::network::NodeLimits;
 use crate::quorum::{QuorumHandle, metrics};
 use crate::table_progress::TableReports;
@@ -25,7 +25,7 @@ pub(crate) struct NodeHealth {
     /// `None` on a controller-only node.
     pub broker: Option<Arc<Broker>>,
     /// Authorizes requests to the controller.
-    pub gate: Arc<Gate>,
+    pub gate: Arc<AuthorizingController>,
     pub limits: NodeLimits,
     pub listeners: Vec<Arc<ListenerAuthentication>>,
     pub ready: Arc<AtomicBool>,
@@ -34,7 +34,7 @@ pub(crate) struct NodeHealth {
 }
 
 impl HealthSource for NodeHealth {
-    fn metrics(&self) -> Metrics<'_> {
+    fn metrics(&self) -> MetricsFuture<'_> {
         Box::pin(self.page())
     }
 
@@ -54,12 +54,12 @@ impl NodeHealth {
             None => None,
         };
         let health = self.clone();
-        page(move |metrics| health.write(metrics, snapshots.as_ref()))
+        render_page(move |metrics| health.write(metrics, snapshots.as_ref()))
     }
 
     fn write(
         &self,
-        metrics: &mut Families<'_>,
+        metrics: &mut MetricsWriter<'_>,
         snapshots: Option<&CoordinatorSnapshots>,
     ) -> fmt::Result {
         if let (Some(broker), Some(snapshots)) = (&self.broker, snapshots) {
@@ -71,14 +71,14 @@ impl NodeHealth {
         metrics::write(metrics, node_id, is_controller, &state, &self.quorum.image())?;
         self.quorum.write_metrics(metrics)?;
         self.limits.write_metrics(metrics)?;
-        LoginCounts::write(metrics, &self.listeners)?;
+        AuthCounters::write(metrics, &self.listeners)?;
         self.tables.write_metrics(metrics)?;
         self.write_failures(metrics)?;
-        self.write_refusals(metrics)
+        self.write_denials(metrics)
     }
 
     /// Writes the background jobs that keep failing, and the panics that did not end the process.
-    fn write_failures(&self, metrics: &mut Families<'_>) -> fmt::Result {
+    fn write_failures(&self, metrics: &mut MetricsWriter<'_>) -> fmt::Result {
         let failing = self.jobs.failing();
         let help = "Kinds of background jobs that keep failing";
         metrics.gauge("ottla_background_jobs_failing", help, failing.len())?;
@@ -95,13 +95,13 @@ impl NodeHealth {
     }
 
     /// Writes the number of denied requests, if an authorizer is configured.
-    fn write_refusals(&self, metrics: &mut Families<'_>) -> fmt::Result {
-        let Some(by_controller) = self.gate.refusals() else { return Ok(()) };
+    fn write_denials(&self, metrics: &mut MetricsWriter<'_>) -> fmt::Result {
+        let Some(by_controller) = self.gate.denial_count() else { return Ok(()) };
         let help = "Requests that the authorizer denied in whole or in part.";
-        let by_broker = self.broker.as_ref().and_then(|broker| broker.refusals());
-        let refusals = [("broker", by_broker), ("controller", Some(by_controller))];
-        let refusals =
-            refusals.into_iter().filter_map(|(role, count)| Some(([("role", role)], count?)));
-        metrics.counters("kafka_server_plugins_authorization_denied", help, refusals)
+        let by_broker = self.broker.as_ref().and_then(|broker| broker.denial_count());
+        let denials = [("broker", by_broker), ("controller", Some(by_controller))];
+        let denials =
+            denials.into_iter().filter_map(|(role, count)| Some(([("role", role)], count?)));
+        metrics.counters("kafka_server_plugins_authorization_denied", help, denials)
     }
 }

@@ -22,12 +22,12 @@ use crate::error::{LIST_SOCKETS, StartError};
 
 /// A future that yields the metrics page. Collection is asynchronous because it queries the
 /// coordinators.
-pub type Metrics<'a> = Pin<Box<dyn Future<Output = String> + Send + 'a>>;
+pub type MetricsFuture<'a> = Pin<Box<dyn Future<Output = String> + Send + 'a>>;
 
 /// Source of the data that the endpoints show.
 pub trait HealthSource: Send + Sync + 'static {
     /// Returns all metrics in the Prometheus text format.
-    fn metrics(&self) -> Metrics<'_>;
+    fn metrics(&self) -> MetricsFuture<'_>;
 
     /// Succeeds when the node is ready to serve.
     ///
@@ -127,7 +127,7 @@ mod tests {
     struct TestHealth(AtomicBool);
 
     impl HealthSource for TestHealth {
-        fn metrics(&self) -> Metrics<'_> {
+        fn metrics(&self) -> MetricsFuture<'_> {
             Box::pin(std::future::ready("connections 60\n# EOF\n".to_owned()))
         }
 
@@ -140,9 +140,9 @@ mod tests {
         let mut stream = TcpStream::connect(server.0.address).await.expect("a server");
         let request = format!("GET {path} HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n");
         stream.write_all(request.as_bytes()).await.expect("sent");
-        let mut answer = String::new();
-        stream.read_to_string(&mut answer).await.expect("text");
-        answer
+        let mut response = String::new();
+        stream.read_to_string(&mut response).await.expect("text");
+        response
     }
 
     #[tokio::test]
@@ -156,16 +156,16 @@ mod tests {
         assert!(metrics.contains("openmetrics-text"));
         assert!(metrics.ends_with("connections 60\n# EOF\n"));
         assert!(get(&server, "/healthz").await.ends_with("ok\n"));
-        let refused = get(&server, "/readyz").await;
-        assert!(refused.starts_with("HTTP/1.1 503"), "{refused}");
-        assert!(refused.ends_with("starting\n"), "{refused}");
+        let not_ready = get(&server, "/readyz").await;
+        assert!(not_ready.starts_with("HTTP/1.1 503"), "{not_ready}");
+        assert!(not_ready.ends_with("starting\n"), "{not_ready}");
         health.0.store(true, Ordering::Relaxed);
         let ready = get(&server, "/readyz").await;
         assert!(ready.starts_with("HTTP/1.1 200"), "{ready}");
         assert!(get(&server, "/else").await.starts_with("HTTP/1.1 404"));
         assert!(server.url().starts_with("http://127.0.0.1:"));
-        for refused in [&server.url(), "https://127.0.0.1:0", "ftp://127.0.0.1:0"] {
-            assert!(start(refused).await.is_err(), "{refused}");
+        for not_ready in [&server.url(), "https://127.0.0.1:0", "ftp://127.0.0.1:0"] {
+            assert!(start(not_ready).await.is_err(), "{not_ready}");
         }
         server.stop().await;
     }

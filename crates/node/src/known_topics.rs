@@ -33,14 +33,14 @@ impl KnownTopics {
         let image = self.quorum.image();
         let mut names = image
             .topics
-            .from_name(start)
+            .iter_from(start)
             .map(|topic| &*topic.name)
             .take_while(|name| name.starts_with(start));
         names.find(|name| name.ends_with(end)).map(str::to_owned)
     }
 
     /// Waits until a topic exists.
-    pub async fn created(&self, name: &str) {
+    pub async fn wait_for(&self, name: &str) {
         while self.quorum.image().topics.by_name(name).is_none() {
             tokio::time::sleep(LOOKUP_INTERVAL).await;
         }

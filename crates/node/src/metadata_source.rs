@@ -4,7 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use ottla_broker::{ControllerChannel, Gate};
+use ottla_broker::{ControllerChannel, AuthorizingController};
 use ottla_connection::{Network, Security, Tcp};
 use ottla_metadata::MetadataImage;
 use ottla_metadata::config::ServerConfig;
@@ -19,10 +19,10 @@ use crate::membership::ActiveControllerChannel;
 use crate::metadata_log::{LogError, Publish};
 use crate::network::Endpoint;
 use crate::node::{NodeContext, millis};
-use crate::quorum::settings::{OwnReplica, quorum_config};
+use crate::quorum::settings::{LocalReplica, quorum_config};
 use crate::quorum::{self, QuorumHandle, ReplicaParts};
-use crate::relay::relayed;
-use crate::remote_storage::ControllerDuties;
+use crate::relay::spawn_relay;
+use crate::remote_storage::ControllerTasks;
 use crate::storage::Storage;
 
 /// How often a starting broker checks how far this node has replayed the metadata log.
@@ -39,26 +39,26 @@ pub(crate) struct SourceParts<'a> {
 }
 
 /// Builds the gate that authorizes client requests to the controller.
-fn gate(quorum: &Arc<QuorumHandle>, config: &ServerConfig) -> Gate {
+fn gate(quorum: &Arc<QuorumHandle>, config: &ServerConfig) -> AuthorizingController {
     let source = Arc::clone(quorum);
     let committed = move || {
         let is_complete = source.state().borrow().first_image.is_some();
         is_complete.then(|| source.image())
     };
-    Gate::new(Arc::clone(quorum) as _, Box::new(committed), config.values())
+    AuthorizingController::new(Arc::clone(quorum) as _, Box::new(committed), config.values())
 }
 
 /// The source of the metadata.
 pub(crate) struct MetadataSource {
     pub quorum: Arc<QuorumHandle>,
     /// Authorizes client requests before they reach the controller in this process.
-    pub gate: Arc<Gate>,
+    pub gate: Arc<AuthorizingController>,
     /// Set before the first subscription, on a controller that has object storage configured.
-    pub duties: Option<ControllerDuties>,
+    pub controller_tasks: Option<ControllerTasks>,
     controller: Arc<dyn ControllerChannel>,
     /// The configured list of controllers.
     controllers: String,
-    is_by_itself: bool,
+    is_standalone: bool,
 }
 
 impl MetadataSource {
@@ -72,7 +72,7 @@ impl MetadataSource {
         let controller =
             if membership.is_controller { Some(controller_settings(parts)?) } else { None };
         let directory_id = storage.metadata_directory_id(environment.disk.as_ref());
-        let own = OwnReplica {
+        let own = LocalReplica {
             key: ReplicaKey { id: node_id, directory_id },
             cluster_id: &storage.cluster_id,
             membership,
@@ -85,10 +85,10 @@ impl MetadataSource {
             config: config.clone(),
             quorum,
             static_voters,
-            is_by_itself: membership.is_by_itself,
+            is_standalone: membership.is_standalone,
             controller,
             clock: Arc::clone(&environment.clock),
-            steady: SteadyClock::new(Arc::clone(&environment.clock)),
+            monotonic: SteadyClock::new(Arc::clone(&environment.clock)),
             random: Arc::clone(&environment.random),
             jobs: environment.jobs.clone(),
         };
@@ -99,7 +99,7 @@ impl MetadataSource {
         let quorum = Arc::new(quorum);
         let gate = Arc::new(gate(&quorum, config));
         let controller: Arc<dyn ControllerChannel> = if membership.may_have_peers {
-            let heartbeat_timeout = millis(config.whole("broker.session.timeout.ms")) / 2;
+            let heartbeat_timeout = millis(config.long("broker.session.timeout.ms")) / 2;
             Arc::new(ActiveControllerChannel::new(
                 node_id,
                 Arc::clone(&quorum),
@@ -114,8 +114,8 @@ impl MetadataSource {
         let named = ["controller.quorum.voters", "controller.quorum.bootstrap.servers"];
         let mut named = named.into_iter().filter_map(|key| config.text(key));
         let controllers = named.find(|text| !text.trim().is_empty()).unwrap_or_default().to_owned();
-        let is_by_itself = membership.is_by_itself;
-        Ok(Self { quorum, gate, duties: None, controller, controllers, is_by_itself })
+        let is_standalone = membership.is_standalone;
+        Ok(Self { quorum, gate, controller_tasks: None, controller, controllers, is_standalone })
     }
 
     /// Returns the channel to the active controller.
@@ -130,27 +130,27 @@ impl MetadataSource {
     pub(crate) async fn subscribe(&self, publish: Publish) -> Result<(), StartError> {
         // No other controller depends on the quorum thread, so publish inline. The broker then sees
         // a change before the client gets its response.
-        if self.is_by_itself {
-            self.quorum.subscribe(self.noticing(publish)).await;
+        if self.is_standalone {
+            self.quorum.subscribe(self.wrap_publish(publish)).await;
             return Ok(());
         }
-        let (publish, first) = relayed(publish)?;
-        self.quorum.subscribe(self.noticing(publish)).await;
+        let (publish, first) = spawn_relay(publish)?;
+        self.quorum.subscribe(self.wrap_publish(publish)).await;
         // This fails only if the source shut down before publishing an image.
         let _ = first.await;
         Ok(())
     }
 
-    fn noticing(&self, publish: Publish) -> Publish {
-        match &self.duties {
-            Some(duties) => duties.noticing(publish),
+    fn wrap_publish(&self, publish: Publish) -> Publish {
+        match &self.controller_tasks {
+            Some(controller_tasks) => controller_tasks.wrap_publish(publish),
             None => publish,
         }
     }
 
     /// Waits until this node has replayed the metadata up to `offset`, or until the source shuts
     /// down.
-    pub(crate) async fn read_up_to(&self, offset: i64) {
+    pub(crate) async fn wait_for_offset(&self, offset: i64) {
         let state = self.quorum.state();
         while self.quorum.image().provenance.offset < offset && state.has_changed().is_ok() {
             tokio::time::sleep(READ_INTERVAL).await;
@@ -163,9 +163,9 @@ impl MetadataSource {
     }
 
     /// Describes the controllers that this node is waiting for in order to load the metadata.
-    pub(crate) fn missing(&self) -> String {
+    pub(crate) fn describe_wait(&self) -> String {
         let state = self.quorum.state().borrow().clone();
-        match (state.refusal, state.controller) {
+        match (state.rejection, state.controller) {
             (Some(code), _) => format!("the controllers, which reject this node: {}", code.name()),
             (None, Some(active)) => {
                 format!("the metadata of controller {} at {}", active.id, active.address)
@@ -206,7 +206,7 @@ impl MetadataSource {
     ) -> Result<Arc<MetadataImage>, StartError> {
         let mut state = self.quorum.state();
         let known = state.wait_for(|state| {
-            state.first_image.is_some() || state.refusal == Some(ErrorCode::InconsistentClusterId)
+            state.first_image.is_some() || state.rejection == Some(ErrorCode::InconsistentClusterId)
         });
         let failed = |detail: &str| StartError::new("cannot load the cluster's metadata", detail);
         match tokio::time::timeout(wait_max, known).await {
@@ -223,7 +223,7 @@ impl MetadataSource {
             }
             Err(_) => {
                 let state = self.quorum.state().borrow().clone();
-                let detail = match (state.refusal, state.controller) {
+                let detail = match (state.rejection, state.controller) {
                     (Some(code), _) => format!("the controllers reject this node: {}", code.name()),
                     (None, Some(active)) => {
                         format!("controller {} at {} did not send it", active.id, active.address)
@@ -232,7 +232,7 @@ impl MetadataSource {
                         format!("no active controller was found{}", self.other_addresses())
                     }
                 };
-                Err(failed(&detail).hint(match state.refusal {
+                Err(failed(&detail).hint(match state.rejection {
                     Some(ErrorCode::ClusterAuthorizationFailed) => NODE_WITHOUT_PERMISSION,
                     _ => {
                         "check that a majority of the controllers is running, and that \

@@ -32,14 +32,14 @@ use crate::http::MetricsServer;
 use crate::known_topics::KnownTopics;
 use crate::membership::{Membership, node_id, require_controllers};
 use crate::metadata_source::{MetadataSource, SourceParts};
-use crate::network::{Bound, Endpoint, Endpoints, NetworkOptions, NodeLimits, SocketOptions};
-use crate::remote_storage::{Bucket, ControllerDuties, Tiering};
+use crate::network::{BoundListener, Endpoint, Endpoints, NetworkOptions, NodeLimits, SocketOptions};
+use crate::remote_storage::{Bucket, ControllerTasks, Tiering};
 use crate::running_broker::{BrokerListeners, BrokerStart, RunningBroker};
 use crate::running_controller::RunningController;
 use crate::starting_logs::UntouchedStorage;
 use crate::storage::Storage;
 use crate::table_progress::{TableProgress, TableReports};
-use crate::waits::announced;
+use crate::waits::log_while_waiting;
 
 /// Timeout for closing the metadata log, including the handover to another controller.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(10);
@@ -93,7 +93,7 @@ pub struct Node {
     /// False on a controller-only node.
     pub serves_clients: bool,
     /// True if the first broker listener uses neither TLS nor SASL.
-    pub is_open: bool,
+    pub is_plaintext: bool,
     /// URL of the metrics server, if it is enabled.
     pub http: Option<String>,
     broker: Option<RunningBroker>,
@@ -136,10 +136,10 @@ impl Node {
         environment: Environment,
         stopped: impl Future<Output = ()> + Send + 'a,
     ) -> Boxed<'a, Result<Option<Self>, StartError>> {
-        Box::pin(Self::begin(config, environment, Box::pin(stopped)))
+        Box::pin(Self::start_inner(config, environment, Box::pin(stopped)))
     }
 
-    async fn begin(
+    async fn start_inner(
         config: ServerConfig,
         environment: Environment,
         stopped: Boxed<'_, ()>,
@@ -152,8 +152,8 @@ impl Node {
         let node_id = node_id(&config)?;
         require_controllers(&config)?;
         let endpoints = Endpoints::from_config(&config)?;
-        let membership = Membership::of(&config, node_id, &endpoints)?;
-        let mut tiering = if membership.is_broker { Tiering::of(&config)? } else { None };
+        let membership = Membership::from_config(&config, node_id, &endpoints)?;
+        let mut tiering = if membership.is_broker { Tiering::from_config(&config)? } else { None };
         // Bind first, so that a port conflict is reported before anything is written.
         let (controller_bound, broker_bound): (Vec<_>, Vec<_>) =
             bind(&config, &endpoints)?.into_iter().partition(|bound| bound.is_controller);
@@ -162,10 +162,10 @@ impl Node {
         let node = NodeContext { config: &config, environment: &environment, node_id, membership };
         let authentication = NodeAuthentication::load(&node, &endpoints)?;
         let peers = authentication.peers(&config, &endpoints, membership)?;
-        let begins_cluster = membership.is_by_itself && membership.is_broker;
+        let bootstraps_cluster = membership.is_standalone && membership.is_broker;
         let disk = &environment.disk;
         let random = environment.random.as_ref();
-        let storage = Storage::open(&config, node_id, begins_cluster, disk, random)?;
+        let storage = Storage::open(&config, node_id, bootstraps_cluster, disk, random)?;
         let storage = UntouchedStorage::new(storage);
         let advertised = advertised(&endpoints.advertised, &broker_bound);
         let listening = listening(&advertised, broker_bound.iter().chain(&controller_bound));
@@ -181,15 +181,15 @@ impl Node {
         let mut metadata = MetadataSource::open(&source, stopper.clone())?;
         let bucket = Bucket::start(node, &storage.cluster_id, &metadata, &stopper)?;
         let log_store = bucket.as_ref().and_then(Bucket::log_store);
-        metadata.duties = log_store.filter(|_| membership.is_controller).map(|store| {
-            ControllerDuties::start(node, &storage.cluster_id, &metadata.quorum, store)
+        metadata.controller_tasks = log_store.filter(|_| membership.is_controller).map(|store| {
+            ControllerTasks::start(node, &storage.cluster_id, &metadata.quorum, store)
         });
         let quorum = Arc::clone(&metadata.quorum);
-        authentication.follow(Arc::new(move || quorum.image()), peers.stores);
+        authentication.watch(Arc::new(move || quorum.image()), peers.stores);
         let limits = NodeLimits::new(&config, node_id, &endpoints);
         let network_options = network_options(&config, node_id);
         let controller = (!controller_bound.is_empty()).then(|| {
-            let bound = authentication.protect(controller_bound);
+            let bound = authentication.secure(controller_bound);
             RunningController::start(
                 &source,
                 &metadata,
@@ -227,14 +227,14 @@ impl Node {
                 Ok::<_, StartError>((Some(started), None))
             } else {
                 let subscribed = metadata.subscribe(limits.publisher(&config, node_id));
-                announced(|| metadata.missing(), subscribed).await?;
+                log_while_waiting(|| metadata.describe_wait(), subscribed).await?;
                 Ok((None, Some(storage.into_inner())))
             }
         };
         let (broker, storage) = tokio::select! {
             biased;
             () = stopped => {
-                abandon(metadata, controller).await;
+                abort_startup(metadata, controller).await;
                 return Ok(None);
             }
             started = starting => started?,
@@ -266,7 +266,7 @@ impl Node {
             cluster_id,
             node_id,
             serves_clients: membership.is_broker,
-            is_open: first == Some(SecurityProtocol::Plaintext),
+            is_plaintext: first == Some(SecurityProtocol::Plaintext),
             http: http_server.as_ref().map(MetricsServer::url),
             broker,
             controller,
@@ -314,10 +314,10 @@ impl Node {
     /// Shuts down cleanly: completes accepted requests, flushes the logs, and writes the clean
     /// shutdown marker.
     pub fn stop(self) -> Boxed<'static, ()> {
-        Box::pin(self.end())
+        Box::pin(self.stop_inner())
     }
 
-    async fn end(self) {
+    async fn stop_inner(self) {
         self.ready.store(false, Ordering::Release);
         drop(self.table_progress);
         let stopping = match self.broker {
@@ -351,7 +351,7 @@ impl Node {
 }
 
 /// Stops the components that start before the broker.
-async fn abandon(metadata: MetadataSource, controller: Option<RunningController>) {
+async fn abort_startup(metadata: MetadataSource, controller: Option<RunningController>) {
     if let Some(controller) = &controller {
         controller.stop_registering();
     }
@@ -365,11 +365,11 @@ async fn abandon(metadata: MetadataSource, controller: Option<RunningController>
     }
 }
 
-fn bind(config: &ServerConfig, endpoints: &Endpoints) -> Result<Vec<Bound>, StartError> {
+fn bind(config: &ServerConfig, endpoints: &Endpoints) -> Result<Vec<BoundListener>, StartError> {
     let options = SocketOptions {
         send_buffer_bytes: buffer_bytes(config, "socket.send.buffer.bytes"),
         receive_buffer_bytes: buffer_bytes(config, "socket.receive.buffer.bytes"),
-        backlog: i32::try_from(config.whole("socket.listen.backlog.size")).unwrap_or(i32::MAX),
+        backlog: i32::try_from(config.long("socket.listen.backlog.size")).unwrap_or(i32::MAX),
     };
     let broker = endpoints.broker.iter().map(|endpoint| (endpoint, false));
     let controller = endpoints.controller.iter().map(|endpoint| (endpoint, true));
@@ -379,7 +379,7 @@ fn bind(config: &ServerConfig, endpoints: &Endpoints) -> Result<Vec<Bound>, Star
     in_bind_order.sort_by_key(|(_, (endpoint, _))| endpoint.host == "0.0.0.0");
     let mut bound = BTreeMap::new();
     for (position, (endpoint, is_controller)) in in_bind_order {
-        bound.insert(position, Bound::bind(endpoint.clone(), is_controller, options)?);
+        bound.insert(position, BoundListener::bind(endpoint.clone(), is_controller, options)?);
     }
     Ok(bound.into_values().collect())
 }
@@ -388,11 +388,11 @@ fn bind(config: &ServerConfig, endpoints: &Endpoints) -> Result<Vec<Bound>, Star
 /// operating system starts at a similar size and auto-tunes the buffer, which setting a size would
 /// disable.
 fn buffer_bytes(config: &ServerConfig, key: &str) -> Option<usize> {
-    config.is_given(key).then(|| config.whole(key)).and_then(|bytes| usize::try_from(bytes).ok())
+    config.is_configured(key).then(|| config.long(key)).and_then(|bytes| usize::try_from(bytes).ok())
 }
 
 /// Returns the advertised endpoints, replacing port 0 with the bound port.
-fn advertised(endpoints: &[Endpoint], bound: &[Bound]) -> Vec<Endpoint> {
+fn advertised(endpoints: &[Endpoint], bound: &[BoundListener]) -> Vec<Endpoint> {
     let mut advertised = endpoints.to_vec();
     for endpoint in advertised.iter_mut().filter(|endpoint| endpoint.port == 0) {
         if let Some(listener) = bound.iter().find(|bound| bound.endpoint.name == endpoint.name) {
@@ -403,8 +403,8 @@ fn advertised(endpoints: &[Endpoint], bound: &[Bound]) -> Vec<Endpoint> {
 }
 
 /// Formats each listener's address, plus its advertised address if that differs.
-fn listening<'a>(advertised: &[Endpoint], bound: impl Iterator<Item = &'a Bound>) -> Vec<String> {
-    let line = |bound: &Bound| {
+fn listening<'a>(advertised: &[Endpoint], bound: impl Iterator<Item = &'a BoundListener>) -> Vec<String> {
+    let line = |bound: &BoundListener| {
         let mut own = bound.endpoint.clone();
         own.port = bound.port;
         match advertised.iter().find(|endpoint| endpoint.name == own.name) {
@@ -419,9 +419,9 @@ fn listening<'a>(advertised: &[Endpoint], bound: impl Iterator<Item = &'a Bound>
 
 fn network_options(config: &ServerConfig, node_id: NodeId) -> NetworkOptions {
     NetworkOptions {
-        request_bytes_max: usize::try_from(config.whole("socket.request.max.bytes")).unwrap_or(0),
-        idle: millis(config.whole("connections.max.idle.ms")),
-        queued_bytes_max: config.whole("queued.max.request.bytes"),
+        request_bytes_max: usize::try_from(config.long("socket.request.max.bytes")).unwrap_or(0),
+        idle_timeout: millis(config.long("connections.max.idle.ms")),
+        queued_bytes_max: config.long("queued.max.request.bytes"),
         node_id,
     }
 }
@@ -444,6 +444,6 @@ async fn bind_http(config: &ServerConfig) -> Result<Option<HttpListener>, StartE
 /// Converts milliseconds to a duration, capped at one year. A negative value means no limit and
 /// yields the cap.
 pub(crate) fn millis(value: i64) -> Duration {
-    let most = Duration::from_secs(365 * 24 * 60 * 60);
-    u64::try_from(value).map_or(most, |value| Duration::from_millis(value).min(most))
+    let max = Duration::from_secs(365 * 24 * 60 * 60);
+    u64::try_from(value).map_or(max, |value| Duration::from_millis(value).min(max))
 }

@@ -34,8 +34,8 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Maximum attempts per request. With backoff, they span at least five minutes.
 const ATTEMPTS_MAX: u32 = 66;
-const PAUSE_FIRST: Duration = Duration::from_millis(100);
-const PAUSE_MAX: Duration = Duration::from_secs(5);
+const INITIAL_BACKOFF: Duration = Duration::from_millis(100);
+const BACKOFF_MAX: Duration = Duration::from_secs(5);
 
 /// Status codes that OTLP defines as retriable.
 const RETRIABLE_STATUSES: [StatusCode; 4] = [
@@ -58,7 +58,7 @@ pub(crate) struct Collector {
 }
 
 /// Handle to the forwarding task, which is aborted on drop.
-pub(crate) struct Forwarding {
+pub(crate) struct ForwarderHandle {
     _task: JoinSet<()>,
 }
 
@@ -67,14 +67,14 @@ impl Collector {
     ///
     /// # Errors
     /// The URL is invalid.
-    pub(crate) fn of(config: &ServerConfig) -> Result<Option<Self>, StartError> {
+    pub(crate) fn from_config(config: &ServerConfig) -> Result<Option<Self>, StartError> {
         let url = config.text(ENDPOINT).map(str::trim).filter(|url| !url.is_empty());
-        url.map(Self::at).transpose().map_err(|reason| {
+        url.map(Self::from_url).transpose().map_err(|reason| {
             StartError::config(ENDPOINT, reason).hint("for example: http://127.0.0.1:4318")
         })
     }
 
-    fn at(url: &str) -> Result<Self, String> {
+    fn from_url(url: &str) -> Result<Self, String> {
         let parse = |url: &str| url.parse::<Uri>().map_err(|error| error.to_string());
         let mut url = parse(url)?;
         let (Some(scheme @ ("http" | "https")), Some(authority)) =
@@ -94,7 +94,7 @@ impl Collector {
     }
 
     /// Starts forwarding pushes from the queue.
-    pub(crate) fn forward(mut self, queue: &Arc<ExportQueue>, jobs: &JobMonitor) -> Forwarding {
+    pub(crate) fn forward(mut self, queue: &Arc<ExportQueue>, jobs: &JobMonitor) -> ForwarderHandle {
         let job = jobs.job(&EXPORT);
         let mut task = JoinSet::new();
         let queue = Arc::clone(queue);
@@ -106,7 +106,7 @@ impl Collector {
                 queue.count_dropped(pushes.len() - accepted);
             }
         });
-        Forwarding { _task: task }
+        ForwarderHandle { _task: task }
     }
 
     /// Sends pushes together, and returns how many the collector has accepted.
@@ -130,14 +130,14 @@ impl Collector {
     /// Retries a request until the collector accepts or permanently rejects it. Returns `None` if
     /// the attempts run out.
     async fn send(&mut self, body: Bytes, job: &Job) -> Option<StatusCode> {
-        let mut backoff = ExponentialBackoff::new(PAUSE_FIRST, PAUSE_MAX);
+        let mut backoff = ExponentialBackoff::new(INITIAL_BACKOFF, BACKOFF_MAX);
         for _ in 0..ATTEMPTS_MAX {
             let request = Request::post(&self.url)
                 .header(header::CONTENT_TYPE, "application/x-protobuf")
                 .body(body.clone())
                 .expect("the URL and the header are valid");
-            let answer = self.client.exchange(request, REQUEST_TIMEOUT).await;
-            match answer.map(|response| response.status()) {
+            let result = self.client.exchange(request, REQUEST_TIMEOUT).await;
+            match result.map(|response| response.status()) {
                 Ok(status) if !RETRIABLE_STATUSES.contains(&status) => {
                     self.report(
                         job,
@@ -186,8 +186,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn urls_without_a_path_get_that_of_otlp() {
-        let url = |text| Collector::at(text).map(|collector| collector.url.to_string()).ok();
+    fn urls_without_a_path_get_the_default_path() {
+        let url = |text| Collector::from_url(text).map(|collector| collector.url.to_string()).ok();
         assert_eq!(
             url("http://127.0.0.1:4318").as_deref(),
             Some("http://127.0.0.1:4318/v1/metrics")
@@ -201,22 +201,22 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn pushes_outlast_a_busy_collector_and_a_neighbour_that_it_refuses() {
+    async fn pushes_survive_a_busy_collector_and_a_rejected_push_in_their_batch() {
         let statuses = Arc::new(Mutex::new([503, 400, 200, 400, 200, 404, 200].into_iter()));
         let (bodies, mut received) = mpsc::channel(8);
-        let answer = move |body: Bytes| async move {
+        let response = move |body: Bytes| async move {
             bodies.send(body).await.expect("the test waits");
             StatusCode::from_u16(statuses.lock().next().expect("no more requests")).expect("valid")
         };
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
         let url = format!("http://{}", listener.local_addr().expect("bound"));
-        let routes = Router::new().route("/v1/metrics", post(answer));
+        let routes = Router::new().route("/v1/metrics", post(response));
         tokio::spawn(async move { axum::serve(listener, routes).await });
 
         let queue = Arc::new(ExportQueue::default());
         ["a", "b", "c"].into_iter().for_each(|push| queue.add(push.into()));
         let jobs = JobMonitor::new(Arc::new(ottla_world::SystemClock::default()));
-        let _forwarding = Collector::at(&url).expect("valid").forward(&queue, &jobs);
+        let _forwarding = Collector::from_url(&url).expect("valid").forward(&queue, &jobs);
         for expected in ["abc", "abc", "a", "b", "c"] {
             assert_eq!(received.recv().await.expect("a request"), expected);
         }

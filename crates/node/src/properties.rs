@@ -33,7 +33,7 @@ impl MetaProperties {
         let bytes = match read_file(disk, &path, FILE_BYTES_MAX) {
             Ok(bytes) => bytes,
             Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
-            Err(error) => return Err(fault("read", &path)(error)),
+            Err(error) => return Err(io_error("read", &path)(error)),
         };
         let text = String::from_utf8_lossy(&bytes);
         MetaProperties::parse(&text).map(Some).map_err(|detail| Error::Corrupt { path, detail })
@@ -81,11 +81,11 @@ impl MetaProperties {
             line("cluster.id", cluster_id);
         }
         let path = path.join(FILE_NAME);
-        replace_file(disk, &path, text.as_bytes()).map_err(fault("write", &path))
+        replace_file(disk, &path, text.as_bytes()).map_err(io_error("write", &path))
     }
 }
 
-fn fault<'a>(operation: &'static str, path: &'a Path) -> impl FnOnce(io::Error) -> Error + 'a {
+fn io_error<'a>(operation: &'static str, path: &'a Path) -> impl FnOnce(io::Error) -> Error + 'a {
     move |cause| Error::Io { operation, path: path.to_owned(), cause }
 }
 

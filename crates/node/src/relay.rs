@@ -13,11 +13,11 @@ use crate::error::StartError;
 use crate::metadata_log::Publish;
 
 /// Number of queued deltas at which they are merged.
-const WAITING_MAX: usize = 1_000;
+const QUEUED_MAX: usize = 1_000;
 
 /// The changes that are not published yet.
 #[derive(Default)]
-struct Waiting {
+struct DeltaQueue {
     changes: Mutex<Changes>,
     arrived: Condvar,
 }
@@ -25,12 +25,12 @@ struct Waiting {
 #[derive(Default)]
 struct Changes {
     queue: VecDeque<(Arc<MetadataImage>, MetadataDelta)>,
-    is_over: bool,
+    is_closed: bool,
 }
 
 /// The sending side. Dropping it stops the thread.
 struct Relay {
-    waiting: Arc<Waiting>,
+    waiting: Arc<DeltaQueue>,
     thread: Option<JoinHandle<()>>,
 }
 
@@ -39,10 +39,10 @@ struct Relay {
 ///
 /// # Errors
 /// The thread cannot be spawned.
-pub(crate) fn relayed(
+pub(crate) fn spawn_relay(
     mut publish: Publish,
 ) -> Result<(Publish, oneshot::Receiver<()>), StartError> {
-    let waiting = Arc::<Waiting>::default();
+    let waiting = Arc::<DeltaQueue>::default();
     let (first, published) = oneshot::channel();
     let source = Arc::clone(&waiting);
     let body = move || {
@@ -67,7 +67,7 @@ pub(crate) fn relayed(
 
 impl Drop for Relay {
     fn drop(&mut self) {
-        self.waiting.changes.lock().is_over = true;
+        self.waiting.changes.lock().is_closed = true;
         self.waiting.arrived.notify_one();
         if self.thread.take().is_some_and(|thread| thread.join().is_err()) {
             tracing::error!("the thread that publishes metadata panicked");
@@ -75,15 +75,15 @@ impl Drop for Relay {
     }
 }
 
-impl Waiting {
+impl DeltaQueue {
     fn add(&self, image: &Arc<MetadataImage>, change: &MetadataDelta) {
         let mut changes = self.changes.lock();
-        let is_full = changes.queue.len() >= WAITING_MAX;
+        let is_full = changes.queue.len() >= QUEUED_MAX;
         let change = match changes.queue.front().filter(|_| is_full) {
             Some((_, oldest)) => {
-                let joined = MetadataDelta::between(oldest.base().clone(), (**image).clone());
+                let merged = MetadataDelta::between(oldest.base().clone(), (**image).clone());
                 changes.queue.clear();
-                joined
+                merged
             }
             None => change.clone(),
         };
@@ -95,7 +95,7 @@ impl Waiting {
     /// Waits for the next change; `None` when there are no more.
     fn next(&self) -> Option<(Arc<MetadataImage>, MetadataDelta)> {
         let mut changes = self.changes.lock();
-        while !changes.is_over {
+        while !changes.is_closed {
             if let Some(next) = changes.queue.pop_front() {
                 return Some(next);
             }
@@ -114,10 +114,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn changes_that_wait_too_long_arrive_joined() {
-        let waiting = Waiting::default();
+    fn backlogged_changes_are_merged() {
+        let waiting = DeltaQueue::default();
         let mut replayer = Replayer::default();
-        let topics = WAITING_MAX as u64 + 5;
+        let topics = QUEUED_MAX as u64 + 5;
         for number in 0..topics {
             let record = MetadataRecord::Topic(TopicRecord {
                 name: number.to_string(),
@@ -125,7 +125,7 @@ mod tests {
                 ..TopicRecord::default()
             });
             let provenance = Provenance { offset: number as i64, ..Provenance::EMPTY };
-            let change = replayer.batch([&record], provenance).expect("a record that fits");
+            let change = replayer.apply_batch([&record], provenance).expect("a record that fits");
             waiting.add(&Arc::new(replayer.image().clone()), &change.expect("no transaction"));
         }
         let mut created = 0;

@@ -14,7 +14,7 @@ use ottla_coordinator_runtime::{
 use ottla_metadata::config::broker::authorizer::AUTHORIZER;
 use ottla_metadata::config::{BrokerValues, ServerConfig};
 use ottla_metadata::version::{
-    DISKLESS_MARK, OWN_GROUP_KEYS_MARK, SUPPORTED_FEATURES, TIERING_MARK, TRANSACTION_VERSION,
+    DISKLESS_FEATURE, OTTLA_GROUP_CONFIGS_FEATURE, SUPPORTED_FEATURES, TIERING_FEATURE, TRANSACTION_VERSION,
 };
 use ottla_metadata::{MetadataDelta, MetadataImage};
 use ottla_replicas::{
@@ -36,19 +36,19 @@ use crate::membership::{
 };
 use crate::metadata_log::Publish;
 use crate::metadata_source::MetadataSource;
-use crate::network::{Bound, Endpoint, Network, NetworkOptions, NodeLimits};
+use crate::network::{BoundListener, Endpoint, Network, NetworkOptions, NodeLimits};
 use crate::node::{NodeContext, millis};
-use crate::otlp::{Collector, Forwarding};
-use crate::remote_storage::{RunningTiering, Tiering, refuse_tiered_topics};
+use crate::otlp::{Collector, ForwarderHandle};
+use crate::remote_storage::{RunningTiering, Tiering, reject_tiered_topics};
 use crate::running_controller::RunningController;
 use crate::scheduler::Scheduler;
 use crate::starting_logs::{StartingLogs, UntouchedStorage};
 use crate::storage::{Storage, random_id};
-use crate::waits::announced;
+use crate::waits::log_while_waiting;
 
 /// Timeout for in-flight requests at shutdown, and for the controlled shutdown of a standalone
 /// node.
-const FINISH_TIMEOUT: Duration = Duration::from_secs(5);
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// How long a broker in a cluster waits for leadership to move during shutdown, as in Kafka.
 const HANDOVER_TIMEOUT: Duration = Duration::from_secs(5 * 60);
@@ -80,7 +80,7 @@ pub(crate) struct BrokerStart<'a> {
 
 /// The listeners of a broker.
 pub(crate) struct BrokerListeners {
-    pub bound: Vec<Bound>,
+    pub bound: Vec<BoundListener>,
     pub advertised: Vec<Endpoint>,
     /// The inter-broker listener.
     pub inter_broker: BrokerListener,
@@ -93,8 +93,8 @@ pub(crate) struct RunningBroker {
     replication: Option<(InSyncChanges, LogStarts)>,
     tiering: Option<RunningTiering>,
     controlled_shutdown: bool,
-    is_by_itself: bool,
-    _forwarding: Option<Forwarding>,
+    is_standalone: bool,
+    _forwarding: Option<ForwarderHandle>,
     logs: RunningLogs,
 }
 
@@ -124,12 +124,12 @@ impl RunningBroker {
         let BrokerStart { node, metadata, limits, authentication, .. } = *start;
         let NodeContext { config, environment, node_id, membership } = node;
         let BrokerListeners { bound, advertised, inter_broker } = listeners;
-        let collector = Collector::of(config)?;
-        let wait_max = millis(config.whole("initial.broker.registration.timeout.ms"));
-        let mut image = announced(|| metadata.missing(), metadata.first_image(wait_max)).await?;
+        let collector = Collector::from_config(config)?;
+        let wait_max = millis(config.long("initial.broker.registration.timeout.ms"));
+        let mut image = log_while_waiting(|| metadata.describe_wait(), metadata.first_image(wait_max)).await?;
         let session_expiry =
-            2 * millis(config.whole("broker.session.timeout.ms")) + SESSION_EXPIRY_MARGIN;
-        if !membership.is_by_itself {
+            2 * millis(config.long("broker.session.timeout.ms")) + SESSION_EXPIRY_MARGIN;
+        if !membership.is_standalone {
             let own = advertised
                 .iter()
                 .find(|endpoint| endpoint.name == inter_broker.name)
@@ -139,10 +139,10 @@ impl RunningBroker {
             check_cluster(&image, has_authorizer(config))?;
         }
         if tiering.is_none() {
-            refuse_tiered_topics(&image)?;
+            reject_tiered_topics(&image)?;
         }
-        let of_store = tiering.is_some().then_some([&TIERING_MARK, &DISKLESS_MARK]);
-        let marks = [&OWN_GROUP_KEYS_MARK].into_iter().chain(of_store.into_iter().flatten());
+        let storage_marks = tiering.is_some().then_some([&TIERING_FEATURE, &DISKLESS_FEATURE]);
+        let marks = [&OTTLA_GROUP_CONFIGS_FEATURE].into_iter().chain(storage_marks.into_iter().flatten());
         let mut request = BrokerRegistrationRequest {
             broker_id: node_id.0,
             cluster_id: storage.cluster_id.clone(),
@@ -165,12 +165,12 @@ impl RunningBroker {
         let mut logs = StartingLogs::new(&broker, &environment.clock, last_epoch);
         broker.load_logs(&image).map_err(|error| cannot_load(&error))?;
         request.previous_broker_epoch = partitions.previous_epoch(&image).0;
-        broker.log_levels.begin(Arc::clone(&environment.log_levels));
+        broker.log_levels.install(Arc::clone(&environment.log_levels));
         // A broker is built once.
-        let _ = broker.values_check.set(authentication.check());
+        let _ = broker.config_validator.set(authentication.validator());
         let _ = broker.certificates.set(authentication.certificates());
         let timeout = RetryTimeouts {
-            for_controller: if membership.is_by_itself { Duration::ZERO } else { wait_max },
+            for_controller: if membership.is_standalone { Duration::ZERO } else { wait_max },
             for_id: wait_max.max(session_expiry),
         };
         let channel = metadata.channel();
@@ -181,7 +181,7 @@ impl RunningBroker {
         let registered = Arc::clone(&registration);
         let _ = broker.controller_jobs.set(Box::new(move || registered.controller_jobs()));
         if membership.may_have_peers {
-            let config = FetcherConfig::of(&broker.values());
+            let config = FetcherConfig::from_config(&broker.values());
             partitions.follow_leaders(config, inter_broker, Arc::new(Tcp));
         }
         let tiering = tiering
@@ -191,40 +191,40 @@ impl RunningBroker {
             registration: Arc::clone(&registration),
             clock: Arc::clone(&environment.clock),
             metadata_directory,
-            failure_timeout: millis(config.whole("log.dir.failure.timeout.ms")),
+            failure_timeout: millis(config.long("log.dir.failure.timeout.ms")),
         };
         let watch = watch.start(start.stopper.clone())?;
         // ACLs left by Kafka do not stop a standalone node, because no other node relies on it to
         // enforce them.
-        let ignores_acls = !membership.is_by_itself && !has_authorizer(config);
+        let ignores_acls = !membership.is_standalone && !has_authorizer(config);
         let stopper = ignores_acls.then(|| start.stopper.clone());
         let publish = publisher(&broker, &registration, limits, stopper);
         // With stale metadata, this broker could lead in an epoch from which it has lost records.
         // It would write different records at the same offsets, and followers would not notice.
-        let read = metadata.read_up_to(registration.epoch().0);
-        announced(|| "the metadata up to this broker's registration", read).await;
-        if !membership.is_by_itself {
+        let read = metadata.wait_for_offset(registration.epoch().0);
+        log_while_waiting(|| "the metadata up to this broker's registration", read).await;
+        if !membership.is_standalone {
             report_lost_replicas(&metadata.quorum, &registration, &partitions, wait_max).await?;
         }
-        metadata.subscribe(authentication.noticing(publish)).await?;
+        metadata.subscribe(authentication.wrap_publish(publish)).await?;
         partitions.discard_unclaimed();
-        let started = broker.cleaner.start().and_then(|()| broker.copiers.start(copiers(config)));
+        let started = broker.cleaner.start().and_then(|()| broker.copiers.start(copier_threads(config)));
         started.map_err(|error| StartError::new("cannot start the threads for logs", error))?;
         // With object storage, even a standalone node must report when leader recovery completes.
         let replication = (membership.may_have_peers || tiering.is_some()).then(|| {
             let changes = InSyncChanges::start(Arc::clone(&partitions), Arc::clone(&registration));
             (changes, LogStarts::start(Arc::clone(&partitions)))
         });
-        if !membership.is_by_itself {
+        if !membership.is_standalone {
             // Once unfenced, this broker may be elected leader.
-            announced(|| "the logs to be recovered", wait_for_all_logs(&partitions)).await;
+            log_while_waiting(|| "the logs to be recovered", wait_for_all_logs(&partitions)).await;
         }
-        let unfenced = registration.unfenced();
-        announced(|| "the controller to unfence this broker", unfenced).await?;
+        let unfenced = registration.wait_until_unfenced();
+        log_while_waiting(|| "the controller to unfence this broker", unfenced).await?;
         wait_for_quick_logs(&partitions).await;
         authentication.apply(&image);
-        let bound = authentication.protect(bound);
-        let network = Network::of_broker(bound, &broker, &limits.broker, start.network_options);
+        let bound = authentication.secure(bound);
+        let network = Network::for_broker(bound, &broker, &limits.broker, start.network_options);
         let scheduler =
             Scheduler::start(Arc::clone(&broker), Arc::clone(&environment.clock), config)?;
         let heartbeats = heartbeats(config, membership, &registration)?;
@@ -237,7 +237,7 @@ impl RunningBroker {
             replication,
             tiering,
             controlled_shutdown: config.flag("controlled.shutdown.enable"),
-            is_by_itself: membership.is_by_itself,
+            is_standalone: membership.is_standalone,
             _forwarding: forwarding
                 .map(|(collector, queue)| collector.forward(queue, &environment.jobs)),
             logs: RunningLogs { broker, partitions, registration, scheduler, watch, clock },
@@ -252,17 +252,17 @@ impl RunningBroker {
     /// Hands over partition leadership, completes accepted requests and closes the listeners.
     pub(crate) async fn stop_serving(self) -> RunningLogs {
         let Self { network, heartbeats, replication, tiering, logs, .. } = self;
-        if !self.is_by_itself {
+        if !self.is_standalone {
             logs.partitions.catch_up_snapshots().await;
         }
         let _ = tokio::task::spawn_blocking(move || heartbeats.stop()).await;
         if self.controlled_shutdown {
-            let wait_max = if self.is_by_itself { FINISH_TIMEOUT } else { HANDOVER_TIMEOUT };
+            let wait_max = if self.is_standalone { DRAIN_TIMEOUT } else { HANDOVER_TIMEOUT };
             let handed_over = logs.registration.shut_down(wait_max);
-            announced(|| "other brokers to lead this broker's partitions", handed_over).await;
+            log_while_waiting(|| "other brokers to lead this broker's partitions", handed_over).await;
         }
-        logs.broker.stop_coordinating();
-        network.stop(FINISH_TIMEOUT).await;
+        logs.broker.stop_coordinators();
+        network.stop(DRAIN_TIMEOUT).await;
         drop(replication);
         logs.partitions.stop_following();
         if let Some(tiering) = tiering {
@@ -298,8 +298,8 @@ fn heartbeats(
     registration: &Arc<BrokerRegistration>,
 ) -> Result<Heartbeats, StartError> {
     let key = "broker.heartbeat.interval.ms";
-    let interval = if config.is_given(key) || !membership.may_have_peers {
-        millis(config.whole(key))
+    let interval = if config.is_configured(key) || !membership.may_have_peers {
+        millis(config.long(key))
     } else {
         HEARTBEAT_INTERVAL
     };
@@ -308,7 +308,7 @@ fn heartbeats(
 
 /// Returns the number of threads that move logs between directories, or `None` for one per
 /// directory.
-fn copiers(config: &ServerConfig) -> Option<usize> {
+fn copier_threads(config: &ServerConfig) -> Option<usize> {
     let threads = config.number("num.replica.alter.log.dirs.threads")?;
     usize::try_from(threads).ok()
 }
@@ -345,7 +345,7 @@ fn build_broker(
     let parts = ReplicaManagerParts {
         directories: storage.directories,
         absent: storage.absent,
-        directory_settings: DirectorySettings::of(&values),
+        directory_settings: DirectorySettings::from_config(&values),
         settings: SettingsSource { broker_id: node_id, file },
         image: Arc::clone(image),
     };
@@ -361,8 +361,8 @@ fn build_broker(
     let groups = Arc::new(GroupCoordinators::new(
         tokio::runtime::Handle::current(),
         Arc::clone(&environment.clock),
-        ottla_group_coordinator::Config::of(&file_values, node_id),
-        CoordinatorLogConfig::of_groups(&values),
+        ottla_group_coordinator::Config::from_config(&file_values, node_id),
+        CoordinatorLogConfig::for_groups(&values),
     ));
     let clock = Arc::clone(&environment.clock);
     let markers = MarkerWriter::new(Arc::clone(&partitions), Arc::clone(&groups), clock);
@@ -370,20 +370,20 @@ fn build_broker(
     let transactions = TransactionCoordinators::new(TransactionParts {
         runtime: tokio::runtime::Handle::current(),
         clock: Arc::clone(&environment.clock),
-        config: ottla_transaction_coordinator::Config::of(&values, transaction_version),
-        log_config: CoordinatorLogConfig::of_transactions(&values),
+        config: ottla_transaction_coordinator::Config::from_config(&values, transaction_version),
+        log_config: CoordinatorLogConfig::for_transactions(&values),
         markers: Arc::new(markers),
     });
     let shares = ShareCoordinators::new(
         tokio::runtime::Handle::current(),
         Arc::clone(&environment.clock),
-        ottla_share_coordinator::Config::of(&values),
-        CoordinatorLogConfig::of_shares(&values),
+        ottla_share_coordinator::Config::from_config(&values),
+        CoordinatorLogConfig::for_shares(&values),
     );
     let broker = Arc::new(Broker::new(BrokerParts {
         node_id,
         cluster_id: storage.cluster_id,
-        in_cluster: !membership.is_by_itself,
+        in_cluster: !membership.is_standalone,
         settings: Settings::new(values),
         clock: Arc::clone(&environment.clock),
         random: Arc::clone(&environment.random),
@@ -397,7 +397,7 @@ fn build_broker(
 }
 
 fn cannot_load(error: &LoadError) -> StartError {
-    StartError::caused("cannot load the logs", error)
+    StartError::caused_by("cannot load the logs", error)
         .hint("look at the log above for the partition and file at fault")
 }
 
@@ -414,7 +414,7 @@ fn publisher(
     let limits = limits.clone();
     Box::new(move |image: &Arc<MetadataImage>, delta: &MetadataDelta| {
         broker.publish(image, delta);
-        registration.read_up_to(image.provenance.offset);
+        registration.advance_metadata_offset(image.provenance.offset);
         if let Some(stopper) = &stopper
             && delta.changes().acls
             && !image.security.acls.is_empty()

@@ -18,7 +18,7 @@ use crate::node::NodeContext;
 use crate::storage::random_id;
 
 /// How long a controller waits at shutdown for its last responses to be sent.
-const FINISH_TIMEOUT: Duration = Duration::from_secs(1);
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// A controller that other nodes can reach.
 pub(crate) struct RunningController {
@@ -50,7 +50,7 @@ impl RunningController {
             broker: OnceLock::new(),
             liveness,
         });
-        let network = Network::of_controller(bound, &apis, limits, options);
+        let network = Network::for_controller(bound, &apis, limits, options);
         let registration = ControllerRegistrationRequest {
             controller_id: node_id.0,
             incarnation_id: Uuid::from_bytes(random_id(environment.random.as_ref())),
@@ -77,6 +77,6 @@ impl RunningController {
 
     /// Closes the listeners.
     pub(crate) async fn stop(self) {
-        self.network.stop(FINISH_TIMEOUT).await;
+        self.network.stop(DRAIN_TIMEOUT).await;
     }
 }

@@ -8,7 +8,7 @@ use std::thread::JoinHandle;
 use std::time::Duration;
 
 use ottla_broker::Broker;
-use ottla_broker::metrics::history::MARK_INTERVAL;
+use ottla_broker::metrics::history::SAMPLE_INTERVAL;
 use ottla_metadata::config::ServerConfig;
 use ottla_replicas::ReplicaManager;
 use ottla_time::MonotonicTime;
@@ -26,7 +26,7 @@ const CREATION_INTERVAL: Duration = Duration::from_secs(5);
 const RESUMPTION_INTERVAL: Duration = Duration::from_secs(1);
 
 struct ScheduledTask {
-    every: Duration,
+    interval: Duration,
     /// On the monotonic clock.
     due: MonotonicTime,
     run: TaskFunction,
@@ -91,7 +91,7 @@ fn run(mut tasks: Vec<ScheduledTask>, broker: &Broker, clock: &dyn Clock, stoppe
                 TaskFunction::ReplicaManager(run) => run(&broker.replicas, clock.now_ms()),
                 TaskFunction::Broker(run) => run(broker, clock.now_ms()),
             }
-            task.due = now.saturating_add(task.every);
+            task.due = now.saturating_add(task.interval);
         }
         let next = tasks.iter().map(|task| task.due).min().unwrap_or(now);
         match stopped.recv_timeout(next.duration_since(clock.monotonic_time())) {
@@ -106,20 +106,20 @@ fn tasks(
     clock: &Arc<dyn Clock>,
     config: &ServerConfig,
 ) -> (Vec<ScheduledTask>, Vec<ScheduledTask>) {
-    let begun = clock.monotonic_time();
-    let first = millis(config.whole("log.initial.task.delay.ms"));
-    let lag_max = millis(config.whole("replica.lag.time.max.ms")).max(Duration::from_millis(2));
+    let started_at = clock.monotonic_time();
+    let first = millis(config.long("log.initial.task.delay.ms"));
+    let lag_max = millis(config.long("replica.lag.time.max.ms")).max(Duration::from_millis(2));
     let task = |key: &str, run: fn(&ReplicaManager, i64)| ScheduledTask {
-        every: millis(config.whole(key)).max(Duration::from_millis(1)),
-        due: begun + first,
+        interval: millis(config.long(key)).max(Duration::from_millis(1)),
+        due: started_at + first,
         run: TaskFunction::ReplicaManager(run),
     };
     let mut forget_producers =
         task("producer.id.expiration.check.interval.ms", ReplicaManager::expire_producers);
     // As in Kafka, do not run right after startup. A producer's age comes from its latest record,
     // which may be old.
-    forget_producers.due = begun + forget_producers.every;
-    let prune_interval = millis(config.whole("share.coordinator.state.topic.prune.interval.ms"));
+    forget_producers.due = started_at + forget_producers.interval;
+    let prune_interval = millis(config.long("share.coordinator.state.topic.prune.interval.ms"));
     let on_disks = vec![
         task("log.retention.check.interval.ms", ReplicaManager::run_retention),
         task("log.flush.scheduler.interval.ms", ReplicaManager::flush_due),
@@ -131,8 +131,8 @@ fn tasks(
         }),
         forget_producers,
         ScheduledTask {
-            every: REMOVAL_INTERVAL,
-            due: begun + first,
+            interval: REMOVAL_INTERVAL,
+            due: started_at + first,
             run: TaskFunction::ReplicaManager(|partitions, now_ms| {
                 partitions.remove_deleted(now_ms);
                 // Removing the files has freed disk space.
@@ -140,23 +140,23 @@ fn tasks(
             }),
         },
         ScheduledTask {
-            every: RESUMPTION_INTERVAL,
-            due: begun + RESUMPTION_INTERVAL,
+            interval: RESUMPTION_INTERVAL,
+            due: started_at + RESUMPTION_INTERVAL,
             run: TaskFunction::ReplicaManager(ReplicaManager::resume_full_logs),
         },
         ScheduledTask {
-            every: CREATION_INTERVAL,
-            due: begun + CREATION_INTERVAL,
+            interval: CREATION_INTERVAL,
+            due: started_at + CREATION_INTERVAL,
             run: TaskFunction::Broker(Broker::create_missing_logs),
         },
         ScheduledTask {
-            every: MARK_INTERVAL,
-            due: begun + MARK_INTERVAL,
-            run: TaskFunction::Broker(Broker::mark_traffic),
+            interval: SAMPLE_INTERVAL,
+            due: started_at + SAMPLE_INTERVAL,
+            run: TaskFunction::Broker(Broker::sample_traffic),
         },
         ScheduledTask {
-            every: prune_interval,
-            due: begun + prune_interval,
+            interval: prune_interval,
+            due: started_at + prune_interval,
             run: TaskFunction::Broker(Broker::prune_share_state),
         },
         task("replica.high.watermark.checkpoint.interval.ms", |partitions, _| {
@@ -164,9 +164,9 @@ fn tasks(
         }),
     ];
     let in_memory = vec![ScheduledTask {
-        every: lag_max / 2,
-        due: begun + lag_max / 2,
-        run: TaskFunction::ReplicaManager(|partitions, _| partitions.shrink_in_sync_sets()),
+        interval: lag_max / 2,
+        due: started_at + lag_max / 2,
+        run: TaskFunction::ReplicaManager(|partitions, _| partitions.maybe_shrink_isrs()),
     }];
     (on_disks, in_memory)
 }

@@ -70,7 +70,7 @@ impl StartingLogs {
 impl Drop for StartingLogs {
     fn drop(&mut self) {
         let Some(broker) = self.broker.take() else { return };
-        broker.stop_coordinating();
+        broker.stop_coordinators();
         broker.replicas.stop_following();
         broker.replicas.stop_directory_events();
         broker.cleaner.stop();

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use ottla_ids::NodeId;
-use ottla_log::{Descriptors, LogDirectory, parse_directory_name};
+use ottla_log::{DescriptorCache, LogDirectory, parse_directory_name};
 use ottla_metadata::config::{ServerConfig, cordoned};
 use ottla_replicas::OpenDirectory;
 use ottla_wire::Uuid;
@@ -18,7 +18,7 @@ use crate::error::StartError;
 use crate::metadata_log::DIRECTORY as METADATA_LOG;
 use crate::network::descriptors_for_logs;
 use crate::properties::MetaProperties;
-use crate::remote_storage::refuse_unfinished;
+use crate::remote_storage::reject_unfinished;
 
 const METADATA_LOG_DIR: &str = "metadata.log.dir";
 
@@ -72,7 +72,7 @@ impl Storage {
 
     /// Opens every configured directory. A directory with I/O errors is skipped, unless it is the
     /// only directory or holds the metadata log. New directories are formatted, and may start a new
-    /// cluster if `begins_cluster` is set.
+    /// cluster if `bootstraps_cluster` is set.
     ///
     /// # Errors
     /// No directory is usable, the metadata directory is unusable, a directory is in use or belongs
@@ -80,16 +80,16 @@ impl Storage {
     pub fn open(
         config: &ServerConfig,
         node_id: NodeId,
-        begins_cluster: bool,
+        bootstraps_cluster: bool,
         disk: &Arc<dyn Disk>,
         random: &dyn Random,
     ) -> Result<Self, StartError> {
         let configured = configured_directories(config)?;
         let metadata_directory = metadata_directory(config, &configured)?;
-        refuse_unfinished(disk.as_ref(), &metadata_directory)?;
+        reject_unfinished(disk.as_ref(), &metadata_directory)?;
         let (mut found, absent) = open_all(disk, configured, &metadata_directory)?;
-        let open_files_max = descriptors_for_logs(config.whole("ottla.log.open.files.max"));
-        let descriptors = Arc::new(Descriptors::new(open_files_max));
+        let open_files_max = descriptors_for_logs(config.long("ottla.log.open.files.max"));
+        let descriptors = Arc::new(DescriptorCache::new(open_files_max));
         for found in &mut found {
             found.directory.share_descriptors(&descriptors);
         }
@@ -97,16 +97,16 @@ impl Storage {
         let properties =
             found.iter().filter_map(|found| Some((found.path(), found.properties.as_ref()?)));
         let separate = metadata.iter().map(|properties| (&*metadata_directory, properties));
-        let agreed = agreed_cluster(properties.chain(separate), node_id)?;
+        let agreed = common_cluster_id(properties.chain(separate), node_id)?;
         require_properties(disk.as_ref(), &found, agreed.as_deref())?;
         if agreed.is_some() {
             require_metadata(disk.as_ref(), &found, &metadata_directory)?;
         }
         // Other nodes can fetch the metadata again from the controllers.
-        if begins_cluster && metadata.is_none() {
+        if bootstraps_cluster && metadata.is_none() {
             require_separate_metadata(disk.as_ref(), &found, &metadata_directory)?;
         }
-        if agreed.is_none() && !begins_cluster {
+        if agreed.is_none() && !bootstraps_cluster {
             let detail =
                 "No `meta.properties` found: the directories do not identify the cluster to join";
             return Err(StartError::new("cannot open the log directories", detail).hint(
@@ -167,7 +167,7 @@ impl Storage {
         if properties.as_ref() != Some(&complete) {
             if let Err(error) = complete.write(directory.disk().as_ref(), &path) {
                 let failed = StartError::directory_failed(&path, &error).hint(WRITABLE_HINT);
-                return self.leave_out(path, failed);
+                return self.mark_offline(path, failed);
             }
             self.is_new |= properties.is_none();
             tracing::info!(
@@ -181,7 +181,7 @@ impl Storage {
         Ok(())
     }
 
-    fn leave_out(&mut self, path: PathBuf, failed: StartError) -> Result<(), StartError> {
+    fn mark_offline(&mut self, path: PathBuf, failed: StartError) -> Result<(), StartError> {
         if path == self.metadata_directory {
             return Err(failed);
         }
@@ -210,7 +210,7 @@ fn open_all(
             Ok(opened) => found.push(opened),
             Err(error) => {
                 let is_fault = matches!(error, ottla_log::Error::Io { .. });
-                let failed = explained(&path, &error);
+                let failed = directory_error(&path, &error);
                 if !is_fault || path == metadata_directory || count == 1 {
                     return Err(failed);
                 }
@@ -362,8 +362,8 @@ fn metadata_directory(
 
 fn configured_directories(config: &ServerConfig) -> Result<Vec<ConfiguredDirectory>, StartError> {
     let log_dirs = config.list("log.dirs");
-    if let Some(refusal) = cordoned::refusal(&config.list("cordoned.log.dirs"), &log_dirs) {
-        return Err(StartError::config("cordoned.log.dirs", refusal)
+    if let Some(error) = cordoned::validation_error(&config.list("cordoned.log.dirs"), &log_dirs) {
+        return Err(StartError::config("cordoned.log.dirs", error)
             .hint("specify the directories exactly as they appear in log.dirs"));
     }
     let all: Vec<ConfiguredDirectory> =
@@ -393,7 +393,7 @@ fn absolute(key: &str, name: &str) -> Result<ConfiguredDirectory, StartError> {
     }
 }
 
-pub(crate) fn explained(path: &Path, error: &ottla_log::Error) -> StartError {
+pub(crate) fn directory_error(path: &Path, error: &ottla_log::Error) -> StartError {
     let failed = StartError::directory_failed(path, error);
     match error {
         ottla_log::Error::Locked { .. } => failed.hint(
@@ -417,12 +417,12 @@ fn separate_metadata(
         return Ok(None);
     }
     MetaProperties::read(disk, metadata_directory)
-        .map_err(|error| explained(metadata_directory, &error))
+        .map_err(|error| directory_error(metadata_directory, &error))
 }
 
 /// Returns the cluster ID shared by the formatted directories, or `None` if all directories are
 /// new.
-fn agreed_cluster<'a>(
+fn common_cluster_id<'a>(
     formatted: impl Iterator<Item = (&'a Path, &'a MetaProperties)>,
     node_id: NodeId,
 ) -> Result<Option<String>, StartError> {
@@ -463,7 +463,7 @@ mod tests {
     }
 
     #[test]
-    fn directory_with_logs_but_no_properties_is_refused() {
+    fn directory_with_logs_but_no_properties_is_rejected() {
         let disk: Arc<dyn Disk> = Arc::new(MemoryDisk::new(1));
         let file = "log.dirs=/a,/b";
         let cluster_id = open(&disk, file).expect("new directories").cluster_id;
@@ -472,9 +472,9 @@ mod tests {
         open(&disk, file).expect("a directory without logs is new");
         disk.create_dir_all(Path::new("/b/topic-0")).expect("a directory");
         disk.remove_file(Path::new("/b/meta.properties")).expect("removed");
-        let refused = open(&disk, file).map(|_| ()).expect_err("logs of some cluster");
-        assert!(refused.detail.starts_with("No `meta.properties` found in /b"), "{refused}");
-        let hint = refused.hint.expect("a command");
+        let error = open(&disk, file).map(|_| ()).expect_err("logs of some cluster");
+        assert!(error.detail.starts_with("No `meta.properties` found in /b"), "{error}");
+        let hint = error.hint.expect("a command");
         assert!(
             hint.contains(&format!("ottla storage format --config FILE --cluster-id {cluster_id}"))
         );
@@ -500,11 +500,11 @@ mod tests {
     #[test]
     fn errors_about_paths_name_their_key() {
         let disk: Arc<dyn Disk> = Arc::new(MemoryDisk::new(1));
-        let refused = open(&disk, "log.dirs=/a\nmetadata.log.dir=")
+        let error = open(&disk, "log.dirs=/a\nmetadata.log.dir=")
             .map(|_| ())
             .expect_err("an empty path")
             .to_string();
-        assert!(refused.contains("metadata.log.dir"), "{refused}");
+        assert!(error.contains("metadata.log.dir"), "{error}");
     }
 
     #[test]

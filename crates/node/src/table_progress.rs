@@ -115,13 +115,13 @@ impl Follower {
                 intervals = commit_intervals(&image);
             }
             if !intervals.is_empty() || !self.tables.is_empty() {
-                self.round(&intervals).await;
+                self.poll_once(&intervals).await;
             }
             sleep(TICK).await;
         }
     }
 
-    async fn round(&mut self, intervals: &BTreeMap<String, Duration>) {
+    async fn poll_once(&mut self, intervals: &BTreeMap<String, Duration>) {
         let mut hosted = BTreeMap::<String, Vec<Arc<Partition>>>::new();
         for partition in self.replicas.all() {
             if intervals.contains_key(&**partition.topic()) {
@@ -157,9 +157,9 @@ impl Follower {
         let mut observations = Vec::new();
         for (topic, partitions) in &hosted {
             let progress = self.tables[topic].progress.as_ref();
-            let of_topic =
+            let topic_observations =
                 partitions.iter().filter_map(|one| apply(one, progress, intervals[topic]));
-            observations.extend(of_topic);
+            observations.extend(topic_observations);
         }
         self.reporter.report(&observations, self.clock.monotonic_time(), self.clock.now_ms());
     }
@@ -171,9 +171,9 @@ fn commit_intervals(image: &MetadataImage) -> BTreeMap<String, Duration> {
     let default = interval.key.default.and_then(|default| default.parse::<i64>().ok());
     let topics = image.configs.iter().filter(|(resource, _)| resource.kind == ResourceType::Topic);
     let tables =
-        topics.filter(|(_, values)| topic::has_table(values)).filter_map(|(of, values)| {
+        topics.filter(|(_, values)| topic::has_table(values)).filter_map(|(resource, values)| {
             let own = values.get(interval.key.name).and_then(|own| own.trim().parse().ok());
-            Some((of.name.to_string(), millis(own.or(default)?)))
+            Some((resource.name.to_string(), millis(own.or(default)?)))
         });
     tables.collect()
 }

@@ -12,21 +12,21 @@ const FIRST_MESSAGE_DELAY: Duration = Duration::from_secs(1);
 const MESSAGE_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Waits for `work`, and logs every few seconds what is `missing`.
-pub(crate) async fn announced<T, D: Display>(
+pub(crate) async fn log_while_waiting<T, D: Display>(
     missing: impl Fn() -> D,
     work: impl Future<Output = T>,
 ) -> T {
     let mut work = pin!(work);
-    let mut pause = FIRST_MESSAGE_DELAY;
+    let mut delay = FIRST_MESSAGE_DELAY;
     loop {
-        match tokio::time::timeout(pause, work.as_mut()).await {
+        match tokio::time::timeout(delay, work.as_mut()).await {
             Ok(output) => return output,
             Err(_) => {
                 let missing = missing();
                 tracing::info!("waiting for {missing}");
             }
         }
-        pause = MESSAGE_INTERVAL;
+        delay = MESSAGE_INTERVAL;
     }
 }
 
@@ -37,7 +37,7 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn long_waits_are_announced() {
+    async fn long_waits_are_logged() {
         let lines = Cell::new(0);
         let missing = || {
             lines.set(lines.get() + 1);
@@ -46,7 +46,7 @@ mod tests {
         for (seconds, expected) in [(0, 0), (2, 1), (17, 5)] {
             let limit = Duration::from_secs(seconds);
             let work =
-                announced(missing, tokio::time::timeout(limit, std::future::pending::<()>()));
+                log_while_waiting(missing, tokio::time::timeout(limit, std::future::pending::<()>()));
             assert!(work.await.is_err());
             assert_eq!(lines.get(), expected, "after {seconds} s");
         }

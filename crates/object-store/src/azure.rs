@@ -25,9 +25,9 @@ pub(crate) use self::container::Container;
 use self::listing::Blobs;
 use self::login::Access;
 use crate::StoreSettings;
-use crate::bucket::endpoint::escaped;
+use crate::bucket::endpoint::percent_encoded;
 use crate::bucket::http::{self, Connections};
-use crate::bucket::service::{Client, Listing, Service, retries};
+use crate::bucket::service::{Client, Listing, Service, retry_config};
 use crate::store::PAGE_OBJECTS;
 
 /// The largest page that Azure returns.
@@ -53,7 +53,7 @@ impl Azure {
             .with_account(&container.account)
             .with_container_name(&container.name)
             .with_allow_http(true)
-            .with_retry(retries())
+            .with_retry(retry_config())
             .with_http_connector(connections.clone());
         let client = access.add_to(builder)?.build().map_err(|error| error.to_string())?;
         Ok(Self {
@@ -76,7 +76,7 @@ impl Azure {
         let mut uri = format!("{}?restype=container&comp=list&maxresults={count}", self.address);
         for (name, value) in parameters {
             if let Some(value) = value.filter(|value| !value.is_empty()) {
-                uri.push_str(&format!("&{name}={}", escaped(value)));
+                uri.push_str(&format!("&{name}={}", percent_encoded(value)));
             }
         }
         match self.send(Method::GET, &uri).await? {
@@ -133,7 +133,7 @@ impl Service for Azure {
     }
 
     async fn delete(&self, path: &Path) -> Result<()> {
-        let segments = path.as_ref().split('/').map(|segment| escaped(segment).to_string());
+        let segments = path.as_ref().split('/').map(|segment| percent_encoded(segment).to_string());
         let uri = format!("{}/{}", self.address, segments.collect::<Vec<_>>().join("/"));
         match self.send(Method::DELETE, &uri).await? {
             (200..300, _) => Ok(()),

@@ -56,15 +56,15 @@ impl Bucket {
         check_key(self, key)?;
         let parsed = Path::parse(format!("{}{key}", self.prefix));
         parsed
-            .map_err(|error| StoreError::Refused { url: self.url(key), detail: error.to_string() })
+            .map_err(|error| StoreError::Rejected { url: self.url(key), detail: error.to_string() })
     }
 
-    fn ours<T>(&self, key: &str, outcome: object_store::Result<T>) -> Result<T, StoreError> {
-        outcome.map_err(|error| errors::of_library(self.url(key), &error))
+    fn map_error<T>(&self, key: &str, outcome: object_store::Result<T>) -> Result<T, StoreError> {
+        outcome.map_err(|error| errors::to_store_error(self.url(key), &error))
     }
 }
 
-fn unless_absent(outcome: Result<(), StoreError>) -> Result<(), StoreError> {
+fn ignore_not_found(outcome: Result<(), StoreError>) -> Result<(), StoreError> {
     match outcome {
         Err(StoreError::NotFound { .. }) => Ok(()),
         outcome => outcome,
@@ -78,26 +78,26 @@ impl ObjectStore for Bucket {
     }
 
     async fn put(&self, key: &str, bytes: Bytes) -> Result<(), StoreError> {
-        self.ours(key, self.client().put(&self.path(key)?, bytes.into()).await).map(drop)
+        self.map_error(key, self.client().put(&self.path(key)?, bytes.into()).await).map(drop)
     }
 
     async fn put_if_absent(&self, key: &str, bytes: Bytes) -> Result<(), StoreError> {
         let path = self.path(key)?;
         let options = PutMode::Create.into();
-        self.ours(key, self.client().put_opts(&path, bytes.into(), options).await).map(drop)
+        self.map_error(key, self.client().put_opts(&path, bytes.into(), options).await).map(drop)
     }
 
     async fn get(&self, key: &str) -> Result<Bytes, StoreError> {
-        let found = self.ours(key, self.client().get(&self.path(key)?).await)?;
-        self.ours(key, found.bytes().await)
+        let found = self.map_error(key, self.client().get(&self.path(key)?).await)?;
+        self.map_error(key, found.bytes().await)
     }
 
     async fn get_range(&self, key: &str, range: Range<u64>) -> Result<Bytes, StoreError> {
-        self.ours(key, self.client().get_range(&self.path(key)?, range).await)
+        self.map_error(key, self.client().get_range(&self.path(key)?, range).await)
     }
 
     async fn size(&self, key: &str) -> Result<u64, StoreError> {
-        Ok(self.ours(key, self.client().head(&self.path(key)?).await)?.size)
+        Ok(self.map_error(key, self.client().head(&self.path(key)?).await)?.size)
     }
 
     async fn list(&self, prefix: &str, after: Option<&str>) -> Result<Vec<Object>, StoreError> {
@@ -110,7 +110,7 @@ impl ObjectStore for Bucket {
         let mut token = None;
         loop {
             let listing = self.service.list(&whole, after.as_deref(), token).await;
-            let Listing { objects, next } = self.ours(prefix, listing)?;
+            let Listing { objects, next } = self.map_error(prefix, listing)?;
             // Cloud consoles mark folders with keys that end in `/`, which the library strips.
             // Azure's listing includes `after` itself.
             let is_next = |object: &Object| {
@@ -131,11 +131,11 @@ impl ObjectStore for Bucket {
     }
 
     async fn delete(&self, key: &str) -> Result<(), StoreError> {
-        unless_absent(self.ours(key, self.service.delete(&self.path(key)?).await))
+        ignore_not_found(self.map_error(key, self.service.delete(&self.path(key)?).await))
     }
 
     async fn begin_upload(&self, key: &str) -> Result<String, StoreError> {
-        self.ours(key, self.client().create_multipart(&self.path(key)?).await)
+        self.map_error(key, self.client().create_multipart(&self.path(key)?).await)
     }
 
     async fn put_part(
@@ -148,7 +148,7 @@ impl ObjectStore for Bucket {
         let path = self.path(key)?;
         let upload = upload.to_owned();
         let part = self.client().put_part(&path, &upload, index, bytes.into()).await;
-        Ok(self.ours(key, part)?.content_id)
+        Ok(self.map_error(key, part)?.content_id)
     }
 
     async fn complete_upload(
@@ -160,14 +160,14 @@ impl ObjectStore for Bucket {
         let path = self.path(key)?;
         let upload = upload.to_owned();
         let parts = tags.iter().map(|tag| PartId { content_id: tag.clone() }).collect();
-        self.ours(key, self.client().complete_multipart(&path, &upload, parts).await).map(drop)
+        self.map_error(key, self.client().complete_multipart(&path, &upload, parts).await).map(drop)
     }
 
     async fn abort_uploads(&self, key: &str) -> Result<(), StoreError> {
         let path = self.path(key)?;
-        let uploads = self.ours(key, self.service.unfinished_uploads(&path).await)?;
+        let uploads = self.map_error(key, self.service.unfinished_uploads(&path).await)?;
         for upload in uploads {
-            unless_absent(self.ours(key, self.client().abort_multipart(&path, &upload).await))?;
+            ignore_not_found(self.map_error(key, self.client().abort_multipart(&path, &upload).await))?;
         }
         Ok(())
     }

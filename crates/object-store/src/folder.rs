@@ -11,14 +11,14 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use ottla_world::{OsRandom, Random as _};
 
-use crate::store::{PAGE_OBJECTS, check_key, within};
+use crate::store::{PAGE_OBJECTS, check_key, clamp_range};
 use crate::{Object, ObjectStore, StoreError};
 
 /// The directory for incomplete writes, with a subdirectory for each key.
 const UPLOADS: &str = ".uploads";
 
 #[derive(Debug)]
-pub(crate) struct Folder {
+pub(crate) struct LocalDirectory {
     root: PathBuf,
 }
 
@@ -28,7 +28,7 @@ struct Paths {
     uploads: PathBuf,
 }
 
-impl Folder {
+impl LocalDirectory {
     pub(crate) fn new(root: PathBuf) -> Self {
         Self { root }
     }
@@ -55,7 +55,7 @@ async fn run_blocking<T: Send + 'static>(
         ErrorKind::NotFound => StoreError::NotFound { url },
         ErrorKind::AlreadyExists => StoreError::AlreadyExists { url },
         ErrorKind::PermissionDenied | ErrorKind::InvalidFilename | ErrorKind::NotADirectory => {
-            StoreError::Refused { url, detail: error.to_string() }
+            StoreError::Rejected { url, detail: error.to_string() }
         }
         _ => StoreError::Failed { url, detail: error.to_string() },
     })
@@ -92,7 +92,7 @@ impl Paths {
         create_durably(parent)?;
         let named = name(upload.join("whole"), self.object.clone());
         File::open(parent)?.sync_all()?;
-        unless_absent(fs::remove_dir_all(upload))?;
+        ignore_not_found(fs::remove_dir_all(upload))?;
         // This fails harmlessly if the key has other uploads.
         let _ = fs::remove_dir(&self.uploads);
         named
@@ -108,7 +108,7 @@ fn create_durably(directory: &Path) -> io::Result<()> {
     }
 }
 
-fn unless_absent<T>(outcome: io::Result<T>) -> io::Result<Option<T>> {
+fn ignore_not_found<T>(outcome: io::Result<T>) -> io::Result<Option<T>> {
     match outcome {
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
         outcome => outcome.map(Some),
@@ -127,7 +127,7 @@ impl Page {
     /// Adds the objects under `directory` in key order. `directory` is either empty or ends in `/`.
     fn fill(&mut self, directory: &str) -> io::Result<()> {
         let mut keys = Vec::new();
-        for entry in unless_absent(fs::read_dir(self.root.join(directory)))?.into_iter().flatten() {
+        for entry in ignore_not_found(fs::read_dir(self.root.join(directory)))?.into_iter().flatten() {
             let entry = entry?;
             let end = if entry.file_type()?.is_dir() { "/" } else { "" };
             let name = entry.file_name();
@@ -145,7 +145,7 @@ impl Page {
                 }
             } else if key > self.after
                 && key.starts_with(&self.prefix)
-                && let Some(file) = unless_absent(fs::metadata(self.root.join(&key)))?
+                && let Some(file) = ignore_not_found(fs::metadata(self.root.join(&key)))?
             {
                 let modified_ms = file.mtime() * 1000 + file.mtime_nsec() / 1_000_000;
                 self.objects.push(Object { key, bytes: file.len(), modified_ms });
@@ -156,7 +156,7 @@ impl Page {
 }
 
 #[async_trait]
-impl ObjectStore for Folder {
+impl ObjectStore for LocalDirectory {
     fn url(&self, key: &str) -> String {
         format!("file://{}", self.root.join(key).display())
     }
@@ -179,9 +179,9 @@ impl ObjectStore for Folder {
         let url = self.url(key);
         self.with(key, move |paths| {
             let file = File::open(&paths.object)?;
-            let range = match within(&range, file.metadata()?.len(), url) {
+            let range = match clamp_range(&range, file.metadata()?.len(), url) {
                 Ok(range) => range,
-                Err(refusal) => return Ok(Err(refusal)),
+                Err(error) => return Ok(Err(error)),
             };
             let mut bytes = vec![0; (range.end - range.start) as usize];
             file.read_exact_at(&mut bytes, range.start)?;
@@ -203,7 +203,7 @@ impl ObjectStore for Folder {
 
     async fn delete(&self, key: &str) -> Result<(), StoreError> {
         self.with(key, |paths| {
-            match (unless_absent(fs::remove_file(&paths.object))?, paths.object.parent()) {
+            match (ignore_not_found(fs::remove_file(&paths.object))?, paths.object.parent()) {
                 (Some(()), Some(parent)) => File::open(parent)?.sync_all(),
                 _ => Ok(()),
             }
@@ -248,6 +248,6 @@ impl ObjectStore for Folder {
     }
 
     async fn abort_uploads(&self, key: &str) -> Result<(), StoreError> {
-        self.with(key, |paths| unless_absent(fs::remove_dir_all(&paths.uploads)).map(drop)).await
+        self.with(key, |paths| ignore_not_found(fs::remove_dir_all(&paths.uploads)).map(drop)).await
     }
 }

@@ -15,7 +15,7 @@ use object_store::{BackoffConfig, RetryConfig};
 use crate::StoreSettings;
 use crate::bucket::endpoint::{self, check_name};
 use crate::bucket::http::{Connections, failure};
-use crate::bucket::service::{Client, Service, retries};
+use crate::bucket::service::{Client, Service, retry_config};
 use crate::bucket::unfinished::UnfinishedUploads;
 
 const PUBLIC_ENDPOINT: &str = "https://storage.googleapis.com";
@@ -25,7 +25,7 @@ const GCLOUD_FILE: &str = ".config/gcloud/application_default_credentials.json";
 
 /// Google allows one write per second to a key and returns 429 beyond that. Two backoffs of this
 /// length exceed one second.
-const RETRY_PAUSE: Duration = Duration::from_millis(600);
+const RETRY_BACKOFF: Duration = Duration::from_millis(600);
 
 pub(crate) struct Gcs {
     client: GoogleCloudStorage,
@@ -39,16 +39,16 @@ impl Gcs {
         let endpoint = settings.effective_endpoint().unwrap_or(PUBLIC_ENDPOINT);
         let endpoint = endpoint::parse("Google Cloud Storage", endpoint)?;
         let connections = Connections::default();
-        let backoff = BackoffConfig { init_backoff: RETRY_PAUSE, ..BackoffConfig::default() };
+        let backoff = BackoffConfig { init_backoff: RETRY_BACKOFF, ..BackoffConfig::default() };
         let builder = GoogleCloudStorageBuilder::new()
             .with_bucket_name(name)
             .with_base_url(&endpoint)
-            .with_retry(RetryConfig { backoff, ..retries() })
+            .with_retry(RetryConfig { backoff, ..retry_config() })
             .with_http_connector(connections.clone());
-        let builder = match Login::choose(settings, &endpoint)? {
-            Login::File(path) => builder.with_application_credentials(path),
-            Login::Token(token) => builder.with_bearer_token(token),
-            Login::MetadataServer => builder,
+        let builder = match CredentialSource::choose(settings, &endpoint)? {
+            CredentialSource::File(path) => builder.with_application_credentials(path),
+            CredentialSource::Token(token) => builder.with_bearer_token(token),
+            CredentialSource::MetadataServer => builder,
         };
         let client = builder.build().map_err(|error| error.to_string())?;
         let address = format!("{endpoint}/{name}");
@@ -77,13 +77,13 @@ impl Service for Gcs {
 }
 
 /// The source of access tokens.
-enum Login {
+enum CredentialSource {
     File(String),
     Token(String),
     MetadataServer,
 }
 
-impl Login {
+impl CredentialSource {
     fn choose(settings: &StoreSettings, endpoint: &str) -> Result<Self, String> {
         let environment = &settings.environment;
         let named = settings.gcs_credentials_path.as_deref();
@@ -91,7 +91,7 @@ impl Login {
             return Self::from_file(path);
         }
         if let Some(token) = environment.get("GOOGLE_OAUTH_ACCESS_TOKEN").map(str::trim) {
-            if !token.chars().all(|letter| letter.is_ascii_graphic()) {
+            if !token.chars().all(|character| character.is_ascii_graphic()) {
                 return Err(
                     "GOOGLE_OAUTH_ACCESS_TOKEN contains spaces or non-ASCII characters".into()
                 );

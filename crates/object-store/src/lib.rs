@@ -25,7 +25,7 @@ mod upload;
 
 pub use memory::{Faults, MemoryStore};
 pub use settings::{
-    AzureLogin, Credentials, Encryption, Environment, Secret, StoreSettings, URL_FORMS,
+    AzureCredentials, Credentials, Encryption, Environment, Secret, StoreSettings, URL_FORMS,
 };
 pub use store::{Object, ObjectStore, Page, StoreError, list_all};
 pub use upload::{PART_BYTES_MIN, Upload};

@@ -15,7 +15,7 @@ use ottla_world::memory::SeededRandom;
 use parking_lot::{Mutex, MutexGuard};
 use tokio::time::Instant;
 
-use crate::store::{PAGE_OBJECTS, check_key, within};
+use crate::store::{PAGE_OBJECTS, check_key, clamp_range};
 use crate::{Object, ObjectStore, StoreError};
 
 /// Injected request faults. A value of N means a probability of one in N, and 0 means never.
@@ -39,7 +39,7 @@ struct Contents {
     objects: BTreeMap<String, (Bytes, i64)>,
     /// Uploaded parts by object key and upload ID.
     uploads: BTreeMap<(String, String), BTreeMap<usize, Bytes>>,
-    uploads_begun: u64,
+    uploads_started: u64,
     now_ms: i64,
 }
 
@@ -70,8 +70,8 @@ struct State {
 pub struct MemoryStore {
     state: Mutex<State>,
     random: SeededRandom,
-    begun: Instant,
-    begun_ms: i64,
+    started_at: Instant,
+    started_ms: i64,
 }
 
 impl std::fmt::Debug for MemoryStore {
@@ -85,8 +85,8 @@ impl MemoryStore {
     #[must_use]
     pub fn new(seed: u64, now_ms: i64) -> Arc<Self> {
         let random = SeededRandom::new(seed);
-        let begun = Instant::now();
-        Arc::new(Self { state: Mutex::default(), random, begun, begun_ms: now_ms })
+        let started_at = Instant::now();
+        Arc::new(Self { state: Mutex::default(), random, started_at, started_ms: now_ms })
     }
 
     /// Replaces the faults.
@@ -121,7 +121,7 @@ impl MemoryStore {
     fn state(&self) -> MutexGuard<'_, State> {
         let (mut guard, now) = (self.state.lock(), Instant::now());
         let state = &mut *guard;
-        let in_ms = |time: Instant| self.begun_ms + (time - self.begun).as_millis() as i64;
+        let in_ms = |time: Instant| self.started_ms + (time - self.started_at).as_millis() as i64;
         while let Some(due) = state.late.first_entry().filter(|first| first.key().0 <= now) {
             state.contents.now_ms = in_ms(due.key().0);
             due.remove()(&mut state.contents);
@@ -130,7 +130,7 @@ impl MemoryStore {
         guard
     }
 
-    fn up_to(&self, time: Duration) -> Duration {
+    fn random_delay(&self, time: Duration) -> Duration {
         Duration::from_millis(self.random.below(time.as_millis() as u64 + 1))
     }
 
@@ -139,16 +139,16 @@ impl MemoryStore {
         key: &str,
         effect: impl Fn(&mut Contents, &str) -> Result<T, StoreError> + Send + 'static,
     ) -> Result<T, StoreError> {
-        let delay = self.up_to(self.state().faults.delay_max);
+        let delay = self.random_delay(self.state().faults.delay_max);
         // Apply the request before sleeping, so that canceling the future does not prevent it.
-        let outcome = self.carry_out(key, effect);
+        let outcome = self.execute(key, effect);
         if !delay.is_zero() {
             tokio::time::sleep(delay).await;
         }
         outcome
     }
 
-    fn carry_out<T>(
+    fn execute<T>(
         &self,
         key: &str,
         effect: impl Fn(&mut Contents, &str) -> Result<T, StoreError> + Send + 'static,
@@ -166,7 +166,7 @@ impl MemoryStore {
         let outcome =
             if is_late { failed("no response") } else { effect(&mut state.contents, key) };
         if is_late || one_in(faults.repeated) {
-            let due = (now + self.up_to(faults.late_max), state.requests);
+            let due = (now + self.random_delay(faults.late_max), state.requests);
             let key = key.to_owned();
             state.late.insert(due, Box::new(move |contents| drop(effect(contents, &key))));
         }
@@ -211,7 +211,7 @@ impl ObjectStore for MemoryStore {
 
     async fn get_range(&self, key: &str, range: Range<u64>) -> Result<Bytes, StoreError> {
         let bytes = self.get(key).await?;
-        let range = within(&range, bytes.len() as u64, url(key))?;
+        let range = clamp_range(&range, bytes.len() as u64, url(key))?;
         Ok(bytes.slice(range.start as usize..range.end as usize))
     }
 
@@ -247,8 +247,8 @@ impl ObjectStore for MemoryStore {
     async fn begin_upload(&self, key: &str) -> Result<String, StoreError> {
         check_key(self, key)?;
         self.request(key, |contents, key| {
-            contents.uploads_begun += 1;
-            let id = contents.uploads_begun.to_string();
+            contents.uploads_started += 1;
+            let id = contents.uploads_started.to_string();
             contents.uploads.insert((key.to_owned(), id.clone()), BTreeMap::new());
             Ok(id)
         })
@@ -291,7 +291,7 @@ impl ObjectStore for MemoryStore {
 
     async fn abort_uploads(&self, key: &str) -> Result<(), StoreError> {
         self.request(key, |contents, key| {
-            contents.uploads.retain(|(of, _), _| of != key);
+            contents.uploads.retain(|(upload_key, _), _| upload_key != key);
             Ok(())
         })
         .await

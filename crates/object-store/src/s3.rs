@@ -13,7 +13,7 @@ use object_store::path::Path;
 
 use crate::bucket::endpoint::{self, check_name};
 use crate::bucket::http::Connections;
-use crate::bucket::service::{Client, Service, retries};
+use crate::bucket::service::{Client, Service, retry_config};
 use crate::bucket::unfinished::UnfinishedUploads;
 use crate::{Encryption, StoreSettings};
 
@@ -40,7 +40,7 @@ impl S3 {
             .with_endpoint(&address)
             .with_allow_http(true)
             .with_disable_bulk_delete(true)
-            .with_retry(retries())
+            .with_retry(retry_config())
             .with_http_connector(connections.clone());
         let builder = encrypted(login::add(builder, settings)?, settings.encryption.as_ref());
         let client = builder.and_then(AmazonS3Builder::build).map_err(|error| error.to_string())?;
@@ -72,14 +72,14 @@ fn address(bucket: &str, settings: &StoreSettings) -> Result<String, String> {
     let region = settings.effective_region();
     let domain = if region.starts_with("cn-") { "amazonaws.com.cn" } else { "amazonaws.com" };
     let amazon = format!("https://s3.{region}.{domain}");
-    let (endpoint, is_in_host) = match settings.effective_endpoint() {
-        Some(endpoint) => (endpoint.trim(), settings.is_bucket_in_host),
+    let (endpoint, is_virtual_hosted) = match settings.effective_endpoint() {
+        Some(endpoint) => (endpoint.trim(), settings.is_virtual_hosted),
         // Amazon's wildcard certificate does not cover bucket names that contain dots.
         None => (amazon.as_str(), !bucket.contains('.')),
     };
     let (scheme, rest) = endpoint.split_once("://").unwrap_or(("https", endpoint));
     let rest = rest.trim_end_matches('/');
-    let address = if is_in_host {
+    let address = if is_virtual_hosted {
         format!("{scheme}://{bucket}.{rest}")
     } else {
         format!("{scheme}://{rest}/{bucket}")

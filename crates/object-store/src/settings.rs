@@ -8,7 +8,7 @@ use std::sync::Arc;
 use crate::ObjectStore;
 use crate::azure::{self, Azure};
 use crate::bucket::Bucket;
-use crate::folder::Folder;
+use crate::folder::LocalDirectory;
 use crate::gcs::Gcs;
 use crate::s3::S3;
 
@@ -40,7 +40,7 @@ pub struct Credentials {
 
 /// A shared secret of an Azure storage account.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum AzureLogin {
+pub enum AzureCredentials {
     /// An account key, in Base64.
     AccountKey(Secret),
     /// A shared access signature, as a query string.
@@ -66,14 +66,14 @@ pub struct Environment(BTreeMap<String, Secret>);
 impl Environment {
     /// Collects the relevant variables and ignores the rest.
     pub fn new<T: AsRef<std::ffi::OsStr>>(variables: impl IntoIterator<Item = (T, T)>) -> Self {
-        let counted = variables.into_iter().filter_map(|(name, value)| {
+        let relevant = variables.into_iter().filter_map(|(name, value)| {
             let name = name.as_ref().to_str()?;
             let value = value.as_ref().to_str()?;
             let has_prefix = VARIABLE_PREFIXES.iter().any(|prefix| name.starts_with(prefix));
             let is_used = (has_prefix || VARIABLES.contains(&name)) && !value.is_empty();
             is_used.then(|| (name.to_owned(), Secret(value.to_owned())))
         });
-        Self(counted.collect())
+        Self(relevant.collect())
     }
 
     pub(crate) fn get(&self, name: &str) -> Option<&str> {
@@ -94,14 +94,14 @@ pub struct StoreSettings {
     pub region: Option<String>,
     /// Uses virtual-hosted-style rather than path-style requests. Amazon's endpoints always use
     /// that style unless the bucket name contains a dot.
-    pub is_bucket_in_host: bool,
+    pub is_virtual_hosted: bool,
     /// Defaults to credentials from the environment, the profile file, a web identity, the
     /// container or the instance, in that order.
     pub credentials: Option<Credentials>,
     pub encryption: Option<Encryption>,
     /// Defaults to secrets from the environment, a service principal, a workload identity or a
     /// managed identity.
-    pub azure_login: Option<AzureLogin>,
+    pub azure_credentials: Option<AzureCredentials>,
     /// A Google Cloud Storage credentials file. Defaults to the application default credentials.
     pub gcs_credentials_path: Option<String>,
     pub environment: Environment,
@@ -115,10 +115,10 @@ impl StoreSettings {
             url: url.trim().to_owned(),
             endpoint: None,
             region: None,
-            is_bucket_in_host: false,
+            is_virtual_hosted: false,
             credentials: None,
             encryption: None,
-            azure_login: None,
+            azure_credentials: None,
             gcs_credentials_path: None,
             environment,
         }
@@ -161,7 +161,7 @@ impl StoreSettings {
                 if let Some(endpoint) = endpoint {
                     properties.insert("s3.endpoint", endpoint);
                     properties
-                        .insert("s3.path-style-access", (!self.is_bucket_in_host).to_string());
+                        .insert("s3.path-style-access", (!self.is_virtual_hosted).to_string());
                 }
             }
             Some(Kind::Gcs) => properties.extend(endpoint.map(|host| ("gcs.service.host", host))),
@@ -169,7 +169,7 @@ impl StoreSettings {
                 let container = azure::Container::parse(self.authority_and_path().0).ok();
                 properties.extend(container.map(|found| ("adls.account-name", found.account)));
             }
-            Some(Kind::Folder) | None => {}
+            Some(Kind::LocalDirectory) | None => {}
         }
         properties
     }
@@ -187,8 +187,8 @@ impl StoreSettings {
             Kind::S3 => Arc::new(Bucket::new(S3::open(authority, self)?, path)?),
             Kind::Gcs => Arc::new(Bucket::new(Gcs::open(authority, self)?, path)?),
             Kind::Azure => Arc::new(Bucket::new(Azure::open(authority, self)?, path)?),
-            Kind::Folder => {
-                Arc::new(Folder::new(PathBuf::from(format!("/{path}")).components().collect()))
+            Kind::LocalDirectory => {
+                Arc::new(LocalDirectory::new(PathBuf::from(format!("/{path}")).components().collect()))
             }
         })
     }
@@ -198,7 +198,7 @@ impl StoreSettings {
             ("s3" | "s3a", _) => Some(Kind::S3),
             ("gs", _) => Some(Kind::Gcs),
             ("abfss" | "abfs" | "wasbs" | "wasb", _) => Some(Kind::Azure),
-            ("file", path) if path.starts_with('/') => Some(Kind::Folder),
+            ("file", path) if path.starts_with('/') => Some(Kind::LocalDirectory),
             _ => None,
         }
     }
@@ -220,7 +220,7 @@ impl StoreSettings {
             (is_other_cloud && self.encryption.is_some(), "server-side encryption", "s3"),
             (is_other_cloud && self.credentials.is_some(), "an AWS access key", "s3"),
             (
-                kind != Kind::Azure && self.azure_login.is_some(),
+                kind != Kind::Azure && self.azure_credentials.is_some(),
                 "an account key or SAS token",
                 "abfss",
             ),
@@ -240,5 +240,5 @@ enum Kind {
     S3,
     Azure,
     Gcs,
-    Folder,
+    LocalDirectory,
 }

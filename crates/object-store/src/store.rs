@@ -20,7 +20,7 @@ pub enum StoreError {
     /// The settings, permissions or key are invalid. Retrying will not help until an operator fixes
     /// them.
     #[error("the request for {url} was refused: {detail}")]
-    Refused { url: String, detail: String },
+    Rejected { url: String, detail: String },
     /// The outcome is unknown: the request may have taken effect, or may still do so.
     #[error("the request for {url} failed: {detail}")]
     Failed { url: String, detail: String },
@@ -130,13 +130,13 @@ pub(crate) fn check_key(store: &dyn ObjectStore, key: &str) -> Result<(), StoreE
     {
         let detail =
             "a key must not contain control characters, or path segments that are empty, . or ..";
-        return Err(StoreError::Refused { url: store.url(key), detail: detail.to_owned() });
+        return Err(StoreError::Rejected { url: store.url(key), detail: detail.to_owned() });
     }
     Ok(())
 }
 
 /// Clamps a range to an object of size `bytes`. Fails if the result is empty.
-pub(crate) fn within(
+pub(crate) fn clamp_range(
     range: &Range<u64>,
     bytes: u64,
     url: String,
@@ -145,7 +145,7 @@ pub(crate) fn within(
     if within.is_empty() {
         let detail =
             format!("the object has {bytes} bytes, none of which are in the range {range:?}");
-        return Err(StoreError::Refused { url, detail });
+        return Err(StoreError::Rejected { url, detail });
     }
     Ok(within)
 }

@@ -17,16 +17,16 @@ use ottla_client_core::{Error, TopicPartition};
 use ottla_wire::records::{BuildError, Compression, CompressionType};
 use tokio::sync::OwnedSemaphorePermit;
 
-use super::batch::{Content, Millis, Order, SealedBatch};
+use super::batch::{RecordContent, Millis, BatchOrder, SealedBatch};
 use super::config::Partitioning;
-use super::delivery::{Outcome, PendingDelivery};
-use super::partitioner::{Choice, Partitioner};
-use super::sequences::Identity;
-use queue::{Queue, SequenceProblem};
+use super::delivery::{BatchCompletion, PendingDelivery};
+use super::partitioner::{PartitionerInput, Partitioner};
+use super::sequences::ProducerIdentity;
+use queue::{PartitionQueue, SequenceProblem};
 
 /// Settings for building and sending batches.
 #[derive(Clone, Debug)]
-pub(super) struct Rules {
+pub(super) struct BatchConfig {
     pub(super) batch_size: usize,
     pub(super) linger: Millis,
     pub(super) delivery_timeout: Millis,
@@ -40,12 +40,12 @@ pub(super) struct Rules {
 
 #[derive(Debug)]
 pub(super) struct Accumulator {
-    rules: Rules,
+    config: BatchConfig,
     partitioner: Partitioner,
-    queues: BTreeMap<TopicPartition, Queue>,
+    queues: BTreeMap<TopicPartition, PartitionQueue>,
     /// Estimated compression ratio by topic.
     ratios: HashMap<Arc<str>, f32>,
-    sealed_so_far: u64,
+    sealed_count: u64,
     /// The first partition that did not fit in the last request. The next drain starts there.
     resume_at: Option<TopicPartition>,
     /// Number of flushes in progress. While it is nonzero, batches are sent without lingering.
@@ -57,7 +57,7 @@ pub(super) struct Accumulator {
 
 /// A record that was added.
 #[derive(Debug)]
-pub(super) struct Added {
+pub(super) struct AppendResult {
     pub(super) delivery: PendingDelivery,
     /// Whether to wake the sender, because the queue's first batch was just created or completed.
     pub(super) wake: bool,
@@ -68,7 +68,7 @@ pub(super) struct Added {
 
 /// The result of a drain.
 #[derive(Debug, Default)]
-pub(super) struct Drained {
+pub(super) struct DrainResult {
     /// Batches for one request to each leader.
     pub(super) by_leader: BTreeMap<i32, Vec<SealedBatch>>,
     /// Partitions with a ready batch and no leader.
@@ -82,39 +82,39 @@ pub(super) struct Drained {
 }
 
 /// The inputs to a drain: the leaders, their capacity and the producer identity.
-pub(super) struct Routes<'a> {
+pub(super) struct DrainContext<'a> {
     pub(super) leader: &'a dyn Fn(&TopicPartition) -> Option<i32>,
     /// Returns whether a broker can accept another request now.
     pub(super) may_send: &'a dyn Fn(i32) -> bool,
     /// Returns whether a partition may be written to. Always true without transactions.
     pub(super) may_write: &'a dyn Fn(&TopicPartition) -> bool,
     /// Set for idempotent producers.
-    pub(super) identity: Option<Identity>,
+    pub(super) identity: Option<ProducerIdentity>,
     /// Whether to send batches without lingering because their transaction is ending.
     pub(super) is_ending: bool,
 }
 
 impl Accumulator {
-    pub(super) fn new(rules: Rules) -> Self {
+    pub(super) fn new(config: BatchConfig) -> Self {
         Self {
-            partitioner: Partitioner::new(rules.partitioning, rules.batch_size),
-            rules,
+            partitioner: Partitioner::new(config.partitioning, config.batch_size),
+            config,
             queues: BTreeMap::new(),
             ratios: HashMap::new(),
-            sealed_so_far: 0,
+            sealed_count: 0,
             resume_at: None,
             flushes: 0,
             failure: None,
         }
     }
 
-    /// Chooses a partition for a record that does not specify one. `chance` returns random numbers.
-    pub(super) fn choose(&mut self, choice: &Choice<'_>, chance: impl Fn() -> u64) -> i32 {
+    /// Chooses a partition for a record that does not specify one. `random` returns random numbers.
+    pub(super) fn choose_partition(&mut self, input: &PartitionerInput<'_>, random: impl Fn() -> u64) -> i32 {
         let queued = |partition: i32| {
-            let key = TopicPartition::new(Arc::clone(choice.topic), partition);
-            self.queues.get(&key).map_or(0, |queue| queue.open.len() + queue.again.len())
+            let key = TopicPartition::new(Arc::clone(input.topic), partition);
+            self.queues.get(&key).map_or(0, |queue| queue.open.len() + queue.retries.len())
         };
-        self.partitioner.choose(choice, queued, chance)
+        self.partitioner.choose(input, queued, random)
     }
 
     /// Adds a record to the partition's last batch. `Ok(None)` means that a new batch is needed: call again with
@@ -122,22 +122,22 @@ impl Accumulator {
     pub(super) fn add(
         &mut self,
         partition: &TopicPartition,
-        content: &Content<'_>,
+        content: &RecordContent<'_>,
         memory: &mut Option<OwnedSemaphorePermit>,
         now: Millis,
-    ) -> Result<Option<Added>, BuildError> {
-        let ratio = match self.rules.compression.kind() {
+    ) -> Result<Option<AppendResult>, BuildError> {
+        let ratio = match self.config.compression.kind() {
             CompressionType::None => 1.0,
             _ => self.ratio(&partition.topic),
         };
         let added = match self.queues.get_mut(partition) {
-            Some(queue) => queue.add(&self.rules, ratio, partition, content, memory, now),
+            Some(queue) => queue.add(&self.config, ratio, partition, content, memory, now),
             None => {
                 let queue = self.queues.entry(partition.clone()).or_default();
-                queue.add(&self.rules, ratio, partition, content, memory, now)
+                queue.add(&self.config, ratio, partition, content, memory, now)
             }
         }?;
-        if !self.rules.partitioning.uses_key(content.key) {
+        if !self.config.partitioning.uses_key(content.key) {
             // If the record did not fit in the last batch, that batch counts as complete.
             let (bytes, is_complete) =
                 added.as_ref().map_or((0, true), |added| (added.bytes, added.batch_complete));
@@ -161,40 +161,40 @@ impl Accumulator {
 
     /// Returns true if no batch is queued or in flight.
     pub(super) fn is_empty(&self) -> bool {
-        self.queues.values().all(Queue::is_idle)
+        self.queues.values().all(PartitionQueue::is_idle)
     }
 
     /// Returns the outcomes of all queued and in-flight batches.
-    pub(super) fn outcomes(&self) -> Vec<Arc<Outcome>> {
-        let mut outcomes = Vec::new();
+    pub(super) fn completions(&self) -> Vec<Arc<BatchCompletion>> {
+        let mut completions = Vec::new();
         for queue in self.queues.values() {
-            outcomes.extend(queue.in_flight.iter().map(|batch| Arc::clone(&batch.outcome)));
-            outcomes.extend(queue.again.iter().map(|batch| Arc::clone(&batch.outcome)));
-            outcomes.extend(queue.open.iter().map(|batch| Arc::clone(batch.outcome())));
+            completions.extend(queue.in_flight.iter().map(|batch| Arc::clone(&batch.completion)));
+            completions.extend(queue.retries.iter().map(|batch| Arc::clone(&batch.completion)));
+            completions.extend(queue.open.iter().map(|batch| Arc::clone(batch.completion())));
         }
-        outcomes
+        completions
     }
 
     /// Takes ready batches for brokers with capacity. They are in flight until `settled`, `abandoned` or `returned`.
-    pub(super) fn drain(&mut self, now: Millis, routes: &Routes<'_>) -> Drained {
-        let mut drained = Drained::default();
+    pub(super) fn drain(&mut self, now: Millis, drain_context: &DrainContext<'_>) -> DrainResult {
+        let mut drained = DrainResult::default();
         let mut room: HashMap<i32, usize> = HashMap::new();
         let mut keys: Vec<TopicPartition> = self
             .queues
             .iter()
-            .filter(|(_, queue)| queue.waits())
+            .filter(|(_, queue)| queue.has_queued_batches())
             .map(|(key, _)| key.clone())
             .collect();
         if let Some(last) = self.resume_at.take() {
             let start = keys.partition_point(|key| *key < last);
             keys.rotate_left(start);
         }
-        let is_flushing = self.flushes > 0 || routes.is_ending;
+        let is_flushing = self.flushes > 0 || drain_context.is_ending;
         for key in keys {
             let Some(queue) = self.queues.get_mut(&key) else { continue };
-            drained.needs_new_epoch |= queue.needs_new_epoch(routes.identity);
+            drained.needs_new_epoch |= queue.needs_new_epoch(drain_context.identity);
             let ratio = self.ratios.get(&key.topic).copied().unwrap_or(1.0);
-            match queue.ready_at(&self.rules, ratio, is_flushing) {
+            match queue.ready_at(&self.config, ratio, is_flushing) {
                 None => continue,
                 Some(at) if at > now => {
                     drained.next = Some(drained.next.map_or(at, |next| next.min(at)));
@@ -202,59 +202,59 @@ impl Accumulator {
                 }
                 Some(_) => {}
             }
-            if !(routes.may_write)(&key) {
+            if !(drain_context.may_write)(&key) {
                 continue;
             }
-            let Some(leader) = (routes.leader)(&key) else {
+            let Some(leader) = (drain_context.leader)(&key) else {
                 drained.leaderless.push(key);
                 continue;
             };
-            if !(routes.may_send)(leader) {
+            if !(drain_context.may_send)(leader) {
                 drained.busy.push(leader);
                 continue;
             }
-            if !queue.prepare_to_send(routes.identity) {
+            if !queue.prepare_to_send(drain_context.identity) {
                 continue;
             }
-            let left = room.entry(leader).or_insert(self.rules.request_size_max);
-            let share = drained.by_leader.entry(leader).or_default();
+            let left = room.entry(leader).or_insert(self.config.request_size_max);
+            let batches = drained.by_leader.entry(leader).or_default();
             let size = queue.front_size();
-            if size > *left && !share.is_empty() {
+            if size > *left && !batches.is_empty() {
                 self.resume_at.get_or_insert(key);
                 drained.next = Some(now);
                 continue;
             }
             *left = left.saturating_sub(size);
-            match queue.take(self.sealed_so_far, routes.identity) {
+            match queue.take(self.sealed_count, drain_context.identity) {
                 Ok(batch) => {
-                    self.sealed_so_far += 1;
-                    queue.depart(&batch, self.rules.delivery_timeout);
-                    learn(&mut self.ratios, &batch);
-                    share.push(batch);
+                    self.sealed_count += 1;
+                    queue.add_in_flight(&batch, self.config.delivery_timeout);
+                    update_compression_ratio(&mut self.ratios, &batch);
+                    batches.push(batch);
                     // The partition's next batch may be ready immediately, for a separate request.
-                    let next = queue.ready_at(&self.rules, ratio, is_flushing);
+                    let next = queue.ready_at(&self.config, ratio, is_flushing);
                     drained.next = [drained.next, next].into_iter().flatten().min();
                 }
-                Err((outcome, error)) => {
+                Err((completion, error)) => {
                     // The failed batch leaves a gap in the sequence numbers.
-                    queue.misses(&Order::new(self.sealed_so_far));
+                    queue.mark_unwritten(&BatchOrder::new(self.sealed_count));
                     let error = Error::Misuse { detail: error.to_string() };
                     self.failure = Some(error.clone());
-                    outcome.fail(error);
+                    completion.fail(error);
                     // No request is in flight whose response would wake the sender for the
                     // following batches.
                     drained.next = Some(now);
                 }
             }
         }
-        drained.by_leader.retain(|_, share| !share.is_empty());
+        drained.by_leader.retain(|_, batches| !batches.is_empty());
         drained
     }
 
     /// Records that the batch was written, by this attempt or an earlier one.
-    pub(super) fn settled(&mut self, batch: &SealedBatch) {
+    pub(super) fn complete(&mut self, batch: &SealedBatch) {
         let Some(queue) = self.queues.get_mut(&batch.partition) else { return };
-        queue.arrive(&batch.order);
+        queue.remove_in_flight(&batch.order);
         if let Some(first) = batch.base_sequence {
             queue.sequences.acknowledge(first, batch.count);
         }
@@ -262,28 +262,28 @@ impl Accumulator {
 
     /// Records that the batch failed permanently. If it was not written, brokers will reject
     /// batches with later sequence numbers.
-    pub(super) fn abandoned(&mut self, batch: &SealedBatch) {
+    pub(super) fn abandon(&mut self, batch: &SealedBatch) {
         let Some(queue) = self.queues.get_mut(&batch.partition) else { return };
-        queue.arrive(&batch.order);
-        queue.gave_up(batch);
+        queue.remove_in_flight(&batch.order);
+        queue.abandon(batch);
     }
 
     /// Records that the batch was dropped without being written.
-    pub(super) fn forget(&mut self, partition: &TopicPartition, order: &Order) {
+    pub(super) fn discard(&mut self, partition: &TopicPartition, order: &BatchOrder) {
         if let Some(queue) = self.queues.get_mut(partition) {
-            queue.arrive(order);
-            queue.misses(order);
+            queue.remove_in_flight(order);
+            queue.mark_unwritten(order);
         }
     }
 
     /// Requeues the batch, or the parts it was split into, for a retry.
-    pub(super) fn returned(&mut self, order: &Order, batches: Vec<SealedBatch>) {
+    pub(super) fn requeue(&mut self, order: &BatchOrder, batches: Vec<SealedBatch>) {
         let Some(first) = batches.first() else { return };
         let Some(queue) = self.queues.get_mut(&first.partition) else { return };
-        queue.arrive(order);
+        queue.remove_in_flight(order);
         for batch in batches {
-            let position = queue.again.partition_point(|other| other.order < batch.order);
-            queue.again.insert(position, batch);
+            let position = queue.retries.partition_point(|other| other.order < batch.order);
+            queue.retries.insert(position, batch);
         }
     }
 
@@ -294,12 +294,12 @@ impl Accumulator {
         let queue = self.queues.get(&batch.partition);
         // If a gap is already known, the batch will be renumbered anyway.
         queue.is_some_and(|queue| {
-            queue.problem != Some(SequenceProblem::Gap) && !queue.is_open_before(&batch.order)
+            queue.problem != Some(SequenceProblem::Gap) && !queue.has_outstanding_before(&batch.order)
         })
     }
 
     /// Records that the broker expects different sequence numbers for the partition.
-    pub(super) fn sequences_differ(&mut self, partition: &TopicPartition) {
+    pub(super) fn mark_sequence_mismatch(&mut self, partition: &TopicPartition) {
         if let Some(queue) = self.queues.get_mut(partition) {
             queue.report(SequenceProblem::Gap);
         }
@@ -307,25 +307,25 @@ impl Accumulator {
 
     /// Fails batches older than `delivery.timeout.ms`; returns the time at which the next one expires.
     pub(super) fn expire(&mut self, now: Millis) -> Option<Millis> {
-        let timeout = self.rules.delivery_timeout;
+        let timeout = self.config.delivery_timeout;
         let mut next: Option<Millis> = None;
         let mut failure = None;
-        let mut fail = |outcome: &Outcome, error: Error| {
+        let mut fail = |completion: &BatchCompletion, error: Error| {
             failure = Some(error.clone());
-            outcome.fail(error);
+            completion.fail(error);
         };
         let mut note = |at: Millis| next = Some(next.map_or(at, |known| known.min(at)));
         for (key, queue) in &mut self.queues {
-            while let Some(oldest) = queue.again.front() {
+            while let Some(oldest) = queue.retries.front() {
                 let expires_at = oldest.created_at.saturating_add(timeout);
                 if expires_at > now {
                     note(expires_at);
                     break;
                 }
                 let age = now - oldest.created_at;
-                fail(&oldest.outcome, expired(key, oldest.count, age));
-                if let Some(oldest) = queue.again.pop_front() {
-                    queue.gave_up(&oldest);
+                fail(&oldest.completion, expiration_error(key, oldest.count, age));
+                if let Some(oldest) = queue.retries.pop_front() {
+                    queue.abandon(&oldest);
                 }
             }
             while let Some(oldest) = queue.open.front() {
@@ -335,15 +335,15 @@ impl Accumulator {
                     break;
                 }
                 let age = now - oldest.created_at;
-                fail(oldest.outcome(), expired(key, oldest.count(), age));
+                fail(oldest.completion(), expiration_error(key, oldest.count(), age));
                 queue.open.pop_front();
             }
             for batch in &queue.in_flight {
                 if batch.expires_at > now {
                     note(batch.expires_at);
-                } else if !batch.outcome.is_settled() {
+                } else if !batch.completion.is_complete() {
                     let age = now + timeout - batch.expires_at;
-                    fail(&batch.outcome, expired(key, batch.count, age));
+                    fail(&batch.completion, expiration_error(key, batch.count, age));
                 }
             }
         }
@@ -368,12 +368,12 @@ impl Accumulator {
     pub(super) fn fail_unwritten(&mut self, error: &Error) {
         for queue in self.queues.values_mut() {
             if queue.problem == Some(SequenceProblem::Gap) {
-                for sealed in queue.again.drain(..) {
-                    sealed.outcome.fail(error.clone());
+                for sealed in queue.retries.drain(..) {
+                    sealed.completion.fail(error.clone());
                 }
             }
             for open in queue.open.drain(..) {
-                open.outcome().fail(error.clone());
+                open.completion().fail(error.clone());
             }
         }
     }
@@ -381,11 +381,11 @@ impl Accumulator {
     /// Fails all batches.
     pub(super) fn fail_all(&mut self, error: &Error) {
         for queue in self.queues.values_mut() {
-            let again = queue.again.drain(..).map(|batch| batch.outcome);
-            let open = queue.open.drain(..).map(|batch| Arc::clone(batch.outcome()));
-            let in_flight = queue.in_flight.iter().map(|batch| Arc::clone(&batch.outcome));
-            for outcome in again.chain(open).chain(in_flight) {
-                outcome.fail(error.clone());
+            let retries = queue.retries.drain(..).map(|batch| batch.completion);
+            let open = queue.open.drain(..).map(|batch| Arc::clone(batch.completion()));
+            let in_flight = queue.in_flight.iter().map(|batch| Arc::clone(&batch.completion));
+            for completion in retries.chain(open).chain(in_flight) {
+                completion.fail(error.clone());
             }
         }
     }
@@ -396,20 +396,20 @@ impl Accumulator {
 }
 
 /// Step sizes for adjusting the estimated compression ratio when batches compress better or worse.
-const RATIO_IMPROVES: f32 = 0.005;
-const RATIO_WORSENS: f32 = 0.05;
+const RATIO_IMPROVING_STEP: f32 = 0.005;
+const RATIO_DETERIORATING_STEP: f32 = 0.05;
 
-fn learn(ratios: &mut HashMap<Arc<str>, f32>, batch: &SealedBatch) {
+fn update_compression_ratio(ratios: &mut HashMap<Arc<str>, f32>, batch: &SealedBatch) {
     let observed = batch.bytes.len() as f32 / batch.uncompressed.max(1) as f32;
     let ratio = ratios.entry(Arc::clone(&batch.partition.topic)).or_insert(1.0);
     *ratio = if observed > *ratio {
-        (*ratio + RATIO_WORSENS).max(observed)
+        (*ratio + RATIO_DETERIORATING_STEP).max(observed)
     } else {
-        (*ratio - RATIO_IMPROVES).max(observed)
+        (*ratio - RATIO_IMPROVING_STEP).max(observed)
     };
 }
 
-fn expired(partition: &TopicPartition, count: i32, age: Millis) -> Error {
+fn expiration_error(partition: &TopicPartition, count: i32, age: Millis) -> Error {
     Error::Expired { partition: partition.clone(), count, age_ms: age }
 }
 

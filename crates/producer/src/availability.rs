@@ -13,12 +13,12 @@ pub(super) struct Availability {
 
 impl Availability {
     /// Records that a batch is waiting for `broker`, or that a request to it failed.
-    pub(super) fn stalled(&mut self, broker: i32, now: Millis) {
+    pub(super) fn mark_stalled(&mut self, broker: i32, now: Millis) {
         self.stalled_since.entry(broker).or_insert(now);
     }
 
     /// Records that `broker` responded.
-    pub(super) fn responded(&mut self, broker: i32) {
+    pub(super) fn mark_responsive(&mut self, broker: i32) {
         self.stalled_since.remove(&broker);
     }
 
@@ -41,13 +41,13 @@ mod tests {
     #[test]
     fn brokers_are_unavailable_from_the_timeout_until_they_respond() {
         let mut availability = Availability::default();
-        availability.stalled(1, 100);
-        availability.stalled(1, 150);
+        availability.mark_stalled(1, 100);
+        availability.mark_stalled(1, 150);
         assert!(availability.is_available(1, 200, 100) && !availability.is_available(1, 201, 100));
         assert!(availability.is_available(2, 201, 100));
-        availability.responded(1);
+        availability.mark_responsive(1);
         assert!(availability.is_available(1, 201, 100));
-        availability.stalled(1, 300);
+        availability.mark_stalled(1, 300);
         availability.retain(|_| false);
         assert!(availability.is_available(1, 999, 100));
     }

@@ -10,8 +10,8 @@ use ottla_wire::records::{
 };
 use tokio::sync::OwnedSemaphorePermit;
 
-use super::delivery::{BatchResult, Outcome};
-use super::sequences::Identity;
+use super::delivery::{BatchResult, BatchCompletion};
+use super::sequences::ProducerIdentity;
 
 /// Maximum initial capacity of a batch. Few batches grow larger, and some stay small.
 const CAPACITY_MAX: usize = 64 * 1024;
@@ -21,7 +21,7 @@ pub(super) type Millis = u64;
 
 /// A record's content, borrowed.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Content<'a> {
+pub(super) struct RecordContent<'a> {
     pub(super) timestamp: i64,
     pub(super) key: Option<&'a [u8]>,
     pub(super) value: Option<&'a [u8]>,
@@ -30,9 +30,9 @@ pub(super) struct Content<'a> {
 
 /// Position in the order in which batches were sealed. The parts of a split batch sort where the batch did.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Order(Vec<u64>);
+pub(super) struct BatchOrder(Vec<u64>);
 
-impl Order {
+impl BatchOrder {
     pub(super) fn new(sealed: u64) -> Self {
         Self(vec![sealed])
     }
@@ -46,7 +46,7 @@ impl Order {
 #[derive(Debug)]
 pub(super) struct OpenBatch {
     builder: BatchBuilder,
-    outcome: Arc<Outcome>,
+    completion: Arc<BatchCompletion>,
     pub(super) created_at: Millis,
     memory: Option<OwnedSemaphorePermit>,
 }
@@ -55,7 +55,7 @@ pub(super) struct OpenBatch {
 #[derive(Debug)]
 pub(super) struct SealedBatch {
     /// The position among all of the producer's batches.
-    pub(super) order: Order,
+    pub(super) order: BatchOrder,
     pub(super) partition: TopicPartition,
     pub(super) bytes: Bytes,
     pub(super) count: i32,
@@ -65,11 +65,11 @@ pub(super) struct SealedBatch {
     /// Number of times the batch has been sent.
     pub(super) attempts: u32,
     /// Number of backoffs so far, which determines the length of the next one.
-    pub(super) pauses: u32,
+    pub(super) backoffs: u32,
     pub(super) not_before: Millis,
     /// True after an attempt that may have written the batch without an acknowledgement.
     pub(super) may_be_written: bool,
-    pub(super) outcome: Arc<Outcome>,
+    pub(super) completion: Arc<BatchCompletion>,
     pub(super) uncompressed: usize,
     /// The batch's share of `buffer.memory`, released on drop.
     memory: Option<OwnedSemaphorePermit>,
@@ -87,11 +87,11 @@ impl OpenBatch {
     ) -> Self {
         let options = BatchOptions { compression, is_transactional, ..BatchOptions::default() };
         let builder = BatchBuilder::with_capacity(options, capacity.min(CAPACITY_MAX));
-        Self { builder, outcome: Outcome::new(partition), created_at, memory }
+        Self { builder, completion: BatchCompletion::new(partition), created_at, memory }
     }
 
     /// Returns whether the record fits. Any record fits in an empty batch.
-    pub(super) fn has_room(&self, content: &Content<'_>, ratio: f32, batch_size: usize) -> bool {
+    pub(super) fn has_room(&self, content: &RecordContent<'_>, ratio: f32, batch_size: usize) -> bool {
         let next = self.builder.next_record_bytes(
             content.timestamp,
             content.key,
@@ -104,11 +104,11 @@ impl OpenBatch {
     /// Adds a record; returns its index and the batch's outcome.
     pub(super) fn append(
         &mut self,
-        content: &Content<'_>,
-    ) -> Result<(u32, Arc<Outcome>), BuildError> {
+        content: &RecordContent<'_>,
+    ) -> Result<(u32, Arc<BatchCompletion>), BuildError> {
         let index = self.builder.count().unsigned_abs();
         self.builder.append(content.timestamp, content.key, content.value, content.headers)?;
-        Ok((index, Arc::clone(&self.outcome)))
+        Ok((index, Arc::clone(&self.completion)))
     }
 
     pub(super) fn is_full(&self, ratio: f32, batch_size: usize) -> bool {
@@ -119,8 +119,8 @@ impl OpenBatch {
         self.builder.count()
     }
 
-    pub(super) fn outcome(&self) -> &Arc<Outcome> {
-        &self.outcome
+    pub(super) fn completion(&self) -> &Arc<BatchCompletion> {
+        &self.completion
     }
 
     /// Returns the uncompressed size, which serves as the upper bound of the size on the wire.
@@ -131,28 +131,28 @@ impl OpenBatch {
     /// Assigns sequence numbers and compresses the batch.
     pub(super) fn seal(
         mut self,
-        order: Order,
-        numbers: Option<(Identity, i32)>,
-    ) -> Result<SealedBatch, (Arc<Outcome>, BuildError)> {
+        order: BatchOrder,
+        numbers: Option<(ProducerIdentity, i32)>,
+    ) -> Result<SealedBatch, (Arc<BatchCompletion>, BuildError)> {
         if let Some((identity, first)) = numbers {
             self.builder.set_producer(identity.producer_id, identity.epoch, first);
         }
         let count = self.builder.count();
         let uncompressed = self.builder.uncompressed_bytes();
         let built = self.builder.build();
-        let bytes = built.map_err(|error| (Arc::clone(&self.outcome), error))?.freeze();
+        let bytes = built.map_err(|error| (Arc::clone(&self.completion), error))?.freeze();
         Ok(SealedBatch {
             order,
-            partition: self.outcome.partition.clone(),
+            partition: self.completion.partition.clone(),
             bytes,
             count,
             base_sequence: numbers.map(|(_, first)| first),
             created_at: self.created_at,
             attempts: 0,
-            pauses: 0,
+            backoffs: 0,
             not_before: 0,
             may_be_written: false,
-            outcome: self.outcome,
+            completion: self.completion,
             uncompressed,
             memory: self.memory,
         })
@@ -161,7 +161,7 @@ impl OpenBatch {
 
 impl SealedBatch {
     /// Assigns new sequence numbers after a producer epoch bump.
-    pub(super) fn renumber(&mut self, identity: Identity, first: i32) {
+    pub(super) fn renumber(&mut self, identity: ProducerIdentity, first: i32) {
         let Ok(header) = BatchHeader::read(&self.bytes) else { return };
         let mut header = BatchHeader {
             producer_id: identity.producer_id,
@@ -188,14 +188,14 @@ impl SealedBatch {
         batch_size: usize,
     ) -> Result<Vec<SealedBatch>, SplitError> {
         let whole = BatchBytes::first(&self.bytes)?;
-        let identity = Identity { producer_id: whole.producer_id, epoch: whole.producer_epoch };
+        let identity = ProducerIdentity { producer_id: whole.producer_id, epoch: whole.producer_epoch };
         let records = whole.records(self.uncompressed)?;
         let part_size = batch_size.min(self.uncompressed / 2);
         let mut parts: Vec<OpenBatch> = Vec::new();
         for record in records.views() {
             let record = record?;
             let headers: Vec<HeaderView<'_>> = record.headers().collect();
-            let content = Content {
+            let content = RecordContent {
                 timestamp: record.timestamp,
                 key: record.key,
                 value: record.value,
@@ -219,9 +219,9 @@ impl SealedBatch {
         }
         let mut first = 0;
         let mut sealed = Vec::with_capacity(parts.len());
-        let mut outcomes = Vec::with_capacity(parts.len());
+        let mut completions = Vec::with_capacity(parts.len());
         for (index, part) in (0..).zip(parts) {
-            outcomes.push((first, Arc::clone(part.outcome())));
+            completions.push((first, Arc::clone(part.completion())));
             let offset = i32::try_from(first).unwrap_or(i32::MAX);
             first += part.count().unsigned_abs();
             let numbers = self
@@ -234,7 +234,7 @@ impl SealedBatch {
         if let Some(last) = sealed.last_mut() {
             last.memory = self.memory;
         }
-        self.outcome.settle(BatchResult::Split(outcomes));
+        self.completion.complete(BatchResult::Split(completions));
         Ok(sealed)
     }
 }
@@ -255,28 +255,28 @@ mod tests {
 
     fn batch(
         values: usize,
-        numbers: Option<(Identity, i32)>,
+        numbers: Option<(ProducerIdentity, i32)>,
         kind: CompressionType,
     ) -> SealedBatch {
         let partition = TopicPartition::new("t", 0);
-        let mut open = OpenBatch::new(partition, Compression::of(kind), true, 5, None, 1024);
+        let mut open = OpenBatch::new(partition, Compression::new(kind), true, 5, None, 1024);
         for index in 0..values {
             let value = [index as u8; 100];
-            let content = Content { timestamp: 9, key: None, value: Some(&value), headers: &[] };
+            let content = RecordContent { timestamp: 9, key: None, value: Some(&value), headers: &[] };
             open.append(&content).expect("within the size limit");
         }
-        open.seal(Order::new(3), numbers).expect("within the size limit")
+        open.seal(BatchOrder::new(3), numbers).expect("within the size limit")
     }
 
     #[test]
     fn split_batches_keep_records_order_and_sequences() {
-        let identity = Identity { producer_id: 4, epoch: 1 };
+        let identity = ProducerIdentity { producer_id: 4, epoch: 1 };
         for kind in CompressionType::ALL {
             let whole = batch(7, Some((identity, 10)), kind);
-            let parts = whole.split(Compression::of(kind), 400).expect("a batch");
+            let parts = whole.split(Compression::new(kind), 400).expect("a batch");
             let numbers: Vec<_> =
                 parts.iter().map(|part| (part.count, part.base_sequence)).collect();
-            assert!(parts.is_sorted_by_key(|part| &part.order) && parts[2].order < Order::new(4));
+            assert!(parts.is_sorted_by_key(|part| &part.order) && parts[2].order < BatchOrder::new(4));
             let expected = [(3, Some(10)), (3, Some(13)), (1, Some(16))];
             assert_eq!(numbers, expected, "{kind:?}");
             let mut values = Vec::new();
@@ -294,8 +294,8 @@ mod tests {
     #[test]
     fn renumbered_batches_have_a_valid_checksum() {
         let mut whole =
-            batch(2, Some((Identity { producer_id: 4, epoch: 1 }, 10)), CompressionType::None);
-        whole.renumber(Identity { producer_id: 4, epoch: 2 }, 0);
+            batch(2, Some((ProducerIdentity { producer_id: 4, epoch: 1 }, 10)), CompressionType::None);
+        whole.renumber(ProducerIdentity { producer_id: 4, epoch: 2 }, 0);
         let bytes = BatchBytes::first(&whole.bytes).expect("a batch");
         bytes.check_crc().expect("intact");
         assert_eq!((bytes.producer_epoch, bytes.base_sequence, bytes.count), (2, 0, 2));

@@ -166,7 +166,7 @@ impl ProducerConfig {
                 .duration("transaction.timeout.ms", defaults.transaction_timeout)?,
             client,
         };
-        config.idempotence = config.settle_idempotence(idempotence)?;
+        config.idempotence = config.resolve_idempotence(idempotence)?;
         if config.transactional_id.is_some() && !config.idempotence {
             let detail =
                 "Cannot set a transactional.id without also enabling idempotence.".to_owned();
@@ -175,13 +175,13 @@ impl ProducerConfig {
         Ok(properties.finish(config))
     }
 
-    /// Resolves `enable.idempotence`, whose configured value is `asked`. If it is unset,
+    /// Resolves `enable.idempotence`, whose configured value is `configured`. If it is unset,
     /// conflicting settings disable idempotence instead of causing an error.
-    fn settle_idempotence(&self, asked: Option<bool>) -> Result<bool, ConfigError> {
-        if asked == Some(false) {
+    fn resolve_idempotence(&self, configured: Option<bool>) -> Result<bool, ConfigError> {
+        if configured == Some(false) {
             return Ok(false);
         }
-        let contradiction = if self.acks != Acks::All {
+        let conflict = if self.acks != Acks::All {
             "Must set acks to all in order to use the idempotent producer. Otherwise we cannot guarantee idempotence."
         } else if self.client.retries == 0 {
             "Must set retries to non-zero when using the idempotent producer."
@@ -190,8 +190,8 @@ impl ProducerConfig {
         } else {
             return Ok(true);
         };
-        match asked {
-            Some(true) => Err(ConfigError::Conflict { detail: contradiction.to_owned() }),
+        match configured {
+            Some(true) => Err(ConfigError::Conflict { detail: conflict.to_owned() }),
             _ => Ok(false),
         }
     }
@@ -202,23 +202,23 @@ fn acks_and_idempotence(
 ) -> Result<(Acks, Option<bool>), ConfigError> {
     let choices = [("all", Acks::All), ("-1", Acks::All), ("0", Acks::None), ("1", Acks::Leader)];
     let acks = properties.choice("acks", &choices)?;
-    let asked = match properties.text("enable.idempotence") {
+    let configured = match properties.text("enable.idempotence") {
         None => None,
         Some(_) => Some(properties.flag("enable.idempotence", true)?),
     };
-    Ok((acks, asked))
+    Ok((acks, configured))
 }
 
 fn compression(properties: &mut Properties<'_>) -> Result<Compression, ConfigError> {
     let kinds = CompressionType::ALL.map(|kind| (kind.name(), kind));
     let kind = properties.choice("compression.type", &kinds)?;
-    let mut compression = Compression::of(kind);
+    let mut compression = Compression::new(kind);
     for (key, leveled) in [
         ("compression.gzip.level", CompressionType::Gzip),
         ("compression.lz4.level", CompressionType::Lz4),
         ("compression.zstd.level", CompressionType::Zstd),
     ] {
-        let level = properties.whole(key, Compression::of(leveled).level())?;
+        let level = properties.whole(key, Compression::new(leveled).level())?;
         if leveled == kind {
             compression = Compression::with_level(kind, level)
                 .expect("the level was validated against the codec's range");
@@ -243,11 +243,11 @@ fn delivery_timeout(
     linger: Duration,
     client: &ClientConfig,
 ) -> Result<Duration, ConfigError> {
-    let least = linger.saturating_add(client.request_timeout);
+    let min = linger.saturating_add(client.request_timeout);
     let is_set = properties.text("delivery.timeout.ms").is_some();
-    let asked = properties.duration("delivery.timeout.ms", Duration::from_mins(2))?;
-    if asked >= least {
-        return Ok(asked);
+    let configured = properties.duration("delivery.timeout.ms", Duration::from_mins(2))?;
+    if configured >= min {
+        return Ok(configured);
     }
     if is_set {
         return Err(ConfigError::Conflict {
@@ -255,7 +255,7 @@ fn delivery_timeout(
                 .to_owned(),
         });
     }
-    Ok(least)
+    Ok(min)
 }
 
 fn partitioning(properties: &mut Properties<'_>) -> Result<Partitioning, ConfigError> {
@@ -325,7 +325,7 @@ mod tests {
         .expect("valid");
         assert_eq!(config.compression.level(), 7);
         assert_eq!(config.delivery_timeout, Duration::from_secs(230));
-        let refused = [
+        let cases = [
             ("compression.type", "brotli"),
             ("compression.zstd.level", "99"),
             ("acks", "2"),
@@ -333,7 +333,7 @@ mod tests {
             ("partitioner.class", "com.example.Mine"),
             ("transactional.id", ""),
         ];
-        for (key, value) in refused {
+        for (key, value) in cases {
             assert!(read(&[(key, value)]).is_err(), "{key}={value}");
         }
     }
@@ -344,8 +344,8 @@ mod tests {
         let config = read(&[id, ("transaction.timeout.ms", "5000")]).expect("valid");
         assert_eq!(config.transactional_id.as_deref(), Some("t"));
         assert_eq!(config.transaction_timeout, Duration::from_secs(5));
-        for contradiction in [("enable.idempotence", "false"), ("acks", "1"), ("retries", "0")] {
-            let error = read(&[id, contradiction]).expect_err("not idempotent");
+        for conflict in [("enable.idempotence", "false"), ("acks", "1"), ("retries", "0")] {
+            let error = read(&[id, conflict]).expect_err("not idempotent");
             assert!(error.contains("transactional.id"), "{error}");
         }
     }

@@ -12,10 +12,10 @@ use super::record::RecordMetadata;
 
 /// The result of a batch, set once.
 #[derive(Debug)]
-pub(super) struct Outcome {
+pub(super) struct BatchCompletion {
     pub(super) partition: TopicPartition,
     result: OnceLock<BatchResult>,
-    known: Notify,
+    completed: Notify,
 }
 
 #[derive(Clone, Debug)]
@@ -23,40 +23,40 @@ pub(super) enum BatchResult {
     /// Appended at `base_offset`. `append_time` is set if the broker assigned the timestamp.
     Appended { base_offset: i64, append_time: Option<i64> },
     /// The batch failed. Individual records may have more specific errors (KIP-467).
-    Failed { error: Error, of_records: Vec<(u32, Error)> },
+    Failed { error: Error, record_errors: Vec<(u32, Error)> },
     /// Split into smaller batches, each with the index of its first record.
-    Split(Vec<(u32, Arc<Outcome>)>),
+    Split(Vec<(u32, Arc<BatchCompletion>)>),
 }
 
-impl Outcome {
+impl BatchCompletion {
     /// Creates the pending result of a batch for `partition`.
     pub(super) fn new(partition: TopicPartition) -> Arc<Self> {
-        Arc::new(Self { partition, result: OnceLock::new(), known: Notify::new() })
+        Arc::new(Self { partition, result: OnceLock::new(), completed: Notify::new() })
     }
 
     /// Sets the result and wakes all waiters. The first result wins, so a late response does not
     /// revive an expired batch.
-    pub(super) fn settle(&self, result: BatchResult) -> bool {
+    pub(super) fn complete(&self, result: BatchResult) -> bool {
         let first = self.result.set(result).is_ok();
-        self.known.notify_waiters();
+        self.completed.notify_waiters();
         first
     }
 
     pub(super) fn fail(&self, error: Error) -> bool {
-        self.settle(BatchResult::Failed { error, of_records: Vec::new() })
+        self.complete(BatchResult::Failed { error, of_records: Vec::new() })
     }
 
-    pub(super) fn is_settled(&self) -> bool {
+    pub(super) fn is_complete(&self) -> bool {
         self.result.get().is_some()
     }
 
     /// Waits until there is a result.
-    async fn settled(&self) {
-        while !self.is_settled() {
-            let notified = self.known.notified();
+    async fn completed(&self) {
+        while !self.is_complete() {
+            let notified = self.completed.notified();
             tokio::pin!(notified);
             notified.as_mut().enable();
-            if !self.is_settled() {
+            if !self.is_complete() {
                 notified.await;
             }
         }
@@ -65,9 +65,9 @@ impl Outcome {
     /// Waits until the batch and all parts it was split into have completed.
     pub(super) async fn wait(self: Arc<Self>) {
         let mut open = vec![self];
-        while let Some(outcome) = open.pop() {
-            outcome.settled().await;
-            if let Some(BatchResult::Split(parts)) = outcome.result.get() {
+        while let Some(completion) = open.pop() {
+            completion.completed().await;
+            if let Some(BatchResult::Split(parts)) = completion.result.get() {
                 open.extend(parts.iter().map(|(_, part)| Arc::clone(part)));
             }
         }
@@ -79,10 +79,10 @@ impl Outcome {
 pub struct Delivery {
     pending: PendingDelivery,
     /// Created only if the result is not ready on the first poll.
-    waiting: Option<Waiting>,
+    waiting: Option<DeliveryFuture>,
 }
 
-type Waiting = Pin<Box<dyn Future<Output = Result<RecordMetadata, Error>> + Send>>;
+type DeliveryFuture = Pin<Box<dyn Future<Output = Result<RecordMetadata, Error>> + Send>>;
 
 /// A record in a batch, with the metadata that is known before it is written.
 #[derive(Clone, Copy, Debug)]
@@ -96,7 +96,7 @@ pub(super) struct BatchedRecord {
 /// The pending result of one record, or of several in a batch.
 #[derive(Clone, Debug)]
 pub(super) struct PendingDelivery {
-    pub(super) outcome: Arc<Outcome>,
+    pub(super) completion: Arc<BatchCompletion>,
     /// The index of the first record that this delivery covers.
     pub(super) first: u32,
     /// The last record that this delivery covers.
@@ -104,24 +104,24 @@ pub(super) struct PendingDelivery {
 }
 
 impl PendingDelivery {
-    /// Returns the result if it is available. Otherwise leaves `outcome` pointing at the batch, or
+    /// Returns the result if it is available. Otherwise leaves `completion` pointing at the batch, or
     /// part of a batch, to wait for.
-    fn known(&mut self) -> Option<Result<RecordMetadata, Error>> {
+    fn try_result(&mut self) -> Option<Result<RecordMetadata, Error>> {
         loop {
             let record = &mut self.record;
-            let part = match self.outcome.result.get()? {
+            let part = match self.completion.result.get()? {
                 BatchResult::Appended { base_offset, append_time } => {
                     let is_known = *base_offset >= 0;
                     return Some(Ok(RecordMetadata {
-                        partition: self.outcome.partition.clone(),
+                        partition: self.completion.partition.clone(),
                         offset: if is_known { base_offset + i64::from(record.index) } else { -1 },
                         timestamp: append_time.unwrap_or(record.timestamp),
                         key_size: record.key_size,
                         value_size: record.value_size,
                     }));
                 }
-                BatchResult::Failed { error, of_records } => {
-                    let own = of_records.iter().find(|(refused, _)| *refused == record.index);
+                BatchResult::Failed { error, record_errors } => {
+                    let own = record_errors.iter().find(|(index, _)| *index == record.index);
                     return Some(Err(own.map_or(error, |(_, own)| own).clone()));
                 }
                 BatchResult::Split(parts) => {
@@ -136,11 +136,11 @@ impl PendingDelivery {
                             break;
                         }
                         let mut earlier = Self {
-                            outcome: Arc::clone(part),
+                            completion: Arc::clone(part),
                             first: self.first.saturating_sub(*start),
                             record: BatchedRecord { index: end - start - 1, ..*record },
                         };
-                        match earlier.known()? {
+                        match earlier.try_result()? {
                             Ok(_) => end = *start,
                             Err(error) => return Some(Err(error)),
                         }
@@ -150,16 +150,16 @@ impl PendingDelivery {
                     Arc::clone(part)
                 }
             };
-            self.outcome = part;
+            self.completion = part;
         }
     }
 
     async fn metadata(mut self) -> Result<RecordMetadata, Error> {
         loop {
-            if let Some(result) = self.known() {
+            if let Some(result) = self.try_result() {
                 return result;
             }
-            Arc::clone(&self.outcome).wait().await;
+            Arc::clone(&self.completion).wait().await;
         }
     }
 }
@@ -169,7 +169,7 @@ impl Delivery {
     /// be reused once all of the batch's deliveries have been dropped.
     #[must_use]
     pub fn batch(&self) -> usize {
-        Arc::as_ptr(&self.pending.outcome).addr()
+        Arc::as_ptr(&self.pending.completion).addr()
     }
 
     /// Merges `later` into this delivery if it is for a later record in the same batch. The result
@@ -177,7 +177,7 @@ impl Delivery {
     /// `later` if it cannot be merged.
     pub fn absorb(&mut self, later: Delivery) -> Option<Delivery> {
         let Self { pending, waiting: None } = self else { return Some(later) };
-        let is_next = Arc::ptr_eq(&pending.outcome, &later.pending.outcome)
+        let is_next = Arc::ptr_eq(&pending.completion, &later.pending.completion)
             && pending.record.index < later.pending.record.index;
         if !is_next || later.waiting.is_some() {
             return Some(later);
@@ -200,7 +200,7 @@ impl Future for Delivery {
         let Self { pending, waiting } = &mut *self;
         // Most results are ready by the first poll, so allocate only when it is necessary to wait.
         if waiting.is_none()
-            && let Some(result) = pending.known()
+            && let Some(result) = pending.try_result()
         {
             return Poll::Ready(result);
         }
@@ -214,19 +214,19 @@ mod tests {
     use super::*;
     use ottla_wire::ErrorCode;
 
-    fn pending() -> Arc<Outcome> {
-        Outcome::new(TopicPartition::new("t", 0))
+    fn pending() -> Arc<BatchCompletion> {
+        BatchCompletion::new(TopicPartition::new("t", 0))
     }
 
-    fn delivery(outcome: &Arc<Outcome>, index: u32) -> Delivery {
+    fn delivery(completion: &Arc<BatchCompletion>, index: u32) -> Delivery {
         let record = BatchedRecord { index, timestamp: 7, key_size: -1, value_size: 1 };
-        PendingDelivery { outcome: Arc::clone(outcome), first: index, record }.into()
+        PendingDelivery { completion: Arc::clone(completion), first: index, record }.into()
     }
 
     #[tokio::test]
     async fn one_delivery_covers_consecutive_records() {
         let appended = BatchResult::Appended { base_offset: 10, append_time: None };
-        let refused = || BatchResult::Failed {
+        let index = || BatchResult::Failed {
             error: ErrorCode::InvalidRecord.into(),
             of_records: Vec::new(),
         };
@@ -241,13 +241,13 @@ mod tests {
             assert!(absorbing.absorb(delivery(&whole, 5)).is_none());
             let parts: Vec<_> = (0..3).map(|_| pending()).collect();
             let split = (0..).step_by(2).zip(parts.iter().cloned()).collect();
-            assert!(whole.settle(BatchResult::Split(split)));
-            for (place, part) in parts.iter().enumerate().rev() {
+            assert!(whole.complete(BatchResult::Split(split)));
+            for (part_index, part) in parts.iter().enumerate().rev() {
                 let is_open = |context: &mut Context<'_>| {
                     Poll::Ready(Pin::new(&mut absorbing).poll(context).is_pending())
                 };
-                assert!(std::future::poll_fn(is_open).await, "part {place} is pending");
-                part.settle(if failing == Some(place) { refused() } else { appended.clone() });
+                assert!(std::future::poll_fn(is_open).await, "part {part_index} is pending");
+                part.complete(if failing == Some(part_index) { index() } else { appended.clone() });
             }
             let result = absorbing.await;
             assert_eq!(result.ok().map(|written| written.offset), failing.is_none().then_some(11));
@@ -261,9 +261,9 @@ mod tests {
         let second = delivery(&whole, 1);
         let fourth = delivery(&whole, 3);
         let split = vec![(0, Arc::clone(&parts[0])), (2, Arc::clone(&parts[1]))];
-        assert!(whole.settle(BatchResult::Split(split)));
-        assert!(parts[0].settle(BatchResult::Appended { base_offset: 10, append_time: None }));
-        assert!(parts[1].settle(BatchResult::Failed {
+        assert!(whole.complete(BatchResult::Split(split)));
+        assert!(parts[0].complete(BatchResult::Appended { base_offset: 10, append_time: None }));
+        assert!(parts[1].complete(BatchResult::Failed {
             error: ErrorCode::InvalidRecord.into(),
             of_records: vec![(1, ErrorCode::InvalidTimestamp.into())],
         }));

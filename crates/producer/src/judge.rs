@@ -4,19 +4,19 @@ use ottla_wire::ErrorCode;
 
 /// The next step for a batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Verdict {
+pub(super) enum BatchAction {
     /// The batch is written.
     Done,
     /// An earlier attempt wrote the batch, but the broker no longer knows at which offset.
     Duplicate,
     /// Retry after a backoff.
-    Again,
+    Retry,
     /// Retry with a new epoch, because the broker expects a different sequence number.
     RetryWithNewEpoch,
     /// Split the batch into smaller batches.
     Split,
     /// Fail the batch.
-    Refused,
+    Fail,
 }
 
 /// Returns true if this error guarantees that nothing was written. A broker that loses leadership
@@ -45,22 +45,22 @@ pub(super) struct BatchContext {
 }
 
 /// Chooses the next step.
-pub(super) fn judge(facts: &BatchContext) -> Verdict {
-    match (facts.code, facts.is_next) {
-        (ErrorCode::None, _) => Verdict::Done,
-        (ErrorCode::DuplicateSequenceNumber, Some(_)) => Verdict::Duplicate,
+pub(super) fn next_action(context: &BatchContext) -> BatchAction {
+    match (context.code, context.is_next) {
+        (ErrorCode::None, _) => BatchAction::Done,
+        (ErrorCode::DuplicateSequenceNumber, Some(_)) => BatchAction::Duplicate,
         // Splitting does not count as a retry, because each part is smaller than the rejected
         // batch.
-        (ErrorCode::MessageTooLarge, _) if facts.record_count > 1 => Verdict::Split,
-        _ if !facts.retries_left => Verdict::Refused,
+        (ErrorCode::MessageTooLarge, _) if context.record_count > 1 => BatchAction::Split,
+        _ if !context.retries_left => BatchAction::Fail,
         // An earlier batch is outstanding. Once it is written, this sequence number will be in
         // order.
-        (ErrorCode::OutOfOrderSequenceNumber, Some(false)) => Verdict::Again,
+        (ErrorCode::OutOfOrderSequenceNumber, Some(false)) => BatchAction::Retry,
         (ErrorCode::OutOfOrderSequenceNumber | ErrorCode::UnknownProducerId, Some(_)) => {
-            if facts.is_transactional { Verdict::Refused } else { Verdict::RetryWithNewEpoch }
+            if context.is_transactional { BatchAction::Fail } else { BatchAction::RetryWithNewEpoch }
         }
-        (code, _) if code.is_retriable() => Verdict::Again,
-        _ => Verdict::Refused,
+        (code, _) if code.is_retriable() => BatchAction::Retry,
+        _ => BatchAction::Fail,
     }
 }
 
@@ -87,32 +87,32 @@ mod tests {
     }
 
     #[test]
-    fn error_codes_map_to_batch_verdicts() {
+    fn error_codes_map_to_batch_actions() {
         use ErrorCode::*;
         // code, records, retries left, is next, verdict
         let cases = [
-            (None, 1, true, Option::None, Verdict::Done),
-            (DuplicateSequenceNumber, 1, true, Some(true), Verdict::Duplicate),
-            (NotLeaderOrFollower, 1, true, Option::None, Verdict::Again),
-            (NotLeaderOrFollower, 1, false, Option::None, Verdict::Refused),
-            (OutOfOrderSequenceNumber, 1, true, Some(false), Verdict::Again),
-            (OutOfOrderSequenceNumber, 1, true, Some(true), Verdict::RetryWithNewEpoch),
-            (OutOfOrderSequenceNumber, 1, true, Option::None, Verdict::Refused),
-            (UnknownProducerId, 1, true, Some(true), Verdict::RetryWithNewEpoch),
-            (MessageTooLarge, 2, false, Some(true), Verdict::Split),
-            (MessageTooLarge, 1, true, Some(true), Verdict::Refused),
-            (InvalidRecord, 5, true, Some(true), Verdict::Refused),
-            (TopicAuthorizationFailed, 1, true, Some(true), Verdict::Refused),
+            (None, 1, true, Option::None, BatchAction::Done),
+            (DuplicateSequenceNumber, 1, true, Some(true), BatchAction::Duplicate),
+            (NotLeaderOrFollower, 1, true, Option::None, BatchAction::Retry),
+            (NotLeaderOrFollower, 1, false, Option::None, BatchAction::Fail),
+            (OutOfOrderSequenceNumber, 1, true, Some(false), BatchAction::Retry),
+            (OutOfOrderSequenceNumber, 1, true, Some(true), BatchAction::RetryWithNewEpoch),
+            (OutOfOrderSequenceNumber, 1, true, Option::None, BatchAction::Fail),
+            (UnknownProducerId, 1, true, Some(true), BatchAction::RetryWithNewEpoch),
+            (MessageTooLarge, 2, false, Some(true), BatchAction::Split),
+            (MessageTooLarge, 1, true, Some(true), BatchAction::Fail),
+            (InvalidRecord, 5, true, Some(true), BatchAction::Fail),
+            (TopicAuthorizationFailed, 1, true, Some(true), BatchAction::Fail),
         ];
         for (code, record_count, retries_left, is_next, expected) in cases {
             let is_transactional = false;
-            let facts =
+            let context =
                 BatchContext { code, record_count, retries_left, is_next, is_transactional };
-            assert_eq!(judge(&facts), expected, "{facts:?}");
-            let is_bumped = expected == Verdict::RetryWithNewEpoch;
-            let expected = if is_bumped { Verdict::Refused } else { expected };
-            let facts = BatchContext { is_transactional: true, ..facts };
-            assert_eq!(judge(&facts), expected, "{facts:?}");
+            assert_eq!(next_action(&context), expected, "{context:?}");
+            let is_bumped = expected == BatchAction::RetryWithNewEpoch;
+            let expected = if is_bumped { BatchAction::Fail } else { expected };
+            let context = BatchContext { is_transactional: true, ..context };
+            assert_eq!(next_action(&context), expected, "{context:?}");
         }
     }
 }

@@ -17,45 +17,45 @@ use super::config::Acks;
 use super::sender::Event;
 
 /// The first version with topic ids (KIP-516).
-const TOPIC_IDS_FROM: i16 = 13;
+const TOPIC_IDS_MIN_VERSION: i16 = 13;
 
 /// The first version in which a broker adds partitions to the transaction (KIP-890).
-const IMPLICIT_FROM: i16 = 12;
+const IMPLICIT_MIN_VERSION: i16 = 12;
 
 /// Batches of one request, at most one for each partition.
-pub(super) struct Shipment {
+pub(super) struct ProduceJob {
     pub(super) batches: Vec<SealedBatch>,
     /// The topic IDs of the batches, or zero if unknown.
     pub(super) topic_ids: HashMap<Arc<str>, Uuid>,
     /// The transaction that the batches belong to.
-    pub(super) transaction: Option<TransactionOfBatches>,
+    pub(super) transaction: Option<TransactionContext>,
 }
 
 /// The transaction that the batches of a request belong to.
 #[derive(Clone)]
-pub(super) struct TransactionOfBatches {
+pub(super) struct TransactionContext {
     pub(super) transactional_id: Arc<str>,
     /// Brokers add the partitions to the transaction (`transaction.version` 2).
     pub(super) is_implicit: bool,
 }
 
 /// The result of a Produce request.
-pub(super) struct Report {
+pub(super) struct ProduceResult {
     pub(super) node: i32,
     pub(super) batches: Vec<SealedBatch>,
-    pub(super) outcome: Result<PartitionResponses, Failure>,
+    pub(super) result: Result<PartitionResponses, RequestError>,
 }
 
 /// The failure of a whole request.
 #[derive(Clone, Debug)]
-pub(super) struct Failure {
+pub(super) struct RequestError {
     pub(super) error: Error,
     /// False if the request was never sent, in which case it wrote nothing and does not count as an
     /// attempt.
     pub(super) was_sent: bool,
 }
 
-impl Failure {
+impl RequestError {
     fn unsent(error: Error) -> Self {
         Self { error, was_sent: false }
     }
@@ -71,7 +71,7 @@ pub(super) struct PartitionResponses {
     pub(super) by_partition: HashMap<TopicPartition, PartitionProduceResponse>,
     /// Throttle time (KIP-219).
     pub(super) throttle: Duration,
-    pub(super) unanswered: bool,
+    pub(super) no_response: bool,
 }
 
 /// Sends requests to one broker in order, until the sender closes the channel.
@@ -79,74 +79,74 @@ pub(super) async fn run(
     cluster: Cluster,
     node: i32,
     acks: Acks,
-    mut shipments: mpsc::Receiver<Shipment>,
+    mut jobs: mpsc::Receiver<ProduceJob>,
     events: mpsc::Sender<Event>,
 ) {
-    while let Some(shipment) = shipments.recv().await {
-        let begun = begin(&cluster, node, acks, &shipment).await;
-        let Shipment { batches, topic_ids, .. } = shipment;
-        let pending = match begun {
+    while let Some(job) = jobs.recv().await {
+        let sent = send_request(&cluster, node, acks, &job).await;
+        let ProduceJob { batches, topic_ids, .. } = job;
+        let pending = match sent {
             Ok(Some(pending)) => pending,
             settled => {
-                let outcome = settled.map(|_| PartitionResponses {
-                    unanswered: true,
+                let result = settled.map(|_| PartitionResponses {
+                    no_response: true,
                     ..PartitionResponses::default()
                 });
                 // The sender exits only after all batches have completed.
-                let _ = events.send(Event::Answered(Report { node, batches, outcome })).await;
+                let _ = events.send(Event::ProduceCompleted(ProduceResult { node, batches, result })).await;
                 continue;
             }
         };
         let events = events.clone();
         let timeout = cluster.config().request_timeout;
         tokio::spawn(async move {
-            let outcome = match pending.answer(timeout).await {
+            let result = match pending.response(timeout).await {
                 Ok(response) => Ok(by_partition(response, &topic_ids)),
-                Err(error) => Err(Failure::sent(error)),
+                Err(error) => Err(RequestError::sent(error)),
             };
-            let _ = events.send(Event::Answered(Report { node, batches, outcome })).await;
+            let _ = events.send(Event::ProduceCompleted(ProduceResult { node, batches, result })).await;
         });
     }
 }
 
-async fn begin(
+async fn send_request(
     cluster: &Cluster,
     node: i32,
     acks: Acks,
-    shipment: &Shipment,
-) -> Result<Option<Pending<ProduceResponse>>, Failure> {
-    let connection = cluster.connection(&Target::Node(node)).await.map_err(Failure::unsent)?;
-    let all_have_ids = shipment.topic_ids.values().all(|id| !id.is_zero());
-    let newest = if all_have_ids {
+    job: &ProduceJob,
+) -> Result<Option<Pending<ProduceResponse>>, RequestError> {
+    let connection = cluster.connection(&Target::Node(node)).await.map_err(RequestError::unsent)?;
+    let all_have_ids = job.topic_ids.values().all(|id| !id.is_zero());
+    let max_version = if all_have_ids {
         *<ProduceRequest as Message>::VERSIONS.end()
     } else {
-        TOPIC_IDS_FROM - 1
+        TOPIC_IDS_MIN_VERSION - 1
     };
-    let is_explicit = shipment.transaction.as_ref().is_some_and(|one| !one.is_implicit);
-    let newest = if is_explicit { IMPLICIT_FROM - 1 } else { newest };
-    let versions = 3..=newest;
+    let is_explicit = job.transaction.as_ref().is_some_and(|one| !one.is_implicit);
+    let max_version = if is_explicit { IMPLICIT_MIN_VERSION - 1 } else { max_version };
+    let versions = 3..=max_version;
     let version = connection
         .versions()
         .newest::<ProduceRequest>(connection.address(), &versions)
-        .map_err(Failure::unsent)?;
-    let request = request(shipment, acks, version, cluster.config().request_timeout);
+        .map_err(RequestError::unsent)?;
+    let request = request(job, acks, version, cluster.config().request_timeout);
     if acks == Acks::None {
-        connection.start_unanswered(&request, version).await.map_err(Failure::sent)?;
+        connection.send_without_response(&request, version).await.map_err(RequestError::sent)?;
         return Ok(None);
     }
-    connection.start(&request, version).await.map(Some).map_err(Failure::unsent)
+    connection.start(&request, version).await.map(Some).map_err(RequestError::unsent)
 }
 
-fn request(shipment: &Shipment, acks: Acks, version: i16, timeout: Duration) -> ProduceRequest {
+fn request(job: &ProduceJob, acks: Acks, version: i16, timeout: Duration) -> ProduceRequest {
     let mut topics: Vec<TopicProduceData> = Vec::new();
     let mut last: Option<&Arc<str>> = None;
-    for batch in &shipment.batches {
+    for batch in &job.batches {
         let topic = &batch.partition.topic;
         if last != Some(topic) {
-            let by_id = version >= TOPIC_IDS_FROM;
+            let by_id = version >= TOPIC_IDS_MIN_VERSION;
             topics.push(TopicProduceData {
                 name: if by_id { String::new() } else { topic.to_string() },
-                topic_id: shipment.topic_ids.get(topic).copied().unwrap_or_default(),
+                topic_id: job.topic_ids.get(topic).copied().unwrap_or_default(),
                 ..TopicProduceData::default()
             });
             last = Some(topic);
@@ -160,7 +160,7 @@ fn request(shipment: &Shipment, acks: Acks, version: i16, timeout: Duration) -> 
         }
     }
     ProduceRequest {
-        transactional_id: shipment.transaction.as_ref().map(|one| one.transactional_id.to_string()),
+        transactional_id: job.transaction.as_ref().map(|one| one.transactional_id.to_string()),
         acks: acks.id(),
         timeout_ms: i32::try_from(timeout.as_millis()).unwrap_or(i32::MAX),
         topic_data: topics,
@@ -188,5 +188,5 @@ fn by_partition(
     }
     let throttle =
         Duration::from_millis(u64::from(response.throttle_time_ms.max(0).unsigned_abs()));
-    PartitionResponses { by_partition, throttle, unanswered: false }
+    PartitionResponses { by_partition, throttle, no_response: false }
 }

@@ -8,7 +8,7 @@ use super::batch::SealedBatch;
 use super::sender::Shared;
 
 /// Records metrics for the batches of a request. As in Kafka, retried records are counted again.
-pub(super) fn shipped(shared: &Shared, batches: &[SealedBatch]) {
+pub(super) fn record_sent_batches(shared: &Shared, batches: &[SealedBatch]) {
     let Some(mut meters) = shared.cluster.meters() else { return };
     let now = shared.now();
     for batch in batches {
@@ -21,7 +21,7 @@ pub(super) fn shipped(shared: &Shared, batches: &[SealedBatch]) {
 }
 
 /// Records a response's throttle time.
-pub(super) fn throttled(shared: &Shared, time: Duration) {
+pub(super) fn record_throttle_time(shared: &Shared, time: Duration) {
     if let Some(mut meters) = shared.cluster.meters() {
         meters.sample(Producer, "produce.throttle.time", time.as_millis() as f64);
     }

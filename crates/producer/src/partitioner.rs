@@ -14,7 +14,7 @@ use super::config::Partitioning;
 use super::record::RecordRef;
 
 /// The inputs for choosing a partition.
-pub(super) struct Choice<'a> {
+pub(super) struct PartitionerInput<'a> {
     pub(super) topic: &'a Arc<str>,
     pub(super) key: Option<&'a [u8]>,
     pub(super) partition_count: i32,
@@ -27,11 +27,11 @@ pub(super) struct Partitioner {
     partitioning: Partitioning,
     batch_size: usize,
     /// Looked up for every record.
-    topics: HashMap<Arc<str>, Sticky, RandomState>,
+    topics: HashMap<Arc<str>, StickyState, RandomState>,
 }
 
 #[derive(Debug, Default)]
-struct Sticky {
+struct StickyState {
     partition: Option<i32>,
     bytes: usize,
     turn: u32,
@@ -57,26 +57,26 @@ impl Partitioner {
     }
 
     /// Chooses the partition for a record. `queued` counts a partition's waiting batches, and
-    /// `chance` returns random numbers.
+    /// `random` returns random numbers.
     pub(super) fn choose(
         &mut self,
-        choice: &Choice<'_>,
+        input: &PartitionerInput<'_>,
         queued: impl Fn(i32) -> usize,
-        chance: impl Fn() -> u64,
+        random: impl Fn() -> u64,
     ) -> i32 {
-        let count = choice.partition_count.max(1);
-        if let Some(key) = choice.key.filter(|_| self.partitioning.uses_key(choice.key)) {
+        let count = input.partition_count.max(1);
+        if let Some(key) = input.key.filter(|_| self.partitioning.uses_key(input.key)) {
             return partition_for_key(key, count);
         }
-        if !self.topics.contains_key(choice.topic) {
-            self.topics.insert(Arc::clone(choice.topic), Sticky::default());
+        if !self.topics.contains_key(input.topic) {
+            self.topics.insert(Arc::clone(input.topic), StickyState::default());
         }
-        let Some(sticky) = self.topics.get_mut(choice.topic) else { return 0 };
+        let Some(sticky) = self.topics.get_mut(input.topic) else { return 0 };
         match self.partitioning {
             Partitioning::RoundRobin => {
                 let turn = sticky.turn;
                 sticky.turn = turn.wrapping_add(1);
-                match &*(choice.available)() {
+                match &*(input.available)() {
                     [] => (turn % count.unsigned_abs()) as i32,
                     available => available[turn as usize % available.len()],
                 }
@@ -85,7 +85,7 @@ impl Partitioner {
                 match sticky.partition.filter(|known| *known < count) {
                     Some(partition) => partition,
                     None => {
-                        let next = draw(choice, adaptive, queued, chance());
+                        let next = pick_partition(input, adaptive, queued, random());
                         sticky.partition = Some(next);
                         sticky.bytes = 0;
                         next
@@ -118,19 +118,19 @@ impl Partitioner {
     }
 }
 
-fn draw(choice: &Choice<'_>, adaptive: bool, queued: impl Fn(i32) -> usize, chance: u64) -> i32 {
-    let available = (choice.available)();
+fn pick_partition(input: &PartitionerInput<'_>, adaptive: bool, queued: impl Fn(i32) -> usize, random: u64) -> i32 {
+    let available = (input.available)();
     if available.is_empty() {
-        return (chance % u64::from(choice.partition_count.max(1).unsigned_abs())) as i32;
+        return (random % u64::from(input.partition_count.max(1).unsigned_abs())) as i32;
     }
     if !adaptive {
-        return available[(chance % available.len() as u64) as usize];
+        return available[(random % available.len() as u64) as usize];
     }
     let lengths: Vec<u64> = available.iter().map(|partition| queued(*partition) as u64).collect();
     let longest = lengths.iter().copied().max().unwrap_or(0);
     // Shorter queues get larger weights. The longest queue has weight 1.
     let total: u64 = lengths.iter().map(|length| longest + 1 - length).sum();
-    let mut position = chance % total.max(1);
+    let mut position = random % total.max(1);
     for (partition, length) in available.iter().zip(&lengths) {
         let weight = longest + 1 - length;
         if position < weight {
@@ -156,13 +156,13 @@ mod tests {
         let mut partitioner = built_in(100);
         // Values from kafka-clients 4.3.1: toPositive(murmur2(key)) % 10.
         for (key, expected) in [("21", 0), ("foobar", 6)] {
-            let choice = Choice {
+            let input = PartitionerInput {
                 topic: &topic,
                 key: Some(key.as_bytes()),
                 partition_count: 10,
                 available: &|| vec![1],
             };
-            assert_eq!(partitioner.choose(&choice, |_| 0, || 0), expected, "{key}");
+            assert_eq!(partitioner.choose(&input, |_| 0, || 0), expected, "{key}");
         }
     }
 
@@ -170,8 +170,8 @@ mod tests {
     fn records_without_keys_stay_on_a_partition_until_a_batch_is_full() {
         let topic: Arc<str> = "t".into();
         let mut partitioner = built_in(100);
-        let choice =
-            Choice { topic: &topic, key: None, partition_count: 3, available: &|| vec![0, 1, 2] };
+        let input =
+            PartitionerInput { topic: &topic, key: None, partition_count: 3, available: &|| vec![0, 1, 2] };
         // bytes, batch complete, chance, chosen before
         let cases = [
             (60, false, 1, 1),
@@ -180,8 +180,8 @@ mod tests {
             (200, false, 2, 2),
             (1, false, 0, 0), // twice the size: moved on without waiting
         ];
-        for (index, (bytes, complete, chance, expected)) in cases.into_iter().enumerate() {
-            let chosen = partitioner.choose(&choice, |_| 0, || chance);
+        for (index, (bytes, complete, random, expected)) in cases.into_iter().enumerate() {
+            let chosen = partitioner.choose(&input, |_| 0, || random);
             assert_eq!(chosen, expected, "step {index}");
             partitioner.produced(&topic, chosen, bytes, complete);
         }
@@ -190,13 +190,13 @@ mod tests {
     #[test]
     fn long_queues_are_chosen_rarely_and_unavailable_partitions_never() {
         let topic: Arc<str> = "t".into();
-        let choice =
-            Choice { topic: &topic, key: None, partition_count: 4, available: &|| vec![0, 1, 3] };
+        let input =
+            PartitionerInput { topic: &topic, key: None, partition_count: 4, available: &|| vec![0, 1, 3] };
         let mut drawn = [0; 4];
-        for chance in 0..70 {
+        for random in 0..70 {
             // Queues of 0, 3 and 2 batches get weights 4, 1 and 2 out of 7.
             let queued = |partition: i32| [0, 3, 9, 2][partition as usize];
-            drawn[draw(&choice, true, queued, chance) as usize] += 1;
+            drawn[pick_partition(&input, true, queued, random) as usize] += 1;
         }
         assert_eq!(drawn, [40, 10, 0, 20]);
     }

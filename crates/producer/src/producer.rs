@@ -13,19 +13,19 @@ use parking_lot::Mutex;
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};
 use tokio::time::Instant;
 
-use super::accumulator::{Accumulator, Rules};
-use super::batch::Content;
+use super::accumulator::{Accumulator, BatchConfig};
+use super::batch::RecordContent;
 use super::config::{Partitioning, ProducerConfig, check_compression};
 use super::delivery::Delivery;
-use super::partitioner::Choice;
+use super::partitioner::PartitionerInput;
 use super::record::{ProducerRecord, RecordRef};
 use super::sender::{Sender, Shared};
 use super::transactions::TransactionManager;
 
 /// A caller blocked on memory resumes once there is room for this many batches, or for
-/// `buffer.memory` divided by [`WAIT_SHARE`], whichever is less.
+/// `buffer.memory` divided by [`WAIT_MEMORY_DIVISOR`], whichever is less.
 const WAIT_BATCHES: u32 = 32;
-const WAIT_SHARE: usize = 8;
+const WAIT_MEMORY_DIVISOR: usize = 8;
 
 /// A Kafka producer. Cheap to clone; all clones share batches and connections.
 ///
@@ -43,7 +43,7 @@ pub struct Producer {
     pub(super) shared: Arc<Shared>,
     memory: Arc<Semaphore>,
     memory_total: usize,
-    _life: Arc<SenderGuard>,
+    _sender_guard: Arc<SenderGuard>,
 }
 
 /// Stops the sender when the last clone of the producer is dropped.
@@ -66,14 +66,14 @@ impl Producer {
             config.client.client_id = format!("producer-{id}");
         }
         let cluster = Cluster::new(config.client.clone())?;
-        Ok(Self::over(cluster, config))
+        Ok(Self::with_cluster(cluster, config))
     }
 
     /// Creates a producer that shares the connections of an existing `cluster`.
-    pub fn over(cluster: Cluster, config: ProducerConfig) -> Producer {
+    pub fn with_cluster(cluster: Cluster, config: ProducerConfig) -> Producer {
         let attributes = [("transactional_id", config.transactional_id.as_deref())];
         cluster.push_metrics(ClientKind::Producer, &config.client, &attributes);
-        let rules = Rules {
+        let batch_config = BatchConfig {
             batch_size: config.batch_size,
             linger: millis(config.linger),
             delivery_timeout: millis(config.delivery_timeout),
@@ -92,7 +92,7 @@ impl Producer {
             config,
             cluster,
             transactions,
-            accumulator: Mutex::new(Accumulator::new(rules)),
+            accumulator: Mutex::new(Accumulator::new(batch_config)),
             availability: Mutex::default(),
             wake: Notify::new(),
             closing: AtomicBool::new(false),
@@ -102,12 +102,16 @@ impl Producer {
         });
         tokio::spawn(Sender::new(Arc::clone(&shared)).run());
         Self {
-            _life: Arc::new(SenderGuard(Arc::clone(&shared))),
+            _sender_guard: Arc::new(SenderGuard(Arc::clone(&shared))),
             shared,
             memory: Arc::new(Semaphore::new(memory_total)),
             memory_total,
         }
     }
+
+/// The former name of [`Self::with_cluster`].
+#[deprecated(note = "use `with_cluster`")]
+pub fn over(cluster: Cluster, config: ProducerConfig) -> Producer { Self::with_cluster(cluster, config) }
 
     /// Returns the cluster that this producer uses.
     pub fn cluster(&self) -> &Cluster {
@@ -143,7 +147,7 @@ impl Producer {
     pub async fn send_ref(&self, record: &RecordRef<'_>) -> Result<Delivery, Error> {
         let sent = self.send_record(record).await;
         if let (Some(transactions), Err(error)) = (&self.shared.transactions, &sent)
-            && is_failure_of_record(error)
+            && is_record_error(error)
         {
             transactions.lock().send_failed(error);
             self.shared.wake.notify_one();
@@ -167,14 +171,14 @@ impl Producer {
         let mut deadline = None;
         let mut until = || *deadline.get_or_insert(Instant::now() + self.shared.config.max_block);
         let RecordRef { key, value, headers, .. } = *record;
-        let content = Content { timestamp, key, value, headers };
+        let content = RecordContent { timestamp, key, value, headers };
         let mut image = self.shared.cluster.metadata();
         let mut partition = None;
         let mut memory = None;
         loop {
             match self.add(&image, record, &content, &mut partition, &mut memory)? {
                 Attempt::Added(delivery) => return Ok(delivery),
-                Attempt::Unknown => {
+                Attempt::NeedsMetadata => {
                     image = self.metadata_for(record.topic, record.partition, until()).await?;
                 }
                 Attempt::NeedsMemory => memory = Some(self.reserve(size, until()).await?),
@@ -192,15 +196,15 @@ impl Producer {
     /// Sends all buffered records without lingering, and waits until each has been written or has
     /// failed.
     pub async fn flush(&self) {
-        let outcomes = {
+        let completions = {
             let mut accumulator = self.shared.accumulator.lock();
             accumulator.flushes += 1;
-            accumulator.outcomes()
+            accumulator.completions()
         };
-        let _flush = Flush(&self.shared);
+        let _flush = FlushGuard(&self.shared);
         self.shared.wake.notify_one();
-        for outcome in outcomes {
-            outcome.wait().await;
+        for completion in completions {
+            completion.wait().await;
         }
     }
 
@@ -233,9 +237,9 @@ impl Producer {
     }
 
     fn check_size(&self, size: usize) -> Result<(), Error> {
-        let most = self.shared.config.request_size_max;
-        let limit = if size > most {
-            format!("{most}, which is the value of the max.request.size configuration.")
+        let max = self.shared.config.request_size_max;
+        let limit = if size > max {
+            format!("{max}, which is the value of the max.request.size configuration.")
         } else if size > self.memory_total {
             "the total memory buffer you have configured with the buffer.memory configuration."
                 .to_owned()
@@ -253,7 +257,7 @@ impl Producer {
     ) -> Result<Arc<MetadataImage>, Error> {
         let cluster = &self.shared.cluster;
         let image = cluster.metadata();
-        if knows(&image, topic, partition) {
+        if has_metadata(&image, topic, partition) {
             return Ok(image);
         }
         let mut retry = cluster.wait_within("Metadata", self.shared.config.max_block);
@@ -263,10 +267,10 @@ impl Producer {
                 let create = self.shared.config.create_topics;
                 let named = Topics::Named { names: &names, create };
                 let error = match cluster.refresh_once(named).await {
-                    Ok(image) if knows(&image, topic, partition) => return Ok(image),
+                    Ok(image) if has_metadata(&image, topic, partition) => return Ok(image),
                     Ok(image) => {
                         match (image.refusal([topic].into_iter()), image.refused.get(topic)) {
-                            (Some(refusal), _) => refusal.into(),
+                            (Some(error), _) => error.into(),
                             (None, Some(code)) => Error::from(*code),
                             (None, None) => ottla_wire::ErrorCode::UnknownTopicOrPartition.into(),
                         }
@@ -317,13 +321,13 @@ impl Producer {
         if partition_count == 0 {
             return Ok(None);
         }
-        let choice = Choice {
+        let input = PartitionerInput {
             topic: name,
             key: record.key,
             partition_count,
             available: &|| self.available_partitions(image, topic),
         };
-        let partition = accumulator.choose(&choice, || self.shared.cluster.random().next_u64());
+        let partition = accumulator.choose_partition(&input, || self.shared.cluster.random().next_u64());
         Ok(Some(TopicPartition::new(Arc::clone(name), partition)))
     }
 
@@ -351,12 +355,12 @@ impl Producer {
             now.is_none_or(|now| self.shared.availability.lock().is_available(leader, now, timeout))
         };
         let rack = Some(&config.client.rack).filter(|rack| config.rack_aware && !rack.is_empty());
-        let is_near = |leader: i32| {
+        let is_in_rack = |leader: i32| {
             rack.is_none_or(|rack| {
                 image.nodes.get(&leader).and_then(|node| node.rack.as_ref()) == Some(rack)
             })
         };
-        among(&|leader| is_available(leader) && is_near(leader))
+        among(&|leader| is_available(leader) && is_in_rack(leader))
             .or_else(|| among(&is_available))
             .or_else(|| among(&|_| true))
             .unwrap_or_default()
@@ -368,7 +372,7 @@ impl Producer {
         &self,
         image: &MetadataImage,
         record: &RecordRef<'_>,
-        content: &Content<'_>,
+        content: &RecordContent<'_>,
         partition: &mut Option<TopicPartition>,
         memory: &mut Option<OwnedSemaphorePermit>,
     ) -> Result<Attempt, Error> {
@@ -380,7 +384,7 @@ impl Producer {
         if partition.is_none() {
             *partition = self.partition_of(&mut accumulator, image, record)?;
         }
-        let Some(chosen) = partition else { return Ok(Attempt::Unknown) };
+        let Some(chosen) = partition else { return Ok(Attempt::NeedsMetadata) };
         let mut transactions = self.shared.transactions.as_ref().map(Mutex::lock);
         if let Some(transactions) = &transactions {
             transactions.check_send(chosen)?;
@@ -405,22 +409,22 @@ impl Producer {
     }
 
     async fn reserve(&self, size: usize, deadline: Instant) -> Result<OwnedSemaphorePermit, Error> {
-        let wanted = size.max(self.shared.config.batch_size).min(self.memory_total);
-        let wanted = u32::try_from(wanted).unwrap_or(u32::MAX);
-        if let Ok(permit) = Arc::clone(&self.memory).try_acquire_many_owned(wanted) {
+        let needed = size.max(self.shared.config.batch_size).min(self.memory_total);
+        let needed = u32::try_from(needed).unwrap_or(u32::MAX);
+        if let Ok(permit) = Arc::clone(&self.memory).try_acquire_many_owned(needed) {
             return Ok(permit);
         }
         // As in Kafka, no batch lingers while a caller waits for memory.
         self.shared.accumulator.lock().flushes += 1;
-        let _flush = Flush(&self.shared);
+        let _flush = FlushGuard(&self.shared);
         self.shared.wake.notify_one();
         // Wait for several batches' worth of memory, to avoid a wakeup for every completed batch.
-        let share = u32::try_from(self.memory_total / WAIT_SHARE).unwrap_or(u32::MAX);
-        let awaited = share.min(wanted.saturating_mul(WAIT_BATCHES)).max(wanted);
+        let share = u32::try_from(self.memory_total / WAIT_MEMORY_DIVISOR).unwrap_or(u32::MAX);
+        let awaited = share.min(needed.saturating_mul(WAIT_BATCHES)).max(needed);
         let memory = Arc::clone(&self.memory).acquire_many_owned(awaited);
         match tokio::time::timeout_at(deadline, memory).await {
             Ok(Ok(mut permit)) => {
-                let rest = (awaited - wanted) as usize;
+                let rest = (awaited - needed) as usize;
                 drop(permit.split(rest));
                 Ok(permit)
             }
@@ -428,7 +432,7 @@ impl Producer {
             Err(_) => {
                 let waited = millis(self.shared.config.max_block);
                 let available = self.memory.available_permits();
-                Err(Error::buffer_full(wanted, waited, self.memory_total, available))
+                Err(Error::buffer_full(needed, waited, self.memory_total, available))
             }
         }
     }
@@ -438,23 +442,23 @@ impl Producer {
 enum Attempt {
     Added(Delivery),
     /// The metadata for the record's partition is missing.
-    Unknown,
+    NeedsMetadata,
     /// The record starts a new batch, for which memory must be reserved.
     NeedsMemory,
 }
 
 /// Returns whether the record itself failed, as opposed to the call being invalid or too late for
 /// its transaction.
-fn is_failure_of_record(error: &Error) -> bool {
+fn is_record_error(error: &Error) -> bool {
     use ErrorKind::*;
     !matches!(error.kind(), InvalidArgument | Closed | TransactionFailed | ProducerFailed)
 }
 
 /// A guard that disables lingering while a caller flushes or waits for memory. The caller may be
 /// canceled at any time.
-struct Flush<'a>(&'a Shared);
+struct FlushGuard<'a>(&'a Shared);
 
-impl Drop for Flush<'_> {
+impl Drop for FlushGuard<'_> {
     fn drop(&mut self) {
         self.0.accumulator.lock().flushes -= 1;
     }
@@ -466,7 +470,7 @@ fn begin_closing(shared: &Shared) {
     shared.wake.notify_one();
 }
 
-fn knows(image: &MetadataImage, topic: &str, partition: Option<i32>) -> bool {
+fn has_metadata(image: &MetadataImage, topic: &str, partition: Option<i32>) -> bool {
     let count = partition_count(image, topic);
     count > 0 && partition.is_none_or(|partition| partition < count)
 }

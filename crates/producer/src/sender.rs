@@ -18,16 +18,16 @@ use parking_lot::Mutex;
 use tokio::sync::{Notify, mpsc};
 use tokio::time::Instant;
 
-use super::accumulator::{Accumulator, Drained, Routes};
+use super::accumulator::{Accumulator, DrainResult, DrainContext};
 use super::availability::Availability;
 use super::batch::{Millis, SealedBatch};
 use super::config::ProducerConfig;
 use super::delivery::BatchResult;
-use super::judge::{BatchContext, Verdict, is_unwritten, judge};
-use super::link::{self, Failure, Report, Shipment, TransactionOfBatches};
+use super::judge::{BatchContext, BatchAction, is_unwritten, next_action};
+use super::link::{self, RequestError, ProduceResult, ProduceJob, TransactionContext};
 use super::metrics;
-use super::sequences::Identity;
-use super::transactions::{Answered, TransactionManager, exchange};
+use super::sequences::ProducerIdentity;
+use super::transactions::{CompletedRequest, TransactionManager, exchange};
 
 /// Capacity of the event queue. The per-broker tasks wait when it is full, so this limits memory
 /// rather than the number of requests.
@@ -64,44 +64,44 @@ impl Shared {
 /// Results of tasks that the sender started.
 pub(super) enum Event {
     /// A Produce request succeeded or failed.
-    Answered(Report),
+    ProduceCompleted(ProduceResult),
     /// A producer ID request succeeded or failed.
-    Identified(Result<Identity, Error>),
+    ProducerIdReceived(Result<ProducerIdentity, Error>),
     /// A metadata refresh succeeded or failed.
-    Refreshed,
+    MetadataRefreshed,
     /// A transactional request to a coordinator succeeded or failed.
-    Coordinated(Answered),
+    TransactionRequestCompleted(CompletedRequest),
 }
 
 #[derive(Default)]
-struct Link {
-    shipments: Option<mpsc::Sender<Shipment>>,
+struct BrokerChannel {
+    jobs: Option<mpsc::Sender<ProduceJob>>,
     in_flight: usize,
     /// End of the throttle time (KIP-219).
-    paused_until: Option<Instant>,
+    throttled_until: Option<Instant>,
 }
 
 /// The sending side of a producer.
 pub(super) struct Sender {
     shared: Arc<Shared>,
-    links: HashMap<i32, Link>,
+    links: HashMap<i32, BrokerChannel>,
     events: mpsc::Receiver<Event>,
-    events_in: mpsc::Sender<Event>,
-    identity: Option<Identity>,
-    identifying: bool,
+    event_sender: mpsc::Sender<Event>,
+    identity: Option<ProducerIdentity>,
+    requesting_producer_id: bool,
     refreshing: bool,
 }
 
 impl Sender {
     pub(super) fn new(shared: Arc<Shared>) -> Self {
-        let (events_in, events) = mpsc::channel(EVENTS_QUEUED_MAX);
+        let (event_sender, events) = mpsc::channel(EVENTS_QUEUED_MAX);
         Self {
             shared,
             links: HashMap::new(),
             events,
-            events_in,
+            event_sender,
             identity: None,
-            identifying: false,
+            requesting_producer_id: false,
             refreshing: false,
         }
     }
@@ -141,16 +141,16 @@ impl Sender {
         let expires = accumulator.expire(now);
         let mut transactions = shared.transactions.as_ref().map(Mutex::lock);
         if let Some(transactions) = &mut transactions {
-            self.coordinate(transactions, &mut accumulator);
+            self.advance_transaction(transactions, &mut accumulator);
             self.identity = transactions.identity();
             if self.identity.is_none() {
                 return expires;
             }
         } else if shared.config.idempotence && self.identity.is_none() {
-            let waits = !accumulator.is_empty();
+            let has_batches = !accumulator.is_empty();
             drop(accumulator);
-            if waits {
-                self.identify();
+            if has_batches {
+                self.init_producer_id();
             }
             return expires;
         }
@@ -164,21 +164,21 @@ impl Sender {
         let may_send = |node: i32| {
             self.links.get(&node).is_none_or(|link| {
                 link.in_flight < in_flight_max
-                    && link.paused_until.is_none_or(|until| until <= clock)
+                    && link.throttled_until.is_none_or(|until| until <= clock)
             })
         };
         let may_write = |key: &TopicPartition| {
             transactions.as_ref().is_none_or(|transactions| transactions.may_write(key))
         };
-        let routes = Routes {
+        let drain_context = DrainContext {
             leader: &leader,
             may_send: &may_send,
             may_write: &may_write,
             identity: self.identity,
             is_ending: transactions.as_ref().is_some_and(|transactions| transactions.is_ending()),
         };
-        let drained = accumulator.drain(now, &routes);
-        let transaction = transactions.as_ref().map(|transactions| TransactionOfBatches {
+        let drained = accumulator.drain(now, &drain_context);
+        let transaction = transactions.as_ref().map(|transactions| TransactionContext {
             transactional_id: Arc::clone(transactions.transactional_id()),
             is_implicit: transactions.is_implicit(),
         });
@@ -186,13 +186,13 @@ impl Sender {
         let topics = accumulator.topics();
         let mut availability = shared.availability.lock();
         for broker in &drained.busy {
-            availability.stalled(*broker, now);
+            availability.mark_stalled(*broker, now);
         }
         availability
             .retain(|broker| accumulator.partitions().any(|key| leader(key) == Some(broker)));
         drop((availability, accumulator));
-        let pauses = self.links.values().filter_map(|link| link.paused_until);
-        let resumes = pauses
+        let throttle_deadlines = self.links.values().filter_map(|link| link.throttled_until);
+        let resumes = throttle_deadlines
             .filter(|until| *until > clock)
             .min()
             .map(|until| millis(until.duration_since(shared.started)) + 1);
@@ -206,32 +206,32 @@ impl Sender {
                 shared.wake.notify_one();
             }
         } else if drained.needs_new_epoch {
-            self.next_epoch();
+            self.bump_epoch();
         }
-        let Drained { by_leader, next, .. } = drained;
-        self.ship(by_leader, &image, transaction.as_ref());
+        let DrainResult { by_leader, next, .. } = drained;
+        self.send_batches(by_leader, &image, transaction.as_ref());
         [next, expires, resumes].into_iter().flatten().min()
     }
 
     /// Advances the transaction: fails batches that must no longer be written, and sends the next
     /// coordinator request.
-    fn coordinate(&self, transactions: &mut TransactionManager, accumulator: &mut Accumulator) {
+    fn advance_transaction(&self, transactions: &mut TransactionManager, accumulator: &mut Accumulator) {
         if let Some(error) = accumulator.take_failure() {
             transactions.send_failed(&error);
         }
         if let Some(error) = transactions.fatal_error() {
             accumulator.fail_all(&error);
-        } else if let Some(error) = transactions.error_of_waiting_batches() {
+        } else if let Some(error) = transactions.unsent_batch_error() {
             accumulator.fail_unwritten(&error);
         }
         let Some(request) = transactions.next_request(!accumulator.is_empty()) else { return };
         let cluster = self.shared.cluster.clone();
-        let events = self.events_in.clone();
+        let events = self.event_sender.clone();
         let timeout = self.shared.config.transaction_timeout;
         let timeout_ms = i32::try_from(timeout.as_millis()).unwrap_or(i32::MAX);
         tokio::spawn(async move {
-            let answered = exchange(&cluster, timeout_ms, request).await;
-            let _ = events.send(Event::Coordinated(answered)).await;
+            let result = exchange(&cluster, timeout_ms, request).await;
+            let _ = events.send(Event::TransactionRequestCompleted(result)).await;
         });
     }
 
@@ -244,38 +244,38 @@ impl Sender {
             && (transactions.is_open() || transactions.is_busy())
     }
 
-    fn ship(
+    fn send_batches(
         &mut self,
         by_leader: BTreeMap<i32, Vec<SealedBatch>>,
         image: &ottla_client_core::cluster::MetadataImage,
-        transaction: Option<&TransactionOfBatches>,
+        transaction: Option<&TransactionContext>,
     ) {
         for (node, batches) in by_leader {
-            metrics::shipped(&self.shared, &batches);
+            metrics::record_sent_batches(&self.shared, &batches);
             let ids = batches.iter().map(|batch| {
                 let topic = &batch.partition.topic;
                 let id = image.topic(topic).map(|known| known.topic_id).unwrap_or_default();
                 (Arc::clone(topic), id)
             });
             let transaction = transaction.cloned();
-            let shipment = Shipment { topic_ids: ids.collect(), batches, transaction };
+            let job = ProduceJob { topic_ids: ids.collect(), batches, transaction };
             let link = self.links.entry(node).or_default();
-            let shipments = link.shipments.get_or_insert_with(|| {
-                let (shipments, queue) = mpsc::channel(self.shared.config.in_flight_max);
+            let jobs = link.jobs.get_or_insert_with(|| {
+                let (jobs, queue) = mpsc::channel(self.shared.config.in_flight_max);
                 let cluster = self.shared.cluster.clone();
                 let acks = self.shared.config.acks;
-                tokio::spawn(link::run(cluster, node, acks, queue, self.events_in.clone()));
-                shipments
+                tokio::spawn(link::run(cluster, node, acks, queue, self.event_sender.clone()));
+                jobs
             });
-            match shipments.try_send(shipment) {
+            match jobs.try_send(job) {
                 Ok(()) => link.in_flight += 1,
                 // The queue has room for all in-flight requests, so it can be full or closed only
                 // if its task has exited.
-                Err(mpsc::error::TrySendError::Full(shipment))
-                | Err(mpsc::error::TrySendError::Closed(shipment)) => {
-                    link.shipments = None;
-                    for batch in shipment.batches {
-                        self.send_again(batch);
+                Err(mpsc::error::TrySendError::Full(job))
+                | Err(mpsc::error::TrySendError::Closed(job)) => {
+                    link.jobs = None;
+                    for batch in job.batches {
+                        self.retry_batch(batch);
                     }
                     self.shared.wake.notify_one();
                 }
@@ -285,19 +285,19 @@ impl Sender {
 
     fn handle(&mut self, event: Event) {
         match event {
-            Event::Answered(report) => self.answered(report),
-            Event::Refreshed => self.refreshing = false,
-            Event::Coordinated(answered) => {
+            Event::ProduceCompleted(report) => self.handle_produce_result(report),
+            Event::MetadataRefreshed => self.refreshing = false,
+            Event::TransactionRequestCompleted(result) => {
                 if let Some(transactions) = &self.shared.transactions {
-                    transactions.lock().answered(answered);
+                    transactions.lock().handle_response(result);
                 }
             }
-            Event::Identified(Ok(identity)) => {
-                self.identifying = false;
+            Event::ProducerIdReceived(Ok(identity)) => {
+                self.requesting_producer_id = false;
                 self.identity = Some(identity);
             }
-            Event::Identified(Err(error)) => {
-                self.identifying = false;
+            Event::ProducerIdReceived(Err(error)) => {
+                self.requesting_producer_id = false;
                 tracing::error!(%error, "failed to obtain a producer ID; the producer cannot send records");
                 let _ = self.shared.fatal.set(error.clone());
                 self.shared.accumulator.lock().fail_all(&error);
@@ -305,34 +305,34 @@ impl Sender {
         }
     }
 
-    fn answered(&mut self, report: Report) {
+    fn handle_produce_result(&mut self, report: ProduceResult) {
         let link = self.links.entry(report.node).or_default();
         link.in_flight = link.in_flight.saturating_sub(1);
-        match report.outcome {
+        match report.result {
             Err(failure) => {
-                self.shared.cluster.metadata_is_stale();
-                self.log_refusal(report.node, &report.batches, &failure.error);
-                self.shared.availability.lock().stalled(report.node, self.shared.now());
+                self.shared.cluster.invalidate_metadata();
+                self.log_rejection(report.node, &report.batches, &failure.error);
+                self.shared.availability.lock().mark_stalled(report.node, self.shared.now());
                 for batch in report.batches {
-                    self.request_failed(batch, failure.clone());
+                    self.handle_request_error(batch, failure.clone());
                 }
             }
-            Ok(mut answers) => {
-                self.shared.availability.lock().responded(report.node);
-                metrics::throttled(&self.shared, answers.throttle);
-                if !answers.throttle.is_zero() {
-                    link.paused_until = Some(Instant::now() + answers.throttle);
+            Ok(mut responses) => {
+                self.shared.availability.lock().mark_responsive(report.node);
+                metrics::record_throttle_time(&self.shared, responses.throttle);
+                if !responses.throttle.is_zero() {
+                    link.throttled_until = Some(Instant::now() + responses.throttle);
                 }
                 for batch in report.batches {
-                    if answers.unanswered {
-                        self.appended(batch, -1, None);
+                    if responses.no_response {
+                        self.complete_batch(batch, -1, None);
                         continue;
                     }
-                    match answers.by_partition.remove(&batch.partition) {
-                        Some(answer) => self.judged(batch, answer),
+                    match responses.by_partition.remove(&batch.partition) {
+                        Some(response) => self.handle_partition_response(batch, response),
                         None => {
                             let error = ErrorCode::UnknownServerError.into();
-                            self.request_failed(batch, Failure { error, was_sent: true });
+                            self.handle_request_error(batch, RequestError { error, was_sent: true });
                         }
                     }
                 }
@@ -340,12 +340,12 @@ impl Sender {
         }
     }
 
-    fn judged(&mut self, mut batch: SealedBatch, answer: PartitionProduceResponse) {
-        let code = ErrorCode::from_code(answer.error_code);
+    fn handle_partition_response(&mut self, mut batch: SealedBatch, response: PartitionProduceResponse) {
+        let code = ErrorCode::from_code(response.error_code);
         batch.attempts += 1;
         batch.may_be_written |= code.is_error() && !is_unwritten(code);
         let is_next = batch.base_sequence.map(|_| self.shared.accumulator.lock().is_next(&batch));
-        let facts = BatchContext {
+        let context = BatchContext {
             code,
             record_count: batch.count,
             retries_left: self.retries_left(&batch),
@@ -353,23 +353,23 @@ impl Sender {
             is_transactional: self.shared.transactions.is_some(),
         };
         if code.is_stale_metadata() {
-            self.shared.cluster.metadata_is_stale();
+            self.shared.cluster.invalidate_metadata();
         }
-        match judge(&facts) {
-            Verdict::Done => {
-                let time = Some(answer.log_append_time_ms).filter(|time| *time >= 0);
-                self.appended(batch, answer.base_offset, time);
+        match next_action(&context) {
+            BatchAction::Done => {
+                let time = Some(response.log_append_time_ms).filter(|time| *time >= 0);
+                self.complete_batch(batch, response.base_offset, time);
             }
-            Verdict::Duplicate => self.appended(batch, -1, None),
-            Verdict::Again => self.send_again(batch),
-            Verdict::RetryWithNewEpoch => {
-                self.shared.accumulator.lock().sequences_differ(&batch.partition);
-                self.send_again(batch);
+            BatchAction::Duplicate => self.complete_batch(batch, -1, None),
+            BatchAction::Retry => self.retry_batch(batch),
+            BatchAction::RetryWithNewEpoch => {
+                self.shared.accumulator.lock().mark_sequence_mismatch(&batch.partition);
+                self.retry_batch(batch);
             }
-            Verdict::Split => self.split(batch),
-            Verdict::Refused => {
-                let refusal = ApiError { code, message: answer.error_message };
-                let of_records = answer
+            BatchAction::Split => self.split(batch),
+            BatchAction::Fail => {
+                let rejection = ApiError { code, message: response.error_message };
+                let record_errors = response
                     .record_errors
                     .into_iter()
                     .map(|record| {
@@ -380,108 +380,108 @@ impl Sender {
                         )
                     })
                     .collect();
-                let error = Error::from(refusal);
+                let error = Error::from(rejection);
                 self.abandon(&batch, &error);
-                batch.outcome.settle(BatchResult::Failed { error, of_records });
+                batch.completion.complete(BatchResult::Failed { error, of_records: record_errors });
             }
         }
     }
 
-    fn appended(&mut self, batch: SealedBatch, base_offset: i64, append_time: Option<i64>) {
-        self.shared.accumulator.lock().settled(&batch);
-        batch.outcome.settle(BatchResult::Appended { base_offset, append_time });
+    fn complete_batch(&mut self, batch: SealedBatch, base_offset: i64, append_time: Option<i64>) {
+        self.shared.accumulator.lock().complete(&batch);
+        batch.completion.complete(BatchResult::Appended { base_offset, append_time });
     }
 
     /// Logs why records are held up even though their broker is reachable.
-    fn log_refusal(&self, node: i32, batches: &[SealedBatch], error: &Error) {
-        let waits = !error.is_retriable() && self.shared.cluster.may_pass(error);
+    fn log_rejection(&self, node: i32, batches: &[SealedBatch], error: &Error) {
+        let has_batches = !error.is_retriable() && self.shared.cluster.is_transient(error);
         // Log with decreasing frequency. Logging every attempt would produce one line per second.
-        if waits && batches.first().is_some_and(|batch| (batch.pauses + 1).is_power_of_two()) {
+        if has_batches && batches.first().is_some_and(|batch| (batch.backoffs + 1).is_power_of_two()) {
             tracing::warn!(node, %error, "authentication with the broker failed; records remain queued");
         }
     }
 
     /// Handles a batch whose request failed. Only requests that were sent count as attempts, so
     /// batches for an unreachable broker wait for `delivery.timeout.ms` regardless of `retries`.
-    fn request_failed(&mut self, mut batch: SealedBatch, Failure { error, was_sent }: Failure) {
+    fn handle_request_error(&mut self, mut batch: SealedBatch, RequestError { error, was_sent }: RequestError) {
         batch.may_be_written |= was_sent;
         batch.attempts += u32::from(was_sent);
-        if self.shared.cluster.may_pass(&error) && (!was_sent || self.retries_left(&batch)) {
-            self.send_again(batch);
+        if self.shared.cluster.is_transient(&error) && (!was_sent || self.retries_left(&batch)) {
+            self.retry_batch(batch);
             return;
         }
         self.abandon(&batch, &error);
-        batch.outcome.fail(error);
+        batch.completion.fail(error);
     }
 
     /// Abandons a batch and fails its transaction.
     fn abandon(&self, batch: &SealedBatch, error: &Error) {
-        self.shared.accumulator.lock().abandoned(batch);
+        self.shared.accumulator.lock().abandon(batch);
         if let Some(transactions) = &self.shared.transactions {
             transactions.lock().send_failed(error);
         }
     }
 
     fn retries_left(&self, batch: &SealedBatch) -> bool {
-        batch.attempts <= self.shared.config.client.retries && !batch.outcome.is_settled()
+        batch.attempts <= self.shared.config.client.retries && !batch.completion.is_complete()
     }
 
-    fn send_again(&mut self, mut batch: SealedBatch) {
+    fn retry_batch(&mut self, mut batch: SealedBatch) {
         // The batch was already reported as expired. Writing it now would contradict that error.
-        if batch.outcome.is_settled() {
-            self.shared.accumulator.lock().abandoned(&batch);
+        if batch.completion.is_complete() {
+            self.shared.accumulator.lock().abandon(&batch);
             return;
         }
         let client = &self.shared.config.client;
-        batch.pauses = batch.pauses.saturating_add(1);
+        batch.backoffs = batch.backoffs.saturating_add(1);
         let backoff = Backoff::new(client.retry_backoff, client.retry_backoff_max);
-        let pause = backoff.after(batch.pauses, self.shared.cluster.random().next_u64());
-        batch.not_before = self.shared.now() + millis(pause);
+        let delay = backoff.after(batch.backoffs, self.shared.cluster.random().next_u64());
+        batch.not_before = self.shared.now() + millis(delay);
         let order = batch.order.clone();
-        self.shared.accumulator.lock().returned(&order, vec![batch]);
+        self.shared.accumulator.lock().requeue(&order, vec![batch]);
     }
 
     fn split(&mut self, batch: SealedBatch) {
-        if batch.outcome.is_settled() {
-            self.shared.accumulator.lock().abandoned(&batch);
+        if batch.completion.is_complete() {
+            self.shared.accumulator.lock().abandon(&batch);
             return;
         }
         let config = &self.shared.config;
         let order = batch.order.clone();
-        let outcome = Arc::clone(&batch.outcome);
+        let completion = Arc::clone(&batch.completion);
         let mut accumulator = self.shared.accumulator.lock();
         let partition = batch.partition.clone();
         match batch.split(config.compression, config.batch_size) {
-            Ok(parts) => accumulator.returned(&order, parts),
+            Ok(parts) => accumulator.requeue(&order, parts),
             Err(error) => {
-                accumulator.forget(&partition, &order);
+                accumulator.discard(&partition, &order);
                 let error = Error::Misuse { detail: error.to_string() };
                 if let Some(transactions) = &self.shared.transactions {
                     transactions.lock().send_failed(&error);
                 }
-                outcome.fail(error);
+                completion.fail(error);
             }
         }
     }
 
     /// Bumps the epoch, or requests a new producer ID if the epoch is exhausted.
-    fn next_epoch(&mut self) {
-        self.identity = self.identity.and_then(Identity::next);
+    fn bump_epoch(&mut self) {
+        self.identity = self.identity.and_then(ProducerIdentity::next);
         match self.identity {
             Some(_) => self.shared.wake.notify_one(),
-            None => self.identify(),
+            None => self.init_producer_id(),
         }
     }
 
-    fn identify(&mut self) {
-        if std::mem::replace(&mut self.identifying, true) {
+    fn init_producer_id(&mut self) {
+        if std::mem::replace(&mut self.requesting_producer_id, true) {
             return;
         }
         let cluster = self.shared.cluster.clone();
-        let events = self.events_in.clone();
+        let events = self.event_sender.clone();
         tokio::spawn(async move {
             let identity = producer_id(&cluster).await;
-            let _ = events.send(Event::Identified(identity)).await;
+            let _ = events.send(Event::ProducerIdReceived(identity)).await;
         });
     }
 
@@ -490,7 +490,7 @@ impl Sender {
             return;
         }
         let cluster = self.shared.cluster.clone();
-        let events = self.events_in.clone();
+        let events = self.event_sender.clone();
         let create = self.shared.config.create_topics;
         tokio::spawn(async move {
             if after_wait && cluster.is_fresh() {
@@ -502,12 +502,12 @@ impl Sender {
                 tracing::debug!(%error, "metadata refresh failed");
                 tokio::time::sleep(cluster.config().retry_backoff).await;
             }
-            let _ = events.send(Event::Refreshed).await;
+            let _ = events.send(Event::MetadataRefreshed).await;
         });
     }
 }
 
-async fn producer_id(cluster: &Cluster) -> Result<Identity, Error> {
+async fn producer_id(cluster: &Cluster) -> Result<ProducerIdentity, Error> {
     let request = InitProducerIdRequest {
         transactional_id: None,
         transaction_timeout_ms: i32::MAX,
@@ -517,16 +517,16 @@ async fn producer_id(cluster: &Cluster) -> Result<Identity, Error> {
     // records still need it.
     let mut retry = cluster.wait_within("InitProducerId", Duration::MAX);
     loop {
-        let answered = cluster.send(&Target::Any, &request).await;
-        let checked = answered.and_then(|response| {
+        let result = cluster.send(&Target::Any, &request).await;
+        let checked = result.and_then(|response| {
             ApiError::check(response.error_code, None)?;
-            Ok(Identity { producer_id: response.producer_id, epoch: response.producer_epoch })
+            Ok(ProducerIdentity { producer_id: response.producer_id, epoch: response.producer_epoch })
         });
         match checked {
             Ok(identity) => return Ok(identity),
             // Only this request timed out. The next one may still reach the cluster.
             Err(Error::Timeout { last: Some(last), .. }) => retry.again(*last).await?,
-            Err(error) if cluster.may_pass(&error) => retry.pause(error).await?,
+            Err(error) if cluster.is_transient(&error) => retry.pause(error).await?,
             Err(error) => return Err(error),
         }
     }

@@ -14,23 +14,23 @@ const AHEAD_MAX: i32 = 1 << 30;
 
 /// Producer id and epoch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Identity {
+pub(super) struct ProducerIdentity {
     pub(super) producer_id: i64,
     pub(super) epoch: i16,
 }
 
-impl Identity {
+impl ProducerIdentity {
     /// Returns the identity with the next epoch, or `None` if the epoch is exhausted.
-    pub(super) fn next(self) -> Option<Identity> {
+    pub(super) fn next(self) -> Option<ProducerIdentity> {
         let epoch = self.epoch.checked_add(1)?;
-        Some(Identity { epoch, ..self })
+        Some(ProducerIdentity { epoch, ..self })
     }
 }
 
 /// The sequence numbers of one partition.
 #[derive(Debug, Default)]
 pub(super) struct Sequences {
-    identity: Option<Identity>,
+    identity: Option<ProducerIdentity>,
     next: i32,
     /// The last sequence that was acknowledged.
     acknowledged: Option<i32>,
@@ -38,7 +38,7 @@ pub(super) struct Sequences {
 
 impl Sequences {
     /// Returns true if the sequences belong to another identity.
-    pub(super) fn is_stale(&self, identity: Identity) -> bool {
+    pub(super) fn is_stale(&self, identity: ProducerIdentity) -> bool {
         self.identity != Some(identity)
     }
 
@@ -54,7 +54,7 @@ impl Sequences {
     }
 
     /// Starts at 0 under `identity`.
-    pub(super) fn restart(&mut self, identity: Identity) {
+    pub(super) fn restart(&mut self, identity: ProducerIdentity) {
         *self = Self { identity: Some(identity), next: 0, acknowledged: None };
     }
 
@@ -90,7 +90,7 @@ mod tests {
 
     #[test]
     fn counting_wraps_and_restarts() {
-        let first = Identity { producer_id: 7, epoch: 0 };
+        let first = ProducerIdentity { producer_id: 7, epoch: 0 };
         let mut sequences = Sequences::default();
         assert!(sequences.is_stale(first));
         sequences.restart(first);
@@ -114,6 +114,6 @@ mod tests {
         assert!(sequences.is_stale(second));
         sequences.restart(second);
         assert_eq!(sequences.take(1), 0);
-        assert_eq!(Identity { producer_id: 7, epoch: i16::MAX }.next(), None);
+        assert_eq!(ProducerIdentity { producer_id: 7, epoch: i16::MAX }.next(), None);
     }
 }

@@ -8,7 +8,7 @@ use ottla_client_core::{Error, TopicPartition};
 use parking_lot::{Mutex, MutexGuard};
 
 use super::producer::{Producer, millis};
-use super::transactions::{Call, TransactionManager};
+use super::transactions::{TransactionalCall, TransactionManager};
 
 /// Transactional methods, which require `transactional.id`.
 ///
@@ -91,7 +91,7 @@ impl Producer {
     }
 
     /// Waits at most `max.block.ms` for the result of a call.
-    async fn finish(&self, operation: &str, call: &Arc<Call>) -> Result<(), Error> {
+    async fn finish(&self, operation: &str, call: &Arc<TransactionalCall>) -> Result<(), Error> {
         self.shared.wake.notify_one();
         let limit = self.shared.config.max_block;
         match tokio::time::timeout(limit, call.wait()).await {

@@ -48,7 +48,7 @@ pub struct Timeouts {
     pub append_linger_ms: i64,
     /// Maximum delay before a follower starts an election after the leader's process has exited.
     /// `None` waits for `fetch_ms`, as Kafka does.
-    pub gone_leader_ms: Option<i64>,
+    pub dead_leader_ms: Option<i64>,
     /// `controller.quorum.fetch.max.bytes`
     pub fetch_bytes_max: i32,
     /// `controller.quorum.fetch.snapshot.max.bytes`
@@ -66,7 +66,7 @@ impl Default for Timeouts {
             request_ms: 2000,
             retry_backoff_ms: 20,
             append_linger_ms: 25,
-            gone_leader_ms: None,
+            dead_leader_ms: None,
             fetch_bytes_max: 1024 * 1024,
             fetch_snapshot_bytes_max: 1024 * 1024,
         }
@@ -75,7 +75,7 @@ impl Default for Timeouts {
 
 impl QuorumConfig {
     /// Describes this replica as a voter.
-    pub(crate) fn own_voter(&self) -> Voter {
+    pub(crate) fn local_voter(&self) -> Voter {
         Voter {
             key: self.replica,
             endpoints: self.endpoints.clone(),

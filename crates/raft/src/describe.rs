@@ -9,11 +9,11 @@ use ottla_wire::messages::describe_quorum_response::{
 use ottla_wire::messages::{DescribeQuorumRequest, DescribeQuorumResponse};
 use ottla_wire::{ErrorCode, Uuid};
 
-use crate::leader::Progress;
+use crate::leader::ReplicaProgress;
 use crate::messages::{PARTITION, TOPIC, only};
 use crate::quorum::Quorum;
 use crate::replica::endpoints_into;
-use crate::state::State;
+use crate::state::EpochState;
 
 const NODES_FROM: i16 = 2;
 
@@ -27,15 +27,15 @@ impl Quorum {
         let topic = only(&request.topics).filter(|topic| topic.topic_name == TOPIC);
         let partition = topic.and_then(|topic| only(&topic.partitions));
         if partition.is_none_or(|only| only.partition_index != PARTITION) {
-            return refused(request, version, ErrorCode::UnknownTopicOrPartition);
+            return error_response(request, version, ErrorCode::UnknownTopicOrPartition);
         }
         let own = self.config.replica;
         let now = self.now;
         let epoch = self.epoch;
-        let State::Leader(leader) = &mut self.state else {
-            return refused(request, version, ErrorCode::NotLeaderOrFollower);
+        let EpochState::Leader(leader) = &mut self.state else {
+            return error_response(request, version, ErrorCode::NotLeaderOrFollower);
         };
-        let describe = |progress: &Progress| {
+        let describe = |progress: &ReplicaProgress| {
             let is_leader = progress.key.matches(own);
             let time = |at: Option<MonotonicMillis>| {
                 if is_leader { now.0 } else { at.map_or(-1, |at| at.0) }
@@ -80,7 +80,7 @@ impl Quorum {
 }
 
 /// Builds a response with an error for each requested partition.
-fn refused(
+fn error_response(
     request: &DescribeQuorumRequest,
     version: i16,
     code: ErrorCode,

@@ -19,7 +19,7 @@ use ottla_wire::messages::{
 use crate::messages::{PARTITION, TOPIC, only};
 use crate::quorum::Quorum;
 use crate::replica::{Endpoints, ReplicaKey, endpoints_from, endpoints_into};
-use crate::state::State;
+use crate::state::EpochState;
 
 /// The first version whose responses have the leader's address.
 const ENDPOINTS_FROM: i16 = 1;
@@ -95,32 +95,32 @@ impl Quorum {
         version: i16,
         listener: &str,
     ) -> BeginQuorumEpochResponse {
-        let refused = |code: ErrorCode| BeginQuorumEpochResponse {
+        let error_response = |code: ErrorCode| BeginQuorumEpochResponse {
             error_code: code.code(),
             ..BeginQuorumEpochResponse::default()
         };
         if self.is_other_cluster(request.cluster_id.as_deref()) {
-            return refused(ErrorCode::InconsistentClusterId);
+            return error_response(ErrorCode::InconsistentClusterId);
         }
         let topic = only(&request.topics).filter(|topic| topic.topic_name == TOPIC);
         let partition = topic.and_then(|topic| only(&topic.partitions));
         let Some(partition) = partition.filter(|only| only.partition_index == PARTITION) else {
-            return refused(ErrorCode::InvalidRequest);
+            return error_response(ErrorCode::InvalidRequest);
         };
         let endpoints = endpoints_from!(request.leader_endpoints);
-        let begun = self.accept_leader(
+        let accepted = self.accept_leader(
             NodeId(partition.leader_id),
             LeaderEpoch(partition.leader_epoch),
             endpoints,
         );
         let is_addressed =
             self.config.is_addressed(NodeId(request.voter_id), partition.voter_directory_id);
-        let begun = if is_addressed { begun } else { begun.and(Err(ErrorCode::InvalidVoterKey)) };
+        let accepted = if is_addressed { accepted } else { accepted.and(Err(ErrorCode::InvalidVoterKey)) };
         epoch_response!(
             begin_response::BeginQuorumEpochResponse,
             self.leader_info(listener),
             version,
-            begun
+            accepted
         )
     }
 
@@ -128,13 +128,13 @@ impl Quorum {
     pub(crate) fn on_begin_epoch_response(&mut self, response: &BeginQuorumEpochResponse) -> bool {
         let partition = only(&response.topics).and_then(|topic| only(&topic.partitions));
         let Some(partition) = partition.filter(|_| response.error_code == 0) else { return false };
-        let outcome = self.outcome(
+        let outcome = self.response_info(
             partition.error_code,
             NodeId(partition.leader_id),
             LeaderEpoch(partition.leader_epoch),
             &response.node_endpoints,
         );
-        self.settle(outcome).unwrap_or(true)
+        self.handle_common_response(outcome).unwrap_or(true)
     }
 
     /// Asks the voters to elect another leader. Returns when to try again.
@@ -150,7 +150,7 @@ impl Quorum {
 
     fn end_epoch_request(&self) -> EndQuorumEpochRequest {
         let successors = match &self.state {
-            State::Resigned { successors, .. } => successors.as_slice(),
+            EpochState::Resigned { successors, .. } => successors.as_slice(),
             _ => &[],
         };
         let candidate = |key: &ReplicaKey| ReplicaInfo {
@@ -186,17 +186,17 @@ impl Quorum {
         version: i16,
         listener: &str,
     ) -> EndQuorumEpochResponse {
-        let refused = |code: ErrorCode| EndQuorumEpochResponse {
+        let error_response = |code: ErrorCode| EndQuorumEpochResponse {
             error_code: code.code(),
             ..EndQuorumEpochResponse::default()
         };
         if self.is_other_cluster(request.cluster_id.as_deref()) {
-            return refused(ErrorCode::InconsistentClusterId);
+            return error_response(ErrorCode::InconsistentClusterId);
         }
         let topic = only(&request.topics).filter(|topic| topic.topic_name == TOPIC);
         let partition = topic.and_then(|topic| only(&topic.partitions));
         let Some(partition) = partition.filter(|only| only.partition_index == PARTITION) else {
-            return refused(ErrorCode::InvalidRequest);
+            return error_response(ErrorCode::InvalidRequest);
         };
         let endpoints = endpoints_from!(request.leader_endpoints);
         let ended = self.accept_leader(
@@ -205,10 +205,10 @@ impl Quorum {
             endpoints,
         );
         let wait_ms = self.succession_wait_ms(partition);
-        if let (Ok(()), State::Follower(follower)) = (&ended, &mut self.state)
+        if let (Ok(()), EpochState::Follower(follower)) = (&ended, &mut self.state)
             && follower.leader == NodeId(partition.leader_id)
         {
-            follower.fetch_until = self.now + wait_ms;
+            follower.fetch_deadline = self.now + wait_ms;
         }
         epoch_response!(
             end_response::EndQuorumEpochResponse,
@@ -255,16 +255,16 @@ impl Quorum {
     ) -> bool {
         let partition = only(&response.topics).and_then(|topic| only(&topic.partitions));
         let Some(partition) = partition.filter(|_| response.error_code == 0) else { return false };
-        let outcome = self.outcome(
+        let outcome = self.response_info(
             partition.error_code,
             NodeId(partition.leader_id),
             LeaderEpoch(partition.leader_epoch),
             &response.node_endpoints,
         );
-        if let Some(is_success) = self.settle(outcome) {
+        if let Some(is_success) = self.handle_common_response(outcome) {
             return is_success;
         }
-        if let State::Resigned { unacknowledged, .. } = &mut self.state {
+        if let EpochState::Resigned { unacknowledged, .. } = &mut self.state {
             unacknowledged.remove(&peer);
         }
         true

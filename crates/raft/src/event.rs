@@ -19,9 +19,9 @@ pub enum Event {
     /// reached.
     Tick,
     /// A request from another replica or an administrator.
-    Request(Inbound),
+    Request(InboundRequest),
     /// The outcome of an [`Effect::Send`].
-    Response { correlation: u64, outcome: Result<ResponseBody, SendFailure> },
+    Response { correlation_id: u64, outcome: Result<ResponseBody, SendError> },
     /// Batches of the active controller, built for
     /// [`Quorum::append_position`](crate::Quorum::append_position).
     Append(Bytes),
@@ -40,7 +40,7 @@ pub enum Event {
 
 /// A received request.
 #[derive(Clone, Debug)]
-pub struct Inbound {
+pub struct InboundRequest {
     pub token: Token,
     pub version: i16,
     /// The listener that received the request. Endpoints in the response refer to this listener.
@@ -51,11 +51,11 @@ pub struct Inbound {
 
 /// Why a request got no response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum SendFailure {
+pub enum SendError {
     /// The connection failed, or was closed before the response.
     Disconnected,
     /// The connection was refused, so no process is listening.
-    Refused,
+    ConnectionRefused,
     /// The receiver supports no version of the API that can express the request.
     UnsupportedVersion,
 }
@@ -84,9 +84,9 @@ pub enum Effect {
     /// The leader has changed.
     LeaderChange(Leadership),
     /// Send a request.
-    Send { correlation: u64, to: Destination, request: RequestBody },
-    /// Respond to a request, including the log or snapshot bytes that `piece` specifies, if any.
-    Respond { token: Token, response: ResponseBody, piece: Option<Piece> },
+    Send { correlation_id: u64, to: Destination, request: RequestBody },
+    /// Respond to a request, including the log or snapshot bytes that `payload` specifies, if any.
+    Respond { token: Token, response: ResponseBody, payload: Option<Payload> },
     /// Write a chunk of the leader's snapshot at `position`. Position 0 starts a new file.
     WriteSnapshot { id: LogPosition, position: i64, bytes: Bytes },
     /// Sync the snapshot, restart the log empty at the snapshot's end offset, delete older
@@ -95,7 +95,7 @@ pub enum Effect {
     /// The shutdown is complete.
     Stopped,
     /// The log conflicts with the leader's log. Retrying cannot help, so stop the process.
-    Fail(Fault),
+    Fail(QuorumError),
 }
 
 /// The leader of an epoch.
@@ -111,7 +111,7 @@ pub struct Leadership {
 /// A conflict between logs, which means that some disk has lost committed records.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
-pub enum Fault {
+pub enum QuorumError {
     /// The leader is missing committed records.
     #[error(
         "leader {leader} of epoch {epoch} has different records starting at offset {offset}, \
@@ -120,18 +120,18 @@ pub enum Fault {
     CommittedRecordsLost { leader: NodeId, epoch: LeaderEpoch, offset: i64, high_watermark: i64 },
 }
 
-/// Bytes that the driver adds to a response with [`Piece::place`].
+/// Bytes that the driver adds to a response with [`Payload::attach`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Piece {
+pub enum Payload {
     /// Batches starting at `offset`, up to `bytes_max` bytes but at least one batch.
     Log { offset: i64, bytes_max: i32 },
     /// A part of a snapshot file.
     Snapshot { id: LogPosition, position: i64, bytes: i32 },
 }
 
-impl Piece {
+impl Payload {
     /// Inserts a piece's bytes into the response that it belongs to.
-    pub fn place(response: &mut ResponseBody, bytes: Records) {
+    pub fn attach(response: &mut ResponseBody, bytes: Records) {
         match response {
             ResponseBody::Fetch(response) => {
                 let partitions =

@@ -17,13 +17,13 @@ use ottla_wire::messages::{
     FetchRequest, FetchResponse, FetchSnapshotRequest, FetchSnapshotResponse,
 };
 
-use crate::event::{Effect, Piece, Token};
+use crate::event::{Effect, Payload, Token};
 use crate::leader::{PARKED_FETCHES_MAX, ParkedFetch};
 use crate::log_index::{BOOTSTRAP_SNAPSHOT, FetchPosition, LogPosition};
 use crate::messages::{PARTITION, TOPIC, TOPIC_ID, only};
 use crate::quorum::Quorum;
 use crate::replica::ReplicaKey;
-use crate::state::State;
+use crate::state::EpochState;
 
 /// The first versions whose responses have the leader's address.
 const FETCH_ENDPOINTS_FROM: i16 = 16;
@@ -38,16 +38,16 @@ impl Quorum {
         version: i16,
         listener: String,
     ) {
-        let refused =
+        let error_response =
             |code: ErrorCode| FetchResponse { error_code: code.code(), ..FetchResponse::default() };
         if self.is_other_cluster(request.cluster_id.as_deref()) {
-            return self.respond(token, refused(ErrorCode::InconsistentClusterId));
+            return self.respond(token, error_response(ErrorCode::InconsistentClusterId));
         }
         let is_metadata = |topic_id, name: &str| topic_id == TOPIC_ID || name == TOPIC;
         let topic = only(&request.topics).filter(|topic| is_metadata(topic.topic_id, &topic.topic));
         let partition = topic.and_then(|topic| only(&topic.partitions));
         let Some(partition) = partition.filter(|only| only.partition == PARTITION) else {
-            return self.respond(token, refused(ErrorCode::InvalidRequest));
+            return self.respond(token, error_response(ErrorCode::InvalidRequest));
         };
         let fetch = ParkedFetch {
             token,
@@ -63,19 +63,19 @@ impl Quorum {
         let id = NodeId(request.replica_state.replica_id.max(request.replica_id));
         let replica = ReplicaKey { id, directory_id: partition.replica_directory_id };
         if let Err(code) = self.check_fetch(partition, request.max_wait_ms, id) {
-            return self.refuse_fetch(fetch, code);
+            return self.reject_fetch(fetch, code);
         }
         let position = self.log.check(fetch.position);
         if position == FetchPosition::Valid && replica.id.is_valid() {
             let end = self.log.end();
             let now = self.now;
-            if let State::Leader(leader) = &mut self.state {
-                leader.fetched(replica, fetch.position.offset, end, now);
+            if let EpochState::Leader(leader) = &mut self.state {
+                leader.record_fetch(replica, fetch.position.offset, end, now);
             }
-            self.raise_high_watermark();
+            self.advance_high_watermark();
         }
-        let State::Leader(leader) = &mut self.state else {
-            return self.refuse_fetch(fetch, ErrorCode::NotLeaderOrFollower);
+        let EpochState::Leader(leader) = &mut self.state else {
+            return self.reject_fetch(fetch, ErrorCode::NotLeaderOrFollower);
         };
         let is_empty = position == FetchPosition::Valid
             && fetch.position.offset >= self.log.end()
@@ -84,11 +84,11 @@ impl Quorum {
             leader.parked.push(fetch);
             if leader.parked.len() > PARKED_FETCHES_MAX {
                 let oldest = leader.parked.remove(0);
-                self.answer_fetch(oldest);
+                self.complete_fetch(oldest);
             }
             return;
         }
-        self.answer_fetch(fetch);
+        self.complete_fetch(fetch);
     }
 
     fn check_fetch(
@@ -97,10 +97,10 @@ impl Quorum {
         max_wait_ms: i32,
         replica: NodeId,
     ) -> Result<(), ErrorCode> {
-        let is_possible = max_wait_ms >= 0
+        let is_valid = max_wait_ms >= 0
             && request.fetch_offset >= 0
             && (0..=request.current_leader_epoch).contains(&request.last_fetched_epoch);
-        if !is_possible {
+        if !is_valid {
             return Err(ErrorCode::InvalidRequest);
         }
         self.check_leader_request(LeaderEpoch(request.current_leader_epoch))?;
@@ -108,25 +108,25 @@ impl Quorum {
     }
 
     /// Responds to all parked fetches after an append or a high watermark advance.
-    pub(crate) fn answer_parked_fetches(&mut self) {
-        let State::Leader(leader) = &mut self.state else { return };
+    pub(crate) fn complete_parked_fetches(&mut self) {
+        let EpochState::Leader(leader) = &mut self.state else { return };
         for fetch in std::mem::take(&mut leader.parked) {
-            self.answer_fetch(fetch);
+            self.complete_fetch(fetch);
         }
     }
 
     /// Responds to the parked fetches whose wait time has expired.
-    pub(crate) fn answer_expired_fetches(&mut self) {
+    pub(crate) fn complete_expired_fetches(&mut self) {
         let now = self.now;
-        let State::Leader(leader) = &mut self.state else { return };
+        let EpochState::Leader(leader) = &mut self.state else { return };
         let expired: Vec<_> = leader.parked.extract_if(.., |fetch| fetch.until <= now).collect();
         for fetch in expired {
-            self.answer_fetch(fetch);
+            self.complete_fetch(fetch);
         }
     }
 
     /// Responds to a fetch with an error.
-    pub(crate) fn refuse_fetch(&mut self, fetch: ParkedFetch, code: ErrorCode) {
+    pub(crate) fn reject_fetch(&mut self, fetch: ParkedFetch, code: ErrorCode) {
         let partition = PartitionData {
             error_code: code.code(),
             high_watermark: -1,
@@ -135,18 +135,18 @@ impl Quorum {
         self.send_fetch_response(&fetch, partition, None);
     }
 
-    fn answer_fetch(&mut self, fetch: ParkedFetch) {
+    fn complete_fetch(&mut self, fetch: ParkedFetch) {
         let high_watermark = match &self.state {
-            State::Leader(leader) => leader.high_watermark.unwrap_or(-1),
+            EpochState::Leader(leader) => leader.high_watermark.unwrap_or(-1),
             _ => -1,
         };
         let mut partition = PartitionData { high_watermark, ..PartitionData::default() };
-        let mut piece = None;
+        let mut payload = None;
         match self.log.check(fetch.position) {
             FetchPosition::Valid if fetch.position.offset < self.log.end() => {
                 let offset = fetch.position.offset;
                 let bytes_max = fetch.bytes_max;
-                piece = Some(Piece::Log { offset, bytes_max });
+                payload = Some(Payload::Log { offset, bytes_max });
             }
             FetchPosition::Valid => {}
             FetchPosition::Diverging(LogPosition { epoch, offset }) => {
@@ -161,14 +161,14 @@ impl Quorum {
                     SnapshotId { epoch: epoch.0, end_offset: offset, ..SnapshotId::default() };
             }
         }
-        self.send_fetch_response(&fetch, partition, piece);
+        self.send_fetch_response(&fetch, partition, payload);
     }
 
     fn send_fetch_response(
         &mut self,
         fetch: &ParkedFetch,
         partition: PartitionData,
-        piece: Option<Piece>,
+        payload: Option<Payload>,
     ) {
         let leader = self.leader_info(&fetch.listener);
         let partition = PartitionData {
@@ -200,7 +200,7 @@ impl Quorum {
             node_endpoints: endpoint.into_iter().collect(),
             ..FetchResponse::default()
         };
-        self.effects.push(Effect::Respond { token: fetch.token, response: response.into(), piece });
+        self.effects.push(Effect::Respond { token: fetch.token, response: response.into(), piece: payload });
     }
 
     /// Responds with a chunk of a snapshot.
@@ -209,8 +209,8 @@ impl Quorum {
         request: &FetchSnapshotRequest,
         version: i16,
         listener: &str,
-    ) -> (FetchSnapshotResponse, Option<Piece>) {
-        let refused = |code: ErrorCode| {
+    ) -> (FetchSnapshotResponse, Option<Payload>) {
+        let error_response = |code: ErrorCode| {
             (
                 FetchSnapshotResponse {
                     error_code: code.code(),
@@ -220,31 +220,31 @@ impl Quorum {
             )
         };
         if self.is_other_cluster(request.cluster_id.as_deref()) {
-            return refused(ErrorCode::InconsistentClusterId);
+            return error_response(ErrorCode::InconsistentClusterId);
         }
         let Some((topic, requested)) =
             only(&request.topics).and_then(|topic| Some((topic, only(&topic.partitions)?)))
         else {
-            return refused(ErrorCode::InvalidRequest);
+            return error_response(ErrorCode::InvalidRequest);
         };
         let is_metadata = topic.name == TOPIC && requested.partition == PARTITION;
-        let piece = if is_metadata {
-            self.snapshot_piece(requested, request.max_bytes)
+        let payload = if is_metadata {
+            self.snapshot_chunk(requested, request.max_bytes)
         } else {
             Err(ErrorCode::UnknownTopicOrPartition)
         };
-        if piece.is_ok() {
+        if payload.is_ok() {
             let id = NodeId(request.replica_id);
             let directory_id = requested.replica_directory_id;
             let now = self.now;
-            if let State::Leader(leader) = &mut self.state {
-                leader.heard_from(ReplicaKey { id, directory_id }, now);
+            if let EpochState::Leader(leader) = &mut self.state {
+                leader.record_contact(ReplicaKey { id, directory_id }, now);
             }
         }
         let leader = self.leader_info(listener);
         let mut partition = snapshot_response::PartitionSnapshot {
             index: requested.partition,
-            error_code: piece.as_ref().err().copied().unwrap_or(ErrorCode::None).code(),
+            error_code: payload.as_ref().err().copied().unwrap_or(ErrorCode::None).code(),
             unaligned_records: Some(bytes::Bytes::new().into()),
             ..snapshot_response::PartitionSnapshot::default()
         };
@@ -252,7 +252,7 @@ impl Quorum {
             partition.current_leader.leader_id = leader.id.0;
             partition.current_leader.leader_epoch = leader.epoch.0;
         }
-        if let Ok((size, _)) = piece {
+        if let Ok((size, _)) = payload {
             partition.snapshot_id.end_offset = requested.snapshot_id.end_offset;
             partition.snapshot_id.epoch = requested.snapshot_id.epoch;
             partition.size = size;
@@ -275,15 +275,15 @@ impl Quorum {
             node_endpoints: endpoint.into_iter().collect(),
             ..FetchSnapshotResponse::default()
         };
-        (response, piece.ok().map(|(_, piece)| piece))
+        (response, payload.ok().map(|(_, payload)| payload))
     }
 
     /// Returns a snapshot's size and the requested chunk.
-    fn snapshot_piece(
+    fn snapshot_chunk(
         &self,
         request: &PartitionSnapshot,
         bytes_max: i32,
-    ) -> Result<(i64, Piece), ErrorCode> {
+    ) -> Result<(i64, Payload), ErrorCode> {
         self.check_leader_request(LeaderEpoch(request.current_leader_epoch))?;
         let id = LogPosition {
             epoch: LeaderEpoch(request.snapshot_id.epoch),
@@ -297,6 +297,6 @@ impl Quorum {
             return Err(ErrorCode::PositionOutOfRange);
         }
         let bytes = i32::try_from(size - position).unwrap_or(i32::MAX).min(bytes_max);
-        Ok((size, Piece::Snapshot { id, position, bytes }))
+        Ok((size, Payload::Snapshot { id, position, bytes }))
     }
 }

@@ -17,12 +17,12 @@ use ottla_wire::messages::{
 use ottla_wire::records::{BatchView, BatchViews};
 use ottla_wire::{ErrorCode, Uuid};
 
-use crate::event::{Destination, Effect, Fault};
+use crate::event::{Destination, Effect, QuorumError};
 use crate::log_index::LogPosition;
 use crate::messages::{PARTITION, TOPIC, TOPIC_ID, only};
 use crate::quorum::{Poll, Quorum};
 use crate::replica::endpoints_into;
-use crate::state::{Follower, SnapshotDownload, State};
+use crate::state::{Follower, SnapshotDownload, EpochState};
 
 /// How long the leader may hold a fetch when it has nothing new.
 const FETCH_WAIT_MS: i32 = 500;
@@ -32,12 +32,12 @@ const FIRST_BOOTSTRAP_ID: i32 = -2;
 impl Quorum {
     /// Fetches, and looks for another leader when that fails for too long.
     pub(crate) fn poll_follower(&mut self) -> Poll {
-        let State::Follower(follower) = &self.state else { return Poll::Again };
-        let fetch_until = follower.fetch_until;
+        let EpochState::Follower(follower) = &self.state else { return Poll::Again };
+        let fetch_deadline = follower.fetch_deadline;
         let update_at = follower.update_at;
         let leader = follower.leader;
-        if fetch_until <= self.now {
-            if self.may_stand() {
+        if fetch_deadline <= self.now {
+            if self.can_be_candidate() {
                 self.become_prospective()
             } else {
                 self.become_unattached(self.epoch, Some(leader))
@@ -52,7 +52,7 @@ impl Quorum {
                 None => true,
             };
             let next = self.now + self.config.timeouts.fetch_ms;
-            if let State::Follower(follower) = &mut self.state
+            if let EpochState::Follower(follower) = &mut self.state
                 && is_done
             {
                 follower.update_at = next;
@@ -60,16 +60,16 @@ impl Quorum {
         }
         let next = self.fetch_from_best_node();
         let update_at = match &self.state {
-            State::Follower(follower) if follower.update_at > self.now => follower.update_at,
+            EpochState::Follower(follower) if follower.update_at > self.now => follower.update_at,
             _ => MonotonicMillis::MAX,
         };
-        Poll::Until(next.min(fetch_until).min(update_at))
+        Poll::Until(next.min(fetch_deadline).min(update_at))
     }
 
     /// Discovers the leader by sending a fetch to a bootstrap server. Returns when to try again.
     pub(crate) fn fetch_from_bootstrap_server(&mut self) -> MonotonicMillis {
         // A concurrent fetch could return the same records twice.
-        if let Some(until) = self.peers.waits_until(self.now) {
+        if let Some(until) = self.peers.next_timeout(self.now) {
             return until;
         }
         let servers = self.bootstrap_servers();
@@ -81,7 +81,7 @@ impl Quorum {
         let ready = later.chain(earlier).find(|to| self.peers.busy_until(to.id, now).is_none());
         if let Some(to) = ready.cloned() {
             self.try_send(to, Self::fetch_request);
-            return self.peers.waits_until(now).unwrap_or(MonotonicMillis::MAX);
+            return self.peers.next_timeout(now).unwrap_or(MonotonicMillis::MAX);
         }
         let next = servers.iter().filter_map(|to| self.peers.busy_until(to.id, now)).min();
         next.unwrap_or(MonotonicMillis::MAX)
@@ -125,20 +125,20 @@ impl Quorum {
             let ready_at = self.peers.busy_until(leader, now).unwrap_or(now);
             return self.fetch_from_bootstrap_server().min(ready_at);
         }
-        if let Some(until) = self.peers.waits_until(now) {
+        if let Some(until) = self.peers.next_timeout(now) {
             return until;
         }
         self.try_send(to, |quorum| match &quorum.state {
-            State::Follower(Follower { download: Some(download), .. }) => {
+            EpochState::Follower(Follower { download: Some(download), .. }) => {
                 quorum.fetch_snapshot_request(download).into()
             }
             _ => quorum.fetch_request(),
         });
-        self.peers.waits_until(now).unwrap_or(MonotonicMillis::MAX)
+        self.peers.next_timeout(now).unwrap_or(MonotonicMillis::MAX)
     }
 
     fn leader_destination(&self) -> Option<Destination> {
-        let State::Follower(follower) = &self.state else { return None };
+        let EpochState::Follower(follower) = &self.state else { return None };
         let address = follower.endpoints.get(&self.config.listener)?.clone();
         Some(Destination { id: follower.leader, address })
     }
@@ -207,16 +207,16 @@ impl Quorum {
         let partition = only(&response.responses).and_then(|topic| only(&topic.partitions));
         let Some(partition) = partition.filter(|_| response.error_code == 0) else { return false };
         let current = &partition.current_leader;
-        let outcome = self.outcome(
+        let outcome = self.response_info(
             partition.error_code,
             NodeId(current.leader_id),
             LeaderEpoch(current.leader_epoch),
             &response.node_endpoints,
         );
-        if let Some(is_success) = self.settle(outcome) {
+        if let Some(is_success) = self.handle_common_response(outcome) {
             return is_success;
         }
-        let State::Follower(follower) = &mut self.state else { return true };
+        let EpochState::Follower(follower) = &mut self.state else { return true };
         let snapshot = LogPosition {
             epoch: LeaderEpoch(partition.snapshot_id.epoch),
             offset: partition.snapshot_id.end_offset,
@@ -232,7 +232,7 @@ impl Quorum {
             self.append_fetched(partition)
         };
         if is_success {
-            self.note_successful_fetch();
+            self.record_successful_fetch();
         }
         is_success
     }
@@ -242,7 +242,7 @@ impl Quorum {
         if let Some(high_watermark) = self.high_watermark.filter(|committed| offset < *committed) {
             let leader = self.leader_id().unwrap_or(NodeId::NONE);
             let epoch = self.epoch;
-            self.fail(Fault::CommittedRecordsLost { leader, epoch, offset, high_watermark });
+            self.fail(QuorumError::CommittedRecordsLost { leader, epoch, offset, high_watermark });
             return false;
         }
         self.log.truncate(offset);
@@ -284,11 +284,11 @@ impl Quorum {
         good > 0 || records.is_empty()
     }
 
-    fn note_successful_fetch(&mut self) {
+    fn record_successful_fetch(&mut self) {
         self.search.end();
-        let fetch_until = self.now + self.config.timeouts.silent_leader_ms;
-        if let State::Follower(follower) = &mut self.state {
-            follower.fetch_until = fetch_until;
+        let fetch_deadline = self.now + self.config.timeouts.silent_leader_ms;
+        if let EpochState::Follower(follower) = &mut self.state {
+            follower.fetch_deadline = fetch_deadline;
             follower.has_fetched = true;
         }
     }
@@ -300,16 +300,16 @@ impl Quorum {
         let current = &partition.current_leader;
         let is_gone = partition.error_code == ErrorCode::SnapshotNotFound.code();
         let error = if is_gone { 0 } else { partition.error_code };
-        let outcome = self.outcome(
+        let outcome = self.response_info(
             error,
             NodeId(current.leader_id),
             LeaderEpoch(current.leader_epoch),
             &response.node_endpoints,
         );
-        if let Some(is_success) = self.settle(outcome) {
+        if let Some(is_success) = self.handle_common_response(outcome) {
             return is_success;
         }
-        let State::Follower(follower) = &mut self.state else { return true };
+        let EpochState::Follower(follower) = &mut self.state else { return true };
         let id = LogPosition {
             epoch: LeaderEpoch(partition.snapshot_id.epoch),
             offset: partition.snapshot_id.end_offset,
@@ -323,7 +323,7 @@ impl Quorum {
         if let Some(download) = download.filter(expected) {
             self.write_snapshot(download, partition);
         }
-        self.note_successful_fetch();
+        self.record_successful_fetch();
         true
     }
 
@@ -347,7 +347,7 @@ impl Quorum {
         }
         self.effects.push(Effect::WriteSnapshot { id, position, bytes });
         if download.position < partition.size {
-            if let State::Follower(follower) = &mut self.state {
+            if let EpochState::Follower(follower) = &mut self.state {
                 follower.download = Some(download);
             }
             return;
@@ -363,14 +363,14 @@ impl Quorum {
 
     /// Returns a request that corrects this replica's entry in the voter set, if needed.
     fn voter_request(&self) -> Option<RequestBody> {
-        let State::Follower(follower) = &self.state else { return None };
+        let EpochState::Follower(follower) = &self.state else { return None };
         let voters = self.log.voters();
         let level = self.log.kraft_version();
         let own = self.config.replica;
         if self.is_voter() {
             let is_due = match level {
                 0 => !follower.has_updated,
-                _ => voters.is_outdated(&self.config.own_voter()),
+                _ => voters.is_outdated(&self.config.local_voter()),
             };
             return is_due.then(|| self.update_voter_request().into());
         }
@@ -427,21 +427,21 @@ impl Quorum {
         let current = &response.current_leader;
         let endpoints: [ottla_wire::messages::vote_response::NodeEndpoint; 0] = [];
         // Before the upgrade an older leader has no use for the addresses.
-        let is_refused = response.error_code != ErrorCode::UnsupportedVersion.code();
-        let error = if is_refused { response.error_code } else { 0 };
-        let outcome = self.outcome(
+        let is_rejected = response.error_code != ErrorCode::UnsupportedVersion.code();
+        let error = if is_rejected { response.error_code } else { 0 };
+        let outcome = self.response_info(
             error,
             NodeId(current.leader_id),
             LeaderEpoch(current.leader_epoch),
             &endpoints,
         );
-        if let Some(is_success) = self.settle(outcome) {
+        if let Some(is_success) = self.handle_common_response(outcome) {
             return is_success;
         }
-        if let State::Follower(follower) = &mut self.state {
+        if let EpochState::Follower(follower) = &mut self.state {
             follower.has_updated = true;
         }
-        self.note_successful_fetch();
+        self.record_successful_fetch();
         true
     }
 
@@ -455,7 +455,7 @@ impl Quorum {
             ErrorCode::VoterNotFound,
         ];
         let next = self.now + self.config.timeouts.fetch_ms;
-        if let State::Follower(follower) = &mut self.state {
+        if let EpochState::Follower(follower) = &mut self.state {
             follower.update_at = next;
         }
         settled.iter().any(|code| code.code() == error_code)

@@ -23,21 +23,21 @@ pub(crate) const PARKED_FETCHES_MAX: usize = 10_000;
 /// Leader state.
 #[derive(Clone, Debug)]
 pub(crate) struct Leader {
-    own_key: ReplicaKey,
+    local_key: ReplicaKey,
     /// The log end offset at the time of election. The high watermark is unknown until a majority
     /// has a record from this epoch.
     pub epoch_start: i64,
     pub high_watermark: Option<i64>,
-    voters: BTreeMap<NodeId, Progress>,
-    observers: BTreeMap<ReplicaKey, Progress>,
+    voters: BTreeMap<NodeId, ReplicaProgress>,
+    observers: BTreeMap<ReplicaKey, ReplicaProgress>,
     /// Voters that have fetched since the last successful quorum check.
     fetched: BTreeSet<NodeId>,
     /// The leader resigns at this time unless a majority has fetched by then.
-    pub quorum_until: MonotonicMillis,
+    pub check_quorum_deadline: MonotonicMillis,
     quorum_timeout_ms: i64,
     /// When to next check for voters that are not fetching.
     pub announce_at: MonotonicMillis,
-    pub unappended: Unappended,
+    pub accumulator: BatchAccumulator,
     pub parked: Vec<ParkedFetch>,
     pub voter_change: Option<VoterChange>,
     /// With `kraft.version` 0, the voter details that the voters themselves reported. `None` once
@@ -48,7 +48,7 @@ pub(crate) struct Leader {
 
 /// Position and activity of a replica.
 #[derive(Clone, Debug)]
-pub(crate) struct Progress {
+pub(crate) struct ReplicaProgress {
     pub key: ReplicaKey,
     pub end: Option<i64>,
     pub fetched_at: Option<MonotonicMillis>,
@@ -59,7 +59,7 @@ pub(crate) struct Progress {
 
 /// Controller batches that are buffered so that they can share a sync.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Unappended {
+pub(crate) struct BatchAccumulator {
     pub batches: Vec<Bytes>,
     pub bytes: usize,
     /// The offset after the last buffered batch.
@@ -78,7 +78,7 @@ pub(crate) struct ParkedFetch {
     pub until: MonotonicMillis,
 }
 
-impl Progress {
+impl ReplicaProgress {
     fn new(key: ReplicaKey) -> Self {
         Self { key, end: None, fetched_at: None, caught_up_at: None, leader_end: 0 }
     }
@@ -86,26 +86,26 @@ impl Progress {
 
 impl Leader {
     pub fn new(
-        own_key: ReplicaKey,
+        local_key: ReplicaKey,
         epoch_start: i64,
         voters: &VoterSet,
         fetch_timeout_ms: i64,
         now: MonotonicMillis,
     ) -> Self {
-        let progress = |key: ReplicaKey| (key.id, Progress::new(key));
+        let progress = |key: ReplicaKey| (key.id, ReplicaProgress::new(key));
         // Longer than the fetch timeout, within which followers detect a dead leader.
         let quorum_timeout_ms = fetch_timeout_ms * 3 / 2;
         Self {
-            own_key,
+            local_key,
             epoch_start,
             high_watermark: None,
             voters: voters.iter().map(|voter| progress(voter.key)).collect(),
             observers: BTreeMap::new(),
             fetched: BTreeSet::new(),
-            quorum_until: now + quorum_timeout_ms,
+            check_quorum_deadline: now + quorum_timeout_ms,
             quorum_timeout_ms,
             announce_at: now,
-            unappended: Unappended::default(),
+            accumulator: BatchAccumulator::default(),
             parked: Vec::new(),
             voter_change: None,
             described_voters: None,
@@ -126,15 +126,15 @@ impl Leader {
                 None => None,
             };
             let known = known.or_else(|| self.observers.remove(&voter.key));
-            let progress = Progress { key: voter.key, ..known.unwrap_or(Progress::new(voter.key)) };
+            let progress = ReplicaProgress { key: voter.key, ..known.unwrap_or(ReplicaProgress::new(voter.key)) };
             self.voters.insert(voter.key.id, progress);
         }
         self.observers.extend(old.into_values().map(|progress| (progress.key, progress)));
-        self.quorum_until = now + self.quorum_timeout_ms;
+        self.check_quorum_deadline = now + self.quorum_timeout_ms;
     }
 
     /// Records a fetch, which means that the replica has synced everything before `offset`.
-    pub fn fetched(&mut self, key: ReplicaKey, offset: i64, leader_end: i64, now: MonotonicMillis) {
+    pub fn record_fetch(&mut self, key: ReplicaKey, offset: i64, leader_end: i64, now: MonotonicMillis) {
         let progress = self.progress_mut(key);
         if offset >= leader_end {
             progress.caught_up_at = Some(now);
@@ -144,26 +144,26 @@ impl Leader {
         progress.leader_end = leader_end;
         progress.fetched_at = Some(now);
         progress.end = Some(offset);
-        self.heard_from(key, now);
+        self.record_contact(key, now);
     }
 
     /// Records that a replica is still following this leader.
-    pub fn heard_from(&mut self, key: ReplicaKey, now: MonotonicMillis) {
+    pub fn record_contact(&mut self, key: ReplicaKey, now: MonotonicMillis) {
         if self.is_voter(key) {
             self.fetched.insert(key.id);
         }
-        let own = usize::from(self.is_voter(self.own_key));
+        let own = usize::from(self.is_voter(self.local_key));
         if self.fetched.len() + own > self.voters.len() / 2 {
             self.fetched.clear();
-            self.quorum_until = now + self.quorum_timeout_ms;
+            self.check_quorum_deadline = now + self.quorum_timeout_ms;
         }
     }
 
     /// Records that the leader has synced its log up to `end`. Returns the high watermark if it
     /// advanced.
-    pub fn synced(&mut self, end: i64) -> Option<i64> {
-        self.progress_mut(self.own_key).end = Some(end);
-        self.raise_high_watermark()
+    pub fn on_synced(&mut self, end: i64) -> Option<i64> {
+        self.progress_mut(self.local_key).end = Some(end);
+        self.advance_high_watermark()
     }
 
     /// Advances the high watermark to the offset that a majority of voters has reached.
@@ -171,7 +171,7 @@ impl Leader {
     /// Records from earlier epochs are never committed by counting replicas, because a later leader
     /// could still overwrite them. They become committed once a majority has a record from this
     /// epoch.
-    pub fn raise_high_watermark(&mut self) -> Option<i64> {
+    pub fn advance_high_watermark(&mut self) -> Option<i64> {
         let mut ends: Vec<Option<i64>> = self.voters.values().map(|voter| voter.end).collect();
         ends.sort_unstable_by(|one, other| other.cmp(one));
         let reached = ends.get(self.voters.len() / 2).copied().flatten()?;
@@ -189,20 +189,20 @@ impl Leader {
 
     /// Returns true if this leader is the only voter, so it cannot lose its majority.
     pub fn is_only_voter(&self) -> bool {
-        self.voters.len() == 1 && self.is_voter(self.own_key)
+        self.voters.len() == 1 && self.is_voter(self.local_key)
     }
 
     /// Returns the other voters, most up-to-date first.
     pub fn successors(&self) -> Vec<ReplicaKey> {
-        let mut others: Vec<&Progress> =
-            self.voters.values().filter(|voter| !voter.key.matches(self.own_key)).collect();
+        let mut others: Vec<&ReplicaProgress> =
+            self.voters.values().filter(|voter| !voter.key.matches(self.local_key)).collect();
         others.sort_by_key(|voter| (std::cmp::Reverse(voter.end), voter.key));
         others.into_iter().map(|voter| voter.key).collect()
     }
 
     /// Returns the other voters that have not fetched for `silence_ms`.
     pub fn silent_voters(&self, silence_ms: i64, now: MonotonicMillis) -> Vec<ReplicaKey> {
-        let others = self.voters.values().filter(|voter| !voter.key.matches(self.own_key));
+        let others = self.voters.values().filter(|voter| !voter.key.matches(self.local_key));
         let silent = others
             .filter(|voter| voter.fetched_at.is_none_or(|at| now.millis_since(at) >= silence_ms));
         silent.map(|voter| voter.key).collect()
@@ -217,25 +217,25 @@ impl Leader {
     }
 
     /// Returns the voters in ascending ID order.
-    pub fn voters(&self) -> impl Iterator<Item = &Progress> {
+    pub fn voters(&self) -> impl Iterator<Item = &ReplicaProgress> {
         self.voters.values()
     }
 
     /// Returns the observers that have fetched recently, and forgets the rest.
-    pub fn observers(&mut self, now: MonotonicMillis) -> impl Iterator<Item = &Progress> {
-        let own_key = self.own_key;
+    pub fn observers(&mut self, now: MonotonicMillis) -> impl Iterator<Item = &ReplicaProgress> {
+        let local_key = self.local_key;
         self.observers.retain(|key, observer| {
-            *key == own_key
+            *key == local_key
                 || observer.fetched_at.is_some_and(|at| now.millis_since(at) < OBSERVER_SESSION_MS)
         });
         self.observers.values()
     }
 
-    fn progress_mut(&mut self, key: ReplicaKey) -> &mut Progress {
+    fn progress_mut(&mut self, key: ReplicaKey) -> &mut ReplicaProgress {
         if self.is_voter(key) {
-            self.voters.entry(key.id).or_insert_with(|| Progress::new(key))
+            self.voters.entry(key.id).or_insert_with(|| ReplicaProgress::new(key))
         } else {
-            self.observers.entry(key).or_insert_with(|| Progress::new(key))
+            self.observers.entry(key).or_insert_with(|| ReplicaProgress::new(key))
         }
     }
 }
@@ -264,33 +264,33 @@ mod tests {
     #[test]
     fn records_of_earlier_epochs_wait_for_one_of_this_epoch() {
         let mut leader = Leader::new(key(1), 10, &voters(&[1, 2, 3]), 2000, MonotonicMillis::ZERO);
-        assert_eq!(leader.synced(11), None);
-        leader.fetched(key(2), 10, 11, MonotonicMillis::ZERO);
-        assert_eq!(leader.raise_high_watermark(), None, "a majority has 10, of the last epoch");
-        leader.fetched(key(2), 11, 11, MonotonicMillis::ZERO);
-        assert_eq!(leader.raise_high_watermark(), Some(11));
-        leader.fetched(key(2), 5, 11, MonotonicMillis::ZERO);
-        assert_eq!((leader.raise_high_watermark(), leader.high_watermark), (None, Some(11)));
+        assert_eq!(leader.on_synced(11), None);
+        leader.record_fetch(key(2), 10, 11, MonotonicMillis::ZERO);
+        assert_eq!(leader.advance_high_watermark(), None, "a majority has 10, of the last epoch");
+        leader.record_fetch(key(2), 11, 11, MonotonicMillis::ZERO);
+        assert_eq!(leader.advance_high_watermark(), Some(11));
+        leader.record_fetch(key(2), 5, 11, MonotonicMillis::ZERO);
+        assert_eq!((leader.advance_high_watermark(), leader.high_watermark), (None, Some(11)));
     }
 
     #[test]
     fn removed_leader_does_not_count_itself() {
         let mut leader = Leader::new(key(1), 0, &voters(&[1, 2, 3]), 2000, MonotonicMillis::ZERO);
         leader.set_voters(&voters(&[2, 3]), MonotonicMillis::ZERO);
-        assert_eq!(leader.synced(5), None);
-        leader.fetched(key(2), 5, 5, MonotonicMillis::ZERO);
-        assert_eq!(leader.raise_high_watermark(), None, "one of two");
-        leader.fetched(key(3), 4, 5, MonotonicMillis::ZERO);
-        assert_eq!(leader.raise_high_watermark(), Some(4));
+        assert_eq!(leader.on_synced(5), None);
+        leader.record_fetch(key(2), 5, 5, MonotonicMillis::ZERO);
+        assert_eq!(leader.advance_high_watermark(), None, "one of two");
+        leader.record_fetch(key(3), 4, 5, MonotonicMillis::ZERO);
+        assert_eq!(leader.advance_high_watermark(), Some(4));
     }
 
     #[test]
     fn replica_with_another_directory_is_an_observer() {
         let mut leader = Leader::new(key(1), 0, &voters(&[1, 2]), 2000, MonotonicMillis::ZERO);
-        leader.synced(5);
+        leader.on_synced(5);
         let replaced = ReplicaKey { id: NodeId(2), directory_id: Uuid::ONE };
-        leader.fetched(replaced, 5, 5, MonotonicMillis::ZERO);
-        assert_eq!(leader.raise_high_watermark(), None);
+        leader.record_fetch(replaced, 5, 5, MonotonicMillis::ZERO);
+        assert_eq!(leader.advance_high_watermark(), None);
         assert!(
             leader.is_caught_up(replaced, MonotonicMillis::ZERO)
                 && !leader.is_caught_up(key(2), MonotonicMillis::ZERO)
@@ -303,11 +303,11 @@ mod tests {
     fn majority_that_fetches_keeps_the_leader() {
         let mut leader =
             Leader::new(key(1), 0, &voters(&[1, 2, 3, 4, 5]), 2000, MonotonicMillis::ZERO);
-        leader.heard_from(key(2), MonotonicMillis(1000));
-        leader.heard_from(key(2), MonotonicMillis(1001));
-        assert_eq!(leader.quorum_until, MonotonicMillis(3000), "two of five");
-        leader.heard_from(key(4), MonotonicMillis(1500));
-        assert_eq!(leader.quorum_until, MonotonicMillis(4500));
+        leader.record_contact(key(2), MonotonicMillis(1000));
+        leader.record_contact(key(2), MonotonicMillis(1001));
+        assert_eq!(leader.check_quorum_deadline, MonotonicMillis(3000), "two of five");
+        leader.record_contact(key(4), MonotonicMillis(1500));
+        assert_eq!(leader.check_quorum_deadline, MonotonicMillis(4500));
         assert_eq!(
             leader.silent_voters(1000, MonotonicMillis(1500)).len(),
             4,

@@ -17,11 +17,11 @@ use ottla_wire::records::{BatchOptions, BatchViews, ControlType, control_batch};
 use crate::event::Effect;
 use crate::leader::Leader;
 use crate::quorum::{AppendPosition, Poll, Quorum};
-use crate::state::State;
+use crate::state::EpochState;
 use crate::voter_set::VoterSet;
 
 /// Buffered controller batches are appended once they reach this size.
-const UNAPPENDED_BYTES_MAX: usize = 1024 * 1024;
+const ACCUMULATED_BYTES_MAX: usize = 1024 * 1024;
 
 /// The offset of a voter set that comes from the bootstrap snapshot rather than the log.
 const BOOTSTRAP_OFFSET: i64 = -1;
@@ -39,10 +39,10 @@ impl Quorum {
             ..LeaderChangeMessage::default()
         };
         let mut records = vec![(ControlType::LeaderChange, encode(&change))];
-        let own = self.config.own_voter();
+        let own = self.config.local_voter();
         if self.log.kraft_version() == 0 {
             let described = voters.described(own);
-            if let State::Leader(leader) = &mut self.state {
+            if let EpochState::Leader(leader) = &mut self.state {
                 leader.described_voters = described;
             }
         } else if self.log.voters_offset() == Some(BOOTSTRAP_OFFSET) || voters.is_outdated(&own) {
@@ -60,7 +60,7 @@ impl Quorum {
 
     /// Appends control records and syncs. Returns the offset of the last one.
     pub(crate) fn append_control(&mut self, records: &[(ControlType, Bytes)]) -> i64 {
-        self.append_waiting();
+        self.drain_accumulator();
         let options = BatchOptions {
             base_offset: self.log.end(),
             partition_leader_epoch: self.epoch.0,
@@ -76,7 +76,7 @@ impl Quorum {
 
     /// Buffers batches from the active controller. They are appended after the linger time so that
     /// they share a sync.
-    pub(crate) fn append_later(&mut self, batches: Bytes) {
+    pub(crate) fn schedule_append(&mut self, batches: Bytes) {
         let Some(AppendPosition { epoch, offset }) = self.append_position() else { return };
         let mut end = offset;
         for batch in BatchViews::new(&batches) {
@@ -85,19 +85,19 @@ impl Quorum {
             end = header.next_offset();
         }
         let append_at = self.now + self.config.timeouts.append_linger_ms;
-        let State::Leader(leader) = &mut self.state else { return };
-        let unappended = &mut leader.unappended;
-        if unappended.batches.is_empty() {
-            unappended.append_at = append_at;
+        let EpochState::Leader(leader) = &mut self.state else { return };
+        let accumulator = &mut leader.accumulator;
+        if accumulator.batches.is_empty() {
+            accumulator.append_at = append_at;
         }
-        unappended.end = Some(end);
-        unappended.bytes += batches.len();
-        unappended.batches.push(batches);
+        accumulator.end = Some(end);
+        accumulator.bytes += batches.len();
+        accumulator.batches.push(batches);
     }
 
     /// Resigns if the epoch is the current one.
     pub(crate) fn resign(&mut self, epoch: LeaderEpoch) {
-        if let State::Leader(leader) = &mut self.state {
+        if let EpochState::Leader(leader) = &mut self.state {
             leader.is_resigning |= epoch == self.epoch;
         }
     }
@@ -108,8 +108,8 @@ impl Quorum {
         let silence_ms = self.config.timeouts.fetch_ms / 2;
         let now = self.now;
         let is_shutting_down = self.is_shutting_down();
-        let State::Leader(leader) = &mut self.state else { return Poll::Again };
-        let has_lost_majority = leader.quorum_until <= now && !leader.is_only_voter();
+        let EpochState::Leader(leader) = &mut self.state else { return Poll::Again };
+        let has_lost_majority = leader.check_quorum_deadline <= now && !leader.is_only_voter();
         if is_shutting_down || leader.is_resigning || has_lost_majority {
             self.become_resigned();
             return Poll::Again;
@@ -120,51 +120,51 @@ impl Quorum {
             self.announce_epoch(&silent);
         }
         let expired = self.expire_voter_change();
-        let State::Leader(leader) = &self.state else { return Poll::Again };
-        let unappended = &leader.unappended;
-        if !unappended.batches.is_empty()
-            && (unappended.append_at <= now || unappended.bytes >= UNAPPENDED_BYTES_MAX)
+        let EpochState::Leader(leader) = &self.state else { return Poll::Again };
+        let accumulator = &leader.accumulator;
+        if !accumulator.batches.is_empty()
+            && (accumulator.append_at <= now || accumulator.bytes >= ACCUMULATED_BYTES_MAX)
         {
-            self.append_waiting();
+            self.drain_accumulator();
             return Poll::Again;
         }
-        self.answer_expired_fetches();
-        let State::Leader(leader) = &self.state else { return Poll::Again };
+        self.complete_expired_fetches();
+        let EpochState::Leader(leader) = &self.state else { return Poll::Again };
         let mut next = expired;
         // A sole voter has no messages to send, so it needs no timers for them.
         if !leader.is_only_voter() {
-            next = next.min(leader.announce_at).min(leader.quorum_until);
+            next = next.min(leader.announce_at).min(leader.check_quorum_deadline);
         }
-        if !leader.unappended.batches.is_empty() {
-            next = next.min(leader.unappended.append_at);
+        if !leader.accumulator.batches.is_empty() {
+            next = next.min(leader.accumulator.append_at);
         }
         let parked = leader.parked.iter().map(|fetch| fetch.until).min();
         Poll::Until(next.min(parked.unwrap_or(MonotonicMillis::MAX)))
     }
 
     /// Advances the high watermark after a fetch, if a majority has made progress.
-    pub(crate) fn raise_high_watermark(&mut self) {
-        let State::Leader(leader) = &mut self.state else { return };
-        if let Some(high_watermark) = leader.raise_high_watermark() {
+    pub(crate) fn advance_high_watermark(&mut self) {
+        let EpochState::Leader(leader) = &mut self.state else { return };
+        if let Some(high_watermark) = leader.advance_high_watermark() {
             self.on_high_watermark(high_watermark);
         }
     }
 
     /// Fails the pending requests of a leader that has stepped down.
-    pub(crate) fn refuse_waiting_requests(&mut self, leader: Leader) {
+    pub(crate) fn reject_waiting_requests(&mut self, leader: Leader) {
         for fetch in leader.parked {
-            self.refuse_fetch(fetch, ErrorCode::NotLeaderOrFollower);
+            self.reject_fetch(fetch, ErrorCode::NotLeaderOrFollower);
         }
         if let Some(change) = leader.voter_change {
             self.finish_voter_change(change, ErrorCode::NotLeaderOrFollower, None);
         }
     }
 
-    fn append_waiting(&mut self) {
-        let State::Leader(leader) = &mut self.state else { return };
-        let unappended = std::mem::take(&mut leader.unappended);
-        if !unappended.batches.is_empty() {
-            self.append_all(&unappended.batches);
+    fn drain_accumulator(&mut self) {
+        let EpochState::Leader(leader) = &mut self.state else { return };
+        let accumulator = std::mem::take(&mut leader.accumulator);
+        if !accumulator.batches.is_empty() {
+            self.append_all(&accumulator.batches);
         }
     }
 
@@ -178,24 +178,24 @@ impl Quorum {
             self.effects.push(Effect::Append(batches.clone()));
         }
         let now = self.now;
-        let State::Leader(leader) = &mut self.state else { return };
+        let EpochState::Leader(leader) = &mut self.state else { return };
         if self.log.voters_offset() != voters_offset {
             leader.set_voters(self.log.voters(), now);
         }
-        self.answer_parked_fetches();
+        self.complete_parked_fetches();
         // Followers replicate the records while the leader syncs. The leader counts itself only
         // after the sync.
         self.effects.push(Effect::Flush);
         let end = self.log.end();
-        let State::Leader(leader) = &mut self.state else { return };
-        if let Some(high_watermark) = leader.synced(end) {
+        let EpochState::Leader(leader) = &mut self.state else { return };
+        if let Some(high_watermark) = leader.on_synced(end) {
             self.on_high_watermark(high_watermark);
         }
     }
 
     fn on_high_watermark(&mut self, high_watermark: i64) {
         self.commit(high_watermark);
-        self.answer_parked_fetches();
+        self.complete_parked_fetches();
         self.commit_voter_change(high_watermark);
     }
 }

@@ -31,8 +31,8 @@
 //! - `Send`: the driver uses the highest version that both sides support. A request that this
 //!   version cannot encode, or that the peer does not support, fails with `UnsupportedVersion`.
 //!   Each request gets at most one response, and late responses are ignored.
-//! - `Respond`: a [`Piece`] specifies log or snapshot bytes, which the driver inserts into the
-//!   response with [`Piece::place`].
+//! - `Respond`: a [`Payload`] specifies log or snapshot bytes, which the driver inserts into the
+//!   response with [`Payload::attach`].
 //! - `WriteSnapshot`: the driver deletes a partial snapshot when another download starts, and at
 //!   startup.
 //! - `Stopped` completes a shutdown. It may never arrive if no successor is elected, so the driver
@@ -41,7 +41,7 @@
 //!
 //! At startup, the driver describes its log by calling [`LogIndex::recovered`] with the epochs,
 //! [`LogIndex::load_snapshot`] for the latest snapshot, [`LogIndex::append`] for each later batch,
-//! and [`Election::read`] for `quorum-state`. `format` makes a node the initial voter by writing
+//! and [`ElectionState::read`] for `quorum-state`. `format` makes a node the initial voter by writing
 //! snapshot `0-0` with that voter set. Other voters join with AddRaftVoter.
 //!
 //! # Layout
@@ -82,10 +82,10 @@ mod voter_set;
 
 pub use config::{QuorumConfig, Timeouts};
 pub use event::{
-    Destination, Effect, Event, Fault, Inbound, Leadership, Piece, SendFailure, Token,
+    Destination, Effect, Event, QuorumError, InboundRequest, Leadership, Payload, SendError, Token,
 };
 pub use log_index::{IndexError, LogIndex, LogPosition};
 pub use quorum::{AppendPosition, Quorum, Role, SERVED_APIS};
-pub use quorum_state::{Election, QuorumStateError};
+pub use quorum_state::{ElectionState, QuorumStateError};
 pub use replica::{Address, Endpoints, ReplicaKey};
 pub use voter_set::{VersionRange, Voter, VoterSet};

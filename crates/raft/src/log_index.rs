@@ -429,7 +429,7 @@ mod tests {
     }
 
     #[test]
-    fn log_behind_a_snapshot_sends_it() {
+    fn fetch_before_the_log_start_gets_a_snapshot() {
         let mut leader = log(&[(1, 10), (3, 10)]);
         leader.add_snapshot(at(1, 10), 100);
         leader.remove_before(10);

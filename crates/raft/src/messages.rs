@@ -23,7 +23,7 @@ pub(crate) fn only<T>(items: &[T]) -> Option<&T> {
 }
 
 /// Error, epoch and leader of a response.
-pub(crate) struct Outcome {
+pub(crate) struct ResponseInfo {
     pub error: i16,
     pub epoch: LeaderEpoch,
     pub leader: Option<NodeId>,
@@ -68,13 +68,13 @@ node_endpoint!(
 impl Quorum {
     /// Extracts the leader from a response. If its endpoint is missing, looks it up in the voter
     /// set.
-    pub(crate) fn outcome<E: NodeEndpoint>(
+    pub(crate) fn response_info<E: NodeEndpoint>(
         &self,
         error: i16,
         leader: NodeId,
         epoch: LeaderEpoch,
         endpoints: &[E],
-    ) -> Outcome {
+    ) -> ResponseInfo {
         let leader = leader.is_valid().then_some(leader);
         let named = endpoints.iter().find(|endpoint| Some(endpoint.node_id()) == leader);
         let endpoints = match (named, leader) {
@@ -82,14 +82,14 @@ impl Quorum {
             (None, Some(leader)) => self.log.voters().endpoints(leader),
             (None, None) => Endpoints::default(),
         };
-        Outcome { error, epoch, leader, endpoints }
+        ResponseInfo { error, epoch, leader, endpoints }
     }
 
     /// Handles the fields common to all responses. Returns `None` if the caller should process the
     /// rest of the response. Otherwise, `Some(false)` means that the next request to that node
     /// should back off.
-    pub(crate) fn settle(&mut self, outcome: Outcome) -> Option<bool> {
-        let Outcome { error, epoch, leader, endpoints } = outcome;
+    pub(crate) fn handle_common_response(&mut self, outcome: ResponseInfo) -> Option<bool> {
+        let ResponseInfo { error, epoch, leader, endpoints } = outcome;
         let before = (self.epoch, self.leader_id(), self.role());
         if epoch < self.epoch || error == ErrorCode::UnknownLeaderEpoch.code() {
             return Some(true);
@@ -107,8 +107,8 @@ impl Quorum {
     pub(crate) fn leader_info(&self, listener: &str) -> LeaderInfo {
         let leader = self.leader_id();
         let address = self.leader_endpoints().get(listener).cloned();
-        let of_voter = || self.log.voters().endpoints(leader?).get(listener).cloned();
-        let address = address.or_else(of_voter);
+        let voter_address = || self.log.voters().endpoints(leader?).get(listener).cloned();
+        let address = address.or_else(voter_address);
         let is_own = leader == Some(self.config.replica.id);
         let id = leader.filter(|_| is_own || address.is_some()).unwrap_or(NodeId::NONE);
         LeaderInfo { id, epoch: self.epoch, address }

@@ -12,12 +12,12 @@ pub(crate) struct Peers {
     peers: BTreeMap<NodeId, Peer>,
     request_timeout_ms: i64,
     retry_backoff_ms: i64,
-    last_correlation: u64,
+    last_correlation_id: u64,
 }
 
 #[derive(Clone, Copy, Debug)]
 enum Peer {
-    Waiting { correlation: u64, api: ApiKey, until: MonotonicMillis },
+    Waiting { correlation_id: u64, api: ApiKey, until: MonotonicMillis },
     BackingOff { until: MonotonicMillis },
 }
 
@@ -31,7 +31,7 @@ impl Peer {
 
 impl Peers {
     pub fn new(request_timeout_ms: i64, retry_backoff_ms: i64) -> Self {
-        Self { peers: BTreeMap::new(), request_timeout_ms, retry_backoff_ms, last_correlation: 0 }
+        Self { peers: BTreeMap::new(), request_timeout_ms, retry_backoff_ms, last_correlation_id: 0 }
     }
 
     /// Returns when the next request may be sent to a node, or `None` if the node is ready.
@@ -50,28 +50,28 @@ impl Peers {
     }
 
     /// Returns the earliest timeout among the in-flight requests.
-    pub fn waits_until(&self, now: MonotonicMillis) -> Option<MonotonicMillis> {
+    pub fn next_timeout(&self, now: MonotonicMillis) -> Option<MonotonicMillis> {
         let waiting = self.peers.values().filter(|peer| matches!(peer, Peer::Waiting { .. }));
         waiting.map(|peer| peer.until()).filter(|until| *until > now).min()
     }
 
     /// Records a sent request and returns its correlation ID.
-    pub fn sent(&mut self, id: NodeId, api: ApiKey, now: MonotonicMillis) -> u64 {
+    pub fn on_sent(&mut self, id: NodeId, api: ApiKey, now: MonotonicMillis) -> u64 {
         // Forget expired requests, so that a late response is not accepted alongside the response
         // to this request.
         self.peers.retain(|_, peer| peer.until() > now);
-        self.last_correlation += 1;
-        let correlation = self.last_correlation;
+        self.last_correlation_id += 1;
+        let correlation_id = self.last_correlation_id;
         let until = now + self.request_timeout_ms;
-        self.peers.insert(id, Peer::Waiting { correlation, api, until });
-        correlation
+        self.peers.insert(id, Peer::Waiting { correlation: correlation_id, api, until });
+        correlation_id
     }
 
     /// If the response is still expected, returns the request's node and API and marks the node as
     /// ready.
-    pub fn answered(&mut self, correlation: u64) -> Option<(NodeId, ApiKey)> {
+    pub fn on_response(&mut self, correlation_id: u64) -> Option<(NodeId, ApiKey)> {
         let expected = self.peers.iter().find_map(|(id, peer)| match peer {
-            Peer::Waiting { correlation: expected, api, .. } if *expected == correlation => {
+            Peer::Waiting { correlation_id: expected, api, .. } if *expected == correlation_id => {
                 Some((*id, *api))
             }
             _ => None,

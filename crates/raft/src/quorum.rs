@@ -9,13 +9,13 @@ use ottla_wire::ApiKey;
 use ottla_wire::messages::{RequestBody, ResponseBody};
 
 use crate::config::QuorumConfig;
-use crate::event::{Destination, Effect, Event, Fault, Inbound, Leadership, SendFailure};
+use crate::event::{Destination, Effect, Event, QuorumError, InboundRequest, Leadership, SendError};
 use crate::jitter::Jitter;
 use crate::log_index::{LogIndex, LogPosition};
 use crate::peers::Peers;
-use crate::quorum_state::Election;
+use crate::quorum_state::ElectionState;
 use crate::replica::Endpoints;
-use crate::state::{Prospective, State};
+use crate::state::{Prospective, EpochState};
 use crate::voter_search::VoterSearch;
 
 /// The APIs that the driver routes from the controller listeners to the quorum.
@@ -35,7 +35,7 @@ pub const SERVED_APIS: [ApiKey; 9] = [
 
 /// How long a node is considered down after a refused connection. A leader contacts non-fetching
 /// voters more often than this.
-const REFUSAL_MS: i64 = 3_000;
+const CONNECTION_REFUSED_TTL_MS: i64 = 3_000;
 
 /// A replica of the metadata log.
 #[derive(Clone, Debug)]
@@ -43,7 +43,7 @@ pub struct Quorum {
     pub(crate) config: QuorumConfig,
     pub(crate) log: LogIndex,
     pub(crate) epoch: LeaderEpoch,
-    pub(crate) state: State,
+    pub(crate) state: EpochState,
     /// Offset before which all records are known to be committed.
     pub(crate) high_watermark: Option<i64>,
     pub(crate) peers: Peers,
@@ -54,7 +54,7 @@ pub struct Quorum {
     written_state: String,
     leadership: Leadership,
     wake_at: MonotonicMillis,
-    run: Run,
+    lifecycle: Lifecycle,
     /// Voters whose hosts have refused connections during the shutdown.
     gone: BTreeSet<NodeId>,
     /// Time of the last refused connection, for each node that has not responded since.
@@ -63,7 +63,7 @@ pub struct Quorum {
 
 /// The shutdown state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Run {
+enum Lifecycle {
     Running,
     ShuttingDown,
     Stopped,
@@ -99,13 +99,13 @@ impl Quorum {
     pub fn start(
         config: QuorumConfig,
         log: LogIndex,
-        election: Option<Election>,
+        election: Option<ElectionState>,
         seed: u64,
         now: MonotonicMillis,
     ) -> (Self, Vec<Effect>) {
         let timeouts = config.timeouts;
         let state =
-            State::Unattached { leader: None, voted: None, election_at: MonotonicMillis::MAX };
+            EpochState::Unattached { leader: None, voted: None, election_at: MonotonicMillis::MAX };
         let high_watermark = log.committed_end();
         let mut quorum = Self {
             config,
@@ -121,11 +121,11 @@ impl Quorum {
             written_state: String::new(),
             leadership: Leadership::default(),
             wake_at: now,
-            run: Run::Running,
+            lifecycle: Lifecycle::Running,
             gone: BTreeSet::new(),
             refused_at: BTreeMap::new(),
         };
-        quorum.enter_first_state(election.unwrap_or_default());
+        quorum.enter_initial_state(election.unwrap_or_default());
         quorum.poll();
         let effects = quorum.take_effects();
         (quorum, effects)
@@ -134,20 +134,20 @@ impl Quorum {
     /// Processes an event. The driver must execute the returned effects in order; see the crate
     /// documentation.
     pub fn step(&mut self, event: Event, now: MonotonicMillis) -> Vec<Effect> {
-        if self.run == Run::Stopped {
+        if self.lifecycle == Lifecycle::Stopped {
             return Vec::new();
         }
         self.now = self.now.max(now);
         match event {
             Event::Tick => {}
             Event::Request(request) => self.on_request(request),
-            Event::Response { correlation, outcome } => self.on_response(correlation, outcome),
-            Event::Append(batches) => self.append_later(batches),
+            Event::Response { correlation_id, outcome } => self.on_response(correlation_id, outcome),
+            Event::Append(batches) => self.schedule_append(batches),
             Event::SnapshotWritten { id, bytes } => self.log.add_snapshot(id, bytes),
             Event::LogStartMoved(offset) => self.log.remove_before(offset),
             Event::UpgradeKRaftVersion(version) => self.upgrade_kraft_version(version),
             Event::Resign { epoch } => self.resign(epoch),
-            Event::Shutdown => self.run = Run::ShuttingDown,
+            Event::Shutdown => self.lifecycle = Lifecycle::ShuttingDown,
         }
         self.poll();
         self.take_effects()
@@ -155,7 +155,7 @@ impl Quorum {
 
     /// Returns when [`Event::Tick`] is due, unless another event arrives first.
     pub fn next_deadline(&self) -> MonotonicMillis {
-        if self.run == Run::Stopped { MonotonicMillis::MAX } else { self.wake_at }
+        if self.lifecycle == Lifecycle::Stopped { MonotonicMillis::MAX } else { self.wake_at }
     }
 
     /// Returns the current epoch.
@@ -166,12 +166,12 @@ impl Quorum {
     /// Returns the current role.
     pub fn role(&self) -> Role {
         match &self.state {
-            State::Unattached { .. } => Role::Unattached,
-            State::Prospective(_) => Role::Prospective,
-            State::Candidate { .. } => Role::Candidate,
-            State::Leader(_) => Role::Leader,
-            State::Follower(_) => Role::Follower,
-            State::Resigned { .. } => Role::Resigned,
+            EpochState::Unattached { .. } => Role::Unattached,
+            EpochState::Prospective(_) => Role::Prospective,
+            EpochState::Candidate { .. } => Role::Candidate,
+            EpochState::Leader(_) => Role::Leader,
+            EpochState::Follower(_) => Role::Follower,
+            EpochState::Resigned { .. } => Role::Resigned,
         }
     }
 
@@ -184,7 +184,7 @@ impl Quorum {
     ///
     /// A removed voter must keep participating until its removal is committed. The other voters may
     /// lack that record, in which case they cannot win an election against its longer log.
-    pub(crate) fn may_stand(&self) -> bool {
+    pub(crate) fn can_be_candidate(&self) -> bool {
         let is_open = self.log.voters_offset() >= self.high_watermark;
         let replaced = self.log.replaced_voters().filter(|_| is_open);
         self.is_voter() || replaced.is_some_and(|voters| voters.contains(self.config.replica))
@@ -195,7 +195,7 @@ impl Quorum {
     pub fn has_lost_majority(&self) -> bool {
         let is_gone = |id: NodeId| {
             let refused_at = self.refused_at.get(&id);
-            refused_at.is_some_and(|at| self.now.millis_since(*at) < REFUSAL_MS)
+            refused_at.is_some_and(|at| self.now.millis_since(*at) < CONNECTION_REFUSED_TTL_MS)
         };
         let voters = self.log.voters();
         let left = voters.iter().filter(|voter| !is_gone(voter.key.id)).count();
@@ -210,10 +210,10 @@ impl Quorum {
     /// Returns the leader's known endpoints.
     pub fn leader_endpoints(&self) -> Endpoints {
         match &self.state {
-            State::Leader(_) | State::Resigned { .. } => self.config.endpoints.clone(),
-            State::Follower(follower) => follower.endpoints.clone(),
-            State::Prospective(prospective) => prospective.endpoints.clone(),
-            State::Unattached { .. } | State::Candidate { .. } => Endpoints::default(),
+            EpochState::Leader(_) | EpochState::Resigned { .. } => self.config.endpoints.clone(),
+            EpochState::Follower(follower) => follower.endpoints.clone(),
+            EpochState::Prospective(prospective) => prospective.endpoints.clone(),
+            EpochState::Unattached { .. } | EpochState::Candidate { .. } => Endpoints::default(),
         }
     }
 
@@ -230,24 +230,24 @@ impl Quorum {
     /// Returns the epoch and offset for the next [`Event::Append`], or `None` if this replica is
     /// not the active controller.
     pub fn append_position(&self) -> Option<AppendPosition> {
-        let State::Leader(leader) = &self.state else { return None };
-        let offset = leader.unappended.end.unwrap_or(self.log.end());
+        let EpochState::Leader(leader) = &self.state else { return None };
+        let offset = leader.accumulator.end.unwrap_or(self.log.end());
         (self.leadership.leader == Some(self.config.replica.id))
             .then_some(AppendPosition { epoch: self.epoch, offset })
     }
 
     pub(crate) fn is_shutting_down(&self) -> bool {
-        self.run == Run::ShuttingDown
+        self.lifecycle == Lifecycle::ShuttingDown
     }
 
     /// Returns the leader ID to report to other replicas. A resigned leader still reports itself.
     pub(crate) fn leader_id(&self) -> Option<NodeId> {
         match &self.state {
-            State::Leader(_) | State::Resigned { .. } => Some(self.config.replica.id),
-            State::Follower(follower) => Some(follower.leader),
-            State::Prospective(Prospective { leader, .. }) => *leader,
-            State::Unattached { leader, .. } => *leader,
-            State::Candidate { .. } => None,
+            EpochState::Leader(_) | EpochState::Resigned { .. } => Some(self.config.replica.id),
+            EpochState::Follower(follower) => Some(follower.leader),
+            EpochState::Prospective(Prospective { leader, .. }) => *leader,
+            EpochState::Unattached { leader, .. } => *leader,
+            EpochState::Candidate { .. } => None,
         }
     }
 
@@ -255,13 +255,13 @@ impl Quorum {
     /// depend on it.
     pub(crate) fn persist(&mut self) {
         let voted = match &self.state {
-            State::Unattached { voted, .. } => *voted,
-            State::Prospective(prospective) => prospective.voted,
-            State::Follower(follower) => follower.voted,
-            State::Candidate { .. } => Some(self.config.replica),
-            State::Leader(_) | State::Resigned { .. } => None,
+            EpochState::Unattached { voted, .. } => *voted,
+            EpochState::Prospective(prospective) => prospective.voted,
+            EpochState::Follower(follower) => follower.voted,
+            EpochState::Candidate { .. } => Some(self.config.replica),
+            EpochState::Leader(_) | EpochState::Resigned { .. } => None,
         };
-        let election = Election { epoch: self.epoch, leader: self.leader_id(), voted };
+        let election = ElectionState { epoch: self.epoch, leader: self.leader_id(), voted };
         let text = election.write(self.log.kraft_version(), self.log.voters());
         if text != self.written_state {
             self.written_state.clone_from(&text);
@@ -282,9 +282,9 @@ impl Quorum {
     }
 
     /// Stops the replica with a fatal error.
-    pub(crate) fn fail(&mut self, fault: Fault) {
-        self.run = Run::Stopped;
-        self.effects.push(Effect::Fail(fault));
+    pub(crate) fn fail(&mut self, error: QuorumError) {
+        self.lifecycle = Lifecycle::Stopped;
+        self.effects.push(Effect::Fail(error));
     }
 
     /// Returns the log end offset and the epoch of the last record.
@@ -312,12 +312,12 @@ impl Quorum {
         request: impl FnOnce(&Self) -> RequestBody,
     ) -> u64 {
         let request = request(self);
-        let correlation = self.peers.sent(to.id, request.api_key(), self.now);
-        self.effects.push(Effect::Send { correlation, to, request });
-        correlation
+        let correlation_id = self.peers.on_sent(to.id, request.api_key(), self.now);
+        self.effects.push(Effect::Send { correlation: correlation_id, to, request });
+        correlation_id
     }
 
-    fn on_request(&mut self, request: Inbound) {
+    fn on_request(&mut self, request: InboundRequest) {
         let version = request.version;
         let listener = request.listener.clone();
         let response: ResponseBody = match &request.body {
@@ -332,10 +332,10 @@ impl Quorum {
                 return self.on_fetch(body, request.token, version, listener);
             }
             RequestBody::FetchSnapshot(body) => {
-                let (response, piece) = self.on_fetch_snapshot(body, version, &listener);
+                let (response, payload) = self.on_fetch_snapshot(body, version, &listener);
                 let token = request.token;
                 let response = response.into();
-                return self.effects.push(Effect::Respond { token, response, piece });
+                return self.effects.push(Effect::Respond { token, response, piece: payload });
             }
             RequestBody::AddRaftVoter(body) => return self.on_add_voter(body, request.token),
             RequestBody::RemoveRaftVoter(body) => return self.on_remove_voter(body, request.token),
@@ -348,18 +348,18 @@ impl Quorum {
         self.effects.push(Effect::Respond { token, response: response.into(), piece: None });
     }
 
-    fn on_response(&mut self, correlation: u64, outcome: Result<ResponseBody, SendFailure>) {
-        let Some((peer, api)) = self.peers.answered(correlation) else { return };
+    fn on_response(&mut self, correlation_id: u64, outcome: Result<ResponseBody, SendError>) {
+        let Some((peer, api)) = self.peers.on_response(correlation_id) else { return };
         match &outcome {
             // The request went to a guessed address, so the outcome may come from a different
             // server.
             _ if api == ApiKey::Vote && self.search.is_guessing(peer) => {}
-            Err(SendFailure::Refused) => drop(self.refused_at.insert(peer, self.now)),
+            Err(SendError::ConnectionRefused) => drop(self.refused_at.insert(peer, self.now)),
             Err(_) => {}
             Ok(_) => drop(self.refused_at.remove(&peer)),
         }
         let is_success = match &outcome {
-            Err(failure) => self.on_failure(peer, api, *failure, correlation),
+            Err(failure) => self.on_failure(peer, api, *failure, correlation_id),
             Ok(ResponseBody::Vote(body)) => self.on_vote_response(peer, body),
             Ok(ResponseBody::BeginQuorumEpoch(body)) => self.on_begin_epoch_response(body),
             Ok(ResponseBody::EndQuorumEpoch(body)) => self.on_end_epoch_response(peer, body),
@@ -370,7 +370,7 @@ impl Quorum {
             Ok(ResponseBody::RemoveRaftVoter(body)) => {
                 self.on_voter_change_response(body.error_code)
             }
-            Ok(ResponseBody::ApiVersions(body)) => self.on_newcomer_versions(correlation, Ok(body)),
+            Ok(ResponseBody::ApiVersions(body)) => self.on_new_voter_versions(correlation_id, Ok(body)),
             Ok(_) => false,
         };
         if !is_success {
@@ -382,25 +382,25 @@ impl Quorum {
         &mut self,
         peer: NodeId,
         api: ApiKey,
-        failure: SendFailure,
-        correlation: u64,
+        failure: SendError,
+        correlation_id: u64,
     ) -> bool {
-        if failure == SendFailure::Refused && self.is_shutting_down() {
+        if failure == SendError::ConnectionRefused && self.is_shutting_down() {
             self.gone.insert(peer);
         }
         match (api, &mut self.state, failure) {
-            (ApiKey::ApiVersions, ..) => self.on_newcomer_versions(correlation, Err(failure)),
+            (ApiKey::ApiVersions, ..) => self.on_new_voter_versions(correlation_id, Err(failure)),
             // A voter that does not support pre-vote must be asked for a real vote.
-            (ApiKey::Vote, State::Prospective(_), SendFailure::UnsupportedVersion) => {
+            (ApiKey::Vote, EpochState::Prospective(_), SendError::UnsupportedVersion) => {
                 self.become_candidate();
                 true
             }
-            (_, State::Follower(follower), SendFailure::Refused) if follower.leader == peer => {
-                if let Some(wait_ms) = self.config.timeouts.gone_leader_ms {
+            (_, EpochState::Follower(follower), SendError::ConnectionRefused) if follower.leader == peer => {
+                if let Some(wait_ms) = self.config.timeouts.dead_leader_ms {
                     let voters = self.log.voters();
-                    let own_id = self.config.replica.id;
-                    let until = self.now + voters.turn_ms(own_id, peer, wait_ms, &mut self.jitter);
-                    follower.fetch_until = follower.fetch_until.min(until);
+                    let local_id = self.config.replica.id;
+                    let until = self.now + voters.election_delay_ms(local_id, peer, wait_ms, &mut self.jitter);
+                    follower.fetch_deadline = follower.fetch_deadline.min(until);
                     follower.has_fetched = false;
                 }
                 false
@@ -411,7 +411,7 @@ impl Quorum {
 
     fn take_effects(&mut self) -> Vec<Effect> {
         let leadership = self.current_leadership();
-        if leadership != self.leadership && self.run != Run::Stopped {
+        if leadership != self.leadership && self.lifecycle != Lifecycle::Stopped {
             self.leadership = leadership;
             self.effects.push(Effect::LeaderChange(leadership));
         }
@@ -422,9 +422,9 @@ impl Quorum {
         let leader = match &self.state {
             // Once this epoch has a high watermark, all earlier records are committed and have been
             // applied.
-            State::Leader(leader) => leader.high_watermark.map(|_| self.config.replica.id),
-            State::Follower(follower) => Some(follower.leader),
-            State::Prospective(prospective) => {
+            EpochState::Leader(leader) => leader.high_watermark.map(|_| self.config.replica.id),
+            EpochState::Follower(follower) => Some(follower.leader),
+            EpochState::Prospective(prospective) => {
                 prospective.leader.filter(|_| !prospective.endpoints.is_empty())
             }
             _ => None,
@@ -434,18 +434,18 @@ impl Quorum {
 
     /// Runs timer-driven work until nothing more is due.
     fn poll(&mut self) {
-        while self.run != Run::Stopped {
+        while self.lifecycle != Lifecycle::Stopped {
             if self.is_shutting_down() && self.can_stop() {
-                self.run = Run::Stopped;
+                self.lifecycle = Lifecycle::Stopped;
                 self.effects.push(Effect::Stopped);
                 return;
             }
             let poll = match &self.state {
-                State::Unattached { .. } => self.poll_unattached(),
-                State::Prospective(_) | State::Candidate { .. } => self.poll_election(),
-                State::Leader(_) => self.poll_leader(),
-                State::Follower(_) => self.poll_follower(),
-                State::Resigned { .. } => self.poll_resigned(),
+                EpochState::Unattached { .. } => self.poll_unattached(),
+                EpochState::Prospective(_) | EpochState::Candidate { .. } => self.poll_election(),
+                EpochState::Leader(_) => self.poll_leader(),
+                EpochState::Follower(_) => self.poll_follower(),
+                EpochState::Resigned { .. } => self.poll_resigned(),
             };
             if let Poll::Until(at) = poll {
                 self.wake_at = at;

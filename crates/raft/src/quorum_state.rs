@@ -13,7 +13,7 @@ use crate::voter_set::VoterSet;
 
 /// The election state that survives a restart.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Election {
+pub struct ElectionState {
     pub epoch: LeaderEpoch,
     /// Leader of the epoch, if it is known.
     pub leader: Option<NodeId>,
@@ -33,7 +33,7 @@ pub enum QuorumStateError {
     Version { version: i64 },
 }
 
-impl Election {
+impl ElectionState {
     /// Parses the file's contents.
     ///
     /// # Errors
@@ -95,12 +95,12 @@ mod tests {
         let cases = [
             (
                 1,
-                Election { epoch: LeaderEpoch(3), leader: Some(NodeId(2)), voted: None },
+                ElectionState { epoch: LeaderEpoch(3), leader: Some(NodeId(2)), voted: None },
                 r#"{"leaderId":2,"leaderEpoch":3,"votedId":-1,"votedDirectoryId":"AAAAAAAAAAAAAAAAAAAAAA","data_version":1}"#,
             ),
             (
                 1,
-                Election {
+                ElectionState {
                     epoch: LeaderEpoch(4),
                     leader: None,
                     voted: Some(ReplicaKey { id: NodeId(1), directory_id }),
@@ -109,7 +109,7 @@ mod tests {
             ),
             (
                 0,
-                Election {
+                ElectionState {
                     epoch: LeaderEpoch(4),
                     leader: None,
                     voted: Some(ReplicaKey { id: NodeId(1), directory_id: Uuid::ZERO }),
@@ -119,21 +119,21 @@ mod tests {
         ];
         for (kraft_version, election, text) in cases {
             assert_eq!(election.write(kraft_version, &voters), text);
-            assert_eq!(Election::read(text), Ok(election));
+            assert_eq!(ElectionState::read(text), Ok(election));
         }
     }
 
     #[test]
     fn other_content_is_an_error() {
         let missing = |field| Err(QuorumStateError::Field { field });
-        assert_eq!(Election::read("{"), missing("the object"));
-        assert_eq!(Election::read("{}"), missing("data_version"));
-        assert_eq!(Election::read(r#"{"data_version":1}"#), missing("votedDirectoryId"));
+        assert_eq!(ElectionState::read("{"), missing("the object"));
+        assert_eq!(ElectionState::read("{}"), missing("data_version"));
+        assert_eq!(ElectionState::read(r#"{"data_version":1}"#), missing("votedDirectoryId"));
         assert_eq!(
-            Election::read(r#"{"data_version":0,"leaderEpoch":"3"}"#),
+            ElectionState::read(r#"{"data_version":0,"leaderEpoch":"3"}"#),
             missing("leaderEpoch")
         );
         let later = Err(QuorumStateError::Version { version: 2 });
-        assert_eq!(Election::read(r#"{"data_version":2}"#), later);
+        assert_eq!(ElectionState::read(r#"{"data_version":2}"#), later);
     }
 }

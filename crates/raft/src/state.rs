@@ -13,7 +13,7 @@ use crate::voter_set::VoterSet;
 
 /// Replica state. An observer is unattached or a follower.
 #[derive(Clone, Debug)]
-pub(crate) enum State {
+pub(crate) enum EpochState {
     /// Looks for the leader. A voter stands for election at `election_at`.
     Unattached { leader: Option<NodeId>, voted: Option<ReplicaKey>, election_at: MonotonicMillis },
     /// Requests pre-votes without starting a new epoch.
@@ -53,7 +53,7 @@ pub(crate) struct Follower {
     pub endpoints: Endpoints,
     pub voted: Option<ReplicaKey>,
     /// A voter stands for election if no fetch succeeds by this time.
-    pub fetch_until: MonotonicMillis,
+    pub fetch_deadline: MonotonicMillis,
     /// A follower grants pre-votes until its first successful fetch.
     pub has_fetched: bool,
     /// When to next check this replica's entry in the voter set.
@@ -107,7 +107,7 @@ impl Votes {
     }
 
     /// Returns the voters that have not responded.
-    pub fn open(&self) -> Vec<ReplicaKey> {
+    pub fn pending(&self) -> Vec<ReplicaKey> {
         self.0.values().filter(|(_, vote)| vote.is_none()).map(|(key, _)| *key).collect()
     }
 
@@ -123,7 +123,7 @@ impl Votes {
     }
 
     fn count(&self, vote: Option<bool>) -> usize {
-        self.0.values().filter(|(_, given)| *given == vote).count()
+        self.0.values().filter(|(_, cast)| *cast == vote).count()
     }
 
     fn majority(&self) -> usize {
@@ -155,7 +155,7 @@ mod tests {
         let mut lost = four.clone();
         four.record(NodeId(3), true);
         assert!(four.is_won());
-        assert_eq!((four.granting(), four.open().len()), (NodeId::from_wire(&[1, 2, 3]), 1));
+        assert_eq!((four.granting(), four.pending().len()), (NodeId::from_wire(&[1, 2, 3]), 1));
         lost.record(NodeId(3), false);
         assert!(!lost.is_lost());
         lost.record(NodeId(4), false);

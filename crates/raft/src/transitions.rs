@@ -9,16 +9,16 @@ use ottla_time::MonotonicMillis;
 
 use crate::leader::Leader;
 use crate::quorum::{Poll, Quorum};
-use crate::quorum_state::Election;
+use crate::quorum_state::ElectionState;
 use crate::replica::{Endpoints, ReplicaKey};
-use crate::state::{Follower, Prospective, State, Votes};
+use crate::state::{Follower, Prospective, EpochState, Votes};
 
 /// Backoff before retrying voters that rejected a pre-vote.
-const RETRY_PAUSE_MS: i64 = 200;
+const RETRY_BACKOFF_MS: i64 = 200;
 
 impl Quorum {
     /// Enters the initial state at startup.
-    pub(crate) fn enter_first_state(&mut self, election: Election) {
+    pub(crate) fn enter_initial_state(&mut self, election: ElectionState) {
         let own = self.config.replica;
         let log_epoch = self.end().epoch;
         self.epoch = election.epoch.max(log_epoch);
@@ -28,13 +28,13 @@ impl Quorum {
             _ if is_stale => self.unattached(None, None),
             // A restarted leader may have lost unsynced records. It must neither write different
             // records at those offsets in the same epoch nor vote in that epoch.
-            (Some(leader), _) if leader == own.id => State::Resigned {
+            (Some(leader), _) if leader == own.id => EpochState::Resigned {
                 successors: Vec::new(),
                 unacknowledged: self.other_voter_ids(),
                 ends_at: self.election_deadline(),
             },
-            _ if election.voted.is_some_and(|voted| voted.matches(own)) && self.may_stand() => {
-                State::Candidate {
+            _ if election.voted.is_some_and(|voted| voted.matches(own)) && self.can_be_candidate() => {
+                EpochState::Candidate {
                     votes: Votes::new(self.log.voters(), own),
                     ends_at: self.election_deadline(),
                 }
@@ -47,8 +47,8 @@ impl Quorum {
         self.persist();
         let is_only_voter = self.log.voters().len() == 1 && self.is_voter();
         match &self.state {
-            State::Candidate { votes, .. } if votes.is_won() => self.become_leader(),
-            State::Candidate { .. } => {}
+            EpochState::Candidate { votes, .. } if votes.is_won() => self.become_leader(),
+            EpochState::Candidate { .. } => {}
             _ if is_only_voter => self.become_prospective(),
             _ => {}
         }
@@ -65,11 +65,11 @@ impl Quorum {
         if epoch < self.epoch {
             return true;
         }
-        let own_id = self.config.replica.id;
+        let local_id = self.config.replica.id;
         let known = self.leader_id().filter(|_| epoch == self.epoch);
         let is_new = match (leader, known) {
             (None, _) => epoch > self.epoch,
-            (Some(leader), _) if leader == own_id => return known == Some(own_id),
+            (Some(leader), _) if leader == local_id => return known == Some(local_id),
             (Some(leader), Some(known)) if leader != known => return false,
             (Some(_), Some(_)) => endpoints.len() > self.leader_endpoints().len(),
             (Some(_), None) => true,
@@ -87,15 +87,15 @@ impl Quorum {
     pub(crate) fn become_unattached(&mut self, epoch: LeaderEpoch, leader: Option<NodeId>) {
         let voted = self.vote_in(epoch);
         let election_at = match &self.state {
-            _ if !self.may_stand() => MonotonicMillis::MAX,
-            State::Unattached { election_at, .. } if *election_at < MonotonicMillis::MAX => {
+            _ if !self.can_be_candidate() => MonotonicMillis::MAX,
+            EpochState::Unattached { election_at, .. } if *election_at < MonotonicMillis::MAX => {
                 *election_at
             }
-            State::Candidate { ends_at, .. } | State::Resigned { ends_at, .. } => *ends_at,
-            State::Prospective(prospective) if !prospective.votes.is_lost() => prospective.ends_at,
+            EpochState::Candidate { ends_at, .. } | EpochState::Resigned { ends_at, .. } => *ends_at,
+            EpochState::Prospective(prospective) if !prospective.votes.is_lost() => prospective.ends_at,
             _ => self.election_deadline(),
         };
-        self.enter(epoch, State::Unattached { leader, voted, election_at });
+        self.transition_to(epoch, EpochState::Unattached { leader, voted, election_at });
     }
 
     /// Asks the voters whether they would vote for this replica.
@@ -105,11 +105,11 @@ impl Quorum {
             endpoints: self.leader_endpoints(),
             voted: self.vote_in(self.epoch),
             votes: Votes::new(self.log.voters(), self.config.replica),
-            retry_at: self.now + RETRY_PAUSE_MS,
+            retry_at: self.now + RETRY_BACKOFF_MS,
             ends_at: self.election_deadline(),
         };
         let is_won = prospective.votes.is_won();
-        self.enter(self.epoch, State::Prospective(prospective));
+        self.transition_to(self.epoch, EpochState::Prospective(prospective));
         if is_won {
             self.become_candidate();
         }
@@ -120,7 +120,7 @@ impl Quorum {
         let votes = Votes::new(self.log.voters(), self.config.replica);
         let is_won = votes.is_won();
         let ends_at = self.election_deadline();
-        self.enter(self.epoch.next(), State::Candidate { votes, ends_at });
+        self.transition_to(self.epoch.next(), EpochState::Candidate { votes, ends_at });
         if is_won {
             self.become_leader();
         }
@@ -128,7 +128,7 @@ impl Quorum {
 
     /// Becomes the leader of the epoch in which this replica is a candidate.
     pub(crate) fn become_leader(&mut self) {
-        let State::Candidate { votes, .. } = &self.state else { return };
+        let EpochState::Candidate { votes, .. } = &self.state else { return };
         let granting = votes.granting();
         let leader = Leader::new(
             self.config.replica,
@@ -137,7 +137,7 @@ impl Quorum {
             self.config.timeouts.fetch_ms,
             self.now,
         );
-        self.enter(self.epoch, State::Leader(Box::new(leader)));
+        self.transition_to(self.epoch, EpochState::Leader(Box::new(leader)));
         self.search.end();
         self.begin_epoch(&granting);
     }
@@ -151,29 +151,29 @@ impl Quorum {
     ) {
         let voted = self.vote_in(epoch);
         let follower = self.follower(leader, endpoints, voted);
-        self.enter(epoch, follower);
+        self.transition_to(epoch, follower);
     }
 
     /// Gives up the leadership of the epoch.
     pub(crate) fn become_resigned(&mut self) {
-        let State::Leader(leader) = &self.state else { return };
+        let EpochState::Leader(leader) = &self.state else { return };
         let successors = leader.successors();
-        let resigned = State::Resigned {
+        let resigned = EpochState::Resigned {
             successors,
             unacknowledged: self.other_voter_ids(),
             ends_at: self.election_deadline(),
         };
-        self.enter(self.epoch, resigned);
+        self.transition_to(self.epoch, resigned);
     }
 
     /// Looks for the leader through the bootstrap servers. A voter stands for election when its
     /// timeout expires.
     pub(crate) fn poll_unattached(&mut self) -> Poll {
-        let State::Unattached { election_at, .. } = self.state else { return Poll::Again };
+        let EpochState::Unattached { election_at, .. } = self.state else { return Poll::Again };
         if self.is_shutting_down() {
             return Poll::Until(MonotonicMillis::MAX);
         }
-        if self.may_stand() && election_at <= self.now {
+        if self.can_be_candidate() && election_at <= self.now {
             self.become_prospective();
             return Poll::Again;
         }
@@ -183,8 +183,8 @@ impl Quorum {
     /// Requests the outstanding votes, and abandons the election when it times out.
     pub(crate) fn poll_election(&mut self) -> Poll {
         let (votes, ends_at, is_pre_vote) = match &self.state {
-            State::Prospective(prospective) => (&prospective.votes, prospective.ends_at, true),
-            State::Candidate { votes, ends_at } => (votes, *ends_at, false),
+            EpochState::Prospective(prospective) => (&prospective.votes, prospective.ends_at, true),
+            EpochState::Candidate { votes, ends_at } => (votes, *ends_at, false),
             _ => return Poll::Again,
         };
         if ends_at <= self.now && !self.is_shutting_down() {
@@ -195,25 +195,25 @@ impl Quorum {
             }
             return Poll::Again;
         }
-        let mut open = if votes.is_lost() { Vec::new() } else { votes.open() };
+        let mut open = if votes.is_lost() { Vec::new() } else { votes.pending() };
         let mut retry_at = MonotonicMillis::MAX;
-        if let State::Prospective(prospective) = &mut self.state
+        if let EpochState::Prospective(prospective) = &mut self.state
             && !prospective.votes.is_lost()
         {
             if prospective.retry_at <= self.now {
                 open = prospective.votes.missing();
-                prospective.retry_at = self.now + RETRY_PAUSE_MS;
+                prospective.retry_at = self.now + RETRY_BACKOFF_MS;
             }
             retry_at = prospective.retry_at;
         }
-        let next = self.ask_for_votes(&open, is_pre_vote).min(retry_at);
+        let next = self.request_votes(&open, is_pre_vote).min(retry_at);
         // A shutdown waits for the election's end: the winner may be this replica, which then resigns.
         Poll::Until(if self.is_shutting_down() { next } else { next.min(ends_at) })
     }
 
     /// Asks the voters to elect a successor. After a timeout, this replica rejoins the elections.
     pub(crate) fn poll_resigned(&mut self) -> Poll {
-        let State::Resigned { unacknowledged, ends_at, .. } = &self.state else {
+        let EpochState::Resigned { unacknowledged, ends_at, .. } = &self.state else {
             return Poll::Again;
         };
         let unacknowledged = unacknowledged.clone();
@@ -229,7 +229,7 @@ impl Quorum {
 
     /// After a failed pre-vote, resumes following the known leader, or looks for a leader.
     pub(crate) fn return_to_leader(&mut self) {
-        let State::Prospective(prospective) = &self.state else { return };
+        let EpochState::Prospective(prospective) = &self.state else { return };
         match (prospective.leader, prospective.endpoints.clone()) {
             (Some(leader), endpoints) if !endpoints.is_empty() => {
                 self.become_follower(self.epoch, leader, endpoints);
@@ -244,22 +244,22 @@ impl Quorum {
         self.now + timeout_ms + self.jitter.below(timeout_ms)
     }
 
-    fn enter(&mut self, epoch: LeaderEpoch, state: State) {
+    fn transition_to(&mut self, epoch: LeaderEpoch, state: EpochState) {
         let old = std::mem::replace(&mut self.state, state);
         self.epoch = epoch;
         self.peers.forget_all();
         self.persist();
-        if let State::Leader(leader) = old {
-            self.refuse_waiting_requests(*leader);
+        if let EpochState::Leader(leader) = old {
+            self.reject_waiting_requests(*leader);
         }
     }
 
-    fn follower(&self, leader: NodeId, endpoints: Endpoints, voted: Option<ReplicaKey>) -> State {
-        State::Follower(Follower {
+    fn follower(&self, leader: NodeId, endpoints: Endpoints, voted: Option<ReplicaKey>) -> EpochState {
+        EpochState::Follower(Follower {
             leader,
             endpoints,
             voted,
-            fetch_until: self.now + self.config.timeouts.fetch_ms,
+            fetch_deadline: self.now + self.config.timeouts.fetch_ms,
             has_fetched: false,
             update_at: self.now + self.config.timeouts.fetch_ms,
             has_updated: false,
@@ -267,19 +267,19 @@ impl Quorum {
         })
     }
 
-    fn unattached(&mut self, leader: Option<NodeId>, voted: Option<ReplicaKey>) -> State {
+    fn unattached(&mut self, leader: Option<NodeId>, voted: Option<ReplicaKey>) -> EpochState {
         let election_at =
-            if self.may_stand() { self.election_deadline() } else { MonotonicMillis::MAX };
-        State::Unattached { leader, voted, election_at }
+            if self.can_be_candidate() { self.election_deadline() } else { MonotonicMillis::MAX };
+        EpochState::Unattached { leader, voted, election_at }
     }
 
     /// Returns the vote that this replica cast in `epoch`.
     fn vote_in(&self, epoch: LeaderEpoch) -> Option<ReplicaKey> {
         let voted = match &self.state {
-            State::Unattached { voted, .. } => *voted,
-            State::Prospective(prospective) => prospective.voted,
-            State::Follower(follower) => follower.voted,
-            State::Candidate { .. } | State::Leader(_) | State::Resigned { .. } => {
+            EpochState::Unattached { voted, .. } => *voted,
+            EpochState::Prospective(prospective) => prospective.voted,
+            EpochState::Follower(follower) => follower.voted,
+            EpochState::Candidate { .. } | EpochState::Leader(_) | EpochState::Resigned { .. } => {
                 Some(self.config.replica)
             }
         };

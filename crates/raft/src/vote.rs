@@ -14,14 +14,14 @@ use crate::log_index::LogPosition;
 use crate::messages::{PARTITION, TOPIC, only};
 use crate::quorum::Quorum;
 use crate::replica::ReplicaKey;
-use crate::state::{State, Votes};
+use crate::state::{EpochState, Votes};
 
 /// The first version whose responses have the leader's address.
 const ENDPOINTS_FROM: i16 = 1;
 
 impl Quorum {
     /// Sends a request to each of these voters. Returns when to try again.
-    pub(crate) fn ask_for_votes(
+    pub(crate) fn request_votes(
         &mut self,
         voters: &[ReplicaKey],
         is_pre_vote: bool,
@@ -71,15 +71,15 @@ impl Quorum {
         version: i16,
         listener: &str,
     ) -> VoteResponse {
-        let refused =
+        let error_response =
             |code: ErrorCode| VoteResponse { error_code: code.code(), ..VoteResponse::default() };
         if self.is_other_cluster(request.cluster_id.as_deref()) {
-            return refused(ErrorCode::InconsistentClusterId);
+            return error_response(ErrorCode::InconsistentClusterId);
         }
         let topic = only(&request.topics).filter(|topic| topic.topic_name == TOPIC);
         let partition = topic.and_then(|topic| only(&topic.partitions));
         let Some(partition) = partition.filter(|only| only.partition_index == PARTITION) else {
-            return refused(ErrorCode::InvalidRequest);
+            return error_response(ErrorCode::InvalidRequest);
         };
         let granted = self.decide_vote(partition, NodeId(request.voter_id));
         self.vote_response(granted, version, listener)
@@ -94,8 +94,8 @@ impl Quorum {
         let last_epoch = LeaderEpoch(request.last_offset_epoch);
         // A candidate has already bumped its epoch. In a pre-vote, its log may have records from
         // the current epoch.
-        let is_possible = last_epoch < epoch || (request.pre_vote && last_epoch == epoch);
-        if request.last_offset < 0 || !last_epoch.is_valid() || !is_possible {
+        let is_valid = last_epoch < epoch || (request.pre_vote && last_epoch == epoch);
+        if request.last_offset < 0 || !last_epoch.is_valid() || !is_valid {
             return Err(ErrorCode::InvalidRequest);
         }
         self.check_election_request(NodeId(request.replica_id), epoch)?;
@@ -111,25 +111,25 @@ impl Quorum {
         };
         let is_up_to_date =
             LogPosition { epoch: last_epoch, offset: request.last_offset } >= self.end();
-        let is_granted = self.grants(candidate, is_up_to_date, request.pre_vote);
+        let is_granted = self.can_grant_vote(candidate, is_up_to_date, request.pre_vote);
         if is_granted && !request.pre_vote {
-            self.give_vote(candidate);
+            self.grant_vote(candidate);
         }
         Ok(is_granted)
     }
 
-    fn grants(&self, candidate: ReplicaKey, is_up_to_date: bool, is_pre_vote: bool) -> bool {
+    fn can_grant_vote(&self, candidate: ReplicaKey, is_up_to_date: bool, is_pre_vote: bool) -> bool {
         let (leader, voted) = match &self.state {
-            State::Unattached { leader, voted, .. } => (*leader, *voted),
-            State::Prospective(prospective) => (prospective.leader, prospective.voted),
+            EpochState::Unattached { leader, voted, .. } => (*leader, *voted),
+            EpochState::Prospective(prospective) => (prospective.leader, prospective.voted),
             // A follower that is fetching successfully knows that its leader is alive.
-            State::Follower(follower) => {
+            EpochState::Follower(follower) => {
                 return is_pre_vote && !follower.has_fetched && is_up_to_date;
             }
-            State::Candidate { .. } | State::Resigned { .. } => {
+            EpochState::Candidate { .. } | EpochState::Resigned { .. } => {
                 return is_pre_vote && is_up_to_date;
             }
-            State::Leader(_) => return false,
+            EpochState::Leader(_) => return false,
         };
         match voted {
             _ if is_pre_vote => is_up_to_date,
@@ -140,17 +140,17 @@ impl Quorum {
 
     /// Records this replica's vote, and resets its election timer to give the candidate time to
     /// win.
-    fn give_vote(&mut self, candidate: ReplicaKey) {
+    fn grant_vote(&mut self, candidate: ReplicaKey) {
         let deadline = self.election_deadline();
         let votes = Votes::new(self.log.voters(), self.config.replica);
         match &mut self.state {
-            State::Unattached { voted: voted @ None, election_at, .. } => {
+            EpochState::Unattached { voted: voted @ None, election_at, .. } => {
                 *voted = Some(candidate);
                 if *election_at < MonotonicMillis::MAX {
                     *election_at = deadline;
                 }
             }
-            State::Prospective(prospective) if prospective.voted.is_none() => {
+            EpochState::Prospective(prospective) if prospective.voted.is_none() => {
                 prospective.voted = Some(candidate);
                 prospective.votes = votes;
                 prospective.ends_at = deadline;
@@ -201,27 +201,27 @@ impl Quorum {
         if partition.error_code == ErrorCode::None.code() {
             self.voter_has_responded(peer);
         }
-        let outcome = self.outcome(
+        let outcome = self.response_info(
             partition.error_code,
             NodeId(partition.leader_id),
             LeaderEpoch(partition.leader_epoch),
             &response.node_endpoints,
         );
-        if let Some(is_success) = self.settle(outcome) {
+        if let Some(is_success) = self.handle_common_response(outcome) {
             return is_success;
         }
         let votes = match &mut self.state {
-            State::Prospective(prospective) => &mut prospective.votes,
-            State::Candidate { votes, .. } => votes,
+            EpochState::Prospective(prospective) => &mut prospective.votes,
+            EpochState::Candidate { votes, .. } => votes,
             _ => return true,
         };
         votes.record(peer, partition.vote_granted);
         let is_won = votes.is_won();
         let is_lost = votes.is_lost();
         match self.state {
-            State::Prospective(_) if is_won => self.become_candidate(),
-            State::Prospective(_) if is_lost => self.return_to_leader(),
-            State::Candidate { .. } if is_won => self.become_leader(),
+            EpochState::Prospective(_) if is_won => self.become_candidate(),
+            EpochState::Prospective(_) if is_lost => self.return_to_leader(),
+            EpochState::Candidate { .. } if is_won => self.become_leader(),
             _ => {}
         }
         true

@@ -17,11 +17,11 @@ use ottla_wire::messages::{
     UpdateRaftVoterResponse,
 };
 
-use crate::event::{Destination, SendFailure, Token};
+use crate::event::{Destination, SendError, Token};
 use crate::leading::quorum_records;
 use crate::quorum::Quorum;
 use crate::replica::{Endpoints, ReplicaKey, endpoints_from};
-use crate::state::State;
+use crate::state::EpochState;
 use crate::voter_set::{VersionRange, Voter, VoterSet};
 
 /// The feature whose level decides whether voters can change.
@@ -41,11 +41,11 @@ pub(crate) struct VoterChange {
 
 #[derive(Clone, Debug)]
 pub(crate) enum ChangeKind {
-    Add { newcomer: ReplicaKey, endpoints: Endpoints, waits_for_commit: bool, correlation: u64 },
+    Add { new_voter: ReplicaKey, endpoints: Endpoints, waits_for_commit: bool, correlation_id: u64 },
     Remove,
 }
 
-type Refusal = (ErrorCode, Option<String>);
+type VoterChangeError = (ErrorCode, Option<String>);
 
 impl Quorum {
     /// Asks a replica for its versions, and then makes it a voter.
@@ -56,12 +56,12 @@ impl Quorum {
         }
     }
 
-    fn begin_adding(&mut self, request: &AddRaftVoterRequest, token: Token) -> Result<(), Refusal> {
+    fn begin_adding(&mut self, request: &AddRaftVoterRequest, token: Token) -> Result<(), VoterChangeError> {
         self.check_cluster(request.cluster_id.as_deref())?;
         self.check_leader_request(self.epoch).map_err(|code| (code, None))?;
-        let newcomer =
+        let new_voter =
             ReplicaKey { id: NodeId(request.voter_id), directory_id: request.voter_directory_id };
-        if !newcomer.id.is_valid() || newcomer.directory_id.is_zero() {
+        if !new_voter.id.is_valid() || new_voter.directory_id.is_zero() {
             let message = "Add voter request didn't include a valid voter";
             return Err((ErrorCode::InvalidRequest, Some(message.to_owned())));
         }
@@ -74,15 +74,15 @@ impl Quorum {
             return Err((ErrorCode::InvalidRequest, Some(message)));
         };
         let voters = self.changeable_voters("adding")?;
-        if voters.get(newcomer.id).is_some() {
-            let voters = listed(voters);
+        if voters.get(new_voter.id).is_some() {
+            let voters = format_voters(voters);
             let message = format!(
-                "The voter id for {newcomer} is already part of the set of voters {voters}."
+                "The voter id for {new_voter} is already part of the set of voters {voters}."
             );
             return Err((ErrorCode::DuplicateVoter, Some(message)));
         }
-        if self.peers.busy_until(newcomer.id, self.now).is_some() {
-            let message = format!("New voter {newcomer} is not ready to receive requests");
+        if self.peers.busy_until(new_voter.id, self.now).is_some() {
+            let message = format!("New voter {new_voter} is not ready to receive requests");
             return Err((ErrorCode::RequestTimedOut, Some(message)));
         }
         let versions = ApiVersionsRequest {
@@ -90,11 +90,11 @@ impl Quorum {
             client_software_version: env!("CARGO_PKG_VERSION").to_owned(),
             ..ApiVersionsRequest::default()
         };
-        let to = Destination { id: newcomer.id, address };
-        let correlation = self.send(to, |_| versions.into());
+        let to = Destination { id: new_voter.id, address };
+        let correlation_id = self.send(to, |_| versions.into());
         let waits_for_commit = request.ack_when_committed;
         self.set_voter_change(VoterChange {
-            kind: ChangeKind::Add { newcomer, endpoints, waits_for_commit, correlation },
+            kind: ChangeKind::Add { newcomer: new_voter, endpoints, waits_for_commit, correlation: correlation_id },
             token: Some(token),
             until: self.now + self.config.timeouts.request_ms,
             offset: None,
@@ -103,22 +103,22 @@ impl Quorum {
     }
 
     /// Handles a new voter's ApiVersions response and adds the voter.
-    pub(crate) fn on_newcomer_versions(
+    pub(crate) fn on_new_voter_versions(
         &mut self,
-        correlation: u64,
-        response: Result<&ApiVersionsResponse, SendFailure>,
+        correlation_id: u64,
+        response: Result<&ApiVersionsResponse, SendError>,
     ) -> bool {
-        let State::Leader(leader) = &mut self.state else { return true };
+        let EpochState::Leader(leader) = &mut self.state else { return true };
         let is_expected = |change: &mut VoterChange| {
-            matches!(change.kind, ChangeKind::Add { correlation: expected, .. } if expected == correlation)
+            matches!(change.kind, ChangeKind::Add { correlation_id: expected, .. } if expected == correlation_id)
                 && change.offset.is_none()
         };
         let Some(mut change) = leader.voter_change.take_if(is_expected) else { return true };
-        let ChangeKind::Add { newcomer, endpoints, waits_for_commit, .. } = change.kind.clone()
+        let ChangeKind::Add { new_voter, endpoints, waits_for_commit, .. } = change.kind.clone()
         else {
             return true;
         };
-        let added = self.newcomer(newcomer, endpoints, response);
+        let added = self.voters_with_new_voter(new_voter, endpoints, response);
         let voters = match added {
             Ok(voters) => voters,
             Err((code, message)) => {
@@ -134,12 +134,12 @@ impl Quorum {
     }
 
     /// Returns the voter set including the new voter, if that voter is compatible and caught up.
-    fn newcomer(
+    fn voters_with_new_voter(
         &self,
-        newcomer: ReplicaKey,
+        new_voter: ReplicaKey,
         endpoints: Endpoints,
-        response: Result<&ApiVersionsResponse, SendFailure>,
-    ) -> Result<VoterSet, Refusal> {
+        response: Result<&ApiVersionsResponse, SendError>,
+    ) -> Result<VoterSet, VoterChangeError> {
         let versions =
             response.ok().filter(|response| response.error_code == 0).ok_or_else(|| {
                 let message =
@@ -155,20 +155,20 @@ impl Quorum {
         let level = self.log.kraft_version();
         if !kraft_versions.contains(level) {
             let message = format!(
-                "Aborted add voter operation for {newcomer} since the {KRAFT_VERSION} range (min: {}, max: {}) \
+                "Aborted add voter operation for {new_voter} since the {KRAFT_VERSION} range (min: {}, max: {}) \
                  doesn't support the finalized version {level}",
                 kraft_versions.min, kraft_versions.max
             );
             return Err((ErrorCode::InvalidRequest, Some(message)));
         }
         let is_caught_up = match &self.state {
-            State::Leader(leader) => leader.is_caught_up(newcomer, self.now),
+            EpochState::Leader(leader) => leader.is_caught_up(new_voter, self.now),
             _ => false,
         };
-        let voters = self.log.voters().with(Voter { key: newcomer, endpoints, kraft_versions });
+        let voters = self.log.voters().with(Voter { key: new_voter, endpoints, kraft_versions });
         voters.filter(|_| is_caught_up).ok_or_else(|| {
             let message =
-                format!("Aborted add voter operation for {newcomer} since it is lagging behind");
+                format!("Aborted add voter operation for {new_voter} since it is lagging behind");
             (ErrorCode::RequestTimedOut, Some(message))
         })
     }
@@ -186,7 +186,7 @@ impl Quorum {
         }
     }
 
-    fn checked_removal(&self, request: &RemoveRaftVoterRequest) -> Result<VoterSet, Refusal> {
+    fn checked_removal(&self, request: &RemoveRaftVoterRequest) -> Result<VoterSet, VoterChangeError> {
         self.check_cluster(request.cluster_id.as_deref())?;
         self.check_leader_request(self.epoch).map_err(|code| (code, None))?;
         let voter =
@@ -198,7 +198,7 @@ impl Quorum {
         let voters = self.changeable_voters("removing")?;
         voters.without(voter).ok_or_else(|| {
             let message =
-                format!("Cannot remove voter {voter} from the set of voters {}", listed(voters));
+                format!("Cannot remove voter {voter} from the set of voters {}", format_voters(voters));
             (ErrorCode::VoterNotFound, Some(message))
         })
     }
@@ -257,7 +257,7 @@ impl Quorum {
         if level == 0 {
             // The log cannot store voter details yet, so the leader keeps them in memory for the
             // upgrade.
-            let State::Leader(leader) = &mut self.state else {
+            let EpochState::Leader(leader) = &mut self.state else {
                 return Err(ErrorCode::NotLeaderOrFollower);
             };
             if leader.voter_change.is_some() || leader.high_watermark.is_none() {
@@ -277,8 +277,8 @@ impl Quorum {
             let voters = voters.updated(voter).ok_or(ErrorCode::VoterNotFound)?;
             self.append_voters(&voters);
         }
-        if let State::Leader(leader) = &mut self.state {
-            leader.heard_from(key, now);
+        if let EpochState::Leader(leader) = &mut self.state {
+            leader.record_contact(key, now);
         }
         Ok(())
     }
@@ -294,7 +294,7 @@ impl Quorum {
         let level = self.log.kraft_version();
         let upgrade =
             format!("Invalid upgrade of {KRAFT_VERSION} from version {level} to {version}");
-        let State::Leader(leader) = &self.state else {
+        let EpochState::Leader(leader) = &self.state else {
             return Err(
                 "Upgrade kraft version failed because the replica is not the current leader"
                     .to_owned(),
@@ -326,7 +326,7 @@ impl Quorum {
         if version <= self.log.kraft_version() || self.check_kraft_version(version).is_err() {
             return;
         }
-        let State::Leader(leader) = &mut self.state else { return };
+        let EpochState::Leader(leader) = &mut self.state else { return };
         if let Some(voters) = leader.described_voters.take() {
             self.append_control(&quorum_records(version, &voters));
         }
@@ -337,7 +337,7 @@ impl Quorum {
     pub(crate) fn commit_voter_change(&mut self, high_watermark: i64) {
         let is_settled = self.log.voters_offset().is_none_or(|offset| offset < high_watermark);
         let is_voter = self.is_voter();
-        let State::Leader(leader) = &mut self.state else { return };
+        let EpochState::Leader(leader) = &mut self.state else { return };
         leader.is_resigning |= is_settled && !is_voter;
         let is_committed =
             |change: &mut VoterChange| change.offset.is_some_and(|offset| offset < high_watermark);
@@ -350,7 +350,7 @@ impl Quorum {
     /// progress, if any.
     pub(crate) fn expire_voter_change(&mut self) -> MonotonicMillis {
         let now = self.now;
-        let State::Leader(leader) = &mut self.state else { return MonotonicMillis::MAX };
+        let EpochState::Leader(leader) = &mut self.state else { return MonotonicMillis::MAX };
         if let Some(change) = leader.voter_change.take_if(|change| change.until <= now) {
             self.finish_voter_change(change, ErrorCode::RequestTimedOut, None);
             return MonotonicMillis::MAX;
@@ -382,21 +382,21 @@ impl Quorum {
 
     fn next_control_offset(&self) -> i64 {
         match &self.state {
-            State::Leader(leader) => leader.unappended.end.unwrap_or(self.log.end()),
+            EpochState::Leader(leader) => leader.accumulator.end.unwrap_or(self.log.end()),
             _ => self.log.end(),
         }
     }
 
     fn set_voter_change(&mut self, change: VoterChange) {
-        if let State::Leader(leader) = &mut self.state {
+        if let EpochState::Leader(leader) = &mut self.state {
             leader.voter_change = Some(change);
         }
     }
 
     /// Returns the voter set if it can be changed now.
-    fn changeable_voters(&self, verb: &str) -> Result<&VoterSet, Refusal> {
+    fn changeable_voters(&self, action: &str) -> Result<&VoterSet, VoterChangeError> {
         let timed_out = |message: String| Err((ErrorCode::RequestTimedOut, Some(message)));
-        let State::Leader(leader) = &self.state else {
+        let EpochState::Leader(leader) = &self.state else {
             return Err((ErrorCode::NotLeaderOrFollower, None));
         };
         if leader.voter_change.is_some() {
@@ -414,7 +414,7 @@ impl Quorum {
         let level = self.log.kraft_version();
         if level == 0 {
             let message = format!(
-                "Cluster doesn't support {verb} voter because the {KRAFT_VERSION} feature is {level}"
+                "Cluster doesn't support {action} voter because the {KRAFT_VERSION} feature is {level}"
             );
             return Err((ErrorCode::UnsupportedVersion, Some(message)));
         }
@@ -431,7 +431,7 @@ impl Quorum {
         }
     }
 
-    fn check_cluster(&self, cluster_id: Option<&str>) -> Result<(), Refusal> {
+    fn check_cluster(&self, cluster_id: Option<&str>) -> Result<(), VoterChangeError> {
         match cluster_id.filter(|id| *id != self.config.cluster_id) {
             None => Ok(()),
             Some(id) => {
@@ -465,7 +465,7 @@ fn remove_response(code: ErrorCode, message: Option<String>) -> RemoveRaftVoterR
     }
 }
 
-fn listed(voters: &VoterSet) -> String {
+fn format_voters(voters: &VoterSet) -> String {
     let keys: Vec<String> = voters.iter().map(|voter| voter.key.to_string()).collect();
     format!("[{}]", keys.join(", "))
 }

@@ -96,7 +96,7 @@ impl Quorum {
         }
         let own = self.config.endpoints.get(&self.config.listener);
         let has_moved = self.recorded_address(self.config.replica.id) != own;
-        let is_of_other_voter = |address: &Address| {
+        let belongs_to_other_voter = |address: &Address| {
             let mut others = voters.iter().filter(|voter| voter.key.id != known.id);
             others.any(|voter| self.recorded_address(voter.key.id) == Some(address))
         };
@@ -104,7 +104,7 @@ impl Quorum {
         let addresses = self.config.bootstrap_servers.iter().chain(self.recorded_address(known.id));
         addresses
             .filter(|address| **address != known.address && Some(*address) != own)
-            .filter(|address| has_moved || !is_of_other_voter(address))
+            .filter(|address| has_moved || !belongs_to_other_voter(address))
             .cloned()
             .collect()
     }

@@ -117,7 +117,7 @@ impl VoterSet {
     /// Returns a voter's election delay after the leader's process has exited. Delays are staggered
     /// to avoid split votes. Even the first voter waits briefly, so that the other voters can
     /// detect the failure.
-    pub(crate) fn turn_ms(
+    pub(crate) fn election_delay_ms(
         &self,
         id: NodeId,
         leader: NodeId,
@@ -125,13 +125,13 @@ impl VoterSet {
         jitter: &mut Jitter,
     ) -> i64 {
         let others = self.0.keys().filter(|voter| **voter != leader);
-        let turn = others.clone().position(|voter| *voter == id);
-        let turns = others.count();
+        let slot = others.clone().position(|voter| *voter == id);
+        let slots = others.count();
         let count = |number: usize| i64::try_from(number).unwrap_or(i64::MAX);
-        match turn {
-            Some(turn) => {
-                let each_ms = wait_ms / count(turns);
-                each_ms * count(turn) + each_ms / 5 + jitter.below(each_ms / 5)
+        match slot {
+            Some(slot) => {
+                let each_ms = wait_ms / count(slots);
+                each_ms * count(slot) + each_ms / 5 + jitter.below(each_ms / 5)
             }
             None => jitter.below(wait_ms),
         }
@@ -201,9 +201,9 @@ mod tests {
         let voters = VoterSet::new([voter(1, 1), voter(2, 2), voter(5, 5)]);
         let mut jitter = Jitter::new(7);
         for _ in 0..100 {
-            let mut turn = |id| voters.turn_ms(id, NodeId(2), 300, &mut jitter);
-            assert!((30..60).contains(&turn(NodeId(1))) && (180..210).contains(&turn(NodeId(5))));
-            assert!((0..300).contains(&turn(NodeId(9))), "no voter");
+            let mut slot = |id| voters.election_delay_ms(id, NodeId(2), 300, &mut jitter);
+            assert!((30..60).contains(&slot(NodeId(1))) && (180..210).contains(&slot(NodeId(5))));
+            assert!((0..300).contains(&slot(NodeId(9))), "no voter");
         }
     }
 

@@ -19,9 +19,9 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use crate::config::{Address, ConfigError, RegistryClientConfig};
-use crate::details::{Answer, SchemaDetails};
+use crate::details::{SchemaResponse, SchemaDetails};
 
-const CONTENT: &str = "application/vnd.schemaregistry.v1+json";
+const MEDIA_TYPE: &str = "application/vnd.schemaregistry.v1+json";
 
 /// A schema and its references.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -139,12 +139,12 @@ impl std::fmt::Debug for RegistryClient {
 }
 
 #[derive(Deserialize)]
-struct Number {
+struct VersionResponse {
     version: i32,
 }
 
 #[derive(Deserialize)]
-struct Refusal {
+struct ErrorResponse {
     error_code: u32,
     message: String,
 }
@@ -161,8 +161,8 @@ impl RegistryClient {
         }
         let mut tls = config.tls.clone();
         if tls.is_none() && addresses.iter().any(|address| address.url.starts_with("https://")) {
-            let usual = ClientTls::load(&|_| None);
-            tls = Some(usual.map_err(|error| ConfigError(error.to_string()))?);
+            let default = ClientTls::load(&|_| None);
+            tls = Some(default.map_err(|error| ConfigError(error.to_string()))?);
         }
         Ok(Self {
             http: HttpClient::new(tls),
@@ -192,7 +192,7 @@ impl RegistryClient {
         schema: &Schema,
         normalize: bool,
     ) -> Result<i32, ClientError> {
-        let details = self.looked_up(subject, schema, normalize).await?;
+        let details = self.look_up(subject, schema, normalize).await?;
         Ok(id_of(&details))
     }
 
@@ -205,21 +205,30 @@ impl RegistryClient {
         normalize: bool,
     ) -> Result<Arc<SchemaDetails>, ClientError> {
         let path = format!("/subjects/{}/versions?normalize={normalize}", escaped(subject));
-        self.sent(subject, schema, normalize, &path).await
+        self.post_schema(subject, schema, normalize, &path).await
     }
 
     /// Returns the details of a schema that is already registered under `subject`.
-    pub async fn looked_up(
+    pub async fn look_up(
         &self,
         subject: &str,
         schema: &Schema,
         normalize: bool,
     ) -> Result<Arc<SchemaDetails>, ClientError> {
         let path = format!("/subjects/{}?normalize={normalize}", escaped(subject));
-        self.sent(subject, schema, normalize, &path).await
+        self.post_schema(subject, schema, normalize, &path).await
     }
 
-    async fn sent(
+/// The former name of [`Self::look_up`].
+#[deprecated(note = "use `look_up`")]
+pub async fn looked_up(
+        &self,
+        subject: &str,
+        schema: &Schema,
+        normalize: bool,
+    ) -> Result<Arc<SchemaDetails>, ClientError> { self.look_up(subject, schema, normalize).await }
+
+    async fn post_schema(
         &self,
         subject: &str,
         schema: &Schema,
@@ -230,8 +239,8 @@ impl RegistryClient {
         if let Some(known) = self.cache.lock().sent.get(&key) {
             return Ok(Arc::clone(known));
         }
-        let answer: Answer = self.send(Method::POST, path, serde_json::to_vec(schema)?).await?;
-        let details = Arc::new(answer.of_sent(schema)?);
+        let response: SchemaResponse = self.send(Method::POST, path, serde_json::to_vec(schema)?).await?;
+        let details = Arc::new(response.into_submitted(schema)?);
         self.cache.lock().sent.insert(key, Arc::clone(&details));
         Ok(details)
     }
@@ -250,7 +259,7 @@ impl RegistryClient {
     /// Returns the version of `schema` in `subject`.
     pub async fn version_of(&self, subject: &str, schema: &Schema) -> Result<i32, ClientError> {
         let path = format!("/subjects/{}?deleted=true", escaped(subject));
-        let Number { version } =
+        let VersionResponse { version } =
             self.send(Method::POST, &path, serde_json::to_vec(schema)?).await?;
         Ok(version)
     }
@@ -276,14 +285,14 @@ impl RegistryClient {
         if let Some(known) = self.cache.lock().schemas.get(&key) {
             return Ok(Arc::clone(known));
         }
-        let details = Arc::new(self.get::<Answer>(&path).await?.found()?);
+        let details = Arc::new(self.get::<SchemaResponse>(&path).await?.into_fetched()?);
         self.cache.lock().schemas.insert(key, Arc::clone(&details));
         Ok(details)
     }
 
     /// Returns the latest version of a subject.
     pub async fn latest(&self, subject: &str) -> Result<Arc<RegisteredSchema>, ClientError> {
-        Ok(self.newest(subject, &Properties::new()).await?.registered)
+        Ok(self.latest_version(subject, &Properties::new()).await?.registered)
     }
 
     /// Returns the details of the latest version of a subject.
@@ -297,23 +306,23 @@ impl RegistryClient {
         subject: &str,
         properties: &BTreeMap<String, String>,
     ) -> Result<Arc<SchemaDetails>, ClientError> {
-        Ok(self.newest(subject, properties).await?.details)
+        Ok(self.latest_version(subject, properties).await?.details)
     }
 
-    async fn newest(&self, subject: &str, wanted: &Properties) -> Result<Version, ClientError> {
+    async fn latest_version(&self, subject: &str, properties: &Properties) -> Result<Version, ClientError> {
         let is_fresh =
             |at: &Instant| self.config.latest_ttl.is_none_or(|limit| at.elapsed() < limit);
-        let key = (subject.to_owned(), wanted.clone());
+        let key = (subject.to_owned(), properties.clone());
         if let Some(latest) = self.cache.lock().latest.get(&key)
             && is_fresh(&latest.fetched_at)
         {
             return Ok(latest.version.clone());
         }
         let subject = escaped(subject);
-        let path = if wanted.is_empty() {
+        let path = if properties.is_empty() {
             format!("/subjects/{subject}/versions/latest")
         } else {
-            let pairs = wanted
+            let pairs = properties
                 .iter()
                 .map(|(key, value)| format!("&key={}&value={}", escaped(key), escaped(value)));
             format!("/subjects/{subject}/metadata?deleted=true{}", pairs.collect::<String>())
@@ -325,7 +334,7 @@ impl RegistryClient {
     }
 
     async fn fetch_version(&self, path: &str) -> Result<Version, ClientError> {
-        let details = self.get::<Answer>(path).await?.found()?;
+        let details = self.get::<SchemaResponse>(path).await?.into_fetched()?;
         let registered = Arc::new(details.version_of_subject()?);
         Ok(Version { registered, details: Arc::new(details) })
     }
@@ -337,7 +346,7 @@ impl RegistryClient {
         subject: &str,
         version: i32,
     ) -> Result<Arc<RegisteredSchema>, ClientError> {
-        Ok(self.numbered(subject, version).await?.registered)
+        Ok(self.version_by_number(subject, version).await?.registered)
     }
 
     /// Returns the details of a version of a subject, even if it is soft-deleted.
@@ -346,10 +355,10 @@ impl RegistryClient {
         subject: &str,
         version: i32,
     ) -> Result<Arc<SchemaDetails>, ClientError> {
-        Ok(self.numbered(subject, version).await?.details)
+        Ok(self.version_by_number(subject, version).await?.details)
     }
 
-    async fn numbered(&self, subject: &str, number: i32) -> Result<Version, ClientError> {
+    async fn version_by_number(&self, subject: &str, number: i32) -> Result<Version, ClientError> {
         let key = (subject.to_owned(), number);
         if let Some(version) = self.cache.lock().versions.get(&key) {
             return Ok(version.clone());
@@ -490,9 +499,9 @@ fn request(
     body: Bytes,
 ) -> Result<Request<Bytes>, ConfigError> {
     let mut request = Request::builder().method(method).uri(format!("{}{path}", address.url));
-    request = request.header(ACCEPT, CONTENT);
+    request = request.header(ACCEPT, MEDIA_TYPE);
     if !body.is_empty() {
-        request = request.header(CONTENT_TYPE, CONTENT);
+        request = request.header(CONTENT_TYPE, MEDIA_TYPE);
     }
     if let Some(authorization) = &address.authorization {
         request = request.header(AUTHORIZATION, authorization);
@@ -506,7 +515,7 @@ fn read<T: DeserializeOwned>(status: StatusCode, body: &[u8]) -> Result<T, Clien
         return Ok(serde_json::from_slice(body)?);
     }
     Err(match serde_json::from_slice(body) {
-        Ok(Refusal { error_code, message }) => ClientError::Refused { code: error_code, message },
+        Ok(ErrorResponse { error_code, message }) => ClientError::Refused { code: error_code, message },
         Err(_) => {
             let message = String::from_utf8_lossy(body).trim().to_owned();
             ClientError::Refused { code: status.as_u16().into(), message }

@@ -109,8 +109,8 @@ impl RegistryClientConfig {
             .map(|token| HeaderValue::try_from(format!("Bearer {token}")))
             .transpose()
             .map_err(|error| ConfigError(format!("bearer.auth.token: {error}")))?;
-        let usual = bearer.or_else(|| self.user_info.as_deref().map(authorization));
-        self.urls.iter().map(|url| address(url, usual.as_ref())).collect()
+        let default = bearer.or_else(|| self.user_info.as_deref().map(authorization));
+        self.urls.iter().map(|url| address(url, default.as_ref())).collect()
     }
 }
 
@@ -118,7 +118,7 @@ impl RegistryClientConfig {
 /// `None` for `URL`, where each URL carries its own credentials.
 fn user_info(values: &BTreeMap<String, String>) -> Result<Option<String>, ConfigError> {
     let text = |key: &str| values.get(key).filter(|text| !text.is_empty()).cloned();
-    let refused = |message: String| Err(ConfigError(message));
+    let invalid = |message: String| Err(ConfigError(message));
     match text("basic.auth.credentials.source").as_deref().unwrap_or("URL") {
         "URL" => Ok(None),
         "USER_INFO" => {
@@ -126,7 +126,7 @@ fn user_info(values: &BTreeMap<String, String>) -> Result<Option<String>, Config
             let info = own.or_else(|| text("schema.registry.basic.auth.user.info"));
             let missing =
                 "UserInfo must be provided when basic.auth.credentials.source is set to USER_INFO";
-            info.map_or_else(|| refused(missing.to_owned()), |info| Ok(Some(info)))
+            info.map_or_else(|| invalid(missing.to_owned()), |info| Ok(Some(info)))
         }
         "SASL_INHERIT" => {
             let module = text("sasl.jaas.config").unwrap_or_default();
@@ -134,13 +134,13 @@ fn user_info(values: &BTreeMap<String, String>) -> Result<Option<String>, Config
                 LoginModule::parse(&module).map_err(|error| ConfigError(error.to_string()))?;
             match (module.option("username"), module.option("password")) {
                 (Some(name), Some(password)) => Ok(Some(format!("{name}:{password}"))),
-                _ => refused(
+                _ => invalid(
                     "Provided SASL Login module doesn't provide username and password options and can't be inherited"
                         .to_owned(),
                 ),
             }
         }
-        other => refused(format!(
+        other => invalid(format!(
             "basic.auth.credentials.source must be URL, USER_INFO or SASL_INHERIT, not {other}"
         )),
     }
@@ -183,8 +183,8 @@ fn number(values: &BTreeMap<String, String>, key: &str) -> Result<Option<i64>, C
     number.transpose()
 }
 
-/// Parses a URL. `usual` is the `Authorization` header to use if the URL contains no credentials.
-fn address(url: &str, usual: Option<&HeaderValue>) -> Result<Address, ConfigError> {
+/// Parses a URL. `default` is the `Authorization` header to use if the URL contains no credentials.
+fn address(url: &str, default: Option<&HeaderValue>) -> Result<Address, ConfigError> {
     let (scheme, rest) = url.split_once("://").unwrap_or(("http", url));
     if !matches!(scheme, "http" | "https") {
         let message =
@@ -204,7 +204,7 @@ fn address(url: &str, usual: Option<&HeaderValue>) -> Result<Address, ConfigErro
     }
     let own = own_info.map(|info| authorization(&info));
     let url = format!("{scheme}://{authority}/{path}").trim_end_matches('/').to_owned();
-    Ok(Address { url, authorization: own.or_else(|| usual.cloned()) })
+    Ok(Address { url, authorization: own.or_else(|| default.cloned()) })
 }
 
 #[cfg(test)]
@@ -213,16 +213,16 @@ mod tests {
 
     #[test]
     fn addresses_have_paths_and_credentials() {
-        let usual = HeaderValue::from_static("Basic YTpi");
-        for (given, url, authorization) in [
+        let default = HeaderValue::from_static("Basic YTpi");
+        for (input, url, authorization) in [
             ("http://localhost:8081", "http://localhost:8081", "Basic YTpi"),
             ("http://u:p%40@h:1/contexts/.eu/", "http://h:1/contexts/.eu", "Basic dTpwQA=="),
             ("h:1", "http://h:1", "Basic YTpi"),
             ("https://h", "https://h", "Basic YTpi"),
         ] {
-            let address = address(given, Some(&usual)).expect("valid");
+            let address = address(input, Some(&default)).expect("valid");
             assert_eq!(address.url, url);
-            assert!(address.authorization.is_some_and(|value| value == authorization), "{given}");
+            assert!(address.authorization.is_some_and(|value| value == authorization), "{input}");
         }
         assert!(address("ftp://h:1", None).is_err() && address("http:///subjects", None).is_err());
     }

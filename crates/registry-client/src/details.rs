@@ -31,7 +31,7 @@ pub struct SchemaDetails {
 /// The raw response. Any field may be missing or null.
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub(crate) struct Answer {
+pub(crate) struct SchemaResponse {
     id: Option<i32>,
     version: Option<i32>,
     guid: Option<String>,
@@ -42,24 +42,24 @@ pub(crate) struct Answer {
     rule_set: Option<RuleSet>,
 }
 
-impl Answer {
+impl SchemaResponse {
     /// Converts the response to a fetch, which must contain the schema.
-    pub(crate) fn found(self) -> Result<SchemaDetails, ClientError> {
+    pub(crate) fn into_fetched(self) -> Result<SchemaDetails, ClientError> {
         match self.schema {
-            Some(_) => Ok(self.or(&Schema::default())),
+            Some(_) => Ok(self.with_fallback(&Schema::default())),
             None => Err(serde_json::Error::missing_field("schema").into()),
         }
     }
 
     /// Converts the response to a registration or lookup of `sent`, which must contain the ID.
-    pub(crate) fn of_sent(self, sent: &Schema) -> Result<SchemaDetails, ClientError> {
+    pub(crate) fn into_submitted(self, sent: &Schema) -> Result<SchemaDetails, ClientError> {
         match self.id {
-            Some(_) => Ok(self.or(sent)),
+            Some(_) => Ok(self.with_fallback(sent)),
             None => Err(serde_json::Error::missing_field("id").into()),
         }
     }
 
-    fn or(self, known: &Schema) -> SchemaDetails {
+    fn with_fallback(self, known: &Schema) -> SchemaDetails {
         let schema = self.schema.map_or_else(
             || known.clone(),
             |schema| Schema {

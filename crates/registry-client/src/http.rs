@@ -27,7 +27,7 @@ pub async fn exchange_over(
     request: Request<Bytes>,
     timeout: Duration,
 ) -> Result<Response<Bytes>, HttpError> {
-    let request = addressed(tls.is_some(), authority, request)?;
+    let request = with_authority(tls.is_some(), authority, request)?;
     HttpClient::new(tls.cloned()).exchange(request, timeout).await
 }
 
@@ -42,12 +42,12 @@ pub async fn open_over(
     request: Request<Bytes>,
     timeout: Duration,
 ) -> Result<Response<OpenBody>, HttpError> {
-    let request = addressed(tls.is_some(), authority, request)?;
+    let request = with_authority(tls.is_some(), authority, request)?;
     HttpClient::new(tls.cloned()).open(request, timeout).await
 }
 
 /// Adds the scheme and authority to the request URI.
-fn addressed(
+fn with_authority(
     is_secure: bool,
     authority: &str,
     mut request: Request<Bytes>,

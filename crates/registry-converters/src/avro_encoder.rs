@@ -24,7 +24,7 @@ impl AvroEncoder {
     /// The schema cannot be expressed in Avro.
     pub fn new(settings: &Properties, schema: Option<&Arc<Schema>>) -> Result<Self, ConnectError> {
         let mapping = Avro::new(settings);
-        let schema_text = mapping.describe(schema)?;
+        let schema_text = mapping.to_schema_text(schema)?;
         let schema =
             ParsedSchema::parse(SchemaType::Avro, &schema_text, &[], false).map_err(|error| {
                 ConnectError::data(format!("cannot derive an Avro schema for this data: {error}"))

@@ -58,7 +58,7 @@ fn differences<F: Format>(column: &str, shown: fn(&[u8]) -> String) -> Vec<Strin
         let Some(text) = expected(column) else { continue };
         count += 1;
         let format = F::new(&case.settings);
-        let written = format.describe(case.value.schema.as_ref());
+        let written = format.to_schema_text(case.value.schema.as_ref());
         if written.as_deref() != Ok(text) {
             found.push(format!("{}:\n  {text}\n  {written:?}", case.name));
             continue;
@@ -106,13 +106,13 @@ fn read<F: Format>(line: &Json, schema: &ParsedSchema, data: &[u8]) -> (String, 
     let format = F::new(&settings(line));
     let version = (F::TYPE == SchemaType::Avro).then_some(3);
     let path = if F::TYPE == SchemaType::Protobuf { vec![0] } else { Vec::new() };
-    let understood = format
-        .understand(schema, &path, version)
+    let connect_schema = format
+        .to_connect_schema(schema, &path, version)
         .expect("the schema converts")
         .expect("the value is present");
-    let value = format.read(schema, &path, Some(&understood), data).expect("the data is readable");
+    let value = format.read(schema, &path, Some(&connect_schema), data).expect("the data is readable");
     // Serialize a null value to get only the schema.
-    let optional = Schema { optional: true, ..(*understood).clone() };
+    let optional = Schema { optional: true, ..(*connect_schema).clone() };
     let bytes =
         JsonConverter::with_schemas().to_bytes("", &SchemaAndValue::new(optional, Value::Null));
     let envelope = Json::parse(&bytes.expect("JSON").expect("not null")).expect("JSON");
@@ -120,7 +120,7 @@ fn read<F: Format>(line: &Json, schema: &ParsedSchema, data: &[u8]) -> (String, 
 }
 
 #[test]
-fn schemas_and_data_are_read_as_by_confluents_converter() {
+fn schemas_and_data_are_read_as_in_confluents_converter() {
     let mut found = Vec::new();
     for line in READ.lines() {
         let line = Json::parse(line.as_bytes()).expect("JSON");
@@ -172,7 +172,7 @@ fn frequently_referenced_types_are_converted_once() {
     let parsed = ParsedSchema::parse(SchemaType::Protobuf, &text, &[], true).expect("valid");
     let format = Protobuf::new(&Properties::new());
     let schema = format
-        .understand(&parsed, &[0], None)
+        .to_connect_schema(&parsed, &[0], None)
         .expect("the schema converts")
         .expect("the value is present");
     let value =
@@ -190,7 +190,7 @@ fn frequently_referenced_types_are_converted_once() {
     let parsed = ParsedSchema::parse(SchemaType::Json, &text, &[], true).expect("valid");
     let format = JsonSchema::new(&Properties::new());
     let schema = format
-        .understand(&parsed, &[], None)
+        .to_connect_schema(&parsed, &[], None)
         .expect("the schema converts")
         .expect("the value is present");
     let value =

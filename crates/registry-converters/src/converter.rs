@@ -37,10 +37,10 @@ pub trait Format: Send + Sync + Sized + 'static {
     fn new(properties: &Properties) -> Self;
 
     /// Converts a Connect schema to schema text. `None` means schemaless data.
-    fn describe(&self, schema: Option<&Arc<Schema>>) -> Result<String, ConnectError>;
+    fn to_schema_text(&self, schema: Option<&Arc<Schema>>) -> Result<String, ConnectError>;
 
     /// Returns the text that earlier releases generated for the same schema, if it may differ.
-    fn describe_earlier(&self, schema: Option<&Arc<Schema>>) -> Option<String> {
+    fn to_legacy_schema_text(&self, schema: Option<&Arc<Schema>>) -> Option<String> {
         let _ = schema;
         None
     }
@@ -65,7 +65,7 @@ pub trait Format: Send + Sync + Sized + 'static {
     }
 
     /// Converts a registry schema to a Connect schema.
-    fn understand(
+    fn to_connect_schema(
         &self,
         writer: &ParsedSchema,
         path: &[usize],
@@ -88,7 +88,7 @@ struct Writer {
     connect: Option<Arc<Schema>>,
     schema: WriterSchema,
     /// Time of the last registry lookup.
-    found: Mutex<Instant>,
+    looked_up_at: Mutex<Instant>,
 }
 
 impl Writer {
@@ -106,7 +106,7 @@ impl Writer {
 struct Reader {
     schema: ReaderSchema,
     version: Option<i32>,
-    understood: Mutex<HashMap<Vec<usize>, Option<Arc<Schema>>>>,
+    connect_schemas: Mutex<HashMap<Vec<usize>, Option<Arc<Schema>>>>,
 }
 
 /// The converter for one format.
@@ -158,15 +158,15 @@ impl<F: Format> RegistryConverter<F> {
         schema: Option<&Arc<Schema>>,
     ) -> Result<(), ConnectError> {
         let failed = |error: Error| self.failed("serialize", topic, &error);
-        let described = RegistrySchema::new(F::TYPE, self.format.describe(schema)?);
+        let described = RegistrySchema::new(F::TYPE, self.format.to_schema_text(schema)?);
         let mut resolved = self.writing.find(&self.registry, topic, &described).await;
         // The subject may hold the schema that an earlier release registered, and reject any other.
         if resolved.as_ref().is_err_and(|error| !error.is_outage())
-            && let Some(earlier) = self.format.describe_earlier(schema)
-            && earlier != described.schema
+            && let Some(legacy) = self.format.to_legacy_schema_text(schema)
+            && legacy != described.schema
         {
-            let earlier = RegistrySchema::new(F::TYPE, earlier);
-            match self.writing.find(&self.registry, topic, &earlier).await {
+            let legacy = RegistrySchema::new(F::TYPE, legacy);
+            match self.writing.find(&self.registry, topic, &legacy).await {
                 // Keep the first error, which refers to the current schema.
                 Err(error) if !error.is_outage() => {}
                 found => resolved = found,
@@ -176,13 +176,13 @@ impl<F: Format> RegistryConverter<F> {
             && error.is_outage()
         {
             tracing::warn!(%error, topic, "cannot refresh the schema; using the cached schema");
-            *known.found.lock() = Instant::now();
+            *known.looked_up_at.lock() = Instant::now();
             return Ok(());
         }
         let found = Mutex::new(Instant::now());
         let topic = topic.to_owned();
         let connect = schema.cloned();
-        let writer = Writer { topic, connect, schema: resolved.map_err(failed)?, found };
+        let writer = Writer { topic, connect, schema: resolved.map_err(failed)?, looked_up_at: found };
         let mut writers = self.writers.lock();
         writers.retain(|one| !one.is_for(&writer.topic, schema));
         if writers.len() == SCHEMAS_MAX {
@@ -196,7 +196,7 @@ impl<F: Format> RegistryConverter<F> {
         let failed = |error: Error| self.failed("deserialize", topic, &error);
         let schema = self.reading.find(&self.registry, topic, id).await.map_err(failed)?;
         let version = schema.version(&self.registry).await.map_err(failed)?;
-        let reader = Reader { schema, version, understood: Mutex::default() };
+        let reader = Reader { schema, version, connect_schemas: Mutex::default() };
         let mut readers = self.readers.lock();
         if readers.values().map(HashMap::len).sum::<usize>() >= SCHEMAS_MAX {
             readers.clear();
@@ -205,12 +205,12 @@ impl<F: Format> RegistryConverter<F> {
         Ok(())
     }
 
-    fn failed(&self, verb: &str, topic: &str, error: &Error) -> ConnectError {
-        let message = match verb {
+    fn failed(&self, operation: &str, topic: &str, error: &Error) -> ConnectError {
+        let message = match operation {
             "serialize" => format!("Failed to serialize {} data from topic {topic} :", F::NAME),
             _ => format!("Failed to deserialize data for topic {topic} to {}:", F::NAME),
         };
-        let cause = ConnectError::of_class(
+        let cause = ConnectError::with_class(
             "org.apache.kafka.common.errors.SerializationException",
             error.to_string(),
         );
@@ -257,7 +257,7 @@ impl<F: Format> Converter for RegistryConverter<F> {
         let schema = value.schema.as_ref();
         let interval = self.writing.refresh_interval(&self.registry);
         let is_fresh = |writer: Arc<Writer>| {
-            interval.is_none_or(|interval| writer.found.lock().elapsed() < interval)
+            interval.is_none_or(|interval| writer.looked_up_at.lock().elapsed() < interval)
         };
         if value.value.is_null() || self.writer(topic, schema).is_some_and(is_fresh) {
             return None;
@@ -341,12 +341,12 @@ impl<F: Format> Converter for RegistryConverter<F> {
         checked.map_err(|error| self.failed("deserialize", topic, &error))?;
         let (path, data) = self.format.split(framed)?;
         let parsed = reader.schema.parsed();
-        let known = reader.understood.lock().get(&path).cloned();
+        let known = reader.connect_schemas.lock().get(&path).cloned();
         let schema = match known {
             Some(schema) => schema,
             None => {
-                let schema = self.format.understand(parsed, &path, reader.version)?;
-                reader.understood.lock().insert(path.clone(), schema.clone());
+                let schema = self.format.to_connect_schema(parsed, &path, reader.version)?;
+                reader.connect_schemas.lock().insert(path.clone(), schema.clone());
                 schema
             }
         };
@@ -389,15 +389,15 @@ mod tests {
         let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
         let address = listener.local_addr().expect("bound").to_string();
         std::thread::spawn(move || {
-            let mut is_away = true;
+            let mut is_unavailable = true;
             for stream in listener.incoming() {
                 let mut stream = stream.expect("a connection");
-                let asked = request(&mut stream);
-                seen.lock().push(asked.clone());
-                let is_refused = asked.starts_with("post ") && std::mem::take(&mut is_away);
-                let (status, body) = if is_refused {
+                let request_line = request(&mut stream);
+                seen.lock().push(request_line.clone());
+                let is_rejected = request_line.starts_with("post ") && std::mem::take(&mut is_unavailable);
+                let (status, body) = if is_rejected {
                     (500, r#"{"error_code":50001,"message":"no broker"}"#)
-                } else if asked.contains("/associations/") {
+                } else if request_line.contains("/associations/") {
                     (associations, "")
                 } else {
                     (200, r#"{"version":3,"id":1,"schema":"\"string\""}"#)
@@ -413,7 +413,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn gateways_that_refuse_associations_are_asked_once_for_a_schema() {
+    async fn schemas_are_fetched_once_if_a_gateway_rejects_associations() {
         for status in [403, 405] {
             let (address, requests) = registry(status);
             let url = format!("http://{address}");

@@ -7,26 +7,26 @@ use ottla_connect_api::data::Schema;
 
 /// Converted structs by source type. A struct that refers to an enclosing struct is not cached,
 /// because that struct may not enclose its other uses.
-pub struct Known<K> {
+pub struct StructCache<K> {
     structs: BTreeMap<K, Schema>,
     /// Depth of the outermost enclosing struct that the current struct refers to.
     outermost: usize,
 }
 
-impl<K: Ord> Default for Known<K> {
+impl<K: Ord> Default for StructCache<K> {
     fn default() -> Self {
         Self { structs: BTreeMap::new(), outermost: usize::MAX }
     }
 }
 
-impl<K: Ord> Known<K> {
+impl<K: Ord> StructCache<K> {
     /// Returns the cached struct for a type. Its field schemas are shared.
     pub fn get(&self, key: &K) -> Option<Schema> {
         self.structs.get(key).cloned()
     }
 
     /// Records a reference to the enclosing struct at the given depth.
-    pub fn lead_to(&mut self, depth: usize) {
+    pub fn record_reference(&mut self, depth: usize) {
         self.outermost = self.outermost.min(depth);
     }
 

@@ -16,8 +16,8 @@ use crate::protobuf::Protobuf;
 fn read<F: Format>(schema: &str, path: &[usize], data: &[u8]) -> Result<Value, String> {
     let format = F::new(&Properties::new());
     let parsed = ParsedSchema::parse(F::TYPE, schema, &[], true).expect(schema);
-    let understood = format.understand(&parsed, path, None).expect(schema);
-    format.read(&parsed, path, understood.as_ref(), data).map_err(|error| error.message)
+    let connect_schema = format.to_connect_schema(&parsed, path, None).expect(schema);
+    format.read(&parsed, path, connect_schema.as_ref(), data).map_err(|error| error.message)
 }
 
 fn text(value: &Value) -> String {
@@ -55,7 +55,7 @@ fn every_leaf_of_a_generated_value_is_in_its_record() {
 }
 
 #[test]
-fn small_records_that_decode_to_very_much_are_rejected() {
+fn records_that_exceed_the_decoding_limit_are_rejected() {
     let long = "A".repeat(4000);
     let avro =
         format!(r#"{{"type":"array","items":{{"type":"enum","name":"E","symbols":["{long}"]}}}}"#);

@@ -114,8 +114,8 @@ pub fn protobuf() -> ConfigDef {
 /// A setting has an unsupported value.
 pub fn check(properties: &Properties) -> Result<(), ConnectError> {
     for (name, supported) in FIXED {
-        let given = properties.get(name).map(|value| value.trim());
-        if given.is_some_and(|given| !given.eq_ignore_ascii_case(supported)) {
+        let configured = properties.get(name).map(|value| value.trim());
+        if configured.is_some_and(|configured| !configured.eq_ignore_ascii_case(supported)) {
             return Err(ConnectError::config(format!("{name} can only be {supported} here")));
         }
     }

@@ -1,8 +1,8 @@
 //! The Protobuf mapping, compatible with Confluent's `ProtobufData`.
 //!
 //! # Layout
-//! - [`describe`]: converts Connect schemas to `.proto` files
-//! - [`understand`]: converts Protobuf schemas to Connect schemas
+//! - [`to_schema_text`]: converts Connect schemas to `.proto` files
+//! - [`to_connect_schema`]: converts Protobuf schemas to Connect schemas
 //! - [`write`], [`read`]: convert values
 
 mod describe;
@@ -23,7 +23,7 @@ use ottla_serializers::protobuf;
 use prost_reflect::prost::Message as _;
 use prost_reflect::{DynamicMessage, FieldDescriptor, Kind, MessageDescriptor};
 
-use self::describe::Wording;
+use self::describe::SchemaStyle;
 use self::read::{read_message, read_value};
 use self::write::{message_of, set_field};
 use crate::converter::Format;
@@ -101,8 +101,8 @@ fn entry_of(field: &FieldDescriptor) -> Option<[FieldDescriptor; 2]> {
 }
 
 impl Protobuf {
-    fn canonical(&self, schema: &Schema, wording: Wording) -> Result<String, ConnectError> {
-        let parsed = ProtobufSchema::parse(&describe::text(self, schema, wording)?, &[]);
+    fn canonical(&self, schema: &Schema, style: SchemaStyle) -> Result<String, ConnectError> {
+        let parsed = ProtobufSchema::parse(&describe::text(self, schema, style)?, &[]);
         parsed.map(|parsed| parsed.canonical_text()).map_err(|error| {
             ConnectError::data(format!("cannot derive a Protobuf schema for this data: {error}"))
         })
@@ -122,14 +122,14 @@ impl Format for Protobuf {
         }
     }
 
-    fn describe(&self, schema: Option<&Arc<Schema>>) -> Result<String, ConnectError> {
+    fn to_schema_text(&self, schema: Option<&Arc<Schema>>) -> Result<String, ConnectError> {
         let missing = || ConnectError::data("Protobuf needs data with a schema");
         let schema = schema.ok_or_else(missing)?;
-        self.canonical(schema, Wording::Confluent)
+        self.canonical(schema, SchemaStyle::Confluent)
     }
 
-    fn describe_earlier(&self, schema: Option<&Arc<Schema>>) -> Option<String> {
-        self.canonical(schema?, Wording::Earlier).ok()
+    fn to_legacy_schema_text(&self, schema: Option<&Arc<Schema>>) -> Option<String> {
+        self.canonical(schema?, SchemaStyle::Legacy).ok()
     }
 
     fn path(&self, value: &SchemaAndValue) -> Option<Vec<usize>> {
@@ -160,7 +160,7 @@ impl Format for Protobuf {
         framing::message(framed).map_err(failed)
     }
 
-    fn understand(
+    fn to_connect_schema(
         &self,
         writer: &ParsedSchema,
         path: &[usize],
@@ -198,20 +198,20 @@ mod tests {
     use super::*;
 
     /// Round-trips a value, and returns the schema text and the value read.
-    fn round(value: &SchemaAndValue) -> (String, Value) {
+    fn round_trip(value: &SchemaAndValue) -> (String, Value) {
         let format = Protobuf::new(&Properties::new());
-        let text = format.describe(value.schema.as_ref()).expect("a schema");
+        let text = format.to_schema_text(value.schema.as_ref()).expect("a schema");
         let parsed = ParsedSchema::parse(SchemaType::Protobuf, &text, &[], true)
             .unwrap_or_else(|error| panic!("{error}\n{text}"));
         let mut bytes = Vec::new();
         format.write(&parsed, value, &mut bytes).expect("the write succeeds");
         let path = format.path(value).expect("a message");
-        let schema = format.understand(&parsed, &path, None).expect("the schema converts");
+        let schema = format.to_connect_schema(&parsed, &path, None).expect("the schema converts");
         (text, format.read(&parsed, &path, schema.as_ref(), &bytes).expect("the data is readable"))
     }
 
     #[test]
-    fn structs_survive() {
+    fn structs_round_trip() {
         let point =
             Schema::structure(vec![Field::new("x", Schema::new(Type::Float64))]).named("Point");
         let point = Arc::new(point);
@@ -246,13 +246,13 @@ mod tests {
             })]),
             Value::Map(vec![(Value::String("a".to_owned()), Value::Int32(1))]),
         ];
-        let given = Value::Struct(Struct { schema: Arc::clone(&schema), values });
+        let input = Value::Struct(Struct { schema: Arc::clone(&schema), values });
         let format = Protobuf::new(&Properties::new());
-        let earlier = format.describe_earlier(Some(&schema)).expect("a schema");
-        assert!(earlier.contains("map<string, int32> counts = 9;"), "{earlier}");
-        let (text, read) = round(&SchemaAndValue { schema: Some(schema), value: given.clone() });
+        let legacy = format.to_legacy_schema_text(Some(&schema)).expect("a schema");
+        assert!(legacy.contains("map<string, int32> counts = 9;"), "{legacy}");
+        let (text, read) = round_trip(&SchemaAndValue { schema: Some(schema), value: input.clone() });
         // The schemas gain field numbers, so compare the string forms, which show only values.
-        assert_eq!(read.to_string(), given.to_string(), "{text}");
+        assert_eq!(read.to_string(), input.to_string(), "{text}");
         assert!(text.contains("package com.acme;") && text.contains("message Order"), "{text}");
     }
 
@@ -263,18 +263,18 @@ mod tests {
             SchemaAndValue::new(Schema::new(Type::Int32), Value::Int32(0)),
             SchemaAndValue::new(Schema::new(Type::Bytes), Value::Bytes(vec![0, 1].into())),
         ] {
-            assert_eq!(round(&value).1, value.value);
+            assert_eq!(round_trip(&value).1, value.value);
         }
     }
 
     #[test]
-    fn messages_that_hold_themselves_survive() {
+    fn recursive_messages_round_trip() {
         let text = r#"syntax = "proto3"; package a; import "google/protobuf/struct.proto";
             message Node { string name = 1; repeated Node below = 2; map<string, Node> others = 3;
                 google.protobuf.Struct data = 4; }"#;
         let format = Protobuf::new(&Properties::new());
         let parsed = ParsedSchema::parse(SchemaType::Protobuf, text, &[], true).expect("valid");
-        let schema = format.understand(&parsed, &[0], None).expect("the schema converts");
+        let schema = format.to_connect_schema(&parsed, &[0], None).expect("the schema converts");
         let json = r#"{"name":"a","below":[{"name":"b"},{"name":"c","below":[{"name":"d"}]}],
             "others":{"x":{"name":"e"}},"data":{"n":[1.5,{"m":"z"}]}}"#;
         let json: serde_json::Value = serde_json::from_str(json).expect("JSON");
@@ -289,7 +289,7 @@ mod tests {
 
         // A schema regenerated from the Connect schema keeps the same data and field numbers.
         let value = SchemaAndValue { schema, value };
-        let (text, read) = round(&value);
+        let (text, read) = round_trip(&value);
         assert!(text.contains("oneof kind") && text.contains("repeated Node below = 2"), "{text}");
         assert_eq!(read.to_string(), shown, "{text}");
     }

@@ -23,7 +23,7 @@ pub struct RegistryConfig {
     /// TLS, authentication and CORS settings.
     pub http: HttpConfig,
     /// `inter.instance.protocol=https`: other instances connect to this instance over HTTPS.
-    pub is_reached_by_https: bool,
+    pub uses_inter_instance_https: bool,
     /// `ssl.…`: certificates for requests to other instances.
     pub client_tls: Option<ClientTls>,
     /// `kafkastore.topic`.
@@ -44,7 +44,7 @@ pub struct RegistryConfig {
     /// `host.port`: the port advertised to other instances. Defaults to the listener's port.
     pub host_port: Option<u16>,
     /// `leader.eligibility`: whether this instance can become the leader.
-    pub may_write: bool,
+    pub is_leader_eligible: bool,
     /// `leader.read.timeout.ms`: timeout for a request that is forwarded to the leader.
     pub forward_timeout: Duration,
     /// `kafkagroup.session.timeout.ms`.
@@ -56,7 +56,7 @@ pub struct RegistryConfig {
 }
 
 /// The prefix of both the registry's topic settings and its Kafka client settings.
-const OF_CLIENT: &str = "kafkastore.";
+const KAFKASTORE_PREFIX: &str = "kafkastore.";
 
 /// The default listener, which accepts only local connections.
 pub const DEFAULT_LISTENER: &str = "localhost:8081";
@@ -67,7 +67,7 @@ impl RegistryConfig {
     pub fn new(bootstrap_servers: &str) -> Self {
         let client_id = "schema-registry".to_owned();
         let client = ClientConfig { client_id, ..ClientConfig::new(bootstrap_servers) };
-        Self::of_values(&Values::read(&BTreeMap::new(), KEYS), client)
+        Self::from_values(&Values::read(&BTreeMap::new(), KEYS), client)
     }
 
     /// Parses Confluent's properties. Also returns a warning for each setting that is unknown or
@@ -81,8 +81,8 @@ impl RegistryConfig {
         let failed = |error: &dyn std::fmt::Display| {
             StartError::new("invalid configuration of the schema registry", error)
         };
-        let given = Values::read(values, KEYS);
-        let listeners = match (values.get("listeners"), given.number::<u16>("port")) {
+        let settings = Values::read(values, KEYS);
+        let listeners = match (values.get("listeners"), settings.number::<u16>("port")) {
             (Some(text), _) => confluent::listeners(text).map_err(|error| failed(&error))?,
             (None, Some(port)) => vec![format!("localhost:{port}")],
             (None, None) => vec![DEFAULT_LISTENER.to_owned()],
@@ -91,49 +91,49 @@ impl RegistryConfig {
         let (http, mut notices) =
             confluent::read(values, KEYS.iter(), has_https).map_err(|error| failed(&error))?;
         notices.retain(|notice| match notice {
-            Notice::Unknown { key, .. } => !key.starts_with(OF_CLIENT),
+            Notice::Unknown { key, .. } => !key.starts_with(KAFKASTORE_PREFIX),
             Notice::NoEffect { .. } => true,
         });
         let client_tls = has_https.then(|| ClientTls::load(&confluent::tls(values))).transpose();
         let (client, warnings) = client(values)?;
         let config = Self {
-            is_reached_by_https: is_reached_by_https(&given, &listeners)?,
+            uses_inter_instance_https: uses_inter_instance_https(&settings, &listeners)?,
             listeners,
             http,
             client_tls: client_tls.map_err(|error| failed(&error))?,
-            may_write: if values.contains_key("master.eligibility") {
-                given.flag("master.eligibility")
+            is_leader_eligible: if values.contains_key("master.eligibility") {
+                settings.flag("master.eligibility")
             } else {
-                given.flag("leader.eligibility")
+                settings.flag("leader.eligibility")
             },
-            ..Self::of_values(&given, client)
+            ..Self::from_values(&settings, client)
         };
         Ok((config, notices.iter().map(Notice::to_string).chain(warnings).collect()))
     }
 
     /// Reads the settings that do not depend on the listeners.
-    fn of_values(given: &Values, client: ClientConfig) -> Self {
-        let text = |key: &str| given.text(key).filter(|text| !text.is_empty());
+    fn from_values(settings: &Values, client: ClientConfig) -> Self {
+        let text = |key: &str| settings.text(key).filter(|text| !text.is_empty());
         let level = text("avro.compatibility.level").or(text("schema.compatibility.level"));
         Self {
             client,
             listeners: vec![DEFAULT_LISTENER.to_owned()],
             http: HttpConfig::default(),
-            is_reached_by_https: false,
+            uses_inter_instance_https: false,
             client_tls: None,
-            topic: given.string("kafkastore.topic"),
-            replication_factor: given.number("kafkastore.topic.replication.factor").unwrap_or(3),
-            start_timeout: given.millis("kafkastore.init.timeout.ms"),
+            topic: settings.string("kafkastore.topic"),
+            replication_factor: settings.number("kafkastore.topic.replication.factor").unwrap_or(3),
+            start_timeout: settings.millis("kafkastore.init.timeout.ms"),
             compatibility_level: level.and_then(Level::named).unwrap_or(Level::Backward),
-            modes_are_mutable: given.flag("mode.mutability"),
-            group_id: given.string("schema.registry.group.id"),
+            modes_are_mutable: settings.flag("mode.mutability"),
+            group_id: settings.string("schema.registry.group.id"),
             host_name: text("host.name").map(str::to_owned),
-            host_port: given.number("host.port"),
-            may_write: true,
-            forward_timeout: given.millis("leader.read.timeout.ms"),
-            group_session_timeout: given.millis("kafkagroup.session.timeout.ms"),
-            group_heartbeat_interval: given.millis("kafkagroup.heartbeat.interval.ms"),
-            group_rebalance_timeout: given.millis("kafkagroup.rebalance.timeout.ms"),
+            host_port: settings.number("host.port"),
+            is_leader_eligible: true,
+            forward_timeout: settings.millis("leader.read.timeout.ms"),
+            group_session_timeout: settings.millis("kafkagroup.session.timeout.ms"),
+            group_heartbeat_interval: settings.millis("kafkagroup.heartbeat.interval.ms"),
+            group_rebalance_timeout: settings.millis("kafkagroup.rebalance.timeout.ms"),
         }
     }
 }
@@ -143,10 +143,10 @@ fn is_secure(listener: &str) -> bool {
 }
 
 /// Evaluates `inter.instance.protocol`. If it is unset, a plain HTTP listener is preferred.
-fn is_reached_by_https(given: &Values, listeners: &[String]) -> Result<bool, StartError> {
+fn uses_inter_instance_https(settings: &Values, listeners: &[String]) -> Result<bool, StartError> {
     const KEY: &str = "inter.instance.protocol";
     let named = [KEY, "schema.registry.inter.instance.protocol"];
-    let mut named = named.iter().filter_map(|key| given.text(key));
+    let mut named = named.iter().filter_map(|key| settings.text(key));
     let Some(protocol) = named.find(|protocol| !protocol.is_empty()) else {
         return Ok(listeners.iter().all(|listener| is_secure(listener)));
     };
@@ -166,11 +166,11 @@ fn is_reached_by_https(given: &Values, listeners: &[String]) -> Result<bool, Sta
 fn client(
     values: &BTreeMap<String, String>,
 ) -> Result<(ClientConfig, impl Iterator<Item = String>), StartError> {
-    let of_client = values
+    let client_settings = values
         .iter()
         .filter(|(key, _)| KEYS.iter().all(|own| own.name != **key))
-        .filter_map(|(key, value)| Some((key.strip_prefix(OF_CLIENT)?.to_owned(), value.clone())));
-    let mut values: BTreeMap<String, String> = of_client.collect();
+        .filter_map(|(key, value)| Some((key.strip_prefix(KAFKASTORE_PREFIX)?.to_owned(), value.clone())));
+    let mut values: BTreeMap<String, String> = client_settings.collect();
     let servers = values.entry("bootstrap.servers".to_owned());
     let servers = servers.or_insert_with(|| "localhost:9092".to_owned());
     // Confluent prefixes each address with the security protocol, which the Kafka client takes as a
@@ -215,7 +215,7 @@ mod tests {
         assert_eq!(config.listeners, ["0.0.0.0:8081"]);
         assert_eq!(config.client.bootstrap_servers, ["a:9092", "b:9092"]);
         assert_eq!(config.compatibility_level, Level::Full);
-        assert_eq!((config.host_name.as_deref(), config.may_write), (Some("registry-1"), false));
+        assert_eq!((config.host_name.as_deref(), config.is_leader_eligible), (Some("registry-1"), false));
         assert_eq!(config.group_session_timeout, Duration::from_secs(6));
         assert_eq!(
             warnings,
@@ -242,13 +242,13 @@ mod tests {
     }
 
     #[test]
-    fn defaults_stay_on_this_machine() {
+    fn default_listener_is_loopback() {
         let (config, warnings) = read("").expect("valid");
         assert_eq!((config.listeners, warnings), (vec![DEFAULT_LISTENER.to_owned()], Vec::new()));
     }
 
     #[test]
-    fn values_that_cannot_be_used_are_refused() {
+    fn values_that_cannot_be_used_are_rejected() {
         for text in [
             "listeners=https://localhost:8081",
             "listeners=ftp://localhost:8081",
@@ -267,17 +267,17 @@ mod tests {
         ] {
             assert!(read(text).is_err(), "{text}");
         }
-        let refusal =
+        let error =
             read("schema.validate.fields=true").expect_err("should be rejected").to_string();
-        assert!(refusal.contains("hint: "), "{refusal}");
+        assert!(error.contains("hint: "), "{error}");
     }
 
     #[test]
-    fn older_names_go_before() {
+    fn legacy_setting_names_take_precedence() {
         let text = "avro.compatibility.level=full schema.compatibility.level=none \
                     master.eligibility=false leader.eligibility=true";
         let (config, warnings) = read(text).expect("valid");
-        assert_eq!((config.compatibility_level, config.may_write), (Level::Full, false));
+        assert_eq!((config.compatibility_level, config.is_leader_eligible), (Level::Full, false));
         assert_eq!(warnings, [""; 0]);
     }
 }

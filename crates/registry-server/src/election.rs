@@ -20,13 +20,13 @@ use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
 use crate::config::RegistryConfig;
-use crate::error::Refusal;
+use crate::error::RestError;
 use protocol::{Assignment, PROTOCOL, PROTOCOL_TYPE, elect_each};
 
 pub(crate) use protocol::Identity;
 
 /// Backoff after a failure to reach the group coordinator.
-const RETRY_PAUSE: Duration = Duration::from_secs(1);
+const RETRY_BACKOFF: Duration = Duration::from_secs(1);
 
 /// Timeout for the first election. A new group delays its first rebalance by a few seconds.
 const ELECTION_TIMEOUT: Duration = Duration::from_secs(20);
@@ -60,7 +60,7 @@ pub(crate) struct Election {
 impl Election {
     /// Joins the group, and maintains the membership in a background task.
     pub(crate) fn join(cluster: Cluster, config: &RegistryConfig, identity: &Identity) -> Self {
-        let (term, outcome) = watch::channel(None);
+        let (term, result) = watch::channel(None);
         let (stop, stopping) = watch::channel(false);
         let identity = Arc::new(Mutex::new(identity.clone()));
         let group = GroupMemberConfig {
@@ -72,7 +72,7 @@ impl Election {
         let handler = Box::new(Protocol(Arc::clone(&identity)));
         let member = GroupMember::new(cluster, group, handler);
         let following = tokio::spawn(follow(member, identity, term, stopping));
-        Self { term: outcome, stop, member: Mutex::new(Some(following)) }
+        Self { term: result, stop, member: Mutex::new(Some(following)) }
     }
 
     /// Returns true if this instance believes that it is the leader.
@@ -81,17 +81,17 @@ impl Election {
     }
 
     /// Returns the result of the latest election, waiting for the first election if necessary.
-    pub(crate) async fn term(&self) -> Result<Term, Refusal> {
+    pub(crate) async fn term(&self) -> Result<Term, RestError> {
         let mut term = self.term.clone();
         let known = tokio::time::timeout(ELECTION_TIMEOUT, term.wait_for(Option::is_some)).await;
         match known {
-            Ok(Ok(term)) => term.clone().ok_or_else(Refusal::unknown_leader),
-            _ => Err(Refusal::unknown_leader()),
+            Ok(Ok(term)) => term.clone().ok_or_else(RestError::unknown_leader),
+            _ => Err(RestError::unknown_leader()),
         }
     }
 
     /// Waits until `leader` has lost leadership.
-    pub(crate) async fn ended(&self, leader: &Identity) {
+    pub(crate) async fn wait_for_leader_change(&self, leader: &Identity) {
         let authority = leader.authority();
         let is_other = |term: &Option<Term>| match term {
             Some(Term { leader: Leader::There(elected), .. }) => elected.authority() != authority,
@@ -137,7 +137,7 @@ impl GroupProtocolHandler for Protocol {
             Some((member.member_id, identity.ok()?))
         });
         let results = elect_each(&known.collect::<Vec<_>>()).into_iter();
-        let assignments = results.map(|(id, outcome)| (id, encoded(&outcome))).collect();
+        let assignments = results.map(|(id, result)| (id, encoded(&result))).collect();
         Box::pin(async move { Ok(assignments) })
     }
 }
@@ -188,7 +188,7 @@ async fn follow(
             Ok(_) => {}
             Err(error) => {
                 tracing::warn!(%error, "cannot reach the coordinator of the registry's group, will retry");
-                tokio::time::sleep(RETRY_PAUSE).await;
+                tokio::time::sleep(RETRY_BACKOFF).await;
             }
         }
     }

@@ -6,16 +6,16 @@ use ottla_registry::state::{RegistryError, RequestError};
 
 /// An error response, with an HTTP status, Confluent's error code and a message.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Refusal {
+pub(crate) struct RestError {
     pub(crate) status: u16,
     pub(crate) code: u32,
     pub(crate) message: String,
-    pub(crate) repeat: Repeat,
+    pub(crate) retry: RetryPolicy,
 }
 
 /// Whether a failed request can be retried, possibly on another instance.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Repeat {
+pub(crate) enum RetryPolicy {
     Never,
     /// The request may have taken effect, so retry only if it is idempotent.
     IfIdempotent,
@@ -32,17 +32,17 @@ const FORWARDING_FAILED: u32 = 50003;
 /// Unknown leader.
 const UNKNOWN_LEADER: u32 = 50004;
 
-impl Refusal {
+impl RestError {
     /// Creates an error whose code equals its HTTP status.
     pub(crate) fn plain(status: u16, message: impl Into<String>) -> Self {
-        Self { status, code: status.into(), message: message.into(), repeat: Repeat::Never }
+        Self { status, code: status.into(), message: message.into(), retry: RetryPolicy::Never }
     }
 
-    pub(crate) fn of_store(message: impl Into<String>) -> Self {
+    pub(crate) fn store(message: impl Into<String>) -> Self {
         Self { code: STORE_ERROR, ..Self::plain(500, message) }
     }
 
-    pub(crate) fn not_forwarded(message: impl Into<String>) -> Self {
+    pub(crate) fn forwarding_failed(message: impl Into<String>) -> Self {
         Self { code: FORWARDING_FAILED, ..Self::plain(500, message) }
     }
 
@@ -57,20 +57,20 @@ impl Refusal {
     }
 }
 
-impl From<RegistryError> for Refusal {
+impl From<RegistryError> for RestError {
     fn from(error: RegistryError) -> Self {
         Self { code: error.number(), ..Self::plain(error.status(), error.message) }
     }
 }
 
-impl From<RequestError> for Refusal {
+impl From<RequestError> for RestError {
     fn from(error: RequestError) -> Self {
         Self { code: error.number, ..Self::plain(error.status(), error.message) }
     }
 }
 
-impl From<Error> for Refusal {
+impl From<Error> for RestError {
     fn from(error: Error) -> Self {
-        Self::of_store(format!("Error in the backend data store: {error}"))
+        Self::store(format!("Error in the backend data store: {error}"))
     }
 }

@@ -30,17 +30,17 @@ use axum::http::Uri;
 use axum::middleware::{from_fn, from_fn_with_state};
 use axum::response::{IntoResponse as _, Response};
 use axum::routing::{delete, get, post, put};
-use ottla_http_server::{Address, HttpListener, HttpServer, Pages};
+use ottla_http_server::{Address, HttpListener, HttpServer, OriginPolicy};
 use tokio::sync::OnceCell;
 use tower::ServiceExt as _;
 
 use crate::config::RegistryConfig;
 use crate::election::Identity;
-use crate::error::{Refusal, StartError};
+use crate::error::{RestError, StartError};
 use crate::service::Service;
-use front::Front;
+use front::AccessControl;
 
-type Boxed<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
+type BoxedFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 
 /// Maximum size of a request body. A schema must fit in one record, and this is Kafka's default
 /// record size limit.
@@ -60,10 +60,10 @@ impl App {
         self.service.get_or_try_init(|| Service::start(&self.config, &self.identity)).await
     }
 
-    async fn started(&self) -> Result<&Service, Refusal> {
+    async fn started(&self) -> Result<&Service, RestError> {
         self.service().await.map_err(|error| {
             tracing::error!("the schema registry cannot start: {error}");
-            Refusal::of_store(format!("Error in the backend data store: {error}"))
+            RestError::store(format!("Error in the backend data store: {error}"))
         })
     }
 }
@@ -85,7 +85,7 @@ impl RegistryServer {
     ///
     /// # Errors
     /// Fails if an address cannot be bound.
-    pub fn start(config: RegistryConfig) -> Boxed<'static, Result<Self, StartError>> {
+    pub fn start(config: RegistryConfig) -> BoxedFuture<'static, Result<Self, StartError>> {
         Box::pin(Self::listen(config))
     }
 
@@ -106,9 +106,9 @@ impl RegistryServer {
         let app = Arc::new(App { config, identity, service: OnceCell::new() });
         let serve = |(_, listener): (Address, HttpListener)| {
             let http = app.config.http.clone();
-            let front = Front { gate: http.gate(&listener, Pages::OfThisMachine), http };
+            let access = AccessControl { gate: http.gate(&listener, OriginPolicy::SameHost), http };
             let app = Arc::clone(&app);
-            HttpServer::start(listener, move || routes(app, front))
+            HttpServer::start(listener, move || routes(app, access))
         };
         let servers = listeners.into_iter().map(serve).collect();
         Ok(Self { addresses, app, servers })
@@ -123,7 +123,7 @@ impl RegistryServer {
     ///
     /// # Errors
     /// Fails if the topic cannot be read, or is configured in a way that would lose schemas.
-    pub fn load(&self) -> Boxed<'_, Result<(), StartError>> {
+    pub fn load(&self) -> BoxedFuture<'_, Result<(), StartError>> {
         Box::pin(async {
             self.app.service().await?.election().await;
             Ok(())
@@ -133,7 +133,7 @@ impl RegistryServer {
 
 impl RegistryServer {
     /// Closes the listeners and waits for any write in progress.
-    pub fn stop(self) -> Boxed<'static, ()> {
+    pub fn stop(self) -> BoxedFuture<'static, ()> {
         Box::pin(async move {
             self.servers.iter().for_each(HttpServer::close);
             if let Some(service) = self.app.service.get() {
@@ -146,8 +146,8 @@ impl RegistryServer {
 /// Returns the identity to advertise to other instances. As in Confluent Schema Registry, it
 /// defaults to the last listener that uses the inter-instance protocol.
 fn identity(config: &RegistryConfig, listeners: &[(Address, HttpListener)]) -> Identity {
-    let is_wanted = |one: &&(Address, HttpListener)| one.0.is_secure == config.is_reached_by_https;
-    let listener = listeners.iter().rfind(is_wanted).or(listeners.last());
+    let matches = |one: &&(Address, HttpListener)| one.0.is_secure == config.uses_inter_instance_https;
+    let listener = listeners.iter().rfind(matches).or(listeners.last());
     let host = config
         .host_name
         .clone()
@@ -156,19 +156,19 @@ fn identity(config: &RegistryConfig, listeners: &[(Address, HttpListener)]) -> I
     let port = listener.map(|(_, bound)| bound.address().port());
     let port = config.host_port.or(port).unwrap_or_default();
     let is_secure = listener.is_some_and(|(address, _)| address.is_secure);
-    Identity::new(host, port, is_secure, config.may_write, &config.topic)
+    Identity::new(host, port, is_secure, config.is_leader_eligible, &config.topic)
 }
 
-fn routes(app: Arc<App>, front: Front) -> Router {
-    let api = reads(&app).merge(changes(&app)).with_state(app);
+fn routes(app: Arc<App>, access: AccessControl) -> Router {
+    let api = read_routes(&app).merge(write_routes(&app)).with_state(app);
     let in_context = api.clone();
     api.fallback(move |request: Request| within_context(in_context, request))
         .layer(from_fn(reply::finish))
-        .layer(from_fn_with_state(front, front::check))
+        .layer(from_fn_with_state(access, front::check))
 }
 
 /// Returns the routes that are served from this instance's local state.
-fn reads(app: &Arc<App>) -> Router<Arc<App>> {
+fn read_routes(app: &Arc<App>) -> Router<Arc<App>> {
     Router::new()
         .route("/", get(server_metadata::root).post(server_metadata::root))
         .route("/v1/metadata/id", get(server_metadata::cluster_id))
@@ -199,15 +199,15 @@ fn reads(app: &Arc<App>) -> Router<Arc<App>> {
         .route("/config/{subject}", get(settings::subject_config))
         .route("/mode", get(settings::mode))
         .route("/mode/{subject}", get(settings::subject_mode))
-        .route("/associations/subjects/{subject}", get(associations::of_subject))
-        .route("/associations/resources/{id}", get(associations::of_resource))
-        .route("/associations/resources/{id}/{name}", get(associations::of_named_resource))
-        .route("/associations:batchGet", post(associations::of_resources))
+        .route("/associations/subjects/{subject}", get(associations::by_subject))
+        .route("/associations/resources/{id}", get(associations::by_resource_id))
+        .route("/associations/resources/{id}/{name}", get(associations::by_resource_name))
+        .route("/associations:batchGet", post(associations::batch_get))
         .route_layer(from_fn_with_state(Arc::clone(app), forward::retry_not_found))
 }
 
 /// Returns the routes that change the state.
-fn changes(app: &Arc<App>) -> Router<Arc<App>> {
+fn write_routes(app: &Arc<App>) -> Router<Arc<App>> {
     Router::new()
         .route("/contexts/{context}", delete(subjects::delete_context))
         .route("/subjects/{subject}", delete(subjects::delete))
@@ -230,7 +230,7 @@ fn changes(app: &Arc<App>) -> Router<Arc<App>> {
             put(associations::upsert).delete(associations::delete),
         )
         .route("/associations:batchMutate", post(associations::change))
-        .route_layer(from_fn_with_state(Arc::clone(app), forward::to_writer))
+        .route_layer(from_fn_with_state(Arc::clone(app), forward::route_to_leader))
 }
 
 /// The context from a `/contexts/.name/` path prefix, in which unqualified names are resolved.
@@ -251,7 +251,7 @@ async fn within_context(api: Router, mut request: Request) -> Response {
     let Some((context, uri)) =
         inner.filter(|_| request.extensions().get::<PathContext>().is_none())
     else {
-        return Refusal::plain(404, "HTTP 404 Not Found").into_response();
+        return RestError::plain(404, "HTTP 404 Not Found").into_response();
     };
     *request.uri_mut() = uri;
     request.extensions_mut().insert(context);

@@ -11,10 +11,10 @@ use tokio::sync::{Mutex, OnceCell};
 
 use crate::config::RegistryConfig;
 use crate::election::{Election, Identity};
-use crate::error::{Refusal, StartError};
+use crate::error::{RestError, StartError};
 use crate::store::Store;
 use crate::topic;
-use crate::writer::{Decided, Writer};
+use crate::writer::{DecisionResult, Writer};
 
 /// How long shutdown waits for a write in progress.
 const STOP_TIMEOUT: Duration = Duration::from_secs(5);
@@ -100,11 +100,11 @@ impl Service {
     /// canceled.
     pub(crate) async fn write<T: Send + 'static>(
         &self,
-        decide: impl FnOnce(&Registry) -> Decided<T> + Send + 'static,
-    ) -> Result<T, Refusal> {
+        decide: impl FnOnce(&Registry) -> DecisionResult<T> + Send + 'static,
+    ) -> Result<T, RestError> {
         let term = self.election().await.term().await?.number;
         let writer = Arc::clone(&self.writer);
         let change = tokio::spawn(async move { writer.lock().await.write(term, decide).await });
-        change.await.map_err(|error| Refusal::of_store(format!("Error while writing: {error}")))?
+        change.await.map_err(|error| RestError::store(format!("Error while writing: {error}")))?
     }
 }

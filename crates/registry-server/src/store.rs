@@ -34,8 +34,8 @@ impl Store {
     }
 
     /// Runs a query on the state.
-    pub(crate) fn read<T>(&self, question: impl FnOnce(&Registry) -> T) -> T {
-        question(&self.registry.read())
+    pub(crate) fn read<T>(&self, query: impl FnOnce(&Registry) -> T) -> T {
+        query(&self.registry.read())
     }
 
     /// Returns the offset up to which the topic has been applied.
@@ -45,26 +45,26 @@ impl Store {
 
     /// Waits until all records committed before this call have been applied.
     pub(crate) async fn catch_up(&self) -> Result<(), Error> {
-        self.applied_to(self.committed_end().await?).await
+        self.wait_until_applied(self.committed_end().await?).await
     }
 
     /// Waits until the store has reached the current end of the topic, which requires all open
     /// transactions to complete.
-    pub(crate) async fn settle(&self) -> Result<(), Error> {
-        self.within_limit(self.follower.read_to_end(IsolationLevel::ReadUncommitted)).await
+    pub(crate) async fn read_to_end(&self) -> Result<(), Error> {
+        self.with_timeout(self.follower.read_to_end(IsolationLevel::ReadUncommitted)).await
     }
 
     /// Returns the last stable offset of the topic.
     pub(crate) async fn committed_end(&self) -> Result<Positions, Error> {
-        self.follower.topic.known_ends(IsolationLevel::ReadCommitted).await
+        self.follower.topic.end_offsets_from_cached_leaders(IsolationLevel::ReadCommitted).await
     }
 
     /// Waits until the records below `end` are applied.
-    pub(crate) async fn applied_to(&self, end: Positions) -> Result<(), Error> {
-        self.within_limit(self.follower.reach(end)).await
+    pub(crate) async fn wait_until_applied(&self, end: Positions) -> Result<(), Error> {
+        self.with_timeout(self.follower.wait_for(end)).await
     }
 
-    async fn within_limit(&self, reading: BoxFuture<'_, Result<(), Error>>) -> Result<(), Error> {
+    async fn with_timeout(&self, reading: BoxFuture<'_, Result<(), Error>>) -> Result<(), Error> {
         tokio::time::timeout(READ_TIMEOUT, reading).await.unwrap_or_else(|_| {
             Err(Error::Timeout {
                 operation: format!("reading {}", self.follower.topic.name),

@@ -17,7 +17,7 @@ use ottla_client::{Error, ErrorCode, ErrorKind, Producer, ProducerConfig};
 use ottla_registry::state::{Entry, Registry, RequestError};
 
 use crate::config::RegistryConfig;
-use crate::error::{Refusal, Repeat};
+use crate::error::{RestError, RetryPolicy};
 use crate::store::Store;
 
 /// Timeout for a single write.
@@ -28,27 +28,27 @@ const CHANGE_TIMEOUT: Duration = Duration::from_secs(30);
 const IDLE_MAX: Duration = Duration::from_mins(10);
 
 /// A response, and the records that must be committed before it is sent.
-pub(crate) type Decided<T> = Result<(T, Vec<Entry>), RequestError>;
+pub(crate) type DecisionResult<T> = Result<(T, Vec<Entry>), RequestError>;
 
 pub(crate) struct Writer {
     store: Arc<Store>,
     config: ProducerConfig,
     /// The producer, once this instance has started writing.
-    active: Option<Active>,
+    active: Option<ActiveProducer>,
     is_stopped: bool,
 }
 
-struct Active {
+struct ActiveProducer {
     producer: Producer,
     /// The term in which the producer was created.
     term: u64,
-    used: Instant,
+    last_used_at: Instant,
 }
 
-impl Active {
+impl ActiveProducer {
     fn is_valid(&self, term: u64) -> bool {
         // If the term has changed, other instances may have written, possibly without transactions.
-        self.term == term && self.used.elapsed() < IDLE_MAX
+        self.term == term && self.last_used_at.elapsed() < IDLE_MAX
     }
 }
 
@@ -72,33 +72,33 @@ impl Writer {
     pub(crate) async fn write<T: Send + 'static>(
         &mut self,
         term: u64,
-        decide: impl FnOnce(&Registry) -> Decided<T> + Send + 'static,
-    ) -> Result<T, Refusal> {
+        decide: impl FnOnce(&Registry) -> DecisionResult<T> + Send + 'static,
+    ) -> Result<T, RestError> {
         if self.is_stopped {
-            return Err(Refusal::unknown_leader());
+            return Err(RestError::unknown_leader());
         }
         if !self.active.as_ref().is_some_and(|active| active.is_valid(term)) {
             self.active = None;
             let producer =
-                self.begin().await.map_err(|error| interrupted(error, Repeat::Always))?;
-            self.active = Some(Active { producer, term, used: Instant::now() });
+                self.begin().await.map_err(|error| write_error(error, RetryPolicy::Always))?;
+            self.active = Some(ActiveProducer { producer, term, last_used_at: Instant::now() });
         }
-        let (answer, entries) = self.decide(decide).await?;
+        let (response, entries) = self.decide(decide).await?;
         if !entries.is_empty() {
             // The producer is put back only after the store has applied the records. After a
             // failure, the next write therefore first reads what was actually written.
             let active =
                 self.active.take().expect("the producer is created before the first write");
             self.append(&active.producer, &entries).await?;
-            self.active = Some(Active { used: Instant::now(), ..active });
+            self.active = Some(ActiveProducer { last_used_at: Instant::now(), ..active });
         }
-        Ok(answer)
+        Ok(response)
     }
 
     /// Closes the producer. Later writes are rejected.
     pub(crate) async fn stop(&mut self) {
         self.is_stopped = true;
-        if let Some(Active { producer, .. }) = self.active.take()
+        if let Some(ActiveProducer { producer, .. }) = self.active.take()
             && let Err(error) = producer.close(CHANGE_TIMEOUT).await
         {
             tracing::warn!(%error, "cannot close the producer for the schemas topic");
@@ -109,23 +109,23 @@ impl Writer {
     async fn begin(&self) -> Result<Producer, Error> {
         let producer = Producer::new(self.config.clone())?;
         producer.init_transactions().await?;
-        self.store.settle().await?;
+        self.store.read_to_end().await?;
         Ok(producer)
     }
 
     /// Runs `decide` on a blocking thread, so that schema comparisons do not delay other requests.
     async fn decide<T: Send + 'static>(
         &self,
-        decide: impl FnOnce(&Registry) -> Decided<T> + Send + 'static,
-    ) -> Result<(T, Vec<Entry>), Refusal> {
+        decide: impl FnOnce(&Registry) -> DecisionResult<T> + Send + 'static,
+    ) -> Result<(T, Vec<Entry>), RestError> {
         let store = Arc::clone(&self.store);
         let decided = tokio::task::spawn_blocking(move || store.read(decide))
             .await
-            .map_err(|error| Refusal::of_store(format!("Error while deciding: {error}")))?;
+            .map_err(|error| RestError::store(format!("Error while deciding: {error}")))?;
         Ok(decided?)
     }
 
-    async fn append(&self, producer: &Producer, entries: &[Entry]) -> Result<(), Refusal> {
+    async fn append(&self, producer: &Producer, entries: &[Entry]) -> Result<(), RestError> {
         let records = self.store.read(|registry| {
             let ended = registry.unfinished_keys().into_iter().map(|key| (key, None));
             let written = entries.iter().flat_map(|entry| {
@@ -138,26 +138,26 @@ impl Writer {
             producer.begin_transaction()?;
             self.store.write(producer, records).await
         };
-        let end = written.await.map_err(|error| interrupted(error, Repeat::Always))?;
+        let end = written.await.map_err(|error| write_error(error, RetryPolicy::Always))?;
         let committed = async {
             producer.commit_transaction().await?;
-            self.store.applied_to(end).await
+            self.store.wait_until_applied(end).await
         };
-        committed.await.map_err(|error| interrupted(error, Repeat::IfIdempotent))
+        committed.await.map_err(|error| write_error(error, RetryPolicy::IfIdempotent))
     }
 }
 
 /// Converts a write failure, caused by fencing or by the cluster, to an error response.
-fn interrupted(error: Error, repeat: Repeat) -> Refusal {
+fn write_error(error: Error, retry: RetryPolicy) -> RestError {
     let is_too_large = error.kind() == ErrorKind::RecordTooLarge
         || error.code() == Some(ErrorCode::MessageTooLarge);
     if is_too_large {
-        return Refusal::too_large();
+        return RestError::too_large();
     }
     if ottla_state_topic::is_deleted(&error) {
         tracing::error!(%error, "a write to the schemas topic was rejected");
-        return Refusal::from(error);
+        return RestError::from(error);
     }
     tracing::info!(%error, "a write to the schemas topic was interrupted");
-    Refusal { repeat, ..Refusal::from(error) }
+    RestError { retry, ..RestError::from(error) }
 }

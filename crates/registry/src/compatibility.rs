@@ -109,16 +109,16 @@ pub fn check(
     }
     let mut messages = Vec::new();
     if level.is_backward() {
-        messages.extend(unreadable(update, "new", previous, "old", policy));
+        messages.extend(incompatibility_messages(update, "new", previous, "old", policy));
     }
     if level.is_forward() {
-        messages.extend(unreadable(previous, "old", update, "new", policy));
+        messages.extend(incompatibility_messages(previous, "old", update, "new", policy));
     }
     messages
 }
 
 /// Returns the reasons why `reader` cannot read data written with `writer`.
-fn unreadable(
+fn incompatibility_messages(
     reader: &ParsedSchema,
     reader_name: &str,
     writer: &ParsedSchema,

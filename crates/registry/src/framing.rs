@@ -195,7 +195,7 @@ mod tests {
     }
 
     #[test]
-    fn numbers_survive() {
+    fn numbers_round_trip() {
         for number in [0, -1, 1, 63, 64, -65, i64::MAX, i64::MIN] {
             let mut out = Vec::new();
             write_number(number, &mut out);

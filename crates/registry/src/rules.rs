@@ -27,7 +27,7 @@ pub enum Work {
 }
 
 impl Work {
-    fn is_meant(self, mode: &str) -> bool {
+    fn matches_mode(self, mode: &str) -> bool {
         match self {
             Self::Write => matches!(mode, "WRITE" | "WRITEREAD"),
             Self::Read => matches!(mode, "READ" | "WRITEREAD"),
@@ -100,7 +100,7 @@ impl RuleSettings {
     pub fn missed(&self, set: Option<&RuleSet>, work: Work) -> Vec<MissedRule> {
         let Some(set) = set else { return Vec::new() };
         let rules = work.rules(set).into_iter().filter(|rule| {
-            work.is_meant(rule.mode.as_deref().unwrap_or("WRITEREAD"))
+            work.matches_mode(rule.mode.as_deref().unwrap_or("WRITEREAD"))
                 && !self.is_disabled(set, rule)
         });
         rules.filter_map(|rule| self.missed_rule(rule, work)).collect()

@@ -12,7 +12,7 @@ fn schema(text: &str) -> Option<SchemaRequest> {
     Some(SchemaRequest { schema: text.to_owned(), ..SchemaRequest::default() })
 }
 
-fn wanted(kind: &str, subject: Option<&str>, text: Option<&str>) -> AssociationRequest {
+fn association(kind: &str, subject: Option<&str>, text: Option<&str>) -> AssociationRequest {
     AssociationRequest {
         subject: subject.map(str::to_owned),
         association_type: Some(kind.to_owned()),
@@ -21,7 +21,7 @@ fn wanted(kind: &str, subject: Option<&str>, text: Option<&str>) -> AssociationR
     }
 }
 
-fn of_topic(name: &str, associations: Vec<AssociationRequest>) -> AssociationsRequest {
+fn topic_request(name: &str, associations: Vec<AssociationRequest>) -> AssociationsRequest {
     AssociationsRequest {
         resource_name: name.to_owned(),
         resource_namespace: "lkc".to_owned(),
@@ -81,16 +81,16 @@ impl State {
 }
 
 #[test]
-fn strong_association_brings_its_schema_and_takes_it_along() {
+fn strong_association_creates_and_deletes_its_schema() {
     let mut state = State(Registry::default());
-    let both = || vec![wanted("key", None, Some(INT)), wanted("value", None, Some("\"long\""))];
-    let made = state.associate(of_topic("orders", both()), true);
+    let both = || vec![association("key", None, Some(INT)), association("value", None, Some("\"long\""))];
+    let made = state.associate(topic_request("orders", both()), true);
     assert_eq!(made, Ok(vec![":.lkc:orders-key".to_owned(), ":.lkc:orders-value".to_owned()]));
     assert_eq!(state.subjects(), [":.lkc:orders-key", ":.lkc:orders-value"]);
     // Repeating the request changes nothing, and a different schema is rejected.
-    assert_eq!(state.associate(of_topic("orders", both()), true), Ok(Vec::new()));
-    let other = vec![wanted("value", None, Some("\"double\""))];
-    assert_eq!(state.associate(of_topic("orders", other), true), Err(40903));
+    assert_eq!(state.associate(topic_request("orders", both()), true), Ok(Vec::new()));
+    let other = vec![association("value", None, Some("\"double\""))];
+    assert_eq!(state.associate(topic_request("orders", other), true), Err(40903));
     let subject = Subject::parse(":.lkc:orders-value");
     let delete = Request::DeleteSubject { subject, permanent: false };
     assert_eq!(state.change(delete), Err(40904));
@@ -103,39 +103,39 @@ fn strong_association_brings_its_schema_and_takes_it_along() {
 #[test]
 fn weak_association_borrows_a_subject() {
     let mut state = State(Registry::default());
-    let weak = |subject: &str| vec![wanted("value", Some(subject), None)];
-    assert_eq!(state.associate(of_topic("a", weak("shared")), true), Err(40907));
+    let weak = |subject: &str| vec![association("value", Some(subject), None)];
+    assert_eq!(state.associate(topic_request("a", weak("shared")), true), Err(40907));
     state.register("shared", INT);
-    assert_eq!(state.associate(of_topic("a", weak("shared")), true), Ok(vec!["shared".to_owned()]));
+    assert_eq!(state.associate(topic_request("a", weak("shared")), true), Ok(vec!["shared".to_owned()]));
     assert_eq!(
-        state.associate(of_topic("b", weak("shared")), false),
+        state.associate(topic_request("b", weak("shared")), false),
         Ok(vec!["shared".to_owned()])
     );
-    assert_eq!(state.associate(of_topic("b", weak(":.lkc:b-value")), true), Err(42212));
-    let strong = vec![wanted("key", None, Some(INT))];
-    assert_eq!(state.associate(of_topic("a", strong), true), Err(42212), "a mixture of both kinds");
+    assert_eq!(state.associate(topic_request("b", weak(":.lkc:b-value")), true), Err(42212));
+    let strong = vec![association("key", None, Some(INT))];
+    assert_eq!(state.associate(topic_request("a", strong), true), Err(42212), "a mixture of both kinds");
     assert_eq!(state.dissociate("a", false), Ok(()));
     assert_eq!(state.subjects(), ["shared"]);
 }
 
 #[test]
-fn requests_that_contradict_themselves_are_refused() {
+fn requests_that_contradict_themselves_are_rejected() {
     let mut state = State(Registry::default());
     state.register("s", INT);
     let weak_with_schema =
-        AssociationRequest { lifecycle: Some(Lifecycle::Weak), ..wanted("value", None, Some(INT)) };
-    let unfrozen = AssociationRequest { frozen: Some(false), ..wanted("value", None, Some(INT)) };
+        AssociationRequest { lifecycle: Some(Lifecycle::Weak), ..association("value", None, Some(INT)) };
+    let unfrozen = AssociationRequest { frozen: Some(false), ..association("value", None, Some(INT)) };
     for (associations, reason) in [
         (vec![], "none"),
-        (vec![wanted("other", None, Some(INT))], "another type"),
-        (vec![wanted("value", None, None)], "no subject"),
-        (vec![wanted("value", Some("s"), None), wanted("value", Some("s"), None)], "twice"),
+        (vec![association("other", None, Some(INT))], "another type"),
+        (vec![association("value", None, None)], "no subject"),
+        (vec![association("value", Some("s"), None), association("value", Some("s"), None)], "twice"),
         (vec![weak_with_schema], "weak, with a schema"),
         (vec![unfrozen], "strong, and not frozen"),
     ] {
-        assert_eq!(state.associate(of_topic("t", associations), true), Err(42212), "{reason}");
+        assert_eq!(state.associate(topic_request("t", associations), true), Err(42212), "{reason}");
     }
-    let dotted = of_topic("a.b", vec![wanted("value", Some("s"), None)]);
+    let dotted = topic_request("a.b", vec![association("value", Some("s"), None)]);
     assert_eq!(state.associate(dotted, true), Err(42212));
 }
 
@@ -150,10 +150,10 @@ fn several_changes_of_a_topic_are_made_together_or_not_at_all() {
         operations,
         ..OperationsRequest::default()
     };
-    let create = || Operation::Create(wanted("key", Some("s"), None));
-    let missing = Operation::Upsert(wanted("value", Some("missing"), None));
-    let refused = state.0.change_associations(".", request(vec![create(), missing]), false);
-    assert_eq!(refused.unwrap_err().number, 40907);
+    let create = || Operation::Create(association("key", Some("s"), None));
+    let missing = Operation::Upsert(association("value", Some("missing"), None));
+    let rejected = state.0.change_associations(".", request(vec![create(), missing]), false);
+    assert_eq!(rejected.unwrap_err().number, 40907);
     let (response, entries) =
         state.0.change_associations(".", request(vec![create()]), false).unwrap();
     assert_eq!(response.associations.len(), 1);

@@ -21,7 +21,7 @@ fn parse(text: &str) -> Result<AvroSchema, String> {
 }
 
 #[test]
-fn pairs_are_judged_as_by_apache_avro() {
+fn compatibility_matches_apache_avro() {
     let mut wrong = Vec::new();
     let pairs = golden("avro-cases.json", "pairs");
     for (pair, verdict) in pairs.iter().zip(golden("avro-verdicts.json", "pairs")) {
@@ -63,7 +63,7 @@ fn expected_text(incompatibility: &Json) -> String {
 }
 
 #[test]
-fn texts_are_those_of_apache_avro() {
+fn texts_match_apache_avro() {
     let mut wrong = Vec::new();
     for (text, verdict) in
         golden("avro-cases.json", "texts").iter().zip(golden("avro-verdicts.json", "texts"))

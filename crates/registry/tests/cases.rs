@@ -11,16 +11,16 @@ use serde_json::Value;
 
 const DEFAULT: &str = "../shared/registry-cases";
 
-fn folder() -> PathBuf {
+fn cases_directory() -> PathBuf {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
     root.join(std::env::var("REGISTRY_CASES").unwrap_or_else(|_| DEFAULT.to_owned()))
 }
 
 #[test]
 fn differences_and_verdicts_are_those_of_confluent() {
-    let folder = folder();
-    let Ok(files) = std::fs::read_dir(&folder) else {
-        println!("skipped: there are no cases in {}", folder.display());
+    let directory = cases_directory();
+    let Ok(files) = std::fs::read_dir(&directory) else {
+        println!("skipped: there are no cases in {}", directory.display());
         return;
     };
     let mut files: Vec<PathBuf> = files.map(|file| file.unwrap().path()).collect();
@@ -36,7 +36,7 @@ fn differences_and_verdicts_are_those_of_confluent() {
         for (index, case) in cases.iter().enumerate() {
             if ["original_schema", "update_schema"]
                 .iter()
-                .any(|schema| text_of(&case[schema], &folder).is_none())
+                .any(|schema| text_of(&case[schema], &directory).is_none())
             {
                 println!(
                     "{name} {index}: {}: not judged, its schemas are in files that are not here",
@@ -44,7 +44,7 @@ fn differences_and_verdicts_are_those_of_confluent() {
                 );
                 continue;
             }
-            match judge(case, &folder) {
+            match check_case(case, &directory) {
                 Ok(()) => passed += 1,
                 Err(reason) => {
                     failed += 1;
@@ -57,11 +57,11 @@ fn differences_and_verdicts_are_those_of_confluent() {
     assert_eq!(failed, 0, "see the output");
 }
 
-fn judge(case: &Value, folder: &Path) -> Result<(), String> {
+fn check_case(case: &Value, directory: &Path) -> Result<(), String> {
     for (policy, field) in [(Policy::Strict, "compatible"), (Policy::Lenient, "compatible_lenient")]
     {
         let Some(expected) = case[field].as_bool() else { continue };
-        let found = differences(case, folder, policy)?;
+        let found = differences(case, directory, policy)?;
         if found.are_compatible(policy) != expected {
             return Err(format!("{field} is not {expected}: {}", texts(&found).join(", ")));
         }
@@ -91,11 +91,11 @@ fn texts(found: &Differences) -> Vec<String> {
     found.iter().map(ToString::to_string).collect()
 }
 
-fn differences(case: &Value, folder: &Path, policy: Policy) -> Result<Differences, String> {
+fn differences(case: &Value, directory: &Path, policy: Policy) -> Result<Differences, String> {
     let is_protobuf = case["original_schema"].is_string();
     let schema_type = if is_protobuf { SchemaType::Protobuf } else { SchemaType::Json };
     let parse = |version: &str| {
-        let text = text_of(&case[format!("{version}_schema")], folder).expect("checked before");
+        let text = text_of(&case[format!("{version}_schema")], directory).expect("checked before");
         let dependencies = dependencies_of(&case[format!("{version}_dependencies")]);
         ParsedSchema::parse(schema_type, &text, &dependencies, false)
             .map_err(|error| error.to_string())
@@ -120,10 +120,10 @@ fn differences(case: &Value, folder: &Path, policy: Policy) -> Result<Difference
 }
 
 /// Returns a case's inline schema, or the contents of the file that it names, if that file exists.
-fn text_of(schema: &Value, folder: &Path) -> Option<String> {
+fn text_of(schema: &Value, directory: &Path) -> Option<String> {
     match schema.as_str() {
         None => Some(schema.to_string()),
-        Some(file) if file.ends_with(".proto") => std::fs::read_to_string(folder.join(file)).ok(),
+        Some(file) if file.ends_with(".proto") => std::fs::read_to_string(directory.join(file)).ok(),
         Some(text) => Some(text.to_owned()),
     }
 }

@@ -56,8 +56,8 @@ fn avro_records_in_a_long_chain_are_read_when_each_is_declared_before_its_use() 
     );
     // Each type is printed at its first use, so these types would be deeply nested.
     let forwards: Vec<String> = chain("int").into_iter().rev().collect();
-    let refusal = parse(SchemaType::Avro, &together(&forwards)).unwrap_err();
-    assert!(refusal.contains("nested too deeply"), "{refusal}");
+    let error = parse(SchemaType::Avro, &together(&forwards)).unwrap_err();
+    assert!(error.contains("nested too deeply"), "{error}");
 }
 
 #[test]
@@ -87,7 +87,7 @@ fn schemas_with_too_many_pairs_of_choices_are_incompatible() {
 }
 
 #[test]
-fn protobuf_types_and_options_without_an_end_are_refused() {
+fn excessively_nested_protobuf_is_rejected() {
     let long = |start: &str, part: &str| format!("{start}{}", part.repeat((1 << 20) / part.len()));
     for text in [
         long("message A { ", "map<"),
@@ -97,8 +97,8 @@ fn protobuf_types_and_options_without_an_end_are_refused() {
         long("option (a) = { [b]", ".b") + ": 1 };",
         long("option (a) = ", "{ b.b.b.b.b.b.b.b "),
     ] {
-        let refusal = parse(SchemaType::Protobuf, &text).unwrap_err();
-        assert!(refusal.contains("nested too deeply"), "{}: {refusal}", &text[..40]);
+        let error = parse(SchemaType::Protobuf, &text).unwrap_err();
+        assert!(error.contains("nested too deeply"), "{}: {error}", &text[..40]);
     }
 }
 
@@ -111,7 +111,7 @@ fn protobuf_options_are_nested_as_deeply_as_messages() {
 
 /// Returns this thread's CPU time in nanoseconds.
 #[cfg(target_os = "linux")]
-fn processor_ns() -> u64 {
+fn cpu_time_ns() -> u64 {
     let times = std::fs::read_to_string("/proc/thread-self/schedstat").expect("readable");
     times.split(' ').next().and_then(|time| time.parse().ok()).expect("a number")
 }
@@ -137,9 +137,9 @@ fn protobuf_schemas_are_parsed_in_linear_time() {
     for (start, part, end) in kinds {
         let time = |count: usize| {
             let text = format!("{start}{}{end}", many(count, part));
-            let begun = processor_ns();
+            let started_at = cpu_time_ns();
             parse(SchemaType::Protobuf, &text).unwrap();
-            processor_ns() - begun
+            cpu_time_ns() - started_at
         };
         let few = time(FEW);
         let more = time(8 * FEW);

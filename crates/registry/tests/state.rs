@@ -68,7 +68,7 @@ fn mode(subject: Option<&str>, mode: Mode) -> Request {
 /// Executes a request. Returns `id/version` for a registration, and the error code for a failure.
 fn run(registry: &mut Registry, request: Request) -> String {
     match registry.decide_request(request) {
-        Err(refusal) => refusal.number().to_string(),
+        Err(error) => error.number().to_string(),
         Ok((response, records)) => {
             for record in records {
                 let (key, value) = record.encode();
@@ -129,7 +129,7 @@ fn ids_belong_to_a_context() {
 }
 
 #[test]
-fn invalid_and_incompatible_schemas_are_refused() {
+fn invalid_and_incompatible_schemas_are_rejected() {
     check(vec![
         (register("s", "{\"type\":\"nothing\"}"), "42201"),
         (register("", A), "42208"),
@@ -152,15 +152,15 @@ fn invalid_and_incompatible_schemas_are_refused() {
 #[test]
 fn message_of_an_incompatible_schema_names_the_version_and_its_text() {
     let registry = check(vec![(register("s", A), "1/1")]);
-    let refusal = registry.decide_request(register("s", A_C)).unwrap_err();
-    assert_eq!(refusal.status(), 409);
+    let error = registry.decide_request(register("s", A_C)).unwrap_err();
+    assert_eq!(error.status(), 409);
     let expected = format!(
         "Schema being registered is incompatible with an earlier schema for subject \"s\", details: \
          [{{errorType:'READER_FIELD_MISSING_DEFAULT_VALUE', description:'/fields/1: field c of the new schema \
          needs a default value, because the old schema has no such field', additionalInfo:'c'}}, {{oldSchemaVersion: 1}}, \
          {{oldSchema: '{A}'}}, {{validateFields: 'false', compatibility: 'BACKWARD'}}]"
     );
-    assert_eq!(refusal.message, expected);
+    assert_eq!(error.message, expected);
 }
 
 #[test]
@@ -189,7 +189,7 @@ fn deletion_has_two_steps() {
 }
 
 #[test]
-fn ids_are_not_given_again_after_the_newest_was_deleted_and_the_topic_compacted() {
+fn ids_are_not_reused_after_the_newest_was_deleted_and_the_topic_compacted() {
     let mut registry = Registry::default();
     let mut topic = BTreeMap::new();
     for request in
@@ -238,7 +238,7 @@ fn referenced_schema_is_not_deleted() {
 }
 
 #[test]
-fn mode_decides_who_gives_ids() {
+fn mode_determines_who_assigns_ids() {
     let registry = check(vec![
         (import("s", A, 7, 3), "42205"),
         (mode(Some("s"), Mode::Import), "done"),
@@ -374,7 +374,7 @@ fn null_removes_a_setting_and_others_stay() {
 }
 
 #[test]
-fn new_schemas_are_checked_unless_settings_say_no() {
+fn new_schemas_are_validated_unless_disabled() {
     let invalid =
         r#"{"type":"record","name":"R","fields":[{"name":"a","type":"int","default":"x"}]}"#;
     check(vec![
@@ -425,7 +425,7 @@ fn records_have_the_bytes_of_confluent() {
         records.iter().map(text).collect::<Vec<_>>()
     };
     let row = |key: &str, value: &str| (key.to_owned(), Some(value.to_owned()));
-    let gone = |key: &str| (key.to_owned(), None);
+    let tombstone = |key: &str| (key.to_owned(), None);
     let mut all = Vec::new();
     for request in [
         register("s", "\"string\""),
@@ -465,18 +465,18 @@ fn records_have_the_bytes_of_confluent() {
                 r#"{"subject":"u","version":1,"id":2,"references":[{"name":"n","subject":"s","version":1}],"schema":"\"int\"","deleted":true}"#
             ),
             row(r#"{"keytype":"NOOP","magic":0}"#, r#"{"lastIds":{".":2}}"#),
-            gone(r#"{"keytype":"SCHEMA","subject":"u","version":1,"magic":1}"#),
+            tombstone(r#"{"keytype":"SCHEMA","subject":"u","version":1,"magic":1}"#),
             row(
                 r#"{"keytype":"DELETE_SUBJECT","subject":"s","magic":0}"#,
                 r#"{"subject":"s","version":1}"#
             ),
             row(r#"{"keytype":"NOOP","magic":0}"#, r#"{"lastIds":{".":2}}"#),
-            gone(r#"{"keytype":"SCHEMA","subject":"s","version":1,"magic":1}"#),
-            gone(r#"{"keytype":"MODE","subject":"s","magic":0}"#),
-            gone(r#"{"keytype":"CONFIG","subject":"s","magic":0}"#),
+            tombstone(r#"{"keytype":"SCHEMA","subject":"s","version":1,"magic":1}"#),
+            tombstone(r#"{"keytype":"MODE","subject":"s","magic":0}"#),
+            tombstone(r#"{"keytype":"CONFIG","subject":"s","magic":0}"#),
         ]
     );
-    assert_eq!(text(&Record::Noop), gone(r#"{"keytype":"NOOP","magic":0}"#));
+    assert_eq!(text(&Record::Noop), tombstone(r#"{"keytype":"NOOP","magic":0}"#));
     assert_eq!(
         text(&Record::ClearSubject { subject: Subject::parse(":.eu:s") }),
         row(
@@ -512,7 +512,7 @@ fn import_begins_without_what_was_deleted() {
 
 #[test]
 fn new_version_reuses_the_schema_and_records_its_number() {
-    let of = |schema: SchemaRequest, version| Request::Register {
+    let request = |schema: SchemaRequest, version| Request::Register {
         subject: Subject::parse("s"),
         schema,
         id: None,
@@ -528,12 +528,12 @@ fn new_version_reuses_the_schema_and_records_its_number() {
     };
     let with_rules = SchemaRequest { rule_set: Some(rules), ..avro("") };
     let registry = check(vec![
-        (of(avro(""), None), "42201"),
-        (of(avro(A), Some(3)), "42201"),
-        (of(avro(A), Some(-1)), "1/1"),
+        (request(avro(""), None), "42201"),
+        (request(avro(A), Some(3)), "42201"),
+        (request(avro(A), Some(-1)), "1/1"),
         // The same schema without the version property matches the same version.
         (register("s", A), "1/1"),
-        (of(with_rules, None), "2/2"),
+        (request(with_rules, None), "2/2"),
     ]);
     let (_, version) =
         registry.version(&Subject::parse("s"), VersionNumber::Latest, false).unwrap();
@@ -553,7 +553,7 @@ fn incompatible_schema_can_be_forced() {
 }
 
 /// Executes a request and applies all of its entries. Returns the error code on failure.
-fn carry_out(registry: &mut Registry, request: Request) -> Result<Response, u32> {
+fn execute(registry: &mut Registry, request: Request) -> Result<Response, u32> {
     let (response, entries) = registry.decide_change(request).map_err(|error| error.number)?;
     apply(registry, &entries);
     Ok(response)
@@ -572,10 +572,10 @@ fn apply(registry: &mut Registry, entries: &[Entry]) {
 fn context_stays_until_it_is_deleted() {
     let mut registry = Registry::default();
     for request in [register(":.eu:s", A), delete(":.eu:s", false), delete(":.eu:s", true)] {
-        carry_out(&mut registry, request).unwrap();
+        execute(&mut registry, request).unwrap();
     }
     assert!(registry.contexts().contains(".eu"));
-    carry_out(&mut registry, Request::DeleteContext { context: ".eu".to_owned() }).unwrap();
+    execute(&mut registry, Request::DeleteContext { context: ".eu".to_owned() }).unwrap();
     assert!(!registry.contexts().contains(".eu"));
     let (key, value) = Entry::Context { name: ".eu".to_owned(), exists: true }.encode();
     let text = |bytes: Vec<u8>| String::from_utf8(bytes).unwrap();
@@ -601,8 +601,8 @@ fn tags_make_a_new_version() {
     assert!(version.content.schema.contains(r#""confluent:tags":["PII"]"#));
     assert_eq!(version.content.property("confluent:version"), Some("2"));
     let missing = TagRequest { new_version: Some(7), ..TagRequest::default() };
-    let refusal = registry.decide_tags(&subject, VersionNumber::Latest, missing).unwrap_err();
-    assert_eq!(refusal.number, 42201);
+    let error = registry.decide_tags(&subject, VersionNumber::Latest, missing).unwrap_err();
+    assert_eq!(error.number, 42201);
 }
 
 #[test]
@@ -676,7 +676,7 @@ fn topic(registry: &mut Registry, records: &[(&str, Option<&str>)]) {
 }
 
 /// Executes a request, and returns the keys that it writes tombstones for.
-fn ended(registry: &mut Registry, request: Request) -> Vec<String> {
+fn tombstone_keys(registry: &mut Registry, request: Request) -> Vec<String> {
     let (_, entries) = registry.decide_change(request).expect("the request is accepted");
     let mut written: Vec<(Vec<u8>, Option<Vec<u8>>)> =
         registry.unfinished_keys().into_iter().map(|key| (key, None)).collect();
@@ -688,12 +688,12 @@ fn ended(registry: &mut Registry, request: Request) -> Vec<String> {
         let entry = Entry::decode(key, value.as_deref()).expect("readable").expect("known");
         registry.apply_written(key, &entry, 8);
     }
-    let ended = written.into_iter().filter(|(_, value)| value.is_none());
-    ended.map(|(key, _)| String::from_utf8(key).expect("a valid string")).collect()
+    let tombstone_keys = written.into_iter().filter(|(_, value)| value.is_none());
+    tombstone_keys.map(|(key, _)| String::from_utf8(key).expect("a valid string")).collect()
 }
 
 #[test]
-fn deletions_end_the_very_keys_that_other_programs_wrote() {
+fn deletions_tombstone_the_exact_keys_of_other_implementations() {
     let old_schema = r#"{"subject":"s","version":1,"magic":1,"keytype":"SCHEMA"}"#;
     let old_config = r#"{"keytype": "CONFIG", "subject": "s", "magic": 0}"#;
     let old_mode = r#"{"magic":0,"keytype":"MODE","subject":"s"}"#;
@@ -708,14 +708,14 @@ fn deletions_end_the_very_keys_that_other_programs_wrote() {
         ],
     );
     assert_eq!(registry.written_ms(&Subject::parse("s"), 1), Some(7));
-    assert_eq!(ended(&mut registry, delete("s", false)), Vec::<String>::new());
-    let keys = ended(&mut registry, delete("s", true));
+    assert_eq!(tombstone_keys(&mut registry, delete("s", false)), Vec::<String>::new());
+    let keys = tombstone_keys(&mut registry, delete("s", true));
     for old in [old_schema, old_config, old_mode] {
         assert!(keys.iter().any(|key| key == old), "{old} is missing in {keys:?}");
     }
     assert!(registry.unfinished_keys().is_empty());
     // The next schema reuses the key and needs no tombstone.
-    assert_eq!(ended(&mut registry, register("s", A)), Vec::<String>::new());
+    assert_eq!(tombstone_keys(&mut registry, register("s", A)), Vec::<String>::new());
 }
 
 #[test]
@@ -726,7 +726,7 @@ fn stale_keys_get_tombstones_with_the_next_change() {
     let own = r#"{"keytype":"SCHEMA","subject":"s","version":1,"magic":1}"#;
     topic(&mut registry, &[(old, Some(value)), (own, None)]);
     assert!(registry.subjects(true).next().is_none());
-    assert_eq!(ended(&mut registry, register("t", A)), [old, own]);
+    assert_eq!(tombstone_keys(&mut registry, register("t", A)), [old, own]);
     assert!(registry.unfinished_keys().is_empty());
 }
 
@@ -775,9 +775,9 @@ fn schemas_are_found_in_the_text_of_other_programs_and_of_version_0_1_0() {
     ] {
         let found = registry.lookup(&Subject::parse(subject), schema.clone(), false);
         assert_eq!(found.is_ok(), subject != "other", "{subject}");
-        let answer =
+        let response =
             registry.decide_change(register(subject, schema)).expect("the request is accepted").0;
-        assert_eq!(answer, Response::Registered { id, version }, "{subject}");
+        assert_eq!(response, Response::Registered { id, version }, "{subject}");
     }
 }
 
@@ -824,7 +824,7 @@ fn long_reference_chains_are_rejected() {
         });
         topic(&mut registry, &[(&key, Some(&value.to_string()))]);
     }
-    for (number, answer) in [(200, "5001/1"), (202, "42201"), (5_000, "42201")] {
+    for (number, response) in [(200, "5001/1"), (202, "42201"), (5_000, "42201")] {
         let schema = SchemaRequest {
             schema_type: SchemaType::Protobuf,
             references: references(number),
@@ -832,12 +832,12 @@ fn long_reference_chains_are_rejected() {
         };
         let subject = Subject::parse("new");
         let request = Request::Register { subject, schema, id: None, version: None };
-        assert_eq!(run(&mut registry, request), answer, "{number}");
+        assert_eq!(run(&mut registry, request), response, "{number}");
     }
 }
 
 #[test]
-fn ids_and_versions_of_records_that_cannot_be_read_are_not_given_again() {
+fn ids_and_versions_of_records_that_cannot_be_read_are_not_reused() {
     let key = br#"{"keytype":"SCHEMA","subject":":.eu:s","version":1,"magic":1}"#;
     let value: &[u8] =
         br#"{"subject":":.eu:s","version":1,"id":7,"schemaType":"OWN","schema":"?"}"#;
@@ -928,7 +928,7 @@ fn unreadable_records_keep_their_ids_and_versions() {
 }
 
 #[test]
-fn ids_that_an_import_replaces_are_not_given_again() {
+fn ids_that_an_import_replaces_are_not_reused() {
     let mut registry = check(vec![
         (mode(Some("s"), Mode::Import), "done"),
         (import("s", A, 7, 1), "7/1"),
@@ -965,7 +965,7 @@ fn schema_with_several_ids_has_the_same_one_in_every_order_of_records() {
 }
 
 #[test]
-fn last_numbers_are_not_exceeded() {
+fn ids_and_versions_do_not_overflow() {
     let mut registry = check(vec![
         (mode(Some("s"), Mode::Import), "done"),
         (import("s", A, i32::MAX, i32::MAX), "2147483647/2147483647"),
@@ -976,15 +976,15 @@ fn last_numbers_are_not_exceeded() {
 }
 
 #[test]
-fn refusal_of_a_second_deletion_has_confluents_words() {
+fn second_deletion_returns_confluents_error_message() {
     let registry = check(vec![(register("s", A), "1/1"), (delete("s", false), "[1]")]);
-    let refusal = registry.decide_request(delete("s", false)).expect_err("deleted already");
+    let error = registry.decide_request(delete("s", false)).expect_err("deleted already");
     let expected = "Subject 's' was soft deleted.Set permanent=true to delete permanently";
-    assert_eq!((refusal.number(), refusal.message.as_str()), (40404, expected));
+    assert_eq!((error.number(), error.message.as_str()), (40404, expected));
 }
 
 #[test]
-fn old_avro_schemas_may_have_names_that_are_refused_today() {
+fn old_avro_schemas_may_have_names_that_are_rejected_today() {
     let text = |namespace: &str, name: &str, more: &str| {
         format!(
             r#"{{"type":"record","name":"{name}","namespace":"{namespace}","fields":[{{"name":"a","type":"int"}}{more}]}}"#

@@ -5,7 +5,7 @@ use ottla_registry::compatibility::{Level, Policy, check};
 use ottla_registry::schema::{ParsedSchema, SchemaType};
 
 /// Checks whether the second schema can read data written with the first, and vice versa.
-fn judge(kind: SchemaType, rows: &[(&str, &str, bool, bool)]) {
+fn check_case(kind: SchemaType, rows: &[(&str, &str, bool, bool)]) {
     for (old, new, forth, back) in rows {
         let parse = |text: &str| {
             let parsed = ParsedSchema::parse(kind, text, &[], true);
@@ -30,7 +30,7 @@ fn changes_of_json_schemas() {
     let names = r#"{"type":"object","propertyNames":{"maxLength":3}}"#;
     let array = r#"{"type":"array"}"#;
     let contains = r#"{"type":"array","contains":{"type":"integer"}}"#;
-    judge(
+    check_case(
         SchemaType::Json,
         &[
             (list, tuple, false, false),
@@ -64,5 +64,5 @@ fn changes_of_protobuf_files() {
         ),
     ];
     let rows = rows.each_ref().map(|(old, new, forth, back)| (&**old, &**new, *forth, *back));
-    judge(SchemaType::Protobuf, &rows);
+    check_case(SchemaType::Protobuf, &rows);
 }

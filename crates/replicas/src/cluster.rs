@@ -40,7 +40,7 @@ pub(crate) struct Cluster {
     image: ArcSwap<MetadataImage>,
     /// Partitions with an ISR change that the controller has not decided yet. Bounded by the number
     /// of partitions.
-    proposing: Mutex<BTreeSet<TopicIdPartition>>,
+    pending_isr_changes: Mutex<BTreeSet<TopicIdPartition>>,
     proposed: Notify,
     log_start_raised: Notify,
 }
@@ -69,7 +69,7 @@ impl Cluster {
             left: AtomicU64::new(0),
             clock,
             image: ArcSwap::from_pointee(MetadataImage::empty()),
-            proposing: Mutex::default(),
+            pending_isr_changes: Mutex::default(),
             proposed: Notify::new(),
             log_start_raised: Notify::new(),
         }
@@ -97,10 +97,10 @@ impl Cluster {
     /// settings.
     pub fn reconcile_storage_tasks(&self) {
         if let Some(remote) = &*self.remote.load() {
-            remote.request_review();
+            remote.request_reconcile();
         }
         if let Some(log_store) = &*self.log_store.load() {
-            log_store.request_review();
+            log_store.request_reconcile();
         }
     }
 
@@ -110,14 +110,14 @@ impl Cluster {
     }
 
     /// Returns this broker's epoch, or -1 if its registration is not in the metadata yet.
-    pub fn own_epoch(&self) -> BrokerEpoch {
+    pub fn own_broker_epoch(&self) -> BrokerEpoch {
         self.image().broker(self.broker_id).map_or(BrokerEpoch::NONE, |broker| broker.epoch)
     }
 
     /// Returns true if a broker that fetched with broker epoch `epoch` may join the ISR. It must be
     /// unfenced, not shutting down, and registered with that epoch, because a restarted broker may
     /// have lost unflushed records (KIP-903).
-    pub fn may_join(&self, broker: NodeId, epoch: BrokerEpoch) -> bool {
+    pub fn is_isr_eligible(&self, broker: NodeId, epoch: BrokerEpoch) -> bool {
         let image = self.image();
         image.broker(broker).is_some_and(|broker| {
             broker.is_active() && (epoch == BrokerEpoch::NONE || epoch == broker.epoch)
@@ -125,24 +125,24 @@ impl Cluster {
     }
 
     /// Returns true if `epoch` is older than the broker's epoch in the metadata.
-    pub fn is_former(&self, broker: NodeId, epoch: BrokerEpoch) -> bool {
+    pub fn is_stale_epoch(&self, broker: NodeId, epoch: BrokerEpoch) -> bool {
         epoch != BrokerEpoch::NONE
             && self.image().broker(broker).is_some_and(|broker| broker.epoch > epoch)
     }
 
     /// Queues a partition that has an ISR change for the controller.
     pub fn propose(&self, partition: TopicIdPartition) {
-        self.proposing.lock().insert(partition);
+        self.pending_isr_changes.lock().insert(partition);
         self.proposed.notify_one();
     }
 
     /// Dequeues all partitions with a pending ISR change.
-    pub fn take_proposing(&self) -> BTreeSet<TopicIdPartition> {
-        std::mem::take(&mut self.proposing.lock())
+    pub fn take_pending_isr_changes(&self) -> BTreeSet<TopicIdPartition> {
+        std::mem::take(&mut self.pending_isr_changes.lock())
     }
 
     /// Updates the metrics for a committed ISR change.
-    pub fn note_in_sync_change(&self, before: usize, after: usize) {
+    pub fn record_isr_change(&self, before: usize, after: usize) {
         let count = |counter: &AtomicU64, replicas: usize| {
             counter.fetch_add(replicas as u64, Ordering::Relaxed);
         };
@@ -151,7 +151,7 @@ impl Cluster {
     }
 
     /// Returns the numbers of replicas that have joined and left ISRs.
-    pub fn in_sync_changes(&self) -> (u64, u64) {
+    pub fn isr_changes(&self) -> (u64, u64) {
         (self.joined.load(Ordering::Relaxed), self.left.load(Ordering::Relaxed))
     }
 
@@ -162,7 +162,7 @@ impl Cluster {
 
     /// Signals that a follower has advanced its log start offset to match its leader, and that the
     /// offset needs to be checkpointed.
-    pub fn note_raised_log_start(&self) {
+    pub fn notify_log_start_raised(&self) {
         self.log_start_raised.notify_one();
     }
 

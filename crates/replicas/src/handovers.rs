@@ -12,7 +12,7 @@ use parking_lot::Mutex;
 use tokio::sync::Notify;
 
 /// Time within which every follower is expected to learn of a change.
-const SETTLING: Duration = Duration::from_secs(1);
+const SETTLING_PERIOD: Duration = Duration::from_secs(1);
 
 /// Maximum wait of a follower's fetch during that time.
 const SETTLING_WAIT: Duration = Duration::from_millis(20);
@@ -27,8 +27,8 @@ pub(crate) struct Handovers {
 impl Handovers {
     /// Starts a settling period because this broker became the leader of a replicated partition or
     /// deleted records from it.
-    pub fn note(&self, now: MonotonicTime) {
-        *self.settled_at.lock() = now + SETTLING;
+    pub fn begin_settling(&self, now: MonotonicTime) {
+        *self.settled_at.lock() = now + SETTLING_PERIOD;
     }
 
     /// Completes the followers' waiting fetches during a settling period.
@@ -58,12 +58,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn fetches_wait_shortly_until_the_followers_know() {
+    fn fetch_wait_is_capped_after_a_handover() {
         let handovers = Handovers::default();
         let at = MonotonicTime(Duration::from_secs(5));
         assert_eq!(handovers.wait_max(at), None);
-        handovers.note(at);
+        handovers.begin_settling(at);
         assert_eq!(handovers.wait_max(at), Some(SETTLING_WAIT));
-        assert_eq!(handovers.wait_max(at + SETTLING), None);
+        assert_eq!(handovers.wait_max(at + SETTLING_PERIOD), None);
     }
 }

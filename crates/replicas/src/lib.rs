@@ -35,13 +35,13 @@ mod waiters;
 #[cfg(any(test, feature = "fixture"))]
 pub mod fixture;
 
-pub use cleaner::{Cleaner, Report};
-pub use fetchers::{BrokerConnections, BrokerListener, ConnectionFailure, FetcherConfig};
+pub use cleaner::{Cleaner, CleanerReport};
+pub use fetchers::{BrokerConnections, BrokerListener, BrokerConnectionError, FetcherConfig};
 pub use object_storage::{LogStoreCounts, LogStoreParts, LogStoreReport, StoredTopicReport};
 pub use partition::{
-    Append, AppendFailure, Counters, Counts, Deletion, Fetch, Fetched, FutureUsage, InSyncDecision,
-    InSyncProposal, OffsetQuery, Partition, PartitionRequest, ReadableFollower, SettingsSource,
-    Tier, TopicSettings, Traffic, Usage, timestamp,
+    AppendOptions, PartitionAppendError, Counters, Counts, DeleteRecordsOutcome, Fetch, FetchResult, FutureUsage, IsrDecision,
+    IsrProposal, OffsetQuery, Partition, PartitionRequest, ReadableFollower, SettingsSource,
+    Tier, TopicSettings, Traffic, LogUsage, timestamp,
 };
 pub use remote::{RemoteCounts, RemotePartitionReport, RemoteReport, RemoteStorageParts};
 pub use replica_manager::{
@@ -49,4 +49,4 @@ pub use replica_manager::{
     OpenDirectory, Placement, ReplicaManager, ReplicaManagerParts, TopicReplicas,
     assignment_request,
 };
-pub use waiters::{Registration, Until, Waiter, Waiters};
+pub use waiters::{Registration, WakeCondition, Waiter, Waiters};

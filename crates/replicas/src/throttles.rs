@@ -41,14 +41,14 @@ pub(crate) struct Throttle {
     /// True if any replica is throttled, which is rare.
     is_used: AtomicBool,
     bytes_per_second_max: AtomicI64,
-    by_topic: RwLock<HashMap<String, Throttled>>,
+    by_topic: RwLock<HashMap<String, ThrottledPartitions>>,
     /// The monotonic time at which the bytes transferred so far are within the rate.
     paid_until: Mutex<MonotonicTime>,
 }
 
 /// The partitions of a topic that are throttled on this broker.
 #[derive(Clone, Debug, PartialEq, Eq)]
-enum Throttled {
+enum ThrottledPartitions {
     All,
     Partitions(BTreeSet<i32>),
 }
@@ -99,7 +99,7 @@ impl Throttle {
     }
 
     /// Charges bytes transferred for a partition.
-    pub fn spend(&self, topic: &str, partition: i32, bytes: usize, now: MonotonicTime) {
+    pub fn record_bytes(&self, topic: &str, partition: i32, bytes: usize, now: MonotonicTime) {
         let rate = self.bytes_per_second_max.load(Ordering::Relaxed);
         if matches!(rate, 0 | NO_LIMIT) || !self.applies_to(topic, partition) {
             return;
@@ -112,8 +112,8 @@ impl Throttle {
     fn applies_to(&self, topic: &str, partition: i32) -> bool {
         self.is_used.load(Ordering::Relaxed)
             && self.by_topic.read().get(topic).is_some_and(|throttled| match throttled {
-                Throttled::All => true,
-                Throttled::Partitions(partitions) => partitions.contains(&partition),
+                ThrottledPartitions::All => true,
+                ThrottledPartitions::Partitions(partitions) => partitions.contains(&partition),
             })
     }
 
@@ -127,7 +127,7 @@ impl Throttle {
     }
 
     fn set_replicas(&self, topic: &str, named: Option<&str>, broker_id: NodeId) {
-        let throttled = named.and_then(|named| Throttled::read(named, broker_id));
+        let throttled = named.and_then(|named| ThrottledPartitions::parse(named, broker_id));
         if throttled.is_none() && !self.is_used.load(Ordering::Relaxed) {
             return;
         }
@@ -140,10 +140,10 @@ impl Throttle {
     }
 }
 
-impl Throttled {
+impl ThrottledPartitions {
     /// Parses `*` or a list of `partition:broker` pairs. Returns `None` if no replica on this
     /// broker is listed.
-    fn read(text: &str, broker_id: NodeId) -> Option<Self> {
+    fn parse(text: &str, broker_id: NodeId) -> Option<Self> {
         if text.trim() == "*" {
             return Some(Self::All);
         }
@@ -173,7 +173,7 @@ mod tests {
     }
 
     #[test]
-    fn named_replicas_keep_to_the_rate_on_average() {
+    fn named_replicas_respect_the_rate_on_average() {
         let throttle = throttle("0:1, 1:2", 1_000_000);
         let mut now = MonotonicTime::ZERO;
         let mut sent = 0;
@@ -181,7 +181,7 @@ mod tests {
             match throttle.wait("t", 0, now) {
                 Some(wait) => now += wait,
                 None => {
-                    throttle.spend("t", 0, 300_000, now);
+                    throttle.record_bytes("t", 0, 300_000, now);
                     sent += 300_000;
                     now += Duration::from_millis(1);
                 }
@@ -197,7 +197,7 @@ mod tests {
         let throttle = throttle("*", 0);
         assert_eq!(throttle.wait("t", 7, MonotonicTime(SECOND)), Some(STOPPED));
         throttle.set_rate(10);
-        throttle.spend("t", 7, 1_000, MonotonicTime(SECOND));
+        throttle.record_bytes("t", 7, 1_000, MonotonicTime(SECOND));
         assert_eq!(throttle.wait("t", 7, MonotonicTime(SECOND)), Some(99 * SECOND));
         throttle.set_rate(1_000_000);
         assert_eq!(

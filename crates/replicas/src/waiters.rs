@@ -59,7 +59,7 @@ impl Waiter {
 
 /// The event in one partition that wakes a waiter.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Until {
+pub enum WakeCondition {
     /// More bytes can be read.
     Bytes,
     /// More bytes have been appended, whether or not they are committed. Used by followers.
@@ -73,7 +73,7 @@ pub enum Until {
 #[derive(Debug)]
 struct Entry {
     id: u64,
-    until: Until,
+    until: WakeCondition,
     waiter: Waiter,
 }
 
@@ -88,7 +88,7 @@ pub struct Waiters {
 impl Waiters {
     /// Adds a waiter until the registration is dropped.
     #[must_use]
-    pub fn join(self: &Arc<Self>, waiter: &Waiter, until: Until) -> Registration {
+    pub fn register(self: &Arc<Self>, waiter: &Waiter, until: WakeCondition) -> Registration {
         let id = self.next_id.fetch_add(1, Ordering::Relaxed);
         let mut entries = self.entries.lock();
         entries.push(Entry { id, until, waiter: waiter.clone() });
@@ -98,8 +98,8 @@ impl Waiters {
 
     /// Signals that `bytes` more bytes are readable.
     pub(crate) fn readable(&self, bytes: i64) {
-        self.each(|entry| {
-            if entry.until == Until::Bytes {
+        self.for_each(|entry| {
+            if entry.until == WakeCondition::Bytes {
                 entry.waiter.credit(bytes);
             }
         });
@@ -107,8 +107,8 @@ impl Waiters {
 
     /// Signals that `bytes` more bytes have been appended.
     pub(crate) fn appended(&self, bytes: i64) {
-        self.each(|entry| {
-            if entry.until == Until::Appended {
+        self.for_each(|entry| {
+            if entry.until == WakeCondition::Appended {
                 entry.waiter.credit(bytes);
             }
         });
@@ -116,8 +116,8 @@ impl Waiters {
 
     /// Signals a new high watermark.
     pub fn committed(&self, high_watermark: i64) {
-        self.each(|entry| {
-            if matches!(entry.until, Until::Committed(offset) if offset <= high_watermark) {
+        self.for_each(|entry| {
+            if matches!(entry.until, WakeCondition::Committed(offset) if offset <= high_watermark) {
                 entry.waiter.wake();
             }
         });
@@ -125,8 +125,8 @@ impl Waiters {
 
     /// Signals a new low watermark.
     pub fn deleted(&self, low_watermark: i64) {
-        self.each(|entry| {
-            if matches!(entry.until, Until::Deleted(offset) if offset <= low_watermark) {
+        self.for_each(|entry| {
+            if matches!(entry.until, WakeCondition::Deleted(offset) if offset <= low_watermark) {
                 entry.waiter.wake();
             }
         });
@@ -134,7 +134,7 @@ impl Waiters {
 
     /// Wakes all waiters, for example after a leader change, deletion or disk failure.
     pub fn changed(&self) {
-        self.each(|entry| entry.waiter.wake());
+        self.for_each(|entry| entry.waiter.wake());
     }
 
     /// Returns the number of waiters.
@@ -149,7 +149,7 @@ impl Waiters {
         self.len() == 0
     }
 
-    fn each(&self, visit: impl Fn(&Entry)) {
+    fn for_each(&self, visit: impl Fn(&Entry)) {
         if !self.is_empty() {
             self.entries.lock().iter().for_each(visit);
         }
@@ -188,7 +188,7 @@ mod tests {
         let first = Arc::new(Waiters::default());
         let second = Arc::new(Waiters::default());
         let waiter = Waiter::for_bytes(100);
-        let _joined = (first.join(&waiter, Until::Bytes), second.join(&waiter, Until::Bytes));
+        let _registration = (first.register(&waiter, WakeCondition::Bytes), second.register(&waiter, WakeCondition::Bytes));
         first.readable(60);
         assert!(!is_awake(&waiter));
         second.readable(40);
@@ -198,21 +198,21 @@ mod tests {
     #[test]
     fn offsets_wake_their_waiters() {
         type Event = fn(&Waiters);
-        let cases: [(Until, Event, bool); 9] = [
-            (Until::Committed(5), |waiters| waiters.committed(4), false),
-            (Until::Committed(5), |waiters| waiters.committed(5), true),
-            (Until::Committed(5), |waiters| waiters.deleted(9), false),
-            (Until::Deleted(5), |waiters| waiters.deleted(6), true),
-            (Until::Deleted(5), |waiters| waiters.readable(9), false),
-            (Until::Bytes, |waiters| waiters.committed(9), false),
-            (Until::Appended, |waiters| waiters.readable(9), false),
-            (Until::Appended, |waiters| waiters.appended(9), true),
-            (Until::Committed(5), Waiters::changed, true),
+        let cases: [(WakeCondition, Event, bool); 9] = [
+            (WakeCondition::Committed(5), |waiters| waiters.committed(4), false),
+            (WakeCondition::Committed(5), |waiters| waiters.committed(5), true),
+            (WakeCondition::Committed(5), |waiters| waiters.deleted(9), false),
+            (WakeCondition::Deleted(5), |waiters| waiters.deleted(6), true),
+            (WakeCondition::Deleted(5), |waiters| waiters.readable(9), false),
+            (WakeCondition::Bytes, |waiters| waiters.committed(9), false),
+            (WakeCondition::Appended, |waiters| waiters.readable(9), false),
+            (WakeCondition::Appended, |waiters| waiters.appended(9), true),
+            (WakeCondition::Committed(5), Waiters::changed, true),
         ];
         for (number, (until, happens, expected)) in cases.into_iter().enumerate() {
             let waiters = Arc::new(Waiters::default());
             let waiter = Waiter::for_bytes(1);
-            let _joined = waiters.join(&waiter, until);
+            let _registration = waiters.register(&waiter, until);
             happens(&waiters);
             assert_eq!(is_awake(&waiter), expected, "case {number}");
         }
@@ -222,7 +222,7 @@ mod tests {
     fn dropped_registrations_are_not_woken() {
         let waiters = Arc::new(Waiters::default());
         let waiter = Waiter::for_bytes(1);
-        let joined = waiters.join(&waiter, Until::Bytes);
+        let joined = waiters.register(&waiter, WakeCondition::Bytes);
         assert_eq!(waiters.len(), 1);
         drop(joined);
         assert!(waiters.is_empty());

@@ -89,7 +89,7 @@ impl DelegationTokens {
         }
         let lifetime = match new_token.lifetime_max_ms {
             ..=0 => self.lifetime_max_ms,
-            wanted => wanted.min(self.lifetime_max_ms),
+            requested => requested.min(self.lifetime_max_ms),
         };
         let max_timestamp = now_ms.saturating_add(lifetime);
         Ok(DelegationTokenRecord {
@@ -120,7 +120,7 @@ impl DelegationTokens {
         }
         require_renewer(token, caller)?;
         let period = if period_ms > 0 { period_ms.min(self.renewal_ms) } else { self.renewal_ms };
-        Ok(ending(token, now_ms.saturating_add(period)))
+        Ok(with_expiry(token, now_ms.saturating_add(period)))
     }
 
     /// Sets a token's expiration time, or removes the token if `period_ms` is negative.
@@ -141,7 +141,7 @@ impl DelegationTokens {
         if is_expired(token, now_ms) {
             return Err(ErrorCode::DelegationTokenExpired);
         }
-        Ok(Expiry::Changed(ending(token, now_ms.saturating_add(period_ms))))
+        Ok(Expiry::Changed(with_expiry(token, now_ms.saturating_add(period_ms))))
     }
 
     /// Returns the SCRAM account for a token. The username is the token ID, and the password is the
@@ -178,7 +178,7 @@ fn require_renewer(token: &DelegationTokenRecord, caller: &Principal) -> Result<
     }
 }
 
-fn ending(token: &DelegationTokenRecord, at_ms: i64) -> DelegationTokenRecord {
+fn with_expiry(token: &DelegationTokenRecord, at_ms: i64) -> DelegationTokenRecord {
     let expiration_timestamp = at_ms.min(token.max_timestamp);
     DelegationTokenRecord { expiration_timestamp, ..token.clone() }
 }
@@ -260,7 +260,7 @@ mod tests {
         let owner = Principal::user("alice");
         let renewers = &[Principal::new("Group", "g")];
         let new_token = NewToken { owner: &owner, requester: &owner, renewers, lifetime_max_ms: 1 };
-        let refused = tokens().create(new_token, "id".to_owned(), 0);
-        assert_eq!(refused, Err(ErrorCode::InvalidPrincipalType));
+        let rejected = tokens().create(new_token, "id".to_owned(), 0);
+        assert_eq!(rejected, Err(ErrorCode::InvalidPrincipalType));
     }
 }

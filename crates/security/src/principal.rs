@@ -96,7 +96,7 @@ mod tests {
     }
 
     #[test]
-    fn text_without_colon_is_refused_as_by_kafka() {
+    fn text_without_colon_is_rejected_as_in_kafka() {
         let error = "alice".parse::<Principal>().expect_err("no colon");
         let expected = "expected a string in format principalType:principalName but got alice";
         assert_eq!(error.to_string(), expected);

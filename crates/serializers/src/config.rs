@@ -28,7 +28,7 @@ pub enum SubjectNameStrategy {
 
 impl SubjectNameStrategy {
     /// Returns the strategy that corresponds to a Confluent Java class name.
-    pub(crate) fn of_class(class: &str) -> Option<Self> {
+    pub(crate) fn from_class(class: &str) -> Option<Self> {
         let name = class.rsplit('.').next().unwrap_or(class);
         Some(match name {
             "TopicNameStrategy" => Self::TopicName,
@@ -107,7 +107,7 @@ impl SerializerConfig {
             Field::Value => "value.subject.name.strategy",
         };
         let subject_name = values.get(key).map(|class| {
-            SubjectNameStrategy::of_class(class).ok_or_else(|| {
+            SubjectNameStrategy::from_class(class).ok_or_else(|| {
                 let known = "TopicNameStrategy, RecordNameStrategy or TopicRecordNameStrategy";
                 ConfigError(format!("{key} must be {known}, not {class}"))
             })

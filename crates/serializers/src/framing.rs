@@ -77,7 +77,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn bytes_are_those_of_confluents_serializers() {
+    fn bytes_match_confluents_serializers() {
         let mut out = Vec::new();
         write_id(258, &mut out);
         assert_eq!(out, [0, 0, 0, 1, 2]);

@@ -68,7 +68,7 @@ pub use ottla_registry_client::{
 pub use ottla_wire::records::RecordHeader;
 pub use schema::{ReaderSchema, WriterSchema, load, resolve};
 pub use serializer::Serializer;
-pub use settings::{IdPlace, ReaderSettings, WriterSettings};
+pub use settings::{IdLocation, ReaderSettings, WriterSettings};
 
 /// Compiles the example in the README.
 #[cfg(doctest)]

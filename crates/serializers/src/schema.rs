@@ -15,7 +15,7 @@ use ottla_registry_client::{Guid, RegistryClient, RuleSet, Schema, SchemaDetails
 
 use crate::config::SerializerConfig;
 use crate::error::Error;
-use crate::settings::{Choice, IdPlace, ReaderSettings, WriterSettings, strict_key};
+use crate::settings::{SchemaChoice, IdLocation, ReaderSettings, WriterSettings, strict_key};
 
 /// Fetches the schemas that `schema` references, and parses it.
 ///
@@ -93,7 +93,7 @@ impl WriterSettings {
             _ if config.auto_register => {
                 registry.registered(&subject, schema, config.normalize).await?
             }
-            Choice::Schema(id) => {
+            SchemaChoice::Schema(id) => {
                 let details = registry.details(*id, &subject).await?;
                 let id = match id {
                     SchemaId::Id(id) => *id,
@@ -101,15 +101,15 @@ impl WriterSettings {
                 };
                 Arc::new(SchemaDetails::clone(&details).with_id(id))
             }
-            Choice::WithMetadata(properties) => {
+            SchemaChoice::WithMetadata(properties) => {
                 registry.latest_with_metadata(&subject, properties).await?
             }
-            Choice::Usual if config.use_latest => registry.latest_details(&subject).await?,
-            Choice::Usual => registry.looked_up(&subject, schema, config.normalize).await?,
+            SchemaChoice::Default if config.use_latest => registry.latest_details(&subject).await?,
+            SchemaChoice::Default => registry.look_up(&subject, schema, config.normalize).await?,
         };
         // The registry holds the caller's schema, at most formatted differently, so it need not be
         // parsed again.
-        let is_this = config.auto_register || self.choice == Choice::Usual && !config.use_latest;
+        let is_this = config.auto_register || self.choice == SchemaChoice::Default && !config.use_latest;
         if is_this {
             return WriterSchema::new(&details, parsed, &self.rules);
         }
@@ -145,9 +145,9 @@ impl WriterSettings {
     /// Returns how often the writer schema is looked up again, or `None` if it is never refreshed.
     #[must_use]
     pub fn refresh_interval(&self, registry: &RegistryClient) -> Option<Duration> {
-        let follows = matches!(self.choice, Choice::WithMetadata(_)) && !self.config.auto_register;
-        let usual = self.config.refresh_interval(registry);
-        if follows { registry.latest_ttl() } else { usual }
+        let follows = matches!(self.choice, SchemaChoice::WithMetadata(_)) && !self.config.auto_register;
+        let default = self.config.refresh_interval(registry);
+        if follows { registry.latest_ttl() } else { default }
     }
 
     /// Writes the schema ID. Depending on the settings, either appends it to `out` and returns
@@ -163,17 +163,17 @@ impl WriterSettings {
         out: &mut Vec<u8>,
     ) -> Result<Option<Bytes>, Error> {
         let mut header = Vec::new();
-        let (id, place) = match self.id_place {
-            IdPlace::Prefix => (SchemaId::Id(schema.id), out),
-            IdPlace::Header => {
+        let (id, destination) = match self.id_location {
+            IdLocation::Prefix => (SchemaId::Id(schema.id), out),
+            IdLocation::Header => {
                 let missing = "the registry did not return the schema GUID, which HeaderSchemaIdSerializer \
                      needs: use PrefixSchemaIdSerializer, or upgrade the registry";
                 (SchemaId::Guid(schema.guid.ok_or_else(|| Error::data(missing))?), &mut header)
             }
         };
-        id.write(place);
+        id.write(destination);
         if let Some(message) = message {
-            write_indexes(message, place);
+            write_indexes(message, destination);
         }
         Ok((!header.is_empty()).then(|| header.into()))
     }
@@ -214,8 +214,8 @@ impl ReaderSchema {
     /// # Errors
     /// Fails if a rule would have to run.
     pub fn check(&self, failed: Option<&[u8]>) -> Result<(), Error> {
-        let counts = |rule: &&MissedRule| failed != Some(rule.name.as_bytes());
-        self.missed.iter().find(counts).map_or(Ok(()), |rule| Err(Error::Rule(rule.clone())))
+        let applies = |rule: &&MissedRule| failed != Some(rule.name.as_bytes());
+        self.missed.iter().find(applies).map_or(Ok(()), |rule| Err(Error::Rule(rule.clone())))
     }
 }
 
@@ -239,13 +239,13 @@ impl ReaderSettings {
             Some(subject) => subject,
             None => {
                 let text = &details.schema.schema;
-                self.subjects.by_rule(topic, self.field(), &parsed, text)?
+                self.subjects.by_strategy(topic, self.field(), &parsed, text)?
             }
         };
         let missed = match &self.latest {
             None => self.rules.missed(details.rule_set.as_ref(), Work::Read),
-            Some(wanted) => {
-                self.missed_migration_rules(registry, &subject, &details, wanted).await?
+            Some(requested) => {
+                self.missed_migration_rules(registry, &subject, &details, requested).await?
             }
         };
         Ok(ReaderSchema { subject, details, parsed, missed })
@@ -258,9 +258,9 @@ impl ReaderSettings {
         registry: &RegistryClient,
         subject: &str,
         details: &SchemaDetails,
-        wanted: &BTreeMap<String, String>,
+        requested: &BTreeMap<String, String>,
     ) -> Result<Vec<MissedRule>, Error> {
-        let latest = registry.latest_with_metadata(subject, wanted).await?;
+        let latest = registry.latest_with_metadata(subject, requested).await?;
         let from = registry.version_of(subject, &details.schema).await?;
         let to = latest.version.unwrap_or(from);
         let work = if from < to { Work::Upgrade } else { Work::Downgrade };
@@ -313,7 +313,7 @@ mod tests {
     use crate::config::Field;
 
     #[test]
-    fn schemas_that_do_not_fit_the_data_are_refused_where_settings_say_so() {
+    fn incompatible_schemas_are_rejected_in_strict_mode() {
         let parse = |text: &str| ParsedSchema::parse(SchemaType::Avro, text, &[], true).unwrap();
         let text = parse("\"string\"");
         let number = parse("\"int\"");
@@ -328,7 +328,7 @@ mod tests {
         assert_eq!(check("", &text), Ok(()));
         assert_eq!(check("latest.compatibility.strict=false", &text), Ok(()));
         assert_eq!(check("latest.compatibility.strict=true", &parse("\"long\"")), Ok(()));
-        let refused = check("latest.compatibility.strict=true", &text).unwrap_err();
-        assert!(refused.contains("latest.compatibility.strict=false"), "{refused}");
+        let rejected = check("latest.compatibility.strict=true", &text).unwrap_err();
+        assert!(rejected.contains("latest.compatibility.strict=false"), "{rejected}");
     }
 }

@@ -29,11 +29,11 @@ pub struct Serializer {
     /// Name of the Protobuf message to write.
     message: Option<String>,
     /// The resolved schema for each topic, and when it was looked up.
-    ready: Mutex<HashMap<String, (Instant, Arc<Ready>)>>,
+    ready: Mutex<HashMap<String, (Instant, Arc<PreparedSchema>)>>,
 }
 
 #[derive(Debug)]
-struct Ready {
+struct PreparedSchema {
     schema: WriterSchema,
     /// Protobuf message indexes.
     indexes: Vec<usize>,
@@ -120,7 +120,7 @@ impl Serializer {
         ready.framed(&self.settings, Some(headers), |_, out| append(encoded, out))
     }
 
-    async fn ready(&self, topic: &str) -> Result<Arc<Ready>, Error> {
+    async fn ready(&self, topic: &str) -> Result<Arc<PreparedSchema>, Error> {
         let known = self.ready.lock().get(topic).cloned();
         let interval = self.settings.refresh_interval(&self.registry);
         if let Some((found, ready)) = &known
@@ -139,17 +139,17 @@ impl Serializer {
         Ok(ready)
     }
 
-    async fn prepare(&self, topic: &str) -> Result<Ready, Error> {
+    async fn prepare(&self, topic: &str) -> Result<PreparedSchema, Error> {
         let schema = self.settings.find(&self.registry, topic, &self.schema).await?;
         let indexes = match (schema.parsed(), &self.message) {
             (ParsedSchema::Protobuf(schema), Some(name)) => protobuf::indexes_of(schema, name)?,
             _ => vec![0],
         };
-        Ok(Ready { schema, indexes })
+        Ok(PreparedSchema { schema, indexes })
     }
 }
 
-impl Ready {
+impl PreparedSchema {
     /// Frames the data that `write` appends with the schema ID.
     fn framed(
         &self,

@@ -36,7 +36,7 @@ impl Field {
 
 /// Where a serializer writes the schema ID.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum IdPlace {
+pub enum IdLocation {
     /// Before the payload, following the magic byte 0.
     #[default]
     Prefix,
@@ -44,11 +44,15 @@ pub enum IdPlace {
     Header,
 }
 
+/// The former name of [`IdLocation`].
+#[deprecated(note = "use `IdLocation`")]
+pub use self::IdLocation as IdPlace;
+
 /// Selects the writer schema when automatic registration is disabled.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Choice {
+pub(crate) enum SchemaChoice {
     /// Determined by `use.latest.version`.
-    Usual,
+    Default,
     /// `use.schema.id`, `use.schema.guid`.
     Schema(SchemaId),
     /// `use.latest.with.metadata`: the latest version with these properties.
@@ -59,8 +63,8 @@ pub(crate) enum Choice {
 #[derive(Clone, Debug)]
 pub struct WriterSettings {
     pub(crate) config: SerializerConfig,
-    pub(crate) id_place: IdPlace,
-    pub(crate) choice: Choice,
+    pub(crate) id_location: IdLocation,
+    pub(crate) choice: SchemaChoice,
     pub(crate) subjects: SubjectNames,
     pub(crate) rules: RuleSettings,
     /// Whether the chosen writer schema must be backward compatible with the data's own schema. If
@@ -70,12 +74,12 @@ pub struct WriterSettings {
 
 impl From<SerializerConfig> for WriterSettings {
     fn from(config: SerializerConfig) -> Self {
-        let id_place = IdPlace::default();
+        let id_location = IdLocation::default();
         let rules = RuleSettings::default();
         let subjects = config.subject_name.into();
-        let choice = Choice::Usual;
+        let choice = SchemaChoice::Default;
         let is_strict = Some(false);
-        Self { config, id_place, choice, subjects, rules, is_strict }
+        Self { config, id_location, choice, subjects, rules, is_strict }
     }
 }
 
@@ -86,9 +90,9 @@ impl WriterSettings {
     /// Fails if a value is invalid.
     pub fn from_properties(field: Field, values: &Properties) -> Result<Self, ConfigError> {
         let key = field.key_of("schema.id.serializer");
-        let id_place = match class(values, &key) {
-            None | Some("PrefixSchemaIdSerializer") => IdPlace::Prefix,
-            Some("HeaderSchemaIdSerializer") => IdPlace::Header,
+        let id_location = match class(values, &key) {
+            None | Some("PrefixSchemaIdSerializer") => IdLocation::Prefix,
+            Some("HeaderSchemaIdSerializer") => IdLocation::Header,
             Some(other) => {
                 let known = "PrefixSchemaIdSerializer or HeaderSchemaIdSerializer";
                 return Err(ConfigError(format!("{key} must be {known}, not {other}")));
@@ -101,22 +105,22 @@ impl WriterSettings {
             return Err(ConfigError(format!("{VALIDATION} can only be DISABLED here, not {when}")));
         }
         let choice = match (metadata(values)?, chosen_id(values)?) {
-            (_, Some(id)) => Choice::Schema(id),
-            (Some(properties), None) => Choice::WithMetadata(properties),
-            (None, None) => Choice::Usual,
+            (_, Some(id)) => SchemaChoice::Schema(id),
+            (Some(properties), None) => SchemaChoice::WithMetadata(properties),
+            (None, None) => SchemaChoice::Default,
         };
         let is_strict = flag(values, strict_key(&choice))?;
         let subjects = SubjectNames::from_properties(field, values)?;
         let mut others = values.clone();
         others.remove(strategy_key(field));
         let config = SerializerConfig::from_properties(field, &others)?;
-        Ok(Self { config, id_place, choice, subjects, rules: rules(values)?, is_strict })
+        Ok(Self { config, id_location, choice, subjects, rules: rules(values)?, is_strict })
     }
 
     /// Sets where the schema ID is written.
     #[must_use]
-    pub fn with_ids(self, id_place: IdPlace) -> Self {
-        Self { id_place, ..self }
+    pub fn with_ids(self, id_location: IdLocation) -> Self {
+        Self { id_location, ..self }
     }
 
     /// Returns the settings that choose the subject and control registration.
@@ -131,10 +135,10 @@ fn text<'a>(values: &'a Properties, key: &str) -> Option<&'a str> {
 }
 
 /// Returns the name of the property that controls the compatibility check for `choice`.
-pub(crate) fn strict_key(choice: &Choice) -> &'static str {
+pub(crate) fn strict_key(choice: &SchemaChoice) -> &'static str {
     match choice {
-        Choice::Schema(_) => "id.compatibility.strict",
-        Choice::Usual | Choice::WithMetadata(_) => "latest.compatibility.strict",
+        SchemaChoice::Schema(_) => "id.compatibility.strict",
+        SchemaChoice::Default | SchemaChoice::WithMetadata(_) => "latest.compatibility.strict",
     }
 }
 
@@ -269,10 +273,10 @@ fn known_id(values: &Properties) -> Result<IdSource, ConfigError> {
     const INDEXES: &str = "use.message.indexes";
     let missing = "ConfigSchemaIdDeserializer needs use.schema.id or use.schema.guid";
     let id = chosen_id(values)?.ok_or_else(|| ConfigError(missing.to_owned()))?;
-    let given = text(values, INDEXES).unwrap_or("0");
+    let provided = text(values, INDEXES).unwrap_or("0");
     let indexes: Result<Vec<usize>, _> =
-        given.split(',').map(|index| index.trim().parse()).collect();
-    let invalid = |_| ConfigError(format!("Cannot parse {given}, the value of {INDEXES}"));
+        provided.split(',').map(|index| index.trim().parse()).collect();
+    let invalid = |_| ConfigError(format!("Cannot parse {provided}, the value of {INDEXES}"));
     let mut written = Vec::new();
     write_indexes(&indexes.map_err(invalid)?, &mut written);
     Ok(IdSource::Known(id, written))
@@ -289,15 +293,15 @@ mod tests {
 
     #[test]
     fn id_location_follows_confluents_class_names() {
-        let place = |text: &str| {
+        let location = |text: &str| {
             let read = WriterSettings::from_properties(Field::Key, &properties(text));
-            read.map(|settings| settings.id_place)
+            read.map(|settings| settings.id_location)
         };
-        assert_eq!(place(""), Ok(IdPlace::Prefix));
+        assert_eq!(location(""), Ok(IdLocation::Prefix));
         let class = "io.confluent.kafka.serializers.schema.id.HeaderSchemaIdSerializer";
-        assert_eq!(place(&format!("key.schema.id.serializer={class}")), Ok(IdPlace::Header));
-        assert_eq!(place(&format!("value.schema.id.serializer={class}")), Ok(IdPlace::Prefix));
-        assert!(place("key.schema.id.serializer=com.acme.Own").is_err());
+        assert_eq!(location(&format!("key.schema.id.serializer={class}")), Ok(IdLocation::Header));
+        assert_eq!(location(&format!("value.schema.id.serializer={class}")), Ok(IdLocation::Prefix));
+        assert!(location("key.schema.id.serializer=com.acme.Own").is_err());
     }
 
     #[test]

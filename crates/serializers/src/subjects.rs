@@ -22,12 +22,12 @@ pub(crate) struct SubjectNames {
     cluster: Option<String>,
     /// The fallback strategy for a topic without an association. If `None`, such a topic has no
     /// subject.
-    rule: Option<SubjectNameStrategy>,
+    fallback: Option<SubjectNameStrategy>,
 }
 
 impl From<SubjectNameStrategy> for SubjectNames {
     fn from(rule: SubjectNameStrategy) -> Self {
-        Self { cluster: None, rule: Some(rule) }
+        Self { cluster: None, fallback: Some(rule) }
     }
 }
 
@@ -46,7 +46,7 @@ impl SubjectNames {
         let key = strategy_key(field);
         if let Some(class) = text(key).filter(|class| !class.ends_with(ASSOCIATED)) {
             let known = "AssociatedNameStrategy, TopicNameStrategy, RecordNameStrategy or TopicRecordNameStrategy";
-            let rule = SubjectNameStrategy::of_class(class)
+            let rule = SubjectNameStrategy::from_class(class)
                 .ok_or_else(|| ConfigError(format!("{key} must be {known}, not {class}")))?;
             return Ok(rule.into());
         }
@@ -60,7 +60,7 @@ impl SubjectNames {
                 return Err(ConfigError(format!("{FALLBACK} must be {known}, not {other}")));
             }
         };
-        Ok(Self { cluster: Some(text(CLUSTER).unwrap_or(ANY_CLUSTER).to_owned()), rule })
+        Ok(Self { cluster: Some(text(CLUSTER).unwrap_or(ANY_CLUSTER).to_owned()), fallback: rule })
     }
 
     /// Returns the subject for a topic's keys or values. `text` is the source of `schema`.
@@ -78,7 +78,7 @@ impl SubjectNames {
     ) -> Result<String, Error> {
         match self.associated(registry, topic, field).await? {
             Some(subject) => Ok(subject),
-            None => self.by_rule(topic, field, schema, text),
+            None => self.by_strategy(topic, field, schema, text),
         }
     }
 
@@ -87,14 +87,14 @@ impl SubjectNames {
     /// # Errors
     /// Fails if there is no fallback strategy, or if the strategy needs a record name and the
     /// schema has none.
-    pub fn by_rule(
+    pub fn by_strategy(
         &self,
         topic: &str,
         field: Field,
         schema: &ParsedSchema,
         text: &str,
     ) -> Result<String, Error> {
-        match self.rule {
+        match self.fallback {
             Some(SubjectNameStrategy::TopicName) => Ok(field.subject(topic)),
             Some(SubjectNameStrategy::RecordName) => record_name(schema, text),
             Some(SubjectNameStrategy::TopicRecordName) => {
@@ -151,7 +151,7 @@ mod tests {
             SubjectNames::from_properties(Field::Value, &pairs)
         };
         let associated =
-            |cluster: &str, rule| SubjectNames { cluster: Some(cluster.to_owned()), rule };
+            |cluster: &str, rule| SubjectNames { cluster: Some(cluster.to_owned()), fallback: rule };
         let topic = Some(SubjectNameStrategy::TopicName);
         assert_eq!(read(""), Ok(associated("-", topic)));
         let package = "value.subject.name.strategy=io.confluent.kafka.serializers.subject";

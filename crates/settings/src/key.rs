@@ -109,7 +109,7 @@ impl Key {
         });
         checked.map_err(|reason| Invalid {
             key: self.name.to_owned(),
-            value: Some(self.blamed(text)),
+            value: Some(self.offending_value(text)),
             reason,
         })
     }
@@ -117,9 +117,9 @@ impl Key {
     /// Returns this setting's value in a configuration. A missing or invalid value falls back to
     /// the default, or to null if there is no default.
     #[must_use]
-    pub fn value_in(&self, given: &BTreeMap<String, String>) -> Value {
-        let given = given.get(self.name).map(String::as_str);
-        let mut read = [given, self.default].into_iter().flatten().map(|text| self.read(text));
+    pub fn value_in(&self, provided: &BTreeMap<String, String>) -> Value {
+        let provided = provided.get(self.name).map(String::as_str);
+        let mut read = [provided, self.default].into_iter().flatten().map(|text| self.read(text));
         read.find_map(Result::ok).unwrap_or(Value::Null)
     }
 
@@ -133,22 +133,22 @@ impl Key {
 
     /// Formats a value for an error message. Numbers use Java's format. A list is shown as its
     /// invalid item or in Java's list format. Anything else is shown as given.
-    fn blamed(&self, given: &str) -> String {
+    fn offending_value(&self, provided: &str) -> String {
         if self.is_secret() {
             return "[hidden]".to_owned();
         }
-        match self.kind.read(given) {
+        match self.kind.read(provided) {
             Ok(value @ (Value::Number(_) | Value::Double(_))) => value.to_string(),
             Ok(Value::List(items)) => match self.rule {
                 Rule::ListOf { items: choices, .. } => {
                     let wrong = items.iter().find(|item| !choices.contains(&item.as_str()));
-                    wrong.map_or_else(|| given.trim().to_owned(), Clone::clone)
+                    wrong.map_or_else(|| provided.trim().to_owned(), Clone::clone)
                 }
                 Rule::ThrottledReplicas => Value::List(items).to_string(),
-                _ => given.trim().to_owned(),
+                _ => provided.trim().to_owned(),
             },
             Ok(Value::Text(text)) => text,
-            _ => given.to_owned(),
+            _ => provided.to_owned(),
         }
     }
 

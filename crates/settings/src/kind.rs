@@ -75,11 +75,11 @@ impl Kind {
             Self::Boolean if trimmed.eq_ignore_ascii_case("false") => Ok(Value::Boolean(false)),
             Self::Boolean => Err("Expected value to be either true or false".to_owned()),
             Self::Int | Self::Short | Self::Long => {
-                let number = trimmed.parse().ok().filter(|number| self.holds(*number));
-                number.map(Value::Number).ok_or_else(|| self.no_number())
+                let number = trimmed.parse().ok().filter(|number| self.is_in_range(*number));
+                number.map(Value::Number).ok_or_else(|| self.not_a_number_error())
             }
             Self::Double => {
-                parse_double(trimmed).map(Value::Double).ok_or_else(|| self.no_number())
+                parse_double(trimmed).map(Value::Double).ok_or_else(|| self.not_a_number_error())
             }
             Self::List => Ok(Value::List(list_items(trimmed).map(str::to_owned).collect())),
             Self::String | Self::Class => Ok(Value::Text(trimmed.to_owned())),
@@ -87,12 +87,12 @@ impl Kind {
         }
     }
 
-    fn no_number(self) -> String {
+    fn not_a_number_error(self) -> String {
         format!("Not a number of type {}", self.name())
     }
 
     /// Returns true if the integer is within the type's range.
-    fn holds(self, number: i64) -> bool {
+    fn is_in_range(self, number: i64) -> bool {
         match self {
             Self::Int => i32::try_from(number).is_ok(),
             Self::Short => i16::try_from(number).is_ok(),

@@ -53,8 +53,8 @@ fn default_of(key: &Key) -> String {
         None => "–".to_owned(),
         Some("") => "(empty)".to_owned(),
         // The largest value of a type.
-        Some(most @ ("2147483647" | "9223372036854775807" | "1.7976931348623157E308")) => {
-            format!("`{most}` (no limit)")
+        Some(max @ ("2147483647" | "9223372036854775807" | "1.7976931348623157E308")) => {
+            format!("`{max}` (no limit)")
         }
         Some(text) => format!("`{text}`"),
     }
@@ -64,10 +64,10 @@ fn values_of(key: &Key) -> String {
     let kind = key.kind.name().to_lowercase();
     match key.rule {
         Rule::Any | Rule::AnyItems | Rule::NonEmpty | Rule::Own(_) => kind,
-        Rule::AtLeast(least) => format!("{kind}, at least {least}"),
-        Rule::Between(least, most) => format!("{kind}, {least} to {most}"),
-        Rule::BetweenOr(least, most, other) => format!("{kind}, {least} to {most}, or {other}"),
-        Rule::Fraction(least, most) => format!("{kind}, {least} to {most}"),
+        Rule::AtLeast(min) => format!("{kind}, at least {min}"),
+        Rule::Between(min, max) => format!("{kind}, {min} to {max}"),
+        Rule::BetweenOr(min, max, other) => format!("{kind}, {min} to {max}, or {other}"),
+        Rule::Fraction(min, max) => format!("{kind}, {min} to {max}"),
         Rule::OneOf(choices) | Rule::OneOfAnyCase(choices) => choices.join(", "),
         Rule::ListOf { items, empty } => {
             format!("list of {}{}", items.join(", "), if empty { ", or empty" } else { "" })

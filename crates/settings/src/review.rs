@@ -40,7 +40,7 @@ pub fn review(
 ) -> Result<Vec<Notice>, Vec<Invalid>> {
     let known: BTreeMap<&str, &Key> = keys.map(|key| (key.name, key)).collect();
     let mut notices = Vec::new();
-    let mut refused = Vec::new();
+    let mut errors = Vec::new();
     for (name, value) in values {
         let Some(key) = known.get(name.as_str()) else {
             let nearest = nearest(name, known.keys().copied());
@@ -54,11 +54,11 @@ pub fn review(
             Effect::Refused(reason) if key.asks(value) => {
                 let value =
                     Some(if key.is_secret() { "[hidden]" } else { value.trim() }.to_owned());
-                refused.push(Invalid { key: name.clone(), value, reason: reason.to_owned() });
+                errors.push(Invalid { key: name.clone(), value, reason: reason.to_owned() });
             }
-            Effect::Full => refused.extend(key.validate(value).err()),
+            Effect::Full => errors.extend(key.validate(value).err()),
             Effect::None(_) | Effect::Refused(_) => {}
         }
     }
-    if refused.is_empty() { Ok(notices) } else { Err(refused) }
+    if errors.is_empty() { Ok(notices) } else { Err(errors) }
 }

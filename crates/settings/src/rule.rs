@@ -43,10 +43,10 @@ impl Rule {
     pub fn check(self, name: &str, kind: Kind, value: &Value) -> Result<(), String> {
         let reason = match value {
             Value::Null | Value::Boolean(_) => None,
-            Value::Number(number) => self.against_number(*number),
-            Value::Double(number) => self.against_double(*number),
-            Value::Text(text) => self.against_text(kind, text),
-            Value::List(items) => self.against_list(name, items),
+            Value::Number(number) => self.check_number(*number),
+            Value::Double(number) => self.check_double(*number),
+            Value::Text(text) => self.check_text(kind, text),
+            Value::List(items) => self.check_list(name, items),
         };
         match (reason, self) {
             (Some(reason), _) => Err(reason),
@@ -55,36 +55,36 @@ impl Rule {
         }
     }
 
-    fn against_number(self, number: i64) -> Option<String> {
+    fn check_number(self, number: i64) -> Option<String> {
         match self {
-            Rule::AtLeast(least) | Rule::Between(least, _) if number < least => {
-                Some(format!("Value must be at least {least}"))
+            Rule::AtLeast(min) | Rule::Between(min, _) if number < min => {
+                Some(format!("Value must be at least {min}"))
             }
-            Rule::Between(_, most) if number > most => {
-                Some(format!("Value must be no more than {most}"))
+            Rule::Between(_, max) if number > max => {
+                Some(format!("Value must be no more than {max}"))
             }
-            Rule::BetweenOr(least, most, other)
-                if number != other && !(least..=most).contains(&number) =>
+            Rule::BetweenOr(min, max, other)
+                if number != other && !(min..=max).contains(&number) =>
             {
-                Some(format!("Value must be between {least} and {most} or equal to {other}"))
+                Some(format!("Value must be between {min} and {max} or equal to {other}"))
             }
             _ => None,
         }
     }
 
-    fn against_double(self, number: f64) -> Option<String> {
-        let (least, most, text): (f64, f64, fn(f64) -> String) = match self {
-            Rule::Fraction(least, most) => (least, most, double_text),
-            Rule::Between(least, most) => (least as f64, most as f64, |bound| bound.to_string()),
+    fn check_double(self, number: f64) -> Option<String> {
+        let (min, max, text): (f64, f64, fn(f64) -> String) = match self {
+            Rule::Fraction(min, max) => (min, max, double_text),
+            Rule::Between(min, max) => (min as f64, max as f64, |bound| bound.to_string()),
             _ => return None,
         };
-        if number < least {
-            return Some(format!("Value must be at least {}", text(least)));
+        if number < min {
+            return Some(format!("Value must be at least {}", text(min)));
         }
-        (number > most).then(|| format!("Value must be no more than {}", text(most)))
+        (number > max).then(|| format!("Value must be no more than {}", text(max)))
     }
 
-    fn against_text(self, kind: Kind, text: &str) -> Option<String> {
+    fn check_text(self, kind: Kind, text: &str) -> Option<String> {
         match self {
             Rule::OneOf(choices) if kind == Kind::Class && !choices.contains(&text) => {
                 Some(format!("Class {text} could not be found."))
@@ -103,7 +103,7 @@ impl Rule {
         }
     }
 
-    fn against_list(self, name: &str, items: &[String]) -> Option<String> {
+    fn check_list(self, name: &str, items: &[String]) -> Option<String> {
         let choices = match self {
             Rule::ListOf { items, empty: false } => Some(format!("[{}]", items.join(", "))),
             Rule::NonEmpty => Some("any non-empty value".to_owned()),
@@ -115,7 +115,7 @@ impl Rule {
             ));
         }
         if matches!(self, Rule::ThrottledReplicas) {
-            return against_throttled_replicas(name, items);
+            return check_throttled_replicas(name, items);
         }
         if !matches!(self, Rule::AnyItems) && items.iter().any(String::is_empty) {
             return Some(format!("Configuration '{name}' values must not be empty."));
@@ -127,7 +127,7 @@ impl Rule {
     }
 }
 
-fn against_throttled_replicas(name: &str, items: &[String]) -> Option<String> {
+fn check_throttled_replicas(name: &str, items: &[String]) -> Option<String> {
     let is_all = matches!(items, [item] if item.is_empty() || item == "*");
     let are_pairs = items.iter().all(|item| {
         item.split_once(':').is_some_and(|(partition, broker)| {

@@ -13,10 +13,10 @@ impl Values {
     /// Parses a configuration using a component's setting definitions.
     #[must_use]
     pub fn read(
-        given: &BTreeMap<String, String>,
+        provided: &BTreeMap<String, String>,
         keys: impl IntoIterator<Item = &'static Key>,
     ) -> Self {
-        Self(keys.into_iter().map(|key| (key.name, key.value_in(given))).collect())
+        Self(keys.into_iter().map(|key| (key.name, key.value_in(provided))).collect())
     }
 
     /// Returns a string setting, or `None` if it is null.
@@ -77,13 +77,13 @@ mod tests {
         Key::refused("guards", Kind::List, "", "there is no JVM").idle(&["com.acme.Harmless"]),
     ];
 
-    fn given(pairs: &[(&str, &str)]) -> BTreeMap<String, String> {
+    fn properties(pairs: &[(&str, &str)]) -> BTreeMap<String, String> {
         pairs.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect()
     }
 
     #[test]
     fn values_are_read_by_type_and_default() {
-        let values = Values::read(&given(&[("names", "a, b"), ("on", " TRUE")]), KEYS);
+        let values = Values::read(&properties(&[("names", "a, b"), ("on", " TRUE")]), KEYS);
         assert_eq!(values.millis("idle.ms"), Duration::from_millis(500));
         assert_eq!(
             (values.list("names"), values.flag("on")),
@@ -101,24 +101,24 @@ mod tests {
             ("com.acme.Harmless,com.acme.Login", false),
             ("org.example.Harmless", false),
         ] {
-            let reviewed = review(&given(&[("guards", classes)]), KEYS.iter());
+            let reviewed = review(&properties(&[("guards", classes)]), KEYS.iter());
             assert_eq!(reviewed.is_ok(), is_valid, "{classes}");
         }
     }
 
     #[test]
-    fn a_review_names_what_is_wrong() {
-        let refused = review(&given(&[("idle.ms", "-1"), ("on", "maybe")]), KEYS.iter());
-        let sentences: Vec<String> =
-            refused.expect_err("wrong").iter().map(Invalid::to_string).collect();
+    fn review_reports_invalid_and_unknown_settings() {
+        let errors = review(&properties(&[("idle.ms", "-1"), ("on", "maybe")]), KEYS.iter());
+        let messages: Vec<String> =
+            errors.expect_err("wrong").iter().map(Invalid::to_string).collect();
         assert_eq!(
-            sentences,
+            messages,
             [
                 "Invalid value -1 for configuration idle.ms: Value must be at least 0",
                 "Invalid value maybe for configuration on: Expected value to be either true or false"
             ]
         );
-        let notices = review(&given(&[("idle.msec", "1")]), KEYS.iter()).expect("valid");
+        let notices = review(&properties(&[("idle.msec", "1")]), KEYS.iter()).expect("valid");
         assert_eq!(
             notices,
             [Notice::Unknown { key: "idle.msec".to_owned(), nearest: Some("idle.ms") }]

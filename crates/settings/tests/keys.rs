@@ -36,7 +36,7 @@ fn invalid_values_return_kafkas_error_messages() {
 }
 
 #[test]
-fn refused_lists_name_the_wrong_item() {
+fn rejected_lists_name_the_wrong_item() {
     for (rule, value, message) in [
         (
             POLICY,
@@ -57,15 +57,15 @@ fn refused_lists_name_the_wrong_item() {
 }
 
 #[test]
-fn refusals_show_numbers_as_java_prints_them_and_no_secrets() {
-    for (kind, rule, given, shown) in [
+fn errors_use_java_number_format_and_hide_secrets() {
+    for (kind, rule, provided, shown) in [
         (Kind::Double, Rule::Between(0, 1), "2", "2.0"),
         (Kind::Long, Rule::AtLeast(-1), " -02 ", "-2"),
         (Kind::Int, Rule::Any, " x ", " x "),
         (Kind::Int, Rule::Any, "3000000000", "3000000000"),
         (Kind::Password, Rule::OneOf(&["a"]), "xyzzy", "[hidden]"),
     ] {
-        let invalid = key(kind, rule).validate(given).expect_err(given);
+        let invalid = key(kind, rule).validate(provided).expect_err(provided);
         assert_eq!(invalid.value.as_deref(), Some(shown));
     }
 }
@@ -86,8 +86,8 @@ fn good_values_pass() {
 }
 
 #[test]
-fn values_are_written_one_way() {
-    for (kind, rule, given, expected) in [
+fn values_have_a_canonical_form() {
+    for (kind, rule, provided, expected) in [
         (Kind::Boolean, Rule::Any, " FALSE ", "false"),
         (Kind::Int, Rule::Any, "3  ", "3"),
         (Kind::Long, Rule::Any, "+0700", "700"),
@@ -102,7 +102,7 @@ fn values_are_written_one_way() {
         (Kind::List, Rule::ThrottledReplicas, "0:1 , 0:1", "0:1,0:1"),
         (Kind::Int, Rule::Any, " x ", "x"),
     ] {
-        assert_eq!(key(kind, rule).canonical(given), expected, "{given:?}");
+        assert_eq!(key(kind, rule).canonical(provided), expected, "{provided:?}");
     }
 }
 
@@ -116,12 +116,12 @@ static KEYS: [Key; 4] = [
 ];
 
 #[test]
-fn reviews_name_what_is_unknown_idle_or_refused() {
-    let given = |pairs: &[(&str, &str)]| {
+fn reviews_name_what_is_unknown_idle_or_rejected() {
+    let provided = |pairs: &[(&str, &str)]| {
         let pairs = pairs.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned()));
         review(&pairs.collect(), KEYS.iter())
     };
-    let notices = given(&[("knwon", "1"), ("idle.class", "a.Other"), ("mask", " ")]);
+    let notices = provided(&[("knwon", "1"), ("idle.class", "a.Other"), ("mask", " ")]);
     assert_eq!(
         notices,
         Ok(vec![
@@ -129,11 +129,11 @@ fn reviews_name_what_is_unknown_idle_or_refused() {
             Notice::Unknown { key: "knwon".to_owned(), nearest: Some("known") },
         ])
     );
-    assert_eq!(given(&[("idle.class", "a.b.Same"), ("known", "1")]), Ok(Vec::new()));
-    let refused = given(&[("known", "0"), ("mask", "x")]).expect_err("two are wrong");
-    let refused: Vec<String> = refused.iter().map(Invalid::to_string).collect();
+    assert_eq!(provided(&[("idle.class", "a.b.Same"), ("known", "1")]), Ok(Vec::new()));
+    let rejected = provided(&[("known", "0"), ("mask", "x")]).expect_err("two are wrong");
+    let rejected: Vec<String> = rejected.iter().map(Invalid::to_string).collect();
     assert_eq!(
-        refused,
+        rejected,
         [
             "Invalid value 0 for configuration known: Value must be at least 1",
             "Invalid value x for configuration mask: nothing is masked",

@@ -25,7 +25,7 @@ impl StateBatch {
     }
 }
 
-/// Orders by progress, as required by the heap in [`combined`].
+/// Orders by progress, as required by the heap in [`combine`].
 impl Ord for StateBatch {
     fn cmp(&self, other: &Self) -> Ordering {
         let key = |batch: &Self| (batch.progress(), batch.last_offset, batch.first_offset);
@@ -49,7 +49,7 @@ impl StateBatches {
     }
 
     /// Removes everything before `start`. Does nothing if `start` is −1.
-    pub(crate) fn begin_at(&mut self, start: i64) {
+    pub(crate) fn truncate_before(&mut self, start: i64) {
         if start == -1 {
             return;
         }
@@ -63,7 +63,7 @@ impl StateBatches {
     /// Adds batches, which may overlap each other and the existing batches. Where they overlap, the
     /// higher delivery count wins, and then the higher state code.
     pub(crate) fn add(&mut self, added: impl IntoIterator<Item = StateBatch>, start: i64) {
-        self.begin_at(start);
+        self.truncate_before(start);
         let added: Vec<StateBatch> = added
             .into_iter()
             .map(|batch| StateBatch { first_offset: batch.first_offset.max(start), ..batch })
@@ -76,12 +76,12 @@ impl StateBatches {
         let begin = self.0.partition_point(|batch| batch.last_offset < low.saturating_sub(1));
         let end = self.0.partition_point(|batch| batch.first_offset <= high.saturating_add(1));
         let touched = self.0[begin..end].iter().copied().chain(added).collect();
-        self.0.splice(begin..end, combined(touched));
+        self.0.splice(begin..end, combine(touched));
     }
 }
 
 /// Merges batches into a non-overlapping list.
-fn combined(mut batches: Vec<StateBatch>) -> Vec<StateBatch> {
+fn combine(mut batches: Vec<StateBatch>) -> Vec<StateBatch> {
     batches.sort_by_key(|batch| batch.first_offset);
     let mut merged: Vec<StateBatch> = Vec::with_capacity(batches.len());
     let mut rest = batches.into_iter().peekable();
@@ -151,7 +151,7 @@ batch_of!(
 
 #[cfg(test)]
 mod tests {
-    use ottla_sim::{Dice, Seed, seeds};
+    use ottla_sim::{SimRng, SeedGuard, seeds};
 
     use super::*;
 
@@ -179,7 +179,7 @@ mod tests {
     }
 
     #[test]
-    fn neighbours_join_and_offsets_before_the_start_go() {
+    fn adjacent_batches_merge_and_offsets_before_the_start_are_dropped() {
         let steps: [&[StateBatch]; 3] =
             [&[batch(0, 4, 0, 1)], &[batch(10, 14, 0, 1)], &[batch(5, 9, 0, 1)]];
         assert_eq!(merged(&steps, 0), [batch(0, 14, 0, 1)]);
@@ -190,7 +190,7 @@ mod tests {
     }
 
     #[test]
-    fn last_offset_of_all_is_kept_and_reversed_ranges_are_none() {
+    fn maximum_offset_is_kept_and_reversed_ranges_are_ignored() {
         let last = batch(7, i64::MAX, 0, 1);
         assert_eq!(
             merged(&[&[last], &[batch(i64::MAX, i64::MAX, 0, 1), batch(9, 3, 4, 9)]], 0),
@@ -203,24 +203,24 @@ mod tests {
     fn merged_batches_agree_with_a_state_for_each_offset() {
         const OFFSETS: usize = 40;
         for seed in seeds(500) {
-            let _seed = Seed(seed);
-            let dice = Dice::new(seed);
+            let _seed = SeedGuard(seed);
+            let rng = SimRng::new(seed);
             let mut start = 0;
             let mut batches = StateBatches::default();
             let mut offsets = [None; OFFSETS];
             for _ in 0..12 {
                 let mut added = Vec::new();
-                for _ in 0..dice.below(4) {
-                    let first = dice.below(OFFSETS as u64) as i64;
-                    let last = (first + dice.below(9) as i64).min(OFFSETS as i64 - 1);
-                    let state = dice.pick(&[0, 2, 4]);
-                    let count = dice.below(3) as i16;
+                for _ in 0..rng.below(4) {
+                    let first = rng.below(OFFSETS as u64) as i64;
+                    let last = (first + rng.below(9) as i64).min(OFFSETS as i64 - 1);
+                    let state = rng.pick(&[0, 2, 4]);
+                    let count = rng.below(3) as i16;
                     added.push(batch(first, last, state, count));
                     for known in &mut offsets[first as usize..=last as usize] {
                         *known = Some((count, state)).max(*known);
                     }
                 }
-                start += dice.below(4) as i64;
+                start += rng.below(4) as i64;
                 offsets.iter_mut().take(start as usize).for_each(|known| *known = None);
                 batches.add(added, start);
                 let mut expected = Vec::<StateBatch>::new();

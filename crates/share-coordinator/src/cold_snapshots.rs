@@ -4,7 +4,7 @@
 use ottla_state_machine::{Decision, Millis};
 use ottla_time::MonotonicMillis;
 
-use super::coordinator::{ShareCoordinator, SoftChange, Touch};
+use super::coordinator::{ShareCoordinator, SoftChange, SoftStateUpdate};
 use super::record::{Change, Record};
 
 /// Maximum number of snapshots per decision. They share one batch, which must fit within the
@@ -18,17 +18,17 @@ const STATES_MAX: usize = 10_000;
 pub(super) enum ColdCheck {
     /// The coordinator has just been loaded.
     #[default]
-    Unplanned,
+    Unscheduled,
     At(MonotonicMillis),
     /// The last check hit a limit and must continue immediately.
-    UnderWay,
+    InProgress,
 }
 
 impl ColdCheck {
     pub(super) fn due(self) -> MonotonicMillis {
         match self {
             Self::At(at) => at,
-            Self::Unplanned | Self::UnderWay => MonotonicMillis(i64::MIN),
+            Self::Unscheduled | Self::InProgress => MonotonicMillis(i64::MIN),
         }
     }
 }
@@ -40,7 +40,7 @@ impl ShareCoordinator {
             return decision;
         }
         let mut next = ColdCheck::At(self.config.next_cold_check(now));
-        if self.cold_check != ColdCheck::Unplanned && self.is_log_growing() {
+        if self.cold_check != ColdCheck::Unscheduled && self.is_log_growing() {
             let wall_time = self.wall_time(now);
             let interval = Millis::from(self.config.cold_snapshot_interval_ms);
             let is_cold = |at: Millis| wall_time.saturating_sub(at) >= interval;
@@ -50,21 +50,21 @@ impl ShareCoordinator {
                 states += cold.batches.iter().len();
                 let count = decision.records.len();
                 if count == SNAPSHOTS_MAX || (count > 0 && states > STATES_MAX) {
-                    next = ColdCheck::UnderWay;
+                    next = ColdCheck::InProgress;
                     break;
                 }
                 let value = cold.to_snapshot(cold.created_at, wall_time);
                 decision.records.push(Record { key: key.clone(), change: Change::Snapshot(value) });
             }
         }
-        decision.touches.push(Touch(SoftChange::ColdCheck(next)));
+        decision.touches.push(SoftStateUpdate(SoftChange::ColdCheck(next)));
         decision
     }
 
     /// Returns false if every partition's latest snapshot is a cold snapshot. Without this check,
     /// an idle coordinator would write snapshots forever.
     fn is_log_growing(&self) -> bool {
-        self.cold_check == ColdCheck::UnderWay
+        self.cold_check == ColdCheck::InProgress
             || self.partitions.values().any(|known| known.created_at == known.written_at)
     }
 }

@@ -22,7 +22,7 @@ impl Default for Config {
 impl Config {
     /// Reads the configuration from a broker's settings.
     #[must_use]
-    pub fn of(values: &BrokerValues) -> Self {
+    pub fn from_config(values: &BrokerValues) -> Self {
         Self {
             updates_per_snapshot: values
                 .int("share.coordinator.snapshot.update.records.per.snapshot"),

@@ -17,7 +17,7 @@ use super::cold_snapshots::ColdCheck;
 use super::config::Config;
 use super::partition::SharePartition;
 use super::record::{Change, Record};
-use super::request::{PartitionKey, Refusal, Request, Response};
+use super::request::{PartitionKey, ShareStateError, Request, Response};
 
 /// Stores the state of the share partitions that map to one `__share_group_state` partition.
 #[derive(Clone, Debug)]
@@ -31,12 +31,12 @@ pub struct ShareCoordinator {
     pub(super) cold_check: ColdCheck,
     metadata: Arc<MetadataImage>,
     /// Wall-clock time minus the monotonic time used for deadlines.
-    wall_clock_lead: Millis,
+    wall_clock_offset: Millis,
 }
 
 /// A change of soft state.
 #[derive(Debug)]
-pub struct Touch(pub(super) SoftChange);
+pub struct SoftStateUpdate(pub(super) SoftChange);
 
 #[derive(Debug)]
 pub(super) enum SoftChange {
@@ -48,7 +48,7 @@ impl Machine for ShareCoordinator {
     type Request = Request;
     type Response = Response;
     type Record = Record;
-    type Touch = Touch;
+    type Touch = SoftStateUpdate;
 
     fn decide(&self, token: Token, request: Request, now: MonotonicMillis) -> Decision<Self> {
         match request {
@@ -58,22 +58,22 @@ impl Machine for ShareCoordinator {
             Request::Delete(key) => self.delete(token, key),
             Request::ReadSummary(key) => self.read_summary(token, &key),
             Request::Metadata(image) => Decision {
-                touches: vec![Touch(SoftChange::Metadata(image))],
-                ..Decision::answer(token, Response::Noted)
+                touches: vec![SoftStateUpdate(SoftChange::Metadata(image))],
+                ..Decision::answer(token, Response::Done)
             },
             Request::TopicsDeleted(image) => {
                 // Newer metadata may have arrived first.
                 let newest = Arc::clone(self.newest(&image));
-                let records = self.removals(&newest);
-                let touches = vec![Touch(SoftChange::Metadata(newest))];
-                Decision { records, touches, ..Decision::answer(token, Response::Noted) }
+                let records = self.tombstones(&newest);
+                let updates = vec![SoftStateUpdate(SoftChange::Metadata(newest))];
+                Decision { records, touches: updates, ..Decision::answer(token, Response::Done) }
             }
             Request::ForgetMissingTopics => {
-                let mut decision = Decision::answer(token, Response::Noted);
+                let mut decision = Decision::answer(token, Response::Done);
                 // If even the coordinator's own topic is missing, the real metadata has not arrived
                 // yet.
                 if self.metadata.topics.id_of(SHARE_STATE_TOPIC).is_some() {
-                    decision.records = self.removals(&self.metadata);
+                    decision.records = self.tombstones(&self.metadata);
                 }
                 decision
             }
@@ -115,7 +115,7 @@ impl Machine for ShareCoordinator {
         }
     }
 
-    fn touch(&mut self, touch: Touch) {
+    fn touch(&mut self, touch: SoftStateUpdate) {
         match touch.0 {
             SoftChange::ColdCheck(check) => self.cold_check = check,
             SoftChange::Metadata(image) => self.metadata = Arc::clone(self.newest(&image)),
@@ -123,7 +123,7 @@ impl Machine for ShareCoordinator {
     }
 
     fn set_wall_clock_lead(&mut self, lead: Millis) {
-        self.wall_clock_lead = lead;
+        self.wall_clock_offset = lead;
     }
 }
 
@@ -138,7 +138,7 @@ impl ShareCoordinator {
             end: 0,
             cold_check: ColdCheck::default(),
             metadata,
-            wall_clock_lead: 0,
+            wall_clock_offset: 0,
         }
     }
 
@@ -150,11 +150,11 @@ impl ShareCoordinator {
 
     /// Converts the monotonic time `now` to wall-clock time.
     pub(super) fn wall_time(&self, now: MonotonicMillis) -> Millis {
-        now.0.saturating_add(self.wall_clock_lead)
+        now.0.saturating_add(self.wall_clock_offset)
     }
 
     /// Rejects a partition that does not exist in the cluster.
-    pub(super) fn check_exists(&self, key: &PartitionKey) -> Result<(), Refusal> {
+    pub(super) fn check_exists(&self, key: &PartitionKey) -> Result<(), ShareStateError> {
         match self.metadata.topics.by_id(key.topic_id) {
             Some(topic) if topic.partition(key.partition).is_some() => Ok(()),
             _ => Err(ErrorCode::UnknownTopicOrPartition.into()),
@@ -167,7 +167,7 @@ impl ShareCoordinator {
     }
 
     /// Returns tombstones for the share partitions whose topics no longer exist.
-    fn removals(&self, metadata: &MetadataImage) -> Vec<Record> {
+    fn tombstones(&self, metadata: &MetadataImage) -> Vec<Record> {
         let mut last: Option<(Uuid, bool)> = None;
         let mut is_missing = |topic_id: Uuid| match last {
             Some((known, is_missing)) if known == topic_id => is_missing,
@@ -178,6 +178,6 @@ impl ShareCoordinator {
             }
         };
         let missing = self.partitions.keys().filter(|key| is_missing(key.topic_id));
-        missing.map(|key| Record { key: key.clone(), change: Change::Removal }).collect()
+        missing.map(|key| Record { key: key.clone(), change: Change::Tombstone }).collect()
     }
 }

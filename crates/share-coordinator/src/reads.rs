@@ -11,8 +11,8 @@ use ottla_wire::messages::{
 
 use super::coordinator::ShareCoordinator;
 use super::partition::SharePartition;
-use super::request::{PartitionKey, Refusal, Response};
-use super::writes::{Addition, NEGATIVE_LEADER_EPOCH, NEGATIVE_PARTITION, outcome};
+use super::request::{PartitionKey, ShareStateError, Response};
+use super::writes::{StateUpdate, NEGATIVE_LEADER_EPOCH, NEGATIVE_PARTITION, outcome};
 
 const UNINITIALIZED: &str = "Read operation on uninitialized share partition not allowed.";
 
@@ -30,8 +30,8 @@ impl ShareCoordinator {
         let leader_epoch = LeaderEpoch(part.leader_epoch);
         let known = match self.check_read(&key, leader_epoch) {
             Ok(known) => known,
-            Err(refusal) => {
-                let (error_code, error_message) = outcome(Some(refusal));
+            Err(error) => {
+                let (error_code, error_message) = outcome(Some(error));
                 let response = read_share_group_state_response::PartitionResult {
                     partition,
                     error_code,
@@ -50,13 +50,13 @@ impl ShareCoordinator {
         };
         let mut decision = Decision::answer(token, Response::Read(response));
         if known.leader_epoch_max != leader_epoch {
-            let addition = Addition {
+            let update = StateUpdate {
                 leader_epoch,
                 start_offset: known.start_offset,
                 delivery_complete_count: known.delivery_complete_count,
                 batches: &[],
             };
-            decision.records.push(self.addition(key, known, &addition, now));
+            decision.records.push(self.update_record(key, known, &update, now));
         }
         decision
     }
@@ -65,14 +65,14 @@ impl ShareCoordinator {
         &self,
         key: &PartitionKey,
         leader_epoch: LeaderEpoch,
-    ) -> Result<&SharePartition, Refusal> {
+    ) -> Result<&SharePartition, ShareStateError> {
         if key.partition < 0 {
-            return Err(Refusal::invalid(NEGATIVE_PARTITION));
+            return Err(ShareStateError::invalid(NEGATIVE_PARTITION));
         }
         if !leader_epoch.is_valid() {
-            return Err(Refusal::invalid(NEGATIVE_LEADER_EPOCH));
+            return Err(ShareStateError::invalid(NEGATIVE_LEADER_EPOCH));
         }
-        let known = self.partitions.get(key).ok_or(Refusal::invalid(UNINITIALIZED))?;
+        let known = self.partitions.get(key).ok_or(ShareStateError::invalid(UNINITIALIZED))?;
         if known.leader_epoch_max > leader_epoch {
             return Err(ErrorCode::FencedLeaderEpoch.into());
         }
@@ -82,15 +82,15 @@ impl ShareCoordinator {
 
     /// Summarizes a partition's progress. A partition without state is reported as not started.
     pub(super) fn read_summary(&self, token: Token, key: &PartitionKey) -> Decision<Self> {
-        let refusal = self.check_partition(key).err();
-        let (error_code, error_message) = outcome(refusal);
+        let error = self.check_partition(key).err();
+        let (error_code, error_message) = outcome(error);
         let mut response = read_share_group_state_summary_response::PartitionResult {
             partition: key.partition,
             error_code,
             error_message,
             ..Default::default()
         };
-        if refusal.is_none() {
+        if error.is_none() {
             let known = self.partitions.get(key);
             response.state_epoch = known.map_or(0, |known| known.state_epoch);
             response.leader_epoch = known.map_or(0, |known| known.leader_epoch.0);

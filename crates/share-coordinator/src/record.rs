@@ -34,7 +34,7 @@ pub enum Change {
     /// Changes since the last snapshot or update.
     Update(ShareUpdateValue),
     /// A snapshot tombstone, which deletes the state.
-    Removal,
+    Tombstone,
 }
 
 /// A record that can't be read.
@@ -56,13 +56,13 @@ impl Record {
         let (kind, body) = split_number(key).map_err(RecordError::Key)?;
         let (key, change) = match (kind, value) {
             (SNAPSHOT, value) => {
-                let ShareSnapshotKey { group_id, topic_id, partition } = key_of(kind, &body)?;
+                let ShareSnapshotKey { group_id, topic_id, partition } = decode_key(kind, &body)?;
                 let value = value.map(decode_numbered).transpose().map_err(RecordError::Value)?;
-                let change = value.map_or(Change::Removal, Change::Snapshot);
+                let change = value.map_or(Change::Tombstone, Change::Snapshot);
                 (PartitionKey { topic_id, group_id, partition }, change)
             }
             (UPDATE, Some(value)) => {
-                let ShareUpdateKey { group_id, topic_id, partition } = key_of(kind, &body)?;
+                let ShareUpdateKey { group_id, topic_id, partition } = decode_key(kind, &body)?;
                 let value = decode_numbered(value).map_err(RecordError::Value)?;
                 (PartitionKey { topic_id, group_id, partition }, Change::Update(value))
             }
@@ -91,7 +91,7 @@ impl Record {
     }
 }
 
-fn key_of<M: Message>(number: i16, body: &Bytes) -> Result<M, RecordError> {
+fn decode_key<M: Message>(number: i16, body: &Bytes) -> Result<M, RecordError> {
     M::decode_exact(body, VERSION)
         .map_err(|source| RecordError::Key(NumberedError::Message { number, source }))
 }

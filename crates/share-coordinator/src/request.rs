@@ -58,25 +58,25 @@ pub enum Response {
     Written(write_share_group_state_response::PartitionResult),
     Deleted(delete_share_group_state_response::PartitionResult),
     Summary(read_share_group_state_summary_response::PartitionResult),
-    Noted,
+    Done,
     /// Records before this offset may be deleted.
     RedundantOffset(Offset),
 }
 
 /// An error code with Kafka's message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Refusal {
+pub(crate) struct ShareStateError {
     pub code: ErrorCode,
     pub message: &'static str,
 }
 
-impl Refusal {
+impl ShareStateError {
     pub(crate) fn invalid(message: &'static str) -> Self {
         Self { code: ErrorCode::InvalidRequest, message }
     }
 }
 
-impl From<ErrorCode> for Refusal {
+impl From<ErrorCode> for ShareStateError {
     fn from(code: ErrorCode) -> Self {
         Self { code, message: code.message() }
     }

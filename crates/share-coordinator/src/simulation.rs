@@ -4,7 +4,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use ottla_sim::{Crash, Dice, Seed, Trial, seeds};
+use ottla_sim::{Crash, SimRng, SeedGuard, MachineHarness, seeds};
 use ottla_state_machine::Token;
 use ottla_time::MonotonicMillis;
 use ottla_wire::messages::write_share_group_state_request::StateBatch;
@@ -34,7 +34,7 @@ struct Share {
     /// Leader epoch of the last successful read. Writes from earlier epochs must be rejected.
     fenced_below: i32,
     /// The new state epoch while a reinitialization is waiting for its response.
-    begins: Option<i32>,
+    pending_state_epoch: Option<i32>,
     /// The epoch and start offset of each leader that has read the state.
     leaders: Vec<(i32, i64)>,
     /// The most advanced acknowledged state of each offset.
@@ -53,16 +53,16 @@ enum PendingRequest {
 }
 
 struct World {
-    dice: Dice,
-    trial: Trial<ShareSubject>,
+    rng: SimRng,
+    harness: MachineHarness<ShareSubject>,
     shares: [Share; PARTITIONS],
     pending: BTreeMap<Token, PendingRequest>,
     /// Writes that may be delivered again.
     late: Vec<(usize, Write)>,
     crashes: usize,
     accepted: usize,
-    refused: usize,
-    shortened: usize,
+    rejected: usize,
+    pruned: usize,
 }
 
 fn key(share: usize) -> PartitionKey {
@@ -71,62 +71,62 @@ fn key(share: usize) -> PartitionKey {
 
 impl World {
     fn new(seed: u64) -> Self {
-        let dice = Dice::new(seed);
+        let rng = SimRng::new(seed);
         let config =
-            Config { updates_per_snapshot: dice.below(6) as i32, cold_snapshot_interval_ms: 1_000 };
+            Config { updates_per_snapshot: rng.below(6) as i32, cold_snapshot_interval_ms: 1_000 };
         let subject = ShareSubject { config, metadata: metadata(&[TOPIC], 1) };
         Self {
-            dice,
-            trial: Trial::new(subject, MonotonicMillis(1_700_000_000_000)),
+            rng,
+            harness: MachineHarness::new(subject, MonotonicMillis(1_700_000_000_000)),
             shares: Default::default(),
             pending: BTreeMap::new(),
             late: Vec::new(),
             crashes: 0,
             accepted: 0,
-            refused: 0,
-            shortened: 0,
+            rejected: 0,
+            pruned: 0,
         }
     }
 
-    fn ask(&mut self, request: Request, asked: PendingRequest) {
-        let token = self.trial.ask(|_| request);
-        self.pending.insert(token, asked);
-        self.settle();
+    fn call(&mut self, request: Request, pending: PendingRequest) {
+        let token = self.harness.submit(|_| request);
+        self.pending.insert(token, pending);
+        self.check_responses();
     }
 
     /// Checks the available responses in request order.
-    fn settle(&mut self) {
-        if std::mem::replace(&mut self.crashes, self.trial.crashes) != self.trial.crashes {
+    fn check_responses(&mut self) {
+        if std::mem::replace(&mut self.crashes, self.harness.crashes) != self.harness.crashes {
             // Requests sent before a crash never get a response.
             self.pending.clear();
         }
         for token in self.pending.keys().copied().collect::<Vec<_>>() {
-            if let Some(answer) = self.trial.answer(token) {
-                let asked = self.pending.remove(&token).expect("it was asked");
-                self.check(asked, answer);
+            if let Some(response) = self.harness.take_response(token) {
+                let pending = self.pending.remove(&token).expect("it was asked");
+                self.check(pending, response);
             }
         }
     }
 
-    fn check(&mut self, asked: PendingRequest, answer: Response) {
-        match (asked, answer) {
-            (PendingRequest::Initialize { share, state_epoch }, Response::Initialized(answer)) => {
-                assert_eq!(answer.error_code, ErrorCode::None.code());
+    fn check(&mut self, pending: PendingRequest, response: Response) {
+        match (pending, response) {
+            (PendingRequest::Initialize { share, state_epoch }, Response::Initialized(response)) => {
+                assert_eq!(response.error_code, ErrorCode::None.code());
                 let leader_epoch = self.shares[share].leader_epoch;
                 self.shares[share] =
                     Share { state_epoch, leader_epoch, position: (0, 0), ..Share::default() };
             }
-            (PendingRequest::Read { share, leader_epoch }, Response::Read(answer)) => {
-                if answer.error_code == ErrorCode::None.code() {
-                    self.check_state(share, &answer);
+            (PendingRequest::Read { share, leader_epoch }, Response::Read(response)) => {
+                if response.error_code == ErrorCode::None.code() {
+                    self.check_state(share, &response);
                     let share = &mut self.shares[share];
                     share.fenced_below = share.fenced_below.max(leader_epoch);
-                    share.leaders.push((leader_epoch, answer.start_offset));
+                    share.leaders.push((leader_epoch, response.start_offset));
                 }
             }
-            (PendingRequest::Write { share, part, is_fenced }, Response::Written(answer)) => {
-                if answer.error_code != ErrorCode::None.code() {
-                    self.refused += 1;
+            (PendingRequest::Write { share, part, is_fenced }, Response::Written(response)) => {
+                if response.error_code != ErrorCode::None.code() {
+                    self.rejected += 1;
                     return;
                 }
                 assert!(!is_fenced, "a former leader has written: {part:?}");
@@ -135,10 +135,10 @@ impl World {
             }
             (PendingRequest::Redundant, Response::RedundantOffset(offset)) => {
                 let nothing = PartitionKey { partition: -1, ..key(0) };
-                self.shortened += offset as usize;
-                self.trial.rewrite(|log| {
+                self.pruned += offset as usize;
+                self.harness.rewrite(|log| {
                     for record in &mut log[..offset as usize] {
-                        *record = Record { key: nothing.clone(), change: Change::Removal };
+                        *record = Record { key: nothing.clone(), change: Change::Tombstone };
                     }
                 });
                 self.pending.clear();
@@ -169,58 +169,58 @@ impl World {
     }
 
     fn step(&mut self) {
-        let share = self.dice.below(PARTITIONS as u64) as usize;
-        match self.dice.below(24) {
+        let share = self.rng.below(PARTITIONS as u64) as usize;
+        match self.rng.below(24) {
             0 if !self.is_read(share) => {
                 let next = self.shares[share].state_epoch + 1;
-                self.shares[share].begins.get_or_insert(next);
+                self.shares[share].pending_state_epoch.get_or_insert(next);
                 self.begin(share);
             }
             1..=3 => self.read(share),
             4..=12 => self.write(share),
             13..=15 if !self.late.is_empty() => {
-                let at = self.dice.below(self.late.len() as u64) as usize;
+                let at = self.rng.below(self.late.len() as u64) as usize;
                 let (share, part) = self.late[at].clone();
                 self.send(share, part);
             }
             16 => {
-                let after = self.dice.below(4);
-                let kept = self.dice.below(4) as usize;
-                self.trial.crash = Some(Crash { after, kept });
+                let after = self.rng.below(4);
+                let kept = self.rng.below(4) as usize;
+                self.harness.crash = Some(Crash { after, kept });
             }
-            17 => self.trial.depose(self.dice.below(3) as usize),
-            18 => self.trial.pass(self.dice.below(1_500) as i32),
-            19 => self.ask(Request::RedundantOffset, PendingRequest::Redundant),
-            20 => self.trial.lags = !self.trial.lags,
-            _ => self.trial.commit_appends(self.dice.below(4) as usize),
+            17 => self.harness.change_leader(self.rng.below(3) as usize),
+            18 => self.harness.advance(self.rng.below(1_500) as i32),
+            19 => self.call(Request::RedundantOffset, PendingRequest::Redundant),
+            20 => self.harness.defers_commits = !self.harness.defers_commits,
+            _ => self.harness.commit_appends(self.rng.below(4) as usize),
         }
-        if !self.trial.lags {
-            self.trial.commit_all();
+        if !self.harness.defers_commits {
+            self.harness.commit_all();
         }
-        self.settle();
+        self.check_responses();
     }
 
     fn is_read(&self, at: usize) -> bool {
         self.pending
             .values()
-            .any(|asked| matches!(asked, PendingRequest::Read { share, .. } if *share == at))
+            .any(|pending| matches!(pending, PendingRequest::Read { share, .. } if *share == at))
     }
 
     /// Sends or retries a pending reinitialization. No leader reads until it succeeds.
     fn begin(&mut self, share: usize) {
-        let Some(state_epoch) = self.shares[share].begins else { return };
+        let Some(state_epoch) = self.shares[share].pending_state_epoch else { return };
         let part = initialize_share_group_state_request::PartitionData {
             partition: share as i32,
             state_epoch,
             start_offset: 0,
             ..Default::default()
         };
-        let asked = PendingRequest::Initialize { share, state_epoch };
-        self.ask(Request::Initialize(key(share), part), asked);
+        let pending = PendingRequest::Initialize { share, state_epoch };
+        self.call(Request::Initialize(key(share), part), pending);
     }
 
     fn read(&mut self, share: usize) {
-        if self.shares[share].begins.is_some() {
+        if self.shares[share].pending_state_epoch.is_some() {
             return self.begin(share);
         }
         self.shares[share].leader_epoch += 1;
@@ -230,27 +230,27 @@ impl World {
             leader_epoch,
             ..Default::default()
         };
-        self.ask(Request::Read(key(share), part), PendingRequest::Read { share, leader_epoch });
+        self.call(Request::Read(key(share), part), PendingRequest::Read { share, leader_epoch });
     }
 
     /// Sends a write from one of the leaders, usually the latest.
     fn write(&mut self, at: usize) {
-        let dice = &self.dice;
+        let rng = &self.rng;
         let share = &mut self.shares[at];
         if share.leaders.is_empty() {
             return self.read(at);
         }
-        let back = dice.below(6).saturating_sub(3) as usize;
+        let back = rng.below(6).saturating_sub(3) as usize;
         let leader = share.leaders.len().saturating_sub(1 + back);
         let (leader_epoch, start) = &mut share.leaders[leader];
-        *start += dice.below(3) as i64;
-        let batches = (0..dice.below(3)).map(|_| {
-            let first_offset = *start + dice.below(15) as i64 - 1;
+        *start += rng.below(3) as i64;
+        let batches = (0..rng.below(3)).map(|_| {
+            let first_offset = *start + rng.below(15) as i64 - 1;
             StateBatch {
                 first_offset: first_offset.max(0),
-                last_offset: first_offset.max(0) + dice.below(5) as i64,
-                delivery_state: dice.pick(&[0, 2, 3, 4]),
-                delivery_count: 1 + dice.below(4) as i16,
+                last_offset: first_offset.max(0) + rng.below(5) as i64,
+                delivery_state: rng.pick(&[0, 2, 3, 4]),
+                delivery_count: 1 + rng.below(4) as i16,
                 ..StateBatch::default()
             }
         });
@@ -259,7 +259,7 @@ impl World {
             state_epoch: share.state_epoch,
             leader_epoch: *leader_epoch,
             start_offset: *start,
-            delivery_complete_count: dice.below(9) as i32,
+            delivery_complete_count: rng.below(9) as i32,
             state_batches: batches.collect(),
             ..Write::default()
         };
@@ -275,28 +275,28 @@ impl World {
         let is_fenced =
             part.state_epoch < known.state_epoch || part.leader_epoch < known.fenced_below;
         let request = Request::Write(key(share), part.clone());
-        self.ask(request, PendingRequest::Write { share, part, is_fenced });
+        self.call(request, PendingRequest::Write { share, part, is_fenced });
     }
 
     /// Stops all faults, then checks that each leader can read and that a reloaded coordinator has
     /// the same state.
     fn end(&mut self) {
-        self.trial.crash = None;
-        self.trial.lags = false;
-        self.trial.commit_all();
-        self.settle();
+        self.harness.crash = None;
+        self.harness.defers_commits = false;
+        self.harness.commit_all();
+        self.check_responses();
         for share in 0..PARTITIONS {
             self.begin(share);
             self.read(share);
             let fenced_below = self.shares[share].fenced_below;
             assert_eq!(fenced_below, self.shares[share].leader_epoch, "the last leader has read");
         }
-        let (running, loaded) = self.trial.running_and_replayed();
+        let (running, loaded) = self.harness.running_and_replayed();
         for (key, known) in &running.partitions {
             let loaded = &loaded.partitions[key];
             assert_eq!(known.batches, loaded.batches);
-            let position = |of: &super::partition::SharePartition| {
-                (of.state_epoch, of.leader_epoch, of.start_offset, of.delivery_complete_count)
+            let position = |partition: &super::partition::SharePartition| {
+                (partition.state_epoch, partition.leader_epoch, partition.start_offset, partition.delivery_complete_count)
             };
             assert_eq!(position(known), position(loaded));
             let reached = (known.start_offset, known.delivery_complete_count);
@@ -330,14 +330,14 @@ fn states(part: &Write) -> impl Iterator<Item = (i64, Progress)> {
 #[test]
 fn accepted_states_outlive_faults() {
     let mut accepted = 0;
-    let mut refused = 0;
+    let mut rejected = 0;
     let mut crashes = 0;
-    let mut shortened = 0;
+    let mut pruned = 0;
     for seed in seeds(300) {
-        let _seed = Seed(seed);
+        let _seed = SeedGuard(seed);
         let mut world = World::new(seed);
         for share in 0..PARTITIONS {
-            world.shares[share].begins = Some(1);
+            world.shares[share].pending_state_epoch = Some(1);
             world.begin(share);
         }
         for _ in 0..300 {
@@ -345,13 +345,13 @@ fn accepted_states_outlive_faults() {
         }
         world.end();
         accepted += world.accepted;
-        refused += world.refused;
+        rejected += world.rejected;
         crashes += world.crashes;
-        shortened += world.shortened;
+        pruned += world.pruned;
     }
-    let seen = (accepted, refused, crashes, shortened);
+    let seen = (accepted, rejected, crashes, pruned);
     assert!(
-        accepted > 100 && refused > 10 && crashes > 1 && shortened > 10,
+        accepted > 100 && rejected > 10 && crashes > 1 && pruned > 10,
         "too little coverage: {seen:?}"
     );
 }

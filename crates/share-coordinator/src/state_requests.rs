@@ -26,7 +26,7 @@ pub trait StateRequest:
     type Outcome: Clone + Send + Sync + 'static;
 
     /// Prefix of the error message for an unreachable coordinator.
-    const FAILURE: &'static str;
+    const ERROR_PREFIX: &'static str;
 
     /// Splits the request into its group ID and its parts, each with its topic ID.
     fn into_parts(self) -> (String, Vec<(Uuid, Self::Part)>);
@@ -39,14 +39,14 @@ pub trait StateRequest:
     fn key(group_id: &str, topic_id: Uuid, part: &Self::Part) -> PartitionKey;
 
     /// Converts a part to a coordinator request.
-    fn question(key: PartitionKey, part: Self::Part) -> Request;
+    fn coordinator_request(key: PartitionKey, part: Self::Part) -> Request;
 
     /// Extracts the outcome from a coordinator response. Returns `None` if the response is of
     /// another type.
-    fn answer(response: Response) -> Option<Self::Outcome>;
+    fn extract_outcome(response: Response) -> Option<Self::Outcome>;
 
     /// Builds an error outcome for a partition.
-    fn refused(partition: i32, code: ErrorCode, message: String) -> Self::Outcome;
+    fn error_outcome(partition: i32, code: ErrorCode, message: String) -> Self::Outcome;
 
     /// Returns an outcome's error code.
     fn code(outcome: &Self::Outcome) -> ErrorCode;

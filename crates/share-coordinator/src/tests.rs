@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use ottla_metadata::MetadataImage;
-use ottla_sim::{Subject, Trial};
+use ottla_sim::{Subject, MachineHarness};
 use ottla_state_machine::{Runner, Token};
 use ottla_time::MonotonicMillis;
 use ottla_wire::codec::Message;
@@ -53,7 +53,7 @@ impl Subject for ShareSubject {
         ShareCoordinator::new(self.config, Arc::clone(&self.metadata))
     }
 
-    fn reread(record: &Record) -> Record {
+    fn round_trip(record: &Record) -> Record {
         let (key, value) = record.encode().expect("records encode");
         Record::decode(&key, value.as_ref()).expect("records decode").expect("its type is known")
     }
@@ -88,7 +88,7 @@ fn replayed<R: StateRequest>(
 ) -> (Bytes, Vec<Record>) {
     let (group, parts) = R::decode_exact(body, version).expect("a request").into_parts();
     let [(topic_id, part)] = &parts[..] else { panic!("one part") };
-    let request = R::question(R::key(&group, *topic_id, part), part.clone());
+    let request = R::coordinator_request(R::key(&group, *topic_id, part), part.clone());
     let step = runner.submit(Token(0), request, now).expect("not busy");
     let mut replies = step.replies;
     if !step.records.is_empty() {
@@ -96,13 +96,13 @@ fn replayed<R: StateRequest>(
         runner.appended(end);
         replies = runner.committed(end);
     }
-    let outcome = R::answer(replies.remove(0).response).expect("its answer");
+    let outcome = R::extract_outcome(replies.remove(0).response).expect("its answer");
     let response = R::response(vec![(*topic_id, outcome)]);
     (response.encode_to_bytes(version).expect("a response"), step.records)
 }
 
 #[test]
-fn answers_and_records_are_kafkas_byte_for_byte() {
+fn responses_and_records_match_kafka_byte_for_byte() {
     let mut lines = EXCHANGES.lines();
     let topic: [u8; 16] = hex(lines.next().expect("a topic")).as_ref().try_into().expect("an id");
     let config = Config { updates_per_snapshot: 3, ..Config::default() };
@@ -120,7 +120,7 @@ fn answers_and_records_are_kafkas_byte_for_byte() {
                 _ => None,
             }
         });
-        let answer = match api {
+        let replay = match api {
             "83" => replayed::<InitializeShareGroupStateRequest>,
             "84" => replayed::<ReadShareGroupStateRequest>,
             "85" => replayed::<WriteShareGroupStateRequest>,
@@ -129,9 +129,9 @@ fn answers_and_records_are_kafkas_byte_for_byte() {
             _ => panic!("{line}"),
         };
         let version = version.parse().expect("a version");
-        let (answered, records) =
-            answer(&mut runner, version, &hex(body), MonotonicMillis(now.unwrap_or(0)));
-        assert_eq!(answered, hex(response), "response {number}: {line}");
+        let (actual, records) =
+            replay(&mut runner, version, &hex(body), MonotonicMillis(now.unwrap_or(0)));
+        assert_eq!(actual, hex(response), "response {number}: {line}");
         for record in records {
             let written = record.encode().expect("it is written");
             assert_eq!(Some(&written), expected.next(), "record of request {number}: {record:?}");
@@ -154,31 +154,31 @@ fn key(topic: usize, partition: i32) -> PartitionKey {
     PartitionKey { topic_id: TOPICS[topic], group_id: "group".to_owned(), partition }
 }
 
-fn trial() -> Trial<ShareSubject> {
+fn new_harness() -> MachineHarness<ShareSubject> {
     let config = Config { updates_per_snapshot: 500, cold_snapshot_interval_ms: 1_000 };
-    Trial::new(
+    MachineHarness::new(
         ShareSubject { config, metadata: metadata(&TOPICS, 1) },
         MonotonicMillis(1_700_000_000_000),
     )
 }
 
-fn ask(trial: &mut Trial<ShareSubject>, request: Request) -> Response {
-    let token = trial.ask(|_| request);
-    trial.answer(token).expect("answered")
+fn call(harness: &mut MachineHarness<ShareSubject>, request: Request) -> Response {
+    let token = harness.submit(|_| request);
+    harness.take_response(token).expect("answered")
 }
 
-fn initialize(trial: &mut Trial<ShareSubject>, key: PartitionKey) {
+fn initialize(harness: &mut MachineHarness<ShareSubject>, key: PartitionKey) {
     let part = initialize_share_group_state_request::PartitionData::default();
-    let Response::Initialized(answer) = ask(trial, Request::Initialize(key, part)) else {
+    let Response::Initialized(replay) = call(harness, Request::Initialize(key, part)) else {
         panic!("not initialized")
     };
-    assert_eq!(answer.error_code, ErrorCode::None.code());
+    assert_eq!(replay.error_code, ErrorCode::None.code());
 }
 
-fn write(trial: &mut Trial<ShareSubject>, key: PartitionKey) -> i16 {
+fn write(harness: &mut MachineHarness<ShareSubject>, key: PartitionKey) -> i16 {
     let part = write_share_group_state_request::PartitionData::default();
-    match ask(trial, Request::Write(key, part)) {
-        Response::Written(answer) => answer.error_code,
+    match call(harness, Request::Write(key, part)) {
+        Response::Written(replay) => replay.error_code,
         other => panic!("not an answer to a write: {other:?}"),
     }
 }
@@ -186,65 +186,65 @@ fn write(trial: &mut Trial<ShareSubject>, key: PartitionKey) -> i16 {
 /// An idle partition blocks pruning only until the next cold snapshot check.
 #[test]
 fn cold_partitions_get_snapshots_while_others_are_written() {
-    let mut trial = trial();
-    let redundant = |trial: &mut _| ask(trial, Request::RedundantOffset);
-    assert_eq!(redundant(&mut trial), Response::RedundantOffset(0));
+    let mut harness = new_harness();
+    let redundant = |harness: &mut _| call(harness, Request::RedundantOffset);
+    assert_eq!(redundant(&mut harness), Response::RedundantOffset(0));
     for partition in [0, 1] {
-        initialize(&mut trial, key(0, partition));
+        initialize(&mut harness, key(0, partition));
     }
-    trial.pass(600);
-    initialize(&mut trial, key(1, 0));
-    assert_eq!(write(&mut trial, key(1, 0)), 0);
-    assert_eq!(redundant(&mut trial), Response::RedundantOffset(0));
-    trial.pass(500);
+    harness.advance(600);
+    initialize(&mut harness, key(1, 0));
+    assert_eq!(write(&mut harness, key(1, 0)), 0);
+    assert_eq!(redundant(&mut harness), Response::RedundantOffset(0));
+    harness.advance(500);
     // The two older partitions have new snapshots. The third is not old enough.
-    assert_eq!(trial.log.len(), 6);
-    assert_eq!(redundant(&mut trial), Response::RedundantOffset(2));
-    trial.pass(1_000);
-    assert_eq!(redundant(&mut trial), Response::RedundantOffset(6));
-    let end = trial.log.len();
-    trial.pass(100_000);
-    assert_eq!(trial.log.len(), end, "nothing is written, so nothing has to be shortened");
+    assert_eq!(harness.log.len(), 6);
+    assert_eq!(redundant(&mut harness), Response::RedundantOffset(2));
+    harness.advance(1_000);
+    assert_eq!(redundant(&mut harness), Response::RedundantOffset(6));
+    let end = harness.log.len();
+    harness.advance(100_000);
+    assert_eq!(harness.log.len(), end, "nothing is written, so nothing has to be shortened");
 }
 
 #[test]
 fn state_of_deleted_topics_is_removed() {
-    let mut trial = trial();
+    let mut harness = new_harness();
     for topic in [0, 1] {
-        initialize(&mut trial, key(topic, 1));
+        initialize(&mut harness, key(topic, 1));
     }
     let left = metadata(&TOPICS[1..], 7);
     // Newer metadata arrives before the deletion notice.
-    ask(&mut trial, Request::Metadata(Arc::clone(&left)));
-    ask(&mut trial, Request::TopicsDeleted(metadata(&TOPICS, 6)));
-    assert_eq!(trial.machine().partitions.keys().collect::<Vec<_>>(), [&key(1, 1)]);
-    assert_eq!(write(&mut trial, key(0, 1)), ErrorCode::InvalidRequest.code());
-    assert_eq!(write(&mut trial, key(1, 1)), ErrorCode::None.code());
+    call(&mut harness, Request::Metadata(Arc::clone(&left)));
+    call(&mut harness, Request::TopicsDeleted(metadata(&TOPICS, 6)));
+    assert_eq!(harness.machine().partitions.keys().collect::<Vec<_>>(), [&key(1, 1)]);
+    assert_eq!(write(&mut harness, key(0, 1)), ErrorCode::InvalidRequest.code());
+    assert_eq!(write(&mut harness, key(1, 1)), ErrorCode::None.code());
 
     // More topics are deleted while no coordinator is running.
-    let config = trial.subject.config;
-    trial.set_subject(ShareSubject { config, metadata: Arc::new(MetadataImage::empty()) });
-    trial.reload();
-    ask(&mut trial, Request::ForgetMissingTopics);
-    assert!(!trial.machine().partitions.is_empty(), "the metadata has not arrived yet");
-    trial.set_subject(ShareSubject { config, metadata: metadata(&[], 8) });
-    trial.reload();
-    assert_eq!(write(&mut trial, key(1, 1)), ErrorCode::UnknownTopicOrPartition.code());
-    ask(&mut trial, Request::ForgetMissingTopics);
-    assert!(trial.machine().partitions.is_empty());
-    let end = trial.log.len() as i64;
-    assert_eq!(ask(&mut trial, Request::RedundantOffset), Response::RedundantOffset(end));
+    let config = harness.subject.config;
+    harness.set_subject(ShareSubject { config, metadata: Arc::new(MetadataImage::empty()) });
+    harness.reload();
+    call(&mut harness, Request::ForgetMissingTopics);
+    assert!(!harness.machine().partitions.is_empty(), "the metadata has not arrived yet");
+    harness.set_subject(ShareSubject { config, metadata: metadata(&[], 8) });
+    harness.reload();
+    assert_eq!(write(&mut harness, key(1, 1)), ErrorCode::UnknownTopicOrPartition.code());
+    call(&mut harness, Request::ForgetMissingTopics);
+    assert!(harness.machine().partitions.is_empty());
+    let end = harness.log.len() as i64;
+    assert_eq!(call(&mut harness, Request::RedundantOffset), Response::RedundantOffset(end));
 }
 
 /// A decision's records share one batch, so their number must be limited.
 #[test]
-fn many_cold_partitions_are_snapshotted_in_turns() {
-    let mut trial = trial();
+fn many_cold_partitions_are_snapshotted_in_several_rounds() {
+    let mut harness = new_harness();
     let group = |number: usize| format!("group-{number}");
     for number in 0..1_200 {
-        initialize(&mut trial, PartitionKey { group_id: group(number), ..key(0, 0) });
+        initialize(&mut harness, PartitionKey { group_id: group(number), ..key(0, 0) });
     }
-    trial.pass(2_500);
-    assert_eq!(trial.log.len(), 2_400);
-    assert_eq!(ask(&mut trial, Request::RedundantOffset), Response::RedundantOffset(1_200));
+    harness.advance(2_500);
+    assert_eq!(harness.log.len(), 2_400);
+    assert_eq!(call(&mut harness, Request::RedundantOffset), Response::RedundantOffset(1_200));
 }

@@ -21,7 +21,7 @@ use super::batches::{StateBatch, StateBatches};
 use super::coordinator::ShareCoordinator;
 use super::partition::SharePartition;
 use super::record::{Change, Record};
-use super::request::{PartitionKey, Refusal, Response};
+use super::request::{PartitionKey, ShareStateError, Response};
 
 pub(super) const NEGATIVE_PARTITION: &str = "The partition id cannot be a negative number.";
 pub(super) const NEGATIVE_LEADER_EPOCH: &str = "The leader epoch cannot be a negative number.";
@@ -29,7 +29,7 @@ const NEGATIVE_STATE_EPOCH: &str = "The state epoch cannot be a negative number.
 const UNINITIALIZED: &str = "Write operation on uninitialized share partition not allowed.";
 
 /// An incremental change to a share partition's state.
-pub(super) struct Addition<'a> {
+pub(super) struct StateUpdate<'a> {
     pub leader_epoch: LeaderEpoch,
     pub start_offset: i64,
     pub delivery_complete_count: i32,
@@ -45,8 +45,8 @@ impl ShareCoordinator {
         now: MonotonicMillis,
     ) -> Decision<Self> {
         let partition = key.partition;
-        let refusal = self.check_initialize(&key, part.state_epoch).err();
-        let (error_code, error_message) = outcome(refusal);
+        let error = self.check_initialize(&key, part.state_epoch).err();
+        let (error_code, error_message) = outcome(error);
         let response = initialize_share_group_state_response::PartitionResult {
             partition,
             error_code,
@@ -54,7 +54,7 @@ impl ShareCoordinator {
             ..Default::default()
         };
         let mut decision = Decision::answer(token, Response::Initialized(response));
-        if refusal.is_none() {
+        if error.is_none() {
             let before = self.partitions.get(&key);
             let now = self.wall_time(now);
             let value = ShareSnapshotValue {
@@ -72,12 +72,12 @@ impl ShareCoordinator {
         decision
     }
 
-    fn check_initialize(&self, key: &PartitionKey, state_epoch: i32) -> Result<(), Refusal> {
+    fn check_initialize(&self, key: &PartitionKey, state_epoch: i32) -> Result<(), ShareStateError> {
         if key.partition < 0 {
-            return Err(Refusal::invalid(NEGATIVE_PARTITION));
+            return Err(ShareStateError::invalid(NEGATIVE_PARTITION));
         }
         if state_epoch < 0 {
-            return Err(Refusal::invalid(NEGATIVE_STATE_EPOCH));
+            return Err(ShareStateError::invalid(NEGATIVE_STATE_EPOCH));
         }
         if self.partitions.get(key).is_some_and(|known| known.state_epoch_max > state_epoch) {
             return Err(ErrorCode::FencedStateEpoch.into());
@@ -103,13 +103,13 @@ impl ShareCoordinator {
         };
         let mut decision = Decision::answer(token, Response::Written(response));
         if let Ok(known) = known {
-            let addition = Addition {
+            let update = StateUpdate {
                 leader_epoch: known.leader_epoch,
                 start_offset: part.start_offset,
                 delivery_complete_count: part.delivery_complete_count,
                 batches: &part.state_batches,
             };
-            decision.records.push(self.addition(key, known, &addition, now));
+            decision.records.push(self.update_record(key, known, &update, now));
         }
         decision
     }
@@ -118,17 +118,17 @@ impl ShareCoordinator {
         &self,
         key: &PartitionKey,
         part: &write_share_group_state_request::PartitionData,
-    ) -> Result<&SharePartition, Refusal> {
+    ) -> Result<&SharePartition, ShareStateError> {
         if key.partition < 0 {
-            return Err(Refusal::invalid(NEGATIVE_PARTITION));
+            return Err(ShareStateError::invalid(NEGATIVE_PARTITION));
         }
         if part.leader_epoch < 0 {
-            return Err(Refusal::invalid(NEGATIVE_LEADER_EPOCH));
+            return Err(ShareStateError::invalid(NEGATIVE_LEADER_EPOCH));
         }
         if part.state_epoch < 0 {
-            return Err(Refusal::invalid(NEGATIVE_STATE_EPOCH));
+            return Err(ShareStateError::invalid(NEGATIVE_STATE_EPOCH));
         }
-        let known = self.partitions.get(key).ok_or(Refusal::invalid(UNINITIALIZED))?;
+        let known = self.partitions.get(key).ok_or(ShareStateError::invalid(UNINITIALIZED))?;
         if known.leader_epoch_max > LeaderEpoch(part.leader_epoch) {
             return Err(ErrorCode::FencedLeaderEpoch.into());
         }
@@ -142,25 +142,25 @@ impl ShareCoordinator {
     /// Builds the record for a change: an update, or a full snapshot once enough updates have
     /// accumulated. The start offset never decreases, nor does the delivery-complete count for a
     /// given start offset.
-    pub(super) fn addition(
+    pub(super) fn update_record(
         &self,
         key: PartitionKey,
         known: &SharePartition,
-        addition: &Addition<'_>,
+        update: &StateUpdate<'_>,
         now: MonotonicMillis,
     ) -> Record {
-        let start_offset = addition.start_offset.max(known.start_offset);
-        let delivery_complete_count = match addition.start_offset.cmp(&known.start_offset) {
+        let start_offset = update.start_offset.max(known.start_offset);
+        let delivery_complete_count = match update.start_offset.cmp(&known.start_offset) {
             std::cmp::Ordering::Less => known.delivery_complete_count,
             std::cmp::Ordering::Equal => {
-                addition.delivery_complete_count.max(known.delivery_complete_count)
+                update.delivery_complete_count.max(known.delivery_complete_count)
             }
-            std::cmp::Ordering::Greater => addition.delivery_complete_count,
+            std::cmp::Ordering::Greater => update.delivery_complete_count,
         };
-        let added = addition.batches.iter().map(StateBatch::from);
+        let added = update.batches.iter().map(StateBatch::from);
         if known.updates >= self.config.updates_per_snapshot {
             let mut next = SharePartition {
-                leader_epoch: addition.leader_epoch,
+                leader_epoch: update.leader_epoch,
                 start_offset,
                 delivery_complete_count,
                 ..known.clone()
@@ -173,7 +173,7 @@ impl ShareCoordinator {
         batches.add(added, start_offset);
         let value = ShareUpdateValue {
             snapshot_epoch: known.snapshot_epoch,
-            leader_epoch: addition.leader_epoch.0,
+            leader_epoch: update.leader_epoch.0,
             start_offset,
             delivery_complete_count,
             state_batches: batches.iter().map(Into::into).collect(),
@@ -185,8 +185,8 @@ impl ShareCoordinator {
     /// Deletes a partition's state. Succeeds if there is no state, so that the deletion can be
     /// retried.
     pub(super) fn delete(&self, token: Token, key: PartitionKey) -> Decision<Self> {
-        let refusal = self.check_partition(&key).err();
-        let (error_code, error_message) = outcome(refusal);
+        let error = self.check_partition(&key).err();
+        let (error_code, error_message) = outcome(error);
         let response = delete_share_group_state_response::PartitionResult {
             partition: key.partition,
             error_code,
@@ -194,25 +194,25 @@ impl ShareCoordinator {
             ..Default::default()
         };
         let mut decision = Decision::answer(token, Response::Deleted(response));
-        if refusal.is_none() && self.partitions.contains_key(&key) {
-            decision.records.push(Record { key, change: Change::Removal });
+        if error.is_none() && self.partitions.contains_key(&key) {
+            decision.records.push(Record { key, change: Change::Tombstone });
         }
         decision
     }
 
     /// Rejects a negative or nonexistent partition.
-    pub(super) fn check_partition(&self, key: &PartitionKey) -> Result<(), Refusal> {
+    pub(super) fn check_partition(&self, key: &PartitionKey) -> Result<(), ShareStateError> {
         match key.partition {
             0.. => self.check_exists(key),
-            _ => Err(Refusal::invalid(NEGATIVE_PARTITION)),
+            _ => Err(ShareStateError::invalid(NEGATIVE_PARTITION)),
         }
     }
 }
 
 /// Returns the error code and message for a response.
-pub(super) fn outcome(refusal: Option<Refusal>) -> (i16, Option<String>) {
-    match refusal {
-        Some(Refusal { code, message }) => (code.code(), Some(message.to_owned())),
+pub(super) fn outcome(error: Option<ShareStateError>) -> (i16, Option<String>) {
+    match error {
+        Some(ShareStateError { code, message }) => (code.code(), Some(message.to_owned())),
         None => (ErrorCode::None.code(), None),
     }
 }

@@ -4,9 +4,9 @@ use std::fmt;
 
 use ottla_time::MonotonicTime;
 
-use crate::dead_letters::Cause;
+use crate::dead_letters::DeadLetterCause;
 use crate::share_partition::SharePartition;
-use crate::window::{Ending, Outcome, State};
+use crate::window::{DeliveryOutcome, PendingAcknowledgement, RecordState};
 
 /// How a member acknowledges a record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -31,7 +31,7 @@ pub struct Acknowledgement {
 
 /// The reason why an acknowledgment is rejected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Refusal {
+pub enum AcknowledgeError {
     /// The whole range is past the acquired records.
     PastAcquired,
     /// The end of the range is past the acquired records.
@@ -46,7 +46,7 @@ pub enum Refusal {
     RenewalDisabled,
 }
 
-impl fmt::Display for Refusal {
+impl fmt::Display for AcknowledgeError {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         formatter.write_str(match self {
             Self::PastAcquired => {
@@ -81,7 +81,7 @@ impl SharePartition {
         member: &str,
         acknowledgements: &[Acknowledgement],
         now: MonotonicTime,
-    ) -> Result<Option<u64>, Refusal> {
+    ) -> Result<Option<u64>, AcknowledgeError> {
         for acknowledgement in acknowledgements {
             self.check(member, acknowledgement)?;
         }
@@ -89,42 +89,42 @@ impl SharePartition {
         let write = self.next_write;
         let mut waits = false;
         for acknowledgement in acknowledgements {
-            waits |= self.decide(acknowledgement, write, now);
+            waits |= self.apply(acknowledgement, write, now);
         }
         self.is_due |= waits;
         Ok(waits.then_some(write))
     }
 
-    fn check(&self, member: &str, acknowledgement: &Acknowledgement) -> Result<(), Refusal> {
+    fn check(&self, member: &str, acknowledgement: &Acknowledgement) -> Result<(), AcknowledgeError> {
         let Acknowledgement { first_offset, last_offset, kind } = *acknowledgement;
         let first = first_offset.max(self.window.start());
         if last_offset < first {
             return Ok(());
         }
         if self.window.len() == 0 {
-            return Err(Refusal::NotFound);
+            return Err(AcknowledgeError::NotFound);
         }
         if last_offset >= self.window.end() {
             let is_all_past = first_offset >= self.window.end();
-            return Err(if is_all_past { Refusal::PastAcquired } else { Refusal::EndPastAcquired });
+            return Err(if is_all_past { AcknowledgeError::PastAcquired } else { AcknowledgeError::EndPastAcquired });
         }
         for (_, run) in self.window.between(first, last_offset) {
-            let State::Acquired(lock) = &run.state else { return Err(Refusal::NotAcquired) };
+            let RecordState::Acquired(lock) = &run.state else { return Err(AcknowledgeError::NotAcquired) };
             if *lock.member != *member {
-                return Err(Refusal::NotOwner);
+                return Err(AcknowledgeError::NotOwner);
             }
             if lock.outcome.is_some() {
-                return Err(Refusal::InTransition);
+                return Err(AcknowledgeError::InTransition);
             }
         }
         match kind {
-            AcknowledgeType::Renew if !self.limits.may_renew => Err(Refusal::RenewalDisabled),
+            AcknowledgeType::Renew if !self.limits.may_renew => Err(AcknowledgeError::RenewalDisabled),
             _ => Ok(()),
         }
     }
 
     /// Applies one acknowledgment. Returns true if it must be persisted.
-    fn decide(
+    fn apply(
         &mut self,
         acknowledgement: &Acknowledgement,
         write: u64,
@@ -137,18 +137,18 @@ impl SharePartition {
         }
         let limits = self.limits;
         self.window.update(first, last_offset, |run| {
-            let State::Acquired(lock) = &mut run.state else { return };
+            let RecordState::Acquired(lock) = &mut run.state else { return };
             let ending = match kind {
                 AcknowledgeType::Renew => {
                     lock.until = Some(now + limits.lock_duration);
                     return;
                 }
-                AcknowledgeType::Accept => Ending::Acknowledged,
+                AcknowledgeType::Accept => DeliveryOutcome::Acknowledged,
                 AcknowledgeType::Release => limits.released(run.deliveries),
-                AcknowledgeType::Reject => limits.given_up(Cause::Rejected),
-                AcknowledgeType::Gap => Ending::Archived,
+                AcknowledgeType::Reject => limits.undeliverable(DeadLetterCause::Rejected),
+                AcknowledgeType::Gap => DeliveryOutcome::Archived,
             };
-            lock.outcome = Some(Outcome { ending, write });
+            lock.outcome = Some(PendingAcknowledgement { ending, write });
             run.is_unsaved = true;
         });
         kind != AcknowledgeType::Renew

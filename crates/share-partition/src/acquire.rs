@@ -5,14 +5,14 @@ use std::sync::Arc;
 use ottla_time::MonotonicTime;
 
 use crate::limits::Limits;
-use crate::order::HeldBack;
+use crate::order::BlockedOffsets;
 use crate::share_partition::SharePartition;
-use crate::storage::give_back;
-use crate::window::{Lock, Run, State};
+use crate::storage::release_run;
+use crate::window::{Lock, Run, RecordState};
 
 /// Lowest delivery count at which records can be treated as possible poison records and delivered
 /// in smaller ranges.
-const SUSPICIOUS_MIN: i16 = 2;
+const POISON_DELIVERIES_MIN: i16 = 2;
 
 /// The offset range of a batch in the log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -25,7 +25,7 @@ pub struct LogBatch {
 
 /// A member's request to acquire records.
 #[derive(Clone, Debug)]
-pub struct Acquisition {
+pub struct AcquireRequest {
     pub member: Arc<str>,
     /// The offset that the batches were read from, as returned by [`SharePartition::fetch_offset`].
     pub fetch_offset: i64,
@@ -47,14 +47,14 @@ pub struct AcquiredRange {
 }
 
 /// An acquisition in progress: the ranges so far and the remaining limits.
-struct Acquired<'a> {
-    request: &'a Acquisition,
+struct AcquireProgress<'a> {
+    request: &'a AcquireRequest,
     limits: Limits,
     now: MonotonicTime,
-    held: HeldBack,
+    blocked: BlockedOffsets,
     left: i64,
     /// Number of records that can still be added to a reduced range of possible poison records.
-    part_left: Option<i64>,
+    redelivery_left: Option<i64>,
     ranges: Vec<AcquiredRange>,
 }
 
@@ -66,15 +66,15 @@ impl SharePartition {
     /// fetch offset.
     pub fn acquire(
         &mut self,
-        request: &Acquisition,
+        request: &AcquireRequest,
         batches: &[LogBatch],
         now: MonotonicTime,
     ) -> Vec<AcquiredRange> {
         let limits = self.limits;
-        let held = self.held_back();
+        let blocked = self.blocked_offsets();
         let left = request.records_max;
         let mut acquired =
-            Acquired { request, limits, now, held, left, part_left: None, ranges: Vec::new() };
+            AcquireProgress { request, limits, now, blocked, left, redelivery_left: None, ranges: Vec::new() };
         let mut next = request.fetch_offset;
         for batch in batches {
             // A full window cannot grow, but offsets already in it can be acquired again.
@@ -83,7 +83,7 @@ impl SharePartition {
             } else {
                 batch.last_offset.min(self.window.end() - 1)
             };
-            let last = last.min(acquired.held.from - 1);
+            let last = last.min(acquired.blocked.from - 1);
             if acquired.left <= 0 || last < next {
                 break;
             }
@@ -112,24 +112,24 @@ impl SharePartition {
 
     /// Acquires the available records in one batch. Returns false if the member should get no more
     /// records.
-    fn acquire_batch(&mut self, first: i64, batch: &LogBatch, acquired: &mut Acquired<'_>) -> bool {
+    fn acquire_batch(&mut self, first: i64, batch: &LogBatch, acquired: &mut AcquireProgress<'_>) -> bool {
         let mut next = first;
-        while let Some((first, last, run)) = self.next_free(next, &acquired.held)
+        while let Some((first, last, run)) = self.next_free(next, &acquired.blocked)
             && first <= batch.last_offset
         {
             let last = last.min(batch.last_offset);
             let deliveries = run.deliveries;
-            let part = acquired.limits.part_of(run.range_records, deliveries);
+            let part = acquired.limits.redelivery_limit(run.range_records, deliveries);
             next = last + 1;
             if deliveries >= acquired.limits.deliveries_max {
                 // The delivery limit was lowered since the last delivery.
                 self.window
-                    .update(first, last, |run| give_back(run, &acquired.limits, acquired.now));
+                    .update(first, last, |run| release_run(run, &acquired.limits, acquired.now));
                 self.is_due = true;
                 continue;
             }
             // Possible poison records are never delivered together with other records.
-            let part = match (part, acquired.part_left) {
+            let part = match (part, acquired.redelivery_left) {
                 (part, None) if part.is_none() || acquired.ranges.is_empty() => part,
                 (Some(_), Some(left)) if acquired.extends_last_range(first, deliveries + 1) => {
                     Some(left)
@@ -141,10 +141,10 @@ impl SharePartition {
                 last = last.min(first + acquired.left - 1);
             }
             acquired.left -= last - first + 1;
-            self.window.update(first, last, |run| acquired.take(run));
-            acquired.note(first, last, deliveries + 1);
-            acquired.part_left = part.map(|part| part - (last - first + 1));
-            if acquired.part_left == Some(0) || (acquired.request.is_exact && acquired.left <= 0) {
+            self.window.update(first, last, |run| acquired.lock_run(run));
+            acquired.add_range(first, last, deliveries + 1);
+            acquired.redelivery_left = part.map(|part| part - (last - first + 1));
+            if acquired.redelivery_left == Some(0) || (acquired.request.is_exact && acquired.left <= 0) {
                 return false;
             }
         }
@@ -153,11 +153,11 @@ impl SharePartition {
 
     /// Returns the first offset, last offset and run of the next acquirable range at or after
     /// `next`.
-    pub(crate) fn next_free(&self, mut next: i64, held: &HeldBack) -> Option<(i64, i64, &Run)> {
+    pub(crate) fn next_free(&self, mut next: i64, blocked: &BlockedOffsets) -> Option<(i64, i64, &Run)> {
         while let Some((first, run)) = self.window.ready_from(next)
-            && first < held.from
+            && first < blocked.from
         {
-            if let Some((first, last)) = held.first_free(first, run.last) {
+            if let Some((first, last)) = blocked.first_free(first, run.last) {
                 return Some((first, last, run));
             }
             next = run.last + 1;
@@ -177,17 +177,17 @@ impl SharePartition {
             && first <= last
         {
             let until = run.last.min(last);
-            self.window.update(first, until, |run| run.state = State::Archived);
+            self.window.update(first, until, |run| run.state = RecordState::Archived);
             next = until + 1;
         }
     }
 }
 
-impl Acquired<'_> {
+impl AcquireProgress<'_> {
     /// Locks a run for the member.
-    fn take(&self, run: &mut Run) {
+    fn lock_run(&self, run: &mut Run) {
         run.deliveries += 1;
-        run.state = State::Acquired(Lock {
+        run.state = RecordState::Acquired(Lock {
             member: Arc::clone(&self.request.member),
             until: Some(self.now + self.limits.lock_duration),
             outcome: None,
@@ -203,7 +203,7 @@ impl Acquired<'_> {
     }
 
     /// Adds acquired records to the last range, or starts a new range.
-    fn note(&mut self, first_offset: i64, last_offset: i64, delivery_count: i16) {
+    fn add_range(&mut self, first_offset: i64, last_offset: i64, delivery_count: i16) {
         let is_contiguous = self.extends_last_range(first_offset, delivery_count);
         match self.ranges.last_mut() {
             Some(last)
@@ -224,15 +224,15 @@ impl Limits {
     /// One poison record can cause its whole range to fail. A range that keeps being redelivered is
     /// therefore split into halves, then quarters and so on, and a record on its final attempt is
     /// delivered by itself.
-    fn part_of(&self, range_records: i64, deliveries: i16) -> Option<i64> {
-        let suspicious_from = SUSPICIOUS_MIN.max((self.deliveries_max + 1) / 2);
-        if deliveries < suspicious_from {
+    fn redelivery_limit(&self, range_records: i64, deliveries: i16) -> Option<i64> {
+        let poison_threshold = POISON_DELIVERIES_MIN.max((self.deliveries_max + 1) / 2);
+        if deliveries < poison_threshold {
             return None;
         }
-        if self.deliveries_max > SUSPICIOUS_MIN && deliveries == self.deliveries_max - 1 {
+        if self.deliveries_max > POISON_DELIVERIES_MIN && deliveries == self.deliveries_max - 1 {
             return Some(1);
         }
-        let halvings = u32::from((deliveries - suspicious_from).unsigned_abs()) + 1;
+        let halvings = u32::from((deliveries - poison_threshold).unsigned_abs()) + 1;
         Some(range_records.checked_shr(halvings).unwrap_or(0).max(1))
     }
 }
@@ -248,7 +248,7 @@ mod tests {
     }
 
     /// Returns batches of ten records each.
-    fn tens(count: i64) -> Vec<LogBatch> {
+    fn batches_of_ten(count: i64) -> Vec<LogBatch> {
         let batch = |first_offset| LogBatch {
             first_offset,
             last_offset: first_offset + 9,
@@ -267,7 +267,7 @@ mod tests {
         let Some(fetch_offset) = partition.fetch_offset() else { return Vec::new() };
         let member = Arc::from("m");
         let request =
-            Acquisition { member, fetch_offset, records_max, range_records: 10, is_exact };
+            AcquireRequest { member, fetch_offset, records_max, range_records: 10, is_exact };
         let from = batches.partition_point(|batch| batch.last_offset < fetch_offset);
         let ranges = partition.acquire(&request, &batches[from..], MonotonicTime::ZERO);
         ranges.iter().map(|it| (it.first_offset, it.last_offset, it.delivery_count)).collect()
@@ -276,14 +276,14 @@ mod tests {
     #[test]
     fn batches_are_whole_unless_the_number_of_records_is_exact() {
         let mut partition = partition();
-        assert_eq!(acquire(&mut partition, &tens(4), 3, true), [(0, 2, 1)]);
-        assert_eq!(acquire(&mut partition, &tens(4), 12, false), [(3, 19, 1)]);
+        assert_eq!(acquire(&mut partition, &batches_of_ten(4), 3, true), [(0, 2, 1)]);
+        assert_eq!(acquire(&mut partition, &batches_of_ten(4), 12, false), [(3, 19, 1)]);
         // The window is full.
-        assert_eq!(acquire(&mut partition, &tens(4), 12, false), []);
+        assert_eq!(acquire(&mut partition, &batches_of_ten(4), 12, false), []);
     }
 
     #[test]
-    fn records_that_come_back_are_given_out_in_smaller_parts() {
+    fn redelivered_records_come_in_smaller_ranges() {
         let mut partition = partition();
         // The split is based on the acquired range, regardless of batch boundaries in the log.
         let batch =
@@ -298,7 +298,7 @@ mod tests {
                 let released = Acknowledgement { first_offset, last_offset, kind };
                 let write = partition.acknowledge("m", &[released], MonotonicTime::ZERO);
                 assert_eq!(write, Ok(partition.take_write().map(|write| write.number)));
-                partition.written(
+                partition.complete_write(
                     write.expect("owned").expect("a write"),
                     true,
                     MonotonicTime::ZERO,

@@ -7,47 +7,47 @@
 //! not have written, so each is written at least once.
 
 use crate::share_partition::SharePartition;
-use crate::window::State;
+use crate::window::RecordState;
 
 /// The reason why the group gave up on a record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Cause {
+pub enum DeadLetterCause {
     Rejected,
     DeliveryLimit,
 }
 
 /// A contiguous range of records that need dead-letter records.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct GivenUp {
+pub struct UndeliverableRange {
     pub first_offset: i64,
     pub last_offset: i64,
     pub delivery_count: i16,
-    pub cause: Cause,
+    pub cause: DeadLetterCause,
 }
 
 impl SharePartition {
     /// Returns the ranges that need dead-letter records, in offset order. A range is returned until
     /// it is passed to [`SharePartition::archive`].
-    pub fn given_up(&self) -> impl Iterator<Item = GivenUp> {
+    pub fn undeliverable(&self) -> impl Iterator<Item = UndeliverableRange> {
         self.window.archiving().filter_map(|(first_offset, run)| {
-            let State::Archiving(cause) = run.state else { return None };
+            let RecordState::Archiving(cause) = run.state else { return None };
             let last_offset = run.last;
             let delivery_count = run.deliveries;
-            let given_up = GivenUp { first_offset, last_offset, delivery_count, cause };
-            self.is_stored(first_offset, run).then_some(given_up)
+            let undeliverable = UndeliverableRange { first_offset, last_offset, delivery_count, cause };
+            self.is_stored(first_offset, run).then_some(undeliverable)
         })
     }
 
     /// Moves records from archiving to archived.
-    pub fn archive(&mut self, given_up: &GivenUp) {
+    pub fn archive(&mut self, undeliverable: &UndeliverableRange) {
         // The log start offset may have advanced past them.
-        let first = given_up.first_offset.max(self.window.start());
-        if first > given_up.last_offset {
+        let first = undeliverable.first_offset.max(self.window.start());
+        if first > undeliverable.last_offset {
             return;
         }
-        self.window.update(first, given_up.last_offset, |run| {
-            assert!(matches!(run.state, State::Archiving(_)), "only `archive` ends archiving");
-            run.state = State::Archived;
+        self.window.update(first, undeliverable.last_offset, |run| {
+            assert!(matches!(run.state, RecordState::Archiving(_)), "only `archive` ends archiving");
+            run.state = RecordState::Archived;
             run.is_unsaved = true;
         });
         self.is_due = true;

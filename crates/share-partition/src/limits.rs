@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use ottla_time::{ExponentialBackoff, MonotonicTime};
 
-use crate::dead_letters::Cause;
-use crate::window::{Ending, State};
+use crate::dead_letters::DeadLetterCause;
+use crate::window::{DeliveryOutcome, RecordState};
 
 /// Limits of a share group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -50,33 +50,33 @@ impl Default for Limits {
 
 impl Limits {
     /// Returns the outcome of a delivery that was neither accepted nor rejected.
-    pub(crate) fn released(&self, deliveries: i16) -> Ending {
+    pub(crate) fn released(&self, deliveries: i16) -> DeliveryOutcome {
         if deliveries >= self.deliveries_max {
-            self.given_up(Cause::DeliveryLimit)
+            self.undeliverable(DeadLetterCause::DeliveryLimit)
         } else {
-            Ending::Available
+            DeliveryOutcome::Available
         }
     }
 
     /// Returns the outcome for a record that the group gives up on.
-    pub(crate) fn given_up(&self, cause: Cause) -> Ending {
-        if self.has_dead_letters { Ending::Archiving(cause) } else { Ending::Archived }
+    pub(crate) fn undeliverable(&self, cause: DeadLetterCause) -> DeliveryOutcome {
+        if self.has_dead_letters { DeliveryOutcome::Archiving(cause) } else { DeliveryOutcome::Archived }
     }
 
     /// Returns the new state of records whose delivery ends at `now`.
-    pub(crate) fn state_after(&self, ending: Ending, deliveries: i16, now: MonotonicTime) -> State {
+    pub(crate) fn state_after(&self, ending: DeliveryOutcome, deliveries: i16, now: MonotonicTime) -> RecordState {
         match ending {
-            Ending::Available => {
-                let pause = self.pause_after(deliveries);
-                State::Available { from: (!pause.is_zero()).then(|| now + pause) }
+            DeliveryOutcome::Available => {
+                let backoff = self.backoff_after(deliveries);
+                RecordState::Available { from: (!backoff.is_zero()).then(|| now + backoff) }
             }
-            Ending::Acknowledged => State::Acknowledged,
-            Ending::Archiving(cause) => State::Archiving(cause),
-            Ending::Archived => State::Archived,
+            DeliveryOutcome::Acknowledged => RecordState::Acknowledged,
+            DeliveryOutcome::Archiving(cause) => RecordState::Archiving(cause),
+            DeliveryOutcome::Archived => RecordState::Archived,
         }
     }
 
-    fn pause_after(&self, deliveries: i16) -> Duration {
+    fn backoff_after(&self, deliveries: i16) -> Duration {
         let backoff = ExponentialBackoff::new(self.backoff, self.backoff_max.max(self.backoff));
         backoff.delay_after(u32::try_from(deliveries).unwrap_or(0))
     }
@@ -87,14 +87,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn pauses_double_up_to_the_longest() {
-        let pauses = |backoff_ms, backoff_max_ms| {
+    fn backoff_doubles_up_to_the_maximum() {
+        let backoffs = |backoff_ms, backoff_max_ms| {
             let [backoff, backoff_max] = [backoff_ms, backoff_max_ms].map(Duration::from_millis);
             let limits = Limits { backoff, backoff_max, ..Limits::default() };
-            [1, 2, 3, 4, i16::MAX].map(|deliveries| limits.pause_after(deliveries).as_millis())
+            [1, 2, 3, 4, i16::MAX].map(|deliveries| limits.backoff_after(deliveries).as_millis())
         };
-        assert_eq!(pauses(100, 500), [100, 200, 400, 500, 500]);
-        assert_eq!(pauses(100, 0), [100; 5]);
-        assert_eq!(pauses(0, 500), [0; 5]);
+        assert_eq!(backoffs(100, 500), [100, 200, 400, 500, 500]);
+        assert_eq!(backoffs(100, 0), [100; 5]);
+        assert_eq!(backoffs(0, 500), [0; 5]);
     }
 }

@@ -13,7 +13,7 @@ use std::collections::{HashSet, VecDeque};
 use ottla_time::MonotonicTime;
 
 use crate::share_partition::SharePartition;
-use crate::window::State;
+use crate::window::RecordState;
 
 /// The key of a record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -26,7 +26,7 @@ pub enum Key {
 
 /// The part of the log whose keys a share partition needs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct WantedKeys {
+pub struct NeededKeys {
     pub first_offset: i64,
     /// Maximum number of keys to supply at once.
     pub count_max: usize,
@@ -59,19 +59,19 @@ pub(crate) struct FormerLocks {
 
 /// The records that must not be delivered yet.
 #[derive(Debug)]
-pub(crate) struct HeldBack {
+pub(crate) struct BlockedOffsets {
     /// Individual offsets, in ascending order.
     offsets: Vec<i64>,
     /// Every offset at or after this is held back too.
     pub from: i64,
 }
 
-impl HeldBack {
+impl BlockedOffsets {
     /// Returns the first inclusive subrange of `first..=last` that is not held back.
     pub fn first_free(&self, mut first: i64, last: i64) -> Option<(i64, i64)> {
-        let mut later = &self.offsets[self.offsets.partition_point(|held| *held < first)..];
-        while let [held, rest @ ..] = later
-            && *held == first
+        let mut later = &self.offsets[self.offsets.partition_point(|blocked| *blocked < first)..];
+        while let [blocked, rest @ ..] = later
+            && *blocked == first
             && first <= last
         {
             first += 1;
@@ -85,17 +85,17 @@ impl HeldBack {
 impl SharePartition {
     /// Returns the keys that must be read before more records can be delivered.
     #[must_use]
-    pub fn wanted_keys(&self) -> Option<WantedKeys> {
+    pub fn needed_keys(&self) -> Option<NeededKeys> {
         let count_max = usize::try_from(self.limits.in_flight_max).unwrap_or(1);
         let reach = self.window.end().max(self.window.start() + self.limits.in_flight_max);
         let first_offset = self.keys.end.max(self.window.start());
         (self.limits.is_ordered && self.keys.known.len() < count_max && first_offset < reach)
-            .then_some(WantedKeys { first_offset, count_max })
+            .then_some(NeededKeys { first_offset, count_max })
     }
 
     /// Adds the keys of all records from the first requested offset up to `end`. They must be in
     /// offset order.
-    pub fn learn_keys(&mut self, keys: impl IntoIterator<Item = (i64, Key)>, end: i64) {
+    pub fn add_keys(&mut self, keys: impl IntoIterator<Item = (i64, Key)>, end: i64) {
         self.keys.known.extend(keys);
         self.keys.end = self.keys.end.max(end);
     }
@@ -107,32 +107,32 @@ impl SharePartition {
     }
 
     /// Finds the records that must wait for earlier records, in one pass over the keys.
-    pub(crate) fn held_back(&self) -> HeldBack {
+    pub(crate) fn blocked_offsets(&self) -> BlockedOffsets {
         if !self.limits.is_ordered {
-            return HeldBack { offsets: Vec::new(), from: i64::MAX };
+            return BlockedOffsets { offsets: Vec::new(), from: i64::MAX };
         }
-        let mut held = HeldBack { offsets: Vec::new(), from: self.keys.end };
+        let mut blocked = BlockedOffsets { offsets: Vec::new(), from: self.keys.end };
         let mut busy = HashSet::with_capacity(self.keys.known.len());
         let mut runs = self.window.between(self.window.start(), self.window.end()).peekable();
         for &(offset, key) in &self.keys.known {
             let is_unlocked = self.former_locks.is_none_or(|locks| offset >= locks.end);
             while runs.next_if(|(_, run)| run.last < offset).is_some() {}
             let is_finished = runs.peek().is_some_and(|(first, run)| match run.state {
-                State::Acknowledged => true,
-                State::Archiving(_) | State::Archived => self.is_stored(*first, run),
-                State::Available { .. } | State::Acquired(_) => false,
+                RecordState::Acknowledged => true,
+                RecordState::Archiving(_) | RecordState::Archived => self.is_stored(*first, run),
+                RecordState::Available { .. } | RecordState::Acquired(_) => false,
             });
             match key {
                 _ if is_finished => {}
                 Key::Hash(hash) if busy.insert(hash) && is_unlocked => {}
-                Key::Hash(_) => held.offsets.push(offset),
+                Key::Hash(_) => blocked.offsets.push(offset),
                 Key::Unknown => {
-                    held.from = if busy.is_empty() && is_unlocked { offset + 1 } else { offset };
+                    blocked.from = if busy.is_empty() && is_unlocked { offset + 1 } else { offset };
                     break;
                 }
             }
         }
-        held
+        blocked
     }
 }
 
@@ -143,13 +143,13 @@ mod tests {
     use std::sync::Arc;
 
     use super::*;
-    use crate::{AcknowledgeType, Acknowledgement, Acquisition, Limits, LogBatch, StoredWindow};
+    use crate::{AcknowledgeType, Acknowledgement, AcquireRequest, Limits, LogBatch, StoredWindow};
 
     /// One batch with a record per character. `-` means no key, and `?` means unreadable.
     struct Queue(SharePartition, LogBatch);
 
     impl Queue {
-        fn of(keys: &str) -> Self {
+        fn new(keys: &str) -> Self {
             let limits = Limits { is_ordered: true, ..Limits::default() };
             let mut partition = SharePartition::load(StoredWindow::default(), limits);
             assert_eq!(partition.fetch_offset(), None, "no record is given out without its key");
@@ -159,36 +159,36 @@ mod tests {
                 key => Some((offset, Key::Hash(key.into()))),
             });
             let end = keys.len() as i64;
-            partition.learn_keys(known, end);
+            partition.add_keys(known, end);
             Self(partition, LogBatch { first_offset: 0, last_offset: end - 1, has_records: true })
         }
 
         fn acquire(&mut self) -> Vec<i64> {
             let Some(fetch_offset) = self.0.fetch_offset() else { return Vec::new() };
             let member = Arc::from("m");
-            let wish = Acquisition {
+            let request = AcquireRequest {
                 member,
                 fetch_offset,
                 records_max: 100,
                 range_records: 100,
                 is_exact: false,
             };
-            let ranges = self.0.acquire(&wish, &[self.1], MonotonicTime::ZERO);
+            let ranges = self.0.acquire(&request, &[self.1], MonotonicTime::ZERO);
             ranges.iter().flat_map(|range| range.first_offset..=range.last_offset).collect()
         }
 
         fn acknowledge(&mut self, offset: i64, kind: AcknowledgeType) {
-            let given = Acknowledgement { first_offset: offset, last_offset: offset, kind };
-            self.0.acknowledge("m", &[given], MonotonicTime::ZERO).expect("the member's");
+            let acknowledgement = Acknowledgement { first_offset: offset, last_offset: offset, kind };
+            self.0.acknowledge("m", &[acknowledgement], MonotonicTime::ZERO).expect("the member's");
             assert_eq!(self.acquire(), [], "the next record waits for the write");
             let write = self.0.take_write().expect("a change");
-            self.0.written(write.number, true, MonotonicTime::ZERO);
+            self.0.complete_write(write.number, true, MonotonicTime::ZERO);
         }
     }
 
     #[test]
-    fn a_key_has_one_record_out_and_a_released_one_comes_first() {
-        let mut queue = Queue::of("aab--ab");
+    fn one_record_per_key_is_in_flight_and_released_records_come_first() {
+        let mut queue = Queue::new("aab--ab");
         assert_eq!(queue.acquire(), [0, 2, 3, 4]);
         queue.acknowledge(0, AcknowledgeType::Release);
         assert_eq!(queue.acquire(), [0]);
@@ -200,7 +200,7 @@ mod tests {
 
     #[test]
     fn new_leader_holds_back_old_records_with_keys_until_former_locks_have_expired() {
-        let mut queue = Queue::of("a-ab");
+        let mut queue = Queue::new("a-ab");
         let until = MonotonicTime(Duration::from_secs(1));
         queue.0.await_former_locks(2, until);
         assert_eq!(queue.acquire(), [1, 3]);
@@ -211,7 +211,7 @@ mod tests {
 
     #[test]
     fn a_record_that_cannot_be_read_is_ordered_with_all_others() {
-        let mut queue = Queue::of("a?b");
+        let mut queue = Queue::new("a?b");
         for offset in 0..3 {
             assert_eq!(queue.acquire(), [offset]);
             queue.acknowledge(offset, AcknowledgeType::Accept);

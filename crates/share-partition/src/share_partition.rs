@@ -7,13 +7,13 @@ use ottla_time::MonotonicTime;
 
 use crate::limits::Limits;
 use crate::order::{FormerLocks, Keys};
-use crate::storage::{PendingWrite, give_back};
+use crate::storage::{PendingWrite, release_run};
 use crate::stored_bounds::StoredBounds;
-use crate::window::{State, Window};
+use crate::window::{RecordState, Window};
 
 /// A contiguous range of released records and their remaining backoff.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Pause {
+pub struct RangeBackoff {
     pub first_offset: i64,
     pub last_offset: i64,
     pub left: Duration,
@@ -61,10 +61,10 @@ impl SharePartition {
         if !self.stored.has_start() {
             return None;
         }
-        let held = self.held_back();
+        let blocked = self.blocked_offsets();
         let end = self.window.end();
-        let ready = self.next_free(self.window.start(), &held).map(|(first, ..)| first);
-        ready.or_else(|| (self.has_room() && end < held.from).then_some(end))
+        let ready = self.next_free(self.window.start(), &blocked).map(|(first, ..)| first);
+        ready.or_else(|| (self.has_room() && end < blocked.from).then_some(end))
     }
 
     pub(crate) fn has_room(&self) -> bool {
@@ -72,9 +72,9 @@ impl SharePartition {
     }
 
     /// Drops the offsets before the log start offset. Members may still acknowledge them.
-    pub fn log_starts_at(&mut self, log_start_offset: i64) {
+    pub fn set_log_start_offset(&mut self, log_start_offset: i64) {
         if log_start_offset > self.window.start() {
-            self.window.cut(log_start_offset);
+            self.window.truncate_before(log_start_offset);
             self.advance();
         }
     }
@@ -94,14 +94,14 @@ impl SharePartition {
         while let Some((_, first)) = self.window.first_timer().filter(|(time, _)| *time <= now) {
             let last = self.window.at(first).expect("timers belong to runs").1.last;
             self.window.update(first, last, |run| match &mut run.state {
-                State::Available { from } => {
+                RecordState::Available { from } => {
                     *from = None;
                     is_ready = true;
                 }
                 // The pending acknowledgment's write determines the outcome.
-                State::Acquired(lock) if lock.outcome.is_some() => lock.until = None,
+                RecordState::Acquired(lock) if lock.outcome.is_some() => lock.until = None,
                 _ => {
-                    give_back(run, &limits, now);
+                    release_run(run, &limits, now);
                     is_due = true;
                     is_ready = true;
                 }
@@ -113,25 +113,25 @@ impl SharePartition {
 
     /// Returns the active backoffs, which are not part of the persisted state.
     #[must_use]
-    pub fn pauses(&self, now: MonotonicTime) -> Vec<Pause> {
+    pub fn backoffs(&self, now: MonotonicTime) -> Vec<RangeBackoff> {
         let runs = self.window.between(self.window.start(), self.window.end());
-        let pauses = runs.filter_map(|(first_offset, run)| {
-            let State::Available { from: Some(from) } = run.state else { return None };
-            Some(Pause { first_offset, last_offset: run.last, left: from.0.checked_sub(now.0)? })
+        let backoffs = runs.filter_map(|(first_offset, run)| {
+            let RecordState::Available { from: Some(from) } = run.state else { return None };
+            Some(RangeBackoff { first_offset, last_offset: run.last, left: from.0.checked_sub(now.0)? })
         });
-        pauses.collect()
+        backoffs.collect()
     }
 
     /// Resumes a backoff that started before the state was loaded.
-    pub fn resume(&mut self, pause: &Pause, now: MonotonicTime) {
-        let first = pause.first_offset.max(self.window.start());
-        let last = pause.last_offset.min(self.window.end() - 1);
+    pub fn resume_backoff(&mut self, backoff: &RangeBackoff, now: MonotonicTime) {
+        let first = backoff.first_offset.max(self.window.start());
+        let last = backoff.last_offset.min(self.window.end() - 1);
         if first > last {
             return;
         }
         self.window.update(first, last, |run| {
-            if let State::Available { from } = &mut run.state {
-                *from = Some(now + pause.left);
+            if let RecordState::Available { from } = &mut run.state {
+                *from = Some(now + backoff.left);
             }
         });
     }
@@ -140,7 +140,7 @@ impl SharePartition {
     #[must_use]
     pub fn has_locks(&self) -> bool {
         let mut runs = self.window.between(self.window.start(), self.window.end());
-        runs.any(|(_, run)| matches!(run.state, State::Acquired(_)))
+        runs.any(|(_, run)| matches!(run.state, RecordState::Acquired(_)))
     }
 
     /// Handles a member that has lost its connection. Returns true if any records were released.
@@ -156,22 +156,22 @@ impl SharePartition {
         let limits = self.limits;
         let start = self.window.start();
         let end = self.window.end();
-        let held: Vec<(i64, i64)> = self
+        let blocked: Vec<(i64, i64)> = self
             .window
             .between(start, end)
             .filter(
-                |(_, run)| matches!(&run.state, State::Acquired(lock) if *lock.member == *member),
+                |(_, run)| matches!(&run.state, RecordState::Acquired(lock) if *lock.member == *member),
             )
             .map(|(first, run)| (first, run.last))
             .collect();
-        for (first, last) in &held {
+        for (first, last) in &blocked {
             self.window.update(*first, *last, |run| match &mut run.state {
                 // The pending acknowledgment's write determines the outcome.
-                State::Acquired(lock) if lock.outcome.is_some() => lock.until = None,
-                _ => give_back(run, &limits, now),
+                RecordState::Acquired(lock) if lock.outcome.is_some() => lock.until = None,
+                _ => release_run(run, &limits, now),
             });
         }
-        self.is_due |= !held.is_empty();
-        !held.is_empty()
+        self.is_due |= !blocked.is_empty();
+        !blocked.is_empty()
     }
 }

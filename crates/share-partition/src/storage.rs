@@ -2,15 +2,15 @@
 
 use ottla_time::MonotonicTime;
 
-use crate::dead_letters::Cause;
+use crate::dead_letters::DeadLetterCause;
 use crate::limits::Limits;
 use crate::order::Keys;
 use crate::share_partition::SharePartition;
 use crate::stored_bounds::StoredBounds;
-use crate::window::{Outcome, Run, State, Window};
+use crate::window::{PendingAcknowledgement, Run, RecordState, Window};
 
 /// The stored start offset of a share partition whose leader has not chosen one yet.
-pub const NO_START: i64 = -1;
+pub const NO_START_OFFSET: i64 = -1;
 
 /// The persisted state of a record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -72,8 +72,8 @@ impl StoredWindow {
 
 /// Changes for the share coordinator.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Write {
-    /// The sequence number to pass to [`SharePartition::written`].
+pub struct StateWrite {
+    /// The sequence number to pass to [`SharePartition::complete_write`].
     pub number: u64,
     pub start_offset: i64,
     /// Number of offsets at or after the start offset whose delivery is complete.
@@ -95,7 +95,7 @@ impl SharePartition {
     /// persisted, because a new leader would otherwise choose a different offset and skip the
     /// records in between.
     #[must_use]
-    pub fn begin(start_offset: i64, limits: Limits) -> Self {
+    pub fn starting_at(start_offset: i64, limits: Limits) -> Self {
         let empty = StoredWindow { start_offset, batches: Vec::new() };
         Self { stored: StoredBounds::EMPTY, ..Self::load(empty, limits) }
     }
@@ -117,14 +117,14 @@ impl SharePartition {
             }
             let deliveries = batch.delivery_count;
             let state = match batch.state {
-                StoredState::Available => State::Available { from: None },
-                StoredState::Acknowledged => State::Acknowledged,
+                StoredState::Available => RecordState::Available { from: None },
+                StoredState::Acknowledged => RecordState::Acknowledged,
                 // The cause is not persisted, so infer it the same way that Kafka does.
                 StoredState::Archiving if deliveries >= limits.deliveries_max => {
-                    State::Archiving(Cause::DeliveryLimit)
+                    RecordState::Archiving(DeadLetterCause::DeliveryLimit)
                 }
-                StoredState::Archiving => State::Archiving(Cause::Rejected),
-                StoredState::Archived => State::Archived,
+                StoredState::Archiving => RecordState::Archiving(DeadLetterCause::Rejected),
+                StoredState::Archived => RecordState::Archived,
             };
             let last = batch.last_offset;
             let range_records = batch.last_offset - batch.first_offset + 1;
@@ -149,11 +149,11 @@ impl SharePartition {
     /// no write is in progress.
     #[must_use]
     pub fn continues(&self, stored: &StoredWindow) -> bool {
-        self.stored.contain(stored)
+        self.stored.contains(stored)
     }
 
     /// Starts the next write. Returns `None` if a write is in progress or nothing has changed.
-    pub fn take_write(&mut self) -> Option<Write> {
+    pub fn take_write(&mut self) -> Option<StateWrite> {
         if !self.has_write() {
             return None;
         }
@@ -173,7 +173,7 @@ impl SharePartition {
                 push_batch(&mut batches, first, last, state, delivery_count);
             }
         }
-        let write = Write { number, start_offset, delivered, batches };
+        let write = StateWrite { number, start_offset, delivered, batches };
         self.out = Some(PendingWrite { number, ranges, bounds: self.stored.send(&write) });
         self.advance();
         Some(write)
@@ -183,7 +183,7 @@ impl SharePartition {
     ///
     /// If the write failed, its acknowledgments are rolled back: each record returns to its member,
     /// or is released if its lock has expired. Other changes are carried over to the next write.
-    pub fn written(&mut self, number: u64, is_stored: bool, now: MonotonicTime) -> bool {
+    pub fn complete_write(&mut self, number: u64, is_stored: bool, now: MonotonicTime) -> bool {
         let Some(out) = self.out.take_if(|out| out.number == number) else { return false };
         let limits = self.limits;
         if is_stored {
@@ -236,16 +236,16 @@ impl SharePartition {
 
 /// Applies the result of a write to records that were in it.
 fn end_write(run: &mut Run, number: u64, is_stored: bool, limits: &Limits, now: MonotonicTime) {
-    let State::Acquired(lock) = &mut run.state else {
+    let RecordState::Acquired(lock) = &mut run.state else {
         run.is_unsaved |= !is_stored;
         return;
     };
     match lock.outcome.filter(|outcome| outcome.write == number) {
-        Some(Outcome { ending, .. }) if is_stored => {
+        Some(PendingAcknowledgement { ending, .. }) if is_stored => {
             run.state = limits.state_after(ending, run.deliveries, now);
         }
         Some(_) if lock.until.is_some() => lock.outcome = None,
-        Some(_) => give_back(run, limits, now),
+        Some(_) => release_run(run, limits, now),
         // The record was released and reacquired in the meantime.
         None => {}
     }
@@ -253,7 +253,7 @@ fn end_write(run: &mut Run, number: u64, is_stored: bool, limits: &Limits, now: 
 
 /// Ends a delivery without an acknowledgment. The records become available again unless they have
 /// reached the delivery limit.
-pub(crate) fn give_back(run: &mut Run, limits: &Limits, now: MonotonicTime) {
+pub(crate) fn release_run(run: &mut Run, limits: &Limits, now: MonotonicTime) {
     run.state = limits.state_after(limits.released(run.deliveries), run.deliveries, now);
     run.is_unsaved = true;
 }
@@ -289,10 +289,10 @@ mod tests {
     use std::time::Duration;
 
     use super::*;
-    use crate::{Acquisition, LogBatch};
+    use crate::{AcquireRequest, LogBatch};
 
     #[test]
-    fn the_start_waits_for_the_write_that_gives_records_up() {
+    fn start_offset_waits_until_archiving_is_persisted() {
         let second = Duration::from_secs(1);
         let limits = Limits {
             deliveries_max: 1,
@@ -301,7 +301,7 @@ mod tests {
             ..Limits::default()
         };
         let mut partition = SharePartition::load(StoredWindow::default(), limits);
-        let wish = Acquisition {
+        let request = AcquireRequest {
             member: Arc::from("m"),
             fetch_offset: 0,
             records_max: 1,
@@ -309,17 +309,17 @@ mod tests {
             is_exact: false,
         };
         let batch = LogBatch { first_offset: 0, last_offset: 0, has_records: true };
-        assert_eq!(partition.acquire(&wish, &[batch], MonotonicTime::ZERO).len(), 1);
+        assert_eq!(partition.acquire(&request, &[batch], MonotonicTime::ZERO).len(), 1);
         let expiry = MonotonicTime(second);
         assert_eq!(partition.next_timeout(), Some(expiry));
         assert!(partition.expire(expiry));
         for is_stored in [false, true] {
             let write = partition.take_write().expect("a change");
             assert_eq!((write.start_offset, write.delivered), (0, 1));
-            let [given_up] = write.batches[..] else { panic!("one batch, not {write:?}") };
-            assert_eq!((given_up.state, given_up.delivery_count), (StoredState::Archived, 1));
+            let [undeliverable] = write.batches[..] else { panic!("one batch, not {write:?}") };
+            assert_eq!((undeliverable.state, undeliverable.delivery_count), (StoredState::Archived, 1));
             assert_eq!((partition.start_offset(), partition.take_write()), (0, None));
-            assert!(partition.written(write.number, is_stored, expiry));
+            assert!(partition.complete_write(write.number, is_stored, expiry));
         }
         assert_eq!((partition.start_offset(), partition.has_unstored_changes()), (1, false));
     }

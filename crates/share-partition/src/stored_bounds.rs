@@ -6,7 +6,7 @@
 //! name restarts its epochs. However, writes never lower the start offset or remove a batch after
 //! it, so any state outside these bounds must have been replaced.
 
-use crate::storage::{NO_START, StoredWindow, Write};
+use crate::storage::{NO_START_OFFSET, StoredWindow, StateWrite};
 
 /// Bounds on the persisted state. They are not exact, because a write that failed may still have
 /// been applied.
@@ -26,7 +26,7 @@ pub(crate) struct StoredBounds {
 impl StoredBounds {
     /// The bounds of a share partition without a stored start offset.
     pub const EMPTY: Self =
-        Self { start_min: NO_START, start_max: NO_START, end: NO_START, progress: NO_START };
+        Self { start_min: NO_START_OFFSET, start_max: NO_START_OFFSET, end: NO_START_OFFSET, progress: NO_START_OFFSET };
 
     /// The bounds of a state that was loaded.
     pub fn loaded(start_offset: i64, end: i64, progress: i64) -> Self {
@@ -34,7 +34,7 @@ impl StoredBounds {
     }
 
     /// Records that a write is sent, and returns the bounds that apply if it succeeds.
-    pub fn send(&mut self, write: &Write) -> Self {
+    pub fn send(&mut self, write: &StateWrite) -> Self {
         assert!(write.start_offset >= self.start_max, "the start offset never decreases");
         self.start_max = write.start_offset;
         let end = write.batches.last().map_or(write.start_offset, |last| last.last_offset + 1);
@@ -42,14 +42,14 @@ impl StoredBounds {
     }
 
     pub fn has_start(&self) -> bool {
-        self.start_min != NO_START
+        self.start_min != NO_START_OFFSET
     }
 
     pub fn progress(&self) -> i64 {
         self.progress
     }
 
-    pub fn contain(&self, stored: &StoredWindow) -> bool {
+    pub fn contains(&self, stored: &StoredWindow) -> bool {
         (self.start_min..=self.start_max).contains(&stored.start_offset) && stored.end() >= self.end
     }
 }

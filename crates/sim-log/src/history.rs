@@ -8,20 +8,20 @@ use crate::batches::{Batch, Record};
 
 /// A batch as it was sent, with its assigned offset.
 #[derive(Clone, Debug)]
-pub struct Sent {
+pub struct SentBatch {
     /// The batch as a reader should find it.
     pub batch: Batch,
     /// Whether the log has acknowledged the batch.
     pub acked: bool,
     /// Whether a crash may have lost the batch while it was hidden below the log start offset.
-    pub is_doubtful: bool,
+    pub may_be_lost: bool,
     /// Offsets of the records that the cleaner has permanently removed.
-    pub gone: BTreeSet<i64>,
+    pub removed: BTreeSet<i64>,
 }
 
 /// State of a producer after its batches.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Client {
+pub struct ProducerState {
     /// Epoch of the last batch or marker.
     pub epoch: ProducerEpoch,
     /// The next sequence number.
@@ -31,13 +31,13 @@ pub struct Client {
     /// Base offset of the last data batch of this epoch.
     pub last: Option<i64>,
     /// Timestamp of the producer's last batch.
-    pub heard_ms: i64,
+    pub last_timestamp_ms: i64,
 }
 
-impl Client {
+impl ProducerState {
     /// A new producer.
-    pub const UNKNOWN: Client =
-        Client { epoch: ProducerEpoch(0), next_sequence: 0, open: None, last: None, heard_ms: 0 };
+    pub const UNKNOWN: ProducerState =
+        ProducerState { epoch: ProducerEpoch(0), next_sequence: 0, open: None, last: None, last_timestamp_ms: 0 };
 
     /// Returns whether the log may have expired this producer. There is some slack, because the
     /// cleaner may have removed the producer's latest records, which are a few milliseconds newer
@@ -45,13 +45,13 @@ impl Client {
     pub fn has_expired(&self, now_ms: i64, expiration_ms: i64) -> bool {
         const SLACK_MS: i64 = 10;
         self.open.is_none()
-            && now_ms.saturating_sub(self.heard_ms) >= expiration_ms.saturating_sub(SLACK_MS)
+            && now_ms.saturating_sub(self.last_timestamp_ms) >= expiration_ms.saturating_sub(SLACK_MS)
     }
 }
 
 /// Offsets of a transaction.
 #[derive(Clone, Copy, Debug)]
-pub struct Range {
+pub struct TransactionRange {
     /// Producer id.
     pub producer_id: i64,
     /// First offset.
@@ -62,7 +62,7 @@ pub struct Range {
 
 /// A run of the cleaner that took effect, or may have.
 #[derive(Clone, Copy, Debug)]
-pub struct Cleaning {
+pub struct CleanerRun {
     /// End offset of the compacted range.
     pub to: i64,
     /// The cleaner may have seen keys up to this offset, and removed the records that they
@@ -76,7 +76,7 @@ pub struct Cleaning {
 #[derive(Debug, Default)]
 pub struct History {
     /// The batches, in offset order.
-    pub sent: Vec<Sent>,
+    pub sent: Vec<SentBatch>,
     /// Batches that were rejected because the disk was full. A power loss can restore them until
     /// the log accepts writes again.
     pub failed: Vec<Batch>,
@@ -84,20 +84,20 @@ pub struct History {
     /// in the leader's offsets. A restart resets it.
     pub end: i64,
     /// The new start offset while a full truncation is in progress.
-    pub starting_over: Option<i64>,
+    pub full_truncation_offset: Option<i64>,
     /// The log start offset. Earlier records were deleted.
     pub log_start: i64,
     /// The highest log start offset so far. As in Kafka, earlier epochs are forgotten, even if a
     /// crash restores their records.
-    pub log_start_furthest: i64,
+    pub log_start_max: i64,
     /// The durable log start offset, which a crash cannot undo.
-    pub log_start_kept: i64,
+    pub durable_log_start: i64,
     /// End offset of the committed records, which are never truncated.
     pub committed: i64,
     /// End offset of the records that are durable on disk.
     pub synced: i64,
     /// Runs of the cleaner.
-    pub cleanings: Vec<Cleaning>,
+    pub cleaner_runs: Vec<CleanerRun>,
     /// The leader's epoch.
     pub leader_epoch: LeaderEpoch,
     /// Whether a crash has left a gap that looks like compaction. The cleanup policy must not
@@ -122,11 +122,11 @@ impl History {
     /// Appends a batch to the history.
     pub fn push(&mut self, batch: Batch, acked: bool) {
         self.end = batch.last_offset + 1;
-        self.sent.push(Sent { batch, acked, is_doubtful: false, gone: BTreeSet::new() });
+        self.sent.push(SentBatch { batch, acked, may_be_lost: false, removed: BTreeSet::new() });
     }
 
     /// Adds the batches that failed on a full disk but reappeared after a power loss.
-    pub fn take_back_failed(&mut self, found: &[Batch]) {
+    pub fn restore_failed(&mut self, found: &[Batch]) {
         let failed = std::mem::take(&mut self.failed);
         for batch in found {
             if batch.base_offset >= self.end && failed.contains(batch) {
@@ -144,107 +144,107 @@ impl History {
     /// Returns the offset after the last acknowledged batch.
     pub fn acked_end(&self) -> i64 {
         let acked = self.sent.iter().rfind(|sent| sent.acked);
-        acked.map_or(0, |sent| sent.batch.last_offset + 1).max(self.log_start_kept)
+        acked.map_or(0, |sent| sent.batch.last_offset + 1).max(self.durable_log_start)
     }
 
     /// Truncates the history to `offset`.
-    pub fn cut(&mut self, offset: i64) {
+    pub fn truncate(&mut self, offset: i64) {
         self.sent.retain(|sent| sent.batch.last_offset < offset);
         self.end = self.end.min(offset);
         self.synced = self.synced.min(offset);
         self.committed = self.committed.min(offset);
         self.log_start = self.log_start.min(offset);
-        self.log_start_kept = self.log_start_kept.min(offset);
-        self.log_start_furthest = self.log_start_furthest.min(offset);
+        self.durable_log_start = self.durable_log_start.min(offset);
+        self.log_start_max = self.log_start_max.min(offset);
     }
 
     /// Marks the records before `offset` as deleted.
     pub fn delete_before(&mut self, offset: i64) {
         self.log_start = self.log_start.max(offset);
-        self.log_start_furthest = self.log_start_furthest.max(offset);
+        self.log_start_max = self.log_start_max.max(offset);
     }
 
     /// Adopts the log's start and end offsets after a restart.
-    pub fn settle(&mut self, start: i64, end: i64) {
-        let starting_over = self.starting_over.take();
+    pub fn adopt_offsets(&mut self, start: i64, end: i64) {
+        let full_truncation_offset = self.full_truncation_offset.take();
         // A full truncation is atomic. The log can also be empty at another offset, if all its
         // remaining records were deleted.
-        if start == end && starting_over == Some(start) {
-            self.start_over(start);
+        if start == end && full_truncation_offset == Some(start) {
+            self.truncate_fully(start);
         }
-        self.cut(end);
+        self.truncate(end);
         self.end = end;
         self.log_start = start;
-        self.log_start_furthest = self.log_start_furthest.max(start);
+        self.log_start_max = self.log_start_max.max(start);
         self.sent.iter_mut().for_each(|sent| sent.acked = true);
     }
 
     /// Marks the batches below the log start offset that a crash may have lost.
-    pub fn doubt_hidden(&mut self, promised_end: i64) {
+    pub fn mark_hidden_as_uncertain(&mut self, guaranteed_end: i64) {
         let log_start = self.log_start;
         let is_hidden =
-            |sent: &&mut Sent| (promised_end..log_start).contains(&sent.batch.last_offset);
-        self.sent.iter_mut().filter(is_hidden).for_each(|sent| sent.is_doubtful = true);
+            |sent: &&mut SentBatch| (guaranteed_end..log_start).contains(&sent.batch.last_offset);
+        self.sent.iter_mut().filter(is_hidden).for_each(|sent| sent.may_be_lost = true);
     }
 
     /// Marks the records that compaction has removed.
-    pub fn keep_cleaned(&mut self, found: &[Batch]) {
-        let seen_to = self.cleanings.iter().map(|cleaning| cleaning.seen_to).max().unwrap_or(0);
+    pub fn mark_compacted(&mut self, found: &[Batch]) {
+        let seen_to = self.cleaner_runs.iter().map(|cleaning| cleaning.seen_to).max().unwrap_or(0);
         let found: BTreeMap<i64, &Batch> =
             found.iter().map(|batch| (batch.base_offset, batch)).collect();
         let log_start = self.log_start;
-        let cleaned = |sent: &&mut Sent| {
+        let cleaned = |sent: &&mut SentBatch| {
             sent.batch.base_offset < seen_to && sent.batch.last_offset >= log_start
         };
-        for Sent { batch, gone, .. } in self.sent.iter_mut().filter(cleaned) {
+        for SentBatch { batch, removed, .. } in self.sent.iter_mut().filter(cleaned) {
             let left = found.get(&batch.base_offset);
             let is_left = |record: &&Record| left.is_some_and(|left| left.records.contains(record));
-            gone.extend(
+            removed.extend(
                 batch.records.iter().filter(|record| !is_left(record)).map(|record| record.offset),
             );
         }
     }
 
     /// Empties the history; the log continues at `offset`.
-    pub fn start_over(&mut self, offset: i64) {
+    pub fn truncate_fully(&mut self, offset: i64) {
         self.sent.clear();
         self.end = offset;
-        self.starting_over = None;
+        self.full_truncation_offset = None;
         self.log_start = offset;
-        self.log_start_kept = offset;
+        self.durable_log_start = offset;
         self.synced = offset;
-        self.log_start_furthest = offset;
+        self.log_start_max = offset;
         self.committed = offset;
-        self.cleanings.clear();
+        self.cleaner_runs.clear();
         self.decided.clear();
     }
 
     /// Returns the highest offset up to which the log has been compacted.
     pub fn cleaned_to(&self) -> i64 {
-        self.cleanings.iter().map(|cleaning| cleaning.to).max().unwrap_or(0)
+        self.cleaner_runs.iter().map(|cleaning| cleaning.to).max().unwrap_or(0)
     }
 
     /// Returns the batch that starts at `base_offset`.
-    pub fn batch_at(&self, base_offset: i64) -> Option<&Sent> {
+    pub fn batch_at(&self, base_offset: i64) -> Option<&SentBatch> {
         let index = self.sent.binary_search_by_key(&base_offset, |sent| sent.batch.base_offset);
         index.ok().map(|index| &self.sent[index])
     }
 
     /// Returns the producer state that results from the batches at or after `from`.
-    pub fn clients(&self, from: i64) -> BTreeMap<i64, Client> {
-        let mut clients: BTreeMap<i64, Client> = BTreeMap::new();
+    pub fn clients(&self, from: i64) -> BTreeMap<i64, ProducerState> {
+        let mut clients: BTreeMap<i64, ProducerState> = BTreeMap::new();
         for sent in self.sent.iter().filter(|sent| sent.batch.last_offset >= from) {
             let batch = &sent.batch;
             let Some(producer) = batch.producer else { continue };
-            let client = clients.entry(producer.id).or_insert(Client {
+            let client = clients.entry(producer.id).or_insert(ProducerState {
                 epoch: producer.epoch,
                 next_sequence: 0,
                 open: None,
                 last: None,
-                heard_ms: 0,
+                last_timestamp_ms: 0,
             });
             let times = batch.records.iter().map(|record| record.timestamp);
-            client.heard_ms = times.max().unwrap_or(client.heard_ms);
+            client.last_timestamp_ms = times.max().unwrap_or(client.last_timestamp_ms);
             if client.epoch != producer.epoch {
                 client.epoch = producer.epoch;
                 client.next_sequence = 0;
@@ -264,34 +264,34 @@ impl History {
     }
 
     /// Returns all aborted transactions.
-    pub fn aborted(&self) -> Vec<Range> {
+    pub fn aborted(&self) -> Vec<TransactionRange> {
         self.ranges(|commits| commits == Some(false))
     }
 
     /// Returns all transactions. An open transaction ends at `i64::MAX`.
-    pub fn transactions(&self) -> Vec<Range> {
+    pub fn transactions(&self) -> Vec<TransactionRange> {
         self.ranges(|_| true)
     }
 
-    fn ranges(&self, is_wanted: impl Fn(Option<bool>) -> bool) -> Vec<Range> {
+    fn ranges(&self, is_match: impl Fn(Option<bool>) -> bool) -> Vec<TransactionRange> {
         let mut open: BTreeMap<i64, i64> = BTreeMap::new();
         let mut ranges = Vec::new();
-        for Sent { batch, .. } in &self.sent {
+        for SentBatch { batch, .. } in &self.sent {
             let Some(producer) = batch.producer.filter(|_| batch.is_transactional) else {
                 continue;
             };
             if batch.commits.is_none() {
                 open.entry(producer.id).or_insert(batch.base_offset);
             } else if let Some(first_offset) = open.remove(&producer.id)
-                && is_wanted(batch.commits)
+                && is_match(batch.commits)
             {
                 let producer_id = producer.id;
                 let marker_offset = batch.base_offset;
-                ranges.push(Range { producer_id, first_offset, marker_offset });
+                ranges.push(TransactionRange { producer_id, first_offset, marker_offset });
             }
         }
-        if is_wanted(None) {
-            ranges.extend(open.into_iter().map(|(producer_id, first_offset)| Range {
+        if is_match(None) {
+            ranges.extend(open.into_iter().map(|(producer_id, first_offset)| TransactionRange {
                 producer_id,
                 first_offset,
                 marker_offset: i64::MAX,

@@ -19,4 +19,4 @@ pub mod seeds;
 pub mod simulation;
 mod workload;
 
-pub use seeds::{Finding, Tally, run_seed};
+pub use seeds::{Finding, SeedResults, run_seed};

@@ -21,7 +21,7 @@ struct Arguments {
     seed: Option<u64>,
     /// `ottla.durability` of the logs
     #[arg(long, value_enum, default_value_t)]
-    durability: Promised,
+    durability: DurabilityArgument,
     /// Number of threads [default: one per CPU]
     #[arg(long)]
     threads: Option<usize>,
@@ -32,7 +32,7 @@ struct Arguments {
 
 /// `ottla.durability`
 #[derive(Clone, Copy, Debug, Default, ValueEnum)]
-enum Promised {
+enum DurabilityArgument {
     /// Acknowledged writes survive a process crash
     #[default]
     Os,
@@ -53,35 +53,35 @@ fn main() -> ExitCode {
     let threads = arguments
         .threads
         .unwrap_or_else(|| available_parallelism().map_or(1, std::num::NonZero::get));
-    let begun = std::time::Instant::now();
+    let started_at = std::time::Instant::now();
     let (durability, name) = match arguments.durability {
-        Promised::Os => (Durability::Os, "os"),
-        Promised::Fsync => (Durability::Fsync, "fsync"),
+        DurabilityArgument::Os => (Durability::Os, "os"),
+        DurabilityArgument::Fsync => (Durability::Fsync, "fsync"),
     };
     let findings_max = arguments.findings;
-    let tally =
+    let results =
         run_seeds(Seeds { first: from, count, durability, threads, findings_max }, &|finding| {
             println!(
                 "{}\n  repeat with: cargo xtask sim --durability {name} --seed {}",
                 finding.detail, finding.seed
             );
         });
-    let total = tally.total;
+    let total = results.total;
     println!(
         "{} seeds in {:.1} s: {} disk operations, {} batches, {} power losses, {} kills, \
          {} orderly ends, {} compactions, {} commits of the journal; {} findings",
-        tally.seeds,
-        begun.elapsed().as_secs_f64(),
+        results.seeds,
+        started_at.elapsed().as_secs_f64(),
         total.operations,
         total.batches,
         total.crashes,
         total.kills,
         total.closes,
-        total.cleanings,
+        total.cleaner_runs,
         total.commits,
-        tally.findings.len()
+        results.findings.len()
     );
-    let failed = tally.findings.len() as u64;
-    println!("{} passed, {failed} failed", tally.seeds.saturating_sub(failed));
-    if tally.findings.is_empty() { ExitCode::SUCCESS } else { ExitCode::FAILURE }
+    let failed = results.findings.len() as u64;
+    println!("{} passed, {failed} failed", results.seeds.saturating_sub(failed));
+    if results.findings.is_empty() { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }

@@ -10,8 +10,8 @@ use ottla_wire::{TopicPartition, Uuid};
 use ottla_world::Disk;
 
 use crate::batches::read_all;
-use crate::check::{self, Promise};
-use crate::simulation::{Ending, Interruption, Partition, Simulation};
+use crate::check::{self, Guarantees};
+use crate::simulation::{ShutdownKind, Interruption, Partition, Simulation};
 
 pub(crate) const DIRECTORY: &str = "/data";
 const DIRECTORY_ID: Uuid = Uuid::from_halves(7, 7);
@@ -19,15 +19,15 @@ const DIRECTORY_ID: Uuid = Uuid::from_halves(7, 7);
 const TOPIC_ID: Uuid = Uuid::from_halves(1, 1);
 
 impl Simulation {
-    pub(crate) fn start(&mut self, before: Ending) -> Result<(), Interruption> {
-        self.tell(|| format!("starts with {}", self.files()));
+    pub(crate) fn start(&mut self, before: ShutdownKind) -> Result<(), Interruption> {
+        self.trace(|| format!("starts with {}", self.files()));
         let disk: Arc<dyn Disk> = Arc::new(self.disk.clone());
-        let fault = |doing: &str, error: &Error| self.fault(doing, error);
+        let fault = |operation: &str, error: &Error| self.fault(operation, error);
         let mut directory = LogDirectory::open(disk, Path::new(DIRECTORY))
             .map_err(|error| fault("opening the directory", &error))?;
         if self.scenario.durability == Durability::Fsync {
-            let journal = directory.open_journal(DIRECTORY_ID, self.scenario.journal);
-            journal.map_err(|error| fault("opening the journal", &error))?;
+            let wal = directory.open_wal(DIRECTORY_ID, self.scenario.wal);
+            wal.map_err(|error| fault("opening the journal", &error))?;
         }
         let configs: BTreeMap<&TopicPartition, &Arc<LogConfig>> =
             self.partitions.iter().map(|partition| (&partition.name, &partition.config)).collect();
@@ -96,12 +96,12 @@ impl Simulation {
         let topic_id = self.topic_id();
         let Partition { name, config, history, .. } = &mut self.partitions[index];
         if history.synced > 0 {
-            return Err(Interruption::Wrong(format!(
+            return Err(Interruption::Violation(format!(
                 "{name} is gone, flushed to {}",
                 history.synced
             )));
         }
-        history.start_over(0);
+        history.truncate_fully(0);
         let created = directory.create_log(name, topic_id, Arc::clone(config), self.now_ms);
         created.map_err(|error| self.fault("creating a log", &error))
     }
@@ -110,37 +110,37 @@ impl Simulation {
         &mut self,
         index: usize,
         log: &Log,
-        before: Ending,
+        before: ShutdownKind,
     ) -> Result<(), Interruption> {
         let history = &self.partitions[index].history;
         let end = match before {
-            Ending::Closed | Ending::Killed => history.acked_end(),
-            Ending::PowerLost => history.synced,
+            ShutdownKind::Closed | ShutdownKind::Killed => history.acked_end(),
+            ShutdownKind::PowerLost => history.synced,
         };
-        let promise = Promise {
+        let guarantees = Guarantees {
             end,
             is_alive: false,
-            names_in_order: self.scenario.names_in_order,
+            ordered_directory_ops: self.scenario.ordered_directory_ops,
             now_ms: self.now_ms,
         };
         let checked = self.without_faults(|simulation| {
             let history = &mut simulation.partitions[index].history;
-            if before == Ending::PowerLost {
-                history.take_back_failed(&read_all(log, 1 << 20)?);
+            if before == ShutdownKind::PowerLost {
+                history.restore_failed(&read_all(log, 1 << 20)?);
             }
             history.failed.clear();
-            check::check(log, history, promise, &simulation.dice)
+            check::check(log, history, guarantees, &simulation.rng)
         });
-        self.tell(|| {
+        self.trace(|| {
             let start = log.log_start_offset();
             let end = log.log_end_offset();
-            format!("partition {index} starts: {start} to {end}, promised {promise:?}")
+            format!("partition {index} starts: {start} to {end}, promised {guarantees:?}")
         });
         match checked {
             Ok(_) => Ok(()),
             Err(_) if self.disk.is_stopped() => Err(Interruption::Fault),
-            Err(wrong) => {
-                Err(Interruption::Wrong(format!("{}: {wrong}", self.partitions[index].name)))
+            Err(violation) => {
+                Err(Interruption::Violation(format!("{}: {violation}", self.partitions[index].name)))
             }
         }
     }
@@ -150,7 +150,7 @@ impl Simulation {
         match self.close_all() {
             Ok(()) => Ok(true),
             Err(Interruption::Fault) => Ok(false),
-            Err(wrong) => Err(wrong),
+            Err(violation) => Err(violation),
         }
     }
 
@@ -175,20 +175,20 @@ impl Simulation {
             recovery_points.insert(name, point);
         }
         for partition in &mut self.partitions {
-            let kept = &mut partition.history.log_start_kept;
+            let kept = &mut partition.history.durable_log_start;
             *kept = (*kept).min(log_starts.get(&partition.name).copied().unwrap_or(0));
         }
-        let journal = directory.journal();
+        let wal = directory.wal();
         let written = directory
             .checkpoint_high_watermarks(&high_watermarks)
             .and_then(|()| directory.checkpoint_recovery_points(&recovery_points))
             .and_then(|()| directory.checkpoint_log_start_offsets(&log_starts))
-            .and_then(|()| journal.map_or(Ok(()), |journal| Ok(journal.close()?)))
+            .and_then(|()| wal.map_or(Ok(()), |wal| Ok(wal.close()?)))
             .and_then(|()| directory.mark_clean_shutdown(BrokerEpoch(1)));
         written.map_err(|error| self.fault("writing the last checkpoints", &error))?;
         for partition in &mut self.partitions {
             let start = log_starts.get(&partition.name);
-            partition.history.log_start_kept = start.copied().unwrap_or(0);
+            partition.history.durable_log_start = start.copied().unwrap_or(0);
         }
         self.report.closes += 1;
         Ok(())

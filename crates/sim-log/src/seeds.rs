@@ -18,7 +18,7 @@ pub struct Finding {
 
 /// Results of many seeds.
 #[derive(Clone, Debug, Default)]
-pub struct Tally {
+pub struct SeedResults {
     /// Number of seeds that ran.
     pub seeds: u64,
     /// The sum of their reports.
@@ -27,11 +27,11 @@ pub struct Tally {
     pub findings: Vec<Finding>,
 }
 
-/// Runs one seed, and prints its steps to standard error if `is_told` is set. A panic counts as a
+/// Runs one seed, and prints its steps to standard error if `is_verbose` is set. A panic counts as a
 /// failure.
-pub fn run_seed(seed: u64, durability: Durability, is_told: bool) -> Result<Report, Finding> {
+pub fn run_seed(seed: u64, durability: Durability, is_verbose: bool) -> Result<Report, Finding> {
     let simulation = Simulation::new(seed, durability);
-    let simulation = if is_told { simulation.verbose() } else { simulation };
+    let simulation = if is_verbose { simulation.verbose() } else { simulation };
     let run = catch_unwind(AssertUnwindSafe(|| simulation.run()));
     let outcome = run.unwrap_or_else(|panic| {
         let message = panic
@@ -58,11 +58,11 @@ pub struct Seeds {
     pub findings_max: usize,
 }
 
-/// Runs seeds on a few threads and passes each finding to `tell`. A single seed prints its steps.
-pub fn run_seeds(seeds: Seeds, tell: &(impl Fn(&Finding) + Sync)) -> Tally {
+/// Runs seeds on a few threads and passes each finding to `on_finding`. A single seed prints its steps.
+pub fn run_seeds(seeds: Seeds, on_finding: &(impl Fn(&Finding) + Sync)) -> SeedResults {
     let Seeds { first, count, durability, threads, findings_max } = seeds;
     let next = AtomicU64::new(0);
-    let tally = Mutex::new(Tally::default());
+    let results = Mutex::new(SeedResults::default());
     let work = || {
         loop {
             let number = next.fetch_add(1, Ordering::Relaxed);
@@ -70,16 +70,16 @@ pub fn run_seeds(seeds: Seeds, tell: &(impl Fn(&Finding) + Sync)) -> Tally {
                 return;
             }
             let outcome = run_seed(first.wrapping_add(number), durability, count == 1);
-            let mut tally = tally.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
-            if tally.findings.len() >= findings_max {
+            let mut results = results.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
+            if results.findings.len() >= findings_max {
                 return;
             }
-            tally.seeds += 1;
+            results.seeds += 1;
             match outcome {
-                Ok(report) => tally.total.add(report),
+                Ok(report) => results.total.add(report),
                 Err(finding) => {
-                    tell(&finding);
-                    tally.findings.push(finding);
+                    on_finding(&finding);
+                    results.findings.push(finding);
                 }
             }
         }
@@ -90,9 +90,9 @@ pub fn run_seeds(seeds: Seeds, tell: &(impl Fn(&Finding) + Sync)) -> Tally {
         }
         work();
     });
-    let mut tally = tally.into_inner().unwrap_or_else(std::sync::PoisonError::into_inner);
-    tally.findings.sort_by_key(|finding| finding.seed);
-    tally
+    let mut results = results.into_inner().unwrap_or_else(std::sync::PoisonError::into_inner);
+    results.findings.sort_by_key(|finding| finding.seed);
+    results
 }
 
 impl Report {
@@ -102,7 +102,7 @@ impl Report {
         self.crashes += other.crashes;
         self.kills += other.kills;
         self.closes += other.closes;
-        self.cleanings += other.cleanings;
+        self.cleaner_runs += other.cleaner_runs;
         self.commits += other.commits;
         self.rejections += other.rejections;
         self.resumptions += other.resumptions;

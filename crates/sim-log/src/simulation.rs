@@ -7,8 +7,8 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 
-use ottla_log::{DOUBT_FILE, Durability, Log, LogConfig, LogDirectory, OffsetsByPartition};
-use ottla_sim::Dice;
+use ottla_log::{RECOVERY_MARKER_FILE, Durability, Log, LogConfig, LogDirectory, OffsetsByPartition};
+use ottla_sim::SimRng;
 use ottla_wire::TopicPartition;
 use ottla_world::Disk;
 use ottla_world::memory::{Faults, MemoryDisk};
@@ -25,7 +25,7 @@ pub(crate) enum Interruption {
     /// An injected disk fault.
     Fault,
     /// The log violated an invariant.
-    Wrong(String),
+    Violation(String),
 }
 
 /// Counters of a simulation.
@@ -42,7 +42,7 @@ pub struct Report {
     /// Number of clean shutdowns.
     pub closes: u64,
     /// Runs of the cleaner that took effect.
-    pub cleanings: u64,
+    pub cleaner_runs: u64,
     /// Number of write-ahead log commits.
     pub commits: u64,
     /// Appends that found the disk full.
@@ -63,7 +63,7 @@ pub(crate) struct Partition {
 /// A seeded simulation of a node on a faulty disk.
 #[derive(Debug)]
 pub struct Simulation {
-    pub(crate) dice: Dice,
+    pub(crate) rng: SimRng,
     pub(crate) disk: MemoryDisk,
     pub(crate) now_ms: i64,
     pub(crate) partitions: Vec<Partition>,
@@ -76,7 +76,7 @@ pub struct Simulation {
     /// Whether faults have been injected, so errors are expected.
     faults: bool,
     /// Whether the injected faults can prevent a file from being created.
-    names_may_fail: bool,
+    directory_ops_may_fail: bool,
     /// Current faults of the disk.
     disk_faults: Faults,
     /// Whether the logs have not been checked since the last power loss.
@@ -85,7 +85,7 @@ pub struct Simulation {
 
 /// How a run of the node ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Ending {
+pub(crate) enum ShutdownKind {
     Closed,
     Killed,
     PowerLost,
@@ -94,10 +94,10 @@ pub(crate) enum Ending {
 impl Simulation {
     /// Creates the simulation for a seed, with this `ottla.durability`.
     pub fn new(seed: u64, durability: Durability) -> Simulation {
-        let dice = Dice::new(seed);
-        let scenario = Scenario::new(&dice, durability);
+        let rng = SimRng::new(seed);
+        let scenario = Scenario::new(&rng, durability);
         let disk = MemoryDisk::new(seed.rotate_left(17));
-        let disk = if scenario.names_in_order { disk.with_names_in_order() } else { disk };
+        let disk = if scenario.ordered_directory_ops { disk.with_ordered_directory_ops() } else { disk };
         let partitions = (0..)
             .zip(&scenario.partitions)
             .map(|(number, config)| Partition {
@@ -108,7 +108,7 @@ impl Simulation {
             })
             .collect();
         Simulation {
-            dice,
+            rng,
             disk,
             now_ms: EPOCH_MS,
             partitions,
@@ -119,7 +119,7 @@ impl Simulation {
             is_verbose: false,
             is_unchecked: false,
             faults: false,
-            names_may_fail: false,
+            directory_ops_may_fail: false,
             disk_faults: Faults::default(),
         }
     }
@@ -130,7 +130,7 @@ impl Simulation {
         Simulation { is_verbose: true, ..self }
     }
 
-    pub(crate) fn tell(&self, what: impl FnOnce() -> String) {
+    pub(crate) fn trace(&self, what: impl FnOnce() -> String) {
         if self.is_verbose {
             eprintln!("{:>5} {}", self.disk.operations(), what());
         }
@@ -138,76 +138,76 @@ impl Simulation {
 
     /// Runs the whole simulation. An error names the run and the step.
     pub fn run(mut self) -> Result<Report, String> {
-        let mut ending = Ending::Closed;
-        self.tell(|| format!("{:#?}", self.scenario));
-        for life in 0..self.scenario.lives {
-            ending = self.live(ending).map_err(|wrong| {
-                format!("life {life} of {}, {ending:?} before: {wrong}", self.scenario.lives)
+        let mut shutdown = ShutdownKind::Closed;
+        self.trace(|| format!("{:#?}", self.scenario));
+        for run in 0..self.scenario.runs {
+            shutdown = self.run_node(shutdown).map_err(|violation| {
+                format!("life {run} of {}, {shutdown:?} before: {violation}", self.scenario.runs)
             })?;
         }
         // Finish with a fault-free startup, which checks the logs once more.
-        match self.start(ending) {
+        match self.start(shutdown) {
             Ok(()) => {}
             Err(Interruption::Fault) => {
                 return Err("the last start fails without a fault".to_owned());
             }
-            Err(Interruption::Wrong(wrong)) => {
-                return Err(format!("last start, {ending:?} before: {wrong}"));
+            Err(Interruption::Violation(violation)) => {
+                return Err(format!("last start, {shutdown:?} before: {violation}"));
             }
         }
         self.report.operations = self.disk.operations();
         Ok(self.report)
     }
 
-    fn live(&mut self, before: Ending) -> Result<Ending, String> {
-        if self.dice.one_in(5) {
+    fn run_node(&mut self, before: ShutdownKind) -> Result<ShutdownKind, String> {
+        if self.rng.one_in(5) {
             self.stop_soon(60);
-        } else if self.dice.one_in(10) {
+        } else if self.rng.one_in(10) {
             // Read errors during recovery must not be mistaken for torn writes.
-            let read_error_one_in = 1 + self.dice.below(40);
+            let read_error_one_in = 1 + self.rng.below(40);
             self.set_faults(Faults { read_error_one_in, ..Faults::default() });
-        } else if self.dice.one_in(12) {
-            let sync_error_one_in = 1 + self.dice.below(20);
-            let sync_error_stops = self.dice.one_in(2);
+        } else if self.rng.one_in(12) {
+            let sync_error_one_in = 1 + self.rng.below(20);
+            let sync_error_stops = self.rng.one_in(2);
             self.set_faults(Faults { sync_error_one_in, sync_error_stops, ..Faults::default() });
         }
-        let lived = self.start(before).and_then(|()| {
-            if !self.disk.is_stopped() && self.dice.one_in(2) {
+        let result = self.start(before).and_then(|()| {
+            if !self.disk.is_stopped() && self.rng.one_in(2) {
                 self.set_faults(Faults::default());
             }
-            if self.dice.one_in(3) {
+            if self.rng.one_in(3) {
                 self.stop_soon(400);
             }
             self.work()
         });
-        let is_up = match lived {
+        let is_up = match result {
             Ok(()) => true,
             Err(Interruption::Fault) => false,
-            Err(Interruption::Wrong(wrong)) => return Err(wrong),
+            Err(Interruption::Violation(violation)) => return Err(violation),
         };
         let closed =
-            is_up && self.dice.one_in(4) && self.close().map_err(|stop| format!("{stop:?}"))?;
+            is_up && self.rng.one_in(4) && self.close().map_err(|stop| format!("{stop:?}"))?;
         self.end(closed)
     }
 
     fn stop_soon(&mut self, operations: u64) {
         self.faults = true;
-        self.disk.stop_after(self.dice.below(operations));
+        self.disk.stop_after(self.rng.below(operations));
     }
 
     /// Enables random faults.
     pub(crate) fn fail_sometimes(&mut self) {
-        let dice = &self.dice;
-        let one_in = |of: u64| if dice.one_in(2) { 0 } else { 1 + dice.below(of) };
+        let rng = &self.rng;
+        let one_in = |bound: u64| if rng.one_in(2) { 0 } else { 1 + rng.below(bound) };
         let faults = Faults {
             write_error_one_in: one_in(60),
             sync_error_one_in: one_in(20),
-            name_error_one_in: one_in(60),
+            directory_error_one_in: one_in(60),
             read_error_one_in: one_in(60),
             short_one_in: one_in(10),
-            capacity_bytes: if dice.one_in(4) { 1 + dice.below(60_000) } else { 0 },
-            sync_says_full: dice.one_in(2),
-            sync_error_stops: dice.one_in(3),
+            capacity_bytes: if rng.one_in(4) { 1 + rng.below(60_000) } else { 0 },
+            sync_reports_full: rng.one_in(2),
+            sync_error_stops: rng.one_in(3),
         };
         self.set_faults(faults);
     }
@@ -216,8 +216,8 @@ impl Simulation {
     pub(crate) fn fill_disk(&mut self) -> Result<(), Interruption> {
         let space = self.disk.space(Path::new(DIRECTORY)).map_err(|_| Interruption::Fault)?;
         let used_bytes = space.total_bytes - space.free_bytes;
-        let capacity_bytes = used_bytes + 1 + self.dice.below(4_000);
-        self.tell(|| format!("  {capacity_bytes} bytes fit, {used_bytes} are used"));
+        let capacity_bytes = used_bytes + 1 + self.rng.below(4_000);
+        self.trace(|| format!("  {capacity_bytes} bytes fit, {used_bytes} are used"));
         self.set_faults(Faults { capacity_bytes, ..self.disk_faults });
         Ok(())
     }
@@ -235,42 +235,42 @@ impl Simulation {
 
     fn set_faults(&mut self, faults: Faults) {
         self.faults |= faults != Faults::default();
-        self.names_may_fail |= faults.name_error_one_in > 0;
+        self.directory_ops_may_fail |= faults.directory_error_one_in > 0;
         self.disk_faults = faults;
         self.disk.set_faults(faults);
     }
 
-    /// Runs `look` with faults disabled.
-    pub(crate) fn without_faults<T>(&mut self, look: impl FnOnce(&mut Simulation) -> T) -> T {
+    /// Runs `inspect` with faults disabled.
+    pub(crate) fn without_faults<T>(&mut self, inspect: impl FnOnce(&mut Simulation) -> T) -> T {
         self.disk.set_faults(Faults::default());
-        let seen = look(self);
+        let seen = inspect(self);
         self.disk.set_faults(self.disk_faults);
         seen
     }
 
     /// Classifies an error. An expected error interrupts the node, and any other error fails the
     /// simulation.
-    pub(crate) fn fault(&self, doing: &str, error: &dyn std::error::Error) -> Interruption {
+    pub(crate) fn fault(&self, operation: &str, error: &dyn std::error::Error) -> Interruption {
         if self.faults {
             return Interruption::Fault;
         }
         let cause = error.source().map(|cause| format!(": {cause}")).unwrap_or_default();
-        Interruption::Wrong(format!("{doing} fails: {error}{cause}"))
+        Interruption::Violation(format!("{operation} fails: {error}{cause}"))
     }
 
     fn work(&mut self) -> Result<(), Interruption> {
-        let steps = self.dice.below(self.scenario.steps_max) + 1;
+        let steps = self.rng.below(self.scenario.steps_max) + 1;
         for step in 0..steps {
-            let index = self.dice.below(self.partitions.len() as u64) as usize;
-            self.tell(|| format!("step {step}, partition {index}"));
+            let index = self.rng.below(self.partitions.len() as u64) as usize;
+            self.trace(|| format!("step {step}, partition {index}"));
             match self.step(index) {
                 Ok(()) => {}
-                Err(Interruption::Wrong(wrong)) => {
-                    return Err(Interruption::Wrong(format!("step {step}: {wrong}")));
+                Err(Interruption::Violation(violation)) => {
+                    return Err(Interruption::Violation(format!("step {step}: {violation}")));
                 }
                 // One log can fail while the others keep working.
                 Err(Interruption::Fault)
-                    if self.disk.is_stopped() || (!self.is_only_full() && self.dice.one_in(2)) =>
+                    if self.disk.is_stopped() || (!self.is_only_full() && self.rng.one_in(2)) =>
                 {
                     return Err(Interruption::Fault);
                 }
@@ -283,12 +283,12 @@ impl Simulation {
     /// Drops the logs that stay offline until the next restart.
     fn forget_offline(&mut self) {
         for partition in &mut self.partitions {
-            partition.log.take_if(|log| log.is_offline() && !log.is_out_of_room());
+            partition.log.take_if(|log| log.is_offline() && !log.is_disk_full());
         }
     }
 
     /// Takes the node down.
-    fn end(&mut self, closed: bool) -> Result<Ending, String> {
+    fn end(&mut self, closed: bool) -> Result<ShutdownKind, String> {
         for partition in &mut self.partitions {
             partition.log = None;
         }
@@ -296,33 +296,33 @@ impl Simulation {
         let failed_syncs = self.disk.failed_syncs();
         self.disk.kill();
         let unnoted = failed_syncs.iter().find(|path| !self.is_noted(path));
-        if let Some(path) = unnoted.filter(|_| !self.names_may_fail) {
+        if let Some(path) = unnoted.filter(|_| !self.directory_ops_may_fail) {
             return Err(format!("nobody is told that {} could not be synced", path.display()));
         }
-        let ending = if self.dice.one_in(2) && unnoted.is_none() {
+        let shutdown = if self.rng.one_in(2) && unnoted.is_none() {
             self.report.kills += u64::from(!closed);
             // A failed sync may have lost data that the page cache still shows, so treat it like a
             // power loss.
             self.is_unchecked |= !failed_syncs.is_empty();
             if self.is_unchecked {
-                Ending::PowerLost
+                ShutdownKind::PowerLost
             } else if closed {
-                Ending::Closed
+                ShutdownKind::Closed
             } else {
-                Ending::Killed
+                ShutdownKind::Killed
             }
         } else {
             self.disk.crash();
             self.report.crashes += 1;
             self.is_unchecked = true;
-            Ending::PowerLost
+            ShutdownKind::PowerLost
         };
-        self.tell(|| format!("{ending:?}"));
+        self.trace(|| format!("{shutdown:?}"));
         self.set_faults(Faults::default());
         self.faults = false;
-        self.names_may_fail = false;
-        self.now_ms += 1 + self.dice.below(100_000) as i64;
-        Ok(ending)
+        self.directory_ops_may_fail = false;
+        self.now_ms += 1 + self.rng.below(100_000) as i64;
+        Ok(shutdown)
     }
 
     /// Returns whether the next startup will know that the page cache may hold bytes of this file
@@ -336,6 +336,6 @@ impl Simulation {
             [".tmp", ".cleaned", ".snapshot"].iter().any(|suffix| name.ends_with(suffix));
         directory == Path::new(DIRECTORY)
             || is_unfinished
-            || self.disk.exists(&directory.join(DOUBT_FILE)).unwrap_or(false)
+            || self.disk.exists(&directory.join(RECOVERY_MARKER_FILE)).unwrap_or(false)
     }
 }

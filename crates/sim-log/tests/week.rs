@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use ottla_ids::LeaderEpoch;
 use ottla_log::{
-    AppendOrigin, CleanerMemory, CleanupPolicy, FullSpeed, LeaderAppend, Log, LogConfig, OpenLog,
+    AppendOrigin, CleanerMemory, CleanupPolicy, Unthrottled, LeaderAppendOptions, Log, LogConfig, OpenLogOptions,
     Verification,
 };
 use ottla_wire::records::{BatchBuilder, BatchOptions, BatchViews};
@@ -19,15 +19,15 @@ const START_MS: i64 = 1_700_000_000_000;
 const DIRECTORY: &str = "/data/topic-0";
 
 /// A log with its clock and maintenance.
-struct Kept {
+struct TestLog {
     log: Log,
     disk: MemoryDisk,
     clock: ManualClock,
     cleaned_to: Option<i64>,
 }
 
-impl Kept {
-    fn new(change: impl FnOnce(&mut LogConfig)) -> Kept {
+impl TestLog {
+    fn new(change: impl FnOnce(&mut LogConfig)) -> TestLog {
         let mut config = LogConfig {
             segment_ms: HOUR_MS,
             segment_index_bytes: 1_200,
@@ -39,9 +39,9 @@ impl Kept {
         let disk = MemoryDisk::new(1);
         let clock = ManualClock::new(START_MS);
         disk.create_dir_all(Path::new("/data")).expect("nothing fails here");
-        let options = OpenLog::new(DIRECTORY, Arc::new(config), clock.now_ms());
+        let options = OpenLogOptions::new(DIRECTORY, Arc::new(config), clock.now_ms());
         let log = Log::open(Arc::new(disk.clone()), options).expect("nothing fails here");
-        Kept { log, disk, clock, cleaned_to: None }
+        TestLog { log, disk, clock, cleaned_to: None }
     }
 
     /// Appends one record. Returns its size.
@@ -51,7 +51,7 @@ impl Kept {
         builder
             .append(now_ms, Some(key.as_bytes()), Some(&[7; 100]), &[])
             .expect("nothing fails here");
-        let options = LeaderAppend {
+        let options = LeaderAppendOptions {
             leader_epoch: LeaderEpoch(0),
             now_ms,
             transaction_version: 0,
@@ -65,9 +65,9 @@ impl Kept {
     }
 
     /// Runs the broker's timers: flush, retention, removal of files, compaction.
-    fn look_after(&mut self) {
+    fn run_maintenance(&mut self) {
         let now_ms = self.clock.now_ms();
-        if self.log.flush_is_due(now_ms) {
+        if self.log.is_flush_due(now_ms) {
             self.log.flush(now_ms).expect("nothing fails here");
         }
         self.log.delete_old_segments(now_ms).expect("nothing fails here");
@@ -76,7 +76,7 @@ impl Kept {
             self.log.plan_compaction(self.cleaned_to, now_ms).expect("nothing fails here")
         {
             let cleaned = plan
-                .run(&CleanerMemory::default(), now_ms, &FullSpeed)
+                .run(&CleanerMemory::default(), now_ms, &Unthrottled)
                 .expect("nothing fails here");
             let to = cleaned.cleaned_to();
             assert!(self.log.install_compaction(cleaned, now_ms).expect("nothing fails here"));
@@ -86,10 +86,10 @@ impl Kept {
 
     /// Advances the clock. Every five minutes, appends a record with one of twenty keys and runs
     /// maintenance.
-    fn live(&mut self, long_ms: i64) {
-        for step in 0..long_ms / (5 * MINUTE_MS) {
+    fn run_for(&mut self, duration_ms: i64) {
+        for step in 0..duration_ms / (5 * MINUTE_MS) {
             self.append(&format!("key {}", step % 20));
-            self.look_after();
+            self.run_maintenance();
             self.clock.advance(Duration::from_secs(300));
         }
     }
@@ -102,8 +102,8 @@ impl Kept {
 
 #[test]
 fn record_stays_for_segment_age_and_retention() {
-    let batch_bytes = Kept::new(|_| {}).append("key");
-    let mut kept = Kept::new(|config| {
+    let batch_bytes = TestLog::new(|_| {}).append("key");
+    let mut fixture = TestLog::new(|config| {
         config.segment_ms = i64::MAX;
         config.segment_bytes = i32::try_from(240 * batch_bytes).expect("nothing fails here");
         config.segment_index_bytes = 1 << 20;
@@ -112,43 +112,43 @@ fn record_stays_for_segment_age_and_retention() {
     // At one record per hour, a segment fills up in ten days.
     let mut gone_after_ms = None;
     while gone_after_ms.is_none() {
-        kept.append("key");
-        kept.look_after();
-        let age_ms = kept.clock.now_ms() - START_MS;
-        gone_after_ms = (kept.log.log_start_offset() > 0).then_some(age_ms);
+        fixture.append("key");
+        fixture.run_maintenance();
+        let age_ms = fixture.clock.now_ms() - START_MS;
+        gone_after_ms = (fixture.log.log_start_offset() > 0).then_some(age_ms);
         assert!(age_ms < 30 * DAY_MS, "the first record is there after thirty days");
-        kept.clock.advance(Duration::from_secs(3600));
+        fixture.clock.advance(Duration::from_secs(3600));
     }
     assert_eq!(gone_after_ms, Some(17 * DAY_MS));
-    assert_eq!(kept.log.log_start_offset(), 240, "ten days' worth goes at once");
+    assert_eq!(fixture.log.log_start_offset(), 240, "ten days' worth goes at once");
 }
 
 #[test]
 fn retention_keeps_one_day_of_hourly_segments() {
-    let mut kept = Kept::new(|config| config.retention_ms = DAY_MS);
-    kept.live(7 * DAY_MS);
+    let mut fixture = TestLog::new(|config| config.retention_ms = DAY_MS);
+    fixture.run_for(7 * DAY_MS);
     // A record that arrives exactly one hour after a segment's first record still goes into that
     // segment.
-    assert!((23..=25).contains(&kept.log.segment_count()), "{}", kept.log.segment_count());
+    assert!((23..=25).contains(&fixture.log.segment_count()), "{}", fixture.log.segment_count());
     let oldest =
-        kept.log.offset_for_timestamp(0).expect("nothing fails here").expect("nothing fails here");
-    let age_ms = kept.clock.now_ms() - oldest.timestamp;
+        fixture.log.offset_for_timestamp(0).expect("nothing fails here").expect("nothing fails here");
+    let age_ms = fixture.clock.now_ms() - oldest.timestamp;
     assert!((DAY_MS..=DAY_MS + 2 * HOUR_MS).contains(&age_ms), "the oldest is {age_ms} ms old");
-    assert_eq!(oldest.offset, kept.log.log_start_offset());
+    assert_eq!(oldest.offset, fixture.log.log_start_offset());
     // `file.delete.delay.ms` is one minute, so the files are removed in the next round.
-    assert!(kept.files(".deleted") <= 5, "{}", kept.files(".deleted"));
-    kept.clock.advance(Duration::from_secs(61));
-    kept.log.remove_deleted_files(kept.clock.now_ms()).expect("nothing fails here");
-    assert_eq!(kept.files(".deleted"), 0);
-    assert_eq!(kept.files(".log"), kept.log.segment_count());
+    assert!(fixture.files(".deleted") <= 5, "{}", fixture.files(".deleted"));
+    fixture.clock.advance(Duration::from_secs(61));
+    fixture.log.remove_deleted_files(fixture.clock.now_ms()).expect("nothing fails here");
+    assert_eq!(fixture.files(".deleted"), 0);
+    assert_eq!(fixture.files(".log"), fixture.log.segment_count());
 }
 
 #[test]
 fn segments_roll_earlier_by_jitter_and_by_full_indexes() {
     let rolled = |change: fn(&mut LogConfig)| {
-        let mut kept = Kept::new(change);
-        kept.live(DAY_MS);
-        kept.log.segment_count()
+        let mut fixture = TestLog::new(change);
+        fixture.run_for(DAY_MS);
+        fixture.log.segment_count()
     };
     let hourly = rolled(|_| {});
     let jittered = rolled(|config| config.segment_jitter_ms = 30 * MINUTE_MS);
@@ -164,32 +164,32 @@ fn segments_roll_earlier_by_jitter_and_by_full_indexes() {
 
 #[test]
 fn retention_by_bytes_keeps_the_newest() {
-    let mut kept = Kept::new(|config| config.retention_bytes = 20_000);
-    kept.live(3 * DAY_MS);
-    let size = kept.log.size();
+    let mut fixture = TestLog::new(|config| config.retention_bytes = 20_000);
+    fixture.run_for(3 * DAY_MS);
+    let size = fixture.log.size();
     // Only whole segments are deleted, so the log exceeds the limit by less than one segment.
     assert!((20_000..20_000 + 3_000).contains(&size), "{size} bytes");
 }
 
 #[test]
 fn compacted_week_keeps_last_value_of_each_key() {
-    let mut kept = Kept::new(|config| {
+    let mut fixture = TestLog::new(|config| {
         config.cleanup_policy = CleanupPolicy { delete: false, compact: true };
     });
-    kept.live(7 * DAY_MS);
-    let cleaned_to = kept.cleaned_to.expect("a week is enough for a run");
-    assert!(kept.log.log_end_offset() - cleaned_to <= 3 * 13, "cleaned to {cleaned_to}");
-    assert_eq!(kept.log.log_start_offset(), 0, "compaction moves no start");
+    fixture.run_for(7 * DAY_MS);
+    let cleaned_to = fixture.cleaned_to.expect("a week is enough for a run");
+    assert!(fixture.log.log_end_offset() - cleaned_to <= 3 * 13, "cleaned to {cleaned_to}");
+    assert_eq!(fixture.log.log_start_offset(), 0, "compaction moves no start");
     let mut before = Vec::new();
     let mut next = 0;
-    while next < kept.log.log_end_offset() {
+    while next < fixture.log.log_end_offset() {
         let options = ottla_log::ReadOptions {
             start_offset: next,
             max_bytes: 1 << 20,
             min_one_batch: true,
             isolation: ottla_log::Isolation::LogEnd,
         };
-        let bytes = kept
+        let bytes = fixture
             .log
             .read(options)
             .expect("nothing fails here")
@@ -216,17 +216,17 @@ fn compacted_week_keeps_last_value_of_each_key() {
 /// KIP-1161: `cleanup.policy=` neither deletes nor compacts; DeleteRecords still works.
 #[test]
 fn empty_cleanup_policy_keeps_everything() {
-    let mut kept = Kept::new(|config| {
+    let mut fixture = TestLog::new(|config| {
         config.cleanup_policy = CleanupPolicy { delete: false, compact: false };
         config.retention_ms = 1;
         config.retention_bytes = 1;
     });
-    kept.live(7 * DAY_MS);
-    assert_eq!((kept.log.log_start_offset(), kept.log.log_end_offset()), (0, 7 * 288));
-    assert_eq!(kept.cleaned_to, None);
-    assert!(kept.log.segment_count() > 150);
-    kept.log.increment_log_start_offset(1_000).expect("nothing fails here");
-    kept.look_after();
-    assert_eq!(kept.log.log_start_offset(), 1_000);
-    assert!(kept.log.segment_count() < 90, "{}", kept.log.segment_count());
+    fixture.run_for(7 * DAY_MS);
+    assert_eq!((fixture.log.log_start_offset(), fixture.log.log_end_offset()), (0, 7 * 288));
+    assert_eq!(fixture.cleaned_to, None);
+    assert!(fixture.log.segment_count() > 150);
+    fixture.log.increment_log_start_offset(1_000).expect("nothing fails here");
+    fixture.run_maintenance();
+    assert_eq!(fixture.log.log_start_offset(), 1_000);
+    assert!(fixture.log.segment_count() < 90, "{}", fixture.log.segment_count());
 }

@@ -4,12 +4,12 @@ use ottla_world::memory::SeededRandom;
 
 /// A source of random choices that is reproducible from its seed.
 #[derive(Debug)]
-pub struct Dice(SeededRandom);
+pub struct SimRng(SeededRandom);
 
-impl Dice {
+impl SimRng {
     /// Creates a generator from `seed`.
-    pub fn new(seed: u64) -> Dice {
-        Dice(SeededRandom::new(seed))
+    pub fn new(seed: u64) -> SimRng {
+        SimRng(SeededRandom::new(seed))
     }
 
     /// Returns a number in `0..bound`.

@@ -1,6 +1,6 @@
 //! Seeded simulation of state machines. Only tests use this crate.
 //!
-//! A [`Trial`] runs a state machine on an in-memory log. The machine can crash during an append or
+//! A [`MachineHarness`] runs a state machine on an in-memory log. The machine can crash during an append or
 //! lose leadership with uncommitted records, and is then reloaded from the surviving records. Tests
 //! provide the clients.
 //!
@@ -12,6 +12,6 @@ pub mod dice;
 pub mod seeds;
 pub mod trial;
 
-pub use dice::Dice;
-pub use seeds::{Seed, seed, seeds};
-pub use trial::{Crash, RecordOf, Subject, Trial};
+pub use dice::SimRng;
+pub use seeds::{SeedGuard, seed, seeds};
+pub use trial::{Crash, RecordOf, Subject, MachineHarness};

@@ -10,9 +10,9 @@ const DEFAULT_SEED: u64 = 5;
 
 /// A guard that prints the seed if it is dropped during a panic.
 #[derive(Debug)]
-pub struct Seed(pub u64);
+pub struct SeedGuard(pub u64);
 
-impl Drop for Seed {
+impl Drop for SeedGuard {
     fn drop(&mut self) {
         if std::thread::panicking() {
             eprintln!("repeat with OTTLA_TEST_SEED={} and the name of this test", self.0);

@@ -1,6 +1,6 @@
 //! Runs a state machine on an in-memory log, with a clock that the test advances.
 //!
-//! Appends commit immediately unless `lags` is set, in which case records and their responses wait
+//! Appends commit immediately unless `defers_commits` is set, in which case records and their responses wait
 //! for an explicit commit or a leader change. A crash and a loss of leadership look the same to the
 //! machine: a prefix of the uncommitted records survives, and a new machine is loaded from the log.
 
@@ -21,12 +21,12 @@ pub trait Subject {
     fn start(&self) -> Self::Machine;
 
     /// Returns the response for a request that is rejected before it reaches the machine.
-    fn refusal(&self, _request: &RequestOf<Self>) -> Option<ResponseOf<Self>> {
+    fn early_rejection(&self, _request: &RequestOf<Self>) -> Option<ResponseOf<Self>> {
         None
     }
 
     /// Encodes and decodes a record.
-    fn reread(record: &RecordOf<Self>) -> RecordOf<Self>;
+    fn round_trip(record: &RecordOf<Self>) -> RecordOf<Self>;
 }
 
 /// The records of a subject's machine.
@@ -47,7 +47,7 @@ pub struct Crash {
 }
 
 /// A machine under test, with its log.
-pub struct Trial<S: Subject> {
+pub struct MachineHarness<S: Subject> {
     /// The machine under test.
     pub subject: S,
     /// The running machine.
@@ -61,25 +61,25 @@ pub struct Trial<S: Subject> {
     /// Number of crashes.
     pub crashes: usize,
     /// The log end offset after the last leader change.
-    pub cut: usize,
-    /// True when appends wait for [`Trial::commit_all`].
-    pub lags: bool,
+    pub leader_change_offset: usize,
+    /// True when appends wait for [`MachineHarness::commit_all`].
+    pub defers_commits: bool,
     committed: usize,
     /// End offsets of the uncommitted appends.
     uncommitted: VecDeque<usize>,
     next_token: u64,
-    answers: BTreeMap<Token, ResponseOf<S>>,
+    responses: BTreeMap<Token, ResponseOf<S>>,
     /// A machine with the committed records up to this offset applied. Loading resumes from there.
     base: (S::Machine, usize),
-    /// The machine for [`Trial::running_and_replayed`], and the number of records it has applied.
+    /// The machine for [`MachineHarness::running_and_replayed`], and the number of records it has applied.
     standby: Option<(Runner<S::Machine>, usize)>,
 }
 
-impl<S: Subject<Machine: Machine<Record: Clone>>> Trial<S> {
+impl<S: Subject<Machine: Machine<Record: Clone>>> MachineHarness<S> {
     /// Creates a trial with an empty log.
     pub fn new(subject: S, now: MonotonicMillis) -> Self {
         let runner = Runner::new(subject.start(), PARKED_MAX);
-        let mut trial = Self {
+        let mut harness = Self {
             base: (subject.start(), 0),
             subject,
             runner,
@@ -87,16 +87,16 @@ impl<S: Subject<Machine: Machine<Record: Clone>>> Trial<S> {
             now,
             crash: None,
             crashes: 0,
-            cut: 0,
-            lags: false,
+            leader_change_offset: 0,
+            defers_commits: false,
             committed: 0,
             uncommitted: VecDeque::new(),
             next_token: 0,
-            answers: BTreeMap::new(),
+            responses: BTreeMap::new(),
             standby: None,
         };
-        trial.tick();
-        trial
+        harness.tick();
+        harness
     }
 
     /// Returns the running machine.
@@ -105,16 +105,16 @@ impl<S: Subject<Machine: Machine<Record: Clone>>> Trial<S> {
     }
 
     /// Submits a request, which may depend on its token, and returns the token.
-    pub fn ask(&mut self, request: impl FnOnce(Token) -> RequestOf<S>) -> Token {
+    pub fn submit(&mut self, request: impl FnOnce(Token) -> RequestOf<S>) -> Token {
         let token = Token(self.next_token);
         self.next_token += 1;
         let request = request(token);
-        if let Some(refusal) = self.subject.refusal(&request) {
-            self.answers.insert(token, refusal);
+        if let Some(rejection) = self.subject.early_rejection(&request) {
+            self.responses.insert(token, rejection);
             return token;
         }
         let step = self.runner.submit(token, request, self.now);
-        self.take(step.unwrap_or_else(|_| panic!("{PARKED_MAX} answers wait")));
+        self.apply_step(step.unwrap_or_else(|_| panic!("{PARKED_MAX} answers wait")));
         while self.runner.next_deadline().is_some_and(|at| at <= self.now) {
             self.tick();
         }
@@ -122,12 +122,12 @@ impl<S: Subject<Machine: Machine<Record: Clone>>> Trial<S> {
     }
 
     /// Takes the response for `token`, if it is available.
-    pub fn answer(&mut self, token: Token) -> Option<ResponseOf<S>> {
-        self.answers.remove(&token)
+    pub fn take_response(&mut self, token: Token) -> Option<ResponseOf<S>> {
+        self.responses.remove(&token)
     }
 
     /// Advances the clock, firing each deadline in turn.
-    pub fn pass(&mut self, duration_ms: i32) {
+    pub fn advance(&mut self, duration_ms: i32) {
         let end = self.now + Millis::from(duration_ms);
         while let Some(deadline) = self.runner.next_deadline().filter(|at| *at <= end) {
             self.now = self.now.max(deadline);
@@ -137,8 +137,8 @@ impl<S: Subject<Machine: Machine<Record: Clone>>> Trial<S> {
     }
 
     /// Advances the clock until the request has a response.
-    pub fn await_answer(&mut self, token: Token) {
-        while !self.answers.contains_key(&token) {
+    pub fn await_response(&mut self, token: Token) {
+        while !self.responses.contains_key(&token) {
             let Some(deadline) = self.runner.next_deadline() else {
                 panic!("nothing will ever answer {token:?}")
             };
@@ -178,7 +178,7 @@ impl<S: Subject<Machine: Machine<Record: Clone>>> Trial<S> {
     fn load(&mut self) {
         self.runner = self.loaded();
         self.standby = None;
-        self.answers.clear();
+        self.responses.clear();
         self.tick();
     }
 
@@ -190,15 +190,15 @@ impl<S: Subject<Machine: Machine<Record: Clone>>> Trial<S> {
     }
 
     /// Forces a leader change. The new leader has the oldest `kept` uncommitted appends.
-    pub fn depose(&mut self, kept: usize) {
+    pub fn change_leader(&mut self, kept: usize) {
         let end = match kept {
             0 => self.committed,
             _ => self.uncommitted.get(kept - 1).copied().unwrap_or(self.log.len()),
         };
         self.log.truncate(end);
-        self.cut = self.log.len();
+        self.leader_change_offset = self.log.len();
         self.crashes += 1;
-        if !self.lags {
+        if !self.defers_commits {
             return self.reload();
         }
         // The surviving appends are still uncommitted, so another leader change can lose them.
@@ -242,21 +242,21 @@ impl<S: Subject<Machine: Machine<Record: Clone>>> Trial<S> {
 
     fn tick(&mut self) {
         let step = self.runner.tick(self.now);
-        self.take(step);
+        self.apply_step(step);
     }
 
-    fn take(&mut self, step: Step<S::Machine>) {
-        self.tell(step.replies);
+    fn apply_step(&mut self, step: Step<S::Machine>) {
+        self.deliver(step.replies);
         if step.records.is_empty() {
             return;
         }
-        self.log.extend(step.records.iter().map(S::reread));
+        self.log.extend(step.records.iter().map(S::round_trip));
         self.uncommitted.push_back(self.log.len());
         match &mut self.crash {
             Some(Crash { after: 0, kept }) => {
                 let kept = *kept;
                 self.crash = None;
-                self.depose(kept);
+                self.change_leader(kept);
             }
             Some(crash) => {
                 crash.after -= 1;
@@ -268,19 +268,19 @@ impl<S: Subject<Machine: Machine<Record: Clone>>> Trial<S> {
 
     fn appended(&mut self) {
         self.runner.appended(self.log.len() as i64);
-        if !self.lags {
+        if !self.defers_commits {
             self.commit_all();
         }
     }
 
     fn release(&mut self) {
         let replies = self.runner.committed(self.committed as i64);
-        self.tell(replies);
+        self.deliver(replies);
     }
 
-    fn tell(&mut self, replies: Vec<Answer<ResponseOf<S>>>) {
+    fn deliver(&mut self, replies: Vec<Answer<ResponseOf<S>>>) {
         for Answer { token, response } in replies {
-            assert!(self.answers.insert(token, response).is_none(), "answered twice: {token:?}");
+            assert!(self.responses.insert(token, response).is_none(), "answered twice: {token:?}");
         }
     }
 }
@@ -303,7 +303,7 @@ mod tests {
             Sum(0)
         }
 
-        fn reread(record: &i64) -> i64 {
+        fn round_trip(record: &i64) -> i64 {
             *record
         }
     }
@@ -338,55 +338,55 @@ mod tests {
     }
 
     #[test]
-    fn lagging_write_is_answered_once_committed() {
-        let mut trial = Trial::new(Sums, MonotonicMillis::ZERO);
-        let at_once = trial.ask(|_| 1);
-        assert_eq!(trial.answer(at_once), Some(1));
-        trial.lags = true;
-        let first = trial.ask(|_| 2);
-        let second = trial.ask(|_| 3);
-        let read = trial.ask(|_| 0);
-        assert_eq!((trial.answer(first), trial.answer(read)), (None, None));
-        trial.commit_appends(1);
-        assert_eq!((trial.answer(first), trial.answer(second)), (Some(3), None));
-        trial.commit_all();
-        assert_eq!((trial.answer(second), trial.answer(read)), (Some(6), Some(6)));
+    fn deferred_write_completes_once_committed() {
+        let mut harness = MachineHarness::new(Sums, MonotonicMillis::ZERO);
+        let at_once = harness.submit(|_| 1);
+        assert_eq!(harness.take_response(at_once), Some(1));
+        harness.defers_commits = true;
+        let first = harness.submit(|_| 2);
+        let second = harness.submit(|_| 3);
+        let read = harness.submit(|_| 0);
+        assert_eq!((harness.take_response(first), harness.take_response(read)), (None, None));
+        harness.commit_appends(1);
+        assert_eq!((harness.take_response(first), harness.take_response(second)), (Some(3), None));
+        harness.commit_all();
+        assert_eq!((harness.take_response(second), harness.take_response(read)), (Some(6), Some(6)));
     }
 
     #[test]
     fn new_leader_has_committed_and_oldest_uncommitted_records() {
         for (kept, sum) in [(0, 1), (1, 3), (2, 6), (usize::MAX, 6)] {
-            let mut trial = Trial::new(Sums, MonotonicMillis::ZERO);
-            trial.ask(|_| 1);
-            trial.lags = true;
-            let lost = trial.ask(|_| 2);
-            trial.ask(|_| 3);
-            trial.depose(kept);
-            assert_eq!(trial.machine().0, sum, "{kept} kept");
-            trial.commit_all();
-            assert_eq!(trial.answer(lost), None, "nobody is answered by the next leader");
+            let mut harness = MachineHarness::new(Sums, MonotonicMillis::ZERO);
+            harness.submit(|_| 1);
+            harness.defers_commits = true;
+            let lost = harness.submit(|_| 2);
+            harness.submit(|_| 3);
+            harness.change_leader(kept);
+            assert_eq!(harness.machine().0, sum, "{kept} kept");
+            harness.commit_all();
+            assert_eq!(harness.take_response(lost), None, "nobody is answered by the next leader");
         }
     }
 
     #[test]
     fn rewritten_log_is_read_from_its_start() {
-        let mut trial = Trial::new(Sums, MonotonicMillis::ZERO);
-        trial.ask(|_| 1);
-        trial.reload();
-        trial.rewrite(|log| log[0] = 5);
-        assert_eq!(trial.machine().0, 5);
+        let mut harness = MachineHarness::new(Sums, MonotonicMillis::ZERO);
+        harness.submit(|_| 1);
+        harness.reload();
+        harness.rewrite(|log| log[0] = 5);
+        assert_eq!(harness.machine().0, 5);
     }
 
     #[test]
     fn scheduled_crash_happens_at_its_append() {
         for (kept, sum) in [(0, 1), (1, 3)] {
-            let mut trial = Trial::new(Sums, MonotonicMillis::ZERO);
-            trial.crash = Some(Crash { after: 1, kept });
-            let first = trial.ask(|_| 1);
-            let second = trial.ask(|_| 2);
-            assert_eq!(trial.crashes, 1);
-            assert_eq!((trial.answer(first), trial.answer(second)), (None, None));
-            assert_eq!(trial.machine().0, sum, "{kept} kept");
+            let mut harness = MachineHarness::new(Sums, MonotonicMillis::ZERO);
+            harness.crash = Some(Crash { after: 1, kept });
+            let first = harness.submit(|_| 1);
+            let second = harness.submit(|_| 2);
+            assert_eq!(harness.crashes, 1);
+            assert_eq!((harness.take_response(first), harness.take_response(second)), (None, None));
+            assert_eq!(harness.machine().0, sum, "{kept} kept");
         }
     }
 }

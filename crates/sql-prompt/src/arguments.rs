@@ -5,7 +5,7 @@ use std::io::IsTerminal as _;
 
 use ottla_http_client::header::HeaderValue;
 use ottla_tool_options::files;
-use ottla_tool_options::options::Stop;
+use ottla_tool_options::options::EarlyExit;
 
 use crate::output::Format;
 
@@ -45,7 +45,7 @@ const PASSWORD: &str = "OTTLA_SQL_PASSWORD";
 
 /// Where statements come from.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) enum Source {
+pub(crate) enum InputSource {
     Prompt,
     Text(String),
     File(String),
@@ -55,7 +55,7 @@ pub(crate) enum Source {
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Arguments {
     pub url: String,
-    pub source: Source,
+    pub source: InputSource,
     pub format: Format,
     pub variables: Vec<(String, String)>,
     pub properties: Vec<(String, String)>,
@@ -72,11 +72,11 @@ fn authorization(name: &str, password: Option<String>) -> HeaderValue {
 }
 
 impl Arguments {
-    pub fn parse(arguments: &[String]) -> Result<Self, Stop> {
-        let refused = |problem: String| Stop::with_usage(USAGE, problem);
+    pub fn parse(arguments: &[String]) -> Result<Self, EarlyExit> {
+        let usage_error = |error: String| EarlyExit::with_usage(USAGE, error);
         let mut parsed = Self {
             url: "http://localhost:8088".to_owned(),
-            source: Source::Prompt,
+            source: InputSource::Prompt,
             format: Format::Table,
             variables: Vec::new(),
             properties: Vec::new(),
@@ -88,28 +88,28 @@ impl Arguments {
         let mut rest = arguments.iter();
         let mut has_url = false;
         while let Some(argument) = rest.next() {
-            let (name, given) = match argument.split_once('=') {
+            let (name, inline_value) = match argument.split_once('=') {
                 Some((name, value)) if name.starts_with("--") => (name, Some(value.to_owned())),
                 _ => (argument.as_str(), None),
             };
             let mut value = || {
-                given
+                inline_value
                     .clone()
                     .or_else(|| rest.next().cloned())
-                    .ok_or_else(|| refused(format!("{name} needs a value")))
+                    .ok_or_else(|| usage_error(format!("{name} needs a value")))
             };
             let pair = |text: String| match text.split_once('=') {
                 Some((key, value)) => Ok((key.trim().to_owned(), value.to_owned())),
-                None => Err(refused(format!("{name} needs KEY=VALUE, not {text}"))),
+                None => Err(usage_error(format!("{name} needs KEY=VALUE, not {text}"))),
             };
             match name {
-                "-h" | "--help" => return Err(Stop::printed(format!("{USAGE}\n"))),
-                "-e" | "--execute" => parsed.source = Source::Text(value()?),
-                "-f" | "--file" => parsed.source = Source::File(value()?),
+                "-h" | "--help" => return Err(EarlyExit::with_output(format!("{USAGE}\n"))),
+                "-e" | "--execute" => parsed.source = InputSource::Text(value()?),
+                "-f" | "--file" => parsed.source = InputSource::File(value()?),
                 "-o" | "--output" => {
                     let format = value()?;
-                    parsed.format = Format::named(&format)
-                        .ok_or_else(|| refused(format!("{format} is not table, json or csv")))?;
+                    parsed.format = Format::from_name(&format)
+                        .ok_or_else(|| usage_error(format!("{format} is not table, json or csv")))?;
                 }
                 "-d" | "--define" => parsed.variables.push(pair(value()?)?),
                 "--property" => parsed.properties.push(pair(value()?)?),
@@ -117,7 +117,7 @@ impl Arguments {
                 "-p" | "--password" => password = Some(value()?),
                 "--config-file" => {
                     let entries = files::properties(value()?)
-                        .map_err(|error| refused(error.to_string()))?
+                        .map_err(|error| usage_error(error.to_string()))?
                         .into_iter()
                         .map(|entry| (entry.key, entry.value));
                     let (ssl, others): (Vec<_>, Vec<_>) =
@@ -126,10 +126,10 @@ impl Arguments {
                     parsed.properties.extend(others);
                 }
                 option if option.starts_with('-') => {
-                    return Err(refused(format!("unknown option {option}")));
+                    return Err(usage_error(format!("unknown option {option}")));
                 }
                 text if text.contains([' ', ';']) => {
-                    return Err(Stop::refused(format_args!(
+                    return Err(EarlyExit::error(format_args!(
                         "error: {text} is not a server address\n  hint: statements go after -e"
                     )));
                 }
@@ -138,17 +138,17 @@ impl Arguments {
                     parsed.url = url.trim_end_matches('/').to_owned();
                 }
                 other => {
-                    return Err(refused(format!("only one server address is allowed: {other}")));
+                    return Err(usage_error(format!("only one server address is allowed: {other}")));
                 }
             }
         }
         if user.is_none() && password.is_some() {
-            return Err(refused("--password needs --user".to_owned()));
+            return Err(usage_error("--password needs --user".to_owned()));
         }
         parsed.authorization = user.map(|user| authorization(&user, password));
-        if parsed.source == Source::Prompt && !std::io::stdin().is_terminal() {
-            let text = files::standard_input().map_err(|error| refused(error.to_string()))?;
-            parsed.source = Source::Text(text);
+        if parsed.source == InputSource::Prompt && !std::io::stdin().is_terminal() {
+            let text = files::standard_input().map_err(|error| usage_error(error.to_string()))?;
+            parsed.source = InputSource::Text(text);
         }
         Ok(parsed)
     }
@@ -158,7 +158,7 @@ impl Arguments {
 mod tests {
     use super::*;
 
-    fn parse(words: &[&str]) -> Result<Arguments, Stop> {
+    fn parse(words: &[&str]) -> Result<Arguments, EarlyExit> {
         Arguments::parse(&words.iter().map(|word| (*word).to_owned()).collect::<Vec<_>>())
     }
 
@@ -167,13 +167,13 @@ mod tests {
         let parsed = parse(&["-o", "csv", "http://a:1/", "--execute=SHOW TABLES;", "-d", "x=a=b"])
             .unwrap_or_else(|_| panic!("valid"));
         assert_eq!((&parsed.url[..], parsed.format), ("http://a:1", Format::Csv));
-        assert_eq!(parsed.source, Source::Text("SHOW TABLES;".to_owned()));
+        assert_eq!(parsed.source, InputSource::Text("SHOW TABLES;".to_owned()));
         assert_eq!(parsed.variables, [("x".to_owned(), "a=b".to_owned())]);
         let parsed = parse(&["-u", "alice", "--password=secret", "-e", "x"])
             .unwrap_or_else(|_| panic!("valid"));
         assert_eq!(parsed.authorization, Some(HeaderValue::from_static("Basic YWxpY2U6c2VjcmV0")));
         assert!(!format!("{parsed:?}").contains("YWx"), "passwords stay out of logs");
-        for wrong in [
+        for invalid in [
             &["-e"][..],
             &["-o", "xml"],
             &["--nonsense"],
@@ -181,7 +181,7 @@ mod tests {
             &["-e", "a", "b", "c"],
             &["-p", "x", "-e", "a"],
         ] {
-            assert!(parse(wrong).is_err(), "{wrong:?}");
+            assert!(parse(invalid).is_err(), "{invalid:?}");
         }
     }
 }

@@ -13,49 +13,49 @@ use ottla_tls::ClientTls;
 
 /// An error response or a connection failure.
 #[derive(Debug)]
-pub(crate) struct Failure(pub String);
+pub(crate) struct RequestError(pub String);
 
-impl fmt::Display for Failure {
+impl fmt::Display for RequestError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.0)
     }
 }
 
 /// A response that is read line by line. Dropping it closes the connection, which stops the query.
-pub(crate) struct Lines {
+pub(crate) struct ResponseLines {
     pub status: u16,
     body: OpenBody,
-    read: Vec<u8>,
+    buffer: Vec<u8>,
     has_ended: bool,
 }
 
-impl Lines {
+impl ResponseLines {
     /// Returns the next line without its newline, or `None` at the end of the response.
-    pub async fn next(&mut self) -> Result<Option<String>, Failure> {
+    pub async fn next(&mut self) -> Result<Option<String>, RequestError> {
         loop {
-            if let Some(end) = self.read.iter().position(|byte| *byte == b'\n') {
-                let rest = self.read.split_off(end + 1);
-                let mut line = std::mem::replace(&mut self.read, rest);
+            if let Some(end) = self.buffer.iter().position(|byte| *byte == b'\n') {
+                let rest = self.buffer.split_off(end + 1);
+                let mut line = std::mem::replace(&mut self.buffer, rest);
                 line.pop();
                 return Ok(Some(String::from_utf8_lossy(&line).into_owned()));
             }
             if self.has_ended {
-                let rest = std::mem::take(&mut self.read);
+                let rest = std::mem::take(&mut self.buffer);
                 let rest = String::from_utf8_lossy(&rest).into_owned();
                 return Ok(Some(rest).filter(|rest| !rest.is_empty()));
             }
             let bytes = self.body.next().await;
             match bytes
-                .map_err(|error| Failure(format!("error: the connection was lost: {error}")))?
+                .map_err(|error| RequestError(format!("error: the connection was lost: {error}")))?
             {
-                Some(bytes) => self.read.extend_from_slice(&bytes),
+                Some(bytes) => self.buffer.extend_from_slice(&bytes),
                 None => self.has_ended = true,
             }
         }
     }
 
     /// Returns the rest of the response as one string.
-    pub async fn text(&mut self) -> Result<String, Failure> {
+    pub async fn text(&mut self) -> Result<String, RequestError> {
         let mut text = String::new();
         while let Some(line) = self.next().await? {
             text += &line;
@@ -87,7 +87,7 @@ impl Server {
     }
 
     /// Returns the TLS configuration if the URL uses HTTPS. Certificates are loaded only once.
-    fn tls(&self) -> Result<Option<&ClientTls>, Failure> {
+    fn tls(&self) -> Result<Option<&ClientTls>, RequestError> {
         if !self.url.starts_with("https://") {
             return Ok(None);
         }
@@ -95,7 +95,7 @@ impl Server {
             return Ok(Some(tls));
         }
         let tls = ClientTls::load(&|key| self.ssl.get(key).cloned()).map_err(|error| {
-            Failure(format!(
+            RequestError(format!(
                 "error: certificates cannot be read\n  {error}\n  hint: see --config-file"
             ))
         })?;
@@ -109,11 +109,11 @@ pub(crate) async fn open(
     method: Method,
     path: &str,
     body: Option<&Json>,
-) -> Result<Lines, Failure> {
+) -> Result<ResponseLines, RequestError> {
     let url = &server.url;
-    let unreachable = |problem: &dyn fmt::Display| {
-        Failure(format!(
-            "error: cannot reach the server at {url}\n  {problem}\n  hint: start one with \
+    let unreachable = |error: &dyn fmt::Display| {
+        RequestError(format!(
+            "error: cannot reach the server at {url}\n  {error}\n  hint: start one with \
              `ottla`, or pass another URL to `ottla sql`; a node with a configuration file \
              serves SQL with ottla.sql.listener=localhost:8088, and schemas with \
              ottla.registry.listener=localhost:8081"
@@ -136,30 +136,30 @@ pub(crate) async fn open(
     // No timeout, because a statement may take a long time.
     let response = HttpClient::new(server.tls()?.cloned()).open(request, Duration::MAX).await;
     let (head, body) = response.map_err(|error| unreachable(&error))?.into_parts();
-    Ok(Lines { status: head.status.as_u16(), body, read: Vec::new(), has_ended: false })
+    Ok(ResponseLines { status: head.status.as_u16(), body, buffer: Vec::new(), has_ended: false })
 }
 
 /// Sends a request and reads the whole response. Errors include the server's message.
-pub(crate) async fn ask(
+pub(crate) async fn request_json(
     server: &Server,
     method: Method,
     path: &str,
     body: Option<&Json>,
-) -> Result<Json, Failure> {
+) -> Result<Json, RequestError> {
     let mut lines = open(server, method, path, body).await?;
     let text = lines.text().await?;
     let json = Json::parse_exact(&text);
     match json {
         Ok(json) if lines.status < 300 => Ok(json),
-        Ok(json) => Err(refusal(&json)),
+        Ok(json) => Err(error_from_response(&json)),
         Err(_) => {
-            Err(Failure(format!("error: the server answered {}: {}", lines.status, text.trim())))
+            Err(RequestError(format!("error: the server answered {}: {}", lines.status, text.trim())))
         }
     }
 }
 
 /// Extracts the message from an error response.
-pub(crate) fn refusal(json: &Json) -> Failure {
+pub(crate) fn error_from_response(json: &Json) -> RequestError {
     let message = json.get("message").and_then(Json::as_str);
-    Failure(format!("error: {}", message.map_or_else(|| json.to_string(), str::to_owned)))
+    RequestError(format!("error: {}", message.map_or_else(|| json.to_string(), str::to_owned)))
 }

@@ -89,42 +89,42 @@ const KEYWORDS: [&str; 78] = [
 
 /// Completes the last word.
 #[derive(Default)]
-pub(crate) struct Words {
+pub(crate) struct WordCompleter {
     /// Source, column and function names from the server.
     pub names: Vec<String>,
 }
 
-impl Helper for Words {}
-impl Highlighter for Words {}
-impl Validator for Words {}
-impl Hinter for Words {
+impl Helper for WordCompleter {}
+impl Highlighter for WordCompleter {}
+impl Validator for WordCompleter {}
+impl Hinter for WordCompleter {
     type Hint = String;
 }
 
-impl Completer for Words {
+impl Completer for WordCompleter {
     type Candidate = Pair;
 
-    fn complete(&self, line: &str, place: usize, _: &Context<'_>) -> Result<(usize, Vec<Pair>)> {
-        Ok(candidates(&self.names, line, place))
+    fn complete(&self, line: &str, position: usize, _: &Context<'_>) -> Result<(usize, Vec<Pair>)> {
+        Ok(candidates(&self.names, line, position))
     }
 }
 
-fn candidates(names: &[String], line: &str, place: usize) -> (usize, Vec<Pair>) {
-    let before = &line[..place];
+fn candidates(names: &[String], line: &str, position: usize) -> (usize, Vec<Pair>) {
+    let before = &line[..position];
     let is_word = |character: char| character.is_alphanumeric() || character == '_';
     let start = before
         .rfind(|character| !is_word(character))
         .map_or(0, |end| end + before[end..].chars().next().map_or(1, char::len_utf8));
-    let begun = &before[start..];
-    if begun.is_empty() {
+    let prefix = &before[start..];
+    if prefix.is_empty() {
         return (start, Vec::new());
     }
-    let is_lower = begun.chars().all(|character| !character.is_uppercase());
+    let is_lower = prefix.chars().all(|character| !character.is_uppercase());
     let known = KEYWORDS.iter().copied().chain(names.iter().map(String::as_str));
-    let begins =
-        |word: &&str| word.get(..begun.len()).is_some_and(|head| head.eq_ignore_ascii_case(begun));
+    let has_prefix =
+        |word: &&str| word.get(..prefix.len()).is_some_and(|head| head.eq_ignore_ascii_case(prefix));
     let mut found: Vec<String> = known
-        .filter(begins)
+        .filter(has_prefix)
         .map(|word| if is_lower { word.to_lowercase() } else { word.to_owned() })
         .collect();
     found.sort();

@@ -86,14 +86,14 @@ fn member(json: &Json, name: &str) -> String {
 }
 
 /// Returns the header and rows of a list entity.
-pub(crate) fn rows(answer: &Json) -> Option<(Vec<&'static str>, Vec<Vec<String>>)> {
-    let kind = answer.get("@type")?.as_str()?;
+pub(crate) fn rows(entity: &Json) -> Option<(Vec<&'static str>, Vec<Vec<String>>)> {
+    let kind = entity.get("@type")?.as_str()?;
     let (_, items, columns) = LISTS.iter().find(|(name, ..)| *name == kind)?;
     if columns.is_empty() {
         return None;
     }
     let row = |item: &Json| columns.iter().map(|(_, name)| member(item, name)).collect();
-    let rows = answer.get(items)?.elements().iter().map(row).collect();
+    let rows = entity.get(items)?.elements().iter().map(row).collect();
     Some((columns.iter().map(|(title, _)| *title).collect(), rows))
 }
 
@@ -170,22 +170,22 @@ fn offsets(source: &Json) -> String {
 }
 
 /// Formats a response entity.
-pub(crate) fn text(answer: &Json) -> String {
-    if let Some((header, rows)) = rows(answer) {
+pub(crate) fn format_entity(entity: &Json) -> String {
+    if let Some((header, rows)) = rows(entity) {
         return if rows.is_empty() {
             "No results.\n".to_owned()
         } else {
             table(&header, &rows, terminal_width())
         };
     }
-    let kind = answer.get("@type").and_then(Json::as_str).unwrap_or_default();
+    let kind = entity.get("@type").and_then(Json::as_str).unwrap_or_default();
     match kind {
         "currentStatus" => {
-            let status = answer.get("commandStatus").cloned().unwrap_or(Json::Null);
+            let status = entity.get("commandStatus").cloned().unwrap_or(Json::Null);
             format!("{}\n", member(&status, "message"))
         }
         "sourceDescription" => {
-            let source = answer.get("sourceDescription").cloned().unwrap_or(Json::Null);
+            let source = entity.get("sourceDescription").cloned().unwrap_or(Json::Null);
             let mut text = format!("{} {}\n", member(&source, "type"), member(&source, "name"));
             text += &fields(&source);
             text += &format!(
@@ -210,7 +210,7 @@ pub(crate) fn text(answer: &Json) -> String {
             text
         }
         "queryDescription" => {
-            let query = answer.get("queryDescription").cloned().unwrap_or(Json::Null);
+            let query = entity.get("queryDescription").cloned().unwrap_or(Json::Null);
             let mut text = format!("{}\n{}", member(&query, "statementText"), fields(&query));
             text += &format!("\n{}\n", member(&query, "executionPlan"));
             for error in query.get("queryErrors").map_or(&[][..], Json::elements) {
@@ -219,36 +219,36 @@ pub(crate) fn text(answer: &Json) -> String {
             text
         }
         "describe_function" => {
-            let mut text = format!("{} ({})\n", member(answer, "name"), member(answer, "type"));
-            let description = member(answer, "description");
+            let mut text = format!("{} ({})\n", member(entity, "name"), member(entity, "type"));
+            let description = member(entity, "description");
             if !description.is_empty() {
                 text += &format!("{description}\n");
             }
-            for form in answer.get("functions").map_or(&[][..], Json::elements) {
-                let arguments: Vec<String> = form
+            for overload in entity.get("functions").map_or(&[][..], Json::elements) {
+                let arguments: Vec<String> = overload
                     .get("arguments")
                     .map_or(&[][..], Json::elements)
                     .iter()
                     .map(|argument| member(argument, "type"))
                     .collect();
                 text +=
-                    &format!("  ({}) -> {}\n", arguments.join(", "), member(form, "returnType"));
+                    &format!("  ({}) -> {}\n", arguments.join(", "), member(overload, "returnType"));
             }
             text
         }
         "type_list" => {
-            let types = answer.get("types").map_or(&[][..], Json::members).iter();
+            let types = entity.get("types").map_or(&[][..], Json::members).iter();
             let rows: Vec<_> =
                 types.map(|(name, kind)| vec![name.clone(), type_name(kind)]).collect();
             table(&["Type", "Definition"], &rows, terminal_width())
         }
-        "warning_entity" => format!("{}\n", member(answer, "message")),
+        "warning_entity" => format!("{}\n", member(entity, "message")),
         "assert_topic" | "assert_schema" => "Assertion holds.\n".to_owned(),
-        "drop_connector" => format!("Dropped connector {}\n", member(answer, "connectorName")),
+        "drop_connector" => format!("Dropped connector {}\n", member(entity, "connectorName")),
         "connector_info" => {
-            let info = answer.get("info").cloned().unwrap_or(Json::Null);
+            let info = entity.get("info").cloned().unwrap_or(Json::Null);
             format!("Created connector {}\n", member(&info, "name"))
         }
-        _ => format!("{answer}\n"),
+        _ => format!("{entity}\n"),
     }
 }

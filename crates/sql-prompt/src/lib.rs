@@ -21,30 +21,30 @@ mod table;
 
 use std::process::ExitCode;
 
-use ottla_tool_options::options::{Stop, end};
+use ottla_tool_options::options::{EarlyExit, finish};
 
 pub use arguments::OPTIONS;
-use arguments::{Arguments, Source};
+use arguments::{Arguments, InputSource};
 use session::Session;
 
 /// Runs the subcommand.
 pub fn run(arguments: &[String]) -> ExitCode {
     let arguments = match Arguments::parse(arguments) {
         Ok(arguments) => arguments,
-        Err(stop) => return end(Err(stop)),
+        Err(stop) => return finish(Err(stop)),
     };
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let runtime = match runtime {
         Ok(runtime) => runtime,
-        Err(error) => return end(Err(Stop::refused(format_args!("error: {error}")))),
+        Err(error) => return finish(Err(EarlyExit::error(format_args!("error: {error}")))),
     };
     let mut session = Session::new(&arguments);
     let text = match &arguments.source {
-        Source::Prompt => return shell::run(&runtime, session),
-        Source::Text(text) => text.clone(),
-        Source::File(path) => match ottla_tool_options::files::text(path) {
+        InputSource::Prompt => return shell::run(&runtime, session),
+        InputSource::Text(text) => text.clone(),
+        InputSource::File(path) => match ottla_tool_options::files::text(path) {
             Ok(text) => text,
-            Err(error) => return end(Err(Stop::refused(format_args!("error: {error}")))),
+            Err(error) => return finish(Err(EarlyExit::error(format_args!("error: {error}")))),
         },
     };
     match runtime.block_on(session.run(&text, false)) {

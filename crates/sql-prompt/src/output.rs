@@ -16,7 +16,7 @@ pub(crate) enum Format {
 }
 
 impl Format {
-    pub fn named(name: &str) -> Option<Self> {
+    pub fn from_name(name: &str) -> Option<Self> {
         match name.to_ascii_lowercase().as_str() {
             "table" | "tabular" => Some(Self::Table),
             "json" => Some(Self::Json),
@@ -67,7 +67,7 @@ impl RowPrinter {
                     None => {
                         let total = table::terminal_width();
                         let widths = if cells.is_empty() && !self.is_complete {
-                            table::shares(self.columns.len(), total)
+                            table::equal_widths(self.columns.len(), total)
                         } else {
                             table::widths(&self.columns, &cells, total)
                         };

@@ -7,19 +7,19 @@ use std::time::Duration;
 use ottla_http_client::Method;
 use ottla_sql::json::Json;
 use ottla_sql::parser::request::{Command, Request};
-use ottla_sql::parser::statements;
+use ottla_sql::parser::statement_ranges;
 use ottla_sql::parser::syntax::Statement;
 
 use crate::arguments::Arguments;
-use crate::client::{Failure, Lines, Server, ask, open, refusal};
+use crate::client::{RequestError, ResponseLines, Server, request_json, open, error_from_response};
 use crate::entities;
 use crate::output::{Format, RowPrinter, column_names, print};
 
 /// How long to wait for each of the initial rows that determine the column widths.
-const FIRST_ROWS: Duration = Duration::from_millis(150);
+const FIRST_ROWS_TIMEOUT: Duration = Duration::from_millis(150);
 const FIRST_ROWS_MAX: usize = 200;
 /// Maximum nesting depth of scripts.
-const SCRIPTS_MAX: usize = 20;
+const SCRIPT_DEPTH_MAX: usize = 20;
 
 /// State for an interactive session or a script run.
 pub(crate) struct Session {
@@ -28,9 +28,9 @@ pub(crate) struct Session {
     pub variables: BTreeMap<String, String>,
     pub properties: BTreeMap<String, String>,
     /// Offset of the last command. Later statements wait for it, whichever server handles them.
-    command: Option<i64>,
+    command_offset: Option<i64>,
     /// Current nesting depth of scripts.
-    scripts: usize,
+    script_depth: usize,
     /// The latest warning of the running query, which is printed after its rows.
     warning: Option<String>,
 }
@@ -50,16 +50,16 @@ impl Session {
             format: arguments.format,
             variables: arguments.variables.iter().cloned().collect(),
             properties: arguments.properties.iter().cloned().collect(),
-            command: None,
-            scripts: 0,
+            command_offset: None,
+            script_depth: 0,
             warning: None,
         }
     }
 
     /// Switches to another server, whose command offsets are unrelated.
-    pub fn go_to(&mut self, url: &str) {
+    pub fn switch_server(&mut self, url: &str) {
         url.trim_end_matches('/').clone_into(&mut self.server.url);
-        self.command = None;
+        self.command_offset = None;
     }
 
     fn body(&self, statement: &str) -> Json {
@@ -68,37 +68,37 @@ impl Session {
             ("streamsProperties".to_owned(), members(&self.properties)),
             ("sessionVariables".to_owned(), members(&self.variables)),
         ];
-        if let Some(command) = self.command {
+        if let Some(command) = self.command_offset {
             members.push(("commandSequenceNumber".to_owned(), Json::Number(command.to_string())));
         }
         Json::Object(members)
     }
 
     /// Sends a GET request and returns the JSON response.
-    pub async fn get(&self, path: &str) -> Result<Json, Failure> {
-        ask(&self.server, Method::GET, path, None).await
+    pub async fn get(&self, path: &str) -> Result<Json, RequestError> {
+        request_json(&self.server, Method::GET, path, None).await
     }
 
     /// Executes statements and returns the raw response entities.
-    pub async fn answers(&self, statements: &str) -> Result<Json, Failure> {
-        ask(&self.server, Method::POST, "/ksql", Some(&self.body(statements))).await
+    pub async fn execute(&self, statements: &str) -> Result<Json, RequestError> {
+        request_json(&self.server, Method::POST, "/ksql", Some(&self.body(statements))).await
     }
 
     /// Runs statements in order. Ctrl-C interrupts them, which is an error unless `is_interactive` is set.
-    pub async fn run(&mut self, text: &str, is_interactive: bool) -> Result<(), Failure> {
+    pub async fn run(&mut self, text: &str, is_interactive: bool) -> Result<(), RequestError> {
         // Reset the depth, because Ctrl-C can interrupt a script before the depth is decremented.
-        self.scripts = 0;
-        for (start, end) in statements(text) {
+        self.script_depth = 0;
+        for (start, end) in statement_ranges(text) {
             let statement = text[start..end].trim();
             tokio::select! {
-                outcome = self.statement(statement) => outcome?,
+                outcome = self.run_statement(statement) => outcome?,
                 _ = tokio::signal::ctrl_c() => {
                     print("\n");
                     self.print_warning();
                     if is_interactive {
                         return Ok(());
                     }
-                    return Err(Failure("interrupted".to_owned()));
+                    return Err(RequestError("interrupted".to_owned()));
                 }
             }
         }
@@ -106,40 +106,40 @@ impl Session {
     }
 
     /// Runs the statements in a file. Their settings and variables remain in the session.
-    async fn script(&mut self, file: &str) -> Result<(), Failure> {
-        let refused = |problem: &str| Failure(format!("error: cannot run {file}: {problem}"));
-        if self.scripts == SCRIPTS_MAX {
-            return Err(refused("scripts are nested too deeply"));
+    async fn run_script(&mut self, file: &str) -> Result<(), RequestError> {
+        let script_error = |error: &str| RequestError(format!("error: cannot run {file}: {error}"));
+        if self.script_depth == SCRIPT_DEPTH_MAX {
+            return Err(script_error("scripts are nested too deeply"));
         }
         let text =
-            ottla_tool_options::files::text(file).map_err(|error| refused(&error.to_string()))?;
-        self.scripts += 1;
+            ottla_tool_options::files::text(file).map_err(|error| script_error(&error.to_string()))?;
+        self.script_depth += 1;
         let mut outcome = Ok(());
-        for (start, end) in statements(&text) {
-            outcome = Box::pin(self.statement(text[start..end].trim())).await;
+        for (start, end) in statement_ranges(&text) {
+            outcome = Box::pin(self.run_statement(text[start..end].trim())).await;
             if outcome.is_err() {
                 break;
             }
         }
-        self.scripts -= 1;
+        self.script_depth -= 1;
         outcome
     }
 
-    async fn statement(&mut self, statement: &str) -> Result<(), Failure> {
+    async fn run_statement(&mut self, statement: &str) -> Result<(), RequestError> {
         if let Some(file) = script_file(statement) {
-            return self.script(file).await;
+            return self.run_script(file).await;
         }
         let variables = self.variables.clone().into_iter().collect();
         // If parsing fails here, send the statement anyway, because the server reports a better
         // error.
-        let parsed = ottla_sql::parser::script(statement, &variables, &mut Default::default());
+        let parsed = ottla_sql::parser::parse_script(statement, &variables, &mut Default::default());
         match parsed.ok().and_then(|mut parsed| parsed.pop()) {
             Some(Command::Request(Request::Print(_), _)) => self.print_topic(statement).await,
             Some(Command::Request(..)) | None if !is_query(statement) => self.send(statement).await,
             Some(Command::Statement(parsed)) => match parsed.statement {
                 Statement::Select(_) => self.query(statement).await,
                 Statement::Set(key, value) => {
-                    ask(&self.server, Method::GET, &format!("/is_valid_property/{key}"), None)
+                    request_json(&self.server, Method::GET, &format!("/is_valid_property/{key}"), None)
                         .await?;
                     print(&format!("{key} is now set to {value}.\n"));
                     self.properties.insert(key, value);
@@ -163,16 +163,16 @@ impl Session {
         }
     }
 
-    async fn send(&mut self, statement: &str) -> Result<(), Failure> {
-        let answers = self.answers(statement).await?;
-        for answer in answers.elements() {
-            if let Some(command) = answer.get("commandSequenceNumber").and_then(Json::as_i64) {
-                self.command = Some(command);
+    async fn send(&mut self, statement: &str) -> Result<(), RequestError> {
+        let responses = self.execute(statement).await?;
+        for response in responses.elements() {
+            if let Some(command) = response.get("commandSequenceNumber").and_then(Json::as_i64) {
+                self.command_offset = Some(command);
             }
             match self.format {
-                Format::Table => print(&entities::text(answer)),
-                Format::Json => print(&format!("{answer:#}\n")),
-                Format::Csv => match entities::rows(answer) {
+                Format::Table => print(&entities::format_entity(response)),
+                Format::Json => print(&format!("{response:#}\n")),
+                Format::Csv => match entities::rows(response) {
                     Some((header, rows)) => {
                         let columns = header.iter().map(|name| (*name).to_owned()).collect();
                         let rows: Vec<Vec<Json>> = rows
@@ -181,7 +181,7 @@ impl Session {
                             .collect();
                         RowPrinter::new(Format::Csv, columns).print(&rows)
                     }
-                    None => print(&entities::text(answer)),
+                    None => print(&entities::format_entity(response)),
                 },
             };
         }
@@ -189,7 +189,7 @@ impl Session {
     }
 
     /// Starts a query and returns its streaming response.
-    async fn open(&self, statement: &str) -> Result<Lines, Failure> {
+    async fn open(&self, statement: &str) -> Result<ResponseLines, RequestError> {
         let body = self.body(statement);
         let mut lines =
             open(&self.server, Method::POST, "/query?warnings=true", Some(&body)).await?;
@@ -197,10 +197,10 @@ impl Session {
             return Ok(lines);
         }
         let text = lines.text().await?;
-        Err(Json::parse_exact(&text).map_or_else(|_| Failure(text), |json| refusal(&json)))
+        Err(Json::parse_exact(&text).map_or_else(|_| RequestError(text), |json| error_from_response(&json)))
     }
 
-    async fn print_topic(&mut self, statement: &str) -> Result<(), Failure> {
+    async fn print_topic(&mut self, statement: &str) -> Result<(), RequestError> {
         let mut lines = self.open(statement).await?;
         while let Some(line) = lines.next().await? {
             if !print(&(line + "\n")) {
@@ -210,7 +210,7 @@ impl Session {
         Ok(())
     }
 
-    async fn query(&mut self, statement: &str) -> Result<(), Failure> {
+    async fn query(&mut self, statement: &str) -> Result<(), RequestError> {
         let outcome = self.print_rows(statement).await;
         self.print_warning();
         outcome
@@ -223,14 +223,14 @@ impl Session {
         }
     }
 
-    async fn print_rows(&mut self, statement: &str) -> Result<(), Failure> {
+    async fn print_rows(&mut self, statement: &str) -> Result<(), RequestError> {
         let mut lines = self.open(statement).await?;
         let mut printer: Option<RowPrinter> = None;
         let mut first: Option<Vec<Vec<Json>>> = Some(Vec::new());
         loop {
             let line = match &first {
                 Some(rows) if printer.is_some() && rows.len() < FIRST_ROWS_MAX => {
-                    match tokio::time::timeout(FIRST_ROWS, lines.next()).await {
+                    match tokio::time::timeout(FIRST_ROWS_TIMEOUT, lines.next()).await {
                         Ok(line) => line?,
                         Err(_) => {
                             flush(&mut printer, &mut first);
@@ -247,7 +247,7 @@ impl Session {
             let Some(line) = line else { break };
             let Some(object) = object(&line) else { continue };
             let Ok(json) = Json::parse_exact(object) else {
-                return Err(Failure(format!("error: cannot decode the server's response: {line}")));
+                return Err(RequestError(format!("error: cannot decode the server's response: {line}")));
             };
             if let Some(header) = json.get("header") {
                 let schema = header.get("schema").and_then(Json::as_str).unwrap_or_default();
@@ -266,7 +266,7 @@ impl Session {
                 self.warning = warning.get("message").and_then(Json::as_str).map(str::to_owned);
             } else if let Some(error) = json.get("errorMessage") {
                 finish(&mut printer, &mut first);
-                return Err(refusal(error));
+                return Err(error_from_response(error));
             } else if let Some(message) = json.get("finalMessage").and_then(Json::as_str) {
                 finish(&mut printer, &mut first);
                 if self.format == Format::Table {
@@ -356,12 +356,12 @@ mod tests {
                 if sender.send(body).is_err() {
                     return;
                 }
-                let answer = format!(r#"[{{"commandSequenceNumber":{number}}}]"#);
+                let response = format!(r#"[{{"commandSequenceNumber":{number}}}]"#);
                 let head = format!(
                     "HTTP/1.1 200 OK\r\nconnection: close\r\ncontent-length: {}\r\n\r\n",
-                    answer.len()
+                    response.len()
                 );
-                stream.get_mut().write_all((head + &answer).as_bytes()).expect("a response");
+                stream.get_mut().write_all((head + &response).as_bytes()).expect("a response");
             }
         });
         (url, bodies)
@@ -380,8 +380,8 @@ mod tests {
 
     #[tokio::test]
     async fn scripts_run_within_scripts_and_another_server_has_its_own_commands() {
-        let folder = tempfile::tempdir().expect("a temporary directory");
-        let file = |name: &str| folder.path().join(name).display().to_string();
+        let directory = tempfile::tempdir().expect("a temporary directory");
+        let file = |name: &str| directory.path().join(name).display().to_string();
         let inner = "SET 'auto.offset.reset' = 'earliest'; DROP STREAM b;";
         std::fs::write(file("inner.sql"), inner).expect("written");
         let outer = format!("DROP STREAM a;\n-- then\nrun script '{}';", file("inner.sql"));
@@ -410,7 +410,7 @@ mod tests {
         );
 
         let (url, bodies) = server(0);
-        session.go_to(&format!("{url}/"));
+        session.switch_server(&format!("{url}/"));
         session.run("DROP STREAM d;", false).await.expect("accepted");
         let first = bodies.recv().expect("a statement");
         assert_eq!(first.get("commandSequenceNumber"), None);

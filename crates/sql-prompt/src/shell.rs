@@ -9,7 +9,7 @@ use rustyline::history::FileHistory;
 use rustyline::{Config, Editor};
 use tokio::runtime::Runtime;
 
-use crate::completion::Words;
+use crate::completion::WordCompleter;
 use crate::output::{Format, print};
 use crate::session::Session;
 
@@ -30,16 +30,16 @@ const HISTORY_MAX: usize = 1000;
 
 fn history_file() -> Option<PathBuf> {
     let variable = if cfg!(windows) { "LOCALAPPDATA" } else { "XDG_STATE_HOME" };
-    let folder = std::env::var_os(variable)
+    let directory = std::env::var_os(variable)
         .map(PathBuf::from)
         .or_else(|| Some(std::env::home_dir()?.join(".local").join("state")))?;
-    Some(folder.join("ottla").join("sql-history"))
+    Some(directory.join("ottla").join("sql-history"))
 }
 
 /// Reads and runs statements until the user exits.
 pub(crate) fn run(runtime: &Runtime, mut session: Session) -> ExitCode {
     let config = Config::builder().max_history_size(HISTORY_MAX).map(|config| config.build());
-    let editor = config.and_then(Editor::<Words, FileHistory>::with_config);
+    let editor = config.and_then(Editor::<WordCompleter, FileHistory>::with_config);
     let mut editor = match editor {
         Ok(editor) => editor,
         Err(error) => {
@@ -63,7 +63,7 @@ pub(crate) fn run(runtime: &Runtime, mut session: Session) -> ExitCode {
         }
         Err(error) => eprintln!("{error}"),
     }
-    editor.set_helper(Some(Words { names: runtime.block_on(names(&session)) }));
+    editor.set_helper(Some(WordCompleter { names: runtime.block_on(names(&session)) }));
     let mut text = String::new();
     loop {
         let prompt = if text.is_empty() { "sql> " } else { "  -> " };
@@ -87,16 +87,16 @@ pub(crate) fn run(runtime: &Runtime, mut session: Session) -> ExitCode {
             text.clear();
             continue;
         }
-        let is_own = command(runtime, &mut session, entered.trim_end_matches(';'), &editor);
-        if is_own == Some(false) {
+        let builtin_result = command(runtime, &mut session, entered.trim_end_matches(';'), &editor);
+        if builtin_result == Some(false) {
             break;
         }
-        if is_own.is_none() && !is_complete(entered) {
+        if builtin_result.is_none() && !is_complete(entered) {
             continue;
         }
         // The history is best effort. When it is full, the oldest entry is dropped.
         let _ = editor.add_history_entry(entered.replace('\n', " "));
-        if is_own.is_none() {
+        if builtin_result.is_none() {
             if let Err(error) = runtime.block_on(session.run(entered, true)) {
                 eprintln!("{error}");
             }
@@ -119,7 +119,7 @@ pub(crate) fn run(runtime: &Runtime, mut session: Session) -> ExitCode {
 
 /// Returns true if the last statement ends with a semicolon.
 fn is_complete(text: &str) -> bool {
-    let parts = ottla_sql::parser::statements(text);
+    let parts = ottla_sql::parser::statement_ranges(text);
     parts.last().is_none_or(|(start, end)| text[*start..*end].ends_with(';'))
 }
 
@@ -129,7 +129,7 @@ fn command(
     runtime: &Runtime,
     session: &mut Session,
     line: &str,
-    editor: &Editor<Words, FileHistory>,
+    editor: &Editor<WordCompleter, FileHistory>,
 ) -> Option<bool> {
     let words: Vec<&str> = line.split_whitespace().collect();
     let first = words.first()?.to_ascii_lowercase();
@@ -138,12 +138,12 @@ fn command(
         ("help", _) => drop(print(HELP)),
         ("clear", []) => drop(print("\x1b[2J\x1b[H")),
         ("version", []) => drop(print(&format!("ottla {}\n", env!("CARGO_PKG_VERSION")))),
-        ("output", [name]) => match Format::named(name) {
+        ("output", [name]) => match Format::from_name(name) {
             Some(format) => session.format = format,
             None => eprintln!("error: {name} is not table, json or csv"),
         },
         ("server", []) => drop(print(&format!("{}\n", session.server.url))),
-        ("server", [url]) => session.go_to(url),
+        ("server", [url]) => session.switch_server(url),
         ("history", []) => {
             for entry in editor.history() {
                 print(&format!("{entry}\n"));
@@ -161,15 +161,15 @@ fn command(
 
 /// Fetches the names of streams, tables, columns and functions for completion.
 async fn names(session: &Session) -> Vec<String> {
-    let answers = session.answers("DESCRIBE STREAMS; DESCRIBE TABLES; SHOW FUNCTIONS;").await;
-    let Ok(answers) = answers else { return Vec::new() };
+    let responses = session.execute("DESCRIBE STREAMS; DESCRIBE TABLES; SHOW FUNCTIONS;").await;
+    let Ok(responses) = responses else { return Vec::new() };
     let mut names = Vec::new();
     let mut add = |item: &Json| {
         names.extend(item.get("name").and_then(Json::as_str).map(str::to_owned));
     };
-    for answer in answers.elements() {
+    for response in responses.elements() {
         for list in ["sourceDescriptions", "functions"] {
-            for item in answer.get(list).map_or(&[][..], Json::elements) {
+            for item in response.get(list).map_or(&[][..], Json::elements) {
                 add(item);
                 item.get("fields").map_or(&[][..], Json::elements).iter().for_each(&mut add);
             }

@@ -35,7 +35,7 @@ pub(crate) fn widths(header: &[String], rows: &[Vec<String>], total: usize) -> V
 }
 
 /// Divides the width equally among the columns, for use before any row has arrived.
-pub(crate) fn shares(columns: usize, total: usize) -> Vec<usize> {
+pub(crate) fn equal_widths(columns: usize, total: usize) -> Vec<usize> {
     let total = if total == UNLIMITED { WIDTH_WITHOUT_TERMINAL } else { total };
     let separators = columns.saturating_sub(1) * 3;
     let share = total.saturating_sub(separators) / columns.max(1);
@@ -43,19 +43,19 @@ pub(crate) fn shares(columns: usize, total: usize) -> Vec<usize> {
 }
 
 /// Wraps a cell to `width`.
-fn wrapped(cell: &str, width: usize) -> Vec<String> {
+fn wrap(cell: &str, width: usize) -> Vec<String> {
     let mut lines = Vec::new();
     for line in cell.lines() {
         let mut part = String::new();
         let mut used = 0;
         for character in line.chars() {
-            let own = character.width().unwrap_or(0);
-            if used + own > width && !part.is_empty() {
+            let character_width = character.width().unwrap_or(0);
+            if used + character_width > width && !part.is_empty() {
                 lines.push(std::mem::take(&mut part));
                 used = 0;
             }
             part.push(character);
-            used += own;
+            used += character_width;
         }
         lines.push(part);
     }
@@ -71,7 +71,7 @@ pub(crate) fn row(cells: &[String], widths: &[usize]) -> String {
     let cells: Vec<Vec<String>> = widths
         .iter()
         .enumerate()
-        .map(|(column, width)| wrapped(cells.get(column).unwrap_or(&empty), (*width).max(1)))
+        .map(|(column, width)| wrap(cells.get(column).unwrap_or(&empty), (*width).max(1)))
         .collect();
     let height = cells.iter().map(Vec::len).max().unwrap_or(0);
     let mut text = String::new();
@@ -121,8 +121,8 @@ mod tests {
 
     #[test]
     fn columns_have_equal_widths_before_the_first_row() {
-        assert_eq!(shares(3, 30), [8, 8, 8]);
-        assert_eq!(shares(4, UNLIMITED).iter().sum::<usize>() + 9, 117);
-        assert_eq!(shares(9, 30), [WIDTH_MIN; 9]);
+        assert_eq!(equal_widths(3, 30), [8, 8, 8]);
+        assert_eq!(equal_widths(4, UNLIMITED).iter().sum::<usize>() + 9, 117);
+        assert_eq!(equal_widths(9, 30), [WIDTH_MIN; 9]);
     }
 }

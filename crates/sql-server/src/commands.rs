@@ -3,7 +3,7 @@
 //! Each record holds a statement's text and the plan made by the server that accepted the
 //! statement. Every server executes the statement from that plan, both immediately and after each
 //! restart. Records from earlier releases have no plan. The first server of this release plans
-//! those statements again and appends a record with each plan: a [`Command`] whose `decides` field
+//! those statements again and appends a record with each plan: a [`Command`] whose `target_offset` field
 //! is the offset of the original command.
 //!
 //! Servers write concurrently, using optimistic concurrency control. A plan is valid only for the
@@ -55,19 +55,19 @@ pub(crate) struct Command {
     /// topics have been deleted.
     pub topics: BTreeMap<String, TopicSize>,
     /// The statement's plan, or `None` for a command from an earlier release.
-    pub planned: Option<Planned>,
+    pub planned: Option<CommandPlan>,
 }
 
 /// The planning result of the server that accepted a statement.
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) struct Planned {
+pub(crate) struct CommandPlan {
     /// The plan, or why this release cannot read it.
     pub plan: Result<StatementPlan, String>,
     /// Offset after the last command that the server had read.
-    pub after: i64,
+    pub read_offset: i64,
     /// Offset of the earlier command that the plan belongs to, or `None` if it belongs to this
     /// command.
-    pub decides: Option<i64>,
+    pub target_offset: Option<i64>,
 }
 
 impl Command {
@@ -83,8 +83,8 @@ impl Command {
             ("topics", Json::Object(self.topics.iter().map(topic).collect())),
         ]);
         if let (Json::Object(members), Some(planned)) = (&mut value, &self.planned) {
-            members.push(("after".to_owned(), number(planned.after)));
-            members.extend(planned.decides.map(|offset| ("decides".to_owned(), number(offset))));
+            members.push(("after".to_owned(), number(planned.read_offset)));
+            members.extend(planned.target_offset.map(|offset| ("decides".to_owned(), number(offset))));
             members.extend(planned.plan.iter().map(|plan| ("plan".to_owned(), plan.to_json())));
         }
         (text(&self.id).to_string(), value.to_string())
@@ -97,13 +97,13 @@ impl Command {
             |content: Option<&str>| Json::parse_exact(content.ok_or("it is not a UTF-8 string")?);
         let key = read(record.key_str())?;
         let value = read(record.value_str())?;
-        let planned = value.get("after").and_then(Json::as_i64).map(|after| Planned {
+        let planned = value.get("after").and_then(Json::as_i64).map(|read_offset| CommandPlan {
             plan: value
                 .get("plan")
                 .ok_or("the plan is missing".to_owned())
                 .and_then(StatementPlan::from_json),
-            after,
-            decides: value.get("decides").and_then(Json::as_i64),
+            read_offset,
+            target_offset: value.get("decides").and_then(Json::as_i64),
         });
         let statement = value.get("statement").and_then(Json::as_str);
         let unknown = planned.as_ref().map(|_| "");
@@ -145,7 +145,7 @@ impl CommandLog {
         create(admin, &topic).await?;
         let client = config.client.clone();
         let topic = StateTopic::find(admin, &topic, client, IsolationLevel::ReadCommitted).await?;
-        let producer = Producer::over(
+        let producer = Producer::with_cluster(
             admin.cluster().clone(),
             ProducerConfig {
                 client: config.client.clone(),
@@ -171,16 +171,16 @@ impl CommandLog {
     /// Fails if the write is rejected, or if the topic was deleted or truncated below the servers'
     /// read position. The servers would then never read the command.
     pub async fn append(&self, command: &Command) -> Result<i64, Error> {
-        let after = command.planned.as_ref().map_or(0, |planned| planned.after);
+        let read_offset = command.planned.as_ref().map_or(0, |planned| planned.read_offset);
         let (key, value) = command.encode();
         let record = ProducerRecord::new(self.topic.name.clone(), value.clone())
             .with_key(key.clone())
             .with_partition(self.partition().partition);
         let write = Box::pin(async move { self.producer.send(record).await?.await });
-        match self.topic.verified(write).await?.offset {
+        match self.topic.with_verification(write).await?.offset {
             // The response for a duplicate batch has no offset.
-            -1 => self.find(&key, &value, after).await,
-            offset if offset < after => {
+            -1 => self.find(&key, &value, read_offset).await,
+            offset if offset < read_offset => {
                 let message = "the command topic was truncated; hint: restart the SQL server";
                 let code = ErrorCode::OffsetOutOfRange;
                 Err(ApiError { code, message: Some(message.to_owned()) }.into())
@@ -191,7 +191,7 @@ impl CommandLog {
 
     /// Returns the offset of the first record with this key and value at or after `from`.
     async fn find(&self, key: &str, value: &str, from: i64) -> Result<i64, Error> {
-        let end = self.end().await?;
+        let end = self.end_offset().await?;
         let mut reader = self.reader().await?;
         reader.seek(self.partition(), from)?;
         while reader.position(self.partition()).await? < end {
@@ -215,8 +215,8 @@ impl CommandLog {
     }
 
     /// Returns the offset after the last command.
-    pub async fn end(&self) -> Result<i64, Error> {
-        let ends = self.topic.ends(IsolationLevel::ReadCommitted).await?;
+    pub async fn end_offset(&self) -> Result<i64, Error> {
+        let ends = self.topic.end_offsets(IsolationLevel::ReadCommitted).await?;
         Ok(ends.get(&self.partition().partition).copied().unwrap_or_default())
     }
 
@@ -229,13 +229,13 @@ async fn create(admin: &Admin, topic: &str) -> Result<(), Error> {
     let new = NewTopic {
         name: topic.to_owned(),
         partitions: Some(1),
-        replication_factor: Some(ottla_state_topic::replicas(admin, REPLICAS).await?),
+        replication_factor: Some(ottla_state_topic::cap_replication_factor(admin, REPLICAS).await?),
         configs: CONFIGS.map(|(key, value)| (key.to_owned(), value.to_owned())).into(),
         ..NewTopic::default()
     };
     if !ottla_state_topic::create(admin, new).await? {
         // This is not fatal: the server works as long as the topic retains its records.
-        if let Err(error) = keep_all_records(admin, topic).await {
+        if let Err(error) = ensure_unlimited_retention(admin, topic).await {
             tracing::warn!(%error, topic, "cannot verify the retention settings of the command topic");
         }
     }
@@ -245,13 +245,13 @@ async fn create(admin: &Admin, topic: &str) -> Result<(), Error> {
 /// Corrects the configuration of a command topic that was created elsewhere, for example by
 /// mirroring the cluster. With the default retention, streams and queries would be lost after a
 /// week.
-async fn keep_all_records(admin: &Admin, topic: &str) -> Result<(), Error> {
+async fn ensure_unlimited_retention(admin: &Admin, topic: &str) -> Result<(), Error> {
     let configs = ottla_state_topic::configs(admin, topic, &CONFIGS.map(|(key, _)| key)).await?;
-    let is_wrong =
-        |(key, wanted): &(&str, &str)| configs.get(*key).is_none_or(|value| value != wanted);
-    let wrong = CONFIGS.into_iter().filter(is_wrong);
-    let changes: Vec<_> = wrong
-        .map(|(key, wanted)| (key.to_owned(), AlterConfigOp::Set(wanted.to_owned())))
+    let is_invalid =
+        |(key, expected): &(&str, &str)| configs.get(*key).is_none_or(|value| value != expected);
+    let invalid = CONFIGS.into_iter().filter(is_invalid);
+    let changes: Vec<_> = invalid
+        .map(|(key, expected)| (key.to_owned(), AlterConfigOp::Set(expected.to_owned())))
         .collect();
     if changes.is_empty() {
         return Ok(());
@@ -303,8 +303,8 @@ mod tests {
         let plan = StatementPlan::default();
         for planned in [
             None,
-            Some(Planned { plan: Ok(plan.clone()), after: 7, decides: None }),
-            Some(Planned { plan: Ok(plan), after: 8, decides: Some(0) }),
+            Some(CommandPlan { plan: Ok(plan.clone()), read_offset: 7, target_offset: None }),
+            Some(CommandPlan { plan: Ok(plan), read_offset: 8, target_offset: Some(0) }),
         ] {
             let command = Command { planned, ..command() };
             let (key, value) = command.encode();
@@ -318,7 +318,7 @@ mod tests {
         for value in [r#"{"statement":"A;","after":1,"plan":{"version":99}}"#, r#"{"after":1}"#] {
             let command = Command::decode(&record("\"a\"", value)).expect("a command");
             let planned = command.planned.expect("planning metadata");
-            assert!(planned.after == 1 && planned.plan.is_err());
+            assert!(planned.read_offset == 1 && planned.plan.is_err());
         }
     }
 

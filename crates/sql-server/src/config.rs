@@ -9,14 +9,14 @@ use ottla_client::ClientConfig;
 use ottla_client::config::keys as of_clients;
 use ottla_http_server::{HttpConfig, confluent, tls_settings};
 use ottla_settings::{Notice, WithoutSecrets};
-use ottla_sql::engine::NamedTopics;
+use ottla_sql::engine::TopicFilter;
 use ottla_streams::{KEY_PREFIXES, StreamsConfig};
 use ottla_tls::ClientTls;
 
 use crate::error::StartError;
 use crate::keys;
 use crate::limits::ProducerLimits;
-use crate::overrides::Overrides;
+use crate::overrides::OverridePolicy;
 
 /// Settings of one server.
 #[derive(Clone)]
@@ -87,30 +87,30 @@ const TOKEN_URLS: &str = "org.apache.kafka.sasl.oauthbearer.allowed.urls";
 const RECORD_OVERHEAD_MAX: i64 = 21;
 
 /// Paths that require no authentication, as in ksqlDB.
-const OPEN_PATHS: &str = "/v1/metadata,/v1/metadata/id,/healthcheck";
+const UNAUTHENTICATED_PATHS: &str = "/v1/metadata,/v1/metadata/id,/healthcheck";
 
 /// Prefix of settings that are passed to Kafka Streams.
 pub(crate) const STREAMS_PREFIX: &str = "ksql.streams.";
 
 /// Removes the `ksql.streams.` prefix from a setting name.
-pub(crate) fn plain_key(key: &str) -> &str {
+pub(crate) fn strip_streams_prefix(key: &str) -> &str {
     key.strip_prefix(STREAMS_PREFIX).unwrap_or(key)
 }
 
 /// Returns true if the setting belongs to ksqlDB, Kafka Streams or a Kafka client. A misspelled
 /// setting would have no effect.
 pub(crate) fn is_recognized(key: &str) -> bool {
-    let key = plain_key(key);
-    let of_client = KEY_PREFIXES.iter().find_map(|prefix| key.strip_prefix(prefix)).unwrap_or(key);
+    let key = strip_streams_prefix(key);
+    let client_key = KEY_PREFIXES.iter().find_map(|prefix| key.strip_prefix(prefix)).unwrap_or(key);
     key.starts_with("ksql.")
         || StreamsConfig::is_known_key(key)
-        || of_clients::find(of_client).is_some()
+        || of_clients::find(client_key).is_some()
 }
 
 /// Returns true if the setting is defined by a component other than the server.
 fn is_external_setting(key: &str) -> bool {
     EXTERNAL_PREFIXES.iter().any(|start| key.starts_with(start))
-        || !plain_key(key).starts_with("ksql.") && is_recognized(key)
+        || !strip_streams_prefix(key).starts_with("ksql.") && is_recognized(key)
 }
 
 impl SqlConfig {
@@ -145,14 +145,14 @@ impl SqlConfig {
         let text = |key: &str| values.get(key).map(|value| value.trim().to_owned());
         let servers = text("bootstrap.servers").unwrap_or_else(|| "localhost:9092".to_owned());
         let mut config = Self::new(&servers);
-        let is_of_client = |key: &str| {
+        let is_client_setting = |key: &str| {
             ["bootstrap.servers", "client.id"].contains(&key)
                 || ["security.", "ssl.", "sasl."].iter().any(|prefix| key.starts_with(prefix))
                     && !LISTENER_SETTINGS.contains(&key)
         };
         let mut client: BTreeMap<String, String> = values
             .iter()
-            .filter(|(key, _)| is_of_client(key))
+            .filter(|(key, _)| is_client_setting(key))
             .map(|(key, value)| (key.clone(), value.trim().to_owned()))
             .collect();
         client.insert("bootstrap.servers".to_owned(), servers);
@@ -163,13 +163,13 @@ impl SqlConfig {
         config.client = read.config;
         let mut warnings: Vec<String> = read.warnings.iter().map(ToString::to_string).collect();
         if let Some(text) = values.get("listeners") {
-            config.listeners = confluent::listeners(text).map_err(|error| refused(&error))?;
+            config.listeners = confluent::listeners(text).map_err(|error| config_error(&error))?;
         }
         warnings.extend(config.read_http(values)?);
         config.registry_url = text("ksql.schema.registry.url").filter(|url| !url.is_empty());
         config.connect_url = text("ksql.connect.url").unwrap_or(config.connect_url);
         if config.connect_url.starts_with("https://") {
-            let tls = ClientTls::load(&tls_settings(with_ssl(values, "ksql.connect.", "")));
+            let tls = ClientTls::load(&tls_settings(ssl_settings(values, "ksql.connect.", "")));
             config.connect_tls = Some(tls.map_err(|error| {
                 StartError::new("invalid certificates for ksql.connect.url", error)
             })?);
@@ -177,11 +177,11 @@ impl SqlConfig {
         config.queries_file =
             text("ksql.queries.file").filter(|file| !file.is_empty()).map(PathBuf::from);
         let settings =
-            values.iter().map(|(key, value)| (plain_key(key).to_owned(), value.trim().to_owned()));
+            values.iter().map(|(key, value)| (strip_streams_prefix(key).to_owned(), value.trim().to_owned()));
         config.settings.extend(settings);
-        Overrides::read(&config.settings).map_err(|error| refused(&error))?;
-        for read in [NamedTopics::read_only, NamedTopics::hidden] {
-            read(&config.settings).map_err(|error| refused(&error.message))?;
+        OverridePolicy::from_settings(&config.settings).map_err(|error| config_error(&error))?;
+        for read in [TopicFilter::read_only, TopicFilter::hidden] {
+            read(&config.settings).map_err(|error| config_error(&error.message))?;
         }
         // Restrict the queries' clients to the token endpoints in this file, regardless of
         // overrides.
@@ -201,11 +201,11 @@ impl SqlConfig {
         let mut values = values.clone();
         if values.get("authentication.method").is_some_and(|method| method.trim() == "BASIC") {
             let open = values.entry("authentication.skip.paths".to_owned()).or_default();
-            *open = format!("{open},{OPEN_PATHS}");
+            *open = format!("{open},{UNAUTHENTICATED_PATHS}");
         }
         let is_secure = self.listeners.iter().any(|listener| listener.starts_with("https://"));
         let (http, mut notices) =
-            confluent::read(&values, keys::all(), is_secure).map_err(|error| refused(&error))?;
+            confluent::read(&values, keys::all(), is_secure).map_err(|error| config_error(&error))?;
         notices.retain(|notice| match notice {
             Notice::Unknown { key, .. } => !is_external_setting(key),
             Notice::NoEffect { .. } => true,
@@ -216,7 +216,7 @@ impl SqlConfig {
         let is_client_secure = is_secure || advertised.starts_with("https://");
         let client =
             is_client_secure.then(|| ClientTls::load(&confluent::tls(&values))).transpose();
-        self.client_tls = client.map_err(|error| refused(&error))?;
+        self.client_tls = client.map_err(|error| config_error(&error))?;
         self.http = http;
         Ok(notices.iter().map(Notice::to_string).collect())
     }
@@ -224,13 +224,13 @@ impl SqlConfig {
     /// Returns the properties for the schema registry client, if a registry is configured: the
     /// `ksql.schema.registry.` settings and this server's TLS settings.
     pub(crate) fn registry_properties(&self) -> Option<BTreeMap<String, String>> {
-        const OWN: &str = "ksql.schema.registry.";
+        const PREFIX: &str = "ksql.schema.registry.";
         let url = self.registry_url.clone().filter(|url| !url.trim().is_empty())?;
-        let mut properties = with_ssl(&self.settings, OWN, "schema.registry.");
+        let mut properties = ssl_settings(&self.settings, PREFIX, "schema.registry.");
         let others = self
             .settings
             .iter()
-            .filter_map(|(key, value)| Some((key.strip_prefix(OWN)?, value)))
+            .filter_map(|(key, value)| Some((key.strip_prefix(PREFIX)?, value)))
             .filter(|(key, _)| !key.starts_with("ssl."));
         properties.extend(others.map(|(key, value)| (key.to_owned(), value.clone())));
         properties.insert("schema.registry.url".to_owned(), url);
@@ -253,13 +253,13 @@ impl SqlConfig {
     }
 
     /// Returns the size limit and compression of the queries' producers.
-    pub(crate) fn sent(&self) -> ProducerLimits {
-        let given = |key: &str| match self.setting(&format!("producer.{key}")) {
+    pub(crate) fn producer_limits(&self) -> ProducerLimits {
+        let producer_setting = |key: &str| match self.setting(&format!("producer.{key}")) {
             "" => self.setting(key).to_owned(),
             own => own.to_owned(),
         };
-        let bytes = given("max.request.size").parse::<i64>().unwrap_or(1_048_576);
-        let is_compressed = !["", "none"].contains(&given("compression.type").as_str());
+        let bytes = producer_setting("max.request.size").parse::<i64>().unwrap_or(1_048_576);
+        let is_compressed = !["", "none"].contains(&producer_setting("compression.type").as_str());
         ProducerLimits { bytes_max: bytes - RECORD_OVERHEAD_MAX, is_compressed }
     }
 
@@ -276,7 +276,7 @@ impl SqlConfig {
 
 /// Collects the TLS settings and prepends `start` to their names. Settings with `prefix` override
 /// unprefixed settings.
-fn with_ssl(
+fn ssl_settings(
     values: &BTreeMap<String, String>,
     prefix: &'static str,
     start: &str,
@@ -290,8 +290,8 @@ fn with_ssl(
     all.map(|(key, value)| (format!("{start}{key}"), value.clone())).collect()
 }
 
-fn refused(problem: &dyn fmt::Display) -> StartError {
-    StartError::new("invalid SQL server configuration", problem)
+fn config_error(error: &dyn fmt::Display) -> StartError {
+    StartError::new("invalid SQL server configuration", error)
 }
 
 #[cfg(test)]
@@ -314,7 +314,7 @@ mod tests {
     }
 
     #[test]
-    fn ksqldbs_file_is_read() {
+    fn ksqldb_properties_file_is_read() {
         let (config, warnings) = read(
             "listeners=http://0.0.0.0:8088 bootstrap.servers=a:9092,b:9092 ksql.service.id=prod_ \
              ksql.schema.registry.url=http://c:8081 ksql.streams.num.stream.threads=4 ksql.internal.listener=http://0.0.0.0:1 \
@@ -340,7 +340,7 @@ mod tests {
         ] {
             assert_eq!(registry.get(key).map(String::as_str), Some(value), "{key}");
         }
-        for refused in [
+        for invalid in [
             "listeners=https://localhost:8088",
             "listeners=ftp://localhost:8088",
             "authentication.method=BASIC",
@@ -351,7 +351,7 @@ mod tests {
             "ksql.query.pull.max.qps=10",
             "ksql.max.push.queries=many",
         ] {
-            assert!(read(refused).is_err(), "{refused}");
+            assert!(read(invalid).is_err(), "{invalid}");
         }
     }
 

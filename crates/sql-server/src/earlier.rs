@@ -21,29 +21,29 @@ use ottla_sql::parser::request::Command as Parsed;
 use ottla_sql::parser::syntax::{Parsed as ParsedStatement, Query, SelectItem, Statement};
 use ottla_sql::schemas::{RegisteredSchema, Schemas};
 
-use crate::history::Entry;
-use crate::server::{Known, prepare};
+use crate::history::HistoryEntry;
+use crate::server::{Metastore, prepare};
 
 /// The result of planning a stored statement.
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) enum Decision {
+pub(crate) enum PlanDecision {
     /// A plan that is already stored, or that every server derives identically.
-    Made(StatementPlan),
+    Existing(StatementPlan),
     /// A plan that must be written to the command topic.
     New(StatementPlan),
     /// A provisional plan, based only on the text, for a statement that cannot be planned yet.
-    Waits(StatementPlan, Wait),
+    Provisional(StatementPlan, WaitReason),
 }
 
-impl Decision {
-    pub fn refused(reason: impl Into<String>) -> StatementPlan {
-        StatementPlan { refusal: Some(reason.into()), ..StatementPlan::default() }
+impl PlanDecision {
+    pub fn rejected_plan(reason: impl Into<String>) -> StatementPlan {
+        StatementPlan { rejection: Some(reason.into()), ..StatementPlan::default() }
     }
 }
 
 /// Why a statement cannot be planned yet.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Wait {
+pub(crate) struct WaitReason {
     pub cause: String,
     /// The schema registry's error, if the statement is waiting for the registry to become
     /// available.
@@ -55,10 +55,10 @@ const INSERT: &str = "INSERTQUERY_";
 
 /// The names of the cluster's groups and topics, which show which queries have run.
 #[derive(Default)]
-pub(crate) struct Traces(BTreeSet<String>);
+pub(crate) struct QueryTraces(BTreeSet<String>);
 
-impl Traces {
-    pub async fn find(admin: &Admin) -> Result<Self, Error> {
+impl QueryTraces {
+    pub async fn load(admin: &Admin) -> Result<Self, Error> {
         let mut retry = admin.cluster().retry("ListGroups");
         let groups = loop {
             let (groups, errors) = admin.list_groups(&Default::default()).await?;
@@ -74,7 +74,7 @@ impl Traces {
     }
 
     /// Returns true if a query with this application ID has run.
-    pub fn has(&self, application: &str) -> bool {
+    pub fn has_run(&self, application: &str) -> bool {
         let stores = format!("{application}-");
         let mut after = self.0.range(stores.clone()..);
         self.0.contains(application) || after.next().is_some_and(|name| name.starts_with(&stores))
@@ -90,7 +90,7 @@ impl Traces {
 /// Offsets of the commands whose outcome can be inferred from later commands.
 #[derive(Debug, Default, PartialEq, Eq)]
 struct InferredOutcomes {
-    refused: BTreeSet<i64>,
+    rejected: BTreeSet<i64>,
     /// Statements whose stream or table was later dropped, which also deleted the query's traces.
     dropped: BTreeSet<i64>,
 }
@@ -98,23 +98,23 @@ struct InferredOutcomes {
 /// Evidence of the outcome of statements from earlier releases.
 #[derive(Default)]
 pub(crate) struct Evidence {
-    told: InferredOutcomes,
-    traces: Traces,
+    outcomes: InferredOutcomes,
+    traces: QueryTraces,
     /// The schema registry's error, if it was unavailable.
     outage: Arc<OnceLock<String>>,
 }
 
 impl Evidence {
-    pub async fn find(admin: &Admin, entries: &[Entry]) -> Result<Self, Error> {
+    pub async fn load(admin: &Admin, entries: &[HistoryEntry]) -> Result<Self, Error> {
         if entries.iter().all(|entry| entry.plan.is_some()) {
             return Ok(Self::default());
         }
-        let traces = Traces::find(admin).await?;
-        Ok(Self { told: told(entries), traces, outage: Arc::default() })
+        let traces = QueryTraces::load(admin).await?;
+        Ok(Self { outcomes: infer_outcomes(entries), traces, outage: Arc::default() })
     }
 
     /// Assigns the next query the number that it previously ran with.
-    fn number(&self, engine: &mut Engine, parsed: &ParsedStatement) {
+    fn restore_query_number(&self, engine: &mut Engine, parsed: &ParsedStatement) {
         let Some(query) = engine.provisional_plan(parsed).query else { return };
         let application = engine.application_id(&query.id);
         let start = application.trim_end_matches(|digit: char| digit.is_ascii_digit());
@@ -130,7 +130,7 @@ impl Evidence {
                 };
                 numbers.find(is_free)
             }
-            _ if self.traces.has(&application) => None,
+            _ if self.traces.has_run(&application) => None,
             _ => numbers.next_back(),
         };
         if let Some(number) = number {
@@ -143,19 +143,19 @@ impl Evidence {
 ///
 /// A `CREATE` was written only if its name was unused. It was therefore rejected if another
 /// `CREATE` with the same name follows, unless a command in between used the stream or table.
-fn told(entries: &[Entry]) -> InferredOutcomes {
+fn infer_outcomes(entries: &[HistoryEntry]) -> InferredOutcomes {
     let mut types = Default::default();
     let parsed: Vec<_> = entries
         .iter()
         .flat_map(|entry| {
             let text = &entry.command.statement;
-            let parsed = ottla_sql::parser::script_as_written(text, &mut types);
+            let parsed = ottla_sql::parser::parse_script_verbatim(text, &mut types);
             parsed.unwrap_or_default().into_iter().map(|parsed| (entry.offset, parsed))
         })
         .collect();
     let mut free = BTreeSet::new();
     let mut gone = BTreeSet::new();
-    let mut told = InferredOutcomes::default();
+    let mut outcomes = InferredOutcomes::default();
     for (offset, parsed) in parsed.iter().rev() {
         let Parsed::Statement(parsed) = parsed else { continue };
         let (name, needs_free_name) = match &parsed.statement {
@@ -166,7 +166,7 @@ fn told(entries: &[Entry]) -> InferredOutcomes {
                 (&create.name, !create.or_replace && !create.if_not_exists)
             }
             other => {
-                free.retain(|name| !named(other).contains(name));
+                free.retain(|name| !referenced_sources(other).contains(name));
                 if let Statement::Drop { name, .. } = other {
                     gone.insert(&name[..]);
                 }
@@ -174,10 +174,10 @@ fn told(entries: &[Entry]) -> InferredOutcomes {
             }
         };
         if gone.contains(&name[..]) {
-            told.dropped.insert(*offset);
+            outcomes.dropped.insert(*offset);
         }
         if free.contains(&name[..]) {
-            told.refused.insert(*offset);
+            outcomes.rejected.insert(*offset);
         } else if needs_free_name {
             free.insert(&name[..]);
         }
@@ -185,11 +185,11 @@ fn told(entries: &[Entry]) -> InferredOutcomes {
             free.retain(|name| !create.query.sources().any(|read| read == *name));
         }
     }
-    told
+    outcomes
 }
 
 /// Returns the streams and tables that a statement refers to.
-fn named(statement: &Statement) -> Vec<&str> {
+fn referenced_sources(statement: &Statement) -> Vec<&str> {
     let (query, target) = match statement {
         Statement::CreateAs(create) => (Some(&create.query), Some(&create.name)),
         Statement::InsertSelect { target, query, .. } => (Some(&**query), Some(target)),
@@ -203,23 +203,23 @@ fn named(statement: &Statement) -> Vec<&str> {
 /// A registry wrapper that fails fast after the first outage, because every further request could
 /// take as long to time out.
 struct FailFastRegistry {
-    real: Arc<dyn Schemas>,
+    inner: Arc<dyn Schemas>,
     outage: Arc<OnceLock<String>>,
 }
 
 impl FailFastRegistry {
-    fn ask<T>(
+    fn call<T>(
         &self,
-        question: impl FnOnce(&dyn Schemas) -> Result<T, String>,
+        request: impl FnOnce(&dyn Schemas) -> Result<T, String>,
     ) -> Result<T, String> {
         match self.outage.get() {
             Some(reason) => Err(reason.clone()),
-            None => question(&*self.real),
+            None => request(&*self.inner),
         }
     }
 
-    fn note<T>(&self, answer: Result<T, String>) -> Result<T, String> {
-        answer.inspect_err(|reason| {
+    fn record_outage<T>(&self, result: Result<T, String>) -> Result<T, String> {
+        result.inspect_err(|reason| {
             self.outage.get_or_init(|| reason.clone());
         })
     }
@@ -227,49 +227,49 @@ impl FailFastRegistry {
 
 impl Schemas for FailFastRegistry {
     fn latest(&self, subject: &str) -> Option<RegisteredSchema> {
-        self.ask_latest(subject).ok().flatten()
+        self.try_latest(subject).ok().flatten()
     }
 
     fn by_id(&self, id: u32) -> Option<RegisteredSchema> {
-        self.ask_by_id(id).ok().flatten()
+        self.try_by_id(id).ok().flatten()
     }
 
     fn register(&self, subject: &str, kind: SchemaType, text: &str) -> Result<u32, String> {
-        self.ask(|schemas| schemas.register(subject, kind, text))
+        self.call(|schemas| schemas.register(subject, kind, text))
     }
 
-    fn ask_latest(&self, subject: &str) -> Result<Option<RegisteredSchema>, String> {
-        self.note(self.ask(|schemas| schemas.ask_latest(subject)))
+    fn try_latest(&self, subject: &str) -> Result<Option<RegisteredSchema>, String> {
+        self.record_outage(self.call(|schemas| schemas.try_latest(subject)))
     }
 
-    fn ask_by_id(&self, id: u32) -> Result<Option<RegisteredSchema>, String> {
-        self.note(self.ask(|schemas| schemas.ask_by_id(id)))
+    fn try_by_id(&self, id: u32) -> Result<Option<RegisteredSchema>, String> {
+        self.record_outage(self.call(|schemas| schemas.try_by_id(id)))
     }
 
-    fn ask_by_guid(&self, guid: Guid) -> Result<Option<RegisteredSchema>, String> {
-        self.note(self.ask(|schemas| schemas.ask_by_guid(guid)))
+    fn try_by_guid(&self, guid: Guid) -> Result<Option<RegisteredSchema>, String> {
+        self.record_outage(self.call(|schemas| schemas.try_by_guid(guid)))
     }
 }
 
 /// Plans a command.
-pub(crate) fn decide(known: &Known, entry: &Entry, evidence: &Evidence) -> Decision {
-    if evidence.told.refused.contains(&entry.offset) {
+pub(crate) fn plan_command(metastore: &Metastore, entry: &HistoryEntry, evidence: &Evidence) -> PlanDecision {
+    if evidence.outcomes.rejected.contains(&entry.offset) {
         let reason = "The statement was refused: a later one found its name free.";
-        return Decision::New(Decision::refused(reason));
+        return PlanDecision::New(PlanDecision::rejected_plan(reason));
     }
-    let mut engine = known.engine.clone();
-    let real = engine.schemas.clone();
+    let mut engine = metastore.engine.clone();
+    let inner = engine.schemas.clone();
     let outage = evidence.outage.clone();
-    engine.schemas = Arc::new(FailFastRegistry { real, outage });
+    engine.schemas = Arc::new(FailFastRegistry { inner, outage });
     prepare(&mut engine, &entry.command);
     let types = &mut engine.catalog.types.clone();
-    let parsed = ottla_sql::parser::script_as_written(&entry.command.statement, types);
+    let parsed = ottla_sql::parser::parse_script_verbatim(&entry.command.statement, types);
     let parsed = match parsed {
         Ok(parsed) => parsed,
-        Err(error) => return Decision::Made(Decision::refused(error.message)),
+        Err(error) => return PlanDecision::Existing(PlanDecision::rejected_plan(error.message)),
     };
     let [Parsed::Statement(parsed)] = &parsed[..] else {
-        return Decision::Made(StatementPlan::default());
+        return PlanDecision::Existing(StatementPlan::default());
     };
     if !matches!(
         parsed.statement,
@@ -278,77 +278,77 @@ pub(crate) fn decide(known: &Known, entry: &Entry, evidence: &Evidence) -> Decis
             | Statement::InsertSelect { .. }
             | Statement::Alter { .. }
     ) {
-        return Decision::Made(StatementPlan::default());
+        return PlanDecision::Existing(StatementPlan::default());
     }
-    let has_traces = !evidence.told.dropped.contains(&entry.offset);
+    let has_traces = !evidence.outcomes.dropped.contains(&entry.offset);
     if has_traces {
-        evidence.number(&mut engine, parsed);
+        evidence.restore_query_number(&mut engine, parsed);
     }
-    let waiting = named(&parsed.statement).into_iter().find_map(|name| {
-        let Wait { cause, outage } = known.waiting.get(name)?.clone();
-        Some(Wait { cause: format!("{name} is not known yet: {cause}"), outage })
+    let waiting = referenced_sources(&parsed.statement).into_iter().find_map(|name| {
+        let WaitReason { cause, outage } = metastore.waiting.get(name)?.clone();
+        Some(WaitReason { cause: format!("{name} is not known yet: {cause}"), outage })
     });
     if let Some(wait) = waiting {
-        return Decision::Waits(engine.provisional_plan(parsed), wait);
+        return PlanDecision::Provisional(engine.provisional_plan(parsed), wait);
     }
-    let error = match engine.clone().plan_again(parsed) {
+    let error = match engine.clone().plan_legacy(parsed) {
         Ok(plan) => {
-            warn(&engine, parsed);
-            return Decision::New(plan);
+            warn_if_invalid(&engine, parsed);
+            return PlanDecision::New(plan);
         }
         Err(error) => error,
     };
     let plan = engine.provisional_plan(parsed);
     if let Some(reason) = error.outage {
         let cause = format!("the schema registry does not answer: {reason}");
-        return Decision::Waits(plan, Wait { cause, outage: Some(reason) });
+        return PlanDecision::Provisional(plan, WaitReason { cause, outage: Some(reason) });
     }
     // If this is a rejected replacement, the traces may belong to the original query.
-    let is_there = parsed
+    let exists = parsed
         .statement
         .source()
-        .is_some_and(|name| known.engine.catalog.sources.contains_key(name));
+        .is_some_and(|name| metastore.engine.catalog.sources.contains_key(name));
     let application = plan.query.as_ref().map(|query| engine.application_id(&query.id));
-    let has_run = application.is_some_and(|application| evidence.traces.has(&application));
-    if has_run && has_traces && !is_there {
+    let has_run = application.is_some_and(|application| evidence.traces.has_run(&application));
+    if has_run && has_traces && !exists {
         // The query ran before, so keep its group and state stores until the error is resolved.
-        Decision::Waits(plan, Wait { cause: error.error.message, outage: None })
+        PlanDecision::Provisional(plan, WaitReason { cause: error.error.message, outage: None })
     } else {
-        Decision::New(Decision::refused(error.error.message))
+        PlanDecision::New(PlanDecision::rejected_plan(error.error.message))
     }
 }
 
 /// Logs a warning for a query that keeps running although it would be rejected as a new statement.
-fn warn(engine: &Engine, parsed: &ParsedStatement) {
+fn warn_if_invalid(engine: &Engine, parsed: &ParsedStatement) {
     let query = match &parsed.statement {
         Statement::CreateAs(create) => &create.query,
         Statement::InsertSelect { query, .. } => query,
         _ => return,
     };
-    let refusal = query.items.iter().find_map(|item| match item {
+    let error = query.items.iter().find_map(|item| match item {
         SelectItem::Expression(expression, _) | SelectItem::Fields(expression) => {
-            engine.functions.check_rows(expression).err()
+            engine.functions.check_table_functions(expression).err()
         }
         SelectItem::Star(..) => None,
     });
-    if let Some(refusal) = refusal {
+    if let Some(error) = error {
         let statement = &parsed.text;
-        tracing::warn!(statement, %refusal, "query keeps running, but new queries like it are rejected");
+        tracing::warn!(statement, %error, "query keeps running, but new queries like it are rejected");
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use ottla_sql::functions::Surroundings;
+    use ottla_sql::functions::FunctionContext;
     use ottla_sql::schemas::MemorySchemas;
 
     use super::*;
     use crate::commands::Command;
 
     /// A registry that rejects a schema as incompatible.
-    struct Refusing(MemorySchemas);
+    struct RejectingRegistry(MemorySchemas);
 
-    impl Schemas for Refusing {
+    impl Schemas for RejectingRegistry {
         fn latest(&self, subject: &str) -> Option<RegisteredSchema> {
             self.0.latest(subject)
         }
@@ -362,7 +362,7 @@ mod tests {
         }
     }
 
-    fn entry(offset: i64, statement: &str) -> Entry {
+    fn entry(offset: i64, statement: &str) -> HistoryEntry {
         let command = Command {
             id: String::new(),
             statement: statement.to_owned(),
@@ -371,66 +371,66 @@ mod tests {
                 .into(),
             planned: None,
         };
-        Entry { offset, command, plan: None }
+        HistoryEntry { offset, command, plan: None }
     }
 
     /// Executes a statement as every server does, and returns its query ID.
-    fn carry_out(known: &mut Known, entry: &Entry, evidence: &Evidence) -> Option<String> {
-        let Decision::New(plan) = decide(known, entry, evidence) else { panic!("no plan") };
-        let parsed = known.engine.parse(&entry.command.statement).expect("a statement");
-        known.engine.carry_out(&parsed[0], &plan).expect("executed");
+    fn execute(metastore: &mut Metastore, entry: &HistoryEntry, evidence: &Evidence) -> Option<String> {
+        let PlanDecision::New(plan) = plan_command(metastore, entry, evidence) else { panic!("no plan") };
+        let parsed = metastore.engine.parse(&entry.command.statement).expect("a statement");
+        metastore.engine.execute_plan(&parsed[0], &plan).expect("executed");
         plan.query.map(|query| query.id)
     }
 
     /// A service with the stream `a`.
-    fn with_stream() -> Known {
+    fn with_stream() -> Metastore {
         let engine =
-            Engine::new(Arc::new(Refusing(MemorySchemas::default())), Surroundings::default());
-        let mut known =
-            Known { engine, statements: Default::default(), waiting: Default::default() };
+            Engine::new(Arc::new(RejectingRegistry(MemorySchemas::default())), FunctionContext::default());
+        let mut metastore =
+            Metastore { engine, statements: Default::default(), waiting: Default::default() };
         let source =
             entry(0, "CREATE STREAM a (x INT) WITH (KAFKA_TOPIC='t', VALUE_FORMAT='JSON');");
-        carry_out(&mut known, &source, &Evidence::default());
-        known
+        execute(&mut metastore, &source, &Evidence::default());
+        metastore
     }
 
     #[test]
     fn inserts_keep_their_numbers_after_a_newly_accepted_query() {
-        let mut known = with_stream();
+        let mut metastore = with_stream();
         let traces =
             [0, 1].map(|number| format!("_confluent-ksql-default_query_INSERTQUERY_{number}"));
-        let evidence = Evidence { traces: Traces(traces.into()), ..Evidence::default() };
+        let evidence = Evidence { traces: QueryTraces(traces.into()), ..Evidence::default() };
         // The earlier release could not start it.
-        let refused = entry(1, "CREATE STREAM b AS SELECT * FROM a;");
+        let rejected = entry(1, "CREATE STREAM b AS SELECT * FROM a;");
         let insert = |offset| entry(offset, "INSERT INTO a SELECT * FROM a;");
-        let entries = [refused, insert(2), insert(3), insert(4)];
-        let ids = entries.map(|entry| carry_out(&mut known, &entry, &evidence).expect("a query"));
+        let entries = [rejected, insert(2), insert(3), insert(4)];
+        let ids = entries.map(|entry| execute(&mut metastore, &entry, &evidence).expect("a query"));
         assert_eq!(ids, ["CSAS_B_0", "INSERTQUERY_0", "INSERTQUERY_1", "INSERTQUERY_3"]);
     }
 
     #[test]
     fn rejected_queries_that_have_run_keep_their_number() {
-        let known = with_stream();
+        let metastore = with_stream();
         let nothing = Evidence::default();
         let query = entry(1, "CREATE STREAM b WITH (VALUE_FORMAT='AVRO') AS SELECT * FROM a;");
         let traces = ["_confluent-ksql-default_query_CSAS_B_0-x-changelog", "other"];
-        let traces = Traces(traces.map(str::to_owned).into());
+        let traces = QueryTraces(traces.map(str::to_owned).into());
         let evidence = Evidence { traces, ..Evidence::default() };
-        let Decision::Waits(plan, wait) = decide(&known, &query, &evidence) else {
+        let PlanDecision::Provisional(plan, wait) = plan_command(&metastore, &query, &evidence) else {
             panic!("it does not wait")
         };
         assert_eq!(plan.query.expect("a query").id, "CSAS_B_0");
         assert!(wait.cause.ends_with("incompatible") && wait.outage.is_none(), "{wait:?}");
-        let Decision::New(plan) = decide(&known, &query, &nothing) else { panic!("it waits") };
-        assert!(plan.refusal.is_some_and(|refusal| refusal.ends_with("incompatible")));
+        let PlanDecision::New(plan) = plan_command(&metastore, &query, &nothing) else { panic!("it waits") };
+        assert!(plan.rejection.is_some_and(|refusal| refusal.ends_with("incompatible")));
     }
 
     #[test]
     fn traces_match_only_their_own_query() {
         let names = ["query_CSAS_B_0", "query_CSAS_C_10-x", "query_CSAS_C_9", "query_CSAS_C_1_77"];
-        let traces = Traces(names.map(str::to_owned).into());
-        assert!(traces.has("query_CSAS_B_0") && traces.has("query_CSAS_C_10"));
-        assert!(!traces.has("query_CSAS_C_1") && !traces.has("query_CSAS"));
+        let traces = QueryTraces(names.map(str::to_owned).into());
+        assert!(traces.has_run("query_CSAS_B_0") && traces.has_run("query_CSAS_C_10"));
+        assert!(!traces.has_run("query_CSAS_C_1") && !traces.has_run("query_CSAS"));
         assert_eq!(traces.numbers("query_CSAS_C_"), [9, 10].into());
         assert_eq!(traces.numbers("query_CSAS_D_"), [].into());
     }
@@ -447,11 +447,11 @@ mod tests {
             (&[create, create, "DROP STREAM a;", create], &[0], &[0, 1]),
             (&[&replace, create], &[0], &[]),
         ];
-        for (statements, refused, dropped) in cases {
+        for (statements, rejected, dropped) in cases {
             let entries = (0..).zip(statements).map(|(offset, text)| entry(offset, text));
-            let found = told(&entries.collect::<Vec<_>>());
-            let sets = (refused.iter().copied().collect(), dropped.iter().copied().collect());
-            assert_eq!((found.refused, found.dropped), sets, "{statements:?}");
+            let found = infer_outcomes(&entries.collect::<Vec<_>>());
+            let sets = (rejected.iter().copied().collect(), dropped.iter().copied().collect());
+            assert_eq!((found.rejected, found.dropped), sets, "{statements:?}");
         }
     }
 }

@@ -8,7 +8,7 @@ use crate::json::{number, object, text};
 
 /// A failed request, with ksqlDB's error code. The code's first three digits are the HTTP status.
 #[derive(Clone, Debug)]
-pub(crate) struct Refusal {
+pub(crate) struct ApiError {
     pub code: u32,
     pub message: String,
     /// The statement that failed, and the results of the preceding statements.
@@ -33,13 +33,13 @@ pub(crate) const SERVER_ERROR: u32 = 50000;
 /// A command timed out.
 pub(crate) const COMMAND_TIMEOUT: u32 = 50301;
 
-impl Refusal {
+impl ApiError {
     pub fn new(code: u32, message: impl Into<String>) -> Self {
         Self { code, message: message.into(), statement: None }
     }
 
     /// Creates an error for a rejected statement.
-    pub fn of_statement(message: impl Into<String>, statement: &str) -> Self {
+    pub fn for_statement(message: impl Into<String>, statement: &str) -> Self {
         let statement = Some((format!("{statement};"), Vec::new()));
         Self { code: BAD_STATEMENT, message: message.into(), statement }
     }
@@ -50,7 +50,7 @@ impl Refusal {
     }
 
     /// Returns the response body.
-    pub fn json(&self) -> Json {
+    pub fn to_json(&self) -> Json {
         let kind = if self.statement.is_some() { "statement_error" } else { "generic_error" };
         let mut members = object([
             ("@type", text(kind)),
@@ -67,7 +67,7 @@ impl Refusal {
     }
 }
 
-impl From<Error> for Refusal {
+impl From<Error> for ApiError {
     fn from(error: Error) -> Self {
         Self::new(SERVER_ERROR, format!("The request to Kafka failed: {error}"))
     }

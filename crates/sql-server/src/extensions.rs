@@ -11,7 +11,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use ottla_sql::datum::Datum;
-use ottla_sql::functions::Functions;
+use ottla_sql::functions::FunctionRegistry;
 use parking_lot::Mutex;
 use wasmi::{
     Config, Engine, Instance, Linker, Memory, Module, Store, StoreLimits, StoreLimitsBuilder, Val,
@@ -31,7 +31,7 @@ const CALLS_MAX: u32 = 1000;
 
 /// The SQL types supported for parameters and results.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Kind {
+enum ValueType {
     Boolean,
     Integer,
     Bigint,
@@ -40,8 +40,8 @@ enum Kind {
     Bytes,
 }
 
-impl Kind {
-    fn named(name: &str) -> Option<Self> {
+impl ValueType {
+    fn from_name(name: &str) -> Option<Self> {
         Some(match name.trim().to_uppercase().as_str() {
             "BOOLEAN" => Self::Boolean,
             "INTEGER" | "INT" => Self::Integer,
@@ -66,28 +66,28 @@ impl Kind {
 }
 
 /// A function signature declared by a module.
-struct Declared {
+struct Declaration {
     name: String,
-    parameters: Vec<Kind>,
-    result: Kind,
+    parameters: Vec<ValueType>,
+    result: ValueType,
 }
 
 /// Parses a declaration such as `SHOUT(STRING) STRING`.
-fn declared(line: &str) -> Option<Declared> {
+fn parse_declaration(line: &str) -> Option<Declaration> {
     let (name, rest) = line.split_once('(')?;
     let (parameters, result) = rest.split_once(')')?;
     let parameters = parameters.split(',').filter(|parameter| !parameter.trim().is_empty());
     let name = name.trim();
     let is_name = !name.is_empty() && name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_');
-    Some(Declared {
+    Some(Declaration {
         name: is_name.then(|| name.to_uppercase())?,
-        parameters: parameters.map(Kind::named).collect::<Option<_>>()?,
-        result: Kind::named(result)?,
+        parameters: parameters.map(ValueType::from_name).collect::<Option<_>>()?,
+        result: ValueType::from_name(result)?,
     })
 }
 
 /// An instance of a module.
-struct Running {
+struct ModuleInstance {
     store: Store<StoreLimits>,
     instance: Instance,
     calls: u32,
@@ -96,23 +96,23 @@ struct Running {
 struct Extension {
     module: Module,
     /// Idle instances.
-    idle: Mutex<Vec<Running>>,
+    idle: Mutex<Vec<ModuleInstance>>,
 }
 
 impl Extension {
-    fn start(&self) -> Result<Running, String> {
+    fn instantiate(&self) -> Result<ModuleInstance, String> {
         let limits = StoreLimitsBuilder::new().memory_size(MEMORY_BYTES_MAX).build();
         let mut store = Store::new(self.module.engine(), limits);
         store.limiter(|limits| limits);
         store.set_fuel(FUEL).map_err(|error| error.to_string())?;
         let linker = Linker::new(self.module.engine());
         let instance = linker.instantiate_and_start(&mut store, &self.module);
-        Ok(Running { instance: instance.map_err(|error| error.to_string())?, store, calls: 0 })
+        Ok(ModuleInstance { instance: instance.map_err(|error| error.to_string())?, store, calls: 0 })
     }
 
-    fn call(&self, function: &Declared, arguments: &[Datum]) -> Result<Datum, String> {
+    fn call(&self, function: &Declaration, arguments: &[Datum]) -> Result<Datum, String> {
         let idle = self.idle.lock().pop();
-        let mut running = idle.map_or_else(|| self.start(), Ok)?;
+        let mut running = idle.map_or_else(|| self.instantiate(), Ok)?;
         let result = running.call(function, arguments)?;
         running.calls += 1;
         if running.calls < CALLS_MAX {
@@ -122,13 +122,13 @@ impl Extension {
     }
 }
 
-impl Running {
+impl ModuleInstance {
     fn memory(&self) -> Result<Memory, String> {
         let memory = self.instance.get_memory(&self.store, "memory");
         memory.ok_or_else(|| "the module does not export \"memory\"".to_owned())
     }
 
-    fn call(&mut self, function: &Declared, arguments: &[Datum]) -> Result<Datum, String> {
+    fn call(&mut self, function: &Declaration, arguments: &[Datum]) -> Result<Datum, String> {
         self.store.set_fuel(FUEL).map_err(|error| error.to_string())?;
         let mut inputs = Vec::new();
         for argument in arguments {
@@ -137,40 +137,40 @@ impl Running {
                 Datum::Integer(value) => inputs.push(Val::I32(*value)),
                 Datum::Bigint(value) => inputs.push(Val::I64(*value)),
                 Datum::Double(value) => inputs.push(Val::F64((*value).into())),
-                Datum::String(text) => self.pass(text.as_bytes(), &mut inputs)?,
-                Datum::Bytes(bytes) => self.pass(bytes, &mut inputs)?,
+                Datum::String(text) => self.pass_bytes(text.as_bytes(), &mut inputs)?,
+                Datum::Bytes(bytes) => self.pass_bytes(bytes, &mut inputs)?,
                 other => return Err(format!("{other} cannot be passed to a WebAssembly function")),
             }
         }
-        let called = self
+        let export = self
             .instance
             .get_func(&self.store, &function.name.to_lowercase())
             .ok_or_else(|| format!("the module does not export {}", function.name))?;
         let mut outputs = [match function.result {
-            Kind::Boolean | Kind::Integer => Val::I32(0),
-            Kind::Double => Val::F64(0.0.into()),
-            Kind::Bigint | Kind::String | Kind::Bytes => Val::I64(0),
+            ValueType::Boolean | ValueType::Integer => Val::I32(0),
+            ValueType::Double => Val::F64(0.0.into()),
+            ValueType::Bigint | ValueType::String | ValueType::Bytes => Val::I64(0),
         }];
-        called
+        export
             .call(&mut self.store, &inputs, &mut outputs)
             .map_err(|error| format!("{} failed: {error}", function.name))?;
         Ok(match (&outputs[0], function.result) {
-            (Val::I32(value), Kind::Boolean) => Datum::Boolean(*value != 0),
+            (Val::I32(value), ValueType::Boolean) => Datum::Boolean(*value != 0),
             (Val::I32(value), _) => Datum::Integer(*value),
             (Val::F64(value), _) => Datum::Double((*value).into()),
-            (Val::I64(value), Kind::Bigint) => Datum::Bigint(*value),
+            (Val::I64(value), ValueType::Bigint) => Datum::Bigint(*value),
             (Val::I64(0), _) => Datum::Null,
-            (Val::I64(place), kind) => {
-                let start = (place >> 32) as u32 as usize;
-                let length = *place as u32 as usize;
+            (Val::I64(location), kind) => {
+                let start = (location >> 32) as u32 as usize;
+                let length = *location as u32 as usize;
                 let memory = self.memory()?;
                 let content = memory
                     .data(&self.store)
                     .get(start..start.saturating_add(length))
                     .ok_or("the result is outside the module's memory")?;
                 match kind {
-                    Kind::Bytes => Datum::Bytes(Bytes::copy_from_slice(content)),
-                    _ => Datum::text(String::from_utf8_lossy(content)),
+                    ValueType::Bytes => Datum::Bytes(Bytes::copy_from_slice(content)),
+                    _ => Datum::string(String::from_utf8_lossy(content)),
                 }
             }
             _ => return Err("the result does not have the declared type".to_owned()),
@@ -178,48 +178,48 @@ impl Running {
     }
 
     /// Copies an argument into the module's memory.
-    fn pass(&mut self, content: &[u8], inputs: &mut Vec<Val>) -> Result<(), String> {
+    fn pass_bytes(&mut self, content: &[u8], inputs: &mut Vec<Val>) -> Result<(), String> {
         let length = i32::try_from(content.len()).map_err(|_| "the argument is too long")?;
         let allocate = self
             .instance
             .get_func(&self.store, ALLOCATE)
             .ok_or_else(|| format!("the module does not export {ALLOCATE}"))?;
-        let mut place = [Val::I32(0)];
+        let mut location = [Val::I32(0)];
         allocate
-            .call(&mut self.store, &[Val::I32(length)], &mut place)
+            .call(&mut self.store, &[Val::I32(length)], &mut location)
             .map_err(|error| error.to_string())?;
-        let Val::I32(place) = place[0] else {
+        let Val::I32(location) = location[0] else {
             return Err(format!("{ALLOCATE} did not return an i32 pointer"));
         };
         let memory = self.memory()?;
         memory
-            .write(&mut self.store, place as u32 as usize, content)
+            .write(&mut self.store, location as u32 as usize, content)
             .map_err(|error| error.to_string())?;
-        inputs.extend([Val::I32(place), Val::I32(length)]);
+        inputs.extend([Val::I32(location), Val::I32(length)]);
         Ok(())
     }
 }
 
 /// Loads the functions of all modules in a directory.
-pub(crate) fn load(folder: &Path, functions: &mut Functions) -> Result<(), StartError> {
-    let problem = |path: &Path| format!("cannot load functions from {}", path.display());
-    let entries = std::fs::read_dir(folder).map_err(|error| {
-        StartError::new(problem(folder), error).hint("correct or remove ksql.extension.dir")
+pub(crate) fn load(directory: &Path, functions: &mut FunctionRegistry) -> Result<(), StartError> {
+    let message = |path: &Path| format!("cannot load functions from {}", path.display());
+    let entries = std::fs::read_dir(directory).map_err(|error| {
+        StartError::new(message(directory), error).hint("correct or remove ksql.extension.dir")
     })?;
     let mut paths: Vec<_> = entries.flatten().map(|entry| entry.path()).collect();
     paths.retain(|path| path.extension().is_some_and(|extension| extension == "wasm"));
     paths.sort();
     for path in paths {
-        let bytes = std::fs::read(&path).map_err(|error| StartError::new(problem(&path), error))?;
+        let bytes = std::fs::read(&path).map_err(|error| StartError::new(message(&path), error))?;
         let names =
-            add(&bytes, functions).map_err(|error| StartError::new(problem(&path), error))?;
+            add(&bytes, functions).map_err(|error| StartError::new(message(&path), error))?;
         tracing::info!(module = %path.display(), functions = names.join(", "), "functions loaded");
     }
     Ok(())
 }
 
 /// Adds the functions of a module; returns their names.
-fn add(module: &[u8], functions: &mut Functions) -> Result<Vec<String>, String> {
+fn add(module: &[u8], functions: &mut FunctionRegistry) -> Result<Vec<String>, String> {
     let mut config = Config::default();
     config.consume_fuel(true);
     let module = Module::new(&Engine::new(&config), module).map_err(|error| error.to_string())?;
@@ -230,10 +230,10 @@ fn add(module: &[u8], functions: &mut Functions) -> Result<Vec<String>, String> 
         lines.lines().map(|line| line.trim_matches(['\0', ' '])).filter(|line| !line.is_empty());
     let extension = Arc::new(Extension { module, idle: Mutex::default() });
     // Instantiate the module now, so that a bad module fails at load time, not on the first record.
-    extension.start()?;
+    extension.instantiate()?;
     let mut names = Vec::new();
     for line in lines {
-        let function = declared(line).ok_or_else(|| {
+        let function = parse_declaration(line).ok_or_else(|| {
             format!("section {SECTION}: invalid line {line:?}; expected NAME(TYPE, ...) TYPE")
         })?;
         if functions.is_known(&function.name) {
@@ -245,7 +245,7 @@ fn add(module: &[u8], functions: &mut Functions) -> Result<Vec<String>, String> 
         let parameters = parameters.join(", ");
         let result = function.result.name();
         let extension = Arc::clone(&extension);
-        functions.strict(&name, &parameters, result, move |arguments| {
+        functions.add_strict(&name, &parameters, result, move |arguments| {
             extension.call(&function, arguments)
         });
     }
@@ -258,7 +258,7 @@ fn add(module: &[u8], functions: &mut Functions) -> Result<Vec<String>, String> 
 
 #[cfg(test)]
 mod tests {
-    use ottla_sql::functions::Surroundings;
+    use ottla_sql::functions::FunctionContext;
     use ottla_sql::types::SqlType;
 
     use super::*;
@@ -274,8 +274,8 @@ mod tests {
         (func (export "spin") (param i32) (result i32) (loop (br 0)) (i32.const 0))
         (@custom "ottla_sql" "ADD(INTEGER, INTEGER) INTEGER\nFIRST(STRING) STRING\nSPIN(INTEGER) INTEGER\n"))"#;
 
-    fn functions() -> Functions {
-        let mut functions = Functions::new(&Surroundings::default());
+    fn functions() -> FunctionRegistry {
+        let mut functions = FunctionRegistry::new(&FunctionContext::default());
         let module = wat::parse_str(MODULE).expect("a module");
         assert_eq!(
             add(&module, &mut functions),
@@ -285,7 +285,7 @@ mod tests {
     }
 
     fn call(
-        functions: &Functions,
+        functions: &FunctionRegistry,
         name: &str,
         kind: SqlType,
         arguments: &[Datum],
@@ -295,19 +295,19 @@ mod tests {
     }
 
     #[test]
-    fn functions_of_a_module_are_called_with_numbers_and_texts() {
+    fn module_functions_accept_numbers_and_strings() {
         let functions = functions();
         let sum =
             call(&functions, "ADD", SqlType::Integer, &[Datum::Integer(2), Datum::Integer(3)]);
         assert_eq!(sum, Ok(Datum::Integer(5)));
         for text in ["xyz", "abc"] {
-            let first = call(&functions, "FIRST", SqlType::String, &[Datum::text(text)]);
-            assert_eq!(first, Ok(Datum::text(&text[..1])));
+            let first = call(&functions, "FIRST", SqlType::String, &[Datum::string(text)]);
+            assert_eq!(first, Ok(Datum::string(&text[..1])));
         }
     }
 
     #[test]
-    fn functions_that_never_end_are_stopped() {
+    fn non_terminating_functions_are_stopped() {
         let outcome = call(&functions(), "SPIN", SqlType::Integer, &[Datum::Integer(0)]);
         assert!(outcome.is_err_and(|error| error.contains("SPIN failed")));
     }

@@ -8,7 +8,7 @@ pub(crate) use ottla_sql::json::{map, number, object, text};
 use ottla_sql::types::{Column, ColumnRole, SqlType};
 
 /// Creates an array of strings.
-pub(crate) fn texts(items: impl IntoIterator<Item = impl Into<String>>) -> Json {
+pub(crate) fn strings(items: impl IntoIterator<Item = impl Into<String>>) -> Json {
     Json::Array(items.into_iter().map(text).collect())
 }
 
@@ -50,7 +50,7 @@ pub(crate) fn schema(kind: &SqlType) -> Json {
         _ => (Json::Null, Json::Null),
     };
     let mut description =
-        vec![("type".to_owned(), text(kind.base())), ("fields".to_owned(), fields)];
+        vec![("type".to_owned(), text(kind.base_type_name())), ("fields".to_owned(), fields)];
     description.push(("memberSchema".to_owned(), member));
     if let SqlType::Decimal(precision, scale) = kind {
         let parameters = object([("precision", number(precision)), ("scale", number(scale))]);

@@ -436,7 +436,7 @@ fn value(settings: &Settings, name: &str) -> Value {
 }
 
 /// Returns the value of a boolean setting, or its default.
-pub(crate) fn is_on(settings: &Settings, name: &str) -> bool {
+pub(crate) fn is_enabled(settings: &Settings, name: &str) -> bool {
     value(settings, name) == Value::Boolean(true)
 }
 

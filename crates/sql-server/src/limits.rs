@@ -9,28 +9,28 @@ use ottla_client::Admin;
 use ottla_client::admin::{
     ConfigEntry, ConfigResource, ConfigResourceKind, ConfigSource, DescribeConfigsOptions,
 };
-use ottla_sql::limits::{LimitsOf, TopicLimits};
+use ottla_sql::limits::{LimitsLookup, TopicLimits};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
-const SIZE: &str = "max.message.bytes";
-const AHEAD: &str = "message.timestamp.after.max.ms";
-const TIME: &str = "message.timestamp.type";
+const MAX_MESSAGE_BYTES: &str = "max.message.bytes";
+const TIMESTAMP_AFTER_MAX: &str = "message.timestamp.after.max.ms";
+const TIMESTAMP_TYPE: &str = "message.timestamp.type";
 
 /// Interval between refreshes of the topic configurations.
-const INTERVAL: Duration = Duration::from_secs(30);
+const REFRESH_INTERVAL: Duration = Duration::from_secs(30);
 
 #[derive(Default)]
-struct Known {
-    by_topic: Mutex<BTreeMap<String, KnownTopic>>,
+struct LimitsCache {
+    by_topic: Mutex<BTreeMap<String, CachedLimits>>,
     refresh_requested: Notify,
 }
 
 #[derive(Default)]
-struct KnownTopic {
+struct CachedLimits {
     limits: Arc<TopicLimits>,
     /// False while the limits are unknown or are the cluster's defaults for new topics.
-    are_own: bool,
+    is_topic_specific: bool,
 }
 
 /// Producer settings that affect the size limit.
@@ -43,26 +43,26 @@ pub(crate) struct ProducerLimits {
 }
 
 /// Starts the task that tracks the limits.
-pub(crate) fn start(admin: Admin, sent: ProducerLimits) -> LimitsOf {
-    let known = Arc::new(Known::default());
-    tokio::spawn(follow(admin, Arc::downgrade(&known), sent));
+pub(crate) fn start(admin: Admin, producer_limits: ProducerLimits) -> LimitsLookup {
+    let cache = Arc::new(LimitsCache::default());
+    tokio::spawn(refresh_loop(admin, Arc::downgrade(&cache), producer_limits));
     Arc::new(move |topic| {
-        let mut by_topic = known.by_topic.lock();
+        let mut by_topic = cache.by_topic.lock();
         let topic = by_topic.entry(topic.to_owned()).or_default();
-        if !topic.are_own {
+        if !topic.is_topic_specific {
             // A query's internal topics are created only when the query starts.
-            known.refresh_requested.notify_one();
+            cache.refresh_requested.notify_one();
         }
         Arc::clone(&topic.limits)
     })
 }
 
-async fn follow(admin: Admin, known: Weak<Known>, sent: ProducerLimits) {
-    while let Some(known) = known.upgrade() {
+async fn refresh_loop(admin: Admin, cache: Weak<LimitsCache>, producer_limits: ProducerLimits) {
+    while let Some(cache) = cache.upgrade() {
         // This task exits once the server's engine has been dropped.
-        let _ = tokio::time::timeout(INTERVAL, known.refresh_requested.notified()).await;
+        let _ = tokio::time::timeout(REFRESH_INTERVAL, cache.refresh_requested.notified()).await;
         let topics: Vec<String> = {
-            let mut by_topic = known.by_topic.lock();
+            let mut by_topic = cache.by_topic.lock();
             by_topic.retain(|_, topic| Arc::strong_count(&topic.limits) > 1);
             by_topic.keys().cloned().collect()
         };
@@ -73,7 +73,7 @@ async fn follow(admin: Admin, known: Weak<Known>, sent: ProducerLimits) {
         let resources: Vec<_> = topics.into_iter().map(resource).collect();
         let options = DescribeConfigsOptions {
             include_synonyms: true,
-            keys: Some([SIZE, AHEAD, TIME].map(str::to_owned).into()),
+            keys: Some([MAX_MESSAGE_BYTES, TIMESTAMP_AFTER_MAX, TIMESTAMP_TYPE].map(str::to_owned).into()),
             ..DescribeConfigsOptions::default()
         };
         let described = match admin.describe_configs(&resources, &options).await {
@@ -84,22 +84,22 @@ async fn follow(admin: Admin, known: Weak<Known>, sent: ProducerLimits) {
             }
         };
         let set = |limits: &TopicLimits, value: &dyn Fn(&str) -> i64| {
-            let taken = if sent.is_compressed { i64::MAX } else { value(SIZE) };
-            limits.set(taken.min(sent.bytes_max), value(AHEAD));
+            let bytes_max = if producer_limits.is_compressed { i64::MAX } else { value(MAX_MESSAGE_BYTES) };
+            limits.set(bytes_max.min(producer_limits.bytes_max), value(TIMESTAMP_AFTER_MAX));
         };
-        let mut by_topic = known.by_topic.lock();
+        let mut by_topic = cache.by_topic.lock();
         let entries = described.iter().find_map(|(_, entries)| entries.as_ref().ok());
-        let usual = |key: &str| entries.map_or(i64::MAX, |entries| of_new_topics(entries, key));
+        let usual = |key: &str| entries.map_or(i64::MAX, |entries| default_limit(entries, key));
         for (resource, entries) in &described {
             let Some(topic) = by_topic.get_mut(&resource.name) else { continue };
             match entries {
                 Ok(entries) => {
-                    topic.are_own = true;
-                    set(&topic.limits, &|key| own(entries, key));
+                    topic.is_topic_specific = true;
+                    set(&topic.limits, &|key| effective_limit(entries, key));
                 }
                 // The topic does not exist yet, or this server is not authorized to describe its
                 // configuration.
-                Err(_) if !topic.are_own => set(&topic.limits, &usual),
+                Err(_) if !topic.is_topic_specific => set(&topic.limits, &usual),
                 Err(_) => {}
             }
         }
@@ -111,22 +111,22 @@ fn number(value: Option<&String>) -> i64 {
 }
 
 /// Returns a topic's effective limit.
-fn own(entries: &[ConfigEntry], key: &str) -> i64 {
+fn effective_limit(entries: &[ConfigEntry], key: &str) -> i64 {
     let value = |key| entries.iter().find(|entry| entry.name == key)?.value.as_ref();
-    match value(TIME).map(String::as_str) {
+    match value(TIMESTAMP_TYPE).map(String::as_str) {
         // The broker overwrites the record timestamps.
-        Some("LogAppendTime") if key == AHEAD => i64::MAX,
+        Some("LogAppendTime") if key == TIMESTAMP_AFTER_MAX => i64::MAX,
         _ => number(value(key)),
     }
 }
 
 /// Returns the default limit for new topics, which is the first synonym that is not a topic
 /// override.
-fn of_new_topics(entries: &[ConfigEntry], key: &str) -> i64 {
+fn default_limit(entries: &[ConfigEntry], key: &str) -> i64 {
     let mut synonyms =
         entries.iter().filter(|entry| entry.name == key).flat_map(|entry| &entry.synonyms);
     let usual = synonyms.find(|synonym| synonym.source != ConfigSource::DynamicTopic);
-    usual.map_or_else(|| own(entries, key), |synonym| number(synonym.value.as_ref()))
+    usual.map_or_else(|| effective_limit(entries, key), |synonym| number(synonym.value.as_ref()))
 }
 
 #[cfg(test)]
@@ -161,11 +161,11 @@ mod tests {
 
     #[test]
     fn new_topics_have_the_limits_of_their_broker() {
-        let entries = [entry(SIZE, Some(50), 70), entry(AHEAD, None, 90)];
-        assert_eq!([SIZE, AHEAD].map(|key| own(&entries, key)), [50, 90]);
-        assert_eq!([SIZE, AHEAD].map(|key| of_new_topics(&entries, key)), [70, 90]);
-        let time = ConfigEntry { value: Some("LogAppendTime".to_owned()), ..entry(TIME, None, 0) };
-        let entries = [entry(SIZE, None, 70), entry(AHEAD, None, 90), time];
-        assert_eq!([SIZE, AHEAD].map(|key| own(&entries, key)), [70, i64::MAX]);
+        let entries = [entry(MAX_MESSAGE_BYTES, Some(50), 70), entry(TIMESTAMP_AFTER_MAX, None, 90)];
+        assert_eq!([MAX_MESSAGE_BYTES, TIMESTAMP_AFTER_MAX].map(|key| effective_limit(&entries, key)), [50, 90]);
+        assert_eq!([MAX_MESSAGE_BYTES, TIMESTAMP_AFTER_MAX].map(|key| default_limit(&entries, key)), [70, 90]);
+        let time = ConfigEntry { value: Some("LogAppendTime".to_owned()), ..entry(TIMESTAMP_TYPE, None, 0) };
+        let entries = [entry(MAX_MESSAGE_BYTES, None, 70), entry(TIMESTAMP_AFTER_MAX, None, 90), time];
+        assert_eq!([MAX_MESSAGE_BYTES, TIMESTAMP_AFTER_MAX].map(|key| effective_limit(&entries, key)), [70, i64::MAX]);
     }
 }

@@ -9,42 +9,42 @@ const RETAINED_BYTES_MAX: usize = 64 * 1024;
 
 /// A buffer of received bytes that have not been consumed yet.
 #[derive(Default)]
-pub(crate) struct Lines {
-    read: BytesMut,
+pub(crate) struct LineBuffer {
+    buffer: BytesMut,
     /// Length of the prefix that is known to contain no newline.
     searched: usize,
 }
 
-impl Lines {
+impl LineBuffer {
     /// Appends received bytes.
     ///
     /// # Errors
     /// Fails if a line is too long.
     pub fn add(&mut self, bytes: &[u8]) -> Result<(), String> {
-        if self.read.len() > LINE_BYTES_MAX {
+        if self.buffer.len() > LINE_BYTES_MAX {
             return Err("a line is too long".to_owned());
         }
-        self.read.extend_from_slice(bytes);
+        self.buffer.extend_from_slice(bytes);
         Ok(())
     }
 
     /// Returns the number of bytes that have not been taken yet.
     pub fn buffered_bytes(&self) -> usize {
-        self.read.len()
+        self.buffer.len()
     }
 
     /// Returns the next complete line, including its newline. Skips blank lines.
     pub fn next(&mut self) -> Option<Bytes> {
         loop {
-            let end = self.read[self.searched..].iter().position(|byte| *byte == b'\n');
+            let end = self.buffer[self.searched..].iter().position(|byte| *byte == b'\n');
             let Some(end) = end else {
-                self.searched = self.read.len();
+                self.searched = self.buffer.len();
                 return None;
             };
-            let line = self.read.split_to(self.searched + end + 1).freeze();
+            let line = self.buffer.split_to(self.searched + end + 1).freeze();
             self.searched = 0;
             if line.len() > RETAINED_BYTES_MAX {
-                self.read = BytesMut::from(&self.read[..]);
+                self.buffer = BytesMut::from(&self.buffer[..]);
             }
             if !line.trim_ascii().is_empty() {
                 return Some(line);
@@ -55,7 +55,7 @@ impl Lines {
     /// Returns the last line if it has no trailing newline.
     pub fn rest(&mut self) -> Option<Bytes> {
         self.searched = 0;
-        let rest = self.read.split().freeze();
+        let rest = self.buffer.split().freeze();
         Some(rest).filter(|rest| !rest.trim_ascii().is_empty())
     }
 }
@@ -65,11 +65,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn lines_are_found_across_pieces() {
-        let mut lines = Lines::default();
+    fn lines_may_span_chunks() {
+        let mut lines = LineBuffer::default();
         let mut found = Vec::new();
-        for piece in ["a", "b\n", "\n \nc\nd", "e", "\nf"] {
-            lines.add(piece.as_bytes()).expect("within the line limit");
+        for chunk in ["a", "b\n", "\n \nc\nd", "e", "\nf"] {
+            lines.add(chunk.as_bytes()).expect("within the line limit");
             found.extend(std::iter::from_fn(|| lines.next()));
         }
         found.extend(lines.rest());

@@ -23,7 +23,7 @@ const SEND_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The latest status that another server reported.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Report {
+pub(crate) struct PeerReport {
     /// When the last heartbeat arrived, in milliseconds since the Unix epoch.
     pub heartbeat_ms: Option<i64>,
     pub lags: Option<Json>,
@@ -31,15 +31,15 @@ pub(crate) struct Report {
 
 /// Reports from the other servers, by address.
 #[derive(Default)]
-pub(crate) struct Neighbours(Mutex<BTreeMap<String, Report>>);
+pub(crate) struct Peers(Mutex<BTreeMap<String, PeerReport>>);
 
-impl Neighbours {
-    pub fn report(&self, host: &str) -> Report {
+impl Peers {
+    pub fn report(&self, host: &str) -> PeerReport {
         self.0.lock().get(host).cloned().unwrap_or_default()
     }
 
     /// Records a message from another server. Returns false if the message is malformed.
-    pub fn note(&self, path: &str, body: &Json, now_ms: i64) -> bool {
+    pub fn record(&self, path: &str, body: &Json, now_ms: i64) -> bool {
         let member = if path == "lag" { "ksqlHost" } else { "hostInfo" };
         let Some(host) = body.get(member).and_then(address) else { return false };
         let mut reports = self.0.lock();
@@ -65,7 +65,7 @@ fn address(json: &Json) -> Option<String> {
 
 /// Returns true if other servers are expected to send heartbeats.
 pub(crate) fn has_heartbeats(server: &Server) -> bool {
-    keys::is_on(&server.config.settings, "ksql.heartbeat.enable")
+    keys::is_enabled(&server.config.settings, "ksql.heartbeat.enable")
 }
 
 /// Returns true unless the server has missed its heartbeats. If heartbeats are disabled, a server
@@ -76,12 +76,12 @@ pub(crate) fn is_alive(server: &Server, host: &str) -> bool {
     }
     let window = keys::millis(&server.config.settings, "ksql.heartbeat.window.ms");
     let window_ms = i64::try_from(window.as_millis()).unwrap_or(i64::MAX);
-    let seen = server.neighbours.report(host).heartbeat_ms.unwrap_or_default();
+    let seen = server.peers.report(host).heartbeat_ms.unwrap_or_default();
     server.admin.cluster().now_ms() - seen <= window_ms
 }
 
 /// Warns if authentication would reject the other servers' messages.
-fn check_login(server: &Server, path: &str) {
+fn check_authentication(server: &Server, path: &str) {
     if server.config.http.login.as_ref().is_some_and(|login| !login.is_open(path)) {
         tracing::warn!(
             "reports from other servers will fail authentication: add {path} to \
@@ -94,32 +94,32 @@ fn check_login(server: &Server, path: &str) {
 pub(crate) fn start(server: &Arc<Server>) {
     let settings = &server.config.settings;
     if has_heartbeats(server) {
-        check_login(server, "/heartbeat");
-        let pause = keys::millis(settings, "ksql.heartbeat.send.interval.ms");
-        tokio::spawn(send(Arc::downgrade(server), "heartbeat", pause));
+        check_authentication(server, "/heartbeat");
+        let interval = keys::millis(settings, "ksql.heartbeat.send.interval.ms");
+        tokio::spawn(send_periodically(Arc::downgrade(server), "heartbeat", interval));
     }
-    if keys::is_on(settings, "ksql.lag.reporting.enable") {
-        check_login(server, "/lag");
-        let pause = keys::millis(settings, "ksql.lag.reporting.send.interval.ms");
-        tokio::spawn(send(Arc::downgrade(server), "lag", pause));
+    if keys::is_enabled(settings, "ksql.lag.reporting.enable") {
+        check_authentication(server, "/lag");
+        let interval = keys::millis(settings, "ksql.lag.reporting.send.interval.ms");
+        tokio::spawn(send_periodically(Arc::downgrade(server), "lag", interval));
     }
 }
 
-async fn send(server: Weak<Server>, path: &'static str, pause: Duration) {
+async fn send_periodically(server: Weak<Server>, path: &'static str, interval: Duration) {
     loop {
-        tokio::time::sleep(pause.max(Duration::from_millis(1))).await;
+        tokio::time::sleep(interval.max(Duration::from_millis(1))).await;
         let Some(server) = server.upgrade() else { return };
-        let own = server.config.setting("application.server");
-        let others: Vec<String> = hosts(&server).into_iter().filter(|host| host != own).collect();
+        let local_address = server.config.setting("application.server");
+        let others: Vec<String> = hosts(&server).into_iter().filter(|host| host != local_address).collect();
         if others.is_empty() {
             continue;
         }
         let message = match path {
             "lag" => {
-                object([("ksqlHost", text(own)), ("hostStoreLags", host_store_lags(&server).await)])
+                object([("ksqlHost", text(local_address)), ("hostStoreLags", host_store_lags(&server).await)])
             }
             _ => object([
-                ("hostInfo", text(own)),
+                ("hostInfo", text(local_address)),
                 ("timestamp", number(server.admin.cluster().now_ms())),
             ]),
         };
@@ -135,7 +135,7 @@ async fn send(server: Weak<Server>, path: &'static str, pause: Duration) {
 async fn send_report(server: &Server, host: &str, path: &str, body: Bytes) {
     let request = Request::builder()
         .method(Method::POST)
-        .uri(format!("{}/{path}", server.url_of(host)))
+        .uri(format!("{}/{path}", server.peer_url(host)))
         .header(header::CONTENT_TYPE, "application/json")
         .body(body);
     let Ok(request) = request else { return };
@@ -150,16 +150,16 @@ mod tests {
 
     #[test]
     fn reports_from_other_servers_are_stored() {
-        let neighbours = Neighbours::default();
-        let note = |path, text| neighbours.note(path, &Json::parse_exact(text).expect("JSON"), 7);
-        assert!(note("heartbeat", r#"{"hostInfo":"a:1","timestamp":3}"#));
-        assert!(note("lag", r#"{"ksqlHost":{"host":"a","port":1},"hostStoreLags":{"x":1}}"#));
-        assert!(!note("heartbeat", "{}"));
-        let report = neighbours.report("a:1");
+        let peers = Peers::default();
+        let record = |path, text| peers.record(path, &Json::parse_exact(text).expect("JSON"), 7);
+        assert!(record("heartbeat", r#"{"hostInfo":"a:1","timestamp":3}"#));
+        assert!(record("lag", r#"{"ksqlHost":{"host":"a","port":1},"hostStoreLags":{"x":1}}"#));
+        assert!(!record("heartbeat", "{}"));
+        let report = peers.report("a:1");
         assert_eq!(report.heartbeat_ms, Some(7));
         assert_eq!(report.lags.map(|lags| lags.to_string()).as_deref(), Some(r#"{"x":1}"#));
-        assert_eq!(neighbours.report("b:1").heartbeat_ms, None);
-        assert!(note("heartbeat", r#"{"hostInfo":{"host":"::1","port":1}}"#));
-        assert_eq!(neighbours.report("[::1]:1").heartbeat_ms, Some(7));
+        assert_eq!(peers.report("b:1").heartbeat_ms, None);
+        assert!(record("heartbeat", r#"{"hostInfo":{"host":"::1","port":1}}"#));
+        assert_eq!(peers.report("[::1]:1").heartbeat_ms, Some(7));
     }
 }

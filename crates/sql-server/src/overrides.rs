@@ -7,11 +7,11 @@
 use std::collections::BTreeSet;
 
 use ottla_settings::list_items;
-use ottla_sql::engine::NamedTopics;
+use ottla_sql::engine::TopicFilter;
 use ottla_sql::expression::Settings;
 use ottla_streams::KEY_PREFIXES;
 
-use crate::config::{STREAMS_PREFIX, is_recognized, plain_key};
+use crate::config::{STREAMS_PREFIX, is_recognized, strip_streams_prefix};
 use crate::keys::SERVER_KEYS;
 
 const MODE: &str = "ksql.properties.overrides.validation.mode";
@@ -54,10 +54,10 @@ fn prefixes() -> impl Iterator<Item = &'static str> + Clone {
 }
 
 /// The setting for the dead-letter topic.
-const DEAD_LETTERS: &str = "errors.dead.letter.queue.topic.name";
+const DEAD_LETTER_TOPIC: &str = "errors.dead.letter.queue.topic.name";
 
 /// Normalizes a setting name by removing all prefixes and converting it to lowercase.
-fn bare(key: &str) -> String {
+fn normalize(key: &str) -> String {
     let key = key.trim().to_lowercase();
     let mut rest = key.as_str();
     while let Some(shorter) = prefixes().find_map(|prefix| rest.strip_prefix(prefix)) {
@@ -68,15 +68,15 @@ fn bare(key: &str) -> String {
 
 /// Returns true for settings that only the server's configuration file can set.
 pub(crate) fn is_server_only(key: &str) -> bool {
-    let key = bare(key);
-    let mut beginnings = SERVER_ONLY_PREFIXES.iter().chain(&CLIENT_SECURITY_PREFIXES);
+    let key = normalize(key);
+    let mut reserved_prefixes = SERVER_ONLY_PREFIXES.iter().chain(&CLIENT_SECURITY_PREFIXES);
     SERVER_ONLY_SETTINGS.contains(&key.as_str())
         || SERVER_KEYS.iter().any(|own| own.name == key)
-        || beginnings.any(|start| key.starts_with(start))
+        || reserved_prefixes.any(|start| key.starts_with(start))
 }
 
 /// Returns a stored statement's settings, except those that requests can no longer override.
-pub(crate) fn of_stored(properties: &Settings) -> impl Iterator<Item = (String, String)> {
+pub(crate) fn filter_stored(properties: &Settings) -> impl Iterator<Item = (String, String)> {
     let pairs = properties.iter().filter(|(key, _)| {
         let is_skipped = is_server_only(key);
         if is_skipped {
@@ -88,28 +88,28 @@ pub(crate) fn of_stored(properties: &Settings) -> impl Iterator<Item = (String, 
         }
         !is_skipped
     });
-    pairs.map(|(key, value)| (plain_key(key).to_owned(), value.clone()))
+    pairs.map(|(key, value)| (strip_streams_prefix(key).to_owned(), value.clone()))
 }
 
 /// The settings that this server allows requests to override.
 #[derive(Clone, Debug)]
-pub(crate) enum Overrides {
+pub(crate) enum OverridePolicy {
     /// A denylist of normalized setting names.
-    AllBut(BTreeSet<String>),
+    Denylist(BTreeSet<String>),
     /// An allowlist of exact setting names.
-    Only(BTreeSet<String>),
+    Allowlist(BTreeSet<String>),
 }
 
-impl Overrides {
+impl OverridePolicy {
     /// Reads the settings of the server.
-    pub fn read(settings: &Settings) -> Result<Self, String> {
+    pub fn from_settings(settings: &Settings) -> Result<Self, String> {
         let text = |key: &str| settings.get(key).map_or("", |value| value.trim());
         let list = |key: &str| {
             let names = list_items(text(key)).filter(|name| !name.is_empty());
             names.map(str::to_owned).collect::<Vec<_>>()
         };
         match text(MODE).to_lowercase().as_str() {
-            "" | "denylist" => Ok(Self::AllBut(list(DENIED).iter().map(|key| bare(key)).collect())),
+            "" | "denylist" => Ok(Self::Denylist(list(DENIED).iter().map(|key| normalize(key)).collect())),
             "allowlist" => {
                 let allowed = list(ALLOWED);
                 if let Some(pattern) = allowed.iter().find(|name| name.contains(['*', '?'])) {
@@ -117,39 +117,39 @@ impl Overrides {
                         "{ALLOWED} accepts only names, but {pattern} is a pattern"
                     ));
                 }
-                Ok(Self::Only(allowed.iter().map(|key| plain_key(key).to_owned()).collect()))
+                Ok(Self::Allowlist(allowed.iter().map(|key| strip_streams_prefix(key).to_owned()).collect()))
             }
             other => Err(format!("{MODE} must be denylist or allowlist, not {other}")),
         }
     }
 
     /// Returns true if requests may override the setting.
-    pub fn allow(&self, key: &str) -> bool {
-        key.contains('.') && !key.contains(char::is_whitespace) && self.leave(key)
+    pub fn allows(&self, key: &str) -> bool {
+        key.contains('.') && !key.contains(char::is_whitespace) && self.is_permitted(key)
     }
 
     /// Returns true if neither the configured list nor the built-in rules forbid the setting.
-    fn leave(&self, key: &str) -> bool {
-        let is_left = match self {
-            Self::AllBut(denied) => !denied.contains(&bare(key)),
-            Self::Only(allowed) => allowed.contains(plain_key(key)),
+    fn is_permitted(&self, key: &str) -> bool {
+        let passes_list = match self {
+            Self::Denylist(denied) => !denied.contains(&normalize(key)),
+            Self::Allowlist(allowed) => allowed.contains(strip_streams_prefix(key)),
         };
-        is_left && !is_server_only(key)
+        passes_list && !is_server_only(key)
     }
 }
 
-fn refusal(key: &str) -> String {
+fn rejection_message(key: &str) -> String {
     format!("Cannot override property '{key}'")
 }
 
 /// Rejects a setting that a request may not override.
 pub(crate) fn check(settings: &Settings, key: &str, value: &str) -> Result<(), String> {
     if !is_recognized(key) {
-        let problem = "Not recognizable as ksql, streams, consumer, or producer property";
-        return Err(format!("{problem}: '{key}'"));
+        let error = "Not recognizable as ksql, streams, consumer, or producer property";
+        return Err(format!("{error}: '{key}'"));
     }
-    if !Overrides::read(settings)?.allow(key) {
-        return Err(refusal(key));
+    if !OverridePolicy::from_settings(settings)?.allows(key) {
+        return Err(rejection_message(key));
     }
     check_stored(settings, key, value)
 }
@@ -157,12 +157,12 @@ pub(crate) fn check(settings: &Settings, key: &str, value: &str) -> Result<(), S
 /// Validates the setting of a stored `ALTER SYSTEM`. Earlier releases accepted names of any form,
 /// such as `acks`.
 pub(crate) fn check_stored(settings: &Settings, key: &str, value: &str) -> Result<(), String> {
-    if !Overrides::read(settings)?.leave(key) {
-        return Err(refusal(key));
+    if !OverridePolicy::from_settings(settings)?.is_permitted(key) {
+        return Err(rejection_message(key));
     }
-    let writes_to = || NamedTopics::read_only(settings).map_err(|error| error.message);
-    if bare(key) == DEAD_LETTERS && writes_to()?.contains(value.trim()) {
-        return Err(format!("{}: {value} is a read-only topic", refusal(key)));
+    let writes_to = || TopicFilter::read_only(settings).map_err(|error| error.message);
+    if normalize(key) == DEAD_LETTER_TOPIC && writes_to()?.contains(value.trim()) {
+        return Err(format!("{}: {value} is a read-only topic", rejection_message(key)));
     }
     Ok(())
 }
@@ -176,7 +176,7 @@ mod tests {
     }
 
     #[test]
-    fn no_prefix_and_no_spelling_gets_round_the_rule() {
+    fn prefixes_and_case_cannot_bypass_server_only_settings() {
         let own = [
             "bootstrap.servers",
             "security.protocol",
@@ -254,33 +254,33 @@ mod tests {
             assert_eq!(check(&allows, key, "1").is_ok(), is_allowed, "{key}");
         }
         assert!(check(&settings(&[mode]), "auto.offset.reset", "latest").is_err());
-        assert!(Overrides::read(&settings(&[mode, (ALLOWED, "auto.*")])).is_err());
-        assert!(Overrides::read(&settings(&[(MODE, "none")])).is_err());
+        assert!(OverridePolicy::from_settings(&settings(&[mode, (ALLOWED, "auto.*")])).is_err());
+        assert!(OverridePolicy::from_settings(&settings(&[(MODE, "none")])).is_err());
     }
 
     #[test]
     fn failed_records_do_not_go_to_internal_topics() {
-        let key = format!("ksql.streams.{DEAD_LETTERS}");
+        let key = format!("ksql.streams.{DEAD_LETTER_TOPIC}");
         assert!(check(&settings(&[]), &key, "_confluent-ksql-default__command_topic").is_err());
         assert_eq!(check(&settings(&[]), &key, "failed"), Ok(()));
     }
 
     #[test]
     fn stored_statements_keep_keys_that_requests_cannot_set_any_more() {
-        let of_server = settings(&[(DENIED, "retries")]);
+        let server_settings = settings(&[(DENIED, "retries")]);
         for (key, is_kept) in
             [("acks", true), ("auto.offset.reset", true), ("retries", false), ("state.dir", false)]
         {
-            assert_eq!(check_stored(&of_server, key, "1").is_ok(), is_kept, "{key}");
+            assert_eq!(check_stored(&server_settings, key, "1").is_ok(), is_kept, "{key}");
         }
-        assert!(check(&of_server, "acks", "1").is_err());
+        assert!(check(&server_settings, "acks", "1").is_err());
     }
 
     #[test]
     fn stored_settings_that_break_the_rule_are_skipped() {
         let stored =
             settings(&[("auto.offset.reset", "earliest"), ("producer.sasl.mechanism", "PLAIN")]);
-        let kept: Vec<_> = of_stored(&stored).collect();
+        let kept: Vec<_> = filter_stored(&stored).collect();
         assert_eq!(kept, [("auto.offset.reset".to_owned(), "earliest".to_owned())]);
     }
 }

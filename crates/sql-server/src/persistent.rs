@@ -17,7 +17,7 @@ use ottla_streams::{Error, ErrorKind, KafkaStreams, State};
 use parking_lot::Mutex;
 use tokio::sync::watch;
 
-use crate::earlier::Traces;
+use crate::earlier::QueryTraces;
 pub(crate) use partitioning::PartitioningCheck;
 
 /// Number of recent errors kept per query.
@@ -25,13 +25,13 @@ const ERRORS_MAX: usize = 10;
 /// Timeout for a query to commit and shut down.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(30);
 /// Maximum restart delay while the cluster or the schema registry is unavailable.
-const OUTAGE_PAUSE: Duration = Duration::from_secs(5);
+const OUTAGE_BACKOFF_MAX: Duration = Duration::from_secs(5);
 /// Number of attempts to delete a terminated query's group. Members on other servers may still be
 /// leaving.
 const CLEANUP_ATTEMPTS: u32 = 20;
 
 /// The queries that have not been terminated, by query ID.
-pub(crate) type Queries = Mutex<BTreeMap<String, Arc<Running>>>;
+pub(crate) type Queries = Mutex<BTreeMap<String, Arc<QueryHandle>>>;
 
 /// The desired state of a query.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -53,23 +53,23 @@ pub(crate) struct QueryError {
 }
 
 /// The runtime state of a persistent query.
-pub(crate) struct Running {
+pub(crate) struct QueryHandle {
     pub query: PersistentQuery,
     /// Text of the query's statement.
     pub statement: String,
     /// A query whose join misses matches continues to run, and its state is `ERROR`.
     pub partitioning: PartitioningCheck,
-    order: watch::Sender<DesiredState>,
-    has_ended: watch::Sender<bool>,
+    desired_state: watch::Sender<DesiredState>,
+    has_stopped: watch::Sender<bool>,
     streams: Mutex<Option<Arc<KafkaStreams>>>,
     errors: Mutex<VecDeque<QueryError>>,
     /// Whether the query is a placeholder whose topology could not be built.
-    is_unbuilt: bool,
+    is_placeholder: bool,
     /// Initial and maximum restart delay.
     backoff: (Duration, Duration),
 }
 
-impl Running {
+impl QueryHandle {
     pub fn new(
         query: PersistentQuery,
         statement: String,
@@ -80,31 +80,31 @@ impl Running {
             query,
             statement,
             partitioning,
-            order: watch::Sender::new(DesiredState::Run),
-            has_ended: watch::Sender::new(false),
+            desired_state: watch::Sender::new(DesiredState::Run),
+            has_stopped: watch::Sender::new(false),
             streams: Mutex::default(),
             errors: Mutex::default(),
-            is_unbuilt: false,
+            is_placeholder: false,
             backoff,
         })
     }
 
     /// Creates a placeholder for a query that cannot run. Its group and state stores are kept until
     /// it can run or is terminated.
-    pub fn unbuilt(query: PersistentQuery, statement: String, cause: String) -> Arc<Self> {
+    pub fn placeholder(query: PersistentQuery, statement: String, cause: String) -> Arc<Self> {
         let backoff = (Duration::ZERO, Duration::ZERO);
         let running = Self {
             query,
             statement,
             partitioning: PartitioningCheck::default(),
-            order: watch::Sender::new(DesiredState::Run),
-            has_ended: watch::Sender::new(false),
+            desired_state: watch::Sender::new(DesiredState::Run),
+            has_stopped: watch::Sender::new(false),
             streams: Mutex::default(),
             errors: Mutex::default(),
-            is_unbuilt: true,
+            is_placeholder: true,
             backoff,
         };
-        running.note(cause);
+        running.record_error(cause);
         Arc::new(running)
     }
 
@@ -118,47 +118,47 @@ impl Running {
         let running = Arc::clone(self);
         tokio::spawn(async move {
             if let Some(replaced) = replaced {
-                replaced.ended().await;
+                replaced.wait_until_stopped().await;
             }
             tokio::select! {
                 () = running.supervise() => {}
                 never = running.partitioning.watch(&admin, &running.query.id) => match never {},
             }
-            if *running.order.borrow() == DesiredState::Terminate {
+            if *running.desired_state.borrow() == DesiredState::Terminate {
                 running.remove_stores();
-                running.clean(&admin, &queries).await;
+                running.clean_up(&admin, &queries).await;
             }
-            running.has_ended.send_replace(true);
+            running.has_stopped.send_replace(true);
         });
     }
 
     pub fn pause(&self) {
-        self.turn(DesiredState::Pause);
+        self.set_desired_state(DesiredState::Pause);
     }
 
     pub fn resume(&self) {
-        self.turn(DesiredState::Run);
+        self.set_desired_state(DesiredState::Run);
     }
 
     pub fn stop(&self) {
-        self.turn(DesiredState::Stop);
+        self.set_desired_state(DesiredState::Stop);
     }
 
     pub fn terminate(&self) {
-        self.turn(DesiredState::Terminate);
+        self.set_desired_state(DesiredState::Terminate);
     }
 
-    fn turn(&self, next: DesiredState) {
-        self.order.send_if_modified(|order| {
-            let is_over = matches!(order, DesiredState::Stop | DesiredState::Terminate);
-            !is_over && std::mem::replace(order, next) != next
+    fn set_desired_state(&self, next: DesiredState) {
+        self.desired_state.send_if_modified(|desired_state| {
+            let is_final = matches!(desired_state, DesiredState::Stop | DesiredState::Terminate);
+            !is_final && std::mem::replace(desired_state, next) != next
         });
     }
 
     /// Waits until the query has stopped and finished cleaning up.
-    pub async fn ended(&self) {
+    pub async fn wait_until_stopped(&self) {
         // The sender lives as long as `self`.
-        let _ = self.has_ended.subscribe().wait_for(|has_ended| *has_ended).await;
+        let _ = self.has_stopped.subscribe().wait_for(|has_stopped| *has_stopped).await;
     }
 
     /// Returns the current Kafka Streams instance, if any.
@@ -172,12 +172,12 @@ impl Running {
 
     /// Returns why the query is blocked or has failed, or `None` if it is running normally.
     pub fn cause(&self) -> Option<String> {
-        if *self.order.borrow() != DesiredState::Pause && self.has_failed() {
+        if *self.desired_state.borrow() != DesiredState::Pause && self.has_failed() {
             return self.errors.lock().front().map(|error| error.message.clone());
         }
-        let hindrance = self.streams()?.hindrance()?;
+        let blocker = self.streams()?.retriable_error()?;
         Some(
-            causes(&hindrance)
+            causes(&blocker)
                 .into_iter()
                 .map(Error::message)
                 .collect::<Vec<_>>()
@@ -186,13 +186,13 @@ impl Running {
     }
 
     /// Returns true if the query's topology could not be built.
-    pub fn is_unbuilt(&self) -> bool {
-        self.is_unbuilt
+    pub fn is_placeholder(&self) -> bool {
+        self.is_placeholder
     }
 
     /// Returns the state's name for API responses.
     pub fn state(&self) -> &'static str {
-        if *self.order.borrow() == DesiredState::Pause {
+        if *self.desired_state.borrow() == DesiredState::Pause {
             return "PAUSED";
         }
         if self.has_failed() || self.partitioning.failed_topic().is_some() {
@@ -210,19 +210,19 @@ impl Running {
     }
 
     async fn supervise(&self) {
-        let mut orders = self.order.subscribe();
+        let mut desired_states = self.desired_state.subscribe();
         let mut backoff = self.backoff.0;
         let mut last = None;
         loop {
-            if matches!(*orders.borrow_and_update(), DesiredState::Stop | DesiredState::Terminate) {
+            if matches!(*desired_states.borrow_and_update(), DesiredState::Stop | DesiredState::Terminate) {
                 return;
             }
-            if self.is_unbuilt {
+            if self.is_placeholder {
                 // The sender lives as long as `self`.
-                let _ = orders.changed().await;
+                let _ = desired_states.changed().await;
                 continue;
             }
-            let outcome = self.run(&mut orders, &mut last).await;
+            let outcome = self.run(&mut desired_states, &mut last).await;
             *self.streams.lock() = None;
             let Err(error) = outcome else {
                 backoff = self.backoff.0;
@@ -234,16 +234,16 @@ impl Running {
             let is_outage = causes.iter().any(|cause| {
                 matches!(cause.kind(), ErrorKind::Timeout | ErrorKind::MissingSourceTopic)
             });
-            let pause = if is_outage { backoff.min(OUTAGE_PAUSE) } else { backoff };
+            let delay = if is_outage { backoff.min(OUTAGE_BACKOFF_MAX) } else { backoff };
             let causes: Vec<_> = causes.into_iter().map(Error::message).collect();
             tracing::error!(
                 query = %self.query.id, error = causes.join(": "),
-                restart_ms = u64::try_from(pause.as_millis()).unwrap_or(u64::MAX),
+                restart_ms = u64::try_from(delay.as_millis()).unwrap_or(u64::MAX),
                 "query failed"
             );
-            self.note(causes.join("\nCaused by: "));
+            self.record_error(causes.join("\nCaused by: "));
             // A change of the desired state also ends the wait.
-            let _ = tokio::time::timeout(pause, orders.changed()).await;
+            let _ = tokio::time::timeout(delay, desired_states.changed()).await;
             if !is_outage {
                 backoff = (backoff * 2).min(self.backoff.1);
             }
@@ -255,14 +255,14 @@ impl Running {
     /// instance.
     async fn run(
         &self,
-        orders: &mut watch::Receiver<DesiredState>,
+        desired_states: &mut watch::Receiver<DesiredState>,
         last: &mut Option<Arc<KafkaStreams>>,
     ) -> ottla_streams::Result<()> {
         let streams = KafkaStreams::new(&self.query.topology, self.query.config.clone())?;
         if let Some(last) = last.take() {
-            streams.go_on_after(&last);
+            streams.continue_from(&last);
         }
-        if *orders.borrow() == DesiredState::Pause {
+        if *desired_states.borrow() == DesiredState::Pause {
             streams.pause();
         }
         streams.start()?;
@@ -272,10 +272,10 @@ impl Running {
         loop {
             tokio::select! {
                 ended = streams.wait_for(State::NotRunning) => return ended,
-                _ = orders.changed() => {}
+                _ = desired_states.changed() => {}
             }
-            let order = *orders.borrow_and_update();
-            match order {
+            let desired_state = *desired_states.borrow_and_update();
+            match desired_state {
                 DesiredState::Run => streams.resume(),
                 DesiredState::Pause => streams.pause(),
                 DesiredState::Stop | DesiredState::Terminate => break,
@@ -287,7 +287,7 @@ impl Running {
         Ok(())
     }
 
-    fn note(&self, message: String) {
+    fn record_error(&self, message: String) {
         let time = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_millis();
         let mut errors = self.errors.lock();
         errors.truncate(ERRORS_MAX - 1);
@@ -302,9 +302,9 @@ impl Running {
             .get("state.dir")
             .map(PathBuf::from)
             .unwrap_or_else(|| std::env::temp_dir().join("kafka-streams"));
-        let folder = stores.join(config.application_id());
-        if folder.exists()
-            && let Err(error) = std::fs::remove_dir_all(&folder)
+        let directory = stores.join(config.application_id());
+        if directory.exists()
+            && let Err(error) = std::fs::remove_dir_all(&directory)
         {
             tracing::warn!(query = %self.query.id, %error, "could not delete the query's local state");
         }
@@ -312,7 +312,7 @@ impl Running {
 
     /// Deletes the offsets and then the internal topics. All servers must have stopped the query
     /// first, or they would keep writing.
-    async fn clean(&self, admin: &Admin, queries: &Queries) {
+    async fn clean_up(&self, admin: &Admin, queries: &Queries) {
         let application = self.query.config.application_id().to_owned();
         self.delete_group(admin, &application).await;
         let topics = admin.list_topics(true).await.unwrap_or_default();
@@ -369,18 +369,18 @@ fn causes(error: &Error) -> Vec<&Error> {
 
 /// Cleans up after queries that were terminated while this server was down: deletes their local
 /// state stores and anything that other servers failed to delete.
-pub(crate) async fn clean_up(admin: Admin, queries: Arc<Queries>, ended: Vec<Arc<Running>>) {
-    let traces = match Traces::find(&admin).await {
+pub(crate) async fn clean_up(admin: Admin, queries: Arc<Queries>, terminated: Vec<Arc<QueryHandle>>) {
+    let traces = match QueryTraces::load(&admin).await {
         Ok(traces) => traces,
         Err(error) => {
             tracing::warn!(%error, "could not delete state stores and consumer groups of terminated queries");
             return;
         }
     };
-    for running in ended {
+    for running in terminated {
         running.remove_stores();
-        if traces.has(running.query.config.application_id()) {
-            running.clean(&admin, &queries).await;
+        if traces.has_run(running.query.config.application_id()) {
+            running.clean_up(&admin, &queries).await;
         }
     }
 }

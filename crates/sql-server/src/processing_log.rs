@@ -9,18 +9,18 @@ use ottla_client::admin::{CreateTopicsOptions, NewTopic};
 use ottla_client::{Admin, Producer, ProducerRecord};
 use ottla_sql::engine::processing_log_topic;
 use ottla_sql::json::Json;
-use ottla_sql::problems::{Problem, Reporter, UNKNOWN};
+use ottla_sql::problems::{ProcessingError, ErrorReporter, UNKNOWN};
 use tokio::sync::mpsc;
 
 use crate::config::SqlConfig;
-use crate::error::Refusal;
+use crate::error::ApiError;
 use crate::json::{number, object, text};
 use crate::keys;
 use crate::server::Server;
 use crate::statements::{self, Session};
 
 /// Maximum number of queued entries. Further entries are counted and dropped.
-const WAITING_MAX: usize = 10_000;
+const QUEUE_CAPACITY: usize = 10_000;
 
 const COLUMNS: &str = "logger STRING, level STRING, time BIGINT, message STRUCT<`type` INTEGER, \
      deserializationError STRUCT<target STRING, errorMessage STRING, recordB64 STRING, cause ARRAY<STRING>, `topic` STRING, \
@@ -39,34 +39,34 @@ pub(crate) fn start(
     config: &SqlConfig,
     producer: Producer,
     now: Arc<dyn Fn() -> i64 + Send + Sync>,
-) -> Reporter {
-    let (sender, mut problems) = mpsc::channel::<Problem>(WAITING_MAX);
+) -> ErrorReporter {
+    let (sender, mut problems) = mpsc::channel::<ProcessingError>(QUEUE_CAPACITY);
     let dropped = Arc::new(AtomicU64::new(0));
     let lost = Arc::clone(&dropped);
-    let is_written = keys::is_on(&config.settings, "ksql.logging.processing.topic.auto.create");
+    let is_written = keys::is_enabled(&config.settings, "ksql.logging.processing.topic.auto.create");
     let topic = topic(config);
-    let shows_rows = keys::is_on(&config.settings, "ksql.logging.processing.rows.include");
+    let includes_rows = keys::is_enabled(&config.settings, "ksql.logging.processing.rows.include");
     tokio::spawn(async move {
-        while let Some(problem) = problems.recv().await {
-            let place = problem.place.as_ref();
+        while let Some(message) = problems.recv().await {
+            let location = message.location.as_ref();
             tracing::warn!(
-                query = problem.query,
-                topic = place.and_then(|place| place.topic.as_deref()),
-                partition = place.map(|place| place.partition).filter(|one| *one != UNKNOWN),
-                offset = place.map(|place| place.offset),
+                query = message.query,
+                topic = location.and_then(|location| location.topic.as_deref()),
+                partition = location.map(|location| location.partition).filter(|one| *one != UNKNOWN),
+                offset = location.map(|location| location.offset),
                 "{}: {}",
-                match problem.unreadable {
+                match message.raw_value {
                     Some(_) => "record skipped",
                     None => "problem with a row",
                 },
-                problem.message
+                message.message
             );
             let lost = lost.swap(0, Ordering::Relaxed);
             if lost > 0 {
                 tracing::warn!(lost, "processing log entries dropped: too many at a time");
             }
             if is_written {
-                let line = line(&problem, now(), shows_rows);
+                let line = log_entry(&message, now(), includes_rows);
                 let record = ProducerRecord::new(topic.clone(), line.to_string());
                 let sent = producer.send(record).await;
                 let topic = topic.clone();
@@ -79,58 +79,58 @@ pub(crate) fn start(
             }
         }
     });
-    Arc::new(move |problem| {
-        if sender.try_send(problem).is_err() {
+    Arc::new(move |message| {
+        if sender.try_send(message).is_err() {
             dropped.fetch_add(1, Ordering::Relaxed);
         }
     })
 }
 
-fn line(problem: &Problem, now: i64, shows_rows: bool) -> Json {
-    let place = problem.place.clone().unwrap_or_default();
+fn log_entry(error: &ProcessingError, now: i64, includes_rows: bool) -> Json {
+    let location = error.location.clone().unwrap_or_default();
     let cause = || Json::Array(Vec::new());
-    let (kind, name, detail) = match &problem.unreadable {
+    let (kind, name, detail) = match &error.raw_value {
         Some(bytes) => {
-            let record = Some(STANDARD.encode(bytes)).filter(|_| shows_rows);
+            let record = Some(STANDARD.encode(bytes)).filter(|_| includes_rows);
             let detail = object([
                 ("target", text("value")),
-                ("errorMessage", text(&problem.message)),
+                ("errorMessage", text(&error.message)),
                 ("recordB64", Json::text_or_null(record)),
                 ("cause", cause()),
-                ("topic", Json::text_or_null(place.topic)),
-                ("partition", number(place.partition)),
-                ("offset", number(place.offset)),
+                ("topic", Json::text_or_null(location.topic)),
+                ("partition", number(location.partition)),
+                ("offset", number(location.offset)),
             ]);
             (0, "deserializationError", detail)
         }
         None => {
-            let has_place = problem.place.is_some();
-            let shown = |value: Json| if has_place { value } else { Json::Null };
-            let partition = match place.partition {
+            let has_location = error.location.is_some();
+            let shown = |value: Json| if has_location { value } else { Json::Null };
+            let partition = match location.partition {
                 UNKNOWN => Json::Null,
                 partition => shown(number(partition)),
             };
             let detail = object([
-                ("errorMessage", text(&problem.message)),
+                ("errorMessage", text(&error.message)),
                 ("record", Json::Null),
                 ("cause", cause()),
                 ("partition", partition),
-                ("offset", shown(number(place.offset))),
+                ("offset", shown(number(location.offset))),
             ]);
             (1, "recordProcessingError", detail)
         }
     };
     object([
         ("level", text("ERROR")),
-        ("logger", text(format!("processing.{}", problem.query))),
+        ("logger", text(format!("processing.{}", error.query))),
         ("time", number(now)),
         ("message", object([("type", number(kind)), (name, detail)])),
     ])
 }
 
 /// Creates the topic if auto-creation is enabled.
-pub(crate) async fn prepare(config: &SqlConfig, admin: &Admin) -> Result<(), ottla_client::Error> {
-    if !keys::is_on(&config.settings, "ksql.logging.processing.topic.auto.create") {
+pub(crate) async fn create_topic(config: &SqlConfig, admin: &Admin) -> Result<(), ottla_client::Error> {
+    if !keys::is_enabled(&config.settings, "ksql.logging.processing.topic.auto.create") {
         return Ok(());
     }
     let new = NewTopic {
@@ -147,14 +147,14 @@ pub(crate) async fn prepare(config: &SqlConfig, admin: &Admin) -> Result<(), ott
 }
 
 /// Creates the stream on the topic if auto-creation is enabled.
-pub(crate) async fn create_stream(server: &Arc<Server>) -> Result<(), Refusal> {
+pub(crate) async fn create_stream(server: &Arc<Server>) -> Result<(), ApiError> {
     let name = match server.config.setting("ksql.logging.processing.stream.name") {
         "" => "KSQL_PROCESSING_LOG".to_owned(),
         name => name.to_uppercase(),
     };
     if server.log.is_none()
-        || !keys::is_on(&server.config.settings, "ksql.logging.processing.stream.auto.create")
-        || server.known().engine.catalog.sources.contains_key(&name)
+        || !keys::is_enabled(&server.config.settings, "ksql.logging.processing.stream.auto.create")
+        || server.metastore().engine.catalog.sources.contains_key(&name)
     {
         return Ok(());
     }

@@ -11,23 +11,23 @@ use ottla_registry_client::{
     ClientError, ConfigError, Guid, RegistryClient, RegistryClientConfig, Schema, SchemaDetails,
     SchemaId,
 };
-use ottla_sql::schemas::{Refusals, RegisteredSchema, Schemas};
+use ottla_sql::schemas::{SchemaRestrictions, RegisteredSchema, Schemas};
 use tokio::runtime::Handle;
 
 use crate::config::SqlConfig;
 use crate::error::StartError;
 
 /// A registry accessed over HTTP. Its methods block, so they must not be called from an async task.
-struct Registry {
+struct HttpRegistry {
     client: Arc<RegistryClient>,
     rules: Arc<RuleSettings>,
     runtime: Handle,
 }
 
 /// A stub that is used if no registry is configured.
-struct Nothing;
+struct NoRegistry;
 
-impl Schemas for Nothing {
+impl Schemas for NoRegistry {
     fn latest(&self, _: &str) -> Option<RegisteredSchema> {
         None
     }
@@ -43,7 +43,7 @@ impl Schemas for Nothing {
 
 /// Creates the client for the configured registry. Must be called inside a tokio runtime.
 pub(crate) fn schemas(config: &SqlConfig) -> Result<Arc<dyn Schemas>, StartError> {
-    let Some(properties) = config.registry_properties() else { return Ok(Arc::new(Nothing)) };
+    let Some(properties) = config.registry_properties() else { return Ok(Arc::new(NoRegistry)) };
     let client = RegistryClientConfig::from_properties(&properties).and_then(|config| {
         RegistryClient::new(RegistryClientConfig {
             timeout: Duration::from_secs(10),
@@ -59,11 +59,11 @@ pub(crate) fn schemas(config: &SqlConfig) -> Result<Arc<dyn Schemas>, StartError
         .map_err(|error| StartError::new("invalid value for ksql.schema.registry", error))?;
     let client = Arc::new(client);
     let rules = Arc::new(rules);
-    Ok(Arc::new(Registry { client, rules, runtime: Handle::current() }))
+    Ok(Arc::new(HttpRegistry { client, rules, runtime: Handle::current() }))
 }
 
-impl Registry {
-    fn wait<T: Send + 'static>(
+impl HttpRegistry {
+    fn block_on<T: Send + 'static>(
         &self,
         request: impl Future<Output = Result<T, ClientError>> + Send + 'static,
     ) -> Result<T, String> {
@@ -81,7 +81,7 @@ impl Registry {
         &self,
         request: impl Future<Output = Result<RegisteredSchema, ClientError>> + Send + 'static,
     ) -> Result<Option<RegisteredSchema>, String> {
-        self.wait(async move {
+        self.block_on(async move {
             match request.await {
                 Ok(schema) => Ok(Some(schema)),
                 Err(ClientError::Refused { code, .. }) if is_missing(code) => Ok(None),
@@ -106,23 +106,23 @@ async fn with_dependencies(
     let dependencies = client.dependencies(&schema.references).await?;
     let kind = schema.schema_type;
     let text = schema.schema.clone();
-    let refusal = |work| {
+    let restriction = |work| {
         let missed = rules.missed(found.rule_set.as_ref(), work);
         missed.first().map(ToString::to_string)
     };
-    let refusals = Refusals { writes: refusal(Work::Write), reads: refusal(Work::Read) };
-    Ok(RegisteredSchema { id, kind, text, dependencies, refusals })
+    let restrictions = SchemaRestrictions { writes: restriction(Work::Write), reads: restriction(Work::Read) };
+    Ok(RegisteredSchema { id, kind, text, dependencies, restrictions })
 }
 
-impl Schemas for Registry {
+impl Schemas for HttpRegistry {
     fn latest(&self, subject: &str) -> Option<RegisteredSchema> {
-        self.ask_latest(subject)
+        self.try_latest(subject)
             .inspect_err(|error| tracing::debug!(error, "cannot read a schema"))
             .ok()?
     }
 
     fn by_id(&self, id: u32) -> Option<RegisteredSchema> {
-        self.ask_by_id(id)
+        self.try_by_id(id)
             .inspect_err(|error| tracing::debug!(error, "cannot read a schema"))
             .ok()?
     }
@@ -130,7 +130,7 @@ impl Schemas for Registry {
     fn delete(&self, subject: &str) -> Result<(), String> {
         let client = Arc::clone(&self.client);
         let subject = subject.to_owned();
-        self.wait(async move {
+        self.block_on(async move {
             match client.delete_subject(&subject).await {
                 Err(ClientError::Refused { code, .. }) if is_missing(code) => Ok(()),
                 outcome => outcome,
@@ -138,7 +138,7 @@ impl Schemas for Registry {
         })
     }
 
-    fn ask_latest(&self, subject: &str) -> Result<Option<RegisteredSchema>, String> {
+    fn try_latest(&self, subject: &str) -> Result<Option<RegisteredSchema>, String> {
         let client = Arc::clone(&self.client);
         let subject = subject.to_owned();
         let rules = Arc::clone(&self.rules);
@@ -152,7 +152,7 @@ impl Schemas for Registry {
     fn has_several_versions(&self, subject: &str) -> Result<bool, String> {
         let client = Arc::clone(&self.client);
         let subject = subject.to_owned();
-        self.wait(async move {
+        self.block_on(async move {
             match client.latest_details(&subject).await {
                 // Include deleted versions, because the topic may still have records that use them.
                 Ok(latest) => Ok(latest.version.is_some_and(|version| version > 1)),
@@ -162,17 +162,17 @@ impl Schemas for Registry {
         })
     }
 
-    fn ask_by_id(&self, id: u32) -> Result<Option<RegisteredSchema>, String> {
+    fn try_by_id(&self, id: u32) -> Result<Option<RegisteredSchema>, String> {
         let client = Arc::clone(&self.client);
         let rules = Arc::clone(&self.rules);
         self.find(async move {
-            let known = SchemaId::Id(i32::try_from(id).unwrap_or(i32::MAX));
-            let details = client.details(known, "").await?;
+            let schema_id = SchemaId::Id(i32::try_from(id).unwrap_or(i32::MAX));
+            let details = client.details(schema_id, "").await?;
             with_dependencies(&client, &rules, id, &details).await
         })
     }
 
-    fn ask_by_guid(&self, guid: Guid) -> Result<Option<RegisteredSchema>, String> {
+    fn try_by_guid(&self, guid: Guid) -> Result<Option<RegisteredSchema>, String> {
         let client = Arc::clone(&self.client);
         let rules = Arc::clone(&self.rules);
         self.find(async move {
@@ -185,7 +185,7 @@ impl Schemas for Registry {
         let client = Arc::clone(&self.client);
         let subject = subject.to_owned();
         let schema = Schema::new(kind, text);
-        let id = self.wait(async move { client.register(&subject, &schema, false).await })?;
+        let id = self.block_on(async move { client.register(&subject, &schema, false).await })?;
         Ok(id.unsigned_abs())
     }
 }

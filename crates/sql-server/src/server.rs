@@ -11,28 +11,28 @@ use ottla_client::admin::DescribeClusterOptions;
 use ottla_client::{Admin, Cluster, Error, Producer, ProducerConfig};
 use ottla_http_client::HttpClient;
 use ottla_sql::engine::{ExecutedPlan, PersistentQuery, StatementPlan, TopicSize};
-use ottla_sql::functions::Surroundings;
+use ottla_sql::functions::FunctionContext;
 use ottla_sql::parser::request::{Command as Parsed, Request};
 use ottla_sql::parser::syntax::Statement;
-use ottla_sql::{Engine, Outcome};
+use ottla_sql::{Engine, StatementOutcome};
 use parking_lot::{Mutex, RwLock};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
 use crate::commands::{Command, CommandLog};
-use crate::config::{SqlConfig, plain_key};
-use crate::earlier::Wait;
+use crate::config::{SqlConfig, strip_streams_prefix};
+use crate::earlier::WaitReason;
 use crate::error::StartError;
 use crate::extensions;
 use crate::history::History;
 use crate::keys;
 use crate::limits;
-use crate::neighbours::{self, Neighbours};
+use crate::neighbours::{self, Peers};
 use crate::overrides;
-use crate::persistent::{PartitioningCheck, Queries, Running};
+use crate::persistent::{PartitioningCheck, Queries, QueryHandle};
 use crate::processing_log;
 use crate::schemas;
-use crate::select::Selections;
+use crate::select::ClientQueries;
 use crate::statements;
 
 /// Number of command outcomes kept for waiting requests.
@@ -54,49 +54,49 @@ pub(crate) const VOID: &str = "VOID";
 
 /// Streams, tables and the statements that created them.
 #[derive(Clone)]
-pub(crate) struct Known {
+pub(crate) struct Metastore {
     pub engine: Engine,
     /// The statement that created each source, by source name.
     pub statements: BTreeMap<String, String>,
     /// Streams and tables whose columns are not known yet, and why.
-    pub waiting: BTreeMap<String, Wait>,
+    pub waiting: BTreeMap<String, WaitReason>,
 }
 
 /// The streams, tables and queries that result from a sequence of commands.
-struct Live {
-    known: RwLock<Arc<Known>>,
+struct ServiceState {
+    metastore: RwLock<Arc<Metastore>>,
     queries: Arc<Queries>,
     /// Queries that were terminated while this server was down.
-    ended: Mutex<Vec<Arc<Running>>>,
+    terminated: Mutex<Vec<Arc<QueryHandle>>>,
     /// Terminated queries that may still be cleaning up. A new query with the same ID waits for the
     /// cleanup.
-    ending: Mutex<BTreeMap<String, Weak<Running>>>,
+    terminating: Mutex<BTreeMap<String, Weak<QueryHandle>>>,
 }
 
-impl Live {
-    fn new(known: Known) -> Arc<Self> {
-        let known = RwLock::new(Arc::new(known));
+impl ServiceState {
+    fn new(metastore: Metastore) -> Arc<Self> {
+        let metastore = RwLock::new(Arc::new(metastore));
         Arc::new(Self {
-            known,
+            metastore,
             queries: Arc::default(),
-            ended: Mutex::default(),
-            ending: Mutex::default(),
+            terminated: Mutex::default(),
+            terminating: Mutex::default(),
         })
     }
 
-    fn known(&self) -> Arc<Known> {
-        Arc::clone(&self.known.read())
+    fn metastore(&self) -> Arc<Metastore> {
+        Arc::clone(&self.metastore.read())
     }
 
     /// Terminates a query permanently.
-    fn terminate(&self, running: &Arc<Running>) {
-        let mut ending = self.ending.lock();
-        ending.retain(|_, running| running.strong_count() > 0);
-        ending.insert(running.query.id.clone(), Arc::downgrade(running));
+    fn terminate(&self, running: &Arc<QueryHandle>) {
+        let mut terminating = self.terminating.lock();
+        terminating.retain(|_, running| running.strong_count() > 0);
+        terminating.insert(running.query.id.clone(), Arc::downgrade(running));
         running.terminate();
     }
 
-    fn each(&self, id: Option<&str>, change: impl Fn(&Running)) -> Result<(), String> {
+    fn for_each_query(&self, id: Option<&str>, change: impl Fn(&QueryHandle)) -> Result<(), String> {
         let queries = self.queries.lock();
         match id {
             None => queries.values().for_each(|running| change(running)),
@@ -124,33 +124,33 @@ pub(crate) struct Server {
     pub producer: Producer,
     /// Client for the other servers of the service.
     pub http: HttpClient,
-    pub selections: Selections,
+    pub client_queries: ClientQueries,
     /// The command topic, or `None` if the statements come from a file.
     pub log: Option<CommandLog>,
-    live: Arc<Live>,
+    state: Arc<ServiceState>,
     /// The initial state, before any statement.
-    blank: Known,
-    /// Offset after the last accepted command. It is written after `known` and must be read before
-    /// `known`.
+    initial_metastore: Metastore,
+    /// Offset after the last accepted command. It is written after `metastore` and must be read before
+    /// `metastore`.
     end: AtomicI64,
     history: tokio::sync::Mutex<History>,
     /// Why the command topic cannot be read, during an outage.
     outage: Mutex<Option<String>>,
     /// The error for new statements if the topic has commands from a later release.
-    later_release: Mutex<Option<String>>,
+    newer_release_error: Mutex<Option<String>>,
     outcomes: Mutex<Outcomes>,
     /// Offset after the last applied command.
     applied: watch::Sender<i64>,
-    followers: Mutex<Vec<JoinHandle<()>>>,
-    next_number: AtomicU64,
-    pub neighbours: Neighbours,
+    background_tasks: Mutex<Vec<JoinHandle<()>>>,
+    next_query_number: AtomicU64,
+    pub peers: Peers,
 }
 
 impl Server {
     /// Replays the command topic and starts the queries that have not been terminated.
     pub async fn start(config: &SqlConfig) -> Result<Arc<Self>, StartError> {
-        let mut begun = None;
-        let starting = tokio::time::timeout(config.start_timeout, Self::load(config, &mut begun));
+        let mut started_server = None;
+        let starting = tokio::time::timeout(config.start_timeout, Self::load(config, &mut started_server));
         let started = starting.await.unwrap_or_else(|_| {
             let limit = config.start_timeout.as_millis();
             Err(StartError::new(
@@ -159,7 +159,7 @@ impl Server {
             ))
         });
         if started.is_err()
-            && let Some(server) = begun
+            && let Some(server) = started_server
         {
             // Stop this attempt's queries, because they hold resources that the next attempt needs.
             server.stop().await;
@@ -169,7 +169,7 @@ impl Server {
 
     async fn load(
         config: &SqlConfig,
-        begun: &mut Option<Arc<Self>>,
+        started_server: &mut Option<Arc<Self>>,
     ) -> Result<Arc<Self>, StartError> {
         let servers = config.client.bootstrap_servers.join(",");
         let failed = |error: Error| {
@@ -192,125 +192,125 @@ impl Server {
             create_topics: false,
             ..ProducerConfig::new("")
         };
-        let mut engine = Engine::new(schemas::schemas(config)?, surroundings(&admin));
+        let mut engine = Engine::new(schemas::schemas(config)?, function_context(&admin));
         engine.settings = config.settings.clone();
-        if let Some(folder) = config.extension_dir() {
-            extensions::load(folder, &mut engine.functions)?;
+        if let Some(directory) = config.extension_dir() {
+            extensions::load(directory, &mut engine.functions)?;
         }
-        let producer = Producer::over(admin.cluster().clone(), producer);
-        processing_log::prepare(config, &admin).await.map_err(failed)?;
-        let now = Arc::clone(&engine.surroundings.now);
+        let producer = Producer::with_cluster(admin.cluster().clone(), producer);
+        processing_log::create_topic(config, &admin).await.map_err(failed)?;
+        let now = Arc::clone(&engine.function_context.now);
         engine.reporter = Some(processing_log::start(config, producer.clone(), now));
-        engine.limits = Some(limits::start(admin.clone(), config.sent()));
-        let blank = Known { engine, statements: BTreeMap::new(), waiting: BTreeMap::new() };
+        engine.limits = Some(limits::start(admin.clone(), config.producer_limits()));
+        let initial_metastore = Metastore { engine, statements: BTreeMap::new(), waiting: BTreeMap::new() };
         let server = Arc::new(Self {
             config: config.clone(),
             http: HttpClient::new(config.client_tls.clone()),
             producer,
             admin,
             cluster_id,
-            selections: Selections::default(),
+            client_queries: ClientQueries::default(),
             log,
-            live: Live::new(blank.clone()),
-            blank,
+            state: ServiceState::new(initial_metastore.clone()),
+            initial_metastore,
             end: AtomicI64::new(0),
-            history: tokio::sync::Mutex::new(History::kept()),
+            history: tokio::sync::Mutex::new(History::retaining_entries()),
             outage: Mutex::default(),
-            later_release: Mutex::default(),
+            newer_release_error: Mutex::default(),
             outcomes: Mutex::default(),
             applied: watch::Sender::new(0),
-            followers: Mutex::default(),
-            next_number: AtomicU64::new(1),
-            neighbours: Neighbours::default(),
+            background_tasks: Mutex::default(),
+            next_query_number: AtomicU64::new(1),
+            peers: Peers::default(),
         });
-        *begun = Some(Arc::clone(&server));
+        *started_server = Some(Arc::clone(&server));
         neighbours::start(&server);
         let (Some(log), Some(mut consumer)) = (&server.log, consumer) else {
             statements::run_file(&server).await?;
             return Ok(server);
         };
-        let end = log.end().await.map_err(failed)?;
+        let end = log.end_offset().await.map_err(failed)?;
         let mut history = server.history.lock().await;
-        while history.read < end {
+        while history.next_offset < end {
             follow::read(&mut consumer, log, &mut history).await.map_err(failed)?;
         }
         let waits = server.replay(&mut history, &mut consumer).await.map_err(failed)?;
         drop(history);
-        let mut followers = vec![tokio::spawn(Arc::clone(&server).follow_on(consumer))];
+        let mut background_tasks = vec![tokio::spawn(Arc::clone(&server).follow_with_retries(consumer))];
         if waits {
-            followers.push(tokio::spawn(Arc::clone(&server).settle()));
+            background_tasks.push(tokio::spawn(Arc::clone(&server).plan_pending()));
         }
-        *server.followers.lock() = followers;
+        *server.background_tasks.lock() = background_tasks;
         Ok(server)
     }
 
     /// Stops this server's queries. Other servers may take over their tasks.
     pub async fn stop(&self) {
-        self.followers.lock().drain(..).for_each(|follower| follower.abort());
-        self.selections.end_all();
-        let queries: Vec<_> = self.live.queries.lock().values().cloned().collect();
+        self.background_tasks.lock().drain(..).for_each(|follower| follower.abort());
+        self.client_queries.cancel_all();
+        let queries: Vec<_> = self.state.queries.lock().values().cloned().collect();
         queries.iter().for_each(|running| running.stop());
         for running in queries {
-            running.ended().await;
+            running.wait_until_stopped().await;
         }
     }
 
-    /// Returns the offset after the last accepted command. Call this before [`known`](Self::known):
+    /// Returns the offset after the last accepted command. Call this before [`metastore`](Self::metastore):
     /// a stale offset only makes a plan void, whereas a stale catalog would go undetected.
-    pub fn end(&self) -> i64 {
+    pub fn end_offset(&self) -> i64 {
         self.end.load(Ordering::SeqCst)
     }
 
     /// Returns each component of the health check with its error, if any.
     pub fn health(&self) -> [(&'static str, Option<String>); 3] {
         let outage = self.outage.lock().clone();
-        let waits = self.known().waiting.first_key_value().map(|(name, wait)| {
+        let waits = self.metastore().waiting.first_key_value().map(|(name, wait)| {
             format!("the statement that created {name} is waiting: {}", wait.cause)
         });
-        let problem = outage.clone().or_else(|| self.later_release()).or(waits);
-        [("metastore", None), ("kafka", outage), ("commandRunner", problem)]
+        let error = outage.clone().or_else(|| self.newer_release_error()).or(waits);
+        [("metastore", None), ("kafka", outage), ("commandRunner", error)]
     }
 
     /// Returns the error for new statements if the topic has commands from a later release.
-    pub fn later_release(&self) -> Option<String> {
-        self.later_release.lock().clone()
+    pub fn newer_release_error(&self) -> Option<String> {
+        self.newer_release_error.lock().clone()
     }
 
     /// Returns a snapshot of the current streams and tables.
-    pub fn known(&self) -> Arc<Known> {
-        self.live.known()
+    pub fn metastore(&self) -> Arc<Metastore> {
+        self.state.metastore()
     }
 
     /// Returns a setting's current value, including changes by `ALTER SYSTEM`.
     pub fn setting(&self, key: &str) -> String {
-        self.known().engine.settings.get(key).cloned().unwrap_or_default()
+        self.metastore().engine.settings.get(key).cloned().unwrap_or_default()
     }
 
-    pub fn queries(&self) -> Vec<Arc<Running>> {
-        self.live.queries.lock().values().cloned().collect()
+    pub fn queries(&self) -> Vec<Arc<QueryHandle>> {
+        self.state.queries.lock().values().cloned().collect()
     }
 
-    pub fn query(&self, id: &str) -> Option<Arc<Running>> {
-        self.live.queries.lock().get(id).cloned()
+    pub fn query(&self, id: &str) -> Option<Arc<QueryHandle>> {
+        self.state.queries.lock().get(id).cloned()
     }
 
     /// Waits until terminated queries have stopped writing to a topic on every server.
     pub async fn wait_for_writers(&self, topic: &str) {
-        let ending: Vec<_> = self.live.ending.lock().values().filter_map(Weak::upgrade).collect();
-        for running in ending.iter().filter(|running| running.query.sink_topic == topic) {
-            running.ended().await;
+        let terminating: Vec<_> = self.state.terminating.lock().values().filter_map(Weak::upgrade).collect();
+        for running in terminating.iter().filter(|running| running.query.sink_topic == topic) {
+            running.wait_until_stopped().await;
         }
     }
 
     /// Returns another server's URL. All servers use the same scheme.
-    pub fn url_of(&self, host: &str) -> String {
+    pub fn peer_url(&self, host: &str) -> String {
         let protocol = if self.config.client_tls.is_some() { "https" } else { "http" };
         format!("{protocol}://{host}")
     }
 
     /// Returns a query number that is unique on this server.
-    pub fn next_number(&self) -> u64 {
-        self.next_number.fetch_add(1, Ordering::Relaxed)
+    pub fn next_query_number(&self) -> u64 {
+        self.next_query_number.fetch_add(1, Ordering::Relaxed)
     }
 
     /// Returns the outcome of the latest command with this ID.
@@ -323,16 +323,16 @@ impl Server {
     }
 
     /// Waits for a command to be applied. Returns `None` on timeout.
-    pub async fn applied(&self, offset: i64, timeout: Duration) -> Option<CommandOutcome> {
+    pub async fn wait_until_applied(&self, offset: i64, timeout: Duration) -> Option<CommandOutcome> {
         let mut applied = self.applied.subscribe();
-        let carried_out = applied.wait_for(|applied| *applied > offset);
-        tokio::time::timeout(timeout, carried_out).await.ok()?.ok()?;
+        let executed = applied.wait_for(|applied| *applied > offset);
+        tokio::time::timeout(timeout, executed).await.ok()?.ok()?;
         self.outcomes.lock().by_offset.get(&offset).map(|(_, outcome)| outcome.clone())
     }
 
     /// Applies a command immediately, according to its plan.
     pub fn apply(&self, command: &Command, plan: &StatementPlan) -> Result<CommandOutcome, String> {
-        self.apply_to(&self.live, command, plan, None, true)
+        self.apply_to(&self.state, command, plan, None, true)
     }
 
     /// Applies a command according to its plan. The outcome depends only on the preceding commands.
@@ -341,17 +341,17 @@ impl Server {
     /// columns.
     fn apply_to(
         &self,
-        live: &Live,
+        state: &ServiceState,
         command: &Command,
         plan: &StatementPlan,
-        wait: Option<Wait>,
+        wait: Option<WaitReason>,
         starts_queries: bool,
     ) -> Result<CommandOutcome, String> {
-        let mut known = Known::clone(&live.known());
-        let own = known.engine.settings.clone();
-        prepare(&mut known.engine, command);
-        let types = &mut known.engine.catalog.types.clone();
-        let parsed = ottla_sql::parser::script_as_written(&command.statement, types);
+        let mut metastore = Metastore::clone(&state.metastore());
+        let server_settings = metastore.engine.settings.clone();
+        prepare(&mut metastore.engine, command);
+        let types = &mut metastore.engine.catalog.types.clone();
+        let parsed = ottla_sql::parser::parse_script_verbatim(&command.statement, types);
         let mut last = CommandOutcome { status: "SUCCESS", message: String::new(), query: None };
         let mut altered = Vec::new();
         let parsed = match parsed {
@@ -359,21 +359,21 @@ impl Server {
             Err(error) => {
                 // A later release may be unable to parse a statement that an earlier release
                 // accepted.
-                let made = plan.source.as_ref().map(|source| source.name.clone());
-                if plan.query.is_none() && made.is_none() {
+                let source_name = plan.source.as_ref().map(|source| source.name.clone());
+                if plan.query.is_none() && source_name.is_none() {
                     return Err(error.message);
                 }
-                if let Some(name) = made {
-                    known.statements.entry(name).or_insert_with(|| command.statement.clone());
+                if let Some(name) = source_name {
+                    metastore.statements.entry(name).or_insert_with(|| command.statement.clone());
                 }
-                if let Some(query) = known.engine.execute_unparsed(plan, &error) {
+                if let Some(query) = metastore.engine.execute_unparsed(plan, &error) {
                     last.query = Some(query.id.clone());
-                    let problem = Some(error.message);
+                    let message = Some(error.message);
                     let partitioning = PartitioningCheck::default();
-                    self.run(
-                        live,
+                    self.start_query(
+                        state,
                         query,
-                        problem,
+                        message,
                         &command.statement,
                         partitioning,
                         starts_queries,
@@ -384,8 +384,8 @@ impl Server {
         };
         for statement in parsed {
             last = self.apply_statement(
-                live,
-                &mut known,
+                state,
+                &mut metastore,
                 command,
                 &statement,
                 plan,
@@ -393,35 +393,35 @@ impl Server {
                 starts_queries,
             )?;
             if let Parsed::Request(Request::AlterSystem(key, value), _) = statement {
-                altered.push((plain_key(&key).to_owned(), value));
+                altered.push((strip_streams_prefix(&key).to_owned(), value));
             }
         }
-        known.engine.settings = own;
-        known.engine.settings.extend(altered);
-        known.engine.topics.clear();
-        *live.known.write() = Arc::new(known);
+        metastore.engine.settings = server_settings;
+        metastore.engine.settings.extend(altered);
+        metastore.engine.topics.clear();
+        *state.metastore.write() = Arc::new(metastore);
         Ok(last)
     }
 
     fn apply_statement(
         &self,
-        live: &Live,
-        known: &mut Known,
+        state: &ServiceState,
+        metastore: &mut Metastore,
         command: &Command,
         statement: &Parsed,
         plan: &StatementPlan,
-        wait: Option<Wait>,
+        wait: Option<WaitReason>,
         starts_queries: bool,
     ) -> Result<CommandOutcome, String> {
         let done = |message: String| Ok(CommandOutcome { status: "SUCCESS", message, query: None });
         let parsed = match statement {
             Parsed::Statement(parsed) => parsed,
             Parsed::Request(Request::Pause(id), _) => {
-                live.each(id.as_deref(), |running| running.pause())?;
+                state.for_each_query(id.as_deref(), |running| running.pause())?;
                 return done("Query paused.".to_owned());
             }
             Parsed::Request(Request::Resume(id), _) => {
-                live.each(id.as_deref(), |running| running.resume())?;
+                state.for_each_query(id.as_deref(), |running| running.resume())?;
                 return done("Query resumed.".to_owned());
             }
             Parsed::Request(Request::AlterSystem(key, value), _) => {
@@ -433,41 +433,41 @@ impl Server {
             }
         };
         let named = parsed.statement.source();
-        let existed = named.and_then(|name| known.engine.catalog.sources.get(name).cloned());
-        let ExecutedPlan { outcome, problem, .. } =
-            known.engine.carry_out(parsed, plan).map_err(|error| error.message)?;
+        let existed = named.and_then(|name| metastore.engine.catalog.sources.get(name).cloned());
+        let ExecutedPlan { outcome, error, .. } =
+            metastore.engine.execute_plan(parsed, plan).map_err(|error| error.message)?;
         if let Some(name) = named {
-            known.waiting.remove(name);
-            known.waiting.extend(wait.clone().map(|wait| (name.to_owned(), wait)));
+            metastore.waiting.remove(name);
+            metastore.waiting.extend(wait.clone().map(|wait| (name.to_owned(), wait)));
             let text = format!("{};", parsed.text);
             match (&parsed.statement, existed.is_some()) {
-                (Statement::Drop { .. }, _) => drop(known.statements.remove(name)),
+                (Statement::Drop { .. }, _) => drop(metastore.statements.remove(name)),
                 (statement, true) if !replaces(statement) => {}
-                _ => drop(known.statements.insert(name.to_owned(), text)),
+                _ => drop(metastore.statements.insert(name.to_owned(), text)),
             }
         }
-        let message = message(&parsed.statement, existed.is_some());
+        let message = success_message(&parsed.statement, existed.is_some());
         match outcome {
-            Outcome::Query(query) => {
+            StatementOutcome::Query(query) => {
                 let id = query.id.clone();
                 let cause = wait.map(|wait| wait.cause);
-                let problem = cause.or(problem.map(|problem| problem.message));
-                let topics = known.engine.mispartitioned_topics(&id);
+                let error = cause.or(error.map(|error| error.message));
+                let topics = metastore.engine.mispartitioned_topics(&id);
                 let partitioning = PartitioningCheck::new(topics, &command.properties);
-                self.run(live, *query, problem, &parsed.text, partitioning, starts_queries);
+                self.start_query(state, *query, error, &parsed.text, partitioning, starts_queries);
                 let message = match &parsed.statement {
                     Statement::Create(_) => message,
                     _ => format!("Created query with ID {id}"),
                 };
                 return Ok(CommandOutcome { status: "SUCCESS", message, query: Some(id) });
             }
-            Outcome::Terminate(ids) => {
+            StatementOutcome::Terminate(ids) => {
                 for id in &ids {
-                    if let Some(running) = live.queries.lock().remove(id) {
+                    if let Some(running) = state.queries.lock().remove(id) {
                         if starts_queries {
-                            live.terminate(&running)
+                            state.terminate(&running)
                         } else {
-                            live.ended.lock().push(running)
+                            state.terminated.lock().push(running)
                         }
                     }
                 }
@@ -481,7 +481,7 @@ impl Server {
                     });
                 }
             }
-            Outcome::Done | Outcome::Insert(_) | Outcome::Explained(_) => {}
+            StatementOutcome::Done | StatementOutcome::Insert(_) | StatementOutcome::Explained(_) => {}
         }
         done(match (&parsed.statement, existed) {
             (Statement::Drop { name, .. }, Some(source)) => {
@@ -491,36 +491,36 @@ impl Server {
         })
     }
 
-    fn run(
+    fn start_query(
         &self,
-        live: &Live,
+        state: &ServiceState,
         query: PersistentQuery,
-        problem: Option<String>,
+        error: Option<String>,
         statement: &str,
         partitioning: PartitioningCheck,
         starts: bool,
     ) {
-        // During replay, `live` is separate from the server's current state.
-        let known = live.known();
+        // During replay, `state` is separate from the server's current state.
+        let metastore = state.metastore();
         let backoff = ["ksql.query.retry.backoff.initial.ms", "ksql.query.retry.backoff.max.ms"];
-        let backoff = backoff.map(|key| keys::millis(&known.engine.settings, key)).into();
+        let backoff = backoff.map(|key| keys::millis(&metastore.engine.settings, key)).into();
         let id = query.id.clone();
         let statement = format!("{};", statement.trim_end_matches(';'));
-        let running = match problem {
-            None => Running::new(query, statement, backoff, partitioning),
-            Some(problem) => {
-                tracing::warn!(query = id, problem, "query cannot run");
-                Running::unbuilt(query, statement, problem)
+        let running = match error {
+            None => QueryHandle::new(query, statement, backoff, partitioning),
+            Some(error) => {
+                tracing::warn!(query = id, error, "query cannot run");
+                QueryHandle::placeholder(query, statement, error)
             }
         };
-        let ending = live.ending.lock().remove(&id).and_then(|ending| ending.upgrade());
-        let replaced = live.queries.lock().insert(id, Arc::clone(&running));
+        let terminating = state.terminating.lock().remove(&id).and_then(|terminating| terminating.upgrade());
+        let replaced = state.queries.lock().insert(id, Arc::clone(&running));
         if let Some(replaced) = &replaced {
             replaced.stop();
         }
-        let replaced = replaced.or(ending);
+        let replaced = replaced.or(terminating);
         if starts {
-            running.start(self.admin.clone(), Arc::clone(&self.live.queries), replaced);
+            running.start(self.admin.clone(), Arc::clone(&self.state.queries), replaced);
         }
     }
 
@@ -540,7 +540,7 @@ impl Server {
 
 /// Applies a command's settings and topic sizes to an engine.
 pub(crate) fn prepare(engine: &mut Engine, command: &Command) {
-    engine.settings.extend(overrides::of_stored(&command.properties));
+    engine.settings.extend(overrides::filter_stored(&command.properties));
     for (topic, size) in &command.topics {
         engine.topics.entry(topic.clone()).or_insert(*size);
     }
@@ -554,7 +554,7 @@ fn replaces(statement: &Statement) -> bool {
     }
 }
 
-fn message(statement: &Statement, existed: bool) -> String {
+fn success_message(statement: &Statement, existed: bool) -> String {
     let exists = |name: &str, kind: &str| {
         format!("Cannot add {kind} `{name}`: A {kind} with the same name already exists.")
     };
@@ -583,13 +583,13 @@ fn message(statement: &Statement, existed: bool) -> String {
     }
 }
 
-fn surroundings(admin: &Admin) -> Surroundings {
+fn function_context(admin: &Admin) -> FunctionContext {
     let random = Arc::clone(admin.cluster().random());
     let now = || {
         let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_millis();
         i64::try_from(now).unwrap_or(i64::MAX)
     };
-    Surroundings {
+    FunctionContext {
         now: Arc::new(now),
         random: Arc::new(move || {
             let mut bytes = [0; 8];

@@ -10,7 +10,7 @@ use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
 use crate::config::SqlConfig;
-use crate::error::{Refusal, StartError};
+use crate::error::{ApiError, StartError};
 use crate::processing_log;
 use crate::server::Server;
 
@@ -29,16 +29,16 @@ struct Attempt {
     outcome: watch::Receiver<Option<StartError>>,
 }
 
-pub(crate) struct Start {
+pub(crate) struct Startup {
     server: OnceLock<Arc<Server>>,
     last: Mutex<Option<Attempt>>,
-    is_over: watch::Sender<bool>,
+    is_stopped: watch::Sender<bool>,
 }
 
-impl Start {
+impl Startup {
     pub fn new() -> Arc<Self> {
-        let is_over = watch::Sender::new(false);
-        Arc::new(Self { server: OnceLock::new(), last: Mutex::default(), is_over })
+        let is_stopped = watch::Sender::new(false);
+        Arc::new(Self { server: OnceLock::new(), last: Mutex::default(), is_stopped })
     }
 
     /// Returns the server if it is running.
@@ -70,7 +70,7 @@ impl Start {
             return attempt.outcome.clone();
         }
         let (failed, outcome) = watch::channel(None);
-        if *self.is_over.borrow() {
+        if *self.is_stopped.borrow() {
             return outcome;
         }
         let start = Arc::clone(self);
@@ -82,7 +82,7 @@ impl Start {
                     // Wake the requests that are waiting for the server.
                     drop(failed);
                     // The server is already running, so a failure here is not fatal.
-                    if let Err(Refusal { message, .. }) =
+                    if let Err(ApiError { message, .. }) =
                         processing_log::create_stream(server).await
                     {
                         tracing::warn!(message, "cannot create the processing log stream");
@@ -97,7 +97,7 @@ impl Start {
 
     /// Starts the server once `when` completes, and retries until it succeeds.
     pub async fn run_after(self: Arc<Self>, config: SqlConfig, when: impl Future<Output = ()>) {
-        let mut is_over = self.is_over.subscribe();
+        let mut is_stopped = self.is_stopped.subscribe();
         let starting = async {
             when.await;
             let mut backoff = RETRY_BACKOFF;
@@ -108,7 +108,7 @@ impl Start {
         };
         tokio::select! {
             () = starting => {}
-            _ = is_over.wait_for(|is_over| *is_over) => {}
+            _ = is_stopped.wait_for(|is_stopped| *is_stopped) => {}
         }
     }
 
@@ -116,7 +116,7 @@ impl Start {
     pub async fn stop(&self) {
         let last = {
             let mut last = self.last.lock();
-            self.is_over.send_replace(true);
+            self.is_stopped.send_replace(true);
             last.take()
         };
         if let Some(Attempt { mut task, .. }) = last

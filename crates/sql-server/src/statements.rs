@@ -32,10 +32,10 @@ use ottla_sql::json::Json;
 use ottla_sql::parser::request::{Command as Parsed, Request};
 use ottla_sql::parser::syntax::Statement;
 use ottla_sql::schemas::DryRunSchemas;
-use ottla_sql::{Engine, Outcome};
+use ottla_sql::{Engine, StatementOutcome};
 
 use crate::error::{
-    BAD_REQUEST, COMMAND_TIMEOUT, QUERY_ENDPOINT, Refusal, SERVER_ERROR, StartError,
+    BAD_REQUEST, COMMAND_TIMEOUT, QUERY_ENDPOINT, ApiError, SERVER_ERROR, StartError,
 };
 use crate::json::{object, text};
 use crate::keys;
@@ -43,7 +43,7 @@ use crate::server::Server;
 pub(crate) use session::{PARTITIONS, SKIPS_FORWARDING, Session};
 
 /// How long to wait for the command in a request's `commandSequenceNumber`.
-const COMMAND_WAIT: Duration = Duration::from_secs(5);
+const COMMAND_WAIT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Executes a request's statements. Returns one entity per statement, except for `INSERT … VALUES`
 /// and session statements.
@@ -51,11 +51,11 @@ pub(crate) async fn run(
     server: &Arc<Server>,
     statements: &str,
     mut session: Session,
-) -> Result<Vec<Json>, Refusal> {
-    if let Some(number) = session.command
-        && server.applied(number, COMMAND_WAIT).await.is_none()
+) -> Result<Vec<Json>, ApiError> {
+    if let Some(number) = session.command_offset
+        && server.wait_until_applied(number, COMMAND_WAIT_TIMEOUT).await.is_none()
     {
-        return Err(Refusal::new(
+        return Err(ApiError::new(
             COMMAND_TIMEOUT,
             format!(
                 "Timed out while waiting for a previous command to execute. command sequence number: {number}"
@@ -64,145 +64,145 @@ pub(crate) async fn run(
     }
     let parsed = session.parse(server, statements)?;
     if parsed.is_empty() {
-        return Err(Refusal::new(BAD_REQUEST, "The request has no statement"));
+        return Err(ApiError::new(BAD_REQUEST, "The request has no statement"));
     }
-    if insert::are_all(&parsed) {
+    if insert::has_only_inserts(&parsed) {
         return insert::run(server, parsed, session).await.map(|()| Vec::new());
     }
     // Statements such as SHOW QUERIES must work even while the cluster is unavailable.
     let needs_topics = parsed.iter().any(|command| matches!(command, Parsed::Statement(_)));
     let topics = if needs_topics { server.topics().await? } else { BTreeMap::new() };
-    let (trial, parsed) = rehearse(server, parsed, topics, &session).await?;
-    access::check_rights(server, &trial, &parsed).await?;
-    let mut answers = Vec::new();
+    let (dry_run_engine, parsed) = dry_run(server, parsed, topics, &session).await?;
+    access::check_authorization(server, &dry_run_engine, &parsed).await?;
+    let mut results = Vec::new();
     for statement in &parsed {
-        match carry_out(server, statement, &mut session, &trial).await {
-            Ok(answer) => answers.extend(answer),
-            Err(mut refusal) => {
-                if let Some((_, entities)) = &mut refusal.statement {
-                    *entities = answers;
+        match execute(server, statement, &mut session, &dry_run_engine).await {
+            Ok(entity) => results.extend(entity),
+            Err(mut error) => {
+                if let Some((_, entities)) = &mut error.statement {
+                    *entities = results;
                 }
-                return Err(refusal);
+                return Err(error);
             }
         }
     }
-    Ok(answers)
+    Ok(results)
 }
 
 /// Executes the statements in `ksql.queries.file`. A `SET` applies to the statements that follow
 /// it.
 pub(crate) async fn run_file(server: &Arc<Server>) -> Result<(), StartError> {
     let Some(path) = &server.config.queries_file else { return Ok(()) };
-    let problem = || format!("cannot run the statements of {}", path.display());
+    let reason = || format!("cannot run the statements of {}", path.display());
     let text = std::fs::read_to_string(path)
-        .map_err(|error| StartError::new(problem(), error).hint("specify a readable file"))?;
-    let refused = |refusal: Refusal| StartError::new(problem(), refusal.message);
+        .map_err(|error| StartError::new(reason(), error).hint("specify a readable file"))?;
+    let to_error = |error: ApiError| StartError::new(reason(), error.message);
     let mut session = Session::default();
-    for statement in session.parse(server, &text).map_err(refused)? {
-        let topics = server.topics().await.map_err(|error| StartError::new(problem(), error))?;
-        let (trial, parsed) =
-            rehearse(server, vec![statement], topics, &session).await.map_err(refused)?;
+    for statement in session.parse(server, &text).map_err(to_error)? {
+        let topics = server.topics().await.map_err(|error| StartError::new(reason(), error))?;
+        let (dry_run_engine, parsed) =
+            dry_run(server, vec![statement], topics, &session).await.map_err(to_error)?;
         for statement in &parsed {
             if let Parsed::Statement(parsed) = statement
-                && is_for_the_session(&parsed.statement)
+                && is_session_statement(&parsed.statement)
             {
-                session.note(&parsed.statement).map_err(refused)?;
+                session.apply(&parsed.statement).map_err(to_error)?;
                 continue;
             }
-            let command = distribute::command_of(server, statement, &session, &trial)
+            let command = distribute::build_command(server, statement, &session, &dry_run_engine)
                 .await
-                .map_err(refused)?;
-            let own = Arc::clone(server);
+                .map_err(to_error)?;
+            let owned_server = Arc::clone(server);
             let plan =
                 command.planned.clone().and_then(|planned| planned.plan.ok()).unwrap_or_default();
-            let applied = tokio::task::spawn_blocking(move || own.apply(&command, &plan))
+            let applied = tokio::task::spawn_blocking(move || owned_server.apply(&command, &plan))
                 .await
-                .map_err(|error| StartError::new(problem(), error))?;
-            applied.map_err(|message| StartError::new(problem(), message))?;
+                .map_err(|error| StartError::new(reason(), error))?;
+            applied.map_err(|message| StartError::new(reason(), message))?;
         }
     }
     Ok(())
 }
 
 /// Validates all statements on a copy of the engine, without side effects.
-async fn rehearse(
+async fn dry_run(
     server: &Arc<Server>,
     parsed: Vec<Parsed>,
     topics: BTreeMap<String, TopicSize>,
     session: &Session,
-) -> Result<(Engine, Vec<Parsed>), Refusal> {
-    let mut trial = server.known().engine.clone();
-    trial.schemas = Arc::new(DryRunSchemas::over(trial.schemas.clone()));
-    trial.topics = topics;
+) -> Result<(Engine, Vec<Parsed>), ApiError> {
+    let mut dry_run_engine = server.metastore().engine.clone();
+    dry_run_engine.schemas = Arc::new(DryRunSchemas::new(dry_run_engine.schemas.clone()));
+    dry_run_engine.topics = topics;
     let mut session = session.clone();
     let limit =
         keys::number::<usize>(&server.config.settings, "ksql.query.persistent.active.limit");
     let check = move || {
         for command in &parsed {
             let Parsed::Statement(statement) = command else { continue };
-            let refused = |message: String| Refusal::of_statement(message, &statement.text);
+            let to_error = |message: String| ApiError::for_statement(message, &statement.text);
             if let Statement::Select(_) = statement.statement {
-                return Err(Refusal {
+                return Err(ApiError {
                     code: QUERY_ENDPOINT,
-                    ..refused(
+                    ..to_error(
                         "The following statement types should be issued to the websocket endpoint '/query':\n\t* PRINT\n\t* SELECT"
                             .to_owned(),
                     )
                 });
             }
-            session.note(&statement.statement)?;
-            if is_for_the_session(&statement.statement)
+            session.apply(&statement.statement)?;
+            if is_session_statement(&statement.statement)
                 || matches!(statement.statement, Statement::Assert(_) | Statement::Explain(_))
             {
                 continue;
             }
-            let own = session.apply_to(&mut trial);
-            access::check_deleted(&trial, &statement.statement).map_err(refused)?;
-            let outcome = trial.execute(statement).map_err(|error| refused(error.message));
+            let owned_server = session.apply_to(&mut dry_run_engine);
+            access::check_deletable(&dry_run_engine, &statement.statement).map_err(to_error)?;
+            let outcome = dry_run_engine.execute(statement).map_err(|error| to_error(error.message));
             if let (Statement::Create(create), Ok(_)) = (&statement.statement, &outcome) {
-                trial.materialize(&create.name).map_err(|error| refused(error.message))?;
+                dry_run_engine.materialize(&create.name).map_err(|error| to_error(error.message))?;
             }
-            if let Ok(Outcome::Query(query)) = &outcome {
-                trial.check_partitions(query).map_err(|error| refused(error.message))?;
-                access::check_written(&trial, &query.sink_topic).map_err(refused)?;
+            if let Ok(StatementOutcome::Query(query)) = &outcome {
+                dry_run_engine.check_partitions(query).map_err(|error| to_error(error.message))?;
+                access::check_writable(&dry_run_engine, &query.sink_topic).map_err(to_error)?;
             }
-            trial.settings = own;
-            let running = trial.running.len();
-            if let (Outcome::Query(_), Some(limit)) = (outcome?, limit)
+            dry_run_engine.settings = owned_server;
+            let running = dry_run_engine.running.len();
+            if let (StatementOutcome::Query(_), Some(limit)) = (outcome?, limit)
                 && running > limit
             {
-                return Err(refused(format!(
+                return Err(to_error(format!(
                     "Not executing statement(s) as it would cause the number of active, persistent queries to exceed \
                      the configured limit. Use the TERMINATE command to terminate existing queries. Configured limit: \
                      {limit}."
                 )));
             }
         }
-        Ok((trial, parsed))
+        Ok((dry_run_engine, parsed))
     };
     // Schema lookups may block.
     tokio::task::spawn_blocking(check)
         .await
-        .map_err(|error| Refusal::new(SERVER_ERROR, format!("Error while checking: {error}")))?
+        .map_err(|error| ApiError::new(SERVER_ERROR, format!("Error while checking: {error}")))?
 }
 
-fn is_for_the_session(statement: &Statement) -> bool {
+fn is_session_statement(statement: &Statement) -> bool {
     matches!(
         statement,
         Statement::Set(..) | Statement::Unset(_) | Statement::Define(..) | Statement::Undefine(_)
     )
 }
 
-async fn carry_out(
+async fn execute(
     server: &Arc<Server>,
     command: &Parsed,
     session: &mut Session,
-    trial: &Engine,
-) -> Result<Option<Json>, Refusal> {
-    let answer = match command {
+    dry_run_engine: &Engine,
+) -> Result<Option<Json>, ApiError> {
+    let entity = match command {
         Parsed::Statement(parsed) => match &parsed.statement {
-            statement if is_for_the_session(statement) => {
-                session.note(statement)?;
+            statement if is_session_statement(statement) => {
+                session.apply(statement)?;
                 None
             }
             Statement::InsertValues { .. } => {
@@ -213,37 +213,37 @@ async fn carry_out(
             Statement::Explain(_) | Statement::ExplainQuery(_) => {
                 Some(describe::explain(server, parsed, session).await?)
             }
-            _ => Some(distribute::run(server, command, session, trial).await?),
+            _ => Some(distribute::run(server, command, session, dry_run_engine).await?),
         },
         Parsed::Request(request, statement) => match request {
             Request::Pause(_) | Request::Resume(_) | Request::AlterSystem(..) => {
-                Some(distribute::run(server, command, session, trial).await?)
+                Some(distribute::run(server, command, session, dry_run_engine).await?)
             }
             Request::Print(_) => {
-                return Err(Refusal {
+                return Err(ApiError {
                     code: QUERY_ENDPOINT,
-                    ..Refusal::of_statement(
+                    ..ApiError::for_statement(
                         "The following statement types should be issued to the websocket endpoint '/query':\n\t* PRINT\n\t* SELECT",
                         statement,
                     )
                 });
             }
-            _ => Some(question(server, request, session, statement).await?),
+            _ => Some(handle_request(server, request, session, statement).await?),
         },
-        other => return Err(Refusal::of_statement("The statement is not supported", other.text())),
+        other => return Err(ApiError::for_statement("The statement is not supported", other.text())),
     };
-    Ok(answer.map(|answer| with_statement(answer, command.text())))
+    Ok(entity.map(|entity| with_statement(entity, command.text())))
 }
 
-async fn question(
+async fn handle_request(
     server: &Arc<Server>,
     request: &Request,
     session: &Session,
     statement: &str,
-) -> Result<Json, Refusal> {
-    let refused = |refusal: Refusal| match refusal.statement {
-        None if refusal.code == BAD_REQUEST => Refusal::of_statement(refusal.message, statement),
-        _ => refusal,
+) -> Result<Json, ApiError> {
+    let to_error = |error: ApiError| match error.statement {
+        None if error.code == BAD_REQUEST => ApiError::for_statement(error.message, statement),
+        _ => error,
     };
     let outcome = match request {
         Request::Describe { name, is_extended } => {
@@ -257,12 +257,12 @@ async fn question(
         | Request::DescribeConnector(_) => connectors::run(server, request, session).await,
         _ => show::run(server, request, session).await,
     };
-    outcome.map_err(refused)
+    outcome.map_err(to_error)
 }
 
 /// Adds the statement's text to a response entity, after the type field.
-fn with_statement(answer: Json, statement: &str) -> Json {
-    let Json::Object(mut members) = answer else { return answer };
+fn with_statement(entity: Json, statement: &str) -> Json {
+    let Json::Object(mut members) = entity else { return entity };
     let at = members.len().min(1);
     members.insert(at, ("statementText".to_owned(), text(format!("{statement};"))));
     members.push(("warnings".to_owned(), Json::Array(Vec::new())));

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use crate::formats::Format;
-use crate::parser::NamedTypes;
+use crate::parser::CustomTypes;
 use crate::parser::syntax::SourceKind;
 use crate::types::{Column, ColumnRole, SqlType};
 
@@ -49,9 +49,9 @@ pub struct TopicFormat {
     /// Format of the values.
     pub value: Format,
     /// Whether a single key column is unwrapped, that is, serialized without an enclosing object.
-    pub has_bare_key: bool,
+    pub is_key_unwrapped: bool,
     /// Whether a single value column is unwrapped.
-    pub has_bare_value: bool,
+    pub is_value_unwrapped: bool,
     /// Window type, or `None` if the keys are not windowed.
     pub window: Option<KeyWindow>,
 }
@@ -131,5 +131,5 @@ pub struct Catalog {
     /// Streams and tables.
     pub sources: BTreeMap<String, Arc<Source>>,
     /// Custom types.
-    pub types: NamedTypes,
+    pub types: CustomTypes,
 }

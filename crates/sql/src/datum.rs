@@ -54,7 +54,7 @@ pub type Row = Vec<Datum>;
 
 impl Datum {
     /// Returns the type name without type parameters.
-    pub fn base(&self) -> &'static str {
+    pub fn base_type_name(&self) -> &'static str {
         match self {
             Self::Null => "NULL",
             Self::Boolean(_) => "BOOLEAN",
@@ -74,7 +74,7 @@ impl Datum {
     }
 
     /// Creates a string.
-    pub fn text(text: impl AsRef<str>) -> Self {
+    pub fn string(text: impl AsRef<str>) -> Self {
         Self::String(text.as_ref().into())
     }
 
@@ -132,7 +132,7 @@ impl Datum {
     }
 
     /// Returns the sort order of the value's type, for maps with keys of mixed types.
-    fn rank(&self) -> u8 {
+    fn type_order(&self) -> u8 {
         match self {
             Self::Null => 0,
             Self::Boolean(_) => 1,
@@ -150,23 +150,23 @@ impl Datum {
 impl Ord for Datum {
     fn cmp(&self, other: &Self) -> Ordering {
         match (self, other) {
-            (Self::Boolean(one), Self::Boolean(two)) => one.cmp(two),
-            (Self::Double(one), Self::Double(two)) => one.total_cmp(two),
-            (Self::String(one), Self::String(two)) => utf16_order(one, two),
-            (Self::Bytes(one), Self::Bytes(two)) => one.cmp(two),
-            (Self::Array(one), Self::Array(two)) => one.cmp(two),
-            (Self::Map(one), Self::Map(two)) => one.cmp(two),
-            (Self::Struct(one), Self::Struct(two)) => {
-                one.iter().map(|(_, field)| field).cmp(two.iter().map(|(_, field)| field))
+            (Self::Boolean(left), Self::Boolean(right)) => left.cmp(right),
+            (Self::Double(left), Self::Double(right)) => left.total_cmp(right),
+            (Self::String(left), Self::String(right)) => compare_utf16(left, right),
+            (Self::Bytes(left), Self::Bytes(right)) => left.cmp(right),
+            (Self::Array(left), Self::Array(right)) => left.cmp(right),
+            (Self::Map(left), Self::Map(right)) => left.cmp(right),
+            (Self::Struct(left), Self::Struct(right)) => {
+                left.iter().map(|(_, field)| field).cmp(right.iter().map(|(_, field)| field))
             }
-            _ if self.rank() != other.rank() => self.rank().cmp(&other.rank()),
+            _ if self.type_order() != other.type_order() => self.type_order().cmp(&other.type_order()),
             (Self::Null, Self::Null) => Ordering::Equal,
             _ => match (self.as_i64(), other.as_i64()) {
-                (Some(one), Some(two)) => one.cmp(&two),
+                (Some(left), Some(right)) => left.cmp(&right),
                 _ if matches!(self, Self::Double(_)) || matches!(other, Self::Double(_)) => {
-                    let one = self.as_f64();
-                    let two = other.as_f64();
-                    one.unwrap_or(f64::NAN).total_cmp(&two.unwrap_or(f64::NAN))
+                    let left = self.as_f64();
+                    let right = other.as_f64();
+                    left.unwrap_or(f64::NAN).total_cmp(&right.unwrap_or(f64::NAN))
                 }
                 _ => self.as_decimal().cmp(&other.as_decimal()),
             },
@@ -175,11 +175,11 @@ impl Ord for Datum {
 }
 
 /// Compares strings by UTF-16 code units, as Java does.
-fn utf16_order(one: &str, two: &str) -> Ordering {
-    if one.is_ascii() || two.is_ascii() {
-        return one.cmp(two);
+fn compare_utf16(left: &str, right: &str) -> Ordering {
+    if left.is_ascii() || right.is_ascii() {
+        return left.cmp(right);
     }
-    one.encode_utf16().cmp(two.encode_utf16())
+    left.encode_utf16().cmp(right.encode_utf16())
 }
 
 impl PartialOrd for Datum {
@@ -226,9 +226,9 @@ impl fmt::Display for Datum {
             Self::Decimal(number) => f.write_str(&number.plain()),
             Self::String(text) => f.write_str(text),
             Self::Bytes(bytes) => f.write_str(&STANDARD.encode(bytes)),
-            Self::Date(days) => f.write_str(&time::date_text(*days)),
-            Self::Time(milliseconds) => f.write_str(&time::time_text(*milliseconds)),
-            Self::Timestamp(milliseconds) => f.write_str(&time::timestamp_text(*milliseconds)),
+            Self::Date(days) => f.write_str(&time::format_date(*days)),
+            Self::Time(milliseconds) => f.write_str(&time::format_time(*milliseconds)),
+            Self::Timestamp(milliseconds) => f.write_str(&time::format_timestamp(*milliseconds)),
             Self::Array(elements) => {
                 let elements: Vec<_> = elements.iter().map(Self::to_string).collect();
                 write!(f, "[{}]", elements.join(", "))

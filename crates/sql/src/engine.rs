@@ -6,7 +6,7 @@
 //! # Layout
 //! - `properties`: the properties of a `WITH` clause
 //! - `create`: streams and tables declared on topics
-//! - `queries`: `CREATE … AS SELECT` and `INSERT INTO … SELECT`
+//! - `next_query_number`: `CREATE … AS SELECT` and `INSERT INTO … SELECT`
 //! - `running`: `TERMINATE`, `DROP` and `EXPLAIN`
 //! - `partitions`: co-partitioning checks for joins
 //! - `versions`: selecting the planning rules for a statement
@@ -39,26 +39,26 @@ use ottla_streams_core::{StreamsConfig, Topology};
 use crate::catalog::Catalog;
 use crate::error::{Error, Result, refuse};
 use crate::expression::Settings;
-use crate::functions::{Functions, Surroundings};
-use crate::limits::LimitsOf;
-use crate::parser::syntax::{AssertedThing, Parsed, SourceKind, Statement};
+use crate::functions::{FunctionRegistry, FunctionContext};
+use crate::limits::LimitsLookup;
+use crate::parser::syntax::{AssertionTarget, Parsed, SourceKind, Statement};
 use crate::parser::{parse, substitute};
 pub use crate::plan::PlanVersion;
 use crate::plan::QueryShape;
-use crate::problems::Reporter;
+use crate::problems::ErrorReporter;
 use crate::schemas::Schemas;
-use crate::time::{UTC, server_zone, zone_of_server};
+use crate::time::{UTC, server_zone, parse_server_zone};
 pub use crate::topology::{Materialization, ResultRow, RowReceiver};
-pub use named_topics::{NamedTopics, processing_log_topic};
+pub use named_topics::{TopicFilter, processing_log_topic};
 pub use planning::{ExecutedPlan, PlanError};
 pub use properties::property_names;
 pub use pull::PullQuery;
-pub use select::{ClientQuery, ReadTopic};
+pub use select::{ClientQuery, InputTopic};
 pub use statement_plan::{PlannedSchemas, QueryPlan, StatementPlan};
 
 /// Prefixes of the SQL server's own settings, which are not passed to the queries' Streams
 /// applications.
-const OF_THE_SERVER: [&str; 9] = [
+const SERVER_SETTING_PREFIXES: [&str; 9] = [
     "access.control.",
     "authentication.",
     "java.security.",
@@ -107,7 +107,7 @@ pub struct InsertedRecord {
 }
 
 /// The work that the caller must do after a statement is executed.
-pub enum Outcome {
+pub enum StatementOutcome {
     /// Nothing is left to do.
     Done,
     /// Run a query.
@@ -139,7 +139,7 @@ pub struct Engine {
     /// Streams, tables and types.
     pub catalog: Catalog,
     /// Function registry.
-    pub functions: Functions,
+    pub functions: FunctionRegistry,
     /// Session settings.
     pub settings: Settings,
     /// Topics of the cluster.
@@ -147,22 +147,22 @@ pub struct Engine {
     /// Schema registry.
     pub schemas: Arc<dyn Schemas>,
     /// Clock and random number generator.
-    pub surroundings: Surroundings,
+    pub function_context: FunctionContext,
     /// Persistent queries by ID.
     pub running: BTreeMap<String, RunningQuery>,
     /// Callback for records that the queries skip.
-    pub reporter: Option<Reporter>,
+    pub reporter: Option<ErrorReporter>,
     /// Limits of the topics that queries write to.
-    pub limits: Option<LimitsOf>,
+    pub limits: Option<LimitsLookup>,
     /// Default time zone for new statements.
     zone: String,
     variables: HashMap<String, String>,
     /// Number of the next query.
-    queries: usize,
+    next_query_number: usize,
     /// Numbers that the stored plan assigns to the next query's state stores and internal topics.
-    numbers: BTreeMap<String, u32>,
+    node_numbers: BTreeMap<String, u32>,
     /// State layout of each query that was built, by query ID.
-    built: BTreeMap<String, Built>,
+    layouts: BTreeMap<String, QueryLayout>,
     /// Whether a previously accepted statement is being replayed. Checks added by later releases
     /// must not reject it.
     is_replaying: bool,
@@ -172,10 +172,10 @@ pub struct Engine {
 
 /// State layout of a running query, which a replacement inherits.
 #[derive(Clone)]
-struct Built {
+struct QueryLayout {
     shape: QueryShape,
     /// Numbers in the names of the query's state stores and internal topics.
-    numbers: BTreeMap<String, u32>,
+    node_numbers: BTreeMap<String, u32>,
     version: PlanVersion,
     /// Source topics of its joins whose sides are not co-partitioned.
     mispartitioned_topics: Vec<String>,
@@ -183,22 +183,22 @@ struct Built {
 
 impl Engine {
     /// Creates an engine with an empty catalog.
-    pub fn new(schemas: Arc<dyn Schemas>, surroundings: Surroundings) -> Self {
+    pub fn new(schemas: Arc<dyn Schemas>, function_context: FunctionContext) -> Self {
         let mut engine = Self {
             catalog: Catalog::default(),
-            functions: Functions::new(&surroundings),
+            functions: FunctionRegistry::new(&function_context),
             settings: Settings::new(),
             topics: BTreeMap::new(),
             schemas,
-            surroundings,
+            function_context,
             running: BTreeMap::new(),
             reporter: None,
             limits: None,
             zone: UTC.to_owned(),
             variables: HashMap::new(),
-            queries: 0,
-            numbers: BTreeMap::new(),
-            built: BTreeMap::new(),
+            next_query_number: 0,
+            node_numbers: BTreeMap::new(),
+            layouts: BTreeMap::new(),
             is_replaying: false,
             version: PlanVersion::LATEST,
         };
@@ -213,7 +213,7 @@ impl Engine {
     /// Fails if the time zone is unknown.
     pub fn set_zone(&mut self, name: &str) -> Result<()> {
         if self.zone != name {
-            self.functions.set_zone(zone_of_server(name).map_err(Error::new)?);
+            self.functions.set_zone(parse_server_zone(name).map_err(Error::new)?);
             name.clone_into(&mut self.zone);
         }
         Ok(())
@@ -235,20 +235,20 @@ impl Engine {
             .settings
             .iter()
             .map(|(key, value)| (key.strip_prefix("ksql.streams.").unwrap_or(key), value));
-        all.filter(|(key, _)| !OF_THE_SERVER.iter().any(|start| key.starts_with(start)))
+        all.filter(|(key, _)| !SERVER_SETTING_PREFIXES.iter().any(|start| key.starts_with(start)))
             .map(|(key, value)| (key, value.as_str()))
     }
 
     /// Validates and executes a statement.
-    pub fn execute(&mut self, parsed: &Parsed) -> Result<Outcome> {
+    pub fn execute(&mut self, parsed: &Parsed) -> Result<StatementOutcome> {
         match &parsed.statement {
             Statement::Create(create) => self.create(create),
             Statement::CreateAs(create) => self.create_as(create),
-            Statement::InsertSelect { target, at, properties, query } => {
-                self.insert_select(target, *at, properties, query)
+            Statement::InsertSelect { target, location, properties, query } => {
+                self.insert_select(target, *location, properties, query)
             }
             Statement::InsertValues { target, columns, values } => {
-                self.inserted(target, columns, values, &self.settings).map(Outcome::Insert)
+                self.build_insert_record(target, columns, values, &self.settings).map(StatementOutcome::Insert)
             }
             Statement::Drop { kind, name, if_exists, deletes_topic } => {
                 self.drop(*kind, name, *if_exists, *deletes_topic)
@@ -261,45 +261,45 @@ impl Engine {
                     );
                 }
                 self.catalog.types.entry(name.clone()).or_insert_with(|| kind.clone());
-                Ok(Outcome::Done)
+                Ok(StatementOutcome::Done)
             }
             Statement::DropType { name, if_exists } => {
                 if self.catalog.types.remove(name).is_none() && !if_exists {
                     refuse!("Type {name} does not exist.");
                 }
-                Ok(Outcome::Done)
+                Ok(StatementOutcome::Done)
             }
             Statement::Set(key, value) => {
                 self.settings.insert(key.clone(), value.clone());
-                Ok(Outcome::Done)
+                Ok(StatementOutcome::Done)
             }
             Statement::Unset(key) => {
                 self.settings.remove(key);
-                Ok(Outcome::Done)
+                Ok(StatementOutcome::Done)
             }
             Statement::Define(name, text) => {
                 self.variables.insert(name.clone(), text.clone());
-                Ok(Outcome::Done)
+                Ok(StatementOutcome::Done)
             }
             Statement::Undefine(name) => {
                 self.variables.remove(name);
-                Ok(Outcome::Done)
+                Ok(StatementOutcome::Done)
             }
             Statement::Select(_) => {
                 refuse!("SELECT queries are not run by this engine: use CREATE STREAM … AS SELECT")
             }
-            Statement::Explain(explained) => self.explain(explained).map(Outcome::Explained),
+            Statement::Explain(explained) => self.explain(explained).map(StatementOutcome::Explained),
             Statement::ExplainQuery(id) => match self.running.get(id) {
-                Some(query) => Ok(Outcome::Explained(query.explanation.clone())),
+                Some(query) => Ok(StatementOutcome::Explained(query.explanation.clone())),
                 None => refuse!(
                     "Query with id:{id} does not exist, use SHOW QUERIES to view the full set of queries."
                 ),
             },
             Statement::Terminate(query) => self.terminate(query.as_deref()),
             Statement::Assert(assertion) => {
-                let is_there = match &assertion.subject {
-                    AssertedThing::Topic(name, _) => self.topics.contains_key(name),
-                    AssertedThing::Schema(subject, id) => {
+                let exists = match &assertion.subject {
+                    AssertionTarget::Topic(name, _) => self.topics.contains_key(name),
+                    AssertionTarget::Schema(subject, id) => {
                         subject
                             .as_ref()
                             .is_none_or(|subject| self.schemas.latest(subject).is_some())
@@ -308,17 +308,17 @@ impl Engine {
                             })
                     }
                 };
-                if is_there != assertion.exists {
-                    let problem = if is_there { "exists" } else { "does not exist" };
-                    refuse!("The asserted topic or schema {problem}.");
+                if exists != assertion.exists {
+                    let error = if exists { "exists" } else { "does not exist" };
+                    refuse!("The asserted topic or schema {error}.");
                 }
-                Ok(Outcome::Done)
+                Ok(StatementOutcome::Done)
             }
         }
     }
 }
 
-fn upper(kind: SourceKind) -> &'static str {
+fn uppercase_name(kind: SourceKind) -> &'static str {
     match kind {
         SourceKind::Stream => "STREAM",
         SourceKind::Table => "TABLE",

@@ -34,10 +34,10 @@ impl Error {
         Self { kind: ErrorKind::Parse, message: message.into() }
     }
 
-    /// Prepends `words` to the message.
+    /// Prepends `prefix` to the message.
     #[must_use]
-    pub fn context(mut self, words: &str) -> Self {
-        self.message.insert_str(0, words);
+    pub fn context(mut self, prefix: &str) -> Self {
+        self.message.insert_str(0, prefix);
         self
     }
 }

@@ -40,8 +40,8 @@ use crate::datum::Datum;
 use crate::error::{Error, Result};
 use crate::types::SqlType;
 use aggregate::AggregateFunction;
-pub(crate) use arguments::{double_of, elements_of, integer_of, text_of};
-pub(crate) use choice::choose;
+pub(crate) use arguments::{double_arg, array_arg, integer_arg, string_arg};
+pub(crate) use choice::choose_overload;
 use choice::resolve;
 pub use descriptions::description;
 use signature::{ParamType, Signature};
@@ -50,21 +50,21 @@ use signature::{ParamType, Signature};
 pub type CallResult = std::result::Result<Datum, String>;
 
 /// Implementation of a function.
-pub type Body = Arc<dyn Fn(&[Datum]) -> CallResult + Send + Sync>;
+pub type FunctionBody = Arc<dyn Fn(&[Datum]) -> CallResult + Send + Sync>;
 
 /// Computes a function's return type from its argument types.
 pub type ResultRule = Arc<dyn Fn(&[Option<SqlType>]) -> Option<SqlType> + Send + Sync>;
 
 /// The clock and random number generator, which the caller provides.
 #[derive(Clone)]
-pub struct Surroundings {
+pub struct FunctionContext {
     /// Returns the current time in milliseconds since the Unix epoch.
     pub now: Arc<dyn Fn() -> i64 + Send + Sync>,
     /// Returns 64 random bits.
     pub random: Arc<dyn Fn() -> u64 + Send + Sync>,
 }
 
-impl Default for Surroundings {
+impl Default for FunctionContext {
     /// Returns a clock and a random number generator that always return 0.
     fn default() -> Self {
         Self { now: Arc::new(|| 0), random: Arc::new(|| 0) }
@@ -79,30 +79,30 @@ pub struct Overload {
     result: ResultType,
     /// Whether the result is null if any argument is null.
     is_strict: bool,
-    body: Body,
+    body: FunctionBody,
 }
 
 #[derive(Clone)]
 enum ResultType {
-    Written(ParamType),
+    Declared(ParamType),
     Computed(ResultRule),
 }
 
 /// A function overload that was resolved for specific argument types.
 #[derive(Clone)]
-pub struct Resolved {
+pub struct ResolvedFunction {
     /// Type that each argument is converted to, or `None` if it needs no conversion.
     pub arguments: Vec<Option<SqlType>>,
     /// Return type, or `None` for an untyped null.
     pub result: Option<SqlType>,
     /// Whether the result is null if any argument is null.
     pub is_strict: bool,
-    pub body: Body,
+    pub body: FunctionBody,
 }
 
 /// The registry of scalar, table and aggregate functions.
 #[derive(Clone)]
-pub struct Functions {
+pub struct FunctionRegistry {
     scalar: BTreeMap<String, Vec<Overload>>,
     table: BTreeMap<String, Vec<Overload>>,
     aggregate: BTreeMap<String, Vec<AggregateFunction>>,
@@ -113,7 +113,7 @@ pub struct Functions {
     pub(crate) zone: TimeZone,
 }
 
-impl Default for Functions {
+impl Default for FunctionRegistry {
     /// Returns an empty registry.
     fn default() -> Self {
         Self {
@@ -127,17 +127,17 @@ impl Default for Functions {
 }
 
 /// Functions that take a lambda. The expression compiler implements them.
-pub const WITH_LAMBDAS: [&str; 3] = ["FILTER", "REDUCE", "TRANSFORM"];
+pub const HIGHER_ORDER_FUNCTIONS: [&str; 3] = ["FILTER", "REDUCE", "TRANSFORM"];
 
-impl Functions {
+impl FunctionRegistry {
     /// Creates a registry with the built-in functions.
-    pub fn new(surroundings: &Surroundings) -> Self {
-        let start_us = (surroundings.now)().saturating_mul(1000);
+    pub fn new(function_context: &FunctionContext) -> Self {
+        let start_us = (function_context.now)().saturating_mul(1000);
         let mut functions = Self { last_row: Arc::new(start_us.into()), ..Self::default() };
-        text::register(&mut functions, surroundings);
+        text::register(&mut functions, function_context);
         masks::register(&mut functions);
-        numbers::register(&mut functions, surroundings);
-        times::register(&mut functions, surroundings);
+        numbers::register(&mut functions, function_context);
+        times::register(&mut functions, function_context);
         collections::register(&mut functions);
         documents::register(&mut functions);
         urls::register(&mut functions);
@@ -157,48 +157,48 @@ impl Functions {
     }
 
     /// Adds a function that returns null if any argument is null.
-    pub fn strict(
+    pub fn add_strict(
         &mut self,
         name: &str,
         params: &str,
         result: &str,
         body: impl Fn(&[Datum]) -> CallResult + Send + Sync + 'static,
     ) {
-        let result = ResultType::Written(ParamType::new(result));
-        self.scalar(name, params, result, true, Arc::new(body));
+        let result = ResultType::Declared(ParamType::new(result));
+        self.add_scalar(name, params, result, true, Arc::new(body));
     }
 
     /// Adds a function that handles null arguments itself.
-    pub fn lenient(
+    pub fn add_lenient(
         &mut self,
         name: &str,
         params: &str,
         result: &str,
         body: impl Fn(&[Datum]) -> CallResult + Send + Sync + 'static,
     ) {
-        let result = ResultType::Written(ParamType::new(result));
-        self.scalar(name, params, result, false, Arc::new(body));
+        let result = ResultType::Declared(ParamType::new(result));
+        self.add_scalar(name, params, result, false, Arc::new(body));
     }
 
     /// Adds a function whose return type is computed by `rule`. It returns null if any argument is
     /// null.
-    pub fn ruled(
+    pub fn add_with_result_rule(
         &mut self,
         name: &str,
         params: &str,
         rule: impl Fn(&[Option<SqlType>]) -> Option<SqlType> + Send + Sync + 'static,
         body: impl Fn(&[Datum]) -> CallResult + Send + Sync + 'static,
     ) {
-        self.scalar(name, params, ResultType::Computed(Arc::new(rule)), true, Arc::new(body));
+        self.add_scalar(name, params, ResultType::Computed(Arc::new(rule)), true, Arc::new(body));
     }
 
-    fn scalar(
+    fn add_scalar(
         &mut self,
         name: &str,
         params: &str,
         result: ResultType,
         is_strict: bool,
-        body: Body,
+        body: FunctionBody,
     ) {
         let signature = Signature::new(params);
         let overload = Overload { signature, result, is_strict, body };
@@ -206,7 +206,7 @@ impl Functions {
     }
 
     /// Adds a table function. `body` returns an array with one element per output row.
-    pub fn rows(
+    pub fn add_table_function(
         &mut self,
         name: &str,
         params: &str,
@@ -214,7 +214,7 @@ impl Functions {
         body: impl Fn(&[Datum]) -> CallResult + Send + Sync + 'static,
     ) {
         let signature = Signature::new(params);
-        let result = ResultType::Written(ParamType::new(row));
+        let result = ResultType::Declared(ParamType::new(row));
         let overload = Overload { signature, result, is_strict: true, body: Arc::new(body) };
         self.table.entry(name.to_owned()).or_default().push(overload);
     }
@@ -237,7 +237,7 @@ impl Functions {
     /// Returns the names of all functions.
     pub fn names(&self) -> impl Iterator<Item = &str> {
         let names = self.scalar.keys().chain(self.table.keys()).chain(self.aggregate.keys());
-        names.map(String::as_str).chain(WITH_LAMBDAS)
+        names.map(String::as_str).chain(HIGHER_ORDER_FUNCTIONS)
     }
 
     /// Returns true if a function with this name exists.
@@ -245,15 +245,15 @@ impl Functions {
         self.scalar.contains_key(name)
             || self.is_aggregate(name)
             || self.is_table_function(name)
-            || WITH_LAMBDAS.contains(&name)
+            || HIGHER_ORDER_FUNCTIONS.contains(&name)
     }
 
     /// Returns the signature and return type of each overload. The return type is `None` if it
     /// depends on the arguments.
-    pub fn forms(&self, name: &str) -> Vec<(Signature, Option<String>)> {
+    pub fn signatures(&self, name: &str) -> Vec<(Signature, Option<String>)> {
         let written = |overload: &Overload| {
             let result = match &overload.result {
-                ResultType::Written(kind) => Some(kind.to_string()),
+                ResultType::Declared(kind) => Some(kind.to_string()),
                 ResultType::Computed(_) => None,
             };
             (overload.signature.clone(), result)
@@ -269,28 +269,28 @@ impl Functions {
     }
 
     /// Returns the error for an unknown function name.
-    pub fn unknown(&self, name: &str) -> Error {
+    pub fn unknown_function_error(&self, name: &str) -> Error {
         let hint = nearest(name, self.names())
-            .map(|near| format!("\nDid you mean {near}?"))
+            .map(|suggestion| format!("\nDid you mean {suggestion}?"))
             .unwrap_or_default();
         Error::new(format!("Can't find any functions with the name '{name}'{hint}"))
     }
 
     /// Resolves a scalar function for the given argument types.
-    pub fn resolve(&self, name: &str, arguments: &[Option<SqlType>]) -> Result<Resolved> {
-        let overloads = self.scalar.get(name).ok_or_else(|| self.unknown(name))?;
+    pub fn resolve(&self, name: &str, arguments: &[Option<SqlType>]) -> Result<ResolvedFunction> {
+        let overloads = self.scalar.get(name).ok_or_else(|| self.unknown_function_error(name))?;
         resolve(name, overloads, arguments)
     }
 
     /// Resolves a table function for the given argument types. The return type is the type of one
     /// output row.
-    pub fn resolve_rows(&self, name: &str, arguments: &[Option<SqlType>]) -> Result<Resolved> {
-        let overloads = self.table.get(name).ok_or_else(|| self.unknown(name))?;
+    pub fn resolve_table_function(&self, name: &str, arguments: &[Option<SqlType>]) -> Result<ResolvedFunction> {
+        let overloads = self.table.get(name).ok_or_else(|| self.unknown_function_error(name))?;
         resolve(name, overloads, arguments)
     }
 
     /// Returns the overloads of an aggregate function.
     pub(crate) fn aggregates(&self, name: &str) -> Result<&[AggregateFunction]> {
-        self.aggregate.get(name).map(Vec::as_slice).ok_or_else(|| self.unknown(name))
+        self.aggregate.get(name).map(Vec::as_slice).ok_or_else(|| self.unknown_function_error(name))
     }
 }

@@ -34,6 +34,6 @@ mod time;
 mod topology;
 pub mod types;
 
-pub use engine::{Engine, Outcome};
+pub use engine::{Engine, StatementOutcome};
 pub use error::{Error, ErrorKind, Result};
 pub use time::set_server_zone;

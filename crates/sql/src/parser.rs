@@ -20,7 +20,7 @@ use crate::error::{Error, Result};
 use crate::types::SqlType;
 use lexer::TokenKind;
 pub use print::quoted;
-pub use script::{check_size, script, script_as_written, statement_heads, statements};
+pub use script::{check_size, parse_script, parse_script_verbatim, statement_heads, statement_ranges};
 pub use statement::{STATEMENTS, property};
 use syntax::Parsed;
 use words::Parser;
@@ -30,7 +30,7 @@ use words::Parser;
 const SUBSTITUTED_BYTES_MAX: usize = 1 << 20;
 
 /// Custom types defined by `CREATE TYPE`, by name.
-pub type NamedTypes = HashMap<String, SqlType>;
+pub type CustomTypes = HashMap<String, SqlType>;
 
 /// Reserved words, which must be quoted when used as identifiers.
 pub const RESERVED: &[&str] = &[
@@ -42,7 +42,7 @@ pub const RESERVED: &[&str] = &[
 ];
 
 /// Parses semicolon-terminated statements. Each `CREATE TYPE` adds to `types`.
-pub fn parse(text: &str, types: &mut NamedTypes) -> Result<Vec<Parsed>> {
+pub fn parse(text: &str, types: &mut CustomTypes) -> Result<Vec<Parsed>> {
     let mut parser = Parser::new(text, types)?;
     let mut statements = Vec::new();
     while parser.peek().kind != TokenKind::End {
@@ -96,20 +96,20 @@ mod tests {
 
     use super::{parse, substitute};
 
-    fn refusal(text: &str) -> String {
+    fn parse_error(text: &str) -> String {
         parse(text, &mut HashMap::new()).expect_err(text).message
     }
 
     #[test]
     fn syntax_errors_report_the_location_and_expected_tokens() {
-        let message = refusal("CREATE STREAM A (K STRING (KEY)) WITH (x=1);");
+        let message = parse_error("CREATE STREAM A (K STRING (KEY)) WITH (x=1);");
         assert!(
             message.starts_with("line 1:28: Syntax Error\nExpecting {'STRING', INTEGER_VALUE}"),
             "{message}"
         );
-        let message = refusal("DROP STREAM a;\nSELEC * FROM a;");
+        let message = parse_error("DROP STREAM a;\nSELEC * FROM a;");
         assert!(message.contains("line 2:1") && message.contains("SELECT"), "{message}");
-        let message = refusal("CREATE STREAM A (K STRNG) WITH (x=1);");
+        let message = parse_error("CREATE STREAM A (K STRNG) WITH (x=1);");
         assert!(message.contains("Did you mean STRING?"), "{message}");
     }
 
@@ -120,7 +120,7 @@ mod tests {
             format!("CREATE TYPE a AS INT{};", " ARRAY".repeat(100_000)),
         ] {
             let thread = std::thread::Builder::new().stack_size(512 * 1024);
-            let parsing = thread.spawn(move || refusal(&statement)).expect("a thread");
+            let parsing = thread.spawn(move || parse_error(&statement)).expect("a thread");
             assert!(parsing.join().expect("no panic").contains("too deeply"));
         }
     }

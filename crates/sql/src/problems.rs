@@ -9,7 +9,7 @@ use ottla_streams_core::record::RecordMetadata;
 
 use crate::catalog::ROW_COLUMNS;
 use crate::datum::Datum;
-use crate::expression::{Scope, Typed};
+use crate::expression::{Scope, TypedExpr};
 use crate::plan::Columns;
 use crate::row::RowRef;
 
@@ -18,7 +18,7 @@ pub const UNKNOWN: i32 = -1;
 
 /// Location of the record that caused an error.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct RecordPlace {
+pub struct RecordLocation {
     /// Topic, if known.
     pub topic: Option<String>,
     /// Partition, or [`UNKNOWN`] if only the offset is known.
@@ -27,19 +27,19 @@ pub struct RecordPlace {
     pub offset: i64,
 }
 
-impl RecordPlace {
-    pub(crate) fn of(metadata: &RecordMetadata) -> Self {
+impl RecordLocation {
+    pub(crate) fn from_metadata(metadata: &RecordMetadata) -> Self {
         let RecordMetadata { topic, partition, offset } = metadata;
         Self { topic: topic.as_deref().map(str::to_owned), partition: *partition, offset: *offset }
     }
 
     /// Returns a location without a topic, like a location read from a row's pseudocolumns.
-    pub(crate) fn within_topic(metadata: &RecordMetadata) -> Self {
+    pub(crate) fn without_topic(metadata: &RecordMetadata) -> Self {
         Self { topic: None, partition: metadata.partition, offset: metadata.offset }
     }
 
     /// Formats the location for use in a message. Returns an empty string if the topic is unknown.
-    pub(crate) fn shown(&self) -> String {
+    pub(crate) fn describe(&self) -> String {
         let at = |topic: &String| format!(" at offset {} of {topic}", self.offset);
         self.topic.as_ref().map(at).unwrap_or_default()
     }
@@ -47,40 +47,40 @@ impl RecordPlace {
 
 /// A record that cannot be deserialized, or an expression that failed for a record.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Problem {
+pub struct ProcessingError {
     /// Query ID.
     pub query: String,
     /// Error message.
     pub message: String,
     /// Location of the record, if it was read directly from a topic.
-    pub place: Option<RecordPlace>,
+    pub location: Option<RecordLocation>,
     /// The value that could not be deserialized, or `None` if an expression failed.
-    pub unreadable: Option<Bytes>,
+    pub raw_value: Option<Bytes>,
 }
 
 /// Callback for processing errors.
-pub type Reporter = Arc<dyn Fn(Problem) + Send + Sync>;
+pub type ErrorReporter = Arc<dyn Fn(ProcessingError) + Send + Sync>;
 
 /// An error handler that reports and skips records that cannot be deserialized.
-pub(crate) struct ReportUnreadable {
+pub(crate) struct ReportingHandler {
     pub query: String,
-    pub reporter: Reporter,
+    pub reporter: ErrorReporter,
 }
 
 /// Name of the handler in the settings of Kafka Streams.
 pub(crate) const HANDLER: &str = "ottla.ReportUnreadable";
 
-impl ErrorHandler for ReportUnreadable {
+impl ErrorHandler for ReportingHandler {
     fn handle(&self, failure: &Failure<'_>) -> HandlerResponse {
         // The record may be readable once the schema registry is available again.
         if failure.error.kind() == ErrorKind::Timeout {
             return HandlerResponse::fail();
         }
-        (self.reporter)(Problem {
+        (self.reporter)(ProcessingError {
             query: self.query.clone(),
             message: failure.error.message().to_owned(),
-            place: Some(RecordPlace::of(&failure.source)),
-            unreadable: Some(failure.raw_value.clone().unwrap_or_default()),
+            location: Some(RecordLocation::from_metadata(&failure.source)),
+            raw_value: Some(failure.raw_value.clone().unwrap_or_default()),
         });
         HandlerResponse::resume()
     }
@@ -91,48 +91,48 @@ impl ErrorHandler for ReportUnreadable {
 pub(crate) struct LocationColumns(Option<(usize, usize)>);
 
 impl LocationColumns {
-    pub fn of(columns: &Columns) -> Self {
-        let place_of = |name: &str| columns.iter().position(|(column, _)| column == name);
-        Self(place_of(ROW_COLUMNS[1].0).zip(place_of(ROW_COLUMNS[2].0)))
+    pub fn new(columns: &Columns) -> Self {
+        let index_of = |name: &str| columns.iter().position(|(column, _)| column == name);
+        Self(index_of(ROW_COLUMNS[1].0).zip(index_of(ROW_COLUMNS[2].0)))
     }
 
     /// Returns the column indexes.
-    pub fn places(self) -> impl Iterator<Item = usize> {
+    pub fn indexes(self) -> impl Iterator<Item = usize> {
         self.0.into_iter().flat_map(|(partition, offset)| [partition, offset])
     }
 
     /// Returns the location of a row's source record.
-    pub fn read<'r>(self, row: impl Into<RowRef<'r>>) -> Option<RecordPlace> {
+    pub fn read<'r>(self, row: impl Into<RowRef<'r>>) -> Option<RecordLocation> {
         let row = row.into();
-        let number = |place: usize| row.get(place).and_then(Datum::as_i64);
+        let number = |index: usize| row.get(index).and_then(Datum::as_i64);
         let (partition, offset) = self.0?;
         let partition = i32::try_from(number(partition)?).ok()?;
-        Some(RecordPlace { topic: None, partition, offset: number(offset)? })
+        Some(RecordLocation { topic: None, partition, offset: number(offset)? })
     }
 }
 
 /// Wraps an expression so that its errors are reported, with the source record's location if
 /// available.
-pub(crate) fn reported(
-    typed: &Typed,
+pub(crate) fn with_error_reporting(
+    typed: &TypedExpr,
     columns: &Columns,
     query: &str,
-    reporter: &Reporter,
-) -> Typed {
+    reporter: &ErrorReporter,
+) -> TypedExpr {
     if typed.as_column().is_some() {
         return typed.clone();
     }
     let eval = typed.eval.clone();
     let query = query.to_owned();
     let reporter = reporter.clone();
-    let places = LocationColumns::of(columns);
+    let location_columns = LocationColumns::new(columns);
     typed.with_eval(move |scope: Scope<'_>| {
         let report = |message: &str| {
-            let place = scope.place.map_or_else(|| places.read(scope.row), |place| place());
+            let index = scope.locator.map_or_else(|| location_columns.read(scope.row), |index| index());
             let query = query.clone();
             let message = message.to_owned();
-            reporter(Problem { query, message, place, unreadable: None });
+            reporter(ProcessingError { query, message, location: index, raw_value: None });
         };
-        eval(Scope { problems: Some(&report), ..scope }).inspect_err(|message| report(message))
+        eval(Scope { on_error: Some(&report), ..scope }).inspect_err(|message| report(message))
     })
 }

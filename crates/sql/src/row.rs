@@ -19,17 +19,17 @@ pub enum RowValue {
 
 impl RowValue {
     /// Creates a row with a single column.
-    pub fn one(column: Datum) -> Self {
+    pub fn single(column: Datum) -> Self {
         Self::One([column])
     }
 
     /// Returns a value's columns if it is a row.
-    pub fn of(value: Nullable<'_>) -> Option<&[Datum]> {
+    pub fn columns(value: Nullable<'_>) -> Option<&[Datum]> {
         value.and_then(Value::get::<Self>).map(|row| &**row)
     }
 
     /// Returns the columns as a growable vector.
-    pub fn list(&mut self) -> &mut Row {
+    pub fn to_mut(&mut self) -> &mut Row {
         if let Self::One([column]) = self {
             *self = Self::Many(vec![std::mem::take(column)]);
         }
@@ -77,7 +77,7 @@ impl FromIterator<Datum> for RowValue {
         let mut columns = columns.into_iter();
         let Some(first) = columns.next() else { return Self::Many(Row::new()) };
         match columns.next() {
-            None => Self::one(first),
+            None => Self::single(first),
             Some(second) => Self::Many([first, second].into_iter().chain(columns).collect()),
         }
     }
@@ -118,12 +118,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn rows_are_equal_however_they_are_held() {
+    fn row_equality_ignores_the_representation() {
         let column = Datum::Bigint(1);
         let mut one: RowValue = [column.clone()].into_iter().collect();
         assert!(matches!(one, RowValue::One(_)));
         assert_eq!(one, RowValue::from(vec![column.clone()]));
-        one.list().push(Datum::Null);
+        one.to_mut().push(Datum::Null);
         assert_eq!(one, [column, Datum::Null].into_iter().collect());
         assert_eq!(RowValue::from(Row::new()), std::iter::empty().collect());
     }

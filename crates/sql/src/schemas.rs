@@ -19,12 +19,12 @@ pub struct RegisteredSchema {
     /// Referenced schemas, each listed after its own dependencies.
     pub dependencies: Vec<Dependency>,
     /// Why the schema cannot be used for writing or reading.
-    pub refusals: Refusals,
+    pub restrictions: SchemaRestrictions,
 }
 
 /// Why a schema cannot be used: it has rules, such as encryption, that would have to be executed.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Refusals {
+pub struct SchemaRestrictions {
     /// Why the schema cannot be used for writing.
     pub writes: Option<String>,
     /// Why the schema cannot be used for reading.
@@ -48,12 +48,12 @@ pub trait Schemas: Send + Sync {
     }
 
     /// Returns the latest schema of a subject. Fails if the registry is unavailable.
-    fn ask_latest(&self, subject: &str) -> Result<Option<RegisteredSchema>, String> {
+    fn try_latest(&self, subject: &str) -> Result<Option<RegisteredSchema>, String> {
         Ok(self.latest(subject))
     }
 
     /// Returns the schema with this ID. Fails if the registry is unavailable.
-    fn ask_by_id(&self, id: u32) -> Result<Option<RegisteredSchema>, String> {
+    fn try_by_id(&self, id: u32) -> Result<Option<RegisteredSchema>, String> {
         Ok(self.by_id(id))
     }
 
@@ -64,7 +64,7 @@ pub trait Schemas: Send + Sync {
     }
 
     /// Returns the schema with this GUID. Fails if the registry is unavailable.
-    fn ask_by_guid(&self, _guid: Guid) -> Result<Option<RegisteredSchema>, String> {
+    fn try_by_guid(&self, _guid: Guid) -> Result<Option<RegisteredSchema>, String> {
         Ok(None)
     }
 }
@@ -81,34 +81,34 @@ pub(crate) const NO_SCHEMA: &str = "there is no schema to write with";
 /// unavailable.
 pub(crate) fn find(schemas: &dyn Schemas, id: SchemaId) -> Result<RegisteredSchema, String> {
     let found = match id {
-        SchemaId::Id(id) => schemas.ask_by_id(id.cast_unsigned()),
-        SchemaId::Guid(guid) => schemas.ask_by_guid(guid),
+        SchemaId::Id(id) => schemas.try_by_id(id.cast_unsigned()),
+        SchemaId::Guid(guid) => schemas.try_by_guid(guid),
     };
     let found =
-        found.map_err(|reason| format!("{OUTAGE}: {reason}"))?.ok_or_else(|| missing(id))?;
-    match &found.refusals.reads {
+        found.map_err(|reason| format!("{OUTAGE}: {reason}"))?.ok_or_else(|| missing_schema_error(id))?;
+    match &found.restrictions.reads {
         Some(reason) => Err(reason.clone()),
         None => Ok(found),
     }
 }
 
 /// Returns the error message for a schema that is not in the registry.
-pub(crate) fn missing(id: SchemaId) -> String {
+pub(crate) fn missing_schema_error(id: SchemaId) -> String {
     format!("Schema {id} not found")
 }
 
 /// An in-memory registry.
 #[derive(Default)]
-pub struct MemorySchemas(Mutex<Registered>);
+pub struct MemorySchemas(Mutex<RegistryState>);
 
 #[derive(Default)]
-struct Registered {
+struct RegistryState {
     schemas: BTreeMap<u32, RegisteredSchema>,
     subjects: BTreeMap<String, Vec<u32>>,
 }
 
 impl MemorySchemas {
-    fn registered(&self) -> MutexGuard<'_, Registered> {
+    fn state(&self) -> MutexGuard<'_, RegistryState> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -124,15 +124,15 @@ impl MemorySchemas {
         let parsed = ParsedSchema::parse(kind, text, &dependencies, false)
             .map_err(|error| error.to_string())?;
         let text = parsed.canonical_text();
-        let mut registered = self.registered();
+        let mut state = self.state();
         let known =
-            registered.schemas.values().find(|schema| schema.kind == kind && schema.text == text);
+            state.schemas.values().find(|schema| schema.kind == kind && schema.text == text);
         let known = known.map(|schema| schema.id).filter(|known| id.is_none_or(|id| id == *known));
-        let next = registered.schemas.last_key_value().map_or(1, |(last, _)| last + 1);
+        let next = state.schemas.last_key_value().map_or(1, |(last, _)| last + 1);
         let id = known.or(id).unwrap_or(next);
-        let refusals = Refusals::default();
-        registered.schemas.insert(id, RegisteredSchema { id, kind, text, dependencies, refusals });
-        let versions = registered.subjects.entry(subject.to_owned()).or_default();
+        let restrictions = SchemaRestrictions::default();
+        state.schemas.insert(id, RegisteredSchema { id, kind, text, dependencies, restrictions });
+        let versions = state.subjects.entry(subject.to_owned()).or_default();
         versions.retain(|version| *version != id);
         versions.push(id);
         Ok(id)
@@ -141,13 +141,13 @@ impl MemorySchemas {
 
 impl Schemas for MemorySchemas {
     fn latest(&self, subject: &str) -> Option<RegisteredSchema> {
-        let registered = self.registered();
-        let id = registered.subjects.get(subject)?.last()?;
-        registered.schemas.get(id).cloned()
+        let state = self.state();
+        let id = state.subjects.get(subject)?.last()?;
+        state.schemas.get(id).cloned()
     }
 
     fn by_id(&self, id: u32) -> Option<RegisteredSchema> {
-        self.registered().schemas.get(&id).cloned()
+        self.state().schemas.get(&id).cloned()
     }
 
     fn register(&self, subject: &str, kind: SchemaType, text: &str) -> Result<u32, String> {
@@ -155,62 +155,62 @@ impl Schemas for MemorySchemas {
     }
 
     fn delete(&self, subject: &str) -> Result<(), String> {
-        self.registered().subjects.remove(subject);
+        self.state().subjects.remove(subject);
         Ok(())
     }
 
     fn has_several_versions(&self, subject: &str) -> Result<bool, String> {
-        Ok(self.registered().subjects.get(subject).is_some_and(|versions| versions.len() > 1))
+        Ok(self.state().subjects.get(subject).is_some_and(|versions| versions.len() > 1))
     }
 
-    fn ask_by_guid(&self, guid: Guid) -> Result<Option<RegisteredSchema>, String> {
+    fn try_by_guid(&self, guid: Guid) -> Result<Option<RegisteredSchema>, String> {
         let has_guid = |schema: &&RegisteredSchema| {
             let schema_type = schema.kind;
             let schema = schema.text.clone();
             Content { schema_type, schema, ..Content::default() }.guid() == guid
         };
-        Ok(self.registered().schemas.values().find(has_guid).cloned())
+        Ok(self.state().schemas.values().find(has_guid).cloned())
     }
 }
 
 /// A dry-run registry. New schemas are kept in memory, with IDs that count down from the maximum.
 pub struct DryRunSchemas {
-    real: Arc<dyn Schemas>,
+    inner: Arc<dyn Schemas>,
     added: MemorySchemas,
 }
 
 impl DryRunSchemas {
     /// Wraps a real registry, forwarding lookups but not registrations.
-    pub fn over(real: Arc<dyn Schemas>) -> Self {
-        Self { real, added: MemorySchemas::default() }
+    pub fn new(inner: Arc<dyn Schemas>) -> Self {
+        Self { inner, added: MemorySchemas::default() }
     }
 }
 
 impl Schemas for DryRunSchemas {
     fn latest(&self, subject: &str) -> Option<RegisteredSchema> {
-        self.added.latest(subject).or_else(|| self.real.latest(subject))
+        self.added.latest(subject).or_else(|| self.inner.latest(subject))
     }
 
     fn by_id(&self, id: u32) -> Option<RegisteredSchema> {
-        self.added.by_id(id).or_else(|| self.real.by_id(id))
+        self.added.by_id(id).or_else(|| self.inner.by_id(id))
     }
 
-    fn ask_latest(&self, subject: &str) -> Result<Option<RegisteredSchema>, String> {
+    fn try_latest(&self, subject: &str) -> Result<Option<RegisteredSchema>, String> {
         self.added
             .latest(subject)
-            .map_or_else(|| self.real.ask_latest(subject), |own| Ok(Some(own)))
+            .map_or_else(|| self.inner.try_latest(subject), |own| Ok(Some(own)))
     }
 
-    fn ask_by_id(&self, id: u32) -> Result<Option<RegisteredSchema>, String> {
-        self.added.by_id(id).map_or_else(|| self.real.ask_by_id(id), |own| Ok(Some(own)))
+    fn try_by_id(&self, id: u32) -> Result<Option<RegisteredSchema>, String> {
+        self.added.by_id(id).map_or_else(|| self.inner.try_by_id(id), |own| Ok(Some(own)))
     }
 
-    fn ask_by_guid(&self, guid: Guid) -> Result<Option<RegisteredSchema>, String> {
-        self.real.ask_by_guid(guid)
+    fn try_by_guid(&self, guid: Guid) -> Result<Option<RegisteredSchema>, String> {
+        self.inner.try_by_guid(guid)
     }
 
     fn register(&self, subject: &str, kind: SchemaType, text: &str) -> Result<u32, String> {
-        let lowest = self.added.registered().schemas.first_key_value().map(|(id, _)| *id);
+        let lowest = self.added.state().schemas.first_key_value().map(|(id, _)| *id);
         let id = lowest.unwrap_or(u32::MAX) - 1;
         self.added.add(subject, kind, text, Vec::new(), Some(id))
     }

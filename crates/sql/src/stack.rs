@@ -8,6 +8,6 @@ const RED_ZONE_BYTES: usize = 1024 * 1024;
 const STACK_SEGMENT_BYTES: usize = 4 * 1024 * 1024;
 
 /// Runs recursive work, on a new stack segment if the current one is nearly full.
-pub fn with_room<T>(work: impl FnOnce() -> T) -> T {
-    stacker::maybe_grow(RED_ZONE_BYTES, STACK_SEGMENT_BYTES, work)
+pub fn ensure_stack<T>(operation: impl FnOnce() -> T) -> T {
+    stacker::maybe_grow(RED_ZONE_BYTES, STACK_SEGMENT_BYTES, operation)
 }

@@ -36,27 +36,27 @@ impl Serde for RowSerde {
 
     fn serialize_into(&self, _topic: &str, value: &Value, out: &mut BytesMut) -> Result<bool> {
         match &value.cast::<RowValue>()?[..] {
-            [Datum::String(text)] => write_only_text(text, out),
+            [Datum::String(text)] => write_single_string(text, out),
             row => write_all(row, out),
         }
         Ok(true)
     }
 
     fn exact_size(&self, value: &Value) -> Option<usize> {
-        let lengths = RowValue::of(Some(value))?.iter().map(exact_len);
+        let lengths = RowValue::columns(Some(value))?.iter().map(exact_len);
         lengths.sum::<Option<usize>>().map(|length| 4 + length)
     }
 
     fn deserialize(&self, _topic: &str, bytes: &Bytes) -> Result<Value> {
-        let broken =
+        let malformed =
             || Error::new(ErrorKind::Serialization, "the data is not a valid internal row");
         let mut rest = &bytes[..];
-        let row = match count(&mut rest) {
-            Some(1) => read(&mut rest, 1).map(RowValue::one),
-            Some(count) => read_some(count, &mut rest, 0).map(RowValue::from),
+        let row = match read_length(&mut rest) {
+            Some(1) => read(&mut rest, 1).map(RowValue::single),
+            Some(count) => read_values(count, &mut rest, 0).map(RowValue::from),
             None => None,
         };
-        row.filter(|_| rest.is_empty()).map(Value::new).ok_or_else(broken)
+        row.filter(|_| rest.is_empty()).map(Value::new).ok_or_else(malformed)
     }
 }
 
@@ -79,14 +79,14 @@ impl SourceRowSerde {
     }
 
     fn fit(&self, mut row: Row) -> Option<Row> {
-        let had = row.len().checked_sub(self.width - self.values)?;
-        match had.cmp(&self.values) {
+        let stored_values = row.len().checked_sub(self.width - self.values)?;
+        match stored_values.cmp(&self.values) {
             Ordering::Less => {
-                let added = std::iter::repeat_n(Datum::Null, self.values - had);
-                row.splice(had..had, added);
+                let added = std::iter::repeat_n(Datum::Null, self.values - stored_values);
+                row.splice(stored_values..stored_values, added);
             }
             Ordering::Equal => {}
-            Ordering::Greater => drop(row.drain(self.values..had)),
+            Ordering::Greater => drop(row.drain(self.values..stored_values)),
         }
         Some(row)
     }
@@ -103,15 +103,15 @@ impl Serde for SourceRowSerde {
 
     fn exact_size(&self, value: &Value) -> Option<usize> {
         // Rows with a different width are adjusted when they are read.
-        let has_width = RowValue::of(Some(value))?.len() == self.width;
+        let has_width = RowValue::columns(Some(value))?.len() == self.width;
         RowSerde.exact_size(value).filter(|_| has_width)
     }
 
     fn deserialize(&self, _topic: &str, bytes: &Bytes) -> Result<Value> {
-        let broken =
+        let malformed =
             || Error::new(ErrorKind::Serialization, "the data is not a valid row for this source");
         let row = read_row(bytes).and_then(|row| self.fit(row));
-        row.map(|row| Value::new(RowValue::from(row))).ok_or_else(broken)
+        row.map(|row| Value::new(RowValue::from(row))).ok_or_else(malformed)
     }
 }
 
@@ -166,12 +166,12 @@ pub(crate) fn read_value(bytes: &mut &[u8]) -> Option<Datum> {
     read(bytes, 1)
 }
 
-fn length(count: usize, bytes: &mut impl BufMut) {
+fn write_length(count: usize, bytes: &mut impl BufMut) {
     bytes.put_u32(u32::try_from(count).unwrap_or(u32::MAX));
 }
 
 fn write_bytes(content: &[u8], bytes: &mut impl BufMut) {
-    length(content.len(), bytes);
+    write_length(content.len(), bytes);
     bytes.put_slice(content);
 }
 
@@ -180,12 +180,12 @@ fn write_all<'d>(
     bytes: &mut impl BufMut,
 ) {
     let row = row.into_iter();
-    length(row.len(), bytes);
+    write_length(row.len(), bytes);
     row.for_each(|value| write(value, bytes));
 }
 
 /// Encodes a row with a single string column, which is the common case for keys.
-fn write_only_text(text: &str, bytes: &mut BytesMut) {
+fn write_single_string(text: &str, bytes: &mut BytesMut) {
     let mut head = [0, 0, 0, 1, 7, 0, 0, 0, 0];
     head[5..].copy_from_slice(&u32::try_from(text.len()).unwrap_or(u32::MAX).to_be_bytes());
     bytes.put_slice(&head);
@@ -240,7 +240,7 @@ pub(crate) fn write(value: &Datum, bytes: &mut impl BufMut) {
         }
         Datum::Map(entries) => {
             bytes.put_u8(13);
-            length(entries.len(), bytes);
+            write_length(entries.len(), bytes);
             for (key, value) in entries.iter() {
                 write(key, bytes);
                 write(value, bytes);
@@ -248,7 +248,7 @@ pub(crate) fn write(value: &Datum, bytes: &mut impl BufMut) {
         }
         Datum::Struct(fields) => {
             bytes.put_u8(14);
-            length(fields.len(), bytes);
+            write_length(fields.len(), bytes);
             for (name, value) in fields.iter() {
                 write_bytes(name.as_bytes(), bytes);
                 write(value, bytes);
@@ -257,13 +257,13 @@ pub(crate) fn write(value: &Datum, bytes: &mut impl BufMut) {
     }
 }
 
-fn count(bytes: &mut &[u8]) -> Option<usize> {
+fn read_length(bytes: &mut &[u8]) -> Option<usize> {
     let count = usize::try_from(bytes.try_get_u32().ok()?).ok()?;
     (count <= bytes.len()).then_some(count)
 }
 
 fn read_bytes<'b>(bytes: &mut &'b [u8]) -> Option<&'b [u8]> {
-    let count = count(bytes)?;
+    let count = read_length(bytes)?;
     let (content, rest) = bytes.split_at(count);
     *bytes = rest;
     Some(content)
@@ -274,11 +274,11 @@ fn read_text(bytes: &mut &[u8]) -> Option<Arc<str>> {
 }
 
 fn read_all(bytes: &mut &[u8], depth: u32) -> Option<Row> {
-    let count = count(bytes)?;
-    read_some(count, bytes, depth)
+    let count = read_length(bytes)?;
+    read_values(count, bytes, depth)
 }
 
-fn read_some(count: usize, bytes: &mut &[u8], depth: u32) -> Option<Row> {
+fn read_values(count: usize, bytes: &mut &[u8], depth: u32) -> Option<Row> {
     let mut row = Row::with_capacity(count);
     for _ in 0..count {
         row.push(read(bytes, depth + 1)?);
@@ -308,13 +308,13 @@ fn read(bytes: &mut &[u8], depth: u32) -> Option<Datum> {
         11 => Datum::Timestamp(bytes.try_get_i64().ok()?),
         12 => Datum::Array(read_all(bytes, depth)?.into()),
         13 => {
-            let count = count(bytes)?;
+            let count = read_length(bytes)?;
             let entries =
                 (0..count).map(|_| Some((read(bytes, depth + 1)?, read(bytes, depth + 1)?)));
             Datum::Map(Arc::new(entries.collect::<Option<_>>()?))
         }
         14 => {
-            let count = count(bytes)?;
+            let count = read_length(bytes)?;
             let fields = (0..count).map(|_| Some((read_text(bytes)?, read(bytes, depth + 1)?)));
             Datum::Struct(fields.collect::<Option<_>>()?)
         }
@@ -336,13 +336,13 @@ mod tests {
     #[test]
     fn rows_from_before_a_column_was_added_have_null_there() {
         let row = |values: &[i64]| -> Row {
-            let time_and_key = [Datum::Bigint(99), Datum::text("k")];
+            let time_and_key = [Datum::Bigint(99), Datum::string("k")];
             values.iter().copied().map(Datum::Bigint).chain(time_and_key).collect()
         };
         let read = |values: usize, row: &Row| {
             let serde = SourceRowSerde::shared(values, values + 2);
             let value = serde.deserialize("", &write_row(row).into()).ok()?;
-            RowValue::of(Some(&value)).map(<[Datum]>::to_vec)
+            RowValue::columns(Some(&value)).map(<[Datum]>::to_vec)
         };
         let wider: Row =
             [Datum::Bigint(1), Datum::Null, Datum::Null].into_iter().chain(row(&[])).collect();
@@ -354,7 +354,7 @@ mod tests {
 
     #[test]
     fn single_string_fast_path_matches_the_row_encoding() {
-        let key = Value::new(RowValue::one(Datum::text("key")));
+        let key = Value::new(RowValue::single(Datum::string("key")));
         let mut bytes = BytesMut::new();
         assert!(RowSerde.serialize_into("", &key, &mut bytes).expect("bytes"));
         assert_eq!(bytes[..], RowSerde.serialize("", &key).expect("bytes")[..]);
@@ -367,7 +367,7 @@ mod tests {
         let row: Row = vec![
             Datum::Boolean(true),
             Datum::Decimal(Decimal::new(-12345, 3)),
-            Datum::map([(Datum::text("ä"), nested)]),
+            Datum::map([(Datum::string("ä"), nested)]),
             Datum::Double(0.1),
             Datum::Timestamp(5),
         ];
@@ -378,7 +378,7 @@ mod tests {
         assert!(RowSerde.serialize_into("", &value, &mut others).expect("bytes"));
         assert_eq!(others[6..], bytes[..]);
         let read = RowSerde.deserialize("", &bytes).expect("a row");
-        assert_eq!(RowValue::of(Some(&read)), Some(&row[..]));
+        assert_eq!(RowValue::columns(Some(&read)), Some(&row[..]));
         for length in 0..bytes.len() {
             assert!(RowSerde.deserialize("", &bytes.slice(..length)).is_err());
         }

@@ -11,12 +11,12 @@ pub use ottla_java::calendar::DAY_MS as DAY;
 pub use ottla_java::date_pattern::Pattern;
 
 /// Formats a date, such as `2020-01-31`.
-pub fn date_text(day: i32) -> String {
+pub fn format_date(day: i32) -> String {
     DateTime::from_ms(i64::from(day) * DAY).local_date_text()
 }
 
 /// Formats a time, such as `10:20`, `10:20:30` or `10:20:30.123`.
-pub fn time_text(milliseconds: i32) -> String {
+pub fn format_time(milliseconds: i32) -> String {
     let seconds = milliseconds / 1000;
     let rest = milliseconds % 1000;
     let mut text = format!("{:02}:{:02}", seconds / 3600, seconds / 60 % 60);
@@ -30,14 +30,14 @@ pub fn time_text(milliseconds: i32) -> String {
 }
 
 /// Formats a timestamp, such as `2020-01-31T10:20:30.000`.
-pub fn timestamp_text(milliseconds: i64) -> String {
-    let moment = DateTime::from_ms(milliseconds);
-    let seconds = moment.ms_of_day / 1000;
-    let rest = moment.ms_of_day % 1000;
+pub fn format_timestamp(milliseconds: i64) -> String {
+    let date_time = DateTime::from_ms(milliseconds);
+    let seconds = date_time.ms_of_day / 1000;
+    let rest = date_time.ms_of_day % 1000;
     let hour = seconds / 3600;
     let minute = seconds / 60 % 60;
     let second = seconds % 60;
-    format!("{}T{hour:02}:{minute:02}:{second:02}.{rest:03}", moment.local_date_text())
+    format!("{}T{hour:02}:{minute:02}:{second:02}.{rest:03}", date_time.local_date_text())
 }
 
 /// Parses a date such as `2020-01-31` into days since the Unix epoch.
@@ -94,7 +94,7 @@ pub fn parse_timestamp(text: &str) -> Option<i64> {
     let local = day + time;
     match zone_name {
         "" => Some(local),
-        name => Some(to_instant(local, &zone(name).ok()?)),
+        name => Some(to_instant(local, &parse_zone(name).ok()?)),
     }
 }
 
@@ -117,12 +117,12 @@ pub fn set_server_zone(name: String) {
 }
 
 /// Parses a server's time zone from a name or a POSIX `TZ` rule.
-pub fn zone_of_server(name: &str) -> Result<TimeZone, String> {
-    zone(name).or_else(|unknown| TimeZone::posix(name).map_err(|_| unknown))
+pub fn parse_server_zone(name: &str) -> Result<TimeZone, String> {
+    parse_zone(name).or_else(|unknown| TimeZone::posix(name).map_err(|_| unknown))
 }
 
 /// Parses a time zone such as `UTC`, `+01:00` or `Europe/Berlin`.
-pub fn zone(name: &str) -> Result<TimeZone, String> {
+pub fn parse_zone(name: &str) -> Result<TimeZone, String> {
     // Accept a single-digit hour in `+1`, as in `UTC+1`.
     let prefix = if name.starts_with(['+', '-']) { "UTC" } else { "" };
     let zone = match read_zone(&format!("{prefix}{name}")) {
@@ -158,7 +158,7 @@ pub fn parse(pattern: &Pattern, text: &str, zone: &TimeZone) -> Result<i64, Stri
     Ok(match parsed.zone {
         None => to_instant(parsed.local_ms, zone),
         Some(Zone::Offset(offset_ms)) => parsed.local_ms.saturating_sub(offset_ms),
-        Some(Zone::Named(name)) => match self::zone(name) {
+        Some(Zone::Named(name)) => match self::parse_zone(name) {
             Ok(zone) => to_instant(parsed.local_ms, &zone),
             Err(unknown) => in_abbreviated_zone(parsed.local_ms, name).ok_or(unknown)?,
         },
@@ -223,25 +223,25 @@ pub fn to_instant(local: i64, zone: &TimeZone) -> i64 {
 
 #[cfg(test)]
 mod tests {
-    use super::{parse_timestamp, time_text, timestamp_text, to_instant, zone};
+    use super::{parse_timestamp, format_time, format_timestamp, to_instant, parse_zone};
 
     #[test]
     fn partial_timestamps_begin_their_period() {
-        let text = |text| parse_timestamp(text).map(timestamp_text);
+        let text = |text| parse_timestamp(text).map(format_timestamp);
         assert_eq!(text("2020-02").as_deref(), Some("2020-02-01T00:00:00.000"));
         assert_eq!(text("2020-02-03T04:05+01:00").as_deref(), Some("2020-02-03T03:05:00.000"));
         assert_eq!(text("2020-02-29T24").as_deref(), Some("2020-03-01T00:00:00.000"));
         assert_eq!(text("2020-02-29T24:01"), None);
         assert_eq!(text("2020-02-30"), None);
-        assert_eq!(time_text(36_000_000), "10:00");
+        assert_eq!(format_time(36_000_000), "10:00");
     }
 
     #[test]
     fn daylight_saving_transitions_resolve_to_one_instant() {
-        let berlin = zone("Europe/Berlin").expect("a zone");
+        let berlin = parse_zone("Europe/Berlin").expect("a zone");
         let at = |text| to_instant(parse_timestamp(text).expect("a time"), &berlin);
-        assert_eq!(timestamp_text(at("2021-03-28T02:30")), "2021-03-28T01:30:00.000");
-        assert_eq!(timestamp_text(at("2021-10-31T02:30")), "2021-10-31T00:30:00.000");
-        assert_eq!(timestamp_text(at("2021-07-01")), "2021-06-30T22:00:00.000");
+        assert_eq!(format_timestamp(at("2021-03-28T02:30")), "2021-03-28T01:30:00.000");
+        assert_eq!(format_timestamp(at("2021-10-31T02:30")), "2021-10-31T00:30:00.000");
+        assert_eq!(format_timestamp(at("2021-07-01")), "2021-06-30T22:00:00.000");
     }
 }

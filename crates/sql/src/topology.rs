@@ -31,11 +31,11 @@ use ottla_streams_core::windows::{Window, WindowedKey};
 use crate::catalog::Source;
 use crate::datum::{Datum, Row};
 use crate::error::refuse;
-use crate::expression::{Settings, Typed};
+use crate::expression::{Settings, TypedExpr};
 use crate::limits::QueryLimits;
 use crate::parser::syntax::SourceKind;
-use crate::plan::{Columns, Relation, RowsCall, Step, value_or_null};
-use crate::problems::{LocationColumns, Reporter, reported};
+use crate::plan::{Columns, Relation, TableFunctionCall, Step, evaluate_or_null};
+use crate::problems::{LocationColumns, ErrorReporter, with_error_reporting};
 use crate::row::RowValue;
 use crate::schemas::Schemas;
 use crate::stored::RowSerde;
@@ -45,19 +45,19 @@ use flow::Flow;
 pub use materialized::Materialization;
 pub(crate) use sink::Sink;
 use table_store::TableUse;
-use used::Used;
+use used::UsedColumns;
 
 /// A stream or a table of rows.
-enum Rows {
+enum StreamOrTable {
     Stream(Flow),
     Table(Table),
 }
 
 /// Builds the nodes of a topology.
-pub(crate) struct Builder<'b> {
+pub(crate) struct TopologyBuilder<'b> {
     pub streams: &'b StreamsBuilder,
     /// Application ID, which is the prefix of the internal topic names.
-    pub application: String,
+    pub application_id: String,
     pub schemas: Arc<dyn Schemas>,
     /// All sources of the query.
     pub sources: Vec<Arc<Source>>,
@@ -66,15 +66,15 @@ pub(crate) struct Builder<'b> {
     /// Default time zone.
     pub zone: TimeZone,
     /// Offset reset policies for the sources.
-    pub resets: Resets,
+    pub resets: ResetPolicies,
     /// Whether to skip records whose timestamp is missing or too far in the future.
-    pub checks_times: bool,
+    pub checks_timestamps: bool,
     /// Limits of the topics that the query writes to.
     pub limits: Option<QueryLimits>,
     /// Query ID and the callback for processing errors.
-    pub reports: Option<(String, Reporter)>,
+    pub reporting: Option<(String, ErrorReporter)>,
     /// Numbers in the names of stores and internal topics.
-    pub numbers: RefCell<Numbers>,
+    pub numbers: RefCell<NodeNumbers>,
 }
 
 /// Numbers in the names of state stores and internal topics, by plan step.
@@ -83,13 +83,13 @@ pub(crate) struct Builder<'b> {
 /// rename all later stores and lose their contents, so a previously planned query keeps its
 /// numbers.
 #[derive(Debug, Default)]
-pub(crate) struct Numbers {
+pub(crate) struct NodeNumbers {
     /// First number of each step that has numbered names, under a key such as `join-0`.
     pub planned: BTreeMap<String, u32>,
     steps: BTreeMap<&'static str, usize>,
 }
 
-impl Numbers {
+impl NodeNumbers {
     pub fn new(planned: BTreeMap<String, u32>) -> Self {
         Self { planned, steps: BTreeMap::new() }
     }
@@ -97,12 +97,12 @@ impl Numbers {
 
 /// Where a query starts reading its sources if it has no committed offsets.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Resets {
+pub(crate) struct ResetPolicies {
     pub streams: AutoOffsetReset,
     pub tables: AutoOffsetReset,
 }
 
-impl Resets {
+impl ResetPolicies {
     /// Reads the policies from a session's settings. By default, streams start at the latest offset
     /// and tables at the earliest.
     pub fn new(settings: &Settings) -> crate::error::Result<Self> {
@@ -122,11 +122,11 @@ impl Resets {
 
     /// Returns true if this kind of source starts at the earliest offset.
     pub fn is_earliest(self, kind: SourceKind) -> bool {
-        self.of(kind) == AutoOffsetReset::Earliest
+        self.for_kind(kind) == AutoOffsetReset::Earliest
     }
 
     /// Returns the policy for this kind of source.
-    pub fn of(self, kind: SourceKind) -> AutoOffsetReset {
+    pub fn for_kind(self, kind: SourceKind) -> AutoOffsetReset {
         match kind {
             SourceKind::Stream => self.streams,
             SourceKind::Table => self.tables,
@@ -135,13 +135,13 @@ impl Resets {
 }
 
 /// Returns a key's columns and window.
-fn key_of(key: Nullable<'_>) -> (&[Datum], Option<Window>) {
-    if let Some(columns) = RowValue::of(key) {
+fn split_key(key: Nullable<'_>) -> (&[Datum], Option<Window>) {
+    if let Some(columns) = RowValue::columns(key) {
         return (columns, None);
     }
     match key.and_then(Value::get::<WindowedKey>) {
         Some(windowed) => {
-            (RowValue::of(Some(&windowed.key)).unwrap_or_default(), Some(windowed.window))
+            (RowValue::columns(Some(&windowed.key)).unwrap_or_default(), Some(windowed.window))
         }
         None => (&[], None),
     }
@@ -154,22 +154,22 @@ fn key_value(columns: RowValue) -> Option<Value> {
 }
 
 /// Converts a condition to a predicate. A row is dropped if evaluating the condition fails.
-fn predicate(test: &Typed) -> Predicate {
-    let test = test.clone();
+fn predicate(condition: &TypedExpr) -> Predicate {
+    let condition = condition.clone();
     Arc::new(move |_, value| {
-        Ok(RowValue::of(value).is_some_and(|row| value_or_null(&test, row) == Datum::Boolean(true)))
+        Ok(RowValue::columns(value).is_some_and(|row| evaluate_or_null(&condition, row) == Datum::Boolean(true)))
     })
 }
 
 /// Creates a mapper that transforms rows and passes null values through.
 fn row_mapper(map: impl Fn(Nullable<'_>, &[Datum]) -> RowValue + Send + Sync + 'static) -> Mapper {
-    Arc::new(move |key, value| Ok(RowValue::of(value).map(|row| Value::new(map(key, row)))))
+    Arc::new(move |key, value| Ok(RowValue::columns(value).map(|row| Value::new(map(key, row)))))
 }
 
-impl Builder<'_> {
+impl TopologyBuilder<'_> {
     /// Applies the planned numbers to the next step, or records the numbers if the step has none
     /// yet.
-    fn number(&self, step: &'static str) {
+    fn number_step(&self, step: &'static str) {
         let mut numbers = self.numbers.borrow_mut();
         let count = numbers.steps.entry(step).or_default();
         let name = format!("{step}-{count}");
@@ -181,16 +181,16 @@ impl Builder<'_> {
     }
 
     /// Wraps an expression over `columns` so that its errors are reported.
-    fn reported(&self, typed: &Typed, columns: &Columns) -> Typed {
-        match &self.reports {
-            Some((query, reporter)) => reported(typed, columns, query, reporter),
+    fn with_error_reporting(&self, typed: &TypedExpr, columns: &Columns) -> TypedExpr {
+        match &self.reporting {
+            Some((query, reporter)) => with_error_reporting(typed, columns, query, reporter),
             None => typed.clone(),
         }
     }
 
     /// Wraps several expressions over `columns` so that their errors are reported.
-    fn all_reported(&self, expressions: &[Typed], columns: &Columns) -> Vec<Typed> {
-        expressions.iter().map(|expression| self.reported(expression, columns)).collect()
+    fn all_with_error_reporting(&self, expressions: &[TypedExpr], columns: &Columns) -> Vec<TypedExpr> {
+        expressions.iter().map(|expression| self.with_error_reporting(expression, columns)).collect()
     }
 
     /// Returns the columns that the expressions read. Includes the partition and offset columns if
@@ -198,12 +198,12 @@ impl Builder<'_> {
     fn used_by<'t>(
         &self,
         input: &Relation,
-        expressions: impl IntoIterator<Item = &'t Typed> + Clone,
-    ) -> Used {
-        let used = Used::by(expressions.clone());
+        expressions: impl IntoIterator<Item = &'t TypedExpr> + Clone,
+    ) -> UsedColumns {
+        let used = UsedColumns::from_expressions(expressions.clone());
         let can_fail = expressions.into_iter().any(|expression| expression.as_column().is_none());
-        if can_fail && self.reports.is_some() && !is_of_records(input) {
-            used.and(LocationColumns::of(&input.columns).places())
+        if can_fail && self.reporting.is_some() && !is_stream_source(input) {
+            used.union(LocationColumns::new(&input.columns).indexes())
         } else {
             used
         }
@@ -211,139 +211,139 @@ impl Builder<'_> {
 
     /// Builds the nodes for a relation and its inputs. Only the columns in `used` must be
     /// populated.
-    fn rows(&self, relation: &Relation, used: &Used) -> Result<Rows> {
+    fn build_relation(&self, relation: &Relation, used: &UsedColumns) -> Result<StreamOrTable> {
         match &*relation.step {
             Step::Source(source) if relation.kind == SourceKind::Stream => {
-                self.records(source, used).map(Rows::Stream)
+                self.records(source, used).map(StreamOrTable::Stream)
             }
-            Step::Source(source) => self.source(source, used, TableUse::Rows).map(Rows::Table),
-            Step::Filter(input, test) => {
-                let used = used.and(self.used_by(input, [test]).places());
-                let test = self.reported(test, &input.columns);
-                Ok(match self.rows(input, &used)? {
-                    Rows::Stream(mut flow) => {
-                        flow.steps.tests.push(test);
-                        Rows::Stream(flow)
+            Step::Source(source) => self.source(source, used, TableUse::Rows).map(StreamOrTable::Table),
+            Step::Filter(input, condition) => {
+                let used = used.union(self.used_by(input, [condition]).indexes());
+                let condition = self.with_error_reporting(condition, &input.columns);
+                Ok(match self.build_relation(input, &used)? {
+                    StreamOrTable::Stream(mut flow) => {
+                        flow.steps.conditions.push(condition);
+                        StreamOrTable::Stream(flow)
                     }
-                    Rows::Table(table) => {
-                        Rows::Table(table.filter(predicate(&test), None, None)?)
+                    StreamOrTable::Table(table) => {
+                        StreamOrTable::Table(table.filter(predicate(&condition), None, None)?)
                     }
                 })
             }
             Step::Rekey(input, keys) => {
-                let stream = self.stream(input, &used.and(Used::by(keys).places()))?;
-                self.number("key");
-                let keys = self.all_reported(keys, &input.columns);
-                Ok(Rows::Stream(Flow::of(rekeyed(&stream, keys)?)))
+                let stream = self.stream(input, &used.union(UsedColumns::from_expressions(keys).indexes()))?;
+                self.number_step("key");
+                let keys = self.all_with_error_reporting(keys, &input.columns);
+                Ok(StreamOrTable::Stream(Flow::new(rekeyed(&stream, keys)?)))
             }
             Step::Repartition { input, name, has_priority }
                 if relation.kind == SourceKind::Stream =>
             {
                 let stream =
-                    self.reshuffled(input, used, name, &relation.partitioning, *has_priority)?;
-                Ok(Rows::Stream(Flow::of(stream)))
+                    self.repartition(input, used, name, &relation.partitioning, *has_priority)?;
+                Ok(StreamOrTable::Stream(Flow::new(stream)))
             }
-            Step::Repartition { .. } => self.table(relation, used, TableUse::Rows).map(Rows::Table),
-            Step::Rows(input, calls) => {
+            Step::Repartition { .. } => self.table(relation, used, TableUse::Rows).map(StreamOrTable::Table),
+            Step::TableFunctions(input, calls) => {
                 let arguments = calls.iter().flat_map(|call| &call.arguments);
-                let stream = self.stream(input, &used.and(Used::by(arguments).places()))?;
-                let reported = |call: &RowsCall| RowsCall {
-                    arguments: self.all_reported(&call.arguments, &input.columns),
+                let stream = self.stream(input, &used.union(UsedColumns::from_expressions(arguments).indexes()))?;
+                let reported = |call: &TableFunctionCall| TableFunctionCall {
+                    arguments: self.all_with_error_reporting(&call.arguments, &input.columns),
                     body: call.body.clone(),
                 };
                 let calls: Vec<_> = calls.iter().map(reported).collect();
                 let mapper = Arc::new(move |_: Nullable<'_>, value: Nullable<'_>| {
-                    let rows = RowValue::of(value)
-                        .map(|row| with_rows(row, &calls))
+                    let rows = RowValue::columns(value)
+                        .map(|row| apply_table_functions(row, &calls))
                         .unwrap_or_default()
                         .into_iter();
                     Ok(rows.map(|row| Some(Value::new(RowValue::from(row)))).collect())
                 });
-                Ok(Rows::Stream(Flow::of(stream.flat_map_values(mapper, None)?)))
+                Ok(StreamOrTable::Stream(Flow::new(stream.flat_map_values(mapper, None)?)))
             }
             Step::Join { left, right, kind, within, is_synthetic, by } => {
                 self.join(left, right, used, *kind, *within, *is_synthetic, by)
             }
-            Step::ForeignJoin { left, right, key, is_left, subscriptions, name } => self
-                .foreign_join(left, right, used, key, *is_left, subscriptions, *name)
-                .map(Rows::Table),
-            Step::Aggregate(step) => self.aggregate(step).map(Rows::Table),
+            Step::ForeignKeyJoin { left, right, key, is_left, subscriptions, name } => self
+                .foreign_key_join(left, right, used, key, *is_left, subscriptions, *name)
+                .map(StreamOrTable::Table),
+            Step::Aggregate(step) => self.aggregate(step).map(StreamOrTable::Table),
         }
     }
 
     /// Builds a table with a state store that suits the step that reads it.
-    fn table(&self, relation: &Relation, used: &Used, table_use: TableUse<'_>) -> Result<Table> {
+    fn table(&self, relation: &Relation, used: &UsedColumns, table_use: TableUse<'_>) -> Result<Table> {
         match &*relation.step {
             Step::Source(source) => self.source(source, used, table_use),
             Step::Repartition { input, name, has_priority } => {
                 let stream =
-                    self.reshuffled(input, used, name, &relation.partitioning, *has_priority)?;
+                    self.repartition(input, used, name, &relation.partitioning, *has_priority)?;
                 let name = format!("{name}-Materialize");
                 let store = self.table_store(name, input.window, RowSerde::shared(), table_use)?;
                 stream.to_table(Some(store), None)
             }
-            _ => match self.rows(relation, used)? {
-                Rows::Table(table) => Ok(table),
-                Rows::Stream(_) => Err(joins::mismatch()),
+            _ => match self.build_relation(relation, used)? {
+                StreamOrTable::Table(table) => Ok(table),
+                StreamOrTable::Stream(_) => Err(joins::mismatch()),
             },
         }
     }
 
     /// Builds a relation as a stream whose stateless steps are still pending.
-    fn flow(&self, relation: &Relation, used: &Used) -> Result<Flow> {
-        match self.rows(relation, used)? {
-            Rows::Stream(flow) => Ok(flow),
-            Rows::Table(table) => table.to_stream(None).map(Flow::of),
+    fn flow(&self, relation: &Relation, used: &UsedColumns) -> Result<Flow> {
+        match self.build_relation(relation, used)? {
+            StreamOrTable::Stream(flow) => Ok(flow),
+            StreamOrTable::Table(table) => table.to_stream(None).map(Flow::new),
         }
     }
 
     /// Builds a relation as a stream.
-    fn stream(&self, relation: &Relation, used: &Used) -> Result<Stream> {
+    fn stream(&self, relation: &Relation, used: &UsedColumns) -> Result<Stream> {
         self.flow(relation, used)?.stream()
     }
 }
 
 /// Returns true if the rows come directly from a stream's topic.
-fn is_of_records(relation: &Relation) -> bool {
+fn is_stream_source(relation: &Relation) -> bool {
     match &*relation.step {
         Step::Source(source) => source.kind == SourceKind::Stream,
-        Step::Filter(input, _) | Step::Rekey(input, _) => is_of_records(input),
+        Step::Filter(input, _) | Step::Rekey(input, _) => is_stream_source(input),
         _ => false,
     }
 }
 
 /// Rekeys a stream for a join. A record with a null value is never joined, so it needs no key.
-fn rekeyed(stream: &Stream, keys: Vec<Typed>) -> Result<Stream> {
+fn rekeyed(stream: &Stream, keys: Vec<TypedExpr>) -> Result<Stream> {
     let mapper = Arc::new(move |_: Nullable<'_>, value: Nullable<'_>| {
         let new_key =
-            |row: &[Datum]| key_value(keys.iter().map(|key| value_or_null(key, row)).collect());
-        Ok((RowValue::of(value).and_then(new_key), value.cloned()))
+            |row: &[Datum]| key_value(keys.iter().map(|key| evaluate_or_null(key, row)).collect());
+        Ok((RowValue::columns(value).and_then(new_key), value.cloned()))
     });
     stream.map(mapper, None)
 }
 
 /// Repeats a row for each output row of the table functions. Shorter outputs are padded with nulls.
-fn with_rows(row: &[Datum], calls: &[RowsCall]) -> Vec<Row> {
-    let made = |call: &RowsCall| {
+fn apply_table_functions(row: &[Datum], calls: &[TableFunctionCall]) -> Vec<Row> {
+    let evaluate = |call: &TableFunctionCall| {
         let arguments: Row =
-            call.arguments.iter().map(|argument| value_or_null(argument, row)).collect();
+            call.arguments.iter().map(|argument| evaluate_or_null(argument, row)).collect();
         if arguments.iter().any(Datum::is_null) {
             return Datum::Null;
         }
         (call.body)(&arguments).unwrap_or_default()
     };
-    let made: Vec<_> = calls.iter().map(made).collect();
+    let evaluate: Vec<_> = calls.iter().map(evaluate).collect();
     let elements = |array: &Datum| -> Arc<[Datum]> {
         match array {
             Datum::Array(elements) => elements.clone(),
             _ => Arc::default(),
         }
     };
-    let columns: Vec<_> = made.iter().map(elements).collect();
+    let columns: Vec<_> = evaluate.iter().map(elements).collect();
     let count = columns.iter().map(|column| column.len()).max().unwrap_or(0);
-    let with = |number: usize| {
+    let output_row = |number: usize| {
         let added = columns.iter().map(|column| column.get(number).cloned().unwrap_or_default());
         row.iter().cloned().chain(added).collect()
     };
-    (0..count).map(with).collect()
+    (0..count).map(output_row).collect()
 }

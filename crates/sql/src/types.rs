@@ -35,7 +35,7 @@ pub enum SqlType {
 
 impl SqlType {
     /// Returns the type name without type parameters.
-    pub fn base(&self) -> &'static str {
+    pub fn base_type_name(&self) -> &'static str {
         match self {
             Self::Boolean => "BOOLEAN",
             Self::Integer => "INTEGER",
@@ -64,12 +64,12 @@ impl SqlType {
     }
 
     /// Returns true for numeric types.
-    pub fn is_number(&self) -> bool {
+    pub fn is_numeric(&self) -> bool {
         matches!(self, Self::Integer | Self::Bigint | Self::Double | Self::Decimal(..))
     }
 
     /// Returns true for dates, times and timestamps.
-    pub fn is_time(&self) -> bool {
+    pub fn is_temporal(&self) -> bool {
         matches!(self, Self::Date | Self::Time | Self::Timestamp)
     }
 
@@ -78,19 +78,19 @@ impl SqlType {
         matches!(self, Self::Array(_) | Self::Map(..) | Self::Struct(_))
     }
 
-    /// Returns true if this type or any nested type satisfies `test`.
-    pub fn any(&self, test: &dyn Fn(&Self) -> bool) -> bool {
-        test(self)
+    /// Returns true if this type or any nested type satisfies `condition`.
+    pub fn any(&self, condition: &dyn Fn(&Self) -> bool) -> bool {
+        condition(self)
             || match self {
-                Self::Array(element) => element.any(test),
-                Self::Map(key, value) => key.any(test) || value.any(test),
-                Self::Struct(fields) => fields.iter().any(|(_, field)| field.any(test)),
+                Self::Array(element) => element.any(condition),
+                Self::Map(key, value) => key.any(condition) || value.any(condition),
+                Self::Struct(fields) => fields.iter().any(|(_, field)| field.any(condition)),
                 _ => false,
             }
     }
 
     /// Returns the precision and scale of an exact numeric type.
-    pub fn digits(&self) -> Option<(u32, u32)> {
+    pub fn precision_and_scale(&self) -> Option<(u32, u32)> {
         match self {
             Self::Integer => Some((10, 0)),
             Self::Bigint => Some((19, 0)),
@@ -100,10 +100,10 @@ impl SqlType {
     }
 
     /// Returns the narrowest decimal type that holds both pairs of precision and scale.
-    pub fn widest_decimal(one: (u32, u32), two: (u32, u32)) -> Self {
-        let scale = one.1.max(two.1);
-        let whole = one.0.saturating_sub(one.1).max(two.0.saturating_sub(two.1));
-        Self::Decimal(whole + scale, scale)
+    pub fn widest_decimal(left: (u32, u32), right: (u32, u32)) -> Self {
+        let scale = left.1.max(right.1);
+        let integer_digits = left.0.saturating_sub(left.1).max(right.0.saturating_sub(right.1));
+        Self::Decimal(integer_digits + scale, scale)
     }
 }
 
@@ -118,7 +118,7 @@ impl fmt::Display for SqlType {
                     fields.iter().map(|(name, field)| format!("`{name}` {field}")).collect();
                 write!(f, "STRUCT<{}>", fields.join(", "))
             }
-            simple => f.write_str(simple.base()),
+            simple => f.write_str(simple.base_type_name()),
         }
     }
 }

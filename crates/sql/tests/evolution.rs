@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use ottla_registry::schema::SchemaType;
 use ottla_sql::datum::{Datum, Row};
-use ottla_sql::formats::codec::{CodecRef, Layout, framed};
+use ottla_sql::formats::codec::{CodecRef, Layout, add_framing};
 use ottla_sql::formats::{Format, FormatKind, codec, registered};
 use ottla_sql::plan::PlanVersion;
 use ottla_sql::schemas::{MemorySchemas, Schemas};
@@ -35,12 +35,12 @@ fn codec_for(kind: SchemaType, versions: &[&str], declared: Option<SqlType>) -> 
         None => {
             let latest = schemas.latest(SUBJECT).expect("a schema");
             let inferred = registered::infer(&format, &latest, false, false, PlanVersion::LATEST);
-            let row_type = registered::upper(SqlType::Struct(inferred.expect("columns")));
+            let row_type = registered::uppercase_fields(SqlType::Struct(inferred.expect("columns")));
             let SqlType::Struct(columns) = row_type else { panic!("expected a struct") };
             columns
         }
     };
-    let layout = Layout { columns: &columns, is_bare: false, subject: SUBJECT };
+    let layout = Layout { columns: &columns, is_unwrapped: false, subject: SUBJECT };
     codec(&format, &layout, &schemas).expect("a codec")
 }
 
@@ -55,34 +55,34 @@ fn struct_type(names: &[&str], field_type: &SqlType) -> SqlType {
 
 /// Lists the values of a row that are not null, with their paths within the columns.
 fn leaves(row: Result<Row, String>) -> String {
-    fn add(path: &str, value: &Datum, found: &mut Vec<String>) {
+    fn add(path: &str, value: &Datum, actual: &mut Vec<String>) {
         match value {
             Datum::Null => {}
             Datum::Struct(fields) => {
                 for (name, value) in fields.iter() {
-                    add(&format!("{path}/{name}"), value, found);
+                    add(&format!("{path}/{name}"), value, actual);
                 }
             }
-            Datum::Array(items) => items.iter().for_each(|item| add(path, item, found)),
-            _ => found.push(format!("{path}={value}")),
+            Datum::Array(items) => items.iter().for_each(|item| add(path, item, actual)),
+            _ => actual.push(format!("{path}={value}")),
         }
     }
-    let mut found = Vec::new();
+    let mut actual = Vec::new();
     for value in row.expect("a row") {
-        add("", &value, &mut found);
+        add("", &value, &mut actual);
     }
-    found.join(" ")
+    actual.join(" ")
 }
 
 /// Reads a value of the type `old` into the column that is inferred from the type `new`.
 fn read_older_avro(old: &str, new: &str, data: &[u8]) -> String {
     let codec = codec_for(SchemaType::Avro, &[&avro_record(old), &avro_record(new)], None);
-    leaves(codec.read(&framed(1, data)))
+    leaves(codec.read(&add_framing(1, data)))
 }
 
 fn read_avro(field_type: &str, declared: Option<SqlType>, data: &[u8]) -> String {
     let codec = codec_for(SchemaType::Avro, &[&avro_record(field_type)], declared);
-    leaves(codec.read(&framed(1, data)))
+    leaves(codec.read(&add_framing(1, data)))
 }
 
 #[test]
@@ -165,7 +165,7 @@ fn declared_fields_of_avro_records_are_written_as_they_were_read() {
     let schema = avro_record(&format!("[{EMAIL},{PHONE}]"));
     for declared in [Some(struct_type(&["EMAIL", "PHONE"], &SqlType::String)), None] {
         let codec = codec_for(SchemaType::Avro, &[&schema], declared);
-        let record = framed(1, b"\x02\x02a");
+        let record = add_framing(1, b"\x02\x02a");
         let row = codec.read(&record).expect("a row");
         assert_eq!(codec.write(&row), Ok(record));
     }
@@ -176,14 +176,14 @@ fn older_json_value_is_read_into_a_branch() {
     let old = r#"{"properties":{"x":{"type":"integer"}}}"#;
     let new = r#"{"properties":{"x":{"oneOf":[{"type":"string"},{"type":"integer"}]}}}"#;
     let codec = codec_for(SchemaType::Json, &[old, new], None);
-    assert_eq!(leaves(codec.read(&framed(1, br#"{"x":7}"#))), "/CONNECT_UNION_FIELD_1=7");
+    assert_eq!(leaves(codec.read(&add_framing(1, br#"{"x":7}"#))), "/CONNECT_UNION_FIELD_1=7");
 }
 
 #[test]
 fn json_member_named_after_a_branch_is_read_next_to_other_members() {
     let declared = struct_type(&["CONNECT_UNION_FIELD_0"], &SqlType::String);
     let codec = codec_for(SchemaType::Json, &[r#"{"type":"object"}"#], Some(declared));
-    let record = framed(1, br#"{"x":{"connect_union_field_0":"a","other":1}}"#);
+    let record = add_framing(1, br#"{"x":{"connect_union_field_0":"a","other":1}}"#);
     assert_eq!(leaves(codec.read(&record)), "/CONNECT_UNION_FIELD_0=a");
 }
 
@@ -192,14 +192,14 @@ fn json_decimal_string_that_is_not_base64_is_read_as_a_number() {
     let schema = r#"{"properties":{"x":{"type":"string","title":"org.apache.kafka.connect.data.Decimal",
         "connect.type":"bytes","connect.parameters":{"scale":"2"}}}}"#;
     let codec = codec_for(SchemaType::Json, &[schema], Some(SqlType::Decimal(6, 2)));
-    assert_eq!(leaves(codec.read(&framed(1, br#"{"x":"12.50"}"#))), "=12.50");
+    assert_eq!(leaves(codec.read(&add_framing(1, br#"{"x":"12.50"}"#))), "=12.50");
 }
 
 /// Reads a message whose field 1 is "a" into the columns of a later version.
 fn read_older_protobuf(old: &str, new: &str) -> String {
     let schema = |fields: &str| format!(r#"syntax = "proto3"; message M {{ {fields} }}"#);
     let codec = codec_for(SchemaType::Protobuf, &[&schema(old), &schema(new)], None);
-    leaves(codec.read(&framed(1, b"\x00\x0a\x01a")))
+    leaves(codec.read(&add_framing(1, b"\x00\x0a\x01a")))
 }
 
 #[test]

@@ -12,9 +12,9 @@ use ottla_registry::schema::SchemaType;
 use ottla_sql::Engine;
 use ottla_sql::datum::{Datum, Row};
 use ottla_sql::engine::TopicSize;
-use ottla_sql::formats::codec::{CodecRef, Layout, framed};
+use ottla_sql::formats::codec::{CodecRef, Layout, add_framing};
 use ottla_sql::formats::{Format, FormatKind, codec, registered};
-use ottla_sql::functions::Surroundings;
+use ottla_sql::functions::FunctionContext;
 use ottla_sql::plan::PlanVersion;
 use ottla_sql::schemas::{MemorySchemas, Schemas};
 use ottla_sql::types::SqlType;
@@ -52,16 +52,16 @@ impl Topic {
     }
 
     fn codec(&self, columns: &[(String, SqlType)]) -> CodecRef {
-        let layout = Layout { columns, is_bare: false, subject: SUBJECT };
+        let layout = Layout { columns, is_unwrapped: false, subject: SUBJECT };
         codec(&self.format, &layout, &self.schemas).expect("a codec")
     }
 
     /// Reads data into the inferred columns, with uppercase names as in a stream.
     fn read(&self, data: &[u8]) -> Result<Row, String> {
-        let row_type = registered::upper(SqlType::Struct(self.infer(PlanVersion::LATEST)?));
+        let row_type = registered::uppercase_fields(SqlType::Struct(self.infer(PlanVersion::LATEST)?));
         let SqlType::Struct(columns) = row_type else { panic!("a struct") };
         let index: &[u8] = if self.format.kind == FormatKind::Protobuf { &[0] } else { &[] };
-        self.codec(&columns).read(&framed(1, &[index, data].concat()))
+        self.codec(&columns).read(&add_framing(1, &[index, data].concat()))
     }
 }
 
@@ -123,8 +123,8 @@ fn unions_are_written_as_they_were_read() {
     for (kind, schema, data) in cases {
         let topic = Topic::new(kind, schema);
         let codec = topic.codec(&topic.infer(PlanVersion::LATEST).expect("columns"));
-        let row = codec.read(&framed(1, data)).expect("a row");
-        assert_eq!(codec.write(&row), Ok(framed(1, data)));
+        let row = codec.read(&add_framing(1, data)).expect("a row");
+        assert_eq!(codec.write(&row), Ok(add_framing(1, data)));
     }
 }
 
@@ -137,12 +137,12 @@ fn avro_union_is_still_read_into_a_declared_string() {
         topic.columns(PlanVersion::LATEST),
         "id INTEGER, v STRUCT<int INTEGER, string STRING>"
     );
-    let row = topic.codec(&[("V".to_owned(), SqlType::String)]).read(&framed(1, &[2, 0, 14]));
-    assert_eq!(row, Ok(vec![Datum::text("7")]));
+    let row = topic.codec(&[("V".to_owned(), SqlType::String)]).read(&add_framing(1, &[2, 0, 14]));
+    assert_eq!(row, Ok(vec![Datum::string("7")]));
 }
 
 #[test]
-fn schemas_and_records_that_expand_to_very_much_are_rejected() {
+fn excessively_expanding_schemas_and_records_are_rejected() {
     let doubled =
         (0..40).map(|level| format!("message M{level} {{ M{0} a = 1; M{0} b = 2; }}", level + 1));
     let doubled = format!(
@@ -177,7 +177,7 @@ fn schemas_and_records_that_expand_to_very_much_are_rejected() {
 fn names_that_differ_only_in_case_are_rejected() {
     let schema = r#"{"properties":{"a":{"items":{"properties":{"id":{"type":"integer"},"ID":{"type":"string"}}}}}}"#;
     let topic = Topic::new(SchemaType::Json, schema);
-    let mut engine = Engine::new(topic.schemas, Surroundings::default());
+    let mut engine = Engine::new(topic.schemas, FunctionContext::default());
     engine.topics.insert("t".to_owned(), TopicSize { partitions: 1, replicas: 1 });
     let statement = "CREATE STREAM s WITH (KAFKA_TOPIC='t', VALUE_FORMAT='JSON_SR');";
     let parsed = engine.parse(statement).expect("valid");

@@ -12,11 +12,11 @@ use std::sync::Arc;
 
 use ottla_registry::schema::SchemaType;
 use ottla_sql::engine::{ExecutedPlan, PersistentQuery, StatementPlan, TopicSize};
-use ottla_sql::functions::Surroundings;
+use ottla_sql::functions::FunctionContext;
 use ottla_sql::json::Json;
 use ottla_sql::parser::syntax::Parsed;
 use ottla_sql::schemas::{MemorySchemas, RegisteredSchema, Schemas};
-use ottla_sql::{Engine, Outcome};
+use ottla_sql::{Engine, StatementOutcome};
 use ottla_streams_core::TopologyTestDriver;
 
 /// A registry during an outage.
@@ -35,17 +35,17 @@ impl Schemas for UnavailableRegistry {
         Err("connection refused".to_owned())
     }
 
-    fn ask_latest(&self, _: &str) -> Result<Option<RegisteredSchema>, String> {
+    fn try_latest(&self, _: &str) -> Result<Option<RegisteredSchema>, String> {
         Err("connection refused".to_owned())
     }
 
-    fn ask_by_id(&self, _: u32) -> Result<Option<RegisteredSchema>, String> {
+    fn try_by_id(&self, _: u32) -> Result<Option<RegisteredSchema>, String> {
         Err("connection refused".to_owned())
     }
 }
 
 fn engine(schemas: Arc<dyn Schemas>) -> Engine {
-    let mut engine = Engine::new(schemas, Surroundings::default());
+    let mut engine = Engine::new(schemas, FunctionContext::default());
     for topic in ["users", "clicks", "orders"] {
         engine.topics.insert(topic.to_owned(), TopicSize { partitions: 1, replicas: 1 });
     }
@@ -65,14 +65,14 @@ fn plan(engine: &mut Engine, statements: &[&str]) -> Vec<(String, String)> {
     statements.iter().map(plan).collect()
 }
 
-fn carry_out(engine: &mut Engine, (statement, plan): &(String, String)) -> ExecutedPlan {
+fn execute_plan(engine: &mut Engine, (statement, plan): &(String, String)) -> ExecutedPlan {
     let plan = StatementPlan::from_json(&Json::parse_exact(plan).expect("JSON")).expect("a plan");
-    engine.carry_out(&parse(engine, statement), &plan).expect(statement)
+    engine.execute_plan(&parse(engine, statement), &plan).expect(statement)
 }
 
-fn query(carried_out: ExecutedPlan) -> PersistentQuery {
-    assert_eq!(carried_out.problem, None);
-    let Outcome::Query(query) = carried_out.outcome else { panic!("no query") };
+fn query(executed: ExecutedPlan) -> PersistentQuery {
+    assert_eq!(executed.error, None);
+    let StatementOutcome::Query(query) = executed.outcome else { panic!("no query") };
     *query
 }
 
@@ -107,11 +107,11 @@ fn planned_statements_need_no_registry_and_keep_their_columns() {
         "CREATE TABLE counts AS SELECT user_id, COUNT(*) AS n FROM clicks GROUP BY user_id;",
     ];
     let mut first = engine(registry.clone());
-    let kept = plan(&mut first, &statements);
+    let stored = plan(&mut first, &statements);
     let city = r#",{"name":"city","type":["null","string"],"default":null}"#;
     registry.register("users-value", SchemaType::Avro, &record(city)).expect("a schema");
     let mut second = engine(Arc::new(UnavailableRegistry));
-    let done: Vec<_> = kept.iter().map(|kept| carry_out(&mut second, kept)).collect();
+    let done: Vec<_> = stored.iter().map(|stored| execute_plan(&mut second, stored)).collect();
     assert_eq!(columns(&second, "USERS"), ["ID", "NAME"]);
     assert_eq!(columns(&second, "NAMED"), ["USER_ID", "NAME"]);
     let queries: Vec<_> = done.into_iter().skip(2).map(query).collect();
@@ -126,10 +126,10 @@ fn planned_settings_stay_in_effect() {
     let format = "ksql.persistence.default.format.value".to_owned();
     first.settings.insert(format.clone(), "JSON".to_owned());
     let statements = ["CREATE STREAM clicks (user_id INT) WITH (KAFKA_TOPIC='clicks');"];
-    let kept = plan(&mut first, &statements);
+    let stored = plan(&mut first, &statements);
     let mut second = engine(Arc::new(MemorySchemas::default()));
     second.settings.insert(format.clone(), "DELIMITED".to_owned());
-    carry_out(&mut second, &kept[0]);
+    execute_plan(&mut second, &stored[0]);
     assert_eq!(second.catalog.sources["CLICKS"].format.value.kind.name(), "JSON");
     assert_eq!(second.settings[&format], "DELIMITED");
 }
@@ -145,19 +145,19 @@ fn stores_and_internal_topics_keep_their_names() {
         JOIN,
     ];
     let mut first = engine(Arc::new(MemorySchemas::default()));
-    let kept = plan(&mut first, &statements);
+    let stored = plan(&mut first, &statements);
     let mut second = engine(Arc::new(MemorySchemas::default()));
-    let mut done: Vec<_> = kept.iter().map(|kept| carry_out(&mut second, kept)).collect();
+    let mut done: Vec<_> = stored.iter().map(|stored| execute_plan(&mut second, stored)).collect();
     let names = internal_topics(&query(done.remove(2)));
     assert_eq!(names.len(), 5, "{names:?}");
     // Another release may number the steps differently. The plan's numbers take precedence.
     let plan =
-        StatementPlan::from_json(&Json::parse_exact(&kept[2].1).expect("JSON")).expect("a plan");
+        StatementPlan::from_json(&Json::parse_exact(&stored[2].1).expect("JSON")).expect("a plan");
     let mut moved = plan.clone();
-    let numbers = &mut moved.query.as_mut().expect("a query").numbers;
+    let numbers = &mut moved.query.as_mut().expect("a query").node_numbers;
     assert_eq!(numbers.keys().collect::<Vec<_>>(), ["join-0", "key-0", "key-1"]);
     numbers.values_mut().for_each(|number| *number += 100);
-    let moved = second.carry_out(&parse(&second, JOIN), &moved).expect("executed");
+    let moved = second.execute_plan(&parse(&second, JOIN), &moved).expect("executed");
     let moved_names = internal_topics(&query(moved));
     let shifted: Vec<_> = names
         .iter()
@@ -174,7 +174,7 @@ fn stores_and_internal_topics_keep_their_names() {
 #[test]
 fn unbuildable_query_stays_registered() {
     let mut first = engine(Arc::new(MemorySchemas::default()));
-    let mut kept = plan(
+    let mut stored = plan(
         &mut first,
         &[
             "CREATE STREAM clicks (page STRING) WITH (KAFKA_TOPIC='clicks', VALUE_FORMAT='JSON');",
@@ -183,15 +183,15 @@ fn unbuildable_query_stays_registered() {
         ],
     );
     // Simulate a user-defined function that was removed from the extension directory.
-    kept[1].0 = kept[1].0.replace("UCASE", "SHOUT");
+    stored[1].0 = stored[1].0.replace("UCASE", "SHOUT");
     let mut second = engine(Arc::new(MemorySchemas::default()));
-    carry_out(&mut second, &kept[0]);
-    let broken = carry_out(&mut second, &kept[1]);
-    let problem = broken.problem.expect("a problem").message;
-    assert!(problem.contains("SHOUT"), "{problem}");
-    let Outcome::Query(broken) = broken.outcome else { panic!("no query") };
+    execute_plan(&mut second, &stored[0]);
+    let broken = execute_plan(&mut second, &stored[1]);
+    let error = broken.error.expect("a problem").message;
+    assert!(error.contains("SHOUT"), "{error}");
+    let StatementOutcome::Query(broken) = broken.outcome else { panic!("no query") };
     assert_eq!((&broken.id[..], &broken.sink_topic[..]), ("CSAS_UPPER_0", "UPPER"));
-    assert_eq!(query(carry_out(&mut second, &kept[2])).id, "CSAS_AGAIN_1");
+    assert_eq!(query(execute_plan(&mut second, &stored[2])).id, "CSAS_AGAIN_1");
 }
 
 #[test]
@@ -212,17 +212,17 @@ fn times_stay_in_the_zone_that_a_query_was_planned_in() {
         .iter()
         .map(|statement| {
             let parsed = parse(&earlier, statement);
-            let plan = earlier.plan_again(&parsed).expect("a plan");
+            let plan = earlier.plan_legacy(&parsed).expect("a plan");
             ((*statement).to_owned(), plan.to_json().to_string())
         })
         .collect();
     const HOUR: i64 = 3_600_000;
     // 2026-07-01 12:00 in Berlin, and in UTC, which releases without stored plans used.
     let noon = 1_782_907_200_000;
-    for (kept, time) in [(by_rule, noon - 2 * HOUR), (named, noon - 2 * HOUR), (again, noon)] {
+    for (stored, time) in [(by_rule, noon - 2 * HOUR), (named, noon - 2 * HOUR), (again, noon)] {
         let mut engine = engine(Arc::new(MemorySchemas::default()));
         engine.set_zone("America/New_York").expect("a zone");
-        let mut queries: Vec<_> = kept.iter().map(|kept| carry_out(&mut engine, kept)).collect();
+        let mut queries: Vec<_> = stored.iter().map(|stored| execute_plan(&mut engine, stored)).collect();
         let query = query(queries.remove(1));
         let mut driver = TopologyTestDriver::new(&query.topology, &query.config, 0).expect("valid");
         let record = (None, Some(r#"{"AT": "2026-07-01 12"}"#.into()));
@@ -239,15 +239,15 @@ fn invalid_patterns_are_accepted_only_from_earlier_releases() {
     let source = "CREATE STREAM clicks (at STRING)
          WITH (KAFKA_TOPIC='clicks', VALUE_FORMAT='JSON', TIMESTAMP='at', TIMESTAMP_FORMAT='yyyy-MM-dd hh aa');";
     let parsed = parse(&engine, source);
-    let refused = engine.clone().plan(&parsed).expect_err("an invalid Java pattern");
+    let error = engine.clone().plan(&parsed).expect_err("an invalid Java pattern");
     let reason =
         "Invalid datetime format for config:TIMESTAMP_FORMAT, reason:Too many pattern letters: a";
-    assert_eq!(refused.error.message, reason);
-    let again = engine.clone().plan_again(&parsed).expect("an earlier release accepted it");
-    engine.carry_out(&parsed, &again).expect("a stream");
+    assert_eq!(error.error.message, reason);
+    let again = engine.clone().plan_legacy(&parsed).expect("an earlier release accepted it");
+    engine.execute_plan(&parsed, &again).expect("a stream");
     let copy = parse(&engine, "CREATE STREAM copy AS SELECT * FROM clicks;");
     let plan = engine.clone().plan(&copy).expect("a plan");
-    let query = query(engine.carry_out(&copy, &plan).expect("a query"));
+    let query = query(engine.execute_plan(&copy, &plan).expect("a query"));
     let mut driver = TopologyTestDriver::new(&query.topology, &query.config, 0).expect("valid");
     let record = (None, Some(r#"{"AT": "2023-11-14 10 PM"}"#.into()));
     driver.pipe_input("clicks", record, 0, Vec::new()).expect("a record");
@@ -260,17 +260,17 @@ fn statements_get_provisional_plans_during_a_registry_outage() {
     engine.number_queries_from(7);
     let source =
         parse(&engine, "CREATE STREAM a (x INT) WITH (KAFKA_TOPIC='clicks', VALUE_FORMAT='JSON');");
-    engine.plan_again(&source).expect("no registry lookup is needed");
+    engine.plan_legacy(&source).expect("no registry lookup is needed");
     let waiting = parse(&engine, "CREATE STREAM b WITH (VALUE_FORMAT='AVRO') AS SELECT x FROM a;");
-    let refused = engine.plan_again(&waiting).expect_err("an outage");
-    assert_eq!(refused.outage.as_deref(), Some("connection refused"));
+    let error = engine.plan_legacy(&waiting).expect_err("an outage");
+    assert_eq!(error.outage.as_deref(), Some("connection refused"));
     let plan = engine.provisional_plan(&waiting);
     let query = plan.query.as_ref().expect("a query");
     assert_eq!((&query.id[..], &query.reads[..]), ("CSAS_B_7", &["A".to_owned()][..]));
-    let carried_out = engine.carry_out(&waiting, &plan).expect("the provisional plan executes");
-    assert!(carried_out.problem.is_some() && !engine.catalog.sources.contains_key("B"));
+    let executed = engine.execute_plan(&waiting, &plan).expect("the provisional plan executes");
+    assert!(executed.error.is_some() && !engine.catalog.sources.contains_key("B"));
     let next = parse(&engine, "CREATE TABLE c AS SELECT x, COUNT(*) AS n FROM a GROUP BY x;");
-    let plan = engine.plan_again(&next).expect("no registry lookup is needed");
+    let plan = engine.plan_legacy(&next).expect("no registry lookup is needed");
     assert_eq!(plan.query.expect("a query").id, "CTAS_C_8");
 }
 
@@ -281,12 +281,12 @@ fn queries_from_earlier_releases_skip_newer_checks() {
         "CREATE STREAM a (n INT, l ARRAY<INT>) WITH (KAFKA_TOPIC='clicks', VALUE_FORMAT='JSON');";
     plan(&mut engine, &[source]);
     let wild = "CREATE STREAM b AS SELECT COALESCE(n, EXPLODE(l)) AS x FROM a;";
-    let refused =
+    let error =
         engine.clone().plan(&parse(&engine, wild)).expect_err("a conditional table function");
-    assert!(refused.error.message.contains("conditional arguments"), "{}", refused.error);
-    let again = engine.clone().plan_again(&parse(&engine, wild)).expect("it ran before");
-    let carried_out = engine.carry_out(&parse(&engine, wild), &again).expect("a query");
-    assert_eq!(query(carried_out).id, "CSAS_B_0");
+    assert!(error.error.message.contains("conditional arguments"), "{}", error.error);
+    let again = engine.clone().plan_legacy(&parse(&engine, wild)).expect("it ran before");
+    let executed = engine.execute_plan(&parse(&engine, wild), &again).expect("a query");
+    assert_eq!(query(executed).id, "CSAS_B_0");
     assert_eq!(columns(&engine, "B"), ["X"]);
 }
 
@@ -304,18 +304,18 @@ fn terminated_query_id_is_not_reused() {
     plan(&mut engine, &["TERMINATE CTAS_B_0;"]);
     // The earlier release reused the ID.
     let parsed = parse(&engine, statements[2]);
-    let again = engine.clone().plan_again(&parsed).expect("a plan");
+    let again = engine.clone().plan_legacy(&parsed).expect("a plan");
     assert_eq!(again.query.expect("a query").id, "CTAS_B_0");
     plan(&mut engine, &statements[2..]);
     assert_eq!(ids(&engine), ["CTAS_B_2"]);
 }
 
 /// Runs the statements and returns the last statement's error, if any.
-fn refusal(statements: &[&str]) -> Option<String> {
+fn rejection(statements: &[&str]) -> Option<String> {
     let mut engine = engine(Arc::new(MemorySchemas::default()));
     let (last, before) = statements.split_last().expect("statements");
     plan(&mut engine, before);
-    engine.plan(&parse(&engine, last)).err().map(|refused| refused.error.message)
+    engine.plan(&parse(&engine, last)).err().map(|error| error.error.message)
 }
 
 #[test]
@@ -392,7 +392,7 @@ fn replacements_inherit_their_predecessors_state() {
     .into();
     const OTHER: &str =
         "CREATE STREAM other (id INT KEY, x INT) WITH (KAFKA_TOPIC='orders', VALUE_FORMAT='JSON');";
-    for ((first, second), wanted) in cases {
+    for ((first, second), expected) in cases {
         let statements = [
             A.to_owned(),
             T.to_owned(),
@@ -400,10 +400,10 @@ fn replacements_inherit_their_predecessors_state() {
             format!("CREATE {first};"),
             format!("CREATE OR REPLACE {second};"),
         ];
-        let refused = refusal(&statements.each_ref().map(String::as_str)).unwrap_or_default();
+        let error = rejection(&statements.each_ref().map(String::as_str)).unwrap_or_default();
         assert!(
-            refused.contains(wanted) && refused.is_empty() == wanted.is_empty(),
-            "{second}: {refused}"
+            error.contains(expected) && error.is_empty() == expected.is_empty(),
+            "{second}: {error}"
         );
     }
     // An INSERT may name the query that it replaces.
@@ -414,8 +414,8 @@ fn replacements_inherit_their_predecessors_state() {
         "INSERT INTO b WITH (QUERY_ID='i') SELECT id, x FROM a;",
         "INSERT INTO b WITH (QUERY_ID='i') SELECT id, x FROM other;",
     ];
-    let refused = refusal(&inserts).expect("another source");
-    assert!(refused.contains("must have matching topicName"), "{refused}");
+    let error = rejection(&inserts).expect("another source");
+    assert!(error.contains("must have matching topicName"), "{error}");
     // A terminated query leaves no state to inherit.
     let changed = [
         A,
@@ -423,21 +423,21 @@ fn replacements_inherit_their_predecessors_state() {
         "TERMINATE CTAS_B_0;",
         "CREATE OR REPLACE TABLE b AS SELECT id, SUM(y) AS n FROM a GROUP BY id;",
     ];
-    let refused = refusal(&changed).expect("another type");
-    assert!(refused.starts_with("Cannot upgrade data source"), "{refused}");
+    let error = rejection(&changed).expect("another type");
+    assert!(error.starts_with("Cannot upgrade data source"), "{error}");
 }
 
 #[test]
 fn replaced_sources_keep_their_topic_and_their_first_columns() {
     const A: &str =
         "CREATE STREAM a (id INT KEY, x INT) WITH (KAFKA_TOPIC='clicks', VALUE_FORMAT='JSON');";
-    let replace = |elements: &str, with: &str| {
-        refusal(&[A, &format!("CREATE OR REPLACE STREAM a ({elements}) WITH ({with});")])
+    let replace = |elements: &str, with_clause: &str| {
+        rejection(&[A, &format!("CREATE OR REPLACE STREAM a ({elements}) WITH ({with_clause});")])
     };
-    let with = "KAFKA_TOPIC='clicks', VALUE_FORMAT='JSON'";
-    assert_eq!(replace("id INT KEY, x INT, y INT", with), None);
-    let refused = replace("id INT KEY", with).expect("a column is gone");
-    assert!(refused.ends_with("missing or reordered: [`X` INTEGER])"), "{refused}");
+    let with_clause = "KAFKA_TOPIC='clicks', VALUE_FORMAT='JSON'";
+    assert_eq!(replace("id INT KEY, x INT, y INT", with_clause), None);
+    let error = replace("id INT KEY", with_clause).expect("a column is gone");
+    assert!(error.ends_with("missing or reordered: [`X` INTEGER])"), "{error}");
     let moved = replace("id INT KEY, x INT", "KAFKA_TOPIC='orders', VALUE_FORMAT='JSON'");
     assert!(
         moved.expect("another topic").contains("has topic = KsqlTopic{kafkaTopicName='clicks'")
@@ -451,9 +451,9 @@ fn topics_that_others_use_are_not_deleted() {
     // The previous statement creates the topic.
     const B: &str = "CREATE STREAM b (x INT) WITH (KAFKA_TOPIC='t', VALUE_FORMAT='JSON');";
     const C: &str = "CREATE STREAM c (x INT) WITH (KAFKA_TOPIC='t', VALUE_FORMAT='JSON');";
-    let refused = refusal(&[A, C, B, "DROP STREAM a DELETE TOPIC;"]);
-    let wanted = "Refusing to delete topic. Found other data sources (B, C) using topic t";
-    assert_eq!(refused.as_deref(), Some(wanted));
-    assert_eq!(refusal(&[A, B, "DROP STREAM a;"]), None);
-    assert_eq!(refusal(&[A, B, "DROP STREAM a;", "DROP STREAM b DELETE TOPIC;"]), None);
+    let error = rejection(&[A, C, B, "DROP STREAM a DELETE TOPIC;"]);
+    let expected = "Refusing to delete topic. Found other data sources (B, C) using topic t";
+    assert_eq!(error.as_deref(), Some(expected));
+    assert_eq!(rejection(&[A, B, "DROP STREAM a;"]), None);
+    assert_eq!(rejection(&[A, B, "DROP STREAM a;", "DROP STREAM b DELETE TOPIC;"]), None);
 }

@@ -10,11 +10,11 @@ use ottla_registry::framing::SchemaId;
 use ottla_registry::schema::SchemaType;
 use ottla_registry::state::content::Content;
 use ottla_sql::engine::{PersistentQuery, TopicSize};
-use ottla_sql::functions::Surroundings;
+use ottla_sql::functions::FunctionContext;
 use ottla_sql::limits::TopicLimits;
-use ottla_sql::problems::Problem;
-use ottla_sql::schemas::{MemorySchemas, Refusals, RegisteredSchema, Schemas};
-use ottla_sql::{Engine, ErrorKind, Outcome};
+use ottla_sql::problems::ProcessingError;
+use ottla_sql::schemas::{MemorySchemas, SchemaRestrictions, RegisteredSchema, Schemas};
+use ottla_sql::{Engine, ErrorKind, StatementOutcome};
 use ottla_streams_core::TopologyTestDriver;
 use ottla_streams_core::task::ProducerRecord;
 
@@ -25,7 +25,7 @@ const SOURCES: &str = "
 ";
 
 fn engine() -> Engine {
-    let mut engine = Engine::new(Arc::new(MemorySchemas::default()), Surroundings::default());
+    let mut engine = Engine::new(Arc::new(MemorySchemas::default()), FunctionContext::default());
     for topic in ["clicks", "users"] {
         engine.topics.insert(topic.to_owned(), TopicSize { partitions: 1, replicas: 1 });
     }
@@ -38,7 +38,7 @@ fn engine() -> Engine {
 fn run(engine: &mut Engine, statements: &str) -> Option<PersistentQuery> {
     let mut last = None;
     for parsed in engine.parse(statements).expect(statements) {
-        if let Outcome::Query(query) = engine.execute(&parsed).expect(&parsed.text) {
+        if let StatementOutcome::Query(query) = engine.execute(&parsed).expect(&parsed.text) {
             last = Some(*query);
         }
     }
@@ -46,19 +46,19 @@ fn run(engine: &mut Engine, statements: &str) -> Option<PersistentQuery> {
 }
 
 /// Returns an engine whose queries report processing errors, and the list of reported errors.
-fn reporting() -> (Engine, Arc<Mutex<Vec<String>>>) {
+fn reporting_engine() -> (Engine, Arc<Mutex<Vec<String>>>) {
     let mut engine = engine();
     let reported = Arc::new(Mutex::new(Vec::new()));
     let notes = Arc::clone(&reported);
-    engine.reporter = Some(Arc::new(move |problem: Problem| {
-        notes.lock().expect("not poisoned").push(problem.message);
+    engine.reporter = Some(Arc::new(move |error: ProcessingError| {
+        notes.lock().expect("not poisoned").push(error.message);
     }));
     (engine, reported)
 }
 
 /// Returns a reporting engine whose topics have the given size and timestamp limits.
-fn limited(bytes: i64, ahead: i64) -> (Engine, Arc<Mutex<Vec<String>>>) {
-    let (mut engine, reported) = reporting();
+fn limited_engine(bytes: i64, ahead: i64) -> (Engine, Arc<Mutex<Vec<String>>>) {
+    let (mut engine, reported) = reporting_engine();
     engine.limits = Some(Arc::new(move |_| {
         let limits = TopicLimits::default();
         limits.set(bytes, ahead);
@@ -67,7 +67,7 @@ fn limited(bytes: i64, ahead: i64) -> (Engine, Arc<Mutex<Vec<String>>>) {
     (engine, reported)
 }
 
-fn refusal(statement: &str) -> (ErrorKind, String) {
+fn rejection(statement: &str) -> (ErrorKind, String) {
     let mut engine = engine();
     let parsed = match engine.parse(statement) {
         Ok(parsed) => parsed,
@@ -80,10 +80,10 @@ fn refusal(statement: &str) -> (ErrorKind, String) {
 }
 
 /// Key, value and timestamp of a record.
-type Sent = (Option<Bytes>, Option<Bytes>, i64);
+type TestRecord = (Option<Bytes>, Option<Bytes>, i64);
 
 /// Returns the records that a query writes.
-fn output(query: &PersistentQuery, inputs: impl IntoIterator<Item = (String, Sent)>) -> Vec<Sent> {
+fn output(query: &PersistentQuery, inputs: impl IntoIterator<Item = (String, TestRecord)>) -> Vec<TestRecord> {
     let mut driver = TopologyTestDriver::new(&query.topology, &query.config, 0).expect("a driver");
     for (topic, (key, value, timestamp)) in inputs {
         driver.pipe_input(&topic, (key, value), timestamp, Vec::new()).expect("a record");
@@ -92,7 +92,7 @@ fn output(query: &PersistentQuery, inputs: impl IntoIterator<Item = (String, Sen
     written.map(|record| (record.key, record.value, record.timestamp.unwrap_or(-1))).collect()
 }
 
-fn sent((topic, key, value, timestamp): &(&str, &[u8], &str, i64)) -> (String, Sent) {
+fn test_record((topic, key, value, timestamp): &(&str, &[u8], &str, i64)) -> (String, TestRecord) {
     let value = (!value.is_empty()).then(|| Bytes::copy_from_slice(value.as_bytes()));
     ((*topic).to_owned(), (Some(Bytes::copy_from_slice(key)), value, *timestamp))
 }
@@ -104,7 +104,7 @@ fn results(statement: &str, inputs: &[(&str, &[u8], &str, i64)]) -> Vec<String> 
         Some(bytes) => bytes.escape_ascii().to_string().replace("\\\"", "\""),
         None => "null".to_owned(),
     };
-    let written = output(&query, inputs.iter().map(sent)).into_iter();
+    let written = output(&query, inputs.iter().map(test_record)).into_iter();
     written.map(|(key, value, time)| format!("{time} {} {}", text(key), text(value))).collect()
 }
 
@@ -147,7 +147,7 @@ fn windows_send_their_last_result_when_they_close() {
 }
 
 #[test]
-fn stream_rows_find_the_row_of_a_table() {
+fn stream_table_join_looks_up_rows() {
     let statement = "CREATE STREAM s AS SELECT u.id, page, name FROM clicks c LEFT JOIN users u ON c.user_id = u.id;";
     let inputs: [(&str, &[u8], &str, i64); 3] = [
         ("clicks", b"/a", r#"{"user_id": 1}"#, 1),
@@ -181,22 +181,22 @@ fn rows_that_leave_a_filtered_table_are_deleted() {
 
 #[test]
 fn unknown_column_error_suggests_the_closest_name() {
-    let (kind, message) = refusal("CREATE STREAM s AS SELECT page, user_ID, visti FROM clicks;");
+    let (kind, message) = rejection("CREATE STREAM s AS SELECT page, user_ID, visti FROM clicks;");
     assert_eq!(kind, ErrorKind::Statement);
     assert!(
         message.starts_with("Line: 1, Col: 42: SELECT column 'VISTI' cannot be resolved."),
         "{message}"
     );
     assert!(message.ends_with("Did you mean VISIT?"), "{message}");
-    let (_, message) = refusal("CREATE STREAM s AS SELECT page, visit->oss FROM clicks;");
+    let (_, message) = rejection("CREATE STREAM s AS SELECT page, visit->oss FROM clicks;");
     assert!(message.contains("Did you mean OS?"), "{message}");
-    let (_, message) = refusal("CREATE STREAM s AS SELECT page, UCSE(page) FROM clicks;");
+    let (_, message) = rejection("CREATE STREAM s AS SELECT page, UCSE(page) FROM clicks;");
     assert!(message.contains("Did you mean UCASE?"), "{message}");
 }
 
 #[test]
 fn clauses_that_do_nothing_are_rejected() {
-    let message = |statement| refusal(statement).1;
+    let message = |statement| rejection(statement).1;
     let text = message("CREATE STREAM s AS SELECT page, user_id FROM clicks LIMIT 5;");
     assert!(text.contains("don't support LIMIT"), "{text}");
     let text = message(
@@ -217,7 +217,7 @@ fn lists_of_lists_survive_protobuf() {
         "CREATE STREAM b (page STRING KEY) WITH (KAFKA_TOPIC='A', VALUE_FORMAT='PROTOBUF');
                   CREATE STREAM c WITH (VALUE_FORMAT='JSON') AS SELECT * FROM b;";
     let decode = run(&mut engine, decode).expect("a query");
-    let click = sent(&("clicks", b"/", r#"{"visit": {"tags": ["x", "y"]}}"#, 1));
+    let click = test_record(&("clicks", b"/", r#"{"visit": {"tags": ["x", "y"]}}"#, 1));
     let encoded = output(&encode, [click]).into_iter().map(|record| ("A".to_owned(), record));
     let values: Vec<_> = output(&decode, encoded).into_iter().map(|(_, value, _)| value).collect();
     assert_eq!(values, [Some(Bytes::from(r#"{"NESTED":[["x","y"],["z"]]}"#))]);
@@ -240,7 +240,7 @@ fn explained_statements_show_their_steps_and_start_nothing() {
     let statement = "EXPLAIN CREATE TABLE t WITH (VALUE_FORMAT='AVRO') AS SELECT user_id, COUNT(*) AS n FROM clicks
                      WHERE page LIKE '/%' GROUP BY user_id;";
     let parsed = engine.parse(statement).expect("a statement");
-    let Ok(Outcome::Explained(text)) = engine.execute(&parsed[0]) else { panic!("no explanation") };
+    let Ok(StatementOutcome::Explained(text)) = engine.execute(&parsed[0]) else { panic!("no explanation") };
     for part in ["COUNT(*) N", "\naggregate: table of", "\n  filter: stream of", "Sub-topology: 1"]
     {
         assert!(text.contains(part), "{part} is missing:\n{text}");
@@ -256,17 +256,17 @@ fn sources_that_queries_need_are_not_dropped() {
         &mut engine,
         "CREATE STREAM s AS SELECT * FROM clicks; INSERT INTO s SELECT * FROM clicks;",
     );
-    let mut refusal = |statement: &str| {
+    let mut error = |statement: &str| {
         let parsed = engine.parse(statement).expect("a statement");
         engine.execute(&parsed[0]).err().map(|error| error.message)
     };
     assert!(
-        refusal("DROP STREAM clicks;").expect("an error").contains("read from this source: [S]")
+        error("DROP STREAM clicks;").expect("an error").contains("read from this source: [S]")
     );
-    assert!(refusal("DROP STREAM s;").expect("an error").contains("[INSERTQUERY_1]"));
-    assert_eq!(refusal("TERMINATE INSERTQUERY_1;"), None);
-    assert_eq!(refusal("DROP STREAM s;"), None);
-    assert_eq!(refusal("DROP STREAM clicks;"), None);
+    assert!(error("DROP STREAM s;").expect("an error").contains("[INSERTQUERY_1]"));
+    assert_eq!(error("TERMINATE INSERTQUERY_1;"), None);
+    assert_eq!(error("DROP STREAM s;"), None);
+    assert_eq!(error("DROP STREAM clicks;"), None);
 }
 
 #[test]
@@ -280,7 +280,7 @@ fn inserted_values_are_widened_and_never_truncated() {
     let mut insert = |values: &str| {
         let statement = format!("INSERT INTO numbers VALUES ('k', {values});");
         match engine.execute(&engine.parse(&statement).expect("a statement")[0]) {
-            Ok(Outcome::Insert(record)) => {
+            Ok(StatementOutcome::Insert(record)) => {
                 String::from_utf8_lossy(&record.value.unwrap_or_default()).into_owned()
             }
             Ok(_) => panic!("no record: {values}"),
@@ -289,7 +289,7 @@ fn inserted_values_are_widened_and_never_truncated() {
     };
     assert_eq!(insert("1, 2.5, 3, ARRAY[1]"), r#"{"I":1,"D":2.50,"F":3.0,"A":[1]}"#);
     assert_eq!(insert("NULL, 2, 1.5, NULL"), r#"{"I":null,"D":2.00,"F":1.5,"A":null}"#);
-    for (values, refused) in [
+    for (values, expected_error) in [
         ("3000000000, 1, 1, NULL", "type INTEGER for field `I` but got BIGINT(3000000000)"),
         ("3.7, 1, 1, NULL", "type INTEGER for field `I` but got DECIMAL(3.7)"),
         ("'5', 1, 1, NULL", "type INTEGER for field `I` but got STRING(5)"),
@@ -297,7 +297,7 @@ fn inserted_values_are_widened_and_never_truncated() {
         ("1, 1, 'NaN', NULL", "type DOUBLE for field `F` but got STRING(NaN)"),
         ("1, 1, 1, 1", "type ARRAY<INTEGER> for field `A` but got INTEGER(1)"),
     ] {
-        let message = format!("Failed to insert values into 'NUMBERS'. Expected {refused}");
+        let message = format!("Failed to insert values into 'NUMBERS'. Expected {expected_error}");
         assert_eq!(insert(values), message);
     }
 }
@@ -309,9 +309,9 @@ fn topics_are_joined_partition_by_partition() {
     let by_key = "CREATE STREAM keyed (id INT KEY, page STRING) WITH (KAFKA_TOPIC='clicks', VALUE_FORMAT='JSON');
                   CREATE STREAM a AS SELECT k.id, name FROM keyed k JOIN users u ON k.id = u.id;";
     let query = run(&mut engine, by_key).expect("a query");
-    let refused = engine.check_partitions(&query).expect_err("different numbers").message;
+    let expected_error = engine.check_partitions(&query).expect_err("different numbers").message;
     assert_eq!(
-        refused,
+        expected_error,
         "Can't join `KEYED` with `USERS` since the number of partitions don't match. `KEYED` partitions = 1; `USERS` \
          partitions = 2. Please repartition either one so that the number of partitions match."
     );
@@ -323,7 +323,7 @@ fn topics_are_joined_partition_by_partition() {
 
 #[test]
 fn failures_within_a_row_are_reported() {
-    let (mut engine, reported) = reporting();
+    let (mut engine, reported) = reporting_engine();
     let query = run(
         &mut engine,
         "CREATE STREAM timed (page STRING KEY, at STRING) WITH (KAFKA_TOPIC='clicks', VALUE_FORMAT='JSON',
@@ -334,17 +334,17 @@ fn failures_within_a_row_are_reported() {
         ("clicks", &b"/"[..], r#"{"at": "2026-01-02"}"#, 1),
         ("clicks", &b"/"[..], r#"{"at": "2.1.2026"}"#, 2),
     ];
-    let written = output(&query.expect("a query"), clicks.iter().map(sent));
+    let written = output(&query.expect("a query"), clicks.iter().map(test_record));
     assert_eq!(written.len(), 1);
     let reported = reported.lock().expect("not poisoned");
     assert!(reported[0].contains("Cannot convert '2026-01-02' to INTEGER"), "{reported:?}");
-    let place = "Failed to extract timestamp from row at offset 1 of clicks: ";
-    assert!(reported[1].starts_with(place) && reported.len() == 2, "{reported:?}");
+    let location = "Failed to extract timestamp from row at offset 1 of clicks: ";
+    assert!(reported[1].starts_with(location) && reported.len() == 2, "{reported:?}");
 }
 
 /// Returns the values that a query writes for the given clicks.
 fn values(query: &PersistentQuery, clicks: &[(&str, i64)]) -> Vec<String> {
-    let sent = clicks.iter().map(|(value, time)| sent(&("clicks", b"/", value, *time)));
+    let sent = clicks.iter().map(|(value, time)| test_record(&("clicks", b"/", value, *time)));
     let written = output(query, sent).into_iter();
     let text = |value: Option<Bytes>| {
         value.map_or("null".to_owned(), |value| String::from_utf8_lossy(&value).into_owned())
@@ -354,7 +354,7 @@ fn values(query: &PersistentQuery, clicks: &[(&str, i64)]) -> Vec<String> {
 
 #[test]
 fn decimal_sums_are_null_while_they_outgrow_their_column() {
-    let (mut engine, reported) = reporting();
+    let (mut engine, reported) = reporting_engine();
     let query = run(
         &mut engine,
         "CREATE STREAM amounts (k STRING KEY, v DECIMAL(4, 2)) WITH (KAFKA_TOPIC='clicks', VALUE_FORMAT='JSON');
@@ -369,9 +369,9 @@ fn decimal_sums_are_null_while_they_outgrow_their_column() {
 }
 
 #[test]
-fn no_topic_of_a_query_gets_a_record_that_it_would_reject() {
-    const MOST: usize = 2000;
-    let (mut engine, reported) = limited(MOST as i64, i64::MAX);
+fn records_beyond_topic_limits_are_skipped() {
+    const BYTES_MAX: usize = 2000;
+    let (mut engine, reported) = limited_engine(BYTES_MAX as i64, i64::MAX);
     // An INTEGER takes 5 bytes in the internal encoding, and 2 in JSON.
     let numbers = |count: usize| format!(r#"{{"k":1,"v":[{}]}}"#, vec!["7"; count].join(","));
     let clicks = [numbers(10), numbers(500), numbers(20), numbers(300), numbers(300)];
@@ -380,7 +380,7 @@ fn no_topic_of_a_query_gets_a_record_that_it_would_reject() {
         &mut engine,
         "CREATE STREAM lists (k INT, v ARRAY<INT>) WITH (KAFKA_TOPIC='clicks', VALUE_FORMAT='JSON');",
     );
-    for (statement, counts, problem) in [
+    for (statement, counts, error) in [
         // The second row is too large for the repartition topic, the last list for the changelog.
         (
             "COUNT(*) AS n, COLLECT_LIST(v) AS all FROM lists GROUP BY k",
@@ -408,26 +408,26 @@ fn no_topic_of_a_query_gets_a_record_that_it_would_reject() {
             .filter_map(|record| record.value)
             .map(|value| String::from_utf8_lossy(&value).into_owned())
             .collect();
-        let of_count = |count: &i32| {
+        let with_count = |count: &i32| {
             written.iter().any(|value| value.starts_with(&format!("{{\"N\":{count}")))
         };
-        assert!(counts.iter().all(of_count) && written.len() == counts.len(), "{written:?}");
+        assert!(counts.iter().all(with_count) && written.len() == counts.len(), "{written:?}");
         for topic in driver.produced_topic_names() {
             let records = driver.read_output(&topic).into_iter();
             let size = |record: &ProducerRecord| {
                 record.key.as_ref().map_or(0, Bytes::len)
                     + record.value.as_ref().map_or(0, Bytes::len)
             };
-            assert!(records.map(|record| size(&record)).all(|size| size < MOST), "{topic}");
+            assert!(records.map(|record| size(&record)).all(|size| size < BYTES_MAX), "{topic}");
         }
         let reported = std::mem::take(&mut *reported.lock().expect("not poisoned"));
-        assert!(reported.iter().any(|message| message.contains(problem)), "{reported:?}");
+        assert!(reported.iter().any(|message| message.contains(error)), "{reported:?}");
     }
 }
 
 #[test]
 fn records_from_the_future_do_not_move_windows() {
-    let (mut engine, reported) = limited(i64::MAX, 10_000);
+    let (mut engine, reported) = limited_engine(i64::MAX, 10_000);
     let query = run(
         &mut engine,
         "CREATE TABLE t AS SELECT user_id, COUNT(*) AS n FROM clicks
@@ -437,13 +437,13 @@ fn records_from_the_future_do_not_move_windows() {
     let clicks = [(click, 1), (click, 60_000), (click, 2), (click, -1)];
     assert_eq!(values(&query.expect("a query"), &clicks), [r#"{"N":1}"#, r#"{"N":2}"#]);
     let reported = reported.lock().expect("not poisoned");
-    let place = "Failed to extract timestamp from row at offset 1 of clicks: the timestamp 60000 is more than";
-    assert!(reported[0].starts_with(place) && reported.len() == 2, "{reported:?}");
+    let location = "Failed to extract timestamp from row at offset 1 of clicks: the timestamp 60000 is more than";
+    assert!(reported[0].starts_with(location) && reported.len() == 2, "{reported:?}");
 }
 
 #[test]
 fn rows_that_a_schema_cannot_hold_are_skipped() {
-    let (mut engine, reported) = reporting();
+    let (mut engine, reported) = reporting_engine();
     let schema = r#"{"type":"record","name":"R","fields":[{"name":"USER_ID","type":"int"}]}"#;
     let id = engine.schemas.register("given", SchemaType::Avro, schema).expect("registered");
     let query = run(
@@ -471,7 +471,7 @@ fn asserted_topics_have_their_names_as_written() {
 #[test]
 fn conditional_table_functions_are_rejected() {
     let tags = "EXPLODE(visit->tags)";
-    for (expression, refused) in [
+    for (expression, expected_error) in [
         (format!("CASE WHEN user_id = 1 THEN {tags} ELSE 'x' END"), "used in CASE: (CASE WHEN "),
         (format!("CASE user_id WHEN 1 THEN {tags} END"), "used in CASE: (CASE USER_ID"),
         (format!("IFNULL(page, {tags})"), "used in conditional arguments: IFNULL("),
@@ -480,8 +480,8 @@ fn conditional_table_functions_are_rejected() {
         (format!("EXPLODE(ARRAY[{tags}])"), "nested: EXPLODE("),
     ] {
         let statement = format!("CREATE STREAM s AS SELECT page, {expression} t FROM clicks;");
-        let message = refusal(&statement).1;
-        let expected = format!("Table functions cannot be {refused}");
+        let message = rejection(&statement).1;
+        let expected = format!("Table functions cannot be {expected_error}");
         assert!(message.contains(&expected), "{expression}: {message}");
     }
     let click = ("clicks", &b"a"[..], r#"{"user_id":1,"visit":{"tags":["b",null]}}"#, 5);
@@ -508,7 +508,7 @@ fn long_expressions_are_computed_and_longer_ones_rejected() {
     assert_eq!(results(&filter, &input).len(), 1);
     for chain in ["user_id+", "visit->", "user_id IS NULL = ", "user_id = 1 OR ", "-"] {
         let statement = format!("SELECT {}1 FROM clicks;", chain.repeat(50_000));
-        let (_, message) = refusal(&statement);
+        let (_, message) = rejection(&statement);
         assert!(message.contains("Syntax Error"), "{chain}: {}", &message[..200]);
     }
 }
@@ -541,19 +541,19 @@ fn operator_limit_applies_to_each_expression_separately() {
 struct Protected(MemorySchemas);
 
 impl Protected {
-    fn refusing(schema: RegisteredSchema) -> RegisteredSchema {
+    fn with_restrictions(schema: RegisteredSchema) -> RegisteredSchema {
         let reason = || Some("no executor".to_owned());
-        RegisteredSchema { refusals: Refusals { writes: reason(), reads: reason() }, ..schema }
+        RegisteredSchema { restrictions: SchemaRestrictions { writes: reason(), reads: reason() }, ..schema }
     }
 }
 
 impl Schemas for Protected {
     fn latest(&self, subject: &str) -> Option<RegisteredSchema> {
-        self.0.latest(subject).map(Self::refusing)
+        self.0.latest(subject).map(Self::with_restrictions)
     }
 
     fn by_id(&self, id: u32) -> Option<RegisteredSchema> {
-        self.0.by_id(id).map(Self::refusing)
+        self.0.by_id(id).map(Self::with_restrictions)
     }
 
     fn register(&self, subject: &str, kind: SchemaType, text: &str) -> Result<u32, String> {
@@ -565,7 +565,7 @@ impl Schemas for Protected {
 fn schemas_with_unsupported_rules_are_neither_written_nor_read() {
     for format in ["AVRO", "PROTOBUF", "JSON_SR"] {
         let schemas = Arc::new(Protected(MemorySchemas::default()));
-        let mut engine = Engine::new(schemas, Surroundings::default());
+        let mut engine = Engine::new(schemas, FunctionContext::default());
         engine.topics.insert("t".to_owned(), TopicSize { partitions: 1, replicas: 1 });
         run(
             &mut engine,
@@ -574,8 +574,8 @@ fn schemas_with_unsupported_rules_are_neither_written_nor_read() {
         let statement =
             format!("CREATE STREAM s WITH (VALUE_FORMAT='{format}') AS SELECT * FROM plain;");
         let parsed = engine.parse(&statement).expect("valid").remove(0);
-        let refused = engine.execute(&parsed).map(|_| ()).expect_err("not encrypted");
-        assert!(refused.message.contains("no executor"), "{format}: {refused}");
+        let expected_error = engine.execute(&parsed).map(|_| ()).expect_err("not encrypted");
+        assert!(expected_error.message.contains("no executor"), "{format}: {expected_error}");
 
         let statements = format!(
             "CREATE STREAM r (a INT) WITH (KAFKA_TOPIC='t', VALUE_FORMAT='{format}');
@@ -583,8 +583,8 @@ fn schemas_with_unsupported_rules_are_neither_written_nor_read() {
         );
         let query = run(&mut engine, &statements).expect("a query");
         let insert = engine.parse("INSERT INTO r SELECT * FROM plain;").expect("valid").remove(0);
-        let refused = engine.execute(&insert).map(|_| ()).expect_err("not encrypted");
-        assert!(refused.message.contains("no executor"), "{format}: {refused}");
+        let expected_error = engine.execute(&insert).map(|_| ()).expect_err("not encrypted");
+        assert!(expected_error.message.contains("no executor"), "{format}: {expected_error}");
         let value = Bytes::from_static(b"\0\0\0\0\x01{\"A\":1}");
         assert!(output(&query, [("t".to_owned(), (None, Some(value), 0))]).is_empty(), "{format}");
     }
@@ -593,7 +593,7 @@ fn schemas_with_unsupported_rules_are_neither_written_nor_read() {
 #[test]
 fn schema_id_headers_are_read_but_not_forwarded() {
     let schemas = Arc::new(MemorySchemas::default());
-    let mut engine = Engine::new(schemas.clone(), Surroundings::default());
+    let mut engine = Engine::new(schemas.clone(), FunctionContext::default());
     engine.topics.insert("orders".to_owned(), TopicSize { partitions: 1, replicas: 1 });
     let text = r#"{"type":"record","name":"R","fields":[{"name":"ID","type":"int"}]}"#;
     let id = schemas.add("orders-value", SchemaType::Avro, text, Vec::new(), None).expect("valid");
@@ -619,7 +619,7 @@ fn schema_id_headers_are_read_but_not_forwarded() {
 #[test]
 fn recursive_fields_have_columns() {
     let schemas = Arc::new(MemorySchemas::default());
-    let mut engine = Engine::new(schemas.clone(), Surroundings::default());
+    let mut engine = Engine::new(schemas.clone(), FunctionContext::default());
     let avro = r#"{"type":"record","name":"T","fields":[{"name":"ID","type":"int"},
         {"name":"LEFT","type":["null","T"]},{"name":"RIGHT","type":{"type":"array","items":"T"}}]}"#;
     let protobuf = r#"syntax = "proto3"; import "google/protobuf/struct.proto";
@@ -668,7 +668,7 @@ fn repartitioned_rows_stay_readable_after_columns_are_added() {
 
 #[test]
 fn unused_columns_are_validated_but_not_stored() {
-    let (mut engine, reported) = reporting();
+    let (mut engine, reported) = reporting_engine();
     engine.topics.insert("cities".to_owned(), TopicSize { partitions: 1, replicas: 1 });
     let query = run(
         &mut engine,

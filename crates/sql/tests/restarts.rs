@@ -20,16 +20,16 @@ use ottla_sql::json::Json;
 use ottla_sql_server::{SqlConfig, SqlServer};
 
 const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
-const PAUSE: Duration = Duration::from_millis(50);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Server that can be stopped and started again.
-struct Sql<'c> {
+struct TestServer<'c> {
     cluster: &'c Cluster,
     config: SqlConfig,
     server: Option<SqlServer>,
 }
 
-impl<'c> Sql<'c> {
+impl<'c> TestServer<'c> {
     fn new(cluster: &'c Cluster, config: SqlConfig) -> Self {
         let mut sql = Self { cluster, config, server: None };
         sql.start();
@@ -47,7 +47,7 @@ impl<'c> Sql<'c> {
         self.cluster.runtime.block_on(self.server.take().expect("a running server").stop());
     }
 
-    fn ask(&self, path: &str, body: &str) -> (u16, Json) {
+    fn request(&self, path: &str, body: &str) -> (u16, Json) {
         let address = self.server.as_ref().expect("a running server").addresses[0].to_string();
         let method = if body.is_empty() { Method::GET } else { Method::POST };
         let accept = "application/vnd.ksql.v1+json";
@@ -56,23 +56,23 @@ impl<'c> Sql<'c> {
     }
 
     fn run(&self, statements: &str) -> Json {
-        let (status, answer) = self.ask("/ksql", &body(statements));
-        assert_eq!(status, 200, "{statements}: {answer}");
-        answer
+        let (status, response) = self.request("/ksql", &body(statements));
+        assert_eq!(status, 200, "{statements}: {response}");
+        response
     }
 
-    fn refusal(&self, statement: &str) -> String {
-        let (status, answer) = self.ask("/ksql", &body(statement));
-        assert_eq!(status, 400, "{statement}: {answer}");
-        answer.get("message").and_then(Json::as_str).expect("a message").to_owned()
+    fn rejection(&self, statement: &str) -> String {
+        let (status, response) = self.request("/ksql", &body(statement));
+        assert_eq!(status, 400, "{statement}: {response}");
+        response.get("message").and_then(Json::as_str).expect("a message").to_owned()
     }
 
     /// Returns each query's ID and, if the query is not running, the reason.
     fn queries(&self) -> Vec<(String, Option<String>)> {
-        let answer = self.run("SHOW QUERIES;");
+        let response = self.run("SHOW QUERIES;");
         let word =
             |query: &Json, name: &str| query.get(name).and_then(Json::as_str).map(str::to_owned);
-        let queries = answer.elements()[0].get("queries").expect("queries").elements().iter();
+        let queries = response.elements()[0].get("queries").expect("queries").elements().iter();
         queries.map(|query| (word(query, "id").expect("an id"), word(query, "cause"))).collect()
     }
 
@@ -81,15 +81,15 @@ impl<'c> Sql<'c> {
     }
 
     /// Waits until a pull query has a result.
-    fn wait_for(&self, query: &str, wanted: &str) {
+    fn wait_for(&self, query: &str, expected: &str) {
         let start = Instant::now();
         loop {
-            let (_, answer) = self.ask("/query", &body(query));
-            if answer.to_string().contains(wanted) {
+            let (_, response) = self.request("/query", &body(query));
+            if response.to_string().contains(expected) {
                 return;
             }
-            assert!(start.elapsed() < WAIT_TIMEOUT, "{query}: {answer} instead of {wanted}");
-            std::thread::park_timeout(PAUSE);
+            assert!(start.elapsed() < WAIT_TIMEOUT, "{query}: {response} instead of {expected}");
+            std::thread::park_timeout(POLL_INTERVAL);
         }
     }
 }
@@ -103,7 +103,7 @@ fn queries_continue_during_a_registry_outage() {
     let cluster = Cluster::start();
     let registry = cluster.registry(1, "127.0.0.1:0");
     let address = registry.addresses[0].to_string();
-    let mut sql = Sql::new(&cluster, cluster.config("away_", &format!("http://{address}"), "away"));
+    let mut sql = TestServer::new(&cluster, cluster.config("away_", &format!("http://{address}"), "away"));
     sql.run(
         "CREATE STREAM a (x INT KEY, v INT) WITH (KAFKA_TOPIC='away', VALUE_FORMAT='JSON', PARTITIONS=1);
          CREATE STREAM b WITH (VALUE_FORMAT='AVRO') AS SELECT * FROM a;
@@ -119,8 +119,8 @@ fn queries_continue_during_a_registry_outage() {
     assert_eq!(sql.queries(), [("CSAS_B_1".to_owned(), None), ("CTAS_C_2".to_owned(), None)]);
     sql.run("INSERT INTO a (x, v) VALUES (1, 2);");
     sql.wait_for("SELECT n FROM c WHERE x = 1;", "[2]");
-    let refused = sql.refusal("CREATE STREAM d WITH (VALUE_FORMAT='AVRO') AS SELECT * FROM a;");
-    assert!(refused.contains("Could not register schema"), "{refused}");
+    let error = sql.rejection("CREATE STREAM d WITH (VALUE_FORMAT='AVRO') AS SELECT * FROM a;");
+    assert!(error.contains("Could not register schema"), "{error}");
     // Deleting a topic also deletes its subjects.
     let registry = cluster.registry(1, &address);
     let subjects = || cluster.send(&address, Method::GET, "/subjects", "*/*", String::new()).1;
@@ -137,7 +137,7 @@ fn records_with_a_new_schema_wait_for_the_registry() {
     let cluster = Cluster::start();
     let registry = cluster.registry(3, "127.0.0.1:0");
     let address = registry.addresses[0].to_string();
-    let mut sql = Sql::new(&cluster, cluster.config("new_", &format!("http://{address}"), "new"));
+    let mut sql = TestServer::new(&cluster, cluster.config("new_", &format!("http://{address}"), "new"));
     sql.run(
         "CREATE STREAM a (x INT KEY, v INT) WITH (KAFKA_TOPIC='new', VALUE_FORMAT='AVRO', PARTITIONS=1);
          CREATE TABLE c AS SELECT x, SUM(v) AS total FROM a GROUP BY x;",
@@ -169,7 +169,7 @@ fn records_with_a_new_schema_wait_for_the_registry() {
             break cause;
         }
         assert!(start.elapsed() < WAIT_TIMEOUT, "the record was passed over");
-        std::thread::park_timeout(PAUSE);
+        std::thread::park_timeout(POLL_INTERVAL);
     };
     assert!(cause.contains("The schema registry does not answer"), "{cause}");
     let registry = cluster.registry(3, &address);
@@ -196,7 +196,7 @@ fn command_topic(service: &str) -> String {
 }
 
 /// Writes commands without plans, as earlier releases did.
-fn write_earlier(cluster: &Cluster, service: &str, statements: &[&str]) {
+fn write_legacy_commands(cluster: &Cluster, service: &str, statements: &[&str]) {
     let name = command_topic(service);
     cluster.runtime.block_on(async {
         for statement in statements {
@@ -213,13 +213,13 @@ fn write_earlier(cluster: &Cluster, service: &str, statements: &[&str]) {
 #[test]
 fn commands_of_earlier_releases_are_decided_once_by_all_servers() {
     let cluster = Cluster::start();
-    let with = "WITH (KAFKA_TOPIC='old_', VALUE_FORMAT='JSON')";
+    let with_clause = "WITH (KAFKA_TOPIC='old_', VALUE_FORMAT='JSON')";
     create_topics(&cluster, "old_");
-    write_earlier(
+    write_legacy_commands(
         &cluster,
         "old_",
         &[
-            &format!("CREATE STREAM a (x INT KEY, v INT) {with};"),
+            &format!("CREATE STREAM a (x INT KEY, v INT) {with_clause};"),
             // The registry is unavailable, so the query waits but keeps its number.
             "CREATE STREAM b WITH (VALUE_FORMAT='AVRO') AS SELECT * FROM a;",
             "CREATE TABLE c AS SELECT x, COUNT(*) AS n FROM a GROUP BY x;",
@@ -230,10 +230,10 @@ fn commands_of_earlier_releases_are_decided_once_by_all_servers() {
     let registry = cluster.registry(2, "127.0.0.1:0");
     let address = registry.addresses[0].to_string();
     cluster.runtime.block_on(registry.stop());
-    let config = |folder: &str| cluster.config("old_", &format!("http://{address}"), folder);
+    let config = |directory: &str| cluster.config("old_", &format!("http://{address}"), directory);
     let configs = [config("one"), config("two"), config("three")];
     let servers: Vec<_> = std::thread::scope(|scope| {
-        let start = |config: SqlConfig| scope.spawn(|| Sql::new(&cluster, config));
+        let start = |config: SqlConfig| scope.spawn(|| TestServer::new(&cluster, config));
         let started: Vec<_> = configs.into_iter().map(start).collect();
         started.into_iter().map(|server| server.join().expect("a server")).collect()
     });
@@ -243,14 +243,14 @@ fn commands_of_earlier_releases_are_decided_once_by_all_servers() {
         let cause = queries[0].1.as_deref().expect("a cause");
         assert!(cause.contains("the schema registry does not answer"), "{cause}");
         assert_eq!((&queries[1].1, &queries[2].1), (&None, &None));
-        let health = sql.ask("/healthcheck", "").1.to_string();
+        let health = sql.request("/healthcheck", "").1.to_string();
         assert!(health.starts_with(r#"{"isHealthy":false"#), "{health}");
     }
     let registry = cluster.registry(2, &address);
     let start = Instant::now();
     while servers.iter().any(|sql| sql.queries()[0].1.is_some()) {
         assert!(start.elapsed() < WAIT_TIMEOUT, "the query still waits");
-        std::thread::park_timeout(PAUSE);
+        std::thread::park_timeout(POLL_INTERVAL);
     }
     // Servers that change something at the same time see each other's changes.
     std::thread::scope(|scope| {
@@ -265,14 +265,14 @@ fn commands_of_earlier_releases_are_decided_once_by_all_servers() {
     let start = Instant::now();
     while servers.iter().any(|sql| sql.ids().len() < 18) {
         assert!(start.elapsed() < WAIT_TIMEOUT, "a server lacks queries");
-        std::thread::park_timeout(PAUSE);
+        std::thread::park_timeout(POLL_INTERVAL);
     }
     let ids = servers[0].ids();
     assert!(servers.iter().all(|sql| sql.ids() == ids), "{ids:?}");
     for mut sql in servers {
         sql.stop();
     }
-    let mut again = Sql::new(&cluster, config("one"));
+    let mut again = TestServer::new(&cluster, config("one"));
     assert_eq!(again.ids(), ids);
     again.stop();
     cluster.runtime.block_on(registry.stop());
@@ -280,22 +280,22 @@ fn commands_of_earlier_releases_are_decided_once_by_all_servers() {
 }
 
 /// A service that is upgraded from an earlier release.
-struct Earlier<'c> {
+struct LegacyService<'c> {
     cluster: &'c Cluster,
     service: &'static str,
     registry: Option<String>,
 }
 
-impl<'c> Earlier<'c> {
+impl<'c> LegacyService<'c> {
     /// Starts the upgraded server. The queries in `have_run` ran under the earlier release.
-    fn take_over(&self, statements: &[&str], have_run: &[&str]) -> Sql<'c> {
+    fn upgrade(&self, statements: &[&str], have_run: &[&str]) -> TestServer<'c> {
         let cluster = self.cluster;
         let service = self.service;
         let topic = format!("KAFKA_TOPIC='{service}'");
         let statements: Vec<_> =
             statements.iter().map(|text| text.replace("TOPIC", &topic)).collect();
         create_topics(cluster, service);
-        write_earlier(cluster, service, &statements.iter().map(String::as_str).collect::<Vec<_>>());
+        write_legacy_commands(cluster, service, &statements.iter().map(String::as_str).collect::<Vec<_>>());
         let stores: Vec<_> = have_run
             .iter()
             .map(|id| NewTopic {
@@ -310,7 +310,7 @@ impl<'c> Earlier<'c> {
         });
         let mut config = cluster.config(service, "http://127.0.0.1:9", service);
         config.registry_url.clone_from(&self.registry);
-        Sql::new(cluster, config)
+        TestServer::new(cluster, config)
     }
 }
 
@@ -324,12 +324,12 @@ fn rejected_commands_of_earlier_releases_stay_rejected() {
     const A: &str = "CREATE STREAM a (x INT KEY, v INT) WITH (TOPIC, VALUE_FORMAT='JSON');";
     const COUNTS: &str = "CREATE TABLE c AS SELECT x, COUNT(*) AS n FROM a GROUP BY x;";
     let cluster = Cluster::start();
-    let take_over = |service, statements: &[&str], have_run: &[&str]| {
+    let upgrade = |service, statements: &[&str], have_run: &[&str]| {
         // Without a registry, AVRO is rejected.
-        Earlier { cluster: &cluster, service, registry: None }.take_over(statements, have_run)
+        LegacyService { cluster: &cluster, service, registry: None }.upgrade(statements, have_run)
     };
     // The next attempt reuses the rejected statement's number.
-    let mut sql = take_over(
+    let mut sql = upgrade(
         "again_",
         &[
             A,
@@ -342,7 +342,7 @@ fn rejected_commands_of_earlier_releases_stay_rejected() {
     assert_eq!(sql.queries(), running(&["CSAS_B_0", "CTAS_C_1"]));
     sql.stop();
     // A rejected replacement leaves the existing query in place.
-    let mut sql = take_over(
+    let mut sql = upgrade(
         "replaced_",
         &[
             A,
@@ -355,7 +355,7 @@ fn rejected_commands_of_earlier_releases_stay_rejected() {
     assert_eq!(sql.queries(), running(&["CTAS_B_0", "CTAS_C_1"]));
     sql.stop();
     // A rejected stream is not created after the upgrade.
-    let mut sql = take_over(
+    let mut sql = upgrade(
         "source_",
         &[
             "CREATE STREAM a (x INT KEY, v STRING) WITH (TOPIC, VALUE_FORMAT='AVRO');",
@@ -375,7 +375,7 @@ fn rejected_commands_of_earlier_releases_stay_rejected() {
     // different columns.
     let registry = cluster.registry(4, "127.0.0.1:0");
     let address = Some(format!("http://{}", registry.addresses[0]));
-    let mut sql = Earlier { cluster: &cluster, service: "columns_", registry: address }.take_over(
+    let mut sql = LegacyService { cluster: &cluster, service: "columns_", registry: address }.upgrade(
         &[
             "CREATE STREAM a (x INT KEY, w INT) WITH (TOPIC, VALUE_FORMAT='AVRO');",
             "CREATE STREAM a (x INT KEY, v INT) WITH (TOPIC, VALUE_FORMAT='AVRO');",
@@ -392,8 +392,8 @@ fn rejected_commands_of_earlier_releases_stay_rejected() {
 #[test]
 fn columns_that_an_earlier_release_has_added_stay() {
     let cluster = Cluster::start();
-    let earlier = Earlier { cluster: &cluster, service: "altered_", registry: None };
-    let mut sql = earlier.take_over(
+    let earlier = LegacyService { cluster: &cluster, service: "altered_", registry: None };
+    let mut sql = earlier.upgrade(
         &[
             "CREATE STREAM a (x INT) WITH (TOPIC, VALUE_FORMAT='JSON');",
             "ALTER STREAM a ADD COLUMN y INT;",
@@ -417,7 +417,7 @@ fn queries_keep_their_ids_after_a_statement_that_never_ran() {
     let address = registry.addresses[0].to_string();
     cluster.runtime.block_on(registry.stop());
     let url = Some(format!("http://{address}"));
-    let mut sql = Earlier { cluster: &cluster, service: "never_", registry: url }.take_over(
+    let mut sql = LegacyService { cluster: &cluster, service: "never_", registry: url }.upgrade(
         &[
             "CREATE STREAM a (x INT KEY, v INT) WITH (TOPIC, VALUE_FORMAT='JSON');",
             // The registry originally rejected this statement and is now unavailable.
@@ -435,18 +435,18 @@ fn queries_keep_their_ids_after_a_statement_that_never_ran() {
 }
 
 /// Writes a command as a fully caught-up server of a later release would.
-fn write_later(cluster: &Cluster, service: &str, place: usize, statement: &str, plan: &str) {
+fn write_newer_command(cluster: &Cluster, service: &str, offset: usize, statement: &str, plan: &str) {
     let text = Json::String(statement.to_owned());
-    let value = format!(r#"{{"statement":{text},"after":{place},"plan":{plan}}}"#);
+    let value = format!(r#"{{"statement":{text},"after":{offset},"plan":{plan}}}"#);
     let record = ProducerRecord::new(command_topic(service), value).with_key("\"stream/X/create\"");
     let written = cluster.runtime.block_on(async {
         cluster.producer.send(record).await.expect("sent").await.expect("written")
     });
-    assert_eq!(written.offset, i64::try_from(place).expect("an offset"));
+    assert_eq!(written.offset, i64::try_from(offset).expect("an offset"));
 }
 
 #[test]
-fn a_later_release_is_not_guessed_at() {
+fn commands_from_a_newer_release_are_not_interpreted() {
     const SOURCE: &str = r#""type":"stream","topic":"later_T","partitions":1,"replicas":1,
         "keyFormat":{"format":"NONE"},"valueFormat":{"format":"JSON"}"#;
     let column = |kind: &str| format!(r#""columns":[{{"name":"X","type":"{kind}"}}]"#);
@@ -457,32 +457,32 @@ fn a_later_release_is_not_guessed_at() {
     ];
     let cluster = Cluster::start();
     for (service, unknown) in ["later1_", "later2_"].into_iter().zip(unknown) {
-        let mut sql = Sql::new(&cluster, cluster.config(service, "http://127.0.0.1:9", service));
+        let mut sql = TestServer::new(&cluster, cluster.config(service, "http://127.0.0.1:9", service));
         sql.run(&format!(
             "CREATE STREAM a (x INT) WITH (KAFKA_TOPIC='{service}', VALUE_FORMAT='JSON', PARTITIONS=1);
              CREATE STREAM b AS SELECT * FROM a;
              CREATE STREAM c AS SELECT * FROM a;"
         ));
         assert_eq!(sql.queries(), running(&["CSAS_B_1", "CSAS_C_2"]));
-        write_later(&cluster, service, 3, "CREATE STREAM z (x INTERVAL) WITH (…);", &unknown);
+        write_newer_command(&cluster, service, 3, "CREATE STREAM z (x INTERVAL) WITH (…);", &unknown);
         let query = r#""query":{"id":"CSAS_D_4","reads":["A"],"writes":"D"}"#;
         let source = format!(r#""source":{{"name":"D",{},{SOURCE}}}"#, column("INTEGER"));
         let plan = format!(r#"{{"version":1,{source},{query}}}"#);
-        write_later(&cluster, service, 4, "CREATE STREAM d AS SELECT * FROM a;", &plan);
-        write_later(&cluster, service, 5, "DROP STREAM c;", r#"{"version":1}"#);
+        write_newer_command(&cluster, service, 4, "CREATE STREAM d AS SELECT * FROM a;", &plan);
+        write_newer_command(&cluster, service, 5, "DROP STREAM c;", r#"{"version":1}"#);
         for _ in 0..2 {
             let start = Instant::now();
             while sql.ids() != ["CSAS_B_1", "CSAS_D_4"] {
                 assert!(start.elapsed() < WAIT_TIMEOUT, "{:?}", sql.queries());
-                std::thread::park_timeout(PAUSE);
+                std::thread::park_timeout(POLL_INTERVAL);
             }
             let [(_, None), (_, Some(cause))] = &sql.queries()[..] else { panic!("no cause") };
             assert!(cause.contains("later release"), "{cause}");
-            let refused = sql.refusal("CREATE STREAM e AS SELECT * FROM a;");
-            assert!(refused.contains("later release"), "{refused}");
-            let refused = sql.refusal("INSERT INTO z (x) VALUES (1);");
-            assert!(refused.contains("unknown stream/table"), "{refused}");
-            let health = sql.ask("/healthcheck", "").1.to_string();
+            let error = sql.rejection("CREATE STREAM e AS SELECT * FROM a;");
+            assert!(error.contains("later release"), "{error}");
+            let error = sql.rejection("INSERT INTO z (x) VALUES (1);");
+            assert!(error.contains("unknown stream/table"), "{error}");
+            let health = sql.request("/healthcheck", "").1.to_string();
             assert!(health.contains("later release"), "{health}");
             sql.stop();
             sql.start();
@@ -493,23 +493,23 @@ fn a_later_release_is_not_guessed_at() {
 }
 
 #[test]
-fn a_query_waits_for_the_one_before_it_with_its_id() {
+fn query_waits_for_its_predecessor_with_the_same_id() {
     const JOIN: &str = "INSERT INTO j WITH (QUERY_ID='i') SELECT a.x AS x, a.v AS v, b.v AS w FROM a JOIN b WITHIN 1 MINUTE
                         ON a.x = b.x;";
     let cluster = Cluster::start();
-    let mut sql = Sql::new(&cluster, cluster.config("waits_", "http://127.0.0.1:9", "waits"));
+    let mut sql = TestServer::new(&cluster, cluster.config("waits_", "http://127.0.0.1:9", "waits"));
     sql.run(&format!(
         "CREATE STREAM a (x INT KEY, v INT) WITH (KAFKA_TOPIC='waits_a', VALUE_FORMAT='JSON', PARTITIONS=1);
          CREATE STREAM b (x INT KEY, v INT) WITH (KAFKA_TOPIC='waits_b', VALUE_FORMAT='JSON', PARTITIONS=1);
          CREATE STREAM j (x INT KEY, v INT, w INT) WITH (KAFKA_TOPIC='waits_j', VALUE_FORMAT='JSON', PARTITIONS=1);
          {JOIN}"
     ));
-    let wait = |sql: &Sql<'_>| {
+    let wait = |sql: &TestServer<'_>| {
         let start = Instant::now();
         while !sql.server.as_ref().expect("a running server").is_running() {
             assert_eq!(sql.queries(), running(&["I"]));
             assert!(start.elapsed() < WAIT_TIMEOUT, "the query does not run");
-            std::thread::park_timeout(PAUSE);
+            std::thread::park_timeout(POLL_INTERVAL);
         }
     };
     wait(&sql);
@@ -522,8 +522,8 @@ fn a_query_waits_for_the_one_before_it_with_its_id() {
 #[test]
 fn a_start_that_fails_leaves_no_query() {
     let cluster = Cluster::start();
-    let folder = tempfile::TempDir::new().expect("a temporary directory");
-    let file = folder.path().join("statements.sql");
+    let directory = tempfile::TempDir::new().expect("a temporary directory");
+    let file = directory.path().join("statements.sql");
     let write = |last: &str| {
         let statements = format!(
             "CREATE STREAM a (x INT KEY, v INT) WITH (KAFKA_TOPIC='file', VALUE_FORMAT='JSON', PARTITIONS=1);
@@ -535,31 +535,31 @@ fn a_start_that_fails_leaves_no_query() {
     let mut config = cluster.config("file_", "http://127.0.0.1:9", "file");
     config.queries_file = Some(file.clone());
     let server = cluster.runtime.block_on(SqlServer::start(config.clone())).expect("a server");
-    let refused = cluster.runtime.block_on(server.load()).expect_err("an unknown column");
-    assert!(refused.to_string().contains("NOTHING"), "{refused}");
+    let error = cluster.runtime.block_on(server.load()).expect_err("an unknown column");
+    assert!(error.to_string().contains("NOTHING"), "{error}");
     write("");
     let start = Instant::now();
     // An immediate request may still get the first attempt's error.
-    while let Err(refused) = cluster.runtime.block_on(server.load()) {
-        assert!(start.elapsed() < WAIT_TIMEOUT, "{refused}");
-        std::thread::park_timeout(PAUSE);
+    while let Err(error) = cluster.runtime.block_on(server.load()) {
+        assert!(start.elapsed() < WAIT_TIMEOUT, "{error}");
+        std::thread::park_timeout(POLL_INTERVAL);
     }
-    let mut sql = Sql { cluster: &cluster, config, server: Some(server) };
+    let mut sql = TestServer { cluster: &cluster, config, server: Some(server) };
     while !sql.server.as_ref().expect("a running server").is_running() {
         assert_eq!(sql.queries(), running(&["CTAS_C_0"]));
         assert!(start.elapsed() < WAIT_TIMEOUT, "the query does not run");
-        std::thread::park_timeout(PAUSE);
+        std::thread::park_timeout(POLL_INTERVAL);
     }
     sql.stop();
     cluster.stop();
 }
 
 #[test]
-fn stores_of_queries_that_were_ended_meanwhile_are_removed() {
+fn stores_of_queries_terminated_during_downtime_are_removed() {
     let cluster = Cluster::start();
     let registry = "http://127.0.0.1:9";
-    let mut one = Sql::new(&cluster, cluster.config("ended_", registry, "ended1"));
-    let mut two = Sql::new(&cluster, cluster.config("ended_", registry, "ended2"));
+    let mut one = TestServer::new(&cluster, cluster.config("ended_", registry, "ended1"));
+    let mut two = TestServer::new(&cluster, cluster.config("ended_", registry, "ended2"));
     one.run(
         "CREATE STREAM a (x INT KEY, v INT) WITH (KAFKA_TOPIC='ended', VALUE_FORMAT='JSON', PARTITIONS=4);
          CREATE TABLE c AS SELECT x, COUNT(*) AS n FROM a GROUP BY x;
@@ -567,11 +567,11 @@ fn stores_of_queries_that_were_ended_meanwhile_are_removed() {
     );
     let state = two.config.settings["state.dir"].clone();
     let stores = std::path::Path::new(&state).join("_confluent-ksql-ended_query_CTAS_C_1");
-    let wait = |is_there: bool| {
+    let wait = |exists: bool| {
         let start = Instant::now();
-        while stores.exists() != is_there {
+        while stores.exists() != exists {
             assert!(start.elapsed() < WAIT_TIMEOUT, "stores: {}", stores.display());
-            std::thread::park_timeout(PAUSE);
+            std::thread::park_timeout(POLL_INTERVAL);
         }
     };
     wait(true);
@@ -586,7 +586,7 @@ fn stores_of_queries_that_were_ended_meanwhile_are_removed() {
 }
 
 #[test]
-fn late_drops_delete_no_topic_that_others_use_by_then() {
+fn delayed_drop_keeps_a_topic_that_is_now_in_use() {
     let cluster = Cluster::start();
     create_topics(&cluster, "late_");
     // This listener accepts connections but never responds.
@@ -595,22 +595,22 @@ fn late_drops_delete_no_topic_that_others_use_by_then() {
     let mut config = cluster.config("late_", &registry, "late");
     let timeout = "ksql.server.command.response.timeout.ms".to_owned();
     config.settings.insert(timeout, "100".to_owned());
-    let mut sql = Sql::new(&cluster, config);
-    let wait_for_stream = |sql: &Sql<'_>, name: &str| {
+    let mut sql = TestServer::new(&cluster, config);
+    let wait_for_stream = |sql: &TestServer<'_>, name: &str| {
         let start = Instant::now();
         while !sql.run("SHOW STREAMS;").to_string().contains(&format!("\"name\":\"{name}\"")) {
             assert!(start.elapsed() < WAIT_TIMEOUT, "there is no stream {name}");
-            std::thread::park_timeout(PAUSE);
+            std::thread::park_timeout(POLL_INTERVAL);
         }
     };
-    let with = "WITH (KAFKA_TOPIC='late_', VALUE_FORMAT='JSON')";
-    sql.run(&format!("CREATE STREAM a (x INT) {with};"));
+    let with_clause = "WITH (KAFKA_TOPIC='late_', VALUE_FORMAT='JSON')";
+    sql.run(&format!("CREATE STREAM a (x INT) {with_clause};"));
     wait_for_stream(&sql, "A");
     // The server is waiting for the registry and has not yet seen that another server created B.
     let waits = "CREATE STREAM w (k INT KEY) WITH (KAFKA_TOPIC='late_', VALUE_FORMAT='AVRO');";
-    write_earlier(&cluster, "late_", &[waits, &format!("CREATE STREAM b (x INT) {with};")]);
-    let answer = sql.run("DROP STREAM a DELETE TOPIC;").to_string();
-    assert!(answer.contains("QUEUED"), "{answer}");
+    write_legacy_commands(&cluster, "late_", &[waits, &format!("CREATE STREAM b (x INT) {with_clause};")]);
+    let response = sql.run("DROP STREAM a DELETE TOPIC;").to_string();
+    assert!(response.contains("QUEUED"), "{response}");
     wait_for_stream(&sql, "B");
     let topics = cluster.runtime.block_on(cluster.admin.list_topics(true)).expect("a response");
     assert!(topics.iter().any(|topic| topic.name == "late_"), "the topic of B is gone");
@@ -626,7 +626,7 @@ fn tables_have_what_was_written_while_their_server_was_down() {
     let cluster = Cluster::start();
     let mut config = cluster.config("down_", "http://127.0.0.1:9", "down");
     config.settings.insert("auto.offset.reset".to_owned(), "latest".to_owned());
-    let mut sql = Sql::new(&cluster, config);
+    let mut sql = TestServer::new(&cluster, config);
     sql.run(
         "CREATE STREAM a (x INT KEY, v INT) WITH (KAFKA_TOPIC='down', VALUE_FORMAT='JSON', PARTITIONS=3);
          CREATE TABLE c AS SELECT x, COUNT(*) AS n FROM a GROUP BY x;",
@@ -634,7 +634,7 @@ fn tables_have_what_was_written_while_their_server_was_down() {
     let start = Instant::now();
     while !sql.server.as_ref().expect("a running server").is_running() {
         assert!(start.elapsed() < WAIT_TIMEOUT, "the query does not run");
-        std::thread::park_timeout(PAUSE);
+        std::thread::park_timeout(POLL_INTERVAL);
     }
     sql.stop();
     cluster.runtime.block_on(async {
@@ -647,10 +647,10 @@ fn tables_have_what_was_written_while_their_server_was_down() {
     });
     sql.start();
     // The first response must already be complete.
-    let (status, answer) = sql.ask("/query", &body("SELECT n FROM c;"));
+    let (status, response) = sql.request("/query", &body("SELECT n FROM c;"));
     let full = format!("[{ROWS}]");
-    let keys = answer.to_string().matches(&full).count();
-    assert_eq!((status, keys), (200, KEYS as usize), "{answer}");
+    let keys = response.to_string().matches(&full).count();
+    assert_eq!((status, keys), (200, KEYS as usize), "{response}");
     sql.stop();
     cluster.stop();
 }

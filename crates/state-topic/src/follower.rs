@@ -14,12 +14,12 @@ use crate::{Positions, StateTopic};
 /// Poll timeout while a caller is waiting. It is short because a transaction marker advances the
 /// position without returning a record.
 const FAST_POLL_TIMEOUT: Duration = Duration::from_millis(2);
-const IDLE: Duration = Duration::from_secs(30);
+const IDLE_POLL_TIMEOUT: Duration = Duration::from_secs(30);
 /// Backoff after a failed poll.
 const RETRY_BACKOFF: Duration = Duration::from_secs(1);
 
 /// A callback that applies records, in offset order within each partition.
-pub type Apply = Box<dyn FnMut(&[ConsumerRecord]) + Send>;
+pub type ApplyFn = Box<dyn FnMut(&[ConsumerRecord]) + Send>;
 
 /// A handle to the task that consumes a topic. Dropping it stops the task.
 pub struct Follower {
@@ -29,7 +29,7 @@ pub struct Follower {
     positions: watch::Receiver<Positions>,
     /// Each waiting caller holds a clone, and the task polls more often while any clone exists.
     waiting: Arc<Notify>,
-    reading: JoinHandle<()>,
+    task: JoinHandle<()>,
 }
 
 impl Drop for Follower {
@@ -43,14 +43,14 @@ impl Follower {
     ///
     /// # Errors
     /// Fails if the cluster is unreachable.
-    pub fn start(topic: StateTopic, apply: Apply) -> BoxFuture<'static, Result<Self, Error>> {
+    pub fn start(topic: StateTopic, apply: ApplyFn) -> BoxFuture<'static, Result<Self, Error>> {
         Box::pin(async move {
             let consumer = topic.reader().await?;
             let cluster = consumer.cluster().clone();
             let (reached, positions) = watch::channel(Positions::new());
             let waiting = Arc::new(Notify::new());
-            let reading = follow(consumer, topic.clone(), apply, reached, Arc::clone(&waiting));
-            Ok(Self { topic, cluster, positions, waiting, reading: tokio::spawn(reading) })
+            let task = follow(consumer, topic.clone(), apply, reached, Arc::clone(&waiting));
+            Ok(Self { topic, cluster, positions, waiting, task: tokio::spawn(task) })
         })
     }
 
@@ -76,7 +76,7 @@ impl Follower {
     pub fn read_to_end(&self, isolation: IsolationLevel) -> BoxFuture<'_, Result<(), Error>> {
         Box::pin(async move {
             self.cluster.metadata_from_several(&[&self.topic.name]).await?;
-            self.reach(self.topic.ends(isolation).await?).await
+            self.wait_for(self.topic.end_offsets(isolation).await?).await
         })
     }
 
@@ -84,14 +84,14 @@ impl Follower {
     ///
     /// # Errors
     /// Fails if the consumer task has stopped.
-    pub fn reach(&self, wanted: Positions) -> BoxFuture<'_, Result<(), Error>> {
+    pub fn wait_for(&self, target: Positions) -> BoxFuture<'_, Result<(), Error>> {
         Box::pin(async move {
             let waiting = Arc::clone(&self.waiting);
             waiting.notify_one();
             let mut positions = self.positions.clone();
             let is_reached = |positions: &Positions| {
                 let position = |partition| positions.get(partition).copied().unwrap_or_default();
-                wanted.iter().all(|(partition, end)| position(partition) >= *end)
+                target.iter().all(|(partition, end)| position(partition) >= *end)
             };
             let reached = positions.wait_for(is_reached).await.map(drop);
             reached.or_else(|_| self.check_id().and(Err(Error::Closed)))
@@ -100,14 +100,14 @@ impl Follower {
 
     /// Stops the consumer task.
     pub fn stop(&self) {
-        self.reading.abort();
+        self.task.abort();
     }
 }
 
 async fn follow(
     mut consumer: Consumer,
     topic: StateTopic,
-    mut apply: Apply,
+    mut apply: ApplyFn,
     reached: watch::Sender<Positions>,
     waiting: Arc<Notify>,
 ) {
@@ -116,7 +116,7 @@ async fn follow(
         let is_awaited = Arc::strong_count(&waiting) > 2;
         let polled = tokio::select! {
             biased;
-            polled = consumer.poll(if is_awaited { FAST_POLL_TIMEOUT } else { IDLE }) => polled,
+            polled = consumer.poll(if is_awaited { FAST_POLL_TIMEOUT } else { IDLE_POLL_TIMEOUT }) => polled,
             // Publish the positions here too. Otherwise frequent callers could keep restarting the
             // poll and never see progress.
             () = waiting.notified() => Ok(Vec::new()),

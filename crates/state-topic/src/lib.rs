@@ -14,5 +14,5 @@
 mod follower;
 mod topic;
 
-pub use follower::{Apply, Follower};
-pub use topic::{Positions, StateTopic, configs, create, is_deleted, replicas};
+pub use follower::{ApplyFn, Follower};
+pub use topic::{Positions, StateTopic, configs, create, is_deleted, cap_replication_factor};

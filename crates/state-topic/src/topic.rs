@@ -26,7 +26,7 @@ const MISSING_TIMEOUT: Duration = Duration::from_secs(5);
 /// write waits for brokers.
 const VERIFY_TIMEOUT: Duration = Duration::from_secs(10);
 /// If a write takes at least this long, the topic ID is verified again afterward.
-const VERIFIED_FOR: Duration = Duration::from_secs(1);
+const REVERIFY_AFTER: Duration = Duration::from_secs(1);
 
 /// Maximum number of records per poll. Larger batches would only use more memory while a large
 /// topic is loaded.
@@ -45,8 +45,8 @@ pub fn create(admin: &Admin, topic: NewTopic) -> BoxFuture<'_, Result<bool, Erro
     Box::pin(async move {
         let created = admin.create_topics(&[topic], CreateTopicsOptions::default()).await?;
         match created.into_iter().next() {
-            Some((_, Err(refusal))) if refusal.code == ErrorCode::TopicAlreadyExists => Ok(false),
-            Some((_, Err(refusal))) => Err(refusal.into()),
+            Some((_, Err(error))) if error.code == ErrorCode::TopicAlreadyExists => Ok(false),
+            Some((_, Err(error))) => Err(error.into()),
             _ => Ok(true),
         }
     })
@@ -56,10 +56,10 @@ pub fn create(admin: &Admin, topic: NewTopic) -> BoxFuture<'_, Result<bool, Erro
 ///
 /// # Errors
 /// Fails if the cluster is unreachable.
-pub fn replicas(admin: &Admin, wanted: i16) -> BoxFuture<'_, Result<i16, Error>> {
+pub fn cap_replication_factor(admin: &Admin, requested: i16) -> BoxFuture<'_, Result<i16, Error>> {
     Box::pin(async move {
         let cluster = admin.describe_cluster(DescribeClusterOptions::default()).await?;
-        Ok(wanted.min(i16::try_from(cluster.nodes.len()).unwrap_or(i16::MAX).max(1)))
+        Ok(requested.min(i16::try_from(cluster.nodes.len()).unwrap_or(i16::MAX).max(1)))
     })
 }
 
@@ -84,7 +84,7 @@ pub fn configs<'a>(
             match admin.describe_configs(resource, &options).await?.into_iter().next() {
                 // Another instance may have just created the topic, and this broker may not know
                 // about it yet.
-                Some((_, Err(refusal))) => retry.again(refusal.into()).await?,
+                Some((_, Err(error))) => retry.again(error.into()).await?,
                 described => {
                     let entries = described.and_then(|(_, entries)| entries.ok()).into_iter();
                     let values = entries.flatten().map(|entry| Some((entry.name, entry.value?)));
@@ -126,8 +126,8 @@ impl StateTopic {
     ) -> BoxFuture<'a, Result<Self, Error>> {
         Box::pin(async move {
             let known = admin.cluster().metadata_once_known(&[name], CREATION_TIMEOUT).await?;
-            if let Some(refusal) = known.refusal([name].into_iter()) {
-                return Err(refusal.into());
+            if let Some(error) = known.refusal([name].into_iter()) {
+                return Err(error.into());
             }
             let partitions = known.partitions_of(name);
             if partitions.is_empty() {
@@ -154,7 +154,7 @@ impl StateTopic {
         if id == self.id || id.is_zero() || self.id.is_zero() {
             return Ok(());
         }
-        Err(self.deleted("was deleted and created again"))
+        Err(self.deleted_error("was deleted and created again"))
     }
 
     /// Checks with the brokers that the topic still exists. The check passes if they do not respond
@@ -162,23 +162,23 @@ impl StateTopic {
     async fn verify(&self) -> Result<(), Error> {
         let cluster = self.admin.cluster();
         let names = [self.name.as_str()];
-        let asking = async {
+        let lookup = async {
             let image = cluster.refresh(Topics::Named { names: &names, create: false }).await?;
             if image.topic(&self.name).is_some() {
                 return Ok(image);
             }
             cluster.metadata_once_known(&names, MISSING_TIMEOUT).await
         };
-        let Ok(Ok(image)) = tokio::time::timeout(VERIFY_TIMEOUT, asking).await else {
+        let Ok(Ok(image)) = tokio::time::timeout(VERIFY_TIMEOUT, lookup).await else {
             return Ok(());
         };
         if image.refused.get(self.name.as_str()) == Some(&ErrorCode::UnknownTopicOrPartition) {
-            return Err(self.deleted("was deleted"));
+            return Err(self.deleted_error("was deleted"));
         }
         self.check_id(&image)
     }
 
-    fn deleted(&self, event: &str) -> Error {
+    fn deleted_error(&self, event: &str) -> Error {
         let message = format!(
             "topic {} {event}, so the state that it held exists only in memory; hint: save that state, then restart \
              the service",
@@ -214,7 +214,7 @@ impl StateTopic {
     ///
     /// # Errors
     /// Fails if the cluster is unreachable.
-    pub fn known_ends(&self, isolation: IsolationLevel) -> BoxFuture<'_, Result<Positions, Error>> {
+    pub fn end_offsets_from_cached_leaders(&self, isolation: IsolationLevel) -> BoxFuture<'_, Result<Positions, Error>> {
         Box::pin(async move {
             let latest = self.partitions.iter().map(|one| (one.clone(), OffsetSpec::Latest));
             let ends = self.admin.list_offsets(&latest.collect::<Vec<_>>(), isolation).await?;
@@ -227,11 +227,11 @@ impl StateTopic {
     ///
     /// # Errors
     /// Fails if the cluster is unreachable or the topic was recreated.
-    pub fn ends(&self, isolation: IsolationLevel) -> BoxFuture<'_, Result<Positions, Error>> {
+    pub fn end_offsets(&self, isolation: IsolationLevel) -> BoxFuture<'_, Result<Positions, Error>> {
         Box::pin(async move {
             let image = self.admin.cluster().metadata_from_several(&[&self.name]).await?;
             self.check_id(&image)?;
-            self.known_ends(isolation).await
+            self.end_offsets_from_cached_leaders(isolation).await
         })
     }
 
@@ -245,22 +245,22 @@ impl StateTopic {
         producer: &'a Producer,
         records: Vec<ProducerRecord>,
     ) -> BoxFuture<'a, Result<Positions, Error>> {
-        self.verified(self.send(producer, records))
+        self.with_verification(self.send(producer, records))
     }
 
     /// Runs a write, unless the topic was deleted.
     ///
     /// # Errors
     /// The write has failed, or the topic was deleted before or during it.
-    pub fn verified<'a, T: Send + 'a>(
+    pub fn with_verification<'a, T: Send + 'a>(
         &'a self,
         write: BoxFuture<'a, Result<T, Error>>,
     ) -> BoxFuture<'a, Result<T, Error>> {
         Box::pin(async move {
-            let begun = Instant::now();
+            let started_at = Instant::now();
             self.verify().await?;
             let written = write.await?;
-            if begun.elapsed() >= VERIFIED_FOR {
+            if started_at.elapsed() >= REVERIFY_AFTER {
                 self.verify().await?;
             }
             Ok(written)
@@ -285,7 +285,7 @@ impl StateTopic {
                     let position = match metadata.offset {
                         // The response to a duplicate batch has no offset.
                         -1 => {
-                            let ends = self.ends(IsolationLevel::ReadUncommitted).await?;
+                            let ends = self.end_offsets(IsolationLevel::ReadUncommitted).await?;
                             ends.get(&partition).copied().unwrap_or_default()
                         }
                         offset => offset + 1,

@@ -44,6 +44,6 @@ pub type GateRef = Arc<dyn Gate>;
 pub type Gates = Arc<dyn Fn(&str) -> GateRef + Send + Sync>;
 
 /// Returns the error that aborts processing of a record after its store update was rejected.
-pub(crate) fn left_out(topic: &str) -> Error {
+pub(crate) fn dropped_record_error(topic: &str) -> Error {
     Error::new(ErrorKind::InvalidRecord, format!("topic {topic} would reject the record"))
 }

@@ -10,23 +10,23 @@ pub(crate) fn murmur3(data: &[u8]) -> [i64; 2] {
     let mut h2 = SEED;
     let mut blocks = data.chunks_exact(16);
     for block in &mut blocks {
-        h1 ^= mixed(word(&block[..8]), C1, 31, C2);
+        h1 ^= mix(word(&block[..8]), C1, 31, C2);
         h1 = h1.rotate_left(27).wrapping_add(h2).wrapping_mul(5).wrapping_add(0x52dc_e729);
-        h2 ^= mixed(word(&block[8..]), C2, 33, C1);
+        h2 ^= mix(word(&block[8..]), C2, 33, C1);
         h2 = h2.rotate_left(31).wrapping_add(h1).wrapping_mul(5).wrapping_add(0x3849_5ab5);
     }
     let rest = blocks.remainder();
     if rest.len() > 8 {
-        h2 ^= mixed(word(&rest[8..]), C2, 33, C1);
+        h2 ^= mix(word(&rest[8..]), C2, 33, C1);
     }
-    h1 ^= mixed(word(&rest[..rest.len().min(8)]), C1, 31, C2);
+    h1 ^= mix(word(&rest[..rest.len().min(8)]), C1, 31, C2);
     let length = i64::try_from(data.len()).unwrap_or(i64::MAX);
     h1 ^= length;
     h2 ^= length;
     h1 = h1.wrapping_add(h2);
     h2 = h2.wrapping_add(h1);
-    h1 = finished(h1);
-    h2 = finished(h2);
+    h1 = finalize(h1);
+    h2 = finalize(h2);
     h1 = h1.wrapping_add(h2);
     [h1, h2.wrapping_add(h1)]
 }
@@ -38,11 +38,11 @@ fn word(bytes: &[u8]) -> i64 {
     i64::from_le_bytes(word)
 }
 
-fn mixed(word: i64, first: i64, turn: u32, second: i64) -> i64 {
-    word.wrapping_mul(first).rotate_left(turn).wrapping_mul(second)
+fn mix(word: i64, first: i64, rotation: u32, second: i64) -> i64 {
+    word.wrapping_mul(first).rotate_left(rotation).wrapping_mul(second)
 }
 
-fn finished(hash: i64) -> i64 {
+fn finalize(hash: i64) -> i64 {
     let mut hash = hash.cast_unsigned();
     hash = (hash ^ (hash >> 33)).wrapping_mul(0xff51_afd7_ed55_8ccd);
     hash = (hash ^ (hash >> 33)).wrapping_mul(0xc4ce_b9fe_1a85_ec53);

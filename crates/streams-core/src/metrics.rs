@@ -2,7 +2,7 @@
 
 /// Sample length in milliseconds. Rates and averages cover the last two samples, as with Kafka's
 /// defaults.
-const SAMPLE: i64 = 30_000;
+const SAMPLE_MS: i64 = 30_000;
 
 /// A snapshot of a metric.
 #[derive(Clone, Debug, PartialEq)]
@@ -61,20 +61,20 @@ pub struct Meter {
 
 #[derive(Clone, Copy, Debug)]
 struct Sample {
-    began: i64,
+    started_at: i64,
     events: f64,
     /// Number of recordings, each of which may cover many events.
     calls: f64,
     sum: f64,
-    least: f64,
-    greatest: f64,
+    min: f64,
+    max: f64,
 }
 
 impl Sample {
-    fn new(began: i64) -> Self {
-        let least = f64::INFINITY;
-        let greatest = f64::NEG_INFINITY;
-        Self { began, events: 0.0, calls: 0.0, sum: 0.0, least, greatest }
+    fn new(started_at: i64) -> Self {
+        let min = f64::INFINITY;
+        let max = f64::NEG_INFINITY;
+        Self { started_at, events: 0.0, calls: 0.0, sum: 0.0, min, max }
     }
 }
 
@@ -100,25 +100,25 @@ impl Meter {
         sample.events += number(events);
         sample.calls += 1.0;
         sample.sum += size;
-        if size < sample.least {
-            sample.least = size;
+        if size < sample.min {
+            sample.min = size;
         }
-        if size > sample.greatest {
-            sample.greatest = size;
+        if size > sample.max {
+            sample.max = size;
         }
     }
 
     /// Starts a new sample if the current sample has expired.
     #[inline]
     fn roll(&mut self, now: i64) {
-        let age = now - self.samples[1].began;
-        if age >= SAMPLE {
+        let age = now - self.samples[1].started_at;
+        if age >= SAMPLE_MS {
             self.begin_sample(age, now);
         }
     }
 
     fn begin_sample(&mut self, age: i64, now: i64) {
-        if age >= 2 * SAMPLE {
+        if age >= 2 * SAMPLE_MS {
             self.samples = [Sample::new(now); 2];
         } else {
             self.samples = [self.samples[1], Sample::new(now)];
@@ -159,14 +159,14 @@ impl Meter {
             return [f64::NAN; 3];
         }
         let average = (last.sum + current.sum) / calls;
-        [average, last.least.min(current.least), last.greatest.max(current.greatest)]
+        [average, last.min.min(current.min), last.max.max(current.max)]
     }
 
-    fn per_second(&mut self, now: i64, of: impl Fn(&Sample) -> f64) -> f64 {
+    fn per_second(&mut self, now: i64, measure: impl Fn(&Sample) -> f64) -> f64 {
         self.roll(now);
         let [last, current] = &self.samples;
-        let passed = u64::try_from((now - last.began).max(SAMPLE)).unwrap_or_default();
-        (of(last) + of(current)) * 1000.0 / number(passed)
+        let elapsed = u64::try_from((now - last.started_at).max(SAMPLE_MS)).unwrap_or_default();
+        (measure(last) + measure(current)) * 1000.0 / number(elapsed)
     }
 }
 
@@ -181,7 +181,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn rates_are_those_of_the_last_two_samples() {
+    fn rates_cover_the_last_two_samples() {
         let mut meter = Meter::new(0);
         meter.record_many(600, 4.0, 1_000);
         meter.record_many(300, 2.0, 31_000);

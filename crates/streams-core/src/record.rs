@@ -33,7 +33,7 @@ impl Headers {
         self.0.pairs.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn change(&self, change: impl FnOnce(&mut Vec<Header>)) {
+    fn modify(&self, change: impl FnOnce(&mut Vec<Header>)) {
         let mut pairs = self.pairs();
         change(&mut pairs);
         self.0.count.store(pairs.len(), Ordering::Release);
@@ -45,18 +45,18 @@ impl Headers {
 
     /// Appends a header, even if its key is already present.
     pub fn add(&self, key: impl Into<String>, value: Option<Bytes>) {
-        self.change(|pairs| pairs.push((key.into(), value)));
+        self.modify(|pairs| pairs.push((key.into(), value)));
     }
 
     /// Removes all headers with this key.
     pub fn remove(&self, key: &str) {
-        self.change(|pairs| pairs.retain(|(name, _)| name != key));
+        self.modify(|pairs| pairs.retain(|(name, _)| name != key));
     }
 
     /// Removes all headers with one of these keys.
     pub fn remove_all(&self, keys: &[&str]) {
         if !self.is_empty() {
-            self.change(|pairs| pairs.retain(|(name, _)| !keys.contains(&name.as_str())));
+            self.modify(|pairs| pairs.retain(|(name, _)| !keys.contains(&name.as_str())));
         }
     }
 
@@ -164,7 +164,7 @@ pub(crate) struct RawRecord {
 
 impl RecordContext {
     /// Creates the context of a punctuation, which has no source record.
-    pub fn of_punctuation(timestamp: i64) -> Self {
+    pub fn for_punctuation(timestamp: i64) -> Self {
         let metadata = RecordMetadata { topic: None, partition: -1, offset: -1 };
         Self { timestamp, headers: Headers::default(), metadata, raw: None }
     }

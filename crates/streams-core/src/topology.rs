@@ -23,7 +23,7 @@ use crate::extractor::TimestampExtractorRef;
 use crate::serde::SerdeChoice;
 use crate::store::StoreSpec;
 use crate::task::{Destination, Operator, Processor, StreamPartitioner, UserProcessor};
-use groups::Groups;
+use groups::NodeGroups;
 
 pub use partitions::{InternalTopic, PartitionCounts, TaskPartitions, TaskPlan};
 pub use start::TaskOptions;
@@ -46,7 +46,7 @@ pub struct Topology {
     nodes: Vec<NodeSpec>,
     indexes: HashMap<String, usize>,
     stores: Vec<StoreEntry>,
-    groups: Groups,
+    groups: NodeGroups,
     /// Repartition topics, with their explicit partition counts, if any.
     internal_topics: BTreeMap<String, Option<i32>>,
     global_topics: HashSet<String>,
@@ -154,7 +154,7 @@ impl Topology {
                 topics.iter().try_for_each(|topic| self.check_unread(topic))?;
             }
             TopicSelection::Pattern(pattern) => {
-                let compiled = compiled(pattern)?;
+                let compiled = compile_pattern(pattern)?;
                 if self.read_topics().any(|topic| compiled.is_match(topic)) {
                     return Err(Error::topology(format!(
                         "Pattern {pattern} will match a topic that has already been registered by another source."
@@ -173,7 +173,7 @@ impl Topology {
         supplier: ProcessorSupplier,
         parents: &[&str],
     ) -> Result<&mut Self> {
-        self.processor(name, operator_of(supplier), parents)
+        self.processor(name, operator_supplier(supplier), parents)
     }
 
     pub(crate) fn processor(
@@ -223,7 +223,7 @@ impl Topology {
         let SinkSpec { topic, key, value, partitioner } = sink;
         let destination = match topic {
             TopicChoice::Topic(topic) => Destination::Topic(topic.into()),
-            TopicChoice::Chosen(chosen) => Destination::Chosen(chosen),
+            TopicChoice::Chosen(chosen) => Destination::Dynamic(chosen),
         };
         self.add(name, parents, NodeKind::Sink { destination, key, value, partitioner });
         Ok(self)
@@ -281,7 +281,7 @@ impl Topology {
         }
         for source in self.sources() {
             if let TopicSelection::Pattern(pattern) = &source.topics
-                && compiled(pattern)?.is_match(topic)
+                && compile_pattern(pattern)?.is_match(topic)
             {
                 return Err(Error::topology(format!(
                     "Topic {topic} matches a Pattern already registered by another source."
@@ -346,12 +346,12 @@ impl Topology {
     }
 }
 
-pub(crate) fn operator_of(supplier: ProcessorSupplier) -> OperatorSupplier {
+pub(crate) fn operator_supplier(supplier: ProcessorSupplier) -> OperatorSupplier {
     Arc::new(move || Box::new(UserProcessor(Mutex::new(supplier()))))
 }
 
 /// Compiles a pattern so that it must match the whole topic name.
-fn compiled(pattern: &str) -> Result<Regex> {
+fn compile_pattern(pattern: &str) -> Result<Regex> {
     Regex::new(&format!("^(?:{pattern})$"))
         .map_err(|error| Error::topology(format!("Pattern {pattern}: {error}")))
 }

@@ -13,19 +13,19 @@ use crate::error::{Error, ErrorKind, Result};
 pub struct Value(Arc<dyn Content>);
 
 trait Content: Any + Send + Sync {
-    fn any(&self) -> &dyn Any;
-    fn any_mut(&mut self) -> &mut dyn Any;
+    fn as_any(&self) -> &dyn Any;
+    fn as_any_mut(&mut self) -> &mut dyn Any;
     fn name(&self) -> &'static str;
     fn equals(&self, other: &dyn Any) -> bool;
-    fn shared(self: Arc<Self>) -> Arc<dyn Any + Send + Sync>;
+    fn into_any(self: Arc<Self>) -> Arc<dyn Any + Send + Sync>;
 }
 
 impl<T: Any + Send + Sync + PartialEq> Content for T {
-    fn any(&self) -> &dyn Any {
+    fn as_any(&self) -> &dyn Any {
         self
     }
 
-    fn any_mut(&mut self) -> &mut dyn Any {
+    fn as_any_mut(&mut self) -> &mut dyn Any {
         self
     }
 
@@ -37,14 +37,14 @@ impl<T: Any + Send + Sync + PartialEq> Content for T {
         other.downcast_ref() == Some(self)
     }
 
-    fn shared(self: Arc<Self>) -> Arc<dyn Any + Send + Sync> {
+    fn into_any(self: Arc<Self>) -> Arc<dyn Any + Send + Sync> {
         self
     }
 }
 
 impl PartialEq for Value {
     fn eq(&self, other: &Self) -> bool {
-        (*self.0).equals((*other.0).any())
+        (*self.0).equals((*other.0).as_any())
     }
 }
 
@@ -59,12 +59,12 @@ impl Value {
     #[inline]
     pub fn get<T: Any>(&self) -> Option<&T> {
         // Dereference first, because the `Arc` also implements `Content`.
-        (*self.0).any().downcast_ref()
+        (*self.0).as_any().downcast_ref()
     }
 
     /// Returns the content for modification, or `None` if it is shared or is not a `T`.
     pub fn get_mut<T: Any>(&mut self) -> Option<&mut T> {
-        Arc::get_mut(&mut self.0)?.any_mut().downcast_mut()
+        Arc::get_mut(&mut self.0)?.as_any_mut().downcast_mut()
     }
 
     /// Returns the content, or a `ClassCast` error if it is not a `T`.
@@ -81,7 +81,7 @@ impl Value {
     #[inline]
     pub fn take<T: Any + Clone + Send + Sync>(self) -> Result<T> {
         self.cast::<T>()?;
-        let content = Content::shared(self.0).downcast::<T>();
+        let content = Content::into_any(self.0).downcast::<T>();
         Ok(Arc::unwrap_or_clone(content.expect("the type was checked")))
     }
 
@@ -120,7 +120,7 @@ impl Change {
     }
 
     /// Extracts the update from the value of a table record.
-    pub(crate) fn of(value: Option<&Value>) -> Result<Change> {
+    pub(crate) fn from_value(value: Option<&Value>) -> Result<Change> {
         match value {
             Some(value) => value.cast::<Change>().cloned(),
             None => Err(Error::new(ErrorKind::NullPointer, "a table's record has no change")),

@@ -39,7 +39,7 @@ impl Window {
     }
 
     /// Validates a session window, whose start and end may be equal.
-    pub(crate) fn of_session(self) -> Result<Self> {
+    pub(crate) fn validate_session(self) -> Result<Self> {
         if self.start < 0 {
             return Err(Error::argument("Window startMs time cannot be negative."));
         }
@@ -52,8 +52,8 @@ impl Window {
     }
 
     /// Validates a time window, which must not be empty.
-    pub(crate) fn of_time(self) -> Result<Self> {
-        let window = self.of_session()?;
+    pub(crate) fn validate_time_window(self) -> Result<Self> {
+        let window = self.validate_session()?;
         if window.start == window.end {
             return Err(Error::argument("Window endMs must be greater than window startMs."));
         }
@@ -90,16 +90,16 @@ impl TimeWindows {
     pub fn of_size_and_grace(size: impl Milliseconds, grace: impl Milliseconds) -> Result<Self> {
         let size = size.milliseconds();
         let grace = grace.milliseconds();
-        Self { size, advance: size, grace }.checked()
+        Self { size, advance: size, grace }.validate()
     }
 
     /// Starts a new window every `advance`. Fails unless `advance` is positive and at most the
     /// window size.
     pub fn advance_by(self, advance: impl Milliseconds) -> Result<Self> {
-        Self { advance: advance.milliseconds(), ..self }.checked()
+        Self { advance: advance.milliseconds(), ..self }.validate()
     }
 
-    fn checked(self) -> Result<Self> {
+    fn validate(self) -> Result<Self> {
         if self.size <= 0 {
             return Err(Error::argument("Window size (sizeMs) must be larger than zero."));
         }
@@ -110,7 +110,7 @@ impl TimeWindows {
                 self.size, self.advance
             )));
         }
-        not_negative(self.grace, "Grace period")?;
+        check_non_negative(self.grace, "Grace period")?;
         Ok(self)
     }
 }
@@ -136,8 +136,8 @@ impl SlidingWindows {
     ) -> Result<Self> {
         let difference = difference.milliseconds();
         let grace = grace.milliseconds();
-        not_negative(difference, "Window time difference")?;
-        not_negative(grace, "Window grace period")?;
+        check_non_negative(difference, "Window time difference")?;
+        check_non_negative(grace, "Window grace period")?;
         Ok(Self { difference, grace })
     }
 }
@@ -166,7 +166,7 @@ impl SessionWindows {
         if gap < 0 {
             return Err(Error::argument("Gap time cannot be negative."));
         }
-        not_negative(grace, "Grace period")?;
+        check_non_negative(grace, "Grace period")?;
         Ok(Self { gap, grace })
     }
 }
@@ -185,7 +185,7 @@ impl UnlimitedWindows {
 
     /// Sets the start, in milliseconds since the Unix epoch. Fails if it is negative.
     pub fn start_on(self, start: i64) -> Result<Self> {
-        not_negative(start, "Window start time (startMs)")?;
+        check_non_negative(start, "Window start time (startMs)")?;
         Ok(Self { start })
     }
 }
@@ -213,13 +213,13 @@ impl JoinWindows {
     ) -> Result<Self> {
         let difference = difference.milliseconds();
         let grace = grace.milliseconds();
-        Self { before: difference, after: difference, grace, sends_early: false }.checked()
+        Self { before: difference, after: difference, grace, sends_early: false }.validate()
     }
 
     /// Sets how much older the other stream's record may be. Fails if the window size would be
     /// negative.
     pub fn before(self, before: impl Milliseconds) -> Result<Self> {
-        Self { before: before.milliseconds(), ..self }.checked()
+        Self { before: before.milliseconds(), ..self }.validate()
     }
 
     /// Emits an unmatched record immediately instead of when its window closes. A later match is
@@ -232,12 +232,12 @@ impl JoinWindows {
     /// Sets how much newer the other stream's record may be. Fails if the window size would be
     /// negative.
     pub fn after(self, after: impl Milliseconds) -> Result<Self> {
-        Self { after: after.milliseconds(), ..self }.checked()
+        Self { after: after.milliseconds(), ..self }.validate()
     }
 
-    fn checked(self) -> Result<Self> {
-        not_negative(self.before + self.after, "Window interval (ie, beforeMs+afterMs)")?;
-        not_negative(self.grace, "Grace period")?;
+    fn validate(self) -> Result<Self> {
+        check_non_negative(self.before + self.after, "Window interval (ie, beforeMs+afterMs)")?;
+        check_non_negative(self.grace, "Grace period")?;
         Ok(self)
     }
 
@@ -303,7 +303,7 @@ pub enum EmitStrategy {
     OnWindowClose,
 }
 
-fn not_negative(milliseconds: i64, what: &str) -> Result<()> {
+fn check_non_negative(milliseconds: i64, what: &str) -> Result<()> {
     if milliseconds < 0 {
         return Err(Error::argument(format!("{what} must not be negative.")));
     }

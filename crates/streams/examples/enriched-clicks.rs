@@ -42,7 +42,7 @@ fn topology(config: &StreamsConfig) -> Result<Topology> {
 
 #[cfg(not(test))]
 #[tokio::main]
-async fn main() -> cluster::Outcome {
+async fn main() -> cluster::ExampleResult {
     let cluster = cluster::Cluster::from_arguments();
     let config = cluster.config("enriched-clicks");
     cluster.create_topics(&[CLICKS, USERS, OUTPUT]).await?;

@@ -55,7 +55,7 @@ fn system_of(line: &str) -> &'static str {
 
 #[cfg(not(test))]
 #[tokio::main]
-async fn main() -> cluster::Outcome {
+async fn main() -> cluster::ExampleResult {
     use ottla_streams::serde::TimeWindowedSerde;
     use ottla_streams::windows::Milliseconds as _;
     use ottla_streams::{Data as _, Windowed};

@@ -33,7 +33,7 @@ fn topology(config: &StreamsConfig, version: u32) -> Result<Topology> {
 
 #[cfg(not(test))]
 #[tokio::main]
-async fn main() -> cluster::Outcome {
+async fn main() -> cluster::ExampleResult {
     let cluster = cluster::Cluster::from_arguments();
     let names = [name_of(1), name_of(2)];
     cluster.create_topics(&[INPUT, &names[0], &names[1]]).await?;

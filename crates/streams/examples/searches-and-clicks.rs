@@ -41,7 +41,7 @@ fn topology(config: &StreamsConfig) -> Result<Topology> {
 
 #[cfg(not(test))]
 #[tokio::main]
-async fn main() -> cluster::Outcome {
+async fn main() -> cluster::ExampleResult {
     let cluster = cluster::Cluster::from_arguments();
     let config = cluster.config("searches-and-clicks");
     cluster.create_topics(&[SEARCHES, CLICKS, OUTPUT]).await?;

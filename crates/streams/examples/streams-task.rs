@@ -26,9 +26,9 @@ use ottla_streams::{Result, StreamsBuilder, StreamsConfig};
 /// Number of keys in one of the four partitions.
 const KEYS: usize = 25_000;
 /// Number of records that the task receives and processes before its output is collected.
-const FETCHED: usize = 250;
+const FETCH_RECORDS: usize = 250;
 /// Number of records between commits: about half a second of input.
-const COMMITTED: usize = 20_000;
+const COMMIT_RECORDS: usize = 20_000;
 const CACHES: &str = "2621440";
 
 fn main() -> ExitCode {
@@ -63,7 +63,7 @@ fn run(application: &str, records: usize) -> Result<usize> {
     let first = input("input", KEYS);
     let rest = input("input", records);
     if application == "restore" {
-        feed(&mut task, &disk, &first[..FETCHED])?;
+        feed(&mut task, &disk, &first[..FETCH_RECORDS])?;
         return restored(&mut task, &disk, &changelog(records));
     }
     feed(&mut task, &disk, &first)?;
@@ -110,7 +110,7 @@ fn feed(task: &mut Task, disk: &Disk, input: &[InputRecord]) -> Result<usize> {
     let mut written = 0;
     let mut produced = Vec::new();
     let mut uncommitted = 0;
-    for records in input.chunks(FETCHED) {
+    for records in input.chunks(FETCH_RECORDS) {
         for record in records {
             task.add_record(record.clone())?;
         }
@@ -118,7 +118,7 @@ fn feed(task: &mut Task, disk: &Disk, input: &[InputRecord]) -> Result<usize> {
         task.exchange_produced(&mut produced);
         written += black_box(&produced).len();
         uncommitted += records.len();
-        if uncommitted >= COMMITTED {
+        if uncommitted >= COMMIT_RECORDS {
             uncommitted = 0;
             written += commit(task, disk)?;
         }
@@ -143,7 +143,7 @@ fn save(task: &mut Task, disk: &Disk) -> Result<()> {
 
 #[inline(never)]
 fn restored(task: &mut Task, disk: &Disk, changelog: &[InputRecord]) -> Result<usize> {
-    for records in changelog.chunks(COMMITTED) {
+    for records in changelog.chunks(COMMIT_RECORDS) {
         for record in records {
             task.restore("counts", record)?;
         }

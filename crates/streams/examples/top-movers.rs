@@ -17,7 +17,7 @@ mod cluster;
 const INPUT: &str = "trades";
 const OUTPUT: &str = "top-movers";
 const DAY: Duration = Duration::from_secs(24 * 60 * 60);
-const PLACES: usize = 10;
+const RANKING_SIZE: usize = 10;
 
 /// First and last price of a stock on a day.
 #[derive(Clone, Default, PartialEq, Serialize, Deserialize)]
@@ -58,8 +58,8 @@ fn topology(config: &StreamsConfig) -> Result<Topology> {
         .aggregate(Json::<Vec<Mover>>::default, |_, mover, Json(mut ranking)| {
             ranking.retain(|ranked| ranked.symbol != mover.symbol);
             ranking.push(mover.clone());
-            ranking.sort_by(|one, two| two.change.abs().total_cmp(&one.change.abs()));
-            ranking.truncate(PLACES);
+            ranking.sort_by(|left, right| right.change.abs().total_cmp(&left.change.abs()));
+            ranking.truncate(RANKING_SIZE);
             Json(ranking)
         })
         .to_stream()
@@ -69,7 +69,7 @@ fn topology(config: &StreamsConfig) -> Result<Topology> {
 
 #[cfg(not(test))]
 #[tokio::main]
-async fn main() -> cluster::Outcome {
+async fn main() -> cluster::ExampleResult {
     let cluster = cluster::Cluster::from_arguments();
     let config = cluster.config("top-movers");
     cluster.create_topics(&[INPUT, OUTPUT]).await?;

@@ -25,7 +25,7 @@ fn topology(config: &StreamsConfig) -> Result<Topology> {
 
 #[cfg(not(test))]
 #[tokio::main]
-async fn main() -> cluster::Outcome {
+async fn main() -> cluster::ExampleResult {
     let cluster = cluster::Cluster::from_arguments();
     let config = cluster.config("word-count");
     cluster.create_topics(&[INPUT, OUTPUT]).await?;

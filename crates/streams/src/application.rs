@@ -14,7 +14,7 @@ use parking_lot::Mutex;
 use tokio::runtime::Handle;
 use tokio::sync::watch;
 
-use crate::errors::{failed, failed_records, streams};
+use crate::errors::{client_error, record_error, streams_error};
 use crate::global::{self, GlobalStores};
 use crate::group_member;
 use crate::listeners::Listeners;
@@ -47,7 +47,7 @@ pub(crate) struct Application {
     pub runtime: Handle,
     pub threads: Mutex<Vec<Arc<ThreadHandle>>>,
     pub listener: Mutex<Option<StateListener>>,
-    pub uncaught: Mutex<Option<UncaughtHandler>>,
+    pub uncaught_handler: Mutex<Option<UncaughtHandler>>,
     pub listeners: Listeners,
     /// The reason why this instance, as group leader, failed to assign the tasks.
     pub assignment_error: Mutex<Option<Error>>,
@@ -62,10 +62,10 @@ pub(crate) struct Application {
     /// The last error that terminated the instance or one of its threads.
     last_error: Mutex<Option<Error>>,
     /// The error that a thread is currently retrying after.
-    hindrance: Mutex<Option<Error>>,
+    retriable_error: Mutex<Option<Error>>,
     failed_threads: AtomicU64,
     /// True once the uncaught exception handler has chosen to shut down all instances.
-    ends_all: AtomicBool,
+    shuts_down_all: AtomicBool,
     /// True if the threads do not leave the group on shutdown.
     remains_in_group: AtomicBool,
 }
@@ -78,8 +78,8 @@ impl Application {
         }
         settings.warnings.iter().for_each(|warning| tracing::warn!("{warning}"));
         let runtime = Handle::try_current()
-            .map_err(|_| streams("KafkaStreams must be created inside a tokio runtime"))?;
-        let cluster = Cluster::new(settings.admin.clone()).map_err(|error| failed(&error))?;
+            .map_err(|_| streams_error("KafkaStreams must be created inside a tokio runtime"))?;
+        let cluster = Cluster::new(settings.admin.clone()).map_err(|error| client_error(&error))?;
         let mut bytes = [0; 16];
         cluster.random().fill(&mut bytes);
         let mut process_id = Uuid::from_random(bytes);
@@ -87,7 +87,7 @@ impl Application {
         if topology.has_stores_on_disk() {
             let opened =
                 StateDirectory::open(&settings.state_dir, &settings.application_id, process_id)?;
-            opened.restrict(settings.is_group_writable);
+            opened.restrict_permissions(settings.is_group_writable);
             process_id = opened.process_id;
             directory = Some(Arc::new(opened));
         }
@@ -109,7 +109,7 @@ impl Application {
             runtime,
             threads: Mutex::default(),
             listener: Mutex::default(),
-            uncaught: Mutex::default(),
+            uncaught_handler: Mutex::default(),
             listeners: Listeners::default(),
             assignment_error: Mutex::default(),
             source_missing_since: Mutex::default(),
@@ -118,9 +118,9 @@ impl Application {
             has_joined: AtomicBool::new(false),
             state: watch::Sender::new(State::Created),
             last_error: Mutex::default(),
-            hindrance: Mutex::default(),
+            retriable_error: Mutex::default(),
             failed_threads: AtomicU64::new(0),
-            ends_all: AtomicBool::new(false),
+            shuts_down_all: AtomicBool::new(false),
             remains_in_group: AtomicBool::new(false),
         })
     }
@@ -130,7 +130,7 @@ impl Application {
     }
 
     /// Records that a thread has received an assignment.
-    pub fn joined(&self) {
+    pub fn mark_joined(&self) {
         self.has_joined.store(true, Ordering::Relaxed);
     }
 
@@ -138,8 +138,8 @@ impl Application {
         self.has_joined.load(Ordering::Relaxed)
     }
 
-    pub fn ends_all(&self) -> bool {
-        self.ends_all.load(Ordering::Relaxed)
+    pub fn shuts_down_all(&self) -> bool {
+        self.shuts_down_all.load(Ordering::Relaxed)
     }
 
     /// Keeps the threads in the group after shutdown, until their sessions time out.
@@ -154,10 +154,10 @@ impl Application {
     /// Returns a predicate that tests whether the application reads or writes a topic.
     pub fn used_topics(&self) -> Result<impl Fn(&str) -> bool> {
         let mut topics: BTreeSet<Arc<str>> = BTreeSet::new();
-        for part in self.topology.topics(&self.config)? {
-            topics.extend(part.sources);
-            topics.extend(part.sinks);
-            topics.extend(part.changelogs.into_iter().map(|changelog| changelog.topic));
+        for subtopology in self.topology.topics(&self.config)? {
+            topics.extend(subtopology.sources);
+            topics.extend(subtopology.sinks);
+            topics.extend(subtopology.changelogs.into_iter().map(|changelog| changelog.topic));
         }
         topics.extend(self.topology.global_stores().into_iter().map(|store| store.topic));
         let patterns = self.topology.source_patterns()?;
@@ -178,12 +178,12 @@ impl Application {
             if let Some((count, _)) = found.filter(|(_, found)| found.elapsed() < METADATA_AGE) {
                 return Ok(count);
             }
-            let asked = std::thread::scope(|scope| {
-                let asking = scope.spawn(|| runtime.block_on(cluster.metadata_of(&[topic])));
-                asking.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))
+            let fetched = std::thread::scope(|scope| {
+                let fetch = scope.spawn(|| runtime.block_on(cluster.metadata_of(&[topic])));
+                fetch.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))
             });
-            let image = asked.map_err(|error| {
-                failed_records(
+            let image = fetched.map_err(|error| {
+                record_error(
                     format!("Could not get partition information for topic {topic}."),
                     &error,
                 )
@@ -191,7 +191,7 @@ impl Application {
             let count = image.topic(topic).map_or(0, |topic| topic.partitions.len());
             let count = i32::try_from(count).unwrap_or(i32::MAX);
             if count == 0 {
-                return Err(streams(format!(
+                return Err(streams_error(format!(
                     "Could not get partition information for topic {topic}. This can happen if the topic does not exist."
                 )));
             }
@@ -219,7 +219,7 @@ impl Application {
     }
 
     /// Records an error that terminated a thread.
-    pub fn note(&self, error: &Error) {
+    pub fn record_error(&self, error: &Error) {
         *self.last_error.lock() = Some(error.clone());
     }
 
@@ -229,13 +229,13 @@ impl Application {
     }
 
     /// Records an error that a thread will retry after. `None` clears the error.
-    pub fn hinder(&self, error: Option<&Error>) {
-        *self.hindrance.lock() = error.cloned();
+    pub fn set_retriable_error(&self, error: Option<&Error>) {
+        *self.retriable_error.lock() = error.cloned();
     }
 
     /// Returns the last retriable error, or `None` once a retry has succeeded.
-    pub fn hindrance(&self) -> Option<Error> {
-        self.hindrance.lock().clone()
+    pub fn retriable_error(&self) -> Option<Error> {
+        self.retriable_error.lock().clone()
     }
 
     /// Returns the number of threads that died with an error.
@@ -247,12 +247,12 @@ impl Application {
         *self.state.borrow()
     }
 
-    pub fn states(&self) -> watch::Receiver<State> {
+    pub fn watch_state(&self) -> watch::Receiver<State> {
         self.state.subscribe()
     }
 
     /// Transitions to `next`. Returns false if Kafka's state machine does not allow the transition.
-    pub fn become_state(&self, next: State) -> bool {
+    pub fn transition_to(&self, next: State) -> bool {
         let mut last = None;
         self.state.send_if_modified(|state| {
             if !state.can_become(next) {
@@ -283,16 +283,16 @@ impl Application {
             }
         };
         directory.clean(Duration::ZERO);
-        directory.delete(global::FOLDER, Duration::ZERO);
+        directory.delete(global::DIRECTORY, Duration::ZERO);
         Ok(())
     }
 
     /// Updates the instance's state after a thread has changed state.
-    pub fn thread_changed(&self) {
+    pub fn on_thread_state_change(&self) {
         let states: Vec<ThreadState> =
             self.threads.lock().iter().map(|thread| thread.state()).collect();
         if let Some(next) = self.state().after_threads(&states) {
-            self.become_state(next);
+            self.transition_to(next);
         }
     }
 }
@@ -305,19 +305,19 @@ impl Application {
         let application = Arc::clone(this);
         this.runtime.spawn(async move {
             for thread in threads {
-                thread.ended().await;
+                thread.wait_for_exit().await;
             }
             *application.directory.lock() = None;
-            application.become_state(last);
+            application.transition_to(last);
         });
     }
 
     /// Periodically deletes the local state of tasks that have migrated away, until the instance
     /// closes.
-    pub fn clean_regularly(this: &Arc<Self>) {
+    pub fn start_state_cleaner(this: &Arc<Self>) {
         let application = Arc::downgrade(this);
         let delay = this.settings.cleanup_delay;
-        let mut states = this.states();
+        let mut states = this.watch_state();
         this.runtime.spawn(async move {
             loop {
                 let ended = states.wait_for(|state| state.has_completed_shutdown());
@@ -334,23 +334,23 @@ impl Application {
     }
 
     /// Shuts this instance down because some instance requested an application-wide shutdown.
-    pub fn end_with_all(this: &Arc<Self>) {
-        if this.become_state(State::PendingError) {
+    pub fn on_shutdown_requested(this: &Arc<Self>) {
+        if this.transition_to(State::PendingError) {
             Self::stop_threads(this, State::Error);
         }
     }
 
     /// Passes a thread's fatal error to the uncaught exception handler and acts on the response.
-    pub fn thread_failed(this: &Arc<Self>, thread: &ThreadHandle, error: &Error) {
+    pub fn on_thread_failure(this: &Arc<Self>, thread: &ThreadHandle, error: &Error) {
         this.failed_threads.fetch_add(1, Ordering::Relaxed);
-        this.note(error);
-        let response = match &*this.uncaught.lock() {
+        this.record_error(error);
+        let response = match &*this.uncaught_handler.lock() {
             Some(handler) => handler(error),
             None => ExceptionResponse::ShutdownClient,
         };
         tracing::error!(thread = thread.name(), ?error, ?response, "stream thread failed");
         if response == ExceptionResponse::ShutdownApplication {
-            this.ends_all.store(true, Ordering::Relaxed);
+            this.shuts_down_all.store(true, Ordering::Relaxed);
         }
         // An application-wide shutdown also needs a new thread, to notify the group leader.
         if response != ExceptionResponse::ShutdownClient && this.state().is_running_or_rebalancing()
@@ -360,7 +360,7 @@ impl Application {
                 Err(error) => tracing::error!(?error, "cannot replace the failed stream thread"),
             }
         }
-        if this.become_state(State::PendingError) {
+        if this.transition_to(State::PendingError) {
             Self::stop_threads(this, State::Error);
         }
     }

@@ -7,19 +7,19 @@ use ottla_streams_core::assignor::JVM_MEMBERS;
 use ottla_streams_core::{Error, ErrorKind};
 
 /// Creates the equivalent of a `StreamsException`.
-pub(crate) fn streams(message: impl Into<String>) -> Error {
+pub(crate) fn streams_error(message: impl Into<String>) -> Error {
     Error::new(ErrorKind::Streams, message)
 }
 
 /// Converts a client error. The kind is `Timeout` if a retry may succeed.
-pub(crate) fn failed(error: &ClientError) -> Error {
+pub(crate) fn client_error(error: &ClientError) -> Error {
     if error.code() == Some(ErrorCode::InconsistentGroupProtocol) {
-        return streams(JVM_MEMBERS).caused_by(streams(error.to_string()));
+        return streams_error(JVM_MEMBERS).caused_by(streams_error(error.to_string()));
     }
     if let ClientError::NoOffset { partitions } = error {
         let topics: BTreeSet<_> = partitions.iter().map(|partition| &*partition.topic).collect();
         let topics: Vec<_> = topics.into_iter().collect();
-        return streams(format!(
+        return streams_error(format!(
             "No valid committed offset found for input [{}] and no valid reset policy configured.",
             topics.join(", ")
         ));
@@ -29,7 +29,7 @@ pub(crate) fn failed(error: &ClientError) -> Error {
     } else if matches!(error, ClientError::Resolve { .. }) {
         // Kafka Streams fails at startup if `bootstrap.servers` cannot be resolved.
         ErrorKind::Config
-    } else if is_temporary(error) {
+    } else if is_retriable(error) {
         ErrorKind::Timeout
     } else {
         ErrorKind::Streams
@@ -39,8 +39,8 @@ pub(crate) fn failed(error: &ClientError) -> Error {
 
 /// Converts a client error that affects a task's records. If a retry may succeed, the task rolls
 /// back to its last commit and reprocesses the records.
-pub(crate) fn failed_records(message: impl Into<String>, error: &ClientError) -> Error {
-    let cause = failed(error);
+pub(crate) fn record_error(message: impl Into<String>, error: &ClientError) -> Error {
+    let cause = client_error(error);
     let kind = match cause.kind() {
         ErrorKind::TaskMigrated => return cause,
         // Host names that resolved earlier can stop resolving during an outage.
@@ -71,10 +71,10 @@ fn is_migration(error: &ClientError) -> bool {
 }
 
 /// Returns true for network failures, timeouts and retriable error codes.
-fn is_temporary(error: &ClientError) -> bool {
+fn is_retriable(error: &ClientError) -> bool {
     match error {
         ClientError::TransactionFailed { cause, .. }
-        | ClientError::ProducerFailed { cause, .. } => is_temporary(cause),
+        | ClientError::ProducerFailed { cause, .. } => is_retriable(cause),
         ClientError::TransactionAborted => true,
         _ => {
             error.is_retriable()
@@ -93,7 +93,7 @@ mod tests {
     fn outages_are_told_from_refusals() {
         let expired =
             || ClientError::Expired { partition: TopicPartition::new("t", 0), count: 1, age_ms: 2 };
-        let of_transaction = |cause: ClientError| ClientError::TransactionFailed {
+        let transaction_error = |cause: ClientError| ClientError::TransactionFailed {
             detail: "failed".to_owned(),
             cause: Box::new(cause),
         };
@@ -106,22 +106,22 @@ mod tests {
             addresses: "kafka:9092".to_owned(),
             source: std::sync::Arc::new(std::io::ErrorKind::NotFound.into()),
         };
-        // (error, kind from `failed`, kind from `failed_records`)
+        // (error, kind from `failed`, kind from `record_error`)
         let cases = [
             (expired(), ErrorKind::Timeout, ErrorKind::TaskCorrupted),
             (timeout(), ErrorKind::Timeout, ErrorKind::TaskCorrupted),
             (ClientError::buffer_full(1, 2, 3, 4), ErrorKind::Timeout, ErrorKind::TaskCorrupted),
             (ErrorCode::NotEnoughReplicas.into(), ErrorKind::Timeout, ErrorKind::TaskCorrupted),
-            (of_transaction(expired()), ErrorKind::Timeout, ErrorKind::TaskCorrupted),
+            (transaction_error(expired()), ErrorKind::Timeout, ErrorKind::TaskCorrupted),
             (
-                of_transaction(ErrorCode::ProducerFenced.into()),
+                transaction_error(ErrorCode::ProducerFenced.into()),
                 ErrorKind::TaskMigrated,
                 ErrorKind::TaskMigrated,
             ),
             (ErrorCode::InvalidTxnState.into(), ErrorKind::TaskMigrated, ErrorKind::TaskMigrated),
             (ErrorCode::StaleMemberEpoch.into(), ErrorKind::TaskMigrated, ErrorKind::TaskMigrated),
             (
-                of_transaction(ErrorCode::TopicAuthorizationFailed.into()),
+                transaction_error(ErrorCode::TopicAuthorizationFailed.into()),
                 ErrorKind::Streams,
                 ErrorKind::Streams,
             ),
@@ -131,9 +131,9 @@ mod tests {
             (ErrorCode::FencedInstanceId.into(), ErrorKind::Streams, ErrorKind::Streams),
             (unresolved, ErrorKind::Config, ErrorKind::TaskCorrupted),
         ];
-        for (error, kind, of_records) in cases {
-            assert_eq!(failed(&error).kind(), kind, "{error}");
-            assert_eq!(failed_records("not sent", &error).kind(), of_records, "{error}");
+        for (error, kind, record_kind) in cases {
+            assert_eq!(client_error(&error).kind(), kind, "{error}");
+            assert_eq!(record_error("not sent", &error).kind(), record_kind, "{error}");
         }
     }
 }

@@ -17,17 +17,17 @@ use parking_lot::{Mutex, RwLock};
 use tokio::sync::watch;
 
 use crate::application::Application;
-use crate::errors::{failed, streams};
+use crate::errors::{client_error, streams_error};
 use crate::state::State;
 use crate::state_dir::{OpenError, Positions, TaskState, TopicIds};
 use crate::task_timeout::TaskTimeout;
-use crate::thread::input;
+use crate::thread::to_input_record;
 use crate::topics::TOPIC_PROPAGATION_TIMEOUT;
 
 /// Name of the global stores' directory, next to the task directories.
-pub(crate) const FOLDER: &str = "global";
+pub(crate) const DIRECTORY: &str = "global";
 /// Poll timeout, also used as the retry backoff.
-const PAUSE: Duration = Duration::from_millis(100);
+const POLL_TIMEOUT: Duration = Duration::from_millis(100);
 
 /// The contents of the global stores, shared with readers.
 pub(crate) struct GlobalStores {
@@ -52,7 +52,7 @@ impl GlobalStores {
     }
 
     /// True if one of the stores has this name.
-    pub fn has(&self, name: &str) -> bool {
+    pub fn contains(&self, name: &str) -> bool {
         self.stores.iter().any(|store| *store.name == *name)
     }
 
@@ -75,7 +75,7 @@ impl GlobalStores {
     }
 
     /// Empties the stores of a topic that was deleted.
-    fn forget(&self, topic: &str) -> Result<()> {
+    fn clear_topic(&self, topic: &str) -> Result<()> {
         let state = self.state.lock().clone();
         for store in self.stores.iter().filter(|store| *store.topic == *topic) {
             if let Some(rows) = self.memory.get(&store.name) {
@@ -87,7 +87,7 @@ impl GlobalStores {
             loop {
                 let all = rows.range((Bound::Unbounded, Bound::Unbounded));
                 let deleted = all
-                    .take(BATCH)
+                    .take(BATCH_ROWS)
                     .map(|row| Ok((row?.0, None)))
                     .collect::<Result<Vec<RowChange>>>()?;
                 if deleted.is_empty() {
@@ -100,7 +100,7 @@ impl GlobalStores {
     }
 
     /// Gives a task access to all global stores.
-    pub fn lend_to(&self, task: &mut Task) {
+    pub fn attach_to(&self, task: &mut Task) {
         let state = self.state.lock().clone();
         for store in &self.stores {
             let rows = match self.memory.get(&store.name) {
@@ -113,7 +113,7 @@ impl GlobalStores {
 }
 
 /// Number of rows copied at a time, since a reader may only need the first few.
-const BATCH: usize = 500;
+const BATCH_ROWS: usize = 500;
 
 /// In-memory rows shared by multiple tasks.
 #[derive(Clone, Default)]
@@ -146,10 +146,10 @@ impl StoredRows for SharedRows {
             let rows = self.0.read();
             let found: Vec<_> = rows
                 .range((from.clone(), to.clone()))
-                .take(BATCH)
+                .take(BATCH_ROWS)
                 .map(|(key, value)| (key.clone(), value.clone()))
                 .collect();
-            has_ended = found.len() < BATCH;
+            has_ended = found.len() < BATCH_ROWS;
             if let Some((last, _)) = found.last() {
                 from = Bound::Excluded(last.clone());
                 // `BTreeMap::range` can panic if the start and end bounds are equal.
@@ -166,36 +166,36 @@ impl StoredRows for SharedRows {
 }
 
 /// Consumer for the global topics. Retries while the cluster is unavailable.
-struct Reader<'a> {
+struct GlobalConsumer<'a> {
     application: &'a Arc<Application>,
     consumer: Consumer,
     task_timeout: TaskTimeout,
 }
 
-impl<'a> Reader<'a> {
+impl<'a> GlobalConsumer<'a> {
     fn new(application: &'a Arc<Application>) -> Result<Self> {
         let mut config = application.settings.global_consumer.clone();
         config.client.client_id = format!("{}-global-consumer", application.client_id);
-        let consumer = Consumer::new(config).map_err(|error| failed(&error))?;
+        let consumer = Consumer::new(config).map_err(|error| client_error(&error))?;
         Ok(Self { application, consumer, task_timeout: TaskTimeout::default() })
     }
 
     /// Retries a request until it succeeds or fails permanently.
-    async fn ask<T>(
+    async fn retry<T>(
         &mut self,
         mut request: impl AsyncFnMut(&mut Consumer) -> std::result::Result<T, ClientError>,
     ) -> Result<T> {
         loop {
             let error = match request(&mut self.consumer).await {
-                Ok(answer) => {
+                Ok(response) => {
                     self.task_timeout.clear();
-                    return Ok(answer);
+                    return Ok(response);
                 }
                 Err(error) => error,
             };
-            self.task_timeout.check(failed(&error), self.application).await?;
+            self.task_timeout.check(client_error(&error), self.application).await?;
             tracing::warn!(%error, "cannot read the topics of global stores, will retry");
-            tokio::time::sleep(PAUSE).await;
+            tokio::time::sleep(POLL_TIMEOUT).await;
         }
     }
 
@@ -206,12 +206,12 @@ impl<'a> Reader<'a> {
             application.global.stores.iter().map(|store| &store.topic).collect();
         let mut partitions = Vec::new();
         for topic in topics {
-            let known = self.ask(async |consumer| {
+            let known = self.retry(async |consumer| {
                 consumer.cluster().metadata_once_known(&[topic], TOPIC_PROPAGATION_TIMEOUT).await
             });
             let found = known.await?.partitions_of(topic);
             if found.is_empty() {
-                return Err(streams(format!(
+                return Err(streams_error(format!(
                     "There are no partitions available for topic {topic}"
                 )));
             }
@@ -223,11 +223,11 @@ impl<'a> Reader<'a> {
 
 /// Thread that keeps the global stores up to date.
 struct GlobalThread<'a> {
-    reader: Reader<'a>,
+    reader: GlobalConsumer<'a>,
     task: Task,
     topics: TopicIds,
     /// The metadata image that was last checked for recreated topics.
-    seen: Arc<MetadataImage>,
+    checked_image: Arc<MetadataImage>,
 }
 
 /// Starts the thread, if there are global stores.
@@ -246,11 +246,11 @@ pub(crate) fn start(application: &Arc<Application>) -> Result<()> {
     let spawned = std::thread::Builder::new().name(name).spawn(run);
     spawned
         .map(drop)
-        .map_err(|error| streams(format!("cannot start the global stream thread: {error}")))
+        .map_err(|error| streams_error(format!("cannot start the global stream thread: {error}")))
 }
 
 async fn run(application: &Arc<Application>) -> Result<()> {
-    let mut states = application.states();
+    let mut states = application.watch_state();
     let work = async {
         let mut thread = GlobalThread::start(application).await?;
         loop {
@@ -267,37 +267,37 @@ async fn run(application: &Arc<Application>) -> Result<()> {
 
 impl<'a> GlobalThread<'a> {
     async fn start(application: &'a Arc<Application>) -> Result<Self> {
-        let mut reader = Reader::new(application)?;
+        let mut reader = GlobalConsumer::new(application)?;
         let partitions = reader.partitions().await?;
-        let starts: Positions = reader
-            .ask(async |consumer| consumer.beginning_offsets(&partitions).await)
+        let start_offsets: Positions = reader
+            .retry(async |consumer| consumer.beginning_offsets(&partitions).await)
             .await?
             .into_iter()
             .collect();
-        let ends: Positions = reader
-            .ask(async |consumer| consumer.end_offsets(&partitions).await)
+        let end_offsets: Positions = reader
+            .retry(async |consumer| consumer.end_offsets(&partitions).await)
             .await?
             .into_iter()
             .collect();
-        let seen = reader.consumer.cluster().metadata();
-        let topics = application.global.topic_ids(&seen);
-        let positions = open_state(application, &topics, &starts, &ends)?;
+        let checked_image = reader.consumer.cluster().metadata();
+        let topics = application.global.topic_ids(&checked_image);
+        let positions = open_state(application, &topics, &start_offsets, &end_offsets)?;
         let options = TaskOptions {
             id: TaskId::new(-1, -1),
             wall_clock: reader.consumer.cluster().now_ms(),
             emit_interval: 0,
         };
         let mut task = application.topology.global().task(&application.config, &options)?;
-        application.global.lend_to(&mut task);
+        application.global.attach_to(&mut task);
         task.init()?;
-        let client = |error| failed(&error);
+        let client = |error| client_error(&error);
         reader.consumer.assign(&partitions).await.map_err(client)?;
-        for (partition, start) in &starts {
+        for (partition, start) in &start_offsets {
             let position = positions.get(partition).unwrap_or(start);
             reader.consumer.seek(partition, *position).map_err(client)?;
         }
-        let mut thread = Self { reader, task, topics, seen };
-        for (partition, end) in ends {
+        let mut thread = Self { reader, task, topics, checked_image };
+        for (partition, end) in end_offsets {
             while thread.position(&partition).await? < end {
                 thread.step().await?;
             }
@@ -307,15 +307,15 @@ impl<'a> GlobalThread<'a> {
     }
 
     async fn position(&mut self, partition: &TopicPartition) -> Result<i64> {
-        self.reader.ask(async |consumer| consumer.position(partition).await).await
+        self.reader.retry(async |consumer| consumer.position(partition).await).await
     }
 
     /// Polls once and applies the records to the stores.
     async fn step(&mut self) -> Result<()> {
-        let mut records = self.reader.ask(async |consumer| consumer.poll(PAUSE).await).await?;
-        let renewed = self.reset_recreated_topics()?;
+        let mut records = self.reader.retry(async |consumer| consumer.poll(POLL_TIMEOUT).await).await?;
+        let recreated = self.reset_recreated_topics()?;
         // These records were fetched from an offset that belonged to the old topic.
-        records.retain(|record| !renewed.contains_key(&record.topic));
+        records.retain(|record| !recreated.contains_key(&record.topic));
         if records.is_empty() {
             return Ok(());
         }
@@ -326,7 +326,7 @@ impl<'a> GlobalThread<'a> {
             if global.is_on_disk(&record.topic) {
                 positions.insert(record.topic_partition(), record.offset + 1);
             }
-            self.task.update_global(input(record))?;
+            self.task.update_global(to_input_record(record))?;
         }
         let mut changes = Vec::new();
         for store in &global.stores {
@@ -347,30 +347,30 @@ impl GlobalThread<'_> {
         let consumer = &mut self.reader.consumer;
         let application = self.reader.application;
         let image = consumer.cluster().metadata();
-        if Arc::ptr_eq(&self.seen, &image) {
+        if Arc::ptr_eq(&self.checked_image, &image) {
             return Ok(TopicIds::new());
         }
-        self.seen = Arc::clone(&image);
-        let mut renewed = application.global.topic_ids(&image);
-        renewed.retain(|topic, id| self.topics.get(topic).is_some_and(|last| last != id));
-        if renewed.is_empty() {
-            return Ok(renewed);
+        self.checked_image = Arc::clone(&image);
+        let mut recreated = application.global.topic_ids(&image);
+        recreated.retain(|topic, id| self.topics.get(topic).is_some_and(|last| last != id));
+        if recreated.is_empty() {
+            return Ok(recreated);
         }
         let mut partitions = consumer.assignment();
-        partitions.retain(|partition| renewed.contains_key(&partition.topic));
-        for topic in renewed.keys() {
+        partitions.retain(|partition| recreated.contains_key(&partition.topic));
+        for topic in recreated.keys() {
             tracing::warn!(%topic, "the topic was deleted and created again; rebuilding its global stores");
-            application.global.forget(topic)?;
+            application.global.clear_topic(topic)?;
         }
-        consumer.seek_to_beginning(&partitions).map_err(|error| failed(&error))?;
+        consumer.seek_to_beginning(&partitions).map_err(|error| client_error(&error))?;
         if let Some(state) = application.global.state.lock().clone() {
-            let begun =
+            let persistent =
                 partitions.into_iter().filter(|one| application.global.is_on_disk(&one.topic));
-            state.write(Vec::new(), &begun.map(|partition| (partition, 0)).collect())?;
-            state.note_topics(&renewed)?;
+            state.write(Vec::new(), &persistent.map(|partition| (partition, 0)).collect())?;
+            state.save_topic_ids(&recreated)?;
         }
-        self.topics.extend(renewed.clone());
-        Ok(renewed)
+        self.topics.extend(recreated.clone());
+        Ok(recreated)
     }
 }
 
@@ -379,8 +379,8 @@ impl GlobalThread<'_> {
 fn open_state(
     application: &Application,
     topics: &TopicIds,
-    starts: &Positions,
-    ends: &Positions,
+    start_offsets: &Positions,
+    end_offsets: &Positions,
 ) -> Result<Positions> {
     let stores = &application.global.stores;
     let on_disk: Vec<Arc<str>> = stores
@@ -393,17 +393,17 @@ fn open_state(
         return Ok(Positions::new());
     };
     let delete = || {
-        if directory.delete(FOLDER, Duration::ZERO) {
+        if directory.delete(DIRECTORY, Duration::ZERO) {
             Ok(())
         } else {
-            Err(streams("the local state of global stores cannot be deleted"))
+            Err(streams_error("the local state of global stores cannot be deleted"))
         }
     };
     loop {
-        let state = match TaskState::open(&directory.folder(FOLDER), &on_disk) {
+        let state = match TaskState::open(&directory.subdirectory(DIRECTORY), &on_disk) {
             Ok(state) => state,
-            Err(OpenError::Locked) => return Err(streams("the global state directory is locked")),
-            Err(OpenError::Damaged(error)) => {
+            Err(OpenError::Locked) => return Err(streams_error("the global state directory is locked")),
+            Err(OpenError::Corrupt(error)) => {
                 tracing::warn!(%error, "local state of global stores is damaged; deleting and restoring it");
                 delete()?;
                 continue;
@@ -414,12 +414,12 @@ fn open_state(
             let mut stores = stores.iter().filter(|store| store.topic == partition.topic);
             stores.any(|store| state.had_store(&store.name))
         })?;
-        let is_inside = |(partition, position): (&TopicPartition, &i64)| {
-            starts.get(partition).is_some_and(|start| start <= position)
-                && ends.get(partition).is_some_and(|end| position <= end)
+        let is_in_range = |(partition, position): (&TopicPartition, &i64)| {
+            start_offsets.get(partition).is_some_and(|start| start <= position)
+                && end_offsets.get(partition).is_some_and(|end| position <= end)
         };
-        if state.is_of(topics)? && positions.iter().all(is_inside) {
-            state.note_topics(topics)?;
+        if state.matches_topic_ids(topics)? && positions.iter().all(is_in_range) {
+            state.save_topic_ids(topics)?;
             *application.global.state.lock() = Some(Arc::new(state));
             return Ok(positions);
         }
@@ -436,8 +436,8 @@ impl Application {
     /// Shuts the instance down, because the global thread cannot be replaced.
     fn global_thread_failed(this: &Arc<Self>, error: &Error) {
         tracing::error!(?error, "global stream thread failed");
-        this.note(error);
-        if this.become_state(State::PendingError) {
+        this.record_error(error);
+        if this.transition_to(State::PendingError) {
             Self::stop_threads(this, State::Error);
         }
     }

@@ -32,7 +32,7 @@ pub(crate) fn config(application: &Application) -> Result<StreamsMemberConfig> {
     let mut member = StreamsMemberConfig::new(topology, application.process_id.to_string());
     member.endpoint = endpoint(&application.settings)?;
     member.client_tags.clone_from(&application.settings.client_tags);
-    member.shutdown_application = application.ends_all();
+    member.shutdown_application = application.shuts_down_all();
     Ok(member)
 }
 
@@ -51,43 +51,43 @@ fn endpoint(settings: &Settings) -> Result<Option<(String, u16)>> {
 }
 
 fn group_topology(topology: &Topology, config: &StreamsConfig) -> Result<GroupTopology> {
-    let parts = topology.topics(config)?;
+    let subtopology_topics = topology.topics(config)?;
     let replication_factor = config.number_or_default("replication.factor")?;
-    let whole = WholeTopology {
-        repartitions: parts.iter().flat_map(|part| part.repartitions.keys()).collect(),
+    let context = TopologyContext {
+        repartitions: subtopology_topics.iter().flat_map(|subtopology| subtopology.repartitions.keys()).collect(),
         configs: topology.internal_topic_configs(config)?,
         copartitioned: topology.copartition_groups(config),
         replication_factor: i16::try_from(replication_factor).unwrap_or(-1),
     };
-    let mut subtopologies: Vec<_> = parts.iter().map(|part| whole.subtopology(part)).collect();
+    let mut subtopologies: Vec<_> = subtopology_topics.iter().map(|subtopology| context.subtopology(subtopology)).collect();
     // Sorted as strings, so 10 comes before 2.
     subtopologies.sort_by(|one, other| one.subtopology_id.cmp(&other.subtopology_id));
     Ok(GroupTopology { subtopologies, ..GroupTopology::default() })
 }
 
 /// Topology-wide information needed to describe each subtopology.
-struct WholeTopology<'a> {
+struct TopologyContext<'a> {
     repartitions: BTreeSet<&'a Arc<str>>,
     configs: BTreeMap<Arc<str>, BTreeMap<String, String>>,
     copartitioned: Vec<Vec<Arc<str>>>,
     replication_factor: i16,
 }
 
-impl WholeTopology<'_> {
-    fn subtopology(&self, part: &SubtopologyTopics) -> Subtopology {
+impl TopologyContext<'_> {
+    fn subtopology(&self, subtopology: &SubtopologyTopics) -> Subtopology {
         let sources: Vec<&Arc<str>> =
-            part.sources.iter().filter(|topic| !part.repartitions.contains_key(*topic)).collect();
-        let repartitions: Vec<&Arc<str>> = part.repartitions.keys().collect();
-        let sinks = part.sinks.iter().filter(|topic| self.repartitions.contains(topic));
-        let changelogs: BTreeSet<_> = part.changelogs.iter().map(|one| &one.topic).collect();
+            subtopology.sources.iter().filter(|topic| !subtopology.repartitions.contains_key(*topic)).collect();
+        let repartitions: Vec<&Arc<str>> = subtopology.repartitions.keys().collect();
+        let sinks = subtopology.sinks.iter().filter(|topic| self.repartitions.contains(topic));
+        let changelogs: BTreeSet<_> = subtopology.changelogs.iter().map(|one| &one.topic).collect();
         let groups = self.copartitioned.iter().map(|group| CopartitionGroup {
-            source_topics: places(group, &sources),
-            repartition_source_topics: places(group, &repartitions),
+            source_topics: topic_indexes(group, &sources),
+            repartition_source_topics: topic_indexes(group, &repartitions),
             ..CopartitionGroup::default()
         });
-        let repartitioned = part.repartitions.iter();
+        let repartitioned = subtopology.repartitions.iter();
         Subtopology {
-            subtopology_id: part.id.to_string(),
+            subtopology_id: subtopology.id.to_string(),
             source_topics: sources.iter().map(ToString::to_string).collect(),
             state_changelog_topics: changelogs.iter().map(|name| self.topic(name, None)).collect(),
             repartition_sink_topics: sinks.map(ToString::to_string).collect(),
@@ -119,9 +119,9 @@ impl WholeTopology<'_> {
 }
 
 /// Returns the indexes in `list` of the topics in `group`, skipping topics that are not listed.
-fn places(group: &[Arc<str>], list: &[&Arc<str>]) -> Vec<i16> {
-    let places = group.iter().filter_map(|topic| list.iter().position(|listed| *listed == topic));
-    places.filter_map(|index| i16::try_from(index).ok()).collect()
+fn topic_indexes(group: &[Arc<str>], list: &[&Arc<str>]) -> Vec<i16> {
+    let indexes = group.iter().filter_map(|topic| list.iter().position(|listed| *listed == topic));
+    indexes.filter_map(|index| i16::try_from(index).ok()).collect()
 }
 
 #[cfg(test)]

@@ -13,7 +13,7 @@ use ottla_streams_core::value::Value;
 use ottla_streams_core::{Error, ErrorKind, Result};
 
 use crate::application::Application;
-use crate::errors::failed;
+use crate::errors::client_error;
 use crate::topics;
 
 /// A stream thread and its tasks.
@@ -72,7 +72,7 @@ pub struct LagInfo {
 }
 
 /// Returns the metadata of the live threads.
-pub(crate) fn of_threads(application: &Application) -> Vec<ThreadMetadata> {
+pub(crate) fn thread_metadata(application: &Application) -> Vec<ThreadMetadata> {
     let threads = application.threads.lock().clone();
     let alive = threads.iter().filter(|thread| thread.is_alive());
     let metadata = alive.map(|thread| {
@@ -91,9 +91,9 @@ pub(crate) async fn lags(
     let positions: Vec<_> = positions.collect();
     let queries: Vec<(TopicPartition, OffsetSpec)> =
         positions.iter().map(|(_, changelog, _)| (changelog.clone(), OffsetSpec::Latest)).collect();
-    let ends = topics::offsets(&application.admin, &queries).await?;
+    let end_offsets = topics::offsets(&application.admin, &queries).await?;
     let mut lags: BTreeMap<String, BTreeMap<i32, LagInfo>> = BTreeMap::new();
-    for ((store, changelog, position), (_, end)) in positions.into_iter().zip(ends) {
+    for ((store, changelog, position), (_, end)) in positions.into_iter().zip(end_offsets) {
         let current = position.unwrap_or(end).min(end);
         let lag = LagInfo {
             current_offset_position: current,
@@ -117,20 +117,20 @@ fn by_host(application: &Application) -> [BTreeMap<HostInfo, Vec<Partition>>; 2]
 }
 
 /// Returns all instances that set `application.server`.
-pub(crate) fn of_instances(application: &Application) -> Result<Vec<StreamsMetadata>> {
+pub(crate) fn instances(application: &Application) -> Result<Vec<StreamsMetadata>> {
     let subtopologies = application.topology.topics(&application.config)?;
     let stores_of = |partitions: &BTreeSet<TopicPartition>| -> BTreeSet<String> {
-        let reads = |part: &&SubtopologyTopics| {
-            partitions.iter().any(|partition| part.sources.contains(&partition.topic))
+        let reads = |subtopology: &&SubtopologyTopics| {
+            partitions.iter().any(|partition| subtopology.sources.contains(&partition.topic))
         };
-        let stores = subtopologies.iter().filter(reads).flat_map(|part| &part.changelogs);
+        let stores = subtopologies.iter().filter(reads).flat_map(|subtopology| &subtopology.changelogs);
         stores.map(|changelog| changelog.store.to_string()).collect()
     };
     let global = application.topology.global_stores();
     let [active, standby] = by_host(application);
     let hosts: BTreeSet<HostInfo> = active.keys().chain(standby.keys()).cloned().collect();
-    let partitions = |of: &BTreeMap<HostInfo, Vec<Partition>>, host: &HostInfo| {
-        let partitions = of.get(host).into_iter().flatten().cloned();
+    let partitions = |assignments: &BTreeMap<HostInfo, Vec<Partition>>, host: &HostInfo| {
+        let partitions = assignments.get(host).into_iter().flatten().cloned();
         partitions
             .map(|(topic, partition)| TopicPartition { topic, partition })
             .collect::<BTreeSet<TopicPartition>>()
@@ -154,14 +154,14 @@ pub(crate) fn of_instances(application: &Application) -> Result<Vec<StreamsMetad
 /// Returns the first source topic of a store, using a repartition topic only if there is no
 /// external topic. The source topics are copartitioned, and repartition topics follow the
 /// partitioning of the external topics.
-fn input_of(application: &Application, store: &str) -> Result<Arc<str>> {
+fn source_topic(application: &Application, store: &str) -> Result<Arc<str>> {
     let subtopologies = application.topology.topics(&application.config)?;
     let owner = subtopologies
         .iter()
-        .find(|part| part.changelogs.iter().any(|changelog| *changelog.store == *store));
-    let first = |part: &SubtopologyTopics| {
-        let others = part.sources.iter().find(|topic| !part.repartitions.contains_key(*topic));
-        others.or(part.sources.first()).cloned()
+        .find(|subtopology| subtopology.changelogs.iter().any(|changelog| *changelog.store == *store));
+    let first = |subtopology: &SubtopologyTopics| {
+        let others = subtopology.sources.iter().find(|topic| !subtopology.repartitions.contains_key(*topic));
+        others.or(subtopology.sources.first()).cloned()
     };
     owner.and_then(first).ok_or_else(|| {
         Error::new(
@@ -174,68 +174,68 @@ fn input_of(application: &Application, store: &str) -> Result<Arc<str>> {
 }
 
 /// Returns the instances that host a key of a store, or `None` while its partition is unassigned.
-pub(crate) async fn of_key(
+pub(crate) async fn for_key(
     application: &Application,
     store: &str,
     key: &Value,
 ) -> Result<Option<KeyQueryMetadata>> {
-    let topic = input_of(application, store)?;
+    let topic = source_topic(application, store)?;
     let bytes = application.topology.key_bytes(store, key, &application.config)?;
-    of_bytes(application, topic, &bytes).await
+    for_serialized_key(application, topic, &bytes).await
 }
 
-/// Like `of_key`, but serializes the key as it appears in the source topic.
-pub(crate) async fn of_input_key(
+/// Like `for_key`, but serializes the key as it appears in the source topic.
+pub(crate) async fn for_input_key(
     application: &Application,
     store: &str,
     key: &Value,
 ) -> Result<Option<KeyQueryMetadata>> {
-    let topic = input_of(application, store)?;
+    let topic = source_topic(application, store)?;
     let bytes = application.topology.input_key_bytes(&topic, key, &application.config)?;
-    of_bytes(application, topic, &bytes).await
+    for_serialized_key(application, topic, &bytes).await
 }
 
-async fn of_bytes(
+async fn for_serialized_key(
     application: &Application,
     topic: Arc<str>,
     key: &[u8],
 ) -> Result<Option<KeyQueryMetadata>> {
     let cluster = application.admin.cluster();
-    let image = cluster.metadata_of(&[&topic]).await.map_err(|error| failed(&error))?;
+    let image = cluster.metadata_of(&[&topic]).await.map_err(|error| client_error(&error))?;
     let partitions = image.topic(&topic).map_or(0, |topic| topic.partitions.len());
     let Some(partitions) = i32::try_from(partitions).ok().filter(|partitions| *partitions > 0)
     else {
         return Ok(None);
     };
-    let wanted = (topic, partition_for_key(key, partitions));
-    Ok(of_partition(&by_host(application), &wanted))
+    let partition = (topic, partition_for_key(key, partitions));
+    Ok(for_partition(&by_host(application), &partition))
 }
 
 /// Returns the instances that host each partition of a store.
-pub(crate) fn of_partitions(
+pub(crate) fn for_partitions(
     application: &Application,
     store: &str,
 ) -> Result<Vec<KeyQueryMetadata>> {
-    let topic = input_of(application, store)?;
+    let topic = source_topic(application, store)?;
     let hosts = by_host(application);
     let assigned: BTreeSet<&Partition> =
         hosts[0].values().flatten().filter(|(assigned, _)| *assigned == topic).collect();
-    Ok(assigned.into_iter().filter_map(|wanted| of_partition(&hosts, wanted)).collect())
+    Ok(assigned.into_iter().filter_map(|partition| for_partition(&hosts, partition)).collect())
 }
 
 /// Returns the instances that host a partition, or `None` if no active host is known.
-fn of_partition(
+fn for_partition(
     [active, standby]: &[BTreeMap<HostInfo, Vec<Partition>>; 2],
-    wanted: &Partition,
+    partition: &Partition,
 ) -> Option<KeyQueryMetadata> {
     let hosts = |hosts: &BTreeMap<HostInfo, Vec<Partition>>| -> BTreeSet<HostInfo> {
-        let having = hosts.iter().filter(|(_, partitions)| partitions.contains(wanted));
-        having.map(|(host, _)| host.clone()).collect()
+        let hosting = hosts.iter().filter(|(_, partitions)| partitions.contains(partition));
+        hosting.map(|(host, _)| host.clone()).collect()
     };
     Some(KeyQueryMetadata {
         active_host: hosts(active).pop_first()?,
         standby_hosts: hosts(standby),
-        partition: wanted.1,
-        topic: wanted.0.to_string(),
+        partition: partition.1,
+        topic: partition.0.to_string(),
     })
 }

@@ -12,7 +12,7 @@ use prometheus_client::metrics::MetricType;
 use prometheus_client::metrics::gauge::ConstGauge;
 
 use crate::application::Application;
-use crate::thread::{Role, ThreadHandle};
+use crate::thread::{TaskRole, ThreadHandle};
 
 const CLIENT: &str = "stream-metrics";
 const THREAD: &str = "stream-thread-metrics";
@@ -32,9 +32,9 @@ impl Activity {
     }
 
     /// Records `events` events with their combined record count and duration.
-    pub fn record(&self, events: u64, records: u64, taken: Duration, now: i64) {
+    pub fn record(&self, events: u64, records: u64, elapsed: Duration, now: i64) {
         let [latency, size, time] = &mut *self.0.lock();
-        let milliseconds = taken.as_secs_f64() * 1000.0;
+        let milliseconds = elapsed.as_secs_f64() * 1000.0;
         latency.record_many(events, milliseconds / number(events.max(1)), now);
         size.record(number(records), now);
         time.record(milliseconds, now);
@@ -105,12 +105,12 @@ fn read_updater(thread: &ThreadHandle, is_paused: bool, now: i64, metrics: &mut 
     let tags = [("thread-id", thread.name().replace("-StreamThread-", "-StateUpdater-"))];
     let mut add = |name: &str, value| metrics.push(Metric::number(UPDATER, name, &tags, value));
     let roles = thread.tasks.lock().roles();
-    for (name, role) in [("active-restoring", Role::Restoring), ("standby-updating", Role::Standby)]
+    for (name, role) in [("active-restoring", TaskRole::Restoring), ("standby-updating", TaskRole::Standby)]
     {
-        let tasks = number(roles.values().filter(|of| **of == role).count() as u64);
-        let (at_work, paused) = if is_paused { (0.0, tasks) } else { (tasks, 0.0) };
+        let tasks = number(roles.values().filter(|value| **value == role).count() as u64);
+        let (working, paused) = if is_paused { (0.0, tasks) } else { (tasks, 0.0) };
         let kind = name.split('-').next().unwrap_or_default();
-        add(&format!("{name}-tasks"), at_work);
+        add(&format!("{name}-tasks"), working);
         add(&format!("{kind}-paused-tasks"), paused);
     }
     let meters = &thread.meters;
@@ -149,14 +149,14 @@ fn read_thread(thread: &ThreadHandle, now: i64, metrics: &mut Vec<Metric>) {
         let [latency, records, time] = &mut *activity.0.lock();
         add(format!("{name}-total"), latency.total());
         add(format!("{name}-rate"), latency.rate(now));
-        let [average, _, greatest] = latency.sizes(now);
+        let [average, _, max] = latency.sizes(now);
         add(format!("{name}-latency-avg"), average);
-        add(format!("{name}-latency-max"), greatest);
+        add(format!("{name}-latency-max"), max);
         add(format!("{name}-ratio"), time.sum_rate(now) / 1000.0);
         if has_records {
-            let [average, _, greatest] = records.sizes(now);
+            let [average, _, max] = records.sizes(now);
             add(format!("{name}-records-avg"), average);
-            add(format!("{name}-records-max"), greatest);
+            add(format!("{name}-records-max"), max);
         }
     }
     for (name, activity) in
@@ -196,7 +196,7 @@ impl Collector for StreamsCollector {
             let help = format!("{} of {}", metric.name, metric.group);
             let mut encoder = encoder.encode_descriptor(name, &help, None, MetricType::Gauge)?;
             for (_, metric, value) in family {
-                let label = |(tag, of): &(&str, String)| (tag.replace('-', "_"), of.clone());
+                let label = |(tag, other): &(&str, String)| (tag.replace('-', "_"), other.clone());
                 let labels: Vec<_> = metric.tags.iter().map(label).collect();
                 ConstGauge::new(*value).encode(encoder.encode_family(&labels)?)?;
             }
@@ -210,7 +210,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn latencies_are_those_of_a_record_and_ratios_those_of_the_time() {
+    fn latencies_are_per_record_and_ratios_are_shares_of_time() {
         let activity = Activity::new(0);
         activity.record(10, 10, Duration::from_millis(300), 1_000);
         let [latency, records, time] = &mut *activity.0.lock();

@@ -37,7 +37,7 @@ pub(crate) struct Settings {
     /// True with `group.protocol=streams`: the brokers assign the tasks and create the internal topics.
     pub has_streams_group: bool,
     pub commit_interval: Duration,
-    pub poll: Duration,
+    pub poll_timeout: Duration,
     /// Setting `ottla.repartition.keep.order`.
     pub keeps_order: bool,
     /// Number of buffered records at which a partition is paused.
@@ -68,7 +68,7 @@ pub(crate) struct Settings {
     pub endpoint: Option<String>,
     pub client_tags: BTreeMap<String, String>,
     /// True if the more expensive metrics are recorded (`metrics.recording.level` is not `INFO`).
-    pub measures_all: bool,
+    pub records_debug_metrics: bool,
     pub admin: ClientConfig,
     pub consumer: ConsumerConfig,
     pub restore_consumer: ConsumerConfig,
@@ -82,7 +82,7 @@ impl Settings {
     pub fn read(config: &StreamsConfig) -> Result<Self> {
         for key in ["application.id", "bootstrap.servers"] {
             if config.get(key).is_none_or(str::is_empty) {
-                return Err(refused(format!(
+                return Err(config_error(format!(
                     "Missing required configuration \"{key}\" which has no default value."
                 )));
             }
@@ -94,12 +94,12 @@ impl Settings {
         let exactly_once = exactly_once(config);
         let milliseconds = |key: &str| {
             let number = config.number_or_default(key)?;
-            u64::try_from(number).map(Duration::from_millis).map_err(|_| at_least(key, number, 0))
+            u64::try_from(number).map(Duration::from_millis).map_err(|_| below_minimum_error(key, number, 0))
         };
         let count = |key: &str, least: i64| {
             let number = config.number_or_default(key)?;
             let count = usize::try_from(number).ok().filter(|_| number >= least);
-            count.ok_or_else(|| at_least(key, number, least))
+            count.ok_or_else(|| below_minimum_error(key, number, least))
         };
         let commit_interval = match config.get("commit.interval.ms") {
             None if exactly_once => Duration::from_millis(100),
@@ -108,7 +108,7 @@ impl Settings {
         let mut warnings = ClientWarnings::default();
         let producer = producer(config, exactly_once, &mut warnings)?;
         let admin = admin(config, &mut warnings)?;
-        let mut consumer = |own: &str| consumer(config, own, exactly_once, &mut warnings);
+        let mut consumer = |prefix: &str| consumer(config, prefix, exactly_once, &mut warnings);
         let mut main = consumer("main.consumer.")?;
         let restore = consumer("restore.consumer.")?;
         let global = consumer("global.consumer.")?;
@@ -125,7 +125,7 @@ impl Settings {
             exactly_once,
             has_streams_group,
             commit_interval,
-            poll: milliseconds("poll.ms")?,
+            poll_timeout: milliseconds("poll.ms")?,
             keeps_order: is_true(config, "ottla.repartition.keep.order"),
             buffered_records: count("buffered.records.per.partition", 1)?,
             cache_bytes: usize::try_from(config.cache_size()?).unwrap_or(0),
@@ -152,7 +152,7 @@ impl Settings {
                 acceptable_recovery_lag: config.number_or_default("acceptable.recovery.lag")?,
                 probing_rebalance_interval_ms: config
                     .number_or_default("probing.rebalance.interval.ms")?,
-                rack_aware_assignment_tags: words(config, "rack.aware.assignment.tags"),
+                rack_aware_assignment_tags: list(config, "rack.aware.assignment.tags"),
                 is_sticky: config.is_sticky(),
                 racks: RackAwareness {
                     strategy: match config.get("rack.aware.assignment.strategy").map(str::trim) {
@@ -171,7 +171,7 @@ impl Settings {
                 .filter(|at| !at.is_empty())
                 .map(str::to_owned),
             client_tags: prefixed(config, &["client.tag."]),
-            measures_all: config
+            records_debug_metrics: config
                 .get("metrics.recording.level")
                 .is_some_and(|level| level.trim() != "INFO"),
             admin,
@@ -198,12 +198,12 @@ fn is_true(config: &StreamsConfig, key: &str) -> bool {
     config.get(key).is_some_and(|value| value.trim().eq_ignore_ascii_case("true"))
 }
 
-fn refused(message: impl Into<String>) -> Error {
+fn config_error(message: impl Into<String>) -> Error {
     Error::new(ErrorKind::Config, message)
 }
 
-fn at_least(key: &str, value: i64, least: i64) -> Error {
-    refused(format!(
+fn below_minimum_error(key: &str, value: i64, least: i64) -> Error {
+    config_error(format!(
         "Invalid value {value} for configuration {key}: Value must be at least {least}"
     ))
 }
@@ -212,7 +212,7 @@ fn exactly_once(config: &StreamsConfig) -> bool {
     config.get("processing.guarantee").map(str::trim) == Some("exactly_once_v2")
 }
 
-fn words(config: &StreamsConfig, key: &str) -> Vec<String> {
+fn list(config: &StreamsConfig, key: &str) -> Vec<String> {
     let words = config.get(key).unwrap_or_default().split(',').map(str::trim);
     words.filter(|word| !word.is_empty()).map(str::to_owned).collect()
 }
@@ -252,24 +252,24 @@ fn properties(
 fn admin(config: &StreamsConfig, warnings: &mut ClientWarnings) -> Result<ClientConfig> {
     let values = properties(config, &[], &["admin."]);
     let read =
-        ClientConfig::from_properties(&values).map_err(|error| refused(error.to_string()))?;
+        ClientConfig::from_properties(&values).map_err(|error| config_error(error.to_string()))?;
     warnings.add(&read.warnings);
     Ok(read.config)
 }
 
 fn consumer(
     config: &StreamsConfig,
-    own: &str,
+    prefix: &str,
     exactly_once: bool,
     warnings: &mut ClientWarnings,
 ) -> Result<ConsumerConfig> {
     let defaults = [("auto.offset.reset", "earliest"), ("max.poll.records", "1000")];
-    let mut values = properties(config, &defaults, &["consumer.", own]);
+    let mut values = properties(config, &defaults, &["consumer.", prefix]);
     // The offsets are committed with the output, never by the consumer itself.
     values.remove("enable.auto.commit");
     values.insert("group.id".to_owned(), config.application_id().to_owned());
     let read =
-        ConsumerConfig::from_properties(&values).map_err(|error| refused(error.to_string()))?;
+        ConsumerConfig::from_properties(&values).map_err(|error| config_error(error.to_string()))?;
     warnings.add(&read.warnings);
     let mut read = read.config;
     read.auto_commit = None;
@@ -285,11 +285,11 @@ fn producer(
     exactly_once: bool,
     warnings: &mut ClientWarnings,
 ) -> Result<ProducerConfig> {
-    let lasting = i32::MAX.to_string();
+    let unlimited = i32::MAX.to_string();
     let mut defaults = vec![("linger.ms", "100")];
     if exactly_once {
         defaults
-            .extend([("delivery.timeout.ms", &lasting[..]), ("transaction.timeout.ms", "10000")]);
+            .extend([("delivery.timeout.ms", &unlimited[..]), ("transaction.timeout.ms", "10000")]);
     }
     let mut values = properties(config, &defaults, &["producer."]);
     values.remove("transactional.id");
@@ -300,7 +300,7 @@ fn producer(
         values.remove("enable.idempotence");
     }
     let read =
-        ProducerConfig::from_properties(&values).map_err(|error| refused(error.to_string()))?;
+        ProducerConfig::from_properties(&values).map_err(|error| config_error(error.to_string()))?;
     warnings.add(&read.warnings);
     let create_topics = creates.is_none_or(|creates| !creates.eq_ignore_ascii_case("false"));
     Ok(ProducerConfig { create_topics, ..read.config })
@@ -318,7 +318,7 @@ mod tests {
     }
 
     #[test]
-    fn defaults_are_those_of_kafka_streams() {
+    fn defaults_match_kafka_streams() {
         let settings = read(&[]).expect("valid");
         assert_eq!(settings.commit_interval, Duration::from_secs(30));
         assert_eq!(settings.consumer.poll_records_max, 1000);
@@ -332,7 +332,7 @@ mod tests {
     }
 
     #[test]
-    fn prefixes_give_a_key_to_one_client() {
+    fn prefixed_settings_apply_to_one_client() {
         let settings = read(&[
             ("max.poll.records", "7"),
             ("consumer.max.poll.records", "8"),
@@ -348,30 +348,30 @@ mod tests {
     }
 
     #[test]
-    fn settings_that_a_streams_group_leaves_to_the_brokers_are_named() {
-        let own = [
+    fn broker_side_settings_of_a_streams_group_cause_warnings() {
+        let broker_settings = [
             ("num.standby.replicas", "1"),
             ("max.warmup.replicas", "3"),
             ("main.consumer.session.timeout.ms", "9000"),
             ("rack.aware.assignment.strategy", "none"),
         ];
-        assert!(read(&own).expect("valid").warnings.is_empty());
-        let settings = read(&[&own[..], &[("group.protocol", "STREAMS")]].concat()).expect("valid");
+        assert!(read(&broker_settings).expect("valid").warnings.is_empty());
+        let settings = read(&[&broker_settings[..], &[("group.protocol", "STREAMS")]].concat()).expect("valid");
         assert!(settings.has_streams_group);
-        let named = own.map(|(key, _)| settings.warnings.iter().any(|text| text.contains(key)));
+        let named = broker_settings.map(|(key, _)| settings.warnings.iter().any(|text| text.contains(key)));
         assert_eq!(named, [true, true, true, false], "{:?}", settings.warnings);
     }
 
     #[test]
-    fn invalid_settings_are_refused() {
-        let refusals = [
+    fn invalid_settings_are_rejected() {
+        let cases = [
             ("group.protocol", "consumer"),
             ("processing.guarantee", "exactly_once"),
             ("num.stream.threads", "many"),
             ("commit.interval.ms", "-1"),
             ("application.id", ""),
         ];
-        for (key, value) in refusals {
+        for (key, value) in cases {
             let error = read(&[(key, value)]).expect_err(key);
             assert_eq!(error.kind(), ErrorKind::Config, "{error}");
             assert!(error.message().contains(key), "{error}");

@@ -14,28 +14,28 @@ use ottla_client::{TopicPartition, Uuid};
 pub(crate) struct KnownSources {
     topics: BTreeMap<Arc<str>, (Uuid, usize)>,
     /// True if all topics in the cluster were recorded, so any unknown topic was created later.
-    is_whole: bool,
+    is_complete: bool,
 }
 
 impl KnownSources {
-    /// Records topics that are not known yet. `is_whole` means that `image` covers the whole
+    /// Records topics that are not known yet. `is_complete` means that `image` covers the whole
     /// cluster.
-    pub fn note(&mut self, image: &MetadataImage, is_whole: bool) {
-        if self.is_whole {
+    pub fn record(&mut self, image: &MetadataImage, is_complete: bool) {
+        if self.is_complete {
             return;
         }
         for topic in image.topics.values() {
             let seen = (topic.topic_id, topic.partitions.len());
             self.topics.entry(Arc::clone(&topic.name)).or_insert(seen);
         }
-        self.is_whole = is_whole;
+        self.is_complete = is_complete;
     }
 
     /// Returns true if the partition or its topic was created after the topics were recorded.
     pub fn is_new(&self, partition: &TopicPartition, image: &MetadataImage) -> bool {
         let Some(topic) = image.topic(&partition.topic) else { return false };
         let Some((id, partitions)) = self.topics.get(&partition.topic) else {
-            return self.is_whole;
+            return self.is_complete;
         };
         let index = usize::try_from(partition.partition).unwrap_or_default();
         topic.topic_id != *id || index >= *partitions
@@ -63,21 +63,21 @@ mod tests {
     }
 
     #[test]
-    fn partitions_are_new_that_came_after_the_first_look() {
+    fn partitions_created_after_the_first_snapshot_are_new() {
         let mut known = KnownSources::default();
         let first = image(&[("a", 1, 2), ("b", 2, 1)]);
         let is_new = |known: &KnownSources, image: &MetadataImage, topic: &str, partition| {
             known.is_new(&TopicPartition::new(topic, partition), image)
         };
         assert!(!is_new(&known, &first, "a", 0), "nothing was seen yet");
-        known.note(&first, false);
+        known.record(&first, false);
         let later = image(&[("a", 1, 3), ("b", 9, 1), ("c", 3, 1)]);
         let found = [("a", 1), ("a", 2), ("b", 0), ("c", 0), ("gone", 0)]
             .map(|(topic, partition)| is_new(&known, &later, topic, partition));
         assert_eq!(found, [false, true, true, false, false]);
         // Once all topics in the cluster are known, any other topic is new too.
-        known.note(&first, true);
-        known.note(&later, true);
+        known.record(&first, true);
+        known.record(&later, true);
         assert!(is_new(&known, &later, "c", 0));
     }
 }

@@ -10,7 +10,7 @@ use ottla_streams_core::{Error, ErrorKind, Metric, Result, StreamsConfig, Topolo
 use prometheus_client::registry::Registry;
 
 use crate::application::Application;
-use crate::errors::streams;
+use crate::errors::streams_error;
 use crate::global;
 use crate::listeners::{StandbyUpdateListener, StateRestoreListener};
 use crate::metadata::{self, KeyQueryMetadata, LagInfo, StreamsMetadata, ThreadMetadata};
@@ -71,17 +71,21 @@ impl KafkaStreams {
         Ok(Self { application: Arc::new(application) })
     }
 
-    /// Makes this instance the successor of `earlier`, a stopped instance of the same application.
-    /// Partitions created since `earlier` started, including those of recreated topics, are read
+    /// Makes this instance the successor of `previous`, a stopped instance of the same application.
+    /// Partitions created since `previous` started, including those of recreated topics, are read
     /// from the beginning even with `auto.offset.reset=latest`.
-    pub fn go_on_after(&self, earlier: &Self) {
-        let sources = earlier.application.sources.lock().clone();
+    pub fn continue_from(&self, previous: &Self) {
+        let sources = previous.application.sources.lock().clone();
         *self.application.sources.lock() = sources;
     }
 
+/// The former name of [`Self::continue_from`].
+#[deprecated(note = "use `continue_from`")]
+pub fn go_on_after(&self, earlier: &Self) { self.continue_from(earlier) }
+
     /// Starts the threads. Fails if the instance was already started or closed.
     pub fn start(&self) -> Result<()> {
-        if !self.application.become_state(State::Rebalancing) {
+        if !self.application.transition_to(State::Rebalancing) {
             return Err(Error::new(
                 ErrorKind::IllegalState,
                 "The client is either already started or already stopped, cannot re-start",
@@ -95,8 +99,8 @@ impl KafkaStreams {
         for _ in 0..self.application.settings.threads {
             ThreadHandle::start(&self.application)?;
         }
-        Application::clean_regularly(&self.application);
-        self.application.thread_changed();
+        Application::start_state_cleaner(&self.application);
+        self.application.on_thread_state_change();
         Ok(())
     }
 
@@ -111,8 +115,8 @@ impl KafkaStreams {
     /// Commits and stops all threads. Returns false if shutdown did not finish within `timeout`.
     pub async fn close(&self, timeout: Duration) -> bool {
         let application = &self.application;
-        let mut states = application.states();
-        if application.become_state(State::PendingShutdown) {
+        let mut states = application.watch_state();
+        if application.transition_to(State::PendingShutdown) {
             Application::stop_threads(application, State::NotRunning);
         }
         let closed = states.wait_for(|state| state.has_completed_shutdown());
@@ -184,7 +188,7 @@ impl KafkaStreams {
         &self,
         request: &StateQueryRequest<Q>,
     ) -> Result<StateQueryResult<Q::Answer>> {
-        queries::answer(&self.application, request)
+        queries::execute(&self.application, request)
     }
 
     /// Returns the metrics of this instance, with the same names and groups as in Kafka Streams.
@@ -200,7 +204,7 @@ impl KafkaStreams {
 
     /// Returns the instances that set `application.server`, with their stores and partitions.
     pub fn metadata_for_all_streams_clients(&self) -> Result<Vec<StreamsMetadata>> {
-        metadata::of_instances(&self.application)
+        metadata::instances(&self.application)
     }
 
     /// Returns the instances that host an active or standby replica of `store`.
@@ -215,7 +219,7 @@ impl KafkaStreams {
 
     /// Returns the stream threads of this instance and their tasks.
     pub fn metadata_for_local_threads(&self) -> Vec<ThreadMetadata> {
-        metadata::of_threads(&self.application)
+        metadata::thread_metadata(&self.application)
     }
 
     /// Returns the changelog lag of each local store, by store name and partition.
@@ -232,7 +236,7 @@ impl KafkaStreams {
         store: &str,
         key: &Value,
     ) -> Result<Option<KeyQueryMetadata>> {
-        metadata::of_key(&self.application, store, key).await
+        metadata::for_key(&self.application, store, key).await
     }
 
     /// Like `query_metadata_for_key`, for a store that serializes keys differently from its source
@@ -242,13 +246,13 @@ impl KafkaStreams {
         store: &str,
         key: &Value,
     ) -> Result<Option<KeyQueryMetadata>> {
-        metadata::of_input_key(&self.application, store, key).await
+        metadata::for_input_key(&self.application, store, key).await
     }
 
     /// Returns the instances that host each partition of `store`. Omits partitions whose instance
     /// does not set `application.server`.
     pub fn query_metadata_for_partitions(&self, store: &str) -> Result<Vec<KeyQueryMetadata>> {
-        metadata::of_partitions(&self.application, store)
+        metadata::for_partitions(&self.application, store)
     }
 
     /// Returns the current state.
@@ -264,24 +268,28 @@ impl KafkaStreams {
         }
         let threads = self.application.threads.lock().clone();
         let live = threads.iter().filter(|thread| thread.is_alive());
-        live.filter_map(|thread| thread.behind_since()).map(|since| since.elapsed()).max()
+        live.filter_map(|thread| thread.lagging_since()).map(|since| since.elapsed()).max()
     }
 
     /// Returns the error that keeps the instance from running while it retries, such as an outage
     /// or a missing topic. Returns `None` unless the instance is rebalancing.
-    pub fn hindrance(&self) -> Option<Error> {
-        self.application.hindrance().filter(|_| self.state() == State::Rebalancing)
+    pub fn retriable_error(&self) -> Option<Error> {
+        self.application.retriable_error().filter(|_| self.state() == State::Rebalancing)
     }
+
+/// The former name of [`Self::retriable_error`].
+#[deprecated(note = "use `retriable_error`")]
+pub fn hindrance(&self) -> Option<Error> { self.retriable_error() }
 
     /// Waits until the instance reaches `state`. If it shuts down first, returns the error that
     /// stopped it.
     pub async fn wait_for(&self, state: State) -> Result<()> {
-        let mut states = self.application.states();
+        let mut states = self.application.watch_state();
         let found = states.wait_for(|now| *now == state || now.has_completed_shutdown()).await;
         match found {
             Ok(found) if *found == state => Ok(()),
             _ => Err(self.application.last_error().unwrap_or_else(|| {
-                streams(format!("the instance shut down before reaching state {state}"))
+                streams_error(format!("the instance shut down before reaching state {state}"))
             })),
         }
     }
@@ -304,7 +312,7 @@ impl KafkaStreams {
         handler: impl Fn(&Error) -> ExceptionResponse + Send + Sync + 'static,
     ) -> Result<()> {
         self.check_created("UncaughtExceptionHandler")?;
-        *self.application.uncaught.lock() = Some(Box::new(handler));
+        *self.application.uncaught_handler.lock() = Some(Box::new(handler));
         Ok(())
     }
 
@@ -344,7 +352,7 @@ impl KafkaStreams {
             return Ok(None);
         }
         let thread = ThreadHandle::start(&self.application)?;
-        self.application.thread_changed();
+        self.application.on_thread_state_change();
         Ok(Some(thread.name().to_owned()))
     }
 
@@ -357,16 +365,16 @@ impl KafkaStreams {
         let thread =
             self.application.threads.lock().iter().find(|thread| thread.is_alive()).cloned()?;
         thread.stop();
-        thread.ended().await;
+        thread.wait_for_exit().await;
         self.application.threads.lock().retain(|other| !Arc::ptr_eq(other, &thread));
-        self.application.thread_changed();
+        self.application.on_thread_state_change();
         Some(thread.name().to_owned())
     }
 }
 
 impl Drop for KafkaStreams {
     fn drop(&mut self) {
-        if self.application.become_state(State::PendingShutdown) {
+        if self.application.transition_to(State::PendingShutdown) {
             Application::stop_threads(&self.application, State::NotRunning);
         }
     }

@@ -21,7 +21,7 @@ use ottla_streams_core::assignor::{
 use ottla_streams_core::{Error, ErrorKind, Result};
 
 use crate::application::Application;
-use crate::errors::failed;
+use crate::errors::client_error;
 use crate::thread::ThreadHandle;
 use crate::topics::{self, TOPIC_PROPAGATION_TIMEOUT};
 
@@ -54,7 +54,7 @@ impl PartitionAssignor for TaskAssignor {
         info.client_tags = settings.client_tags.clone();
         info.task_offset_sums = self.application.offset_sums(&self.thread);
         info.unique_field = self.thread.next_join();
-        if self.application.ends_all() {
+        if self.application.shuts_down_all() {
             info.error_code = error_code::SHUTDOWN_REQUESTED;
         }
         Some(info.encode())
@@ -65,7 +65,7 @@ impl PartitionAssignor for TaskAssignor {
         _cluster: &'a Cluster,
         members: Vec<AssignorMember>,
     ) -> BoxFuture<'a, std::result::Result<BTreeMap<String, AssignedPartitions>, ClientError>> {
-        Box::pin(async move { self.share(members).await.map(encoded) })
+        Box::pin(async move { self.assign_tasks(members).await.map(encode_assignment) })
     }
 
     fn on_assignment(&self, assignment: &AssignedPartitions, group: &GroupMetadata) {
@@ -83,7 +83,7 @@ impl PartitionAssignor for TaskAssignor {
             ..AssignmentInfo::default()
         };
         let info = info.unwrap_or_else(unreadable);
-        self.thread.received(ReceivedAssignment { partitions, info }, group);
+        self.thread.set_assignment(ReceivedAssignment { partitions, info }, group);
     }
 }
 
@@ -91,7 +91,7 @@ impl TaskAssignor {
     /// Assigns all tasks to the members. A fatal failure is sent to them as an error code in the
     /// assignment. If the cluster is unavailable, returns a retriable error so that the members
     /// rejoin.
-    async fn share(
+    async fn assign_tasks(
         &self,
         members: Vec<AssignorMember>,
     ) -> std::result::Result<Assignment, ClientError> {
@@ -106,17 +106,17 @@ impl TaskAssignor {
                 Some(Member { id: member.member_id, owned, subscription })
             })
             .collect();
-        let asked = members.iter().map(|member| member.subscription.error_code);
-        let ends_all = asked.into_iter().any(|code| code == error_code::SHUTDOWN_REQUESTED);
+        let error_codes = members.iter().map(|member| member.subscription.error_code);
+        let shuts_down_all = error_codes.into_iter().any(|code| code == error_code::SHUTDOWN_REQUESTED);
         let clients = ClientState::of_members(members);
-        if ends_all {
+        if shuts_down_all {
             return Ok(assignor::refuse(&clients, error_code::SHUTDOWN_REQUESTED));
         }
         let outcome = async {
             let tasks = self.group_tasks().await?;
             let config = self.config(racks).await?;
-            let own = self.application.config.task_assignor()?;
-            assignor::assign_with(&tasks, &clients, &config, own.as_deref())
+            let custom = self.application.config.task_assignor()?;
+            assignor::assign_with(&tasks, &clients, &config, custom.as_deref())
         };
         match outcome.await {
             Ok(assignment) => {
@@ -124,7 +124,7 @@ impl TaskAssignor {
                 *self.application.source_missing_since.lock() = None;
                 Ok(assignment)
             }
-            Err(error) if error.kind() == ErrorKind::Timeout || self.may_pass(&error) => {
+            Err(error) if error.kind() == ErrorKind::Timeout || self.may_be_transient(&error) => {
                 tracing::warn!(%error, "cannot assign tasks yet, will retry");
                 let message = Some(error.message().to_owned());
                 Err(ApiError { code: ErrorCode::LeaderNotAvailable, message }.into())
@@ -143,7 +143,7 @@ impl TaskAssignor {
 
     /// Returns true if a missing source topic may have just been created and its metadata is still
     /// propagating.
-    fn may_pass(&self, error: &Error) -> bool {
+    fn may_be_transient(&self, error: &Error) -> bool {
         let mut since = self.application.source_missing_since.lock();
         error.kind() == ErrorKind::MissingSourceTopic
             && since.get_or_insert_with(Instant::now).elapsed() < TOPIC_PROPAGATION_TIMEOUT
@@ -165,8 +165,8 @@ impl TaskAssignor {
             let racks =
                 racks.filter_map(|(process, racks)| Some((process, racks.into_iter().next()??)));
             config.racks.of_processes = racks.collect();
-            let image = cluster.metadata_of_all().await.map_err(|error| failed(&error))?;
-            config.racks.of_partitions = racks_of_partitions(&image);
+            let image = cluster.metadata_of_all().await.map_err(|error| client_error(&error))?;
+            config.racks.of_partitions = partition_racks(&image);
             if config.racks.of_processes.is_empty() || config.racks.of_partitions.is_empty() {
                 tracing::warn!("rack-aware assignment disabled: set client.rack and broker.rack");
             }
@@ -180,17 +180,17 @@ impl TaskAssignor {
         let subtopologies = application.topology.topics(&application.config)?;
         let mut tasks =
             topics::prepare(&application.admin, &subtopologies, &application.settings).await?;
-        if let Some(ends) = self.ends(&tasks).await {
+        if let Some(end_offsets) = self.changelog_end_offsets(&tasks).await {
             for task in tasks.tasks.values_mut() {
-                let ends = task.changelogs.iter().map(|changelog| ends.get(changelog).copied());
-                task.end_offset_sum = ends.sum();
+                let end_offsets = task.changelogs.iter().map(|changelog| end_offsets.get(changelog).copied());
+                task.end_offset_sum = end_offsets.sum();
             }
         }
         Ok(tasks)
     }
 
     /// Returns the end offsets of all changelogs, or `None` if they cannot be fetched.
-    async fn ends(&self, tasks: &GroupedTasks) -> Option<BTreeMap<Partition, i64>> {
+    async fn changelog_end_offsets(&self, tasks: &GroupedTasks) -> Option<BTreeMap<Partition, i64>> {
         let changelogs = tasks.tasks.values().flat_map(|task| &task.changelogs);
         let queries: Vec<_> = changelogs
             .map(|(topic, partition)| {
@@ -213,7 +213,7 @@ impl TaskAssignor {
 
 /// Returns the replica racks of each partition. Omits a partition if any of its replicas has no
 /// rack.
-fn racks_of_partitions(image: &MetadataImage) -> BTreeMap<Partition, BTreeSet<String>> {
+fn partition_racks(image: &MetadataImage) -> BTreeMap<Partition, BTreeSet<String>> {
     let mut found = BTreeMap::new();
     for (topic, metadata) in &image.topics {
         for partition in &metadata.partitions {
@@ -227,7 +227,7 @@ fn racks_of_partitions(image: &MetadataImage) -> BTreeMap<Partition, BTreeSet<St
     found
 }
 
-fn encoded(assignment: Assignment) -> BTreeMap<String, AssignedPartitions> {
+fn encode_assignment(assignment: Assignment) -> BTreeMap<String, AssignedPartitions> {
     let members = assignment.members.into_iter().map(|(id, member)| {
         let partitions = member
             .partitions

@@ -8,7 +8,7 @@ use ottla_streams_core::{Error, ErrorKind, Result};
 use tokio::time::Instant;
 
 use crate::application::Application;
-use crate::errors::streams;
+use crate::errors::streams_error;
 
 /// Tracks how long a thread's operations have been failing.
 #[derive(Default)]
@@ -32,7 +32,7 @@ impl TaskTimeout {
             ErrorKind::Config if application.has_joined() => {}
             _ => return Err(error),
         }
-        if !is_whole(application).await {
+        if !is_cluster_available(application).await {
             self.failing_since = None;
             return Ok(());
         }
@@ -49,12 +49,12 @@ impl TaskTimeout {
              `task.timeout.ms` if needed.",
             failing.as_millis()
         );
-        Err(streams(message).caused_by(error))
+        Err(streams_error(message).caused_by(error))
     }
 }
 
 /// Returns true if a broker responds and every partition that the application needs has a leader.
-async fn is_whole(application: &Application) -> bool {
+async fn is_cluster_available(application: &Application) -> bool {
     match application.admin.cluster().refresh_once(Topics::All).await {
         Ok(image) => application.used_topics().is_ok_and(|is_used| has_leaders(&image, is_used)),
         Err(_) => false,
@@ -76,7 +76,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_cluster_is_whole_once_all_needed_partitions_have_a_leader() {
+    fn cluster_is_available_once_all_needed_partitions_have_a_leader() {
         let image = |topic: &str, is_internal, leader| {
             let partitions = vec![PartitionMetadata { leader, ..PartitionMetadata::default() }];
             let name = topic.into();
@@ -95,9 +95,9 @@ mod tests {
             ("other", false, None, true),
             ("__consumer_offsets", true, None, false),
         ];
-        for (topic, is_internal, leader, is_whole) in cases {
+        for (topic, is_internal, leader, is_cluster_available) in cases {
             let found = has_leaders(&image(topic, is_internal, leader), |used| used == "in");
-            assert_eq!(found, is_whole, "{topic} {leader:?}");
+            assert_eq!(found, is_cluster_available, "{topic} {leader:?}");
         }
     }
 }

@@ -9,7 +9,7 @@ use ottla_streams_core::assignor::GroupedTasks;
 use ottla_streams_core::topology::{InternalTopic, PartitionCounts, SubtopologyTopics, TaskPlan};
 use ottla_streams_core::{Error, ErrorKind, Result};
 
-use crate::errors::{failed, streams};
+use crate::errors::{client_error, streams_error};
 use crate::settings::Settings;
 
 /// Time allowed for a new topic's metadata to reach all brokers.
@@ -31,7 +31,7 @@ pub(crate) async fn prepare(
         }
     }
     let is_repartition = |topic: &&InternalTopic| {
-        subtopologies.iter().any(|part| part.repartitions.contains_key(&topic.name))
+        subtopologies.iter().any(|subtopology| subtopology.repartitions.contains_key(&topic.name))
     };
     let missing =
         missing.into_iter().map(|topic| new_topic(topic, is_repartition(&topic), settings));
@@ -40,7 +40,7 @@ pub(crate) async fn prepare(
 }
 
 async fn partition_counts(admin: &Admin) -> Result<PartitionCounts> {
-    let image = admin.cluster().metadata_of_all().await.map_err(|error| failed(&error))?;
+    let image = admin.cluster().metadata_of_all().await.map_err(|error| client_error(&error))?;
     let count = |partitions: usize| i32::try_from(partitions).unwrap_or(i32::MAX);
     let topics = image.topics.values();
     Ok(topics.map(|topic| (Arc::clone(&topic.name), count(topic.partitions.len()))).collect())
@@ -50,7 +50,7 @@ fn check_partitions(topic: &InternalTopic, actual: i32) -> Result<()> {
     if topic.partitions == actual {
         return Ok(());
     }
-    Err(streams(format!(
+    Err(streams_error(format!(
         "Existing internal topic {} has invalid partitions: expected: {}; actual: {actual}. Use \
          'org.apache.kafka.tools.StreamsResetter' tool to clean up invalid topics before processing.",
         topic.name, topic.partitions
@@ -59,14 +59,14 @@ fn check_partitions(topic: &InternalTopic, actual: i32) -> Result<()> {
 
 /// Creates topics, tolerating concurrent creation by another instance. A topic that is still being
 /// deleted is retried for half of `max.poll.interval.ms`, as in Kafka Streams.
-async fn create(admin: &Admin, mut waiting: Vec<NewTopic>, settings: &Settings) -> Result<()> {
+async fn create(admin: &Admin, mut pending: Vec<NewTopic>, settings: &Settings) -> Result<()> {
     let limit = settings.consumer.poll_interval_max / 2;
     let deadline = tokio::time::Instant::now() + limit;
-    while !waiting.is_empty() {
-        let created = admin.create_topics(&waiting, CreateTopicsOptions::default()).await;
-        let mut again = Vec::new();
+    while !pending.is_empty() {
+        let created = admin.create_topics(&pending, CreateTopicsOptions::default()).await;
+        let mut retries = Vec::new();
         for (topic, (name, outcome)) in
-            waiting.into_iter().zip(created.map_err(|error| failed(&error))?)
+            pending.into_iter().zip(created.map_err(|error| client_error(&error))?)
         {
             match outcome {
                 Ok(_) => {
@@ -74,18 +74,18 @@ async fn create(admin: &Admin, mut waiting: Vec<NewTopic>, settings: &Settings) 
                 }
                 Err(error) if error.code == ErrorCode::TopicAlreadyExists => {
                     if !exists(admin, &name).await? {
-                        again.push(topic);
+                        retries.push(topic);
                     }
                 }
-                Err(error) if error.code.is_retriable() => again.push(topic),
+                Err(error) if error.code.is_retriable() => retries.push(topic),
                 Err(error) => {
-                    return Err(streams(format!("Could not create topic {name}."))
-                        .caused_by(streams(error.to_string())));
+                    return Err(streams_error(format!("Could not create topic {name}."))
+                        .caused_by(streams_error(error.to_string())));
                 }
             }
         }
-        waiting = again;
-        if !waiting.is_empty() && tokio::time::Instant::now() >= deadline {
+        pending = retries;
+        if !pending.is_empty() && tokio::time::Instant::now() >= deadline {
             let message = format!(
                 "Could not create topics within {} milliseconds. This can happen if the Kafka cluster is temporarily \
                  not available.",
@@ -93,7 +93,7 @@ async fn create(admin: &Admin, mut waiting: Vec<NewTopic>, settings: &Settings) 
             );
             return Err(Error::new(ErrorKind::Timeout, message));
         }
-        if !waiting.is_empty() {
+        if !pending.is_empty() {
             tokio::time::sleep(Duration::from_millis(100)).await;
         }
     }
@@ -111,10 +111,10 @@ pub(crate) async fn offsets(
     let found = admin
         .list_offsets(queries, IsolationLevel::ReadUncommitted)
         .await
-        .map_err(|error| failed(&error))?
+        .map_err(|error| client_error(&error))?
         .into_iter();
     found
-        .map(|(key, found)| Ok((key, found.map_err(|error| failed(&error.into()))?.offset)))
+        .map(|(key, found)| Ok((key, found.map_err(|error| client_error(&error.into()))?.offset)))
         .collect()
 }
 

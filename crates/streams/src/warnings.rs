@@ -72,7 +72,7 @@ impl ClientWarnings {
             .filter(|key| !StreamsConfig::is_known_key(key) && config.get(key).is_some())
             .map(|key| {
                 let hint = nearest(key, KEYS.iter().chain(all()).map(|known| known.name))
-                    .map(|near| format!("; hint: did you mean {near}?"))
+                    .map(|suggestion| format!("; hint: did you mean {suggestion}?"))
                     .unwrap_or_default();
                 format!("the configuration '{key}' was supplied but isn't a known config{hint}")
             });
@@ -86,14 +86,14 @@ pub(crate) fn broker_controlled_warnings(config: &StreamsConfig) -> Vec<String> 
     let warnings = config.settings().filter_map(|(key, value)| {
         let prefixes = ["consumer.", "main.consumer."];
         let name = prefixes.iter().find_map(|prefix| key.strip_prefix(prefix)).unwrap_or(key);
-        let (_, of_group) = BROKER_CONTROLLED_SETTINGS.iter().find(|(left, _)| *left == name)?;
+        let (_, group_setting) = BROKER_CONTROLLED_SETTINGS.iter().find(|(left, _)| *left == name)?;
         if find(name).is_some_and(|known| known.default == Some(value.trim())) {
             return None;
         }
         let hint = |own| format!("; hint: set {own} for the group with kafka-configs.sh");
         Some(format!(
             "the configuration '{key}' does not apply to the group: with group.protocol=streams the brokers decide{}",
-            of_group.map(hint).unwrap_or_default()
+            group_setting.map(hint).unwrap_or_default()
         ))
     });
     warnings.collect()

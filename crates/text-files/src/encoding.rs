@@ -111,15 +111,15 @@ mod tests {
     }
 
     #[test]
-    fn unreadable_files_are_refused_with_their_position() {
+    fn unreadable_files_are_rejected_with_their_position() {
         for (bytes, cause) in [
             (&b"\xff\xfe\0\0a\0\0\0"[..], "line 1, column 1: the file is UTF-32"),
             (b"\xff\xfea\0\n\0b", "line 2, column 1: incomplete character"),
             (b"\xff\xfea\0\x00\xd8b\0", "line 1, column 2: incomplete character"),
             (b"ab\nc\0\0", "line 2, column 2: unexpected NUL character"),
         ] {
-            let mistake = decode(bytes).expect_err("unreadable").to_string();
-            assert!(mistake.starts_with(cause), "{mistake}");
+            let error = decode(bytes).expect_err("unreadable").to_string();
+            assert!(error.starts_with(cause), "{error}");
         }
     }
 }

@@ -19,7 +19,7 @@ impl Encoding {
     ///
     /// JSON starts with an ASCII character, so the pattern of zero bytes identifies the encoding if
     /// there is no mark.
-    fn of(text: &[u8]) -> (Self, usize) {
+    fn detect(text: &[u8]) -> (Self, usize) {
         match text {
             [0, 0, 0xfe, 0xff, ..] => (Self::Utf32(u32::from_be_bytes), 4),
             [0xff, 0xfe, 0, 0, ..] => (Self::Utf32(u32::from_le_bytes), 4),
@@ -57,7 +57,7 @@ impl Encoding {
     }
 
     /// Returns the length of the prefix that can be converted without splitting a character.
-    fn whole(self, text: &[u8]) -> usize {
+    fn complete_prefix_len(self, text: &[u8]) -> usize {
         match self {
             Self::Utf8 => text.len(),
             Self::Utf16(unit) => {
@@ -82,7 +82,7 @@ fn damaged(rest: &[u8]) -> Option<char> {
 /// This never fails. Invalid input is left for the JSON parser to reject.
 #[must_use]
 pub fn json_as_utf8(json: &[u8]) -> Cow<'_, [u8]> {
-    let (encoding, mark) = Encoding::of(json);
+    let (encoding, mark) = Encoding::detect(json);
     encoding.to_utf8(&json[mark..])
 }
 
@@ -97,21 +97,21 @@ pub struct JsonPieces {
 
 impl JsonPieces {
     /// Converts the next chunk, buffering any bytes that cannot be converted yet.
-    pub fn add<'p>(&mut self, piece: &'p [u8]) -> Cow<'p, [u8]> {
+    pub fn add<'p>(&mut self, chunk: &'p [u8]) -> Cow<'p, [u8]> {
         if let Some(Encoding::Utf8) = self.encoding {
-            return Cow::Borrowed(piece);
+            return Cow::Borrowed(chunk);
         }
-        self.rest.extend_from_slice(piece);
+        self.rest.extend_from_slice(chunk);
         let encoding = match self.encoding {
             Some(encoding) => encoding,
             None if self.rest.len() < DETECTION_BYTES => return Cow::Borrowed(&[]),
             None => {
-                let (encoding, mark) = Encoding::of(&self.rest);
+                let (encoding, mark) = Encoding::detect(&self.rest);
                 self.rest.drain(..mark);
                 *self.encoding.insert(encoding)
             }
         };
-        let whole = encoding.whole(&self.rest);
+        let whole = encoding.complete_prefix_len(&self.rest);
         let text = encoding.to_utf8(&self.rest[..whole]).into_owned();
         self.rest.drain(..whole);
         Cow::Owned(text)
@@ -167,8 +167,8 @@ mod tests {
             for length in [1, 2, 3, 5, 7, 1000] {
                 let mut pieces = JsonPieces::default();
                 let mut text = Vec::new();
-                for piece in bytes.chunks(length) {
-                    text.extend_from_slice(&pieces.add(piece));
+                for chunk in bytes.chunks(length) {
+                    text.extend_from_slice(&pieces.add(chunk));
                 }
                 text.extend(pieces.end());
                 assert_eq!(text, JSON.as_bytes(), "{length}: {bytes:?}");

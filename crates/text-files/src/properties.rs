@@ -70,15 +70,15 @@ impl PositionedChar {
 }
 
 fn ends_with_continuation(line: &[PositionedChar]) -> bool {
-    line.iter().rev().take_while(|spot| spot.character == '\\').count() % 2 == 1
+    line.iter().rev().take_while(|positioned| positioned.character == '\\').count() % 2 == 1
 }
 
 /// Splits a line into key and value. The key ends at the first unescaped separator or whitespace.
 fn split(line: &[PositionedChar]) -> (&[PositionedChar], &[PositionedChar]) {
     let mut is_escaped = false;
-    let end = line.iter().position(|spot| {
-        let is_end = !is_escaped && (spot.is_blank() || spot.is_separator());
-        is_escaped = !is_escaped && spot.character == '\\';
+    let end = line.iter().position(|positioned| {
+        let is_end = !is_escaped && (positioned.is_blank() || positioned.is_separator());
+        is_escaped = !is_escaped && positioned.character == '\\';
         is_end
     });
     let (key, rest) = line.split_at(end.unwrap_or(line.len()));
@@ -90,7 +90,7 @@ fn split(line: &[PositionedChar]) -> (&[PositionedChar], &[PositionedChar]) {
 }
 
 fn trim_start(line: &[PositionedChar]) -> &[PositionedChar] {
-    let start = line.iter().position(|spot| !spot.is_blank());
+    let start = line.iter().position(|positioned| !positioned.is_blank());
     &line[start.unwrap_or(line.len())..]
 }
 
@@ -125,7 +125,7 @@ fn unicode(rest: &[PositionedChar]) -> Option<(char, usize)> {
 }
 
 fn code_unit(rest: &[PositionedChar]) -> Option<u16> {
-    let escape: String = rest.get(..ESCAPE_LEN)?.iter().map(|spot| spot.character).collect();
+    let escape: String = rest.get(..ESCAPE_LEN)?.iter().map(|positioned| positioned.character).collect();
     let digits = escape.strip_prefix("\\u")?;
     // `from_str_radix` would also accept a sign.
     let is_hexadecimal = digits.bytes().all(|digit| digit.is_ascii_hexdigit());
@@ -133,7 +133,7 @@ fn code_unit(rest: &[PositionedChar]) -> Option<u16> {
 }
 
 fn malformed(rest: &[PositionedChar]) -> Mistake {
-    let escape: String = rest.iter().take(ESCAPE_LEN).map(|spot| spot.character).collect();
+    let escape: String = rest.iter().take(ESCAPE_LEN).map(|positioned| positioned.character).collect();
     Mistake {
         line: rest[0].line,
         column: rest[0].column,
@@ -170,7 +170,7 @@ mod tests {
     }
 
     #[test]
-    fn malformed_unicode_escapes_are_refused_with_their_position() {
+    fn malformed_unicode_escapes_are_rejected_with_their_position() {
         for (text, position) in [
             ("a=1\nb = C:\\users", "line 2, column 7: \\users is"),
             ("a=1,\\\n  \\u12", "line 2, column 3: \\u12 is"),
@@ -178,8 +178,8 @@ mod tests {
             ("a=\\ud83d\\u0041", "line 1, column 3: \\ud83d is"),
             ("a=\\ude00", "line 1, column 3: \\ude00 is"),
         ] {
-            let mistake = parse(text).expect_err("malformed").to_string();
-            assert!(mistake.starts_with(position), "{mistake}");
+            let error = parse(text).expect_err("malformed").to_string();
+            assert!(error.starts_with(position), "{error}");
         }
         assert_eq!(parse("# C:\\users\n"), Ok(Vec::new()));
     }

@@ -13,16 +13,16 @@ use ottla_ids::LeaderEpoch;
 use ottla_wire::Uuid;
 
 use crate::error::{Error, Result};
-use crate::metadata::{Change, Entry, LAST_EPOCH, PartitionId, SegmentState, Writer};
-use crate::objects::Keys;
+use crate::metadata::{SegmentChange, SegmentEntry, LAST_EPOCH, PartitionId, SegmentState, Writer};
+use crate::objects::SegmentKeys;
 use crate::seams::Activity;
 use crate::storage::RemoteStorage;
 
 /// Maximum duration of a copy, from its first event to its last request.
-pub(crate) const COPY_TIME_MAX: Duration = Duration::from_secs(60 * 60);
+pub(crate) const COPY_TIMEOUT: Duration = Duration::from_secs(60 * 60);
 /// Maximum delay before a request takes effect, including clock skew between brokers. S3 rejects a
 /// signature after 15 minutes.
-const LATE_MAX: Duration = Duration::from_secs(30 * 60);
+const REQUEST_DELAY_MAX: Duration = Duration::from_secs(30 * 60);
 
 /// Deletes the segments of one partition. Reuse it across rounds, because it remembers which
 /// objects it has deleted.
@@ -40,7 +40,7 @@ impl Deleter {
     /// deletion, because a metadata image that lacks a topic may simply predate it. Any node may
     /// run this, even concurrently with others.
     #[must_use]
-    pub fn of_deleted_topic(storage: Arc<RemoteStorage>, partition: PartitionId) -> Self {
+    pub fn for_deleted_topic(storage: Arc<RemoteStorage>, partition: PartitionId) -> Self {
         Self::new(storage, partition, LAST_EPOCH)
     }
 
@@ -53,7 +53,7 @@ impl Deleter {
     }
 
     /// Runs one round that deletes the objects of all of the partition's segments. Keep running
-    /// rounds while the partition is in [`crate::Catalogue::partitions`], which lasts up to 90
+    /// rounds while the partition is in [`crate::Catalog::partitions`], which lasts up to 90
     /// minutes after its last copy started.
     ///
     /// # Errors
@@ -67,27 +67,27 @@ impl Deleter {
 
     /// Returns the segments that match `is_due`, oldest first so that an interrupted deletion
     /// leaves no gap.
-    pub(crate) fn select(&self, is_due: impl Fn(&Entry) -> bool) -> Vec<Entry> {
-        (self.storage.catalogue()).with_index(&self.partition, |index| {
+    pub(crate) fn select(&self, is_due: impl Fn(&SegmentEntry) -> bool) -> Vec<SegmentEntry> {
+        (self.storage.catalog()).with_index(&self.partition, |index| {
             index.entries().filter(|entry| is_due(entry)).cloned().collect()
         })
     }
 
     /// Returns false if the segment's objects are deleted and it is only waiting out late writes.
-    pub(crate) fn has_objects(&self, entry: &Entry) -> bool {
+    pub(crate) fn has_objects(&self, entry: &SegmentEntry) -> bool {
         !self.emptied.contains(&entry.segment.id)
     }
 
-    /// Performs the deletion steps that are currently due. With `spares_finished`, the segment is
+    /// Performs the deletion steps that are currently due. With `skip_if_finished`, the segment is
     /// kept if its copy finishes first.
-    pub(crate) async fn delete(&mut self, entry: &Entry, spares_finished: bool) -> Result<()> {
+    pub(crate) async fn delete(&mut self, entry: &SegmentEntry, skip_if_finished: bool) -> Result<()> {
         let is_settled = self.storage.now_ms() >= last_write_ms(entry);
         if !is_settled && !self.has_objects(entry) {
             return Ok(());
         }
-        self.storage.parts.observer.count(&self.partition, Activity::DeleteBegun);
-        let deleted = self.delete_now(entry, spares_finished, is_settled).await;
-        if deleted.as_ref().is_err_and(|error| !matches!(error, Error::Over)) {
+        self.storage.parts.observer.count(&self.partition, Activity::DeleteStarted);
+        let deleted = self.delete_now(entry, skip_if_finished, is_settled).await;
+        if deleted.as_ref().is_err_and(|error| !matches!(error, Error::Cancelled)) {
             self.storage.parts.observer.count(&self.partition, Activity::DeleteFailed);
         }
         deleted
@@ -95,25 +95,25 @@ impl Deleter {
 
     async fn delete_now(
         &mut self,
-        entry: &Entry,
-        spares_finished: bool,
+        entry: &SegmentEntry,
+        skip_if_finished: bool,
         is_settled: bool,
     ) -> Result<()> {
         let storage = &self.storage;
         let partition = &self.partition;
         let segment_id = entry.segment.id;
-        let writer = Writer { leader_epoch: self.leader_epoch, spares_finished };
+        let writer = Writer { leader_epoch: self.leader_epoch, skip_if_finished };
         if entry.state != SegmentState::DeleteStarted {
             let state = SegmentState::DeleteStarted;
-            storage.append(partition, Change::Updated { segment_id, state }, writer).await?;
-            let (outcome, newest) = (storage.catalogue()).with_index(partition, |index| {
+            storage.append(partition, SegmentChange::Updated { segment_id, state }, writer).await?;
+            let (outcome, newest) = (storage.catalog()).with_index(partition, |index| {
                 (index.get(segment_id).map(|entry| entry.state), index.leader_epoch())
             });
             if outcome != Some(state) {
-                return if newest > self.leader_epoch { Err(Error::Over) } else { Ok(()) };
+                return if newest > self.leader_epoch { Err(Error::Cancelled) } else { Ok(()) };
             }
         }
-        let keys = Keys::of(partition, &entry.segment);
+        let keys = SegmentKeys::new(partition, &entry.segment);
         let store = &storage.parts.store;
         // Abort the uploads first. Otherwise an upload could complete after the deletion and leave
         // an object behind.
@@ -129,7 +129,7 @@ impl Deleter {
         }
         if is_settled {
             let state = SegmentState::DeleteFinished;
-            storage.append(partition, Change::Updated { segment_id, state }, writer).await?;
+            storage.append(partition, SegmentChange::Updated { segment_id, state }, writer).await?;
             self.emptied.remove(&segment_id);
         }
         Ok(())
@@ -137,7 +137,7 @@ impl Deleter {
 }
 
 /// Returns the time after which no write to a segment's objects can arrive.
-fn last_write_ms(entry: &Entry) -> i64 {
-    let given_up_ms = entry.started_ms.saturating_add(COPY_TIME_MAX.as_millis() as i64);
-    entry.finished_ms.unwrap_or(given_up_ms).saturating_add(LATE_MAX.as_millis() as i64)
+fn last_write_ms(entry: &SegmentEntry) -> i64 {
+    let deadline_ms = entry.started_ms.saturating_add(COPY_TIMEOUT.as_millis() as i64);
+    entry.finished_ms.unwrap_or(deadline_ms).saturating_add(REQUEST_DELAY_MAX.as_millis() as i64)
 }

@@ -17,7 +17,7 @@ pub enum Error {
     /// The replica was removed, changed roles or is not tiered, or a newer leader has written an
     /// event. This does not need to be reported.
     #[error("the replica has changed roles or is no longer on this broker")]
-    Over,
+    Cancelled,
     /// The offset is before the log start (`OFFSET_OUT_OF_RANGE`), or no remote segment holds it.
     #[error("no remote segment holds offset {offset}")]
     OutOfRange { offset: i64 },

@@ -8,7 +8,7 @@ use ottla_log::{EpochEnd, EpochStart, RemotePart, SegmentIndexes};
 use crate::error::{Error, Result};
 use crate::lineage::Lineage;
 use crate::metadata::{PartitionId, RemoteSegment};
-use crate::objects::Keys;
+use crate::objects::SegmentKeys;
 use crate::seams::LockedLog;
 use crate::storage::{RemoteStorage, with_tiered};
 
@@ -28,11 +28,11 @@ impl RemoteStorage {
     ///
     /// # Errors
     /// Returns [`Error::Metadata`] if the partition's metadata is not loaded in time, or
-    /// [`Error::Over`] if the log is not tiered.
+    /// [`Error::Cancelled`] if the log is not tiered.
     pub async fn follow(&self, partition: &PartitionId, log: &impl LockedLog) -> Result<()> {
         self.loaded(partition).await?;
         self.restore_epochs(partition, log).await?;
-        self.seed(partition, log)
+        self.init_remote_offset(partition, log)
     }
 
     /// Fully truncates a follower's log and restarts it after a remote segment, with that segment's
@@ -46,7 +46,7 @@ impl RemoteStorage {
     /// # Errors
     /// Returns [`Error::OutOfRange`] if the leader has not copied a suitable segment yet. The log
     /// is unchanged unless the error came from the log itself.
-    pub async fn start_from_store<Answer>(
+    pub async fn bootstrap_follower<Answer>(
         &self,
         partition: &PartitionId,
         log: &impl LockedLog,
@@ -64,7 +64,7 @@ impl RemoteStorage {
         self.catch_up(partition).await?;
         let offset = fetch_from - 1;
         let mut candidates: Vec<Arc<RemoteSegment>> = self
-            .catalogue()
+            .catalog()
             .with_index(partition, |index| index.finished_at(offset).cloned().collect());
         candidates.sort_by_key(|segment| segment.end_offset);
         for segment in candidates {
@@ -72,7 +72,7 @@ impl RemoteStorage {
             if end.is_some_and(|end| {
                 end.leader_epoch == segment.last_epoch() && end.end_offset > segment.end_offset
             }) {
-                let part = self.part_up_to(partition, &segment, log_start).await?;
+                let part = self.download_remote_part(partition, &segment, log_start).await?;
                 with_tiered(log, |log| Ok(log.start_after_remote(&part, self.now_ms())?))?;
                 tracing::info!(%partition, log_start_offset = part.log_start, local_log_start_offset = part.local_start, "the replica begins after a remote segment");
                 return Ok(part.local_start);
@@ -83,11 +83,11 @@ impl RemoteStorage {
 
     /// Sets the highest remote offset. The leader epochs that determine it are read under the same
     /// lock.
-    pub(crate) fn seed(&self, partition: &PartitionId, log: &impl LockedLog) -> Result<()> {
+    pub(crate) fn init_remote_offset(&self, partition: &PartitionId, log: &impl LockedLog) -> Result<()> {
         with_tiered(log, |log| {
-            let lineage = Lineage::of(log);
+            let lineage = Lineage::from_log(log);
             let highest = self
-                .catalogue()
+                .catalog()
                 .with_index(partition, |index| lineage.highest_remote_offset(index));
             log.set_highest_remote_offset(highest);
             Ok(())
@@ -102,12 +102,12 @@ impl RemoteStorage {
         log: &impl LockedLog,
     ) -> Result<()> {
         let lacking =
-            with_tiered(log, |log| Ok(log.lacks_remote_epochs().then(|| Lineage::of(log))))?;
+            with_tiered(log, |log| Ok(log.lacks_remote_epochs().then(|| Lineage::from_log(log))))?;
         let Some(lineage) = lacking else { return Ok(()) };
         let offset = lineage.local_start - 1;
         let known =
             lineage.epochs.first().map_or(LeaderEpoch(i32::MAX), |first| first.leader_epoch);
-        let found = self.catalogue().with_index(partition, |index| {
+        let found = self.catalog().with_index(partition, |index| {
             let with_epoch = index.finished_at(offset).filter_map(|segment| {
                 let epoch =
                     segment.leader_epochs.iter().rfind(|epoch| epoch.start_offset <= offset)?;
@@ -116,7 +116,7 @@ impl RemoteStorage {
             with_epoch.max_by_key(|(epoch, _)| *epoch).map(|(_, segment)| Arc::clone(segment))
         });
         let Some(segment) = found else { return Ok(()) };
-        let epochs = self.part_up_to(partition, &segment, lineage.log_start).await?.leader_epochs;
+        let epochs = self.download_remote_part(partition, &segment, lineage.log_start).await?.leader_epochs;
         with_tiered(log, |log| {
             if log.lacks_remote_epochs() && log.local_log_start_offset() == lineage.local_start {
                 log.restore_remote_epochs(&epochs)?;
@@ -127,21 +127,21 @@ impl RemoteStorage {
     }
 
     /// Downloads the initial state for a log whose local records follow `segment`.
-    async fn part_up_to(
+    async fn download_remote_part(
         &self,
         partition: &PartitionId,
         segment: &RemoteSegment,
         log_start: i64,
     ) -> Result<RemotePart> {
-        let keys = Keys::of(partition, segment);
-        part_of(self.download(&keys).await?.indexes, segment, log_start)
+        let keys = SegmentKeys::new(partition, segment);
+        build_remote_part(self.download(&keys).await?.indexes, segment, log_start)
             .ok_or_else(|| self.unreadable(&keys.indexes, "its leader epochs are damaged"))
     }
 }
 
 /// Builds a log's initial state from the preceding segment's indexes. Returns `None` if the leader
 /// epochs are corrupt.
-pub(crate) fn part_of(
+pub(crate) fn build_remote_part(
     indexes: SegmentIndexes,
     segment: &RemoteSegment,
     log_start: i64,

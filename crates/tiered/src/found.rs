@@ -11,15 +11,15 @@ use ottla_object_store::{Object, ObjectStore, list_all};
 use ottla_wire::Uuid;
 
 use crate::error::{Error, Result};
-use crate::metadata::{Change, Event, PartitionId, RemoteSegment, SegmentState};
-use crate::objects::{Keys, Manifest, described};
+use crate::metadata::{SegmentChange, SegmentEvent, PartitionId, RemoteSegment, SegmentState};
+use crate::objects::{SegmentKeys, Manifest, parse_segment_metadata};
 
 /// One partition's objects, grouped into segments.
 #[derive(Debug, Default)]
 #[non_exhaustive]
 pub struct FoundSegments {
     /// Readable segments, sorted by start offset.
-    pub whole: Vec<FoundSegment>,
+    pub complete: Vec<FoundSegment>,
     /// Leftovers from interrupted copies and deletions. Only their IDs and start offsets are known.
     pub unfinished: Vec<FoundSegment>,
     /// One error for each segment that has a manifest but cannot be read. These segments are in
@@ -48,27 +48,27 @@ impl FoundSegments {
         Self::list_where(store, partition, known, |_| true).await
     }
 
-    /// Like [`FoundSegments::list`], but only for the segment IDs that `is_wanted` accepts.
+    /// Like [`FoundSegments::list`], but only for the segment IDs that `is_match` accepts.
     pub(crate) async fn list_where(
         store: &dyn ObjectStore,
         partition: &PartitionId,
         known: &[RemoteSegment],
-        is_wanted: impl Fn(Uuid) -> bool,
+        is_match: impl Fn(Uuid) -> bool,
     ) -> Result<Self> {
-        let folder = partition.folder();
+        let prefix = partition.key_prefix();
         let mut by_segment: BTreeMap<(i64, Uuid), Vec<Object>> = BTreeMap::new();
-        for object in list_all(store, &folder).await? {
-            if let Some(segment) = object.key.strip_prefix(&folder).and_then(Keys::segment_of) {
+        for object in list_all(store, &prefix).await? {
+            if let Some(segment) = object.key.strip_prefix(&prefix).and_then(SegmentKeys::parse_segment) {
                 by_segment.entry(segment).or_default().push(object);
             }
         }
-        by_segment.retain(|(_, id), _| is_wanted(*id));
+        by_segment.retain(|(_, id), _| is_match(*id));
         let known: BTreeMap<Uuid, &RemoteSegment> = known.iter().map(|one| (one.id, one)).collect();
         let mut found = Self::default();
         for ((start_offset, id), objects) in by_segment {
             let written_ms = objects.iter().map(|object| object.modified_ms).max().unwrap_or(0);
-            let segment = named(start_offset, id);
-            let keys = Keys::of(partition, &segment);
+            let segment = placeholder_segment(start_offset, id);
+            let keys = SegmentKeys::new(partition, &segment);
             let lacks = |key: &&String| objects.iter().all(|object| object.key != **key);
             if lacks(&&keys.manifest) {
                 found.unfinished.push(FoundSegment { segment, written_ms });
@@ -78,11 +78,11 @@ impl FoundSegments {
                 match ([&keys.records, &keys.indexes].into_iter().find(lacks), known.get(&id)) {
                     (Some(key), _) => Err(unreadable(store, key, "it is missing")),
                     (None, Some(known)) => Ok(RemoteSegment::clone(known)),
-                    (None, None) => described(&store.get(&keys.manifest).await?, id)
+                    (None, None) => parse_segment_metadata(&store.get(&keys.manifest).await?, id)
                         .map_err(|detail| unreadable(store, &keys.manifest, &detail)),
                 };
             match segment {
-                Ok(segment) => found.whole.push(FoundSegment { segment, written_ms }),
+                Ok(segment) => found.complete.push(FoundSegment { segment, written_ms }),
                 Err(error) => found.damaged.push(error),
             }
         }
@@ -95,20 +95,20 @@ impl FoundSegments {
         &self,
         partition: &PartitionId,
         broker_id: NodeId,
-    ) -> impl Iterator<Item = Event> {
-        let event = move |found: &FoundSegment, change| Event {
+    ) -> impl Iterator<Item = SegmentEvent> {
+        let event = move |found: &FoundSegment, change| SegmentEvent {
             partition: partition.clone(),
             broker_id,
             timestamp_ms: found.written_ms,
             change,
             writer: None,
         };
-        let all = self.whole.iter().chain(&self.unfinished);
-        let added = all.map(move |found| event(found, Change::Added(found.segment.clone())));
-        added.chain(self.whole.iter().map(move |found| {
+        let all = self.complete.iter().chain(&self.unfinished);
+        let added = all.map(move |found| event(found, SegmentChange::Added(found.segment.clone())));
+        added.chain(self.complete.iter().map(move |found| {
             let segment_id = found.segment.id;
             let state = SegmentState::CopyFinished;
-            event(found, Change::Updated { segment_id, state })
+            event(found, SegmentChange::Updated { segment_id, state })
         }))
     }
 }
@@ -119,25 +119,25 @@ impl RemoteSegment {
     ///
     /// # Errors
     /// Fails if object storage fails or the segment's indexes are corrupt.
-    pub async fn part_up_to(
+    pub async fn download_remote_part(
         &self,
         store: &dyn ObjectStore,
         partition: &PartitionId,
         log_start: i64,
     ) -> Result<RemotePart> {
-        let keys = Keys::of(partition, self);
+        let keys = SegmentKeys::new(partition, self);
         let manifest = store.get(&keys.manifest).await?;
         let indexes = store.get(&keys.indexes).await?;
         let indexes = Manifest::parse(&manifest, &indexes)
             .map_err(|detail| unreadable(store, &keys.manifest, &detail))?
             .indexes;
-        crate::follower::part_of(indexes, self, log_start)
+        crate::follower::build_remote_part(indexes, self, log_start)
             .ok_or_else(|| unreadable(store, &keys.indexes, "its leader epochs are damaged"))
     }
 }
 
 /// Builds a placeholder for a segment that is known only by its object key.
-fn named(start_offset: i64, id: Uuid) -> RemoteSegment {
+fn placeholder_segment(start_offset: i64, id: Uuid) -> RemoteSegment {
     RemoteSegment {
         id,
         start_offset,

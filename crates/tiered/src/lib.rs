@@ -37,10 +37,10 @@ pub use deletion::Deleter;
 pub use error::{Error, MetadataError, Result};
 pub use follower::LeaderStart;
 pub use found::{FoundSegment, FoundSegments};
-pub use leader::{Copied, Leader, Status};
+pub use leader::{CopyOutcome, Leader, TieringStatus};
 pub use metadata::{
-    Catalogue, Change, Event, METADATA_TOPIC, PartitionId, RemoteSegment, SegmentState, Writer,
+    Catalog, SegmentChange, SegmentEvent, METADATA_TOPIC, PartitionId, RemoteSegment, SegmentState, Writer,
 };
 pub use reader::{INDEX_CACHE_BYTES_MAX, RemoteRecords};
 pub use seams::{Activity, LockedLog, MetadataLog, Observer};
-pub use storage::{Parts, RemoteStorage};
+pub use storage::{TieredStorageParts, RemoteStorage};

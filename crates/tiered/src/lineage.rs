@@ -23,13 +23,13 @@ pub(crate) struct Lineage {
 
 /// The range of a log's offsets that is read from one remote segment.
 #[derive(Clone, Debug)]
-pub(crate) struct Piece {
+pub(crate) struct SegmentRange {
     pub(crate) segment: Arc<RemoteSegment>,
     pub(crate) offsets: Range<i64>,
 }
 
 impl Lineage {
-    pub(crate) fn of(log: &Log) -> Self {
+    pub(crate) fn from_log(log: &Log) -> Self {
         Self {
             epochs: log.leader_epochs().to_vec(),
             log_start: log.log_start_offset(),
@@ -55,24 +55,24 @@ impl Lineage {
     }
 
     /// Returns the longest piece that starts at `offset`, or else the first piece after it.
-    pub(crate) fn piece_from(&self, index: &SegmentIndex, offset: i64) -> Option<Piece> {
-        let piece = |segment: &Arc<RemoteSegment>| {
+    pub(crate) fn range_from(&self, index: &SegmentIndex, offset: i64) -> Option<SegmentRange> {
+        let segment_range = |segment: &Arc<RemoteSegment>| {
             let offsets = offset.max(segment.start_offset)..self.shared_end(segment);
-            (!offsets.is_empty()).then(|| Piece { segment: Arc::clone(segment), offsets })
+            (!offsets.is_empty()).then(|| SegmentRange { segment: Arc::clone(segment), offsets })
         };
         let holding =
-            index.finished_at(offset).filter_map(piece).max_by_key(|piece| piece.offsets.end);
-        holding.or_else(|| index.finished_after(offset).find_map(piece))
+            index.finished_at(offset).filter_map(segment_range).max_by_key(|segment_range| segment_range.offsets.end);
+        holding.or_else(|| index.finished_after(offset).find_map(segment_range))
     }
 
     /// Returns non-overlapping pieces in offset order, starting at `offset`.
-    pub(crate) fn pieces<'a>(
+    pub(crate) fn segment_ranges<'a>(
         &'a self,
         index: &'a SegmentIndex,
         offset: i64,
-    ) -> impl Iterator<Item = Piece> + 'a {
-        let first = self.piece_from(index, offset);
-        std::iter::successors(first, move |piece| self.piece_from(index, piece.offsets.end))
+    ) -> impl Iterator<Item = SegmentRange> + 'a {
+        let first = self.range_from(index, offset);
+        std::iter::successors(first, move |segment_range| self.range_from(index, segment_range.offsets.end))
     }
 
     /// Returns the ranges of remote-only offsets that no finished segment covers, in ascending
@@ -80,9 +80,9 @@ impl Lineage {
     pub(crate) fn gaps(&self, index: &SegmentIndex) -> Vec<Range<i64>> {
         let mut gaps = Vec::new();
         let mut next = self.log_start;
-        for piece in self.pieces(index, self.log_start) {
-            gaps.push(next..piece.offsets.start.min(self.local_start));
-            next = piece.offsets.end;
+        for segment_range in self.segment_ranges(index, self.log_start) {
+            gaps.push(next..segment_range.offsets.start.min(self.local_start));
+            next = segment_range.offsets.end;
         }
         gaps.push(next..self.local_start);
         gaps.retain(|gap| !gap.is_empty());
@@ -117,8 +117,8 @@ impl Lineage {
     /// Returns the first readable offset. It can exceed the log start offset if an earlier leader
     /// deleted segments.
     pub(crate) fn first_readable(&self, index: &SegmentIndex) -> i64 {
-        let first = self.piece_from(index, self.log_start);
-        first.map_or(self.local_start, |piece| piece.offsets.start.min(self.local_start))
+        let first = self.range_from(index, self.log_start);
+        first.map_or(self.local_start, |segment_range| segment_range.offsets.start.min(self.local_start))
     }
 
     /// Returns true if the log start offset has passed all of a segment's records in this log, and

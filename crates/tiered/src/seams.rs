@@ -3,19 +3,19 @@ use async_trait::async_trait;
 use ottla_log::Log;
 
 use crate::error::MetadataError;
-use crate::metadata::{Event, PartitionId};
+use crate::metadata::{SegmentEvent, PartitionId};
 
-/// Write access to `__remote_log_metadata`. Its records are applied to the [`crate::Catalogue`]
+/// Write access to `__remote_log_metadata`. Its records are applied to the [`crate::Catalog`]
 /// separately, in offset order.
 ///
 /// Local segments are deleted once an event marks them as copied, so this topic must be at least as
 /// durable as any other.
 #[async_trait]
 pub trait MetadataLog: Send + Sync {
-    /// Appends the result of [`Event::encode`], with no key, to
+    /// Appends the result of [`SegmentEvent::encode`], with no key, to
     /// [`PartitionId::metadata_partition`]. Returns once this node's catalog has applied the
     /// record. The caller enforces the timeout and may drop the future.
-    async fn append(&self, event: &Event) -> Result<(), MetadataError>;
+    async fn append(&self, event: &SegmentEvent) -> Result<(), MetadataError>;
 
     /// Waits until the catalog has applied all events for `partition` that were committed before
     /// the call. Returns immediately if the topic is known not to exist.
@@ -38,13 +38,13 @@ pub trait LockedLog: Send + Sync {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Activity {
     /// `RemoteCopyRequestsPerSec`.
-    CopyBegun,
+    CopyStarted,
     /// `RemoteCopyBytesPerSec`.
     Copied { bytes: u64 },
     /// `RemoteCopyErrorsPerSec`.
     CopyFailed,
     /// `RemoteDeleteRequestsPerSec`.
-    DeleteBegun,
+    DeleteStarted,
     /// `RemoteDeleteErrorsPerSec`.
     DeleteFailed,
 }

@@ -10,22 +10,22 @@ use parking_lot::Mutex;
 use tokio::time::timeout;
 
 use crate::error::{Error, MetadataError, Result};
-use crate::metadata::{Catalogue, Change, Event, PartitionId, Writer};
+use crate::metadata::{Catalog, SegmentChange, SegmentEvent, PartitionId, Writer};
 use crate::reader::IndexCache;
 use crate::seams::{LockedLog, MetadataLog, Observer};
 
 /// Timeout for one object storage request.
-const REQUEST_TIME_MAX: Duration = Duration::from_secs(5 * 60);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(5 * 60);
 /// Timeout for `__remote_log_metadata` operations, matching Kafka's
 /// `remote.log.metadata.consume.wait.ms`.
-const METADATA_TIME_MAX: Duration = Duration::from_secs(120);
+const METADATA_TIMEOUT: Duration = Duration::from_secs(120);
 /// Part size for multipart uploads. A copy holds about three parts in memory.
 const PART_BYTES: usize = 8 << 20;
 
 /// The dependencies of tiered storage on one node.
-pub struct Parts {
+pub struct TieredStorageParts {
     pub store: Arc<dyn ObjectStore>,
-    pub catalogue: Arc<Catalogue>,
+    pub catalog: Arc<Catalog>,
     pub metadata: Arc<dyn MetadataLog>,
     pub observer: Arc<dyn Observer>,
     pub clock: Arc<dyn Clock>,
@@ -36,7 +36,7 @@ pub struct Parts {
 /// Tiered storage on one node, shared by every [`crate::Leader`] and [`crate::Deleter`]. Most of
 /// its methods are in `follower` and `reader`.
 pub struct RemoteStorage {
-    pub(crate) parts: Parts,
+    pub(crate) parts: TieredStorageParts,
     pub(crate) cache: Mutex<IndexCache>,
     pub(crate) part_bytes: usize,
     has_threads: bool,
@@ -55,20 +55,20 @@ impl RemoteStorage {
     /// Creates an instance that reads segments and decompresses chunks on tokio's blocking thread
     /// pool.
     #[must_use]
-    pub fn new(parts: Parts) -> Self {
+    pub fn new(parts: TieredStorageParts) -> Self {
         Self { parts, cache: Mutex::default(), part_bytes: PART_BYTES, has_threads: true }
     }
 
     /// Creates a single-threaded instance for simulations that uploads in parts of `part_bytes`.
     #[must_use]
-    pub fn simulated(parts: Parts, part_bytes: usize) -> Self {
+    pub fn simulated(parts: TieredStorageParts, part_bytes: usize) -> Self {
         Self { part_bytes: part_bytes.max(1), has_threads: false, ..Self::new(parts) }
     }
 
     /// Returns the node's catalog.
     #[must_use]
-    pub fn catalogue(&self) -> &Arc<Catalogue> {
-        &self.parts.catalogue
+    pub fn catalog(&self) -> &Arc<Catalog> {
+        &self.parts.catalog
     }
 
     /// Awaits a request for one object, with a timeout.
@@ -77,10 +77,10 @@ impl RemoteStorage {
         key: &str,
         request: impl Future<Output = std::result::Result<T, StoreError>>,
     ) -> Result<T> {
-        match timeout(REQUEST_TIME_MAX, request).await {
+        match timeout(REQUEST_TIMEOUT, request).await {
             Ok(outcome) => Ok(outcome?),
             Err(_) => {
-                let detail = format!("no response within {} s", REQUEST_TIME_MAX.as_secs());
+                let detail = format!("no response within {} s", REQUEST_TIMEOUT.as_secs());
                 Err(StoreError::Failed { url: self.parts.store.url(key), detail }.into())
             }
         }
@@ -90,27 +90,27 @@ impl RemoteStorage {
     pub(crate) async fn append(
         &self,
         partition: &PartitionId,
-        change: Change,
+        change: SegmentChange,
         writer: Writer,
     ) -> Result<()> {
-        let event = Event {
+        let event = SegmentEvent {
             partition: partition.clone(),
             broker_id: self.parts.broker_id,
             timestamp_ms: self.now_ms(),
             change,
             writer: Some(writer),
         };
-        in_time(self.parts.metadata.append(&event)).await
+        with_metadata_timeout(self.parts.metadata.append(&event)).await
     }
 
     pub(crate) async fn catch_up(&self, partition: &PartitionId) -> Result<()> {
-        in_time(self.parts.metadata.catch_up(partition)).await
+        with_metadata_timeout(self.parts.metadata.catch_up(partition)).await
     }
 
     /// Waits until a partition's segments have been loaded after startup.
     pub(crate) async fn loaded(&self, partition: &PartitionId) -> Result<()> {
-        in_time(async {
-            self.catalogue().loaded(partition).await;
+        with_metadata_timeout(async {
+            self.catalog().loaded(partition).await;
             Ok(())
         })
         .await
@@ -127,7 +127,7 @@ impl RemoteStorage {
         tokio::task::spawn_blocking(work).await.map_err(|error| match error.try_into_panic() {
             Ok(panic) => std::panic::resume_unwind(panic),
             // The runtime is shutting down.
-            Err(_) => Error::Over,
+            Err(_) => Error::Cancelled,
         })
     }
 
@@ -146,10 +146,10 @@ pub(crate) fn with_tiered<T>(
     work: impl FnOnce(&mut Log) -> Result<T>,
 ) -> Result<T> {
     let outcome = log.with_log(|log| log.tiering().is_some().then(|| work(log)));
-    outcome.flatten().unwrap_or(Err(Error::Over))
+    outcome.flatten().unwrap_or(Err(Error::Cancelled))
 }
 
-async fn in_time(wait: impl Future<Output = std::result::Result<(), MetadataError>>) -> Result<()> {
-    let late = |_| MetadataError(format!("no response within {} s", METADATA_TIME_MAX.as_secs()));
-    Ok(timeout(METADATA_TIME_MAX, wait).await.map_err(late)??)
+async fn with_metadata_timeout(wait: impl Future<Output = std::result::Result<(), MetadataError>>) -> Result<()> {
+    let late = |_| MetadataError(format!("no response within {} s", METADATA_TIMEOUT.as_secs()));
+    Ok(timeout(METADATA_TIMEOUT, wait).await.map_err(late)??)
 }

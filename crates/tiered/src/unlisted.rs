@@ -21,8 +21,8 @@ use ottla_wire::Uuid;
 use crate::error::{Error, Result};
 use crate::found::FoundSegments;
 use crate::lineage::Lineage;
-use crate::metadata::{Change, Entry, PartitionId, RemoteSegment, SegmentState, Writer};
-use crate::objects::Keys;
+use crate::metadata::{SegmentChange, SegmentEntry, PartitionId, RemoteSegment, SegmentState, Writer};
+use crate::objects::SegmentKeys;
 use crate::storage::RemoteStorage;
 
 impl RemoteStorage {
@@ -35,7 +35,7 @@ impl RemoteStorage {
         gaps: &[Range<i64>],
     ) -> Result<FoundSegments> {
         // An unfinished copy is included, because the event that finished it may be the one that was lost.
-        let listed: HashSet<Uuid> = self.catalogue().with_index(partition, |index| {
+        let listed: HashSet<Uuid> = self.catalog().with_index(partition, |index| {
             let entries = index.entries().filter(|entry| entry.state != SegmentState::CopyStarted);
             entries.map(|entry| entry.segment.id).collect()
         });
@@ -44,9 +44,9 @@ impl RemoteStorage {
             FoundSegments::list_where(store, partition, &[], |id| !listed.contains(&id)).await?;
         // A restore from a backup leaves segments of the discarded history under the same offsets and leader epochs. They
         // are older than those of the current history, so each offset is taken from the newest segment that holds it.
-        found.whole.sort_by_key(|found| Reverse(found.written_ms));
+        found.complete.sort_by_key(|found| Reverse(found.written_ms));
         let mut gaps = gaps.to_vec();
-        found.whole.retain(|found| {
+        found.complete.retain(|found| {
             let is_needed = gaps.iter().any(|gap| lineage.holds_any(&found.segment, gap));
             if is_needed {
                 let held = found.segment.start_offset..lineage.shared_end(&found.segment);
@@ -64,39 +64,39 @@ impl RemoteStorage {
         &self,
         partition: &PartitionId,
         lineage: &Lineage,
-    ) -> Result<Vec<Entry>> {
+    ) -> Result<Vec<SegmentEntry>> {
         let is_local = |segment: &RemoteSegment| {
             segment.start_offset.max(lineage.log_start) >= lineage.local_start
                 && lineage.holds_any(segment, &(lineage.local_start..lineage.log_end))
         };
-        let mut entries: Vec<Entry> = self.catalogue().with_index(partition, |index| {
+        let mut entries: Vec<SegmentEntry> = self.catalog().with_index(partition, |index| {
             let copied = index.entries().filter(|entry| entry.state == SegmentState::CopyFinished);
             copied.filter(|entry| is_local(&entry.segment)).cloned().collect()
         });
         let Some(oldest) = entries.first() else { return Ok(entries) };
         let store = self.parts.store.as_ref();
-        let key = Keys::of(partition, &oldest.segment).records;
+        let key = SegmentKeys::new(partition, &oldest.segment).records;
         match self.request(&key, store.size(&key)).await {
             Err(Error::Store(StoreError::NotFound { .. })) => {}
             outcome => return outcome.map(|_| Vec::new()),
         }
-        let objects = list_all(store, &partition.folder()).await?;
+        let objects = list_all(store, &partition.key_prefix()).await?;
         let present: HashSet<String> = objects.into_iter().map(|object| object.key).collect();
-        entries.retain(|entry| !present.contains(&Keys::of(partition, &entry.segment).records));
+        entries.retain(|entry| !present.contains(&SegmentKeys::new(partition, &entry.segment).records));
         Ok(entries)
     }
 
     /// Lists a complete segment as copied. This has no effect on a segment that is already being deleted.
-    pub(crate) async fn list_again(
+    pub(crate) async fn relist(
         &self,
         partition: &PartitionId,
         segment: RemoteSegment,
         leader_epoch: LeaderEpoch,
     ) -> Result<()> {
-        let writer = Writer { leader_epoch, spares_finished: false };
+        let writer = Writer { leader_epoch, skip_if_finished: false };
         let finished =
-            Change::Updated { segment_id: segment.id, state: SegmentState::CopyFinished };
-        self.append(partition, Change::Added(segment), writer).await?;
+            SegmentChange::Updated { segment_id: segment.id, state: SegmentState::CopyFinished };
+        self.append(partition, SegmentChange::Added(segment), writer).await?;
         self.append(partition, finished, writer).await
     }
 }

@@ -45,7 +45,7 @@ fn text(error: &Error) -> String {
     match error {
         Error::InvalidCertificate(error) => certificate(error),
         Error::NoCertificatesPresented => "the peer presented no certificate".to_owned(),
-        Error::AlertReceived(alert) => refusal(*alert),
+        Error::AlertReceived(alert) => describe_alert(*alert),
         Error::InvalidMessage(_) | Error::InappropriateMessage { .. } => {
             "the peer does not speak TLS; hint: the port may be a plaintext listener".to_owned()
         }
@@ -102,7 +102,7 @@ fn certificate(error: &CertificateError) -> String {
 }
 
 /// Describes an alert by its standard name, as other clients do.
-fn refusal(alert: AlertDescription) -> String {
+fn describe_alert(alert: AlertDescription) -> String {
     let (name, reason) = match alert {
         AlertDescription::CertificateExpired => {
             ("certificate_expired", "; hint: the certificate in ssl.keystore.location has expired")

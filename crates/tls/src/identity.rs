@@ -62,18 +62,18 @@ impl ResolvesClientCert for Identity {
 }
 
 fn certified(entry: &KeyEntry, provider: &CryptoProvider) -> Result<CertifiedKey, TlsError> {
-    let refused =
+    let invalid =
         |reason: &str| TlsError::Key { alias: entry.alias.clone(), reason: reason.to_owned() };
-    let own = entry.chain.first().ok_or_else(|| refused("it has no certificate"))?;
-    let key = signing_key(&entry.key, own, provider).ok_or_else(|| {
-        refused(
+    let leaf = entry.chain.first().ok_or_else(|| invalid("it has no certificate"))?;
+    let key = signing_key(&entry.key, leaf, provider).ok_or_else(|| {
+        invalid(
             "its type is not supported; hint: use an RSA key of 2048 to 4096 bits, an EC key \
              on secp256r1 or secp384r1, or an Ed25519 key",
         )
     })?;
-    let certified = Details::read(own.der()).map(|details| details.public_key);
+    let certified = Details::read(leaf.der()).map(|details| details.public_key);
     if key.public_key().is_some_and(|public_key| certified != Some(&*public_key)) {
-        return Err(refused("the certificate belongs to another key"));
+        return Err(invalid("the certificate belongs to another key"));
     }
     let chain =
         entry.chain.iter().map(|certificate| CertificateDer::from(certificate.der().to_vec()));

@@ -15,17 +15,17 @@ use crate::trust::{algorithms, check_time, may_issue};
 const SIGNATURES_MAX: usize = 32;
 
 /// Maximum number of intermediate CAs.
-const AUTHORITIES_MAX: u32 = 6;
+const INTERMEDIATES_MAX: u32 = 6;
 
 /// The search for an issuer.
-pub(crate) struct Search<'a> {
+pub(crate) struct IssuerSearch<'a> {
     trusted: Vec<Details<'a>>,
     sent: Vec<Details<'a>>,
     now: UnixTime,
     signatures_left: usize,
 }
 
-impl<'a> Search<'a> {
+impl<'a> IssuerSearch<'a> {
     pub(crate) fn new(
         trusted: &'a [CertificateDer<'_>],
         sent: &'a [CertificateDer<'_>],
@@ -37,10 +37,10 @@ impl<'a> Search<'a> {
         Self { trusted: read(trusted), sent: read(sent), now, signatures_left: SIGNATURES_MAX }
     }
 
-    /// Searches for a chain from `own` to a trusted certificate.
-    pub(crate) fn find_issuer(mut self, own: &Details<'_>) -> Result<(), CertificateError> {
-        match own.is_understood() {
-            true if self.has_issuer(own, 0) => Ok(()),
+    /// Searches for a chain from `leaf` to a trusted certificate.
+    pub(crate) fn find_issuer(mut self, leaf: &Details<'_>) -> Result<(), CertificateError> {
+        match leaf.is_understood() {
+            true if self.has_issuer(leaf, 0) => Ok(()),
             true => Err(CertificateError::UnknownIssuer),
             false => Err(CertificateError::UnhandledCriticalExtension),
         }
@@ -59,7 +59,7 @@ impl<'a> Search<'a> {
                 return true;
             }
         }
-        if below == AUTHORITIES_MAX {
+        if below == INTERMEDIATES_MAX {
             return false;
         }
         for index in 0..self.sent.len() {

@@ -13,14 +13,14 @@ use crate::session::{RECORD_MAX, Session, record_end};
 
 /// Maximum bytes buffered during a handshake. This is twice the largest message that rustls
 /// accepts.
-const ARRIVED_MAX: usize = 128 << 10;
+const INCOMING_BYTES_MAX: usize = 128 << 10;
 
 /// The next step of a handshake.
 enum Step {
-    Go,
+    Continue,
     Send,
     Read,
-    Refuse(Error),
+    Reject(Error),
 }
 
 impl ServerTls {
@@ -34,53 +34,53 @@ impl ServerTls {
     where
         S: AsyncRead + AsyncWrite + Unpin + Send,
     {
-        let refused = |error| io::Error::new(io::ErrorKind::InvalidData, TlsFailure::new(error));
-        let mut connection = UnbufferedServerConnection::new(self.config()).map_err(refused)?;
-        let mut arrived = Vec::new();
-        let mut leaving = Vec::new();
+        let invalid = |error| io::Error::new(io::ErrorKind::InvalidData, TlsFailure::new(error));
+        let mut connection = UnbufferedServerConnection::new(self.config()).map_err(invalid)?;
+        let mut incoming = Vec::new();
+        let mut outgoing = Vec::new();
         // Pass rustls one record at a time, so that it never consumes records that follow the
         // handshake.
         let mut shown = 0;
         loop {
             let UnbufferedStatus { discard, state } =
-                connection.process_tls_records(&mut arrived[..shown]);
+                connection.process_tls_records(&mut incoming[..shown]);
             let step = match state {
                 Ok(ConnectionState::EncodeTlsData(mut record)) => {
-                    append(&mut record, &mut leaving)?;
-                    Step::Go
+                    append(&mut record, &mut outgoing)?;
+                    Step::Continue
                 }
                 Ok(ConnectionState::TransmitTlsData(sent)) => {
                     sent.done();
                     Step::Send
                 }
                 Ok(_) => Step::Read,
-                Err(error) => Step::Refuse(error),
+                Err(error) => Step::Reject(error),
             };
-            arrived.drain(..discard);
+            incoming.drain(..discard);
             shown -= discard;
             match step {
-                Step::Go => {}
+                Step::Continue => {}
                 Step::Send => {
-                    stream.write_all(&leaving).await?;
+                    stream.write_all(&outgoing).await?;
                     stream.flush().await?;
-                    leaving.clear();
+                    outgoing.clear();
                 }
                 Step::Read if !connection.is_handshaking() => {
-                    return Ok((Session::new(connection).map_err(refused)?, arrived));
+                    return Ok((Session::new(connection).map_err(invalid)?, incoming));
                 }
-                Step::Read => shown = next_record(stream, &mut arrived, shown).await?,
-                Step::Refuse(error) => {
+                Step::Read => shown = next_record(stream, &mut incoming, shown).await?,
+                Step::Reject(error) => {
                     // Encode the alert. rustls must not be called again afterward.
                     if let Ok(ConnectionState::EncodeTlsData(mut record)) =
-                        connection.process_tls_records(&mut arrived[..shown]).state
+                        connection.process_tls_records(&mut incoming[..shown]).state
                     {
-                        append(&mut record, &mut leaving)?;
+                        append(&mut record, &mut outgoing)?;
                     }
                     // The client may have disconnected without waiting for the alert.
-                    if stream.write_all(&leaving).await.is_ok() {
+                    if stream.write_all(&outgoing).await.is_ok() {
                         close_after_alert(stream).await;
                     }
-                    return Err(refused(error));
+                    return Err(invalid(error));
                 }
             }
         }
@@ -89,29 +89,29 @@ impl ServerTls {
 
 fn append(
     record: &mut EncodeTlsData<'_, ServerConnectionData>,
-    leaving: &mut Vec<u8>,
+    outgoing: &mut Vec<u8>,
 ) -> io::Result<()> {
-    let begin = leaving.len();
-    leaving.resize(begin + RECORD_MAX, 0);
-    let length = record.encode(&mut leaving[begin..]).map_err(io::Error::other)?;
-    leaving.truncate(begin + length);
+    let begin = outgoing.len();
+    outgoing.resize(begin + RECORD_MAX, 0);
+    let length = record.encode(&mut outgoing[begin..]).map_err(io::Error::other)?;
+    outgoing.truncate(begin + length);
     Ok(())
 }
 
 /// Reads the record that follows the first `shown` bytes, and returns its end position.
 async fn next_record(
     stream: &mut (impl AsyncRead + Unpin),
-    arrived: &mut Vec<u8>,
+    incoming: &mut Vec<u8>,
     shown: usize,
 ) -> io::Result<usize> {
     loop {
-        if let Some(length) = record_end(&arrived[shown..]) {
+        if let Some(length) = record_end(&incoming[shown..]) {
             return Ok(shown + length);
         }
-        if arrived.len() >= ARRIVED_MAX {
+        if incoming.len() >= INCOMING_BYTES_MAX {
             return Err(io::Error::new(io::ErrorKind::InvalidData, "the handshake is too large"));
         }
-        if stream.read_buf(arrived).await? == 0 {
+        if stream.read_buf(incoming).await? == 0 {
             return Err(io::ErrorKind::UnexpectedEof.into());
         }
     }

@@ -186,7 +186,7 @@ impl ServerTls {
     /// connection.
     pub fn principal<S>(&self, stream: &ServerStream<S>) -> Result<Principal, TlsError> {
         let certificates = stream.get_ref().1.peer_certificates().unwrap_or_default();
-        self.principal_by(certificates.first().map(|own| own.as_ref()))
+        self.map_principal(certificates.first().map(|leaf| leaf.as_ref()))
     }
 
     /// Like [`principal`](Self::principal), but for a `Session`.
@@ -194,13 +194,13 @@ impl ServerTls {
     /// # Errors
     /// Same as [`principal`](Self::principal).
     pub fn principal_of(&self, session: &Session) -> Result<Principal, TlsError> {
-        self.principal_by(session.certificate())
+        self.map_principal(session.certificate())
     }
 
-    fn principal_by(&self, certificate: Option<&[u8]>) -> Result<Principal, TlsError> {
-        let own = certificate.and_then(|own| Certificate::from_der(own.to_vec()).ok());
-        match own {
-            Some(own) => Ok(Principal::user(&self.state.load().rules.apply(&own.subject())?)),
+    fn map_principal(&self, certificate: Option<&[u8]>) -> Result<Principal, TlsError> {
+        let leaf = certificate.and_then(|leaf| Certificate::from_der(leaf.to_vec()).ok());
+        match leaf {
+            Some(leaf) => Ok(Principal::user(&self.state.load().rules.apply(&leaf.subject())?)),
             None => Ok(Principal::anonymous()),
         }
     }

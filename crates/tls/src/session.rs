@@ -63,7 +63,7 @@ pub struct Session {
     writing: Keys,
     kernel: KernelConnection<ServerConnectionData>,
     /// Whether the next outgoing record must be a KeyUpdate.
-    owes_new_keys: bool,
+    needs_key_update: bool,
     certificate: Option<Vec<u8>>,
 }
 
@@ -88,7 +88,7 @@ impl Session {
     /// Takes over the connection after the handshake.
     pub(crate) fn new(connection: UnbufferedServerConnection) -> Result<Self, Error> {
         let certificate =
-            connection.peer_certificates().and_then(|chain| chain.first()).map(|own| own.to_vec());
+            connection.peer_certificates().and_then(|chain| chain.first()).map(|leaf| leaf.to_vec());
         let (secrets, kernel) = connection.dangerous_into_kernel_connection()?;
         let ExtractedSecrets { tx, rx } = secrets;
         let version = kernel.protocol_version();
@@ -96,7 +96,7 @@ impl Session {
             reading: Keys::new(version, rx)?,
             writing: Keys::new(version, tx)?,
             kernel,
-            owes_new_keys: false,
+            needs_key_update: false,
             certificate,
         })
     }
@@ -129,7 +129,7 @@ impl Session {
             (HANDSHAKE, [24, 0, 0, 1, update_requested @ (0 | 1)])
                 if self.reading.format == Format::Tls13 =>
             {
-                self.owes_new_keys |= *update_requested == 1;
+                self.needs_key_update |= *update_requested == 1;
                 let secrets = self.kernel.update_rx_secret()?;
                 self.reading = Keys::new(ProtocolVersion::TLSv1_3, secrets)?;
                 Ok(Content::Own)
@@ -141,24 +141,24 @@ impl Session {
     /// Returns whether a control message must be sent before more data.
     #[must_use]
     pub fn has_own(&self) -> bool {
-        self.owes_new_keys || self.writing.next >= RECORDS_MAX
+        self.needs_key_update || self.writing.next >= RECORDS_MAX
     }
 
-    /// Writes any pending control message into `room`, to be sent before the next data. Returns its
+    /// Writes any pending control message into `buffer`, to be sent before the next data. Returns its
     /// length, which is usually zero and at most [`RECORD_EXTRA_MAX`] plus 5 bytes.
     ///
     /// # Errors
     /// Fails if the key has reached its record limit in TLS 1.2, which cannot update keys.
-    pub fn seal_own(&mut self, room: &mut [u8]) -> Result<usize, TlsFailure> {
+    pub fn seal_own(&mut self, buffer: &mut [u8]) -> Result<usize, TlsFailure> {
         if !self.has_own() {
             return Ok(0);
         }
         let begin = self.writing.lead();
-        room[begin..begin + 5].copy_from_slice(&[24, 0, 0, 1, 0]);
-        let sealed = self.writing.seal(HANDSHAKE, 5, room).and_then(|length| {
+        buffer[begin..begin + 5].copy_from_slice(&[24, 0, 0, 1, 0]);
+        let sealed = self.writing.seal(HANDSHAKE, 5, buffer).and_then(|length| {
             let secrets = self.kernel.update_tx_secret()?;
             self.writing = Keys::new(ProtocolVersion::TLSv1_3, secrets)?;
-            self.owes_new_keys = false;
+            self.needs_key_update = false;
             Ok(length)
         });
         sealed.map_err(TlsFailure::new)
@@ -170,24 +170,24 @@ impl Session {
         self.writing.lead()
     }
 
-    /// Encrypts the `length` bytes at offset [`lead`](Self::lead) of `room` into a record in place,
-    /// and returns the record's length. `room` must be [`RECORD_EXTRA_MAX`] bytes longer than the
+    /// Encrypts the `length` bytes at offset [`lead`](Self::lead) of `buffer` into a record in place,
+    /// and returns the record's length. `buffer` must be [`RECORD_EXTRA_MAX`] bytes longer than the
     /// data.
     ///
     /// # Errors
     /// Fails if the data is too long for one record.
-    pub fn seal(&mut self, length: usize, room: &mut [u8]) -> Result<usize, TlsFailure> {
-        self.writing.seal(DATA, length, room).map_err(TlsFailure::new)
+    pub fn seal(&mut self, length: usize, buffer: &mut [u8]) -> Result<usize, TlsFailure> {
+        self.writing.seal(DATA, length, buffer).map_err(TlsFailure::new)
     }
 
     /// Writes the `close_notify` record that ends the session, and returns its length.
     ///
     /// # Errors
-    /// Fails if `room` is too small.
-    pub fn seal_end(&mut self, room: &mut [u8]) -> Result<usize, TlsFailure> {
+    /// Fails if `buffer` is too small.
+    pub fn seal_end(&mut self, buffer: &mut [u8]) -> Result<usize, TlsFailure> {
         let begin = self.writing.lead();
-        room[begin..begin + 2].copy_from_slice(&[1, 0]);
-        self.writing.seal(ALERT, 2, room).map_err(TlsFailure::new)
+        buffer[begin..begin + 2].copy_from_slice(&[1, 0]);
+        self.writing.seal(ALERT, 2, buffer).map_err(TlsFailure::new)
     }
 }
 
@@ -214,7 +214,7 @@ impl Keys {
         version: ProtocolVersion,
         (next, secrets): (u64, ConnectionTrafficSecrets),
     ) -> Result<Self, Error> {
-        let (algorithm, key, iv, of_tls12) = match &secrets {
+        let (algorithm, key, iv, tls12_format) = match &secrets {
             ConnectionTrafficSecrets::Aes128Gcm { key, iv } => {
                 (&AES_128_GCM, key, iv, Format::ExplicitNonce)
             }
@@ -230,7 +230,7 @@ impl Keys {
         let key = UnboundKey::new(algorithm, key.as_ref()).map_err(wrong)?;
         let mut own_iv = [0; 12];
         own_iv.copy_from_slice(iv.as_ref());
-        let format = if version == ProtocolVersion::TLSv1_3 { Format::Tls13 } else { of_tls12 };
+        let format = if version == ProtocolVersion::TLSv1_3 { Format::Tls13 } else { tls12_format };
         Ok(Self { key: LessSafeKey::new(key), iv: own_iv, next, format })
     }
 
@@ -249,42 +249,42 @@ impl Keys {
 
     /// Returns the additional authenticated data and its length. In TLS 1.3 this is the record
     /// header. In TLS 1.2 it is the sequence number, type, version and plaintext length.
-    fn covered(&self, kind: u8, length: usize) -> ([u8; 13], usize) {
-        let mut covered = [0; 13];
+    fn aad(&self, kind: u8, length: usize) -> ([u8; 13], usize) {
+        let mut aad = [0; 13];
         let [high, low] = (length as u16).to_be_bytes();
         if self.format == Format::Tls13 {
-            covered[..HEADER].copy_from_slice(&[kind, 3, 3, high, low]);
-            return (covered, HEADER);
+            aad[..HEADER].copy_from_slice(&[kind, 3, 3, high, low]);
+            return (aad, HEADER);
         }
-        covered[..8].copy_from_slice(&self.next.to_be_bytes());
-        covered[8..].copy_from_slice(&[kind, 3, 3, high, low]);
-        (covered, covered.len())
+        aad[..8].copy_from_slice(&self.next.to_be_bytes());
+        aad[8..].copy_from_slice(&[kind, 3, 3, high, low]);
+        (aad, aad.len())
     }
 
-    fn seal(&mut self, kind: u8, length: usize, room: &mut [u8]) -> Result<usize, Error> {
+    fn seal(&mut self, kind: u8, length: usize, buffer: &mut [u8]) -> Result<usize, Error> {
         let begin = self.lead();
         let is_tls13 = self.format == Format::Tls13;
         let inner = length + usize::from(is_tls13);
         let end = begin + inner;
-        if length > PLAINTEXT_MAX || room.len() < end + TAG {
+        if length > PLAINTEXT_MAX || buffer.len() < end + TAG {
             return Err(Error::EncryptError);
         }
         let nonce = self.nonce();
         let body = end + TAG - HEADER;
         let (shown, tagged) = if is_tls13 { (DATA, body) } else { (kind, length) };
         if is_tls13 {
-            room[end - 1] = kind;
+            buffer[end - 1] = kind;
         }
         let [high, low] = (body as u16).to_be_bytes();
-        room[..HEADER].copy_from_slice(&[shown, 3, 3, high, low]);
-        room[HEADER..begin].copy_from_slice(&nonce[12 - (begin - HEADER)..]);
-        let (covered, covered_length) = self.covered(shown, tagged);
+        buffer[..HEADER].copy_from_slice(&[shown, 3, 3, high, low]);
+        buffer[HEADER..begin].copy_from_slice(&nonce[12 - (begin - HEADER)..]);
+        let (aad, aad_length) = self.aad(shown, tagged);
         let tag = self.key.seal_in_place_separate_tag(
             Nonce::assume_unique_for_key(nonce),
-            Aad::from(&covered[..covered_length]),
-            &mut room[begin..end],
+            Aad::from(&aad[..aad_length]),
+            &mut buffer[begin..end],
         );
-        room[end..end + TAG].copy_from_slice(tag.map_err(|_| Error::EncryptError)?.as_ref());
+        buffer[end..end + TAG].copy_from_slice(tag.map_err(|_| Error::EncryptError)?.as_ref());
         self.next += 1;
         Ok(end + TAG)
     }
@@ -300,12 +300,12 @@ impl Keys {
         }
         let is_tls13 = self.format == Format::Tls13;
         let tagged = if is_tls13 { record.len() - HEADER } else { inner };
-        let (covered, covered_length) = self.covered(kind, tagged);
+        let (aad, aad_length) = self.aad(kind, tagged);
         let opened = self
             .key
             .open_in_place(
                 Nonce::assume_unique_for_key(nonce),
-                Aad::from(&covered[..covered_length]),
+                Aad::from(&aad[..aad_length]),
                 &mut record[begin..],
             )
             .map_err(|_| Error::DecryptError)?;

@@ -18,7 +18,7 @@ const PROTOCOLS: [(&str, &SupportedProtocolVersion); 2] =
 const CONTEXTS: [&str; 7] = ["TLS", "TLSv1.3", "TLSv1.2", "TLSv1.1", "TLSv1", "SSL", "SSLv3"];
 
 /// Kafka's default SSL engine factory, which this crate replaces.
-const OWN_FACTORY: &str = "org.apache.kafka.common.security.ssl.DefaultSslEngineFactory";
+const DEFAULT_FACTORY: &str = "org.apache.kafka.common.security.ssl.DefaultSslEngineFactory";
 
 /// `ssl.client.auth`
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -41,7 +41,7 @@ pub(crate) fn protocols(
     settings: Settings<'_>,
 ) -> Result<Vec<&'static SupportedProtocolVersion>, TlsError> {
     let class = settings("ssl.engine.factory.class");
-    if let Some(class) = class.filter(|class| !["", OWN_FACTORY].contains(&class.trim())) {
+    if let Some(class) = class.filter(|class| !["", DEFAULT_FACTORY].contains(&class.trim())) {
         return Err(invalid("ssl.engine.factory.class", &class, "Java classes are not loaded"));
     }
     if let Some(context) = settings("ssl.protocol").filter(|name| !CONTEXTS.contains(&name.trim()))
@@ -73,14 +73,14 @@ pub(crate) fn provider(settings: Settings<'_>) -> Result<Arc<CryptoProvider>, Tl
     let mut provider = rustls::crypto::ring::default_provider();
     // This is Java's order. The other groups take several times as much CPU time.
     provider.kx_groups = vec![kx_group::X25519, kx_group::SECP256R1, kx_group::SECP384R1];
-    let wanted = settings("ssl.cipher.suites").unwrap_or_default();
+    let requested = settings("ssl.cipher.suites").unwrap_or_default();
     let mut suites = Vec::new();
-    for name in list(&wanted) {
+    for name in list(&requested) {
         let known = ALL_CIPHER_SUITES.iter().find(|suite| java_name(suite) == name);
         suites.push(*known.ok_or_else(|| {
             let names: Vec<String> = ALL_CIPHER_SUITES.iter().map(java_name).collect();
             let reason = format!("{name} is not supported; hint: use one of {}", names.join(", "));
-            invalid("ssl.cipher.suites", &wanted, reason)
+            invalid("ssl.cipher.suites", &requested, reason)
         })?);
     }
     if suites.is_empty() {

@@ -52,7 +52,7 @@ impl Stores {
         let key_file = read("keystore", &keys.location, &keys.kind)?;
         let trust_file = read("truststore", &trusted.location, &trusted.kind)?;
         if let Some(location) = &keys.location {
-            warn_of_readers(Path::new(location));
+            warn_if_world_readable(Path::new(location));
         }
         Ok(Self {
             keystore: keys.load(key_file.as_deref())?,
@@ -91,7 +91,7 @@ fn state(path: &Path) -> Option<State> {
 }
 
 #[cfg(unix)]
-fn warn_of_readers(path: &Path) {
+fn warn_if_world_readable(path: &Path) {
     use std::collections::BTreeSet;
     use std::os::unix::fs::PermissionsExt;
     use std::sync::Mutex;
@@ -111,4 +111,4 @@ fn warn_of_readers(path: &Path) {
 }
 
 #[cfg(not(unix))]
-fn warn_of_readers(_: &Path) {}
+fn warn_if_world_readable(_: &Path) {}

@@ -21,20 +21,20 @@ fn fixture(name: &str) -> String {
 }
 
 /// Returns a server that presents the certificate in `file`, with additional settings.
-fn server(file: &str, further: &[(&str, &str)]) -> ServerTls {
+fn server(file: &str, extra: &[(&str, &str)]) -> ServerTls {
     let location = fixture(file);
     let mut pairs = vec![("ssl.keystore.location", location.as_str())];
     pairs.extend(store_kind(file, "ssl.keystore.type", "ssl.keystore.password"));
-    pairs.extend(further);
+    pairs.extend(extra);
     ServerTls::load(&settings(&pairs)).expect("valid settings")
 }
 
 /// Returns a client that trusts the certificates in `file`, with additional settings.
-fn client(file: &str, further: &[(&str, &str)]) -> ClientTls {
+fn client(file: &str, extra: &[(&str, &str)]) -> ClientTls {
     let location = fixture(file);
     let mut pairs = vec![("ssl.truststore.location", location.as_str())];
     pairs.extend(store_kind(file, "ssl.truststore.type", "ssl.truststore.password"));
-    pairs.extend(further);
+    pairs.extend(extra);
     ClientTls::load(&settings(&pairs)).expect("valid settings")
 }
 
@@ -46,13 +46,13 @@ fn store_kind<'a>(file: &str, kind: &'a str, password: &'a str) -> Vec<(&'a str,
     }
 }
 
-fn told(error: io::Error) -> String {
+fn describe(error: io::Error) -> String {
     TlsFailure::of(&error).map_or_else(|| format!("io: {error}"), |failure| failure.to_string())
 }
 
 /// Performs a handshake and sends the client one byte. Returns the client's principal and the
 /// client-side result.
-async fn meet(
+async fn handshake(
     server: &ServerTls,
     client: &ClientTls,
     host: &str,
@@ -70,14 +70,14 @@ async fn meet(
         Ok::<_, io::Error>(stream)
     };
     let (accepted, connected) = tokio::join!(accepted, connected);
-    (accepted.map_err(told), connected.map_err(told))
+    (accepted.map_err(describe), connected.map_err(describe))
 }
 
 const BOTH: [(&str, &str); 2] =
     [("ssl.enabled.protocols", "TLSv1.2"), ("ssl.enabled.protocols", "TLSv1.3")];
 
 #[tokio::test]
-async fn certificates_that_java_takes_are_taken() {
+async fn certificates_that_java_accepts_are_accepted() {
     // server certificate, client trust store
     let cases = [
         ("server.pem", "root.pem"),
@@ -93,20 +93,20 @@ async fn certificates_that_java_takes_are_taken() {
         ("server.p12", "server.p12"),
     ];
     for protocol in BOTH {
-        for (own, trusted) in cases {
-            let server = server(own, &[]);
+        for (leaf, trusted) in cases {
+            let server = server(leaf, &[]);
             let client = client(trusted, &[protocol]);
-            let (accepted, connected) = meet(&server, &client, "localhost").await;
-            let connected = connected.unwrap_or_else(|error| panic!("{own} {protocol:?}: {error}"));
+            let (accepted, connected) = handshake(&server, &client, "localhost").await;
+            let connected = connected.unwrap_or_else(|error| panic!("{leaf} {protocol:?}: {error}"));
             let version = connected.get_ref().1.protocol_version().expect("a version");
             assert_eq!(format!("{version:?}").replace('_', "."), protocol.1);
-            assert_eq!(accepted, Ok(Principal::anonymous()), "{own}");
+            assert_eq!(accepted, Ok(Principal::anonymous()), "{leaf}");
         }
     }
 }
 
 #[tokio::test]
-async fn wrong_certificates_of_servers_are_refused_each_for_its_reason() {
+async fn wrong_certificates_of_servers_are_rejected_each_for_its_reason() {
     let untrusted = "was not issued by a trusted authority";
     let cases = [
         ("expired.pem", "has expired"),
@@ -119,45 +119,45 @@ async fn wrong_certificates_of_servers_are_refused_each_for_its_reason() {
     ];
     for protocol in BOTH {
         let client = client("root.pem", &[protocol]);
-        for (own, reason) in cases {
-            let (accepted, connected) = meet(&server(own, &[]), &client, "localhost").await;
-            let error = connected.map(|_| ()).expect_err(own);
-            assert!(error.contains(reason), "{own}: {error}");
-            let alert = accepted.expect_err(own);
-            assert!(alert.starts_with("Received fatal alert: "), "{own}: {alert}");
+        for (leaf, reason) in cases {
+            let (accepted, connected) = handshake(&server(leaf, &[]), &client, "localhost").await;
+            let error = connected.map(|_| ()).expect_err(leaf);
+            assert!(error.contains(reason), "{leaf}: {error}");
+            let alert = accepted.expect_err(leaf);
+            assert!(alert.starts_with("Received fatal alert: "), "{leaf}: {alert}");
         }
     }
 }
 
 #[tokio::test]
-async fn a_trusted_peer_can_not_issue_certificates() {
+async fn a_trusted_peer_cannot_issue_certificates() {
     for protocol in BOTH {
         let client = client("server.pem", &[protocol]);
-        for own in ["no-authority.pem", "no-authority-1.pem"] {
-            let (_, connected) = meet(&server(own, &[]), &client, "localhost").await;
-            let error = connected.map(|_| ()).expect_err(own);
-            assert!(error.contains("the certificate of the peer"), "{own}: {error}");
+        for leaf in ["no-authority.pem", "no-authority-1.pem"] {
+            let (_, connected) = handshake(&server(leaf, &[]), &client, "localhost").await;
+            let error = connected.map(|_| ()).expect_err(leaf);
+            assert!(error.contains("the certificate of the peer"), "{leaf}: {error}");
         }
     }
 }
 
 #[tokio::test]
-async fn host_names_count_unless_they_are_turned_off() {
+async fn host_names_are_verified_unless_disabled() {
     let server = server("server.pem", &[]);
     let strict = client("root.pem", &[]);
     let lenient = client("root.pem", &[("ssl.endpoint.identification.algorithm", "")]);
     for (host, is_named) in [("127.0.0.1", true), ("127.0.0.2", false), ("[::1]", false)] {
-        let (_, connected) = meet(&server, &strict, host).await;
+        let (_, connected) = handshake(&server, &strict, host).await;
         assert_eq!(connected.is_ok(), is_named, "{host}");
-        assert!(meet(&server, &lenient, host).await.1.is_ok(), "{host}");
+        assert!(handshake(&server, &lenient, host).await.1.is_ok(), "{host}");
     }
 }
 
 #[tokio::test]
-async fn unverified_clients_take_any_certificate() {
+async fn unverified_clients_accept_any_certificate() {
     let client = ClientTls::load_unverified(&settings(&[])).expect("valid");
-    for own in ["foreign.pem", "expired.pem", "other-host.pem"] {
-        assert!(meet(&server(own, &[]), &client, "localhost").await.1.is_ok(), "{own}");
+    for leaf in ["foreign.pem", "expired.pem", "other-host.pem"] {
+        assert!(handshake(&server(leaf, &[]), &client, "localhost").await.1.is_ok(), "{leaf}");
     }
 }
 
@@ -182,20 +182,20 @@ async fn clients_are_known_by_their_certificates() {
     let trusted = fixture("root.pem");
     for protocol in BOTH {
         for (client_auth, key, expected) in &cases {
-            let of_server = [
+            let server_settings = [
                 ("ssl.client.auth", *client_auth),
                 ("ssl.truststore.type", "PEM"),
                 ("ssl.truststore.location", &trusted),
             ];
             let location = key.map(fixture);
-            let mut of_client = vec![protocol];
+            let mut client_settings = vec![protocol];
             if let Some(location) = &location {
-                of_client.push(("ssl.keystore.type", "PEM"));
-                of_client.push(("ssl.keystore.location", location));
+                client_settings.push(("ssl.keystore.type", "PEM"));
+                client_settings.push(("ssl.keystore.location", location));
             }
-            let server = server("server.pem", &of_server);
-            let client = client("root.pem", &of_client);
-            let (accepted, connected) = meet(&server, &client, "localhost").await;
+            let server = server("server.pem", &server_settings);
+            let client = client("root.pem", &client_settings);
+            let (accepted, connected) = handshake(&server, &client, "localhost").await;
             let case = format!("{protocol:?} {client_auth} {key:?}: {accepted:?}");
             match expected {
                 Ok(principal) => {
@@ -232,14 +232,14 @@ async fn principals_follow_the_rules() {
             ("ssl.principal.mapping.rules", "RULE:^CN=(.*?),.*$/$1/U,DEFAULT"),
         ],
     );
-    assert_eq!(meet(&server, &client, "localhost").await.0, Ok(Principal::user("ALICE")));
+    assert_eq!(handshake(&server, &client, "localhost").await.0, Ok(Principal::user("ALICE")));
 }
 
 #[tokio::test]
-async fn peers_without_a_common_protocol_or_tls_are_told_apart() {
+async fn protocol_mismatch_and_plaintext_peers_get_distinct_errors() {
     let server = server("server.pem", &[("ssl.enabled.protocols", "TLSv1.3")]);
     let client = client("root.pem", &[("ssl.enabled.protocols", "TLSv1.2")]);
-    let (accepted, connected) = meet(&server, &client, "localhost").await;
+    let (accepted, connected) = handshake(&server, &client, "localhost").await;
     assert!(accepted.expect_err("no version").contains("no version of TLS in common"));
     assert!(connected.map(|_| ()).expect_err("no version").contains("protocol_version"));
 
@@ -250,14 +250,14 @@ async fn peers_without_a_common_protocol_or_tls_are_told_apart() {
     let (accepted, ()) = tokio::join!(server.accept(far), request(plain));
     let (plain, mut far) = tokio::io::duplex(16 << 10);
     let (opened, ()) = tokio::join!(server.open(&mut far), request(plain));
-    for refused in [accepted.map(|_| ()), opened.map(|_| ())] {
-        let error = told(refused.expect_err("no TLS"));
+    for rejected in [accepted.map(|_| ()), opened.map(|_| ())] {
+        let error = describe(rejected.expect_err("no TLS"));
         assert!(error.contains("does not speak TLS"), "{error}");
     }
 }
 
 #[test]
-fn settings_that_are_not_supported_are_refused_by_name() {
+fn settings_that_are_not_supported_are_rejected_by_name() {
     let location = fixture("server.pem");
     let cases = [
         ("ssl.enabled.protocols", "TLSv1.2,TLSv1.1", "TLSv1.1 is not supported"),
@@ -288,48 +288,48 @@ fn settings_that_are_not_supported_are_refused_by_name() {
 }
 
 #[tokio::test]
-async fn ciphers_are_those_of_the_server() {
-    let wanted = "TLS_CHACHA20_POLY1305_SHA256,TLS_ECDHE_ECDSA_WITH_AES_256_GCM_SHA384";
-    let server = server("server.pem", &[("ssl.cipher.suites", wanted)]);
+async fn ciphers_match_the_server() {
+    let requested = "TLS_CHACHA20_POLY1305_SHA256,TLS_ECDHE_ECDSA_WITH_AES_256_GCM_SHA384";
+    let server = server("server.pem", &[("ssl.cipher.suites", requested)]);
     let expected = ["TLS_ECDHE_ECDSA_WITH_AES_256_GCM_SHA384", "TLS13_CHACHA20_POLY1305_SHA256"];
     for (protocol, expected) in BOTH.into_iter().zip(expected) {
-        let (_, connected) = meet(&server, &client("root.pem", &[protocol]), "localhost").await;
+        let (_, connected) = handshake(&server, &client("root.pem", &[protocol]), "localhost").await;
         let suite = connected.expect("a cipher in common").get_ref().1.negotiated_cipher_suite();
         assert_eq!(format!("{:?}", suite.expect("a cipher").suite()), expected);
     }
 }
 
 #[tokio::test]
-async fn reloads_count_for_new_connections_and_keep_the_names() {
-    let folder = tempfile::tempdir().expect("a folder");
-    let path = folder.path().join("server.pem");
+async fn reloads_apply_to_new_connections_and_must_keep_the_names() {
+    let directory = tempfile::tempdir().expect("a folder");
+    let path = directory.path().join("server.pem");
     let location = path.to_str().expect("UTF-8");
-    let place = |file: &str| {
+    let install = |file: &str| {
         // Replace the file by renaming, as certificate tools do.
-        let new = folder.path().join("new");
+        let new = directory.path().join("new");
         std::fs::copy(fixture(file), &new).expect("a copy");
         std::fs::rename(new, &path).expect("a new file");
     };
-    place("server.pem");
+    install("server.pem");
     let pairs = [("ssl.keystore.type", "PEM"), ("ssl.keystore.location", location)];
     let server = ServerTls::load(&settings(&pairs)).expect("valid");
     assert!(!server.has_changed_files());
     let client = client("root.pem", &[]);
 
     // The same subject from a different CA.
-    place("below-authority.pem");
+    install("below-authority.pem");
     server.check(&settings(&pairs)).expect("the same names");
     assert!(server.has_changed_files());
     server.reload(&settings(&pairs)).expect("the same names");
     assert!(!server.has_changed_files());
-    let (_, connected) = meet(&server, &client, "localhost").await;
+    let (_, connected) = handshake(&server, &client, "localhost").await;
     let chain = connected.expect("valid").get_ref().1.peer_certificates().map(<[_]>::len);
     assert_eq!(chain, Some(2));
 
-    place("version-1.pem");
+    install("version-1.pem");
     let error = server.reload(&settings(&pairs)).expect_err("another subject").to_string();
     assert!(error.starts_with("Keystore DistinguishedName does not match"), "{error}");
-    assert!(meet(&server, &client, "localhost").await.1.is_ok(), "the old one goes on");
+    assert!(handshake(&server, &client, "localhost").await.1.is_ok(), "the old one goes on");
     let allowed = ["ssl.allow.dn.changes", "ssl.allow.san.changes"].map(|key| (key, "true"));
     let pairs = [&pairs[..], &allowed].concat();
     server.reload(&settings(&pairs)).expect("allowed");
@@ -338,13 +338,13 @@ async fn reloads_count_for_new_connections_and_keep_the_names() {
 #[test]
 fn trial_handshake_reports_whether_both_sides_accept_each_other() {
     let root = fixture("root.pem");
-    let own = fixture("client.pem");
+    let leaf = fixture("client.pem");
     let demands = [
         ("ssl.client.auth", "required"),
         ("ssl.truststore.type", "PEM"),
         ("ssl.truststore.location", &root),
     ];
-    let known = [("ssl.keystore.type", "PEM"), ("ssl.keystore.location", own.as_str())];
+    let known = [("ssl.keystore.type", "PEM"), ("ssl.keystore.location", leaf.as_str())];
     for protocol in BOTH {
         let server = server("server.pem", &[&demands[..], &[protocol]].concat());
         server.try_with(&client("root.pem", &known)).expect("both are known");
@@ -356,18 +356,18 @@ fn trial_handshake_reports_whether_both_sides_accept_each_other() {
 }
 
 #[tokio::test]
-async fn bytes_in_the_clear_are_answered_by_an_alert() {
+async fn plaintext_bytes_get_an_alert() {
     let server = server("server.pem", &[]);
     for sent in [&b"\0\0\0\x10\0\x12\0\x04\0\0\0\0\0\x05ottla"[..], b"GET / HTTP/1.1\r\n\r\n"] {
         let (mut ours, mut theirs) = tokio::io::duplex(1 << 16);
         theirs.write_all(sent).await.expect("room in the pipe");
-        let asking = async {
+        let request = async {
             let mut alert = Vec::new();
             theirs.read_to_end(&mut alert).await.expect("readable");
             drop(theirs);
             alert
         };
-        let (opened, alert) = tokio::join!(server.open(&mut ours), asking);
+        let (opened, alert) = tokio::join!(server.open(&mut ours), request);
         assert!(alert.starts_with(&[0x15, 3]), "{alert:?}");
         let error = opened.map(|_| ()).expect_err("no client of TLS");
         assert!(error.to_string().contains("does not speak TLS"), "{error}");

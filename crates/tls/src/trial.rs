@@ -17,16 +17,16 @@ impl ServerTls {
     /// # Errors
     /// Fails if either side rejects the other.
     pub fn try_with(&self, client: &ClientTls) -> Result<(), TlsFailure> {
-        shake_hands(self, client).map_err(TlsFailure::new)
+        handshake(self, client).map_err(TlsFailure::new)
     }
 }
 
-fn shake_hands(server: &ServerTls, client: &ClientTls) -> Result<(), Error> {
+fn handshake(server: &ServerTls, client: &ClientTls) -> Result<(), Error> {
     let host = ServerName::try_from("localhost").expect("a host name");
     let mut client = ClientConnection::new(client.config(), host)?;
     let mut server = ServerConnection::new(server.config())?;
     while client.is_handshaking() || server.is_handshaking() {
-        let sent = pass(&mut client, &mut server)? + pass(&mut server, &mut client)?;
+        let sent = transfer(&mut client, &mut server)? + transfer(&mut server, &mut client)?;
         if sent == 0 {
             return Err(Error::HandshakeNotComplete);
         }
@@ -35,7 +35,7 @@ fn shake_hands(server: &ServerTls, client: &ClientTls) -> Result<(), Error> {
 }
 
 /// Transfers one side's pending output to the other side, and returns the byte count.
-fn pass<From, To>(
+fn transfer<From, To>(
     from: &mut ConnectionCommon<From>,
     to: &mut ConnectionCommon<To>,
 ) -> Result<usize, Error> {

@@ -15,7 +15,7 @@ use rustls::{CertificateError, DistinguishedName, OtherError};
 use webpki::{EndEntityCert, ExtendedKeyUsageValidator, KeyPurposeIdIter};
 
 use crate::error::TlsError;
-use crate::issuers::Search;
+use crate::issuers::IssuerSearch;
 
 /// Trusted certificates, which belong either to CAs or to individual peers.
 pub(crate) struct Trust {
@@ -50,7 +50,7 @@ impl Roots {
     pub(crate) fn trust(&self) -> &Trust {
         match self {
             Self::Store(trust) => trust,
-            Self::System => Trust::of_system(),
+            Self::System => Trust::system(),
         }
     }
 }
@@ -58,7 +58,7 @@ impl Roots {
 impl Trust {
     /// Loads the trust store if there is one, and the operating system's certificates otherwise.
     pub(crate) fn new(store: Option<&Truststore>) -> Result<Arc<Self>, TlsError> {
-        let Some(store) = store else { return Ok(Arc::clone(Self::of_system())) };
+        let Some(store) = store else { return Ok(Arc::clone(Self::system())) };
         let mut trust = Self::empty();
         for certificate in &store.certificates {
             trust.add(certificate.der().to_vec().into()).map_err(|reason| {
@@ -74,7 +74,7 @@ impl Trust {
 
     /// Returns the operating system's certificates. There are hundreds, so they are loaded only
     /// once.
-    fn of_system() -> &'static Arc<Self> {
+    fn system() -> &'static Arc<Self> {
         static SYSTEM: OnceLock<Arc<Trust>> = OnceLock::new();
         SYSTEM.get_or_init(|| {
             let mut trust = Self::empty();
@@ -106,18 +106,18 @@ impl Trust {
     /// Verifies a peer's certificate, using the intermediate certificates that the peer sent.
     pub(crate) fn verify(
         &self,
-        own: &CertificateDer<'_>,
+        leaf: &CertificateDer<'_>,
         others: &[CertificateDer<'_>],
         purpose: Purpose,
         now: UnixTime,
     ) -> Result<(), CertificateError> {
-        let details = Details::read(own).ok_or(CertificateError::BadEncoding)?;
+        let details = Details::read(leaf).ok_or(CertificateError::BadEncoding)?;
         check_time(&details, now)?;
-        if self.certificates.iter().any(|trusted| **trusted == **own) {
+        if self.certificates.iter().any(|trusted| **trusted == **leaf) {
             return Ok(());
         }
         if details.version == 3 && details.authorities_below_max().is_none() {
-            EndEntityCert::try_from(own)
+            EndEntityCert::try_from(leaf)
                 .and_then(|certificate| {
                     let anchors = &self.anchors;
                     let algorithms = algorithms();
@@ -127,7 +127,7 @@ impl Trust {
                 })
                 .map_err(certificate_error)?;
         } else {
-            Search::new(&self.certificates, others, now).find_issuer(&details)?;
+            IssuerSearch::new(&self.certificates, others, now).find_issuer(&details)?;
         }
         if details.is_meant_for(purpose) { Ok(()) } else { Err(CertificateError::InvalidPurpose) }
     }
@@ -180,14 +180,14 @@ pub(crate) fn algorithms() -> &'static [&'static dyn SignatureVerificationAlgori
     ALGORITHMS.get_or_init(|| {
         // The first algorithm that matches a signature decides. The legacy algorithms go first,
         // because they also accept longer keys.
-        let older = OLDER.iter().map(|algorithm| algorithm as &dyn SignatureVerificationAlgorithm);
+        let older = LEGACY_RSA.iter().map(|algorithm| algorithm as &dyn SignatureVerificationAlgorithm);
         older.chain(webpki::ALL_VERIFICATION_ALGS.iter().copied()).collect()
     })
 }
 
 /// RSA with keys of at least 1024 bits.
 #[derive(Debug)]
-struct OlderRsa {
+struct LegacyRsa {
     signature: AlgorithmIdentifier,
     verification: &'static ring::signature::RsaParameters,
 }
@@ -195,22 +195,22 @@ struct OlderRsa {
 /// 1.2.840.113549.1.1.5 without parameters
 const RSA_SHA1: &[u8] = &[6, 9, 0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d, 1, 1, 5, 5, 0];
 
-static OLDER: [OlderRsa; 3] = [
-    OlderRsa {
+static LEGACY_RSA: [LegacyRsa; 3] = [
+    LegacyRsa {
         signature: AlgorithmIdentifier::from_slice(RSA_SHA1),
         verification: &ring::signature::RSA_PKCS1_1024_8192_SHA1_FOR_LEGACY_USE_ONLY,
     },
-    OlderRsa {
+    LegacyRsa {
         signature: alg_id::RSA_PKCS1_SHA256,
         verification: &ring::signature::RSA_PKCS1_1024_8192_SHA256_FOR_LEGACY_USE_ONLY,
     },
-    OlderRsa {
+    LegacyRsa {
         signature: alg_id::RSA_PKCS1_SHA512,
         verification: &ring::signature::RSA_PKCS1_1024_8192_SHA512_FOR_LEGACY_USE_ONLY,
     },
 ];
 
-impl SignatureVerificationAlgorithm for OlderRsa {
+impl SignatureVerificationAlgorithm for LegacyRsa {
     fn verify_signature(
         &self,
         public_key: &[u8],

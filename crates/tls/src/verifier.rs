@@ -71,16 +71,16 @@ fn verify_tls13(
 impl ServerCertVerifier for ServerVerifier {
     fn verify_server_cert(
         &self,
-        own: &CertificateDer<'_>,
+        leaf: &CertificateDer<'_>,
         others: &[CertificateDer<'_>],
         server_name: &ServerName<'_>,
         _ocsp_response: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
         let Some(roots) = &self.roots else { return Ok(ServerCertVerified::assertion()) };
-        roots.trust().verify(own, others, Purpose::Server, now)?;
+        roots.trust().verify(leaf, others, Purpose::Server, now)?;
         if self.checks_host_names {
-            let details = Details::read(own).ok_or(CertificateError::BadEncoding)?;
+            let details = Details::read(leaf).ok_or(CertificateError::BadEncoding)?;
             let host = server_name.to_str();
             details
                 .check_host(&host)
@@ -123,11 +123,11 @@ impl ClientCertVerifier for ClientVerifier {
 
     fn verify_client_cert(
         &self,
-        own: &CertificateDer<'_>,
+        leaf: &CertificateDer<'_>,
         others: &[CertificateDer<'_>],
         now: UnixTime,
     ) -> Result<ClientCertVerified, Error> {
-        self.trust.verify(own, others, Purpose::Client, now)?;
+        self.trust.verify(leaf, others, Purpose::Client, now)?;
         Ok(ClientCertVerified::assertion())
     }
 

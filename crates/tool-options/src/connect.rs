@@ -13,7 +13,7 @@ use crate::files;
 use crate::java_options;
 use crate::local_broker;
 use crate::mode::Mode;
-use crate::options::Stop;
+use crate::options::EarlyExit;
 use crate::output;
 
 const BROKERS: &str = "bootstrap.servers";
@@ -23,19 +23,19 @@ const CONTROLLERS: &str = "bootstrap.controllers";
 pub type Properties = BTreeMap<String, String>;
 
 /// Reads the client settings from the `--command-config` file, if there is one.
-pub fn command_config(path: Option<&str>) -> Result<Properties, Stop> {
+pub fn command_config(path: Option<&str>) -> Result<Properties, EarlyExit> {
     path.map_or_else(|| Ok(Properties::new()), properties_file)
 }
 
 /// Reads a `.properties` file of client settings.
-pub fn properties_file(path: &str) -> Result<Properties, Stop> {
+pub fn properties_file(path: &str) -> Result<Properties, EarlyExit> {
     // The message of the Java exception is just the path.
-    let entries = files::properties(path).map_err(|error| Stop::refused(error.message(path)))?;
+    let entries = files::properties(path).map_err(|error| EarlyExit::error(error.message(path)))?;
     Ok(entries.into_iter().map(|entry| (entry.key, entry.value)).collect())
 }
 
 /// Sets the bootstrap brokers or controllers, overriding any that are in `properties`.
-pub fn name_servers(properties: &mut Properties, brokers: Option<&str>, controllers: Option<&str>) {
+pub fn set_bootstrap_servers(properties: &mut Properties, brokers: Option<&str>, controllers: Option<&str>) {
     let (own, other, servers) = match controllers {
         Some(controllers) => (CONTROLLERS, BROKERS, Some(controllers)),
         None => (BROKERS, CONTROLLERS, brokers),
@@ -48,9 +48,9 @@ pub fn name_servers(properties: &mut Properties, brokers: Option<&str>, controll
 
 /// Creates an admin client for `bootstrap_servers` with the settings in `properties`. Warns about
 /// unknown settings on standard error. Must be called inside [`block_on`].
-pub fn admin(bootstrap_servers: Option<&str>, properties: Properties) -> Result<Admin, Stop> {
+pub fn admin(bootstrap_servers: Option<&str>, properties: Properties) -> Result<Admin, EarlyExit> {
     let cluster = cluster(bootstrap_servers, properties)?;
-    local_broker::wait_until_it_listens(cluster.config().bootstrap())?;
+    local_broker::wait_until_listening(cluster.config().bootstrap())?;
     Ok(Admin::new(cluster))
 }
 
@@ -58,43 +58,43 @@ pub fn admin(bootstrap_servers: Option<&str>, properties: Properties) -> Result<
 pub fn cluster(
     bootstrap_servers: Option<&str>,
     mut properties: Properties,
-) -> Result<Cluster, Stop> {
-    name_servers(&mut properties, bootstrap_servers, None);
+) -> Result<Cluster, EarlyExit> {
+    set_bootstrap_servers(&mut properties, bootstrap_servers, None);
     java_options::add_to_client(&mut properties);
-    let configured = ClientConfig::from_properties(&properties).map_err(unusable)?;
+    let configured = ClientConfig::from_properties(&properties).map_err(invalid_config)?;
     for warning in &configured.warnings {
         output::warn(warning);
     }
     let servers = configured.config.bootstrap().to_vec();
     Cluster::new(configured.config).map_err(|error| {
         let hint = local_broker::missing_port_hint(&servers);
-        Stop::refused(format!("Failed to create new KafkaAdminClient: {error}{hint}"))
+        EarlyExit::error(format!("Failed to create new KafkaAdminClient: {error}{hint}"))
     })
 }
 
 /// Reports an invalid client configuration. The Java client validates individual values first; any
 /// later error appears as the cause of a failure to create the client.
-fn unusable(error: ConfigError) -> Stop {
+fn invalid_config(error: ConfigError) -> EarlyExit {
     match error {
         ConfigError::Conflict { detail }
             if Mode::current() == Mode::Apache && !detail.starts_with("Invalid value") =>
         {
-            Stop::refused(format!("Failed to create new KafkaAdminClient\nCaused by: {detail}"))
+            EarlyExit::error(format!("Failed to create new KafkaAdminClient\nCaused by: {detail}"))
         }
-        error => Stop::refused(error),
+        error => EarlyExit::error(error),
     }
 }
 
 /// Runs a tool's work on this thread.
-pub fn block_on<T>(work: impl Future<Output = Result<T, Stop>>) -> Result<T, Stop> {
+pub fn block_on<T>(work: impl Future<Output = Result<T, EarlyExit>>) -> Result<T, EarlyExit> {
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()
-        .map_err(|error| Stop::refused(format!("cannot start: {error}")))?;
+        .map_err(|error| EarlyExit::error(format!("cannot start: {error}")))?;
     output::log_to_stderr();
     // Erase the future's type, so that the runtime code is compiled once per result type rather
     // than once per tool.
-    let work: Pin<&mut dyn Future<Output = Result<T, Stop>>> = pin!(work);
+    let work: Pin<&mut dyn Future<Output = Result<T, EarlyExit>>> = pin!(work);
     let outcome = runtime.block_on(work);
     // Do not wait for pending DNS lookups.
     runtime.shutdown_background();

@@ -2,19 +2,19 @@
 
 use ottla_client::{ApiError, Error};
 
-use crate::options::Stop;
+use crate::options::EarlyExit;
 use crate::{connect, output};
 
 /// An error that occurred after the tool started its work.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Failure {
+pub struct ToolError {
     /// Java's `getMessage()`.
     pub message: String,
     /// Java's `toString()`: the class, then the message.
     pub exception: String,
 }
 
-impl Failure {
+impl ToolError {
     /// Creates a failure for which the Apache tool throws an exception of type `class`.
     pub fn new(class: &str, message: impl Into<String>) -> Self {
         let message = message.into();
@@ -22,36 +22,36 @@ impl Failure {
     }
 
     /// Java's `IllegalArgumentException`.
-    pub fn illegal(message: impl Into<String>) -> Self {
+    pub fn illegal_argument(message: impl Into<String>) -> Self {
         Self::new("java.lang.IllegalArgumentException", message)
     }
 
     /// Prints `Error while executing NAME command`, logs the exception under the logger `class`,
     /// and returns exit code 1.
-    pub fn end_command(self, name: &str, class: &str) -> Result<(), Stop> {
+    pub fn report_command_failure(self, name: &str, class: &str) -> Result<(), EarlyExit> {
         let Self { message, exception } = self;
         output::announce_error(format_args!("Error while executing {name} command : {message}"))?;
         output::logged_error(format_args!("{exception}\n"), class);
-        Err(Stop { out: String::new(), err: String::new(), code: 1 })
+        Err(EarlyExit { out: String::new(), err: String::new(), code: 1 })
     }
 }
 
-impl From<Error> for Failure {
+impl From<Error> for ToolError {
     fn from(error: Error) -> Self {
         Self { message: connect::message(&error), exception: connect::exception(&error) }
     }
 }
 
-impl From<ApiError> for Failure {
+impl From<ApiError> for ToolError {
     fn from(error: ApiError) -> Self {
         Error::Api(error).into()
     }
 }
 
-impl From<Stop> for Failure {
+impl From<EarlyExit> for ToolError {
     /// Converts the error for an option value that is validated only when it is used.
-    fn from(stop: Stop) -> Self {
-        let message = stop.err.trim_end();
+    fn from(exit: EarlyExit) -> Self {
+        let message = exit.err.trim_end();
         let class = if message.starts_with("Cannot parse argument") {
             "joptsimple.OptionArgumentConversionException"
         } else {

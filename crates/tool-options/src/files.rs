@@ -16,14 +16,14 @@ pub use ottla_text_files::Mistake;
 #[derive(Debug)]
 pub enum FileError {
     Unreadable { path: String, source: io::Error },
-    Malformed { path: String, mistake: Mistake },
+    Malformed { path: String, error: Mistake },
 }
 
 impl fmt::Display for FileError {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Unreadable { path, source } => write!(formatter, "cannot read {path}: {source}"),
-            Self::Malformed { path, mistake } => write!(formatter, "{path}, {mistake}"),
+            Self::Malformed { path, error } => write!(formatter, "{path}, {error}"),
         }
     }
 }
@@ -91,7 +91,7 @@ fn parse_bytes<T>(
 ) -> Result<T, FileError> {
     let bytes = bytes.map_err(|source| FileError::Unreadable { path: path.to_owned(), source })?;
     let parsed = decode(&bytes).and_then(parse);
-    parsed.map_err(|mistake| FileError::Malformed { path: path.to_owned(), mistake })
+    parsed.map_err(|error| FileError::Malformed { path: path.to_owned(), mistake: error })
 }
 
 fn check_json<T: DeserializeOwned>(text: &str) -> Result<(), Mistake> {
@@ -158,9 +158,9 @@ mod tests {
             ("{\"partitions\":[]}\n```", "line 2, column 1: trailing characters"),
         ] {
             let checked = check_json::<Offsets>(text);
-            let mistake = checked.map_or_else(|mistake| mistake.to_string(), |()| String::new());
-            assert!(mistake.starts_with(expected), "{mistake}");
-            assert_eq!(mistake.is_empty(), expected.is_empty(), "{mistake}");
+            let error = checked.map_or_else(|error| error.to_string(), |()| String::new());
+            assert!(error.starts_with(expected), "{error}");
+            assert_eq!(error.is_empty(), expected.is_empty(), "{error}");
         }
     }
 
@@ -171,8 +171,8 @@ mod tests {
 
     #[test]
     fn files_in_utf16_are_read_and_malformed_ones_are_named() {
-        let folder = tempfile::tempdir().expect("a folder");
-        let path = folder.path().join("client.properties");
+        let directory = tempfile::tempdir().expect("a folder");
+        let path = directory.path().join("client.properties");
         let save = |text: &str| {
             let units = std::iter::once(0xfeff).chain(text.encode_utf16());
             std::fs::write(&path, units.flat_map(u16::to_le_bytes).collect::<Vec<u8>>())
@@ -183,7 +183,7 @@ mod tests {
         save("a=1\r\nb=\\users").expect("written");
         let error = properties(&path).expect_err("malformed").to_string();
         assert!(error.contains("client.properties, line 2, column 3: "), "{error}");
-        let missing = properties(folder.path().join("none")).expect_err("missing");
+        let missing = properties(directory.path().join("none")).expect_err("missing");
         assert_eq!(missing.message("as Apache says"), "as Apache says");
     }
 }

@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 
 /// The system property that holds the path of the JAAS file.
-pub const LOGIN_FILE: &str = "java.security.auth.login.config";
+pub const JAAS_FILE_PROPERTY: &str = "java.security.auth.login.config";
 
 /// The system property that lists the URLs from which clients may request tokens.
-const TOKEN_URLS: &str = "org.apache.kafka.sasl.oauthbearer.allowed.urls";
+const TOKEN_URLS_PROPERTY: &str = "org.apache.kafka.sasl.oauthbearer.allowed.urls";
 
 /// Returns the value of `-DNAME=VALUE` from the first environment variable that sets it.
 #[must_use]
@@ -15,26 +15,26 @@ pub fn system_property(name: &str, variables: &[&str]) -> Option<String> {
 }
 
 /// Adds the JAAS file from the environment variables to `settings`, unless one is already set.
-pub fn add_login_file(settings: &mut BTreeMap<String, String>, variables: &[&str]) {
-    if !settings.contains_key(LOGIN_FILE)
-        && let Some(path) = system_property(LOGIN_FILE, variables)
+pub fn add_jaas_file(settings: &mut BTreeMap<String, String>, variables: &[&str]) {
+    if !settings.contains_key(JAAS_FILE_PROPERTY)
+        && let Some(path) = system_property(JAAS_FILE_PROPERTY, variables)
     {
-        settings.insert(LOGIN_FILE.to_owned(), path_of(&path).to_owned());
+        settings.insert(JAAS_FILE_PROPERTY.to_owned(), jaas_file_path(&path).to_owned());
     }
 }
 
 /// Adds the client properties from `KAFKA_OPTS`: the JAAS file and the allowed token URLs.
 pub fn add_to_client(settings: &mut BTreeMap<String, String>) {
     const VARIABLES: [&str; 1] = ["KAFKA_OPTS"];
-    add_login_file(settings, &VARIABLES);
-    if let Some(urls) = system_property(TOKEN_URLS, &VARIABLES) {
-        settings.entry(TOKEN_URLS.to_owned()).or_insert(urls);
+    add_jaas_file(settings, &VARIABLES);
+    if let Some(urls) = system_property(TOKEN_URLS_PROPERTY, &VARIABLES) {
+        settings.entry(TOKEN_URLS_PROPERTY.to_owned()).or_insert(urls);
     }
 }
 
-/// Extracts the path from a [`LOGIN_FILE`] value, which may be a URL. In Java, a second `=` means
+/// Extracts the path from a [`JAAS_FILE_PROPERTY`] value, which may be a URL. In Java, a second `=` means
 /// that all other JAAS files are ignored.
-fn path_of(value: &str) -> &str {
+fn jaas_file_path(value: &str) -> &str {
     let value = value.strip_prefix('=').unwrap_or(value).trim_matches(['"', '\'']);
     ottla_java::file_url::path_of(value).unwrap_or(value)
 }
@@ -76,9 +76,9 @@ mod tests {
     }
 
     #[test]
-    fn login_files_are_paths_or_urls() {
+    fn jaas_files_are_paths_or_urls() {
         for value in ["/a b", "=/a b", "file:/a b", "=file:///a b", "'/a b'"] {
-            assert_eq!(path_of(value), "/a b", "{value}");
+            assert_eq!(jaas_file_path(value), "/a b", "{value}");
         }
     }
 }

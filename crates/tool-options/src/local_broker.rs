@@ -10,24 +10,24 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use crate::mode::Mode;
-use crate::options::Stop;
+use crate::options::EarlyExit;
 use crate::output;
 
 /// How long to wait for a node that may have just been started.
-const START_WAIT: Duration = Duration::from_secs(5);
-const RETRY_PAUSE: Duration = Duration::from_millis(100);
+const STARTUP_TIMEOUT: Duration = Duration::from_secs(5);
+const RETRY_BACKOFF: Duration = Duration::from_millis(100);
 /// Windows retries a refused connection for about two seconds before it reports the refusal. A loopback port with a
 /// listener accepts at once, so on Windows a short timeout counts as a refusal.
-const TIMEOUT_IS_REFUSAL: bool = cfg!(windows);
+const TIMEOUT_MEANS_REFUSED: bool = cfg!(windows);
 const CONNECT_TIMEOUT: Duration =
-    Duration::from_millis(if TIMEOUT_IS_REFUSAL { 250 } else { 1000 });
+    Duration::from_millis(if TIMEOUT_MEANS_REFUSED { 250 } else { 1000 });
 
 /// Waits up to a few seconds while all servers are local and refuse connections, or while none of
 /// their names resolves. Does nothing in Apache mode.
 ///
 /// # Errors
 /// Fails if the servers are still unreachable after the wait.
-pub fn wait_until_it_listens(servers: &[String]) -> Result<(), Stop> {
+pub fn wait_until_listening(servers: &[String]) -> Result<(), EarlyExit> {
     if Mode::current() != Mode::Ottla {
         return Ok(());
     }
@@ -35,24 +35,24 @@ pub fn wait_until_it_listens(servers: &[String]) -> Result<(), Stop> {
     if io::stderr().is_terminal() {
         warn_if_refused(servers);
     }
-    let begun = Instant::now();
-    while let Some(error) = absence(servers) {
-        if begun.elapsed() >= START_WAIT {
-            return Err(Stop::refused(error));
+    let started_at = Instant::now();
+    while let Some(error) = unreachable_message(servers) {
+        if started_at.elapsed() >= STARTUP_TIMEOUT {
+            return Err(EarlyExit::error(error));
         }
-        thread::sleep(RETRY_PAUSE);
+        thread::sleep(RETRY_BACKOFF);
     }
     Ok(())
 }
 
 /// Returns an error message if it is certain that none of the servers is reachable right now.
-fn absence(servers: &[String]) -> Option<String> {
+fn unreachable_message(servers: &[String]) -> Option<String> {
     let (reason, hint) = if is_refused(servers) {
         (
             "no broker listens on",
             "run `ottla start` to start one, or specify another with --bootstrap-server",
         )
-    } else if !servers.is_empty() && servers.iter().all(|server| is_unknown(server)) {
+    } else if !servers.is_empty() && servers.iter().all(|server| is_unresolvable(server)) {
         ("cannot resolve", "check the host name in --bootstrap-server")
     } else {
         return None;
@@ -61,7 +61,7 @@ fn absence(servers: &[String]) -> Option<String> {
 }
 
 /// Returns true for a `HOST:PORT` whose host does not resolve. Other forms are left to the client.
-fn is_unknown(server: &str) -> bool {
+fn is_unresolvable(server: &str) -> bool {
     !server.contains('/')
         && server.to_socket_addrs().is_err_and(|error| error.kind() != ErrorKind::InvalidInput)
 }
@@ -110,7 +110,7 @@ fn refuses_locally(server: &str) -> bool {
     for address in addresses {
         match TcpStream::connect_timeout(&address, CONNECT_TIMEOUT) {
             Ok(_) => return false,
-            Err(error) if error.kind() == ErrorKind::TimedOut => is_refused |= TIMEOUT_IS_REFUSAL,
+            Err(error) if error.kind() == ErrorKind::TimedOut => is_refused |= TIMEOUT_MEANS_REFUSED,
             Err(error) => is_refused |= error.kind() == ErrorKind::ConnectionRefused,
         }
     }

@@ -10,7 +10,7 @@ use ottla_wire::codec::Tree;
 
 /// Formats `tree` as JSON.
 pub fn json(tree: &Tree) -> String {
-    format!("{:#}", json_of(tree))
+    format!("{:#}", tree_to_json(tree))
 }
 
 /// Formats `text` as a JSON string, including the quotes.
@@ -18,7 +18,7 @@ pub fn json_string(text: &str) -> String {
     format!("{:#}", Json::from(text))
 }
 
-fn json_of(tree: &Tree) -> Json {
+fn tree_to_json(tree: &Tree) -> Json {
     match tree {
         Tree::Null => Json::Null,
         Tree::Bool(value) => Json::Boolean(*value),
@@ -28,9 +28,9 @@ fn json_of(tree: &Tree) -> Json {
         Tree::Bytes(value) => Json::String(STANDARD.encode(value)),
         Tree::Elsewhere(length) => Json::Number(length.to_string()),
         Tree::Uuid(value) => Json::String(value.to_string()),
-        Tree::List(elements) => Json::Array(elements.iter().map(json_of).collect()),
+        Tree::List(elements) => Json::Array(elements.iter().map(tree_to_json).collect()),
         Tree::Struct(fields) => {
-            Json::object(fields.iter().map(|(name, field)| (*name, json_of(field))))
+            Json::object(fields.iter().map(|(name, field)| (*name, tree_to_json(field))))
         }
     }
 }
@@ -53,7 +53,7 @@ pub fn with_state_name(mut record: Tree) -> Tree {
     if let Tree::Struct(fields) = &mut record
         && let Some((_, status)) = fields.iter_mut().find(|(name, _)| *name == "transactionStatus")
         && let Tree::Integer(number) = status
-        && let Some(name) = usize::try_from(*number).ok().and_then(|at| TRANSACTION_STATES.get(at))
+        && let Some(name) = usize::try_from(*number).ok().and_then(|index| TRANSACTION_STATES.get(index))
     {
         *status = Tree::Text((*name).to_owned());
     }

@@ -7,16 +7,16 @@ use std::sync::OnceLock;
 static MODE: OnceLock<Mode> = OnceLock::new();
 
 /// The subcommand that this process is running.
-static VERB: OnceLock<&'static str> = OnceLock::new();
+static SUBCOMMAND: OnceLock<&'static str> = OnceLock::new();
 
 /// Records the running subcommand for use in help and hints. Only the first call has an effect.
-pub fn name_verb(verb: &'static str) {
-    VERB.get_or_init(|| verb);
+pub fn set_subcommand(subcommand: &'static str) {
+    SUBCOMMAND.get_or_init(|| subcommand);
 }
 
 /// Returns the command as the user types it, such as `ottla topics`.
 pub(crate) fn command() -> String {
-    format!("ottla {}", VERB.get().unwrap_or(&"VERB"))
+    format!("ottla {}", SUBCOMMAND.get().unwrap_or(&"VERB"))
 }
 
 /// Whether a tool behaves like the Apache tool or like an `ottla` subcommand.
@@ -34,7 +34,7 @@ pub enum Mode {
 
 impl Mode {
     /// Sets the mode of this process. Only the first call has an effect.
-    pub fn choose(self) {
+    pub fn set_current(self) {
         MODE.get_or_init(|| self);
     }
 

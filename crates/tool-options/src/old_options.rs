@@ -11,12 +11,12 @@ const ZOOKEEPER: [&str; 2] = ["--zookeeper", "--authorizer-properties"];
 
 /// Replaces `--zookeeper` and `--broker-list` with `--bootstrap-server`.
 pub fn translate(arguments: &[String]) -> Vec<String> {
-    let (translated, warnings) = translated(arguments);
+    let (translated, warnings) = translate_with_warnings(arguments);
     warnings.iter().for_each(output::warn);
     translated
 }
 
-fn translated(arguments: &[String]) -> (Vec<String>, Vec<String>) {
+fn translate_with_warnings(arguments: &[String]) -> (Vec<String>, Vec<String>) {
     let named = |option: &str| {
         let joined = format!("{option}=");
         arguments.iter().any(|word| word == option || word.starts_with(&joined))
@@ -73,7 +73,7 @@ fn brokers(zookeeper: &str) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::translated;
+    use super::translate_with_warnings;
 
     #[test]
     fn old_options_become_bootstrap_server() {
@@ -90,7 +90,7 @@ mod tests {
             ("--zookeeper", "--zookeeper"),
         ] {
             let words: Vec<String> = before.split(' ').map(str::to_owned).collect();
-            let (words, warnings) = translated(&words);
+            let (words, warnings) = translate_with_warnings(&words);
             assert_eq!(words.join(" "), after);
             assert_eq!(warnings.is_empty(), before == after, "{before}");
         }

@@ -13,19 +13,19 @@ use tracing_subscriber::fmt::time::FormatTime;
 
 use crate::log_targets::present_filter;
 use crate::mode::Mode;
-use crate::options::Stop;
+use crate::options::EarlyExit;
 use crate::reason;
 
 /// The last error printed in Ottla mode, or empty if there has been none.
 static LAST_ERROR: Mutex<String> = Mutex::new(String::new());
 
 /// Prints a line. If the reader has closed the pipe, the tool exits without an error message.
-pub fn line(text: impl Display) -> Result<(), Stop> {
+pub fn line(text: impl Display) -> Result<(), EarlyExit> {
     Ok(writeln!(io::stdout().lock(), "{text}")?)
 }
 
 /// Prints text without a trailing newline.
-pub fn text(text: impl Display) -> Result<(), Stop> {
+pub fn text(text: impl Display) -> Result<(), EarlyExit> {
     let mut out = io::stdout().lock();
     write!(out, "{text}")?;
     Ok(out.flush()?)
@@ -40,7 +40,7 @@ pub fn warn(text: impl Display) {
 
 /// Prints a deprecation warning: to standard output in Apache mode, and to standard error
 /// otherwise.
-pub fn deprecation(text: impl Display) -> Result<(), Stop> {
+pub fn deprecation(text: impl Display) -> Result<(), EarlyExit> {
     match Mode::current() {
         Mode::Apache => line(text),
         _ => {
@@ -71,7 +71,7 @@ pub fn error(text: impl Display) {
 }
 
 /// Like [`error`], for an error that the Apache tools print to standard output.
-pub fn error_line(text: impl Display) -> Result<(), Stop> {
+pub fn error_line(text: impl Display) -> Result<(), EarlyExit> {
     if Mode::current() == Mode::Apache {
         return line(text);
     }
@@ -80,7 +80,7 @@ pub fn error_line(text: impl Display) -> Result<(), Stop> {
 }
 
 /// Like [`error_line`], for an error that does not fail the tool. Ottla mode prints a warning.
-pub fn tolerated_error_line(text: impl Display) -> Result<(), Stop> {
+pub fn tolerated_error_line(text: impl Display) -> Result<(), EarlyExit> {
     if Mode::current() == Mode::Apache {
         return line(text);
     }
@@ -102,7 +102,7 @@ pub fn error_cell(exception: &str) -> String {
 }
 
 /// Prints the line that introduces an error to standard output. Only Apache mode prints it.
-pub fn announce_error(text: impl Display) -> Result<(), Stop> {
+pub fn announce_error(text: impl Display) -> Result<(), EarlyExit> {
     if Mode::current() == Mode::Apache { line(text) } else { Ok(()) }
 }
 

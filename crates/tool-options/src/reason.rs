@@ -73,7 +73,7 @@ pub(crate) fn error(text: &str) -> String {
     }
     let reason = reason(text);
     let mut error = format!("error: {reason}\n");
-    if let Some(hint) = text.lines().find_map(own_hint).or_else(|| hint(&reason)) {
+    if let Some(hint) = text.lines().find_map(explicit_hint).or_else(|| hint(&reason)) {
         // Writing to a string cannot fail.
         let _ = writeln!(error, "  hint: {hint}");
     }
@@ -83,7 +83,7 @@ pub(crate) fn error(text: &str) -> String {
 /// Returns the reason as one line, without class names, preambles or repeated causes.
 pub(crate) fn reason(text: &str) -> String {
     let mut reason = String::new();
-    let is_reason = |line: &&str| own_hint(line).is_none() && !line.starts_with(REPEATED_COMMAND);
+    let is_reason = |line: &&str| explicit_hint(line).is_none() && !line.starts_with(REPEATED_COMMAND);
     for line in text.lines().filter(is_reason).map(plain) {
         if reason.contains(&line) {
             continue;
@@ -100,7 +100,7 @@ pub(crate) fn reason(text: &str) -> String {
     reason
 }
 
-fn own_hint(line: &str) -> Option<&str> {
+fn explicit_hint(line: &str) -> Option<&str> {
     line.trim_start().strip_prefix("hint: ")
 }
 
@@ -115,8 +115,8 @@ fn plain(line: &str) -> String {
     let words: Vec<&str> = line.split(' ').filter(|word| !is_exception(word)).collect();
     let line = words.join(" ");
     let mut rest = line.trim();
-    while let Some(behind) = PREAMBLES.iter().find_map(|preamble| rest.strip_prefix(preamble)) {
-        rest = behind.trim_start();
+    while let Some(remainder) = PREAMBLES.iter().find_map(|preamble| rest.strip_prefix(preamble)) {
+        rest = remainder.trim_start();
     }
     rest.to_owned()
 }
@@ -132,7 +132,7 @@ mod tests {
     use super::error;
 
     #[test]
-    fn errors_lose_javas_words_and_keep_reason_and_hint() {
+    fn java_errors_are_reduced_to_reason_and_hint() {
         for (apache, own) in [
             (
                 "java.lang.IllegalArgumentException: Topic 'a' does not exist as expected\n",

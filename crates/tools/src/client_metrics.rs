@@ -9,8 +9,8 @@ use ottla_client::admin::{
 };
 use ottla_java::order::sort_as_hash_map;
 use ottla_tool_options::connect;
-use ottla_tool_options::failure::Failure;
-use ottla_tool_options::options::{Options, Parser, Stop, end};
+use ottla_tool_options::failure::ToolError;
+use ottla_tool_options::options::{Options, Parser, EarlyExit, finish};
 use ottla_tool_options::output;
 use ottla_wire::Uuid;
 
@@ -28,24 +28,24 @@ const SELECTORS: [&str; 6] = [
 
 /// Runs the subcommand.
 pub fn run(arguments: &[String]) -> ExitCode {
-    end(client_metrics(arguments))
+    finish(client_metrics(arguments))
 }
 
-fn client_metrics(arguments: &[String]) -> Result<(), Stop> {
+fn client_metrics(arguments: &[String]) -> Result<(), EarlyExit> {
     let parser = parser();
     let options = parser.parse(arguments)?;
     let action = action(&options)?;
-    let properties = connect::command_config(options.text("command-config")?)?;
+    let properties = connect::command_config(options.value("command-config")?)?;
     connect::block_on(async {
-        let admin = connect::admin(options.text("bootstrap-server")?, properties)?;
-        let outcome = match action {
+        let admin = connect::admin(options.value("bootstrap-server")?, properties)?;
+        let result = match action {
             "alter" => alter(&admin, &options).await,
             "delete" => delete(&admin, &options).await,
             "describe" => describe(&admin, &options).await,
             _ => list(&admin).await,
         };
-        outcome.or_else(|failure| {
-            failure.end_command("client metrics", "org.apache.kafka.tools.ClientMetricsCommand")
+        result.or_else(|failure| {
+            failure.report_command_failure("client metrics", "org.apache.kafka.tools.ClientMetricsCommand")
         })
     })
 }
@@ -88,30 +88,30 @@ fn parser() -> Parser {
 }
 
 /// Returns the requested action, after checking its required and forbidden options.
-fn action(options: &Options<'_>) -> Result<&'static str, Stop> {
+fn action(options: &Options<'_>) -> Result<&'static str, EarlyExit> {
     options.help_or_version(ABOUT)?;
-    let asked: Vec<&'static str> =
+    let actions: Vec<&'static str> =
         ACTIONS.into_iter().filter(|action| options.has(action)).collect();
-    let [action] = asked[..] else {
+    let [action] = actions[..] else {
         return Err(options.usage(
             "Command must include exactly one action: --alter, --delete, --describe or --list.",
         ));
     };
     if !options.has("bootstrap-server") {
-        return Err(Stop::refused("--bootstrap-server must be specified."));
+        return Err(EarlyExit::error("--bootstrap-server must be specified."));
     }
     let settings = ["generate-name", "interval", "match", "metrics"];
     options.forbid_with("delete", &settings)?;
     options.forbid_with("describe", &settings)?;
     options.forbid_with("list", &["name", "generate-name", "interval", "match", "metrics"])?;
     if action == "alter" && options.has("name") == options.has("generate-name") {
-        return Err(Stop::refused(
+        return Err(EarlyExit::error(
             "One of --name or --generate-name must be specified with --alter.",
         ));
     }
     if action == "delete" && !options.has("name") {
         let message = "A client metrics resource name must be specified with --delete.";
-        return Err(Stop::refused(message));
+        return Err(EarlyExit::error(message));
     }
     Ok(action)
 }
@@ -120,8 +120,8 @@ fn resource(name: &str) -> ConfigResource {
     ConfigResource { kind: ConfigResourceKind::ClientMetrics, name: name.to_owned() }
 }
 
-async fn alter(admin: &Admin, options: &Options<'_>) -> Result<(), Failure> {
-    let name = match options.text("name")? {
+async fn alter(admin: &Admin, options: &Options<'_>) -> Result<(), ToolError> {
+    let name = match options.value("name")? {
         Some(name) => name.to_owned(),
         None => {
             let mut bytes = [0; 16];
@@ -129,12 +129,12 @@ async fn alter(admin: &Admin, options: &Options<'_>) -> Result<(), Failure> {
             Uuid::from_random(bytes).to_string()
         }
     };
-    let interval = options.text("interval")?;
+    let interval = options.value("interval")?;
     if interval.is_some_and(|interval| !interval.is_empty() && interval.parse::<i32>().is_err()) {
         let message = "Invalid interval value. Enter an integer, or leave empty to reset.";
-        return Err(Failure::illegal(message));
+        return Err(ToolError::illegal_argument(message));
     }
-    let joined = |name| options.has(name).then(|| options.texts(name).join(","));
+    let joined = |name| options.has(name).then(|| options.values(name).join(","));
     let settings = [
         ("interval.ms", interval.map(str::to_owned)),
         ("metrics", joined("metrics")),
@@ -151,24 +151,24 @@ async fn alter(admin: &Admin, options: &Options<'_>) -> Result<(), Failure> {
     Ok(output::line(format_args!("Altered client metrics config for {name}."))?)
 }
 
-async fn change(admin: &Admin, alteration: ConfigAlteration) -> Result<(), Failure> {
-    for (_, outcome) in admin.alter_configs(&[alteration], false).await? {
-        outcome?;
+async fn change(admin: &Admin, alteration: ConfigAlteration) -> Result<(), ToolError> {
+    for (_, result) in admin.alter_configs(&[alteration], false).await? {
+        result?;
     }
     Ok(())
 }
 
-async fn delete(admin: &Admin, options: &Options<'_>) -> Result<(), Failure> {
-    let name = options.text("name")?.unwrap_or_default();
+async fn delete(admin: &Admin, options: &Options<'_>) -> Result<(), ToolError> {
+    let name = options.value("name")?.unwrap_or_default();
     let entries = entries(admin, name).await?;
     let changes = entries.into_iter().map(|entry| (entry.name, AlterConfigOp::Delete)).collect();
     change(admin, ConfigAlteration { resource: resource(name), changes }).await?;
     Ok(output::line(format_args!("Deleted client metrics config for {name}."))?)
 }
 
-async fn describe(admin: &Admin, options: &Options<'_>) -> Result<(), Failure> {
+async fn describe(admin: &Admin, options: &Options<'_>) -> Result<(), ToolError> {
     let known = names(admin).await?;
-    let named = match options.text("name")? {
+    let named = match options.value("name")? {
         Some(name) if !known.iter().any(|known| known == name) => {
             return Ok(output::line(format_args!(
                 "The client metric resource {name} doesn't exist and doesn't have dynamic config."
@@ -187,21 +187,21 @@ async fn describe(admin: &Admin, options: &Options<'_>) -> Result<(), Failure> {
     Ok(())
 }
 
-async fn list(admin: &Admin) -> Result<(), Failure> {
+async fn list(admin: &Admin) -> Result<(), ToolError> {
     Ok(output::line(names(admin).await?.join("\n"))?)
 }
 
-async fn names(admin: &Admin) -> Result<Vec<String>, Failure> {
+async fn names(admin: &Admin) -> Result<Vec<String>, ToolError> {
     let resources = admin.list_config_resources(&[ConfigResourceKind::ClientMetrics]).await?;
     Ok(resources.into_iter().map(|resource| resource.name).collect())
 }
 
 /// Returns the settings of a resource in the same order as the Java client.
-async fn entries(admin: &Admin, name: &str) -> Result<Vec<ConfigEntry>, Failure> {
+async fn entries(admin: &Admin, name: &str) -> Result<Vec<ConfigEntry>, ToolError> {
     let options = DescribeConfigsOptions::default();
     let mut entries = Vec::new();
-    for (_, outcome) in admin.describe_configs(&[resource(name)], &options).await? {
-        entries.extend(outcome?);
+    for (_, result) in admin.describe_configs(&[resource(name)], &options).await? {
+        entries.extend(result?);
     }
     sort_as_hash_map(&mut entries, |entry| &entry.name);
     Ok(entries)

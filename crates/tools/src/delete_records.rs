@@ -7,9 +7,9 @@ use ottla_client::TopicPartition;
 use ottla_client::admin::Admin;
 use ottla_java::order::sort_as_hash_map;
 use ottla_tool_options::connect;
-use ottla_tool_options::failure::Failure;
+use ottla_tool_options::failure::ToolError;
 use ottla_tool_options::files;
-use ottla_tool_options::options::{Parser, Stop, end};
+use ottla_tool_options::options::{Parser, EarlyExit, finish};
 use ottla_tool_options::output;
 use serde_json::Value;
 
@@ -17,23 +17,23 @@ use crate::json::{OffsetsFile, expected, integer, object};
 
 /// Runs the subcommand.
 pub fn run(arguments: &[String]) -> ExitCode {
-    end(delete_records(arguments))
+    finish(delete_records(arguments))
 }
 
-fn delete_records(arguments: &[String]) -> Result<(), Stop> {
+fn delete_records(arguments: &[String]) -> Result<(), EarlyExit> {
     let parser = parser();
     let options = parser.parse(arguments)?;
     options.help_or_version(
         "This tool helps to delete records of the given partitions down to the specified offset.",
     )?;
     options.require(&["bootstrap-server", "offset-json-file"])?;
-    let properties = connect::command_config(options.text("command-config")?)?;
-    let path = options.text("offset-json-file")?.unwrap_or_default();
+    let properties = connect::command_config(options.value("command-config")?)?;
+    let path = options.value("offset-json-file")?.unwrap_or_default();
     let text = files::json::<OffsetsFile>(path)
-        .map_err(|error| Stop::refused(error.message(&format!("Unable to read file {path}"))))?;
-    let offsets = offsets(&text).map_err(Stop::refused)?;
+        .map_err(|error| EarlyExit::error(error.message(&format!("Unable to read file {path}"))))?;
+    let offsets = offsets(&text).map_err(EarlyExit::error)?;
     connect::block_on(async {
-        let admin = connect::admin(options.text("bootstrap-server")?, properties)?;
+        let admin = connect::admin(options.value("bootstrap-server")?, properties)?;
         execute(&admin, &offsets).await
     })
 }
@@ -56,23 +56,23 @@ fn parser() -> Parser {
     parser
 }
 
-async fn execute(admin: &Admin, offsets: &[(TopicPartition, i64)]) -> Result<(), Stop> {
+async fn execute(admin: &Admin, offsets: &[(TopicPartition, i64)]) -> Result<(), EarlyExit> {
     output::line("Executing records delete operation")?;
     let deleted = admin.delete_records(offsets).await;
     output::line("Records delete operation completed:")?;
-    let outcomes: Vec<_> = match deleted {
+    let results: Vec<_> = match deleted {
         Ok(results) => {
-            results.into_iter().map(|(key, result)| (key, result.map_err(Failure::from))).collect()
+            results.into_iter().map(|(key, result)| (key, result.map_err(ToolError::from))).collect()
         }
         Err(error) => {
-            let failure = Failure::from(error);
+            let failure = ToolError::from(error);
             offsets.iter().map(|(key, _)| (key.clone(), Err(failure.clone()))).collect()
         }
     };
-    for (key, outcome) in outcomes {
-        match outcome {
+    for (key, result) in results {
+        match result {
             Ok(low) => output::line(format!("partition: {key}\tlow_watermark: {low}"))?,
-            Err(Failure { exception, .. }) => {
+            Err(ToolError { exception, .. }) => {
                 output::error_line(format!("partition: {key}\terror: {exception}"))?;
             }
         }
@@ -97,7 +97,7 @@ fn offsets(text: &str) -> Result<Vec<(TopicPartition, i64)>, String> {
         .as_array()
         .ok_or_else(|| format!("Expected JSON array, received {partitions}"))?;
     let mut offsets: Vec<(TopicPartition, i64)> = Vec::new();
-    let mut repeated: Vec<TopicPartition> = Vec::new();
+    let mut duplicates: Vec<TopicPartition> = Vec::new();
     for entry in partitions {
         let entry = object(entry)?;
         let field =
@@ -108,18 +108,18 @@ fn offsets(text: &str) -> Result<Vec<(TopicPartition, i64)>, String> {
         let offset = field("offset")?;
         let offset = offset.as_i64().ok_or_else(|| expected("Long", offset))?;
         if offsets.iter().any(|(known, _)| *known == key) {
-            if !repeated.contains(&key) {
-                repeated.push(key);
+            if !duplicates.contains(&key) {
+                duplicates.push(key);
             }
         } else {
             offsets.push((key, offset));
         }
     }
-    if !repeated.is_empty() {
-        sort_as_hash_map(&mut repeated, |key| key);
-        let repeated: Vec<String> = repeated.iter().map(ToString::to_string).collect();
-        let repeated = repeated.join(",");
-        return Err(format!("Offset json file contains duplicate topic partitions: {repeated}"));
+    if !duplicates.is_empty() {
+        sort_as_hash_map(&mut duplicates, |key| key);
+        let duplicates: Vec<String> = duplicates.iter().map(ToString::to_string).collect();
+        let duplicates = duplicates.join(",");
+        return Err(format!("Offset json file contains duplicate topic partitions: {duplicates}"));
     }
     sort_as_hash_map(&mut offsets, |(key, _)| key);
     Ok(offsets)
@@ -137,7 +137,7 @@ mod tests {
             [(TopicPartition::new("codecs", 0), 3), (TopicPartition::new("indexed", 0), -1)];
         assert_eq!(offsets(text).as_deref(), Ok(&expected[..]));
         // The expected messages come from Apache Kafka 4.3.1.
-        for (text, wrong) in [
+        for (text, expected_error) in [
             ("garbage", "The input string is not a valid JSON"),
             (r#"{"version":2}"#, "Not supported version field value 2"),
             ("{}", "Missing partitions field"),
@@ -151,7 +151,7 @@ mod tests {
                 "Offset json file contains duplicate topic partitions: i-0",
             ),
         ] {
-            assert_eq!(offsets(text), Err(wrong.to_owned()), "{text}");
+            assert_eq!(offsets(text), Err(expected_error.to_owned()), "{text}");
         }
     }
 }

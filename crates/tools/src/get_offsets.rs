@@ -5,42 +5,42 @@ use std::process::ExitCode;
 use ottla_client::TopicPartition;
 use ottla_client::admin::{Admin, IsolationLevel, OffsetSpec, TopicRef};
 use ottla_tool_options::connect;
-use ottla_tool_options::failure::Failure;
-use ottla_tool_options::options::{Options, Parser, Stop, end};
+use ottla_tool_options::failure::ToolError;
+use ottla_tool_options::options::{Options, Parser, EarlyExit, finish};
 use ottla_tool_options::{old_options, output};
 
 use crate::topic_filter::TopicFilter;
 
 const ABOUT: &str = "An interactive shell for getting topic-partition offsets.";
 /// The maximum number of partitions per describe response.
-const PAGE: i32 = 2_000;
+const PAGE_SIZE: i32 = 2_000;
 
 /// Runs the subcommand.
 pub fn run(arguments: &[String]) -> ExitCode {
-    end(get_offsets(&old_options::translate(arguments)))
+    finish(get_offsets(&old_options::translate(arguments)))
 }
 
-fn occurred(message: impl std::fmt::Display) -> Stop {
-    Stop::refused(format!("Error occurred: {message}"))
+fn error_occurred(message: impl std::fmt::Display) -> EarlyExit {
+    EarlyExit::error(format!("Error occurred: {message}"))
 }
 
-fn get_offsets(arguments: &[String]) -> Result<(), Stop> {
+fn get_offsets(arguments: &[String]) -> Result<(), EarlyExit> {
     let parser = parser();
-    let options = parser.parse(arguments).map_err(|stop| occurred(stop.err.trim_end()))?;
+    let options = parser.parse(arguments).map_err(|exit| error_occurred(exit.err.trim_end()))?;
     options.help_or_version(ABOUT)?;
     options.require(&["bootstrap-server"])?;
-    let servers = options.text("bootstrap-server")?.unwrap_or_default();
+    let servers = options.value("bootstrap-server")?.unwrap_or_default();
     if !servers.trim_end_matches(',').split(',').all(has_port) {
         return Err(options.usage("Please provide valid host:port like host1:9091,host2:9092\n"));
     }
-    let wanted = OffsetQuery::new(&options).map_err(|failure| occurred(failure.message))?;
-    let mut properties = connect::command_config(options.text("command-config")?)
-        .map_err(|stop| occurred(stop.err.trim_end()))?;
+    let query = OffsetQuery::new(&options).map_err(|failure| error_occurred(failure.message))?;
+    let mut properties = connect::command_config(options.value("command-config")?)
+        .map_err(|exit| error_occurred(exit.err.trim_end()))?;
     properties.insert("client.id".to_owned(), "GetOffsetShell".to_owned());
     connect::block_on(async {
         let admin = connect::admin(Some(servers), properties)?;
-        let fetched = fetch(&admin, &wanted, options.has("exclude-internal-topics")).await;
-        for (key, offset) in fetched.map_err(|failure| occurred(failure.exception))? {
+        let fetched = fetch(&admin, &query, options.has("exclude-internal-topics")).await;
+        for (key, offset) in fetched.map_err(|failure| error_occurred(failure.exception))? {
             output::line(format!("{}:{}:{offset}", key.topic, key.partition))?;
         }
         Ok(())
@@ -116,7 +116,7 @@ enum Partitions {
 }
 
 impl Partitions {
-    fn allow(&self, partition: i32) -> bool {
+    fn contains(&self, partition: i32) -> bool {
         match self {
             Self::Listed(listed) => listed.is_empty() || listed.contains(&partition),
             Self::Range(from, to) => (*from..*to).contains(&partition),
@@ -125,59 +125,59 @@ impl Partitions {
 }
 
 impl OffsetQuery {
-    fn new(options: &Options<'_>) -> Result<Self, Failure> {
+    fn new(options: &Options<'_>) -> Result<Self, ToolError> {
         if options.has("topic-partitions") && (options.has("topic") || options.has("partitions")) {
             let message = "--topic-partitions cannot be used with --topic or --partitions";
-            return Err(Failure::new("", message));
+            return Err(ToolError::new("", message));
         }
-        let spec = spec(options.text("time")?.unwrap_or("latest"))?;
-        let rules = match options.text("topic-partitions")? {
-            Some(patterns) => patterns.split(',').map(rule).collect::<Result<_, _>>()?,
+        let spec = parse_offset_spec(options.value("time")?.unwrap_or("latest"))?;
+        let rules = match options.value("topic-partitions")? {
+            Some(patterns) => patterns.split(',').map(parse_rule).collect::<Result<_, _>>()?,
             None => {
-                let topics = TopicFilter::new(options.text("topic")?.unwrap_or(".*"))?;
-                let listed = listed(options.text("partitions")?.unwrap_or_default())?;
+                let topics = TopicFilter::new(options.value("topic")?.unwrap_or(".*"))?;
+                let listed = parse_partitions(options.value("partitions")?.unwrap_or_default())?;
                 vec![Rule { topics, partitions: Partitions::Listed(listed) }]
             }
         };
         Ok(Self { rules, spec })
     }
 
-    fn names(&self, topic: &str) -> bool {
+    fn matches_topic(&self, topic: &str) -> bool {
         self.rules.iter().any(|rule| rule.topics.allows(topic, false))
     }
 
     fn allows(&self, topic: &str, partition: i32) -> bool {
         let fits =
-            |rule: &Rule| rule.topics.allows(topic, false) && rule.partitions.allow(partition);
+            |rule: &Rule| rule.topics.allows(topic, false) && rule.partitions.contains(partition);
         self.rules.iter().any(fits)
     }
 }
 
-fn listed(text: &str) -> Result<Vec<i32>, Failure> {
+fn parse_partitions(text: &str) -> Result<Vec<i32>, ToolError> {
     if text.is_empty() {
         return Ok(Vec::new());
     }
     let numbers = text.split(',').map(str::parse).collect::<Result<Vec<i32>, _>>();
     numbers.map_err(|_| {
-        let wrong =
+        let invalid =
             format!("--partitions expects a comma separated list of numeric partition ids, but received: {text}");
-        Failure::new("", wrong)
+        ToolError::new("", invalid)
     })
 }
 
 /// Parses `topic`, `topic:1`, `topic:1-3`, `topic:1-` or `topic:-3`. The topic is optional.
-fn rule(pattern: &str) -> Result<Rule, Failure> {
+fn parse_rule(pattern: &str) -> Result<Rule, ToolError> {
     let invalid = || {
-        Failure::new(
+        ToolError::new(
             "",
             format!("org.apache.kafka.tools.TerseException: Invalid rule specification: {pattern}"),
         )
     };
     let (topic, partitions) = pattern.split_once(':').unwrap_or((pattern, ""));
-    let number = |text: &str, none: i32| match text {
-        "" => Ok(none),
+    let number = |text: &str, default: i32| match text {
+        "" => Ok(default),
         text if text.bytes().all(|byte| byte.is_ascii_digit()) => text.parse().map_err(|_| {
-            Failure::new("java.lang.NumberFormatException", format!("For input string: \"{text}\""))
+            ToolError::new("java.lang.NumberFormatException", format!("For input string: \"{text}\""))
         }),
         _ => Err(invalid()),
     };
@@ -190,7 +190,7 @@ fn rule(pattern: &str) -> Result<Rule, Failure> {
     Ok(Rule { topics, partitions })
 }
 
-fn spec(time: &str) -> Result<OffsetSpec, Failure> {
+fn parse_offset_spec(time: &str) -> Result<OffsetSpec, ToolError> {
     Ok(match time {
         "latest" | "-1" => OffsetSpec::Latest,
         "earliest" | "-2" => OffsetSpec::Earliest,
@@ -199,7 +199,7 @@ fn spec(time: &str) -> Result<OffsetSpec, Failure> {
         "latest-tiered" | "-5" => OffsetSpec::LatestTiered,
         "earliest-pending-upload" | "-6" => OffsetSpec::EarliestPendingUpload,
         _ => OffsetSpec::Timestamp(time.parse().map_err(|_| {
-            Failure::new(
+            ToolError::new(
                 "",
                 format!(
                     "Malformed time argument {time}. Please use -1 or latest / -2 or earliest / -3 or max-timestamp / -4 or earliest-local / -5 or latest-tiered / -6 or earliest-pending-upload, or a specified long format timestamp"
@@ -212,40 +212,40 @@ fn spec(time: &str) -> Result<OffsetSpec, Failure> {
 /// Returns the offsets of the selected partitions, sorted by partition name.
 async fn fetch(
     admin: &Admin,
-    wanted: &OffsetQuery,
+    query: &OffsetQuery,
     exclude_internal: bool,
-) -> Result<Vec<(TopicPartition, i64)>, Failure> {
+) -> Result<Vec<(TopicPartition, i64)>, ToolError> {
     let topics = admin.list_topics(!exclude_internal).await?;
     let names: Vec<TopicRef> = topics
         .into_iter()
         .map(|topic| topic.name)
-        .filter(|name| wanted.names(name))
+        .filter(|name| query.matches_topic(name))
         .map(TopicRef::Name)
         .collect();
     let mut queries = Vec::new();
-    for (_, topic) in admin.describe_topics(&names, PAGE).await? {
+    for (_, topic) in admin.describe_topics(&names, PAGE_SIZE).await? {
         let topic = topic?;
         let indexes = topic
             .partitions
             .iter()
             .map(|found| found.partition)
-            .filter(|index| wanted.allows(&topic.name, *index));
+            .filter(|index| query.allows(&topic.name, *index));
         queries.extend(
-            indexes.map(|index| (TopicPartition::new(topic.name.as_str(), index), wanted.spec)),
+            indexes.map(|index| (TopicPartition::new(topic.name.as_str(), index), query.spec)),
         );
     }
     if queries.is_empty() {
-        let told = "Could not match any topic-partitions with the specified filters".to_owned();
-        return Err(Failure { message: told.clone(), exception: told });
+        let message = "Could not match any topic-partitions with the specified filters".to_owned();
+        return Err(ToolError { message: message.clone(), exception: message });
     }
     let mut offsets = Vec::new();
-    let answers = admin.list_offsets(&queries, IsolationLevel::ReadUncommitted).await?;
-    for (key, answer) in answers {
-        match answer {
+    let results = admin.list_offsets(&queries, IsolationLevel::ReadUncommitted).await?;
+    for (key, response) in results {
+        match response {
             Ok(found) if found.offset >= 0 => offsets.push((key, found.offset)),
             Ok(_) => {}
-            Err(refusal) => {
-                let exception = Failure::from(refusal).exception;
+            Err(error) => {
+                let exception = ToolError::from(error).exception;
                 output::tolerated_error(format!(
                     "Skip getting offsets for topic-partition {key} due to error: {exception}"
                 ));
@@ -261,8 +261,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn rules_name_topics_and_partitions() {
-        for (pattern, allowed, refused) in [
+    fn rules_select_topics_and_partitions() {
+        for (pattern, allowed, excluded) in [
             ("topic1:1", Some(("topic1", 1)), ("topic1", 0)),
             ("topic2:0-3", Some(("topic2", 2)), ("topic2", 3)),
             ("t.*", Some(("topic3", 7)), ("other", 7)),
@@ -270,24 +270,24 @@ mod tests {
             ("topic5:-3", Some(("topic5", 2)), ("topic5", 3)),
             (":2", Some(("any", 2)), ("any", 1)),
         ] {
-            let rule = rule(pattern).unwrap_or_else(|failure| panic!("{pattern}: {failure:?}"));
-            let wanted = OffsetQuery { rules: vec![rule], spec: OffsetSpec::Latest };
+            let rule = parse_rule(pattern).unwrap_or_else(|failure| panic!("{pattern}: {failure:?}"));
+            let query = OffsetQuery { rules: vec![rule], spec: OffsetSpec::Latest };
             if let Some((topic, partition)) = allowed {
-                assert!(wanted.allows(topic, partition), "{pattern}");
+                assert!(query.allows(topic, partition), "{pattern}");
             }
-            assert!(!wanted.allows(refused.0, refused.1), "{pattern}");
+            assert!(!query.allows(excluded.0, excluded.1), "{pattern}");
         }
         for pattern in ["beta:x", "beta:1-2-3", "beta:1:2"] {
-            let failure = rule(pattern).err().map(|failure| failure.message);
-            let told = format!(
+            let failure = parse_rule(pattern).err().map(|failure| failure.message);
+            let message = format!(
                 "org.apache.kafka.tools.TerseException: Invalid rule specification: {pattern}"
             );
-            assert_eq!(failure, Some(told));
+            assert_eq!(failure, Some(message));
         }
     }
 
     #[test]
-    fn times_have_names_and_numbers() {
+    fn time_accepts_names_and_numbers() {
         for (time, expected) in [
             ("earliest", OffsetSpec::Earliest),
             ("-1", OffsetSpec::Latest),
@@ -297,8 +297,8 @@ mod tests {
             ("-6", OffsetSpec::EarliestPendingUpload),
             ("1700000000000", OffsetSpec::Timestamp(1_700_000_000_000)),
         ] {
-            assert_eq!(spec(time), Ok(expected), "{time}");
+            assert_eq!(parse_offset_spec(time), Ok(expected), "{time}");
         }
-        assert!(spec("yesterday").is_err_and(|failure| failure.message.starts_with("Malformed")));
+        assert!(parse_offset_spec("yesterday").is_err_and(|failure| failure.message.starts_with("Malformed")));
     }
 }

@@ -5,8 +5,8 @@ use std::process::ExitCode;
 use ottla_client::admin::{GroupListing, GroupsFilter};
 use ottla_java::order::sort_as_hash_map;
 use ottla_tool_options::connect;
-use ottla_tool_options::failure::Failure;
-use ottla_tool_options::options::{Options, Parser, Stop, end};
+use ottla_tool_options::failure::ToolError;
+use ottla_tool_options::options::{Options, Parser, EarlyExit, finish};
 use ottla_tool_options::output;
 
 const ABOUT: &str = "This tool helps to list groups of all types.";
@@ -17,43 +17,43 @@ const WIDTH_MIN: usize = 20;
 
 /// Runs the subcommand.
 pub fn run(arguments: &[String]) -> ExitCode {
-    end(groups(arguments))
+    finish(groups(arguments))
 }
 
-fn groups(arguments: &[String]) -> Result<(), Stop> {
+fn groups(arguments: &[String]) -> Result<(), EarlyExit> {
     let parser = parser();
-    let options = parser.parse(arguments).map_err(|stop| parser.usage(stop.err.trim_end()))?;
+    let options = parser.parse(arguments).map_err(|exit| parser.usage(exit.err.trim_end()))?;
     options.help_or_version(ABOUT)?;
     if !options.has("list") {
         return Err(options.usage("Command must include exactly one action: --list."));
     }
-    let only_type = match options.text("group-type")? {
+    let only_type = match options.value("group-type")? {
         None => None,
         Some(name) => Some(
             TYPES
                 .into_iter()
                 .find(|known| known.eq_ignore_ascii_case(name))
-                .ok_or_else(|| Stop::refused("--group-type must be a valid group type."))?,
+                .ok_or_else(|| EarlyExit::error("--group-type must be a valid group type."))?,
         ),
     };
     let filters = ["consumer", "group-type", "protocol", "share", "streams"];
-    for alone in ["consumer", "share", "streams"] {
-        let others: Vec<&str> = filters.into_iter().filter(|other| *other != alone).collect();
-        options.forbid_with(alone, &others)?;
+    for exclusive in ["consumer", "share", "streams"] {
+        let others: Vec<&str> = filters.into_iter().filter(|other| *other != exclusive).collect();
+        options.forbid_with(exclusive, &others)?;
     }
-    let properties = connect::command_config(options.text("command-config")?)?;
+    let properties = connect::command_config(options.value("command-config")?)?;
     connect::block_on(async {
-        let admin = connect::admin(options.text("bootstrap-server")?, properties)?;
+        let admin = connect::admin(options.value("bootstrap-server")?, properties)?;
         let listed =
-            admin.list_groups(&GroupsFilter::default()).await.map_err(Failure::from).and_then(
+            admin.list_groups(&GroupsFilter::default()).await.map_err(ToolError::from).and_then(
                 |(groups, errors)| match errors.into_iter().next() {
                     None => Ok(groups),
-                    Some(error) => Err(Failure::from(error)),
+                    Some(error) => Err(ToolError::from(error)),
                 },
             );
         match listed {
             Ok(groups) => print(groups, &options, only_type),
-            Err(failure) => failure.end_command("groups", "org.apache.kafka.tools.GroupsCommand"),
+            Err(failure) => failure.report_command_failure("groups", "org.apache.kafka.tools.GroupsCommand"),
         }
     })
 }
@@ -88,30 +88,30 @@ fn print(
     mut groups: Vec<GroupListing>,
     options: &Options<'_>,
     only_type: Option<&str>,
-) -> Result<(), Stop> {
+) -> Result<(), EarlyExit> {
     sort_as_hash_map(&mut groups, |group| &group.group_id);
-    let protocol = options.text("protocol")?;
-    let is = |group: &GroupListing, name: &str| group.group_type.eq_ignore_ascii_case(name);
-    let is_wanted = |group: &GroupListing| match only_type {
+    let protocol = options.value("protocol")?;
+    let has_type = |group: &GroupListing, name: &str| group.group_type.eq_ignore_ascii_case(name);
+    let is_selected = |group: &GroupListing| match only_type {
         Some(name) => {
-            is(group, name) && protocol.is_none_or(|wanted| group.protocol_type == wanted)
+            has_type(group, name) && protocol.is_none_or(|requested| group.protocol_type == requested)
         }
         None if protocol.is_some() => protocol == Some(&group.protocol_type),
         None if options.has("consumer") => {
-            matches!(group.protocol_type.as_str(), "consumer" | "") || is(group, "Consumer")
+            matches!(group.protocol_type.as_str(), "consumer" | "") || has_type(group, "Consumer")
         }
-        None if options.has("share") => is(group, "Share"),
-        None if options.has("streams") => is(group, "Streams"),
+        None if options.has("share") => has_type(group, "Share"),
+        None if options.has("streams") => has_type(group, "Streams"),
         None => true,
     };
-    let spelled = |group: &GroupListing| {
-        let known = TYPES.into_iter().find(|name| is(group, name));
+    let type_name = |group: &GroupListing| {
+        let known = TYPES.into_iter().find(|name| has_type(group, name));
         known.map_or_else(|| group.group_type.clone(), str::to_owned)
     };
     let rows: Vec<[String; 3]> = groups
         .into_iter()
-        .filter(is_wanted)
-        .map(|group| [group.group_id.clone(), spelled(&group), group.protocol_type])
+        .filter(is_selected)
+        .map(|group| [group.group_id.clone(), type_name(&group), group.protocol_type])
         .collect();
     let lengths = rows.iter().flatten().map(|text| text.chars().count());
     let width = lengths.fold(WIDTH_MIN, usize::max);

@@ -42,5 +42,5 @@ pub mod topics;
 pub mod transactions;
 
 pub use brokers::{broker_api_versions, cluster, features, metadata_quorum};
-pub use local_time::own_zone_name;
+pub use local_time::local_zone_name;
 pub use replicas::{leader_election, log_dirs, reassign_partitions, replica_verification};

@@ -9,28 +9,28 @@ mod system;
 
 /// Formats milliseconds since the epoch as `2026-01-31T12:00`.
 pub(crate) fn date(ms: i64) -> String {
-    shown(ms, own_zone(), "%Y-%m-%dT%H:%M")
+    format_in_zone(ms, local_zone(), "%Y-%m-%dT%H:%M")
 }
 
 /// Formats milliseconds since the epoch as `2026-01-31 12:00:00,000`.
-pub(crate) fn moment(ms: i64) -> String {
-    shown(ms, own_zone(), "%Y-%m-%d %H:%M:%S,%3f")
+pub(crate) fn log_timestamp(ms: i64) -> String {
+    format_in_zone(ms, local_zone(), "%Y-%m-%d %H:%M:%S,%3f")
 }
 
-fn shown(ms: i64, zone: TimeZone, format: &str) -> String {
-    let moment = Timestamp::from_millisecond(ms).unwrap_or_default();
-    moment.to_zoned(zone).strftime(format).to_string()
+fn format_in_zone(ms: i64, zone: TimeZone, format: &str) -> String {
+    let timestamp = Timestamp::from_millisecond(ms).unwrap_or_default();
+    timestamp.to_zoned(zone).strftime(format).to_string()
 }
 
-fn own_zone() -> TimeZone {
-    let name = own_zone_name();
+fn local_zone() -> TimeZone {
+    let name = local_zone_name();
     TimeZone::get(&name).or_else(|_| TimeZone::posix(&name)).unwrap_or(TimeZone::UTC)
 }
 
 /// Returns the time zone from `TZ`, falling back to the system zone and then to UTC. If the system
 /// has a zone file but no zone name, returns the POSIX rule at the end of that file.
 #[must_use]
-pub fn own_zone_name() -> String {
+pub fn local_zone_name() -> String {
     let named = std::env::var("TZ")
         .ok()
         .map(|name| name.trim_start_matches(':').to_owned())
@@ -43,11 +43,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn dates_are_those_of_the_zone() {
+    fn dates_use_the_time_zone() {
         let ms = 1_795_275_002_042;
         let format = "%Y-%m-%dT%H:%M:%S,%3f";
-        assert_eq!(shown(ms, TimeZone::UTC, format), "2026-11-21T15:30:02,042");
+        assert_eq!(format_in_zone(ms, TimeZone::UTC, format), "2026-11-21T15:30:02,042");
         let berlin = TimeZone::get("Europe/Berlin").expect("in the database");
-        assert_eq!(shown(ms, berlin, format), "2026-11-21T16:30:02,042");
+        assert_eq!(format_in_zone(ms, berlin, format), "2026-11-21T16:30:02,042");
     }
 }

@@ -19,7 +19,7 @@ pub(crate) fn parse_datetime(text: &str) -> Result<i64, String> {
 }
 
 /// Formats a timestamp in the form that `--to-datetime` accepts.
-pub(crate) fn datetime(ms: i64) -> String {
+pub(crate) fn format_datetime(ms: i64) -> String {
     date_pattern::format(ms, "yyyy-MM-dd'T'HH:mm:ss.SSSX").unwrap_or_default()
 }
 
@@ -49,20 +49,20 @@ mod tests {
             "2023-11-14Tx",
         ] {
             let zone = if text.contains('+') { "" } else { "Z" };
-            let wrong = format!("Unparseable date: \"{text}{zone}\"");
-            assert_eq!(parse_datetime(text), Err(wrong), "{text}");
+            let expected_error = format!("Unparseable date: \"{text}{zone}\"");
+            assert_eq!(parse_datetime(text), Err(expected_error), "{text}");
         }
         for text in ["", "2023-11-14", "2023-11-14T"] {
             assert!(
-                parse_datetime(text).is_err_and(|wrong| wrong.contains("does not contain a 'T'"))
+                parse_datetime(text).is_err_and(|expected_error| expected_error.contains("does not contain a 'T'"))
             );
         }
     }
 
     #[test]
-    fn moments_are_written_as_they_are_read() {
+    fn datetimes_round_trip() {
         for ms in [0, 1_700_000_000_123, 1_709_164_800_000, 4_102_444_799_999] {
-            assert_eq!(parse_datetime(&datetime(ms)), Ok(ms), "{}", datetime(ms));
+            assert_eq!(parse_datetime(&format_datetime(ms)), Ok(ms), "{}", format_datetime(ms));
         }
     }
 }

@@ -15,7 +15,7 @@ use ottla_client::{Admin, Error, ErrorKind};
 use ottla_cluster_view::health::{Health, Sources};
 use ottla_cluster_view::services::{Service, ServiceKind, Services};
 use ottla_tool_options::connect::{self, Properties};
-use ottla_tool_options::options::{Options, Parser, Stop, end};
+use ottla_tool_options::options::{Options, Parser, EarlyExit, finish};
 use ottla_tool_options::output;
 
 const ABOUT: &str = "Shows what needs attention in a cluster. Exits with status 0 if nothing does, 1 if something \
@@ -26,11 +26,11 @@ const ABOUT: &str = "Shows what needs attention in a cluster. Exits with status 
      connect.basic.auth.user.info\n  sql.basic.auth.user.info\n";
 
 const NEEDS_ATTENTION: u8 = 1;
-const NO_ANSWER: u8 = 2;
+const UNREACHABLE: u8 = 2;
 
 /// The default addresses of the broker and of the servers that may run alongside it.
-const USUAL_BROKER: &str = "localhost:9092";
-const USUAL_SERVERS: [(ServiceKind, &str); 2] =
+const DEFAULT_BROKER: &str = "localhost:9092";
+const DEFAULT_SERVERS: [(ServiceKind, &str); 2] =
     [(ServiceKind::Connect, "http://localhost:8083"), (ServiceKind::Sql, "http://localhost:8088")];
 
 /// The refresh interval of `--watch`.
@@ -48,10 +48,10 @@ struct Target {
 
 /// Runs the subcommand.
 pub fn run(arguments: &[String]) -> ExitCode {
-    end(status(arguments))
+    finish(status(arguments))
 }
 
-fn status(arguments: &[String]) -> Result<(), Stop> {
+fn status(arguments: &[String]) -> Result<(), EarlyExit> {
     let parser = parser();
     let options = parser.parse(arguments)?;
     options.help_or_version(ABOUT)?;
@@ -61,14 +61,14 @@ fn status(arguments: &[String]) -> Result<(), Stop> {
     connect::block_on(async {
         let admin = Admin::new(connect::cluster(None, target.client.clone())?);
         loop {
-            let looked = target.look(&admin).await;
+            let health_result = target.check_health(&admin).await;
             if !watches {
-                return report_once(&target.brokers, &looked, is_json);
+                return report_once(&target.brokers, &health_result, is_json);
             }
-            output::line(match (&looked, is_json) {
-                (_, true) => json::json(&looked).to_string(),
+            output::line(match (&health_result, is_json) {
+                (_, true) => json::json(&health_result).to_string(),
                 (Ok(health), _) => frame(&admin, &screen::screen(&target.brokers, health)),
-                (Err(error), _) => frame(&admin, &no_answer(&target.brokers, error)),
+                (Err(error), _) => frame(&admin, &unreachable_message(&target.brokers, error)),
             })?;
             tokio::time::sleep(WATCH_INTERVAL).await;
         }
@@ -80,7 +80,7 @@ fn parser() -> Parser {
     parser.value("bootstrap-server", "The brokers to connect to.").described_as("host:port");
     let about_file = "File with client settings, and credentials for the Connect and SQL servers.";
     parser.value("command-config", about_file).described_as("file");
-    for (kind, _) in USUAL_SERVERS {
+    for (kind, _) in DEFAULT_SERVERS {
         parser.value(kind.name(), format!("Address of {kind}.")).described_as("url");
     }
     parser.flag("json", "Print one line of JSON with all findings.");
@@ -88,21 +88,21 @@ fn parser() -> Parser {
     parser
 }
 
-fn report_once(brokers: &str, looked: &Result<Health, Error>, is_json: bool) -> Result<(), Stop> {
-    match looked {
-        _ if is_json => output::line(json::json(looked))?,
+fn report_once(brokers: &str, health_result: &Result<Health, Error>, is_json: bool) -> Result<(), EarlyExit> {
+    match health_result {
+        _ if is_json => output::line(json::json(health_result))?,
         Ok(health) => output::line(screen::screen(brokers, health))?,
         Err(_) => {}
     }
-    let (err, code) = match looked {
+    let (err, code) = match health_result {
         Ok(health) if health.needs_attention() => (String::new(), NEEDS_ATTENTION),
         Ok(_) => return Ok(()),
-        Err(error) => (no_answer(brokers, error), NO_ANSWER),
+        Err(error) => (unreachable_message(brokers, error), UNREACHABLE),
     };
-    Err(Stop { out: String::new(), err, code })
+    Err(EarlyExit { out: String::new(), err, code })
 }
 
-fn no_answer(brokers: &str, error: &Error) -> String {
+fn unreachable_message(brokers: &str, error: &Error) -> String {
     let hint = match error.kind() {
         ErrorKind::Authentication => {
             "check the credentials and the trust store in --command-config"
@@ -118,43 +118,43 @@ fn no_answer(brokers: &str, error: &Error) -> String {
 /// Returns one screen of `--watch` output, with a timestamp.
 fn frame(admin: &Admin, text: &str) -> String {
     let clear = if std::io::stdout().is_terminal() { CLEAR } else { "" };
-    format!("{clear}{}\n{}\n", crate::moment::datetime(admin.cluster().now_ms()), text.trim_end())
+    format!("{clear}{}\n{}\n", crate::moment::format_datetime(admin.cluster().now_ms()), text.trim_end())
 }
 
 impl Target {
-    fn read(options: &Options<'_>) -> Result<Self, Stop> {
-        let mut client = connect::command_config(options.text("command-config")?)?;
-        let configured = client.get("bootstrap.servers").map_or(USUAL_BROKER, String::as_str);
-        let brokers = options.text("bootstrap-server")?.unwrap_or(configured).to_owned();
-        connect::name_servers(&mut client, Some(&brokers), None);
+    fn read(options: &Options<'_>) -> Result<Self, EarlyExit> {
+        let mut client = connect::command_config(options.value("command-config")?)?;
+        let configured = client.get("bootstrap.servers").map_or(DEFAULT_BROKER, String::as_str);
+        let brokers = options.value("bootstrap-server")?.unwrap_or(configured).to_owned();
+        connect::set_bootstrap_servers(&mut client, Some(&brokers), None);
         for (key, value) in [("client.id", "ottla-status"), ("enable.metrics.push", "false")] {
             client.entry(key.to_owned()).or_insert_with(|| value.to_owned());
         }
         let mut services = Vec::new();
         let mut optional = Vec::new();
-        for (kind, usual) in USUAL_SERVERS {
-            let login = client.remove(&format!("{}.basic.auth.user.info", kind.name()));
-            let urls = match options.text(kind.name())? {
+        for (kind, default_url) in DEFAULT_SERVERS {
+            let user_info = client.remove(&format!("{}.basic.auth.user.info", kind.name()));
+            let urls = match options.value(kind.name())? {
                 Some(urls) => urls,
                 // Local servers are unrelated to a remote cluster.
-                None if brokers != USUAL_BROKER => continue,
+                None if brokers != DEFAULT_BROKER => continue,
                 None => {
                     optional.push(kind);
-                    usual
+                    default_url
                 }
             };
             services.push(
-                Service::trusted_by(&client, kind, urls).map_err(Stop::misused)?.with_login(login),
+                Service::with_truststore(&client, kind, urls).map_err(EarlyExit::usage_error)?.with_credentials(user_info),
             );
         }
         Ok(Self { brokers, client, services: services.into_iter().collect(), optional })
     }
 
-    async fn look(&self, admin: &Admin) -> Result<Health, Error> {
+    async fn check_health(&self, admin: &Admin) -> Result<Health, Error> {
         let client = &self.client;
         let services = &self.services;
         let optional = &self.optional;
-        Health::look(admin, &Sources { client, services, optional, has_logins: true }).await
+        Health::check(admin, &Sources { client, services, optional, has_credentials: true }).await
     }
 }
 
@@ -163,7 +163,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn brokers_of_the_command_config_go_before_the_usual_one() {
+    fn command_config_overrides_the_default_broker() {
         let file = tempfile::NamedTempFile::new().unwrap();
         std::fs::write(&file, "bootstrap.servers=a:1").unwrap();
         let arguments = ["--command-config".to_owned(), file.path().display().to_string()];
@@ -172,12 +172,12 @@ mod tests {
     }
 
     #[test]
-    fn usual_servers_are_asked_only_beside_the_usual_broker() {
+    fn default_services_are_checked_only_with_the_default_broker() {
         let servers = |arguments: &str| {
             let parser = parser();
             let arguments = arguments.split(' ').map(str::to_owned).collect::<Vec<_>>();
             let target = Target::read(&parser.parse(&arguments).unwrap()).unwrap();
-            let urls = USUAL_SERVERS
+            let urls = DEFAULT_SERVERS
                 .map(|(kind, _)| target.services.get(kind).map(Service::urls).unwrap_or_default());
             (urls.join(" "), target.optional)
         };

@@ -1,7 +1,7 @@
 //! Selects topics by regular expression, for the `--topic` and `--include` options of several
 //! tools. A comma means "or"; spaces and surrounding quotes are ignored.
 
-use ottla_tool_options::failure::Failure;
+use ottla_tool_options::failure::ToolError;
 use regex::Regex;
 
 const INTERNAL: [&str; 3] = ["__consumer_offsets", "__transaction_state", "__share_group_state"];
@@ -9,23 +9,23 @@ const INTERNAL: [&str; 3] = ["__consumer_offsets", "__transaction_state", "__sha
 /// A compiled expression that must match the entire topic name.
 #[derive(Clone, Debug)]
 pub(crate) struct TopicFilter {
-    whole: Regex,
+    regex: Regex,
 }
 
 impl TopicFilter {
     /// Compiles an expression, or fails with Kafka's error message.
-    pub(crate) fn new(expression: &str) -> Result<Self, Failure> {
+    pub(crate) fn new(expression: &str) -> Result<Self, ToolError> {
         let joined = expression.trim().replace(',', "|").replace(' ', "");
         let bare = joined.trim_matches(['"', '\'']);
-        let whole = Regex::new(&format!("^(?:{bare})$")).map_err(|_| {
-            Failure::new("java.lang.RuntimeException", format!("{bare} is an invalid regex."))
+        let regex = Regex::new(&format!("^(?:{bare})$")).map_err(|_| {
+            ToolError::new("java.lang.RuntimeException", format!("{bare} is an invalid regex."))
         })?;
-        Ok(Self { whole })
+        Ok(Self { regex })
     }
 
     /// Returns true if the filter selects `topic`.
     pub(crate) fn allows(&self, topic: &str, exclude_internal: bool) -> bool {
-        self.whole.is_match(topic) && !(exclude_internal && INTERNAL.contains(&topic))
+        self.regex.is_match(topic) && !(exclude_internal && INTERNAL.contains(&topic))
     }
 }
 
@@ -46,7 +46,7 @@ mod tests {
             let filter = TopicFilter::new(expression).expect("valid");
             assert_eq!(filter.allows(topic, true), allowed, "{expression} {topic}");
         }
-        let refused = TopicFilter::new("a(").expect_err("not an expression");
-        assert_eq!(refused.message, "a( is an invalid regex.");
+        let error = TopicFilter::new("a(").expect_err("not an expression");
+        assert_eq!(error.message, "a( is an invalid regex.");
     }
 }

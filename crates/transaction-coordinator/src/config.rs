@@ -38,7 +38,7 @@ impl Config {
     /// Reads the configuration from a broker's settings. `transaction_version` is the level of the
     /// `transaction.version` feature.
     #[must_use]
-    pub fn of(values: &BrokerValues, transaction_version: i16) -> Self {
+    pub fn from_config(values: &BrokerValues, transaction_version: i16) -> Self {
         Self {
             max_timeout_ms: values.int("transaction.max.timeout.ms"),
             id_expiration_ms: values.int("transactional.id.expiration.ms"),

@@ -14,7 +14,7 @@ use ottla_wire::ErrorCode;
 use super::config::Config;
 use super::record::Record;
 use super::request::{Body, Partitions, Request, Response};
-use super::state::{State, Transaction};
+use super::state::{TxnState, Transaction};
 
 /// Coordinates the transactions of one `__transaction_state` partition.
 #[derive(Clone, Debug)]
@@ -29,17 +29,17 @@ pub struct TransactionCoordinator {
     pub(super) next_expiry_check: MonotonicMillis,
     pub(super) transaction_version: i16,
     /// Wall-clock time minus the monotonic time used for deadlines.
-    wall_clock_lead: Millis,
+    wall_clock_offset: Millis,
 }
 
 /// A change of soft state.
 #[derive(Debug)]
-pub struct Touch(pub(super) SoftChange);
+pub struct SoftStateUpdate(pub(super) SoftChange);
 
 #[derive(Debug)]
 pub(super) enum SoftChange {
     LastEpoch { transactional_id: String, epoch: ProducerEpoch },
-    Marked { transactional_id: String, partitions: Partitions },
+    MarkersWritten { transactional_id: String, partitions: Partitions },
     CheckAbortsAt(MonotonicMillis),
     CheckExpiryAt(MonotonicMillis),
     TransactionVersion(i16),
@@ -49,14 +49,14 @@ impl Machine for TransactionCoordinator {
     type Request = Request;
     type Response = Response;
     type Record = Record;
-    type Touch = Touch;
+    type Touch = SoftStateUpdate;
 
     fn decide(&self, token: Token, request: Request, now: MonotonicMillis) -> Decision<Self> {
         let Request { body, fresh_producer_id } = request;
         // Start and update times are persisted, so they use the wall clock.
         let now = self.wall_time(now);
-        if let Some(refusal) = body.refusal(&self.config, self.transaction_version) {
-            return Decision::answer(token, refusal);
+        if let Some(rejection) = body.reject_invalid(&self.config, self.transaction_version) {
+            return Decision::answer(token, rejection);
         }
         match body {
             Body::InitProducerId(request) => {
@@ -69,7 +69,7 @@ impl Machine for TransactionCoordinator {
                 self.verify_partitions(token, &producer, partitions)
             }
             Body::End { producer, is_commit, client_version } => {
-                let end = super::end::End { producer, is_commit, client_version };
+                let end = super::end::EndTxn { producer, is_commit, client_version };
                 self.end(token, &end, fresh_producer_id, now)
             }
             Body::MarkersWritten { transactional_id, prepared_at, partitions } => {
@@ -78,8 +78,8 @@ impl Machine for TransactionCoordinator {
             Body::Describe { transactional_id } => self.describe(token, transactional_id),
             Body::List(request) => self.list(token, &request, now),
             Body::TransactionVersion(level) => Decision {
-                touches: vec![Touch(SoftChange::TransactionVersion(level))],
-                ..Decision::answer(token, Response::Noted)
+                touches: vec![SoftStateUpdate(SoftChange::TransactionVersion(level))],
+                ..Decision::answer(token, Response::Done)
             },
         }
     }
@@ -108,16 +108,16 @@ impl Machine for TransactionCoordinator {
         self.transactions.insert(key.transactional_id.clone(), transaction);
     }
 
-    fn touch(&mut self, touch: Touch) {
-        match touch.0 {
+    fn touch(&mut self, update: SoftStateUpdate) {
+        match update.0 {
             SoftChange::LastEpoch { transactional_id, epoch } => {
                 if let Some(transaction) = self.transactions.get_mut(&transactional_id) {
                     transaction.last_epoch = epoch;
                 }
             }
-            SoftChange::Marked { transactional_id, partitions } => {
+            SoftChange::MarkersWritten { transactional_id, partitions } => {
                 if let Some(transaction) = self.transactions.get_mut(&transactional_id) {
-                    super::markers::remove(&mut transaction.unmarked, &partitions);
+                    super::markers::remove(&mut transaction.pending_markers, &partitions);
                 }
             }
             SoftChange::CheckAbortsAt(at) => self.next_abort_check = Some(at),
@@ -127,7 +127,7 @@ impl Machine for TransactionCoordinator {
     }
 
     fn set_wall_clock_lead(&mut self, lead: Millis) {
-        self.wall_clock_lead = lead;
+        self.wall_clock_offset = lead;
     }
 }
 
@@ -142,18 +142,18 @@ impl TransactionCoordinator {
             preparing: BTreeMap::new(),
             next_abort_check: None,
             next_expiry_check: MonotonicMillis::MAX,
-            wall_clock_lead: 0,
+            wall_clock_offset: 0,
         }
     }
 
     /// Converts the monotonic time `now` to wall-clock time.
     pub(super) fn wall_time(&self, now: MonotonicMillis) -> Millis {
-        now.0.saturating_add(self.wall_clock_lead)
+        now.0.saturating_add(self.wall_clock_offset)
     }
 
     /// Returns the number of transactional IDs in each state.
     #[must_use]
-    pub fn transactions_by_state(&self) -> BTreeMap<State, usize> {
+    pub fn transactions_by_state(&self) -> BTreeMap<TxnState, usize> {
         let mut counts = BTreeMap::new();
         for transaction in self.transactions.values() {
             *counts.entry(transaction.state).or_default() += 1;
@@ -167,7 +167,7 @@ impl TransactionCoordinator {
 
     /// Returns a transactional ID's transaction, or `INVALID_PRODUCER_ID_MAPPING` if the ID is
     /// unknown.
-    pub(super) fn mapped(&self, transactional_id: &str) -> Result<&Transaction, ErrorCode> {
+    pub(super) fn require_transaction(&self, transactional_id: &str) -> Result<&Transaction, ErrorCode> {
         self.find(transactional_id).ok_or(ErrorCode::InvalidProducerIdMapping)
     }
 
@@ -182,8 +182,8 @@ impl TransactionCoordinator {
         ));
         if next.last_epoch != ProducerEpoch::NONE {
             let transactional_id = transactional_id.to_owned();
-            let touch = SoftChange::LastEpoch { transactional_id, epoch: next.last_epoch };
-            decision.touches.push(Touch(touch));
+            let update = SoftChange::LastEpoch { transactional_id, epoch: next.last_epoch };
+            decision.touches.push(SoftStateUpdate(update));
         }
         decision
     }

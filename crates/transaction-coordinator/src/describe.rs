@@ -14,7 +14,7 @@ use regex::{Regex, RegexBuilder};
 
 use super::coordinator::TransactionCoordinator;
 use super::request::Response;
-use super::state::{State, Transaction};
+use super::state::{TxnState, Transaction};
 
 /// Maximum compiled size of a client's pattern.
 const PATTERN_BYTES_MAX: usize = 1 << 20;
@@ -97,24 +97,24 @@ fn description(transactional_id: String, transaction: &Transaction) -> Transacti
 struct Filter {
     producer_ids: BTreeSet<i64>,
     /// `None` for all states. A filter that names only unknown states matches nothing.
-    states: Option<BTreeSet<State>>,
+    states: Option<BTreeSet<TxnState>>,
     unknown_states: Vec<String>,
     /// Upper bound for the start time.
-    began_before: Option<Millis>,
+    started_before: Option<Millis>,
     pattern: Option<Regex>,
 }
 
 impl Filter {
     fn new(request: &ListTransactionsRequest, now: Millis) -> Result<Self, ErrorCode> {
         let (known, unknown): (Vec<&String>, Vec<&String>) =
-            request.state_filters.iter().partition(|name| State::from_name(name).is_some());
-        let states = known.into_iter().filter_map(|name| State::from_name(name)).collect();
+            request.state_filters.iter().partition(|name| TxnState::from_name(name).is_some());
+        let states = known.into_iter().filter_map(|name| TxnState::from_name(name)).collect();
         let pattern = request.transactional_id_pattern.as_deref().filter(|text| !text.is_empty());
         Ok(Self {
             producer_ids: request.producer_id_filters.iter().copied().collect(),
             states: (!request.state_filters.is_empty()).then_some(states),
             unknown_states: BTreeSet::from_iter(unknown).into_iter().cloned().collect(),
-            began_before: (request.duration_filter >= 0)
+            started_before: (request.duration_filter >= 0)
                 .then(|| now.saturating_sub(request.duration_filter)),
             pattern: pattern.map(compile).transpose()?,
         })
@@ -123,14 +123,14 @@ impl Filter {
     fn matches(&self, transactional_id: &str, transaction: &Transaction) -> bool {
         (self.producer_ids.is_empty() || self.producer_ids.contains(&transaction.producer_id))
             && self.states.as_ref().is_none_or(|states| states.contains(&transaction.state))
-            && self.began_before.is_none_or(|before| transaction.started_at < before)
+            && self.started_before.is_none_or(|before| transaction.started_at < before)
             && self.pattern.as_ref().is_none_or(|pattern| pattern.is_match(transactional_id))
     }
 }
 
 /// Compiles a pattern that must match the whole id.
 fn compile(pattern: &str) -> Result<Regex, ErrorCode> {
-    RegexBuilder::new(&format!("^(?:{})$", without_quotes(pattern)))
+    RegexBuilder::new(&format!("^(?:{})$", escape_quoted(pattern)))
         .size_limit(PATTERN_BYTES_MAX)
         .build()
         .map_err(|_| ErrorCode::InvalidRegularExpression)
@@ -138,7 +138,7 @@ fn compile(pattern: &str) -> Result<Regex, ErrorCode> {
 
 /// Escapes text between `\Q` and `\E`. RE2 treats it as literal, but the `regex` crate does not
 /// support this syntax.
-fn without_quotes(pattern: &str) -> String {
+fn escape_quoted(pattern: &str) -> String {
     let mut plain = String::with_capacity(pattern.len());
     let mut characters = pattern.chars();
     while let Some(character) = characters.next() {
@@ -179,9 +179,9 @@ mod tests {
             (r"\\Q", r"\Q", true),
             (r"\.", ".", true),
         ];
-        for (pattern, id, wanted) in cases {
+        for (pattern, id, expected) in cases {
             let compiled = compile(pattern).expect(pattern);
-            assert_eq!(compiled.is_match(id), wanted, "{pattern} {id}");
+            assert_eq!(compiled.is_match(id), expected, "{pattern} {id}");
         }
         for pattern in ["[", "*", r"\", r"\Qa\E["] {
             assert_eq!(

@@ -13,10 +13,10 @@ use ottla_wire::records::ProducerIdAndEpoch;
 use super::EPOCH_PER_TRANSACTION;
 use super::coordinator::TransactionCoordinator;
 use super::request::{Producer, Response};
-use super::state::{MAX_EPOCH, MAX_USABLE_EPOCH, State, Transaction, checked_next};
+use super::state::{MAX_EPOCH, MAX_USABLE_EPOCH, TxnState, Transaction, checked_next};
 
 /// An EndTxn request.
-pub(super) struct End {
+pub(super) struct EndTxn {
     pub(super) producer: Producer,
     pub(super) is_commit: bool,
     pub(super) client_version: i16,
@@ -34,14 +34,14 @@ impl TransactionCoordinator {
     pub(super) fn end(
         &self,
         token: Token,
-        end: &End,
+        end: &EndTxn,
         fresh_producer_id: Option<i64>,
         now: Millis,
     ) -> Decision<Self> {
         let step = if end.client_version >= EPOCH_PER_TRANSACTION {
-            self.end_with_epoch(end, fresh_producer_id, now)
+            self.end_with_epoch_bump(end, fresh_producer_id, now)
         } else {
-            self.end_in_epoch(end, now)
+            self.end_without_epoch_bump(end, now)
         };
         match step {
             Err(code) => Decision::answer(token, Response::Producer(Err(code))),
@@ -62,15 +62,15 @@ impl TransactionCoordinator {
     }
 
     /// Ends a transaction under `transaction.version` 0 or 1.
-    fn end_in_epoch(&self, end: &End, now: Millis) -> Result<EndStep, ErrorCode> {
-        let transaction = self.mapped(&end.producer.transactional_id)?;
+    fn end_without_epoch_bump(&self, end: &EndTxn, now: Millis) -> Result<EndStep, ErrorCode> {
+        let transaction = self.require_transaction(&end.producer.transactional_id)?;
         super::partitions::check_producer(transaction, &end.producer)?;
         match (transaction.state, end.is_commit) {
-            (State::PrepareCommit | State::PrepareAbort, _) => {
+            (TxnState::PrepareCommit | TxnState::PrepareAbort, _) => {
                 Err(ErrorCode::ConcurrentTransactions)
             }
-            (State::Ongoing, is_commit) => prepare(transaction.prepared(is_commit, 0, now)),
-            (State::CompleteCommit, true) | (State::CompleteAbort, false) => {
+            (TxnState::Ongoing, is_commit) => prepare(transaction.prepared(is_commit, 0, now)),
+            (TxnState::CompleteCommit, true) | (TxnState::CompleteAbort, false) => {
                 Ok(EndStep::Done(ProducerIdAndEpoch::NONE))
             }
             _ => Err(ErrorCode::InvalidTxnState),
@@ -78,55 +78,55 @@ impl TransactionCoordinator {
     }
 
     /// Ends a transaction under `transaction.version` 2.
-    fn end_with_epoch(
+    fn end_with_epoch_bump(
         &self,
-        end: &End,
+        end: &EndTxn,
         fresh: Option<i64>,
         now: Millis,
     ) -> Result<EndStep, ErrorCode> {
-        let transaction = self.mapped(&end.producer.transactional_id)?;
+        let transaction = self.require_transaction(&end.producer.transactional_id)?;
         // Check this first, because the producer may already be using the ID that takes effect on
         // completion.
         if transaction.state.is_preparing() {
             return Err(ErrorCode::ConcurrentTransactions);
         }
-        let asked_id = end.producer.producer_id;
-        let asked_epoch = end.producer.producer_epoch;
+        let request_id = end.producer.producer_id;
+        let request_epoch = end.producer.producer_epoch;
         let client = transaction.client();
-        let is_current = asked_epoch == transaction.client_epoch();
+        let is_current = request_epoch == transaction.client_epoch();
         let follows_versions = transaction.client_version >= EPOCH_PER_TRANSACTION;
-        let repeats_over_new_id = follows_versions
-            && transaction.previous_producer_id == asked_id
-            && asked_epoch == MAX_USABLE_EPOCH
+        let is_retry_after_rotation = follows_versions
+            && transaction.previous_producer_id == request_id
+            && request_epoch == MAX_USABLE_EPOCH
             && transaction.producer_epoch == ProducerEpoch(0);
-        let repeats = repeats_over_new_id
-            || (follows_versions && checked_next(asked_epoch) == Some(transaction.producer_epoch));
-        if client.producer_id != asked_id && !repeats_over_new_id {
+        let is_retry = is_retry_after_rotation
+            || (follows_versions && checked_next(request_epoch) == Some(transaction.producer_epoch));
+        if client.producer_id != request_id && !is_retry_after_rotation {
             // Another producer has taken over the prepared transaction with a new producer ID.
-            if transaction.is_kept() && transaction.producer_id == asked_id {
+            if transaction.is_kept() && transaction.producer_id == request_id {
                 return Err(ErrorCode::ProducerFenced);
             }
             return Err(ErrorCode::InvalidProducerIdMapping);
         }
-        let is_complete = matches!(transaction.state, State::CompleteCommit | State::CompleteAbort);
-        if !(is_current || (is_complete && repeats)) {
+        let is_complete = matches!(transaction.state, TxnState::CompleteCommit | TxnState::CompleteAbort);
+        if !(is_current || (is_complete && is_retry)) {
             return Err(ErrorCode::ProducerFenced);
         }
         let is_done = match transaction.state {
-            State::CompleteCommit => repeats && end.is_commit,
-            State::CompleteAbort => repeats && !end.is_commit,
+            TxnState::CompleteCommit => is_retry && end.is_commit,
+            TxnState::CompleteAbort => is_retry && !end.is_commit,
             _ => false,
         };
         if is_done && transaction.producer_epoch == MAX_EPOCH {
             // The coordinator's abort used the maximum epoch, which is never given to a producer.
             let Some(fresh) = fresh else { return Ok(EndStep::NeedsProducerId) };
             let timeout_ms = transaction.timeout_ms;
-            return Ok(EndStep::Prepare(transaction.rotated(fresh, asked_epoch, timeout_ms, now)));
+            return Ok(EndStep::Prepare(transaction.rotated(fresh, request_epoch, timeout_ms, now)));
         }
         if is_done {
             return Ok(EndStep::Done(transaction.producer()));
         }
-        if repeats && is_complete || transaction.state != State::Ongoing && end.is_commit {
+        if is_retry && is_complete || transaction.state != TxnState::Ongoing && end.is_commit {
             return Err(ErrorCode::InvalidTxnState);
         }
         let next_producer_id = match (transaction.is_exhausted(), fresh) {

@@ -3,9 +3,9 @@
 use ottla_state_machine::{Decision, Millis};
 use ottla_time::MonotonicMillis;
 
-use super::coordinator::{SoftChange, Touch, TransactionCoordinator};
+use super::coordinator::{SoftChange, SoftStateUpdate, TransactionCoordinator};
 use super::record::Record;
-use super::state::{State, Transaction};
+use super::state::{TxnState, Transaction};
 
 /// Maximum number of records per decision, because they are appended as one batch. Any remaining
 /// work is due immediately.
@@ -17,8 +17,8 @@ const NO_TIMEOUT: i32 = i32::MAX;
 impl TransactionCoordinator {
     pub(super) fn expire_due(&self, now: MonotonicMillis) -> Decision<Self> {
         let Some(next_abort_check) = self.next_abort_check else {
-            let aborts = Touch(SoftChange::CheckAbortsAt(self.config.next_abort_check(now)));
-            let expiry = Touch(SoftChange::CheckExpiryAt(self.config.next_expiry_check(now)));
+            let aborts = SoftStateUpdate(SoftChange::CheckAbortsAt(self.config.next_abort_check(now)));
+            let expiry = SoftStateUpdate(SoftChange::CheckExpiryAt(self.config.next_expiry_check(now)));
             return Decision { touches: vec![aborts, expiry], ..Decision::nothing() };
         };
         if next_abort_check <= now {
@@ -41,7 +41,7 @@ impl TransactionCoordinator {
         }
         let has_more = decision.records.len() >= RECORDS_MAX;
         let next = if has_more { now } else { self.config.next_abort_check(now) };
-        decision.touches.push(Touch(SoftChange::CheckAbortsAt(next)));
+        decision.touches.push(SoftStateUpdate(SoftChange::CheckAbortsAt(next)));
         decision
     }
 
@@ -55,12 +55,12 @@ impl TransactionCoordinator {
         let records: Vec<Record> = tombstones.take(RECORDS_MAX).collect();
         let has_more = records.len() >= RECORDS_MAX;
         let next = if has_more { now } else { self.config.next_expiry_check(now) };
-        let touches = vec![Touch(SoftChange::CheckExpiryAt(next))];
-        Decision { records, touches, ..Decision::nothing() }
+        let updates = vec![SoftStateUpdate(SoftChange::CheckExpiryAt(next))];
+        Decision { records, touches: updates, ..Decision::nothing() }
     }
 }
 
 fn is_timed_out(transaction: &Transaction, now: Millis) -> bool {
     let ends_at = transaction.started_at.saturating_add(Millis::from(transaction.timeout_ms));
-    transaction.state == State::Ongoing && transaction.timeout_ms != NO_TIMEOUT && ends_at < now
+    transaction.state == TxnState::Ongoing && transaction.timeout_ms != NO_TIMEOUT && ends_at < now
 }

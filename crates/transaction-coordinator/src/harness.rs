@@ -14,7 +14,7 @@ use super::request::{InitProducerId, Partitions};
 use super::{Body, Config, Markers, Producer, Record, Request, Response, TransactionCoordinator};
 
 /// Time at the start of a test.
-pub(super) const BEGIN: Millis = 1_700_000_000_000;
+pub(super) const START_MS: Millis = 1_700_000_000_000;
 pub(super) const TIMEOUT_MS: i32 = 60_000;
 
 /// The transactional ids of one partition.
@@ -27,7 +27,7 @@ impl Subject for TransactionSubject {
         TransactionCoordinator::new(self.0.clone())
     }
 
-    fn reread(record: &Record) -> Record {
+    fn round_trip(record: &Record) -> Record {
         let (key, value) = record.encode().expect("records encode");
         Record::decode(key, value).expect("records decode")
     }
@@ -35,12 +35,12 @@ impl Subject for TransactionSubject {
 
 /// A coordinator with an in-memory log.
 pub(super) struct Harness {
-    harness: ottla_sim::Trial<TransactionSubject>,
+    harness: ottla_sim::MachineHarness<TransactionSubject>,
     next_producer_id: i64,
 }
 
 impl Deref for Harness {
-    type Target = ottla_sim::Trial<TransactionSubject>;
+    type Target = ottla_sim::MachineHarness<TransactionSubject>;
 
     fn deref(&self) -> &Self::Target {
         &self.harness
@@ -55,23 +55,23 @@ impl DerefMut for Harness {
 
 impl Harness {
     pub(super) fn new(config: Config) -> Self {
-        let harness = ottla_sim::Trial::new(TransactionSubject(config), MonotonicMillis(BEGIN));
+        let harness = ottla_sim::MachineHarness::new(TransactionSubject(config), MonotonicMillis(START_MS));
         Self { harness, next_producer_id: 1_000 }
     }
 
     /// Sends a request. Returns `None` if the coordinator crashed before responding.
-    pub(super) fn ask(&mut self, body: Body) -> Option<Response> {
-        let answer = self.submit(Request::from(body.clone()))?;
-        if answer != Response::NeedsProducerId {
-            return Some(answer);
+    pub(super) fn call(&mut self, body: Body) -> Option<Response> {
+        let response = self.submit(Request::from(body.clone()))?;
+        if response != Response::NeedsProducerId {
+            return Some(response);
         }
         self.next_producer_id += 1;
         self.submit(Request { body, fresh_producer_id: Some(self.next_producer_id) })
     }
 
     fn submit(&mut self, request: Request) -> Option<Response> {
-        let token = self.harness.ask(|_| request);
-        self.answer(token)
+        let token = self.harness.submit(|_| request);
+        self.take_response(token)
     }
 
     /// Returns the markers that are ready to be written.
@@ -88,7 +88,7 @@ impl Harness {
                 prepared_at: each.prepared_at,
                 partitions: each.partitions.clone(),
             };
-            assert_eq!(self.ask(written), Some(Response::Noted));
+            assert_eq!(self.call(written), Some(Response::Done));
         }
         markers
     }
@@ -105,7 +105,7 @@ impl Harness {
             enable_two_phase_commit: false,
             keep_prepared: false,
         };
-        producer_of(self.ask(Body::InitProducerId(request)))
+        producer_of(self.call(Body::InitProducerId(request)))
     }
 
     /// Sends an InitProducerId request that keeps the prepared transaction.
@@ -117,7 +117,7 @@ impl Harness {
             enable_two_phase_commit: false,
             keep_prepared: true,
         };
-        self.ask(Body::InitProducerId(request)).expect("answered")
+        self.call(Body::InitProducerId(request)).expect("answered")
     }
 
     pub(super) fn add(
@@ -129,7 +129,7 @@ impl Harness {
     ) -> ErrorCode {
         let producer = named(id, producer);
         let partitions = topic(partitions);
-        match self.ask(Body::AddPartitions { producer, partitions, client_version }) {
+        match self.call(Body::AddPartitions { producer, partitions, client_version }) {
             Some(Response::Added(code)) => code,
             other => panic!("not an answer to AddPartitions: {other:?}"),
         }
@@ -143,7 +143,7 @@ impl Harness {
         is_commit: bool,
     ) -> Result<ProducerIdAndEpoch, ErrorCode> {
         let producer = named(id, producer);
-        producer_of(self.ask(Body::End { producer, is_commit, client_version }))
+        producer_of(self.call(Body::End { producer, is_commit, client_version }))
     }
 
     pub(super) fn state(&self, id: &str) -> Option<&'static str> {
@@ -166,7 +166,7 @@ pub(super) fn topic(partitions: &[i32]) -> Partitions {
 
 fn producer_of(response: Option<Response>) -> Result<ProducerIdAndEpoch, ErrorCode> {
     match response {
-        Some(Response::Producer(answer)) => answer,
+        Some(Response::Producer(result)) => result,
         other => panic!("no producer in {other:?}"),
     }
 }

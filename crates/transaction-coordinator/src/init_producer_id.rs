@@ -17,7 +17,7 @@ use ottla_wire::records::ProducerIdAndEpoch;
 use super::EPOCH_PER_TRANSACTION;
 use super::coordinator::TransactionCoordinator;
 use super::request::{InitProducerId, Response};
-use super::state::{MAX_EPOCH, State, Transaction, checked_next, is_exhausted};
+use super::state::{MAX_EPOCH, TxnState, Transaction, checked_next, is_exhausted};
 
 /// Result of checking the request.
 enum InitStep {
@@ -38,10 +38,10 @@ impl TransactionCoordinator {
         fresh_producer_id: Option<i64>,
         now: Millis,
     ) -> Decision<Self> {
-        let refuse = |code| Decision::answer(token, Response::Producer(Err(code)));
+        let reject = |code| Decision::answer(token, Response::Producer(Err(code)));
         let id = &request.transactional_id;
         match self.init_step(request, fresh_producer_id, now) {
-            Err(code) => refuse(code),
+            Err(code) => reject(code),
             Ok(InitStep::NeedsProducerId) => Decision::answer(token, Response::NeedsProducerId),
             Ok(InitStep::Begin(next)) => {
                 let response = Response::Producer(Ok(next.producer()));
@@ -50,7 +50,7 @@ impl TransactionCoordinator {
             Ok(InitStep::Keep(next)) => {
                 let producer = next.client();
                 let ongoing = next.producer();
-                self.write(id, &next).and_answer(token, Response::Kept { producer, ongoing })
+                self.write(id, &next).and_answer(token, Response::KeptPrepared { producer, ongoing })
             }
             Ok(InitStep::Abort(next)) => {
                 let response = Response::Producer(Err(ErrorCode::ConcurrentTransactions));
@@ -85,10 +85,10 @@ impl TransactionCoordinator {
         if transaction.is_kept() && request.expected.is_some_and(|expected| expected != client) {
             return Err(ErrorCode::ProducerFenced);
         }
-        if transaction.state == State::Ongoing && request.keep_prepared {
+        if transaction.state == TxnState::Ongoing && request.keep_prepared {
             return Ok(keep(transaction, timeout_ms, fresh, now));
         }
-        if transaction.state == State::Ongoing {
+        if transaction.state == TxnState::Ongoing {
             return Ok(self.abort(transaction, fresh, now));
         }
         // Accept the current epoch, or the previous epoch if the coordinator's abort used the
@@ -148,10 +148,10 @@ fn keep(transaction: &Transaction, timeout_ms: i32, fresh: Option<i64>, now: Mil
 fn is_known(transaction: &Transaction, expected: ProducerIdAndEpoch) -> bool {
     let ProducerIdAndEpoch { producer_id, producer_epoch } = expected;
     // This is a retry if the ID was rotated because of epoch exhaustion and the response was lost.
-    let repeats = producer_id == transaction.previous_producer_id
+    let is_retry = producer_id == transaction.previous_producer_id
         && is_exhausted(ProducerEpoch(producer_epoch));
     let is_client = producer_id == transaction.client().producer_id;
-    transaction.producer_epoch == ProducerEpoch::NONE || is_client || repeats
+    transaction.producer_epoch == ProducerEpoch::NONE || is_client || is_retry
 }
 
 /// Assigns the next epoch, or the current epoch again for a retry.

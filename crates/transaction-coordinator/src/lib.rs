@@ -35,7 +35,7 @@ pub use describe::listing_without_coordinator;
 pub use markers::Markers;
 pub use record::{Record, RecordError};
 pub use request::{Body, Partitions, Producer, Request, Response};
-pub use state::State;
+pub use state::TxnState;
 
 /// First `transaction.version` that bumps the producer epoch with every transaction (KIP-890).
 pub const EPOCH_PER_TRANSACTION: i16 = 2;

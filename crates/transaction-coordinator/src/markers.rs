@@ -12,9 +12,9 @@
 use ottla_ids::ProducerEpoch;
 use ottla_state_machine::{Decision, Millis, Offset, Token};
 
-use super::coordinator::{SoftChange, Touch, TransactionCoordinator};
+use super::coordinator::{SoftChange, SoftStateUpdate, TransactionCoordinator};
 use super::request::{Partitions, Response};
-use super::state::{MAX_EPOCH, State};
+use super::state::{MAX_EPOCH, TxnState};
 
 /// The markers to write for one transaction.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -47,14 +47,14 @@ impl TransactionCoordinator {
                 prepared_at: *offset,
                 producer_id: transaction.producer_id,
                 producer_epoch: transaction.producer_epoch,
-                is_commit: transaction.state == State::PrepareCommit,
+                is_commit: transaction.state == TxnState::PrepareCommit,
                 transaction_version: match transaction.producer_epoch {
                     // The epoch cannot be bumped, so the marker has the same epoch as the
                     // transaction's records.
                     MAX_EPOCH => 0,
                     _ => transaction.client_version,
                 },
-                partitions: transaction.unmarked.clone(),
+                partitions: transaction.pending_markers.clone(),
             })
         });
         markers.collect()
@@ -68,7 +68,7 @@ impl TransactionCoordinator {
         partitions: Partitions,
         now: Millis,
     ) -> Decision<Self> {
-        let decision = Decision::answer(token, Response::Noted);
+        let decision = Decision::answer(token, Response::Done);
         let transaction = self
             .find(&transactional_id)
             .filter(|transaction| transaction.state.is_preparing())
@@ -76,15 +76,15 @@ impl TransactionCoordinator {
         // Ignore a stale report: the transaction has completed, or the coordinator has been
         // reloaded.
         let Some(transaction) = transaction else { return decision };
-        let mut unmarked = transaction.unmarked.clone();
-        remove(&mut unmarked, &partitions);
-        if unmarked.is_empty() {
+        let mut pending_markers = transaction.pending_markers.clone();
+        remove(&mut pending_markers, &partitions);
+        if pending_markers.is_empty() {
             let mut complete = self.write(&transactional_id, &transaction.completed(now));
             complete.extend(decision);
             return complete;
         }
-        let touches = vec![Touch(SoftChange::Marked { transactional_id, partitions })];
-        Decision { touches, ..decision }
+        let updates = vec![SoftStateUpdate(SoftChange::MarkersWritten { transactional_id, partitions })];
+        Decision { touches: updates, ..decision }
     }
 }
 

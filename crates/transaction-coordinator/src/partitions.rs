@@ -10,7 +10,7 @@ use ottla_wire::ErrorCode;
 
 use super::coordinator::TransactionCoordinator;
 use super::request::{Partitions, Producer, Response};
-use super::state::{State, Transaction};
+use super::state::{TxnState, Transaction};
 
 impl TransactionCoordinator {
     pub(super) fn add_partitions(
@@ -24,7 +24,7 @@ impl TransactionCoordinator {
         match self.writable(producer) {
             Err(code) => Decision::answer(token, Response::Added(code)),
             Ok(open)
-                if open.state == State::Ongoing && is_subset(&partitions, &open.partitions) =>
+                if open.state == TxnState::Ongoing && is_subset(&partitions, &open.partitions) =>
             {
                 Decision::answer(token, Response::Added(ErrorCode::None))
             }
@@ -37,7 +37,7 @@ impl TransactionCoordinator {
     }
 
     fn writable(&self, producer: &Producer) -> Result<&Transaction, ErrorCode> {
-        let transaction = self.mapped(&producer.transactional_id)?;
+        let transaction = self.require_transaction(&producer.transactional_id)?;
         // Check this first, because the producer may already be using the ID that takes effect on
         // completion.
         if transaction.state.is_preparing() {
@@ -54,7 +54,7 @@ impl TransactionCoordinator {
         producer: &Producer,
         partitions: Partitions,
     ) -> Decision<Self> {
-        let found = self.mapped(&producer.transactional_id).and_then(|transaction| {
+        let found = self.require_transaction(&producer.transactional_id).and_then(|transaction| {
             check_producer(transaction, producer)?;
             if transaction.state.is_preparing() {
                 Err(ErrorCode::ConcurrentTransactions)
@@ -102,8 +102,8 @@ fn contains(partitions: &Partitions, topic: &str, partition: i32) -> bool {
     partitions.get(topic).is_some_and(|known| known.contains(&partition))
 }
 
-fn is_subset(wanted: &Partitions, known: &Partitions) -> bool {
-    wanted
+fn is_subset(subset: &Partitions, superset: &Partitions) -> bool {
+    subset
         .iter()
-        .all(|(topic, wanted)| known.get(topic).is_some_and(|known| wanted.is_subset(known)))
+        .all(|(topic, subset)| superset.get(topic).is_some_and(|superset| subset.is_subset(superset)))
 }

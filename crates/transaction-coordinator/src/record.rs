@@ -9,7 +9,7 @@ use ottla_wire::codec::{
 };
 use ottla_wire::messages::{TransactionLogKey, TransactionLogValue};
 
-use super::State;
+use super::TxnState;
 
 const KEY_VERSION: i16 = 0;
 /// Value version at `transaction.version` 0, without tagged fields.
@@ -67,7 +67,7 @@ impl Record {
             .map_err(RecordError::Value)?;
         let status = value.as_ref().map(|value| value.transaction_status);
         if let Some(status) = status
-            && !State::from_id(status).is_some_and(State::is_recorded)
+            && !TxnState::from_id(status).is_some_and(TxnState::is_recorded)
         {
             return Err(RecordError::TransactionStatus { status });
         }

@@ -72,7 +72,7 @@ impl Body {
     /// Returns an error response if the request is invalid regardless of coordinator state. The
     /// broker can send it without looking up the coordinator.
     #[must_use]
-    pub fn refusal(&self, config: &Config, transaction_version: i16) -> Option<Response> {
+    pub fn reject_invalid(&self, config: &Config, transaction_version: i16) -> Option<Response> {
         let check_id = |id: &str| id.is_empty().then_some(ErrorCode::InvalidRequest);
         match self {
             Self::InitProducerId(request) => {
@@ -129,7 +129,7 @@ pub enum Response {
     Producer(Result<ProducerIdAndEpoch, ErrorCode>),
     /// For an `InitProducerId` that keeps a prepared transaction: the producer's ID and epoch, and
     /// the transaction's.
-    Kept {
+    KeptPrepared {
         producer: ProducerIdAndEpoch,
         ongoing: ProducerIdAndEpoch,
     },
@@ -142,7 +142,7 @@ pub enum Response {
     Described(TransactionState),
     Listed(ListTransactionsResponse),
     /// For requests that have no result.
-    Noted,
+    Done,
 }
 
 fn check(request: &InitProducerId, config: &Config, level: i16) -> Result<(), ErrorCode> {

@@ -21,7 +21,7 @@ pub(super) const MAX_USABLE_EPOCH: ProducerEpoch = ProducerEpoch(i16::MAX - 1);
 
 /// Transaction state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum State {
+pub enum TxnState {
     Empty,
     Ongoing,
     PrepareCommit,
@@ -34,7 +34,7 @@ pub enum State {
     PrepareEpochFence,
 }
 
-impl State {
+impl TxnState {
     /// All states, indexed by their code in records.
     pub const ALL: [Self; 8] = [
         Self::Empty,
@@ -112,7 +112,7 @@ pub(super) struct Transaction {
     /// Soft state: the previous epoch, if the producer itself requested the bump.
     pub(super) last_epoch: ProducerEpoch,
     pub(super) timeout_ms: i32,
-    pub(super) state: State,
+    pub(super) state: TxnState,
     pub(super) partitions: Partitions,
     /// Start time; -1 before the first transaction.
     pub(super) started_at: Millis,
@@ -122,7 +122,7 @@ pub(super) struct Transaction {
     /// Offset of the record with this state.
     pub(super) recorded_at: Offset,
     /// Soft state: partitions whose marker may not be written yet.
-    pub(super) unmarked: Partitions,
+    pub(super) pending_markers: Partitions,
 }
 
 impl Transaction {
@@ -135,19 +135,19 @@ impl Transaction {
             producer_epoch: ProducerEpoch::NONE,
             last_epoch: ProducerEpoch::NONE,
             timeout_ms: 0,
-            state: State::Empty,
+            state: TxnState::Empty,
             partitions: Partitions::new(),
             started_at: -1,
             updated_at: 0,
             client_version: 0,
             recorded_at: -1,
-            unmarked: Partitions::new(),
+            pending_markers: Partitions::new(),
         }
     }
 
     /// Builds a transaction from its record. Invalid states were already rejected during decoding.
     pub(super) fn from_record(offset: Offset, value: &TransactionLogValue) -> Self {
-        let state = State::from_id(value.transaction_status).unwrap_or(State::Empty);
+        let state = TxnState::from_id(value.transaction_status).unwrap_or(TxnState::Empty);
         let topics = value.transaction_partitions.iter().flatten();
         let partitions: Partitions = topics
             .map(|topic| (topic.topic.clone(), topic.partition_ids.iter().copied().collect()))
@@ -161,7 +161,7 @@ impl Transaction {
             last_epoch: ProducerEpoch::NONE,
             timeout_ms: value.transaction_timeout_ms,
             state,
-            unmarked: if state.is_preparing() { partitions.clone() } else { Partitions::new() },
+            pending_markers: if state.is_preparing() { partitions.clone() } else { Partitions::new() },
             partitions,
             started_at: value.transaction_start_timestamp_ms,
             updated_at: value.transaction_last_update_timestamp_ms,
@@ -184,7 +184,7 @@ impl Transaction {
             producer_epoch: self.producer_epoch.0,
             transaction_timeout_ms: self.timeout_ms,
             transaction_status: self.state.id(),
-            transaction_partitions: (self.state != State::Empty).then(|| topics.collect()),
+            transaction_partitions: (self.state != TxnState::Empty).then(|| topics.collect()),
             transaction_last_update_timestamp_ms: self.updated_at,
             transaction_start_timestamp_ms: self.started_at,
             client_transaction_version: self.client_version,
@@ -215,7 +215,7 @@ impl Transaction {
 
     /// Returns true if a restarted producer has taken over the prepared transaction, which can then only be ended.
     pub(super) fn is_kept(&self) -> bool {
-        self.state == State::Ongoing && self.next_producer_epoch != ProducerEpoch::NONE
+        self.state == TxnState::Ongoing && self.next_producer_epoch != ProducerEpoch::NONE
     }
 
     /// Returns true if the producer has the highest usable epoch. The next epoch is reserved so
@@ -251,7 +251,7 @@ impl Transaction {
             producer_epoch: epoch,
             last_epoch,
             timeout_ms,
-            state: State::Empty,
+            state: TxnState::Empty,
             partitions: Partitions::new(),
             started_at: -1,
             updated_at: now,
@@ -279,8 +279,8 @@ impl Transaction {
     ) -> Self {
         let mut next = Self {
             previous_producer_id: self.producer_id,
-            state: State::Ongoing,
-            started_at: if self.state == State::Ongoing { self.started_at } else { now },
+            state: TxnState::Ongoing,
+            started_at: if self.state == TxnState::Ongoing { self.started_at } else { now },
             updated_at: now,
             client_version,
             ..self.clone()
@@ -318,12 +318,12 @@ impl Transaction {
             next_producer_epoch,
             producer_epoch: bumped(self.producer_epoch)?,
             last_epoch: if bumps { self.client_epoch() } else { self.last_epoch },
-            state: if is_commit { State::PrepareCommit } else { State::PrepareAbort },
+            state: if is_commit { TxnState::PrepareCommit } else { TxnState::PrepareAbort },
             // If no transaction is open, the abort's start time is now.
-            started_at: if self.state == State::Ongoing { self.started_at } else { now },
+            started_at: if self.state == TxnState::Ongoing { self.started_at } else { now },
             updated_at: now,
             client_version,
-            unmarked: self.partitions.clone(),
+            pending_markers: self.partitions.clone(),
             ..self.clone()
         })
     }
@@ -348,11 +348,11 @@ impl Transaction {
             next_producer_id: NO_ID,
             next_producer_epoch: ProducerEpoch::NONE,
             state: match self.state {
-                State::PrepareCommit => State::CompleteCommit,
-                _ => State::CompleteAbort,
+                TxnState::PrepareCommit => TxnState::CompleteCommit,
+                _ => TxnState::CompleteAbort,
             },
             partitions: Partitions::new(),
-            unmarked: Partitions::new(),
+            pending_markers: Partitions::new(),
             updated_at: now,
             ..self.clone()
         };

@@ -43,7 +43,7 @@ fn abort_succeeds_without_a_free_epoch() {
         assert_eq!(harness.add(ID, last, 2, &[0]), ErrorCode::None);
         record_epoch(&mut harness, i16::MAX);
         if times_out {
-            harness.pass(2 * TIMEOUT_MS)
+            harness.advance(2 * TIMEOUT_MS)
         } else {
             assert_eq!(harness.init(ID, None), Err(ErrorCode::ConcurrentTransactions));
         }
@@ -62,7 +62,7 @@ fn last_epoch_is_reserved_for_the_coordinator() {
         let producer = exhausted(&mut harness);
         assert_eq!(harness.add(ID, producer, 2, &[0]), ErrorCode::None);
         // The transaction times out, and its abort uses the last epoch.
-        harness.pass(2 * TIMEOUT_MS);
+        harness.advance(2 * TIMEOUT_MS);
         harness.write_markers();
         assert_eq!(harness.state(ID), Some("CompleteAbort"));
         let next = if ends {
@@ -97,7 +97,7 @@ fn init_producer_id_bumps_the_epoch_or_recovers() {
 }
 
 #[test]
-fn invalid_init_producer_id_is_refused() {
+fn invalid_init_producer_id_is_rejected() {
     let base = InitProducerId {
         transactional_id: ID.to_owned(),
         timeout_ms: TIMEOUT_MS,
@@ -121,17 +121,17 @@ fn invalid_init_producer_id_is_refused() {
     ];
     for (request, code) in cases {
         let mut harness = Harness::new(Config::default());
-        let answer = harness.ask(Body::InitProducerId(request.clone()));
-        assert_eq!(answer, Some(Response::Producer(Err(code))), "{request:?}");
+        let response = harness.call(Body::InitProducerId(request.clone()));
+        assert_eq!(response, Some(Response::Producer(Err(code))), "{request:?}");
         assert!(harness.log.is_empty());
     }
     let mut harness = Harness::new(Config { two_phase_commit: true, ..Config::default() });
     let request = InitProducerId { enable_two_phase_commit: true, timeout_ms: 5, ..base };
-    let Some(Response::Producer(Ok(producer))) = harness.ask(Body::InitProducerId(request)) else {
+    let Some(Response::Producer(Ok(producer))) = harness.call(Body::InitProducerId(request)) else {
         panic!("two phases are allowed")
     };
     assert_eq!(harness.add(ID, producer, 2, &[0]), ErrorCode::None);
-    harness.pass(i32::MAX);
+    harness.advance(i32::MAX);
     assert_eq!(harness.state(ID), Some("Ongoing"), "a prepared transaction has no time-out");
 }
 
@@ -151,10 +151,10 @@ fn prepared_transaction_is_ended_by_the_restarted_producer() {
         assert_eq!(harness.add(ID, first, 2, &[0, 1]), ErrorCode::None);
         let mut before = first;
         let mut client = first;
-        for comes_back in 1..=3 {
+        for restart in 1..=3 {
             before = client;
-            let Response::Kept { producer, ongoing } = harness.keep(ID) else { panic!("kept") };
-            assert_eq!((producer, ongoing), (epoch(first, comes_back), first));
+            let Response::KeptPrepared { producer, ongoing } = harness.keep(ID) else { panic!("kept") };
+            assert_eq!((producer, ongoing), (epoch(first, restart), first));
             client = producer;
             harness.reload();
             assert_eq!(harness.state(ID), Some("Ongoing"));
@@ -186,7 +186,7 @@ fn prepared_transaction_is_aborted_by_init_without_keep() {
     let mut harness = Harness::new(Config::default());
     let first = harness.init(ID, None).expect("a new producer");
     harness.add(ID, first, 2, &[0]);
-    let Response::Kept { producer: client, .. } = harness.keep(ID) else { panic!("kept") };
+    let Response::KeptPrepared { producer: client, .. } = harness.keep(ID) else { panic!("kept") };
     assert_eq!(harness.init(ID, None), Err(ErrorCode::ConcurrentTransactions));
     assert_eq!(harness.end(ID, client, 2, true), Err(ErrorCode::ConcurrentTransactions));
     harness.write_markers();
@@ -209,7 +209,7 @@ fn prepared_transaction_gets_a_new_producer_id_when_epochs_are_used_up() {
             first = harness.init(ID, None).expect("the next epoch");
         }
         harness.add(ID, first, 2, &[0]);
-        let Response::Kept { producer: client, ongoing } = harness.keep(ID) else { panic!("kept") };
+        let Response::KeptPrepared { producer: client, ongoing } = harness.keep(ID) else { panic!("kept") };
         assert_eq!(ongoing, first);
         let rotates = first.producer_epoch == i16::MAX - 1;
         assert_eq!(client.producer_id != first.producer_id, rotates, "{start}");
@@ -305,16 +305,16 @@ fn end_txn_without_an_open_transaction() {
             let is_commit = index >= 2;
             let mut harness = Harness::new(Config::default());
             let current = state(&mut harness, name);
-            let asked = if is_repeated { epoch(current, -1) } else { current };
-            let answer = harness.end(ID, asked, 2, is_commit);
+            let requested = if is_repeated { epoch(current, -1) } else { current };
+            let response = harness.end(ID, requested, 2, is_commit);
             let expected = expected.map(|by| epoch(current, by));
-            assert_eq!(answer, expected, "{name}, repeated {is_repeated}, commit {is_commit}");
+            assert_eq!(response, expected, "{name}, repeated {is_repeated}, commit {is_commit}");
         }
     }
 }
 
 #[test]
-fn unknown_producers_are_refused() {
+fn unknown_producers_are_rejected() {
     for version in [0, 2] {
         let mut harness =
             Harness::new(Config { transaction_version: version, ..Config::default() });
@@ -331,7 +331,7 @@ fn unknown_producers_are_refused() {
             assert_eq!(harness.end(id, producer, version, true), Err(code), "{id} {producer:?}");
             let body =
                 Body::VerifyPartitions { producer: named(id, producer), partitions: topic(&[4]) };
-            let Some(Response::Verified(codes)) = harness.ask(body) else { panic!("not verified") };
+            let Some(Response::Verified(codes)) = harness.call(body) else { panic!("not verified") };
             assert_eq!(codes["topic"][&4], code);
         }
     }
@@ -343,11 +343,11 @@ fn verification_finds_added_partitions() {
     let producer = harness.init(ID, None).expect("a new producer");
     assert_eq!(harness.add(ID, producer, 0, &[0]), ErrorCode::None);
     let body = Body::VerifyPartitions { producer: named(ID, producer), partitions: topic(&[0, 1]) };
-    let Some(Response::Verified(codes)) = harness.ask(body.clone()) else { panic!("not verified") };
+    let Some(Response::Verified(codes)) = harness.call(body.clone()) else { panic!("not verified") };
     assert_eq!(codes["topic"][&0], ErrorCode::None);
     assert_eq!(codes["topic"][&1], ErrorCode::TransactionAbortable);
     harness.end(ID, producer, 0, true).expect("it ends");
-    let Some(Response::Verified(codes)) = harness.ask(body) else { panic!("not verified") };
+    let Some(Response::Verified(codes)) = harness.call(body) else { panic!("not verified") };
     assert_eq!(codes["topic"][&0], ErrorCode::ConcurrentTransactions);
 }
 
@@ -365,9 +365,9 @@ fn new_producer_aborts_the_open_transaction() {
             harness.write_markers()[0].producer_epoch,
             ProducerEpoch(old.producer_epoch + 1)
         );
-        let refused =
+        let rejected =
             if version == 2 { ErrorCode::InvalidTxnState } else { ErrorCode::ProducerFenced };
-        assert_eq!(harness.end(ID, old, version, true), Err(refused));
+        assert_eq!(harness.end(ID, old, version, true), Err(rejected));
         assert_eq!(harness.init(ID, None), Ok(epoch(old, epochs)));
         assert_eq!(harness.end(ID, old, version, true), Err(ErrorCode::ProducerFenced));
         assert_eq!(harness.add(ID, old, version, &[0]), ErrorCode::ProducerFenced);
@@ -413,15 +413,15 @@ fn transactions_time_out_and_ids_expire() {
     let mut harness = Harness::new(Config::default());
     let producer = harness.init(ID, None).expect("a new producer");
     assert_eq!(harness.add(ID, producer, 2, &[0]), ErrorCode::None);
-    harness.pass(TIMEOUT_MS);
+    harness.advance(TIMEOUT_MS);
     assert_eq!(harness.state(ID), Some("Ongoing"));
-    harness.pass(10_000);
+    harness.advance(10_000);
     assert_eq!(harness.state(ID), Some("PrepareAbort"));
     harness.write_markers();
     assert_eq!(harness.add(ID, producer, 2, &[0]), ErrorCode::ProducerFenced);
-    harness.pass(604_800_000 - 3_600_000);
+    harness.advance(604_800_000 - 3_600_000);
     assert_eq!(harness.state(ID), Some("CompleteAbort"));
-    harness.pass(2 * 3_600_000);
+    harness.advance(2 * 3_600_000);
     assert_eq!(harness.state(ID), None);
     assert_eq!(harness.loaded().machine().transactions.len(), 0);
 }
@@ -438,7 +438,7 @@ fn markers_are_written_again_after_a_reload() {
         prepared_at: first[0].prepared_at,
         partitions: topic(&[0]),
     };
-    harness.ask(one);
+    harness.call(one);
     assert_eq!(harness.state(ID), Some("PrepareCommit"));
     harness.reload();
     assert_eq!(harness.markers(), first, "a reload does not know which are written");
@@ -447,10 +447,10 @@ fn markers_are_written_again_after_a_reload() {
         prepared_at: 0,
         partitions: topic(&[0, 1]),
     };
-    harness.ask(stale);
+    harness.call(stale);
     assert_eq!(harness.state(ID), Some("PrepareCommit"), "the report is about another end");
     for partition in [1, 0] {
-        harness.ask(Body::MarkersWritten {
+        harness.call(Body::MarkersWritten {
             transactional_id: ID.to_owned(),
             prepared_at: first[0].prepared_at,
             partitions: topic(&[partition]),
@@ -498,19 +498,19 @@ fn transactions_are_listed_by_filter() {
         (pattern(""), &["other", "pay-1", "pay-2"]),
     ];
     for (request, expected) in cases {
-        let Some(Response::Listed(listed)) = harness.ask(Body::List(request.clone())) else {
+        let Some(Response::Listed(listed)) = harness.call(Body::List(request.clone())) else {
             panic!("not listed")
         };
         let ids: Vec<&str> =
             listed.transaction_states.iter().map(|each| each.transactional_id.as_str()).collect();
         assert_eq!(ids, expected, "{request:?}");
     }
-    let Some(Response::Listed(refused)) = harness.ask(Body::List(pattern("("))) else { panic!() };
-    assert_eq!(refused.error_code, ErrorCode::InvalidRegularExpression.code());
+    let Some(Response::Listed(rejected)) = harness.call(Body::List(pattern("("))) else { panic!() };
+    assert_eq!(rejected.error_code, ErrorCode::InvalidRegularExpression.code());
 }
 
 #[test]
-fn describe_shows_known_ids_and_refuses_others() {
+fn describe_shows_known_ids_and_rejects_others() {
     let mut harness = Harness::new(Config::default());
     let producer = harness.init(ID, None).expect("a new producer");
     assert_eq!(harness.add(ID, producer, 2, &[3, 1]), ErrorCode::None);
@@ -520,7 +520,7 @@ fn describe_shows_known_ids_and_refuses_others() {
         (ID, ErrorCode::None),
     ] {
         let Some(Response::Described(described)) =
-            harness.ask(Body::Describe { transactional_id: id.to_owned() })
+            harness.call(Body::Describe { transactional_id: id.to_owned() })
         else {
             panic!("not described")
         };
@@ -569,9 +569,9 @@ fn transaction_timeout_follows_the_wall_clock() {
     let mut harness = Harness::new(Config::default());
     let producer = harness.init(ID, None).expect("a new producer");
     assert_eq!(harness.add(ID, producer, 2, &[0]), ErrorCode::None);
-    harness.pass(10_000);
+    harness.advance(10_000);
     assert_eq!(harness.state(ID), Some("Ongoing"));
     harness.runner.set_wall_clock_lead(i64::from(TIMEOUT_MS));
-    harness.pass(10_000);
+    harness.advance(10_000);
     assert_eq!(harness.state(ID), Some("PrepareAbort"));
 }

@@ -4,7 +4,7 @@ use std::collections::{HashMap, VecDeque};
 use ottla_ids::LeaderEpoch;
 use ottla_wire::TopicIdPartition;
 
-use super::Committed;
+use super::DurablePosition;
 use super::layout::{
     BLOCK_BYTES, COMMIT_HEADER_BYTES, CommitId, ENTRY_HEADER_BYTES, EntryHeader, EntryKind, padded,
     seal_commit,
@@ -19,9 +19,9 @@ const LARGE_BYTES: usize = 256 << 10;
 
 /// Batches that a log wrote.
 #[derive(Clone, Copy, Debug)]
-pub struct Append<'a> {
+pub struct WalAppend<'a> {
     /// Log end offset before the append.
-    pub follows: i64,
+    pub previous_end_offset: i64,
     /// Offset of the first record.
     pub base_offset: i64,
     /// Offset of the last record.
@@ -36,33 +36,33 @@ pub struct Append<'a> {
 
 /// A change to a log other than an append.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Event {
+pub enum WalEvent {
     /// The log was truncated to the offset.
     Truncated(i64),
     /// The log start moved to the offset.
-    StartMoved(i64),
+    LogStartMoved(i64),
     /// The log was emptied and continues at the offset.
-    StartedOver(i64),
+    FullyTruncated(i64),
     /// The log was removed from the directory.
-    Forgotten,
+    Removed,
 }
 
 /// Entries of one commit, and the logs that it makes durable.
 #[derive(Debug, Default)]
-pub(crate) struct Unwritten {
+pub(crate) struct PendingCommit {
     /// Space for the commit header, followed by the entries.
     bytes: Vec<u8>,
     pub(crate) entries: u64,
     /// Bytes of records in the entries.
     pub(crate) record_bytes: u64,
-    pub(crate) logs: HashMap<TopicIdPartition, Committed>,
+    pub(crate) logs: HashMap<TopicIdPartition, DurablePosition>,
 }
 
-impl Unwritten {
-    fn starting_in(mut bytes: Vec<u8>) -> Unwritten {
+impl PendingCommit {
+    fn with_buffer(mut bytes: Vec<u8>) -> PendingCommit {
         bytes.clear();
         bytes.resize(COMMIT_HEADER_BYTES, 0);
-        Unwritten { bytes, ..Unwritten::default() }
+        PendingCommit { bytes, ..PendingCommit::default() }
     }
 
     /// Returns the size on disk, including padding.
@@ -95,7 +95,7 @@ impl Unwritten {
 /// The queue of commits waiting to be written.
 #[derive(Debug)]
 pub(crate) struct CommitQueue {
-    waiting: VecDeque<Unwritten>,
+    waiting: VecDeque<PendingCommit>,
     spares: Vec<Vec<u8>>,
     /// Size of the largest commit that fits in a file.
     commit_bytes_max: u64,
@@ -113,21 +113,21 @@ impl CommitQueue {
     }
 
     /// Buffers an append. Returns false if it is too large for a file.
-    pub(crate) fn append(&mut self, key: TopicIdPartition, append: &Append<'_>) -> bool {
+    pub(crate) fn append(&mut self, key: TopicIdPartition, append: &WalAppend<'_>) -> bool {
         let bytes: usize = append.records.iter().map(|slice| slice.len()).sum();
-        let alone = padded((COMMIT_HEADER_BYTES + ENTRY_HEADER_BYTES + bytes) as u64);
+        let commit_bytes = padded((COMMIT_HEADER_BYTES + ENTRY_HEADER_BYTES + bytes) as u64);
         let Ok(len) = u32::try_from(bytes) else { return false };
-        if alone > self.commit_bytes_max.min(u64::from(u32::MAX)) {
+        if commit_bytes > self.commit_bytes_max.min(u64::from(u32::MAX)) {
             return false;
         }
-        let &Append { follows, base_offset, last_offset, leader_epoch, .. } = append;
-        let kind = EntryKind::Append { follows, base_offset, last_offset, leader_epoch };
-        let commit = self.room_for(bytes);
+        let &WalAppend { previous_end_offset, base_offset, last_offset, leader_epoch, .. } = append;
+        let kind = EntryKind::WalAppend { follows: previous_end_offset, base_offset, last_offset, leader_epoch };
+        let commit = self.commit_with_capacity(bytes);
         commit.push(EntryHeader { key, kind, bytes: len }, &append.records);
         let end_offset = last_offset + 1;
         let truncations = append.truncations;
         let reached =
-            commit.logs.entry(key).or_insert(Committed { end_offset, bytes: 0, truncations });
+            commit.logs.entry(key).or_insert(DurablePosition { end_offset, bytes: 0, truncations });
         reached.end_offset = end_offset;
         reached.truncations = truncations;
         reached.bytes += bytes as u64;
@@ -135,19 +135,19 @@ impl CommitQueue {
     }
 
     /// Buffers a log event.
-    pub(crate) fn event(&mut self, key: TopicIdPartition, event: Event) {
+    pub(crate) fn append_event(&mut self, key: TopicIdPartition, event: WalEvent) {
         let kind = match event {
-            Event::Truncated(offset) => EntryKind::Truncated { offset },
-            Event::StartMoved(offset) => EntryKind::StartMoved { offset },
-            Event::StartedOver(offset) => EntryKind::StartedOver { offset },
-            Event::Forgotten => EntryKind::Forgotten,
+            WalEvent::Truncated(offset) => EntryKind::Truncated { offset },
+            WalEvent::LogStartMoved(offset) => EntryKind::LogStartMoved { offset },
+            WalEvent::FullyTruncated(offset) => EntryKind::FullyTruncated { offset },
+            WalEvent::Removed => EntryKind::Removed,
         };
-        self.room_for(0).push(EntryHeader { key, kind, bytes: 0 }, &[]);
+        self.commit_with_capacity(0).push(EntryHeader { key, kind, bytes: 0 }, &[]);
     }
 
     /// Records that a log was truncated to `offset`, so its buffered entries beyond that offset are
     /// no longer needed.
-    pub(crate) fn truncated(&mut self, key: TopicIdPartition, offset: i64) {
+    pub(crate) fn on_truncated(&mut self, key: TopicIdPartition, offset: i64) {
         for commit in &mut self.waiting {
             if let Some(log) = commit.logs.get_mut(&key) {
                 log.end_offset = offset.min(log.end_offset);
@@ -156,29 +156,29 @@ impl CommitQueue {
     }
 
     /// Stops tracking a log's buffered entries.
-    pub(crate) fn released(&mut self, key: TopicIdPartition) {
+    pub(crate) fn release(&mut self, key: TopicIdPartition) {
         for commit in &mut self.waiting {
             commit.logs.remove(&key);
         }
     }
 
-    fn room_for(&mut self, bytes: usize) -> &mut Unwritten {
-        let most = (COMMIT_BYTES_MAX as u64).min(self.commit_bytes_max) as usize;
-        let fits = |commit: &Unwritten| commit.bytes.len() + ENTRY_HEADER_BYTES + bytes <= most;
+    fn commit_with_capacity(&mut self, bytes: usize) -> &mut PendingCommit {
+        let limit = (COMMIT_BYTES_MAX as u64).min(self.commit_bytes_max) as usize;
+        let fits = |commit: &PendingCommit| commit.bytes.len() + ENTRY_HEADER_BYTES + bytes <= limit;
         if !self.waiting.back().is_some_and(fits) {
             let spare = self.spares.pop().unwrap_or_default();
-            self.waiting.push_back(Unwritten::starting_in(spare));
+            self.waiting.push_back(PendingCommit::with_buffer(spare));
         }
         self.waiting.back_mut().expect("one was there or was made")
     }
 
-    /// Dequeues as many commits as fit in `room` bytes. The first commit is returned even if it
+    /// Dequeues as many commits as fit in `available_bytes` bytes. The first commit is returned even if it
     /// does not fit, in which case the caller starts the next file.
-    pub(crate) fn take(&mut self, room: u64) -> Vec<Unwritten> {
-        let mut taken: Vec<Unwritten> = self.waiting.pop_front().into_iter().collect();
-        let mut len: u64 = taken.iter().map(Unwritten::len).sum();
+    pub(crate) fn take(&mut self, available_bytes: u64) -> Vec<PendingCommit> {
+        let mut taken: Vec<PendingCommit> = self.waiting.pop_front().into_iter().collect();
+        let mut len: u64 = taken.iter().map(PendingCommit::len).sum();
         while let Some(next) = self.waiting.front()
-            && len + next.len() <= room
+            && len + next.len() <= available_bytes
         {
             len += next.len();
             taken.extend(self.waiting.pop_front());
@@ -187,19 +187,19 @@ impl CommitQueue {
     }
 
     /// Dequeues all commits so that they can be discarded.
-    pub(crate) fn take_all(&mut self) -> impl Iterator<Item = Unwritten> {
+    pub(crate) fn take_all(&mut self) -> impl Iterator<Item = PendingCommit> {
         std::mem::take(&mut self.waiting).into_iter()
     }
 
     /// Requeues commits that could not be written yet.
-    pub(crate) fn put_back(&mut self, taken: Vec<Unwritten>) {
+    pub(crate) fn requeue(&mut self, taken: Vec<PendingCommit>) {
         for commit in taken.into_iter().rev() {
             self.waiting.push_front(commit);
         }
     }
 
     /// Keeps a written commit's buffer for reuse.
-    pub(crate) fn reuse(&mut self, written: Unwritten) {
+    pub(crate) fn reuse(&mut self, written: PendingCommit) {
         if self.spares.len() < SPARES_MAX && written.bytes.capacity() <= COMMIT_BYTES_MAX {
             self.spares.push(written.bytes);
         }

@@ -2,7 +2,7 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
-use ottla_world::disk::{describe_error, is_without_room};
+use ottla_world::disk::{describe_error, is_disk_full};
 
 /// The result of a WAL operation.
 pub type Result<T> = std::result::Result<T, Error>;
@@ -40,7 +40,7 @@ impl Error {
     }
 
     /// Returns true if there was no space for a file to grow.
-    pub(crate) fn is_without_room(&self) -> bool {
-        matches!(self, Error::Io { cause, .. } if is_without_room(cause))
+    pub(crate) fn is_disk_full(&self) -> bool {
+        matches!(self, Error::Io { cause, .. } if is_disk_full(cause))
     }
 }

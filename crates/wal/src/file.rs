@@ -18,7 +18,7 @@ pub(crate) fn path(directory: &Path, slot: usize) -> PathBuf {
 }
 
 /// Parses the slot number from a WAL file name.
-pub(crate) fn slot_of(name: &str) -> Option<usize> {
+pub(crate) fn parse_slot(name: &str) -> Option<usize> {
     let digits = name.strip_prefix(PREFIX)?;
     let slot = digits.parse().ok()?;
     // Accept only the canonical form, without leading zeros or a sign.
@@ -27,12 +27,12 @@ pub(crate) fn slot_of(name: &str) -> Option<usize> {
 
 /// An open WAL file.
 #[derive(Debug)]
-pub(crate) struct JournalFile {
+pub(crate) struct WalFile {
     file: Arc<dyn File>,
     path: PathBuf,
 }
 
-impl JournalFile {
+impl WalFile {
     /// Opens or durably creates the file and preallocates `bytes`. A new file is removed again if
     /// preallocation fails.
     pub(crate) fn open(disk: &dyn Disk, directory: &Path, slot: usize, bytes: u64) -> Result<Self> {

@@ -1,7 +1,7 @@
 //! The file format of the write-ahead log (WAL). This module performs no I/O.
 //!
 //! The first block of a file holds its header. Commits follow, each aligned to a block boundary, so
-//! no block is written twice in a generation (one use of a file, `lap` in the code) and
+//! no block is written twice in a generation (one use of a file, `generation` in the code) and
 //! acknowledged data is never rewritten. A commit contains entries and is covered by a single CRC,
 //! which makes it atomic. Integers are big-endian.
 //!
@@ -28,9 +28,9 @@ pub(crate) struct FileHeader {
     /// `directory.id` of the directory that owns the WAL.
     pub(crate) directory_id: Uuid,
     /// The file generation, incremented each time a file is started or reused.
-    pub(crate) lap: u64,
+    pub(crate) generation: u64,
     /// The first generation that recovery must read.
-    pub(crate) oldest_lap: u64,
+    pub(crate) oldest_generation: u64,
     /// Sequence number of the file's first commit.
     pub(crate) first_sequence: u64,
     /// True if every block of the file has been written at least once.
@@ -45,8 +45,8 @@ impl FileHeader {
         bytes.extend([0; 4]);
         bytes.extend(VERSION.to_be_bytes());
         bytes.extend(self.directory_id.as_bytes());
-        bytes.extend(self.lap.to_be_bytes());
-        bytes.extend(self.oldest_lap.to_be_bytes());
+        bytes.extend(self.generation.to_be_bytes());
+        bytes.extend(self.oldest_generation.to_be_bytes());
         bytes.extend(self.first_sequence.to_be_bytes());
         bytes.extend(u64::from(self.is_zeroed).to_be_bytes());
         bytes.resize(FILE_HEADER_BYTES, 0);
@@ -68,8 +68,8 @@ impl FileHeader {
         }
         Some(FileHeader {
             directory_id: Uuid::from_bytes(fields.take()),
-            lap: u64::from_be_bytes(fields.take()),
-            oldest_lap: u64::from_be_bytes(fields.take()),
+            generation: u64::from_be_bytes(fields.take()),
+            oldest_generation: u64::from_be_bytes(fields.take()),
             first_sequence: u64::from_be_bytes(fields.take()),
             is_zeroed: u64::from_be_bytes(fields.take()) == 1,
         })
@@ -80,7 +80,7 @@ impl FileHeader {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct CommitId {
     pub(crate) directory_id: Uuid,
-    pub(crate) lap: u64,
+    pub(crate) generation: u64,
     /// Numbers commits consecutively across generations.
     pub(crate) sequence: u64,
 }
@@ -91,7 +91,7 @@ pub(crate) fn seal_commit(commit: &mut Vec<u8>, id: CommitId) {
     let entry_bytes = u32::try_from(entry_bytes).expect("a commit is smaller than its file");
     commit[4..8].copy_from_slice(&entry_bytes.to_be_bytes());
     commit[8..24].copy_from_slice(id.directory_id.as_bytes());
-    commit[24..32].copy_from_slice(&id.lap.to_be_bytes());
+    commit[24..32].copy_from_slice(&id.generation.to_be_bytes());
     commit[32..40].copy_from_slice(&id.sequence.to_be_bytes());
     let crc = crc32c(&commit[4..]);
     commit[..4].copy_from_slice(&crc.to_be_bytes());
@@ -111,14 +111,14 @@ pub(crate) fn commit_header(header: &[u8]) -> Option<(CommitId, u32)> {
     let entry_bytes = u32::from_be_bytes(fields.take());
     let id = CommitId {
         directory_id: Uuid::from_bytes(fields.take()),
-        lap: u64::from_be_bytes(fields.take()),
+        generation: u64::from_be_bytes(fields.take()),
         sequence: u64::from_be_bytes(fields.take()),
     };
     Some((id, entry_bytes))
 }
 
 /// Returns true if the CRC matches the commit's header and entries.
-pub(crate) fn commit_is_whole(commit: &[u8]) -> bool {
+pub(crate) fn is_commit_valid(commit: &[u8]) -> bool {
     let stored = commit.first_chunk().map(|crc| u32::from_be_bytes(*crc));
     stored.is_some_and(|stored| stored == crc32c(&commit[4..]))
 }
@@ -132,9 +132,9 @@ pub(crate) const fn padded(len: u64) -> u64 {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum EntryKind {
     /// Batches follow.
-    Append {
+    WalAppend {
         /// Log end offset before the append.
-        follows: i64,
+        previous_end_offset: i64,
         base_offset: i64,
         last_offset: i64,
         leader_epoch: LeaderEpoch,
@@ -142,11 +142,11 @@ pub(crate) enum EntryKind {
     /// The log was truncated to the offset.
     Truncated { offset: i64 },
     /// The log start moved to the offset.
-    StartMoved { offset: i64 },
+    LogStartMoved { offset: i64 },
     /// The log was emptied and continues at the offset.
-    StartedOver { offset: i64 },
+    FullyTruncated { offset: i64 },
     /// The log was removed from the directory.
-    Forgotten,
+    Removed,
 }
 
 /// An entry's header.
@@ -161,13 +161,13 @@ pub(crate) struct EntryHeader {
 impl EntryHeader {
     pub(crate) fn encode(&self) -> [u8; ENTRY_HEADER_BYTES] {
         let (kind, epoch, offsets) = match self.kind {
-            EntryKind::Append { follows, base_offset, last_offset, leader_epoch } => {
-                (1u32, leader_epoch.0, [follows, base_offset, last_offset])
+            EntryKind::WalAppend { previous_end_offset, base_offset, last_offset, leader_epoch } => {
+                (1u32, leader_epoch.0, [previous_end_offset, base_offset, last_offset])
             }
             EntryKind::Truncated { offset } => (2, -1, [offset, 0, 0]),
-            EntryKind::StartMoved { offset } => (3, -1, [offset, 0, 0]),
-            EntryKind::StartedOver { offset } => (4, -1, [offset, 0, 0]),
-            EntryKind::Forgotten => (5, -1, [0; 3]),
+            EntryKind::LogStartMoved { offset } => (3, -1, [offset, 0, 0]),
+            EntryKind::FullyTruncated { offset } => (4, -1, [offset, 0, 0]),
+            EntryKind::Removed => (5, -1, [0; 3]),
         };
         let mut bytes = [0; ENTRY_HEADER_BYTES];
         bytes[..4].copy_from_slice(&kind.to_be_bytes());
@@ -195,20 +195,20 @@ impl EntryHeader {
         let base_offset = i64::from_be_bytes(fields.take());
         let last_offset = i64::from_be_bytes(fields.take());
         let kind = match kind {
-            1 => EntryKind::Append {
+            1 => EntryKind::WalAppend {
                 follows: offset,
                 base_offset,
                 last_offset,
                 leader_epoch: LeaderEpoch(leader_epoch),
             },
             2 => EntryKind::Truncated { offset },
-            3 => EntryKind::StartMoved { offset },
-            4 => EntryKind::StartedOver { offset },
-            5 => EntryKind::Forgotten,
+            3 => EntryKind::LogStartMoved { offset },
+            4 => EntryKind::FullyTruncated { offset },
+            5 => EntryKind::Removed,
             _ => return None,
         };
-        let is_there = bytes.len() - ENTRY_HEADER_BYTES >= len as usize;
-        is_there.then_some(EntryHeader {
+        let is_complete = bytes.len() - ENTRY_HEADER_BYTES >= len as usize;
+        is_complete.then_some(EntryHeader {
             key: TopicIdPartition { topic_id, partition },
             kind,
             bytes: len,
@@ -231,7 +231,7 @@ impl Fields<'_> {
 mod tests {
     use super::*;
 
-    const ID: CommitId = CommitId { directory_id: Uuid::from_halves(7, 8), lap: 3, sequence: 41 };
+    const ID: CommitId = CommitId { directory_id: Uuid::from_halves(7, 8), generation: 3, sequence: 41 };
     const KEY: TopicIdPartition =
         TopicIdPartition { topic_id: Uuid::from_halves(1, 2), partition: 5 };
 
@@ -239,8 +239,8 @@ mod tests {
     fn file_header_round_trips_and_detects_flipped_bits() {
         let header = FileHeader {
             directory_id: Uuid::from_halves(1, 2),
-            lap: 9,
-            oldest_lap: 7,
+            generation: 9,
+            oldest_generation: 7,
             first_sequence: 100,
             is_zeroed: true,
         };
@@ -260,16 +260,16 @@ mod tests {
     #[test]
     fn entries_round_trip() {
         for kind in [
-            EntryKind::Append {
+            EntryKind::WalAppend {
                 follows: 4,
                 base_offset: 5,
                 last_offset: 9,
                 leader_epoch: LeaderEpoch(2),
             },
             EntryKind::Truncated { offset: 6 },
-            EntryKind::StartMoved { offset: 7 },
-            EntryKind::StartedOver { offset: 8 },
-            EntryKind::Forgotten,
+            EntryKind::LogStartMoved { offset: 7 },
+            EntryKind::FullyTruncated { offset: 8 },
+            EntryKind::Removed,
         ] {
             let header = EntryHeader { key: KEY, kind, bytes: 3 };
             let mut bytes = header.encode().to_vec();
@@ -283,22 +283,22 @@ mod tests {
 
     #[test]
     fn commit_is_all_or_nothing() {
-        let header = EntryHeader { key: KEY, kind: EntryKind::Forgotten, bytes: 0 };
+        let header = EntryHeader { key: KEY, kind: EntryKind::Removed, bytes: 0 };
         let mut commit = vec![0; COMMIT_HEADER_BYTES];
         commit.extend(header.encode());
         let len = commit.len();
         seal_commit(&mut commit, ID);
         assert_eq!(commit.len() as u64, BLOCK_BYTES);
         assert_eq!(commit_entry_bytes(&commit, ID), Some(ENTRY_HEADER_BYTES));
-        assert!(commit_is_whole(&commit[..len]));
+        assert!(is_commit_valid(&commit[..len]));
         for bit in 0..len * 8 {
             let mut damaged = commit[..len].to_vec();
             damaged[bit / 8] ^= 1 << (bit % 8);
-            assert!(!commit_is_whole(&damaged), "bit {bit}");
+            assert!(!is_commit_valid(&damaged), "bit {bit}");
         }
         let others = [
             CommitId { directory_id: Uuid::ONE, ..ID },
-            CommitId { lap: 2, ..ID },
+            CommitId { generation: 2, ..ID },
             CommitId { sequence: 40, ..ID },
         ];
         for other in others {

@@ -29,30 +29,30 @@ mod ring;
 mod tests;
 mod wal;
 
-pub use buffer::{Append, Event};
+pub use buffer::{WalAppend, WalEvent};
 pub use error::{Error, Result};
 pub use reader::Replay;
-pub use recovery::{JournalPosition, LogPlan, PlannedAppend};
-pub use wal::{Commit, Journal, JournalStats};
+pub use recovery::{WalPosition, LogPlan, PlannedAppend};
+pub use wal::{CommitOutcome, Wal, WalStats};
 
 /// The size of a WAL.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct JournalSize {
+pub struct WalSize {
     /// `ottla.journal.files`: the number of files, at least two.
     pub files: usize,
     /// `ottla.journal.file.bytes`: the size of each file.
     pub file_bytes: u64,
 }
 
-impl Default for JournalSize {
-    fn default() -> JournalSize {
-        JournalSize { files: 4, file_bytes: 64 << 20 }
+impl Default for WalSize {
+    fn default() -> WalSize {
+        WalSize { files: 4, file_bytes: 64 << 20 }
     }
 }
 
 /// Durable part of a log after a commit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Committed {
+pub struct DurablePosition {
     /// Records before this offset are on disk.
     pub end_offset: i64,
     /// Bytes of records that this commit made durable.

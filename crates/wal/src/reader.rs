@@ -12,12 +12,12 @@ use ottla_wire::{TopicIdPartition, Uuid};
 use ottla_world::disk::{read_exact_at, read_up_to};
 use ottla_world::{Disk, File, OpenMode};
 
-use super::file::{path, slot_of};
+use super::file::{path, parse_slot};
 use super::layout::{
     BLOCK_BYTES, COMMIT_HEADER_BYTES, CommitId, ENTRY_HEADER_BYTES, EntryHeader, FileHeader,
-    commit_entry_bytes, commit_header, commit_is_whole, padded,
+    commit_entry_bytes, commit_header, is_commit_valid, padded,
 };
-use super::recovery::{JournalPosition, LogPlan, RecoveryPlan};
+use super::recovery::{WalPosition, LogPlan, RecoveryPlan};
 use crate::error::{Error, Result};
 
 /// Generations and sequence numbers above this limit are treated as corrupt.
@@ -28,14 +28,14 @@ const STRAY_SUFFIX: &str = "-stray";
 /// The entries in a directory's WAL that its logs may need.
 #[derive(Debug)]
 pub struct Replay {
-    files: BTreeMap<usize, FoundFile>,
+    files: BTreeMap<usize, ReplayFile>,
     logs: BTreeMap<TopicIdPartition, LogPlan>,
-    next_lap: u64,
+    next_generation: u64,
     next_sequence: u64,
 }
 
 #[derive(Debug)]
-struct FoundFile {
+struct ReplayFile {
     file: Arc<dyn File>,
     path: PathBuf,
     bytes: u64,
@@ -43,7 +43,7 @@ struct FoundFile {
 }
 
 impl Replay {
-    /// Reads the WAL in `directory`, whose `directory.id` is `directory_id`. `is_settled` indicates
+    /// Reads the WAL in `directory`, whose `directory.id` is `directory_id`. `is_clean_shutdown` indicates
     /// a clean shutdown, after which all entries are ignored.
     ///
     /// # Errors
@@ -52,27 +52,27 @@ impl Replay {
         disk: &dyn Disk,
         directory: &Path,
         directory_id: Uuid,
-        is_settled: bool,
+        is_clean_shutdown: bool,
     ) -> Result<Replay> {
         let mut replay =
-            Replay { files: BTreeMap::new(), logs: BTreeMap::new(), next_lap: 0, next_sequence: 0 };
+            Replay { files: BTreeMap::new(), logs: BTreeMap::new(), next_generation: 0, next_sequence: 0 };
         for entry in disk.read_dir(directory).map_err(Error::io("list", directory))? {
-            if let Some(slot) = slot_of(&entry.name).filter(|_| !entry.is_dir)
-                && let Some(found) = FoundFile::open(disk, directory, slot, directory_id)?
+            if let Some(slot) = parse_slot(&entry.name).filter(|_| !entry.is_dir)
+                && let Some(found) = ReplayFile::open(disk, directory, slot, directory_id)?
             {
                 replay.files.insert(slot, found);
             }
         }
         let headers = replay.files.values().filter_map(|found| found.header);
-        let newest = headers.max_by_key(|header| header.lap);
+        let newest = headers.max_by_key(|header| header.generation);
         let mut last = (0, 0);
         if let Some(newest) = newest {
-            let end = if is_settled { newest.first_sequence } else { replay.plan(&newest)? };
-            last = (newest.lap, end.max(newest.first_sequence));
+            let end = if is_clean_shutdown { newest.first_sequence } else { replay.plan(&newest)? };
+            last = (newest.generation, end.max(newest.first_sequence));
         }
         for found in replay.files.values().filter(|found| found.header.is_none()) {
-            let (lap, sequence) = found.largest_numbers(directory_id)?;
-            last = (last.0.max(lap), last.1.max(sequence));
+            let (generation, sequence) = found.largest_numbers(directory_id)?;
+            last = (last.0.max(generation), last.1.max(sequence));
         }
         // A crash during a multi-commit write may have persisted any of those commits, in this
         // generation or at the start of the next. Skip ahead so that their numbers are never
@@ -80,7 +80,7 @@ impl Replay {
         let largest = replay.files.values().map(|found| found.bytes).max().unwrap_or(0);
         let commits_max = largest / BLOCK_BYTES + 1;
         replay.next_sequence = last.1.saturating_add(2 * commits_max);
-        replay.next_lap = last.0.saturating_add(2);
+        replay.next_generation = last.0.saturating_add(2);
         Ok(replay)
     }
 
@@ -103,7 +103,7 @@ impl Replay {
     ///
     /// # Errors
     /// Fails on an I/O error.
-    pub fn records(&self, location: JournalPosition) -> Result<Bytes> {
+    pub fn records(&self, location: WalPosition) -> Result<Bytes> {
         let found = &self.files[&location.slot];
         let mut records = vec![0; location.bytes as usize];
         read_exact_at(found.file.as_ref(), &mut records, location.position)
@@ -119,48 +119,48 @@ impl Replay {
     /// Returns all files, newest first. Deleting them in this order leaves a valid WAL at every
     /// step.
     pub(crate) fn newest_first(&self) -> Vec<&Path> {
-        let mut files: Vec<&FoundFile> = self.files.values().collect();
-        let lap = |found: &FoundFile| found.header.map_or(u64::MAX, |header| header.lap);
-        files.sort_by_key(|found| std::cmp::Reverse(lap(found)));
+        let mut files: Vec<&ReplayFile> = self.files.values().collect();
+        let generation = |found: &ReplayFile| found.header.map_or(u64::MAX, |header| header.generation);
+        files.sort_by_key(|found| std::cmp::Reverse(generation(found)));
         files.into_iter().map(|found| found.path.as_path()).collect()
     }
 
     /// Returns the files in slot `count` and above.
-    pub(crate) fn beyond(&self, count: usize) -> impl Iterator<Item = &Path> {
+    pub(crate) fn surplus_files(&self, count: usize) -> impl Iterator<Item = &Path> {
         self.files.range(count..).map(|(_, found)| found.path.as_path())
     }
 
     /// Returns, for each of the first `count` files, whether it has the expected size and has been
     /// fully written.
     pub(crate) fn zeroed(&self, count: usize, file_bytes: u64) -> Vec<bool> {
-        let is_zeroed = |found: &FoundFile| {
+        let is_zeroed = |found: &ReplayFile| {
             found.bytes == file_bytes && found.header.is_some_and(|header| header.is_zeroed)
         };
         (0..count).map(|slot| self.files.get(&slot).is_some_and(is_zeroed)).collect()
     }
 
     /// Returns a generation and a sequence number that no commit has used.
-    pub(crate) fn next(&self) -> (u64, u64) {
-        (self.next_lap, self.next_sequence)
+    pub(crate) fn next_generation_and_sequence(&self) -> (u64, u64) {
+        (self.next_generation, self.next_sequence)
     }
 
     /// Reads all generations that are still needed. Returns the first missing sequence number.
     fn plan(&mut self, newest: &FileHeader) -> Result<u64> {
         let mut plan = RecoveryPlan::default();
         let mut sequence = None;
-        for lap in newest.oldest_lap..=newest.lap {
-            let of_lap = |(_, found): &(&usize, &FoundFile)| {
-                found.header.is_some_and(|header| header.lap == lap)
+        for generation in newest.oldest_generation..=newest.generation {
+            let has_generation = |(_, found): &(&usize, &ReplayFile)| {
+                found.header.is_some_and(|header| header.generation == generation)
             };
-            let file = self.files.iter().find(of_lap);
+            let file = self.files.iter().find(has_generation);
             let starts =
                 file.and_then(|(_, found)| found.header).map(|header| header.first_sequence);
             let (Some((slot, found)), true) =
                 (file, sequence.is_none_or(|next| starts == Some(next)))
             else {
                 tracing::error!(
-                    lap,
-                    newest = newest.lap,
+                    generation,
+                    newest = newest.generation,
                     "the write-ahead log is damaged: acknowledged records in it may be lost"
                 );
                 break;
@@ -172,14 +172,14 @@ impl Replay {
     }
 }
 
-impl FoundFile {
+impl ReplayFile {
     /// Opens a file and reads its header. A file from another directory is renamed and ignored.
     fn open(
         disk: &dyn Disk,
         directory: &Path,
         slot: usize,
         directory_id: Uuid,
-    ) -> Result<Option<FoundFile>> {
+    ) -> Result<Option<ReplayFile>> {
         let path = path(directory, slot);
         let file = disk.open(&path, OpenMode::Write).map_err(Error::io("open", &path))?;
         let bytes = file.len().map_err(Error::io("stat", &path))?;
@@ -187,18 +187,18 @@ impl FoundFile {
         let read = read_up_to(file.as_ref(), &mut block, 0).map_err(Error::io("read", &path))?;
         let header = FileHeader::decode(&block[..read]);
         if header.is_some_and(|header| header.directory_id != directory_id) {
-            let mut aside = path.clone().into_os_string();
-            aside.push(STRAY_SUFFIX);
-            let aside = PathBuf::from(aside);
+            let mut stray_path = path.clone().into_os_string();
+            stray_path.push(STRAY_SUFFIX);
+            let stray_path = PathBuf::from(stray_path);
             tracing::warn!(
-                path = %aside.display(),
+                path = %stray_path.display(),
                 "renaming a write-ahead log file that belongs to another log directory: its \
                  records will not be restored"
             );
-            disk.rename(&path, &aside).map_err(Error::io("rename", &path))?;
+            disk.rename(&path, &stray_path).map_err(Error::io("rename", &path))?;
             return Ok(None);
         }
-        Ok(Some(FoundFile { file, path, bytes, header }))
+        Ok(Some(ReplayFile { file, path, bytes, header }))
     }
 
     /// Finds the highest generation and sequence number in a file without a header. Its commits are
@@ -211,9 +211,9 @@ impl FoundFile {
                 .map_err(Error::io("read", &self.path))?;
             if let Some((id, _)) = commit_header(&header[..read])
                 && id.directory_id == directory_id
-                && id.lap.max(id.sequence) < NUMBER_MAX
+                && id.generation.max(id.sequence) < NUMBER_MAX
             {
-                largest = (largest.0.max(id.lap), largest.1.max(id.sequence));
+                largest = (largest.0.max(id.generation), largest.1.max(id.sequence));
             }
         }
         Ok(largest)
@@ -222,13 +222,13 @@ impl FoundFile {
     /// Adds every valid commit to `plan` and returns the next sequence number.
     fn plan(&self, slot: usize, plan: &mut RecoveryPlan) -> Result<u64> {
         let header = self.header.expect("only files with a header are replayed");
-        let FileHeader { directory_id, lap, first_sequence: mut sequence, .. } = header;
+        let FileHeader { directory_id, generation, first_sequence: mut sequence, .. } = header;
         let mut position = BLOCK_BYTES;
         let mut commit = Vec::new();
         loop {
-            let id = CommitId { directory_id, lap, sequence };
+            let id = CommitId { directory_id, generation, sequence };
             let Some(entries) = self.read_commit(position, id, &mut commit)? else { break };
-            if take_entries(entries, slot, position, plan).is_none() {
+            if apply_entries(entries, slot, position, plan).is_none() {
                 let path = self.path.display();
                 tracing::error!(%path, position, "write-ahead log commit has a valid checksum but invalid entries; later \
                      commits will not be restored");
@@ -237,7 +237,7 @@ impl FoundFile {
             position += padded(commit.len() as u64);
             sequence += 1;
         }
-        tracing::debug!(path = %self.path.display(), lap, sequence, position, "write-ahead log file read");
+        tracing::debug!(path = %self.path.display(), generation, sequence, position, "write-ahead log file read");
         Ok(sequence)
     }
 
@@ -253,32 +253,32 @@ impl FoundFile {
         };
         commit.clear();
         commit.resize(COMMIT_HEADER_BYTES, 0);
-        let there = read(commit, position)?;
-        let Some(entry_bytes) = commit_entry_bytes(&commit[..there], id) else { return Ok(None) };
+        let bytes_read = read(commit, position)?;
+        let Some(entry_bytes) = commit_entry_bytes(&commit[..bytes_read], id) else { return Ok(None) };
         let end = position + (COMMIT_HEADER_BYTES + entry_bytes) as u64;
         if end > self.bytes {
             return Ok(None);
         }
         commit.resize(COMMIT_HEADER_BYTES + entry_bytes, 0);
-        let there =
+        let bytes_read =
             read(&mut commit[COMMIT_HEADER_BYTES..], position + COMMIT_HEADER_BYTES as u64)?;
-        let is_whole = there == entry_bytes && commit_is_whole(commit);
-        Ok(is_whole.then(|| &commit[COMMIT_HEADER_BYTES..]))
+        let is_valid = bytes_read == entry_bytes && is_commit_valid(commit);
+        Ok(is_valid.then(|| &commit[COMMIT_HEADER_BYTES..]))
     }
 }
 
 /// Adds a commit's entries to `plan`. Returns `None` if they are corrupt.
-fn take_entries(entries: &[u8], slot: usize, position: u64, plan: &mut RecoveryPlan) -> Option<()> {
+fn apply_entries(entries: &[u8], slot: usize, position: u64, plan: &mut RecoveryPlan) -> Option<()> {
     let mut at = 0;
     while at < entries.len() {
         let header = EntryHeader::decode(&entries[at..])?;
         at += ENTRY_HEADER_BYTES;
-        let location = JournalPosition {
+        let location = WalPosition {
             slot,
             position: position + (COMMIT_HEADER_BYTES + at) as u64,
             bytes: header.bytes,
         };
-        plan.take(&header, location);
+        plan.apply(&header, location);
         at += header.bytes as usize;
     }
     Some(())

@@ -13,7 +13,7 @@ use super::layout::{EntryHeader, EntryKind};
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct PlannedAppend {
     /// Log end offset before the append.
-    pub follows: i64,
+    pub previous_end_offset: i64,
     /// Offset of the first record.
     pub base_offset: i64,
     /// Offset of the last record.
@@ -21,14 +21,14 @@ pub struct PlannedAppend {
     /// Leader epoch of the last batch.
     pub leader_epoch: LeaderEpoch,
     /// Batches at or after this offset were later truncated.
-    pub cut_at: i64,
+    pub truncated_at: i64,
     /// Position of the records, for [`Replay::records`](crate::Replay::records).
-    pub records: JournalPosition,
+    pub records: WalPosition,
 }
 
 /// A byte range in the WAL.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct JournalPosition {
+pub struct WalPosition {
     pub(crate) slot: usize,
     pub(crate) position: u64,
     pub(crate) bytes: u32,
@@ -51,37 +51,37 @@ pub(crate) struct RecoveryPlan {
 
 impl RecoveryPlan {
     /// Applies the next entry to the plan.
-    pub(crate) fn take(&mut self, entry: &EntryHeader, records: JournalPosition) {
-        if entry.kind == EntryKind::Forgotten {
+    pub(crate) fn apply(&mut self, entry: &EntryHeader, records: WalPosition) {
+        if entry.kind == EntryKind::Removed {
             self.logs.remove(&entry.key);
             return;
         }
         let log = self.logs.entry(entry.key).or_default();
         match entry.kind {
-            EntryKind::Append { follows, base_offset, last_offset, leader_epoch } => {
+            EntryKind::WalAppend { previous_end_offset, base_offset, last_offset, leader_epoch } => {
                 log.appends.push(PlannedAppend {
-                    follows,
+                    previous_end_offset,
                     base_offset,
                     last_offset,
                     leader_epoch,
-                    cut_at: i64::MAX,
+                    truncated_at: i64::MAX,
                     records,
                 });
             }
             EntryKind::Truncated { offset } => {
                 log.appends.retain(|append| append.base_offset < offset);
                 for append in log.appends.iter_mut().filter(|each| each.last_offset >= offset) {
-                    append.cut_at = offset.min(append.cut_at);
+                    append.truncated_at = offset.min(append.truncated_at);
                 }
             }
             // Keep appends below the log start offset, because they may contain a transaction
             // marker.
-            EntryKind::StartMoved { offset } => log.log_start = log.log_start.max(Some(offset)),
-            EntryKind::StartedOver { offset } => {
+            EntryKind::LogStartMoved { offset } => log.log_start = log.log_start.max(Some(offset)),
+            EntryKind::FullyTruncated { offset } => {
                 log.appends.clear();
                 log.log_start = Some(offset);
             }
-            EntryKind::Forgotten => {}
+            EntryKind::Removed => {}
         }
     }
 }
@@ -93,10 +93,10 @@ mod tests {
     use super::*;
 
     const KEY: TopicIdPartition = TopicIdPartition { topic_id: Uuid::ONE, partition: 0 };
-    const PLACE: JournalPosition = JournalPosition { slot: 0, position: 0, bytes: 0 };
+    const POSITION: WalPosition = WalPosition { slot: 0, position: 0, bytes: 0 };
 
     fn append(base_offset: i64, last_offset: i64) -> EntryKind {
-        EntryKind::Append {
+        EntryKind::WalAppend {
             follows: base_offset,
             base_offset,
             last_offset,
@@ -108,30 +108,30 @@ mod tests {
     fn planned(kinds: &[EntryKind]) -> (Vec<(i64, i64)>, Option<i64>) {
         let mut plan = RecoveryPlan::default();
         for kind in kinds {
-            plan.take(&EntryHeader { key: KEY, kind: *kind, bytes: 0 }, PLACE);
+            plan.apply(&EntryHeader { key: KEY, kind: *kind, bytes: 0 }, POSITION);
         }
         let log = plan.logs.remove(&KEY).unwrap_or_default();
-        let appends = log.appends.iter().map(|each| (each.base_offset, each.cut_at)).collect();
+        let appends = log.appends.iter().map(|each| (each.base_offset, each.truncated_at)).collect();
         (appends, log.log_start)
     }
 
     #[test]
     fn later_events_remove_appends_from_the_plan() {
-        use EntryKind::{Forgotten, StartMoved, StartedOver, Truncated};
-        const WHOLE: i64 = i64::MAX;
+        use EntryKind::{Removed, LogStartMoved, FullyTruncated, Truncated};
+        const NOT_TRUNCATED: i64 = i64::MAX;
         let two = [append(0, 4), append(5, 9)];
         let with = |more: &[EntryKind]| planned(&[&two[..], more].concat());
-        assert_eq!(with(&[]), (vec![(0, WHOLE), (5, WHOLE)], None));
-        assert_eq!(with(&[Truncated { offset: 5 }]), (vec![(0, WHOLE)], None));
-        assert_eq!(with(&[Truncated { offset: 7 }]), (vec![(0, WHOLE), (5, 7)], None));
+        assert_eq!(with(&[]), (vec![(0, NOT_TRUNCATED), (5, NOT_TRUNCATED)], None));
+        assert_eq!(with(&[Truncated { offset: 5 }]), (vec![(0, NOT_TRUNCATED)], None));
+        assert_eq!(with(&[Truncated { offset: 7 }]), (vec![(0, NOT_TRUNCATED), (5, 7)], None));
         assert_eq!(
             with(&[Truncated { offset: 5 }, append(5, 6)]),
-            (vec![(0, WHOLE), (5, WHOLE)], None)
+            (vec![(0, NOT_TRUNCATED), (5, NOT_TRUNCATED)], None)
         );
-        let both = vec![(0, WHOLE), (5, WHOLE)];
-        assert_eq!(with(&[StartMoved { offset: 5 }]), (both.clone(), Some(5)));
-        assert_eq!(with(&[StartMoved { offset: 5 }, StartMoved { offset: 3 }]), (both, Some(5)));
-        assert_eq!(with(&[StartedOver { offset: 2 }]), (vec![], Some(2)));
-        assert_eq!(with(&[Forgotten, append(0, 1)]), (vec![(0, WHOLE)], None));
+        let both = vec![(0, NOT_TRUNCATED), (5, NOT_TRUNCATED)];
+        assert_eq!(with(&[LogStartMoved { offset: 5 }]), (both.clone(), Some(5)));
+        assert_eq!(with(&[LogStartMoved { offset: 5 }, LogStartMoved { offset: 3 }]), (both, Some(5)));
+        assert_eq!(with(&[FullyTruncated { offset: 2 }]), (vec![], Some(2)));
+        assert_eq!(with(&[Removed, append(0, 1)]), (vec![(0, NOT_TRUNCATED)], None));
     }
 }

@@ -11,9 +11,9 @@ use ottla_wire::{TopicIdPartition, Uuid};
 #[derive(Debug, Default)]
 struct Slot {
     /// The file's generation, or `None` if it has not been used since startup.
-    lap: Option<u64>,
+    generation: Option<u64>,
     /// The offset up to which each log must flush before the file can be reused.
-    needs: HashMap<TopicIdPartition, i64>,
+    required_offsets: HashMap<TopicIdPartition, i64>,
     /// Length of the prefix that has been written at least once.
     zeroed: u64,
     /// True when its logs were asked to flush.
@@ -30,18 +30,18 @@ pub(crate) struct Ring {
     current: usize,
     /// Position of the next commit in the current file.
     position: u64,
-    next_lap: u64,
+    next_generation: u64,
     next_sequence: u64,
 }
 
 impl Ring {
-    /// Creates a ring whose first generation is `next_lap`. `zeroed` indicates for each file
+    /// Creates a ring whose first generation is `next_generation`. `zeroed` indicates for each file
     /// whether it has been fully written.
     pub(crate) fn new(
         directory_id: Uuid,
         file_bytes: u64,
         zeroed: &[bool],
-        next_lap: u64,
+        next_generation: u64,
         next_sequence: u64,
     ) -> Ring {
         let slot = |is_zeroed: &bool| Slot {
@@ -57,13 +57,13 @@ impl Ring {
             slots,
             current,
             position: file_bytes,
-            next_lap,
+            next_generation,
             next_sequence,
         }
     }
 
     /// Returns the number of bytes left in the current file.
-    pub(crate) fn room(&self) -> u64 {
+    pub(crate) fn remaining_bytes(&self) -> u64 {
         self.file_bytes - self.position
     }
 
@@ -88,7 +88,7 @@ impl Ring {
     }
 
     /// Records that the files have been recreated and are not zero-filled.
-    pub(crate) fn forget_zeros(&mut self) {
+    pub(crate) fn reset_zero_fill(&mut self) {
         self.slots.iter_mut().for_each(|slot| slot.zeroed = 0);
     }
 
@@ -96,8 +96,8 @@ impl Ring {
         self.position
     }
 
-    pub(crate) fn lap(&self) -> u64 {
-        self.next_lap - 1
+    pub(crate) fn generation(&self) -> u64 {
+        self.next_generation - 1
     }
 
     /// Allocates the next commit's sequence number.
@@ -109,22 +109,22 @@ impl Ring {
     /// Advances to the next file and returns its header, or `None` if that file is still in use.
     pub(crate) fn advance(&mut self) -> Option<FileHeader> {
         let next = self.next();
-        if !self.slots[next].needs.is_empty() {
+        if !self.slots[next].required_offsets.is_empty() {
             return None;
         }
-        let lap = self.next_lap;
+        let generation = self.next_generation;
         let is_zeroed = self.slots[next].zeroed == self.file_bytes;
         self.slots[next] =
-            Slot { lap: Some(lap), zeroed: self.slots[next].zeroed, ..Slot::default() };
-        self.next_lap += 1;
+            Slot { generation: Some(generation), zeroed: self.slots[next].zeroed, ..Slot::default() };
+        self.next_generation += 1;
         self.current = next;
         self.position = BLOCK_BYTES;
-        let needed = self.slots.iter().filter(|slot| !slot.needs.is_empty());
-        let oldest_lap = needed.filter_map(|slot| slot.lap).min().unwrap_or(lap);
+        let needed = self.slots.iter().filter(|slot| !slot.required_offsets.is_empty());
+        let oldest_generation = needed.filter_map(|slot| slot.generation).min().unwrap_or(generation);
         Some(FileHeader {
             directory_id: self.directory_id,
-            lap,
-            oldest_lap,
+            generation,
+            oldest_generation,
             first_sequence: self.next_sequence,
             is_zeroed,
         })
@@ -132,7 +132,7 @@ impl Ring {
 
     /// Returns the range to zero-fill before writing up to `end`. Later writes then overwrite
     /// existing blocks, so a sync does not have to update file system metadata.
-    pub(crate) fn zero_before(&mut self, end: u64, step: u64) -> Option<std::ops::Range<u64>> {
+    pub(crate) fn range_to_zero(&mut self, end: u64, step: u64) -> Option<std::ops::Range<u64>> {
         let file_bytes = self.file_bytes;
         let slot = &mut self.slots[self.current];
         if end <= slot.zeroed {
@@ -145,59 +145,59 @@ impl Ring {
 
     /// Records a commit of `len` bytes in the current file. `logs` gives the end offset of each
     /// log's records.
-    pub(crate) fn note(&mut self, len: u64, logs: impl Iterator<Item = (TopicIdPartition, i64)>) {
+    pub(crate) fn record_commit(&mut self, len: u64, logs: impl Iterator<Item = (TopicIdPartition, i64)>) {
         self.position += len;
         assert!(self.position <= self.file_bytes, "a commit is never longer than its room");
-        let needs = &mut self.slots[self.current].needs;
+        let required_offsets = &mut self.slots[self.current].required_offsets;
         for (key, end) in logs {
-            let need = needs.entry(key).or_insert(end);
-            *need = end.max(*need);
+            let required_offset = required_offsets.entry(key).or_insert(end);
+            *required_offset = end.max(*required_offset);
         }
     }
 
     /// Records that a log has flushed everything below `offset`. Returns true if this freed a file.
-    pub(crate) fn flushed(&mut self, key: TopicIdPartition, offset: i64) -> bool {
+    pub(crate) fn on_flushed(&mut self, key: TopicIdPartition, offset: i64) -> bool {
         let mut is_freed = false;
         for slot in &mut self.slots {
-            if slot.needs.get(&key).is_some_and(|need| *need <= offset) {
-                slot.needs.remove(&key);
-                is_freed |= slot.needs.is_empty();
+            if slot.required_offsets.get(&key).is_some_and(|required_offset| *required_offset <= offset) {
+                slot.required_offsets.remove(&key);
+                is_freed |= slot.required_offsets.is_empty();
             }
         }
         is_freed
     }
 
     /// Records that a log was truncated to `offset`, so later records are no longer needed.
-    pub(crate) fn truncated(&mut self, key: TopicIdPartition, offset: i64) {
+    pub(crate) fn on_truncated(&mut self, key: TopicIdPartition, offset: i64) {
         for slot in &mut self.slots {
-            if let Some(need) = slot.needs.get_mut(&key) {
-                *need = offset.min(*need);
+            if let Some(required_offset) = slot.required_offsets.get_mut(&key) {
+                *required_offset = offset.min(*required_offset);
             }
         }
     }
 
     /// Releases a log's entries. Returns true if this freed a file.
-    pub(crate) fn released(&mut self, key: TopicIdPartition) -> bool {
-        self.flushed(key, i64::MAX)
+    pub(crate) fn release(&mut self, key: TopicIdPartition) -> bool {
+        self.on_flushed(key, i64::MAX)
     }
 
     /// Returns the logs that prevent full files from being reused, oldest file first. Each file is
     /// reported only once.
-    pub(crate) fn pressed(&mut self) -> Vec<TopicIdPartition> {
-        let mut pressed = Vec::new();
+    pub(crate) fn logs_to_flush(&mut self) -> Vec<TopicIdPartition> {
+        let mut logs_to_flush = Vec::new();
         for slot in self.full_slots() {
             let slot = &mut self.slots[slot];
             if !std::mem::replace(&mut slot.is_flush_requested, true) {
-                pressed.extend(slot.needs.keys().copied());
+                logs_to_flush.extend(slot.required_offsets.keys().copied());
             }
         }
-        pressed
+        logs_to_flush
     }
 
     /// Returns all logs that prevent full files from being reused.
     pub(crate) fn all_logs_to_flush(&self) -> Vec<TopicIdPartition> {
-        let needs = self.full_slots().into_iter().flat_map(|slot| self.slots[slot].needs.keys());
-        needs.copied().collect()
+        let required_offsets = self.full_slots().into_iter().flat_map(|slot| self.slots[slot].required_offsets.keys());
+        required_offsets.copied().collect()
     }
 
     fn full_slots(&self) -> Vec<usize> {
@@ -206,8 +206,8 @@ impl Ring {
     }
 
     /// Returns the number of files that are in use.
-    pub(crate) fn needed(&self) -> usize {
-        self.slots.iter().filter(|slot| !slot.needs.is_empty()).count()
+    pub(crate) fn files_in_use(&self) -> usize {
+        self.slots.iter().filter(|slot| !slot.required_offsets.is_empty()).count()
     }
 }
 
@@ -227,45 +227,45 @@ mod tests {
 
     fn fill(ring: &mut Ring, partition: i32, end: i64) {
         let header = ring.advance().expect("a free file");
-        assert_eq!(header.lap, ring.lap());
-        ring.note(ring.room(), std::iter::once((key(partition), end)));
+        assert_eq!(header.generation, ring.generation());
+        ring.record_commit(ring.remaining_bytes(), std::iter::once((key(partition), end)));
     }
 
     #[test]
-    fn journal_file_is_reused_once_all_logs_are_flushed() {
+    fn wal_file_is_reused_once_all_logs_are_flushed() {
         let mut ring = ring(2);
         fill(&mut ring, 1, 10);
         fill(&mut ring, 2, 20);
         assert!(ring.advance().is_none(), "the first is still needed");
-        assert_eq!(ring.pressed(), [key(1)]);
-        assert!(ring.pressed().is_empty(), "asked once");
+        assert_eq!(ring.logs_to_flush(), [key(1)]);
+        assert!(ring.logs_to_flush().is_empty(), "asked once");
         assert_eq!(ring.all_logs_to_flush(), [key(1)]);
-        assert!(!ring.flushed(key(1), 9));
-        assert!(ring.flushed(key(1), 10));
+        assert!(!ring.on_flushed(key(1), 9));
+        assert!(ring.on_flushed(key(1), 10));
         let header = ring.advance().expect("a free file");
-        assert_eq!((header.lap, header.oldest_lap), (7, 6));
+        assert_eq!((header.generation, header.oldest_generation), (7, 6));
     }
 
     #[test]
-    fn truncated_records_do_not_keep_journal_files() {
+    fn truncated_records_do_not_keep_wal_files() {
         let mut ring = ring(2);
         fill(&mut ring, 1, 10);
-        ring.truncated(key(1), 4);
-        assert!(!ring.flushed(key(1), 3));
-        assert!(ring.flushed(key(1), 4));
-        assert_eq!(ring.needed(), 0);
+        ring.on_truncated(key(1), 4);
+        assert!(!ring.on_flushed(key(1), 3));
+        assert!(ring.on_flushed(key(1), 4));
+        assert_eq!(ring.files_in_use(), 0);
     }
 
     #[test]
-    fn first_lap_is_zeroed_ahead() {
+    fn first_generation_is_zeroed_ahead() {
         let mut ring = ring(2);
-        for lap in 0..4 {
-            assert_eq!(ring.advance().expect("a free file").is_zeroed, lap >= 2);
-            let ahead = ring.zero_before(BLOCK_BYTES, 2 * BLOCK_BYTES);
-            assert_eq!(ahead, (lap < 2).then_some(0..2 * BLOCK_BYTES));
-            assert_eq!(ring.zero_before(2 * BLOCK_BYTES, 2 * BLOCK_BYTES), None);
-            let rest = ring.zero_before(3 * BLOCK_BYTES, 2 * BLOCK_BYTES);
-            assert_eq!(rest, (lap < 2).then_some(2 * BLOCK_BYTES..FILE_BYTES));
+        for generation in 0..4 {
+            assert_eq!(ring.advance().expect("a free file").is_zeroed, generation >= 2);
+            let ahead = ring.range_to_zero(BLOCK_BYTES, 2 * BLOCK_BYTES);
+            assert_eq!(ahead, (generation < 2).then_some(0..2 * BLOCK_BYTES));
+            assert_eq!(ring.range_to_zero(2 * BLOCK_BYTES, 2 * BLOCK_BYTES), None);
+            let rest = ring.range_to_zero(3 * BLOCK_BYTES, 2 * BLOCK_BYTES);
+            assert_eq!(rest, (generation < 2).then_some(2 * BLOCK_BYTES..FILE_BYTES));
         }
     }
 
@@ -278,12 +278,12 @@ mod tests {
         ring.shrink(2);
         assert_eq!(ring.next(), 0);
         assert!(ring.advance().is_none(), "the first is still needed");
-        assert!(ring.flushed(key(1), 10));
-        assert_eq!(ring.advance().expect("a free file").oldest_lap, 6);
+        assert!(ring.on_flushed(key(1), 10));
+        assert_eq!(ring.advance().expect("a free file").oldest_generation, 6);
     }
 
     #[test]
-    fn sequences_go_on_over_files() {
+    fn sequence_numbers_continue_across_files() {
         let mut ring = ring(3);
         assert_eq!(ring.advance().expect("a free file").first_sequence, 50);
         assert_eq!((ring.take_sequence(), ring.take_sequence()), (50, 51));

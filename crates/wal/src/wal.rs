@@ -16,12 +16,12 @@ use ottla_wire::{TopicIdPartition, Uuid};
 use ottla_world::Disk;
 use parking_lot::{Condvar, Mutex};
 
-use super::buffer::{Append, CommitQueue, Event, Unwritten};
-use super::file::JournalFile;
+use super::buffer::{WalAppend, CommitQueue, WalEvent, PendingCommit};
+use super::file::WalFile;
 use super::layout::{CommitId, FileHeader};
 use super::reader::Replay;
 use super::ring::Ring;
-use super::{Committed, JournalSize};
+use super::{DurablePosition, WalSize};
 use crate::error::{Error, Result};
 
 /// A new file is zero-filled ahead of the write position in steps of this size.
@@ -33,10 +33,10 @@ const FLUSH_REQUEST_INTERVAL: Duration = Duration::from_millis(50);
 
 /// The write-ahead log of one log directory.
 #[derive(Debug)]
-pub struct Journal {
+pub struct Wal {
     disk: Arc<dyn Disk>,
     directory: PathBuf,
-    size: JournalSize,
+    size: WalSize,
     shared: Mutex<Shared>,
     /// Signaled when entries arrive, a file becomes free, or the WAL stops.
     changed: Condvar,
@@ -51,21 +51,21 @@ pub struct Journal {
 
 #[derive(Debug)]
 struct Shared {
-    gathered: CommitQueue,
+    queue: CommitQueue,
     /// True once the previous process's entries have been discarded and commits can begin.
     is_ready: bool,
     /// True while every file is in use and nothing can be written.
     is_full: bool,
     /// True while the disk has no space for the WAL, which then accepts no entries.
-    is_without_room: bool,
+    is_disk_full: bool,
     is_stopped: bool,
 }
 
 #[derive(Debug, Default)]
 struct Writer {
     /// The files opened so far, by slot.
-    files: BTreeMap<usize, JournalFile>,
-    has_begun: bool,
+    files: BTreeMap<usize, WalFile>,
+    has_started: bool,
 }
 
 #[derive(Debug, Default)]
@@ -77,20 +77,20 @@ struct Counters {
 }
 
 /// The next write: commits and their position.
-struct Next {
+struct PendingWrite {
     slot: usize,
     start: u64,
     /// The file header, if this write starts a file.
     header: Option<FileHeader>,
     /// The range to zero-fill ahead of the write.
     zeros: Option<Range<u64>>,
-    commits: Vec<(Unwritten, CommitId)>,
-    pressed: Vec<TopicIdPartition>,
+    commits: Vec<(PendingCommit, CommitId)>,
+    logs_to_flush: Vec<TopicIdPartition>,
 }
 
 /// Statistics since the WAL was opened.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct JournalStats {
+pub struct WalStats {
     /// Number of commits, each of which is one sync.
     pub commits: u64,
     /// Number of entries committed.
@@ -100,44 +100,44 @@ pub struct JournalStats {
     /// Number of times that a commit had to wait because every file was in use.
     pub waits: u64,
     /// Number of files containing records that have not been flushed to their segments.
-    pub files_needed: u64,
+    pub files_in_use: u64,
 }
 
 /// Result of a commit.
 #[derive(Debug, Default)]
-pub struct Commit {
+pub struct CommitOutcome {
     /// Logs with new durable records.
-    pub logs: BTreeMap<TopicIdPartition, Committed>,
+    pub logs: BTreeMap<TopicIdPartition, DurablePosition>,
     /// Logs that should flush so that WAL files can be reused.
-    pub pressed: Vec<TopicIdPartition>,
+    pub logs_to_flush: Vec<TopicIdPartition>,
     /// Logs that must flush because the WAL had no space for their records.
-    pub refused: Vec<TopicIdPartition>,
+    pub rejected_logs: Vec<TopicIdPartition>,
     /// Entries written.
     pub entries: u64,
 }
 
-impl Journal {
+impl Wal {
     /// Creates the WAL of `directory`, continuing the numbering after `replay`. Nothing is written
-    /// until [`Journal::begin`] is called.
+    /// until [`Wal::start`] is called.
     pub fn new(
         disk: Arc<dyn Disk>,
         directory: &Path,
         directory_id: Uuid,
-        size: JournalSize,
+        size: WalSize,
         replay: &Replay,
-    ) -> Journal {
+    ) -> Wal {
         let zeroed = replay.zeroed(size.files, size.file_bytes);
-        let (lap, sequence) = replay.next();
-        let ring = Ring::new(directory_id, size.file_bytes, &zeroed, lap, sequence);
-        Journal {
+        let (generation, sequence) = replay.next_generation_and_sequence();
+        let ring = Ring::new(directory_id, size.file_bytes, &zeroed, generation, sequence);
+        Wal {
             disk,
             directory: directory.to_owned(),
             size,
             shared: Mutex::new(Shared {
-                gathered: CommitQueue::new(size.file_bytes),
+                queue: CommitQueue::new(size.file_bytes),
                 is_ready: false,
                 is_full: false,
-                is_without_room: false,
+                is_disk_full: false,
                 is_stopped: false,
             }),
             changed: Condvar::new(),
@@ -154,14 +154,14 @@ impl Journal {
     ///
     /// # Errors
     /// Fails on an I/O error, after which nothing may be appended.
-    pub fn begin(&self, replay: &Replay) -> Result<()> {
+    pub fn start(&self, replay: &Replay) -> Result<()> {
         if replay.has_files() {
             let mut writer = self.writer.lock();
-            if self.has_room(&mut writer)? {
-                self.begin_lap(&mut writer)?;
-                self.remove(replay.beyond(self.size.files))?;
+            if self.allocate_files(&mut writer)? {
+                self.start_generation(&mut writer)?;
+                self.remove(replay.surplus_files(self.size.files))?;
             } else {
-                self.give_up(&mut writer, replay.newest_first())?;
+                self.disable(&mut writer, replay.newest_first())?;
             }
         }
         self.shared.lock().is_ready = true;
@@ -174,36 +174,36 @@ impl Journal {
     ///
     /// # Errors
     /// Fails if the WAL has failed.
-    pub fn append(&self, key: TopicIdPartition, append: &Append<'_>) -> Result<bool> {
-        self.require_working()?;
+    pub fn append(&self, key: TopicIdPartition, append: &WalAppend<'_>) -> Result<bool> {
+        self.ensure_online()?;
         let mut shared = self.shared.lock();
-        let was_empty = shared.gathered.is_empty();
-        let is_taken = !shared.is_without_room && shared.gathered.append(key, append);
+        let was_empty = shared.queue.is_empty();
+        let is_accepted = !shared.is_disk_full && shared.queue.append(key, append);
         drop(shared);
-        if is_taken {
+        if is_accepted {
             let bytes: usize = append.records.iter().map(|piece| piece.len()).sum();
             self.backlog_bytes.fetch_add(bytes as u64, Ordering::Relaxed);
         }
-        if was_empty && is_taken {
+        if was_empty && is_accepted {
             self.changed.notify_one();
         }
-        Ok(is_taken)
+        Ok(is_accepted)
     }
 
     /// Buffers a log event for the next commit.
-    pub fn event(&self, key: TopicIdPartition, event: Event) {
+    pub fn append_event(&self, key: TopicIdPartition, event: WalEvent) {
         match event {
-            Event::Truncated(offset) | Event::StartedOver(offset) => {
+            WalEvent::Truncated(offset) | WalEvent::FullyTruncated(offset) => {
                 let mut shared = self.shared.lock();
-                shared.gathered.truncated(key, offset);
-                self.ring.lock().truncated(key, offset);
+                shared.queue.on_truncated(key, offset);
+                self.ring.lock().on_truncated(key, offset);
             }
-            Event::Forgotten => self.release(key),
-            Event::StartMoved(_) => {}
+            WalEvent::Removed => self.release(key),
+            WalEvent::LogStartMoved(_) => {}
         }
         let mut shared = self.shared.lock();
-        if !shared.is_without_room {
-            shared.gathered.event(key, event);
+        if !shared.is_disk_full {
+            shared.queue.append_event(key, event);
         }
         drop(shared);
         self.changed.notify_one();
@@ -212,19 +212,19 @@ impl Journal {
     /// Releases all entries of a log whose records have been flushed or deleted.
     pub fn release(&self, key: TopicIdPartition) {
         let mut shared = self.shared.lock();
-        shared.gathered.released(key);
-        let is_freed = self.ring.lock().released(key);
+        shared.queue.release(key);
+        let is_freed = self.ring.lock().release(key);
         drop(shared);
-        self.freed(is_freed);
+        self.notify_if_freed(is_freed);
     }
 
     /// Records that a log has flushed everything below `offset` to its segments.
-    pub fn flushed(&self, key: TopicIdPartition, offset: i64) {
-        let is_freed = self.ring.lock().flushed(key, offset);
-        self.freed(is_freed);
+    pub fn on_flushed(&self, key: TopicIdPartition, offset: i64) {
+        let is_freed = self.ring.lock().on_flushed(key, offset);
+        self.notify_if_freed(is_freed);
     }
 
-    fn freed(&self, is_freed: bool) {
+    fn notify_if_freed(&self, is_freed: bool) {
         if is_freed {
             self.shared.lock().is_full = false;
             self.changed.notify_one();
@@ -233,7 +233,7 @@ impl Journal {
 
     /// Returns true if the backlog is too large to accept more. This provides backpressure for
     /// acks=0; other producers are already limited by waiting for responses.
-    pub fn is_behind(&self) -> bool {
+    pub fn is_backlogged(&self) -> bool {
         self.backlog_bytes.load(Ordering::Relaxed) > BACKLOG_BYTES
     }
 
@@ -250,7 +250,7 @@ impl Journal {
         self.has_failed.load(Ordering::Acquire)
     }
 
-    fn require_working(&self) -> Result<()> {
+    fn ensure_online(&self) -> Result<()> {
         if self.has_failed() {
             Err(Error::Offline { path: self.directory.clone() })
         } else {
@@ -266,7 +266,7 @@ impl Journal {
             if self.has_failed() {
                 return true;
             }
-            let is_idle = shared.gathered.is_empty() || !shared.is_ready;
+            let is_idle = shared.queue.is_empty() || !shared.is_ready;
             if shared.is_stopped && (is_idle || shared.is_full) {
                 return false;
             }
@@ -280,7 +280,7 @@ impl Journal {
         }
     }
 
-    /// Makes [`Journal::wait`] return false once the WAL is drained.
+    /// Makes [`Wal::wait`] return false once the WAL is drained.
     pub fn stop(&self) {
         self.shared.lock().is_stopped = true;
         self.changed.notify_all();
@@ -292,33 +292,33 @@ impl Journal {
     /// # Errors
     /// After an error, the WAL rejects all appends. The next startup determines which commits
     /// reached the disk.
-    pub fn commit(&self) -> Result<Commit> {
+    pub fn commit(&self) -> Result<CommitOutcome> {
         let mut writer = self.writer.lock();
-        let outcome = self.require_working().and_then(|()| self.write_gathered(&mut writer));
+        let outcome = self.ensure_online().and_then(|()| self.write_queued(&mut writer));
         if outcome.is_err() {
             self.fail();
         }
         outcome
     }
 
-    fn write_gathered(&self, writer: &mut Writer) -> Result<Commit> {
+    fn write_queued(&self, writer: &mut Writer) -> Result<CommitOutcome> {
         let is_idle = {
             let shared = self.shared.lock();
-            shared.gathered.is_empty() || !shared.is_ready
+            shared.queue.is_empty() || !shared.is_ready
         };
         if is_idle {
-            return Ok(Commit::default());
+            return Ok(CommitOutcome::default());
         }
-        if !self.has_room(writer)? {
-            self.give_up(writer, Vec::new())?;
-            return Ok(self.refuse());
+        if !self.allocate_files(writer)? {
+            self.disable(writer, Vec::new())?;
+            return Ok(self.reject_queued());
         }
-        if !writer.has_begun {
-            self.begin_lap(writer)?;
+        if !writer.has_started {
+            self.start_generation(writer)?;
         }
-        let mut next = match self.take_gathered() {
+        let mut next = match self.dequeue_commits() {
             Ok(next) => next,
-            Err(pressed) => return Ok(Commit { pressed, ..Commit::default() }),
+            Err(logs_to_flush) => return Ok(CommitOutcome { logs_to_flush, ..CommitOutcome::default() }),
         };
         let first_block = next.header.as_ref().map(FileHeader::encode).unwrap_or_default();
         let mut slices = vec![IoSlice::new(&first_block)];
@@ -332,22 +332,22 @@ impl Journal {
         file.write(&mut slices, next.start - first_block.len() as u64)?;
         file.sync()?;
         let commits = next.commits.into_iter().map(|(commit, _)| commit).collect();
-        Ok(self.written(commits, next.pressed))
+        Ok(self.finish_commit(commits, next.logs_to_flush))
     }
 
     /// Dequeues the next commits and assigns their position. If every file is in use, returns the
     /// logs that must flush instead.
-    fn take_gathered(&self) -> std::result::Result<Next, Vec<TopicIdPartition>> {
+    fn dequeue_commits(&self) -> std::result::Result<PendingWrite, Vec<TopicIdPartition>> {
         // Hold both locks, so that a concurrent release finds the log in either the buffer or the
         // ring.
         let mut shared = self.shared.lock();
         let mut ring = self.ring.lock();
-        let room = ring.room();
-        let commits = shared.gathered.take(room);
-        let len: u64 = commits.iter().map(Unwritten::len).sum();
-        let header = if len > room { ring.advance() } else { None };
-        if len > room && header.is_none() {
-            shared.gathered.put_back(commits);
+        let available_bytes = ring.remaining_bytes();
+        let commits = shared.queue.take(available_bytes);
+        let len: u64 = commits.iter().map(PendingCommit::len).sum();
+        let header = if len > available_bytes { ring.advance() } else { None };
+        if len > available_bytes && header.is_none() {
+            shared.queue.requeue(commits);
             if !std::mem::replace(&mut shared.is_full, true) {
                 self.stats.waits.fetch_add(1, Ordering::Relaxed);
             }
@@ -355,60 +355,60 @@ impl Journal {
         }
         let slot = ring.current();
         let start = ring.position();
-        let lap = ring.lap();
+        let generation = ring.generation();
         let end = start + len;
-        let zeros = ring.zero_before(end, ZERO_STEP_BYTES);
+        let zeros = ring.range_to_zero(end, ZERO_STEP_BYTES);
         let directory_id = ring.directory_id();
         for commit in &commits {
-            ring.note(commit.len(), commit.logs.iter().map(|(key, log)| (*key, log.end_offset)));
+            ring.record_commit(commit.len(), commit.logs.iter().map(|(key, log)| (*key, log.end_offset)));
         }
         let mut number = |commit| {
             let sequence = ring.take_sequence();
-            (commit, CommitId { directory_id, lap, sequence })
+            (commit, CommitId { directory_id, generation, sequence })
         };
         let commits = commits.into_iter().map(&mut number).collect();
         let zeros = zeros.map(|zeros| end.max(zeros.start)..zeros.end);
-        Ok(Next { slot, start, header, zeros, commits, pressed: ring.pressed() })
+        Ok(PendingWrite { slot, start, header, zeros, commits, logs_to_flush: ring.logs_to_flush() })
     }
 
-    fn written(&self, commits: Vec<Unwritten>, pressed: Vec<TopicIdPartition>) -> Commit {
-        let mut outcome = Commit { pressed, ..Commit::default() };
+    fn finish_commit(&self, commits: Vec<PendingCommit>, logs_to_flush: Vec<TopicIdPartition>) -> CommitOutcome {
+        let mut outcome = CommitOutcome { logs_to_flush, ..CommitOutcome::default() };
         let mut len = 0;
         for commit in &commits {
             self.backlog_bytes.fetch_sub(commit.record_bytes, Ordering::Relaxed);
             outcome.entries += commit.entries;
             len += commit.len();
             for (key, committed) in &commit.logs {
-                let none = Committed { bytes: 0, ..*committed };
+                let none = DurablePosition { bytes: 0, ..*committed };
                 let known = outcome.logs.entry(*key).or_insert(none);
-                *known = Committed { bytes: known.bytes + committed.bytes, ..*committed };
+                *known = DurablePosition { bytes: known.bytes + committed.bytes, ..*committed };
             }
         }
         self.stats.commits.fetch_add(1, Ordering::Relaxed);
         self.stats.entries.fetch_add(outcome.entries, Ordering::Relaxed);
         self.stats.bytes.fetch_add(len, Ordering::Relaxed);
         let mut shared = self.shared.lock();
-        commits.into_iter().for_each(|commit| shared.gathered.reuse(commit));
+        commits.into_iter().for_each(|commit| shared.queue.reuse(commit));
         outcome
     }
 
     /// Creates the next file, or initially the minimum of two files. Returns false if there is no
     /// space for that minimum. If there is no space for a later file, the WAL continues with the
     /// files it has.
-    fn has_room(&self, writer: &mut Writer) -> Result<bool> {
+    fn allocate_files(&self, writer: &mut Writer) -> Result<bool> {
         let (next, count) = {
             let ring = self.ring.lock();
             (ring.next(), self.size.files)
         };
-        let needed = if writer.has_begun { next..next + 1 } else { 0..2.min(count) };
+        let needed = if writer.has_started { next..next + 1 } else { 0..2.min(count) };
         for slot in needed {
             let Err(error) = self.file(writer, slot).map(|_| ()) else { continue };
             let path = self.directory.display();
-            if !error.is_without_room() {
+            if !error.is_disk_full() {
                 return Err(error);
             }
-            if !writer.has_begun {
-                if !self.shared.lock().is_without_room {
+            if !writer.has_started {
+                if !self.shared.lock().is_disk_full {
                     tracing::warn!(
                         directory = %path,
                         error = &error as &dyn std::error::Error,
@@ -436,7 +436,7 @@ impl Journal {
     /// # Errors
     /// Fails on any other I/O error. No log relies on the WAL at that point, so nothing is lost.
     pub fn resume_if_space_available(&self) -> Result<bool> {
-        if !self.shared.lock().is_without_room || self.has_failed() {
+        if !self.shared.lock().is_disk_full || self.has_failed() {
             return Ok(false);
         }
         let needed = self.size.file_bytes.saturating_mul(self.size.files.min(2) as u64);
@@ -445,34 +445,34 @@ impl Journal {
             return Ok(false);
         }
         let mut writer = self.writer.lock();
-        let has_room = self.has_room(&mut writer);
-        if !matches!(has_room, Ok(true)) {
-            self.give_up(&mut writer, Vec::new())?;
-            return has_room;
+        let has_space = self.allocate_files(&mut writer);
+        if !matches!(has_space, Ok(true)) {
+            self.disable(&mut writer, Vec::new())?;
+            return has_space;
         }
-        self.ring.lock().forget_zeros();
-        self.shared.lock().is_without_room = false;
+        self.ring.lock().reset_zero_fill();
+        self.shared.lock().is_disk_full = false;
         tracing::info!(directory = %self.directory.display(), "write-ahead log started: disk space is available again");
         Ok(true)
     }
 
     /// Deletes the files and continues without a WAL. No log depends on their contents at this
     /// point.
-    fn give_up(&self, writer: &mut Writer, known: Vec<&Path>) -> Result<()> {
-        self.shared.lock().is_without_room = true;
-        let made = std::mem::take(&mut writer.files);
-        let new = made.values().map(JournalFile::path).filter(|path| !known.contains(path));
+    fn disable(&self, writer: &mut Writer, known: Vec<&Path>) -> Result<()> {
+        self.shared.lock().is_disk_full = true;
+        let created = std::mem::take(&mut writer.files);
+        let new = created.values().map(WalFile::path).filter(|path| !known.contains(path));
         self.remove(known.iter().copied().chain(new))
     }
 
     /// Discards the buffered entries because there is no space for them.
-    fn refuse(&self) -> Commit {
-        let mut refused = Vec::new();
-        for commit in self.shared.lock().gathered.take_all() {
+    fn reject_queued(&self) -> CommitOutcome {
+        let mut rejected_logs = Vec::new();
+        for commit in self.shared.lock().queue.take_all() {
             self.backlog_bytes.fetch_sub(commit.record_bytes, Ordering::Relaxed);
-            refused.extend(commit.logs.into_keys());
+            rejected_logs.extend(commit.logs.into_keys());
         }
-        Commit { refused, ..Commit::default() }
+        CommitOutcome { rejected_logs, ..CommitOutcome::default() }
     }
 
     fn remove<'a>(&self, paths: impl Iterator<Item = &'a Path>) -> Result<()> {
@@ -489,7 +489,7 @@ impl Journal {
     }
 
     /// Starts a file generation that invalidates all earlier generations, and syncs its header.
-    fn begin_lap(&self, writer: &mut Writer) -> Result<()> {
+    fn start_generation(&self, writer: &mut Writer) -> Result<()> {
         let mut ring = self.ring.lock();
         let Some(header) = ring.advance() else {
             return Err(Error::Offline { path: self.directory.clone() });
@@ -499,17 +499,17 @@ impl Journal {
         let file = self.file(writer, slot)?;
         file.write(&mut [IoSlice::new(&header.encode())], 0)?;
         file.sync()?;
-        writer.has_begun = true;
+        writer.has_started = true;
         Ok(())
     }
 
-    fn file<'a>(&self, writer: &'a mut Writer, slot: usize) -> Result<&'a JournalFile> {
+    fn file<'a>(&self, writer: &'a mut Writer, slot: usize) -> Result<&'a WalFile> {
         Ok(match writer.files.entry(slot) {
             Entry::Occupied(open) => open.into_mut(),
-            Entry::Vacant(place) => {
+            Entry::Vacant(entry) => {
                 let bytes = self.size.file_bytes;
                 let directory = &self.directory;
-                place.insert(JournalFile::open(self.disk.as_ref(), directory, slot, bytes)?)
+                entry.insert(WalFile::open(self.disk.as_ref(), directory, slot, bytes)?)
             }
         })
     }
@@ -519,24 +519,24 @@ impl Journal {
     /// # Errors
     /// Fails on an I/O error, or if the WAL is still needed because a log was not closed cleanly.
     pub fn close(&self) -> Result<()> {
-        self.require_working()?;
+        self.ensure_online()?;
         let mut writer = self.writer.lock();
-        let is_needed = self.ring.lock().needed() > 0;
+        let is_needed = self.ring.lock().files_in_use() > 0;
         if is_needed {
             return Err(Error::Offline { path: self.directory.clone() });
         }
-        if writer.has_begun { self.begin_lap(&mut writer) } else { Ok(()) }
+        if writer.has_started { self.start_generation(&mut writer) } else { Ok(()) }
     }
 
     /// Returns the statistics since the WAL was opened.
-    pub fn stats(&self) -> JournalStats {
+    pub fn stats(&self) -> WalStats {
         let read = |counter: &AtomicU64| counter.load(Ordering::Relaxed);
-        JournalStats {
+        WalStats {
             commits: read(&self.stats.commits),
             entries: read(&self.stats.entries),
             bytes: read(&self.stats.bytes),
             waits: read(&self.stats.waits),
-            files_needed: self.ring.lock().needed() as u64,
+            files_in_use: self.ring.lock().files_in_use() as u64,
         }
     }
 }

@@ -23,9 +23,9 @@ const ASSETS: [(&str, &str, &str); 3] = [
 
 /// Returns the asset at `path`.
 pub(crate) fn find(path: &[String]) -> Option<Response> {
-    let [folder, name] = path else { return None };
+    let [directory, name] = path else { return None };
     let (_, kind, content) =
-        ASSETS.iter().find(|(known, ..)| folder == "assets" && name == known)?;
+        ASSETS.iter().find(|(known, ..)| directory == "assets" && name == known)?;
     // The cache lifetime is short so that browsers pick up a new release quickly.
     Some(([(CONTENT_TYPE, *kind), (CACHE_CONTROL, "max-age=300")], *content).into_response())
 }

@@ -8,7 +8,7 @@ use std::fmt::Write as _;
 use ottla_cluster_view::services::sql::statements::{STATEMENTS_MAX, statement_heads};
 use ottla_cluster_view::text::visible;
 
-use crate::visit::{Asked, Visit};
+use crate::visit::{PageRequest, RequestContext};
 
 /// The log target for audit entries.
 const TARGET: &str = "ottla_audit";
@@ -20,7 +20,7 @@ const VALUE_CHARACTERS_MAX: usize = 250;
 
 /// The outcome of a login.
 #[derive(Clone, Copy)]
-pub(crate) enum Login {
+pub(crate) enum LoginOutcome {
     Allowed,
     Denied,
     Throttled,
@@ -29,42 +29,42 @@ pub(crate) enum Login {
 }
 
 /// Logs a login to `server` with the browser's address.
-pub(crate) fn login(principal: &str, outcome: Login, server: &str, asked: &Asked) {
+pub(crate) fn log_login(principal: &str, outcome: LoginOutcome, server: &str, request: &PageRequest) {
     let outcome = match outcome {
-        Login::Allowed => "Allowed",
-        Login::Denied => "Denied",
-        Login::Throttled => "Denied (too many failed logins)",
-        Login::Revoked => "Denied (the session's credentials are no longer valid)",
+        LoginOutcome::Allowed => "Allowed",
+        LoginOutcome::Denied => "Denied",
+        LoginOutcome::Throttled => "Denied (too many failed logins)",
+        LoginOutcome::Revoked => "Denied (the session's credentials are no longer valid)",
     };
-    let principal = shortened(principal);
-    tracing::info!(target: TARGET, "Principal = {principal} is {outcome} to log in to {server} from host = {}", asked.peer);
+    let principal = truncate(principal);
+    tracing::info!(target: TARGET, "Principal = {principal} is {outcome} to log in to {server} from host = {}", request.peer);
 }
 
 /// Logs a change before it is made, so that disconnecting early cannot suppress the entry.
-pub(crate) fn change(visit: &Visit) {
-    let user = shortened(visit.session.user.as_deref().unwrap_or("ANONYMOUS"));
-    let action = shortened(visit.action());
-    let page = shortened(&visit.asked.path.join("/"));
+pub(crate) fn log_change(context: &RequestContext) {
+    let user = truncate(context.session.user.as_deref().unwrap_or("ANONYMOUS"));
+    let action = truncate(context.action());
+    let page = truncate(&context.request.path.join("/"));
     let mut object = String::new();
     for name in OBJECT_FIELDS {
-        if let Some(value) = visit.given(name).filter(|value| !value.is_empty()) {
-            let _ = write!(object, " {name}={:?}", shortened(value));
+        if let Some(value) = context.parameter(name).filter(|value| !value.is_empty()) {
+            let _ = write!(object, " {name}={:?}", truncate(value));
         }
     }
     let log = |object: &str| {
         tracing::info!(
             target: TARGET,
             "Principal = User:{user} requests {action} on the console's page /{page}{object} from host = {}",
-            visit.asked.peer
+            context.request.peer
         );
     };
     log(&object);
-    for head in statement_heads(visit.text("statement")).take(STATEMENTS_MAX) {
-        log(&format!(" statement={:?}", shortened(&head)));
+    for head in statement_heads(context.text("statement")).take(STATEMENTS_MAX) {
+        log(&format!(" statement={:?}", truncate(&head)));
     }
 }
 
-fn shortened(text: &str) -> String {
+fn truncate(text: &str) -> String {
     let start: String = text.chars().take(VALUE_CHARACTERS_MAX).collect();
     visible(&start).into_owned()
 }

@@ -10,13 +10,13 @@ use ottla_http_server::{Address, Https, StartError, TrustedProxies, is_loopback,
 use crate::provider::{Issuer, Provider};
 use crate::sites::PublicUrl;
 
-const OWN: &str = "ottla.console.";
+const CONSOLE_PREFIX: &str = "ottla.console.";
 /// Prefix of the TLS settings of an `https://` listener.
-const OF_LISTENER: &str = "listener.name.console.";
+const LISTENER_PREFIX: &str = "listener.name.console.";
 /// Credential settings, which are removed because each user supplies their own credentials.
-const LOGINS: [&str; 2] = ["sasl.jaas.config", "sasl.mechanism"];
+const CREDENTIAL_SETTINGS: [&str; 2] = ["sasl.jaas.config", "sasl.mechanism"];
 /// Prefix of the settings that a client uses to obtain its own bearer tokens.
-const OF_TOKENS: &str = "sasl.oauthbearer.";
+const TOKEN_SETTINGS_PREFIX: &str = "sasl.oauthbearer.";
 /// The setting that names the token claim from which brokers take the username.
 const NAME_CLAIM: &str = "sasl.oauthbearer.sub.claim.name";
 
@@ -40,7 +40,7 @@ pub struct ConsoleConfig {
     /// SASL mechanisms to try for a password login, in order.
     pub(crate) mechanisms: Vec<Mechanism>,
     /// Whether users may log in with OAUTHBEARER.
-    takes_tokens: bool,
+    accepts_tokens: bool,
     pub(crate) provider: Option<Provider>,
     pub(crate) name_claim: String,
     pub(crate) services: Services,
@@ -56,26 +56,26 @@ impl ConsoleConfig {
     /// Fails if a setting is unknown or invalid, or if the clients would authenticate as someone
     /// other than the user.
     pub fn from_properties(values: &Properties) -> Result<(Self, Vec<String>), StartError> {
-        let mut own = Properties::new();
-        let mut of_listener = Properties::new();
+        let mut console_settings = Properties::new();
+        let mut listener_settings = Properties::new();
         let mut client =
             Properties::from(CLIENT_DEFAULTS.map(|(key, value)| (key.into(), value.into())));
         for (key, value) in values {
-            match (key.starts_with(OWN), key.strip_prefix(OF_LISTENER)) {
-                (true, _) => own.insert(key.clone(), value.trim().to_owned()),
-                (_, Some(key)) => of_listener.insert(key.to_owned(), value.clone()),
+            match (key.starts_with(CONSOLE_PREFIX), key.strip_prefix(LISTENER_PREFIX)) {
+                (true, _) => console_settings.insert(key.clone(), value.trim().to_owned()),
+                (_, Some(key)) => listener_settings.insert(key.to_owned(), value.clone()),
                 _ => client.insert(key.clone(), value.clone()),
             };
         }
-        let mut own = OwnKeys(own);
-        let provider = provider(&mut own)?;
-        let (mechanisms, takes_tokens) = mechanisms(&client, provider.is_some())?;
-        if provider.is_some() && !takes_tokens {
+        let mut console_settings = ConsoleSettings(console_settings);
+        let provider = provider(&mut console_settings)?;
+        let (mechanisms, accepts_tokens) = mechanisms(&client, provider.is_some())?;
+        if provider.is_some() && !accepts_tokens {
             let detail = "the provider's tokens need a listener with SASL and OAUTHBEARER";
             return Err(StartError::config("ottla.console.openid.url", detail));
         }
         let name_claim = client.remove(NAME_CLAIM).filter(|claim| !claim.trim().is_empty());
-        let mut warnings = remove_logins(&mut client);
+        let mut warnings = remove_credentials(&mut client);
         if let Some(Provider { issuer, .. }) = &provider
             && !issuer.is_secure
             && !is_loopback(&issuer.host)
@@ -86,39 +86,39 @@ impl ConsoleConfig {
         }
         let trial = match mechanisms.first() {
             Some(first) => Some(first.settings(&client, "user", "password", false)),
-            None => takes_tokens.then(|| bearer_settings(&client, "token")),
+            None => accepts_tokens.then(|| bearer_settings(&client, "token")),
         };
         let checked = ClientConfig::from_properties(trial.as_ref().unwrap_or(&client))
             .map_err(|error| StartError::new("invalid client settings", error))?;
         warnings.extend(checked.warnings.iter().map(ToString::to_string));
 
-        let listener = own
+        let listener = console_settings
             .read("listener", |text| {
                 Address::parse(text).ok_or("expected host:port or https://host:port")
             })?
             .ok_or_else(|| StartError::config("ottla.console.listener", "missing"))?;
         let https = listener
             .is_secure
-            .then(|| Https::load(tls_settings(of_listener)))
+            .then(|| Https::load(tls_settings(listener_settings)))
             .transpose()
-            .map_err(|error| StartError::config(&format!("{OF_LISTENER}ssl.…"), error))?;
+            .map_err(|error| StartError::config(&format!("{LISTENER_PREFIX}ssl.…"), error))?;
         let config = Self {
             listener,
             https,
-            public_url: own.read("url", PublicUrl::parse)?,
-            trusted_proxies: own
+            public_url: console_settings.read("url", PublicUrl::parse)?,
+            trusted_proxies: console_settings
                 .read("trusted.proxies", TrustedProxies::parse)?
                 .unwrap_or_default(),
-            services: services(&mut own, &client)?,
-            exports: own.read("export.enable", |text| text.to_lowercase().parse())?.unwrap_or(true),
-            masks: own.read("masks", Masks::parse)?.unwrap_or_default(),
+            services: services(&mut console_settings, &client)?,
+            exports: console_settings.read("export.enable", |text| text.to_lowercase().parse())?.unwrap_or(true),
+            masks: console_settings.read("masks", Masks::parse)?.unwrap_or_default(),
             client,
             mechanisms,
-            takes_tokens,
+            accepts_tokens,
             provider,
             name_claim: name_claim.as_deref().map_or("sub", str::trim).to_owned(),
         };
-        match own.0.keys().next() {
+        match console_settings.0.keys().next() {
             Some(unknown) => Err(StartError::config(unknown, "the console has no such setting")),
             None => Ok((config, warnings)),
         }
@@ -134,13 +134,13 @@ impl ConsoleConfig {
 
     /// Returns whether users must log in.
     #[must_use]
-    pub fn asks_for_login(&self) -> bool {
-        !self.mechanisms.is_empty() || self.takes_tokens
+    pub fn requires_login(&self) -> bool {
+        !self.mechanisms.is_empty() || self.accepts_tokens
     }
 
     /// Returns whether the login page has a bearer token field.
-    pub(crate) fn takes_pasted_tokens(&self) -> bool {
-        self.takes_tokens && self.provider.is_none()
+    pub(crate) fn accepts_pasted_tokens(&self) -> bool {
+        self.accepts_tokens && self.provider.is_none()
     }
 
     /// Returns the address to listen on.
@@ -151,9 +151,9 @@ impl ConsoleConfig {
 }
 
 /// Console settings that have not been consumed yet.
-struct OwnKeys(Properties);
+struct ConsoleSettings(Properties);
 
-impl OwnKeys {
+impl ConsoleSettings {
     /// Removes and parses the setting `name`, given without its prefix. An empty value is treated
     /// as unset.
     fn read<T, E: std::fmt::Display>(
@@ -161,7 +161,7 @@ impl OwnKeys {
         name: &str,
         parse: impl FnOnce(&str) -> Result<T, E>,
     ) -> Result<Option<T>, StartError> {
-        let key = format!("{OWN}{name}");
+        let key = format!("{CONSOLE_PREFIX}{name}");
         let value = self.0.remove(&key).filter(|value| !value.is_empty());
         value
             .map(|value| parse(&value))
@@ -170,13 +170,13 @@ impl OwnKeys {
     }
 }
 
-fn provider(own: &mut OwnKeys) -> Result<Option<Provider>, StartError> {
-    let issuer = own.read("openid.url", Issuer::parse)?;
-    let mut text = |name: &str| own.read(&format!("openid.{name}"), str::parse::<String>);
+fn provider(console_settings: &mut ConsoleSettings) -> Result<Option<Provider>, StartError> {
+    let issuer = console_settings.read("openid.url", Issuer::parse)?;
+    let mut text = |name: &str| console_settings.read(&format!("openid.{name}"), str::parse::<String>);
     let id = text("client.id")?;
     let client_secret = text("client.secret")?;
     let scope = text("scope")?;
-    let missing = |name: &str| StartError::config(&format!("{OWN}openid.{name}"), "missing");
+    let missing = |name: &str| StartError::config(&format!("{CONSOLE_PREFIX}openid.{name}"), "missing");
     match (issuer, id) {
         (Some(issuer), Some(client_id)) => {
             let scope = scope.unwrap_or_else(|| "openid".to_owned());
@@ -190,12 +190,12 @@ fn provider(own: &mut OwnKeys) -> Result<Option<Provider>, StartError> {
 
 /// Removes all settings that would authenticate clients as someone other than the user. Returns
 /// warnings.
-fn remove_logins(client: &mut Properties) -> Vec<String> {
-    let is_login = |key: &str| LOGINS.contains(&key) || key.starts_with(OF_TOKENS);
-    let idle = client.keys().filter(|key| is_login(key) && *key != "sasl.mechanism");
+fn remove_credentials(client: &mut Properties) -> Vec<String> {
+    let is_credential = |key: &str| CREDENTIAL_SETTINGS.contains(&key) || key.starts_with(TOKEN_SETTINGS_PREFIX);
+    let ignored = client.keys().filter(|key| is_credential(key) && *key != "sasl.mechanism");
     let warnings =
-        idle.map(|key| format!("{key} has no effect: each user logs in to the console")).collect();
-    client.retain(|key, _| !is_login(key));
+        ignored.map(|key| format!("{key} has no effect: each user logs in to the console")).collect();
+    client.retain(|key, _| !is_credential(key));
     warnings
 }
 
@@ -222,20 +222,20 @@ fn mechanisms(
     };
     let mut named = Mechanism::ALL.to_vec();
     named.retain(|mechanism| is_named(mechanism.name()).unwrap_or(true));
-    let takes_tokens = is_named(BEARER).unwrap_or(has_provider);
-    if named.is_empty() && !takes_tokens {
+    let accepts_tokens = is_named(BEARER).unwrap_or(has_provider);
+    if named.is_empty() && !accepts_tokens {
         let detail = "the console supports only SCRAM-SHA-512, SCRAM-SHA-256, PLAIN or OAUTHBEARER";
         return Err(StartError::config("sasl.mechanism", detail));
     }
-    Ok((named, takes_tokens))
+    Ok((named, accepts_tokens))
 }
 
 /// Returns the configured services.
-fn services(own: &mut OwnKeys, client: &Properties) -> Result<Services, StartError> {
+fn services(console_settings: &mut ConsoleSettings, client: &Properties) -> Result<Services, StartError> {
     let mut services = Vec::new();
     for kind in ServiceKind::ALL {
         let key = format!("{}.url", kind.name());
-        services.extend(own.read(&key, |urls| Service::trusted_by(client, kind, urls))?);
+        services.extend(console_settings.read(&key, |urls| Service::with_truststore(client, kind, urls))?);
     }
     Ok(services.into_iter().collect())
 }
@@ -252,7 +252,7 @@ mod tests {
     }
 
     #[test]
-    fn a_login_in_the_settings_is_never_used() {
+    fn configured_credentials_are_never_used() {
         let lines = "security.protocol=SASL_PLAINTEXT\nsasl.mechanism=GSSAPI, PLAIN\n\
                      sasl.jaas.config=PlainLoginModule required username=admin password=secret;";
         let (config, warnings) = read(lines).expect("valid");
@@ -262,12 +262,12 @@ mod tests {
     }
 
     #[test]
-    fn a_source_of_tokens_in_the_settings_is_never_used() {
+    fn configured_token_source_is_never_used() {
         let lines = "security.protocol=SASL_PLAINTEXT\nsasl.mechanism=OAUTHBEARER\n\
                      sasl.oauthbearer.token.endpoint.url=file:/of-admin\n\
                      sasl.oauthbearer.sub.claim.name=email";
         let (config, warnings) = read(lines).expect("valid");
-        assert!(config.asks_for_login() && config.takes_pasted_tokens());
+        assert!(config.requires_login() && config.accepts_pasted_tokens());
         assert_eq!(config.name_claim, "email");
         assert!(config.client.keys().all(|key| !key.starts_with("sasl.")));
         assert!(
@@ -277,7 +277,7 @@ mod tests {
     }
 
     #[test]
-    fn settings_that_cannot_be_served_are_refused() {
+    fn unsupported_settings_are_rejected() {
         for (lines, expected) in [
             ("security.protocol=SSL\nssl.keystore.location=a", "owner of this certificate"),
             (

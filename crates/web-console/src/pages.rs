@@ -23,84 +23,84 @@ use maud::html;
 
 use crate::audit;
 use crate::parts::layout;
-use crate::refusal::Refusal;
-use crate::visit::{Answer, Visit};
+use crate::refusal::PageError;
+use crate::visit::{PageResult, RequestContext};
 
 /// Responds with the requested page or an error page.
-pub(crate) async fn answer(visit: &mut Visit) -> Response {
-    if visit.asked.is_change {
-        audit::change(visit);
-        match change(visit).await {
+pub(crate) async fn handle(context: &mut RequestContext) -> Response {
+    if context.request.is_post {
+        audit::log_change(context);
+        match submit(context).await {
             Ok(response) => return response,
             // Render the page again with status 200, because a form validation error is not an HTTP
             // error.
-            Err(refusal) => visit.refusal = Some(refusal),
+            Err(error) => context.error = Some(error),
         }
     }
-    let needs_login = visit.refusal.clone().filter(|refusal| refusal.login.is_some());
+    let needs_login = context.error.clone().filter(|error| error.login.is_some());
     let shown = match needs_login {
-        Some(refusal) => Err(refusal),
-        None => show(visit).await,
+        Some(error) => Err(error),
+        None => show(context).await,
     };
-    shown.unwrap_or_else(|refusal| refused(visit, &refusal))
+    shown.unwrap_or_else(|error| error_page(context, &error))
 }
 
 /// Renders an error page.
-pub(crate) fn refused(visit: &Visit, refusal: &Refusal) -> Response {
-    let title = layout::section(&visit.asked.path).unwrap_or("Not found");
-    let mut response = visit.framed(
+pub(crate) fn error_page(context: &RequestContext, error: &PageError) -> Response {
+    let title = layout::section(&context.request.path).unwrap_or("Not found");
+    let mut response = context.with_layout(
         title,
         html! {
-            @match refusal.login {
-                Some(kind) => (login::service_form(visit, kind)),
-                None => (refusal),
+            @match error.login {
+                Some(kind) => (login::service_form(context, kind)),
+                None => (error),
             }
         },
     );
-    *response.status_mut() = refusal.status;
+    *response.status_mut() = error.status;
     response
 }
 
-fn show(visit: &Visit) -> BoxFuture<'_, Answer> {
-    match steps(visit)[..] {
-        [] => overview::show(visit).boxed(),
-        ["topics"] => topics::show(visit).boxed(),
-        ["topics", name] => topic::show(visit, name, "").boxed(),
-        ["topics", name, page] => topic::show(visit, name, page).boxed(),
-        ["groups"] => groups::show(visit).boxed(),
-        ["schemas"] => schemas::show(visit).boxed(),
-        ["connectors"] => connectors::show(visit).boxed(),
-        ["queries"] => queries::show(visit).boxed(),
-        ["brokers"] => brokers::show(visit).boxed(),
-        ["transactions"] => transactions::show(visit).boxed(),
-        ["security"] => security::show(visit).boxed(),
-        ["activity"] => activity::show(visit).boxed(),
-        ["login", ..] => ready(Ok(login::onward(visit.to(), visit.text("next")))).boxed(),
-        _ => ready(Err(no_page())).boxed(),
+fn show(context: &RequestContext) -> BoxFuture<'_, PageResult> {
+    match path_segments(context)[..] {
+        [] => overview::show(context).boxed(),
+        ["topics"] => topics::show(context).boxed(),
+        ["topics", name] => topic::show(context, name, "").boxed(),
+        ["topics", name, page] => topic::show(context, name, page).boxed(),
+        ["groups"] => groups::show(context).boxed(),
+        ["schemas"] => schemas::show(context).boxed(),
+        ["connectors"] => connectors::show(context).boxed(),
+        ["queries"] => queries::show(context).boxed(),
+        ["brokers"] => brokers::show(context).boxed(),
+        ["transactions"] => transactions::show(context).boxed(),
+        ["security"] => security::show(context).boxed(),
+        ["activity"] => activity::show(context).boxed(),
+        ["login", ..] => ready(Ok(login::redirect_after_login(context.urls(), context.text("next")))).boxed(),
+        _ => ready(Err(page_not_found())).boxed(),
     }
 }
 
-fn change(visit: &Visit) -> BoxFuture<'_, Answer> {
-    match steps(visit)[..] {
-        _ if visit.action() == login::SERVICE => login::to_service(visit).boxed(),
-        ["topics"] => topics::change(visit).boxed(),
-        ["topics", name] => topic::change(visit, name, "").boxed(),
-        ["topics", name, page] => topic::change(visit, name, page).boxed(),
-        ["groups"] => groups::change(visit).boxed(),
-        ["schemas"] => schemas::change(visit).boxed(),
-        ["connectors"] => connectors::change(visit).boxed(),
-        ["queries"] => queries::change(visit).boxed(),
-        ["brokers"] => brokers::change(visit).boxed(),
-        ["transactions"] => transactions::change(visit).boxed(),
-        ["security"] => security::change(visit).boxed(),
-        _ => ready(Err(Refusal::no_action())).boxed(),
+fn submit(context: &RequestContext) -> BoxFuture<'_, PageResult> {
+    match path_segments(context)[..] {
+        _ if context.action() == login::SERVICE => login::log_in_to_service(context).boxed(),
+        ["topics"] => topics::submit(context).boxed(),
+        ["topics", name] => topic::submit(context, name, "").boxed(),
+        ["topics", name, page] => topic::submit(context, name, page).boxed(),
+        ["groups"] => groups::submit(context).boxed(),
+        ["schemas"] => schemas::submit(context).boxed(),
+        ["connectors"] => connectors::submit(context).boxed(),
+        ["queries"] => queries::submit(context).boxed(),
+        ["brokers"] => brokers::submit(context).boxed(),
+        ["transactions"] => transactions::submit(context).boxed(),
+        ["security"] => security::submit(context).boxed(),
+        _ => ready(Err(PageError::unknown_action())).boxed(),
     }
 }
 
-fn steps(visit: &Visit) -> Vec<&str> {
-    visit.asked.path.iter().map(String::as_str).collect()
+fn path_segments(context: &RequestContext) -> Vec<&str> {
+    context.request.path.iter().map(String::as_str).collect()
 }
 
-fn no_page() -> Refusal {
-    Refusal::not_found("There is no page at this address.")
+fn page_not_found() -> PageError {
+    PageError::not_found("There is no page at this address.")
 }

@@ -73,7 +73,7 @@ pub(crate) struct Grant {
 pub(crate) enum ProviderError {
     /// The provider rejected the request. The description may quote the request, so it is never
     /// logged.
-    Refused { code: String, description: String },
+    Rejected { code: String, description: String },
     /// There was no response, or the response was invalid.
     Failed(String),
 }
@@ -94,13 +94,13 @@ impl Issuer {
     /// Fetches the provider's endpoints.
     pub(crate) async fn discover(&self) -> Result<Endpoints, ProviderError> {
         let url = format!("{}/.well-known/openid-configuration", self.url);
-        self.endpoints(&ask(Request::get(url).body(Bytes::new())).await?)
+        self.endpoints(&send_request(Request::get(url).body(Bytes::new())).await?)
     }
 
     fn endpoints(&self, document: &Value) -> Result<Endpoints, ProviderError> {
         let named = document["issuer"].as_str().unwrap_or_default();
         if named.trim_end_matches('/') != self.url {
-            let named = cut(named);
+            let named = truncate(named);
             let url = &self.url;
             return Err(ProviderError::Failed(format!(
                 "it reports its issuer as \"{named}\", not {url}"
@@ -117,7 +117,7 @@ impl Issuer {
             })
         };
         let methods = document["token_endpoint_auth_methods_supported"].as_array();
-        let has = |method: &str| methods.is_some_and(|all| all.iter().any(|one| one == method));
+        let has = |method: &str| methods.is_some_and(|all| all.iter().any(|item| item == method));
         Ok(Endpoints {
             authorization: endpoint("authorization_endpoint")?,
             token: endpoint("token_endpoint")?,
@@ -186,54 +186,54 @@ impl Provider {
                 fields.extend(secret.as_deref().map(|secret| ("client_secret", secret)));
             }
         }
-        let answer = ask(request.body(form(&fields).into())).await?;
-        let text = |name: &str| answer[name].as_str().map(str::to_owned);
+        let response = send_request(request.body(form(&fields).into())).await?;
+        let text = |name: &str| response[name].as_str().map(str::to_owned);
         let missing = || ProviderError::Failed("its response has no access_token".to_owned());
         Ok(Grant {
             access_token: text("access_token").ok_or_else(missing)?,
             refresh_token: text("refresh_token"),
-            lifetime: answer["expires_in"].as_u64().map(Duration::from_secs),
+            lifetime: response["expires_in"].as_u64().map(Duration::from_secs),
         })
     }
 }
 
 impl ProviderError {
     /// Creates a rejection from the provider's `error` and `error_description`.
-    pub(crate) fn refused(code: &str, description: &str) -> Self {
-        Self::Refused { code: cut(code), description: cut(description) }
+    pub(crate) fn rejected(code: &str, description: &str) -> Self {
+        Self::Rejected { code: truncate(code), description: truncate(description) }
     }
 }
 
 impl fmt::Display for ProviderError {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Refused { code, .. } => write!(formatter, "has refused the login: {code}"),
+            Self::Rejected { code, .. } => write!(formatter, "has refused the login: {code}"),
             Self::Failed(reason) => write!(formatter, "cannot be used: {reason}"),
         }
     }
 }
 
 /// Sends a request and returns the JSON body of a successful response.
-async fn ask(request: axum::http::Result<Request<Bytes>>) -> Result<Value, ProviderError> {
+async fn send_request(request: axum::http::Result<Request<Bytes>>) -> Result<Value, ProviderError> {
     let request = request.map_err(|error| ProviderError::Failed(error.to_string()))?;
     let path = request.uri().path().to_owned();
     let (status, body) = match timeout(WAIT_TIMEOUT, read(request)).await {
-        Ok(answer) => answer.map_err(|error| ProviderError::Failed(error.to_string()))?,
+        Ok(response) => response.map_err(|error| ProviderError::Failed(error.to_string()))?,
         Err(_) => return Err(ProviderError::Failed(format!("{path} did not respond in time"))),
     };
-    let answer: Value = serde_json::from_slice(&body).unwrap_or_default();
-    match answer["error"].as_str() {
+    let response: Value = serde_json::from_slice(&body).unwrap_or_default();
+    match response["error"].as_str() {
         Some(code) if matches!(status.as_u16(), 200 | 400 | 401 | 403) => {
-            let description = answer["error_description"].as_str().unwrap_or_default();
-            Err(ProviderError::refused(code, description))
+            let description = response["error_description"].as_str().unwrap_or_default();
+            Err(ProviderError::rejected(code, description))
         }
         _ if !status.is_success() => {
             Err(ProviderError::Failed(format!("{path} returned {status}")))
         }
-        _ if !answer.is_object() => {
+        _ if !response.is_object() => {
             Err(ProviderError::Failed(format!("{path} did not return a JSON object")))
         }
-        _ => Ok(answer),
+        _ => Ok(response),
     }
 }
 
@@ -259,8 +259,8 @@ fn form(fields: &[(&str, &str)]) -> String {
     pairs.collect::<Vec<_>>().join("&")
 }
 
-fn cut(words: &str) -> String {
-    words.chars().filter(|sign| !sign.is_control()).take(MESSAGE_CHARACTERS_MAX).collect()
+fn truncate(text: &str) -> String {
+    text.chars().filter(|character| !character.is_control()).take(MESSAGE_CHARACTERS_MAX).collect()
 }
 
 #[cfg(test)]
@@ -270,7 +270,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn endpoints_count_only_from_the_issuer_itself_and_with_its_encryption() {
+    fn endpoints_require_a_matching_issuer_and_no_tls_downgrade() {
         let issuer = Issuer::parse("https://login.example.org/shop/").expect("valid");
         let read = |named: &str, token: &str| {
             let document = json!({

@@ -8,40 +8,40 @@ use ottla_cluster_view::text::visible_lines;
 
 /// An error that prevented a page, page fragment or change.
 #[derive(Clone, Debug)]
-pub(crate) struct Refusal {
+pub(crate) struct PageError {
     pub(crate) status: StatusCode,
     /// The service whose login form the page must show.
     pub(crate) login: Option<ServiceKind>,
     code: Option<ErrorCode>,
-    sentence: String,
+    message: String,
     hint: Option<String>,
 }
 
-impl Refusal {
-    pub(crate) fn new(status: StatusCode, sentence: impl Into<String>) -> Self {
-        Self { status, login: None, code: None, sentence: sentence.into(), hint: None }
+impl PageError {
+    pub(crate) fn new(status: StatusCode, message: impl Into<String>) -> Self {
+        Self { status, login: None, code: None, message: message.into(), hint: None }
     }
 
     /// Creates an error for invalid input in a form or URL.
-    pub(crate) fn mistake(sentence: impl Into<String>) -> Self {
-        Self::new(StatusCode::BAD_REQUEST, sentence)
+    pub(crate) fn invalid_input(message: impl Into<String>) -> Self {
+        Self::new(StatusCode::BAD_REQUEST, message)
     }
 
-    pub(crate) fn forbidden(sentence: impl Into<String>) -> Self {
-        Self::new(StatusCode::FORBIDDEN, sentence)
+    pub(crate) fn forbidden(message: impl Into<String>) -> Self {
+        Self::new(StatusCode::FORBIDDEN, message)
     }
 
-    pub(crate) fn not_found(sentence: impl Into<String>) -> Self {
-        Self::new(StatusCode::NOT_FOUND, sentence)
+    pub(crate) fn not_found(message: impl Into<String>) -> Self {
+        Self::new(StatusCode::NOT_FOUND, message)
     }
 
     /// Creates the error for an unknown form `action`.
-    pub(crate) fn no_action() -> Self {
-        Self::mistake("This page has no such action.")
+    pub(crate) fn unknown_action() -> Self {
+        Self::invalid_input("This page has no such action.")
     }
 
     /// Creates the error for a service that is not configured.
-    pub(crate) fn no_service(kind: ServiceKind) -> Self {
+    pub(crate) fn service_not_configured(kind: ServiceKind) -> Self {
         let name = kind.name();
         let beside = match kind {
             ServiceKind::Connect => String::new(),
@@ -60,7 +60,7 @@ impl Refusal {
     }
 }
 
-impl From<Error> for Refusal {
+impl From<Error> for PageError {
     fn from(error: Error) -> Self {
         let code = error.code();
         let name = code.map_or("", ErrorCode::name);
@@ -92,42 +92,42 @@ impl From<Error> for Refusal {
     }
 }
 
-impl From<ApiError> for Refusal {
+impl From<ApiError> for PageError {
     fn from(error: ApiError) -> Self {
         Error::Api(error).into()
     }
 }
 
-impl From<ServiceError> for Refusal {
+impl From<ServiceError> for PageError {
     fn from(error: ServiceError) -> Self {
-        let sentence = sentence(&error);
+        let message = sentence(&error);
         match error {
-            ServiceError::LoginNeeded { kind } => {
-                Self { login: Some(kind), ..Self::new(StatusCode::OK, sentence) }
+            ServiceError::AuthenticationRequired { kind } => {
+                Self { login: Some(kind), ..Self::new(StatusCode::OK, message) }
             }
             // The worker's address has a default, so a missing worker is not an HTTP error.
-            ServiceError::Away { kind: ServiceKind::Connect, .. } => {
-                Self::new(StatusCode::OK, sentence).hint(
+            ServiceError::Unavailable { kind: ServiceKind::Connect, .. } => {
+                Self::new(StatusCode::OK, message).hint(
                     "Start a worker with ottla connect-distributed \
                  config/connect-distributed.properties, or set ottla.console.connect.url to \
                  your worker's URL.",
                 )
             }
-            ServiceError::Refused { status, .. } if status.is_client_error() => {
-                Self::new(status, sentence)
+            ServiceError::Rejected { status, .. } if status.is_client_error() => {
+                Self::new(status, message)
             }
-            _ => Self::new(StatusCode::BAD_GATEWAY, sentence),
+            _ => Self::new(StatusCode::BAD_GATEWAY, message),
         }
     }
 }
 
-impl Render for Refusal {
+impl Render for PageError {
     fn render(&self) -> Markup {
         html! {
             div.alert role="alert" {
                 p {
                     @if let Some(code) = self.code { b { (code.name()) } " " }
-                    (visible_lines(&self.sentence))
+                    (visible_lines(&self.message))
                 }
                 @if let Some(hint) = &self.hint { p.soft { (hint) } }
             }

@@ -21,14 +21,14 @@ use percent_encoding::percent_decode_str;
 use subtle::ConstantTimeEq as _;
 use tokio::sync::Semaphore;
 
-use crate::pages::login::openid::{self, Waiting};
-use crate::parts::address::Addresses;
+use crate::pages::login::openid::{self, PendingAuthorization};
+use crate::parts::address::UrlBuilder;
 use crate::parts::layout;
-use crate::refusal::Refusal;
-use crate::sessions::{self, Pending, RECHECK_INTERVAL, Session, Sessions};
-use crate::sites::Sites;
+use crate::refusal::PageError;
+use crate::sessions::{self, StartedLogins, RECHECK_INTERVAL, Session, Sessions};
+use crate::sites::OriginPolicy;
 use crate::streams::Owner;
-use crate::visit::{Asked, Visit};
+use crate::visit::{PageRequest, RequestContext};
 use crate::{ConsoleConfig, assets, audit, pages};
 
 /// Maximum form size after and before login.
@@ -36,7 +36,7 @@ const FORM_BYTES_MAX: usize = 16 << 20;
 const LOGIN_BYTES_MAX: usize = 64 << 10;
 /// Maximum concurrent searches, live views and exports: in total, and per user across sessions.
 const STREAMS_MAX: usize = 128;
-const STREAMS_OF_OWNER_MAX: usize = 32;
+const STREAMS_PER_OWNER_MAX: usize = 32;
 /// Maximum number of pages that read records concurrently. Each holds several megabytes, so further
 /// requests wait.
 const RECORD_PAGES_MAX: usize = 4;
@@ -70,17 +70,17 @@ pub struct ConsoleServer {
 pub(crate) struct Console {
     pub(crate) config: ConsoleConfig,
     pub(crate) sessions: Sessions,
-    pub(crate) brake: Mutex<LoginThrottle>,
+    pub(crate) login_throttle: Mutex<LoginThrottle>,
     pub(crate) pending_logins: PendingLogins,
     /// The mechanism of the last successful login.
     pub(crate) last_mechanism: Mutex<Option<Mechanism>>,
-    pub(crate) pending: Mutex<Pending<Waiting>>,
+    pub(crate) pending: Mutex<StartedLogins<PendingAuthorization>>,
     pub(crate) discoveries: Semaphore,
     pub(crate) streams: Arc<Semaphore>,
     pub(crate) streams_by_owner: Quota<Owner>,
     pub(crate) record_pages: Semaphore,
-    pub(crate) addresses: Addresses,
-    sites: Sites,
+    pub(crate) urls: UrlBuilder,
+    origin_policy: OriginPolicy,
     /// The cookie name. It includes the port, because cookies are not isolated by port.
     cookie: String,
 }
@@ -99,26 +99,26 @@ impl ConsoleServer {
             })?;
         let public = config.public_url.clone();
         let (origin, prefix) = public.map(|url| (url.origin, url.prefix)).unzip();
-        if config.asks_for_login() && !is_loopback(&address.authority) && !is_secure(&config) {
+        if config.requires_login() && !is_loopback(&address.authority) && !is_secure(&config) {
             tracing::warn!(
                 "credentials reach the console at {address} unencrypted; hint: listen on \
                  https://, or set ottla.console.url to the address of an HTTPS proxy"
             );
         }
-        let is_protected = config.asks_for_login() || address.is_secure;
+        let is_protected = config.requires_login() || address.is_secure;
         let names = (!is_protected).then(|| vec![address.host(), machine_name()]);
         let console = Arc::new(Console {
             sessions: Sessions::new(),
-            brake: Mutex::default(),
+            login_throttle: Mutex::default(),
             pending_logins: PendingLogins::default(),
             last_mechanism: Mutex::default(),
-            pending: Mutex::new(Pending::new()),
+            pending: Mutex::new(StartedLogins::new()),
             discoveries: Semaphore::new(DISCOVERIES_MAX),
             streams: Arc::new(Semaphore::new(STREAMS_MAX)),
-            streams_by_owner: Quota::new(STREAMS_OF_OWNER_MAX),
+            streams_by_owner: Quota::new(STREAMS_PER_OWNER_MAX),
             record_pages: Semaphore::new(RECORD_PAGES_MAX),
-            addresses: Addresses::new(prefix.unwrap_or_default()),
-            sites: Sites { protocol: address.protocol(), public_origin: origin, names },
+            urls: UrlBuilder::new(prefix.unwrap_or_default()),
+            origin_policy: OriginPolicy { protocol: address.protocol(), public_origin: origin, names },
             cookie: format!("ottla-console-{}", listener.address().port()),
             config,
         });
@@ -136,8 +136,8 @@ impl ConsoleServer {
 
     /// Returns true if users have to log in.
     #[must_use]
-    pub fn asks_for_login(&self) -> bool {
-        self.console.config.asks_for_login()
+    pub fn requires_login(&self) -> bool {
+        self.console.config.requires_login()
     }
 
     /// Ends all sessions, and stops listening.
@@ -151,7 +151,7 @@ impl Console {
     /// Sets the session cookie to `id`.
     pub(crate) fn set_cookie(&self, response: &mut Response, id: &str) {
         let secure = if is_secure(&self.config) { "; Secure" } else { "" };
-        let path = self.addresses.root();
+        let path = self.urls.root();
         let cookie =
             format!("{}={id}; Path={path}; HttpOnly; SameSite=Strict{secure}", self.cookie);
         let cookie =
@@ -161,7 +161,7 @@ impl Console {
 
     /// Returns the scheme and host that browsers use to reach the console.
     fn origin(&self, host: &str) -> String {
-        let Sites { public_origin, protocol, .. } = &self.sites;
+        let OriginPolicy { public_origin, protocol, .. } = &self.origin_policy;
         public_origin.clone().unwrap_or_else(|| format!("{protocol}://{host}"))
     }
 
@@ -176,12 +176,12 @@ impl Console {
     }
 
     /// Returns the request's session, or `None` if the user must log in first.
-    fn session(&self, asked: &Asked) -> Result<Option<Arc<Session>>, Refusal> {
-        let found = self.sessions.find(&asked.browser_id);
-        if found.is_some() || self.config.asks_for_login() {
+    fn session(&self, request: &PageRequest) -> Result<Option<Arc<Session>>, PageError> {
+        let found = self.sessions.find(&request.browser_id);
+        if found.is_some() || self.config.requires_login() {
             return Ok(found);
         }
-        let id = if asked.is_change { &asked.browser_id } else { sessions::SHARED };
+        let id = if request.is_post { &request.browser_id } else { sessions::SHARED };
         if let Some(shared) = self.sessions.find(id) {
             return Ok(Some(shared));
         }
@@ -196,18 +196,18 @@ fn is_secure(config: &ConsoleConfig) -> bool {
 }
 
 async fn serve(State(console): State<Arc<Console>>, request: Request) -> Response {
-    let answer = answer(&console, request).await;
+    let result = handle(&console, request).await;
     let mut response =
-        answer.unwrap_or_else(|refusal| layout::refused(&console.addresses, &refusal));
+        result.unwrap_or_else(|error| layout::error_page(&console.urls, &error));
     for (name, value) in HEADERS {
         response.headers_mut().entry(name).or_insert(HeaderValue::from_static(value));
     }
     response
 }
 
-async fn answer(console: &Arc<Console>, request: Request) -> Result<Response, Refusal> {
+async fn handle(console: &Arc<Console>, request: Request) -> Result<Response, PageError> {
     let (head, body) = request.into_parts();
-    let is_change = match head.method {
+    let is_post = match head.method {
         Method::GET | Method::HEAD => false,
         Method::POST => true,
         _ => {
@@ -222,14 +222,14 @@ async fn answer(console: &Arc<Console>, request: Request) -> Result<Response, Re
         .or(head.uri.authority().map(|authority| authority.as_str()))
         .unwrap_or_default();
     let origin = text(header::ORIGIN);
-    console.sites.check(host, origin, is_change).map_err(Refusal::forbidden)?;
+    console.origin_policy.check(host, origin, is_post).map_err(PageError::forbidden)?;
 
     let path: Vec<String> = console
-        .addresses
+        .urls
         .without_prefix(head.uri.path())
         .split('/')
-        .filter(|step| !step.is_empty())
-        .map(|step| percent_decode_str(step).decode_utf8_lossy().into())
+        .filter(|segment| !segment.is_empty())
+        .map(|segment| percent_decode_str(segment).decode_utf8_lossy().into())
         .collect();
     if let Some(asset) = assets::find(&path) {
         return Ok(asset);
@@ -237,34 +237,34 @@ async fn answer(console: &Arc<Console>, request: Request) -> Result<Response, Re
     let known_id = console.browser_id(&head);
     let peer = head.extensions.get::<Peer>().map(|peer| peer.address.ip());
     let peer = peer.map(|peer| console.config.trusted_proxies.client(peer, &head.headers));
-    let mut asked = Asked {
+    let mut page_request = PageRequest {
         path,
         query: parameters(head.uri.query().unwrap_or_default()),
         form: Vec::new(),
-        is_change,
+        is_post,
         browser_id: known_id.clone().unwrap_or_else(sessions::random_id),
         peer: peer.unwrap_or(IpAddr::V4(Ipv4Addr::UNSPECIFIED)),
     };
-    if asked.path == openid::CALLBACK && console.config.provider.is_some() {
+    if page_request.path == openid::CALLBACK && console.config.provider.is_some() {
         // The browser withheld its cookie, which must not be overwritten with a new cookie.
-        return Ok(openid::callback(&console.addresses, &asked));
+        return Ok(openid::callback(&console.urls, &page_request));
     }
     let is_linked = head.headers.get("sec-fetch-site").is_some_and(|site| site == "cross-site");
-    if is_linked && !is_change && known_id.is_none() && console.config.asks_for_login() {
+    if is_linked && !is_post && known_id.is_none() && console.config.requires_login() {
         // A new cookie would overwrite the withheld cookie and log the user out.
-        let to = &console.addresses;
-        return Ok(layout::redirect_page(to, "Opening", &to.of_request(&asked)));
+        let to = &console.urls;
+        return Ok(layout::redirect_page(to, "Opening", &to.for_request(&page_request)));
     }
     // The body counts against the shared memory budget until its fields have been used.
-    let body = if is_change { read_form(console, &asked, body).await? } else { Bytes::new() };
-    if is_change {
-        asked.form = checked_fields(console, &asked, &body)?;
+    let body = if is_post { read_form(console, &page_request, body).await? } else { Bytes::new() };
+    if is_post {
+        page_request.form = checked_fields(console, &page_request, &body)?;
     }
-    let browser_id = asked.browser_id.clone();
+    let browser_id = page_request.browser_id.clone();
     let origin = console.origin(host);
-    let mut response = match console.session(&asked)? {
-        Some(session) => in_session(Visit::new(Arc::clone(console), session, asked), &origin).await,
-        None => pages::login::answer(console, &asked, &origin).await,
+    let mut response = match console.session(&page_request)? {
+        Some(session) => handle_in_session(RequestContext::new(Arc::clone(console), session, page_request), &origin).await,
+        None => pages::login::handle(console, &page_request, &origin).await,
     };
     if known_id.is_none() {
         console.set_cookie(&mut response, &browser_id);
@@ -274,49 +274,49 @@ async fn answer(console: &Arc<Console>, request: Request) -> Result<Response, Re
 
 /// Handles a request in a session, provided that the cluster still accepts the session's
 /// credentials.
-async fn in_session(mut visit: Visit, origin: &str) -> Response {
-    if pages::login::is_logout(&visit.asked) {
-        return pages::login::out(&visit);
+async fn handle_in_session(mut context: RequestContext, origin: &str) -> Response {
+    if pages::login::is_logout(&context.request) {
+        return pages::login::log_out(&context);
     }
-    let age_max = if visit.asked.is_change { Duration::ZERO } else { RECHECK_INTERVAL };
-    match visit.session.recheck(age_max).await {
-        Ok(true) => pages::answer(&mut visit).await,
+    let age_max = if context.request.is_post { Duration::ZERO } else { RECHECK_INTERVAL };
+    match context.session.recheck(age_max).await {
+        Ok(true) => pages::handle(&mut context).await,
         Ok(false) => {
-            let principal = format!("User:{}", visit.session.user.as_deref().unwrap_or_default());
-            audit::login(&principal, audit::Login::Revoked, pages::login::CONSOLE, &visit.asked);
-            pages::login::answer(&visit.console, &visit.asked, origin).await
+            let principal = format!("User:{}", context.session.user.as_deref().unwrap_or_default());
+            audit::log_login(&principal, audit::LoginOutcome::Revoked, pages::login::CONSOLE, &context.request);
+            pages::login::handle(&context.console, &context.request, origin).await
         }
-        Err(error) => pages::refused(&visit, &error.into()),
+        Err(error) => pages::error_page(&context, &error.into()),
     }
 }
 
 async fn read_form(
     console: &Console,
-    asked: &Asked,
+    request: &PageRequest,
     body: axum::body::Body,
-) -> Result<Bytes, Refusal> {
+) -> Result<Bytes, PageError> {
     let is_unauthenticated =
-        console.config.asks_for_login() && console.sessions.find(&asked.browser_id).is_none();
+        console.config.requires_login() && console.sessions.find(&request.browser_id).is_none();
     read_body(body, if is_unauthenticated { LOGIN_BYTES_MAX } else { FORM_BYTES_MAX })
         .await
-        .map_err(unread)
+        .map_err(body_error)
 }
 
-fn unread(error: BodyError) -> Refusal {
-    Refusal::new(error.status(), format!("The form could not be read: {error}."))
+fn body_error(error: BodyError) -> PageError {
+    PageError::new(error.status(), format!("The form could not be read: {error}."))
 }
 
 /// Parses a form and verifies its CSRF token.
 fn checked_fields(
     console: &Console,
-    asked: &Asked,
+    request: &PageRequest,
     body: &[u8],
-) -> Result<Vec<(String, String)>, Refusal> {
-    let fields = form_fields(body).map_err(unread)?;
+) -> Result<Vec<(String, String)>, PageError> {
+    let fields = form_fields(body).map_err(body_error)?;
     let token = fields.iter().find(|(name, _)| name == "token").map_or("", |(_, token)| token);
-    let expected = console.sessions.token(&asked.browser_id);
+    let expected = console.sessions.token(&request.browser_id);
     if !bool::from(token.as_bytes().ct_eq(expected.as_bytes())) {
-        return Err(Refusal::forbidden(
+        return Err(PageError::forbidden(
             "Nothing was changed: the form is from before the last login or restart.",
         )
         .hint("Go back, load the page again and repeat the change."));

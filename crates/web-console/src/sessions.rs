@@ -26,7 +26,7 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep, sleep_until};
 
 pub(crate) use self::login::{Credentials, log_in};
-pub(crate) use self::pending::{Pending, StartedLogin};
+pub(crate) use self::pending::{StartedLogins, StartedLogin};
 use crate::parts::layout::Notice;
 
 /// Idle timeout of a session.
@@ -39,7 +39,7 @@ pub(crate) const RECHECK_INTERVAL: Duration = Duration::from_mins(1);
 /// Maximum stored sessions, in total and per user. At the limit, the least recently used session is
 /// evicted.
 const SESSIONS_MAX: usize = 1000;
-const SESSIONS_OF_USER_MAX: usize = 20;
+const SESSIONS_PER_USER_MAX: usize = 20;
 
 /// ID of the session that browsers share on a cluster without authentication, until they make a
 /// change. No cookie can have this ID.
@@ -53,7 +53,7 @@ pub(crate) struct Session {
     pub(crate) client: Properties,
     pub(crate) admin: Admin,
     /// `user:password` for services that have separate user accounts.
-    pub(crate) service_logins: Arc<Mutex<BTreeMap<ServiceKind, String>>>,
+    pub(crate) service_credentials: Arc<Mutex<BTreeMap<ServiceKind, String>>>,
     /// Result of the last change, which the next page shows.
     pub(crate) notice: Arc<Mutex<Option<Notice>>>,
     started_at: Instant,
@@ -61,7 +61,7 @@ pub(crate) struct Session {
     checked_at: Mutex<Instant>,
     used_at: Arc<Mutex<Instant>>,
     /// When the session's bearer token expires.
-    ends_at: Option<Instant>,
+    expires_at: Option<Instant>,
     has_ended: watch::Sender<bool>,
 }
 
@@ -73,12 +73,12 @@ impl Session {
             user,
             client,
             admin: Admin::new(cluster),
-            service_logins: Arc::default(),
+            service_credentials: Arc::default(),
             notice: Arc::default(),
             started_at: Instant::now(),
             checked_at: Mutex::new(Instant::now()),
             used_at: Arc::new(Mutex::new(Instant::now())),
-            ends_at: None,
+            expires_at: None,
             has_ended: watch::Sender::new(false),
         })
     }
@@ -119,15 +119,15 @@ impl Session {
     /// Returns when the session will end if it is not used again.
     fn deadline(&self) -> Instant {
         let latest = (self.used_at() + IDLE_MAX).min(self.started_at + AGE_MAX);
-        self.ends_at.map_or(latest, |ends_at| ends_at.min(latest))
+        self.expires_at.map_or(latest, |expires_at| expires_at.min(latest))
     }
 }
 
-type Stored = Mutex<HashMap<String, Arc<Session>>>;
+type SessionMap = Mutex<HashMap<String, Arc<Session>>>;
 
 /// The stored sessions, by id.
 pub(crate) struct Sessions {
-    stored: Arc<Stored>,
+    stored: Arc<SessionMap>,
     /// HMAC key for CSRF tokens.
     secret: String,
 }
@@ -155,11 +155,11 @@ impl Sessions {
     pub(crate) fn store(&self, id: &str, session: Session) -> Arc<Session> {
         let session = Arc::new(session);
         let mut stored = self.stored.lock();
-        let is_of_user = |other: &Session| session.user.is_some() && other.user == session.user;
+        let is_same_user = |other: &Session| session.user.is_some() && other.user == session.user;
         let has_too_many =
-            stored.values().filter(|other| is_of_user(other)).count() >= SESSIONS_OF_USER_MAX;
+            stored.values().filter(|other| is_same_user(other)).count() >= SESSIONS_PER_USER_MAX;
         if has_too_many || stored.len() >= SESSIONS_MAX {
-            let candidates = stored.iter().filter(|(_, other)| !has_too_many || is_of_user(other));
+            let candidates = stored.iter().filter(|(_, other)| !has_too_many || is_same_user(other));
             let oldest =
                 candidates.min_by_key(|(_, other)| other.used_at()).map(|(id, _)| id.clone());
             end(oldest.and_then(|id| stored.remove(&id)));
@@ -174,7 +174,7 @@ impl Sessions {
     /// old token's remaining lifetime, so that brokers never see an expired token.
     fn replace(&self, id: &str, old: &Arc<Session>, new: Session) -> Option<Arc<Session>> {
         let new = Arc::new(Session {
-            service_logins: Arc::clone(&old.service_logins),
+            service_credentials: Arc::clone(&old.service_credentials),
             notice: Arc::clone(&old.notice),
             started_at: old.started_at,
             used_at: Arc::clone(&old.used_at),
@@ -219,7 +219,7 @@ fn end(session: Option<Arc<Session>>) {
     }
 }
 
-async fn expire(stored: Weak<Stored>, id: String, session: Arc<Session>) {
+async fn expire(stored: Weak<SessionMap>, id: String, session: Arc<Session>) {
     while Instant::now() < session.deadline() {
         tokio::select! {
             () = sleep_until(session.deadline()) => {}
@@ -251,12 +251,12 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn sessions_end_half_an_hour_after_their_last_request() {
         let sessions = Sessions::new();
-        let begun = Instant::now();
+        let started_at = Instant::now();
         let stored = sessions.store("a", session("ann"));
         advance(IDLE_MAX / 2).await;
         assert!(sessions.find("a").is_some());
         stored.ended().await;
-        assert!(begun.elapsed() >= IDLE_MAX * 3 / 2);
+        assert!(started_at.elapsed() >= IDLE_MAX * 3 / 2);
         assert!(sessions.find("a").is_none());
     }
 
@@ -276,7 +276,7 @@ mod tests {
     async fn many_logins_of_one_user_end_only_that_users_sessions() {
         let sessions = Sessions::new();
         sessions.store("of bob", session("bob"));
-        for id in 0..=SESSIONS_OF_USER_MAX {
+        for id in 0..=SESSIONS_PER_USER_MAX {
             advance(Duration::from_secs(1)).await;
             sessions.store(&id.to_string(), session("ann"));
         }
@@ -284,21 +284,21 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_renewed_session_outlasts_the_first_and_its_end_is_that_of_all_before() {
+    async fn ending_a_renewed_session_ends_its_predecessors() {
         let sessions = Sessions::new();
-        let begun = Instant::now();
+        let started_at = Instant::now();
         let until = |minutes| Session {
-            ends_at: Some(begun + Duration::from_mins(minutes)),
+            expires_at: Some(started_at + Duration::from_mins(minutes)),
             ..session("ann")
         };
         let first = sessions.store("a", until(5));
         let second = sessions.replace("a", &first, until(10)).expect("it is stored");
         first.ended().await;
-        assert_eq!(begun.elapsed().as_secs(), 150);
+        assert_eq!(started_at.elapsed().as_secs(), 150);
         let third = sessions.replace("a", &second, until(15)).expect("it is stored");
         sessions.end("a");
         second.ended().await;
-        assert_eq!(begun.elapsed().as_secs(), 150);
+        assert_eq!(started_at.elapsed().as_secs(), 150);
         assert!(sessions.replace("a", &third, until(20)).is_none());
     }
 

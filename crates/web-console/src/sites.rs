@@ -30,15 +30,15 @@ impl PublicUrl {
         if uri.path().contains(';') {
             return Err(EXPECTED);
         }
-        let usual = if scheme == "https" { 443 } else { 80 };
-        let port = uri.port_u16().filter(|port| *port != usual).map(|port| format!(":{port}"));
+        let default_port = if scheme == "https" { 443 } else { 80 };
+        let port = uri.port_u16().filter(|port| *port != default_port).map(|port| format!(":{port}"));
         let origin = format!("{scheme}://{}{}", host.to_lowercase(), port.unwrap_or_default());
         Ok(Self { origin, prefix: uri.path().trim_end_matches('/').to_owned() })
     }
 }
 
 /// The host and origin policy of one listener.
-pub(crate) struct Sites {
+pub(crate) struct OriginPolicy {
     /// `http` or `https`.
     pub(crate) protocol: &'static str,
     pub(crate) public_origin: Option<String>,
@@ -47,18 +47,18 @@ pub(crate) struct Sites {
     pub(crate) names: Option<Vec<String>>,
 }
 
-impl Sites {
+impl OriginPolicy {
     /// Checks `Host` and `Origin`. A request that makes a change must include `Origin`, as browsers
     /// do.
     pub(crate) fn check(
         &self,
         host: &str,
         origin: Option<&str>,
-        is_change: bool,
+        is_post: bool,
     ) -> Result<(), String> {
         const HINT: &str =
             "If the console is behind a proxy or uses another host name, set ottla.console.url.";
-        if !self.answers_to(host) {
+        if !self.allows_host(host) {
             return Err(format!("This console does not accept the host name {host}. {HINT}"));
         }
         let is_own = |origin: &str| {
@@ -69,17 +69,17 @@ impl Sites {
             Some(origin) if !is_own(origin) => {
                 Err(format!("Pages from {origin} may not use this console. {HINT}"))
             }
-            None if is_change => Err("Changes require an Origin header.".to_owned()),
+            None if is_post => Err("Changes require an Origin header.".to_owned()),
             _ => Ok(()),
         }
     }
 
-    fn answers_to(&self, host: &str) -> bool {
+    fn allows_host(&self, host: &str) -> bool {
         let Some(names) = &self.names else { return true };
-        let name = name_of(host);
-        let of_proxy = self.public_origin.iter().filter_map(|origin| origin.split_once("://"));
+        let name = host_name(host);
+        let proxy_hosts = self.public_origin.iter().filter_map(|origin| origin.split_once("://"));
         let mut names =
-            names.iter().map(String::as_str).chain(of_proxy.map(|(_, host)| name_of(host)));
+            names.iter().map(String::as_str).chain(proxy_hosts.map(|(_, host)| host_name(host)));
         is_loopback(host)
             || name.trim_matches(['[', ']']).parse::<IpAddr>().is_ok()
             || names.any(|known| known.eq_ignore_ascii_case(name))
@@ -87,7 +87,7 @@ impl Sites {
 }
 
 /// Strips the port from a host.
-fn name_of(host: &str) -> &str {
+fn host_name(host: &str) -> &str {
     host.rsplit_once(':').filter(|(_, port)| !port.ends_with(']')).map_or(host, |(name, _)| name)
 }
 
@@ -95,10 +95,10 @@ fn name_of(host: &str) -> &str {
 mod tests {
     use super::*;
 
-    fn sites() -> Sites {
+    fn policy() -> OriginPolicy {
         let public = PublicUrl::parse("https://Tools.example.org:443/kafka/").expect("valid");
         assert_eq!(public.prefix, "/kafka");
-        Sites {
+        OriginPolicy {
             protocol: "http",
             public_origin: Some(public.origin),
             names: Some(vec!["node".into()]),
@@ -106,19 +106,19 @@ mod tests {
     }
 
     #[test]
-    fn only_known_names_are_answered() {
+    fn only_known_hosts_are_allowed() {
         for host in ["localhost:1", "10.0.0.7:1", "[2001:db8::7]", "NODE:1", "tools.example.org"] {
-            assert_eq!(sites().check(host, None, false), Ok(()), "{host}");
+            assert_eq!(policy().check(host, None, false), Ok(()), "{host}");
         }
         for host in ["", "other.example.org:1", "10.0.0.7.example.org"] {
-            assert!(sites().check(host, None, false).is_err(), "{host}");
-            assert_eq!(Sites { names: None, ..sites() }.check(host, None, false), Ok(()));
+            assert!(policy().check(host, None, false).is_err(), "{host}");
+            assert_eq!(OriginPolicy { names: None, ..policy() }.check(host, None, false), Ok(()));
         }
     }
 
     #[test]
     fn changes_come_from_the_console_or_its_proxy() {
-        let allows = |origin| sites().check("localhost:1", origin, true).is_ok();
+        let allows = |origin| policy().check("localhost:1", origin, true).is_ok();
         assert!(allows(Some("http://localhost:1")));
         assert!(allows(Some("https://tools.example.org")));
         for origin in

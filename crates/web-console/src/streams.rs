@@ -19,9 +19,9 @@ use maud::{Markup, Render as _};
 use tokio::sync::mpsc;
 use tokio::time::{sleep, timeout};
 
-use crate::refusal::Refusal;
+use crate::refusal::PageError;
 use crate::sessions::{RECHECK_INTERVAL, Session};
-use crate::visit::{Answer, Visit};
+use crate::visit::{PageResult, RequestContext};
 
 /// Maximum number of chunks buffered for the browser.
 const CHUNKS_MAX: usize = 2;
@@ -36,13 +36,13 @@ pub(crate) const ALERTS: &str = "alerts";
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub(crate) enum Owner {
     User(String),
-    Address(IpAddr),
+    PageUrl(IpAddr),
 }
 
 /// The sending end of a streaming response.
 #[derive(Clone)]
-pub(crate) struct Outlet {
-    pieces: mpsc::Sender<io::Result<Bytes>>,
+pub(crate) struct ChunkSender {
+    chunks: mpsc::Sender<io::Result<Bytes>>,
     session: Arc<Session>,
 }
 
@@ -56,12 +56,12 @@ pub(crate) enum Edit {
     Prepend(&'static str, Markup),
 }
 
-impl Outlet {
+impl ChunkSender {
     /// Sends a chunk of the response.
-    pub(crate) async fn send(&self, piece: impl Into<Bytes>) {
+    pub(crate) async fn send(&self, chunk: impl Into<Bytes>) {
         self.session.touch();
         // If the receiver is gone, the task is about to be canceled anyway.
-        let _ = self.pieces.send(Ok(piece.into())).await;
+        let _ = self.chunks.send(Ok(chunk.into())).await;
     }
 
     /// Sends edits as one event. On reconnecting, the script passes the last `position` as the
@@ -78,27 +78,27 @@ impl Outlet {
     }
 }
 
-/// A future that writes to an `Outlet`.
-pub(crate) type Work = BoxFuture<'static, Result<(), Refusal>>;
+/// A future that writes to an `ChunkSender`.
+pub(crate) type Work = BoxFuture<'static, Result<(), PageError>>;
 
-impl Visit {
+impl RequestContext {
     /// Responds with the event stream for a `data-events` element. The script does not reconnect
     /// after `work` finishes.
-    pub(crate) fn events(&self, work: impl FnOnce(Outlet) -> Work) -> Answer {
-        let body = self.stream(|outlet| {
-            let mut work = work(outlet.clone());
+    pub(crate) fn events(&self, work: impl FnOnce(ChunkSender) -> Work) -> PageResult {
+        let body = self.stream(|sender| {
+            let mut work = work(sender.clone());
             Box::pin(async move {
                 let outcome = loop {
                     if let Ok(outcome) = timeout(KEEP_ALIVE, &mut work).await {
                         break outcome;
                     }
                     // A full channel needs no keep-alive.
-                    let _ = outlet.pieces.try_send(Ok(Bytes::from_static(b":\n\n")));
+                    let _ = sender.chunks.try_send(Ok(Bytes::from_static(b":\n\n")));
                 };
-                if let Err(refusal) = outcome {
-                    outlet.edit(vec![Edit::Fill(ALERTS, refusal.render())], None).await;
+                if let Err(error) = outcome {
+                    sender.edit(vec![Edit::Fill(ALERTS, error.render())], None).await;
                 }
-                outlet.send("event: end\ndata:\n\n").await;
+                sender.send("event: end\ndata:\n\n").await;
                 Ok(())
             })
         })?;
@@ -108,28 +108,28 @@ impl Visit {
 
     /// Returns a body that `work` writes. If `work` fails or is canceled, the connection is
     /// aborted, so that a partial file never looks complete.
-    pub(crate) fn stream(&self, work: impl FnOnce(Outlet) -> Work) -> Result<Body, Refusal> {
+    pub(crate) fn stream(&self, work: impl FnOnce(ChunkSender) -> Work) -> Result<Body, PageError> {
         let session = Arc::clone(&self.session);
-        let owner = session.user.clone().map_or(Owner::Address(self.asked.peer), Owner::User);
-        let of_owner = self.console.streams_by_owner.try_acquire(owner);
-        let of_all = Arc::clone(&self.console.streams).try_acquire_owned().ok();
-        let permits = of_owner.zip(of_all).ok_or_else(|| {
-            let sentence = "Too many searches and live views are open.";
-            Refusal::new(StatusCode::TOO_MANY_REQUESTS, sentence).hint("Close one of them.")
+        let owner = session.user.clone().map_or(Owner::PageUrl(self.request.peer), Owner::User);
+        let owner_permit = self.console.streams_by_owner.try_acquire(owner);
+        let global_permit = Arc::clone(&self.console.streams).try_acquire_owned().ok();
+        let permits = owner_permit.zip(global_permit).ok_or_else(|| {
+            let message = "Too many searches and live views are open.";
+            PageError::new(StatusCode::TOO_MANY_REQUESTS, message).hint("Close one of them.")
         })?;
-        let (pieces, mut received) = mpsc::channel(CHUNKS_MAX);
-        let work = work(Outlet { pieces: pieces.clone(), session: Arc::clone(&session) });
+        let (chunks, mut received) = mpsc::channel(CHUNKS_MAX);
+        let work = work(ChunkSender { chunks: chunks.clone(), session: Arc::clone(&session) });
         tokio::spawn(async move {
-            let is_whole = tokio::select! {
+            let is_complete = tokio::select! {
                 outcome = work => outcome.is_ok(),
-                () = pieces.closed() => return,
+                () = chunks.closed() => return,
                 () = session.ended() => false,
                 () = recheck_until_rejected(&session) => false,
             };
             drop((permits, session));
-            if !is_whole {
+            if !is_complete {
                 // The browser may already have disconnected.
-                let _ = pieces.send(Err(io::Error::other("the response is incomplete"))).await;
+                let _ = chunks.send(Err(io::Error::other("the response is incomplete"))).await;
             }
         });
         Ok(Body::from_stream(stream::poll_fn(move |context| received.poll_recv(context))))

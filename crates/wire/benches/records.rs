@@ -49,12 +49,12 @@ fn kernels(criterion: &mut Criterion) {
             bencher.iter(|| validate_produce(black_box(&bytes), 9, &limits, &rules));
         });
         for kind in CompressionType::ALL {
-            let compressed = batch(count, Compression::of(kind));
+            let compressed = batch(count, Compression::new(kind));
             group.bench_function(format!("validate-{kind}"), |bencher| {
                 bencher.iter(|| validate_produce(black_box(&compressed), 9, &limits, &rules));
             });
             group.bench_function(format!("build-{kind}"), |bencher| {
-                bencher.iter(|| batch_again(&bytes, Compression::of(kind)));
+                bencher.iter(|| batch_again(&bytes, Compression::new(kind)));
             });
         }
         group.finish();

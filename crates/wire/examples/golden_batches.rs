@@ -23,7 +23,7 @@ fn main() -> Result<(), Box<dyn Error>> {
             CompressionType::Lz4 => &[1, 3, 12, 17],
             CompressionType::Zstd => &[-131_072, 1, 22],
         };
-        let mut compressions = vec![Compression::of(kind)];
+        let mut compressions = vec![Compression::new(kind)];
         for level in levels {
             compressions
                 .push(Compression::with_level(kind, *level).ok_or("invalid compression level")?);

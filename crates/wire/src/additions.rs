@@ -136,7 +136,7 @@ mod tests {
     fn events_round_trip() {
         let [resource, principal, address, request, detail] =
             ["r", "p", "a", "q", "d"].map(str::to_owned);
-        let refusal = Event {
+        let denial = Event {
             kind: EventKind::Refusal,
             first_ms: 1,
             last_ms: 2,
@@ -151,7 +151,7 @@ mod tests {
             detail,
         };
         let login = Event { kind: EventKind::RefusedLogin, ..Event::default() };
-        for events in [vec![refusal, login], vec![Event::default()]] {
+        for events in [vec![denial, login], vec![Event::default()]] {
             check(&NodeActivity { complete_since_ms: 5, events });
         }
     }

@@ -173,14 +173,14 @@ mod tests {
     fn lengths_have_bounds() {
         assert_eq!(frame_length(&[0, 0, 0], 9), Ok(None));
         assert_eq!(frame_length(&[0, 0, 0, 9], 9), Ok(Some(9)));
-        let refused = FrameError::TooLarge { length: 10, length_max: 9 };
-        assert_eq!(frame_length(&[0, 0, 0, 10], 9), Err(refused));
+        let rejected = FrameError::TooLarge { length: 10, length_max: 9 };
+        assert_eq!(frame_length(&[0, 0, 0, 10], 9), Err(rejected));
         assert_eq!(frame_length(&[0xff; 4], 9), Err(FrameError::Negative { length: -1 }));
         assert_eq!(take_frame(&mut BytesMut::from(&[0, 0, 0, 0][..]), 9), Ok(Some(Bytes::new())));
     }
 
     #[test]
-    fn refused_responses_leave_no_bytes() {
+    fn failed_encodes_leave_no_bytes() {
         let mut writer = Writer::chunked();
         let response =
             HeartbeatResponse { throttle_time_ms: 1, error_code: 2, ..Default::default() };

@@ -75,13 +75,13 @@ impl FromStr for Uuid {
     type Err = ParseUuidError;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        let refuse = |decoded| ParseUuidError { text: text.to_owned(), decoded };
+        let invalid = |decoded| ParseUuidError { text: text.to_owned(), decoded };
         // Sixteen bytes are 24 characters with padding; longer input is not worth decoding.
         if text.len() > 24 {
-            return Err(refuse(text.len() * 3 / 4));
+            return Err(invalid(text.len() * 3 / 4));
         }
-        let decoded = LENIENT.decode(text.trim_end_matches('=')).map_err(|_| refuse(0))?;
-        decoded.try_into().map(Uuid).map_err(|decoded: Vec<u8>| refuse(decoded.len()))
+        let decoded = LENIENT.decode(text.trim_end_matches('=')).map_err(|_| invalid(0))?;
+        decoded.try_into().map(Uuid).map_err(|decoded: Vec<u8>| invalid(decoded.len()))
     }
 }
 
@@ -104,8 +104,8 @@ mod tests {
             assert_eq!(text.parse(), Ok(id));
             assert_eq!(format!("{text}==").parse(), Ok(id));
         }
-        for refused in ["", "A", "AAAA", "AAAAAAAAAAAAAAAAAAAAA!", "AAAAAAAAAAAAAAAAAAAAAAAAAAAA"] {
-            assert!(refused.parse::<Uuid>().is_err(), "{refused:?}");
+        for rejected in ["", "A", "AAAA", "AAAAAAAAAAAAAAAAAAAAA!", "AAAAAAAAAAAAAAAAAAAAAAAAAAAA"] {
+            assert!(rejected.parse::<Uuid>().is_err(), "{rejected:?}");
         }
     }
 

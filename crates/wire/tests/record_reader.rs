@@ -12,7 +12,7 @@ const VALUE_SIZES: [usize; 8] = [0, (1 << 20) - 30, 9, 3 << 20, 1, 1 << 20, 700_
 const HEADERS: [HeaderView<'static>; 2] = [HeaderView { key: b"h", value: None }; 2];
 
 fn batch(kind: CompressionType) -> Batch {
-    let options = BatchOptions { compression: Compression::of(kind), ..BatchOptions::default() };
+    let options = BatchOptions { compression: Compression::new(kind), ..BatchOptions::default() };
     let mut builder = BatchBuilder::new(options);
     for (index, size) in (0u8..).zip(VALUE_SIZES) {
         let value = vec![index; size];
@@ -62,7 +62,7 @@ fn large_batches_are_rewritten_with_every_codec() {
     let source = batch(CompressionType::Zstd);
     let mut expected = whole(&source);
     let rebuilt = CompressionType::ALL.map(|kind| {
-        let bytes = rebuild_within(&source.view(), Compression::of(kind), usize::MAX);
+        let bytes = rebuild_within(&source.view(), Compression::new(kind), usize::MAX);
         let rebuilt = Batch::first(&bytes.expect("a batch").freeze()).expect("a whole batch");
         assert_eq!(rebuilt.attributes.compression(), Ok(kind));
         assert!(whole(&rebuilt) == expected, "{kind}");

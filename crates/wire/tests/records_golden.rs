@@ -173,7 +173,7 @@ fn empties_batches_as_kafkas_cleaner_does() {
         let mut builder = BatchBuilder::new(BatchOptions {
             base_offset: 50,
             partition_leader_epoch: 9,
-            compression: Compression::of(kind),
+            compression: Compression::new(kind),
             producer_id: 4711,
             producer_epoch: 3,
             base_sequence: 17,
@@ -254,9 +254,9 @@ fn verdict(
         after_max_ms: if rule == 2 { 1000 } else { i64::MAX },
         needs_key: rule == 3,
     };
-    let outcome = validate_produce(batch, version, &BatchLimits { bytes_max }, &rules)
+    let result = validate_produce(batch, version, &BatchLimits { bytes_max }, &rules)
         .map(|(_, summary)| summary);
-    let text = match &outcome {
+    let text = match &result {
         Ok(summary) => {
             let max = if rule == 1 { NOW } else { summary.max_timestamp };
             format!("0 max={max} rebuilt=false")
@@ -272,12 +272,12 @@ fn verdict(
             text
         }
     };
-    (text, outcome)
+    (text, result)
 }
 
 /// Intended differences from Kafka.
-fn deliberate(expected: &str, outcome: &Result<Summary, BatchError>) -> Option<&'static str> {
-    match outcome {
+fn deliberate(expected: &str, result: &Result<Summary, BatchError>) -> Option<&'static str> {
+    match result {
         // Kafka tries to rebuild such batches, but fails because it has already discarded their
         // keys.
         Ok(summary) if expected == "-1" && !summary.has_consecutive_offsets => Some("rebuilt"),
@@ -307,7 +307,7 @@ fn validates_batches_as_kafka_does() {
         rest = tail;
         let (case, expected) = line.split_once(" | ").expect("a case and a verdict");
         let fields: Vec<&str> = case.splitn(4, ' ').collect();
-        let (actual, outcome) = verdict(
+        let (actual, result) = verdict(
             batch,
             fields[0].parse().expect("a rule"),
             fields[1].parse().expect("a version"),
@@ -316,7 +316,7 @@ fn validates_batches_as_kafka_does() {
         if actual == expected {
             continue;
         }
-        match deliberate(expected, &outcome) {
+        match deliberate(expected, &result) {
             Some(reason) => *deliberately.entry(reason).or_insert(0) += 1,
             None => differences
                 .push(format!("{number}: {case}\n    Kafka: {expected}\n    Ottla: {actual}")),

@@ -45,7 +45,7 @@ fn peak(work: impl FnOnce()) -> usize {
 
 fn wrapped(kind: CompressionType, count: i32, records: &[u8]) -> Vec<u8> {
     let mut batch = vec![0; 61];
-    compress(Compression::of(kind), records, &mut batch).expect("memory takes every byte");
+    compress(Compression::new(kind), records, &mut batch).expect("memory takes every byte");
     let header = BatchHeader {
         base_offset: 0,
         length: batch.len() as i32 - 12,
@@ -107,9 +107,9 @@ fn memory_stays_bounded() {
         assert!(used < SMALL, "validating {kind} took {used} bytes");
 
         let used = peak(|| {
-            let outcome = view.records(1000).expect_err("more than the limit");
+            let result = view.records(1000).expect_err("more than the limit");
             assert_eq!(
-                outcome,
+                result,
                 BatchError::Compression(CompressionError::TooLarge { bytes_max: 1000 })
             );
         });

@@ -108,7 +108,7 @@ proptest! {
         kind in select(&CompressionType::ALL[..]),
         other in select(&CompressionType::ALL[..]),
     ) {
-        let compression = Compression::of(kind);
+        let compression = Compression::new(kind);
         let bytes = batch(&contents, BatchOptions { compression, ..BatchOptions::default() });
         prop_assert_eq!(&read(&bytes), &contents);
         let (view, summary) = validate_produce(&bytes, 9, &LIMITS, &RULES).expect("a good batch");
@@ -117,7 +117,7 @@ proptest! {
         prop_assert_eq!(summary.max_timestamp, contents.iter().map(|content| content.0).max().expect("one"));
         prop_assert_eq!(summary.max_timestamp, contents[summary.max_timestamp_index as usize].0);
         prop_assert_eq!(summary.max_timestamp, view.max_timestamp);
-        let again = rebuild(&view, Compression::of(other), BYTES_MAX).expect("a batch").freeze();
+        let again = rebuild(&view, Compression::new(other), BYTES_MAX).expect("a batch").freeze();
         prop_assert_eq!(&read(&again), &contents);
         prop_assert_eq!(summary.records_bytes, batch(&contents, BatchOptions::default()).len() - 61);
     }
@@ -130,7 +130,7 @@ proptest! {
         epoch in any::<i32>(),
         append_time in any::<i64>(),
     ) {
-        let compression = Compression::of(kind);
+        let compression = Compression::new(kind);
         let mut bytes = batch(&contents, BatchOptions { compression, ..BatchOptions::default() }).to_vec();
         let mut patch = BatchMut::first(&mut bytes).expect("a whole batch");
         patch.set_last_offset(base_offset + contents.len() as i64 - 1);
@@ -164,7 +164,7 @@ proptest! {
         kind in select(&CompressionType::ALL[..]),
         hits in vec((any::<prop::sample::Index>(), any::<u8>()), 1..6),
     ) {
-        let compression = Compression::of(kind);
+        let compression = Compression::new(kind);
         let mut bytes = batch(&contents, BatchOptions { compression, ..BatchOptions::default() }).to_vec();
         for (at, value) in hits {
             let at = at.index(bytes.len());

@@ -22,8 +22,8 @@ type LruKey = (u64, u64);
 
 /// The open files of a broker's logs.
 #[derive(Debug)]
-pub struct Descriptors {
-    most: usize,
+pub struct DescriptorCache {
+    limit: usize,
     /// Number of files opened so far, which serves as the LRU clock. All uses between two opens
     /// have the same time.
     openings: AtomicU64,
@@ -40,9 +40,9 @@ pub struct Descriptors {
 pub struct OpenFile {
     file: Arc<dyn File>,
     number: u64,
-    used: AtomicU64,
+    last_used: AtomicU64,
     /// The time component of the file's key in the table. Changed only under the table's lock.
-    placed: AtomicU64,
+    queued_at: AtomicU64,
 }
 
 impl OpenFile {
@@ -53,17 +53,17 @@ impl OpenFile {
 }
 
 /// No limit.
-impl Default for Descriptors {
-    fn default() -> Descriptors {
-        Descriptors::new(usize::MAX)
+impl Default for DescriptorCache {
+    fn default() -> DescriptorCache {
+        DescriptorCache::new(usize::MAX)
     }
 }
 
-impl Descriptors {
-    /// Creates a limit of `most` open files, with a minimum of one.
-    pub fn new(most: usize) -> Descriptors {
-        Descriptors {
-            most: most.max(1),
+impl DescriptorCache {
+    /// Creates a limit of `limit` open files, with a minimum of one.
+    pub fn new(limit: usize) -> DescriptorCache {
+        DescriptorCache {
+            limit: limit.max(1),
             openings: AtomicU64::new(0),
             open: Mutex::new(BTreeMap::new()),
             pinned: Mutex::new(Vec::new()),
@@ -79,7 +79,7 @@ impl Descriptors {
     /// Returns true if files that cannot be closed take up half of the limit. Reads that can wait
     /// should not open more.
     pub fn is_congested(&self) -> bool {
-        let limit = self.most.div_ceil(2);
+        let limit = self.limit.div_ceil(2);
         self.pinned_count.load(Ordering::Relaxed) >= limit && self.count_pinned() >= limit
     }
 
@@ -124,11 +124,11 @@ impl Descriptors {
 
     fn admit(&self, file: Arc<dyn File>) -> Arc<OpenFile> {
         let number = self.openings.fetch_add(1, Ordering::Relaxed);
-        let used = AtomicU64::new(number);
-        let placed = AtomicU64::new(number);
-        let admitted = Arc::new(OpenFile { file, number, used, placed });
+        let last_used = AtomicU64::new(number);
+        let queued_at = AtomicU64::new(number);
+        let admitted = Arc::new(OpenFile { file, number, last_used, queued_at });
         // A quarter of the limit always remains, so that a slow reader cannot make every append reopen its files.
-        let capacity = self.most.saturating_sub(self.count_pinned()).max(self.most.div_ceil(4));
+        let capacity = self.limit.saturating_sub(self.count_pinned()).max(self.limit.div_ceil(4));
         let mut open = self.open.lock();
         open.insert((number, number), Arc::clone(&admitted));
         let excess = open.len().saturating_sub(capacity);
@@ -139,14 +139,14 @@ impl Descriptors {
     }
 
     /// Marks the file as recently used.
-    pub fn used(&self, file: &OpenFile) {
-        file.used.store(self.openings.load(Ordering::Relaxed), Ordering::Relaxed);
+    pub fn touch(&self, file: &OpenFile) {
+        file.last_used.store(self.openings.load(Ordering::Relaxed), Ordering::Relaxed);
     }
 
     /// Closes a file that will not be used again.
     pub fn close(&self, file: &OpenFile) {
         let mut open = self.open.lock();
-        let closed = open.remove(&(file.placed.load(Ordering::Relaxed), file.number));
+        let closed = open.remove(&(file.queued_at.load(Ordering::Relaxed), file.number));
         drop(open);
         drop(closed);
     }
@@ -167,12 +167,12 @@ impl Descriptors {
 fn take_oldest(open: &mut BTreeMap<LruKey, Arc<OpenFile>>, count: usize) -> Vec<Arc<OpenFile>> {
     let mut taken = Vec::with_capacity(count);
     while taken.len() < count
-        && let Some(((placed, number), file)) = open.pop_first()
+        && let Some(((queued_at, number), file)) = open.pop_first()
     {
-        let used = file.used.load(Ordering::Relaxed);
-        if used > placed {
-            file.placed.store(used, Ordering::Relaxed);
-            open.insert((used, number), file);
+        let last_used = file.last_used.load(Ordering::Relaxed);
+        if last_used > queued_at {
+            file.queued_at.store(last_used, Ordering::Relaxed);
+            open.insert((last_used, number), file);
         } else {
             taken.push(file);
         }
@@ -197,14 +197,14 @@ mod tests {
     #[test]
     fn least_recently_used_files_are_closed() {
         let disk = MemoryDisk::new(1);
-        let descriptors = Descriptors::new(3);
+        let descriptors = DescriptorCache::new(3);
         let open = |name: &str| Arc::downgrade(&descriptors.open(opener(&disk, name)).unwrap());
         let [a, b, c] = ["a", "b", "c"].map(open);
-        descriptors.used(&a.upgrade().unwrap());
+        descriptors.touch(&a.upgrade().unwrap());
         let d = open("d");
         let is_open = |file: &std::sync::Weak<OpenFile>| file.upgrade().is_some();
         assert_eq!([&a, &b, &c, &d].map(is_open), [true, false, true, true]);
-        descriptors.used(&c.upgrade().unwrap());
+        descriptors.touch(&c.upgrade().unwrap());
         let e = open("e");
         assert_eq!([&a, &c, &d, &e].map(is_open), [false, true, true, true]);
         descriptors.close(&c.upgrade().unwrap());
@@ -218,7 +218,7 @@ mod tests {
     #[test]
     fn file_in_use_stays_open_after_eviction() {
         let disk = MemoryDisk::new(1);
-        let descriptors = Descriptors::new(1);
+        let descriptors = DescriptorCache::new(1);
         let file = Arc::clone(descriptors.open(opener(&disk, "a")).unwrap().file());
         descriptors.open(opener(&disk, "b")).unwrap();
         assert_eq!(descriptors.open_files(), 1);
@@ -229,7 +229,7 @@ mod tests {
     #[test]
     fn files_in_use_count_toward_the_limit() {
         let disk = MemoryDisk::new(1);
-        let descriptors = Descriptors::new(16);
+        let descriptors = DescriptorCache::new(16);
         let open = |number: usize| descriptors.open(opener(&disk, &number.to_string())).unwrap();
         let mut in_use = Vec::new();
         while !descriptors.is_congested() {
@@ -252,7 +252,7 @@ mod tests {
     #[test]
     fn descriptors_are_returned_when_the_system_has_none_left() {
         let disk = MemoryDisk::new(1);
-        let descriptors = Descriptors::default();
+        let descriptors = DescriptorCache::default();
         let system_has = 5;
         let limited = |name: &'static str| {
             let open = opener(&disk, name);

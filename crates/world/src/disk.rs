@@ -28,7 +28,7 @@ pub enum OpenMode {
 
 /// A directory entry.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Entry {
+pub struct DirEntry {
     /// Name without its directory. Names that are not UTF-8 are not listed.
     pub name: String,
     /// Whether the entry is a directory.
@@ -104,7 +104,7 @@ pub trait Disk: Debug + Send + Sync {
     fn create_dir_all(&self, path: &Path) -> io::Result<()>;
 
     /// Lists a directory's entries, sorted by name.
-    fn read_dir(&self, path: &Path) -> io::Result<Vec<Entry>>;
+    fn read_dir(&self, path: &Path) -> io::Result<Vec<DirEntry>>;
 
     /// Renames a file or directory, replacing any file at the destination.
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()>;
@@ -137,7 +137,7 @@ pub trait Disk: Debug + Send + Sync {
 
 /// Returns true if a file cannot grow because the disk is full or a quota or file size limit was
 /// reached.
-pub fn is_without_room(error: &io::Error) -> bool {
+pub fn is_disk_full(error: &io::Error) -> bool {
     use ErrorKind::{FileTooLarge, QuotaExceeded, StorageFull};
     matches!(error.kind(), StorageFull | QuotaExceeded | FileTooLarge)
 }
@@ -214,7 +214,7 @@ pub fn write_all_at(
 
 /// Writes at least the first `needed` bytes of `slices` and returns the number written. The
 /// remaining bytes are optional and may be omitted if the disk is full.
-pub fn write_needed_at(
+pub fn write_at_least(
     file: &dyn File,
     mut slices: &mut [IoSlice<'_>],
     needed: usize,
@@ -238,12 +238,12 @@ pub fn write_needed_at(
 
 /// Rewrites the first `len` bytes unchanged, which marks them dirty so that the next sync flushes
 /// them.
-pub fn write_again(file: &dyn File, len: u64) -> io::Result<()> {
-    const PIECE_BYTES: u64 = 1 << 20;
-    let mut piece = vec![0; len.min(PIECE_BYTES) as usize];
+pub fn rewrite(file: &dyn File, len: u64) -> io::Result<()> {
+    const CHUNK_BYTES: u64 = 1 << 20;
+    let mut block = vec![0; len.min(CHUNK_BYTES) as usize];
     let mut position = 0;
     while position < len {
-        let bytes = &mut piece[..(len - position).min(PIECE_BYTES) as usize];
+        let bytes = &mut block[..(len - position).min(CHUNK_BYTES) as usize];
         read_exact_at(file, bytes, position)?;
         write_all_at(file, &mut [IoSlice::new(bytes)], position)?;
         position += bytes.len() as u64;
@@ -298,7 +298,7 @@ fn write_and_rename(disk: &dyn Disk, path: &Path, contents: &[u8], sync: bool) -
     let temporary = temporary_path(path);
     let file = disk.open(&temporary, OpenMode::Truncate)?;
     let written = write_all_at(file.as_ref(), &mut [IoSlice::new(contents)], 0);
-    if written.as_ref().is_err_and(is_without_room) {
+    if written.as_ref().is_err_and(is_disk_full) {
         // Free the space that the partial file uses. The write error is the one to report.
         let _ = disk.remove_file(&temporary);
     }

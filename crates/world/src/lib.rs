@@ -23,7 +23,7 @@ pub mod real;
 pub mod room;
 pub mod steady;
 
-pub use descriptors::Descriptors;
+pub use descriptors::DescriptorCache;
 pub use disk::{Disk, File, OpenMode};
 pub use ottla_clock::{Clock, Random};
 pub use real::{OsRandom, RealDisk, SystemClock};

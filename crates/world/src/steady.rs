@@ -14,25 +14,25 @@ use crate::Clock;
 #[derive(Clone)]
 pub struct SteadyClock {
     clock: Arc<dyn Clock>,
-    began_ms: MonotonicMillis,
-    began: MonotonicTime,
+    started_ms: MonotonicMillis,
+    started_at: MonotonicTime,
 }
 
 impl SteadyClock {
     /// Creates a steady clock that starts at the current wall-clock time of `clock`.
     #[must_use]
     pub fn new(clock: Arc<dyn Clock>) -> Self {
-        let began_ms = MonotonicMillis(clock.now_ms());
-        let began = clock.monotonic_time();
-        Self { clock, began_ms, began }
+        let started_ms = MonotonicMillis(clock.now_ms());
+        let started_at = clock.monotonic_time();
+        Self { clock, started_ms, started_at }
     }
 
     /// Returns milliseconds since the Unix epoch, anchored to the wall clock at creation. The value
     /// never decreases or jumps.
     #[must_use]
     pub fn now(&self) -> MonotonicMillis {
-        let elapsed = self.clock.monotonic_time().duration_since(self.began);
-        self.began_ms.saturating_add(i64::try_from(elapsed.as_millis()).unwrap_or(i64::MAX))
+        let elapsed = self.clock.monotonic_time().duration_since(self.started_at);
+        self.started_ms.saturating_add(i64::try_from(elapsed.as_millis()).unwrap_or(i64::MAX))
     }
 }
 

@@ -11,7 +11,7 @@ use ottla_file_formats::avro::Reader;
 use ottla_registry::schema::avro::AvroSchema;
 use ottla_security::stores::{KeystoreConfig, TruststoreConfig};
 use ottla_serializers::avro::{Form, decode};
-use ottla_sql::parser::{self, NamedTypes};
+use ottla_sql::parser::{self, CustomTypes};
 
 pub use ottla_connectors_postgres::fuzzing::pgoutput;
 pub use ottla_diskless::fuzzing::{journal_index, manifest as snapshot_manifest};
@@ -121,7 +121,7 @@ pub fn avro_file(input: &[u8]) -> bool {
 pub fn sql(input: &[u8]) -> bool {
     let text = String::from_utf8_lossy(input);
     parser::statement_heads(&text).for_each(drop);
-    parser::script_as_written(&text, &mut NamedTypes::new()).is_ok()
+    parser::parse_script_verbatim(&text, &mut CustomTypes::new()).is_ok()
 }
 
 /// A store in JKS, PKCS 12 or PEM with the password `secret`. It is also read without the password, which skips the

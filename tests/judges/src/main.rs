@@ -15,7 +15,7 @@ use std::process::ExitCode;
 /// The xtask subcommands that this program implements
 #[derive(Debug, Parser)]
 #[command(name = "cargo xtask", bin_name = "cargo xtask")]
-enum Verb {
+enum Task {
     /// Test a fresh server with real clients
     Conformance(conformance::Options),
     /// Send the same requests to Apache Kafka and Ottla, and compare the responses
@@ -32,12 +32,12 @@ enum Verb {
 
 fn main() -> ExitCode {
     let root = tooling::root();
-    tooling::exit_code(match Verb::parse() {
-        Verb::Conformance(options) => conformance::run(root, &options),
-        Verb::Differ(options) => differ::run(root, &options),
-        Verb::Drill(options) => drill::run(root, &options),
-        Verb::Streams(options) => streams::run(root, &options),
-        Verb::Nginx => nginx::run(root),
-        Verb::Pipeline(options) => pipeline::run(root, &options),
+    tooling::exit_code(match Task::parse() {
+        Task::Conformance(options) => conformance::run(root, &options),
+        Task::Differ(options) => differ::run(root, &options),
+        Task::Drill(options) => drill::run(root, &options),
+        Task::Streams(options) => streams::run(root, &options),
+        Task::Nginx => nginx::run(root),
+        Task::Pipeline(options) => pipeline::run(root, &options),
     })
 }

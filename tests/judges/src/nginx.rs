@@ -8,11 +8,11 @@ use std::path::Path;
 use std::process::Command;
 
 use anyhow::{Context as _, Result};
-use tooling::{Clients, Outcome, cache_folder, ottla_binary};
+use tooling::{Clients, TestCounts, cache_directory, ottla_binary};
 
 /// Runs the script against the release build.
 pub fn run(root: &Path) -> Result<()> {
-    let clients = Clients { root: root.to_owned(), cache: cache_folder()? };
+    let clients = Clients { root: root.to_owned(), cache: cache_directory()? };
     let mut command = Command::new(root.join("tests/system/nginx.sh"));
     command.env("OTTLA_BINARY", ottla_binary(root));
     match clients.jars() {
@@ -30,11 +30,11 @@ pub fn run(root: &Path) -> Result<()> {
     if !done.status.success() && outcome.failed == 0 {
         outcome.failed = 1;
     }
-    outcome.close("checks of the nginx run failed")
+    outcome.finish("checks of the nginx run failed")
 }
 
-fn count(text: &str) -> Outcome {
-    let mut outcome = Outcome::default();
+fn count(text: &str) -> TestCounts {
+    let mut outcome = TestCounts::default();
     for line in text.lines() {
         match line.split_whitespace().next() {
             Some("ok") => outcome.passed += 1,
@@ -52,7 +52,7 @@ mod tests {
     #[test]
     fn lines_of_the_script_are_counted() {
         let text = "ok      kcat\nkilled after 7\nFAILED  a\nskipped b: c\n1 passed, 1 failed\n";
-        assert_eq!(count(text), Outcome { passed: 1, failed: 1 });
-        assert_eq!(count(""), Outcome::default());
+        assert_eq!(count(text), TestCounts { passed: 1, failed: 1 });
+        assert_eq!(count(""), TestCounts::default());
     }
 }

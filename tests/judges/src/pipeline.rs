@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use anyhow::{Context as _, Result, ensure};
-use tooling::{linted, ottla_binary};
+use tooling::{cargo_with_lints, ottla_binary};
 
 /// Options of `cargo xtask pipeline`.
 #[derive(Debug, clap::Args)]
@@ -40,14 +40,14 @@ pub fn run(root: &Path, options: &Options) -> Result<()> {
 
 /// Returns the example program that does the counting, from the same build as the node.
 fn os_check(root: &Path, binary: &Path) -> Result<PathBuf> {
-    let folder = binary.parent().context("the binary lies in a folder")?;
-    let built = folder.join("examples/os-check");
+    let directory = binary.parent().context("the binary lies in a folder")?;
+    let built = directory.join("examples/os-check");
     if !built.exists() {
         let mut arguments = vec!["build", "--quiet", "--workspace", "--example", "os-check"];
-        if folder.ends_with("release") {
+        if directory.ends_with("release") {
             arguments.push("--release");
         }
-        let status = linted(root, &arguments)?.status().context("cannot run cargo")?;
+        let status = cargo_with_lints(root, &arguments)?.status().context("cannot run cargo")?;
         ensure!(status.success(), "the example os-check does not compile");
     }
     ensure!(built.exists(), "{} is missing after its build", built.display());

@@ -9,7 +9,7 @@ use ottla_wire::messages::{MetadataRequest, MetadataResponse};
 use super::QUICK;
 use crate::harness::client::Client;
 use crate::harness::cluster::{Cluster, Voters, format};
-use crate::harness::node::{Node, Setup, own_host};
+use crate::harness::node::{Node, Setup, unique_host};
 use crate::harness::wait::{until, until_true};
 
 const CONTROLLER: i32 = 9;
@@ -22,7 +22,7 @@ struct SeparateRoles {
 
 impl SeparateRoles {
     fn start(brokers: &[i32]) -> Self {
-        let controller = format!("{}:9093", own_host());
+        let controller = format!("{}:9093", unique_host());
         let mut cluster = Self { nodes: BTreeMap::new(), setups: BTreeMap::new() };
         let ids = [&[CONTROLLER], brokers].concat();
         for id in &ids {
@@ -51,7 +51,7 @@ impl SeparateRoles {
             self.nodes.insert(*id, self.setups[id].spawn());
         }
         for id in ids {
-            self.nodes[id].says("  stop with ");
+            self.nodes[id].wait_for_output("  stop with ");
         }
     }
 
@@ -60,7 +60,7 @@ impl SeparateRoles {
     }
 
     fn client(&self, id: i32) -> Client {
-        Client::to(self.setups[&id].address().into())
+        Client::connect(self.setups[&id].address().into())
     }
 
     /// Runs a tool against broker 1, and returns its output.
@@ -164,7 +164,7 @@ fn new_replica_joins_the_isr_when_the_log_starts_inside_a_batch() {
     cluster.create("t", "1");
     cluster.write("t", &[b"record".as_slice(); 10]);
     cluster.client(1).delete_records("t", 3);
-    let file = cluster.setups[&1].folder().join("move.json");
+    let file = cluster.setups[&1].directory().join("move.json");
     let text = r#"{"version":1,"partitions":[{"topic":"t","partition":0,"replicas":[1,2]}]}"#;
     fs::write(&file, text).expect("the write succeeds");
     let file = file.display().to_string();
@@ -194,7 +194,7 @@ fn running_broker_without_the_inter_broker_listener_is_reported() {
 }
 
 fn rename_listener(setup: &mut Setup) {
-    let file = setup.folder().join("server.properties");
+    let file = setup.directory().join("server.properties");
     let text = fs::read_to_string(&file).expect("a configuration");
     fs::write(&file, text.replace("PLAINTEXT://", "INTERNAL://")).expect("the write succeeds");
     setup.change("inter.broker.listener.name", "INTERNAL");

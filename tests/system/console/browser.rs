@@ -16,7 +16,7 @@ use crate::harness::tools::Tools;
 use crate::harness::wait::until;
 
 /// Request timeout.
-const ANSWER: Duration = Duration::from_secs(60);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
 const PLAIN: &str = "org.apache.kafka.common.security.plain.PlainLoginModule required";
 const SCRAM: &str = "org.apache.kafka.common.security.scram.ScramLoginModule required;";
 
@@ -52,7 +52,7 @@ pub fn with_logins(setup: Setup) -> Setup {
 }
 
 /// Returns the tools, authenticated as one of the users of [`with_logins`].
-pub fn tools_of<'s>(setup: &'s Setup, user: &str) -> Tools<'s> {
+pub fn tools_for<'s>(setup: &'s Setup, user: &str) -> Tools<'s> {
     let properties = format!(
         "security.protocol=SASL_PLAINTEXT\nsasl.mechanism=PLAIN\n\
          sasl.jaas.config={PLAIN} username=\"{user}\" password=\"{PASSWORD}\";\n"
@@ -77,7 +77,7 @@ impl Page {
 
     /// Asserts that the visible text contains `expected`.
     #[track_caller]
-    pub fn says(&self, expected: &str) -> &Self {
+    pub fn assert_contains(&self, expected: &str) -> &Self {
         let text = self.text();
         assert!(text.contains(expected), "no {expected:?} on the page ({}): {text}", self.status);
         self
@@ -85,7 +85,7 @@ impl Page {
 
     /// Asserts that neither the visible text nor the markup contains `unexpected`.
     #[track_caller]
-    pub fn lacks(&self, unexpected: &str) -> &Self {
+    pub fn assert_not_contains(&self, unexpected: &str) -> &Self {
         let has_it = self.html.contains(unexpected) || self.text().contains(unexpected);
         assert!(!has_it, "{unexpected:?} is on the page: {}", self.html);
         self
@@ -111,7 +111,7 @@ impl Browser {
     #[track_caller]
     pub fn logged_in(address: SocketAddrV4, user: &str) -> Browser {
         let mut browser = Browser::new(address);
-        browser.log_in(user, PASSWORD).says("Log out");
+        browser.log_in(user, PASSWORD).assert_contains("Log out");
         browser
     }
 
@@ -178,8 +178,8 @@ impl Browser {
             .expect("the runtime starts");
         let tls = self.tls.as_ref();
         let authority = self.address.to_string();
-        let answer = runtime.block_on(exchange_over(tls, &authority, request, ANSWER));
-        let (head, body) = answer.expect("the server responds").into_parts();
+        let response = runtime.block_on(exchange_over(tls, &authority, request, REQUEST_TIMEOUT));
+        let (head, body) = response.expect("the server responds").into_parts();
         if let Some(cookie) = head.headers.get("Set-Cookie").and_then(|line| line.to_str().ok()) {
             cookie.split(';').next().unwrap_or_default().clone_into(&mut self.cookie);
         }

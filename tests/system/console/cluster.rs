@@ -9,7 +9,7 @@ use ottla_wire::messages::ProduceRequest;
 use ottla_wire::records::{BatchBuilder, BatchOptions};
 use tokio::runtime::Runtime;
 
-use super::browser::{Browser, address, tools_of, with_console, with_logins};
+use super::browser::{Browser, address, tools_for, with_console, with_logins};
 use crate::harness::client::{Client, now_ms, produce_request};
 use crate::harness::cluster::{Cluster, Voters};
 use crate::harness::node::Setup;
@@ -62,8 +62,8 @@ fn await_replicas(cluster: &Cluster, topic: &str, expected: &[&[i32]]) {
 #[track_caller]
 fn await_no_throttle(cluster: &Cluster) {
     until_true("the throttle is gone", || {
-        let of = |entity: [&str; 2]| cluster.tool("configs", &["--describe", entity[0], entity[1]]);
-        !(of(["--topic", "orders"]) + &of(["--broker", "1"])).contains("throttled")
+        let describe = |entity: [&str; 2]| cluster.tool("configs", &["--describe", entity[0], entity[1]]);
+        !(describe(["--topic", "orders"]) + &describe(["--broker", "1"])).contains("throttled")
     });
 }
 
@@ -78,8 +78,8 @@ fn a_drain_that_is_interrupted_and_repeated_empties_the_broker_and_keeps_all_rec
     let drain = ["drain", "--id", "3"];
     until_true("the drain is refused", || {
         let planned = cluster.try_tool("cluster", &[&drain[..], &["--dry-run"]].concat());
-        planned.is_err_and(|said| {
-            said.contains("the replication factor of wide (3)\n  hint: add a broker")
+        planned.is_err_and(|output| {
+            output.contains("the replication factor of wide (3)\n  hint: add a broker")
         })
     });
     cluster.try_tool("cluster", &drain).expect_err("too few brokers");
@@ -110,13 +110,13 @@ fn a_drain_that_is_interrupted_and_repeated_empties_the_broker_and_keeps_all_rec
     assert!(cluster.tool("reassign-partitions", &["--list"]).contains("orders-"));
     cluster.tool("topics", &["--create", "--topic", "late", "--replica-assignment", "1:3"]);
     // The drain may read the topics from any broker.
-    cluster.in_sync("late", 0, 2);
+    cluster.wait_for_isr_size("late", 0, 2);
 
-    let said = cluster.tool("cluster", &[&drain[..], &["--throttle", "1GB"]].concat());
+    let output = cluster.tool("cluster", &[&drain[..], &["--throttle", "1GB"]].concat());
     for expected in
         ["Already in progress: ", "100%: broker 3 holds no replica", "ottla cluster unregister"]
     {
-        assert!(said.contains(expected), "{said}");
+        assert!(output.contains(expected), "{output}");
     }
     await_replicas(&cluster, "orders", &[&[1, 2], &[2, 1], &[2, 1]]);
     await_replicas(&cluster, "late", &[&[1, 2]]);
@@ -129,25 +129,25 @@ fn a_drain_that_is_interrupted_and_repeated_empties_the_broker_and_keeps_all_rec
 fn partitions_move_from_the_console_and_a_dead_broker_is_drained() {
     let runtime = Runtime::new().expect("the runtime starts");
     let (mut cluster, mut browser) = cluster_with_orders(&runtime);
-    browser.await_text("/brokers", "3 voters").says("rack-2").says("active controller");
-    browser.get("/brokers?id=2").says("orders 1 leader 2, 3");
-    browser.post("/brokers?id=2", "cordon", &[]).says("Broker 2 is cordoned");
+    browser.await_text("/brokers", "3 voters").assert_contains("rack-2").assert_contains("active controller");
+    browser.get("/brokers?id=2").assert_contains("orders 1 leader 2, 3");
+    browser.post("/brokers?id=2", "cordon", &[]).assert_contains("Broker 2 is cordoned");
     let plan = "/brokers?topic=orders&partitions=2&brokers=1,2";
-    browser.get(plan).says("replication factor of orders (2); broker 2 is cordoned");
-    browser.post("/brokers?id=2", "uncordon", &[]).says("accepts new replicas again");
-    let html = browser.get(plan).says("orders-2 3, 1 2, 1").html.clone();
+    browser.get(plan).assert_contains("replication factor of orders (2); broker 2 is cordoned");
+    browser.post("/brokers?id=2", "uncordon", &[]).assert_contains("accepts new replicas again");
+    let html = browser.get(plan).assert_contains("orders-2 3, 1 2, 1").html.clone();
     let shown =
         html.split("name=\"shown\" value=\"").nth(1).and_then(|rest| rest.split('"').next());
     let shown = ("shown", shown.expect("a field"));
-    browser.post(plan, "move", &[("throttle", "slow")]).says("slow is not a valid rate");
-    browser.post(plan, "move", &[("throttle", "1KB"), shown]).says("Started 1 move");
-    browser.await_text("/brokers", "Throttled to 1.0 KB/s").says("1 move under way");
+    browser.post(plan, "move", &[("throttle", "slow")]).assert_contains("slow is not a valid rate");
+    browser.post(plan, "move", &[("throttle", "1KB"), shown]).assert_contains("Started 1 move");
+    browser.await_text("/brokers", "Throttled to 1.0 KB/s").assert_contains("1 move under way");
     let other = "/brokers?topic=orders&partitions=1&brokers=1,2";
-    browser.post(other, "move", &[shown]).says("the plan has changed");
-    browser.post(other, "move", &[("throttle", "1KB")]).says("Started 1 move");
+    browser.post(other, "move", &[shown]).assert_contains("the plan has changed");
+    browser.post(other, "move", &[("throttle", "1KB")]).assert_contains("Started 1 move");
     browser
         .post("/brokers", "cancel", &[("partition", "orders-1")])
-        .says("Cancelled the move of orders-1");
+        .assert_contains("Cancelled the move of orders-1");
     browser.await_text("/brokers", "Throttled to 1.0 KB/s");
     until_true("only the move that goes on is throttled", || {
         let described = cluster.tool("configs", &["--describe", "--topic", "orders"]);
@@ -155,14 +155,14 @@ fn partitions_move_from_the_console_and_a_dead_broker_is_drained() {
     });
     browser
         .post("/brokers", "cancel", &[("partition", "orders-2")])
-        .says("Cancelled the move of orders-2");
+        .assert_contains("Cancelled the move of orders-2");
     await_replicas(&cluster, "orders", &[&[1, 2], &[2, 3], &[3, 1]]);
     await_no_throttle(&cluster);
     let root = [("value.root", "DEBUG"), ("shown.root", "INFO")];
-    browser.post("/brokers?id=2&show=logs", "save", &root).says("root is DEBUG");
+    browser.post("/brokers?id=2&show=logs", "save", &root).assert_contains("root is DEBUG");
 
     cluster.kill(3);
-    browser.get("/brokers").says("Broker 1 live");
+    browser.get("/brokers").assert_contains("Broker 1 live");
     let mut unregister = cluster.setup(1).command();
     unregister.args([
         "cluster",
@@ -178,7 +178,7 @@ fn partitions_move_from_the_console_and_a_dead_broker_is_drained() {
     browser.await_text("/brokers", "Broker 3 not registered");
     let drain = "/brokers?id=3&show=drain";
     browser.await_text(drain, "2 moves");
-    browser.post(drain, "drain", &[("throttle", "1GB")]).says("ottla cluster drain");
+    browser.post(drain, "drain", &[("throttle", "1GB")]).assert_contains("ottla cluster drain");
     await_replicas(&cluster, "orders", &[&[1, 2], &[2, 1], &[2, 1]]);
     await_no_throttle(&cluster);
     assert_orders_are_whole(&runtime, &cluster);
@@ -191,8 +191,8 @@ fn a_user_and_an_acl_from_the_console_work_for_a_client() {
     let node = setup.start();
     let mut admin = Browser::logged_in(address(&setup), "admin");
     let user = |name| [("user", name), ("password", SECRET), ("mechanism", "SCRAM-SHA-512")];
-    admin.post("/security", "set-user", &user("")).says("needs a name").lacks(SECRET);
-    admin.post("/security", "set-user", &user("carol")).says("Added the user carol").lacks(SECRET);
+    admin.post("/security", "set-user", &user("")).assert_contains("needs a name").assert_not_contains(SECRET);
+    admin.post("/security", "set-user", &user("carol")).assert_contains("Added the user carol").assert_not_contains(SECRET);
     let login = format!(
         "security.protocol=SASL_PLAINTEXT\nsasl.mechanism=SCRAM-SHA-512\nsasl.jaas.config=\
          org.apache.kafka.common.security.scram.ScramLoginModule required username=\"carol\" password=\"{SECRET}\";"
@@ -200,7 +200,7 @@ fn a_user_and_an_acl_from_the_console_work_for_a_client() {
     let carol = Tools::at(&setup, setup.address().port(), login);
     assert!(carol.create_topic("shop.orders").expect_err("no ACL").contains("uthorization failed"));
     let question = "/security?may=carol&do=CREATE&on=TOPIC&named=shop.orders";
-    admin.get(question).says("No: User:carol may not Create").says("super.users , which is set");
+    admin.get(question).assert_contains("No: User:carol may not Create").assert_contains("super.users , which is set");
 
     let acl = [
         ("permission", "ALLOW"),
@@ -213,9 +213,9 @@ fn a_user_and_an_acl_from_the_console_work_for_a_client() {
     let sentence = "Allow User:carol to Create on each Topic that begins with shop.";
     admin
         .post("/security", "add-acl", &acl)
-        .says(sentence)
-        .says("--resource-pattern-type prefixed");
-    admin.get(question).says("Yes: User:carol may Create").says(sentence);
+        .assert_contains(sentence)
+        .assert_contains("--resource-pattern-type prefixed");
+    admin.get(question).assert_contains("Yes: User:carol may Create").assert_contains(sentence);
     carol.create_topic("shop.orders").expect("allowed");
 
     let page = "/topics/shop.orders/permissions";
@@ -227,14 +227,14 @@ fn a_user_and_an_acl_from_the_console_work_for_a_client() {
     );
     admin
         .get(&format!("{page}?may=bob&do=DESCRIBE"))
-        .says("decides: Allow User:bob to Write on Topic shop.orders");
+        .assert_contains("decides: Allow User:bob to Write on Topic shop.orders");
     let mut bob = Browser::logged_in(address(&setup), "bob");
-    bob.get(page).says("You may: Write, Describe.").lacks("carol").lacks("New ACL");
-    bob.get("/brokers").says("Broker 1 live").says("need Describe on the cluster");
-    bob.post("/security", "add-acl", &acl).says("CLUSTER_AUTHORIZATION_FAILED");
+    bob.get(page).assert_contains("You may: Write, Describe.").assert_not_contains("carol").assert_not_contains("New ACL");
+    bob.get("/brokers").assert_contains("Broker 1 live").assert_contains("need Describe on the cluster");
+    bob.post("/security", "add-acl", &acl).assert_contains("CLUSTER_AUTHORIZATION_FAILED");
     let operator =
         ["--add", "--allow-principal", "User:alice", "--operation", "Alter", "--cluster"];
-    tools_of(&setup, "admin").run("acls", &operator).expect("added");
+    tools_for(&setup, "admin").run("acls", &operator).expect("added");
     let mut alice = Browser::logged_in(address(&setup), "alice");
     alice.await_text("/brokers?id=1&show=drain", "this user may not describe shop.orders");
 
@@ -244,18 +244,18 @@ fn a_user_and_an_acl_from_the_console_work_for_a_client() {
         old.iter().map(|(name, value)| (&**name, &**value)).chain([("old.host", "*")]).collect();
     admin
         .post(page, "remove-acl", &old)
-        .says("Removed: Allow User:carol")
-        .says("User:bob Allow Write");
+        .assert_contains("Removed: Allow User:carol")
+        .assert_contains("User:bob Allow Write");
     carol.create_topic("shop.returns").expect_err("no ACL");
 
     let quota = [("for-user", "carol"), ("quota", "producer_byte_rate"), ("limit", "2MB")];
-    admin.post("/security", "set-quota", &quota).says("user carol producer_byte_rate 2.0 MB/s");
+    admin.post("/security", "set-quota", &quota).assert_contains("user carol producer_byte_rate 2.0 MB/s");
     let quota = [("old.entity", "user=carol"), ("old.quota", "producer_byte_rate")];
-    admin.post("/security", "remove-quota", &quota).says("No quotas are set");
-    admin.post("/security?delete=carol", "delete-user", &[]).says("Nothing was deleted");
+    admin.post("/security", "remove-quota", &quota).assert_contains("No quotas are set");
+    admin.post("/security?delete=carol", "delete-user", &[]).assert_contains("Nothing was deleted");
     admin
         .post("/security?delete=carol", "delete-user", &[("confirmation", "carol")])
-        .says("Deleted the user");
+        .assert_contains("Deleted the user");
     assert!(
         carol.create_topic("shop.returns").expect_err("no user").contains("uthentication failed")
     );
@@ -263,7 +263,7 @@ fn a_user_and_an_acl_from_the_console_work_for_a_client() {
 }
 
 #[test]
-fn an_aborted_transaction_lets_readers_go_on_and_fences_its_producer() {
+fn an_aborted_transaction_lets_readers_continue_and_fences_its_producer() {
     let runtime = Runtime::new().expect("the runtime starts");
     let setup = with_console(Setup::new());
     let node = setup.start();
@@ -290,20 +290,20 @@ fn an_aborted_transaction_lets_readers_go_on_and_fences_its_producer() {
     assert!(read().is_empty());
 
     let mut browser = Browser::new(address(&setup));
-    browser.get("/security").says("This cluster is open");
-    browser.get("/transactions").says("pay/<b>").says("Ongoing payments-0");
+    browser.get("/security").assert_contains("This cluster is open");
+    browser.get("/transactions").assert_contains("pay/<b>").assert_contains("Ongoing payments-0");
     let page = "/transactions?id=pay%2F%3Cb%3E";
     let html = browser
         .get(page)
-        .says("discards what the transaction has written to 1 partition")
+        .assert_contains("discards what the transaction has written to 1 partition")
         .html
         .clone();
     let started =
         html.split("name=\"started\" value=\"").nth(1).and_then(|rest| rest.split('"').next());
-    browser.post(page, "abort", &[("started", "1")]).says("Nothing was aborted");
+    browser.post(page, "abort", &[("started", "1")]).assert_contains("Nothing was aborted");
     browser
         .post(page, "abort", &[("started", started.expect("a field"))])
-        .says("Aborted the transaction");
+        .assert_contains("Aborted the transaction");
     browser.await_text("/transactions", "No transaction is open");
     until_true("readers go on", || read() == ["behind"]);
     runtime.block_on(producer.commit_transaction()).expect_err("fenced");
@@ -317,7 +317,7 @@ fn a_transaction_that_hangs_is_aborted_only_by_a_user_who_sees_all_transactional
         .set("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer")
         .set("allow.everyone.if.no.acl.found", true);
     let node = setup.start();
-    let mut client = Client::to(node.address);
+    let mut client = Client::connect(node.address);
     client.create_topic("payments", 1, &[]);
     let mut batch = BatchBuilder::new(BatchOptions {
         producer_id: 77,
@@ -346,9 +346,9 @@ fn a_transaction_that_hangs_is_aborted_only_by_a_user_who_sees_all_transactional
     let mut browser = Browser::new(address(&setup));
     let page = "/transactions?topic=payments&partition=0&offset=0";
     acl("--add");
-    browser.await_text("/transactions", "Describe on all transactional ids").lacks("payments-0");
-    browser.get("/").says("Could not check open transactions").lacks("blocks consumers");
-    browser.post(page, "abort-hanging", &[]).says("TRANSACTIONAL_ID_AUTHORIZATION_FAILED");
+    browser.await_text("/transactions", "Describe on all transactional ids").assert_not_contains("payments-0");
+    browser.get("/").assert_contains("Could not check open transactions").assert_not_contains("blocks consumers");
+    browser.post(page, "abort-hanging", &[]).assert_contains("TRANSACTIONAL_ID_AUTHORIZATION_FAILED");
 
     acl("--remove");
     browser.await_text("/transactions", "payments-0 0 2");
@@ -356,10 +356,10 @@ fn a_transaction_that_hangs_is_aborted_only_by_a_user_who_sees_all_transactional
         .run("transactions", &["find-hanging", "--topic", "payments"])
         .expect("the tool succeeds");
     assert!(found.split_whitespace().any(|word| word == "77"), "{found}");
-    browser.get("/").says("of producer 77 blocks consumers of payments-0");
-    browser.get(page).says("discards what the transaction has written to payments-0");
-    browser.post(page, "abort-hanging", &[("offset", "1")]).says("Nothing was aborted");
-    browser.post(page, "abort-hanging", &[]).says("--partition 0 --start-offset 0");
+    browser.get("/").assert_contains("of producer 77 blocks consumers of payments-0");
+    browser.get(page).assert_contains("discards what the transaction has written to payments-0");
+    browser.post(page, "abort-hanging", &[("offset", "1")]).assert_contains("Nothing was aborted");
+    browser.post(page, "abort-hanging", &[]).assert_contains("--partition 0 --start-offset 0");
     browser.await_text("/transactions", "No hanging transactions");
     let settings = records::at(&setup.address().to_string());
     let read =

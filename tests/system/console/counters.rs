@@ -6,7 +6,7 @@ use ottla_wire::codec::RawTaggedField;
 use ottla_wire::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
 use ottla_wire::messages::{DescribeClusterRequest, ListOffsetsRequest};
 
-use super::browser::{Browser, address, tools_of, with_console, with_logins};
+use super::browser::{Browser, address, tools_for, with_console, with_logins};
 use crate::harness::client::{Client, now_ms};
 use crate::harness::cluster::{Cluster, Voters};
 use crate::harness::node::Setup;
@@ -14,10 +14,10 @@ use crate::harness::tools::Tools;
 use crate::secured::CERTIFICATES;
 
 /// Returns the ListOffsets tagged fields of a topic's first partition.
-fn of_partition(
+fn partition_tagged_fields(
     client: &mut Client,
     topic: &str,
-    asked: Vec<RawTaggedField>,
+    requested: Vec<RawTaggedField>,
 ) -> Vec<RawTaggedField> {
     let partitions = vec![ListOffsetsPartition { timestamp: -1, ..Default::default() }];
     let topics =
@@ -25,7 +25,7 @@ fn of_partition(
     let request = ListOffsetsRequest {
         replica_id: -1,
         topics,
-        unknown_tagged_fields: asked,
+        unknown_tagged_fields: requested,
         ..Default::default()
     };
     let mut response = client.call(&request, 6).expect("the server responds");
@@ -33,17 +33,17 @@ fn of_partition(
 }
 
 /// Returns the tagged fields of the DescribeCluster response.
-fn of_node(client: &mut Client, asked: Vec<RawTaggedField>) -> Vec<RawTaggedField> {
-    let request = DescribeClusterRequest { unknown_tagged_fields: asked, ..Default::default() };
+fn node_tagged_fields(client: &mut Client, requested: Vec<RawTaggedField>) -> Vec<RawTaggedField> {
+    let request = DescribeClusterRequest { unknown_tagged_fields: requested, ..Default::default() };
     client.call(&request, 0).expect("the server responds").unknown_tagged_fields
 }
 
-fn told<A: Addition>(fields: &[RawTaggedField]) -> A {
+fn find_addition<A: Addition>(fields: &[RawTaggedField]) -> A {
     A::find(fields).expect("well-formed").expect("the tagged field is present")
 }
 
 #[test]
-fn rates_and_notes_are_told_only_to_clients_that_ask() {
+fn rates_and_notes_are_reported_only_to_clients_that_ask() {
     let setup = with_console(Setup::new());
     let listeners = format!("PLAINTEXT://{},SSL://{}:0", setup.address(), setup.address().ip());
     let setup = setup
@@ -53,7 +53,7 @@ fn rates_and_notes_are_told_only_to_clients_that_ask() {
         .set("log.retension.ms", 5)
         .set("num.io.threads", 8);
     let node = setup.start();
-    let mut client = Client::to(node.address);
+    let mut client = Client::connect(node.address);
     client.create_topic("orders", 2, &[]);
     let tools = Tools::at(&setup, setup.address().port(), "");
     client
@@ -62,14 +62,14 @@ fn rates_and_notes_are_told_only_to_clients_that_ask() {
         .expect("the write succeeds");
     assert_eq!(client.read_all("orders").len(), 3);
 
-    assert!(of_partition(&mut client, "orders", Vec::new()).is_empty());
-    assert!(of_node(&mut client, Vec::new()).is_empty());
-    let rates: Rates = told(&of_partition(&mut client, "orders", vec![Rates::question()]));
+    assert!(partition_tagged_fields(&mut client, "orders", Vec::new()).is_empty());
+    assert!(node_tagged_fields(&mut client, Vec::new()).is_empty());
+    let rates: Rates = find_addition(&partition_tagged_fields(&mut client, "orders", vec![Rates::question()]));
     assert!(
         rates.records_in > 0.0 && rates.records_in <= 3.0 && rates.bytes_out > 0.0,
         "{rates:?}"
     );
-    let report: NodeReport = told(&of_node(&mut client, vec![NodeReport::question()]));
+    let report: NodeReport = find_addition(&node_tagged_fields(&mut client, vec![NodeReport::question()]));
     assert!(report.now.rates.bytes_in > 0.0 && report.now.slow_write_ms > 0.0, "{report:?}");
     assert_eq!(report.idle_keys, ["log.retension.ms"]);
     let [certificate] = &report.certificates[..] else { panic!("{report:?}") };
@@ -79,11 +79,11 @@ fn rates_and_notes_are_told_only_to_clients_that_ask() {
     let page = "/topics/orders/partitions";
     browser
         .get(page)
-        .says("0 broker 1 1 0 3")
-        .says("1 broker 1 1 0 0 0 B 0 0 B 0 B")
-        .says("keys will move");
-    browser.post(page, "add", &[("total", "1")]).says("INVALID_PARTITIONS");
-    browser.post(page, "add", &[("total", "3")]).says("--partitions 3").says("2 broker 1");
+        .assert_contains("0 broker 1 1 0 3")
+        .assert_contains("1 broker 1 1 0 0 0 B 0 0 B 0 B")
+        .assert_contains("keys will move");
+    browser.post(page, "add", &[("total", "1")]).assert_contains("INVALID_PARTITIONS");
+    browser.post(page, "add", &[("total", "3")]).assert_contains("--partitions 3").assert_contains("2 broker 1");
 
     let quota = ["--alter", "--client", "system", "--add-config", "producer_byte_rate=1000"];
     tools.run("configs", &quota).expect("the change succeeds");
@@ -91,20 +91,20 @@ fn rates_and_notes_are_told_only_to_clients_that_ask() {
         .produce("orders", &[&[0; 100_000]])
         .expect("the server responds")
         .expect("the write succeeds");
-    let asked = vec![NodeReport::question()];
-    let report: NodeReport = told(&of_node(&mut Client::to(node.address), asked));
+    let requested = vec![NodeReport::question()];
+    let report: NodeReport = find_addition(&node_tagged_fields(&mut Client::connect(node.address), requested));
     let [held] = &report.throttled[..] else { panic!("{report:?}") };
     assert_eq!((held.client_id.as_str(), held.quota.as_str()), ("system", "producer_byte_rate"));
 }
 
 #[test]
-fn activity_shows_changes_and_refusals_to_users_who_may_describe_the_cluster() {
+fn activity_shows_changes_and_rejections_to_users_who_may_describe_the_cluster() {
     let setup = with_logins(with_console(Setup::new()));
     let node = setup.start();
-    let admin = tools_of(&setup, "admin");
-    let bob = tools_of(&setup, "bob");
+    let admin = tools_for(&setup, "admin");
+    let bob = tools_for(&setup, "bob");
     admin.create_topic("orders").expect("creation succeeds");
-    node.says("resource=\"Topic:orders\" change=\"create, partitions: 1, replicas: 1\" principal=\"User:admin\"");
+    node.wait_for_output("resource=\"Topic:orders\" change=\"create, partitions: 1, replicas: 1\" principal=\"User:admin\"");
     admin
         .run("configs", &["--alter", "--topic", "orders", "--add-config", "retention.ms=7654321"])
         .expect("the change succeeds");
@@ -114,40 +114,40 @@ fn activity_shows_changes_and_refusals_to_users_who_may_describe_the_cluster() {
         bob.create_topic("bobs").expect_err("not allowed");
     }
     bob.run("acls", &["--list"]).expect_err("not allowed");
-    Browser::new(address(&setup)).log_in("alice", "plugh").lacks("Log out");
-    node.says("user=\"alice\" mechanism=\"PLAIN\"");
+    Browser::new(address(&setup)).log_in("alice", "plugh").assert_not_contains("Log out");
+    node.wait_for_output("user=\"alice\" mechanism=\"PLAIN\"");
 
     let mut browser = Browser::logged_in(address(&setup), "admin");
     browser
         .await_text("/activity", "User:alice PLAIN login failed")
-        .says("User:admin Topic orders create, partitions: 1")
-        .says("User:admin Topic orders set retention.ms")
-        .says("user carol: set a password")
-        .says("User:bob Cluster denied, lacks Describe: DescribeAcls")
-        .says("User:bob Topic bobs denied, lacks Create: create (2 times")
-        .says("--add --allow-principal User:bob --operation Create --topic=bobs")
-        .lacks("7654321")
-        .lacks("xyzzy")
-        .lacks("plugh");
-    browser.get("/activity?kind=changes&filter=CAROL").says("set a password").lacks("retention.ms");
+        .assert_contains("User:admin Topic orders create, partitions: 1")
+        .assert_contains("User:admin Topic orders set retention.ms")
+        .assert_contains("user carol: set a password")
+        .assert_contains("User:bob Cluster denied, lacks Describe: DescribeAcls")
+        .assert_contains("User:bob Topic bobs denied, lacks Create: create (2 times")
+        .assert_contains("--add --allow-principal User:bob --operation Create --topic=bobs")
+        .assert_not_contains("7654321")
+        .assert_not_contains("xyzzy")
+        .assert_not_contains("plugh");
+    browser.get("/activity?kind=changes&filter=CAROL").assert_contains("set a password").assert_not_contains("retention.ms");
 
     let allow = ["--add", "--allow-principal", "User:bob", "--operation", "Create", "--topic=bobs"];
     admin.run("acls", &allow).expect("added");
     bob.create_topic("bobs").expect("allowed");
-    browser.get("/activity").says("add the ACL ALLOW User:bob CREATE on Topic:LITERAL:bobs from *");
+    browser.get("/activity").assert_contains("add the ACL ALLOW User:bob CREATE on Topic:LITERAL:bobs from *");
     let mut bobs = Browser::logged_in(address(&setup), "bob");
-    bobs.get("/activity").says("requires Describe on the cluster").lacks("orders");
+    bobs.get("/activity").assert_contains("requires Describe on the cluster").assert_not_contains("orders");
     assert!(!node.output().contains("xyzzy") && !node.output().contains("plugh"));
 }
 
 #[test]
-fn a_client_without_permissions_is_told_nothing() {
+fn a_client_without_permissions_gets_no_report() {
     let setup = Setup::new()
         .set("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer");
     let node = setup.start();
-    let mut client = Client::to(node.address);
+    let mut client = Client::connect(node.address);
     assert!(
-        of_node(&mut client, vec![NodeReport::question(), NodeActivity::question()]).is_empty()
+        node_tagged_fields(&mut client, vec![NodeReport::question(), NodeActivity::question()]).is_empty()
     );
 }
 
@@ -170,8 +170,8 @@ fn partitions_explain_an_outage_and_get_their_preferred_leaders_back() {
     cluster.restart(3);
 
     let page = "/topics/pair/partitions";
-    browser.await_text(page, "not the preferred leader").says("Elect preferred leaders");
-    browser.post(page, "elect", &[]).says("Elected the preferred leader of 1 partition");
+    browser.await_text(page, "not the preferred leader").assert_contains("Elect preferred leaders");
+    browser.post(page, "elect", &[]).assert_contains("Elected the preferred leader of 1 partition");
     browser.await_text(page, "0 broker 3");
     browser.await_text("/activity", "Topic pair elect leaders, partitions: 0");
 }

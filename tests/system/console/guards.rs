@@ -8,9 +8,9 @@ use hyper::Method;
 use ottla_http_client::authorization;
 use socket2::{Domain, Socket, Type};
 
-use super::browser::{Browser, PASSWORD, Page, address, tools_of, with_console, with_logins};
+use super::browser::{Browser, PASSWORD, Page, address, tools_for, with_console, with_logins};
 use crate::harness::client::Client;
-use crate::harness::node::{Setup, own_host};
+use crate::harness::node::{Setup, unique_host};
 use crate::harness::wait::until_true;
 use crate::workers::worker;
 
@@ -24,7 +24,7 @@ fn with_open_listener() -> Setup {
     let setup = with_logins(with_console(Setup::new()));
     let listeners =
         format!("SASL_PLAINTEXT://{},PLAINTEXT://{}:9094", setup.address(), setup.address().ip());
-    let store = format!("file://{}", setup.folder().join("store").display());
+    let store = format!("file://{}", setup.directory().join("store").display());
     let catalog = catalog(&setup);
     let mut setup = setup
         .set("inter.broker.listener.name", "SASL_PLAINTEXT")
@@ -35,7 +35,7 @@ fn with_open_listener() -> Setup {
     setup
 }
 
-fn ask_catalog(setup: &Setup, password: &str) -> u16 {
+fn catalog_status(setup: &Setup, password: &str) -> u16 {
     let login = authorization(&format!("admin:{password}"));
     let headers = [("Authorization", login.to_str().expect("Base64"))];
     Browser::new(catalog(setup)).send(Method::GET, "/v1/config", &headers, String::new()).status
@@ -54,12 +54,12 @@ fn open_request(mut stream: TcpStream, path: &str, cookie: &str) -> Option<(TcpS
 fn open_listener_does_not_switch_off_the_logins_of_console_and_catalog() {
     let setup = with_open_listener();
     let node = setup.start();
-    Browser::new(address(&setup)).get("/security").says("Log in").lacks("set-user");
+    Browser::new(address(&setup)).get("/security").assert_contains("Log in").assert_not_contains("set-user");
     let anonymous =
         Browser::new(catalog(&setup)).send(Method::GET, "/v1/config", &[], String::new());
     assert_eq!(anonymous.status, 401);
-    assert_eq!(ask_catalog(&setup, PASSWORD), 200);
-    node.says(":9021 (login required)");
+    assert_eq!(catalog_status(&setup, PASSWORD), 200);
+    node.wait_for_output(":9021 (login required)");
 }
 
 #[test]
@@ -67,19 +67,19 @@ fn catalog_rejects_a_known_password_too_while_guesses_have_to_wait() {
     let mut setup = with_open_listener();
     setup.unset("inter.broker.listener.name");
     let node = setup.start();
-    assert_eq!(ask_catalog(&setup, PASSWORD), 200);
+    assert_eq!(catalog_status(&setup, PASSWORD), 200);
     // A pause can end between two requests, and the next guess then starts a longer one.
     until_true("the correct password is rejected during a pause", || {
-        ask_catalog(&setup, "guess") == 429 && ask_catalog(&setup, PASSWORD) == 429
+        catalog_status(&setup, "guess") == 429 && catalog_status(&setup, PASSWORD) == 429
     });
-    node.says("User:admin is Denied (too many failed logins) to log in to the Iceberg catalog");
+    node.wait_for_output("User:admin is Denied (too many failed logins) to log in to the Iceberg catalog");
 }
 
 #[test]
 fn session_of_a_removed_user_ends_before_its_next_change() {
     let setup = with_logins(with_console(Setup::new()));
     let _node = setup.start();
-    let admin = tools_of(&setup, "admin");
+    let admin = tools_for(&setup, "admin");
     let credential = format!("SCRAM-SHA-512=[password={PASSWORD}]");
     admin
         .run("configs", &["--alter", "--user", "ann", "--add-config", &credential])
@@ -92,8 +92,8 @@ fn session_of_a_removed_user_ends_before_its_next_change() {
     admin.run("configs", &removal).expect("the removal succeeds");
 
     let fields = [("user", "ann"), ("password", "back-again"), ("mechanism", "SCRAM-SHA-512")];
-    ann.post("/security", "set-user", &fields).says("Log in").lacks("Log out");
-    ann.get("/topics").lacks("Log out");
+    ann.post("/security", "set-user", &fields).assert_contains("Log in").assert_not_contains("Log out");
+    ann.get("/topics").assert_not_contains("Log out");
     let users = admin.run("configs", &["--describe", "--entity-type", "users"]).expect("described");
     assert!(!users.contains("'ann'"), "{users}");
 }
@@ -109,17 +109,17 @@ fn changes_are_audited_with_the_user_and_connector_secrets_stay_hidden() {
     worker.start();
     let connector = r#"{"name": "out", "initial_state": "STOPPED", "config": {"connector.class": "FileStreamSink",
         "topics": "orders", "http.headers.additional": "X-Auth-Token:xyzzy,Cookie:session=xyzzy"}}"#;
-    worker.told("POST", "/connectors", connector);
+    worker.request_ok("POST", "/connectors", connector);
 
     let mut admin = Browser::logged_in(address(&setup), "admin");
-    admin.await_text("/connectors?name=out", "http.headers.additional").lacks("xyzzy");
+    admin.await_text("/connectors?name=out", "http.headers.additional").assert_not_contains("xyzzy");
     admin.post("/connectors?name=out", "pause", &[]);
-    node.says(
+    node.wait_for_output(
         "User:admin requests pause on the console's page /connectors name=\"out\" from host = 127.",
     );
     let fields = [("user", "dan"), ("password", "xyzzy"), ("mechanism", "SCRAM-SHA-512")];
     admin.post("/security", "set-user", &fields);
-    node.says("User:admin requests set-user on the console's page /security user=\"dan\"");
+    node.wait_for_output("User:admin requests set-user on the console's page /security user=\"dan\"");
     assert!(!node.output().contains("xyzzy"));
 }
 
@@ -138,7 +138,7 @@ fn behind_a_proxy_the_cookie_has_its_path_and_clients_have_their_own_addresses()
         [("Origin", "https://tools.example.org"), ("X-Forwarded-For", "192.0.2.9, 192.0.2.1")];
     let form = browser.form("in", &[("user", "alice"), ("password", "guess")]);
     browser.send(Method::POST, "/kafka/login", &headers, form);
-    node.says("User:alice is Denied to log in to the console from host = 192.0.2.1");
+    node.wait_for_output("User:alice is Denied to log in to the console from host = 192.0.2.1");
 }
 
 #[test]
@@ -146,7 +146,7 @@ fn live_views_are_limited_for_each_user_across_sessions() {
     const LIVE: &str = "/topics/orders/events?live=on";
     let setup = with_logins(with_console(Setup::new()));
     let _node = setup.start();
-    let admin = tools_of(&setup, "admin");
+    let admin = tools_for(&setup, "admin");
     admin.create_topic("orders").expect("creation succeeds");
     let acl =
         ["--add", "--allow-principal", "User:bob", "--operation", "Read", "--topic", "orders"];
@@ -175,21 +175,21 @@ fn one_address_cannot_take_all_http_connections() {
         socket.connect(&address(&setup).into()).expect("a connection");
         open_request(socket.into(), "/login", "")
     };
-    let greedy = own_host();
+    let greedy = unique_host();
     let _held: Vec<_> = (0..400).map_while(|_| connect_from(greedy)).collect();
-    assert!(connect_from(own_host()).is_some(), "another address is served");
-    node.says("its address has too many open connections");
+    assert!(connect_from(unique_host()).is_some(), "another address is served");
+    node.wait_for_output("its address has too many open connections");
 }
 
 #[test]
 fn masks_apply_inside_the_envelopes_of_connect_and_debezium() {
     let setup = with_console(Setup::new()).set("ottla.console.masks", "people:email");
     let node = setup.start();
-    let mut client = Client::to(node.address);
+    let mut client = Client::connect(node.address);
     client.create_topic("people", 1, &[]);
     let value =
         br#"{"payload":{"before":{"email":"xyzzy"},"after":{"email":"xyzzy","city":"Graz"}}}"#;
     client.produce("people", &[value]).expect("the server responds").expect("the write succeeds");
     let mut browser = Browser::new(address(&setup));
-    browser.await_text("/topics/people/record?partition=0&offset=0", "Graz").lacks("xyzzy");
+    browser.await_text("/topics/people/record?partition=0&offset=0", "Graz").assert_not_contains("xyzzy");
 }

@@ -5,13 +5,13 @@ use std::time::{Duration, Instant};
 
 use ottla_client::admin::OffsetAndMetadata;
 use ottla_client::{Admin, ClientConfig, Consumer, ConsumerConfig, ProducerRecord, TopicPartition};
-use ottla_cluster_view::figures::moment;
+use ottla_cluster_view::figures::format_timestamp;
 use ottla_http_client::escaped;
 use rustix::process::Signal;
 use serde_json::Value;
 use tokio::runtime::Runtime;
 
-use super::browser::{Browser, address, tools_of, with_console, with_logins};
+use super::browser::{Browser, address, tools_for, with_console, with_logins};
 use crate::harness::client::{Client, now_ms};
 use crate::harness::cluster::{Cluster, Voters};
 use crate::harness::node::Setup;
@@ -70,7 +70,7 @@ fn status_and_overview_follow_brokers_that_die_and_come_back() {
     let well = await_status(cluster.setup(1), 0, "3 nodes, 2 topics, 2 partitions in sync");
     assert!(well.contains("All is well") && well.contains("LOOK     topic alone"), "{well}");
     let mut browser = Browser::new(console);
-    browser.await_text("/", "All is well").says("active controller").says("Records in");
+    browser.await_text("/", "All is well").assert_contains("active controller").assert_contains("Records in");
 
     cluster.kill(3);
     let (code, at_once) = status(cluster.setup(1), &[]);
@@ -78,7 +78,7 @@ fn status_and_overview_follow_brokers_that_die_and_come_back() {
     let lost = "alone has 1 partition without a leader";
     assert!(await_status(cluster.setup(1), 1, lost).contains("next: start broker 3"));
     let page = browser.await_text("/", lost);
-    page.says("Broker 3 is fenced").lacks("All is well");
+    page.assert_contains("Broker 3 is fenced").assert_not_contains("All is well");
     assert!(page.html.contains("href=\"/topics/alone/partitions\""));
     let json: Value =
         serde_json::from_str(&status(cluster.setup(1), &["--json"]).1).expect("valid JSON");
@@ -103,20 +103,20 @@ fn status_says_what_it_could_not_look_at() {
     let setup = with_logins(with_console(Setup::new()));
     let node = setup.start();
     assert!(
-        tools_of(&setup, "admin")
+        tools_for(&setup, "admin")
             .run("status", &[])
             .expect("the status check passes")
             .contains("All is well")
     );
-    let limited = tools_of(&setup, "alice").run("status", &[]).expect("the status check passes");
+    let limited = tools_for(&setup, "alice").run("status", &[]).expect("the status check passes");
     assert!(limited.contains("NOT CHECKED disks") && !limited.contains("All is well"), "{limited}");
     Browser::logged_in(address(&setup), "alice")
         .get("/")
-        .says("Could not check disks")
-        .lacks("All is well");
+        .assert_contains("Could not check disks")
+        .assert_not_contains("All is well");
 
     let worker = SocketAddrV4::new(*setup.address().ip(), 8083).to_string();
-    let away = tools_of(&setup, "admin")
+    let away = tools_for(&setup, "admin")
         .run("status", &["--connect", &worker])
         .expect_err("the worker is away");
     assert!(away.contains(&format!("NOT CHECKED connectors at http://{worker}")), "{away}");
@@ -132,12 +132,12 @@ fn group_of_any_id_shows_its_lag_and_is_reset_and_deleted() {
     let setup = with_console(Setup::new());
     let _node = setup.start();
     let runtime = Runtime::new().expect("the runtime starts");
-    Client::to(setup.address().into()).create_topic("orders", 2, &[]);
+    Client::connect(setup.address().into()).create_topic("orders", 2, &[]);
     // Ten records, an hour apart; the last is half an hour old.
-    let begun_ms = now_ms() - 19 * HOUR_MS / 2;
+    let start_ms = now_ms() - 19 * HOUR_MS / 2;
     let record = |index: i64| ProducerRecord {
         partition: Some(0),
-        timestamp: Some(begun_ms + index * HOUR_MS),
+        timestamp: Some(start_ms + index * HOUR_MS),
         ..ProducerRecord::new("orders", "value")
     };
     runtime.block_on(records::write(
@@ -154,44 +154,44 @@ fn group_of_any_id_shows_its_lag_and_is_reset_and_deleted() {
     for list in ["/groups", "/topics/orders/groups"] {
         let page = browser.get(list);
         assert!(
-            !page.says("../<img src=x> Empty 0 3").says("1 to 100 of 121").html.contains("<img")
+            !page.assert_contains("../<img src=x> Empty 0 3").assert_contains("1 to 100 of 121").html.contains("<img")
         );
     }
     let page = browser.get(&path);
-    page.says("orders 0 7 10 3 2 h 30 min")
-        .says("offsets expire in")
-        .says("Oldest reads 7 records again");
+    page.assert_contains("orders 0 7 10 3 2 h 30 min")
+        .assert_contains("offsets expire in")
+        .assert_contains("Oldest reads 7 records again");
     assert!(!page.html.contains("<img") && !page.html.contains("disabled"));
 
     let mut reset = |fields: &[(&str, &str)]| browser.post(&path, "reset", fields);
     reset(&[("to", "offset"), ("offset", "2"), ("preview", "")])
-        .says("5 records to read again")
-        .says("lag 3");
-    reset(&[("to", "oldest"), ("partitions", "5")]).says("there is no partition 5").says("lag 3");
+        .assert_contains("5 records to read again")
+        .assert_contains("lag 3");
+    reset(&[("to", "oldest"), ("partitions", "5")]).assert_contains("there is no partition 5").assert_contains("lag 3");
     reset(&[("to", "oldest")])
-        .says("--reset-offsets --all-topics --to-earliest --execute")
-        .says("lag 10");
-    let time = moment(begun_ms + 4 * HOUR_MS).expect("a time");
+        .assert_contains("--reset-offsets --all-topics --to-earliest --execute")
+        .assert_contains("lag 10");
+    let time = format_timestamp(start_ms + 4 * HOUR_MS).expect("a time");
     reset(&[("to", "time"), ("time", &time), ("topic", "orders"), ("partitions", "0")])
-        .says("orders:0")
-        .says("lag 6");
+        .assert_contains("orders:0")
+        .assert_contains("lag 6");
     reset(&[("to", "newest"), ("topic", "orders")])
-        .says("2 partitions")
-        .says("6 records skipped")
-        .says("lag 0");
+        .assert_contains("2 partitions")
+        .assert_contains("6 records skipped")
+        .assert_contains("lag 0");
 
     let fields = [("offsets-topic", "orders"), ("confirmation", ID)];
     browser
         .post(&path, "delete-offsets", &fields)
-        .says("Deleted the offsets")
-        .says("The group has no offsets");
+        .assert_contains("Deleted the offsets")
+        .assert_contains("The group has no offsets");
     browser
         .get("/activity")
-        .says("Group ../<img src=x> delete offsets in orders, partitions: 0, 1");
+        .assert_contains("Group ../<img src=x> delete offsets in orders, partitions: 0, 1");
     let mut delete =
         |typed| browser.post("/groups?id=other-000", "delete", &[("confirmation", typed)]);
-    delete("other").says("Nothing was deleted");
-    delete("other-000").says("Deleted the group other-000");
+    delete("other").assert_contains("Nothing was deleted");
+    delete("other-000").assert_contains("Deleted the group other-000");
     assert_eq!(browser.get("/groups?id=other-000").status, 404);
 }
 
@@ -200,7 +200,7 @@ fn members_are_shown_with_the_cause_of_the_rebalance_and_keep_a_reset_off() {
     let setup = with_console(Setup::new()).set("group.initial.rebalance.delay.ms", 0);
     let _node = setup.start();
     let runtime = Runtime::new().expect("the runtime starts");
-    let mut client = Client::to(setup.address().into());
+    let mut client = Client::connect(setup.address().into());
     client.create_topic("orders", 1, &[]);
     client
         .produce("orders", &[b"a", b"b", b"c"])
@@ -233,15 +233,15 @@ fn members_are_shown_with_the_cause_of_the_rebalance_and_keep_a_reset_off() {
         });
         let path = format!("/groups?id={protocol}");
         let page = browser.await_text(&path, "1 member, Stable");
-        page.says("lag 2")
-            .says("app joined")
-            .says("Stop its consumers first")
-            .lacks("Delete the group");
+        page.assert_contains("lag 2")
+            .assert_contains("app joined")
+            .assert_contains("Stop its consumers first")
+            .assert_not_contains("Delete the group");
         assert!(page.html.contains("disabled>Reset offsets"));
-        browser.post(&path, "reset", &[("to", "oldest")]).says("lag 2").lacks("--to-earliest");
+        browser.post(&path, "reset", &[("to", "oldest")]).assert_contains("lag 2").assert_not_contains("--to-earliest");
         runtime.block_on(consumer.close(WAIT_TIMEOUT)).expect("close succeeds");
         browser.await_text(&path, "app left");
-        browser.post(&path, "reset", &[("to", "oldest")]).says("lag 3");
+        browser.post(&path, "reset", &[("to", "oldest")]).assert_contains("lag 3");
     }
 }
 
@@ -249,7 +249,7 @@ fn members_are_shown_with_the_cause_of_the_rebalance_and_keep_a_reset_off() {
 fn share_group_is_reset_and_loses_its_offsets_in_sight_of_activity() {
     let setup = with_console(Setup::new());
     let _node = setup.start();
-    Client::to(setup.address().into()).create_topic("jobs", 1, &[]);
+    Client::connect(setup.address().into()).create_topic("jobs", 1, &[]);
     Runtime::new().expect("the runtime starts").block_on(async {
         let config = ClientConfig::new(&setup.address().to_string());
         let admin = Admin::new(ottla_client::Cluster::new(config).expect("a client"));
@@ -263,11 +263,11 @@ fn share_group_is_reset_and_loses_its_offsets_in_sight_of_activity() {
     let mut browser = Browser::new(address(&setup));
     browser.await_text("/groups?id=workers", "Delete the offsets");
     let fields = [("offsets-topic", "jobs"), ("confirmation", "workers")];
-    browser.post("/groups?id=workers", "delete-offsets", &fields).says("Deleted the offsets");
+    browser.post("/groups?id=workers", "delete-offsets", &fields).assert_contains("Deleted the offsets");
     browser
         .get("/activity?kind=changes")
-        .says("Group workers reset offsets in jobs, partitions: 0")
-        .says("Group workers delete offsets in jobs");
+        .assert_contains("Group workers reset offsets in jobs, partitions: 0")
+        .assert_contains("Group workers delete offsets in jobs");
 }
 
 #[test]
@@ -285,7 +285,7 @@ fn a_broker_that_hangs_leaves_the_figures_of_the_others_on_the_pages() {
     let page = "/topics/orders/partitions";
     assert!(browser.await_text(page, "1 broker 3 3 0 0").html.contains("/brokers?topic=orders"));
     cluster.signal(3, Signal::STOP);
-    browser.get("/topics?sort=bytes").says("orders 2 0 0 B");
+    browser.get("/topics?sort=bytes").assert_contains("orders 2 0 0 B");
 }
 
 #[test]
@@ -296,8 +296,8 @@ fn requests_for_controllers_without_a_majority_do_not_hold_up_the_next_page() {
     browser.await_text("/brokers", "3 voters");
     cluster.kill(2);
     cluster.kill(3);
-    browser.await_text("/brokers", "DescribeQuorum").says("Broker 1 live");
-    let begun = Instant::now();
-    browser.get("/topics").says("No topics yet");
-    assert!(begun.elapsed() < Duration::from_secs(15), "{:?}", begun.elapsed());
+    browser.await_text("/brokers", "DescribeQuorum").assert_contains("Broker 1 live");
+    let started_at = Instant::now();
+    browser.get("/topics").assert_contains("No topics yet");
+    assert!(started_at.elapsed() < Duration::from_secs(15), "{:?}", started_at.elapsed());
 }

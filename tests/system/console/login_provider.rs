@@ -111,7 +111,7 @@ impl State {
         let fields: Fields = parameters(query).into_iter().collect();
         self.requests += 1;
         let url = format!("http://{address}");
-        let answer = match path {
+        let response = match path {
             "/.well-known/openid-configuration" => json!({
                 "issuer": url,
                 "authorization_endpoint": format!("{url}/authorize?realm=shop"),
@@ -122,12 +122,12 @@ impl State {
             "/token" => self.grant(header("authorization: Basic "), &fields),
             _ => json!({ "error": "not_found" }),
         };
-        let status = if answer.get("error").is_some() { "400 Bad Request" } else { "200 OK" };
-        let answer = answer.to_string();
-        let length = answer.len();
+        let status = if response.get("error").is_some() { "400 Bad Request" } else { "200 OK" };
+        let response = response.to_string();
+        let length = response.len();
         write!(
             stream,
-            "HTTP/1.1 {status}\r\nconnection: close\r\ncontent-length: {length}\r\n\r\n{answer}"
+            "HTTP/1.1 {status}\r\nconnection: close\r\ncontent-length: {length}\r\n\r\n{response}"
         )
     }
 
@@ -152,19 +152,19 @@ impl State {
         if login != Some(expected.as_str()) {
             return json!({ "error": "invalid_client" });
         }
-        let refused = |reason| json!({ "error": "invalid_grant", "error_description": reason });
+        let error = |reason| json!({ "error": "invalid_grant", "error_description": reason });
         let (user, seconds) = match fields.get("refresh_token").map(String::as_str) {
             Some("refresh-alice") => ("alice".to_owned(), 600.0),
-            Some(other) => return refused(format!("{other} is revoked.")),
+            Some(other) => return error(format!("{other} is revoked.")),
             None => {
                 let Some(login) = self.codes.remove(&fields["code"]) else {
-                    return refused("The code is unknown.".to_owned());
+                    return error("The code is unknown.".to_owned());
                 };
                 let challenge = URL_SAFE_NO_PAD.encode(Sha256::digest(&fields["code_verifier"]));
                 if challenge != login["code_challenge"]
                     || fields["redirect_uri"] != login["redirect_uri"]
                 {
-                    return refused("The code is of another login.".to_owned());
+                    return error("The code is of another login.".to_owned());
                 }
                 (login["user"].clone(), login["seconds"].parse().expect("a number"))
             }

@@ -8,7 +8,7 @@ use ottla_http_server::tls_settings;
 use ottla_tls::ClientTls;
 use serde_json::Value;
 
-use super::browser::{Browser, PASSWORD, Page, address, tools_of, with_console, with_logins};
+use super::browser::{Browser, PASSWORD, Page, address, tools_for, with_console, with_logins};
 use super::login_provider::{CLIENT_ID, CLIENT_SECRET, Provider, signed_token, unsigned_token};
 use crate::harness::node::Setup;
 use crate::harness::wait::until_true;
@@ -16,8 +16,8 @@ use crate::secured::CERTIFICATES;
 
 const OAUTH: &str = "org.apache.kafka.common.security.oauthbearer";
 /// Prefix of the listener's OAUTHBEARER settings.
-const OF_TOKENS: &str = "listener.name.sasl_plaintext.oauthbearer";
-const NOT_BEGUN: &str = "This login is too old or was not started in this browser.";
+const OAUTH_PREFIX: &str = "listener.name.sasl_plaintext.oauthbearer";
+const UNKNOWN_LOGIN_ERROR: &str = "This login is too old or was not started in this browser.";
 
 /// Returns a node that accepts only OAUTHBEARER and has one super user.
 fn with_tokens(super_user: &str) -> Setup {
@@ -27,7 +27,7 @@ fn with_tokens(super_user: &str) -> Setup {
     setup
         .set("listeners", listeners)
         .set("sasl.enabled.mechanisms", "OAUTHBEARER")
-        .set(&format!("{OF_TOKENS}.sasl.jaas.config"), module)
+        .set(&format!("{OAUTH_PREFIX}.sasl.jaas.config"), module)
         .set("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer")
         .set("super.users", format!("User:{super_user}"))
 }
@@ -45,7 +45,7 @@ fn header<'p>(page: &'p Page, name: &str) -> &'p str {
 }
 
 /// The provider's response to a login.
-struct Back {
+struct ProviderRedirect {
     to: String,
     state: String,
     code: String,
@@ -53,21 +53,21 @@ struct Back {
 
 impl Browser {
     /// Follows the link to the provider and logs in, for a token that is valid for `seconds`.
-    fn visit(&mut self, provider: &Provider, user: &str, seconds: i32) -> Back {
+    fn visit(&mut self, provider: &Provider, user: &str, seconds: i32) -> ProviderRedirect {
         let away = self.send(Method::GET, "/login/openid?next=/topics", &[], String::new());
         let page = header(&away, "Location").strip_prefix(&provider.url()).expect("the provider");
         let page = format!("{page}&user={user}&seconds={seconds}");
-        let answer = Browser::new(provider.address).send(Method::GET, &page, &[], String::new());
-        let back: Value = serde_json::from_str(&answer.html).expect("valid JSON");
-        let text = |name: &str| back[name].as_str().expect(&answer.html).to_owned();
-        Back { to: text("to"), state: text("state"), code: text("code") }
+        let response = Browser::new(provider.address).send(Method::GET, &page, &[], String::new());
+        let back: Value = serde_json::from_str(&response.html).expect("valid JSON");
+        let text = |name: &str| back[name].as_str().expect(&response.html).to_owned();
+        ProviderRedirect { to: text("to"), state: text("state"), code: text("code") }
     }
 
     /// Returns from the provider without the cookie, as in a cross-site request, and completes the
     /// login.
-    fn come_back(&mut self, state: &str, answer: &str) -> Page {
+    fn complete_login(&mut self, state: &str, response: &str) -> Page {
         let cookie = std::mem::take(&mut self.cookie);
-        let path = format!("/login/callback?state={state}&{answer}");
+        let path = format!("/login/callback?state={state}&{response}");
         let page = self.send(Method::GET, &path, &[], String::new());
         assert_eq!(std::mem::replace(&mut self.cookie, cookie), "", "the cookie is replaced");
         self.get(header(&page, "Refresh").strip_prefix("0; url=").expect("at once"))
@@ -75,7 +75,7 @@ impl Browser {
 
     fn log_in_at(&mut self, provider: &Provider, user: &str, seconds: i32) -> Page {
         let back = self.visit(provider, user, seconds);
-        self.come_back(&back.state, &format!("code={}", back.code))
+        self.complete_login(&back.state, &format!("code={}", back.code))
     }
 }
 
@@ -87,7 +87,7 @@ fn users_log_in_at_the_provider_and_only_by_their_own_state_verifier_and_a_valid
     let mut alice = Browser::new(address(&setup));
     let mut bob = Browser::new(address(&setup));
     let page = alice.get("/topics");
-    page.says("Log in at 127.0.0.1").lacks("Password").lacks("Bearer token");
+    page.assert_contains("Log in at 127.0.0.1").assert_not_contains("Password").assert_not_contains("Bearer token");
     assert!(page.html.contains("href=\"/login/openid?next=%2Ftopics\""), "{}", page.html);
     assert_eq!(provider.state().requests, 0);
 
@@ -96,35 +96,35 @@ fn users_log_in_at_the_provider_and_only_by_their_own_state_verifier_and_a_valid
     assert_eq!(first.to, format!("http://{}/login/callback", address(&setup)));
     let code = format!("code={}", first.code);
     bob.get("/login");
-    alice.come_back("wrong", &code).says(NOT_BEGUN);
-    bob.come_back(&first.state, &code).says(NOT_BEGUN);
+    alice.complete_login("wrong", &code).assert_contains(UNKNOWN_LOGIN_ERROR);
+    bob.complete_login(&first.state, &code).assert_contains(UNKNOWN_LOGIN_ERROR);
     // Each login has a different PKCE verifier.
-    let page = alice.come_back(&second.state, &code);
-    page.says(
+    let page = alice.complete_login(&second.state, &code);
+    page.assert_contains(
         "The provider 127.0.0.1 has refused the login: invalid_grant. The code is of another",
     );
     assert!(page.html.contains("role=\"alert\""));
-    alice.come_back(&second.state, &format!("code={}", second.code)).says(NOT_BEGUN);
+    alice.complete_login(&second.state, &format!("code={}", second.code)).assert_contains(UNKNOWN_LOGIN_ERROR);
     let denied = alice.visit(&provider, "alice", 600).state;
-    let page = alice.come_back(&denied, "error=access_denied&error_description=%3Cb%3ENot+today");
-    page.says("access_denied. <b>Not today").says("Log in at");
-    alice.log_in_at(&provider, "alice", -60).says("has expired or was rejected by the cluster");
+    let page = alice.complete_login(&denied, "error=access_denied&error_description=%3Cb%3ENot+today");
+    page.assert_contains("access_denied. <b>Not today").assert_contains("Log in at");
+    alice.log_in_at(&provider, "alice", -60).assert_contains("has expired or was rejected by the cluster");
 
     let anonymous = alice.cookie.clone();
-    alice.log_in_at(&provider, "alice", 600).says("alice Log out").says("No topics");
+    alice.log_in_at(&provider, "alice", 600).assert_contains("alice Log out").assert_contains("No topics");
     assert_ne!(alice.cookie, anonymous);
     let created = alice.post("/topics", "create", &[("name", "orders")]);
-    created.says("orders").lacks("FAILED");
-    bob.log_in_at(&provider, "bob", 600).says("bob Log out").lacks("orders");
-    bob.post("/topics", "create", &[("name", "x")]).says("TOPIC_AUTHORIZATION_FAILED");
-    alice.post("/login", "out", &[]).says("Log in at");
+    created.assert_contains("orders").assert_not_contains("FAILED");
+    bob.log_in_at(&provider, "bob", 600).assert_contains("bob Log out").assert_not_contains("orders");
+    bob.post("/topics", "create", &[("name", "x")]).assert_contains("TOPIC_AUTHORIZATION_FAILED");
+    alice.post("/login", "out", &[]).assert_contains("Log in at");
 
     let secrets = [provider.state().tokens.clone(), vec![CLIENT_SECRET.to_owned()]].concat();
     drop(provider);
-    alice.get("/login/openid").says("The provider 127.0.0.1 cannot be used: could not connect");
-    node.says("User:bob is Allowed to log in to the console");
+    alice.get("/login/openid").assert_contains("The provider 127.0.0.1 cannot be used: could not connect");
+    node.wait_for_output("User:bob is Allowed to log in to the console");
     for secret in secrets {
-        created.lacks(&secret);
+        created.assert_not_contains(&secret);
         assert!(!node.output().contains(&secret), "{secret}");
     }
 }
@@ -137,15 +137,15 @@ fn sessions_behind_a_proxy_end_with_their_token_unless_the_provider_renews_it() 
     let mut alice = Browser::new(address(&setup));
     let mut bob = Browser::new(address(&setup));
     assert_eq!(alice.visit(&provider, "", 0).to, "https://tools.example.org/k/login/callback");
-    alice.log_in_at(&provider, "alice", 8).says("alice Log out");
-    bob.log_in_at(&provider, "bob", 8).says("bob Log out");
+    alice.log_in_at(&provider, "alice", 8).assert_contains("alice Log out");
+    bob.log_in_at(&provider, "bob", 8).assert_contains("bob Log out");
 
     let page = bob.await_text("/k/groups", "Log in at");
     assert!(page.html.contains("/k/login/openid?next=%2Fk%2Fgroups"), "{}", page.html);
-    node.says("session of bob was not renewed: 127.0.0.1 has refused the login: invalid_grant");
+    node.wait_for_output("session of bob was not renewed: 127.0.0.1 has refused the login: invalid_grant");
     assert!(!node.output().contains("refresh-bob"));
     // Alice's first token was older than the other user's token.
-    alice.post("/k/topics", "create", &[("name", "orders")]).says("alice Log out").lacks("FAILED");
+    alice.post("/k/topics", "create", &[("name", "orders")]).assert_contains("alice Log out").assert_not_contains("FAILED");
     alice.await_text("/k/topics", "orders");
 }
 
@@ -162,21 +162,21 @@ fn pasted_tokens_log_in_under_the_name_that_brokers_read() {
         ("oauthbearer.expected.audience", "kafka"),
         ("oauthbearer.sub.claim.name", "iss"),
     ] {
-        setup.change(&format!("{OF_TOKENS}.sasl.{key}"), value);
+        setup.change(&format!("{OAUTH_PREFIX}.sasl.{key}"), value);
     }
     let node = setup.start();
     let mut browser = Browser::new(address(&setup));
-    browser.get("/topics").says("Bearer token").lacks("Password");
+    browser.get("/topics").assert_contains("Bearer token").assert_not_contains("Password");
     let mut paste = |token: &str| browser.post("/login", "bearer", &[("bearer", token)]);
     let signed = signed_token();
     let unsigned = unsigned_token("alice", 600.0);
     let pasted = format!("Bearer {signed}\n");
     for wrong in [unsigned.as_str(), "no\u{1}token", "a\"b\\;"] {
-        paste(wrong).says("The token is wrong, or has expired.").lacks(wrong);
+        paste(wrong).assert_contains("The token is wrong, or has expired.").assert_not_contains(wrong);
     }
     until_true("the node has the keys", || paste(&pasted).text().contains("Log out"));
     let page = browser.post("/topics", "create", &[("name", "orders")]);
-    page.says(&format!("{ISSUER} Log out")).says("orders").lacks("FAILED").lacks(&signed);
+    page.assert_contains(&format!("{ISSUER} Log out")).assert_contains("orders").assert_not_contains("FAILED").assert_not_contains(&signed);
     assert!(!node.output().contains(&signed) && !node.output().contains(&unsigned));
 }
 
@@ -191,9 +191,9 @@ fn delegation_tokens_log_in_over_https_with_the_permissions_of_their_owner() {
         .set("ssl.client.auth", "required")
         .set("delegation.token.secret.key", "key of tokens");
     let node = setup.start();
-    node.says(&format!("https://{at}"));
+    node.wait_for_output(&format!("https://{at}"));
     let create = ["--create", "--max-life-time-period", "-1"];
-    let created = tools_of(&setup, "admin").run("delegation-tokens", &create).expect("a token");
+    let created = tools_for(&setup, "admin").run("delegation-tokens", &create).expect("a token");
     let row = created.lines().find(|line| line.contains("User:admin")).expect("a row");
     let mut words = row.split_whitespace();
     let id = words.next().expect("an id");
@@ -211,15 +211,15 @@ fn delegation_tokens_log_in_over_https_with_the_permissions_of_their_owner() {
     browser.tls = Some(ClientTls::load(&tls_settings(trust)).expect("the config is valid"));
     let first = browser.send(Method::GET, "/", &[], String::new());
     assert!(header(&first, "Set-Cookie").ends_with("; Secure"));
-    browser.log_in(id, hmac).says("The user or the password is wrong.");
+    browser.log_in(id, hmac).assert_contains("The user or the password is wrong.");
     let mut log_in = |hmac: &str| {
         browser.post("/login", "in", &[("user", id), ("password", hmac), ("delegation", "on")])
     };
     let page = log_in(PASSWORD);
-    assert!(page.says("The token is wrong").html.contains("name=\"delegation\" checked"));
+    assert!(page.assert_contains("The token is wrong").html.contains("name=\"delegation\" checked"));
     until_true("the token is known", || log_in(hmac).text().contains("Log out"));
     let page = browser.post("/topics", "create", &[("name", "orders")]);
-    page.says(&format!("token {id} Log out")).says("orders").lacks("FAILED").lacks(hmac);
-    node.says(&format!("DelegationToken:{id} is Allowed to log in to the console"));
+    page.assert_contains(&format!("token {id} Log out")).assert_contains("orders").assert_not_contains("FAILED").assert_not_contains(hmac);
+    node.wait_for_output(&format!("DelegationToken:{id} is Allowed to log in to the console"));
     assert!(!node.output().contains(hmac));
 }

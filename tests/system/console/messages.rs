@@ -12,7 +12,7 @@ use ottla_wire::records::{BatchBuilder, BatchOptions, Compression, CompressionTy
 use regex::Regex;
 use tokio::runtime;
 
-use super::browser::{Browser, Page, address, tools_of, with_console, with_logins};
+use super::browser::{Browser, Page, address, tools_for, with_console, with_logins};
 use crate::harness::client::{Client, now_ms, produce_request};
 use crate::harness::cluster::{Cluster, Voters};
 use crate::harness::node::Setup;
@@ -105,38 +105,38 @@ fn events_until(setup: &Setup, path: &str, expected: &str) -> (String, String) {
 fn records_are_merged_by_time_filtered_paged_and_saved() {
     let setup = with_console(Setup::new());
     let node = setup.start();
-    Client::to(node.address).create_topic("orders", 4, &[]);
+    Client::connect(node.address).create_topic("orders", 4, &[]);
     let mut browser = Browser::new(address(&setup));
-    browser.get("/topics/orders").says("No records yet");
+    browser.get("/topics/orders").assert_contains("No records yet");
     let start_ms = now_ms() - 3_600_000;
     write(&setup, orders(0..450, start_ms));
 
     browser
         .get("/topics/orders")
-        .says(r#"{"id":88213441870912315,"Total":449.10,"#)
-        .says("per bar, peak");
+        .assert_contains(r#"{"id":88213441870912315,"Total":449.10,"#)
+        .assert_contains("per bar, peak");
     assert_eq!(all_pages(&mut browser, "/topics/orders"), Vec::from_iter((0..450).rev()));
     assert_eq!(all_pages(&mut browser, "/topics/orders?from=oldest"), Vec::from_iter(0..450));
     assert_eq!(all_pages(&mut browser, "/topics/orders?from=148&partition=1"), [445, 448]);
     browser
         .get("/topics/orders?from=10m")
-        .says("No records since")
-        .says("The latest record is from");
+        .assert_contains("No records since")
+        .assert_contains("The latest record is from");
 
     let search = |filter: &str| format!("/topics/orders?filter={}", escaped(filter));
     assert_eq!(all_pages(&mut browser, &search(CONDITION)), [400, 350, 300, 250, 200]);
     assert_eq!(all_pages(&mut browser, &search("ORDER#35 :\"at\"")), [350]);
-    browser.get(&search("value.total >")).says("it ends too early").lacks("order#");
+    browser.get(&search("value.total >")).assert_contains("it ends too early").assert_not_contains("order#");
     searched(&mut browser, &search("value.totl > 1"))
-        .says("value.totl was not found in")
-        .says("No record matches");
+        .assert_contains("value.totl was not found in")
+        .assert_contains("No record matches");
     // An interrupted search resumes after its position.
     let events = browser.get(&format!(
         "/topics/orders/events?filter={}&resume=9-1-0-101.0.0.0",
         escaped(CONDITION)
     ));
     assert_eq!(numbers(&events.html), [300]);
-    events.says("110 records read, to the end");
+    events.assert_contains("110 records read, to the end");
 
     let file = browser
         .get(&format!("/topics/orders/export?as=json&from=oldest&filter={}", escaped(CONDITION)));
@@ -145,7 +145,7 @@ fn records_are_merged_by_time_filtered_paged_and_saved() {
 
     browser
         .get("/topics/orders/delete?partition=1&before=100")
-        .says("up to 100 records in 1 partition and leaves 50");
+        .assert_contains("up to 100 records in 1 partition and leaves 50");
     let mut delete = |typed| {
         browser.post(
             "/topics/orders/delete",
@@ -153,8 +153,8 @@ fn records_are_merged_by_time_filtered_paged_and_saved() {
             &[("offsets", ".100"), ("confirmation", typed)],
         )
     };
-    delete("order").says("Nothing was deleted");
-    delete("orders").says("Deleted the records before offset 100 of partition 1");
+    delete("order").assert_contains("Nothing was deleted");
+    delete("orders").assert_contains("Deleted the records before offset 100 of partition 1");
     assert_eq!(all_pages(&mut browser, "/topics/orders?partition=1").len(), 50);
     for path in ["record?partition=1&offset=99", "record?partition=9&offset=0", "other"] {
         assert_eq!(browser.get(&format!("/topics/orders/{path}")).status, 404, "{path}");
@@ -165,7 +165,7 @@ fn records_are_merged_by_time_filtered_paged_and_saved() {
 fn aborted_records_are_hidden_unless_asked_for_and_markers_end_no_search() {
     let setup = with_console(Setup::new());
     let node = setup.start();
-    Client::to(node.address).create_topic("orders", 1, &[]);
+    Client::connect(node.address).create_topic("orders", 1, &[]);
     block_on(async {
         let pairs =
             [("bootstrap.servers", node.address.to_string()), ("transactional.id", "t".to_owned())];
@@ -196,9 +196,9 @@ fn aborted_records_are_hidden_unless_asked_for_and_markers_end_no_search() {
     assert_eq!(all_pages(&mut browser, "/topics/orders?uncommitted=on").len(), 602);
     browser
         .get("/topics/orders/record?partition=0&offset=3")
-        .says("is not committed")
-        .says("order#2");
-    browser.get("/topics/orders/record?partition=0&offset=2").says("transaction marker");
+        .assert_contains("is not committed")
+        .assert_contains("order#2");
+    browser.get("/topics/orders/record?partition=0&offset=2").assert_contains("transaction marker");
 }
 
 #[test]
@@ -207,7 +207,7 @@ fn a_compacted_topic_is_read_to_its_end() {
     let node = setup.start();
     let compacted =
         [("cleanup.policy", "compact"), ("segment.ms", "1"), ("min.cleanable.dirty.ratio", "0")];
-    Client::to(node.address).create_topic("orders", 1, &compacted);
+    Client::connect(node.address).create_topic("orders", 1, &compacted);
     let key = |number: i64| ProducerRecord::new("orders", "").with_key(format!("order#{number}"));
     write(&setup, [key(1)].into_iter().chain((0..3000).map(|_| key(2))));
     let mut browser = Browser::new(address(&setup));
@@ -221,7 +221,7 @@ fn a_compacted_topic_is_read_to_its_end() {
         found.retain(|number| *number != 3);
         assert_eq!(found, if from == "newest" { [2, 1] } else { [1, 2] });
     }
-    browser.get("/topics/orders/record?partition=0&offset=1").says("deleted or compacted");
+    browser.get("/topics/orders/record?partition=0&offset=1").assert_contains("deleted or compacted");
 }
 
 #[test]
@@ -238,17 +238,17 @@ fn partitions_of_a_dead_broker_are_named_and_no_file_lacks_them() {
     cluster.kill(3);
     let page = searched(&mut browser, "/topics/orders");
     assert_eq!(
-        numbers(&page.says("Skipped partitions whose leader did not respond: 2.").html),
+        numbers(&page.assert_contains("Skipped partitions whose leader did not respond: 2.").html),
         [4, 3, 1, 0]
     );
-    browser.get("/topics/orders/export?as=csv").says("would be incomplete");
+    browser.get("/topics/orders/export?as=csv").assert_contains("would be incomplete");
 }
 
 #[test]
-fn live_goes_on_from_its_position_after_a_restart_and_tells_of_bursts() {
+fn live_continues_from_its_position_after_a_restart_and_reports_bursts() {
     let setup = with_console(Setup::new());
     let node = setup.start();
-    Client::to(node.address).create_topic("orders", 3, &[]);
+    Client::connect(node.address).create_topic("orders", 3, &[]);
     write(&setup, orders(0..2, now_ms()));
     let page = Browser::new(address(&setup)).get("/topics/orders?live=on");
     assert!(page.html.contains(r#"aria-pressed="true""#) && numbers(&page.html) == [1, 0]);
@@ -286,7 +286,7 @@ fn records_are_written_and_read_by_their_schemas() {
     ] {
         let page = format!("/topics/{topic}");
         let subject = format!("{topic}-value");
-        Client::to(node.address).create_topic(topic, 1, &[]);
+        Client::connect(node.address).create_topic(topic, 1, &[]);
         let id = until("the registry takes a schema", || {
             let registry = RegistryClient::new(RegistryClientConfig::new(&url)).expect("a client");
             block_on(registry.register(&subject, &schema, false)).ok()
@@ -295,20 +295,20 @@ fn records_are_written_and_read_by_their_schemas() {
         let wrong = format!("{lines}{{\"id\":\"x\"}}");
         browser
             .post(&page, "produce", &[("lines", &wrong)])
-            .says("Line 3: does not fit")
-            .says("No records yet");
+            .assert_contains("Line 3: does not fit")
+            .assert_contains("No records yet");
         browser
             .post(&page, "produce", &[("lines", &lines)])
-            .says(&format!("Wrote 2 records, using version 1 of {subject}"));
+            .assert_contains(&format!("Wrote 2 records, using version 1 of {subject}"));
         let broken = format!("00 {id:08x} ff");
         browser
             .post(&page, "produce", &[("value", &broken), ("write-as", "hex")])
-            .says("not decoded hex 00 00");
+            .assert_contains("not decoded hex 00 00");
 
         let found = searched(&mut browser, &format!("{page}?filter={}", escaped(CONDITION)));
-        found.says(&order(201)).says("1 record could not be decoded").lacks(&order(200));
+        found.assert_contains(&order(201)).assert_contains("1 record could not be decoded").assert_not_contains(&order(200));
         let record = browser.get(&format!("{page}/record?partition=0&offset=1"));
-        record.says("\"id\": 88213441870912315,").says(&format!("{subject} , version 1"));
+        record.assert_contains("\"id\": 88213441870912315,").assert_contains(&format!("{subject} , version 1"));
         let options =
             [topic, "--registry", &url, "--from", "oldest", "--where", CONDITION, "--count", "1"];
         let tail =
@@ -323,12 +323,12 @@ fn a_registry_that_is_silent_is_not_asked_for_each_record() {
     let url = format!("http://{}", silent.local_addr().expect("an address"));
     let setup = with_console(Setup::new()).set("ottla.console.registry.url", url);
     let node = setup.start();
-    Client::to(node.address).create_topic("orders", 1, &[]);
+    Client::connect(node.address).create_topic("orders", 1, &[]);
     write(&setup, (1..=90).map(|id| ProducerRecord::new("orders", vec![0, 0, 0, 0, id, 2])));
     let mut browser = Browser::new(address(&setup));
     searched(&mut browser, "/topics/orders")
-        .says("90 records could not be decoded")
-        .says("does not answer");
+        .assert_contains("90 records could not be decoded")
+        .assert_contains("does not answer");
 }
 
 #[test]
@@ -337,11 +337,11 @@ fn masked_fields_show_nowhere() {
     let node = setup.start();
     ["payments", "open"]
         .iter()
-        .for_each(|topic| Client::to(node.address).create_topic(topic, 1, &[]));
+        .for_each(|topic| Client::connect(node.address).create_topic(topic, 1, &[]));
     let values = [r#"{"card":{"number":"secret","kind":"visa"}}"#, r#"{"card":{"number":"secret""#];
     write(&setup, values.map(|value| ProducerRecord::new("payments", value)));
     let mut browser = Browser::new(address(&setup));
-    browser.get("/topics/payments").says("visa").says("hidden");
+    browser.get("/topics/payments").assert_contains("visa").assert_contains("hidden");
     for path in [
         "?",
         "/export?as=csv&",
@@ -352,25 +352,25 @@ fn masked_fields_show_nowhere() {
     ] {
         for format in ["", "text", "hex"] {
             let page = browser.get(&format!("/topics/payments{path}format={format}"));
-            assert_eq!(page.lacks("secret").lacks("73 65 63").status, 200);
+            assert_eq!(page.assert_not_contains("secret").assert_not_contains("73 65 63").status, 200);
         }
     }
     for filter in ["secret", "value.card.number like 's%'", "value like '%secret%'"] {
         searched(&mut browser, &format!("/topics/payments?filter={}", escaped(filter)))
-            .says("No record matches");
+            .assert_contains("No record matches");
     }
     let mut repeat = |topic| {
         browser.post("/topics/payments/record?partition=0&offset=0", "repeat", &[("topic", topic)])
     };
-    repeat("open").says("Nothing was written").lacks("secret");
-    repeat("payments").says("offset 2").lacks("secret");
+    repeat("open").assert_contains("Nothing was written").assert_not_contains("secret");
+    repeat("payments").assert_contains("offset 2").assert_not_contains("secret");
 }
 
 #[test]
 fn users_read_write_and_repeat_as_themselves() {
     let setup = with_console(with_logins(Setup::new())).set("ottla.console.export.enable", false);
     let _node = setup.start();
-    let tools = tools_of(&setup, "admin");
+    let tools = tools_for(&setup, "admin");
     for (topic, operation) in [("dead", "Read"), ("orders", "Write")] {
         tools.create_topic(topic).expect("creation succeeds");
         let rule = [
@@ -391,37 +391,37 @@ fn users_read_write_and_repeat_as_themselves() {
         [("key", "k"), ("value", long.as_str()), ("headers", "source=web\r\ntraceparent=00-4b")];
     admin
         .post("/topics/dead", "produce", &fields)
-        .says("partition 0, offset 0")
-        .says("all 3.0 KB <b><U+202E>é")
-        .lacks("éend");
+        .assert_contains("partition 0, offset 0")
+        .assert_contains("all 3.0 KB <b><U+202E>é")
+        .assert_not_contains("éend");
 
     const RECORD: &str = "/topics/dead/record?partition=0&offset=0";
-    alice.get("/topics/dead").says("all 3.0 KB").lacks("Produce").lacks("Delete old").lacks("CSV");
+    alice.get("/topics/dead").assert_contains("all 3.0 KB").assert_not_contains("Produce").assert_not_contains("Delete old").assert_not_contains("CSV");
     assert_eq!(alice.get("/topics/dead/export?as=csv").status, 403);
-    alice.get("/topics/orders").says("You may not read").says("Produce");
+    alice.get("/topics/orders").assert_contains("You may not read").assert_contains("Produce");
     let record = alice.get(RECORD);
     assert!(
-        record.says("éend").html.contains(r#"value="0" checked"#)
+        record.assert_contains("éend").html.contains(r#"value="0" checked"#)
             && !record.html.contains(r#"value="1" checked"#)
     );
-    alice.post(RECORD, "repeat", &[("topic", "dead")]).says("AUTHORIZATION_FAILED");
-    alice.post(RECORD, "repeat", &[("topic", "orders"), ("header", "0")]).says("Wrote the record");
+    alice.post(RECORD, "repeat", &[("topic", "dead")]).assert_contains("AUTHORIZATION_FAILED");
+    alice.post(RECORD, "repeat", &[("topic", "orders"), ("header", "0")]).assert_contains("Wrote the record");
     alice
         .get("/topics/orders/record?partition=0&offset=0")
-        .says("AUTHORIZATION_FAILED")
-        .lacks("éend");
+        .assert_contains("AUTHORIZATION_FAILED")
+        .assert_not_contains("éend");
     admin
         .get("/topics/orders/record?partition=0&offset=0")
-        .says("éend")
-        .says("source web")
-        .lacks("traceparent");
+        .assert_contains("éend")
+        .assert_contains("source web")
+        .assert_not_contains("traceparent");
 }
 
 #[test]
 fn tail_prints_old_and_new_records_and_ends_with_its_pipe() {
     let setup = Setup::new();
     let node = setup.start();
-    Client::to(node.address).create_topic("orders", 3, &[]);
+    Client::connect(node.address).create_topic("orders", 3, &[]);
     write(&setup, orders(0..300, now_ms() - 3_600_000));
     write(&setup, [ProducerRecord::new("orders", "\u{1b}[2J\u{9b}").with_key("k")]);
     let tools = Tools::at(&setup, setup.address().port(), "");
@@ -437,12 +437,12 @@ fn tail_prints_old_and_new_records_and_ends_with_its_pipe() {
     {
         assert!(tail(options).expect("printed").ends_with("  k  ␛[2J<U+009B>\n"));
     }
-    let told = tail(&["--where", "total > 1"]).expect_err("a mistake");
+    let output = tail(&["--where", "total > 1"]).expect_err("a mistake");
     assert!(
-        told.starts_with("error: ")
-            && told.contains("total is unknown")
-            && told.lines().count() == 2,
-        "{told}"
+        output.starts_with("error: ")
+            && output.contains("total is unknown")
+            && output.lines().count() == 2,
+        "{output}"
     );
     assert!(
         tools
@@ -481,9 +481,9 @@ fn tail_prints_old_and_new_records_and_ends_with_its_pipe() {
 fn record_page_reports_an_oversized_record_as_too_large() {
     let setup = with_console(Setup::new());
     let node = setup.start();
-    let mut client = Client::to(node.address);
+    let mut client = Client::connect(node.address);
     client.create_topic("large", 1, &[]);
-    let compression = Compression::of(CompressionType::Zstd);
+    let compression = Compression::new(CompressionType::Zstd);
     let mut builder = BatchBuilder::new(BatchOptions { compression, ..BatchOptions::default() });
     for value in [b"xyzzy".to_vec(), vec![b'a'; 17 << 20]] {
         builder.append(now_ms(), None, Some(&value), &[]).expect("a record");
@@ -494,6 +494,6 @@ fn record_page_reports_an_oversized_record_as_too_large() {
     let mut browser = Browser::new(address(&setup));
     let page = |offset: i64| format!("/topics/large/record?partition=0&offset={offset}");
     browser.await_text(&page(0), "xyzzy");
-    browser.get(&page(1)).says("cannot be shown").says("maximum record size");
-    browser.get(&page(2)).says("has no record at offset 2");
+    browser.get(&page(1)).assert_contains("cannot be shown").assert_contains("maximum record size");
+    browser.get(&page(2)).assert_contains("has no record at offset 2");
 }

@@ -5,7 +5,7 @@ use std::net::SocketAddrV4;
 
 use hyper::Method;
 
-use super::browser::{Browser, PASSWORD, address, tools_of, with_console, with_logins};
+use super::browser::{Browser, PASSWORD, address, tools_for, with_console, with_logins};
 use crate::harness::node::Setup;
 use crate::harness::process::Process;
 use crate::harness::tools::Tools;
@@ -14,7 +14,7 @@ use crate::harness::tools::Tools;
 fn users_see_and_change_only_what_is_theirs() {
     let setup = with_logins(with_console(Setup::new()));
     let node = setup.start();
-    let admin = tools_of(&setup, "admin");
+    let admin = tools_for(&setup, "admin");
     for (user, operation) in [("alice", "All"), ("bob", "DescribeConfigs"), ("bob", "Describe")] {
         let topic = format!("of-{user}");
         let principal = format!("User:{user}");
@@ -27,19 +27,19 @@ fn users_see_and_change_only_what_is_theirs() {
     }
 
     let mut stranger = Browser::new(address(&setup));
-    stranger.get("/topics").says("Log in").lacks("of-alice");
-    stranger.post("/topics", "create", &[("name", "x")]).says("Log in");
-    stranger.log_in("alice", "wrong").says("The user or the password is wrong").lacks("wrong\"");
+    stranger.get("/topics").assert_contains("Log in").assert_not_contains("of-alice");
+    stranger.post("/topics", "create", &[("name", "x")]).assert_contains("Log in");
+    stranger.log_in("alice", "wrong").assert_contains("The user or the password is wrong").assert_not_contains("wrong\"");
 
     let mut alice = Browser::logged_in(address(&setup), "alice");
     let mut bob = Browser::logged_in(address(&setup), "bob");
-    alice.get("/topics").says("of-alice").lacks("of-bob");
-    bob.get("/topics/of-alice/config").says("TOPIC_AUTHORIZATION_FAILED").lacks("retention.ms");
-    bob.get("/topics/of-bob/config").says("retention.ms").lacks("Save").lacks("Delete");
+    alice.get("/topics").assert_contains("of-alice").assert_not_contains("of-bob");
+    bob.get("/topics/of-alice/config").assert_contains("TOPIC_AUTHORIZATION_FAILED").assert_not_contains("retention.ms");
+    bob.get("/topics/of-bob/config").assert_contains("retention.ms").assert_not_contains("Save").assert_not_contains("Delete");
     let change = [("value.retention.ms", "60000"), ("shown.retention.ms", "")];
-    bob.post("/topics/of-bob/config", "save", &change).says("TOPIC_AUTHORIZATION_FAILED");
-    bob.post("/topics", "create", &[("name", "x")]).says("TOPIC_AUTHORIZATION_FAILED");
-    alice.post("/topics/of-alice/config", "save", &change).says("retention.ms is 60000");
+    bob.post("/topics/of-bob/config", "save", &change).assert_contains("TOPIC_AUTHORIZATION_FAILED");
+    bob.post("/topics", "create", &[("name", "x")]).assert_contains("TOPIC_AUTHORIZATION_FAILED");
+    alice.post("/topics/of-alice/config", "save", &change).assert_contains("retention.ms is 60000");
 
     // A request from a link on another site has no cookie, and must not replace the existing
     // cookie.
@@ -50,10 +50,10 @@ fn users_see_and_change_only_what_is_theirs() {
     assert_eq!(linked.cookie, "");
 
     let cookie = alice.cookie.clone();
-    alice.post("/login", "out", &[]).says("Log in");
+    alice.post("/login", "out", &[]).assert_contains("Log in");
     stranger.cookie = cookie;
-    stranger.get("/topics").says("Log in").lacks("of-alice");
-    node.says("User:alice is Denied to log in to the console");
+    stranger.get("/topics").assert_contains("Log in").assert_not_contains("of-alice");
+    node.wait_for_output("User:alice is Denied to log in to the console");
     assert!(!node.output().contains(PASSWORD));
 }
 
@@ -64,12 +64,12 @@ fn passwords_of_any_mechanism_and_with_any_signs_log_in_and_guesses_are_slowed()
     let password = r#"a"b\n;c'd"#;
     let credential = format!("SCRAM-SHA-512=[password={password}]");
     let user = ["--alter", "--user", "carol", "--add-config", &credential];
-    tools_of(&setup, "admin").run("configs", &user).expect("a new user");
+    tools_for(&setup, "admin").run("configs", &user).expect("a new user");
     let mut carol = Browser::new(address(&setup));
     let anonymous = (carol.get("/login"), carol.cookie.clone()).1;
-    carol.log_in("carol", password).says("Log out");
+    carol.log_in("carol", password).assert_contains("Log out");
     assert_ne!(carol.cookie, anonymous);
-    carol.get("/login?next=//example.org/").says("Overview");
+    carol.get("/login?next=//example.org/").assert_contains("Overview");
 
     let mut guesser = Browser::new(address(&setup));
     let is_slowed =
@@ -93,7 +93,7 @@ fn changes_need_the_origin_and_the_token_of_the_console() {
 
     let own = format!("http://{}", address(&setup));
     let (form, foreign_form) =
-        [&browser, &other].map(|of| of.form("create", &[("name", "a")])).into();
+        [&browser, &other].map(|session| session.form("create", &[("name", "a")])).into();
     let mut send = |headers: &[(&str, &str)], form: &str| {
         browser.send(Method::POST, "/topics", headers, form.to_owned()).status
     };
@@ -109,15 +109,15 @@ fn changes_need_the_origin_and_the_token_of_the_console() {
 }
 
 #[test]
-fn console_of_its_own_never_acts_by_the_login_of_its_file_and_outlasts_the_cluster() {
+fn console_of_its_own_never_acts_by_the_login_of_its_file_and_survives_the_cluster() {
     let setup = with_logins(Setup::new());
     let node = setup.start();
     // This leaves the administrator's properties file in the directory.
-    tools_of(&setup, "admin").create_topic("orders").expect("creation succeeds");
-    fs::copy(setup.folder().join("client.properties"), setup.folder().join("admin.properties"))
+    tools_for(&setup, "admin").create_topic("orders").expect("creation succeeds");
+    fs::copy(setup.directory().join("client.properties"), setup.directory().join("admin.properties"))
         .expect("copied");
     let at = SocketAddrV4::new(*setup.address().ip(), 9022);
-    let mut console = Process::new("console", setup.folder(), env!("CARGO_BIN_EXE_ottla").into());
+    let mut console = Process::new("console", setup.directory(), env!("CARGO_BIN_EXE_ottla").into());
     let line = format!(
         "console --bootstrap-server {} --command-config admin.properties --listener {at}",
         setup.address()
@@ -125,13 +125,13 @@ fn console_of_its_own_never_acts_by_the_login_of_its_file_and_outlasts_the_clust
     console.arguments = line.split(' ').map(str::to_owned).collect();
     console.start(|_| std::net::TcpStream::connect(at).is_ok());
 
-    Browser::new(at).get("/topics").says("Log in").lacks("orders");
-    Browser::logged_in(at, "bob").get("/topics").lacks("orders");
+    Browser::new(at).get("/topics").assert_contains("Log in").assert_not_contains("orders");
+    Browser::logged_in(at, "bob").get("/topics").assert_not_contains("orders");
     let mut admin = Browser::logged_in(at, "admin");
-    admin.get("/topics").says("orders");
+    admin.get("/topics").assert_contains("orders");
     node.kill();
     let page = admin.get("/topics");
-    assert_eq!(page.says("Log out").status, 503);
+    assert_eq!(page.assert_contains("Log out").status, 503);
     let _node = setup.start();
     admin.await_text("/topics", "orders");
 }

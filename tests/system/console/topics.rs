@@ -10,17 +10,17 @@ fn topics_are_created_changed_and_deleted() {
     let _node = setup.start();
     let tools = Tools::at(&setup, setup.address().port(), "");
     let mut browser = Browser::new(address(&setup));
-    browser.get("/topics").says("No topics yet");
+    browser.get("/topics").assert_contains("No topics yet");
 
-    let refused = browser.post("/topics", "create", &[("name", "<b>"), ("partitions", "3")]);
-    refused.says("INVALID_TOPIC_EXCEPTION").lacks("<b>\"");
-    assert!(refused.html.contains("name=\"partitions\" value=\"3\""), "what was typed stays");
+    let error = browser.post("/topics", "create", &[("name", "<b>"), ("partitions", "3")]);
+    error.assert_contains("INVALID_TOPIC_EXCEPTION").assert_not_contains("<b>\"");
+    assert!(error.html.contains("name=\"partitions\" value=\"3\""), "what was typed stays");
     let fields =
         [("name", "orders"), ("partitions", "3"), ("settings", "retention.ms=3600000\r\n")];
-    browser.post("/topics", "create", &fields).says("--create --topic orders --partitions 3");
-    browser.get("/topics").says("orders 3 0 0 B 0 1 h");
-    browser.get("/topics?filter=RDER").says("orders");
-    browser.get("/topics?filter=other").says("No topic matches the filter");
+    browser.post("/topics", "create", &fields).assert_contains("--create --topic orders --partitions 3");
+    browser.get("/topics").assert_contains("orders 3 0 0 B 0 1 h");
+    browser.get("/topics?filter=RDER").assert_contains("orders");
+    browser.get("/topics?filter=other").assert_contains("No topic matches the filter");
 
     // Another user changes a setting while the form is open.
     tools
@@ -36,14 +36,14 @@ fn topics_are_created_changed_and_deleted() {
     ];
     browser
         .post("/topics/orders/config", "save", &form)
-        .says("retention.ms is reset to its default (was 3600000)");
+        .assert_contains("retention.ms is reset to its default (was 3600000)");
     let described = tools.run("topics", &["--describe", "--topic", "orders"]).expect("described");
     assert!(described.contains("segment.ms=70000") && described.contains("max.message.bytes=5000"));
     assert!(!described.contains("retention.ms"), "{described}");
 
     let mut delete =
         |typed| browser.post("/topics/orders/config", "delete", &[("confirmation", typed)]);
-    delete("order").says("Nothing was deleted");
-    delete("orders").says("Deleted the topic orders").says("No topics yet");
+    delete("order").assert_contains("Nothing was deleted");
+    delete("orders").assert_contains("Deleted the topic orders").assert_contains("No topics yet");
     assert_eq!(browser.get("/topics/orders").status, 404);
 }

@@ -29,22 +29,22 @@ const SHORT_SESSION_MS: u32 = 4_000;
 const LONG_SESSION_MS: u32 = 120_000;
 
 fn three_nodes(session_ms: u32) -> (Cluster, TempDir) {
-    let folder = TempDir::new().expect("temp dir is created");
-    fs::create_dir(folder.path().join(OBJECTS)).expect("creation succeeds");
-    point_store(&folder, OBJECTS);
+    let directory = TempDir::new().expect("temp dir is created");
+    fs::create_dir(directory.path().join(OBJECTS)).expect("creation succeeds");
+    point_store(&directory, OBJECTS);
     let settings = format!(
         "{QUICK}{SETTINGS}ottla.remote.storage.url=file://{}/store\nbroker.session.timeout.ms={session_ms}\n\
          default.replication.factor=3\n",
-        folder.path().display()
+        directory.path().display()
     );
-    (Cluster::start(3, Voters::InLog, &settings), folder)
+    (Cluster::start(3, Voters::InLog, &settings), directory)
 }
 
 /// Atomically points the object storage of [`three_nodes`] at another path.
-fn point_store(folder: &TempDir, target: &str) {
-    let link = folder.path().join("link");
+fn point_store(directory: &TempDir, target: &str) {
+    let link = directory.path().join("link");
     std::os::unix::fs::symlink(target, &link).expect("a link");
-    fs::rename(link, folder.path().join("store")).expect("renamed");
+    fs::rename(link, directory.path().join("store")).expect("renamed");
 }
 
 /// Creates a diskless topic whose partition is on broker 2.
@@ -64,7 +64,7 @@ fn create(cluster: &Cluster, topic: &str, values: &[(&str, &str)]) {
 /// Waits until a broker other than `former` is the only replica of partition 0, and returns that
 /// broker.
 #[track_caller]
-fn taken_from(cluster: &Cluster, former: i32, topic: &str) -> i32 {
+fn wait_for_failover(cluster: &Cluster, former: i32, topic: &str) -> i32 {
     until("another broker takes the partition over", || {
         let partition = cluster.partition_known_to(former % 3 + 1, topic, 0)?;
         let leader = partition.leader_id;
@@ -73,78 +73,78 @@ fn taken_from(cluster: &Cluster, former: i32, topic: &str) -> i32 {
 }
 
 #[test]
-fn producer_goes_on_while_leaders_stop_hang_and_lose_their_disks() {
+fn producer_continues_while_leaders_stop_hang_and_lose_their_disks() {
     let (mut cluster, _store) = three_nodes(SHORT_SESSION_MS);
     cluster.client(1).create_replicated(TOPIC, 3, -1, &[DISKLESS]);
     let writer = Writer::start(cluster.bootstrap(), TOPIC, 3);
-    writer.goes_on();
+    writer.wait_for_progress();
 
     let stopped = cluster.leader(TOPIC, 0);
     cluster.stop(stopped);
-    let hung = taken_from(&cluster, stopped, TOPIC);
-    writer.goes_on();
+    let hung = wait_for_failover(&cluster, stopped, TOPIC);
+    writer.wait_for_progress();
     cluster.restart(stopped);
     let kept = files(cluster.data(stopped));
     assert!(!kept.iter().any(|name| name.contains("-stray")), "{kept:?}");
 
     let mut client = cluster.client(hung);
-    assert!(client.is_answered());
+    assert!(client.is_responsive());
     cluster.signal(hung, Signal::STOP);
-    let killed = taken_from(&cluster, hung, TOPIC);
-    writer.goes_on();
+    let killed = wait_for_failover(&cluster, hung, TOPIC);
+    writer.wait_for_progress();
     // The broker reads this request when it resumes, still believing that it is the leader.
     client.send(&stray_record(), PRODUCE_VERSION).expect("the send succeeds");
     cluster.signal(hung, Signal::CONT);
-    let answer = client.receive::<ProduceRequest>(PRODUCE_VERSION).expect("the server responds");
-    let answer = &answer.responses[0].partition_responses[0];
-    writer.goes_on();
+    let response = client.receive::<ProduceRequest>(PRODUCE_VERSION).expect("the server responds");
+    let response = &response.responses[0].partition_responses[0];
+    writer.wait_for_progress();
 
     cluster.kill(killed);
     cluster.wipe(killed);
-    taken_from(&cluster, killed, TOPIC);
+    wait_for_failover(&cluster, killed, TOPIC);
     let strays = writer.stop().verify();
-    assert!(answer.error_code != 0 || strays == [answer.base_offset], "{answer:?} {strays:?}");
+    assert!(response.error_code != 0 || strays == [response.base_offset], "{response:?} {strays:?}");
 }
 
 #[test]
 fn partition_waits_for_records_that_the_store_lacks_and_then_has_two_replicas() {
-    let (mut cluster, folder) = three_nodes(LONG_SESSION_MS);
+    let (mut cluster, directory) = three_nodes(LONG_SESSION_MS);
     let set = |cluster: &Cluster, value: &str| {
         cluster.retry_tool(1, "configs", &["--topic", TOPIC, "--alter", "--add-config", value]);
     };
     create(&cluster, TOPIC, &[("min.insync.replicas", "1")]);
     let writer = Writer::start(cluster.bootstrap(), TOPIC, 1);
-    writer.goes_on();
+    writer.wait_for_progress();
 
     // The claim stays in the bucket while writes are acknowledged from the local disk only.
-    point_store(&folder, NOWHERE);
+    point_store(&directory, NOWHERE);
     set(&cluster, "ottla.diskless.enable=false");
-    writer.goes_on();
+    writer.wait_for_progress();
     set(&cluster, "ottla.diskless.enable=true");
-    writer.goes_on();
+    writer.wait_for_progress();
     let killed = cluster.leader(TOPIC, 0);
     cluster.kill(killed);
-    point_store(&folder, OBJECTS);
+    point_store(&directory, OBJECTS);
     until_true("the controller says why the partition waits", || {
-        let output = |id| fs::read_to_string(cluster.setup(id).folder().join("output"));
+        let output = |id| fs::read_to_string(cluster.setup(id).directory().join("output"));
         (1..=3).flat_map(output).any(|text| text.contains("records that are not in object storage"))
     });
     cluster.restart(killed);
-    writer.goes_on();
+    writer.wait_for_progress();
 
     // The second replica is out of sync when the leader is killed.
-    cluster.lead(TOPIC, killed % 3 + 1);
-    cluster.in_sync(TOPIC, 0, 2);
-    writer.goes_on();
+    cluster.move_leadership(TOPIC, killed % 3 + 1);
+    cluster.wait_for_isr_size(TOPIC, 0, 2);
+    writer.wait_for_progress();
     cluster.kill(killed);
-    writer.goes_on();
+    writer.wait_for_progress();
     let second = cluster.leader(TOPIC, 0);
     cluster.kill(second);
     cluster.restart(killed);
-    writer.goes_on();
+    writer.wait_for_progress();
     cluster.restart(second);
-    cluster.in_sync(TOPIC, 0, 2);
-    cluster.lead(TOPIC, second);
+    cluster.wait_for_isr_size(TOPIC, 0, 2);
+    cluster.move_leadership(TOPIC, second);
     writer.stop().verify();
 }
 
@@ -191,7 +191,7 @@ fn transactions_compaction_and_remote_segments_come_along() {
 
     let killed = cluster.leader(PAID, 0);
     cluster.kill(killed);
-    taken_from(&cluster, killed, PAID);
+    wait_for_failover(&cluster, killed, PAID);
     let paid = || read(PAID).map(|(_, value)| value).collect::<Vec<_>>();
     until_true("the first transaction is read", || !paid().is_empty());
     assert_eq!(paid(), ["committed"]);

@@ -43,7 +43,7 @@ impl Deployment {
         let setup = deployment.setup(1);
         let mut command = setup.command();
         command.args(["storage", "restore", "--from", &format!("file://{}", bucket.display())]);
-        command.arg("--config").arg(setup.folder().join("server.properties"));
+        command.arg("--config").arg(setup.directory().join("server.properties"));
         let output = command.output().expect("the tool starts");
         assert!(output.status.success(), "{output:?}");
         deployment.start_all();
@@ -99,7 +99,7 @@ impl Deployment {
             node.get_or_insert_with(|| setup.spawn());
         }
         for node in self.nodes.iter().flatten() {
-            node.says("  stop with ");
+            node.wait_for_output("  stop with ");
         }
     }
 
@@ -152,7 +152,7 @@ impl Deployment {
     }
 
     pub fn client(&self, id: i32) -> Client {
-        Client::to(self.setup(id).address().into())
+        Client::connect(self.setup(id).address().into())
     }
 
     /// Runs a tool until it succeeds.
@@ -202,7 +202,7 @@ impl Deployment {
 }
 
 fn metadata_directory(setup: &Setup) -> PathBuf {
-    setup.folder().join("metadata")
+    setup.directory().join("metadata")
 }
 
 fn index(id: i32) -> usize {

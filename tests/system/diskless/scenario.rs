@@ -118,7 +118,7 @@ impl Scenario {
                 until_true("the reassignment starts", || {
                     this.partition().replica_nodes.contains(broker)
                 });
-                writer.goes_on();
+                writer.wait_for_progress();
                 this.deployment.start_all();
                 this.await_replicas(&[*broker]);
             }),
@@ -150,7 +150,7 @@ impl Scenario {
     /// Runs `action` while a new producer writes, and remembers the records that were acknowledged.
     fn under_load(&mut self, action: impl FnOnce(&mut Self, &Writer)) {
         let writer = Writer::start(self.deployment.bootstrap_servers(), TOPIC, 1);
-        writer.goes_on();
+        writer.wait_for_progress();
         action(self, &writer);
         for (offset, value) in writer.stop().records() {
             let earlier = self.acknowledged.insert(offset, value);

@@ -15,7 +15,7 @@ use crate::tiered::stage::{files, node_with};
 /// Returns a node whose metadata directory is separate from its log directory.
 fn node_with_two_disks(lines: &str) -> Setup {
     let setup = node_with(&format!("{SETTINGS}{lines}"));
-    let metadata = setup.folder().join("metadata");
+    let metadata = setup.directory().join("metadata");
     setup.set("metadata.log.dir", metadata.display())
 }
 
@@ -28,9 +28,9 @@ fn replace_disk(setup: &Setup, node: Node) -> Node {
 }
 
 #[test]
-fn topic_is_switched_under_load_and_outlasts_its_disk() {
+fn topic_is_switched_under_load_and_survives_its_disk() {
     let setup = node_with_two_disks("");
-    let store = setup.folder().join("store");
+    let store = setup.directory().join("store");
     let setup = setup.set("ottla.remote.storage.url", format!("file://{}", store.display()));
     let tools = Tools::at(&setup, setup.address().port(), "");
     let switch = |change: &[&str]| {
@@ -40,14 +40,14 @@ fn topic_is_switched_under_load_and_outlasts_its_disk() {
     let on = ["--add-config", "ottla.diskless.enable=true"];
     let off = ["--delete-config", DISKLESS.0];
     let node = setup.start();
-    Client::to(node.address).create_topic(TOPIC, 2, &[]);
+    Client::connect(node.address).create_topic(TOPIC, 2, &[]);
     let writer = Writer::start(node.address.to_string(), TOPIC, 2);
     for change in [on, off] {
-        writer.goes_on();
+        writer.wait_for_progress();
         switch(&change);
     }
     // These records are only on disk, and the bucket may still hold an earlier claim.
-    writer.goes_on();
+    writer.wait_for_progress();
     node.kill();
     let node = setup.start();
     let journal = || files(&store.join("wal"));
@@ -61,9 +61,9 @@ fn topic_is_switched_under_load_and_outlasts_its_disk() {
     // The journal's start markers and fences may remain.
     until_true("the journal is trimmed", || journal().intersection(&written).count() <= 3);
     let node = replace_disk(&setup, node);
-    writer.goes_on();
+    writer.wait_for_progress();
     switch(&off);
-    writer.goes_on();
+    writer.wait_for_progress();
     switch(&on);
     writer.stop().verify();
     let snapshots = store.join("snapshots");
@@ -74,7 +74,7 @@ fn topic_is_switched_under_load_and_outlasts_its_disk() {
 }
 
 #[test]
-fn nothing_is_acknowledged_while_the_bucket_is_away() {
+fn nothing_is_acknowledged_while_the_bucket_is_unavailable() {
     let Some(mut bucket) = Bucket::start() else { return };
     let setup = node_with_two_disks(&format!(
         "ottla.remote.storage.url=s3://{NAME}/east\nottla.remote.storage.endpoint={}",
@@ -83,21 +83,21 @@ fn nothing_is_acknowledged_while_the_bucket_is_away() {
     let setup =
         setup.shell(&format!("export AWS_ACCESS_KEY_ID={KEY_ID} AWS_SECRET_ACCESS_KEY={SECRET}"));
     let node = setup.start();
-    let mut client = Client::to(node.address);
+    let mut client = Client::connect(node.address);
     client.create_topic(TOPIC, 1, &[DISKLESS]);
     client.create_topic("ordinary", 1, &[]);
     let writer = Writer::start(node.address.to_string(), TOPIC, 1);
-    writer.goes_on();
+    writer.wait_for_progress();
     bucket.server.kill();
     for _ in 0..4 {
-        let answer = client.call(&stray_record(), PRODUCE_VERSION).expect("the server responds");
-        assert_ne!(answer.responses[0].partition_responses[0].error_code, 0);
+        let response = client.call(&stray_record(), PRODUCE_VERSION).expect("the server responds");
+        assert_ne!(response.responses[0].partition_responses[0].error_code, 0);
     }
     until("other topics go on", || {
         client.produce("ordinary", &[b"a"]).expect("the server responds").ok()
     });
-    bucket.server.start_again();
-    writer.goes_on();
+    bucket.server.restart();
+    writer.wait_for_progress();
     let node = replace_disk(&setup, node);
     writer.stop().verify();
     assert!(!node.stop().output.contains(SECRET));

@@ -17,11 +17,11 @@ use crate::harness::wait::until_true;
 use crate::tiered::stage::value;
 
 /// The interval between records, and the number of records in flight together.
-const PACE: Duration = Duration::from_millis(5);
+const SEND_INTERVAL: Duration = Duration::from_millis(5);
 const RECORDS_PER_ROUND: i64 = 6;
 
 /// Requests to a hung broker time out quickly, but records are retried for the whole test.
-const PATIENT: [(&str, &str); 3] =
+const RETRY_SETTINGS: [(&str, &str); 3] =
     [("request.timeout.ms", "3000"), ("delivery.timeout.ms", "600000"), ("linger.ms", "0")];
 
 /// Record numbers by partition and offset.
@@ -30,7 +30,7 @@ type Numbers = BTreeMap<(i32, i64), i64>;
 /// A running producer.
 pub struct Writer {
     count: Arc<AtomicI64>,
-    is_over: Arc<AtomicBool>,
+    should_stop: Arc<AtomicBool>,
     thread: JoinHandle<Acknowledged>,
 }
 
@@ -45,18 +45,18 @@ impl Writer {
     /// Starts writing round-robin to the topic's partitions.
     pub fn start(servers: String, topic: &'static str, partitions: i32) -> Self {
         let count = Arc::new(AtomicI64::new(0));
-        let is_over = Arc::new(AtomicBool::new(false));
+        let should_stop = Arc::new(AtomicBool::new(false));
         let next = Arc::clone(&count);
-        let stops = Arc::clone(&is_over);
+        let stop_flag = Arc::clone(&should_stop);
         let writing = async move {
-            let config = PATIENT.into_iter().chain([("bootstrap.servers", servers.as_str())]);
+            let config = RETRY_SETTINGS.into_iter().chain([("bootstrap.servers", servers.as_str())]);
             let producer =
                 Producer::new(ProducerConfig::from_pairs(config).expect("the config is valid"))
                     .expect("a producer");
             let mut numbers = Numbers::new();
-            let mut pace = interval(PACE);
-            pace.set_missed_tick_behavior(MissedTickBehavior::Delay);
-            while !stops.load(SeqCst) {
+            let mut ticker = interval(SEND_INTERVAL);
+            ticker.set_missed_tick_behavior(MissedTickBehavior::Delay);
+            while !stop_flag.load(SeqCst) {
                 let first = next.load(SeqCst);
                 let mut deliveries = Vec::new();
                 for (number, index) in
@@ -68,7 +68,7 @@ impl Writer {
                         index,
                         producer.send(record).await.expect("the record is queued"),
                     ));
-                    pace.tick().await;
+                    ticker.tick().await;
                 }
                 for (number, index, delivery) in deliveries {
                     let offset = delivery.await.expect("the write succeeds").offset;
@@ -81,24 +81,24 @@ impl Writer {
         };
         let thread =
             thread::spawn(|| Runtime::new().expect("the runtime starts").block_on(writing));
-        Self { count, is_over, thread }
+        Self { count, should_stop, thread }
     }
 
     /// Waits until every partition has acknowledged records sent after this call.
     #[track_caller]
-    pub fn goes_on(&self) {
-        let wanted = self.count.load(SeqCst) + 5 * RECORDS_PER_ROUND;
+    pub fn wait_for_progress(&self) {
+        let expected = self.count.load(SeqCst) + 5 * RECORDS_PER_ROUND;
         until_true("records are acknowledged", || {
             assert!(!self.thread.is_finished(), "the producer has failed");
-            self.count.load(SeqCst) >= wanted
+            self.count.load(SeqCst) >= expected
         });
     }
 
     /// Waits for a few more records, then stops the producer.
     #[track_caller]
     pub fn stop(self) -> Acknowledged {
-        self.goes_on();
-        self.is_over.store(true, SeqCst);
+        self.wait_for_progress();
+        self.should_stop.store(true, SeqCst);
         until_true("the last records are acknowledged", || self.thread.is_finished());
         self.thread.join().expect("every record was written")
     }
@@ -119,10 +119,10 @@ impl Acknowledged {
         let (strays, own): (Vec<_>, Vec<_>) =
             found.iter().partition(|record| text(record.value.as_ref()) == STRAY);
         let mut last = BTreeMap::new();
-        for (record, (place, number)) in own.iter().zip(&self.numbers) {
-            assert_eq!((record.partition, record.offset), *place, "record {number}");
-            assert!(text(record.value.as_ref()) == value(*number), "another value at {place:?}");
-            assert!(last.insert(place.0, number) < Some(number), "record {number} is out of order");
+        for (record, (position, number)) in own.iter().zip(&self.numbers) {
+            assert_eq!((record.partition, record.offset), *position, "record {number}");
+            assert!(text(record.value.as_ref()) == value(*number), "another value at {position:?}");
+            assert!(last.insert(position.0, number) < Some(number), "record {number} is out of order");
         }
         assert_eq!(own.len(), self.numbers.len(), "records of {}", self.topic);
         strays.iter().map(|record| record.offset).collect()

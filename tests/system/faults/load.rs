@@ -20,11 +20,11 @@ pub const TOPIC: &str = "written";
 pub const COPY: &str = "copied";
 
 /// Pause between two records of the producer.
-const PACE: Duration = Duration::from_millis(4);
+const SEND_INTERVAL: Duration = Duration::from_millis(4);
 
 /// A producer, a group, and a copier.
 pub struct Load {
-    is_over: Arc<AtomicBool>,
+    should_stop: Arc<AtomicBool>,
     written: JoinHandle<usize>,
     read: JoinHandle<()>,
     copier: Copier,
@@ -34,19 +34,19 @@ impl Load {
     pub fn start(runtime: &Runtime, cluster: &Cluster) -> Load {
         let _inside = runtime.enter();
         let servers = cluster.bootstrap();
-        let is_over = Arc::new(AtomicBool::new(false));
+        let should_stop = Arc::new(AtomicBool::new(false));
         let sent = Arc::new(AtomicUsize::new(0));
-        let write = write(servers.clone(), Arc::clone(&is_over), Arc::clone(&sent));
+        let write = write(servers.clone(), Arc::clone(&should_stop), Arc::clone(&sent));
         let written = runtime.spawn(write);
-        let read = runtime.spawn(read(servers.clone(), Arc::clone(&is_over), sent));
-        Load { is_over, written, read, copier: Copier::start(&servers) }
+        let read = runtime.spawn(read(servers.clone(), Arc::clone(&should_stop), sent));
+        Load { should_stop, written, read, copier: Copier::start(&servers) }
     }
 
     /// Stops the load. Checks that the topic and its copy have every record exactly once and in
     /// order, and that the group has read them all.
     #[track_caller]
     pub fn finish(self, runtime: &Runtime, cluster: &Cluster) {
-        self.is_over.store(true, Ordering::Relaxed);
+        self.should_stop.store(true, Ordering::Relaxed);
         let written = runtime.block_on(self.written).expect("every record was written");
         runtime.block_on(self.read).expect("every record was read");
         let leader = cluster.leader(TOPIC, 0);
@@ -71,11 +71,11 @@ struct Copier {
 impl Copier {
     fn start(servers: &str) -> Copier {
         let state = tempfile::tempdir().expect("temp dir is created");
-        let folder = state.path().display().to_string();
+        let directory = state.path().display().to_string();
         let config = StreamsConfig::new([
             ("application.id", "copier"),
             ("bootstrap.servers", servers),
-            ("state.dir", &folder),
+            ("state.dir", &directory),
             ("processing.guarantee", "exactly_once_v2"),
             ("commit.interval.ms", "300"),
         ]);
@@ -102,19 +102,19 @@ async fn in_order(servers: &str, count: usize) {
     let mut consumer = Consumer::new(config.expect("the config is valid")).expect("a consumer");
     consumer.subscribe([COPY]).await.expect("subscribed");
     let mut next = 0;
-    let begun = tokio::time::Instant::now();
+    let started_at = tokio::time::Instant::now();
     while next < count {
         for record in consumer.poll(Duration::from_millis(100)).await.expect("the poll succeeds") {
             let value = record.value.expect("a value");
             assert!(value[..] == *next.to_string().as_bytes(), "copy {next} is {value:?}");
             next += 1;
         }
-        assert!(begun.elapsed() < 2 * WAIT_TIMEOUT, "{next} of {count} records were copied");
+        assert!(started_at.elapsed() < 2 * WAIT_TIMEOUT, "{next} of {count} records were copied");
     }
     consumer.close(WAIT_TIMEOUT).await.expect("close succeeds");
 }
-/// Writes numbers until `is_over` is set, and returns the count.
-async fn write(servers: String, is_over: Arc<AtomicBool>, sent: Arc<AtomicUsize>) -> usize {
+/// Writes numbers until `should_stop` is set, and returns the count.
+async fn write(servers: String, should_stop: Arc<AtomicBool>, sent: Arc<AtomicUsize>) -> usize {
     let properties = [
         ("bootstrap.servers", servers.as_str()),
         ("acks", "all"),
@@ -127,11 +127,11 @@ async fn write(servers: String, is_over: Arc<AtomicBool>, sent: Arc<AtomicUsize>
     let producer =
         Producer::new(config.expect("the config is valid").config).expect("the config is valid");
     let mut deliveries = Vec::new();
-    let mut pace = tokio::time::interval(PACE);
-    while !is_over.load(Ordering::Relaxed) {
+    let mut ticker = tokio::time::interval(SEND_INTERVAL);
+    while !should_stop.load(Ordering::Relaxed) {
         let record = ProducerRecord::new(TOPIC, deliveries.len().to_string());
         deliveries.push(producer.send(record).await.expect("the record is queued"));
-        pace.tick().await;
+        ticker.tick().await;
     }
     let count = deliveries.len();
     for (number, delivery) in deliveries.into_iter().enumerate() {
@@ -146,7 +146,7 @@ async fn write(servers: String, is_over: Arc<AtomicBool>, sent: Arc<AtomicUsize>
 
 /// Consumes in a group until all written records are read. Records may be redelivered after a
 /// fault, but none may be missing.
-async fn read(servers: String, is_over: Arc<AtomicBool>, sent: Arc<AtomicUsize>) {
+async fn read(servers: String, should_stop: Arc<AtomicBool>, sent: Arc<AtomicUsize>) {
     let config = ConsumerConfig::from_pairs([
         ("bootstrap.servers", servers.as_str()),
         ("group.id", "readers"),
@@ -163,7 +163,7 @@ async fn read(servers: String, is_over: Arc<AtomicBool>, sent: Arc<AtomicUsize>)
             next = next.max(record.offset + 1);
         }
         let written = sent.load(Ordering::Acquire);
-        if is_over.load(Ordering::Relaxed) && written > 0 && next >= written as i64 {
+        if should_stop.load(Ordering::Relaxed) && written > 0 && next >= written as i64 {
             break;
         }
     }

@@ -22,7 +22,7 @@ use self::load::{COPY, Load, TOPIC};
 use crate::harness::cluster::{Cluster, Voters};
 use crate::harness::disk::PrivateDisk;
 use crate::harness::node::Setup;
-use crate::harness::own_network::{Place, PrivateNetwork};
+use crate::harness::own_network::{NetworkMode, PrivateNetwork};
 use crate::harness::probe::Probe;
 use crate::harness::random::Random;
 use crate::harness::wait::until;
@@ -68,7 +68,7 @@ const FAULTS: [Fault; 7] = [
 
 impl Fault {
     /// Returns the longest acceptable unavailability, with headroom for a busy machine.
-    fn silence_max(self) -> Duration {
+    fn max_downtime(self) -> Duration {
         Duration::from_secs(match self {
             Self::LeaderKilled | Self::ControllerKilled | Self::LeaderRestarted => 5,
             Self::DiskFull => 8,
@@ -78,13 +78,13 @@ impl Fault {
 }
 
 /// The fault injection facilities that are available on this system.
-struct Means {
+struct FaultInjectors {
     network: Option<PrivateNetwork>,
     small: Option<PrivateDisk>,
     stalling: Option<PrivateDisk>,
 }
 
-impl Means {
+impl FaultInjectors {
     fn allow(&self, fault: Fault) -> bool {
         match fault {
             Fault::LeaderCutOff => self.network.is_some(),
@@ -95,7 +95,7 @@ impl Means {
     }
 
     /// Prepares the setups of three nodes.
-    fn prepare(network: Option<PrivateNetwork>) -> (Means, Vec<Setup>) {
+    fn prepare(network: Option<PrivateNetwork>) -> (FaultInjectors, Vec<Setup>) {
         let setups = [Setup::new(), Setup::new(), Setup::new()];
         let stalling = PrivateDisk::stalling(&setups[1].data, STALLING_MEGABYTES);
         let small = PrivateDisk::small(&setups[2].data, DISK_MEGABYTES);
@@ -110,7 +110,7 @@ impl Means {
             if prefix.is_empty() { setup } else { setup.within(&prefix.join(" ")) }
         });
         let setups = placed.collect();
-        (Means { network, small, stalling }, setups)
+        (FaultInjectors { network, small, stalling }, setups)
     }
 }
 
@@ -118,11 +118,11 @@ impl Means {
 fn faults_of_one_node_cost_no_record_and_little_time() {
     let name = "faults::faults_of_one_node_cost_no_record_and_little_time";
     let network = match PrivateNetwork::enter(name) {
-        Place::Own(network) => Some(network),
-        Place::Shared => None,
-        Place::Elsewhere => return,
+        NetworkMode::Own(network) => Some(network),
+        NetworkMode::Shared => None,
+        NetworkMode::Elsewhere => return,
     };
-    let (means, setups) = Means::prepare(network);
+    let (injectors, setups) = FaultInjectors::prepare(network);
     // The probe's records are deleted quickly.
     let settings = "log.retention.check.interval.ms=2000\n";
     let mut cluster = Cluster::start_on(setups, Voters::InLog, settings);
@@ -135,78 +135,78 @@ fn faults_of_one_node_cost_no_record_and_little_time() {
     let runtime = Runtime::new().expect("the runtime starts");
     let load = Load::start(&runtime, &cluster);
     let probe = Probe::start(PROBED, cluster.addresses());
-    let mut silences: BTreeMap<Fault, Vec<Duration>> = BTreeMap::new();
-    let begun = Instant::now();
+    let mut downtimes: BTreeMap<Fault, Vec<Duration>> = BTreeMap::new();
+    let started_at = Instant::now();
     let minutes = std::env::var("OTTLA_TEST_MINUTES").ok().and_then(|text| text.parse().ok());
     let duration = Duration::from_secs_f64(minutes.unwrap_or(0.0) * 60.0);
     let mut random = Random::new();
     let only = std::env::var("OTTLA_TEST_FAULT").ok();
-    let is_wanted = |fault: &Fault| only.as_ref().is_none_or(|only| format!("{fault:?}") == *only);
-    let faults: Vec<Fault> = FAULTS.into_iter().filter(is_wanted).collect();
+    let is_selected = |fault: &Fault| only.as_ref().is_none_or(|only| format!("{fault:?}") == *only);
+    let faults: Vec<Fault> = FAULTS.into_iter().filter(is_selected).collect();
     assert!(!faults.is_empty(), "the faults are {FAULTS:?}");
     let mut planned = faults.clone();
-    while !planned.is_empty() || begun.elapsed() < duration {
+    while !planned.is_empty() || started_at.elapsed() < duration {
         let fault =
             if planned.is_empty() { faults[random.below(faults.len())] } else { planned.remove(0) };
-        if !means.allow(fault) {
+        if !injectors.allow(fault) {
             continue;
         }
-        let silence = happen(&mut cluster, &probe, fault, &means);
-        let at = begun.elapsed().as_secs_f64();
-        let silent_ms = silence.as_millis();
+        let downtime = inject(&mut cluster, &probe, fault, &injectors);
+        let at = started_at.elapsed().as_secs_f64();
+        let silent_ms = downtime.as_millis();
         println!("{at:5.1} s: {fault:?}, silent for {silent_ms} ms");
-        silences.entry(fault).or_default().push(silence);
+        downtimes.entry(fault).or_default().push(downtime);
     }
     drop(probe);
     load.finish(&runtime, &cluster);
-    for (fault, mut silences) in silences {
-        silences.sort();
-        let median = silences[silences.len() / 2];
-        let longest = silences[silences.len() - 1];
+    for (fault, mut downtimes) in downtimes {
+        downtimes.sort();
+        let median = downtimes[downtimes.len() / 2];
+        let longest = downtimes[downtimes.len() - 1];
         println!(
             "{fault:?}: {} times, silent for {} ms, at most {} ms",
-            silences.len(),
+            downtimes.len(),
             median.as_millis(),
             longest.as_millis()
         );
         // This is checked last, because data loss matters more than a slow failover.
-        assert!(longest < fault.silence_max(), "{fault:?}: silent for {longest:?}");
+        assert!(longest < fault.max_downtime(), "{fault:?}: silent for {longest:?}");
     }
 }
 
 /// Injects a fault and waits for all nodes to recover. Returns how long the probed partition was
 /// unavailable.
 #[track_caller]
-fn happen(cluster: &mut Cluster, probe: &Probe, fault: Fault, means: &Means) -> Duration {
+fn inject(cluster: &mut Cluster, probe: &Probe, fault: Fault, injectors: &FaultInjectors) -> Duration {
     let leader = cluster.leader(PROBED, 0);
-    let silence = match fault {
+    let downtime = match fault {
         Fault::LeaderKilled | Fault::ControllerKilled => {
             let victim = match fault {
                 Fault::ControllerKilled => cluster.active_controller(),
                 _ => leader,
             };
-            let silence = probe.silence(|| cluster.kill(victim));
+            let downtime = probe.measure_downtime(|| cluster.kill(victim));
             cluster.restart(victim);
-            silence
+            downtime
         }
         Fault::LeaderStopped => {
-            let silence = probe.silence(|| cluster.signal(leader, Signal::STOP));
+            let downtime = probe.measure_downtime(|| cluster.signal(leader, Signal::STOP));
             cluster.signal(leader, Signal::CONT);
-            silence
+            downtime
         }
-        Fault::LeaderRestarted => probe.silence(|| {
+        Fault::LeaderRestarted => probe.measure_downtime(|| {
             cluster.stop(leader);
             cluster.restart(leader);
         }),
         Fault::LeaderCutOff => {
-            let network = means.network.as_ref().expect("allowed");
-            let silence = probe.silence(|| network.cut_off(leader, &cluster.addresses()));
+            let network = injectors.network.as_ref().expect("allowed");
+            let downtime = probe.measure_downtime(|| network.cut_off(leader, &cluster.addresses()));
             network.heal();
-            silence
+            downtime
         }
         Fault::DiskFull => {
-            let ballast = means.small.as_ref().expect("allowed").path("ballast");
-            let silence = probe.silence(|| {
+            let ballast = injectors.small.as_ref().expect("allowed").path("ballast");
+            let downtime = probe.measure_downtime(|| {
                 let written = fs::write(&ballast, vec![0; (DISK_MEGABYTES + 1) << 20]);
                 assert!(written.is_err(), "the disk is larger than it should be");
                 // Wait until a write hits the full disk and the other replicas continue without
@@ -217,18 +217,18 @@ fn happen(cluster: &mut Cluster, probe: &Probe, fault: Fault, means: &Means) -> 
                 });
             });
             fs::remove_file(ballast).expect("the removal succeeds");
-            silence
+            downtime
         }
         Fault::DiskStalled => {
-            let disk = means.stalling.as_ref().expect("allowed");
+            let disk = injectors.stalling.as_ref().expect("allowed");
             let mut stalled = None;
-            let silence = probe.silence(|| stalled = Some(disk.stall()));
+            let downtime = probe.measure_downtime(|| stalled = Some(disk.stall()));
             drop(stalled);
-            silence
+            downtime
         }
     };
     for topic in [TOPIC, COPY, PROBED] {
-        cluster.in_sync(topic, 0, 3);
+        cluster.wait_for_isr_size(topic, 0, 3);
     }
-    silence
+    downtime
 }

@@ -38,7 +38,7 @@ use self::operation::Operation;
 use self::report::Report;
 use self::run::Run;
 use self::shape::Shape;
-use crate::harness::node::own_host;
+use crate::harness::node::unique_host;
 use crate::harness::random::Random;
 
 const DEFAULT_SEEDS: u64 = 3;
@@ -55,7 +55,7 @@ fn clusters_of_any_shape_keep_what_they_acknowledged() {
     thread::scope(|scope| {
         for _ in 0..jobs.min(seeds) {
             scope.spawn(|| {
-                let host = own_host();
+                let host = unique_host();
                 loop {
                     let index = started.fetch_add(1, Ordering::Relaxed);
                     if index >= seeds {

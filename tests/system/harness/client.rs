@@ -51,7 +51,7 @@ impl Client {
 
     /// Connects to a node, and panics on failure.
     #[track_caller]
-    pub fn to(address: SocketAddr) -> Client {
+    pub fn connect(address: SocketAddr) -> Client {
         Client::open(address).unwrap_or_else(|error| panic!("cannot connect to {address}: {error}"))
     }
 
@@ -101,8 +101,8 @@ impl Client {
     }
 
     /// Returns whether the node responds.
-    pub fn is_answered(&mut self) -> bool {
-        self.call(&ApiVersionsRequest::default(), 0).is_ok_and(|answer| answer.error_code == 0)
+    pub fn is_responsive(&mut self) -> bool {
+        self.call(&ApiVersionsRequest::default(), 0).is_ok_and(|response| response.error_code == 0)
     }
 
     /// Waits until the node closes the connection.
@@ -134,7 +134,7 @@ impl Client {
         configs: &[(&str, &str)],
     ) {
         let (code, message) =
-            self.created(name, partitions, replicas, configs).expect("the server responds");
+            self.send_create_topic(name, partitions, replicas, configs).expect("the server responds");
         assert_eq!(code, 0, "{name}: {message:?}");
     }
 
@@ -143,10 +143,10 @@ impl Client {
     /// # Errors
     /// Fails if the connection is closed.
     pub fn try_create_topic(&mut self, name: &str) -> io::Result<bool> {
-        Ok(self.created(name, 1, 1, &[])?.0 == 0)
+        Ok(self.send_create_topic(name, 1, 1, &[])?.0 == 0)
     }
 
-    fn created(
+    fn send_create_topic(
         &mut self,
         name: &str,
         num_partitions: i32,

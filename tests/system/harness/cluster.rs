@@ -87,7 +87,7 @@ impl Cluster {
             self.nodes[index(*id)] = Some(self.setups[index(*id)].spawn());
         }
         for id in ids {
-            self.nodes[index(*id)].as_ref().expect("spawned").says("  stop with ");
+            self.nodes[index(*id)].as_ref().expect("spawned").wait_for_output("  stop with ");
         }
     }
 
@@ -120,23 +120,23 @@ impl Cluster {
 
     /// Returns the path of a node's configuration file.
     pub fn file(&self, id: i32) -> String {
-        self.setups[index(id)].folder().join("server.properties").display().to_string()
+        self.setups[index(id)].directory().join("server.properties").display().to_string()
     }
 
     /// Runs a tool that must succeed, and returns its output.
     #[track_caller]
-    pub fn tool(&self, verb: &str, arguments: &[&str]) -> String {
-        self.try_tool(verb, arguments)
-            .unwrap_or_else(|output| panic!("{verb} {arguments:?}: {output}"))
+    pub fn tool(&self, subcommand: &str, arguments: &[&str]) -> String {
+        self.try_tool(subcommand, arguments)
+            .unwrap_or_else(|output| panic!("{subcommand} {arguments:?}: {output}"))
     }
 
     /// Retries a tool in a node's environment until it succeeds. Panics with the last output on
     /// timeout.
     #[track_caller]
-    pub fn retry_tool(&self, id: i32, verb: &str, arguments: &[&str]) {
-        let begun = Instant::now();
-        while let Err(said) = self.try_tool_at(id, verb, arguments) {
-            assert!(begun.elapsed() < WAIT_TIMEOUT, "{verb} {arguments:?}: {said}");
+    pub fn retry_tool(&self, id: i32, subcommand: &str, arguments: &[&str]) {
+        let started_at = Instant::now();
+        while let Err(output) = self.try_tool_at(id, subcommand, arguments) {
+            assert!(started_at.elapsed() < WAIT_TIMEOUT, "{subcommand} {arguments:?}: {output}");
         }
     }
 
@@ -144,17 +144,17 @@ impl Cluster {
     ///
     /// # Errors
     /// Returns the tool's output if it fails.
-    pub fn try_tool(&self, verb: &str, arguments: &[&str]) -> Result<String, String> {
-        self.try_tool_at(1, verb, arguments)
+    pub fn try_tool(&self, subcommand: &str, arguments: &[&str]) -> Result<String, String> {
+        self.try_tool_at(1, subcommand, arguments)
     }
 
-    fn try_tool_at(&self, id: i32, verb: &str, arguments: &[&str]) -> Result<String, String> {
+    fn try_tool_at(&self, id: i32, subcommand: &str, arguments: &[&str]) -> Result<String, String> {
         let mut command = self.setups[index(id)].command();
-        let own = &[verb][..];
+        let own = &[subcommand][..];
         let servers = ["--bootstrap-server", &self.bootstrap()];
         // Kafka's cluster tool expects the servers after its subcommand, and the features tool
         // before it.
-        let parts = match verb {
+        let parts = match subcommand {
             "cluster" => [own, arguments, &servers],
             _ => [own, &servers, arguments],
         };
@@ -194,7 +194,7 @@ impl Cluster {
     /// Connects to a node.
     #[track_caller]
     pub fn client(&self, id: i32) -> Client {
-        Client::to(self.setups[index(id)].address().into())
+        Client::connect(self.setups[index(id)].address().into())
     }
 
     /// Kills a node with SIGKILL.
@@ -232,7 +232,7 @@ impl Cluster {
     }
 
     /// Returns the ID of a running node.
-    fn any(&self) -> i32 {
+    fn any_running_node(&self) -> i32 {
         let running = self.nodes.iter().position(Option::is_some).expect("a node is running");
         i32::try_from(running + 1).expect("the number is in range")
     }
@@ -253,7 +253,7 @@ impl Cluster {
         };
         let request = DescribeQuorumRequest { topics: vec![topic], ..Default::default() };
         until("there is an active controller", || {
-            let response = self.client(self.any()).call(&request, 2).ok()?;
+            let response = self.client(self.any_running_node()).call(&request, 2).ok()?;
             let partition = response.topics.into_iter().next()?.partitions.into_iter().next()?;
             (partition.error_code == 0 && partition.leader_id > 0).then_some(partition)
         })
@@ -261,7 +261,7 @@ impl Cluster {
 
     /// Returns a partition's metadata from any running node.
     pub fn partition(&self, topic: &str, partition: i32) -> Option<MetadataResponsePartition> {
-        self.partition_known_to(self.any(), topic, partition)
+        self.partition_known_to(self.any_running_node(), topic, partition)
     }
 
     /// Returns a partition's metadata from node `id`.
@@ -292,14 +292,14 @@ impl Cluster {
 
     /// Makes a replica of partition 0 the preferred leader, and elects it.
     #[track_caller]
-    pub fn lead(&self, topic: &str, id: i32) {
+    pub fn move_leadership(&self, topic: &str, id: i32) {
         let known = until("the topic is known", || self.partition(topic, 0)).replica_nodes;
         let others = known.into_iter().filter(|other| *other != id);
         let replicas: Vec<i32> = [id].into_iter().chain(others).collect();
         let text = format!(
             r#"{{"version":1,"partitions":[{{"topic":"{topic}","partition":0,"replicas":{replicas:?}}}]}}"#
         );
-        let moves = self.setups[0].folder().join("moves.json");
+        let moves = self.setups[0].directory().join("moves.json");
         fs::write(&moves, text).expect("the write succeeds");
         let moves = moves.display().to_string();
         self.tool("reassign-partitions", &["--reassignment-json-file", &moves, "--execute"]);
@@ -316,7 +316,7 @@ impl Cluster {
     /// Waits until every running node reports `count` in-sync replicas. A single node may still
     /// have the ISR from before a restart.
     #[track_caller]
-    pub fn in_sync(&self, topic: &str, partition: i32, count: usize) {
+    pub fn wait_for_isr_size(&self, topic: &str, partition: i32, count: usize) {
         for (id, _) in (1..).zip(&self.nodes).filter(|(_, node)| node.is_some()) {
             until("replicas are in sync", || {
                 let known = self.partition_known_to(id, topic, partition)?;
@@ -347,7 +347,7 @@ fn configuration(id: usize, setup: &Setup, shared: &str) -> String {
 pub fn format(setup: &Setup, arguments: &[&str]) {
     let mut format = setup.command();
     format.args(["storage", "format", "--cluster-id", CLUSTER_ID, "--config"]);
-    format.arg(setup.folder().join("server.properties")).args(arguments);
+    format.arg(setup.directory().join("server.properties")).args(arguments);
     let formatted = format.output().expect("the tool starts");
     assert!(formatted.status.success(), "{formatted:?}");
 }

@@ -15,37 +15,37 @@ const STALLED_MAX: u32 = 40;
 /// A file system in a separate mount namespace, which exists as long as the holder process runs.
 pub struct PrivateDisk {
     holder: Child,
-    folder: PathBuf,
+    directory: PathBuf,
 }
 
 impl PrivateDisk {
-    /// Mounts a file system of this size on `folder`. Returns `None` if the system does not allow
+    /// Mounts a file system of this size on `directory`. Returns `None` if the system does not allow
     /// it.
-    pub fn small(folder: &Path, megabytes: usize) -> Option<PrivateDisk> {
-        PrivateDisk::mount(folder, &format!("-t tmpfs -o size={megabytes}m none"))
+    pub fn small(directory: &Path, megabytes: usize) -> Option<PrivateDisk> {
+        PrivateDisk::mount(directory, &format!("-t tmpfs -o size={megabytes}m none"))
     }
 
-    /// Mounts a file system that can be stalled on `folder`. Returns `None` if the system does not
+    /// Mounts a file system that can be stalled on `directory`. Returns `None` if the system does not
     /// allow it.
-    pub fn stalling(folder: &Path, megabytes: u64) -> Option<PrivateDisk> {
+    pub fn stalling(directory: &Path, megabytes: u64) -> Option<PrivateDisk> {
         if !geteuid().is_root() {
             return None;
         }
-        let image = folder.with_extension("image");
+        let image = directory.with_extension("image");
         File::create(&image)
             .and_then(|file| file.set_len(megabytes << 20))
             .expect("the write is accepted");
         let made = Command::new("mkfs.ext4").arg("-q").arg(&image).status().ok()?;
         assert!(made.success(), "mkfs.ext4 has failed");
-        PrivateDisk::mount(folder, &format!("-o loop '{}'", image.display()))
+        PrivateDisk::mount(directory, &format!("-o loop '{}'", image.display()))
     }
 
-    fn mount(folder: &Path, source: &str) -> Option<PrivateDisk> {
-        fs::create_dir_all(folder).expect("the directory is writable");
-        let ready = folder.with_extension("ready");
+    fn mount(directory: &Path, source: &str) -> Option<PrivateDisk> {
+        fs::create_dir_all(directory).expect("the directory is writable");
+        let ready = directory.with_extension("ready");
         let script = format!(
             "mount {source} '{0}' && touch '{1}' && exec cat",
-            folder.display(),
+            directory.display(),
             ready.display()
         );
         let mut holder = Command::new("unshare");
@@ -64,7 +64,7 @@ impl PrivateDisk {
             }
             holder.try_wait().expect("a child can be waited for").map(|_| false)
         });
-        is_mounted.then(|| PrivateDisk { holder, folder: folder.to_owned() })
+        is_mounted.then(|| PrivateDisk { holder, directory: directory.to_owned() })
     }
 
     /// Returns the command prefix that runs a program in the disk's namespace.
@@ -75,25 +75,25 @@ impl PrivateDisk {
 
     /// Returns the path of a file on the disk, as seen from outside the namespace.
     pub fn path(&self, name: &str) -> PathBuf {
-        let inside = self.folder.join(name);
+        let inside = self.directory.join(name);
         let inside = inside.strip_prefix("/").expect("an absolute path");
         PathBuf::from(format!("/proc/{}/root", self.holder.id())).join(inside)
     }
 
     /// Blocks all writes until the returned guard is dropped.
     pub fn stall(&self) -> Stalled<'_> {
-        let folder = self.folder.display();
+        let directory = self.directory.display();
         let script = format!(
-            "fsfreeze --freeze '{folder}' && echo stalled && read -t {STALLED_MAX} _; fsfreeze --unfreeze '{folder}'"
+            "fsfreeze --freeze '{directory}' && echo stalled && read -t {STALLED_MAX} _; fsfreeze --unfreeze '{directory}'"
         );
         let prefix = self.prefix();
         let mut command = Command::new("bash");
         command.args(["-c", &format!("exec {prefix} bash -c \"$0\""), &script]);
         let command = command.stdin(Stdio::piped()).stdout(Stdio::piped());
         let mut freezer = command.spawn().expect("bash can be started");
-        let mut said = [0; 7];
+        let mut printed = [0; 7];
         let output = freezer.stdout.as_mut().expect("stdio is piped");
-        std::io::Read::read_exact(output, &mut said).expect("the disk stalls");
+        std::io::Read::read_exact(output, &mut printed).expect("the disk stalls");
         Stalled { freezer, disk: self }
     }
 }

@@ -10,11 +10,11 @@ use crate::harness::node::Node;
 use crate::harness::wait::{until, until_true};
 
 /// A suspended thread, which resumes on drop.
-pub struct Held(Pid);
+pub struct SuspendedThread(Pid);
 
-impl Held {
+impl SuspendedThread {
     /// Suspends the named thread. Returns `None` if the system does not allow it.
-    pub fn thread(node: &Node, name: &str) -> Option<Held> {
+    pub fn thread(node: &Node, name: &str) -> Option<SuspendedThread> {
         let tasks = format!("/proc/{}/task", node.id());
         let threads = fs::read_dir(&tasks).expect("the process runs").flatten();
         let is_named = |path: &Path| {
@@ -27,15 +27,15 @@ impl Held {
         let number = path.file_name().and_then(|name| name.to_str()?.parse().ok());
         let thread = Pid::from_raw(number.expect("threads are named by numbers"));
         // A thread that is suspended while busy might hold a lock that other threads need.
-        until("a thread without anything to do", || match Held::now(thread, &path) {
+        until("a thread without anything to do", || match SuspendedThread::now(thread, &path) {
             Ok(held) => held.is_waiting(&path).then_some(Some(held)),
             Err(_) => Some(None),
         })
     }
 
-    fn now(thread: Pid, path: &Path) -> nix::Result<Held> {
+    fn now(thread: Pid, path: &Path) -> nix::Result<SuspendedThread> {
         ptrace::seize(thread, ptrace::Options::empty())?;
-        let held = Held(thread);
+        let held = SuspendedThread(thread);
         ptrace::interrupt(thread).expect("a thread that was seized");
         until_true("the thread stops", || {
             let stat = fs::read_to_string(path.join("stat")).unwrap_or_default();
@@ -51,7 +51,7 @@ impl Held {
     }
 }
 
-impl Drop for Held {
+impl Drop for SuspendedThread {
     fn drop(&mut self) {
         // The process may already have exited.
         let _ = ptrace::detach(self.0, None);

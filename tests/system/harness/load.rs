@@ -17,7 +17,7 @@ use crate::harness::wait::until;
 const TOPICS: [&str; 3] = ["load-a", "load-b", "load-c"];
 
 /// Acknowledged records of one topic.
-struct Promises {
+struct AcknowledgedWrites {
     /// Values by offset.
     values: Vec<(i64, String)>,
     sent: usize,
@@ -25,23 +25,23 @@ struct Promises {
     created: Vec<String>,
 }
 
-impl Default for Promises {
+impl Default for AcknowledgedWrites {
     fn default() -> Self {
-        Promises { values: Vec::new(), sent: 0, committed: -1, created: Vec::new() }
+        AcknowledgedWrites { values: Vec::new(), sent: 0, committed: -1, created: Vec::new() }
     }
 }
 
 /// The load generator, with every write that has been acknowledged so far.
 #[derive(Default)]
 pub struct Load {
-    topics: [Mutex<Promises>; TOPICS.len()],
+    topics: [Mutex<AcknowledgedWrites>; TOPICS.len()],
     acknowledged: AtomicUsize,
 }
 
 impl Load {
     /// Creates the topics, with segments small enough to roll frequently.
     pub fn prepare(node: &Node) -> Load {
-        let mut client = Client::to(node.address);
+        let mut client = Client::connect(node.address);
         for topic in TOPICS {
             client.create_topic(topic, 1, &[("segment.bytes", "1048576")]);
         }
@@ -54,13 +54,13 @@ impl Load {
         self.acknowledged.store(0, Ordering::Relaxed);
         let address = node.address;
         std::thread::scope(|scope| {
-            for (topic, promises) in TOPICS.iter().zip(&self.topics) {
+            for (topic, writes) in TOPICS.iter().zip(&self.topics) {
                 let acknowledged = &self.acknowledged;
                 // Connect first, because `during` may kill the node before the thread runs.
-                let mut client = Client::to(address);
+                let mut client = Client::connect(address);
                 scope.spawn(move || {
-                    let mut promises = promises.lock().expect("no thread panicked");
-                    while write(&mut client, topic, &mut promises).is_some() {
+                    let mut writes = writes.lock().expect("no thread panicked");
+                    while write(&mut client, topic, &mut writes).is_some() {
                         acknowledged.fetch_add(1, Ordering::Relaxed);
                     }
                 });
@@ -73,11 +73,11 @@ impl Load {
     /// never sent.
     #[track_caller]
     pub fn verify(&self, node: &Node) {
-        let mut client = Client::to(node.address);
-        for (topic, promises) in TOPICS.iter().zip(&self.topics) {
-            let promises = promises.lock().expect("no thread panicked");
+        let mut client = Client::connect(node.address);
+        for (topic, writes) in TOPICS.iter().zip(&self.topics) {
+            let writes = writes.lock().expect("no thread panicked");
             let values = client.read_all(topic);
-            for (offset, value) in &promises.values {
+            for (offset, value) in &writes.values {
                 let found = usize::try_from(*offset).ok().and_then(|offset| values.get(offset));
                 assert_eq!(
                     found.map(|value| &value[..]),
@@ -90,13 +90,13 @@ impl Load {
                 let text = std::str::from_utf8(value).expect("valid text");
                 let number: usize =
                     text.split('.').next().expect("a number").parse().expect("the entry exists");
-                assert!(number < promises.sent, "{topic} holds {number}, which was never sent");
+                assert!(number < writes.sent, "{topic} holds {number}, which was never sent");
                 assert!(last.is_none_or(|last| last < number), "{topic}: {number} after {last:?}");
                 last = Some(number);
             }
             let committed = committed(&mut client, topic);
-            assert!(committed >= promises.committed, "{topic}: {committed} is committed");
-            for created in &promises.created {
+            assert!(committed >= writes.committed, "{topic}: {committed} is committed");
+            for created in &writes.created {
                 assert_eq!(client.end_offset(created), 0, "{created}");
             }
         }
@@ -104,28 +104,28 @@ impl Load {
 }
 
 /// Performs one round of writes. Returns `None` if the connection is closed.
-fn write(client: &mut Client, topic: &str, promises: &mut Promises) -> Option<()> {
+fn write(client: &mut Client, topic: &str, writes: &mut AcknowledgedWrites) -> Option<()> {
     // The values vary in length, and are long enough to fill many segments.
-    let number = promises.sent;
+    let number = writes.sent;
     let value = format!("{number}.{}", "x".repeat(2_000 + number % 5_000));
-    promises.sent += 1;
+    writes.sent += 1;
     let written = client.produce(topic, &[value.as_bytes()]).ok()?;
     match written {
-        Ok(offset) => promises.values.push((offset, value)),
+        Ok(offset) => writes.values.push((offset, value)),
         // NOT_LEADER_OR_FOLLOWER: the node is shutting down and has given up its partitions.
         Err(6) => return None,
         Err(code) => panic!("{topic} refused a record with error code {code}"),
     }
     if number % 10 == 3 {
         commit(client, topic, number as i64)?;
-        promises.committed = number as i64;
+        writes.committed = number as i64;
     }
     if number % 50 == 7 {
         let name = format!("{topic}-{number}");
         if !client.try_create_topic(&name).ok()? {
             return None;
         }
-        promises.created.push(name);
+        writes.created.push(name);
     }
     Some(())
 }

@@ -8,9 +8,9 @@ use crate::harness::client::now_ms;
 /// Saves a process's output in the `OTTLA_TEST_LOGS` directory. If that is not set, the output is
 /// deleted after the test.
 pub fn keep(process: &str, output: &Path) {
-    let Some(folder) = std::env::var_os("OTTLA_TEST_LOGS").map(PathBuf::from) else { return };
-    let kept = folder.join(format!("{}-{process}.log", now_ms()));
-    let copied = fs::create_dir_all(folder).and_then(|()| fs::copy(output, kept));
+    let Some(directory) = std::env::var_os("OTTLA_TEST_LOGS").map(PathBuf::from) else { return };
+    let kept = directory.join(format!("{}-{process}.log", now_ms()));
+    let copied = fs::create_dir_all(directory).and_then(|()| fs::copy(output, kept));
     if let Err(error) = copied {
         println!("the output of {process} is not kept: {error}");
     }

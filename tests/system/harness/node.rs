@@ -15,7 +15,7 @@ use crate::harness::wait::{until, until_true};
 
 /// A node's startup options. The data, host and port stay the same across restarts.
 pub struct Setup {
-    folder: TempDir,
+    directory: TempDir,
     /// Data directory.
     pub data: PathBuf,
     settings: Vec<(String, String)>,
@@ -34,7 +34,7 @@ pub struct Node {
 }
 
 /// A node that has exited.
-pub struct Ended {
+pub struct ProcessExit {
     pub status: ExitStatus,
     /// Output of the process, its log included.
     pub output: String,
@@ -44,7 +44,7 @@ static NEXT_HOST: AtomicU8 = AtomicU8::new(1);
 
 /// Returns a loopback address that is unique across tests and test runs, so that no other process
 /// takes a port while a node is down.
-pub fn own_host() -> Ipv4Addr {
+pub fn unique_host() -> Ipv4Addr {
     let [_, _, high, low] = std::process::id().to_be_bytes();
     Ipv4Addr::new(127, high.max(1), low, NEXT_HOST.fetch_add(1, Ordering::Relaxed))
 }
@@ -63,15 +63,15 @@ pub fn program() -> PathBuf {
 impl Setup {
     /// Creates a setup with default settings, except for the listener and the data directory.
     pub fn new() -> Setup {
-        Setup::at(SocketAddrV4::new(own_host(), 9092))
+        Setup::at(SocketAddrV4::new(unique_host(), 9092))
     }
 
-    /// Like [`Setup::new`], for a node that shares a host from [`own_host`] with other nodes.
+    /// Like [`Setup::new`], for a node that shares a host from [`unique_host`] with other nodes.
     pub fn at(address: SocketAddrV4) -> Setup {
-        let folder = tempfile::tempdir().expect("temp dir is created");
-        let data = folder.path().join("data");
+        let directory = tempfile::tempdir().expect("temp dir is created");
+        let data = directory.path().join("data");
         let program = program();
-        Setup { folder, data, settings: Vec::new(), file: None, shell: None, program, address }
+        Setup { directory, data, settings: Vec::new(), file: None, shell: None, program, address }
     }
 
     /// Adds a setting.
@@ -92,7 +92,7 @@ impl Setup {
 
     /// Gives the node a configuration file with this content.
     pub fn file(mut self, text: &str) -> Setup {
-        let path = self.folder.path().join("server.properties");
+        let path = self.directory.path().join("server.properties");
         fs::write(&path, text).expect("the directory is writable");
         self.file = Some(path);
         self
@@ -110,8 +110,8 @@ impl Setup {
     }
 
     /// Returns a scratch directory for the test.
-    pub fn folder(&self) -> &Path {
-        self.folder.path()
+    pub fn directory(&self) -> &Path {
+        self.directory.path()
     }
 
     pub fn address(&self) -> SocketAddrV4 {
@@ -134,7 +134,7 @@ impl Setup {
 
     /// Starts a node that is expected to exit with an error.
     #[track_caller]
-    pub fn fail(&self) -> Ended {
+    pub fn fail(&self) -> ProcessExit {
         let node = self.spawn();
         let ended = node.wait();
         assert!(!ended.status.success(), "the node ended without an error:\n{}", ended.output);
@@ -160,16 +160,16 @@ impl Setup {
             ("offsets.topic.num.partitions", "3".to_owned()),
         ];
         let own: Vec<_> = own.into_iter().chain([("ottla.durability", durability())]).collect();
-        let given = |key: &str| self.settings.iter().any(|(name, _)| name == key);
-        for (key, value) in own.iter().filter(|(key, _)| !given(key) && self.file.is_none()) {
+        let is_set = |key: &str| self.settings.iter().any(|(name, _)| name == key);
+        for (key, value) in own.iter().filter(|(key, _)| !is_set(key) && self.file.is_none()) {
             command.arg("--override").arg(format!("{key}={value}"));
         }
         for (key, value) in &self.settings {
             command.arg("--override").arg(format!("{key}={value}"));
         }
-        let output = self.folder.path().join("output");
+        let output = self.directory.path().join("output");
         let file = File::create(&output).expect("the directory is writable");
-        command.current_dir(self.folder.path());
+        command.current_dir(self.directory.path());
         command.stdin(Stdio::null()).stdout(file.try_clone().expect("a descriptor")).stderr(file);
         let child = command.spawn().expect("sh can be started");
         Node { child, output, address: self.address.into() }
@@ -209,14 +209,14 @@ impl Node {
 
     /// Waits until the process has exited.
     #[track_caller]
-    pub fn wait(mut self) -> Ended {
+    pub fn wait(mut self) -> ProcessExit {
         let status = until("the node ends", || self.exit_status());
-        Ended { status, output: self.output() }
+        ProcessExit { status, output: self.output() }
     }
 
     /// Sends SIGTERM and waits for a clean shutdown.
     #[track_caller]
-    pub fn stop(self) -> Ended {
+    pub fn stop(self) -> ProcessExit {
         self.terminate();
         let ended = self.wait();
         assert!(ended.status.success(), "{}:\n{}", ended.status, ended.output);
@@ -230,7 +230,7 @@ impl Node {
 
     /// Waits until the node has printed `text`.
     #[track_caller]
-    pub fn says(&self, text: &str) {
+    pub fn wait_for_output(&self, text: &str) {
         until_true(text, || self.output().contains(text));
     }
 
@@ -262,8 +262,8 @@ impl Node {
 
     /// Returns the number of open file descriptors.
     pub fn descriptors(&self) -> usize {
-        let folder = format!("/proc/{}/fd", self.child.id());
-        fs::read_dir(folder).expect("the process runs").count()
+        let directory = format!("/proc/{}/fd", self.child.id());
+        fs::read_dir(directory).expect("the process runs").count()
     }
 
     /// Returns the resident memory in bytes.

@@ -17,7 +17,7 @@ const FIRST_GROUP: i32 = 30_001;
 pub struct PrivateNetwork(());
 
 /// Where the rest of a test runs.
-pub enum Place {
+pub enum NetworkMode {
     /// In this process, with a private network.
     Own(PrivateNetwork),
     /// In this process, with the host's network.
@@ -28,16 +28,16 @@ pub enum Place {
 
 impl PrivateNetwork {
     /// Reruns the named test in a private network, if the system allows it.
-    pub fn enter(test: &str) -> Place {
+    pub fn enter(test: &str) -> NetworkMode {
         if std::env::var_os(INSIDE).is_some() {
-            return Place::Own(PrivateNetwork(()));
+            return NetworkMode::Own(PrivateNetwork(()));
         }
         let is_possible = geteuid().is_root()
             && runs(Command::new("nft").arg("--version"))
             && runs(Command::new("unshare").args(["--net", "ip", "link", "set", "lo", "up"]));
         if !is_possible {
             println!("skipped: a network namespace requires root, nft and ip");
-            return Place::Shared;
+            return NetworkMode::Shared;
         }
         let program = std::env::current_exe().expect("this program has a path");
         let mut command = Command::new("unshare");
@@ -51,7 +51,7 @@ impl PrivateNetwork {
         }
         let status = child.wait().expect("a process");
         assert!(status.success(), "{test} has failed in a network of its own");
-        Place::Elsewhere
+        NetworkMode::Elsewhere
     }
 
     /// Returns the command prefix that makes a node's packets identifiable.

@@ -17,7 +17,7 @@ use crate::harness::wait::until;
 const HTTP_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// An `ottla` subcommand that takes a configuration file and serves HTTP.
-pub struct Part {
+pub struct Service {
     pub process: Process,
     /// The HTTP path that responds once the server is ready.
     ready: &'static str,
@@ -26,57 +26,57 @@ pub struct Part {
     pub settings: String,
 }
 
-impl Part {
+impl Service {
     /// Creates a schema registry.
-    pub fn registry(folder: &Path, address: SocketAddrV4, settings: &str) -> Part {
-        Part::new("registry", "/subjects", folder, address, settings)
+    pub fn registry(directory: &Path, address: SocketAddrV4, settings: &str) -> Service {
+        Service::new("registry", "/subjects", directory, address, settings)
     }
 
     /// Creates a SQL server.
-    pub fn sql(folder: &Path, address: SocketAddrV4, settings: &str) -> Part {
-        Part::new("sql-server", "/info", folder, address, settings)
+    pub fn sql(directory: &Path, address: SocketAddrV4, settings: &str) -> Service {
+        Service::new("sql-server", "/info", directory, address, settings)
     }
 
     /// Creates a distributed Connect worker.
-    pub fn connect(folder: &Path, address: SocketAddrV4, settings: &str) -> Part {
-        Part::new("connect-distributed", "/health", folder, address, settings)
+    pub fn connect(directory: &Path, address: SocketAddrV4, settings: &str) -> Service {
+        Service::new("connect-distributed", "/health", directory, address, settings)
     }
 
     fn new(
-        verb: &'static str,
+        subcommand: &'static str,
         ready: &'static str,
-        folder: &Path,
+        directory: &Path,
         address: SocketAddrV4,
         settings: &str,
-    ) -> Part {
-        let mut process = Process::new(verb, folder, super::node::program());
-        process.arguments = vec![verb.to_owned(), format!("{verb}.properties")];
-        Part { process, ready, address, settings: settings.to_owned() }
+    ) -> Service {
+        let mut process = Process::new(subcommand, directory, super::node::program());
+        process.arguments = vec![subcommand.to_owned(), format!("{subcommand}.properties")];
+        Service { process, ready, address, settings: settings.to_owned() }
     }
 
     /// Starts the server and waits until it is ready.
     #[track_caller]
     pub fn start(&mut self) {
         let text = format!("listeners=http://{}\n{}", self.address, self.settings);
-        let file = self.process.folder.join(&self.process.arguments[1]);
+        let file = self.process.directory.join(&self.process.arguments[1]);
         fs::write(file, text).expect("the directory is writable");
         let address = self.address;
         let ready = self.ready;
         self.process
-            .start(|_| ask(address, "GET", ready, "").is_some_and(|(status, _)| status == 200));
+            .start(|_| request(address, "GET", ready, "").is_some_and(|(status, _)| status == 200));
     }
 
     /// Sends a request and returns the status and body, or `None` if there is no response.
-    pub fn ask(&self, method: &str, path: &str, body: &str) -> Option<(u16, String)> {
-        ask(self.address, method, path, body)
+    pub fn request(&self, method: &str, path: &str, body: &str) -> Option<(u16, String)> {
+        request(self.address, method, path, body)
     }
 
     /// Sends a request that must succeed, and returns the response body.
     #[track_caller]
-    pub fn told(&self, method: &str, path: &str, body: &str) -> String {
-        let (status, answer) = self.ask(method, path, body).expect("the server responds");
-        assert!((200..300).contains(&status), "{method} {path} {body}: {status} {answer}");
-        answer
+    pub fn request_ok(&self, method: &str, path: &str, body: &str) -> String {
+        let (status, response) = self.request(method, path, body).expect("the server responds");
+        assert!((200..300).contains(&status), "{method} {path} {body}: {status} {response}");
+        response
     }
 
     /// Runs statements with `ottla sql` and returns their rows.
@@ -97,18 +97,18 @@ impl Part {
 
     /// Retries a query until it succeeds.
     #[track_caller]
-    pub fn run_until_answered(&self, query: &str) -> String {
+    pub fn run_until_ok(&self, query: &str) -> String {
         until(query, || self.run(query).ok())
     }
 }
 
-fn ask(address: SocketAddrV4, method: &str, path: &str, body: &str) -> Option<(u16, String)> {
+fn request(address: SocketAddrV4, method: &str, path: &str, body: &str) -> Option<(u16, String)> {
     let request = Request::builder().method(method).uri(path);
     let request = request.header("Content-Type", "application/json");
     let request = request.body(body.to_owned().into()).expect("a valid request");
     let runtime =
         runtime::Builder::new_current_thread().enable_all().build().expect("the runtime starts");
-    let answer = runtime.block_on(exchange(&address.to_string(), request, HTTP_TIMEOUT)).ok()?;
-    let body = String::from_utf8_lossy(answer.body()).into_owned();
-    Some((answer.status().as_u16(), body))
+    let response = runtime.block_on(exchange(&address.to_string(), request, HTTP_TIMEOUT)).ok()?;
+    let body = String::from_utf8_lossy(response.body()).into_owned();
+    Some((response.status().as_u16(), body))
 }

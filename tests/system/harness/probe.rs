@@ -15,10 +15,10 @@ use crate::harness::client::Client;
 use crate::harness::wait::until;
 
 /// Interval at which each broker is asked for the leader.
-const LOOK: Duration = Duration::from_millis(10);
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// Pause between two records.
-const PACE: Duration = Duration::from_millis(2);
+const SEND_INTERVAL: Duration = Duration::from_millis(2);
 
 /// Backoff before retrying a rejected record.
 const RETRY: Duration = Duration::from_millis(2);
@@ -38,7 +38,7 @@ struct Shared {
     addresses: Vec<SocketAddr>,
     leader: Mutex<Leader>,
     acknowledged: Mutex<Vec<Instant>>,
-    is_over: AtomicBool,
+    should_stop: AtomicBool,
 }
 
 /// The leader with the highest epoch that any broker has reported, and the connection to it.
@@ -57,7 +57,7 @@ impl Probe {
             addresses,
             leader: Mutex::new(Leader { epoch: -1, ..Leader::default() }),
             acknowledged: Mutex::default(),
-            is_over: AtomicBool::new(false),
+            should_stop: AtomicBool::new(false),
         });
         let mut threads = Vec::new();
         for address in shared.addresses.clone() {
@@ -74,13 +74,13 @@ impl Probe {
     /// Returns the longest gap between acknowledgments, from just before `fault` until the
     /// partition is available again.
     #[track_caller]
-    pub fn silence(&self, fault: impl FnOnce()) -> Duration {
-        let begun = Instant::now();
-        self.settled(begun);
+    pub fn measure_downtime(&self, fault: impl FnOnce()) -> Duration {
+        let started_at = Instant::now();
+        self.settled(started_at);
         fault();
         self.settled(Instant::now());
         let acknowledged = self.shared.acknowledged.lock().expect("no thread panicked");
-        let since: Vec<Instant> = acknowledged.iter().filter(|at| **at >= begun).copied().collect();
+        let since: Vec<Instant> = acknowledged.iter().filter(|at| **at >= started_at).copied().collect();
         since.windows(2).map(|pair| pair[1] - pair[0]).max().unwrap_or_default()
     }
 
@@ -96,7 +96,7 @@ impl Probe {
 
 impl Drop for Probe {
     fn drop(&mut self) {
-        self.shared.is_over.store(true, Ordering::Relaxed);
+        self.shared.should_stop.store(true, Ordering::Relaxed);
         if let Some(stream) = &self.shared.leader.lock().expect("no thread panicked").stream {
             let _ = stream.shutdown(Shutdown::Both);
         }
@@ -107,14 +107,14 @@ impl Drop for Probe {
 }
 
 impl Shared {
-    fn is_over(&self) -> bool {
-        self.is_over.load(Ordering::Relaxed)
+    fn should_stop(&self) -> bool {
+        self.should_stop.load(Ordering::Relaxed)
     }
 
     /// Polls one broker for the leader.
     fn watch(&self, address: SocketAddr) {
         let mut client = None;
-        while !self.is_over() {
+        while !self.should_stop() {
             if client.is_none() {
                 client = connected(address).ok();
             }
@@ -123,7 +123,7 @@ impl Shared {
             {
                 client = None;
             }
-            thread::park_timeout(LOOK);
+            thread::park_timeout(POLL_INTERVAL);
         }
     }
 
@@ -148,7 +148,7 @@ impl Shared {
     /// Writes records, retrying each until it is acknowledged.
     fn write(&self) {
         let mut client: Option<(i32, Client)> = None;
-        while !self.is_over() {
+        while !self.should_stop() {
             let (epoch, id) = {
                 let leader = self.leader.lock().expect("no thread panicked");
                 (leader.epoch, leader.id)
@@ -160,7 +160,7 @@ impl Shared {
             match written {
                 Some(Ok(Ok(_))) => {
                     self.acknowledged.lock().expect("no thread panicked").push(Instant::now());
-                    thread::park_timeout(PACE);
+                    thread::park_timeout(SEND_INTERVAL);
                 }
                 Some(Ok(Err(_))) => thread::park_timeout(RETRY),
                 Some(Err(_)) | None => {
@@ -173,8 +173,8 @@ impl Shared {
 
     /// Connects to the leader. Returns `None` if the leader has changed in the meantime.
     fn lead_to(&self, epoch: i32, id: i32) -> io::Result<Option<(i32, Client)>> {
-        let place = usize::try_from(id - 1).ok();
-        let Some(address) = place.and_then(|place| self.addresses.get(place)) else {
+        let index = usize::try_from(id - 1).ok();
+        let Some(address) = index.and_then(|index| self.addresses.get(index)) else {
             return Ok(None);
         };
         let client = connected(*address)?;

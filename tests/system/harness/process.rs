@@ -17,7 +17,7 @@ pub struct Process {
     /// Name in messages.
     pub name: &'static str,
     /// The working directory, which holds the output file.
-    pub folder: PathBuf,
+    pub directory: PathBuf,
     /// A wrapper command that precedes the program.
     pub prefix: String,
     pub program: PathBuf,
@@ -27,11 +27,11 @@ pub struct Process {
 }
 
 impl Process {
-    pub fn new(name: &'static str, folder: &Path, program: PathBuf) -> Process {
-        fs::create_dir_all(folder).expect("the directory is writable");
+    pub fn new(name: &'static str, directory: &Path, program: PathBuf) -> Process {
+        fs::create_dir_all(directory).expect("the directory is writable");
         Process {
             name,
-            folder: folder.to_owned(),
+            directory: directory.to_owned(),
             prefix: String::new(),
             program,
             arguments: Vec::new(),
@@ -45,7 +45,7 @@ impl Process {
     pub fn start(&mut self, is_ready: impl Fn(&Process) -> bool) {
         self.spawn();
         until(self.name, || {
-            self.must_run();
+            self.assert_running();
             is_ready(self).then_some(())
         });
     }
@@ -56,15 +56,15 @@ impl Process {
         let mut command = Command::new("sh");
         command.args(["-c", &format!("exec {} \"$@\"", self.prefix), "sh"]).arg(&self.program);
         command.args(&self.arguments).envs(self.environment.iter().cloned());
-        let output = File::create(self.folder.join("output")).expect("the directory is writable");
-        command.current_dir(&self.folder).stdin(Stdio::null());
+        let output = File::create(self.directory.join("output")).expect("the directory is writable");
+        command.current_dir(&self.directory).stdin(Stdio::null());
         command.stdout(output.try_clone().expect("a descriptor")).stderr(output);
         self.child = Some(command.spawn().expect("sh can be started"));
     }
 
     /// Panics if the process has exited unexpectedly.
     #[track_caller]
-    pub fn must_run(&mut self) {
+    pub fn assert_running(&mut self) {
         let child = self.child.as_mut().expect("it was started");
         if let Some(status) = child.try_wait().expect("a child can be waited for") {
             panic!("{} ended by itself, {status}", self.name);
@@ -98,12 +98,12 @@ impl Process {
     }
 
     fn keep_output(&self) {
-        logs::keep(self.name, &self.folder.join("output"));
+        logs::keep(self.name, &self.directory.join("output"));
     }
 
     /// Returns the output since the process started.
     pub fn output(&self) -> String {
-        fs::read_to_string(self.folder.join("output")).unwrap_or_default()
+        fs::read_to_string(self.directory.join("output")).unwrap_or_default()
     }
 }
 

@@ -40,13 +40,13 @@ pub async fn read(settings: &Settings, topic: &str) -> Vec<ConsumerRecord> {
     let ends = consumer.end_offsets(&partitions).await.expect("the server responds");
     consumer.assign(&partitions).await.expect("assigned");
     let mut records = Vec::new();
-    let begun = std::time::Instant::now();
+    let started_at = std::time::Instant::now();
     for (partition, end) in ends {
         while consumer.position(&partition).await.expect("a position") < end {
             records.extend(
                 consumer.poll(Duration::from_millis(100)).await.expect("the poll succeeds"),
             );
-            assert!(begun.elapsed() < 2 * WAIT_TIMEOUT, "{topic} can't be read to its end");
+            assert!(started_at.elapsed() < 2 * WAIT_TIMEOUT, "{topic} can't be read to its end");
         }
     }
     consumer.close(WAIT_TIMEOUT).await.expect("close succeeds");

@@ -22,11 +22,11 @@ impl<'a> Tools<'a> {
     }
 
     /// Runs a tool and returns its output, or its error output if it fails.
-    pub fn run(&self, verb: &str, arguments: &[&str]) -> Result<String, String> {
-        let path = self.setup.folder().join("client.properties");
+    pub fn run(&self, subcommand: &str, arguments: &[&str]) -> Result<String, String> {
+        let path = self.setup.directory().join("client.properties");
         fs::write(&path, &self.properties).expect("the directory is writable");
         let mut command = self.setup.command();
-        command.args([verb, "--bootstrap-server", &self.address.to_string(), "--command-config"]);
+        command.args([subcommand, "--bootstrap-server", &self.address.to_string(), "--command-config"]);
         let Output { status, stdout, stderr } =
             command.arg(path).args(arguments).output().expect("the tool starts");
         let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();

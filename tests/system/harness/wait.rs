@@ -7,23 +7,23 @@ use std::time::{Duration, Instant};
 pub const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Pause between two checks of a condition.
-const PAUSE: Duration = Duration::from_millis(5);
+const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
-/// Polls until `look` returns a value.
+/// Polls until `check` returns a value.
 #[track_caller]
-pub fn until<T>(what: &str, mut look: impl FnMut() -> Option<T>) -> T {
+pub fn until<T>(what: &str, mut check: impl FnMut() -> Option<T>) -> T {
     let deadline = Instant::now() + WAIT_TIMEOUT;
     loop {
-        if let Some(seen) = look() {
+        if let Some(seen) = check() {
             return seen;
         }
         assert!(Instant::now() < deadline, "timed out after {WAIT_TIMEOUT:?} waiting for: {what}");
-        thread::park_timeout(PAUSE);
+        thread::park_timeout(POLL_INTERVAL);
     }
 }
 
-/// Polls until `look` returns true.
+/// Polls until `check` returns true.
 #[track_caller]
-pub fn until_true(what: &str, mut look: impl FnMut() -> bool) {
-    until(what, || look().then_some(()));
+pub fn until_true(what: &str, mut check: impl FnMut() -> bool) {
+    until(what, || check().then_some(()));
 }

@@ -18,13 +18,13 @@ pub const OUTPUTS: [&str; 5] = ["totals", "amounts", "closed", "named", "paid"];
 
 const TEN_SECONDS: Duration = Duration::from_secs(10);
 
-/// Starts the application with its state in `folder`, and waits until it is running.
-pub async fn start(servers: &str, folder: &Path) -> KafkaStreams {
-    let folder = folder.display().to_string();
+/// Starts the application with its state in `directory`, and waits until it is running.
+pub async fn start(servers: &str, directory: &Path) -> KafkaStreams {
+    let directory = directory.display().to_string();
     let config = StreamsConfig::new([
         ("application.id", "shop"),
         ("bootstrap.servers", servers),
-        ("state.dir", &folder),
+        ("state.dir", &directory),
         ("commit.interval.ms", "100"),
         ("statestore.cache.max.bytes", "0"),
     ]);

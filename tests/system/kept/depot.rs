@@ -16,7 +16,7 @@ use self::node::{Depot, STORE_URL, pack, setup, unpack};
 use super::golden;
 use crate::harness::node::Setup;
 use crate::restore::identity::confirmed_id;
-use crate::restore::stage::{folder, has, run, url};
+use crate::restore::stage::{store_directory, assert_contains_all, run, url};
 
 const ARCHIVE: &str = "depot.tar.gz";
 const INVENTORY: &str = "depot-inventory.txt";
@@ -24,7 +24,7 @@ const INVENTORY: &str = "depot-inventory.txt";
 /// Checks that the depot has all its state, and continues its work.
 fn continues(setup: Setup) {
     let mut depot = Depot::start(setup);
-    confirmed_id(&depot.setup, &folder(&depot.setup));
+    confirmed_id(&depot.setup, &store_directory(&depot.setup));
     storage::continue_topics(&depot);
     storage::continue_table(&depot);
     queue::continue_group(&depot);
@@ -42,7 +42,7 @@ fn depot_opens_whole_and_continues() {
 fn depot_is_restored_from_its_bucket_and_continues() {
     let setup = unpack(&golden().join(ARCHIVE));
     for state in ["data", "sql/state"] {
-        fs::remove_dir_all(setup.folder().join(state)).expect("the removal succeeds");
+        fs::remove_dir_all(setup.directory().join(state)).expect("the removal succeeds");
     }
     let data = format!("log.dirs={}", setup.data.display());
     run(&setup, &["--from", STORE_URL, "--override", &data]).expect("restored");
@@ -52,17 +52,17 @@ fn depot_is_restored_from_its_bucket_and_continues() {
 #[test]
 fn bucket_without_images_is_adopted_and_an_empty_one_is_not() {
     let setup = unpack(&golden().join(ARCHIVE)).set("ottla.remote.snapshot.interval.ms", -1);
-    fs::remove_dir_all(folder(&setup).join("metadata")).expect("the removal succeeds");
-    let empty = setup.folder().join("empty");
+    fs::remove_dir_all(store_directory(&setup).join("metadata")).expect("the removal succeeds");
+    let empty = setup.directory().join("empty");
     let setup = setup.set("ottla.remote.storage.url", url(&empty));
-    has(&setup.fail().output, &["has no objects of this cluster", "replace.id=none"]);
+    assert_contains_all(&setup.fail().output, &["has no objects of this cluster", "replace.id=none"]);
     assert!(!empty.exists(), "the node wrote to the wrong bucket");
 
     // The records of the diskless topic must come from the bucket.
     fs::remove_dir_all(setup.data.join(format!("{}-0", storage::DISKLESS_TOPIC)))
         .expect("the removal succeeds");
     let depot = Depot::start(setup.set("ottla.remote.storage.url", STORE_URL));
-    confirmed_id(&depot.setup, &folder(&depot.setup));
+    confirmed_id(&depot.setup, &store_directory(&depot.setup));
     storage::continue_topics(&depot);
 }
 

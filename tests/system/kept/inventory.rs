@@ -7,7 +7,7 @@ use serde_json::Value;
 use crate::kept::shop::Shop;
 
 /// Returns the topics, groups, queries, schemas with their settings, and connectors.
-pub fn of(shop: &Shop) -> Vec<String> {
+pub fn collect(shop: &Shop) -> Vec<String> {
     let mut lines = Vec::new();
     let mut add = |kind: &str, names: BTreeSet<String>| {
         lines.extend(names.into_iter().map(|name| format!("{kind} {name}")));
@@ -17,8 +17,8 @@ pub fn of(shop: &Shop) -> Vec<String> {
     let queries = shop.sql.run("SHOW QUERIES;").expect("the server responds");
     let ids = queries.lines().skip(1).filter_map(|line| line.split(',').next());
     add("query", ids.map(str::to_owned).collect());
-    let asked = |path: &str| shop.registry.told("GET", path, "");
-    let schemas: Value = serde_json::from_str(&asked("/schemas?deleted=true&subjectPrefix=:*:"))
+    let get = |path: &str| shop.registry.request_ok("GET", path, "");
+    let schemas: Value = serde_json::from_str(&get("/schemas?deleted=true&subjectPrefix=:*:"))
         .expect("valid JSON");
     let schema = |schema: &Value| {
         let kind = schema["schemaType"].as_str().unwrap_or("AVRO");
@@ -31,9 +31,9 @@ pub fn of(shop: &Shop) -> Vec<String> {
     };
     add("schema", schemas.as_array().expect("a list").iter().map(schema).collect());
     for path in ["/config", "/config/customer", "/mode", "/mode/frozen"] {
-        add("registry", [format!("{path} {}", asked(path))].into());
+        add("registry", [format!("{path} {}", get(path))].into());
     }
-    let connectors = shop.connect.told("GET", "/connectors", "");
+    let connectors = shop.connect.request_ok("GET", "/connectors", "");
     add("connectors", [connectors].into());
     lines
 }

@@ -38,23 +38,23 @@ const SETTLED: Duration = Duration::from_secs(15);
 fn state_from_the_last_release_resumes() {
     let inventory =
         std::fs::read_to_string(golden().join("inventory.txt")).expect("the read succeeds");
-    goes_on(Shop::unpack(&golden().join("shop.tar.gz")), &inventory);
+    check_resumes(Shop::unpack(&golden().join("shop.tar.gz")), &inventory);
 }
 
 /// Checks that a restarted shop matches `inventory` and works as if it had never stopped.
-pub fn goes_on(mut shop: Shop, inventory: &str) {
+pub fn check_resumes(mut shop: Shop, inventory: &str) {
     let mut differences = Differences::default();
     let expected: Vec<&str> = inventory.lines().collect();
-    differences.compare("ids and names after the start", &inventory::of(&shop), &expected);
+    differences.compare("ids and names after the start", &inventory::collect(&shop), &expected);
     shop.sell_more();
-    let begun = Instant::now();
-    while !shop.differences().0.is_empty() && begun.elapsed() < SETTLED {
+    let started_at = Instant::now();
+    while !shop.differences().0.is_empty() && started_at.elapsed() < SETTLED {
         std::thread::park_timeout(Duration::from_millis(50));
     }
-    differences.compare("ids and names after more work", &inventory::of(&shop), &expected);
-    let rows = shop.sql.run_until_answered("SELECT total FROM sums WHERE customer = 'ann';");
+    differences.compare("ids and names after more work", &inventory::collect(&shop), &expected);
+    let rows = shop.sql.run_until_ok("SELECT total FROM sums WHERE customer = 'ann';");
     differences.compare("a pull query", &[rows], &["TOTAL\n22\n"]);
-    schemas::go_on(&shop.registry, &mut differences);
+    schemas::check_resumes(&shop.registry, &mut differences);
     // Any duplicate results have been written by the time processing stops.
     shop.stop_work();
     differences.0.extend(shop.differences().0);
@@ -71,7 +71,7 @@ fn write_the_state_of_this_release() {
     }
     let mut shop = Shop::open();
     shop.begin();
-    let names = inventory::of(&shop).join("\n") + "\n";
+    let names = inventory::collect(&shop).join("\n") + "\n";
     std::fs::write(golden().join("inventory.txt"), names).expect("the write succeeds");
     shop.stop_work();
     shop.pack(&golden().join("shop.tar.gz"));

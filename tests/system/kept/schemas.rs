@@ -1,7 +1,7 @@
 //! Schemas of the shop: all formats, references, deletions and modes.
 
 use crate::harness::differences::Differences;
-use crate::harness::part::Part;
+use crate::harness::part::Service;
 
 /// The requests, in order.
 const REQUESTS: [(&str, &str, &str); 17] = [
@@ -48,14 +48,14 @@ const PEOPLE: &str = r#"{"schema":"{\"type\":\"record\",\"name\":\"Person\",\"fi
 const CUSTOMER: &str = r#"{"schema":"{\"type\":\"record\",\"name\":\"Customer\",\"fields\":[{\"name\":\"name\",\"type\":\"string\"}]}"}"#;
 
 /// Sends the requests.
-pub fn register(registry: &Part) {
+pub fn register(registry: &Service) {
     for (method, path, body) in REQUESTS {
-        registry.told(method, path, body);
+        registry.request_ok(method, path, body);
     }
 }
 
 /// Checks that further changes follow the same rules and never reuse an ID.
-pub fn go_on(registry: &Part, differences: &mut Differences) {
+pub fn check_resumes(registry: &Service, differences: &mut Differences) {
     let new = r#"{"schema":"\"bytes\""}"#;
     let required = r#"{"schema":"{\"type\":\"record\",\"name\":\"Customer\",\"fields\":[{\"name\":\"name\",\"type\":\"string\"},{\"name\":\"age\",\"type\":\"int\"}]}"}"#;
     let rows = [
@@ -67,7 +67,7 @@ pub fn go_on(registry: &Part, differences: &mut Differences) {
         ("deleted", "GET", "/subjects/old/versions", "", "404"),
     ];
     for (what, method, path, body, expected) in rows {
-        let (status, body) = registry.ask(method, path, body).expect("the server responds");
+        let (status, body) = registry.request(method, path, body).expect("the server responds");
         let id = super::inventory::field(&body, "id").filter(|_| status == 200);
         let found = id.map_or(status.to_string(), |id| format!("{status} id {id}"));
         differences.compare(what, &[found], &[expected]);

@@ -12,7 +12,7 @@ use tokio::runtime::Runtime;
 
 use crate::harness::differences::Differences;
 use crate::harness::node::{Node, Setup};
-use crate::harness::part::Part;
+use crate::harness::part::Service;
 use crate::harness::records::{self, Settings, number, text};
 use crate::harness::tools::Tools;
 use crate::harness::wait::{WAIT_TIMEOUT, until};
@@ -23,9 +23,9 @@ const MORNING: i64 = 1_767_225_600_000;
 
 pub struct Shop {
     application: Option<KafkaStreams>,
-    pub sql: Part,
-    pub connect: Part,
-    pub registry: Part,
+    pub sql: Service,
+    pub connect: Service,
+    pub registry: Service,
     node: Option<Node>,
     pub setup: Setup,
     runtime: Runtime,
@@ -35,7 +35,7 @@ impl Shop {
     /// Unpacks and starts an archived shop.
     pub fn unpack(archive: &Path) -> Shop {
         let setup = Setup::new();
-        run(Command::new("tar").arg("-xzf").arg(archive).arg("-C").arg(setup.folder()));
+        run(Command::new("tar").arg("-xzf").arg(archive).arg("-C").arg(setup.directory()));
         Shop::start(setup)
     }
 
@@ -57,13 +57,13 @@ impl Shop {
             .set("auto.create.topics.enable", false);
         let node = setup.start();
         let host = *setup.address().ip();
-        let place = |name: &str, port| (setup.folder().join(name), SocketAddrV4::new(host, port));
+        let location = |name: &str, port| (setup.directory().join(name), SocketAddrV4::new(host, port));
         let servers = setup.address();
-        let (folder, address) = place("registry", 8081);
+        let (directory, address) = location("registry", 8081);
         let settings = format!("kafkastore.bootstrap.servers=PLAINTEXT://{servers}\n");
-        let mut registry = Part::registry(&folder, address, &settings);
+        let mut registry = Service::registry(&directory, address, &settings);
         registry.start();
-        let (folder, address) = place("sql", 8088);
+        let (directory, address) = location("sql", 8088);
         let settings = format!(
             "bootstrap.servers={servers}\nksql.schema.registry.url=http://{}\n\
              ksql.streams.state.dir=state\nksql.streams.commit.interval.ms=100\n\
@@ -71,9 +71,9 @@ impl Shop {
              ksql.streams.__emit.interval.ms.kstreams.windowed.aggregation__=0\n",
             registry.address
         );
-        let mut sql = Part::sql(&folder, address, &settings);
+        let mut sql = Service::sql(&directory, address, &settings);
         sql.start();
-        let (folder, address) = place("connect", 8083);
+        let (directory, address) = location("connect", 8083);
         let settings = format!(
             "bootstrap.servers={servers}\ngroup.id=workers\nconfig.storage.topic=connect-configs\n\
              offset.storage.topic=connect-offsets\nstatus.storage.topic=connect-status\n\
@@ -84,7 +84,7 @@ impl Shop {
              key.converter=org.apache.kafka.connect.storage.StringConverter\n\
              value.converter=org.apache.kafka.connect.storage.StringConverter\n"
         );
-        let mut connect = Part::connect(&folder, address, &settings);
+        let mut connect = Service::connect(&directory, address, &settings);
         connect.start();
         let runtime = Runtime::new().expect("the runtime starts");
         let mut shop =
@@ -98,7 +98,7 @@ impl Shop {
     /// Starts the application.
     fn work(&mut self) {
         let servers = self.setup.address().to_string();
-        let state = self.setup.folder().join("state");
+        let state = self.setup.directory().join("state");
         self.application = Some(self.runtime.block_on(application::start(&servers, &state)));
     }
 
@@ -125,7 +125,7 @@ impl Shop {
         for statement in statements::STATEMENTS {
             self.sql.run(statement).unwrap_or_else(|error| panic!("{statement}: {error}"));
         }
-        self.type_lines("one\ntwo\n");
+        self.append_lines("one\ntwo\n");
         for (name, config) in [
             (
                 "reader",
@@ -136,7 +136,7 @@ impl Shop {
                 r#"{"connector.class":"FileStreamSink","file":"copy.txt","topics":"lines"}"#,
             ),
         ] {
-            self.connect.told("PUT", &format!("/connectors/{name}/config"), config);
+            self.connect.request_ok("PUT", &format!("/connectors/{name}/config"), config);
         }
         self.wait_for("totals", 4);
         self.wait_for("paid", 1);
@@ -154,7 +154,7 @@ impl Shop {
         self.wait_for("paid", 3);
         self.wait_for("SETTLED", 3);
         self.write(vec![amount("orders", "cal", 35, 5)]);
-        self.type_lines("three\n");
+        self.append_lines("three\n");
         self.wait_for("totals", 6);
         self.wait_for("SUMS", 6);
         self.wait_for_copy("one\ntwo\nthree\n");
@@ -164,11 +164,11 @@ impl Shop {
     pub fn differences(&self) -> Differences {
         let mut differences = Differences::default();
         let mut numbers = |topic: &str, expected: &[&str]| {
-            let of = |record: &ottla_client::ConsumerRecord| {
+            let format_record = |record: &ottla_client::ConsumerRecord| {
                 format!("{} {}", text(record.key.as_ref()), number(record.value.as_ref()))
             };
             let records = self.read(topic);
-            differences.compare(topic, &records.iter().map(of).collect::<Vec<_>>(), expected);
+            differences.compare(topic, &records.iter().map(format_record).collect::<Vec<_>>(), expected);
         };
         numbers("totals", &["ann 3", "ann 8", "bob 7", "ann 13", "ann 22", "cal 5"]);
         numbers("amounts", &["3 1", "5 1", "7 1", "5 2", "9 1", "5 3"]);
@@ -234,7 +234,7 @@ impl Shop {
         self.node.take().expect("it is running").kill();
         self.registry.process.kill();
         for state in ["data", "state", "sql/state"] {
-            fs::remove_dir_all(self.setup.folder().join(state)).expect("the removal succeeds");
+            fs::remove_dir_all(self.setup.directory().join(state)).expect("the removal succeeds");
         }
         self.setup
     }
@@ -242,18 +242,18 @@ impl Shop {
     /// Stops the remaining services and archives the directory.
     pub fn pack(mut self, archive: &Path) {
         self.stop();
-        let folder = self.setup.folder();
+        let directory = self.setup.directory();
         let mut tar = Command::new("tar");
-        tar.args(["--sparse", "--exclude=output", "--exclude=*.properties.*", "-C"]).arg(folder);
+        tar.args(["--sparse", "--exclude=output", "--exclude=*.properties.*", "-C"]).arg(directory);
         tar.env("GZIP", "-9").arg("-czf").arg(archive).arg(".");
         run(&mut tar);
     }
 
     /// Runs a tool that must succeed.
     #[track_caller]
-    pub fn tool(&self, verb: &str, arguments: &[&str]) -> String {
+    pub fn tool(&self, subcommand: &str, arguments: &[&str]) -> String {
         let tools = Tools::at(&self.setup, self.setup.address().port(), "");
-        tools.run(verb, arguments).unwrap_or_else(|error| panic!("{verb} {arguments:?}: {error}"))
+        tools.run(subcommand, arguments).unwrap_or_else(|error| panic!("{subcommand} {arguments:?}: {error}"))
     }
 
     fn settings(&self) -> Settings {
@@ -277,8 +277,8 @@ impl Shop {
     }
 
     /// Appends lines to the file that the source connector reads.
-    fn type_lines(&self, lines: &str) {
-        let path = self.setup.folder().join("connect/lines.txt");
+    fn append_lines(&self, lines: &str) {
+        let path = self.setup.directory().join("connect/lines.txt");
         // Rewriting the file would truncate it, and the source could then read it from the start.
         let file = fs::File::options().create(true).append(true).open(path);
         file.and_then(|mut file| file.write_all(lines.as_bytes())).expect("the write succeeds");
@@ -287,7 +287,7 @@ impl Shop {
     /// Waits until the sink connector has written each of these lines exactly once.
     #[track_caller]
     fn wait_for_copy(&self, lines: &str) {
-        let path = self.setup.folder().join("connect/copy.txt");
+        let path = self.setup.directory().join("connect/copy.txt");
         until(&format!("a copy of {lines:?}"), || {
             (fs::read_to_string(&path).ok()? == lines).then_some(())
         });

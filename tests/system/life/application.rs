@@ -35,10 +35,10 @@ struct Order {
     id: i64,
 }
 
-/// Returns the application's process, with its state under `folder`.
-pub fn process(folder: &Path) -> Process {
+/// Returns the application's process, with its state under `directory`.
+pub fn process(directory: &Path) -> Process {
     let program = std::env::current_exe().expect("this program has a path");
-    let mut process = Process::new("streams", folder, program);
+    let mut process = Process::new("streams", directory, program);
     let test = ["life::application::runs_until_it_is_stopped", "--exact"];
     process.arguments = test.iter().chain(&["--nocapture"]).map(|&word| word.to_owned()).collect();
     process

@@ -10,16 +10,16 @@ use tokio::runtime::Runtime;
 
 use crate::harness::cluster::{Cluster, Voters};
 use crate::harness::disk::PrivateDisk;
-use crate::harness::node::{Setup, own_host};
+use crate::harness::node::{Setup, unique_host};
 use crate::harness::own_network::PrivateNetwork;
-use crate::harness::part::Part;
+use crate::harness::part::Service;
 use crate::harness::process::Process;
 use crate::life::application;
 use crate::life::expected::{self, Expected};
 use crate::life::logins::{self, Login};
 use crate::life::readers::Reader;
 use crate::life::results::{Results, difference};
-use crate::life::writer::{Writer, Writing};
+use crate::life::writer::{Writer, WriterTask};
 
 /// Timeout for results to be correct after an event. Group sessions have to expire first, and then
 /// transactions have to complete.
@@ -63,13 +63,13 @@ pub struct Users {
 }
 
 pub struct Company {
-    writing: Option<Writing>,
+    writing: Option<WriterTask>,
     readers: Vec<Reader>,
     results: [Results; 5],
     pub streams: Process,
-    pub sql: Part,
-    pub connect: Part,
-    pub registry: Part,
+    pub sql: Service,
+    pub connect: Service,
+    pub registry: Service,
     pub users: Users,
     pub cluster: Cluster,
     /// The third node's disk, if this system allows mounting it.
@@ -81,13 +81,13 @@ pub struct Company {
     /// File name of the nodes' current certificate.
     pub certificate: &'static str,
     names: usize,
-    folder: TempDir,
+    directory: TempDir,
     runtime: Runtime,
 }
 
 impl Company {
     /// Starts all components and the flow of orders. The nodes and servers run `program`.
-    pub fn found(network: Option<PrivateNetwork>, program: &Path) -> Company {
+    pub fn start(network: Option<PrivateNetwork>, program: &Path) -> Company {
         let setups = [(); 3].map(|()| {
             let mut setup = logins::listen(Setup::new());
             program.clone_into(&mut setup.program);
@@ -106,7 +106,7 @@ impl Company {
              group.initial.rebalance.delay.ms=500\ngroup.consumer.min.session.timeout.ms=1000\n\
              group.consumer.session.timeout.ms=3000\ngroup.consumer.min.heartbeat.interval.ms=100\n\
              group.consumer.heartbeat.interval.ms=500\n{}",
-            logins::of_nodes()
+            logins::node_settings()
         );
         let cluster = Cluster::start_on(placed.collect(), Voters::InLog, &settings);
         for (topic, partitions) in TOPICS {
@@ -120,20 +120,20 @@ impl Company {
             connect: user("connect"),
             streams: user("streams"),
         };
-        let folder = TempDir::new().expect("temp dir is created");
-        let place =
-            |name: &str, port| (folder.path().join(name), SocketAddrV4::new(own_host(), port));
-        let (registry_folder, address) = place("registry", 8081);
-        let mut registry = Part::registry(&registry_folder, address, "");
-        let registry_addresses = [address, SocketAddrV4::new(own_host(), address.port())];
-        let (sql_folder, address) = place("sql", 8088);
-        let mut sql = Part::sql(&sql_folder, address, "");
-        let (connect_folder, address) = place("connect", 8083);
-        let mut connect = Part::connect(&connect_folder, address, "");
+        let directory = TempDir::new().expect("temp dir is created");
+        let location =
+            |name: &str, port| (directory.path().join(name), SocketAddrV4::new(unique_host(), port));
+        let (registry_dir, address) = location("registry", 8081);
+        let mut registry = Service::registry(&registry_dir, address, "");
+        let registry_addresses = [address, SocketAddrV4::new(unique_host(), address.port())];
+        let (sql_dir, address) = location("sql", 8088);
+        let mut sql = Service::sql(&sql_dir, address, "");
+        let (connect_dir, address) = location("connect", 8083);
+        let mut connect = Service::connect(&connect_dir, address, "");
         for part in [&mut registry, &mut sql, &mut connect] {
             program.clone_into(&mut part.process.program);
         }
-        let mut streams = application::process(&folder.path().join("streams"));
+        let mut streams = application::process(&directory.path().join("streams"));
         if network.is_some() {
             for (process, group) in [
                 (&mut streams, STREAMS),
@@ -149,13 +149,13 @@ impl Company {
         registry.settings = users.registry.lines(&cluster, "kafkastore.");
         registry.start();
         let urls = urls(&registry_addresses);
-        let lines = folder.path().join("lines.txt");
+        let lines = directory.path().join("lines.txt");
         let writer = runtime.block_on(Writer::new(&settings, &urls, &lines));
         let readers = ["classic", "consumer"];
         let readers = readers.map(|protocol| Reader::start(&runtime, protocol, &settings)).into();
         let results = ["named", "closed", "visited", "sums", "lines"];
-        let results = results.map(|topic| Results::of(topic, &settings));
-        let writing = Some(Writing::start(&runtime, writer));
+        let results = results.map(|topic| Results::new(topic, &settings));
+        let writing = Some(WriterTask::start(&runtime, writer));
         let mut company = Company {
             writing,
             readers,
@@ -171,7 +171,7 @@ impl Company {
             registry_addresses,
             certificate: logins::FIRST_CERTIFICATE,
             names: 0,
-            folder,
+            directory,
             runtime,
         };
         company.start_streams();
@@ -183,7 +183,7 @@ impl Company {
             r#"{{"connector.class":"FileStreamSource","file":"{}","topic":"lines"}}"#,
             lines.display()
         );
-        company.connect.told("PUT", "/connectors/lines/config", &config);
+        company.connect.request_ok("PUT", "/connectors/lines/config", &config);
         company
     }
 
@@ -231,11 +231,11 @@ impl Company {
     }
 
     /// Creates an empty directory, which simulates a new machine.
-    pub fn new_folder(&mut self) -> PathBuf {
+    pub fn new_directory(&mut self) -> PathBuf {
         let name = self.new_name("machine");
-        let folder = self.folder.path().join(name);
-        std::fs::create_dir(&folder).expect("the directory is writable");
-        folder
+        let directory = self.directory.path().join(name);
+        std::fs::create_dir(&directory).expect("the directory is writable");
+        directory
     }
 
     /// Returns a unique name.
@@ -249,7 +249,7 @@ impl Company {
     pub fn change_input(&mut self, change: impl FnOnce(&mut Writer)) {
         let mut writer = self.writing.take().expect("the writer is running").pause(&self.runtime);
         change(&mut writer);
-        self.writing = Some(Writing::start(&self.runtime, writer));
+        self.writing = Some(WriterTask::start(&self.runtime, writer));
     }
 
     /// Replaces the member of each consumer group.
@@ -259,31 +259,31 @@ impl Company {
 
     /// Pauses the input, and compares all results with the expected results.
     #[track_caller]
-    pub fn judge(&mut self, event: &str) {
+    pub fn verify(&mut self, event: &str) {
         let writer = self.writing.take().expect("the writer is running").pause(&self.runtime);
-        let expected = Expected::of(&writer);
-        let begun = Instant::now();
+        let expected = Expected::from_writer(&writer);
+        let started_at = Instant::now();
         loop {
             let differences = self.differences(&writer, &expected);
             if differences.is_empty() {
                 break;
             }
             for process in [&mut self.streams, &mut self.sql.process, &mut self.connect.process] {
-                process.must_run();
+                process.assert_running();
             }
-            if begun.elapsed() >= WAIT_TIMEOUT {
+            if started_at.elapsed() >= WAIT_TIMEOUT {
                 self.describe();
                 let differences = differences.join("\n");
                 panic!("after {event} results are wrong for {WAIT_TIMEOUT:?}:\n{differences}");
             }
             std::thread::park_timeout(Duration::from_millis(100));
         }
-        self.writing = Some(Writing::start(&self.runtime, writer));
+        self.writing = Some(WriterTask::start(&self.runtime, writer));
     }
 
     /// Prints diagnostics for a failure.
     fn describe(&self) {
-        for (verb, arguments) in [
+        for (subcommand, arguments) in [
             ("transactions", &["list"][..]),
             (
                 "transactions",
@@ -293,13 +293,13 @@ impl Company {
             ("consumer-groups", &["--describe", "--all-groups"]),
             ("get-offsets", &[]),
         ] {
-            let said = self.cluster.try_tool(verb, arguments);
-            println!("{verb} {}:\n{}", arguments.join(" "), said.unwrap_or_else(|error| error));
+            let output = self.cluster.try_tool(subcommand, arguments);
+            println!("{subcommand} {}:\n{}", arguments.join(" "), output.unwrap_or_else(|error| error));
         }
     }
 
     fn differences(&mut self, writer: &Writer, expected: &Expected) -> Vec<String> {
-        self.results.iter_mut().for_each(|results| results.read_on(&self.runtime));
+        self.results.iter_mut().for_each(|results| results.read_more(&self.runtime));
         let [named, closed, visited, sums, lines] = &self.results;
         let all = [
             difference("orders with names", &named.each, &expected.named),
@@ -323,7 +323,7 @@ impl Company {
     fn difference_of_table(&self, expected: &BTreeMap<String, String>) -> Option<String> {
         let rows = match self.sql.run("SELECT * FROM sums;") {
             Ok(rows) => rows,
-            Err(refusal) => return Some(format!("SQL gives no rows: {refusal}")),
+            Err(error) => return Some(format!("SQL gives no rows: {error}")),
         };
         let row = |row: &str| match row.split(',').collect::<Vec<_>>()[..] {
             [customer, count, sum] => (customer.to_owned(), expected::sum(count, sum)),

@@ -21,7 +21,7 @@ pub struct Expected {
 }
 
 impl Expected {
-    pub fn of(writer: &Writer) -> Expected {
+    pub fn from_writer(writer: &Writer) -> Expected {
         let visits = writer.visits.iter();
         Expected {
             named: named(&writer.orders),

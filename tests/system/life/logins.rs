@@ -83,15 +83,15 @@ impl Login {
 /// for everything else.
 pub fn listen(setup: Setup) -> Setup {
     let host = *setup.address().ip();
-    place_certificate(setup.folder(), FIRST_CERTIFICATE);
-    let certificate = certificate(setup.folder()).display().to_string();
+    install_certificate(setup.directory(), FIRST_CERTIFICATE);
+    let certificate = certificate(setup.directory()).display().to_string();
     let listeners =
         format!("PLAINTEXT://{host}:9092,CONTROLLER://{host}:9093,SECURE://{host}:{PORT}");
     setup.set("listeners", listeners).set("ssl.keystore.location", certificate)
 }
 
 /// Returns the settings that the nodes share. They authenticate like any other client.
-pub fn of_nodes() -> String {
+pub fn node_settings() -> String {
     format!(
         "listener.security.protocol.map=PLAINTEXT:PLAINTEXT,CONTROLLER:SSL,SECURE:SASL_SSL\n\
          inter.broker.listener.name=SECURE\n\
@@ -105,12 +105,12 @@ pub fn of_nodes() -> String {
 }
 
 /// Replaces the node's certificate by renaming a new file over it, as rotation tools do.
-pub fn place_certificate(folder: &Path, name: &str) {
-    let new = folder.join("new.pem");
+pub fn install_certificate(directory: &Path, name: &str) {
+    let new = directory.join("new.pem");
     fs::copy(Path::new(CERTIFICATES).join(name), &new).expect("a copy");
-    fs::rename(new, certificate(folder)).expect("a new file");
+    fs::rename(new, certificate(directory)).expect("a new file");
 }
 
-fn certificate(folder: &Path) -> PathBuf {
-    folder.join("node.pem")
+fn certificate(directory: &Path) -> PathBuf {
+    directory.join("node.pem")
 }

@@ -31,16 +31,16 @@ use std::time::{Duration, Instant};
 
 use company::Company;
 
-use crate::harness::own_network::{Place, PrivateNetwork};
+use crate::harness::own_network::{NetworkMode, PrivateNetwork};
 use crate::harness::random::Random;
 
 /// The last event. A failed run prints it after the output of all processes.
-struct Last {
+struct FailureReporter {
     event: String,
     seed: u64,
 }
 
-impl Drop for Last {
+impl Drop for FailureReporter {
     fn drop(&mut self) {
         if std::thread::panicking() {
             println!("failed after {}; repeat with OTTLA_TEST_SEED={}", self.event, self.seed);
@@ -58,24 +58,24 @@ fn results_are_those_of_the_input_whatever_happens() {
     };
     let name = "life::results_are_those_of_the_input_whatever_happens";
     let network = match PrivateNetwork::enter(name) {
-        Place::Own(network) => Some(network),
-        Place::Shared => None,
-        Place::Elsewhere => return,
+        NetworkMode::Own(network) => Some(network),
+        NetworkMode::Shared => None,
+        NetworkMode::Elsewhere => return,
     };
     let duration = Duration::from_secs_f64(minutes * 60.0);
     let only = std::env::var("OTTLA_TEST_EVENT").ok();
     let mut random = Random::new();
-    let mut last = Last { event: "the start".to_owned(), seed: random.seed };
+    let mut last = FailureReporter { event: "the start".to_owned(), seed: random.seed };
     let own = Path::new(env!("CARGO_BIN_EXE_ottla"));
     let before = std::env::var_os("OTTLA_TEST_BEFORE").map(PathBuf::from);
-    let mut company = Company::found(network, before.as_deref().unwrap_or(own));
-    let begun = Instant::now();
-    company.judge(&last.event);
+    let mut company = Company::start(network, before.as_deref().unwrap_or(own));
+    let started_at = Instant::now();
+    company.verify(&last.event);
     if before.is_some() {
         last.event = "the upgrade".to_owned();
         events::upgrade(&mut company, own);
-        company.judge(&last.event);
-        println!("{:6.1} s: upgraded, all right", begun.elapsed().as_secs_f64());
+        company.verify(&last.event);
+        println!("{:6.1} s: upgraded, all right", started_at.elapsed().as_secs_f64());
     }
     let mut planned = Vec::new();
     loop {
@@ -83,13 +83,13 @@ fn results_are_those_of_the_input_whatever_happens() {
             planned = events::shuffled(&company, &mut random, only.as_deref());
         }
         let event = planned.pop().expect("at least one event is possible");
-        let at = begun.elapsed();
+        let at = started_at.elapsed();
         last.event = format!("{event:?}");
-        event.happen(&mut company, &mut random);
-        company.judge(&last.event);
-        let took = (begun.elapsed() - at).as_secs_f64();
+        event.inject(&mut company, &mut random);
+        company.verify(&last.event);
+        let took = (started_at.elapsed() - at).as_secs_f64();
         println!("{:6.1} s: {event:?}, all right after {took:.1} s", at.as_secs_f64());
-        if begun.elapsed() >= duration {
+        if started_at.elapsed() >= duration {
             break;
         }
     }

@@ -22,7 +22,7 @@ pub struct Reader {
 }
 
 struct Member {
-    is_over: Arc<AtomicBool>,
+    should_stop: Arc<AtomicBool>,
     task: JoinHandle<()>,
 }
 
@@ -81,13 +81,13 @@ impl Member {
         seen: &Arc<Mutex<BTreeSet<String>>>,
     ) -> Member {
         let config = ConsumerConfig::from_pairs(settings.clone()).expect("the config is valid");
-        let is_over = Arc::new(AtomicBool::new(false));
-        let task = runtime.spawn(read(config, Arc::clone(seen), Arc::clone(&is_over)));
-        Member { is_over, task }
+        let should_stop = Arc::new(AtomicBool::new(false));
+        let task = runtime.spawn(read(config, Arc::clone(seen), Arc::clone(&should_stop)));
+        Member { should_stop, task }
     }
 
     fn close(self, runtime: &Runtime) {
-        self.is_over.store(true, Ordering::Relaxed);
+        self.should_stop.store(true, Ordering::Relaxed);
         runtime.block_on(self.task).expect("close succeeds");
     }
 }
@@ -95,11 +95,11 @@ impl Member {
 async fn read(
     config: ConsumerConfig,
     seen: Arc<Mutex<BTreeSet<String>>>,
-    is_over: Arc<AtomicBool>,
+    should_stop: Arc<AtomicBool>,
 ) {
     let mut consumer = Consumer::new(config).expect("the config is valid");
     consumer.subscribe(["clicks"]).await.expect("subscribed");
-    while !is_over.load(Ordering::Relaxed) {
+    while !should_stop.load(Ordering::Relaxed) {
         let records = consumer.poll(Duration::from_millis(100)).await.expect("the poll succeeds");
         let values = records.iter().map(|record| text(record.value.as_ref()));
         seen.lock().expect("no thread panicked").extend(values);

@@ -20,7 +20,7 @@ pub struct Results {
 
 impl Results {
     /// Creates a reader of a topic's committed records, starting at the earliest offset.
-    pub fn of(topic: &'static str, settings: &Settings) -> Results {
+    pub fn new(topic: &'static str, settings: &Settings) -> Results {
         let own = [("isolation.level", "read_committed"), ("auto.offset.reset", "earliest")];
         let own = own.map(|(key, value)| (key.to_owned(), value.to_owned()));
         let config = ConsumerConfig::from_pairs(settings.iter().cloned().chain(own));
@@ -29,8 +29,8 @@ impl Results {
     }
 
     /// Reads up to the current end offsets.
-    pub fn read_on(&mut self, runtime: &Runtime) {
-        for record in runtime.block_on(read_on(&mut self.consumer, self.topic)) {
+    pub fn read_more(&mut self, runtime: &Runtime) {
+        for record in runtime.block_on(read_more(&mut self.consumer, self.topic)) {
             let key = text(record.key.as_ref());
             let value = text(record.value.as_ref());
             *self.each.entry(format!("{key} {value}")).or_default() += 1;
@@ -42,13 +42,13 @@ impl Results {
     pub fn repeated(&self) -> Option<String> {
         let mut repeated = self.each.iter().filter(|(_, count)| **count > 1);
         let (first, count) = repeated.next()?;
-        let more = repeated.count();
-        Some(format!("{}: {first} came {count} times, and {more} more came again", self.topic))
+        let extra = repeated.count();
+        Some(format!("{}: {first} came {count} times, and {extra} more came again", self.topic))
     }
 }
 
 /// Returns the new records up to the current end offsets. A topic that does not exist yet has none.
-async fn read_on(consumer: &mut Consumer, topic: &str) -> Vec<ConsumerRecord> {
+async fn read_more(consumer: &mut Consumer, topic: &str) -> Vec<ConsumerRecord> {
     let partitions = match consumer.partitions_for(topic).await {
         Ok(partitions) => partitions,
         Err(error) if error.code() == Some(ErrorCode::UnknownTopicOrPartition) => {
@@ -80,11 +80,11 @@ pub fn difference<T: PartialEq + std::fmt::Debug>(
         .iter()
         .filter(|(key, value)| found.get(*key) != Some(value))
         .map(|(key, value)| format!("{key}: {value:?}, not {:?}", found.get(key)));
-    let more = found
+    let extra = found
         .iter()
         .filter(|(key, _)| !expected.contains_key(*key))
         .map(|(key, value)| format!("{key}: {value:?} is too much"));
-    let all: Vec<String> = wrong.chain(more).collect();
+    let all: Vec<String> = wrong.chain(extra).collect();
     let shown = &all[..all.len().min(5)];
     (!all.is_empty()).then(|| format!("{what}, {} differ:\n  {}", all.len(), shown.join("\n  ")))
 }

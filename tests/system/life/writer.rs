@@ -23,7 +23,7 @@ use crate::harness::wait::WAIT_TIMEOUT;
 /// Number of customers.
 const CUSTOMERS: i64 = 40;
 /// Pause between two orders.
-const PACE: Duration = Duration::from_millis(50);
+const SEND_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Fields of an order. Columns are added later.
 const FIELDS: &str = r#"{"name":"id","type":"long"},{"name":"amount","type":"long"}"#;
@@ -98,7 +98,7 @@ impl Writer {
         let value: BTreeMap<String, serde_json::Value> = numbers.into_iter().chain(notes).collect();
         // The first order with a new column needs the registry, which may be unavailable, so retry
         // as an application would.
-        let mut attempts = tokio::time::interval(PACE);
+        let mut attempts = tokio::time::interval(SEND_INTERVAL);
         loop {
             attempts.tick().await;
             match self.serializer.serialize("orders", &value).await {
@@ -108,13 +108,13 @@ impl Writer {
         }
     }
 
-    /// Writes until `is_over` is set, and waits for all acknowledgments.
-    async fn write(mut self, is_over: Arc<AtomicBool>) -> Writer {
-        let mut pace = tokio::time::interval(PACE);
+    /// Writes until `should_stop` is set, and waits for all acknowledgments.
+    async fn write(mut self, should_stop: Arc<AtomicBool>) -> Writer {
+        let mut ticker = tokio::time::interval(SEND_INTERVAL);
         let mut others = Vec::new();
         let mut sent: Vec<(Order, Delivery)> = Vec::new();
-        while !is_over.load(Ordering::Relaxed) {
-            pace.tick().await;
+        while !should_stop.load(Ordering::Relaxed) {
+            ticker.tick().await;
             let id = (self.orders.len() + sent.len()) as i64;
             // Consecutive orders have different customers and amounts.
             let customer = format!("customer-{}", id * 7 % CUSTOMERS);
@@ -169,21 +169,21 @@ fn serializer(registry: &Arc<RegistryClient>, columns: usize) -> Serializer {
 }
 
 /// A running writer.
-pub struct Writing {
-    is_over: Arc<AtomicBool>,
+pub struct WriterTask {
+    should_stop: Arc<AtomicBool>,
     task: JoinHandle<Writer>,
 }
 
-impl Writing {
-    pub fn start(runtime: &Runtime, writer: Writer) -> Writing {
-        let is_over = Arc::new(AtomicBool::new(false));
-        Writing { task: runtime.spawn(writer.write(Arc::clone(&is_over))), is_over }
+impl WriterTask {
+    pub fn start(runtime: &Runtime, writer: Writer) -> WriterTask {
+        let should_stop = Arc::new(AtomicBool::new(false));
+        WriterTask { task: runtime.spawn(writer.write(Arc::clone(&should_stop))), should_stop }
     }
 
     /// Pauses the writer once every record is acknowledged.
     #[track_caller]
     pub fn pause(self, runtime: &Runtime) -> Writer {
-        self.is_over.store(true, Ordering::Relaxed);
+        self.should_stop.store(true, Ordering::Relaxed);
         runtime.block_on(self.task).expect("every record was written")
     }
 }

@@ -33,16 +33,16 @@ impl Machine {
     /// Runs commands, in which `localhost` is this machine.
     #[track_caller]
     fn run(&self, script: &str) -> String {
-        shell::run(self.setup.folder(), &script.replace("localhost", &self.host()))
+        shell::run(self.setup.directory(), &script.replace("localhost", &self.host()))
     }
 
     /// Runs the commands in a section of the page, with the substitutions in `words`.
     #[track_caller]
     fn follow(&mut self, title: &str, backups: &Path, words: &[(&str, String)]) {
-        let folder = self.setup.folder().display().to_string();
+        let directory = self.setup.directory().display().to_string();
         let mut script = blocks(section(&read("docs/backup.md"), title), "sh")
-            .replace("/var/lib/ottla", &folder)
-            .replace("/etc/ottla", &folder)
+            .replace("/var/lib/ottla", &directory)
+            .replace("/etc/ottla", &directory)
             .replace("/backup", &backups.display().to_string());
         for (word, other) in words {
             script = script.replace(word, other);
@@ -60,15 +60,15 @@ impl Machine {
     /// Checks that the machine has the data from the backup and accepts new records.
     #[track_caller]
     fn has_the_shop(&self) {
-        let said = self.run(
+        let output = self.run(
             "at='--bootstrap-server localhost:9092'
              echo third | ottla console-producer $at --topic orders
              ottla console-consumer $at --topic orders --group shop --max-messages 2
              ottla configs $at --describe --topic orders
              ottla sql http://localhost:8088 -e 'SHOW STREAMS;'",
         );
-        assert!(said.starts_with("second\nthird\n"), "{said}");
-        assert!(said.contains("retention.ms=987654321") && said.contains("SALES"), "{said}");
+        assert!(output.starts_with("second\nthird\n"), "{output}");
+        assert!(output.contains("retention.ms=987654321") && output.contains("SALES"), "{output}");
     }
 }
 

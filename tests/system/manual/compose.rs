@@ -6,7 +6,7 @@ use std::path::Path;
 
 use super::pages::read;
 use super::shell;
-use crate::harness::node::own_host;
+use crate::harness::node::unique_host;
 use crate::harness::process::Process;
 use crate::harness::wait::{until, until_true};
 
@@ -28,7 +28,7 @@ fn items(service: &str, key: &str) -> Vec<String> {
 
 /// Returns a service's process, with one loopback address in place of all of its container's
 /// addresses.
-fn container(file: &str, name: &'static str, hosts: [Ipv4Addr; 3], folder: &Path) -> Process {
+fn container(file: &str, name: &'static str, hosts: [Ipv4Addr; 3], directory: &Path) -> Process {
     let service = below(file, &format!("{name}:"));
     let command = service.lines().find_map(|line| line.strip_prefix("command: "));
     let mut script = format!(
@@ -43,7 +43,7 @@ fn container(file: &str, name: &'static str, hosts: [Ipv4Addr; 3], folder: &Path
             script = script.replace("0.0.0.0", &host);
         }
     }
-    let mut process = Process::new(name, &folder.join(name), "sh".into());
+    let mut process = Process::new(name, &directory.join(name), "sh".into());
     process.arguments = vec!["-ec".to_owned(), script];
     process.environment = vec![("PATH", shell::search_path())];
     process
@@ -55,16 +55,16 @@ fn start(
     file: &str,
     hosts: [Ipv4Addr; 3],
     localhost: [Ipv4Addr; 3],
-    folder: &Path,
+    directory: &Path,
 ) -> [Process; 3] {
     let mut nodes = [0, 1, 2].map(|at| {
         let file = file.replace("localhost", &localhost[at].to_string());
-        container(&file, NAMES[at], hosts, folder)
+        container(&file, NAMES[at], hosts, directory)
     });
     nodes.iter_mut().for_each(|node| node.start(|_| true));
     for node in &mut nodes {
         until_true("the node serves", || {
-            node.must_run();
+            node.assert_running();
             node.output().contains("  stop with ")
         });
     }
@@ -88,25 +88,25 @@ fn check_ports(file: &str, hosts: [Ipv4Addr; 3]) {
 }
 
 #[test]
-fn the_nodes_of_the_compose_file_form_a_cluster_that_outlives_a_restart_and_one_of_them() {
+fn the_nodes_of_the_compose_file_form_a_cluster_that_survives_a_restart_and_one_of_them() {
     let file = read("packaging/docker-compose.yml");
-    let folder = tempfile::tempdir().expect("temp dir is created");
-    let hosts = NAMES.map(|_| own_host());
-    let run = |script: &str| shell::run(folder.path(), script);
+    let directory = tempfile::tempdir().expect("temp dir is created");
+    let hosts = NAMES.map(|_| unique_host());
+    let run = |script: &str| shell::run(directory.path(), script);
 
     // Inside the first container, every address advertised for the host resolves to that container.
-    let mut nodes = start(&file, hosts, [hosts[0]; 3], folder.path());
+    let mut nodes = start(&file, hosts, [hosts[0]; 3], directory.path());
     check_ports(&file, hosts);
     let at = format!("--bootstrap-server {}:9094 --topic greetings", hosts[0]);
     let create = format!("ottla topics {at} --create --if-not-exists --replica-assignment 2:3:1");
-    until("three brokers take a topic", || shell::attempt(folder.path(), &create).ok());
+    until("three brokers take a topic", || shell::attempt(directory.path(), &create).ok());
     run(&format!("echo hello | ottla console-producer {at}"));
     let page = run(&format!("curl --silent --fail http://{}:9021/topics/greetings", hosts[0]));
     assert!(page.contains("hello"), "{page}");
     nodes.iter_mut().for_each(Process::kill);
 
     // On the host, each address resolves to its own node.
-    let mut nodes = start(&file, hosts, hosts, folder.path());
+    let mut nodes = start(&file, hosts, hosts, directory.path());
     let at = at.replace(":9094", ":9092");
     until_true("all replicas are in sync", || {
         let described = run(&format!("ottla topics {at} --describe"));

@@ -8,11 +8,11 @@ use regex::Regex;
 use super::pages::{path, read};
 
 /// Returns the pages in a directory, relative to the repository root.
-fn pages(folder: &str) -> Vec<String> {
-    let entries = fs::read_dir(path(folder)).expect("the directory exists");
+fn pages(directory: &str) -> Vec<String> {
+    let entries = fs::read_dir(path(directory)).expect("the directory exists");
     let names = entries
         .map(|entry| entry.expect("the read succeeds").file_name())
-        .map(|name| format!("{folder}{}", name.to_string_lossy()));
+        .map(|name| format!("{directory}{}", name.to_string_lossy()));
     names.filter(|name| name.ends_with(".md")).collect()
 }
 
@@ -23,7 +23,7 @@ fn prose(page: &str) -> String {
 
 /// Returns the anchors that GitHub generates for a page's headings.
 fn anchors(page: &str) -> BTreeSet<String> {
-    let is_kept = |letter: &char| letter.is_alphanumeric() || " -_".contains(*letter);
+    let is_kept = |dead_letter: &char| dead_letter.is_alphanumeric() || " -_".contains(*dead_letter);
     let anchor = |line: &str| {
         let title: String = line.chars().filter(is_kept).collect();
         title.trim().to_lowercase().replace(' ', "-")

@@ -13,7 +13,7 @@ use crate::harness::node::Setup;
 use crate::harness::wait::until;
 
 /// Labels that Prometheus adds to every scraped metric.
-const OF_PROMETHEUS: [&str; 2] = ["job", "instance"];
+const PROMETHEUS_LABELS: [&str; 2] = ["job", "instance"];
 
 /// The labels of each metric, both as bare names and as `name="value"`.
 struct Scraped(BTreeMap<String, BTreeSet<String>>);
@@ -58,14 +58,14 @@ impl Scraped {
         let used = [r#"(\w+="[^"]+")"#, r#"(\w+)(?:=|!=|=~|!~)""#, r"\{\{ ?(?:\$labels\.)?(\w+)"];
         let used = used.into_iter().flat_map(|pattern| matches(pattern, query)).chain(listed);
         let is_added =
-            |label: &str| OF_PROMETHEUS.contains(&label.split('=').next().unwrap_or(label));
+            |label: &str| PROMETHEUS_LABELS.contains(&label.split('=').next().unwrap_or(label));
         missing.extend(used.filter(|label| !known.contains(label) && !is_added(label)));
         missing
     }
 }
 
 /// Returns the dashboard's queries, each with its legend.
-fn of_dashboard() -> Vec<String> {
+fn dashboard_queries() -> Vec<String> {
     let dashboard = read("packaging/monitoring/grafana-dashboard.json");
     let dashboard: Value = serde_json::from_str(&dashboard).expect("valid JSON");
     let list = |value: &Value| value.as_array().cloned().unwrap_or_default();
@@ -82,7 +82,7 @@ fn of_dashboard() -> Vec<String> {
 fn scrape() -> Scraped {
     let setup = Setup::new();
     let host = *setup.address().ip();
-    let store = format!("file://{}", setup.folder().join("store").display());
+    let store = format!("file://{}", setup.directory().join("store").display());
     let mut setup = setup
         .set("remote.log.storage.system.enable", true)
         .set("ottla.remote.storage.url", store)
@@ -120,9 +120,9 @@ fn scrape() -> Scraped {
          ottla topics $at --describe --topic salaries || true
          curl --silent --fail http://{host}:9464/readyz http://{host}:9464/healthz"
     );
-    shell::run(setup.folder(), &script);
+    shell::run(setup.directory(), &script);
     until("the job has failed for long enough", || {
-        let page = shell::run(setup.folder(), &format!("curl --silent http://{host}:9464/metrics"));
+        let page = shell::run(setup.directory(), &format!("curl --silent http://{host}:9464/metrics"));
         page.contains("ottla_background_jobs_failing 1\n").then(|| Scraped::parse(&page))
     })
 }
@@ -135,7 +135,7 @@ fn each_metric_and_label_of_the_page_the_dashboard_and_the_alerts_is_on_a_node()
 
     let alerts = read("packaging/monitoring/prometheus-alerts.yml");
     let sources = [
-        of_dashboard(),
+        dashboard_queries(),
         alerts.split("- alert: ").skip(1).map(str::to_owned).collect(),
         matches(r"`([^`\n]*(?:kafka|ottla)_[^`\n]*)`", &read("docs/monitor.md")),
     ];

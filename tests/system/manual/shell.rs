@@ -5,25 +5,25 @@ use std::process::{Command, Output};
 
 /// Returns a `PATH` in which `ottla` is the binary of this build.
 pub fn search_path() -> String {
-    let folder = Path::new(env!("CARGO_BIN_EXE_ottla")).parent().expect("the path has a parent");
-    format!("{}:{}", folder.display(), std::env::var("PATH").unwrap_or_default())
+    let directory = Path::new(env!("CARGO_BIN_EXE_ottla")).parent().expect("the path has a parent");
+    format!("{}:{}", directory.display(), std::env::var("PATH").unwrap_or_default())
 }
 
 /// Runs commands in a directory and returns their output.
 ///
 /// # Errors
 /// Returns the output if a command fails.
-pub fn attempt(folder: &Path, script: &str) -> Result<String, String> {
+pub fn attempt(directory: &Path, script: &str) -> Result<String, String> {
     let mut command = Command::new("timeout");
     command.args(["60", "bash", "-e", "-o", "pipefail", "-c", script]);
-    command.env("PATH", search_path()).current_dir(folder);
+    command.env("PATH", search_path()).current_dir(directory);
     let Output { status, stdout, stderr } = command.output().expect("timeout can be started");
-    let said = String::from_utf8_lossy(&stdout).into_owned();
-    if status.success() { Ok(said) } else { Err(said + &String::from_utf8_lossy(&stderr)) }
+    let output = String::from_utf8_lossy(&stdout).into_owned();
+    if status.success() { Ok(output) } else { Err(output + &String::from_utf8_lossy(&stderr)) }
 }
 
 /// Runs commands that must succeed.
 #[track_caller]
-pub fn run(folder: &Path, script: &str) -> String {
-    attempt(folder, script).unwrap_or_else(|said| panic!("{script}\n{said}"))
+pub fn run(directory: &Path, script: &str) -> String {
+    attempt(directory, script).unwrap_or_else(|output| panic!("{script}\n{output}"))
 }

@@ -5,8 +5,8 @@ use std::collections::{BTreeSet, HashMap};
 
 use ottla_sql::engine::property_names;
 use ottla_sql::formats::{FormatKind, support};
-use ottla_sql::functions::{Functions, Surroundings, description};
-use ottla_sql::parser::{RESERVED, STATEMENTS, script_as_written};
+use ottla_sql::functions::{FunctionRegistry, FunctionContext, description};
+use ottla_sql::parser::{RESERVED, STATEMENTS, parse_script_verbatim};
 use ottla_sql::types::{Column, SqlType};
 
 use super::pages::{blocks, read, section};
@@ -27,7 +27,7 @@ fn formats() -> String {
         | Format | Schema in the registry | Multiple columns | `DECIMAL`, `BOOLEAN`, time types | `ARRAY`, `MAP`, `STRUCT` | Single column |\n\
         |---|---|---|---|---|---|\n"
         .to_owned();
-    let answer = |is: bool| if is { "yes" } else { "no" };
+    let response = |is: bool| if is { "yes" } else { "no" };
     for kind in FormatKind::all() {
         let takes = |types: &[SqlType]| {
             types.iter().all(|one| {
@@ -39,7 +39,7 @@ fn formats() -> String {
         let simple = [SqlType::Decimal(4, 2), SqlType::Boolean, SqlType::Date, SqlType::Timestamp];
         let nested =
             [SqlType::array(SqlType::String), SqlType::map(SqlType::String, SqlType::String)];
-        let single = match (takes(&[SqlType::String]), kind.can_unwrap(), kind.is_always_bare()) {
+        let single = match (takes(&[SqlType::String]), kind.can_unwrap(), kind.is_always_unwrapped()) {
             (false, ..) => "no columns",
             (_, true, _) => "wrapped or unwrapped",
             (_, _, true) => "unwrapped",
@@ -47,23 +47,23 @@ fn formats() -> String {
         };
         text += &format!(
             "| `{kind}` | {} | {} | {} | {} | {single} |\n",
-            answer(kind.has_registry()),
-            answer(support::check(&kind.into(), &[&first, &second], false).is_ok()),
-            answer(takes(&simple)),
-            answer(takes(&nested)),
+            response(kind.uses_registry()),
+            response(support::check(&kind.into(), &[&first, &second], false).is_ok()),
+            response(takes(&simple)),
+            response(takes(&nested)),
         );
     }
     text
 }
 
 /// Renders the table for one kind of function.
-fn functions(all: &Functions, title: &str, is_listed: impl Fn(&str) -> bool) -> String {
+fn functions(all: &FunctionRegistry, title: &str, is_listed: impl Fn(&str) -> bool) -> String {
     let mut text =
         format!("\n## {title}\n\n| Function | Description | Signatures |\n|---|---|---|\n");
     let names: BTreeSet<&str> = all.names().filter(|name| is_listed(name)).collect();
     for name in names {
         let mut forms: Vec<String> = all
-            .forms(name)
+            .signatures(name)
             .into_iter()
             .map(|(signature, result)| match result {
                 Some(result) => format!("`({signature})` → `{result}`"),
@@ -87,7 +87,7 @@ fn functions(all: &Functions, title: &str, is_listed: impl Fn(&str) -> bool) -> 
 fn the_reference_of_sql_is_current() {
     let found = read(&format!("docs/{PAGE}"));
     let (written, _) = found.split_once(MARK).expect("the mark");
-    let all = Functions::new(&Surroundings::default());
+    let all = FunctionRegistry::new(&FunctionContext::default());
     let is_scalar = |name: &str| !all.is_aggregate(name) && !all.is_table_function(name);
     let parts = [
         formats(),
@@ -105,7 +105,7 @@ fn the_reference_of_sql_is_current() {
 #[test]
 fn the_reference_of_sql_has_an_example_of_each_statement_and_names_each_property() {
     let page = read(&format!("docs/{PAGE}"));
-    let examples = script_as_written(&blocks(&page, "sql"), &mut HashMap::new())
+    let examples = parse_script_verbatim(&blocks(&page, "sql"), &mut HashMap::new())
         .unwrap_or_else(|error| panic!("{error}"));
     let shown: BTreeSet<&str> =
         examples.iter().filter_map(|example| example.text().split_whitespace().next()).collect();

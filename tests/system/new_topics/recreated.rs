@@ -10,9 +10,9 @@ use crate::harness::wait::{until, until_true};
 const TOPIC: &str = "t";
 
 #[track_caller]
-fn tool(setup: &Setup, verb: &str, arguments: &[&str]) {
+fn tool(setup: &Setup, subcommand: &str, arguments: &[&str]) {
     let mut command = setup.command();
-    command.args([verb, "--bootstrap-server", &setup.address().to_string()]).args(arguments);
+    command.args([subcommand, "--bootstrap-server", &setup.address().to_string()]).args(arguments);
     let output = command.output().expect("the tool starts");
     assert!(output.status.success(), "{output:?}");
 }
@@ -20,7 +20,7 @@ fn tool(setup: &Setup, verb: &str, arguments: &[&str]) {
 #[track_caller]
 fn recreate(setup: &Setup, configs: &[(&str, &str)]) -> Client {
     tool(setup, "topics", &["--delete", "--topic", TOPIC]);
-    let mut client = Client::to(setup.address().into());
+    let mut client = Client::connect(setup.address().into());
     client.create_topic(TOPIC, 1, configs);
     client
 }
@@ -37,7 +37,7 @@ fn write(client: &mut Client, value: &[u8], count: usize) {
 /// Starts a node with a topic that has this many records.
 fn start_with_records(setup: &Setup, count: usize) -> Node {
     let node = setup.start();
-    let mut client = Client::to(node.address);
+    let mut client = Client::connect(node.address);
     client.create_topic(TOPIC, 1, &[]);
     write(&mut client, b"old", count);
     node
@@ -47,15 +47,15 @@ fn start_with_records(setup: &Setup, count: usize) -> Node {
 fn log_start_offset_of_the_old_topic_is_not_applied_after_a_crash() {
     let setup = Setup::new();
     let node = start_with_records(&setup, 20);
-    Client::to(node.address).delete_records(TOPIC, 20);
+    Client::connect(node.address).delete_records(TOPIC, 20);
     write(&mut recreate(&setup, &[]), b"new", 10);
     node.kill();
     let node = setup.start();
-    assert_eq!(Client::to(node.address).read_all(TOPIC), ["new"; 10]);
+    assert_eq!(Client::connect(node.address).read_all(TOPIC), ["new"; 10]);
 }
 
 #[test]
-fn recovery_point_of_the_old_topic_does_not_hide_records_from_the_journal() {
+fn recovery_point_of_the_old_topic_does_not_hide_records_from_the_wal() {
     let setup = Setup::new().set("ottla.durability", "fsync");
     start_with_records(&setup, 50).stop();
     let node = setup.start();
@@ -69,7 +69,7 @@ fn recovery_point_of_the_old_topic_does_not_hide_records_from_the_journal() {
     let file = fs::File::options().write(true).open(&segment).expect("a segment");
     file.set_len(flushed_bytes).expect("truncated");
     let node = setup.start();
-    assert_eq!(Client::to(node.address).read_all(TOPIC).len(), 11);
+    assert_eq!(Client::connect(node.address).read_all(TOPIC).len(), 11);
 }
 
 #[test]
@@ -81,11 +81,11 @@ fn log_that_cannot_be_opened_is_deleted_with_its_topic() {
     write(&mut recreate(&setup, &[]), b"new", 1);
     node.stop();
     let node = setup.start();
-    assert_eq!(Client::to(node.address).read_all(TOPIC), ["new"]);
+    assert_eq!(Client::connect(node.address).read_all(TOPIC), ["new"]);
 }
 
 fn move_to(setup: &Setup, directory: &Path, options: &[&str]) {
-    let file = setup.folder().join("move.json");
+    let file = setup.directory().join("move.json");
     let partition = format!(
         r#"{{"topic":"t","partition":0,"replicas":[1],"log_dirs":["{}"]}}"#,
         directory.display()
@@ -111,12 +111,12 @@ fn has_copied_records(directory: &Path) -> bool {
 fn unfinished_copy_of_the_old_topic_is_not_adopted() {
     let mut setup = Setup::new();
     let good = setup.data.clone();
-    let bad = setup.folder().join("bad");
+    let bad = setup.directory().join("bad");
     setup.change("log.dirs", format!("{},{}", good.display(), bad.display()));
     let node = start_with_records(&setup, 0);
     move_to(&setup, &bad, &[]);
     until_true("the log is on the second disk", || bad.join("t-0").exists());
-    write(&mut Client::to(node.address), &vec![b'x'; 100_000], 50);
+    write(&mut Client::connect(node.address), &vec![b'x'; 100_000], 50);
     move_to(&setup, &good, &["--replica-alter-log-dirs-throttle", "1000"]);
     until_true("the copy has records", || has_copied_records(&good));
     node.stop();
@@ -135,9 +135,9 @@ fn directory_of_a_topic_that_differs_in_case_is_left_untouched() {
     let witness = setup.data.join("t-0/witness.tmp");
     fs::write(&witness, "").expect("the write succeeds");
     std::os::unix::fs::symlink("t-0", setup.data.join("T-0")).expect("a link");
-    Client::to(node.address).create_topic("T", 1, &[]);
-    node.says("cannot create a log");
+    Client::connect(node.address).create_topic("T", 1, &[]);
+    node.wait_for_output("cannot create a log");
     assert!(witness.exists());
     tool(&setup, "topics", &["--delete", "--topic", "T"]);
-    assert_eq!(Client::to(node.address).read_all(TOPIC), ["old"]);
+    assert_eq!(Client::connect(node.address).read_all(TOPIC), ["old"]);
 }

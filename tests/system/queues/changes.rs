@@ -4,7 +4,7 @@ use ottla_client::AcknowledgeType;
 use ottla_wire::messages::ShareFetchRequest;
 
 use super::single::{EARLIEST, Queue, accept, commit, take};
-use super::{GROUP, LETTERS, TOPIC};
+use super::{GROUP, DEAD_LETTERS, TOPIC};
 use crate::harness::client::Client;
 use crate::harness::wait::{WAIT_TIMEOUT, until_true};
 
@@ -18,15 +18,15 @@ async fn job_rejected_after_a_change_has_a_dead_letter(queue: &Queue, change: im
     let records = take(&mut member, &["bad"]).await;
     change();
     commit(&mut member, &records, AcknowledgeType::Reject).await;
-    let mut client = Client::to(queue.setup.address().into());
-    until_true("a dead-letter record", || client.end_offset(LETTERS) == 1);
+    let mut client = Client::connect(queue.setup.address().into());
+    until_true("a dead-letter record", || client.end_offset(DEAD_LETTERS) == 1);
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn new_dead_letter_topic_applies_to_records_in_flight() {
     let queue = Queue::start(1);
     job_rejected_after_a_change_has_a_dead_letter(&queue, || {
-        assert_eq!(queue.configure(&format!("{DEAD_LETTER_TOPIC}={LETTERS}")), "");
+        assert_eq!(queue.configure(&format!("{DEAD_LETTER_TOPIC}={DEAD_LETTERS}")), "");
     })
     .await;
 }
@@ -35,7 +35,7 @@ async fn new_dead_letter_topic_applies_to_records_in_flight() {
 async fn upgrade_to_share_version_2_applies_to_records_in_flight() {
     let queue = Queue::start(1);
     queue.tool("features", "downgrade --feature share.version=1");
-    queue.configure(&format!("{DEAD_LETTER_TOPIC}={LETTERS}"));
+    queue.configure(&format!("{DEAD_LETTER_TOPIC}={DEAD_LETTERS}"));
     job_rejected_after_a_change_has_a_dead_letter(&queue, || {
         queue.tool("features", "upgrade --feature share.version=2");
     })
@@ -50,14 +50,14 @@ fn tool_and_log_warn_of_a_dead_letter_topic_that_cannot_work() {
         let warning = format!("{start} and will drop undeliverable records: {problem}");
         let printed = queue.configure(&format!("{DEAD_LETTER_TOPIC}={topic}"));
         assert!(printed.contains(&warning), "{printed}");
-        queue.node.says(&format!("{start}, and drops the records that it gives up on: {problem}"));
+        queue.node.wait_for_output(&format!("{start}, and drops the records that it gives up on: {problem}"));
     };
     warns("jobs-dlq", "its name does not begin with");
     warns("dlq.missing", "it does not exist");
     queue.tool("topics", "--create --topic dlq.plain");
     warns("dlq.plain", "it does not have errors.deadletterqueue.group.enable=true");
     queue.tool("features", "downgrade --feature share.version=1");
-    warns(LETTERS, "dead-letter topics need share.version=2");
+    warns(DEAD_LETTERS, "dead-letter topics need share.version=2");
 }
 
 /// Changes the offsets of an empty group while the session of a worker that hangs keeps the share partition loaded.
@@ -65,7 +65,7 @@ async fn job_is_delivered_again_after(arguments: &str) {
     let queue = Queue::start(1);
     queue.configure(EARLIEST);
     queue.send(0, "job").await;
-    let mut hanging = Client::to(queue.setup.address().into());
+    let mut hanging = Client::connect(queue.setup.address().into());
     let session = ShareFetchRequest {
         group_id: Some(GROUP.to_owned()),
         member_id: Some("hanging".to_owned()),

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use ottla_client::{AcknowledgeType, ProducerRecord, ShareConsumer};
 
 use super::single::{EARLIEST, commit, take};
-use super::{GROUP, LETTERS, SETTINGS, TOPIC, member};
+use super::{GROUP, DEAD_LETTERS, SETTINGS, TOPIC, member};
 use crate::harness::cluster::{Cluster, Voters};
 use crate::harness::records::{self, at};
 use crate::harness::wait::until_true;
@@ -21,13 +21,13 @@ async fn cluster_with(exposed: &str) -> Cluster {
     for (topic, config) in [
         (STATE_TOPIC, "min.insync.replicas=1"),
         (TOPIC, "min.insync.replicas=1"),
-        (LETTERS, "errors.deadletterqueue.group.enable=true"),
+        (DEAD_LETTERS, "errors.deadletterqueue.group.enable=true"),
     ] {
         let replicas = if topic == exposed { "3" } else { "1:2" };
         let create = ["--create", "--topic", topic, "--replica-assignment", replicas];
         cluster.tool("topics", &[&create[..], &["--config", config]].concat());
     }
-    let configs = format!("{EARLIEST},errors.deadletterqueue.topic.name={LETTERS}");
+    let configs = format!("{EARLIEST},errors.deadletterqueue.topic.name={DEAD_LETTERS}");
     cluster.tool("configs", &["--group", GROUP, "--alter", "--add-config", &configs]);
     records::write(&at(&cluster.bootstrap()), vec![ProducerRecord::new(TOPIC, "bad")]).await;
     cluster
@@ -42,21 +42,21 @@ async fn reject_the_job(cluster: &Cluster) -> ShareConsumer {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn dead_letter_is_written_after_an_outage_of_its_topic() {
-    let mut cluster = cluster_with(LETTERS).await;
+    let mut cluster = cluster_with(DEAD_LETTERS).await;
     cluster.stop(3);
     let _member = reject_the_job(&cluster).await;
-    let begun = Instant::now();
-    until_true("the outage is over", || begun.elapsed() >= OUTAGE);
+    let started_at = Instant::now();
+    until_true("the outage is over", || started_at.elapsed() >= OUTAGE);
     cluster.restart(3);
-    until_true("a dead-letter record", || cluster.client(3).end_offset(LETTERS) > 0);
+    until_true("a dead-letter record", || cluster.client(3).end_offset(DEAD_LETTERS) > 0);
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn redrive_sends_nothing_while_its_progress_cannot_be_read() {
     let mut cluster = cluster_with(STATE_TOPIC).await;
     let _member = reject_the_job(&cluster).await;
-    let leader = cluster.leader(LETTERS, 0);
-    until_true("a dead-letter record", || cluster.client(leader).end_offset(LETTERS) > 0);
+    let leader = cluster.leader(DEAD_LETTERS, 0);
+    until_true("a dead-letter record", || cluster.client(leader).end_offset(DEAD_LETTERS) > 0);
     let redrive = ["--redrive", "--group", GROUP, "--execute"];
     cluster.tool("share-groups", &redrive);
     cluster.stop(3);

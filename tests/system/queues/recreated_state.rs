@@ -3,8 +3,8 @@
 use std::net::SocketAddrV4;
 
 use crate::harness::client::Client;
-use crate::harness::node::{Setup, own_host};
-use crate::harness::part::Part;
+use crate::harness::node::{Setup, unique_host};
+use crate::harness::part::Service;
 use crate::harness::tools::Tools;
 use crate::workers::worker;
 
@@ -32,7 +32,7 @@ fn recreate(setup: &Setup, suffix: &str) -> String {
 
 #[track_caller]
 fn assert_empty(setup: &Setup, topic: &str) {
-    assert_eq!(Client::to(setup.address().into()).end_offset(topic), 0, "{topic} was written to");
+    assert_eq!(Client::connect(setup.address().into()).end_offset(topic), 0, "{topic} was written to");
 }
 
 #[test]
@@ -40,8 +40,8 @@ fn sql_server_rejects_statements_without_writing_them() {
     let setup = setup();
     let _node = setup.start();
     let settings = format!("bootstrap.servers={}\n", setup.address());
-    let address = SocketAddrV4::new(own_host(), 8088);
-    let mut sql = Part::sql(&setup.folder().join("sql"), address, &settings);
+    let address = SocketAddrV4::new(unique_host(), 8088);
+    let mut sql = Service::sql(&setup.directory().join("sql"), address, &settings);
     sql.start();
     let create = |name: &str| {
         sql.run(&format!(
@@ -60,19 +60,19 @@ fn registry_rejects_changes_and_still_serves_its_schemas() {
     let setup = setup();
     let _node = setup.start();
     let settings = format!("kafkastore.bootstrap.servers=PLAINTEXT://{}\n", setup.address());
-    let address = SocketAddrV4::new(own_host(), 8081);
-    let mut registry = Part::registry(&setup.folder().join("registry"), address, &settings);
+    let address = SocketAddrV4::new(unique_host(), 8081);
+    let mut registry = Service::registry(&setup.directory().join("registry"), address, &settings);
     registry.start();
-    registry.told("POST", "/subjects/before/versions", r#"{"schema":"\"int\""}"#);
+    registry.request_ok("POST", "/subjects/before/versions", r#"{"schema":"\"int\""}"#);
     let topic = recreate(&setup, "_schemas");
     // The second attempt begins with a new producer.
     for _ in 0..2 {
-        let response = registry.ask("POST", "/subjects/later/versions", r#"{"schema":"\"long\""}"#);
+        let response = registry.request("POST", "/subjects/later/versions", r#"{"schema":"\"long\""}"#);
         assert_empty(&setup, &topic);
         let (status, body) = response.expect("the server responds");
         assert!(status == 500 && body.contains(RECREATED), "{status} {body}");
     }
-    assert_eq!(registry.told("GET", "/subjects", ""), r#"["before"]"#);
+    assert_eq!(registry.request_ok("GET", "/subjects", ""), r#"["before"]"#);
 }
 
 #[test]
@@ -83,9 +83,9 @@ fn connect_worker_rejects_configurations_without_writing_them() {
     worker.start();
     let config = r#"{"connector.class":"Datagen","kafka.topic":"views","tasks.max":1}"#;
     let stopped = format!(r#"{{"name":"before","config":{config},"initial_state":"STOPPED"}}"#);
-    worker.told("POST", "/connectors", &stopped);
+    worker.request_ok("POST", "/connectors", &stopped);
     let topic = recreate(&setup, "connect-config");
-    let response = worker.ask("PUT", "/connectors/later/config", config);
+    let response = worker.request("PUT", "/connectors/later/config", config);
     assert_empty(&setup, &topic);
     let (status, body) = response.expect("the server responds");
     assert!(status == 500 && body.contains(RECREATED), "{status} {body}");

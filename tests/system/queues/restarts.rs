@@ -15,10 +15,10 @@ const LOCK: Duration = Duration::from_secs(10);
 async fn partition_without_a_delivery_keeps_its_start_while_workers_restart() {
     let queue = Queue::start(2);
     let mut member = queue.member().await;
-    let begun = Instant::now();
+    let started_at = Instant::now();
     // The group starts at the latest offsets, and only a delivery shows that it has started.
     let probes = loop {
-        assert!(begun.elapsed() < WAIT_TIMEOUT, "no delivery");
+        assert!(started_at.elapsed() < WAIT_TIMEOUT, "no delivery");
         queue.send(0, "probe").await;
         let records = member.poll(Duration::from_millis(200)).await.expect("the poll succeeds");
         if !records.is_empty() {
@@ -62,7 +62,7 @@ async fn new_jobs_are_delivered_after_a_truncation(mut queue: Queue, new_jobs: &
     }
     let mut member = queue.member().await;
     accept(&mut member, new_jobs).await;
-    queue.node.says("the group continues at offset 1");
+    queue.node.wait_for_output("the group continues at offset 1");
     // The next load does not rewind the group again.
     member.close(WAIT_TIMEOUT).await.expect("close succeeds");
     queue.send(0, "later").await;

@@ -2,7 +2,7 @@
 
 use ottla_client::{AcknowledgeType, ProducerRecord, ShareConsumer, ShareRecord};
 
-use super::{GROUP, LETTERS, SETTINGS, TOPIC};
+use super::{GROUP, DEAD_LETTERS, SETTINGS, TOPIC};
 use crate::harness::node::{Node, Setup};
 use crate::harness::records::{self, at};
 use crate::harness::wait::WAIT_TIMEOUT;
@@ -21,7 +21,7 @@ impl Queue {
         let queue = Queue { node: setup.start(), setup };
         queue.tool("topics", &format!("--create --topic {TOPIC} --partitions {partitions}"));
         let allowed = "--config errors.deadletterqueue.group.enable=true";
-        queue.tool("topics", &format!("--create --topic {LETTERS} {allowed}"));
+        queue.tool("topics", &format!("--create --topic {DEAD_LETTERS} {allowed}"));
         queue
     }
 
@@ -39,11 +39,11 @@ impl Queue {
 
     /// Runs a tool that must succeed, and returns its standard error.
     #[track_caller]
-    pub fn tool(&self, verb: &str, arguments: &str) -> String {
+    pub fn tool(&self, subcommand: &str, arguments: &str) -> String {
         let mut command = self.setup.command();
-        command.args([verb, "--bootstrap-server", &self.servers()]).args(arguments.split(' '));
+        command.args([subcommand, "--bootstrap-server", &self.servers()]).args(arguments.split(' '));
         let output = command.output().expect("the tool starts");
-        assert!(output.status.success(), "{verb} {arguments}: {output:?}");
+        assert!(output.status.success(), "{subcommand} {arguments}: {output:?}");
         String::from_utf8_lossy(&output.stderr).into_owned()
     }
 

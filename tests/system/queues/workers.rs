@@ -26,8 +26,8 @@ async fn records_that_wait_in_the_consumer_keep_their_locks() {
     for _ in 0..3 {
         let records = member.poll(WAIT_TIMEOUT).await.expect("the poll succeeds");
         assert_eq!(records.iter().map(|record| record.delivery_count).collect::<Vec<_>>(), [1]);
-        let begun = Instant::now();
-        until_true("the job is done", || begun.elapsed() >= WORK);
+        let started_at = Instant::now();
+        until_true("the job is done", || started_at.elapsed() >= WORK);
         commit(&mut member, &records, AcknowledgeType::Accept).await;
     }
 }

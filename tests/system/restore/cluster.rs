@@ -5,28 +5,28 @@ use std::fs;
 use tokio::runtime::Runtime;
 
 use super::stage::{
-    DISKLESS, OFTEN, append, commit, committed, has, run, settle, store, tool, url, values,
+    DISKLESS, FREQUENT_SNAPSHOTS, append, commit, committed, assert_contains_all, run, wait_until_uploaded, store, tool, url, values,
 };
 use crate::bucket::{Bucket, KEY_ID, NAME, SECRET};
 use crate::harness::client::Client;
 use crate::harness::cluster::{Cluster, Voters, format};
 use crate::harness::node::Setup;
 use crate::harness::wait::until_true;
-use crate::tiered::stage::{QUICK, TIERED, TOPIC, offloaded, read, write};
+use crate::tiered::stage::{QUICK, TIERED, TOPIC, wait_until_offloaded, read, write};
 
 #[test]
 fn three_nodes_come_back_as_one_that_grows_again() {
     let bucket = Bucket::start();
-    let folder = tempfile::tempdir().expect("temp dir is created");
+    let directory = tempfile::tempdir().expect("temp dir is created");
     let (store, url, endpoint) = match &bucket {
         Some(bucket) => (bucket.store("east"), format!("s3://{NAME}/east"), bucket.endpoint()),
-        None => (store(folder.path()), url(folder.path()), String::new()),
+        None => (store(directory.path()), url(directory.path()), String::new()),
     };
     let environment = format!(
         "export AWS_ACCESS_KEY_ID={KEY_ID} AWS_SECRET_ACCESS_KEY={SECRET} AWS_ENDPOINT_URL_S3={endpoint}"
     );
     let machine = || Setup::new().shell(&environment);
-    let shared = format!("{QUICK}{OFTEN}ottla.remote.storage.url={url}\n");
+    let shared = format!("{QUICK}{FREQUENT_SNAPSHOTS}ottla.remote.storage.url={url}\n");
     let mut lost = Cluster::start_on(vec![machine(), machine(), machine()], Voters::InLog, &shared);
     let tiered = [&TIERED[..], &[("min.insync.replicas", "2")]].concat();
     lost.client(1).create_replicated(TOPIC, 1, 3, &tiered);
@@ -37,38 +37,38 @@ fn three_nodes_come_back_as_one_that_grows_again() {
     let active = lost.active_controller();
     lost.stop(active);
     lost.restart(active);
-    lost.in_sync(TOPIC, 0, 3);
-    lost.lead(TOPIC, lost.leader(TOPIC, 0) % 3 + 1);
+    lost.wait_for_isr_size(TOPIC, 0, 3);
+    lost.move_leadership(TOPIC, lost.leader(TOPIC, 0) % 3 + 1);
     let mut client = lost.client(lost.leader(TOPIC, 0));
     write(&mut client, 105..205);
-    offloaded(&mut client, 205);
+    wait_until_offloaded(&mut client, 205);
     commit(lost.setup(1), "readers", TOPIC, 150);
     tool(
         lost.setup(2),
         "configs --alter --entity-type brokers --entity-name 2 --add-config log.cleaner.backoff.ms=4321",
     );
-    settle(&store, lost.addresses()[0], |_| true);
+    wait_until_uploaded(&store, lost.addresses()[0], |_| true);
     append(&mut lost.client(lost.leader("orders", 0)), "orders", &["the last"]);
     (1..=3).for_each(|id| lost.kill(id));
 
     let first = machine();
     let host = *first.address().ip();
-    let refused =
+    let error =
         run(&first, &["--from", &url, "--config", &lost.file(1)]).expect_err("three voters");
-    has(&refused, &["a restore creates a single node"]);
+    assert_contains_all(&error, &["a restore creates a single node"]);
     let listeners = format!("listeners=PLAINTEXT://{host}:9092,CONTROLLER://{host}:9093");
     let own = [&listeners, "node.id=7", "controller.listener.names=CONTROLLER", "log.dirs=one,two"];
     let own = own.into_iter().chain(QUICK.lines()).flat_map(|line| ["--override", line]);
-    let said = run(&first, &["--from", &url].into_iter().chain(own).collect::<Vec<_>>())
+    let output = run(&first, &["--from", &url].into_iter().chain(own).collect::<Vec<_>>())
         .expect("restored");
-    has(&said, &["as node 7", "log.cleaner.backoff.ms of broker 2"]);
-    let printed = said.lines().find(|line| line.contains(" start --")).expect("a command");
+    assert_contains_all(&output, &["as node 7", "log.cleaner.backoff.ms of broker 2"]);
+    let printed = output.lines().find(|line| line.contains(" start --")).expect("a command");
     let first = first.shell(&format!("{environment}\n[ $2 = start ] && exec {printed}"));
     let restored = first.start();
-    let mut client = Client::to(restored.address);
+    let mut client = Client::connect(restored.address);
     let runtime = Runtime::new().expect("the runtime starts");
     write(&mut client, 205..305);
-    offloaded(&mut client, 305);
+    wait_until_offloaded(&mut client, 305);
     read(&mut client, 0..305);
     assert_eq!(values(&runtime, restored.address, "orders"), ["the last"]);
     assert_eq!(committed(&first, "readers", TOPIC), Some(150));
@@ -84,7 +84,7 @@ fn three_nodes_come_back_as_one_that_grows_again() {
     ));
     format(&second, &["--no-initial-controllers"]);
     let _joined = second.start();
-    let plan = first.folder().join("plan.json");
+    let plan = first.directory().join("plan.json");
     let moved = format!(
         r#"{{"version":1,"partitions":[{{"topic":"{TOPIC}","partition":0,"replicas":[8]}}]}}"#
     );
@@ -93,7 +93,7 @@ fn three_nodes_come_back_as_one_that_grows_again() {
         &first,
         &format!("reassign-partitions --execute --reassignment-json-file {}", plan.display()),
     );
-    read(&mut Client::to(address.into()), 0..305);
+    read(&mut Client::connect(address.into()), 0..305);
     until_true("the new controller votes", || {
         let tools = crate::harness::tools::Tools::at(&first, 9092, "");
         let rows = tools.run("metadata-quorum", &["describe", "--replication"]).unwrap_or_default();

@@ -7,13 +7,13 @@ use ottla_wire::messages::ProduceRequest;
 use serde_json::Value;
 use tokio::runtime::Runtime;
 
-use super::stage::{DISKLESS, OFTEN, append, copy, folder, has, node, tool, url, values};
+use super::stage::{DISKLESS, FREQUENT_SNAPSHOTS, append, copy, store_directory, assert_contains_all, node, tool, url, values};
 use crate::harness::client::{Client, batch, produce_request};
 use crate::harness::cluster::{Cluster, Voters};
 use crate::harness::node::Setup;
 use crate::harness::tools::Tools;
 use crate::harness::wait::{until, until_true};
-use crate::tiered::stage::{QUICK, TIERED, TOPIC, files, offloaded, read, write};
+use crate::tiered::stage::{QUICK, TIERED, TOPIC, files, wait_until_offloaded, read, write};
 
 const URL: &str = "ottla.remote.storage.url";
 const REPLACE: &str = "ottla.remote.storage.replace.id";
@@ -37,7 +37,7 @@ pub fn confirmed_id(setup: &Setup, bucket: &Path) -> String {
 fn stopped(lines: &str) -> Setup {
     let setup = node(lines);
     let running = setup.start();
-    let mut client = Client::to(running.address);
+    let mut client = Client::connect(running.address);
     client.create_topic("orders", 1, &[DISKLESS]);
     client.create_topic("plain", 1, &[]);
     append(&mut client, "orders", &["first"]);
@@ -56,16 +56,16 @@ fn is_acknowledged(client: &mut Client, topic: &str) -> bool {
 fn wrong_prefix_is_rejected_and_a_copy_of_the_bucket_is_accepted() {
     for lines in ["", NO_SNAPSHOTS] {
         let setup = stopped(lines);
-        let bucket = folder(&setup);
-        let other = setup.folder().join("other");
+        let bucket = store_directory(&setup);
+        let other = setup.directory().join("other");
         let setup = setup.set(URL, url(&other));
-        has(&setup.fail().output, &["has no identity.json", REPLACE]);
+        assert_contains_all(&setup.fail().output, &["has no identity.json", REPLACE]);
         assert!(!other.exists(), "the node wrote to the wrong bucket");
 
         copy(&bucket, &other);
         fs::remove_dir_all(setup.data.join("orders-0")).expect("the removal succeeds");
         let running = setup.start();
-        assert_eq!(append(&mut Client::to(running.address), "orders", &["second"]), 1);
+        assert_eq!(append(&mut Client::connect(running.address), "orders", &["second"]), 1);
     }
 }
 
@@ -73,27 +73,27 @@ fn wrong_prefix_is_rejected_and_a_copy_of_the_bucket_is_accepted() {
 fn second_cluster_is_rejected_without_images_and_with_the_same_cluster_id() {
     let owner = node(NO_SNAPSHOTS);
     owner.start().stop();
-    let second = node(NO_SNAPSHOTS).set(URL, url(&folder(&owner)));
-    has(&second.fail().output, &["but this is cluster"]);
+    let second = node(NO_SNAPSHOTS).set(URL, url(&store_directory(&owner)));
+    assert_contains_all(&second.fail().output, &["but this is cluster"]);
 
     fs::remove_dir_all(&second.data).expect("the removal succeeds");
     fs::create_dir(&second.data).expect("a directory");
     fs::copy(owner.data.join("meta.properties"), second.data.join("meta.properties"))
         .expect("copied");
-    has(&second.fail().output, &["a different history"]);
+    assert_contains_all(&second.fail().output, &["a different history"]);
 }
 
 #[test]
 fn directory_that_is_unmounted_under_a_running_node_is_not_written_to() {
     let setup = stopped("");
     let running = setup.start();
-    let mut client = Client::to(running.address);
+    let mut client = Client::connect(running.address);
     append(&mut client, "orders", &["second"]);
-    let bucket = folder(&setup);
-    let unmounted = setup.folder().join("unmounted");
+    let bucket = store_directory(&setup);
+    let unmounted = setup.directory().join("unmounted");
     fs::rename(&bucket, &unmounted).expect("moved");
     assert!(!is_acknowledged(&mut client, "orders"));
-    running.says("has no identity.json");
+    running.wait_for_output("has no identity.json");
     append(&mut client, "plain", &["unaffected"]);
     until_true("the status names the failing check", || {
         let status = Tools::at(&setup, setup.address().port(), "").run("status", &[]);
@@ -112,14 +112,14 @@ fn directory_that_is_unmounted_under_a_running_node_is_not_written_to() {
 #[test]
 fn unreachable_bucket_holds_up_only_the_topics_that_need_it() {
     let setup = stopped("");
-    let bucket = folder(&setup);
-    let away = setup.folder().join("away");
+    let bucket = store_directory(&setup);
+    let away = setup.directory().join("away");
     fs::rename(&bucket, &away).expect("moved");
     fs::write(&bucket, "").expect("a file at which every request fails");
     let running = setup.start();
-    let mut client = Client::to(running.address);
+    let mut client = Client::connect(running.address);
     append(&mut client, "plain", &["unaffected"]);
-    running.says("cannot check the identity of the bucket");
+    running.wait_for_output("cannot check the identity of the bucket");
 
     fs::remove_file(&bucket).expect("the removal succeeds");
     fs::rename(&away, &bucket).expect("moved back");
@@ -129,47 +129,47 @@ fn unreachable_bucket_holds_up_only_the_topics_that_need_it() {
 #[test]
 fn new_cluster_whose_bucket_is_unreachable_at_first_accepts_it_later() {
     let setup = node("");
-    fs::write(folder(&setup), "").expect("a file at which every request fails");
+    fs::write(store_directory(&setup), "").expect("a file at which every request fails");
     let running = setup.start();
-    Client::to(running.address).create_topic("orders", 1, &[DISKLESS]);
+    Client::connect(running.address).create_topic("orders", 1, &[DISKLESS]);
     running.kill();
 
-    fs::remove_file(folder(&setup)).expect("the removal succeeds");
+    fs::remove_file(store_directory(&setup)).expect("the removal succeeds");
     let running = setup.start();
-    append(&mut Client::to(running.address), "orders", &["first"]);
-    confirmed_id(&setup, &folder(&setup));
+    append(&mut Client::connect(running.address), "orders", &["first"]);
+    confirmed_id(&setup, &store_directory(&setup));
 }
 
 #[test]
 fn lost_bucket_is_replaced_once_when_the_operator_names_its_id() {
     let setup = stopped("");
     let running = setup.start();
-    let lost = confirmed_id(&setup, &folder(&setup));
+    let lost = confirmed_id(&setup, &store_directory(&setup));
     running.stop();
-    fs::remove_dir_all(folder(&setup)).expect("the removal succeeds");
-    has(&setup.fail().output, &[&format!("{REPLACE}={lost}")]);
+    fs::remove_dir_all(store_directory(&setup)).expect("the removal succeeds");
+    assert_contains_all(&setup.fail().output, &[&format!("{REPLACE}={lost}")]);
 
     let setup = setup.set(REPLACE, &lost);
     let running = setup.start();
-    assert_ne!(confirmed_id(&setup, &folder(&setup)), lost);
-    let mut client = Client::to(running.address);
+    assert_ne!(confirmed_id(&setup, &store_directory(&setup)), lost);
+    let mut client = Client::connect(running.address);
     assert_eq!(append(&mut client, "orders", &["second"]), 1, "the record on the disk is kept");
     running.stop();
 
-    fs::remove_dir_all(folder(&setup)).expect("the removal succeeds");
-    has(&setup.fail().output, &["has no identity.json"]);
+    fs::remove_dir_all(store_directory(&setup)).expect("the removal succeeds");
+    assert_contains_all(&setup.fail().output, &["has no identity.json"]);
 }
 
 #[test]
 fn bucket_with_only_remote_segments_is_adopted() {
     let setup = node(NO_SNAPSHOTS);
     let running = setup.start();
-    let mut client = Client::to(running.address);
+    let mut client = Client::connect(running.address);
     client.create_topic(TOPIC, 1, &TIERED);
     write(&mut client, 0..120);
-    offloaded(&mut client, 120);
+    wait_until_offloaded(&mut client, 120);
     // As in a cluster that comes from Apache Kafka, neither side has an identity.
-    let bucket = folder(&setup);
+    let bucket = store_directory(&setup);
     let first = confirmed_id(&setup, &bucket);
     fs::remove_file(bucket.join("identity.json")).expect("the removal succeeds");
     tool(
@@ -185,7 +185,7 @@ fn broker_with_a_wrong_prefix_does_not_join_its_cluster() {
     let root = tempfile::tempdir().expect("temp dir is created");
     let bucket = root.path().join("bucket");
     let other = root.path().join("other");
-    let settings = format!("{QUICK}{OFTEN}{URL}={}\n", url(&bucket));
+    let settings = format!("{QUICK}{FREQUENT_SNAPSHOTS}{URL}={}\n", url(&bucket));
     let mut cluster = Cluster::start(3, Voters::InLog, &settings);
     cluster.client(1).create_replicated("orders", 1, 1, &[DISKLESS]);
     append(&mut cluster.client(cluster.leader("orders", 0)), "orders", &["first"]);
@@ -195,7 +195,7 @@ fn broker_with_a_wrong_prefix_does_not_join_its_cluster() {
     let file = fs::read_to_string(cluster.file(wrong)).expect("the read succeeds");
     fs::write(cluster.file(wrong), file.replace(&url(&bucket), &url(&other)))
         .expect("the write succeeds");
-    has(&cluster.setup(wrong).fail().output, &["has no identity.json"]);
+    assert_contains_all(&cluster.setup(wrong).fail().output, &["has no identity.json"]);
     assert!(!other.exists(), "the node wrote to the wrong bucket");
     assert_eq!(append(&mut cluster.client(cluster.leader("orders", 0)), "orders", &["second"]), 1);
 }
@@ -204,11 +204,11 @@ fn broker_with_a_wrong_prefix_does_not_join_its_cluster() {
 fn iceberg_tables_are_not_written_to_a_wrong_prefix() {
     let setup = Setup::new();
     let listener = format!("{}:8181", setup.address().ip());
-    let bucket = folder(&setup);
-    let other = setup.folder().join("other");
+    let bucket = store_directory(&setup);
+    let other = setup.directory().join("other");
     let setup = setup.set("ottla.iceberg.listener", listener).set(URL, url(&bucket));
     let running = setup.start();
-    Client::to(running.address).create_topic("events", 1, &[("ottla.iceberg.mode", "raw")]);
+    Client::connect(running.address).create_topic("events", 1, &[("ottla.iceberg.mode", "raw")]);
     until_true("the table is created", || {
         bucket.join("iceberg/topics/events/metadata/version-hint.text").exists()
     });
@@ -216,6 +216,6 @@ fn iceberg_tables_are_not_written_to_a_wrong_prefix() {
 
     let setup = setup.set(URL, url(&other));
     let running = setup.start();
-    running.says("the Iceberg table is held up");
+    running.wait_for_output("the Iceberg table is held up");
     assert!(!other.exists(), "the node wrote to the wrong bucket");
 }

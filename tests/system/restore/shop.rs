@@ -1,8 +1,8 @@
 //! Schemas, connectors, a Streams application and SQL queries keep working after a restore.
 
-use super::stage::{SNAPSHOTS, folder, node, restore, settle, store};
+use super::stage::{SNAPSHOTS, store_directory, node, restore, wait_until_uploaded, store};
 use crate::kept::shop::Shop;
-use crate::kept::{goes_on, inventory};
+use crate::kept::{check_resumes, inventory};
 
 /// The shop's data topics. All other topics have snapshots by default.
 const RECORDS: [&str; 15] = [
@@ -24,10 +24,10 @@ const RECORDS: [&str; 15] = [
 ];
 
 #[test]
-fn shop_goes_on_where_it_was_lost() {
+fn shop_continues_where_it_was_lost() {
     let mut shop = Shop::start(node(""));
     shop.begin();
-    let names = inventory::of(&shop);
+    let names = inventory::collect(&shop);
     let snapshots = format!("{}={}", SNAPSHOTS.0, SNAPSHOTS.1);
     shop.stop_work();
     shop.connect.process.stop();
@@ -35,11 +35,11 @@ fn shop_goes_on_where_it_was_lost() {
         shop.tool("configs", &["--alter", "--topic", topic, "--add-config", &snapshots]);
     }
     let address = shop.setup.address().into();
-    settle(&store(&folder(&shop.setup)), address, |_| true);
+    wait_until_uploaded(&store(&store_directory(&shop.setup)), address, |_| true);
     let setup = shop.lose();
     restore(&setup, &[]).expect("restored");
     let shop = Shop::start(setup);
     let marks = shop.tool("topics", &["--list", "--topic", "mark-.*"]);
     shop.tool("topics", &["--delete", "--topic", marks.trim()]);
-    goes_on(shop, &names.join("\n"));
+    check_resumes(shop, &names.join("\n"));
 }

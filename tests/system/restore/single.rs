@@ -7,7 +7,7 @@ use ottla_client::{GroupMetadata, ProducerRecord, TopicPartition};
 use tokio::runtime::Runtime;
 
 use super::stage::{
-    DISKLESS, SNAPSHOTS, append, begin, commit, committed, folder, has, node, restore, settle,
+    DISKLESS, SNAPSHOTS, append, begin, commit, committed, store_directory, assert_contains_all, node, restore, wait_until_uploaded,
     store, tool, topic_id, values,
 };
 use crate::harness::client::Client;
@@ -16,7 +16,7 @@ use crate::harness::records::{self, at};
 use crate::harness::tools::Tools;
 use crate::harness::wait::until_true;
 use crate::tiered::stage::{
-    EARLIEST, EARLIEST_LOCAL, LATEST_TIERED, TIERED, TOPIC, offloaded, offset_at, read, write,
+    EARLIEST, EARLIEST_LOCAL, LATEST_TIERED, TIERED, TOPIC, wait_until_offloaded, offset_at, read, write,
 };
 
 /// The port of the SASL listener.
@@ -31,7 +31,7 @@ const CHANGES: [&str; 6] = [
     "acls --add --allow-principal User:ann --operation Read --topic quiet",
 ];
 
-const QUESTIONS: [&str; 5] = [
+const QUERIES: [&str; 5] = [
     "configs --describe --entity-type users",
     "configs --describe --entity-type brokers",
     "configs --describe --entity-type topics --entity-name plain",
@@ -52,19 +52,19 @@ fn secured() -> Setup {
     setup.set("listeners", format!("PLAINTEXT://{address},LOGIN://{host}:{LOGIN}"))
 }
 
-/// Returns the output of [`QUESTIONS`], without metadata offsets.
-fn answers(setup: &Setup) -> Vec<String> {
-    let said = QUESTIONS.map(|question| tool(setup, question)).concat();
-    said.lines().map(|line| line.split("Epoch:").next().unwrap_or(line).to_owned()).collect()
+/// Returns the output of [`QUERIES`], without metadata offsets.
+fn query_results(setup: &Setup) -> Vec<String> {
+    let output = QUERIES.map(|question| tool(setup, question)).concat();
+    output.lines().map(|line| line.split("Epoch:").next().unwrap_or(line).to_owned()).collect()
 }
 
 #[test]
-fn killed_node_comes_back_with_all_that_it_had_and_goes_on() {
+fn killed_node_comes_back_with_all_that_it_had_and_continues() {
     let setup = secured();
     let runtime = Runtime::new().expect("the runtime starts");
     let lost = setup.start();
     let address = lost.address;
-    let mut client = Client::to(lost.address);
+    let mut client = Client::connect(lost.address);
     client.create_topic(TOPIC, 1, &TIERED);
     client.create_topic("quiet", 1, &[("remote.storage.enable", "true")]);
     client.create_topic("table", 2, &[("cleanup.policy", "compact")]);
@@ -72,7 +72,7 @@ fn killed_node_comes_back_with_all_that_it_had_and_goes_on() {
     client.create_topic("ledger", 1, &[SNAPSHOTS]);
     client.create_topic("orders", 1, &[DISKLESS]);
     write(&mut client, 0..200);
-    offloaded(&mut client, 200);
+    wait_until_offloaded(&mut client, 200);
     // A snapshot that includes these records has none of the records that were removed from local
     // disk.
     write(&mut client, 200..205);
@@ -96,25 +96,25 @@ fn killed_node_comes_back_with_all_that_it_had_and_goes_on() {
     });
     append(&mut client, "ledger", &["behind it"]);
     until_true("all closed segments are remote", || offset_at(&mut client, LATEST_TIERED) == 199);
-    let before = (answers(&setup), topic_id(address, TOPIC), values(&runtime, address, "table"));
-    settle(&store(&folder(&setup)), address, |topic| topic != "plain");
+    let before = (query_results(&setup), topic_id(address, TOPIC), values(&runtime, address, "table"));
+    wait_until_uploaded(&store(&store_directory(&setup)), address, |topic| topic != "plain");
     append(&mut client, "orders", &["the last"]);
     let cluster =
         lost.output().split("node 1, cluster ").nth(1).expect("a greeting")[..22].to_owned();
     lost.kill();
     fs::remove_dir_all(&setup.data).expect("the removal succeeds");
 
-    let said = restore(&setup, &["--dry-run"]).expect("a report");
-    has(&said, &["Would restore", &cluster, "as of 20", "plain", "1 SCRAM credentials, 1 ACLs"]);
+    let output = restore(&setup, &["--dry-run"]).expect("a report");
+    assert_contains_all(&output, &["Would restore", &cluster, "as of 20", "plain", "1 SCRAM credentials, 1 ACLs"]);
     assert!(!setup.data.exists());
-    let said = restore(&setup, &[]).expect("restored");
-    has(&said, &["Restored", "0 committed, 3 aborted", "10 segments"]);
+    let output = restore(&setup, &[]).expect("restored");
+    assert_contains_all(&output, &["Restored", "0 committed, 3 aborted", "10 segments"]);
     let restored = setup.start();
-    restored.says(&format!("node 1, cluster {cluster}"));
-    let mut client = Client::to(address);
+    restored.wait_for_output(&format!("node 1, cluster {cluster}"));
+    let mut client = Client::connect(address);
     assert_eq!(
         before,
-        (answers(&setup), topic_id(address, TOPIC), values(&runtime, address, "table"))
+        (query_results(&setup), topic_id(address, TOPIC), values(&runtime, address, "table"))
     );
     let ann = "security.protocol=SASL_PLAINTEXT\nsasl.mechanism=SCRAM-SHA-256\nsasl.jaas.config=\
                org.apache.kafka.common.security.scram.ScramLoginModule required username=\"ann\" password=\"secret\";";
@@ -136,7 +136,7 @@ fn killed_node_comes_back_with_all_that_it_had_and_goes_on() {
     });
     append(&mut client, "orders", &["one more"]);
     write(&mut client, 205..305);
-    offloaded(&mut client, 305);
+    wait_until_offloaded(&mut client, 305);
 
     // A clean shutdown uploads everything, regardless of the snapshot interval.
     tool(
@@ -149,9 +149,9 @@ fn killed_node_comes_back_with_all_that_it_had_and_goes_on() {
     fs::remove_dir_all(&setup.data).expect("the removal succeeds");
     restore(&setup, &[]).expect("restored again");
     let _again = setup.start();
-    let mut client = Client::to(address);
+    let mut client = Client::connect(address);
     write(&mut client, 305..405);
-    offloaded(&mut client, 405);
+    wait_until_offloaded(&mut client, 405);
     assert_eq!(offset_at(&mut client, EARLIEST), 0);
     read(&mut client, 0..405);
     assert_eq!(values(&runtime, address, "ledger"), ["committed", "behind it", "anew"]);

@@ -7,7 +7,7 @@ use std::process::Command;
 use std::sync::Arc;
 
 use ottla_client::{Producer, ProducerConfig, ProducerRecord};
-use ottla_diskless::{LogStore, PartitionId, Parts};
+use ottla_diskless::{LogStore, PartitionId, LogStoreDependencies};
 use ottla_object_store::{Environment, ObjectStore, StoreSettings, list_all};
 use ottla_wire::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
 use ottla_wire::messages::{ListOffsetsRequest, MetadataRequest};
@@ -22,7 +22,7 @@ use crate::harness::wait::{until, until_true};
 use crate::tiered::stage::node_with;
 
 /// Node settings for frequent snapshots.
-pub const OFTEN: &str = "ottla.remote.snapshot.interval.ms=200\ntransaction.state.log.num.partitions=2\n\
+pub const FREQUENT_SNAPSHOTS: &str = "ottla.remote.snapshot.interval.ms=200\ntransaction.state.log.num.partitions=2\n\
                          group.initial.rebalance.delay.ms=0\n";
 
 pub const SNAPSHOTS: (&str, &str) = ("ottla.remote.snapshot.enable", "true");
@@ -31,44 +31,44 @@ pub const DISKLESS: (&str, &str) = ("ottla.diskless.enable", "true");
 /// Returns a single node with extra configuration lines. Its bucket is the `store` directory next
 /// to its data.
 pub fn node(lines: &str) -> Setup {
-    let setup = node_with(&format!("{OFTEN}{lines}"));
-    let url = url(&folder(&setup));
+    let setup = node_with(&format!("{FREQUENT_SNAPSHOTS}{lines}"));
+    let url = url(&store_directory(&setup));
     setup.set("ottla.remote.storage.url", url)
 }
 
-pub fn folder(setup: &Setup) -> PathBuf {
-    setup.folder().join("store")
+pub fn store_directory(setup: &Setup) -> PathBuf {
+    setup.directory().join("store")
 }
 
-pub fn url(folder: &Path) -> String {
-    format!("file://{}", folder.display())
+pub fn url(directory: &Path) -> String {
+    format!("file://{}", directory.display())
 }
 
-pub fn store(folder: &Path) -> Arc<dyn ObjectStore> {
-    StoreSettings::new(&url(folder), Environment::default()).open().expect("the store opens")
+pub fn store(directory: &Path) -> Arc<dyn ObjectStore> {
+    StoreSettings::new(&url(directory), Environment::default()).open().expect("the store opens")
 }
 
 /// Runs `ottla storage restore` in a node's directory. Returns its output, as an error if it fails.
 pub fn run(setup: &Setup, arguments: &[&str]) -> Result<String, String> {
     let mut command = setup.command();
-    command.current_dir(setup.folder()).args(["storage", "restore"]).args(arguments);
+    command.current_dir(setup.directory()).args(["storage", "restore"]).args(arguments);
     let output = command.output().expect("the tool starts");
-    let said = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
-    if output.status.success() { Ok(said) } else { Err(said) }
+    let printed = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
+    if output.status.success() { Ok(printed) } else { Err(printed) }
 }
 
 /// Restores the data of a [`node`] from its bucket.
-pub fn restore(setup: &Setup, further: &[&str]) -> Result<String, String> {
-    let url = url(&folder(setup));
+pub fn restore(setup: &Setup, extra: &[&str]) -> Result<String, String> {
+    let url = url(&store_directory(setup));
     let data = format!("log.dirs={}", setup.data.display());
-    run(setup, &[&["--from", &url, "--override", &data], further].concat())
+    run(setup, &[&["--from", &url, "--override", &data], extra].concat())
 }
 
 /// Asserts that the output contains all `expected` strings.
 #[track_caller]
-pub fn has(said: &str, expected: &[&str]) {
+pub fn assert_contains_all(output: &str, expected: &[&str]) {
     for words in expected {
-        assert!(said.contains(words), "no {words:?} in:\n{said}");
+        assert!(output.contains(words), "no {words:?} in:\n{output}");
     }
 }
 
@@ -77,7 +77,7 @@ pub fn has(said: &str, expected: &[&str]) {
 pub fn tool(setup: &Setup, line: &str) -> String {
     let words: Vec<&str> = line.split(' ').collect();
     let tools = Tools::at(setup, setup.address().port(), "");
-    tools.run(words[0], &words[1..]).unwrap_or_else(|said| panic!("{line}: {said}"))
+    tools.run(words[0], &words[1..]).unwrap_or_else(|output| panic!("{line}: {output}"))
 }
 
 /// Returns a group's committed offset for partition 0.
@@ -123,12 +123,12 @@ pub async fn begin(address: SocketAddr, id: &str, topic: &str, value: &str) -> P
     producer
 }
 
-/// Waits until the bucket has the cluster's metadata and all records of the topics that `wanted`
+/// Waits until the bucket has the cluster's metadata and all records of the topics that `is_selected`
 /// selects.
 #[track_caller]
-pub fn settle(store: &Arc<dyn ObjectStore>, address: SocketAddr, wanted: impl Fn(&str) -> bool) {
+pub fn wait_until_uploaded(store: &Arc<dyn ObjectStore>, address: SocketAddr, is_selected: impl Fn(&str) -> bool) {
     let runtime = Runtime::new().expect("the runtime starts");
-    let mut client = Client::to(address);
+    let mut client = Client::connect(address);
     // A metadata image that contains this topic also contains all earlier changes.
     let mark = format!("mark-{}", crate::harness::client::now_ms());
     client.create_topic(&mark, 1, &[]);
@@ -142,19 +142,19 @@ pub fn settle(store: &Arc<dyn ObjectStore>, address: SocketAddr, wanted: impl Fn
     until_true("the store has all records", || {
         let all = MetadataRequest { topics: None, ..MetadataRequest::default() };
         let cluster = client.call(&all, 12).expect("the server responds");
-        let logs = LogStore::new(Parts {
+        let logs = LogStore::new(LogStoreDependencies {
             store: Arc::clone(store),
             clock: Arc::new(SystemClock::default()),
             random: Arc::new(OsRandom),
             cluster_id: cluster.cluster_id.clone().expect("an id"),
-            catalogue: None,
+            catalog: None,
         });
         let mut partitions = cluster.topics.iter().flat_map(|topic| {
             let name = topic.name.as_deref().unwrap_or_default();
             topic.partitions.iter().map(move |partition| (name, topic.topic_id, partition))
         });
         partitions.all(|(topic, topic_id, known)| {
-            if !wanted(topic) || topic == "__remote_log_metadata" || topic.starts_with("mark-") {
+            if !is_selected(topic) || topic == "__remote_log_metadata" || topic.starts_with("mark-") {
                 return true;
             }
             let id =
@@ -175,7 +175,7 @@ fn end_at(leader: &str, partition: &PartitionId) -> Option<i64> {
     let topics =
         vec![ListOffsetsTopic { name: partition.topic.clone(), partitions, ..Default::default() }];
     let request = ListOffsetsRequest { replica_id: -1, topics, ..Default::default() };
-    let response = Client::to(leader.parse().ok()?).call(&request, 9).ok()?;
+    let response = Client::connect(leader.parse().ok()?).call(&request, 9).ok()?;
     let found = response.topics.first()?.partitions.first()?;
     (found.error_code == 0).then_some(found.offset)
 }
@@ -192,7 +192,7 @@ pub fn copy(from: &Path, to: &Path) {
 #[track_caller]
 pub fn topic_id(address: SocketAddr, name: &str) -> String {
     let all = MetadataRequest { topics: None, ..MetadataRequest::default() };
-    let topics = Client::to(address).call(&all, 12).expect("the server responds").topics;
+    let topics = Client::connect(address).call(&all, 12).expect("the server responds").topics;
     let topic = topics.iter().find(|topic| topic.name.as_deref() == Some(name));
     topic.expect("a known topic").topic_id.to_string()
 }

@@ -45,7 +45,7 @@ async fn every_kind_of_select_reports_unreadable_records_and_failed_expressions(
         assert!(errors.starts_with(warning) && errors.lines().count() == 1, "{query}: {errors}");
         let is_logged = || async { Ok((logged().await? == before + entries).then_some(())) };
         until(query, is_logged).await.expect("entries in the processing log");
-        sql.node.says(logger);
+        sql.node.wait_for_output(logger);
     }
     assert_eq!(sql.prompt("SELECT id FROM t;").1, "");
     // A client that does not ask for warnings gets only the parts that ksqlDB sends.

@@ -18,7 +18,7 @@ use serde_json::{Value, json};
 use tokio::time::{Instant, MissedTickBehavior};
 
 use crate::harness::node::{Node, Setup};
-use crate::harness::part::Part;
+use crate::harness::part::Service;
 use crate::harness::wait::WAIT_TIMEOUT;
 
 /// A timestamp on a full hour.
@@ -112,7 +112,7 @@ impl SqlNode {
     pub async fn start_with(setting: &str) -> SqlNode {
         let setup = Setup::new();
         let host = *setup.address().ip();
-        let file = setup.folder().join("sql.properties");
+        let file = setup.directory().join("sql.properties");
         let registry = SocketAddrV4::new(host, REGISTRY_PORT);
         fs::write(
             &file,
@@ -151,31 +151,31 @@ impl SqlNode {
             .header("Content-Type", "application/json")
             .body(Bytes::from(body.to_string()))
             .map_err(text)?;
-        let (head, answer) =
+        let (head, response) =
             self.http.open(request, WAIT_TIMEOUT).await.map_err(text)?.into_parts();
         if head.status.is_success() {
-            return Ok(answer);
+            return Ok(response);
         }
-        Err(format!("{path} answers {}: {}", head.status, read_to_end(answer).await?))
+        Err(format!("{path} answers {}: {}", head.status, read_to_end(response).await?))
     }
 
     async fn request(&self, method: Method, port: u16, path: &str, body: &Value) -> Outcome<Value> {
-        let answer = self.open(method, port, path, body).await?;
-        serde_json::from_str(&read_to_end(answer).await?).map_err(text)
+        let response = self.open(method, port, path, body).await?;
+        serde_json::from_str(&read_to_end(response).await?).map_err(text)
     }
 
     /// Runs statements and returns the response to the last one.
     pub async fn execute(&self, statements: &str) -> Outcome<Value> {
         let body = json!({ "ksql": statements });
-        let answers = self.request(Method::POST, SQL_PORT, "/ksql", &body).await?;
-        Ok(answers.as_array().and_then(|answers| answers.last()).cloned().unwrap_or_default())
+        let responses = self.request(Method::POST, SQL_PORT, "/ksql", &body).await?;
+        Ok(responses.as_array().and_then(|responses| responses.last()).cloned().unwrap_or_default())
     }
 
     /// Runs statements of which the last one starts a persistent query, and returns the id of that query.
     pub async fn start_query(&self, statements: &str) -> Outcome<String> {
-        let answer = self.execute(statements).await?;
-        let id = answer["commandStatus"]["queryId"].as_str();
-        id.map(str::to_owned).ok_or_else(|| format!("no query was started: {answer}"))
+        let response = self.execute(statements).await?;
+        let id = response["commandStatus"]["queryId"].as_str();
+        id.map(str::to_owned).ok_or_else(|| format!("no query was started: {response}"))
     }
 
     /// Starts a push or pull query. `SET` statements may precede it.
@@ -195,13 +195,13 @@ impl SqlNode {
     }
 
     /// Starts another SQL server of the same service, as a separate process.
-    pub async fn add_server(&self) -> Part {
+    pub async fn add_server(&self) -> Service {
         let address = SocketAddrV4::new(*self.setup.address().ip(), SQL_PORT + 1);
         let settings = format!(
             "{SETTINGS}bootstrap.servers={}\nksql.streams.auto.offset.reset=earliest\n",
             self.node.address
         );
-        let mut server = Part::sql(&self.setup.folder().join("second"), address, &settings);
+        let mut server = Service::sql(&self.setup.directory().join("second"), address, &settings);
         let started = tokio::task::spawn_blocking(move || {
             server.start();
             server
@@ -228,8 +228,8 @@ impl SqlNode {
     pub async fn register(&self, subject: &str, schema_type: &str, schema: &str) -> Outcome<u32> {
         let body = json!({ "schemaType": schema_type, "schema": schema });
         let path = format!("/subjects/{subject}/versions");
-        let answer = self.request(Method::POST, REGISTRY_PORT, &path, &body).await?;
-        serde_json::from_value(answer["id"].clone()).map_err(text)
+        let response = self.request(Method::POST, REGISTRY_PORT, &path, &body).await?;
+        serde_json::from_value(response["id"].clone()).map_err(text)
     }
 
     pub async fn produce(&self, records: Vec<ProducerRecord>) -> Outcome<()> {
@@ -279,13 +279,13 @@ impl SqlNode {
 
     async fn end_offsets(
         &self,
-        is_wanted: impl Fn(&str) -> bool,
+        is_selected: impl Fn(&str) -> bool,
     ) -> Outcome<BTreeMap<TopicPartition, i64>> {
         let image = self.admin.cluster().metadata_of_all().await.map_err(text)?;
         let queries: Vec<_> = image
             .topics
             .values()
-            .filter(|topic| is_wanted(&topic.name))
+            .filter(|topic| is_selected(&topic.name))
             .flat_map(|topic| image.partitions_of(&topic.name))
             .map(|partition| (partition, OffsetSpec::Latest))
             .collect();

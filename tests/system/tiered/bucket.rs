@@ -2,7 +2,7 @@
 
 use ottla_object_store::list_all;
 
-use super::stage::{EARLIEST_LOCAL, TIERED, TOPIC, node_with, offloaded, offset_at, read, write};
+use super::stage::{EARLIEST_LOCAL, TIERED, TOPIC, node_with, wait_until_offloaded, offset_at, read, write};
 use crate::bucket::{Bucket, KEY_ID, NAME, SECRET};
 use crate::harness::client::Client;
 use crate::harness::tools::Tools;
@@ -25,17 +25,17 @@ fn segments_stay_on_disk_while_the_bucket_is_unavailable() {
         bucket.endpoint()
     ));
     let node = setup.start();
-    let mut client = Client::to(node.address);
+    let mut client = Client::connect(node.address);
     client.create_topic(TOPIC, 1, &TIERED);
     write(&mut client, 0..100);
-    offloaded(&mut client, 100);
+    wait_until_offloaded(&mut client, 100);
     bucket.server.kill();
     write(&mut client, 100..200);
-    node.says("cannot copy");
+    node.wait_for_output("cannot copy");
     assert!(offset_at(&mut client, EARLIEST_LOCAL) <= 100);
     read(&mut client, 100..200);
-    bucket.server.start_again();
-    offloaded(&mut client, 200);
+    bucket.server.restart();
+    wait_until_offloaded(&mut client, 200);
     read(&mut client, 0..200);
     assert!(objects().len() >= 21);
     let tools = Tools::at(&setup, setup.address().port(), "");

@@ -5,7 +5,7 @@ use std::fs;
 use tempfile::TempDir;
 
 use super::stage::{
-    EARLIEST, LATEST_TIERED, QUICK, TIERED, TOPIC, files, log_folder, offloaded, offset_at, read,
+    EARLIEST, LATEST_TIERED, QUICK, TIERED, TOPIC, files, log_directory, wait_until_offloaded, offset_at, read,
     segments, write,
 };
 use crate::harness::cluster::{Cluster, Voters};
@@ -19,7 +19,7 @@ fn filled(replicas: i16, settings: &str) -> (Cluster, TempDir) {
     cluster.client(1).create_replicated(TOPIC, 1, replicas, &TIERED);
     let mut client = cluster.client(cluster.leader(TOPIC, 0));
     write(&mut client, 0..200);
-    offloaded(&mut client, 200);
+    wait_until_offloaded(&mut client, 200);
     (cluster, store)
 }
 
@@ -30,32 +30,32 @@ fn take_over(cluster: &mut Cluster, end: i64) -> i32 {
     cluster.kill(former);
     let mut client = cluster.client(cluster.leader(TOPIC, 0));
     write(&mut client, end..end + 100);
-    offloaded(&mut client, end + 100);
+    wait_until_offloaded(&mut client, end + 100);
     assert_eq!(offset_at(&mut client, EARLIEST), 0);
     read(&mut client, 0..end + 100);
     former
 }
 
 #[test]
-fn new_leaders_and_emptied_followers_go_on_from_the_store() {
+fn new_leaders_and_emptied_followers_continue_from_the_store() {
     let (mut cluster, store) = filled(3, "");
     for id in 1..=3 {
         until_true("followers free their disks", || {
-            segments(&log_folder(cluster.data(id))).len() <= 3
+            segments(&log_directory(cluster.data(id))).len() <= 3
         });
     }
     // The old leader returns with a log that ends before the new leader's local log start offset.
-    let behind = take_over(&mut cluster, 200);
-    cluster.restart(behind);
-    cluster.in_sync(TOPIC, 0, 3);
-    cluster.in_sync("__remote_log_metadata", 0, 3);
+    let lagging = take_over(&mut cluster, 200);
+    cluster.restart(lagging);
+    cluster.wait_for_isr_size(TOPIC, 0, 3);
+    cluster.wait_for_isr_size("__remote_log_metadata", 0, 3);
     let emptied = take_over(&mut cluster, 300);
-    fs::remove_dir_all(log_folder(cluster.data(emptied))).expect("the removal succeeds");
+    fs::remove_dir_all(log_directory(cluster.data(emptied))).expect("the removal succeeds");
     cluster.restart(emptied);
-    cluster.in_sync(TOPIC, 0, 3);
-    assert!(segments(&log_folder(cluster.data(emptied)))[0] >= 340);
-    for id in [behind, emptied] {
-        cluster.lead(TOPIC, id);
+    cluster.wait_for_isr_size(TOPIC, 0, 3);
+    assert!(segments(&log_directory(cluster.data(emptied)))[0] >= 340);
+    for id in [lagging, emptied] {
+        cluster.move_leadership(TOPIC, id);
         read(&mut cluster.client(id), 0..400);
     }
     // All nodes are killed before they can delete the objects.
@@ -73,17 +73,17 @@ fn reassignment_copies_only_what_is_not_remote() {
     until_true("all closed segments are remote", || offset_at(&mut client, LATEST_TIERED) == 179);
     let objects = files(store.path());
     let next = former % 3 + 1;
-    let plan = cluster.setup(1).folder().join("plan.json");
+    let plan = cluster.setup(1).directory().join("plan.json");
     let moved = format!(r#"{{"topic":"{TOPIC}","partition":0,"replicas":[{next}]}}"#);
     fs::write(&plan, format!(r#"{{"version":1,"partitions":[{moved}]}}"#))
         .expect("the write succeeds");
     let plan = plan.display().to_string();
     cluster.tool("reassign-partitions", &["--reassignment-json-file", &plan, "--execute"]);
     until_true("the partition moves", || cluster.leader(TOPIC, 0) == next);
-    assert_eq!(segments(&log_folder(cluster.data(next))), [180]);
+    assert_eq!(segments(&log_directory(cluster.data(next))), [180]);
     let mut client = cluster.client(next);
     write(&mut client, 200..300);
-    offloaded(&mut client, 300);
+    wait_until_offloaded(&mut client, 300);
     read(&mut client, 0..300);
     assert!(files(store.path()).is_superset(&objects), "the removed replica deleted objects");
 }

@@ -11,9 +11,9 @@ use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
 use ottla_client::{Producer, ProducerConfig, ProducerRecord};
-use tooling::{Clients, cache_folder};
+use tooling::{Clients, cache_directory};
 
-use super::stage::{QUICK, TOPIC, VALUE_BYTES, files, log_folder, value};
+use super::stage::{QUICK, TOPIC, VALUE_BYTES, files, log_directory, value};
 use crate::bucket::{Bucket, KEY_ID, NAME, SECRET};
 use crate::harness::cluster::{Cluster, Voters};
 use crate::harness::node::Setup;
@@ -27,11 +27,11 @@ const RECORDS: i64 = STEPS * RECORDS_PER_STEP;
 const DISK_BYTES_MAX: u64 = RECORDS as u64 * VALUE_BYTES as u64 / 10;
 
 /// Pause of the producer between two records.
-const PACE: Duration = Duration::from_millis(100);
+const SEND_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Longest acceptable wait for an acknowledgment on a busy machine, while only the bucket is
 /// unavailable.
-const SILENCE_MAX: Duration = Duration::from_secs(10);
+const MAX_DOWNTIME: Duration = Duration::from_secs(10);
 
 #[test]
 #[ignore = "takes minutes: OTTLA_TEST_OUTAGE_SECONDS, 300 unless set, and two more"]
@@ -52,12 +52,12 @@ fn clients_read_all_records_through_kills_and_an_outage_of_the_store() {
 
     bucket.server.kill();
     readers.iter().for_each(|reader| reader.allowed.store(4 * RECORDS / 5, SeqCst));
-    let first = writer.longest_silence(outage / 2);
+    let first = writer.longest_downtime(outage / 2);
     replace_leader(&mut cluster, || ());
-    let silence = first.max(writer.longest_silence(outage / 2));
-    assert!(silence < SILENCE_MAX, "the producer waited for {silence:?}");
+    let downtime = first.max(writer.longest_downtime(outage / 2));
+    assert!(downtime < MAX_DOWNTIME, "the producer waited for {downtime:?}");
     assert!(readers.iter().all(|reader| reader.read.load(SeqCst) < 4 * RECORDS / 5));
-    bucket.server.start_again();
+    bucket.server.restart();
 
     read_up_to(3 * RECORDS / 5);
     replace_leader(&mut cluster, || read_up_to(RECORDS));
@@ -65,7 +65,7 @@ fn clients_read_all_records_through_kills_and_an_outage_of_the_store() {
     read_up_to(end);
     within_disks(&cluster);
     println!(
-        "{end} records read twice; longest wait of the producer in {outage:?} without the store: {silence:?}"
+        "{end} records read twice; longest wait of the producer in {outage:?} without the store: {downtime:?}"
     );
 }
 
@@ -99,10 +99,10 @@ fn filled(bucket: &Bucket) -> Cluster {
 #[track_caller]
 fn within_disks(cluster: &Cluster) {
     for id in 1..=3 {
-        let folder = log_folder(cluster.data(id));
-        let size = |name: String| fs::metadata(folder.join(name)).map_or(0, |file| file.len());
+        let directory = log_directory(cluster.data(id));
+        let size = |name: String| fs::metadata(directory.join(name)).map_or(0, |file| file.len());
         until_true("a replica frees its disk", || {
-            let segments = files(&folder).into_iter().filter(|name| name.contains(".log"));
+            let segments = files(&directory).into_iter().filter(|name| name.contains(".log"));
             segments.map(size).sum::<u64>() <= DISK_BYTES_MAX
         });
     }
@@ -116,27 +116,27 @@ fn replace_leader(cluster: &mut Cluster, meanwhile: impl FnOnce()) {
     cluster.leader(TOPIC, 0);
     meanwhile();
     cluster.restart(former);
-    cluster.in_sync(TOPIC, 0, 3);
+    cluster.wait_for_isr_size(TOPIC, 0, 3);
 }
 
 /// An idempotent producer that keeps writing after the initial records.
 struct Writer {
     end: Arc<AtomicI64>,
-    is_over: Arc<AtomicBool>,
+    should_stop: Arc<AtomicBool>,
     thread: JoinHandle<()>,
 }
 
 impl Writer {
     fn start(servers: String) -> Self {
         let end = Arc::new(AtomicI64::new(RECORDS));
-        let is_over = Arc::new(AtomicBool::new(false));
+        let should_stop = Arc::new(AtomicBool::new(false));
         let next = Arc::clone(&end);
-        let stops = Arc::clone(&is_over);
+        let stop_flag = Arc::clone(&should_stop);
         let writing = async move {
             let producer =
                 Producer::new(ProducerConfig::new(&servers)).expect("the config is valid");
-            let mut pace = tokio::time::interval(PACE);
-            while !stops.load(SeqCst) {
+            let mut ticker = tokio::time::interval(SEND_INTERVAL);
+            while !stop_flag.load(SeqCst) {
                 let record = ProducerRecord::new(TOPIC, value(next.load(SeqCst)));
                 producer
                     .send(record)
@@ -145,23 +145,23 @@ impl Writer {
                     .await
                     .expect("the write succeeds");
                 next.fetch_add(1, SeqCst);
-                pace.tick().await;
+                ticker.tick().await;
             }
         };
         let thread = thread::spawn(|| {
             tokio::runtime::Runtime::new().expect("the runtime starts").block_on(writing)
         });
-        Self { end, is_over, thread }
+        Self { end, should_stop, thread }
     }
 
     /// Returns the longest gap between acknowledgments during `time`.
     #[track_caller]
-    fn longest_silence(&self, time: Duration) -> Duration {
+    fn longest_downtime(&self, time: Duration) -> Duration {
         let acknowledged = || {
-            let begun = Instant::now();
+            let started_at = Instant::now();
             let before = self.end.load(SeqCst);
             until_true("a record is acknowledged", || self.end.load(SeqCst) > before);
-            begun.elapsed()
+            started_at.elapsed()
         };
         let over = Instant::now() + time;
         acknowledged();
@@ -170,7 +170,7 @@ impl Writer {
 
     /// Stops the producer and returns the topic's end offset.
     fn stop(self) -> i64 {
-        self.is_over.store(true, SeqCst);
+        self.should_stop.store(true, SeqCst);
         self.thread.join().expect("every record was written");
         self.end.load(SeqCst)
     }
@@ -189,7 +189,7 @@ struct Reader {
 impl Reader {
     fn java(cluster: &Cluster) -> Self {
         let clients =
-            Clients { root: tooling::root().to_owned(), cache: cache_folder().expect("a cache") };
+            Clients { root: tooling::root().to_owned(), cache: cache_directory().expect("a cache") };
         let mut command = Command::new("java");
         command.args([
             "-Xmx256m",
@@ -200,7 +200,7 @@ impl Reader {
         command.arg("org.apache.kafka.tools.consumer.ConsoleConsumer");
         command.args(["--bootstrap-server", &cluster.bootstrap(), "--topic", TOPIC]);
         command.args(["--partition", "0", "--offset", "earliest"]);
-        Self::start("java", command, cluster.setup(1).folder())
+        Self::start("java", command, cluster.setup(1).directory())
     }
 
     fn kcat(cluster: &Cluster) -> Self {
@@ -218,11 +218,11 @@ impl Reader {
             "beginning",
         ]);
         command.args(["-X", "queued.max.messages.kbytes=1024"]);
-        Self::start("kcat", command, cluster.setup(1).folder())
+        Self::start("kcat", command, cluster.setup(1).directory())
     }
 
-    fn start(name: &'static str, mut command: Command, folder: &Path) -> Self {
-        let errors = folder.join(name);
+    fn start(name: &'static str, mut command: Command, directory: &Path) -> Self {
+        let errors = directory.join(name);
         command.stdin(Stdio::null()).stdout(Stdio::piped());
         command.stderr(File::create(&errors).expect("the directory is writable"));
         let mut process = command.spawn().unwrap_or_else(|error| panic!("{name}: {error}"));
@@ -234,7 +234,7 @@ impl Reader {
         let thread = thread::spawn(move || {
             for (offset, line) in (0..).zip(lines.map_while(Result::ok)) {
                 while offset >= limit.load(SeqCst) {
-                    thread::park_timeout(PACE);
+                    thread::park_timeout(SEND_INTERVAL);
                 }
                 assert!(line == value(offset), "{name} has {line:.200} at {offset}");
                 count.store(offset + 1, SeqCst);
@@ -261,8 +261,8 @@ impl Drop for Reader {
         let _ = self.process.kill();
         let _ = self.process.wait();
         if thread::panicking() {
-            let said = fs::read_to_string(&self.errors).unwrap_or_default();
-            let last: Vec<&str> = said.lines().rev().take(20).collect();
+            let output = fs::read_to_string(&self.errors).unwrap_or_default();
+            let last: Vec<&str> = output.lines().rev().take(20).collect();
             println!("{} said, newest first:\n{}", self.name, last.join("\n"));
         }
     }

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use ottla_client::{Producer, ProducerConfig, ProducerRecord, ShareConsumer, ShareConsumerConfig};
 
-use super::stage::{TIERED, TOPIC, node_with_folder, offloaded, read, value, write};
+use super::stage::{TIERED, TOPIC, node_with_directory_store, wait_until_offloaded, read, value, write};
 use crate::harness::client::Client;
 use crate::harness::records::{self, Settings, at, text};
 use crate::harness::tools::Tools;
@@ -32,9 +32,9 @@ async fn send(producer: &Producer, value: String) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn aborted_transactions_stay_hidden_in_remote_segments() {
-    let setup = node_with_folder().0.set("transaction.state.log.num.partitions", 1);
+    let setup = node_with_directory_store().0.set("transaction.state.log.num.partitions", 1);
     let node = setup.start();
-    let mut client = Client::to(node.address);
+    let mut client = Client::connect(node.address);
     let settings = at(&node.address.to_string());
     client.create_topic(TOPIC, 1, &TIERED);
     let long = transactional(&settings, "long").await;
@@ -58,7 +58,7 @@ async fn aborted_transactions_stay_hidden_in_remote_segments() {
     }
     long.abort_transaction().await.expect("the abort succeeds");
     until_true("all 132 records and 13 markers are written", || client.end_offset(TOPIC) >= 145);
-    offloaded(&mut client, 145);
+    wait_until_offloaded(&mut client, 145);
     // Small fetches start in the middle of the data from one remote read.
     for bytes in ["1048576", "2500"] {
         let settings = with(&settings, "max.partition.fetch.bytes", bytes);
@@ -71,16 +71,16 @@ async fn aborted_transactions_stay_hidden_in_remote_segments() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn share_group_that_begins_by_time_gets_every_remote_record_once() {
-    let setup = (node_with_folder().0)
+    let setup = (node_with_directory_store().0)
         .set("group.share.min.heartbeat.interval.ms", 200)
         .set("group.share.heartbeat.interval.ms", 200)
         .set("offsets.topic.num.partitions", 1)
         .set("share.coordinator.state.topic.num.partitions", 1);
     let node = setup.start();
-    let mut client = Client::to(node.address);
+    let mut client = Client::connect(node.address);
     client.create_topic(TOPIC, 1, &TIERED);
     write(&mut client, 0..200);
-    offloaded(&mut client, 200);
+    wait_until_offloaded(&mut client, 200);
     let reset = "share.auto.offset.reset=by_duration:PT1H";
     Tools::at(&setup, node.address.port(), "")
         .run("configs", &["--group", GROUP, "--alter", "--add-config", reset])
@@ -90,9 +90,9 @@ async fn share_group_that_begins_by_time_gets_every_remote_record_once() {
     let mut member = ShareConsumer::new(config).expect("the config is valid");
     member.subscribe([TOPIC]).await.expect("subscribed");
     let mut next = 0;
-    let begun = Instant::now();
+    let started_at = Instant::now();
     while next < 200 {
-        assert!(begun.elapsed() < 2 * WAIT_TIMEOUT, "no record at {next}: {}", node.output());
+        assert!(started_at.elapsed() < 2 * WAIT_TIMEOUT, "no record at {next}: {}", node.output());
         for record in &member.poll(Duration::from_millis(100)).await.expect("the poll succeeds") {
             assert_eq!((record.offset, text(record.value.as_ref())), (next, value(next)));
             next += 1;
@@ -104,14 +104,14 @@ async fn share_group_that_begins_by_time_gets_every_remote_record_once() {
 #[test]
 fn reads_that_take_longer_than_any_fetch_waits_serve_later_fetches() {
     // The quota simulates slow object storage: reads wait for up to a second.
-    let setup = (node_with_folder().0)
+    let setup = (node_with_directory_store().0)
         .set("remote.fetch.max.wait.ms", 1)
         .set("remote.log.manager.fetch.max.bytes.per.second", 30_000)
         .set("remote.log.manager.fetch.quota.window.num", 2);
     let node = setup.start();
-    let mut client = Client::to(node.address);
+    let mut client = Client::connect(node.address);
     client.create_topic(TOPIC, 1, &TIERED);
     write(&mut client, 0..120);
-    offloaded(&mut client, 120);
+    wait_until_offloaded(&mut client, 120);
     read(&mut client, 0..120);
 }

@@ -7,8 +7,8 @@ use ottla_wire::ErrorCode;
 use regex::Regex;
 
 use super::stage::{
-    EARLIEST, EARLIEST_LOCAL, LATEST_TIERED, TIERED, TOPIC, files, log_folder, node_with,
-    node_with_folder, offloaded, offset_at, read, segments, write,
+    EARLIEST, EARLIEST_LOCAL, LATEST_TIERED, TIERED, TOPIC, files, log_directory, node_with,
+    node_with_directory_store, wait_until_offloaded, offset_at, read, segments, write,
 };
 use crate::harness::client::{Client, now_ms};
 use crate::harness::node::{Node, Setup};
@@ -19,9 +19,9 @@ const RECORDS: i64 = 200;
 
 /// A node with a topic, most of which is remote.
 fn filled() -> (Setup, PathBuf, Node, Client) {
-    let (setup, store) = node_with_folder();
+    let (setup, store) = node_with_directory_store();
     let node = setup.start();
-    let mut client = Client::to(node.address);
+    let mut client = Client::connect(node.address);
     fill(&mut client);
     (setup, store, node, client)
 }
@@ -30,12 +30,12 @@ fn filled() -> (Setup, PathBuf, Node, Client) {
 fn fill(client: &mut Client) {
     client.create_topic(TOPIC, 1, &TIERED);
     write(client, 0..RECORDS);
-    offloaded(client, RECORDS);
+    wait_until_offloaded(client, RECORDS);
 }
 
-fn tool(setup: &Setup, verb: &str, arguments: &[&str]) -> Result<String, String> {
+fn tool(setup: &Setup, subcommand: &str, arguments: &[&str]) -> Result<String, String> {
     Tools::at(setup, setup.address().port(), "")
-        .run(verb, &[&["--topic", TOPIC], arguments].concat())
+        .run(subcommand, &[&["--topic", TOPIC], arguments].concat())
 }
 
 fn alter(setup: &Setup, values: &str) -> Result<String, String> {
@@ -49,16 +49,16 @@ fn emptied(store: &Path) {
 
 #[test]
 fn old_segments_leave_the_disk_and_are_read_from_the_store() {
-    let (setup, store) = node_with_folder();
+    let (setup, store) = node_with_directory_store();
     let node = setup.start();
-    let mut client = Client::to(node.address);
+    let mut client = Client::connect(node.address);
     client.create_topic(TOPIC, 1, &TIERED);
     write(&mut client, 0..45);
     let later = now_ms() + 1;
     until_true("the clock moves", || now_ms() >= later);
     write(&mut client, 45..RECORDS);
-    offloaded(&mut client, RECORDS);
-    until_true("their files are deleted", || segments(&log_folder(&setup.data)).len() <= 3);
+    wait_until_offloaded(&mut client, RECORDS);
+    until_true("their files are deleted", || segments(&log_directory(&setup.data)).len() <= 3);
     read(&mut client, 0..RECORDS);
     read(&mut client, 33..50);
     assert_eq!(offset_at(&mut client, later), 45);
@@ -82,13 +82,13 @@ fn old_segments_leave_the_disk_and_are_read_from_the_store() {
 }
 
 #[test]
-fn remote_records_outlast_a_stop_and_kills() {
+fn remote_records_survive_a_stop_and_kills() {
     let (setup, store, node, _) = filled();
     node.stop();
     let mut end = RECORDS;
     for _ in 0..3 {
         let node = setup.start();
-        let mut client = Client::to(node.address);
+        let mut client = Client::connect(node.address);
         assert_eq!(offset_at(&mut client, EARLIEST), 0);
         read(&mut client, 0..end);
         let copied = segments(&store).len();
@@ -98,8 +98,8 @@ fn remote_records_outlast_a_stop_and_kills() {
         node.kill();
     }
     let node = setup.start();
-    let mut client = Client::to(node.address);
-    offloaded(&mut client, end);
+    let mut client = Client::connect(node.address);
+    wait_until_offloaded(&mut client, end);
     read(&mut client, 0..end);
     tool(&setup, "topics", &["--delete"]).expect("deleted");
     emptied(&store);
@@ -112,7 +112,7 @@ fn retention_and_deleted_records_take_remote_segments() {
     until_true("two segments go", || segments(&store).first() == Some(&40));
     node.kill();
     let node = setup.start();
-    let mut client = Client::to(node.address);
+    let mut client = Client::connect(node.address);
     assert_eq!(offset_at(&mut client, EARLIEST), 50);
     assert_eq!(
         client.fetch(TOPIC, 49).expect("the server responds"),
@@ -132,8 +132,8 @@ fn retention_and_deleted_records_take_remote_segments() {
 fn topic_becomes_read_only_then_local_then_tiered_again() {
     let (setup, store, _node, mut client) = filled();
     until_true("all closed segments are remote", || offset_at(&mut client, LATEST_TIERED) == 179);
-    let refused = alter(&setup, "remote.storage.enable=false").expect_err("refused");
-    assert!(refused.contains("without deleting remote data"), "{refused}");
+    let error = alter(&setup, "remote.storage.enable=false").expect_err("refused");
+    assert!(error.contains("without deleting remote data"), "{error}");
     alter(&setup, "remote.log.copy.disable=true,local.retention.bytes=-2")
         .expect("the change succeeds");
     write(&mut client, RECORDS..300);
@@ -149,7 +149,7 @@ fn topic_becomes_read_only_then_local_then_tiered_again() {
         "remote.storage.enable=true,remote.log.copy.disable=false,local.retention.bytes=30000",
     )
     .expect("the change succeeds");
-    offloaded(&mut client, 300);
+    wait_until_offloaded(&mut client, 300);
     read(&mut client, local..300);
 }
 
@@ -170,7 +170,7 @@ fn objects_of_a_deleted_topic_go_after_a_kill_and_spare_its_namesake() {
     fs::rename(&away, &store).expect("moved back");
     setup.change("remote.log.manager.task.interval.ms", 100);
     let node = setup.start();
-    let mut client = Client::to(node.address);
+    let mut client = Client::connect(node.address);
     fill(&mut client);
     until_true("the old objects go", || files(&store).is_disjoint(&old));
     read(&mut client, 0..RECORDS);
@@ -187,11 +187,11 @@ fn node_does_not_start_without_its_store() {
     assert!(output.contains("You have to delete all topics") && output.contains(TOPIC), "{output}");
     setup.change("remote.log.storage.system.enable", true);
     let node = setup.start();
-    read(&mut Client::to(node.address), 0..RECORDS);
+    read(&mut Client::connect(node.address), 0..RECORDS);
 }
 
 #[test]
-fn keys_of_aivens_plug_in_name_the_store() {
+fn keys_of_aivens_plugin_name_the_store() {
     let root = tempfile::tempdir().expect("temp dir is created");
     let setup = node_with(&format!(
         "remote.log.storage.manager.class.name=io.aiven.kafka.tieredstorage.RemoteStorageManager\n\
@@ -200,7 +200,7 @@ fn keys_of_aivens_plug_in_name_the_store() {
         root.path().display()
     ));
     let node = setup.start();
-    let mut client = Client::to(node.address);
+    let mut client = Client::connect(node.address);
     fill(&mut client);
     read(&mut client, 0..RECORDS);
     let objects = files(root.path());

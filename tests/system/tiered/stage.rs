@@ -46,9 +46,9 @@ pub fn node_with(lines: &str) -> Setup {
 }
 
 /// Returns a single node and the directory that serves as its bucket.
-pub fn node_with_folder() -> (Setup, PathBuf) {
+pub fn node_with_directory_store() -> (Setup, PathBuf) {
     let setup = node_with("");
-    let store = setup.folder().join("store");
+    let store = setup.directory().join("store");
     (setup.set("ottla.remote.storage.url", format!("file://{}", store.display())), store)
 }
 
@@ -103,17 +103,17 @@ pub fn offset_at(client: &mut Client, timestamp: i64) -> i64 {
 
 /// Waits until only the last segments before `end` are on the leader's disk.
 #[track_caller]
-pub fn offloaded(client: &mut Client, end: i64) {
+pub fn wait_until_offloaded(client: &mut Client, end: i64) {
     until_true("old segments leave the disk", || {
         offset_at(client, EARLIEST_LOCAL) >= end - LOCAL_RECORDS_MAX
     });
 }
 
-/// Returns the relative paths of the files under `folder`. Skips hidden files, the directories used
+/// Returns the relative paths of the files under `directory`. Skips hidden files, the directories used
 /// for restores, and the cluster's identity and heartbeat.
-pub fn files(folder: &Path) -> BTreeSet<String> {
+pub fn files(directory: &Path) -> BTreeSet<String> {
     let mut found = BTreeSet::new();
-    for entry in fs::read_dir(folder).into_iter().flatten().flatten() {
+    for entry in fs::read_dir(directory).into_iter().flatten().flatten() {
         let name = entry.file_name().to_string_lossy().into_owned();
         match entry.file_type() {
             _ if name.starts_with('.') => {}
@@ -130,9 +130,9 @@ pub fn files(folder: &Path) -> BTreeSet<String> {
     found
 }
 
-/// Returns the sorted base offsets of the segments under `folder`.
-pub fn segments(folder: &Path) -> Vec<i64> {
-    let names = files(folder)
+/// Returns the sorted base offsets of the segments under `directory`.
+pub fn segments(directory: &Path) -> Vec<i64> {
+    let names = files(directory)
         .into_iter()
         .filter(|name| Path::new(name).extension().is_some_and(|end| end == "log"));
     let base = |name: String| name.rsplit('/').next()?.get(..20)?.parse().ok();
@@ -142,6 +142,6 @@ pub fn segments(folder: &Path) -> Vec<i64> {
 }
 
 /// Returns the directory of partition 0 in a node's data directory.
-pub fn log_folder(data: &Path) -> PathBuf {
+pub fn log_directory(data: &Path) -> PathBuf {
     data.join(format!("{TOPIC}-0"))
 }

@@ -13,19 +13,19 @@ const LINT_LEVEL: &str = "-D__CLIPPY_HACKERY__warnings__CLIPPY_HACKERY__";
 
 /// Returns the root of the work tree in which this crate was compiled.
 pub fn root() -> &'static Path {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR"));
-    folder.ancestors().nth(2).expect("the package is two directories below the root")
+    let directory = Path::new(env!("CARGO_MANIFEST_DIR"));
+    directory.ancestors().nth(2).expect("the package is two directories below the root")
 }
 
 /// Returns cargo's target directory: `CARGO_TARGET_DIR`, or `target` in the project root.
-pub fn target_folder(root: &Path) -> PathBuf {
+pub fn target_directory(root: &Path) -> PathBuf {
     std::env::var_os("CARGO_TARGET_DIR").map_or(root.join("target"), PathBuf::from)
 }
 
 /// Returns the binary under test: `OTTLA_BINARY`, or the release build of this work tree.
 pub fn ottla_binary(root: &Path) -> PathBuf {
     std::env::var_os("OTTLA_BINARY")
-        .map_or_else(|| target_folder(root).join("release/ottla"), PathBuf::from)
+        .map_or_else(|| target_directory(root).join("release/ottla"), PathBuf::from)
 }
 
 /// Returns the path of an example from the same build as `binary`.
@@ -40,7 +40,7 @@ pub fn example(binary: &Path, name: &str) -> Result<PathBuf> {
 }
 
 /// Returns the directory with the last run's logs.
-pub fn log_folder(root: &Path) -> PathBuf {
+pub fn log_directory(root: &Path) -> PathBuf {
     root.join("target/conformance")
 }
 
@@ -60,7 +60,7 @@ pub fn cargo(root: &Path, arguments: &[&str]) -> Command {
 }
 
 /// Returns a cargo command that compiles with lints. All such commands share their build artifacts.
-pub fn linted(root: &Path, arguments: &[&str]) -> Result<Command> {
+pub fn cargo_with_lints(root: &Path, arguments: &[&str]) -> Result<Command> {
     let mut command = cargo(root, arguments);
     add_lints(&mut command, &sysroot(root)?)?;
     Ok(command)

@@ -3,7 +3,7 @@
 
 mod mirror_maker;
 
-use crate::log_folder;
+use crate::log_directory;
 use anyhow::{Context, Result, anyhow, bail};
 use std::fs::{self, File};
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
@@ -18,11 +18,11 @@ pub struct Clients {
 
 /// Returns `$HOME/.cache/ottla-conformance`. It is outside the work tree, so a fresh clone reuses
 /// it.
-pub fn cache_folder() -> Result<PathBuf> {
+pub fn cache_directory() -> Result<PathBuf> {
     let home = std::env::var_os("HOME").ok_or_else(|| anyhow!("HOME is not set"))?;
-    let folder = PathBuf::from(home).join(".cache/ottla-conformance");
-    fs::create_dir_all(&folder)?;
-    Ok(folder)
+    let directory = PathBuf::from(home).join(".cache/ottla-conformance");
+    fs::create_dir_all(&directory)?;
+    Ok(directory)
 }
 
 impl Clients {
@@ -33,36 +33,36 @@ impl Clients {
 
     /// Returns the interpreter of a virtual environment with the Python clients.
     pub fn python(&self) -> Result<PathBuf> {
-        let folder = self.cache.join("python");
-        self.python_environment(&folder, &self.sources("python").join("requirements.txt"))?;
-        Ok(folder.join("bin/python"))
+        let directory = self.cache.join("python");
+        self.python_environment(&directory, &self.sources("python").join("requirements.txt"))?;
+        Ok(directory.join("bin/python"))
     }
 
     /// Returns the librdkafka that is bundled with confluent-kafka for Python.
     pub fn librdkafka(&self) -> Result<PathBuf> {
         let script = "import confluent_kafka as c, glob, os; \
                       print(*glob.glob(os.path.dirname(c.__file__) + '.libs/librdkafka*'))";
-        let told = Command::new(self.python()?).args(["-c", script]).output()?;
-        let path = PathBuf::from(String::from_utf8_lossy(&told.stdout).trim());
+        let output = Command::new(self.python()?).args(["-c", script]).output()?;
+        let path = PathBuf::from(String::from_utf8_lossy(&output.stdout).trim());
         if !path.is_file() {
-            bail!("confluent-kafka has no librdkafka: {}", String::from_utf8_lossy(&told.stderr));
+            bail!("confluent-kafka has no librdkafka: {}", String::from_utf8_lossy(&output.stderr));
         }
         Ok(path)
     }
 
     /// Returns the interpreter of a virtual environment with confluent-kafka and its serializers.
     pub fn registry_python(&self) -> Result<PathBuf> {
-        let folder = self.cache.join("registry-python");
-        self.python_environment(&folder, &self.sources("registry").join("requirements.txt"))?;
-        Ok(folder.join("bin/python"))
+        let directory = self.cache.join("registry-python");
+        self.python_environment(&directory, &self.sources("registry").join("requirements.txt"))?;
+        Ok(directory.join("bin/python"))
     }
 
     /// Returns the interpreter of a virtual environment with pyiceberg, DuckDB and the database
     /// drivers.
     pub fn iceberg_python(&self) -> Result<PathBuf> {
-        let folder = self.cache.join("iceberg-python");
-        self.python_environment(&folder, &self.sources("iceberg").join("requirements.txt"))?;
-        Ok(folder.join("bin/python"))
+        let directory = self.cache.join("iceberg-python");
+        self.python_environment(&directory, &self.sources("iceberg").join("requirements.txt"))?;
+        Ok(directory.join("bin/python"))
     }
 
     /// Returns a class path with Apache Iceberg.
@@ -76,7 +76,7 @@ impl Clients {
     }
 
     /// Returns a class path with Aiven's tiered storage plugin.
-    pub fn plug_in_jars(&self) -> Result<String> {
+    pub fn tiered_plugin_jars(&self) -> Result<String> {
         self.jars_for("exchange", "plug-in")
     }
 
@@ -85,11 +85,11 @@ impl Clients {
         self.node_project("registry", &["registry.test.mjs"])
     }
 
-    /// Creates a virtual environment in `folder`, unless it already has these requirements.
-    pub fn python_environment(&self, folder: &Path, requirements: &Path) -> Result<()> {
-        self.once(folder, requirements, || {
-            run(Command::new("python3").args(["-m", "venv", "--clear"]).arg(folder))?;
-            let pip = folder.join("bin/pip");
+    /// Creates a virtual environment in `directory`, unless it already has these requirements.
+    pub fn python_environment(&self, directory: &Path, requirements: &Path) -> Result<()> {
+        self.install_once(directory, requirements, || {
+            run(Command::new("python3").args(["-m", "venv", "--clear"]).arg(directory))?;
+            let pip = directory.join("bin/pip");
             run(Command::new(pip).args(["install", "--quiet", "--requirement"]).arg(requirements))
         })
     }
@@ -107,15 +107,15 @@ impl Clients {
     /// Returns a directory with a Node.js project's locked dependencies and copies of `files`.
     fn node_project(&self, name: &str, files: &[&str]) -> Result<PathBuf> {
         let sources = self.sources(name);
-        let folder = self.cache.join(name);
-        fs::create_dir_all(&folder)?;
+        let directory = self.cache.join(name);
+        fs::create_dir_all(&directory)?;
         for name in ["package.json", "package-lock.json"].iter().chain(files) {
-            fs::copy(sources.join(name), folder.join(name)).with_context(|| (*name).to_owned())?;
+            fs::copy(sources.join(name), directory.join(name)).with_context(|| (*name).to_owned())?;
         }
-        self.once(&folder, &sources.join("package-lock.json"), || {
-            run(Command::new("npm").args(["ci", "--no-audit", "--no-fund"]).current_dir(&folder))
+        self.install_once(&directory, &sources.join("package-lock.json"), || {
+            run(Command::new("npm").args(["ci", "--no-audit", "--no-fund"]).current_dir(&directory))
         })?;
-        Ok(folder)
+        Ok(directory)
     }
 
     /// Builds a Go suite with the modules in its go.sum, and returns the binary.
@@ -132,13 +132,13 @@ impl Clients {
     /// modules.
     pub fn go_tool(&self) -> Result<PathBuf> {
         let sources = self.sources("go");
-        let serves = Command::new("go").args(["list", "-m"]).current_dir(&sources).output();
-        if serves.is_ok_and(|done| done.status.success()) {
+        let probe = Command::new("go").args(["list", "-m"]).current_dir(&sources).output();
+        if probe.is_ok_and(|output| output.status.success()) {
             return Ok(PathBuf::from("go"));
         }
-        let folder = self.cache.join("go");
-        self.python_environment(&folder, &sources.join("requirements.txt"))?;
-        Ok(folder.join("bin/go"))
+        let directory = self.cache.join("go");
+        self.python_environment(&directory, &sources.join("requirements.txt"))?;
+        Ok(directory.join("bin/go"))
     }
 
     /// Returns a class path with Apache Kafka, its clients and its tools.
@@ -156,31 +156,31 @@ impl Clients {
 
     /// Downloads a Maven project's dependencies and returns their class path.
     fn jars_for(&self, sources: &str, name: &str) -> Result<String> {
-        let folder = self.cache.join(name);
+        let directory = self.cache.join(name);
         let project = self.sources(sources).join("pom.xml");
-        self.once(&folder, &project, || {
+        self.install_once(&directory, &project, || {
             // Otherwise jars from another release would stay on the class path.
-            if folder.exists() {
-                fs::remove_dir_all(&folder)?;
+            if directory.exists() {
+                fs::remove_dir_all(&directory)?;
             }
-            fs::create_dir_all(&folder)?;
+            fs::create_dir_all(&directory)?;
             run(Command::new("mvn")
                 .args(["--batch-mode", "--quiet", "dependency:copy-dependencies", "--file"])
                 .arg(&project)
-                .arg(format!("-DoutputDirectory={}", folder.display())))
+                .arg(format!("-DoutputDirectory={}", directory.display())))
         })?;
-        Ok(format!("{}/*", folder.display()))
+        Ok(format!("{}/*", directory.display()))
     }
 
     /// Compiles the Java sources of these suites and returns the class path to run them with.
-    pub fn classes(&self, folders: &[&str]) -> Result<String> {
-        let folders: Vec<PathBuf> = folders.iter().map(|folder| self.sources(folder)).collect();
-        self.compiled(&folders)
+    pub fn classes(&self, directories: &[&str]) -> Result<String> {
+        let directories: Vec<PathBuf> = directories.iter().map(|directory| self.sources(directory)).collect();
+        self.compiled(&directories)
     }
 
     /// Like `classes`, for arbitrary directories.
-    pub fn compiled(&self, folders: &[PathBuf]) -> Result<String> {
-        self.compiled_with(&self.jars()?, folders)
+    pub fn compiled(&self, directories: &[PathBuf]) -> Result<String> {
+        self.compiled_with(&self.jars()?, directories)
     }
 
     /// Returns a class path with Kafka Streams and the program that runs the test applications.
@@ -211,9 +211,9 @@ impl Clients {
 
     /// Compiles the sources into a separate build directory for each set of sources. The classes
     /// come first on the returned class path.
-    fn compiled_with(&self, jars: &str, folders: &[PathBuf]) -> Result<String> {
+    fn compiled_with(&self, jars: &str, directories: &[PathBuf]) -> Result<String> {
         let mut files: Vec<PathBuf> = Vec::new();
-        for sources in folders {
+        for sources in directories {
             for entry in fs::read_dir(sources)? {
                 files.push(entry?.path());
             }
@@ -225,19 +225,19 @@ impl Clients {
         for file in &files {
             fs::read(file)?.hash(&mut hasher);
         }
-        let classes = log_folder(&self.root).join("classes");
+        let classes = log_directory(&self.root).join("classes");
         fs::create_dir_all(&classes)?;
-        let folder = classes.join(format!("{:016x}", hasher.finish()));
-        let _lock = locked(&folder.with_extension("lock"))?;
-        if !folder.exists() {
-            let unfinished = folder.with_extension("new");
+        let directory = classes.join(format!("{:016x}", hasher.finish()));
+        let _lock = lock_file(&directory.with_extension("lock"))?;
+        if !directory.exists() {
+            let unfinished = directory.with_extension("new");
             run(Command::new("javac")
                 .args(["-nowarn", "-cp", jars, "-d"])
                 .arg(&unfinished)
                 .args(files))?;
-            fs::rename(unfinished, &folder)?;
+            fs::rename(unfinished, &directory)?;
         }
-        Ok(format!("{}:{jars}", folder.display()))
+        Ok(format!("{}:{jars}", directory.display()))
     }
 
     /// Installs kcat from Debian if it is missing.
@@ -248,25 +248,25 @@ impl Clients {
         run(Command::new("apt-get").args(["install", "--yes", "--quiet", "kcat"]))
     }
 
-    /// Runs `install`, unless `folder` was already installed from the same content of `wanted`.
-    fn once(&self, folder: &Path, wanted: &Path, install: impl Fn() -> Result<()>) -> Result<()> {
-        let name = folder.file_name().unwrap_or_default().to_string_lossy();
+    /// Runs `install`, unless `directory` was already installed from the same content of `expected`.
+    fn install_once(&self, directory: &Path, expected: &Path, install: impl Fn() -> Result<()>) -> Result<()> {
+        let name = directory.file_name().unwrap_or_default().to_string_lossy();
         // Test suites that run in parallel need the same clients.
-        let _lock = locked(&self.cache.join(format!("{name}.lock")))?;
+        let _lock = lock_file(&self.cache.join(format!("{name}.lock")))?;
         let stamp = self.cache.join(format!("{name}.installed"));
-        let wanted = fs::read(wanted)?;
-        if fs::read(&stamp).is_ok_and(|installed| installed == wanted) && folder.exists() {
+        let expected = fs::read(expected)?;
+        if fs::read(&stamp).is_ok_and(|installed| installed == expected) && directory.exists() {
             return Ok(());
         }
         println!("conformance: setting up {name}");
         install()?;
-        fs::write(stamp, wanted)?;
+        fs::write(stamp, expected)?;
         Ok(())
     }
 }
 
 /// Locks a file, blocking if necessary. Dropping the returned handle releases the lock.
-fn locked(path: &Path) -> Result<File> {
+fn lock_file(path: &Path) -> Result<File> {
     let file = File::create(path).with_context(|| path.display().to_string())?;
     file.lock()?;
     Ok(file)
@@ -274,9 +274,9 @@ fn locked(path: &Path) -> Result<File> {
 
 fn run(command: &mut Command) -> Result<()> {
     let program = command.get_program().to_string_lossy().into_owned();
-    let done = command.output().with_context(|| format!("cannot start {program}"))?;
-    if !done.status.success() {
-        bail!("{program} failed: {}", String::from_utf8_lossy(&done.stderr).trim());
+    let output = command.output().with_context(|| format!("cannot start {program}"))?;
+    if !output.status.success() {
+        bail!("{program} failed: {}", String::from_utf8_lossy(&output.stderr).trim());
     }
     Ok(())
 }

@@ -14,8 +14,8 @@ mod report;
 mod servers;
 
 pub use cargo::{
-    add_lints, cargo, example, linted, log_folder, ottla_binary, root, sysroot, target_folder,
+    add_lints, cargo, example, cargo_with_lints, log_directory, ottla_binary, root, sysroot, target_directory,
 };
-pub use clients::{Clients, cache_folder};
-pub use report::{Entry, Outcome, Report, closing_line, exit_code};
-pub use servers::{CLUSTER_ID, free_port, last_lines, single_kafka, spawn_logged};
+pub use clients::{Clients, cache_directory};
+pub use report::{ReportEntry, TestCounts, Report, parse_summary_line, exit_code};
+pub use servers::{CLUSTER_ID, free_port, last_lines, single_node_kafka_settings, spawn_logged};

@@ -8,27 +8,27 @@ use anyhow::{Result, ensure};
 
 /// One stage or suite.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct Entry {
+pub struct ReportEntry {
     pub name: String,
     pub passed: u64,
     pub failed: u64,
     /// The reason why the stage or suite was skipped.
     pub skipped: Option<String>,
-    pub took: Duration,
+    pub elapsed: Duration,
 }
 
 /// All stages and suites, in order of completion.
 #[derive(Debug, Default)]
 pub struct Report {
-    entries: Vec<Entry>,
+    entries: Vec<ReportEntry>,
     /// Individual tests that were skipped, each with its reason.
     skipped_tests: Vec<String>,
 }
 
-impl fmt::Display for Entry {
+impl fmt::Display for ReportEntry {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Entry { name, passed, failed, skipped, took } = self;
-        let minutes = took.as_secs_f64() / 60.0;
+        let ReportEntry { name, passed, failed, skipped, elapsed } = self;
+        let minutes = elapsed.as_secs_f64() / 60.0;
         write!(formatter, "{minutes:5.1} min  {name}: {passed} passed, {failed} failed")?;
         match skipped {
             Some(reason) => write!(formatter, ", skipped: {reason}"),
@@ -38,7 +38,7 @@ impl fmt::Display for Entry {
 }
 
 impl Report {
-    pub fn add(&mut self, entry: Entry) {
+    pub fn add(&mut self, entry: ReportEntry) {
         println!("== {entry}");
         self.entries.push(entry);
     }
@@ -53,7 +53,7 @@ impl Report {
     ///
     /// # Errors
     /// Fails if anything failed or, with `strict`, if anything was skipped.
-    pub fn close(&self, strict: bool, took: Duration) -> Result<()> {
+    pub fn finish(&self, strict: bool, elapsed: Duration) -> Result<()> {
         println!();
         for test in &self.skipped_tests {
             println!("skipped  {test}");
@@ -61,7 +61,7 @@ impl Report {
         for entry in &self.entries {
             println!("{entry}");
         }
-        println!("{:5.1} min  total", took.as_secs_f64() / 60.0);
+        println!("{:5.1} min  total", elapsed.as_secs_f64() / 60.0);
         let passed: u64 = self.entries.iter().map(|entry| entry.passed).sum();
         let mut failed: u64 = self.entries.iter().map(|entry| entry.failed).sum();
         if strict {
@@ -78,18 +78,18 @@ impl Report {
 
 /// The counts of a run that prints its own failures.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
-pub struct Outcome {
+pub struct TestCounts {
     pub passed: u64,
     pub failed: u64,
 }
 
-impl Outcome {
+impl TestCounts {
     /// Prints the summary line `N passed, N failed`.
     ///
     /// # Errors
     /// Fails if anything failed. The message is the count followed by `words`.
-    pub fn close(self, words: &str) -> Result<()> {
-        let Outcome { passed, failed } = self;
+    pub fn finish(self, words: &str) -> Result<()> {
+        let TestCounts { passed, failed } = self;
         println!("{passed} passed, {failed} failed");
         ensure!(failed == 0, "{failed} {words}");
         Ok(())
@@ -109,16 +109,16 @@ pub fn exit_code(outcome: Result<()>) -> ExitCode {
 
 /// Parses the counts from a summary line: cargo's `test result: ok. 12 passed; 0 failed; …`, or
 /// `12 passed, 0 failed`.
-pub fn closing_line(line: &str) -> Option<(u64, u64)> {
+pub fn parse_summary_line(line: &str) -> Option<(u64, u64)> {
     let rest = line.strip_prefix("test result: ").unwrap_or(line);
     let words: Vec<&str> = rest.split_whitespace().collect();
     let before = |label: &str| {
-        let at = words.iter().position(|word| word.trim_end_matches([';', ',', '.']) == label)?;
-        words.get(at.checked_sub(1)?)?.parse().ok()
+        let index = words.iter().position(|word| word.trim_end_matches([';', ',', '.']) == label)?;
+        words.get(index.checked_sub(1)?)?.parse().ok()
     };
     // Other lines may contain both words too, but a summary line starts with its counts.
-    let is_closing = rest.len() < line.len() || words.get(1) == Some(&"passed,");
-    is_closing.then(|| Some((before("passed")?, before("failed")?))).flatten()
+    let is_summary = rest.len() < line.len() || words.get(1) == Some(&"passed,");
+    is_summary.then(|| Some((before("passed")?, before("failed")?))).flatten()
 }
 
 #[cfg(test)]
@@ -126,25 +126,25 @@ mod tests {
     use super::*;
 
     #[test]
-    fn closing_lines_give_their_counts() {
-        for (line, wanted) in [
+    fn summary_lines_are_parsed() {
+        for (line, expected) in [
             ("test result: FAILED. 12 passed; 3 failed; 0 ignored; 0 filtered out", Some((12, 3))),
             ("41 passed, 0 failed", Some((41, 0))),
             ("41 passed, 0 failed, 7 skipped", Some((41, 0))),
             ("running 12 tests", None),
             ("  kcat: 35 passed, 0 failed", None),
         ] {
-            assert_eq!(closing_line(line), wanted, "{line}");
+            assert_eq!(parse_summary_line(line), expected, "{line}");
         }
     }
 
     #[test]
     fn skipped_entries_fail_a_strict_run() {
         let mut report = Report::default();
-        report.add(Entry { passed: 1, ..Entry::default() });
-        assert!(report.close(true, Duration::ZERO).is_ok());
-        report.add(Entry { skipped: Some("no java".to_owned()), ..Entry::default() });
-        assert!(report.close(false, Duration::ZERO).is_ok());
-        assert!(report.close(true, Duration::ZERO).is_err());
+        report.add(ReportEntry { passed: 1, ..ReportEntry::default() });
+        assert!(report.finish(true, Duration::ZERO).is_ok());
+        report.add(ReportEntry { skipped: Some("no java".to_owned()), ..ReportEntry::default() });
+        assert!(report.finish(false, Duration::ZERO).is_ok());
+        assert!(report.finish(true, Duration::ZERO).is_err());
     }
 }

@@ -15,8 +15,8 @@ pub fn free_port() -> Result<u16> {
     Ok(TcpListener::bind("127.0.0.1:0")?.local_addr()?.port())
 }
 
-/// Returns the settings for a single-node Apache Kafka cluster with its data in `folder`.
-pub fn single_kafka(folder: &Path, port: u16, controller_port: u16) -> String {
+/// Returns the settings for a single-node Apache Kafka cluster with its data in `directory`.
+pub fn single_node_kafka_settings(directory: &Path, port: u16, controller_port: u16) -> String {
     format!(
         "process.roles=broker,controller\nnode.id=1\n\
          controller.quorum.voters=1@127.0.0.1:{controller_port}\n\
@@ -28,7 +28,7 @@ pub fn single_kafka(folder: &Path, port: u16, controller_port: u16) -> String {
          transaction.state.log.replication.factor=1\ntransaction.state.log.min.isr=1\n\
          share.coordinator.state.topic.replication.factor=1\n\
          share.coordinator.state.topic.min.isr=1\n",
-        folder.join("data").display()
+        directory.join("data").display()
     )
 }
 

@@ -85,19 +85,19 @@ impl TestSuite {
 
 /// Returns the named suites, or all suites if `names` is empty. A name without an exact match is
 /// treated as a prefix.
-pub fn select(lanes: Vec<TestSuite>, names: &[String]) -> Result<Vec<TestSuite>> {
+pub fn select(suites: Vec<TestSuite>, names: &[String]) -> Result<Vec<TestSuite>> {
     if names.is_empty() {
-        return Ok(lanes);
+        return Ok(suites);
     }
-    let matches = |lane: &TestSuite, name: &String| {
-        let is_prefix = lanes.iter().all(|other| other.name != *name);
-        lane.name == *name || is_prefix && lane.name.starts_with(name)
+    let matches = |suite: &TestSuite, name: &String| {
+        let is_prefix = suites.iter().all(|other| other.name != *name);
+        suite.name == *name || is_prefix && suite.name.starts_with(name)
     };
     for name in names {
-        let exists = lanes.iter().any(|lane| matches(lane, name));
+        let exists = suites.iter().any(|suite| matches(suite, name));
         ensure!(exists, "no test suite starts with {name}\nhint: --list shows the test suites");
     }
-    Ok(lanes.iter().filter(|lane| names.iter().any(|name| matches(lane, name))).cloned().collect())
+    Ok(suites.iter().filter(|suite| names.iter().any(|name| matches(suite, name))).cloned().collect())
 }
 
 #[cfg(test)]
@@ -105,13 +105,13 @@ mod tests {
     use super::*;
 
     fn selected(name: &str) -> Result<Vec<String>> {
-        let lanes = ["groups", "groups-long", "java"].map(|name| TestSuite::new(name, 1.0, &[]));
-        let lanes = select(lanes.to_vec(), &[name.to_owned()])?;
-        Ok(lanes.into_iter().map(|lane| lane.name).collect())
+        let suites = ["groups", "groups-long", "java"].map(|name| TestSuite::new(name, 1.0, &[]));
+        let suites = select(suites.to_vec(), &[name.to_owned()])?;
+        Ok(suites.into_iter().map(|suite| suite.name).collect())
     }
 
     #[test]
-    fn an_exact_name_selects_one_lane_and_a_prefix_several() {
+    fn an_exact_name_selects_one_suite_and_a_prefix_several() {
         assert_eq!(selected("groups").unwrap(), ["groups"]);
         assert_eq!(selected("gro").unwrap(), ["groups", "groups-long"]);
         assert!(selected("kcat").is_err());

@@ -22,7 +22,7 @@ const SLOW_CLASSES: [(&str, u8, f64); 9] = [
 ];
 
 /// Short suites whose input depends on the seed.
-const SEEDED_SHORT_LANES: [&str; 2] = ["exchange", "drill-java-2"];
+const SEEDED_SHORT_SUITES: [&str; 2] = ["exchange", "drill-java-2"];
 
 const MINUTES: &str = "OTTLA_TEST_MINUTES";
 const ROUNDS: &str = "OTTLA_TEST_ROUNDS";
@@ -50,13 +50,13 @@ pub fn short() -> Vec<TestSuite> {
         TestSuite::new("differ", 5.0, &["differ", "--short"]),
         TestSuite::new("nginx", 1.0, &["nginx"]),
         TestSuite::xtask("packages", 2.0, &["package", "--trial", "--folder", "package-trial"]),
-        drill("java", "2"),
+        crash_test("java", "2"),
     ]
 }
 
 /// Returns the suites that run only when named, or in the soak test.
 pub fn long(root: &Path) -> Result<Vec<TestSuite>> {
-    let mut lanes = vec![
+    let mut suites = vec![
         TestSuite::new("differ-all", 8.0, &["differ"]),
         TestSuite::new("kafka-tools-long", 3.0, &["conformance", "kafka-tools", "--part", "long"]),
         TestSuite::new("groups-long", 3.0, &["conformance", "groups", "--part", "long"]),
@@ -75,30 +75,30 @@ pub fn long(root: &Path) -> Result<Vec<TestSuite>> {
     ];
     for part in ["controller", "quorum", "voters"] {
         let name = format!("mixed-cluster-{part}");
-        lanes.push(TestSuite::new(&name, 5.0, &["conformance", "cluster", "--only", part]));
+        suites.push(TestSuite::new(&name, 5.0, &["conformance", "cluster", "--only", part]));
     }
-    lanes.extend(system_tests());
-    lanes.extend(simulations());
+    suites.extend(system_tests());
+    suites.extend(simulations());
     for program in ["java", "confluent-kafka", "aiokafka", "ottla"] {
         let versions =
             ["0", "1", "2"].into_iter().filter(|version| (program, *version) != ("java", "2"));
-        lanes.extend(versions.map(|version| drill(program, version)));
+        suites.extend(versions.map(|version| crash_test(program, version)));
     }
     for database in ["postgres", "mysql", "mariadb"] {
         let converters = ["avro", "protobuf", "json_schema", "json_with_schemas"];
-        lanes.extend(converters.map(|converter| change_data(&format!("{database}-{converter}"))));
+        suites.extend(converters.map(|converter| change_data(&format!("{database}-{converter}"))));
     }
-    lanes.extend(kafka_tests(root, "kafka-tests", "KafkaTests.java")?);
-    lanes.extend(kafka_tests(root, "kafka-requests", "requests/KafkaRequests.java")?);
-    Ok(lanes)
+    suites.extend(kafka_tests(root, "kafka-tests", "KafkaTests.java")?);
+    suites.extend(kafka_tests(root, "kafka-requests", "requests/KafkaRequests.java")?);
+    Ok(suites)
 }
 
 /// Returns the suites of the soak test: all long suites, and the short suites that depend on the
 /// seed.
 pub fn soak(root: &Path) -> Result<Vec<TestSuite>> {
-    let mut lanes = long(root)?;
-    lanes.extend(short().into_iter().filter(|lane| SEEDED_SHORT_LANES.contains(&&*lane.name)));
-    Ok(lanes)
+    let mut suites = long(root)?;
+    suites.extend(short().into_iter().filter(|suite| SEEDED_SHORT_SUITES.contains(&&*suite.name)));
+    Ok(suites)
 }
 
 /// Rust tests that start real processes.
@@ -126,8 +126,8 @@ fn system_tests() -> Vec<TestSuite> {
 fn simulations() -> Vec<TestSuite> {
     let disk = |durability: &str| {
         let arguments = ["sim", "--seeds", "3000", "--durability", durability];
-        let lane = TestSuite::xtask(&format!("disk-seeds-{durability}"), 2.0, &arguments);
-        TestSuite { seed_input: SeedInput::FromOption, ..lane }
+        let suite = TestSuite::xtask(&format!("disk-seeds-{durability}"), 2.0, &arguments);
+        TestSuite { seed_input: SeedInput::FromOption, ..suite }
     };
     let client = TestSuite::tests("client-seeds", 2.0, "--test simulation");
     let client = TestSuite { seed_input: SeedInput::ClientRange, ..client }.with_seed(1000);
@@ -154,7 +154,7 @@ fn simulations() -> Vec<TestSuite> {
 
 /// Returns a crash test in which `program` copies records exactly once while the node is killed, at
 /// the given `transaction.version`.
-fn drill(program: &str, version: &str) -> TestSuite {
+fn crash_test(program: &str, version: &str) -> TestSuite {
     let name = format!("drill-{program}-{version}");
     TestSuite::new(
         &name,
@@ -179,7 +179,7 @@ fn kafka_tests(root: &Path, suite: &str, file: &str) -> Result<Vec<TestSuite>> {
     let path = root.join("tests/conformance/kafka-tests").join(file);
     let text = fs::read_to_string(&path).with_context(|| path.display().to_string())?;
     let list = text.split("CLASSES = List.of(").nth(1).and_then(|rest| rest.split(");").next());
-    let mut lanes = Vec::new();
+    let mut suites = Vec::new();
     for class in list.unwrap_or_default().split('"').filter(|part| part.contains("Test")) {
         let class = class.rsplit('.').next().unwrap_or(class);
         let slow = SLOW_CLASSES.iter().find(|(name, ..)| *name == class);
@@ -189,11 +189,11 @@ fn kafka_tests(root: &Path, suite: &str, file: &str) -> Result<Vec<TestSuite>> {
                 1 => (format!("{suite}-{class}"), format!("{class}.")),
                 _ => (format!("{suite}-{class}-{part}"), format!("{class}.@{part}/{parts}")),
             };
-            lanes.push(TestSuite::new(&name, minutes, &["conformance", suite, "--only", &only]));
+            suites.push(TestSuite::new(&name, minutes, &["conformance", suite, "--only", &only]));
         }
     }
-    ensure!(!lanes.is_empty(), "{} lists no classes", path.display());
-    Ok(lanes)
+    ensure!(!suites.is_empty(), "{} lists no classes", path.display());
+    Ok(suites)
 }
 
 #[cfg(test)]
@@ -203,19 +203,19 @@ mod tests {
     use super::*;
 
     #[test]
-    fn lane_names_are_unique() {
+    fn suite_names_are_unique() {
         let long = long(tooling::root()).expect("the list of Kafka's tests");
         assert!(long.len() > 50, "{}", long.len());
-        let lanes: Vec<TestSuite> = short().into_iter().chain(long).collect();
-        let names: BTreeSet<&str> = lanes.iter().map(|lane| lane.name.as_str()).collect();
-        assert_eq!(names.len(), lanes.len());
+        let suites: Vec<TestSuite> = short().into_iter().chain(long).collect();
+        let names: BTreeSet<&str> = suites.iter().map(|suite| suite.name.as_str()).collect();
+        assert_eq!(names.len(), suites.len());
     }
 
     #[test]
-    fn the_soak_includes_the_seeded_short_lanes() {
-        let lanes = soak(tooling::root()).expect("the list of Kafka's tests");
-        for name in SEEDED_SHORT_LANES {
-            assert!(lanes.iter().any(|lane| lane.name == name), "{name}");
+    fn the_soak_includes_the_seeded_short_suites() {
+        let suites = soak(tooling::root()).expect("the list of Kafka's tests");
+        for name in SEEDED_SHORT_SUITES {
+            assert!(suites.iter().any(|lane| lane.name == name), "{name}");
         }
     }
 }

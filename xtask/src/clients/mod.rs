@@ -18,7 +18,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, bail};
-use tooling::{Report, linted, target_folder};
+use tooling::{Report, cargo_with_lints, target_directory};
 
 use crate::programs;
 use work::Programs;
@@ -45,26 +45,26 @@ pub struct Options {
 
 /// Runs the selected suites and returns an error if any of them fails.
 pub fn run(root: &Path, options: &Options) -> Result<()> {
-    let lanes = if options.suites.is_empty() && !options.list {
+    let suites = if options.suites.is_empty() && !options.list {
         lanes::short()
     } else {
         lane::select([lanes::short(), lanes::long(root)?].concat(), &options.suites)?
     };
     if options.list {
-        for lane in &lanes {
-            println!("{:4.1} min  {}", lane.minutes, lane.name);
+        for suite in &suites {
+            println!("{:4.1} min  {}", suite.minutes, suite.name);
         }
         return Ok(());
     }
-    let lanes = match options.seed {
-        Some(seed) => lanes.into_iter().map(|lane| lane.with_seed(seed)).collect(),
-        None => lanes,
+    let suites = match options.seed {
+        Some(seed) => suites.into_iter().map(|suite| suite.with_seed(seed)).collect(),
+        None => suites,
     };
-    let begun = Instant::now();
+    let started_at = Instant::now();
     let programs = build_programs(root, options.binary.as_deref())?;
     let mut report = Report::default();
-    work::side_by_side(root, &programs, lanes, usize::from(options.jobs), &mut report)?;
-    report.close(true, begun.elapsed())
+    work::run_in_parallel(root, &programs, suites, usize::from(options.jobs), &mut report)?;
+    report.finish(true, started_at.elapsed())
 }
 
 /// Builds the programs that the suites run. `binary` overrides the test build of the node.
@@ -82,13 +82,13 @@ pub fn build_programs(root: &Path, binary: Option<&Path>) -> Result<Programs> {
 /// This also builds the other programs that the suites need. Building only the binary would omit
 /// the features enabled by test dependencies, and recompile many crates.
 fn build(root: &Path) -> Result<PathBuf> {
-    let begun = Instant::now();
-    let mut cargo = linted(root, &["test", "--quiet", "--workspace", "--no-run"])?;
+    let started_at = Instant::now();
+    let mut cargo = cargo_with_lints(root, &["test", "--quiet", "--workspace", "--no-run"])?;
     if !cargo.status().context("cannot run cargo")?.success() {
         bail!("the node does not compile");
     }
-    if begun.elapsed() > Duration::from_secs(10) {
-        println!("== built the node in {:.1} min", begun.elapsed().as_secs_f64() / 60.0);
+    if started_at.elapsed() > Duration::from_secs(10) {
+        println!("== built the node in {:.1} min", started_at.elapsed().as_secs_f64() / 60.0);
     }
-    Ok(target_folder(root).join("debug/ottla"))
+    Ok(target_directory(root).join("debug/ottla"))
 }

@@ -8,7 +8,7 @@ use std::sync::{Mutex, PoisonError, mpsc};
 use std::time::Instant;
 
 use anyhow::{Context as _, Result};
-use tooling::{Entry, Report, closing_line, linted, log_folder, target_folder};
+use tooling::{ReportEntry, Report, parse_summary_line, cargo_with_lints, log_directory, target_directory};
 
 use super::lane::{Program, TestSuite};
 use crate::test::SKIP_MARKER;
@@ -24,30 +24,30 @@ pub struct Programs {
 }
 
 /// Runs the suites, longest first, `jobs` at a time.
-pub fn side_by_side(
+pub fn run_in_parallel(
     root: &Path,
     programs: &Programs,
-    mut lanes: Vec<TestSuite>,
+    mut suites: Vec<TestSuite>,
     jobs: usize,
     report: &mut Report,
 ) -> Result<()> {
-    lanes.sort_by(|one, other| other.minutes.total_cmp(&one.minutes));
-    let waiting = Mutex::new(VecDeque::from(lanes));
-    let next = || waiting.lock().unwrap_or_else(PoisonError::into_inner).pop_front();
+    suites.sort_by(|one, other| other.minutes.total_cmp(&one.minutes));
+    let queue = Mutex::new(VecDeque::from(suites));
+    let next = || queue.lock().unwrap_or_else(PoisonError::into_inner).pop_front();
     std::thread::scope(|scope| {
-        let (ended, entries) = mpsc::channel();
+        let (sender, entries) = mpsc::channel();
         for _ in 0..jobs {
-            let ended = ended.clone();
+            let sender = sender.clone();
             let next = &next;
             scope.spawn(move || {
-                while let Some(lane) = next() {
-                    let log = log_folder(root).join(format!("lane-{}.log", lane.name));
+                while let Some(suite) = next() {
+                    let log = log_directory(root).join(format!("lane-{}.log", suite.name));
                     // The receiver lives as long as the scope.
-                    let _ = ended.send(run(root, programs, &lane, &log));
+                    let _ = sender.send(run(root, programs, &suite, &log));
                 }
             });
         }
-        drop(ended);
+        drop(sender);
         for entry in entries {
             report.add(entry?);
         }
@@ -57,21 +57,21 @@ pub fn side_by_side(
 
 /// Runs one suite with its output redirected to `path`, and prints the end of that file if the
 /// suite fails.
-pub fn run(root: &Path, programs: &Programs, lane: &TestSuite, path: &Path) -> Result<Entry> {
-    let begun = Instant::now();
-    fs::create_dir_all(log_folder(root))?;
+pub fn run(root: &Path, programs: &Programs, suite: &TestSuite, path: &Path) -> Result<ReportEntry> {
+    let started_at = Instant::now();
+    fs::create_dir_all(log_directory(root))?;
     let log = File::create(path).with_context(|| path.display().to_string())?;
-    let mut command = match lane.program {
+    let mut command = match suite.program {
         Program::Judges => Command::new(&programs.judges),
         // The test build has replaced the running executable, so the path from `current_exe` no
         // longer exists.
-        Program::Xtask => Command::new(target_folder(root).join("debug/xtask")),
-        Program::Cargo => linted(root, &[])?,
+        Program::Xtask => Command::new(target_directory(root).join("debug/xtask")),
+        Program::Cargo => cargo_with_lints(root, &[])?,
     };
-    command.args(&lane.arguments).envs(lane.environment.iter().cloned());
-    if lane.program == Program::Cargo {
+    command.args(&suite.arguments).envs(suite.environment.iter().cloned());
+    if suite.program == Program::Cargo {
         // Without this option, the harness hides the line that a skipped test prints.
-        if !lane.arguments.iter().any(|argument| argument == "--") {
+        if !suite.arguments.iter().any(|argument| argument == "--") {
             command.arg("--");
         }
         command.arg("--show-output");
@@ -81,14 +81,14 @@ pub fn run(root: &Path, programs: &Programs, lane: &TestSuite, path: &Path) -> R
     let status = command.status().with_context(|| format!("cannot start {command:?}"))?;
     let text = fs::read(path)?;
     let text = String::from_utf8_lossy(&text);
-    let mut closing = text.lines().filter_map(closing_line);
-    let (passed, mut failed) = match lane.program {
-        Program::Judges | Program::Xtask => closing.next_back().unwrap_or_default(),
-        Program::Cargo => closing.fold((0, 0), |sum, (good, bad)| (sum.0 + good, sum.1 + bad)),
+    let mut summaries = text.lines().filter_map(parse_summary_line);
+    let (passed, mut failed) = match suite.program {
+        Program::Judges | Program::Xtask => summaries.next_back().unwrap_or_default(),
+        Program::Cargo => summaries.fold((0, 0), |sum, (good, bad)| (sum.0 + good, sum.1 + bad)),
     };
-    if lane.program == Program::Cargo {
+    if suite.program == Program::Cargo {
         for line in text.lines().filter(|line| line.starts_with(SKIP_MARKER)) {
-            println!("not ok {}: {line}\n  hint: .ci/run installs the servers", lane.name);
+            println!("not ok {}: {line}\n  hint: .ci/run installs the servers", suite.name);
             failed += 1;
         }
     }
@@ -102,11 +102,11 @@ pub fn run(root: &Path, programs: &Programs, lane: &TestSuite, path: &Path) -> R
         let shown = &lines[lines.len().saturating_sub(SHOWN_LINES_MAX)..];
         println!(
             "== {} failed; last lines of {}:\n{}",
-            lane.name,
+            suite.name,
             path.display(),
             shown.join("\n")
         );
     }
-    let name = lane.name.clone();
-    Ok(Entry { name, passed, failed, skipped: None, took: begun.elapsed() })
+    let name = suite.name.clone();
+    Ok(ReportEntry { name, passed, failed, skipped: None, elapsed: started_at.elapsed() })
 }

@@ -62,7 +62,7 @@ impl Toolchain {
 
     /// Builds the `ottla` binary and returns its path.
     pub fn build(&self) -> Result<PathBuf> {
-        commands::run(&mut self.cargo(self.build_verb(), &["ottla-cli"])?)?;
+        commands::run(&mut self.cargo(self.build_subcommand(), &["ottla-cli"])?)?;
         Ok(self.binary())
     }
 
@@ -70,7 +70,7 @@ impl Toolchain {
     ///
     /// Clippy's driver is the compiler, so one compilation serves both the lints and the linker.
     pub fn build_with_lints(&self, packages: &[&str]) -> Result<PathBuf> {
-        let mut command = self.cargo(self.build_verb(), packages)?;
+        let mut command = self.cargo(self.build_subcommand(), packages)?;
         tooling::add_lints(&mut command, &self.sysroot)?;
         if self.target.os == Os::Windows {
             command.env("CLIPPY_ARGS", WINDOWS_LINTS.join(CLIPPY_SEPARATOR));
@@ -86,12 +86,12 @@ impl Toolchain {
         commands::run(&mut command)
     }
 
-    fn build_verb(&self) -> &'static str {
+    fn build_subcommand(&self) -> &'static str {
         if self.zig.is_some() { "zigbuild" } else { "build" }
     }
 
-    fn cargo(&self, verb: &str, packages: &[&str]) -> Result<Command> {
-        let mut folders = Vec::from_iter(self.zig.clone());
+    fn cargo(&self, subcommand: &str, packages: &[&str]) -> Result<Command> {
+        let mut directories = Vec::from_iter(self.zig.clone());
         let mut triple = self.target.triple();
         if self.target.os == Os::Linux {
             triple = format!("{triple}.{GLIBC_BASELINE}");
@@ -99,7 +99,7 @@ impl Toolchain {
         let program = self.zig.as_ref().map_or("cargo".into(), |zig| zig.join("cargo-zigbuild"));
         let mut command = Command::new(program);
         command.args([
-            verb,
+            subcommand,
             "--locked",
             "--keep-going",
             "--target",
@@ -118,9 +118,9 @@ impl Toolchain {
             // libraries.
             command.env("CARGO", bin.join("cargo")).env("RUSTC", bin.join("rustc"));
             command.env_remove("RUSTUP_TOOLCHAIN").env_remove("LD_LIBRARY_PATH");
-            folders.insert(0, bin);
+            directories.insert(0, bin);
         }
-        command.env("PATH", path_with(folders)?).env("CARGO_TARGET_DIR", self.target_folder());
+        command.env("PATH", path_with(directories)?).env("CARGO_TARGET_DIR", self.target_directory());
         // The build script of ottla-cli then avoids linker options that need a recent glibc.
         command.env("OTTLA_PORTABLE", "1");
         // Debug information would multiply the time that packing a development build takes.
@@ -130,9 +130,9 @@ impl Toolchain {
 
     /// Returns a separate directory for each compiler. In a shared directory they would invalidate
     /// each other's build scripts.
-    fn target_folder(&self) -> PathBuf {
+    fn target_directory(&self) -> PathBuf {
         let name = if self.builds_std { "cross/build-std" } else { "cross/rustup" };
-        self.root.join(tooling::target_folder(&self.root)).join(name)
+        self.root.join(tooling::target_directory(&self.root)).join(name)
     }
 
     fn binary(&self) -> PathBuf {
@@ -141,7 +141,7 @@ impl Toolchain {
             "bench" => "release",
             other => other,
         };
-        self.target_folder()
+        self.target_directory()
             .join(self.target.triple())
             .join(profile)
             .join(self.target.binary_name())
@@ -151,13 +151,13 @@ impl Toolchain {
 /// Writes the two objects that rustc links into every MinGW program, and that `-Zbuild-std` does not build.
 ///
 /// They register unwind information on 32-bit x86 only, so empty objects are correct for x86-64.
-fn add_startup_objects(root: &Path, folder: &Path) -> Result<()> {
-    fs::create_dir_all(folder)?;
+fn add_startup_objects(root: &Path, directory: &Path) -> Result<()> {
+    fs::create_dir_all(directory)?;
     for object in ["rsbegin.o", "rsend.o"] {
-        if !folder.join(object).exists() {
-            fs::write(folder.join("empty.c"), "")?;
+        if !directory.join(object).exists() {
+            fs::write(directory.join("empty.c"), "")?;
             commands::run(
-                windows_cc(root)?.args(["-c", "empty.c", "-o", object]).current_dir(folder),
+                windows_cc(root)?.args(["-c", "empty.c", "-o", object]).current_dir(directory),
             )?;
         }
     }
@@ -174,14 +174,14 @@ pub(super) fn windows_cc(root: &Path) -> Result<Command> {
 /// Installs zig and cargo-zigbuild from PyPI, and returns the directory that contains their
 /// executables.
 fn install_zig(root: &Path) -> Result<PathBuf> {
-    let clients = Clients { root: root.to_owned(), cache: tooling::cache_folder()? };
-    let folder = clients.cache.join("zig");
+    let clients = Clients { root: root.to_owned(), cache: tooling::cache_directory()? };
+    let directory = clients.cache.join("zig");
     clients
-        .python_environment(&folder, &root.join("packaging/requirements.txt"))
+        .python_environment(&directory, &root.join("packaging/requirements.txt"))
         .map_err(|error| {
             anyhow!("cannot install zig: {error:#}\nhint: it needs Python 3 with venv (Debian: python3-venv)")
         })?;
-    Ok(folder.join("bin"))
+    Ok(directory.join("bin"))
 }
 
 /// Reads the pinned Rust release from `rust-toolchain.toml`.

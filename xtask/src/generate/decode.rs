@@ -1,6 +1,6 @@
 //! Generates the code that decodes a struct.
 
-use super::structs::{Schema, Shape, StructField, Structure};
+use super::structs::{Schema, FieldType, StructField, Structure};
 use super::versions::{Condition, Versions};
 use anyhow::Result;
 use std::fmt::Write;
@@ -95,11 +95,11 @@ fn present_value(
     flexible: &str,
 ) -> Result<String> {
     let versions = structure.versions.intersect(field.versions);
-    let plain = read(schema, &field.shape, flexible, versions, false)?;
+    let plain = read(schema, &field.field_type, flexible, versions, false)?;
     if !field.optional {
         return Ok(plain);
     }
-    let mut nullable = read(schema, &field.shape, flexible, versions, true)?;
+    let mut nullable = read(schema, &field.field_type, flexible, versions, true)?;
     if field.tag.is_some() {
         nullable = nullable.replace("nullable_struct", "nullable_tagged_struct");
     }
@@ -108,26 +108,26 @@ fn present_value(
 
 fn read(
     schema: &Schema<'_>,
-    shape: &Shape,
+    field_type: &FieldType,
     flexible: &str,
     versions: Versions,
     nullable: bool,
 ) -> Result<String> {
     let prefix = if nullable { "nullable_" } else { "" };
-    Ok(match shape {
-        Shape::Bool | Shape::Number(_) | Shape::Uuid => format!("reader.{}()?", shape.method()),
-        Shape::String | Shape::Bytes | Shape::Records => {
-            format!("reader.{prefix}{}({flexible})?", shape.method())
+    Ok(match field_type {
+        FieldType::Bool | FieldType::Number(_) | FieldType::Uuid => format!("reader.{}()?", field_type.method()),
+        FieldType::String | FieldType::Bytes | FieldType::Records => {
+            format!("reader.{prefix}{}({flexible})?", field_type.method())
         }
-        Shape::Struct(name) if nullable => {
+        FieldType::Struct(name) if nullable => {
             format!("reader.nullable_struct(|reader| {name}::decode(reader, version))?")
         }
-        Shape::Struct(name) => format!("{name}::decode(reader, version)?"),
-        Shape::Array(element) => {
+        FieldType::Struct(name) => format!("{name}::decode(reader, version)?"),
+        FieldType::Array(element) => {
             let bytes_min = schema.bytes_min(element, versions)?;
             let inner = match &**element {
                 plain if plain.is_plain() => format!("Reader::{}", plain.method()),
-                Shape::Struct(name) => format!("|reader| {name}::decode(reader, version)"),
+                FieldType::Struct(name) => format!("|reader| {name}::decode(reader, version)"),
                 other => {
                     let read = read(schema, other, flexible, versions, false)?;
                     format!("|reader| {}", read.trim_end_matches('?'))

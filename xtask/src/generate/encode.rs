@@ -1,7 +1,7 @@
 //! Generates the code that encodes a struct.
 
 use super::decode::flexible_argument;
-use super::structs::{Shape, StructField, Structure};
+use super::structs::{FieldType, StructField, Structure};
 use super::versions::Condition;
 use anyhow::Result;
 use std::fmt::Write;
@@ -15,7 +15,7 @@ pub fn body(structure: &Structure) -> Result<String> {
             Some(_) => String::new(),
             None => present_field(structure, field)?,
         };
-        let refuse = if field.ignorable {
+        let reject = if field.ignorable {
             String::new()
         } else {
             format!(
@@ -24,7 +24,7 @@ pub fn body(structure: &Structure) -> Result<String> {
                 field.kafka_name
             )
         };
-        let statement = match (&present, write.is_empty(), refuse.is_empty()) {
+        let statement = match (&present, write.is_empty(), reject.is_empty()) {
             (Condition::When(test), true, false) => {
                 let condition = field.differs_from_default()?;
                 format!(
@@ -36,9 +36,9 @@ pub fn body(structure: &Structure) -> Result<String> {
             (Condition::When(_), true, true) => String::new(),
             (Condition::When(test), false, true) => format!("if {test} {{ {write} }}"),
             (Condition::When(test), false, false) => {
-                format!("if {test} {{ {write} }} else {refuse}")
+                format!("if {test} {{ {write} }} else {reject}")
             }
-            _ => present.choose(&write, &refuse),
+            _ => present.choose(&write, &reject),
         };
         writeln!(statements, "{statement}")?;
     }
@@ -82,60 +82,60 @@ fn present_field(structure: &Structure, field: &StructField) -> Result<String> {
 fn with_flexible(structure: &Structure, field: &StructField, flexible: &str) -> Result<String> {
     let value = format!("self.{}", field.rust_name);
     if !field.optional {
-        return Ok(write(&field.shape, flexible, &value, false));
+        return Ok(write(&field.field_type, flexible, &value, false));
     }
     let versions = structure.versions.intersect(field.versions);
-    let borrowed = match field.shape {
-        Shape::String | Shape::Array(_) => format!("{value}.as_deref()"),
+    let borrowed = match field.field_type {
+        FieldType::String | FieldType::Array(_) => format!("{value}.as_deref()"),
         _ => format!("{value}.as_ref()"),
     };
-    let mut nullable = write(&field.shape, flexible, &borrowed, true);
+    let mut nullable = write(&field.field_type, flexible, &borrowed, true);
     if field.tag.is_some() {
         nullable = nullable.replace("nullable_struct", "nullable_tagged_struct");
     }
     let required = format!("Writer::required({borrowed}, {:?}, version)?", field.kafka_name);
-    let plain = write_borrowed(&field.shape, flexible, &required);
+    let plain = write_borrowed(&field.field_type, flexible, &required);
     Ok(field.nullable.condition(versions).choose(&nullable, &plain))
 }
 
 /// Returns the code that encodes an owned value or, if `nullable`, an `Option` of a reference.
-fn write(shape: &Shape, flexible: &str, value: &str, nullable: bool) -> String {
-    match shape {
-        Shape::Bool | Shape::Number(_) | Shape::Uuid => {
-            format!("writer.{}({value});", shape.method())
+fn write(field_type: &FieldType, flexible: &str, value: &str, nullable: bool) -> String {
+    match field_type {
+        FieldType::Bool | FieldType::Number(_) | FieldType::Uuid => {
+            format!("writer.{}({value});", field_type.method())
         }
-        _ if nullable => match shape {
-            Shape::Struct(_) => format!(
+        _ if nullable => match field_type {
+            FieldType::Struct(_) => format!(
                 "writer.nullable_struct({value}, |writer, value| value.encode(writer, version))?;"
             ),
-            Shape::Array(element) => format!(
+            FieldType::Array(element) => format!(
                 "writer.nullable_array({flexible}, {value}, {})?;",
                 element_writer(element, flexible)
             ),
-            _ => format!("writer.nullable_{}({flexible}, {value})?;", shape.method()),
+            _ => format!("writer.nullable_{}({flexible}, {value})?;", field_type.method()),
         },
-        Shape::Struct(_) => format!("{value}.encode(writer, version)?;"),
-        _ => write_borrowed(shape, flexible, &format!("&{value}")),
+        FieldType::Struct(_) => format!("{value}.encode(writer, version)?;"),
+        _ => write_borrowed(field_type, flexible, &format!("&{value}")),
     }
 }
 
 /// Returns the code that encodes a borrowed value.
-fn write_borrowed(shape: &Shape, flexible: &str, value: &str) -> String {
-    match shape {
-        Shape::Struct(_) => format!("{value}.encode(writer, version)?;"),
-        Shape::Array(element) => {
+fn write_borrowed(field_type: &FieldType, flexible: &str, value: &str) -> String {
+    match field_type {
+        FieldType::Struct(_) => format!("{value}.encode(writer, version)?;"),
+        FieldType::Array(element) => {
             format!("writer.array({flexible}, {value}, {})?;", element_writer(element, flexible))
         }
-        _ => format!("writer.{}({flexible}, {value})?;", shape.method()),
+        _ => format!("writer.{}({flexible}, {value})?;", field_type.method()),
     }
 }
 
-fn element_writer(element: &Shape, flexible: &str) -> String {
+fn element_writer(element: &FieldType, flexible: &str) -> String {
     match element {
         plain if plain.is_plain() => {
             format!("|writer, element| {{ writer.{}(*element); Ok(()) }}", plain.method())
         }
-        Shape::Struct(_) => "|writer, element| element.encode(writer, version)".to_owned(),
+        FieldType::Struct(_) => "|writer, element| element.encode(writer, version)".to_owned(),
         other => {
             let write = write_borrowed(other, flexible, "element");
             format!("|writer, element| {}", write.trim_end_matches("?;"))

@@ -31,7 +31,7 @@ pub fn files(schemas: &[Schema<'_>]) -> Result<BTreeMap<String, String>> {
     Ok(names.zip(contents).collect())
 }
 
-fn of_kind<'a>(
+fn filter_by_kind<'a>(
     definitions: &[&'a Definition],
     artifact: &str,
     kind: &str,
@@ -46,8 +46,8 @@ fn of_kind<'a>(
 }
 
 fn api_key(definitions: &[&Definition]) -> Result<String> {
-    let requests = of_kind(definitions, "kafka-clients", "request");
-    let responses = of_kind(definitions, "kafka-clients", "response");
+    let requests = filter_by_kind(definitions, "kafka-clients", "request");
+    let responses = filter_by_kind(definitions, "kafka-clients", "response");
     let (mut variants, mut from, mut facts, mut all) = Default::default();
     for ((key, request), (response_key, response)) in requests.iter().zip(&responses) {
         let name = request.name.strip_suffix("Request").context("invalid request name")?;
@@ -56,7 +56,7 @@ fn api_key(definitions: &[&Definition]) -> Result<String> {
         let listeners: Vec<String> = request
             .listeners
             .iter()
-            .map(|listener| format!("ListenerScope::{}", capital(listener)))
+            .map(|listener| format!("ListenerScope::{}", capitalize(listener)))
             .collect();
         let text: &mut String = &mut variants;
         writeln!(text, "/// Key {key}.\n{name} = {key},")?;
@@ -108,7 +108,7 @@ fn flexible_from(definition: &Definition) -> Result<String> {
     Ok(if flexible.is_empty() { "None".to_owned() } else { format!("Some({})", flexible.first) })
 }
 
-fn capital(word: &str) -> String {
+fn capitalize(word: &str) -> String {
     let (first, rest) = word.split_at(1);
     first.to_uppercase() + rest
 }
@@ -123,7 +123,7 @@ fn bodies(definitions: &[&Definition]) -> Result<String> {
     for (kind, suffix) in [("request", "Request"), ("response", "Response")] {
         let (mut variants, mut decode, mut key, mut encode, mut tree, mut from) =
             <(String, String, String, String, String, String)>::default();
-        for (_, definition) in of_kind(definitions, "kafka-clients", kind) {
+        for (_, definition) in filter_by_kind(definitions, "kafka-clients", kind) {
             let message = &definition.name;
             let name = message.strip_suffix(suffix).context("invalid request or response name")?;
             writeln!(variants, "/// `{message}`.\n{name}(Box<super::{message}>),")?;
@@ -185,8 +185,8 @@ fn coordinator_records(definitions: &[&Definition]) -> Result<String> {
         use bytes::Bytes;\n"
     );
     for (artifact, prefix, topic) in COORDINATORS {
-        let keys = of_kind(definitions, artifact, "coordinator-key");
-        let values = of_kind(definitions, artifact, "coordinator-value");
+        let keys = filter_by_kind(definitions, artifact, "coordinator-key");
+        let values = filter_by_kind(definitions, artifact, "coordinator-value");
         coordinator_keys(&mut text, prefix, topic, &keys)?;
         coordinator_values(&mut text, prefix, topic, &values)?;
     }
@@ -369,8 +369,8 @@ fn metadata_records(definitions: &[&Definition]) -> Result<String> {
         /// The only version of the framing.
         const FRAME_VERSION: u32 = 1;\n"
     );
-    let cluster = of_kind(definitions, "kafka-metadata", "metadata");
-    let remote = of_kind(definitions, "kafka-storage", "metadata");
+    let cluster = filter_by_kind(definitions, "kafka-metadata", "metadata");
+    let remote = filter_by_kind(definitions, "kafka-storage", "metadata");
     metadata_enum(&mut text, ["MetadataRecord", "__cluster_metadata"], &cluster)?;
     metadata_enum(&mut text, ["RemoteLogMetadataRecord", "__remote_log_metadata"], &remote)?;
     Ok(text)

@@ -20,15 +20,15 @@ const ARTIFACTS: [&str; 7] = [
 ];
 
 /// The directories inside the artifacts that contain only message definitions.
-const FOLDERS: [&str; 3] = ["common/message/", "common/metadata/", "message/"];
+const DIRECTORIES: [&str; 3] = ["common/message/", "common/metadata/", "message/"];
 
 /// Downloads the artifacts into `cache` with Maven, unless they are already cached.
 pub fn fetch(cache: &Path, version: &str) -> Result<PathBuf> {
-    let folder = cache.join(version);
-    if ARTIFACTS.iter().all(|artifact| jar(&folder, artifact, version).exists()) {
-        return Ok(folder);
+    let directory = cache.join(version);
+    if ARTIFACTS.iter().all(|artifact| jar(&directory, artifact, version).exists()) {
+        return Ok(directory);
     }
-    fs::create_dir_all(&folder)?;
+    fs::create_dir_all(&directory)?;
     let dependencies: String = ARTIFACTS
         .iter()
         .map(|artifact| {
@@ -43,14 +43,14 @@ pub fn fetch(cache: &Path, version: &str) -> Result<PathBuf> {
          <artifactId>definitions</artifactId><version>1</version>\
          <dependencies>{dependencies}</dependencies></project>"
     );
-    let project_file = folder.join("pom.xml");
+    let project_file = directory.join("pom.xml");
     fs::write(&project_file, project)?;
     let status = Command::new("mvn")
         .args(["--batch-mode", "--quiet", "dependency:copy-dependencies"])
         .arg("-DincludeGroupIds=org.apache.kafka")
         .arg("--file")
         .arg(&project_file)
-        .arg(format!("-DoutputDirectory={}", folder.display()))
+        .arg(format!("-DoutputDirectory={}", directory.display()))
         .status()
         .context(
             "cannot start mvn\nhint: install Maven, or pass a directory of jars with --jars",
@@ -58,14 +58,14 @@ pub fn fetch(cache: &Path, version: &str) -> Result<PathBuf> {
     if !status.success() {
         bail!("Maven could not fetch the artifacts of Apache Kafka {version}");
     }
-    Ok(folder)
+    Ok(directory)
 }
 
-/// Reads every definition of the artifacts in `folder`, sorted by name within an artifact.
-pub fn read_definitions(folder: &Path, version: &str) -> Result<Vec<Definition>> {
+/// Reads every definition of the artifacts in `directory`, sorted by name within an artifact.
+pub fn read_definitions(directory: &Path, version: &str) -> Result<Vec<Definition>> {
     let mut all = Vec::new();
     for artifact in ARTIFACTS {
-        let path = jar(folder, artifact, version);
+        let path = jar(directory, artifact, version);
         let file = File::open(&path).with_context(|| format!("cannot open {}", path.display()))?;
         let mut archive =
             ZipArchive::new(file).with_context(|| format!("cannot read {}", path.display()))?;
@@ -73,7 +73,7 @@ pub fn read_definitions(folder: &Path, version: &str) -> Result<Vec<Definition>>
         for index in 0..archive.len() {
             let mut entry = archive.by_index(index)?;
             let name = entry.name()?.into_owned();
-            if !name.ends_with(".json") || !FOLDERS.iter().any(|folder| name.starts_with(folder)) {
+            if !name.ends_with(".json") || !DIRECTORIES.iter().any(|directory| name.starts_with(directory)) {
                 continue;
             }
             let mut text = String::new();
@@ -89,6 +89,6 @@ pub fn read_definitions(folder: &Path, version: &str) -> Result<Vec<Definition>>
     Ok(all)
 }
 
-fn jar(folder: &Path, artifact: &str, version: &str) -> PathBuf {
-    folder.join(format!("{artifact}-{version}.jar"))
+fn jar(directory: &Path, artifact: &str, version: &str) -> PathBuf {
+    directory.join(format!("{artifact}-{version}.jar"))
 }

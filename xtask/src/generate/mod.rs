@@ -75,12 +75,12 @@ pub fn stale(root: &Path) -> Result<Vec<String>> {
 
 /// Reads the artifacts and writes the definitions.
 fn refresh(root: &Path, jars: Option<&Path>) -> Result<()> {
-    let folder = match jars {
-        Some(folder) => folder.to_owned(),
+    let directory = match jars {
+        Some(directory) => directory.to_owned(),
         None => jars::fetch(&root.join("target/kafka-definitions"), KAFKA_VERSION)?,
     };
-    let definitions = jars::read_definitions(&folder, KAFKA_VERSION)?;
-    println!("{} definitions read from {}", definitions.len(), folder.display());
+    let definitions = jars::read_definitions(&directory, KAFKA_VERSION)?;
+    println!("{} definitions read from {}", definitions.len(), directory.display());
     write_if_changed(&root.join(DEFINITIONS), &definitions::to_json(&definitions)?)?;
     Ok(())
 }
@@ -113,11 +113,11 @@ fn render(root: &Path, check: bool) -> Result<Vec<String>> {
     Ok(stale)
 }
 
-/// Returns the files in `folder` that the generator does not produce.
-fn orphans(folder: &Path, files: &BTreeMap<String, String>) -> Result<Vec<String>> {
-    fs::create_dir_all(folder)?;
+/// Returns the files in `directory` that the generator does not produce.
+fn orphans(directory: &Path, files: &BTreeMap<String, String>) -> Result<Vec<String>> {
+    fs::create_dir_all(directory)?;
     let mut orphans = Vec::new();
-    for entry in fs::read_dir(folder)? {
+    for entry in fs::read_dir(directory)? {
         let name = entry?.file_name().to_string_lossy().into_owned();
         if !files.contains_key(&name) {
             orphans.push(name);
@@ -128,9 +128,9 @@ fn orphans(folder: &Path, files: &BTreeMap<String, String>) -> Result<Vec<String
 
 /// Formats the files with the workspace's rustfmt and its settings.
 fn format(root: &Path, files: BTreeMap<String, String>) -> Result<BTreeMap<String, String>> {
-    let folder = root.join(format!("target/generated-messages-{}", std::process::id()));
-    fs::create_dir_all(&folder)?;
-    let paths: Vec<PathBuf> = files.keys().map(|name| folder.join(name)).collect();
+    let directory = root.join(format!("target/generated-messages-{}", std::process::id()));
+    fs::create_dir_all(&directory)?;
+    let paths: Vec<PathBuf> = files.keys().map(|name| directory.join(name)).collect();
     for (path, content) in paths.iter().zip(files.values()) {
         fs::write(path, content)?;
     }
@@ -138,18 +138,18 @@ fn format(root: &Path, files: BTreeMap<String, String>) -> Result<BTreeMap<Strin
         .arg("--config-path")
         .arg(root.join("rustfmt.toml"))
         // rustfmt also formats the other files, because they are submodules of this one.
-        .arg(folder.join("mod.rs"))
-        .arg(folder.join(render::TEST_TABLE))
+        .arg(directory.join("mod.rs"))
+        .arg(directory.join(render::TEST_TABLE))
         .status()
         .context("cannot start rustfmt")?;
     if !status.success() {
-        bail!("rustfmt failed on the generated code in {}", folder.display());
+        bail!("rustfmt failed on the generated code in {}", directory.display());
     }
     let names = files.into_keys();
     let formatted = names
-        .map(|name| Ok((name.clone(), fs::read_to_string(folder.join(&name))?)))
+        .map(|name| Ok((name.clone(), fs::read_to_string(directory.join(&name))?)))
         .collect::<Result<_>>()?;
-    fs::remove_dir_all(&folder)?;
+    fs::remove_dir_all(&directory)?;
     Ok(formatted)
 }
 

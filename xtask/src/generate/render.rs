@@ -139,7 +139,7 @@ fn heading(schema: &Schema<'_>) -> Result<String> {
     let definition = schema.definition;
     let mut heading = match (&*definition.kind, definition.api_key) {
         ("request" | "response", Some(key)) => {
-            format!("{} of API {key}", capital(&definition.kind))
+            format!("{} of API {key}", capitalize(&definition.kind))
         }
         ("metadata", Some(key)) => format!("Record {key} of `{}`", definition.artifact),
         ("coordinator-key", Some(key)) => {
@@ -148,12 +148,12 @@ fn heading(schema: &Schema<'_>) -> Result<String> {
         ("coordinator-value", Some(key)) => {
             format!("Value of record {key} of `{}`", definition.artifact)
         }
-        (kind, _) => format!("{} of `{}`", capital(kind), definition.artifact),
+        (kind, _) => format!("{} of `{}`", capitalize(kind), definition.artifact),
     };
-    write!(heading, "; versions {}", structs::spell(definition.valid()?))?;
+    write!(heading, "; versions {}", structs::format_versions(definition.valid()?))?;
     let flexible = definition.flexible()?;
     if !flexible.is_empty() {
-        write!(heading, ", flexible {}", structs::spell(flexible))?;
+        write!(heading, ", flexible {}", structs::format_versions(flexible))?;
     }
     if definition.latest_version_unstable {
         write!(heading, ", the latest unstable")?;
@@ -161,7 +161,7 @@ fn heading(schema: &Schema<'_>) -> Result<String> {
     Ok(heading + ".")
 }
 
-fn capital(word: &str) -> String {
+fn capitalize(word: &str) -> String {
     let (first, rest) = word.split_at(1);
     first.to_uppercase() + rest
 }
@@ -173,7 +173,7 @@ fn declaration(code: &mut String, structure: &Structure, facts: &str) -> Result<
     }
     writeln!(code, "/// {facts}\n#[derive({derives})]\npub struct {} {{", structure.name)?;
     for field in &structure.fields {
-        let facts = capital(&field.facts(structure.versions));
+        let facts = capitalize(&field.facts(structure.versions));
         writeln!(code, "/// {facts}.\npub {}: {},", field.rust_name, field.rust_type())?;
     }
     if structure.has_tagged_section() {

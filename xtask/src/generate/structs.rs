@@ -26,7 +26,7 @@ pub struct Structure {
 pub struct StructField {
     pub kafka_name: String,
     pub rust_name: String,
-    pub shape: Shape,
+    pub field_type: FieldType,
     pub versions: Versions,
     pub nullable: Versions,
     /// Whether its Rust type is an `Option`.
@@ -40,7 +40,7 @@ pub struct StructField {
 
 /// The type of a field.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Shape {
+pub enum FieldType {
     Bool,
     /// A number, by its Rust type.
     Number(&'static str),
@@ -49,7 +49,7 @@ pub enum Shape {
     Bytes,
     Records,
     Struct(String),
-    Array(Box<Shape>),
+    Array(Box<FieldType>),
 }
 
 impl<'a> Schema<'a> {
@@ -76,29 +76,29 @@ impl<'a> Schema<'a> {
 
     /// Returns the minimum encoded size of an element across `versions`, which is at least one
     /// byte.
-    pub fn bytes_min(&self, shape: &Shape, versions: Versions) -> Result<usize> {
-        let sizes = versions.each().map(|version| self.bytes_min_at(shape, false, version));
+    pub fn bytes_min(&self, field_type: &FieldType, versions: Versions) -> Result<usize> {
+        let sizes = versions.each().map(|version| self.bytes_min_at(field_type, false, version));
         Ok(sizes.collect::<Result<Vec<usize>>>()?.into_iter().min().unwrap_or(1).max(1))
     }
 
-    fn bytes_min_at(&self, shape: &Shape, nullable: bool, version: i16) -> Result<usize> {
+    fn bytes_min_at(&self, field_type: &FieldType, nullable: bool, version: i16) -> Result<usize> {
         let flexible = self.definition.flexible()?.contains(version);
-        Ok(match shape {
-            Shape::Bool | Shape::Number("i8") => 1,
-            Shape::Number("i16" | "u16") => 2,
-            Shape::Number("i32" | "u32") => 4,
-            Shape::Number(_) => 8,
-            Shape::Uuid => 16,
-            Shape::String | Shape::Bytes | Shape::Records | Shape::Array(_) if flexible => 1,
-            Shape::String => 2,
-            Shape::Bytes | Shape::Records | Shape::Array(_) => 4,
-            Shape::Struct(_) if nullable => 1,
-            Shape::Struct(name) => {
+        Ok(match field_type {
+            FieldType::Bool | FieldType::Number("i8") => 1,
+            FieldType::Number("i16" | "u16") => 2,
+            FieldType::Number("i32" | "u32") => 4,
+            FieldType::Number(_) => 8,
+            FieldType::Uuid => 16,
+            FieldType::String | FieldType::Bytes | FieldType::Records | FieldType::Array(_) if flexible => 1,
+            FieldType::String => 2,
+            FieldType::Bytes | FieldType::Records | FieldType::Array(_) => 4,
+            FieldType::Struct(_) if nullable => 1,
+            FieldType::Struct(name) => {
                 let mut size = usize::from(flexible);
                 for field in &self.structure(name)?.fields {
                     if field.tag.is_none() && field.versions.contains(version) {
                         let nullable = field.nullable.contains(version);
-                        size += self.bytes_min_at(&field.shape, nullable, version)?;
+                        size += self.bytes_min_at(&field.field_type, nullable, version)?;
                     }
                 }
                 size
@@ -150,7 +150,7 @@ impl Structure {
 
 impl StructField {
     fn new(field: &Field) -> Result<StructField> {
-        let shape = Shape::parse(&field.type_name)?;
+        let field_type = FieldType::parse(&field.type_name)?;
         let versions = field.versions()?;
         let nullable = field.nullable()?;
         let tagged = field.tagged()?;
@@ -166,9 +166,9 @@ impl StructField {
         Ok(StructField {
             kafka_name: naming::camel_case(&field.name),
             rust_name: naming::field(&field.name),
-            optional: shape == Shape::Records || !nullable.is_empty(),
+            optional: field_type == FieldType::Records || !nullable.is_empty(),
             nullable,
-            shape,
+            field_type,
             versions,
             tag: field.tag,
             never_flexible,
@@ -179,14 +179,14 @@ impl StructField {
 
     pub fn rust_type(&self) -> String {
         if self.optional {
-            format!("Option<{}>", self.shape.rust_type())
+            format!("Option<{}>", self.field_type.rust_type())
         } else {
-            self.shape.rust_type()
+            self.field_type.rust_type()
         }
     }
 
     pub fn defaults_to_null(&self) -> bool {
-        self.optional && (self.shape == Shape::Records || self.default.as_deref() == Some("null"))
+        self.optional && (self.field_type == FieldType::Records || self.default.as_deref() == Some("null"))
     }
 
     /// Returns the default value as a Rust expression.
@@ -194,19 +194,19 @@ impl StructField {
         if self.defaults_to_null() {
             return Ok("None".to_owned());
         }
-        let plain = match (&self.shape, self.default.as_deref()) {
-            (Shape::Bool, Some(text)) => text.to_lowercase(),
-            (Shape::Bool, None) => "false".to_owned(),
-            (Shape::Number("f64"), text) => format!("{:?}", text.unwrap_or("0").parse::<f64>()?),
-            (Shape::Number(_), text) => integer(text.unwrap_or("0"))?,
-            (Shape::String, Some(text)) => format!("{text:?}.to_owned()"),
-            (_, Some(text)) => bail!("unsupported default {text} for type {:?}", self.shape),
-            (Shape::String, None) => "String::new()".to_owned(),
-            (Shape::Uuid, None) => "Uuid::ZERO".to_owned(),
-            (Shape::Bytes, None) => "Bytes::new()".to_owned(),
-            (Shape::Array(_), None) => "Vec::new()".to_owned(),
-            (Shape::Struct(name), None) => format!("{name}::default()"),
-            (Shape::Records, None) => bail!("the default of a records field must be null"),
+        let plain = match (&self.field_type, self.default.as_deref()) {
+            (FieldType::Bool, Some(text)) => text.to_lowercase(),
+            (FieldType::Bool, None) => "false".to_owned(),
+            (FieldType::Number("f64"), text) => format!("{:?}", text.unwrap_or("0").parse::<f64>()?),
+            (FieldType::Number(_), text) => integer(text.unwrap_or("0"))?,
+            (FieldType::String, Some(text)) => format!("{text:?}.to_owned()"),
+            (_, Some(text)) => bail!("unsupported default {text} for type {:?}", self.field_type),
+            (FieldType::String, None) => "String::new()".to_owned(),
+            (FieldType::Uuid, None) => "Uuid::ZERO".to_owned(),
+            (FieldType::Bytes, None) => "Bytes::new()".to_owned(),
+            (FieldType::Array(_), None) => "Vec::new()".to_owned(),
+            (FieldType::Struct(name), None) => format!("{name}::default()"),
+            (FieldType::Records, None) => bail!("the default of a records field must be null"),
         };
         Ok(if self.optional { format!("Some({plain})") } else { plain })
     }
@@ -217,10 +217,10 @@ impl StructField {
             return Ok(self.defaults_to_null());
         }
         let plain = self.default_expression()?;
-        Ok(match self.shape {
-            Shape::Bool => plain == "false",
-            Shape::Number(_) => plain == "0" || plain == "0.0",
-            Shape::String => plain == "String::new()",
+        Ok(match self.field_type {
+            FieldType::Bool => plain == "false",
+            FieldType::Number(_) => plain == "0" || plain == "0.0",
+            FieldType::String => plain == "String::new()",
             _ => true,
         })
     }
@@ -232,13 +232,13 @@ impl StructField {
             return Ok(format!("{value}.is_some()"));
         }
         let default = self.default_expression()?;
-        Ok(match (&self.shape, self.optional) {
-            (Shape::Bool, false) if default == "true" => format!("!{value}"),
-            (Shape::Bool, false) => value,
-            (Shape::String, false) if self.default.is_none() => format!("!{value}.is_empty()"),
-            (Shape::String, false) => format!("{value} != {:?}", self.default),
-            (Shape::Bytes | Shape::Array(_), false) => format!("!{value}.is_empty()"),
-            (Shape::String | Shape::Bytes | Shape::Array(_), true) if self.default.is_none() => {
+        Ok(match (&self.field_type, self.optional) {
+            (FieldType::Bool, false) if default == "true" => format!("!{value}"),
+            (FieldType::Bool, false) => value,
+            (FieldType::String, false) if self.default.is_none() => format!("!{value}.is_empty()"),
+            (FieldType::String, false) => format!("{value} != {:?}", self.default),
+            (FieldType::Bytes | FieldType::Array(_), false) => format!("!{value}.is_empty()"),
+            (FieldType::String | FieldType::Bytes | FieldType::Array(_), true) if self.default.is_none() => {
                 format!("{value}.as_ref().is_none_or(|value| !value.is_empty())")
             }
             _ => format!("{value} != {default}"),
@@ -250,11 +250,11 @@ impl StructField {
         let mut facts = vec![match self.versions.condition(versions) {
             Condition::Always => "every version".to_owned(),
             Condition::Never => "no valid version".to_owned(),
-            Condition::When(_) => format!("versions {}", spell(self.versions)),
+            Condition::When(_) => format!("versions {}", format_versions(self.versions)),
         }];
         match self.nullable.condition(versions.intersect(self.versions)) {
             Condition::Always => facts.push("nullable".to_owned()),
-            Condition::When(_) => facts.push(format!("nullable {}", spell(self.nullable))),
+            Condition::When(_) => facts.push(format!("nullable {}", format_versions(self.nullable))),
             Condition::Never => {}
         }
         facts.extend(self.tag.map(|tag| format!("tag {tag}")));
@@ -265,7 +265,7 @@ impl StructField {
 }
 
 /// Formats a version range in the notation of Kafka's definitions.
-pub fn spell(versions: Versions) -> String {
+pub fn format_versions(versions: Versions) -> String {
     match versions {
         Versions { first, last } if first == last => first.to_string(),
         Versions { first, last: i16::MAX } => format!("{first}+"),
@@ -281,58 +281,58 @@ fn integer(text: &str) -> Result<String> {
     Ok(value.with_context(|| format!("default {text} is not an integer"))?.to_string())
 }
 
-impl Shape {
-    fn parse(text: &str) -> Result<Shape> {
+impl FieldType {
+    fn parse(text: &str) -> Result<FieldType> {
         if let Some(element) = text.strip_prefix("[]") {
-            return Ok(Shape::Array(Box::new(Shape::parse(element)?)));
+            return Ok(FieldType::Array(Box::new(FieldType::parse(element)?)));
         }
         Ok(match text {
-            "bool" => Shape::Bool,
-            "int8" => Shape::Number("i8"),
-            "int16" => Shape::Number("i16"),
-            "uint16" => Shape::Number("u16"),
-            "int32" => Shape::Number("i32"),
-            "uint32" => Shape::Number("u32"),
-            "int64" => Shape::Number("i64"),
-            "float64" => Shape::Number("f64"),
-            "uuid" => Shape::Uuid,
-            "string" => Shape::String,
-            "bytes" => Shape::Bytes,
-            "records" => Shape::Records,
-            name if name.starts_with(char::is_uppercase) => Shape::Struct(name.to_owned()),
+            "bool" => FieldType::Bool,
+            "int8" => FieldType::Number("i8"),
+            "int16" => FieldType::Number("i16"),
+            "uint16" => FieldType::Number("u16"),
+            "int32" => FieldType::Number("i32"),
+            "uint32" => FieldType::Number("u32"),
+            "int64" => FieldType::Number("i64"),
+            "float64" => FieldType::Number("f64"),
+            "uuid" => FieldType::Uuid,
+            "string" => FieldType::String,
+            "bytes" => FieldType::Bytes,
+            "records" => FieldType::Records,
+            name if name.starts_with(char::is_uppercase) => FieldType::Struct(name.to_owned()),
             other => bail!("unknown type {other}"),
         })
     }
 
     pub fn rust_type(&self) -> String {
         match self {
-            Shape::Bool => "bool".to_owned(),
-            Shape::Number(name) => (*name).to_owned(),
-            Shape::Uuid => "Uuid".to_owned(),
-            Shape::String => "String".to_owned(),
-            Shape::Bytes => "Bytes".to_owned(),
-            Shape::Records => "Records".to_owned(),
-            Shape::Struct(name) => name.clone(),
-            Shape::Array(element) => format!("Vec<{}>", element.rust_type()),
+            FieldType::Bool => "bool".to_owned(),
+            FieldType::Number(name) => (*name).to_owned(),
+            FieldType::Uuid => "Uuid".to_owned(),
+            FieldType::String => "String".to_owned(),
+            FieldType::Bytes => "Bytes".to_owned(),
+            FieldType::Records => "Records".to_owned(),
+            FieldType::Struct(name) => name.clone(),
+            FieldType::Array(element) => format!("Vec<{}>", element.rust_type()),
         }
     }
 
     /// Returns the name of the reader and writer method for this type, where such a method exists.
     pub fn method(&self) -> &str {
         match self {
-            Shape::Bool => "bool",
-            Shape::Number(name) => name,
-            Shape::Uuid => "uuid",
-            Shape::String => "string",
-            Shape::Bytes => "bytes",
-            Shape::Records => "records",
-            Shape::Struct(_) => "struct",
-            Shape::Array(_) => "array",
+            FieldType::Bool => "bool",
+            FieldType::Number(name) => name,
+            FieldType::Uuid => "uuid",
+            FieldType::String => "string",
+            FieldType::Bytes => "bytes",
+            FieldType::Records => "records",
+            FieldType::Struct(_) => "struct",
+            FieldType::Array(_) => "array",
         }
     }
 
     /// Whether values are copied rather than borrowed.
     pub fn is_plain(&self) -> bool {
-        matches!(self, Shape::Bool | Shape::Number(_) | Shape::Uuid)
+        matches!(self, FieldType::Bool | FieldType::Number(_) | FieldType::Uuid)
     }
 }

@@ -66,7 +66,7 @@ fn fields_follow_their_versions() {
 }
 
 #[test]
-fn definitions_that_nobody_understands_are_refused() {
+fn unsupported_definitions_are_rejected() {
     for field in [
         r#"{"name": "A", "type": "int128", "versions": "0+"}"#,
         r#"{"name": "A", "type": "int32"}"#,
@@ -82,7 +82,7 @@ fn definitions_that_nobody_understands_are_refused() {
 }
 
 #[test]
-fn the_committed_form_keeps_every_fact() {
+fn definitions_round_trip_through_json() {
     let fields = r#"{"name": "A", "type": "[]Part", "versions": "1+", "about": "prose", "fields": [
         {"name": "B", "type": "int8", "versions": "3+", "taggedVersions": "3+", "tag": 0,
          "default": 3, "ignorable": true}]}"#;

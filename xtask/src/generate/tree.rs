@@ -1,6 +1,6 @@
 //! Generates the code that converts a struct to a tree of names and values.
 
-use super::structs::{Shape, StructField, Structure};
+use super::structs::{FieldType, StructField, Structure};
 use super::versions::Condition;
 use anyhow::Result;
 use std::fmt::Write;
@@ -44,25 +44,25 @@ pub fn body(structure: &Structure) -> Result<String> {
 }
 
 fn value(field: &StructField) -> String {
-    let place = format!("self.{}", field.rust_name);
+    let field_access = format!("self.{}", field.rust_name);
     if field.optional {
         return format!(
-            "Tree::nullable({place}.as_ref(), |value| {})",
-            borrowed(&field.shape, "value")
+            "Tree::nullable({field_access}.as_ref(), |value| {})",
+            borrowed(&field.field_type, "value")
         );
     }
-    match &field.shape {
-        plain if plain.is_plain() => format!("Tree::from({place})"),
-        Shape::Struct(_) => format!("{place}.tree(version)"),
-        other => borrowed(other, &format!("&{place}")),
+    match &field.field_type {
+        plain if plain.is_plain() => format!("Tree::from({field_access})"),
+        FieldType::Struct(_) => format!("{field_access}.tree(version)"),
+        other => borrowed(other, &format!("&{field_access}")),
     }
 }
 
-fn borrowed(shape: &Shape, value: &str) -> String {
-    match shape {
+fn borrowed(field_type: &FieldType, value: &str) -> String {
+    match field_type {
         plain if plain.is_plain() => format!("Tree::from(*{value})"),
-        Shape::Struct(_) => format!("{value}.tree(version)"),
-        Shape::Array(element) => {
+        FieldType::Struct(_) => format!("{value}.tree(version)"),
+        FieldType::Array(element) => {
             format!("Tree::list({value}, |element| {})", borrowed(element, "element"))
         }
         _ => format!("Tree::from({value})"),

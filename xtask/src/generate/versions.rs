@@ -118,7 +118,7 @@ mod tests {
     }
 
     #[test]
-    fn conditions_say_no_more_than_needed() {
+    fn conditions_are_minimal() {
         let within = Versions::parse("4-18").unwrap();
         for (field, condition) in [
             ("0+", Condition::Always),

@@ -13,29 +13,29 @@ use crate::cross::{Os, Runner};
 
 /// Writes the tar and returns its path.
 pub fn build(package: &Package, runner: &Runner) -> Result<PathBuf> {
-    let name = package.folder_name();
-    let folder = package.folder.join(&name);
-    copy(&package.binary, &folder.join("bin/ottla"), 0o755)?;
+    let name = package.directory_name();
+    let directory = package.directory.join(&name);
+    copy(&package.binary, &directory.join("bin/ottla"), 0o755)?;
     for (from, mode) in [("bin", 0o755), ("config", 0o644)] {
         for entry in fs::read_dir(package.root.join(from))? {
             let path = entry?.path();
             if path.is_file() {
-                copy(&path, &folder.join(from).join(path.file_name().unwrap_or_default()), mode)?;
+                copy(&path, &directory.join(from).join(path.file_name().unwrap_or_default()), mode)?;
             }
         }
     }
-    write(&folder.join("config/server.properties"), package.settings()?.as_bytes(), 0o644)?;
-    copy_all(&package.root.join("docs"), &folder.join("docs"))?;
-    copy_all(&package.root.join("packaging/monitoring"), &folder.join("monitoring"))?;
+    write(&directory.join("config/server.properties"), package.settings()?.as_bytes(), 0o644)?;
+    copy_all(&package.root.join("docs"), &directory.join("docs"))?;
+    copy_all(&package.root.join("packaging/monitoring"), &directory.join("monitoring"))?;
     if package.target.os == Os::Linux {
-        copy(&package.root.join("packaging/ottla.service"), &folder.join("ottla.service"), 0o644)?;
+        copy(&package.root.join("packaging/ottla.service"), &directory.join("ottla.service"), 0o644)?;
     }
     for shell in ["bash", "zsh", "fish"] {
-        let path = folder.join("completions").join(format!("ottla.{shell}"));
+        let path = directory.join("completions").join(format!("ottla.{shell}"));
         write(&path, &package.completion(runner, shell)?, 0o644)?;
     }
     for file in DOCUMENTS {
-        copy(&package.root.join(file), &folder.join(file), 0o644)?;
+        copy(&package.root.join(file), &directory.join(file), 0o644)?;
     }
     let archive = package.archive_name();
     let mut tar = Command::new("tar");
@@ -47,7 +47,7 @@ pub fn build(package: &Package, runner: &Runner) -> Result<PathBuf> {
         tar.args(["--sort=name", "--owner=0", "--group=0"])
             .arg(format!("--mtime=@{}", package.date));
     }
-    commands::run(tar.args(["--file", &archive, &name]).current_dir(&package.folder))?;
-    fs::remove_dir_all(folder)?;
-    Ok(package.folder.join(archive))
+    commands::run(tar.args(["--file", &archive, &name]).current_dir(&package.directory))?;
+    fs::remove_dir_all(directory)?;
+    Ok(package.directory.join(archive))
 }

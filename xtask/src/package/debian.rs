@@ -14,7 +14,7 @@ use crate::cross::Runner;
 
 /// Writes the package with Debian's `dpkg-deb`.
 pub fn build(package: &Package, runner: &Runner) -> Result<PathBuf> {
-    let tree = package.folder.join("debian");
+    let tree = package.directory.join("debian");
     copy(&package.binary, &tree.join("usr/bin/ottla"), 0o755)?;
     for name in commands(&package.root)? {
         // The binary derives the subcommand from the name it is invoked with.
@@ -40,7 +40,7 @@ pub fn build(package: &Package, runner: &Runner) -> Result<PathBuf> {
     copy_all(&package.root.join("packaging/monitoring"), &tree.join("usr/share/ottla/monitoring"))?;
     control(package, &tree)?;
     let architecture = package.target.debian_architecture();
-    let path = package.folder.join(format!("ottla_{}_{architecture}.deb", package.version));
+    let path = package.directory.join(format!("ottla_{}_{architecture}.deb", package.version));
     let mut build = Command::new("dpkg-deb");
     build.args(["--root-owner-group", "-Zxz", package.compression.option(), "--build"]);
     build.arg(&tree).arg(&path);
@@ -74,13 +74,13 @@ fn control(package: &Package, tree: &Path) -> Result<()> {
     let size_kb = fs::metadata(&package.binary)?.len() / 1024;
     let size = size_kb.to_string();
     let glibc = package.required_glibc()?.to_string();
-    let marks = [
+    let placeholders = [
         ("@VERSION@", package.version.as_str()),
         ("@ARCHITECTURE@", package.target.debian_architecture()),
         ("@SIZE_KB@", &size),
         ("@LIBC@", &glibc),
     ];
-    let text = package.template("debian/control", &marks)?;
+    let text = package.template("debian/control", &placeholders)?;
     write(&tree.join("DEBIAN/control"), text.as_bytes(), 0o644)?;
     write(&tree.join("DEBIAN/conffiles"), b"/etc/ottla/server.properties\n", 0o644)?;
     for script in ["postinst", "prerm", "postrm"] {

@@ -99,7 +99,7 @@ impl Options {
 pub struct Package {
     root: PathBuf,
     /// Output directory.
-    folder: PathBuf,
+    directory: PathBuf,
     target: Target,
     binary: PathBuf,
     version: String,
@@ -141,13 +141,13 @@ pub fn run(root: &Path, options: &Options) -> Result<()> {
     if options.binary.is_none() {
         ensure_committed(root)?;
     }
-    let folder = root.join("target").join(&options.folder);
-    let earlier = options.upgrade_from.as_deref().map(|path| outside(path, &folder)).transpose()?;
+    let directory = root.join("target").join(&options.folder);
+    let earlier = options.upgrade_from.as_deref().map(|path| ensure_outside(path, &directory)).transpose()?;
     // A missing emulator is reported before the first long build.
     let runners =
         targets.iter().map(|target| Runner::install(root, *target)).collect::<Result<Vec<_>>>()?;
-    if folder.exists() {
-        fs::remove_dir_all(&folder)?;
+    if directory.exists() {
+        fs::remove_dir_all(&directory)?;
     }
     let compression = if options.has_trial() { Compression::Fast } else { Compression::Small };
     let mut packages = Vec::new();
@@ -157,7 +157,7 @@ pub fn run(root: &Path, options: &Options) -> Result<()> {
             Some(binary) => binary.clone(),
             None => Toolchain::install(root, target, &options.profile)?.build()?,
         };
-        let package = Package::new(root, &folder, target, &binary, &runner, compression)?;
+        let package = Package::new(root, &directory, target, &binary, &runner, compression)?;
         if options.binary.is_none() && target.os == Os::Linux {
             package.check_glibc()?;
             if options.profile == DIST_PROFILE {
@@ -168,14 +168,14 @@ pub fn run(root: &Path, options: &Options) -> Result<()> {
         packages.push(package);
     }
     image::write_files(&packages)?;
-    for name in write_checksums(&folder)? {
-        println!("{}", folder.join(name).display());
+    for name in write_checksums(&directory)? {
+        println!("{}", directory.join(name).display());
     }
     if options.has_trial() {
         let native = packages.iter().zip(&artifacts).find(|(package, _)| package.target == host);
         let (package, artifacts) = native.expect("the targets of a trial include this machine");
         let debian = artifacts.debian.as_deref().expect("a trial runs on Linux");
-        let built = trial::Built { package, archive: &artifacts.archive, debian };
+        let built = trial::BuildOutput { package, archive: &artifacts.archive, debian };
         trial::run(&built, options.trial, earlier.as_deref())?;
     }
     Ok(())
@@ -183,10 +183,10 @@ pub fn run(root: &Path, options: &Options) -> Result<()> {
 
 /// Returns the canonical path of a file, or an error if it is in the output directory, which will
 /// be deleted.
-fn outside(path: &Path, folder: &Path) -> Result<PathBuf> {
+fn ensure_outside(path: &Path, directory: &Path) -> Result<PathBuf> {
     let path = path.canonicalize().with_context(|| path.display().to_string())?;
     ensure!(
-        !folder.canonicalize().is_ok_and(|folder| path.starts_with(folder)),
+        !directory.canonicalize().is_ok_and(|directory| path.starts_with(directory)),
         "{} is in the output directory, which will be deleted\nhint: move it elsewhere",
         path.display()
     );
@@ -194,9 +194,9 @@ fn outside(path: &Path, folder: &Path) -> Result<PathBuf> {
 }
 
 /// Writes the checksums of a directory's files, and returns the names of all files.
-fn write_checksums(folder: &Path) -> Result<Vec<OsString>> {
+fn write_checksums(directory: &Path) -> Result<Vec<OsString>> {
     let mut names = Vec::new();
-    for entry in fs::read_dir(folder)? {
+    for entry in fs::read_dir(directory)? {
         names.push(entry?.file_name());
     }
     names.sort();
@@ -205,8 +205,8 @@ fn write_checksums(folder: &Path) -> Result<Vec<OsString>> {
         command = Command::new("shasum");
         command.args(["--algorithm", "256"]);
     }
-    let sums = stdout_of(command.args(&names).current_dir(folder))?;
-    write(&folder.join(CHECKSUMS), format!("{sums}\n").as_bytes(), 0o644)?;
+    let sums = stdout_of(command.args(&names).current_dir(directory))?;
+    write(&directory.join(CHECKSUMS), format!("{sums}\n").as_bytes(), 0o644)?;
     names.push(CHECKSUMS.into());
     Ok(names)
 }
@@ -260,7 +260,7 @@ impl Package {
     /// Describes the packages of `binary`, which `runner` must be able to run.
     pub fn new(
         root: &Path,
-        folder: &Path,
+        directory: &Path,
         target: Target,
         binary: &Path,
         runner: &Runner,
@@ -269,7 +269,7 @@ impl Package {
         let binary = binary.canonicalize().with_context(|| binary.display().to_string())?;
         Ok(Package {
             root: root.to_owned(),
-            folder: folder.to_owned(),
+            directory: directory.to_owned(),
             target,
             version: version(runner, &binary)?,
             binary,
@@ -299,7 +299,7 @@ impl Package {
 
     /// Writes every kind of package that the target has.
     pub fn write(&self, runner: &Runner) -> Result<Artifacts> {
-        fs::create_dir_all(&self.folder)?;
+        fs::create_dir_all(&self.directory)?;
         let archive = match self.target.os {
             Os::Linux | Os::Macos => archive::build(self, runner)?,
             Os::Windows => windows::build(self)?,
@@ -310,14 +310,14 @@ impl Package {
     }
 
     /// Returns the name of the archive's top-level directory.
-    pub fn folder_name(&self) -> String {
+    pub fn directory_name(&self) -> String {
         format!("ottla-{}", self.version)
     }
 
     fn archive_name(&self) -> String {
         let Target { os, architecture } = self.target;
         let extension = if os == Os::Windows { "zip" } else { "tar.gz" };
-        format!("{}-{}-{architecture}.{extension}", self.folder_name(), os.name())
+        format!("{}-{}-{architecture}.{extension}", self.directory_name(), os.name())
     }
 
     fn required_glibc(&self) -> Result<GlibcVersion> {
@@ -333,10 +333,10 @@ impl Package {
     }
 
     /// Returns a template from `packaging/` with its placeholders replaced.
-    fn template(&self, name: &str, marks: &[(&str, &str)]) -> Result<String> {
+    fn template(&self, name: &str, placeholders: &[(&str, &str)]) -> Result<String> {
         let path = self.root.join("packaging").join(name);
         let mut text = fs::read_to_string(&path).with_context(|| path.display().to_string())?;
-        for (mark, value) in marks {
+        for (mark, value) in placeholders {
             text = text.replace(mark, value);
         }
         Ok(text)
@@ -353,12 +353,12 @@ mod tests {
     use super::*;
 
     impl Package {
-        pub(super) fn example(folder: &Path, target: Target) -> Package {
+        pub(super) fn example(directory: &Path, target: Target) -> Package {
             Package {
                 root: tooling::root().to_owned(),
-                folder: folder.to_owned(),
+                directory: directory.to_owned(),
                 target,
-                binary: folder.join(target.binary_name()),
+                binary: directory.join(target.binary_name()),
                 version: "1.2.3".to_owned(),
                 date: "0".to_owned(),
                 compression: Compression::Fast,
@@ -383,8 +383,8 @@ mod tests {
         let linux = Target::LINUX_X86_64;
         assert_eq!(options().targets(linux).unwrap(), [Target::LINUX_ARM64, linux]);
         assert_eq!(options().targets(Target::MACOS_ARM64).unwrap(), [Target::MACOS_ARM64]);
-        let given = Options { binary: Some("ottla".into()), trial: true, ..options() };
-        assert_eq!(given.targets(linux).unwrap(), [linux]);
+        let specified = Options { binary: Some("ottla".into()), trial: true, ..options() };
+        assert_eq!(specified.targets(linux).unwrap(), [linux]);
     }
 
     #[test]

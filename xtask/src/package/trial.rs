@@ -14,14 +14,14 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use anyhow::{Context as _, Result, ensure};
-use tooling::Outcome;
+use tooling::TestCounts;
 
 use super::{CHECKSUMS, Package};
 use crate::commands::stdout_of;
 use machine::Machine;
 
 /// The results of `cargo xtask package`.
-pub struct Built<'a> {
+pub struct BuildOutput<'a> {
     pub package: &'a Package,
     pub archive: &'a Path,
     pub debian: &'a Path,
@@ -29,10 +29,10 @@ pub struct Built<'a> {
 
 /// Tests fresh installations, the upgrade from an `earlier` package, or both, and prints
 /// `N passed, N failed`.
-pub fn run(built: &Built<'_>, installs: bool, earlier: Option<&Path>) -> Result<()> {
+pub fn run(built: &BuildOutput<'_>, installs: bool, earlier: Option<&Path>) -> Result<()> {
     let scratch = std::env::temp_dir().join(format!("ottla-package-{}", std::process::id()));
     let machine = |number: u8| Machine::new(&scratch, number, &built.package.root);
-    let mut outcome = Outcome::default();
+    let mut outcome = TestCounts::default();
     let mut note = |name: &str, trial: Result<()>| match trial {
         Ok(()) => {
             outcome.passed += 1;
@@ -56,71 +56,71 @@ pub fn run(built: &Built<'_>, installs: bool, earlier: Option<&Path>) -> Result<
         note("upgrade", dpkg::test_upgrade(machine(4)?, earlier, built.debian));
     }
     fs::remove_dir_all(&scratch)?;
-    outcome.close("package checks failed")
+    outcome.finish("package checks failed")
 }
 
-fn test_checksums(built: &Built<'_>) -> Result<()> {
+fn test_checksums(built: &BuildOutput<'_>) -> Result<()> {
     let mut check = Command::new("sha256sum");
-    let checked = stdout_of(check.args(["--check", CHECKSUMS]).current_dir(&built.package.folder))?;
-    let files = fs::read_dir(&built.package.folder)?.count();
+    let checked = stdout_of(check.args(["--check", CHECKSUMS]).current_dir(&built.package.directory))?;
+    let files = fs::read_dir(&built.package.directory)?.count();
     ensure!(checked.lines().count() + 1 == files, "some files have no checksum:\n{checked}");
     Ok(())
 }
 
-/// Unpacks the tarball into `folder`, and returns its top-level directory.
-pub fn unpack(archive: &Path, folder: &Path) -> Result<PathBuf> {
-    fs::create_dir_all(folder)?;
-    stdout_of(Command::new("tar").arg("--extract").arg("--file").arg(archive).current_dir(folder))?;
-    let folder = fs::read_dir(folder)?.next().context("the tar is empty")??.path();
+/// Unpacks the tarball into `directory`, and returns its top-level directory.
+pub fn unpack(archive: &Path, directory: &Path) -> Result<PathBuf> {
+    fs::create_dir_all(directory)?;
+    stdout_of(Command::new("tar").arg("--extract").arg("--file").arg(archive).current_dir(directory))?;
+    let directory = fs::read_dir(directory)?.next().context("the tar is empty")??.path();
     let files = ["docs/README.md", "monitoring/grafana-dashboard.json", "completions/ottla.bash"];
-    has_files(&folder, &files)?;
-    Ok(folder)
+    has_files(&directory, &files)?;
+    Ok(directory)
 }
 
-fn has_files(folder: &Path, files: &[&str]) -> Result<()> {
+fn has_files(directory: &Path, files: &[&str]) -> Result<()> {
     for file in files {
-        ensure!(folder.join(file).is_file(), "{file} is missing");
+        ensure!(directory.join(file).is_file(), "{file} is missing");
     }
     Ok(())
 }
 
 /// Tests the tarball, starting the node through a launcher from a different directory.
-fn test_archive(mut machine: Machine, built: &Built<'_>) -> Result<()> {
-    let folder = unpack(built.archive, &machine.root)?;
-    let settings = folder.join("config/server.properties");
+fn test_archive(mut machine: Machine, built: &BuildOutput<'_>) -> Result<()> {
+    let directory = unpack(built.archive, &machine.root)?;
+    let settings = directory.join("config/server.properties");
     machine.adapt_file(&settings)?;
-    machine.programs = folder.join("bin");
-    let mut start = Command::new(folder.join("bin/kafka-server-start.sh"));
+    machine.programs = directory.join("bin");
+    let mut start = Command::new(directory.join("bin/kafka-server-start.sh"));
     machine.start(start.arg(settings).current_dir(&machine.root))?;
     machine.follow_readme()?;
-    machine.console_shows("greetings")
+    machine.check_console_lists("greetings")
 }
 
 /// Tests the image by following the Containerfile's instructions, without a container runtime.
-fn test_image(mut machine: Machine, built: &Built<'_>) -> Result<()> {
-    let folder = &built.package.folder;
-    let file = machine.adapt(&fs::read_to_string(folder.join("Containerfile"))?);
+fn test_image(mut machine: Machine, built: &BuildOutput<'_>) -> Result<()> {
+    let directory = &built.package.directory;
+    let file = machine.adapt(&fs::read_to_string(directory.join("Containerfile"))?);
     let file = file.replace("$(uname -m)", &stdout_of(Command::new("uname").arg("-m"))?);
     let instruction = |name: &str| {
         let found = file.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' '));
         found.with_context(|| format!("the Containerfile has no {name}"))
     };
-    let place = instruction(&format!(
+    let location = instruction(&format!(
         "RUN tar --extract --file /tmp/{} --directory",
         built.package.archive_name()
     ))?;
-    unpack(built.archive, &machine.inside(place))?;
+    unpack(built.archive, &machine.resolve(location))?;
     let path = instruction("ENV")?.trim_start_matches("PATH=").trim_end_matches(":$PATH");
-    machine.programs = machine.inside(path);
+    machine.programs = machine.resolve(path);
     let (user, group) = instruction("USER")?.split_once(':').context("USER")?;
     let user = user.parse()?;
     let group = group.parse()?;
-    let home = machine.inside(instruction("WORKDIR")?);
+    let home = machine.resolve(instruction("WORKDIR")?);
     fs::create_dir_all(&home)?;
     std::os::unix::fs::chown(&home, Some(user), Some(group))?;
-    let mut words: Vec<String> = serde_json::from_str(instruction("ENTRYPOINT")?)?;
-    words.extend(serde_json::from_str::<Vec<String>>(instruction("CMD")?)?);
-    machine.start_as(user, group, &home, words.iter().map(String::as_str))?;
+    let mut args: Vec<String> = serde_json::from_str(instruction("ENTRYPOINT")?)?;
+    args.extend(serde_json::from_str::<Vec<String>>(instruction("CMD")?)?);
+    machine.start_as(user, group, &home, args.iter().map(String::as_str))?;
     machine.follow_readme()?;
-    machine.console_shows("greetings")
+    machine.check_console_lists("greetings")
 }

@@ -12,8 +12,8 @@ use super::{DOCUMENTS, Package};
 
 /// Writes the zip and returns its path.
 pub fn build(package: &Package) -> Result<PathBuf> {
-    let path = package.folder.join(package.archive_name());
-    let top = package.folder_name();
+    let path = package.directory.join(package.archive_name());
+    let top = package.directory_name();
     let mut zip = ZipWriter::new(File::create(&path)?);
     add(&mut zip, &package.binary, &format!("{top}/bin/ottla.exe"))?;
     for name in ["bin/windows", "config", "docs"].into_iter().chain(DOCUMENTS) {
@@ -45,8 +45,8 @@ mod tests {
 
     #[test]
     fn the_zip_has_the_binary_where_the_launchers_look_for_it() {
-        let folder = tempfile::tempdir().unwrap();
-        let package = Package::example(folder.path(), Target::WINDOWS);
+        let directory = tempfile::tempdir().unwrap();
+        let package = Package::example(directory.path(), Target::WINDOWS);
         fs::write(&package.binary, "MZ").unwrap();
         let path = build(&package).unwrap();
         assert!(path.ends_with("ottla-1.2.3-windows-x86_64.zip"));

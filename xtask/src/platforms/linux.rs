@@ -18,8 +18,8 @@ pub fn check(build: &Build<'_>, target: Target, table: &mut Table) -> Result<()>
     let artifacts =
         table.step(Stage::Packaged, "tar and Debian package", || package.write(&runner))?;
 
-    let folder = tempfile::tempdir()?;
-    let binary = unpack(&artifacts.archive, folder.path())?.join("bin/ottla");
+    let directory = tempfile::tempdir()?;
+    let binary = unpack(&artifacts.archive, directory.path())?.join("bin/ottla");
     let description = format!("the node from the tar starts {}", runner.description());
     let mut node = table.step(Stage::Run, &description, || Node::start(&runner, &binary))?;
     let address = node.address.clone();

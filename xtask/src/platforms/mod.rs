@@ -49,7 +49,7 @@ struct Build<'a> {
     root: &'a Path,
     profile: &'a str,
     /// Output directory for the packages.
-    folder: PathBuf,
+    directory: PathBuf,
 }
 
 impl Build<'_> {
@@ -58,7 +58,7 @@ impl Build<'_> {
     }
 
     fn package(&self, target: Target, binary: &Path, runner: &Runner) -> Result<Package> {
-        Package::new(self.root, &self.folder, target, binary, runner, Compression::Fast)
+        Package::new(self.root, &self.directory, target, binary, runner, Compression::Fast)
     }
 }
 
@@ -68,9 +68,9 @@ pub fn run(root: &Path, options: &Options) -> Result<()> {
         cfg!(target_os = "linux"),
         "this command needs Linux\nhint: run `cargo xtask test-portable` to test this machine's platform"
     );
-    let build = Build { root, profile: &options.profile, folder: root.join("target/platforms") };
-    if build.folder.exists() {
-        fs::remove_dir_all(&build.folder)?;
+    let build = Build { root, profile: &options.profile, directory: root.join("target/platforms") };
+    if build.directory.exists() {
+        fs::remove_dir_all(&build.directory)?;
     }
     let mut table = Table::default();
     for platform in Platform::value_variants() {
@@ -90,7 +90,7 @@ pub fn run(root: &Path, options: &Options) -> Result<()> {
         });
     }
     print!("\n{table}");
-    table.outcome().close("platform checks failed")
+    table.outcome().finish("platform checks failed")
 }
 
 /// Only compiles, because linking needs Apple's SDK.

@@ -19,21 +19,21 @@ pub struct Node<'a> {
     pub address: String,
     runner: &'a Runner,
     binary: PathBuf,
-    folder: TempDir,
+    directory: TempDir,
     process: Option<Child>,
 }
 
 impl<'a> Node<'a> {
     /// Starts a node and waits until it is ready.
     pub fn start(runner: &'a Runner, binary: &Path) -> Result<Node<'a>> {
-        let folder = tempfile::tempdir()?;
+        let directory = tempfile::tempdir()?;
         let address = format!("127.0.0.1:{}", free_port()?);
         let settings = format!(
             "process.roles=broker,controller\nnode.id=1\nlisteners=PLAINTEXT://{address}\nlog.dirs=./data\n\
              offsets.topic.replication.factor=1\ngroup.initial.rebalance.delay.ms=0\n"
         );
-        fs::write(folder.path().join("server.properties"), settings)?;
-        let mut node = Node { address, runner, binary: binary.to_owned(), folder, process: None };
+        fs::write(directory.path().join("server.properties"), settings)?;
+        let mut node = Node { address, runner, binary: binary.to_owned(), directory, process: None };
         node.restart()?;
         Ok(node)
     }
@@ -41,10 +41,10 @@ impl<'a> Node<'a> {
     /// Kills the running process with SIGKILL, starts another on the same data, and waits until it is ready.
     pub fn restart(&mut self) -> Result<()> {
         self.kill()?;
-        let log = self.folder.path().join("node.log");
+        let log = self.directory.path().join("node.log");
         fs::write(&log, "")?;
         let mut command = self.runner.command(&self.binary);
-        command.args(["start", "server.properties"]).current_dir(self.folder.path());
+        command.args(["start", "server.properties"]).current_dir(self.directory.path());
         let process = self.process.insert(spawn_logged(&mut command, &log)?);
         let ready = wait_until("the node's startup message", || {
             ensure!(process.try_wait()?.is_none(), "the node exited");

@@ -3,7 +3,7 @@
 use std::fmt;
 
 use anyhow::Result;
-use tooling::Outcome;
+use tooling::TestCounts;
 
 use crate::cross::Target;
 
@@ -66,9 +66,9 @@ impl Table {
         result
     }
 
-    pub fn outcome(&self) -> Outcome {
+    pub fn outcome(&self) -> TestCounts {
         let passed = self.rows.iter().filter(|row| row.passed).count() as u64;
-        Outcome { passed, failed: self.rows.len() as u64 - passed }
+        TestCounts { passed, failed: self.rows.len() as u64 - passed }
     }
 
     fn add(&mut self, stage: &'static str, description: &str, passed: bool) {
@@ -102,7 +102,7 @@ mod tests {
             table.step(Stage::Run, "tool", || bail!("it crashed"))
         });
         table.check_target(Target::LINUX_ARM64, |_| bail!("no emulator"));
-        assert_eq!(table.outcome(), Outcome { passed: 1, failed: 2 });
+        assert_eq!(table.outcome(), TestCounts { passed: 1, failed: 2 });
         assert!(table.to_string().contains("x86_64-pc-windows-gnu      run       FAILED  tool\n"));
     }
 }

@@ -22,9 +22,9 @@ pub fn check(build: &Build<'_>, table: &mut Table) -> Result<()> {
     let package = build.package(target, &binary, &wine)?;
     let artifacts = table.step(Stage::Packaged, "zip", || package.write(&wine))?;
 
-    let folder = tempfile::tempdir()?;
-    ZipArchive::new(File::open(artifacts.archive)?)?.extract(folder.path())?;
-    let installation = folder.path().join(package.folder_name());
+    let directory = tempfile::tempdir()?;
+    ZipArchive::new(File::open(artifacts.archive)?)?.extract(directory.path())?;
+    let installation = directory.path().join(package.directory_name());
     // Cargo reuses this build from the check of the machine's own platform.
     let linux_binary = build.toolchain(Target::host()?)?.build()?;
     let node = Node::start(&Runner::Native, &linux_binary)?;

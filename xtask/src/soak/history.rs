@@ -30,20 +30,20 @@ impl History {
         }
     }
 
-    pub fn ended_at_ms(&self, lane: &str) -> Option<u64> {
-        self.0.get(lane).map(|run| run.ended_at_ms)
+    pub fn ended_at_ms(&self, suite: &str) -> Option<u64> {
+        self.0.get(suite).map(|run| run.ended_at_ms)
     }
 
     /// Returns the duration of the suite's last successful run.
-    pub fn minutes(&self, lane: &str) -> Option<f64> {
-        self.0.get(lane)?.minutes
+    pub fn minutes(&self, suite: &str) -> Option<f64> {
+        self.0.get(suite)?.minutes
     }
 
     /// Marks the suite as the most recently run, even if the clock was set back. `minutes` is
     /// `None` for a failure.
-    pub fn record(&mut self, lane: &str, now_ms: u64, minutes: Option<f64>) {
+    pub fn record(&mut self, suite: &str, now_ms: u64, minutes: Option<f64>) {
         let latest_ms = self.0.values().map(|run| run.ended_at_ms).max().unwrap_or(0);
-        let run = self.0.entry(lane.to_owned()).or_default();
+        let run = self.0.entry(suite.to_owned()).or_default();
         run.ended_at_ms = now_ms.max(latest_ms.saturating_add(1));
         run.minutes = minutes.or(run.minutes);
     }
@@ -63,8 +63,8 @@ mod tests {
 
     #[test]
     fn a_saved_history_replaces_a_corrupt_file() {
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("history.json");
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("history.json");
         assert_eq!(History::load(&path).unwrap(), History::default());
 
         fs::write(&path, "{\"a\":").unwrap();
@@ -74,7 +74,7 @@ mod tests {
         history.record("a", 10, Some(1.5));
         history.save(&path).unwrap();
         assert_eq!(History::load(&path).unwrap(), history);
-        assert_eq!(fs::read_dir(folder.path()).unwrap().count(), 1);
+        assert_eq!(fs::read_dir(directory.path()).unwrap().count(), 1);
     }
 
     #[test]

@@ -17,7 +17,7 @@ use std::path::Path;
 use std::time::{Instant, SystemTime, UNIX_EPOCH};
 
 use anyhow::{Context as _, Result};
-use tooling::{Entry, Report, cache_folder, log_folder};
+use tooling::{ReportEntry, Report, cache_directory, log_directory};
 
 use self::history::History;
 use self::schedule::Schedule;
@@ -42,8 +42,8 @@ pub struct Options {
 
 /// Runs suites until the time limit, and returns an error if any of them failed.
 pub fn run(root: &Path, options: &Options) -> Result<()> {
-    let lanes = lane::select(lanes::soak(root)?, &options.suites)?;
-    let history_file = cache_folder()?.join(HISTORY_FILE);
+    let suites = lane::select(lanes::soak(root)?, &options.suites)?;
+    let history_file = cache_directory()?.join(HISTORY_FILE);
     let history = History::load(&history_file).unwrap_or_else(|error| {
         eprintln!(
             "warning: {error:#}\nhint: a new history starts when the next test suite finishes"
@@ -51,56 +51,56 @@ pub fn run(root: &Path, options: &Options) -> Result<()> {
         History::default()
     });
     let minutes = options.minutes.map_or(f64::INFINITY, f64::from);
-    let schedule = Schedule::new(lanes, history, minutes);
+    let schedule = Schedule::new(suites, history, minutes);
     if options.list {
         list(schedule);
         return Ok(());
     }
-    run_lanes(root, schedule, &history_file)
+    run_suites(root, schedule, &history_file)
 }
 
 /// Prints one round of the schedule.
 fn list(mut schedule: Schedule) {
     let mut elapsed_minutes = 0.0;
-    while let Some(lane) = schedule.start_next(elapsed_minutes) {
-        let minutes = schedule.expected_minutes(&lane);
-        let last_run = match schedule.history().ended_at_ms(&lane.name) {
+    while let Some(suite) = schedule.start_next(elapsed_minutes) {
+        let minutes = schedule.expected_minutes(&suite);
+        let last_run = match schedule.history().ended_at_ms(&suite.name) {
             Some(ended_at_ms) => {
                 let hours = now_ms().saturating_sub(ended_at_ms) as f64 / 3_600_000.0;
                 format!("{hours:.1} h ago")
             }
             None => "never".to_owned(),
         };
-        println!("{minutes:4.1} min  {last_run:>12}  {}", lane.name);
+        println!("{minutes:4.1} min  {last_run:>12}  {}", suite.name);
         elapsed_minutes += minutes;
-        schedule.remove(&lane.name);
+        schedule.remove(&suite.name);
     }
 }
 
-fn run_lanes(root: &Path, mut schedule: Schedule, history_file: &Path) -> Result<()> {
+fn run_suites(root: &Path, mut schedule: Schedule, history_file: &Path) -> Result<()> {
     let programs = clients::build_programs(root, None)?;
-    let begun = Instant::now();
+    let started_at = Instant::now();
     let mut report = Report::default();
     let mut failures = Vec::new();
-    while let Some(lane) = schedule.start_next(begun.elapsed().as_secs_f64() / 60.0) {
+    while let Some(suite) = schedule.start_next(started_at.elapsed().as_secs_f64() / 60.0) {
         let seed = new_seed();
-        let lane = lane.with_seed(seed);
-        println!("== starting {} with seed {seed}", lane.name);
-        let log = log_folder(root).join(format!("soak-{}-{seed}.log", lane.name));
+        let suite = suite.with_seed(seed);
+        println!("== starting {} with seed {seed}", suite.name);
+        let log = log_directory(root).join(format!("soak-{}-{seed}.log", suite.name));
         // An error must not end the soak, or the earlier failures would be missing from the summary.
-        let entry = work::run(root, &programs, &lane, &log).unwrap_or_else(|error| {
+        let entry = work::run(root, &programs, &suite, &log).unwrap_or_else(|error| {
             eprintln!("error: {error:#}");
-            Entry { name: lane.name.clone(), failed: 1, ..Entry::default() }
+            ReportEntry { name: suite.name.clone(), failed: 1, ..ReportEntry::default() }
         });
         if entry.failed == 0 {
-            schedule.passed(&lane.name, now_ms(), entry.took.as_secs_f64() / 60.0);
+            schedule.passed(&suite.name, now_ms(), entry.elapsed.as_secs_f64() / 60.0);
             warn_on_error(fs::remove_file(&log).with_context(|| log.display().to_string()));
         } else {
-            schedule.failed(&lane.name, now_ms());
+            schedule.failed(&suite.name, now_ms());
             let failure = format!(
                 "FAILED {name}\n  reproduce: cargo xtask clients --seed {seed} {name}\n  log: {}",
                 log.display(),
-                name = lane.name,
+                name = suite.name,
             );
             println!("{failure}");
             failures.push(failure);
@@ -108,7 +108,7 @@ fn run_lanes(root: &Path, mut schedule: Schedule, history_file: &Path) -> Result
         report.add(entry);
         warn_on_error(schedule.history().save(history_file));
     }
-    let outcome = report.close(true, begun.elapsed());
+    let outcome = report.finish(true, started_at.elapsed());
     for failure in failures {
         println!("{failure}");
     }

@@ -5,15 +5,15 @@ use crate::clients::lane::TestSuite;
 
 /// The suites and the time limit of a soak test.
 pub struct Schedule {
-    lanes: Vec<TestSuite>,
+    suites: Vec<TestSuite>,
     history: History,
     limit_minutes: f64,
     has_started: bool,
 }
 
 impl Schedule {
-    pub fn new(lanes: Vec<TestSuite>, history: History, limit_minutes: f64) -> Schedule {
-        Schedule { lanes, history, limit_minutes, has_started: false }
+    pub fn new(suites: Vec<TestSuite>, history: History, limit_minutes: f64) -> Schedule {
+        Schedule { suites, history, limit_minutes, has_started: false }
     }
 
     /// Returns the least recently run suite that fits into the remaining time.
@@ -22,16 +22,16 @@ impl Schedule {
     /// suites.
     pub fn start_next(&mut self, elapsed_minutes: f64) -> Option<TestSuite> {
         let fits =
-            |lane: &TestSuite| elapsed_minutes + self.expected_minutes(lane) <= self.limit_minutes;
-        let candidates = self.lanes.iter().filter(|lane| !self.has_started || fits(lane));
-        let lane = candidates.min_by_key(|lane| self.history.ended_at_ms(&lane.name))?.clone();
+            |suite: &TestSuite| elapsed_minutes + self.expected_minutes(suite) <= self.limit_minutes;
+        let candidates = self.suites.iter().filter(|suite| !self.has_started || fits(suite));
+        let suite = candidates.min_by_key(|suite| self.history.ended_at_ms(&suite.name))?.clone();
         self.has_started = true;
-        Some(lane)
+        Some(suite)
     }
 
     /// Returns the suite's last duration on this machine, or else its declared duration.
-    pub fn expected_minutes(&self, lane: &TestSuite) -> f64 {
-        self.history.minutes(&lane.name).unwrap_or(lane.minutes)
+    pub fn expected_minutes(&self, suite: &TestSuite) -> f64 {
+        self.history.minutes(&suite.name).unwrap_or(suite.minutes)
     }
 
     pub fn passed(&mut self, name: &str, now_ms: u64, minutes: f64) {
@@ -46,7 +46,7 @@ impl Schedule {
     }
 
     pub fn remove(&mut self, name: &str) {
-        self.lanes.retain(|lane| lane.name != name);
+        self.suites.retain(|suite| suite.name != name);
     }
 
     pub fn history(&self) -> &History {
@@ -61,18 +61,18 @@ mod tests {
     /// Returns the names of the suites in the order in which they run. Suites `a`, `b` and `c` take
     /// 1, 5 and 2 minutes. The clock is fixed at zero, before every entry in the history.
     fn simulate(history: History, limit_minutes: f64, failing: &str) -> String {
-        let lanes = [("a", 1.0), ("b", 5.0), ("c", 2.0)];
-        let lanes = lanes.map(|(name, minutes)| TestSuite::new(name, minutes, &[]));
-        let mut schedule = Schedule::new(lanes.to_vec(), history, limit_minutes);
+        let suites = [("a", 1.0), ("b", 5.0), ("c", 2.0)];
+        let suites = suites.map(|(name, minutes)| TestSuite::new(name, minutes, &[]));
+        let mut schedule = Schedule::new(suites.to_vec(), history, limit_minutes);
         let mut elapsed_minutes = 0.0;
         let mut order = String::new();
-        while let Some(lane) = schedule.start_next(elapsed_minutes) {
-            elapsed_minutes += lane.minutes;
-            order.push_str(&lane.name);
-            if lane.name == failing {
-                schedule.failed(&lane.name, 0);
+        while let Some(suite) = schedule.start_next(elapsed_minutes) {
+            elapsed_minutes += suite.minutes;
+            order.push_str(&suite.name);
+            if suite.name == failing {
+                schedule.failed(&suite.name, 0);
             } else {
-                schedule.passed(&lane.name, 0, lane.minutes);
+                schedule.passed(&suite.name, 0, suite.minutes);
             }
         }
         order
@@ -87,23 +87,23 @@ mod tests {
     }
 
     #[test]
-    fn lanes_that_never_ran_come_first_and_then_the_least_recent() {
+    fn least_recently_run_suites_come_first() {
         assert_eq!(simulate(history(&["b", "a"]), 8.0, ""), "cba");
     }
 
     #[test]
-    fn lanes_repeat_while_they_fit() {
+    fn suites_repeat_while_they_fit() {
         assert_eq!(simulate(History::default(), 12.0, ""), "abcaca");
     }
 
     #[test]
-    fn only_the_first_lane_may_exceed_the_limit() {
+    fn only_the_first_suite_may_exceed_the_limit() {
         assert_eq!(simulate(history(&["b", "a", "c"]), 3.0, ""), "b");
         assert_eq!(simulate(history(&["a", "b", "c"]), 3.0, ""), "ac");
     }
 
     #[test]
-    fn a_failed_lane_does_not_run_again() {
+    fn a_failed_suite_does_not_run_again() {
         assert_eq!(simulate(History::default(), 15.0, "a"), "abcbc");
     }
 

@@ -7,7 +7,7 @@ use std::sync::{Mutex, PoisonError, mpsc};
 
 use anyhow::{Context as _, Result, ensure};
 use serde::Deserialize;
-use tooling::closing_line;
+use tooling::parse_summary_line;
 
 use super::skips::{self, Skip};
 
@@ -22,7 +22,7 @@ const LONG: [&str; 2] = ["system", "clients"];
 pub struct Binary {
     name: String,
     /// The package's directory, which is the test's working directory.
-    folder: PathBuf,
+    directory: PathBuf,
     path: PathBuf,
     /// Root source file of its target.
     pub source: PathBuf,
@@ -60,14 +60,14 @@ struct Profile {
 /// Runs a `cargo test --no-run --message-format json` command and returns the binaries that it
 /// lists.
 pub fn compiled(mut command: Command) -> Result<Vec<Binary>> {
-    let done = command.stderr(Stdio::inherit()).output().context("cannot run cargo")?;
-    ensure!(done.status.success(), "the tests do not compile");
-    let mut binaries = listed(&String::from_utf8_lossy(&done.stdout))?;
+    let output = command.stderr(Stdio::inherit()).output().context("cannot run cargo")?;
+    ensure!(output.status.success(), "the tests do not compile");
+    let mut binaries = parse_binaries(&String::from_utf8_lossy(&output.stdout))?;
     binaries.sort_by_key(|binary| !LONG.contains(&binary.name.as_str()));
     Ok(binaries)
 }
 
-fn listed(output: &str) -> Result<Vec<Binary>> {
+fn parse_binaries(output: &str) -> Result<Vec<Binary>> {
     let mut binaries = Vec::new();
     for line in output.lines().filter(|line| line.starts_with('{')) {
         let message: Message = serde_json::from_str(line).context("cannot parse cargo's output")?;
@@ -78,29 +78,29 @@ fn listed(output: &str) -> Result<Vec<Binary>> {
         else {
             continue;
         };
-        let folder = manifest.parent().unwrap_or(Path::new(".")).to_owned();
-        binaries.push(Binary { name: target.name, folder, path, source: target.src_path });
+        let directory = manifest.parent().unwrap_or(Path::new(".")).to_owned();
+        binaries.push(Binary { name: target.name, directory, path, source: target.src_path });
     }
     Ok(binaries)
 }
 
 /// Runs the binaries, prints each one's output when it ends, and adds up their results.
 pub fn run(binaries: Vec<Binary>) -> Result<Results> {
-    let waiting = Mutex::new(VecDeque::from(binaries));
-    let next = || waiting.lock().unwrap_or_else(PoisonError::into_inner).pop_front();
+    let queue = Mutex::new(VecDeque::from(binaries));
+    let next = || queue.lock().unwrap_or_else(PoisonError::into_inner).pop_front();
     std::thread::scope(|scope| {
-        let (ended, outcomes) = mpsc::channel();
+        let (sender, outcomes) = mpsc::channel();
         for _ in 0..JOBS {
-            let ended = ended.clone();
+            let sender = sender.clone();
             let next = &next;
             scope.spawn(move || {
                 while let Some(binary) = next() {
                     // The receiver lives as long as the scope.
-                    let _ = ended.send(run_one(&binary));
+                    let _ = sender.send(run_one(&binary));
                 }
             });
         }
-        drop(ended);
+        drop(sender);
         let mut sum = Results::default();
         for outcome in outcomes {
             let (output, results) = outcome?;
@@ -116,35 +116,35 @@ pub fn run(binaries: Vec<Binary>) -> Result<Results> {
 
 fn run_one(binary: &Binary) -> Result<(String, Results)> {
     let mut command = Command::new(&binary.path);
-    command.current_dir(&binary.folder).env("CARGO_MANIFEST_DIR", &binary.folder);
-    let package = binary.folder.file_name().unwrap_or_default().to_string_lossy();
+    command.current_dir(&binary.directory).env("CARGO_MANIFEST_DIR", &binary.directory);
+    let package = binary.directory.file_name().unwrap_or_default().to_string_lossy();
     run_command(command, &format!("{package}/{}", binary.name))
 }
 
 /// Runs a test binary, whose `name` has the form `PACKAGE/TARGET`. Returns its output and its results.
 fn run_command(mut command: Command, name: &str) -> Result<(String, Results)> {
     command.args(["--quiet", "--show-output"]).env_remove("RUST_TEST_NOCAPTURE");
-    let begun = std::time::Instant::now();
-    let done = command
+    let started_at = std::time::Instant::now();
+    let result = command
         .stdin(Stdio::null())
         .output()
         .with_context(|| format!("cannot run {}", command.get_program().display()))?;
-    let mut output = format!("{name}, {:.1} s\n", begun.elapsed().as_secs_f64());
-    let (stdout, skipped) = skips::extract(name, &String::from_utf8_lossy(&done.stdout));
+    let mut output = format!("{name}, {:.1} s\n", started_at.elapsed().as_secs_f64());
+    let (stdout, skipped) = skips::extract(name, &String::from_utf8_lossy(&result.stdout));
     output.push_str(&stdout);
-    output.push_str(&String::from_utf8_lossy(&done.stderr));
+    output.push_str(&String::from_utf8_lossy(&result.stderr));
     let (passed, failed) = counts(&output);
     // The exit status decides: a binary that replays recorded cases may report known failures, and
     // a binary that crashed prints no summary line.
-    let failed = if done.status.success() { 0 } else { failed.max(1) };
+    let failed = if result.status.success() { 0 } else { failed.max(1) };
     let passed = passed.saturating_sub(skipped.len() as u64);
     Ok((output, Results { passed, failed, skipped }))
 }
 
 /// Sums the passed and failed counts of all summary lines in `output`.
 pub fn counts(output: &str) -> (u64, u64) {
-    let closing = output.lines().filter_map(closing_line);
-    closing.fold((0, 0), |sum, (passed, failed)| (sum.0 + passed, sum.1 + failed))
+    let summaries = output.lines().filter_map(parse_summary_line);
+    summaries.fold((0, 0), |sum, (passed, failed)| (sum.0 + passed, sum.1 + failed))
 }
 
 #[cfg(test)]
@@ -161,18 +161,18 @@ mod tests {
 {"reason":"build-script-executed","package_id":"x"}
 {"reason":"build-finished","success":true}"#;
         let name = "disk".to_owned();
-        let folder = PathBuf::from("/p/log");
+        let directory = PathBuf::from("/p/log");
         let path = PathBuf::from("/t/disk-1");
         let source = PathBuf::from("/p/log/disk.rs");
-        assert_eq!(listed(output).expect("messages"), [Binary { name, folder, path, source }]);
+        assert_eq!(parse_binaries(output).expect("messages"), [Binary { name, directory, path, source }]);
     }
 
     #[test]
-    fn a_test_that_dies_has_failed() {
+    fn a_crashed_test_counts_as_failed() {
         let path = PathBuf::from("/bin/false");
         let binary = Binary {
             name: "dies".to_owned(),
-            folder: PathBuf::from("/"),
+            directory: PathBuf::from("/"),
             path,
             source: PathBuf::new(),
         };

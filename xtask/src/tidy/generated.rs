@@ -19,23 +19,23 @@ pub fn check(root: &Path, findings: &mut Vec<Finding>) -> Result<()> {
         findings.push(stale(&path, "cargo xtask gen --offline"));
     }
     let page = fs::read_to_string(root.join(ARCHITECTURE)).unwrap_or_default();
-    if !page.is_empty() && with_arrows(&page).as_ref() != Some(&page) {
+    if !page.is_empty() && with_dependency_table(&page).as_ref() != Some(&page) {
         findings.push(stale(ARCHITECTURE, "cargo xtask docs"));
     }
     Ok(())
 }
 
 /// Writes the dependency table into `ARCHITECTURE.md`.
-pub fn write_arrows(root: &Path) -> Result<()> {
+pub fn write_dependency_table(root: &Path) -> Result<()> {
     let path = root.join(ARCHITECTURE);
     let page = fs::read_to_string(&path)?;
-    if let Some(page) = with_arrows(&page) {
+    if let Some(page) = with_dependency_table(&page) {
         fs::write(path, page)?;
     }
     Ok(())
 }
 
-fn with_arrows(page: &str) -> Option<String> {
+fn with_dependency_table(page: &str) -> Option<String> {
     let (head, rest) = page.split_once(BEGIN)?;
     let (_, tail) = rest.split_once(END)?;
     Some(format!("{head}{BEGIN}{}{END}{tail}", arrows::table()))

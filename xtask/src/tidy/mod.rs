@@ -23,19 +23,19 @@ use source::Tree;
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Finding {
     rule: &'static str,
-    place: String,
+    location: String,
     detail: String,
 }
 
 impl Finding {
-    fn new(rule: &'static str, place: impl Into<String>, detail: impl Into<String>) -> Finding {
-        Finding { rule, place: place.into(), detail: detail.into() }
+    fn new(rule: &'static str, location: impl Into<String>, detail: impl Into<String>) -> Finding {
+        Finding { rule, location: location.into(), detail: detail.into() }
     }
 }
 
 impl fmt::Display for Finding {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(formatter, "{} {}: {}", self.rule, self.place, self.detail)
+        write!(formatter, "{} {}: {}", self.rule, self.location, self.detail)
     }
 }
 

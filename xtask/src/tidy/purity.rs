@@ -47,7 +47,7 @@ pub fn check(tree: &Tree, findings: &mut Vec<Finding>) {
     for file in &tree.files {
         let Some(name) = file.crate_name().filter(|name| PURE.contains(name)) else { continue };
         if file.name() == "Cargo.toml" {
-            of_manifest(file, findings);
+            check_manifest(file, findings);
         }
         if file.path == format!("crates/{name}/src/lib.rs") && !file.text.starts_with(PURE_MARKER) {
             findings.push(Finding::new(
@@ -57,12 +57,12 @@ pub fn check(tree: &Tree, findings: &mut Vec<Finding>) {
             ));
         }
         if file.is_rust() && file.path.contains("/src/") {
-            of_source(file, findings);
+            check_source(file, findings);
         }
     }
 }
 
-fn of_source(file: &File, findings: &mut Vec<Finding>) {
+fn check_source(file: &File, findings: &mut Vec<Finding>) {
     for line in file.production().lines() {
         let code = line.split("//").next().unwrap_or_default();
         for impure in IMPURE.iter().filter(|impure| code.contains(**impure)) {
@@ -75,7 +75,7 @@ fn of_source(file: &File, findings: &mut Vec<Finding>) {
     }
 }
 
-fn of_manifest(file: &File, findings: &mut Vec<Finding>) {
+fn check_manifest(file: &File, findings: &mut Vec<Finding>) {
     let dependencies = file.text.split("[dev-dependencies]").next().unwrap_or_default();
     for line in dependencies.lines() {
         let name = line.split(['.', ' ', '=']).next().unwrap_or_default();

@@ -24,7 +24,7 @@ pub struct File {
 /// All text files, and the number of entries in each directory.
 pub struct Tree {
     pub files: Vec<File>,
-    pub folders: BTreeMap<String, usize>,
+    pub directories: BTreeMap<String, usize>,
 }
 
 impl File {
@@ -42,7 +42,7 @@ impl File {
             return "";
         }
         match self.text.find("#[cfg(test)]\nmod tests {") {
-            Some(at) => &self.text[..at],
+            Some(index) => &self.text[..index],
             None => &self.text,
         }
     }
@@ -60,7 +60,7 @@ impl File {
 
 impl Tree {
     pub fn read(root: &Path) -> Result<Tree> {
-        let mut tree = Tree { files: Vec::new(), folders: BTreeMap::new() };
+        let mut tree = Tree { files: Vec::new(), directories: BTreeMap::new() };
         tree.walk(root, "")?;
         tree.mark_tests();
         Ok(tree)
@@ -71,10 +71,10 @@ impl Tree {
         self.files.iter().filter(|file| file.is_rust() && !is_generated(&file.path))
     }
 
-    fn walk(&mut self, folder: &Path, path: &str) -> Result<()> {
+    fn walk(&mut self, directory: &Path, path: &str) -> Result<()> {
         let mut entries = 0;
         for entry in
-            fs::read_dir(folder).with_context(|| format!("cannot read {}", folder.display()))?
+            fs::read_dir(directory).with_context(|| format!("cannot read {}", directory.display()))?
         {
             let entry = entry?;
             let name = entry.file_name().to_string_lossy().into_owned();
@@ -93,7 +93,7 @@ impl Tree {
                 self.files.push(File { is_test: is_test_path(&child), path: child, text });
             }
         }
-        self.folders.insert(path.to_owned(), entries);
+        self.directories.insert(path.to_owned(), entries);
         Ok(())
     }
 
@@ -101,13 +101,13 @@ impl Tree {
     fn mark_tests(&mut self) {
         let mut modules = BTreeSet::new();
         for file in self.files.iter().filter(|file| file.is_rust()) {
-            let folder = module_folder(&file.path);
+            let directory = module_directory(&file.path);
             for (line, next) in file.text.lines().zip(file.text.lines().skip(1)) {
                 let declared = next.trim_start_matches("pub(crate) ").strip_prefix("mod ");
                 if line == "#[cfg(test)]"
                     && let Some(module) = declared.and_then(|rest| rest.strip_suffix(';'))
                 {
-                    modules.insert(format!("{folder}/{module}"));
+                    modules.insert(format!("{directory}/{module}"));
                 }
             }
         }
@@ -121,19 +121,19 @@ impl Tree {
 }
 
 /// Returns the directory that contains a file's submodules.
-fn module_folder(path: &str) -> String {
-    let (folder, name) = path.rsplit_once('/').unwrap_or(("", path));
+fn module_directory(path: &str) -> String {
+    let (directory, name) = path.rsplit_once('/').unwrap_or(("", path));
     match name {
-        "lib.rs" | "main.rs" | "mod.rs" => folder.to_owned(),
+        "lib.rs" | "main.rs" | "mod.rs" => directory.to_owned(),
         _ => path.trim_end_matches(".rs").to_owned(),
     }
 }
 
 fn is_test_path(path: &str) -> bool {
-    let folders = ["/tests/", "/benches/"];
+    let directories = ["/tests/", "/benches/"];
     // The packages under `tests` are programs, so their `src` is checked as production code.
     path.starts_with("tests/") && !path.contains("/src/")
-        || folders.iter().any(|folder| path.contains(folder))
+        || directories.iter().any(|directory| path.contains(directory))
         || path.ends_with("/tests.rs")
 }
 

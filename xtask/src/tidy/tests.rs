@@ -31,7 +31,7 @@ impl Sample {
         check(&self.0)
             .expect("tree is readable")
             .iter()
-            .map(|found| format!("{} {}", found.rule, found.place))
+            .map(|found| format!("{} {}", found.rule, found.location))
             .collect()
     }
 }
@@ -102,9 +102,9 @@ fn every_rule_can_fail() {
         ("ignore", "crates/log/tests/a.rs", "#[ignore]\n".to_owned(), "test crates/log/tests/a.rs"),
         ("outside", "docs/a.md", ["see /wo", "rk/notes"].concat(), "outside docs/a.md"),
     ];
-    for (name, path, text, wanted) in cases {
+    for (name, path, text, expected) in cases {
         let sample = Sample::new(name, &[(path, text)]);
-        assert_eq!(sample.rules(), [wanted], "{name}");
+        assert_eq!(sample.rules(), [expected], "{name}");
         assert!(run(&sample.0).is_err(), "{name}");
     }
 }
@@ -136,11 +136,11 @@ fn this_work_tree_is_tidy() {
 }
 
 #[test]
-fn launchers_run_the_same_verb() {
-    let shell = |verb: &str| format!("exec \"$here/ottla-run\" {verb} \"$@\"\n");
-    let windows = |verb: &str| format!("\"%~dp0ottla-run.bat\" {verb} %*\n");
-    for (verb, expected) in [("topics", vec![]), ("configs", vec!["launcher bin/windows/a.bat"])] {
-        let files = [("bin/a.sh", shell("topics")), ("bin/windows/a.bat", windows(verb))];
-        assert_eq!(Sample::new(&format!("verb-{verb}"), &files).rules(), expected);
+fn launchers_run_the_same_subcommand() {
+    let shell = |subcommand: &str| format!("exec \"$here/ottla-run\" {subcommand} \"$@\"\n");
+    let windows = |subcommand: &str| format!("\"%~dp0ottla-run.bat\" {subcommand} %*\n");
+    for (subcommand, expected) in [("topics", vec![]), ("configs", vec!["launcher bin/windows/a.bat"])] {
+        let files = [("bin/a.sh", shell("topics")), ("bin/windows/a.bat", windows(subcommand))];
+        assert_eq!(Sample::new(&format!("verb-{subcommand}"), &files).rules(), expected);
     }
 }

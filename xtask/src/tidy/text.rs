@@ -19,11 +19,11 @@ pub fn check(tree: &Tree, findings: &mut Vec<Finding>) {
             findings.push(Finding::new("outside", &file.path, format!("names {word}")));
         }
     }
-    of_examples(tree, findings);
+    check_examples(tree, findings);
     // Tidy's own sources and test fixtures necessarily contain the forbidden patterns.
     for file in tree.rust().filter(|file| !file.path.starts_with("xtask/src/tidy/")) {
-        of_production(file, findings);
-        of_doc_comments(file, findings);
+        check_production(file, findings);
+        check_doc_comments(file, findings);
         for word in NOT_IN_TESTS.iter().filter(|word| file.tests().contains(**word)) {
             findings.push(Finding::new("test", &file.path, format!("tests must not use `{word}`")));
         }
@@ -31,11 +31,11 @@ pub fn check(tree: &Tree, findings: &mut Vec<Finding>) {
 }
 
 /// Checks that a crate with doc examples does not disable doc tests.
-fn of_examples(tree: &Tree, findings: &mut Vec<Finding>) {
+fn check_examples(tree: &Tree, findings: &mut Vec<Finding>) {
     let manifests = tree.files.iter().filter(|file| file.name() == "Cargo.toml");
     for manifest in manifests.filter(|file| file.text.contains("\ndoctest = false\n")) {
-        let folder = manifest.path.trim_end_matches("Cargo.toml");
-        let own = tree.rust().filter(|file| file.path.starts_with(folder));
+        let directory = manifest.path.trim_end_matches("Cargo.toml");
+        let own = tree.rust().filter(|file| file.path.starts_with(directory));
         if own.filter(|file| has_example(&file.text)).count() > 0 {
             let detail = "has doc examples but disables doc tests";
             findings.push(Finding::new("examples", &manifest.path, detail));
@@ -57,22 +57,22 @@ fn has_example(text: &str) -> bool {
 }
 
 /// Checks the first word of each paragraph in doc comments.
-fn of_doc_comments(file: &File, findings: &mut Vec<Finding>) {
+fn check_doc_comments(file: &File, findings: &mut Vec<Finding>) {
     let mut is_open = false;
     for (number, line) in file.text.lines().enumerate() {
         let line = line.trim_start();
         let comment = ["///", "//!"].iter().find_map(|mark| line.strip_prefix(mark));
         let first = comment.and_then(|comment| comment.split_whitespace().next());
         if !is_open && first.is_some_and(|word| FORBIDDEN_OPENERS.contains(&word)) {
-            let place = format!("{}:{}", file.path, number + 1);
+            let location = format!("{}:{}", file.path, number + 1);
             let detail = "a doc comment must start with a noun or a verb";
-            findings.push(Finding::new("words", place, detail));
+            findings.push(Finding::new("words", location, detail));
         }
         is_open = first.is_some();
     }
 }
 
-fn of_production(file: &File, findings: &mut Vec<Finding>) {
+fn check_production(file: &File, findings: &mut Vec<Finding>) {
     for line in file.production().lines() {
         let code = line.split("//").next().unwrap_or_default();
         for word in NOT_IN_PRODUCTION.iter().filter(|word| code.contains(**word)) {

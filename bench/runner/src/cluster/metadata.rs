@@ -5,9 +5,9 @@
 //! Each case is compared with Ottla at a fifth of the partitions, to reveal costs that grow faster
 //! than linearly.
 
-use super::{Trio, settings};
-use crate::server::{Home, Ports, Process, Side};
-use crate::suite::{Figures, Suite, number};
+use super::{ThreeNodeCluster, settings};
+use crate::server::{ServerDirectory, Ports, Process, Side};
+use crate::suite::{Metrics, Suite, number};
 use anyhow::Result;
 use std::fmt;
 use std::time::Instant;
@@ -34,27 +34,27 @@ impl fmt::Display for Size {
 /// Runs benchmark M4.
 pub fn partitions(suite: &mut Suite) -> Result<()> {
     let sizes = [Size::Whole, Size::Fifth];
-    let of_topic = suite.scaled(9_000);
-    let in_all = suite.scaled(1_000_000);
-    let case = format!("{} partitions on three nodes, beside a fifth", of_topic * TOPICS);
-    suite.compare(&case, sizes, |suite, size| on_disks(suite, of_topic / size as u64))?;
-    let case = format!("{in_all} partitions without disks, beside a fifth");
-    suite.compare(&case, sizes, |suite, size| in_metadata(suite, in_all / size as u64))
+    let per_topic = suite.scaled(9_000);
+    let total = suite.scaled(1_000_000);
+    let case = format!("{} partitions on three nodes, beside a fifth", per_topic * TOPICS);
+    suite.compare(&case, sizes, |suite, size| on_disks(suite, per_topic / size as u64))?;
+    let case = format!("{total} partitions without disks, beside a fifth");
+    suite.compare(&case, sizes, |suite, size| in_metadata(suite, total / size as u64))
 }
 
-fn on_disks(suite: &Suite, partitions: u64) -> Result<Figures> {
+fn on_disks(suite: &Suite, partitions: u64) -> Result<Metrics> {
     let tools = &suite.tools;
-    let mut trio = Trio::start(tools, Side::Ottla)?;
-    trio.create(tools, "first", 1)?;
-    let resident = |trio: &Trio| -> Result<f64> {
-        trio.processes.iter().flatten().map(Process::resident_mb).sum()
+    let mut cluster = ThreeNodeCluster::start(tools, Side::Ottla)?;
+    cluster.create(tools, "first", 1)?;
+    let resident = |cluster: &ThreeNodeCluster| -> Result<f64> {
+        cluster.processes.iter().flatten().map(Process::resident_mb).sum()
     };
-    let before = resident(&trio)?;
+    let before = resident(&cluster)?;
     let count = partitions.to_string();
     let topics: Vec<String> = (0..TOPICS).map(|topic| format!("many-{topic}")).collect();
-    let begun = Instant::now();
+    let started_at = Instant::now();
     for topic in &topics {
-        let address = trio.homes[0].bootstrap();
+        let address = cluster.server_dirs[0].bootstrap();
         tools.load(&[
             "create",
             "--bootstrap",
@@ -65,38 +65,38 @@ fn on_disks(suite: &Suite, partitions: u64) -> Result<Figures> {
             &count,
         ])?;
     }
-    let await_all = |trio: &Trio| -> Result<()> {
+    let await_all = |cluster: &ThreeNodeCluster| -> Result<()> {
         topics
             .iter()
-            .try_for_each(|topic| trio.await_leaders(tools, topic, partitions, None, &[]).map(drop))
+            .try_for_each(|topic| cluster.await_leaders(tools, topic, partitions, None, &[]).map(drop))
     };
-    await_all(&trio)?;
-    let created = begun.elapsed().as_secs_f64();
-    let grown = resident(&trio)? - before;
-    let begun = Instant::now();
-    trio.process(1)?.kill()?;
-    tools.load(&["await-lost", "--bootstrap", &trio.bootstrap(Some(1)), "--node", "2"])?;
-    let lost = begun.elapsed().as_secs_f64();
-    let begun = Instant::now();
-    trio.restart(1)?;
-    await_all(&trio)?;
+    await_all(&cluster)?;
+    let created = started_at.elapsed().as_secs_f64();
+    let grown = resident(&cluster)? - before;
+    let started_at = Instant::now();
+    cluster.process(1)?.kill()?;
+    tools.load(&["await-lost", "--bootstrap", &cluster.bootstrap(Some(1)), "--node", "2"])?;
+    let lost = started_at.elapsed().as_secs_f64();
+    let started_at = Instant::now();
+    cluster.restart(1)?;
+    await_all(&cluster)?;
     Ok(vec![
         ("create_s", created),
         ("kb_per_partition", grown * 1e6 / 1024.0 / (partitions * TOPICS) as f64),
         ("lost_s", lost),
-        ("restart_s", begun.elapsed().as_secs_f64()),
+        ("restart_s", started_at.elapsed().as_secs_f64()),
     ])
 }
 
-fn in_metadata(suite: &Suite, partitions: u64) -> Result<Figures> {
+fn in_metadata(suite: &Suite, partitions: u64) -> Result<Metrics> {
     let tools = &suite.tools;
     let ports = Ports { clients: free_port()?, controller: free_port()? };
     let controller = format!("127.0.0.1:{}", ports.controller);
     let voter = format!("1@{controller}");
-    let mut home =
-        Home::formatted(tools, Side::Ottla, ports, |data| settings(1, ports, data, &voter))?;
-    let address = home.bootstrap().to_owned();
-    let process = home.start()?;
+    let mut server_dir =
+        ServerDirectory::formatted(tools, Side::Ottla, ports, |data| settings(1, ports, data, &voter))?;
+    let address = server_dir.bootstrap().to_owned();
+    let process = server_dir.start()?;
     let first = ["first-ack", "--bootstrap", &address, "--topic", "first"];
     tools.load(&first)?;
     let before = process.resident_mb()?;
@@ -114,7 +114,7 @@ fn in_metadata(suite: &Suite, partitions: u64) -> Result<Figures> {
     ])?;
     let grown = process.resident_mb()? - before;
     process.stop()?;
-    let process = home.spawn()?;
+    let process = server_dir.spawn()?;
     let back = tools.load(&[&first[..], &["--existing"]].concat())?;
     let restart = (number(&back, "acked_at_ns")? - process.started_ns as f64) / 1e9;
     let again = process.resident_mb()? - before;

@@ -11,12 +11,12 @@ use serde_json::json;
 
 use super::mariadb::MariaDb;
 use super::{WAIT_TIMEOUT, worker};
-use crate::server::{Home, Process, Side, now_ns};
+use crate::server::{ServerDirectory, Process, Side, now_ns};
 use crate::streams::output;
-use crate::suite::{Figures, Suite};
+use crate::suite::{Metrics, Suite};
 use crate::tools::Tools;
 
-const LOOK_AGAIN: Duration = Duration::from_millis(500);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// Row changes per transaction: six updates, two deletes, and two inserts that restore the deleted
 /// rows.
 const CHANGED: u64 = 10;
@@ -34,15 +34,15 @@ const TABLE: &str = "CREATE DATABASE shop CHARACTER SET utf8mb4;
 pub fn table(suite: &mut Suite) -> Result<()> {
     let rows = suite.scaled(1_000_000);
     let changes = suite.scaled(100_000);
-    let mut home = Home::prepare(&suite.tools, Side::Ottla)?;
-    let stage = Stage { node: home.start()?, database: MariaDb::start(&suite.tools)? };
+    let mut server_dir = ServerDirectory::prepare(&suite.tools, Side::Ottla)?;
+    let testbed = Testbed { node: server_dir.start()?, database: MariaDb::start(&suite.tools)? };
     let all = row("seq");
-    stage.database.run(&format!(
+    testbed.database.run(&format!(
         "SET sql_log_bin = 0; {TABLE}; INSERT INTO shop.orders SELECT {all} FROM shop.seq_1_to_{rows}"
     ))?;
     let case = format!("{rows} rows, {changes} changes");
-    suite.pairs(&case, |suite, side| stage.measure(&suite.tools, side, rows, changes))?;
-    stage.node.stop()
+    suite.pairs(&case, |suite, side| testbed.measure(&suite.tools, side, rows, changes))?;
+    testbed.node.stop()
 }
 
 /// Returns the SQL values of the row with this key.
@@ -72,29 +72,29 @@ fn transactions(changes: u64) -> String {
 }
 
 /// The servers that both workers use.
-struct Stage {
+struct Testbed {
     node: Process,
     database: MariaDb,
 }
 
-impl Stage {
+impl Testbed {
     /// Measures a new worker as it takes the initial snapshot and then streams live changes.
     /// Startup time is excluded.
-    fn measure(&self, tools: &Tools, side: Side, rows: u64, changes: u64) -> Result<Figures> {
+    fn measure(&self, tools: &Tools, side: Side, rows: u64, changes: u64) -> Result<Metrics> {
         let name = format!("orders{}", now_ns());
         let topic = format!("{name}.shop.orders");
         self.tool(tools, &["topics", "--create", "--topic", &topic, "--partitions", "1"])?;
         let worker = self.worker(tools, side, &name)?;
-        let begun = Instant::now();
+        let started_at = Instant::now();
         let idle_cpu = worker.cpu_seconds()?;
         worker::request(&worker, &format!("PUT /connectors/{name}/config"), &self.config(&name))?;
         self.await_records(tools, &topic, rows, &worker)?;
-        let seconds = begun.elapsed().as_secs_f64();
+        let seconds = started_at.elapsed().as_secs_f64();
         let copied_cpu = worker.cpu_seconds()?;
         self.database.run(&transactions(changes))?;
         let all = rows + changes / CHANGED * RECORDS;
         self.await_records(tools, &topic, all, &worker)?;
-        let figures = vec![
+        let metrics = vec![
             ("rows_per_s", rows as f64 / seconds),
             ("rows_per_cpu_s", rows as f64 / (copied_cpu - idle_cpu)),
             ("changes_per_cpu_s", changes as f64 / (worker.cpu_seconds()? - copied_cpu)),
@@ -104,12 +104,12 @@ impl Stage {
         let written = self.records(tools, &topic)?;
         ensure!(written == all, "expected {all} records, but found {written}");
         self.tool(tools, &["topics", "--delete", "--topic", &topic])?;
-        Ok(figures)
+        Ok(metrics)
     }
 
     fn worker(&self, tools: &Tools, side: Side, name: &str) -> Result<Process> {
-        let folder = tools.folder.join(name);
-        fs::create_dir_all(&folder)?;
+        let directory = tools.directory.join(name);
+        fs::create_dir_all(&directory)?;
         let mut settings = format!("bootstrap.servers={}\n", self.node.bootstrap());
         for part in ["key", "value"] {
             settings += &format!(
@@ -121,7 +121,7 @@ impl Stage {
             settings += &format!("plugin.path={}\n", plugins.display());
             settings += "plugin.discovery=service_load\n";
         }
-        worker::start(tools, side, &folder, &settings, &[])
+        worker::start(tools, side, &directory, &settings, &[])
     }
 
     fn config(&self, name: &str) -> String {
@@ -144,22 +144,22 @@ impl Stage {
         &self,
         tools: &Tools,
         topic: &str,
-        wanted: u64,
+        requested: u64,
         worker: &Process,
     ) -> Result<()> {
         let deadline = Instant::now() + WAIT_TIMEOUT;
         loop {
             let written = self.records(tools, topic)?;
-            if written >= wanted {
+            if written >= requested {
                 return Ok(());
             }
             worker.resident_mb()?;
             ensure!(
                 Instant::now() < deadline,
-                "only {written} of {wanted} records arrived:\n{}",
+                "only {written} of {requested} records arrived:\n{}",
                 worker.log()
             );
-            thread::sleep(LOOK_AGAIN);
+            thread::sleep(POLL_INTERVAL);
         }
     }
 

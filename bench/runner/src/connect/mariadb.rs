@@ -17,7 +17,7 @@ use crate::tools::Tools;
 /// Options that keep the table in memory and avoid waiting for the disk.
 const OPTIONS: &str = "--no-defaults --user=root --skip-name-resolve --innodb-buffer-pool-size=1G \
     --innodb-log-file-size=256M --innodb-flush-log-at-trx-commit=0 --innodb-doublewrite=0 --innodb-use-native-aio=0";
-const LOOK_AGAIN: Duration = Duration::from_millis(100);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// A server that is killed on drop.
 pub struct MariaDb {
@@ -29,15 +29,15 @@ pub struct MariaDb {
 impl MariaDb {
     /// Starts an empty server and waits until it responds.
     pub fn start(tools: &Tools) -> Result<MariaDb> {
-        let folder = tools.folder.join("mariadb");
+        let directory = tools.directory.join("mariadb");
         let port = free_port()?;
-        fs::create_dir_all(&folder)?;
-        let socket = folder.join("socket");
+        fs::create_dir_all(&directory)?;
+        let socket = directory.join("socket");
         let program = |name: &str| {
             let mut command = Command::new(name);
             // Debian installs the server in a directory that is only on root's `PATH`.
             command.env("PATH", std::env::var("PATH").unwrap_or_default() + ":/usr/sbin");
-            command.args(OPTIONS.split(' ')).arg(format!("--datadir={}/data", folder.display()));
+            command.args(OPTIONS.split(' ')).arg(format!("--datadir={}/data", directory.display()));
             command
         };
         output(program("mariadb-install-db").arg("--auth-root-authentication-method=normal"))
@@ -46,13 +46,13 @@ impl MariaDb {
         server.args(["--server-id=1", "--log-bin=log", "--binlog-format=ROW"]);
         server.args(["--bind-address=127.0.0.1", &format!("--port={port}")]);
         server.arg("--socket").arg(&socket);
-        let process = Process::spawn(&mut server, &folder, &format!("127.0.0.1:{port}"))?;
+        let process = Process::spawn(&mut server, &directory, &format!("127.0.0.1:{port}"))?;
         let database = MariaDb { port, socket, process };
         let deadline = Instant::now() + WAIT_TIMEOUT;
         while database.run("DO 0").is_err() {
             database.process.resident_mb()?;
             ensure!(Instant::now() < deadline, "MariaDB did not respond");
-            thread::sleep(LOOK_AGAIN);
+            thread::sleep(POLL_INTERVAL);
         }
         Ok(database)
     }

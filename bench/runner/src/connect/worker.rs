@@ -11,27 +11,27 @@ use std::time::{Duration, Instant};
 use anyhow::{Result, ensure};
 use tooling::free_port;
 
-use super::{LOOK_AGAIN, WAIT_TIMEOUT};
+use super::{POLL_INTERVAL, WAIT_TIMEOUT};
 use crate::server::{Process, Side};
 use crate::tools::Tools;
 
 /// Request timeout.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(90);
 
-/// Starts a worker that keeps its files in `folder`, and waits until it is healthy.
+/// Starts a worker that keeps its files in `directory`, and waits until it is healthy.
 pub fn start(
     tools: &Tools,
     side: Side,
-    folder: &Path,
+    directory: &Path,
     settings: &str,
     connectors: &[PathBuf],
 ) -> Result<Process> {
     let address = format!("127.0.0.1:{}", free_port()?);
-    let file = folder.join("worker.properties");
-    let offsets = folder.join("offsets");
-    let own =
+    let file = directory.join("worker.properties");
+    let offsets = directory.join("offsets");
+    let worker_settings =
         format!("listeners=http://{address}\noffset.storage.file.filename={}\n", offsets.display());
-    fs::write(&file, own + settings)?;
+    fs::write(&file, worker_settings + settings)?;
     let mut command = match side {
         Side::Ottla => {
             let mut command = Command::new(&tools.binary);
@@ -44,12 +44,12 @@ pub fn start(
             command
         }
     };
-    let worker = Process::spawn(command.arg(file).args(connectors), folder, &address)?;
+    let worker = Process::spawn(command.arg(file).args(connectors), directory, &address)?;
     let deadline = Instant::now() + WAIT_TIMEOUT;
     while request(&worker, "GET /health", "").is_err() {
         worker.resident_mb()?;
         ensure!(Instant::now() < deadline, "the worker never became healthy");
-        thread::sleep(LOOK_AGAIN);
+        thread::sleep(POLL_INTERVAL);
     }
     Ok(worker)
 }
@@ -66,12 +66,12 @@ pub fn request(worker: &Process, request: &str, json: &str) -> Result<()> {
     );
     stream.write_all(whole.as_bytes())?;
     let mut reader = BufReader::new(stream);
-    let mut answer = String::new();
-    reader.read_line(&mut answer)?;
-    let is_success = answer.starts_with("HTTP/1.1 2");
+    let mut response = String::new();
+    reader.read_line(&mut response)?;
+    let is_success = response.starts_with("HTTP/1.1 2");
     if !is_success {
-        reader.read_to_string(&mut answer)?;
+        reader.read_to_string(&mut response)?;
     }
-    ensure!(is_success, "{request}: {answer}");
+    ensure!(is_success, "{request}: {response}");
     Ok(())
 }

@@ -10,7 +10,7 @@ use std::fmt::Display;
 use ottla_security::acl::{Operation, PatternType, Permission, ResourceType};
 use ottla_wire::messages::RequestBody;
 
-use super::events::cut;
+use super::events::truncate;
 
 /// Maximum number of changes per request that are reported individually.
 pub(super) const CHANGES_MAX: usize = 1000;
@@ -20,13 +20,13 @@ const ITEMS_MAX: usize = 40;
 /// Change descriptions, keyed by subject: the name or other value that identifies the change in the
 /// response.
 #[derive(Debug, Default)]
-pub(crate) struct Asked(HashMap<String, String>);
+pub(crate) struct RequestedChanges(HashMap<String, String>);
 
-impl Asked {
+impl RequestedChanges {
     /// Describes the changes in a request. Returns `None` for a validate-only request.
-    pub(crate) fn of(request: &RequestBody) -> Option<Self> {
-        let mut asked = Self::default();
-        let is_trial = match request {
+    pub(crate) fn from_request(request: &RequestBody) -> Option<Self> {
+        let mut requested = Self::default();
+        let validate_only = match request {
             RequestBody::CreateTopics(request) => request.validate_only,
             RequestBody::CreatePartitions(request) => request.validate_only,
             RequestBody::AlterConfigs(request) => request.validate_only,
@@ -35,20 +35,20 @@ impl Asked {
             RequestBody::UpdateFeatures(request) => request.validate_only,
             _ => false,
         };
-        asked.add_topics_and_configurations(request);
-        asked.add_security(request);
-        asked.add_cluster(request);
-        (!is_trial).then_some(asked)
+        requested.add_topics_and_configurations(request);
+        requested.add_security(request);
+        requested.add_cluster(request);
+        (!validate_only).then_some(requested)
     }
 
     /// Returns the description for a subject, or an empty string if the request had too many
     /// changes.
-    pub(super) fn words(&self, subject: &str) -> &str {
-        self.0.get(&cut(subject)).map_or("", String::as_str)
+    pub(super) fn description(&self, subject: &str) -> &str {
+        self.0.get(&truncate(subject)).map_or("", String::as_str)
     }
 
-    fn add(&mut self, subject: &str, words: &str) {
-        self.0.insert(cut(subject), cut(words));
+    fn add(&mut self, subject: &str, description: &str) {
+        self.0.insert(truncate(subject), truncate(description));
     }
 
     fn add_topics_and_configurations(&mut self, request: &RequestBody) {
@@ -60,19 +60,19 @@ impl Asked {
                 }
             }
             RequestBody::AlterConfigs(request) => {
-                for one in request.resources.iter().take(CHANGES_MAX) {
-                    let keys = listed(one.configs.iter().map(|config| &config.name));
-                    let subject = configuration(one.resource_type, &one.resource_name);
+                for entry in request.resources.iter().take(CHANGES_MAX) {
+                    let keys = join_truncated(entry.configs.iter().map(|config| &config.name));
+                    let subject = config_subject(entry.resource_type, &entry.resource_name);
                     self.add(&subject, &format!("replace all settings with [{keys}]"));
                 }
             }
             RequestBody::IncrementalAlterConfigs(request) => {
-                for one in request.resources.iter().take(CHANGES_MAX) {
-                    let keys = one
+                for entry in request.resources.iter().take(CHANGES_MAX) {
+                    let keys = entry
                         .configs
                         .iter()
-                        .map(|config| edit(&config.name, config.config_operation == DELETE));
-                    self.add(&configuration(one.resource_type, &one.resource_name), &listed(keys));
+                        .map(|config| format_edit(&config.name, config.config_operation == DELETE));
+                    self.add(&config_subject(entry.resource_type, &entry.resource_name), &join_truncated(keys));
                 }
             }
             _ => {}
@@ -82,16 +82,16 @@ impl Asked {
     fn add_security(&mut self, request: &RequestBody) {
         match request {
             RequestBody::CreateAcls(request) => {
-                for (index, one) in request.creations.iter().enumerate().take(CHANGES_MAX) {
+                for (index, entry) in request.creations.iter().enumerate().take(CHANGES_MAX) {
                     let codes = [
-                        one.permission_type,
-                        one.operation,
-                        one.resource_type,
-                        one.resource_pattern_type,
+                        entry.permission_type,
+                        entry.operation,
+                        entry.resource_type,
+                        entry.resource_pattern_type,
                     ];
                     self.add(
                         &index.to_string(),
-                        &acl(codes, &one.principal, &one.resource_name, &one.host),
+                        &format_acl(codes, &entry.principal, &entry.resource_name, &entry.host),
                     );
                 }
             }
@@ -107,8 +107,8 @@ impl Asked {
                 for entry in request.entries.iter().take(CHANGES_MAX) {
                     let parts =
                         entry.entity.iter().map(|part| (&part.entity_type, &part.entity_name));
-                    let keys = entry.ops.iter().map(|change| edit(&change.key, change.remove));
-                    self.add(&quota_entity(parts), &listed(keys));
+                    let keys = entry.ops.iter().map(|change| format_edit(&change.key, change.remove));
+                    self.add(&quota_entity(parts), &join_truncated(keys));
                 }
             }
             _ => {}
@@ -124,19 +124,19 @@ impl Asked {
                     topic.partitions.iter().map(move |partition| (&topic.name, partition))
                 });
                 for (topic, partition) in partitions.take(CHANGES_MAX) {
-                    let words = match &partition.replicas {
-                        Some(replicas) => format!("move to brokers {}", listed(replicas.iter())),
+                    let description = match &partition.replicas {
+                        Some(replicas) => format!("move to brokers {}", join_truncated(replicas.iter())),
                         None => "cancel the move".to_owned(),
                     };
-                    self.add(&format!("{}:{topic}", partition.partition_index), &words);
+                    self.add(&format!("{}:{topic}", partition.partition_index), &description);
                 }
             }
             RequestBody::UpdateFeatures(request) => {
                 let levels = request
                     .feature_updates
                     .iter()
-                    .map(|one| format!("{}={}", one.feature, one.max_version_level));
-                self.add("", &format!("set the features {}", listed(levels)));
+                    .map(|entry| format!("{}={}", entry.feature, entry.max_version_level));
+                self.add("", &format!("set the features {}", join_truncated(levels)));
             }
             RequestBody::UnregisterBroker(request) => {
                 self.add("", &format!("unregister broker {}", request.broker_id));
@@ -153,7 +153,7 @@ impl Asked {
 }
 
 /// Returns the subject of a configuration resource.
-pub(super) fn configuration(resource_type: i8, name: &str) -> String {
+pub(super) fn config_subject(resource_type: i8, name: &str) -> String {
     format!("{resource_type}:{name}")
 }
 
@@ -163,7 +163,7 @@ pub(super) fn quota_entity<'a>(
 ) -> String {
     let mut parts: Vec<_> = parts.take(ITEMS_MAX).collect();
     parts.sort();
-    listed(
+    join_truncated(
         parts
             .into_iter()
             .map(|(kind, name)| format!("{kind} {}", name.as_deref().unwrap_or("<default>"))),
@@ -171,7 +171,7 @@ pub(super) fn quota_entity<'a>(
 }
 
 /// Formats an ACL from its permission, operation, resource type and pattern type codes.
-pub(super) fn acl(codes: [i8; 4], principal: &str, name: &str, host: &str) -> String {
+pub(super) fn format_acl(codes: [i8; 4], principal: &str, name: &str, host: &str) -> String {
     let [permission, operation, resource, pattern] = codes;
     format!(
         "{} {principal} {} on {}:{}:{name} from {host}",
@@ -183,12 +183,12 @@ pub(super) fn acl(codes: [i8; 4], principal: &str, name: &str, host: &str) -> St
 }
 
 /// Joins the first `ITEMS_MAX` items with commas.
-pub(super) fn listed(mut items: impl Iterator<Item = impl Display>) -> String {
+pub(super) fn join_truncated(mut items: impl Iterator<Item = impl Display>) -> String {
     let mut texts: Vec<_> = items.by_ref().take(ITEMS_MAX).map(|item| item.to_string()).collect();
     texts.extend(items.next().map(|_| "and more".to_owned()));
     texts.join(", ")
 }
 
-fn edit(key: &str, is_removed: bool) -> String {
+fn format_edit(key: &str, is_removed: bool) -> String {
     format!("{} {key}", if is_removed { "remove" } else { "set" })
 }

@@ -10,9 +10,9 @@ use ottla_wire::messages::{
 };
 use ottla_wire::{ApiKey, ErrorCode};
 
-use super::asked::{Asked, CHANGES_MAX, acl, configuration, listed, quota_entity};
-use super::events::cut;
-use crate::authorization::{configured_resource, needed_on_cluster};
+use super::asked::{RequestedChanges, CHANGES_MAX, format_acl, config_subject, join_truncated, quota_entity};
+use super::events::truncate;
+use crate::authorization::{configured_resource, required_cluster_operation};
 
 /// The changes in one request, not yet attributed to a client.
 #[derive(Debug)]
@@ -25,21 +25,21 @@ pub(crate) struct Changes {
 
 impl Changes {
     /// Extracts the changes from a controller response. Read-only APIs yield no changes.
-    pub(crate) fn of(api: ApiKey, asked: &Asked, response: &ResponseBody) -> Self {
+    pub(crate) fn from_response(api: ApiKey, requested: &RequestedChanges, response: &ResponseBody) -> Self {
         let mut changes = Self::new(api);
-        changes.add_topics(asked, response);
-        changes.add_configurations(asked, response);
-        changes.add_security(asked, response);
-        changes.add_cluster(asked, response);
+        changes.add_topics(requested, response);
+        changes.add_configurations(requested, response);
+        changes.add_security(requested, response);
+        changes.add_cluster(requested, response);
         changes
     }
 
     /// Omits the offsets, so that an application's recurring deletions collapse into one repeated
     /// event.
-    pub(crate) fn of_deleted_records(response: &DeleteRecordsResponse) -> Self {
+    pub(crate) fn for_deleted_records(response: &DeleteRecordsResponse) -> Self {
         let mut changes = Self::new(ApiKey::DeleteRecords);
         for topic in &response.topics {
-            let codes = topic.partitions.iter().map(|one| (one.partition_index, one.error_code));
+            let codes = topic.partitions.iter().map(|entry| (entry.partition_index, entry.error_code));
             changes.add_partitions(
                 ResourceType::Topic,
                 &topic.name,
@@ -50,7 +50,7 @@ impl Changes {
         changes
     }
 
-    pub(crate) fn of_deleted_groups(response: &DeleteGroupsResponse) -> Self {
+    pub(crate) fn for_deleted_groups(response: &DeleteGroupsResponse) -> Self {
         let mut changes = Self::new(ApiKey::DeleteGroups);
         for group in &response.results {
             changes.add(ResourceType::Group, &group.group_id, "delete", group.error_code);
@@ -60,34 +60,34 @@ impl Changes {
 
     /// Reports offset deletions only. On the wire, a consumer group's offset reset looks the same
     /// as a commit from a consumer with manual assignment.
-    pub(crate) fn of_deleted_offsets(group: &str, response: &OffsetDeleteResponse) -> Self {
+    pub(crate) fn for_deleted_offsets(group: &str, response: &OffsetDeleteResponse) -> Self {
         let mut changes = Self::new(ApiKey::OffsetDelete);
         for topic in &response.topics {
-            let codes = topic.partitions.iter().map(|one| (one.partition_index, one.error_code));
-            let verb = format!("delete offsets in {}", topic.name);
-            changes.add_partitions(ResourceType::Group, group, &verb, codes.collect());
+            let codes = topic.partitions.iter().map(|entry| (entry.partition_index, entry.error_code));
+            let action = format!("delete offsets in {}", topic.name);
+            changes.add_partitions(ResourceType::Group, group, &action, codes.collect());
         }
         changes
     }
 
-    pub(crate) fn of_reset_shares(group: &str, response: &AlterShareGroupOffsetsResponse) -> Self {
+    pub(crate) fn for_reset_share_offsets(group: &str, response: &AlterShareGroupOffsetsResponse) -> Self {
         let mut changes = Self::new(ApiKey::AlterShareGroupOffsets);
         for topic in &response.responses {
-            let codes = topic.partitions.iter().map(|one| (one.partition_index, one.error_code));
-            let verb = format!("reset offsets in {}", topic.topic_name);
-            changes.add_partitions(ResourceType::Group, group, &verb, codes.collect());
+            let codes = topic.partitions.iter().map(|entry| (entry.partition_index, entry.error_code));
+            let action = format!("reset offsets in {}", topic.topic_name);
+            changes.add_partitions(ResourceType::Group, group, &action, codes.collect());
         }
         changes
     }
 
-    pub(crate) fn of_deleted_shares(
+    pub(crate) fn for_deleted_share_offsets(
         group: &str,
         response: &DeleteShareGroupOffsetsResponse,
     ) -> Self {
         let mut changes = Self::new(ApiKey::DeleteShareGroupOffsets);
         for topic in &response.responses {
-            let words = format!("delete offsets in {}", topic.topic_name);
-            changes.add(ResourceType::Group, group, &words, topic.error_code);
+            let description = format!("delete offsets in {}", topic.topic_name);
+            changes.add(ResourceType::Group, group, &description, topic.error_code);
         }
         changes
     }
@@ -100,8 +100,8 @@ impl Changes {
 
     pub(super) fn into_events(mut self) -> Vec<Event> {
         if self.omitted_changes > 0 {
-            let words = format!("{} more changes in the same request", self.omitted_changes);
-            let event = self.event(ResourceType::Cluster, CLUSTER_NAME, &words);
+            let description = format!("{} more changes in the same request", self.omitted_changes);
+            let event = self.event(ResourceType::Cluster, CLUSTER_NAME, &description);
             self.events.push(event);
         }
         self.events
@@ -111,17 +111,17 @@ impl Changes {
         Self { api, events: Vec::new(), omitted_changes: 0 }
     }
 
-    fn add_topics(&mut self, asked: &Asked, response: &ResponseBody) {
+    fn add_topics(&mut self, requested: &RequestedChanges, response: &ResponseBody) {
         match response {
             ResponseBody::CreateTopics(response) => {
                 for topic in &response.topics {
-                    let words = match (topic.num_partitions, topic.replication_factor) {
+                    let description = match (topic.num_partitions, topic.replication_factor) {
                         (count @ 1.., factor) => {
                             format!("create, partitions: {count}, replicas: {factor}")
                         }
                         _ => "create".to_owned(),
                     };
-                    self.add(ResourceType::Topic, &topic.name, &words, topic.error_code);
+                    self.add(ResourceType::Topic, &topic.name, &description, topic.error_code);
                 }
             }
             ResponseBody::DeleteTopics(response) => {
@@ -133,33 +133,33 @@ impl Changes {
             }
             ResponseBody::CreatePartitions(response) => {
                 for topic in &response.results {
-                    let words = format!("add partitions {}", asked.words(&topic.name));
-                    self.add(ResourceType::Topic, &topic.name, &words, topic.error_code);
+                    let description = format!("add partitions {}", requested.description(&topic.name));
+                    self.add(ResourceType::Topic, &topic.name, &description, topic.error_code);
                 }
             }
             _ => {}
         }
     }
 
-    fn add_configurations(&mut self, asked: &Asked, response: &ResponseBody) {
+    fn add_configurations(&mut self, requested: &RequestedChanges, response: &ResponseBody) {
         let mut configured =
-            |kind, name: &str, code| self.add_configuration(asked, kind, name, code);
+            |kind, name: &str, code| self.add_configuration(requested, kind, name, code);
         match response {
             ResponseBody::AlterConfigs(response) => {
-                for one in &response.responses {
-                    configured(one.resource_type, &one.resource_name, one.error_code);
+                for entry in &response.responses {
+                    configured(entry.resource_type, &entry.resource_name, entry.error_code);
                 }
             }
             ResponseBody::IncrementalAlterConfigs(response) => {
-                for one in &response.responses {
-                    configured(one.resource_type, &one.resource_name, one.error_code);
+                for entry in &response.responses {
+                    configured(entry.resource_type, &entry.resource_name, entry.error_code);
                 }
             }
             _ => {}
         }
     }
 
-    fn add_configuration(&mut self, asked: &Asked, resource_type: i8, name: &str, code: i16) {
+    fn add_configuration(&mut self, requested: &RequestedChanges, resource_type: i8, name: &str, code: i16) {
         let Some(kind) = ConfigType::from_code(resource_type) else { return };
         let owner = match kind {
             ConfigType::Topic | ConfigType::Group => String::new(),
@@ -168,38 +168,38 @@ impl Changes {
             ConfigType::BrokerLogger => format!("log levels of broker {name}: "),
             ConfigType::ClientMetrics => format!("client metrics {name}: "),
         };
-        let words = owner + asked.words(&configuration(resource_type, name));
+        let description = owner + requested.description(&config_subject(resource_type, name));
         let (resource, name, _) = configured_resource(kind, name);
-        self.add(resource, name, &words, code);
+        self.add(resource, name, &description, code);
     }
 
-    fn add_security(&mut self, asked: &Asked, response: &ResponseBody) {
+    fn add_security(&mut self, requested: &RequestedChanges, response: &ResponseBody) {
         match response {
             ResponseBody::CreateAcls(response) => {
                 for (index, result) in response.results.iter().enumerate() {
-                    let words = format!("add the ACL {}", asked.words(&index.to_string()));
-                    self.add_to_cluster(&words, result.error_code);
+                    let description = format!("add the ACL {}", requested.description(&index.to_string()));
+                    self.add_to_cluster(&description, result.error_code);
                 }
             }
             ResponseBody::DeleteAcls(response) => {
                 for filter in &response.filter_results {
                     self.add_failure("remove ACLs", filter.error_code);
-                    for one in &filter.matching_acls {
+                    for entry in &filter.matching_acls {
                         let codes = [
-                            one.permission_type,
-                            one.operation,
-                            one.resource_type,
-                            one.pattern_type,
+                            entry.permission_type,
+                            entry.operation,
+                            entry.resource_type,
+                            entry.pattern_type,
                         ];
-                        let removed = acl(codes, &one.principal, &one.resource_name, &one.host);
-                        self.add_to_cluster(&format!("remove the ACL {removed}"), one.error_code);
+                        let removed = format_acl(codes, &entry.principal, &entry.resource_name, &entry.host);
+                        self.add_to_cluster(&format!("remove the ACL {removed}"), entry.error_code);
                     }
                 }
             }
             ResponseBody::AlterUserScramCredentials(response) => {
-                for one in &response.results {
-                    let words = format!("user {}: {}", one.user, asked.words(&one.user));
-                    self.add_to_cluster(&words, one.error_code);
+                for entry in &response.results {
+                    let description = format!("user {}: {}", entry.user, requested.description(&entry.user));
+                    self.add_to_cluster(&description, entry.error_code);
                 }
             }
             ResponseBody::AlterClientQuotas(response) => {
@@ -207,18 +207,18 @@ impl Changes {
                     let parts =
                         entry.entity.iter().map(|part| (&part.entity_type, &part.entity_name));
                     let entity = quota_entity(parts);
-                    let words = format!("quotas of {entity}: {}", asked.words(&entity));
-                    self.add_to_cluster(&words, entry.error_code);
+                    let description = format!("quotas of {entity}: {}", requested.description(&entity));
+                    self.add_to_cluster(&description, entry.error_code);
                 }
             }
             _ => {}
         }
     }
 
-    fn add_cluster(&mut self, asked: &Asked, response: &ResponseBody) {
+    fn add_cluster(&mut self, requested: &RequestedChanges, response: &ResponseBody) {
         let code = match response {
             ResponseBody::AlterPartitionReassignments(moves) => {
-                return self.add_moves(asked, moves);
+                return self.add_reassignments(requested, moves);
             }
             ResponseBody::ElectLeaders(elections) => return self.add_elections(elections),
             ResponseBody::UpdateFeatures(response) => {
@@ -230,19 +230,19 @@ impl Changes {
             ResponseBody::RemoveRaftVoter(response) => response.error_code,
             _ => return,
         };
-        self.add_to_cluster(asked.words(""), code);
+        self.add_to_cluster(requested.description(""), code);
     }
 
-    fn add_moves(&mut self, asked: &Asked, response: &AlterPartitionReassignmentsResponse) {
+    fn add_reassignments(&mut self, requested: &RequestedChanges, response: &AlterPartitionReassignmentsResponse) {
         self.add_failure("move partitions", response.error_code);
         for topic in response.responses.iter().filter(|_| response.error_code == 0) {
             for partition in &topic.partitions {
                 let index = partition.partition_index;
-                let words = format!(
+                let description = format!(
                     "partition {index}: {}",
-                    asked.words(&format!("{index}:{}", topic.name))
+                    requested.description(&format!("{index}:{}", topic.name))
                 );
-                self.add(ResourceType::Topic, &topic.name, &words, partition.error_code);
+                self.add(ResourceType::Topic, &topic.name, &description, partition.error_code);
             }
         }
     }
@@ -250,7 +250,7 @@ impl Changes {
     fn add_elections(&mut self, response: &ElectLeadersResponse) {
         self.add_failure("elect leaders", response.error_code);
         for topic in response.replica_election_results.iter().filter(|_| response.error_code == 0) {
-            let codes = topic.partition_result.iter().map(|one| (one.partition_id, one.error_code));
+            let codes = topic.partition_result.iter().map(|entry| (entry.partition_id, entry.error_code));
             self.add_partitions(
                 ResourceType::Topic,
                 &topic.topic,
@@ -265,29 +265,29 @@ impl Changes {
         &mut self,
         resource: ResourceType,
         name: &str,
-        verb: &str,
+        action: &str,
         mut codes: Vec<(i32, i16)>,
     ) {
         codes.sort_unstable_by_key(|(index, code)| (*code, *index));
-        for alike in codes.chunk_by(|one, other| one.1 == other.1) {
-            let words =
-                format!("{verb}, partitions: {}", listed(alike.iter().map(|(index, _)| index)));
-            self.add(resource, name, &words, alike[0].1);
+        for same_code in codes.chunk_by(|entry, other| entry.1 == other.1) {
+            let description =
+                format!("{action}, partitions: {}", join_truncated(same_code.iter().map(|(index, _)| index)));
+            self.add(resource, name, &description, same_code[0].1);
         }
     }
 
     /// Adds the top-level error, if there is one.
-    fn add_failure(&mut self, words: &str, code: i16) {
+    fn add_failure(&mut self, description: &str, code: i16) {
         if code != 0 {
-            self.add_to_cluster(words, code);
+            self.add_to_cluster(description, code);
         }
     }
 
-    fn add_to_cluster(&mut self, words: &str, code: i16) {
-        self.add(ResourceType::Cluster, CLUSTER_NAME, words, code);
+    fn add_to_cluster(&mut self, description: &str, code: i16) {
+        self.add(ResourceType::Cluster, CLUSTER_NAME, description, code);
     }
 
-    fn add(&mut self, resource: ResourceType, name: &str, words: &str, error_code: i16) {
+    fn add(&mut self, resource: ResourceType, name: &str, description: &str, error_code: i16) {
         let missing = match ErrorCode::from_code(error_code) {
             // A no-op, which is normal for clients that issue the request just in case.
             ErrorCode::TopicAlreadyExists | ErrorCode::ElectionNotNeeded => return,
@@ -299,7 +299,7 @@ impl Changes {
             ErrorCode::TopicAuthorizationFailed
             | ErrorCode::GroupAuthorizationFailed
             | ErrorCode::ClusterAuthorizationFailed => {
-                let Some(operation) = needed_at_controller(self.api) else { return };
+                let Some(operation) = required_controller_operation(self.api) else { return };
                 Some(operation.code())
             }
             _ => None,
@@ -309,16 +309,16 @@ impl Changes {
             return;
         }
         let kind = if error_code == 0 { EventKind::Change } else { EventKind::Refusal };
-        let event = self.event(resource, name, words);
+        let event = self.event(resource, name, description);
         self.events.push(Event { kind, error_code, missing_operation: missing, ..event });
     }
 
-    fn event(&self, resource: ResourceType, name: &str, words: &str) -> Event {
+    fn event(&self, resource: ResourceType, name: &str, description: &str) -> Event {
         Event {
             resource_type: resource.code(),
-            resource: cut(name),
+            resource: truncate(name),
             request: self.api.name().to_owned(),
-            detail: cut(words),
+            detail: truncate(description),
             ..Event::default()
         }
     }
@@ -327,14 +327,14 @@ impl Changes {
 /// Returns the operation required by the controller's authorizer, which may run on another node.
 /// Returns `None` if the broker's own authorizer checks the API and has therefore already recorded
 /// the denial.
-fn needed_at_controller(api: ApiKey) -> Option<Operation> {
+fn required_controller_operation(api: ApiKey) -> Option<Operation> {
     match api {
         ApiKey::CreateTopics => Some(Operation::Create),
         ApiKey::DeleteTopics => Some(Operation::Delete),
         ApiKey::CreatePartitions => Some(Operation::Alter),
         ApiKey::AlterConfigs | ApiKey::IncrementalAlterConfigs => Some(Operation::AlterConfigs),
         ApiKey::AlterClientQuotas => None,
-        other => needed_on_cluster(other),
+        other => required_cluster_operation(other),
     }
 }
 
@@ -352,11 +352,11 @@ mod tests {
         };
         let topics = codes.into_iter().map(topic).collect();
         let response = CreateTopicsResponse { topics, ..Default::default() };
-        Changes::of(ApiKey::CreateTopics, &Asked::default(), &response.into()).into_events()
+        Changes::from_response(ApiKey::CreateTopics, &RequestedChanges::default(), &response.into()).into_events()
     }
 
     #[test]
-    fn outcomes_decide_the_kind_and_trials_are_no_changes() {
+    fn error_codes_decide_the_kind_and_validate_only_is_ignored() {
         let events = created([
             ErrorCode::None,
             ErrorCode::TopicAlreadyExists,
@@ -366,14 +366,14 @@ mod tests {
         ]);
         let found: Vec<_> =
             events.iter().map(|event| (event.kind, event.missing_operation)).collect();
-        let refused = (EventKind::Refusal, Some(Operation::Create.code()));
-        assert_eq!(found, [(EventKind::Change, None), (EventKind::Refusal, None), refused]);
-        let trial = CreateTopicsRequest { validate_only: true, ..Default::default() };
-        assert!(Asked::of(&trial.into()).is_none());
+        let denied = (EventKind::Refusal, Some(Operation::Create.code()));
+        assert_eq!(found, [(EventKind::Change, None), (EventKind::Refusal, None), denied]);
+        let validate_only = CreateTopicsRequest { validate_only: true, ..Default::default() };
+        assert!(RequestedChanges::from_request(&validate_only.into()).is_none());
     }
 
     #[test]
-    fn changes_beyond_the_bound_of_a_request_are_counted() {
+    fn changes_over_the_per_request_limit_are_counted() {
         let events = created(vec![ErrorCode::None; CHANGES_MAX + 7]);
         assert_eq!(events.len(), CHANGES_MAX + 1);
         assert_eq!(events[CHANGES_MAX].detail, "7 more changes in the same request");

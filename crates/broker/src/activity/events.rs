@@ -18,7 +18,7 @@ const REPEAT_MS_MAX: i64 = 5 * 60_000;
 
 #[derive(Debug, Default)]
 pub(super) struct Events {
-    kept: VecDeque<Event>,
+    retained: VecDeque<Event>,
     bytes: usize,
     /// When the most recently evicted event last occurred.
     dropped_ms: i64,
@@ -30,16 +30,16 @@ impl Events {
         let repeats = |known: &Event| {
             now_ms.saturating_sub(known.last_ms) <= REPEAT_MS_MAX && is_same(known, &event)
         };
-        let distance = self.kept.iter().rev().take(REPEAT_EVENTS_MAX).position(repeats);
-        let index = distance.map(|distance| self.kept.len() - 1 - distance);
-        if let Some(known) = index.and_then(|index| self.kept.remove(index)) {
-            self.kept.push_back(Event { last_ms: now_ms, count: known.count + 1, ..known });
+        let distance = self.retained.iter().rev().take(REPEAT_EVENTS_MAX).position(repeats);
+        let index = distance.map(|distance| self.retained.len() - 1 - distance);
+        if let Some(known) = index.and_then(|index| self.retained.remove(index)) {
+            self.retained.push_back(Event { last_ms: now_ms, count: known.count + 1, ..known });
             return;
         }
         self.bytes += bytes(&event);
-        self.kept.push_back(Event { first_ms: now_ms, last_ms: now_ms, count: 1, ..event });
-        while self.kept.len() > EVENTS_MAX || self.bytes > BYTES_MAX {
-            let Some(oldest) = self.kept.pop_front() else { break };
+        self.retained.push_back(Event { first_ms: now_ms, last_ms: now_ms, count: 1, ..event });
+        while self.retained.len() > EVENTS_MAX || self.bytes > BYTES_MAX {
+            let Some(oldest) = self.retained.pop_front() else { break };
             self.bytes -= bytes(&oldest);
             self.dropped_ms = oldest.last_ms;
         }
@@ -47,12 +47,12 @@ impl Events {
 
     pub(super) fn add_to(&self, report: &mut NodeActivity) {
         report.complete_since_ms = report.complete_since_ms.max(self.dropped_ms);
-        report.events.extend(self.kept.iter().cloned());
+        report.events.extend(self.retained.iter().cloned());
     }
 }
 
 /// Truncates a string to `TEXT_BYTES_MAX`.
-pub(super) fn cut(text: &str) -> String {
+pub(super) fn truncate(text: &str) -> String {
     if text.len() <= TEXT_BYTES_MAX {
         text.to_owned()
     } else {
@@ -60,16 +60,16 @@ pub(super) fn cut(text: &str) -> String {
     }
 }
 
-fn is_same(one: &Event, other: &Event) -> bool {
+fn is_same(left: &Event, right: &Event) -> bool {
     let codes = |event: &Event| (event.error_code, event.missing_operation, event.resource_type);
-    codes(one) == codes(other) && texts(one) == texts(other)
+    codes(left) == codes(right) && strings(left) == strings(right)
 }
 
 fn bytes(event: &Event) -> usize {
-    texts(event).iter().map(|text| text.len()).sum()
+    strings(event).iter().map(|text| text.len()).sum()
 }
 
-fn texts(event: &Event) -> [&String; 5] {
+fn strings(event: &Event) -> [&String; 5] {
     [&event.resource, &event.principal, &event.address, &event.request, &event.detail]
 }
 
@@ -77,29 +77,29 @@ fn texts(event: &Event) -> [&String; 5] {
 mod tests {
     use super::*;
 
-    fn about(resource: &str) -> Event {
-        Event { resource: cut(resource), ..Event::default() }
+    fn event_for(resource: &str) -> Event {
+        Event { resource: truncate(resource), ..Event::default() }
     }
 
     #[test]
-    fn repeats_are_counted_and_move_to_the_end_until_they_pause() {
+    fn recent_repeats_are_counted_and_moved_to_the_end() {
         let mut events = Events::default();
         for (resource, at_ms) in [("a", 1), ("b", 2), ("a", 3), ("b", 3 + REPEAT_MS_MAX)] {
-            events.add(about(resource), at_ms);
+            events.add(event_for(resource), at_ms);
         }
-        let kept = events.kept.iter().map(|one| (one.resource.as_str(), one.count, one.first_ms));
+        let retained = events.retained.iter().map(|event| (event.resource.as_str(), event.count, event.first_ms));
         assert_eq!(
-            kept.collect::<Vec<_>>(),
+            retained.collect::<Vec<_>>(),
             [("b", 1, 2), ("a", 2, 1), ("b", 1, 3 + REPEAT_MS_MAX)]
         );
     }
 
     #[test]
-    fn the_oldest_give_way_by_number_and_by_bytes_and_the_report_says_so() {
+    fn eviction_by_count_or_size_is_reported() {
         for padding in [String::new(), "é".repeat(500)] {
             let mut events = Events::default();
             for number in 1..=4000 {
-                events.add(about(&format!("{number}{padding}")), number);
+                events.add(event_for(&format!("{number}{padding}")), number);
             }
             let mut report = NodeActivity::default();
             events.add_to(&mut report);

@@ -4,13 +4,13 @@
 use std::fmt::Write as _;
 use std::path::Path;
 
-use super::SERVED;
+use super::BROKER_APIS;
 
 const BEGIN: &str = "<!-- apis: written by cargo xtask docs -->\n";
 const END: &str = "<!-- /apis -->\n";
 
 fn table() -> String {
-    let mut apis = SERVED.to_vec();
+    let mut apis = BROKER_APIS.to_vec();
     apis.sort_unstable_by_key(|api| api.number());
     let mut table = "| Key | API | Versions |\n|--:|---|---|\n".to_owned();
     for api in apis {
@@ -29,11 +29,11 @@ fn the_documented_table_of_apis_is_current() {
     let page = std::fs::read_to_string(&path).expect("docs/compatibility.md");
     let (head, rest) = page.split_once(BEGIN).expect("the mark where the table begins");
     let (found, tail) = rest.split_once(END).expect("the mark where the table ends");
-    let wanted = table();
+    let expected = table();
     if std::env::var_os("OTTLA_WRITE_DOCS").is_some() {
-        let page = format!("{head}{BEGIN}{wanted}{END}{tail}");
+        let page = format!("{head}{BEGIN}{expected}{END}{tail}");
         std::fs::write(&path, page).expect("docs can be written");
         return;
     }
-    assert!(found == wanted, "the APIs in docs/compatibility.md are stale: run cargo xtask docs");
+    assert!(found == expected, "the APIs in docs/compatibility.md are stale: run cargo xtask docs");
 }

@@ -31,7 +31,7 @@ use ottla_wire::messages::{
 };
 use ottla_wire::{ErrorCode, Uuid};
 
-use super::access::delegation_token_requests::not_created;
+use super::access::delegation_token_requests::create_error_response;
 use super::node_errors::node_error;
 
 /// The error message for an ACL change when no authorizer is configured.
@@ -47,11 +47,11 @@ pub(crate) fn is_expired_on_arrival(request: &RequestBody) -> bool {
     let (timeout_ms, has_work) = match request {
         RequestBody::CreateTopics(request) => {
             let names = request.topics.iter().map(|topic| &topic.name);
-            (request.timeout_ms, has_single(names.filter(|name| *name != CLUSTER_METADATA)))
+            (request.timeout_ms, has_unique(names.filter(|name| *name != CLUSTER_METADATA)))
         }
-        RequestBody::DeleteTopics(request) => (request.timeout_ms, names_topics(request)),
+        RequestBody::DeleteTopics(request) => (request.timeout_ms, has_unique_topic(request)),
         RequestBody::CreatePartitions(request) => {
-            (request.timeout_ms, has_single(request.topics.iter().map(|topic| &topic.name)))
+            (request.timeout_ms, has_unique(request.topics.iter().map(|topic| &topic.name)))
         }
         RequestBody::ElectLeaders(request) => {
             let topics = request.topic_partitions.as_ref();
@@ -66,17 +66,17 @@ pub(crate) fn is_expired_on_arrival(request: &RequestBody) -> bool {
 }
 
 /// Returns true if at least one topic is listed exactly once, by name or by ID but not both.
-fn names_topics(request: &DeleteTopicsRequest) -> bool {
+fn has_unique_topic(request: &DeleteTopicsRequest) -> bool {
     let (by_id, by_name): (Vec<_>, Vec<_>) =
         request.topics.iter().partition(|topic| topic.topic_id != Uuid::ZERO);
     let names = by_name.iter().filter_map(|topic| topic.name.as_ref());
     let ids = by_id.iter().filter(|topic| topic.name.is_none()).map(|topic| topic.topic_id);
-    has_single(names.chain(&request.topic_names)) || has_single(ids)
+    has_unique(names.chain(&request.topic_names)) || has_unique(ids)
 }
 
 /// Returns true if at least one key occurs exactly once. Duplicates are rejected regardless of the
 /// timeout.
-fn has_single<Key: Ord>(keys: impl Iterator<Item = Key>) -> bool {
+fn has_unique<Key: Ord>(keys: impl Iterator<Item = Key>) -> bool {
     let mut counts: BTreeMap<Key, usize> = BTreeMap::new();
     keys.for_each(|key| *counts.entry(key).or_default() += 1);
     counts.values().any(|count| *count == 1)
@@ -84,7 +84,7 @@ fn has_single<Key: Ord>(keys: impl Iterator<Item = Key>) -> bool {
 
 /// Builds the response to `request` with error `code`. Returns `None` for APIs that the controller
 /// does not handle.
-pub(crate) fn refuse(request: &RequestBody, version: i16, code: ErrorCode) -> Option<ResponseBody> {
+pub(crate) fn error_response(request: &RequestBody, version: i16, code: ErrorCode) -> Option<ResponseBody> {
     let message = match code {
         // Kafka sends no message with this error.
         ErrorCode::RequestTimedOut => None,
@@ -110,8 +110,8 @@ pub(crate) fn refuse(request: &RequestBody, version: i16, code: ErrorCode) -> Op
             alter_reassignments(request, error_code, error_message)
         }
         RequestBody::ListPartitionReassignments(_) => {
-            let refused = ListPartitionReassignmentsResponse::default();
-            ListPartitionReassignmentsResponse { error_code, error_message, ..refused }.into()
+            let rejected = ListPartitionReassignmentsResponse::default();
+            ListPartitionReassignmentsResponse { error_code, error_message, ..rejected }.into()
         }
         RequestBody::DescribeQuorum(_) => {
             DescribeQuorumResponse { error_code, error_message, ..Default::default() }.into()
@@ -136,7 +136,7 @@ pub(crate) fn refuse(request: &RequestBody, version: i16, code: ErrorCode) -> Op
         }
         RequestBody::CreateDelegationToken(_) => {
             let anonymous = Principal::anonymous();
-            not_created(version, code, &anonymous, &anonymous)
+            create_error_response(version, code, &anonymous, &anonymous)
         }
         RequestBody::RenewDelegationToken(_) => {
             RenewDelegationTokenResponse { error_code, ..Default::default() }.into()
@@ -154,14 +154,14 @@ pub(crate) fn refuse(request: &RequestBody, version: i16, code: ErrorCode) -> Op
             DescribeAclsResponse { error_code, error_message, ..Default::default() }.into()
         }
         RequestBody::CreateAcls(request) => {
-            let refused = AclCreationResult { error_code, error_message, ..Default::default() };
-            let results = vec![refused; request.creations.len()];
+            let rejected = AclCreationResult { error_code, error_message, ..Default::default() };
+            let results = vec![rejected; request.creations.len()];
             CreateAclsResponse { results, ..Default::default() }.into()
         }
         RequestBody::DeleteAcls(request) => {
-            let refused =
+            let rejected =
                 DeleteAclsFilterResult { error_code, error_message, ..Default::default() };
-            let filter_results = vec![refused; request.filters.len()];
+            let filter_results = vec![rejected; request.filters.len()];
             DeleteAclsResponse { filter_results, ..Default::default() }.into()
         }
         request => return node_error(request.api_key(), code),
@@ -359,17 +359,17 @@ mod tests {
             let request = RequestBody::from(request);
             assert_eq!(is_expired_on_arrival(&request), expected, "{timeout_ms}");
             let Some(ResponseBody::DeleteTopics(response)) =
-                refuse(&request, 6, ErrorCode::RequestTimedOut)
+                error_response(&request, 6, ErrorCode::RequestTimedOut)
             else {
                 panic!("a response of the same API");
             };
-            let answer = &response.responses[0];
-            assert_eq!((answer.error_code, answer.error_message.as_deref()), (7, None));
+            let result = &response.responses[0];
+            assert_eq!((result.error_code, result.error_message.as_deref()), (7, None));
         }
     }
 
     #[test]
-    fn repeated_topics_are_no_work_for_the_controller() {
+    fn duplicate_topics_do_not_count_as_work() {
         let named =
             |name: &str| DeleteTopicState { name: Some(name.to_owned()), ..Default::default() };
         let with_id = |byte| DeleteTopicState {
@@ -395,7 +395,7 @@ mod tests {
     }
 
     #[test]
-    fn errors_are_set_at_each_partition() {
+    fn errors_are_set_per_partition() {
         let request = ElectLeadersRequest {
             topic_partitions: Some(vec![TopicPartitions {
                 topic: "t".to_owned(),
@@ -405,16 +405,16 @@ mod tests {
             ..ElectLeadersRequest::default()
         };
         let request = RequestBody::from(request);
-        for (version, of_all) in [(0, 0), (1, 7), (2, 7)] {
-            let refused = refuse(&request, version, ErrorCode::RequestTimedOut);
-            let Some(ResponseBody::ElectLeaders(response)) = refused else {
+        for (version, top_level) in [(0, 0), (1, 7), (2, 7)] {
+            let rejected = error_response(&request, version, ErrorCode::RequestTimedOut);
+            let Some(ResponseBody::ElectLeaders(response)) = rejected else {
                 panic!("a response of the same API");
             };
             let partitions = &response.replica_election_results[0].partition_result;
             let codes: Vec<_> =
-                partitions.iter().map(|each| (each.partition_id, each.error_code)).collect();
+                partitions.iter().map(|entry| (entry.partition_id, entry.error_code)).collect();
             assert_eq!(codes, [(0, 7), (3, 7)]);
-            assert_eq!(response.error_code, of_all, "version {version}");
+            assert_eq!(response.error_code, top_level, "version {version}");
         }
     }
 }

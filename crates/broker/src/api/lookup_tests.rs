@@ -29,13 +29,13 @@ use crate::fixture::{
     BROKER, Fixture, START_MS, append, batch, batch_with, config, context, follow,
 };
 
-fn put(fixture: &Fixture, topic: &str, records: Bytes) {
+fn append_records(fixture: &Fixture, topic: &str, records: Bytes) {
     fixture.partition(topic, 0).append(records, append(1)).expect("appended");
 }
 
 /// Builds a batch with one record per timestamp. Timestamps are relative to the fixture's start
 /// time.
-fn timed(timestamps: &[i64]) -> Bytes {
+fn batch_with_timestamps(timestamps: &[i64]) -> Bytes {
     let mut builder = BatchBuilder::new(BatchOptions::default());
     for timestamp in timestamps {
         builder.append(START_MS + timestamp, None, Some(b"v"), &[]).expect("a small record");
@@ -63,8 +63,8 @@ async fn offsets_are_found_by_time() {
     let mut fixture = Fixture::new();
     fixture.create("a", 1, &[]);
     fixture.create("empty", 1, &[]);
-    put(&fixture, "a", timed(&[10, 30]));
-    put(&fixture, "a", timed(&[20, 15]));
+    append_records(&fixture, "a", batch_with_timestamps(&[10, 30]));
+    append_records(&fixture, "a", batch_with_timestamps(&[20, 15]));
     let none = ErrorCode::None;
     // Input: version, topic, partition, timestamp, epoch. Expected: error, offset, timestamp,
     // leader epoch.
@@ -88,24 +88,24 @@ async fn offsets_are_found_by_time() {
         ("missing", 10, "b", 0, -1, -1, ErrorCode::UnknownTopicOrPartition, -1, -1, -1),
         ("no partition", 10, "a", 9, -1, -1, ErrorCode::UnknownTopicOrPartition, -1, -1, -1),
     ];
-    for (what, version, topic, index, timestamp, epoch, error, offset, time, leader_epoch) in cases
+    for (label, version, topic, index, timestamp, epoch, error, offset, time, leader_epoch) in cases
     {
         let request = list(topic, index, timestamp, epoch);
         let response = list_offsets(&fixture.broker, &context(version), request).await;
         let found = &response.topics[0].partitions[0];
-        assert_eq!(ErrorCode::try_from_code(found.error_code), Some(error), "{what}");
+        assert_eq!(ErrorCode::try_from_code(found.error_code), Some(error), "{label}");
         let all = (found.offset, found.timestamp, found.leader_epoch);
-        assert_eq!(all, (offset, time, leader_epoch), "{what}");
+        assert_eq!(all, (offset, time, leader_epoch), "{label}");
     }
 }
 
 #[tokio::test]
-async fn look_ups_that_meet_a_too_large_record_are_refused() {
+async fn lookups_fail_on_an_oversized_record() {
     let mut fixture = Fixture::new();
     fixture.create("a", 1, &[]);
-    let compression = Compression::of(CompressionType::Gzip);
+    let compression = Compression::new(CompressionType::Gzip);
     let options = BatchOptions { compression, ..BatchOptions::default() };
-    put(&fixture, "a", batch_with(options, &["a value of more than twenty bytes"]));
+    append_records(&fixture, "a", batch_with(options, &["a value of more than twenty bytes"]));
     fixture.apply([config("a", "max.decompressed.message.bytes", Some("20"))]);
     let response = list_offsets(&fixture.broker, &context(10), list("a", 0, 0, -1)).await;
     let found = &response.topics[0].partitions[0];
@@ -116,19 +116,19 @@ async fn look_ups_that_meet_a_too_large_record_are_refused() {
 async fn uncommitted_offsets_are_not_listed_to_consumers() {
     let mut fixture = Fixture::new();
     fixture.create_replicated("a", 1, &[], &[BROKER, 2], &[BROKER, 2]);
-    put(&fixture, "a", timed(&[10]));
+    append_records(&fixture, "a", batch_with_timestamps(&[10]));
     let cases =
         [("a consumer", -1, -1, 0), ("a follower", 2, -1, 1), ("by time", -1, START_MS, -1)];
-    for (what, replica_id, timestamp, expected) in cases {
+    for (label, replica_id, timestamp, expected) in cases {
         let request = ListOffsetsRequest { replica_id, ..list("a", 0, timestamp, -1) };
         let response = list_offsets(&fixture.broker, &context(10), request).await;
         let found = &response.topics[0].partitions[0];
-        assert_eq!((found.error_code, found.offset), (0, expected), "{what}");
+        assert_eq!((found.error_code, found.offset), (0, expected), "{label}");
     }
 }
 
 #[tokio::test]
-async fn repeated_partitions_are_refused_once() {
+async fn repeated_partitions_are_rejected_once() {
     let mut fixture = Fixture::new();
     fixture.create("a", 2, &[]);
     let mut request = list("a", 0, -1, -1);
@@ -139,7 +139,7 @@ async fn repeated_partitions_are_refused_once() {
     let found: Vec<_> = response.topics[0]
         .partitions
         .iter()
-        .map(|each| (each.partition_index, each.error_code))
+        .map(|entry| (entry.partition_index, entry.error_code))
         .collect();
     assert_eq!(found, [(0, ErrorCode::InvalidRequest.code()), (1, 0)]);
 }
@@ -148,8 +148,8 @@ async fn repeated_partitions_are_refused_once() {
 async fn epochs_end_where_the_next_begins() {
     let mut fixture = Fixture::new();
     fixture.create("a", 1, &[]);
-    put(&fixture, "a", batch(&["x", "y"]));
-    let ask = |topic: &str, current_leader_epoch, leader_epoch| {
+    append_records(&fixture, "a", batch(&["x", "y"]));
+    let make_request = |topic: &str, current_leader_epoch, leader_epoch| {
         let partition = OffsetForLeaderPartition {
             partition: 0,
             current_leader_epoch,
@@ -175,12 +175,12 @@ async fn epochs_end_where_the_next_begins() {
         ("a wrong check", "a", 3, 0, ErrorCode::UnknownLeaderEpoch, -1, -1),
         ("missing", "b", -1, 0, ErrorCode::UnknownTopicOrPartition, -1, -1),
     ];
-    for (what, topic, current, epoch, error, leader_epoch, end) in cases {
-        let request = ask(topic, current, epoch);
+    for (label, topic, current, epoch, error, leader_epoch, end) in cases {
+        let request = make_request(topic, current, epoch);
         let response = offset_for_leader_epoch(&fixture.broker, &context(4), request).await;
         let found = &response.topics[0].partitions[0];
         let all = (found.error_code, found.leader_epoch, found.end_offset);
-        assert_eq!(all, (error.code(), leader_epoch, end), "{what}");
+        assert_eq!(all, (error.code(), leader_epoch, end), "{label}");
     }
 }
 
@@ -191,9 +191,9 @@ async fn deleted_records_raise_the_log_start_offset() {
     fixture.create("compacted", 1, &[("cleanup.policy", "compact")]);
     fixture.create("kept", 1, &[("cleanup.policy", "")]);
     fixture.create("__consumer_offsets", 1, &[]);
-    put(&fixture, "a", batch(&["1", "2", "3", "4"]));
-    put(&fixture, "kept", batch(&["1", "2"]));
-    let ask = |topic: &str, offset| DeleteRecordsRequest {
+    append_records(&fixture, "a", batch(&["1", "2", "3", "4"]));
+    append_records(&fixture, "kept", batch(&["1", "2"]));
+    let make_request = |topic: &str, offset| DeleteRecordsRequest {
         timeout_ms: 100,
         topics: vec![DeleteRecordsTopic {
             name: topic.to_owned(),
@@ -217,14 +217,14 @@ async fn deleted_records_raise_the_log_start_offset() {
         ("neither deleted nor compacted", "kept", 1, ErrorCode::None, 1),
         ("internal", "__consumer_offsets", 0, ErrorCode::InvalidTopicException, -1),
     ];
-    for (what, topic, offset, error, low_watermark) in cases {
-        let response = delete_records(&fixture.broker, &context(2), ask(topic, offset)).await;
+    for (label, topic, offset, error, low_watermark) in cases {
+        let response = delete_records(&fixture.broker, &context(2), make_request(topic, offset)).await;
         let found = &response.topics[0].partitions[0];
         let all = (found.error_code, found.low_watermark);
-        assert_eq!(all, (error.code(), low_watermark), "{what}");
+        assert_eq!(all, (error.code(), low_watermark), "{label}");
     }
-    let mut twice = ask("a", 4);
-    twice.topics.extend(ask("a", 3).topics);
+    let mut twice = make_request("a", 4);
+    twice.topics.extend(make_request("a", 3).topics);
     let response = delete_records(&fixture.broker, &context(2), twice).await;
     assert_eq!(response.topics.len(), 1, "a topic named twice is answered once");
     assert_eq!(response.topics[0].partitions.len(), 1);
@@ -234,10 +234,10 @@ async fn deleted_records_raise_the_log_start_offset() {
 async fn acknowledged_deletions_survive_a_crash_with_fsync() {
     let mut fixture = Fixture::new();
     fixture.create("a", 1, &[("ottla.durability", "fsync")]);
-    put(&fixture, "a", batch(&["1", "2", "3"]));
+    append_records(&fixture, "a", batch(&["1", "2", "3"]));
     let partition = fixture.partition("a", 0);
     partition.flush(START_MS);
-    let ask = |offset| DeleteRecordsRequest {
+    let make_request = |offset| DeleteRecordsRequest {
         timeout_ms: 1_000,
         topics: vec![DeleteRecordsTopic {
             name: "a".to_owned(),
@@ -249,14 +249,14 @@ async fn acknowledged_deletions_survive_a_crash_with_fsync() {
         }],
         ..DeleteRecordsRequest::default()
     };
-    let answer = delete_records(&fixture.broker, &context(2), ask(2)).await;
-    let found = &answer.topics[0].partitions[0];
+    let response = delete_records(&fixture.broker, &context(2), make_request(2)).await;
+    let found = &response.topics[0].partitions[0];
     assert_eq!((found.error_code, found.low_watermark), (0, 2));
     let faults = Faults { write_error_one_in: 1, ..Faults::default() };
     let checkpoint = std::path::Path::new("/data/log-start-offset-checkpoint.tmp");
     fixture.disk.set_faults_under(checkpoint, faults);
-    let answer = delete_records(&fixture.broker, &context(2), ask(3)).await;
-    let found = &answer.topics[0].partitions[0];
+    let response = delete_records(&fixture.broker, &context(2), make_request(3)).await;
+    let found = &response.topics[0].partitions[0];
     assert_eq!((found.error_code, found.low_watermark), (56, -1));
     drop(partition);
     fixture.disk.crash();
@@ -267,10 +267,10 @@ async fn acknowledged_deletions_survive_a_crash_with_fsync() {
 }
 
 #[tokio::test]
-async fn answered_deletion_outlasts_a_killed_process() {
+async fn acknowledged_deletion_survives_a_killed_process() {
     let mut fixture = Fixture::new();
     fixture.create("a", 1, &[]);
-    put(&fixture, "a", batch(&["1", "2", "3"]));
+    append_records(&fixture, "a", batch(&["1", "2", "3"]));
     let partition = DeleteRecordsPartition { offset: 2, ..DeleteRecordsPartition::default() };
     let topic = DeleteRecordsTopic {
         name: "a".to_owned(),
@@ -279,8 +279,8 @@ async fn answered_deletion_outlasts_a_killed_process() {
     };
     let request =
         DeleteRecordsRequest { timeout_ms: 1_000, topics: vec![topic], ..Default::default() };
-    let answer = delete_records(&fixture.broker, &context(2), request).await;
-    assert_eq!(answer.topics[0].partitions[0].low_watermark, 2);
+    let response = delete_records(&fixture.broker, &context(2), request).await;
+    assert_eq!(response.topics[0].partitions[0].low_watermark, 2);
     fixture.disk.kill();
     let Fixture { disk, clock, image, .. } = fixture;
     let fixture = Fixture::on(disk, clock, &["/data"], image.as_ref().clone());
@@ -297,7 +297,7 @@ async fn deletion_waits_for_the_followers() {
     let follower =
         RegisterBrokerRecord { broker_id: 2, fenced: false, ..RegisterBrokerRecord::default() };
     fixture.apply([MetadataRecord::RegisterBroker(follower)]);
-    put(&fixture, "a", batch(&["1", "2"]));
+    append_records(&fixture, "a", batch(&["1", "2"]));
     let fetch = |log_start_offset| {
         let partition = fixture.partition("a", 0);
         follow(&partition, 2, log_start_offset, 2);
@@ -333,8 +333,8 @@ async fn producers_are_described() {
         base_sequence: 0,
         ..BatchOptions::default()
     };
-    put(&fixture, "a", batch_with(options, &["x", "y"]));
-    let ask = |name: &str, index| DescribeProducersRequest {
+    append_records(&fixture, "a", batch_with(options, &["x", "y"]));
+    let make_request = |name: &str, index| DescribeProducersRequest {
         topics: vec![TopicRequest {
             name: name.to_owned(),
             partition_indexes: vec![index],
@@ -342,14 +342,14 @@ async fn producers_are_described() {
         }],
         ..DescribeProducersRequest::default()
     };
-    let response = describe_producers(&fixture.broker, &context(0), ask("a", 0)).await;
+    let response = describe_producers(&fixture.broker, &context(0), make_request("a", 0)).await;
     let [producer] = &response.topics[0].partitions[0].active_producers[..] else {
         panic!("one producer, not {response:?}")
     };
     assert_eq!((producer.producer_id, producer.producer_epoch), (9, 3));
     assert_eq!((producer.last_sequence, producer.current_txn_start_offset), (1, -1));
     for (topic, index, has_message) in [("b", 0, true), ("a", 5, false)] {
-        let response = describe_producers(&fixture.broker, &context(0), ask(topic, index)).await;
+        let response = describe_producers(&fixture.broker, &context(0), make_request(topic, index)).await;
         let found = &response.topics[0].partitions[0];
         assert_eq!(found.error_code, ErrorCode::UnknownTopicOrPartition.code());
         assert_eq!(found.error_message.is_some(), has_message, "{topic}-{index}");
@@ -362,7 +362,7 @@ async fn log_directories_are_described() {
     fixture.create("a", 2, &[]);
     let records = batch(&["x"]);
     let bytes = i64::try_from(records.len()).expect("small");
-    put(&fixture, "a", records);
+    append_records(&fixture, "a", records);
     let some = DescribableLogDirTopic {
         topic: "a".to_owned(),
         partitions: vec![0, 7],
@@ -384,7 +384,7 @@ async fn log_directories_are_described() {
         let found = result.topics.iter().map(|topic| {
             let partitions = topic.partitions.iter();
             let mut sizes: Vec<_> =
-                partitions.map(|each| (each.partition_index, each.partition_size)).collect();
+                partitions.map(|entry| (entry.partition_index, entry.partition_size)).collect();
             sizes.sort_unstable();
             (topic.name.clone(), sizes)
         });
@@ -395,15 +395,15 @@ async fn log_directories_are_described() {
 #[tokio::test]
 async fn producer_ids_are_unique() {
     let fixture = Fixture::new();
-    let mut given = Vec::new();
+    let mut allocated = Vec::new();
     for _ in 0..25 {
         let request =
             InitProducerIdRequest { transactional_id: None, ..InitProducerIdRequest::default() };
         let response = init_producer_id(&fixture.broker, &context(5), request).await;
         assert_eq!((response.error_code, response.producer_epoch), (0, 0));
-        given.push(response.producer_id);
+        allocated.push(response.producer_id);
     }
-    let mut distinct = given.clone();
+    let mut distinct = allocated.clone();
     distinct.dedup();
     assert_eq!(distinct, (0..25).collect::<Vec<i64>>());
     let transactional = |id: &str| Some(id.to_owned());
@@ -438,10 +438,10 @@ async fn concurrent_producers_share_a_block_of_ids() {
             init_producer_id(&broker, &context(5), request).await.producer_id
         })
     });
-    let mut given = Vec::new();
+    let mut allocated = Vec::new();
     for id in ids.collect::<Vec<_>>() {
-        given.push(id.await.expect("no panic"));
+        allocated.push(id.await.expect("no panic"));
     }
-    given.sort_unstable();
-    assert_eq!(given, (0..40).collect::<Vec<i64>>());
+    allocated.sort_unstable();
+    assert_eq!(allocated, (0..40).collect::<Vec<i64>>());
 }

@@ -28,6 +28,6 @@ mod documentation_tests;
 mod lookup_tests;
 
 pub(crate) use forwarded::merge_at_indexes;
-pub(crate) use forwarded_errors::{is_expired_on_arrival, refuse};
+pub(crate) use forwarded_errors::{is_expired_on_arrival, error_response};
 pub use node_errors::node_error;
-pub(crate) use served::{FORWARDED, SERVED, SERVED_BY_CONTROLLER, is_served};
+pub(crate) use served::{FORWARDED_APIS, BROKER_APIS, CONTROLLER_APIS, is_api_enabled};

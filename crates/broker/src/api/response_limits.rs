@@ -21,9 +21,9 @@ pub(crate) fn check_duplicates<Name: Hash + Eq>(
     names: impl IntoIterator<Item = Name>,
 ) -> Result<(), String> {
     let mut seen = HashSet::new();
-    let again = names.into_iter().filter_map(|name| (!seen.insert(name)).then_some(())).count();
-    if again > DUPLICATES_MAX {
-        Err(format!("a request with {again} duplicate entries"))
+    let duplicates = names.into_iter().filter_map(|name| (!seen.insert(name)).then_some(())).count();
+    if duplicates > DUPLICATES_MAX {
+        Err(format!("a request with {duplicates} duplicate entries"))
     } else {
         Ok(())
     }

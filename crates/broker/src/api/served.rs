@@ -4,15 +4,15 @@ use ottla_wire::ApiKey;
 
 use crate::broker::Broker;
 
-/// Returns whether an API in [`SERVED`] is enabled. The client telemetry APIs require an exporter.
-pub(crate) fn is_served(broker: &Broker, api: ApiKey) -> bool {
+/// Returns whether an API in [`BROKER_APIS`] is enabled. The client telemetry APIs require an exporter.
+pub(crate) fn is_api_enabled(broker: &Broker, api: ApiKey) -> bool {
     !matches!(api, ApiKey::GetTelemetrySubscriptions | ApiKey::PushTelemetry)
         || broker.client_metrics.has_exporter()
 }
 
 /// The APIs that the broker forwards. It advertises only the versions that the controller also
 /// supports.
-pub(crate) const FORWARDED: &[ApiKey] = &[
+pub(crate) const FORWARDED_APIS: &[ApiKey] = &[
     ApiKey::CreateTopics,
     ApiKey::DeleteTopics,
     ApiKey::CreatePartitions,
@@ -37,7 +37,7 @@ pub(crate) const FORWARDED: &[ApiKey] = &[
 ];
 
 /// Every API supported on broker listeners, sorted by API key.
-pub(crate) const SERVED: &[ApiKey] = &[
+pub(crate) const BROKER_APIS: &[ApiKey] = &[
     ApiKey::Produce,
     ApiKey::Fetch,
     ApiKey::ListOffsets,
@@ -120,7 +120,7 @@ pub(crate) const SERVED: &[ApiKey] = &[
 ];
 
 /// Every API supported on controller listeners.
-pub(crate) const SERVED_BY_CONTROLLER: &[ApiKey] = &[
+pub(crate) const CONTROLLER_APIS: &[ApiKey] = &[
     ApiKey::Fetch,
     ApiKey::SaslHandshake,
     ApiKey::ApiVersions,

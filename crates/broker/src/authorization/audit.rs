@@ -28,7 +28,7 @@ const REPEAT_INTERVAL: Duration = Duration::from_secs(1);
 const SLOTS: usize = 256;
 
 /// Returns true if allowed actions are logged in addition to denials.
-pub(super) fn has_allowed_actions() -> bool {
+pub(super) fn logs_allowed_actions() -> bool {
     tracing::enabled!(target: TARGET, Level::DEBUG)
 }
 
@@ -36,8 +36,8 @@ pub(super) fn has_allowed_actions() -> bool {
 #[derive(Debug, Default)]
 pub(super) struct AuditLog {
     /// Number of denials for resources that clients requested explicitly.
-    refusals: AtomicU64,
-    latest: Mutex<Vec<Option<Written>>>,
+    denials: AtomicU64,
+    latest: Mutex<Vec<Option<LoggedDenial>>>,
     hasher: RandomState,
     /// `None` on the controller side, because the forwarding broker records the denial.
     pub(super) activity: Option<Arc<Activity>>,
@@ -45,35 +45,35 @@ pub(super) struct AuditLog {
 
 /// A denial that was logged.
 #[derive(Clone, Copy, Debug)]
-struct Written {
+struct LoggedDenial {
     /// The hash of client and action.
-    refusal: u64,
-    at: Instant,
+    denial_hash: u64,
+    logged_at: Instant,
     /// Number of repeats suppressed since then.
-    withheld: u64,
+    suppressed: u64,
 }
 
 impl AuditLog {
     /// Logs a decision. A denial is logged at INFO only if the client requested the resource
     /// explicitly.
-    pub(super) fn log(&self, client: Client<'_>, action: Action<'_>, verdict: &Verdict) {
-        let line = Line { client, action, verdict };
-        match (verdict.is_allowed, action.is_asked_for) {
+    pub(super) fn log(&self, client: Client<'_>, action: Action<'_>, decision: &Verdict) {
+        let line = Line { client, action, decision };
+        match (decision.is_allowed, action.is_requested) {
             (true, _) => tracing::debug!(target: TARGET, "{line}"),
             (false, false) => tracing::trace!(target: TARGET, "{line}"),
             (false, true) => {
-                self.refusals.fetch_add(1, Ordering::Relaxed);
+                self.denials.fetch_add(1, Ordering::Relaxed);
                 if let Some(activity) = &self.activity {
-                    activity.refused(client, action);
+                    activity.record_denial(client, action);
                 }
                 let Action { operation, resource, name, .. } = action;
                 let sender = (client.principal, client.address, client.api);
-                let refusal = self.hasher.hash_one((sender, operation, resource, name));
-                match self.take(refusal, Instant::now()) {
+                let denial_hash = self.hasher.hash_one((sender, operation, resource, name));
+                match self.admit(denial_hash, Instant::now()) {
                     None => {}
                     Some(0) => tracing::info!(target: TARGET, "{line}"),
-                    Some(withheld) => {
-                        tracing::info!(target: TARGET, "{line}; {withheld} more since the last line");
+                    Some(suppressed) => {
+                        tracing::info!(target: TARGET, "{line}; {suppressed} more since the last line");
                     }
                 }
             }
@@ -81,52 +81,52 @@ impl AuditLog {
     }
 
     /// Returns the number of denied client actions.
-    pub(super) fn refusals(&self) -> u64 {
-        self.refusals.load(Ordering::Relaxed)
+    pub(super) fn denial_count(&self) -> u64 {
+        self.denials.load(Ordering::Relaxed)
     }
 
     /// Returns the number of suppressed repeats if the denial should be logged now, or `None` to
     /// suppress it.
-    fn take(&self, refusal: u64, now: Instant) -> Option<u64> {
+    fn admit(&self, denial_hash: u64, now: Instant) -> Option<u64> {
         let mut latest = self.latest.lock();
         latest.resize(SLOTS, None);
         // The remainder is less than the number of slots.
-        let slot = &mut latest[(refusal % SLOTS as u64) as usize];
-        let known = slot.as_mut().filter(|known| known.refusal == refusal);
-        let withheld = match known {
-            Some(known) if now.saturating_duration_since(known.at) < REPEAT_INTERVAL => {
-                known.withheld += 1;
+        let slot = &mut latest[(denial_hash % SLOTS as u64) as usize];
+        let known = slot.as_mut().filter(|known| known.denial_hash == denial_hash);
+        let suppressed = match known {
+            Some(known) if now.saturating_duration_since(known.logged_at) < REPEAT_INTERVAL => {
+                known.suppressed += 1;
                 return None;
             }
-            known => known.map_or(0, |known| known.withheld),
+            known => known.map_or(0, |known| known.suppressed),
         };
-        *slot = Some(Written { refusal, at: now, withheld: 0 });
-        Some(withheld)
+        *slot = Some(LoggedDenial { denial_hash, logged_at: now, suppressed: 0 });
+        Some(suppressed)
     }
 }
 
 struct Line<'a> {
     client: Client<'a>,
     action: Action<'a>,
-    verdict: &'a Verdict,
+    decision: &'a Verdict,
 }
 
 impl fmt::Display for Line<'_> {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { client, action, verdict } = self;
+        let Self { client, action, decision } = self;
         write!(
             formatter,
             "Principal = {} is {} operation = {} from host = {} on resource = {}:LITERAL:{} for request = {} with \
              resourceRefCount = {} based on rule {}",
             client.principal,
-            if verdict.is_allowed { "Allowed" } else { "Denied" },
+            if decision.is_allowed { "Allowed" } else { "Denied" },
             action.operation,
             client.address,
             action.resource.title(),
             action.name,
             client.api,
             action.count,
-            verdict.rule,
+            decision.rule,
         )
     }
 }
@@ -141,19 +141,19 @@ mod tests {
     use super::*;
 
     #[test]
-    fn repeated_refusals_are_written_once_a_second() {
+    fn repeated_denials_are_logged_once_per_second() {
         let audit = AuditLog::default();
-        let begun = Instant::now();
-        let at = |refusal, millis| audit.take(refusal, begun + Duration::from_millis(millis));
-        assert_eq!((at(1, 0), at(1, 1), at(1, 999)), (Some(0), None, None));
-        assert_eq!(at(2, 999), Some(0), "another refusal");
-        assert_eq!((at(1, 1000), at(1, 1001)), (Some(2), None));
-        assert_eq!(at(1 + SLOTS as u64, 1002), Some(0), "one in the same place");
-        assert_eq!(at(1, 1003), Some(0), "as if it were new");
+        let started_at = Instant::now();
+        let admit_at = |denial_hash, millis| audit.admit(denial_hash, started_at + Duration::from_millis(millis));
+        assert_eq!((admit_at(1, 0), admit_at(1, 1), admit_at(1, 999)), (Some(0), None, None));
+        assert_eq!(admit_at(2, 999), Some(0), "another refusal");
+        assert_eq!((admit_at(1, 1000), admit_at(1, 1001)), (Some(2), None));
+        assert_eq!(admit_at(1 + SLOTS as u64, 1002), Some(0), "one in the same place");
+        assert_eq!(admit_at(1, 1003), Some(0), "as if it were new");
     }
 
     #[test]
-    fn lines_are_those_of_apache_kafka() {
+    fn log_lines_match_apache_kafka() {
         let client =
             Client { principal: "User:u", address: Ipv4Addr::LOCALHOST.into(), api: ApiKey::Fetch };
         let action = Action {
@@ -161,9 +161,9 @@ mod tests {
             resource: ResourceType::Topic,
             name: "t",
             count: 1,
-            is_asked_for: true,
+            is_requested: true,
         };
-        let line = Line { client, action, verdict: &Verdict::default_of(false) };
+        let line = Line { client, action, decision: &Verdict::default_of(false) };
         assert_eq!(
             line.to_string(),
             "Principal = User:u is Denied operation = READ from host = 127.0.0.1 on resource = Topic:LITERAL:t for \

@@ -17,7 +17,7 @@ impl RequestContext {
         resource: ResourceType,
         name: &str,
     ) -> bool {
-        let action = Action { operation, resource, name, count: 1, is_asked_for: true };
+        let action = Action { operation, resource, name, count: 1, is_requested: true };
         broker.permissions.allows(self.client(), action)
     }
 
@@ -33,7 +33,7 @@ impl RequestContext {
     ) -> bool {
         let resource = ResourceType::Topic;
         let name = topic;
-        let action = Action { operation, resource, name, count, is_asked_for: true };
+        let action = Action { operation, resource, name, count, is_requested: true };
         broker.permissions.allows(self.client(), action)
     }
 
@@ -57,29 +57,29 @@ impl RequestContext {
     /// Like `is_allowed`, but for a resource that the client did not request explicitly. A denial
     /// is not audited.
     #[must_use]
-    pub fn may(
+    pub fn is_allowed_quietly(
         &self,
         broker: &Broker,
         operation: Operation,
         resource: ResourceType,
         name: &str,
     ) -> bool {
-        let action = Action { operation, resource, name, count: 1, is_asked_for: false };
+        let action = Action { operation, resource, name, count: 1, is_requested: false };
         broker.permissions.allows(self.client(), action)
     }
 
-    /// Like [`RequestContext::may`], but for the cluster.
+    /// Like [`RequestContext::is_allowed_quietly`], but for the cluster.
     #[must_use]
-    pub fn may_on_cluster(&self, broker: &Broker, operation: Operation) -> bool {
-        self.may(broker, operation, ResourceType::Cluster, CLUSTER_NAME)
+    pub fn is_allowed_on_cluster_quietly(&self, broker: &Broker, operation: Operation) -> bool {
+        self.is_allowed_quietly(broker, operation, ResourceType::Cluster, CLUSTER_NAME)
     }
 
     /// Returns true if the client may write to at least one topic, whether or not that topic
     /// exists.
-    pub(crate) fn may_write_somewhere(&self, broker: &Broker) -> bool {
+    pub(crate) fn may_write_any_topic(&self, broker: &Broker) -> bool {
         let operation = Operation::Write;
         let resource = ResourceType::Topic;
-        broker.permissions.allows_some(self.client(), operation, resource)
+        broker.permissions.allows_any(self.client(), operation, resource)
     }
 
     /// Returns the client's authorized operations on a resource, as a bit set indexed by operation

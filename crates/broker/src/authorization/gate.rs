@@ -16,25 +16,25 @@ use ottla_wire::messages::{RequestBody, ResponseBody};
 use ottla_wire::{ApiKey, ErrorCode};
 use parking_lot::Mutex;
 
-use super::gate_operations::needed_on_cluster;
-use super::gate_parts::take_refused;
+use super::gate_operations::required_cluster_operation;
+use super::gate_parts::take_denied;
 use super::permissions::{Action, Client, Permissions};
-use crate::api::cluster::described_acls;
-use crate::api::{is_expired_on_arrival, refuse};
+use crate::api::cluster::matching_acls_response;
+use crate::api::{is_expired_on_arrival, error_response};
 use crate::forward::{ControllerChannel, ControllerFuture, Requester};
 
 /// Returns the committed metadata, or `None` until this node has caught up.
 pub type CommittedMetadata = Box<dyn Fn() -> Option<Arc<MetadataImage>> + Send + Sync>;
 
 /// Wraps the controller in this process with authorization checks.
-pub struct Gate {
+pub struct AuthorizingController {
     controller: Arc<dyn ControllerChannel>,
     metadata: CommittedMetadata,
     permissions: Permissions,
     /// `delete.topic.enable`
     deletes_topics: bool,
     /// Held while new metadata is published to `permissions`.
-    publishing: Mutex<()>,
+    publish_lock: Mutex<()>,
 }
 
 /// Runs authorization checks for the sender of one request.
@@ -43,7 +43,7 @@ pub(super) struct Sender<'a> {
     client: Client<'a>,
 }
 
-impl Gate {
+impl AuthorizingController {
     /// Wraps `controller`, using the authorizer configured in the node's properties.
     #[must_use]
     pub fn new(
@@ -55,35 +55,35 @@ impl Gate {
         let deletes_topics = properties
             .get("delete.topic.enable")
             .is_none_or(|value| !value.trim().eq_ignore_ascii_case("false"));
-        let publishing = Mutex::default();
-        Self { controller, metadata, permissions, deletes_topics, publishing }
+        let publish_lock = Mutex::default();
+        Self { controller, metadata, permissions, deletes_topics, publish_lock }
     }
 
     /// Returns an error response if the sender may not use this API at all.
     #[must_use]
-    pub fn refusal(
+    pub fn denial_response(
         &self,
         request: &RequestBody,
         version: i16,
         requester: Requester<'_>,
     ) -> Option<ResponseBody> {
-        if requester.is_node || !self.permissions.are_checked() {
+        if requester.is_node || !self.permissions.has_authorizer() {
             return None;
         }
         self.refresh_acls();
-        let operation = needed_on_cluster(request.api_key())?;
+        let operation = required_cluster_operation(request.api_key())?;
         let sender = self.sender(request.api_key(), requester);
         if sender.is_allowed(operation, ResourceType::Cluster, CLUSTER_NAME) {
             return None;
         }
-        let refusal = refuse(request, version, ErrorCode::ClusterAuthorizationFailed);
-        Some(refusal.expect("every API that needs an operation has a response for errors"))
+        let denial = error_response(request, version, ErrorCode::ClusterAuthorizationFailed);
+        Some(denial.expect("every API that needs an operation has a response for errors"))
     }
 
     /// Returns a client's authorized operations on the cluster, for DescribeCluster. The set is
     /// empty if the client may not describe the cluster.
     #[must_use]
-    pub fn operations(&self, requester: Requester<'_>) -> i32 {
+    pub fn authorized_operations(&self, requester: Requester<'_>) -> i32 {
         let sender = self.sender(ApiKey::DescribeCluster, requester);
         if sender.is_allowed(Operation::Describe, ResourceType::Cluster, CLUSTER_NAME) {
             self.permissions.operations(sender.client, ResourceType::Cluster, CLUSTER_NAME)
@@ -94,12 +94,12 @@ impl Gate {
 
     /// Returns the number of denied client actions, or `None` if there is no authorizer.
     #[must_use]
-    pub fn refusals(&self) -> Option<u64> {
-        self.permissions.refusals()
+    pub fn denial_count(&self) -> Option<u64> {
+        self.permissions.denial_count()
     }
 
     fn refresh_acls(&self) {
-        let _turn = self.publishing.lock();
+        let _guard = self.publish_lock.lock();
         if let Some(image) = (self.metadata)() {
             self.permissions.publish(&image.security);
         }
@@ -107,7 +107,7 @@ impl Gate {
 
     /// Returns an error if the client may not create, renew or expire a delegation token. Brokers
     /// check this before forwarding, but a client can also contact a controller directly.
-    fn token_refusal(&self, request: &RequestBody, requester: Requester<'_>) -> Option<ErrorCode> {
+    fn token_error(&self, request: &RequestBody, requester: Requester<'_>) -> Option<ErrorCode> {
         let created = match request {
             RequestBody::CreateDelegationToken(created) => Some(created),
             RequestBody::RenewDelegationToken(_) | RequestBody::ExpireDelegationToken(_) => None,
@@ -127,7 +127,7 @@ impl Gate {
     }
 
     /// Passes the request to the controller, unless its timeout has already expired.
-    fn decide(
+    fn submit(
         &self,
         request: RequestBody,
         version: i16,
@@ -135,58 +135,58 @@ impl Gate {
     ) -> ControllerFuture<'_> {
         if is_expired_on_arrival(&request) {
             let code = ErrorCode::RequestTimedOut;
-            return Box::pin(ready(refuse(&request, version, code).ok_or(code)));
+            return Box::pin(ready(error_response(&request, version, code).ok_or(code)));
         }
-        self.controller.ask(request, version, requester)
+        self.controller.send(request, version, requester)
     }
 
     fn sender<'a>(&'a self, api: ApiKey, requester: Requester<'a>) -> Sender<'a> {
-        let address = address(requester.host);
+        let address = parse_address(requester.host);
         let client = Client { principal: requester.principal, address, api };
         Sender { permissions: &self.permissions, client }
     }
 }
 
-impl ControllerChannel for Gate {
-    fn ask(
+impl ControllerChannel for AuthorizingController {
+    fn send(
         &self,
         mut request: RequestBody,
         version: i16,
         requester: Requester<'_>,
     ) -> ControllerFuture<'_> {
         if requester.is_node {
-            return self.controller.ask(request, version, requester);
+            return self.controller.send(request, version, requester);
         }
-        let answer = |response| -> ControllerFuture<'_> { Box::pin(ready(response)) };
-        if let Some(refusal) = self.refusal(&request, version, requester) {
-            return answer(Ok(refusal));
+        let respond = |response| -> ControllerFuture<'_> { Box::pin(ready(response)) };
+        if let Some(denial) = self.denial_response(&request, version, requester) {
+            return respond(Ok(denial));
         }
-        if let Some(code) = self.token_refusal(&request, requester) {
-            return answer(refuse(&request, version, code).ok_or(code));
+        if let Some(code) = self.token_error(&request, requester) {
+            return respond(error_response(&request, version, code).ok_or(code));
         }
         match &request {
-            RequestBody::DescribeAcls(wanted) => {
+            RequestBody::DescribeAcls(requested) => {
                 let authorizer = self.permissions.authorizer();
-                return answer(Ok(described_acls(authorizer.as_ref(), wanted).into()));
+                return respond(Ok(matching_acls_response(authorizer.as_ref(), requested).into()));
             }
             // The controller rejects this regardless of the client's permissions.
             RequestBody::DeleteTopics(_) if !self.deletes_topics => {
-                return self.controller.ask(request, version, requester);
+                return self.controller.send(request, version, requester);
             }
-            _ if self.permissions.are_checked() => {}
+            _ if self.permissions.has_authorizer() => {}
             RequestBody::CreateAcls(_) | RequestBody::DeleteAcls(_) => {
                 let code = ErrorCode::SecurityDisabled;
-                return answer(refuse(&request, version, code).ok_or(code));
+                return respond(error_response(&request, version, code).ok_or(code));
             }
-            _ => return self.decide(request, version, requester),
+            _ => return self.submit(request, version, requester),
         }
         let sender = self.sender(request.api_key(), requester);
-        let refusals = take_refused(&sender, (self.metadata)().as_deref(), &mut request);
-        let rest = self.decide(request, version, requester);
-        match refusals {
+        let denials = take_denied(&sender, (self.metadata)().as_deref(), &mut request);
+        let rest = self.submit(request, version, requester);
+        match denials {
             None => rest,
-            Some(refusals) => {
-                Box::pin(async move { rest.await.map(|response| refusals.add_to(response)) })
+            Some(denials) => {
+                Box::pin(async move { rest.await.map(|response| denials.add_to(response)) })
             }
         }
     }
@@ -200,12 +200,12 @@ impl Sender<'_> {
         resource: ResourceType,
         name: &str,
     ) -> bool {
-        self.allows(Action { operation, resource, name, count: 1, is_asked_for: true })
+        self.allows(Action { operation, resource, name, count: 1, is_requested: true })
     }
 
     /// Like `is_allowed`, but a denial is not audited.
-    pub(super) fn may(&self, operation: Operation, resource: ResourceType, name: &str) -> bool {
-        self.allows(Action { operation, resource, name, count: 1, is_asked_for: false })
+    pub(super) fn is_allowed_quietly(&self, operation: Operation, resource: ResourceType, name: &str) -> bool {
+        self.allows(Action { operation, resource, name, count: 1, is_requested: false })
     }
 
     fn allows(&self, action: Action<'_>) -> bool {
@@ -214,7 +214,7 @@ impl Sender<'_> {
 }
 
 /// Parses an address in Kafka's format, such as `/127.0.0.1`.
-fn address(host: &str) -> IpAddr {
+fn parse_address(host: &str) -> IpAddr {
     let text = host.rsplit('/').next().unwrap_or_default();
     text.parse().unwrap_or(Ipv4Addr::UNSPECIFIED.into())
 }

@@ -5,7 +5,7 @@ use ottla_wire::ApiKey;
 
 /// Returns the cluster operation that a controller API requires, or `None` if the API needs no
 /// authorization or is authorized per resource.
-pub(crate) const fn needed_on_cluster(api: ApiKey) -> Option<Operation> {
+pub(crate) const fn required_cluster_operation(api: ApiKey) -> Option<Operation> {
     Some(match api {
         // Requests between nodes.
         ApiKey::Fetch

@@ -28,9 +28,9 @@ const CLUSTER_METADATA: &str = "__cluster_metadata";
 
 /// The error results for the items that were removed from a request.
 #[derive(Debug)]
-pub(super) enum Refusals {
+pub(super) enum DeniedItems {
     CreateTopics {
-        refused: Vec<CreatableTopicResult>,
+        denied: Vec<CreatableTopicResult>,
         /// Topics whose configuration the sender may not see.
         without_configs: BTreeSet<String>,
     },
@@ -43,15 +43,15 @@ pub(super) enum Refusals {
 
 /// Removes unauthorized items from a request. Returns `None` for APIs that are not authorized per
 /// item.
-pub(super) fn take_refused(
+pub(super) fn take_denied(
     sender: &Sender<'_>,
     image: Option<&MetadataImage>,
     request: &mut RequestBody,
-) -> Option<Refusals> {
+) -> Option<DeniedItems> {
     Some(match request {
         RequestBody::CreateTopics(request) => create_topics(sender, request),
         RequestBody::DeleteTopics(request) => {
-            Refusals::DeleteTopics(delete_topics(sender, image, request))
+            DeniedItems::DeleteTopics(delete_topics(sender, image, request))
         }
         RequestBody::CreatePartitions(request) => create_partitions(sender, request),
         RequestBody::AlterConfigs(request) => alter_configs(sender, request),
@@ -60,12 +60,12 @@ pub(super) fn take_refused(
     })
 }
 
-impl Refusals {
+impl DeniedItems {
     /// Merges the error results into the controller's response for the remaining items.
     pub(super) fn add_to(self, mut response: ResponseBody) -> ResponseBody {
         match (self, &mut response) {
             (
-                Self::CreateTopics { refused, without_configs },
+                Self::CreateTopics { denied, without_configs },
                 ResponseBody::CreateTopics(response),
             ) => {
                 for topic in &mut response.topics {
@@ -73,24 +73,24 @@ impl Refusals {
                         hide_configs(topic);
                     }
                 }
-                response.topics.extend(refused);
+                response.topics.extend(denied);
             }
-            (Self::DeleteTopics(refused), ResponseBody::DeleteTopics(response)) => {
-                response.responses.extend(refused);
+            (Self::DeleteTopics(denied), ResponseBody::DeleteTopics(response)) => {
+                response.responses.extend(denied);
             }
-            (Self::CreatePartitions(refused), ResponseBody::CreatePartitions(response)) => {
-                response.results.extend(refused);
+            (Self::CreatePartitions(denied), ResponseBody::CreatePartitions(response)) => {
+                response.results.extend(denied);
             }
-            (Self::AlterConfigs(refused), ResponseBody::AlterConfigs(response)) => {
+            (Self::AlterConfigs(denied), ResponseBody::AlterConfigs(response)) => {
                 response.responses =
-                    merge_at_indexes(std::mem::take(&mut response.responses), refused);
+                    merge_at_indexes(std::mem::take(&mut response.responses), denied);
             }
             (
-                Self::IncrementalAlterConfigs(refused),
+                Self::IncrementalAlterConfigs(denied),
                 ResponseBody::IncrementalAlterConfigs(response),
             ) => {
                 response.responses =
-                    merge_at_indexes(std::mem::take(&mut response.responses), refused);
+                    merge_at_indexes(std::mem::take(&mut response.responses), denied);
             }
             _ => {}
         }
@@ -106,34 +106,34 @@ fn hide_configs(topic: &mut CreatableTopicResult) {
 }
 
 /// Returns the keys that occur exactly once.
-fn single<Key: Ord>(keys: impl Iterator<Item = Key>) -> impl Iterator<Item = Key> {
+fn unique<Key: Ord>(keys: impl Iterator<Item = Key>) -> impl Iterator<Item = Key> {
     let mut counts: BTreeMap<Key, usize> = BTreeMap::new();
     keys.for_each(|key| *counts.entry(key).or_default() += 1);
     counts.into_iter().filter(|(_, count)| *count == 1).map(|(key, _)| key)
 }
 
-fn create_topics(sender: &Sender<'_>, request: &mut CreateTopicsRequest) -> Refusals {
-    let may_create_all = sender.may(Operation::Create, ResourceType::Cluster, CLUSTER_NAME);
-    let mut refused_names = BTreeSet::new();
+fn create_topics(sender: &Sender<'_>, request: &mut CreateTopicsRequest) -> DeniedItems {
+    let may_create_all = sender.is_allowed_quietly(Operation::Create, ResourceType::Cluster, CLUSTER_NAME);
+    let mut denied_names = BTreeSet::new();
     let mut without_configs = BTreeSet::new();
-    let names = single(request.topics.iter().map(|topic| topic.name.as_str()));
+    let names = unique(request.topics.iter().map(|topic| topic.name.as_str()));
     for name in names.filter(|name| *name != CLUSTER_METADATA) {
         let is_allowed =
             may_create_all || sender.is_allowed(Operation::Create, ResourceType::Topic, name);
         if !is_allowed {
-            refused_names.insert(name.to_owned());
-        } else if !sender.may(Operation::DescribeConfigs, ResourceType::Topic, name) {
+            denied_names.insert(name.to_owned());
+        } else if !sender.is_allowed_quietly(Operation::DescribeConfigs, ResourceType::Topic, name) {
             without_configs.insert(name.to_owned());
         }
     }
-    request.topics.retain(|topic| !refused_names.contains(&topic.name));
-    let refused = refused_names.into_iter().map(|name| CreatableTopicResult {
+    request.topics.retain(|topic| !denied_names.contains(&topic.name));
+    let denied = denied_names.into_iter().map(|name| CreatableTopicResult {
         name,
         error_code: ErrorCode::TopicAuthorizationFailed.code(),
         error_message: Some("Authorization failed.".to_owned()),
         ..CreatableTopicResult::default()
     });
-    Refusals::CreateTopics { refused: refused.collect(), without_configs }
+    DeniedItems::CreateTopics { refused: denied.collect(), without_configs }
 }
 
 /// Removes every topic that the sender may not delete. This includes unknown topics, because they
@@ -144,14 +144,14 @@ fn delete_topics(
     image: Option<&MetadataImage>,
     request: &mut DeleteTopicsRequest,
 ) -> Vec<DeletableTopicResult> {
-    if sender.may(Operation::Delete, ResourceType::Cluster, CLUSTER_NAME) {
+    if sender.is_allowed_quietly(Operation::Delete, ResourceType::Cluster, CLUSTER_NAME) {
         return Vec::new();
     }
     let may = |operation, name: &str| sender.is_allowed(operation, ResourceType::Topic, name);
     // Denials for nonexistent topics are not audited.
-    let can = |operation, name: &str| sender.may(operation, ResourceType::Topic, name);
+    let may_quietly = |operation, name: &str| sender.is_allowed_quietly(operation, ResourceType::Topic, name);
     let has_topic = |name: &str| image.is_some_and(|image| image.topics.by_name(name).is_some());
-    let refused = |name: Option<&str>, topic_id, code: ErrorCode| DeletableTopicResult {
+    let denied = |name: Option<&str>, topic_id, code: ErrorCode| DeletableTopicResult {
         name: name.map(str::to_owned),
         topic_id,
         error_code: code.code(),
@@ -162,21 +162,21 @@ fn delete_topics(
     let named = request.topics.iter().filter(is_named).filter_map(|topic| topic.name.as_deref());
     let mut names = BTreeSet::new();
     let mut ids = BTreeSet::new();
-    let mut refusals = Vec::new();
-    for name in single(request.topic_names.iter().map(String::as_str).chain(named)) {
+    let mut denials = Vec::new();
+    for name in unique(request.topic_names.iter().map(String::as_str).chain(named)) {
         let code = match (may(Operation::Describe, name), has_topic(name)) {
             (true, true) if may(Operation::Delete, name) => continue,
-            (true, false) if can(Operation::Delete, name) => continue,
+            (true, false) if may_quietly(Operation::Delete, name) => continue,
             (true, false) => ErrorCode::UnknownTopicOrPartition,
             _ => ErrorCode::TopicAuthorizationFailed,
         };
-        refusals.push(refused(Some(name), Uuid::ZERO, code));
+        denials.push(denied(Some(name), Uuid::ZERO, code));
         names.insert(name.to_owned());
     }
     let is_identified =
         |topic: &&DeleteTopicState| topic.name.is_none() && !topic.topic_id.is_zero();
     let identified = request.topics.iter().filter(is_identified);
-    for id in single(identified.map(|topic| topic.topic_id)) {
+    for id in unique(identified.map(|topic| topic.topic_id)) {
         let (name, code) = match image.and_then(|image| image.topics.by_id(id)) {
             Some(topic) if may(Operation::Delete, &topic.name) => continue,
             Some(topic) => {
@@ -185,7 +185,7 @@ fn delete_topics(
             }
             None => (None, ErrorCode::UnknownTopicId),
         };
-        refusals.push(refused(name, id, code));
+        denials.push(denied(name, id, code));
         ids.insert(id);
     }
     request.topic_names.retain(|name| !names.contains(name));
@@ -193,78 +193,78 @@ fn delete_topics(
         Some(name) => !topic.topic_id.is_zero() || !names.contains(name),
         None => !ids.contains(&topic.topic_id),
     });
-    refusals
+    denials
 }
 
-fn create_partitions(sender: &Sender<'_>, request: &mut CreatePartitionsRequest) -> Refusals {
-    let names = single(request.topics.iter().map(|topic| topic.name.as_str()));
-    let refused: BTreeSet<String> = names
+fn create_partitions(sender: &Sender<'_>, request: &mut CreatePartitionsRequest) -> DeniedItems {
+    let names = unique(request.topics.iter().map(|topic| topic.name.as_str()));
+    let denied: BTreeSet<String> = names
         .filter(|name| !sender.is_allowed(Operation::Alter, ResourceType::Topic, name))
         .map(str::to_owned)
         .collect();
-    request.topics.retain(|topic| !refused.contains(&topic.name));
-    let answers = refused.into_iter().map(|name| CreatePartitionsTopicResult {
+    request.topics.retain(|topic| !denied.contains(&topic.name));
+    let results = denied.into_iter().map(|name| CreatePartitionsTopicResult {
         name,
         error_code: ErrorCode::TopicAuthorizationFailed.code(),
         ..CreatePartitionsTopicResult::default()
     });
-    Refusals::CreatePartitions(answers.collect())
+    DeniedItems::CreatePartitions(results.collect())
 }
 
-fn alter_configs(sender: &Sender<'_>, request: &mut AlterConfigsRequest) -> Refusals {
+fn alter_configs(sender: &Sender<'_>, request: &mut AlterConfigsRequest) -> DeniedItems {
     let mut allowed = Vec::new();
-    let mut refused = Vec::new();
-    for (at, resource) in std::mem::take(&mut request.resources).into_iter().enumerate() {
+    let mut denied = Vec::new();
+    for (index, resource) in std::mem::take(&mut request.resources).into_iter().enumerate() {
         let kind = resource.resource_type;
         let name = resource.resource_name.as_str();
-        let Some(code) = alteration_refusal(sender, kind, name) else {
+        let Some(code) = alter_config_error(sender, kind, name) else {
             allowed.push(resource);
             continue;
         };
-        let answer = AlterConfigsResourceResponse {
+        let response = AlterConfigsResourceResponse {
             error_code: code.code(),
             error_message: Some(code.message().to_owned()),
             resource_type: resource.resource_type,
             resource_name: resource.resource_name,
             ..AlterConfigsResourceResponse::default()
         };
-        refused.push((at, answer));
+        denied.push((index, response));
     }
     request.resources = allowed;
-    Refusals::AlterConfigs(refused)
+    DeniedItems::AlterConfigs(denied)
 }
 
 fn incremental_alter_configs(
     sender: &Sender<'_>,
     request: &mut IncrementalAlterConfigsRequest,
-) -> Refusals {
+) -> DeniedItems {
     let mut allowed = Vec::new();
-    let mut refused = Vec::new();
-    for (at, resource) in std::mem::take(&mut request.resources).into_iter().enumerate() {
+    let mut denied = Vec::new();
+    for (index, resource) in std::mem::take(&mut request.resources).into_iter().enumerate() {
         let kind = resource.resource_type;
         let name = resource.resource_name.as_str();
-        let Some(code) = alteration_refusal(sender, kind, name) else {
+        let Some(code) = alter_config_error(sender, kind, name) else {
             allowed.push(resource);
             continue;
         };
         // Apache Kafka rejects broker resources on a different code path, which sets no message.
         let has_message = ConfigType::from_code(kind) != Some(ConfigType::Broker);
-        let answer = IncrementalResponse {
+        let response = IncrementalResponse {
             error_code: code.code(),
             error_message: has_message.then(|| code.message().to_owned()),
             resource_type: resource.resource_type,
             resource_name: resource.resource_name,
             ..IncrementalResponse::default()
         };
-        refused.push((at, answer));
+        denied.push((index, response));
     }
     request.resources = allowed;
-    Refusals::IncrementalAlterConfigs(refused)
+    DeniedItems::IncrementalAlterConfigs(denied)
 }
 
 /// Returns an error if the sender may not alter a resource's configuration. Unknown resource types
 /// are left for the controller to reject.
-fn alteration_refusal(sender: &Sender<'_>, kind: i8, name: &str) -> Option<ErrorCode> {
+fn alter_config_error(sender: &Sender<'_>, kind: i8, name: &str) -> Option<ErrorCode> {
     let (resource, name, code) = configured_resource(ConfigType::from_code(kind)?, name);
     (!sender.is_allowed(Operation::AlterConfigs, resource, name)).then_some(code)
 }
@@ -298,8 +298,8 @@ mod tests {
         let topics = vec![topic("a"), topic("b")];
         let response = CreateTopicsResponse { topics, ..CreateTopicsResponse::default() };
         let without_configs = BTreeSet::from(["b".to_owned()]);
-        let refusals = Refusals::CreateTopics { refused: vec![topic("c")], without_configs };
-        let ResponseBody::CreateTopics(response) = refusals.add_to(response.into()) else {
+        let denials = DeniedItems::CreateTopics { refused: vec![topic("c")], without_configs };
+        let ResponseBody::CreateTopics(response) = denials.add_to(response.into()) else {
             panic!("the same API");
         };
         let found = response.topics.iter().map(|topic| {

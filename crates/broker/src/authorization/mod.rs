@@ -18,7 +18,7 @@ mod remembered;
 #[cfg(test)]
 mod tests;
 
-pub use gate::Gate;
-pub(crate) use gate_operations::needed_on_cluster;
+pub use gate::AuthorizingController;
+pub(crate) use gate_operations::required_cluster_operation;
 pub(crate) use gate_parts::configured_resource;
 pub use permissions::{Action, Client, Permissions};

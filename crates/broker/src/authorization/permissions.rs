@@ -38,7 +38,7 @@ pub struct Action<'a> {
     pub count: usize,
     /// Whether the client requested this resource explicitly. If not, a denial only filters the
     /// response.
-    pub is_asked_for: bool,
+    pub is_requested: bool,
 }
 
 /// Authorizes client actions.
@@ -55,20 +55,20 @@ struct Rules {
     /// Uniquely identifies this snapshot within the process.
     number: u64,
     authorizer: Authorizer,
-    source: Source,
+    source: AclSource,
 }
 
 /// The source of an authorizer's ACLs.
 #[derive(Debug)]
-enum Source {
+enum AclSource {
     /// The metadata has not been loaded yet, so only super users are allowed. Holds the authorizer
     /// to use once it has been loaded, which may be more permissive.
-    Awaited(Box<Authorizer>),
+    NotLoaded(Box<Authorizer>),
     Metadata(Security),
 }
 
 impl Rules {
-    fn new(authorizer: Authorizer, source: Source) -> Self {
+    fn new(authorizer: Authorizer, source: AclSource) -> Self {
         static NEXT: AtomicU64 = AtomicU64::new(0);
         Self { number: NEXT.fetch_add(1, Ordering::Relaxed), authorizer, source }
     }
@@ -90,20 +90,20 @@ impl Permissions {
             let authorizer = Authorizer::new(text(SUPER_USERS), allows_without_acl);
             authorizer.expect("super users are checked when they are given")
         };
-        let source = Source::Awaited(Box::new(authorizer(allows_without_acl)));
+        let source = AclSource::NotLoaded(Box::new(authorizer(allows_without_acl)));
         let rules = Rules::new(authorizer(false), source);
         Self { rules: Some(ArcSwap::from_pointee(rules)), audit: AuditLog::default() }
     }
 
     /// Also records denials in `activity`.
-    pub(crate) fn noting(mut self, activity: Arc<Activity>) -> Self {
+    pub(crate) fn with_activity(mut self, activity: Arc<Activity>) -> Self {
         self.audit.activity = Some(activity);
         self
     }
 
     /// Returns true if an authorizer is configured.
     #[must_use]
-    pub fn are_checked(&self) -> bool {
+    pub fn has_authorizer(&self) -> bool {
         self.rules.is_some()
     }
 
@@ -113,10 +113,10 @@ impl Permissions {
         let known = rules.load_full();
         let nothing = Security::default();
         let (mut authorizer, changes) = match &known.source {
-            Source::Awaited(authorizer) => {
+            AclSource::NotLoaded(authorizer) => {
                 (Authorizer::clone(authorizer), nothing.acl_changes(security))
             }
-            Source::Metadata(before) => {
+            AclSource::Metadata(before) => {
                 let changes = before.acl_changes(security);
                 if changes.added.is_empty() && changes.removed.is_empty() {
                     return;
@@ -124,9 +124,9 @@ impl Permissions {
                 (known.authorizer.clone(), changes)
             }
         };
-        changes.removed.into_iter().filter_map(read).for_each(|acl| authorizer.remove(&acl));
-        changes.added.into_iter().filter_map(read).for_each(|acl| authorizer.insert(acl));
-        rules.store(Arc::new(Rules::new(authorizer, Source::Metadata(security.clone()))));
+        changes.removed.into_iter().filter_map(parse_acl).for_each(|acl| authorizer.remove(&acl));
+        changes.added.into_iter().filter_map(parse_acl).for_each(|acl| authorizer.insert(acl));
+        rules.store(Arc::new(Rules::new(authorizer, AclSource::Metadata(security.clone()))));
     }
 
     /// Authorizes an action and writes the decision to the audit log.
@@ -141,14 +141,14 @@ impl Permissions {
 
     /// Returns the number of denied client actions, or `None` if there is no authorizer.
     #[must_use]
-    pub fn refusals(&self) -> Option<u64> {
-        self.are_checked().then(|| self.audit.refusals())
+    pub fn denial_count(&self) -> Option<u64> {
+        self.has_authorizer().then(|| self.audit.denial_count())
     }
 
     /// Returns true if the client may perform `operation` on at least one possible resource of the
     /// given type.
     #[must_use]
-    pub fn allows_some(
+    pub fn allows_any(
         &self,
         client: Client<'_>,
         operation: Operation,
@@ -163,7 +163,7 @@ impl Permissions {
     #[must_use]
     pub fn operations(&self, client: Client<'_>, resource: ResourceType, name: &str) -> i32 {
         match &self.rules {
-            None => resource.operations().iter().fold(0, |bits, each| bits | 1 << each.code()),
+            None => resource.operations().iter().fold(0, |bits, operation| bits | 1 << operation.code()),
             Some(rules) => {
                 rules.load().authorizer.authorized_operations(client.caller(), resource, name)
             }
@@ -178,17 +178,17 @@ impl Permissions {
 
 impl Rules {
     fn allows(&self, client: Client<'_>, action: Action<'_>, audit: &AuditLog) -> bool {
-        let is_audited = audit::has_allowed_actions();
+        let is_audited = audit::logs_allowed_actions();
         if !is_audited && remembered::is_allowed(self.number, client, action) {
             return true;
         }
         let Action { operation, resource, name, .. } = action;
-        let verdict = self.authorizer.authorize(client.caller(), operation, resource, name);
-        audit.log(client, action, &verdict);
-        if verdict.is_allowed && !is_audited {
-            remembered::remember(self.number, client, action);
+        let decision = self.authorizer.authorize(client.caller(), operation, resource, name);
+        audit.log(client, action, &decision);
+        if decision.is_allowed && !is_audited {
+            remembered::insert(self.number, client, action);
         }
-        verdict.is_allowed
+        decision.is_allowed
     }
 }
 
@@ -200,7 +200,7 @@ impl<'a> Client<'a> {
 
 /// Converts a metadata record to an ACL. As in Kafka, an ACL that only a newer version understands
 /// matches nothing.
-fn read(record: &AccessControlEntryRecord) -> Option<Acl> {
+fn parse_acl(record: &AccessControlEntryRecord) -> Option<Acl> {
     let acl = Acl::from_record(record);
     if acl.is_none() {
         tracing::warn!(?record, "ignoring an ACL with codes that this version does not recognize");
@@ -223,12 +223,12 @@ mod tests {
         resource: ResourceType::Topic,
         name: "t",
         count: 1,
-        is_asked_for: true,
+        is_requested: true,
     };
 
     fn permissions(lines: &[(&str, &str)]) -> Permissions {
-        let given = lines.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned()));
-        Permissions::new(&given.collect())
+        let properties = lines.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned()));
+        Permissions::new(&properties.collect())
     }
 
     fn client(principal: &str) -> Client<'_> {
@@ -250,7 +250,7 @@ mod tests {
     }
 
     #[test]
-    fn settings_decide_where_no_entry_does() {
+    fn settings_decide_when_no_acl_matches() {
         let class = (AUTHORIZER, "org.apache.kafka.metadata.authorizer.StandardAuthorizer");
         for (lines, root, other) in [
             (&[(SUPER_USERS, "User:root")][..], true, true),
@@ -260,7 +260,7 @@ mod tests {
         ] {
             let permissions = permissions(lines);
             let early = permissions.allows(client("User:a"), READ_TOPIC);
-            assert_eq!(early, !permissions.are_checked(), "there is no metadata yet");
+            assert_eq!(early, !permissions.has_authorizer(), "there is no metadata yet");
             permissions.publish(&Security::default());
             let allows = |principal| permissions.allows(client(principal), READ_TOPIC);
             assert_eq!((allows("User:root"), allows("User:a")), (root, other), "{lines:?}");
@@ -270,7 +270,7 @@ mod tests {
     }
 
     #[test]
-    fn entries_count_from_their_publication_until_they_are_removed() {
+    fn acls_apply_from_publication_until_removal() {
         let permissions = permissions(&[(AUTHORIZER, "standard")]);
         let allow = |permission_type| entry(Uuid::ONE, permission_type);
         let deny = |permission_type| entry(Uuid::from_halves(1, 2), permission_type);
@@ -299,8 +299,8 @@ mod tests {
                 assert!(!permissions.allows(client("User:b"), READ_TOPIC));
             }
         }
-        let unasked = Action { is_asked_for: false, ..READ_TOPIC };
-        assert!(!permissions.allows(client("User:b"), unasked));
-        assert_eq!(permissions.refusals(), Some(2 * (6 + 3)));
+        let implicit = Action { is_requested: false, ..READ_TOPIC };
+        assert!(!permissions.allows(client("User:b"), implicit));
+        assert_eq!(permissions.denial_count(), Some(2 * (6 + 3)));
     }
 }

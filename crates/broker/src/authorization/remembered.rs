@@ -19,9 +19,9 @@ const SLOTS: usize = 512;
 const TEXT_BYTES_MAX: usize = 300;
 
 /// An allowed action.
-struct Allowed {
+struct AllowedAction {
     /// Number of the rules snapshot that allowed the action.
-    rules: u64,
+    rules_version: u64,
     address: IpAddr,
     operation: Operation,
     resource: ResourceType,
@@ -31,16 +31,16 @@ struct Allowed {
 }
 
 thread_local! {
-    static LATEST: RefCell<Vec<Option<Allowed>>> = const { RefCell::new(Vec::new()) };
+    static LATEST: RefCell<Vec<Option<AllowedAction>>> = const { RefCell::new(Vec::new()) };
 }
 
 /// Returns true if the same rules have already allowed this action.
-pub(super) fn is_allowed(rules: u64, client: Client<'_>, action: Action<'_>) -> bool {
+pub(super) fn is_allowed(rules_version: u64, client: Client<'_>, action: Action<'_>) -> bool {
     LATEST.with_borrow(|latest| {
         let known = latest.get(slot(client, action)).and_then(Option::as_ref);
         known.is_some_and(|known| {
             let (principal, name) = known.text.split_at(known.principal_bytes);
-            known.rules == rules
+            known.rules_version == rules_version
                 && name == action.name
                 && principal == client.principal
                 && known.address == client.address
@@ -51,12 +51,12 @@ pub(super) fn is_allowed(rules: u64, client: Client<'_>, action: Action<'_>) -> 
 }
 
 /// Caches an allowed action, replacing whatever was in its slot.
-pub(super) fn remember(rules: u64, client: Client<'_>, action: Action<'_>) {
+pub(super) fn insert(rules_version: u64, client: Client<'_>, action: Action<'_>) {
     if client.principal.len() + action.name.len() > TEXT_BYTES_MAX {
         return;
     }
-    let allowed = Allowed {
-        rules,
+    let allowed = AllowedAction {
+        rules_version,
         address: client.address,
         operation: action.operation,
         resource: action.resource,

@@ -31,7 +31,7 @@ use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use ottla_coordinator_runtime::metrics::Families;
+use ottla_coordinator_runtime::metrics::MetricsWriter;
 use ottla_metadata::MetadataImage;
 use ottla_metadata::config::BrokerValues;
 use ottla_metadata::config::client_metrics::{RequestedMetrics, Subscription};
@@ -41,8 +41,8 @@ use ottla_wire::messages::PushTelemetryRequest;
 use ottla_wire::records::compression::decompress;
 use parking_lot::Mutex;
 
-use instances::{Admitted, Instances};
-use protobuf::Malformed;
+use instances::{AdmittedPush, Instances};
+use protobuf::ProtobufError;
 use series::Update;
 use subscriptions::Subscriptions;
 
@@ -53,7 +53,7 @@ const GROWTH_BYTES_MAX: usize = 1 << 20;
 pub struct ClientMetrics {
     /// `telemetry.max.bytes`.
     pub(crate) push_bytes_max: usize,
-    has_page: bool,
+    has_metrics_endpoint: bool,
     queue: Option<Arc<ExportQueue>>,
     instances: Mutex<Instances>,
     counters: Counters,
@@ -65,7 +65,7 @@ struct Counters {
     unknown_subscriptions: AtomicU64,
     exported: AtomicU64,
     unreadable: AtomicU64,
-    left_out: AtomicU64,
+    omitted: AtomicU64,
 }
 
 impl ClientMetrics {
@@ -74,7 +74,7 @@ impl ClientMetrics {
         let push_bytes_max = values.size("telemetry.max.bytes");
         Self {
             push_bytes_max,
-            has_page: is_set("ottla.http.listener"),
+            has_metrics_endpoint: is_set("ottla.http.listener"),
             queue: is_set("ottla.client.metrics.otlp.endpoint").then(Arc::default),
             instances: Mutex::new(Instances::new(push_bytes_max)),
             counters: Counters::default(),
@@ -84,7 +84,7 @@ impl ClientMetrics {
     /// Returns true if pushes can be exported anywhere. The telemetry APIs are enabled only in that
     /// case.
     pub(crate) fn has_exporter(&self) -> bool {
-        self.has_page || self.queue.is_some()
+        self.has_metrics_endpoint || self.queue.is_some()
     }
 
     /// Returns the queue of pushes for the collector, or `None` if no collector is configured.
@@ -108,7 +108,7 @@ impl ClientMetrics {
         now: MonotonicTime,
     ) -> Result<Arc<RequestedMetrics>, ErrorCode> {
         let requested = self.instances.lock().subscribe(client, millis(now));
-        requested.inspect_err(|code| self.count_refusal(*code))
+        requested.inspect_err(|code| self.count_rejection(*code))
     }
 
     /// Validates and exports a push.
@@ -119,7 +119,7 @@ impl ClientMetrics {
         now: MonotonicTime,
     ) -> Result<(), ErrorCode> {
         let admitted = self.instances.lock().admit(&client, request, millis(now));
-        let admitted = admitted.inspect_err(|code| self.count_refusal(*code))?;
+        let admitted = admitted.inspect_err(|code| self.count_rejection(*code))?;
         let mut update = Update::default();
         if !request.metrics.is_empty() {
             if self.export(&client, &admitted, &request.metrics, &mut update).is_err() {
@@ -129,8 +129,8 @@ impl ClientMetrics {
             }
             self.counters.exported.fetch_add(1, Ordering::Relaxed);
         }
-        let left_out = self.instances.lock().show(client, update);
-        self.counters.left_out.fetch_add(left_out, Ordering::Relaxed);
+        let omitted = self.instances.lock().update_series(client, update);
+        self.counters.omitted.fetch_add(omitted, Ordering::Relaxed);
         Ok(())
     }
 
@@ -140,13 +140,13 @@ impl ClientMetrics {
     fn export(
         &self,
         client: &Client,
-        Admitted { codec, requested }: &Admitted,
+        AdmittedPush { codec, requested }: &AdmittedPush,
         payload: &[u8],
         update: &mut Update,
-    ) -> Result<(), Malformed> {
-        let data = decompress(*codec, payload, self.push_bytes_max).map_err(|_| Malformed)?;
+    ) -> Result<(), ProtobufError> {
+        let data = decompress(*codec, payload, self.push_bytes_max).map_err(|_| ProtobufError)?;
         otlp::read_points(&data, &mut |point| {
-            if self.has_page && requested.contains(point.name) {
+            if self.has_metrics_endpoint && requested.contains(point.name) {
                 update.add(point);
             }
         })?;
@@ -160,7 +160,7 @@ impl ClientMetrics {
         Ok(())
     }
 
-    fn count_refusal(&self, code: ErrorCode) {
+    fn count_rejection(&self, code: ErrorCode) {
         let counter = match code {
             ErrorCode::ThrottlingQuotaExceeded => &self.counters.throttled,
             ErrorCode::UnknownSubscriptionId => &self.counters.unknown_subscriptions,
@@ -177,12 +177,12 @@ impl ClientMetrics {
     }
 
     /// Writes Kafka's `client-metrics` group and each client's values.
-    pub(crate) fn write(&self, metrics: &mut Families<'_>, now: MonotonicTime) -> fmt::Result {
+    pub(crate) fn write(&self, metrics: &mut MetricsWriter<'_>, now: MonotonicTime) -> fmt::Result {
         const PREFIX: &str = "kafka_server_client_metrics_";
-        let (count, shown) = self.instances.lock().snapshot(millis(now));
+        let (count, series) = self.instances.lock().snapshot(millis(now));
         let help = "Client instances that recently requested a subscription or pushed metrics";
         metrics.gauge(&format!("{PREFIX}instance_count"), help, count)?;
-        let Counters { throttled, unknown_subscriptions, exported, unreadable, left_out } =
+        let Counters { throttled, unknown_subscriptions, exported, unreadable, omitted } =
             &self.counters;
         for (name, help, counter) in [
             ("throttle", "Requests throttled because the push interval had not elapsed", throttled),
@@ -197,11 +197,11 @@ impl ClientMetrics {
             metrics.counter(&format!("{PREFIX}{name}"), help, counter.load(Ordering::Relaxed))?;
         }
         let help = "Pushed values omitted from this page because of size limits";
-        metrics.counter("ottla_client_metrics_left_out", help, left_out.load(Ordering::Relaxed))?;
+        metrics.counter("ottla_client_metrics_left_out", help, omitted.load(Ordering::Relaxed))?;
         if let Some(queue) = &self.queue {
             queue.write(metrics)?;
         }
-        page::write(metrics, &shown)
+        page::write(metrics, &series)
     }
 }
 

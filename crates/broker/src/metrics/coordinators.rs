@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-use ottla_coordinator_runtime::metrics::Families;
-use ottla_coordinator_runtime::{GroupsSnapshot as Look, OffsetSnapshot, lag_behind};
+use ottla_coordinator_runtime::metrics::MetricsWriter;
+use ottla_coordinator_runtime::{GroupsSnapshot as Look, OffsetSnapshot, consumer_lag};
 use ottla_replicas::ReplicaManager;
 
 /// For each group type, the states that are reported even when their count is zero.
@@ -17,16 +17,16 @@ const GROUP_STATES: [(&str, &[&str]); 4] = [
 
 /// Writes the group counts, the operation counts and each group's lag.
 pub(crate) fn groups(
-    metrics: &mut Families<'_>,
+    metrics: &mut MetricsWriter<'_>,
     snapshots: &[Look],
     partitions: &ReplicaManager,
 ) -> fmt::Result {
     counts(metrics, snapshots)?;
-    work(metrics, snapshots)?;
+    write_operations(metrics, snapshots)?;
     lag(metrics, snapshots, partitions)
 }
 
-fn counts(metrics: &mut Families<'_>, snapshots: &[Look]) -> fmt::Result {
+fn counts(metrics: &mut MetricsWriter<'_>, snapshots: &[Look]) -> fmt::Result {
     const PREFIX: &str = "kafka_coordinator_group_groupmetadatamanager_";
     const METRICS: &str = "kafka_server_group_coordinator_metrics_";
     let mut states: BTreeMap<&str, usize> =
@@ -43,8 +43,8 @@ fn counts(metrics: &mut Families<'_>, snapshots: &[Look]) -> fmt::Result {
         if matches!(group_type, "classic" | "consumer") {
             *states.entry(state.name()).or_default() += count;
         }
-        let of_type = types.entry(group_type).or_default();
-        *of_type.entry(state.name().to_lowercase()).or_default() += count;
+        let by_state = types.entry(group_type).or_default();
+        *by_state.entry(state.name().to_lowercase()).or_default() += count;
     }
     let all = states.values().sum::<usize>();
     metrics.gauge(&format!("{PREFIX}numgroups"), "Groups", all)?;
@@ -70,35 +70,35 @@ fn counts(metrics: &mut Families<'_>, snapshots: &[Look]) -> fmt::Result {
 }
 
 /// Writes the operation counters. Kafka also exposes rates, which can be derived from these.
-fn work(metrics: &mut Families<'_>, snapshots: &[Look]) -> fmt::Result {
+fn write_operations(metrics: &mut MetricsWriter<'_>, snapshots: &[Look]) -> fmt::Result {
     let sum = |count: fn(&Look) -> u64| snapshots.iter().map(count).sum::<u64>();
     for (name, help, count) in [
-        ("offset_commit", "Offsets committed", sum(|snapshot| snapshot.work.offset_commits)),
-        ("offset_expiration", "Offsets expired", sum(|snapshot| snapshot.work.offset_expirations)),
+        ("offset_commit", "Offsets committed", sum(|snapshot| snapshot.counters.offset_commits)),
+        ("offset_expiration", "Offsets expired", sum(|snapshot| snapshot.counters.offset_expirations)),
         (
             "offset_deletion",
             "Offsets deleted by an administrator",
-            sum(|snapshot| snapshot.work.offset_deletions),
+            sum(|snapshot| snapshot.counters.offset_deletions),
         ),
         (
             "group_completed_rebalance",
             "Completed rebalances of classic groups",
-            sum(|snapshot| snapshot.work.classic_rebalances),
+            sum(|snapshot| snapshot.counters.classic_rebalances),
         ),
         (
             "consumer_group_rebalance",
             "Rebalances of consumer protocol groups",
-            sum(|snapshot| snapshot.work.consumer_rebalances),
+            sum(|snapshot| snapshot.counters.consumer_rebalances),
         ),
         (
             "share_group_rebalance",
             "Rebalances of share groups",
-            sum(|snapshot| snapshot.work.share_rebalances),
+            sum(|snapshot| snapshot.counters.share_rebalances),
         ),
         (
             "streams_group_rebalance",
             "Rebalances of streams groups",
-            sum(|snapshot| snapshot.work.streams_rebalances),
+            sum(|snapshot| snapshot.counters.streams_rebalances),
         ),
     ] {
         let name = format!("kafka_server_group_coordinator_metrics_{name}");
@@ -107,22 +107,22 @@ fn work(metrics: &mut Families<'_>, snapshots: &[Look]) -> fmt::Result {
     Ok(())
 }
 
-fn lag(metrics: &mut Families<'_>, snapshots: &[Look], partitions: &ReplicaManager) -> fmt::Result {
+fn lag(metrics: &mut MetricsWriter<'_>, snapshots: &[Look], partitions: &ReplicaManager) -> fmt::Result {
     let all = || snapshots.iter().flat_map(|snapshot| &snapshot.offsets);
-    let labels = |seen: &OffsetSnapshot| {
-        let partition = ("partition", seen.partition.to_string());
-        [("group", seen.group.clone()), ("topic", seen.topic.clone()), partition]
+    let labels = |committed: &OffsetSnapshot| {
+        let partition = ("partition", committed.partition.to_string());
+        [("group", committed.group.clone()), ("topic", committed.topic.clone()), partition]
     };
     let help = "Offset that a group has committed";
-    let offsets = all().map(|seen| (labels(seen), seen.offset));
+    let offsets = all().map(|committed| (labels(committed), committed.offset));
     metrics.gauges("kafka_consumergroup_current_offset", help, offsets)?;
     let mut sums: BTreeMap<(&str, &str), (i64, i64)> = BTreeMap::new();
-    let lags = all().filter_map(|seen| {
-        let sum = sums.entry((&seen.group, &seen.topic)).or_default();
-        sum.1 = sum.1.saturating_add(seen.rate_millis);
-        let lag = lag_behind(partitions, &seen.topic, seen.partition, seen.offset)?;
+    let lags = all().filter_map(|committed| {
+        let sum = sums.entry((&committed.group, &committed.topic)).or_default();
+        sum.1 = sum.1.saturating_add(committed.rate_millis);
+        let lag = consumer_lag(partitions, &committed.topic, committed.partition, committed.offset)?;
         sum.0 = sum.0.saturating_add(lag);
-        Some((labels(seen), lag))
+        Some((labels(committed), lag))
     });
     let help = "Records between a group's committed offset and the end of the partition";
     metrics.gauges("kafka_consumergroup_lag", help, lags)?;
@@ -140,11 +140,11 @@ fn lag(metrics: &mut Families<'_>, snapshots: &[Look], partitions: &ReplicaManag
 
 /// Writes the number of transactional ids in each state.
 pub(crate) fn transactions(
-    metrics: &mut Families<'_>,
-    snapshots: &[BTreeMap<ottla_transaction_coordinator::State, usize>],
+    metrics: &mut MetricsWriter<'_>,
+    snapshots: &[BTreeMap<ottla_transaction_coordinator::TxnState, usize>],
 ) -> fmt::Result {
-    let mut states: BTreeMap<ottla_transaction_coordinator::State, usize> =
-        ottla_transaction_coordinator::State::ALL
+    let mut states: BTreeMap<ottla_transaction_coordinator::TxnState, usize> =
+        ottla_transaction_coordinator::TxnState::ALL
             .into_iter()
             .filter(|state| state.is_recorded())
             .map(|state| (state, 0))

@@ -14,15 +14,15 @@ use ottla_wire::ApiKey;
 use ottla_wire::additions::{Certificate, NodeReport, Point, ThrottledClient};
 
 use crate::broker::Broker;
-use crate::request::shortened;
+use crate::request::truncate_name;
 
-/// Interval between calls to [`Broker::mark_traffic`]. Every other call adds a data point.
-pub const MARK_INTERVAL: Duration = Duration::from_secs(30);
+/// Interval between calls to [`Broker::sample_traffic`]. Every other call adds a data point.
+pub const SAMPLE_INTERVAL: Duration = Duration::from_secs(30);
 
 /// 26 hours, so that the last two hours can be compared with the same period yesterday.
 const POINTS_MAX: usize = 26 * 60;
 /// Maximum number of notices of each kind in a report.
-const NOTES_MAX: usize = 50;
+const NOTICES_MAX: usize = 50;
 /// The reported quantile of produce latency.
 const LATENCY_QUANTILE: f64 = 0.99;
 
@@ -33,27 +33,27 @@ pub type CertificateSource = Box<dyn Fn() -> Vec<Certificate> + Send + Sync>;
 #[derive(Debug)]
 pub(crate) struct History {
     /// Oldest first.
-    marks: [Mark; 2],
+    baselines: [Baseline; 2],
     is_point_due: bool,
     points: VecDeque<Point>,
 }
 
 #[derive(Debug)]
-struct Mark {
+struct Baseline {
     /// Monotonic time.
     at: MonotonicTime,
-    write_times: Histogram,
+    produce_latencies: Histogram,
 }
 
 impl History {
     pub(crate) fn new(now: MonotonicTime) -> Self {
-        let mark = || Mark { at: now, write_times: Histogram::default() };
-        Self { marks: [mark(), mark()], is_point_due: false, points: VecDeque::new() }
+        let baseline = || Baseline { at: now, produce_latencies: Histogram::default() };
+        Self { baselines: [baseline(), baseline()], is_point_due: false, points: VecDeque::new() }
     }
 
-    fn mark(&mut self, mark: Mark, point: Option<Point>) {
-        self.marks.swap(0, 1);
-        self.marks[1] = mark;
+    fn record(&mut self, baseline: Baseline, point: Option<Point>) {
+        self.baselines.swap(0, 1);
+        self.baselines[1] = baseline;
         self.is_point_due = point.is_none();
         if point.is_some() && self.points.len() == POINTS_MAX {
             self.points.pop_front();
@@ -65,7 +65,7 @@ impl History {
 impl Broker {
     /// Records the baselines for computing rates, and adds a data point to the history on every
     /// other call. May block on disk I/O.
-    pub fn mark_traffic(&self, now_ms: i64) {
+    pub fn sample_traffic(&self, now_ms: i64) {
         let is_point_due = self.history.lock().is_point_due;
         let point = is_point_due.then(|| {
             let stored_bytes = self.stored_bytes();
@@ -73,10 +73,10 @@ impl Broker {
             Point { stored_bytes, free_bytes, ..self.point(now_ms) }
         });
         for partition in self.replicas.all() {
-            partition.mark_traffic();
+            partition.sample_traffic();
         }
-        let write_times = self.requests.total_times(ApiKey::Produce);
-        self.history.lock().mark(Mark { at: self.monotonic(), write_times }, point);
+        let produce_latencies = self.requests.total_times(ApiKey::Produce);
+        self.history.lock().record(Baseline { at: self.monotonic_time(), produce_latencies }, point);
     }
 
     /// Returns the history and the current notices.
@@ -86,7 +86,7 @@ impl Broker {
             history.last().map_or((0, -1), |last| (last.stored_bytes, last.free_bytes));
         let settings = self.settings();
         let idle_keys =
-            ignored_keys(settings.values.file()).take(NOTES_MAX).map(shortened).collect();
+            ignored_keys(settings.values.file()).take(NOTICES_MAX).map(truncate_name).collect();
         NodeReport {
             now: Point { stored_bytes, free_bytes, ..self.point(self.clock.now_ms()) },
             history,
@@ -103,14 +103,14 @@ impl Broker {
         for partition in self.replicas.all() {
             traffic += partition.traffic();
         }
-        let write_times = self.requests.total_times(ApiKey::Produce);
+        let produce_latencies = self.requests.total_times(ApiKey::Produce);
         let history = self.history.lock();
-        let older = &history.marks[0];
-        let slow = write_times.quantile_since(&older.write_times, LATENCY_QUANTILE);
+        let older = &history.baselines[0];
+        let latency = produce_latencies.quantile_since(&older.produce_latencies, LATENCY_QUANTILE);
         Point {
             at_ms,
-            rates: traffic.over(self.monotonic().duration_since(older.at)),
-            slow_write_ms: 1000.0 * slow.as_secs_f64(),
+            rates: traffic.rates_over(self.monotonic_time().duration_since(older.at)),
+            slow_write_ms: 1000.0 * latency.as_secs_f64(),
             ..Point::default()
         }
     }
@@ -135,18 +135,18 @@ impl Broker {
             (QuotaKey::ConsumerByteRate, &self.quotas.fetched_bytes),
             (QuotaKey::RequestPercentage, &self.quotas.request_time),
         ] {
-            let clients = quota.report(self.monotonic()).into_iter();
+            let clients = quota.report(self.monotonic_time()).into_iter();
             throttled.extend(clients.filter(|client| client.delay_ms > 0).map(|client| {
                 ThrottledClient {
-                    user: shortened(&client.user),
-                    client_id: shortened(&client.client_id),
+                    user: truncate_name(&client.user),
+                    client_id: truncate_name(&client.client_id),
                     quota: key.name().to_owned(),
                     delay_ms: client.delay_ms,
                 }
             }));
         }
         throttled.sort_by_key(|client| Reverse(client.delay_ms));
-        throttled.truncate(NOTES_MAX);
+        throttled.truncate(NOTICES_MAX);
         throttled
     }
 }
@@ -156,22 +156,22 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_second_mark_adds_a_point_and_the_oldest_give_way() {
+    fn every_other_sample_adds_a_point_and_evicts_the_oldest() {
         let mut history = History::new(MonotonicTime::ZERO);
-        let marks = 2 * (POINTS_MAX as u32 + 5);
-        for number in 1..=marks {
+        let baselines = 2 * (POINTS_MAX as u32 + 5);
+        for number in 1..=baselines {
             let point = Point { at_ms: number.into(), ..Point::default() };
             let point = history.is_point_due.then_some(point);
-            history.mark(
-                Mark {
-                    at: MonotonicTime(MARK_INTERVAL * number),
-                    write_times: Histogram::default(),
+            history.record(
+                Baseline {
+                    at: MonotonicTime(SAMPLE_INTERVAL * number),
+                    produce_latencies: Histogram::default(),
                 },
                 point,
             );
         }
         assert_eq!(history.points.len(), POINTS_MAX);
         assert_eq!((history.points[0].at_ms, history.points[1].at_ms), (12, 14));
-        assert_eq!(history.marks[0].at, MonotonicTime(MARK_INTERVAL * (marks - 1)));
+        assert_eq!(history.baselines[0].at, MonotonicTime(SAMPLE_INTERVAL * (baselines - 1)));
     }
 }

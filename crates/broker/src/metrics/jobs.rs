@@ -42,10 +42,10 @@ impl Broker {
     /// query directly.
     pub(crate) fn job_failures(&self) -> JobFailures {
         let mut failures = job_failures(self.replicas.jobs(), self.node_id);
-        if let Some(of_controller) = self.controller_jobs.get() {
-            let of_others =
-                of_controller().into_iter().filter(|job| NodeId(job.node_id) != self.node_id);
-            failures.jobs.extend(of_others);
+        if let Some(controller_jobs) = self.controller_jobs.get() {
+            let remote_jobs =
+                controller_jobs().into_iter().filter(|job| NodeId(job.node_id) != self.node_id);
+            failures.jobs.extend(remote_jobs);
         }
         failures
     }

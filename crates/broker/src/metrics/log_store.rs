@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use ottla_coordinator_runtime::metrics::Families;
+use ottla_coordinator_runtime::metrics::MetricsWriter;
 use ottla_replicas::{LogStoreCounts, ReplicaManager, StoredTopicReport};
 
 use super::partitions::by_topic_and_total;
@@ -21,7 +21,7 @@ const COUNTERS: [Family<LogStoreCounts>; 7] = [
 /// Sums over the partitions that this broker leads.
 const TOPIC_GAUGES: [Family<StoredTopicReport>; 4] = [
     ("partitions_taking_over", "Partitions waiting for failover to complete", |one| {
-        one.taking_over
+        one.recovering
     }),
     ("partitions_unclaimed", "Diskless partitions that are not in object storage yet", |one| {
         one.unclaimed
@@ -33,7 +33,7 @@ const TOPIC_GAUGES: [Family<StoredTopicReport>; 4] = [
 ];
 
 /// Writes the object storage counters and the per-topic backlog gauges.
-pub(crate) fn write(metrics: &mut Families<'_>, replicas: &ReplicaManager) -> fmt::Result {
+pub(crate) fn write(metrics: &mut MetricsWriter<'_>, replicas: &ReplicaManager) -> fmt::Result {
     let Some(report) = replicas.log_store_report() else { return Ok(()) };
     for (name, help, count) in COUNTERS {
         metrics.counter(name, help, count(&report.counts))?;
@@ -42,13 +42,13 @@ pub(crate) fn write(metrics: &mut Families<'_>, replicas: &ReplicaManager) -> fm
     let time = report.counts.upload_time;
     metrics.counter("ottla_diskless_upload_seconds", help, time.as_secs_f64())?;
     let values = |value: fn(&StoredTopicReport) -> u64| {
-        report.by_topic.iter().map(move |(topic, one)| (&**topic, value(one)))
+        report.by_topic.iter().map(move |(topic, entry)| (&**topic, value(entry)))
     };
     for (name, help, value) in TOPIC_GAUGES {
         let series = by_topic_and_total(values(value), values(value).map(|(_, sum)| sum).sum());
         metrics.gauges(&format!("ottla_diskless_{name}"), help, series)?;
     }
-    let lags = || values(|one| one.snapshot_lag.as_secs());
+    let lags = || values(|entry| entry.snapshot_lag.as_secs());
     let series = by_topic_and_total(lags(), lags().map(|(_, lag)| lag).max().unwrap_or(0));
     let help = "Upper bound on the age of any change that is not in a snapshot yet";
     metrics.gauges("ottla_remote_snapshot_lag_seconds", help, series)

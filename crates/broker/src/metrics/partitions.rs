@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 
-use ottla_coordinator_runtime::metrics::Families;
+use ottla_coordinator_runtime::metrics::MetricsWriter;
 use ottla_replicas::fetch_session::FetchSessions;
-use ottla_replicas::{Counts, ReplicaManager, Usage};
+use ottla_replicas::{Counts, ReplicaManager, LogUsage};
 
 /// A `BrokerTopicMetrics` family: name, help text and value accessor.
 type TopicFamily = (&'static str, &'static str, fn(&Counts) -> u64);
@@ -30,7 +30,7 @@ const TOPIC_FAMILIES: [TopicFamily; 11] = [
 ];
 
 /// A per-partition gauge: name, help text and value accessor.
-type LogFamily = (&'static str, &'static str, fn(&Usage) -> i64);
+type LogFamily = (&'static str, &'static str, fn(&LogUsage) -> i64);
 
 const LOG_FAMILIES: [LogFamily; 4] = [
     ("size", "Bytes of records", |usage| i64::try_from(usage.bytes).unwrap_or(i64::MAX)),
@@ -42,22 +42,22 @@ const LOG_FAMILIES: [LogFamily; 4] = [
 ];
 
 /// A partition and the state of its log at scrape time.
-struct Seen {
+struct PartitionSnapshot {
     topic: Arc<str>,
     index: i32,
-    usage: Usage,
+    usage: LogUsage,
 }
 
 /// Writes the metrics of partitions and fetch sessions.
 pub(crate) fn write(
-    metrics: &mut Families<'_>,
+    metrics: &mut MetricsWriter<'_>,
     partitions: &ReplicaManager,
     fetch_sessions: &FetchSessions,
 ) -> fmt::Result {
     let mut by_topic: BTreeMap<Arc<str>, Counts> = BTreeMap::new();
     let mut total = partitions.retired();
     total += partitions.unknown_partitions().counts();
-    let mut seen = Vec::new();
+    let mut snapshots = Vec::new();
     for partition in partitions.all() {
         let counts = partition.counters().counts();
         total += counts;
@@ -65,18 +65,18 @@ pub(crate) fn write(
         if let Some(usage) = partition.usage() {
             let topic = Arc::clone(partition.topic());
             let index = partition.index();
-            seen.push(Seen { topic, index, usage });
+            snapshots.push(PartitionSnapshot { topic, index, usage });
         }
     }
-    seen.sort_by(|left, right| (&left.topic, left.index).cmp(&(&right.topic, right.index)));
+    snapshots.sort_by(|left, right| (&left.topic, left.index).cmp(&(&right.topic, right.index)));
     topics(metrics, &by_topic, &total)?;
-    logs(metrics, &seen)?;
-    replicas(metrics, partitions, &seen)?;
+    logs(metrics, &snapshots)?;
+    replicas(metrics, partitions, &snapshots)?;
     sessions(metrics, fetch_sessions)
 }
 
 fn topics(
-    metrics: &mut Families<'_>,
+    metrics: &mut MetricsWriter<'_>,
     by_topic: &BTreeMap<Arc<str>, Counts>,
     total: &Counts,
 ) -> fmt::Result {
@@ -98,24 +98,24 @@ pub(super) fn by_topic_and_total<'a>(
     std::iter::once((Vec::new(), total)).chain(topics)
 }
 
-impl Seen {
+impl PartitionSnapshot {
     fn labels(&self) -> [(&'static str, String); 2] {
         [("topic", self.topic.to_string()), ("partition", self.index.to_string())]
     }
 }
 
-fn logs(metrics: &mut Families<'_>, seen: &[Seen]) -> fmt::Result {
+fn logs(metrics: &mut MetricsWriter<'_>, snapshots: &[PartitionSnapshot]) -> fmt::Result {
     for (name, help, value) in LOG_FAMILIES {
-        let values = seen.iter().map(|one| (one.labels(), value(&one.usage)));
+        let values = snapshots.iter().map(|entry| (entry.labels(), value(&entry.usage)));
         metrics.gauges(&format!("kafka_log_log_{name}"), help, values)?;
     }
     Ok(())
 }
 
-fn replicas(metrics: &mut Families<'_>, partitions: &ReplicaManager, seen: &[Seen]) -> fmt::Result {
-    let count = |is: fn(&Usage) -> bool| seen.iter().filter(|each| is(&each.usage)).count();
+fn replicas(metrics: &mut MetricsWriter<'_>, partitions: &ReplicaManager, snapshots: &[PartitionSnapshot]) -> fmt::Result {
+    let count = |predicate: fn(&LogUsage) -> bool| snapshots.iter().filter(|entry| predicate(&entry.usage)).count();
     let gauges = [
-        ("partitioncount", "Partitions hosted", seen.len()),
+        ("partitioncount", "Partitions hosted", snapshots.len()),
         ("leadercount", "Partitions led", count(|usage| usage.is_leader)),
         (
             "underreplicatedpartitions",
@@ -137,19 +137,19 @@ fn replicas(metrics: &mut Families<'_>, partitions: &ReplicaManager, seen: &[See
     for (name, help, value) in gauges {
         metrics.gauge(&format!("kafka_server_replicamanager_{name}"), help, value)?;
     }
-    let (joined, left) = partitions.in_sync_changes();
+    let (joined, left) = partitions.isr_changes();
     for (name, help, value) in [
         ("isrexpands", "Replicas that joined the ISR of partitions that this broker leads", joined),
         ("isrshrinks", "Replicas that left the ISR of partitions that this broker leads", left),
     ] {
         metrics.counter(&format!("kafka_server_replicamanager_{name}"), help, value)?;
     }
-    let lags = || seen.iter().filter_map(|each| Some((each, each.usage.lag?)));
-    let most = lags().map(|(_, lag)| lag).max().unwrap_or(0).max(0);
+    let lags = || snapshots.iter().filter_map(|entry| Some((entry, entry.usage.lag?)));
+    let max = lags().map(|(_, lag)| lag).max().unwrap_or(0).max(0);
     let help = "Maximum lag of any follower replica on this broker, in committed records";
-    metrics.gauge("kafka_server_replicafetchermanager_maxlag", help, most)?;
+    metrics.gauge("kafka_server_replicafetchermanager_maxlag", help, max)?;
     let help = "Lag of a follower replica on this broker, in committed records";
-    let lags = lags().map(|(one, lag)| (one.labels(), lag));
+    let lags = lags().map(|(entry, lag)| (entry.labels(), lag));
     metrics.gauges("kafka_server_fetcherlagmetrics_consumerlag", help, lags)?;
     let offline = partitions.offline_directory_count();
     let help = "Log directories that can't be used";
@@ -162,7 +162,7 @@ fn replicas(metrics: &mut Families<'_>, partitions: &ReplicaManager, seen: &[See
     metrics.gauges("kafka_log_logmanager_logdirectoryoffline", help, offline)
 }
 
-fn sessions(metrics: &mut Families<'_>, fetch_sessions: &FetchSessions) -> fmt::Result {
+fn sessions(metrics: &mut MetricsWriter<'_>, fetch_sessions: &FetchSessions) -> fmt::Result {
     const PREFIX: &str = "kafka_server_fetchsessioncache_";
     let counts = fetch_sessions.counts();
     let name = format!("{PREFIX}numincrementalfetchsessions");

@@ -14,12 +14,12 @@ thread_local! {
 
 /// One copy of a value per writing thread, allocated on first use.
 #[derive(Debug)]
-pub(super) struct PerThread<Value>([OnceLock<Box<CacheLines<Value>>>; COPIES_MAX]);
+pub(super) struct PerThread<Value>([OnceLock<Box<CachePadded<Value>>>; COPIES_MAX]);
 
 /// Pads a value so that it shares neither its cache line nor the adjacent prefetched line.
 #[derive(Debug, Default)]
 #[repr(align(128))]
-struct CacheLines<Value>(Value);
+struct CachePadded<Value>(Value);
 
 impl<Value> Default for PerThread<Value> {
     fn default() -> Self {
@@ -29,12 +29,12 @@ impl<Value> Default for PerThread<Value> {
 
 impl<Value: Default> PerThread<Value> {
     /// Returns the current thread's copy.
-    pub(super) fn own(&self) -> &Value {
+    pub(super) fn local(&self) -> &Value {
         &self.0[OWN_COPY.with(|copy| *copy)].get_or_init(Box::default).0
     }
 
     /// Iterates over all threads' copies.
-    pub(super) fn each(&self) -> impl Iterator<Item = &Value> {
+    pub(super) fn iter(&self) -> impl Iterator<Item = &Value> {
         self.0.iter().filter_map(|copy| Some(&copy.get()?.0))
     }
 }
@@ -44,19 +44,19 @@ impl<Value: Default> PerThread<Value> {
 pub(crate) struct Gauge(PerThread<AtomicU64>);
 
 impl Gauge {
-    pub(super) fn up(&self) {
-        self.0.own().fetch_add(1, Ordering::Relaxed);
+    pub(super) fn increment(&self) {
+        self.0.local().fetch_add(1, Ordering::Relaxed);
     }
 
-    pub(super) fn down(&self) {
-        self.0.own().fetch_sub(1, Ordering::Relaxed);
+    pub(super) fn decrement(&self) {
+        self.0.local().fetch_sub(1, Ordering::Relaxed);
     }
 
     /// Returns the current count. An individual copy can be negative. The sum is negative only
     /// briefly during concurrent updates, and is then reported as zero.
     pub(super) fn value(&self) -> u64 {
         let sum =
-            self.0.each().fold(0u64, |sum, copy| sum.wrapping_add(copy.load(Ordering::Relaxed)));
+            self.0.iter().fold(0u64, |sum, copy| sum.wrapping_add(copy.load(Ordering::Relaxed)));
         u64::try_from(sum.cast_signed()).unwrap_or(0)
     }
 }
@@ -68,17 +68,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn gauges_go_down_in_other_threads_than_up() {
+    fn gauge_can_be_decremented_on_another_thread() {
         let gauge = Gauge::default();
-        gauge.up();
+        gauge.increment();
         thread::scope(|scope| {
-            scope.spawn(|| (0..5).for_each(|_| gauge.up()));
+            scope.spawn(|| (0..5).for_each(|_| gauge.increment()));
         });
         assert_eq!(gauge.value(), 6);
         thread::scope(|scope| {
-            scope.spawn(|| (0..6).for_each(|_| gauge.down()));
+            scope.spawn(|| (0..6).for_each(|_| gauge.decrement()));
         });
         assert_eq!(gauge.value(), 0);
-        assert!(gauge.0.each().count() >= 2, "each thread has its own");
+        assert!(gauge.0.iter().count() >= 2, "each thread has its own");
     }
 }

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use ottla_coordinator_runtime::metrics::Families;
+use ottla_coordinator_runtime::metrics::MetricsWriter;
 use ottla_security::quota::ClientReport;
 use ottla_time::MonotonicTime;
 
@@ -10,7 +10,7 @@ use crate::quotas::Quotas;
 
 /// Writes the rates and throttle times of recently active clients.
 pub(crate) fn write(
-    metrics: &mut Families<'_>,
+    metrics: &mut MetricsWriter<'_>,
     quotas: &Quotas,
     now: MonotonicTime,
 ) -> fmt::Result {
@@ -24,15 +24,15 @@ pub(crate) fn write(
             "byte_rate",
             "A client's throughput, in bytes per second",
             &[&produced, &fetched],
-            |one| one.rate,
+            |entry| entry.rate,
         ),
         (
             "request_time",
             "A client's request handling time, as a percentage of one CPU",
             &[&requested],
-            |one| one.rate,
+            |entry| entry.rate,
         ),
-        ("throttle_time", delay, &[&produced, &fetched, &requested], |one| one.delay_ms as f64),
+        ("throttle_time", delay, &[&produced, &fetched, &requested], |entry| entry.delay_ms as f64),
     ];
     for (name, help, kinds, value) in families {
         if kinds.iter().all(|(_, clients)| clients.is_empty()) {

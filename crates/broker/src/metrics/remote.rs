@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-use ottla_coordinator_runtime::metrics::Families;
+use ottla_coordinator_runtime::metrics::MetricsWriter;
 use ottla_replicas::{RemoteCounts, RemotePartitionReport, RemoteReport, ReplicaManager};
 
 use super::partitions::by_topic_and_total;
@@ -28,12 +28,12 @@ const TOPIC_COUNTERS: [Family<RemoteCounts>; 10] = [
     (
         "buildremotelogauxstaterequests",
         "Attempts by followers to bootstrap from remote storage",
-        |counts| counts.start_requests,
+        |counts| counts.bootstrap_requests,
     ),
     (
         "buildremotelogauxstateerrors",
         "Failed attempts to bootstrap from remote storage",
-        |counts| counts.start_errors,
+        |counts| counts.bootstrap_errors,
     ),
 ];
 
@@ -79,7 +79,7 @@ const PARTITION_GAUGES: [Family<RemotePartitionReport>; 3] = [
 ];
 
 /// Writes the tiered storage metrics for topics, partitions and background tasks.
-pub(crate) fn write(metrics: &mut Families<'_>, replicas: &ReplicaManager) -> fmt::Result {
+pub(crate) fn write(metrics: &mut MetricsWriter<'_>, replicas: &ReplicaManager) -> fmt::Result {
     let Some(report) = replicas.remote_report() else { return Ok(()) };
     for (name, help, count) in TOPIC_COUNTERS {
         let topics = report.by_topic.iter().map(|(topic, counts)| (topic.as_str(), count(counts)));
@@ -95,15 +95,15 @@ pub(crate) fn write(metrics: &mut Families<'_>, replicas: &ReplicaManager) -> fm
         metrics.gauges(&format!("{TOPICS}{name}"), help, by_topic_and_total(topics, total))?;
     }
     for (name, help, value) in PARTITION_GAUGES {
-        let series = report.partitions.iter().map(|one| {
-            ([("topic", one.topic.to_string()), ("partition", one.index.to_string())], value(one))
+        let series = report.partitions.iter().map(|entry| {
+            ([("topic", entry.topic.to_string()), ("partition", entry.index.to_string())], value(entry))
         });
         metrics.gauges(name, help, series)?;
     }
-    work(metrics, &report)
+    write_operations(metrics, &report)
 }
 
-fn work(metrics: &mut Families<'_>, report: &RemoteReport) -> fmt::Result {
+fn write_operations(metrics: &mut MetricsWriter<'_>, report: &RemoteReport) -> fmt::Result {
     const READERS: &str = "kafka_log_remote_remotestoragethreadpool_remotelogreader";
     let help = "Fraction of copy and expiration task slots that are idle, from 0 to 1";
     let name = format!("{MANAGER}remotelogmanagertasksavgidlepercent");

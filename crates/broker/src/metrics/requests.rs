@@ -13,13 +13,13 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use ottla_coordinator_runtime::metrics::{Families, Histogram};
+use ottla_coordinator_runtime::metrics::{MetricsWriter, Histogram};
 use ottla_time::MonotonicTime;
 use ottla_wire::ApiKey;
 use ottla_world::Clock;
 
 use super::per_thread::{Gauge, PerThread};
-use crate::request::{Answer, Outcome};
+use crate::request::{Completion, RequestOutcome};
 
 /// A phase of a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -80,8 +80,8 @@ struct Meter {
 }
 
 impl Meter {
-    fn note(&self, phase: Phase, took: Duration) {
-        self.phases[phase as usize].add(took);
+    fn record(&self, phase: Phase, elapsed: Duration) {
+        self.phases[phase as usize].observe(elapsed);
     }
 
     /// Adds up the counters of all threads.
@@ -95,7 +95,7 @@ impl Meter {
             add(&sum.closed, &shard.closed);
             add(&sum.response_bytes, &shard.response_bytes);
             for (to, from) in sum.phases.iter().zip(&shard.phases) {
-                to.add_all(from);
+                to.merge(from);
             }
         }
         sum
@@ -112,8 +112,8 @@ pub struct RequestMetrics {
 
 impl Default for RequestMetrics {
     fn default() -> Self {
-        let most = ApiKey::ALL.iter().map(|api| api.number()).max().unwrap_or(0);
-        let count = usize::try_from(most).unwrap_or(0) + 1;
+        let max = ApiKey::ALL.iter().map(|api| api.number()).max().unwrap_or(0);
+        let count = usize::try_from(max).unwrap_or(0) + 1;
         let meters = std::iter::repeat_with(PerThread::default).take(count).collect();
         Self { meters, in_progress: Arc::default() }
     }
@@ -124,23 +124,23 @@ impl Default for RequestMetrics {
 pub(crate) struct InProgress<Counter: Deref<Target = Gauge> = Arc<Gauge>>(Counter);
 
 impl<Counter: Deref<Target = Gauge>> InProgress<Counter> {
-    fn among(counter: Counter) -> InProgress<Counter> {
-        counter.up();
+    fn new(counter: Counter) -> InProgress<Counter> {
+        counter.increment();
         InProgress(counter)
     }
 }
 
 impl<Counter: Deref<Target = Gauge>> Drop for InProgress<Counter> {
     fn drop(&mut self) {
-        self.0.down();
+        self.0.decrement();
     }
 }
 
 /// The timing of a request whose response is not ready yet.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Spent {
+pub(crate) struct RequestTiming {
     /// Monotonic time at which processing started.
-    begun: MonotonicTime,
+    started_at: MonotonicTime,
     /// Processing time, excluding waits.
     local: Duration,
 }
@@ -168,7 +168,7 @@ impl WorkTime {
     }
 
     /// Returns the processing time up to `now`. Valid only while the handler is running.
-    pub fn until(&self, now: MonotonicTime) -> Duration {
+    pub fn elapsed(&self, now: MonotonicTime) -> Duration {
         let since = Duration::from_nanos(self.since.load(Ordering::Relaxed));
         now.duration_since(MonotonicTime(since))
     }
@@ -181,89 +181,89 @@ impl RequestMetrics {
         api: ApiKey,
         clock: &dyn Clock,
         work_time: &WorkTime,
-        mut answer: Pin<&mut impl Future<Output = Answer>>,
-    ) -> Answer {
-        let _in_progress = InProgress::among(&*self.in_progress);
-        let begun = clock.monotonic_time();
+        mut response: Pin<&mut impl Future<Output = Completion>>,
+    ) -> Completion {
+        let _in_progress = InProgress::new(&*self.in_progress);
+        let started_at = clock.monotonic_time();
         let mut local = Duration::ZERO;
-        let mut polled = begun;
-        work_time.resume(begun, local);
-        let mut answer = std::future::poll_fn(|context| {
+        let mut polled = started_at;
+        work_time.resume(started_at, local);
+        let mut response = std::future::poll_fn(|context| {
             let woken = if local.is_zero() {
-                begun
+                started_at
             } else {
                 let woken = clock.monotonic_time();
                 work_time.resume(woken, local);
                 woken
             };
-            let state = answer.as_mut().poll(context);
+            let state = response.as_mut().poll(context);
             polled = clock.monotonic_time();
             local += polled.duration_since(woken).max(Duration::from_nanos(1));
             state
         })
         .await;
-        let spent = Spent { begun, local };
-        match &mut answer {
-            Answer::Now(outcome) => self.answered(api, spent, polled, outcome),
-            Answer::Later(delayed) => {
-                delayed.continue_timing(spent, InProgress::among(Arc::clone(&self.in_progress)));
+        let timing = RequestTiming { started_at, local };
+        match &mut response {
+            Completion::Ready(outcome) => self.record_completion(api, timing, polled, outcome),
+            Completion::Delayed(delayed) => {
+                delayed.continue_timing(timing, InProgress::new(Arc::clone(&self.in_progress)));
             }
         }
-        answer
+        response
     }
 
     /// Records a request that completed at `now`.
-    pub(crate) fn answered(
+    pub(crate) fn record_completion(
         &self,
         api: ApiKey,
-        spent: Spent,
+        timing: RequestTiming,
         now: MonotonicTime,
-        outcome: &Outcome,
+        outcome: &RequestOutcome,
     ) {
         let Some(meter) = self.meter(api.number()) else { return };
-        let total = now.duration_since(spent.begun);
-        meter.note(Phase::Total, total);
-        meter.note(Phase::Local, spent.local.min(total));
-        meter.note(Phase::Remote, total.saturating_sub(spent.local));
+        let total = now.duration_since(timing.started_at);
+        meter.record(Phase::Total, total);
+        meter.record(Phase::Local, timing.local.min(total));
+        meter.record(Phase::Remote, total.saturating_sub(timing.local));
         meter.count.fetch_add(1, Ordering::Relaxed);
         match outcome {
-            Outcome::Reply { size, .. } => {
+            RequestOutcome::Reply { size, .. } => {
                 meter.response_bytes.fetch_add(u64::from(*size), Ordering::Relaxed);
             }
-            Outcome::Close(_) => {
+            RequestOutcome::Close(_) => {
                 meter.closed.fetch_add(1, Ordering::Relaxed);
             }
-            Outcome::Silent => {}
+            RequestOutcome::NoResponse => {}
         }
     }
 
     /// Records the duration of a request phase. Unknown API keys are ignored.
-    pub fn add(&self, api: i16, phase: Phase, took: Duration) {
+    pub fn add(&self, api: i16, phase: Phase, elapsed: Duration) {
         if let Some(meter) = self.meter(api) {
-            meter.note(phase, took);
+            meter.record(phase, elapsed);
         }
     }
 
     /// Returns a snapshot of an API's total time histogram.
     pub(crate) fn total_times(&self, api: ApiKey) -> Histogram {
         let sum = Histogram::default();
-        let copies = usize::try_from(api.number()).ok().and_then(|at| self.meters.get(at));
-        for meter in copies.into_iter().flat_map(PerThread::each) {
-            sum.add_all(&meter.phases[Phase::Total as usize]);
+        let copies = usize::try_from(api.number()).ok().and_then(|index| self.meters.get(index));
+        for meter in copies.into_iter().flat_map(PerThread::iter) {
+            sum.merge(&meter.phases[Phase::Total as usize]);
         }
         sum
     }
 
     fn meter(&self, api: i16) -> Option<&Meter> {
-        let meters = usize::try_from(api).ok().and_then(|at| self.meters.get(at))?;
-        Some(meters.own())
+        let meters = usize::try_from(api).ok().and_then(|index| self.meters.get(index))?;
+        Some(meters.local())
     }
 
     /// Writes the metrics, omitting APIs that have had no requests.
-    pub fn write(&self, metrics: &mut Families<'_>) -> fmt::Result {
+    pub fn write(&self, metrics: &mut MetricsWriter<'_>) -> fmt::Result {
         let sum = |api: &ApiKey| {
             let shards = self.meters.get(usize::try_from(api.number()).ok()?)?;
-            Some((*api, Meter::sum(shards.each())))
+            Some((*api, Meter::sum(shards.iter())))
         };
         let sums = ApiKey::ALL.iter().filter_map(sum);
         let seen: Vec<(ApiKey, Meter)> =
@@ -306,7 +306,7 @@ impl RequestMetrics {
 mod tests {
     use std::pin::pin;
 
-    use ottla_coordinator_runtime::metrics::page;
+    use ottla_coordinator_runtime::metrics::render_page;
     use ottla_world::memory::ManualClock;
 
     use super::*;
@@ -314,7 +314,7 @@ mod tests {
     fn value(text: &str, line: &str) -> f64 {
         let found = text
             .lines()
-            .find_map(|each| each.strip_prefix(line))
+            .find_map(|entry| entry.strip_prefix(line))
             .unwrap_or_else(|| panic!("{line} is not in\n{text}"));
         found.trim().parse().expect("a number")
     }
@@ -324,19 +324,19 @@ mod tests {
         let metrics = RequestMetrics::default();
         let clock = ManualClock::new(0);
         let work_time = WorkTime::default();
-        let answer = pin!(async {
+        let response = pin!(async {
             clock.advance(Duration::from_millis(3));
             tokio::task::yield_now().await;
             clock.advance(Duration::from_millis(4));
-            assert_eq!(work_time.until(clock.monotonic_time()), Duration::from_millis(7));
-            Answer::Now(Outcome::Silent)
+            assert_eq!(work_time.elapsed(clock.monotonic_time()), Duration::from_millis(7));
+            Completion::Ready(RequestOutcome::NoResponse)
         });
-        let passing = async { clock.advance(Duration::from_millis(20)) };
-        tokio::join!(metrics.timed(ApiKey::Fetch, &clock, &work_time, answer), passing);
+        let advance_clock = async { clock.advance(Duration::from_millis(20)) };
+        tokio::join!(metrics.timed(ApiKey::Fetch, &clock, &work_time, response), advance_clock);
         metrics.add(1, Phase::Send, Duration::from_millis(2));
         metrics.add(1, Phase::Throttle, Duration::from_millis(5));
         metrics.add(-1, Phase::Send, Duration::from_millis(2));
-        let text = page(move |families| metrics.write(families));
+        let text = render_page(move |families| metrics.write(families));
         for (phase, seconds) in
             [("total", 0.027), ("local", 0.007), ("remote", 0.02), ("throttle", 0.005)]
         {

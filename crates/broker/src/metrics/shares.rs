@@ -2,13 +2,13 @@
 
 use std::fmt;
 
-use ottla_coordinator_runtime::metrics::Families;
+use ottla_coordinator_runtime::metrics::MetricsWriter;
 
 use crate::shares::{DeadLetterWriter, ShareGroups};
 
 /// Writes the counts of sessions, acknowledgments, in-flight records and dead-letter records.
 pub(crate) fn write(
-    metrics: &mut Families<'_>,
+    metrics: &mut MetricsWriter<'_>,
     groups: &ShareGroups,
     dead_letters: &DeadLetterWriter,
 ) -> fmt::Result {

@@ -3,14 +3,14 @@
 use std::fmt;
 use std::time::Duration;
 
-use ottla_coordinator_runtime::metrics::Families;
-use ottla_log::JournalStats;
-use ottla_replicas::{ReplicaManager, Report};
+use ottla_coordinator_runtime::metrics::MetricsWriter;
+use ottla_log::WalStats;
+use ottla_replicas::{ReplicaManager, CleanerReport};
 
 /// Writes the metrics of the log cleaner.
-pub(crate) fn cleaner(metrics: &mut Families<'_>, report: &Report) -> fmt::Result {
+pub(crate) fn cleaner(metrics: &mut MetricsWriter<'_>, report: &CleanerReport) -> fmt::Result {
     const CLEANER: &str = "kafka_log_logcleaner_";
-    const KEEPER: &str = "kafka_log_logcleanermanager_";
+    const MANAGER: &str = "kafka_log_logcleanermanager_";
     let mut one = |name: &str, help: &str, value: i64| metrics.gauge(name, help, value);
     one(
         &format!("{CLEANER}max_buffer_utilization_percent"),
@@ -35,34 +35,34 @@ pub(crate) fn cleaner(metrics: &mut Families<'_>, report: &Report) -> fmt::Resul
     let dead = i64::try_from(report.dead_threads).unwrap_or(i64::MAX);
     one(&format!("{CLEANER}deadthreadcount"), "Cleaner threads that have died", dead)?;
     one(
-        &format!("{KEEPER}max_dirty_percent"),
+        &format!("{MANAGER}max_dirty_percent"),
         "Highest dirty percentage of any log",
         report.dirty_percent,
     )?;
     one(
-        &format!("{KEEPER}time_since_last_run_ms"),
+        &format!("{MANAGER}time_since_last_run_ms"),
         "Time since the cleaner last ran",
         report.since_last_run_ms,
     )?;
     let all = || report.uncleanable.iter().map(|(path, one)| ([("logDirectory", &**path)], one));
     let counts = all().map(|(labels, one)| (labels, one.partitions));
-    let name = format!("{KEEPER}uncleanable_partitions_count");
+    let name = format!("{MANAGER}uncleanable_partitions_count");
     metrics.gauges(&name, "Logs that can't be cleaned", counts)?;
     let bytes = all().map(|(labels, one)| (labels, one.bytes));
-    let name = format!("{KEEPER}uncleanable_bytes");
+    let name = format!("{MANAGER}uncleanable_bytes");
     metrics.gauges(&name, "Bytes of logs that can't be cleaned", bytes)
 }
 
 /// Writes the metrics of the write-ahead logs used by `ottla.durability=fsync`.
-pub(crate) fn journals(metrics: &mut Families<'_>, partitions: &ReplicaManager) -> fmt::Result {
+pub(crate) fn wals(metrics: &mut MetricsWriter<'_>, partitions: &ReplicaManager) -> fmt::Result {
     let all = || {
-        partitions.journal_stats().map(|(directory, stats, took)| {
+        partitions.wal_stats().map(|(directory, stats, elapsed)| {
             let path = partitions.path(directory).display().to_string();
-            ([("logDirectory", path)], stats, took)
+            ([("logDirectory", path)], stats, elapsed)
         })
     };
-    let mut counter = |name: &str, help: &str, value: &dyn Fn(&JournalStats, Duration) -> f64| {
-        let series = all().map(|(labels, stats, took)| (labels, value(&stats, took)));
+    let mut counter = |name: &str, help: &str, value: &dyn Fn(&WalStats, Duration) -> f64| {
+        let series = all().map(|(labels, stats, elapsed)| (labels, value(&stats, elapsed)));
         metrics.counters(&format!("ottla_log_journal_{name}"), help, series)
     };
     let help = "Write-ahead log commits, each with one disk sync";
@@ -71,16 +71,16 @@ pub(crate) fn journals(metrics: &mut Families<'_>, partitions: &ReplicaManager) 
     counter("entries", help, &|stats, _| stats.entries as f64)?;
     counter("bytes", "Bytes written to the write-ahead log", &|stats, _| stats.bytes as f64)?;
     let help = "Time spent on write-ahead log commits, mostly waiting for the disk";
-    counter("commit_seconds", help, &|_, took| took.as_secs_f64())?;
+    counter("commit_seconds", help, &|_, elapsed| elapsed.as_secs_f64())?;
     let help = "Times that the write-ahead log was full and commits waited for segment flushes";
     counter("full_waits", help, &|stats, _| stats.waits as f64)?;
     let help = "Write-ahead log files with records that may not be flushed to their segments yet";
-    let needed = all().map(|(labels, stats, _)| (labels, stats.files_needed as f64));
+    let needed = all().map(|(labels, stats, _)| (labels, stats.files_in_use as f64));
     metrics.gauges("ottla_log_journal_files_needed", help, needed)
 }
 
 /// Writes the number of logs and segments that remain to be loaded after startup.
-pub(crate) fn loading(metrics: &mut Families<'_>, partitions: &ReplicaManager) -> fmt::Result {
+pub(crate) fn loading(metrics: &mut MetricsWriter<'_>, partitions: &ReplicaManager) -> fmt::Result {
     const PREFIX: &str = "kafka_log_logmanager_";
     let all = || {
         let progress = partitions.loading_progress();

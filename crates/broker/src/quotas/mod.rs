@@ -39,10 +39,10 @@ impl Quotas {
     /// published.
     pub fn new(values: &BrokerValues) -> Self {
         let windows = windows(values, "quota.window.num", "quota.window.size.seconds");
-        let of_bytes = || ClientQuotas::of_bytes(windows);
+        let byte_quotas = || ClientQuotas::of_bytes(windows);
         Self {
-            produced_bytes: ClientQuota::new(QuotaKey::ProducerByteRate, of_bytes()),
-            fetched_bytes: ClientQuota::new(QuotaKey::ConsumerByteRate, of_bytes()),
+            produced_bytes: ClientQuota::new(QuotaKey::ProducerByteRate, byte_quotas()),
+            fetched_bytes: ClientQuota::new(QuotaKey::ConsumerByteRate, byte_quotas()),
             request_time: ClientQuota::new(
                 QuotaKey::RequestPercentage,
                 ClientQuotas::of_time(windows),
@@ -73,13 +73,13 @@ pub(crate) type DelayMs = i64;
 
 impl Broker {
     /// Records a request's processing time so far and returns the client's throttle time.
-    pub(crate) fn count_request_time(&self, context: &RequestContext) -> DelayMs {
+    pub(crate) fn record_request_time(&self, context: &RequestContext) -> DelayMs {
         let quota = &self.quotas.request_time;
         if !quota.is_set() {
             return 0;
         }
-        let now = self.monotonic();
-        let percent = 100.0 * context.work_time.until(now).as_secs_f64();
+        let now = self.monotonic_time();
+        let percent = 100.0 * context.work_time.elapsed(now).as_secs_f64();
         quota.record(context, percent, now)
     }
 
@@ -90,7 +90,7 @@ impl Broker {
         }
         let delay_ms = i32::try_from(delay).unwrap_or(i32::MAX);
         let delay = Duration::from_millis(u64::from(delay_ms.unsigned_abs()));
-        context.connection.mute.extend(self.monotonic() + delay);
+        context.connection.mute.extend(self.monotonic_time() + delay);
         self.requests.add(api.number(), Phase::Throttle, delay);
         delay_ms
     }

@@ -16,7 +16,7 @@ use ottla_wire::messages::{
 use ottla_wire::{Message, Reader, Records, Writer};
 
 use crate::fixture::{Fixture, append, batch, context};
-use crate::request::{Answer, Connection, Outcome, Piece};
+use crate::request::{Completion, Connection, RequestOutcome, ResponseChunk};
 
 /// Sets or removes the default user quota.
 fn quota(key: &str, value: Option<f64>) -> MetadataRecord {
@@ -39,22 +39,22 @@ fn frame<R: Request>(request: &R, version: i16) -> Bytes {
 }
 
 /// Sends a request and returns its response, if any.
-async fn ask<R: Request>(
+async fn send<R: Request>(
     fixture: &Fixture,
     connection: &Arc<Connection>,
     request: &R,
     version: i16,
 ) -> Option<R::Response> {
-    let answer = fixture.broker.handle(connection, frame(request, version)).await;
-    let Answer::Now(outcome) = answer else { panic!("nothing to wait for: {answer:?}") };
+    let response = fixture.broker.handle(connection, frame(request, version)).await;
+    let Completion::Ready(outcome) = response else { panic!("nothing to wait for: {response:?}") };
     let pieces = match outcome {
-        Outcome::Reply { pieces, .. } => pieces,
-        Outcome::Silent => return None,
-        Outcome::Close(reason) => panic!("{reason}"),
+        RequestOutcome::Reply { chunks: pieces, .. } => pieces,
+        RequestOutcome::NoResponse => return None,
+        RequestOutcome::Close(reason) => panic!("{reason}"),
     };
     let mut bytes = BytesMut::new();
     for piece in pieces {
-        let Piece::Bytes(piece) = piece else { panic!("no records") };
+        let ResponseChunk::Bytes(piece) = piece else { panic!("no records") };
         bytes.extend_from_slice(&piece);
     }
     let bytes = bytes.freeze();
@@ -64,7 +64,7 @@ async fn ask<R: Request>(
 }
 
 fn muted_ms(fixture: &Fixture, connection: &Connection) -> u128 {
-    connection.mute.left(|| fixture.broker.monotonic()).unwrap_or_default().as_millis()
+    connection.mute.remaining(|| fixture.broker.monotonic_time()).unwrap_or_default().as_millis()
 }
 
 fn produce(acks: i16) -> ProduceRequest {
@@ -87,7 +87,7 @@ async fn producers_over_their_quota_are_throttled_and_muted() {
     let connection = context(8).connection;
     let size = frame(&produce(1), 8).len() as f64;
     let throttled = async |fixture: &Fixture| {
-        let response = ask(fixture, &connection, &produce(1), 8).await.expect("a response");
+        let response = send(fixture, &connection, &produce(1), 8).await.expect("a response");
         assert_eq!(response.responses[0].partition_responses[0].error_code, 0);
         response.throttle_time_ms
     };
@@ -100,7 +100,7 @@ async fn producers_over_their_quota_are_throttled_and_muted() {
     assert_eq!(muted_ms(&fixture, &connection), 10_000);
     fixture.clock.advance(Duration::from_secs(10));
     assert_eq!(muted_ms(&fixture, &connection), 0);
-    assert_eq!(ask(&fixture, &connection, &produce(0), 8).await, None);
+    assert_eq!(send(&fixture, &connection, &produce(0), 8).await, None);
     assert!(muted_ms(&fixture, &connection) > 0, "without a response too");
     fixture.clock.advance(Duration::from_secs(60));
     fixture.apply([quota("producer_byte_rate", None)]);
@@ -130,9 +130,9 @@ async fn consumers_over_their_quota_get_no_records() {
     fixture.partition("a", 0).append(batch(&[value.as_str()]), append(1)).expect("appended");
     let context = context(12);
     let fetch_once = async |fixture: &Fixture, epoch| {
-        let answer = crate::api::records::fetch(&fixture.broker, &context, fetch(epoch)).await;
-        let FetchResponse { throttle_time_ms, session_id, responses, .. } = answer.response;
-        (answer.slices.len(), throttle_time_ms > 0, session_id != 0, responses.len())
+        let response = crate::api::records::fetch(&fixture.broker, &context, fetch(epoch)).await;
+        let FetchResponse { throttle_time_ms, session_id, responses, .. } = response.response;
+        (response.slices.len(), throttle_time_ms > 0, session_id != 0, responses.len())
     };
     assert_eq!(fetch_once(&fixture, 0).await, (1, false, true, 1));
     // Two responses fit in a new client's ten-second burst.
@@ -156,25 +156,25 @@ async fn replicas_fetch_without_a_quota() {
         .apply([quota("consumer_byte_rate", Some(1.0)), quota("request_percentage", Some(1e-9))]);
     let context = context(12);
     let request = FetchRequest { replica_id: 2, ..fetch(-1) };
-    let answer = crate::api::records::fetch(&fixture.broker, &context, request).await;
-    assert_eq!(answer.response.throttle_time_ms, 0);
+    let response = crate::api::records::fetch(&fixture.broker, &context, request).await;
+    assert_eq!(response.response.throttle_time_ms, 0);
     assert_eq!(muted_ms(&fixture, &context.connection), 0);
 }
 
 #[tokio::test]
-async fn time_of_requests_is_a_quota_of_its_own() {
+async fn request_time_has_a_separate_quota() {
     let mut fixture = Fixture::new();
     let connection = context(4).connection;
     let throttled = async |fixture: &Fixture| {
         let request = ListGroupsRequest::default();
-        ask(fixture, &connection, &request, 4).await.expect("a response").throttle_time_ms
+        send(fixture, &connection, &request, 4).await.expect("a response").throttle_time_ms
     };
     assert_eq!(throttled(&fixture).await, 0);
     fixture.apply([quota("request_percentage", Some(1e-9))]);
     // The clock only moves manually, and any processing time exceeds the quota.
     let context = context(4);
     fixture.clock.advance(Duration::from_millis(3));
-    assert!(fixture.broker.count_request_time(&context) > 0);
+    assert!(fixture.broker.record_request_time(&context) > 0);
     assert_eq!(throttled(&fixture).await, 1000, "at most one window");
     assert_eq!(muted_ms(&fixture, &connection), 1000);
     let text = crate::fixture::metrics(&fixture).await;

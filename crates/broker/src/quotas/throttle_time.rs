@@ -94,10 +94,10 @@ mod tests {
     use ottla_wire::codec::Reader;
 
     use super::*;
-    use crate::api::SERVED;
+    use crate::api::BROKER_APIS;
 
     #[test]
-    fn served_responses_have_the_field_or_none() {
+    fn throttle_time_is_found_in_every_response_that_has_it() {
         // These responses have no throttle time field.
         let without = [
             ApiKey::WriteTxnMarkers,
@@ -110,7 +110,7 @@ mod tests {
             ApiKey::DeleteShareGroupState,
             ApiKey::ReadShareGroupStateSummary,
         ];
-        for api in SERVED {
+        for api in BROKER_APIS {
             // An empty list is encoded as 0 in old versions and as 1 in flexible versions.
             let decode = |byte, version| {
                 let bytes = bytes::Bytes::from(vec![byte; 256]);

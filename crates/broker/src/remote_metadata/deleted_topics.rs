@@ -16,7 +16,7 @@ use ottla_wire::messages::alter_partition_request::{PartitionData, TopicData};
 use ottla_wire::messages::{AlterPartitionRequest, RequestBody, ResponseBody};
 use ottla_wire::{ErrorCode, Uuid};
 
-use super::follow::{current, partition_count};
+use super::follow::{current_topic, partition_count};
 use crate::api::transactions::allocate_producer_ids;
 use crate::broker::Broker;
 use crate::forward::Requester;
@@ -41,25 +41,25 @@ pub(super) async fn run(broker: Arc<Broker>, storage: Arc<RemoteStorage>) {
     let job = broker.replicas.jobs().job(&DELETED_TOPICS);
     loop {
         tokio::time::sleep(interval).await;
-        let unknown = of_unknown_topics(&broker, &storage);
+        let unknown = partitions_of_unknown_topics(&broker, &storage);
         deleters.retain(|partition, _| unknown.contains(partition));
         let new: Vec<PartitionId> =
             unknown.into_iter().filter(|partition| !deleters.contains_key(partition)).collect();
         let topic_ids: BTreeSet<Uuid> = new.iter().map(|partition| partition.topic_id).collect();
-        let gone = gone(&broker, topic_ids).await.unwrap_or_else(|code| {
+        let deleted = confirm_deleted(&broker, topic_ids).await.unwrap_or_else(|code| {
             tracing::debug!(code = code.name(), "cannot ask the controller for deleted topics");
             BTreeSet::new()
         });
-        for partition in new.into_iter().filter(|partition| gone.contains(&partition.topic_id)) {
+        for partition in new.into_iter().filter(|partition| deleted.contains(&partition.topic_id)) {
             deleters.insert(
                 partition.clone(),
-                Deleter::of_deleted_topic(Arc::clone(&storage), partition),
+                Deleter::for_deleted_topic(Arc::clone(&storage), partition),
             );
         }
         let mut failures = Vec::new();
         for (partition, deleter) in &mut deleters {
             match deleter.delete_all().await {
-                Ok(()) | Err(Error::Over) => {}
+                Ok(()) | Err(Error::Cancelled) => {}
                 Err(error) => failures.push((partition, error)),
             }
         }
@@ -73,26 +73,26 @@ pub(super) async fn run(broker: Arc<Broker>, storage: Arc<RemoteStorage>) {
 
 /// Returns the partitions that this broker is responsible for and whose topics are not in its
 /// metadata.
-fn of_unknown_topics(broker: &Broker, storage: &RemoteStorage) -> BTreeSet<PartitionId> {
-    let Some(count) = current(broker).map(|topic| partition_count(&topic)) else {
+fn partitions_of_unknown_topics(broker: &Broker, storage: &RemoteStorage) -> BTreeSet<PartitionId> {
+    let Some(count) = current_topic(broker).map(|topic| partition_count(&topic)) else {
         return BTreeSet::new();
     };
     let image = broker.image();
-    let catalogue = storage.catalogue();
+    let catalog = storage.catalog();
     let is_led_here = |partition: &PartitionId| {
         let listing = broker.replicas.get(METADATA_TOPIC, partition.metadata_partition(count));
         listing.is_some_and(|listing| listing.is_leader())
     };
-    let unknown = catalogue
+    let unknown = catalog
         .partitions()
         .into_iter()
         .filter(|partition| image.topics.by_id(partition.topic_id).is_none());
-    unknown.filter(|partition| catalogue.is_loaded(partition) && is_led_here(partition)).collect()
+    unknown.filter(|partition| catalog.is_loaded(partition) && is_led_here(partition)).collect()
 }
 
 /// Returns the topics that are confirmed to be deleted. Every topic must have existed before this
 /// call.
-async fn gone(broker: &Broker, topic_ids: BTreeSet<Uuid>) -> Result<BTreeSet<Uuid>, ErrorCode> {
+async fn confirm_deleted(broker: &Broker, topic_ids: BTreeSet<Uuid>) -> Result<BTreeSet<Uuid>, ErrorCode> {
     if topic_ids.is_empty() {
         return Ok(topic_ids);
     }
@@ -112,13 +112,13 @@ async fn gone(broker: &Broker, topic_ids: BTreeSet<Uuid>) -> Result<BTreeSet<Uui
         ..Default::default()
     };
     let request = RequestBody::AlterPartition(Box::new(request));
-    let answer = broker.controller.ask(request, ALTER_PARTITION_VERSION, Requester::BROKER).await?;
-    let ResponseBody::AlterPartition(answer) = answer else {
+    let response = broker.controller.send(request, ALTER_PARTITION_VERSION, Requester::BROKER).await?;
+    let ResponseBody::AlterPartition(response) = response else {
         return Err(ErrorCode::UnknownServerError);
     };
     let unknown = ErrorCode::UnknownTopicId.code();
-    let topics = answer.topics.into_iter();
-    let gone = topics
+    let topics = response.topics.into_iter();
+    let deleted = topics
         .filter(|topic| topic.partitions.iter().any(|partition| partition.error_code == unknown));
-    Ok(gone.map(|topic| topic.topic_id).collect())
+    Ok(deleted.map(|topic| topic.topic_id).collect())
 }

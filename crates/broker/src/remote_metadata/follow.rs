@@ -14,17 +14,17 @@ use ottla_wire::ErrorCode;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
-use super::leader::{Found, Leader, Led};
-use super::progress::{Position, Progress};
+use super::leader::{FetchResult, LeaderClient, LedPartition};
+use super::progress::{Position, CatalogProgress};
 use super::snapshot::SnapshotFile;
 use crate::broker::Broker;
 use crate::forward::Requester;
 
 /// Interval for polling the metadata for leader changes, and backoff after a failed fetch.
-const PAUSE: Duration = Duration::from_millis(100);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Backoff between attempts to create the topic.
-const CREATION_PAUSE: Duration = Duration::from_secs(1);
+const CREATION_BACKOFF: Duration = Duration::from_secs(1);
 
 /// How long the topic may be missing or unreadable before a warning is logged, and the interval
 /// between warnings.
@@ -41,7 +41,7 @@ const REMOTE_METADATA: JobKind = JobKind {
 /// Consumes the topic until the future is dropped.
 pub(super) async fn run(
     broker: Arc<Broker>,
-    progress: Arc<Progress>,
+    progress: Arc<CatalogProgress>,
     snapshots: Arc<SnapshotFile>,
 ) {
     let mut known_id = None;
@@ -49,7 +49,7 @@ pub(super) async fn run(
     // persist.
     let job = Arc::new(broker.replicas.jobs().job(&REMOTE_METADATA));
     loop {
-        let topic = created(&broker).await;
+        let topic = wait_for_topic(&broker).await;
         if known_id.replace(topic.id) != Some(topic.id) {
             snapshots.load(topic.id).await;
         }
@@ -68,11 +68,11 @@ pub(super) async fn run(
             };
             followers.spawn(follower.run(partitions));
         }
-        while current(&broker).is_some_and(|now| Arc::ptr_eq(&now, &topic)) {
-            sleep(PAUSE).await;
+        while current_topic(&broker).is_some_and(|now| Arc::ptr_eq(&now, &topic)) {
+            sleep(POLL_INTERVAL).await;
         }
         followers.shutdown().await;
-        if current(&broker).is_none_or(|now| now.id != topic.id)
+        if current_topic(&broker).is_none_or(|now| now.id != topic.id)
             && has_tiered_topics(&broker.image())
         {
             tracing::error!(
@@ -83,7 +83,7 @@ pub(super) async fn run(
     }
 }
 
-pub(super) fn current(broker: &Broker) -> Option<Arc<TopicImage>> {
+pub(super) fn current_topic(broker: &Broker) -> Option<Arc<TopicImage>> {
     broker.image().topics.by_name(METADATA_TOPIC).cloned()
 }
 
@@ -92,23 +92,23 @@ pub(super) fn partition_count(topic: &TopicImage) -> i32 {
 }
 
 /// Waits until the topic exists, creating it once any topic has tiered storage enabled.
-async fn created(broker: &Broker) -> Arc<TopicImage> {
+async fn wait_for_topic(broker: &Broker) -> Arc<TopicImage> {
     let mut streak = FailureStreak::default();
     let mut attempt_due = Instant::now();
     // Offset of the last metadata image that had no tiered topics.
     let mut untiered_at = None;
     let job = broker.replicas.jobs().job(&REMOTE_METADATA);
     loop {
-        if let Some(topic) = current(broker) {
+        if let Some(topic) = current_topic(broker) {
             return topic;
         }
         let offset = Some(broker.image().provenance.offset);
         if untiered_at != offset && Instant::now() >= attempt_due {
             if has_tiered_topics(&broker.image()) {
                 broker.topics.create_missing(METADATA_TOPIC, Requester::BROKER).await;
-                attempt_due = Instant::now() + CREATION_PAUSE;
+                attempt_due = Instant::now() + CREATION_BACKOFF;
                 job.failed("", format_args!("{METADATA_TOPIC} could not be created"));
-                if streak.has_lasted() {
+                if streak.should_warn() {
                     tracing::warn!(
                         "cannot create {METADATA_TOPIC}, so no segment is copied to remote \
                          storage; hint: the cluster needs at least as many brokers as \
@@ -120,7 +120,7 @@ async fn created(broker: &Broker) -> Arc<TopicImage> {
                 job.succeeded("");
             }
         }
-        sleep(PAUSE).await;
+        sleep(POLL_INTERVAL).await;
     }
 }
 
@@ -129,12 +129,12 @@ fn has_tiered_topics(image: &MetadataImage) -> bool {
     configs.any(|(resource, own)| resource.kind == ResourceType::Topic && tiering::is_enabled(own))
 }
 
-fn by_leader(topic: &TopicImage) -> BTreeMap<NodeId, Vec<Led>> {
-    let mut led: BTreeMap<NodeId, Vec<Led>> = BTreeMap::new();
+fn by_leader(topic: &TopicImage) -> BTreeMap<NodeId, Vec<LedPartition>> {
+    let mut led: BTreeMap<NodeId, Vec<LedPartition>> = BTreeMap::new();
     for (index, partition) in &topic.partitions {
         led.entry(partition.leader)
             .or_default()
-            .push(Led { index: *index, leader_epoch: partition.leader_epoch });
+            .push(LedPartition { index: *index, leader_epoch: partition.leader_epoch });
     }
     led
 }
@@ -151,51 +151,51 @@ fn subject(leader: NodeId) -> String {
 /// Reads the partitions of one leader.
 struct Follower {
     broker: Arc<Broker>,
-    progress: Arc<Progress>,
+    progress: Arc<CatalogProgress>,
     job: Arc<Job>,
     leader: NodeId,
     partition_count: i32,
 }
 
 impl Follower {
-    async fn run(self, partitions: Vec<Led>) {
+    async fn run(self, partitions: Vec<LedPartition>) {
         // The partitions that are still catching up, each with its end offset once the leader has
         // reported it.
-        let mut loading: Vec<(Led, Option<i64>)> =
+        let mut loading: Vec<(LedPartition, Option<i64>)> =
             partitions.iter().map(|led| (*led, None)).collect();
         let mut streak = FailureStreak::default();
         let subject = subject(self.leader);
         loop {
-            let noted = self.note_loaded(&mut loading).await;
-            let Err(code) = self.fetch(&partitions).await.and(noted) else {
+            let marked = self.mark_loaded(&mut loading).await;
+            let Err(code) = self.fetch(&partitions).await.and(marked) else {
                 streak = FailureStreak::default();
                 self.job.succeeded(&subject);
                 continue;
             };
             self.job.failed(&subject, code.name());
-            if streak.has_lasted() {
+            if streak.should_warn() {
                 tracing::warn!(
                     leader = self.leader.0,
                     code = code.name(),
                     "cannot read {METADATA_TOPIC}: tiered partitions are waiting for it"
                 );
             }
-            sleep(PAUSE).await;
+            sleep(POLL_INTERVAL).await;
         }
     }
 
     /// Fetches each partition once. If several fail, returns the last error.
-    async fn fetch(&self, partitions: &[Led]) -> Result<(), ErrorCode> {
-        let asked: Vec<(Led, Position)> =
+    async fn fetch(&self, partitions: &[LedPartition]) -> Result<(), ErrorCode> {
+        let requested: Vec<(LedPartition, Position)> =
             partitions.iter().map(|led| (*led, self.progress.position(led.index))).collect();
-        let leader = Leader::new(&self.broker, self.leader);
+        let leader = LeaderClient::new(&self.broker, self.leader);
         let mut outcome = Ok(());
-        for ((led, from), found) in asked.iter().zip(leader.fetch(&asked).await) {
+        for ((led, from), found) in requested.iter().zip(leader.fetch(&requested).await) {
             let taken = match found {
-                Ok(Found::Batches(batches)) => {
+                Ok(FetchResult::Batches(batches)) => {
                     self.progress.apply(led.index, batches).map_err(|_| ErrorCode::CorruptMessage)
                 }
-                Ok(Found::Diverged(position)) => self.resume_at(*led, *from, position),
+                Ok(FetchResult::Diverged(position)) => self.resume_at(*led, *from, position),
                 Err(ErrorCode::OffsetOutOfRange) => {
                     match leader.offset(*led, timestamp::EARLIEST).await {
                         Ok(start) => self.resume_at(*led, *from, Position::at(start)),
@@ -209,7 +209,7 @@ impl Follower {
         outcome
     }
 
-    fn resume_at(&self, led: Led, from: Position, to: Position) -> Result<(), ErrorCode> {
+    fn resume_at(&self, led: LedPartition, from: Position, to: Position) -> Result<(), ErrorCode> {
         if from == to {
             return Err(ErrorCode::OffsetOutOfRange);
         }
@@ -227,12 +227,12 @@ impl Follower {
 
     /// Marks partitions that have caught up as loaded in the catalog, and removes them from
     /// `loading`.
-    async fn note_loaded(&self, loading: &mut Vec<(Led, Option<i64>)>) -> Result<(), ErrorCode> {
+    async fn mark_loaded(&self, loading: &mut Vec<(LedPartition, Option<i64>)>) -> Result<(), ErrorCode> {
         let mut outcome = Ok(());
         for (led, end) in loading.iter_mut().filter(|(_, end)| end.is_none()) {
             // The high watermark in a fetch response cannot serve as the end offset, because a new
             // leader's may be stale.
-            match Leader::new(&self.broker, self.leader).offset(*led, timestamp::LATEST).await {
+            match LeaderClient::new(&self.broker, self.leader).offset(*led, timestamp::LATEST).await {
                 Ok(offset) => *end = Some(offset),
                 Err(code @ ErrorCode::NetworkException) => return Err(code),
                 Err(code) => outcome = Err(code),
@@ -241,7 +241,7 @@ impl Follower {
         loading.retain(|(led, end)| {
             let is_loaded = end.is_some_and(|end| self.progress.position(led.index).offset >= end);
             if is_loaded {
-                self.progress.catalogue.mark_loaded(led.index, self.partition_count);
+                self.progress.catalog.mark_loaded(led.index, self.partition_count);
             }
             !is_loaded
         });
@@ -257,11 +257,11 @@ struct FailureStreak {
 
 impl FailureStreak {
     /// Records a failure. Returns true once per [`WARNING_INTERVAL`] while the failures continue.
-    fn has_lasted(&mut self) -> bool {
-        let has_lasted = self.since.get_or_insert_with(Instant::now).elapsed() >= WARNING_INTERVAL;
-        if has_lasted {
+    fn should_warn(&mut self) -> bool {
+        let should_warn = self.since.get_or_insert_with(Instant::now).elapsed() >= WARNING_INTERVAL;
+        if should_warn {
             self.since = None;
         }
-        has_lasted
+        should_warn
     }
 }

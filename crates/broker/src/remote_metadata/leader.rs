@@ -7,7 +7,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use ottla_ids::{BrokerEpoch, LeaderEpoch, NodeId};
 use ottla_log::{EpochEnd, Isolation};
-use ottla_replicas::{Fetch, OffsetQuery, PartitionRequest, Until, Waiter};
+use ottla_replicas::{Fetch, OffsetQuery, PartitionRequest, WakeCondition, Waiter};
 use ottla_tiered::METADATA_TOPIC;
 use ottla_wire::api::Request;
 use ottla_wire::messages::fetch_request::{FetchPartition, FetchTopic};
@@ -21,7 +21,7 @@ use crate::broker::Broker;
 
 /// Maximum time that a fetch waits for events.
 const FETCH_WAIT: Duration = Duration::from_secs(1);
-const ANSWER_TIMEOUT: Duration = Duration::from_secs(30);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);
 const PARTITION_BYTES_MAX: i32 = 256 << 10;
 const FETCH_BYTES_MAX: i32 = 16 << 20;
 
@@ -32,13 +32,13 @@ const FETCH_VERSIONS: RangeInclusive<i16> = 12..=12;
 
 /// A partition of the topic, with the leader epoch known to this broker.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Led {
+pub(super) struct LedPartition {
     pub index: i32,
     pub leader_epoch: LeaderEpoch,
 }
 
 /// The fetch result for one partition.
-pub(super) enum Found {
+pub(super) enum FetchResult {
     /// Committed batches, possibly empty.
     Batches(Bytes),
     /// The leader's log diverges at this position from the events already read.
@@ -47,18 +47,18 @@ pub(super) enum Found {
 
 /// A handle for sending requests to one leader.
 #[derive(Clone, Copy)]
-pub(super) struct Leader<'a> {
+pub(super) struct LeaderClient<'a> {
     broker: &'a Broker,
     id: NodeId,
 }
 
-impl<'a> Leader<'a> {
+impl<'a> LeaderClient<'a> {
     pub fn new(broker: &'a Broker, id: NodeId) -> Self {
         Self { broker, id }
     }
 
     /// Returns a partition's log start offset or high watermark, selected by a special timestamp.
-    pub async fn offset(self, partition: Led, timestamp: i64) -> Result<i64, ErrorCode> {
+    pub async fn offset(self, partition: LedPartition, timestamp: i64) -> Result<i64, ErrorCode> {
         if self.id == self.broker.node_id {
             let query = OffsetQuery {
                 timestamp,
@@ -66,8 +66,8 @@ impl<'a> Leader<'a> {
                 isolation: Some(Isolation::HighWatermark),
                 only_from_leader: true,
             };
-            let here = self.broker.replicas.get(METADATA_TOPIC, partition.index);
-            let found = here.ok_or(ErrorCode::NotLeaderOrFollower)?.offset_for(&query)?;
+            let local = self.broker.replicas.get(METADATA_TOPIC, partition.index);
+            let found = local.ok_or(ErrorCode::NotLeaderOrFollower)?.offset_for(&query)?;
             return found.map(|found| found.offset).ok_or(ErrorCode::OffsetNotAvailable);
         }
         let partitions = vec![ListOffsetsPartition {
@@ -87,37 +87,37 @@ impl<'a> Leader<'a> {
             .first()
             .and_then(|topic| topic.partitions.first())
             .ok_or(ErrorCode::UnknownServerError)?;
-        succeeded(found.error_code).map(|()| found.offset)
+        check_code(found.error_code).map(|()| found.offset)
     }
 
     /// Fetches from the given positions, waiting briefly if no partition has events or an error.
-    /// The results are in the order of `asked`.
-    pub async fn fetch(self, asked: &[(Led, Position)]) -> Vec<Result<Found, ErrorCode>> {
+    /// The results are in the order of `requested`.
+    pub async fn fetch(self, requested: &[(LedPartition, Position)]) -> Vec<Result<FetchResult, ErrorCode>> {
         if self.id == self.broker.node_id {
-            return self.fetch_here(asked).await;
+            return self.fetch_local(requested).await;
         }
-        let response = self.call("remote metadata", &fetch_request(asked), FETCH_VERSIONS).await;
-        let outcome = |(led, _): &(Led, Position)| {
+        let response = self.call("remote metadata", &fetch_request(requested), FETCH_VERSIONS).await;
+        let outcome = |(led, _): &(LedPartition, Position)| {
             let response = response.as_ref().map_err(|code| *code)?;
-            succeeded(response.error_code)?;
+            check_code(response.error_code)?;
             let mut partitions = response.responses.iter().flat_map(|topic| &topic.partitions);
-            let answer = partitions.find(|answer| answer.partition_index == led.index);
-            found_in(answer.ok_or(ErrorCode::UnknownServerError)?)
+            let result = partitions.find(|result| result.partition_index == led.index);
+            parse_partition(result.ok_or(ErrorCode::UnknownServerError)?)
         };
-        asked.iter().map(outcome).collect()
+        requested.iter().map(outcome).collect()
     }
 
-    async fn fetch_here(self, asked: &[(Led, Position)]) -> Vec<Result<Found, ErrorCode>> {
+    async fn fetch_local(self, requested: &[(LedPartition, Position)]) -> Vec<Result<FetchResult, ErrorCode>> {
         let waiter = Waiter::for_bytes(1);
-        let here =
-            asked.iter().filter_map(|(led, _)| self.broker.replicas.get(METADATA_TOPIC, led.index));
-        let _joined: Vec<_> =
-            here.map(|partition| partition.waiters().join(&waiter, Until::Bytes)).collect();
+        let local =
+            requested.iter().filter_map(|(led, _)| self.broker.replicas.get(METADATA_TOPIC, led.index));
+        let _registrations: Vec<_> =
+            local.map(|partition| partition.waiters().register(&waiter, WakeCondition::Bytes)).collect();
         let read = || -> Vec<_> {
-            asked.iter().map(|(led, position)| self.read(*led, *position)).collect()
+            requested.iter().map(|(led, position)| self.read(*led, *position)).collect()
         };
         let found = read();
-        if !found.iter().all(|found| matches!(found, Ok(Found::Batches(bytes)) if bytes.is_empty()))
+        if !found.iter().all(|found| matches!(found, Ok(FetchResult::Batches(bytes)) if bytes.is_empty()))
         {
             // Yield between reads, so that a long topic does not monopolize the thread.
             tokio::task::yield_now().await;
@@ -127,7 +127,7 @@ impl<'a> Leader<'a> {
         read()
     }
 
-    fn read(self, led: Led, position: Position) -> Result<Found, ErrorCode> {
+    fn read(self, led: LedPartition, position: Position) -> Result<FetchResult, ErrorCode> {
         let request = PartitionRequest {
             fetch_offset: position.offset,
             log_start_offset: -1,
@@ -146,11 +146,11 @@ impl<'a> Leader<'a> {
         let partition = self.broker.replicas.get(METADATA_TOPIC, led.index);
         let fetched = partition.ok_or(ErrorCode::NotLeaderOrFollower)?.fetch(&request, &fetch)?;
         if let Some(EpochEnd { leader_epoch, end_offset }) = fetched.diverging {
-            return Ok(Found::Diverged(Position { offset: end_offset, last_epoch: leader_epoch }));
+            return Ok(FetchResult::Diverged(Position { offset: end_offset, last_epoch: leader_epoch }));
         }
         let bytes =
             fetched.slice.filter(|slice| !slice.is_empty()).map(|slice| slice.read()).transpose();
-        Ok(Found::Batches(bytes.map_err(|_| ErrorCode::KafkaStorageError)?.unwrap_or_default()))
+        Ok(FetchResult::Batches(bytes.map_err(|_| ErrorCode::KafkaStorageError)?.unwrap_or_default()))
     }
 
     /// Sends a request on the connection dedicated to `purpose`.
@@ -173,12 +173,12 @@ impl<'a> Leader<'a> {
         let connection =
             connections.shared_for(self.id, purpose).await.map_err(|error| failed(&error))?;
         let version = connection.newest_version::<R>(&versions).map_err(|error| failed(&error))?;
-        connection.call(request, version, ANSWER_TIMEOUT).await.map_err(|error| failed(&error))
+        connection.call(request, version, RESPONSE_TIMEOUT).await.map_err(|error| failed(&error))
     }
 }
 
-fn fetch_request(asked: &[(Led, Position)]) -> FetchRequest {
-    let partitions = asked.iter().map(|(led, position)| FetchPartition {
+fn fetch_request(requested: &[(LedPartition, Position)]) -> FetchRequest {
+    let partitions = requested.iter().map(|(led, position)| FetchPartition {
         partition: led.index,
         current_leader_epoch: led.leader_epoch.0,
         fetch_offset: position.offset,
@@ -198,21 +198,21 @@ fn fetch_request(asked: &[(Led, Position)]) -> FetchRequest {
     }
 }
 
-fn found_in(answer: &PartitionData) -> Result<Found, ErrorCode> {
-    succeeded(answer.error_code)?;
-    let end = &answer.diverging_epoch;
+fn parse_partition(response: &PartitionData) -> Result<FetchResult, ErrorCode> {
+    check_code(response.error_code)?;
+    let end = &response.diverging_epoch;
     if end.end_offset >= 0 {
-        return Ok(Found::Diverged(Position {
+        return Ok(FetchResult::Diverged(Position {
             offset: end.end_offset,
             last_epoch: LeaderEpoch(end.epoch),
         }));
     }
-    Ok(Found::Batches(
-        answer.records.as_ref().and_then(Records::bytes).cloned().unwrap_or_default(),
+    Ok(FetchResult::Batches(
+        response.records.as_ref().and_then(Records::bytes).cloned().unwrap_or_default(),
     ))
 }
 
-fn succeeded(code: i16) -> Result<(), ErrorCode> {
+fn check_code(code: i16) -> Result<(), ErrorCode> {
     match ErrorCode::from_code(code) {
         ErrorCode::None => Ok(()),
         code => Err(code),

@@ -22,4 +22,4 @@ mod snapshot;
 mod topic;
 
 pub use running::{RemoteMetadata, RemoteMetadataParts};
-pub use topic::MetadataTopicShape;
+pub use topic::MetadataTopicConfig;

@@ -6,13 +6,13 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use ottla_ids::LeaderEpoch;
-use ottla_tiered::{Catalogue, Event, METADATA_TOPIC};
+use ottla_tiered::{Catalog, SegmentEvent, METADATA_TOPIC};
 use ottla_wire::Uuid;
 use ottla_wire::records::{Batch, BatchError, Batches, Record};
 use tokio::sync::watch;
 
 /// Maximum decompressed size of a batch. Larger batches are treated as unreadable.
-const UNPACKED_BYTES_MAX: usize = 64 << 20;
+const DECOMPRESSED_BYTES_MAX: usize = 64 << 20;
 
 /// The position after the last event read from a partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -48,24 +48,24 @@ impl Positions {
 
 /// The catalog and its positions, which are updated together.
 #[derive(Debug, Default)]
-pub(super) struct Progress {
-    pub catalogue: Arc<Catalogue>,
+pub(super) struct CatalogProgress {
+    pub catalog: Arc<Catalog>,
     positions: watch::Sender<Positions>,
 }
 
-impl Progress {
+impl CatalogProgress {
     /// Starts from the given positions. `events` must rebuild the catalog as of those positions.
-    pub fn begin(&self, positions: Positions, events: &[Event]) {
+    pub fn initialize(&self, positions: Positions, events: &[SegmentEvent]) {
         self.positions.send_modify(|known| {
-            events.iter().for_each(|event| self.catalogue.apply(event));
+            events.iter().for_each(|event| self.catalog.apply(event));
             *known = positions;
         });
     }
 
     /// Returns the positions, and the events that rebuild the catalog as of those positions.
-    pub fn snapshot(&self) -> (Positions, Vec<Event>) {
+    pub fn snapshot(&self) -> (Positions, Vec<SegmentEvent>) {
         let positions = self.positions.borrow();
-        (positions.clone(), self.catalogue.events())
+        (positions.clone(), self.catalog.events())
     }
 
     pub fn event_count(&self) -> i64 {
@@ -92,7 +92,7 @@ impl Progress {
     pub fn apply(&self, partition: i32, batches: Bytes) -> Result<(), BatchError> {
         for batch in Batches::new(batches) {
             let batch = batch?;
-            let records = if batch.is_control() { Vec::new() } else { records_of(&batch)? };
+            let records = if batch.is_control() { Vec::new() } else { decode_records(&batch)? };
             self.positions.send_modify(|positions| {
                 let next = positions.get(partition).offset;
                 for record in records.iter().filter(|record| record.offset >= next) {
@@ -109,8 +109,8 @@ impl Progress {
     }
 
     fn apply_record(&self, partition: i32, record: &Record) {
-        match Event::decode(&record.value.clone().unwrap_or_default()) {
-            Ok(Some(event)) => self.catalogue.apply(&event),
+        match SegmentEvent::decode(&record.value.clone().unwrap_or_default()) {
+            Ok(Some(event)) => self.catalog.apply(&event),
             Ok(None) => {}
             Err(reason) => {
                 let offset = record.offset;
@@ -125,17 +125,17 @@ impl Progress {
     }
 
     /// Waits until the events before `offset` are applied.
-    pub async fn reached(&self, topic_id: Uuid, partition: i32, offset: i64) {
+    pub async fn wait_for_offset(&self, topic_id: Uuid, partition: i32, offset: i64) {
         let mut changes = self.positions.subscribe();
-        let is_there =
+        let is_reached =
             |now: &Positions| now.topic_id == topic_id && now.get(partition).offset >= offset;
         // `self` owns the sender, so the channel cannot close.
-        let _ = changes.wait_for(is_there).await;
+        let _ = changes.wait_for(is_reached).await;
     }
 }
 
 /// Verifies a batch's CRC and returns its records.
-pub(super) fn records_of(batch: &Batch) -> Result<Vec<Record>, BatchError> {
+pub(super) fn decode_records(batch: &Batch) -> Result<Vec<Record>, BatchError> {
     batch.check_crc()?;
-    batch.records(UNPACKED_BYTES_MAX)?.iter().collect()
+    batch.records(DECOMPRESSED_BYTES_MAX)?.iter().collect()
 }

@@ -12,14 +12,14 @@ use std::time::Duration;
 
 use bytes::{Buf as _, BufMut as _, Bytes};
 use ottla_ids::LeaderEpoch;
-use ottla_tiered::{Event, METADATA_TOPIC};
+use ottla_tiered::{SegmentEvent, METADATA_TOPIC};
 use ottla_wire::Uuid;
 use ottla_wire::records::{BatchBuilder, BatchOptions, Batches};
 use ottla_world::Disk;
 use ottla_world::disk::{read_file, replace_file};
 use parking_lot::Mutex;
 
-use super::progress::{Position, Positions, Progress, records_of};
+use super::progress::{Position, Positions, CatalogProgress, decode_records};
 
 /// Minimum number of new events that triggers a periodic snapshot.
 const NEW_EVENTS_MIN: i64 = 100_000;
@@ -27,19 +27,19 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(60);
 const EVENTS_PER_BATCH: usize = 1_000;
 const FILE_BYTES_MAX: u64 = 16 << 30;
 
-type Failure = Box<dyn Error + Send + Sync>;
+type BoxError = Box<dyn Error + Send + Sync>;
 
 /// The snapshot of one broker.
 pub(super) struct SnapshotFile {
     disk: Arc<dyn Disk>,
     path: PathBuf,
-    progress: Arc<Progress>,
+    progress: Arc<CatalogProgress>,
     /// Number of events that the file covers. The lock also guards access to the file.
     written: Mutex<i64>,
 }
 
 impl SnapshotFile {
-    pub fn new(disk: Arc<dyn Disk>, path: PathBuf, progress: Arc<Progress>) -> Self {
+    pub fn new(disk: Arc<dyn Disk>, path: PathBuf, progress: Arc<CatalogProgress>) -> Self {
         Self { disk, path, progress, written: Mutex::new(0) }
     }
 
@@ -55,13 +55,13 @@ impl SnapshotFile {
             let own = found.filter(|(positions, _)| positions.topic_id == topic_id);
             let (positions, events) = own.unwrap_or((Positions { topic_id, ..Positions::default() }, Vec::new()));
             *written = positions.event_count();
-            file.progress.begin(positions, &events);
+            file.progress.initialize(positions, &events);
         })
         .await;
     }
 
     /// Rewrites the file whenever enough new events have arrived, until the future is dropped.
-    pub async fn keep_current(self: Arc<Self>) {
+    pub async fn write_periodically(self: Arc<Self>) {
         loop {
             tokio::time::sleep(CHECK_INTERVAL).await;
             self.write_after(NEW_EVENTS_MIN).await;
@@ -69,7 +69,7 @@ impl SnapshotFile {
     }
 
     /// Rewrites the file if there are any new events.
-    pub async fn write_if_behind(self: &Arc<Self>) {
+    pub async fn write_if_stale(self: &Arc<Self>) {
         self.write_after(1).await;
     }
 
@@ -100,7 +100,7 @@ impl SnapshotFile {
         }
     }
 
-    fn read(&self) -> Result<Option<(Positions, Vec<Event>)>, Failure> {
+    fn read(&self) -> Result<Option<(Positions, Vec<SegmentEvent>)>, BoxError> {
         match read_file(self.disk.as_ref(), &self.path, FILE_BYTES_MAX) {
             Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
             bytes => decode(bytes?.into()).map(Some),
@@ -108,7 +108,7 @@ impl SnapshotFile {
     }
 }
 
-fn encode(positions: &Positions, events: &[Event]) -> Result<Vec<u8>, Failure> {
+fn encode(positions: &Positions, events: &[SegmentEvent]) -> Result<Vec<u8>, BoxError> {
     let mut bytes = Vec::new();
     for events in events.chunks(EVENTS_PER_BATCH) {
         let mut batch = BatchBuilder::new(BatchOptions::default());
@@ -129,13 +129,13 @@ fn encode(positions: &Positions, events: &[Event]) -> Result<Vec<u8>, Failure> {
     Ok(bytes)
 }
 
-fn decode(bytes: Bytes) -> Result<(Positions, Vec<Event>), Failure> {
+fn decode(bytes: Bytes) -> Result<(Positions, Vec<SegmentEvent>), BoxError> {
     let mut events = Vec::new();
     for batch in Batches::new(bytes) {
-        for record in records_of(&batch?)? {
+        for record in decode_records(&batch?)? {
             let mut value = record.value.unwrap_or_default();
             let Some(key) = record.key else {
-                events.extend(Event::decode(&value)?);
+                events.extend(SegmentEvent::decode(&value)?);
                 continue;
             };
             let mut positions = Positions {
@@ -159,7 +159,7 @@ fn decode(bytes: Bytes) -> Result<(Positions, Vec<Event>), Failure> {
 #[cfg(test)]
 mod tests {
     use ottla_ids::{LeaderEpoch, NodeId};
-    use ottla_tiered::{Change, PartitionId, RemoteSegment, SegmentState, Writer};
+    use ottla_tiered::{SegmentChange, PartitionId, RemoteSegment, SegmentState, Writer};
     use ottla_world::memory::MemoryDisk;
 
     use super::*;
@@ -171,7 +171,7 @@ mod tests {
     }
 
     /// Returns a segment's events up to the state `last`.
-    fn events(number: u8, last: SegmentState, leader_epoch: LeaderEpoch) -> Vec<Event> {
+    fn events(number: u8, last: SegmentState, leader_epoch: LeaderEpoch) -> Vec<SegmentEvent> {
         use SegmentState::{CopyFinished, DeleteFinished, DeleteStarted};
         let segment_id = Uuid::from_bytes([number; 16]);
         let offset = i64::from(number);
@@ -187,11 +187,11 @@ mod tests {
         let states = [CopyFinished, DeleteStarted, DeleteFinished]
             .into_iter()
             .filter(|state| *state <= last);
-        let changes = [Change::Added(segment)]
+        let changes = [SegmentChange::Added(segment)]
             .into_iter()
-            .chain(states.map(|state| Change::Updated { segment_id, state }));
-        let writer = Some(Writer { leader_epoch, spares_finished: false });
-        let event = |(timestamp_ms, change)| Event {
+            .chain(states.map(|state| SegmentChange::Updated { segment_id, state }));
+        let writer = Some(Writer { leader_epoch, skip_if_finished: false });
+        let event = |(timestamp_ms, change)| SegmentEvent {
             partition: partition(),
             broker_id: NodeId(1),
             timestamp_ms,
@@ -201,7 +201,7 @@ mod tests {
         (100..).zip(changes).map(event).collect()
     }
 
-    fn append(progress: &Progress, events: &[Event]) {
+    fn append(progress: &CatalogProgress, events: &[SegmentEvent]) {
         let base_offset = progress.position(3).offset;
         let mut batch = BatchBuilder::new(BatchOptions { base_offset, ..BatchOptions::default() });
         batch.append(0, None, Some(b"no event"), &[]).expect("a record");
@@ -227,20 +227,20 @@ mod tests {
         {
             append(&first.progress, &events(number, state, LeaderEpoch(5)));
         }
-        first.write_if_behind().await;
+        first.write_if_stale().await;
         let second = started(&disk, TOPIC_ID).await;
         assert_eq!(second.progress.snapshot(), first.progress.snapshot());
         // A deletion by a deposed leader is still ignored.
         append(&second.progress, &events(2, DeleteStarted, LeaderEpoch(4))[2..]);
-        let segments = second.progress.catalogue.segments(&partition());
+        let segments = second.progress.catalog.segments(&partition());
         let states: Vec<SegmentState> = segments.into_iter().map(|(_, state)| state).collect();
         assert_eq!(states, [CopyStarted, CopyFinished, DeleteStarted]);
-        let of_another_topic = started(&disk, Uuid::from_bytes([9; 16])).await;
-        assert!(of_another_topic.progress.catalogue.partitions().is_empty());
+        let other_topic = started(&disk, Uuid::from_bytes([9; 16])).await;
+        assert!(other_topic.progress.catalog.partitions().is_empty());
     }
 
     #[test]
-    fn snapshot_that_is_cut_or_damaged_is_refused() {
+    fn truncated_or_corrupt_snapshot_is_rejected() {
         let positions =
             Positions { topic_id: TOPIC_ID, by_partition: [(3, Position::at(2))].into() };
         let bytes = encode(&positions, &events(1, SegmentState::CopyFinished, LeaderEpoch(0)))

@@ -7,29 +7,29 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use ottla_ids::NodeId;
 use ottla_replicas::timestamp;
-use ottla_tiered::{Event, METADATA_TOPIC, MetadataError, MetadataLog, PartitionId};
+use ottla_tiered::{SegmentEvent, METADATA_TOPIC, MetadataError, MetadataLog, PartitionId};
 use ottla_time::ExponentialBackoff;
 use ottla_wire::records::{BatchBuilder, BatchOptions};
 use ottla_wire::{ErrorCode, Uuid};
 use tokio::time::Instant;
 
-use super::leader::{Leader, Led};
-use super::progress::Progress;
+use super::leader::{LeaderClient, LedPartition};
+use super::progress::CatalogProgress;
 use crate::broker::Broker;
 use crate::forward::Requester;
-use crate::producer::{OutgoingBatch, Producer};
+use crate::producer::{OutgoingBatch, InternalProducer};
 
 /// How long a request is retried, which is enough to cover a leader election. After that, the next
 /// tiering round tries again.
-const RETRY_TIME: Duration = Duration::from_secs(30);
-const FIRST_PAUSE: Duration = Duration::from_millis(20);
-const PAUSE_MAX: Duration = Duration::from_secs(1);
+const RETRY_TIMEOUT: Duration = Duration::from_secs(30);
+const INITIAL_BACKOFF: Duration = Duration::from_millis(20);
+const BACKOFF_MAX: Duration = Duration::from_secs(1);
 
 const CONNECTION: &str = "events of remote segments";
 
 /// The partition count and replication settings for creating the topic.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct MetadataTopicShape {
+pub struct MetadataTopicConfig {
     pub partitions: i32,
     /// `None` uses the same default as the offsets topic.
     pub replication: Option<i16>,
@@ -41,46 +41,46 @@ pub struct MetadataTopicShape {
 pub(super) struct MetadataTopic {
     /// Weak because the broker's replica manager owns this value.
     broker: Weak<Broker>,
-    producer: Producer,
-    progress: Arc<Progress>,
+    producer: InternalProducer,
+    progress: Arc<CatalogProgress>,
 }
 
 /// The metadata partition that holds the events of one tiered partition.
 struct MetadataPartition {
     topic_id: Uuid,
     leader: NodeId,
-    partition: Led,
+    partition: LedPartition,
 }
 
 #[async_trait]
 impl MetadataLog for MetadataTopic {
-    async fn append(&self, event: &Event) -> Result<(), MetadataError> {
-        let batch = batch_of(event).map_err(|error| MetadataError(error.to_string()))?;
+    async fn append(&self, event: &SegmentEvent) -> Result<(), MetadataError> {
+        let batch = encode_batch(event).map_err(|error| MetadataError(error.to_string()))?;
         // Events are idempotent, so a duplicate append is harmless.
-        retried(|| self.send(event, &batch)).await?;
+        with_retries(|| self.send(event, &batch)).await?;
         self.catch_up(&event.partition).await
     }
 
     async fn catch_up(&self, partition: &PartitionId) -> Result<(), MetadataError> {
-        let (location, end) = retried(|| self.end(partition)).await?;
-        self.progress.reached(location.topic_id, location.partition.index, end).await;
+        let (location, end) = with_retries(|| self.end(partition)).await?;
+        self.progress.wait_for_offset(location.topic_id, location.partition.index, end).await;
         Ok(())
     }
 }
 
 impl MetadataTopic {
-    pub fn new(broker: &Arc<Broker>, progress: Arc<Progress>) -> Self {
-        let producer = Producer::new(broker.node_id, &broker.replicas, CONNECTION);
+    pub fn new(broker: &Arc<Broker>, progress: Arc<CatalogProgress>) -> Self {
+        let producer = InternalProducer::new(broker.node_id, &broker.replicas, CONNECTION);
         Self { broker: Arc::downgrade(broker), producer, progress }
     }
 
-    async fn send(&self, event: &Event, batch: &Bytes) -> Result<(), ErrorCode> {
+    async fn send(&self, event: &SegmentEvent, batch: &Bytes) -> Result<(), ErrorCode> {
         let broker = self.broker.upgrade().ok_or(ErrorCode::BrokerNotAvailable)?;
         let location = locate_partition(&broker, &event.partition).await?;
         let topic = METADATA_TOPIC.to_owned();
         let partition = location.partition.index;
-        let parcel = OutgoingBatch { topic, partition, batch: batch.clone() };
-        self.producer.send(location.leader, parcel, broker.clock.now_ms()).await
+        let outgoing = OutgoingBatch { topic, partition, batch: batch.clone() };
+        self.producer.send(location.leader, outgoing, broker.clock.now_ms()).await
     }
 
     /// Returns a tiered partition's metadata partition and the offset after its last committed
@@ -88,7 +88,7 @@ impl MetadataTopic {
     async fn end(&self, partition: &PartitionId) -> Result<(MetadataPartition, i64), ErrorCode> {
         let broker = self.broker.upgrade().ok_or(ErrorCode::BrokerNotAvailable)?;
         let location = locate_partition(&broker, partition).await?;
-        let end = Leader::new(&broker, location.leader)
+        let end = LeaderClient::new(&broker, location.leader)
             .offset(location.partition, timestamp::LATEST)
             .await?;
         Ok((location, end))
@@ -104,22 +104,22 @@ async fn locate_partition(
     let topic = image.topics.by_name(METADATA_TOPIC).ok_or(ErrorCode::UnknownTopicOrPartition)?;
     let index = partition.metadata_partition(super::follow::partition_count(topic));
     let found = topic.partition(index).ok_or(ErrorCode::UnknownTopicOrPartition)?;
-    let partition = Led { index, leader_epoch: found.leader_epoch };
+    let partition = LedPartition { index, leader_epoch: found.leader_epoch };
     Ok(MetadataPartition { topic_id: topic.id, leader: found.leader, partition })
 }
 
-fn batch_of(event: &Event) -> Result<Bytes, Box<dyn std::error::Error + Send + Sync>> {
+fn encode_batch(event: &SegmentEvent) -> Result<Bytes, Box<dyn std::error::Error + Send + Sync>> {
     let mut builder = BatchBuilder::new(BatchOptions::default());
     builder.append(event.timestamp_ms, None, Some(&event.encode()?), &[])?;
     Ok(builder.build()?.freeze())
 }
 
-async fn retried<T, F>(attempt: impl Fn() -> F) -> Result<T, MetadataError>
+async fn with_retries<T, F>(attempt: impl Fn() -> F) -> Result<T, MetadataError>
 where
     F: Future<Output = Result<T, ErrorCode>>,
 {
-    let deadline = Instant::now() + RETRY_TIME;
-    let mut backoff = ExponentialBackoff::new(FIRST_PAUSE, PAUSE_MAX);
+    let deadline = Instant::now() + RETRY_TIMEOUT;
+    let mut backoff = ExponentialBackoff::new(INITIAL_BACKOFF, BACKOFF_MAX);
     loop {
         match attempt().await {
             Ok(done) => return Ok(done),

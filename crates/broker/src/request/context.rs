@@ -68,19 +68,19 @@ pub struct ClientSoftware {
 
 impl ClientSoftware {
     pub(crate) fn new(name: &str, version: &str) -> Self {
-        Self { name: shortened(name), version: shortened(version) }
+        Self { name: truncate_name(name), version: truncate_name(version) }
     }
 }
 
 /// Truncates a client-supplied name to `NAME_BYTES_MAX`.
-pub(crate) fn shortened(name: &str) -> String {
+pub(crate) fn truncate_name(name: &str) -> String {
     name[..name.floor_char_boundary(NAME_BYTES_MAX)].to_owned()
 }
 
 /// The time until which no requests are read from a connection. Clones share the same state.
 #[derive(Clone, Debug, Default)]
 pub struct Mute {
-    /// In nanoseconds on the [`Broker::monotonic`](crate::Broker::monotonic) clock, or 0 if the
+    /// In nanoseconds on the [`Broker::monotonic_time`](crate::Broker::monotonic_time) clock, or 0 if the
     /// connection was never muted.
     until: Arc<AtomicU64>,
 }
@@ -95,7 +95,7 @@ impl Mute {
     /// Returns the remaining mute time, if any. Calls `now` only if the connection has ever been
     /// muted.
     #[must_use]
-    pub fn left(&self, now: impl FnOnce() -> MonotonicTime) -> Option<Duration> {
+    pub fn remaining(&self, now: impl FnOnce() -> MonotonicTime) -> Option<Duration> {
         let until = match self.until.load(Ordering::Relaxed) {
             0 => return None,
             until => MonotonicTime(Duration::from_nanos(until)),
@@ -129,17 +129,17 @@ impl RequestContext {
     }
 
     /// Sends a request to a group's coordinator.
-    pub(crate) async fn ask_group(
+    pub(crate) async fn call_group(
         &self,
         broker: &Broker,
         group_id: &str,
         body: Body,
     ) -> Result<Response, ErrorCode> {
-        broker.groups.ask(group_id, self.group_request(broker, body)).await
+        broker.groups.call(group_id, self.group_request(broker, body)).await
     }
 
-    /// Like [`RequestContext::ask_group`], but first authorizes `operation` on the group.
-    pub(crate) async fn ask_group_if_allowed(
+    /// Like [`RequestContext::call_group`], but first authorizes `operation` on the group.
+    pub(crate) async fn call_group_if_allowed(
         &self,
         broker: &Broker,
         operation: Operation,
@@ -149,7 +149,7 @@ impl RequestContext {
         if !self.is_allowed_on_group(broker, operation, group_id) {
             return Err(ErrorCode::GroupAuthorizationFailed);
         }
-        self.ask_group(broker, group_id, body).await
+        self.call_group(broker, group_id, body).await
     }
 
     /// Builds a group coordinator request that carries the client's identity.
@@ -179,11 +179,11 @@ mod tests {
     #[test]
     fn connections_are_muted_for_the_longest_time() {
         let mute = Mute::default();
-        assert_eq!(mute.left(|| panic!("nobody asks for the time")), None);
+        assert_eq!(mute.remaining(|| panic!("nobody asks for the time")), None);
         let seconds = Duration::from_secs;
         mute.extend(MonotonicTime(seconds(7)));
         mute.clone().extend(MonotonicTime(seconds(5)));
-        assert_eq!(mute.left(|| MonotonicTime(seconds(4))), Some(seconds(3)));
-        assert_eq!(mute.left(|| MonotonicTime(seconds(7))), None);
+        assert_eq!(mute.remaining(|| MonotonicTime(seconds(4))), Some(seconds(3)));
+        assert_eq!(mute.remaining(|| MonotonicTime(seconds(7))), None);
     }
 }

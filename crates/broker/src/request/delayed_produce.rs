@@ -3,59 +3,59 @@
 use std::sync::Arc;
 
 use super::context::Connection;
-use super::reply::{Address, Outcome};
+use super::reply::{ReplyTo, RequestOutcome};
 use crate::api::records::produce_appended::PendingProduce;
 use crate::broker::Broker;
-use crate::metrics::requests::{InProgress, Spent};
+use crate::metrics::requests::{InProgress, RequestTiming};
 
 /// A produce request whose records are appended but not yet durable.
 #[derive(Debug)]
 pub struct DelayedProduce {
-    address: Address,
+    reply_to: ReplyTo,
     connection: Arc<Connection>,
     appended: PendingProduce,
-    spent: Spent,
+    timing: RequestTiming,
     in_progress: Option<InProgress>,
 }
 
 impl DelayedProduce {
     pub(super) fn new(
-        address: Address,
+        reply_to: ReplyTo,
         connection: Arc<Connection>,
         appended: PendingProduce,
     ) -> DelayedProduce {
-        DelayedProduce { address, connection, appended, spent: Spent::default(), in_progress: None }
+        DelayedProduce { reply_to, connection, appended, timing: RequestTiming::default(), in_progress: None }
     }
 
     /// Carries over the request's timing so far. The request counts as in progress until it has a
     /// response.
-    pub(crate) fn continue_timing(&mut self, spent: Spent, in_progress: InProgress) {
-        self.spent = spent;
+    pub(crate) fn continue_timing(&mut self, timing: RequestTiming, in_progress: InProgress) {
+        self.timing = timing;
         self.in_progress = Some(in_progress);
     }
 
     /// Returns true if the connection may append its next request before this request completes.
     /// While the disk is lagging, each connection is limited to one pending request.
     #[must_use]
-    pub fn may_be_followed(&self) -> bool {
-        !self.appended.is_behind()
+    pub fn allows_pipelining(&self) -> bool {
+        !self.appended.is_disk_lagging()
     }
 
     /// Returns the response if it is ready. The response can be taken only once.
-    pub fn try_answer(&mut self, broker: &Broker) -> Option<Outcome> {
-        self.appended.settle().then(|| self.outcome(broker))
+    pub fn try_complete(&mut self, broker: &Broker) -> Option<RequestOutcome> {
+        self.appended.try_complete().then(|| self.outcome(broker))
     }
 
     /// Waits for the response. The future is cancel-safe, but the response can be taken only once.
-    pub async fn answer(&mut self, broker: &Broker) -> Outcome {
-        self.appended.settled().await;
+    pub async fn complete(&mut self, broker: &Broker) -> RequestOutcome {
+        self.appended.completed().await;
         self.outcome(broker)
     }
 
-    fn outcome(&mut self, broker: &Broker) -> Outcome {
-        let answer = self.appended.answer(broker, &self.connection.listener);
-        let outcome = self.address.produced(answer);
-        broker.requests.answered(self.address.api, self.spent, broker.monotonic(), &outcome);
+    fn outcome(&mut self, broker: &Broker) -> RequestOutcome {
+        let response = self.appended.take_outcome(broker, &self.connection.listener);
+        let outcome = self.reply_to.reply_to_produce(response);
+        broker.requests.record_completion(self.reply_to.api, self.timing, broker.monotonic_time(), &outcome);
         self.in_progress = None;
         outcome
     }
@@ -70,7 +70,7 @@ mod tests {
     use ottla_wire::{Message, Records};
 
     use crate::fixture::{BROKER, Fixture, batch, context, follow};
-    use crate::request::{Answer, Outcome, Piece};
+    use crate::request::{Completion, RequestOutcome, ResponseChunk};
 
     fn frame(correlation_id: i32, value: &str) -> Bytes {
         let partition = PartitionProduceData {
@@ -97,13 +97,13 @@ mod tests {
         frame.freeze()
     }
 
-    fn follower_has(fixture: &Fixture, log_end_offset: i64) {
+    fn advance_follower(fixture: &Fixture, log_end_offset: i64) {
         follow(&fixture.partition("a", 0), 2, 0, log_end_offset);
     }
 
-    fn answers(outcome: Option<Outcome>) -> Option<i32> {
-        let Outcome::Reply { pieces, .. } = outcome? else { panic!("acks=all is answered") };
-        let Some(Piece::Bytes(bytes)) = pieces.first() else { panic!("no records in it") };
+    fn response_correlation_id(outcome: Option<RequestOutcome>) -> Option<i32> {
+        let RequestOutcome::Reply { chunks: pieces, .. } = outcome? else { panic!("acks=all is answered") };
+        let Some(ResponseChunk::Bytes(bytes)) = pieces.first() else { panic!("no records in it") };
         bytes.first_chunk().map(|id| i32::from_be_bytes(*id))
     }
 
@@ -114,23 +114,23 @@ mod tests {
         let connection = context(8).connection;
         let mut pending = Vec::new();
         for (correlation_id, value) in [(7, "x"), (8, "y"), (9, "z")] {
-            let answer = fixture.broker.handle(&connection, frame(correlation_id, value)).await;
-            let Answer::Later(waiting) = answer else { panic!("a replica lacks it: {answer:?}") };
-            assert!(waiting.may_be_followed());
+            let response = fixture.broker.handle(&connection, frame(correlation_id, value)).await;
+            let Completion::Delayed(waiting) = response else { panic!("a replica lacks it: {response:?}") };
+            assert!(waiting.allows_pipelining());
             pending.push(waiting);
         }
         let broker = &fixture.broker;
-        assert_eq!(answers(pending[0].try_answer(broker)), None);
-        follower_has(&fixture, 2);
-        assert_eq!(answers(pending[2].try_answer(broker)), None);
-        assert_eq!(answers(pending[1].try_answer(broker)), Some(8), "in any order");
+        assert_eq!(response_correlation_id(pending[0].try_complete(broker)), None);
+        advance_follower(&fixture, 2);
+        assert_eq!(response_correlation_id(pending[2].try_complete(broker)), None);
+        assert_eq!(response_correlation_id(pending[1].try_complete(broker)), Some(8), "in any order");
         let first = &mut pending[0];
-        assert_eq!(answers(Some(first.answer(broker).await)), Some(7));
+        assert_eq!(response_correlation_id(Some(first.complete(broker).await)), Some(7));
         let last = &mut pending[2];
         let waiting =
-            tokio::time::timeout(std::time::Duration::from_millis(10), last.answer(broker));
+            tokio::time::timeout(std::time::Duration::from_millis(10), last.complete(broker));
         assert!(waiting.await.is_err());
-        follower_has(&fixture, 3);
-        assert_eq!(answers(Some(last.answer(broker).await)), Some(9));
+        advance_follower(&fixture, 3);
+        assert_eq!(response_correlation_id(Some(last.complete(broker).await)), Some(9));
     }
 }

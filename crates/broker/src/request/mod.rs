@@ -10,7 +10,7 @@ pub mod delayed_produce;
 pub mod reply;
 pub(crate) mod router;
 
-pub(crate) use context::shortened;
+pub(crate) use context::truncate_name;
 pub use context::{ClientSoftware, Connection, Mute, RequestContext};
 pub use delayed_produce::DelayedProduce;
-pub use reply::{Answer, Outcome, Piece};
+pub use reply::{Completion, RequestOutcome, ResponseChunk};

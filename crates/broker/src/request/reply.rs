@@ -12,7 +12,7 @@ use crate::api::records::produce_appended::ProduceOutcome;
 
 /// One piece of a response.
 #[derive(Debug)]
-pub enum Piece {
+pub enum ResponseChunk {
     Bytes(Bytes),
     /// Records that stay in their file until the transport sends them.
     File(FileSlice),
@@ -20,11 +20,11 @@ pub enum Piece {
 
 /// The outcome of a request.
 #[derive(Debug)]
-pub enum Outcome {
+pub enum RequestOutcome {
     /// A response. `size` is in bytes and excludes the length prefix.
-    Reply { size: u32, pieces: Vec<Piece> },
+    Reply { size: u32, chunks: Vec<ResponseChunk> },
     /// No response is sent (`acks=0`).
-    Silent,
+    NoResponse,
     /// Close the connection, because the request is malformed or not allowed, or because an
     /// `acks=0` request failed.
     Close(String),
@@ -32,37 +32,37 @@ pub enum Outcome {
 
 /// The immediate or delayed outcome of a request.
 #[derive(Debug)]
-pub enum Answer {
-    Now(Outcome),
+pub enum Completion {
+    Ready(RequestOutcome),
     /// The records are appended, so their order is fixed and the connection can process its next
     /// request.
-    Later(Box<DelayedProduce>),
+    Delayed(Box<DelayedProduce>),
 }
 
-impl Answer {
-    pub(super) fn close(reason: String) -> Answer {
-        Answer::Now(Outcome::Close(reason))
+impl Completion {
+    pub(super) fn close(reason: String) -> Completion {
+        Completion::Ready(RequestOutcome::Close(reason))
     }
 }
 
 /// The request that a response belongs to.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Address {
+pub(super) struct ReplyTo {
     pub(super) api: ApiKey,
     pub(super) version: i16,
     pub(super) correlation_id: i32,
 }
 
-impl Address {
-    pub(super) fn reply(self, response: &impl Message) -> Outcome {
+impl ReplyTo {
+    pub(super) fn reply(self, response: &impl Message) -> RequestOutcome {
         self.encode(&[], |writer| response.encode(writer, self.version))
     }
 
-    pub(super) fn produced(self, answer: ProduceOutcome) -> Outcome {
-        match answer {
+    pub(super) fn reply_to_produce(self, outcome: ProduceOutcome) -> RequestOutcome {
+        match outcome {
             ProduceOutcome::Response(response) => self.reply(&response),
-            ProduceOutcome::Silent => Outcome::Silent,
-            ProduceOutcome::Close(reason) => Outcome::Close(reason),
+            ProduceOutcome::NoResponse => RequestOutcome::NoResponse,
+            ProduceOutcome::Close(reason) => RequestOutcome::Close(reason),
         }
     }
 
@@ -70,22 +70,22 @@ impl Address {
         self,
         slices: &[FileSlice],
         body: impl FnOnce(&mut Writer) -> Result<(), EncodeError>,
-    ) -> Outcome {
-        let Address { api, version, correlation_id } = self;
+    ) -> RequestOutcome {
+        let ReplyTo { api, version, correlation_id } = self;
         let mut writer = Writer::chunked();
         let written = encode_response_header(&mut writer, api, version, correlation_id)
             .and_then(|()| body(&mut writer));
         if let Err(error) = written {
             tracing::error!(%api, version, %error, "cannot encode a response: closing the connection");
-            return Outcome::Close(format!("the response to {api} can't be encoded"));
+            return RequestOutcome::Close(format!("the response to {api} can't be encoded"));
         }
         let Ok(size) = u32::try_from(writer.len()) else {
-            return Outcome::Close(format!("the response to {api} is too large"));
+            return RequestOutcome::Close(format!("the response to {api} is too large"));
         };
-        let pieces = writer.into_chunks().into_iter().map(|chunk| match chunk {
-            Chunk::Bytes(bytes) => Piece::Bytes(bytes),
-            Chunk::Slot { index, .. } => Piece::File(slices[index as usize].clone()),
+        let chunks = writer.into_chunks().into_iter().map(|chunk| match chunk {
+            Chunk::Bytes(bytes) => ResponseChunk::Bytes(bytes),
+            Chunk::Slot { index, .. } => ResponseChunk::File(slices[index as usize].clone()),
         });
-        Outcome::Reply { size, pieces: pieces.collect() }
+        RequestOutcome::Reply { size, pieces: chunks.collect() }
     }
 }

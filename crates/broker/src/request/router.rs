@@ -21,13 +21,13 @@ use ottla_wire::messages::{
 
 use super::context::{Connection, RequestContext};
 use super::delayed_produce::DelayedProduce;
-use super::reply::{Address, Answer, Outcome};
-use crate::activity::{Asked, Changes};
+use super::reply::{ReplyTo, Completion, RequestOutcome};
+use crate::activity::{RequestedChanges, Changes};
 use crate::api::records::fetch::FetchOutput;
 use crate::api::records::share::ShareFetchOutput;
 use crate::api::response_limits::check_duplicates;
 use crate::api::{
-    SERVED, SERVED_BY_CONTROLLER, access, cluster, configs, forwarded, groups, is_served, records,
+    BROKER_APIS, CONTROLLER_APIS, access, cluster, configs, forwarded, groups, is_api_enabled, records,
     shares, telemetry, transactions,
 };
 use crate::broker::Broker;
@@ -40,11 +40,11 @@ const REQUEST_ELEMENT_BYTES_MAX: usize = 64 << 20;
 
 impl Broker {
     /// Handles one request frame (header and body, without the length prefix).
-    pub async fn handle(&self, connection: &Arc<Connection>, frame: Bytes) -> Answer {
+    pub async fn handle(&self, connection: &Arc<Connection>, frame: Bytes) -> Completion {
         let mut reader = Reader::bounded(&frame, REQUEST_ELEMENT_BYTES_MAX);
         let start = match decode_request_header(&mut reader) {
             Ok(start) => start,
-            Err(error) => return Answer::close(error.to_string()),
+            Err(error) => return Completion::close(error.to_string()),
         };
         let api = start.api_key;
         let correlation_id = start.header.correlation_id;
@@ -55,22 +55,22 @@ impl Broker {
             version: start.header.request_api_version,
             work_time: WorkTime::default(),
         };
-        let address = Address { api, version: context.version, correlation_id };
-        let served = if connection.is_controller_listener { SERVED_BY_CONTROLLER } else { SERVED };
-        if !served.contains(&api) || !is_served(self, api) {
-            return Answer::close(format!("{api} is not supported on {}", connection.listener));
+        let reply_to = ReplyTo { api, version: context.version, correlation_id };
+        let supported = if connection.is_controller_listener { CONTROLLER_APIS } else { BROKER_APIS };
+        if !supported.contains(&api) || !is_api_enabled(self, api) {
+            return Completion::close(format!("{api} is not supported on {}", connection.listener));
         }
         if !cluster::api_versions::versions(self, api).contains(&context.version) {
             if api == ApiKey::ApiVersions {
-                let address = Address { version: 0, ..address };
-                return Answer::Now(address.reply(&cluster::api_versions::unsupported()));
+                let reply_to = ReplyTo { version: 0, ..reply_to };
+                return Completion::Ready(reply_to.reply(&cluster::api_versions::unsupported()));
             }
             let version = context.version;
-            return Answer::close(format!("version {version} of {api} is not supported"));
+            return Completion::close(format!("version {version} of {api} is not supported"));
         }
-        let call = Call { broker: self, context: &context, api, address, frame_bytes: frame.len() };
-        let answer = pin!(async { call.route(&mut reader).await.unwrap_or_else(Answer::close) });
-        self.requests.timed(api, self.clock.as_ref(), &context.work_time, answer).await
+        let call = Call { broker: self, context: &context, api, reply_to, frame_bytes: frame.len() };
+        let response = pin!(async { call.route(&mut reader).await.unwrap_or_else(Completion::close) });
+        self.requests.timed(api, self.clock.as_ref(), &context.work_time, response).await
     }
 }
 
@@ -79,37 +79,37 @@ struct Call<'a> {
     broker: &'a Broker,
     context: &'a RequestContext,
     api: ApiKey,
-    address: Address,
+    reply_to: ReplyTo,
     /// Size of the request, including its header.
     frame_bytes: usize,
 }
 
 impl Call<'_> {
     /// Dispatches the request. An error is the reason for closing the connection.
-    async fn route(&self, reader: &mut Reader<'_>) -> Result<Answer, String> {
+    async fn route(&self, reader: &mut Reader<'_>) -> Result<Completion, String> {
         let broker = self.broker;
         let context = self.context;
-        Ok(Answer::Now(match self.api {
+        Ok(Completion::Ready(match self.api {
             ApiKey::Produce => {
                 let mut appended = records::produce(broker, context, self.read(reader)?).await;
-                appended.set_throttle_time(self.throttle_producer(appended.is_acknowledged()));
-                if !appended.is_settled() {
+                appended.set_throttle_time(self.throttle_producer(appended.expects_response()));
+                if !appended.is_complete() {
                     let connection = Arc::clone(&context.connection);
-                    let delayed = DelayedProduce::new(self.address, connection, appended);
-                    return Ok(Answer::Later(Box::new(delayed)));
+                    let delayed = DelayedProduce::new(self.reply_to, connection, appended);
+                    return Ok(Completion::Delayed(Box::new(delayed)));
                 }
-                self.address.produced(appended.answer(broker, &context.connection.listener))
+                self.reply_to.reply_to_produce(appended.take_outcome(broker, &context.connection.listener))
             }
             ApiKey::Fetch => {
                 let FetchOutput { response, slices } =
                     records::fetch(broker, context, self.read(reader)?).await;
-                self.address.encode(&slices, |writer| response.encode(writer, context.version))
+                self.reply_to.encode(&slices, |writer| response.encode(writer, context.version))
             }
             ApiKey::ShareFetch => {
                 let request = self.read(reader)?;
                 let ShareFetchOutput { response, slices } =
                     Box::pin(records::share_fetch(broker, context, request)).await;
-                self.address.encode(&slices, |writer| response.encode(writer, context.version))
+                self.reply_to.encode(&slices, |writer| response.encode(writer, context.version))
             }
             ApiKey::ShareAcknowledge => {
                 self.boxed(records::share_acknowledge(broker, context, self.read(reader)?)).await
@@ -308,11 +308,11 @@ impl Call<'_> {
 
             ApiKey::SaslHandshake => {
                 let _: SaslHandshakeRequest = self.read(reader)?;
-                self.reply(&access::late_handshake())
+                self.reply(&access::unexpected_handshake())
             }
             ApiKey::SaslAuthenticate => {
                 let _: SaslAuthenticateRequest = self.read(reader)?;
-                self.reply(&access::late_authentication())
+                self.reply(&access::unexpected_authentication())
             }
             ApiKey::DescribeUserScramCredentials => {
                 let request = self.read(reader)?;
@@ -331,46 +331,46 @@ impl Call<'_> {
         }))
     }
 
-    async fn forward(&self, reader: &mut Reader<'_>) -> Result<Outcome, String> {
+    async fn forward(&self, reader: &mut Reader<'_>) -> Result<RequestOutcome, String> {
         let request = RequestBody::decode(self.api, reader, self.context.version)
             .map_err(|error| self.malformed(&error))?;
         cluster::check_acl_codes(&request)?;
-        let asked = Asked::of(&request);
-        let answer = forwarded::forwarded(self.broker, self.context, request).await;
-        let response = answer.ok_or_else(|| format!("{} could not be forwarded", self.api))?;
-        if let Some(asked) = asked {
-            let changes = Changes::of(self.api, &asked, &response);
-            self.broker.activity.changed(self.context.requester(), changes);
+        let requested = RequestedChanges::from_request(&request);
+        let result = forwarded::forward(self.broker, self.context, request).await;
+        let response = result.ok_or_else(|| format!("{} could not be forwarded", self.api))?;
+        if let Some(requested) = requested {
+            let changes = Changes::from_response(self.api, &requested, &response);
+            self.broker.activity.record_changes(self.context.requester(), changes);
         }
         Ok(self.throttled(response))
     }
 
     /// Records a produce request against its quotas and returns the throttle time. `acks=0`
     /// requests are exempt from the request time quota.
-    fn throttle_producer(&self, is_acknowledged: bool) -> i32 {
+    fn throttle_producer(&self, expects_response: bool) -> i32 {
         let broker = self.broker;
         let context = self.context;
-        let of_time = if is_acknowledged { broker.count_request_time(context) } else { 0 };
+        let time_delay = if expects_response { broker.record_request_time(context) } else { 0 };
         let quota = &broker.quotas.produced_bytes;
-        let of_bytes = if quota.is_set() {
-            quota.record(context, self.frame_bytes as f64, broker.monotonic())
+        let bytes_delay = if quota.is_set() {
+            quota.record(context, self.frame_bytes as f64, broker.monotonic_time())
         } else {
             0
         };
-        broker.throttle(context, self.api, of_time.max(of_bytes))
+        broker.throttle(context, self.api, time_delay.max(bytes_delay))
     }
 
     /// Encodes a response with the larger of two throttle times: the controller's and that of the
     /// request time quota.
-    fn throttled(&self, mut response: ResponseBody) -> Outcome {
-        let of_time = self.broker.count_request_time(self.context);
+    fn throttled(&self, mut response: ResponseBody) -> RequestOutcome {
+        let time_delay = self.broker.record_request_time(self.context);
         let field = throttle_time_mut(&mut response);
-        let delay = of_time.max(field.as_deref().copied().map_or(0, i64::from));
+        let delay = time_delay.max(field.as_deref().copied().map_or(0, i64::from));
         let delay_ms = self.broker.throttle(self.context, self.api, delay);
         if let Some(field) = field {
             *field = delay_ms;
         }
-        self.address.encode(&[], |writer| response.encode(writer, self.context.version))
+        self.reply_to.encode(&[], |writer| response.encode(writer, self.context.version))
     }
 
     fn read<R: Request>(&self, reader: &mut Reader<'_>) -> Result<R, String> {
@@ -381,10 +381,10 @@ impl Call<'_> {
         format!("malformed {} request, version {}: {error}", self.api, self.context.version)
     }
 
-    fn reply(&self, response: &(impl Message + Into<ResponseBody>)) -> Outcome {
+    fn reply(&self, response: &(impl Message + Into<ResponseBody>)) -> RequestOutcome {
         // Inter-broker marker requests are exempt from throttling.
         if self.api == ApiKey::WriteTxnMarkers || !self.broker.quotas.request_time.is_set() {
-            return self.address.reply(response);
+            return self.reply_to.reply(response);
         }
         self.throttled(response.clone().into())
     }
@@ -394,7 +394,7 @@ impl Call<'_> {
     fn boxed<'a>(
         &'a self,
         response: impl Future<Output = impl Message + Into<ResponseBody>> + Send + 'a,
-    ) -> Pin<Box<dyn Future<Output = Outcome> + Send + 'a>> {
+    ) -> Pin<Box<dyn Future<Output = RequestOutcome> + Send + 'a>> {
         Box::pin(async move { self.reply(&response.await) })
     }
 }

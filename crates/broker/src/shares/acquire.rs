@@ -5,14 +5,14 @@ use std::sync::Arc;
 
 use ottla_ids::BrokerEpoch;
 use ottla_log::{AbortedTransaction, FileSlice, Isolation, SliceBatch};
-use ottla_replicas::{Fetch, Fetched, PartitionRequest, Tier};
-use ottla_share_partition::{Acquisition, LogBatch, SharePartition};
+use ottla_replicas::{Fetch, FetchResult, PartitionRequest, Tier};
+use ottla_share_partition::{AcquireRequest, LogBatch, SharePartition};
 use ottla_time::MonotonicTime;
 use ottla_wire::ErrorCode;
 
 use super::keys::read_keys;
 use super::leader::{AcquiredRecords, ShareFetch, ShareLeader};
-use super::unpack::unreadable;
+use super::unpack::read_error;
 
 /// Maximum number of log reads per fetch. Each read that acquires nothing skips a range with no
 /// deliverable records.
@@ -24,7 +24,7 @@ const BATCHES_MAX: usize = 10_000;
 
 /// The limits for one log read.
 #[derive(Clone, Copy)]
-pub(super) struct Extent {
+pub(super) struct ReadLimits {
     pub bytes_max: usize,
     pub records_max: i64,
 }
@@ -33,7 +33,7 @@ pub(super) struct Extent {
 pub(super) struct LogBatches {
     pub slice: FileSlice,
     pub offset_ranges: Vec<LogBatch>,
-    pub places: Vec<SliceBatch>,
+    pub locations: Vec<SliceBatch>,
 }
 
 /// Acquires records for a member. Returns `None` if none are currently available.
@@ -52,17 +52,17 @@ pub(super) fn acquire(
             }
             return Ok(None);
         };
-        let extent = Extent { bytes_max: fetch.bytes_max, records_max: fetch.records_max };
+        let limits = ReadLimits { bytes_max: fetch.bytes_max, records_max: fetch.records_max };
         let start_offset = records.start_offset();
-        let Some(LogBatches { slice, offset_ranges, places }) =
-            read_batches(leader, records, fetch_offset, isolation, extent)?
+        let Some(LogBatches { slice, offset_ranges, locations }) =
+            read_batches(leader, records, fetch_offset, isolation, limits)?
         else {
             if records.start_offset() > start_offset {
                 continue;
             }
             return Ok(None);
         };
-        let acquisition = Acquisition {
+        let acquisition = AcquireRequest {
             member: Arc::clone(&fetch.member_id),
             fetch_offset,
             records_max: fetch.records_max,
@@ -71,9 +71,9 @@ pub(super) fn acquire(
         };
         let ranges = records.acquire(&acquisition, &offset_ranges, now);
         if let (Some(first), Some(last)) = (ranges.first(), ranges.last()) {
-            let begin = places.partition_point(|at| at.header.last_offset() < first.first_offset);
-            let end = places.partition_point(|at| at.header.base_offset <= last.last_offset);
-            let slice = slice.truncated(places[end - 1].end).after(places[begin].start);
+            let begin = locations.partition_point(|location| location.header.last_offset() < first.first_offset);
+            let end = locations.partition_point(|location| location.header.base_offset <= last.last_offset);
+            let slice = slice.truncated(locations[end - 1].end).after(locations[begin].start);
             return Ok(Some(AcquiredRecords { slice, ranges }));
         }
     }
@@ -90,20 +90,20 @@ pub(super) fn read_batches(
     records: &mut SharePartition,
     offset: i64,
     isolation: Isolation,
-    extent: Extent,
+    limits: ReadLimits,
 ) -> Result<Option<LogBatches>, ErrorCode> {
-    let (found, _) = match read(leader, offset, isolation, extent.bytes_max) {
+    let (found, _) = match read(leader, offset, isolation, limits.bytes_max) {
         Err(ErrorCode::OffsetOutOfRange) => {
-            records.log_starts_at(leader.partition().log_offsets()?.log_start);
+            records.set_log_start_offset(leader.partition().log_offsets()?.log_start);
             return Ok(None);
         }
         found => found?,
     };
-    records.log_starts_at(found.offsets.log_start);
+    records.set_log_start_offset(found.offsets.log_start);
     let Some(slice) = found.slice.filter(|slice| !slice.is_empty()) else { return Ok(None) };
     let aborted = found.aborted_transactions.unwrap_or_default();
-    let (offset_ranges, places) = batches(&slice, offset, extent.records_max, aborted)?;
-    Ok((!offset_ranges.is_empty()).then_some(LogBatches { slice, offset_ranges, places }))
+    let (offset_ranges, locations) = batches(&slice, offset, limits.records_max, aborted)?;
+    Ok((!offset_ranges.is_empty()).then_some(LogBatches { slice, offset_ranges, locations }))
 }
 
 /// Reads the log starting at `fetch_offset`. The result is empty while a remote read is pending.
@@ -112,7 +112,7 @@ pub(super) fn read(
     fetch_offset: i64,
     isolation: Isolation,
     bytes_max: usize,
-) -> Result<(Fetched, Tier), ErrorCode> {
+) -> Result<(FetchResult, Tier), ErrorCode> {
     let request = PartitionRequest {
         fetch_offset,
         log_start_offset: -1,
@@ -138,20 +138,20 @@ fn batches(
     records_max: i64,
     aborted: Vec<AbortedTransaction>,
 ) -> Result<(Vec<LogBatch>, Vec<SliceBatch>), ErrorCode> {
-    let mut transactions = Transactions::new(aborted);
+    let mut transactions = AbortedTransactions::new(aborted);
     let mut offset_ranges = Vec::new();
-    let mut places = Vec::new();
+    let mut locations = Vec::new();
     let mut found = 0;
     for batch in slice.batches().take(BATCHES_MAX) {
-        let batch = batch.map_err(unreadable)?;
+        let batch = batch.map_err(read_error)?;
         let first_offset = batch.header.base_offset;
         let last_offset = batch.header.last_offset();
-        let has_records = !transactions.hide(&batch);
+        let has_records = !transactions.should_skip(&batch);
         if last_offset < fetch_offset {
             continue;
         }
         offset_ranges.push(LogBatch { first_offset, last_offset, has_records });
-        places.push(batch);
+        locations.push(batch);
         if has_records {
             found += last_offset - first_offset.max(fetch_offset) + 1;
         }
@@ -160,26 +160,26 @@ fn batches(
             break;
         }
     }
-    Ok((offset_ranges, places))
+    Ok((offset_ranges, locations))
 }
 
 /// Tracks which aborted transactions are open while batches are scanned in offset order.
-struct Transactions {
+struct AbortedTransactions {
     /// Sorted by first offset, descending.
-    coming: Vec<AbortedTransaction>,
+    upcoming: Vec<AbortedTransaction>,
     open: HashSet<i64>,
 }
 
-impl Transactions {
+impl AbortedTransactions {
     fn new(mut aborted: Vec<AbortedTransaction>) -> Self {
         aborted.sort_by_key(|aborted| std::cmp::Reverse(aborted.first_offset));
-        Self { coming: aborted, open: HashSet::new() }
+        Self { upcoming: aborted, open: HashSet::new() }
     }
 
     /// Returns true for batches that are not delivered: transaction markers and aborted batches.
-    fn hide(&mut self, batch: &SliceBatch) -> bool {
+    fn should_skip(&mut self, batch: &SliceBatch) -> bool {
         let header = &batch.header;
-        while let Some(next) = self.coming.pop_if(|next| next.first_offset <= header.last_offset())
+        while let Some(next) = self.upcoming.pop_if(|next| next.first_offset <= header.last_offset())
         {
             self.open.insert(next.producer_id);
         }

@@ -16,14 +16,14 @@ use ottla_supervision::panics::CriticalMutex;
 use ottla_wire::{ErrorCode, TopicIdPartition, Uuid};
 use parking_lot::Mutex;
 
-use super::keeper::Keeper;
+use super::keeper::SharePartitionTask;
 use super::leader::{LeaderParts, SavedBackoffs, SessionEnd, ShareLeader};
 use super::sessions::{Member, OpenedSession, SessionRequest, Sessions};
 use super::terms::{Term, Terms};
 use crate::broker::Broker;
 
 /// The acknowledgment types that are counted in metrics, with Kafka's names.
-const COUNTED: [(AcknowledgeType, &str); 4] = [
+const COUNTED_TYPES: [(AcknowledgeType, &str); 4] = [
     (AcknowledgeType::Accept, "Accept"),
     (AcknowledgeType::Release, "Release"),
     (AcknowledgeType::Reject, "Reject"),
@@ -38,7 +38,7 @@ pub(crate) struct ShareGroups {
     registry: CriticalMutex<Registry>,
     terms: Mutex<Terms>,
     /// Record counts by acknowledgment type.
-    acknowledged: [AtomicU64; COUNTED.len()],
+    acknowledged: [AtomicU64; COUNTED_TYPES.len()],
 }
 
 #[derive(Debug, Default)]
@@ -47,7 +47,7 @@ struct Registry {
     groups: HashMap<Arc<str>, Group>,
     /// Retry backoffs of groups that have no members. A record that crashed the only member must
     /// not be redelivered immediately.
-    pauses: HashMap<(Arc<str>, TopicIdPartition), SavedBackoffs>,
+    backoffs: HashMap<(Arc<str>, TopicIdPartition), SavedBackoffs>,
 }
 
 #[derive(Debug, Default)]
@@ -107,7 +107,7 @@ impl ShareGroups {
             return;
         }
         for former in self.leaders().iter().filter(|leader| !leader.is_led_by(node_id)) {
-            former.end(ErrorCode::NotLeaderOrFollower);
+            former.close(ErrorCode::NotLeaderOrFollower);
         }
     }
 
@@ -117,11 +117,11 @@ impl ShareGroups {
     }
 
     /// Counts acknowledgments that a share partition has accepted.
-    pub fn count(&self, given: &[Acknowledgement]) {
-        for Acknowledgement { first_offset, last_offset, kind } in given {
-            if let Some(at) = COUNTED.iter().position(|(counted, _)| counted == kind) {
+    pub fn count(&self, acknowledgements: &[Acknowledgement]) {
+        for Acknowledgement { first_offset, last_offset, kind } in acknowledgements {
+            if let Some(index) = COUNTED_TYPES.iter().position(|(counted, _)| counted == kind) {
                 let records = last_offset.abs_diff(*first_offset).saturating_add(1);
-                self.acknowledged[at].fetch_add(records, Ordering::Relaxed);
+                self.acknowledged[index].fetch_add(records, Ordering::Relaxed);
             }
         }
     }
@@ -129,7 +129,7 @@ impl ShareGroups {
     /// Returns the record count for each acknowledgment type.
     pub fn acknowledged(&self) -> impl Iterator<Item = (&'static str, u64)> {
         let counts = self.acknowledged.iter().map(|count| count.load(Ordering::Relaxed));
-        COUNTED.iter().map(|(_, name)| *name).zip(counts)
+        COUNTED_TYPES.iter().map(|(_, name)| *name).zip(counts)
     }
 
     /// Returns the number of sessions and the total number of partitions in them.
@@ -142,7 +142,7 @@ impl ShareGroups {
     pub fn in_flight(&self) -> Vec<(Arc<ShareLeader>, i64)> {
         let mut leaders = self.leaders();
         leaders
-            .sort_by(|one, other| (one.group_id(), one.id()).cmp(&(other.group_id(), other.id())));
+            .sort_by(|left, right| (left.group_id(), left.id()).cmp(&(right.group_id(), right.id())));
         leaders.into_iter().map(|leader| (Arc::clone(&leader), leader.in_flight())).collect()
     }
 
@@ -172,15 +172,15 @@ impl ShareGroups {
 
     /// Closes a share partition if its state is persisted and its group has no sessions left.
     /// Returns true if it was closed.
-    pub(super) fn end_if_unused(&self, leader: &Arc<ShareLeader>) -> bool {
+    pub(super) fn close_if_unused(&self, leader: &Arc<ShareLeader>) -> bool {
         let mut registry = self.registry.lock();
         if registry.sessions.has_members(leader.group_id()) {
             return false;
         }
-        let Some(left) = leader.end_if_stored() else { return false };
-        if !left.are_over() {
-            registry.pauses.retain(|_, earlier| !earlier.are_over());
-            registry.pauses.insert((Arc::clone(leader.group_id()), leader.id()), left);
+        let Some(left) = leader.close_if_persisted() else { return false };
+        if !left.are_expired() {
+            registry.backoffs.retain(|_, earlier| !earlier.are_expired());
+            registry.backoffs.insert((Arc::clone(leader.group_id()), leader.id()), left);
         }
         drop(registry);
         self.remove(leader);
@@ -188,7 +188,7 @@ impl ShareGroups {
     }
 
     /// Calls `access` with the share partition's leadership term.
-    pub(super) fn in_term<T>(
+    pub(super) fn with_term<T>(
         &self,
         leader: &ShareLeader,
         access: impl FnOnce(&mut Term) -> T,
@@ -197,8 +197,8 @@ impl ShareGroups {
     }
 
     /// Takes the retry backoffs left by an earlier instance of the share partition on this broker.
-    pub(super) fn take_pauses(&self, leader: &ShareLeader) -> Option<SavedBackoffs> {
-        self.registry.lock().pauses.remove(&(Arc::clone(leader.group_id()), leader.id()))
+    pub(super) fn take_backoffs(&self, leader: &ShareLeader) -> Option<SavedBackoffs> {
+        self.registry.lock().backoffs.remove(&(Arc::clone(leader.group_id()), leader.id()))
     }
 }
 
@@ -246,7 +246,7 @@ impl Broker {
             return Arc::clone(config);
         }
         let settings = self.settings();
-        let config = Arc::new(ShareGroupConfig::of(group_id, &image, settings.values.layers()));
+        let config = Arc::new(ShareGroupConfig::for_group(group_id, &image, settings.values.layers()));
         // Do not register a group just to cache its configuration.
         if let Some(group) = group {
             group.config = Some((offset, Arc::clone(&config)));
@@ -273,7 +273,7 @@ impl Broker {
             return Err(ErrorCode::UnknownTopicId);
         }
         let (broker_id, leader_epoch) = partition.leader();
-        if broker_id != self.node_id || partition.is_withheld() {
+        if broker_id != self.node_id || partition.is_serving_blocked() {
             return Err(ErrorCode::NotLeaderOrFollower);
         }
         let id = TopicIdPartition::new(topic_id, partition.index());
@@ -292,7 +292,7 @@ impl Broker {
         }
         // Read the settings under the lock, so that a concurrent change is either in this image or
         // finds the new leader in the registry.
-        let config = ShareGroupConfig::of(group_id, &self.image(), self.settings().values.layers());
+        let config = ShareGroupConfig::for_group(group_id, &self.image(), self.settings().values.layers());
         let leader = Arc::new(ShareLeader::new(LeaderParts {
             group_id: Arc::clone(group_id),
             topic_id,
@@ -303,9 +303,9 @@ impl Broker {
         let former = group.leaders.insert(id, Arc::clone(&leader));
         drop(registry);
         if let Some(former) = former {
-            former.end(ErrorCode::NotLeaderOrFollower);
+            former.close(ErrorCode::NotLeaderOrFollower);
         }
-        let keeper = Keeper {
+        let task = SharePartitionTask {
             leader: Arc::clone(&leader),
             groups: Arc::clone(&self.share_groups),
             persister: Arc::clone(&self.persister),
@@ -313,7 +313,7 @@ impl Broker {
             clock: Arc::clone(&self.clock),
             jobs: self.replicas.jobs().clone(),
         };
-        tokio::spawn(keeper.run());
+        tokio::spawn(task.run());
         Ok(leader)
     }
 }

@@ -16,7 +16,7 @@ use super::state_store::{StateStore, error_for_members};
 use super::{DeadLetterWriter, Persister, ShareGroups};
 
 /// Backoff after a failed request to the share coordinator.
-const RETRY: Duration = Duration::from_secs(1);
+const RETRY_BACKOFF: Duration = Duration::from_secs(1);
 
 const SHARE_STATE: JobKind = JobKind {
     name: "share-state",
@@ -27,7 +27,7 @@ const SHARE_STATE: JobKind = JobKind {
 };
 
 /// The background task of one share partition.
-pub(super) struct Keeper {
+pub(super) struct SharePartitionTask {
     pub leader: Arc<ShareLeader>,
     pub groups: Arc<ShareGroups>,
     pub persister: Arc<Persister>,
@@ -36,15 +36,15 @@ pub(super) struct Keeper {
     pub jobs: JobMonitor,
 }
 
-impl Keeper {
+impl SharePartitionTask {
     /// Runs until the share partition is closed or its group has no members left.
     pub async fn run(self) {
         match self.load().await {
-            Err(code) => self.leader.end(code),
+            Err(code) => self.leader.close(code),
             // Run both concurrently, so that dead-letter writes do not delay acknowledgments.
             Ok(()) => tokio::select! {
                 () = self.serve() => {}
-                () = self.dead_letters.serve(&self.leader) => {}
+                () = self.dead_letters.run(&self.leader) => {}
             },
         }
         self.groups.remove(&self.leader);
@@ -70,13 +70,13 @@ impl Keeper {
             let partition = leader.id().partition;
             let group = leader.group_id();
             tracing::warn!(%topic, partition, %group, code = code.name(), "cannot load a share partition");
-            let is_wanted =
+            let is_needed =
                 self.groups.has_members(group) && leader.leads_in(leader.leader_epoch());
-            if !is_retriable(code) || !is_wanted {
+            if !is_retriable(code) || !is_needed {
                 return Err(error_for_members(code));
             }
             self.report(&job, Err(code));
-            sleep(RETRY).await;
+            sleep(RETRY_BACKOFF).await;
         }
     }
 
@@ -89,30 +89,30 @@ impl Keeper {
         let writes = self.jobs.job(&SHARE_STATE);
         loop {
             match leader.next_work() {
-                Work::Ended => return,
+                Work::Closed => return,
                 Work::Write { state_epoch, write } => {
                     let written =
                         while_expiring_locks(leader, self.store().write(state_epoch, &write)).await;
-                    leader.written(write.number, written.map_err(error_for_members));
+                    leader.complete_write(write.number, written.map_err(error_for_members));
                     if written == Err(ErrorCode::InvalidRequest) {
                         // The state was deleted. A retry could write to a new group with the same
                         // name.
-                        leader.end(ErrorCode::NotLeaderOrFollower);
+                        leader.close(ErrorCode::NotLeaderOrFollower);
                         return;
                     }
                     self.after_request(&writes, written).await;
                 }
                 Work::Check => match while_expiring_locks(leader, self.store().read()).await {
-                    Err(ErrorCode::InvalidRequest) => leader.end(ErrorCode::NotLeaderOrFollower),
+                    Err(ErrorCode::InvalidRequest) => leader.close(ErrorCode::NotLeaderOrFollower),
                     read => {
                         let checked = read.map(|state| leader.check(&state));
                         self.after_request(&reads, checked).await;
                     }
                 },
-                Work::Sleep { may_be_unused: true, .. } if self.groups.end_if_unused(leader) => {
+                Work::Sleep { may_be_unused: true, .. } if self.groups.close_if_unused(leader) => {
                     return;
                 }
-                Work::Sleep { until, .. } => rest(leader, until).await,
+                Work::Sleep { until, .. } => wait_for_work(leader, until).await,
             }
         }
     }
@@ -126,9 +126,9 @@ impl Keeper {
             Err(ErrorCode::CoordinatorNotAvailable | ErrorCode::UnknownServerError)
                 if self.groups.has_members(self.leader.group_id()) =>
             {
-                while_expiring_locks(&self.leader, sleep(RETRY)).await;
+                while_expiring_locks(&self.leader, sleep(RETRY_BACKOFF)).await;
             }
-            Err(fatal) => self.leader.end(fatal),
+            Err(fatal) => self.leader.close(fatal),
         }
     }
 
@@ -141,24 +141,24 @@ impl Keeper {
 /// Awaits a future while continuing to expire locks on time.
 async fn while_expiring_locks<Outcome>(
     leader: &ShareLeader,
-    waited_for: impl Future<Output = Outcome>,
+    future: impl Future<Output = Outcome>,
 ) -> Outcome {
-    let mut waited_for = std::pin::pin!(waited_for);
+    let mut future = std::pin::pin!(future);
     loop {
         let until = leader.expire_locks();
         tokio::select! {
             biased;
-            outcome = &mut waited_for => return outcome,
-            () = rest(leader, until) => {}
+            outcome = &mut future => return outcome,
+            () = wait_for_work(leader, until) => {}
         }
     }
 }
 
-async fn rest(leader: &ShareLeader, until: Option<Instant>) {
+async fn wait_for_work(leader: &ShareLeader, until: Option<Instant>) {
     match until {
         Some(until) => {
-            let _ = tokio::time::timeout_at(until, leader.work()).await;
+            let _ = tokio::time::timeout_at(until, leader.wait_for_work()).await;
         }
-        None => leader.work().await,
+        None => leader.wait_for_work().await,
     }
 }

@@ -4,13 +4,13 @@ use std::hash::BuildHasher as _;
 
 use foldhash::quality::FixedState;
 use ottla_log::Isolation;
-use ottla_share_partition::{Key, SharePartition, WantedKeys};
+use ottla_share_partition::{Key, SharePartition, NeededKeys};
 use ottla_wire::ErrorCode;
 use ottla_wire::records::{BatchError, RecordReader};
 
-use super::acquire::{Extent, LogBatches, read_batches};
+use super::acquire::{ReadLimits, LogBatches, read_batches};
 use super::leader::ShareLeader;
-use super::unpack::unpack;
+use super::unpack::open_batch;
 
 /// Maximum number of log bytes scanned for keys in one read.
 const READ_BYTES_MAX: usize = 1 << 20;
@@ -21,24 +21,24 @@ pub(super) fn read_keys(
     records: &mut SharePartition,
     isolation: Isolation,
 ) -> Result<bool, ErrorCode> {
-    let Some(wanted) = records.wanted_keys() else { return Ok(false) };
-    let records_max = i64::try_from(wanted.count_max / 2).unwrap_or(i64::MAX);
-    let extent = Extent { bytes_max: READ_BYTES_MAX, records_max };
-    let Some(LogBatches { slice, offset_ranges, places }) =
-        read_batches(leader, records, wanted.first_offset, isolation, extent)?
+    let Some(needed) = records.needed_keys() else { return Ok(false) };
+    let records_max = i64::try_from(needed.count_max / 2).unwrap_or(i64::MAX);
+    let limits = ReadLimits { bytes_max: READ_BYTES_MAX, records_max };
+    let Some(LogBatches { slice, offset_ranges, locations }) =
+        read_batches(leader, records, needed.first_offset, isolation, limits)?
     else {
-        return Ok(records.start_offset() > wanted.first_offset);
+        return Ok(records.start_offset() > needed.first_offset);
     };
     let mut keys = Vec::new();
-    let mut end = wanted.first_offset;
-    for (batch, location) in offset_ranges.iter().zip(&places) {
+    let mut end = needed.first_offset;
+    for (batch, location) in offset_ranges.iter().zip(&locations) {
         end = batch.last_offset + 1;
         if !batch.has_records {
             continue;
         }
-        let first_offset = batch.first_offset.max(wanted.first_offset);
-        let rest = WantedKeys { first_offset, count_max: wanted.count_max - keys.len() };
-        let (found, error) = batch_keys(unpack(&slice, location)?, rest, end);
+        let first_offset = batch.first_offset.max(needed.first_offset);
+        let rest = NeededKeys { first_offset, count_max: needed.count_max - keys.len() };
+        let (found, error) = batch_keys(open_batch(&slice, location)?, rest, end);
         keys.extend(found);
         if let Some(error) = error {
             let topic = leader.partition().topic();
@@ -48,14 +48,14 @@ pub(super) fn read_keys(
                 "cannot read all keys of a batch: records with an unknown key are delivered one at a time"
             );
         }
-        if keys.len() == wanted.count_max
+        if keys.len() == needed.count_max
             && let Some((last, _)) = keys.last()
         {
             end = last + 1;
             break;
         }
     }
-    records.learn_keys(keys, end);
+    records.add_keys(keys, end);
     Ok(true)
 }
 
@@ -66,20 +66,20 @@ pub(super) fn read_keys(
 /// batch get unknown keys.
 fn batch_keys(
     records: Result<RecordReader, BatchError>,
-    wanted: WantedKeys,
+    needed: NeededKeys,
     end: i64,
 ) -> (Vec<(i64, Key)>, Option<BatchError>) {
     let unknown = |first: i64| (first..end).map(|offset| (offset, Key::Unknown));
     let mut records = match records {
-        Ok(records) => records.starting_at(wanted.first_offset),
+        Ok(records) => records.starting_at(needed.first_offset),
         Err(error) => {
-            return (unknown(wanted.first_offset).take(wanted.count_max).collect(), Some(error));
+            return (unknown(needed.first_offset).take(needed.count_max).collect(), Some(error));
         }
     };
     let mut found = Vec::new();
     let mut last_error = None;
-    let mut next_offset = wanted.first_offset;
-    while found.len() < wanted.count_max
+    let mut next_offset = needed.first_offset;
+    while found.len() < needed.count_max
         && let Some(record) = next_key(&mut records)
     {
         let (offset, key) = match record {
@@ -87,8 +87,8 @@ fn batch_keys(
             Err(error) => {
                 last_error = Some(error);
                 let Some(offset) = records.skip_oversized() else {
-                    let room = wanted.count_max - found.len();
-                    found.extend(unknown(next_offset).take(room));
+                    let remaining = needed.count_max - found.len();
+                    found.extend(unknown(next_offset).take(remaining));
                     break;
                 };
                 (offset, Some(Key::Unknown))
@@ -114,7 +114,7 @@ mod tests {
 
     #[test]
     fn only_oversized_records_have_unknown_keys() {
-        let compression = Compression::of(CompressionType::Zstd);
+        let compression = Compression::new(CompressionType::Zstd);
         let mut builder =
             BatchBuilder::new(BatchOptions { compression, ..BatchOptions::default() });
         for size in [1, 2000, 1, 2000] {
@@ -123,7 +123,7 @@ mod tests {
         }
         let batch = Batch::first(&builder.build().expect("a batch").freeze()).expect("a batch");
         let reader = batch.reader().map(|reader| reader.with_record_limit(1000));
-        let (keys, error) = batch_keys(reader, WantedKeys { first_offset: 0, count_max: 9 }, 4);
+        let (keys, error) = batch_keys(reader, NeededKeys { first_offset: 0, count_max: 9 }, 4);
         let key = Key::Hash(FixedState::default().hash_one(&b"key"[..]));
         assert_eq!(keys, [(0, key), (1, Key::Unknown), (2, key), (3, Key::Unknown)]);
         assert!(error.is_some());

@@ -19,8 +19,8 @@ use ottla_log::{FileSlice, Isolation};
 use ottla_metadata::config::ShareGroupConfig;
 use ottla_replicas::{Partition, Waiters};
 use ottla_share_partition::{
-    Acknowledgement, AcquiredRange, GivenUp, Limits, Pause, Refusal, SharePartition, StoredWindow,
-    Write,
+    Acknowledgement, AcquiredRange, UndeliverableRange, Limits, RangeBackoff, AcknowledgeError, SharePartition, StoredWindow,
+    StateWrite,
 };
 use ottla_supervision::panics::CriticalMutex;
 use ottla_time::MonotonicTime;
@@ -57,7 +57,7 @@ pub(crate) struct ShareLeader {
     /// Wakes the keeper.
     has_work: Notify,
     /// Wakes the dead-letter writer.
-    has_given_up: Notify,
+    has_undeliverable: Notify,
     /// The origin of the times passed to `SharePartition`.
     since: Instant,
 }
@@ -66,7 +66,7 @@ pub(crate) struct ShareLeader {
 enum Phase {
     Loading(Arc<ShareGroupConfig>),
     Active(Box<Active>),
-    Ended(ErrorCode),
+    Closed(ErrorCode),
 }
 
 #[derive(Debug)]
@@ -77,12 +77,12 @@ struct Active {
     /// When the persisted state was last confirmed to match this leader's.
     checked_at: Instant,
     /// A check is due whenever this is later than `checked_at`.
-    check_wanted_at: Instant,
+    check_requested_at: Instant,
     /// Whether the last request was a check. This keeps failing checks from starving writes.
     has_just_checked: bool,
     /// Acknowledgments waiting for their write to complete. The number of in-flight records bounds
     /// the length.
-    waiting: Vec<Waiting>,
+    waiting: Vec<PendingAcknowledgement>,
     /// When the keeper next wakes up, if it has a timer set.
     sleeps_until: Option<MonotonicTime>,
     /// Set when a member leaves, and cleared by the next fetch.
@@ -90,9 +90,9 @@ struct Active {
 }
 
 #[derive(Debug)]
-struct Waiting {
+struct PendingAcknowledgement {
     write: u64,
-    answer: oneshot::Sender<ErrorCode>,
+    sender: oneshot::Sender<ErrorCode>,
 }
 
 /// The retry backoffs saved from a share partition that was closed along with its group's last
@@ -100,14 +100,14 @@ struct Waiting {
 #[derive(Debug)]
 pub(super) struct SavedBackoffs {
     state_epoch: i32,
-    ended: Instant,
-    pauses: Vec<Pause>,
+    closed_at: Instant,
+    backoffs: Vec<RangeBackoff>,
 }
 
 impl SavedBackoffs {
-    pub fn are_over(&self) -> bool {
-        let passed = self.ended.elapsed();
-        self.pauses.iter().all(|pause| pause.left <= passed)
+    pub fn are_expired(&self) -> bool {
+        let elapsed = self.closed_at.elapsed();
+        self.backoffs.iter().all(|backoff| backoff.left <= elapsed)
     }
 }
 
@@ -117,9 +117,9 @@ pub(super) enum InitialState {
     At(i64),
     Stored {
         window: StoredWindow,
-        pauses: Option<SavedBackoffs>,
+        backoffs: Option<SavedBackoffs>,
         /// The log end offset and the time at which this broker took over from a previous leader.
-        takeover: Option<(i64, Instant)>,
+        failover: Option<(i64, Instant)>,
     },
 }
 
@@ -145,11 +145,11 @@ pub(crate) struct AcquiredRecords {
 
 /// The result of an acknowledgment.
 #[derive(Debug)]
-pub(crate) enum Acknowledged {
-    Now,
+pub(crate) enum AcknowledgeOutcome {
+    Done,
     /// The result arrives once the acknowledgment is persisted.
-    Later(oneshot::Receiver<ErrorCode>),
-    Refused(Refusal),
+    Pending(oneshot::Receiver<ErrorCode>),
+    Rejected(AcknowledgeError),
     Failed(ErrorCode),
 }
 
@@ -165,7 +165,7 @@ pub(super) enum SessionEnd {
 pub(super) enum Work {
     Write {
         state_epoch: i32,
-        write: Write,
+        write: StateWrite,
     },
     /// Read the persisted state for [`ShareLeader::check`].
     Check,
@@ -174,7 +174,7 @@ pub(super) enum Work {
         until: Option<Instant>,
         may_be_unused: bool,
     },
-    Ended,
+    Closed,
 }
 
 impl ShareLeader {
@@ -188,7 +188,7 @@ impl ShareLeader {
             phase: CriticalMutex::new(Phase::Loading(config)),
             waiters: Arc::default(),
             has_work: Notify::new(),
-            has_given_up: Notify::new(),
+            has_undeliverable: Notify::new(),
             since: Instant::now(),
         }
     }
@@ -228,7 +228,7 @@ impl ShareLeader {
 
     /// Returns true if this instance belongs to `leader_epoch` and is not closed.
     pub fn leads_in(&self, leader_epoch: LeaderEpoch) -> bool {
-        self.leader_epoch == leader_epoch && !matches!(*self.phase.lock(), Phase::Ended(_))
+        self.leader_epoch == leader_epoch && !matches!(*self.phase.lock(), Phase::Closed(_))
     }
 
     /// Applies the group's current settings.
@@ -239,7 +239,7 @@ impl ShareLeader {
                 active.records.set_limits(limits(config));
                 active.config = Arc::clone(config);
             }
-            Phase::Active(_) | Phase::Ended(_) => return,
+            Phase::Active(_) | Phase::Closed(_) => return,
         }
         // Enlarging the window or disabling key ordering can make more records available.
         self.waiters.changed();
@@ -250,27 +250,27 @@ impl ShareLeader {
         match &*self.phase.lock() {
             Phase::Loading(config) => Some(Arc::clone(config)),
             Phase::Active(active) => Some(Arc::clone(&active.config)),
-            Phase::Ended(_) => None,
+            Phase::Closed(_) => None,
         }
     }
 
     /// Activates the share partition with its loaded state. Saved retry backoffs resume unless the
     /// group's offsets were reset in the meantime.
-    pub(super) fn loaded(&self, state_epoch: i32, read_at: Instant, beginning: InitialState) {
+    pub(super) fn activate(&self, state_epoch: i32, read_at: Instant, initial_state: InitialState) {
         let mut phase = self.phase.lock();
         let Phase::Loading(config) = &*phase else { return };
         let now = self.now();
-        let records = match beginning {
-            InitialState::At(offset) => SharePartition::begin(offset, limits(config)),
-            InitialState::Stored { window, pauses, takeover } => {
+        let records = match initial_state {
+            InitialState::At(offset) => SharePartition::starting_at(offset, limits(config)),
+            InitialState::Stored { window, backoffs, failover } => {
                 let mut records = SharePartition::load(window, limits(config));
-                if let Some(left) = pauses.filter(|left| left.state_epoch == state_epoch) {
-                    let passed = left.ended.elapsed();
-                    for pause in left.pauses.into_iter().filter(|pause| pause.left > passed) {
-                        records.resume(&Pause { left: pause.left - passed, ..pause }, now);
+                if let Some(left) = backoffs.filter(|left| left.state_epoch == state_epoch) {
+                    let elapsed = left.closed_at.elapsed();
+                    for backoff in left.backoffs.into_iter().filter(|backoff| backoff.left > elapsed) {
+                        records.resume_backoff(&RangeBackoff { left: backoff.left - elapsed, ..backoff }, now);
                     }
                 }
-                if let Some((end, since)) = takeover
+                if let Some((end, since)) = failover
                     && let Some(left) = config.lock_duration.checked_sub(since.elapsed())
                 {
                     records.await_former_locks(end, now + left);
@@ -283,7 +283,7 @@ impl ShareLeader {
             config: Arc::clone(config),
             state_epoch,
             checked_at: read_at,
-            check_wanted_at: read_at,
+            check_requested_at: read_at,
             has_just_checked: false,
             waiting: Vec::new(),
             sleeps_until: None,
@@ -295,10 +295,10 @@ impl ShareLeader {
     }
 
     /// Closes the share partition and fails pending acknowledgments with `code`.
-    pub fn end(&self, code: ErrorCode) {
-        let former = std::mem::replace(&mut *self.phase.lock(), Phase::Ended(code));
+    pub fn close(&self, code: ErrorCode) {
+        let former = std::mem::replace(&mut *self.phase.lock(), Phase::Closed(code));
         if let Phase::Active(active) = former {
-            answer(active.waiting, code);
+            complete_all(active.waiting, code);
         }
         self.waiters.changed();
         self.has_work.notify_one();
@@ -306,15 +306,15 @@ impl ShareLeader {
 
     /// Closes the share partition and returns its retry backoffs. If it has unpersisted changes or
     /// locked records, leaves it open and returns `None`.
-    pub(super) fn end_if_stored(&self) -> Option<SavedBackoffs> {
+    pub(super) fn close_if_persisted(&self) -> Option<SavedBackoffs> {
         let mut phase = self.phase.lock();
         let Phase::Active(active) = &*phase else { return None };
         if active.records.has_unstored_changes() || active.records.has_locks() {
             return None;
         }
-        let pauses = active.records.pauses(self.now());
-        let left = SavedBackoffs { state_epoch: active.state_epoch, ended: Instant::now(), pauses };
-        *phase = Phase::Ended(ErrorCode::NotLeaderOrFollower);
+        let backoffs = active.records.backoffs(self.now());
+        let left = SavedBackoffs { state_epoch: active.state_epoch, closed_at: Instant::now(), backoffs };
+        *phase = Phase::Closed(ErrorCode::NotLeaderOrFollower);
         Some(left)
     }
 
@@ -324,14 +324,14 @@ impl ShareLeader {
         let active = match &mut *phase {
             Phase::Loading(_) => return Ok(None),
             Phase::Active(active) => active,
-            Phase::Ended(code) => return Err(*code),
+            Phase::Closed(code) => return Err(*code),
         };
         active.may_be_unused = false;
-        let periodic = Some(active.checked_at + CHECK_INTERVAL).filter(|at| *at <= Instant::now());
-        let wanted_at =
-            periodic.map_or(fetch.session_opened_at, |at| at.max(fetch.session_opened_at));
-        if wanted_at > active.check_wanted_at {
-            active.check_wanted_at = wanted_at;
+        let periodic = Some(active.checked_at + CHECK_INTERVAL).filter(|index| *index <= Instant::now());
+        let requested_at =
+            periodic.map_or(fetch.session_opened_at, |index| index.max(fetch.session_opened_at));
+        if requested_at > active.check_requested_at {
+            active.check_requested_at = requested_at;
             self.has_work.notify_one();
         }
         if active.checked_at < fetch.session_opened_at {
@@ -352,7 +352,7 @@ impl ShareLeader {
     pub fn in_flight(&self) -> i64 {
         match &*self.phase.lock() {
             Phase::Active(active) => active.records.in_flight(),
-            Phase::Loading(_) | Phase::Ended(_) => 0,
+            Phase::Loading(_) | Phase::Closed(_) => 0,
         }
     }
 
@@ -360,29 +360,29 @@ impl ShareLeader {
     pub fn readable_bytes(&self, fetch: &ShareFetch) -> usize {
         let phase = self.phase.lock();
         let Phase::Active(active) = &*phase else { return 0 };
-        let unread = || active.records.wanted_keys().map(|wanted| wanted.first_offset);
+        let unread = || active.records.needed_keys().map(|needed| needed.first_offset);
         let Some(offset) = active.records.fetch_offset().or_else(unread) else { return 0 };
         let found = super::acquire::read(self, offset, isolation(&active.config), fetch.bytes_max);
         found.map_or(0, |(found, _)| found.len())
     }
 
     /// Applies a member's acknowledgments atomically.
-    pub fn acknowledge(&self, member_id: &str, given: &[Acknowledgement]) -> Acknowledged {
+    pub fn acknowledge(&self, member_id: &str, acknowledgements: &[Acknowledgement]) -> AcknowledgeOutcome {
         let mut phase = self.phase.lock();
         let active = match &mut *phase {
             // No records have been acquired yet.
-            Phase::Loading(_) => return Acknowledged::Refused(Refusal::NotFound),
+            Phase::Loading(_) => return AcknowledgeOutcome::Rejected(AcknowledgeError::NotFound),
             Phase::Active(active) => active,
-            Phase::Ended(code) => return Acknowledged::Failed(*code),
+            Phase::Closed(code) => return AcknowledgeOutcome::Failed(*code),
         };
-        match active.records.acknowledge(member_id, given, self.now()) {
-            Err(refusal) => Acknowledged::Refused(refusal),
-            Ok(None) => Acknowledged::Now,
+        match active.records.acknowledge(member_id, acknowledgements, self.now()) {
+            Err(error) => AcknowledgeOutcome::Rejected(error),
+            Ok(None) => AcknowledgeOutcome::Done,
             Ok(Some(write)) => {
-                let (answer, answered) = oneshot::channel();
-                active.waiting.push(Waiting { write, answer });
+                let (sender, receiver) = oneshot::channel();
+                active.waiting.push(PendingAcknowledgement { write, sender });
                 self.has_work.notify_one();
-                Acknowledged::Later(answered)
+                AcknowledgeOutcome::Pending(receiver)
             }
         }
     }
@@ -398,7 +398,7 @@ impl ShareLeader {
                     SessionEnd::Disconnected => active.records.disconnect(member_id, now),
                 }
             }
-            Phase::Loading(_) | Phase::Ended(_) => false,
+            Phase::Loading(_) | Phase::Closed(_) => false,
         };
         if is_released {
             self.waiters.changed();
@@ -411,9 +411,9 @@ impl ShareLeader {
     pub(super) fn next_work(&self) -> Work {
         let until = self.expire_locks();
         let mut phase = self.phase.lock();
-        let Phase::Active(active) = &mut *phase else { return Work::Ended };
+        let Phase::Active(active) = &mut *phase else { return Work::Closed };
         let yields_to_write = active.has_just_checked && active.records.has_write();
-        active.has_just_checked = active.check_wanted_at > active.checked_at && !yields_to_write;
+        active.has_just_checked = active.check_requested_at > active.checked_at && !yields_to_write;
         if active.has_just_checked {
             return Work::Check;
         }
@@ -438,7 +438,7 @@ impl ShareLeader {
     }
 
     /// Waits until there may be something to do.
-    pub(super) async fn work(&self) {
+    pub(super) async fn wait_for_work(&self) {
         self.has_work.notified().await;
     }
 
@@ -458,45 +458,45 @@ impl ShareLeader {
             group = %self.group_id, topic = %self.partition.topic(), partition = self.partition.index(),
             "the offsets of the share group were reset: reloading the share partition"
         );
-        self.end(ErrorCode::NotLeaderOrFollower);
+        self.close(ErrorCode::NotLeaderOrFollower);
     }
 
     /// Completes a write and the acknowledgments that it contained.
-    pub(super) fn written(&self, write: u64, outcome: Result<(), ErrorCode>) {
-        let ended: Vec<Waiting> = {
+    pub(super) fn complete_write(&self, write: u64, outcome: Result<(), ErrorCode>) {
+        let ended: Vec<PendingAcknowledgement> = {
             let mut phase = self.phase.lock();
             let Phase::Active(active) = &mut *phase else { return };
-            active.records.written(write, outcome.is_ok(), self.now());
-            if active.records.given_up().next().is_some() {
-                self.has_given_up.notify_one();
+            active.records.complete_write(write, outcome.is_ok(), self.now());
+            if active.records.undeliverable().next().is_some() {
+                self.has_undeliverable.notify_one();
             }
             active.waiting.extract_if(.., |waiting| waiting.write == write).collect()
         };
-        answer(ended, outcome.err().unwrap_or(ErrorCode::None));
+        complete_all(ended, outcome.err().unwrap_or(ErrorCode::None));
         self.waiters.changed();
     }
 
     /// Waits until dead-letter records are due, and returns the first `ranges_max` ranges that need
     /// them.
-    pub(super) async fn given_up(
+    pub(super) async fn undeliverable(
         &self,
         ranges_max: usize,
-    ) -> (Vec<GivenUp>, Arc<ShareGroupConfig>) {
+    ) -> (Vec<UndeliverableRange>, Arc<ShareGroupConfig>) {
         loop {
             if let Phase::Active(active) = &*self.phase.lock() {
-                let given_up: Vec<GivenUp> = active.records.given_up().take(ranges_max).collect();
-                if !given_up.is_empty() {
-                    return (given_up, Arc::clone(&active.config));
+                let undeliverable: Vec<UndeliverableRange> = active.records.undeliverable().take(ranges_max).collect();
+                if !undeliverable.is_empty() {
+                    return (undeliverable, Arc::clone(&active.config));
                 }
             }
-            self.has_given_up.notified().await;
+            self.has_undeliverable.notified().await;
         }
     }
 
     /// Archives records that were waiting for the dead-letter writer.
-    pub(super) fn archive(&self, given_up: &[GivenUp]) {
+    pub(super) fn archive(&self, undeliverable: &[UndeliverableRange]) {
         if let Phase::Active(active) = &mut *self.phase.lock() {
-            given_up.iter().for_each(|range| active.records.archive(range));
+            undeliverable.iter().for_each(|range| active.records.archive(range));
         }
         self.has_work.notify_one();
     }
@@ -514,10 +514,10 @@ impl fmt::Display for ShareLeader {
     }
 }
 
-fn answer(waiting: Vec<Waiting>, code: ErrorCode) {
-    for Waiting { answer, .. } in waiting {
+fn complete_all(waiting: Vec<PendingAcknowledgement>, code: ErrorCode) {
+    for PendingAcknowledgement { sender, .. } in waiting {
         // The client may be gone.
-        let _ = answer.send(code);
+        let _ = sender.send(code);
     }
 }
 

@@ -14,12 +14,12 @@ use ottla_ids::LeaderEpoch;
 use ottla_log::Isolation;
 use ottla_metadata::config::{ShareGroupConfig, ShareOffsetReset};
 use ottla_replicas::{OffsetQuery, timestamp};
-use ottla_share_partition::{Limits, NO_START, SharePartition, StoredWindow};
+use ottla_share_partition::{Limits, NO_START_OFFSET, SharePartition, StoredWindow};
 use ottla_wire::ErrorCode;
 use ottla_world::Clock;
 use tokio::time::Instant;
 
-use super::keeper::Keeper;
+use super::keeper::SharePartitionTask;
 use super::leader::{InitialState, ShareLeader};
 use super::state_store::ReadState;
 
@@ -33,53 +33,53 @@ pub(super) enum LoadError {
 
 /// State carried across the attempts to load one share partition.
 pub(super) struct Loader<'a> {
-    keeper: &'a Keeper,
+    task: &'a SharePartitionTask,
     /// The leader epoch in which the state was previously loaded. It is fetched only once, because
     /// reading the state overwrites it.
     last_leader_epoch: Option<LeaderEpoch>,
 }
 
 impl<'a> Loader<'a> {
-    pub fn new(keeper: &'a Keeper) -> Self {
-        Self { keeper, last_leader_epoch: None }
+    pub fn new(task: &'a SharePartitionTask) -> Self {
+        Self { task, last_leader_epoch: None }
     }
 
     /// Reads the state and activates the share partition.
     pub async fn load(&mut self) -> Result<(), LoadError> {
-        let Keeper { leader, groups, clock, .. } = self.keeper;
-        let store = self.keeper.store();
+        let SharePartitionTask { leader, groups, clock, .. } = self.task;
+        let store = self.task.store();
         if leader.leader_epoch() > LeaderEpoch(0) && self.last_leader_epoch.is_none() {
             let epoch = store.last_leader_epoch().await.map_err(LoadError::Coordinator)?;
             self.last_leader_epoch = Some(epoch);
         }
         let ReadState { read_at, state_epoch, window } =
             store.read().await.map_err(LoadError::Coordinator)?;
-        let beginning = if window.start_offset == NO_START {
+        let initial_state = if window.start_offset == NO_START_OFFSET {
             let config =
                 leader.config().ok_or(LoadError::Partition(ErrorCode::NotLeaderOrFollower))?;
             let offset = first_offset(leader, &config, clock.as_ref()).await;
             InitialState::At(offset.map_err(LoadError::Partition)?)
         } else {
             InitialState::Stored {
-                window: self.fit_to_log(state_epoch, window).await?,
-                pauses: groups.take_pauses(leader),
-                takeover: self.takeover().map_err(LoadError::Partition)?,
+                window: self.rewind_to_log(state_epoch, window).await?,
+                pauses: groups.take_backoffs(leader),
+                takeover: self.failover().map_err(LoadError::Partition)?,
             }
         };
         if leader.leader_epoch() > LeaderEpoch(0) {
-            groups.in_term(leader, |term| term.add_load(leader.group_id()));
+            groups.with_term(leader, |term| term.add_load(leader.group_id()));
         }
-        leader.loaded(state_epoch, read_at, beginning);
+        leader.activate(state_epoch, read_at, initial_state);
         Ok(())
     }
 
     /// Rewinds the state if it refers to records that were truncated from the log.
-    async fn fit_to_log(
+    async fn rewind_to_log(
         &self,
         state_epoch: i32,
         stored: StoredWindow,
     ) -> Result<StoredWindow, LoadError> {
-        let leader = &self.keeper.leader;
+        let leader = &self.task.leader;
         let known_end = self.known_end(&stored).map_err(LoadError::Partition)?;
         let stored_end = stored.end();
         if stored_end <= known_end {
@@ -87,7 +87,7 @@ impl<'a> Loader<'a> {
         }
         let unfinished = SharePartition::load(stored, Limits::default()).start_offset();
         let start_offset = unfinished.min(known_end);
-        let initialized = self.keeper.store().initialize(state_epoch, start_offset).await;
+        let initialized = self.task.store().initialize(state_epoch, start_offset).await;
         initialized.map_err(LoadError::Coordinator)?;
         tracing::warn!(
             group = %leader.group_id(), topic = %leader.partition().topic(), partition = leader.id().partition,
@@ -99,8 +99,8 @@ impl<'a> Loader<'a> {
 
     /// Returns the offset after the last record that the persisted state can refer to.
     fn known_end(&self, stored: &StoredWindow) -> Result<i64, ErrorCode> {
-        let Keeper { leader, groups, .. } = self.keeper;
-        let was_loaded = || groups.in_term(leader, |term| term.may_have_loaded(leader.group_id()));
+        let SharePartitionTask { leader, groups, .. } = self.task;
+        let was_loaded = || groups.with_term(leader, |term| term.may_have_loaded(leader.group_id()));
         let last_epoch = match self.last_leader_epoch {
             Some(epoch) if epoch > LeaderEpoch(0) => epoch,
             // An offset reset in any later epoch also sets the epoch to 0. But only leaders write
@@ -115,13 +115,13 @@ impl<'a> Loader<'a> {
 
     /// Returns the log end offset and the time at which this broker became leader, or `None` if it
     /// is the partition's first leader.
-    fn takeover(&self) -> Result<Option<(i64, Instant)>, ErrorCode> {
-        let Keeper { leader, groups, .. } = self.keeper;
+    fn failover(&self) -> Result<Option<(i64, Instant)>, ErrorCode> {
+        let SharePartitionTask { leader, groups, .. } = self.task;
         if leader.leader_epoch() <= LeaderEpoch(0) {
             return Ok(None);
         }
         let end = epoch_end(leader, LeaderEpoch(leader.leader_epoch().0 - 1))?;
-        Ok(Some((end, groups.in_term(leader, |term| term.since))))
+        Ok(Some((end, groups.with_term(leader, |term| term.since))))
     }
 }
 

@@ -30,6 +30,6 @@ mod unpack;
 
 pub(crate) use dead_letters::DeadLetterWriter;
 pub(crate) use groups::ShareGroups;
-pub(crate) use leader::{Acknowledged, AcquiredRecords, ShareFetch, ShareLeader};
+pub(crate) use leader::{AcknowledgeOutcome, AcquiredRecords, ShareFetch, ShareLeader};
 pub(crate) use persister::{Persister, PersisterParts};
 pub(crate) use sessions::{FINAL_EPOCH, Member, OpenedSession, SessionRequest};

@@ -11,7 +11,7 @@ use std::sync::Arc;
 
 use futures_util::future::join_all;
 use ottla_coordinator_runtime::{
-    GatheredRequest, GatheredRequests, ShareCoordinators, partition_for,
+    BatchedRequest, RequestBatcher, ShareCoordinators, partition_for,
 };
 use ottla_ids::NodeId;
 use ottla_replicas::ReplicaManager;
@@ -46,17 +46,17 @@ pub(crate) struct PersisterParts {
 /// Sends requests to the cluster's share coordinators.
 pub(crate) struct Persister {
     parts: PersisterParts,
-    initialize: Arc<GatheredRequests<OfStates<InitializeShareGroupStateRequest>>>,
-    read: Arc<GatheredRequests<OfStates<ReadShareGroupStateRequest>>>,
-    write: Arc<GatheredRequests<OfStates<WriteShareGroupStateRequest>>>,
-    delete: Arc<GatheredRequests<OfStates<DeleteShareGroupStateRequest>>>,
-    read_summary: Arc<GatheredRequests<OfStates<ReadShareGroupStateSummaryRequest>>>,
+    initialize: Arc<RequestBatcher<StateRequestBatcher<InitializeShareGroupStateRequest>>>,
+    read: Arc<RequestBatcher<StateRequestBatcher<ReadShareGroupStateRequest>>>,
+    write: Arc<RequestBatcher<StateRequestBatcher<WriteShareGroupStateRequest>>>,
+    delete: Arc<RequestBatcher<StateRequestBatcher<DeleteShareGroupStateRequest>>>,
+    read_summary: Arc<RequestBatcher<StateRequestBatcher<ReadShareGroupStateSummaryRequest>>>,
 }
 
 /// Batches one type of request to other brokers. Partitions of the same group share a request.
-struct OfStates<R>(PhantomData<R>);
+struct StateRequestBatcher<R>(PhantomData<R>);
 
-impl<R: StateRequest> GatheredRequest for OfStates<R> {
+impl<R: StateRequest> BatchedRequest for StateRequestBatcher<R> {
     type Request = R;
     type Part = (PartitionKey, R::Part);
     type Answer = Option<R::Outcome>;
@@ -67,14 +67,14 @@ impl<R: StateRequest> GatheredRequest for OfStates<R> {
         request.add_part(&key.group_id, key.topic_id, part)
     }
 
-    fn answer(response: &R::Response, (key, _): &Self::Part) -> Option<R::Outcome> {
+    fn extract_result(response: &R::Response, (key, _): &Self::Part) -> Option<R::Outcome> {
         R::find(response, key)
     }
 }
 
 /// One partition of a request, with its index in the request.
 struct IndexedPart<R: StateRequest> {
-    at: usize,
+    index: usize,
     key: PartitionKey,
     part: R::Part,
 }
@@ -83,11 +83,11 @@ impl Persister {
     pub(crate) fn new(parts: PersisterParts) -> Self {
         let replicas = &parts.replicas;
         Self {
-            initialize: GatheredRequests::new(Arc::clone(replicas)),
-            read: GatheredRequests::new(Arc::clone(replicas)),
-            write: GatheredRequests::new(Arc::clone(replicas)),
-            delete: GatheredRequests::new(Arc::clone(replicas)),
-            read_summary: GatheredRequests::new(Arc::clone(replicas)),
+            initialize: RequestBatcher::new(Arc::clone(replicas)),
+            read: RequestBatcher::new(Arc::clone(replicas)),
+            write: RequestBatcher::new(Arc::clone(replicas)),
+            delete: RequestBatcher::new(Arc::clone(replicas)),
+            read_summary: RequestBatcher::new(Arc::clone(replicas)),
             parts,
         }
     }
@@ -97,7 +97,7 @@ impl Persister {
         &self,
         request: InitializeShareGroupStateRequest,
     ) -> InitializeShareGroupStateResponse {
-        self.ask(&self.initialize, request).await
+        self.send(&self.initialize, request).await
     }
 
     /// Reads the state of share partitions on behalf of their leaders.
@@ -105,7 +105,7 @@ impl Persister {
         &self,
         request: ReadShareGroupStateRequest,
     ) -> ReadShareGroupStateResponse {
-        self.ask(&self.read, request).await
+        self.send(&self.read, request).await
     }
 
     /// Writes incremental updates to the state of share partitions.
@@ -113,7 +113,7 @@ impl Persister {
         &self,
         request: WriteShareGroupStateRequest,
     ) -> WriteShareGroupStateResponse {
-        self.ask(&self.write, request).await
+        self.send(&self.write, request).await
     }
 
     /// Deletes the state of share partitions. Deleting nonexistent state succeeds.
@@ -121,7 +121,7 @@ impl Persister {
         &self,
         request: DeleteShareGroupStateRequest,
     ) -> DeleteShareGroupStateResponse {
-        self.ask(&self.delete, request).await
+        self.send(&self.delete, request).await
     }
 
     /// Reads a summary of each share partition's progress.
@@ -129,21 +129,21 @@ impl Persister {
         &self,
         request: ReadShareGroupStateSummaryRequest,
     ) -> ReadShareGroupStateSummaryResponse {
-        self.ask(&self.read_summary, request).await
+        self.send(&self.read_summary, request).await
     }
 
     /// Sends all partitions concurrently, and retries those whose coordinator is unavailable.
-    async fn ask<R: StateRequest>(
+    async fn send<R: StateRequest>(
         &self,
-        others: &Arc<GatheredRequests<OfStates<R>>>,
+        remote: &Arc<RequestBatcher<StateRequestBatcher<R>>>,
         request: R,
     ) -> R::Response {
         let (group_id, parts) = request.into_parts();
         let mut waiting: Vec<IndexedPart<R>> = parts
             .into_iter()
             .enumerate()
-            .map(|(at, (topic_id, part))| IndexedPart {
-                at,
+            .map(|(index, (topic_id, part))| IndexedPart {
+                index,
                 key: R::key(&group_id, topic_id, &part),
                 part,
             })
@@ -152,41 +152,41 @@ impl Persister {
         let mut backoff = retries::BACKOFF;
         loop {
             self.parts.topics.create_missing(SHARE_STATE_TOPIC, Requester::BROKER).await;
-            let answers = waiting.iter().map(|asked| self.ask_once(others, asked));
-            for (asked, outcome) in waiting.iter().zip(join_all(answers).await) {
-                outcomes[asked.at] = Some((asked.key.topic_id, outcome));
+            let results = waiting.iter().map(|pending| self.send_once(remote, pending));
+            for (pending, outcome) in waiting.iter().zip(join_all(results).await) {
+                outcomes[pending.index] = Some((pending.key.topic_id, outcome));
             }
-            waiting.retain(|asked| {
-                outcomes[asked.at]
+            waiting.retain(|pending| {
+                outcomes[pending.index]
                     .as_ref()
                     .is_some_and(|(_, outcome)| is_retriable(R::code(outcome)))
             });
-            if waiting.is_empty() || backoff.failures() == retries::PAUSES_MAX {
+            if waiting.is_empty() || backoff.failures() == retries::RETRIES_MAX {
                 break;
             }
-            retries::pause(&mut backoff, self.parts.random.as_ref()).await;
+            retries::back_off(&mut backoff, self.parts.random.as_ref()).await;
         }
         R::response(outcomes.into_iter().flatten().collect())
     }
 
-    async fn ask_once<R: StateRequest>(
+    async fn send_once<R: StateRequest>(
         &self,
-        others: &Arc<GatheredRequests<OfStates<R>>>,
+        remote: &Arc<RequestBatcher<StateRequestBatcher<R>>>,
         IndexedPart { key, part, .. }: &IndexedPart<R>,
     ) -> R::Outcome {
-        let refused = |code: ErrorCode| {
-            R::refused(key.partition, code, format!("{}: {}", R::FAILURE, code.message()))
+        let error_outcome = |code: ErrorCode| {
+            R::error_outcome(key.partition, code, format!("{}: {}", R::ERROR_PREFIX, code.message()))
         };
         match self.coordinator_of(key) {
-            None => refused(ErrorCode::CoordinatorNotAvailable),
+            None => error_outcome(ErrorCode::CoordinatorNotAvailable),
             Some(broker) if broker == self.parts.node_id => {
-                self.parts.coordinators.outcome::<R>(key.clone(), part.clone()).await
+                self.parts.coordinators.handle_partition::<R>(key.clone(), part.clone()).await
             }
             Some(broker) => {
                 let connections = i32::try_from(CONNECTIONS.len()).expect("a few");
                 let connection = CONNECTIONS[partition_for(&key.group_id, connections) as usize];
-                let answer = others.ask((broker, connection), (key.clone(), part.clone())).await;
-                answer.flatten().unwrap_or_else(|| refused(ErrorCode::NetworkException))
+                let response = remote.request((broker, connection), (key.clone(), part.clone())).await;
+                response.flatten().unwrap_or_else(|| error_outcome(ErrorCode::NetworkException))
             }
         }
     }
@@ -244,15 +244,15 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn state_is_kept_by_the_coordinators_here() {
+    async fn local_coordinators_persist_the_state() {
         let mut fixture = Fixture::new();
         let topic_id = fixture.create("queue", 2, &[]);
         fixture.create(SHARE_STATE_TOPIC, 3, &[]);
         let persister = Arc::clone(&fixture.broker.persister);
         let unknown = Uuid::from_halves(9, 9);
-        let begun = persister.initialize(initialize(&[topic_id, unknown])).await;
+        let initialized = persister.initialize(initialize(&[topic_id, unknown])).await;
         let missing = ErrorCode::UnknownTopicOrPartition;
-        assert_eq!(codes(&begun), [ErrorCode::None, ErrorCode::None, missing, missing]);
+        assert_eq!(codes(&initialized), [ErrorCode::None, ErrorCode::None, missing, missing]);
 
         let part = write_share_group_state_request::PartitionData {
             start_offset: 9,
@@ -287,19 +287,19 @@ mod tests {
 
     /// The fixture's controller creates no topics, and other brokers are unreachable.
     #[tokio::test(start_paused = true)]
-    async fn every_partition_is_answered_without_a_coordinator() {
+    async fn every_partition_gets_a_result_without_a_coordinator() {
         let mut fixture = Fixture::new();
         let topic_id = fixture.create("queue", 2, &[]);
         let persister = Arc::clone(&fixture.broker.persister);
-        let begun = tokio::time::Instant::now();
-        let refused = persister.initialize(initialize(&[topic_id])).await;
-        assert_eq!(codes(&refused), [ErrorCode::CoordinatorNotAvailable; 2]);
-        let waited = begun.elapsed().as_secs();
+        let started_at = tokio::time::Instant::now();
+        let error_outcome = persister.initialize(initialize(&[topic_id])).await;
+        assert_eq!(codes(&error_outcome), [ErrorCode::CoordinatorNotAvailable; 2]);
+        let waited = started_at.elapsed().as_secs();
         assert!((12..=18).contains(&waited), "it gave up after {waited} s");
 
         let states = fixture.create(SHARE_STATE_TOPIC, 1, &[]);
-        fixture.lead_elsewhere(states, 2);
-        let refused = persister.initialize(initialize(&[topic_id])).await;
-        assert_eq!(codes(&refused), [ErrorCode::NetworkException; 2]);
+        fixture.move_leadership(states, 2);
+        let error_outcome = persister.initialize(initialize(&[topic_id])).await;
+        assert_eq!(codes(&error_outcome), [ErrorCode::NetworkException; 2]);
     }
 }

@@ -7,11 +7,11 @@ use ottla_time::{ExponentialBackoff, with_jitter};
 use ottla_world::Random;
 
 /// Maximum number of retries of a share state request, for five attempts in total.
-pub(super) const PAUSES_MAX: u32 = 4;
+pub(super) const RETRIES_MAX: u32 = 4;
 pub(super) const BACKOFF: ExponentialBackoff =
     ExponentialBackoff::new(Duration::from_secs(1), Duration::from_secs(8));
 
 /// Waits before the next attempt.
-pub(super) async fn pause(backoff: &mut ExponentialBackoff, random: &dyn Random) {
+pub(super) async fn back_off(backoff: &mut ExponentialBackoff, random: &dyn Random) {
     tokio::time::sleep(with_jitter(backoff.next_delay(), random.next_u64())).await;
 }

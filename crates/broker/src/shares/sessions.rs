@@ -12,7 +12,7 @@ use ottla_wire::{ErrorCode, TopicIdPartition};
 use tokio::time::Instant;
 
 /// Epoch of the request that opens a session.
-pub(crate) const FIRST_EPOCH: i32 = 0;
+pub(crate) const INITIAL_EPOCH: i32 = 0;
 
 /// Epoch of the request that closes a session.
 pub(crate) const FINAL_EPOCH: i32 = -1;
@@ -31,7 +31,7 @@ pub(crate) struct SessionRequest {
     pub connection: u64,
     pub added: Vec<TopicIdPartition>,
     pub forgotten: Vec<TopicIdPartition>,
-    pub acknowledges: bool,
+    pub has_acknowledgements: bool,
 }
 
 /// A fetch request's view of its session.
@@ -77,7 +77,7 @@ impl Sessions {
         sessions_max: usize,
     ) -> Result<OpenedSession, ErrorCode> {
         match request.epoch {
-            FIRST_EPOCH => self.begin(member, request, sessions_max),
+            INITIAL_EPOCH => self.open(member, request, sessions_max),
             FINAL_EPOCH => self.find(member).map(|session| OpenedSession {
                 partitions: Vec::new(),
                 is_new: false,
@@ -104,7 +104,7 @@ impl Sessions {
     /// Validates and advances the session epoch for a ShareAcknowledge request.
     pub fn acknowledge(&mut self, member: &Member, epoch: i32) -> Result<(), ErrorCode> {
         match epoch {
-            FIRST_EPOCH => Err(ErrorCode::InvalidShareSessionEpoch),
+            INITIAL_EPOCH => Err(ErrorCode::InvalidShareSessionEpoch),
             FINAL_EPOCH => self.find(member).map(|_| ()),
             epoch => self.advance(member, epoch).map(|_| ()),
         }
@@ -121,13 +121,13 @@ impl Sessions {
         ended.map(|(member, _)| member).collect()
     }
 
-    fn begin(
+    fn open(
         &mut self,
         member: &Member,
         request: SessionRequest,
         sessions_max: usize,
     ) -> Result<OpenedSession, ErrorCode> {
-        if request.acknowledges {
+        if request.has_acknowledgements {
             return Err(ErrorCode::InvalidRequest);
         }
         self.0.remove(member);
@@ -173,7 +173,7 @@ mod tests {
         };
         let added = ids(added);
         let forgotten = ids(forgotten);
-        SessionRequest { epoch, connection: 1, added, forgotten, acknowledges: false }
+        SessionRequest { epoch, connection: 1, added, forgotten, has_acknowledgements: false }
     }
 
     #[test]

@@ -2,7 +2,7 @@
 //! are returned unchanged.
 
 use ottla_ids::LeaderEpoch;
-use ottla_share_partition::{StateBatch, StoredState, StoredWindow, Write};
+use ottla_share_partition::{StateBatch, StoredState, StoredWindow, StateWrite};
 use ottla_wire::messages::initialize_share_group_state_request::{self, InitializeStateData};
 use ottla_wire::messages::read_share_group_state_request::{self, ReadStateData};
 use ottla_wire::messages::read_share_group_state_response;
@@ -84,7 +84,7 @@ impl StateStore<'_> {
     }
 
     /// Writes an incremental update.
-    pub async fn write(self, state_epoch: i32, write: &Write) -> Result<(), ErrorCode> {
+    pub async fn write(self, state_epoch: i32, write: &StateWrite) -> Result<(), ErrorCode> {
         let TopicIdPartition { topic_id, partition } = self.leader.id();
         let batches =
             write.batches.iter().map(|batch| write_share_group_state_request::StateBatch {

@@ -10,18 +10,18 @@ const RECORD_BYTES_MAX: usize = 64 << 20;
 
 /// Opens one batch in a slice. The outer error is a disk error, and the inner error is a decoding
 /// error.
-pub(super) fn unpack(
+pub(super) fn open_batch(
     slice: &FileSlice,
     location: &SliceBatch,
 ) -> Result<Result<RecordReader, BatchError>, ErrorCode> {
     let bytes =
-        slice.clone().truncated(location.end).after(location.start).read().map_err(unreadable)?;
+        slice.clone().truncated(location.end).after(location.start).read().map_err(read_error)?;
     let reader = Batch::first(&bytes).and_then(|batch| batch.reader());
     Ok(reader.map(|reader| reader.with_record_limit(RECORD_BYTES_MAX)))
 }
 
 /// Logs a disk error and returns the error code that members see.
-pub(super) fn unreadable(error: impl std::fmt::Display) -> ErrorCode {
+pub(super) fn read_error(error: impl std::fmt::Display) -> ErrorCode {
     tracing::error!(%error, "cannot read records for a share group");
     ErrorCode::KafkaStorageError
 }

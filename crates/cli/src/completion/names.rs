@@ -6,7 +6,7 @@
 use std::time::Duration;
 
 use ottla_tool_options::connect;
-use ottla_tool_options::options::{Stop, default_server};
+use ottla_tool_options::options::{EarlyExit, default_server};
 
 /// The timeout for querying the cluster.
 const WAIT_TIMEOUT: Duration = Duration::from_millis(700);
@@ -27,8 +27,8 @@ const OPTIONS: [(&str, Kind); 3] =
 /// Returns the candidates for the word at the cursor, or `None` if it is not a topic or group name.
 /// `line` excludes the program name.
 pub(super) fn candidates(before: &[String], word: &str, line: &[String]) -> Option<Vec<String>> {
-    let (kind, option) = wanted(before, word)?;
-    let names = listed(kind, line).unwrap_or_default().into_iter();
+    let (kind, option) = expected_kind(before, word)?;
+    let names = list_names(kind, line).unwrap_or_default().into_iter();
     // A group ID may contain any character. A newline would split the name, and an escape sequence
     // could control the terminal.
     let names = names.filter(|name| !name.is_empty() && !name.contains(char::is_control));
@@ -42,9 +42,9 @@ pub(super) fn candidates(before: &[String], word: &str, line: &[String]) -> Opti
 }
 
 /// Returns the kind of name at the cursor, and any prefix before the name, such as `--topic=`.
-fn wanted<'w>(before: &[String], word: &'w str) -> Option<(Kind, &'w str)> {
+fn expected_kind<'w>(before: &[String], word: &'w str) -> Option<(Kind, &'w str)> {
     let kind = |option: &str| OPTIONS.iter().find(|(name, _)| *name == option).map(|row| row.1);
-    let (verb, options) = before.split_first()?;
+    let (subcommand, options) = before.split_first()?;
     if let Some(kind) = options.last().and_then(|option| kind(option)) {
         return Some((kind, ""));
     }
@@ -54,16 +54,16 @@ fn wanted<'w>(before: &[String], word: &'w str) -> Option<(Kind, &'w str)> {
     }
     let names_cluster =
         |pair: &[String]| pair.len() == 2 && [SERVER, SETTINGS].contains(&&*pair[0]);
-    (verb == "tail" && options.chunks(2).all(names_cluster)).then_some((Kind::Topic, ""))
+    (subcommand == "tail" && options.chunks(2).all(names_cluster)).then_some((Kind::Topic, ""))
 }
 
-fn listed(kind: Kind, line: &[String]) -> Result<Vec<String>, Stop> {
-    let line: Vec<String> = line.iter().map(|word| expanded(word)).collect();
+fn list_names(kind: Kind, line: &[String]) -> Result<Vec<String>, EarlyExit> {
+    let line: Vec<String> = line.iter().map(|word| expand(word)).collect();
     let properties = connect::command_config(value(&line, SETTINGS))?;
     let servers = value(&line, SERVER).map_or_else(|| default_server(&line), str::to_owned);
     connect::block_on(async {
         let admin = connect::admin(Some(&servers), properties)?;
-        let asked = async {
+        let query = async {
             Some(match kind {
                 Kind::Topic => {
                     let topics = admin.list_topics(true).await.ok()?;
@@ -75,7 +75,7 @@ fn listed(kind: Kind, line: &[String]) -> Result<Vec<String>, Stop> {
                 }
             })
         };
-        Ok(tokio::time::timeout(WAIT_TIMEOUT, asked).await.ok().flatten().unwrap_or_default())
+        Ok(tokio::time::timeout(WAIT_TIMEOUT, query).await.ok().flatten().unwrap_or_default())
     })
 }
 
@@ -88,7 +88,7 @@ fn value<'l>(line: &'l [String], option: &str) -> Option<&'l str> {
 }
 
 /// Expands a leading `~` or exported `$VARIABLE`, because shells pass words unexpanded.
-fn expanded(word: &str) -> String {
+fn expand(word: &str) -> String {
     let (first, rest) = word.split_at(word.find(['/', ':']).unwrap_or(word.len()));
     let value = if first == "~" {
         std::env::home_dir().map(|home| home.to_string_lossy().into_owned())
@@ -103,7 +103,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_are_wanted_after_their_options_and_first_after_tail() {
+    fn names_are_completed_after_their_options_and_after_tail() {
         for (before, word, expected) in [
             ("topics --topic", "ord", Some((Kind::Topic, ""))),
             ("consumer-groups --describe", "--group=a=b", Some((Kind::Group, "--group="))),
@@ -115,7 +115,7 @@ mod tests {
             ("topics", "--topic", None),
         ] {
             let before: Vec<String> = before.split(' ').map(str::to_owned).collect();
-            assert_eq!(wanted(&before, word), expected, "{before:?} {word}");
+            assert_eq!(expected_kind(&before, word), expected, "{before:?} {word}");
         }
     }
 }

@@ -19,7 +19,7 @@ pub(crate) use crate::zookeeper::start as zookeeper_start;
 pub(crate) use crate::zookeeper::stop as zookeeper_stop;
 
 pub(crate) const HELP: PlatformHelp = PlatformHelp {
-    without_verb: "start a node on localhost:9092, data under ./ottla-data",
+    without_subcommand: "start a node on localhost:9092, data under ./ottla-data",
     servers_note: "",
     start_example: "ottla start --override log.dirs=/tmp/ottla &",
 };

@@ -7,10 +7,10 @@ use ottla_cluster_view::services::{Service, ServiceKind};
 use ottla_http_server::tls_settings;
 use ottla_tls::ClientTls;
 use ottla_tool_options::connect;
-use ottla_tool_options::options::{Parser, Stop, end};
+use ottla_tool_options::options::{Parser, EarlyExit, finish};
 use ottla_web_console::{ConsoleConfig, ConsoleServer};
 
-use super::beside::Surroundings;
+use super::beside::HostNode;
 use super::http_part::{self, Values};
 use super::output::Output;
 use super::signals::Signals;
@@ -19,7 +19,7 @@ use super::{log_levels, own_client};
 /// The node setting that enables the embedded console.
 pub(crate) const LISTENER: &str = "ottla.console.listener";
 /// The console's default address.
-pub(super) const USUAL_ADDRESS: &str = "localhost:9021";
+pub(super) const DEFAULT_ADDRESS: &str = "localhost:9021";
 
 const ABOUT: &str = "Serves the web console for any Kafka cluster, at http://localhost:9021/ by default.\n\n\
      --listener takes host:port or https://host:port.\n\
@@ -50,11 +50,11 @@ const PROVIDER: &str = "ottla.console.openid.url";
 pub(crate) fn run(arguments: &[String]) -> ExitCode {
     match settings(arguments) {
         Ok(values) => http_part::with_output(|output| serve(values, output)),
-        Err(stop) => end(Err(stop)),
+        Err(stop) => finish(Err(stop)),
     }
 }
 
-fn settings(arguments: &[String]) -> Result<Values, Stop> {
+fn settings(arguments: &[String]) -> Result<Values, EarlyExit> {
     let mut parser = Parser::new();
     parser.value("bootstrap-server", "The brokers to connect to.").described_as("host:port");
     let about_file = "File with client and console settings.";
@@ -64,17 +64,17 @@ fn settings(arguments: &[String]) -> Result<Values, Stop> {
     }
     let options = parser.parse(arguments)?;
     options.help_or_version(ABOUT)?;
-    let mut values = connect::command_config(options.text("command-config")?)?;
-    connect::name_servers(&mut values, options.text("bootstrap-server")?, None);
+    let mut values = connect::command_config(options.value("command-config")?)?;
+    connect::set_bootstrap_servers(&mut values, options.value("bootstrap-server")?, None);
     for (name, key, _) in OPTIONS {
-        values.extend(options.text(name)?.map(|value| (key.to_owned(), value.to_owned())));
+        values.extend(options.value(name)?.map(|value| (key.to_owned(), value.to_owned())));
     }
-    values.entry(LISTENER.to_owned()).or_insert_with(|| USUAL_ADDRESS.to_owned());
+    values.entry(LISTENER.to_owned()).or_insert_with(|| DEFAULT_ADDRESS.to_owned());
     Ok(values)
 }
 
 fn serve(mut values: Values, output: &Output) -> Result<()> {
-    let _levels = log_levels::begin(output);
+    let _levels = log_levels::init(output);
     ottla_world::real::raise_open_files_limit();
     ottla_config_providers::look_up(&mut values).map_err(anyhow::Error::msg)?;
     values.retain(|key, _| !key.starts_with("config.providers"));
@@ -88,7 +88,7 @@ fn serve(mut values: Values, output: &Output) -> Result<()> {
             env!("CARGO_PKG_VERSION"),
             console.url(),
         ));
-        let signal = signals.stop().await;
+        let signal = signals.wait_for_stop().await;
         tracing::info!(signal, "stopping");
         console.stop().await;
         Ok(())
@@ -97,20 +97,20 @@ fn serve(mut values: Values, output: &Output) -> Result<()> {
 
 /// Starts the embedded console if it is enabled, passing it the addresses of the node's other
 /// services. The node is usable without the console, so a failure only causes a warning.
-pub(super) async fn beside_node(
-    node: Surroundings<'_>,
+pub(super) async fn start_embedded(
+    node: HostNode<'_>,
     servers: [(ServiceKind, Option<Vec<String>>); 2],
 ) -> Option<ConsoleServer> {
     node.config.text(LISTENER).filter(|listener| !listener.is_empty())?;
     let started = async {
-        let mut config = read(&settings_of_node(node)?)?;
+        let mut config = read(&node_settings(node)?)?;
         for (kind, urls) in servers {
             if let Some(url) = urls.unwrap_or_default().first() {
-                config.add_service(own_service(node, kind, url)?);
+                config.add_service(embedded_service(node, kind, url)?);
             }
         }
-        if !config.asks_for_login() {
-            own_client::warn_of_open_server(node, "console", LISTENER, config.listener());
+        if !config.requires_login() {
+            own_client::warn_if_unauthenticated(node, "console", LISTENER, config.listener());
         }
         anyhow::Ok(ConsoleServer::start(config).await?)
     };
@@ -118,7 +118,7 @@ pub(super) async fn beside_node(
     started.inspect_err(super::beside::warn).ok()
 }
 
-fn settings_of_node(node: Surroundings<'_>) -> Result<Values> {
+fn node_settings(node: HostNode<'_>) -> Result<Values> {
     let has_provider = node.config.text(PROVIDER).is_some_and(|url| !url.trim().is_empty());
     let mut values = own_client::for_users(node.config, node.listening, has_provider)
         .context(own_client::NO_USERS)?;
@@ -138,10 +138,10 @@ fn settings_of_node(node: Surroundings<'_>) -> Result<Values> {
 }
 
 /// Describes a service that runs in this process.
-fn own_service(node: Surroundings<'_>, kind: ServiceKind, url: &str) -> Result<Service> {
+fn embedded_service(node: HostNode<'_>, kind: ServiceKind, url: &str) -> Result<Service> {
     let mut trusted: Values = own_client::common_tls(node.config, kind.name()).collect();
     // Skip host name verification, because the certificate need not list this local address.
-    trusted.insert(own_client::HOST_NAMES.to_owned(), String::new());
+    trusted.insert(own_client::HOSTNAME_VERIFICATION.to_owned(), String::new());
     let tls = url.starts_with("https://").then(|| ClientTls::load(&tls_settings(trusted)));
     Service::new(kind, url, tls.transpose()?).map_err(anyhow::Error::msg)
 }

@@ -7,7 +7,7 @@ use std::process::ExitCode;
 use anyhow::Result;
 use ottla_http_server::HttpConfig;
 use ottla_text_files::properties::Property;
-use ottla_tool_options::options::{Stop, end};
+use ottla_tool_options::options::{EarlyExit, finish};
 use ottla_tool_options::{files, java_options};
 
 use super::log_levels;
@@ -18,19 +18,19 @@ use super::signals::Signals;
 pub(super) type Values = BTreeMap<String, String>;
 
 /// A service that is a client of the cluster.
-pub(super) trait Part {
+pub(super) trait ClientService {
     /// The service's name in node settings.
     const NAME: &'static str;
     /// The service's name in messages.
     const TITLE: &'static str;
     /// The prefix of its Kafka client settings.
-    const CLIENT: &'static str;
+    const CLIENT_PREFIX: &'static str;
     /// The environment variables that pass system properties to the equivalent Java program.
     const OPTIONS: &'static [&'static str];
 }
 
 /// A service with HTTP listeners.
-pub(super) trait HttpPart: Part + Sized {
+pub(super) trait HttpService: ClientService + Sized {
     /// The validated settings.
     type Config;
 
@@ -63,16 +63,16 @@ pub(super) trait HttpPart: Part + Sized {
     async fn stop(self);
 }
 
-/// Runs a service until it is stopped. `others` overrides the settings in the file.
-pub(super) fn run<P: HttpPart>(file: Option<&str>, others: Values) -> ExitCode {
-    with_output(|output| serve::<P>(file, others, output))
+/// Runs a service until it is stopped. `overrides` overrides the settings in the file.
+pub(super) fn run<P: HttpService>(file: Option<&str>, overrides: Values) -> ExitCode {
+    with_output(|output| serve::<P>(file, overrides, output))
 }
 
 /// Runs a server that prints through an [`Output`], and prints its failure there too.
 pub(super) fn with_output(serve: impl FnOnce(&Output) -> Result<()>) -> ExitCode {
     let output = match Output::start() {
         Ok(output) => output,
-        Err(error) => return end(Err(Stop::refused(format_args!("error: cannot print: {error}")))),
+        Err(error) => return finish(Err(EarlyExit::error(format_args!("error: cannot print: {error}")))),
     };
     let outcome = serve(&output);
     if let Err(error) = &outcome {
@@ -91,15 +91,15 @@ pub(super) fn with_variables(entries: Vec<Property>) -> Result<Values> {
     Ok(values)
 }
 
-fn serve<P: HttpPart>(file: Option<&str>, others: Values, output: &Output) -> Result<()> {
-    let _levels = log_levels::begin(output);
+fn serve<P: HttpService>(file: Option<&str>, overrides: Values, output: &Output) -> Result<()> {
+    let _levels = log_levels::init(output);
     ottla_world::real::raise_open_files_limit();
     let entries = file.map(files::properties).transpose().map_err(|error| {
         anyhow::anyhow!("{error}\n  hint: specify a readable file, or omit it to use the defaults")
     })?;
     let mut values = with_variables(entries.unwrap_or_default())?;
-    values.extend(others);
-    java_options::add_login_file(&mut values, P::OPTIONS);
+    values.extend(overrides);
+    java_options::add_jaas_file(&mut values, P::OPTIONS);
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;
     runtime.block_on(async {
         let mut signals = Signals::listen()?;
@@ -117,7 +117,7 @@ fn serve<P: HttpPart>(file: Option<&str>, others: Values, output: &Output) -> Re
             server.urls().join(", "),
             server.first_command(),
         ));
-        let signal = signals.stop().await;
+        let signal = signals.wait_for_stop().await;
         tracing::info!(signal, "stopping");
         server.stop().await;
         Ok(())

@@ -18,7 +18,7 @@ use tracing_subscriber::registry::LookupSpan;
 const BURST: u32 = 1_000;
 
 /// The minimum interval between lines from one call site after a burst.
-const PAUSE: Duration = Duration::from_secs(1);
+const REFILL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The maximum size of a message and its fields, which may contain names from requests.
 const FIELDS_BYTES_MAX: usize = 8 << 10;
@@ -26,7 +26,7 @@ const FIELDS_BYTES_MAX: usize = 8 << 10;
 /// Formats log lines and suppresses lines that exceed the rate limit.
 pub struct RateLimitedFormat {
     format: Format<Full>,
-    rates: Mutex<HashMap<Identifier, Rate>>,
+    rates: Mutex<HashMap<Identifier, TokenBucket>>,
 }
 
 impl RateLimitedFormat {
@@ -38,7 +38,7 @@ impl RateLimitedFormat {
     fn take(&self, kind: Identifier) -> Permit {
         let now = Instant::now();
         let mut rates = self.rates.lock().unwrap_or_else(PoisonError::into_inner);
-        rates.entry(kind).or_insert_with(|| Rate::new(now)).take(now)
+        rates.entry(kind).or_insert_with(|| TokenBucket::new(now)).take(now)
     }
 }
 
@@ -54,23 +54,23 @@ where
         event: &Event<'_>,
     ) -> fmt::Result {
         let metadata = event.metadata();
-        let turn = if *metadata.level() > Level::INFO {
+        let permit = if *metadata.level() > Level::INFO {
             Permit::Written
         } else {
             self.take(metadata.callsite())
         };
-        if matches!(turn, Permit::Withheld) {
+        if matches!(permit, Permit::Suppressed) {
             return Ok(());
         }
         let mut line = String::new();
         self.format.format_event(context, Writer::new(&mut line), event)?;
         writer.write_str(line.trim_end_matches('\n'))?;
-        match turn {
+        match permit {
             Permit::Last => {
                 writer.write_str("; too many lines like this: at most one per second from now on")
             }
-            Permit::WrittenAfter { withheld } => write!(writer, " withheld={withheld}"),
-            Permit::Written | Permit::Withheld => Ok(()),
+            Permit::WrittenAfter { suppressed } => write!(writer, " withheld={suppressed}"),
+            Permit::Written | Permit::Suppressed => Ok(()),
         }?;
         writer.write_char('\n')
     }
@@ -82,40 +82,40 @@ enum Permit {
     Written,
     /// Written as the last line of a burst.
     Last,
-    /// Written after `withheld` lines were suppressed.
+    /// Written after `suppressed` lines were suppressed.
     WrittenAfter {
-        withheld: u64,
+        suppressed: u64,
     },
-    Withheld,
+    Suppressed,
 }
 
 /// The token bucket of one call site.
-struct Rate {
-    room: u32,
-    /// Time up to which `room` has been refilled.
-    earned_at: Instant,
-    withheld: u64,
+struct TokenBucket {
+    tokens: u32,
+    /// Time up to which `tokens` has been refilled.
+    refilled_at: Instant,
+    suppressed: u64,
 }
 
-impl Rate {
+impl TokenBucket {
     fn new(now: Instant) -> Self {
-        Self { room: BURST, earned_at: now, withheld: 0 }
+        Self { tokens: BURST, refilled_at: now, suppressed: 0 }
     }
 
     fn take(&mut self, now: Instant) -> Permit {
-        let pauses = now.saturating_duration_since(self.earned_at).as_secs() / PAUSE.as_secs();
-        let pauses = u32::try_from(pauses).unwrap_or(u32::MAX);
-        self.room = self.room.saturating_add(pauses).min(BURST);
-        self.earned_at = if self.room == BURST { now } else { self.earned_at + PAUSE * pauses };
-        if self.room == 0 {
-            self.withheld += 1;
-            return Permit::Withheld;
+        let intervals = now.saturating_duration_since(self.refilled_at).as_secs() / REFILL_INTERVAL.as_secs();
+        let intervals = u32::try_from(intervals).unwrap_or(u32::MAX);
+        self.tokens = self.tokens.saturating_add(intervals).min(BURST);
+        self.refilled_at = if self.tokens == BURST { now } else { self.refilled_at + REFILL_INTERVAL * intervals };
+        if self.tokens == 0 {
+            self.suppressed += 1;
+            return Permit::Suppressed;
         }
-        self.room -= 1;
-        match std::mem::take(&mut self.withheld) {
-            0 if self.room == 0 => Permit::Last,
+        self.tokens -= 1;
+        match std::mem::take(&mut self.suppressed) {
+            0 if self.tokens == 0 => Permit::Last,
             0 => Permit::Written,
-            withheld => Permit::WrittenAfter { withheld },
+            suppressed => Permit::WrittenAfter { withheld: suppressed },
         }
     }
 }
@@ -136,7 +136,7 @@ impl<'writer> FormatFields<'writer> for BoundedFields {
         mut writer: Writer<'writer>,
         fields: R,
     ) -> fmt::Result {
-        let mut cut = Cut { writer: &mut writer, left: FIELDS_BYTES_MAX, is_full: false };
+        let mut cut = TruncatingWriter { writer: &mut writer, left: FIELDS_BYTES_MAX, is_full: false };
         let written = self.0.format_fields(Writer::new(&mut cut), fields);
         if cut.is_full { writer.write_str("... (cut off)") } else { written }
     }
@@ -144,13 +144,13 @@ impl<'writer> FormatFields<'writer> for BoundedFields {
 
 /// A writer that fails after `left` bytes. Control characters are escaped, so that a name with a line break cannot
 /// forge a log line.
-struct Cut<'a, 'writer> {
+struct TruncatingWriter<'a, 'writer> {
     writer: &'a mut Writer<'writer>,
     left: usize,
     is_full: bool,
 }
 
-impl fmt::Write for Cut<'_, '_> {
+impl fmt::Write for TruncatingWriter<'_, '_> {
     fn write_str(&mut self, text: &str) -> fmt::Result {
         for character in text.chars() {
             let bytes = character.len_utf8();
@@ -233,25 +233,25 @@ mod tests {
     }
 
     #[test]
-    fn withheld_lines_resume_once_per_second() {
-        let begun = Instant::now();
-        let mut rate = Rate::new(begun);
+    fn suppressed_lines_resume_once_per_second() {
+        let started_at = Instant::now();
+        let mut rate = TokenBucket::new(started_at);
         for _ in 1..BURST {
-            assert_eq!(rate.take(begun), Permit::Written);
+            assert_eq!(rate.take(started_at), Permit::Written);
         }
-        assert_eq!(rate.take(begun), Permit::Last);
+        assert_eq!(rate.take(started_at), Permit::Last);
         for millis in [0, 1, 999] {
-            assert_eq!(rate.take(begun + Duration::from_millis(millis)), Permit::Withheld);
+            assert_eq!(rate.take(started_at + Duration::from_millis(millis)), Permit::Suppressed);
         }
-        let next = begun + Duration::from_millis(1_500);
+        let next = started_at + Duration::from_millis(1_500);
         assert_eq!(rate.take(next), Permit::WrittenAfter { withheld: 3 });
-        assert_eq!(rate.take(next), Permit::Withheld);
+        assert_eq!(rate.take(next), Permit::Suppressed);
         // The half interval that had already elapsed carries over.
-        let next = begun + Duration::from_millis(2_000);
+        let next = started_at + Duration::from_millis(2_000);
         assert_eq!(rate.take(next), Permit::WrittenAfter { withheld: 1 });
-        let later = begun + PAUSE * (10 * BURST);
+        let later = started_at + REFILL_INTERVAL * (10 * BURST);
         assert_eq!((1..BURST).find(|_| rate.take(later) != Permit::Written), None);
-        assert_eq!((rate.take(later), rate.take(later)), (Permit::Last, Permit::Withheld));
+        assert_eq!((rate.take(later), rate.take(later)), (Permit::Last, Permit::Suppressed));
     }
 
     #[test]

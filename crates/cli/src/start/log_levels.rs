@@ -16,7 +16,7 @@ use super::output::Output;
 /// The log targets of the server's components. Their submodules are also valid targets.
 /// `ottla_audit` logs authorization decisions. Targets match by prefix, so `ottla_connectors` also
 /// controls every `ottla_connectors_*` crate.
-const PARTS: &[&str] = &[
+const COMPONENTS: &[&str] = &[
     "ottla",
     "ottla_audit",
     "ottla_broker",
@@ -56,18 +56,18 @@ const PARTS: &[&str] = &[
 
 /// The current levels, and the function that applies changes to the subscriber.
 pub struct Levels {
-    own: Mutex<BTreeMap<String, String>>,
+    explicit: Mutex<BTreeMap<String, String>>,
     apply: Box<dyn Fn(Targets) + Send + Sync>,
 }
 
 /// Starts logging to standard error at the levels in `OTTLA_LOG`, such as
 /// `warn,ottla_broker=debug`. The default is `info`.
-pub(crate) fn begin(output: &Output) -> Levels {
-    let asked = std::env::var("OTTLA_LOG")
+pub(crate) fn init(output: &Output) -> Levels {
+    let requested = std::env::var("OTTLA_LOG")
         .ok()
         .and_then(|filter| present_filter(&filter).parse::<Targets>().ok());
-    let targets = asked.unwrap_or_else(|| Targets::new().with_default(LevelFilter::INFO));
-    let own = levels_of(&targets);
+    let targets = requested.unwrap_or_else(|| Targets::new().with_default(LevelFilter::INFO));
+    let explicit = levels_of(&targets);
     let (filter, handle) = reload::Layer::<Targets, Registry>::new(targets);
     let lines = fmt::layer()
         .with_writer(output.clone())
@@ -79,7 +79,7 @@ pub(crate) fn begin(output: &Output) -> Levels {
             tracing::error!(%error, "cannot change log levels");
         }
     };
-    Levels { own: Mutex::new(own), apply: Box::new(apply) }
+    Levels { explicit: Mutex::new(explicit), apply: Box::new(apply) }
 }
 
 fn levels_of(targets: &Targets) -> BTreeMap<String, String> {
@@ -100,9 +100,9 @@ fn filter_of(name: &str) -> LevelFilter {
     name.parse().unwrap_or(LevelFilter::OFF)
 }
 
-fn targets_of(own: &BTreeMap<String, String>) -> Targets {
+fn targets_of(explicit: &BTreeMap<String, String>) -> Targets {
     let mut targets = Targets::new();
-    for (target, level) in own {
+    for (target, level) in explicit {
         targets = match target.as_str() {
             ROOT => targets.with_default(filter_of(level)),
             target => targets.with_target(target, filter_of(level)),
@@ -112,23 +112,23 @@ fn targets_of(own: &BTreeMap<String, String>) -> Targets {
 }
 
 impl Levels {
-    fn own(&self) -> MutexGuard<'_, BTreeMap<String, String>> {
-        self.own.lock().unwrap_or_else(PoisonError::into_inner)
+    fn explicit(&self) -> MutexGuard<'_, BTreeMap<String, String>> {
+        self.explicit.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 impl LogLevels for Levels {
     fn all(&self) -> BTreeMap<String, String> {
-        let own = self.own();
+        let explicit = self.explicit();
         let effective = |target: &str| {
-            let nearest = own
+            let nearest = explicit
                 .iter()
                 .filter(|(known, _)| target.starts_with(known.as_str()))
                 .max_by_key(|(known, _)| known.len());
-            nearest.or_else(|| own.get_key_value(ROOT)).map(|(_, level)| level.clone())
+            nearest.or_else(|| explicit.get_key_value(ROOT)).map(|(_, level)| level.clone())
         };
-        let mut all = own.clone();
-        for &part in PARTS {
+        let mut all = explicit.clone();
+        for &part in COMPONENTS {
             let level = effective(part).unwrap_or_else(|| "INFO".to_owned());
             all.entry(part.to_owned()).or_insert(level);
         }
@@ -141,17 +141,17 @@ impl LogLevels for Levels {
     fn exists(&self, target: &str) -> bool {
         let target = present(target);
         let part = target.split("::").next().unwrap_or_default();
-        target == ROOT || PARTS.contains(&part)
+        target == ROOT || COMPONENTS.contains(&part)
     }
 
     fn set(&self, target: &str, level: Option<&str>) {
         let target = present(target);
-        let mut own = self.own();
+        let mut explicit = self.explicit();
         match level {
-            Some(level) => own.insert(target.into_owned(), level.to_owned()),
-            None => own.remove(target.as_ref()),
+            Some(level) => explicit.insert(target.into_owned(), level.to_owned()),
+            None => explicit.remove(target.as_ref()),
         };
-        (self.apply)(targets_of(&own));
+        (self.apply)(targets_of(&explicit));
     }
 }
 
@@ -169,7 +169,7 @@ mod tests {
         let seen = Arc::clone(&applied);
         let start: Targets = "info,ottla_log=warn".parse().expect("levels");
         let levels = Levels {
-            own: Mutex::new(levels_of(&start)),
+            explicit: Mutex::new(levels_of(&start)),
             apply: Box::new(move |targets| *seen.lock().expect("whole") = targets),
         };
         let shown = |name: &str| levels.all().get(name).cloned();
@@ -195,9 +195,9 @@ mod tests {
     }
 
     #[test]
-    fn former_names_of_targets_set_and_show_the_present_ones() {
+    fn old_target_names_are_aliases() {
         let start: Targets = "info,ottla_hosting::partitions=debug".parse().expect("levels");
-        let levels = Levels { own: Mutex::new(levels_of(&start)), apply: Box::new(|_| ()) };
+        let levels = Levels { explicit: Mutex::new(levels_of(&start)), apply: Box::new(|_| ()) };
         let shown = |name: &str| levels.all().get(name).cloned();
         assert_eq!(shown("ottla_replicas::replica_manager").as_deref(), Some("DEBUG"));
         assert!(levels.exists("ottla_hosting") && !levels.exists("ottla_hosting_more"));
@@ -211,8 +211,8 @@ mod tests {
     #[test]
     fn connector_loggers_control_the_connector_crates() {
         let start = Targets::new().with_default(Level::INFO);
-        let levels = Levels { own: Mutex::new(levels_of(&start)), apply: Box::new(|_| ()) };
-        let logs = |target, level| targets_of(&levels.own()).would_enable(target, &level);
+        let levels = Levels { explicit: Mutex::new(levels_of(&start)), apply: Box::new(|_| ()) };
+        let logs = |target, level| targets_of(&levels.explicit()).would_enable(target, &level);
         for (logger, level) in [
             ("ottla_connectors", Level::DEBUG),
             ("ottla_connectors::postgres", Level::ERROR),
@@ -232,7 +232,7 @@ mod tests {
     }
 
     #[test]
-    fn every_part_that_logs_has_levels() {
+    fn every_component_that_logs_has_levels() {
         // The client crates log nothing inside a server.
         const OTHERS: [&str; 6] =
             ["client-core", "tool-options", "console-tools", "consumer", "producer", "sim-log"];
@@ -253,6 +253,6 @@ mod tests {
             }
         }
         logging.sort();
-        assert_eq!(logging, PARTS);
+        assert_eq!(logging, COMPONENTS);
     }
 }

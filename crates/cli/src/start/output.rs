@@ -18,9 +18,9 @@ use tracing_subscriber::fmt::time::{FormatTime, SystemTime};
 const QUEUED_MAX: usize = 10_000;
 
 /// How long to wait for queued messages before the process exits.
-const FLUSH_WAIT: Duration = Duration::from_secs(1);
+const FLUSH_TIMEOUT: Duration = Duration::from_secs(1);
 
-const RETRY_PAUSE: Duration = Duration::from_millis(10);
+const RETRY_BACKOFF: Duration = Duration::from_millis(10);
 
 /// A handle to the output queue.
 #[derive(Clone)]
@@ -46,10 +46,10 @@ impl Output {
         // writes.
         let out = File::from(io::stdout().as_fd().try_clone_to_owned()?);
         let error = File::from(io::stderr().as_fd().try_clone_to_owned()?);
-        Self::to(out, error)
+        Self::with_writers(out, error)
     }
 
-    fn to(
+    fn with_writers(
         out: impl Write + Send + 'static,
         error: impl Write + Send + 'static,
     ) -> io::Result<Self> {
@@ -88,7 +88,7 @@ impl Output {
         let (done, is_done) = sync_channel(1);
         if self.queue.send(Message::Flush(done)).is_ok() {
             // An error means that the wait timed out.
-            let _ = is_done.recv_timeout(FLUSH_WAIT);
+            let _ = is_done.recv_timeout(FLUSH_TIMEOUT);
         }
     }
 }
@@ -168,7 +168,7 @@ impl<W: Write> Sink<W> {
                 Ok(count) => written += count,
                 Err(error) if error.kind() == ErrorKind::Interrupted => {}
                 // Another process has made the terminal or pipe non-blocking.
-                Err(error) if error.kind() == ErrorKind::WouldBlock => thread::sleep(RETRY_PAUSE),
+                Err(error) if error.kind() == ErrorKind::WouldBlock => thread::sleep(RETRY_BACKOFF),
                 Err(_) => break,
             }
         }
@@ -208,7 +208,7 @@ mod tests {
     #[test]
     fn lines_beyond_a_stalled_reader_are_dropped_and_counted() {
         let (reader, writer) = io::pipe().expect("a pipe");
-        let output = Output::to(io::sink(), writer).expect("a thread");
+        let output = Output::with_writers(io::sink(), writer).expect("a thread");
         let line = format!("{}\n", "x".repeat(1_000));
         for _ in 0..2 * QUEUED_MAX {
             output.print_error(&line);
@@ -224,15 +224,15 @@ mod tests {
     /// A disk with a limited number of free bytes.
     #[derive(Clone, Default)]
     struct Disk {
-        room: Arc<Mutex<usize>>,
+        free_bytes: Arc<Mutex<usize>>,
         text: Arc<Mutex<Vec<u8>>>,
     }
 
     impl Write for Disk {
         fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-            let mut room = self.room.lock().expect("whole");
-            let count = bytes.len().min(*room);
-            *room -= count;
+            let mut free_bytes = self.free_bytes.lock().expect("whole");
+            let count = bytes.len().min(*free_bytes);
+            *free_bytes -= count;
             self.text.lock().expect("whole").extend(&bytes[..count]);
             if count == 0 { Err(ErrorKind::StorageFull.into()) } else { Ok(count) }
         }
@@ -243,15 +243,15 @@ mod tests {
     }
 
     #[test]
-    fn lines_that_a_full_disk_refused_are_counted_once_there_is_room() {
+    fn lines_lost_to_a_full_disk_are_reported_once_there_is_space() {
         let disk = Disk::default();
-        let output = Output::to(disk.clone(), disk.clone()).expect("a thread");
-        *disk.room.lock().expect("whole") = 9;
+        let output = Output::with_writers(disk.clone(), disk.clone()).expect("a thread");
+        *disk.free_bytes.lock().expect("whole") = 9;
         for line in ["first\n", "second\n", "third\n"] {
             output.print(line);
         }
         output.flush();
-        *disk.room.lock().expect("whole") = 1_000;
+        *disk.free_bytes.lock().expect("whole") = 1_000;
         output.print("fourth\n");
         output.flush();
         let text = disk.text.lock().expect("whole").clone();

@@ -6,11 +6,11 @@ use ottla_http_server::{Address, is_loopback};
 use ottla_metadata::config::{ServerConfig, list_items};
 use ottla_node::authentication::{ProtocolMap, SecurityProtocol};
 
-use super::beside::Surroundings;
+use super::beside::HostNode;
 use super::http_part::Values;
 
 /// TLS settings that apply to both ends of a connection and do not carry an identity.
-const COMMON: [&str; 7] = [
+const COMMON_TLS_SETTINGS: [&str; 7] = [
     "ssl.cipher.suites",
     "ssl.enabled.protocols",
     "ssl.protocol",
@@ -21,7 +21,7 @@ const COMMON: [&str; 7] = [
 ];
 
 /// TLS settings for a server's certificate and for client authentication.
-const OF_SERVERS: [&str; 7] = [
+const SERVER_TLS_SETTINGS: [&str; 7] = [
     "ssl.client.auth",
     "ssl.key.password",
     "ssl.keystore.certificate.chain",
@@ -32,7 +32,7 @@ const OF_SERVERS: [&str; 7] = [
 ];
 
 /// The setting that controls host name verification.
-pub(super) const HOST_NAMES: &str = "ssl.endpoint.identification.algorithm";
+pub(super) const HOSTNAME_VERIFICATION: &str = "ssl.endpoint.identification.algorithm";
 
 /// The error to report when [`for_users`] finds no suitable listener.
 pub(super) const NO_USERS: &str = "no listener of this node accepts passwords, signed tokens or unauthenticated clients\n  hint: \
@@ -50,7 +50,7 @@ struct Listener<'n> {
     /// The listener's entry in the startup message, without its name.
     address: &'n str,
     /// Whether this is explicitly configured as the inter-broker listener.
-    is_for_brokers: bool,
+    is_inter_broker: bool,
 }
 
 impl<'n> Listener<'n> {
@@ -65,59 +65,59 @@ impl<'n> Listener<'n> {
         let is_for_clients = |name: &str| {
             !controllers.iter().any(|controller| controller.eq_ignore_ascii_case(name))
         };
-        let of_brokers = ["inter.broker.listener.name", "security.inter.broker.protocol"]
+        let inter_broker = ["inter.broker.listener.name", "security.inter.broker.protocol"]
             .into_iter()
-            .find(|key| config.is_given(key))
+            .find(|key| config.is_configured(key))
             .and_then(|key| config.text(key));
         let listener = |(name, address): (&'n str, &'n str)| {
-            let protocol = protocols.of(&name.to_uppercase()).ok()?;
-            let is_for_brokers =
-                of_brokers.is_some_and(|brokers| brokers.trim().eq_ignore_ascii_case(name));
-            let listener = Self { name, protocol, config, address, is_for_brokers };
+            let protocol = protocols.protocol_for(&name.to_uppercase()).ok()?;
+            let is_inter_broker =
+                inter_broker.is_some_and(|brokers| brokers.trim().eq_ignore_ascii_case(name));
+            let listener = Self { name, protocol, config, address, is_inter_broker };
             is_for_clients(name).then_some(listener)
         };
         let mut all: Vec<Self> = listeners.filter_map(listener).collect();
-        let mut others = all.iter().filter(|listener| !listener.is_for_brokers).peekable();
-        if others.peek().is_some() && others.all(Self::asks_for_login) {
-            all.retain(|listener| !listener.is_for_brokers || listener.asks_for_login());
+        let mut others = all.iter().filter(|listener| !listener.is_inter_broker).peekable();
+        if others.peek().is_some() && others.all(Self::requires_authentication) {
+            all.retain(|listener| !listener.is_inter_broker || listener.requires_authentication());
         }
         all
     }
 
     /// Returns true if clients must authenticate with SASL or a certificate.
-    fn asks_for_login(&self) -> bool {
+    fn requires_authentication(&self) -> bool {
         let client_auth = || self.config.listener(self.name).text("ssl.client.auth");
-        self.protocol.has_login()
-            || self.protocol.has_tls() && client_auth().is_some_and(|wanted| wanted == "required")
+        self.protocol.has_sasl()
+            || self.protocol.has_tls() && client_auth().is_some_and(|mode| mode == "required")
     }
 
     /// Returns true if the listener accepts this security protocol and SASL mechanism.
-    fn takes(&self, protocol: SecurityProtocol, mechanism: &str) -> bool {
+    fn accepts(&self, protocol: SecurityProtocol, mechanism: &str) -> bool {
         let enabled = self.config.listener(self.name).text("sasl.enabled.mechanisms");
         let is_enabled = || list_items(&enabled.unwrap_or_default()).any(|one| one == mechanism);
-        self.protocol == protocol && (!protocol.has_login() || is_enabled())
+        self.protocol == protocol && (!protocol.has_sasl() || is_enabled())
     }
 
     /// Returns the SASL mechanisms that console users can log in with. Users are not supposed to
     /// reach the inter-broker listener, so the console must not offer OAUTHBEARER there if unsigned
     /// tokens are accepted.
     fn mechanisms_for_users(&self) -> Vec<&'static str> {
-        let handler = self.of_tokens("sasl.server.callback.handler.class").unwrap_or_default();
+        let handler = self.oauth_setting("sasl.server.callback.handler.class").unwrap_or_default();
         let is_signed = handler.ends_with(".OAuthBearerValidatorCallbackHandler");
         let mut all = vec!["SCRAM-SHA-512", "SCRAM-SHA-256", "PLAIN"];
-        all.extend((is_signed || !self.is_for_brokers).then_some(BEARER));
-        all.retain(|mechanism| self.protocol.has_login() && self.takes(self.protocol, mechanism));
+        all.extend((is_signed || !self.is_inter_broker).then_some(BEARER));
+        all.retain(|mechanism| self.protocol.has_sasl() && self.accepts(self.protocol, mechanism));
         all
     }
 
     /// Returns the listener's value of an OAUTHBEARER setting.
-    fn of_tokens(&self, key: &str) -> Option<String> {
-        self.config.listener(self.name).of_mechanism(BEARER, key)
+    fn oauth_setting(&self, key: &str) -> Option<String> {
+        self.config.listener(self.name).for_mechanism(BEARER, key)
     }
 
     /// Returns the address for local clients. Secured listeners use the advertised address, because
     /// that is the name in the certificate.
-    fn reachable(&self) -> String {
+    fn local_address(&self) -> String {
         let advertised = self.address.split_once(" (advertised as ");
         match advertised.and_then(|(_, address)| address.strip_suffix(')')?.rsplit_once(':')) {
             Some((host, port)) if self.protocol != SecurityProtocol::Plaintext => {
@@ -127,13 +127,13 @@ impl<'n> Listener<'n> {
                     format!("{host}:{port}")
                 }
             }
-            _ => reachable(self.address),
+            _ => local_address(self.address),
         }
     }
 
     /// Returns the client settings for this listener, excluding credentials.
     fn settings(&self, own: &Values) -> Values {
-        let mut values = Values::from([("bootstrap.servers".to_owned(), self.reachable())]);
+        let mut values = Values::from([("bootstrap.servers".to_owned(), self.local_address())]);
         if self.protocol == SecurityProtocol::Plaintext {
             return values;
         }
@@ -142,8 +142,8 @@ impl<'n> Listener<'n> {
         values.extend(
             common.filter(|(key, _)| !has_truststore || !key.starts_with("ssl.truststore.")),
         );
-        let host_names = value(self.config, self.name, HOST_NAMES);
-        values.extend(host_names.map(|value| (HOST_NAMES.to_owned(), value)));
+        let host_names = value(self.config, self.name, HOSTNAME_VERIFICATION);
+        values.extend(host_names.map(|value| (HOSTNAME_VERIFICATION.to_owned(), value)));
         values.insert("security.protocol".to_owned(), self.protocol.to_string());
         values
     }
@@ -152,21 +152,21 @@ impl<'n> Listener<'n> {
 /// Returns true if the node has client listeners and all of them require authentication.
 pub(super) fn is_secured(config: &ServerConfig, listening: &[String]) -> bool {
     let listeners = Listener::all(config, listening);
-    !listeners.is_empty() && listeners.iter().all(Listener::asks_for_login)
+    !listeners.is_empty() && listeners.iter().all(Listener::requires_authentication)
 }
 
 /// Returns true if remote clients can reach an unauthenticated listener of the node.
 pub(super) fn is_open_to_others(config: &ServerConfig, listening: &[String]) -> bool {
     let listeners = Listener::all(config, listening);
-    let is_for_clients = |one: &Listener<'_>| !one.is_for_brokers || listeners.len() == 1;
-    let is_open = |one: &Listener<'_>| !one.asks_for_login() && !is_loopback(one.address);
+    let is_for_clients = |one: &Listener<'_>| !one.is_inter_broker || listeners.len() == 1;
+    let is_open = |one: &Listener<'_>| !one.requires_authentication() && !is_loopback(one.address);
     listeners.iter().any(|listener| is_for_clients(listener) && is_open(listener))
 }
 
 /// Warns if an unauthenticated service gives remote machines access that the node's own listeners
 /// do not. `setting` is the name of the service's listener setting.
-pub(super) fn warn_of_open_server(
-    node: Surroundings<'_>,
+pub(super) fn warn_if_unauthenticated(
+    node: HostNode<'_>,
     server: &str,
     setting: &str,
     address: &Address,
@@ -181,13 +181,13 @@ pub(super) fn warn_of_open_server(
 }
 
 /// Returns true if the client settings under `prefix` authenticate with SASL or a certificate.
-pub(super) fn has_login(values: &Values, prefix: &str) -> bool {
+pub(super) fn has_credentials(values: &Values, prefix: &str) -> bool {
     let protocol = values
         .get(&format!("{prefix}security.protocol"))
-        .and_then(|name| SecurityProtocol::of_name(name));
+        .and_then(|name| SecurityProtocol::from_name(name));
     let certificate = format!("{prefix}ssl.keystore.");
     protocol.is_some_and(|protocol| {
-        protocol.has_login()
+        protocol.has_sasl()
             || protocol.has_tls() && values.keys().any(|key| key.starts_with(&certificate))
     })
 }
@@ -203,13 +203,13 @@ pub(super) fn settings(
     listening: &[String],
     own: &Values,
 ) -> Result<Values> {
-    let given = |key: &str| own.get(key).map(|value| value.trim()).filter(|text| !text.is_empty());
+    let configured = |key: &str| own.get(key).map(|value| value.trim()).filter(|text| !text.is_empty());
     let listeners = Listener::all(config, listening);
-    let Some(name) = given("security.protocol") else {
-        let mut open: Vec<_> = listeners.iter().filter(|one| !one.asks_for_login()).collect();
+    let Some(name) = configured("security.protocol") else {
+        let mut open: Vec<_> = listeners.iter().filter(|one| !one.requires_authentication()).collect();
         open.sort_by_key(|listener| listener.protocol != SecurityProtocol::Plaintext);
         return match open.first() {
-            _ if given("bootstrap.servers").is_some() && !is_secured(config, listening) => {
+            _ if configured("bootstrap.servers").is_some() && !is_secured(config, listening) => {
                 Ok(Values::new())
             }
             Some(open) => Ok(open.settings(own)),
@@ -217,19 +217,19 @@ pub(super) fn settings(
             None => bail!("every client listener of this node requires authentication"),
         };
     };
-    if given("bootstrap.servers").is_some() {
+    if configured("bootstrap.servers").is_some() {
         return Ok(Values::new());
     }
-    let mechanism = given("sasl.mechanism").unwrap_or("GSSAPI");
-    let protocol = SecurityProtocol::of_name(name);
-    let takes = |one: &&Listener<'_>| protocol.is_some_and(|known| one.takes(known, mechanism));
-    let Some(listener) = listeners.iter().find(takes) else {
-        let has_login = protocol.is_some_and(SecurityProtocol::has_login);
-        let by = if has_login { format!(" and {mechanism}") } else { String::new() };
+    let mechanism = configured("sasl.mechanism").unwrap_or("GSSAPI");
+    let protocol = SecurityProtocol::from_name(name);
+    let accepts = |one: &&Listener<'_>| protocol.is_some_and(|known| one.accepts(known, mechanism));
+    let Some(listener) = listeners.iter().find(accepts) else {
+        let has_sasl = protocol.is_some_and(SecurityProtocol::has_sasl);
+        let by = if has_sasl { format!(" and {mechanism}") } else { String::new() };
         bail!("no listener of this node accepts clients with security.protocol={name}{by}");
     };
     let has_certificate = own.keys().any(|key| key.starts_with("ssl.keystore."));
-    if listener.protocol == SecurityProtocol::Ssl && listener.asks_for_login() && !has_certificate {
+    if listener.protocol == SecurityProtocol::Ssl && listener.requires_authentication() && !has_certificate {
         bail!("the listener {} asks its clients for a certificate", listener.name);
     }
     Ok(listener.settings(own))
@@ -249,19 +249,19 @@ pub(super) fn for_users(
 ) -> Option<Values> {
     const NAME_CLAIM: &str = "sasl.oauthbearer.sub.claim.name";
     let mut listeners = Listener::all(config, listening);
-    listeners.retain(|one| !one.asks_for_login() || !one.mechanisms_for_users().is_empty());
+    listeners.retain(|one| !one.requires_authentication() || !one.mechanisms_for_users().is_empty());
     let listener = listeners.iter().min_by_key(|one| {
         let mechanisms = one.mechanisms_for_users();
         let fails_provider = has_provider && !mechanisms.contains(&BEARER);
-        (!one.asks_for_login(), fails_provider, one.is_for_brokers, mechanisms == [BEARER])
+        (!one.requires_authentication(), fails_provider, one.is_inter_broker, mechanisms == [BEARER])
     })?;
     let mut values = listener.settings(&Values::new());
     let mechanisms = listener.mechanisms_for_users();
-    if listener.asks_for_login() {
+    if listener.requires_authentication() {
         values.insert("sasl.mechanism".to_owned(), mechanisms.join(","));
     }
     if mechanisms.contains(&BEARER) {
-        values.extend(listener.of_tokens(NAME_CLAIM).map(|claim| (NAME_CLAIM.to_owned(), claim)));
+        values.extend(listener.oauth_setting(NAME_CLAIM).map(|claim| (NAME_CLAIM.to_owned(), claim)));
     }
     Some(values)
 }
@@ -277,25 +277,25 @@ pub(super) fn common_tls(
     config: &ServerConfig,
     listener: &str,
 ) -> impl Iterator<Item = (String, String)> {
-    given(config, listener, &COMMON)
+    configured_values(config, listener, &COMMON_TLS_SETTINGS)
 }
 
 /// Returns the node's TLS settings for a listener. Unset settings of a configured key store or
 /// trust store are returned as empty strings, so that they are not filled in from another source.
 pub(super) fn tls(config: &ServerConfig, listener: &str) -> Values {
-    let keys = [&OF_SERVERS[..], &COMMON].concat();
-    let given: Values = given(config, listener, &keys).collect();
-    let is_given = |store: &str| given.keys().any(|key| key.starts_with(store));
+    let keys = [&SERVER_TLS_SETTINGS[..], &COMMON_TLS_SETTINGS].concat();
+    let configured: Values = configured_values(config, listener, &keys).collect();
+    let is_configured = |store: &str| configured.keys().any(|key| key.starts_with(store));
     let mut all = Values::new();
-    for store in ["ssl.keystore.", "ssl.truststore."].into_iter().filter(|store| is_given(store)) {
-        let of_store = keys.iter().filter(|key| key.starts_with(store));
-        all.extend(of_store.map(|key| ((*key).to_owned(), String::new())));
+    for store in ["ssl.keystore.", "ssl.truststore."].into_iter().filter(|store| is_configured(store)) {
+        let store_keys = keys.iter().filter(|key| key.starts_with(store));
+        all.extend(store_keys.map(|key| ((*key).to_owned(), String::new())));
     }
-    all.extend(given);
+    all.extend(configured);
     all
 }
 
-fn given(
+fn configured_values(
     config: &ServerConfig,
     listener: &str,
     keys: &[&'static str],
@@ -309,7 +309,7 @@ fn given(
 }
 
 /// Returns the address at which local clients reach a listener.
-pub(super) fn reachable(listening: &str) -> String {
+pub(super) fn local_address(listening: &str) -> String {
     let address = listening.split_once("://").map_or(listening, |(_, address)| address);
     let address = address.split(' ').next().unwrap_or_default();
     match address.rsplit_once(':') {
@@ -362,7 +362,7 @@ mod tests {
             ("PLAINTEXT://0.0.0.0:9092 (advertised as a:1)", "localhost:9092"),
             ("PLAINTEXT://:9092", "localhost:9092"),
         ] {
-            assert_eq!(reachable(listening), address);
+            assert_eq!(local_address(listening), address);
         }
     }
 
@@ -384,7 +384,7 @@ mod tests {
     }
 
     #[test]
-    fn secured_nodes_want_a_login_of_the_clients_own() {
+    fn secured_nodes_require_client_credentials() {
         let all = ["OUT://h:1", "IN://h:2", "CONTROLLER://h:4"];
         let (settings, is_secured) = read(&NODE, &all, &[]);
         assert!(settings.is_err() && is_secured, "{settings:?}");
@@ -411,7 +411,7 @@ mod tests {
     }
 
     #[test]
-    fn listeners_of_brokers_let_in_no_clients_without_a_login() {
+    fn inter_broker_listener_does_not_bypass_authentication() {
         let read = |brokers: &str, listening: &[&str], own: &[(&str, &str)]| {
             let node = [&[("inter.broker.listener.name", brokers)], &NODE[..]].concat();
             let (settings, is_secured) = read(&node, listening, own);
@@ -431,7 +431,7 @@ mod tests {
     }
 
     #[test]
-    fn users_of_the_console_come_to_tokens_with_a_provider_and_never_to_unsigned_ones_of_brokers() {
+    fn console_prefers_oauth_with_a_provider_but_never_unsigned_broker_tokens() {
         let chosen = |brokers: &str, listening: &[&str], has_provider| {
             let mut config = ServerConfig::default();
             config.set_default("inter.broker.listener.name", brokers);
@@ -475,19 +475,19 @@ mod tests {
             (&[("k.security.protocol", "SSL")], false),
             (&[("k.security.protocol", "SSL"), ("k.ssl.keystore.location", "/own")], true),
         ] {
-            assert_eq!(has_login(&values(pairs), "k."), expected, "{pairs:?}");
+            assert_eq!(has_credentials(&values(pairs), "k."), expected, "{pairs:?}");
         }
     }
 
     #[test]
     fn host_names_are_checked_as_the_node_checks_them() {
         let all = ["OPEN://h:5"];
-        let of = |more: &[(&str, &str)]| {
+        let settings_with = |more: &[(&str, &str)]| {
             let (settings, _) = read(&[&NODE[..], more].concat(), &all, &[]);
-            settings.expect("an open listener").get(HOST_NAMES).cloned()
+            settings.expect("an open listener").get(HOSTNAME_VERIFICATION).cloned()
         };
-        assert_eq!(of(&[]), None, "clients check them unless they are told otherwise");
-        assert_eq!(of(&[(HOST_NAMES, "")]), Some(String::new()));
+        assert_eq!(settings_with(&[]), None, "clients check them unless they are told otherwise");
+        assert_eq!(settings_with(&[(HOSTNAME_VERIFICATION, "")]), Some(String::new()));
     }
 
     #[test]

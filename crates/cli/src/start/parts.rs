@@ -16,22 +16,22 @@ use ottla_supervision::panics::Scope;
 use ottla_web_console::ConsoleServer;
 use tokio::runtime::{Builder, Runtime};
 
-use super::beside::{self, Surroundings};
+use super::beside::{self, HostNode};
 use super::tables::{self, Tables};
 use super::{console, registry, sql};
 
 /// The settings that enable a service.
-const SWITCHES: [&str; 5] =
+const ENABLING_SETTINGS: [&str; 5] =
     [registry::LISTENER, sql::LISTENER, console::LISTENER, tables::LISTENER, tables::FILE];
 
 /// The runtime of the embedded services, if any is enabled. It is separate from the node's runtime,
 /// so that a panic in a service task, such as a SQL statement, does not terminate the node.
-pub(super) struct PartsRuntime(Option<Runtime>);
+pub(super) struct ServicesRuntime(Option<Runtime>);
 
-impl PartsRuntime {
+impl ServicesRuntime {
     pub(super) fn new(config: &ServerConfig) -> io::Result<Self> {
         let is_set = |key: &&str| config.text(key).is_some_and(|text| !text.trim().is_empty());
-        if !SWITCHES.iter().any(is_set) {
+        if !ENABLING_SETTINGS.iter().any(is_set) {
             return Ok(Self(None));
         }
         let runtime = Builder::new_multi_thread()
@@ -61,25 +61,25 @@ impl PartsRuntime {
 
 /// The services embedded in a node.
 #[derive(Default)]
-pub(super) struct Parts {
+pub(super) struct EmbeddedServices {
     registry: Option<RegistryServer>,
     sql: Option<SqlServer>,
     console: Option<ConsoleServer>,
     tables: Tables,
 }
 
-impl Parts {
+impl EmbeddedServices {
     /// Starts the enabled services, passing each the addresses of the services started before it.
     pub(super) async fn start(&mut self, node: &Node, config: &ServerConfig, uses_defaults: bool) {
-        let around = Surroundings { config, listening: &node.listening };
-        self.registry = beside::start(around, BTreeMap::new()).await;
-        self.sql = sql::beside_node(around, self.registry.as_ref(), uses_defaults).await;
+        let host = HostNode { config, listening: &node.listening };
+        self.registry = beside::start(host, BTreeMap::new()).await;
+        self.sql = sql::start_embedded(host, self.registry.as_ref(), uses_defaults).await;
         let servers = [
             (ServiceKind::Registry, self.registry.as_ref().map(RegistryServer::urls)),
             (ServiceKind::Sql, self.sql.as_ref().map(SqlServer::urls)),
         ];
-        self.console = console::beside_node(around, servers).await;
-        self.tables = Tables::beside_node(node, around, self.registry.as_ref()).await;
+        self.console = console::start_embedded(host, servers).await;
+        self.tables = Tables::start_embedded(node, host, self.registry.as_ref()).await;
         sql::start_queries(self.sql.as_ref(), config, node.topics());
     }
 
@@ -87,19 +87,19 @@ impl Parts {
     pub(super) fn addresses(&self) -> String {
         let catalog = self.tables.catalog.as_ref();
         let console = self.console.as_ref();
-        let noted = |url: String, asks_for_login: bool| {
-            vec![if asks_for_login { format!("{url} (login required)") } else { url }]
+        let annotate = |url: String, requires_authentication: bool| {
+            vec![if requires_authentication { format!("{url} (login required)") } else { url }]
         };
-        let parts = [
+        let services = [
             ("schemas", self.registry.as_ref().map(RegistryServer::urls)),
             ("SQL", self.sql.as_ref().map(SqlServer::urls)),
-            ("tables", catalog.map(|catalog| noted(catalog.url(), catalog.asks_for_login()))),
-            ("console", console.map(|console| noted(console.url(), console.asks_for_login()))),
+            ("tables", catalog.map(|catalog| annotate(catalog.url(), catalog.requires_authentication()))),
+            ("console", console.map(|console| annotate(console.url(), console.requires_login()))),
         ];
-        let told = |(name, urls): (&str, Option<Vec<String>>)| {
+        let describe = |(name, urls): (&str, Option<Vec<String>>)| {
             Some(format!(", {name} on {}", urls?.join(", ")))
         };
-        parts.into_iter().filter_map(told).collect()
+        services.into_iter().filter_map(describe).collect()
     }
 
     pub(super) async fn stop(self) {

@@ -6,10 +6,10 @@ use std::process::ExitCode;
 use anyhow::Result;
 use ottla_http_server::HttpConfig;
 use ottla_registry_server::{RegistryConfig, RegistryServer};
-use ottla_tool_options::options::{Stop, end};
+use ottla_tool_options::options::{EarlyExit, finish};
 
-use super::beside::Surroundings;
-use super::http_part::{self, HttpPart, Part, Values};
+use super::beside::HostNode;
+use super::http_part::{self, HttpService, ClientService, Values};
 use super::own_client;
 
 /// The node setting that enables the embedded registry.
@@ -32,10 +32,10 @@ pub(crate) fn run(arguments: &[String]) -> ExitCode {
     let file = match arguments {
         [] => None,
         [word] if matches!(word.as_str(), "-h" | "--help") => {
-            return end(Err(Stop::printed(format!("{USAGE}\n"))));
+            return finish(Err(EarlyExit::with_output(format!("{USAGE}\n"))));
         }
         [file] if !file.starts_with('-') => Some(file.as_str()),
-        _ => return end(Err(Stop::with_usage(USAGE, "expected at most one configuration file"))),
+        _ => return finish(Err(EarlyExit::with_usage(USAGE, "expected at most one configuration file"))),
     };
     http_part::run::<RegistryServer>(file, Values::new())
 }
@@ -43,7 +43,7 @@ pub(crate) fn run(arguments: &[String]) -> ExitCode {
 /// Returns the client settings for the embedded registry, prefixed with `prefix`. The result is
 /// empty if the node has no registry.
 pub(super) fn for_clients(
-    node: Surroundings<'_>,
+    node: HostNode<'_>,
     registry: Option<&RegistryServer>,
     prefix: &str,
 ) -> Values {
@@ -53,21 +53,21 @@ pub(super) fn for_clients(
             values.extend(own_client::common_tls(node.config, "registry"));
             // Skip host name verification, because the certificate need not list this local
             // address.
-            values.insert(own_client::HOST_NAMES.to_owned(), String::new());
+            values.insert(own_client::HOSTNAME_VERIFICATION.to_owned(), String::new());
         }
         values.insert("url".to_owned(), url);
     }
     values.into_iter().map(|(key, value)| (format!("{prefix}{key}"), value)).collect()
 }
 
-impl Part for RegistryServer {
+impl ClientService for RegistryServer {
     const NAME: &'static str = "registry";
     const TITLE: &'static str = "its schema registry";
-    const CLIENT: &'static str = "kafkastore.";
+    const CLIENT_PREFIX: &'static str = "kafkastore.";
     const OPTIONS: &'static [&'static str] = &["SCHEMA_REGISTRY_OPTS", "KAFKA_OPTS"];
 }
 
-impl HttpPart for RegistryServer {
+impl HttpService for RegistryServer {
     type Config = RegistryConfig;
 
     const SERVES: &'static str = "schemas";

@@ -38,19 +38,19 @@ impl Signals {
     }
 
     /// Runs a possibly slow startup step, or returns `None` if a shutdown signal arrives first.
-    pub(crate) async fn unless_stopped<T>(&mut self, part: impl Future<Output = T>) -> Option<T> {
+    pub(crate) async fn unless_stopped<T>(&mut self, step: impl Future<Output = T>) -> Option<T> {
         tokio::select! {
             biased;
-            signal = self.stop() => {
+            signal = self.wait_for_stop() => {
                 tracing::info!(signal, "stopping before the start is complete");
                 None
             }
-            done = part => Some(done),
+            done = step => Some(done),
         }
     }
 
     /// Waits for a signal that stops the node, and returns its name.
-    pub(crate) async fn stop(&mut self) -> &'static str {
+    pub(crate) async fn wait_for_stop(&mut self) -> &'static str {
         loop {
             let ignored = tokio::select! {
                 _ = self.terminate.recv() => return "SIGTERM",

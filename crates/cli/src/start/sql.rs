@@ -9,17 +9,17 @@ use ottla_metadata::config::ServerConfig;
 use ottla_node::KnownTopics;
 use ottla_registry_server::RegistryServer;
 use ottla_sql_server::{SqlConfig, SqlServer};
-use ottla_tool_options::options::{Stop, end};
+use ottla_tool_options::options::{EarlyExit, finish};
 
-use super::beside::{self, Surroundings};
-use super::http_part::{self, HttpPart, Part, Values};
+use super::beside::{self, HostNode};
+use super::http_part::{self, HttpService, ClientService, Values};
 use super::registry;
 
 /// The node setting that enables the embedded SQL server.
 pub(crate) const LISTENER: &str = "ottla.sql.listener";
 
 /// The directory for query state, next to the node's partition directories.
-const STATE_FOLDER: &str = "sql-state";
+const STATE_DIRECTORY: &str = "sql-state";
 
 const USAGE: &str = "Runs a SQL server for streams and tables that are stored in Kafka topics.
 
@@ -39,36 +39,36 @@ pub(crate) fn run(arguments: &[String]) -> ExitCode {
     let mut file = None;
     let mut queries = None;
     let mut rest = arguments.iter();
-    let refused = |problem: &str| end(Err(Stop::with_usage(USAGE, problem)));
+    let usage_error = |problem: &str| finish(Err(EarlyExit::with_usage(USAGE, problem)));
     while let Some(argument) = rest.next() {
         match argument.as_str() {
-            "-h" | "--help" => return end(Err(Stop::printed(format!("{USAGE}\n")))),
+            "-h" | "--help" => return finish(Err(EarlyExit::with_output(format!("{USAGE}\n")))),
             "--queries-file" => match rest.next() {
                 Some(path) => queries = Some(path.clone()),
-                None => return refused("--queries-file needs a file"),
+                None => return usage_error("--queries-file needs a file"),
             },
             option if option.starts_with("--queries-file=") => {
                 queries = option.split_once('=').map(|(_, path)| path.to_owned());
             }
             option if option.starts_with('-') => {
-                return refused(&format!("unknown option {option}"));
+                return usage_error(&format!("unknown option {option}"));
             }
             path if file.is_none() => file = Some(path.to_owned()),
-            _ => return refused("only one configuration file is allowed"),
+            _ => return usage_error("only one configuration file is allowed"),
         }
     }
     let others = queries.map(|queries| ("ksql.queries.file".to_owned(), queries));
     http_part::run::<SqlServer>(file.as_deref(), others.into_iter().collect())
 }
 
-impl Part for SqlServer {
+impl ClientService for SqlServer {
     const NAME: &'static str = "sql";
     const TITLE: &'static str = "SQL";
-    const CLIENT: &'static str = "";
+    const CLIENT_PREFIX: &'static str = "";
     const OPTIONS: &'static [&'static str] = &["KSQL_OPTS", "KAFKA_OPTS"];
 }
 
-impl HttpPart for SqlServer {
+impl HttpService for SqlServer {
     type Config = SqlConfig;
 
     const SERVES: &'static str = "SQL";
@@ -77,7 +77,7 @@ impl HttpPart for SqlServer {
     fn read(values: &Values) -> Result<SqlConfig> {
         let (config, warnings) = SqlConfig::from_properties(values)?;
         warnings.iter().for_each(|warning| tracing::warn!("{warning}"));
-        ottla_sql_server::set_server_zone(ottla_tools::own_zone_name());
+        ottla_sql_server::set_server_zone(ottla_tools::local_zone_name());
         Ok(config)
     }
 
@@ -113,16 +113,16 @@ impl HttpPart for SqlServer {
 
 /// Starts the embedded SQL server if it is enabled. `uses_defaults` is true for a node without a
 /// configuration file, which also keeps a processing log of skipped records.
-pub(super) async fn beside_node(
-    node: Surroundings<'_>,
+pub(super) async fn start_embedded(
+    node: HostNode<'_>,
     registry: Option<&RegistryServer>,
     uses_defaults: bool,
 ) -> Option<SqlServer> {
     let mut values = registry::for_clients(node, registry, "ksql.schema.registry.");
     let directories = node.config.text("log.dirs").or_else(|| node.config.text("log.dir"));
     if let Some(first) = directories.and_then(|directories| directories.split(',').next()) {
-        let folder = std::path::Path::new(first.trim()).join(STATE_FOLDER);
-        values.insert("ksql.streams.state.dir".to_owned(), folder.display().to_string());
+        let directory = std::path::Path::new(first.trim()).join(STATE_DIRECTORY);
+        values.insert("ksql.streams.state.dir".to_owned(), directory.display().to_string());
     }
     if uses_defaults {
         for kind in ["topic", "stream"] {
@@ -143,12 +143,12 @@ pub(super) fn start_queries(
 ) {
     if let Some(server) = server {
         let topic = server.command_topic();
-        server.start_queries(async move { topics.created(&topic).await });
+        server.start_queries(async move { topics.wait_for(&topic).await });
         return;
     }
-    let is_wanted =
-        !config.is_given(LISTENER) || config.text(LISTENER).is_some_and(|text| !text.is_empty());
-    if let Some(topic) = topics.find("_confluent-ksql-", "_command_topic").filter(|_| is_wanted) {
+    let is_needed =
+        !config.is_configured(LISTENER) || config.text(LISTENER).is_some_and(|text| !text.is_empty());
+    if let Some(topic) = topics.find("_confluent-ksql-", "_command_topic").filter(|_| is_needed) {
         tracing::warn!(
             topic,
             "this cluster has SQL statements, and SQL is off on this node, so it runs none of their queries; hint: set \

@@ -13,8 +13,8 @@ use ottla_node::{KnownTopics, Node};
 use ottla_object_store::StoreSettings;
 use ottla_registry_server::RegistryServer;
 
-use super::beside::{self, Surroundings};
-use super::http_part::{Part, Values};
+use super::beside::{self, HostNode};
+use super::http_part::{ClientService, Values};
 use super::{own_client, registry};
 
 pub(super) const LISTENER: &str = "ottla.iceberg.listener";
@@ -27,45 +27,45 @@ pub(super) struct Tables {
     pub(super) catalog: Option<CatalogServer>,
 }
 
-impl Part for Tables {
+impl ClientService for Tables {
     const NAME: &'static str = "iceberg";
     const TITLE: &'static str = "the Iceberg table writer";
-    const CLIENT: &'static str = "";
+    const CLIENT_PREFIX: &'static str = "";
     const OPTIONS: &'static [&'static str] = &["KAFKA_OPTS"];
 }
 
 impl Tables {
     /// Starts the enabled components. The node is usable without them, so a failure only causes a
     /// warning.
-    pub(super) async fn beside_node(
+    pub(super) async fn start_embedded(
         node: &Node,
-        around: Surroundings<'_>,
+        host: HostNode<'_>,
         registry: Option<&RegistryServer>,
     ) -> Self {
-        let text = |key| around.config.text(key).filter(|text| !text.trim().is_empty());
+        let text = |key| host.config.text(key).filter(|text| !text.trim().is_empty());
         let listener = text(LISTENER);
-        let is_asked = text(LISTENER).or(text(FILE)).is_some();
+        let is_configured = text(LISTENER).or(text(FILE)).is_some();
         // A node with invalid object storage settings would not have started.
-        let store = ottla_node::store_settings(around.config).ok().flatten();
-        if !is_asked {
+        let store = ottla_node::store_settings(host.config).ok().flatten();
+        if !is_configured {
             if store.is_some() && node.serves_clients {
-                tokio::spawn(warn_of_idle_topics(node.topics()));
+                tokio::spawn(warn_about_unwritten_tables(node.topics()));
             }
             return Self::default();
         }
         let started = async {
             let store = store
                 .context("no object storage is configured\n  hint: set ottla.remote.storage.url")?;
-            let others = registry::for_clients(around, registry, "schema.registry.");
-            let values = beside::settings::<Self>(around, listener.unwrap_or_default(), others)?;
+            let others = registry::for_clients(host, registry, "schema.registry.");
+            let values = beside::settings::<Self>(host, listener.unwrap_or_default(), others)?;
             let (config, warnings) = TablesConfig::from_properties(&values, store.clone())?;
             warnings.iter().for_each(|warning| tracing::warn!("{warning}"));
             let topics = node.topics();
             let guard = |store| node.guard_store(store);
-            let wanted = move || wanted(&topics.image());
-            let writers = TableServer::start(config, node.node_id.0, node.jobs(), guard, wanted)?;
+            let desired = move || desired_tables(&topics.image());
+            let writers = TableServer::start(config, node.node_id.0, node.jobs(), guard, desired)?;
             let catalog = match listener {
-                Some(_) => catalog(around, &values, store).await.inspect_err(beside::warn).ok(),
+                Some(_) => catalog(host, &values, store).await.inspect_err(beside::warn).ok(),
                 None => None,
             };
             anyhow::Ok(Self { writers: Some(writers), catalog })
@@ -85,7 +85,7 @@ impl Tables {
 }
 
 async fn catalog(
-    node: Surroundings<'_>,
+    node: HostNode<'_>,
     values: &Values,
     store: StoreSettings,
 ) -> Result<CatalogServer> {
@@ -95,29 +95,29 @@ async fn catalog(
         let config = CatalogConfig::from_properties(values, store, users)?;
         let catalog = CatalogServer::start(config).await?;
         let address = node.config.text(LISTENER).and_then(|text| Address::parse(text.trim()));
-        if let Some(address) = address.filter(|_| !catalog.asks_for_login()) {
-            own_client::warn_of_open_server(node, "Iceberg catalog", LISTENER, &address);
+        if let Some(address) = address.filter(|_| !catalog.requires_authentication()) {
+            own_client::warn_if_unauthenticated(node, "Iceberg catalog", LISTENER, &address);
         }
         anyhow::Ok(catalog)
     };
     started.await.context("the node writes Iceberg tables, but runs without their catalog")
 }
 
-fn wanted(image: &MetadataImage) -> DesiredTables {
-    let of_topics = image.configs.iter().filter(|(of, _)| of.kind == ResourceType::Topic);
-    let topics = of_topics.filter_map(|(of, values)| {
-        let topic = image.topics.by_name(&of.name)?;
+fn desired_tables(image: &MetadataImage) -> DesiredTables {
+    let topic_configs = image.configs.iter().filter(|(resource, _)| resource.kind == ResourceType::Topic);
+    let topics = topic_configs.filter_map(|(resource, values)| {
+        let topic = image.topics.by_name(&resource.name)?;
         let setting = |key: &str| values.get(key).map(String::as_str);
-        TableTopic::read(&of.name, topic.id, topic.partitions.len() as i32, setting)
+        TableTopic::read(&resource.name, topic.id, topic.partitions.len() as i32, setting)
     });
     DesiredTables { topics: topics.collect(), has_other_brokers: image.brokers.len() > 1 }
 }
 
 /// Warns once for each topic that has an Iceberg table enabled.
-async fn warn_of_idle_topics(topics: KnownTopics) {
+async fn warn_about_unwritten_tables(topics: KnownTopics) {
     let mut warned = BTreeSet::new();
     loop {
-        let names = wanted(&topics.image()).topics.into_iter().map(|topic| topic.name);
+        let names = desired_tables(&topics.image()).topics.into_iter().map(|topic| topic.name);
         let names: BTreeSet<String> = names.collect();
         for topic in names.difference(&warned) {
             tracing::warn!(

@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use ottla_tool_options::options::Stop;
+use ottla_tool_options::options::EarlyExit;
 use rustix::process::Pid;
 use sysinfo::{ProcessRefreshKind, ProcessStatus, ProcessesToUpdate, System, UpdateKind};
 
@@ -15,7 +15,7 @@ pub(super) struct Process {
 }
 
 /// Lists the other processes that this user may inspect, sorted by ID.
-pub(super) fn list() -> Result<Vec<Process>, Stop> {
+pub(super) fn list() -> Result<Vec<Process>, EarlyExit> {
     // With tasks, Linux would list every thread as a process.
     let details = ProcessRefreshKind::nothing()
         .without_tasks()
@@ -33,7 +33,7 @@ pub(super) fn list() -> Result<Vec<Process>, Stop> {
 }
 
 /// Returns true once a process has released its ports and locks: it is gone, or all that remains is a zombie.
-pub(super) fn has_exited(id: Pid) -> Result<bool, Stop> {
+pub(super) fn has_exited(id: Pid) -> Result<bool, EarlyExit> {
     let id = sysinfo::Pid::from_u32(id.as_raw_nonzero().get().unsigned_abs());
     let details = ProcessRefreshKind::nothing().with_tasks();
     let system = inspect(ProcessesToUpdate::Some(&[id]), details)?;
@@ -43,9 +43,9 @@ pub(super) fn has_exited(id: Pid) -> Result<bool, Stop> {
     Ok(process.status() == ProcessStatus::Zombie && !has_threads)
 }
 
-fn inspect(processes: ProcessesToUpdate<'_>, details: ProcessRefreshKind) -> Result<System, Stop> {
+fn inspect(processes: ProcessesToUpdate<'_>, details: ProcessRefreshKind) -> Result<System, EarlyExit> {
     let mut system = System::new().map_err(|error| {
-        Stop::refused(format!(
+        EarlyExit::error(format!(
             "error: cannot list the processes of this machine\n  {error}\n  \
              hint: find the node with `ps` and stop it with `kill`"
         ))

@@ -8,7 +8,7 @@ use ottla_java::order::sort_as_hash_map;
 use ottla_metadata::config::ServerConfig;
 use ottla_node::controller::bootstrap::{self, FIRST_SNAPSHOT, listener_name};
 use ottla_node::{MetaProperties, node_id};
-use ottla_tool_options::options::{Arguments, Stop};
+use ottla_tool_options::options::{Arguments, EarlyExit};
 use ottla_tool_options::output;
 use ottla_tools::features::levels::FeatureLevels;
 use ottla_wire::messages::UserScramCredentialRecord;
@@ -22,15 +22,15 @@ const BOOTSTRAP_FILE: &str = "bootstrap.checkpoint";
 const METADATA_LOG: &str = "__cluster_metadata-0";
 
 /// Runs the subcommand.
-pub(super) fn format(arguments: &Arguments, config: &ServerConfig) -> Result<(), Stop> {
+pub(super) fn format(arguments: &Arguments, config: &ServerConfig) -> Result<(), EarlyExit> {
     let quorum = Quorum::choose(arguments, config)?;
-    let named = arguments.texts("feature");
+    let named = arguments.values("feature");
     let is_dynamic = matches!(quorum, Quorum::Dynamic(_));
-    let levels = FeatureLevels::choose(arguments.text("release-version"), named, is_dynamic)?;
-    let credentials = scram::credentials(arguments.texts("add-scram"), levels.metadata_version)?;
-    let node_id = node_id(config).map_err(|error| Stop::refused(error.to_string()))?;
+    let levels = FeatureLevels::choose(arguments.value("release-version"), named, is_dynamic)?;
+    let credentials = scram::credentials(arguments.values("add-scram"), levels.metadata_version)?;
+    let node_id = node_id(config).map_err(|error| EarlyExit::error(error.to_string()))?;
     let format = Format {
-        cluster_id: arguments.text("cluster-id").unwrap_or_default().to_owned(),
+        cluster_id: arguments.value("cluster-id").unwrap_or_default().to_owned(),
         node_id,
         metadata_directory: metadata_directory(config),
         listener: listener_name(config),
@@ -38,9 +38,9 @@ pub(super) fn format(arguments: &Arguments, config: &ServerConfig) -> Result<(),
         levels,
         credentials,
     };
-    let (formatted, new) = format.sort(directories(config))?;
+    let (formatted, new) = format.split_formatted(directories(config))?;
     if let Some(first) = formatted.first().filter(|_| !arguments.has("ignore-formatted")) {
-        return Err(Stop::refused(format!(
+        return Err(EarlyExit::error(format!(
             "Log directory {} is already formatted. Use --ignore-formatted to ignore this directory and \
              format the others.",
             first.display()
@@ -49,7 +49,7 @@ pub(super) fn format(arguments: &Arguments, config: &ServerConfig) -> Result<(),
     if new.is_empty() {
         return output::line("All of the log directories are already formatted.");
     }
-    output::line(format_args!("Bootstrap metadata: {}", format.shown()))?;
+    output::line(format_args!("Bootstrap metadata: {}", format.describe()))?;
     new.iter().try_for_each(|path| format.write(path))
 }
 
@@ -66,7 +66,7 @@ struct Format {
 impl Format {
     /// Splits `paths` into formatted directories, which must belong to this node, and unformatted
     /// directories.
-    fn sort(&self, paths: Vec<PathBuf>) -> Result<(Vec<PathBuf>, Vec<PathBuf>), Stop> {
+    fn split_formatted(&self, paths: Vec<PathBuf>) -> Result<(Vec<PathBuf>, Vec<PathBuf>), EarlyExit> {
         let mut named: Vec<String> =
             paths.iter().map(|path| path.to_string_lossy().into_owned()).collect();
         sort_as_hash_map(&mut named, |name| name);
@@ -74,14 +74,14 @@ impl Format {
         let mut new = Vec::new();
         for path in named.into_iter().map(PathBuf::from) {
             let properties = MetaProperties::read(&RealDisk, &path)
-                .map_err(|error| Stop::refused(format!("{}: {error}", path.display())))?;
+                .map_err(|error| EarlyExit::error(format!("{}: {error}", path.display())))?;
             let Some(properties) = properties else {
                 new.push(path);
                 continue;
             };
             let file = path.join("meta.properties");
             let differs = |key: &str, expected: &str, read: &str| {
-                Stop::refused(format!(
+                EarlyExit::error(format!(
                     "Invalid {key} in: {}. Expected {expected}, but read {read}",
                     file.display()
                 ))
@@ -103,7 +103,7 @@ impl Format {
         Ok((formatted, new))
     }
 
-    fn write(&self, path: &Path) -> Result<(), Stop> {
+    fn write(&self, path: &Path) -> Result<(), EarlyExit> {
         let is_metadata = self.metadata_directory.as_deref() == Some(path);
         let own = self.quorum.voters().iter().find(|voter| voter.id == self.node_id);
         let kind = match (&self.quorum, own) {
@@ -130,7 +130,7 @@ impl Format {
             Ok(properties.write(&RealDisk, path)?)
         });
         written.map_err(|error| {
-            Stop::refused(format!(
+            EarlyExit::error(format!(
                 "Error while writing meta.properties file {}: {error}",
                 path.display()
             ))
@@ -145,7 +145,7 @@ impl Format {
         let now_ms = SystemClock::default().now_ms();
         std::fs::create_dir_all(path)?;
         let levels = self.levels.recorded();
-        let records = bootstrap::first_records(levels, &self.credentials, now_ms)?;
+        let records = bootstrap::bootstrap_checkpoint(levels, &self.credentials, now_ms)?;
         store(&path.join(BOOTSTRAP_FILE), &records)?;
         let voters = self.quorum.voters();
         if is_metadata && !voters.is_empty() {
@@ -159,13 +159,13 @@ impl Format {
     }
 
     /// Formats the bootstrap records as Java prints them.
-    fn shown(&self) -> String {
+    fn describe(&self) -> String {
         let levels = self.levels.recorded();
         let levels = levels.iter().map(|(name, level)| {
             format!("FeatureLevelRecord(name='{name}', featureLevel={level})")
         });
         let records: Vec<String> = levels
-            .chain(self.credentials.iter().map(scram::shown))
+            .chain(self.credentials.iter().map(scram::describe))
             .map(|record| format!("ApiMessageAndVersion({record} at version 0)"))
             .collect();
         format!(

@@ -2,14 +2,14 @@
 
 use ottla_metadata::config::ServerConfig;
 use ottla_node::MetaProperties;
-use ottla_tool_options::options::Stop;
+use ottla_tool_options::options::EarlyExit;
 use ottla_tool_options::output;
 use ottla_world::RealDisk;
 
 use super::directories::directories;
 
 /// Runs the subcommand.
-pub(super) fn info(config: &ServerConfig) -> Result<(), Stop> {
+pub(super) fn info(config: &ServerConfig) -> Result<(), EarlyExit> {
     let mut found = Vec::new();
     let mut problems = Vec::new();
     let mut first: Option<MetaProperties> = None;
@@ -48,7 +48,7 @@ pub(super) fn info(config: &ServerConfig) -> Result<(), Stop> {
     }
     let plural = if problems.len() == 1 { "problem" } else { "problems" };
     output::line(format_args!("Found {plural}:\n  {}\n", problems.join("\n  ")))?;
-    Err(Stop { out: String::new(), err: String::new(), code: 1 })
+    Err(EarlyExit { out: String::new(), err: String::new(), code: 1 })
 }
 
 fn entries(properties: &MetaProperties) -> Vec<String> {

@@ -8,7 +8,7 @@ use ottla_java::date_pattern;
 use ottla_metadata::config::ServerConfig;
 use ottla_metadata::config::tiering::{STORE_URL, SYSTEM_ENABLE};
 use ottla_node::{Restore, RestoreReport, store_settings};
-use ottla_tool_options::options::{Arguments, Stop};
+use ottla_tool_options::options::{Arguments, EarlyExit};
 use ottla_tool_options::output;
 use ottla_world::{OsRandom, RealDisk, SystemClock};
 
@@ -18,7 +18,7 @@ use crate::start::{self, Options};
 const NAMES_MAX: usize = 50;
 
 /// Runs the subcommand.
-pub(super) fn restore(arguments: &Arguments) -> Result<(), Stop> {
+pub(super) fn restore(arguments: &Arguments) -> Result<(), EarlyExit> {
     let (options, config) = node(arguments)?;
     let is_dry_run = arguments.has("dry-run");
     let clock = Arc::new(SystemClock::default());
@@ -28,7 +28,7 @@ pub(super) fn restore(arguments: &Arguments) -> Result<(), Stop> {
     restore.is_forced = arguments.has("force");
     output::log_to_stderr();
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build();
-    let report = runtime.map_err(Stop::refused)?.block_on(restore.run()).map_err(Stop::refused)?;
+    let report = runtime.map_err(EarlyExit::error)?.block_on(restore.run()).map_err(EarlyExit::error)?;
     output::text(summary(&report, is_dry_run))?;
     output::line(if is_dry_run {
         "Nothing was written. After a run without --dry-run:"
@@ -39,20 +39,20 @@ pub(super) fn restore(arguments: &Arguments) -> Result<(), Stop> {
 }
 
 /// Returns the options that the node must be started with, and the resulting configuration.
-fn node(arguments: &Arguments) -> Result<(Options, ServerConfig), Stop> {
-    let overrides = arguments.texts("override").iter().map(|pair| format!("--override={pair}"));
-    let mut options = start::options(&overrides.collect::<Vec<_>>()).map_err(Stop::misused)?;
-    options.file = arguments.text("config").map(str::to_owned);
+fn node(arguments: &Arguments) -> Result<(Options, ServerConfig), EarlyExit> {
+    let overrides = arguments.values("override").iter().map(|pair| format!("--override={pair}"));
+    let mut options = start::options(&overrides.collect::<Vec<_>>()).map_err(EarlyExit::usage_error)?;
+    options.file = arguments.value("config").map(str::to_owned);
     let read = |options: &Options| match start::configuration(options) {
         Ok((config, _)) => Ok(config),
-        Err(error) => Err(Stop::refused(format_args!("{error:#}"))),
+        Err(error) => Err(EarlyExit::error(format_args!("{error:#}"))),
     };
-    let given = read(&options)?;
-    if !given.flag(SYSTEM_ENABLE) {
+    let configured = read(&options)?;
+    if !configured.flag(SYSTEM_ENABLE) {
         options.overrides.push((SYSTEM_ENABLE.to_owned(), "true".to_owned()));
     }
-    let from = arguments.text("from").unwrap_or_default();
-    let named = store_settings(&given).map_err(Stop::refused)?;
+    let from = arguments.value("from").unwrap_or_default();
+    let named = store_settings(&configured).map_err(EarlyExit::error)?;
     let url = named.map(|named| named.url);
     if url.as_ref().is_none_or(|url| url.trim_end_matches('/') != from.trim_end_matches('/')) {
         options.overrides.push((STORE_URL.to_owned(), from.to_owned()));
@@ -69,8 +69,8 @@ fn node(arguments: &Arguments) -> Result<(Options, ServerConfig), Stop> {
 
 fn summary(report: &RestoreReport, is_dry_run: bool) -> String {
     let RestoreReport { cluster_id, url, node_id, .. } = report;
-    let verb = if is_dry_run { "Would restore" } else { "Restored" };
-    let mut text = format!("{verb} cluster {cluster_id} from {url} as node {node_id}\n");
+    let action = if is_dry_run { "Would restore" } else { "Restored" };
+    let mut text = format!("{action} cluster {cluster_id} from {url} as node {node_id}\n");
     let mut row = |name: &str, value: String| {
         let _ = writeln!(text, "  {name:<13}{value}");
     };
@@ -104,7 +104,7 @@ fn summary(report: &RestoreReport, is_dry_run: bool) -> String {
     }
     for (name, meaning, names) in [
         ("empty", "topics with no records in object storage", &report.empty_topics),
-        ("reset", "groups whose offsets were beyond the log end offset", &report.groups_set_back),
+        ("reset", "groups whose offsets were beyond the log end offset", &report.reset_groups),
         ("left out", "per-broker settings", &report.dropped_settings),
         (
             "unknown",

@@ -8,7 +8,7 @@ use ottla_metadata::MetadataVersion;
 use ottla_security::scram::{
     ITERATIONS_DEFAULT, ITERATIONS_MAX, ITERATIONS_MIN, ScramCredential, ScramMechanism,
 };
-use ottla_tool_options::options::Stop;
+use ottla_tool_options::options::EarlyExit;
 use ottla_wire::messages::UserScramCredentialRecord;
 use ottla_world::{OsRandom, Random as _};
 
@@ -20,14 +20,14 @@ const SALT_BYTES: usize = 24;
 pub(super) fn credentials(
     arguments: &[String],
     version: MetadataVersion,
-) -> Result<Vec<UserScramCredentialRecord>, Stop> {
+) -> Result<Vec<UserScramCredentialRecord>, EarlyExit> {
     let records: Vec<_> = arguments
         .iter()
-        .map(|argument| credential(argument).map_err(Stop::refused))
-        .collect::<Result<_, Stop>>()?;
+        .map(|argument| credential(argument).map_err(EarlyExit::error))
+        .collect::<Result<_, EarlyExit>>()?;
     if !records.is_empty() && version < FIRST_VERSION {
         let message = "SCRAM is only supported in metadata.version 3.5-IV2 or later.";
-        return Err(Stop::refused(message));
+        return Err(EarlyExit::error(message));
     }
     Ok(records)
 }
@@ -91,16 +91,16 @@ fn record(
         return Err(format!("Unknown SCRAM configurations: {}", unknown.join(", ")));
     }
     let constant = mechanism.name().replace('-', "_");
-    let refused = |bound: &str, limit: i32| {
+    let out_of_range = |bound: &str, limit: i32| {
         Err(format!(
             "The 'iterations' value must be {bound} {limit} for add-scram using {constant}"
         ))
     };
     if iterations < ITERATIONS_MIN {
-        return refused(">=", ITERATIONS_MIN);
+        return out_of_range(">=", ITERATIONS_MIN);
     }
     if iterations > ITERATIONS_MAX {
-        return refused("<=", ITERATIONS_MAX);
+        return out_of_range("<=", ITERATIONS_MAX);
     }
     let salt = salt.unwrap_or_else(|| {
         let mut salt = vec![0; SALT_BYTES];
@@ -120,7 +120,7 @@ fn record(
 }
 
 /// Formats the record as Java prints it, with the secrets hidden.
-pub(super) fn shown(record: &UserScramCredentialRecord) -> String {
+pub(super) fn describe(record: &UserScramCredentialRecord) -> String {
     let UserScramCredentialRecord { name, mechanism, iterations, .. } = record;
     format!(
         "UserScramCredentialRecord(name='{name}', mechanism={mechanism}, salt=[hidden], storedKey=[hidden], \
@@ -133,7 +133,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn keys_are_those_of_kafkas_own_tool() {
+    fn keys_match_kafkas_tool() {
         // The expected values come from `kafka-storage.sh format` in Apache Kafka 4.4.0.
         let by_salted_password = "SCRAM-SHA-256=[name=alice,salt=\"MWx2NHBkbnc0ZndxN25vdGN4bTB5eTFrN3E=\",\
              saltedpassword=\"mT0yyUUxnlJaC99HXgRTSYlbuqa4FSGtJCJfTMvjYCE=\",iterations=8192]";

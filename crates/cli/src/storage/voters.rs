@@ -3,7 +3,7 @@
 use ottla_ids::NodeId;
 use ottla_metadata::config::ServerConfig;
 use ottla_node::controller::bootstrap::{Voter, own_voter};
-use ottla_tool_options::options::{Arguments, Stop};
+use ottla_tool_options::options::{Arguments, EarlyExit};
 
 use super::directories::random_id;
 
@@ -18,13 +18,13 @@ pub(super) enum Quorum {
 
 impl Quorum {
     /// Determines the quorum from the command line and the configuration.
-    pub(super) fn choose(arguments: &Arguments, config: &ServerConfig) -> Result<Self, Stop> {
+    pub(super) fn choose(arguments: &Arguments, config: &ServerConfig) -> Result<Self, EarlyExit> {
         let is_controller = config.list("process.roles").iter().any(|role| role == "controller");
         let has_voters = !config.list("controller.quorum.voters").is_empty();
-        let initial = arguments.text("initial-controllers");
+        let initial = arguments.value("initial-controllers");
         let standalone = arguments.has("standalone");
         if has_voters && (standalone || initial.is_some()) {
-            return Err(Stop::refused(
+            return Err(EarlyExit::error(
                 "You cannot specify controller.quorum.voters and format the node with \
                  --initial-controllers or --standalone. If you want to use dynamic quorum, please remove \
                  controller.quorum.voters and specify controller.quorum.bootstrap.servers instead.",
@@ -32,11 +32,11 @@ impl Quorum {
         }
         if let Some(list) = initial {
             let voters = list.split(',').map(str::trim).filter(|entry| !entry.is_empty());
-            return Ok(Self::Dynamic(Some(voters.map(parse).collect::<Result<_, Stop>>()?)));
+            return Ok(Self::Dynamic(Some(voters.map(parse).collect::<Result<_, EarlyExit>>()?)));
         }
         if standalone {
             if !is_controller {
-                return Err(Stop::refused("You can only use --standalone on a controller."));
+                return Err(EarlyExit::error("You can only use --standalone on a controller."));
             }
             return Ok(Self::Dynamic(Some(vec![own(config)])));
         }
@@ -44,7 +44,7 @@ impl Quorum {
             return Ok(if has_voters { Self::Static } else { Self::Dynamic(None) });
         }
         if is_controller && !has_voters {
-            return Err(Stop::refused(
+            return Err(EarlyExit::error(
                 "Because controller.quorum.voters is not set on this controller, you must specify one of \
                  the following: --standalone, --initial-controllers, or --no-initial-controllers.",
             ));
@@ -68,31 +68,31 @@ fn own(config: &ServerConfig) -> Voter {
 }
 
 /// Parses `id@host:port:directory`.
-fn parse(text: &str) -> Result<Voter, Stop> {
-    let refuse = |why: &str| Stop::refused(why);
+fn parse(text: &str) -> Result<Voter, EarlyExit> {
+    let invalid = |why: &str| EarlyExit::error(why);
     let (id, rest) =
-        text.split_once('@').ok_or_else(|| refuse("No @ found in dynamic voter string."))?;
+        text.split_once('@').ok_or_else(|| invalid("No @ found in dynamic voter string."))?;
     let id: NodeId =
-        id.parse().map_err(|_| refuse("Failed to parse node id in dynamic voter string."))?;
+        id.parse().map_err(|_| invalid("Failed to parse node id in dynamic voter string."))?;
     if !id.is_valid() {
-        return Err(Stop::refused(format!(
+        return Err(EarlyExit::error(format!(
             "Invalid negative node id {id} in dynamic voter string."
         )));
     }
     let (host, rest) = match rest.strip_prefix('[') {
         Some(rest) => rest.split_once("]:").ok_or_else(|| {
-            refuse("Hostname began with left bracket, but no right bracket was found.")
+            invalid("Hostname began with left bracket, but no right bracket was found.")
         })?,
         None => rest
             .split_once(':')
-            .ok_or_else(|| refuse("No colon following hostname could be found."))?,
+            .ok_or_else(|| invalid("No colon following hostname could be found."))?,
     };
     let (port, directory) =
-        rest.split_once(':').ok_or_else(|| refuse("No colon following port could be found."))?;
-    let port = port.parse().map_err(|_| refuse("Failed to parse port in dynamic voter string."))?;
+        rest.split_once(':').ok_or_else(|| invalid("No colon following port could be found."))?;
+    let port = port.parse().map_err(|_| invalid("Failed to parse port in dynamic voter string."))?;
     let directory = directory
         .parse()
-        .map_err(|_| refuse("Failed to parse directory ID in dynamic voter string."))?;
+        .map_err(|_| invalid("Failed to parse directory ID in dynamic voter string."))?;
     Ok(Voter { id, directory, host: host.to_owned(), port })
 }
 
@@ -101,7 +101,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn voters_are_parsed_or_refused() {
+    fn voters_are_parsed_or_rejected() {
         let voter = parse("2@[::1]:8082:JEXY6aqzQY-32P5TStzaFg").expect("valid");
         assert_eq!((voter.id, voter.host.as_str(), voter.port), (NodeId(2), "::1", 8082));
         for wrong in

@@ -19,7 +19,7 @@ impl Bucket {
     pub fn start() -> Option<Bucket> {
         let minio = program("minio", "minio-server of conda-forge")?;
         let mut server = Server::prepare();
-        let words = minio::prepare(&minio, server.folder(), server.port).expect("a directory");
+        let words = minio::prepare(&minio, server.directory(), server.port).expect("a directory");
         server.start(Path::new("env"), &words);
         Some(Bucket { server })
     }

@@ -5,7 +5,7 @@ use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
 
 use crate::server::{Server, program};
-use crate::stores::{DEAD_LETTERS, Platform, TEXTS, fixture, headers, json, until};
+use crate::stores::{DEAD_LETTERS, Platform, STRING_CONVERTERS, fixture, headers, json, until};
 
 /// The basic configuration from the upstream connector's manual, except for the address and topic.
 const BASIC: &str = "connector.class=com.clickhouse.kafka.connect.ClickHouseSinkConnector
@@ -50,34 +50,34 @@ impl ClickHouse {
             <users><default><password>xyzzy</password><networks><ip>127.0.0.1</ip></networks>
             <profile>default</profile><quota>default</quota></default></users></yandex>"
         );
-        std::fs::write(server.folder().join("config.xml"), config).expect("the write succeeds");
+        std::fs::write(server.directory().join("config.xml"), config).expect("the write succeeds");
         server.start(&program, &["--config-file=config.xml".to_owned()]);
         Some(ClickHouse { server, secure })
     }
 
     /// Runs a statement and returns the words of the response.
-    fn ask(&self, statement: &str) -> String {
+    fn query(&self, statement: &str) -> String {
         let mut stream =
             TcpStream::connect(("127.0.0.1", self.server.port)).expect("the server is listening");
         let head = format!("POST /?password=xyzzy HTTP/1.0\r\nContent-Length: {}", statement.len());
         stream
             .write_all(format!("{head}\r\n\r\n{statement}").as_bytes())
             .expect("the send succeeds");
-        let mut answer = String::new();
-        stream.read_to_string(&mut answer).expect("the server responds");
-        let (_, body) = answer.split_once("\r\n\r\n").expect("HTTP");
+        let mut response = String::new();
+        stream.read_to_string(&mut response).expect("the server responds");
+        let (_, body) = response.split_once("\r\n\r\n").expect("HTTP");
         body.split_whitespace().collect::<Vec<_>>().join(" ")
     }
 
     fn create(&self, table: &str, columns: &str) {
         let statement = format!("CREATE TABLE {table} ({columns}) ENGINE MergeTree ORDER BY id");
-        assert_eq!(self.ask(&statement), "");
+        assert_eq!(self.query(&statement), "");
     }
 
-    fn expect(&self, query: &str, answer: &str) {
+    fn expect(&self, query: &str, response: &str) {
         until(
-            || format!("{query}: {}", self.ask(query)),
-            |text| text == format!("{query}: {answer}"),
+            || format!("{query}: {}", self.query(query)),
+            |text| text == format!("{query}: {response}"),
         );
     }
 
@@ -93,11 +93,11 @@ impl ClickHouse {
 
 #[test]
 fn basic_configuration_schemas_and_texts_work_as_pasted() {
-    let Some(house) = ClickHouse::start() else { return };
+    let Some(clickhouse) = ClickHouse::start() else { return };
     let platform = Platform::start(&["plain", "typed.rows", "lines"]);
-    house.create("plain", "id UInt32, name Nullable(String), tags Array(String)");
-    house.create("typed", "id Int32, day Date, at DateTime, price Decimal(10, 2), bytes String");
-    house.create("lines", "id UInt32, name String");
+    clickhouse.create("plain", "id UInt32, name Nullable(String), tags Array(String)");
+    clickhouse.create("typed", "id Int32, day Date, at DateTime, price Decimal(10, 2), bytes String");
+    clickhouse.create("lines", "id UInt32, name String");
     let rows =
         [r#"{"id":1,"name":"ä😀","tags":["a"],"unknown":{"a":1}}"#, "", r#"{"id":2,"name":null}"#];
     platform.write("plain", rows.map(|row| ("key", row)));
@@ -110,72 +110,72 @@ fn basic_configuration_schemas_and_texts_work_as_pasted() {
     );
     platform.write("typed.rows", [("key", typed.as_str())]);
     platform.write("lines", [("key", "1,\"a,b\"\n"), ("key", "2,c")]);
-    let plain = house.sink("plain");
+    let plain = clickhouse.sink("plain");
     platform.configure("plain", &plain);
     let with_schemas = "value.converter.schemas.enable=true\ntopic2TableMap=typed.rows=typed";
-    platform.configure("typed", &format!("{}\n{with_schemas}", house.sink("typed.rows")));
+    platform.configure("typed", &format!("{}\n{with_schemas}", clickhouse.sink("typed.rows")));
     platform.configure(
         "lines",
-        &format!("{}\n{TEXTS}\ncustomInsertFormat=true\ninsertFormat=CSV", house.sink("lines")),
+        &format!("{}\n{STRING_CONVERTERS}\ncustomInsertFormat=true\ninsertFormat=CSV", clickhouse.sink("lines")),
     );
     platform.configure("wrong", &format!("{plain}\npassword=xyzzy2"));
     let distrust = format!("jdbcConnectionProperties=?sslrootcert={}", fixture("names.pem"));
     platform.configure("distrustful", &format!("{plain}\n{distrust}"));
-    house.expect("SELECT * FROM plain ORDER BY id", r"1 ä😀 ['a'] 2 \N []");
-    house.expect(
+    clickhouse.expect("SELECT * FROM plain ORDER BY id", r"1 ä😀 ['a'] 2 \N []");
+    clickhouse.expect(
         "SELECT id, day, at, price, hex(bytes) FROM typed",
         "1 2019-04-14 2020-09-13 21:26:40 -2.44 00FF22",
     );
-    house.expect("SELECT * FROM lines ORDER BY id", "1 a,b 2 c");
+    clickhouse.expect("SELECT * FROM lines ORDER BY id", "1 a,b 2 c");
     let worker = platform.worker();
     for (name, reason) in [("wrong", "answered 40"), ("distrustful", "could not connect")] {
         let status = worker.wait_for_states(name, "RUNNING,FAILED");
         assert!(status.contains(reason) && !status.contains("xyzzy"), "{status}");
     }
     let exact = json("exact", &format!("{plain}\nexactlyOnce=true"));
-    let (status, answer) = worker.send("PUT", "/connectors/exact/config", Some(&exact));
-    assert!(status == 400 && answer.contains("KeeperMap"), "{answer}");
+    let (status, response) = worker.send("PUT", "/connectors/exact/config", Some(&exact));
+    assert!(status == 400 && response.contains("KeeperMap"), "{response}");
 }
 
 #[test]
 fn rows_arrive_over_crashes_bad_records_and_changed_tables() {
-    let Some(mut house) = ClickHouse::start() else { return };
+    let Some(mut clickhouse) = ClickHouse::start() else { return };
     let mut platform = Platform::start(&["rows", "dead"]);
-    let rows = |ids: std::ops::Range<u32>, more: &'static str| {
-        ids.map(move |id| (id.to_string(), format!(r#"{{"id":{id}{more}}}"#)))
+    let rows = |ids: std::ops::Range<u32>, extra: &'static str| {
+        ids.map(move |id| (id.to_string(), format!(r#"{{"id":{id}{extra}}}"#)))
     };
-    house.create("rows", "id UInt16, kind Enum8('a' = 1)");
+    clickhouse.create("rows", "id UInt16, kind Enum8('a' = 1)");
     platform.write("rows", rows(0..100, ""));
     let bad = [r#"{"id":"x"}"#, r#"{"id":70000}"#, r#"{"id":1,"kind":"b"}"#, "7"];
     platform.write("rows", bad.map(|row| ("key", row)));
     platform.write("rows", rows(100..200, ""));
     let clear =
-        format!("{BASIC}\nssl=false\nport={}\ntopics=rows\n{DEAD_LETTERS}", house.server.port);
+        format!("{BASIC}\nssl=false\nport={}\ntopics=rows\n{DEAD_LETTERS}", clickhouse.server.port);
     platform.configure("rows", &clear);
     let dead = platform.read("dead", |records| records.len() >= bad.len());
     let reasons = ["Cannot parse", "outside the range", "Unknown element", "must be a struct"];
-    for (letter, reason) in dead.iter().zip(reasons) {
-        assert!(headers(letter).contains(reason), "{reason}: {}", headers(letter));
+    for (dead_letter, reason) in dead.iter().zip(reasons) {
+        assert!(headers(dead_letter).contains(reason), "{reason}: {}", headers(dead_letter));
     }
-    house.expect("SELECT count(), uniqExact(id) FROM rows", "200 200");
+    clickhouse.expect("SELECT count(), uniqExact(id) FROM rows", "200 200");
 
     // A temporarily missing table produces no dead-letter records.
-    assert_eq!(house.ask("RENAME TABLE rows TO changing"), "");
+    assert_eq!(clickhouse.query("RENAME TABLE rows TO changing"), "");
     platform.write("rows", rows(200..300, r#","new":"x""#));
-    until(|| house.server.log(), |log| log.contains("Code: 60"));
-    assert_eq!(house.ask("ALTER TABLE changing ADD COLUMN new String"), "");
-    assert_eq!(house.ask("RENAME TABLE changing TO rows"), "");
-    house.expect("SELECT count() FROM rows WHERE new = 'x'", "100");
+    until(|| clickhouse.server.log(), |log| log.contains("Code: 60"));
+    assert_eq!(clickhouse.query("ALTER TABLE changing ADD COLUMN new String"), "");
+    assert_eq!(clickhouse.query("RENAME TABLE changing TO rows"), "");
+    clickhouse.expect("SELECT count() FROM rows WHERE new = 'x'", "100");
 
     platform.write("rows", rows(300..400, ""));
-    house.server.kill();
+    clickhouse.server.kill();
     platform.write("rows", rows(400..500, ""));
-    house.server.start_again();
-    house.expect("SELECT uniqExact(id) FROM rows", "500");
+    clickhouse.server.restart();
+    clickhouse.expect("SELECT uniqExact(id) FROM rows", "500");
     platform.write("rows", rows(500..600, ""));
     platform.kill_worker();
     platform.write("rows", rows(600..700, ""));
     platform.start_worker();
-    house.expect("SELECT uniqExact(id) FROM rows", "700");
+    clickhouse.expect("SELECT uniqExact(id) FROM rows", "700");
     platform.worker().wait_for_states("rows", "RUNNING,RUNNING");
 }

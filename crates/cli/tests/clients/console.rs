@@ -10,7 +10,7 @@ const CASES: &str = include_str!("../../../../tests/golden/cli/console/cases.txt
 const EXPECTED: &str = include_str!("../../../../tests/golden/cli/console/expected.txt");
 
 #[test]
-fn console_tools_output_equals_apaches() {
+fn console_tools_output_matches_apache_kafka() {
     let node = Node::start();
     let mut topic = "";
     let mut stdin = Vec::new();
@@ -23,11 +23,11 @@ fn console_tools_output_equals_apaches() {
         } else if let Some(text) = line.strip_prefix("stdin: ") {
             stdin = unescape(text);
         } else {
-            let (verb, rest) = line.split_once(':').expect("verb: options");
+            let (subcommand, rest) = line.split_once(':').expect("verb: options");
             let rest = rest.replace("{server}", &node.address).replace("{topic}", topic);
             let mut words: Vec<&str> = rest.split_whitespace().collect();
-            let tool = verb.strip_prefix("bare-").unwrap_or(verb);
-            if tool == verb {
+            let tool = subcommand.strip_prefix("bare-").unwrap_or(subcommand);
+            if tool == subcommand {
                 words.splice(..0, ["--bootstrap-server", &node.address, "--topic", topic]);
             }
             let tool = if tool == "produce" { "console-producer" } else { "console-consumer" };

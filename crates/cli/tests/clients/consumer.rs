@@ -50,9 +50,9 @@ async fn lag_is_known_when_a_partition_comes_back() {
         consumer.assign(&[]).await.expect("assign succeeds");
         consumer.assign(&key).await.expect("assign succeeds");
         consumer.seek(&key[0], 5).expect("assigned");
-        let begun = std::time::Instant::now();
+        let started_at = std::time::Instant::now();
         while consumer.lag(&key[0]) != Some(0) {
-            assert!(begun.elapsed() < POLL, "the lag is {:?}", consumer.lag(&key[0]));
+            assert!(started_at.elapsed() < POLL, "the lag is {:?}", consumer.lag(&key[0]));
             consumer.poll(Duration::from_millis(100)).await.expect("the poll succeeds");
         }
     }
@@ -107,7 +107,7 @@ async fn assigned_partitions_are_read_from_any_position() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn out_of_range_positions_are_reset_or_refused() {
+async fn out_of_range_positions_are_reset_or_rejected() {
     let node = Node::start();
     node.create("t", 1).await;
     node.write("t", 0, 0..3).await;

@@ -7,10 +7,10 @@ use ottla_client::consumer::{Consumer, ConsumerConfig, GroupProtocol, OffsetRese
 use ottla_wire::ErrorCode;
 
 use crate::consumer::{POLL, read, values};
-use crate::group::{Heard, Listener, settle};
+use crate::group::{RebalanceEvents, Listener, settle};
 use crate::node::Node;
 
-const BRIEF: Duration = Duration::from_millis(20);
+const SHORT_POLL: Duration = Duration::from_millis(20);
 
 fn config(node: &Node, group: &str) -> ConsumerConfig {
     ConsumerConfig {
@@ -24,7 +24,7 @@ fn config(node: &Node, group: &str) -> ConsumerConfig {
 async fn until(consumer: &mut Consumer, what: &str, holds: impl Fn(&Consumer) -> bool) {
     let polled = async {
         while !holds(consumer) {
-            consumer.poll(BRIEF).await.expect("the poll succeeds");
+            consumer.poll(SHORT_POLL).await.expect("the poll succeeds");
         }
     };
     tokio::time::timeout(POLL, polled).await.unwrap_or_else(|_| panic!("never: {what}"));
@@ -46,10 +46,10 @@ async fn remaining_members_take_over_partitions() {
         for (partition, first) in [(0, 0), (1, 5), (2, 10), (3, 15)] {
             node.write(name, partition, first..first + 5).await;
         }
-        let heard = Heard::default();
+        let events = RebalanceEvents::default();
         let mut first = Consumer::new(config()).expect("the config is valid");
         first.subscribe([name]).await.expect("subscribe succeeds");
-        first.listen(Listener(Arc::clone(&heard))).expect("subscribed");
+        first.set_rebalance_listener(Listener(Arc::clone(&events))).expect("subscribed");
         assert_eq!(read(&mut first, 20).await.len(), 20, "{name}: all records, each once");
         let before = first.group_metadata().expect("a group");
         assert_eq!(before.member_id.len(), 22, "the member's own id: {before:?}");
@@ -60,7 +60,7 @@ async fn remaining_members_take_over_partitions() {
         let after = first.group_metadata().expect("a group");
         assert_eq!(after.member_id, before.member_id);
         assert!(after.generation > before.generation, "the epoch goes up: {after:?}");
-        let words = heard.lock().expect("no thread panicked").join(" ");
+        let words = events.lock().expect("no thread panicked").join(" ");
         // The very first assignment may be empty.
         let words = words.trim_start_matches("+0 ");
         assert_eq!(words, "+4 -2 +0", "{name}: only what moves is given back");
@@ -107,15 +107,15 @@ async fn patterns_match_topics_created_later() {
 
     let mut wrong = Consumer::new(config(&node, "wrong")).expect("the config is valid");
     wrong.subscribe_regex("[").expect("the client does not validate the pattern");
-    let refused = async {
+    let rejected = async {
         loop {
-            if let Err(error) = wrong.poll(BRIEF).await {
+            if let Err(error) = wrong.poll(SHORT_POLL).await {
                 return error;
             }
         }
     };
     let error =
-        tokio::time::timeout(POLL, refused).await.expect("the coordinator rejects the pattern");
+        tokio::time::timeout(POLL, rejected).await.expect("the coordinator rejects the pattern");
     assert_eq!(error.code(), Some(ErrorCode::InvalidRegularExpression));
 }
 
@@ -130,17 +130,17 @@ async fn static_members_keep_partitions_over_a_restart() {
     first.subscribe(["t"]).await.expect("subscribe succeeds");
     read(&mut first, 2).await;
     let before = first.group_metadata().expect("a group");
-    let mut usurper = Consumer::new(fixed()).expect("the config is valid");
-    usurper.subscribe(["t"]).await.expect("subscribe succeeds");
-    let refused = async {
+    let mut duplicate = Consumer::new(fixed()).expect("the config is valid");
+    duplicate.subscribe(["t"]).await.expect("subscribe succeeds");
+    let rejected = async {
         loop {
-            if let Err(error) = usurper.poll(BRIEF).await {
+            if let Err(error) = duplicate.poll(SHORT_POLL).await {
                 return error;
             }
         }
     };
     let error =
-        tokio::time::timeout(POLL, refused).await.expect("the duplicate instance ID is rejected");
+        tokio::time::timeout(POLL, rejected).await.expect("the duplicate instance ID is rejected");
     assert_eq!(error.code(), Some(ErrorCode::UnreleasedInstanceId));
     first.close(POLL).await.expect("close succeeds");
     node.write("t", 1, 7..8).await;
@@ -159,10 +159,10 @@ async fn fenced_members_are_notified_and_rejoin() {
     node.write("t", 0, 0..3).await;
     let mut config = config(&node, "slow");
     config.poll_interval_max = Duration::from_millis(500);
-    let heard = Heard::default();
+    let events = RebalanceEvents::default();
     let mut consumer = Consumer::new(config).expect("the config is valid");
     consumer.subscribe(["t"]).await.expect("subscribe succeeds");
-    consumer.listen(Listener(Arc::clone(&heard))).expect("subscribed");
+    consumer.set_rebalance_listener(Listener(Arc::clone(&events))).expect("subscribed");
     assert_eq!(values(&read(&mut consumer, 3).await), [0, 1, 2]);
     // A member that does not poll leaves the group, and its commits are then rejected.
     let gone = async {
@@ -174,7 +174,7 @@ async fn fenced_members_are_notified_and_rejoin() {
     };
     tokio::time::timeout(POLL, gone).await.expect("the member leaves the group");
     node.write("t", 1, 8..9).await;
-    let words = || heard.lock().expect("no thread panicked").join(" ");
+    let words = || events.lock().expect("no thread panicked").join(" ");
     let is_back = |own: &Consumer| words().contains("!2") && own.assignment().len() == 2;
     until(&mut consumer, "it is a member again", is_back).await;
 }

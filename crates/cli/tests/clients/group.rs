@@ -12,19 +12,19 @@ use crate::consumer::{POLL, read, values};
 use crate::node::Node;
 
 /// Events of rebalance listeners: `+` assigned, `-` revoked, `!` lost, each with the number of partitions.
-pub type Heard = Arc<Mutex<Vec<String>>>;
+pub type RebalanceEvents = Arc<Mutex<Vec<String>>>;
 
-pub struct Listener(pub Heard);
+pub struct Listener(pub RebalanceEvents);
 
 impl Listener {
-    fn hear(&self, mark: char, partitions: &[TopicPartition]) {
+    fn record(&self, mark: char, partitions: &[TopicPartition]) {
         self.0.lock().expect("no thread panicked").push(format!("{mark}{}", partitions.len()));
     }
 }
 
 impl RebalanceListener for Listener {
     fn assigned(&mut self, partitions: &[TopicPartition]) -> Vec<(TopicPartition, i64)> {
-        self.hear('+', partitions);
+        self.record('+', partitions);
         Vec::new()
     }
 
@@ -32,12 +32,12 @@ impl RebalanceListener for Listener {
         &mut self,
         partitions: &[TopicPartition],
     ) -> Vec<(TopicPartition, OffsetAndMetadata)> {
-        self.hear('-', partitions);
+        self.record('-', partitions);
         Vec::new()
     }
 
     fn lost(&mut self, partitions: &[TopicPartition]) {
-        self.hear('!', partitions);
+        self.record('!', partitions);
     }
 }
 
@@ -82,11 +82,11 @@ async fn remaining_members_take_over_partitions() {
             let partition = i32::try_from(partition).expect("the number is in range");
             node.write(name, partition, 0..5).await;
         }
-        let heard = Heard::default();
+        let events = RebalanceEvents::default();
         let mut first =
             Consumer::new(config(&node, name, &assignors)).expect("the config is valid");
         first.subscribe([name]).await.expect("subscribe succeeds");
-        first.listen(Listener(Arc::clone(&heard))).expect("subscribed");
+        first.set_rebalance_listener(Listener(Arc::clone(&events))).expect("subscribed");
         let alone = read(&mut first, 20).await;
         assert_eq!(alone.len(), 20, "{name}: all records, each once");
         let mut second =
@@ -97,9 +97,9 @@ async fn remaining_members_take_over_partitions() {
         let kept: BTreeSet<_> = first.assignment().into_iter().collect();
         assert!(second.assignment().iter().all(|key| !kept.contains(key)), "{name}");
         let eager = !assignors.iter().all(|assignor| assignor.is_cooperative());
-        let given_back = if eager { "-4" } else { "-2" };
-        let words = heard.lock().expect("no thread panicked").join(" ");
-        assert!(words.contains(given_back), "{name}: {words}");
+        let revoked = if eager { "-4" } else { "-2" };
+        let words = events.lock().expect("no thread panicked").join(" ");
+        assert!(words.contains(revoked), "{name}: {words}");
 
         first.close(POLL).await.expect("close succeeds");
         node.write(name, 0, 50..52).await;
@@ -163,11 +163,11 @@ async fn static_members_keep_partitions_over_a_restart() {
     let metadata = again.group_metadata().expect("a group");
     assert_eq!(metadata.generation, generation, "no rebalance took place");
 
-    let mut usurper = Consumer::new(fixed("one")).expect("the config is valid");
-    usurper.subscribe(["t"]).await.expect("subscribe succeeds");
+    let mut duplicate = Consumer::new(fixed("one")).expect("the config is valid");
+    duplicate.subscribe(["t"]).await.expect("subscribe succeeds");
     let joined = async {
-        while usurper.assignment().is_empty() {
-            usurper.poll(Duration::from_millis(20)).await.expect("the poll succeeds");
+        while duplicate.assignment().is_empty() {
+            duplicate.poll(Duration::from_millis(20)).await.expect("the poll succeeds");
         }
     };
     tokio::time::timeout(POLL, joined).await.expect("the new member gets the partitions");
@@ -183,9 +183,9 @@ async fn static_members_keep_partitions_over_a_restart() {
 }
 
 /// Commits offset 5 for the first partitions that are revoked, and nothing afterward.
-struct HandsOver(bool);
+struct CommitOnRevoke(bool);
 
-impl RebalanceListener for HandsOver {
+impl RebalanceListener for CommitOnRevoke {
     fn revoked(
         &mut self,
         partitions: &[TopicPartition],
@@ -207,7 +207,7 @@ async fn offsets_of_revoked_partitions_are_committed_before_a_member_leaves() {
         ConsumerConfig { auto_commit: None, ..config(&node, "g", &[Assignor::CooperativeSticky]) };
     for leaves in [true, false] {
         let mut first = Consumer::new(config.clone()).expect("the config is valid");
-        first.subscribe_with_listener(["t"], HandsOver(true)).await.expect("subscribe succeeds");
+        first.subscribe_with_listener(["t"], CommitOnRevoke(true)).await.expect("subscribe succeeds");
         let mut second = Consumer::new(config.clone()).expect("the config is valid");
         let timeout = tokio::time::Instant::now() + POLL;
         while first.assignment().len() < 4 {
@@ -240,9 +240,9 @@ async fn members_that_are_removed_while_they_join_lose_their_partitions() {
     let node = Node::start();
     node.create("t", 4).await;
     let config = config(&node, "g", &[Assignor::CooperativeSticky]);
-    let heard = Heard::default();
+    let events = RebalanceEvents::default();
     let mut first = Consumer::new(config.clone()).expect("the config is valid");
-    let listener = Listener(Arc::clone(&heard));
+    let listener = Listener(Arc::clone(&events));
     first.subscribe_with_listener(["t"], listener).await.expect("subscribe succeeds");
     let mut second = Consumer::new(config.clone()).expect("the config is valid");
     second.subscribe(["t"]).await.expect("subscribe succeeds");
@@ -265,7 +265,7 @@ async fn members_that_are_removed_while_they_join_lose_their_partitions() {
     let member = MemberToRemove::MemberId(first.group_metadata().expect("a group").member_id);
     let removed = node.admin().remove_group_members("g", &[member], None).await;
     assert!(removed.expect("the server responds").iter().all(|(_, outcome)| outcome.is_ok()));
-    let words = || heard.lock().expect("no thread panicked").join(" ");
+    let words = || events.lock().expect("no thread panicked").join(" ");
     while !words().contains("!2") {
         assert!(tokio::time::Instant::now() < timeout, "{}", words());
         for consumer in [&mut first, &mut second, &mut third] {

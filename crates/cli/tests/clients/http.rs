@@ -23,7 +23,7 @@ struct Platform {
     /// Dropping the worker kills it with SIGKILL.
     worker: RefCell<Option<Worker>>,
     node: Node,
-    folder: TempDir,
+    directory: TempDir,
     runtime: Runtime,
 }
 
@@ -32,7 +32,7 @@ impl Platform {
         let platform = Platform {
             worker: RefCell::new(None),
             node: Node::start_with(&["group.min.session.timeout.ms=100"]),
-            folder: TempDir::new().expect("temp dir is created"),
+            directory: TempDir::new().expect("temp dir is created"),
             runtime: Runtime::new().expect("the runtime starts"),
         };
         for topic in topics {
@@ -46,21 +46,21 @@ impl Platform {
     fn restart_worker(&self) {
         self.worker.replace(None);
         let settings = ["consumer.session.timeout.ms=6000", "consumer.heartbeat.interval.ms=200"];
-        self.worker.replace(Some(Worker::start(&self.node, self.folder.path(), &settings, &[])));
+        self.worker.replace(Some(Worker::start(&self.node, self.directory.path(), &settings, &[])));
     }
 
-    fn ask(&self, method: &str, path: &str, body: Option<&str>) -> (u16, String) {
+    fn request(&self, method: &str, path: &str, body: Option<&str>) -> (u16, String) {
         self.worker.borrow().as_ref().expect("it is running").send(method, path, body)
     }
 
     fn try_create(&self, name: &str, config: &Value) -> (u16, String) {
         let body = json!({"name": name, "config": config}).to_string();
-        self.ask("POST", "/connectors", Some(&body))
+        self.request("POST", "/connectors", Some(&body))
     }
 
     fn create(&self, name: &str, config: &Value) {
-        let (status, answer) = self.try_create(name, config);
-        assert_eq!(status, 201, "{answer}");
+        let (status, response) = self.try_create(name, config);
+        assert_eq!(status, 201, "{response}");
     }
 
     /// Waits for the states of a connector and its task, and returns its status.
@@ -71,7 +71,7 @@ impl Platform {
     /// Waits until the committed offsets of a connector contain `text`.
     fn wait_for_offset(&self, name: &str, text: &str) {
         let path = format!("/connectors/{name}/offsets");
-        wait(|| self.ask("GET", &path, None).1.contains(text).then_some(()));
+        wait(|| self.request("GET", &path, None).1.contains(text).then_some(()));
     }
 
     /// Writes key-value pairs. An empty string means null.
@@ -100,9 +100,9 @@ impl Platform {
 }
 
 /// Returns a configuration with additional settings.
-fn with(config: &Value, more: Value) -> Value {
+fn with(config: &Value, extra: Value) -> Value {
     let mut config = config.clone();
-    let Value::Object(more) = more else { panic!("an object") };
-    config.as_object_mut().expect("an object").extend(more);
+    let Value::Object(extra) = extra else { panic!("an object") };
+    config.as_object_mut().expect("an object").extend(extra);
     config
 }

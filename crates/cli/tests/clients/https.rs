@@ -38,8 +38,8 @@ fn curl(url: &str, options: &[&str]) -> Result<(u16, String, String), String> {
     if !output.status.success() {
         return Err(String::from_utf8_lossy(&output.stderr).into_owned());
     }
-    let answer = String::from_utf8(output.stdout).expect("valid text");
-    let (head, body) = answer.split_once("\r\n\r\n").expect("the server responds");
+    let response = String::from_utf8(output.stdout).expect("valid text");
+    let (head, body) = response.split_once("\r\n\r\n").expect("the server responds");
     let status = head.split(' ').nth(1).and_then(|status| status.parse().ok());
     Ok((status.expect("a status"), head.to_lowercase(), body.to_owned()))
 }
@@ -55,9 +55,9 @@ fn certificate() -> [String; 4] {
 }
 
 /// Writes a JAAS file whose context has one module with these users.
-fn login_file(folder: &Path, context: &str, class: &str, users: &str) -> String {
-    let jaas = folder.join("jaas.conf");
-    let file = folder.join("users");
+fn login_file(directory: &Path, context: &str, class: &str, users: &str) -> String {
+    let jaas = directory.join("jaas.conf");
+    let file = directory.join("users");
     std::fs::write(&file, users).expect("the write succeeds");
     let text = format!("{context} {{ {class} required file=\"{}\"; }};", file.display());
     std::fs::write(&jaas, text).expect("the write succeeds");
@@ -68,11 +68,11 @@ fn login_file(folder: &Path, context: &str, class: &str, users: &str) -> String 
 struct Process(Child);
 
 impl Process {
-    fn start(verb: &str, folder: &Path, lines: &[String]) -> Process {
-        let file = folder.join(format!("{verb}.properties"));
+    fn start(subcommand: &str, directory: &Path, lines: &[String]) -> Process {
+        let file = directory.join(format!("{subcommand}.properties"));
         std::fs::write(&file, lines.join("\n")).expect("the write succeeds");
         let mut command = ottla();
-        command.arg(verb).arg(file).stdin(Stdio::null()).stdout(Stdio::piped());
+        command.arg(subcommand).arg(file).stdin(Stdio::null()).stdout(Stdio::piped());
         let mut child = command.spawn().expect("the binary starts");
         let mut greeting = String::new();
         let mut output = BufReader::new(child.stdout.take().expect("stdio is piped"));
@@ -110,13 +110,13 @@ fn metrics_are_served_over_https() {
 #[test]
 fn workers_of_connect_know_users_and_certificates() {
     let node = Node::start();
-    let folder = TempDir::new().expect("temp dir is created");
+    let directory = TempDir::new().expect("temp dir is created");
     let public = free_address();
     let admin = free_address();
     let class = "org.apache.kafka.connect.rest.basic.auth.extension.PropertyFileLoginModule";
     let mut settings = stores("listeners.https.");
     settings.extend([
-        login_file(folder.path(), "KafkaConnect", class, "alice=secret\n"),
+        login_file(directory.path(), "KafkaConnect", class, "alice=secret\n"),
         "rest.extension.classes=org.apache.kafka.connect.rest.basic.auth.extension.BasicAuthSecurityRestExtension"
             .to_owned(),
         format!("listeners=https://{public}"),
@@ -125,7 +125,7 @@ fn workers_of_connect_know_users_and_certificates() {
         "response.http.headers.config=set X-Frame-Options: DENY".to_owned(),
     ]);
     let settings: Vec<&str> = settings.iter().map(String::as_str).collect();
-    let _worker = Worker::launch(&node, folder.path(), &settings, &[]);
+    let _worker = Worker::launch(&node, directory.path(), &settings, &[]);
     let url = |path: &str| format!("https://{public}{path}");
     let certificate = certificate();
     let own: Vec<&str> = certificate.iter().map(String::as_str).collect();
@@ -164,7 +164,7 @@ fn workers_of_connect_know_users_and_certificates() {
 #[test]
 fn workers_of_a_group_hand_requests_on_over_https() {
     let node = Node::start();
-    let folder = TempDir::new().expect("temp dir is created");
+    let directory = TempDir::new().expect("temp dir is created");
     let join = |name: &str| {
         let mut settings = stores("listeners.https.");
         let plain = free_address();
@@ -172,7 +172,7 @@ fn workers_of_a_group_hand_requests_on_over_https() {
         settings.push(format!("listeners=http://{plain},https://{secure}"));
         settings.push("rest.advertised.listener=https".to_owned());
         let settings: Vec<&str> = settings.iter().map(String::as_str).collect();
-        let worker = Worker::join_at(&node, folder.path(), name, &settings, &plain);
+        let worker = Worker::join_at(&node, directory.path(), name, &settings, &plain);
         (worker, secure)
     };
     let workers = [join("one"), join("two")];
@@ -196,10 +196,10 @@ fn workers_of_a_group_hand_requests_on_over_https() {
 #[test]
 fn registries_know_users_and_hand_changes_on_over_https() {
     let node = Node::start();
-    let folder = TempDir::new().expect("temp dir is created");
+    let directory = TempDir::new().expect("temp dir is created");
     let users = "alice: secret,admin\nbob: MD5:5ebe2294ecd0e0f08eab7690d2a6ee69,guest\n";
     let class = "org.eclipse.jetty.jaas.spi.PropertyFileLoginModule";
-    let login = login_file(folder.path(), "Registry", class, users);
+    let login = login_file(directory.path(), "Registry", class, users);
     let start = |name: &str| {
         let address = free_address();
         let mut lines = stores("");
@@ -212,7 +212,7 @@ fn registries_know_users_and_hand_changes_on_over_https() {
             "authentication.realm=Registry".to_owned(),
             "authentication.roles=admin,developer".to_owned(),
         ]);
-        let own = folder.path().join(name);
+        let own = directory.path().join(name);
         std::fs::create_dir(&own).expect("creation succeeds");
         (Process::start("registry", &own, &lines), format!("https://{address}"))
     };
@@ -263,20 +263,20 @@ fn registries_know_users_and_hand_changes_on_over_https() {
 #[test]
 fn sql_is_served_over_https_to_users() {
     let node = Node::start();
-    let folder = TempDir::new().expect("temp dir is created");
+    let directory = TempDir::new().expect("temp dir is created");
     let class = "org.eclipse.jetty.jaas.spi.PropertyFileLoginModule";
     let address = free_address();
     let mut lines = stores("");
     lines.extend([
-        login_file(folder.path(), "KsqlServer-Props", class, "alice: secret,user\n"),
+        login_file(directory.path(), "KsqlServer-Props", class, "alice: secret,user\n"),
         format!("listeners=https://{address}"),
         format!("bootstrap.servers={}", node.address),
-        format!("ksql.streams.state.dir={}", folder.path().join("state").display()),
+        format!("ksql.streams.state.dir={}", directory.path().join("state").display()),
         "authentication.method=BASIC".to_owned(),
         "authentication.realm=KsqlServer-Props".to_owned(),
         "authentication.roles=user".to_owned(),
     ]);
-    let _server = Process::start("sql-server", folder.path(), &lines);
+    let _server = Process::start("sql-server", directory.path(), &lines);
     let url = |path: &str| format!("https://{address}{path}");
     let (status, head, body) = curl(&url("/info"), &ALICE).expect("the server responds");
     assert!(
@@ -287,7 +287,7 @@ fn sql_is_served_over_https_to_users() {
     assert!(status == 401 && body.contains(r#""error_code":40100"#), "{body}");
     assert_eq!(self::status(&url("/healthcheck"), &[]), Ok(200));
 
-    let config = folder.path().join("prompt.properties");
+    let config = directory.path().join("prompt.properties");
     std::fs::write(&config, stores("").join("\n")).expect("the write succeeds");
     let prompt = |user: &str| {
         let mut prompt = ottla();

@@ -28,7 +28,7 @@ const SECOND_PASS_MS: i64 = 1_730_615_400_000;
 const HOUR_MS: i64 = 3_600_000;
 
 /// A database, and the parts of its SQL that differ between databases.
-pub struct Subject<'a> {
+pub struct TestDatabase<'a> {
     /// Runs statements, and returns a line for each row.
     pub sql: &'a dyn Fn(&str) -> String,
     /// The connector's connection settings.
@@ -41,7 +41,7 @@ pub struct Subject<'a> {
     pub use_utc: &'a str,
 }
 
-impl Subject<'_> {
+impl TestDatabase<'_> {
     /// Runs all checks.
     pub fn check(&self) {
         let mut platform = Platform::start(&TOPICS);
@@ -54,16 +54,16 @@ impl Subject<'_> {
         self.read_times_keep_their_meaning_over_a_restart(&mut platform);
     }
 
-    fn source(&self, platform: &Platform, name: &str, more: &str) {
+    fn source(&self, platform: &Platform, name: &str, extra: &str) {
         platform.configure(
             name,
-            &format!("{SOURCE}\n{}\ntopic.prefix={name}-\n{more}", self.connection),
+            &format!("{SOURCE}\n{}\ntopic.prefix={name}-\n{extra}", self.connection),
         );
     }
 
     /// A row from the future would move the offset past the rows that come before its time.
     fn new_rows_are_found_on_the_clock_of_the_server(&self, platform: &Platform) {
-        let Subject { sql, local, instant, .. } = self;
+        let TestDatabase { sql, local, instant, .. } = self;
         sql(&format!(
             "CREATE TABLE recent (id int PRIMARY KEY, wall {local} NOT NULL DEFAULT now(), moment {instant} NOT NULL DEFAULT now());
             INSERT INTO recent VALUES (1, now(), now()), (99, now() + interval '2' hour, now() + interval '2' hour)"
@@ -98,7 +98,7 @@ impl Subject<'_> {
     }
 
     fn columns_of_the_mode_are_checked(&self, platform: &Platform) {
-        let Subject { sql, generated, local, .. } = self;
+        let TestDatabase { sql, generated, local, .. } = self;
         sql(&format!(
             "CREATE TABLE numbered (millis bigint NOT NULL, id {generated} PRIMARY KEY, word char(9) NOT NULL, price decimal(5,2) NOT NULL, changed {local} NULL);
             INSERT INTO numbered (millis, word, price, changed) VALUES (1700000000000, '1a', 1.5, NULL), (1700000001000, '2b', 2.5, '2024-01-01')"
@@ -130,7 +130,7 @@ impl Subject<'_> {
     /// The first query's limit falls among the rows of the second timestamp, and the third
     /// timestamp has more rows than the limit.
     fn a_row_limit_skips_no_rows_with_the_same_time(&self, platform: &Platform) {
-        let Subject { sql, local, .. } = self;
+        let TestDatabase { sql, local, .. } = self;
         let seconds = [1, 1, 2, 2, 3, 3, 3, 3, 3, 4];
         let values: Vec<String> = seconds
             .iter()
@@ -154,7 +154,7 @@ impl Subject<'_> {
     }
 
     fn numbered_rows_with_todays_date_are_read_today(&self, platform: &Platform) {
-        let Subject { sql, .. } = self;
+        let TestDatabase { sql, .. } = self;
         sql("CREATE TABLE dated (id int PRIMARY KEY, created date NOT NULL);
             INSERT INTO dated VALUES (1, '2024-01-01'), (2, current_date)");
         let columns = "timestamp.column.name=created\nincrementing.column.name=id";
@@ -169,7 +169,7 @@ impl Subject<'_> {
     }
 
     fn written_times_keep_their_meaning(&self, platform: &Platform) {
-        let Subject { sql, local, instant, use_utc, .. } = self;
+        let TestDatabase { sql, local, instant, use_utc, .. } = self;
         let timestamp = r#""type":"int64","name":"org.apache.kafka.connect.data.Timestamp""#;
         let fields = format!(
             r#"{{"field":"id","type":"int32"}},{{"field":"wall",{timestamp}}},{{"field":"moment",{timestamp}}},{{"field":"parsed","type":"string"}}"#
@@ -218,7 +218,7 @@ impl Subject<'_> {
     }
 
     fn read_times_keep_their_meaning_over_a_restart(&self, platform: &mut Platform) {
-        let Subject { sql, local, instant, use_utc, .. } = self;
+        let TestDatabase { sql, local, instant, use_utc, .. } = self;
         sql(&format!(
             "CREATE TABLE past (id int PRIMARY KEY, wall {local} NOT NULL, moment {instant} NOT NULL)"
         ));

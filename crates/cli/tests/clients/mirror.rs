@@ -41,9 +41,9 @@ async fn read_until(
     let mut consumer = Consumer::new(config.expect("the config is valid")).expect("an address");
     consumer.assign(&[TopicPartition::new(topic, partition)]).await.expect("assigned");
     let mut records = Vec::new();
-    let begun = Instant::now();
+    let started_at = Instant::now();
     while !is_done(&records) {
-        assert!(begun.elapsed() < TIMEOUT, "{topic}-{partition} has only {records:?}");
+        assert!(started_at.elapsed() < TIMEOUT, "{topic}-{partition} has only {records:?}");
         // The topic may not exist yet.
         records.extend(consumer.poll(Duration::from_millis(200)).await.unwrap_or_default());
     }
@@ -72,7 +72,7 @@ async fn a_signal_during_the_start_stops_the_flows_that_have_started() {
     let silent_address = silent.local_addr().expect("the socket is bound").to_string();
     let properties = file(&node.address, &silent_address, "b->a.enabled=true");
     let maker = MirrorMaker::run(MirrorMaker::command(), &properties);
-    maker.logs("Kafka Connect worker started").await;
+    maker.wait_for_log("Kafka Connect worker started").await;
     let log = maker.stop();
     assert!(log.contains("Kafka Connect worker stopped"), "{log}");
 }
@@ -134,7 +134,7 @@ async fn topics_and_groups_are_replicated_over_a_crash() {
 fn committed_records_are_replicated_once_while_workers_are_killed() {
     let a = Node::start();
     let b = Node::start_with(&["group.min.session.timeout.ms=100"]);
-    let folder = TempDir::new().expect("temp dir is created");
+    let directory = TempDir::new().expect("temp dir is created");
     let runtime = tokio::runtime::Runtime::new().expect("the runtime starts");
     let start = |number: u32| {
         let settings = [
@@ -143,7 +143,7 @@ fn committed_records_are_replicated_once_while_workers_are_killed() {
             "key.converter=org.apache.kafka.connect.converters.ByteArrayConverter",
             "value.converter=org.apache.kafka.connect.converters.ByteArrayConverter",
         ];
-        Worker::join(&b, folder.path(), &format!("worker-{number}"), &settings)
+        Worker::join(&b, directory.path(), &format!("worker-{number}"), &settings)
     };
     let config = |level: &str| {
         format!(
@@ -155,13 +155,13 @@ fn committed_records_are_replicated_once_while_workers_are_killed() {
         )
     };
     let mut worker = start(0);
-    let (status, answer) =
+    let (status, response) =
         worker.send("PUT", "/connectors/m/config", Some(&config("read_uncommitted")));
-    assert!(status == 400 && answer.contains("exactly-once semantics"), "{status} {answer}");
+    assert!(status == 400 && response.contains("exactly-once semantics"), "{status} {response}");
     runtime.block_on(a.create("orders", 1));
-    let (status, answer) =
+    let (status, response) =
         worker.send("PUT", "/connectors/m/config", Some(&config("read_committed")));
-    assert_eq!(status, 201, "{answer}");
+    assert_eq!(status, 201, "{response}");
     let mut expected = Vec::new();
     for round in 0..4_u32 {
         let values = round * 1000..round * 1000 + 1000;

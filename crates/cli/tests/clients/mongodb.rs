@@ -10,7 +10,7 @@ use ottla_connectors_mongodb::client::Deployment;
 use tokio::runtime::Runtime;
 
 use crate::server::{Server, program};
-use crate::stores::{DEAD_LETTERS, Platform, TEXTS, fixture, headers, json, until};
+use crate::stores::{DEAD_LETTERS, Platform, STRING_CONVERTERS, fixture, headers, json, until};
 
 const SOURCE: &str = "connector.class=com.mongodb.kafka.connect.MongoSourceConnector";
 const SINK: &str = "connector.class=com.mongodb.kafka.connect.MongoSinkConnector";
@@ -26,19 +26,19 @@ struct Mongo {
 
 impl Mongo {
     /// Starts a server with additional arguments, or returns `None` if MongoDB is not installed.
-    fn start(more: &[&str]) -> Option<Mongo> {
+    fn start(extra: &[&str]) -> Option<Mongo> {
         let program = program("mongod", "micromamba create -c conda-forge mongodb")?;
         let mut server = Server::prepare();
         let both = ["chain.pem", "key.pem"]
             .map(|name| std::fs::read(fixture(name)).expect("the read succeeds"));
-        std::fs::write(server.folder().join("both.pem"), both.concat())
+        std::fs::write(server.directory().join("both.pem"), both.concat())
             .expect("the write succeeds");
         let usual = format!(
             "--dbpath . --bind_ip 127.0.0.1 --port {} --nounixsocket --wiredTigerCacheSizeGB 0.25
             --setParameter diagnosticDataCollectionEnabled=false --setParameter periodicNoopIntervalSecs=1",
             server.port
         );
-        let arguments = usual.split_whitespace().chain(more.iter().copied()).map(str::to_owned);
+        let arguments = usual.split_whitespace().chain(extra.iter().copied()).map(str::to_owned);
         server.start(&program, &arguments.collect::<Vec<_>>());
         Some(Mongo { server, login: "", runtime: Runtime::new().expect("the runtime starts") })
     }
@@ -61,44 +61,44 @@ impl Mongo {
     }
 
     /// Sends a command directly to this server. An error is returned in the `failure` field.
-    fn ask(&self, database: &str, command: &str) -> Document {
+    fn query(&self, database: &str, command: &str) -> Document {
         let uri = format!("mongodb://{}{}/?directConnection=true", self.login, self.address());
         let properties = Properties::from([("connection.uri".to_owned(), uri)]);
         let deployment =
             Deployment::new(&properties, &Settings::default()).expect("the config is valid");
         let reply = self.runtime.block_on(async {
             let mut connection = match self.login {
-                "" => deployment.greet(&deployment.uri.seeds[0]).await?.0,
+                "" => deployment.handshake(&deployment.uri.seeds[0]).await?.0,
                 _ => deployment.connect().await?,
             };
             connection.io_timeout = deployment.uri.socket_timeout;
             connection.run(database, Document::parse(command).expect(command)).await
         });
-        reply.unwrap_or_else(|failure| Document::of("failure", failure.error.message.as_str()))
+        reply.unwrap_or_else(|failure| Document::from_field("failure", failure.error.message.as_str()))
     }
 
     fn run(&self, database: &str, command: &str) {
-        let reply = self.ask(database, command);
+        let reply = self.query(database, command);
         let has_failed = ["failure", "writeErrors"].iter().any(|name| reply.get(name).is_some());
         assert!(!has_failed, "{command}: {}", reply.to_json(Style::Relaxed));
     }
 
     fn await_primary(&self) {
-        let hello = || self.ask("admin", "{hello: 1}").to_json(Style::Relaxed);
+        let hello = || self.query("admin", "{hello: 1}").to_json(Style::Relaxed);
         until(hello, |hello| hello.contains(r#""isWritablePrimary": true"#));
     }
 
     /// Inserts documents with these ids.
-    fn insert(&self, database: &str, collection: &str, ids: std::ops::Range<u32>, more: &str) {
-        let documents: String = ids.map(|id| format!("{{_id: {id}, {more}}},")).collect();
+    fn insert(&self, database: &str, collection: &str, ids: std::ops::Range<u32>, extra: &str) {
+        let documents: String = ids.map(|id| format!("{{_id: {id}, {extra}}},")).collect();
         self.run(database, &format!("{{insert: '{collection}', documents: [{documents}]}}"));
     }
 
     /// Returns all documents of a collection, sorted by ID.
     fn all(&self, database: &str, collection: &str, style: Style) -> String {
         let find = format!("{{find: '{collection}', sort: {{_id: 1}}, batchSize: 10000}}");
-        let reply = self.ask(database, &find);
-        reply.at("cursor.firstBatch").unwrap_or(&Bson::Document(reply.clone())).to_json(style)
+        let reply = self.query(database, &find);
+        reply.get_path("cursor.firstBatch").unwrap_or(&Bson::Document(reply.clone())).to_json(style)
     }
 
     fn expect(&self, database: &str, collection: &str, documents: &str) {
@@ -124,7 +124,7 @@ fn values(records: &[ConsumerRecord]) -> Vec<&str> {
 }
 
 #[test]
-fn quick_start_works_as_pasted_and_streams_outlive_their_collections() {
+fn quick_start_works_as_pasted_and_streams_survive_their_collections() {
     let Some(mongo) = Mongo::primary() else { return };
     let platform = Platform::start(&["quickstart.sampleData", "all", "__mongodb_heartbeats"]);
     let pipeline = r#"[{"$match": {"operationType": "insert"}}, {$addFields : {"fullDocument.travel":"MongoDB Kafka Connector"}}]"#;
@@ -151,7 +151,7 @@ fn quick_start_works_as_pasted_and_streams_outlive_their_collections() {
         poll.await.time.ms=100
         batch.size=1
         server.api.version=1"#;
-    platform.configure("all", &format!("{SOURCE}\n{}\n{everything}\n{TEXTS}", mongo.uri()));
+    platform.configure("all", &format!("{SOURCE}\n{}\n{everything}\n{STRING_CONVERTERS}", mongo.uri()));
     await_offset(&platform, "all", r#""HEARTBEAT":"true""#);
     mongo.run("other", "{delete: 'c', deletes: [{q: {_id: 7}, limit: 1}]}");
     let records = platform.read("all", |records| records.len() >= 3);
@@ -177,8 +177,8 @@ fn a_copy_follows_its_collection_over_crashes_bad_records_and_new_fields() {
     mongo.insert("d", "a", 0..300, "old: NumberDecimal('1.50'), at: {$date: -5}, n: NumberLong(1)");
     mongo.run("d", "{create: 'b', validator: {bad: {$exists: false}}}");
     let source = "database=d\ncollection=a\nstartup.mode=copy_existing\npoll.max.batch.size=7";
-    platform.configure("source", &format!("{SOURCE}\n{}\n{source}\n{TEXTS}", mongo.uri()));
-    let sink = format!("topics=d.a\ndatabase=d\ncollection=b\n{EVENTS}\n{TEXTS}\n{DEAD_LETTERS}");
+    platform.configure("source", &format!("{SOURCE}\n{}\n{source}\n{STRING_CONVERTERS}", mongo.uri()));
+    let sink = format!("topics=d.a\ndatabase=d\ncollection=b\n{EVENTS}\n{STRING_CONVERTERS}\n{DEAD_LETTERS}");
     platform.configure("sink", &format!("{SINK}\n{}\n{sink}", mongo.uri()));
     mongo.expect_copy("d", "a", "b");
 
@@ -193,7 +193,7 @@ fn a_copy_follows_its_collection_over_crashes_bad_records_and_new_fields() {
 
     update(&mongo, "{_id: {$lt: 200}}", "{$set: {new: {a: [1.5]}}, $unset: {old: 1}}");
     mongo.server.kill();
-    mongo.server.start_again();
+    mongo.server.restart();
     mongo.await_primary();
     update(&mongo, "{_id: {$gt: 100}}", "{$inc: {n: 1}}");
     mongo.expect_copy("d", "a", "b");
@@ -213,7 +213,7 @@ fn a_copy_that_is_broken_off_keeps_its_token_and_a_gap_is_an_error() {
     mongo.insert("d", "a", 0..6, "n: 1");
     mongo.insert("d", "a", 6..7, "n: 'text'");
     let source = format!(
-        "{SOURCE}\n{}\n{TEXTS}\ndatabase=d\ncollection=a\noffset.partition.name=p\ncopy.existing=true\nbatch.size=2",
+        "{SOURCE}\n{}\n{STRING_CONVERTERS}\ndatabase=d\ncollection=a\noffset.partition.name=p\ncopy.existing=true\nbatch.size=2",
         mongo.uri()
     );
     let failing = r#"output.format.value=schema
@@ -239,8 +239,8 @@ fn a_copy_that_is_broken_off_keeps_its_token_and_a_gap_is_an_error() {
     let worker = platform.worker();
     worker.send("PUT", "/connectors/source/stop", None);
     worker.wait_for_states("source", "STOPPED");
-    let (status, answer) = worker.send("PATCH", "/connectors/source/offsets", Some(&offsets));
-    assert_eq!(status, 200, "{answer}");
+    let (status, response) = worker.send("PATCH", "/connectors/source/offsets", Some(&offsets));
+    assert_eq!(status, 200, "{response}");
     let other = format!("{source}\ncollection=other\nerrors.tolerance=all");
     platform.configure("source", &other);
     mongo.insert("d", "other", 0..1, "");
@@ -264,12 +264,12 @@ fn connectors_find_the_primary_and_follow_it_when_it_steps_down() {
     );
     let succeed = |mongo: &Mongo, command: &str| {
         until(
-            || mongo.ask("admin", command).to_json(Style::Relaxed),
+            || mongo.query("admin", command).to_json(Style::Relaxed),
             |reply| !reply.contains("failure"),
         )
     };
     succeed(&first, &format!("{{replSetReconfig: {{{set}}}}}"));
-    let common = format!("{}\n{TEXTS}\ndatabase=d", second.uri());
+    let common = format!("{}\n{STRING_CONVERTERS}\ndatabase=d", second.uri());
     let source = "collection=a\npublish.full.document.only=true\npublish.full.document.only.tombstone.on.delete=true";
     platform.configure("source", &format!("{SOURCE}\n{common}\n{source}"));
     let sink = "topics=d.a\ncollection=b\ndelete.on.null.values=true
@@ -286,7 +286,7 @@ fn connectors_find_the_primary_and_follow_it_when_it_steps_down() {
 }
 
 #[test]
-fn writes_go_over_tls_with_logins_that_no_answer_shows() {
+fn writes_go_over_tls_with_hidden_credentials() {
     let root = fixture("root.pem");
     let tls =
         ["--tlsMode", "preferTLS", "--tlsCertificateKeyFile", "both.pem", "--tlsCAFile", &root];
@@ -300,17 +300,17 @@ fn writes_go_over_tls_with_logins_that_no_answer_shows() {
     let platform = Platform::start(&["t", "dead"]);
     let deep = format!("{}1{}", "{a: ".repeat(210), "}".repeat(210));
     platform.write("t", ["{n: 1}", "{to: 'a$b'}", &deep, "{n: 2}"].map(|value| ("key", value)));
-    let sink = |name: &str, login: &str, more: &str| {
+    let sink = |name: &str, login: &str, extra: &str| {
         let keys = fixture("keystore.p12");
         let trusted = fixture("truststore.jks");
         let lines = format!(
-            "{SINK}\n{TEXTS}\ntopics=t\ndatabase=d\ncollection={name}\nmongo.errors.tolerance=data
+            "{SINK}\n{STRING_CONVERTERS}\ntopics=t\ndatabase=d\ncollection={name}\nmongo.errors.tolerance=data
             connection.uri=mongodb://{login}{}/d?tls=true{}
             connection.ssl.truststore={trusted}\nconnection.ssl.truststorePassword=secret
             connection.ssl.keystore={keys}\nconnection.ssl.keystorePassword=secret
             document.id.strategy=com.mongodb.kafka.connect.sink.processor.id.strategy.KafkaMetaDataStrategy
             namespace.mapper=com.mongodb.kafka.connect.sink.namespace.mapping.FieldPathNamespaceMapper
-            namespace.mapper.value.collection.field=to\n{more}",
+            namespace.mapper.value.collection.field=to\n{extra}",
             mongo.address(),
             if login == mongo.login { "&authSource=admin" } else { "" },
         );

@@ -8,7 +8,7 @@ use std::process::{Child, Command};
 use ottla_client::ConsumerRecord;
 
 use crate::server::{Server, program};
-use crate::stores::{DEAD_LETTERS, Platform, TEXTS, fixture, headers, output, until};
+use crate::stores::{DEAD_LETTERS, Platform, STRING_CONVERTERS, fixture, headers, output, until};
 
 const SOURCE: &str = "connector.class=io.confluent.connect.mqtt.MqttSourceConnector";
 const SINK: &str = "connector.class=io.confluent.connect.mqtt.MqttSinkConnector";
@@ -20,7 +20,7 @@ struct Mosquitto(Server);
 impl Mosquitto {
     /// Starts a server with additional configuration lines, or returns `None` if Mosquitto is not
     /// installed.
-    fn start(more: &str) -> Option<Mosquitto> {
+    fn start(extra: &str) -> Option<Mosquitto> {
         program("mosquitto_pub", "apt-get install mosquitto-clients")?;
         let program = program("mosquitto", "apt-get install mosquitto")?;
         let mut server = Server::prepare();
@@ -28,14 +28,14 @@ impl Mosquitto {
         output(
             passwords
                 .args(["-c", "-b", "passwords", "myuser", "mypassword"])
-                .current_dir(server.folder()),
+                .current_dir(server.directory()),
         );
         // When started as root, Mosquitto would switch to a user that cannot read the directory.
         let config = format!(
-            "user root\nlog_type all\npassword_file passwords\n{more}\nlistener {} 127.0.0.1\n",
+            "user root\nlog_type all\npassword_file passwords\n{extra}\nlistener {} 127.0.0.1\n",
             server.port
         );
-        std::fs::write(server.folder().join("mosquitto.conf"), config).expect("the write succeeds");
+        std::fs::write(server.directory().join("mosquitto.conf"), config).expect("the write succeeds");
         server.start(&program, &["-c".to_owned(), "mosquitto.conf".to_owned()]);
         Some(Mosquitto(server))
     }
@@ -52,7 +52,7 @@ impl Mosquitto {
     }
 
     fn publish(&self, topic: &str, numbers: Range<u32>) {
-        let path = self.0.folder().join("lines");
+        let path = self.0.directory().join("lines");
         std::fs::write(&path, texts(numbers).map(|text| text + "\n").collect::<String>())
             .expect("the write succeeds");
         let mut client = self.client("mosquitto_pub", &format!("-q 2 -l -t {topic}"));
@@ -61,7 +61,7 @@ impl Mosquitto {
     }
 
     /// Waits until the log contains `text` at least `count` times.
-    fn logs(&self, text: &str, count: usize) {
+    fn wait_for_log(&self, text: &str, count: usize) {
         until(|| self.0.log(), |log| log.matches(text).count() >= count);
     }
 
@@ -110,8 +110,8 @@ fn quick_starts_work_as_pasted_and_over_tls() {
         format!("{SOURCE}\n{pasted}\nmqtt.topics=my-mqtt-topic\nkafka.topic=mqtt-source-1");
     platform.configure("source-mqtt", &source);
     platform.configure("wrong", &format!("{source}\nmqtt.password=xyzzy"));
-    platform.configure("sink-mqtt", &format!("{SINK}\n{pasted}\ntopics=sink-messages\n{TEXTS}"));
-    server.logs("Sending SUBACK", 1);
+    platform.configure("sink-mqtt", &format!("{SINK}\n{pasted}\ntopics=sink-messages\n{STRING_CONVERTERS}"));
+    server.wait_for_log("Sending SUBACK", 1);
     server.run("mosquitto_pub", "-t my-mqtt-topic -m sample-msg-1");
     let record = platform.read("mqtt-source-1", |records| !records.is_empty()).remove(0);
     let key = r#"{"schema":{"type":"string","optional":false},"payload":"my-mqtt-topic"}"#;
@@ -123,8 +123,8 @@ fn quick_starts_work_as_pasted_and_over_tls() {
     );
     platform.write("sink-messages", [("", "This is my message")]);
     assert_eq!(server.run("mosquitto_sub", "-t sink-messages -C 1 -W 30"), "This is my message\n");
-    let refused = platform.worker().wait_for_states("wrong", "RUNNING,FAILED");
-    assert!(refused.contains("not authorized") && !refused.contains("xyzzy"), "{refused}");
+    let error = platform.worker().wait_for_states("wrong", "RUNNING,FAILED");
+    assert!(error.contains("not authorized") && !error.contains("xyzzy"), "{error}");
 
     let encrypted = format!(
         "{SOURCE}\n{}\nmqtt.server.uri=ssl://127.0.0.1:{port}\nmqtt.topics=+\nmqtt.client.id=secure
@@ -141,7 +141,7 @@ fn quick_starts_work_as_pasted_and_over_tls() {
     platform.worker().send("PUT", "/connectors/encrypted/pause", None);
     platform.worker().wait_for_states("encrypted", "PAUSED,PAUSED");
     let ping = "Received PINGREQ from secure";
-    server.logs(ping, server.0.log().matches(ping).count() + 1);
+    server.wait_for_log(ping, server.0.log().matches(ping).count() + 1);
 }
 
 #[test]
@@ -167,40 +167,40 @@ fn lasting_sessions_lose_nothing_when_node_worker_and_server_are_killed() {
     for qos in [1, 2] {
         platform.configure(&format!("qos{qos}"), &source(qos, "a/#", &server.login()));
     }
-    server.logs("Sending SUBACK", 2);
+    server.wait_for_log("Sending SUBACK", 2);
     server.publish("a/b", 0..30);
     arrive(&platform, 30);
     // The server allows only twenty unacknowledged messages.
-    server.logs("Received PUBACK from ottla-qos1", 30);
-    server.logs("Received PUBCOMP from ottla-qos2", 30);
+    server.wait_for_log("Received PUBACK from ottla-qos1", 30);
+    server.wait_for_log("Received PUBCOMP from ottla-qos2", 30);
 
     // The worker receives messages while no broker is available.
     platform.node.stop();
     server.publish("a/b", 30..45);
-    server.logs("Sending PUBLISH to ottla-qos", 2 * 45);
+    server.wait_for_log("Sending PUBLISH to ottla-qos", 2 * 45);
     platform.kill_worker();
     server.publish("a/c", 45..60);
     // Mosquitto persists a message after it responds to the publisher, but before it responds to
     // another client.
     server.publish("other", 0..1);
     server.0.kill();
-    platform.node.start_again();
+    platform.node.restart();
     platform.start_worker();
-    server.0.start_again();
+    server.0.restart();
     arrive(&platform, 60);
-    server.logs("Sending SUBACK", 4);
+    server.wait_for_log("Sending SUBACK", 4);
 
     // A message that is too large for the topic is skipped, and does not hold up the others.
-    server.0.start_again();
-    server.logs("Sending SUBACK", 6);
-    let large = server.0.folder().join("large");
+    server.0.restart();
+    server.wait_for_log("Sending SUBACK", 6);
+    let large = server.0.directory().join("large");
     std::fs::write(&large, vec![b'x'; 2_000_000]).expect("the write succeeds");
     server.run("mosquitto_pub", &format!("-q 1 -t a/b -f {}", large.display()));
     server.publish("a/b", 60..90);
     arrive(&platform, 90);
 
     platform.configure("qos1", &source(1, "b", &server.login()));
-    server.logs("Received UNSUBSCRIBE from ottla-qos1", 1);
+    server.wait_for_log("Received UNSUBSCRIBE from ottla-qos1", 1);
 }
 
 #[test]
@@ -216,7 +216,7 @@ fn sinks_publish_all_but_bad_records_when_worker_and_server_are_killed() {
     platform.write("t", [("", format!("\"{}\"", "x".repeat(2000)).as_str()), ("", r#"{"new":1}"#)]);
     platform.write("t", records(15..30));
     let sink = format!(
-        "{SINK}\n{}\ntopics=t\nmqtt.qos=2\nmqtt.retained.enabled=false\n{TEXTS}\n{DEAD_LETTERS}
+        "{SINK}\n{}\ntopics=t\nmqtt.qos=2\nmqtt.retained.enabled=false\n{STRING_CONVERTERS}\n{DEAD_LETTERS}
         value.converter=org.apache.kafka.connect.json.JsonConverter\nvalue.converter.schemas.enable=false",
         server.login()
     );
@@ -227,23 +227,23 @@ fn sinks_publish_all_but_bad_records_when_worker_and_server_are_killed() {
     // The subscriber exits only once it has every message. With its own timeout, it would
     // acknowledge messages without printing them.
     let arrive = |server: &Mosquitto, count: u32| {
-        let path = server.0.folder().join("heard");
+        let path = server.0.directory().join("heard");
         let file = File::options().create(true).append(true).open(&path).expect("opened");
         let client = server.client("mosquitto_sub", reader).stdout(file).spawn();
         let _client = Running(client.expect("mosquitto_sub runs"));
-        let heard = || std::fs::read_to_string(&path).expect("the read succeeds");
-        until(heard, |heard| texts(0..count).all(|text| heard.lines().any(|line| line == text)));
+        let events = || std::fs::read_to_string(&path).expect("the read succeeds");
+        until(events, |events| texts(0..count).all(|text| events.lines().any(|line| line == text)));
     };
     arrive(&server, 30);
 
-    server.0.start_again();
+    server.0.restart();
     platform.write("t", records(30..45));
     arrive(&server, 45);
     server.0.kill();
     platform.write("t", records(45..60));
     platform.kill_worker();
     platform.start_worker();
-    server.0.start_again();
+    server.0.restart();
     arrive(&server, 60);
     platform.worker().wait_for_states("t", "RUNNING,RUNNING");
 }

@@ -59,7 +59,7 @@ impl Database {
         let mut install = Command::new(program("mariadb-install-db", "mariadb-server")?);
         install.args(["--no-defaults", "--skip-test-db", "--skip-name-resolve"]);
         install.arg("--auth-root-authentication-method=normal").args(small(true));
-        Database::start(&daemon, FILES.get_or_init(|| first_files(&daemon, install)), true, options)
+        Database::start(&daemon, FILES.get_or_init(|| initial_data_directory(&daemon, install)), true, options)
     }
 
     /// Starts MySQL with additional options, or returns `None` if it is not installed.
@@ -72,28 +72,28 @@ impl Database {
         }
         let mut install = Command::new(&daemon);
         install.args(["--no-defaults", "--initialize-insecure", "--user=root"]).args(small(false));
-        let files = FILES.get_or_init(|| first_files(&daemon, install));
+        let files = FILES.get_or_init(|| initial_data_directory(&daemon, install));
         Database::start(&daemon, files, false, options)
     }
 
     fn start(daemon: &Path, files: &Path, is_mariadb: bool, options: &[&str]) -> Option<Database> {
         let client = program("mariadb", "mariadb-client")?;
         let mut server = Server::prepare();
-        let folder = server.folder().display().to_string();
-        run(Command::new("cp").arg("-R").arg(files).arg(format!("{folder}/data")));
+        let directory = server.directory().display().to_string();
+        run(Command::new("cp").arg("-R").arg(files).arg(format!("{directory}/data")));
         let common = "--no-defaults --user=root --bind-address=127.0.0.1 --skip-name-resolve \
             --server-id=223344 --log-bin=mysql-bin --binlog-format=ROW";
         let own = [
             format!("--port={}", server.port),
-            format!("--datadir={folder}/data"),
-            format!("--socket={folder}/socket"),
-            format!("--tmpdir={folder}"),
+            format!("--datadir={directory}/data"),
+            format!("--socket={directory}/socket"),
+            format!("--tmpdir={directory}"),
         ];
         let mut arguments: Vec<String> = common.split(' ').map(str::to_owned).chain(own).collect();
         arguments.extend(small(is_mariadb).chain(options.iter().copied()).map(str::to_owned));
         server.start(daemon, &arguments);
         let database = Database { is_mariadb, server, client };
-        database.wait_for_answer();
+        database.wait_until_ready();
         database.sql_in("mysql", TUTORIAL).expect("the users are created");
         Some(database)
     }
@@ -123,9 +123,9 @@ impl Database {
     }
 
     /// Restarts the server with the same port and files, killing it first if it is still running.
-    pub fn start_again(&mut self) {
-        self.server.start_again();
-        self.wait_for_answer();
+    pub fn restart(&mut self) {
+        self.server.restart();
+        self.wait_until_ready();
     }
 
     /// Returns the server's output.
@@ -133,10 +133,10 @@ impl Database {
         self.server.log()
     }
 
-    fn wait_for_answer(&self) {
-        let begun = Instant::now();
+    fn wait_until_ready(&self) {
+        let started_at = Instant::now();
         while let Err(error) = self.sql_in("mysql", "SELECT 1") {
-            assert!(begun.elapsed() < WAIT_TIMEOUT, "{error}\n{}", self.log());
+            assert!(started_at.elapsed() < WAIT_TIMEOUT, "{error}\n{}", self.log());
             std::thread::park_timeout(Duration::from_millis(20));
         }
     }
@@ -147,7 +147,7 @@ impl Database {
             .write_all(statements.as_bytes())
             .and_then(|()| input.rewind())
             .expect("the write succeeds");
-        answer(self.client(database).stdin(input))
+        run_client(self.client(database).stdin(input))
     }
 
     /// Returns a command that runs the command-line client as root in `database`.
@@ -156,13 +156,13 @@ impl Database {
         client.args(["--no-defaults", "--user=root", "--batch", "--skip-column-names"]);
         client.args(["--skip-ssl", "--comments", "--default-character-set=utf8mb4"]);
         client.args(["--max-allowed-packet=1G", "--socket"]);
-        client.arg(self.server.folder().join("socket")).arg(database);
+        client.arg(self.server.directory().join("socket")).arg(database);
         client
     }
 }
 
 /// Runs a client and returns the rows or the error that it prints.
-fn answer(client: &mut Command) -> Result<String, String> {
+fn run_client(client: &mut Command) -> Result<String, String> {
     let output = client.output().expect("the client runs");
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).trim_matches('\n').to_owned();
     if output.status.success() { Ok(text(&output.stdout)) } else { Err(text(&output.stderr)) }
@@ -174,16 +174,16 @@ fn small<'a>(is_mariadb: bool) -> impl Iterator<Item = &'a str> {
 
 /// Returns a freshly initialized data directory. Initialization takes seconds, so it is done once
 /// per installed server.
-fn first_files(daemon: &Path, mut install: Command) -> PathBuf {
+fn initial_data_directory(daemon: &Path, mut install: Command) -> PathBuf {
     let kept = Path::new(env!("CARGO_TARGET_TMPDIR"));
     let program = fs::metadata(daemon).expect("a program");
     let files = kept.join(format!("mysql-{}-{}", program.len(), program.mtime()));
     if !files.exists() {
         fs::create_dir_all(kept).expect("a directory");
-        let folder = TempDir::new_in(kept).expect("temp dir is created");
-        let made = folder.path().join("data");
+        let directory = TempDir::new_in(kept).expect("temp dir is created");
+        let made = directory.path().join("data");
         install.arg(format!("--datadir={}", made.display()));
-        run(install.arg(format!("--tmpdir={}", folder.path().display())));
+        run(install.arg(format!("--tmpdir={}", directory.path().display())));
         // Each copy must generate its own server UUID. MariaDB has no such file.
         let _ = fs::remove_file(made.join("auto.cnf"));
         // Another process may have been faster.
@@ -194,6 +194,6 @@ fn first_files(daemon: &Path, mut install: Command) -> PathBuf {
 
 fn run(command: &mut Command) {
     let output = command.output().expect("the program runs");
-    let said = [output.stdout, output.stderr].concat();
-    assert!(output.status.success(), "{command:?}: {}", String::from_utf8_lossy(&said));
+    let printed = [output.stdout, output.stderr].concat();
+    assert!(output.status.success(), "{command:?}: {}", String::from_utf8_lossy(&printed));
 }

@@ -19,7 +19,7 @@ pub fn ottla() -> Command {
 pub struct Node {
     child: Child,
     pub address: String,
-    folder: TempDir,
+    directory: TempDir,
     options: String,
     settings: Vec<String>,
 }
@@ -37,14 +37,14 @@ impl Node {
 
     /// Starts a node with additional settings, and with Java options in `KAFKA_OPTS`.
     pub fn start_with_options(options: &str, settings: &[&str]) -> Node {
-        let folder = TempDir::new().expect("temp dir is created");
+        let directory = TempDir::new().expect("temp dir is created");
         let free = TcpListener::bind("127.0.0.1:0").expect("a free port");
         let address = free.local_addr().expect("the socket is bound").to_string();
         drop(free);
-        let child = Node::launch(&address, &folder, options, settings);
+        let child = Node::launch(&address, &directory, options, settings);
         let options = options.to_owned();
         let settings = settings.iter().map(|s| (*s).to_owned());
-        Node { child, address, folder, options, settings: settings.collect() }
+        Node { child, address, directory, options, settings: settings.collect() }
     }
 
     /// Kills the node but keeps its data.
@@ -54,17 +54,17 @@ impl Node {
     }
 
     /// Starts a stopped node again, with its data and address.
-    pub fn start_again(&mut self) {
+    pub fn restart(&mut self) {
         let settings: Vec<&str> = self.settings.iter().map(String::as_str).collect();
-        self.child = Node::launch(&self.address, &self.folder, &self.options, &settings);
+        self.child = Node::launch(&self.address, &self.directory, &self.options, &settings);
     }
 
-    fn launch(address: &str, folder: &TempDir, options: &str, settings: &[&str]) -> Child {
+    fn launch(address: &str, directory: &TempDir, options: &str, settings: &[&str]) -> Child {
         let mut command = ottla();
         command.arg("start").env("KAFKA_OPTS", options);
         for setting in [
             format!("listeners=PLAINTEXT://{address}"),
-            format!("log.dirs={}", folder.path().join("data").display()),
+            format!("log.dirs={}", directory.path().join("data").display()),
             "group.initial.rebalance.delay.ms=0".to_owned(),
             "offsets.topic.num.partitions=3".to_owned(),
             // `write` uses timestamps from 1970, so the first retention run would delete the
@@ -76,13 +76,13 @@ impl Node {
         for setting in settings {
             command.args(["--override", setting]);
         }
-        command.current_dir(folder.path()).stdin(Stdio::null()).stdout(Stdio::piped());
+        command.current_dir(directory.path()).stdin(Stdio::null()).stdout(Stdio::piped());
         let mut child = command.stderr(Stdio::inherit()).spawn().expect("the binary starts");
         let mut output = BufReader::new(child.stdout.take().expect("stdio is piped"));
-        let mut said = String::new();
-        while !said.contains("stop with") {
-            let size = output.read_line(&mut said).expect("valid text");
-            assert!(size > 0, "the node ended: {said}");
+        let mut printed = String::new();
+        while !printed.contains("stop with") {
+            let size = output.read_line(&mut printed).expect("valid text");
+            assert!(size > 0, "the node ended: {printed}");
         }
         // Drains the rest of its output, so that the pipe does not fill up.
         thread::spawn(move || std::io::copy(&mut output, &mut std::io::sink()));
@@ -104,9 +104,9 @@ impl Node {
     }
 
     pub async fn grow(&self, topic: &str, partitions: i32) {
-        let wanted =
+        let expected =
             NewPartitions { topic: topic.to_owned(), total: partitions, assignments: None };
-        let grown = self.admin().create_partitions(&[wanted], false).await;
+        let grown = self.admin().create_partitions(&[expected], false).await;
         for (name, outcome) in grown.expect("the server responds") {
             outcome.unwrap_or_else(|error| panic!("{name}: {error}"));
         }

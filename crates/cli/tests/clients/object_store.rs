@@ -19,11 +19,11 @@ fn serve_role(listener: &TcpListener) {
     let key = format!(
         r#"{{"AccessKeyId":"{key_id}","SecretAccessKey":"{secret}","Token":"","Expiration":"2999-01-01T00:00:00Z"}}"#
     );
-    for answer in ["token", "role", &key] {
+    for response in ["token", "role", &key] {
         let (mut stream, _) = listener.accept().expect("a request");
         BufReader::new(&stream).lines().find(|line| line.as_ref().is_ok_and(String::is_empty));
         let head = "HTTP/1.1 200 OK\r\nconnection: close\r\ncontent-length";
-        write!(stream, "{head}: {}\r\n\r\n{answer}", answer.len()).expect("a client");
+        write!(stream, "{head}: {}\r\n\r\n{response}", response.len()).expect("a client");
     }
 }
 
@@ -31,9 +31,9 @@ fn serve_role(listener: &TcpListener) {
 async fn a_bucket_keeps_the_contract_and_names_what_is_wrong() {
     let Some(mut bucket) = Bucket::start() else { return };
     let store = bucket.store("below/this");
-    let begun = Instant::now();
+    let started_at = Instant::now();
     while let Err(error) = store.list("", None).await {
-        assert!(begun.elapsed() < Duration::from_secs(120), "{error}\n{}", bucket.server.log());
+        assert!(started_at.elapsed() < Duration::from_secs(120), "{error}\n{}", bucket.server.log());
     }
     contract::check(store.clone(), 3).await;
 
@@ -58,7 +58,7 @@ async fn a_bucket_keeps_the_contract_and_names_what_is_wrong() {
     {
         let error = read(url, Some(secret)).await.expect_err("refused");
         assert!(
-            matches!(&error, StoreError::Refused { detail, .. } if detail.starts_with(code)),
+            matches!(&error, StoreError::Rejected { detail, .. } if detail.starts_with(code)),
             "{error}"
         );
     }

@@ -31,13 +31,13 @@ fn connectors(address: &str) -> Vec<String> {
              connection.url=http://{address}\ntype.name=kafka-connect\n"
         )
     };
-    let own = |name: &str, class: &str, more: &str| {
+    let own = |name: &str, class: &str, extra: &str| {
         format!(
             "name={name}\nconnector.class={class}\nconnection.url=http://{address}\n\
-             key.converter=org.apache.kafka.connect.storage.StringConverter\n{more}\n"
+             key.converter=org.apache.kafka.connect.storage.StringConverter\n{extra}\n"
         )
     };
-    let letters = |topic: &str| {
+    let dead_letters = |topic: &str| {
         format!(
             "errors.tolerance=all\nerrors.deadletterqueue.topic.name={topic}\n\
              errors.deadletterqueue.topic.replication.factor=1\n"
@@ -58,10 +58,10 @@ fn connectors(address: &str) -> Vec<String> {
     vec![
         quick_start("elasticsearch-sink", CONFLUENT),
         quick_start("opensearch-sink", AIVEN),
-        own("orders", CONFLUENT, &format!("{orders}{}", letters("dead"))),
+        own("orders", CONFLUENT, &format!("{orders}{}", dead_letters("dead"))),
         own("users", OLDER_AIVEN, &format!("{plain}{users}")),
         own("hits", AIVEN, hits),
-        own("strict", AIVEN, &format!("{strict}{}", letters("late"))),
+        own("strict", AIVEN, &format!("{strict}{}", dead_letters("late"))),
     ]
 }
 
@@ -74,16 +74,16 @@ fn order(count: usize) -> Option<Value> {
     typed(&[json!({"field": "count", "type": "int32"})], json!({"count": count}))
 }
 
-struct Scene {
+struct Fixture {
     /// `None` while the worker is down.
     worker: Option<Worker>,
     engine: Engine,
     node: Node,
     runtime: Runtime,
-    folder: TempDir,
+    directory: TempDir,
 }
 
-impl Scene {
+impl Fixture {
     /// Starts a worker that commits offsets only on shutdown, so that all records are redelivered
     /// after a crash.
     fn start_worker(&mut self) {
@@ -94,7 +94,7 @@ impl Scene {
             "consumer.session.timeout.ms=6000",
             "consumer.heartbeat.interval.ms=500",
         ];
-        self.worker = Some(Worker::start(&self.node, self.folder.path(), &settings, &files));
+        self.worker = Some(Worker::start(&self.node, self.directory.path(), &settings, &files));
     }
 
     fn write(&self, topic: &str, records: Vec<(Option<&str>, Option<Value>)>) {
@@ -129,13 +129,13 @@ impl Scene {
     fn type_of(&self, index: &str, field: &str) -> Value {
         let mapping = self
             .engine
-            .ask("GET", &format!("/{index}/_mapping"), None)
+            .request("GET", &format!("/{index}/_mapping"), None)
             .expect("the server responds");
         let first = mapping.as_object().and_then(|indices| indices.values().next());
         first.expect("an index")["mappings"]["properties"][field]["type"].clone()
     }
 
-    fn letters(&self, topic: &str) -> Vec<String> {
+    fn dead_letters(&self, topic: &str) -> Vec<String> {
         self.runtime.block_on(committed(&self.node, topic))
     }
 }
@@ -146,32 +146,32 @@ fn documents_follow_their_topics_over_bad_records_new_schemas_and_crashes() {
     let node = Node::start();
     let runtime = Runtime::new().expect("the runtime starts");
     TOPICS.iter().for_each(|topic| runtime.block_on(node.create(topic, 1)));
-    let aliased = engine.ask("PUT", "/kept", Some(r#"{"aliases": {"current": {}}}"#));
+    let aliased = engine.request("PUT", "/kept", Some(r#"{"aliases": {"current": {}}}"#));
     assert_eq!(aliased.expect("the server responds")["acknowledged"], true);
-    let folder = TempDir::new().expect("temp dir is created");
-    let mut scene = Scene { worker: None, engine, node, runtime, folder };
-    scene.start_worker();
-    quick_starts(&scene);
-    let orders = types_and_bad_records(&scene);
-    upserts(&scene);
-    data_stream(&scene);
-    crashes(&mut scene, orders);
+    let directory = TempDir::new().expect("temp dir is created");
+    let mut fixture = Fixture { worker: None, engine, node, runtime, directory };
+    fixture.start_worker();
+    quick_starts(&fixture);
+    let orders = types_and_bad_records(&fixture);
+    upserts(&fixture);
+    data_stream(&fixture);
+    crashes(&mut fixture, orders);
 }
 
-fn quick_starts(scene: &Scene) {
+fn quick_starts(fixture: &Fixture) {
     for topic in &TOPICS[..2] {
         let value =
             |text: &str| typed(&[json!({"field": "f1", "type": "string"})], json!({"f1": text}));
-        scene.write(topic, vec![(None, value("value1")), (None, value("value2"))]);
+        fixture.write(topic, vec![(None, value("value1")), (None, value("value2"))]);
         let first = format!("{topic}+0+0");
         let second = format!("{topic}+0+1");
-        scene.expect(topic, &json!({first: {"f1": "value1"}, second: {"f1": "value2"}}));
-        assert_eq!(scene.type_of(topic, "f1"), "text");
+        fixture.expect(topic, &json!({first: {"f1": "value1"}, second: {"f1": "value2"}}));
+        assert_eq!(fixture.type_of(topic, "f1"), "text");
     }
 }
 
 /// Returns the documents that remain in the index.
-fn types_and_bad_records(scene: &Scene) -> Value {
+fn types_and_bad_records(fixture: &Fixture) -> Value {
     let logical = |name: &str| format!("org.apache.kafka.connect.data.{name}");
     let fields = [
         json!({"field": "count", "type": "int32"}),
@@ -195,26 +195,26 @@ fn types_and_bad_records(scene: &Scene) -> Value {
         (Some("gone"), None),
         (Some("wider"), typed(&wider, json!({"count": 5, "note": "new"}))),
     ];
-    scene.write("Orders", records);
+    fixture.write("Orders", records);
     let documents = json!({
         "full": {"count": 1, "price": 12.34, "at": 1500, "sizes": [{"key": 1, "value": "s"}]},
         "wider": {"count": 5, "note": "new"}});
     for index in ["orders", "current"] {
-        scene.expect(index, &documents);
-        let types = ["count", "price", "at", "note"].map(|field| scene.type_of(index, field));
+        fixture.expect(index, &documents);
+        let types = ["count", "price", "at", "note"].map(|field| fixture.type_of(index, field));
         assert_eq!(types, ["integer", "double", "date", "text"], "{index}");
     }
-    let letters = wait(|| Some(scene.letters("dead")).filter(|letters| letters.len() >= 3));
-    let count = |letter: &String| {
-        serde_json::from_str::<Value>(letter).expect("valid JSON")["payload"]["count"].to_string()
+    let dead_letters = wait(|| Some(fixture.dead_letters("dead")).filter(|dead_letters| dead_letters.len() >= 3));
+    let count = |dead_letter: &String| {
+        serde_json::from_str::<Value>(dead_letter).expect("valid JSON")["payload"]["count"].to_string()
     };
-    let mut counts: Vec<String> = letters.iter().map(count).collect();
+    let mut counts: Vec<String> = dead_letters.iter().map(count).collect();
     counts.sort_unstable();
     assert_eq!(counts, ["\"x\"", "3", "4"]);
     documents
 }
 
-fn upserts(scene: &Scene) {
+fn upserts(fixture: &Fixture) {
     // A deletion at offset 0 or 1 with its offset as version would be older than the first upsert.
     let records = vec![
         (Some("gone"), Some(json!({"name": "a"}))),
@@ -222,8 +222,8 @@ fn upserts(scene: &Scene) {
         (Some("kept"), Some(json!({"name": "b", "text": "long"}))),
         (Some("kept"), Some(json!({"age": 3, "text": "__debezium_unavailable_value"}))),
     ];
-    scene.write("users", records);
-    scene.expect("users", &json!({"kept": {"name": "b", "text": "long", "age": 3}}));
+    fixture.write("users", records);
+    fixture.expect("users", &json!({"kept": {"name": "b", "text": "long", "age": 3}}));
 }
 
 fn visits(count: usize) -> Value {
@@ -236,44 +236,44 @@ fn visits(count: usize) -> Value {
     Value::Object((0..count).map(visit).collect())
 }
 
-fn data_stream(scene: &Scene) {
-    scene.write("hits", vec![(None, order(0))]);
-    scene.expect("web-visits", &visits(1));
+fn data_stream(fixture: &Fixture) {
+    fixture.write("hits", vec![(None, order(0))]);
+    fixture.expect("web-visits", &visits(1));
     let streams =
-        scene.engine.ask("GET", "/_data_stream/web-visits", None).expect("the server responds");
+        fixture.engine.request("GET", "/_data_stream/web-visits", None).expect("the server responds");
     assert_eq!(streams["data_streams"][0]["template"], "web-visits-connector-data-stream-template");
-    assert_eq!(scene.type_of("web-visits", "count"), "integer");
+    assert_eq!(fixture.type_of("web-visits", "count"), "integer");
 }
 
-fn crashes(scene: &mut Scene, mut orders: Value) {
+fn crashes(fixture: &mut Fixture, mut orders: Value) {
     let keys: Vec<String> = (0..KEYS).map(|key| format!("k{key}")).collect();
-    let round = |scene: &Scene, number: usize| {
+    let round = |fixture: &Fixture, number: usize| {
         let each = |value: Option<Value>| -> Vec<(Option<&str>, Option<Value>)> {
             keys.iter().map(|key| (Some(key.as_str()), value.clone())).collect()
         };
-        scene.write("Orders", each(order(number)));
-        scene.write("users", each(Some(json!({"count": number}))));
-        scene.write("hits", vec![(None, order(number))]);
+        fixture.write("Orders", each(order(number)));
+        fixture.write("users", each(Some(json!({"count": number}))));
+        fixture.write("hits", vec![(None, order(number))]);
     };
-    round(scene, 1);
-    scene.expect("web-visits", &visits(2));
-    round(scene, 2);
-    scene.engine.server.kill();
-    assert!(TcpStream::connect(scene.engine.address()).is_err(), "the JVM has outlived its kill");
-    round(scene, 3);
-    scene.worker = None;
+    round(fixture, 1);
+    fixture.expect("web-visits", &visits(2));
+    round(fixture, 2);
+    fixture.engine.server.kill();
+    assert!(TcpStream::connect(fixture.engine.address()).is_err(), "the JVM has outlived its kill");
+    round(fixture, 3);
+    fixture.worker = None;
     // The new worker has to wait for the server.
-    scene.start_worker();
-    scene.engine.server.start_again();
+    fixture.start_worker();
+    fixture.engine.server.restart();
 
     let last = || keys.iter().map(|key| (key.clone(), json!({"count": 3})));
     orders.as_object_mut().expect("documents").extend(last());
     let mut users: Map<String, Value> = last().collect();
     users.insert("kept".to_owned(), json!({"name": "b", "text": "long", "age": 3}));
-    scene.expect("orders", &orders);
-    scene.expect("current", &orders);
-    scene.expect("users", &Value::Object(users));
-    scene.expect("web-visits", &visits(4));
-    assert_eq!(scene.letters("late"), Vec::<String>::new(), "redelivered records do not conflict");
-    assert!(!scene.statuses().contains("FAILED"), "{}", scene.statuses());
+    fixture.expect("orders", &orders);
+    fixture.expect("current", &orders);
+    fixture.expect("users", &Value::Object(users));
+    fixture.expect("web-visits", &visits(4));
+    assert_eq!(fixture.dead_letters("late"), Vec::<String>::new(), "redelivered records do not conflict");
+    assert!(!fixture.statuses().contains("FAILED"), "{}", fixture.statuses());
 }

@@ -32,7 +32,7 @@ const WAIT_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A server in a temporary directory.
 struct Database {
-    folder: TempDir,
+    directory: TempDir,
     programs: PathBuf,
     /// The user and group of the server, which does not run as root.
     owner: (u32, u32),
@@ -56,24 +56,24 @@ impl Database {
             .into_iter()
             .flatten()
             .filter_map(|version| Some(version.ok()?.path().join("bin")))
-            .find(|folder| folder.join("initdb").exists());
+            .find(|directory| directory.join("initdb").exists());
         let Some(programs) = programs else {
             eprintln!("skipped: PostgreSQL is not installed (apt-get install postgresql)");
             return None;
         };
-        let folder = TempDir::new().expect("temp dir is created");
+        let directory = TempDir::new().expect("temp dir is created");
         let own = (number("id", &["-u"])?, number("id", &["-g"])?);
         let owner = match own {
             (0, _) => (number("id", &["-u", "postgres"])?, number("id", &["-g", "postgres"])?),
             own => own,
         };
-        chown(folder.path(), Some(owner.0), Some(owner.1)).expect("the change succeeds");
-        let secret = folder.path().join("password");
+        chown(directory.path(), Some(owner.0), Some(owner.1)).expect("the change succeeds");
+        let secret = directory.path().join("password");
         std::fs::write(&secret, PASSWORD).expect("the write succeeds");
         let port = 5432;
         let settings = Vec::new();
-        let mut database = Database { folder, programs, owner, port, settings, process: None };
-        let data = database.folder.path().join("data");
+        let mut database = Database { directory, programs, owner, port, settings, process: None };
+        let data = database.directory.path().join("data");
         let mut create = database.program("initdb");
         create.arg("-D").arg(data).args(["-U", "admin", "-A", "scram-sha-256", "--no-sync"]);
         create.args(["-E", "UTF8", "--locale=C", "--pwfile"]).arg(secret);
@@ -85,7 +85,7 @@ impl Database {
 
     fn program(&self, name: &str) -> Command {
         let mut command = Command::new(self.programs.join(name));
-        command.stdin(Stdio::null()).current_dir(self.folder.path());
+        command.stdin(Stdio::null()).current_dir(self.directory.path());
         if number("id", &["-u"]) == Some(0) {
             command.gid(self.owner.1).uid(self.owner.0);
         }
@@ -95,8 +95,8 @@ impl Database {
     /// Starts the server again.
     fn resume(&mut self) {
         let mut server = self.program("postgres");
-        server.arg("-D").arg(self.folder.path().join("data"));
-        server.arg("-k").arg(self.folder.path());
+        server.arg("-D").arg(self.directory.path().join("data"));
+        server.arg("-k").arg(self.directory.path());
         for setting in [
             "listen_addresses=",
             "wal_level=logical",
@@ -117,7 +117,7 @@ impl Database {
     /// Makes the server also listen on the loopback address, for TLS connections only.
     fn encrypt(&mut self) {
         self.crash();
-        let data = self.folder.path().join("data");
+        let data = self.directory.path().join("data");
         let path = |name: &str| data.join(name);
         for file in ["chain.pem", "key.pem"] {
             std::fs::copy(Path::new(FIXTURES).join(file), path(file)).expect("copied");
@@ -152,7 +152,7 @@ impl Database {
 
     fn psql(&self, database: &str) -> Command {
         let mut psql = Command::new(self.programs.join("psql"));
-        psql.arg("-h").arg(self.folder.path()).args(["-U", "admin", "-d", database, "-qAt"]);
+        psql.arg("-h").arg(self.directory.path()).args(["-U", "admin", "-d", database, "-qAt"]);
         psql.args(["-p", &self.port.to_string()]);
         psql.args(["-v", "ON_ERROR_STOP=1"]).env("PGPASSWORD", PASSWORD).stdin(Stdio::null());
         psql
@@ -180,12 +180,12 @@ impl Database {
     }
 
     /// Returns the settings of a source connector for `database`.
-    fn source(&self, database: &str, more: &str) -> String {
+    fn source(&self, database: &str, extra: &str) -> String {
         format!(
             "name=source\nconnector.class=io.debezium.connector.postgresql.PostgresConnector\n\
              database.hostname={}\ndatabase.user=admin\ndatabase.password={PASSWORD}\n\
-             database.dbname={database}\ntopic.prefix=srv\nretriable.restart.connector.wait.ms=1000\n{more}\n",
-            self.folder.path().display()
+             database.dbname={database}\ntopic.prefix=srv\nretriable.restart.connector.wait.ms=1000\n{extra}\n",
+            self.directory.path().display()
         )
     }
 }
@@ -209,14 +209,14 @@ fn json(lines: &str) -> String {
 
 /// Reads all of the source's topics until there are `count` records in total.
 async fn read(consumer: &mut Consumer, records: &mut Vec<ConsumerRecord>, count: usize) {
-    let begun = Instant::now();
+    let started_at = Instant::now();
     while records.len() < count {
         let topics: Vec<String> = records
             .iter()
             .map(|record| format!("{} {:?}", record.topic, record.key_str()))
             .collect();
         assert!(
-            begun.elapsed() < WAIT_TIMEOUT,
+            started_at.elapsed() < WAIT_TIMEOUT,
             "{} of {count} records: {topics:#?}",
             records.len()
         );
@@ -258,13 +258,13 @@ fn comparable(json: &Json) -> Json {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn events_are_those_of_debezium() {
+async fn events_match_debezium() {
     let Some(database) = Database::start() else { return };
     let node = Node::start();
-    let folder = TempDir::new().expect("temp dir is created");
+    let directory = TempDir::new().expect("temp dir is created");
     database.query("postgres", "CREATE DATABASE golden");
     database.run("golden", "tables.sql");
-    let worker = Worker::start(&node, folder.path(), &[], &[&database.source("golden", "")]);
+    let worker = Worker::start(&node, directory.path(), &[], &[&database.source("golden", "")]);
     let golden =
         std::fs::read_to_string(Path::new(GOLDEN).join("events.jsonl")).expect("the golden events");
     let expected: Vec<Json> =
@@ -320,25 +320,25 @@ const DIFFERENT: [(&str, &str); 1] =
     [("types 5 value.payload.after.nm", "Debezium loses values of the type name in changes")];
 
 /// Records the paths at which two values differ.
-fn compare(place: &str, ours: &Json, theirs: &Json, differences: &mut Vec<String>) {
+fn compare(path: &str, ours: &Json, theirs: &Json, differences: &mut Vec<String>) {
     match (ours, theirs) {
         (Json::Object(left), Json::Object(right)) if left.len() == right.len() => {
             for ((name, ours), (other, theirs)) in left.iter().zip(right) {
                 if name == other {
-                    compare(&format!("{place}.{name}"), ours, theirs, differences);
+                    compare(&format!("{path}.{name}"), ours, theirs, differences);
                 } else {
-                    differences.push(format!("{place}: member {name}, theirs {other}"));
+                    differences.push(format!("{path}: member {name}, theirs {other}"));
                 }
             }
         }
         (Json::Array(left), Json::Array(right)) if left.len() == right.len() => {
             for (index, (ours, theirs)) in left.iter().zip(right).enumerate() {
-                compare(&format!("{place}[{index}]"), ours, theirs, differences);
+                compare(&format!("{path}[{index}]"), ours, theirs, differences);
             }
         }
         _ if ours == theirs => {}
-        _ if DIFFERENT.iter().any(|(known, _)| place.ends_with(known)) => {}
-        _ => differences.push(format!("{place}\n  ours   {ours}\n  theirs {theirs}")),
+        _ if DIFFERENT.iter().any(|(known, _)| path.ends_with(known)) => {}
+        _ => differences.push(format!("{path}\n  ours   {ours}\n  theirs {theirs}")),
     }
 }
 
@@ -346,7 +346,7 @@ fn compare(place: &str, ours: &Json, theirs: &Json, differences: &mut Vec<String
 async fn tables_are_copied_while_servers_and_workers_crash() {
     let Some(mut database) = Database::start() else { return };
     let node = Node::start();
-    let folder = TempDir::new().expect("temp dir is created");
+    let directory = TempDir::new().expect("temp dir is created");
     database.query("postgres", "CREATE DATABASE copy");
     database.query("postgres", "CREATE TABLE a (id int PRIMARY KEY, v text, n numeric(9,2))");
     let insert = |from: i32| {
@@ -365,9 +365,9 @@ async fn tables_are_copied_while_servers_and_workers_crash() {
          connection.url=jdbc:postgresql:///copy?host={}\nconnection.user=admin\nconnection.password={PASSWORD}\n\
          insert.mode=upsert\npk.mode=record_key\ndelete.enabled=true\nauto.create=true\nauto.evolve=true\n\
          retry.backoff.ms=200\nconsumer.override.session.timeout.ms=6000\nconsumer.override.heartbeat.interval.ms=500\n",
-        database.folder.path().display()
+        database.directory.path().display()
     );
-    let worker = Worker::start(&node, folder.path(), &[], &[&source, &sink]);
+    let worker = Worker::start(&node, directory.path(), &[], &[&source, &sink]);
     let state = |database: &Database| {
         let table = |database: &Database, name: &str, table: &str| {
             let sql = format!(
@@ -398,7 +398,7 @@ async fn tables_are_copied_while_servers_and_workers_crash() {
     drop(worker);
     database.query("postgres", &insert(3000));
     database.query("postgres", "UPDATE a SET id = -id WHERE id % 7 = 0; ALTER TABLE a ADD COLUMN more int; UPDATE a SET more = 1 WHERE id < 10");
-    let worker = Worker::start(&node, folder.path(), &[], &[&source, &sink]);
+    let worker = Worker::start(&node, directory.path(), &[], &[&source, &sink]);
     is_equal(&database);
     wait(|| {
         let sum = |name, table| {
@@ -413,7 +413,7 @@ async fn tables_are_copied_while_servers_and_workers_crash() {
         let sql = "SELECT pg_drop_replication_slot('debezium')";
         database.try_query("postgres", sql).status.success().then_some(())
     });
-    let worker = Worker::start(&node, folder.path(), &[], &[&source]);
+    let worker = Worker::start(&node, directory.path(), &[], &[&source]);
     let status = worker.wait_for_states("source", "RUNNING,FAILED");
     assert!(status.contains("the replication slot debezium is gone"), "{status}");
     assert!(status.contains("snapshot.mode=when_needed"), "{status}");
@@ -421,10 +421,10 @@ async fn tables_are_copied_while_servers_and_workers_crash() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn queried_rows_come_once_while_database_and_worker_restart() {
+async fn queried_rows_arrive_exactly_once_while_database_and_worker_restart() {
     let Some(mut database) = Database::start() else { return };
     let node = Node::start();
-    let folder = TempDir::new().expect("temp dir is created");
+    let directory = TempDir::new().expect("temp dir is created");
     database.query(
         "postgres",
         "CREATE TABLE b (id int PRIMARY KEY, v text, at timestamp DEFAULT now())",
@@ -440,14 +440,14 @@ async fn queried_rows_come_once_while_database_and_worker_restart() {
              connection.user=admin\nconnection.password={PASSWORD}\nmode={mode}\nincrementing.column.name=id\n\
              timestamp.column.name=at\ntable.whitelist=b\ntopic.prefix=srv.{}.\npoll.interval.ms=100\n\
              batch.max.rows=30\nvalue.converter=JsonConverter\nvalue.converter.schemas.enable=false\n",
-            database.folder.path().display(),
+            database.directory.path().display(),
             mode.replace('+', ".")
         )
     };
     let sources = [source("incrementing"), source("timestamp+incrementing")];
     let sources = [sources[0].as_str(), &sources[1]];
     insert(&database, 1);
-    let worker = Worker::start(&node, folder.path(), &[], &sources);
+    let worker = Worker::start(&node, directory.path(), &[], &sources);
     let mut consumer = events(&node);
     let mut records = Vec::new();
     read(&mut consumer, &mut records, 200).await;
@@ -457,7 +457,7 @@ async fn queried_rows_come_once_while_database_and_worker_restart() {
     read(&mut consumer, &mut records, 400).await;
     worker.stop();
     insert(&database, 201);
-    let worker = Worker::start(&node, folder.path(), &[], &sources);
+    let worker = Worker::start(&node, directory.path(), &[], &sources);
     read(&mut consumer, &mut records, 600).await;
     worker.stop();
     for topic in ["srv.incrementing.b", "srv.timestamp.incrementing.b"] {
@@ -476,7 +476,7 @@ fn connections_are_encrypted_as_sslmode_says() {
     let Some(mut database) = Database::start() else { return };
     database.encrypt();
     let node = Node::start();
-    let folder = TempDir::new().expect("temp dir is created");
+    let directory = TempDir::new().expect("temp dir is created");
     database.query("postgres", "CREATE TABLE t (id int PRIMARY KEY); INSERT INTO t VALUES (1)");
     let fixtures = std::path::absolute(FIXTURES).expect("a path").display().to_string();
     let port = database.port;
@@ -490,7 +490,7 @@ fn connections_are_encrypted_as_sslmode_says() {
     let changes = database
         .source("postgres", &format!("database.sslmode=verify-full\ndatabase.sslrootcert={roots}"))
         .replace(
-            &format!("database.hostname={}", database.folder.path().display()),
+            &format!("database.hostname={}", database.directory.path().display()),
             &format!("database.hostname=localhost\ndatabase.port={port}"),
         );
     let connectors = [
@@ -501,7 +501,7 @@ fn connections_are_encrypted_as_sslmode_says() {
         jdbc("untrusted", &format!("sslmode=verify-ca&sslrootcert={fixtures}/names.pem")),
     ];
     let connectors: Vec<&str> = connectors.iter().map(String::as_str).collect();
-    let worker = Worker::start(&node, folder.path(), &[], &connectors);
+    let worker = Worker::start(&node, directory.path(), &[], &connectors);
     for (name, topic) in
         [("source", "srv.public.t"), ("checked", "checked-t"), ("preferred", "preferred-t")]
     {

@@ -7,7 +7,7 @@ use std::process::Command;
 use ottla_client::producer::ProducerRecord;
 
 use crate::server::{Server, program};
-use crate::stores::{DEAD_LETTERS, Platform, TEXTS, fixture, headers, json, output, until};
+use crate::stores::{DEAD_LETTERS, Platform, STRING_CONVERTERS, fixture, headers, json, output, until};
 
 const CLASS: &str = "connector.class=com.redis.kafka.connect.RedisSinkConnector";
 const PLAIN_JSON: &str = "key.converter=org.apache.kafka.connect.storage.StringConverter
@@ -19,26 +19,26 @@ struct Redis(Server);
 impl Redis {
     /// Starts a server with additional configuration lines, or returns `None` if Redis is not
     /// installed.
-    fn start(more: &str) -> Option<Redis> {
+    fn start(extra: &str) -> Option<Redis> {
         let program = program("redis-server", "apt-get install redis-server")?;
         let mut server = Server::prepare();
-        let config = format!("bind 127.0.0.1\nport {}\nsave \"\"\n{more}\n", server.port);
-        std::fs::write(server.folder().join("redis.conf"), config).expect("the write succeeds");
+        let config = format!("bind 127.0.0.1\nport {}\nsave \"\"\n{extra}\n", server.port);
+        std::fs::write(server.directory().join("redis.conf"), config).expect("the write succeeds");
         server.start(&program, &["redis.conf".to_owned()]);
         Some(Redis(server))
     }
 
     /// Runs a command and returns the words of the response.
-    fn ask(&self, command: &str) -> String {
+    fn query(&self, command: &str) -> String {
         let mut client = Command::new("redis-cli");
         client.args(["-h", "127.0.0.1", "-p", &self.0.port.to_string()]).args(command.split(' '));
         output(&mut client).split_whitespace().collect::<Vec<_>>().join(" ")
     }
 
-    fn expect(&self, command: &str, answer: &str) {
+    fn expect(&self, command: &str, response: &str) {
         until(
-            || format!("{command}: {}", self.ask(command)),
-            |text| text == format!("{command}: {answer}"),
+            || format!("{command}: {}", self.query(command)),
+            |text| text == format!("{command}: {response}"),
         );
     }
 
@@ -67,9 +67,9 @@ fn quick_start_and_each_kind_of_key_work_as_pasted() {
         transforms.Cast.spec=string";
     platform.configure("redis-sink-json", &format!("{pageviews}\n{documents}"));
     for (name, kind, converters) in [
-        ("string", "redis.type=STRING", TEXTS),
-        ("list", "redis.command=LPUSH", TEXTS),
-        ("set", "redis.type=SET", TEXTS),
+        ("string", "redis.type=STRING", STRING_CONVERTERS),
+        ("list", "redis.command=LPUSH", STRING_CONVERTERS),
+        ("set", "redis.type=SET", STRING_CONVERTERS),
         ("sorted", "redis.type=ZSET", PLAIN_JSON),
     ] {
         let keyspace = format!("redis.keyspace={name}:${{topic}}");
@@ -79,16 +79,16 @@ fn quick_start_and_each_kind_of_key_work_as_pasted() {
         );
     }
     redis.expect("XLEN pageviews", "1");
-    let entry = redis.ask("XRANGE pageviews - +");
+    let entry = redis.query("XRANGE pageviews - +");
     for field in ["viewtime 1451", "userid User_6", "pageid Page_35"] {
         assert!(entry.contains(field), "{entry}");
     }
-    until(|| redis.ask("TTL pageviews"), |seconds| seconds.starts_with("35") || seconds == "3600");
+    until(|| redis.query("TTL pageviews"), |seconds| seconds.starts_with("35") || seconds == "3600");
     redis.expect("MGET string:scores:a string:scores:b string:scores:c", "2.5 -4");
     redis.expect("LRANGE list:scores 0 -1", "c b");
     redis.expect("SORT set:scores ALPHA", "b c");
     redis.expect("ZRANGE sorted:scores 0 -1 WITHSCORES", "c -4 b 2.5");
-    if redis.ask("COMMAND INFO JSON.SET").is_empty() {
+    if redis.query("COMMAND INFO JSON.SET").is_empty() {
         let status = platform.worker().wait_for_states("redis-sink-json", "RUNNING,FAILED");
         assert!(status.contains("RedisJSON") && !status.contains("User_6"), "{status}");
     } else {
@@ -102,8 +102,8 @@ fn hashes_follow_their_topic_over_crashes_bad_records_and_new_fields() {
     // acknowledged writes.
     let Some(mut redis) = Redis::start("appendonly yes\nappendfsync no") else { return };
     let mut platform = Platform::start(&["rows", "dead"]);
-    let rows = |keys: std::ops::Range<u32>, more: &'static str| {
-        keys.map(move |key| (key.to_string(), format!(r#"{{"n":{key}{more}}}"#)))
+    let rows = |keys: std::ops::Range<u32>, extra: &'static str| {
+        keys.map(move |key| (key.to_string(), format!(r#"{{"n":{key}{extra}}}"#)))
     };
     redis.expect("SET rows:taken text", "OK");
     platform.write("rows", rows(0..100, r#","old":true"#));
@@ -119,9 +119,9 @@ fn hashes_follow_their_topic_over_crashes_bad_records_and_new_fields() {
     // A server that temporarily rejects writes causes no dead-letter records.
     redis.expect("CONFIG SET min-replicas-to-write 1", "OK");
     platform.write("rows", rows(50..250, r#","old":null,"new":"x""#));
-    until(|| redis.ask("INFO errorstats"), |errors| errors.contains("NOREPLICAS"));
+    until(|| redis.query("INFO errorstats"), |errors| errors.contains("NOREPLICAS"));
     redis.0.kill();
-    redis.0.start_again();
+    redis.0.restart();
     redis.expect("HGET rows:249 new", "x");
 
     redis.0.kill();
@@ -131,9 +131,9 @@ fn hashes_follow_their_topic_over_crashes_bad_records_and_new_fields() {
         .with_header("redis.key.ttl", "900")]);
     platform.kill_worker();
     platform.start_worker();
-    redis.0.start_again();
+    redis.0.restart();
     until(
-        || redis.ask("TTL rows:last"),
+        || redis.query("TTL rows:last"),
         |seconds| seconds.parse::<i32>().is_ok_and(|left| left > 800),
     );
     redis.expect("DBSIZE", "251");
@@ -143,7 +143,7 @@ fn hashes_follow_their_topic_over_crashes_bad_records_and_new_fields() {
 }
 
 #[test]
-fn transactions_go_over_tls_with_a_login_that_no_answer_shows() {
+fn transactions_go_over_tls_with_hidden_credentials() {
     let second = Server::prepare();
     let port = second.port;
     let root = fixture("root.pem");
@@ -171,10 +171,10 @@ fn transactions_go_over_tls_with_a_login_that_no_answer_shows() {
         "{dead:?}"
     );
     redis.expect("-n 2 EXISTS t:ok1 t:ok2 t:forbidden", "2");
-    assert!(redis.ask("INFO commandstats").contains("cmdstat_exec:"));
+    assert!(redis.query("INFO commandstats").contains("cmdstat_exec:"));
     let worker = platform.worker();
-    let refused = worker.wait_for_states("wrong", "RUNNING,FAILED");
-    assert!(refused.contains("WRONGPASS") && !refused.contains("xyzzy"), "{refused}");
+    let error = worker.wait_for_states("wrong", "RUNNING,FAILED");
+    assert!(error.contains("WRONGPASS") && !error.contains("xyzzy"), "{error}");
     let distrusted = worker.wait_for_states("distrustful", "RUNNING,FAILED");
     assert!(distrusted.contains("TLS with Redis"), "{distrusted}");
     let path = "/connector-plugins/RedisSink/config/validate";
@@ -186,14 +186,14 @@ fn transactions_go_over_tls_with_a_login_that_no_answer_shows() {
 fn batches_wait_for_replicas_and_are_written_once_meanwhile() {
     let Some(redis) = Redis::start("repl-diskless-sync-delay 0") else { return };
     let platform = Platform::start(&["t"]);
-    let sink = format!("{}\nredis.type=LIST\n{TEXTS}", redis.sink("t"));
+    let sink = format!("{}\nredis.type=LIST\n{STRING_CONVERTERS}", redis.sink("t"));
     platform.configure("t", &format!("{sink}\nredis.wait.replicas=1\nredis.wait.timeout=50"));
     platform.write("t", [("a", "1")]);
     let has_repeated =
         |calls: &str| calls.contains("wait:calls=") && !calls.contains("wait:calls=1,");
-    until(|| redis.ask("INFO commandstats"), has_repeated);
+    until(|| redis.query("INFO commandstats"), has_repeated);
     platform.write("t", [("b", "1")]);
-    assert_eq!(redis.ask("LRANGE t 0 -1"), "a");
+    assert_eq!(redis.query("LRANGE t 0 -1"), "a");
     let replica = Redis::start(&format!("replicaof 127.0.0.1 {}", redis.0.port));
     replica.expect("installed").expect("LRANGE t 0 -1", "a b");
 }

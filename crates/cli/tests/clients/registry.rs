@@ -54,9 +54,9 @@ impl Registry {
     }
 
     /// Sends a request, and returns its status and body as `200 {…}`.
-    pub async fn ask(&self, method: &str, path: &str, body: &str) -> String {
+    pub async fn request(&self, method: &str, path: &str, body: &str) -> String {
         let request = request(method, path).body(Bytes::copy_from_slice(body.as_bytes()));
-        shown(
+        format_response(
             &exchange(&self.address, request.expect("the input is valid"), WAIT_TIMEOUT)
                 .await
                 .expect("the server responds"),
@@ -67,11 +67,11 @@ impl Registry {
     /// a subset of the members.
     async fn check(&self, rows: &[(&str, &str, &str, &str)]) {
         for (method, path, body, expected) in rows {
-            let answer = self.ask(method, path, body).await;
+            let response = self.request(method, path, body).await;
             if let Some(members) = expected.strip_prefix("200 … ") {
-                assert_members(&answer, members);
+                assert_members(&response, members);
             } else {
-                assert_eq!(answer, *expected, "{method} {path} {body}");
+                assert_eq!(response, *expected, "{method} {path} {body}");
             }
         }
     }
@@ -93,11 +93,11 @@ impl Drop for Registry {
 }
 
 /// Asserts that a response is an object with at least these members.
-fn assert_members(answer: &str, members: &str) {
+fn assert_members(response: &str, members: &str) {
     let members = members.trim_matches(['{', '}']).split(',');
     for member in members {
-        let is_there = [',', '}'].iter().any(|end| answer.contains(&format!("{member}{end}")));
-        assert!(answer.starts_with("200 ") && is_there, "{member} is not in {answer}");
+        let is_there = [',', '}'].iter().any(|end| response.contains(&format!("{member}{end}")));
+        assert!(response.starts_with("200 ") && is_there, "{member} is not in {response}");
     }
 }
 
@@ -110,13 +110,13 @@ fn request(method: &str, path: &str) -> hyper::http::request::Builder {
     Request::builder().method(method).uri(path)
 }
 
-fn shown(response: &Response<Bytes>) -> String {
+fn format_response(response: &Response<Bytes>) -> String {
     let body = String::from_utf8_lossy(response.body());
     format!("{} {body}", response.status().as_u16()).trim_end().to_owned()
 }
 
 #[tokio::test]
-async fn requests_are_answered_as_by_confluents_registry() {
+async fn requests_match_confluents_registry() {
     let node = Node::start();
     let registry = Registry::start(&node, &[]).expect("startup succeeds");
     let int = r#"{"schema":"\"int\""}"#;
@@ -189,24 +189,24 @@ async fn requests_are_answered_as_by_confluents_registry() {
         ])
         .await;
     let large = format!("{{\"schema\":\"{}\"}}", " ".repeat(2_000_000));
-    let refused = registry.ask("POST", "/subjects/s/versions", &large).await;
-    assert!(refused.starts_with("413 "), "{refused}");
+    let error = registry.request("POST", "/subjects/s/versions", &large).await;
+    assert!(error.starts_with("413 "), "{error}");
 }
 
 #[tokio::test]
-async fn settings_modes_and_contexts_are_answered_as_by_confluents_registry() {
+async fn settings_modes_and_contexts_match_confluents_registry() {
     let node = Node::start();
     let registry = Registry::start(&node, &[]).expect("startup succeeds");
     let int = r#"{"schema":"\"int\""}"#;
     let string = r#"{"schema":"\"string\""}"#;
-    let refused = |status: u32, code: u32, message: &str| {
+    let error = |status: u32, code: u32, message: &str| {
         format!(r#"{status} {{"error_code":{code},"message":"{message}"}}"#)
     };
     let no_level =
-        refused(404, 40408, "Subject 's' does not have subject-level compatibility configured");
-    let read_only = refused(422, 42205, "Subject s in context  is in read-only mode");
-    let forward = refused(422, 42204, "Forward mode only supported on global level");
-    let missing = refused(404, 40402, "Version 7 not found.");
+        error(404, 40408, "Subject 's' does not have subject-level compatibility configured");
+    let read_only = error(422, 42205, "Subject s in context  is in read-only mode");
+    let forward = error(422, 42204, "Forward mode only supported on global level");
+    let missing = error(404, 40402, "Version 7 not found.");
     registry
         .check(&[
             ("POST", "/subjects/s/versions", int, r#"200 … {"id":1}"#),
@@ -277,20 +277,20 @@ async fn tags_and_associations_are_kept() {
     // An instance resends a forwarded change if the response was lost.
     let again = request("POST", "/subjects/s/versions/latest/tags").header("x-repeated", "true");
     let again = again.body(Bytes::from_static(tag.as_bytes())).expect("the input is valid");
-    let answer =
+    let response =
         exchange(&registry.address, again, WAIT_TIMEOUT).await.expect("the server responds");
-    assert_members(&shown(&answer), r#"{"id":2}"#);
+    assert_members(&format_response(&response), r#"{"id":2}"#);
     registry.check(&[("GET", "/subjects/s/versions", "", "200 [1,2]")]).await;
-    let found = registry.ask("GET", "/subjects/s/versions/2?findTags=PII", "").await;
+    let found = registry.request("GET", "/subjects/s/versions/2?findTags=PII", "").await;
     let expected = r#""schemaTags":[{"schemaEntity":{"entityPath":"R.a","entityType":"sr_field"},"tags":["PII"]}]"#;
     assert!(found.contains(expected), "{found}");
     let topic = r#"{"resourceName":"orders","resourceNamespace":"lkc","resourceId":"7","associations":[{"associationType":"value","schema":{"schema":"\"int\""}}]}"#;
-    let made = registry.ask("POST", "/associations", topic).await;
+    let made = registry.request("POST", "/associations", topic).await;
     assert!(made.contains(r#""subject":":.lkc:orders-value""#), "{made}");
-    let listed = registry.ask("GET", "/associations/resources/lkc/orders", "").await;
+    let listed = registry.request("GET", "/associations/resources/lkc/orders", "").await;
     assert!(listed.contains(r#""resourceId":"7""#) && listed.contains("STRONG"), "{listed}");
     let several = r#"{"requests":[{"resourceId":"7"},{}]}"#;
-    let several = registry.ask("POST", "/associations:batchGet", several).await;
+    let several = registry.request("POST", "/associations:batchGet", several).await;
     assert!(several.starts_with(r#"207 {"results":[{"result":"#), "{several}");
     assert!(several.contains(r#"{"error":{"error_code":500,"#), "{several}");
     registry
@@ -309,7 +309,7 @@ async fn schemas_go_to_the_subject_that_a_topic_is_associated_with() {
     let int = r#"{"schema":"\"int\""}"#;
     let shared = r#"{"resourceName":"orders","resourceNamespace":"lkc","resourceId":"7","associations":[{"associationType":"value","subject":"shared","lifecycle":"WEAK"}]}"#;
     registry.check(&[("POST", "/subjects/shared/versions", int, r#"200 … {"id":1}"#)]).await;
-    let made = registry.ask("POST", "/associations", shared).await;
+    let made = registry.request("POST", "/associations", shared).await;
     assert!(made.contains(r#""subject":"shared""#), "{made}");
     let serialize = async |topic: &str, cluster: &str| {
         let key = "subject.name.strategy.kafka.cluster.id".to_owned();
@@ -336,7 +336,7 @@ async fn settings_are_removed_by_null_and_answered_whole() {
     let node = Node::start();
     let registry = Registry::start(&node, &[]).expect("startup succeeds");
     let logical = r#"{"compatibilityPolicy":"logical"}"#;
-    let refused = r#"422 {"error_code":42203,"message":"The compatibility policy LOGICAL is not supported. Set compatibilityPolicy to STRICT or LENIENT."}"#;
+    let error = r#"422 {"error_code":42203,"message":"The compatibility policy LOGICAL is not supported. Set compatibilityPolicy to STRICT or LENIENT."}"#;
     registry
         .check(&[
             ("POST", "/subjects/t/versions", r#"{"schema":"\"int\""}"#, r#"200 … {"id":1}"#),
@@ -360,7 +360,7 @@ async fn settings_are_removed_by_null_and_answered_whole() {
                 r#"{"compatibility":null,"compatibilityPolicy":"lenient"}"#,
                 r#"200 {"compatibilityPolicy":"LENIENT","validateRules":true}"#,
             ),
-            ("PUT", "/config/s", logical, refused),
+            ("PUT", "/config/s", logical, error),
         ])
         .await;
 }
@@ -387,14 +387,14 @@ async fn instances_elect_a_writer_that_all_changes_go_to() {
     let first = Registry::start(&node, &[]).expect("startup succeeds");
     let second = Registry::start(&node, &[]).expect("startup succeeds");
     for number in 0..6 {
-        let asked = if number % 2 == 0 { &first } else { &second };
+        let instance = if number % 2 == 0 { &first } else { &second };
         let body = schema_named(number);
         let path = format!("/subjects/s{number}/versions");
-        let given = asked.ask("POST", &path, &body).await;
-        assert_members(&given, &format!(r#"{{"id":{}}}"#, number + 1));
+        let response = instance.request("POST", &path, &body).await;
+        assert_members(&response, &format!(r#"{{"id":{}}}"#, number + 1));
         // Both instances see the change immediately.
         for registry in [&first, &second] {
-            assert_eq!(registry.ask("GET", &path, "").await, "200 [1]");
+            assert_eq!(registry.request("GET", &path, "").await, "200 [1]");
         }
     }
     let groups = node
@@ -408,12 +408,12 @@ async fn instances_elect_a_writer_that_all_changes_go_to() {
     }
     // Only one instance is the writer. Whichever instance stops, the other keeps working.
     drop(first);
-    let given = second.ask("POST", "/subjects/s7/versions", &schema_named(7)).await;
-    assert_members(&given, r#"{"id":7}"#);
+    let response = second.request("POST", "/subjects/s7/versions", &schema_named(7)).await;
+    assert_members(&response, r#"{"id":7}"#);
     let third = Registry::start(&node, &[]).expect("startup succeeds");
     drop(second);
-    let given = third.ask("POST", "/subjects/s8/versions", &schema_named(8)).await;
-    assert_members(&given, r#"{"id":8}"#);
+    let response = third.request("POST", "/subjects/s8/versions", &schema_named(8)).await;
+    assert_members(&response, r#"{"id":8}"#);
 }
 
 fn schema_named(number: usize) -> String {
@@ -421,11 +421,11 @@ fn schema_named(number: usize) -> String {
 }
 
 #[tokio::test]
-async fn registration_whose_client_hangs_up_is_made_or_not() {
+async fn registration_is_atomic_when_the_client_disconnects() {
     let node = Node::start();
     let registry = Registry::start(&node, &[]).expect("startup succeeds");
     // Nothing is written before a writer is elected.
-    let first = registry.ask("POST", "/subjects/first/versions", &schema_named(99)).await;
+    let first = registry.request("POST", "/subjects/first/versions", &schema_named(99)).await;
     assert_members(&first, r#"{"id":1}"#);
     for number in 0..60 {
         let body = schema_named(number);
@@ -445,11 +445,11 @@ async fn registration_whose_client_hangs_up_is_made_or_not() {
             let _ = std::io::Read::read(&mut stream, &mut [0]);
         }
     }
-    let last = registry.ask("POST", "/subjects/last/versions", &schema_named(100)).await;
+    let last = registry.request("POST", "/subjects/last/versions", &schema_named(100)).await;
     assert!(last.starts_with("200 "), "{last}");
     let mut ids = std::collections::BTreeSet::new();
     for number in 0..60 {
-        let found = registry.ask("GET", &format!("/subjects/s{number}/versions/1"), "").await;
+        let found = registry.request("GET", &format!("/subjects/s{number}/versions/1"), "").await;
         if found.starts_with("404 ") {
             continue;
         }
@@ -460,7 +460,7 @@ async fn registration_whose_client_hangs_up_is_made_or_not() {
             .and_then(|rest| rest.split(',').next())
             .unwrap_or_else(|| panic!("no id in {found}"))
             .to_owned();
-        let by_id = registry.ask("GET", &format!("/schemas/ids/{id}"), "").await;
+        let by_id = registry.request("GET", &format!("/schemas/ids/{id}"), "").await;
         assert!(found.contains(&name) && by_id.contains(&name), "{found} {by_id}");
         assert!(ids.insert(id), "given twice: {found}");
     }
@@ -468,7 +468,7 @@ async fn registration_whose_client_hangs_up_is_made_or_not() {
 }
 
 #[tokio::test]
-async fn ids_of_deleted_schemas_are_not_given_again_after_a_restart() {
+async fn ids_of_deleted_schemas_are_not_reused_after_a_restart() {
     let node = Node::start();
     let registry = Registry::start(&node, &[]).expect("startup succeeds");
     registry
@@ -481,28 +481,28 @@ async fn ids_of_deleted_schemas_are_not_given_again_after_a_restart() {
         .await;
     drop(registry);
     let registry = Registry::start(&node, &[]).expect("startup succeeds");
-    let found = registry.ask("GET", "/subjects/s/versions/1/schema", "").await;
+    let found = registry.request("GET", "/subjects/s/versions/1/schema", "").await;
     assert_eq!(found, r#"200 "int""#);
-    let given = registry.ask("POST", "/subjects/u/versions", r#"{"schema":"\"string\""}"#).await;
-    assert_members(&given, r#"{"id":3}"#);
+    let response = registry.request("POST", "/subjects/u/versions", r#"{"schema":"\"string\""}"#).await;
+    assert_members(&response, r#"{"id":3}"#);
 }
 
 #[tokio::test]
-async fn topic_that_would_lose_schemas_is_refused_with_the_command_that_mends_it() {
+async fn topic_that_would_lose_schemas_is_rejected_with_the_command_that_fixes_it() {
     let node = Node::start();
     node.create("_schemas", 1).await;
-    let refusal = Registry::start(&node, &[]).map(drop).expect_err("not compacted");
-    let command = refusal
+    let error = Registry::start(&node, &[]).map(drop).expect_err("not compacted");
+    let command = error
         .lines()
         .find_map(|line| line.trim().strip_prefix("hint: ottla "))
-        .unwrap_or_else(|| panic!("no command in {refusal}"));
-    let mended = run(&command.split_whitespace().collect::<Vec<_>>(), "");
-    assert!(mended.status.success(), "{mended:?}");
+        .unwrap_or_else(|| panic!("no command in {error}"));
+    let repaired = run(&command.split_whitespace().collect::<Vec<_>>(), "");
+    assert!(repaired.status.success(), "{repaired:?}");
     Registry::start(&node, &[]).expect("startup succeeds");
 }
 
 #[tokio::test]
-async fn node_has_a_registry_that_refuses_other_machines_and_pages() {
+async fn node_has_a_registry_that_rejects_other_machines_and_pages() {
     let address = free_address();
     let setting = format!("ottla.registry.listener={address}");
     let node = Node::start_with(&[&setting]);
@@ -522,9 +522,9 @@ async fn node_has_a_registry_that_refuses_other_machines_and_pages() {
 
 #[tokio::test]
 async fn registry_beside_a_secured_node_has_a_login_of_its_own_and_users() {
-    let folder = tempfile::TempDir::new().expect("temp dir is created");
+    let directory = tempfile::TempDir::new().expect("temp dir is created");
     let write = |name: &str, text: &str| {
-        let path = folder.path().join(name);
+        let path = directory.path().join(name);
         std::fs::write(&path, text).expect("the write succeeds");
         path.display().to_string()
     };
@@ -564,7 +564,7 @@ async fn registry_beside_a_secured_node_has_a_login_of_its_own_and_users() {
         let request =
             request("POST", "/subjects/s/versions").header("Authorization", authorization);
         let request = request.body(schema).expect("the input is valid");
-        shown(&exchange(&address, request, WAIT_TIMEOUT).await.expect("the server responds"))
+        format_response(&exchange(&address, request, WAIT_TIMEOUT).await.expect("the server responds"))
     };
     assert!(register("Basic eve").await.starts_with("401 "));
     // alice:secret
@@ -655,23 +655,23 @@ async fn serializers_work_through_an_outage_of_the_registry() {
 }
 
 #[tokio::test]
-async fn missing_schemas_are_answered_from_memory() {
+async fn missing_schemas_are_served_from_memory() {
     let mut node = Node::start();
     let registry = Registry::start(&node, &[]).expect("startup succeeds");
     let quickest = async || {
         let mut quickest = WAIT_TIMEOUT;
         for _ in 0..10 {
-            let begun = Instant::now();
-            let answer = registry.ask("GET", "/subjects/none/versions", "").await;
-            quickest = quickest.min(begun.elapsed());
-            assert!(answer.starts_with("404 "), "{answer}");
+            let started_at = Instant::now();
+            let response = registry.request("GET", "/subjects/none/versions", "").await;
+            quickest = quickest.min(started_at.elapsed());
+            assert!(response.starts_with("404 "), "{response}");
         }
         quickest
     };
     // A fetch from a broker takes half a second while nothing is written.
     let limit = Duration::from_millis(250);
     assert!(quickest().await < limit);
-    let written = registry.ask("POST", "/subjects/s/versions", &schema_named(1)).await;
+    let written = registry.request("POST", "/subjects/s/versions", &schema_named(1)).await;
     assert_members(&written, r#"{"id":1}"#);
     assert!(quickest().await < limit);
     node.stop();
@@ -679,7 +679,7 @@ async fn missing_schemas_are_answered_from_memory() {
 }
 
 #[tokio::test]
-async fn schema_that_no_record_can_hold_is_refused_at_once() {
+async fn schema_that_no_record_can_hold_is_rejected_at_once() {
     let node = Node::start();
     let registry = Registry::start(&node, &[]).expect("startup succeeds");
     // The request is just within the size limit, but the record also contains the subject.
@@ -688,9 +688,9 @@ async fn schema_that_no_record_can_hold_is_refused_at_once() {
         r#"{{"schema":"{{\"type\":\"fixed\",\"name\":\"F\",\"size\":1,\"padding\":\"{padding}\"}}"}}"#
     );
     let subject = "s".repeat(2_000);
-    let refused = registry.ask("POST", &format!("/subjects/{subject}/versions"), &schema).await;
-    assert!(refused.starts_with(r#"422 {"error_code":42209,"#), "{refused:.200}");
-    let written = registry.ask("POST", "/subjects/s/versions", &schema_named(1)).await;
+    let error = registry.request("POST", &format!("/subjects/{subject}/versions"), &schema).await;
+    assert!(error.starts_with(r#"422 {"error_code":42209,"#), "{error:.200}");
+    let written = registry.request("POST", "/subjects/s/versions", &schema_named(1)).await;
     assert_members(&written, r#"{"id":1}"#);
 }
 
@@ -707,15 +707,15 @@ async fn console_tools_write_and_read_records_with_schemas() {
     ] {
         let schema = format!("value.schema={schema}");
         let common = ["--bootstrap-server", &node.address, "--topic", format, "--property", &url];
-        let verb = format!("{format}-console-producer");
+        let subcommand = format!("{format}-console-producer");
         let written = run(
-            &[&[verb.as_str()], &common[..], &["--property", &schema]].concat(),
+            &[&[subcommand.as_str()], &common[..], &["--property", &schema]].concat(),
             &format!("{line}\n"),
         );
         assert!(written.status.success(), "{written:?}");
-        let verb = format!("{format}-console-consumer");
+        let subcommand = format!("{format}-console-consumer");
         let read = run(
-            &[&[verb.as_str()], &common[..], &["--from-beginning", "--max-messages", "1"]].concat(),
+            &[&[subcommand.as_str()], &common[..], &["--from-beginning", "--max-messages", "1"]].concat(),
             "",
         );
         // A deprecation warning for `--property` may come first.

@@ -25,10 +25,10 @@ const QUICK_START: &str = "connector.class=io.confluent.connect.s3.S3SinkConnect
 
 /// Returns the quick start configuration with the bucket's address and credentials, plus additional
 /// lines.
-fn sink(bucket: &Bucket, more: &str) -> String {
+fn sink(bucket: &Bucket, extra: &str) -> String {
     format!(
         "{QUICK_START}\nstore.url={}\ns3.bucket.name={}\naws.access.key.id={}\naws.secret.access.key={}
-        key.converter=org.apache.kafka.connect.storage.StringConverter\n{more}",
+        key.converter=org.apache.kafka.connect.storage.StringConverter\n{extra}",
         bucket.endpoint(),
         bucket::NAME,
         bucket::KEY_ID,
@@ -40,12 +40,12 @@ fn sink(bucket: &Bucket, more: &str) -> String {
 /// objects by key.
 fn expect(
     bucket: &Bucket,
-    folder: &str,
+    prefix: &str,
     summary: impl Fn(&BTreeMap<String, Vec<u8>>) -> String,
     expected: &str,
 ) -> BTreeMap<String, Vec<u8>> {
     let runtime = Runtime::new().expect("the runtime starts");
-    let store = bucket.store(folder);
+    let store = bucket.store(prefix);
     let read = async || {
         let mut objects = BTreeMap::new();
         for object in list_all(&*store, "").await? {
@@ -102,13 +102,13 @@ fn quick_start_works_as_pasted_and_no_status_shows_a_secret() {
     // The key has the required 32 bytes, but MinIO accepts customer keys only over TLS.
     let customer_key =
         "s3.ssea.name=AES256\ns3.sse.customer.key=xyzzyxyzzyxyzzyxyzzyxyzzyxyzzyxyzzyxyzzyxyw=";
-    for (name, more, reason) in [
+    for (name, extra, reason) in [
         ("absent", "s3.bucket.name=absent", "NoSuchBucket"),
         ("wrong", "aws.secret.access.key=xyzzy", "SignatureDoesNotMatch"),
         ("encrypted", customer_key, "secure connection"),
         ("disk", "store.url=file:///tmp", "http://HOST"),
     ] {
-        let lines = format!("{quick_start}\ntopics.dir={name}\n{more}");
+        let lines = format!("{quick_start}\ntopics.dir={name}\n{extra}");
         platform.configure(name, &lines);
         let path = "/connector-plugins/S3Sink/config/validate";
         let (code, validated) = platform.worker().send("PUT", path, Some(&json(name, &lines)));
@@ -118,8 +118,8 @@ fn quick_start_works_as_pasted_and_no_status_shows_a_secret() {
             |status| status.contains("FAILED"),
         );
         assert!(code == 200 && status.contains(reason), "{code} {status}");
-        for answer in [status, validated] {
-            assert!(!answer.contains("xyzzy") && !answer.contains(bucket::SECRET), "{answer}");
+        for response in [status, validated] {
+            assert!(!response.contains("xyzzy") && !response.contains(bucket::SECRET), "{response}");
         }
     }
 }
@@ -184,7 +184,7 @@ fn each_record_is_stored_once_over_crashes_a_bad_record_and_changing_schemas() {
     platform.write("rows", rows(100..200));
     bucket.server.kill();
     platform.write("rows", rows(200..250));
-    bucket.server.start_again();
+    bucket.server.restart();
     expect_rows(&bucket, 250);
 
     platform.write("rows", rows(250..300));
@@ -192,7 +192,7 @@ fn each_record_is_stored_once_over_crashes_a_bad_record_and_changing_schemas() {
     bucket.server.kill();
     platform.start_worker();
     platform.write("large", large('m'..'o'));
-    bucket.server.start_again();
+    bucket.server.restart();
     expect_rows(&bucket, 300);
     let objects = expect(&bucket, "topics/large", keys, "partition=0/large+0+0000000000.bin");
     let whole: String = large('a'..'o').map(|(_, value)| value + "\n").collect();
@@ -208,7 +208,7 @@ fn each_record_is_stored_once_over_crashes_a_bad_record_and_changing_schemas() {
 }
 
 #[test]
-fn validation_accepts_the_folders_of_confluent_and_reports_invalid_ones() {
+fn validation_accepts_the_directories_of_confluent_and_reports_invalid_ones() {
     let platform = Platform::start(&[]);
     let base = "connector.class=io.confluent.connect.s3.S3SinkConnector
         topics=t\ns3.bucket.name=bucket\nflush.size=1\npartition.duration.ms=1000
@@ -221,7 +221,7 @@ fn validation_accepts_the_folders_of_confluent_and_reports_invalid_ones() {
     ] {
         let body = json("s3", &format!("{base}\n{settings}"));
         let path = "/connector-plugins/S3Sink/config/validate";
-        let (_, answer) = platform.worker().send("PUT", path, Some(&body));
-        assert!(answer.contains(&format!(r#""error_count":{error_count},"#)), "{settings}");
+        let (_, response) = platform.worker().send("PUT", path, Some(&body));
+        assert!(response.contains(&format!(r#""error_count":{error_count},"#)), "{settings}");
     }
 }

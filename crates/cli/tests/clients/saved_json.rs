@@ -34,17 +34,17 @@ fn saved(text: &str) -> Vec<Vec<u8>> {
 async fn send(address: &str, method: &str, path: &str, body: Vec<u8>) -> String {
     let request = Request::builder().method(method).uri(path);
     let request = request.header(CONTENT_TYPE, "application/json").body(body.into());
-    let answer = exchange(address, request.expect("a request"), WAIT_TIMEOUT)
+    let response = exchange(address, request.expect("a request"), WAIT_TIMEOUT)
         .await
         .expect("the server responds");
-    format!("{} {}", answer.status().as_u16(), String::from_utf8_lossy(answer.body()))
+    format!("{} {}", response.status().as_u16(), String::from_utf8_lossy(response.body()))
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn malformed_connector_json_is_reported_with_line_and_column() {
     let node = Node::start();
-    let folder = TempDir::new().expect("temp dir is created");
-    let worker = Worker::start(&node, folder.path(), &[], &[]);
+    let directory = TempDir::new().expect("temp dir is created");
+    let worker = Worker::start(&node, directory.path(), &[], &[]);
     let body = "{\"name\": \"a\",\n \"config\": {\"topic\": \"t\",}}";
     let response = send(&worker.address, "POST", "/connectors", body.into()).await;
     // The Apache worker responds with the same status.
@@ -56,10 +56,10 @@ async fn malformed_connector_json_is_reported_with_line_and_column() {
 #[tokio::test(flavor = "multi_thread")]
 async fn every_server_reads_json_in_every_encoding() {
     let node = Node::start();
-    let folder = TempDir::new().expect("temp dir is created");
+    let directory = TempDir::new().expect("temp dir is created");
     let registry = Registry::start(&node, &[]).expect("startup succeeds");
-    let worker = Worker::start(&node, folder.path(), &[], &[]);
-    let server = Server::start_with(&node, &folder, &free_address(), &[]);
+    let worker = Worker::start(&node, directory.path(), &[], &[]);
+    let server = Server::start_with(&node, &directory, &free_address(), &[]);
     server.run(
         "CREATE STREAM s (v STRING) WITH (KAFKA_TOPIC='s', VALUE_FORMAT='JSON', PARTITIONS=1);",
     );

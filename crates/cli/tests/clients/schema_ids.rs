@@ -5,7 +5,7 @@ use std::fs::Permissions;
 use std::os::unix::fs::PermissionsExt as _;
 
 use ottla_serializers::{
-    Deserializer, Field, IdPlace, Schema, SchemaId, SchemaType, Serializer, SerializerConfig,
+    Deserializer, Field, IdLocation, Schema, SchemaId, SchemaType, Serializer, SerializerConfig,
     WriterSettings,
 };
 use tempfile::TempDir;
@@ -42,9 +42,9 @@ async fn serializers_put_ids_into_headers_and_find_them_there() {
         [(SchemaType::Avro, AVRO), (SchemaType::Json, "{}"), (SchemaType::Protobuf, PROTOBUF)]
     {
         let settings = WriterSettings::from(SerializerConfig::new(Field::Value));
-        let serializer = |place| {
+        let serializer = |id_location| {
             let schema = Schema::new(format, schema);
-            let settings = settings.clone().with_ids(place);
+            let settings = settings.clone().with_ids(id_location);
             let serializer = Serializer::with_settings(registry.client(), schema, settings);
             if format == SchemaType::Protobuf {
                 serializer.with_message("Order")
@@ -54,14 +54,14 @@ async fn serializers_put_ids_into_headers_and_find_them_there() {
         };
         let order = serde_json::json!({ "id": 7 });
         let topic = format.name();
-        let with_header = serializer(IdPlace::Header);
+        let with_header = serializer(IdLocation::Header);
         let mut headers = Vec::new();
         let bytes = with_header
             .serialize_with_headers(topic, &mut headers, &order)
             .await
             .expect("serialized");
         let prefixed =
-            serializer(IdPlace::Prefix).serialize(topic, &order).await.expect("serialized");
+            serializer(IdLocation::Prefix).serialize(topic, &order).await.expect("serialized");
         assert!(prefixed.ends_with(&bytes) && prefixed.len() > bytes.len() + 4, "{format}");
         let [header] = headers.as_slice() else { panic!("{headers:?}") };
         assert_eq!(header.key, "__value_schema_id");
@@ -72,16 +72,16 @@ async fn serializers_put_ids_into_headers_and_find_them_there() {
         let id = deserializer.schema_id(&headers, &bytes).expect("an id");
         assert!(matches!(id, SchemaId::Guid(_)), "{id}");
         // When a record is forwarded with different data, the stale schema header is removed.
-        let bytes = serializer(IdPlace::Prefix);
+        let bytes = serializer(IdLocation::Prefix);
         let bytes = bytes.serialize_with_headers(topic, &mut headers, &order).await;
         assert_eq!((bytes.expect("serialized"), headers), (prefixed, Vec::new()));
-        let refused = with_header.serialize(topic, &order).await.expect_err("there are no headers");
-        assert!(refused.to_string().contains("headers"), "{refused}");
+        let error = with_header.serialize(topic, &order).await.expect_err("there are no headers");
+        assert!(error.to_string().contains("headers"), "{error}");
     }
 }
 
 /// A sink written as a shell script, which saves the records that it receives.
-const KEEPER: &str = r#"#!/bin/sh
+const RECORDING_SINK: &str = r#"#!/bin/sh
 if [ "$1" = describe ]; then
     echo '{"class":"com.acme.Keeper","type":"sink","version":"1","config":[{"name":"file","type":"STRING"}]}'
     exit
@@ -98,34 +98,34 @@ done
 #[test]
 fn tools_and_connectors_read_and_write_ids_in_headers() {
     let node = Node::start();
-    let folder = TempDir::new().expect("temp dir is created");
+    let directory = TempDir::new().expect("temp dir is created");
     let registry = Registry::start(&node, &[]).expect("startup succeeds");
-    let program = folder.path().join("ottla-connector-keeper");
-    std::fs::write(&program, KEEPER).expect("the write succeeds");
+    let program = directory.path().join("ottla-connector-keeper");
+    std::fs::write(&program, RECORDING_SINK).expect("the write succeeds");
     std::fs::set_permissions(&program, Permissions::from_mode(0o755)).expect("the change succeeds");
-    let plugins = format!("plugin.path={}", folder.path().display());
-    let worker = Worker::start(&node, folder.path(), &[&plugins], &[]);
+    let plugins = format!("plugin.path={}", directory.path().display());
+    let worker = Worker::start(&node, directory.path(), &[&plugins], &[]);
     let create = |name: &str, config: String| {
         let path = format!("/connectors/{name}/config");
-        let (status, answer) = worker.send("PUT", &path, Some(&config));
-        assert_eq!(status, 201, "{answer}");
+        let (status, response) = worker.send("PUT", &path, Some(&config));
+        assert_eq!(status, 201, "{response}");
     };
     let url = format!("schema.registry.url=http://{}", registry.address);
-    let input = folder.path().join("in.txt");
+    let input = directory.path().join("in.txt");
     std::fs::write(&input, "one\n").expect("the write succeeds");
     for (format, schema, converter) in FORMATS {
         let common = ["--bootstrap-server", &node.address, "--topic", format, "--property", &url];
-        let verb = format!("{format}-console-producer");
+        let subcommand = format!("{format}-console-producer");
         let schema = format!("value.schema={schema}");
         let settings = ["--property", &schema, "--property", &format!("value.{HEADERS}")];
-        let written = run(&[&[verb.as_str()], &common[..], &settings].concat(), "{\"id\":7}\n");
+        let written = run(&[&[subcommand.as_str()], &common[..], &settings].concat(), "{\"id\":7}\n");
         assert!(written.status.success(), "{written:?}");
-        let consume = |topic: &str, more: &[&str]| {
-            let verb = format!("{format}-console-consumer");
+        let consume = |topic: &str, extra: &[&str]| {
+            let subcommand = format!("{format}-console-consumer");
             let common =
                 ["--bootstrap-server", &node.address, "--topic", topic, "--property", &url];
             let end = ["--from-beginning", "--max-messages", "1"];
-            let read = run(&[&[verb.as_str()], &common[..], &end, more].concat(), "");
+            let read = run(&[&[subcommand.as_str()], &common[..], &end, extra].concat(), "");
             let lines = String::from_utf8_lossy(&read.stdout).into_owned();
             lines.lines().last().unwrap_or_else(|| panic!("{read:?}")).to_owned()
         };
@@ -138,7 +138,7 @@ fn tools_and_connectors_read_and_write_ids_in_headers() {
             registry.address
         );
         let sink = |class: &str, name: &str| {
-            let file = folder.path().join(name);
+            let file = directory.path().join(name);
             let text = format!(
                 r#"{{"connector.class":"{class}","file":"{}","topics":"{format}",{converter}}}"#,
                 file.display()

@@ -14,7 +14,7 @@ use crate::node::Node;
 use crate::registry::{Registry, run};
 
 const SCHEMA: &str = r#"{"type":"record","name":"R","fields":[{"name":"line","type":"string"}]}"#;
-const MISSED: &str = "Could not find rule executor of type ENCRYPT";
+const MISSING_EXECUTOR_ERROR: &str = "Could not find rule executor of type ENCRYPT";
 
 /// Registers the schema with an encryption rule, and returns its ID.
 async fn register(registry: &Registry, subject: &str, rule: &str) -> i32 {
@@ -22,9 +22,9 @@ async fn register(registry: &Registry, subject: &str, rule: &str) -> i32 {
     let body = serde_json::json!({ "schema": SCHEMA });
     let body =
         body.to_string().replacen('{', &format!(r#"{{"ruleSet":{{"domainRules":[{rule}]}},"#), 1);
-    let answer = registry.ask("POST", &format!("/subjects/{subject}/versions"), &body).await;
-    let id = answer.split(r#""id":"#).nth(1).and_then(|rest| rest.split([',', '}']).next());
-    id.and_then(|id| id.parse().ok()).unwrap_or_else(|| panic!("{answer}"))
+    let response = registry.request("POST", &format!("/subjects/{subject}/versions"), &body).await;
+    let id = response.split(r#""id":"#).nth(1).and_then(|rest| rest.split([',', '}']).next());
+    id.and_then(|id| id.parse().ok()).unwrap_or_else(|| panic!("{response}"))
 }
 
 #[tokio::test]
@@ -38,8 +38,8 @@ async fn data_with_rules_is_neither_written_nor_read_without_them() {
         let config =
             SerializerConfig { auto_register, use_latest, ..SerializerConfig::new(Field::Value) };
         let serializer = Serializer::new(registry.client(), schema(), config);
-        let refused = serializer.serialize("t", &value).await.expect_err("not encrypted");
-        assert!(refused.to_string().contains(MISSED), "{refused}");
+        let error = serializer.serialize("t", &value).await.expect_err("not encrypted");
+        assert!(error.to_string().contains(MISSING_EXECUTOR_ERROR), "{error}");
     }
     let disabled = [("rule.executors.pii.disabled".to_owned(), "true".to_owned())].into();
     let settings =
@@ -48,8 +48,8 @@ async fn data_with_rules_is_neither_written_nor_read_without_them() {
     let bytes = serializer.serialize("t", &value).await.expect("the rule is disabled");
 
     let deserializer = Deserializer::new(registry.client(), Field::Value);
-    let refused = deserializer.deserialize_json("t", &bytes).await.expect_err("not decrypted");
-    assert!(refused.to_string().contains(MISSED), "{refused}");
+    let error = deserializer.deserialize_json("t", &bytes).await.expect_err("not decrypted");
+    assert!(error.to_string().contains(MISSING_EXECUTOR_ERROR), "{error}");
     // As Confluent's manual advises for readers without the key.
     let other = register(&registry, "u-value", r#","onFailure":"ERROR,NONE""#).await;
     assert_ne!(id, other);
@@ -67,12 +67,12 @@ async fn tools_and_connectors_do_not_write_what_a_rule_would_encrypt() {
     let schema = format!("value.schema={SCHEMA}");
     let arguments = ["--bootstrap-server", &node.address, "--topic", "t", "--property", &url];
     let arguments = [&["avro-console-producer"][..], &arguments, &["--property", &schema]].concat();
-    let refused = run(&arguments, "{\"line\":\"secret\"}\n");
-    let told = String::from_utf8_lossy(&refused.stderr).into_owned();
-    assert!(!refused.status.success() && told.contains(MISSED), "{refused:?}");
+    let error = run(&arguments, "{\"line\":\"secret\"}\n");
+    let output = String::from_utf8_lossy(&error.stderr).into_owned();
+    assert!(!error.status.success() && output.contains(MISSING_EXECUTOR_ERROR), "{error:?}");
 
-    let folder = TempDir::new().expect("temp dir is created");
-    let input = folder.path().join("in.txt");
+    let directory = TempDir::new().expect("temp dir is created");
+    let input = directory.path().join("in.txt");
     std::fs::write(&input, "secret\n").expect("the write succeeds");
     let converter = "io.confluent.connect.avro.AvroConverter";
     let config = format!(
@@ -80,10 +80,10 @@ async fn tools_and_connectors_do_not_write_what_a_rule_would_encrypt() {
         input.display(),
         registry.address
     );
-    let worker = Worker::start(&node, folder.path(), &[], &[]);
-    let (status, answer) = worker.send("PUT", "/connectors/lines/config", Some(&config));
-    assert_eq!(status, 201, "{answer}");
+    let worker = Worker::start(&node, directory.path(), &[], &[]);
+    let (status, response) = worker.send("PUT", "/connectors/lines/config", Some(&config));
+    assert_eq!(status, 201, "{response}");
     let status = worker.wait_for_states("lines", "RUNNING,FAILED");
-    assert!(status.contains(MISSED), "{status}");
+    assert!(status.contains(MISSING_EXECUTOR_ERROR), "{status}");
     worker.stop();
 }

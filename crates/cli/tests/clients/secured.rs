@@ -117,8 +117,8 @@ fn plain(password: &str) -> Settings {
     login("PLAIN", "plain.PlainLoginModule", &options)
 }
 
-fn scram(user: &str, password: &str, more: &str) -> Settings {
-    let options = format!("username=\"{user}\" password=\"{password}\"{more}");
+fn scram(user: &str, password: &str, extra: &str) -> Settings {
+    let options = format!("username=\"{user}\" password=\"{password}\"{extra}");
     login("SCRAM-SHA-512", "scram.ScramLoginModule", &options)
 }
 
@@ -163,10 +163,10 @@ fn issuer() -> String {
                 ("401 Unauthorized", r#"{"error":"invalid_client"}"#.to_owned())
             };
             let length = body.len();
-            let answer = format!(
+            let response = format!(
                 "HTTP/1.1 {status}\r\nContent-Length: {length}\r\nConnection: close\r\n\r\n{body}"
             );
-            reader.get_mut().write_all(answer.as_bytes()).expect("a client");
+            reader.get_mut().write_all(response.as_bytes()).expect("a client");
         }
     });
     url
@@ -180,7 +180,7 @@ fn by_token(url: &str, secret: &str) -> Settings {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn records_go_through_every_way_in() {
+async fn every_authentication_method_works() {
     let node = Secured::start();
     node.add_bob().await;
     let token = NewDelegationToken { owner: None, renewers: Vec::new(), lifetime_max_ms: -1 };
@@ -217,8 +217,8 @@ async fn records_go_through_every_way_in() {
 }
 
 /// Returns the error from each kind of client, none of which may retry for long.
-async fn refusals(address: &str, settings: &Settings) -> [Error; 3] {
-    let begun = Instant::now();
+async fn client_errors(address: &str, settings: &Settings) -> [Error; 3] {
+    let started_at = Instant::now();
     let listed = admin(address, settings).list_topics(true).await;
     let config = ProducerConfig::from_pairs(all(address, settings)).expect("the config is valid");
     let producer = Producer::new(config).expect("the config is valid");
@@ -231,7 +231,7 @@ async fn refusals(address: &str, settings: &Settings) -> [Error; 3] {
     let mut consumer = Consumer::new(config).expect("the config is valid");
     consumer.subscribe(["t"]).await.expect("subscribe succeeds");
     let polled = consumer.poll(POLL).await;
-    assert!(begun.elapsed() < Duration::from_secs(20), "{settings:?}: {:?}", begun.elapsed());
+    assert!(started_at.elapsed() < Duration::from_secs(20), "{settings:?}: {:?}", started_at.elapsed());
     [listed.expect_err("refused"), sent.expect_err("refused"), polled.expect_err("refused")]
 }
 
@@ -241,11 +241,11 @@ async fn rejections_are_reported_immediately_with_their_reason() {
     node.add_bob().await;
     let mut strange = trusting();
     strange[2].1 = format!("{FIXTURES}/old-root.pem");
-    let of_scram = "invalid credentials with SASL mechanism SCRAM-SHA-512";
+    let scram_error = "invalid credentials with SASL mechanism SCRAM-SHA-512";
     let cases = [
         (&node.login, plain("wrong"), "Authentication failed: Invalid username or password"),
-        (&node.login, scram("bob", "wrong", ""), of_scram),
-        (&node.login, scram("eve", "bob's", ""), of_scram),
+        (&node.login, scram("bob", "wrong", ""), scram_error),
+        (&node.login, scram("eve", "bob's", ""), scram_error),
         (&node.login, by_token(&issuer(), "wrong"), "invalid_client"),
         (
             &node.login,
@@ -259,7 +259,7 @@ async fn rejections_are_reported_immediately_with_their_reason() {
         (&node.encrypted, Settings::new(), "it expects TLS"),
     ];
     for (address, settings, reason) in cases {
-        for error in refusals(address, &settings).await {
+        for error in client_errors(address, &settings).await {
             assert_eq!(error.kind(), ErrorKind::Authentication, "{settings:?}: {error}");
             assert!(error.to_string().contains(reason), "{settings:?}: {error}");
         }

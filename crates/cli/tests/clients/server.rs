@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 use tempfile::TempDir;
 
 /// The environment variable that lists additional program directories, in the format of `PATH`.
-const FOLDERS: &str = "OTTLA_TEST_SERVERS";
+const SERVER_PATH_VARIABLE: &str = "OTTLA_TEST_SERVERS";
 /// How long to wait for a server to start listening.
 const WAIT_TIMEOUT: Duration = Duration::from_secs(120);
 /// Ports below the ephemeral range, so that no other socket takes a port while its server is down.
@@ -21,9 +21,9 @@ const PORTS: Range<u16> = 20_000..32_000;
 /// Finds a program. If it is not installed, prints the `skipped:` line by which `cargo xtask test` reports the calling
 /// test as skipped, and returns `None`.
 pub fn program(name: &str, package: &str) -> Option<PathBuf> {
-    let lists = [std::env::var_os(FOLDERS), std::env::var_os("PATH"), Some("/usr/sbin".into())];
-    let mut folders = lists.iter().flatten().flat_map(std::env::split_paths);
-    let found = folders.find_map(|folder| Some(folder.join(name)).filter(|path| path.is_file()));
+    let lists = [std::env::var_os(SERVER_PATH_VARIABLE), std::env::var_os("PATH"), Some("/usr/sbin".into())];
+    let mut directories = lists.iter().flatten().flat_map(std::env::split_paths);
+    let found = directories.find_map(|directory| Some(directory.join(name)).filter(|path| path.is_file()));
     if found.is_none() {
         eprintln!("skipped: {name} is not installed ({package})");
     }
@@ -35,7 +35,7 @@ pub struct Server {
     pub port: u16,
     /// A UDP socket on the same port number, which stops other tests from choosing the port.
     _claim: UdpSocket,
-    folder: TempDir,
+    directory: TempDir,
     command: Vec<OsString>,
     process: Option<Child>,
 }
@@ -43,7 +43,7 @@ pub struct Server {
 impl Server {
     /// Reserves a directory and a free port for [`start`](Self::start).
     pub fn prepare() -> Server {
-        let folder = TempDir::new().expect("temp dir is created");
+        let directory = TempDir::new().expect("temp dir is created");
         let claim = |port: u16| {
             let claim = UdpSocket::bind(("127.0.0.1", port)).ok()?;
             TcpStream::connect(("127.0.0.1", port)).is_err().then_some((port, claim))
@@ -52,31 +52,31 @@ impl Server {
         // server.
         let skipped = RandomState::new().hash_one(0) as usize % (PORTS.len() / 2);
         let (port, _claim) = PORTS.skip(skipped).find_map(claim).expect("a free port");
-        Server { port, _claim, folder, command: Vec::new(), process: None }
+        Server { port, _claim, directory, command: Vec::new(), process: None }
     }
 
-    pub fn folder(&self) -> &Path {
-        self.folder.path()
+    pub fn directory(&self) -> &Path {
+        self.directory.path()
     }
 
     /// Runs the program in the directory, and waits until it listens.
     pub fn start(&mut self, program: &Path, arguments: &[String]) {
         self.command =
             [program.into()].into_iter().chain(arguments.iter().map(Into::into)).collect();
-        self.start_again();
+        self.restart();
     }
 
-    pub fn start_again(&mut self) {
+    pub fn restart(&mut self) {
         self.kill();
         let log = File::options().create(true).append(true).open(self.log_file()).expect("a log");
         let mut command = Command::new(&self.command[0]);
-        command.args(&self.command[1..]).current_dir(self.folder());
+        command.args(&self.command[1..]).current_dir(self.directory());
         command.stdin(Stdio::null()).stdout(log.try_clone().expect("cloned")).stderr(log);
         let process = self.process.insert(command.spawn().expect("the server starts"));
-        let begun = Instant::now();
+        let started_at = Instant::now();
         while TcpStream::connect(("127.0.0.1", self.port)).is_err() {
             let has_ended = process.try_wait().expect("a process").is_some();
-            if has_ended || begun.elapsed() > WAIT_TIMEOUT {
+            if has_ended || started_at.elapsed() > WAIT_TIMEOUT {
                 panic!("the server does not listen:\n{}", self.log());
             }
             std::thread::park_timeout(Duration::from_millis(20));
@@ -98,7 +98,7 @@ impl Server {
     }
 
     fn log_file(&self) -> PathBuf {
-        self.folder().join("server.log")
+        self.directory().join("server.log")
     }
 }
 

@@ -41,16 +41,16 @@ pub struct Source<'a> {
     signal_table: &'a str,
     settings: String,
     node: Node,
-    folder: TempDir,
+    directory: TempDir,
     runtime: Runtime,
     last_number: Cell<u32>,
 }
 
 /// Waits until `check` succeeds.
 fn until(check: impl Fn() -> Result<(), String>) {
-    let begun = Instant::now();
-    while let Err(complaint) = check() {
-        assert!(begun.elapsed() < WAIT_TIMEOUT, "{complaint}");
+    let started_at = Instant::now();
+    while let Err(error) = check() {
+        assert!(started_at.elapsed() < WAIT_TIMEOUT, "{error}");
         std::thread::park_timeout(Duration::from_millis(20));
     }
 }
@@ -86,10 +86,10 @@ impl<'a> Source<'a> {
              incremental.snapshot.chunk.size=7\n"
         );
         let node = Node::start();
-        let folder = TempDir::new().expect("temp dir is created");
+        let directory = TempDir::new().expect("temp dir is created");
         let runtime = Runtime::new().expect("the runtime starts");
         let last_number = Cell::new(100);
-        Source { sql, schema, signal_table, settings, node, folder, runtime, last_number }
+        Source { sql, schema, signal_table, settings, node, directory, runtime, last_number }
     }
 
     /// Returns a number that no row has used yet.
@@ -97,10 +97,10 @@ impl<'a> Source<'a> {
         self.last_number.replace(self.last_number.get() + 1)
     }
 
-    fn worker(&self, more: &str) -> Worker {
-        let connector = format!("{}{more}\n", self.settings);
+    fn worker(&self, extra: &str) -> Worker {
+        let connector = format!("{}{extra}\n", self.settings);
         let connector = connector.replace("=NODE", &format!("={}", self.node.address));
-        Worker::start(&self.node, self.folder.path(), &PLAIN, &[&connector])
+        Worker::start(&self.node, self.directory.path(), &PLAIN, &[&connector])
     }
 
     /// Writes to `table1` until the connector has an offset.
@@ -266,7 +266,7 @@ impl<'a> Source<'a> {
     /// Triggers snapshots with signals from a topic while the database is idle. The key of
     /// `ordered` uses the database's most difficult types, and its column `n` numbers the rows in
     /// key order.
-    pub fn takes_signals_from_a_topic(&self, more: &str) {
+    pub fn takes_signals_from_a_topic(&self, extra: &str) {
         let schema = self.schema;
         let sql = self.sql;
         sql(&format!(
@@ -275,14 +275,14 @@ impl<'a> Source<'a> {
              CREATE TABLE {schema}.vacant (id int PRIMARY KEY)"
         ));
         let settings = format!(
-            "{more}\nsignal.enabled.channels=source,kafka\nsignal.kafka.bootstrap.servers={}\n\
+            "{extra}\nsignal.enabled.channels=source,kafka\nsignal.kafka.bootstrap.servers={}\n\
              message.key.columns={schema}.ordered:n\nincremental.snapshot.chunk.size=1\n\
              table.exclude.list={}",
             self.node.address, self.signal_table
         );
-        let execute = |table: &str, more: &str| {
+        let execute = |table: &str, extra: &str| {
             let data = format!(
-                r#"{{"data-collections": ["{schema}.{table}"], "type": "INCREMENTAL"{more}}}"#
+                r#"{{"data-collections": ["{schema}.{table}"], "type": "INCREMENTAL"{extra}}}"#
             );
             format!(r#"{{"type":"execute-snapshot","data": {data}}}"#)
         };

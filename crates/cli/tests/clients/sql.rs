@@ -13,7 +13,7 @@ use crate::node::{Node, ottla};
 
 /// The timeout for every wait in these tests.
 const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
-const PAUSE: Duration = Duration::from_millis(50);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// The page with the tutorial.
 const MANUAL: &str = include_str!("../../../../docs/sql.md");
@@ -89,7 +89,7 @@ impl Server {
     /// Repeats a query until its rows satisfy `is_enough`. A table cannot be read until its query
     /// is running.
     fn run_until(&self, query: &str, is_enough: impl Fn(&str) -> bool) -> String {
-        let begun = Instant::now();
+        let started_at = Instant::now();
         loop {
             let rows = self.try_run(query);
             if let Ok(rows) = &rows
@@ -97,8 +97,8 @@ impl Server {
             {
                 return rows.clone();
             }
-            assert!(begun.elapsed() < WAIT_TIMEOUT, "{query}: {rows:?}");
-            std::thread::park_timeout(PAUSE);
+            assert!(started_at.elapsed() < WAIT_TIMEOUT, "{query}: {rows:?}");
+            std::thread::park_timeout(POLL_INTERVAL);
         }
     }
 }
@@ -146,12 +146,12 @@ fn configured_node_serves_sql_over_http_2() {
     connection.set_read_timeout(Some(WAIT_TIMEOUT)).expect("a socket");
     let sent = [b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n", SETTINGS, REQUEST].concat();
     connection.write_all(&sent).expect("the send succeeds");
-    let mut answer = Vec::new();
-    while !String::from_utf8_lossy(&answer).contains("KsqlServerInfo") {
+    let mut response = Vec::new();
+    while !String::from_utf8_lossy(&response).contains("KsqlServerInfo") {
         let mut part = [0; 4096];
         let size = connection.read(&mut part).expect("the server responds");
-        assert!(size > 0, "closed after {answer:?}");
-        answer.extend(&part[..size]);
+        assert!(size > 0, "closed after {response:?}");
+        response.extend(&part[..size]);
     }
 }
 
@@ -259,18 +259,18 @@ async fn table_of_a_failed_query_says_why_it_cannot_be_read() {
     let deleted = node.admin().delete_topics(&[TopicRef::Name("visits".to_owned())]).await;
     assert!(deleted.expect("the server responds").iter().all(|(_, outcome)| outcome.is_ok()));
     let server = Server::start(&node, &state, &address);
-    let begun = Instant::now();
+    let started_at = Instant::now();
     loop {
-        let refused = server.try_run("SELECT n FROM pages;").expect_err("no rows");
-        if refused.contains("its query CTAS_PAGES_") && refused.contains("visits") {
+        let error = server.try_run("SELECT n FROM pages;").expect_err("no rows");
+        if error.contains("its query CTAS_PAGES_") && error.contains("visits") {
             break;
         }
-        assert!(begun.elapsed() < WAIT_TIMEOUT, "{refused}");
+        assert!(started_at.elapsed() < WAIT_TIMEOUT, "{error}");
     }
 }
 
 #[test]
-fn times_without_a_zone_are_those_of_the_server() {
+fn times_without_a_zone_match_the_server() {
     let node = Node::start();
     let state = TempDir::new().expect("temp dir is created");
     let server = Server::start_in("Asia/Tokyo", &node, &state, &free_address(), &[]);
@@ -299,13 +299,13 @@ async fn tables_and_queries_are_visible_while_the_cluster_is_down() {
     node.stop();
     assert!(server.run("SHOW QUERIES;").contains("CTAS_PAGES_"));
     assert_eq!(server.run("SELECT n FROM pages;"), "N\n1\n");
-    node.start_again();
+    node.restart();
     server.run("INSERT INTO visits VALUES ('/');");
     server.run_until("SELECT n FROM pages;", |rows| rows == "N\n2\n");
 }
 
 /// Returns the number of topics and groups in the cluster.
-async fn left(node: &Node) -> (usize, usize) {
+async fn count_topics_and_groups(node: &Node) -> (usize, usize) {
     let admin = node.admin();
     let topics = admin.list_topics(true).await.expect("the server responds").len();
     let (groups, _) = admin.list_groups(&Default::default()).await.expect("the server responds");
@@ -320,7 +320,7 @@ async fn dropped_push_queries_leave_nothing_behind() {
     let server = Server::start(&node, &state, &free_address());
     server
         .run("CREATE STREAM s (a INT) WITH (KAFKA_TOPIC='s', VALUE_FORMAT='JSON', PARTITIONS=1);");
-    let before = left(&node).await;
+    let before = count_topics_and_groups(&node).await;
     let open = descriptors(&server);
     let body = r#"{"sql": "SELECT a, COUNT(*) AS n FROM s GROUP BY a EMIT CHANGES;"}"#;
     for _ in 0..QUERIES {
@@ -336,11 +336,11 @@ async fn dropped_push_queries_leave_nothing_behind() {
         BufReader::new(socket).read_line(&mut status).expect("the server responds");
         assert!(status.contains("200"), "{status}");
     }
-    assert_eq!(left(&node).await, before);
-    let begun = Instant::now();
+    assert_eq!(count_topics_and_groups(&node).await, before);
+    let started_at = Instant::now();
     while descriptors(&server) > open + 10 {
-        assert!(begun.elapsed() < WAIT_TIMEOUT, "queries outlive their clients");
-        std::thread::park_timeout(PAUSE);
+        assert!(started_at.elapsed() < WAIT_TIMEOUT, "queries outlive their clients");
+        std::thread::park_timeout(POLL_INTERVAL);
     }
 }
 
@@ -361,11 +361,11 @@ fn requests_change_neither_the_way_to_kafka_nor_internal_topics() {
         format!("SET 'producer.bootstrap.servers'='{same}'; SHOW STREAMS;"),
         "SET 'ksql.pull.queries.enable'='true'; SHOW STREAMS;".to_owned(),
     ] {
-        let refusal = server.try_run(&statement).expect_err(&statement);
+        let error = server.try_run(&statement).expect_err(&statement);
         // The prompt checks each setting with the server before applying it.
-        let is_refused = ["Cannot override property", "prohibited by the KSQL server"];
-        let is_refused = is_refused.iter().any(|words| refusal.contains(words));
-        assert!(is_refused, "{statement}: {refusal}");
+        let is_rejected = ["Cannot override property", "prohibited by the KSQL server"];
+        let is_rejected = is_rejected.iter().any(|words| error.contains(words));
+        assert!(is_rejected, "{statement}: {error}");
     }
     server.run("ALTER SYSTEM 'auto.offset.reset'='earliest';");
     let topic = "_confluent-ksql-default__command_topic";
@@ -379,8 +379,8 @@ fn requests_change_neither_the_way_to_kafka_nor_internal_topics() {
         format!("CREATE STREAM d WITH (KAFKA_TOPIC='{topic}') AS SELECT a FROM o;"),
         "DROP STREAM c DELETE TOPIC;".to_owned(),
     ] {
-        let refusal = server.try_run(&statement).expect_err(&statement);
-        assert!(refusal.contains("read-only topic"), "{statement}: {refusal}");
+        let error = server.try_run(&statement).expect_err(&statement);
+        assert!(error.contains("read-only topic"), "{statement}: {error}");
     }
     let streams = server.run("SHOW STREAMS;");
     assert!(streams.contains(topic) && !streams.contains("\nD,"), "{streams}");

@@ -15,12 +15,12 @@ use crate::sql::{Server, free_address};
 
 /// The timeout for every wait in these tests.
 const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
-const PAUSE: Duration = Duration::from_millis(50);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// The time limit for a query that does not need to wait for an unresponsive server.
-const AT_ONCE: Duration = Duration::from_secs(5);
+const FAST_TIMEOUT: Duration = Duration::from_secs(5);
 const KEYS: usize = 20;
 /// The properties of a forwarded request, which must not be forwarded again.
-const ALONE: &str = r#"{"request.ksql.query.pull.skip.forwarding": "true"}"#;
+const SKIP_FORWARDING: &str = r#"{"request.ksql.query.pull.skip.forwarding": "true"}"#;
 
 async fn post(
     server: &Server,
@@ -30,10 +30,10 @@ async fn post(
 ) -> Result<String, String> {
     let request = Request::builder().method(Method::POST).uri(path);
     let request = request.body(body.into()).expect("a request");
-    let answer =
+    let response =
         exchange(&server.address, request, timeout).await.map_err(|error| error.to_string())?;
-    let text = String::from_utf8_lossy(answer.body()).into_owned();
-    if answer.status().is_success() { Ok(text) } else { Err(text) }
+    let text = String::from_utf8_lossy(response.body()).into_owned();
+    if response.status().is_success() { Ok(text) } else { Err(text) }
 }
 
 /// Runs a query and returns the first column of each row.
@@ -44,8 +44,8 @@ async fn keys(
     timeout: Duration,
 ) -> Result<BTreeSet<String>, String> {
     let body = format!(r#"{{"sql": "{query}", "requestProperties": {properties}}}"#);
-    let answer = post(server, "/query-stream", body, timeout).await?;
-    let keys = answer.lines().skip(1).map(|row| match row.split('"').nth(1) {
+    let response = post(server, "/query-stream", body, timeout).await?;
+    let keys = response.lines().skip(1).map(|row| match row.split('"').nth(1) {
         Some(key) if row.starts_with('[') => Ok(key.to_owned()),
         _ => Err(row.to_owned()),
     });
@@ -58,7 +58,7 @@ async fn keys_until(
     properties: &str,
     is_enough: impl Fn(&BTreeSet<String>) -> bool,
 ) -> BTreeSet<String> {
-    let begun = Instant::now();
+    let started_at = Instant::now();
     loop {
         let found = keys(server, "SELECT * FROM t;", properties, WAIT_TIMEOUT).await;
         if let Ok(found) = &found
@@ -66,8 +66,8 @@ async fn keys_until(
         {
             return found.clone();
         }
-        assert!(begun.elapsed() < WAIT_TIMEOUT, "{found:?}");
-        std::thread::park_timeout(PAUSE);
+        assert!(started_at.elapsed() < WAIT_TIMEOUT, "{found:?}");
+        std::thread::park_timeout(POLL_INTERVAL);
     }
 }
 
@@ -77,15 +77,15 @@ fn signal(server: &Server, name: &str) {
 }
 
 /// Starts two servers that share a table, and returns them with the keys that each hosts.
-async fn share(
+async fn start_sharing_servers(
     node: &Node,
-    folders: &[TempDir; 2],
+    directories: &[TempDir; 2],
     settings: &[&str],
 ) -> ([Server; 2], [BTreeSet<String>; 2]) {
     // An unresponsive member stays in its group for longer than the test takes.
     let settings = [&["ksql.streams.session.timeout.ms=60000"], settings].concat();
     let servers =
-        [0, 1].map(|number| Server::start_with(node, &folders[number], &free_address(), &settings));
+        [0, 1].map(|number| Server::start_with(node, &directories[number], &free_address(), &settings));
     servers[0].run(
         "CREATE STREAM s (k STRING KEY, v INT) WITH (KAFKA_TOPIC='s', VALUE_FORMAT='JSON', PARTITIONS=4);
          CREATE TABLE t AS SELECT k, COUNT(*) AS n FROM s GROUP BY k;",
@@ -98,8 +98,8 @@ async fn share(
     let started_at = Instant::now();
     let own = loop {
         let is_share = |keys: &BTreeSet<String>| !keys.is_empty() && keys.len() < KEYS;
-        let first = keys_until(&servers[0], ALONE, is_share).await;
-        let second = keys_until(&servers[1], ALONE, is_share).await;
+        let first = keys_until(&servers[0], SKIP_FORWARDING, is_share).await;
+        let second = keys_until(&servers[1], SKIP_FORWARDING, is_share).await;
         if first.is_disjoint(&second) && first.len() + second.len() == KEYS {
             break [first, second];
         }
@@ -114,8 +114,8 @@ async fn share(
 #[tokio::test(flavor = "multi_thread")]
 async fn keys_are_read_where_they_are_while_another_server_is_silent() {
     let node = Node::start();
-    let folders = [(); 2].map(|()| TempDir::new().expect("temp dir is created"));
-    let (servers, own) = share(&node, &folders, &[]).await;
+    let directories = [(); 2].map(|()| TempDir::new().expect("temp dir is created"));
+    let (servers, own) = start_sharing_servers(&node, &directories, &[]).await;
     for key in own[0].union(&own[1]) {
         for server in &servers {
             let query = format!("SELECT * FROM t WHERE k = '{key}';");
@@ -154,7 +154,7 @@ async fn keys_are_read_where_they_are_while_another_server_is_silent() {
     for key in &own[0] {
         let query = format!("SELECT * FROM t WHERE k = '{key}';");
         let found =
-            keys(&servers[0], &query, "{}", AT_ONCE).await.expect("the server responds in time");
+            keys(&servers[0], &query, "{}", FAST_TIMEOUT).await.expect("the server responds in time");
         assert_eq!(found, BTreeSet::from([key.clone()]));
     }
     let missing = keys(&servers[0], "SELECT * FROM t;", "{}", WAIT_TIMEOUT).await;
@@ -165,19 +165,19 @@ async fn keys_are_read_where_they_are_while_another_server_is_silent() {
 #[tokio::test(flavor = "multi_thread")]
 async fn copies_are_read_if_the_server_with_the_partitions_is_silent() {
     let node = Node::start();
-    let folders = [(); 2].map(|()| TempDir::new().expect("temp dir is created"));
+    let directories = [(); 2].map(|()| TempDir::new().expect("temp dir is created"));
     let settings =
         ["ksql.streams.num.standby.replicas=1", "ksql.query.pull.enable.standby.reads=true"];
-    let (servers, own) = share(&node, &folders, &settings).await;
+    let (servers, own) = start_sharing_servers(&node, &directories, &settings).await;
     let copies = r#"{"request.ksql.query.pull.skip.forwarding": "true", "request.ksql.query.pull.partitions": "0,1,2,3"}"#;
     keys_until(&servers[0], copies, |keys| keys.len() == KEYS).await;
     signal(&servers[1], "-STOP");
     let key = own[1].first().expect("a key");
     let query = format!("SELECT * FROM t WHERE k = '{key}';");
     let found =
-        keys(&servers[0], &query, "{}", AT_ONCE).await.expect("the server responds in time");
+        keys(&servers[0], &query, "{}", FAST_TIMEOUT).await.expect("the server responds in time");
     assert_eq!(found, BTreeSet::from([key.clone()]));
-    let all = keys(&servers[0], "SELECT * FROM t;", "{}", AT_ONCE)
+    let all = keys(&servers[0], "SELECT * FROM t;", "{}", FAST_TIMEOUT)
         .await
         .expect("the server responds in time");
     assert_eq!(all.len(), KEYS);
@@ -185,18 +185,18 @@ async fn copies_are_read_if_the_server_with_the_partitions_is_silent() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn topics_that_go_with_a_table_do_not_come_back() {
+async fn topics_of_a_dropped_table_are_not_recreated() {
     let node = Node::start();
-    let folders = [(); 2].map(|()| TempDir::new().expect("temp dir is created"));
+    let directories = [(); 2].map(|()| TempDir::new().expect("temp dir is created"));
     // The queries buffer their output until they stop.
     let settings = [
         "ksql.streams.commit.interval.ms=600000",
         "ksql.streams.processing.guarantee=at_least_once",
     ];
-    let (servers, _) = share(&node, &folders, &settings).await;
+    let (servers, _) = start_sharing_servers(&node, &directories, &settings).await;
     servers[0].run("DROP TABLE t DELETE TOPIC;");
     let admin = node.admin();
-    let begun = Instant::now();
+    let started_at = Instant::now();
     let is_own = |name: &str| name.contains("query_CTAS_T_");
     loop {
         let (groups, _) =
@@ -208,8 +208,8 @@ async fn topics_that_go_with_a_table_do_not_come_back() {
         {
             break;
         }
-        assert!(begun.elapsed() < WAIT_TIMEOUT, "not deleted: {groups:?} {topics:?}");
-        std::thread::park_timeout(PAUSE);
+        assert!(started_at.elapsed() < WAIT_TIMEOUT, "not deleted: {groups:?} {topics:?}");
+        std::thread::park_timeout(POLL_INTERVAL);
     }
     let topics = admin.list_topics(true).await.expect("the server responds").into_iter();
     let left: Vec<_> = topics.filter(|topic| topic.name == "T" || is_own(&topic.name)).collect();
@@ -229,15 +229,15 @@ async fn inserted_rows_are_answered_in_their_order() {
         _ => format!("{{\"v\": {row}}}\n"),
     });
     let body = std::iter::once("{\"target\": \"s\"}\n".to_owned()).chain(rows).collect();
-    let answer =
+    let response =
         post(&server, "/inserts-stream", body, WAIT_TIMEOUT).await.expect("the server responds");
     let expected = |row: usize| match row % 100 {
         7 => format!("{{\"status\":\"error\",\"seq\":{row},"),
         _ => format!("{{\"status\":\"ok\",\"seq\":{row}}}"),
     };
-    assert_eq!(answer.lines().count(), ROWS);
-    for (row, answer) in answer.lines().enumerate() {
-        assert!(answer.starts_with(&expected(row)), "{answer}");
+    assert_eq!(response.lines().count(), ROWS);
+    for (row, response) in response.lines().enumerate() {
+        assert!(response.starts_with(&expected(row)), "{response}");
     }
     let written = server.run("SELECT v FROM s;");
     let expected = (0..ROWS).filter(|row| row % 100 != 7).map(|row| format!("{row}\n"));

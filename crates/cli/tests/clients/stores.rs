@@ -23,7 +23,7 @@ const WAIT_TIMEOUT: Duration = Duration::from_secs(120);
 const WORKER: [&str; 2] =
     ["consumer.session.timeout.ms=6000", "consumer.heartbeat.interval.ms=200"];
 
-pub const TEXTS: &str = "key.converter=org.apache.kafka.connect.storage.StringConverter
+pub const STRING_CONVERTERS: &str = "key.converter=org.apache.kafka.connect.storage.StringConverter
     value.converter=org.apache.kafka.connect.storage.StringConverter";
 pub const DEAD_LETTERS: &str = "errors.tolerance=all
     errors.deadletterqueue.topic.name=dead
@@ -35,7 +35,7 @@ pub struct Platform {
     pub node: Node,
     /// Connector names and configurations, which are resubmitted to a new worker.
     connectors: RefCell<Vec<(String, String)>>,
-    folder: TempDir,
+    directory: TempDir,
     runtime: Runtime,
 }
 
@@ -46,7 +46,7 @@ impl Platform {
             worker: None,
             node: Node::start_with(&["group.min.session.timeout.ms=100"]),
             connectors: RefCell::default(),
-            folder: TempDir::new().expect("temp dir is created"),
+            directory: TempDir::new().expect("temp dir is created"),
             runtime: Runtime::new().expect("the runtime starts"),
         };
         topics.iter().for_each(|topic| platform.runtime.block_on(platform.node.create(topic, 1)));
@@ -64,15 +64,15 @@ impl Platform {
     }
 
     pub fn start_worker(&mut self) {
-        self.worker = Some(Worker::start(&self.node, self.folder.path(), &WORKER, &[]));
+        self.worker = Some(Worker::start(&self.node, self.directory.path(), &WORKER, &[]));
         self.connectors.take().iter().for_each(|(name, lines)| self.configure(name, lines));
     }
 
     /// Creates or reconfigures a connector from `KEY=VALUE` lines.
     pub fn configure(&self, name: &str, lines: &str) {
         let path = format!("/connectors/{name}/config");
-        let (status, answer) = self.worker().send("PUT", &path, Some(&json(name, lines)));
-        assert!(status < 300, "{answer}");
+        let (status, response) = self.worker().send("PUT", &path, Some(&json(name, lines)));
+        assert!(status < 300, "{response}");
         self.connectors.borrow_mut().push((name.to_owned(), lines.to_owned()));
     }
 
@@ -111,10 +111,10 @@ impl Platform {
             let partitions = consumer.partitions_of(topic).await.expect("the server responds");
             consumer.assign(&partitions).await.expect("assign succeeds");
             let mut records = Vec::<ConsumerRecord>::new();
-            let begun = Instant::now();
+            let started_at = Instant::now();
             while !is_complete(&records) {
                 let values: Vec<_> = records.iter().map(ConsumerRecord::value_str).collect();
-                assert!(begun.elapsed() < WAIT_TIMEOUT, "{topic} has only {values:?}");
+                assert!(started_at.elapsed() < WAIT_TIMEOUT, "{topic} has only {values:?}");
                 records.extend(
                     consumer.poll(Duration::from_millis(50)).await.expect("the poll succeeds"),
                 );
@@ -145,13 +145,13 @@ pub fn headers(record: &ConsumerRecord) -> String {
 
 /// Waits until the result of `text` satisfies `holds`, and prints the last result on timeout.
 pub fn until(mut text: impl FnMut() -> String, holds: impl Fn(&str) -> bool) -> String {
-    let begun = Instant::now();
+    let started_at = Instant::now();
     loop {
         let text = text();
         if holds(&text) {
             return text;
         }
-        assert!(begun.elapsed() < WAIT_TIMEOUT, "timed out waiting for the condition: {text}");
+        assert!(started_at.elapsed() < WAIT_TIMEOUT, "timed out waiting for the condition: {text}");
         std::thread::park_timeout(Duration::from_millis(50));
     }
 }
@@ -164,6 +164,6 @@ pub fn output(command: &mut Command) -> String {
 
 /// Returns the absolute path of a certificate, key or key store fixture.
 pub fn fixture(name: &str) -> String {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../security/fixtures");
-    folder.join(name).display().to_string()
+    let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("../security/fixtures");
+    directory.join(name).display().to_string()
 }

@@ -31,11 +31,11 @@ const COMMIT_INTERVAL: &str = "ottla.iceberg.commit.interval.ms";
 const MODULE: &str = "org.apache.kafka.common.security";
 
 /// A node with object storage and a catalog.
-struct Lake {
+struct IcebergNode {
     node: Node,
     catalog: String,
     store: Arc<dyn ObjectStore>,
-    _folder: TempDir,
+    _directory: TempDir,
 }
 
 fn free_addresses<const COUNT: usize>() -> [String; COUNT] {
@@ -43,12 +43,12 @@ fn free_addresses<const COUNT: usize>() -> [String; COUNT] {
     free.map(|free| free.local_addr().expect("the socket is bound").to_string())
 }
 
-impl Lake {
+impl IcebergNode {
     /// Starts the node. `file` is the content of the `ottla.iceberg.config` file.
-    fn start(catalog: String, settings: &[String], file: &str) -> Lake {
-        let folder = TempDir::new().expect("temp dir is created");
-        let url = format!("file://{}/store", folder.path().display());
-        let path = folder.path().join("c");
+    fn start(catalog: String, settings: &[String], file: &str) -> IcebergNode {
+        let directory = TempDir::new().expect("temp dir is created");
+        let url = format!("file://{}/store", directory.path().display());
+        let path = directory.path().join("c");
         std::fs::write(&path, file).expect("the write succeeds");
         let own = [
             format!("ottla.remote.storage.url={url}"),
@@ -58,7 +58,7 @@ impl Lake {
         let settings: Vec<&str> = own.iter().chain(settings).map(String::as_str).collect();
         let store =
             StoreSettings::new(&url, Environment::default()).open().expect("the store opens");
-        Lake { node: Node::start_with(&settings), catalog, store, _folder: folder }
+        IcebergNode { node: Node::start_with(&settings), catalog, store, _directory: directory }
     }
 
     async fn set_mode(&self, topic: &str, mode: &str) {
@@ -84,16 +84,16 @@ impl Lake {
 
     /// Waits until retention has deleted the records before an offset.
     async fn expect_log_start(&self, topic: &str, offset: i64) {
-        let begun = Instant::now();
+        let started_at = Instant::now();
         let mut ticks = tokio::time::interval(Duration::from_millis(50));
         while self.log_start(topic).await != offset {
-            assert!(begun.elapsed() < WAIT_TIMEOUT, "{topic} does not start at {offset}");
+            assert!(started_at.elapsed() < WAIT_TIMEOUT, "{topic} does not start at {offset}");
             ticks.tick().await;
         }
     }
 
     /// Sends a request such as `GET /v1/config`, and returns the status and body of the response.
-    async fn ask(&self, line: &str, login: &str, body: &str) -> (u16, Value) {
+    async fn request(&self, line: &str, login: &str, body: &str) -> (u16, Value) {
         let (method, path) = line.split_once(' ').expect("a method and a path");
         let mut request =
             Request::builder().method(method).uri(format!("http://{}{path}", self.catalog));
@@ -101,28 +101,28 @@ impl Lake {
             request = request.header("Authorization", login);
         }
         let request = request.body(Bytes::from(body.to_owned())).expect("the input is valid");
-        let answer = HttpClient::default()
+        let response = HttpClient::default()
             .exchange(request, WAIT_TIMEOUT)
             .await
             .expect("the server responds");
-        (answer.status().as_u16(), serde_json::from_slice(answer.body()).unwrap_or_default())
+        (response.status().as_u16(), serde_json::from_slice(response.body()).unwrap_or_default())
     }
 
     /// Waits until a table has at least `count` rows.
     async fn rows(&self, topic: &str, login: &str, count: usize) -> Vec<Row> {
-        let begun = Instant::now();
+        let started_at = Instant::now();
         let mut ticks = tokio::time::interval(Duration::from_millis(50));
         loop {
-            let (status, mut answer) = self.ask(&format!("GET {TABLES}/{topic}"), login, "").await;
+            let (status, mut response) = self.request(&format!("GET {TABLES}/{topic}"), login, "").await;
             if status == 200 {
-                let table = serde_json::from_value(answer["metadata"].take()).expect("a table");
+                let table = serde_json::from_value(response["metadata"].take()).expect("a table");
                 let rows = rows::rows(&*self.store, &table).await;
                 if rows.len() >= count {
                     return rows;
                 }
-                answer = format!("{rows:?}").into();
+                response = format!("{rows:?}").into();
             }
-            assert!(begun.elapsed() < WAIT_TIMEOUT, "{topic} lacks rows: {status} {answer}");
+            assert!(started_at.elapsed() < WAIT_TIMEOUT, "{topic} lacks rows: {status} {response}");
             ticks.tick().await;
         }
     }
@@ -141,7 +141,7 @@ impl Lake {
 #[tokio::test]
 async fn a_table_follows_its_topic_through_a_kill_a_gap_new_partitions_and_a_new_topic() {
     let [catalog] = free_addresses();
-    let mut lake = Lake::start(catalog, &[], "");
+    let mut lake = IcebergNode::start(catalog, &[], "");
     lake.node.create("t", 1).await;
     lake.node.write("t", 0, 0..2).await;
     lake.set_mode("t", "raw").await;
@@ -156,7 +156,7 @@ async fn a_table_follows_its_topic_through_a_kill_a_gap_new_partitions_and_a_new
     // A node that starts with the mode off writes nothing.
     lake.set_mode("t", "off").await;
     lake.node.stop();
-    lake.node.start_again();
+    lake.node.restart();
     lake.node.write("t", 0, 3..6).await;
     let deleted = lake.node.admin().delete_records(&[(TopicPartition::new("t", 0), 4)]).await;
     assert_eq!(deleted.expect("the server responds")[0].1, Ok(4));
@@ -179,8 +179,8 @@ async fn a_table_follows_its_topic_through_a_kill_a_gap_new_partitions_and_a_new
         ("POST /v1/namespaces/topics/tables/t", 403, "ForbiddenException"),
         ("DELETE /v1/namespaces/topics/tables/t", 403, "ForbiddenException"),
     ] {
-        let (found, answer) = lake.ask(line, "", "").await;
-        assert_eq!((found, &answer["error"]["type"]), (status, &json!(kind)), "{line}");
+        let (found, response) = lake.request(line, "", "").await;
+        assert_eq!((found, &response["error"]["type"]), (status, &json!(kind)), "{line}");
     }
 }
 
@@ -188,7 +188,7 @@ async fn a_table_follows_its_topic_through_a_kill_a_gap_new_partitions_and_a_new
 async fn retention_waits_for_a_table_that_cannot_be_written() {
     let [catalog] = free_addresses();
     let eager = ["log.retention.check.interval.ms=50", "log.initial.task.delay.ms=0"];
-    let lake = Lake::start(catalog, &eager.map(str::to_owned), "");
+    let lake = IcebergNode::start(catalog, &eager.map(str::to_owned), "");
     // No writer can be opened with these two modes.
     let unwritable = [("ottla.iceberg.mode", "raw"), ("ottla.iceberg.write.mode", "debezium")];
     lake.node.create("t", 1).await;
@@ -208,7 +208,7 @@ async fn retention_waits_for_a_table_that_cannot_be_written() {
 #[tokio::test]
 async fn records_that_wait_for_their_commit_are_committed_when_the_topic_is_deleted() {
     let [catalog] = free_addresses();
-    let lake = Lake::start(catalog, &[], "iceberg.memory.max.bytes=16777216");
+    let lake = IcebergNode::start(catalog, &[], "iceberg.memory.max.bytes=16777216");
     lake.node.create("t", 1).await;
     lake.node.write("t", 0, 0..1).await;
     lake.alter("t", &[("ottla.iceberg.mode", "raw"), (COMMIT_INTERVAL, "3600000")]).await;
@@ -224,10 +224,10 @@ async fn records_that_wait_for_their_commit_are_committed_when_the_topic_is_dele
             producer.send(ProducerRecord::new("t", value)).await.expect("the record is queued");
         delivery.await.expect("the write succeeds");
     }
-    let begun = Instant::now();
+    let started_at = Instant::now();
     let mut ticks = tokio::time::interval(Duration::from_millis(50));
     while lake.store.list("iceberg/topics/t/data/", None).await.expect("listed").len() < 2 {
-        assert!(begun.elapsed() < WAIT_TIMEOUT, "the writer has not read the records");
+        assert!(started_at.elapsed() < WAIT_TIMEOUT, "the writer has not read the records");
         ticks.tick().await;
     }
     lake.node.delete("t").await;
@@ -235,7 +235,7 @@ async fn records_that_wait_for_their_commit_are_committed_when_the_topic_is_dele
 }
 
 #[tokio::test]
-async fn records_wait_for_a_registry_that_is_away_and_unknown_schemas_make_bad_ones() {
+async fn records_wait_for_a_registry_that_is_unavailable_and_unknown_schemas_make_bad_ones() {
     let [catalog, registry] = free_addresses();
     let mut other = Node::start_with(&[&format!("ottla.registry.listener={registry}")]);
     let url = format!("http://{registry}");
@@ -247,7 +247,7 @@ async fn records_wait_for_a_registry_that_is_away_and_unknown_schemas_make_bad_o
         .expect("registered");
     other.stop();
 
-    let lake = Lake::start(catalog, &[], &format!("schema.registry.url={url}"));
+    let lake = IcebergNode::start(catalog, &[], &format!("schema.registry.url={url}"));
     lake.node.create("t", 1).await;
     let producer =
         Producer::new(ProducerConfig::new(&lake.node.address)).expect("the config is valid");
@@ -261,9 +261,9 @@ async fn records_wait_for_a_registry_that_is_away_and_unknown_schemas_make_bad_o
     // This listener detects the writer's request but never responds.
     let silent = tokio::net::TcpListener::bind(&registry).await.expect("a free port");
     lake.set_mode("t", "schema").await;
-    let asked = tokio::time::timeout(WAIT_TIMEOUT, silent.accept()).await;
-    drop((asked.expect("a request"), silent));
-    other.start_again();
+    let requested = tokio::time::timeout(WAIT_TIMEOUT, silent.accept()).await;
+    drop((requested.expect("a request"), silent));
+    other.restart();
 
     let rows = lake.rows("t", "", 2).await;
     assert_eq!(rows[0].2[0], Column::Int(3), "{rows:?}");
@@ -291,7 +291,7 @@ async fn users_of_the_cluster_see_the_tables_of_the_topics_that_they_may_read() 
         "security.protocol=SASL_PLAINTEXT\nsasl.mechanism=PLAIN\n\
          sasl.jaas.config={plain} username=\"tables\" password=\"t\";"
     );
-    let mut lake = Lake::start(catalog, &settings, &file);
+    let mut lake = IcebergNode::start(catalog, &settings, &file);
     lake.node.address = open;
     let allow = |user: &str, operation, topic: &str| Acl {
         resource: ResourceType::Topic,
@@ -320,23 +320,23 @@ async fn users_of_the_cluster_see_the_tables_of_the_topics_that_they_may_read() 
     lake.node.delete("hers").await;
 
     let form = "grant_type=client_credentials&client_id=ann&client_secret=";
-    let (_, granted) = lake.ask("POST /v1/oauth/tokens", "", &format!("{form}a")).await;
+    let (_, granted) = lake.request("POST /v1/oauth/tokens", "", &format!("{form}a")).await;
     let granted = format!("Bearer {}", granted["access_token"].as_str().expect("a token"));
     let module = LoginModule::parse("M required unsecuredLoginStringClaim_sub=\"ann\";");
     let now_ms = lake.node.admin().cluster().now_ms();
     let token = create_token(&module.expect("the input is valid"), now_ms).expect("a token");
     for login in [basic("ann:a"), granted, format!("Bearer {token}")] {
-        let (_, listed) = lake.ask(&format!("GET {TABLES}"), &login, "").await;
+        let (_, listed) = lake.request(&format!("GET {TABLES}"), &login, "").await;
         assert_eq!(listed, json!({"identifiers": [{"namespace": ["topics"], "name": "hers"}]}));
         for (topic, status) in [("hers", 204), ("other", 404)] {
-            assert_eq!(lake.ask(&format!("HEAD {TABLES}/{topic}"), &login, "").await.0, status);
+            assert_eq!(lake.request(&format!("HEAD {TABLES}/{topic}"), &login, "").await.0, status);
         }
     }
     for login in ["", &basic("ann:b"), "Bearer none"] {
         for path in ["/v1/config", TABLES, &format!("{TABLES}/hers")] {
-            assert_eq!(lake.ask(&format!("GET {path}"), login, "").await.0, 401, "{login} {path}");
+            assert_eq!(lake.request(&format!("GET {path}"), login, "").await.0, 401, "{login} {path}");
         }
     }
-    let (status, refused) = lake.ask("POST /v1/oauth/tokens", "", &format!("{form}b")).await;
-    assert_eq!((status, &refused["error"]), (401, &json!("invalid_client")));
+    let (status, error) = lake.request("POST /v1/oauth/tokens", "", &format!("{form}b")).await;
+    assert_eq!((status, &error["error"]), (401, &json!("invalid_client")));
 }

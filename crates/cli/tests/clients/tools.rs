@@ -28,10 +28,10 @@ impl Drop for Background {
 }
 
 #[test]
-fn cluster_tools_output_equals_apaches() {
+fn cluster_tools_output_matches_apache_kafka() {
     let node = Node::start();
-    let folder = tempfile::tempdir().expect("temp dir is created");
-    std::fs::write(folder.path().join("nothing.properties"), "").expect("the write succeeds");
+    let directory = tempfile::tempdir().expect("temp dir is created");
+    std::fs::write(directory.path().join("nothing.properties"), "").expect("the write succeeds");
     let mut expected = EXPECTED.split("== ").skip(1);
     let mut stdin = String::new();
     let mut background = Vec::new();
@@ -41,21 +41,21 @@ fn cluster_tools_output_equals_apaches() {
             stdin = text.replace("\\n", "\n");
         } else if let Some(file) = line.strip_prefix("file ") {
             let (name, text) = file.split_once(": ").expect("name: text");
-            std::fs::write(folder.path().join(name), text.replace("\\n", "\n"))
+            std::fs::write(directory.path().join(name), text.replace("\\n", "\n"))
                 .expect("the write succeeds");
         } else if let Some(tool) = line.strip_prefix("background ") {
-            let mut tool = command(&node, tool, folder.path());
+            let mut tool = command(&node, tool, directory.path());
             let quiet = tool.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
             background.push(Background(quiet.spawn().expect("the binary starts")));
         } else if let Some(wait) = line.strip_prefix("wait ") {
             let (text, tool) = wait.split_once(' ').expect("a text and a tool");
             let since = Instant::now();
-            while !shown(&run(command(&node, tool, folder.path()), ""), &node).contains(text) {
+            while !format_output(&run(command(&node, tool, directory.path()), ""), &node).contains(text) {
                 assert!(since.elapsed() < WAIT_TIMEOUT, "never {text}: {tool}");
             }
         } else {
-            let output = run(command(&node, line, folder.path()), &std::mem::take(&mut stdin));
-            let found = format!("{line}\n{}", shown(&output, &node));
+            let output = run(command(&node, line, directory.path()), &std::mem::take(&mut stdin));
+            let found = format!("{line}\n{}", format_output(&output, &node));
             let expected = expected.next().expect("as many as there are cases");
             if found != expected {
                 wrong.push(format!("== expected\n{expected}== found\n{found}"));
@@ -66,10 +66,10 @@ fn cluster_tools_output_equals_apaches() {
     assert_eq!(expected.next(), None);
 }
 
-fn command(node: &Node, line: &str, folder: &Path) -> Command {
+fn command(node: &Node, line: &str, directory: &Path) -> Command {
     let words: Vec<&str> = line.split_whitespace().collect();
     let mut command = ottla();
-    command.current_dir(folder).env_remove("OTTLA_LOG").env("OTTLA_TOOLS", "apache");
+    command.current_dir(directory).env_remove("OTTLA_LOG").env("OTTLA_TOOLS", "apache");
     if matches!(words[0], "features" | "transactions") {
         // For these tools, the subcommand follows the shared options.
         command.args([words[0], "--bootstrap-server", &node.address]).args(&words[1..]);
@@ -93,7 +93,7 @@ fn run(mut command: Command, stdin: &str) -> Output {
 
 /// Returns the exit code and output, normalizing values that vary between runs as `capture.py`
 /// does.
-fn shown(output: &Output, node: &Node) -> String {
+fn format_output(output: &Output, node: &Node) -> String {
     let code = output.status.code().expect("not killed");
     let out = plain("out", &output.stdout, node);
     format!("code {code}\n{out}{}", plain("err", &output.stderr, node))

@@ -182,8 +182,8 @@ async fn offsets_are_committed_with_the_transaction() {
 
         producer.begin_transaction().expect("the transaction begins");
         let stranger = GroupMetadata { generation: 99, ..member };
-        let refused = producer.send_offsets_to_transaction(&offsets(3), &stranger).await;
-        let error = refused.expect_err("another generation");
+        let rejected = producer.send_offsets_to_transaction(&offsets(3), &stranger).await;
+        let error = rejected.expect_err("another generation");
         assert!(matches!(error, Error::TransactionFailed { .. }), "{error:?}");
         assert_eq!(error.code(), Some(ErrorCode::IllegalGeneration));
         assert!(producer.commit_transaction().await.is_err());

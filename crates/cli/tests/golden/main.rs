@@ -25,16 +25,16 @@ struct Case {
     /// The names and contents of files to create first.
     files: Vec<(String, String)>,
     /// Standard input.
-    given: String,
+    stdin: String,
     out: Vec<String>,
     err: Vec<String>,
     code: String,
 }
 
-/// Returns the node settings for a golden file. `folder` contains the certificates.
-fn settings(file: &str, folder: &str) -> Vec<(String, String)> {
+/// Returns the node settings for a golden file. `directory` contains the certificates.
+fn settings(file: &str, directory: &str) -> Vec<(String, String)> {
     let text = fs::read_to_string(golden().join(file)).expect("a captured file");
-    let text = text.replace("DIR", folder);
+    let text = text.replace("DIR", directory);
     let settings = text.lines().filter_map(|line| line.strip_prefix("@ ")?.split_once('='));
     settings.map(|(key, value)| (key.to_owned(), value.to_owned())).collect()
 }
@@ -43,20 +43,20 @@ fn cases(file: &str) -> Vec<Case> {
     let text = fs::read_to_string(golden().join(file)).expect("a captured file");
     let mut cases: Vec<Case> = Vec::new();
     let mut files = Vec::new();
-    let mut given = String::new();
+    let mut stdin = String::new();
     for line in text.lines().filter(|line| !line.starts_with(['#', '@'])) {
         if let Some(file) = line.strip_prefix("> ") {
             let (name, text) = file.split_once(' ').expect("a name and a text");
             files.push((name.to_owned(), text.replace("\\n", "\n")));
         } else if let Some(text) = line.strip_prefix("< ") {
-            given = text.replace("\\n", "\n");
+            stdin = text.replace("\\n", "\n");
         } else if let Some(line) = line.strip_prefix("$ ") {
             let out = Vec::new();
             let err = Vec::new();
             let code = String::new();
             let files = std::mem::take(&mut files);
-            let given = std::mem::take(&mut given);
-            cases.push(Case { line: line.to_owned(), files, given, out, err, code });
+            let stdin = std::mem::take(&mut stdin);
+            cases.push(Case { line: line.to_owned(), files, stdin, out, err, code });
         } else if let Some(case) = cases.last_mut() {
             match line.split_at(2) {
                 ("1|", text) => case.out.push(text.to_owned()),
@@ -82,7 +82,7 @@ fn words(line: &str) -> Vec<String> {
 }
 
 /// Patterns for values that vary between runs, and their placeholders in the captured files.
-const CHANGING: [(&str, &str); 7] = [
+const VOLATILE_PATTERNS: [(&str, &str); 7] = [
     (r"\[\d{4}-\d\d-\d\d \d\d:\d\d:\d\d,\d{3}\]", "[TIME]"),
     (HMAC, "HMAC"),
     (r"(?m)(tokenId : )[\w-]{22}|^[\w-]{22}( HMAC)", "${1}ID${2}"),
@@ -104,9 +104,9 @@ fn pattern(text: &str) -> Regex {
 }
 
 /// Replaces values that vary between runs with the placeholders used in the captured files.
-fn normal(text: &str, names: &[(&str, &str)]) -> Vec<String> {
+fn normalize(text: &str, names: &[(&str, &str)]) -> Vec<String> {
     static PATTERNS: LazyLock<Vec<(Regex, &str)>> =
-        LazyLock::new(|| CHANGING.iter().map(|(text, name)| (pattern(text), *name)).collect());
+        LazyLock::new(|| VOLATILE_PATTERNS.iter().map(|(text, name)| (pattern(text), *name)).collect());
     static COLUMN: LazyLock<Regex> = LazyLock::new(|| pattern(MEMBER));
     let mut text = text.to_owned();
     for (value, name) in names.iter().filter(|(value, _)| !value.is_empty()) {
@@ -160,7 +160,7 @@ struct Node {
 impl Node {
     /// Starts a node with these settings. The `protocol` entry selects the listener's security
     /// protocol.
-    fn start(folder: &Path, mut settings: Vec<(String, String)>, has_controller: bool) -> Self {
+    fn start(directory: &Path, mut settings: Vec<(String, String)>, has_controller: bool) -> Self {
         let at = settings.iter().position(|(key, _)| key == "protocol");
         let protocol = at.map_or("PLAINTEXT".to_owned(), |at| settings.remove(at).1);
         let mut listeners = format!("{protocol}://127.0.0.1:0");
@@ -177,9 +177,9 @@ impl Node {
             add("inter.broker.listener.name", protocol.clone());
         }
         add("listeners", listeners);
-        add("log.dirs", folder.join("data").display().to_string());
+        add("log.dirs", directory.join("data").display().to_string());
         let settings = settings.iter().map(|(key, value)| format!("{key}={value}"));
-        let output = folder.join("output");
+        let output = directory.join("output");
         let file = File::create(&output).expect("the directory is writable");
         let child = Command::new(OTTLA)
             .arg("start")
@@ -192,8 +192,8 @@ impl Node {
         let mut node = Self { child, address: String::new(), controller };
         let deadline = Instant::now() + Duration::from_secs(60);
         loop {
-            let said = fs::read_to_string(&output).unwrap_or_default();
-            let address = said
+            let printed = fs::read_to_string(&output).unwrap_or_default();
+            let address = printed
                 .split_once(&format!("listening on {protocol}://"))
                 .and_then(|(_, rest)| rest.split_once(['\n', ',']))
                 .map(|(address, _)| address.trim().to_owned());
@@ -216,8 +216,8 @@ impl Drop for Node {
 
 /// Runs every case of a file and reports all differences together.
 fn compare(file: &str) {
-    let folder = tempfile::tempdir().expect("temp dir is created");
-    let directory = folder.path().join("work");
+    let dir = tempfile::tempdir().expect("temp dir is created");
+    let directory = dir.path().join("work");
     fs::create_dir(&directory).expect("the directory is writable");
     let shown = directory.display().to_string();
     for entry in fs::read_dir(golden()).expect("the folder of captured files").flatten() {
@@ -241,7 +241,7 @@ fn compare(file: &str) {
         let needs_node = case.line.contains("BROKER") || case.line.contains("CONTROLLER");
         if needs_node && node.is_none() {
             let has_controller = cases.iter().any(|case| case.line.contains("CONTROLLER"));
-            node = Some(Node::start(folder.path(), settings(file, &shown), has_controller));
+            node = Some(Node::start(dir.path(), settings(file, &shown), has_controller));
         }
         for (name, text) in &case.files {
             fs::write(directory.join(name), text.replace("DIR", &shown))
@@ -254,14 +254,14 @@ fn compare(file: &str) {
         let line = case.line.replace("HMAC", &secret).replace("DIR", &shown);
         let line = line.replace("BROKER", &address).replace("CONTROLLER", &controller);
         let input = directory.join("input");
-        fs::write(&input, &case.given).expect("the write succeeds");
+        fs::write(&input, &case.stdin).expect("the write succeeds");
         let ended = Command::new(OTTLA)
             .args(words(&line))
             .env("OTTLA_TOOLS", "apache")
             .stdin(File::open(&input).expect("just written"))
             .output()
             .expect("ottla can be started");
-        let logs = folder.path().join("data").display().to_string();
+        let logs = dir.path().join("data").display().to_string();
         let names = [
             (address.as_str(), "BROKER"),
             (controller.as_str(), "CONTROLLER"),
@@ -272,8 +272,8 @@ fn compare(file: &str) {
         if let Some(found) = tokens.find_iter(&out).last() {
             found.as_str().clone_into(&mut secret);
         }
-        let out = normal(&out, &names);
-        let err = normal(&String::from_utf8_lossy(&ended.stderr), &names);
+        let out = normalize(&out, &names);
+        let err = normalize(&String::from_utf8_lossy(&ended.stderr), &names);
         let tool = line.split_whitespace().next().unwrap_or_default();
         // The captures omit causes, which are part of stack traces, and the clients' connection
         // warnings.
@@ -283,16 +283,16 @@ fn compare(file: &str) {
         let expected: Vec<String> = case.err.iter().filter(is_kept).cloned().collect();
         let code = ended.status.code().map_or_else(String::new, |code| code.to_string());
         let parts = [("out", &case.out, &out), ("err", &expected, &err)];
-        for (part, expected, given) in parts.iter().filter(|(_, expected, given)| expected != given)
+        for (part, expected, stdin) in parts.iter().filter(|(_, expected, stdin)| expected != stdin)
         {
-            let first = expected.iter().zip(given.iter()).position(|(one, other)| one != other);
-            let at = first.unwrap_or(expected.len().min(given.len()));
+            let first = expected.iter().zip(stdin.iter()).position(|(one, other)| one != other);
+            let at = first.unwrap_or(expected.len().min(stdin.len()));
             differences.push_str(&format!(
                 "\n$ {}\n  {part}, line {}:\n    kafka {:?}\n    ottla {:?}\n",
                 case.line,
                 at + 1,
                 expected.get(at),
-                given.get(at)
+                stdin.get(at)
             ));
         }
         if case.code != code {
@@ -306,86 +306,86 @@ fn compare(file: &str) {
 }
 
 #[test]
-fn help_equals_apaches() {
+fn help_matches_apache_kafka() {
     compare("help.txt");
 }
 
 #[test]
-fn topics_output_equals_apaches() {
+fn topics_output_matches_apache_kafka() {
     compare("topics.txt");
 }
 
 #[test]
-fn configs_output_equals_apaches() {
+fn configs_output_matches_apache_kafka() {
     compare("configs.txt");
 }
 
 #[test]
-fn group_configs_output_equals_apaches() {
+fn group_configs_output_matches_apache_kafka() {
     compare("group-configs.txt");
 }
 
 #[test]
-fn storage_output_equals_apaches() {
+fn storage_output_matches_apache_kafka() {
     compare("storage.txt");
 }
 
 #[test]
-fn refusals_equal_apaches() {
+fn rejections_match_apache_kafka() {
     compare("missing.txt");
 }
 
 #[test]
-fn broker_and_quorum_output_equals_apaches() {
+fn broker_and_quorum_output_matches_apache_kafka() {
     compare("brokers.txt");
 }
 
 #[test]
-fn placement_output_equals_apaches() {
+fn placement_output_matches_apache_kafka() {
     compare("placement.txt");
 }
 
 #[test]
-fn streams_application_reset_output_equals_apaches() {
+fn streams_application_reset_output_matches_apache_kafka() {
     compare("streams-application-reset.txt");
 }
 
 #[test]
-fn acls_output_equals_apaches() {
+fn acls_output_matches_apache_kafka() {
     compare("acls.txt");
 }
 
 #[test]
-fn users_output_equals_apaches() {
+fn users_output_matches_apache_kafka() {
     compare("users.txt");
 }
 
 #[test]
-fn delegation_tokens_output_equals_apaches() {
+fn delegation_tokens_output_matches_apache_kafka() {
     compare("delegation-tokens.txt");
 }
 
 #[test]
-fn output_on_a_secured_node_equals_apaches() {
+fn output_on_a_secured_node_matches_apache_kafka() {
     compare("secured.txt");
 }
 
 #[test]
-fn share_consumers_output_equals_apaches() {
+fn share_consumers_output_matches_apache_kafka() {
     compare("share-consumers.txt");
 }
 
 #[test]
-fn share_groups_output_equals_apaches() {
+fn share_groups_output_matches_apache_kafka() {
     compare("share-groups.txt");
 }
 
 #[test]
-fn streams_groups_output_equals_apaches() {
+fn streams_groups_output_matches_apache_kafka() {
     compare("streams-groups.txt");
 }
 
 #[test]
-fn controllers_output_equals_apaches() {
+fn controllers_output_matches_apache_kafka() {
     compare("controllers.txt");
 }

@@ -28,14 +28,14 @@ async fn pool_of_workers_does_each_job_once() {
 }
 
 #[tokio::test]
-async fn jobs_that_fail_for_good_become_dead_letters() {
+async fn jobs_that_fail_permanently_become_dead_letters() {
     let node = start_node().await;
-    let mut letters = timeout(WAIT_TIMEOUT, retries::run(&node.address))
+    let mut dead_letters = timeout(WAIT_TIMEOUT, retries::run(&node.address))
         .await
         .expect("no timeout")
         .expect("the call succeeds");
-    letters.sort();
-    assert_eq!(letters, ["eve@down.example", "no address"]);
+    dead_letters.sort();
+    assert_eq!(dead_letters, ["eve@down.example", "no address"]);
 }
 
 #[tokio::test]

@@ -53,8 +53,8 @@ async fn implicit_poll_accepts_the_records_before_and_close_releases_the_last() 
     let records = poll(&mut consumer, &[(0, 1), (1, 1)]).await;
     assert_eq!(records[1].value_str(), Some("1"));
     assert_eq!(consumer.acquisition_lock_timeout(), Some(Duration::from_secs(30)));
-    let refusal = consumer.acknowledge(&records[0], Accept).expect_err("implicit");
-    assert_eq!(refusal.to_string(), "Implicit acknowledgement of delivery is being used.");
+    let error = consumer.acknowledge(&records[0], Accept).expect_err("implicit");
+    assert_eq!(error.to_string(), "Implicit acknowledgement of delivery is being used.");
     node.write(TOPIC, 0, 2..3).await;
     poll(&mut consumer, &[(2, 1)]).await;
     consumer.close(WAIT_TIMEOUT).await.expect("close succeeds");
@@ -79,10 +79,10 @@ async fn explicit_decisions_take_effect_and_reach_the_callback() {
     let records = poll(&mut consumer, &[(0, 1), (1, 1), (2, 1), (3, 1)]).await;
     consumer.acknowledge(&records[1], Reject).expect("the record is acquired");
     commit(&mut consumer).await.expect("stored");
-    let refusal = consumer.acknowledge(&records[1], Accept).expect_err("committed");
-    assert_eq!(refusal.to_string(), "The record cannot be acknowledged.");
-    let refusal = consumer.poll(WAIT_TIMEOUT).await.expect_err("three are undecided");
-    assert!(refusal.to_string().starts_with("All records must be acknowledged"), "{refusal}");
+    let error = consumer.acknowledge(&records[1], Accept).expect_err("committed");
+    assert_eq!(error.to_string(), "The record cannot be acknowledged.");
+    let error = consumer.poll(WAIT_TIMEOUT).await.expect_err("three are undecided");
+    assert!(error.to_string().starts_with("All records must be acknowledged"), "{error}");
     for (offset, kind) in [(0, Renew), (0, Accept), (2, Release), (3, Renew)] {
         consumer.acknowledge(&records[offset], kind).expect("the record is acquired");
     }
@@ -143,8 +143,8 @@ async fn commit_fails_once_the_lock_has_gone_to_another_member() {
     poll(&mut slow, &[(0, 1)]).await;
     let mut other = subscribed(implicit(&node)).await;
     poll(&mut other, &[(0, 2)]).await;
-    let refusal = commit(&mut slow).await.expect_err("too late");
-    assert_eq!(refusal.code(), Some(ErrorCode::InvalidRecordState));
+    let error = commit(&mut slow).await.expect_err("too late");
+    assert_eq!(error.code(), Some(ErrorCode::InvalidRecordState));
 }
 
 #[tokio::test]
@@ -155,7 +155,7 @@ async fn killed_broker_delivers_again_only_what_was_not_committed() {
     consumer.acknowledge(&records[0], Accept).expect("the record is acquired");
     commit(&mut consumer).await.expect("stored");
     node.stop();
-    node.start_again();
+    node.restart();
     consumer.acknowledge(&records[1], Accept).expect("the record is acquired");
     let lost = commit(&mut consumer).await.expect_err("the session is gone");
     assert!(lost.is_retriable(), "{lost}");
@@ -173,8 +173,8 @@ async fn unsubscribing_releases_records_and_another_subscription_follows() {
     assert_eq!(consumer.subscription(), [TOPIC]);
     poll(&mut consumer, &[(0, 1)]).await;
     consumer.unsubscribe().await.expect("left");
-    let refusal = consumer.poll(WAIT_TIMEOUT).await.expect_err("no topics");
-    assert_eq!(refusal.to_string(), "Consumer is not subscribed to any topics.");
+    let error = consumer.poll(WAIT_TIMEOUT).await.expect_err("no topics");
+    assert_eq!(error.to_string(), "Consumer is not subscribed to any topics.");
     node.create("other", 1).await;
     node.write("other", 0, 7..8).await;
     for (topic, expected) in [("other", (0, 1)), (TOPIC, (0, 2))] {
@@ -186,7 +186,7 @@ async fn unsubscribing_releases_records_and_another_subscription_follows() {
 }
 
 #[tokio::test]
-async fn group_of_another_type_is_refused_by_the_poll() {
+async fn group_of_another_type_is_rejected_by_the_poll() {
     let node = start_with_records(0).await;
     let mut member = Consumer::new(ConsumerConfig::new(&node.address, Some("readers")))
         .expect("the config is valid");
@@ -197,6 +197,6 @@ async fn group_of_another_type_is_refused_by_the_poll() {
         member.poll(Duration::from_millis(20)).await.expect("a member");
     }
     let config = ShareConsumerConfig { group_id: "readers".to_owned(), ..implicit(&node) };
-    let refusal = subscribed(config).await.poll(WAIT_TIMEOUT).await.expect_err("a consumer group");
-    assert_eq!(refusal.code(), Some(ErrorCode::GroupIdNotFound));
+    let error = subscribed(config).await.poll(WAIT_TIMEOUT).await.expect_err("a consumer group");
+    assert_eq!(error.code(), Some(ErrorCode::GroupIdNotFound));
 }

@@ -24,9 +24,9 @@ fn run(node: &Node, line: &str) -> (String, String) {
 #[tokio::test]
 async fn console_share_consumer_decides_only_on_what_it_has_printed() {
     let node = start_with_records(4).await;
-    let console = |more: &str| {
+    let console = |extra: &str| {
         let common = format!("console-share-consumer --group {GROUP} --formatter-property");
-        run(&node, &format!("{common} print.delivery=true {more}"))
+        run(&node, &format!("{common} print.delivery=true {extra}"))
     };
     let (out, err) = console("--max-messages 2 --release");
     assert_eq!(out, "Delivery:1\t0\nDelivery:1\t1\n");

@@ -30,7 +30,7 @@ impl Admin {
         };
         let response = self.cluster().send(&Target::Any, &request).await?;
         ApiError::check(response.error_code, response.error_message.clone())?;
-        Ok(known(described(response)))
+        Ok(decode_acls(described_entries(response)))
     }
 
     /// Creates ACLs. Creating an ACL that already exists has no effect.
@@ -66,7 +66,7 @@ impl Admin {
         &self,
         filters: &[AclFilter],
     ) -> Result<Vec<Result<Vec<Acl>, ApiError>>, Error> {
-        let on_wire = |filter: &AclFilter| {
+        let to_wire = |filter: &AclFilter| {
             let codes = filter.codes();
             DeleteAclsFilter {
                 resource_type_filter: codes.resource,
@@ -80,18 +80,18 @@ impl Admin {
             }
         };
         let request = DeleteAclsRequest {
-            filters: filters.iter().map(on_wire).collect(),
+            filters: filters.iter().map(to_wire).collect(),
             ..DeleteAclsRequest::default()
         };
         let codes = |response: &DeleteAclsResponse| {
             response.filter_results.iter().map(|result| result.error_code).collect()
         };
         let response = self.send_to_controller(1, &request, codes).await?;
-        Ok(response.filter_results.into_iter().map(deleted).collect())
+        Ok(response.filter_results.into_iter().map(deleted_acls).collect())
     }
 }
 
-fn described(response: DescribeAclsResponse) -> Vec<AccessControlEntryRecord> {
+fn described_entries(response: DescribeAclsResponse) -> Vec<AccessControlEntryRecord> {
     let entries = response.resources.into_iter().flat_map(|resource| {
         let name = resource.resource_name;
         let acls = resource.acls;
@@ -109,7 +109,7 @@ fn described(response: DescribeAclsResponse) -> Vec<AccessControlEntryRecord> {
     entries.collect()
 }
 
-fn deleted(result: DeleteAclsFilterResult) -> Result<Vec<Acl>, ApiError> {
+fn deleted_acls(result: DeleteAclsFilterResult) -> Result<Vec<Acl>, ApiError> {
     ApiError::check(result.error_code, result.error_message)?;
     let entry = |acl: DeleteAclsMatchingAcl| {
         ApiError::check(acl.error_code, acl.error_message)?;
@@ -125,11 +125,11 @@ fn deleted(result: DeleteAclsFilterResult) -> Result<Vec<Acl>, ApiError> {
         })
     };
     let entries: Result<Vec<_>, ApiError> = result.matching_acls.into_iter().map(entry).collect();
-    Ok(known(entries?))
+    Ok(decode_acls(entries?))
 }
 
 /// Converts the entries to ACLs, skipping entries with codes that this client does not recognize.
-fn known(entries: Vec<AccessControlEntryRecord>) -> Vec<Acl> {
+fn decode_acls(entries: Vec<AccessControlEntryRecord>) -> Vec<Acl> {
     let count = entries.len();
     let known: Vec<Acl> = entries.iter().filter_map(Acl::from_record).collect();
     if known.len() < count {
@@ -175,7 +175,7 @@ mod tests {
             operation: Operation::Read,
             permission: Permission::Allow,
         };
-        assert_eq!(known(described(response)), [expected]);
+        assert_eq!(decode_acls(described_entries(response)), [expected]);
     }
 
     #[test]
@@ -191,7 +191,7 @@ mod tests {
         for (codes, left) in [(vec![0, 0], Some(2)), (vec![0, 31], None)] {
             let matching_acls = codes.into_iter().map(matching).collect();
             let result = DeleteAclsFilterResult { matching_acls, ..Default::default() };
-            assert_eq!(deleted(result).ok().map(|acls| acls.len()), left);
+            assert_eq!(deleted_acls(result).ok().map(|acls| acls.len()), left);
         }
     }
 }

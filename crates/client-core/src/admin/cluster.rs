@@ -74,27 +74,27 @@ impl Admin {
         &self,
         options: DescribeClusterOptions,
     ) -> Result<ClusterDescription, Error> {
-        let asks_controllers = self.cluster().config().asks_controllers();
+        let targets_controllers = self.cluster().config().asks_controllers();
         let mut request = DescribeClusterRequest {
             include_fenced_brokers: options.include_fenced_brokers,
             ..DescribeClusterRequest::default()
         };
-        if asks_controllers {
+        if targets_controllers {
             request.endpoint_type = CONTROLLERS;
         }
         // Listing controllers requires version 1, and listing fenced brokers requires version 2.
-        let least = match (options.include_fenced_brokers, asks_controllers) {
+        let min_version = match (options.include_fenced_brokers, targets_controllers) {
             (true, _) => 2,
             (false, is_later) => i16::from(is_later),
         };
-        let versions = least..=*<DescribeClusterRequest as Message>::VERSIONS.end();
+        let versions = min_version..=*<DescribeClusterRequest as Message>::VERSIONS.end();
         let build = |_| request.clone();
         match self.cluster().send_versioned(&Target::Any, versions, build).await {
             Ok((response, _)) => {
                 ApiError::check(response.error_code, response.error_message.clone())?;
-                Ok(described(response))
+                Ok(to_description(response))
             }
-            Err(Error::UnsupportedVersion { .. }) if least == 0 => {
+            Err(Error::UnsupportedVersion { .. }) if min_version == 0 => {
                 let image = self.cluster().refresh(Topics::None).await?;
                 let nodes = image.nodes.values();
                 Ok(ClusterDescription {
@@ -153,7 +153,7 @@ fn range((key, (min, max)): (&i16, &(i16, i16))) -> ApiVersionRange {
     ApiVersionRange { key: *key, min: *min, max: *max, usable }
 }
 
-fn described(response: DescribeClusterResponse) -> ClusterDescription {
+fn to_description(response: DescribeClusterResponse) -> ClusterDescription {
     let mut nodes: Vec<ClusterNode> = response
         .brokers
         .into_iter()

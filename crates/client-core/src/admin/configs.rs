@@ -236,9 +236,9 @@ impl Admin {
         options: &DescribeConfigsOptions,
     ) -> Result<PerItem<ConfigResource, Vec<ConfigEntry>>, Error> {
         let mut results = Vec::new();
-        for (target, share) in group_by_target(resources.iter())? {
+        for (target, group) in group_by_target(resources.iter())? {
             let request = DescribeConfigsRequest {
-                resources: share
+                resources: group
                     .iter()
                     .map(|resource| DescribeConfigsResource {
                         resource_type: resource.kind.id(),
@@ -274,12 +274,12 @@ impl Admin {
         validate_only: bool,
     ) -> Result<PerItem<ConfigResource, ()>, Error> {
         let mut results = Vec::new();
-        let asks_controllers = self.cluster().config().asks_controllers();
-        for (target, share) in group_by_target(alterations.iter())? {
+        let targets_controllers = self.cluster().config().asks_controllers();
+        for (target, group) in group_by_target(alterations.iter())? {
             // The active controller handles changes for every broker.
-            let target = if asks_controllers { Target::Any } else { target };
+            let target = if targets_controllers { Target::Any } else { target };
             let request = IncrementalAlterConfigsRequest {
-                resources: share.into_iter().map(alteration).collect(),
+                resources: group.into_iter().map(alteration).collect(),
                 validate_only,
                 ..IncrementalAlterConfigsRequest::default()
             };
@@ -345,12 +345,12 @@ impl HasResource for ConfigAlteration {
 fn group_by_target<'a, T: HasResource>(
     items: impl Iterator<Item = &'a T>,
 ) -> Result<Vec<(Target, Vec<&'a T>)>, Error> {
-    let mut shares: Vec<(Target, Vec<&T>)> = Vec::new();
+    let mut groups: Vec<(Target, Vec<&T>)> = Vec::new();
     for item in items {
         let resource = item.resource();
-        let of_broker =
+        let is_broker_resource =
             matches!(resource.kind, ConfigResourceKind::Broker | ConfigResourceKind::BrokerLogger);
-        let target = if of_broker && !resource.name.is_empty() {
+        let target = if is_broker_resource && !resource.name.is_empty() {
             let id = resource.name.parse().map_err(|_| Error::Misuse {
                 detail: format!("{} is not a broker id", resource.name),
             })?;
@@ -358,12 +358,12 @@ fn group_by_target<'a, T: HasResource>(
         } else {
             Target::Any
         };
-        match shares.iter_mut().find(|(known, _)| *known == target) {
-            Some((_, share)) => share.push(item),
-            None => shares.push((target, vec![item])),
+        match groups.iter_mut().find(|(known, _)| *known == target) {
+            Some((_, group)) => group.push(item),
+            None => groups.push((target, vec![item])),
         }
     }
-    Ok(shares)
+    Ok(groups)
 }
 
 fn entries(configs: Vec<DescribeConfigsResourceResult>) -> Vec<ConfigEntry> {

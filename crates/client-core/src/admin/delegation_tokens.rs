@@ -84,8 +84,8 @@ impl Admin {
         };
         let codes = |response: &CreateDelegationTokenResponse| vec![response.error_code];
         // Creating a token for another owner requires version 3.
-        let least = if owner.is_some() { 3 } else { 1 };
-        let response = self.send_to_controller(least, &request, codes).await?;
+        let min_version = if owner.is_some() { 3 } else { 1 };
+        let response = self.send_to_controller(min_version, &request, codes).await?;
         ApiError::check(response.error_code, None)?;
         let owner = Principal::new(&response.principal_type, &response.principal_name);
         let kind = response.token_requester_principal_type;
@@ -147,11 +147,11 @@ impl Admin {
         };
         let response = self.cluster().send(&Target::Any, &request).await?;
         ApiError::check(response.error_code, None)?;
-        Ok(response.tokens.into_iter().map(described).collect())
+        Ok(response.tokens.into_iter().map(to_description).collect())
     }
 }
 
-fn described(token: DescribedDelegationToken) -> DelegationToken {
+fn to_description(token: DescribedDelegationToken) -> DelegationToken {
     let owner = Principal::new(&token.principal_type, &token.principal_name);
     let renewers = token
         .renewers

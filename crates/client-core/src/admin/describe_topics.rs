@@ -138,17 +138,17 @@ impl Admin {
         };
         let by_id = topics.iter().any(|topic| matches!(topic, TopicRef::Id(_)));
         // Topic IDs require version 12. Disabling auto-creation requires version 4.
-        let least = if by_id { 12 } else { 4 };
+        let min_version = if by_id { 12 } else { 4 };
         let build = |_| request.clone();
-        let versions = least..=*<MetadataRequest as Message>::VERSIONS.end();
+        let versions = min_version..=*<MetadataRequest as Message>::VERSIONS.end();
         let (response, _) = self.cluster().send_versioned(&Target::Any, versions, build).await?;
         let nodes = self.cluster().refresh(Topics::None).await?;
         let results = response.topics.into_iter().map(|topic| {
             let named =
                 topic.name.clone().map(TopicRef::Name).filter(|name| topics.contains(&name));
             let key = named.unwrap_or(TopicRef::Id(topic.topic_id));
-            let outcome = ApiError::check(topic.error_code, None);
-            (key, outcome.map(|()| from_metadata(topic, &nodes)))
+            let result = ApiError::check(topic.error_code, None);
+            (key, result.map(|()| from_metadata(topic, &nodes)))
         });
         Ok(results.collect())
     }
@@ -161,11 +161,11 @@ fn add_page(
     nodes: &MetadataImage,
 ) {
     let key = TopicRef::Name(name.clone());
-    if let Err(refusal) = ApiError::check(page.error_code, None) {
-        results.push((key, Err(refusal)));
+    if let Err(error) = ApiError::check(page.error_code, None) {
+        results.push((key, Err(error)));
         return;
     }
-    let partitions = page.partitions.into_iter().map(|partition| paged(partition, nodes));
+    let partitions = page.partitions.into_iter().map(|partition| partition_description(partition, nodes));
     match results.last_mut() {
         // A topic that does not fit in one page continues on the next.
         Some((last, Ok(description))) if *last == key => description.partitions.extend(partitions),
@@ -182,7 +182,7 @@ fn add_page(
     }
 }
 
-fn paged(
+fn partition_description(
     partition: DescribeTopicPartitionsResponsePartition,
     nodes: &MetadataImage,
 ) -> PartitionDescription {

@@ -86,7 +86,7 @@ impl Admin {
     ) -> Result<PerItem<String, ()>, Error> {
         let request = UpdateFeaturesRequest {
             timeout_ms: self.request_timeout_ms(),
-            feature_updates: updates.iter().map(on_wire).collect(),
+            feature_updates: updates.iter().map(to_wire).collect(),
             validate_only,
             ..UpdateFeaturesRequest::default()
         };
@@ -111,7 +111,7 @@ impl Admin {
     }
 }
 
-fn on_wire(update: &FeatureUpdate) -> FeatureUpdateKey {
+fn to_wire(update: &FeatureUpdate) -> FeatureUpdateKey {
     FeatureUpdateKey {
         feature: update.feature.clone(),
         max_version_level: update.level,

@@ -103,67 +103,67 @@ impl Admin {
         self.describe_all(groups, &[GroupExplanation::question()]).await
     }
 
-    /// Describes groups, adding the tagged fields `asked` to each request whose version supports
+    /// Describes groups, adding the tagged fields `tagged_fields` to each request whose version supports
     /// them.
     async fn describe_all(
         &self,
         groups: &[String],
-        asked: &[RawTaggedField],
+        tagged_fields: &[RawTaggedField],
     ) -> Result<PerItem<String, GroupDescription>, Error> {
         let mut results = Vec::new();
         for group in groups {
-            let modern = match self.describe_modern(group, asked).await {
+            let consumer_group = match self.describe_consumer_group(group, tagged_fields).await {
                 Err(Error::UnsupportedVersion { .. }) => Err(None),
-                Err(Error::Api(refusal)) => match refusal.code {
+                Err(Error::Api(error)) => match error.code {
                     ErrorCode::GroupIdNotFound | ErrorCode::UnsupportedVersion => Err(None),
-                    _ => Err(Some(refusal)),
+                    _ => Err(Some(error)),
                 },
                 Err(error) => return Err(error),
                 Ok(description) => Ok(description),
             };
-            let outcome = match modern {
+            let result = match consumer_group {
                 Ok(description) => Ok(description),
-                Err(Some(refusal)) => Err(refusal),
-                Err(None) => match self.describe_classic(group, asked).await {
+                Err(Some(error)) => Err(error),
+                Err(None) => match self.describe_classic_group(group, tagged_fields).await {
                     Ok(description) => Ok(description),
-                    Err(Error::Api(refusal)) => Err(refusal),
+                    Err(Error::Api(error)) => Err(error),
                     Err(error) => return Err(error),
                 },
             };
-            results.push((group.clone(), outcome));
+            results.push((group.clone(), result));
         }
         Ok(results)
     }
 
-    async fn describe_modern(
+    async fn describe_consumer_group(
         &self,
         group: &str,
-        asked: &[RawTaggedField],
+        tagged_fields: &[RawTaggedField],
     ) -> Result<GroupDescription, Error> {
         let build = |_| ConsumerGroupDescribeRequest {
             group_ids: vec![group.to_owned()],
-            unknown_tagged_fields: asked.to_vec(),
+            unknown_tagged_fields: tagged_fields.to_vec(),
             ..ConsumerGroupDescribeRequest::default()
         };
         let code = |response: &ConsumerGroupDescribeResponse| {
             response.groups.first().map_or(0, |group| group.error_code)
         };
         let (response, _) = self.send_to_coordinator(group, &build, code).await?;
-        let answer = response.groups.into_iter().next().ok_or(ErrorCode::UnknownServerError)?;
-        ApiError::check(answer.error_code, answer.error_message.clone())?;
+        let described = response.groups.into_iter().next().ok_or(ErrorCode::UnknownServerError)?;
+        ApiError::check(described.error_code, described.error_message.clone())?;
         let coordinator = self.coordinator_of(group).await?;
-        modern(answer, coordinator)
+        consumer_group_description(described, coordinator)
     }
 
-    async fn describe_classic(
+    async fn describe_classic_group(
         &self,
         group: &str,
-        asked: &[RawTaggedField],
+        tagged_fields: &[RawTaggedField],
     ) -> Result<GroupDescription, Error> {
         let build = |version| DescribeGroupsRequest {
             groups: vec![group.to_owned()],
             unknown_tagged_fields: if DescribeGroupsRequest::is_flexible(version) {
-                asked.to_vec()
+                tagged_fields.to_vec()
             } else {
                 Vec::new()
             },
@@ -173,15 +173,15 @@ impl Admin {
             response.groups.first().map_or(0, |group| group.error_code)
         };
         let (response, _) = self.send_to_coordinator(group, &build, code).await?;
-        let answer = response.groups.into_iter().next().ok_or(ErrorCode::UnknownServerError)?;
-        ApiError::check(answer.error_code, answer.error_message.clone())?;
+        let described = response.groups.into_iter().next().ok_or(ErrorCode::UnknownServerError)?;
+        ApiError::check(described.error_code, described.error_message.clone())?;
         // Before version 6 a group that does not exist is described as dead.
-        if answer.group_state == "Dead" {
+        if described.group_state == "Dead" {
             let message = Some(format!("Group {group} not found."));
             return Err(ApiError { code: ErrorCode::GroupIdNotFound, message }.into());
         }
         let coordinator = self.coordinator_of(group).await?;
-        classic(answer, coordinator)
+        classic_group_description(described, coordinator)
     }
 
     pub(super) async fn coordinator_of(&self, group: &str) -> Result<Node, Error> {
@@ -191,7 +191,7 @@ impl Admin {
     }
 }
 
-fn modern(
+fn consumer_group_description(
     group: modern_response::DescribedGroup,
     coordinator: Node,
 ) -> Result<GroupDescription, Error> {
@@ -212,11 +212,11 @@ fn modern(
             _ => None,
         },
         subscription: member.subscribed_topic_names,
-        assignment: assigned(topics(member.assignment)),
-        target_assignment: Some(assigned(topics(member.target_assignment))),
+        assignment: member_partitions(topics(member.assignment)),
+        target_assignment: Some(member_partitions(topics(member.target_assignment))),
     };
     Ok(GroupDescription {
-        explanation: explained(&group.unknown_tagged_fields, &coordinator)?,
+        explanation: decode_explanation(&group.unknown_tagged_fields, &coordinator)?,
         group_id: group.group_id,
         group_type: "Consumer".to_owned(),
         protocol_type: "consumer".to_owned(),
@@ -230,7 +230,7 @@ fn modern(
     })
 }
 
-fn explained(
+fn decode_explanation(
     fields: &[RawTaggedField],
     coordinator: &Node,
 ) -> Result<Option<GroupExplanation>, Error> {
@@ -242,7 +242,7 @@ fn explained(
 }
 
 /// Builds an assignment from topic names and partition indexes.
-pub(super) fn assigned(topics: impl Iterator<Item = (String, Vec<i32>)>) -> MemberPartitions {
+pub(super) fn member_partitions(topics: impl Iterator<Item = (String, Vec<i32>)>) -> MemberPartitions {
     let mut partitions = Vec::new();
     for (name, indexes) in topics {
         let name: Arc<str> = name.into();
@@ -253,7 +253,7 @@ pub(super) fn assigned(topics: impl Iterator<Item = (String, Vec<i32>)>) -> Memb
     MemberPartitions { partitions, raw: Bytes::new() }
 }
 
-fn classic(
+fn classic_group_description(
     group: classic_response::DescribedGroup,
     coordinator: Node,
 ) -> Result<GroupDescription, Error> {
@@ -280,7 +280,7 @@ fn classic(
         }
     };
     Ok(GroupDescription {
-        explanation: explained(&group.unknown_tagged_fields, &coordinator)?,
+        explanation: decode_explanation(&group.unknown_tagged_fields, &coordinator)?,
         group_id: group.group_id,
         group_type: "Classic".to_owned(),
         protocol_type: group.protocol_type,

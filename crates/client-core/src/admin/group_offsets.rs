@@ -18,7 +18,7 @@ use ottla_wire::messages::{
 };
 
 use super::Admin;
-use super::routing::{explain_lookup_error, in_order_of, is_about_coordinator};
+use super::routing::{explain_lookup_error, in_order_of, is_coordinator_error};
 use crate::cluster::Target;
 use crate::error::{ApiError, Error, PerItem};
 use crate::topic_partition::{TopicPartition, by_topic};
@@ -47,10 +47,10 @@ pub struct OffsetAndMetadata {
 
 /// The last version that uses topic names. Later versions use topic IDs, which deleted topics no
 /// longer have.
-const NAMES_UP_TO: i16 = 9;
+const TOPIC_NAMES_MAX_VERSION: i16 = 9;
 
 /// The first version that can fetch the offsets of several groups at once (KIP-709).
-const GROUPS_FROM: i16 = 8;
+const BATCHED_GROUPS_MIN_VERSION: i16 = 8;
 
 impl Admin {
     /// Returns a group's committed offsets, for all of its partitions if `partitions` is `None`.
@@ -62,7 +62,7 @@ impl Admin {
     ) -> Result<PerItem<TopicPartition, Option<CommittedOffset>>, Error> {
         let build = |version| fetch_offsets(version, group, partitions, false);
         let target = Target::Group(group.to_owned());
-        let versions = 2..=NAMES_UP_TO;
+        let versions = 2..=TOPIC_NAMES_MAX_VERSION;
         let mut retry = self.cluster().retry("OffsetFetch");
         loop {
             let attempt = self
@@ -73,7 +73,7 @@ impl Admin {
             match attempt.and_then(|(response, version)| fetched_offsets(response, version)) {
                 Ok(offsets) => return Ok(offsets),
                 Err(error) => {
-                    self.cluster().suspect(&target, &error);
+                    self.cluster().invalidate_on_error(&target, &error);
                     retry.again(error).await?;
                 }
             }
@@ -111,13 +111,13 @@ impl Admin {
         loop {
             let attempt = self
                 .cluster()
-                .attempt(&target, &(2..=NAMES_UP_TO), &build, None)
+                .attempt(&target, &(2..=TOPIC_NAMES_MAX_VERSION), &build, None)
                 .await
                 .map_err(|error| explain_lookup_error(&target, error));
             let checked = attempt.and_then(|(response, _)| {
                 let partitions = response.topics.iter().flat_map(|topic| &topic.partitions);
                 let mut codes = partitions.map(|one| ErrorCode::from_code(one.error_code));
-                match codes.find(|code| is_about_coordinator(*code)) {
+                match codes.find(|code| is_coordinator_error(*code)) {
                     Some(code) => Err(code.into()),
                     None => Ok(response),
                 }
@@ -131,7 +131,7 @@ impl Admin {
                     return Ok(in_order_of(offsets.iter().map(|(key, _)| key.clone()), results));
                 }
                 Err(error) => {
-                    self.cluster().suspect(&target, &error);
+                    self.cluster().invalidate_on_error(&target, &error);
                     retry.again(error).await?;
                 }
             }
@@ -153,8 +153,8 @@ impl Admin {
         let build = |_| OffsetDeleteRequest { group_id: group.to_owned(), topics: topics.clone() };
         let code = |response: &OffsetDeleteResponse| response.error_code;
         let (response, _) = self.send_to_coordinator(group, &build, code).await?;
-        if let Err(refusal) = ApiError::check(response.error_code, None) {
-            return Ok(Err(refusal));
+        if let Err(error) = ApiError::check(response.error_code, None) {
+            return Ok(Err(error));
         }
         let results = per_partition(response.topics.into_iter().map(|topic| {
             let codes = topic.partitions.into_iter();
@@ -188,7 +188,7 @@ pub fn fetch_offsets(
         by_topic(partitions.iter().map(|key| (key.clone(), ())), |partition, ()| partition)
     });
     let require_stable = require_stable && version >= 7;
-    if version < GROUPS_FROM {
+    if version < BATCHED_GROUPS_MIN_VERSION {
         let topic = |(name, partition_indexes)| OffsetFetchRequestTopic {
             name,
             partition_indexes,
@@ -231,10 +231,10 @@ pub fn fetched_offsets(
             metadata: note.unwrap_or_default(),
         };
         let committed = Some(committed).filter(|committed| committed.offset >= 0);
-        let outcome = ApiError::check(code, None).map(|()| committed);
-        results.push((TopicPartition::new(Arc::clone(name), partition), outcome));
+        let result = ApiError::check(code, None).map(|()| committed);
+        results.push((TopicPartition::new(Arc::clone(name), partition), result));
     };
-    if version < GROUPS_FROM {
+    if version < BATCHED_GROUPS_MIN_VERSION {
         ApiError::check(response.error_code, None)?;
         for topic in response.topics {
             let name: Arc<str> = topic.name.into();

@@ -57,14 +57,14 @@ impl Admin {
         filter: &GroupsFilter,
     ) -> Result<(Vec<GroupListing>, Vec<Error>), Error> {
         let image = self.cluster().refresh(Topics::None).await?;
-        let mut asked = JoinSet::new();
+        let mut tasks = JoinSet::new();
         for id in image.nodes.keys() {
-            asked.spawn(groups_of_broker(self.cluster().clone(), *id, filter.clone()));
+            tasks.spawn(list_groups_on_broker(self.cluster().clone(), *id, filter.clone()));
         }
         let mut groups = BTreeMap::new();
         let mut errors = Vec::new();
-        while let Some(answered) = asked.join_next().await {
-            match answered {
+        while let Some(result) = tasks.join_next().await {
+            match result {
                 Ok(Ok(listings)) => {
                     groups
                         .extend(listings.into_iter().map(|group| (group.group_id.clone(), group)));
@@ -73,10 +73,10 @@ impl Admin {
                 Err(_) => errors.push(Error::Closed),
             }
         }
-        let wanted = |group: &GroupListing| {
+        let matches_filter = |group: &GroupListing| {
             filter.protocol_types.is_empty() || filter.protocol_types.contains(&group.protocol_type)
         };
-        Ok((groups.into_values().filter(wanted).collect(), errors))
+        Ok((groups.into_values().filter(matches_filter).collect(), errors))
     }
 
     /// Deletes groups that have no members.
@@ -90,16 +90,16 @@ impl Admin {
             let code = |response: &DeleteGroupsResponse| {
                 response.results.first().map_or(0, |result| result.error_code)
             };
-            let answered = self.send_to_coordinator(group, &build, code).await;
-            let outcome = match answered {
+            let completed = self.send_to_coordinator(group, &build, code).await;
+            let result = match completed {
                 Ok((response, _)) => response.results.into_iter().next().map_or_else(
                     || Err(ErrorCode::UnknownServerError.into()),
                     |result| ApiError::check(result.error_code, result.error_message),
                 ),
-                Err(Error::Api(refusal)) => Err(refusal),
+                Err(Error::Api(error)) => Err(error),
                 Err(error) => return Err(error),
             };
-            results.push((group.clone(), outcome));
+            results.push((group.clone(), result));
         }
         Ok(results)
     }
@@ -137,11 +137,11 @@ impl Admin {
             let error = match self.cluster().attempt(&target, &versions, &build, None).await {
                 Ok((response, _)) => match ApiError::check(code(&response), None) {
                     Ok(()) => break response,
-                    Err(refusal) => refusal.into(),
+                    Err(error) => error.into(),
                 },
                 Err(error) => error,
             };
-            self.cluster().suspect(&target, &error);
+            self.cluster().invalidate_on_error(&target, &error);
             retry.again(error).await?;
         };
         let results = response.members.into_iter().map(|member| {
@@ -169,7 +169,7 @@ fn identity(member: &MemberToRemove, reason: Option<&str>) -> MemberIdentity {
     }
 }
 
-async fn groups_of_broker(
+async fn list_groups_on_broker(
     cluster: Cluster,
     broker: i32,
     filter: GroupsFilter,
@@ -179,12 +179,12 @@ async fn groups_of_broker(
         types_filter: filter.types,
         ..ListGroupsRequest::default()
     };
-    let least = match (request.types_filter.is_empty(), request.states_filter.is_empty()) {
+    let min_version = match (request.types_filter.is_empty(), request.states_filter.is_empty()) {
         (false, _) => 5,
         (true, false) => 4,
         (true, true) => 0,
     };
-    let versions = least..=*<ListGroupsRequest as Message>::VERSIONS.end();
+    let versions = min_version..=*<ListGroupsRequest as Message>::VERSIONS.end();
     let mut retry = cluster.retry("ListGroups");
     loop {
         let target = Target::Node(broker);

@@ -67,7 +67,7 @@ impl Admin {
         brokers: &[i32],
         topics: Option<&[TopicPartition]>,
     ) -> Result<Vec<(i32, BrokerLogDirs)>, Error> {
-        let wanted = topics.map(|partitions| {
+        let requested = topics.map(|partitions| {
             let keys = partitions.iter().map(|key| (key.clone(), ()));
             let topic = |(topic, partitions)| DescribableLogDirTopic {
                 topic,
@@ -77,20 +77,20 @@ impl Admin {
             by_topic(keys, |partition, ()| partition).into_iter().map(topic).collect()
         });
         let request =
-            DescribeLogDirsRequest { topics: wanted, ..DescribeLogDirsRequest::default() };
-        let mut asked = JoinSet::new();
+            DescribeLogDirsRequest { topics: requested, ..DescribeLogDirsRequest::default() };
+        let mut tasks = JoinSet::new();
         for broker in brokers {
             let cluster = self.cluster().clone();
             let request = request.clone();
             let broker = *broker;
-            asked.spawn(async move {
-                let answered = cluster.send(&Target::Node(broker), &request).await;
-                (broker, answered.and_then(directories))
+            tasks.spawn(async move {
+                let result = cluster.send(&Target::Node(broker), &request).await;
+                (broker, result.and_then(directories))
             });
         }
         let mut results = Vec::new();
-        while let Some(answered) = asked.join_next().await {
-            results.push(answered.map_err(|_| Error::Closed)?);
+        while let Some(result) = tasks.join_next().await {
+            results.push(result.map_err(|_| Error::Closed)?);
         }
         results.sort_by_key(|(broker, _)| *broker);
         Ok(results)
@@ -121,8 +121,8 @@ impl Admin {
                 ..AlterReplicaLogDirsRequest::default()
             };
             let response = self.cluster().send(&Target::Node(one.broker), &request).await?;
-            let mut answers = response.results.iter().flat_map(|topic| &topic.partitions);
-            let code = answers.next().map_or(0, |answer| answer.error_code);
+            let mut results = response.results.iter().flat_map(|topic| &topic.partitions);
+            let code = results.next().map_or(0, |partition| partition.error_code);
             outcomes.push((one.clone(), ApiError::check(code, None)));
         }
         Ok(outcomes)

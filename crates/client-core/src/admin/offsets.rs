@@ -56,7 +56,7 @@ pub struct ResolvedOffset {
 
 impl OffsetSpec {
     /// Returns the timestamp to send and the first ListOffsets version that supports it.
-    const fn on_wire(self) -> (i64, i16) {
+    const fn to_wire(self) -> (i64, i16) {
         match self {
             Self::Latest => (-1, 1),
             Self::Earliest => (-2, 1),
@@ -86,8 +86,8 @@ impl Admin {
         queries: &[(TopicPartition, OffsetSpec)],
         isolation: IsolationLevel,
     ) -> Result<PerItem<TopicPartition, ResolvedOffset>, Error> {
-        self.send_to_leaders("ListOffsets", queries.to_vec(), move |cluster, leader, share| {
-            offsets_of_leader(cluster, leader, share, isolation)
+        self.send_to_leaders("ListOffsets", queries.to_vec(), move |cluster, leader, items| {
+            list_offsets_on_leader(cluster, leader, items, isolation)
         })
         .await
     }
@@ -99,38 +99,38 @@ impl Admin {
         before: &[(TopicPartition, i64)],
     ) -> Result<PerItem<TopicPartition, i64>, Error> {
         let timeout_ms = self.request_timeout_ms();
-        self.send_to_leaders("DeleteRecords", before.to_vec(), move |cluster, leader, share| {
-            delete_at_leader(cluster, leader, share, timeout_ms)
+        self.send_to_leaders("DeleteRecords", before.to_vec(), move |cluster, leader, items| {
+            delete_at_leader(cluster, leader, items, timeout_ms)
         })
         .await
     }
 }
 
-async fn offsets_of_leader(
+async fn list_offsets_on_leader(
     cluster: Cluster,
     leader: i32,
-    share: Vec<(TopicPartition, OffsetSpec)>,
+    items: Vec<(TopicPartition, OffsetSpec)>,
     isolation: IsolationLevel,
 ) -> Result<PerItem<TopicPartition, ResolvedOffset>, Error> {
     let timeout_ms =
         i32::try_from(cluster.config().request_timeout.as_millis()).unwrap_or(i32::MAX);
-    let mut least = if isolation == IsolationLevel::ReadCommitted { 2 } else { 1 };
-    for (_, spec) in &share {
-        least = least.max(spec.on_wire().1);
+    let mut min_version = if isolation == IsolationLevel::ReadCommitted { 2 } else { 1 };
+    for (_, spec) in &items {
+        min_version = min_version.max(spec.to_wire().1);
     }
     let image = cluster.metadata();
     let epoch_of = |key: &TopicPartition| {
         image.partition(&key.topic, key.partition).map_or(-1, |known| known.leader_epoch)
     };
-    let share = share.into_iter().map(|(key, spec)| {
+    let items = items.into_iter().map(|(key, spec)| {
         let epoch = epoch_of(&key);
         (key, (spec, epoch))
     });
-    let topics = by_topic(share, |partition_index, (spec, epoch)| ListOffsetsPartition {
+    let topics = by_topic(items, |partition_index, (spec, epoch)| ListOffsetsPartition {
         partition_index,
         // A broker that does not yet know it has lost leadership rejects the newer epoch.
         current_leader_epoch: epoch,
-        timestamp: spec.on_wire().0,
+        timestamp: spec.to_wire().0,
         ..ListOffsetsPartition::default()
     });
     let request = ListOffsetsRequest {
@@ -147,33 +147,33 @@ async fn offsets_of_leader(
         timeout_ms,
         ..ListOffsetsRequest::default()
     };
-    let versions = least..=*<ListOffsetsRequest as Message>::VERSIONS.end();
+    let versions = min_version..=*<ListOffsetsRequest as Message>::VERSIONS.end();
     let target = Target::Node(leader);
     let (response, _) = cluster.attempt(&target, &versions, &|_| request.clone(), None).await?;
-    let mut answers = Vec::new();
+    let mut results = Vec::new();
     for topic in response.topics {
         let name: Arc<str> = topic.name.into();
         for partition in topic.partitions {
-            let outcome = ApiError::check(partition.error_code, None);
+            let result = ApiError::check(partition.error_code, None);
             let resolved = ResolvedOffset {
                 offset: partition.offset,
                 timestamp: partition.timestamp,
                 leader_epoch: Some(partition.leader_epoch).filter(|epoch| *epoch >= 0),
             };
             let key = TopicPartition::new(Arc::clone(&name), partition.partition_index);
-            answers.push((key, outcome.map(|()| resolved)));
+            results.push((key, result.map(|()| resolved)));
         }
     }
-    Ok(answers)
+    Ok(results)
 }
 
 async fn delete_at_leader(
     cluster: Cluster,
     leader: i32,
-    share: Vec<(TopicPartition, i64)>,
+    items: Vec<(TopicPartition, i64)>,
     timeout_ms: i32,
 ) -> Result<PerItem<TopicPartition, i64>, Error> {
-    let topics = by_topic(share, |partition_index, offset| DeleteRecordsPartition {
+    let topics = by_topic(items, |partition_index, offset| DeleteRecordsPartition {
         partition_index,
         offset,
         ..DeleteRecordsPartition::default()
@@ -191,14 +191,14 @@ async fn delete_at_leader(
         ..DeleteRecordsRequest::default()
     };
     let response = cluster.call(leader, &request).await?;
-    let mut answers = Vec::new();
+    let mut results = Vec::new();
     for topic in response.topics {
         let name: Arc<str> = topic.name.into();
         for partition in topic.partitions {
-            let outcome = ApiError::check(partition.error_code, None);
+            let result = ApiError::check(partition.error_code, None);
             let key = TopicPartition::new(Arc::clone(&name), partition.partition_index);
-            answers.push((key, outcome.map(|()| partition.low_watermark)));
+            results.push((key, result.map(|()| partition.low_watermark)));
         }
     }
-    Ok(answers)
+    Ok(results)
 }

@@ -20,7 +20,7 @@ use crate::topic_partition::{TopicPartition, by_topic};
 /// The first version that can forbid changing the replication factor (KIP-860).
 const FACTOR_CHECK_MIN_VERSION: i16 = 1;
 /// The first version with unclean elections (KIP-460).
-const KINDS_FROM: i16 = 1;
+const ELECTION_TYPE_MIN_VERSION: i16 = 1;
 
 /// A reassignment in progress.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -47,7 +47,7 @@ impl Admin {
     /// replication factor must stay the same unless `allow_factor_change` is set.
     pub async fn alter_partition_reassignments(
         &self,
-        wanted: &[(TopicPartition, Option<Vec<i32>>)],
+        reassignments: &[(TopicPartition, Option<Vec<i32>>)],
         allow_factor_change: bool,
     ) -> Result<PerItem<TopicPartition, ()>, Error> {
         let entry = |partition_index, replicas| ReassignablePartition {
@@ -55,7 +55,7 @@ impl Admin {
             replicas,
             ..ReassignablePartition::default()
         };
-        let topics = by_topic(wanted.iter().cloned(), entry).into_iter();
+        let topics = by_topic(reassignments.iter().cloned(), entry).into_iter();
         let request = AlterPartitionReassignmentsRequest {
             timeout_ms: self.request_timeout_ms(),
             allow_replication_factor_change: allow_factor_change,
@@ -68,9 +68,9 @@ impl Admin {
                 .collect(),
             ..AlterPartitionReassignmentsRequest::default()
         };
-        let least = if allow_factor_change { 0 } else { FACTOR_CHECK_MIN_VERSION };
+        let min_version = if allow_factor_change { 0 } else { FACTOR_CHECK_MIN_VERSION };
         let codes = |response: &AlterPartitionReassignmentsResponse| vec![response.error_code];
-        let response = self.send_to_controller(least, &request, codes).await?;
+        let response = self.send_to_controller(min_version, &request, codes).await?;
         ApiError::check(response.error_code, response.error_message)?;
         let mut results = Vec::new();
         for topic in response.responses {
@@ -80,7 +80,7 @@ impl Admin {
                 (key, ApiError::check(partition.error_code, partition.error_message))
             }));
         }
-        Ok(in_order_of(wanted.iter().map(|(key, _)| key.clone()), results))
+        Ok(in_order_of(reassignments.iter().map(|(key, _)| key.clone()), results))
     }
 
     /// Lists the reassignments in progress for `partitions`, or for all partitions if it is `None`.
@@ -143,13 +143,13 @@ impl Admin {
             timeout_ms: self.request_timeout_ms(),
             ..ElectLeadersRequest::default()
         };
-        let least = if kind == ElectionKind::Preferred { 0 } else { KINDS_FROM };
+        let min_version = if kind == ElectionKind::Preferred { 0 } else { ELECTION_TYPE_MIN_VERSION };
         let codes = |response: &ElectLeadersResponse| {
             let results = response.replica_election_results.iter();
             let each = results.flat_map(|topic| &topic.partition_result).map(|one| one.error_code);
             each.chain([response.error_code]).collect()
         };
-        let response = self.send_to_controller(least, &request, codes).await?;
+        let response = self.send_to_controller(min_version, &request, codes).await?;
         ApiError::check(response.error_code, None)?;
         let mut results = Vec::new();
         for topic in response.replica_election_results {

@@ -37,21 +37,21 @@ impl Admin {
         partitions: &[TopicPartition],
         broker: Option<i32>,
     ) -> Result<PerItem<TopicPartition, Vec<ActiveProducer>>, Error> {
-        let questions: Vec<_> = partitions.iter().map(|key| (key.clone(), ())).collect();
+        let queries: Vec<_> = partitions.iter().map(|key| (key.clone(), ())).collect();
         let Some(broker) = broker else {
-            return self.send_to_leaders("DescribeProducers", questions, producers_at).await;
+            return self.send_to_leaders("DescribeProducers", queries, describe_producers_on_broker).await;
         };
-        let answers = producers_at(self.cluster().clone(), broker, questions).await?;
-        Ok(in_order_of(partitions.iter().cloned(), answers))
+        let results = describe_producers_on_broker(self.cluster().clone(), broker, queries).await?;
+        Ok(in_order_of(partitions.iter().cloned(), results))
     }
 }
 
-async fn producers_at(
+async fn describe_producers_on_broker(
     cluster: Cluster,
     broker: i32,
-    share: Vec<(TopicPartition, ())>,
+    items: Vec<(TopicPartition, ())>,
 ) -> Result<PerItem<TopicPartition, Vec<ActiveProducer>>, Error> {
-    let topics = by_topic(share, |partition, ()| partition);
+    let topics = by_topic(items, |partition, ()| partition);
     let topic = |(name, partition_indexes)| TopicRequest {
         name,
         partition_indexes,
@@ -62,20 +62,20 @@ async fn producers_at(
         ..DescribeProducersRequest::default()
     };
     let response = cluster.call(broker, &request).await?;
-    let mut answers = Vec::new();
+    let mut results = Vec::new();
     for topic in response.topics {
         let name: Arc<str> = topic.name.into();
         for partition in topic.partitions {
-            let outcome = ApiError::check(partition.error_code, partition.error_message);
-            let producers = partition.active_producers.into_iter().map(active).collect();
+            let result = ApiError::check(partition.error_code, partition.error_message);
+            let producers = partition.active_producers.into_iter().map(active_producer).collect();
             let key = TopicPartition::new(Arc::clone(&name), partition.partition_index);
-            answers.push((key, outcome.map(|()| producers)));
+            results.push((key, result.map(|()| producers)));
         }
     }
-    Ok(answers)
+    Ok(results)
 }
 
-fn active(state: ProducerState) -> ActiveProducer {
+fn active_producer(state: ProducerState) -> ActiveProducer {
     ActiveProducer {
         producer_id: state.producer_id,
         producer_epoch: state.producer_epoch,

@@ -60,8 +60,8 @@ impl Admin {
         &self,
         filter: &QuotaFilter,
     ) -> Result<Vec<ClientQuotas>, Error> {
-        let component = |(entity_type, wanted): &(String, QuotaMatch)| {
-            let (match_type, name) = match wanted {
+        let component = |(entity_type, quota_match): &(String, QuotaMatch)| {
+            let (match_type, name) = match quota_match {
                 QuotaMatch::Name(name) => (0, Some(name.clone())),
                 QuotaMatch::Default => (1, None),
                 QuotaMatch::Any => (2, None),
@@ -95,7 +95,7 @@ impl Admin {
         validate_only: bool,
     ) -> Result<PerItem<QuotaEntity, ()>, Error> {
         let request = AlterClientQuotasRequest {
-            entries: alterations.iter().map(on_wire).collect(),
+            entries: alterations.iter().map(to_wire).collect(),
             validate_only,
             ..AlterClientQuotasRequest::default()
         };
@@ -111,7 +111,7 @@ impl Admin {
     }
 }
 
-fn on_wire(alteration: &QuotaAlteration) -> Altered {
+fn to_wire(alteration: &QuotaAlteration) -> Altered {
     let part = |(entity_type, entity_name): &(String, Option<String>)| AlteredPart {
         entity_type: entity_type.clone(),
         entity_name: entity_name.clone(),

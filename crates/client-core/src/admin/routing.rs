@@ -69,10 +69,10 @@ pub(super) fn explain_lookup_error(target: &Target, error: Error) -> Error {
 
 /// Returns the error for a partition with no known leader. Authorization failures use the Kafka
 /// admin client's message.
-fn no_leader(key: &TopicPartition, refusal: ApiError) -> Error {
-    let code = refusal.code;
+fn no_leader(key: &TopicPartition, error: ApiError) -> Error {
+    let code = error.code;
     if code != ErrorCode::TopicAuthorizationFailed {
-        return refusal.into();
+        return error.into();
     }
     let message =
         format!("Failed to fetch metadata for partition {key} due to topic authorization failure");
@@ -84,26 +84,26 @@ impl Admin {
         i32::try_from(self.cluster().config().request_timeout.as_millis()).unwrap_or(i32::MAX)
     }
 
-    /// Sends a request to the controller using version `least` or later. Retries if `codes`
+    /// Sends a request to the controller using version `min_version` or later. Retries if `codes`
     /// contains `NOT_CONTROLLER`.
     pub(super) async fn send_to_controller<R: Request>(
         &self,
-        least: i16,
+        min_version: i16,
         request: &R,
         codes: impl Fn(&R::Response) -> Vec<i16>,
     ) -> Result<R::Response, Error> {
-        self.send_to_controller_versioned(least, &|_| request.clone(), codes).await
+        self.send_to_controller_versioned(min_version, &|_| request.clone(), codes).await
     }
 
     /// Like [`send_to_controller`](Self::send_to_controller), for requests whose fields depend on
     /// the version.
     pub(super) async fn send_to_controller_versioned<R: Request>(
         &self,
-        least: i16,
+        min_version: i16,
         build: &(impl Fn(i16) -> R + Send + Sync),
         codes: impl Fn(&R::Response) -> Vec<i16>,
     ) -> Result<R::Response, Error> {
-        let versions = least..=*<R as Message>::VERSIONS.end();
+        let versions = min_version..=*<R as Message>::VERSIONS.end();
         let mut retry = self.cluster().retry(R::API_KEY.name());
         loop {
             let error =
@@ -120,7 +120,7 @@ impl Admin {
                     }
                     Err(error) => error,
                 };
-            self.cluster().suspect(&Target::Controller, &error);
+            self.cluster().invalidate_on_error(&Target::Controller, &error);
             retry.again(error).await?;
         }
     }
@@ -140,56 +140,56 @@ impl Admin {
             let error = match self.cluster().attempt(&target, &versions, build, None).await {
                 Ok((response, version)) => {
                     let code = ErrorCode::from_code(code(&response));
-                    if !is_about_coordinator(code) {
+                    if !is_coordinator_error(code) {
                         return Ok((response, version));
                     }
                     code.into()
                 }
                 Err(error) => explain_lookup_error(&target, error),
             };
-            self.cluster().suspect(&target, &error);
+            self.cluster().invalidate_on_error(&target, &error);
             retry.again(error).await?;
         }
     }
 
     /// Sends requests to all leaders concurrently, and retries partitions whose leader has moved.
     ///
-    /// `ask` receives the partitions of one leader and returns a result for each.
+    /// `send` receives the partitions of one leader and returns a result for each.
     pub(super) async fn send_to_leaders<Q, T, F>(
         &self,
         operation: &str,
-        questions: Vec<(TopicPartition, Q)>,
-        ask: impl Fn(Cluster, i32, Vec<(TopicPartition, Q)>) -> F,
+        queries: Vec<(TopicPartition, Q)>,
+        send: impl Fn(Cluster, i32, Vec<(TopicPartition, Q)>) -> F,
     ) -> Result<PerItem<TopicPartition, T>, Error>
     where
         Q: Clone + Send + 'static,
         T: Send + 'static,
         F: Future<Output = Result<PerItem<TopicPartition, T>, Error>> + Send + 'static,
     {
-        let order: Vec<TopicPartition> = questions.iter().map(|(key, _)| key.clone()).collect();
-        let mut open: HashMap<TopicPartition, Q> = questions.into_iter().collect();
+        let order: Vec<TopicPartition> = queries.iter().map(|(key, _)| key.clone()).collect();
+        let mut pending: HashMap<TopicPartition, Q> = queries.into_iter().collect();
         let mut results = Vec::new();
         let mut retry = self.cluster().retry(operation);
-        while !open.is_empty() {
-            let (shares, mut last_error) = self.group_by_leader(&open).await?;
-            let mut asked = JoinSet::new();
-            for (leader, share) in shares {
-                asked.spawn(ask(self.cluster().clone(), leader, share));
+        while !pending.is_empty() {
+            let (groups, mut last_error) = self.group_by_leader(&pending).await?;
+            let mut tasks = JoinSet::new();
+            for (leader, items) in groups {
+                tasks.spawn(send(self.cluster().clone(), leader, items));
             }
-            while let Some(answered) = asked.join_next().await {
-                match answered {
-                    Ok(Ok(answers)) => {
-                        for (key, answer) in answers {
-                            match answer {
-                                Err(refusal) if refusal.code.is_retriable() => {
-                                    if refusal.code == ErrorCode::UnknownLeaderEpoch {
+            while let Some(response) = tasks.join_next().await {
+                match response {
+                    Ok(Ok(responses)) => {
+                        for (key, result) in responses {
+                            match result {
+                                Err(error) if error.code.is_retriable() => {
+                                    if error.code == ErrorCode::UnknownLeaderEpoch {
                                         self.cluster().metadata_may_be_behind();
                                     }
-                                    last_error = Some((Some(key), Error::Api(refusal)));
+                                    last_error = Some((Some(key), Error::Api(error)));
                                 }
-                                settled => {
-                                    open.remove(&key);
-                                    results.push((key, settled));
+                                completed => {
+                                    pending.remove(&key);
+                                    results.push((key, completed));
                                 }
                             }
                         }
@@ -198,10 +198,10 @@ impl Admin {
                     Err(_) => return Err(Error::Closed),
                 }
             }
-            if let Some((_, error)) = last_error.filter(|_| !open.is_empty()) {
-                self.cluster().metadata_is_stale();
+            if let Some((_, error)) = last_error.filter(|_| !pending.is_empty()) {
+                self.cluster().invalidate_metadata();
                 if let Err(final_error) = retry.again(error).await {
-                    give_up(&mut open, &mut results, final_error)?;
+                    fail_pending(&mut pending, &mut results, final_error)?;
                 }
             }
         }
@@ -210,12 +210,12 @@ impl Admin {
 
     async fn group_by_leader<Q: Clone>(
         &self,
-        open: &HashMap<TopicPartition, Q>,
+        pending: &HashMap<TopicPartition, Q>,
     ) -> Result<
         (BTreeMap<i32, Vec<(TopicPartition, Q)>>, Option<(Option<TopicPartition>, Error)>),
         Error,
     > {
-        let mut names: Vec<&str> = open.keys().map(|key| &*key.topic).collect();
+        let mut names: Vec<&str> = pending.keys().map(|key| &*key.topic).collect();
         names.sort_unstable();
         names.dedup();
         let image = if self.cluster().is_fresh() {
@@ -223,41 +223,41 @@ impl Admin {
         } else {
             self.cluster().refresh(Topics::Named { names: &names, create: false }).await?
         };
-        let mut shares: BTreeMap<i32, Vec<(TopicPartition, Q)>> = BTreeMap::new();
+        let mut groups: BTreeMap<i32, Vec<(TopicPartition, Q)>> = BTreeMap::new();
         let mut last_error = None;
-        for (key, question) in open {
+        for (key, query) in pending {
             match image.leader(key) {
                 Ok(leader) => {
-                    shares.entry(leader.id).or_default().push((key.clone(), question.clone()));
+                    groups.entry(leader.id).or_default().push((key.clone(), query.clone()));
                 }
-                Err(refusal) => last_error = Some((Some(key.clone()), no_leader(key, refusal))),
+                Err(error) => last_error = Some((Some(key.clone()), no_leader(key, error))),
             }
         }
-        Ok((shares, last_error))
+        Ok((groups, last_error))
     }
 }
 
 /// Handles the final error. An API error becomes the result of every unfinished partition, and any
 /// other error fails the whole operation.
-fn give_up<Q, T>(
-    open: &mut HashMap<TopicPartition, Q>,
+fn fail_pending<Q, T>(
+    pending: &mut HashMap<TopicPartition, Q>,
     results: &mut PerItem<TopicPartition, T>,
     error: Error,
 ) -> Result<(), Error> {
-    let refusal = match &error {
-        Error::Api(refusal) => refusal.clone(),
+    let rejection = match &error {
+        Error::Api(rejection) => rejection.clone(),
         Error::Timeout { last: Some(last), .. } => match &**last {
-            Error::Api(refusal) => refusal.clone(),
+            Error::Api(rejection) => rejection.clone(),
             _ => return Err(error),
         },
         _ => return Err(error),
     };
-    results.extend(open.drain().map(|(key, _)| (key, Err(refusal.clone()))));
+    results.extend(pending.drain().map(|(key, _)| (key, Err(rejection.clone()))));
     Ok(())
 }
 
 /// Returns whether the coordinator has moved, is unavailable or is still loading.
-pub(super) fn is_about_coordinator(code: ErrorCode) -> bool {
+pub(super) fn is_coordinator_error(code: ErrorCode) -> bool {
     matches!(
         code,
         ErrorCode::NotCoordinator

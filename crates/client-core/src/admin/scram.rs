@@ -115,9 +115,9 @@ impl Admin {
             response.results.iter().map(|result| result.error_code).collect()
         };
         let response = self.send_to_controller(0, &request, codes).await?;
-        let outcome = |result: AlterUserScramCredentialsResult| {
+        let result = |result: AlterUserScramCredentialsResult| {
             (result.user, ApiError::check(result.error_code, result.error_message))
         };
-        Ok(response.results.into_iter().map(outcome).collect())
+        Ok(response.results.into_iter().map(result).collect())
     }
 }

@@ -18,7 +18,7 @@ use ottla_wire::messages::{
 };
 
 use super::Admin;
-use super::group_description::{GroupDescription, GroupMember, assigned};
+use super::group_description::{GroupDescription, GroupMember, member_partitions};
 use super::routing::{in_order_of, known_operations};
 use crate::cluster::Node;
 use crate::error::{ApiError, Error, PerItem};
@@ -43,12 +43,12 @@ impl Admin {
     ) -> Result<PerItem<String, GroupDescription>, Error> {
         let mut results = Vec::new();
         for group in groups {
-            let outcome = match self.describe_share_group(group).await {
+            let result = match self.describe_share_group(group).await {
                 Ok(description) => Ok(description),
-                Err(Error::Api(refusal)) => Err(refusal),
+                Err(Error::Api(error)) => Err(error),
                 Err(error) => return Err(error),
             };
-            results.push((group.clone(), outcome));
+            results.push((group.clone(), result));
         }
         Ok(results)
     }
@@ -62,9 +62,9 @@ impl Admin {
             response.groups.first().map_or(0, |group| group.error_code)
         };
         let (response, _) = self.send_to_coordinator(group, &build, code).await?;
-        let answer = response.groups.into_iter().next().ok_or(ErrorCode::UnknownServerError)?;
-        ApiError::check(answer.error_code, answer.error_message.clone())?;
-        Ok(described(answer, self.coordinator_of(group).await?))
+        let entry = response.groups.into_iter().next().ok_or(ErrorCode::UnknownServerError)?;
+        ApiError::check(entry.error_code, entry.error_message.clone())?;
+        Ok(to_description(entry, self.coordinator_of(group).await?))
     }
 
     /// Returns a share group's start offsets, for all of its partitions if `partitions` is `None`.
@@ -99,20 +99,20 @@ impl Admin {
             response.groups.first().map_or(0, |group| group.error_code)
         };
         let (response, _) = self.send_to_coordinator(group, &build, code).await?;
-        let answer = response.groups.into_iter().next().ok_or(ErrorCode::UnknownServerError)?;
-        ApiError::check(answer.error_code, answer.error_message)?;
+        let entry = response.groups.into_iter().next().ok_or(ErrorCode::UnknownServerError)?;
+        ApiError::check(entry.error_code, entry.error_message)?;
         let mut offsets = Vec::new();
-        for topic in answer.topics {
+        for topic in entry.topics {
             let name: Arc<str> = topic.topic_name.into();
-            offsets.extend(topic.partitions.into_iter().map(|answer| {
-                let key = TopicPartition::new(Arc::clone(&name), answer.partition_index);
+            offsets.extend(topic.partitions.into_iter().map(|entry| {
+                let key = TopicPartition::new(Arc::clone(&name), entry.partition_index);
                 let offset = SharePartitionOffset {
-                    start_offset: answer.start_offset,
-                    leader_epoch: Some(answer.leader_epoch).filter(|epoch| *epoch >= 0),
-                    lag: Some(answer.lag).filter(|lag| *lag >= 0),
+                    start_offset: entry.start_offset,
+                    leader_epoch: Some(entry.leader_epoch).filter(|epoch| *epoch >= 0),
+                    lag: Some(entry.lag).filter(|lag| *lag >= 0),
                 };
                 let offset = Some(offset).filter(|offset| offset.start_offset >= 0);
-                (key, ApiError::check(answer.error_code, answer.error_message).map(|()| offset))
+                (key, ApiError::check(entry.error_code, entry.error_message).map(|()| offset))
             }));
         }
         Ok(offsets)
@@ -145,15 +145,15 @@ impl Admin {
         let build = |_| request.clone();
         let code = |response: &AlterShareGroupOffsetsResponse| response.error_code;
         let (response, _) = self.send_to_coordinator(group, &build, code).await?;
-        if let Err(refusal) = ApiError::check(response.error_code, response.error_message) {
-            return Ok(Err(refusal));
+        if let Err(error) = ApiError::check(response.error_code, response.error_message) {
+            return Ok(Err(error));
         }
         let mut results = Vec::new();
         for topic in response.responses {
             let name: Arc<str> = topic.topic_name.into();
-            results.extend(topic.partitions.into_iter().map(|answer| {
-                let key = TopicPartition::new(Arc::clone(&name), answer.partition_index);
-                (key, ApiError::check(answer.error_code, answer.error_message))
+            results.extend(topic.partitions.into_iter().map(|entry| {
+                let key = TopicPartition::new(Arc::clone(&name), entry.partition_index);
+                (key, ApiError::check(entry.error_code, entry.error_message))
             }));
         }
         Ok(Ok(in_order_of(offsets.iter().map(|(key, _)| key.clone()), results)))
@@ -178,17 +178,17 @@ impl Admin {
         let build = |_| request.clone();
         let code = |response: &DeleteShareGroupOffsetsResponse| response.error_code;
         let (response, _) = self.send_to_coordinator(group, &build, code).await?;
-        if let Err(refusal) = ApiError::check(response.error_code, response.error_message) {
-            return Ok(Err(refusal));
+        if let Err(error) = ApiError::check(response.error_code, response.error_message) {
+            return Ok(Err(error));
         }
-        let results = response.responses.into_iter().map(|answer| {
-            (answer.topic_name, ApiError::check(answer.error_code, answer.error_message))
+        let results = response.responses.into_iter().map(|entry| {
+            (entry.topic_name, ApiError::check(entry.error_code, entry.error_message))
         });
         Ok(Ok(in_order_of(topics.iter().cloned(), results.collect())))
     }
 }
 
-fn described(group: DescribedGroup, coordinator: Node) -> GroupDescription {
+fn to_description(group: DescribedGroup, coordinator: Node) -> GroupDescription {
     let member = |member: Member| GroupMember {
         member_id: member.member_id,
         instance_id: None,
@@ -198,7 +198,7 @@ fn described(group: DescribedGroup, coordinator: Node) -> GroupDescription {
         member_epoch: Some(member.member_epoch),
         is_classic: None,
         subscription: member.subscribed_topic_names,
-        assignment: assigned(
+        assignment: member_partitions(
             member
                 .assignment
                 .topic_partitions

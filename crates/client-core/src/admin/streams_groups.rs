@@ -28,12 +28,12 @@ impl Admin {
     ) -> Result<PerItem<String, StreamsGroupDescription>, Error> {
         let mut results = Vec::new();
         for group in groups {
-            let outcome = match self.describe_streams_group(group, with_topology).await {
+            let result = match self.describe_streams_group(group, with_topology).await {
                 Ok(description) => Ok(description),
-                Err(Error::Api(refusal)) => Err(refusal),
+                Err(Error::Api(error)) => Err(error),
                 Err(error) => return Err(error),
             };
-            results.push((group.clone(), outcome));
+            results.push((group.clone(), result));
         }
         Ok(results)
     }

@@ -23,10 +23,10 @@ use crate::error::{ApiError, Error, PerItem};
 
 /// The first version that supports broker defaults for the partition count and replication factor
 /// (KIP-464).
-const DEFAULT_COUNTS_FROM: i16 = 4;
+const BROKER_DEFAULTS_MIN_VERSION: i16 = 4;
 
 /// The first version that can delete topics by ID (KIP-516).
-const TOPIC_IDS_FROM: i16 = 6;
+const TOPIC_IDS_MIN_VERSION: i16 = 6;
 
 /// A topic to be created.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -118,24 +118,24 @@ impl Admin {
         options: CreateTopicsOptions,
     ) -> Result<PerItem<String, CreatedTopic>, Error> {
         let request = CreateTopicsRequest {
-            topics: topics.iter().map(creatable).collect(),
+            topics: topics.iter().map(creatable_topic).collect(),
             timeout_ms: self.request_timeout_ms(),
             validate_only: options.validate_only,
             ..CreateTopicsRequest::default()
         };
-        let needs = if topics.iter().any(NewTopic::leaves_counts_to_the_broker) {
-            DEFAULT_COUNTS_FROM
+        let min_version = if topics.iter().any(NewTopic::uses_broker_defaults) {
+            BROKER_DEFAULTS_MIN_VERSION
         } else {
             *<CreateTopicsRequest as Message>::VERSIONS.start()
         };
         let response = self
-            .send_to_controller(needs, &request, |response: &CreateTopicsResponse| {
+            .send_to_controller(min_version, &request, |response: &CreateTopicsResponse| {
                 response.topics.iter().map(|topic| topic.error_code).collect()
             })
             .await?;
         let results = response.topics.into_iter().map(|topic| {
-            let outcome = ApiError::check(topic.error_code, topic.error_message.clone());
-            (topic.name.clone(), outcome.map(|()| created(topic)))
+            let result = ApiError::check(topic.error_code, topic.error_message.clone());
+            (topic.name.clone(), result.map(|()| created_topic(topic)))
         });
         let names = topics.iter().map(|topic| topic.name.clone());
         Ok(in_order_of(names, results.collect()))
@@ -147,17 +147,17 @@ impl Admin {
         let codes = |response: &DeleteTopicsResponse| {
             response.responses.iter().map(|topic| topic.error_code).collect()
         };
-        let build = |version| deletion(version, topics, self.request_timeout_ms());
-        let least = if by_id { TOPIC_IDS_FROM } else { 0 };
-        let response = self.send_to_controller_versioned(least, &build, codes).await?;
+        let build = |version| delete_request(version, topics, self.request_timeout_ms());
+        let min_version = if by_id { TOPIC_IDS_MIN_VERSION } else { 0 };
+        let response = self.send_to_controller_versioned(min_version, &build, codes).await?;
         let results = response
             .responses
             .into_iter()
-            .map(|answer| {
-                let outcome = ApiError::check(answer.error_code, answer.error_message);
-                let by_name = answer.name.map(TopicRef::Name);
-                let asked_by_name = by_name.filter(|name| topics.contains(name));
-                (asked_by_name.unwrap_or(TopicRef::Id(answer.topic_id)), outcome)
+            .map(|entry| {
+                let result = ApiError::check(entry.error_code, entry.error_message);
+                let by_name = entry.name.map(TopicRef::Name);
+                let requested_name = by_name.filter(|name| topics.contains(name));
+                (requested_name.unwrap_or(TopicRef::Id(entry.topic_id)), result)
             })
             .collect();
         Ok(in_order_of(topics.iter().cloned(), results))
@@ -170,7 +170,7 @@ impl Admin {
         validate_only: bool,
     ) -> Result<PerItem<String, ()>, Error> {
         let request = CreatePartitionsRequest {
-            topics: additions.iter().map(addition).collect(),
+            topics: additions.iter().map(create_partitions_topic).collect(),
             timeout_ms: self.request_timeout_ms(),
             validate_only,
             ..CreatePartitionsRequest::default()
@@ -208,13 +208,13 @@ impl Admin {
 }
 
 impl NewTopic {
-    fn leaves_counts_to_the_broker(&self) -> bool {
+    fn uses_broker_defaults(&self) -> bool {
         self.assignments.is_empty()
             && (self.partitions.is_none() || self.replication_factor.is_none())
     }
 }
 
-fn creatable(topic: &NewTopic) -> CreatableTopic {
+fn creatable_topic(topic: &NewTopic) -> CreatableTopic {
     CreatableTopic {
         name: topic.name.clone(),
         num_partitions: topic.partitions.unwrap_or(-1),
@@ -241,7 +241,7 @@ fn creatable(topic: &NewTopic) -> CreatableTopic {
     }
 }
 
-fn created(topic: CreatableTopicResult) -> CreatedTopic {
+fn created_topic(topic: CreatableTopicResult) -> CreatedTopic {
     let config = |config: CreatableTopicConfigs| CreatedConfig {
         name: config.name,
         value: config.value,
@@ -257,11 +257,11 @@ fn created(topic: CreatableTopicResult) -> CreatedTopic {
     }
 }
 
-fn deletion(version: i16, topics: &[TopicRef], timeout_ms: i32) -> DeleteTopicsRequest {
+fn delete_request(version: i16, topics: &[TopicRef], timeout_ms: i32) -> DeleteTopicsRequest {
     let mut request = DeleteTopicsRequest { timeout_ms, ..DeleteTopicsRequest::default() };
     for topic in topics {
         match topic {
-            TopicRef::Name(name) if version < TOPIC_IDS_FROM => {
+            TopicRef::Name(name) if version < TOPIC_IDS_MIN_VERSION => {
                 request.topic_names.push(name.clone());
             }
             TopicRef::Name(name) => request
@@ -275,7 +275,7 @@ fn deletion(version: i16, topics: &[TopicRef], timeout_ms: i32) -> DeleteTopicsR
     request
 }
 
-fn addition(addition: &NewPartitions) -> CreatePartitionsTopic {
+fn create_partitions_topic(addition: &NewPartitions) -> CreatePartitionsTopic {
     let assignment = |broker_ids: &Vec<i32>| CreatePartitionsAssignment {
         broker_ids: broker_ids.clone(),
         ..CreatePartitionsAssignment::default()

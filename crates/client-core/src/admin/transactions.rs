@@ -10,7 +10,7 @@ use ottla_wire::messages::{
 use ottla_wire::{ErrorCode, Message};
 
 use super::Admin;
-use super::routing::{explain_lookup_error, is_about_coordinator};
+use super::routing::{explain_lookup_error, is_coordinator_error};
 use crate::cluster::{Cluster, Target, Topics};
 use crate::error::{ApiError, Error, PerItem};
 use crate::topic_partition::{TopicPartition, by_topic};
@@ -82,7 +82,7 @@ impl Admin {
         let mut listings = Vec::new();
         for broker in image.nodes.keys() {
             listings
-                .push((*broker, transactions_of_broker(self.cluster(), *broker, filter).await?));
+                .push((*broker, list_transactions_on_broker(self.cluster(), *broker, filter).await?));
         }
         Ok(listings)
     }
@@ -94,12 +94,12 @@ impl Admin {
     ) -> Result<PerItem<String, TransactionDescription>, Error> {
         let mut results = Vec::new();
         for id in transactional_ids {
-            let outcome = match self.describe_transaction(id).await {
+            let result = match self.describe_transaction(id).await {
                 Ok(description) => Ok(description),
-                Err(Error::Api(refusal)) => Err(refusal),
+                Err(Error::Api(error)) => Err(error),
                 Err(error) => return Err(error),
             };
-            results.push((id.clone(), outcome));
+            results.push((id.clone(), result));
         }
         Ok(results)
     }
@@ -157,11 +157,11 @@ impl Admin {
 
     /// Writes an abort marker directly to the partition leader, bypassing the coordinator.
     pub async fn abort_transaction(&self, abort: &TransactionToAbort) -> Result<(), Error> {
-        let question = (abort.partition.clone(), abort.clone());
-        let answers =
-            self.send_to_leaders("WriteTxnMarkers", vec![question], abort_at_leader).await?;
-        for (_, answer) in answers {
-            answer?;
+        let query = (abort.partition.clone(), abort.clone());
+        let results =
+            self.send_to_leaders("WriteTxnMarkers", vec![query], abort_at_leader).await?;
+        for (_, response) in results {
+            response?;
         }
         Ok(())
     }
@@ -195,22 +195,22 @@ impl Admin {
         error: Error,
         retry: &mut crate::cluster::Retry,
     ) -> Result<(), Error> {
-        let may_help = match &error {
-            Error::Api(refusal) => {
-                is_about_coordinator(refusal.code)
-                    || refusal.code == ErrorCode::ConcurrentTransactions
+        let is_retriable = match &error {
+            Error::Api(rejection) => {
+                is_coordinator_error(rejection.code)
+                    || rejection.code == ErrorCode::ConcurrentTransactions
             }
             _ => true,
         };
-        if !may_help {
+        if !is_retriable {
             return Err(error);
         }
-        self.cluster().suspect(target, &error);
+        self.cluster().invalidate_on_error(target, &error);
         retry.again(error).await
     }
 }
 
-async fn transactions_of_broker(
+async fn list_transactions_on_broker(
     cluster: &Cluster,
     broker: i32,
     filter: &TransactionsFilter,
@@ -222,12 +222,12 @@ async fn transactions_of_broker(
         transactional_id_pattern: filter.transactional_id_pattern.clone(),
         ..ListTransactionsRequest::default()
     };
-    let least = match (request.duration_filter >= 0, &request.transactional_id_pattern) {
+    let min_version = match (request.duration_filter >= 0, &request.transactional_id_pattern) {
         (_, Some(_)) => 2,
         (true, None) => 1,
         (false, None) => 0,
     };
-    let versions = least..=*<ListTransactionsRequest as Message>::VERSIONS.end();
+    let versions = min_version..=*<ListTransactionsRequest as Message>::VERSIONS.end();
     let mut retry = cluster.retry("ListTransactions");
     loop {
         let target = Target::Node(broker);
@@ -247,8 +247,8 @@ async fn transactions_of_broker(
                     })
                     .collect());
             }
-            Err(Error::Api(refusal)) if !is_about_coordinator(refusal.code) => {
-                return Err(refusal.into());
+            Err(Error::Api(error)) if !is_coordinator_error(error.code) => {
+                return Err(error.into());
             }
             Err(error) => retry.again(error).await?,
         }
@@ -258,7 +258,7 @@ async fn transactions_of_broker(
 async fn abort_at_leader(
     cluster: Cluster,
     leader: i32,
-    share: Vec<(TopicPartition, TransactionToAbort)>,
+    items: Vec<(TopicPartition, TransactionToAbort)>,
 ) -> Result<PerItem<TopicPartition, ()>, Error> {
     let marker = |(key, abort): (TopicPartition, TransactionToAbort)| WritableTxnMarker {
         producer_id: abort.producer_id,
@@ -276,17 +276,17 @@ async fn abort_at_leader(
         ..WritableTxnMarker::default()
     };
     let request = WriteTxnMarkersRequest {
-        markers: share.into_iter().map(marker).collect(),
+        markers: items.into_iter().map(marker).collect(),
         ..WriteTxnMarkersRequest::default()
     };
     let response = cluster.call(leader, &request).await?;
-    let mut answers = Vec::new();
+    let mut results = Vec::new();
     for topic in response.markers.into_iter().flat_map(|marker| marker.topics) {
         let name: Arc<str> = topic.name.into();
         for partition in topic.partitions {
             let key = TopicPartition::new(Arc::clone(&name), partition.partition_index);
-            answers.push((key, ApiError::check(partition.error_code, None)));
+            results.push((key, ApiError::check(partition.error_code, None)));
         }
     }
-    Ok(answers)
+    Ok(results)
 }

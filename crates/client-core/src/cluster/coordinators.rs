@@ -13,7 +13,7 @@ use crate::error::{ApiError, Error};
 const CACHED_COORDINATORS_MAX: usize = 10_000;
 
 /// The first version with several keys in a request (KIP-699).
-const BATCHED_FROM: i16 = 4;
+const BATCHED_MIN_VERSION: i16 = 4;
 
 /// FindCoordinator key types.
 const GROUP: i8 = 0;
@@ -21,24 +21,24 @@ const TRANSACTION: i8 = 1;
 
 #[derive(Default)]
 pub(super) struct Coordinators {
-    known: Mutex<HashMap<Target, Node>>,
+    cache: Mutex<HashMap<Target, Node>>,
 }
 
 impl Coordinators {
-    pub(super) fn forget(&self, target: &Target) {
-        self.known.lock().remove(target);
+    pub(super) fn remove(&self, target: &Target) {
+        self.cache.lock().remove(target);
     }
 
     fn get(&self, target: &Target) -> Option<Node> {
-        self.known.lock().get(target).cloned()
+        self.cache.lock().get(target).cloned()
     }
 
-    fn remember(&self, target: &Target, node: Node) {
-        let mut known = self.known.lock();
-        if known.len() >= CACHED_COORDINATORS_MAX {
-            known.clear();
+    fn insert(&self, target: &Target, node: Node) {
+        let mut cache = self.cache.lock();
+        if cache.len() >= CACHED_COORDINATORS_MAX {
+            cache.clear();
         }
-        known.insert(target.clone(), node);
+        cache.insert(target.clone(), node);
     }
 }
 
@@ -56,9 +56,9 @@ impl Cluster {
         if let Some(node) = self.inner.coordinators.get(target) {
             return Ok(node);
         }
-        let (response, version) = self.send_to_any(&|version| find(version, key_type, key)).await?;
-        let node = found(response, version, key)?;
-        self.inner.coordinators.remember(target, node.clone());
+        let (response, version) = self.send_to_any(&|version| build_request(version, key_type, key)).await?;
+        let node = parse_response(response, version, key)?;
+        self.inner.coordinators.insert(target, node.clone());
         Ok(node)
     }
 
@@ -74,8 +74,8 @@ impl Cluster {
     }
 }
 
-fn find(version: i16, key_type: i8, key: &str) -> FindCoordinatorRequest {
-    let batched = version >= BATCHED_FROM;
+fn build_request(version: i16, key_type: i8, key: &str) -> FindCoordinatorRequest {
+    let batched = version >= BATCHED_MIN_VERSION;
     FindCoordinatorRequest {
         key: if batched { String::new() } else { key.to_owned() },
         key_type,
@@ -84,18 +84,18 @@ fn find(version: i16, key_type: i8, key: &str) -> FindCoordinatorRequest {
     }
 }
 
-fn found(response: FindCoordinatorResponse, version: i16, key: &str) -> Result<Node, Error> {
-    if version < BATCHED_FROM {
+fn parse_response(response: FindCoordinatorResponse, version: i16, key: &str) -> Result<Node, Error> {
+    if version < BATCHED_MIN_VERSION {
         ApiError::check(response.error_code, response.error_message)?;
         let id = response.node_id;
         let port = response.port;
         return Ok(Node { id, host: response.host, port, rack: None });
     }
-    let answer = response
+    let coordinator = response
         .coordinators
         .into_iter()
-        .find(|answer| answer.key == key)
+        .find(|coordinator| coordinator.key == key)
         .ok_or(ottla_wire::ErrorCode::CoordinatorNotAvailable)?;
-    ApiError::check(answer.error_code, answer.error_message)?;
-    Ok(Node { id: answer.node_id, host: answer.host, port: answer.port, rack: None })
+    ApiError::check(coordinator.error_code, coordinator.error_message)?;
+    Ok(Node { id: coordinator.node_id, host: coordinator.host, port: coordinator.port, rack: None })
 }

@@ -121,20 +121,20 @@ impl MetadataImage {
     pub fn refusal<'a>(&self, topics: impl Iterator<Item = &'a str> + Clone) -> Option<ApiError> {
         let first = [ErrorCode::TopicAuthorizationFailed, ErrorCode::InvalidTopicException];
         let codes = topics.clone().filter_map(|topic| self.refused.get(topic).copied());
-        let lasting = codes.filter(|code| !code.is_retriable());
-        let code = lasting.min_by_key(|code| {
+        let fatal_codes = codes.filter(|code| !code.is_retriable());
+        let code = fatal_codes.min_by_key(|code| {
             first.iter().position(|known| known == code).unwrap_or(first.len())
         })?;
         let names: Vec<&str> =
             topics.filter(|topic| self.refused.get(*topic) == Some(&code)).collect();
-        Some(refusal(code, &names))
+        Some(topic_error(code, &names))
     }
 
     /// Returns the partition's leader. Fails if the topic has an error, or if the partition is
     /// unknown or has no leader.
     pub fn leader(&self, partition: &TopicPartition) -> Result<Node, ApiError> {
         if let Some(code) = self.refused.get(&partition.topic) {
-            return Err(refusal(*code, &[&partition.topic]));
+            return Err(topic_error(*code, &[&partition.topic]));
         }
         let known = self
             .partition(&partition.topic, partition.partition)
@@ -155,11 +155,11 @@ impl MetadataImage {
         };
         self.nodes = response.brokers.into_iter().map(node).map(|node| (node.id, node)).collect();
         let before = match scope {
-            Scope::Everything => {
+            Scope::AllTopics => {
                 self.refused.clear();
                 std::mem::take(&mut self.topics)
             }
-            Scope::Part => HashMap::new(),
+            Scope::SomeTopics => HashMap::new(),
         };
         for topic in response.topics {
             self.apply_topic(topic, &before);
@@ -196,7 +196,7 @@ impl MetadataImage {
 }
 
 /// Builds an error with the message that Kafka's clients use.
-fn refusal(code: ErrorCode, topics: &[&str]) -> ApiError {
+fn topic_error(code: ErrorCode, topics: &[&str]) -> ApiError {
     let names = topics.join(", ");
     let message = match code {
         ErrorCode::TopicAuthorizationFailed => {
@@ -212,9 +212,9 @@ fn refusal(code: ErrorCode, topics: &[&str]) -> ApiError {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Scope {
     /// All topics. A topic that is missing from the response has been deleted.
-    Everything,
+    AllTopics,
     /// Some topics. The metadata of other topics is unchanged.
-    Part,
+    SomeTopics,
 }
 
 impl From<MetadataResponsePartition> for PartitionMetadata {
@@ -247,7 +247,7 @@ fn newest(new: PartitionMetadata, old: Option<&TopicMetadata>) -> PartitionMetad
 mod tests {
     use super::*;
 
-    fn answer(topics: &[(&str, i16, &[(i32, i32, i32)])]) -> MetadataResponse {
+    fn metadata_response(topics: &[(&str, i16, &[(i32, i32, i32)])]) -> MetadataResponse {
         let topics = topics.iter().map(|(name, error_code, partitions)| MetadataResponseTopic {
             name: Some((*name).to_owned()),
             error_code: *error_code,
@@ -273,18 +273,18 @@ mod tests {
     fn older_epochs_are_ignored_and_errors_replace_topics() {
         let mut image = MetadataImage::default();
         image.apply(
-            answer(&[("a", 0, &[(1, 2, 7), (0, 1, 5)]), ("b", 0, &[(0, 1, 1)])]),
-            Scope::Part,
+            metadata_response(&[("a", 0, &[(1, 2, 7), (0, 1, 5)]), ("b", 0, &[(0, 1, 1)])]),
+            Scope::SomeTopics,
         );
         assert_eq!(leader(&image, "a", 0), Some((Some(1), 5)));
-        image.apply(answer(&[("a", 0, &[(0, 3, 4), (1, -1, 8)])]), Scope::Part);
+        image.apply(metadata_response(&[("a", 0, &[(0, 3, 4), (1, -1, 8)])]), Scope::SomeTopics);
         assert_eq!(leader(&image, "a", 0), Some((Some(1), 5)));
         assert_eq!(leader(&image, "a", 1), Some((None, 8)));
         assert_eq!(leader(&image, "b", 0), Some((Some(1), 1)));
-        image.apply(answer(&[("a", 3, &[])]), Scope::Part);
+        image.apply(metadata_response(&[("a", 3, &[])]), Scope::SomeTopics);
         assert_eq!(leader(&image, "a", 0), None);
         assert_eq!(image.refused.get("a"), Some(&ErrorCode::UnknownTopicOrPartition));
-        image.apply(answer(&[("c", 0, &[(0, 1, 1)])]), Scope::Everything);
+        image.apply(metadata_response(&[("c", 0, &[(0, 1, 1)])]), Scope::AllTopics);
         assert_eq!(leader(&image, "b", 0), None);
         assert!(image.refused.is_empty());
     }
@@ -295,10 +295,10 @@ mod tests {
         let invalid = ErrorCode::InvalidTopicException.code();
         let secret = ErrorCode::TopicAuthorizationFailed.code();
         let later = ErrorCode::LeaderNotAvailable.code();
-        let told = [("a b", invalid), ("c d", invalid), ("e", secret), ("f", later)];
+        let topic_errors = [("a b", invalid), ("c d", invalid), ("e", secret), ("f", later)];
         let topics: Vec<(&str, i16, &[(i32, i32, i32)])> =
-            told.map(|(name, code)| (name, code, &[] as &[_])).to_vec();
-        image.apply(answer(&topics), Scope::Part);
+            topic_errors.map(|(name, code)| (name, code, &[] as &[_])).to_vec();
+        image.apply(metadata_response(&topics), Scope::SomeTopics);
         let cases: [(&[&str], Option<&str>); 5] = [
             (&["a b"], Some("Invalid topics: [a b]")),
             (&["a b", "c d", "f", "g"], Some("Invalid topics: [a b, c d]")),
@@ -307,8 +307,8 @@ mod tests {
             (&["g"], None),
         ];
         for (names, expected) in cases {
-            let refusal = image.refusal(names.iter().copied());
-            assert_eq!(refusal.map(|found| found.to_string()).as_deref(), expected, "{names:?}");
+            let error = image.refusal(names.iter().copied());
+            assert_eq!(error.map(|found| found.to_string()).as_deref(), expected, "{names:?}");
         }
         let leader = image.leader(&TopicPartition::new("a b", 0));
         assert_eq!(

@@ -12,7 +12,7 @@ use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use super::retry::Backoff;
-use super::telemetry::{Telemetry, takes_metrics};
+use super::telemetry::{Telemetry, supports_telemetry};
 use crate::config::ClientConfig;
 use crate::connection::{Connection, Network, options};
 use crate::error::{Error, ErrorKind};
@@ -49,7 +49,7 @@ pub(super) struct Pool {
     slots: Mutex<HashMap<(String, Purpose), Arc<Slot>>>,
     closed: AtomicBool,
     /// Whether this client has ever connected and authenticated successfully.
-    admitted: AtomicBool,
+    has_authenticated: AtomicBool,
     pub(super) telemetry: Arc<Telemetry>,
 }
 
@@ -61,13 +61,13 @@ impl Drop for Pool {
 
 /// The connection to one broker for one purpose.
 struct Slot {
-    /// Readable without waiting; set by the holder of `dialing`.
+    /// Readable without waiting; set by the holder of `dial_state`.
     open: Mutex<Option<Connection>>,
-    dialing: tokio::sync::Mutex<Dialing>,
+    dial_state: tokio::sync::Mutex<DialState>,
 }
 
 /// The state of connection attempts.
-struct Dialing {
+struct DialState {
     dialer: Dialer,
     failures: u32,
     not_before: Option<Instant>,
@@ -75,8 +75,8 @@ struct Dialing {
 
 impl Slot {
     fn new(address: &str) -> Self {
-        let dialing = Dialing { dialer: Dialer::new(address), failures: 0, not_before: None };
-        Self { open: Mutex::default(), dialing: tokio::sync::Mutex::new(dialing) }
+        let dial_state = DialState { dialer: Dialer::new(address), failures: 0, not_before: None };
+        Self { open: Mutex::default(), dial_state: tokio::sync::Mutex::new(dial_state) }
     }
 
     /// Returns the connection if it is still open.
@@ -96,10 +96,10 @@ impl Pool {
         network: Arc<dyn Network>,
     ) -> Self {
         let closed = AtomicBool::new(false);
-        let admitted = AtomicBool::new(false);
+        let has_authenticated = AtomicBool::new(false);
         let slots = Mutex::default();
         let telemetry = Arc::default();
-        Self { config, random, network, slots, closed, admitted, telemetry }
+        Self { config, random, network, slots, closed, has_authenticated, telemetry }
     }
 
     /// Returns the connection to `peer`. Opens it if necessary, after waiting for
@@ -109,30 +109,30 @@ impl Pool {
         if let Some(connection) = slot.usable() {
             return Ok(connection);
         }
-        let mut dialing = slot.dialing.lock().await;
+        let mut dial_state = slot.dial_state.lock().await;
         if let Some(connection) = slot.usable() {
             return Ok(connection);
         }
-        if let Some(not_before) = dialing.not_before {
+        if let Some(not_before) = dial_state.not_before {
             tokio::time::sleep_until(not_before).await;
         }
         if self.closed.load(Ordering::Acquire) {
             return Err(Error::Closed);
         }
         let options = ConnectionOptions {
-            connect_timeout: self.connect_timeout(dialing.failures),
+            connect_timeout: self.connect_timeout(dial_state.failures),
             expected_peer: peer.expected.clone(),
             ..options(&self.config)
         };
-        let dialer = &mut dialing.dialer;
+        let dialer = &mut dial_state.dialer;
         match Connection::dial(dialer, &*self.network, &self.config, &options).await {
             Ok(connection) => {
-                dialing.failures = 0;
-                dialing.not_before = None;
-                self.admitted.store(true, Ordering::Release);
-                let connection = self.telemetry.measured(connection);
+                dial_state.failures = 0;
+                dial_state.not_before = None;
+                self.has_authenticated.store(true, Ordering::Release);
+                let connection = self.telemetry.instrument(connection);
                 *slot.open.lock() = Some(connection.clone());
-                self.telemetry.opened(&connection);
+                self.telemetry.on_connection_opened(&connection);
                 // `close` may have run meanwhile, without seeing this connection.
                 if self.closed.load(Ordering::Acquire) {
                     connection.close(Error::Closed);
@@ -140,11 +140,11 @@ impl Pool {
                 Ok(connection)
             }
             Err(error) => {
-                dialing.failures = dialing.failures.saturating_add(1);
+                dial_state.failures = dial_state.failures.saturating_add(1);
                 let backoff =
                     Backoff::new(self.config.reconnect_backoff, self.config.reconnect_backoff_max);
-                let pause = backoff.after(dialing.failures, self.random.next_u64());
-                dialing.not_before = Some(Instant::now() + pause);
+                let delay = backoff.after(dial_state.failures, self.random.next_u64());
+                dial_state.not_before = Some(Instant::now() + delay);
                 Err(error)
             }
         }
@@ -169,7 +169,7 @@ impl Pool {
     /// Returns the open connection to any of `peers` with the fewest in-flight requests, preferring
     /// unthrottled connections. A coordination connection qualifies only if it is idle, because a
     /// JoinGroup request can block it for minutes.
-    pub(super) fn least_busy(&self, peers: &[Peer]) -> Option<Connection> {
+    pub(super) fn least_loaded(&self, peers: &[Peer]) -> Option<Connection> {
         let slots = self.slots.lock();
         let open = |peer: &Peer, purpose| slots.get(&(peer.address.clone(), purpose))?.usable();
         let data = peers.iter().filter_map(|peer| open(peer, Purpose::Data));
@@ -180,10 +180,10 @@ impl Pool {
 
     /// Returns an open data connection to a broker that accepts client metrics, at address
     /// `preferred` if possible.
-    pub(super) fn taking_metrics(&self, preferred: Option<&str>) -> Option<Connection> {
+    pub(super) fn telemetry_connection(&self, preferred: Option<&str>) -> Option<Connection> {
         let slots = self.slots.lock();
         let for_data = slots.iter().filter(|((_, purpose), _)| *purpose == Purpose::Data);
-        let open = for_data.filter_map(|(_, slot)| slot.usable()).filter(takes_metrics);
+        let open = for_data.filter_map(|(_, slot)| slot.usable()).filter(supports_telemetry);
         open.max_by_key(|connection| Some(connection.address()) == preferred)
     }
 
@@ -202,7 +202,7 @@ impl Pool {
                 // and this is the error to report. If the client has authenticated before, keep
                 // trying, because a password or certificate may be being rotated one broker at a
                 // time.
-                Err(error) if error.kind() == ErrorKind::Authentication && !self.is_admitted() => {
+                Err(error) if error.kind() == ErrorKind::Authentication && !self.has_authenticated() => {
                     return Some(Err(error));
                 }
                 Err(error) => last = Some(Err(error)),
@@ -212,8 +212,8 @@ impl Pool {
     }
 
     /// Returns whether this client has ever connected and authenticated successfully.
-    pub(super) fn is_admitted(&self) -> bool {
-        self.admitted.load(Ordering::Acquire)
+    pub(super) fn has_authenticated(&self) -> bool {
+        self.has_authenticated.load(Ordering::Acquire)
     }
 
     /// Drops connections to brokers that are not in `addresses`, unless they have requests in

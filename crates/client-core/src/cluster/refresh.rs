@@ -13,14 +13,14 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout};
 
 use super::metadata::Scope;
-use super::{Boxed, Cluster, MetadataImage, Node, Target};
+use super::{BoxedFuture, Cluster, MetadataImage, Node, Target};
 use crate::config::{ClientConfig, MetadataRecovery};
 use crate::error::{ApiError, Error};
 use crate::topic_partition::TopicPartition;
 
 /// The first version that can request topics by ID. With older versions, all topics are requested
 /// instead.
-const IDS_VERSION: i16 = 12;
+const TOPIC_IDS_MIN_VERSION: i16 = 12;
 
 /// Maximum number of additional brokers to query when a broker's metadata may be stale.
 const EXTRA_BROKERS_MAX: usize = 8;
@@ -99,10 +99,10 @@ impl Cluster {
 
     /// Fetches metadata, retrying until `default.api.timeout.ms` expires.
     pub async fn refresh(&self, topics: Topics<'_>) -> Result<Arc<MetadataImage>, Error> {
-        self.refreshed(topics).await
+        self.refresh_boxed(topics).await
     }
 
-    fn refreshed<'a>(&'a self, topics: Topics<'a>) -> Boxed<'a, Arc<MetadataImage>> {
+    fn refresh_boxed<'a>(&'a self, topics: Topics<'a>) -> BoxedFuture<'a, Arc<MetadataImage>> {
         Box::pin(self.refresh_until_timeout(topics))
     }
 
@@ -118,12 +118,12 @@ impl Cluster {
 
     /// Fetches metadata without retrying.
     pub async fn refresh_once(&self, topics: Topics<'_>) -> Result<Arc<MetadataImage>, Error> {
-        let asks_several = self.inner.asks_several.swap(false, Ordering::Relaxed);
-        let outcome = self.refresh_from(topics, asks_several).await;
-        if asks_several && outcome.is_err() {
-            self.inner.asks_several.store(true, Ordering::Relaxed);
+        let queries_several = self.inner.queries_several.swap(false, Ordering::Relaxed);
+        let result = self.refresh_from(topics, queries_several).await;
+        if queries_several && result.is_err() {
+            self.inner.queries_several.store(true, Ordering::Relaxed);
         }
-        outcome
+        result
     }
 
     /// Fetches topic metadata from several brokers, retrying until `default.api.timeout.ms`
@@ -146,19 +146,19 @@ impl Cluster {
     async fn refresh_from(
         &self,
         topics: Topics<'_>,
-        asks_several: bool,
+        queries_several: bool,
     ) -> Result<Arc<MetadataImage>, Error> {
-        let _turn = self.inner.refreshing.lock().await;
+        let _guard = self.inner.refreshing.lock().await;
         match self.fetch_metadata(topics).await {
             Ok(response) => {
                 *self.inner.failing_since.lock() = None;
-                if asks_several && !self.inner.config.asks_controllers() {
-                    return Ok(self.adopt_newest(response, topics).await);
+                if queries_several && !self.inner.config.asks_controllers() {
+                    return Ok(self.apply_newest_metadata(response, topics).await);
                 }
-                Ok(self.adopt(response, topics))
+                Ok(self.apply_metadata(response, topics))
             }
             Err(error) => {
-                self.bootstrap_after_long_failure();
+                self.rebootstrap_if_due();
                 Err(error)
             }
         }
@@ -171,7 +171,7 @@ impl Cluster {
             (true, _) => return Err(not_for_controllers()),
         };
         if ErrorCode::from_code(response.error_code) == ErrorCode::RebootstrapRequired {
-            return Err(self.bootstrap_again());
+            return Err(self.rebootstrap());
         }
         ApiError::check(response.error_code, None)?;
         if response.brokers.is_empty() {
@@ -216,21 +216,21 @@ impl Cluster {
     /// Discards the known nodes once metadata fetches have been failing for
     /// `metadata.recovery.rebootstrap.trigger.ms`, because the nodes may accept connections but
     /// never respond (KIP-1102).
-    fn bootstrap_after_long_failure(&self) {
+    fn rebootstrap_if_due(&self) {
         let config = &self.inner.config;
         let mut failing_since = self.inner.failing_since.lock();
         let since = *failing_since.get_or_insert_with(Instant::now);
         if !config.keeps_metadata() && since.elapsed() >= config.rebootstrap_trigger {
             *failing_since = None;
-            self.forget_nodes();
+            self.clear_nodes();
         }
     }
 
     /// Discards the known nodes, unless rebootstrapping is disabled, so that the next attempt uses
     /// the bootstrap list. Returns a retriable error.
-    pub(super) fn bootstrap_again(&self) -> Error {
+    pub(super) fn rebootstrap(&self) -> Error {
         if !self.inner.config.keeps_metadata() {
-            self.forget_nodes();
+            self.clear_nodes();
         }
         Error::Disconnected {
             address: "the cluster".to_owned(),
@@ -239,15 +239,19 @@ impl Cluster {
     }
 
     /// Marks the metadata as stale, so that the next lookup refreshes it.
-    pub fn metadata_is_stale(&self) {
+    pub fn invalidate_metadata(&self) {
         *self.inner.fetched_at.lock() = None;
     }
+
+/// The former name of [`Self::invalidate_metadata`].
+#[deprecated(note = "use `invalidate_metadata`")]
+pub fn metadata_is_stale(&self) { self.invalidate_metadata() }
 
     /// Marks the metadata as stale and makes the next lookup query [several
     /// brokers](Self::metadata_from_several).
     pub fn metadata_may_be_behind(&self) {
-        self.inner.asks_several.store(true, Ordering::Relaxed);
-        self.metadata_is_stale();
+        self.inner.queries_several.store(true, Ordering::Relaxed);
+        self.invalidate_metadata();
     }
 
     /// Returns true if metadata is younger than `metadata.max.age.ms` and was not marked as stale.
@@ -281,44 +285,44 @@ impl Cluster {
         }
         let found = image.leader(partition);
         if found.is_err() {
-            self.metadata_is_stale();
+            self.invalidate_metadata();
         }
         found.map_err(Error::from)
     }
 
     /// Applies `first`, then queries additional brokers and applies their responses from oldest to
     /// newest.
-    async fn adopt_newest(
+    async fn apply_newest_metadata(
         &self,
         first: MetadataResponse,
         topics: Topics<'_>,
     ) -> Arc<MetadataImage> {
-        let mut newest = self.adopt(first, topics);
-        let mut further: Vec<i32> = newest.nodes.keys().copied().collect();
-        while further.len() > EXTRA_BROKERS_MAX {
-            let drawn = self.inner.random.below(further.len() as u64);
-            further.swap_remove(usize::try_from(drawn).expect("the index fits in a usize"));
+        let mut newest = self.apply_metadata(first, topics);
+        let mut extra_brokers: Vec<i32> = newest.nodes.keys().copied().collect();
+        while extra_brokers.len() > EXTRA_BROKERS_MAX {
+            let index = self.inner.random.below(extra_brokers.len() as u64);
+            extra_brokers.swap_remove(usize::try_from(index).expect("the index fits in a usize"));
         }
         let versions = <MetadataRequest as Message>::VERSIONS;
         let requests: Arc<[_]> = versions.clone().map(|version| request(version, topics)).collect();
-        let mut asked = JoinSet::new();
-        for id in &further {
+        let mut tasks = JoinSet::new();
+        for id in &extra_brokers {
             let cluster = self.clone();
             let node = Target::Node(*id);
             let versions = versions.clone();
             let requests = Arc::clone(&requests);
-            asked.spawn(async move {
+            tasks.spawn(async move {
                 let build = |version| requests[(version - versions.start()) as usize].clone();
                 cluster.attempt(&node, &versions, &build, Some(EXTRA_RESPONSES_TIMEOUT)).await
             });
         }
         let mut responses = Vec::new();
         let _ = timeout(EXTRA_RESPONSES_TIMEOUT, async {
-            while let Some(answered) = asked.join_next().await {
-                let Ok(Ok((response, _))) = answered else { continue };
+            while let Some(result) = tasks.join_next().await {
+                let Ok(Ok((response, _))) = result else { continue };
                 let is_good = response.error_code == 0 && !response.brokers.is_empty();
                 responses.extend(Some(response).filter(|_| is_good));
-                if responses.len() > further.len() / 2 {
+                if responses.len() > extra_brokers.len() / 2 {
                     break;
                 }
             }
@@ -326,15 +330,15 @@ impl Cluster {
         .await;
         responses.sort_by_cached_key(sum_of_epochs);
         for response in responses {
-            newest = self.adopt(response, topics);
+            newest = self.apply_metadata(response, topics);
         }
         newest
     }
 
-    fn adopt(&self, response: MetadataResponse, topics: Topics<'_>) -> Arc<MetadataImage> {
+    fn apply_metadata(&self, response: MetadataResponse, topics: Topics<'_>) -> Arc<MetadataImage> {
         let scope = match topics {
-            Topics::All => Scope::Everything,
-            _ => Scope::Part,
+            Topics::All => Scope::AllTopics,
+            _ => Scope::SomeTopics,
         };
         let mut image = MetadataImage::clone(&self.inner.image.read());
         image.apply(response, scope);
@@ -347,13 +351,13 @@ impl Cluster {
         image
     }
 
-    fn forget_nodes(&self) {
+    fn clear_nodes(&self) {
         let mut image = MetadataImage::clone(&self.inner.image.read());
         image.nodes.clear();
         // The bootstrap list may lead to another cluster now.
         image.cluster_id = None;
         *self.inner.image.write() = Arc::new(image);
-        self.metadata_is_stale();
+        self.invalidate_metadata();
     }
 }
 
@@ -375,7 +379,7 @@ fn request(version: i16, topics: Topics<'_>) -> MetadataRequest {
     let (topics, create) = match topics {
         // Version 0 cannot request zero topics: an empty list means all topics.
         Topics::None => (Some(Vec::new()), false),
-        Topics::WithIds(ids) if version >= IDS_VERSION => {
+        Topics::WithIds(ids) if version >= TOPIC_IDS_MIN_VERSION => {
             let topic = |topic_id: &Uuid| MetadataRequestTopic {
                 topic_id: *topic_id,
                 name: None,

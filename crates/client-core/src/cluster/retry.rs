@@ -7,7 +7,7 @@ use ottla_clock::Random;
 use ottla_time::{ExponentialBackoff, with_jitter};
 use tokio::time::Instant;
 
-use super::Boxed;
+use super::BoxedFuture;
 use crate::error::Error;
 
 /// Exponential backoff with 20% jitter (KIP-580).
@@ -23,11 +23,11 @@ impl Backoff {
         Self { first: first.min(limit), limit }
     }
 
-    /// Returns the delay after `failures` failures. `chance` is a random number that determines the
+    /// Returns the delay after `failures` failures. `random` is a random number that determines the
     /// jitter.
-    pub fn after(&self, failures: u32, chance: u64) -> Duration {
+    pub fn after(&self, failures: u32, random: u64) -> Duration {
         let delay = ExponentialBackoff::new(self.first, self.limit).delay_after(failures);
-        with_jitter(delay, chance).min(self.limit)
+        with_jitter(delay, random).min(self.limit)
     }
 }
 
@@ -78,7 +78,7 @@ impl Retry {
         self.wait_after(error).await
     }
 
-    fn wait_after(&mut self, error: Error) -> Boxed<'_, ()> {
+    fn wait_after(&mut self, error: Error) -> BoxedFuture<'_, ()> {
         Box::pin(async move { self.wait(error).await })
     }
 
@@ -127,8 +127,8 @@ mod tests {
             (5, 200, 1000),
             (99, 400, 1000),
         ];
-        for (failures, chance, millis) in cases {
-            assert_eq!(backoff.after(failures, chance), Duration::from_millis(millis));
+        for (failures, random, millis) in cases {
+            assert_eq!(backoff.after(failures, random), Duration::from_millis(millis));
         }
     }
 }

@@ -30,7 +30,7 @@ use crate::metrics::{ClientKind, Meters, Recorder, RequestMeter};
 use pusher::Pusher;
 
 /// Maximum time to wait for the final push on close.
-const CLOSE_WAIT: Duration = Duration::from_millis(100);
+const CLOSE_TIMEOUT: Duration = Duration::from_millis(100);
 
 /// The state that a cluster shares with its push task.
 #[derive(Default)]
@@ -57,9 +57,9 @@ struct Owner {
 #[derive(Default)]
 enum Task {
     #[default]
-    NotBegun,
+    NotStarted,
     Running(JoinHandle<()>),
-    Ended,
+    Stopped,
 }
 
 impl Cluster {
@@ -85,15 +85,15 @@ impl Cluster {
         telemetry
             .owner
             .get_or_init(|| Arc::new(Owner { cluster, kind, attributes: attributes.collect() }));
-        if self.inner.pool.taking_metrics(None).is_some() {
-            telemetry.begin();
+        if self.inner.pool.telemetry_connection(None).is_some() {
+            telemetry.start();
         }
     }
 
     /// Locks and returns the meters, or returns `None` if no broker subscribes to metrics.
     #[doc(hidden)]
     pub fn meters(&self) -> Option<impl DerefMut<Target = Meters>> {
-        self.inner.pool.telemetry.recorder.open()
+        self.inner.pool.telemetry.recorder.lock_if_enabled()
     }
 
     /// Returns the ID that identifies this client's metrics to brokers (KIP-714). Connects if
@@ -108,24 +108,24 @@ impl Cluster {
             let detail = "Telemetry is not enabled. Set config `enable.metrics.push` to `true`.";
             return Err(Error::Misuse { detail: detail.to_owned() });
         }
-        let mut given = telemetry.instance_id.subscribe();
-        let finding = async {
+        let mut instance_id = telemetry.instance_id.subscribe();
+        let lookup = async {
             let mut retry = self.wait_within(OPERATION, timeout);
-            while given.borrow().is_zero() {
+            while instance_id.borrow().is_zero() {
                 match self.any_connection().await {
                     Ok(connection) => {
-                        type Ask = GetTelemetrySubscriptionsRequest;
+                        type SubscriptionsRequest = GetTelemetrySubscriptionsRequest;
                         connection
                             .versions()
-                            .newest::<Ask>(connection.address(), &Ask::VERSIONS)?;
+                            .newest::<SubscriptionsRequest>(connection.address(), &SubscriptionsRequest::VERSIONS)?;
                         break;
                     }
                     Err(error) => retry.again(error).await?,
                 }
             }
-            given.wait_for(|id| !id.is_zero()).await.map(|id| *id).map_err(|_| Error::Closed)
+            instance_id.wait_for(|id| !id.is_zero()).await.map(|id| *id).map_err(|_| Error::Closed)
         };
-        tokio::time::timeout(timeout, finding).await.unwrap_or_else(|_| {
+        tokio::time::timeout(timeout, lookup).await.unwrap_or_else(|_| {
             let timeout_ms = u64::try_from(timeout.as_millis()).unwrap_or(u64::MAX);
             Err(Error::Timeout { operation: OPERATION.to_owned(), timeout_ms, last: None })
         })
@@ -134,34 +134,34 @@ impl Cluster {
 
 impl Telemetry {
     /// Enables request metrics on a connection.
-    pub(super) fn measured(&self, connection: Connection) -> Connection {
+    pub(super) fn instrument(&self, connection: Connection) -> Connection {
         let Some(owner) = self.owner.get() else { return connection };
         let recorder = Arc::clone(&self.recorder);
         let address = connection.address().to_owned();
-        connection.measured_by(RequestMeter { recorder, client: owner.kind, address })
+        connection.with_meter(RequestMeter { recorder, client: owner.kind, address })
     }
 
     /// Counts a connection that was just added to the pool, and notifies the push task.
-    pub(super) fn opened(self: &Arc<Self>, connection: &Connection) {
+    pub(super) fn on_connection_opened(self: &Arc<Self>, connection: &Connection) {
         let Some(owner) = self.owner.get() else { return };
-        if takes_metrics(connection) {
-            self.begin();
+        if supports_telemetry(connection) {
+            self.start();
             self.connected.notify_one();
         }
-        if let Some(mut meters) = self.recorder.open() {
+        if let Some(mut meters) = self.recorder.lock_if_enabled() {
             meters.count(owner.kind, "connection.creation", 1);
         }
     }
 
     /// Starts the push task, at most once. The meters stay enabled until the task learns that no
     /// metrics are requested, so that early records are not missed.
-    fn begin(self: &Arc<Self>) {
+    fn start(self: &Arc<Self>) {
         let mut task = self.task.lock();
-        if matches!(*task, Task::NotBegun)
+        if matches!(*task, Task::NotStarted)
             && let (Some(owner), Ok(runtime)) = (self.owner.get(), Handle::try_current())
             && let Some(pusher) = Pusher::new(Arc::clone(self), Arc::clone(owner))
         {
-            self.recorder.switch(true);
+            self.recorder.set_enabled(true);
             *task = Task::Running(runtime.spawn(pusher.run()));
         }
     }
@@ -169,9 +169,9 @@ impl Telemetry {
     /// Stops the push task, after a final push if metrics are requested.
     pub(super) async fn close(&self) {
         let Some(mut task) = self.take_task() else { return };
-        if self.recorder.is_on() {
+        if self.recorder.is_enabled() {
             self.closing.notify_one();
-            let _ = tokio::time::timeout(CLOSE_WAIT, &mut task).await;
+            let _ = tokio::time::timeout(CLOSE_TIMEOUT, &mut task).await;
         }
         task.abort();
     }
@@ -184,14 +184,14 @@ impl Telemetry {
     }
 
     fn take_task(&self) -> Option<JoinHandle<()>> {
-        match std::mem::replace(&mut *self.task.lock(), Task::Ended) {
+        match std::mem::replace(&mut *self.task.lock(), Task::Stopped) {
             Task::Running(task) => Some(task),
-            Task::NotBegun | Task::Ended => None,
+            Task::NotStarted | Task::Stopped => None,
         }
     }
 }
 
 /// Returns whether the broker supports the client telemetry APIs.
-pub(super) fn takes_metrics(connection: &Connection) -> bool {
+pub(super) fn supports_telemetry(connection: &Connection) -> bool {
     connection.versions().offers(ApiKey::GetTelemetrySubscriptions)
 }

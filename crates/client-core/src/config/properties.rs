@@ -131,8 +131,8 @@ impl<'a> Properties<'a> {
     /// and `own`.
     fn read(&mut self, own: Key) -> Result<Option<Value>, ConfigError> {
         let Some(text) = self.text(own.name) else { return Ok(None) };
-        keys::find(own.name).map_or(Ok(()), |key| key.validate(text)).map_err(refusal)?;
-        own.read(text).map(Some).map_err(refusal)
+        keys::find(own.name).map_or(Ok(()), |key| key.validate(text)).map_err(config_error)?;
+        own.read(text).map(Some).map_err(config_error)
     }
 
     /// Returns the trimmed value of `key`, or `None` if it is not set. Fails if the value is
@@ -176,17 +176,17 @@ impl<'a> Properties<'a> {
     where
         R: RangeBounds<i64>,
     {
-        let least = match range.start_bound() {
-            Bound::Included(least) => *least,
+        let min = match range.start_bound() {
+            Bound::Included(min) => *min,
             Bound::Excluded(below) => below.saturating_add(1),
             Bound::Unbounded => i64::MIN,
         };
-        let most = match range.end_bound() {
-            Bound::Included(most) => *most,
+        let max = match range.end_bound() {
+            Bound::Included(max) => *max,
             Bound::Excluded(above) => above.saturating_sub(1),
             Bound::Unbounded => i64::MAX,
         };
-        let own = Key::new(key, Kind::Long, "").rule(Rule::Between(least, most));
+        let own = Key::new(key, Kind::Long, "").rule(Rule::Between(min, max));
         let Some(Value::Number(number)) = self.read(own)? else { return Ok(default) };
         Ok(number)
     }
@@ -196,10 +196,10 @@ impl<'a> Properties<'a> {
         self.whole(key, default)
     }
 
-    /// Reads a size or count that must be at least `least` and fit in a signed 32-bit protocol
+    /// Reads a size or count that must be at least `min` and fit in a signed 32-bit protocol
     /// field.
-    pub fn int(&mut self, key: &'static str, default: i32, least: i32) -> Result<i32, ConfigError> {
-        self.read(Key::new(key, Kind::Int, "").rule(Rule::AtLeast(least.into())))?;
+    pub fn int(&mut self, key: &'static str, default: i32, min: i32) -> Result<i32, ConfigError> {
+        self.read(Key::new(key, Kind::Int, "").rule(Rule::AtLeast(min.into())))?;
         self.whole(key, default)
     }
 
@@ -246,10 +246,10 @@ impl<'a> Properties<'a> {
     }
 }
 
-fn refusal(refused: Invalid) -> ConfigError {
-    let detail = refused.to_string();
-    match refused.value {
-        Some(value) if detail != refused.reason => invalid(&refused.key, &value, refused.reason),
+fn config_error(rejected: Invalid) -> ConfigError {
+    let detail = rejected.to_string();
+    match rejected.value {
+        Some(value) if detail != rejected.reason => invalid(&rejected.key, &value, rejected.reason),
         _ => ConfigError::Conflict { detail },
     }
 }

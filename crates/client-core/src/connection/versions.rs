@@ -51,14 +51,14 @@ impl BrokerVersions {
         self.ranges.contains_key(&api.number())
     }
 
-    /// Returns the highest version of `R` in `wanted` that both sides support. Fails with
+    /// Returns the highest version of `R` in `requested` that both sides support. Fails with
     /// `Error::UnsupportedVersion` if there is none.
     pub fn newest<R: Request>(
         &self,
         address: &str,
-        wanted: &RangeInclusive<i16>,
+        requested: &RangeInclusive<i16>,
     ) -> Result<i16, Error> {
-        Ok(newest_version::<R>(&self.ranges, address, wanted)?)
+        Ok(newest_version::<R>(&self.ranges, address, requested)?)
     }
 }
 

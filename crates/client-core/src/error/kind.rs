@@ -62,7 +62,7 @@ impl Error {
                 ErrorKind::Unsupported
             }
             Error::Malformed { .. } | Error::Unreadable { .. } => ErrorKind::InvalidData,
-            Error::Api(refusal) => match refusal.code {
+            Error::Api(error) => match error.code {
                 ErrorCode::MessageTooLarge | ErrorCode::RecordListTooLarge => {
                     ErrorKind::RecordTooLarge
                 }
@@ -113,7 +113,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn kinds_tell_apart_errors_with_the_same_variant() {
+    fn kinds_distinguish_errors_with_the_same_variant() {
         let cases = [
             (Error::buffer_full(1, 2, 3, 4), ErrorKind::BufferFull, true),
             (Error::record_too_large(9, "8"), ErrorKind::RecordTooLarge, false),

@@ -18,19 +18,19 @@ pub enum ClientKind {
 }
 
 /// A client kind and a metric name without its prefix or suffix.
-type Name = (ClientKind, &'static str);
+type MetricName = (ClientKind, &'static str);
 
 /// A snapshot of all counters.
-pub(crate) type Totals = BTreeMap<Name, u64>;
+pub(crate) type Totals = BTreeMap<MetricName, u64>;
 
 /// The measurements of the clients that share a cluster.
 #[derive(Debug, Default)]
 pub struct Meters {
     totals: Totals,
-    samples: BTreeMap<Name, Samples>,
+    samples: BTreeMap<MetricName, Samples>,
     /// Request latencies by broker address.
     latencies: BTreeMap<String, Samples>,
-    levels: BTreeMap<Name, usize>,
+    gauges: BTreeMap<MetricName, usize>,
 }
 
 /// Values since the last reading.
@@ -43,7 +43,7 @@ struct Samples {
 
 /// One value that is pushed.
 #[derive(Debug, PartialEq)]
-pub(crate) struct Point {
+pub(crate) struct DataPoint {
     pub(crate) name: String,
     pub(crate) node_id: Option<i32>,
     pub(crate) value: f64,
@@ -64,26 +64,26 @@ impl Meters {
 
     /// Sets `NAME`.
     pub fn set(&mut self, client: ClientKind, name: &'static str, level: usize) {
-        self.levels.insert((client, name), level);
+        self.gauges.insert((client, name), level);
     }
 
     /// Records a response from the broker at `address`.
-    pub(super) fn answered(
+    pub(super) fn record_response(
         &mut self,
         client: ClientKind,
         address: &str,
         api: ApiKey,
-        took: Duration,
+        elapsed: Duration,
     ) {
-        let took_ms = took.as_secs_f64() * 1_000.0;
+        let elapsed_ms = elapsed.as_secs_f64() * 1_000.0;
         self.count(client, "response", 1);
         match self.latencies.get_mut(address) {
-            Some(samples) => samples.add(took_ms),
-            None => self.latencies.entry(address.to_owned()).or_default().add(took_ms),
+            Some(samples) => samples.add(elapsed_ms),
+            None => self.latencies.entry(address.to_owned()).or_default().add(elapsed_ms),
         }
         let (count, time) = match api {
             ApiKey::Produce => {
-                return self.sample(ClientKind::Producer, "request.latency", took_ms);
+                return self.sample(ClientKind::Producer, "request.latency", elapsed_ms);
             }
             // An admin client commits offsets on behalf of others, so it has no consumer metrics.
             _ if client == ClientKind::Admin => return,
@@ -97,7 +97,7 @@ impl Meters {
             _ => return,
         };
         self.count(ClientKind::Consumer, count, 1);
-        self.sample(ClientKind::Consumer, time, took_ms);
+        self.sample(ClientKind::Consumer, time, elapsed_ms);
     }
 
     pub(crate) fn totals(&self) -> &Totals {
@@ -106,13 +106,13 @@ impl Meters {
 
     /// Returns the totals and their rates since the snapshot `before`. If `is_delta` is set, totals
     /// are relative to that snapshot.
-    pub(crate) fn counts(&self, before: &Totals, elapsed: Duration, is_delta: bool) -> Vec<Point> {
+    pub(crate) fn counts(&self, before: &Totals, elapsed: Duration, is_delta: bool) -> Vec<DataPoint> {
         let seconds = elapsed.as_secs_f64().max(0.001);
         let points = self.totals.iter().flat_map(|(name, total)| {
             let change = total - before.get(name).unwrap_or(&0);
             let sum = if is_delta { change } else { *total };
-            let sum = Point { is_sum: true, ..Point::gauge(*name, ".total", sum as f64) };
-            [sum, Point::gauge(*name, ".rate", change as f64 / seconds)]
+            let sum = DataPoint { is_sum: true, ..DataPoint::gauge(*name, ".total", sum as f64) };
+            [sum, DataPoint::gauge(*name, ".rate", change as f64 / seconds)]
         });
         points.collect()
     }
@@ -123,16 +123,16 @@ impl Meters {
         &mut self,
         client: ClientKind,
         node_at: impl Fn(&str) -> Option<i32>,
-    ) -> Vec<Point> {
-        let levels = self.levels.iter().map(|(name, level)| Point::gauge(*name, "", *level as f64));
-        let mut points: Vec<Point> = levels.collect();
+    ) -> Vec<DataPoint> {
+        let gauges = self.gauges.iter().map(|(name, level)| DataPoint::gauge(*name, "", *level as f64));
+        let mut points: Vec<DataPoint> = gauges.collect();
         for (name, samples) in std::mem::take(&mut self.samples) {
             points.extend(samples.points(name));
         }
         for (address, samples) in std::mem::take(&mut self.latencies) {
             if let node_id @ Some(_) = node_at(&address) {
-                let of_node = samples.points((client, "node.request.latency"));
-                points.extend(of_node.map(|point| Point { node_id, ..point }));
+                let node_points = samples.points((client, "node.request.latency"));
+                points.extend(node_points.map(|point| DataPoint { node_id, ..point }));
             }
         }
         points
@@ -144,19 +144,19 @@ impl Samples {
         *self = Self { count: self.count + 1.0, sum: self.sum + value, max: self.max.max(value) };
     }
 
-    fn points(self, name: Name) -> [Point; 2] {
-        [Point::gauge(name, ".avg", self.sum / self.count), Point::gauge(name, ".max", self.max)]
+    fn points(self, name: MetricName) -> [DataPoint; 2] {
+        [DataPoint::gauge(name, ".avg", self.sum / self.count), DataPoint::gauge(name, ".max", self.max)]
     }
 }
 
-impl Point {
-    fn gauge((client, name): Name, ending: &str, value: f64) -> Self {
+impl DataPoint {
+    fn gauge((client, name): MetricName, suffix: &str, value: f64) -> Self {
         let client = match client {
             ClientKind::Producer => "producer",
             ClientKind::Consumer => "consumer",
             ClientKind::Admin => "admin.client",
         };
-        let name = format!("org.apache.kafka.{client}.{name}{ending}");
+        let name = format!("org.apache.kafka.{client}.{name}{suffix}");
         Self { name, node_id: None, value, is_sum: false }
     }
 }
@@ -165,8 +165,8 @@ impl Point {
 mod tests {
     use super::*;
 
-    fn lines(points: &[Point]) -> Vec<String> {
-        let line = |point: &Point| {
+    fn lines(points: &[DataPoint]) -> Vec<String> {
+        let line = |point: &DataPoint| {
             let name = point.name.strip_prefix("org.apache.kafka.").expect("Kafka's prefix");
             format!("{name} {:?} {}", point.node_id, point.value)
         };
@@ -190,7 +190,7 @@ mod tests {
     fn times_of_requests_are_read_once_by_api_and_by_broker() {
         let mut meters = Meters::default();
         for (address, seconds) in [("a:1", 1), ("a:1", 3), ("bootstrap:1", 8)] {
-            meters.answered(
+            meters.record_response(
                 ClientKind::Consumer,
                 address,
                 ApiKey::Fetch,

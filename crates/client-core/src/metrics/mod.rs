@@ -10,5 +10,5 @@ pub(crate) mod otlp;
 mod recorder;
 
 pub use meters::{ClientKind, Meters};
-pub(crate) use meters::{Point, Totals};
-pub(crate) use recorder::{Recorder, RequestMeter, Timing};
+pub(crate) use meters::{DataPoint, Totals};
+pub(crate) use recorder::{Recorder, RequestMeter, RequestTimer};

@@ -4,7 +4,7 @@
 use bytes::Bytes;
 use ottla_wire::Writer;
 
-use super::meters::Point;
+use super::meters::DataPoint;
 
 // Protobuf field numbers, prefixed with the name of their message.
 const DATA_RESOURCES: u32 = 1;
@@ -43,7 +43,7 @@ pub(crate) struct Period {
 /// Encodes the points of a client that has these attributes.
 pub(crate) fn metrics_data(
     attributes: &[(&str, String)],
-    points: &[Point],
+    points: &[DataPoint],
     period: Period,
 ) -> Bytes {
     let description = attributes.iter().fold(Fields::new(), |fields, (key, value)| {
@@ -57,7 +57,7 @@ pub(crate) fn metrics_data(
     Fields::new().message(DATA_RESOURCES, resource).0.into_bytes()
 }
 
-fn metric(point: &Point, period: Period) -> Fields {
+fn metric(point: &DataPoint, period: Period) -> Fields {
     let nanoseconds = |ms: i64| ms.max(0).unsigned_abs().saturating_mul(1_000_000);
     let mut value = Fields::new()
         .fixed(POINT_TIME, nanoseconds(period.end_ms))

@@ -13,22 +13,22 @@ use super::meters::{ClientKind, Meters};
 /// Meters that can be enabled and disabled.
 #[derive(Debug, Default)]
 pub(crate) struct Recorder {
-    is_on: AtomicBool,
+    is_enabled: AtomicBool,
     pub(crate) meters: Mutex<Meters>,
 }
 
 impl Recorder {
-    pub(crate) fn switch(&self, is_on: bool) {
-        self.is_on.store(is_on, Ordering::Relaxed);
+    pub(crate) fn set_enabled(&self, is_enabled: bool) {
+        self.is_enabled.store(is_enabled, Ordering::Relaxed);
     }
 
-    pub(crate) fn is_on(&self) -> bool {
-        self.is_on.load(Ordering::Relaxed)
+    pub(crate) fn is_enabled(&self) -> bool {
+        self.is_enabled.load(Ordering::Relaxed)
     }
 
     /// Locks and returns the meters if they are enabled.
-    pub(crate) fn open(&self) -> Option<MutexGuard<'_, Meters>> {
-        self.is_on().then(|| self.meters.lock())
+    pub(crate) fn lock_if_enabled(&self) -> Option<MutexGuard<'_, Meters>> {
+        self.is_enabled().then(|| self.meters.lock())
     }
 }
 
@@ -42,23 +42,23 @@ pub(crate) struct RequestMeter {
 
 /// The timer of an in-flight request.
 #[derive(Debug)]
-pub(crate) struct Timing {
+pub(crate) struct RequestTimer {
     meter: Arc<RequestMeter>,
     api: ApiKey,
-    began: Instant,
+    started_at: Instant,
 }
 
 impl RequestMeter {
     /// Counts a request and starts timing it.
-    pub(crate) fn begin(self: &Arc<Self>, api: ApiKey) -> Option<Timing> {
-        self.recorder.open()?.count(self.client, "request", 1);
-        Some(Timing { meter: Arc::clone(self), api, began: Instant::now() })
+    pub(crate) fn start_timer(self: &Arc<Self>, api: ApiKey) -> Option<RequestTimer> {
+        self.recorder.lock_if_enabled()?.count(self.client, "request", 1);
+        Some(RequestTimer { meter: Arc::clone(self), api, started_at: Instant::now() })
     }
 }
 
-impl Timing {
-    pub(crate) fn answered(self) {
-        let Self { meter, api, began } = self;
-        meter.recorder.meters.lock().answered(meter.client, &meter.address, api, began.elapsed());
+impl RequestTimer {
+    pub(crate) fn finish(self) {
+        let Self { meter, api, started_at } = self;
+        meter.recorder.meters.lock().record_response(meter.client, &meter.address, api, started_at.elapsed());
     }
 }

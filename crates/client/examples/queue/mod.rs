@@ -13,12 +13,12 @@ use ottla_client::{
 };
 
 /// The result type of the examples.
-pub type Outcome<T = ()> = Result<T, Box<dyn Error + Send + Sync>>;
+pub type ExampleResult<T = ()> = Result<T, Box<dyn Error + Send + Sync>>;
 
 /// How long a poll waits for records.
-pub const POLL: Duration = Duration::from_millis(200);
+pub const POLL_TIMEOUT: Duration = Duration::from_millis(200);
 /// Timeout for closing a client.
-pub const CLOSE: Duration = Duration::from_secs(30);
+pub const CLOSE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Returns the broker address from the first argument, or the local default.
 pub fn address() -> String {
@@ -35,7 +35,7 @@ pub struct Queue {
 impl Queue {
     /// Creates a queue with a unique name that starts with `prefix`, so that an example can be
     /// rerun.
-    pub async fn create(address: &str, prefix: &str) -> Outcome<Queue> {
+    pub async fn create(address: &str, prefix: &str) -> ExampleResult<Queue> {
         let cluster = Cluster::new(ClientConfig::new(address))?;
         let name = format!("{prefix}-{}", cluster.now_ms());
         let queue = Queue { name, address: address.to_owned(), admin: Admin::new(cluster) };
@@ -46,7 +46,7 @@ impl Queue {
     }
 
     /// Creates a topic with one partition.
-    pub async fn create_topic(&self, name: &str, settings: &[(&str, &str)]) -> Outcome {
+    pub async fn create_topic(&self, name: &str, settings: &[(&str, &str)]) -> ExampleResult {
         let configs = settings.iter().map(|&(key, value)| (key.into(), value.into())).collect();
         let topic =
             NewTopic { name: name.into(), partitions: Some(1), configs, ..Default::default() };
@@ -59,7 +59,7 @@ impl Queue {
     }
 
     /// Changes settings of the group, as `ottla configs --alter --entity-type groups` does.
-    pub async fn configure(&self, settings: &[(&str, &str)]) -> Outcome {
+    pub async fn configure(&self, settings: &[(&str, &str)]) -> ExampleResult {
         let resource = ConfigResource { kind: ConfigResourceKind::Group, name: self.name.clone() };
         let set = |&(key, value): &(&str, &str)| (key.into(), AlterConfigOp::Set(value.into()));
         let alteration = ConfigAlteration { resource, changes: settings.iter().map(set).collect() };
@@ -70,18 +70,18 @@ impl Queue {
     }
 
     /// Produces jobs, given as key-value pairs.
-    pub async fn send(&self, jobs: impl IntoIterator<Item = (String, String)>) -> Outcome {
+    pub async fn send(&self, jobs: impl IntoIterator<Item = (String, String)>) -> ExampleResult {
         let producer = Producer::new(ProducerConfig::new(&self.address))?;
         for (key, value) in jobs {
             let key = Some(key.into());
             let record = ProducerRecord { key, ..ProducerRecord::new(self.name.as_str(), value) };
             producer.send(record).await?.await?;
         }
-        Ok(producer.close(CLOSE).await?)
+        Ok(producer.close(CLOSE_TIMEOUT).await?)
     }
 
     /// Creates a group member that fetches one job at a time and acknowledges it explicitly.
-    pub async fn worker(&self) -> Outcome<ShareConsumer> {
+    pub async fn worker(&self) -> ExampleResult<ShareConsumer> {
         let mut consumer = ShareConsumer::new(ShareConsumerConfig::from_pairs([
             ("bootstrap.servers", self.address.as_str()),
             ("group.id", self.name.as_str()),

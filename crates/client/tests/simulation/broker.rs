@@ -18,7 +18,7 @@ use ottla_wire::{ApiKey, ErrorCode, Message, Reader, Uuid, Writer};
 use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream, WriteHalf, split};
 use tokio::sync::mpsc;
 
-use crate::cluster::{SimulatedCluster, State, TOPIC, pass};
+use crate::cluster::{SimulatedCluster, ClusterState, TOPIC, advance_time};
 use crate::{coordinator, fetch, share_group, transaction};
 
 const CLUSTER_ID: &str = "simulated";
@@ -80,35 +80,35 @@ async fn respond_to_all(
     mut outgoing: WriteHalf<DuplexStream>,
     is_closed: &AtomicBool,
 ) {
-    let dice = &simulated.dice;
+    let rng = &simulated.rng;
     while let Some(request) = requests.recv().await {
-        let (faults, slowest) = {
+        let (faults, max_delay) = {
             let state = simulated.state.lock();
-            (state.faults, state.slowest)
+            (state.faults, state.max_delay)
         };
-        let delay = |chances| {
-            if dice.in_thousand(chances) {
-                dice.millis(0, slowest.as_millis() as u64)
+        let delay = |per_mille| {
+            if rng.chance_per_mille(per_mille) {
+                rng.millis(0, max_delay.as_millis() as u64)
             } else {
-                dice.millis(0, 2)
+                rng.millis(0, 2)
             }
         };
-        pass(delay(faults.delay)).await;
+        advance_time(delay(faults.delay)).await;
         let is_dropped = is_closed.load(Ordering::Relaxed) && !faults.serves_closed_connections;
-        if is_dropped || dice.in_thousand(faults.connection_loss) {
+        if is_dropped || rng.chance_per_mille(faults.connection_loss) {
             return;
         }
-        let answer = respond_to(simulated, node, &request).await;
-        if dice.in_thousand(faults.hang) {
+        let response = respond_to(simulated, node, &request).await;
+        if rng.chance_per_mille(faults.hang) {
             std::future::pending::<()>().await;
         }
-        pass(delay(faults.delay)).await;
-        if dice.in_thousand(faults.connection_loss) {
+        advance_time(delay(faults.delay)).await;
+        if rng.chance_per_mille(faults.connection_loss) {
             return;
         }
-        if let Some(answer) = answer {
+        if let Some(response) = response {
             // The client may have closed the connection while its request was served.
-            let _ = outgoing.write_all(&answer).await;
+            let _ = outgoing.write_all(&response).await;
         }
     }
 }
@@ -119,13 +119,13 @@ async fn respond_to(simulated: &SimulatedCluster, node: i32, bytes: &Bytes) -> O
     let version = start.header.request_api_version;
     match start.api_key {
         ApiKey::ApiVersions => {
-            let (newest, level) = {
+            let (max_version, level) = {
                 let state = simulated.state.lock();
-                (state.newest, state.transaction.version)
+                (state.max_version, state.transaction.version)
             };
             let request = decode::<ApiVersionsRequest>(&start, &mut reader);
             let is_other_cluster = request.cluster_id.is_some_and(|id| id != CLUSTER_ID);
-            let mut response = versions(newest);
+            let mut response = versions(max_version);
             response.finalized_features_epoch = 1;
             response.finalized_features.push(FinalizedFeatureKey {
                 name: "transaction.version".to_owned(),
@@ -142,7 +142,7 @@ async fn respond_to(simulated: &SimulatedCluster, node: i32, bytes: &Bytes) -> O
         ApiKey::InitProducerId => {
             let request = decode::<InitProducerIdRequest>(&start, &mut reader);
             let response = match &request.transactional_id {
-                Some(_) => transaction::identify(simulated, node, &request),
+                Some(_) => transaction::init_producer_id(simulated, node, &request),
                 None => init_producer_id(simulated),
             };
             respond::<InitProducerIdRequest>(&start, &response)
@@ -156,7 +156,7 @@ async fn respond_to(simulated: &SimulatedCluster, node: i32, bytes: &Bytes) -> O
             let wait = Duration::from_millis(request.max_wait_ms.max(0) as u64);
             let (response, is_empty) = fetch::fetch(simulated, node, version, request);
             if is_empty {
-                pass(wait).await;
+                advance_time(wait).await;
             }
             respond::<FetchRequest>(&start, &response)
         }
@@ -176,11 +176,11 @@ async fn respond_to(simulated: &SimulatedCluster, node: i32, bytes: &Bytes) -> O
             let response = share_group::acknowledge(simulated, node, request);
             respond::<ShareAcknowledgeRequest>(&start, &response)
         }
-        _ => coordinated(simulated, node, &start, &mut reader).await,
+        _ => handle_coordinator_request(simulated, node, &start, &mut reader).await,
     }
 }
 
-async fn coordinated(
+async fn handle_coordinator_request(
     simulated: &SimulatedCluster,
     node: i32,
     start: &RequestStart,
@@ -259,12 +259,12 @@ fn respond<R: Request>(start: &RequestStart, response: &R::Response) -> Option<B
     Some(bytes.freeze())
 }
 
-/// `newest` caps the versions of Produce, Fetch and OffsetCommit, so that some seeds use topic
+/// `version_limit` caps the versions of Produce, Fetch and OffsetCommit, so that some seeds use topic
 /// names and others topic IDs.
-fn versions(newest: i16) -> ApiVersionsResponse {
-    let spoken = [
-        (ApiKey::Produce, newest),
-        (ApiKey::Fetch, newest),
+fn versions(version_limit: i16) -> ApiVersionsResponse {
+    let supported = [
+        (ApiKey::Produce, version_limit),
+        (ApiKey::Fetch, version_limit),
         (ApiKey::ListOffsets, 8),
         (ApiKey::Metadata, 12),
         (ApiKey::ApiVersions, 5),
@@ -276,14 +276,14 @@ fn versions(newest: i16) -> ApiVersionsResponse {
         (ApiKey::SyncGroup, 5),
         (ApiKey::Heartbeat, 4),
         (ApiKey::LeaveGroup, 5),
-        (ApiKey::OffsetCommit, newest.min(10)),
+        (ApiKey::OffsetCommit, version_limit.min(10)),
         (ApiKey::OffsetFetch, 9),
         (ApiKey::ConsumerGroupHeartbeat, 1),
         (ApiKey::ShareGroupHeartbeat, 1),
         (ApiKey::ShareFetch, 2),
         (ApiKey::ShareAcknowledge, 2),
     ];
-    let api_keys = spoken.map(|(api, max_version)| ApiVersion {
+    let api_keys = supported.map(|(api, max_version)| ApiVersion {
         api_key: api.number(),
         min_version: if api == ApiKey::OffsetFetch { 8 } else { *api.versions().start() },
         max_version,
@@ -324,7 +324,7 @@ fn metadata(simulated: &SimulatedCluster, node: i32) -> MetadataResponse {
         partitions: partitions.collect(),
         ..MetadataResponseTopic::default()
     };
-    if state.unaware.contains(&node) {
+    if state.stale_brokers.contains(&node) {
         topic.error_code = ErrorCode::UnknownTopicOrPartition.code();
         topic.partitions.clear();
     }
@@ -339,14 +339,14 @@ fn metadata(simulated: &SimulatedCluster, node: i32) -> MetadataResponse {
 
 fn init_producer_id(simulated: &SimulatedCluster) -> InitProducerIdResponse {
     let mut state = simulated.state.lock();
-    if simulated.dice.in_thousand(state.faults.retriable_error) {
+    if simulated.rng.chance_per_mille(state.faults.retriable_error) {
         let error_code = ErrorCode::CoordinatorLoadInProgress.code();
         return InitProducerIdResponse { error_code, ..InitProducerIdResponse::default() };
     }
     state.next_producer_id += 1;
     let producer_id = state.next_producer_id;
     // With some seeds the epoch overflows soon.
-    let producer_epoch = if simulated.dice.in_thousand(200) { i16::MAX - 2 } else { 0 };
+    let producer_epoch = if simulated.rng.chance_per_mille(200) { i16::MAX - 2 } else { 0 };
     InitProducerIdResponse { producer_id, producer_epoch, ..InitProducerIdResponse::default() }
 }
 
@@ -356,7 +356,7 @@ fn produce(
     request: &ProduceRequest,
 ) -> Option<ProduceResponse> {
     let mut state = simulated.state.lock();
-    let throttles = simulated.dice.in_thousand(state.faults.throttle);
+    let throttles = simulated.rng.chance_per_mille(state.faults.throttle);
     let mut responses = Vec::new();
     for topic in &request.topic_data {
         let mut partition_responses = Vec::new();
@@ -380,33 +380,33 @@ fn produce(
             ..TopicProduceResponse::default()
         });
     }
-    let pause = if throttles { simulated.dice.millis(1, 300) } else { Duration::ZERO };
+    let throttle_time = if throttles { simulated.rng.millis(1, 300) } else { Duration::ZERO };
     (request.acks != 0).then(|| ProduceResponse {
         responses,
-        throttle_time_ms: pause.as_millis() as i32,
+        throttle_time_ms: throttle_time.as_millis() as i32,
         ..ProduceResponse::default()
     })
 }
 
 fn write(
     simulated: &SimulatedCluster,
-    state: &mut State,
+    state: &mut ClusterState,
     node: i32,
     index: i32,
     batch: &BatchView<'_>,
 ) -> (ErrorCode, i64) {
-    let dice = &simulated.dice;
+    let rng = &simulated.rng;
     let faults = state.faults;
     let bytes_max = state.batch_bytes_max;
     let partition = &mut state.partitions[index as usize];
-    if let Some(finding) = partition.check_sequences(batch) {
-        state.findings.push(format!("partition {index}: {finding}"));
+    if let Some(violation) = partition.check_sequences(batch) {
+        state.violations.push(format!("partition {index}: {violation}"));
     }
     if partition.leader != Some(node) {
         return (ErrorCode::NotLeaderOrFollower, -1);
     }
-    if dice.in_thousand(faults.retriable_error) {
-        return (dice.pick(&RETRIABLE), -1);
+    if rng.chance_per_mille(faults.retriable_error) {
+        return (rng.pick(&RETRIABLE), -1);
     }
     if batch.bytes().len() > bytes_max {
         // A batch of one record can't be split, so it is accepted.
@@ -415,11 +415,11 @@ fn write(
             return (ErrorCode::MessageTooLarge, -1);
         }
     }
-    if dice.in_thousand(faults.fatal_error) {
+    if rng.chance_per_mille(faults.fatal_error) {
         return (ErrorCode::InvalidRecord, -1);
     }
-    if dice.in_thousand(faults.sequence_error) {
-        return (dice.pick(&SEQUENCE_ERRORS), -1);
+    if rng.chance_per_mille(faults.sequence_error) {
+        return (rng.pick(&SEQUENCE_ERRORS), -1);
     }
     if batch.is_transactional()
         && let Err(code) = state.transaction.admit(index, batch)
@@ -429,12 +429,12 @@ fn write(
     let before = partition.log.len();
     let appended = partition.append(batch);
     if batch.is_transactional() && partition.log.len() > before {
-        state.transaction.wrote(&partition.log[before].values);
+        state.transaction.record_write(&partition.log[before].values);
     }
     match appended {
-        Ok(_) if dice.in_thousand(faults.lost_acknowledgement) => {
+        Ok(_) if rng.chance_per_mille(faults.lost_acknowledgement) => {
             let after = [ErrorCode::NotEnoughReplicasAfterAppend, ErrorCode::RequestTimedOut];
-            (dice.pick(&after), -1)
+            (rng.pick(&after), -1)
         }
         Ok(offset) => (ErrorCode::None, offset),
         Err(code) => (code, -1),

@@ -19,7 +19,7 @@ use crate::transaction::Transaction;
 pub const TOPIC: &str = "t";
 
 /// Sleeps in virtual time.
-pub async fn pass(time: Duration) {
+pub async fn advance_time(time: Duration) {
     tokio::time::sleep_until(Instant::now() + time).await;
 }
 
@@ -35,11 +35,11 @@ pub fn in_virtual_time<Run: Future>(run: Run) -> Run::Output {
 
 /// A seeded source of random choices.
 #[derive(Clone)]
-pub struct Dice(pub Arc<SeededRandom>);
+pub struct SimRng(pub Arc<SeededRandom>);
 
-impl Dice {
-    pub fn new(seed: u64) -> Dice {
-        Dice(Arc::new(SeededRandom::new(seed)))
+impl SimRng {
+    pub fn new(seed: u64) -> SimRng {
+        SimRng(Arc::new(SeededRandom::new(seed)))
     }
 
     pub fn below(&self, bound: u64) -> u64 {
@@ -50,8 +50,8 @@ impl Dice {
         low + self.below(high - low + 1)
     }
 
-    pub fn in_thousand(&self, chances: u64) -> bool {
-        self.below(1000) < chances
+    pub fn chance_per_mille(&self, per_mille: u64) -> bool {
+        self.below(1000) < per_mille
     }
 
     pub fn millis(&self, low: u64, high: u64) -> Duration {
@@ -90,15 +90,15 @@ pub struct FaultRates {
 
 impl FaultRates {
     /// Picks random rates for the faults that affect consumers.
-    pub fn for_consumers(dice: &Dice) -> FaultRates {
-        let rate = |high: u64| if dice.in_thousand(500) { dice.below(high) } else { 0 };
+    pub fn for_consumers(rng: &SimRng) -> FaultRates {
+        let rate = |high: u64| if rng.chance_per_mille(500) { rng.below(high) } else { 0 };
         FaultRates {
             retriable_error: rate(200),
             connection_loss: rate(60),
             delay: rate(300),
             hang: rate(10),
             connect_failure: rate(200),
-            serves_closed_connections: dice.in_thousand(500),
+            serves_closed_connections: rng.chance_per_mille(500),
             ..FaultRates::default()
         }
     }
@@ -106,7 +106,7 @@ impl FaultRates {
 
 /// The kind of data or state loss to inject in addition to crashes and elections.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Damage {
+pub enum DataLoss {
     /// Elections truncate logs.
     UncleanElections,
     /// Elections truncate logs, and brokers forget producers.
@@ -128,7 +128,7 @@ pub struct Node {
     pub crashes: watch::Sender<u64>,
 }
 
-pub struct State {
+pub struct ClusterState {
     pub nodes: BTreeMap<i32, Node>,
     pub partitions: Vec<Partition>,
     pub faults: FaultRates,
@@ -136,7 +136,7 @@ pub struct State {
     /// Larger batches are rejected.
     pub batch_bytes_max: usize,
     /// Newest version of Produce and Fetch.
-    pub newest: i16,
+    pub max_version: i16,
     pub coordinator: i32,
     pub group: Group,
     pub share_group: ShareGroup,
@@ -145,31 +145,31 @@ pub struct State {
     pub uses_consumer_protocol: bool,
     pub sessions: HashMap<(i32, i32), Session>,
     pub next_session: i32,
-    pub slowest: Duration,
-    pub findings: Vec<String>,
+    pub max_delay: Duration,
+    pub violations: Vec<String>,
     /// Brokers return empty metadata, as a real broker may during startup.
     pub has_no_metadata: bool,
     /// Brokers whose metadata does not contain the topic yet.
-    pub unaware: BTreeSet<i32>,
+    pub stale_brokers: BTreeSet<i32>,
     /// The node that accepts all connections, whatever their address.
-    pub takes_over: Option<i32>,
+    pub catch_all_node: Option<i32>,
 }
 
 pub struct SimulatedCluster {
-    pub dice: Dice,
-    pub state: Mutex<State>,
+    pub rng: SimRng,
+    pub state: Mutex<ClusterState>,
 }
 
 impl SimulatedCluster {
-    pub fn new(dice: Dice, nodes: i32, partitions: usize, faults: FaultRates) -> SimulatedCluster {
+    pub fn new(rng: SimRng, nodes: i32, partitions: usize, faults: FaultRates) -> SimulatedCluster {
         let node = || Node { is_up: true, crashes: watch::channel(0).0 };
-        let state = State {
+        let state = ClusterState {
             nodes: (1..=nodes).map(|id| (id, node())).collect(),
             partitions: (0..partitions).map(|_| Partition::default()).collect(),
             faults,
             next_producer_id: 1000,
-            batch_bytes_max: dice.pick(&[1 << 20, 1 << 20, 250]),
-            newest: dice.between(9, 13) as i16,
+            batch_bytes_max: rng.pick(&[1 << 20, 1 << 20, 250]),
+            max_version: rng.between(9, 13) as i16,
             coordinator: 1,
             group: Group::default(),
             share_group: ShareGroup::default(),
@@ -177,13 +177,13 @@ impl SimulatedCluster {
             uses_consumer_protocol: false,
             sessions: HashMap::new(),
             next_session: 0,
-            slowest: dice.millis(1, 2000),
-            findings: Vec::new(),
+            max_delay: rng.millis(1, 2000),
+            violations: Vec::new(),
             has_no_metadata: false,
-            unaware: BTreeSet::new(),
-            takes_over: None,
+            stale_brokers: BTreeSet::new(),
+            catch_all_node: None,
         };
-        let simulated = SimulatedCluster { dice, state: Mutex::new(state) };
+        let simulated = SimulatedCluster { rng, state: Mutex::new(state) };
         simulated.elect();
         simulated
     }
@@ -193,15 +193,15 @@ impl SimulatedCluster {
         let digits = address.trim_start_matches('n').split(':').next();
         let node: i32 = digits.and_then(|id| id.parse().ok()).expect("an advertised address");
         let is_up = state.nodes.get(&node).is_some_and(|node| node.is_up);
-        let delay = self.dice.millis(0, 3);
-        let outcome = if is_up && !self.dice.in_thousand(state.faults.connect_failure) {
-            ConnectOutcome::Accept(state.takes_over.unwrap_or(node))
-        } else if self.dice.in_thousand(800) {
+        let delay = self.rng.millis(0, 3);
+        let result = if is_up && !self.rng.chance_per_mille(state.faults.connect_failure) {
+            ConnectOutcome::Accept(state.catch_all_node.unwrap_or(node))
+        } else if self.rng.chance_per_mille(800) {
             ConnectOutcome::Refuse
         } else {
             ConnectOutcome::Ignore
         };
-        (delay, outcome)
+        (delay, result)
     }
 
     /// Elects a leader for each partition without one, if a node is up.
@@ -209,12 +209,12 @@ impl SimulatedCluster {
         let mut state = self.state.lock();
         let up: Vec<i32> =
             state.nodes.iter().filter(|(_, node)| node.is_up).map(|(id, _)| *id).collect();
-        if !up.is_empty() && (!up.contains(&state.coordinator) || self.dice.in_thousand(100)) {
-            state.coordinator = self.dice.pick(&up);
+        if !up.is_empty() && (!up.contains(&state.coordinator) || self.rng.chance_per_mille(100)) {
+            state.coordinator = self.rng.pick(&up);
         }
         for partition in &mut state.partitions {
             if !up.is_empty() && partition.leader.is_none_or(|leader| !up.contains(&leader)) {
-                partition.leader = Some(self.dice.pick(&up));
+                partition.leader = Some(self.rng.pick(&up));
                 partition.leader_epoch += 1;
                 // A leader has every record, even after it loses leadership.
                 let leader = partition.leader;
@@ -226,24 +226,24 @@ impl SimulatedCluster {
     /// Appends a few records to a random partition.
     pub fn append_records(&self) {
         let mut state = self.state.lock();
-        let at = self.dice.below(state.partitions.len() as u64) as usize;
-        state.partitions[at].append_records(self.dice.between(1, 8) as usize);
+        let at = self.rng.below(state.partitions.len() as u64) as usize;
+        state.partitions[at].append_records(self.rng.between(1, 8) as usize);
     }
 
     /// Injects faults until the future is dropped.
-    pub async fn inject_faults(&self, pace: Duration, kind: Damage) {
+    pub async fn inject_faults(&self, fault_interval: Duration, kind: DataLoss) {
         loop {
-            pass(self.dice.millis(1, pace.as_millis() as u64)).await;
+            advance_time(self.rng.millis(1, fault_interval.as_millis() as u64)).await;
             self.inject_fault(kind);
         }
     }
 
-    fn inject_fault(&self, kind: Damage) {
-        let dice = &self.dice;
-        let node = dice.between(1, self.state.lock().nodes.len() as u64) as i32;
+    fn inject_fault(&self, kind: DataLoss) {
+        let rng = &self.rng;
+        let node = rng.between(1, self.state.lock().nodes.len() as u64) as i32;
         let mut state = self.state.lock();
-        let at = dice.below(state.partitions.len() as u64) as usize;
-        match dice.below(10) {
+        let at = rng.below(state.partitions.len() as u64) as usize;
+        match rng.below(10) {
             0..=1 => {
                 if let Some(node) = state.nodes.get_mut(&node) {
                     node.is_up = false;
@@ -252,20 +252,20 @@ impl SimulatedCluster {
             }
             2..=4 => state.nodes.values_mut().for_each(|node| node.is_up = true),
             5 => state.partitions[at].leader = None,
-            6 if kind == Damage::Retention => {
+            6 if kind == DataLoss::Retention => {
                 let partition = &mut state.partitions[at];
                 partition.log_start =
-                    dice.between(partition.log_start as u64, partition.next_offset() as u64) as i64;
+                    rng.between(partition.log_start as u64, partition.next_offset() as u64) as i64;
             }
             6 => {
                 let partition = &mut state.partitions[at];
                 partition.leader = None;
-                partition.truncate(dice.below(3) as usize);
+                partition.truncate(rng.below(3) as usize);
             }
-            7 if kind == Damage::ForgottenProducers => state.partitions[at].forget_producers(),
-            7 | 8 if kind == Damage::Retention => {
-                let to = dice.in_thousand(700).then_some(node);
-                state.partitions[at].move_read_replica(to, dice.in_thousand(300));
+            7 if kind == DataLoss::ForgottenProducers => state.partitions[at].forget_producers(),
+            7 | 8 if kind == DataLoss::Retention => {
+                let to = rng.chance_per_mille(700).then_some(node);
+                state.partitions[at].move_read_replica(to, rng.chance_per_mille(300));
             }
             _ => {
                 drop(state);
@@ -279,7 +279,7 @@ impl SimulatedCluster {
     pub fn recover(&self) {
         let mut state = self.state.lock();
         state.faults = FaultRates::default();
-        state.slowest = Duration::from_millis(1);
+        state.max_delay = Duration::from_millis(1);
         state.batch_bytes_max = 1 << 20;
         state.nodes.values_mut().for_each(|node| {
             node.is_up = true;
@@ -287,7 +287,7 @@ impl SimulatedCluster {
             node.crashes.send_modify(|count| *count += 1);
         });
         for partition in &mut state.partitions {
-            partition.move_read_replica(None, self.dice.in_thousand(300));
+            partition.move_read_replica(None, self.rng.chance_per_mille(300));
         }
         drop(state);
         self.elect();

@@ -14,12 +14,12 @@ use parking_lot::Mutex;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout};
 
-use crate::cluster::{Damage, Dice, FaultRates, SimulatedCluster, TOPIC, in_virtual_time, pass};
+use crate::cluster::{DataLoss, SimRng, FaultRates, SimulatedCluster, TOPIC, in_virtual_time, advance_time};
 use crate::network::connect;
 use crate::partition::Partition;
 
 /// Virtual time that the group has to read everything after the last fault.
-const RECOVERY: Duration = Duration::from_mins(2);
+const RECOVERY_TIMEOUT: Duration = Duration::from_mins(2);
 
 #[derive(Clone)]
 struct ConsumerScenario {
@@ -28,37 +28,37 @@ struct ConsumerScenario {
     members: usize,
     partitions: usize,
     nodes: i32,
-    pace: Duration,
+    fault_interval: Duration,
     duration: Duration,
     /// The consumer assigns all partitions manually, without a group.
-    assigns_itself: bool,
+    assigns_manually: bool,
 }
 
 impl ConsumerScenario {
-    fn draw(dice: &Dice) -> ConsumerScenario {
-        let assigns_itself = dice.in_thousand(200);
-        let mut config = ConsumerConfig::new("n1:9092", (!assigns_itself).then_some("g"));
-        let faults = FaultRates::for_consumers(dice);
-        config.client.request_timeout = dice.millis(300, 3000);
-        config.client.connect_timeout = dice.millis(50, 2000);
-        config.client.retry_backoff = dice.millis(1, 100);
-        config.client.retry_backoff_max = dice.millis(100, 1000);
-        config.client.metadata_max_age = dice.millis(100, 10_000);
-        config.client.api_timeout = dice.millis(2000, 20_000);
-        config.client.rack = if dice.in_thousand(500) { "r".to_owned() } else { String::new() };
+    fn random(rng: &SimRng) -> ConsumerScenario {
+        let assigns_manually = rng.chance_per_mille(200);
+        let mut config = ConsumerConfig::new("n1:9092", (!assigns_manually).then_some("g"));
+        let faults = FaultRates::for_consumers(rng);
+        config.client.request_timeout = rng.millis(300, 3000);
+        config.client.connect_timeout = rng.millis(50, 2000);
+        config.client.retry_backoff = rng.millis(1, 100);
+        config.client.retry_backoff_max = rng.millis(100, 1000);
+        config.client.metadata_max_age = rng.millis(100, 10_000);
+        config.client.api_timeout = rng.millis(2000, 20_000);
+        config.client.rack = if rng.chance_per_mille(500) { "r".to_owned() } else { String::new() };
         config.offset_reset = OffsetReset::Earliest;
         config.session_timeout = Duration::from_millis(2000);
-        config.heartbeat_interval = dice.millis(50, 500);
-        config.poll_interval_max = dice.millis(1500, 6000);
-        config.poll_records_max = dice.between(1, 20) as usize;
-        config.fetch_wait_max = dice.millis(0, 200);
-        config.auto_commit = if assigns_itself || dice.in_thousand(400) {
+        config.heartbeat_interval = rng.millis(50, 500);
+        config.poll_interval_max = rng.millis(1500, 6000);
+        config.poll_records_max = rng.between(1, 20) as usize;
+        config.fetch_wait_max = rng.millis(0, 200);
+        config.auto_commit = if assigns_manually || rng.chance_per_mille(400) {
             None
         } else {
-            Some(dice.millis(10, 2000))
+            Some(rng.millis(10, 2000))
         };
-        config.group_protocol = dice.pick(&[GroupProtocol::Classic, GroupProtocol::Consumer]);
-        config.assignors = match dice.below(4) {
+        config.group_protocol = rng.pick(&[GroupProtocol::Classic, GroupProtocol::Consumer]);
+        config.assignors = match rng.below(4) {
             0 => vec![Assignor::Range],
             1 => vec![Assignor::RoundRobin],
             2 => vec![Assignor::CooperativeSticky],
@@ -67,25 +67,25 @@ impl ConsumerScenario {
         ConsumerScenario {
             config,
             faults,
-            members: if assigns_itself { 1 } else { dice.between(1, 3) as usize },
-            partitions: dice.between(1, 5) as usize,
-            nodes: dice.between(1, 3) as i32,
-            pace: dice.millis(20, 1500),
-            duration: dice.millis(2000, 15_000),
-            assigns_itself,
+            members: if assigns_manually { 1 } else { rng.between(1, 3) as usize },
+            partitions: rng.between(1, 5) as usize,
+            nodes: rng.between(1, 3) as i32,
+            fault_interval: rng.millis(20, 1500),
+            duration: rng.millis(2000, 15_000),
+            assigns_manually,
         }
     }
 }
 
 /// Runs the simulation for one seed and returns the violations found.
 pub fn simulate_seed(seed: u64) -> Vec<String> {
-    in_virtual_time(simulate(Dice::new(seed)))
+    in_virtual_time(simulate(SimRng::new(seed)))
 }
 
-async fn simulate(dice: Dice) -> Vec<String> {
-    let scenario = ConsumerScenario::draw(&dice);
+async fn simulate(rng: SimRng) -> Vec<String> {
+    let scenario = ConsumerScenario::random(&rng);
     let simulated = Arc::new(SimulatedCluster::new(
-        dice.clone(),
+        rng.clone(),
         scenario.nodes,
         scenario.partitions,
         scenario.faults,
@@ -94,30 +94,30 @@ async fn simulate(dice: Dice) -> Vec<String> {
         scenario.config.group_protocol == GroupProtocol::Consumer;
     let faults_task = {
         let simulated = Arc::clone(&simulated);
-        let pace = scenario.pace;
-        let dice = dice.clone();
+        let fault_interval = scenario.fault_interval;
+        let rng = rng.clone();
         tokio::spawn(async move {
             let fill = async {
                 loop {
                     simulated.append_records();
-                    pass(dice.millis(1, 200)).await;
+                    advance_time(rng.millis(1, 200)).await;
                 }
             };
-            tokio::join!(simulated.inject_faults(pace, Damage::Retention), fill)
+            tokio::join!(simulated.inject_faults(fault_interval, DataLoss::Retention), fill)
         })
     };
     let end = Instant::now() + scenario.duration;
     let mut members = JoinSet::new();
     for number in 0..scenario.members {
-        let member = MemberRun::new(&simulated, &scenario, &dice, number, end);
+        let member = MemberRun::new(&simulated, &scenario, &rng, number, end);
         members.spawn(member.run());
     }
     tokio::time::sleep_until(end).await;
     faults_task.abort();
     let _ = faults_task.await;
     simulated.recover();
-    let mut findings = Vec::new();
-    match timeout(RECOVERY + Duration::from_mins(5), async {
+    let mut violations = Vec::new();
+    match timeout(RECOVERY_TIMEOUT + Duration::from_mins(5), async {
         let mut found = Vec::new();
         while let Some(one) = members.join_next().await {
             found.extend(one.expect("members do not panic"));
@@ -126,24 +126,24 @@ async fn simulate(dice: Dice) -> Vec<String> {
     })
     .await
     {
-        Ok(found) => findings.extend(found),
-        Err(_) => findings.push("a member does not stop".to_owned()),
+        Ok(found) => violations.extend(found),
+        Err(_) => violations.push("a member does not stop".to_owned()),
     }
     let mut state = simulated.state.lock();
-    findings.append(&mut state.findings);
+    violations.append(&mut state.violations);
     for (index, one) in state.partitions.iter().enumerate() {
         if one.is_unread() {
-            findings.push(format!("{index}: read up to {} of {}", one.read, one.next_offset()));
+            violations.push(format!("{index}: read up to {} of {}", one.read, one.next_offset()));
         }
     }
-    findings
+    violations
 }
 
 /// The partitions that a member owns, each with the next expected offset.
 #[derive(Default)]
 struct Ownership {
     next: BTreeMap<i32, Option<i64>>,
-    findings: Vec<String>,
+    violations: Vec<String>,
 }
 
 struct OwnershipListener(Arc<Mutex<Ownership>>);
@@ -153,7 +153,7 @@ impl RebalanceListener for OwnershipListener {
         let mut owned = self.0.lock();
         for one in partitions {
             if owned.next.insert(one.partition, None).is_some() {
-                owned.findings.push(format!("{one} assigned twice"));
+                owned.violations.push(format!("{one} assigned twice"));
             }
         }
         Vec::new()
@@ -171,7 +171,7 @@ impl RebalanceListener for OwnershipListener {
         let mut owned = self.0.lock();
         for one in partitions {
             if owned.next.remove(&one.partition).is_none() {
-                owned.findings.push(format!("{one} revoked though not owned"));
+                owned.violations.push(format!("{one} revoked though not owned"));
             }
         }
     }
@@ -180,7 +180,7 @@ impl RebalanceListener for OwnershipListener {
 struct MemberRun {
     simulated: Arc<SimulatedCluster>,
     scenario: ConsumerScenario,
-    dice: Dice,
+    rng: SimRng,
     number: usize,
     end: Instant,
     owned: Arc<Mutex<Ownership>>,
@@ -190,27 +190,27 @@ impl MemberRun {
     fn new(
         simulated: &Arc<SimulatedCluster>,
         scenario: &ConsumerScenario,
-        dice: &Dice,
+        rng: &SimRng,
         number: usize,
         end: Instant,
     ) -> MemberRun {
         let owned = Arc::default();
         let simulated = Arc::clone(simulated);
         let scenario = scenario.clone();
-        let dice = dice.clone();
-        MemberRun { simulated, scenario, dice, number, end, owned }
+        let rng = rng.clone();
+        MemberRun { simulated, scenario, rng, number, end, owned }
     }
 
     async fn start(&self) -> Consumer {
         let cluster = connect(&self.simulated, &self.scenario.config.client);
-        let mut consumer = Consumer::over(cluster, self.scenario.config.clone());
-        if self.scenario.assigns_itself {
+        let mut consumer = Consumer::with_cluster(cluster, self.scenario.config.clone());
+        if self.scenario.assigns_manually {
             let all: Vec<_> = self.partitions();
             consumer.assign(&all).await.expect("nothing is subscribed to");
             self.owned.lock().next = all.iter().map(|one| (one.partition, None)).collect();
         } else {
             consumer.subscribe([TOPIC]).await.expect("a topic");
-            consumer.listen(OwnershipListener(Arc::clone(&self.owned))).expect("a subscription");
+            consumer.set_rebalance_listener(OwnershipListener(Arc::clone(&self.owned))).expect("a subscription");
         }
         consumer
     }
@@ -223,9 +223,9 @@ impl MemberRun {
         let mut consumer = self.start().await;
         while !self.is_over() {
             self.step(&mut consumer).await;
-            if !self.scenario.assigns_itself
+            if !self.scenario.assigns_manually
                 && Instant::now() < self.end
-                && self.dice.in_thousand(10)
+                && self.rng.chance_per_mille(10)
             {
                 let _ = consumer.close(Duration::from_secs(5)).await;
                 self.owned.lock().next.clear();
@@ -235,7 +235,7 @@ impl MemberRun {
         let paused = consumer.paused();
         let _ = consumer.resume(&paused);
         let _ = consumer.close(Duration::from_mins(1)).await;
-        std::mem::take(&mut self.owned.lock().findings)
+        std::mem::take(&mut self.owned.lock().violations)
     }
 
     /// Returns whether all records have been read or the deadline has passed.
@@ -243,16 +243,16 @@ impl MemberRun {
         let now = Instant::now();
         let state = self.simulated.state.lock();
         let is_read = !state.partitions.iter().any(Partition::is_unread);
-        now > self.end && (is_read || now > self.end + RECOVERY)
+        now > self.end && (is_read || now > self.end + RECOVERY_TIMEOUT)
     }
 
     async fn step(&self, consumer: &mut Consumer) {
         let is_recovered = Instant::now() >= self.end;
-        match consumer.poll(self.dice.millis(0, 300)).await {
+        match consumer.poll(self.rng.millis(0, 300)).await {
             Ok(records) => self.check(consumer, &records),
             Err(error) => {
-                let finding = format!("member {}: poll: {error}", self.number);
-                self.owned.lock().findings.push(finding);
+                let violation = format!("member {}: poll: {error}", self.number);
+                self.owned.lock().violations.push(violation);
             }
         }
         let owned: Vec<TopicPartition> = consumer.assignment();
@@ -261,9 +261,9 @@ impl MemberRun {
             let _ = consumer.resume(&paused);
             return;
         }
-        match self.dice.below(40) {
+        match self.rng.below(40) {
             0..=2 if !owned.is_empty() => {
-                let one = &owned[self.dice.below(owned.len() as u64) as usize];
+                let one = &owned[self.rng.below(owned.len() as u64) as usize];
                 let _ = consumer.pause(std::slice::from_ref(one));
             }
             3..=6 => {
@@ -271,19 +271,19 @@ impl MemberRun {
                 let _ = consumer.resume(&paused);
             }
             // After a failed commit the records are committed later or read again.
-            7..=9 if !self.scenario.assigns_itself => drop(consumer.commit().await),
-            10 => pass(self.dice.millis(0, 3000)).await,
-            11 if !self.scenario.assigns_itself => drop(consumer.enforce_rebalance()),
+            7..=9 if !self.scenario.assigns_manually => drop(consumer.commit().await),
+            10 => advance_time(self.rng.millis(0, 3000)).await,
+            11 if !self.scenario.assigns_manually => drop(consumer.enforce_rebalance()),
             12 if !owned.is_empty() => self.seek(consumer, &owned),
-            _ => pass(self.dice.millis(0, 50)).await,
+            _ => advance_time(self.rng.millis(0, 50)).await,
         }
     }
 
     /// Seeks to an offset that was read before, so that no record is skipped.
     fn seek(&self, consumer: &mut Consumer, owned: &[TopicPartition]) {
-        let one = &owned[self.dice.below(owned.len() as u64) as usize];
+        let one = &owned[self.rng.below(owned.len() as u64) as usize];
         let read = self.simulated.state.lock().partitions[one.partition as usize].read;
-        let to = self.dice.below(read as u64 + 1) as i64;
+        let to = self.rng.below(read as u64 + 1) as i64;
         consumer.seek(one, to).expect("it is assigned");
         self.owned.lock().next.insert(one.partition, Some(to));
     }
@@ -296,7 +296,7 @@ impl MemberRun {
             let index = record.partition;
             let offset = record.offset;
             let partition = &mut state.partitions[index as usize];
-            let finding = match owned.next.get(&index) {
+            let violation = match owned.next.get(&index) {
                 None => Some("which is not owned".to_owned()),
                 _ if paused.iter().any(|one| one.partition == index) => {
                     Some("which is paused".to_owned())
@@ -311,9 +311,9 @@ impl MemberRun {
                 }
                 Some(_) => None,
             };
-            if let Some(finding) = finding {
-                let finding = format!("member {}: {index}-{offset} {finding}", self.number);
-                owned.findings.push(finding);
+            if let Some(violation) = violation {
+                let violation = format!("member {}: {index}-{offset} {violation}", self.number);
+                owned.violations.push(violation);
             }
             owned.next.insert(index, Some(offset + 1));
             if offset <= partition.read.max(partition.log_start) {

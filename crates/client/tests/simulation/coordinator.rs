@@ -16,7 +16,7 @@ use ottla_wire::messages::offset_fetch_response::{
 use ottla_wire::messages::*;
 
 use crate::broker::TOPIC_ID;
-use crate::cluster::{SimulatedCluster, TOPIC, pass};
+use crate::cluster::{SimulatedCluster, TOPIC, advance_time};
 use crate::group::Phase;
 
 /// Virtual time between two checks of a condition that a request waits for.
@@ -28,7 +28,7 @@ pub fn find_coordinator(
     request: &FindCoordinatorRequest,
 ) -> FindCoordinatorResponse {
     let state = simulated.state.lock();
-    let failed = simulated.dice.in_thousand(state.faults.retriable_error);
+    let failed = simulated.rng.chance_per_mille(state.faults.retriable_error);
     let node = state.coordinator;
     let coordinators = request.coordinator_keys.iter().map(|key| Coordinator {
         key: key.clone(),
@@ -45,13 +45,13 @@ pub fn find_coordinator(
 }
 
 /// Returns an error if the node is not the coordinator or is still loading.
-pub fn refusal(simulated: &SimulatedCluster, node: i32) -> Option<ErrorCode> {
+pub fn coordinator_error(simulated: &SimulatedCluster, node: i32) -> Option<ErrorCode> {
     let state = simulated.state.lock();
     if state.coordinator != node {
         return Some(ErrorCode::NotCoordinator);
     }
-    let refuses = simulated.dice.in_thousand(state.faults.retriable_error / 2);
-    refuses.then_some(ErrorCode::CoordinatorLoadInProgress)
+    let rejects = simulated.rng.chance_per_mille(state.faults.retriable_error / 2);
+    rejects.then_some(ErrorCode::CoordinatorLoadInProgress)
 }
 
 pub async fn join(
@@ -64,7 +64,7 @@ pub async fn join(
         member_id,
         ..JoinGroupResponse::default()
     };
-    if let Some(code) = refusal(simulated, node) {
+    if let Some(code) = coordinator_error(simulated, node) {
         return failed(code, request.member_id);
     }
     let (id, generation) = {
@@ -97,7 +97,7 @@ pub async fn join(
     loop {
         {
             let mut state = simulated.state.lock();
-            state.group.settle();
+            state.group.try_complete_join();
             let group = &state.group;
             let Some(own) = group.members.get(&id) else {
                 return failed(ErrorCode::UnknownMemberId, id);
@@ -122,7 +122,7 @@ pub async fn join(
                 };
             }
         }
-        pass(POLL_INTERVAL).await;
+        advance_time(POLL_INTERVAL).await;
     }
 }
 
@@ -135,7 +135,7 @@ pub async fn sync(
         error_code: code.code(),
         ..SyncGroupResponse::default()
     };
-    if let Some(code) = refusal(simulated, node) {
+    if let Some(code) = coordinator_error(simulated, node) {
         return failed(code);
     }
     let mut assignments = Some(request.assignments);
@@ -165,7 +165,7 @@ pub async fn sync(
                 };
             }
         }
-        pass(POLL_INTERVAL).await;
+        advance_time(POLL_INTERVAL).await;
     }
 }
 
@@ -174,7 +174,7 @@ pub fn heartbeat(
     node: i32,
     request: &HeartbeatRequest,
 ) -> HeartbeatResponse {
-    let outcome = match refusal(simulated, node) {
+    let result = match coordinator_error(simulated, node) {
         Some(code) => Err(code),
         None => {
             let mut state = simulated.state.lock();
@@ -184,7 +184,7 @@ pub fn heartbeat(
             checked.and_then(|()| state.group.check(id, request.generation_id))
         }
     };
-    let error_code = outcome.err().map_or(0, ErrorCode::code);
+    let error_code = result.err().map_or(0, ErrorCode::code);
     HeartbeatResponse { error_code, ..HeartbeatResponse::default() }
 }
 
@@ -201,7 +201,7 @@ pub fn consumer_heartbeat(
     node: i32,
     request: ConsumerGroupHeartbeatRequest,
 ) -> ConsumerGroupHeartbeatResponse {
-    let outcome = match refusal(simulated, node) {
+    let result = match coordinator_error(simulated, node) {
         Some(code) => Err(code),
         None => {
             let mut state = simulated.state.lock();
@@ -212,7 +212,7 @@ pub fn consumer_heartbeat(
             state.group.heartbeat(&request.member_id, request.member_epoch, owned, count)
         }
     };
-    let (member_epoch, assigned) = match outcome {
+    let (member_epoch, assigned) = match result {
         Ok(response) => response,
         Err(code) => {
             let error_code = code.code();
@@ -242,11 +242,11 @@ pub fn commit(
     node: i32,
     request: &OffsetCommitRequest,
 ) -> OffsetCommitResponse {
-    let refused = refusal(simulated, node);
+    let rejected = coordinator_error(simulated, node);
     let mut state = simulated.state.lock();
     let id = &request.member_id;
     let epoch = request.generation_id_or_member_epoch;
-    let allowed = match refused {
+    let allowed = match rejected {
         Some(code) => Err(code),
         None if state.uses_consumer_protocol => state.group.may_commit_in_epoch(id, epoch),
         None => state.group.may_commit(id, epoch),
@@ -254,8 +254,8 @@ pub fn commit(
     let mut topics = Vec::new();
     for topic in &request.topics {
         if topic.name != TOPIC && topic.topic_id != TOPIC_ID {
-            let finding = format!("a commit for {:?} with id {}", topic.name, topic.topic_id);
-            state.findings.push(finding);
+            let violation = format!("a commit for {:?} with id {}", topic.name, topic.topic_id);
+            state.violations.push(violation);
         }
         let mut partitions = Vec::new();
         for one in &topic.partitions {
@@ -264,10 +264,10 @@ pub fn commit(
                 let offset = one.committed_offset;
                 state.group.committed.insert(index, offset);
                 state.group.committed_epochs.insert(index, one.committed_leader_epoch);
-                let finding = state.partitions[index as usize].check_commit(offset);
+                let violation = state.partitions[index as usize].check_commit(offset);
                 state
-                    .findings
-                    .extend(finding.map(|finding| format!("partition {index}: {finding}")));
+                    .violations
+                    .extend(violation.map(|violation| format!("partition {index}: {violation}")));
             }
             partitions.push(OffsetCommitResponsePartition {
                 partition_index: one.partition_index,
@@ -289,11 +289,11 @@ pub fn committed(
     node: i32,
     request: &OffsetFetchRequest,
 ) -> OffsetFetchResponse {
-    let code = refusal(simulated, node).map_or(0, ErrorCode::code);
+    let code = coordinator_error(simulated, node).map_or(0, ErrorCode::code);
     let state = simulated.state.lock();
-    let groups = request.groups.iter().map(|asked| {
-        let of_topic = asked.topics.iter().flatten().flat_map(|topic| &topic.partition_indexes);
-        let partitions = of_topic.map(|index| OffsetFetchResponsePartitions {
+    let groups = request.groups.iter().map(|requested| {
+        let partition_indexes = requested.topics.iter().flatten().flat_map(|topic| &topic.partition_indexes);
+        let partitions = partition_indexes.map(|index| OffsetFetchResponsePartitions {
             partition_index: *index,
             committed_offset: state.group.committed.get(index).copied().unwrap_or(-1),
             committed_leader_epoch: state.group.committed_epochs.get(index).copied().unwrap_or(-1),
@@ -306,7 +306,7 @@ pub fn committed(
             ..OffsetFetchResponseTopics::default()
         };
         OffsetFetchResponseGroup {
-            group_id: asked.group_id.clone(),
+            group_id: requested.group_id.clone(),
             topics: if code == 0 { vec![topic] } else { Vec::new() },
             error_code: code,
             ..OffsetFetchResponseGroup::default()

@@ -7,27 +7,27 @@ use ottla_client::admin::{IsolationLevel, OffsetSpec};
 use ottla_client::consumer::{Consumer, ConsumerConfig, OffsetReset};
 use ottla_client::{Admin, Cluster, TopicPartition};
 
-use crate::cluster::{Dice, FaultRates, SimulatedCluster, TOPIC, in_virtual_time};
+use crate::cluster::{SimRng, FaultRates, SimulatedCluster, TOPIC, in_virtual_time};
 use crate::network::connect;
 
-const CUT_OFF: i32 = 1;
+const ISOLATED_LEADER: i32 = 1;
 const SUCCESSOR: i32 = 2;
 
 /// Creates three brokers. The first leads a partition with one record.
 fn three_brokers(seed: u64) -> Arc<SimulatedCluster> {
-    let simulated = SimulatedCluster::new(Dice::new(seed), 3, 1, FaultRates::default());
+    let simulated = SimulatedCluster::new(SimRng::new(seed), 3, 1, FaultRates::default());
     {
         let mut state = simulated.state.lock();
-        state.partitions[0].leader = Some(CUT_OFF);
+        state.partitions[0].leader = Some(ISOLATED_LEADER);
         state.partitions[0].append_records(1);
     }
     Arc::new(simulated)
 }
 
-fn cut_off_leader(simulated: &SimulatedCluster) {
+fn isolate_leader(simulated: &SimulatedCluster) {
     let mut state = simulated.state.lock();
     let partition = &mut state.partitions[0];
-    partition.replace_cut_off_leader(SUCCESSOR);
+    partition.replace_isolated_leader(SUCCESSOR);
     partition.append_records(1);
 }
 
@@ -35,7 +35,7 @@ fn cut_off_leader(simulated: &SimulatedCluster) {
 async fn stale_client(simulated: &Arc<SimulatedCluster>, config: &ConsumerConfig) -> Cluster {
     let cluster = connect(simulated, &config.client);
     cluster.metadata_of(&[TOPIC]).await.expect("a broker responds");
-    cut_off_leader(simulated);
+    isolate_leader(simulated);
     cluster
 }
 
@@ -67,10 +67,10 @@ fn consumer_does_not_rewind_on_an_isolated_leader() {
             let mut config = ConsumerConfig::new("n1:9092", None);
             config.offset_reset = OffsetReset::Earliest;
             let partition = TopicPartition::new(TOPIC, 0);
-            let mut consumer = Consumer::over(connect(&simulated, &config.client), config.clone());
+            let mut consumer = Consumer::with_cluster(connect(&simulated, &config.client), config.clone());
             consumer.assign(std::slice::from_ref(&partition)).await.expect("not subscribed");
             assert_eq!(consumer.recv().await.expect("a record").offset, 0, "seed {seed}");
-            cut_off_leader(&simulated);
+            isolate_leader(&simulated);
             consumer.cluster().metadata_may_be_behind();
             assert_eq!(consumer.recv().await.expect("a record").offset, 1, "seed {seed}");
         });
@@ -81,7 +81,7 @@ fn consumer_does_not_rewind_on_an_isolated_leader() {
 fn committed_offset_from_a_newer_epoch_is_not_treated_as_out_of_range() {
     for seed in 0..20 {
         let simulated = three_brokers(seed);
-        cut_off_leader(&simulated);
+        isolate_leader(&simulated);
         {
             let mut state = simulated.state.lock();
             state.coordinator = SUCCESSOR;
@@ -94,7 +94,7 @@ fn committed_offset_from_a_newer_epoch_is_not_treated_as_out_of_range() {
             let mut config = ConsumerConfig::new("n1:9092", Some("g"));
             config.offset_reset = OffsetReset::Earliest;
             config.auto_commit = None;
-            let mut consumer = Consumer::over(connect(&simulated, &config.client), config);
+            let mut consumer = Consumer::with_cluster(connect(&simulated, &config.client), config);
             consumer.assign(&[TopicPartition::new(TOPIC, 0)]).await.expect("not subscribed");
             assert_eq!(consumer.recv().await.expect("a record").offset, 2, "seed {seed}");
         });

@@ -18,7 +18,7 @@ use crate::partition::Partition;
 /// Fetch session: the epoch of the next request, and the partitions to fetch.
 pub struct Session {
     epoch: i32,
-    asked: BTreeMap<i32, FetchPartition>,
+    partitions: BTreeMap<i32, FetchPartition>,
 }
 
 /// Returns the response and whether it is empty.
@@ -28,13 +28,13 @@ pub fn fetch(
     version: i16,
     request: FetchRequest,
 ) -> (FetchResponse, bool) {
-    let refused = |code: ErrorCode| {
+    let error_response = |code: ErrorCode| {
         (FetchResponse { error_code: code.code(), ..FetchResponse::default() }, false)
     };
     let mut state = simulated.state.lock();
-    let dice = &simulated.dice;
+    let rng = &simulated.rng;
     let key = (node, request.session_id);
-    if request.session_id != 0 && dice.in_thousand(state.faults.retriable_error / 2) {
+    if request.session_id != 0 && rng.chance_per_mille(state.faults.retriable_error / 2) {
         state.sessions.remove(&key);
     }
     let has_rack = version >= 11 && !request.rack_id.is_empty();
@@ -46,12 +46,12 @@ pub fn fetch(
         0 => {
             state.sessions.remove(&key);
             state.next_session += 1;
-            (if dice.in_thousand(100) { 0 } else { state.next_session }, true)
+            (if rng.chance_per_mille(100) { 0 } else { state.next_session }, true)
         }
         epoch => match state.sessions.get_mut(&key) {
-            None => return refused(ErrorCode::FetchSessionIdNotFound),
+            None => return error_response(ErrorCode::FetchSessionIdNotFound),
             Some(known) if known.epoch != epoch => {
-                return refused(ErrorCode::InvalidFetchSessionEpoch);
+                return error_response(ErrorCode::InvalidFetchSessionEpoch);
             }
             Some(known) => {
                 known.epoch += 1;
@@ -59,33 +59,33 @@ pub fn fetch(
             }
         },
     };
-    let fresh = Session { epoch: 1, asked: BTreeMap::new() };
+    let fresh = Session { epoch: 1, partitions: BTreeMap::new() };
     let mut session = state.sessions.remove(&(node, id)).unwrap_or(fresh);
     for gone in request.forgotten_topics_data.iter().flat_map(|topic| &topic.partitions) {
-        session.asked.remove(gone);
+        session.partitions.remove(gone);
     }
     for one in request.topics.into_iter().flat_map(|topic| topic.partitions) {
-        session.asked.insert(one.partition, one);
+        session.partitions.insert(one.partition, one);
     }
     let mut partitions = Vec::new();
-    for (index, asked) in &session.asked {
-        let code = dice.in_thousand(state.faults.retriable_error / 4);
+    for (index, requested) in &session.partitions {
+        let code = rng.chance_per_mille(state.faults.retriable_error / 4);
         let partition = &state.partitions[*index as usize];
         let data = if code {
-            failed(*index, ErrorCode::KafkaStorageError)
+            partition_error(*index, ErrorCode::KafkaStorageError)
         } else {
             let is_up = |id: &i32| state.nodes.get(id).is_some_and(|node| node.is_up);
             let read_replica = partition.read_replica.filter(|id| has_rack && is_up(id));
-            read(partition, node, asked, read_replica, dice.between(1, 3) as usize)
+            read(partition, node, requested, read_replica, rng.between(1, 3) as usize)
         };
-        if is_full || has_news(&data) {
+        if is_full || completes_fetch(&data) {
             partitions.push(data);
         }
     }
     if id != 0 {
         state.sessions.insert((node, id), session);
     }
-    let brings = partitions.iter().any(has_news);
+    let is_ready = partitions.iter().any(completes_fetch);
     let topic = FetchableTopicResponse {
         topic: if version < 13 { TOPIC.to_owned() } else { String::new() },
         topic_id: TOPIC_ID,
@@ -93,15 +93,15 @@ pub fn fetch(
         ..FetchableTopicResponse::default()
     };
     let responses = if topic.partitions.is_empty() { Vec::new() } else { vec![topic] };
-    (FetchResponse { session_id: id, responses, ..FetchResponse::default() }, !brings)
+    (FetchResponse { session_id: id, responses, ..FetchResponse::default() }, !is_ready)
 }
 
 /// Returns whether this partition makes the broker respond immediately.
-fn has_news(data: &PartitionData) -> bool {
+fn completes_fetch(data: &PartitionData) -> bool {
     data.error_code != 0 || data.records.is_some() || data.preferred_read_replica >= 0
 }
 
-fn failed(index: i32, code: ErrorCode) -> PartitionData {
+fn partition_error(index: i32, code: ErrorCode) -> PartitionData {
     PartitionData {
         partition_index: index,
         error_code: code.code(),
@@ -115,31 +115,31 @@ fn failed(index: i32, code: ErrorCode) -> PartitionData {
 fn read(
     partition: &Partition,
     node: i32,
-    asked: &FetchPartition,
+    requested: &FetchPartition,
     read_replica: Option<i32>,
     batches: usize,
 ) -> PartitionData {
-    let index = asked.partition;
-    let epoch = asked.current_leader_epoch;
+    let index = requested.partition;
+    let epoch = requested.current_leader_epoch;
     let Some(end) = partition.end_on(node) else {
-        return failed(index, ErrorCode::NotLeaderOrFollower);
+        return partition_error(index, ErrorCode::NotLeaderOrFollower);
     };
     let (_, own_epoch) = partition.leader_seen_by(node);
     let code = match () {
         () if epoch >= 0 && epoch < own_epoch => ErrorCode::FencedLeaderEpoch,
         () if epoch > own_epoch => ErrorCode::UnknownLeaderEpoch,
-        () if asked.fetch_offset < partition.log_start || asked.fetch_offset > end => {
+        () if requested.fetch_offset < partition.log_start || requested.fetch_offset > end => {
             ErrorCode::OffsetOutOfRange
         }
         () => ErrorCode::None,
     };
     if code.is_error() {
-        return failed(index, code);
+        return partition_error(index, code);
     }
-    let elsewhere = read_replica.filter(|id| *id != node && partition.leader == Some(node));
-    let batches = if elsewhere.is_some() { 0 } else { batches };
+    let redirect = read_replica.filter(|id| *id != node && partition.leader == Some(node));
+    let batches = if redirect.is_some() { 0 } else { batches };
     let known = partition.log.iter().take_while(|one| one.end() <= end);
-    let ahead = known.filter(|one| one.end() > asked.fetch_offset);
+    let ahead = known.filter(|one| one.end() > requested.fetch_offset);
     let mut bytes = BytesMut::new();
     ahead.take(batches).for_each(|one| bytes.extend_from_slice(&one.bytes));
     PartitionData {
@@ -147,7 +147,7 @@ fn read(
         high_watermark: end,
         last_stable_offset: end,
         log_start_offset: partition.log_start,
-        preferred_read_replica: elsewhere.unwrap_or(-1),
+        preferred_read_replica: redirect.unwrap_or(-1),
         records: (!bytes.is_empty()).then(|| Records::Bytes(bytes.freeze())),
         ..PartitionData::default()
     }
@@ -161,20 +161,20 @@ pub fn list_offsets(
     let state = simulated.state.lock();
     let mut topics = Vec::new();
     for topic in &request.topics {
-        let partitions = topic.partitions.iter().map(|asked| {
-            let partition = &state.partitions[asked.partition_index as usize];
+        let partitions = topic.partitions.iter().map(|requested| {
+            let partition = &state.partitions[requested.partition_index as usize];
             let (leader, own_epoch) = partition.leader_seen_by(node);
             let code = if leader != Some(node) {
                 ErrorCode::NotLeaderOrFollower
-            } else if asked.current_leader_epoch > own_epoch {
+            } else if requested.current_leader_epoch > own_epoch {
                 ErrorCode::UnknownLeaderEpoch
             } else {
                 ErrorCode::None
             };
             ListOffsetsPartitionResponse {
-                partition_index: asked.partition_index,
+                partition_index: requested.partition_index,
                 error_code: code.code(),
-                offset: match asked.timestamp {
+                offset: match requested.timestamp {
                     -2 => partition.log_start,
                     _ => partition.end_on(node).unwrap_or(-1),
                 },

@@ -43,7 +43,7 @@ pub struct Group {
     pub committed: BTreeMap<i32, i64>,
     /// Leader epochs that were committed with the offsets.
     pub committed_epochs: BTreeMap<i32, i32>,
-    named: u32,
+    member_id_counter: u32,
     pending: BTreeSet<String>,
     /// Member id of each static member.
     instances: BTreeMap<String, String>,
@@ -51,8 +51,8 @@ pub struct Group {
 
 impl Group {
     pub fn new_id(&mut self) -> String {
-        self.named += 1;
-        let id = format!("member-{}", self.named);
+        self.member_id_counter += 1;
+        let id = format!("member-{}", self.member_id_counter);
         self.pending.insert(id.clone());
         id
     }
@@ -80,11 +80,11 @@ impl Group {
         rebalance_timeout: Duration,
     ) -> Result<(), ErrorCode> {
         self.expire();
-        let is_alike = |known: &Member| {
+        let is_compatible = |known: &Member| {
             let mut names = protocols.iter().map(|(name, _)| name);
             known.protocol_type == protocol_type && names.any(|name| known.protocols.contains(name))
         };
-        if !self.members.iter().all(|(other, known)| other == id || is_alike(known)) {
+        if !self.members.iter().all(|(other, known)| other == id || is_compatible(known)) {
             return Err(ErrorCode::InconsistentGroupProtocol);
         }
         if !self.pending.remove(id) && !self.members.contains_key(id) {
@@ -97,12 +97,12 @@ impl Group {
         member.protocols = names;
         member.joined = true;
         self.members.insert(id.to_owned(), member);
-        self.begin(rebalance_timeout);
+        self.prepare_rebalance(rebalance_timeout);
         Ok(())
     }
 
     /// Completes the join phase once all members have joined or the deadline has passed.
-    pub fn settle(&mut self) {
+    pub fn try_complete_join(&mut self) {
         let Phase::PreparingRebalance(until) = self.phase else { return };
         if Instant::now() >= until {
             self.members.retain(|_, member| member.joined);
@@ -136,7 +136,7 @@ impl Group {
 
     pub fn leave(&mut self, id: &str) {
         if self.members.remove(id).is_some() {
-            self.begin(Duration::from_secs(3));
+            self.prepare_rebalance(Duration::from_secs(3));
         }
     }
 
@@ -151,7 +151,7 @@ impl Group {
         }
     }
 
-    fn begin(&mut self, rebalance_timeout: Duration) {
+    fn prepare_rebalance(&mut self, rebalance_timeout: Duration) {
         if !matches!(self.phase, Phase::PreparingRebalance(_)) {
             self.phase = Phase::PreparingRebalance(Instant::now() + rebalance_timeout);
         }
@@ -162,7 +162,7 @@ impl Group {
         self.members
             .retain(|_, member| member.joined || member.last_heartbeat.elapsed() < member.session);
         if self.members.len() != before {
-            self.begin(Duration::from_secs(3));
+            self.prepare_rebalance(Duration::from_secs(3));
         }
     }
 
@@ -215,9 +215,9 @@ impl Group {
             }
             member.assigned.extend(target.difference(&taken));
         }
-        let news = is_full || member.reported.as_ref() != Some(&member.assigned);
+        let sends_assignment = is_full || member.reported.as_ref() != Some(&member.assigned);
         member.reported = Some(member.assigned.clone());
-        Ok((member.epoch, news.then(|| member.assigned.clone())))
+        Ok((member.epoch, sends_assignment.then(|| member.assigned.clone())))
     }
 
     /// Validates an offset commit from a consumer protocol member.
@@ -230,8 +230,8 @@ impl Group {
         let Some(at) = self.members.keys().position(|known| known == id) else {
             return BTreeSet::new();
         };
-        let is_its = |one: &i32| *one as usize % self.members.len() == at;
-        (0..partitions).filter(is_its).collect()
+        let is_assigned = |one: &i32| *one as usize % self.members.len() == at;
+        (0..partitions).filter(is_assigned).collect()
     }
 }
 

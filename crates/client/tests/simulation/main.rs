@@ -50,7 +50,7 @@ const SEED_TIME_MAX: Duration = Duration::from_secs(20);
 const FAILURES_MAX: usize = 5;
 
 #[test]
-fn sent_records_are_settled_in_time_in_order_and_once() {
+fn sent_records_complete_on_time_in_order_and_exactly_once() {
     run_seeds(producing::simulate_seed);
 }
 
@@ -60,7 +60,7 @@ fn owned_partitions_are_read_once_and_completely() {
 }
 
 #[test]
-fn shared_records_end_as_the_application_has_decided() {
+fn share_records_end_in_the_acknowledged_state() {
     run_seeds(sharing::simulate_seed);
 }
 
@@ -72,14 +72,14 @@ fn transactions_are_committed_once_and_completely_or_not_at_all() {
 fn run_seeds(simulate: fn(u64) -> Vec<String>) {
     let mut failures = Vec::new();
     for seed in seeds() {
-        let begun = std::time::Instant::now();
-        let mut findings = simulate(seed);
-        if begun.elapsed() > SEED_TIME_MAX {
-            findings.push(format!("took {:?}", begun.elapsed()));
+        let started_at = std::time::Instant::now();
+        let mut violations = simulate(seed);
+        if started_at.elapsed() > SEED_TIME_MAX {
+            violations.push(format!("took {:?}", started_at.elapsed()));
         }
-        if !findings.is_empty() {
-            findings.truncate(FAILURES_MAX);
-            let shown = findings.join("\n  ");
+        if !violations.is_empty() {
+            violations.truncate(FAILURES_MAX);
+            let shown = violations.join("\n  ");
             failures.push(format!("CLIENT_SEEDS={seed}..{}\n  {shown}", seed + 1));
         }
         if failures.len() == FAILURES_MAX {
@@ -90,8 +90,8 @@ fn run_seeds(simulate: fn(u64) -> Vec<String>) {
 }
 
 fn seeds() -> Range<u64> {
-    let Ok(asked) = std::env::var("CLIENT_SEEDS") else { return SEEDS };
-    let bounds = asked
+    let Ok(requested) = std::env::var("CLIENT_SEEDS") else { return SEEDS };
+    let bounds = requested
         .split_once("..")
         .and_then(|(first, end)| Some(first.parse::<u64>().ok()?..end.parse::<u64>().ok()?));
     bounds.expect("CLIENT_SEEDS is a range like 1..100")

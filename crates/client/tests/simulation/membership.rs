@@ -10,16 +10,16 @@ use ottla_client::consumer::group::{
 use ottla_client::{Bytes, ClientConfig, Error, ErrorCode};
 use tokio::time::timeout;
 
-use crate::cluster::{Dice, FaultRates, SimulatedCluster, in_virtual_time};
+use crate::cluster::{SimRng, FaultRates, SimulatedCluster, in_virtual_time};
 use crate::network::connect;
 
 /// Virtual time allowed for a change to reach every member.
-const SETTLED: Duration = Duration::from_secs(20);
+const CONVERGENCE_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Joins with a name; the leader sends all names to each member.
-struct Names(&'static str);
+struct NameListProtocol(&'static str);
 
-impl GroupProtocolHandler for Names {
+impl GroupProtocolHandler for NameListProtocol {
     fn protocols(&mut self) -> Vec<(String, Bytes)> {
         vec![("names".to_owned(), Bytes::from_static(self.0.as_bytes()))]
     }
@@ -45,7 +45,7 @@ impl GroupProtocolHandler for Names {
 }
 
 fn simulated() -> Arc<SimulatedCluster> {
-    Arc::new(SimulatedCluster::new(Dice::new(3), 2, 1, FaultRates::default()))
+    Arc::new(SimulatedCluster::new(SimRng::new(3), 2, 1, FaultRates::default()))
 }
 
 fn member(
@@ -60,11 +60,11 @@ fn member(
         heartbeat_interval: Duration::from_millis(200),
         ..GroupMemberConfig::new(client, "g", "names")
     };
-    GroupMember::new(cluster, config, Box::new(Names(name)))
+    GroupMember::new(cluster, config, Box::new(NameListProtocol(name)))
 }
 
 async fn next(member: &mut GroupMember) -> Result<GroupEvent, Error> {
-    timeout(SETTLED, member.poll()).await.expect("a change of the membership")
+    timeout(CONVERGENCE_TIMEOUT, member.poll()).await.expect("a change of the membership")
 }
 
 /// Polls until the member has this assignment.
@@ -194,7 +194,7 @@ fn membership_moves_with_its_coordinator() {
             state.coordinator = 3 - state.coordinator;
             state.coordinator
         };
-        assert!(timeout(SETTLED, one.poll()).await.is_err(), "nothing changes for the member");
+        assert!(timeout(CONVERGENCE_TIMEOUT, one.poll()).await.is_err(), "nothing changes for the member");
         assert_eq!(one.metadata(), before);
         assert_eq!(simulated.state.lock().coordinator, moved_to);
         one.request_rejoin("test");
@@ -205,7 +205,7 @@ fn membership_moves_with_its_coordinator() {
 }
 
 #[test]
-fn group_of_another_protocol_type_refuses_the_member() {
+fn group_of_another_protocol_type_rejects_the_member() {
     in_virtual_time(async {
         let simulated = simulated();
         let mut one = member(&simulated, "one", None);
@@ -213,9 +213,9 @@ fn group_of_another_protocol_type_refuses_the_member() {
         let client = ClientConfig::new("n1:9092");
         let cluster = connect(&simulated, &client);
         let config = GroupMemberConfig::new(client, "g", "other");
-        let mut other = GroupMember::new(cluster, config, Box::new(Names("other")));
+        let mut other = GroupMember::new(cluster, config, Box::new(NameListProtocol("other")));
         let error = next(&mut other).await.expect_err("should be rejected");
         assert_eq!(error.code(), Some(ErrorCode::InconsistentGroupProtocol));
-        assert!(timeout(SETTLED, one.poll()).await.is_err(), "the group stays active");
+        assert!(timeout(CONVERGENCE_TIMEOUT, one.poll()).await.is_err(), "the group stays active");
     });
 }

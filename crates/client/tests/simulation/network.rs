@@ -12,7 +12,7 @@ use ottla_clock::{Clock, Random};
 use tokio::io::duplex;
 
 use crate::broker;
-use crate::cluster::{ConnectOutcome, SimulatedCluster, pass};
+use crate::cluster::{ConnectOutcome, SimulatedCluster, advance_time};
 
 const DAY_MS: u64 = 86_400_000;
 
@@ -30,8 +30,8 @@ pub fn connect_over(
     simulated: &Arc<SimulatedCluster>,
     config: &ClientConfig,
 ) -> Cluster {
-    let clock = Arc::new(SteppingClock(Arc::clone(&simulated.dice.0)));
-    let random = Arc::clone(&simulated.dice.0) as Arc<dyn Random>;
+    let clock = Arc::new(SteppingClock(Arc::clone(&simulated.rng.0)));
+    let random = Arc::clone(&simulated.rng.0) as Arc<dyn Random>;
     Cluster::in_world(config.clone(), clock, random, network).expect("a valid bootstrap address")
 }
 
@@ -56,9 +56,9 @@ impl Network for PipeNetwork {
     fn connect<'a>(&'a self, address: &'a str, _config: &'a ClientConfig) -> Connecting<'a> {
         let simulated = Arc::clone(&self.0);
         Box::pin(async move {
-            let (delay, outcome) = simulated.connect(address);
-            pass(delay).await;
-            let node = match outcome {
+            let (delay, result) = simulated.connect(address);
+            advance_time(delay).await;
+            let node = match result {
                 ConnectOutcome::Accept(node) => node,
                 ConnectOutcome::Refuse => return Err(io::ErrorKind::ConnectionRefused.into()),
                 ConnectOutcome::Ignore => std::future::pending().await,

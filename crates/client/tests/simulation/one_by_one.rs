@@ -9,17 +9,17 @@ use futures_core::Stream;
 use ottla_client::TopicPartition;
 use ottla_client::consumer::{Consumer, ConsumerConfig, OffsetReset};
 
-use crate::cluster::{Dice, FaultRates, SimulatedCluster, TOPIC, in_virtual_time};
+use crate::cluster::{SimRng, FaultRates, SimulatedCluster, TOPIC, in_virtual_time};
 use crate::network::connect;
 
 async fn consumer(records: usize) -> Consumer {
-    let simulated = SimulatedCluster::new(Dice::new(1), 1, 1, FaultRates::default());
+    let simulated = SimulatedCluster::new(SimRng::new(1), 1, 1, FaultRates::default());
     simulated.state.lock().partitions[0].append_records(records);
     let config = ConsumerConfig {
         offset_reset: OffsetReset::Earliest,
         ..ConsumerConfig::new("n1:9092", None)
     };
-    let mut consumer = Consumer::over(connect(&Arc::new(simulated), &config.client), config);
+    let mut consumer = Consumer::with_cluster(connect(&Arc::new(simulated), &config.client), config);
     consumer.assign(&[TopicPartition::new(TOPIC, 0)]).await.expect("not subscribed");
     consumer
 }

@@ -13,7 +13,7 @@ use ottla_client::{Bytes, Cluster, Error, ErrorCode, RebalanceListener, TopicPar
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-use crate::cluster::{Dice, FaultRates, SimulatedCluster, TOPIC, in_virtual_time};
+use crate::cluster::{SimRng, FaultRates, SimulatedCluster, TOPIC, in_virtual_time};
 use crate::network::connect;
 
 /// Assigns each member the partition numbers that it requests in its user data.
@@ -90,15 +90,15 @@ impl RebalanceListener for Listener {
 }
 
 fn simulated() -> Arc<SimulatedCluster> {
-    Arc::new(SimulatedCluster::new(Dice::new(5), 1, 4, FaultRates::default()))
+    Arc::new(SimulatedCluster::new(SimRng::new(5), 1, 4, FaultRates::default()))
 }
 
 fn config() -> ConsumerConfig {
     ConsumerConfig::new("n1:9092", Some("g"))
 }
 
-fn over(simulated: &Arc<SimulatedCluster>) -> Consumer {
-    Consumer::over(connect(simulated, &config().client), config())
+fn new_consumer(simulated: &Arc<SimulatedCluster>) -> Consumer {
+    Consumer::with_cluster(connect(simulated, &config().client), config())
 }
 
 /// Polls all consumers until they have these partitions.
@@ -111,10 +111,10 @@ async fn settle(consumers: &mut [(Consumer, &[i32])]) {
             "the assignment does not match the requested partitions"
         );
         settled = 0;
-        for (consumer, wished) in &mut *consumers {
+        for (consumer, expected) in &mut *consumers {
             consumer.poll(Duration::from_millis(20)).await.expect("a member");
             let assigned = consumer.assignment();
-            settled += usize::from(assigned.iter().map(|key| key.partition).eq(wished.to_vec()));
+            settled += usize::from(assigned.iter().map(|key| key.partition).eq(expected.to_vec()));
         }
     }
 }
@@ -131,7 +131,7 @@ fn user_data_travels_to_the_leader_and_back() {
                 requested_partitions: Arc::new(Mutex::new(requested_partitions)),
                 log: Arc::clone(&log),
             };
-            let mut consumer = over(&simulated)
+            let mut consumer = new_consumer(&simulated)
                 .assigned_by(Arc::new(assignor))
                 .expect("the classic protocol allows assignors");
             consumer.subscribe_with_listener([TOPIC], Listener(log)).await.expect("a topic");
@@ -152,7 +152,7 @@ fn assignors_know_the_new_membership_before_partitions_are_revoked() {
             requested_partitions: Arc::clone(&requested_partitions),
             log: Arc::clone(&log),
         };
-        let mut consumer = over(&simulated)
+        let mut consumer = new_consumer(&simulated)
             .assigned_by(Arc::new(assignor))
             .expect("the classic protocol allows assignors");
         consumer
@@ -171,14 +171,14 @@ fn assignors_know_the_new_membership_before_partitions_are_revoked() {
 }
 
 #[test]
-fn group_with_another_assignor_refuses_the_consumer() {
+fn group_with_another_assignor_rejects_the_consumer() {
     in_virtual_time(async {
         let simulated = simulated();
-        let mut ranged = over(&simulated);
+        let mut ranged = new_consumer(&simulated);
         ranged.subscribe([TOPIC]).await.expect("a topic");
         let mut ranged: [(Consumer, &[i32]); 1] = [(ranged, &[0, 1, 2, 3])];
         settle(&mut ranged).await;
-        let mut own = over(&simulated)
+        let mut own = new_consumer(&simulated)
             .assigned_by(Arc::new(RequestedPartitionsAssignor::default()))
             .expect("the classic protocol allows assignors");
         own.subscribe([TOPIC]).await.expect("a topic");

@@ -7,7 +7,7 @@ use ottla_wire::ErrorCode;
 use ottla_wire::records::{BatchBuilder, BatchMut, BatchOptions, BatchView, increment_sequence};
 
 /// Number of batches that a broker remembers for each producer.
-const BATCHES_REMEMBERED: usize = 5;
+const CACHED_BATCHES: usize = 5;
 
 #[derive(Default)]
 pub struct Partition {
@@ -20,7 +20,7 @@ pub struct Partition {
     pub stale_replica: Option<(i32, i64)>,
     /// An isolated former leader that is unaware of its successor: its node ID, leader epoch and
     /// log end offset.
-    pub cut_off: Option<(i32, i32, i64)>,
+    pub isolated_leader: Option<(i32, i32, i64)>,
     pub log: Vec<AppendedBatch>,
     pub log_start: i64,
     /// Offset up to which members have read everything.
@@ -78,8 +78,8 @@ impl Partition {
 
     /// Returns a violation if the committed offset is beyond what has been read.
     pub fn check_commit(&mut self, offset: i64) -> Option<String> {
-        let most = self.read.max(self.log_start);
-        (offset > most).then(|| format!("{offset} committed, read up to {most}"))
+        let max = self.read.max(self.log_start);
+        (offset > max).then(|| format!("{offset} committed, read up to {max}"))
     }
 
     /// Returns a violation if the batch reuses the sequence numbers of another batch.
@@ -92,8 +92,8 @@ impl Partition {
                 "two batches of producer {producer_id}, epoch {epoch}, sequence {first}"
             ));
         }
-        let of_epoch = (producer_id, epoch, i32::MIN)..(producer_id, epoch, first);
-        let before = self.arrived.range(of_epoch).next_back();
+        let epoch_range = (producer_id, epoch, i32::MIN)..(producer_id, epoch, first);
+        let before = self.arrived.range(epoch_range).next_back();
         let (start, end) = before.map(|((_, _, start), (end, _))| (*start, *end))?;
         (end >= first).then(|| {
             format!("epoch {epoch}: sequences {start} to {end} and {first} to {last} overlap")
@@ -109,25 +109,25 @@ impl Partition {
 
     /// Changes or removes the read replica. The former replica either rejects fetches or keeps
     /// serving its stale log.
-    pub fn move_read_replica(&mut self, to: Option<i32>, keeps_answering: bool) {
+    pub fn move_read_replica(&mut self, to: Option<i32>, keeps_serving: bool) {
         let end = self.next_offset();
         let former = std::mem::replace(&mut self.read_replica, to);
         // The leader has every record, even after it loses leadership.
-        let former = former.filter(|node| keeps_answering && Some(*node) != self.leader);
+        let former = former.filter(|node| keeps_serving && Some(*node) != self.leader);
         self.stale_replica = former.map(|node| (node, end));
     }
 
     /// Elects a new leader while the former leader is isolated and keeps serving requests.
-    pub fn replace_cut_off_leader(&mut self, successor: i32) {
+    pub fn replace_isolated_leader(&mut self, successor: i32) {
         let former = self.leader.expect("a leader");
-        self.cut_off = Some((former, self.leader_epoch, self.next_offset()));
+        self.isolated_leader = Some((former, self.leader_epoch, self.next_offset()));
         self.leader = Some(successor);
         self.leader_epoch += 1;
     }
 
     /// Returns the leader and leader epoch as seen by `node`.
     pub fn leader_seen_by(&self, node: i32) -> (Option<i32>, i32) {
-        match self.cut_off {
+        match self.isolated_leader {
             Some((former, epoch, _)) if former == node => (Some(former), epoch),
             _ => (self.leader, self.leader_epoch),
         }
@@ -135,7 +135,7 @@ impl Partition {
 
     /// Returns the log end offset on `node`, or `None` if it has no replica.
     pub fn end_on(&self, node: i32) -> Option<i64> {
-        if let Some((former, _, end)) = self.cut_off
+        if let Some((former, _, end)) = self.isolated_leader
             && former == node
         {
             return Some(end);
@@ -237,7 +237,7 @@ impl Partition {
             *producer = fresh();
         }
         producer.batches.push_back((first, last, base_offset));
-        if producer.batches.len() > BATCHES_REMEMBERED {
+        if producer.batches.len() > CACHED_BATCHES {
             producer.batches.pop_front();
         }
     }

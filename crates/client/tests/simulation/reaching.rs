@@ -10,12 +10,12 @@ use ottla_client::producer::{Producer, ProducerConfig, ProducerRecord};
 use ottla_client::{ClientConfig, Error, Target};
 use tokio::time::{Instant, timeout};
 
-use crate::cluster::{Dice, FaultRates, SimulatedCluster, TOPIC, in_virtual_time, pass};
+use crate::cluster::{SimRng, FaultRates, SimulatedCluster, TOPIC, in_virtual_time, advance_time};
 use crate::network::{PipeNetwork, connect, connect_over};
 use crate::partition::Partition;
 
 fn simulated(nodes: i32, partitions: usize) -> Arc<SimulatedCluster> {
-    let simulated = SimulatedCluster::new(Dice::new(7), nodes, partitions, FaultRates::default());
+    let simulated = SimulatedCluster::new(SimRng::new(7), nodes, partitions, FaultRates::default());
     for (partition, index) in simulated.state.lock().partitions.iter_mut().zip(0..) {
         partition.leader = Some(index % nodes + 1);
     }
@@ -40,7 +40,7 @@ fn configs_with_fewest_retries() -> [ProducerConfig; 2] {
 }
 
 fn producer(simulated: &Arc<SimulatedCluster>, config: &ProducerConfig) -> Producer {
-    Producer::over(connect(simulated, &config.client), config.clone())
+    Producer::with_cluster(connect(simulated, &config.client), config.clone())
 }
 
 async fn deliver(producer: &Producer, value: &'static str) -> Result<i32, Error> {
@@ -56,11 +56,11 @@ fn records_wait_for_a_broker_that_restarts_with_few_retries() {
             let producer = producer(&simulated, &config);
             deliver(&producer, "before").await.expect("the write succeeds");
             restart(&simulated, 1, false);
-            let back = async {
-                pass(Duration::from_secs(40)).await;
+            let restart_broker = async {
+                advance_time(Duration::from_secs(40)).await;
                 restart(&simulated, 1, true);
             };
-            let (during, ()) = tokio::join!(deliver(&producer, "during"), back);
+            let (during, ()) = tokio::join!(deliver(&producer, "during"), restart_broker);
             during.expect("only requests that were sent count as retries");
         }
     });
@@ -73,7 +73,7 @@ fn records_wait_for_a_broker_that_starts_later_with_few_retries() {
             let simulated = simulated(1, 1);
             restart(&simulated, 1, false);
             let start = async {
-                pass(Duration::from_secs(20)).await;
+                advance_time(Duration::from_secs(20)).await;
                 restart(&simulated, 1, true);
             };
             let producer = producer(&simulated, &config);
@@ -89,7 +89,7 @@ fn first_record_waits_for_its_topic_without_retries() {
         for config in configs_with_fewest_retries() {
             let simulated = simulated(1, 0);
             let create = async {
-                pass(Duration::from_secs(3)).await;
+                advance_time(Duration::from_secs(3)).await;
                 simulated.state.lock().partitions.push(Partition::default());
                 simulated.elect();
             };
@@ -136,7 +136,7 @@ fn records_without_a_key_avoid_a_broker_that_takes_no_requests() {
             waiting.push(
                 producer.send(ProducerRecord::new(TOPIC, "x")).await.expect("there is capacity"),
             );
-            pass(Duration::from_millis(100)).await;
+            advance_time(Duration::from_millis(100)).await;
         }
         for _ in 0..50 {
             let delivered = timeout(Duration::from_secs(1), deliver(&producer, "x")).await;
@@ -167,16 +167,16 @@ fn metadata_without_brokers_is_ignored() {
 fn new_topic_is_found_once_a_broker_knows_it() {
     in_virtual_time(async {
         let simulated = simulated(3, 1);
-        simulated.state.lock().unaware = [1, 2, 3].into();
+        simulated.state.lock().stale_brokers = [1, 2, 3].into();
         let cluster = connect(&simulated, &ClientConfig::new("n1:9092"));
         let timeout = Duration::from_secs(5);
         let found = cluster.metadata_once_known(&[TOPIC], timeout).await.expect("a response");
         assert!(found.topic(TOPIC).is_none());
-        let hear = async {
-            pass(Duration::from_secs(3)).await;
-            simulated.state.lock().unaware.clear();
+        let propagate = async {
+            advance_time(Duration::from_secs(3)).await;
+            simulated.state.lock().stale_brokers.clear();
         };
-        let (found, ()) = tokio::join!(cluster.metadata_once_known(&[TOPIC], timeout), hear);
+        let (found, ()) = tokio::join!(cluster.metadata_once_known(&[TOPIC], timeout), propagate);
         assert_eq!(found.expect("a response").partitions_of(TOPIC).len(), 1);
     });
 }
@@ -189,11 +189,11 @@ fn a_node_at_the_address_of_another_leads_to_a_new_bootstrap() {
             let config = ClientConfig { cluster_check, ..ClientConfig::new("n1:9092") };
             let cluster = connect(&simulated, &config);
             cluster.refresh(Topics::None).await.expect("metadata");
-            simulated.state.lock().takes_over = Some(1);
+            simulated.state.lock().catch_all_node = Some(1);
             let connected = cluster.connection(&Target::Node(2)).await;
             assert_eq!(connected.is_err(), cluster_check);
             assert_eq!(cluster.metadata().nodes.is_empty(), cluster_check);
-            simulated.state.lock().takes_over = None;
+            simulated.state.lock().catch_all_node = None;
             cluster.refresh(Topics::None).await.expect("metadata from the bootstrap list");
             cluster.connection(&Target::Node(2)).await.expect("the node itself");
         }
@@ -209,22 +209,22 @@ fn brokers_that_never_respond_lead_to_a_new_bootstrap() {
         let cluster = connect(&simulated, &config);
         cluster.refresh(Topics::None).await.expect("metadata");
         simulated.state.lock().faults.hang = 1000;
-        let begun = Instant::now();
+        let started_at = Instant::now();
         while !cluster.metadata().nodes.is_empty() {
             cluster.refresh_once(Topics::None).await.expect_err("the brokers do not respond");
-            assert!(begun.elapsed() < Duration::from_mins(10));
+            assert!(started_at.elapsed() < Duration::from_mins(10));
         }
-        assert!(begun.elapsed() >= rebootstrap_trigger);
+        assert!(started_at.elapsed() >= rebootstrap_trigger);
     });
 }
 
 /// Resolves each host name either to two addresses, the first of which never responds, or to none.
-struct Names {
+struct ResolvingNetwork {
     pipes: PipeNetwork,
-    are_known: bool,
+    resolves: bool,
 }
 
-impl Network for Names {
+impl Network for ResolvingNetwork {
     fn connect<'a>(&'a self, address: &'a str, config: &'a ClientConfig) -> Connecting<'a> {
         match address {
             "silent" => Box::pin(std::future::pending()),
@@ -233,7 +233,7 @@ impl Network for Names {
     }
 
     fn resolve<'a>(&'a self, address: &'a str) -> Resolving<'a> {
-        let found = if self.are_known {
+        let found = if self.resolves {
             Ok(vec!["silent".to_owned(), address.to_owned()])
         } else {
             Err(io::Error::other("no such name"))
@@ -242,31 +242,31 @@ impl Network for Names {
     }
 }
 
-fn cluster_with_names(are_known: bool, config: &ClientConfig) -> Cluster {
+fn cluster_with_names(resolves: bool, config: &ClientConfig) -> Cluster {
     let simulated = simulated(1, 1);
-    let names = Names { pipes: PipeNetwork(Arc::clone(&simulated)), are_known };
+    let names = ResolvingNetwork { pipes: PipeNetwork(Arc::clone(&simulated)), resolves };
     connect_over(Arc::new(names), &simulated, config)
 }
 
 #[test]
 fn second_address_of_a_name_is_tried_when_the_first_is_silent() {
     in_virtual_time(async {
-        let begun = Instant::now();
+        let started_at = Instant::now();
         let cluster = cluster_with_names(true, &ClientConfig::new("n1:9092"));
         cluster.refresh(Topics::None).await.expect("the second address");
-        assert!(begun.elapsed() < Duration::from_secs(12), "{:?}", begun.elapsed());
+        assert!(started_at.elapsed() < Duration::from_secs(12), "{:?}", started_at.elapsed());
     });
 }
 
 #[test]
 fn unresolvable_bootstrap_names_fail_after_their_own_timeout() {
     in_virtual_time(async {
-        let begun = Instant::now();
+        let started_at = Instant::now();
         let bootstrap_resolve_timeout = Duration::from_secs(20);
         let config = ClientConfig { bootstrap_resolve_timeout, ..ClientConfig::new("n1:9092") };
         let cluster = cluster_with_names(false, &config);
         let error = cluster.refresh(Topics::None).await.expect_err("no address");
         assert!(matches!(error, Error::Resolve { .. }), "{error}");
-        assert!((20..25).contains(&begun.elapsed().as_secs()), "{:?}", begun.elapsed());
+        assert!((20..25).contains(&started_at.elapsed().as_secs()), "{:?}", started_at.elapsed());
     });
 }

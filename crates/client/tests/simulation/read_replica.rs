@@ -7,7 +7,7 @@ use ottla_client::TopicPartition;
 use ottla_client::consumer::{Consumer, ConsumerConfig, OffsetReset};
 use tokio::time::{Instant, timeout};
 
-use crate::cluster::{Dice, FaultRates, SimulatedCluster, TOPIC, in_virtual_time};
+use crate::cluster::{SimRng, FaultRates, SimulatedCluster, TOPIC, in_virtual_time};
 use crate::network::connect;
 use crate::partition::Partition;
 
@@ -17,19 +17,19 @@ const METADATA_MAX_AGE: Duration = Duration::from_secs(60);
 
 /// Reads from the follower, applies `change`, and returns how long the next record takes to arrive.
 async fn time_to_next_record(change: fn(&SimulatedCluster)) -> Duration {
-    let simulated = SimulatedCluster::new(Dice::new(1), 2, 1, FaultRates::default());
+    let simulated = SimulatedCluster::new(SimRng::new(1), 2, 1, FaultRates::default());
     with_partition(&simulated, |partition| {
         partition.leader = Some(LEADER);
         partition.read_replica = Some(FOLLOWER);
         partition.append_records(1);
     });
-    simulated.state.lock().newest = 13;
+    simulated.state.lock().max_version = 13;
     let simulated = Arc::new(simulated);
     let mut config = ConsumerConfig::new("n1:9092", None);
     config.client.rack = "r".to_owned();
     config.client.metadata_max_age = METADATA_MAX_AGE;
     config.offset_reset = OffsetReset::Earliest;
-    let mut consumer = Consumer::over(connect(&simulated, &config.client), config);
+    let mut consumer = Consumer::with_cluster(connect(&simulated, &config.client), config);
     consumer.assign(&[TopicPartition::new(TOPIC, 0)]).await.expect("not subscribed");
     let first = consumer.recv().await.expect("the follower has it");
     assert_eq!(first.offset, 0);
@@ -53,29 +53,29 @@ fn with_partition(simulated: &SimulatedCluster, change: impl FnOnce(&mut Partiti
 }
 
 #[test]
-fn consumer_leaves_a_follower_that_refuses_fetches() {
-    let took = in_virtual_time(time_to_next_record(|simulated| {
+fn consumer_leaves_a_follower_that_rejects_fetches() {
+    let elapsed = in_virtual_time(time_to_next_record(|simulated| {
         with_partition(simulated, |partition| partition.move_read_replica(None, false));
     }));
-    assert!(took < Duration::from_secs(2), "{took:?}");
+    assert!(elapsed < Duration::from_secs(2), "{elapsed:?}");
 }
 
 #[test]
-fn consumer_leaves_a_follower_that_can_not_be_reached() {
-    let took = in_virtual_time(time_to_next_record(|simulated| {
+fn consumer_leaves_a_follower_that_cannot_be_reached() {
+    let elapsed = in_virtual_time(time_to_next_record(|simulated| {
         let mut state = simulated.state.lock();
         let follower = state.nodes.get_mut(&FOLLOWER).expect("a node");
         follower.is_up = false;
         follower.crashes.send_modify(|count| *count += 1);
     }));
     // A connection attempt may have to time out.
-    assert!(took < Duration::from_secs(30), "{took:?}");
+    assert!(elapsed < Duration::from_secs(30), "{elapsed:?}");
 }
 
 #[test]
 fn consumer_asks_the_leader_again_after_metadata_max_age() {
-    let took = in_virtual_time(time_to_next_record(|simulated| {
+    let elapsed = in_virtual_time(time_to_next_record(|simulated| {
         with_partition(simulated, |partition| partition.move_read_replica(None, true));
     }));
-    assert!(took <= METADATA_MAX_AGE + Duration::from_secs(2), "{took:?}");
+    assert!(elapsed <= METADATA_MAX_AGE + Duration::from_secs(2), "{elapsed:?}");
 }

@@ -16,8 +16,8 @@ use ottla_wire::{ErrorCode, Records};
 use tokio::time::Instant;
 
 use crate::broker::TOPIC_ID;
-use crate::cluster::{SimulatedCluster, State, pass};
-use crate::coordinator::refusal;
+use crate::cluster::{SimulatedCluster, ClusterState, advance_time};
+use crate::coordinator::coordinator_error;
 use crate::partition::AppendedBatch;
 
 pub const LOCK_DURATION: Duration = Duration::from_secs(2);
@@ -63,14 +63,14 @@ pub fn heartbeat(
     node: i32,
     request: ShareGroupHeartbeatRequest,
 ) -> ShareGroupHeartbeatResponse {
-    let refused = |code: ErrorCode| ShareGroupHeartbeatResponse {
+    let error_response = |code: ErrorCode| ShareGroupHeartbeatResponse {
         error_code: code.code(),
         ..Default::default()
     };
-    if let Some(code) = refusal(simulated, node) {
-        return refused(code);
+    if let Some(code) = coordinator_error(simulated, node) {
+        return error_response(code);
     }
-    let dice = &simulated.dice;
+    let rng = &simulated.rng;
     let mut state = simulated.state.lock();
     let faults = state.faults.retriable_error;
     let all = 0..state.partitions.len() as i32;
@@ -78,13 +78,13 @@ pub fn heartbeat(
     let has_topics = request.subscribed_topic_names.is_some();
     match request.member_epoch {
         -1 => return ShareGroupHeartbeatResponse { member_epoch: -1, ..Default::default() },
-        0 if !has_topics => return refused(ErrorCode::InvalidRequest),
+        0 if !has_topics => return error_response(ErrorCode::InvalidRequest),
         0 => {}
-        _ if before.is_none() => return refused(ErrorCode::UnknownMemberId),
-        _ if dice.in_thousand(faults / 4) => return refused(ErrorCode::FencedMemberEpoch),
+        _ if before.is_none() => return error_response(ErrorCode::UnknownMemberId),
+        _ if rng.chance_per_mille(faults / 4) => return error_response(ErrorCode::FencedMemberEpoch),
         _ => {}
     }
-    let partitions: Vec<i32> = all.filter(|_| !dice.in_thousand(faults)).collect();
+    let partitions: Vec<i32> = all.filter(|_| !rng.chance_per_mille(faults)).collect();
     let is_sent = has_topics || before.as_ref() != Some(&partitions);
     state.share_group.members.insert(request.member_id, partitions.clone());
     let topic = TopicPartitions { topic_id: TOPIC_ID, partitions, ..Default::default() };
@@ -107,7 +107,7 @@ pub async fn fetch(
         Err(code) => return ShareFetchResponse { error_code: code.code(), ..Default::default() },
     };
     if partitions.iter().all(|data| data.error_code == 0 && data.acquired_records.is_empty()) {
-        pass(Duration::from_millis(request.max_wait_ms as u64)).await;
+        advance_time(Duration::from_millis(request.max_wait_ms as u64)).await;
     }
     let topic =
         ShareFetchableTopicResponse { topic_id: TOPIC_ID, partitions, ..Default::default() };
@@ -128,7 +128,7 @@ fn fetch_now(
     let named = request.topics.iter().flat_map(|topic| &topic.partitions);
     if request.share_session_epoch == 0 {
         if named.clone().any(|partition| !partition.acknowledgement_batches.is_empty()) {
-            state.findings.push("acknowledgements in the fetch that opens a session".to_owned());
+            state.violations.push("acknowledgements in the fetch that opens a session".to_owned());
         }
         let crashes = *state.nodes[&node].crashes.borrow();
         let session = Session { epoch: 0, crashes, partitions: BTreeSet::new() };
@@ -140,16 +140,16 @@ fn fetch_now(
         session.partitions.remove(index);
     }
     let mut left = i64::from(request.max_records);
-    let answers = session.partitions.clone().into_iter().map(|index| {
+    let responses = session.partitions.clone().into_iter().map(|index| {
         let mut data = PartitionData { partition_index: index, ..PartitionData::default() };
         let own = named.clone().filter(|partition| partition.partition_index == index);
-        let given: Vec<_> = own
+        let acknowledgements: Vec<_> = own
             .flat_map(|partition| &partition.acknowledgement_batches)
             .map(|batch| (batch.first_offset, batch.last_offset, batch.acknowledge_types[0]))
             .collect();
-        if !given.is_empty() {
+        if !acknowledgements.is_empty() {
             data.acknowledge_error_code =
-                apply_acknowledgements(state, node, member, index, &given, false).code();
+                apply_acknowledgements(state, node, member, index, &acknowledgements, false).code();
         }
         if state.partitions[index as usize].leader == Some(node) {
             acquire(state, member, &mut data, &mut left, request.share_acquire_mode == 1)
@@ -158,7 +158,7 @@ fn fetch_now(
         }
         data
     });
-    Ok(answers.collect())
+    Ok(responses.collect())
 }
 
 pub fn acknowledge(
@@ -170,13 +170,13 @@ pub fn acknowledge(
     let state = &mut *simulated.state.lock();
     let epoch = request.share_session_epoch;
     if epoch == 0 {
-        state.findings.push("ShareAcknowledge without a session".to_owned());
+        state.violations.push("ShareAcknowledge without a session".to_owned());
     }
     if let Err(code) = advance(simulated, state, node, member, epoch) {
         return ShareAcknowledgeResponse { error_code: code.code(), ..Default::default() };
     }
     let partitions = request.topics.iter().flat_map(|topic| &topic.partitions).map(|partition| {
-        let given: Vec<_> = (partition.acknowledgement_batches.iter())
+        let acknowledgements: Vec<_> = (partition.acknowledgement_batches.iter())
             .map(|batch| (batch.first_offset, batch.last_offset, batch.acknowledge_types[0]))
             .collect();
         let partition_index = partition.partition_index;
@@ -185,7 +185,7 @@ pub fn acknowledge(
             node,
             member,
             partition_index,
-            &given,
+            &acknowledgements,
             request.is_renew_ack,
         );
         let error_code = code.code();
@@ -198,8 +198,8 @@ pub fn acknowledge(
     let partitions = partitions.collect();
     if epoch == -1 {
         state.share_group.sessions.remove(&(node, member.to_owned()));
-        let is_here = |index: i32| state.partitions[index as usize].leader == Some(node);
-        state.share_group.locks.retain(|place, lock| lock.member != member || !is_here(place.0));
+        let is_leader = |index: i32| state.partitions[index as usize].leader == Some(node);
+        state.share_group.locks.retain(|position, lock| lock.member != member || !is_leader(position.0));
     }
     let topic =
         ShareAcknowledgeTopicResponse { topic_id: TOPIC_ID, partitions, ..Default::default() };
@@ -209,13 +209,13 @@ pub fn acknowledge(
 /// Checks the request's session epoch and advances it.
 fn advance<'a>(
     simulated: &SimulatedCluster,
-    state: &'a mut State,
+    state: &'a mut ClusterState,
     node: i32,
     member: &str,
     epoch: i32,
 ) -> Result<&'a mut Session, ErrorCode> {
     let crashes = *state.nodes[&node].crashes.borrow();
-    let is_lost = simulated.dice.in_thousand(state.faults.retriable_error / 4);
+    let is_lost = simulated.rng.chance_per_mille(state.faults.retriable_error / 4);
     let session = state.share_group.sessions.get_mut(&(node, member.to_owned()));
     let session = session
         .filter(|session| session.crashes == crashes && !is_lost)
@@ -229,50 +229,50 @@ fn advance<'a>(
 
 /// Applies a partition's acknowledgements atomically.
 fn apply_acknowledgements(
-    state: &mut State,
+    state: &mut ClusterState,
     node: i32,
     member: &str,
     index: i32,
-    given: &[(i64, i64, i8)],
+    acknowledgements: &[(i64, i64, i8)],
     may_renew: bool,
 ) -> ErrorCode {
-    let is_ordered = given.windows(2).all(|pair| pair[0].1 < pair[1].0);
-    if given.is_empty() || !is_ordered || !may_renew && given.iter().any(|range| range.2 == RENEW) {
-        state.findings.push(format!("invalid acknowledgements {given:?}"));
+    let is_ordered = acknowledgements.windows(2).all(|pair| pair[0].1 < pair[1].0);
+    if acknowledgements.is_empty() || !is_ordered || !may_renew && acknowledgements.iter().any(|range| range.2 == RENEW) {
+        state.violations.push(format!("invalid acknowledgements {acknowledgements:?}"));
     }
     if state.partitions[index as usize].leader != Some(node) {
         return ErrorCode::NotLeaderOrFollower;
     }
-    let each = given
+    let each = acknowledgements
         .iter()
         .flat_map(|&(first, last, code)| (first..=last).map(move |at| ((index, at), code)));
-    if !each.clone().all(|(place, _)| holder(state, place) == Some(member)) {
+    if !each.clone().all(|(position, _)| holder(state, position) == Some(member)) {
         return ErrorCode::InvalidRecordState;
     }
     let group = &mut state.share_group;
-    for (place, code) in each {
-        let lock = group.locks.remove(&place).expect("the record is locked");
+    for (position, code) in each {
+        let lock = group.locks.remove(&position).expect("the record is locked");
         match code {
             RELEASE => {}
             RENEW => {
-                group.locks.insert(place, Lock { until: Instant::now() + LOCK_DURATION, ..lock });
+                group.locks.insert(position, Lock { until: Instant::now() + LOCK_DURATION, ..lock });
             }
             _ => {
-                group.finished.insert(place, code);
+                group.finished.insert(position, code);
             }
         }
     }
     ErrorCode::None
 }
 
-fn holder(state: &State, place: PartitionOffset) -> Option<&str> {
-    let lock = state.share_group.locks.get(&place)?;
-    let is_current = lock.leader_epoch == state.partitions[place.0 as usize].leader_epoch;
+fn holder(state: &ClusterState, position: PartitionOffset) -> Option<&str> {
+    let lock = state.share_group.locks.get(&position)?;
+    let is_current = lock.leader_epoch == state.partitions[position.0 as usize].leader_epoch;
     (is_current && Instant::now() < lock.until).then_some(lock.member.as_str())
 }
 
 fn acquire(
-    state: &mut State,
+    state: &mut ClusterState,
     member: &str,
     data: &mut PartitionData,
     left: &mut i64,

@@ -11,12 +11,12 @@ use parking_lot::Mutex;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout, timeout_at};
 
-use crate::cluster::{Damage, Dice, FaultRates, SimulatedCluster, TOPIC, in_virtual_time, pass};
+use crate::cluster::{DataLoss, SimRng, FaultRates, SimulatedCluster, TOPIC, in_virtual_time, advance_time};
 use crate::network::connect;
 use crate::share_group::{ACCEPT, GAP, PartitionOffset, REJECT, RELEASE, RENEW, is_control};
 
 /// Virtual time that the group has to finish every record after the last fault.
-const RECOVERY: Duration = Duration::from_mins(2);
+const RECOVERY_TIMEOUT: Duration = Duration::from_mins(2);
 
 /// Runs a series of members, starting the next when the previous member closes.
 #[derive(Clone)]
@@ -30,61 +30,61 @@ struct Worker {
 
 /// Runs the simulation for one seed and returns the violations found.
 pub fn simulate_seed(seed: u64) -> Vec<String> {
-    in_virtual_time(simulate(Dice::new(seed)))
+    in_virtual_time(simulate(SimRng::new(seed)))
 }
 
-async fn simulate(dice: Dice) -> Vec<String> {
-    let faults = FaultRates::for_consumers(&dice);
-    let nodes = dice.between(1, 3) as i32;
-    let partitions = dice.between(1, 4) as usize;
-    let simulated = Arc::new(SimulatedCluster::new(dice.clone(), nodes, partitions, faults));
-    let faults_end = Instant::now() + dice.millis(1000, 6000);
+async fn simulate(rng: SimRng) -> Vec<String> {
+    let faults = FaultRates::for_consumers(&rng);
+    let nodes = rng.between(1, 3) as i32;
+    let partitions = rng.between(1, 4) as usize;
+    let simulated = Arc::new(SimulatedCluster::new(rng.clone(), nodes, partitions, faults));
+    let faults_end = Instant::now() + rng.millis(1000, 6000);
     let decided = Arc::default();
     let mut workers = JoinSet::new();
-    for _ in 0..dice.between(1, 3) {
+    for _ in 0..rng.between(1, 3) {
         let simulated = Arc::clone(&simulated);
         let decided = Arc::clone(&decided);
-        workers.spawn(Worker { simulated, config: config(&dice), decided, faults_end }.run());
+        workers.spawn(Worker { simulated, config: config(&rng), decided, faults_end }.run());
     }
     let fill = async {
         loop {
             simulated.append_records();
-            pass(dice.millis(1, 200)).await;
+            advance_time(rng.millis(1, 200)).await;
         }
     };
-    let faults = simulated.inject_faults(dice.millis(20, 1500), Damage::Retention);
+    let faults = simulated.inject_faults(rng.millis(20, 1500), DataLoss::Retention);
     let _ = timeout_at(faults_end, async { tokio::join!(faults, fill) }).await;
     simulated.recover();
-    let stopped = timeout(RECOVERY * 3, workers.join_all()).await;
+    let stopped = timeout(RECOVERY_TIMEOUT * 3, workers.join_all()).await;
     let mut state = simulated.state.lock();
-    let mut findings = std::mem::take(&mut state.findings);
-    findings.extend(stopped.err().map(|_| "a member does not stop".to_owned()));
+    let mut violations = std::mem::take(&mut state.violations);
+    violations.extend(stopped.err().map(|_| "a member does not stop".to_owned()));
     for (index, partition) in (0..).zip(&state.partitions) {
         for batch in &partition.log {
-            for place in (batch.base_offset..batch.end()).map(|offset| (index, offset)) {
-                match state.share_group.finished.get(&place) {
+            for position in (batch.base_offset..batch.end()).map(|offset| (index, offset)) {
+                match state.share_group.finished.get(&position) {
                     Some(&GAP) if is_control(batch) => {}
                     Some(&code)
-                        if !is_control(batch) && decided.lock().contains(&(place, code)) => {}
-                    other => findings.push(format!("{place:?} has ended as {other:?}")),
+                        if !is_control(batch) && decided.lock().contains(&(position, code)) => {}
+                    other => violations.push(format!("{position:?} has ended as {other:?}")),
                 }
             }
         }
     }
-    findings
+    violations
 }
 
-fn config(dice: &Dice) -> ShareConsumerConfig {
+fn config(rng: &SimRng) -> ShareConsumerConfig {
     let mut config = ShareConsumerConfig::new("n1:9092", "g");
-    config.client.request_timeout = dice.millis(300, 3000);
-    config.client.connect_timeout = dice.millis(50, 2000);
-    config.client.retry_backoff = dice.millis(1, 100);
-    config.poll_interval_max = dice.millis(1500, 6000);
-    config.poll_records_max = dice.between(1, 20) as usize;
-    config.fetch_wait_max = dice.millis(20, 200);
+    config.client.request_timeout = rng.millis(300, 3000);
+    config.client.connect_timeout = rng.millis(50, 2000);
+    config.client.retry_backoff = rng.millis(1, 100);
+    config.poll_interval_max = rng.millis(1500, 6000);
+    config.poll_records_max = rng.between(1, 20) as usize;
+    config.fetch_wait_max = rng.millis(20, 200);
     config.acknowledgement_mode =
-        dice.pick(&[AcknowledgementMode::Implicit, AcknowledgementMode::Explicit]);
-    config.acquire_mode = dice.pick(&[AcquireMode::BatchOptimized, AcquireMode::RecordLimit]);
+        rng.pick(&[AcknowledgementMode::Implicit, AcknowledgementMode::Explicit]);
+    config.acquire_mode = rng.pick(&[AcquireMode::BatchOptimized, AcquireMode::RecordLimit]);
     config
 }
 
@@ -101,52 +101,52 @@ impl Worker {
     async fn run(self) {
         while !self.is_done() {
             if let Err(error) = self.member().await {
-                self.found(format!("a call failed: {error}"));
+                self.report_violation(format!("a call failed: {error}"));
                 return;
             }
         }
     }
 
     async fn member(&self) -> Result<(), Error> {
-        let dice = &self.simulated.dice;
+        let rng = &self.simulated.rng;
         let cluster = connect(&self.simulated, &self.config.client);
-        let mut consumer = ShareConsumer::over(cluster, self.config.clone())?;
+        let mut consumer = ShareConsumer::with_cluster(cluster, self.config.clone())?;
         consumer.subscribe([TOPIC]).await?;
         let mut sent = 0;
         let reported = self.count_reports(&mut consumer);
         while !self.is_done() {
             let Ok(records) =
-                timeout(dice.millis(0, 600), consumer.poll(dice.millis(0, 300))).await
+                timeout(rng.millis(0, 600), consumer.poll(rng.millis(0, 300))).await
             else {
                 continue;
             };
             let records = records?;
             let is_limited = self.config.acquire_mode == AcquireMode::RecordLimit;
             if is_limited && records.len() > self.config.poll_records_max {
-                self.found(format!("a poll has returned {} records", records.len()));
+                self.report_violation(format!("a poll has returned {} records", records.len()));
             }
-            let is_wild = Instant::now() < self.faults_end;
-            pass(dice.millis(0, if is_wild && dice.in_thousand(20) { 7000 } else { 10 })).await;
-            if is_wild && dice.in_thousand(20) {
+            let has_faults = Instant::now() < self.faults_end;
+            advance_time(rng.millis(0, if has_faults && rng.chance_per_mille(20) { 7000 } else { 10 })).await;
+            if has_faults && rng.chance_per_mille(20) {
                 break;
             }
             self.decide(&mut consumer, &records)?;
             sent += records.len();
             let is_implicit = self.config.acknowledgement_mode == AcknowledgementMode::Implicit;
-            match dice.below(4) {
-                0 => drop(timeout(dice.millis(0, 50), consumer.commit_sync()).await),
+            match rng.below(4) {
+                0 => drop(timeout(rng.millis(0, 50), consumer.commit_sync()).await),
                 1 => consumer.commit_async(),
                 _ if is_implicit && self.is_done() => consumer.commit_async(),
                 _ => {}
             }
         }
         // The final commits may fail, which is reported to the callback.
-        if let Err(error @ Error::Timeout { .. }) = consumer.close(RECOVERY).await {
+        if let Err(error @ Error::Timeout { .. }) = consumer.close(RECOVERY_TIMEOUT).await {
             return Err(error);
         }
         let reported = reported.load(Ordering::Relaxed);
         if reported != sent {
-            self.found(format!("the callback has heard of {reported} of {sent} decisions"));
+            self.report_violation(format!("the callback has heard of {reported} of {sent} decisions"));
         }
         Ok(())
     }
@@ -159,10 +159,10 @@ impl Worker {
         consumer.set_acknowledgement_commit_callback(move |commit| {
             counter.fetch_add(commit.offsets.len(), Ordering::Relaxed);
             for (offset, kind) in commit.offsets.into_iter().filter(|_| commit.result.is_ok()) {
-                let place = (commit.partition.partition, offset);
-                let ended = worker.simulated.state.lock().share_group.finished.get(&place).copied();
+                let position = (commit.partition.partition, offset);
+                let ended = worker.simulated.state.lock().share_group.finished.get(&position).copied();
                 if [ACCEPT, REJECT].contains(&code(kind)) && ended != Some(code(kind)) {
-                    worker.found(format!("{place:?} is reported as {kind:?}, and is {ended:?}"));
+                    worker.report_violation(format!("{position:?} is reported as {kind:?}, and is {ended:?}"));
                 }
             }
         });
@@ -174,7 +174,7 @@ impl Worker {
         for record in records {
             let mut kind = Accept;
             if self.config.acknowledgement_mode == AcknowledgementMode::Explicit {
-                kind = self.simulated.dice.pick(&[Accept, Accept, Accept, Release, Reject, Renew]);
+                kind = self.simulated.rng.pick(&[Accept, Accept, Accept, Release, Reject, Renew]);
                 consumer.acknowledge(record, kind)?;
             }
             self.decided.lock().insert(((record.partition, record.offset), code(kind)));
@@ -187,10 +187,10 @@ impl Worker {
         let now = Instant::now();
         let offsets: i64 = state.partitions.iter().map(|partition| partition.next_offset()).sum();
         let is_finished = state.share_group.finished.len() as i64 == offsets;
-        now > self.faults_end && is_finished || now > self.faults_end + RECOVERY
+        now > self.faults_end && is_finished || now > self.faults_end + RECOVERY_TIMEOUT
     }
 
-    fn found(&self, finding: String) {
-        self.simulated.state.lock().findings.push(finding);
+    fn report_violation(&self, violation: String) {
+        self.simulated.state.lock().violations.push(violation);
     }
 }

@@ -7,7 +7,7 @@ use ottla_client::Error;
 use ottla_client::producer::{Producer, ProducerConfig, ProducerRecord};
 use tokio::time::{Instant, timeout};
 
-use crate::cluster::{Damage, Dice, FaultRates, SimulatedCluster, TOPIC, in_virtual_time, pass};
+use crate::cluster::{DataLoss, SimRng, FaultRates, SimulatedCluster, TOPIC, in_virtual_time, advance_time};
 use crate::network::connect;
 
 /// Virtual time within which every call must complete or time out.
@@ -15,21 +15,21 @@ const CALL_TIMEOUT: Duration = Duration::from_mins(10);
 
 /// Runs the simulation for one seed and returns the violations found.
 pub fn simulate_seed(seed: u64) -> Vec<String> {
-    in_virtual_time(simulate(Dice::new(seed)))
+    in_virtual_time(simulate(SimRng::new(seed)))
 }
 
-async fn simulate(dice: Dice) -> Vec<String> {
+async fn simulate(rng: SimRng) -> Vec<String> {
     let mut config = ProducerConfig::new("n1:9092");
     config.transactional_id = Some("id".to_owned());
-    config.max_block = dice.millis(500, 20_000);
-    config.client.request_timeout = dice.millis(100, 3000);
-    config.client.connect_timeout = dice.millis(50, 2000);
-    config.client.retry_backoff = dice.millis(1, 100);
-    config.linger = dice.millis(0, 20);
-    config.batch_size = dice.between(80, 500) as usize;
+    config.max_block = rng.millis(500, 20_000);
+    config.client.request_timeout = rng.millis(100, 3000);
+    config.client.connect_timeout = rng.millis(50, 2000);
+    config.client.retry_backoff = rng.millis(1, 100);
+    config.linger = rng.millis(0, 20);
+    config.batch_size = rng.between(80, 500) as usize;
     config.delivery_timeout =
-        config.linger + config.client.request_timeout + dice.millis(0, 60_000);
-    let rate = |high: u64| if dice.in_thousand(500) { dice.below(high) } else { 0 };
+        config.linger + config.client.request_timeout + rng.millis(0, 60_000);
+    let rate = |high: u64| if rng.chance_per_mille(500) { rng.below(high) } else { 0 };
     let faults = FaultRates {
         retriable_error: rate(200),
         fatal_error: rate(30),
@@ -39,50 +39,50 @@ async fn simulate(dice: Dice) -> Vec<String> {
         connect_failure: rate(100),
         ..FaultRates::default()
     };
-    let partitions = dice.between(1, 4) as usize;
-    let nodes = dice.between(1, 3) as i32;
-    let simulated = Arc::new(SimulatedCluster::new(dice.clone(), nodes, partitions, faults));
+    let partitions = rng.between(1, 4) as usize;
+    let nodes = rng.between(1, 3) as i32;
+    let simulated = Arc::new(SimulatedCluster::new(rng.clone(), nodes, partitions, faults));
     {
         let mut state = simulated.state.lock();
-        state.transaction.version = dice.below(3) as i16;
+        state.transaction.version = rng.below(3) as i16;
         // Produce v12 and later imply transaction version 2.
-        state.newest = if state.transaction.version == 2 { 13 } else { state.newest };
+        state.max_version = if state.transaction.version == 2 { 13 } else { state.max_version };
     }
-    let producer = Producer::over(connect(&simulated, &config.client), config);
+    let producer = Producer::with_cluster(connect(&simulated, &config.client), config);
     let faults_task = {
         let simulated = Arc::clone(&simulated);
-        let pace = dice.millis(20, 1500);
-        tokio::spawn(async move { simulated.inject_faults(pace, Damage::Retention).await })
+        let fault_interval = rng.millis(20, 1500);
+        tokio::spawn(async move { simulated.inject_faults(fault_interval, DataLoss::Retention).await })
     };
-    let mut run = Run { producer, dice, partitions, next: 0, expected: Vec::new() };
-    let mut outcome = run.init().await;
+    let mut run = Run { producer, rng, partitions, next: 0, expected: Vec::new() };
+    let mut result = run.init().await;
     for round in 0..12 {
         if round == 10 {
             faults_task.abort();
             simulated.recover();
         }
-        if outcome.is_ok() {
-            outcome = run.transaction().await;
+        if result.is_ok() {
+            result = run.transaction().await;
         }
     }
-    let mut findings: Vec<String> = outcome.err().into_iter().collect();
+    let mut violations: Vec<String> = result.err().into_iter().collect();
     if timeout(CALL_TIMEOUT, run.producer.close(Duration::from_mins(1))).await.is_err() {
-        findings.push("close does not end".to_owned());
+        violations.push("close does not end".to_owned());
     }
     let mut state = simulated.state.lock();
     let mut committed = std::mem::take(&mut state.transaction.committed);
     committed.sort();
     run.expected.sort();
     if committed != run.expected {
-        findings.push(format!("committed {committed:?}, expected {:?}", run.expected));
+        violations.push(format!("committed {committed:?}, expected {:?}", run.expected));
     }
-    findings.append(&mut state.findings);
-    findings
+    violations.append(&mut state.violations);
+    violations
 }
 
 struct Run {
     producer: Producer,
-    dice: Dice,
+    rng: SimRng,
     partitions: usize,
     next: usize,
     /// Values of transactions whose commit succeeded.
@@ -116,21 +116,21 @@ impl Run {
     async fn transaction(&mut self) -> Result<(), String> {
         self.producer.begin_transaction().map_err(|error| format!("begin: {error}"))?;
         let mut values = Vec::new();
-        for _ in 0..self.dice.below(20) {
+        for _ in 0..self.rng.below(20) {
             self.next += 1;
             let value = format!("{:05}", self.next);
-            let partition = self.dice.below(self.partitions as u64) as i32;
+            let partition = self.rng.below(self.partitions as u64) as i32;
             let record = ProducerRecord::new(TOPIC, value.clone()).with_partition(partition);
             match self.producer.send(record).await {
                 Ok(delivery) => drop(delivery),
                 Err(_) => break,
             }
             values.push(value);
-            if self.dice.in_thousand(200) {
-                pass(self.dice.millis(0, 60)).await;
+            if self.rng.chance_per_mille(200) {
+                advance_time(self.rng.millis(0, 60)).await;
             }
         }
-        if self.dice.in_thousand(700) {
+        if self.rng.chance_per_mille(700) {
             match until_known!("commit", self.producer.commit_transaction()) {
                 Ok(()) => {
                     self.expected.append(&mut values);

@@ -10,7 +10,7 @@ use ottla_wire::messages::*;
 use ottla_wire::records::BatchView;
 
 use crate::cluster::SimulatedCluster;
-use crate::coordinator::refusal;
+use crate::coordinator::coordinator_error;
 
 const PRODUCER_ID: i64 = 77;
 
@@ -46,7 +46,7 @@ impl Transaction {
         if self.partitions.contains(&partition) { Ok(()) } else { Err(ErrorCode::InvalidTxnState) }
     }
 
-    pub fn wrote(&mut self, values: &[String]) {
+    pub fn record_write(&mut self, values: &[String]) {
         self.open.extend_from_slice(values);
     }
 
@@ -72,15 +72,15 @@ impl Transaction {
     }
 }
 
-pub fn identify(
+pub fn init_producer_id(
     simulated: &SimulatedCluster,
     node: i32,
     request: &InitProducerIdRequest,
 ) -> InitProducerIdResponse {
-    let refused = refusal(simulated, node);
+    let rejected = coordinator_error(simulated, node);
     let transaction = &mut simulated.state.lock().transaction;
     let is_old = request.producer_id >= 0 && request.producer_epoch > transaction.epoch;
-    let code = refused.or_else(|| is_old.then_some(ErrorCode::ProducerFenced));
+    let code = rejected.or_else(|| is_old.then_some(ErrorCode::ProducerFenced));
     if let Some(code) = code {
         return InitProducerIdResponse { error_code: code.code(), ..Default::default() };
     }
@@ -99,13 +99,13 @@ pub fn add_partitions(
     node: i32,
     request: &AddPartitionsToTxnRequest,
 ) -> AddPartitionsToTxnResponse {
-    let refused = refusal(simulated, node);
-    let busy = simulated.dice.in_thousand(100).then_some(ErrorCode::ConcurrentTransactions);
+    let rejected = coordinator_error(simulated, node);
+    let busy = simulated.rng.chance_per_mille(100).then_some(ErrorCode::ConcurrentTransactions);
     let transaction = &mut simulated.state.lock().transaction;
     let fenced = transaction
         .check(request.v3_and_below_producer_id, request.v3_and_below_producer_epoch)
         .err();
-    let code = refused.or(busy).or(fenced).unwrap_or(ErrorCode::None);
+    let code = rejected.or(busy).or(fenced).unwrap_or(ErrorCode::None);
     let topics = request.v3_and_below_topics.iter().map(|topic| AddPartitionsToTxnTopicResult {
         name: topic.name.clone(),
         results_by_partition: topic
@@ -131,13 +131,13 @@ pub fn add_partitions(
 }
 
 pub fn end(simulated: &SimulatedCluster, node: i32, request: &EndTxnRequest) -> EndTxnResponse {
-    let refused = refusal(simulated, node);
+    let rejected = coordinator_error(simulated, node);
     let transaction = &mut simulated.state.lock().transaction;
-    let outcome = refused.map_or_else(|| transaction.end(request), Err);
-    let (producer_id, producer_epoch) = match outcome {
+    let result = rejected.map_or_else(|| transaction.end(request), Err);
+    let (producer_id, producer_epoch) = match result {
         Ok(()) if transaction.version >= 2 => (PRODUCER_ID, transaction.epoch),
         _ => (-1, -1),
     };
-    let error_code = outcome.err().unwrap_or(ErrorCode::None).code();
+    let error_code = result.err().unwrap_or(ErrorCode::None).code();
     EndTxnResponse { error_code, producer_id, producer_epoch, ..EndTxnResponse::default() }
 }

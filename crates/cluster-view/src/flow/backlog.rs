@@ -5,8 +5,8 @@ use ottla_client::cluster::Topics;
 use ottla_client::{Admin, Error};
 
 use crate::groups::{self, Position};
-use crate::timeouts::within;
-use crate::topics::{led_partitions, offsets};
+use crate::timeouts::with_timeout;
+use crate::topics::{online_partitions, offsets};
 
 /// Returns a group's positions in all partitions of `topics`.
 ///
@@ -21,13 +21,13 @@ pub async fn backlog(
     let logs = async {
         let image = admin.cluster().refresh(Topics::Named { names: &names, create: false }).await?;
         let known = names.iter().filter_map(|name| image.topic(name));
-        let partitions: Vec<_> = known.flat_map(led_partitions).collect();
+        let partitions: Vec<_> = known.flat_map(online_partitions).collect();
         offsets(admin, &partitions).await
     };
-    let (group, logs) = try_join(groups::one(admin, group), within("ListOffsets", logs)).await?;
+    let (group, logs) = try_join(groups::find(admin, group), with_timeout("ListOffsets", logs)).await?;
     let known = group.map(|group| group.positions).unwrap_or_default();
     let position =
-        |(partition, log)| match known.binary_search_by(|one| one.partition.cmp(&partition)) {
+        |(partition, log)| match known.binary_search_by(|item| item.partition.cmp(&partition)) {
             Ok(index) => Position { log: Some(log), ..known[index].clone() },
             Err(_) => Position { log: Some(log), ..Position::new(partition) },
         };
@@ -36,6 +36,6 @@ pub async fn backlog(
 
 /// Returns the backlog of a reader that starts at the earliest offset, as sinks do.
 #[must_use]
-pub fn waiting(position: &Position) -> Option<i64> {
+pub fn unread_count(position: &Position) -> Option<i64> {
     position.lag().or_else(|| position.log.as_ref().map(|log| log.end - log.start))
 }

@@ -13,18 +13,18 @@ use ottla_client::cluster::Topics;
 use ottla_client::{Admin, ConsumerRecord, Error, ErrorCode};
 
 use super::Flow;
-use crate::figures::{count, counted};
-use crate::records::{Cursor, Search, Source, Start};
-use crate::timeouts::within;
+use crate::figures::{count, pluralize};
+use crate::records::{Cursor, Search, Source, StartPosition};
+use crate::timeouts::with_timeout;
 
 /// Limits on topics searched, records read per topic, and matches per topic.
 const TOPICS_MAX: usize = 4;
 const READ_MAX: usize = 10_000;
 const FOUND_MAX: usize = 10;
 /// How far past the original record's timestamp the search extends.
-const SOON_MS: i64 = 60_000;
+const SEARCH_WINDOW_MS: i64 = 60_000;
 /// The W3C Trace Context header.
-const TRACE: &[u8] = b"traceparent";
+const TRACE_HEADER: &[u8] = b"traceparent";
 
 /// The evidence that a record was derived from another record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -37,7 +37,7 @@ pub enum Evidence {
 
 /// The location of a derived record.
 #[derive(Clone, Debug)]
-pub struct Derived {
+pub struct DerivedRecord {
     pub topic: String,
     pub partition: i32,
     pub offset: i64,
@@ -47,9 +47,9 @@ pub struct Derived {
 /// The result of a search for derived records.
 #[derive(Debug, Default)]
 pub struct DerivedRecords {
-    pub found: Vec<Derived>,
+    pub found: Vec<DerivedRecord>,
     /// Notes about topics that had no match or were not searched completely.
-    pub remarks: Vec<String>,
+    pub notes: Vec<String>,
 }
 
 impl Flow {
@@ -59,7 +59,7 @@ impl Flow {
             self.readers.iter().flat_map(|reader| &reader.outputs).collect();
         let mut all = DerivedRecords::default();
         if !topics.is_empty() && origin.key.is_none() && trace(origin).is_none() {
-            all.remarks.push(
+            all.notes.push(
                 "Derived records cannot be found: this record has neither a key nor a \
                  traceparent header."
                     .to_owned(),
@@ -70,14 +70,14 @@ impl Flow {
         for topic in topics.iter().take(TOPICS_MAX) {
             searches.push(in_topic(admin, origin, topic));
         }
-        for one in join_all(searches).await {
-            all.found.extend(one.found);
-            all.remarks.extend(one.remarks);
+        for item in join_all(searches).await {
+            all.found.extend(item.found);
+            all.notes.extend(item.notes);
         }
         if topics.len() > TOPICS_MAX {
-            all.remarks.push(format!(
+            all.notes.push(format!(
                 "Not searched: {}.",
-                counted(topics.len() - TOPICS_MAX, "more topic")
+                pluralize(topics.len() - TOPICS_MAX, "more topic")
             ));
         }
         all
@@ -86,13 +86,13 @@ impl Flow {
 
 async fn in_topic(admin: &Admin, origin: &ConsumerRecord, topic: &str) -> DerivedRecords {
     let mut found = Vec::new();
-    let mut gaps = within("the search", search(admin, origin, topic, &mut found))
+    let mut gaps = with_timeout("the search", search(admin, origin, topic, &mut found))
         .await
         .unwrap_or_else(|error| vec![format!("{}.", error.to_string().trim_end_matches('.'))]);
     if found.is_empty() && gaps.is_empty() {
         gaps.push("none within a minute of this record's timestamp.".to_owned());
     }
-    DerivedRecords { found, remarks: gaps.iter().map(|gap| format!("In {topic}: {gap}")).collect() }
+    DerivedRecords { found, notes: gaps.iter().map(|gap| format!("In {topic}: {gap}")).collect() }
 }
 
 /// Appends matches to `found`, so that they survive a timeout. Returns the reasons why the result
@@ -101,7 +101,7 @@ async fn search(
     admin: &Admin,
     origin: &ConsumerRecord,
     topic: &str,
-    found: &mut Vec<Derived>,
+    found: &mut Vec<DerivedRecord>,
 ) -> Result<Vec<String>, Error> {
     let image = admin.cluster().refresh(Topics::Named { names: &[topic], create: false }).await?;
     let Some(metadata) = image.topic(topic).cloned() else {
@@ -119,24 +119,24 @@ async fn search(
         isolation: IsolationLevel::ReadCommitted,
     };
     let mut search =
-        Search::open(&source, Start::Time(origin.timestamp.max(0)), &Cursor::default()).await?;
+        Search::open(&source, StartPosition::Time(origin.timestamp.max(0)), &Cursor::default()).await?;
     let mut read = 0;
     while !search.is_done() {
         if read == READ_MAX || found.len() == FOUND_MAX {
             return Ok(vec![format!("the search ended after {} records.", count(read))]);
         }
         let Some(record) = search.take().await? else { continue };
-        if record.timestamp > origin.timestamp.saturating_add(SOON_MS) {
+        if record.timestamp > origin.timestamp.saturating_add(SEARCH_WINDOW_MS) {
             break;
         }
         read += 1;
         let Some(evidence) = evidence(origin, &record) else { continue };
         if evidence == Evidence::SameTrace {
-            found.retain(|one| one.evidence == Evidence::SameTrace);
+            found.retain(|item| item.evidence == Evidence::SameTrace);
         } else if !found.is_empty() {
             continue;
         }
-        found.push(Derived {
+        found.push(DerivedRecord {
             topic: topic.to_owned(),
             partition: record.partition,
             offset: record.offset,
@@ -163,6 +163,6 @@ fn evidence(origin: &ConsumerRecord, other: &ConsumerRecord) -> Option<Evidence>
 }
 
 fn trace(record: &ConsumerRecord) -> Option<&[u8]> {
-    let header = record.headers.iter().rfind(|header| *header.key == *TRACE)?;
+    let header = record.headers.iter().rfind(|header| *header.key == *TRACE_HEADER)?;
     header.value.as_deref().filter(|value| !value.is_empty())
 }

@@ -18,54 +18,54 @@ const REQUESTS_MAX: usize = 8;
 
 impl Flow {
     /// Fetches the writers and readers of a topic that the user is authorized to see.
-    pub async fn ask(admin: &Admin, services: &Services, topic: &str) -> Self {
+    pub async fn fetch(admin: &Admin, services: &Services, topic: &str) -> Self {
         let (groups, connectors, catalog) = join3(
-            groups::of_topic(admin, topic),
-            answer(services.get(ServiceKind::Connect).map(connectors)),
-            answer(services.get(ServiceKind::Sql).map(sql::catalog)),
+            groups::for_topic(admin, topic),
+            await_response(services.get(ServiceKind::Connect).map(connectors)),
+            await_response(services.get(ServiceKind::Sql).map(sql::catalog)),
         )
         .await;
         let mut gaps = Vec::new();
         let groups = or_gap(groups.map_err(|error| error.to_string()), "Groups", &mut gaps);
-        for (broker, error) in &groups.silent {
+        for (broker, error) in &groups.failed_brokers {
             gaps.push(format!("Groups of broker {broker} are missing: {error}."));
         }
         let connectors = or_gap(connectors, "Connectors", &mut gaps);
         let catalog = or_gap(catalog, "Queries", &mut gaps);
-        Self { gaps, ..Self::of(topic, groups.groups, &connectors, catalog) }
+        Self { gaps, ..Self::new(topic, groups.groups, &connectors, catalog) }
     }
 }
 
-fn or_gap<T: Default>(answer: Result<T, String>, things: &str, gaps: &mut Vec<String>) -> T {
-    answer
-        .map_err(|reason| gaps.push(format!("{things} are missing: {reason}.")))
+fn or_gap<T: Default>(result: Result<T, String>, description: &str, gaps: &mut Vec<String>) -> T {
+    result
+        .map_err(|reason| gaps.push(format!("{description} are missing: {reason}.")))
         .unwrap_or_default()
 }
 
 /// Awaits a server's response. Returns an empty value if there is no such server.
-async fn answer<T: Default>(
-    asking: Option<impl Future<Output = Result<T, ServiceError>>>,
+async fn await_response<T: Default>(
+    request: Option<impl Future<Output = Result<T, ServiceError>>>,
 ) -> Result<T, String> {
-    let Some(asking) = asking else { return Ok(T::default()) };
-    match timeout(WAIT_TIMEOUT, asking).await {
+    let Some(request) = request else { return Ok(T::default()) };
+    match timeout(WAIT_TIMEOUT, request).await {
         // The worker's address has a default, and most clusters have no worker.
-        Ok(Err(ServiceError::Away {
+        Ok(Err(ServiceError::Unavailable {
             kind: ServiceKind::Connect,
             source: HttpError::Connect { .. },
         })) => Ok(T::default()),
-        Ok(answer) => answer.map_err(|error| error.to_string()),
+        Ok(response) => response.map_err(|error| error.to_string()),
         Err(_) => Err("the server did not respond in time".to_owned()),
     }
 }
 
 /// Returns all connectors, with the active topics of those whose configuration lists no topics.
 async fn connectors(service: &Service) -> Result<Vec<(Connector, Vec<String>)>, ServiceError> {
-    let mut asking = Vec::new();
+    let mut requests = Vec::new();
     for connector in connect::connectors(service).await? {
-        asking.push(async move {
-            let used = connect::used_topics(service, &connector).await;
+        requests.push(async move {
+            let used = connect::active_topics(service, &connector).await;
             (connector, used)
         });
     }
-    Ok(stream::iter(asking).buffered(REQUESTS_MAX).collect().await)
+    Ok(stream::iter(requests).buffered(REQUESTS_MAX).collect().await)
 }

@@ -5,7 +5,7 @@ use ottla_client::TopicPartition;
 
 use super::{Neighbor, NeighborKind};
 use crate::services::connect::FailedRecords;
-use crate::services::sql::PassedOver;
+use crate::services::sql::SkippedRecord;
 
 /// The status of a record for one reader.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -13,12 +13,12 @@ pub enum RecordStatus {
     /// The reader has committed an offset past the record. Its latest commit was at
     /// `committed_at_ms`.
     Read { committed_at_ms: Option<i64> },
-    /// The reader has `before` records to read first, which takes `in_ms` at its rate.
-    Waits { before: i64, in_ms: Option<i64> },
+    /// The reader has `before` records to read first, which takes `eta_ms` at its rate.
+    Pending { before: i64, eta_ms: Option<i64> },
     /// A sink failed on the record, or on a batch that contains it.
     Failed { cause: String, is_single_record: bool },
     /// A query skipped the record.
-    PassedOver { reason: String },
+    Skipped { reason: String },
     /// The reader has no committed offset in the record's partition.
     Unknown,
 }
@@ -26,33 +26,33 @@ pub enum RecordStatus {
 impl Neighbor {
     /// Returns the status of a record for this reader.
     #[must_use]
-    pub fn fate(
+    pub fn record_status(
         &self,
         partition: &TopicPartition,
         offset: i64,
-        passed: &[PassedOver],
+        skipped: &[SkippedRecord],
     ) -> RecordStatus {
-        let has_it = |records: &FailedRecords| {
+        let contains_record = |records: &FailedRecords| {
             *records.topic == *partition.topic
                 && records.partition == partition.partition
                 && records.offsets.contains(&offset)
         };
-        if let Some(failure) = self.failures.iter().find(|one| one.records.iter().any(has_it)) {
+        if let Some(failure) = self.failures.iter().find(|item| item.records.iter().any(contains_record)) {
             return RecordStatus::Failed {
                 cause: failure.cause.clone(),
-                is_single_record: failure.is_of_one_record(),
+                is_single_record: failure.is_single_record(),
             };
         }
-        let is_it = |entry: &&PassedOver| {
+        let is_match = |entry: &&SkippedRecord| {
             self.kind == NeighborKind::Query
                 && entry.query == self.name
-                && entry.record.as_ref().is_some_and(|(key, at)| key == partition && *at == offset)
+                && entry.record.as_ref().is_some_and(|(key, record_offset)| key == partition && *record_offset == offset)
         };
-        if let Some(entry) = passed.iter().find(is_it) {
-            return RecordStatus::PassedOver { reason: entry.reason.clone() };
+        if let Some(entry) = skipped.iter().find(is_match) {
+            return RecordStatus::Skipped { reason: entry.reason.clone() };
         }
         let position = self.positions.iter().find(|position| position.partition == *partition);
-        let Some((position, committed)) = position.and_then(|one| Some((one, one.committed?)))
+        let Some((position, committed)) = position.and_then(|item| Some((item, item.committed?)))
         else {
             return RecordStatus::Unknown;
         };
@@ -62,7 +62,7 @@ impl Neighbor {
         let before =
             (offset - committed.max(position.log.as_ref().map_or(0, |log| log.start))).max(0);
         let rate = position.read_rate.filter(|rate| *rate > 0.0 && !self.has_failed);
-        RecordStatus::Waits {
+        RecordStatus::Pending {
             before,
             in_ms: rate.map(|rate| (before as f64 / rate * 1000.0) as i64),
         }
@@ -76,8 +76,8 @@ mod tests {
     use crate::services::connect::Failure;
 
     #[test]
-    fn records_are_read_wait_or_have_failed() {
-        let [zero, one] = [0, 1].map(|partition| TopicPartition::new("t", partition));
+    fn record_status_is_read_pending_or_failed() {
+        let [zero, item] = [0, 1].map(|partition| TopicPartition::new("t", partition));
         let position =
             Position { committed: Some(10), read_rate: Some(2.0), ..Position::new(zero.clone()) };
         let records = vec![FailedRecords { topic: "t".to_owned(), partition: 0, offsets: 12..=13 }];
@@ -87,16 +87,16 @@ mod tests {
             ..Neighbor::new(NeighborKind::Query, "Q", "")
         };
         let record = Some((zero.clone(), 3));
-        let passed =
-            [PassedOver { query: "Q".to_owned(), time_ms: 0, reason: "bad".to_owned(), record }];
+        let skipped =
+            [SkippedRecord { query: "Q".to_owned(), time_ms: 0, reason: "bad".to_owned(), record }];
         let expected = [
-            RecordStatus::PassedOver { reason: "bad".to_owned() },
+            RecordStatus::Skipped { reason: "bad".to_owned() },
             RecordStatus::Read { committed_at_ms: None },
-            RecordStatus::Waits { before: 0, in_ms: Some(0) },
+            RecordStatus::Pending { before: 0, in_ms: Some(0) },
             RecordStatus::Failed { cause: "no".to_owned(), is_single_record: false },
-            RecordStatus::Waits { before: 4, in_ms: Some(2000) },
+            RecordStatus::Pending { before: 4, in_ms: Some(2000) },
         ];
-        assert_eq!([3, 9, 10, 13, 14].map(|offset| reader.fate(&zero, offset, &passed)), expected);
-        assert_eq!(reader.fate(&one, 12, &passed), RecordStatus::Unknown);
+        assert_eq!([3, 9, 10, 13, 14].map(|offset| reader.record_status(&zero, offset, &skipped)), expected);
+        assert_eq!(reader.record_status(&item, 12, &skipped), RecordStatus::Unknown);
     }
 }

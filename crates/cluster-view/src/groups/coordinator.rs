@@ -14,13 +14,13 @@ use ottla_client::{ApiError, Cluster, Error, ErrorCode, Target, TopicPartition};
 
 use super::group::{Group, GroupKind, Position};
 use super::members;
-use crate::timeouts::{WAIT_TIMEOUT, within};
+use crate::timeouts::{WAIT_TIMEOUT, with_timeout};
 
 /// Maximum groups per request, small enough for a busy broker to describe before the timeout.
 const BATCH_MAX: usize = 250;
 /// The OffsetFetch versions that accept multiple groups (KIP-709) and identify topics by name.
-const SEVERAL_GROUPS_FROM: i16 = 8;
-const NAMES_UP_TO: i16 = 9;
+const BATCHED_FETCH_MIN_VERSION: i16 = 8;
+const TOPIC_NAMES_MAX_VERSION: i16 = 9;
 
 /// Groups of one coordinator that are requested together.
 pub(super) struct Batch<'a> {
@@ -36,14 +36,14 @@ pub(super) async fn groups(
     broker: i32,
     only: Option<&str>,
 ) -> Result<Vec<Group>, Error> {
-    let mut listed = within("ListGroups", list(cluster, broker)).await?;
+    let mut listed = with_timeout("ListGroups", list(cluster, broker)).await?;
     listed.retain(|group| only.is_none_or(|id| group.group_id == id));
     let mut groups = Vec::new();
     for listed in listed.chunks(BATCH_MAX) {
         let by_id =
             listed.iter().map(|group| (group.group_id.clone(), from_listing(group, broker)));
         let batch = Batch { cluster, broker, groups: by_id.collect() };
-        groups.extend(within("DescribeGroups", batch.describe()).await?);
+        groups.extend(with_timeout("DescribeGroups", batch.describe()).await?);
     }
     Ok(groups)
 }
@@ -55,7 +55,7 @@ async fn list(cluster: &Cluster, broker: i32) -> Result<Vec<ListedGroup>, Error>
         match ApiError::check(response.error_code, None) {
             Ok(()) => return Ok(response.groups),
             // A coordinator loads its groups after a restart or an election.
-            Err(refusal) => retry.again(refusal.into()).await?,
+            Err(error) => retry.again(error.into()).await?,
         }
     }
 }
@@ -73,19 +73,19 @@ fn from_listing(listed: &ListedGroup, coordinator: i32) -> Group {
 
 impl Batch<'_> {
     async fn describe(mut self) -> Result<Vec<Group>, Error> {
-        members::of_classic_groups(&mut self).await?;
-        members::of_consumer_groups(&mut self).await?;
-        members::of_share_groups(&mut self).await?;
-        members::of_streams_groups(&mut self).await?;
+        members::describe_classic_groups(&mut self).await?;
+        members::describe_consumer_groups(&mut self).await?;
+        members::describe_share_groups(&mut self).await?;
+        members::describe_streams_groups(&mut self).await?;
         self.fetch_committed_offsets().await?;
         self.fetch_start_offsets().await?;
         Ok(self.groups.into_values().map(with_assignments).collect())
     }
 
-    pub(super) fn ids(&self, is_wanted: fn(&Group) -> bool) -> Vec<String> {
+    pub(super) fn ids(&self, is_selected: fn(&Group) -> bool) -> Vec<String> {
         self.groups
             .values()
-            .filter(|group| is_wanted(group))
+            .filter(|group| is_selected(group))
             .map(|group| group.id.clone())
             .collect()
     }
@@ -96,7 +96,7 @@ impl Batch<'_> {
 
     /// Returns the group that a response refers to. If the response is an error, records the error
     /// in the group and returns `None`.
-    pub(super) fn answered(
+    pub(super) fn group_for_response(
         &mut self,
         id: &str,
         code: i16,
@@ -106,9 +106,9 @@ impl Batch<'_> {
         match ApiError::check(code, message) {
             Ok(()) => Some(group),
             // It was deleted after it was listed.
-            Err(refusal) if refusal.code == ErrorCode::GroupIdNotFound => None,
-            Err(refusal) => {
-                group.refusal = Some(refusal);
+            Err(error) if error.code == ErrorCode::GroupIdNotFound => None,
+            Err(error) => {
+                group.error = Some(error);
                 None
             }
         }
@@ -118,13 +118,13 @@ impl Batch<'_> {
     async fn fetch_committed_offsets(&mut self) -> Result<(), Error> {
         let ids = self.ids(|group| group.kind != GroupKind::Share && group.history.is_none());
         let target = Target::Node(self.broker);
-        let versions = 2..=NAMES_UP_TO;
+        let versions = 2..=TOPIC_NAMES_MAX_VERSION;
         let mut rest = ids.as_slice();
         while let Some((first, others)) = rest.split_first() {
             let build = |version| offset_fetch(version, rest);
             let (response, version) =
                 self.cluster.attempt(&target, &versions, &build, None).await?;
-            if version < SEVERAL_GROUPS_FROM {
+            if version < BATCHED_FETCH_MIN_VERSION {
                 self.add_offsets(first, response, version);
                 rest = others;
                 continue;
@@ -151,7 +151,7 @@ impl Batch<'_> {
                     })
                 }))
             }
-            Err(error) => group.refusal = error.code().map(ApiError::new),
+            Err(error) => group.error = error.code().map(ApiError::new),
         }
     }
 
@@ -167,22 +167,22 @@ impl Batch<'_> {
             return Ok(());
         }
         let request = DescribeShareGroupOffsetsRequest { groups, ..Default::default() };
-        for answer in self.cluster.call(self.broker, &request).await?.groups {
+        for response in self.cluster.call(self.broker, &request).await?.groups {
             let Some(group) =
-                self.answered(&answer.group_id, answer.error_code, answer.error_message)
+                self.group_for_response(&response.group_id, response.error_code, response.error_message)
             else {
                 continue;
             };
-            for topic in answer.topics {
+            for topic in response.topics {
                 let name: Arc<str> = topic.topic_name.into();
-                let begun = topic
+                let started = topic
                     .partitions
                     .iter()
-                    .filter(|one| one.error_code == 0 && one.start_offset >= 0);
-                group.positions.extend(begun.map(|one| Position {
-                    committed: Some(one.start_offset),
-                    unfinished: Some(one.lag).filter(|lag| *lag >= 0),
-                    ..Position::new(TopicPartition::new(Arc::clone(&name), one.partition_index))
+                    .filter(|item| item.error_code == 0 && item.start_offset >= 0);
+                group.positions.extend(started.map(|item| Position {
+                    committed: Some(item.start_offset),
+                    unfinished: Some(item.lag).filter(|lag| *lag >= 0),
+                    ..Position::new(TopicPartition::new(Arc::clone(&name), item.partition_index))
                 }));
             }
         }
@@ -195,7 +195,7 @@ impl Batch<'_> {
 fn offset_fetch(version: i16, ids: &[String]) -> OffsetFetchRequest {
     let mut requests = ids.iter().map(|id| fetch_offsets(version, id, None, false));
     let mut request = requests.next().unwrap_or_default();
-    if version >= SEVERAL_GROUPS_FROM {
+    if version >= BATCHED_FETCH_MIN_VERSION {
         request.groups.extend(requests.flat_map(|other| other.groups));
     }
     request

@@ -5,11 +5,11 @@ use std::ops::Range;
 use ottla_client::wire::group_explanation::Rebalance;
 use ottla_client::{ApiError, TopicPartition};
 
-use crate::rights::Rights;
+use crate::rights::AuthorizedOperations;
 
 /// Minimum difference between the read and write rates, as a fraction of the write rate, to count
 /// as a trend. The two rates are sampled at different times.
-const TREND_SHARE_MIN: f64 = 0.1;
+const TREND_FRACTION_MIN: f64 = 0.1;
 /// Lag, in seconds of writes, that is normal for a group that keeps up, because offsets are
 /// committed only periodically.
 const COMMIT_INTERVAL_MAX_SECONDS: f64 = 30.0;
@@ -41,9 +41,9 @@ pub struct Group {
     pub positions: Vec<Position>,
     /// `None` on Apache Kafka brokers.
     pub history: Option<History>,
-    pub rights: Rights,
+    pub authorized_operations: AuthorizedOperations,
     /// The reason why members or offsets are missing.
-    pub refusal: Option<ApiError>,
+    pub error: Option<ApiError>,
 }
 
 /// A member of a group.
@@ -112,7 +112,7 @@ impl GroupKind {
 
     /// Returns the `ottla` subcommand for this group type.
     #[must_use]
-    pub fn verb(self) -> &'static str {
+    pub fn subcommand(self) -> &'static str {
         match self {
             Self::Classic | Self::Consumer => "consumer-groups",
             Self::Share => "share-groups",
@@ -135,8 +135,8 @@ impl Group {
             members: Vec::new(),
             positions: Vec::new(),
             history: None,
-            rights: Rights(None),
-            refusal: None,
+            authorized_operations: AuthorizedOperations(None),
+            error: None,
         }
     }
 
@@ -155,7 +155,7 @@ impl Group {
     /// Returns the number of partitions that have a committed offset but unknown lag.
     #[must_use]
     pub fn unknown_lags(&self) -> usize {
-        self.positions.iter().filter(|one| one.committed.is_some() && one.lag().is_none()).count()
+        self.positions.iter().filter(|position| position.committed.is_some() && position.lag().is_none()).count()
     }
 
     /// Returns the records read per second.
@@ -169,7 +169,7 @@ impl Group {
 
     #[must_use]
     pub fn trend(&self) -> Option<Trend> {
-        Trend::of(&self.positions)
+        Trend::from_positions(&self.positions)
     }
 
     /// Returns the earliest time at which one of the group's offsets can expire.
@@ -233,14 +233,14 @@ impl Position {
 
 impl Trend {
     /// Returns the combined trend of `positions`, or `None` if the brokers do not report rates.
-    pub fn of<'a>(positions: impl IntoIterator<Item = &'a Position>) -> Option<Self> {
-        let known = |one: &Position| Some((one.lag()? as f64, one.read_rate?, one.write_rate?));
-        let sum = |sum: (f64, f64, f64), one: (f64, f64, f64)| {
-            (sum.0 + one.0, sum.1 + one.1, sum.2 + one.2)
+    pub fn from_positions<'a>(positions: impl IntoIterator<Item = &'a Position>) -> Option<Self> {
+        let known = |position: &Position| Some((position.lag()? as f64, position.read_rate?, position.write_rate?));
+        let sum = |sum: (f64, f64, f64), position: (f64, f64, f64)| {
+            (sum.0 + position.0, sum.1 + position.1, sum.2 + position.2)
         };
         let (lag, read, written) = positions.into_iter().filter_map(known).reduce(sum)?;
         let growth = written - read;
-        let noise = written * TREND_SHARE_MIN;
+        let noise = written * TREND_FRACTION_MIN;
         Some(if lag <= written.min(read) * COMMIT_INTERVAL_MAX_SECONDS {
             Self::KeepingUp
         } else if growth > noise {
@@ -268,9 +268,9 @@ mod tests {
     }
 
     #[test]
-    fn lag_counts_records_that_are_still_there() {
+    fn lag_excludes_deleted_records() {
         let positions = [position(40, 0..100), position(10, 70..100), position(120, 0..100)];
-        let figures = positions.each_ref().map(|one| (one.lag(), one.missed()));
+        let figures = positions.each_ref().map(|position| (position.lag(), position.missed()));
         assert_eq!(figures, [(Some(60), 0), (Some(30), 60), (Some(0), 0)]);
         let mut group = Group::new("g".to_owned(), GroupKind::Classic);
         assert_eq!(group.lag(), None);
@@ -282,7 +282,7 @@ mod tests {
     #[test]
     fn trend_ignores_the_time_between_commits_and_small_differences() {
         let trend = |lag, read, written| {
-            Trend::of(&[Position {
+            Trend::from_positions(&[Position {
                 read_rate: Some(read),
                 write_rate: Some(written),
                 ..position(0, 0..lag)
@@ -294,6 +294,6 @@ mod tests {
         assert_eq!(trend(50_000, 150.0, 100.0), Some(Trend::CatchingUp(50.0)));
         assert_eq!(trend(7, 0.0, 0.0), Some(Trend::Stalled));
         assert_eq!(trend(0, 0.0, 0.0), Some(Trend::KeepingUp));
-        assert_eq!(Trend::of(&[position(0, 0..9)]), None);
+        assert_eq!(Trend::from_positions(&[position(0, 0..9)]), None);
     }
 }

@@ -10,7 +10,7 @@ use ottla_client::cluster::Topics;
 use ottla_client::{Admin, TopicPartition};
 
 use super::group::{Group, Position};
-use crate::timeouts::{list_offsets, within};
+use crate::timeouts::{list_offsets, with_timeout};
 use crate::{topics, traffic};
 
 /// Bounds of the search for a record's age: one second to thirty years.
@@ -20,18 +20,18 @@ const AGE_MS_MAX: f64 = 1e12;
 const SEARCH_STEPS: usize = 10;
 
 /// Fills in the log offsets and write rates of the groups' positions.
-pub(super) async fn add_to(admin: &Admin, groups: &mut [Group]) {
+pub(super) async fn add_log_offsets(admin: &Admin, groups: &mut [Group]) {
     let positions = groups.iter().flat_map(|group| &group.positions);
     let partitions: BTreeSet<_> = positions.map(|position| position.partition.clone()).collect();
     let partitions: Vec<_> = partitions.into_iter().collect();
     let mut names: Vec<&str> = partitions.iter().map(|partition| &*partition.topic).collect();
     names.dedup();
     let named = Topics::Named { names: &names, create: false };
-    if names.is_empty() || within("Metadata", admin.cluster().refresh(named)).await.is_err() {
+    if names.is_empty() || with_timeout("Metadata", admin.cluster().refresh(named)).await.is_err() {
         return;
     }
     let (logs, rates) =
-        join(topics::offsets_in_time(admin, &partitions), traffic::rates(admin, &partitions)).await;
+        join(topics::offsets_with_timeout(admin, &partitions), traffic::rates(admin, &partitions)).await;
     for position in groups.iter_mut().flat_map(|group| &mut group.positions) {
         position.log = logs.get(&position.partition).cloned();
         position.write_rate = rates.get(&position.partition).map(|rates| rates.records_in);
@@ -57,9 +57,9 @@ pub(crate) async fn offsets_at(
 ///
 /// The age is found by a binary search over timestamps, for all partitions at once. This transfers
 /// no records, needs no Read permission, and works with any broker.
-pub async fn waiting_times(admin: &Admin, positions: &[Position]) -> HashMap<TopicPartition, i64> {
+pub async fn time_lags(admin: &Admin, positions: &[Position]) -> HashMap<TopicPartition, i64> {
     let now_ms = admin.cluster().now_ms();
-    let mut searches: HashMap<_, _> = positions.iter().filter_map(Search::of).collect();
+    let mut searches: HashMap<_, _> = positions.iter().filter_map(AgeSearch::for_position).collect();
     let mut ages = HashMap::new();
     for _ in 0..SEARCH_STEPS {
         let times = searches
@@ -84,29 +84,29 @@ pub async fn waiting_times(admin: &Admin, positions: &[Position]) -> HashMap<Top
 }
 
 /// Lower and upper bounds on the age of the record at an offset.
-struct Search {
+struct AgeSearch {
     offset: i64,
-    least_ms: f64,
-    most_ms: f64,
+    min_ms: f64,
+    max_ms: f64,
 }
 
-impl Search {
-    fn of(position: &Position) -> Option<(TopicPartition, Self)> {
+impl AgeSearch {
+    fn for_position(position: &Position) -> Option<(TopicPartition, Self)> {
         let offset = position.committed?.max(position.log.as_ref()?.start);
-        let search = Self { offset, least_ms: AGE_MS_MIN, most_ms: AGE_MS_MAX };
+        let search = Self { offset, min_ms: AGE_MS_MIN, max_ms: AGE_MS_MAX };
         (position.lag()? > 0).then(|| (position.partition.clone(), search))
     }
 
     fn guess_ms(&self) -> f64 {
-        (self.least_ms * self.most_ms).sqrt()
+        (self.min_ms * self.max_ms).sqrt()
     }
 
     /// Narrows the bounds, given the offset of the first record that is no older than the guess.
     fn narrow(&mut self, found: i64) {
         if (0..self.offset).contains(&found) {
-            self.most_ms = self.guess_ms();
+            self.max_ms = self.guess_ms();
         } else {
-            self.least_ms = self.guess_ms();
+            self.min_ms = self.guess_ms();
         }
     }
 }
@@ -121,7 +121,7 @@ mod tests {
         const END: i64 = 1_000_000_000_000;
         for age_ms in [5_000, 400_000, 90_000_000] {
             let mut search =
-                Search { offset: END - age_ms, least_ms: AGE_MS_MIN, most_ms: AGE_MS_MAX };
+                AgeSearch { offset: END - age_ms, min_ms: AGE_MS_MIN, max_ms: AGE_MS_MAX };
             for _ in 0..SEARCH_STEPS {
                 search.narrow(END - search.guess_ms() as i64);
             }

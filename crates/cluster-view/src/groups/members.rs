@@ -15,21 +15,21 @@ use ottla_client_core::members::assignment;
 
 use super::coordinator::Batch;
 use super::group::{Group, GroupKind, History, Member, Position};
-use crate::rights::Rights;
+use crate::rights::AuthorizedOperations;
 
 /// The first version of DescribeGroups with authorized operations.
-const OPERATIONS_FROM: i16 = 3;
+const AUTHORIZED_OPERATIONS_MIN_VERSION: i16 = 3;
 
 /// Describes classic groups. Also fetches the `GroupExplanation` of streams groups, because their
 /// own API does not carry it.
-pub(super) async fn of_classic_groups(batch: &mut Batch<'_>) -> Result<(), Error> {
+pub(super) async fn describe_classic_groups(batch: &mut Batch<'_>) -> Result<(), Error> {
     let ids = batch.ids(|group| matches!(group.kind, GroupKind::Classic | GroupKind::Streams));
     if ids.is_empty() {
         return Ok(());
     }
     let build = |version| DescribeGroupsRequest {
         groups: ids.clone(),
-        include_authorized_operations: version >= OPERATIONS_FROM,
+        include_authorized_operations: version >= AUTHORIZED_OPERATIONS_MIN_VERSION,
         unknown_tagged_fields: if DescribeGroupsRequest::is_flexible(version) {
             vec![GroupExplanation::question()]
         } else {
@@ -38,20 +38,20 @@ pub(super) async fn of_classic_groups(batch: &mut Batch<'_>) -> Result<(), Error
     };
     let target = Target::Node(batch.broker);
     let versions = DescribeGroupsRequest::VERSIONS;
-    for answer in batch.cluster.attempt(&target, &versions, &build, None).await?.0.groups {
-        if let Some(group) = batch.group(&answer.group_id) {
-            explain(group, &answer.unknown_tagged_fields);
+    for response in batch.cluster.attempt(&target, &versions, &build, None).await?.0.groups {
+        if let Some(group) = batch.group(&response.group_id) {
+            apply_explanation(group, &response.unknown_tagged_fields);
         }
-        let group = batch.answered(&answer.group_id, answer.error_code, answer.error_message);
+        let group = batch.group_for_response(&response.group_id, response.error_code, response.error_message);
         let Some(group) = group.filter(|group| group.kind == GroupKind::Classic) else { continue };
-        describe(group, answer.group_state, answer.protocol_data, answer.authorized_operations);
-        let is_of_consumers = answer.protocol_type == "consumer";
-        group.members.extend(answer.members.into_iter().map(|member| Member {
+        describe(group, response.group_state, response.protocol_data, response.authorized_operations);
+        let is_consumer_protocol = response.protocol_type == "consumer";
+        group.members.extend(response.members.into_iter().map(|member| Member {
             id: member.member_id,
             instance_id: member.group_instance_id,
             client_id: member.client_id,
             host: member.client_host,
-            partitions: if is_of_consumers {
+            partitions: if is_consumer_protocol {
                 assignment(&member.member_assignment).unwrap_or_default()
             } else {
                 Vec::new()
@@ -61,7 +61,7 @@ pub(super) async fn of_classic_groups(batch: &mut Batch<'_>) -> Result<(), Error
     Ok(())
 }
 
-pub(super) async fn of_consumer_groups(batch: &mut Batch<'_>) -> Result<(), Error> {
+pub(super) async fn describe_consumer_groups(batch: &mut Batch<'_>) -> Result<(), Error> {
     let request = ConsumerGroupDescribeRequest {
         group_ids: batch.ids(|group| group.kind == GroupKind::Consumer),
         include_authorized_operations: true,
@@ -70,14 +70,14 @@ pub(super) async fn of_consumer_groups(batch: &mut Batch<'_>) -> Result<(), Erro
     if request.group_ids.is_empty() {
         return Ok(());
     }
-    for answer in batch.cluster.call(batch.broker, &request).await?.groups {
-        let Some(group) = batch.answered(&answer.group_id, answer.error_code, answer.error_message)
+    for response in batch.cluster.call(batch.broker, &request).await?.groups {
+        let Some(group) = batch.group_for_response(&response.group_id, response.error_code, response.error_message)
         else {
             continue;
         };
-        explain(group, &answer.unknown_tagged_fields);
-        describe(group, answer.group_state, answer.assignor_name, answer.authorized_operations);
-        group.members.extend(answer.members.into_iter().map(|member| Member {
+        apply_explanation(group, &response.unknown_tagged_fields);
+        describe(group, response.group_state, response.assignor_name, response.authorized_operations);
+        group.members.extend(response.members.into_iter().map(|member| Member {
             id: member.member_id,
             instance_id: member.instance_id,
             client_id: member.client_id,
@@ -90,7 +90,7 @@ pub(super) async fn of_consumer_groups(batch: &mut Batch<'_>) -> Result<(), Erro
     Ok(())
 }
 
-pub(super) async fn of_share_groups(batch: &mut Batch<'_>) -> Result<(), Error> {
+pub(super) async fn describe_share_groups(batch: &mut Batch<'_>) -> Result<(), Error> {
     let request = ShareGroupDescribeRequest {
         group_ids: batch.ids(|group| group.kind == GroupKind::Share),
         include_authorized_operations: true,
@@ -99,13 +99,13 @@ pub(super) async fn of_share_groups(batch: &mut Batch<'_>) -> Result<(), Error> 
     if request.group_ids.is_empty() {
         return Ok(());
     }
-    for answer in batch.cluster.call(batch.broker, &request).await?.groups {
-        let Some(group) = batch.answered(&answer.group_id, answer.error_code, answer.error_message)
+    for response in batch.cluster.call(batch.broker, &request).await?.groups {
+        let Some(group) = batch.group_for_response(&response.group_id, response.error_code, response.error_message)
         else {
             continue;
         };
-        describe(group, answer.group_state, answer.assignor_name, answer.authorized_operations);
-        group.members.extend(answer.members.into_iter().map(|member| Member {
+        describe(group, response.group_state, response.assignor_name, response.authorized_operations);
+        group.members.extend(response.members.into_iter().map(|member| Member {
             id: member.member_id,
             instance_id: None,
             client_id: member.client_id,
@@ -118,7 +118,7 @@ pub(super) async fn of_share_groups(batch: &mut Batch<'_>) -> Result<(), Error> 
     Ok(())
 }
 
-pub(super) async fn of_streams_groups(batch: &mut Batch<'_>) -> Result<(), Error> {
+pub(super) async fn describe_streams_groups(batch: &mut Batch<'_>) -> Result<(), Error> {
     let request = StreamsGroupDescribeRequest {
         group_ids: batch.ids(|group| group.kind == GroupKind::Streams),
         include_authorized_operations: true,
@@ -127,16 +127,16 @@ pub(super) async fn of_streams_groups(batch: &mut Batch<'_>) -> Result<(), Error
     if request.group_ids.is_empty() {
         return Ok(());
     }
-    for answer in batch.cluster.call(batch.broker, &request).await?.groups {
-        let Some(group) = batch.answered(&answer.group_id, answer.error_code, answer.error_message)
+    for response in batch.cluster.call(batch.broker, &request).await?.groups {
+        let Some(group) = batch.group_for_response(&response.group_id, response.error_code, response.error_message)
         else {
             continue;
         };
-        let assignor = answer.assignor_name.unwrap_or_default();
-        describe(group, answer.group_state, assignor, answer.authorized_operations);
+        let assignor = response.assignor_name.unwrap_or_default();
+        describe(group, response.group_state, assignor, response.authorized_operations);
         let topology =
-            answer.topology.and_then(|topology| topology.subtopologies).unwrap_or_default();
-        group.members.extend(answer.members.into_iter().map(|member| Member {
+            response.topology.and_then(|topology| topology.subtopologies).unwrap_or_default();
+        group.members.extend(response.members.into_iter().map(|member| Member {
             id: member.member_id,
             instance_id: member.instance_id,
             client_id: member.client_id,
@@ -150,24 +150,24 @@ pub(super) async fn of_streams_groups(batch: &mut Batch<'_>) -> Result<(), Error
 fn describe(group: &mut Group, state: String, assignor: String, operations: i32) {
     group.state = state;
     group.assignor = assignor;
-    group.rights = Rights(Some(operations).filter(|bits| *bits >= 0));
+    group.authorized_operations = AuthorizedOperations(Some(operations).filter(|bits| *bits >= 0));
 }
 
 /// Copies history and offsets from a `GroupExplanation`. A malformed explanation is ignored.
-fn explain(group: &mut Group, fields: &[RawTaggedField]) {
+fn apply_explanation(group: &mut Group, fields: &[RawTaggedField]) {
     let Ok(Some(explanation)) = GroupExplanation::find(fields) else { return };
     let since_ms = explanation.known_since_ms;
     let rebalances = explanation.rebalances;
     group.history = Some(History { since_ms, rebalances });
     for topic in explanation.topics {
         let name: Arc<str> = topic.name.into();
-        group.positions.extend(topic.offsets.iter().filter(|one| one.offset >= 0).map(|one| {
+        group.positions.extend(topic.offsets.iter().filter(|item| item.offset >= 0).map(|item| {
             Position {
-                committed: Some(one.offset),
-                committed_at_ms: Some(one.committed_at_ms),
-                expires_at_ms: Some(one.expires_at_ms).filter(|at| *at >= 0),
-                read_rate: Some(one.rate_millis as f64 / 1e3),
-                ..Position::new(TopicPartition::new(Arc::clone(&name), one.partition))
+                committed: Some(item.offset),
+                committed_at_ms: Some(item.committed_at_ms),
+                expires_at_ms: Some(item.expires_at_ms).filter(|time_ms| *time_ms >= 0),
+                read_rate: Some(item.rate_millis as f64 / 1e3),
+                ..Position::new(TopicPartition::new(Arc::clone(&name), item.partition))
             }
         }));
     }

@@ -7,12 +7,12 @@ use ottla_client::admin::OffsetAndMetadata;
 use ottla_client::{Admin, ApiError, Error, ErrorCode, PerItem, TopicPartition};
 
 use super::group::{Group, GroupKind, Position};
-use super::logs::{add_to, offsets_at};
+use super::logs::{add_log_offsets, offsets_at};
 use crate::records::epoch_ms;
 
 /// The target of an offset reset.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Place {
+pub enum ResetTarget {
     Oldest,
     Newest,
     /// The first record at or after this timestamp, in milliseconds since the epoch.
@@ -21,20 +21,20 @@ pub enum Place {
     Offset(i64),
 }
 
-impl Place {
+impl ResetTarget {
     /// Parses an ISO 8601 time as a reset target. The time is in UTC unless it has a UTC offset.
     #[must_use]
-    pub fn at(time: &str) -> Option<Self> {
+    pub fn parse_time(time: &str) -> Option<Self> {
         epoch_ms(time.trim()).map(Self::Time)
     }
 }
 
 /// New offsets, and their effect.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Plan {
+pub struct ResetPlan {
     pub offsets: Vec<(TopicPartition, i64)>,
     /// Number of records that will be reprocessed.
-    pub again: i64,
+    pub reprocessed: i64,
     /// Number of records that will be skipped.
     pub skipped: i64,
 }
@@ -55,7 +55,7 @@ pub async fn scope(admin: &Admin, group: &Group, topic: Option<&str>) -> Vec<Pos
         positions: unread.map(Position::new).collect(),
         ..Group::new(String::new(), group.kind)
     }];
-    add_to(admin, &mut unread).await;
+    add_log_offsets(admin, &mut unread).await;
     positions.append(&mut unread[0].positions);
     positions.sort_by(|left, right| left.partition.cmp(&right.partition));
     positions
@@ -65,9 +65,9 @@ pub async fn scope(admin: &Admin, group: &Group, topic: Option<&str>) -> Vec<Pos
 ///
 /// # Errors
 /// Fails if any partition leader does not respond, because a partial reset would be surprising.
-pub async fn plan(admin: &Admin, positions: &[Position], place: Place) -> Result<Plan, Error> {
-    let found = match place {
-        Place::Time(time_ms) => {
+pub async fn plan(admin: &Admin, positions: &[Position], target: ResetTarget) -> Result<ResetPlan, Error> {
+    let found = match target {
+        ResetTarget::Time(time_ms) => {
             let queries =
                 positions.iter().map(|position| (position.partition.clone(), time_ms)).collect();
             offsets_at(admin, queries)
@@ -78,22 +78,22 @@ pub async fn plan(admin: &Admin, positions: &[Position], place: Place) -> Result
         }
         _ => HashMap::new(),
     };
-    Ok(plan_with(positions, place, &found)?)
+    Ok(plan_with(positions, target, &found)?)
 }
 
 /// Commits the offsets of a plan.
 ///
 /// # Errors
 /// Fails if the group has members or the user is not authorized.
-pub async fn apply(admin: &Admin, group: &Group, plan: &Plan) -> Result<(), Error> {
+pub async fn apply(admin: &Admin, group: &Group, plan: &ResetPlan) -> Result<(), Error> {
     if group.kind == GroupKind::Share {
-        return all_done(admin.alter_share_group_offsets(&group.id, &plan.offsets).await??);
+        return first_error(admin.alter_share_group_offsets(&group.id, &plan.offsets).await??);
     }
     let commit = |(partition, offset): &(TopicPartition, i64)| {
         (partition.clone(), OffsetAndMetadata { offset: *offset, ..OffsetAndMetadata::default() })
     };
     let commits: Vec<_> = plan.offsets.iter().map(commit).collect();
-    all_done(admin.alter_group_offsets(&group.id, &commits).await?)
+    first_error(admin.alter_group_offsets(&group.id, &commits).await?)
 }
 
 /// Deletes a group's offsets for a topic.
@@ -102,7 +102,7 @@ pub async fn apply(admin: &Admin, group: &Group, plan: &Plan) -> Result<(), Erro
 /// Fails if a member is subscribed to the topic or the user is not authorized.
 pub async fn delete_offsets(admin: &Admin, group: &Group, topic: &str) -> Result<(), Error> {
     if group.kind == GroupKind::Share {
-        return all_done(admin.delete_share_group_offsets(&group.id, &[topic.to_owned()]).await??);
+        return first_error(admin.delete_share_group_offsets(&group.id, &[topic.to_owned()]).await??);
     }
     let partitions: Vec<_> = group
         .positions
@@ -110,39 +110,39 @@ pub async fn delete_offsets(admin: &Admin, group: &Group, topic: &str) -> Result
         .map(|position| position.partition.clone())
         .filter(|partition| *partition.topic == *topic)
         .collect();
-    all_done(admin.delete_group_offsets(&group.id, &partitions).await??)
+    first_error(admin.delete_group_offsets(&group.id, &partitions).await??)
 }
 
-fn all_done<K>(results: PerItem<K, ()>) -> Result<(), Error> {
+fn first_error<K>(results: PerItem<K, ()>) -> Result<(), Error> {
     Ok(results.into_iter().try_for_each(|(_, result)| result)?)
 }
 
-/// Builds the plan. `found` holds the ListOffsets results for [`Place::Time`].
+/// Builds the plan. `found` holds the ListOffsets results for [`ResetTarget::Time`].
 fn plan_with(
     positions: &[Position],
-    place: Place,
+    target: ResetTarget,
     found: &HashMap<TopicPartition, i64>,
-) -> Result<Plan, ApiError> {
-    let mut plan = Plan::default();
+) -> Result<ResetPlan, ApiError> {
+    let mut plan = ResetPlan::default();
     for Position { partition, committed, log, .. } in positions {
-        let unanswered = || ApiError {
+        let no_response = || ApiError {
             code: ErrorCode::LeaderNotAvailable,
             message: Some(format!("the leader of {partition} did not return its offsets")),
         };
-        let Range { start, end } = log.clone().ok_or_else(unanswered)?;
-        let wanted = match place {
-            Place::Oldest => start,
-            Place::Newest => end,
-            Place::Offset(offset) => offset,
+        let Range { start, end } = log.clone().ok_or_else(no_response)?;
+        let requested = match target {
+            ResetTarget::Oldest => start,
+            ResetTarget::Newest => end,
+            ResetTarget::Offset(offset) => offset,
             // There is no record at or after the timestamp.
-            Place::Time(_) => match *found.get(partition).ok_or_else(unanswered)? {
+            ResetTarget::Time(_) => match *found.get(partition).ok_or_else(no_response)? {
                 ..0 => end,
                 offset => offset,
             },
         };
-        let new = wanted.clamp(start, end);
+        let new = requested.clamp(start, end);
         let old = committed.unwrap_or(end).clamp(start, end);
-        plan.again += (old - new).max(0);
+        plan.reprocessed += (old - new).max(0);
         plan.skipped += (new - old).max(0);
         plan.offsets.push((partition.clone(), new));
     }
@@ -163,21 +163,21 @@ mod tests {
         let first = position(0, 50, 10..100);
         let second = position(1, 2, 5..20);
         let found = HashMap::from([(first.partition.clone(), 30), (second.partition.clone(), -1)]);
-        let planned = |place| {
-            let plan = plan_with(&[first.clone(), second.clone()], place, &found).unwrap();
-            (plan.offsets[0].1, plan.offsets[1].1, plan.again, plan.skipped)
+        let planned = |target| {
+            let plan = plan_with(&[first.clone(), second.clone()], target, &found).unwrap();
+            (plan.offsets[0].1, plan.offsets[1].1, plan.reprocessed, plan.skipped)
         };
-        assert_eq!(planned(Place::Oldest), (10, 5, 40, 0));
-        assert_eq!(planned(Place::Newest), (100, 20, 0, 65));
-        assert_eq!(planned(Place::Offset(40)), (40, 20, 10, 15));
-        assert_eq!(planned(Place::Time(0)), (30, 20, 20, 15));
+        assert_eq!(planned(ResetTarget::Oldest), (10, 5, 40, 0));
+        assert_eq!(planned(ResetTarget::Newest), (100, 20, 0, 65));
+        assert_eq!(planned(ResetTarget::Offset(40)), (40, 20, 10, 15));
+        assert_eq!(planned(ResetTarget::Time(0)), (30, 20, 20, 15));
     }
 
     #[test]
-    fn partition_without_an_answer_refuses_the_whole_plan() {
+    fn unavailable_partition_fails_the_whole_plan() {
         let led = position(0, 1, 0..9);
         let lost = Position { log: None, ..position(1, 1, 0..9) };
-        assert!(plan_with(&[led.clone(), lost], Place::Oldest, &HashMap::new()).is_err());
-        assert!(plan_with(&[led], Place::Time(0), &HashMap::new()).is_err());
+        assert!(plan_with(&[led.clone(), lost], ResetTarget::Oldest, &HashMap::new()).is_err());
+        assert!(plan_with(&[led], ResetTarget::Time(0), &HashMap::new()).is_err());
     }
 }

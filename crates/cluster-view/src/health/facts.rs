@@ -10,17 +10,17 @@ use ottla_client::wire::additions::JobFailure;
 use ottla_client::{Error, ErrorCode, ErrorKind, PerItem, TopicPartition};
 
 use crate::activity::Event;
-use crate::figures::{count, counted};
+use crate::figures::{count, pluralize};
 use crate::groups::Group;
 use crate::services::connect::Connector;
 use crate::services::sql::Query;
 use crate::topics::is_internal;
 use crate::traffic::NodeReport;
-use crate::transactions::QuietTransaction;
+use crate::transactions::IdleTransaction;
 
 /// Time without a fetch after which a controller is considered unavailable. Followers fetch twice
 /// per second.
-const VOTER_SILENCE_MS: i64 = 10_000;
+const VOTER_TIMEOUT_MS: i64 = 10_000;
 
 /// Facts about a cluster. If a source did not respond, its fields are empty and it is listed in
 /// [`Facts::gaps`].
@@ -43,11 +43,11 @@ pub struct Facts {
     /// Upcoming retention deletions in partitions where a group has lag.
     pub(super) deletions: HashMap<TopicPartition, Deletion>,
     /// Open transactions whose producers have been idle for a while.
-    pub(super) transactions: Vec<QuietTransaction>,
+    pub(super) transactions: Vec<IdleTransaction>,
     pub connectors: Vec<Connector>,
     pub queries: Vec<Query>,
     /// Records that queries skipped recently, by query ID.
-    pub(super) passed_over: BTreeMap<String, SkippedRecords>,
+    pub(super) skipped_records: BTreeMap<String, SkippedRecords>,
     pub(super) events: Vec<Event>,
     /// Background jobs that keep failing, by name and node.
     pub(super) failing_jobs: BTreeMap<(String, i32), JobFailure>,
@@ -62,7 +62,7 @@ pub struct NodeFacts {
     pub rack: Option<String>,
     pub is_fenced: bool,
     /// The reason why an unfenced broker did not respond.
-    pub silence: Option<String>,
+    pub request_error: Option<String>,
     pub directories: PerItem<String, LogDirDescription>,
     pub report: Option<NodeReport>,
 }
@@ -104,7 +104,7 @@ impl Gap {
     }
 
     /// Converts a request error to a gap.
-    pub(super) fn of(part: impl Display, error: &Error) -> Self {
+    pub(super) fn from_error(part: impl Display, error: &Error) -> Self {
         match error.code() {
             Some(code) if code.name().ends_with("AUTHORIZATION_FAILED") => {
                 Self::limit(part, format_args!("the user lacks a permission ({})", code.name()))
@@ -122,12 +122,12 @@ impl Gap {
 impl NodeFacts {
     #[must_use]
     pub fn is_down(&self) -> bool {
-        self.is_fenced || self.silence.is_some()
+        self.is_fenced || self.request_error.is_some()
     }
 
     /// Returns the free and total bytes of the volume with the least free space.
     #[must_use]
-    pub fn room(&self) -> Option<(i64, i64)> {
+    pub fn disk_space(&self) -> Option<(i64, i64)> {
         let online = self.directories.iter().filter_map(|(_, directory)| directory.as_ref().ok());
         online.filter_map(|directory| directory.usable_bytes.zip(directory.total_bytes)).min()
     }
@@ -139,7 +139,7 @@ impl Facts {
         self.image
             .topics
             .values()
-            .flat_map(|topic| topic.partitions.iter().map(move |one| (topic, one)))
+            .flat_map(|topic| topic.partitions.iter().map(move |item| (topic, item)))
     }
 
     /// Returns the node, topic, partition and group counts as phrases, excluding internal topics.
@@ -147,29 +147,29 @@ impl Facts {
     pub fn summary(&self) -> [String; 4] {
         let topics = self.image.topics.values().filter(|topic| !is_internal(topic)).count();
         let mut all = 0_usize;
-        let mut lacking = 0_usize;
+        let mut under_replicated = 0_usize;
         for (_, partition) in self.partitions().filter(|(topic, _)| !is_internal(topic)) {
             all += 1;
-            lacking += usize::from(
+            under_replicated += usize::from(
                 partition.leader.is_none() || partition.in_sync.len() < partition.replicas.len(),
             );
         }
-        let partitions = match (all, lacking) {
-            (0, _) => counted(all, "partition"),
-            (_, 0) => format!("{} in sync", counted(all, "partition")),
-            _ => format!("{} of {} not in sync", count(lacking), counted(all, "partition")),
+        let partitions = match (all, under_replicated) {
+            (0, _) => pluralize(all, "partition"),
+            (_, 0) => format!("{} in sync", pluralize(all, "partition")),
+            _ => format!("{} of {} not in sync", count(under_replicated), pluralize(all, "partition")),
         };
         [
-            counted(self.nodes.len(), "node"),
-            counted(topics, "topic"),
+            pluralize(self.nodes.len(), "node"),
+            pluralize(topics, "topic"),
             partitions,
-            counted(self.groups.len(), "group"),
+            pluralize(self.groups.len(), "group"),
         ]
     }
 
     /// Returns the number of partitions that a broker leads.
     #[must_use]
-    pub fn led_by(&self, broker: i32) -> usize {
+    pub fn leader_count(&self, broker: i32) -> usize {
         self.partitions().filter(|(_, partition)| partition.leader == Some(broker)).count()
     }
 
@@ -196,13 +196,13 @@ impl Facts {
             quorum.is_some_and(|quorum| quorum.voters.iter().any(|voter| voter.id == id));
         let is_active = quorum.is_some_and(|quorum| quorum.leader_id == id);
         let node = self.nodes.get(&id);
-        let is_silent =
-            node.is_some_and(|node| node.silence.is_some()) || self.absent_voters().contains(&id);
+        let is_unresponsive =
+            node.is_some_and(|node| node.request_error.is_some()) || self.unavailable_voters().contains(&id);
         let is_fenced = node.is_some_and(|node| node.is_fenced);
         let words = [
             (node.is_some_and(|node| node.address.is_some()), "broker"),
             (is_voter, if is_active { "active controller" } else { "controller" }),
-            (is_fenced || is_silent, if is_fenced { "fenced" } else { "no answer" }),
+            (is_fenced || is_unresponsive, if is_fenced { "fenced" } else { "no answer" }),
         ];
         words
             .iter()
@@ -213,17 +213,17 @@ impl Facts {
     }
 
     /// Returns the voters that are not fetching from the active controller.
-    pub(super) fn absent_voters(&self) -> Vec<i32> {
+    pub(super) fn unavailable_voters(&self) -> Vec<i32> {
         let Some(Ok(quorum)) = &self.quorum else { return Vec::new() };
         let followers = quorum.voters.iter().filter(|voter| voter.id != quorum.leader_id);
         let absent = followers
-            .filter(|voter| self.unheard_ms(voter.id).is_none_or(|ms| ms > VOTER_SILENCE_MS));
+            .filter(|voter| self.since_last_fetch_ms(voter.id).is_none_or(|ms| ms > VOTER_TIMEOUT_MS));
         absent.map(|voter| voter.id).collect()
     }
 
     /// Returns the time since the active controller last heard from a node, measured on the
     /// controller's clock.
-    pub(super) fn unheard_ms(&self, id: i32) -> Option<i64> {
+    pub(super) fn since_last_fetch_ms(&self, id: i32) -> Option<i64> {
         let quorum = self.quorum.as_ref()?.as_ref().ok()?;
         let replicas = || quorum.voters.iter().chain(&quorum.observers);
         let latest = replicas().filter_map(|replica| replica.last_fetch_ms).max()?;
@@ -300,7 +300,7 @@ pub(super) mod examples {
     pub(in crate::health) fn lines(facts: &Facts) -> Vec<String> {
         let findings = crate::health::rules::findings(facts).into_iter();
         findings
-            .map(|one| format!("{} {} {}: {}", one.label(), one.subject, one.summary, one.cause))
+            .map(|item| format!("{} {} {}: {}", item.label(), item.subject, item.summary, item.cause))
             .collect()
     }
 }

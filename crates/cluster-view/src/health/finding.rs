@@ -13,11 +13,11 @@ pub enum Urgency {
     /// Clients are failing or blocked.
     Now,
     /// Something is falling behind.
-    Behind,
+    Lagging,
     /// Something will fail or be lost.
     Soon,
     /// Informational; no action is required.
-    Look,
+    Info,
 }
 
 /// The thing that a finding is about.
@@ -44,7 +44,7 @@ pub struct Finding {
     /// Follows the subject: `has failed`.
     pub summary: String,
     pub cause: String,
-    pub stake: String,
+    pub impact: String,
     pub next_step: String,
     /// The record where the problem occurred.
     pub record: Option<(TopicPartition, i64)>,
@@ -55,9 +55,9 @@ impl Urgency {
     pub fn name(self) -> &'static str {
         match self {
             Self::Now => "now",
-            Self::Behind => "behind",
+            Self::Lagging => "behind",
             Self::Soon => "soon",
-            Self::Look => "look",
+            Self::Info => "look",
         }
     }
 }

@@ -15,10 +15,10 @@ use tokio::time::{Instant, sleep, timeout_at};
 
 use super::facts::{Deletion, Facts, Gap, NodeFacts};
 use super::{Sources, servers};
-use crate::figures::counted;
+use crate::figures::pluralize;
 use crate::groups::{self, Group};
-use crate::timeouts::{for_controllers, within};
-use crate::topics::led_partitions;
+use crate::timeouts::{controller_client, with_timeout};
+use crate::topics::online_partitions;
 use crate::traffic::{self, DAY_MS, ReportError};
 use crate::{activity, transactions};
 
@@ -26,7 +26,7 @@ use crate::{activity, transactions};
 const METADATA_TIMEOUT: Duration = Duration::from_secs(4);
 const METADATA_BACKOFF: Duration = Duration::from_millis(250);
 /// A deletion is imminent during the last quarter of the retention time, capped at one day.
-const RETENTION_SHARE: i64 = 4;
+const RETENTION_DIVISOR: i64 = 4;
 const DISKLESS_ENABLE: &str = "ottla.diskless.enable";
 
 /// Gathers facts about a cluster and its services.
@@ -37,40 +37,40 @@ pub(super) async fn facts(admin: &Admin, sources: &Sources<'_>) -> Result<Facts,
         image: Arc::clone(&image),
         ..Facts::default()
     };
-    let [mut facts, mut of_replicas, mut of_groups, mut of_servers] = [(); 4].map(|()| blank());
-    let led = image.topics.values().flat_map(led_partitions).collect();
+    let [mut facts, mut replication_facts, mut group_facts, mut service_facts] = [(); 4].map(|()| blank());
+    let led = image.topics.values().flat_map(online_partitions).collect();
     let (((), (), (), has_workers), open, activity) = join3(
         join4(
             add_nodes(admin, &mut facts),
-            add_replication(admin, &mut of_replicas),
-            add_groups(admin, &mut of_groups),
-            servers::add(admin, sources, &mut of_servers),
+            add_replication(admin, &mut replication_facts),
+            add_groups(admin, &mut group_facts),
+            servers::add(admin, sources, &mut service_facts),
         ),
-        transactions::quiet(admin, led),
+        transactions::find_idle(admin, led),
         activity::activity(admin, &image),
     )
     .await;
-    facts.quorum = of_replicas.quorum;
-    facts.moving = of_replicas.moving;
-    facts.min_in_sync = of_replicas.min_in_sync;
-    facts.diskless = of_replicas.diskless;
-    facts.groups = of_groups.groups;
-    facts.deletions = of_groups.deletions;
-    facts.connectors = of_servers.connectors;
-    facts.queries = of_servers.queries;
-    facts.passed_over = of_servers.passed_over;
-    facts.gaps.extend([of_replicas.gaps, of_groups.gaps, of_servers.gaps].into_iter().flatten());
+    facts.quorum = replication_facts.quorum;
+    facts.moving = replication_facts.moving;
+    facts.min_in_sync = replication_facts.min_in_sync;
+    facts.diskless = replication_facts.diskless;
+    facts.groups = group_facts.groups;
+    facts.deletions = group_facts.deletions;
+    facts.connectors = service_facts.connectors;
+    facts.queries = service_facts.queries;
+    facts.skipped_records = service_facts.skipped_records;
+    facts.gaps.extend([replication_facts.gaps, group_facts.gaps, service_facts.gaps].into_iter().flatten());
     facts.events = activity.events.into_iter().map(|(_, event)| event).collect();
     let (quiet, gap) =
         open.map_or_else(|error| (Vec::new(), Some(error)), |open| (open.transactions, open.gap));
     facts.transactions = quiet;
-    facts.gaps.extend(gap.map(|error| Gap::of("open transactions", &error)));
+    facts.gaps.extend(gap.map(|error| Gap::from_error("open transactions", &error)));
     if let Some(Ok(quorum)) = &facts.quorum {
         for voter in &quorum.voters {
             facts.nodes.entry(voter.id).or_default();
         }
     }
-    servers::note_unasked_workers(&mut facts, has_workers);
+    servers::report_unchecked_workers(&mut facts, has_workers);
     facts.gaps.dedup();
     Ok(facts)
 }
@@ -81,12 +81,12 @@ async fn metadata(cluster: &Cluster) -> Result<Arc<MetadataImage>, Error> {
     let deadline = Instant::now() + METADATA_TIMEOUT;
     let timeout_ms = METADATA_TIMEOUT.as_secs() * 1000;
     let mut last = Error::Timeout { operation: "Metadata".to_owned(), timeout_ms, last: None };
-    while let Ok(answer) = timeout_at(deadline, cluster.refresh_once(Topics::All)).await {
-        match answer {
+    while let Ok(response) = timeout_at(deadline, cluster.refresh_once(Topics::All)).await {
+        match response {
             Err(error) if error.is_retriable() && Instant::now() + METADATA_BACKOFF < deadline => {
                 last = error
             }
-            answer => return answer,
+            response => return response,
         }
         sleep(METADATA_BACKOFF).await;
     }
@@ -98,14 +98,14 @@ async fn add_nodes(admin: &Admin, facts: &mut Facts) {
     let brokers: Vec<i32> = image.nodes.keys().copied().collect();
     let options = DescribeClusterOptions { include_fenced_brokers: true };
     let (registered, reports, failures, directories) = join4(
-        within("DescribeCluster", admin.describe_cluster(options)),
+        with_timeout("DescribeCluster", admin.describe_cluster(options)),
         traffic::reports(admin, &image),
-        traffic::ask_brokers::<JobFailures>(admin, &image),
+        traffic::query_brokers::<JobFailures>(admin, &image),
         // Request no partitions, because their sizes are not needed.
         join_all(
             brokers
                 .chunks(1)
-                .map(|one| within("DescribeLogDirs", admin.describe_log_dirs(one, Some(&[])))),
+                .map(|item| with_timeout("DescribeLogDirs", admin.describe_log_dirs(item, Some(&[])))),
         ),
     )
     .await;
@@ -119,15 +119,15 @@ async fn add_nodes(admin: &Admin, facts: &mut Facts) {
         let part = "rates, trends and certificates";
         match report {
             Ok(report) => node.report = Some(report),
-            Err(ReportError::Away(reason)) => node.silence = Some(reason),
-            Err(untold) => facts.gaps.push(Gap::limit(part, untold)),
+            Err(ReportError::Unavailable(reason)) => node.request_error = Some(reason),
+            Err(error) => facts.gaps.push(Gap::limit(part, error)),
         }
         match directories
-            .and_then(|mut answers| answers.pop().map_or(Ok(Vec::new()), |(_, answer)| answer))
+            .and_then(|mut results| results.pop().map_or(Ok(Vec::new()), |(_, response)| response))
         {
             Ok(directories) => node.directories = directories,
-            Err(_) if node.silence.is_some() => {}
-            Err(error) => facts.gaps.push(Gap::of("disks", &error)),
+            Err(_) if node.request_error.is_some() => {}
+            Err(error) => facts.gaps.push(Gap::from_error("disks", &error)),
         }
         facts.nodes.insert(id, node);
     }
@@ -139,7 +139,7 @@ async fn add_nodes(admin: &Admin, facts: &mut Facts) {
                 let jobs = failures.jobs.into_iter();
                 facts.failing_jobs.extend(jobs.map(|job| ((job.name.clone(), job.node_id), job)));
             }
-            Err(untold) if has_report => facts.gaps.push(Gap::limit("background jobs", untold)),
+            Err(error) if has_report => facts.gaps.push(Gap::limit("background jobs", error)),
             Err(_) => {}
         }
     }
@@ -152,7 +152,7 @@ async fn add_nodes(admin: &Admin, facts: &mut Facts) {
                     .insert(fenced.node.id, NodeFacts { is_fenced: true, ..new(&fenced.node) });
             }
         }
-        Err(error) => facts.gaps.push(Gap::of("fenced brokers", &error)),
+        Err(error) => facts.gaps.push(Gap::from_error("fenced brokers", &error)),
     }
     // Before Kafka 4.0, a fenced broker appears only in replica lists.
     for id in image
@@ -168,24 +168,24 @@ async fn add_nodes(admin: &Admin, facts: &mut Facts) {
 }
 
 async fn add_replication(admin: &Admin, facts: &mut Facts) {
-    let lacking: BTreeSet<String> = facts
+    let under_replicated: BTreeSet<String> = facts
         .partitions()
         .filter(|(_, partition)| partition.in_sync.len() < partition.replicas.len())
         .map(|(topic, _)| topic.name.to_string())
         .collect();
-    let asks_moves = !lacking.is_empty();
-    let settings = settings(admin, lacking, &["min.insync.replicas"], &mut facts.gaps).await;
-    let least = |(topic, values): (String, BTreeMap<String, String>)| {
+    let include_reassignments = !under_replicated.is_empty();
+    let settings = settings(admin, under_replicated, &["min.insync.replicas"], &mut facts.gaps).await;
+    let min = |(topic, values): (String, BTreeMap<String, String>)| {
         Some((topic, values.into_values().next()?.parse().ok()?))
     };
-    facts.min_in_sync = settings.into_iter().filter_map(least).collect();
+    facts.min_in_sync = settings.into_iter().filter_map(min).collect();
     facts.diskless = diskless_topics(admin, facts).await;
-    facts.quorum = match ask_controllers(admin, asks_moves).await {
+    facts.quorum = match query_controllers(admin, include_reassignments).await {
         Ok((quorum, moving)) => {
             facts.moving = moving.into_iter().collect();
             Some(Ok(quorum))
         }
-        Err(error) => match Gap::of("controllers", &error) {
+        Err(error) => match Gap::from_error("controllers", &error) {
             Gap { is_fault: true, reason, .. } => Some(Err(reason)),
             gap => {
                 facts.gaps.push(gap);
@@ -215,17 +215,17 @@ async fn diskless_topics(admin: &Admin, facts: &Facts) -> HashSet<String> {
 }
 
 /// Fetches the quorum state and the partitions that are being reassigned.
-async fn ask_controllers(
+async fn query_controllers(
     shared: &Admin,
-    asks_moves: bool,
+    include_reassignments: bool,
 ) -> Result<(QuorumInfo, Vec<(TopicPartition, usize)>), Error> {
-    let admin = for_controllers(shared).await;
-    let quorum = within("DescribeQuorum", admin.describe_metadata_quorum()).await?;
-    if !asks_moves {
+    let admin = controller_client(shared).await;
+    let quorum = with_timeout("DescribeQuorum", admin.describe_metadata_quorum()).await?;
+    if !include_reassignments {
         return Ok((quorum, Vec::new()));
     }
     // If this request fails, replicas that are being added are treated as out of sync.
-    let moves = within("ListPartitionReassignments", admin.list_partition_reassignments(None))
+    let moves = with_timeout("ListPartitionReassignments", admin.list_partition_reassignments(None))
         .await
         .unwrap_or_default()
         .into_iter();
@@ -235,25 +235,25 @@ async fn ask_controllers(
 async fn add_groups(admin: &Admin, facts: &mut Facts) {
     let found = match groups::all(admin).await {
         Ok(found) => found,
-        Err(error) => return facts.gaps.push(Gap::of("groups", &error)),
+        Err(error) => return facts.gaps.push(Gap::from_error("groups", &error)),
     };
-    let of_broker =
-        |(broker, error): &(i32, Error)| Gap::of(format_args!("groups of broker {broker}"), error);
-    facts.gaps.extend(found.silent.iter().map(of_broker));
-    let mut refusals = found.groups.iter().filter_map(|group| group.refusal.clone());
-    if let Some(first) = refusals.next() {
-        facts.gaps.push(Gap::of(counted(refusals.count() + 1, "group"), &first.into()));
+    let broker_gap =
+        |(broker, error): &(i32, Error)| Gap::from_error(format_args!("groups of broker {broker}"), error);
+    facts.gaps.extend(found.failed_brokers.iter().map(broker_gap));
+    let mut errors = found.groups.iter().filter_map(|group| group.error.clone());
+    if let Some(first) = errors.next() {
+        facts.gaps.push(Gap::from_error(pluralize(errors.count() + 1, "group"), &first.into()));
     }
-    let is_there = |partition: &TopicPartition| {
+    let exists = |partition: &TopicPartition| {
         facts.image.partition(&partition.topic, partition.partition).is_some()
     };
     let positions = found.groups.iter().flat_map(|group| &group.positions);
     let unknown: BTreeSet<_> = positions
-        .filter(|position| position.log.is_none() && is_there(&position.partition))
+        .filter(|position| position.log.is_none() && exists(&position.partition))
         .map(|position| &position.partition)
         .collect();
     if !unknown.is_empty() {
-        let part = format!("lag in {}", counted(unknown.len(), "partition"));
+        let part = format!("lag in {}", pluralize(unknown.len(), "partition"));
         facts.gaps.push(Gap::fault(part, "no leader returned the offsets"));
     }
     facts.deletions = deletions(admin, &found.groups, facts.now_ms, &mut facts.gaps).await;
@@ -280,7 +280,7 @@ async fn deletions(
     let near = |(partition, end): (TopicPartition, i64)| {
         let values = settings.get(&*partition.topic)?;
         let retention_ms: i64 = values.get("retention.ms")?.parse().ok()?;
-        let within_ms = (retention_ms / RETENTION_SHARE).min(DAY_MS);
+        let within_ms = (retention_ms / RETENTION_DIVISOR).min(DAY_MS);
         let deletes = retention_ms > 0 && values.get("cleanup.policy")?.contains("delete");
         deletes.then_some((partition, Deletion { before_offset: end, within_ms, retention_ms }))
     };
@@ -313,21 +313,21 @@ async fn settings(
         keys: Some(keys.iter().map(ToString::to_string).collect()),
         ..Default::default()
     };
-    let answers = within("DescribeConfigs", admin.describe_configs(&resources, &options)).await;
+    let results = with_timeout("DescribeConfigs", admin.describe_configs(&resources, &options)).await;
     let mut values = HashMap::new();
-    let mut failure = answers.as_ref().err().cloned();
-    for (resource, entries) in answers.unwrap_or_default() {
+    let mut failure = results.as_ref().err().cloned();
+    for (resource, entries) in results.unwrap_or_default() {
         match entries {
             Ok(entries) => {
                 let entries =
                     entries.into_iter().filter_map(|entry| Some((entry.name, entry.value?)));
                 values.insert(resource.name, entries.collect());
             }
-            Err(refusal) => failure = Some(refusal.into()),
+            Err(error) => failure = Some(error.into()),
         }
     }
     gaps.extend(
-        failure.map(|error| Gap::of(format_args!("{} of topics", keys.join(" and ")), &error)),
+        failure.map(|error| Gap::from_error(format_args!("{} of topics", keys.join(" and ")), &error)),
     );
     values
 }

@@ -11,7 +11,7 @@ use std::fmt::Display;
 
 use super::facts::Facts;
 use super::finding::Finding;
-use crate::figures::first_of;
+use crate::figures::join_truncated;
 
 /// The name of the rule about background jobs.
 pub(super) const JOB_RULE: &str = "job-failing";
@@ -24,11 +24,11 @@ const RULES: [fn(&Facts) -> Vec<Finding>; 23] = [
     nodes::offline_directories,
     nodes::disks,
     partitions::without_leader,
-    partitions::short_of_replicas,
+    partitions::under_min_isr,
     servers::failed_connectors,
     servers::failed_queries,
     clients::stuck_transactions,
-    nodes::absent_brokers,
+    nodes::unavailable_brokers,
     partitions::out_of_sync,
     groups::falling_behind,
     groups::unstable,
@@ -39,10 +39,10 @@ const RULES: [fn(&Facts) -> Vec<Finding>; 23] = [
     groups::stopped,
     servers::skipped_records,
     clients::throttled,
-    clients::refused,
+    clients::denied,
     partitions::single_replicas,
     nodes::cordoned,
-    nodes::idle_keys,
+    nodes::unused_settings,
 ];
 
 /// Returns all findings, most urgent first.
@@ -53,6 +53,6 @@ pub(super) fn findings(facts: &Facts) -> Vec<Finding> {
 }
 
 /// Lists the first few names, followed by a count of the rest.
-fn listed(names: impl IntoIterator<Item = impl Display>) -> String {
-    first_of(names, NAMES_MAX)
+fn format_names(names: impl IntoIterator<Item = impl Display>) -> String {
+    join_truncated(names, NAMES_MAX)
 }

@@ -21,8 +21,8 @@ pub(super) async fn add(admin: &Admin, sources: &Sources<'_>, facts: &mut Facts)
     let worker = sources.services.get(ServiceKind::Connect);
     let server = sources.services.get(ServiceKind::Sql);
     let (connectors, catalog) = join(
-        ask(sources, CONNECTORS, worker.map(|worker| (worker, connect::connectors(worker)))),
-        ask(sources, "queries", server.map(|server| (server, sql::catalog(server)))),
+        await_service(sources, CONNECTORS, worker.map(|worker| (worker, connect::connectors(worker)))),
+        await_service(sources, "queries", server.map(|server| (server, sql::catalog(server)))),
     )
     .await;
     let has_workers = connectors.is_some();
@@ -37,7 +37,7 @@ pub(super) async fn add(admin: &Admin, sources: &Sources<'_>, facts: &mut Facts)
                 // Skipped records are only informational, so failing to read them is not a fault.
                 facts.gaps.push(Gap {
                     is_fault: false,
-                    ..Gap::of("records that queries passed over", &error)
+                    ..Gap::from_error("records that queries passed over", &error)
                 });
             }
             facts.queries = catalog.queries;
@@ -49,7 +49,7 @@ pub(super) async fn add(admin: &Admin, sources: &Sources<'_>, facts: &mut Facts)
 }
 
 /// Records a gap if Connect workers are running in the cluster but none was queried.
-pub(super) fn note_unasked_workers(facts: &mut Facts, has_workers: bool) {
+pub(super) fn report_unchecked_workers(facts: &mut Facts, has_workers: bool) {
     let workers =
         facts.groups.iter().find(|group| group.protocol == "connect" && group.is_active());
     if let Some(workers) = workers.filter(|_| !has_workers) {
@@ -61,20 +61,20 @@ pub(super) fn note_unasked_workers(facts: &mut Facts, has_workers: bool) {
 
 /// Awaits a service's response. Returns `None` if the service is not configured, or if nothing is
 /// listening at its default address.
-async fn ask<T>(
+async fn await_service<T>(
     sources: &Sources<'_>,
     part: &str,
-    question: Option<(&Service, impl Future<Output = Result<T, ServiceError>>)>,
+    request: Option<(&Service, impl Future<Output = Result<T, ServiceError>>)>,
 ) -> Option<Result<T, Gap>> {
-    let (service, answer) = question?;
+    let (service, response) = request?;
     let is_optional = sources.optional.contains(&service.kind());
-    let (reason, is_fault) = match timeout(WAIT_TIMEOUT, answer).await {
-        Ok(Ok(answer)) => return Some(Ok(answer)),
-        Ok(Err(ServiceError::Away { source: HttpError::Connect { .. }, .. })) if is_optional => {
+    let (reason, is_fault) = match timeout(WAIT_TIMEOUT, response).await {
+        Ok(Ok(response)) => return Some(Ok(response)),
+        Ok(Err(ServiceError::Unavailable { source: HttpError::Connect { .. }, .. })) if is_optional => {
             return None;
         }
-        Ok(Err(error @ ServiceError::LoginNeeded { .. })) => {
-            (error.to_string(), sources.has_logins)
+        Ok(Err(error @ ServiceError::AuthenticationRequired { .. })) => {
+            (error.to_string(), sources.has_credentials)
         }
         Ok(Err(error)) => (error.to_string(), true),
         Err(_) => (
@@ -98,11 +98,11 @@ async fn add_skipped_records(
     if catalog.queries.is_empty() {
         return Ok(());
     }
-    let entries = sql::passed_over(admin, sources.client, catalog).await?.unwrap_or_default();
+    let entries = sql::skipped_records(admin, sources.client, catalog).await?.unwrap_or_default();
     let since_ms = facts.now_ms - SKIPPED_AGE_MS_MAX;
     for entry in entries.into_iter().filter(|entry| entry.time_ms > since_ms) {
         let latest = SkippedRecords { count: 0, reason: entry.reason, record: entry.record };
-        facts.passed_over.entry(entry.query).or_insert(latest).count += 1;
+        facts.skipped_records.entry(entry.query).or_insert(latest).count += 1;
     }
     Ok(())
 }

@@ -8,14 +8,14 @@ use ottla_time::ExponentialBackoff;
 
 /// Failures allowed before throttling starts. The limit per address is higher, because many users
 /// may share a proxy.
-const FREE_FAILURES_OF_USER: u32 = 5;
-const FREE_FAILURES_OF_ADDRESS: u32 = 30;
+const FREE_FAILURES_PER_USER: u32 = 5;
+const FREE_FAILURES_PER_ADDRESS: u32 = 30;
 /// Maximum backoff. The backoff starts at one second and doubles with each further failure.
-const PAUSE_MAX: Duration = Duration::from_secs(30);
+const BACKOFF_MAX: Duration = Duration::from_secs(30);
 /// The failure count drops by one per interval, so that occasional typos never add up.
 const DECAY_INTERVAL: Duration = Duration::from_mins(1);
 /// How long an entry is kept after its last failure.
-const MEMORY: Duration = Duration::from_mins(10);
+const ENTRY_TTL: Duration = Duration::from_mins(10);
 /// Maximum number of users and addresses tracked. Long usernames are truncated.
 const SOURCES_MAX: usize = 10_000;
 const NAME_CHARACTERS_MAX: usize = 100;
@@ -53,11 +53,11 @@ impl Failures {
     }
 
     /// Returns the time until the next attempt is allowed.
-    fn pause(&self, free_failures: u32, now: Instant) -> Duration {
+    fn remaining_delay(&self, free_failures: u32, now: Instant) -> Duration {
         let Some(excess) = self.count.checked_sub(free_failures) else { return Duration::ZERO };
-        let pause =
-            ExponentialBackoff::new(Duration::from_secs(1), PAUSE_MAX).delay_after(excess + 1);
-        (self.last_at + pause).saturating_duration_since(now)
+        let delay =
+            ExponentialBackoff::new(Duration::from_secs(1), BACKOFF_MAX).delay_after(excess + 1);
+        (self.last_at + delay).saturating_duration_since(now)
     }
 }
 
@@ -75,28 +75,28 @@ impl LoginThrottle {
     /// # Errors
     /// Returns the remaining backoff if too many attempts have failed recently.
     pub fn check(&self, user: &str, address: IpAddr, now: Instant) -> Result<(), Duration> {
-        let pauses = sources(user, address)
+        let delays = sources(user, address)
             .into_iter()
-            .filter_map(|(source, free)| Some(self.failures.get(&source)?.pause(free, now)));
-        pauses.max().filter(|pause| !pause.is_zero()).map_or(Ok(()), Err)
+            .filter_map(|(source, free)| Some(self.failures.get(&source)?.remaining_delay(free, now)));
+        delays.max().filter(|delay| !delay.is_zero()).map_or(Ok(()), Err)
     }
 
-    /// Admits a login attempt. The attempt counts as failed until [`LoginThrottle::forgive`] is called, so
+    /// Admits a login attempt. The attempt counts as failed until [`LoginThrottle::record_success`] is called, so
     /// that concurrent guesses gain nothing.
     ///
     /// # Errors
     /// Returns the remaining backoff if too many attempts have failed recently.
     pub fn admit(&mut self, user: &str, address: IpAddr, now: Instant) -> Result<(), Duration> {
         self.check(user, address, now)?;
-        self.failures.retain(|_, failures| now < failures.last_at + MEMORY);
+        self.failures.retain(|_, failures| now < failures.last_at + ENTRY_TTL);
         for (source, _) in sources(user, address) {
             if self.failures.len() >= SOURCES_MAX {
-                let least = self
+                let evicted = self
                     .failures
                     .iter()
                     .min_by_key(|(_, other)| (other.count, other.last_at))
                     .map(|(source, _)| source.clone());
-                least.and_then(|source| self.failures.remove(&source));
+                evicted.and_then(|source| self.failures.remove(&source));
             }
             self.failures.entry(source).or_insert(Failures::new(now)).add(now);
         }
@@ -104,15 +104,15 @@ impl LoginThrottle {
     }
 
     /// Removes a successful attempt from the counts and clears the user's earlier failures.
-    pub fn forgive(&mut self, user: &str, address: IpAddr) {
-        self.withdraw(user, address);
+    pub fn record_success(&mut self, user: &str, address: IpAddr) {
+        self.cancel_attempt(user, address);
         let [(user, _), _] = sources(user, address);
         self.failures.remove(&user);
     }
 
     /// Removes an attempt that did not fail from the counts, for example because no broker
     /// responded.
-    pub fn withdraw(&mut self, user: &str, address: IpAddr) {
+    pub fn cancel_attempt(&mut self, user: &str, address: IpAddr) {
         for (source, _) in sources(user, address) {
             if let Some(failures) = self.failures.get_mut(&source) {
                 failures.count = failures.count.saturating_sub(1);
@@ -124,7 +124,7 @@ impl LoginThrottle {
 
 pub(super) fn sources(user: &str, address: IpAddr) -> [(Source, u32); 2] {
     let user = Source::User(user.chars().take(NAME_CHARACTERS_MAX).collect());
-    [(user, FREE_FAILURES_OF_USER), (Source::Address(address), FREE_FAILURES_OF_ADDRESS)]
+    [(user, FREE_FAILURES_PER_USER), (Source::Address(address), FREE_FAILURES_PER_ADDRESS)]
 }
 
 #[cfg(test)]
@@ -138,53 +138,53 @@ mod tests {
     }
 
     #[test]
-    fn pauses_of_a_user_double_from_any_address_until_a_login_succeeds() {
-        let mut brake = LoginThrottle::default();
+    fn user_backoff_doubles_across_addresses_until_a_login_succeeds() {
+        let mut throttle = LoginThrottle::default();
         let now = Instant::now();
         for last in 0..5 {
-            assert_eq!(brake.admit("ann", address(last), now), Ok(()));
+            assert_eq!(throttle.admit("ann", address(last), now), Ok(()));
         }
-        assert_eq!(brake.admit("ann", address(9), now), Err(SECOND));
-        assert_eq!(brake.admit("bob", address(9), now), Ok(()));
-        assert_eq!(brake.admit("ann", address(9), now + SECOND), Ok(()));
-        assert_eq!(brake.admit("ann", address(9), now + SECOND), Err(2 * SECOND));
-        brake.forgive("ann", address(9));
-        assert_eq!(brake.admit("ann", address(9), now + SECOND), Ok(()));
+        assert_eq!(throttle.admit("ann", address(9), now), Err(SECOND));
+        assert_eq!(throttle.admit("bob", address(9), now), Ok(()));
+        assert_eq!(throttle.admit("ann", address(9), now + SECOND), Ok(()));
+        assert_eq!(throttle.admit("ann", address(9), now + SECOND), Err(2 * SECOND));
+        throttle.record_success("ann", address(9));
+        assert_eq!(throttle.admit("ann", address(9), now + SECOND), Ok(()));
     }
 
     #[test]
-    fn successful_login_does_not_restart_the_pause_of_its_address() {
-        let mut brake = LoginThrottle::default();
+    fn successful_login_does_not_restart_the_address_backoff() {
+        let mut throttle = LoginThrottle::default();
         let now = Instant::now();
-        for user in 0..FREE_FAILURES_OF_ADDRESS {
-            assert_eq!(brake.admit(&user.to_string(), address(1), now), Ok(()));
+        for user in 0..FREE_FAILURES_PER_ADDRESS {
+            assert_eq!(throttle.admit(&user.to_string(), address(1), now), Ok(()));
         }
         for user in ["bob", "dan"] {
-            assert_eq!(brake.admit(user, address(1), now + SECOND), Ok(()));
-            brake.forgive(user, address(1));
+            assert_eq!(throttle.admit(user, address(1), now + SECOND), Ok(()));
+            throttle.record_success(user, address(1));
         }
     }
 
     #[test]
     fn occasional_failures_from_one_address_never_add_up() {
-        let mut brake = LoginThrottle::default();
+        let mut throttle = LoginThrottle::default();
         let mut now = Instant::now();
-        for user in 0..10 * FREE_FAILURES_OF_ADDRESS {
+        for user in 0..10 * FREE_FAILURES_PER_ADDRESS {
             now += DECAY_INTERVAL;
-            assert_eq!(brake.admit(&user.to_string(), address(1), now), Ok(()));
-            assert_eq!(brake.check("ann", address(1), now), Ok(()));
+            assert_eq!(throttle.admit(&user.to_string(), address(1), now), Ok(()));
+            assert_eq!(throttle.check("ann", address(1), now), Ok(()));
         }
     }
 
     #[test]
     fn an_address_that_tries_many_names_is_slowed_and_later_forgotten() {
-        let mut brake = LoginThrottle::default();
+        let mut throttle = LoginThrottle::default();
         let now = Instant::now();
-        for user in 0..FREE_FAILURES_OF_ADDRESS {
-            assert_eq!(brake.admit(&user.to_string(), address(1), now), Ok(()));
+        for user in 0..FREE_FAILURES_PER_ADDRESS {
+            assert_eq!(throttle.admit(&user.to_string(), address(1), now), Ok(()));
         }
-        assert_eq!(brake.admit("ann", address(1), now), Err(SECOND));
-        assert_eq!(brake.admit("ann", address(1), now + MEMORY), Ok(()));
-        assert_eq!(brake.failures.len(), 2);
+        assert_eq!(throttle.admit("ann", address(1), now), Err(SECOND));
+        assert_eq!(throttle.admit("ann", address(1), now + ENTRY_TTL), Ok(()));
+        assert_eq!(throttle.failures.len(), 2);
     }
 }

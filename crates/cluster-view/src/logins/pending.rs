@@ -60,7 +60,7 @@ impl PendingLogins {
         loop {
             // The future is created first, so that it sees a login that ends right after the check.
             let ended = self.ended.notified();
-            let pause = {
+            let delay = {
                 let mut counts = self.counts();
                 match check_throttle() {
                     Ok(value) => {
@@ -69,13 +69,13 @@ impl PendingLogins {
                         }
                         return Ok((PendingLogin { logins: self, sources }, value));
                     }
-                    Err(pause) if sources.iter().any(|source| counts.contains_key(source)) => pause,
-                    Err(pause) => return Err(pause),
+                    Err(delay) if sources.iter().any(|source| counts.contains_key(source)) => delay,
+                    Err(delay) => return Err(delay),
                 }
             };
-            let Ok(_permit) = self.waiters.try_acquire() else { return Err(pause) };
+            let Ok(_permit) = self.waiters.try_acquire() else { return Err(delay) };
             if Instant::now() >= deadline || timeout_at(deadline, ended).await.is_err() {
-                return Err(pause);
+                return Err(delay);
             }
         }
     }
@@ -115,16 +115,16 @@ mod tests {
     /// Starts 50 logins of one user at once, and returns how many of them had their password checked.
     async fn checked_logins(is_correct: bool) -> usize {
         let logins = &PendingLogins::default();
-        let brake = &RefCell::new(LoginThrottle::default());
+        let throttle = &RefCell::new(LoginThrottle::default());
         let now = std::time::Instant::now();
         let attempts = (0..50).map(|_| async move {
-            let admit = || brake.borrow_mut().admit("ann", ADDRESS, now);
+            let admit = || throttle.borrow_mut().admit("ann", ADDRESS, now);
             let Ok((_pending, ())) = logins.begin("ann", ADDRESS, admit).await else {
                 return false;
             };
             tokio::task::yield_now().await;
             if is_correct {
-                brake.borrow_mut().forgive("ann", ADDRESS);
+                throttle.borrow_mut().record_success("ann", ADDRESS);
             }
             true
         });

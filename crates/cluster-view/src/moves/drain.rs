@@ -51,11 +51,11 @@ impl Drain {
     /// # Errors
     /// Fails if no plan is possible, a reassignment was canceled, or all remaining partitions are
     /// leaderless.
-    pub fn look(&mut self, placement: &Placement) -> Result<Step, ReassignmentError> {
-        let held: BTreeMap<_, _> = placement.on_broker(self.broker).collect();
-        self.started.retain(|key| held.contains_key(key));
+    pub fn next_step(&mut self, placement: &Placement) -> Result<Step, ReassignmentError> {
+        let hosted: BTreeMap<_, _> = placement.on_broker(self.broker).collect();
+        self.started.retain(|key| hosted.contains_key(key));
         let mut is_leaving = false;
-        for (key, partition) in &held {
+        for (key, partition) in &hosted {
             let size = self.sizes.entry((*key).clone()).or_default();
             *size = placement.size(key).unwrap_or(*size);
             if partition.removing.contains(&self.broker) {
@@ -69,7 +69,7 @@ impl Drain {
         match idle_polls {
             0 if is_first => Ok(Step::Start(Plan::default())),
             _ if is_first => Plan::drain(placement, self.broker).map(|plan| self.start(plan)),
-            POLLS_UNTIL_DONE.. if held.is_empty() => Ok(Step::Done),
+            POLLS_UNTIL_DONE.. if hosted.is_empty() => Ok(Step::Done),
             POLLS_UNTIL_PLANNED.. => self.next_round(placement),
             _ => Ok(Step::Wait),
         }
@@ -84,15 +84,15 @@ impl Drain {
     /// Returns the progress across all replicas seen on the broker since the first poll.
     #[must_use]
     pub fn progress(&self, placement: &Placement) -> Progress {
-        let of_partition = |(key, size): (&TopicPartition, &i64)| {
+        let partition_progress = |(key, size): (&TopicPartition, &i64)| {
             let holds = |partition: &&Partition| partition.replicas.contains(&self.broker);
-            let copied_bytes = placement.partitions.get(key).filter(holds).map_or(*size, |held| {
-                let copies = held.adding.len().max(1) as i64;
-                placement.progress(key, held).copied_bytes / copies
+            let copied_bytes = placement.partitions.get(key).filter(holds).map_or(*size, |hosted| {
+                let copies = hosted.adding.len().max(1) as i64;
+                placement.progress(key, hosted).copied_bytes / copies
             });
             Progress { copied_bytes, total_bytes: *size }
         };
-        self.sizes.iter().map(of_partition).sum()
+        self.sizes.iter().map(partition_progress).sum()
     }
 
     fn next_round(&mut self, placement: &Placement) -> Result<Step, ReassignmentError> {
@@ -100,7 +100,7 @@ impl Drain {
         let again: Vec<_> = plan
             .moves
             .iter()
-            .map(|one| &one.partition)
+            .map(|item| &item.partition)
             .filter(|key| self.started.contains(key))
             .cloned()
             .collect();
@@ -117,7 +117,7 @@ impl Drain {
     }
 
     fn start(&mut self, plan: Plan) -> Step {
-        self.started.extend(plan.moves.iter().map(|one| one.partition.clone()));
+        self.started.extend(plan.moves.iter().map(|item| item.partition.clone()));
         self.idle_polls = Some(0);
         Step::Start(plan)
     }
@@ -126,7 +126,7 @@ impl Drain {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::moves::fixture::{begin, broker, cluster, key, partition, place};
+    use crate::moves::fixture::{start_reassignment, broker, cluster, key, partition, set_replicas};
 
     /// Polls until the step is not `Wait`. Returns the partitions to move, or `None` when the drain
     /// is done.
@@ -135,10 +135,10 @@ mod tests {
         placement: &Placement,
     ) -> Result<Option<Vec<i32>>, ReassignmentError> {
         for _ in 0..POLLS_UNTIL_PLANNED {
-            match drain.look(placement)? {
+            match drain.next_step(placement)? {
                 Step::Start(plan) => {
                     return Ok(Some(
-                        plan.moves.iter().map(|one| one.partition.partition).collect(),
+                        plan.moves.iter().map(|item| item.partition.partition).collect(),
                     ));
                 }
                 Step::Done => return Ok(None),
@@ -149,32 +149,32 @@ mod tests {
     }
 
     #[test]
-    fn a_partition_that_came_meanwhile_gets_a_round_of_its_own() {
+    fn partition_added_during_a_drain_moves_in_the_next_round() {
         let mut placement = cluster(&[""; 2], &[("t", &[&[2]])]);
         let mut drain = Drain::new(2);
         assert_eq!(next(&mut drain, &placement), Ok(Some(vec![0])));
-        begin(&mut placement, &key(0), 2, 1);
+        start_reassignment(&mut placement, &key(0), 2, 1);
         broker(&mut placement, 1).sizes.insert(key(0), 40);
         assert_eq!(
-            (drain.look(&placement), drain.progress(&placement).percent()),
+            (drain.next_step(&placement), drain.progress(&placement).percent()),
             (Ok(Step::Wait), 40)
         );
 
-        place(&mut placement, &key(0), &[1]);
-        place(&mut placement, &key(1), &[2]);
+        set_replicas(&mut placement, &key(0), &[1]);
+        set_replicas(&mut placement, &key(1), &[2]);
         assert_eq!(next(&mut drain, &placement), Ok(Some(vec![1])));
         assert_eq!(drain.progress(&placement).percent(), 50);
-        place(&mut placement, &key(1), &[1]);
+        set_replicas(&mut placement, &key(1), &[1]);
         assert_eq!(next(&mut drain, &placement), Ok(None));
     }
 
     #[test]
-    fn a_repeated_drain_waits_for_the_moves_under_way_and_ends_when_one_is_cancelled() {
+    fn resumed_drain_waits_for_ongoing_moves_and_fails_if_one_is_canceled() {
         let mut placement = cluster(&[""; 2], &[("t", &[&[2]])]);
         let mut drain = Drain::new(2);
-        begin(&mut placement, &key(0), 2, 1);
+        start_reassignment(&mut placement, &key(0), 2, 1);
         assert_eq!(next(&mut drain, &placement), Ok(Some(Vec::new())));
-        place(&mut placement, &key(0), &[2]);
+        set_replicas(&mut placement, &key(0), &[2]);
         assert_eq!(next(&mut drain, &placement), Err(ReassignmentError::Cancelled(vec![key(0)])));
     }
 
@@ -184,7 +184,7 @@ mod tests {
         let mut drain = Drain::new(2);
         partition(&mut placement, &key(0)).leader = None;
         assert_eq!(next(&mut drain, &placement), Ok(Some(vec![1])));
-        place(&mut placement, &key(1), &[1]);
+        set_replicas(&mut placement, &key(1), &[1]);
         assert_eq!(next(&mut drain, &placement), Err(ReassignmentError::Leaderless(vec![key(0)])));
     }
 }

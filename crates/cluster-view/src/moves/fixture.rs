@@ -29,14 +29,14 @@ pub(super) fn cluster(racks: &[&str], topics: &[(&str, &[&[i32]])]) -> Placement
     }
     for (topic, partitions) in topics {
         for (index, replicas) in (0..).zip(*partitions) {
-            place(&mut placement, &TopicPartition::new(*topic, index), replicas);
+            set_replicas(&mut placement, &TopicPartition::new(*topic, index), replicas);
         }
     }
     placement
 }
 
 /// Gives a partition these replicas, all in sync and led by the first.
-pub(super) fn place(placement: &mut Placement, key: &TopicPartition, replicas: &[i32]) {
+pub(super) fn set_replicas(placement: &mut Placement, key: &TopicPartition, replicas: &[i32]) {
     for id in replicas {
         broker(placement, *id).sizes.insert(key.clone(), LOG_BYTES);
     }
@@ -50,7 +50,7 @@ pub(super) fn place(placement: &mut Placement, key: &TopicPartition, replicas: &
 }
 
 /// Simulates a reassignment of one replica that is in progress.
-pub(super) fn begin(placement: &mut Placement, key: &TopicPartition, from: i32, to: i32) {
+pub(super) fn start_reassignment(placement: &mut Placement, key: &TopicPartition, from: i32, to: i32) {
     let partition = partition(placement, key);
     partition.replicas.push(to);
     partition.adding = vec![to];

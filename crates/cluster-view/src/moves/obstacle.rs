@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use ottla_client::TopicPartition;
 
-use crate::figures::{bytes, first_of};
+use crate::figures::{bytes, join_truncated};
 
 /// Maximum number of names listed in one message.
 const NAMES_MAX: usize = 20;
@@ -22,16 +22,16 @@ pub enum ReassignmentError {
     #[error(
         "too few brokers are left for the replication factor of {}{}",
         factors(topics),
-        reasons(hindered)
+        reasons(ineligible)
     )]
     TooFewBrokers {
         /// Topics with their replication factors.
         topics: BTreeMap<Arc<str>, usize>,
         /// Brokers that cannot accept replicas, with the reason.
-        hindered: Vec<(i32, &'static str)>,
+        ineligible: Vec<(i32, &'static str)>,
     },
     #[error("broker {broker} would receive {} but has only {} free", bytes(*needed_bytes), bytes(*free_bytes))]
-    NoRoom { broker: i32, needed_bytes: i64, free_bytes: i64 },
+    InsufficientSpace { broker: i32, needed_bytes: i64, free_bytes: i64 },
     #[error("another move is under way for {}", some_of(.0))]
     Moving(Vec<TopicPartition>),
     #[error("there is no leader to copy from for {}", some_of(.0))]
@@ -52,7 +52,7 @@ impl ReassignmentError {
             Self::TooFewBrokers { .. } => {
                 "add a broker, or give these topics fewer replicas with `ottla reassign-partitions`"
             }
-            Self::NoRoom { .. } => "add a broker or a disk, or cordon that broker",
+            Self::InsufficientSpace { .. } => "add a broker or a disk, or cordon that broker",
             Self::Moving(_) => "wait for it to finish, or cancel it",
             Self::Leaderless(_) => {
                 "start a broker that had them in sync, accept data loss with `ottla \
@@ -66,15 +66,15 @@ impl ReassignmentError {
 }
 
 /// Joins names with commas. A long list is truncated and ends with a count of the rest.
-pub fn some_of(names: impl IntoIterator<Item = impl Display>) -> String {
-    first_of(names, NAMES_MAX)
+pub fn format_names(names: impl IntoIterator<Item = impl Display>) -> String {
+    join_truncated(names, NAMES_MAX)
 }
 
 fn factors(topics: &BTreeMap<Arc<str>, usize>) -> String {
-    some_of(topics.iter().map(|(topic, factor)| format!("{topic} ({factor})")))
+    format_names(topics.iter().map(|(topic, factor)| format!("{topic} ({factor})")))
 }
 
-fn reasons(hindered: &[(i32, &str)]) -> String {
-    let reasons = some_of(hindered.iter().map(|(id, reason)| format!("broker {id} {reason}")));
+fn reasons(ineligible: &[(i32, &str)]) -> String {
+    let reasons = format_names(ineligible.iter().map(|(id, reason)| format!("broker {id} {reason}")));
     if reasons.is_empty() { reasons } else { format!("; {reasons}") }
 }

@@ -8,7 +8,7 @@ use ottla_client::admin::{DescribeClusterOptions, LogDirDescription, PartitionRe
 use ottla_client::cluster::{Node, Topics};
 use ottla_client::{Admin, Error, ErrorCode, PerItem, TopicPartition};
 
-use crate::timeouts::within;
+use crate::timeouts::with_timeout;
 
 /// The brokers of a cluster, and the partitions that the user may describe.
 #[derive(Clone, Debug, Default)]
@@ -28,7 +28,7 @@ pub struct Broker {
     /// Size of each log in bytes.
     pub sizes: HashMap<TopicPartition, i64>,
     /// Why a live broker failed to describe its directories.
-    pub silence: Option<Error>,
+    pub request_error: Option<Error>,
 }
 
 /// A broker's state as seen by the controller.
@@ -68,7 +68,7 @@ impl Placement {
         // List reassignments first. Otherwise, a reassignment that finishes between the two
         // requests would look like a partition with extra replicas.
         let moves = admin.list_partition_reassignments(None).await?;
-        let mut placement = Self::outline(admin).await?;
+        let mut placement = Self::read_metadata(admin).await?;
         placement.add_moves(moves);
         placement.add_directories(admin).await;
         Ok(placement)
@@ -79,7 +79,7 @@ impl Placement {
     ///
     /// # Errors
     /// Fails if no broker responds.
-    pub async fn outline(admin: &Admin) -> Result<Self, Error> {
+    pub async fn read_metadata(admin: &Admin) -> Result<Self, Error> {
         let image = admin.cluster().refresh(Topics::All).await?;
         let describe = |include_fenced_brokers| {
             admin.describe_cluster(DescribeClusterOptions { include_fenced_brokers })
@@ -137,7 +137,7 @@ impl Placement {
     /// # Errors
     /// Fails if no broker responds.
     pub async fn hidden_topics(&self, admin: &Admin, id: i32) -> Result<Vec<Arc<str>>, Error> {
-        let has_reported = self.brokers.get(&id).is_some_and(Broker::answers);
+        let has_reported = self.brokers.get(&id).is_some_and(Broker::is_responsive);
         let brokers = self.brokers.values().filter(|broker| !has_reported || broker.node.id == id);
         let logs = brokers.flat_map(|broker| broker.sizes.keys());
         let unknown = logs.filter(|key| !self.partitions.contains_key(key));
@@ -203,12 +203,12 @@ impl Placement {
 
 impl Broker {
     pub(super) fn new(node: Node, state: BrokerState) -> Self {
-        Self { node, state, directories: Vec::new(), sizes: HashMap::new(), silence: None }
+        Self { node, state, directories: Vec::new(), sizes: HashMap::new(), request_error: None }
     }
 
     /// Returns whether the broker is live and has described its directories.
     #[must_use]
-    pub fn answers(&self) -> bool {
+    pub fn is_responsive(&self) -> bool {
         !self.directories.is_empty()
     }
 
@@ -221,11 +221,11 @@ impl Broker {
     /// Returns why the broker cannot accept new replicas, such as `is cordoned`, or `None` if it
     /// can.
     #[must_use]
-    pub fn hindrance(&self) -> Option<&'static str> {
+    pub fn ineligibility_reason(&self) -> Option<&'static str> {
         match self.state {
             BrokerState::Unregistered => Some("is not registered"),
             BrokerState::Fenced => Some("is fenced"),
-            BrokerState::Live if !self.answers() => Some("does not answer"),
+            BrokerState::Live if !self.is_responsive() => Some("does not answer"),
             BrokerState::Live if self.online().next().is_none() => Some("has no directory online"),
             BrokerState::Live => self.is_cordoned().then_some("is cordoned"),
         }
@@ -236,16 +236,16 @@ impl Broker {
         self.directories.iter().filter_map(|(_, directory)| directory.as_ref().ok())
     }
 
-    /// Fetches the broker's directories. A failure or timeout is stored in `silence`.
+    /// Fetches the broker's directories. A failure or timeout is stored in `request_error`.
     pub async fn add_directories(&mut self, admin: &Admin) {
         let id = [self.node.id];
-        let described = within("DescribeLogDirs", async {
-            let answer = admin.describe_log_dirs(&id, None).await?.pop();
-            answer.map_or(Err(Error::Closed), |(_, directories)| directories)
+        let described = with_timeout("DescribeLogDirs", async {
+            let response = admin.describe_log_dirs(&id, None).await?.pop();
+            response.map_or(Err(Error::Closed), |(_, directories)| directories)
         });
         match described.await {
             Ok(directories) => self.directories = directories,
-            Err(error) => self.silence = Some(error),
+            Err(error) => self.request_error = Some(error),
         }
         let logs =
             self.online().flat_map(|directory| &directory.replicas).filter(|log| !log.is_future);
@@ -262,13 +262,13 @@ impl Partition {
 
     /// Returns the replicas before the reassignment.
     #[must_use]
-    pub fn origin(&self) -> Vec<i32> {
+    pub fn original_replicas(&self) -> Vec<i32> {
         self.replicas.iter().copied().filter(|id| !self.adding.contains(id)).collect()
     }
 
     /// Returns the replicas after the reassignment.
     #[must_use]
-    pub fn target(&self) -> Vec<i32> {
+    pub fn target_replicas(&self) -> Vec<i32> {
         self.replicas.iter().copied().filter(|id| !self.removing.contains(id)).collect()
     }
 }

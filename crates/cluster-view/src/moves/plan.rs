@@ -109,7 +109,7 @@ impl Plan {
             }
         }
         for (key, partition, mut to) in targets {
-            planner.even_out(&mut to);
+            planner.rebalance(&mut to);
             planner.add(key, partition, to);
         }
         planner.finish()
@@ -118,7 +118,7 @@ impl Plan {
     /// Returns the total bytes to copy.
     #[must_use]
     pub fn bytes(&self) -> i64 {
-        self.moves.iter().map(|one| one.bytes).sum()
+        self.moves.iter().map(|item| item.bytes).sum()
     }
 
     /// Returns whether starting the plan would change nothing.
@@ -134,9 +134,9 @@ struct Planner<'p> {
     /// Replica count of each eligible broker, including the moves planned so far.
     loads: BTreeMap<i32, usize>,
     /// Candidate brokers that cannot accept replicas, with the reason.
-    hindered: Vec<(i32, &'static str)>,
+    ineligible: Vec<(i32, &'static str)>,
     /// Topics for which there are too few brokers, with their replication factors.
-    too_wide: BTreeMap<Arc<str>, usize>,
+    unplaceable: BTreeMap<Arc<str>, usize>,
     plan: Plan,
 }
 
@@ -149,28 +149,28 @@ impl<'p> Planner<'p> {
         counted: impl Iterator<Item = &'p Partition>,
     ) -> Self {
         let mut loads = BTreeMap::new();
-        let mut hindered = Vec::new();
+        let mut ineligible = Vec::new();
         for id in brokers {
-            if let Some(reason) = placement.brokers[&id].hindrance() {
-                hindered.push((id, reason));
+            if let Some(reason) = placement.brokers[&id].ineligibility_reason() {
+                ineligible.push((id, reason));
             } else {
                 loads.insert(id, 0);
             }
         }
-        for id in counted.flat_map(Partition::target) {
+        for id in counted.flat_map(Partition::target_replicas) {
             loads.entry(id).and_modify(|load| *load += 1);
         }
-        Self { placement, loads, hindered, too_wide: BTreeMap::new(), plan: Plan::default() }
+        Self { placement, loads, ineligible, unplaceable: BTreeMap::new(), plan: Plan::default() }
     }
 
-    /// Returns a partition's replica list with a replacement for each replica that matches `leave`.
+    /// Returns a partition's replica list with a replacement for each replica that matches `should_move`.
     fn replace(
         &mut self,
         key: &TopicPartition,
         partition: &Partition,
-        leave: impl Fn(i32) -> bool,
+        should_move: impl Fn(i32) -> bool,
     ) -> Vec<i32> {
-        if !partition.replicas.iter().copied().any(&leave) {
+        if !partition.replicas.iter().copied().any(&should_move) {
             return partition.replicas.clone();
         }
         // The controller rejects a replica list that contains an unregistered broker.
@@ -178,18 +178,18 @@ impl<'p> Planner<'p> {
             let state = self.placement.brokers.get(&id).map(|broker| broker.state);
             state == Some(BrokerState::Unregistered) && !partition.in_sync.contains(&id)
         };
-        let staying = partition.replicas.iter().copied().filter(|id| !leave(*id) && !is_gone(*id));
+        let staying = partition.replicas.iter().copied().filter(|id| !should_move(*id) && !is_gone(*id));
         let mut others: Vec<i32> = staying.collect();
         let mut replicas = partition.replicas.clone();
         for replica in &mut replicas {
             if others.contains(replica) {
                 continue;
             }
-            let Some(best) = self.best_beside(&others) else {
-                self.too_wide.insert(Arc::clone(&key.topic), partition.replicas.len());
+            let Some(best) = self.best_broker(&others) else {
+                self.unplaceable.insert(Arc::clone(&key.topic), partition.replicas.len());
                 break;
             };
-            self.exchange(replica, best);
+            self.replace_replica(replica, best);
             others.push(best);
         }
         replicas
@@ -197,23 +197,23 @@ impl<'p> Planner<'p> {
 
     /// Moves replicas to brokers that have at least two fewer replicas, unless that reduces rack
     /// diversity.
-    fn even_out(&mut self, replicas: &mut [i32]) {
+    fn rebalance(&mut self, replicas: &mut [i32]) {
         // Rotate the starting index, or a new broker would receive only preferred leaders.
         for turn in 0..replicas.len() {
             let index = (self.plan.moves.len() + turn) % replicas.len();
-            let present = replicas[index];
-            let others: Vec<i32> = replicas.iter().copied().filter(|id| *id != present).collect();
-            if let (Some(best), Some(load)) = (self.best_beside(&others), self.loads.get(&present))
+            let current = replicas[index];
+            let others: Vec<i32> = replicas.iter().copied().filter(|id| *id != current).collect();
+            if let (Some(best), Some(load)) = (self.best_broker(&others), self.loads.get(&current))
                 && self.loads[&best] + 1 < *load
             {
-                self.exchange(&mut replicas[index], best);
+                self.replace_replica(&mut replicas[index], best);
             }
         }
     }
 
     /// Picks the broker for an additional replica: first by the fewest `others` in its rack, then
     /// by the lowest load.
-    fn best_beside(&self, others: &[i32]) -> Option<i32> {
+    fn best_broker(&self, others: &[i32]) -> Option<i32> {
         let rack_mates = |id: i32| {
             let rack = self.rack(id);
             others.iter().filter(|other| rack.is_some() && self.rack(**other) == rack).count()
@@ -222,10 +222,10 @@ impl<'p> Planner<'p> {
         free.min_by_key(|(id, load)| (rack_mates(**id), **load)).map(|(id, _)| *id)
     }
 
-    fn exchange(&mut self, replica: &mut i32, successor: i32) {
+    fn replace_replica(&mut self, replica: &mut i32, replacement: i32) {
         self.loads.entry(*replica).and_modify(|load| *load -= 1);
-        self.loads.entry(successor).and_modify(|load| *load += 1);
-        *replica = successor;
+        self.loads.entry(replacement).and_modify(|load| *load += 1);
+        *replica = replacement;
     }
 
     fn rack(&self, id: i32) -> Option<&'p str> {
@@ -247,21 +247,21 @@ impl<'p> Planner<'p> {
     }
 
     fn finish(self) -> Result<Plan, ReassignmentError> {
-        if !self.too_wide.is_empty() {
+        if !self.unplaceable.is_empty() {
             return Err(ReassignmentError::TooFewBrokers {
-                topics: self.too_wide,
-                hindered: self.hindered,
+                topics: self.unplaceable,
+                hindered: self.ineligible,
             });
         }
         for id in self.loads.keys() {
             let incoming =
-                self.plan.moves.iter().filter(|one| one.to.contains(id) && !one.from.contains(id));
+                self.plan.moves.iter().filter(|item| item.to.contains(id) && !item.from.contains(id));
             let needed_bytes: i64 =
-                incoming.filter_map(|one| self.placement.size(&one.partition)).sum();
-            let open = self.placement.brokers[id].online().filter(|one| !one.is_cordoned);
+                incoming.filter_map(|item| self.placement.size(&item.partition)).sum();
+            let open = self.placement.brokers[id].online().filter(|item| !item.is_cordoned);
             let free_bytes: Option<i64> = open.map(|directory| directory.usable_bytes).sum();
             if let Some(free_bytes) = free_bytes.filter(|free_bytes| *free_bytes < needed_bytes) {
-                return Err(ReassignmentError::NoRoom { broker: *id, needed_bytes, free_bytes });
+                return Err(ReassignmentError::InsufficientSpace { broker: *id, needed_bytes, free_bytes });
             }
         }
         Ok(self.plan)

@@ -38,7 +38,7 @@ impl Placement {
     #[must_use]
     pub fn progress(&self, key: &TopicPartition, partition: &Partition) -> Progress {
         let total_bytes = self.size(key).unwrap_or_default();
-        let of_replica = |id: &i32| {
+        let replica_progress = |id: &i32| {
             let copied_bytes = if partition.in_sync.contains(id) {
                 total_bytes
             } else {
@@ -46,12 +46,12 @@ impl Placement {
             };
             Progress { copied_bytes, total_bytes }
         };
-        partition.adding.iter().map(of_replica).sum()
+        partition.adding.iter().map(replica_progress).sum()
     }
 
     /// Returns the destination brokers of these partitions that are down, which stalls the
     /// reassignments.
-    pub fn absent_destinations<'p>(
+    pub fn unavailable_destinations<'p>(
         &self,
         partitions: impl IntoIterator<Item = &'p Partition>,
     ) -> BTreeSet<i32> {

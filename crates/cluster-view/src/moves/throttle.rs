@@ -14,9 +14,9 @@ use ottla_client::admin::{
 use ottla_client::cluster::Topics;
 use ottla_client::{Admin, Error, ErrorCode, TopicPartition};
 
-use self::removal::{List, Removal};
+use self::removal::{ThrottledReplicas, Removal};
 use super::{Placement, Plan};
-use crate::timeouts::within;
+use crate::timeouts::with_timeout;
 
 /// Broker settings for the leader and follower throttle rates, in bytes per second.
 pub const RATES: [&str; 2] =
@@ -30,28 +30,28 @@ pub const REPLICAS: [&str; 2] =
 pub struct Transfers(BTreeMap<TopicPartition, [BTreeSet<i32>; 2]>);
 
 impl Transfers {
-    /// Combines the reassignments in progress with new reassignments from the `present` to the
+    /// Combines the reassignments in progress with new reassignments from the `current` to the
     /// `proposed` replicas.
     #[must_use]
     pub fn new(
-        under_way: &[(TopicPartition, PartitionReassignment)],
+        in_progress: &[(TopicPartition, PartitionReassignment)],
         proposed: &[(TopicPartition, Vec<i32>)],
-        present: &[(TopicPartition, Vec<i32>)],
+        current: &[(TopicPartition, Vec<i32>)],
     ) -> Self {
         let mut transfers = Self::default();
-        for (key, PartitionReassignment { replicas, adding, .. }) in under_way {
+        for (key, PartitionReassignment { replicas, adding, .. }) in in_progress {
             transfers.add(key, replicas.iter().copied().filter(|id| !adding.contains(id)), adding);
         }
-        let present: HashMap<_, _> = present.iter().map(|(key, ids)| (key, ids)).collect();
+        let current: HashMap<_, _> = current.iter().map(|(key, ids)| (key, ids)).collect();
         for (key, replicas) in proposed {
-            transfers.add(key, present.get(key).copied().into_iter().flatten().copied(), replicas);
+            transfers.add(key, current.get(key).copied().into_iter().flatten().copied(), replicas);
         }
         transfers
     }
 
     /// Returns the topic config changes that list the throttled replicas.
     #[must_use]
-    pub fn of_topics(&self) -> Vec<ConfigAlteration> {
+    pub fn topic_alterations(&self) -> Vec<ConfigAlteration> {
         // Sorted as strings, to match Kafka's tool.
         let mut by_topic: BTreeMap<&str, [BTreeSet<String>; 2]> = BTreeMap::new();
         for (key, sides) in &self.0 {
@@ -60,11 +60,11 @@ impl Transfers {
             }
         }
         let set = |list: BTreeSet<String>| AlterConfigOp::Set(Vec::from_iter(list).join(","));
-        let of_topic = |(topic, lists): (&str, [BTreeSet<String>; 2])| ConfigAlteration {
+        let topic_alteration = |(topic, lists): (&str, [BTreeSet<String>; 2])| ConfigAlteration {
             resource: ConfigResource { kind: Topic, name: topic.to_owned() },
             changes: REPLICAS.map(str::to_owned).into_iter().zip(lists.map(set)).collect(),
         };
-        by_topic.into_iter().map(of_topic).collect()
+        by_topic.into_iter().map(topic_alteration).collect()
     }
 
     /// Returns all source and destination brokers.
@@ -134,15 +134,15 @@ pub(super) async fn set(
 ) -> Result<(), Error> {
     let mut transfers = Transfers::default();
     for (key, partition) in placement.moving() {
-        transfers.add(key, partition.origin().into_iter(), &partition.adding);
+        transfers.add(key, partition.original_replicas().into_iter(), &partition.adding);
     }
-    for one in &plan.moves {
-        transfers.add(&one.partition, one.from.iter().copied(), &one.to);
+    for item in &plan.moves {
+        transfers.add(&item.partition, item.from.iter().copied(), &item.to);
     }
-    alter_topics(admin, &transfers.of_topics()).await?;
-    let answers = |id: &i32| placement.brokers.get(id).is_some_and(super::Broker::answers);
+    alter_topics(admin, &transfers.topic_alterations()).await?;
+    let is_responsive = |id: &i32| placement.brokers.get(id).is_some_and(super::Broker::is_responsive);
     let limit = AlterConfigOp::Set(rate.to_string());
-    let brokers = transfers.brokers().into_iter().filter(answers);
+    let brokers = transfers.brokers().into_iter().filter(is_responsive);
     alter(admin, &brokers.map(|id| alteration(Broker, id, &RATES, &limit)).collect::<Vec<_>>())
         .await
 }
@@ -150,14 +150,14 @@ pub(super) async fn set(
 /// Returns the per-broker throttle rate of each of `brokers` that has a rate set and responds in
 /// time.
 pub async fn rates(admin: &Admin, brokers: &[i32]) -> BTreeMap<i32, i64> {
-    let of_broker = |id: i32| async move {
+    let broker_rate = |id: i32| async move {
         let resource = ConfigResource { kind: Broker, name: id.to_string() };
-        let described = within("DescribeConfigs", own_values(admin, &[resource], RATES)).await;
+        let described = with_timeout("DescribeConfigs", overrides(admin, &[resource], RATES)).await;
         let (_, entries) = described.ok()?.pop()?;
         let rates = entries.into_iter().filter_map(|entry| entry.value?.parse::<i64>().ok());
         Some((id, rates.min()?))
     };
-    join_all(brokers.iter().copied().map(of_broker)).await.into_iter().flatten().collect()
+    join_all(brokers.iter().copied().map(broker_rate)).await.into_iter().flatten().collect()
 }
 
 /// Removes all reassignment throttles. Does nothing and returns false if a reassignment is in
@@ -169,7 +169,7 @@ pub async fn remove_if_idle(admin: &Admin) -> Result<bool, Error> {
     if !admin.list_partition_reassignments(None).await?.is_empty() {
         return Ok(false);
     }
-    remove_ended(admin, &BTreeSet::new()).await
+    remove_completed(admin, &BTreeSet::new()).await
 }
 
 /// Removes the throttle from the `own` partitions that have finished moving, or from all partitions
@@ -181,21 +181,21 @@ pub async fn remove_if_idle(admin: &Admin) -> Result<bool, Error> {
 ///
 /// # Errors
 /// Fails if the cluster does not respond or rejects a request.
-pub async fn remove_ended(admin: &Admin, own: &BTreeSet<TopicPartition>) -> Result<bool, Error> {
+pub async fn remove_completed(admin: &Admin, own: &BTreeSet<TopicPartition>) -> Result<bool, Error> {
     // Read the lists first. Otherwise, a reassignment that starts while the lists are being read
     // would lose its throttle.
     let lists = lists(admin).await?;
     let moving: HashMap<_, _> =
         admin.list_partition_reassignments(None).await?.into_iter().collect();
     let has_ended = |key: &TopicPartition| !moving.contains_key(key);
-    let goes = |key: &TopicPartition| moving.is_empty() || (own.contains(key) && has_ended(key));
-    let removal = Removal::of(&lists, goes);
+    let is_removed = |key: &TopicPartition| moving.is_empty() || (own.contains(key) && has_ended(key));
+    let removal = Removal::new(&lists, is_removed);
     if !removal.topics.is_empty() {
         // The user might not be authorized to see the list of every topic that is moving.
-        let is_busy = |id: i32| moving.values().any(|one| one.replicas.contains(&id));
-        carry_out(admin, &removal, |id| removal.needs_rate(id) || is_busy(id)).await?;
+        let is_busy = |id: i32| moving.values().any(|item| item.replicas.contains(&id));
+        apply_removal(admin, &removal, |id| removal.needs_rate(id) || is_busy(id)).await?;
     }
-    Ok(Removal::of(&lists, |key| has_ended(key) && !goes(key)).topics.is_empty())
+    Ok(Removal::new(&lists, |key| has_ended(key) && !is_removed(key)).topics.is_empty())
 }
 
 /// Removes all broker rates and all lists of individual replicas, even while reassignments are in
@@ -204,41 +204,41 @@ pub async fn remove_ended(admin: &Admin, own: &BTreeSet<TopicPartition>) -> Resu
 /// # Errors
 /// Fails if the cluster does not respond or rejects a request.
 pub async fn remove(admin: &Admin) -> Result<(), Error> {
-    let removal = Removal::of(&lists(admin).await?, |_| true);
-    carry_out(admin, &removal, |_| false).await
+    let removal = Removal::new(&lists(admin).await?, |_| true);
+    apply_removal(admin, &removal, |_| false).await
 }
 
-async fn carry_out(
+async fn apply_removal(
     admin: &Admin,
     removal: &Removal,
     keeps_rate: impl Fn(i32) -> bool,
 ) -> Result<(), Error> {
     // Remove the lists last, because a retry uses them to detect that cleanup is still needed.
-    let of_broker = |id: i32| async move {
+    let broker_rate = |id: i32| async move {
         let removal = [alteration(Broker, id, &RATES, &AlterConfigOp::Delete)];
-        within("IncrementalAlterConfigs", alter(admin, &removal)).await
+        with_timeout("IncrementalAlterConfigs", alter(admin, &removal)).await
     };
     let mut brokers: Vec<i32> = admin.cluster().metadata().nodes.keys().copied().collect();
     brokers.retain(|id| !keeps_rate(*id));
-    for outcome in join_all(brokers.into_iter().map(of_broker)).await {
+    for outcome in join_all(brokers.into_iter().map(broker_rate)).await {
         // A rate left on an unresponsive broker has no effect once the lists are gone.
-        if let Err(refusal @ Error::Api(_)) = outcome {
-            return Err(refusal);
+        if let Err(error @ Error::Api(_)) = outcome {
+            return Err(error);
         }
     }
     alter_topics(admin, &removal.topics).await
 }
 
 /// Fetches the throttled replica lists of all topics that the user may describe.
-async fn lists(admin: &Admin) -> Result<Vec<List>, Error> {
+async fn lists(admin: &Admin) -> Result<Vec<ThrottledReplicas>, Error> {
     let image = admin.cluster().refresh(Topics::All).await?;
     let names = image.topics.keys();
     let topics: Vec<_> =
         names.map(|name| ConfigResource { kind: Topic, name: name.to_string() }).collect();
     let mut lists = Vec::new();
-    for (topic, entries) in own_values(admin, &topics, REPLICAS).await? {
+    for (topic, entries) in overrides(admin, &topics, REPLICAS).await? {
         let list = |entry: ConfigEntry| {
-            Some(List { topic: topic.clone(), key: entry.name, value: entry.value? })
+            Some(ThrottledReplicas { topic: topic.clone(), key: entry.name, value: entry.value? })
         };
         lists.extend(entries.into_iter().filter_map(list));
     }
@@ -247,19 +247,19 @@ async fn lists(admin: &Admin) -> Result<Vec<List>, Error> {
 
 /// Fetches the dynamic per-resource overrides of two settings, for the resources that the user may
 /// describe.
-async fn own_values(
+async fn overrides(
     admin: &Admin,
     resources: &[ConfigResource],
     keys: [&str; 2],
 ) -> Result<Vec<(String, Vec<ConfigEntry>)>, Error> {
     let keys = Some(keys.map(str::to_owned).into());
     let options = DescribeConfigsOptions { keys, ..DescribeConfigsOptions::default() };
-    let is_own = |entry: &ConfigEntry| {
+    let is_override = |entry: &ConfigEntry| {
         matches!(entry.source, ConfigSource::DynamicTopic | ConfigSource::DynamicBroker)
     };
     let described = admin.describe_configs(resources, &options).await?.into_iter();
     let own = described.map(|(resource, entries)| {
-        (resource.name, entries.into_iter().flatten().filter(is_own).collect())
+        (resource.name, entries.into_iter().flatten().filter(is_override).collect())
     });
     Ok(own.collect())
 }
@@ -269,7 +269,7 @@ async fn alter_topics(admin: &Admin, alterations: &[ConfigAlteration]) -> Result
     for alterations in alterations.chunks(super::PARTITIONS_PER_REQUEST_MAX) {
         for (_, outcome) in admin.alter_configs(alterations, false).await? {
             match outcome {
-                Err(refusal) if refusal.code == ErrorCode::UnknownTopicOrPartition => {}
+                Err(error) if error.code == ErrorCode::UnknownTopicOrPartition => {}
                 outcome => outcome?,
             }
         }
@@ -283,17 +283,17 @@ mod tests {
     use crate::moves::fixture::key;
 
     #[test]
-    fn sources_of_a_move_under_way_stay_sources() {
-        let under_way = [(
+    fn ongoing_move_keeps_its_sources() {
+        let in_progress = [(
             key(0),
             PartitionReassignment { replicas: vec![1, 2, 4], adding: vec![4], removing: vec![1] },
         )];
         let proposed = [(key(0), vec![2, 5]), (key(10), vec![3, 1])];
-        let present = [(key(0), vec![1, 2, 4]), (key(10), vec![1])];
-        let transfers = Transfers::new(&under_way, &proposed, &present);
+        let current = [(key(0), vec![1, 2, 4]), (key(10), vec![1])];
+        let transfers = Transfers::new(&in_progress, &proposed, &current);
         let lists = ["0:1,0:2,10:1", "0:5,10:3"].map(|list| AlterConfigOp::Set(list.to_owned()));
         let expected: Vec<_> = REPLICAS.map(str::to_owned).into_iter().zip(lists).collect();
-        assert_eq!(transfers.of_topics()[0].changes, expected);
+        assert_eq!(transfers.topic_alterations()[0].changes, expected);
         assert_eq!(transfers.brokers(), BTreeSet::from([1, 2, 3, 5]));
     }
 

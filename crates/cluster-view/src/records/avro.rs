@@ -89,8 +89,8 @@ fn writable(schema: &AvroSchema, id: TypeId, value: Json) -> Result<Json, String
         }
         (kind, Json::Number(digits)) => match scale(schema, id) {
             Some(scale) => {
-                let unfit = || format!("{digits} is not a valid decimal with scale {scale}");
-                let bytes = decimal_bytes(kind, &digits, scale).ok_or_else(unfit)?;
+                let invalid = || format!("{digits} is not a valid decimal with scale {scale}");
+                let bytes = decimal_bytes(kind, &digits, scale).ok_or_else(invalid)?;
                 Json::Array(bytes.into_iter().map(|byte| Json::Integer(byte.into())).collect())
             }
             None => Json::Number(digits),
@@ -132,8 +132,8 @@ fn decimal_bytes(kind: &Kind, digits: &str, scale: i32) -> Option<Vec<u8>> {
     let shortest = Decimal::parse(digits)?.with_exact_scale(scale)?.unscaled.to_signed_bytes_be();
     let Kind::Fixed(_, size) = kind else { return Some(shortest) };
     let padding = usize::from(u8::try_from(*size).ok()?).checked_sub(shortest.len())?;
-    let sign = if *shortest.first()? < 0x80 { 0 } else { 0xff };
-    Some([vec![sign; padding], shortest].concat())
+    let character = if *shortest.first()? < 0x80 { 0 } else { 0xff };
+    Some([vec![character; padding], shortest].concat())
 }
 
 #[cfg(test)]
@@ -146,7 +146,7 @@ mod tests {
         {"name":"tax","type":{"type":"fixed","name":"F","size":4,"logicalType":"decimal","precision":9,"scale":1}},
         {"name":"notes","type":{"type":"array","items":["null","string","int"]},"default":[]}]}"#;
 
-    fn both_ways(text: &str) -> Result<String, String> {
+    fn round_trip(text: &str) -> Result<String, String> {
         let schema = AvroSchema::parse(ORDER, &[], true).expect("a schema");
         let mut bytes = Vec::new();
         write(&schema, Json::parse_exact(text)?, &mut bytes)?;
@@ -156,13 +156,13 @@ mod tests {
     #[test]
     fn unions_have_no_tags_and_decimals_are_numbers() {
         let order = r#"{"id":88213441870912315,"total":230.10,"tax":-0.5,"notes":["a",1,null]}"#;
-        assert_eq!(both_ways(order).as_deref(), Ok(order));
+        assert_eq!(round_trip(order).as_deref(), Ok(order));
     }
 
     #[test]
     fn nothing_is_dropped_or_rounded() {
-        let refusal = |text| both_ways(text).expect_err(text);
-        assert!(refusal(r#"{"id":1,"total":null,"tax":0,"note":[]}"#).contains("no field note"));
-        assert!(refusal(r#"{"id":1,"total":0.125,"tax":0}"#).contains("with scale 2"));
+        let error = |text| round_trip(text).expect_err(text);
+        assert!(error(r#"{"id":1,"total":null,"tax":0,"note":[]}"#).contains("no field note"));
+        assert!(error(r#"{"id":1,"total":0.125,"tax":0}"#).contains("with scale 2"));
     }
 }

@@ -10,10 +10,10 @@ use std::convert::Infallible;
 use std::sync::Arc;
 
 use ottla_sql::datum::Datum;
-use ottla_sql::expression::{Compiler, Scope, Settings, Typed};
-use ottla_sql::functions::{Functions, Surroundings};
+use ottla_sql::expression::{Compiler, Scope, Settings, TypedExpr};
+use ottla_sql::functions::{FunctionRegistry, FunctionContext};
 use ottla_sql::parser::syntax::{Comparison, Expr, Query, Statement};
-use ottla_sql::parser::{NamedTypes, parse};
+use ottla_sql::parser::{CustomTypes, parse};
 use ottla_sql::types::SqlType;
 
 use super::path::{self, Path};
@@ -23,9 +23,9 @@ use super::record::Record;
 const COMPILED_MAX: usize = 256;
 /// Maximum number of brackets and `CASE`s. Each can add a nesting level, and the condition runs on
 /// every record.
-const NESTINGS_MAX: usize = 64;
+const NESTING_MAX: usize = 64;
 /// Maximum number of field references. Each can copy the whole value, as in `CONCAT`.
-const MENTIONS_MAX: usize = 64;
+const REFERENCES_MAX: usize = 64;
 /// Functions that a filter may call. Anyone who can read a topic can run a filter, so this list
 /// excludes functions that can produce a large output from a small input.
 const FUNCTIONS: [&str; 22] = [
@@ -59,28 +59,28 @@ pub(super) struct Condition {
     paths: Vec<Path>,
     /// For each path, whether any record contained it.
     found: Vec<bool>,
-    functions: Functions,
-    compiled: HashMap<Vec<Option<SqlType>>, Option<Typed>>,
+    functions: FunctionRegistry,
+    compiled: HashMap<Vec<Option<SqlType>>, Option<TypedExpr>>,
     /// Why a comparison failed even though its fields were present.
-    problem: Option<String>,
+    error: Option<String>,
 }
 
 impl Condition {
     /// Parses a condition. `now_ms` is the value that `UNIX_TIMESTAMP()` returns.
     pub(super) fn parse(text: &str, now_ms: i64) -> Result<Self, String> {
         if text.matches(['(', '[']).count() + text.to_uppercase().matches("CASE").count()
-            > NESTINGS_MAX
+            > NESTING_MAX
         {
-            return Err(format!("it has more than {NESTINGS_MAX} brackets and CASEs"));
+            return Err(format!("it has more than {NESTING_MAX} brackets and CASEs"));
         }
         let mut paths = Vec::<Path>::new();
-        let mut mentions = 0;
+        let mut references = 0;
         let expression = expression(&with_quoted_paths(text))?.replace(&mut |part| {
             let Some(path) = checked(part)? else { return Ok::<_, String>(None) };
-            mentions += 1;
-            if mentions > MENTIONS_MAX {
+            references += 1;
+            if references > REFERENCES_MAX {
                 return Err(format!(
-                    "it references more than {MENTIONS_MAX} fields; use IN (…) to compare one \
+                    "it references more than {REFERENCES_MAX} fields; use IN (…) to compare one \
                      field with many values"
                 ));
             }
@@ -90,15 +90,15 @@ impl Condition {
             }
             Ok(Some(column))
         })?;
-        let functions = Functions::new(&Surroundings {
+        let functions = FunctionRegistry::new(&FunctionContext {
             now: Arc::new(move || now_ms),
-            ..Surroundings::default()
+            ..FunctionContext::default()
         });
         let found = vec![false; paths.len()];
-        Ok(Self { expression, paths, found, functions, compiled: HashMap::new(), problem: None })
+        Ok(Self { expression, paths, found, functions, compiled: HashMap::new(), error: None })
     }
 
-    pub(super) fn holds(&mut self, record: &Record) -> bool {
+    pub(super) fn matches(&mut self, record: &Record) -> bool {
         let mut row = Vec::with_capacity(2 * self.paths.len());
         for (path, was_found) in self.paths.iter().zip(&mut self.found) {
             let value = path.find(record);
@@ -121,12 +121,12 @@ impl Condition {
             problem.get_or_init(|| text.to_owned());
         };
         let scope =
-            Scope { row: row[..].into(), variables: &[], place: None, problems: Some(&note) };
-        let holds = matches!((compiled.eval)(scope), Ok(Datum::Boolean(true)));
-        if self.problem.is_none() && types.iter().all(Option::is_some) {
-            self.problem = problem.into_inner();
+            Scope { row: row[..].into(), variables: &[], locator: None, on_error: Some(&note) };
+        let matches = matches!((compiled.eval)(scope), Ok(Datum::Boolean(true)));
+        if self.error.is_none() && types.iter().all(Option::is_some) {
+            self.error = problem.into_inner();
         }
-        holds
+        matches
     }
 
     /// Returns the paths that no record contained.
@@ -138,13 +138,13 @@ impl Condition {
             .map(|(path, _)| path.text.as_str())
     }
 
-    pub(super) fn problem(&self) -> Option<&str> {
-        self.problem.as_deref()
+    pub(super) fn error(&self) -> Option<&str> {
+        self.error.as_deref()
     }
 
     /// Compiles the condition for rows with two columns per path: the original value and the
     /// [converted](path::converted) value.
-    fn compile(&mut self, types: &[Option<SqlType>]) -> Option<Typed> {
+    fn compile(&mut self, types: &[Option<SqlType>]) -> Option<TypedExpr> {
         let names = self
             .paths
             .iter()
@@ -176,7 +176,7 @@ impl Condition {
                 Ok(guarded) => guarded,
                 Err(problem) => guarded(&mut compiler, bound(test, 1)).unwrap_or_else(|_| {
                     if !has_null {
-                        self.problem.get_or_insert(problem);
+                        self.error.get_or_insert(problem);
                     }
                     Expr::Literal(Datum::Boolean(false))
                 }),
@@ -214,11 +214,11 @@ fn with_quoted_paths(text: &str) -> String {
     let mut result = String::new();
     let mut rest = text;
     while let Some(first) = rest.chars().next() {
-        if let Some(path) = Path::at_start(rest).filter(Path::has_steps) {
+        if let Some(path) = Path::parse_prefix(rest).filter(Path::has_segments) {
             result.push_str(&format!("`{}`", path.text.replace('`', "``")));
             rest = &rest[path.text.len()..];
         } else {
-            let remainder = path::quoted(rest).or_else(|| path::word(rest));
+            let remainder = path::split_quoted(rest).or_else(|| path::split_identifier(rest));
             let remainder = remainder.map_or(&rest[first.len_utf8()..], |(_, remainder)| remainder);
             result.push_str(&rest[..rest.len() - remainder.len()]);
             rest = remainder;
@@ -230,7 +230,7 @@ fn with_quoted_paths(text: &str) -> String {
 fn expression(text: &str) -> Result<Expr, String> {
     let statement = format!("SELECT * FROM records WHERE {text}\n;");
     let mut statements =
-        parse(&statement, &mut NamedTypes::new()).map_err(|error| plain(&error.message))?;
+        parse(&statement, &mut CustomTypes::new()).map_err(|error| plain(&error.message))?;
     match statements.pop().map(|parsed| parsed.statement) {
         Some(Statement::Select(query)) if statements.is_empty() => match *query {
             Query {
@@ -273,7 +273,7 @@ fn checked(part: &Expr) -> Result<Option<Path>, String> {
     let is_null = |part: &Expr| matches!(part, Expr::Literal(Datum::Null));
     match part {
         Expr::Column(source, name, _) => {
-            let path = Path::at_start(name).filter(|path| source.is_none() && path.text == *name);
+            let path = Path::parse_prefix(name).filter(|path| source.is_none() && path.text == *name);
             path.map(Some).ok_or_else(|| {
                 let name = source
                     .iter()
@@ -290,8 +290,8 @@ fn checked(part: &Expr) -> Result<Option<Path>, String> {
         Expr::Call(name, _) if !FUNCTIONS.contains(&name.as_str()) => {
             Err(format!("filters have no function {name}, only {}", FUNCTIONS.join(", ")))
         }
-        Expr::Compare(Comparison::Equal | Comparison::NotEqual, one, two)
-            if is_null(one) || is_null(two) =>
+        Expr::Compare(Comparison::Equal | Comparison::NotEqual, item, two)
+            if is_null(item) || is_null(two) =>
         {
             Err("nothing is equal to NULL: write IS NULL or IS NOT NULL".to_owned())
         }

@@ -8,8 +8,8 @@ use ottla_registry::schema::ParsedSchema;
 use ottla_serializers::{Field, framing, protobuf};
 
 use super::avro;
-use super::record::{Content, Part};
-use super::schemas::Schemas;
+use super::record::{Content, Payload};
+use super::schemas::SchemaCache;
 
 /// A parsed JSON value takes tens of bytes, so a document with more values is shown as text.
 const JSON_VALUES_MAX: usize = 250_000;
@@ -46,13 +46,13 @@ pub(super) async fn decode(
     bytes: Option<&Bytes>,
     headers: &[RecordHeader],
     format: Format,
-    schemas: &mut Schemas,
-) -> Part {
+    schemas: &mut SchemaCache,
+) -> Payload {
     let Some(bytes) = bytes else { return part(Content::Null, &[]) };
     let decoded = match format {
         Format::Auto => match framed(schemas.field(), headers, bytes) {
-            Some(framed) => by_schema(framed, bytes, schemas).await,
-            None => Ok(guess(bytes)),
+            Some(framed) => decode_with_schema(framed, bytes, schemas).await,
+            None => Ok(detect(bytes)),
         },
         Format::Text => std::str::from_utf8(bytes)
             .map(|text| part(Content::Text(text.to_owned()), bytes))
@@ -60,8 +60,8 @@ pub(super) async fn decode(
         Format::Json => json(bytes).map(|json| part(Content::Json(json), bytes)),
         Format::Hex => Ok(part(Content::Bytes(bytes.clone()), bytes)),
     };
-    decoded.unwrap_or_else(|problem| Part {
-        problem: Some(problem),
+    decoded.unwrap_or_else(|problem| Payload {
+        error: Some(problem),
         ..part(Content::text_or_bytes(bytes), bytes)
     })
 }
@@ -78,16 +78,16 @@ pub(super) fn framed<'a>(
 }
 
 /// Decodes bytes without a schema: as a JSON object or array, as text, or as raw bytes.
-pub(super) fn guess(bytes: &Bytes) -> Part {
+pub(super) fn detect(bytes: &Bytes) -> Payload {
     let content = nested_json(bytes).map_or_else(|| Content::text_or_bytes(bytes), Content::Json);
     part(content, bytes)
 }
 
-async fn by_schema(
+async fn decode_with_schema(
     framed: Framed<'_>,
     bytes: &[u8],
-    schemas: &mut Schemas,
-) -> Result<Part, String> {
+    schemas: &mut SchemaCache,
+) -> Result<Payload, String> {
     let schema = match schemas.find(framed.id).await {
         Ok(schema) => schema,
         // JSON Schema data is readable without its schema.
@@ -98,7 +98,7 @@ async fn by_schema(
     let value = read(&schema.parsed, framed)
         .map_err(|problem| format!("does not fit the schema {}: {problem}", framed.id))?;
     let schema = schema.id.map(|id| (schema.parsed.schema_type(), id));
-    Ok(Part { schema, ..part(Content::Json(value), bytes) })
+    Ok(Payload { schema, ..part(Content::Json(value), bytes) })
 }
 
 fn read(schema: &ParsedSchema, framed: Framed<'_>) -> Result<Json, String> {
@@ -126,6 +126,6 @@ pub(super) fn json(bytes: &[u8]) -> Result<Json, String> {
     Json::parse_exact(bytes).map_err(|problem| format!("not JSON: {problem}"))
 }
 
-fn part(content: Content, bytes: &[u8]) -> Part {
-    Part { content, size: bytes.len(), schema: None, problem: None }
+fn part(content: Content, bytes: &[u8]) -> Payload {
+    Payload { content, size: bytes.len(), schema: None, error: None }
 }

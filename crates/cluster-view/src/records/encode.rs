@@ -25,11 +25,11 @@ pub enum EncodeError {
 /// Encodes either the keys or the values of a topic.
 pub struct Encoder {
     format: Format,
-    schema: Option<Latest>,
+    schema: Option<LatestSchema>,
 }
 
 /// The latest version of a subject.
-struct Latest {
+struct LatestSchema {
     id: i32,
     /// Subject and version, for display.
     name: String,
@@ -64,7 +64,7 @@ impl Encoder {
                 ..SerializerConfig::new(field)
             };
             let (id, parsed) = resolve(&registry, &config, topic, &latest.schema).await?;
-            Ok::<_, Error>(Latest {
+            Ok::<_, Error>(LatestSchema {
                 id,
                 name: format!("version {} of {subject}", latest.version),
                 parsed,
@@ -110,7 +110,7 @@ impl Encoder {
     }
 }
 
-impl Latest {
+impl LatestSchema {
     fn write(&self, value: Json) -> Result<Bytes, String> {
         let mut out = Vec::new();
         framing::write_id(self.id, &mut out);
@@ -158,7 +158,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn text_that_does_not_fit_its_format_is_refused() {
+    fn text_in_the_wrong_format_is_rejected() {
         let encode = |format, text: &str| {
             Encoder::plain(format).encode(text).map(|bytes| bytes.to_vec()).ok()
         };

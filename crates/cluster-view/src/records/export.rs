@@ -2,12 +2,12 @@
 
 use ottla_java::json::Json;
 
-use super::record::{Content, Part, Record};
-use crate::figures::moment;
+use super::record::{Content, Payload, Record};
+use crate::figures::format_timestamp;
 use crate::text::visible;
 
 /// The header row for [`csv_line`].
-pub const CSV_HEAD: &str = "partition,offset,time,key,value,headers\r\n";
+pub const CSV_HEADER: &str = "partition,offset,time,key,value,headers\r\n";
 
 /// Formats a record as one line of JSON, escaping characters that could control a terminal.
 ///
@@ -37,7 +37,7 @@ pub fn json_line(record: &Record) -> String {
 /// Formats a record as a CSV row (RFC 4180).
 #[must_use]
 pub fn csv_line(record: &Record) -> String {
-    let time = moment(record.timestamp_ms).unwrap_or_else(|| record.timestamp_ms.to_string());
+    let time = format_timestamp(record.timestamp_ms).unwrap_or_else(|| record.timestamp_ms.to_string());
     let [key, value] = [&record.key, &record.value].map(|part| match part.content {
         Content::Null => String::new(),
         _ => cell(&part.content.text()),
@@ -46,13 +46,13 @@ pub fn csv_line(record: &Record) -> String {
     format!("{},{},{time},{key},{value},{headers}\r\n", record.partition, record.offset)
 }
 
-fn add_part(name: &str, part: &Part, members: &mut Vec<(String, Json)>) {
+fn add_part(name: &str, part: &Payload, members: &mut Vec<(String, Json)>) {
     members.push((name.to_owned(), json(&part.content)));
     if matches!(part.content, Content::Bytes(_) | Content::Hidden) {
         members.push((format!("{name}_format"), part.format().into()));
     }
     members
-        .extend(part.problem.as_deref().map(|problem| (format!("{name}_problem"), problem.into())));
+        .extend(part.error.as_deref().map(|problem| (format!("{name}_problem"), problem.into())));
 }
 
 /// Returns the headers as an array, because header names can repeat.
@@ -84,7 +84,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn lines_of_json_are_exact_and_cannot_steer_a_terminal() {
+    fn json_lines_are_exact_and_escape_control_characters() {
         let line = json_line(&Record::sample("\u{1b}\u{9b}é", br#"{"id": 88213441870912315}"#));
         let expected = r#"{"partition":2,"offset":7,"timestamp":1500,"key":"\u001B\u009Bé","value":{"id":88213441870912315},"headers":[{"key":"source","value":"web"}]}"#;
         assert_eq!(line.trim_end(), expected);
@@ -94,7 +94,7 @@ mod tests {
     }
 
     #[test]
-    fn cells_are_quoted_and_no_formulas() {
+    fn cells_are_quoted_and_formulas_escaped() {
         let line = csv_line(&Record::sample("-1", b"=A1,\"b\""));
         assert!(
             line.starts_with(r#"2,7,1970-01-01T00:00:01.500Z,"-1","'=A1,""b""","[{"#),

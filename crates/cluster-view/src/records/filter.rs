@@ -6,12 +6,12 @@
 use super::condition::Condition;
 use super::path::{self, Path};
 use super::record::{Content, Record};
-use crate::figures::{count, counted};
+use crate::figures::{count, pluralize};
 
 /// Maximum length of a filter.
 const BYTES_MAX: usize = 4000;
 /// Characters that make up comparison operators.
-const SIGNS: [char; 4] = ['=', '<', '>', '!'];
+const OPERATOR_CHARACTERS: [char; 4] = ['=', '<', '>', '!'];
 
 /// A record predicate. The default matches all records.
 #[derive(Default)]
@@ -34,7 +34,7 @@ impl Filter {
         if !is_condition(text) {
             return Ok(Self { words: words(text), condition: None });
         }
-        let after_where = path::word(text).filter(|(word, _)| word.eq_ignore_ascii_case("where"));
+        let after_where = path::split_identifier(text).filter(|(word, _)| word.eq_ignore_ascii_case("where"));
         let condition = Condition::parse(after_where.map_or(text, |(_, rest)| rest), now_ms)
             .map_err(|reason| format!("invalid condition: {reason}"))?;
         Ok(Self { words: Vec::new(), condition: Some(condition) })
@@ -48,7 +48,7 @@ impl Filter {
 
     pub(super) fn matches(&mut self, record: &Record) -> bool {
         match &mut self.condition {
-            Some(condition) => condition.holds(record),
+            Some(condition) => condition.matches(record),
             None if self.words.is_empty() => true,
             None => {
                 let text = searched_text(record);
@@ -59,15 +59,15 @@ impl Filter {
 
     /// Returns warnings about parts of the condition that could not be evaluated for the `tested`
     /// records so far.
-    pub(super) fn doubts(&self, tested: u64) -> Vec<String> {
+    pub(super) fn warnings(&self, tested: u64) -> Vec<String> {
         let Some(condition) = self.condition.as_ref().filter(|_| tested > 0) else {
             return Vec::new();
         };
         let missing = condition
             .missing()
-            .map(|path| format!("{path} was not found in {}.", counted(tested, "record")));
+            .map(|path| format!("{path} was not found in {}.", pluralize(tested, "record")));
         let problem =
-            condition.problem().map(|problem| format!("Part of the condition failed: {problem}"));
+            condition.error().map(|problem| format!("Part of the condition failed: {problem}"));
         missing.chain(problem).collect()
     }
 }
@@ -77,32 +77,32 @@ fn is_condition(text: &str) -> bool {
     if text.starts_with(['"', '{', '[', '<']) {
         return false;
     }
-    let mut starts = text.match_indices([' ', '(']).map(|(at, _)| &text[at + 1..]).chain([text]);
-    starts.any(|rest| begins_with_test_of_path(rest) || begins_with_comparison(rest))
+    let mut starts = text.match_indices([' ', '(']).map(|(index, _)| &text[index + 1..]).chain([text]);
+    starts.any(|rest| starts_with_path_predicate(rest) || starts_with_comparison(rest))
 }
 
 /// Returns true for `value.paid`, `key like …` and `offset>…`, but not for `value of …`.
-fn begins_with_test_of_path(text: &str) -> bool {
-    let Some(path) = Path::at_start(text) else { return false };
+fn starts_with_path_predicate(text: &str) -> bool {
+    let Some(path) = Path::parse_prefix(text) else { return false };
     let rest = text[path.text.len()..].trim_start();
     let is_keyword =
         |word: &str| ["like", "in", "is", "not", "between"].contains(&word.to_lowercase().as_str());
-    path.has_steps()
-        || rest.starts_with(SIGNS)
-        || path::word(rest).is_some_and(|(word, _)| is_keyword(word))
+    path.has_segments()
+        || rest.starts_with(OPERATOR_CHARACTERS)
+        || path::split_identifier(rest).is_some_and(|(word, _)| is_keyword(word))
 }
 
 /// Returns true for `> 200`, `total>200` and `country='AT'`, but not for `user=bob`.
-fn begins_with_comparison(text: &str) -> bool {
-    let rest = text.trim_start_matches(|sign: char| sign.is_alphanumeric() || "_.".contains(sign));
-    let remainder = rest.trim_start_matches(SIGNS);
+fn starts_with_comparison(text: &str) -> bool {
+    let rest = text.trim_start_matches(|character: char| character.is_alphanumeric() || "_.".contains(character));
+    let remainder = rest.trim_start_matches(OPERATOR_CHARACTERS);
     let is_order = match &rest[..rest.len() - remainder.len()] {
         "=" | "==" | "!=" | "<>" => false,
         "<" | "<=" | ">" | ">=" => true,
         _ => return false,
     };
     remainder.starts_with([' ', '\''])
-        || is_order && remainder.starts_with(|sign: char| sign.is_ascii_digit())
+        || is_order && remainder.starts_with(|character: char| character.is_ascii_digit())
 }
 
 /// Splits on whitespace, except inside double quotes.
@@ -150,7 +150,7 @@ mod tests {
     fn run(text: &str) -> Result<(bool, String), String> {
         let mut filter = Filter::parse(text, 2000)?;
         let matches = filter.matches(&Record::sample("42", ORDER.as_bytes()));
-        Ok((matches, filter.doubts(1).join(" ")))
+        Ok((matches, filter.warnings(1).join(" ")))
     }
 
     #[test]
@@ -209,29 +209,29 @@ mod tests {
             ("lpad(key, 2000000000, 'a') = 'a'", "no function LPAD"),
             ("cast(key as decimal(2000, 1999)) > 1", "precision"),
         ] {
-            let told = run(condition);
+            let reported = run(condition);
             assert!(
-                told.as_ref().is_err_and(|reason| reason.contains(expected)),
-                "{condition}: {told:?}"
+                reported.as_ref().is_err_and(|reason| reason.contains(expected)),
+                "{condition}: {reported:?}"
             );
         }
     }
 
     #[test]
-    fn parts_that_cannot_hold_are_named() {
+    fn unevaluable_predicates_produce_warnings() {
         for (condition, expected) in [
             ("value.totl > 200", "value.totl was not found in 1 record"),
             ("value.country > 200", "Cannot compare"),
             ("value.country", "neither true nor false"),
             ("timestamp > 'yesterday'", "yesterday"),
         ] {
-            let (matches, doubts) = run(condition).expect(condition);
-            assert!(!matches && doubts.contains(expected), "{condition}: {doubts}");
+            let (matches, warnings) = run(condition).expect(condition);
+            assert!(!matches && warnings.contains(expected), "{condition}: {warnings}");
         }
     }
 
     #[test]
-    fn conditions_that_would_exhaust_stack_or_memory_are_refused() {
+    fn oversized_conditions_are_rejected() {
         let nested = |open: &str, close: &str, depth| {
             format!("partition = {}2{}", open.repeat(depth), close.repeat(depth))
         };

@@ -113,8 +113,8 @@ impl Checker<'_> {
     }
 }
 
-fn is_within(number: f64, least: Option<f64>, most: Option<f64>) -> bool {
-    least.is_none_or(|least| number >= least) && most.is_none_or(|most| number <= most)
+fn is_within(number: f64, min: Option<f64>, max: Option<f64>) -> bool {
+    min.is_none_or(|min| number >= min) && max.is_none_or(|max| number <= max)
 }
 
 #[cfg(test)]
@@ -124,16 +124,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_first_broken_rule_is_named() {
+    fn the_first_violation_is_reported() {
         let schema = json!({"type": "object", "required": ["id"], "additionalProperties": false, "properties": {
             "id": {"type": "integer", "minimum": 1},
             "tags": {"type": "array", "items": {"type": ["string", "null"]}}}});
         let schema = JsonSchema::parse(&schema.to_string(), &[]).expect("a schema");
-        let told = |value: Value| check(&schema, &value).err().unwrap_or_default();
-        assert_eq!(told(json!({"id": 1, "tags": ["a", null]})), "");
-        assert_eq!(told(json!({})), "/id is missing");
-        assert_eq!(told(json!({"id": 0})), "/id: 0 is not allowed");
-        assert_eq!(told(json!({"id": 1, "tags": [2]})), "/tags/0: 2 is not allowed");
-        assert_eq!(told(json!({"id": 1, "other": 2})), "it has no /other");
+        let reported = |value: Value| check(&schema, &value).err().unwrap_or_default();
+        assert_eq!(reported(json!({"id": 1, "tags": ["a", null]})), "");
+        assert_eq!(reported(json!({})), "/id is missing");
+        assert_eq!(reported(json!({"id": 0})), "/id: 0 is not allowed");
+        assert_eq!(reported(json!({"id": 1, "tags": [2]})), "/tags/0: 2 is not allowed");
+        assert_eq!(reported(json!({"id": 1, "other": 2})), "it has no /other");
     }
 }

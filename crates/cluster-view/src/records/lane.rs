@@ -1,4 +1,4 @@
-//! The state of one partition in a search (a `Lane`): its remaining offsets and a bounded record
+//! The state of one partition in a search (a `PartitionScan`): its remaining offsets and a bounded record
 //! buffer. No I/O.
 //!
 //! Fetches only go forward, so a newest-first search reads windows of offsets, each preceding the
@@ -19,7 +19,7 @@ use ottla_client::{ConsumerRecord, RecordHeader};
 const FIRST_WINDOW: i64 = 128;
 
 /// A partition that is being searched.
-pub(super) struct Lane {
+pub(super) struct PartitionScan {
     is_backward: bool,
     /// Offsets that have been neither buffered nor returned.
     unread: Range<i64>,
@@ -38,7 +38,7 @@ pub(super) struct Lane {
     is_reloading: bool,
 }
 
-impl Lane {
+impl PartitionScan {
     pub(super) fn new(unread: Range<i64>, is_backward: bool, bytes_max: usize) -> Self {
         let buffer = VecDeque::new();
         Self {
@@ -71,8 +71,8 @@ impl Lane {
     }
 
     /// Adds a fetched record. If the window overflows the buffer, keeps the part that is needed
-    /// first. An oversized record larger than `room_bytes` is deferred.
-    pub(super) fn add(&mut self, mut record: ConsumerRecord, room_bytes: usize) {
+    /// first. An oversized record larger than `available_bytes` is deferred.
+    pub(super) fn add(&mut self, mut record: ConsumerRecord, available_bytes: usize) {
         let Some(window) = self.window.as_mut().filter(|window| window.contains(&record.offset))
         else {
             return;
@@ -96,7 +96,7 @@ impl Lane {
             window.start = dropped.offset + 1;
             self.window_length = window.end - window.start;
         }
-        if record_bytes > self.bytes_max.max(room_bytes) && !self.is_reloading {
+        if record_bytes > self.bytes_max.max(available_bytes) && !self.is_reloading {
             record.key = None;
             record.value = None;
             record.headers = Vec::new();
@@ -106,7 +106,7 @@ impl Lane {
     }
 
     /// Returns the size of the records held in memory.
-    pub(super) fn held_bytes(&self) -> usize {
+    pub(super) fn buffered_bytes(&self) -> usize {
         self.bytes - self.deferred_bytes.unwrap_or(0)
     }
 
@@ -116,7 +116,7 @@ impl Lane {
             return None;
         }
         let offset = self.next()?.offset;
-        self.unread = self.left();
+        self.unread = self.remaining();
         self.buffer.clear();
         self.bytes = 0;
         self.deferred_bytes = None;
@@ -127,7 +127,7 @@ impl Lane {
 
     /// Notes that everything before `offset` was fetched. Returns true if that completes the
     /// window.
-    pub(super) fn reach(&mut self, offset: i64) -> bool {
+    pub(super) fn advance_to(&mut self, offset: i64) -> bool {
         // A forward search can return buffered records without waiting for the rest of the window.
         let is_enough =
             !self.is_backward && self.bytes >= self.bytes_max / 2 && !self.buffer.is_empty();
@@ -149,7 +149,7 @@ impl Lane {
         self.next().map(|record| record.timestamp)
     }
 
-    /// Removes the next record. Call [`Lane::reload`] first, because a deferred record has no content.
+    /// Removes the next record. Call [`PartitionScan::reload`] first, because a deferred record has no content.
     pub(super) fn take(&mut self) -> Option<ConsumerRecord> {
         self.next()?;
         let record =
@@ -159,7 +159,7 @@ impl Lane {
     }
 
     /// Returns the offsets that have not been taken yet.
-    pub(super) fn left(&self) -> Range<i64> {
+    pub(super) fn remaining(&self) -> Range<i64> {
         match self.next() {
             Some(next) if self.is_backward => self.unread.start..next.offset + 1,
             Some(next) => next.offset..self.unread.end,
@@ -169,7 +169,7 @@ impl Lane {
 
     /// Returns the offset at which a later search resumes.
     pub(super) fn cursor(&self) -> i64 {
-        if self.is_backward { self.left().end } else { self.left().start }
+        if self.is_backward { self.remaining().end } else { self.remaining().start }
     }
 
     fn next(&self) -> Option<&ConsumerRecord> {
@@ -222,37 +222,37 @@ mod tests {
 
     /// Reads a log in polls of seven records, with a new lane from the cursor after every `page` records.
     fn read(log: &[i64], all: Range<i64>, is_backward: bool, page: usize) -> (Vec<i64>, usize) {
-        let mut lane = Lane::new(all.clone(), is_backward, 4000);
+        let mut scan = PartitionScan::new(all.clone(), is_backward, 4000);
         let mut taken = Vec::new();
         let mut windows = 0;
-        while !lane.left().is_empty() {
-            if let Some(start) = lane.open_window().or_else(|| lane.reload()) {
+        while !scan.remaining().is_empty() {
+            if let Some(start) = scan.open_window().or_else(|| scan.reload()) {
                 windows += 1;
                 let mut polls = log[log.partition_point(|offset| *offset < start)..].chunks(7);
                 let is_closed = polls.any(|poll| {
-                    poll.iter().for_each(|offset| lane.add(record(*offset), 0));
-                    assert!(lane.bytes < 4000 + 10_000);
-                    lane.reach(poll[poll.len() - 1] + 1)
+                    poll.iter().for_each(|offset| scan.add(record(*offset), 0));
+                    assert!(scan.bytes < 4000 + 10_000);
+                    scan.advance_to(poll[poll.len() - 1] + 1)
                 });
-                assert!(is_closed || lane.reach(all.end));
+                assert!(is_closed || scan.advance_to(all.end));
             }
-            if lane.deferred_bytes.is_some() && lane.buffer.len() == 1 {
+            if scan.deferred_bytes.is_some() && scan.buffer.len() == 1 {
                 continue;
             }
-            let Some(next) = lane.take() else { continue };
+            let Some(next) = scan.take() else { continue };
             assert_eq!(next.value, record(next.offset).value);
             taken.push(next.offset);
             if taken.len().is_multiple_of(page) {
                 let left =
-                    if is_backward { all.start..lane.cursor() } else { lane.cursor()..all.end };
-                lane = Lane::new(left, is_backward, 4000);
+                    if is_backward { all.start..scan.cursor() } else { scan.cursor()..all.end };
+                scan = PartitionScan::new(left, is_backward, 4000);
             }
         }
         (taken, windows)
     }
 
     #[test]
-    fn each_record_comes_once_over_gaps_and_pages() {
+    fn each_record_is_returned_once_across_gaps_and_pages() {
         let log: Vec<i64> = (5..400).chain((1_000_000_000..1_000_000_900).step_by(3)).collect();
         for (is_backward, page) in [(false, 1000), (true, 1000), (false, 13), (true, 13)] {
             let (mut taken, windows) = read(&log, 0..2_000_000_000, is_backward, page);
@@ -267,20 +267,20 @@ mod tests {
     #[test]
     fn oversized_record_without_room_is_deferred_and_read_again() {
         for is_backward in [false, true] {
-            let mut lane = Lane::new(97..98, is_backward, 4000);
-            assert_eq!(lane.open_window(), Some(97));
-            lane.add(record(97), 5000);
-            assert!(lane.reach(98));
-            assert_eq!(lane.held_bytes(), 0);
-            assert_eq!(lane.next_timestamp(), Some(97));
+            let mut scan = PartitionScan::new(97..98, is_backward, 4000);
+            assert_eq!(scan.open_window(), Some(97));
+            scan.add(record(97), 5000);
+            assert!(scan.advance_to(98));
+            assert_eq!(scan.buffered_bytes(), 0);
+            assert_eq!(scan.next_timestamp(), Some(97));
 
-            assert_eq!(lane.reload(), Some(97));
-            assert_eq!(lane.left(), 97..98);
-            lane.add(record(97), 0);
-            assert!(lane.reach(98));
-            assert_eq!(lane.reload(), None);
-            assert_eq!(lane.take(), Some(record(97)));
-            assert!(lane.left().is_empty());
+            assert_eq!(scan.reload(), Some(97));
+            assert_eq!(scan.remaining(), 97..98);
+            scan.add(record(97), 0);
+            assert!(scan.advance_to(98));
+            assert_eq!(scan.reload(), None);
+            assert_eq!(scan.take(), Some(record(97)));
+            assert!(scan.remaining().is_empty());
         }
     }
 }

@@ -7,27 +7,27 @@ use ottla_client::{ConsumerRecord, Error, ErrorCode};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::place::Cursor;
-use super::reader::{Reader, Source};
+use super::reader::{RecordReader, Source};
 
 /// Maximum bytes per partition in a fetch, and how long the broker waits for data.
 const PARTITION_BYTES_MAX: usize = 1 << 20;
 const FETCH_WAIT: Duration = Duration::from_millis(500);
 /// Interval and timeout of the metadata refresh that discovers new partitions and leaders.
-const LOOK_INTERVAL: Duration = Duration::from_secs(5);
+const REFRESH_INTERVAL: Duration = Duration::from_secs(5);
 const REFRESH_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// A reader that tails a topic's partitions and survives outages.
-pub struct Live {
+pub struct LiveReader {
     source: Source,
-    reader: Reader,
+    reader: RecordReader,
     cursor: Cursor,
     /// Initial partition count. Partitions added later are read from the beginning.
-    first_partitions: usize,
+    initial_partition_count: usize,
     refreshed_at: Instant,
-    is_cut_off: bool,
+    is_disconnected: bool,
 }
 
-impl Live {
+impl LiveReader {
     /// Starts at `cursor`. Partitions that are not in the cursor start at their end offset.
     ///
     /// # Errors
@@ -35,11 +35,11 @@ impl Live {
     pub async fn open(source: &Source, cursor: Cursor) -> Result<Self, Error> {
         let mut live = Self {
             source: source.clone(),
-            reader: Reader::new(source, PARTITION_BYTES_MAX, FETCH_WAIT)?,
+            reader: RecordReader::new(source, PARTITION_BYTES_MAX, FETCH_WAIT)?,
             cursor,
-            first_partitions: source.topic.partitions.len(),
+            initial_partition_count: source.topic.partitions.len(),
             refreshed_at: Instant::now(),
-            is_cut_off: false,
+            is_disconnected: false,
         };
         live.cursor.0.retain(|partition, _| source.partitions().any(|known| known == *partition));
         live.assign().await?;
@@ -51,8 +51,8 @@ impl Live {
     /// # Errors
     /// Fails if a broker rejects a request or the topic was deleted.
     pub async fn poll(&mut self, max_wait: Duration) -> Result<Vec<ConsumerRecord>, Error> {
-        if self.refreshed_at.elapsed() > LOOK_INTERVAL {
-            self.look().await?;
+        if self.refreshed_at.elapsed() > REFRESH_INTERVAL {
+            self.refresh_metadata().await?;
         }
         if self.cursor.0.is_empty() {
             sleep(max_wait).await;
@@ -87,10 +87,10 @@ impl Live {
         let unread: Vec<_> = self
             .source
             .partitions()
-            .filter(|one| !is_read(one))
-            .map(|one| one.to_string())
+            .filter(|item| !is_read(item))
+            .map(|item| item.to_string())
             .collect();
-        let waiting = if self.is_cut_off {
+        let waiting = if self.is_disconnected {
             Some("Waiting for a broker to respond.".to_owned())
         } else {
             (!unread.is_empty())
@@ -99,7 +99,7 @@ impl Live {
         waiting.into_iter().chain(self.reader.unreadable.clone()).collect()
     }
 
-    async fn look(&mut self) -> Result<(), Error> {
+    async fn refresh_metadata(&mut self) -> Result<(), Error> {
         let cluster = self.source.admin.cluster().clone();
         let name = self.source.topic.name.clone();
         let image = timeout(
@@ -109,7 +109,7 @@ impl Live {
         .await
         .ok()
         .and_then(Result::ok);
-        self.is_cut_off = image.is_none();
+        self.is_disconnected = image.is_none();
         self.refreshed_at = Instant::now();
         let Some(image) = image else { return Ok(()) };
         match image.topic(&name) {
@@ -130,7 +130,7 @@ impl Live {
             // Partitions whose leader does not respond are retried on the next refresh.
             for (partition, range) in self.source.ranges().await {
                 let is_new =
-                    usize::try_from(partition).is_ok_and(|index| index >= self.first_partitions);
+                    usize::try_from(partition).is_ok_and(|index| index >= self.initial_partition_count);
                 self.cursor.0.entry(partition).or_insert(if is_new {
                     range.start
                 } else {
@@ -156,7 +156,7 @@ impl Live {
 /// No I/O.
 pub struct Sample<T> {
     /// Sampled items in arrival order.
-    pub kept: Vec<T>,
+    pub items: Vec<T>,
     /// Total number of items offered.
     pub offered: u64,
     /// One in every `stride` items is kept.
@@ -168,17 +168,17 @@ impl<T> Sample<T> {
     /// Creates a sample of at most `count_max` items.
     #[must_use]
     pub fn new(count_max: usize) -> Self {
-        Self { kept: Vec::new(), offered: 0, stride: 1, count_max }
+        Self { items: Vec::new(), offered: 0, stride: 1, count_max }
     }
 
     /// Counts an item, and calls `item` to construct it only if it is kept.
     pub fn offer(&mut self, item: impl FnOnce() -> T) {
         if self.offered.is_multiple_of(self.stride) {
-            self.kept.push(item());
+            self.items.push(item());
         }
         self.offered += 1;
-        if self.kept.len() > self.count_max {
-            self.kept = self.kept.drain(..).step_by(2).collect();
+        if self.items.len() > self.count_max {
+            self.items = self.items.drain(..).step_by(2).collect();
             self.stride *= 2;
         }
     }
@@ -193,7 +193,7 @@ mod tests {
         let sample = |count| {
             let mut sample = Sample::new(4);
             (0..count).for_each(|item| sample.offer(|| item));
-            (sample.kept, sample.stride)
+            (sample.items, sample.stride)
         };
         assert_eq!(sample(4), (vec![0, 1, 2, 3], 1));
         assert_eq!(sample(30), (vec![0, 8, 16, 24], 8));

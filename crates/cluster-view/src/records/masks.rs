@@ -10,7 +10,7 @@
 use ottla_java::json::Json;
 
 use super::decode;
-use super::record::{Content, HIDDEN, Part};
+use super::record::{Content, HIDDEN, Payload};
 
 /// The masks of all topics.
 #[derive(Clone, Debug, Default)]
@@ -36,10 +36,10 @@ impl Masks {
                 entry.split_once(':').map(|(topic, field)| (topic.trim(), field.trim()))?;
             let mut name = topic.strip_suffix('*').unwrap_or(topic).chars();
             let is_topic = !topic.is_empty()
-                && name.all(|sign| sign.is_ascii_alphanumeric() || "._-".contains(sign));
+                && name.all(|character| character.is_ascii_alphanumeric() || "._-".contains(character));
             let is_field =
                 field.split('.').all(|step| !step.is_empty() && !step.contains(['*', '[', ':']));
-            (is_topic && is_field).then(|| (topic.to_owned(), loose(field)))
+            (is_topic && is_field).then(|| (topic.to_owned(), normalize_name(field)))
         };
         let entries = text.split(',').map(str::trim).filter(|entry| !entry.is_empty());
         let masks = entries.map(|entry| {
@@ -51,11 +51,11 @@ impl Masks {
 
     /// Returns the masks that apply to a topic.
     #[must_use]
-    pub fn of(&self, topic: &str) -> MaskedFields {
-        let holds = |name: &str| {
+    pub fn for_topic(&self, topic: &str) -> MaskedFields {
+        let matches = |name: &str| {
             name.strip_suffix('*').map_or(name == topic, |start| topic.starts_with(start))
         };
-        let own = self.masks.iter().filter(|(name, _)| holds(name));
+        let own = self.masks.iter().filter(|(name, _)| matches(name));
         let paths = own.flat_map(|(_, path)| [Some(path.clone()), other_row_image(path)]);
         MaskedFields { paths: paths.flatten().collect() }
     }
@@ -68,7 +68,7 @@ impl MaskedFields {
     }
 
     /// Hides the masked fields of a value, or the whole value if it is unstructured.
-    pub(super) fn apply(&self, value: &mut Part) {
+    pub(super) fn apply(&self, value: &mut Payload) {
         match &mut value.content {
             _ if self.paths.is_empty() => {}
             Content::Null => {}
@@ -81,7 +81,7 @@ impl MaskedFields {
             content => {
                 *content = Content::Hidden;
                 // Decoding errors can quote bytes of the value.
-                if let Some(problem) = &mut value.problem {
+                if let Some(problem) = &mut value.error {
                     "it does not fit its schema, or the registry did not return the schema"
                         .clone_into(problem);
                 }
@@ -90,8 +90,8 @@ impl MaskedFields {
     }
 
     /// Hides the fields of a key, or the whole key if its schema cannot decode it.
-    pub(super) fn apply_to_key(&self, key: &mut Part) {
-        if key.problem.is_some() {
+    pub(super) fn apply_to_key(&self, key: &mut Payload) {
+        if key.error.is_some() {
             self.apply(key);
         } else if let Content::Json(json) = &mut key.content {
             self.column_paths().for_each(|path| hide_nested(json, path));
@@ -122,8 +122,8 @@ impl MaskedFields {
             return;
         }
         let text = match &*content {
-            Content::Text(text) => loose(text),
-            Content::Bytes(bytes) => loose(&String::from_utf8_lossy(bytes)),
+            Content::Text(text) => normalize_name(text),
+            Content::Bytes(bytes) => normalize_name(&String::from_utf8_lossy(bytes)),
             _ => return,
         };
         let mut fields = self.paths.iter().filter_map(|path| path.rsplit('.').next());
@@ -136,8 +136,8 @@ impl MaskedFields {
     /// the event's key as `email`.
     fn column_paths(&self) -> impl Iterator<Item = &str> {
         self.paths.iter().map(|path| {
-            let path = below(path, "payload").unwrap_or(path);
-            below(path, "after").or_else(|| below(path, "before")).unwrap_or(path)
+            let path = strip_path_prefix(path, "payload").unwrap_or(path);
+            strip_path_prefix(path, "after").or_else(|| strip_path_prefix(path, "before")).unwrap_or(path)
         })
     }
 }
@@ -147,7 +147,7 @@ fn hide(json: &mut Json, path: &str) {
         Json::Array(items) => items.iter_mut().for_each(|item| hide(item, path)),
         Json::Object(members) => {
             for (name, value) in members {
-                hide_member(&loose(name), value, path);
+                hide_member(&normalize_name(name), value, path);
             }
         }
         Json::Null => {}
@@ -162,7 +162,7 @@ fn hide_nested(json: &mut Json, path: &str) {
         Json::Object(members) => {
             for (name, value) in members {
                 // The path may also start within a flattened name, such as `after.email`.
-                let name = loose(name);
+                let name = normalize_name(name);
                 let starts = name.match_indices('.').map(|(dot, _)| dot + 1);
                 for start in std::iter::once(0).chain(starts) {
                     hide_member(&name[start..], value, path);
@@ -173,7 +173,7 @@ fn hide_nested(json: &mut Json, path: &str) {
         // Debezium's MongoDB connector and JSON columns encode documents as strings.
         Json::String(text) if text.trim_start().starts_with(['{', '[']) => {
             let field = path.rsplit('.').next().unwrap_or(path);
-            if loose(text).contains(field) {
+            if normalize_name(text).contains(field) {
                 *json = HIDDEN.into();
             }
         }
@@ -183,9 +183,9 @@ fn hide_nested(json: &mut Json, path: &str) {
 
 /// Hides a member if `path` names it, or the part of it that `path` names. Flattened values have dots in their names.
 fn hide_member(name: &str, value: &mut Json, path: &str) {
-    if name == path || below(name, path).is_some() {
+    if name == path || strip_path_prefix(name, path).is_some() {
         *value = HIDDEN.into();
-    } else if let Some(rest) = below(path, name) {
+    } else if let Some(rest) = strip_path_prefix(path, name) {
         hide(value, rest);
     }
 }
@@ -193,17 +193,17 @@ fn hide_member(name: &str, value: &mut Json, path: &str) {
 /// Returns the same field in a change event's other row image: `before.email` for `after.email`,
 /// and vice versa.
 fn other_row_image(path: &str) -> Option<String> {
-    let path = below(path, "payload").unwrap_or(path);
-    let before = below(path, "after").map(|field| format!("before.{field}"));
-    before.or_else(|| below(path, "before").map(|field| format!("after.{field}")))
+    let path = strip_path_prefix(path, "payload").unwrap_or(path);
+    let before = strip_path_prefix(path, "after").map(|field| format!("before.{field}"));
+    before.or_else(|| strip_path_prefix(path, "before").map(|field| format!("after.{field}")))
 }
 
 /// Strips the leading segments `start` from `path`.
-fn below<'p>(path: &'p str, start: &str) -> Option<&'p str> {
+fn strip_path_prefix<'p>(path: &'p str, start: &str) -> Option<&'p str> {
     path.strip_prefix(start)?.strip_prefix('.')
 }
 
-fn loose(name: &str) -> String {
+fn normalize_name(name: &str) -> String {
     name.to_lowercase().replace('_', "")
 }
 
@@ -216,7 +216,7 @@ mod tests {
         let masks = Masks::parse("orders*:card.number, orders:holder_name, rows:after.email")
             .expect("masks");
         let mut value = Record::sample("", value.as_bytes()).value;
-        masks.of(topic).apply(&mut value);
+        masks.for_topic(topic).apply(&mut value);
         value.content.text().replace(HIDDEN, "?")
     }
 
@@ -258,17 +258,17 @@ mod tests {
     }
 
     #[test]
-    fn masks_that_would_hide_nothing_are_refused() {
-        for wrong in
+    fn ineffective_masks_are_rejected() {
+        for invalid in
             ["orders", "orders:", ":a", "*orders:a", "orders:a..b", "orders:a.*", "a:b c:d"]
         {
-            assert!(Masks::parse(wrong).is_err(), "{wrong}");
+            assert!(Masks::parse(invalid).is_err(), "{invalid}");
         }
     }
 
     #[test]
     fn fields_are_hidden_in_keys_and_headers() {
-        let masked = Masks::parse("rows:after.email").expect("a mask").of("rows");
+        let masked = Masks::parse("rows:after.email").expect("a mask").for_topic("rows");
         for (text, expected) in [
             (r#"{"email":"x","id":1}"#, r#"{"email":"?","id":1}"#),
             (r#"{"payload":{"Email":"x"}}"#, r#"{"payload":{"Email":"?"}}"#),
@@ -289,8 +289,8 @@ mod tests {
     #[test]
     fn key_that_its_schema_cannot_decode_is_hidden_whole() {
         let mut key = Record::sample("x", b"").key;
-        key.problem = Some("the registry does not answer".to_owned());
-        Masks::parse("rows:email").expect("a mask").of("rows").apply_to_key(&mut key);
+        key.error = Some("the registry does not answer".to_owned());
+        Masks::parse("rows:email").expect("a mask").for_topic("rows").apply_to_key(&mut key);
         assert_eq!(key.content, Content::Hidden);
     }
 }

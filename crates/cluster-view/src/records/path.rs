@@ -31,11 +31,11 @@ pub(super) struct Path {
     pub(super) text: String,
     root: Root,
     /// Field names and 1-based array indexes.
-    steps: Vec<String>,
+    segments: Vec<String>,
 }
 
 impl Root {
-    fn named(name: &str) -> Option<Self> {
+    fn from_name(name: &str) -> Option<Self> {
         Some(match name.to_ascii_lowercase().as_str() {
             "value" => Self::Value,
             "key" => Self::Key,
@@ -50,37 +50,37 @@ impl Root {
 
 impl Path {
     /// Parses the path at the start of `text`.
-    pub(super) fn at_start(text: &str) -> Option<Self> {
-        let (name, mut rest) = word(text)?;
-        let root = Root::named(name)?;
-        let mut steps = Vec::new();
-        while let Some((name, remainder)) = step(rest) {
-            steps.push(name.to_owned());
+    pub(super) fn parse_prefix(text: &str) -> Option<Self> {
+        let (name, mut rest) = split_identifier(text)?;
+        let root = Root::from_name(name)?;
+        let mut segments = Vec::new();
+        while let Some((name, remainder)) = split_segment(rest) {
+            segments.push(name.to_owned());
             rest = remainder;
         }
-        Some(Self { text: text[..text.len() - rest.len()].to_owned(), root, steps })
+        Some(Self { text: text[..text.len() - rest.len()].to_owned(), root, segments })
     }
 
-    pub(super) fn has_steps(&self) -> bool {
-        !self.steps.is_empty()
+    pub(super) fn has_segments(&self) -> bool {
+        !self.segments.is_empty()
     }
 
     /// Returns the path's value in a record, or `None` if the field is absent. An object is
     /// returned as a JSON string.
     pub(super) fn find(&self, record: &Record) -> Option<Datum> {
-        match (self.root, &self.steps[..]) {
-            (Root::Value, steps) => inside(&record.value.content, steps),
-            (Root::Key, steps) => inside(&record.key.content, steps),
+        match (self.root, &self.segments[..]) {
+            (Root::Value, segments) => find_in_content(&record.value.content, segments),
+            (Root::Key, segments) => find_in_content(&record.key.content, segments),
             (Root::Headers, []) => {
                 let headers =
                     record.headers.iter().map(|header| (&header.name, header.value.text()));
                 let headers = Json::object(headers.map(|(name, text)| (name, Json::from(&*text))));
                 Some(if record.headers.is_empty() { Datum::Null } else { datum(&headers) })
             }
-            (Root::Headers, steps) => {
+            (Root::Headers, segments) => {
                 let headers =
                     record.headers.iter().rev().map(|header| (header.name.as_str(), &header.value));
-                inside(named(headers, &steps.join("."))?, &[])
+                find_in_content(find_by_name(headers, &segments.join("."))?, &[])
             }
             (Root::Partition, []) => Some(Datum::Integer(record.partition)),
             (Root::Offset, []) => Some(Datum::Bigint(record.offset)),
@@ -116,57 +116,57 @@ pub(super) fn converted(value: &Datum) -> Datum {
             text => number(text.trim()).unwrap_or_else(|| value.clone()),
         },
         Datum::Timestamp(epoch_ms) => Datum::Bigint(*epoch_ms),
-        Datum::Bigint(_) | Datum::Decimal(_) | Datum::Boolean(_) => Datum::text(value.to_string()),
+        Datum::Bigint(_) | Datum::Decimal(_) | Datum::Boolean(_) => Datum::string(value.to_string()),
         _ => value.clone(),
     }
 }
 
 /// Splits off a leading identifier.
-pub(super) fn word(text: &str) -> Option<(&str, &str)> {
+pub(super) fn split_identifier(text: &str) -> Option<(&str, &str)> {
     let length = text
-        .find(|sign: char| !sign.is_alphanumeric() && !"_@".contains(sign))
+        .find(|character: char| !character.is_alphanumeric() && !"_@".contains(character))
         .unwrap_or(text.len());
     (length > 0).then(|| text.split_at(length))
 }
 
 /// Splits off a leading string in single quotes, double quotes or backticks.
-pub(super) fn quoted(text: &str) -> Option<(&str, &str)> {
-    let quote = text.chars().next().filter(|sign| "'\"`".contains(*sign))?;
+pub(super) fn split_quoted(text: &str) -> Option<(&str, &str)> {
+    let quote = text.chars().next().filter(|character| "'\"`".contains(*character))?;
     text[1..].split_once(quote)
 }
 
 /// Splits off a leading `.name`, `->name`, `['name']` or `[1]`.
-fn step(text: &str) -> Option<(&str, &str)> {
+fn split_segment(text: &str) -> Option<(&str, &str)> {
     if let Some(inner) = text.strip_prefix('[') {
-        let (name, rest) = quoted(inner).or_else(|| word(inner))?;
+        let (name, rest) = split_quoted(inner).or_else(|| split_identifier(inner))?;
         return Some((name, rest.strip_prefix(']')?));
     }
     let name = text.strip_prefix('.').or_else(|| text.strip_prefix("->"))?;
-    quoted(name).or_else(|| word(name))
+    split_quoted(name).or_else(|| split_identifier(name))
 }
 
-fn inside(content: &Content, steps: &[String]) -> Option<Datum> {
+fn find_in_content(content: &Content, segments: &[String]) -> Option<Datum> {
     match content {
         Content::Json(json) => {
-            steps.iter().try_fold(json, |json, step| member(json, step)).map(datum)
+            segments.iter().try_fold(json, |json, segment| member(json, segment)).map(datum)
         }
-        _ if !steps.is_empty() => None,
+        _ if !segments.is_empty() => None,
         Content::Null => Some(Datum::Null),
-        other => Some(Datum::text(other.text())),
+        other => Some(Datum::string(other.text())),
     }
 }
 
-fn member<'j>(json: &'j Json, step: &str) -> Option<&'j Json> {
+fn member<'j>(json: &'j Json, segment: &str) -> Option<&'j Json> {
     match json {
-        Json::Array(items) => items.get(step.parse::<usize>().ok()?.checked_sub(1)?),
-        _ => named(json.members().iter().map(|(name, value)| (name.as_str(), value)), step),
+        Json::Array(items) => items.get(segment.parse::<usize>().ok()?.checked_sub(1)?),
+        _ => find_by_name(json.members().iter().map(|(name, value)| (name.as_str(), value)), segment),
     }
 }
 
 /// Finds an item by exact name, falling back to a case-insensitive match.
-fn named<'n, T>(items: impl Iterator<Item = (&'n str, T)> + Clone, wanted: &str) -> Option<T> {
-    let is_alike = |name: &str| name.to_lowercase() == wanted.to_lowercase();
-    let exact = items.clone().find(|(name, _)| *name == wanted);
+fn find_by_name<'n, T>(items: impl Iterator<Item = (&'n str, T)> + Clone, requested: &str) -> Option<T> {
+    let is_alike = |name: &str| name.to_lowercase() == requested.to_lowercase();
+    let exact = items.clone().find(|(name, _)| *name == requested);
     exact.or_else(|| items.clone().find(|(name, _)| is_alike(name))).map(|(_, item)| item)
 }
 
@@ -181,11 +181,11 @@ fn scalar(json: &Json) -> Datum {
     match json {
         Json::Null => Datum::Null,
         Json::Boolean(flag) => Datum::Boolean(*flag),
-        Json::String(text) => Datum::text(text),
+        Json::String(text) => Datum::string(text),
         Json::Number(digits) => {
             number(digits).unwrap_or_else(|| Datum::Double(digits.parse().unwrap_or(f64::NAN)))
         }
-        other => Datum::text(format!("{other:#}")),
+        other => Datum::string(format!("{other:#}")),
     }
 }
 

@@ -10,7 +10,7 @@ use jiff::tz::TimeZone;
 /// Where a search starts. `Newest` searches backward in time, and all other variants search
 /// forward.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Start {
+pub enum StartPosition {
     #[default]
     Newest,
     Oldest,
@@ -20,7 +20,7 @@ pub enum Start {
     Offset(i64),
 }
 
-impl Start {
+impl StartPosition {
     /// Parses `newest` (or an empty string), `oldest`, an age such as `10m`, a time, or an offset.
     /// Times without a zone are UTC.
     ///
@@ -43,7 +43,7 @@ impl Start {
 }
 
 fn age_ms(text: &str) -> Option<i64> {
-    let (number, unit) = text.split_at(text.find(|sign: char| !sign.is_ascii_digit())?);
+    let (number, unit) = text.split_at(text.find(|character: char| !character.is_ascii_digit())?);
     let seconds = match unit.trim() {
         "s" => 1,
         "m" | "min" => 60,
@@ -96,19 +96,19 @@ mod tests {
     #[test]
     fn starts_are_words_ages_times_or_offsets() {
         for (text, expected) in [
-            ("", Start::Newest),
-            ("Oldest", Start::Oldest),
-            ("10m", Start::Time(400_000)),
-            ("9 d", Start::Time(0)),
-            ("18,403,129", Start::Offset(18_403_129)),
-            ("1970-01-02", Start::Time(86_400_000)),
-            ("1970-01-01 00:02", Start::Time(120_000)),
-            ("1970-01-01T01:00:01.5+01:00", Start::Time(1500)),
+            ("", StartPosition::Newest),
+            ("Oldest", StartPosition::Oldest),
+            ("10m", StartPosition::Time(400_000)),
+            ("9 d", StartPosition::Time(0)),
+            ("18,403,129", StartPosition::Offset(18_403_129)),
+            ("1970-01-02", StartPosition::Time(86_400_000)),
+            ("1970-01-01 00:02", StartPosition::Time(120_000)),
+            ("1970-01-01T01:00:01.5+01:00", StartPosition::Time(1500)),
         ] {
-            assert_eq!(Start::parse(text, 1_000_000), Ok(expected), "{text}");
+            assert_eq!(StartPosition::parse(text, 1_000_000), Ok(expected), "{text}");
         }
-        for wrong in ["-1", "soon", "99999999999999999d", "14:00"] {
-            assert!(Start::parse(wrong, 0).is_err(), "{wrong}");
+        for invalid in ["-1", "soon", "99999999999999999d", "14:00"] {
+            assert!(StartPosition::parse(invalid, 0).is_err(), "{invalid}");
         }
     }
 

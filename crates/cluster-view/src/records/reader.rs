@@ -21,7 +21,7 @@ const FETCH_BYTES_MAX: i32 = 4 << 20;
 /// The largest record of a compressed batch that is shown. A page holds several copies of a record.
 const RECORD_BYTES_MAX: usize = 16 << 20;
 /// Timeout for draining in-flight responses and closing the consumer.
-const CLOSING: Duration = Duration::from_secs(1);
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The partitions to read, and the client of the user who reads them.
 #[derive(Clone)]
@@ -37,7 +37,7 @@ impl Source {
     /// Returns the selected partitions, including leaderless partitions.
     pub fn partitions(&self) -> impl Iterator<Item = i32> {
         let all = self.topic.partitions.iter().map(|known| known.partition);
-        all.filter(|partition| self.partition.is_none_or(|wanted| wanted == *partition))
+        all.filter(|partition| self.partition.is_none_or(|requested| requested == *partition))
     }
 
     /// Returns the readable offset range of each partition whose leader responds.
@@ -64,7 +64,7 @@ impl Source {
 
 /// A consumer with dedicated connections, so that its fetches do not block the user's other
 /// requests.
-pub(crate) struct Reader {
+pub(crate) struct RecordReader {
     /// `None` once it is dropped.
     consumer: Option<Consumer>,
     /// A message with the location and error of the last unreadable batch.
@@ -73,7 +73,7 @@ pub(crate) struct Reader {
     pub(super) first_skipped: Option<Error>,
 }
 
-impl Reader {
+impl RecordReader {
     /// Creates a reader with no assigned partitions. Brokers wait up to `fetch_wait_max` for
     /// records.
     pub(super) fn new(
@@ -94,10 +94,10 @@ impl Reader {
             fetch_wait_max,
             ..ConsumerConfig::new("", None)
         };
-        Ok(Self::of(Consumer::over(Cluster::new(client)?, config)))
+        Ok(Self::from_consumer(Consumer::with_cluster(Cluster::new(client)?, config)))
     }
 
-    pub(crate) fn of(mut consumer: Consumer) -> Self {
+    pub(crate) fn from_consumer(mut consumer: Consumer) -> Self {
         consumer.limit_decompressed_record_bytes(RECORD_BYTES_MAX);
         Self { consumer: Some(consumer), unreadable: None, first_skipped: None }
     }
@@ -122,7 +122,7 @@ impl Reader {
 
 /// Closes the fetch sessions, because a broker's session cache is limited and shared by all
 /// consumers.
-impl Drop for Reader {
+impl Drop for RecordReader {
     fn drop(&mut self) {
         let (Some(mut consumer), Ok(runtime)) = (self.consumer.take(), Handle::try_current())
         else {
@@ -132,8 +132,8 @@ impl Drop for Reader {
             // A session with a fetch in flight is not closed, so drain fetches first. If this
             // fails, the broker eventually evicts the session.
             let _ = consumer.pause(&consumer.assignment());
-            let _ = consumer.poll(CLOSING).await;
-            let _ = consumer.close(CLOSING).await;
+            let _ = consumer.poll(CLOSE_TIMEOUT).await;
+            let _ = consumer.close(CLOSE_TIMEOUT).await;
         });
     }
 }

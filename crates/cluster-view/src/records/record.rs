@@ -18,8 +18,8 @@ pub struct Record {
     pub partition: i32,
     pub offset: i64,
     pub timestamp_ms: i64,
-    pub key: Part,
-    pub value: Part,
+    pub key: Payload,
+    pub value: Payload,
     pub headers: Vec<Header>,
 }
 
@@ -32,14 +32,14 @@ pub struct Header {
 
 /// A key or a value.
 #[derive(Clone, Debug)]
-pub struct Part {
+pub struct Payload {
     pub content: Content,
     /// Serialized size in bytes.
     pub size: usize,
     /// Type and ID of the schema used to decode it.
     pub schema: Option<(SchemaType, i32)>,
     /// Reason why it could not be decoded.
-    pub problem: Option<String>,
+    pub error: Option<String>,
 }
 
 /// Data in display form.
@@ -66,12 +66,12 @@ impl Record {
 
     /// Returns the decoding error of the value or key, if any.
     #[must_use]
-    pub fn problem(&self) -> Option<&str> {
-        self.value.problem.as_deref().or(self.key.problem.as_deref())
+    pub fn error(&self) -> Option<&str> {
+        self.value.error.as_deref().or(self.key.error.as_deref())
     }
 }
 
-impl Part {
+impl Payload {
     /// Returns the name of the display format.
     #[must_use]
     pub fn format(&self) -> &'static str {
@@ -162,7 +162,7 @@ fn indent(json: &Json, depth: usize, text: &mut String) {
 impl Record {
     /// Returns a record at offset 7 of partition 2, with the header `source: web`.
     pub(super) fn sample(key: &str, value: &[u8]) -> Self {
-        let part = |bytes: &[u8]| super::decode::guess(&Bytes::copy_from_slice(bytes));
+        let part = |bytes: &[u8]| super::decode::detect(&Bytes::copy_from_slice(bytes));
         let header = Header { name: "source".to_owned(), value: Content::Text("web".to_owned()) };
         let key = part(key.as_bytes());
         let value = part(value);

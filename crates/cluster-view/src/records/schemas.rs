@@ -16,7 +16,7 @@ use tokio::time::Instant;
 /// Timeout for a registry request.
 const WAIT_TIMEOUT: Duration = Duration::from_secs(3);
 /// How long a failure is cached.
-const FAILURE_MEMORY: Duration = Duration::from_secs(30);
+const FAILURE_TTL: Duration = Duration::from_secs(30);
 /// Maximum number of failed lookups within that time.
 const MISSES_MAX: usize = 100;
 /// Maximum number of cached schemas.
@@ -29,18 +29,18 @@ pub(super) struct Schema {
 }
 
 /// Schemas by id.
-pub(super) struct Schemas {
+pub(super) struct SchemaCache {
     registry: Result<RegistryClient, String>,
     field: Field,
     subject: String,
-    known: HashMap<SchemaId, Arc<Schema>>,
-    missed: HashMap<SchemaId, String>,
+    cache: HashMap<SchemaId, Arc<Schema>>,
+    failures: HashMap<SchemaId, String>,
     /// The cached outage. No requests are sent while it is set.
     outage: Option<String>,
     failed_at: Instant,
 }
 
-impl Schemas {
+impl SchemaCache {
     pub(super) fn new(registry: Option<RegistryClientConfig>, topic: &str, field: Field) -> Self {
         Self {
             registry: registry
@@ -48,8 +48,8 @@ impl Schemas {
                 .and_then(client),
             field,
             subject: field.subject(topic),
-            known: HashMap::new(),
-            missed: HashMap::new(),
+            cache: HashMap::new(),
+            failures: HashMap::new(),
             outage: None,
             failed_at: Instant::now(),
         }
@@ -61,31 +61,31 @@ impl Schemas {
 
     /// Returns the schema with this ID, or the reason why it is unavailable.
     pub(super) async fn find(&mut self, id: SchemaId) -> Result<Arc<Schema>, String> {
-        if let Some(schema) = self.known.get(&id) {
+        if let Some(schema) = self.cache.get(&id) {
             return Ok(Arc::clone(schema));
         }
-        self.ask(id).await.map_err(|reason| format!("needs the schema {id}, but {reason}"))
+        self.lookup(id).await.map_err(|reason| format!("needs the schema {id}, but {reason}"))
     }
 
-    async fn ask(&mut self, id: SchemaId) -> Result<Arc<Schema>, String> {
+    async fn lookup(&mut self, id: SchemaId) -> Result<Arc<Schema>, String> {
         let registry = self.registry.as_ref().map_err(String::clone)?;
-        if self.failed_at.elapsed() > FAILURE_MEMORY {
+        if self.failed_at.elapsed() > FAILURE_TTL {
             self.outage = None;
             self.failed_at = Instant::now();
-            self.missed.clear();
+            self.failures.clear();
         }
-        if let Some(reason) = self.outage.as_ref().or(self.missed.get(&id)) {
+        if let Some(reason) = self.outage.as_ref().or(self.failures.get(&id)) {
             return Err(reason.clone());
         }
-        if self.missed.len() == MISSES_MAX {
+        if self.failures.len() == MISSES_MAX {
             return Err(format!("lookups are paused because {MISSES_MAX} other lookups failed"));
         }
         match fetch(registry, id, &self.subject).await {
             Ok(schema) => {
-                if self.known.len() == SCHEMAS_MAX {
-                    self.known.clear();
+                if self.cache.len() == SCHEMAS_MAX {
+                    self.cache.clear();
                 }
-                self.known.insert(id, Arc::clone(&schema));
+                self.cache.insert(id, Arc::clone(&schema));
                 Ok(schema)
             }
             Err(error) => Err(match outage(&error) {
@@ -94,7 +94,7 @@ impl Schemas {
                     self.outage.insert(reason).clone()
                 }
                 None => self
-                    .missed
+                    .failures
                     .entry(id)
                     .or_insert(format!("the registry returned: {error}"))
                     .clone(),

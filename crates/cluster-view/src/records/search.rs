@@ -10,38 +10,38 @@ use ottla_client::admin::OffsetSpec;
 use ottla_client::{ConsumerRecord, Error};
 use tokio::time::Instant;
 
-use super::lane::Lane;
-use super::place::{Cursor, Start};
-use super::reader::{Reader, Source};
+use super::lane::PartitionScan;
+use super::place::{Cursor, StartPosition};
+use super::reader::{RecordReader, Source};
 use super::record::Record;
 use super::selector::Selector;
 
 /// Total buffer size across all partitions, and the bounds on each partition's share.
 const BUFFER_BYTES_MAX: usize = 16 << 20;
-const LANE_BYTES: Range<usize> = 4 << 10..1 << 20;
+const PARTITION_BUFFER_BYTES: Range<usize> = 4 << 10..1 << 20;
 /// Maximum bytes that one step returns, not counting its last record.
 const STEP_BYTES_MAX: usize = 4 << 20;
 /// Poll timeout. It is short because transaction markers and aborted records can complete a window
 /// without making the poll return.
-const POLL: Duration = Duration::from_millis(5);
+const POLL_TIMEOUT: Duration = Duration::from_millis(5);
 /// How long to poll without progress before skipping the stalled partitions.
 const STALL_MAX: Duration = Duration::from_secs(15);
 
 /// A search that is bounded by the end offsets at the time it was opened.
 pub struct Search {
     source: Source,
-    reader: Reader,
+    reader: RecordReader,
     is_backward: bool,
-    lanes: BTreeMap<i32, Lane>,
+    scans: BTreeMap<i32, PartitionScan>,
     /// Priority and partition of each lane whose next record is buffered.
     ready: BinaryHeap<(i64, i32)>,
     /// Position of each lane that is fetching a window. No record is returned until this map is
     /// empty.
-    awaited: BTreeMap<i32, i64>,
+    fetching: BTreeMap<i32, i64>,
     stalled_for: Duration,
-    left_out: BTreeSet<i32>,
+    skipped: BTreeSet<i32>,
     /// The cursor that the search resumed from. Its offsets carry over for unavailable partitions.
-    begun_at: Cursor,
+    initial_cursor: Cursor,
     ends: Cursor,
     reached_ms: Option<i64>,
 }
@@ -52,31 +52,31 @@ impl Search {
     ///
     /// # Errors
     /// Fails if the client settings are invalid.
-    pub async fn open(source: &Source, start: Start, cursor: &Cursor) -> Result<Self, Error> {
+    pub async fn open(source: &Source, start: StartPosition, cursor: &Cursor) -> Result<Self, Error> {
         let mut ranges = source.ranges().await;
         let times = match start {
-            Start::Time(time) => source.offsets(OffsetSpec::Timestamp(time)).await,
+            StartPosition::Time(time) => source.offsets(OffsetSpec::Timestamp(time)).await,
             _ => BTreeMap::new(),
         };
         ranges.retain(|partition, _| {
-            !matches!(start, Start::Time(_)) || times.contains_key(partition)
+            !matches!(start, StartPosition::Time(_)) || times.contains_key(partition)
         });
-        let is_backward = start == Start::Newest;
+        let is_backward = start == StartPosition::Newest;
         let bytes_max =
-            (BUFFER_BYTES_MAX / ranges.len().max(1)).clamp(LANE_BYTES.start, LANE_BYTES.end);
+            (BUFFER_BYTES_MAX / ranges.len().max(1)).clamp(PARTITION_BUFFER_BYTES.start, PARTITION_BUFFER_BYTES.end);
         let mut search = Self {
             source: source.clone(),
-            reader: Reader::new(source, bytes_max, POLL)?,
+            reader: RecordReader::new(source, bytes_max, POLL_TIMEOUT)?,
             is_backward,
-            lanes: BTreeMap::new(),
+            scans: BTreeMap::new(),
             ready: BinaryHeap::new(),
-            awaited: BTreeMap::new(),
+            fetching: BTreeMap::new(),
             stalled_for: Duration::ZERO,
-            left_out: source
+            skipped: source
                 .partitions()
                 .filter(|partition| !ranges.contains_key(partition))
                 .collect(),
-            begun_at: cursor.clone(),
+            initial_cursor: cursor.clone(),
             ends: Cursor(ranges.iter().map(|(partition, range)| (*partition, range.end)).collect()),
             reached_ms: None,
         };
@@ -84,21 +84,21 @@ impl Search {
         search.reader.consumer().assign(&keys).await?;
         for (partition, all) in ranges {
             let first = match start {
-                Start::Newest => all.end,
-                Start::Oldest => all.start,
-                Start::Offset(offset) => offset,
-                Start::Time(_) => {
+                StartPosition::Newest => all.end,
+                StartPosition::Oldest => all.start,
+                StartPosition::Offset(offset) => offset,
+                StartPosition::Time(_) => {
                     Some(times[&partition].offset).filter(|offset| *offset >= 0).unwrap_or(all.end)
                 }
             };
             let first =
                 cursor.0.get(&partition).copied().unwrap_or(first).clamp(all.start, all.end);
             let unread = if is_backward { all.start..first } else { first..all.end };
-            search.lanes.insert(partition, Lane::new(unread, is_backward, bytes_max));
+            search.scans.insert(partition, PartitionScan::new(unread, is_backward, bytes_max));
             // An explicit seek keeps the consumer from looking up a position.
             search.reader.consumer().seek(&source.key(partition), first)?;
             search.reader.consumer().pause(&[source.key(partition)])?;
-            search.attend(partition)?;
+            search.schedule(partition)?;
         }
         Ok(search)
     }
@@ -107,7 +107,7 @@ impl Search {
     ///
     /// # Errors
     /// Fails if the record cannot be read.
-    pub async fn first(source: &Source, start: Start) -> Result<Option<ConsumerRecord>, Error> {
+    pub async fn first(source: &Source, start: StartPosition) -> Result<Option<ConsumerRecord>, Error> {
         Self::open(source, start, &Cursor::default()).await?.next_record().await
     }
 
@@ -116,7 +116,7 @@ impl Search {
     /// # Errors
     /// Returns [`Error::Unreadable`] if the record is too large or corrupt, or a broker's error.
     pub async fn at(source: &Source, offset: i64) -> Result<Option<ConsumerRecord>, Error> {
-        let mut search = Self::open(source, Start::Offset(offset), &Cursor::default()).await?;
+        let mut search = Self::open(source, StartPosition::Offset(offset), &Cursor::default()).await?;
         let first = search.next_record().await?;
         match search.reader.first_skipped.take() {
             Some(error @ Error::Unreadable { offset: skipped, .. }) if skipped == offset => {
@@ -136,13 +136,13 @@ impl Search {
         count_max: usize,
         max_wait: Duration,
     ) -> Result<Vec<Record>, Error> {
-        let begun = Instant::now();
+        let started_at = Instant::now();
         let mut records = Vec::new();
         let mut bytes = 0;
         while records.len() < count_max
             && bytes < STEP_BYTES_MAX
             && !self.is_done()
-            && begun.elapsed() < max_wait
+            && started_at.elapsed() < max_wait
         {
             if let Some(consumed) = self.take().await?
                 && let Some(record) = selector.select(&consumed).await
@@ -160,32 +160,32 @@ impl Search {
     /// # Errors
     /// Fails if a broker rejects a request.
     pub async fn take(&mut self) -> Result<Option<ConsumerRecord>, Error> {
-        if !self.awaited.is_empty() {
+        if !self.fetching.is_empty() {
             self.read().await?;
             return Ok(None);
         }
         let Some((_, partition)) = self.ready.pop() else { return Ok(None) };
-        if let Some(offset) = self.lanes.get_mut(&partition).and_then(Lane::reload) {
+        if let Some(offset) = self.scans.get_mut(&partition).and_then(PartitionScan::reload) {
             self.read_from(partition, offset)?;
             return Ok(None);
         }
-        let record = self.lanes.get_mut(&partition).and_then(Lane::take);
+        let record = self.scans.get_mut(&partition).and_then(PartitionScan::take);
         self.reached_ms = record.as_ref().map(|record| record.timestamp);
-        self.attend(partition)?;
+        self.schedule(partition)?;
         Ok(record)
     }
 
     #[must_use]
     pub fn is_done(&self) -> bool {
-        self.ready.is_empty() && self.awaited.is_empty()
+        self.ready.is_empty() && self.fetching.is_empty()
     }
 
     /// Returns the position from which a later search can resume.
     #[must_use]
     pub fn cursor(&self) -> Cursor {
         let known = self.source.partitions().filter_map(|partition| {
-            let offset = self.lanes.get(&partition).map(Lane::cursor);
-            Some((partition, offset.or(self.begun_at.0.get(&partition).copied())?))
+            let offset = self.scans.get(&partition).map(PartitionScan::cursor);
+            Some((partition, offset.or(self.initial_cursor.0.get(&partition).copied())?))
         });
         Cursor(known.collect())
     }
@@ -200,7 +200,7 @@ impl Search {
     /// number of records.
     #[must_use]
     pub fn offsets_left(&self) -> i64 {
-        self.lanes.values().map(|lane| lane.left().end - lane.left().start).sum()
+        self.scans.values().map(|scan| scan.remaining().end - scan.remaining().start).sum()
     }
 
     /// Returns the timestamp of the last record read.
@@ -212,11 +212,11 @@ impl Search {
     /// Returns warnings about records that could not be read.
     #[must_use]
     pub fn gaps(&self) -> Vec<String> {
-        let partitions: Vec<_> = self.left_out.iter().map(i32::to_string).collect();
-        let left_out = (!partitions.is_empty()).then(|| {
+        let partitions: Vec<_> = self.skipped.iter().map(i32::to_string).collect();
+        let skipped = (!partitions.is_empty()).then(|| {
             format!("Skipped partitions whose leader did not respond: {}.", partitions.join(", "))
         });
-        left_out.into_iter().chain(self.reader.unreadable.clone()).collect()
+        skipped.into_iter().chain(self.reader.unreadable.clone()).collect()
     }
 
     /// Waits for the next record. Returns `None` at the end.
@@ -225,18 +225,18 @@ impl Search {
             match self.take().await? {
                 Some(record) => return Ok(Some(record)),
                 None if !self.is_done() => {}
-                None if self.left_out.is_empty() => return Ok(None),
+                None if self.skipped.is_empty() => return Ok(None),
                 None => return Err(ottla_client::ErrorCode::LeaderNotAvailable.into()),
             }
         }
     }
 
-    /// Adds a lane to `ready` or `awaited`, unless it is exhausted.
-    fn attend(&mut self, partition: i32) -> Result<(), Error> {
-        let Some(lane) = self.lanes.get_mut(&partition) else { return Ok(()) };
-        if let Some(offset) = lane.open_window() {
+    /// Adds a lane to `ready` or `fetching`, unless it is exhausted.
+    fn schedule(&mut self, partition: i32) -> Result<(), Error> {
+        let Some(scan) = self.scans.get_mut(&partition) else { return Ok(()) };
+        if let Some(offset) = scan.open_window() {
             self.read_from(partition, offset)?;
-        } else if let Some(timestamp) = lane.next_timestamp() {
+        } else if let Some(timestamp) = scan.next_timestamp() {
             self.ready.push((if self.is_backward { timestamp } else { !timestamp }, partition));
         }
         Ok(())
@@ -247,38 +247,38 @@ impl Search {
         let key = self.source.key(partition);
         self.reader.consumer().seek(&key, offset)?;
         self.reader.consumer().resume(&[key])?;
-        self.awaited.insert(partition, offset);
+        self.fetching.insert(partition, offset);
         Ok(())
     }
 
     /// Polls once for the awaited lanes.
     async fn read(&mut self) -> Result<(), Error> {
-        let begun = Instant::now();
-        let mut held_bytes: usize = self.lanes.values().map(Lane::held_bytes).sum();
-        for record in self.reader.poll(POLL).await? {
-            if let Some(lane) = self.lanes.get_mut(&record.partition) {
-                held_bytes -= lane.held_bytes();
-                lane.add(record, BUFFER_BYTES_MAX.saturating_sub(held_bytes));
-                held_bytes += lane.held_bytes();
+        let started_at = Instant::now();
+        let mut buffered_bytes: usize = self.scans.values().map(PartitionScan::buffered_bytes).sum();
+        for record in self.reader.poll(POLL_TIMEOUT).await? {
+            if let Some(scan) = self.scans.get_mut(&record.partition) {
+                buffered_bytes -= scan.buffered_bytes();
+                scan.add(record, BUFFER_BYTES_MAX.saturating_sub(buffered_bytes));
+                buffered_bytes += scan.buffered_bytes();
             }
         }
-        self.stalled_for += begun.elapsed();
-        for (partition, before) in self.awaited.clone() {
+        self.stalled_for += started_at.elapsed();
+        for (partition, before) in self.fetching.clone() {
             let key = self.source.key(partition);
             // There is no position while the consumer looks up the new start of a truncated log.
             let position = self.reader.consumer().position(&key).now_or_never().transpose()?;
             let Some(position) = position.filter(|position| *position != before) else { continue };
             self.stalled_for = Duration::ZERO;
-            self.awaited.insert(partition, position);
-            if self.lanes.get_mut(&partition).is_some_and(|lane| lane.reach(position)) {
+            self.fetching.insert(partition, position);
+            if self.scans.get_mut(&partition).is_some_and(|scan| scan.advance_to(position)) {
                 self.release(partition)?;
-                self.attend(partition)?;
+                self.schedule(partition)?;
             }
         }
         if self.stalled_for > STALL_MAX {
-            for partition in self.awaited.clone().into_keys() {
+            for partition in self.fetching.clone().into_keys() {
                 self.release(partition)?;
-                self.left_out.insert(partition);
+                self.skipped.insert(partition);
             }
         }
         Ok(())
@@ -287,7 +287,7 @@ impl Search {
     /// Stops reading a partition. The seek drops what the consumer has fetched beyond the window.
     fn release(&mut self, partition: i32) -> Result<(), Error> {
         let key = self.source.key(partition);
-        let position = self.awaited.remove(&partition);
+        let position = self.fetching.remove(&partition);
         self.reader.consumer().seek(&key, position.unwrap_or_default())?;
         self.reader.consumer().pause(&[key])
     }

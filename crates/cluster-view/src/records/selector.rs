@@ -7,12 +7,12 @@ use super::decode::{Format, decode};
 use super::filter::Filter;
 use super::masks::MaskedFields;
 use super::record::{Content, Header, Record};
-use super::schemas::Schemas;
-use crate::figures::counted;
+use super::schemas::SchemaCache;
+use crate::figures::pluralize;
 
 /// Record counts.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Tally {
+pub struct RecordCounts {
     pub read: u64,
     pub matched: u64,
     pub undecoded: u64,
@@ -21,16 +21,16 @@ pub struct Tally {
 /// Converts consumed records to display records.
 pub struct Selector {
     /// Counts so far. A resumed search initializes them with its earlier counts.
-    pub tally: Tally,
+    pub counts: RecordCounts,
     filter: Filter,
     /// Records that this filter has seen.
     tested: u64,
     format: Format,
     masked: MaskedFields,
-    key_schemas: Schemas,
-    value_schemas: Schemas,
+    key_schemas: SchemaCache,
+    value_schemas: SchemaCache,
     /// The most recent decoding error.
-    problem: Option<String>,
+    error: Option<String>,
 }
 
 impl Selector {
@@ -45,14 +45,14 @@ impl Selector {
         filter: Filter,
     ) -> Self {
         Self {
-            tally: Tally::default(),
+            counts: RecordCounts::default(),
             filter,
             tested: 0,
             format: if masked.is_empty() { format } else { Format::Auto },
             masked,
-            key_schemas: Schemas::new(registry.clone(), topic, Field::Key),
-            value_schemas: Schemas::new(registry, topic, Field::Value),
-            problem: None,
+            key_schemas: SchemaCache::new(registry.clone(), topic, Field::Key),
+            value_schemas: SchemaCache::new(registry, topic, Field::Value),
+            error: None,
         }
     }
 
@@ -81,32 +81,32 @@ impl Selector {
             value,
             headers,
         };
-        if let Some(problem) = record.problem() {
-            self.tally.undecoded += 1;
-            self.problem = Some(problem.to_owned());
+        if let Some(problem) = record.error() {
+            self.counts.undecoded += 1;
+            self.error = Some(problem.to_owned());
         }
         let matches = self.filter.matches(&record);
         self.tested += 1;
-        self.tally.read += 1;
-        self.tally.matched += u64::from(matches);
+        self.counts.read += 1;
+        self.counts.matched += u64::from(matches);
         matches.then_some(record)
     }
 
     /// Returns whether a filter is set.
     #[must_use]
-    pub fn filters(&self) -> bool {
+    pub fn has_filter(&self) -> bool {
         !self.filter.is_empty()
     }
 
     /// Returns warnings about why records may be missing from the result.
     #[must_use]
-    pub fn doubts(&self) -> Vec<String> {
-        let mut doubts = self.filter.doubts(self.tested);
-        if self.tally.undecoded > 0 {
-            let reason = self.problem.as_ref().map(|problem| format!(" (last error: {problem})"));
-            let records = counted(self.tally.undecoded, "record");
-            doubts.push(format!("{records} could not be decoded{}.", reason.unwrap_or_default()));
+    pub fn warnings(&self) -> Vec<String> {
+        let mut warnings = self.filter.warnings(self.tested);
+        if self.counts.undecoded > 0 {
+            let reason = self.error.as_ref().map(|problem| format!(" (last error: {problem})"));
+            let records = pluralize(self.counts.undecoded, "record");
+            warnings.push(format!("{records} could not be decoded{}.", reason.unwrap_or_default()));
         }
-        doubts
+        warnings
     }
 }

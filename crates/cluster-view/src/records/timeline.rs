@@ -41,12 +41,12 @@ pub async fn timeline(source: &Source, now_ms: i64) -> Option<Timeline> {
         lookups.push(source.offsets(OffsetSpec::Timestamp((start_ms + step * step_ms).max(0))));
     }
     lookups.push(source.offsets(OffsetSpec::Latest));
-    let borders = join_all(lookups).await;
+    let boundaries = join_all(lookups).await;
     let mut counts = vec![0; steps];
-    for (partition, end) in &borders[steps] {
+    for (partition, end) in &boundaries[steps] {
         // A negative offset means that there is no record at or after the boundary.
         let offset = |step: usize| {
-            borders[step]
+            boundaries[step]
                 .get(partition)
                 .map(|found| if found.offset < 0 { end.offset } else { found.offset })
         };
@@ -60,10 +60,10 @@ pub async fn timeline(source: &Source, now_ms: i64) -> Option<Timeline> {
 /// Returns the start time and the shortest round step length that cover the span from the oldest
 /// record to now.
 fn scale(oldest_ms: i64, now_ms: i64, steps: i64) -> (i64, i64) {
-    let least_ms = (now_ms - oldest_ms).max(0) / (steps - 1) + 1;
+    let min_step_ms = (now_ms - oldest_ms).max(0) / (steps - 1) + 1;
     let round =
-        MINUTES.into_iter().map(|minutes| minutes * MINUTE_MS).find(|step_ms| *step_ms >= least_ms);
-    let step_ms = round.unwrap_or((least_ms / DAY_MS + 1) * DAY_MS);
+        MINUTES.into_iter().map(|minutes| minutes * MINUTE_MS).find(|step_ms| *step_ms >= min_step_ms);
+    let step_ms = round.unwrap_or((min_step_ms / DAY_MS + 1) * DAY_MS);
     ((now_ms / step_ms + 1 - steps) * step_ms, step_ms)
 }
 

@@ -14,9 +14,9 @@ pub(super) fn elements(value: &Value) -> impl Iterator<Item = &Value> {
 }
 
 /// Maps a 404 response to `None`.
-pub(super) fn found<T>(answer: Result<T, ServiceError>) -> Result<Option<T>, ServiceError> {
-    match answer {
-        Err(ServiceError::Refused { status: StatusCode::NOT_FOUND, .. }) => Ok(None),
-        answer => answer.map(Some),
+pub(super) fn optional<T>(response: Result<T, ServiceError>) -> Result<Option<T>, ServiceError> {
+    match response {
+        Err(ServiceError::Rejected { status: StatusCode::NOT_FOUND, .. }) => Ok(None),
+        response => response.map(Some),
     }
 }

@@ -37,10 +37,10 @@ pub struct Connector {
     pub tasks: Vec<Task>,
     /// Consumer group of a sink.
     pub group: Option<String>,
-    /// Topics listed in a sink's configuration. For other topics, see [`used_topics`].
+    /// Topics listed in a sink's configuration. For other topics, see [`active_topics`].
     pub topics: Vec<String>,
     /// A sink's dead-letter queue topic.
-    pub dead_letters: Option<String>,
+    pub dead_letter_topic: Option<String>,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -60,7 +60,7 @@ pub struct Status {
 
 /// An action on a connector.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Order {
+pub enum ConnectorAction {
     /// Restarts the connector and all its tasks.
     Restart,
     Pause,
@@ -100,48 +100,48 @@ impl Connector {
         std::iter::once((None, &self.status)).chain(tasks)
     }
 
-    fn read(name: &str, status: &Value, info: &Value) -> Self {
+    fn from_json(name: &str, status: &Value, info: &Value) -> Self {
         let setting = |key: &str| {
             info["config"][key].as_str().map(str::trim).filter(|value| !value.is_empty())
         };
         let task = |task: &Value| Task {
             id: task["id"].as_i64().unwrap_or_default(),
-            status: Status::read(task),
+            status: Status::from_json(task),
         };
         let kind = info["type"].as_str().or(status["type"].as_str()).unwrap_or("unknown");
-        let of_sink = |key: &str| setting(key).filter(|_| kind == "sink");
-        let group = of_sink("consumer.override.group.id").map(str::to_owned);
-        let topics = of_sink("topics").into_iter().flat_map(|topics| topics.split(','));
+        let sink_setting = |key: &str| setting(key).filter(|_| kind == "sink");
+        let group = sink_setting("consumer.override.group.id").map(str::to_owned);
+        let topics = sink_setting("topics").into_iter().flat_map(|topics| topics.split(','));
         Self {
             name: name.to_owned(),
             kind: kind.to_owned(),
             class: setting("connector.class").unwrap_or_default().to_owned(),
-            status: Status::read(&status["connector"]),
+            status: Status::from_json(&status["connector"]),
             tasks: elements(&status["tasks"]).map(task).collect(),
             group: group.or_else(|| (kind == "sink").then(|| format!("connect-{name}"))),
             topics: topics
                 .map(str::trim)
-                .filter(|one| !one.is_empty())
+                .filter(|item| !item.is_empty())
                 .map(str::to_owned)
                 .collect(),
-            dead_letters: of_sink("errors.deadletterqueue.topic.name").map(str::to_owned),
+            dead_letter_topic: sink_setting("errors.deadletterqueue.topic.name").map(str::to_owned),
         }
     }
 }
 
 impl Status {
-    fn read(status: &Value) -> Self {
+    fn from_json(status: &Value) -> Self {
         let state = status["state"].as_str().unwrap_or(UNASSIGNED);
         let failure = (state == FAILED).then(|| Failure::read(&text(&status["trace"])));
         Self { state: state.to_owned(), worker: text(&status["worker_id"]), failure }
     }
 }
 
-impl Order {
+impl ConnectorAction {
     /// Returns the HTTP method and path for this action.
     #[must_use]
     pub fn request(self, connector: &str) -> (Method, String) {
-        let (method, step) = match self {
+        let (method, suffix) = match self {
             Self::Restart => (Method::POST, "/restart?includeTasks=true"),
             Self::Pause => (Method::PUT, "/pause"),
             Self::Resume => (Method::PUT, "/resume"),
@@ -149,7 +149,7 @@ impl Order {
             Self::ResetOffsets => (Method::DELETE, "/offsets"),
             Self::Delete => (Method::DELETE, ""),
         };
-        (method, path(connector, step))
+        (method, path(connector, suffix))
     }
 }
 
@@ -158,13 +158,13 @@ impl Order {
 /// # Errors
 /// Fails if the worker does not respond or rejects the request.
 pub async fn connectors(service: &Service) -> Result<Vec<Connector>, ServiceError> {
-    let answer = service.get("/connectors?expand=status&expand=info").await?;
-    let named = answer.as_object().ok_or_else(|| service.unreadable("it has no connectors"))?;
+    let response = service.get("/connectors?expand=status&expand=info").await?;
+    let named = response.as_object().ok_or_else(|| service.invalid_response("it has no connectors"))?;
     let mut connectors: Vec<_> = named
         .iter()
-        .map(|(name, one)| Connector::read(name, &one["status"], &one["info"]))
+        .map(|(name, item)| Connector::from_json(name, &item["status"], &item["info"]))
         .collect();
-    connectors.sort_by(|one, other| one.name.cmp(&other.name));
+    connectors.sort_by(|item, other| item.name.cmp(&other.name));
     Ok(connectors)
 }
 
@@ -174,19 +174,19 @@ pub async fn connectors(service: &Service) -> Result<Vec<Connector>, ServiceErro
 /// Same as [`connectors`]. Also fails if the connector does not exist.
 pub async fn connector(service: &Service, name: &str) -> Result<Connector, ServiceError> {
     // A newly created connector briefly has no status.
-    let status = async { super::found(service.get(&path(name, "/status")).await) };
+    let status = async { super::optional(service.get(&path(name, "/status")).await) };
     let (info, status) = try_join(service.get(&path(name, "")), status).await?;
-    Ok(Connector::read(name, &status.unwrap_or_default(), &info))
+    Ok(Connector::from_json(name, &status.unwrap_or_default(), &info))
 }
 
 /// Returns the topics that a connector has read or written so far. The list is empty if the
 /// configuration already lists the topics, or if the worker does not track topics.
-pub async fn used_topics(service: &Service, connector: &Connector) -> Vec<String> {
+pub async fn active_topics(service: &Service, connector: &Connector) -> Vec<String> {
     if !connector.topics.is_empty() {
         return Vec::new();
     }
-    let answer = service.get(&path(&connector.name, "/topics")).await.unwrap_or_default();
-    elements(&answer[&connector.name]["topics"]).map(text).collect()
+    let response = service.get(&path(&connector.name, "/topics")).await.unwrap_or_default();
+    elements(&response[&connector.name]["topics"]).map(text).collect()
 }
 
 /// Returns a connector's partitions and offsets, both as JSON.
@@ -194,9 +194,9 @@ pub async fn used_topics(service: &Service, connector: &Connector) -> Vec<String
 /// # Errors
 /// Same as [`connector`].
 pub async fn offsets(service: &Service, name: &str) -> Result<Vec<(String, String)>, ServiceError> {
-    let answer = service.get(&path(name, "/offsets")).await?;
+    let response = service.get(&path(name, "/offsets")).await?;
     let pair = |pair: &Value| (pair["partition"].to_string(), pair["offset"].to_string());
-    let mut offsets: Vec<_> = elements(&answer["offsets"]).map(pair).collect();
+    let mut offsets: Vec<_> = elements(&response["offsets"]).map(pair).collect();
     offsets.sort();
     Ok(offsets)
 }
@@ -205,15 +205,15 @@ pub async fn offsets(service: &Service, name: &str) -> Result<Vec<(String, Strin
 ///
 /// # Errors
 /// Same as [`connector`].
-pub async fn order(service: &Service, name: &str, order: Order) -> Result<(), ServiceError> {
-    let (method, path) = order.request(name);
+pub async fn perform(service: &Service, name: &str, action: ConnectorAction) -> Result<(), ServiceError> {
+    let (method, path) = action.request(name);
     service.send(method, &path, None).await.map(drop)
 }
 
-/// Returns a connector's URL path, with `step` appended.
+/// Returns a connector's URL path, with `suffix` appended.
 #[must_use]
-pub fn path(name: &str, step: &str) -> String {
-    format!("/connectors/{}{step}", escaped(name))
+pub fn path(name: &str, suffix: &str) -> String {
+    format!("/connectors/{}{suffix}", escaped(name))
 }
 
 #[cfg(test)]
@@ -228,11 +228,11 @@ mod tests {
             json!([{"id": 0, "state": "PAUSED"}, {"id": 1, "state": "FAILED", "trace": "a.B: no"}]);
         let status = json!({"connector": {"state": "RUNNING"}, "tasks": tasks});
         let info = json!({"type": "sink", "config": {"topics": "a, b,"}});
-        let sink = Connector::read("out", &status, &info);
+        let sink = Connector::from_json("out", &status, &info);
         assert_eq!((sink.state(), sink.group.as_deref()), (FAILED, Some("connect-out")));
         assert_eq!(sink.topics, ["a", "b"]);
-        let failures: Vec<_> = sink.failures().map(|(task, one)| (task, &*one.cause)).collect();
+        let failures: Vec<_> = sink.failures().map(|(task, item)| (task, &*item.cause)).collect();
         assert_eq!(failures, [(Some(1), "no")]);
-        assert_eq!(Connector::read("new", &Value::Null, &info).state(), UNASSIGNED);
+        assert_eq!(Connector::from_json("new", &Value::Null, &info).state(), UNASSIGNED);
     }
 }

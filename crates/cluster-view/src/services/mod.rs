@@ -7,5 +7,5 @@ mod service;
 pub mod sql;
 mod trust;
 
-use answers::{elements, found, text};
+use answers::{elements, optional, text};
 pub use service::{Service, ServiceError, ServiceKind, Services};

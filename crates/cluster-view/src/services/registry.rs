@@ -11,7 +11,7 @@ use ottla_http_client::{Method, escaped};
 use ottla_java::json::Json;
 use serde_json::{Value, json};
 
-use super::{Service, ServiceError, elements, found, text};
+use super::{Service, ServiceError, elements, optional, text};
 use crate::records::Content;
 
 /// Schema types. The first is the registry's default.
@@ -46,10 +46,10 @@ pub struct Schema {
 
 /// A subject's effective compatibility level.
 #[derive(Clone, Debug)]
-pub struct Level {
+pub struct CompatibilityLevel {
     pub name: String,
     /// False if the level is inherited from the registry or the context.
-    pub is_own: bool,
+    pub is_override: bool,
 }
 
 impl Schema {
@@ -80,8 +80,8 @@ pub async fn subjects(service: &Service) -> Result<Vec<String>, ServiceError> {
 /// # Errors
 /// Same as [`subjects`]. Also fails if the subject does not exist.
 pub async fn versions(service: &Service, subject: &str) -> Result<Vec<i64>, ServiceError> {
-    let answer = service.get(&versions_path(subject)).await?;
-    Ok(elements(&answer).filter_map(Value::as_i64).collect())
+    let response = service.get(&versions_path(subject)).await?;
+    Ok(elements(&response).filter_map(Value::as_i64).collect())
 }
 
 /// Fetches a version, or the latest version if `number` is `None`.
@@ -94,13 +94,13 @@ pub async fn version(
     number: Option<i64>,
 ) -> Result<Version, ServiceError> {
     let number = number.map_or_else(|| "latest".to_owned(), |number| number.to_string());
-    let answer = service.get(&format!("{}/{number}", versions_path(subject))).await?;
+    let response = service.get(&format!("{}/{number}", versions_path(subject))).await?;
     let schema = Schema {
-        kind: answer["schemaType"].as_str().unwrap_or(TYPES[0]).to_owned(),
-        text: text(&answer["schema"]),
-        references: elements(&answer["references"]).cloned().collect(),
+        kind: response["schemaType"].as_str().unwrap_or(TYPES[0]).to_owned(),
+        text: text(&response["schema"]),
+        references: elements(&response["references"]).cloned().collect(),
     };
-    let [number, id] = ["version", "id"].map(|name| answer[name].as_i64().unwrap_or_default());
+    let [number, id] = ["version", "id"].map(|name| response[name].as_i64().unwrap_or_default());
     Ok(Version { number, id, schema })
 }
 
@@ -108,15 +108,15 @@ pub async fn version(
 ///
 /// # Errors
 /// Same as [`subjects`].
-pub async fn level(service: &Service, subject: &str) -> Result<Level, ServiceError> {
+pub async fn level(service: &Service, subject: &str) -> Result<CompatibilityLevel, ServiceError> {
     const LEVEL: &str = "compatibilityLevel";
     let path = level_path(subject);
-    let own = found(service.get(&path).await)?.unwrap_or_default();
+    let own = optional(service.get(&path).await)?.unwrap_or_default();
     if let Some(name) = own[LEVEL].as_str() {
-        return Ok(Level { name: name.to_owned(), is_own: true });
+        return Ok(CompatibilityLevel { name: name.to_owned(), is_override: true });
     }
     let inherited = service.get(&format!("{path}?defaultToGlobal=true")).await?;
-    Ok(Level { name: text(&inherited[LEVEL]), is_own: false })
+    Ok(CompatibilityLevel { name: text(&inherited[LEVEL]), is_override: false })
 }
 
 /// Sets a subject's compatibility level without changing its other settings.
@@ -139,12 +139,12 @@ pub async fn check(
     schema: &Schema,
 ) -> Result<Vec<String>, ServiceError> {
     let path = format!("/compatibility{}?verbose=true", versions_path(subject));
-    let answer = found(service.send(Method::POST, &path, Some(&schema.body())).await)?;
+    let response = optional(service.send(Method::POST, &path, Some(&schema.body())).await)?;
     // Older registries return 404 for a subject that has no versions yet.
-    let Some(answer) = answer.filter(|answer| answer["is_compatible"] != true) else {
+    let Some(response) = response.filter(|response| response["is_compatible"] != true) else {
         return Ok(Vec::new());
     };
-    let messages = elements(&answer["messages"]).filter_map(Value::as_str);
+    let messages = elements(&response["messages"]).filter_map(Value::as_str);
     let mut reasons: Vec<_> = messages.filter_map(reason).collect();
     if reasons.is_empty() {
         reasons.push("The registry gives no reason.".to_owned());
@@ -157,7 +157,7 @@ pub async fn check(
 fn reason(message: &str) -> Option<String> {
     if ["{oldSchema:", "{validateFields:", "{compatibility:"]
         .iter()
-        .any(|one| message.starts_with(one))
+        .any(|item| message.starts_with(item))
     {
         return None;
     }
@@ -186,11 +186,11 @@ pub async fn register(
     schema: &Schema,
 ) -> Result<i64, ServiceError> {
     let body = schema.body();
-    let mut answer = service.send(Method::POST, &versions_path(subject), Some(&body)).await?;
-    if !answer["version"].is_i64() {
-        answer = service.send(Method::POST, &path(subject, None), Some(&body)).await?;
+    let mut response = service.send(Method::POST, &versions_path(subject), Some(&body)).await?;
+    if !response["version"].is_i64() {
+        response = service.send(Method::POST, &path(subject, None), Some(&body)).await?;
     }
-    answer["version"].as_i64().ok_or_else(|| service.unreadable("it has no version"))
+    response["version"].as_i64().ok_or_else(|| service.invalid_response("it has no version"))
 }
 
 /// Soft-deletes a version or a whole subject. Records that use the schema IDs remain readable.

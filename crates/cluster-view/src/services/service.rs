@@ -52,19 +52,19 @@ impl fmt::Display for ServiceKind {
 /// The configured services.
 #[derive(Clone, Default)]
 pub struct Services {
-    known: Vec<Service>,
+    services: Vec<Service>,
 }
 
 impl Services {
     #[must_use]
     pub fn get(&self, kind: ServiceKind) -> Option<&Service> {
-        self.known.iter().find(|service| service.kind == kind)
+        self.services.iter().find(|service| service.kind == kind)
     }
 }
 
 impl FromIterator<Service> for Services {
     fn from_iter<I: IntoIterator<Item = Service>>(services: I) -> Self {
-        Self { known: services.into_iter().collect() }
+        Self { services: services.into_iter().collect() }
     }
 }
 
@@ -73,14 +73,14 @@ impl FromIterator<Service> for Services {
 #[non_exhaustive]
 pub enum ServiceError {
     #[error("{kind} does not answer: {source}")]
-    Away { kind: ServiceKind, source: HttpError },
+    Unavailable { kind: ServiceKind, source: HttpError },
     #[error("{kind} requires a login")]
-    LoginNeeded { kind: ServiceKind },
+    AuthenticationRequired { kind: ServiceKind },
     /// The server rejected the request. `message` comes from the server.
     #[error("{message}")]
-    Refused { kind: ServiceKind, status: StatusCode, message: String },
+    Rejected { kind: ServiceKind, status: StatusCode, message: String },
     #[error("cannot read the response from {kind}: {detail}")]
-    Unreadable { kind: ServiceKind, detail: String },
+    InvalidResponse { kind: ServiceKind, detail: String },
 }
 
 /// A client for one service, with the credentials to send. Clones share connections.
@@ -123,7 +123,7 @@ impl Service {
 
     /// Returns a copy that sends `user_info` (`user:password`), or no credentials if it is `None`.
     #[must_use]
-    pub fn with_login(&self, user_info: Option<String>) -> Self {
+    pub fn with_credentials(&self, user_info: Option<String>) -> Self {
         Self { user_info, ..self.clone() }
     }
 
@@ -151,8 +151,8 @@ impl Service {
     ///
     /// # Errors
     /// Same as [`Service::send`].
-    pub async fn check_login(&self) -> Result<(), ServiceError> {
-        let answer = match self.kind {
+    pub async fn check_credentials(&self) -> Result<(), ServiceError> {
+        let response = match self.kind {
             ServiceKind::Connect => self.get("/connectors").await,
             ServiceKind::Registry => self.get("/config").await,
             ServiceKind::Sql => {
@@ -160,7 +160,7 @@ impl Service {
                 self.exchange(Method::POST, "/ksql", Some(&statement), READ_ONLY_TIMEOUT).await
             }
         };
-        answer.map(drop)
+        response.map(drop)
     }
 
     /// Sends a `GET` request.
@@ -195,9 +195,9 @@ impl Service {
         let exchange = |request| self.http.exchange(request, limit);
         let response = self.first_response(&method, path, body, exchange).await?;
         match response.status() {
-            status if !status.is_success() => Err(self.refusal(status, response.body())),
+            status if !status.is_success() => Err(self.rejection(status, response.body())),
             _ if response.body().is_empty() => Ok(Value::Null),
-            _ => serde_json::from_slice(response.body()).map_err(|error| self.unreadable(error)),
+            _ => serde_json::from_slice(response.body()).map_err(|error| self.invalid_response(error)),
         }
     }
 
@@ -219,12 +219,12 @@ impl Service {
             .and_then(Result::ok)
             .flatten()
             .unwrap_or_default();
-        Err(self.refusal(status, &reason))
+        Err(self.rejection(status, &reason))
     }
 
     /// Returns the error for a response with an unexpected structure.
-    pub fn unreadable(&self, detail: impl fmt::Display) -> ServiceError {
-        ServiceError::Unreadable { kind: self.kind, detail: detail.to_string() }
+    pub fn invalid_response(&self, detail: impl fmt::Display) -> ServiceError {
+        ServiceError::InvalidResponse { kind: self.kind, detail: detail.to_string() }
     }
 
     async fn first_response<B, A: Future<Output = Result<Response<B>, HttpError>>>(
@@ -243,26 +243,26 @@ impl Service {
             if let Some(user_info) = &self.user_info {
                 request = request.header(header::AUTHORIZATION, authorization(user_info));
             }
-            let request = request.body(body.clone()).map_err(|error| self.unreadable(error))?;
+            let request = request.body(body.clone()).map_err(|error| self.invalid_response(error))?;
             match send(request).await {
                 // Trying the next instance is safe only if the request was never sent.
                 Err(HttpError::Connect { .. }) if urls.len() > 0 => {}
-                Err(source) => return Err(ServiceError::Away { kind: self.kind, source }),
+                Err(source) => return Err(ServiceError::Unavailable { kind: self.kind, source }),
                 Ok(response) => return Ok(response),
             }
         }
     }
 
-    fn refusal(&self, status: StatusCode, body: &[u8]) -> ServiceError {
+    fn rejection(&self, status: StatusCode, body: &[u8]) -> ServiceError {
         if status == StatusCode::UNAUTHORIZED {
-            return ServiceError::LoginNeeded { kind: self.kind };
+            return ServiceError::AuthenticationRequired { kind: self.kind };
         }
         let error_body: Value = serde_json::from_slice(body).unwrap_or_default();
         let message = error_body["message"]
             .as_str()
             .map(str::to_owned)
             .unwrap_or_else(|| format!("{} returned {status}", self.kind));
-        ServiceError::Refused { kind: self.kind, status, message }
+        ServiceError::Rejected { kind: self.kind, status, message }
     }
 }
 
@@ -271,11 +271,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn addresses_are_urls_of_http_without_a_login() {
+    fn addresses_must_be_http_urls_without_credentials() {
         let urls = |text| Service::new(ServiceKind::Sql, text, None).map(|service| service.urls());
         assert_eq!(urls("a:1, https://b/sql/").as_deref(), Ok("http://a:1,https://b/sql"));
-        for wrong in ["", "ftp://a", "http://a b", "http://user:secret@a"] {
-            assert!(urls(wrong).is_err_and(|error| !error.contains("secret")), "{wrong}");
+        for invalid in ["", "ftp://a", "http://a b", "http://user:secret@a"] {
+            assert!(urls(invalid).is_err_and(|error| !error.contains("secret")), "{invalid}");
         }
     }
 }

@@ -14,8 +14,8 @@ use ottla_http_client::Method;
 use ottla_sql::parser::quoted;
 use serde_json::{Value, json};
 
-pub use self::processing_log::{ENTRIES_MAX, PassedOver, passed_over};
-pub use self::results::{Outcome, Table};
+pub use self::processing_log::{ENTRIES_MAX, SkippedRecord, skipped_records};
+pub use self::results::{StatementResult, Table};
 use super::{Service, ServiceError, elements, text};
 
 /// ksqlDB's state names.
@@ -66,7 +66,7 @@ pub struct Source {
 impl Source {
     /// Returns a statement that previews a few rows.
     #[must_use]
-    pub fn first_rows(&self) -> String {
+    pub fn preview_statement(&self) -> String {
         format!("SELECT * FROM {} EMIT CHANGES LIMIT 20;", quoted(&self.name))
     }
 }
@@ -86,7 +86,7 @@ impl Query {
         topics
     }
 
-    fn read(described: &Value, listed: &Value, sources: &[Source], service_id: &str) -> Self {
+    fn from_json(described: &Value, listed: &Value, sources: &[Source], service_id: &str) -> Self {
         let id = text(&described["id"]);
         let named = |names: &Value| {
             let source = |name: &Value| sources.iter().find(|source| *name == source.name);
@@ -125,8 +125,8 @@ impl Query {
 }
 
 impl Catalog {
-    fn read(entities: &Value, service_id: &str) -> Self {
-        let all = |list: &'static str| elements(entities).flat_map(move |one| elements(&one[list]));
+    fn from_json(entities: &Value, service_id: &str) -> Self {
+        let all = |list: &'static str| elements(entities).flat_map(move |item| elements(&item[list]));
         let source = |source: &Value| Source {
             name: text(&source["name"]),
             is_table: source["type"] == "TABLE",
@@ -135,14 +135,14 @@ impl Catalog {
             value_format: text(&source["valueFormat"]),
         };
         let mut sources: Vec<_> = all("streams").chain(all("tables")).map(source).collect();
-        sources.sort_by(|one, other| one.name.cmp(&other.name));
+        sources.sort_by(|item, other| item.name.cmp(&other.name));
         let query = |described: &Value| {
             let listed = all("queries").find(|listed| listed["id"] == described["id"]);
-            Query::read(described, listed.unwrap_or(&Value::Null), &sources, service_id)
+            Query::from_json(described, listed.unwrap_or(&Value::Null), &sources, service_id)
         };
         let persistent = all("queryDescriptions").filter(|query| query["queryType"] != "PUSH");
         let mut queries: Vec<_> = persistent.map(query).collect();
-        queries.sort_by(|one, other| one.id.cmp(&other.id));
+        queries.sort_by(|item, other| item.id.cmp(&other.id));
         let log = all("properties")
             .find(|property| property["name"] == LOG_TOPIC)
             .map(|property| text(&property["value"]))
@@ -157,16 +157,16 @@ impl Catalog {
 /// # Errors
 /// Fails if the server does not respond or rejects the request.
 pub async fn catalog(service: &Service) -> Result<Catalog, ServiceError> {
-    let questions =
+    let statements =
         "SHOW QUERIES; SHOW QUERIES EXTENDED; SHOW STREAMS; SHOW TABLES; SHOW PROPERTIES;";
-    let (info, entities) = try_join(service.get("/info"), send(service, questions)).await?;
-    Ok(Catalog::read(&entities, &text(&info["KsqlServerInfo"]["ksqlServiceId"])))
+    let (info, entities) = try_join(service.get("/info"), send(service, statements)).await?;
+    Ok(Catalog::from_json(&entities, &text(&info["KsqlServerInfo"]["ksqlServiceId"])))
 }
 
-/// Builds a statement that controls a query. `verb` is `PAUSE`, `RESUME` or `TERMINATE`.
+/// Builds a statement that controls a query. `keyword` is `PAUSE`, `RESUME` or `TERMINATE`.
 #[must_use]
-pub fn order(verb: &str, id: &str) -> String {
-    format!("{verb} {};", quoted(id))
+pub fn control_statement(keyword: &str, id: &str) -> String {
+    format!("{keyword} {};", quoted(id))
 }
 
 /// Sends statements other than `SELECT` and returns their results.
@@ -193,7 +193,7 @@ mod tests {
             {"streams": [{"name": "A", "topic": "a"}]},
             {"tables": [{"name": "B", "topic": "b", "type": "TABLE"}]},
         ]);
-        let catalog = Catalog::read(&entities, "shop_");
+        let catalog = Catalog::from_json(&entities, "shop_");
         let [query] = &catalog.queries[..] else { panic!("{catalog:?}") };
         assert!(query.has_failed() && query.sinks[0].is_table);
         assert_eq!((query.cause.as_deref(), query.topics()), (Some("new"), vec!["a".to_owned()]));

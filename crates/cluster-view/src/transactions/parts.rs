@@ -5,24 +5,24 @@ use ottla_client::{Admin, ApiError, Error, TopicPartition};
 
 /// A transaction that is open in one partition.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Part {
+pub struct PartitionTransaction {
     pub partition: TopicPartition,
     pub producer: ActiveProducer,
     /// Offset of the first record, where `read_committed` consumers are blocked.
     pub start_offset: i64,
 }
 
-impl Part {
+impl PartitionTransaction {
     /// Returns whether this part belongs to a coordinator's open transaction with this producer ID
     /// and these partitions.
     #[must_use]
-    pub fn is_of(&self, producer_id: i64, partitions: &[TopicPartition]) -> bool {
+    pub fn belongs_to(&self, producer_id: i64, partitions: &[TopicPartition]) -> bool {
         self.producer.producer_id == producer_id && partitions.contains(&self.partition)
     }
 
     /// Returns the milliseconds since the last record's timestamp, which is set by the producer.
     #[must_use]
-    pub fn quiet_ms(&self, now_ms: i64) -> i64 {
+    pub fn idle_ms(&self, now_ms: i64) -> i64 {
         now_ms.saturating_sub(self.producer.last_timestamp)
     }
 
@@ -43,22 +43,22 @@ impl Part {
 ///
 /// # Errors
 /// Fails if the cluster does not respond.
-pub async fn parts(
+pub async fn open_in_partitions(
     admin: &Admin,
     partitions: &[TopicPartition],
     broker: Option<i32>,
-) -> Result<(Vec<Part>, Option<ApiError>), Error> {
+) -> Result<(Vec<PartitionTransaction>, Option<ApiError>), Error> {
     let mut parts = Vec::new();
-    let mut first_refusal = None;
+    let mut first_error = None;
     for (key, producers) in admin.describe_producers(partitions, broker).await? {
         let part = |producer: ActiveProducer| {
             let start_offset = producer.transaction_start_offset?;
-            Some(Part { partition: key.clone(), producer, start_offset })
+            Some(PartitionTransaction { partition: key.clone(), producer, start_offset })
         };
         match producers {
             Ok(producers) => parts.extend(producers.into_iter().filter_map(part)),
-            Err(refusal) => first_refusal = first_refusal.or(Some(refusal)),
+            Err(error) => first_error = first_error.or(Some(error)),
         }
     }
-    Ok((parts, first_refusal))
+    Ok((parts, first_error))
 }

@@ -16,12 +16,12 @@ use ottla_client::admin::{IsolationLevel, OffsetSpec};
 use ottla_client::wire::messages::DescribeTransactionsRequest;
 use ottla_client::{Admin, Error, ErrorCode, Target, TopicPartition};
 
-use super::{OpenTransaction, Part, open, parts};
-use crate::timeouts::{list_offsets, within};
+use super::{OpenTransaction, PartitionTransaction, list_open, open_in_partitions};
+use crate::timeouts::{list_offsets, with_timeout};
 use crate::traffic::MINUTE_MS;
 
 /// Idle time after which a transaction is investigated.
-const QUIET_MS: i64 = 30_000;
+const IDLE_MS: i64 = 30_000;
 /// The default of `transaction.max.timeout.ms`.
 const TRANSACTION_MS_MAX: i64 = 15 * MINUTE_MS;
 /// The ACL wildcard for all transactional IDs.
@@ -29,20 +29,20 @@ pub(crate) const ALL_IDS: &str = "*";
 
 /// A transaction in one partition whose producer has been idle for a while.
 #[derive(Clone, Debug)]
-pub struct QuietTransaction {
-    pub part: Part,
+pub struct IdleTransaction {
+    pub transaction: PartitionTransaction,
     /// High watermark of the partition.
     pub end_offset: i64,
     /// The coordinator's view. `None` if the transaction is hanging: it has been idle longer than
     /// the maximum transaction timeout, and no coordinator has it open.
-    pub coordinated: Option<Arc<OpenTransaction>>,
+    pub coordinator_view: Option<Arc<OpenTransaction>>,
 }
 
 /// The result of a search.
 #[derive(Debug, Default)]
-pub struct Quiet {
+pub struct IdleTransactions {
     /// Sorted by partition and offset.
-    pub transactions: Vec<QuietTransaction>,
+    pub transactions: Vec<IdleTransaction>,
     /// The reason why the list may be incomplete.
     pub gap: Option<Error>,
 }
@@ -52,46 +52,46 @@ pub struct Quiet {
 ///
 /// # Errors
 /// Fails if the cluster does not respond.
-pub async fn quiet(admin: &Admin, partitions: Vec<TopicPartition>) -> Result<Quiet, Error> {
-    let ends = held_back(admin, partitions).await;
+pub async fn find_idle(admin: &Admin, partitions: Vec<TopicPartition>) -> Result<IdleTransactions, Error> {
+    let ends = blocked_partitions(admin, partitions).await;
     if ends.is_empty() {
-        return Ok(Quiet::default());
+        return Ok(IdleTransactions::default());
     }
-    let held: Vec<_> = ends.keys().cloned().collect();
-    let (mut found, refusal) = within("DescribeProducers", parts(admin, &held, None)).await?;
-    let mut quiet = Quiet { transactions: Vec::new(), gap: refusal.map(Error::from) };
+    let blocked: Vec<_> = ends.keys().cloned().collect();
+    let (mut found, api_error) = with_timeout("DescribeProducers", open_in_partitions(admin, &blocked, None)).await?;
+    let mut idle = IdleTransactions { transactions: Vec::new(), gap: api_error.map(Error::from) };
     let now_ms = admin.cluster().now_ms();
-    found.retain(|part| part.quiet_ms(now_ms) > QUIET_MS);
+    found.retain(|part| part.idle_ms(now_ms) > IDLE_MS);
     if found.is_empty() {
-        return Ok(quiet);
+        return Ok(idle);
     }
     found.sort_by_key(|part| (part.partition.clone(), part.start_offset));
-    let known = open(admin).await?;
-    let silence = known.silent.into_iter().next().map(|(_, error)| error);
+    let known = list_open(admin).await?;
+    let broker_error = known.failed_brokers.into_iter().next().map(|(_, error)| error);
     let by_producer: HashMap<_, _> =
-        known.transactions.into_iter().map(|one| (one.producer_id, Arc::new(one))).collect();
+        known.transactions.into_iter().map(|item| (item.producer_id, Arc::new(item))).collect();
     for part in found {
-        let whole = by_producer.get(&part.producer.producer_id);
-        let coordinated = whole.filter(|one| part.is_of(one.producer_id, &one.partitions)).cloned();
-        if coordinated.is_some() || part.quiet_ms(now_ms) > TRANSACTION_MS_MAX {
+        let transaction = by_producer.get(&part.producer.producer_id);
+        let coordinator_view = transaction.filter(|item| part.belongs_to(item.producer_id, &item.partitions)).cloned();
+        if coordinator_view.is_some() || part.idle_ms(now_ms) > TRANSACTION_MS_MAX {
             let end_offset = ends.get(&part.partition).copied().unwrap_or(part.start_offset);
-            quiet.transactions.push(QuietTransaction { part, end_offset, coordinated });
+            idle.transactions.push(IdleTransaction { transaction: part, end_offset, coordinator_view });
         }
     }
-    if quiet.transactions.iter().any(|one| one.coordinated.is_none()) {
-        let confirmed = match silence {
+    if idle.transactions.iter().any(|item| item.coordinator_view.is_none()) {
+        let confirmed = match broker_error {
             Some(error) => Err(error),
-            None => within("DescribeProducers", confirmed(admin, &held)).await,
+            None => with_timeout("DescribeProducers", confirmed(admin, &blocked)).await,
         };
         let still = confirmed.as_deref().unwrap_or_default();
-        quiet.transactions.retain(|one| one.coordinated.is_some() || still.contains(&one.part));
-        quiet.gap = confirmed.err().or(quiet.gap);
+        idle.transactions.retain(|item| item.coordinator_view.is_some() || still.contains(&item.transaction));
+        idle.gap = confirmed.err().or(idle.gap);
     }
-    Ok(quiet)
+    Ok(idle)
 }
 
 /// Returns the high watermarks of the partitions in which `read_committed` consumers are blocked.
-async fn held_back(admin: &Admin, partitions: Vec<TopicPartition>) -> HashMap<TopicPartition, i64> {
+async fn blocked_partitions(admin: &Admin, partitions: Vec<TopicPartition>) -> HashMap<TopicPartition, i64> {
     let queries = partitions.into_iter().map(|key| (key, OffsetSpec::Latest)).collect();
     // Fetch the high watermark first, so that records appended between the two requests do not look
     // like an open transaction.
@@ -105,10 +105,10 @@ async fn held_back(admin: &Admin, partitions: Vec<TopicPartition>) -> HashMap<To
 /// Returns the parts that are still open. This second check is needed because a transaction that
 /// just ended is also missing from its coordinator's list. Fails if the coordinators' lists may be
 /// incomplete.
-async fn confirmed(admin: &Admin, held: &[TopicPartition]) -> Result<Vec<Part>, Error> {
+async fn confirmed(admin: &Admin, blocked: &[TopicPartition]) -> Result<Vec<PartitionTransaction>, Error> {
     let image = admin.cluster().metadata();
     let state = image.topic("__transaction_state");
-    if state.is_some_and(|topic| topic.partitions.iter().any(|one| one.leader.is_none())) {
+    if state.is_some_and(|topic| topic.partitions.iter().any(|item| item.leader.is_none())) {
         return Err(ErrorCode::CoordinatorNotAvailable.into());
     }
     // ListTransactions silently omits IDs that the user may not describe.
@@ -116,10 +116,10 @@ async fn confirmed(admin: &Admin, held: &[TopicPartition]) -> Result<Vec<Part>, 
         transactional_ids: vec![ALL_IDS.to_owned()],
         ..DescribeTransactionsRequest::default()
     };
-    let answers = admin.cluster().send(&Target::Any, &request).await?.transaction_states;
+    let results = admin.cluster().send(&Target::Any, &request).await?.transaction_states;
     let hidden = ErrorCode::TransactionalIdAuthorizationFailed;
-    if answers.iter().any(|answer| answer.error_code == hidden.code()) {
+    if results.iter().any(|response| response.error_code == hidden.code()) {
         return Err(hidden.into());
     }
-    Ok(parts(admin, held, None).await?.0)
+    Ok(open_in_partitions(admin, blocked, None).await?.0)
 }

@@ -97,7 +97,7 @@ impl JsonConverter {
                         "Failed to parse schema in converter config due to: {error}"
                     ))
                 };
-                schema_of_json(&Json::parse(text.as_bytes()).map_err(invalid)?)?
+                schema_from_json(&Json::parse(text.as_bytes()).map_err(invalid)?)?
             }
         };
         Ok(Self {
@@ -332,7 +332,7 @@ impl JsonConverter {
         if let Some((_, schema)) = read.as_ref().filter(|(known, _)| known == json) {
             return Ok(schema.clone());
         }
-        let schema = schema_of_json(json)?;
+        let schema = schema_from_json(json)?;
         *read = Some((json.clone(), schema.clone()));
         Ok(schema)
     }
@@ -374,7 +374,7 @@ impl Converter for JsonConverter {
         let json = Json::parse_first(bytes).map_err(|error| {
             let message =
                 "Converting byte[] to Kafka Connect data failed due to serialization error: ";
-            ConnectError::data(message).caused_by(ConnectError::of_class(
+            ConnectError::data(message).caused_by(ConnectError::with_class(
                 "org.apache.kafka.common.errors.SerializationException",
                 error,
             ))
@@ -435,7 +435,7 @@ fn type_name(kind: SchemaType) -> &'static str {
 }
 
 /// Parses a schema from JSON. Returns `None` for null.
-fn schema_of_json(json: &Json) -> Result<Option<Arc<Schema>>, ConnectError> {
+fn schema_from_json(json: &Json) -> Result<Option<Arc<Schema>>, ConnectError> {
     if json.is_null() {
         return Ok(None);
     }
@@ -447,7 +447,7 @@ fn schema_of_json(json: &Json) -> Result<Option<Arc<Schema>>, ConnectError> {
         .find(|kind| type_name(*kind) == name)
         .ok_or_else(|| ConnectError::data(format!("Unknown schema type: {name}")))?;
     let inner = |name: &str, message: &str| match json.get(name) {
-        Some(inner) => schema_of_json(inner)?.ok_or_else(|| ConnectError::data(message)),
+        Some(inner) => schema_from_json(inner)?.ok_or_else(|| ConnectError::data(message)),
         None => Err(ConnectError::data(message)),
     };
     let mut schema = Schema::new(kind);
@@ -459,7 +459,7 @@ fn schema_of_json(json: &Json) -> Result<Option<Arc<Schema>>, ConnectError> {
             schema.key = Some(inner("keys", "Map schema did not specify the key type")?);
             schema.element = Some(inner("values", "Map schema did not specify the value type")?);
         }
-        SchemaType::Struct => schema.fields = fields_of_json(json)?,
+        SchemaType::Struct => schema.fields = fields_from_json(json)?,
         _ => {}
     }
     schema.optional = json.get("optional") == Some(&Json::Boolean(true));
@@ -482,7 +482,7 @@ fn schema_of_json(json: &Json) -> Result<Option<Arc<Schema>>, ConnectError> {
     Ok(Some(Arc::new(schema)))
 }
 
-fn fields_of_json(json: &Json) -> Result<Vec<Field>, ConnectError> {
+fn fields_from_json(json: &Json) -> Result<Vec<Field>, ConnectError> {
     let Some(Json::Array(fields)) = json.get("fields") else {
         return Err(ConnectError::data("Struct schema's \"fields\" argument is not an array."));
     };
@@ -490,7 +490,7 @@ fn fields_of_json(json: &Json) -> Result<Vec<Field>, ConnectError> {
         let Some(name) = json.get("field").and_then(Json::as_str) else {
             return Err(ConnectError::data("Struct schema's field name not specified properly"));
         };
-        let schema = schema_of_json(json)?;
+        let schema = schema_from_json(json)?;
         schema.map(|schema| Field::new(name, schema)).ok_or_else(|| {
             ConnectError::data("Struct schema's \"fields\" argument is not an array.")
         })
@@ -506,13 +506,13 @@ pub fn value_of_json(schema: Option<&Arc<Schema>>, json: &Json) -> Result<Value,
     to_value(schema, json, &Reading::new(true, None), None)
 }
 
-/// Converts JSON to a value of `schema`, whose enclosing structs are in `around`. Without a schema,
+/// Converts JSON to a value of `schema`, whose enclosing structs are in `scope`. Without a schema,
 /// integers become int64 and other numbers become doubles.
 fn to_value(
     schema: Option<&Arc<Schema>>,
     json: &Json,
     reading: &Reading,
-    around: Option<&Around<'_>>,
+    scope: Option<&Around<'_>>,
 ) -> Result<Value, ConnectError> {
     let Some(schema) = schema else { return schemaless(json, reading) };
     reading.spend(VALUE_BYTES + json.as_str().map_or(0, str::len))?;
@@ -532,7 +532,7 @@ fn to_value(
     if let Some(value) = logical_value(schema, json)? {
         return Ok(value);
     }
-    let (schema, around) = Around::resolve(schema, around).ok_or_else(|| {
+    let (schema, scope) = Around::resolve(schema, scope).ok_or_else(|| {
         let id = schema.struct_id().unwrap_or_default();
         ConnectError::data(format!(
             "The schema refers to the struct {id}, which does not enclose it"
@@ -574,15 +574,15 @@ fn to_value(
         SchemaType::Array => match json {
             Json::Array(items) => {
                 let element = schema.element.as_ref();
-                let items = items.iter().map(|item| to_value(element, item, reading, around));
+                let items = items.iter().map(|item| to_value(element, item, reading, scope));
                 Some(Value::Array(items.collect::<Result<_, _>>()?))
             }
             _ => None,
         },
-        SchemaType::Map => Some(map_value(schema, json, reading, around)?),
+        SchemaType::Map => Some(map_value(schema, json, reading, scope)?),
         SchemaType::Struct => match json {
             Json::Object(_) => {
-                let inside = Around::fields_of(schema, around);
+                let inside = Around::fields_of(schema, scope);
                 let field = |field: &Field| {
                     let json = json.get(&field.name).unwrap_or(&Json::Null);
                     to_value(Some(&field.schema), json, reading, Some(&inside))
@@ -608,7 +608,7 @@ fn map_value(
     schema: &Schema,
     json: &Json,
     reading: &Reading,
-    around: Option<&Around<'_>>,
+    scope: Option<&Around<'_>>,
 ) -> Result<Value, ConnectError> {
     let element = schema.element.as_ref();
     let by_name = schema.key.as_ref().is_some_and(|key| key.kind == SchemaType::String);
@@ -616,15 +616,15 @@ fn map_value(
         Json::Object(members) if by_name => members
             .iter()
             .map(|(name, value)| {
-                Ok((Value::String(name.clone()), to_value(element, value, reading, around)?))
+                Ok((Value::String(name.clone()), to_value(element, value, reading, scope)?))
             })
             .collect::<Result<_, ConnectError>>()?,
         Json::Array(pairs) if !by_name => pairs
             .iter()
             .map(|pair| match pair {
                 Json::Array(pair) if pair.len() == 2 => Ok((
-                    to_value(schema.key.as_ref(), &pair[0], reading, around)?,
-                    to_value(element, &pair[1], reading, around)?,
+                    to_value(schema.key.as_ref(), &pair[0], reading, scope)?,
+                    to_value(element, &pair[1], reading, scope)?,
                 )),
                 _ => Err(ConnectError::data("Found invalid map entry, expected length 2")),
             })
@@ -718,7 +718,7 @@ mod tests {
     }
 
     #[test]
-    fn values_with_schemas_survive() {
+    fn values_with_schemas_round_trip() {
         let text = r#"{"schema":{"type":"struct","fields":[{"type":"int32","optional":false,"field":"id"},{"type":"int64","optional":true,"name":"org.apache.kafka.connect.data.Timestamp","version":1,"field":"at"},{"type":"bytes","optional":false,"name":"org.apache.kafka.connect.data.Decimal","version":1,"parameters":{"scale":"2"},"field":"price"},{"type":"map","keys":{"type":"int8","optional":false},"values":{"type":"double","optional":false},"optional":false,"field":"m"}],"optional":false,"name":"N","version":3},"payload":{"id":7,"at":null,"price":"BNI=","m":[[1,1.0E10]]}}"#;
         let converter = converter(true);
         let value = converter.to_value("t", Some(&Bytes::from(text))).expect("a struct");
@@ -746,14 +746,14 @@ mod tests {
     }
 
     #[test]
-    fn numbers_without_digits_survive() {
+    fn non_finite_numbers_round_trip() {
         for (kind, numbers) in [
             ("double", [f64::NAN, f64::INFINITY, f64::NEG_INFINITY].map(Value::Float64)),
             ("float", [f32::NAN, f32::INFINITY, f32::NEG_INFINITY].map(Value::Float32)),
         ] {
             let schema = format!(r#"{{"type":"{kind}","optional":false}}"#);
             let schema = Json::parse(schema.as_bytes()).expect("JSON");
-            let schema = schema_of_json(&schema).expect("valid").expect("a schema");
+            let schema = schema_from_json(&schema).expect("valid").expect("a schema");
             for number in numbers {
                 let text = number.to_string();
                 let converter = converter(true);
@@ -768,8 +768,8 @@ mod tests {
     #[test]
     fn plain_json_needs_schemas_to_be_disabled() {
         let bytes = Bytes::from(r#"{"a":1,"b":[0.5]}"#);
-        let refused = converter(true).to_value("t", Some(&bytes)).expect_err("no envelope");
-        assert!(refused.message.starts_with("JsonConverter with schemas.enable requires"));
+        let rejected = converter(true).to_value("t", Some(&bytes)).expect_err("no envelope");
+        assert!(rejected.message.starts_with("JsonConverter with schemas.enable requires"));
         let plain = converter(false);
         let value = plain.to_value("t", Some(&bytes)).expect("a map");
         assert_eq!(value.value.entry("a"), Some(&Value::Int64(1)));
@@ -777,7 +777,7 @@ mod tests {
     }
 
     #[test]
-    fn structs_that_hold_themselves_survive_with_their_schema() {
+    fn recursive_structs_round_trip() {
         let text = r#"{"schema":{"type":"struct","fields":[{"type":"int32","optional":false,"field":"id"},{"type":"array","items":{"type":"struct","fields":[],"optional":false,"parameters":{"ottla.connect.struct.id":"N"}},"optional":true,"field":"below"}],"optional":false,"name":"N","parameters":{"ottla.connect.struct.id":"N"}},"payload":{"id":1,"below":[{"id":2,"below":null},{"id":3,"below":[]}]}}"#;
         let converter = converter(true);
         let value = converter.to_value("t", Some(&Bytes::from(text))).expect("a struct");
@@ -792,7 +792,7 @@ mod tests {
             r#""parameters":{}},"payload""#,
             1,
         );
-        let refused = converter.to_value("t", Some(&Bytes::from(alone))).expect_err("no struct N");
-        assert!(refused.message.contains("does not enclose it"), "{refused}");
+        let rejected = converter.to_value("t", Some(&Bytes::from(alone))).expect_err("no struct N");
+        assert!(rejected.message.contains("does not enclose it"), "{rejected}");
     }
 }

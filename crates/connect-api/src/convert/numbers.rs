@@ -54,7 +54,7 @@ impl Converter for NumberConverter {
         if bytes.len() != self.len {
             let message = format!("Failed to deserialize {}: ", self.name);
             let length = format!("Size of data received by deserializer is not {}", self.len);
-            return Err(ConnectError::data(message).caused_by(ConnectError::of_class(
+            return Err(ConnectError::data(message).caused_by(ConnectError::with_class(
                 "org.apache.kafka.common.errors.SerializationException",
                 length,
             )));

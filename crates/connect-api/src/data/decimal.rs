@@ -69,7 +69,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn decimals_survive_text_and_bytes() {
+    fn decimals_round_trip_as_text_and_bytes() {
         for text in ["12.34", "-0.05", "0", "1E+3", "1.5E-9", "-128", "128", "255", "0.000001"] {
             let decimal: Decimal = text.parse().expect("a number");
             assert_eq!(decimal.to_string(), text);

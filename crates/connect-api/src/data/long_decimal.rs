@@ -30,7 +30,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn decimals_of_any_length_survive() {
+    fn decimals_of_any_length_round_trip() {
         let wei = "115792089237316195423570985008687907853269984665640564039457584007913129639935";
         for (number, scale) in [
             ("170141184.000000000000000000000000000000", 30),

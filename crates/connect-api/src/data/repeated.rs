@@ -26,15 +26,15 @@ impl Schema {
 
     /// Returns the ID of the referenced struct, or `None` if this schema is not a placeholder.
     pub fn repeats(&self) -> Option<&str> {
-        let stands = self.kind == SchemaType::Struct && self.fields.is_empty();
-        self.struct_id().filter(|_| stands)
+        let is_placeholder = self.kind == SchemaType::Struct && self.fields.is_empty();
+        self.struct_id().filter(|_| is_placeholder)
     }
 
-    /// Returns whether this schema accepts a struct with the schema `of_value`. The two schemas
+    /// Returns whether this schema accepts a struct with the schema `value_schema`. The two schemas
     /// must be equal or have the same struct ID.
-    pub fn takes(&self, of_value: &Schema) -> bool {
-        let is_same = |id| of_value.struct_id() == Some(id);
-        std::ptr::eq(self, of_value) || self == of_value || self.struct_id().is_some_and(is_same)
+    pub fn takes(&self, value_schema: &Schema) -> bool {
+        let is_same = |id| value_schema.struct_id() == Some(id);
+        std::ptr::eq(self, value_schema) || self == value_schema || self.struct_id().is_some_and(is_same)
     }
 }
 
@@ -55,10 +55,10 @@ impl<'a> Around<'a> {
     /// returned unchanged. Returns `None` if the referenced struct is not in scope.
     pub fn resolve(
         schema: &'a Arc<Schema>,
-        around: Option<&'a Around<'a>>,
+        scope: Option<&'a Around<'a>>,
     ) -> Option<(&'a Arc<Schema>, Option<&'a Around<'a>>)> {
-        let Some(id) = schema.repeats() else { return Some((schema, around)) };
-        let mut next = around;
+        let Some(id) = schema.repeats() else { return Some((schema, scope)) };
+        let mut next = scope;
         while let Some(found) = next {
             if found.schema.struct_id() == Some(id) {
                 return Some((found.schema, found.outer));
@@ -74,21 +74,21 @@ impl<'a> Around<'a> {
 }
 
 /// Makes a nested schema self-contained by inlining the enclosing structs that it refers to.
-pub fn alone(schema: &Arc<Schema>, around: Option<&Around<'_>>) -> Arc<Schema> {
-    match around {
-        Some(around) if around.has_ids() => filled(schema, around, &mut Vec::new()),
+pub fn alone(schema: &Arc<Schema>, scope: Option<&Around<'_>>) -> Arc<Schema> {
+    match scope {
+        Some(scope) if scope.has_ids() => inline_placeholders(schema, scope, &mut Vec::new()),
         _ => Arc::clone(schema),
     }
 }
 
-/// Replaces placeholders for structs in `around`, and returns the same `Arc` if there are none.
+/// Replaces placeholders for structs in `scope`, and returns the same `Arc` if there are none.
 /// `within` holds the IDs of structs that the extracted schema already contains.
-fn filled(schema: &Arc<Schema>, around: &Around<'_>, within: &mut Vec<String>) -> Arc<Schema> {
+fn inline_placeholders(schema: &Arc<Schema>, scope: &Around<'_>, within: &mut Vec<String>) -> Arc<Schema> {
     if let Some(id) = schema.repeats() {
         if within.iter().any(|known| known == id) {
             return Arc::clone(schema);
         }
-        let Some((found, outer)) = Around::resolve(schema, Some(around)) else {
+        let Some((found, outer)) = Around::resolve(schema, Some(scope)) else {
             return Arc::clone(schema);
         };
         let found = alone(found, outer);
@@ -101,7 +101,7 @@ fn filled(schema: &Arc<Schema>, around: &Around<'_>, within: &mut Vec<String>) -
     }
     let depth = within.len();
     within.extend(schema.struct_id().map(str::to_owned));
-    let mut inner = |part: &Arc<Schema>| filled(part, around, within);
+    let mut inner = |part: &Arc<Schema>| inline_placeholders(part, scope, within);
     let fields: Vec<_> = schema.fields.iter().map(|field| inner(&field.schema)).collect();
     let key = schema.key.as_ref().map(&mut inner);
     let element = schema.element.as_ref().map(&mut inner);
@@ -141,9 +141,9 @@ mod tests {
         let node = Arc::new(node());
         let outermost = Arc::new(Schema::structure(vec![Field::new("node", Arc::clone(&node))]));
         let outer = Around::fields_of(&outermost, None);
-        let around = Around::fields_of(&node, Some(&outer));
+        let scope = Around::fields_of(&node, Some(&outer));
         let next = &node.fields[1].schema;
-        let (found, above) = Around::resolve(next, Some(&around)).expect("the value is present");
+        let (found, above) = Around::resolve(next, Some(&scope)).expect("the value is present");
         assert!(Arc::ptr_eq(found, &node) && above.is_some_and(|above| above.outer.is_none()));
         assert!(next.takes(&node) && !node.fields[0].schema.takes(&node));
         assert!(Around::resolve(next, Some(&outer)).is_none());
@@ -151,19 +151,19 @@ mod tests {
     }
 
     #[test]
-    fn schemas_take_the_structs_along_that_they_need() {
+    fn extracted_schemas_inline_referenced_structs() {
         let node = Arc::new(node());
-        let around = Around::fields_of(&node, None);
-        let next = alone(&node.fields[1].schema, Some(&around));
+        let scope = Around::fields_of(&node, None);
+        let next = alone(&node.fields[1].schema, Some(&scope));
         assert!(next.optional);
         assert_eq!(next.fields, node.fields);
         // A list extracted from the struct keeps its full element schema too.
         let list = Arc::new(Schema::array(Arc::clone(&node.fields[1].schema)));
         let element =
-            alone(&list, Some(&around)).element.clone().expect("an array has an element schema");
+            alone(&list, Some(&scope)).element.clone().expect("an array has an element schema");
         assert_eq!(element.fields, node.fields);
         let id = &node.fields[0].schema;
-        assert!(Arc::ptr_eq(&alone(id, Some(&around)), id));
+        assert!(Arc::ptr_eq(&alone(id, Some(&scope)), id));
         assert!(Arc::ptr_eq(&alone(&node, None), &node));
     }
 }

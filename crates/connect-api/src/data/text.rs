@@ -108,13 +108,13 @@ impl Parser<'_> {
         if depth >= DEPTH_MAX && self.rest.starts_with(['[', '{']) {
             return None;
         }
-        if is_embedded && self.takes('"') {
+        if is_embedded && self.eat('"') {
             return self.quoted();
         }
-        if self.takes('[') {
+        if self.eat('[') {
             return self.array(depth + 1);
         }
-        if self.takes('{') {
+        if self.eat('{') {
             return self.map(depth + 1);
         }
         let end = if is_embedded {
@@ -133,7 +133,7 @@ impl Parser<'_> {
         Some(parsed)
     }
 
-    fn takes(&mut self, character: char) -> bool {
+    fn eat(&mut self, character: char) -> bool {
         let rest = self.rest.trim_start().strip_prefix(character);
         self.rest = rest.unwrap_or(self.rest);
         rest.is_some()
@@ -157,11 +157,11 @@ impl Parser<'_> {
 
     fn array(&mut self, depth: usize) -> Option<SchemaAndValue> {
         let mut items = Vec::new();
-        while !self.takes(']') {
-            if !items.is_empty() && !self.takes(',') {
+        while !self.eat(']') {
+            if !items.is_empty() && !self.eat(',') {
                 return None;
             }
-            if self.takes(']') {
+            if self.eat(']') {
                 break;
             }
             // Kafka treats a list that contains null as a plain string.
@@ -175,12 +175,12 @@ impl Parser<'_> {
 
     fn map(&mut self, depth: usize) -> Option<SchemaAndValue> {
         let mut entries: Vec<(SchemaAndValue, SchemaAndValue)> = Vec::new();
-        while !self.takes('}') {
-            if !entries.is_empty() && !self.takes(',') {
+        while !self.eat('}') {
+            if !entries.is_empty() && !self.eat(',') {
                 return None;
             }
             let key = self.value(depth)?;
-            let value = if self.takes(':') { self.value(depth)? } else { return None };
+            let value = if self.eat(':') { self.value(depth)? } else { return None };
             entries.push((key, value));
         }
         let keys = common_schema(entries.iter().map(|(key, _)| key));
@@ -202,11 +202,11 @@ fn temporal_len(text: &str) -> Option<usize> {
 }
 
 fn scalar(token: &str) -> Option<SchemaAndValue> {
-    let of = |kind, value| Some(SchemaAndValue::new(Schema::new(kind), value));
+    let typed = |kind, value| Some(SchemaAndValue::new(Schema::new(kind), value));
     match token {
         "null" => return Some(SchemaAndValue::NULL),
-        "true" => return of(SchemaType::Boolean, Value::Boolean(true)),
-        "false" => return of(SchemaType::Boolean, Value::Boolean(false)),
+        "true" => return typed(SchemaType::Boolean, Value::Boolean(true)),
+        "false" => return typed(SchemaType::Boolean, Value::Boolean(false)),
         _ => {}
     }
     if let Some(parsed) = temporal(token) {
@@ -220,7 +220,7 @@ fn scalar(token: &str) -> Option<SchemaAndValue> {
 
 /// Converts a number to the smallest type that can hold it.
 fn number(decimal: Decimal) -> Option<SchemaAndValue> {
-    let of = |kind, value| Some(SchemaAndValue::new(Schema::new(kind), value));
+    let typed = |kind, value| Some(SchemaAndValue::new(Schema::new(kind), value));
     let is_whole = decimal.to_i64().is_some_and(|whole| {
         decimal.scale <= 0
             || i128::from(whole) * 10i128.pow(decimal.scale.unsigned_abs().min(19))
@@ -228,18 +228,18 @@ fn number(decimal: Decimal) -> Option<SchemaAndValue> {
     });
     if let Some(whole) = decimal.to_i64().filter(|_| is_whole) {
         return match whole {
-            -128..=127 => of(SchemaType::Int8, Value::Int8(whole as i8)),
-            -32_768..=32_767 => of(SchemaType::Int16, Value::Int16(whole as i16)),
-            -2_147_483_648..=2_147_483_647 => of(SchemaType::Int32, Value::Int32(whole as i32)),
-            _ => of(SchemaType::Int64, Value::Int64(whole)),
+            -128..=127 => typed(SchemaType::Int8, Value::Int8(whole as i8)),
+            -32_768..=32_767 => typed(SchemaType::Int16, Value::Int16(whole as i16)),
+            -2_147_483_648..=2_147_483_647 => typed(SchemaType::Int32, Value::Int32(whole as i32)),
+            _ => typed(SchemaType::Int64, Value::Int64(whole)),
         };
     }
     let double = decimal.to_f64();
     if decimal.scale != 0 && (double as f32).is_finite() {
-        return of(SchemaType::Float32, Value::Float32(double as f32));
+        return typed(SchemaType::Float32, Value::Float32(double as f32));
     }
     if decimal.scale != 0 && double.is_finite() {
-        return of(SchemaType::Float64, Value::Float64(double));
+        return typed(SchemaType::Float64, Value::Float64(double));
     }
     let schema = Schema::logical(logical::DECIMAL, decimal.scale);
     Some(SchemaAndValue::new(schema, Value::Decimal(decimal)))

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use super::{invalid, items, pair};
-use crate::connector::{RecordPlace, SinkOffsets, SinkPartition, SourceTask, TransactionEnd};
+use crate::connector::{RecordPosition, SinkOffsets, SinkPartition, SourceTask, TransactionEnd};
 use crate::error::ConnectError;
 use crate::json::Json;
 use crate::record::ConnectRecord;
@@ -27,7 +27,7 @@ const MARKED: &str = "{\"passed\":";
 
 /// A record's source partition, source offset and Kafka position. The position is `None` if the
 /// record was skipped.
-pub type Acknowledged = (Json, Json, Option<RecordPlace>);
+pub type Acknowledged = (Json, Json, Option<RecordPosition>);
 
 /// A call to one of a task's methods.
 #[derive(Clone, Debug, PartialEq)]
@@ -62,8 +62,8 @@ impl Call {
     /// Encodes the call as one line.
     pub fn line(&self) -> String {
         let content = match self {
-            Call::Assigned { given, taken } => {
-                Json::object([("given", partitions(given)), ("taken", partitions(taken))])
+            Call::Assigned { given: assigned, taken: revoked } => {
+                Json::object([("given", partitions(assigned)), ("taken", partitions(revoked))])
             }
             Call::Tick => Json::Boolean(true),
             Call::Committable(reached) => offsets(reached),
@@ -83,8 +83,8 @@ impl Call {
         };
         let content = json.get(name)?;
         Some(match *name {
-            ASSIGNED => parse_partitions(items(content, "given")).and_then(|given| {
-                Ok(Call::Assigned { given, taken: parse_partitions(items(content, "taken"))? })
+            ASSIGNED => parse_partitions(items(content, "given")).and_then(|assigned| {
+                Ok(Call::Assigned { given: assigned, taken: parse_partitions(items(content, "taken"))? })
             }),
             TICK => Ok(Call::Tick),
             COMMITTABLE => parse_offsets(content).map(Call::Committable),
@@ -98,10 +98,10 @@ impl Call {
 }
 
 /// Returns the calls that a source program supports.
-pub fn source_calls(wants_places: bool, chooses_transactions: bool) -> Vec<&'static str> {
-    let places = wants_places.then_some(ACKNOWLEDGED);
+pub fn source_calls(wants_positions: bool, chooses_transactions: bool) -> Vec<&'static str> {
+    let positions = wants_positions.then_some(ACKNOWLEDGED);
     let transactions = chooses_transactions.then_some("transactions");
-    [super::OFFSET].into_iter().chain(places).chain(transactions).collect()
+    [super::OFFSET].into_iter().chain(positions).chain(transactions).collect()
 }
 
 /// Offsets and transaction boundaries that accompany the records in a poll response.
@@ -121,9 +121,9 @@ impl Marks {
     }
 
     /// Adds the marks to an encoded poll response.
-    pub fn added_to(&self, answer: &str) -> String {
-        let Some(rest) = answer.strip_prefix('{').filter(|_| *self != Marks::default()) else {
-            return answer.to_owned();
+    pub fn added_to(&self, response: &str) -> String {
+        let Some(rest) = response.strip_prefix('{').filter(|_| *self != Marks::default()) else {
+            return response.to_owned();
         };
         let passed = self
             .passed
@@ -142,11 +142,11 @@ impl Marks {
     ///
     /// # Errors
     /// Fails if the marks are malformed.
-    pub fn parse(answer: &str) -> Result<Marks, ConnectError> {
-        if !answer.starts_with(MARKED) {
+    pub fn parse(response: &str) -> Result<Marks, ConnectError> {
+        if !response.starts_with(MARKED) {
             return Ok(Marks::default());
         }
-        let json = Json::parse(answer.as_bytes()).map_err(|error| invalid(&error))?;
+        let json = Json::parse(response.as_bytes()).map_err(|error| invalid(&error))?;
         let end = |item: &Json| match list(item) {
             [Json::Integer(records), Json::Boolean(is_commit)] => {
                 let records = usize::try_from(*records).map_err(|_| invalid("ends"))?;
@@ -234,16 +234,16 @@ fn parse_offsets(json: &Json) -> Result<SinkOffsets, ConnectError> {
 
 /// Adds the records' original positions to an encoded `put` request if a transform changed any of
 /// them.
-pub fn with_places(request: &str, records: &[ConnectRecord], places: &[RecordPlace]) -> String {
-    let is_same = |(record, place): (&ConnectRecord, &RecordPlace)| {
-        *record.topic == *place.topic
-            && (record.partition, record.offset) == (Some(place.partition), Some(place.offset))
+pub fn with_places(request: &str, records: &[ConnectRecord], positions: &[RecordPosition]) -> String {
+    let is_same = |(record, position): (&ConnectRecord, &RecordPosition)| {
+        *record.topic == *position.topic
+            && (record.partition, record.offset) == (Some(position.partition), Some(position.offset))
     };
     match request.strip_prefix('{') {
-        Some(rest) if !records.iter().zip(places).all(is_same) => {
+        Some(rest) if !records.iter().zip(positions).all(is_same) => {
             format!(
                 "{{\"{PLACES}\":{},{rest}",
-                Json::Array(places.iter().map(place_json).collect())
+                Json::Array(positions.iter().map(position_to_json).collect())
             )
         }
         _ => request.to_owned(),
@@ -257,45 +257,45 @@ pub fn with_places(request: &str, records: &[ConnectRecord], places: &[RecordPla
 pub fn parse_places(
     request: &str,
     records: &[ConnectRecord],
-) -> Result<Vec<RecordPlace>, ConnectError> {
+) -> Result<Vec<RecordPosition>, ConnectError> {
     if !request.starts_with(&format!("{{\"{PLACES}\"")) {
         let own = |record: &ConnectRecord| {
             let (partition, offset) = record.partition.zip(record.offset)?;
-            Some(RecordPlace { topic: Arc::from(record.topic.as_str()), partition, offset })
+            Some(RecordPosition { topic: Arc::from(record.topic.as_str()), partition, offset })
         };
         return records.iter().map(|record| own(record).ok_or_else(|| invalid(PLACES))).collect();
     }
     let json = Json::parse(request.as_bytes()).map_err(|error| invalid(&error))?;
-    let places: Vec<RecordPlace> =
-        items(&json, PLACES).iter().map(parse_place).collect::<Result<_, _>>()?;
-    if places.len() == records.len() { Ok(places) } else { Err(invalid(PLACES)) }
+    let positions: Vec<RecordPosition> =
+        items(&json, PLACES).iter().map(parse_position).collect::<Result<_, _>>()?;
+    if positions.len() == records.len() { Ok(positions) } else { Err(invalid(PLACES)) }
 }
 
-fn place_json(place: &RecordPlace) -> Json {
-    let partition = Json::Integer(place.partition.into());
-    let offset = Json::Integer(place.offset);
-    Json::Array(vec![Json::from(&*place.topic), partition, offset])
+fn position_to_json(position: &RecordPosition) -> Json {
+    let partition = Json::Integer(position.partition.into());
+    let offset = Json::Integer(position.offset);
+    Json::Array(vec![Json::from(&*position.topic), partition, offset])
 }
 
-fn parse_place(json: &Json) -> Result<RecordPlace, ConnectError> {
+fn parse_position(json: &Json) -> Result<RecordPosition, ConnectError> {
     let SinkPartition { topic, partition } = parse_partition(json)?;
     let offset = list(json).get(2).and_then(Json::as_i64).ok_or_else(|| invalid("offset"))?;
-    Ok(RecordPlace { topic, partition, offset })
+    Ok(RecordPosition { topic, partition, offset })
 }
 
-fn acknowledged((partition, offset, place): &Acknowledged) -> Json {
-    let place = place.as_ref().map_or(Json::Null, place_json);
-    Json::Array(vec![partition.clone(), offset.clone(), place])
+fn acknowledged((partition, offset, position): &Acknowledged) -> Json {
+    let position = position.as_ref().map_or(Json::Null, position_to_json);
+    Json::Array(vec![partition.clone(), offset.clone(), position])
 }
 
 fn parse_acknowledged(json: &Json) -> Result<Acknowledged, ConnectError> {
     let items = list(json);
     let (partition, offset) = pair(&Json::Array(items.iter().take(2).cloned().collect()))?;
-    let place = match items.get(2) {
+    let position = match items.get(2) {
         None | Some(Json::Null) => None,
-        Some(place) => Some(parse_place(place)?),
+        Some(position) => Some(parse_position(position)?),
     };
-    Ok((partition, offset, place))
+    Ok((partition, offset, position))
 }
 
 #[cfg(test)]
@@ -303,16 +303,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn calls_survive() {
+    fn calls_round_trip() {
         let key = |partition| SinkPartition { topic: Arc::from("t"), partition };
         let reached = SinkOffsets::from([(key(0), 7), (key(1), 9)]);
-        let place = RecordPlace { topic: Arc::from("t"), partition: 3, offset: 4 };
-        let acknowledged = |place| (Json::from("p"), Json::Integer(2), place);
+        let position = RecordPosition { topic: Arc::from("t"), partition: 3, offset: 4 };
+        let acknowledged = |position| (Json::from("p"), Json::Integer(2), position);
         for call in [
             Call::Assigned { given: vec![key(0), key(1)], taken: vec![key(2)] },
             Call::Tick,
             Call::Committable(reached.clone()),
-            Call::Acknowledged(vec![acknowledged(None), acknowledged(Some(place))]),
+            Call::Acknowledged(vec![acknowledged(None), acknowledged(Some(position))]),
         ] {
             assert_eq!(Call::parse(&call.line()), Some(Ok(call)));
         }
@@ -322,18 +322,18 @@ mod tests {
     }
 
     #[test]
-    fn places_go_with_records_that_were_renamed() {
+    fn rerouted_records_carry_their_positions() {
         let mut record = ConnectRecord::new("t", crate::data::SchemaAndValue::string("a"));
         record.partition = Some(1);
         record.offset = Some(7);
-        let place = RecordPlace { topic: Arc::from("t"), partition: 1, offset: 7 };
+        let position = RecordPosition { topic: Arc::from("t"), partition: 1, offset: 7 };
         let line = |record: &ConnectRecord| {
             let records = std::slice::from_ref(record);
             let request = crate::process::Request::Put(records.to_vec());
             let request = crate::process::Codec::new().request(&request).expect("a line");
-            let line = with_places(&request, records, std::slice::from_ref(&place));
+            let line = with_places(&request, records, std::slice::from_ref(&position));
             assert_eq!(Call::parse(&line), None);
-            assert_eq!(parse_places(&line, records), Ok(vec![place.clone()]));
+            assert_eq!(parse_places(&line, records), Ok(vec![position.clone()]));
             line
         };
         assert!(line(&record).starts_with(r#"{"put""#), "nothing has changed");
@@ -342,15 +342,15 @@ mod tests {
     }
 
     #[test]
-    fn marks_survive_beside_records() {
-        let answer = r#"{"records":[],"ended":[]}"#;
-        assert_eq!(Marks::default().added_to(answer), answer);
-        assert_eq!(Marks::parse(answer), Ok(Marks::default()));
+    fn marks_round_trip_with_records() {
+        let response = r#"{"records":[],"ended":[]}"#;
+        assert_eq!(Marks::default().added_to(response), response);
+        assert_eq!(Marks::parse(response), Ok(Marks::default()));
         let marks = Marks {
             passed: vec![(Json::from("p"), Json::Integer(3))],
             ends: vec![TransactionEnd { records: 2, is_commit: false }],
         };
-        let marked = marks.added_to(answer);
+        let marked = marks.added_to(response);
         assert_eq!(Marks::parse(&marked), Ok(marks));
         assert!(crate::process::Codec::new().parse_answer(&marked).is_ok(), "{marked}");
     }

@@ -10,7 +10,7 @@ use crate::data::{Field, Schema, SchemaAndValue, SchemaType, Struct, Value};
 use crate::error::ConnectError;
 use crate::record::ConnectRecord;
 
-type Created = Result<Box<dyn Transform>, ConnectError>;
+type CreateResult = Result<Box<dyn Transform>, ConnectError>;
 
 const SYNTAX: &str = "field.syntax.version";
 
@@ -100,15 +100,15 @@ impl FieldPath {
 fn schema_at(
     steps: &[String],
     schema: &Arc<Schema>,
-    around: Option<&Around<'_>>,
+    scope: Option<&Around<'_>>,
 ) -> Result<Option<Arc<Schema>>, ConnectError> {
-    let Some((name, rest)) = steps.split_first() else { return Ok(Some(alone(schema, around))) };
-    let Some((schema, around)) = Around::resolve(schema, around) else { return Ok(None) };
-    if around.is_some() && schema.kind != SchemaType::Struct {
+    let Some((name, rest)) = steps.split_first() else { return Ok(Some(alone(schema, scope))) };
+    let Some((schema, scope)) = Around::resolve(schema, scope) else { return Ok(None) };
+    if scope.is_some() && schema.kind != SchemaType::Struct {
         return Err(ConnectError::data("Cannot look up fields on non-struct type"));
     }
     let Some((_, field)) = schema.field(name) else { return Ok(None) };
-    schema_at(rest, field, Some(&Around::fields_of(schema, around)))
+    schema_at(rest, field, Some(&Around::fields_of(schema, scope)))
 }
 
 pub fn extract_config() -> ConfigDef {
@@ -125,7 +125,7 @@ struct ExtractField {
     replace_null: bool,
 }
 
-pub fn create_extract(side: Side, properties: &Properties) -> Created {
+pub fn create_extract(side: Side, properties: &Properties) -> CreateResult {
     let settings = extract_config().parse(properties)?;
     let path = FieldPath::new(&settings.string("field"), &settings.string(SYNTAX))?;
     Ok(Box::new(ExtractField { side, path, replace_null: settings.flag(REPLACE_NULL) }))
@@ -151,7 +151,7 @@ impl Transform for ExtractField {
                     }
                 };
                 let field = self.path.schema(schema)?.ok_or_else(|| {
-                    ConnectError::of_class(
+                    ConnectError::with_class(
                         "java.lang.IllegalArgumentException",
                         format!("Unknown field: {}", self.path.text),
                     )
@@ -178,7 +178,7 @@ struct ValueToKey {
     replace_null: bool,
 }
 
-pub fn create_to_key(_side: Side, properties: &Properties) -> Created {
+pub fn create_to_key(_side: Side, properties: &Properties) -> CreateResult {
     let settings = to_key_config().parse(properties)?;
     let syntax = settings.string(SYNTAX);
     let paths = settings.list("fields").iter().map(|field| FieldPath::new(field, &syntax));

@@ -11,7 +11,7 @@ use crate::data::{Decimal, Field, Schema, SchemaAndValue, SchemaType, Value, log
 use crate::error::ConnectError;
 use crate::record::ConnectRecord;
 
-type Created = Result<Box<dyn Transform>, ConnectError>;
+type CreateResult = Result<Box<dyn Transform>, ConnectError>;
 
 pub fn insert_config() -> ConfigDef {
     let field =
@@ -43,7 +43,7 @@ struct InsertField {
     replace_null: bool,
 }
 
-pub fn create_insert(side: Side, properties: &Properties) -> Created {
+pub fn create_insert(side: Side, properties: &Properties) -> CreateResult {
     let settings = insert_config().parse(properties)?;
     let field = |key: &str| {
         settings.text(key).map(|name| match name.strip_suffix('!') {
@@ -143,9 +143,9 @@ impl Transform for InsertField {
                     .fields()
                     .map(|(field, value)| field_value(&field.schema, value, self.replace_null))
                     .collect();
-                for (field, of_field, value) in self.additions(&record)? {
-                    let of_field = Schema { optional: field.is_optional, ..of_field };
-                    schema.fields.push(Field::new(&field.name, of_field));
+                for (field, field_schema, value) in self.additions(&record)? {
+                    let field_schema = Schema { optional: field.is_optional, ..field_schema };
+                    schema.fields.push(Field::new(&field.name, field_schema));
                     values.push(value);
                 }
                 struct_value(schema, values)?
@@ -168,7 +168,7 @@ struct HoistField {
     field: String,
 }
 
-pub fn create_hoist(side: Side, properties: &Properties) -> Created {
+pub fn create_hoist(side: Side, properties: &Properties) -> CreateResult {
     let field = hoist_config().parse(properties)?.string("field");
     Ok(Box::new(HoistField { side, field }))
 }
@@ -217,7 +217,7 @@ struct ReplaceField {
     replace_null: bool,
 }
 
-pub fn create_replace(side: Side, properties: &Properties) -> Created {
+pub fn create_replace(side: Side, properties: &Properties) -> CreateResult {
     let settings = replace_config().parse(properties)?;
     let renames = settings.list("renames").iter().filter_map(|item| item.split_once(':'));
     Ok(Box::new(ReplaceField {
@@ -302,7 +302,7 @@ struct MaskField {
     replace_null: bool,
 }
 
-pub fn create_mask(side: Side, properties: &Properties) -> Created {
+pub fn create_mask(side: Side, properties: &Properties) -> CreateResult {
     let settings = mask_config().parse(properties)?;
     Ok(Box::new(MaskField {
         side,

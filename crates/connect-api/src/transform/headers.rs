@@ -10,7 +10,7 @@ use crate::data::{SchemaAndValue, SchemaType, Value, text};
 use crate::error::ConnectError;
 use crate::record::{ConnectRecord, Header};
 
-type Created = Result<Box<dyn Transform>, ConnectError>;
+type CreateResult = Result<Box<dyn Transform>, ConnectError>;
 
 fn required(name: &'static str, kind: ConfigType, documentation: &'static str) -> ConfigKey {
     ConfigKey::new(name, kind, documentation).importance(Importance::High)
@@ -24,7 +24,7 @@ pub fn drop_config() -> ConfigDef {
 
 struct DropHeaders(Vec<String>);
 
-pub fn create_drop(_side: Side, properties: &Properties) -> Created {
+pub fn create_drop(_side: Side, properties: &Properties) -> CreateResult {
     Ok(Box::new(DropHeaders(drop_config().parse(properties)?.list("headers").to_vec())))
 }
 
@@ -45,7 +45,7 @@ pub fn insert_config() -> ConfigDef {
 
 struct InsertHeader(Header);
 
-pub fn create_insert(_side: Side, properties: &Properties) -> Created {
+pub fn create_insert(_side: Side, properties: &Properties) -> CreateResult {
     let settings = insert_config().parse(properties)?;
     let value = text::parse(&settings.string("value.literal"));
     Ok(Box::new(InsertHeader(Header { key: settings.string("header"), value })))
@@ -78,7 +78,7 @@ struct HeaderFrom {
     replace_null: bool,
 }
 
-pub fn create_from(side: Side, properties: &Properties) -> Created {
+pub fn create_from(side: Side, properties: &Properties) -> CreateResult {
     let settings = from_config().parse(properties)?;
     let fields = settings.list("fields");
     let headers = settings.list("headers");
@@ -120,7 +120,7 @@ impl Transform for HeaderFrom {
                 let old = require_struct(&value, purpose)?;
                 for (name, header) in &self.fields {
                     let missing = || {
-                        ConnectError::of_class(
+                        ConnectError::with_class(
                             "java.lang.NullPointerException",
                             format!("the schema has no field {name}"),
                         )

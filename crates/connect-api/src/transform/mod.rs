@@ -92,7 +92,7 @@ pub static TRANSFORMS: [&[TransformPlugin]; 16] = [
 ];
 
 /// Third-party transforms, with fully qualified names.
-static OTHERS: [TransformPlugin; 4] = [
+static THIRD_PARTY_TRANSFORMS: [TransformPlugin; 4] = [
     plugin(
         "io.debezium.transforms.ByLogicalTableRouter",
         None,
@@ -136,7 +136,7 @@ pub enum Found {
 
 /// Looks up a transform by class name or alias.
 pub fn find(name: &str) -> Found {
-    let every = || all().chain(&OTHERS);
+    let every = || all().chain(&THIRD_PARTY_TRANSFORMS);
     if let Some(found) = every().find(|plugin| crate::names::matches(&plugin.class(), name)) {
         return Found::Transform(found);
     }

@@ -9,11 +9,11 @@ use crate::data::calendar;
 use crate::error::ConnectError;
 use crate::record::ConnectRecord;
 
-type Created = Result<Box<dyn Transform>, ConnectError>;
+type CreateResult = Result<Box<dyn Transform>, ConnectError>;
 
 struct Filter;
 
-pub fn create_filter(_side: Side, _properties: &Properties) -> Created {
+pub fn create_filter(_side: Side, _properties: &Properties) -> CreateResult {
     Ok(Box::new(Filter))
 }
 
@@ -46,7 +46,7 @@ struct RegexRouter {
     replacement: String,
 }
 
-pub fn create_regex(_side: Side, properties: &Properties) -> Created {
+pub fn create_regex(_side: Side, properties: &Properties) -> CreateResult {
     let settings = regex_config().parse(properties)?;
     let regex = whole_match(&settings.string("regex"))?;
     Ok(Box::new(RegexRouter { regex, replacement: settings.string("replacement") }))
@@ -62,7 +62,7 @@ pub fn whole_match(expression: &str) -> Result<Regex, ConnectError> {
 /// as many digits as still form a valid group number.
 pub fn expand(replacement: &str, captures: &Captures<'_, str>) -> Result<String, ConnectError> {
     let illegal =
-        |message: &str| ConnectError::of_class("java.lang.IllegalArgumentException", message);
+        |message: &str| ConnectError::with_class("java.lang.IllegalArgumentException", message);
     let mut out = String::new();
     let mut rest = replacement.chars().peekable();
     while let Some(character) = rest.next() {
@@ -93,7 +93,7 @@ pub fn expand(replacement: &str, captures: &Captures<'_, str>) -> Result<String,
                 }
                 if group >= captures.len() {
                     let message = format!("No group {group}");
-                    return Err(ConnectError::of_class(
+                    return Err(ConnectError::with_class(
                         "java.lang.IndexOutOfBoundsException",
                         message,
                     ));
@@ -144,7 +144,7 @@ struct TimestampRouter {
     timestamp_format: String,
 }
 
-pub fn create_timestamp(_side: Side, properties: &Properties) -> Created {
+pub fn create_timestamp(_side: Side, properties: &Properties) -> CreateResult {
     let settings = timestamp_config().parse(properties)?;
     let timestamp_format = settings.string("timestamp.format");
     calendar::format(0, &timestamp_format).map_err(ConnectError::config)?;

@@ -108,12 +108,12 @@ fn check_names(schema: &Schema) -> Result<(), ConnectError> {
     const CLASS: &str = "org.apache.kafka.connect.errors.SchemaBuilderException";
     for (index, field) in schema.fields.iter().enumerate() {
         if field.name.is_empty() {
-            return Err(ConnectError::of_class(CLASS, "fieldName cannot be null."));
+            return Err(ConnectError::with_class(CLASS, "fieldName cannot be null."));
         }
         if schema.fields[..index].iter().any(|known| known.name == field.name) {
             let message =
                 format!("Cannot create field because of field name duplication {}", field.name);
-            return Err(ConnectError::of_class(CLASS, message));
+            return Err(ConnectError::with_class(CLASS, message));
         }
     }
     Ok(())

@@ -45,7 +45,7 @@ pub fn config() -> ConfigDef {
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Form {
+enum TimestampType {
     Text,
     Unix,
     Date,
@@ -56,7 +56,7 @@ enum Form {
 struct TimestampConverter {
     side: Side,
     field: String,
-    to: Form,
+    to: TimestampType,
     format: String,
     precision: String,
     replace_null: bool,
@@ -65,14 +65,14 @@ struct TimestampConverter {
 pub fn create(side: Side, properties: &Properties) -> Result<Box<dyn Transform>, ConnectError> {
     let settings = config().parse(properties)?;
     let to = match settings.string("target.type").as_str() {
-        "string" => Form::Text,
-        "unix" => Form::Unix,
-        "Date" => Form::Date,
-        "Time" => Form::Time,
-        _ => Form::Timestamp,
+        "string" => TimestampType::Text,
+        "unix" => TimestampType::Unix,
+        "Date" => TimestampType::Date,
+        "Time" => TimestampType::Time,
+        _ => TimestampType::Timestamp,
     };
     let format = settings.string("format");
-    if to == Form::Text && format.trim().is_empty() {
+    if to == TimestampType::Text && format.trim().is_empty() {
         return Err(ConnectError::config(
             "TimestampConverter requires format option to be specified when using string timestamps",
         ));
@@ -98,22 +98,22 @@ const CONVERTING: &str = "converting timestamp formats";
 impl TimestampConverter {
     fn schema(&self, optional: bool) -> Schema {
         let schema = match self.to {
-            Form::Text => Schema::new(SchemaType::String),
-            Form::Unix => Schema::new(SchemaType::Int64),
-            Form::Date => Schema::logical(logical::DATE, 0),
-            Form::Time => Schema::logical(logical::TIME, 0),
-            Form::Timestamp => Schema::logical(logical::TIMESTAMP, 0),
+            TimestampType::Text => Schema::new(SchemaType::String),
+            TimestampType::Unix => Schema::new(SchemaType::Int64),
+            TimestampType::Date => Schema::logical(logical::DATE, 0),
+            TimestampType::Time => Schema::logical(logical::TIME, 0),
+            TimestampType::Timestamp => Schema::logical(logical::TIMESTAMP, 0),
         };
         Schema { optional, ..schema }
     }
 
-    fn convert(&self, value: &Value, from: Option<Form>) -> Result<Value, ConnectError> {
+    fn convert(&self, value: &Value, from: Option<TimestampType>) -> Result<Value, ConnectError> {
         let from = match (from, value) {
             (_, Value::Null) => return Ok(Value::Null),
             (Some(from), _) => from,
-            (None, Value::Date(_)) => Form::Timestamp,
-            (None, Value::Int64(_)) => Form::Unix,
-            (None, Value::String(_)) => Form::Text,
+            (None, Value::Date(_)) => TimestampType::Timestamp,
+            (None, Value::Int64(_)) => TimestampType::Unix,
+            (None, Value::String(_)) => TimestampType::Text,
             (None, other) => {
                 let class = other.java_class();
                 return Err(ConnectError::data(format!(
@@ -123,24 +123,24 @@ impl TimestampConverter {
         };
         let ms = self.read(value, from)?;
         Ok(match self.to {
-            Form::Text => {
+            TimestampType::Text => {
                 Value::String(calendar::format(ms, &self.format).map_err(ConnectError::data)?)
             }
-            Form::Unix => Value::Int64(match self.precision.as_str() {
+            TimestampType::Unix => Value::Int64(match self.precision.as_str() {
                 "nanoseconds" => ms.saturating_mul(1_000_000),
                 "microseconds" => ms.saturating_mul(1000),
                 "seconds" => ms / 1000,
                 _ => ms,
             }),
-            Form::Date => Value::Date(ms - ms.rem_euclid(DAY_MS)),
-            Form::Time => Value::Date(ms.rem_euclid(DAY_MS)),
-            Form::Timestamp => Value::Date(ms),
+            TimestampType::Date => Value::Date(ms - ms.rem_euclid(DAY_MS)),
+            TimestampType::Time => Value::Date(ms.rem_euclid(DAY_MS)),
+            TimestampType::Timestamp => Value::Date(ms),
         })
     }
 
-    fn read(&self, value: &Value, from: Form) -> Result<i64, ConnectError> {
+    fn read(&self, value: &Value, from: TimestampType) -> Result<i64, ConnectError> {
         match (from, value) {
-            (Form::Text, Value::String(text)) => {
+            (TimestampType::Text, Value::String(text)) => {
                 let parsed =
                     calendar::parse(text, &self.format).filter(|_| !self.format.is_empty());
                 parsed.ok_or_else(|| {
@@ -150,13 +150,13 @@ impl TimestampConverter {
                     ))
                 })
             }
-            (Form::Unix, Value::Int64(number)) => Ok(match self.precision.as_str() {
+            (TimestampType::Unix, Value::Int64(number)) => Ok(match self.precision.as_str() {
                 "nanoseconds" => number / 1_000_000,
                 "microseconds" => number / 1000,
                 "seconds" => number.saturating_mul(1000),
                 _ => *number,
             }),
-            (Form::Date | Form::Time | Form::Timestamp, Value::Date(ms)) => Ok(*ms),
+            (TimestampType::Date | TimestampType::Time | TimestampType::Timestamp, Value::Date(ms)) => Ok(*ms),
             (_, other) => Err(ConnectError::data(format!(
                 "TimestampConverter does not support {} objects as timestamps",
                 other.java_class()
@@ -165,13 +165,13 @@ impl TimestampConverter {
     }
 }
 
-fn form_of(schema: &Schema) -> Result<Form, ConnectError> {
+fn timestamp_type(schema: &Schema) -> Result<TimestampType, ConnectError> {
     match (schema.name.as_deref(), schema.kind) {
-        (Some(logical::TIMESTAMP), _) => Ok(Form::Timestamp),
-        (Some(logical::DATE), _) => Ok(Form::Date),
-        (Some(logical::TIME), _) => Ok(Form::Time),
-        (_, SchemaType::String) => Ok(Form::Text),
-        (_, SchemaType::Int64) => Ok(Form::Unix),
+        (Some(logical::TIMESTAMP), _) => Ok(TimestampType::Timestamp),
+        (Some(logical::DATE), _) => Ok(TimestampType::Date),
+        (Some(logical::TIME), _) => Ok(TimestampType::Time),
+        (_, SchemaType::String) => Ok(TimestampType::Text),
+        (_, SchemaType::Int64) => Ok(TimestampType::Unix),
         (_, kind) => Err(ConnectError::connect(format!(
             "Schema Schema{{{}}} does not correspond to a known timestamp type format",
             schema.name.as_deref().unwrap_or(kind.name())
@@ -193,7 +193,7 @@ impl Transform for TimestampConverter {
                 SchemaAndValue { schema: None, value: Value::Map(entries) }
             }
             Some(schema) if self.field.is_empty() => {
-                let value = self.convert(value, Some(form_of(schema)?))?;
+                let value = self.convert(value, Some(timestamp_type(schema)?))?;
                 SchemaAndValue::new(self.schema(schema.optional), value)
             }
             Some(schema) => {
@@ -206,7 +206,7 @@ impl Transform for TimestampConverter {
                 for (field, value) in old.fields() {
                     let value = field_value(&field.schema, value, self.replace_null);
                     if field.name == self.field {
-                        values.push(self.convert(&value, Some(form_of(&field.schema)?))?);
+                        values.push(self.convert(&value, Some(timestamp_type(&field.schema)?))?);
                         fields.push(Field::new(&field.name, self.schema(field.schema.optional)));
                     } else {
                         values.push(value);

@@ -12,20 +12,20 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::store::{Assigned, Unit};
+use crate::store::{Assignment, Unit};
 
 /// The assignment changes for one member.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Share {
-    pub assigned: Assigned,
-    pub revoked: Assigned,
+pub struct AssignmentDelta {
+    pub assigned: Assignment,
+    pub revoked: Assignment,
 }
 
 /// The state that the leader keeps between rebalances.
 #[derive(Clone, Debug, Default)]
 pub struct Assignor {
     /// All units that were assigned as of the last round.
-    given: Assigned,
+    previously_assigned: Assignment,
     /// The time at which the units of departed workers are reassigned.
     lost_until_ms: Option<u64>,
 }
@@ -33,67 +33,67 @@ pub struct Assignor {
 /// Outcome of a round.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Round {
-    pub shares: BTreeMap<String, Share>,
+    pub deltas: BTreeMap<String, AssignmentDelta>,
     /// The delay after which all members must rejoin; 0 if no rebalance is scheduled.
     pub delay_ms: u64,
 }
 
 impl Assignor {
-    /// Distributes the units in `wanted` among the members, given the units that they currently
+    /// Distributes the units in `desired` among the members, given the units that they currently
     /// own.
     pub fn assign(
         &mut self,
-        wanted: &Assigned,
-        owned: &BTreeMap<String, Assigned>,
+        desired: &Assignment,
+        owned: &BTreeMap<String, Assignment>,
         now_ms: u64,
         delay_ms: u64,
     ) -> Round {
-        let mut shares: BTreeMap<String, Share> =
-            owned.keys().map(|member| (member.clone(), Share::default())).collect();
-        let mut kept: BTreeMap<String, Assigned> = BTreeMap::new();
-        let mut taken = Assigned::new();
+        let mut deltas: BTreeMap<String, AssignmentDelta> =
+            owned.keys().map(|member| (member.clone(), AssignmentDelta::default())).collect();
+        let mut kept: BTreeMap<String, Assignment> = BTreeMap::new();
+        let mut taken = Assignment::new();
         for (member, units) in owned {
             for unit in units {
                 // Two members can claim a unit if it was reassigned while one of them was
                 // unreachable.
-                if wanted.contains(unit) && taken.insert(unit.clone()) {
+                if desired.contains(unit) && taken.insert(unit.clone()) {
                     kept.entry(member.clone()).or_default().insert(unit.clone());
-                } else if let Some(share) = shares.get_mut(member) {
-                    share.revoked.insert(unit.clone());
+                } else if let Some(delta) = deltas.get_mut(member) {
+                    delta.revoked.insert(unit.clone());
                 }
             }
             kept.entry(member.clone()).or_default();
         }
-        let revoked: Assigned =
-            shares.values().flat_map(|share| share.revoked.iter().cloned()).collect();
+        let revoked: Assignment =
+            deltas.values().flat_map(|delta| delta.revoked.iter().cloned()).collect();
         // A revoked unit cannot be assigned until the next round.
-        let free = wanted.iter().filter(|unit| !taken.contains(*unit) && !revoked.contains(*unit));
+        let free = desired.iter().filter(|unit| !taken.contains(*unit) && !revoked.contains(*unit));
         let (lost, new): (Vec<&Unit>, Vec<&Unit>) =
-            free.partition(|unit| self.given.contains(*unit));
-        let rest_ms = self.remaining_delay_ms(!lost.is_empty(), now_ms, delay_ms);
-        let due = if rest_ms == 0 { lost } else { Vec::new() };
+            free.partition(|unit| self.previously_assigned.contains(*unit));
+        let remaining_ms = self.remaining_delay_ms(!lost.is_empty(), now_ms, delay_ms);
+        let due = if remaining_ms == 0 { lost } else { Vec::new() };
         for unit in new.into_iter().chain(due) {
             let Some(member) = least_loaded(&kept, unit) else { break };
             kept.entry(member.clone()).or_default().insert(unit.clone());
-            shares.entry(member).or_default().assigned.insert(unit.clone());
+            deltas.entry(member).or_default().assigned.insert(unit.clone());
         }
-        if rest_ms == 0 {
-            for (member, unit) in surplus(&kept, &shares) {
+        if remaining_ms == 0 {
+            for (member, unit) in surplus(&kept, &deltas) {
                 if let Some(units) = kept.get_mut(&member) {
                     units.remove(&unit);
                 }
-                shares.entry(member).or_default().revoked.insert(unit);
+                deltas.entry(member).or_default().revoked.insert(unit);
             }
         }
         // Work that waits for its worker counts as assigned. Revoked work does not, so that it is assigned next.
-        let resting: Assigned = self
-            .given
+        let delayed: Assignment = self
+            .previously_assigned
             .iter()
-            .filter(|unit| rest_ms > 0 && wanted.contains(*unit))
+            .filter(|unit| remaining_ms > 0 && desired.contains(*unit))
             .cloned()
             .collect();
-        self.given = kept.into_values().flatten().chain(resting).collect();
-        Round { shares, delay_ms: rest_ms }
+        self.previously_assigned = kept.into_values().flatten().chain(delayed).collect();
+        Round { deltas, delay_ms: remaining_ms }
     }
 
     /// Returns the time remaining until the units of departed workers are reassigned.
@@ -113,27 +113,27 @@ impl Assignor {
 
 /// Counts the units of the same kind as `like`. Connectors are cheap, so they are balanced
 /// separately from tasks.
-fn load(units: &Assigned, like: &Unit) -> usize {
+fn load(units: &Assignment, like: &Unit) -> usize {
     units.iter().filter(|unit| unit.task.is_some() == like.task.is_some()).count()
 }
 
-fn least_loaded(kept: &BTreeMap<String, Assigned>, unit: &Unit) -> Option<String> {
-    let least = kept.iter().min_by_key(|(_, units)| load(units, unit));
-    least.map(|(member, _)| member.clone())
+fn least_loaded(kept: &BTreeMap<String, Assignment>, unit: &Unit) -> Option<String> {
+    let min = kept.iter().min_by_key(|(_, units)| load(units, unit));
+    min.map(|(member, _)| member.clone())
 }
 
 /// Returns the units that members hold in excess of their fair share.
 fn surplus(
-    kept: &BTreeMap<String, Assigned>,
-    shares: &BTreeMap<String, Share>,
+    kept: &BTreeMap<String, Assignment>,
+    deltas: &BTreeMap<String, AssignmentDelta>,
 ) -> Vec<(String, Unit)> {
     let mut moved = Vec::new();
     for is_task in [false, true] {
-        let of_kind = |units: &Assigned| -> BTreeSet<Unit> {
+        let filter_kind = |units: &Assignment| -> BTreeSet<Unit> {
             units.iter().filter(|unit| unit.task.is_some() == is_task).cloned().collect()
         };
         let loads: BTreeMap<&String, BTreeSet<Unit>> =
-            kept.iter().map(|(member, units)| (member, of_kind(units))).collect();
+            kept.iter().map(|(member, units)| (member, filter_kind(units))).collect();
         let total: usize = loads.values().map(BTreeSet::len).sum();
         let floor = total / loads.len().max(1);
         let mut above = total % loads.len().max(1);
@@ -141,7 +141,7 @@ fn surplus(
             // Up to `above` members may keep one extra unit.
             let allowed = if units.len() > floor && above > 0 { floor + 1 } else { floor };
             above -= usize::from(allowed > floor);
-            let fresh = shares.get(member).map(|share| &share.assigned);
+            let fresh = deltas.get(member).map(|delta| &delta.assigned);
             let old =
                 units.iter().rev().filter(|unit| !fresh.is_some_and(|fresh| fresh.contains(*unit)));
             let count = units.len().saturating_sub(allowed);
@@ -165,8 +165,8 @@ mod tests {
     #[derive(Default)]
     struct Group {
         leader: Assignor,
-        owned: BTreeMap<String, Assigned>,
-        wanted: Assigned,
+        owned: BTreeMap<String, Assignment>,
+        desired: Assignment,
         now_ms: u64,
     }
 
@@ -174,13 +174,13 @@ mod tests {
         /// Runs rounds until no member must rejoin immediately. Returns the remaining delay.
         fn settle(&mut self) -> u64 {
             for _ in 0..10 {
-                let round = self.leader.assign(&self.wanted, &self.owned, self.now_ms, DELAY);
+                let round = self.leader.assign(&self.desired, &self.owned, self.now_ms, DELAY);
                 let mut joins_again = false;
-                for (member, share) in round.shares {
+                for (member, delta) in round.deltas {
                     let owned = self.owned.get_mut(&member).expect("a member");
-                    joins_again |= !share.revoked.is_empty();
-                    owned.retain(|unit| !share.revoked.contains(unit));
-                    owned.extend(share.assigned);
+                    joins_again |= !delta.revoked.is_empty();
+                    owned.retain(|unit| !delta.revoked.contains(unit));
+                    owned.extend(delta.assigned);
                 }
                 self.check_owners();
                 if !joins_again {
@@ -197,26 +197,26 @@ mod tests {
         }
 
         fn check_complete(&self) {
-            let all: Assigned = self.owned.values().flatten().cloned().collect();
-            assert_eq!(all, self.wanted);
+            let all: Assignment = self.owned.values().flatten().cloned().collect();
+            assert_eq!(all, self.desired);
             for is_task in [false, true] {
                 let loads: Vec<usize> = self
                     .owned
                     .values()
                     .map(|units| load(units, &unit(0, is_task.then_some(0))))
                     .collect();
-                let least = loads.iter().min();
-                let most = loads.iter().max();
-                assert!(most.zip(least).is_none_or(|(most, least)| most - least <= 1), "{loads:?}");
+                let min = loads.iter().min();
+                let max = loads.iter().max();
+                assert!(max.zip(min).is_none_or(|(max, min)| max - min <= 1), "{loads:?}");
             }
         }
     }
 
     #[test]
-    fn work_of_a_lost_worker_rests_before_it_moves() {
+    fn work_of_a_lost_worker_is_reassigned_after_a_delay() {
         let mut group = Group {
-            wanted: (0..4).map(|task| unit(0, Some(task))).collect(),
-            owned: ["a", "b"].map(|member| (member.to_owned(), Assigned::new())).into(),
+            desired: (0..4).map(|task| unit(0, Some(task))).collect(),
+            owned: ["a", "b"].map(|member| (member.to_owned(), Assignment::new())).into(),
             ..Group::default()
         };
         assert_eq!(group.settle(), 0);
@@ -243,11 +243,11 @@ mod tests {
                 (state % below) as usize
             };
             let mut group = Group::default();
-            group.owned.insert("m0".to_owned(), Assigned::new());
+            group.owned.insert("m0".to_owned(), Assignment::new());
             for step in 0..30 {
                 match draw(5) {
                     0 => {
-                        group.owned.insert(format!("m{}", step + 1), Assigned::new());
+                        group.owned.insert(format!("m{}", step + 1), Assignment::new());
                     }
                     1 if group.owned.len() > 1 => {
                         let member =
@@ -256,14 +256,14 @@ mod tests {
                     }
                     2 => {
                         let connector = draw(5);
-                        group.wanted.retain(|unit| unit.connector != format!("c{connector}"));
+                        group.desired.retain(|unit| unit.connector != format!("c{connector}"));
                     }
                     // The leader leaves, and its successor starts with no state.
                     3 if draw(4) == 0 => group.leader = Assignor::default(),
                     _ => {
                         let connector = draw(5);
-                        group.wanted.insert(unit(connector, None));
-                        group.wanted.extend((0..draw(6)).map(|task| unit(connector, Some(task))));
+                        group.desired.insert(unit(connector, None));
+                        group.desired.extend((0..draw(6)).map(|task| unit(connector, Some(task))));
                     }
                 }
                 group.now_ms += draw(DELAY) as u64;

@@ -11,7 +11,7 @@ use ottla_client::{Producer, ProducerConfig};
 use ottla_connect_api::{BoxFuture, ConnectError};
 use tokio::sync::Mutex;
 
-use super::logs::record_of;
+use super::logs::encode_record;
 use crate::client_settings;
 use crate::herder::ConfigLog;
 use crate::settings::{ClusterConfig, ExactlyOnce, WorkerConfig};
@@ -52,19 +52,19 @@ impl ConfigWriter {
 
     /// Updates leadership after a rebalance. A new leader fences the previous leader's producer.
     pub async fn set_leading(&self, is_leader: bool) {
-        let mut held = self.producer.lock().await;
+        let mut slot = self.producer.lock().await;
         if !is_leader {
-            give_up(&mut held).await;
+            release_producer(&mut slot).await;
             return;
         }
-        if let Err(error) = self.claim(&mut held).await {
+        if let Err(error) = self.claim(&mut slot).await {
             tracing::warn!(%error, "cannot write to the config topic yet, will retry with the next change");
         }
     }
 
-    async fn claim(&self, held: &mut Option<Producer>) -> Result<Option<Producer>, ConnectError> {
+    async fn claim(&self, slot: &mut Option<Producer>) -> Result<Option<Producer>, ConnectError> {
         let Some(settings) = &self.leader else { return Ok(None) };
-        if held.is_none() {
+        if slot.is_none() {
             let failed = |error: ottla_client::Error| {
                 ConnectError::connect(
                     "Failed to create and initialize fencable producer for config topic",
@@ -73,16 +73,16 @@ impl ConfigWriter {
             };
             let producer = Producer::new(settings.clone()).map_err(failed)?;
             producer.init_transactions().await.map_err(failed)?;
-            *held = Some(producer);
+            *slot = Some(producer);
         }
-        Ok(held.clone())
+        Ok(slot.clone())
     }
 
     async fn write_as_leader(&self, records: Vec<LogRecord>) -> Result<(), ConnectError> {
-        let mut held = self.producer.lock().await;
-        let Some(producer) = self.claim(&mut held).await? else {
+        let mut slot = self.producer.lock().await;
+        let Some(producer) = self.claim(&mut slot).await? else {
             let written = self.log.write(records).await?;
-            return self.log.reach(written).await;
+            return self.log.wait_for(written).await;
         };
         let failed = |error: ottla_client::Error| ConnectError::connect(error.to_string());
         let written = async {
@@ -92,9 +92,9 @@ impl ConfigWriter {
             Ok(written)
         };
         match written.await {
-            Ok(written) => self.log.reach(written).await,
+            Ok(written) => self.log.wait_for(written).await,
             Err(error) => {
-                give_up(&mut held).await;
+                release_producer(&mut slot).await;
                 let message = "Failed to write to config topic; this may be due to a transient error and the request \
                                can be safely retried";
                 Err(ConnectError::connect(message).caused_by(error))
@@ -103,8 +103,8 @@ impl ConfigWriter {
     }
 }
 
-async fn give_up(held: &mut Option<Producer>) {
-    if let Some(producer) = held.take() {
+async fn release_producer(slot: &mut Option<Producer>) {
+    if let Some(producer) = slot.take() {
         // The next leader aborts any open transaction when it fences this producer.
         let _ = producer.close(Duration::ZERO).await;
     }
@@ -112,17 +112,17 @@ async fn give_up(held: &mut Option<Producer>) {
 
 impl ConfigLog for ConfigWriter {
     fn write(&self, records: Vec<ConfigRecord>) -> BoxFuture<'_, Result<(), ConnectError>> {
-        let is_of_all = |(key, _): &ConfigRecord| {
-            UNPRIVILEGED_KEY_PREFIXES.iter().any(|beginning| key.starts_with(beginning))
+        let is_unprivileged = |(key, _): &ConfigRecord| {
+            UNPRIVILEGED_KEY_PREFIXES.iter().any(|prefix| key.starts_with(prefix))
         };
-        let needs_leader = !records.iter().all(is_of_all);
-        let records = records.into_iter().map(|(key, value)| record_of(key, value)).collect();
+        let needs_leader = !records.iter().all(is_unprivileged);
+        let records = records.into_iter().map(|(key, value)| encode_record(key, value)).collect();
         Box::pin(async move {
             if needs_leader {
                 return self.write_as_leader(records).await;
             }
             let written = self.log.write(records).await?;
-            self.log.reach(written).await
+            self.log.wait_for(written).await
         })
     }
 

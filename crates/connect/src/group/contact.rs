@@ -9,19 +9,19 @@ use tokio::time::{Instant, sleep, timeout_at};
 
 /// Errors that any broker returns to a user who may not describe the group. They still count as
 /// contact.
-const REFUSALS: [ErrorCode; 2] =
+const AUTHORIZATION_ERRORS: [ErrorCode; 2] =
     [ErrorCode::GroupAuthorizationFailed, ErrorCode::ClusterAuthorizationFailed];
 
 /// Probes the coordinator over a separate connection, because a response on the group's connection
 /// may be blocked waiting for other members.
-pub struct Contact {
+pub struct CoordinatorProbe {
     admin: Admin,
     group: String,
     session: Duration,
     interval: Duration,
 }
 
-impl Contact {
+impl CoordinatorProbe {
     /// Creates a probe that uses the given client settings.
     ///
     /// # Errors
@@ -31,26 +31,26 @@ impl Contact {
         group: &str,
         session: Duration,
         interval: Duration,
-    ) -> Result<Contact, Error> {
+    ) -> Result<CoordinatorProbe, Error> {
         let admin = Admin::new(Cluster::new(client)?);
-        Ok(Contact { admin, group: group.to_owned(), session, interval })
+        Ok(CoordinatorProbe { admin, group: group.to_owned(), session, interval })
     }
 
     /// Signals `lost` whenever a session timeout passes without a response.
     pub async fn watch(self, lost: watch::Sender<()>) {
-        let mut heard_at = Instant::now();
+        let mut last_response_at = Instant::now();
         loop {
-            let asked = self.admin.list_group_offsets(&self.group, Some(&[]));
-            let is_answer = match timeout_at(heard_at + self.session, asked).await {
+            let request = self.admin.list_group_offsets(&self.group, Some(&[]));
+            let has_responded = match timeout_at(last_response_at + self.session, request).await {
                 Ok(Ok(_)) => true,
-                Ok(Err(error)) => error.code().is_some_and(|code| REFUSALS.contains(&code)),
+                Ok(Err(error)) => error.code().is_some_and(|code| AUTHORIZATION_ERRORS.contains(&code)),
                 Err(_) => false,
             };
-            if is_answer {
-                heard_at = Instant::now();
-            } else if heard_at.elapsed() >= self.session {
+            if has_responded {
+                last_response_at = Instant::now();
+            } else if last_response_at.elapsed() >= self.session {
                 lost.send_replace(());
-                heard_at = Instant::now();
+                last_response_at = Instant::now();
             }
             sleep(self.interval).await;
         }

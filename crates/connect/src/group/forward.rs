@@ -8,8 +8,8 @@ use ottla_connect_api::json::Json;
 use ottla_http_client::HttpClient;
 
 use super::signature::{self, Signature};
-use crate::herder::{Answer, Refusal};
-use crate::rest::{Reply, Request};
+use crate::herder::{RestResult, RestError};
+use crate::rest::{RestResponse, Request};
 
 /// The overall request timeout. Each operation on the other worker has its own, shorter timeout.
 const TIMEOUT: Duration = Duration::from_mins(5);
@@ -36,7 +36,7 @@ pub async fn forward(
     url: &str,
     request: &Request,
     may_forward: bool,
-) -> Answer<Reply> {
+) -> RestResult<RestResponse> {
     let separator = if request.target.contains('?') { '&' } else { '?' };
     let message = Message {
         method: &request.method,
@@ -45,11 +45,11 @@ pub async fn forward(
         signature: request.signature.as_ref(),
         authorization: request.authorization.as_ref(),
     };
-    let mut reply = send(client, url, message).await?;
+    let mut response = send(client, url, message).await?;
     // `Location` must point to the worker that the user contacted.
     let own = format!("{}://{}/", request.protocol, request.host);
-    reply.location = reply.location.map(|location| location.replacen(url, &own, 1));
-    Ok(reply)
+    response.location = response.location.map(|location| location.replacen(url, &own, 1));
+    Ok(response)
 }
 
 /// Returns the `host:port` part of a worker's URL.
@@ -62,9 +62,9 @@ pub fn authority(url: &str) -> &str {
 ///
 /// # Errors
 /// The worker can't be reached.
-pub async fn send(client: &HttpClient, url: &str, message: Message<'_>) -> Answer<Reply> {
+pub async fn send(client: &HttpClient, url: &str, message: Message<'_>) -> RestResult<RestResponse> {
     let failed = |error: &dyn std::fmt::Display| {
-        Refusal::internal(format!("IO Error trying to forward REST request: {url}: {error}"))
+        RestError::internal(format!("IO Error trying to forward REST request: {url}: {error}"))
     };
     let mut outgoing = HttpRequest::builder()
         .method(message.method)
@@ -78,14 +78,14 @@ pub async fn send(client: &HttpClient, url: &str, message: Message<'_>) -> Answe
         outgoing = outgoing.header(header::AUTHORIZATION, authorization);
     }
     let outgoing = outgoing.body(message.body).map_err(|error| failed(&error))?;
-    let answer = client.exchange(outgoing, TIMEOUT).await.map_err(|error| failed(&error))?;
-    let status = answer.status().as_u16();
-    let location = answer
+    let response = client.exchange(outgoing, TIMEOUT).await.map_err(|error| failed(&error))?;
+    let status = response.status().as_u16();
+    let location = response
         .headers()
         .get(header::LOCATION)
         .and_then(|value| value.to_str().ok())
         .map(str::to_owned);
-    Ok(Reply { status, location, body: Json::parse(answer.body()).ok(), text: None })
+    Ok(RestResponse { status, location, body: Json::parse(response.body()).ok(), text: None })
 }
 
 #[cfg(test)]

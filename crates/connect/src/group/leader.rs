@@ -15,7 +15,7 @@ use tokio::time::{Instant, sleep};
 use super::forward::{Message, authority, send};
 use super::member::Membership;
 use super::signature::sign;
-use crate::herder::{Answer, Herder, Refusal};
+use crate::herder::{RestResult, Herder, RestError};
 use crate::runtime::Fencing;
 use crate::store::{TaskId, Unit, records};
 
@@ -23,7 +23,7 @@ use crate::store::{TaskId, Unit, records};
 const FENCING_TIMEOUT: Duration = Duration::from_secs(60);
 /// Time after which failed attempts to fence are no longer explained by a rebalance.
 const WARNING_DELAY: Duration = Duration::from_secs(5);
-const RETRY_PAUSE: Duration = Duration::from_millis(500);
+const RETRY_BACKOFF: Duration = Duration::from_millis(500);
 
 /// A worker's handle to the group leader.
 #[derive(Clone)]
@@ -39,33 +39,33 @@ impl Leader {
         Leader { herder: Arc::downgrade(herder), membership }
     }
 
-    fn herder(&self) -> Answer<Arc<Herder>> {
-        self.herder.upgrade().ok_or_else(|| Refusal::internal("Worker is shutting down"))
+    fn herder(&self) -> RestResult<Arc<Herder>> {
+        self.herder.upgrade().ok_or_else(|| RestError::internal("Worker is shutting down"))
     }
 
     /// Asks the leader once to fence a source's previous producers.
-    async fn fence_once(&self, connector: &str) -> Answer<()> {
+    async fn fence_once(&self, connector: &str) -> RestResult<()> {
         let herder = self.herder()?;
         if self.membership.is_leading() {
             // Run to completion even if the caller is dropped. The next attempt then waits for this
             // one, so a stale request cannot fence newer producers.
             let connector = connector.to_owned();
             let fenced = tokio::spawn(async move { herder.fence(&connector).await }).await;
-            return fenced.unwrap_or_else(|error| Err(Refusal::internal(error.to_string())));
+            return fenced.unwrap_or_else(|error| Err(RestError::internal(error.to_string())));
         }
-        self.ask(&herder, "PUT", connector, "fence", Bytes::new()).await
+        self.send_request(&herder, "PUT", connector, "fence", Bytes::new()).await
     }
 
     /// Returns the message of a failed request, with a hint if the leader may be unreachable from this machine.
-    async fn with_hint(&self, refusal: &Refusal) -> String {
-        let is_remote_failure = refusal.status >= 500 && !self.membership.is_leading();
+    async fn with_hint(&self, error: &RestError) -> String {
+        let is_remote_failure = error.status >= 500 && !self.membership.is_leading();
         if !is_remote_failure || !is_loopback(authority(&self.membership.leader_url().await)) {
-            return refusal.message.clone();
+            return error.message.clone();
         }
         format!(
             "{}; hint: the leader advertises a loopback address. If it runs on another machine, set `listeners` on \
              every worker, and for MirrorMaker also dedicated.mode.enable.internal.rest=true",
-            refusal.message
+            error.message
         )
     }
 
@@ -73,59 +73,59 @@ impl Leader {
     ///
     /// # Errors
     /// Fails if the leader is unreachable or rejects the configurations.
-    pub async fn put_tasks(&self, connector: &str, tasks: Vec<Properties>) -> Answer<()> {
+    pub async fn put_tasks(&self, connector: &str, tasks: Vec<Properties>) -> RestResult<()> {
         let herder = self.herder()?;
         if self.membership.is_leading() {
             return herder.put_tasks(connector, tasks).await;
         }
         let body = Json::Array(tasks.iter().map(records::properties).collect()).to_string();
-        self.ask(&herder, "POST", connector, "tasks", body.into()).await
+        self.send_request(&herder, "POST", connector, "tasks", body.into()).await
     }
 
-    async fn ask(
+    async fn send_request(
         &self,
         herder: &Herder,
         method: &str,
         connector: &str,
         what: &str,
         body: Bytes,
-    ) -> Answer<()> {
+    ) -> RestResult<()> {
         let url = self.membership.leader_url().await;
         let signature = herder.configs().session_key().map(|key| sign(key, &body));
         let target = format!("/connectors/{}/{what}", escaped(connector));
         let client = &herder.context.config.rest.client;
         let signature = signature.as_ref();
         let message = Message { method, target: &target, body, signature, authorization: None };
-        let reply = send(client, &url, message).await?;
-        if reply.status < 400 {
+        let response = send(client, &url, message).await?;
+        if response.status < 400 {
             return Ok(());
         }
-        let message = reply.body.as_ref().and_then(|body| body.get("message")?.as_str());
-        Err(Refusal::new(reply.status, message.unwrap_or("the leader refused the request")))
+        let message = response.body.as_ref().and_then(|body| body.get("message")?.as_str());
+        Err(RestError::new(response.status, message.unwrap_or("the leader refused the request")))
     }
 }
 
 /// Returns whether a new leader or session key may resolve the error.
-fn is_transient(refusal: &Refusal) -> bool {
-    matches!(refusal.status, 403 | 409 | 500..)
+fn is_transient(error: &RestError) -> bool {
+    matches!(error.status, 403 | 409 | 500..)
 }
 
 impl Fencing for Leader {
     fn fence<'a>(&'a self, connector: &'a str) -> BoxFuture<'a, Result<(), ConnectError>> {
         Box::pin(async move {
-            let begun = Instant::now();
+            let started_at = Instant::now();
             let mut has_warned = false;
             loop {
-                let refusal = match self.fence_once(connector).await {
+                let error = match self.fence_once(connector).await {
                     Ok(()) => return Ok(()),
-                    Err(refusal) => refusal,
+                    Err(error) => error,
                 };
-                let detail = self.with_hint(&refusal).await;
-                if !is_transient(&refusal) || begun.elapsed() > FENCING_TIMEOUT {
+                let detail = self.with_hint(&error).await;
+                if !is_transient(&error) || started_at.elapsed() > FENCING_TIMEOUT {
                     return Err(ConnectError::connect("Failed to perform round of zombie fencing")
                         .caused_by(ConnectError::connect(detail)));
                 }
-                if !has_warned && begun.elapsed() > WARNING_DELAY {
+                if !has_warned && started_at.elapsed() > WARNING_DELAY {
                     has_warned = true;
                     tracing::warn!(
                         connector,
@@ -134,7 +134,7 @@ impl Fencing for Leader {
                 } else {
                     tracing::debug!(connector, detail, "earlier producers not fenced yet");
                 }
-                sleep(RETRY_PAUSE).await;
+                sleep(RETRY_BACKOFF).await;
             }
         })
     }

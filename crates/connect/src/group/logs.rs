@@ -16,8 +16,8 @@ use tokio::task::JoinHandle;
 use crate::client_settings;
 use crate::settings::{ClusterConfig, Mode, WorkerConfig};
 use crate::store::{
-    Change, Configs, KnownOffsets, LogRecord, OffsetEntry, OffsetLog, Offsets, STATUSES_MAX,
-    StatusRecord, Statuses, TopicLog, create_topic,
+    Change, Configs, OffsetCache, LogRecord, OffsetEntry, OffsetLog, OffsetStore, STATUSES_MAX,
+    StatusRecord, StatusStore, TopicLog, create_topic,
 };
 
 /// The maximum number of configuration changes waiting to be processed.
@@ -60,8 +60,8 @@ pub async fn create_internal_topics(
 /// The three topics of a group, and what they hold.
 pub struct Logs {
     pub configs: Arc<Mutex<Configs>>,
-    pub statuses: Arc<Statuses>,
-    pub offsets: KnownOffsets,
+    pub statuses: Arc<StatusStore>,
+    pub offsets: OffsetCache,
     pub config_log: Arc<TopicLog>,
     pub offset_log: Arc<TopicLog>,
     /// Configuration changes made since the worker started.
@@ -107,7 +107,7 @@ async fn write_statuses(
                 if count == 0 {
                     return;
                 }
-                let records = records.drain(..).map(|(key, value)| record_of(key, value)).collect();
+                let records = records.drain(..).map(|(key, value)| encode_record(key, value)).collect();
                 if let Err(error) = log.write(records).await {
                     tracing::warn!(%error, "cannot write a status");
                 }
@@ -117,7 +117,7 @@ async fn write_statuses(
 }
 
 /// Encodes a record for an internal topic.
-pub fn record_of(key: String, value: Option<Json>) -> LogRecord {
+pub fn encode_record(key: String, value: Option<Json>) -> LogRecord {
     (key.into(), value.map(|value| value.to_string().into()))
 }
 
@@ -158,7 +158,7 @@ impl Logs {
             log
         };
 
-        let offsets = KnownOffsets::default();
+        let offsets = OffsetCache::default();
         let known = offsets.clone();
         let reader = Box::new(move |record: &ottla_client::ConsumerRecord| {
             known.apply_record(record.key.as_deref().unwrap_or_default(), record.value.as_deref());
@@ -167,7 +167,7 @@ impl Logs {
             TopicLog::open(worker, None, &cluster.offset_topic, "offset.storage.topic", reader);
 
         let (sender, records) = mpsc::channel(STATUSES_MAX);
-        let statuses = Arc::new(Statuses::with_log(sender));
+        let statuses = Arc::new(StatusStore::with_log(sender));
         let known = Arc::clone(&statuses);
         let reader = Box::new(move |record: &ottla_client::ConsumerRecord| {
             let value = record.value.as_ref().and_then(|value| Json::parse(value).ok());
@@ -189,8 +189,8 @@ impl Logs {
     }
 
     /// Returns a source offset store backed by the offsets topic.
-    pub fn offsets(&self) -> Offsets {
-        Offsets::in_topic(
+    pub fn offsets(&self) -> OffsetStore {
+        OffsetStore::from_topic(
             self.offsets.clone(),
             Box::new(SharedOffsets(Arc::clone(&self.offset_log))),
         )

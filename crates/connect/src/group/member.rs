@@ -17,8 +17,8 @@ use tokio::sync::{mpsc, watch};
 use tokio::task::{JoinHandle, JoinSet};
 use tokio::time::{Instant, sleep, sleep_until};
 
-use super::assignor::{Assignor, Share};
-use super::contact::Contact;
+use super::assignor::{Assignor, AssignmentDelta};
+use super::contact::CoordinatorProbe;
 use super::forward::authority;
 use super::protocol::{MemberAssignment, MemberMetadata, PROTOCOL_TYPE, PROTOCOLS};
 use super::{ConfigWriter, Leader, signature};
@@ -26,30 +26,30 @@ use crate::client_settings;
 use crate::herder::{ConfigLog as _, Herder};
 use crate::rest::Loggers;
 use crate::settings::{ClusterConfig, ExactlyOnce};
-use crate::store::{Assigned, Change, Configs, TargetState, TopicLog, Unit, records};
+use crate::store::{Assignment, Change, Configs, TargetState, TopicLog, Unit, records};
 
 /// The delay before asking the leader to write task configurations. Usually it is already writing
 /// them.
-const PUBLISH_PAUSE: Duration = Duration::from_secs(1);
+const PUBLISH_DELAY: Duration = Duration::from_secs(1);
 const PUBLISH_ATTEMPTS: u32 = 60;
 
 /// The delay that gives an Apache Kafka leader time to catch up on the config topic.
-const REJOIN_PAUSE: Duration = Duration::from_millis(100);
+const REJOIN_DELAY: Duration = Duration::from_millis(100);
 
 /// The backoff after failing to reach the group coordinator.
-const RETRY_PAUSE: Duration = Duration::from_secs(1);
+const RETRY_BACKOFF: Duration = Duration::from_secs(1);
 
 /// Membership state that is shared with the rest of the worker.
 #[derive(Default)]
 pub struct Membership {
-    owned: Mutex<Assigned>,
+    owned: Mutex<Assignment>,
     /// Address of the leader; empty before the first assignment.
     leader_url: watch::Sender<String>,
     is_leading: AtomicBool,
     /// The error message if this worker and the leader use different config topics.
     mismatch: Mutex<Option<String>>,
     /// Whether the worker stopped its own tasks after losing contact with the coordinator.
-    has_given_up: AtomicBool,
+    has_stopped_tasks: AtomicBool,
 }
 
 impl Membership {
@@ -92,16 +92,16 @@ struct Protocol {
 }
 
 /// Returns all connectors and tasks that the group should run.
-fn wanted(configs: &Configs) -> Assigned {
-    let mut wanted = Assigned::new();
+fn configured_units(configs: &Configs) -> Assignment {
+    let mut desired = Assignment::new();
     for name in configs.names() {
-        wanted.insert(Unit { connector: name.to_owned(), task: None });
+        desired.insert(Unit { connector: name.to_owned(), task: None });
         if configs.target(name) != TargetState::Stopped {
             let tasks = 0..configs.tasks(name).len();
-            wanted.extend(tasks.map(|task| Unit { connector: name.to_owned(), task: Some(task) }));
+            desired.extend(tasks.map(|task| Unit { connector: name.to_owned(), task: Some(task) }));
         }
     }
-    wanted
+    desired
 }
 
 fn version_of(protocol: &str) -> i16 {
@@ -141,26 +141,26 @@ impl GroupProtocolHandler for Protocol {
             });
             let (peers, mismatched_members): (Vec<_>, Vec<_>) =
                 decoded.partition(|(_, member)| is_same_topic(&self.config_topic, member));
-            let owned: BTreeMap<String, Assigned> = peers
+            let owned: BTreeMap<String, Assignment> = peers
                 .into_iter()
                 .map(|(member_id, metadata)| (member_id, metadata.owned))
                 .collect();
-            if self.membership.has_given_up.swap(false, Ordering::AcqRel) {
+            if self.membership.has_stopped_tasks.swap(false, Ordering::AcqRel) {
                 // Unassigned work need not wait for its worker's return: this worker is back.
                 self.assignor = Assignor::default();
             }
-            let wanted = wanted(&self.configs.lock());
+            let desired = configured_units(&self.configs.lock());
             let now_ms = self.started.elapsed().as_millis() as u64;
             let delay_ms = self.rebalance_delay.as_millis() as u64;
-            let round = self.assignor.assign(&wanted, &owned, now_ms, delay_ms);
+            let round = self.assignor.assign(&desired, &owned, now_ms, delay_ms);
             let config_offset = self.config_log.next_offset();
-            let encode = |(member, share): (String, Share)| {
+            let encode = |(member, delta): (String, AssignmentDelta)| {
                 let assignment = MemberAssignment {
                     leader: leader.clone(),
                     leader_url: self.url.clone(),
                     config_offset,
-                    assigned: share.assigned,
-                    revoked: share.revoked,
+                    assigned: delta.assigned,
+                    revoked: delta.revoked,
                     delay_ms: i32::try_from(round.delay_ms).unwrap_or(i32::MAX),
                     config_topic: self.config_topic.clone(),
                     ..MemberAssignment::default()
@@ -176,9 +176,9 @@ impl GroupProtocolHandler for Protocol {
                      config topic: give it a separate `group.id` or the same \
                      `config.storage.topic`"
                 );
-                (member_id, Share { assigned: Assigned::new(), revoked: metadata.owned })
+                (member_id, AssignmentDelta { assigned: Assignment::new(), revoked: metadata.owned })
             });
-            Ok(round.shares.into_iter().chain(mismatched_members).map(encode).collect())
+            Ok(round.deltas.into_iter().chain(mismatched_members).map(encode).collect())
         })
     }
 }
@@ -200,7 +200,7 @@ fn check_reachable(own: &str, other: &str) {
 }
 
 /// The worker components that the membership task uses.
-pub struct Parts {
+pub struct WorkerComponents {
     pub herder: Arc<Herder>,
     pub loggers: Arc<Loggers>,
     pub configs: Arc<Mutex<Configs>>,
@@ -217,12 +217,12 @@ pub struct Parts {
 /// # Errors
 /// The settings of the client are invalid.
 pub fn join(
-    parts: Parts,
+    components: WorkerComponents,
     cluster: &ClusterConfig,
     stop: watch::Receiver<bool>,
 ) -> Result<JoinHandle<()>, ConnectError> {
-    let context = &parts.herder.context;
-    let membership = &parts.membership;
+    let context = &components.herder.context;
+    let membership = &components.membership;
     let client = client_settings::admin(&context.config, None)?;
     let protocol = Protocol {
         url: context.url(),
@@ -235,9 +235,9 @@ pub fn join(
         },
         rebalance_delay: cluster.rebalance_delay,
         membership: Arc::clone(membership),
-        configs: Arc::clone(&parts.configs),
+        configs: Arc::clone(&components.configs),
         config_topic: cluster.config_topic.name.clone(),
-        config_log: Arc::clone(&parts.config_log),
+        config_log: Arc::clone(&components.config_log),
         assignor: Assignor::default(),
         started: Instant::now(),
     };
@@ -251,16 +251,16 @@ pub fn join(
     let session = cluster.session_timeout;
     let interval = cluster.heartbeat_interval;
     // With exactly-once support, fencing already keeps a zombie's writes out of the topics.
-    let contact = match cluster.exactly_once {
+    let probe = match cluster.exactly_once {
         ExactlyOnce::Enabled => None,
         _ => {
-            let contact = Contact::new(client.clone(), &cluster.group_id, session, interval);
-            Some(contact.map_err(invalid)?)
+            let probe = CoordinatorProbe::new(client.clone(), &cluster.group_id, session, interval);
+            Some(probe.map_err(invalid)?)
         }
     };
     let member =
         GroupMember::new(Cluster::new(client).map_err(invalid)?, config, Box::new(protocol));
-    Ok(tokio::spawn(follow(parts, member, contact, stop)))
+    Ok(tokio::spawn(follow(components, member, probe, stop)))
 }
 
 /// Waits until the worker is being stopped.
@@ -270,23 +270,23 @@ async fn stopped(stop: &mut watch::Receiver<bool>) {
 }
 
 async fn follow(
-    mut parts: Parts,
+    mut components: WorkerComponents,
     mut member: GroupMember,
-    contact: Option<Contact>,
+    probe: Option<CoordinatorProbe>,
     mut stop: watch::Receiver<bool>,
 ) {
-    let membership = Arc::clone(&parts.membership);
+    let membership = Arc::clone(&components.membership);
     let (lost, mut is_lost) = watch::channel(());
     let mut watching = JoinSet::new();
-    if let Some(contact) = contact {
-        watching.spawn(contact.watch(lost));
+    if let Some(probe) = probe {
+        watching.spawn(probe.watch(lost));
     }
     // The time of the scheduled rebalance that reassigns the work of departed workers.
     let mut rejoin_at: Option<Instant> = None;
     let mut new_key_at: Option<Instant> = None;
     loop {
-        let due = reached(rejoin_at);
-        let key_due = reached(new_key_at);
+        let due = sleep_until_optional(rejoin_at);
+        let key_due = sleep_until_optional(new_key_at);
         tokio::select! {
             biased;
             () = stopped(&mut stop) => break,
@@ -294,20 +294,20 @@ async fn follow(
                 rejoin_at = None;
                 member.request_rejoin("scheduled rebalance");
             }
-            () = key_due => new_key_at = Some(keep_session_key(&parts).await),
+            () = key_due => new_key_at = Some(rotate_session_key(&components).await),
             Ok(()) = is_lost.changed() => {
                 if !membership.owned.lock().is_empty() {
                     tracing::warn!(
                         "no response from the group coordinator within the session timeout: \
                          stopping tasks, other workers may run them"
                     );
-                    give_up(&parts).await;
+                    stop_assigned(&components).await;
                     new_key_at = None;
-                    membership.has_given_up.store(true, Ordering::Release);
+                    membership.has_stopped_tasks.store(true, Ordering::Release);
                     member.request_rejoin("the worker has given up its tasks");
                 }
             }
-            Some(change) = parts.changes.recv() => react(&parts, &mut member, change).await,
+            Some(change) = components.changes.recv() => handle_change(&components, &mut member, change).await,
             event = member.poll() => match event {
                 Ok(GroupEvent::Assigned { assignment, metadata, leader_id, .. }) => {
                     let Some(assignment) = MemberAssignment::decode(assignment) else {
@@ -316,20 +316,20 @@ async fn follow(
                     };
                     if assignment.has_failed {
                         tracing::info!("the group's leader has not read all configurations yet: joining again");
-                        sleep(REJOIN_PAUSE).await;
+                        sleep(REJOIN_DELAY).await;
                         member.request_rejoin("the leader could not assign work");
                         continue;
                     }
-                    let generation = &parts.herder.context.generation;
+                    let generation = &components.herder.context.generation;
                     generation.store(metadata.generation, Ordering::Relaxed);
                     let delay = u64::try_from(assignment.delay_ms).unwrap_or(0);
                     rejoin_at = (delay > 0).then(|| Instant::now() + Duration::from_millis(delay));
                     let must_rejoin = !assignment.revoked.is_empty();
                     let is_leading = leader_id == metadata.member_id;
                     membership.is_leading.store(is_leading, Ordering::Release);
-                    parts.config_writer.set_leading(is_leading).await;
+                    components.config_writer.set_leading(is_leading).await;
                     new_key_at = is_leading.then(Instant::now);
-                    take(&parts, assignment).await;
+                    apply_assignment(&components, assignment).await;
                     if must_rejoin {
                         member.request_rejoin("revoked work is ready to be reassigned");
                     }
@@ -337,32 +337,32 @@ async fn follow(
                 Ok(GroupEvent::Lost) => {
                     tracing::warn!("worker was removed from its group: stopping its tasks and joining again");
                     new_key_at = None;
-                    give_up(&parts).await;
+                    stop_assigned(&components).await;
                 }
                 // Tasks keep running during a rebalance.
                 Ok(_) => {}
                 Err(error) => {
                     tracing::warn!(%error, "cannot reach the group's coordinator, will retry");
-                    sleep(RETRY_PAUSE).await;
+                    sleep(RETRY_BACKOFF).await;
                 }
             },
         }
     }
     // Stop the tasks before leaving, so that they never run on two workers.
-    parts.herder.stop().await;
+    components.herder.stop().await;
     member.leave("the worker is being stopped").await;
 }
 
 /// Stops all connectors and tasks assigned to this worker.
-async fn give_up(parts: &Parts) {
-    parts.membership.owned.lock().clear();
-    parts.membership.is_leading.store(false, Ordering::Release);
-    parts.config_writer.set_leading(false).await;
-    parts.herder.assign(Assigned::new()).await;
+async fn stop_assigned(components: &WorkerComponents) {
+    components.membership.owned.lock().clear();
+    components.membership.is_leading.store(false, Ordering::Release);
+    components.config_writer.set_leading(false).await;
+    components.herder.assign(Assignment::new()).await;
 }
 
 /// Sleeps until `at`, or forever if it is `None`.
-async fn reached(at: Option<Instant>) {
+async fn sleep_until_optional(at: Option<Instant>) {
     match at {
         Some(at) => sleep_until(at).await,
         None => std::future::pending().await,
@@ -371,34 +371,34 @@ async fn reached(at: Option<Instant>) {
 
 /// Writes a new session key for signing internal requests if the current key is missing or expired.
 /// Returns the time of the next check.
-async fn keep_session_key(parts: &Parts) -> Instant {
+async fn rotate_session_key(components: &WorkerComponents) -> Instant {
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    let created_at = parts.configs.lock().session_key().map(|key| key.created_at);
+    let created_at = components.configs.lock().session_key().map(|key| key.created_at);
     let age =
         created_at.map(|at| now.saturating_sub(Duration::from_millis(at.max(0).unsigned_abs())));
-    if let Some(rest) = age.and_then(|age| parts.session_key_lifetime.checked_sub(age))
+    if let Some(rest) = age.and_then(|age| components.session_key_lifetime.checked_sub(age))
         && !rest.is_zero()
     {
         return Instant::now() + rest;
     }
     let written = match signature::new_key(now.as_millis() as i64) {
-        Ok(key) => parts.config_writer.write(vec![records::session_key(&key)]).await,
+        Ok(key) => components.config_writer.write(vec![records::session_key(&key)]).await,
         Err(error) => Err(ConnectError::connect(format!("cannot generate random bytes: {error}"))),
     };
     match written {
-        Ok(()) => Instant::now() + parts.session_key_lifetime.max(RETRY_PAUSE),
+        Ok(()) => Instant::now() + components.session_key_lifetime.max(RETRY_BACKOFF),
         Err(error) => {
             tracing::warn!(%error, "cannot write a new key for requests between workers, will retry");
-            Instant::now() + RETRY_PAUSE
+            Instant::now() + RETRY_BACKOFF
         }
     }
 }
 
 /// Applies an assignment by starting new units and stopping revoked units.
-async fn take(parts: &Parts, assignment: MemberAssignment) {
-    let membership = &parts.membership;
-    if parts.config_log.next_offset() < assignment.config_offset
-        && let Err(error) = parts.config_log.read_committed().await
+async fn apply_assignment(components: &WorkerComponents, assignment: MemberAssignment) {
+    let membership = &components.membership;
+    if components.config_log.next_offset() < assignment.config_offset
+        && let Err(error) = components.config_log.read_committed().await
     {
         tracing::warn!(%error, "cannot read the config topic to its end: configurations may be older than the assignment");
     }
@@ -408,22 +408,22 @@ async fn take(parts: &Parts, assignment: MemberAssignment) {
         owned.extend(assignment.assigned);
         owned.clone()
     };
-    check_topics(parts, &assignment.config_topic, &assignment.leader_url, &owned);
+    check_topics(components, &assignment.config_topic, &assignment.leader_url, &owned);
     tracing::info!(
         units = owned.len(),
         leader = assignment.leader_url,
         "connectors and tasks assigned"
     );
-    let own_url = parts.herder.context.url();
+    let own_url = components.herder.context.url();
     check_reachable(&own_url, &assignment.leader_url);
     membership.leader_url.send_replace(assignment.leader_url);
-    parts.herder.assign(owned).await;
-    publish_tasks(parts);
+    components.herder.assign(owned).await;
+    publish_tasks(components);
 }
 
 /// Logs a problem if workers share a group but use different config topics.
-fn check_topics(parts: &Parts, leaders: &str, leader_url: &str, owned: &Assigned) {
-    let own = parts.config_log.topic();
+fn check_topics(components: &WorkerComponents, leaders: &str, leader_url: &str, owned: &Assignment) {
+    let own = components.config_log.topic();
     let mismatch = (!leaders.is_empty() && leaders != own).then(|| {
         format!(
             "This worker keeps configurations in topic {own}, but the leader of its group, \
@@ -434,8 +434,8 @@ fn check_topics(parts: &Parts, leaders: &str, leader_url: &str, owned: &Assigned
     if let Some(mismatch) = &mismatch {
         tracing::error!("no connector runs here. {mismatch}");
     }
-    *parts.membership.mismatch.lock() = mismatch;
-    let configs = parts.configs.lock();
+    *components.membership.mismatch.lock() = mismatch;
+    let configs = components.configs.lock();
     // Apache Kafka workers do not report their config topic.
     if let Some(unit) = owned.iter().find(|unit| configs.connector(&unit.connector).is_none()) {
         tracing::warn!(
@@ -451,23 +451,23 @@ fn check_topics(parts: &Parts, leaders: &str, leader_url: &str, owned: &Assigned
 /// Asks the leader to rewrite outdated task configurations for the connectors that this worker
 /// owns. An Ottla leader writes them along with the connector configuration, but an Apache Kafka
 /// leader waits for the connector's owner to send them.
-fn publish_tasks(parts: &Parts) {
-    for name in parts.herder.own_connectors() {
-        let herder = Arc::clone(&parts.herder);
-        let leader = parts.leader.clone();
+fn publish_tasks(components: &WorkerComponents) {
+    for name in components.herder.own_connectors() {
+        let herder = Arc::clone(&components.herder);
+        let leader = components.leader.clone();
         tokio::spawn(async move {
             if herder.outdated_tasks(&name).await.is_none() {
                 return;
             }
             for _ in 0..PUBLISH_ATTEMPTS {
-                sleep(PUBLISH_PAUSE).await;
+                sleep(PUBLISH_DELAY).await;
                 let Some(tasks) = herder.outdated_tasks(&name).await else { return };
                 match leader.put_tasks(&name, tasks).await {
                     Ok(()) => return,
-                    Err(refusal) => {
+                    Err(error) => {
                         tracing::debug!(
                             connector = name,
-                            detail = refusal.message,
+                            detail = error.message,
                             "tasks not written yet"
                         );
                     }
@@ -481,26 +481,26 @@ fn publish_tasks(parts: &Parts) {
     }
 }
 
-async fn react(parts: &Parts, member: &mut GroupMember, change: Change) {
+async fn handle_change(components: &WorkerComponents, member: &mut GroupMember, change: Change) {
     match change {
         // Reconfigured tasks restart immediately. Added and removed tasks require a rebalance.
         Change::Connector(_) | Change::Tasks(_) => {
-            parts.herder.refresh().await;
-            publish_tasks(parts);
+            components.herder.refresh().await;
+            publish_tasks(components);
             member.request_rejoin("configuration of connectors has changed");
         }
         Change::Removed(name) => {
-            parts.herder.refresh().await;
-            parts.herder.context.statuses.remove_connector(&name);
+            components.herder.refresh().await;
+            components.herder.context.statuses.remove_connector(&name);
             member.request_rejoin("a connector was removed");
         }
         Change::Target(_) => {
-            parts.herder.refresh().await;
-            publish_tasks(parts);
+            components.herder.refresh().await;
+            publish_tasks(components);
         }
-        Change::Restart(request) => parts.herder.restart_here(&request).await,
+        Change::Restart(request) => components.herder.restart_local(&request).await,
         Change::Logger { name, level } => {
-            parts.loggers.set(&name, &level);
+            components.loggers.set(&name, &level);
         }
     }
 }

@@ -25,5 +25,5 @@ pub use config_writer::ConfigWriter;
 pub use forward::forward;
 pub use leader::Leader;
 pub use logs::{Logs, OpenLogs, create_internal_topics};
-pub use member::{Membership, Parts, join};
+pub use member::{Membership, WorkerComponents, join};
 pub use signature::{HEADERS as SIGNATURE_HEADERS, Signature, check as check_signature};

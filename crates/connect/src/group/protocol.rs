@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
 
-use crate::store::{Assigned, Unit};
+use crate::store::{Assignment, Unit};
 
 /// Protocol type of the group.
 pub const PROTOCOL_TYPE: &str = "connect";
@@ -22,7 +22,7 @@ pub struct MemberMetadata {
     /// The offset up to which the member has read the config topic.
     pub config_offset: i64,
     /// The connectors and tasks that the member is running.
-    pub owned: Assigned,
+    pub owned: Assignment,
     /// The member's config topic. Empty for Apache Kafka workers, which neither send nor read this
     /// field.
     pub config_topic: String,
@@ -40,8 +40,8 @@ pub struct MemberAssignment {
     /// The config topic offset on which this assignment is based.
     pub config_offset: i64,
     /// Newly assigned units, in addition to the units that the member already owns.
-    pub assigned: Assigned,
-    pub revoked: Assigned,
+    pub assigned: Assignment,
+    pub revoked: Assignment,
     /// The delay after which the member must rejoin; 0 if no rebalance is scheduled.
     pub delay_ms: i32,
     /// The leader's config topic. Empty if the leader is an Apache Kafka worker.
@@ -69,7 +69,7 @@ impl MemberMetadata {
         let version = bytes.try_get_i16().ok()?;
         let url = text(&mut bytes)?;
         let config_offset = bytes.try_get_i64().ok()?;
-        let mut owned = Assigned::default();
+        let mut owned = Assignment::default();
         if version > 0 {
             let len = bytes.try_get_i32().ok()?;
             if len > 0 && len as usize <= bytes.len() {
@@ -105,7 +105,7 @@ impl MemberAssignment {
         let config_offset = bytes.try_get_i64().ok()?;
         let assigned = units(&mut bytes)?;
         let (revoked, delay_ms) = match version {
-            0 => (Assigned::default(), 0),
+            0 => (Assignment::default(), 0),
             _ => (units(&mut bytes)?, bytes.try_get_i32().ok()?),
         };
         Some(MemberAssignment {
@@ -145,7 +145,7 @@ fn text(bytes: &mut Bytes) -> Option<String> {
     String::from_utf8(bytes.split_to(len).to_vec()).ok()
 }
 
-fn put_units(out: &mut BytesMut, units: &Assigned) {
+fn put_units(out: &mut BytesMut, units: &Assignment) {
     let mut connectors: BTreeMap<&str, Vec<i32>> = BTreeMap::new();
     for unit in units {
         let task = unit.task.map_or(CONNECTOR_TASK, |task| task as i32);
@@ -159,8 +159,8 @@ fn put_units(out: &mut BytesMut, units: &Assigned) {
     }
 }
 
-fn units(bytes: &mut Bytes) -> Option<Assigned> {
-    let mut units = Assigned::default();
+fn units(bytes: &mut Bytes) -> Option<Assignment> {
+    let mut units = Assignment::default();
     for _ in 0..bytes.try_get_i32().ok()? {
         let connector = text(bytes)?;
         for _ in 0..bytes.try_get_i32().ok()? {
@@ -175,7 +175,7 @@ fn units(bytes: &mut Bytes) -> Option<Assigned> {
 mod tests {
     use super::*;
 
-    fn units(names: &[(&str, Option<usize>)]) -> Assigned {
+    fn units(names: &[(&str, Option<usize>)]) -> Assignment {
         let unit = |(connector, task): &(&str, Option<usize>)| Unit {
             connector: (*connector).to_owned(),
             task: *task,
@@ -184,7 +184,7 @@ mod tests {
     }
 
     #[test]
-    fn messages_survive_and_broken_ones_are_refused() {
+    fn messages_round_trip_and_malformed_ones_are_rejected() {
         let metadata = MemberMetadata {
             url: "http://127.0.0.1:8083/".to_owned(),
             config_offset: 7,
@@ -206,9 +206,9 @@ mod tests {
         for len in 0..bytes.len() {
             assert_eq!(MemberAssignment::decode(bytes.slice(..len)), None);
         }
-        let told = MemberAssignment { config_topic: "configs".to_owned(), ..assignment.clone() };
-        assert!(told.encode(2).starts_with(&bytes), "Apache Kafka workers can read the message");
-        assert_eq!(MemberAssignment::decode(told.encode(2)), Some(told));
+        let with_topic = MemberAssignment { config_topic: "configs".to_owned(), ..assignment.clone() };
+        assert!(with_topic.encode(2).starts_with(&bytes), "Apache Kafka workers can read the message");
+        assert_eq!(MemberAssignment::decode(with_topic.encode(2)), Some(with_topic));
         assert_eq!(MemberAssignment::decode(bytes), Some(assignment));
     }
 }

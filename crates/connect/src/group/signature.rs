@@ -6,7 +6,7 @@ use base64::engine::general_purpose::STANDARD as BASE64;
 use hmac::{Hmac, KeyInit as _, Mac as _};
 use sha2::Sha256;
 
-use crate::herder::{Answer, Refusal};
+use crate::herder::{RestResult, RestError};
 use crate::store::SessionKey;
 
 /// The algorithm of all keys and signatures.
@@ -51,14 +51,14 @@ pub fn sign(key: &SessionKey, body: &[u8]) -> Signature {
 ///
 /// # Errors
 /// Fails if the signature is missing or invalid, or the session key is not known yet.
-pub fn check(key: Option<&SessionKey>, signature: Option<&Signature>, body: &[u8]) -> Answer<()> {
+pub fn check(key: Option<&SessionKey>, signature: Option<&Signature>, body: &[u8]) -> RestResult<()> {
     let Some(signature) = signature else {
-        return Err(Refusal::bad_request("Internal request missing required signature"));
+        return Err(RestError::bad_request("Internal request missing required signature"));
     };
     let value =
-        BASE64.decode(&signature.value).map_err(|error| Refusal::bad_request(error.to_string()))?;
+        BASE64.decode(&signature.value).map_err(|error| RestError::bad_request(error.to_string()))?;
     if !signature.algorithm.eq_ignore_ascii_case(ALGORITHM) {
-        return Err(Refusal::bad_request(format!(
+        return Err(RestError::bad_request(format!(
             "This worker does not support the '{}' key signing algorithm used by other workers. This worker is currently \
              configured to use: [{ALGORITHM}]. Check that all workers' configuration files permit the same set of \
              signature algorithms, and correct any misconfigured worker and restart it.",
@@ -67,10 +67,10 @@ pub fn check(key: Option<&SessionKey>, signature: Option<&Signature>, body: &[u8
     }
     let Some(key) = key else {
         let message = "This worker is still starting up and has not been able to read a session key from the config topic yet";
-        return Err(Refusal::new(503, message));
+        return Err(RestError::new(503, message));
     };
     let is_valid = mac(key, body).verify_slice(&value);
-    is_valid.map_err(|_| Refusal::new(403, "Internal request contained invalid signature."))
+    is_valid.map_err(|_| RestError::new(403, "Internal request contained invalid signature."))
 }
 
 #[cfg(test)]
@@ -94,7 +94,7 @@ mod tests {
             signature: Option<&Signature>,
             body: &[u8],
         ) -> Result<(), u16> {
-            check(key, signature, body).map_err(|refusal| refusal.status)
+            check(key, signature, body).map_err(|error| error.status)
         }
         assert_eq!(status(Some(&own), Some(&signature), body), Ok(()));
         assert_eq!(status(Some(&own), Some(&signature), b"something else"), Err(403));

@@ -3,8 +3,8 @@
 use ottla_connect_api::config::Properties;
 use ottla_connect_api::json::Json;
 
-use super::{Answer, Herder, Refusal};
-use crate::store::{Configs, State, Status, TaskId, records};
+use super::{RestResult, Herder, RestError};
+use crate::store::{Configs, RunState, Status, TaskId, records};
 
 fn task_id(connector: &str, task: usize) -> Json {
     Json::object([("connector", Json::from(connector)), ("task", (task as i64).into())])
@@ -33,8 +33,8 @@ impl Herder {
         self.context.plugins.find(class).map_or("unknown", |plugin| plugin.kind())
     }
 
-    pub(super) fn config_of<'a>(&self, configs: &'a Configs, name: &str) -> Answer<&'a Properties> {
-        let missing = || Refusal::not_found(format!("Connector {name} not found"));
+    pub(super) fn config_of<'a>(&self, configs: &'a Configs, name: &str) -> RestResult<&'a Properties> {
+        let missing = || RestError::not_found(format!("Connector {name} not found"));
         configs.connector(name).ok_or_else(missing)
     }
 
@@ -46,9 +46,9 @@ impl Herder {
         }
         let connector = |name: &str| {
             let mut members = Vec::new();
-            for (wanted, answer) in [("status", self.status(name)), ("info", self.info(name))] {
-                if expand.iter().any(|one| one == wanted) {
-                    members.extend(answer.ok().map(|answer| (wanted, answer)));
+            for (section, response) in [("status", self.status(name)), ("info", self.info(name))] {
+                if expand.iter().any(|one| one == section) {
+                    members.extend(response.ok().map(|response| (section, response)));
                 }
             }
             Json::object(members)
@@ -60,12 +60,12 @@ impl Herder {
     ///
     /// # Errors
     /// Fails if the connector does not exist.
-    pub fn info(&self, name: &str) -> Answer<Json> {
+    pub fn info(&self, name: &str) -> RestResult<Json> {
         let tasks = self.configs().tasks(name).len();
         self.info_with_tasks(name, tasks)
     }
 
-    pub(super) fn info_with_tasks(&self, name: &str, tasks: usize) -> Answer<Json> {
+    pub(super) fn info_with_tasks(&self, name: &str, tasks: usize) -> RestResult<Json> {
         let configs = self.configs();
         let config = self.config_of(&configs, name)?;
         Ok(Json::object([
@@ -80,7 +80,7 @@ impl Herder {
     ///
     /// # Errors
     /// Fails if the connector does not exist.
-    pub fn config(&self, name: &str) -> Answer<Json> {
+    pub fn config(&self, name: &str) -> RestResult<Json> {
         Ok(records::properties(self.config_of(&self.configs(), name)?))
     }
 
@@ -88,7 +88,7 @@ impl Herder {
     ///
     /// # Errors
     /// Fails if the connector does not exist.
-    pub fn tasks(&self, name: &str) -> Answer<Json> {
+    pub fn tasks(&self, name: &str) -> RestResult<Json> {
         let configs = self.configs();
         self.config_of(&configs, name)?;
         let task = |(number, config): (usize, &Properties)| {
@@ -101,8 +101,8 @@ impl Herder {
     ///
     /// # Errors
     /// Fails if the connector has no status.
-    pub fn status(&self, name: &str) -> Answer<Json> {
-        let missing = || Refusal::not_found(format!("No status found for connector {name}"));
+    pub fn status(&self, name: &str) -> RestResult<Json> {
+        let missing = || RestError::not_found(format!("No status found for connector {name}"));
         let configs = self.configs();
         // A deleted connector's status briefly outlives its configuration.
         let config = configs.connector(name).ok_or_else(missing)?;
@@ -127,14 +127,14 @@ impl Herder {
         name: &str,
         connector: bool,
         restarted: &[usize],
-    ) -> Answer<Json> {
-        let mut answer = self.status(name)?;
-        let Json::Object(members) = &mut answer else { return Ok(answer) };
+    ) -> RestResult<Json> {
+        let mut response = self.status(name)?;
+        let Json::Object(members) = &mut response else { return Ok(response) };
         let restart = |json: &mut Json| {
             if let Json::Object(members) = json
                 && let Some((_, state)) = members.iter_mut().find(|(name, _)| name == "state")
             {
-                *state = State::Restarting.name().into();
+                *state = RunState::Restarting.name().into();
             }
         };
         for (name, value) in members {
@@ -150,17 +150,17 @@ impl Herder {
                 _ => {}
             }
         }
-        Ok(answer)
+        Ok(response)
     }
 
     /// Returns the status of a task.
     ///
     /// # Errors
     /// Fails if the task has no status.
-    pub fn task_status(&self, id: &TaskId) -> Answer<Json> {
+    pub fn task_status(&self, id: &TaskId) -> RestResult<Json> {
         let tasks = self.context.statuses.tasks(&id.connector);
         let found = tasks.iter().find(|(number, _)| *number == id.task);
-        let missing = || Refusal::not_found(format!("No status found for task {id}"));
+        let missing = || RestError::not_found(format!("No status found for task {id}"));
         found.map(|(number, status)| task_status(*number, status)).ok_or_else(missing)
     }
 

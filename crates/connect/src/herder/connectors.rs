@@ -3,11 +3,11 @@
 use ottla_connect_api::config::Properties;
 use ottla_connect_api::json::Json;
 
-use super::{Answer, Herder, Refusal};
+use super::{RestResult, Herder, RestError};
 use crate::plugins::ConnectorPlugin;
-use crate::store::{ConfigRecord, RestartRequest, State, TargetState, TaskId, records};
+use crate::store::{ConfigRecord, RestartRequest, RunState, TargetState, TaskId, records};
 use crate::validation::{
-    self, Mistake, PATHS, Validation, is_withheld_from_task, keeps_file, redacted_error,
+    self, OverrideError, PATHS, Validation, is_disallowed_for_task, keeps_file, redacted_error,
 };
 
 /// A configuration from a request. Null values are rejected except in a patch.
@@ -23,56 +23,56 @@ enum Origin {
 }
 
 /// The result of creating or reconfiguring a connector.
-pub struct Written {
+pub struct PutResult {
     pub is_new: bool,
     pub info: Json,
 }
 
 /// Adds the connector's name to a configuration, or rejects a conflicting name.
-fn named(name: &str, mut given: SubmittedConfig) -> Answer<SubmittedConfig> {
-    match given.iter().rev().find(|(key, _)| key == "name") {
-        Some((_, Some(named))) if named != name => Err(Refusal::bad_request(format!(
+fn with_name(name: &str, mut submitted: SubmittedConfig) -> RestResult<SubmittedConfig> {
+    match submitted.iter().rev().find(|(key, _)| key == "name") {
+        Some((_, Some(named))) if named != name => Err(RestError::bad_request(format!(
             "Connector name configuration ({named}) doesn't match connector name in the URL ({name})"
         ))),
-        Some((_, Some(_))) => Ok(given),
+        Some((_, Some(_))) => Ok(submitted),
         _ => {
-            given.retain(|(key, _)| key != "name");
-            given.push(("name".to_owned(), Some(name.to_owned())));
-            Ok(given)
+            submitted.retain(|(key, _)| key != "name");
+            submitted.push(("name".to_owned(), Some(name.to_owned())));
+            Ok(submitted)
         }
     }
 }
 
 impl Herder {
     /// Returns the plugin that `connector.class` selects.
-    fn plugin(&self, config: &Properties) -> Answer<&ConnectorPlugin> {
+    fn plugin(&self, config: &Properties) -> RestResult<&ConnectorPlugin> {
         let Some(class) = config.get("connector.class").filter(|class| !class.trim().is_empty())
         else {
-            return Err(Refusal::bad_request("Connector config contains no connector type"));
+            return Err(RestError::bad_request("Connector config contains no connector type"));
         };
         let plugin = self.context.plugins.find(class.trim());
-        plugin.ok_or_else(|| Refusal::bad_request(self.context.plugins.unknown(class)))
+        plugin.ok_or_else(|| RestError::bad_request(self.context.plugins.unknown(class)))
     }
 
     /// Validates a configuration. Null values are reported as validation errors.
     ///
     /// # Errors
     /// Fails if the configuration does not name a known connector class.
-    pub fn validate(&self, given: &SubmittedConfig) -> Answer<Validation> {
-        let name = given.iter().rev().find(|(key, _)| key == "name");
+    pub fn validate(&self, submitted: &SubmittedConfig) -> RestResult<Validation> {
+        let name = submitted.iter().rev().find(|(key, _)| key == "name");
         let name = name.and_then(|(_, name)| name.as_deref()).unwrap_or_default();
-        self.validate_from(Origin::Request, name, given)
+        self.validate_from(Origin::Request, name, submitted)
     }
 
     fn validate_from(
         &self,
         origin: Origin,
         name: &str,
-        given: &SubmittedConfig,
-    ) -> Answer<Validation> {
+        submitted: &SubmittedConfig,
+    ) -> RestResult<Validation> {
         let mut config = Properties::new();
         let mut nulls = Vec::new();
-        for (key, value) in given {
+        for (key, value) in submitted {
             match value {
                 Some(value) => {
                     config.insert(key.clone(), value.clone());
@@ -85,9 +85,9 @@ impl Herder {
         let plugins = &self.context.plugins;
         let worker = &self.context.config;
         let validated = validation::validate(plugins, worker, plugin, &resolved);
-        let mut validation = validated.map_err(|Mistake { name, reason }| {
+        let mut validation = validated.map_err(|OverrideError { name, reason }| {
             let is_written = config.get(&name) == resolved.get(&name);
-            Refusal::internal(if is_written { reason } else { redacted_error(&name) })
+            RestError::internal(if is_written { reason } else { redacted_error(&name) })
         })?;
         validation.add_nulls(plugin, &nulls);
         validation.hide_resolved(&config, &resolved);
@@ -95,7 +95,7 @@ impl Herder {
         let keeps_file =
             || configs.connector(name).is_some_and(|before| keeps_file(plugin, before, &config));
         if origin == Origin::Request && !keeps_file() {
-            validation.withhold(worker, plugin, &config, &resolved);
+            validation.check_file_access(worker, plugin, &config, &resolved);
         }
         Ok(validation)
     }
@@ -107,45 +107,45 @@ impl Herder {
     pub async fn put(
         &self,
         name: &str,
-        given: SubmittedConfig,
+        submitted: SubmittedConfig,
         target: Option<TargetState>,
         may_exist: bool,
-    ) -> Answer<Written> {
-        self.put_config(Origin::Request, name, named(name, given)?, target, may_exist).await
+    ) -> RestResult<PutResult> {
+        self.put_config(Origin::Request, name, with_name(name, submitted)?, target, may_exist).await
     }
 
     /// Creates or reconfigures a connector from a file passed at startup.
     ///
     /// # Errors
     /// Fails if the configuration is invalid.
-    pub async fn put_file(&self, name: &str, given: SubmittedConfig) -> Answer<Written> {
-        self.put_config(Origin::File, name, named(name, given)?, None, true).await
+    pub async fn put_file(&self, name: &str, submitted: SubmittedConfig) -> RestResult<PutResult> {
+        self.put_config(Origin::File, name, with_name(name, submitted)?, None, true).await
     }
 
     async fn put_config(
         &self,
         origin: Origin,
         name: &str,
-        given: SubmittedConfig,
+        submitted: SubmittedConfig,
         target: Option<TargetState>,
         may_exist: bool,
-    ) -> Answer<Written> {
-        self.validate_from(origin, name, &given)?.into_result().map_err(Refusal::bad_request)?;
+    ) -> RestResult<PutResult> {
+        self.validate_from(origin, name, &submitted)?.into_result().map_err(RestError::bad_request)?;
         // Validation has already rejected null values.
         let config: Properties =
-            given.into_iter().filter_map(|(key, value)| Some((key, value?))).collect();
+            submitted.into_iter().filter_map(|(key, value)| Some((key, value?))).collect();
         // Do this before taking the lock, so that other requests are not blocked. A connector
         // failure shows up in the connector's status, whereas a timeout fails the request and
         // changes nothing.
         let tasks = match self.task_configs(&config).await {
             Err(error) if error.is_retriable() => return Err(error.into()),
-            divided => divided.unwrap_or_default(),
+            task_configs => task_configs.unwrap_or_default(),
         };
-        let _change = self.changing.lock().await;
+        let _guard = self.change_lock.lock().await;
         let configs = self.configs();
         let is_new = configs.connector(name).is_none();
         if !is_new && !may_exist {
-            return Err(Refusal::new(409, format!("Connector {name} already exists")));
+            return Err(RestError::new(409, format!("Connector {name} already exists")));
         }
         let tasks_before = configs.tasks(name).len();
         let target_state = target.unwrap_or_else(|| configs.target(name));
@@ -162,16 +162,16 @@ impl Herder {
         } else {
             self.info_with_tasks(name, tasks_before)
         };
-        Ok(Written { is_new, info: info? })
+        Ok(PutResult { is_new, info: info? })
     }
 
     /// Updates individual settings of a connector. A null value removes the setting.
     ///
     /// # Errors
     /// Fails if the connector does not exist or the resulting configuration is invalid.
-    pub async fn patch(&self, name: &str, given: SubmittedConfig) -> Answer<Written> {
+    pub async fn patch(&self, name: &str, submitted: SubmittedConfig) -> RestResult<PutResult> {
         let mut config = self.config_of(&self.configs(), name)?.clone();
-        for (key, value) in given {
+        for (key, value) in submitted {
             match value {
                 Some(value) => config.insert(key, value),
                 None => config.remove(&key),
@@ -186,12 +186,12 @@ impl Herder {
     ///
     /// # Errors
     /// Fails if the connector does not exist or is stopped.
-    pub async fn put_tasks(&self, name: &str, tasks: Vec<Properties>) -> Answer<()> {
-        let _change = self.changing.lock().await;
+    pub async fn put_tasks(&self, name: &str, tasks: Vec<Properties>) -> RestResult<()> {
+        let _guard = self.change_lock.lock().await;
         let configs = self.configs();
         self.check_files(self.config_of(&configs, name)?, &tasks)?;
         if !tasks.is_empty() && configs.target(name) == TargetState::Stopped {
-            return Err(Refusal::bad_request(format!(
+            return Err(RestError::bad_request(format!(
                 "Cannot submit non-empty set of task configs for stopped connector {name}"
             )));
         }
@@ -203,17 +203,17 @@ impl Herder {
 
     /// Rejects task configurations that name a file the connector may not access. If internal
     /// requests are unsigned, any client can submit task configurations.
-    fn check_files(&self, config: &Properties, tasks: &[Properties]) -> Answer<()> {
+    fn check_files(&self, config: &Properties, tasks: &[Properties]) -> RestResult<()> {
         let class = config.get("connector.class").map(|class| class.trim()).unwrap_or_default();
         let Some(plugin) = self.context.plugins.find(class) else { return Ok(()) };
         let resolve = |properties: &Properties| {
             self.context.resolve(properties).unwrap_or_else(|_| properties.clone())
         };
         let worker = &self.context.config;
-        let is_withheld =
-            |task: &Properties| is_withheld_from_task(worker, plugin, config, task, &resolve(task));
-        if tasks.iter().any(is_withheld) {
-            Err(Refusal::bad_request(format!(
+        let is_disallowed =
+            |task: &Properties| is_disallowed_for_task(worker, plugin, config, task, &resolve(task));
+        if tasks.iter().any(is_disallowed) {
+            Err(RestError::bad_request(format!(
                 "A task uses a different file than its connector, and {PATHS} in the worker's \
                  configuration does not allow it"
             )))
@@ -227,8 +227,8 @@ impl Herder {
     ///
     /// # Errors
     /// Fails if the connector does not exist.
-    pub async fn delete(&self, name: &str) -> Answer<()> {
-        let _change = self.changing.lock().await;
+    pub async fn delete(&self, name: &str) -> RestResult<()> {
+        let _guard = self.change_lock.lock().await;
         self.config_of(&self.configs(), name)?;
         self.write(vec![records::connector(name, None), records::target(name, None)]).await?;
         if self.is_standalone() {
@@ -241,15 +241,15 @@ impl Herder {
     ///
     /// # Errors
     /// There is no such connector.
-    pub async fn set_target(&self, name: &str, target: TargetState) -> Answer<()> {
-        let _change = self.changing.lock().await;
+    pub async fn set_target(&self, name: &str, target: TargetState) -> RestResult<()> {
+        let _guard = self.change_lock.lock().await;
         let configs = self.configs();
         let Some(config) = configs.connector(name) else {
             return Err(match (self.is_standalone(), target) {
                 (true, TargetState::Stopped) => {
-                    Refusal::internal(format!("No connector `{name}` configured"))
+                    RestError::internal(format!("No connector `{name}` configured"))
                 }
-                _ => Refusal::not_found(format!("Unknown connector {name}")),
+                _ => RestError::not_found(format!("Unknown connector {name}")),
             });
         };
         let mut changes = vec![records::target(name, Some(target))];
@@ -258,7 +258,7 @@ impl Herder {
             // A connector that was stopped, or was created paused, has no tasks yet.
             TargetState::Started => match self.task_configs(config).await {
                 Err(error) if error.is_retriable() => return Err(error.into()),
-                divided => divided.ok(),
+                task_configs => task_configs.ok(),
             },
             TargetState::Paused => None,
         };
@@ -273,54 +273,54 @@ impl Herder {
     ///
     /// # Errors
     /// Fails if the connector does not exist.
-    pub async fn restart(&self, request: RestartRequest) -> Answer<Option<Json>> {
+    pub async fn restart(&self, request: RestartRequest) -> RestResult<Option<Json>> {
         let name = request.connector.clone();
         if self.configs().connector(&name).is_none() {
             // Kafka's standalone worker responds with 500 to a plain restart of an unknown
             // connector.
-            let is_alone = !request.include_tasks && !request.only_failed;
-            let status = if self.is_standalone() && is_alone { 500 } else { 404 };
-            return Err(Refusal::new(status, format!("Unknown connector: {name}")));
+            let is_connector_only = !request.include_tasks && !request.only_failed;
+            let status = if self.is_standalone() && is_connector_only { 500 } else { 404 };
+            return Err(RestError::new(status, format!("Unknown connector: {name}")));
         }
         if !request.include_tasks && !request.only_failed {
-            self.restart_here(&request).await;
+            self.restart_local(&request).await;
             return Ok(None);
         }
-        let (connector, tasks) = self.concerned(&request);
-        let answer = self.restarting_status(&name, connector, &tasks)?;
+        let (connector, tasks) = self.restart_targets(&request);
+        let response = self.restarting_status(&name, connector, &tasks)?;
         match &self.log {
             Some(log) => log.write(vec![records::restart(&request)]).await?,
-            None => self.restart_here(&request).await,
+            None => self.restart_local(&request).await,
         }
-        Ok(Some(answer))
+        Ok(Some(response))
     }
 
     /// Sets the level of a logger in all workers of a group. Returns false in a standalone worker.
     ///
     /// # Errors
     /// The config topic can't be written.
-    pub async fn set_cluster_logger(&self, name: &str, level: &str) -> Answer<bool> {
+    pub async fn set_cluster_logger(&self, name: &str, level: &str) -> RestResult<bool> {
         let Some(log) = &self.log else { return Ok(false) };
         log.write(vec![records::logger(name, level)]).await?;
         Ok(true)
     }
 
     /// Returns whether the request restarts the connector, and which tasks it restarts.
-    fn concerned(&self, request: &RestartRequest) -> (bool, Vec<usize>) {
-        let is_concerned = |state: State| !request.only_failed || state == State::Failed;
+    fn restart_targets(&self, request: &RestartRequest) -> (bool, Vec<usize>) {
+        let is_affected = |state: RunState| !request.only_failed || state == RunState::Failed;
         let statuses = &self.context.statuses;
         let connector =
-            statuses.connector(&request.connector).is_none_or(|status| is_concerned(status.state));
+            statuses.connector(&request.connector).is_none_or(|status| is_affected(status.state));
         let tasks = statuses
             .tasks(&request.connector)
             .into_iter()
-            .filter(|(_, status)| request.include_tasks && is_concerned(status.state));
+            .filter(|(_, status)| request.include_tasks && is_affected(status.state));
         (connector, tasks.map(|(task, _)| task).collect())
     }
 
     /// Applies a restart request to the tasks on this worker.
-    pub async fn restart_here(&self, request: &RestartRequest) {
-        let (_, tasks) = self.concerned(request);
+    pub async fn restart_local(&self, request: &RestartRequest) {
+        let (_, tasks) = self.restart_targets(request);
         let tasks: Vec<TaskId> =
             tasks.into_iter().map(|task| TaskId::new(&request.connector, task)).collect();
         self.tasks.lock().await.stop(&tasks).await;
@@ -331,15 +331,15 @@ impl Herder {
     ///
     /// # Errors
     /// Fails if the task does not exist.
-    pub async fn restart_task(&self, id: &TaskId) -> Answer<()> {
+    pub async fn restart_task(&self, id: &TaskId) -> RestResult<()> {
         let configs = self.configs();
         if configs.connector(&id.connector).is_none() {
             return Err(if self.is_standalone() {
-                Refusal::internal(format!(
+                RestError::internal(format!(
                     "Failed to start task {id} since it is not a recognizable type (source or sink)"
                 ))
             } else {
-                Refusal::not_found(format!("Unknown connector: {}", id.connector))
+                RestError::not_found(format!("Unknown connector: {}", id.connector))
             });
         }
         if id.task >= configs.tasks(&id.connector).len() {
@@ -348,7 +348,7 @@ impl Herder {
             } else {
                 format!("Unknown task: {id}")
             };
-            return Err(Refusal::not_found(message));
+            return Err(RestError::not_found(message));
         }
         self.tasks.lock().await.stop(std::slice::from_ref(id)).await;
         self.refresh().await;

@@ -11,7 +11,7 @@
 
 use ottla_client::Admin;
 
-use super::{Answer, Herder, Refusal};
+use super::{RestResult, Herder, RestError};
 use crate::plugins::ConnectorPlugin;
 use crate::store::{TaskId, records};
 
@@ -21,19 +21,19 @@ impl Herder {
     ///
     /// # Errors
     /// Fails if the source does not exist or its producers cannot be fenced.
-    pub async fn fence(&self, name: &str) -> Answer<()> {
-        let _change = self.changing.lock().await;
+    pub async fn fence(&self, name: &str) -> RestResult<()> {
+        let _guard = self.change_lock.lock().await;
         self.fence_locked(name).await
     }
 
     /// Like [`fence`](Self::fence), for a caller that already holds the `changing` lock.
-    pub(super) async fn fence_locked(&self, name: &str) -> Answer<()> {
+    pub(super) async fn fence_locked(&self, name: &str) -> RestResult<()> {
         self.read_configs().await?;
         let configs = self.configs();
         let config = self.config_of(&configs, name)?;
         if !matches!(self.plugin_of(config)?, ConnectorPlugin::Source(_)) {
             let message = format!("Connector {name} is not a source connector");
-            return Err(Refusal::bad_request(message));
+            return Err(RestError::bad_request(message));
         }
         if !configs.is_fencing_due(name) {
             return Ok(());
@@ -44,17 +44,17 @@ impl Herder {
             // predecessor.
             None => {}
             Some(1) if count == 1 => {}
-            Some(before) => self.fence_tasks(&self.admin_of(config)?, name, before).await?,
+            Some(before) => self.fence_tasks(&self.admin_for(config)?, name, before).await?,
         }
         self.write(vec![records::task_count(name, count)]).await
     }
 
-    async fn fence_tasks(&self, admin: &Admin, name: &str, count: usize) -> Answer<()> {
+    async fn fence_tasks(&self, admin: &Admin, name: &str, count: usize) -> RestResult<()> {
         let Some(cluster) = &self.context.config.cluster else { return Ok(()) };
         for task in 0..count {
             let id = format!("{}-{}", cluster.group_id, TaskId::new(name, task));
             admin.force_terminate_transaction(&id).await.map_err(|error| {
-                Refusal::internal(format!("Failed to perform zombie fencing: {id}: {error}"))
+                RestError::internal(format!("Failed to perform zombie fencing: {id}: {error}"))
             })?;
         }
         tracing::debug!(connector = name, count, "producers of earlier tasks fenced");

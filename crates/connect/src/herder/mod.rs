@@ -14,7 +14,7 @@ mod fencing;
 mod offsets;
 mod states;
 
-pub use connectors::{SubmittedConfig, Written};
+pub use connectors::{SubmittedConfig, PutResult};
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -25,17 +25,17 @@ use ottla_connect_api::{BoxFuture, ConnectError};
 use parking_lot::Mutex;
 
 use crate::runtime::{Context, TaskSpec, Tasks};
-use crate::store::{Assigned, Change, ConfigRecord, Configs, TargetState, TaskId, Unit};
-use states::States;
+use crate::store::{Assignment, Change, ConfigRecord, Configs, TargetState, TaskId, Unit};
+use states::StatePublisher;
 
 /// A REST error, with its HTTP status and Kafka's message.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Refusal {
+pub struct RestError {
     pub status: u16,
     pub message: String,
 }
 
-impl Refusal {
+impl RestError {
     /// Creates an error with the given HTTP status.
     pub fn new(status: u16, message: impl Into<String>) -> Self {
         Self { status, message: message.into() }
@@ -57,14 +57,14 @@ impl Refusal {
     }
 }
 
-impl From<ConnectError> for Refusal {
+impl From<ConnectError> for RestError {
     fn from(error: ConnectError) -> Self {
         Self::internal(error.message)
     }
 }
 
 /// Outcome of a request.
-pub type Answer<T> = Result<T, Refusal>;
+pub type RestResult<T> = Result<T, RestError>;
 
 /// The config topic of a group. A standalone worker has none.
 pub trait ConfigLog: Send + Sync {
@@ -82,10 +82,10 @@ pub struct Herder {
     configs: Arc<Mutex<Configs>>,
     log: Option<Box<dyn ConfigLog>>,
     /// The units assigned to this worker; `None` in a standalone worker, which runs everything.
-    assigned: Option<Arc<Mutex<Assigned>>>,
+    assigned: Option<Arc<Mutex<Assignment>>>,
     tasks: tokio::sync::Mutex<Tasks>,
     /// Serializes changes, so that a precondition still holds when its record is written.
-    changing: tokio::sync::Mutex<()>,
+    change_lock: tokio::sync::Mutex<()>,
 }
 
 impl Herder {
@@ -102,7 +102,7 @@ impl Herder {
             assigned: log.is_some().then(Arc::default),
             log,
             tasks: tokio::sync::Mutex::new(Tasks::new(Arc::clone(&context))),
-            changing: tokio::sync::Mutex::default(),
+            change_lock: tokio::sync::Mutex::default(),
             context,
         }
     }
@@ -130,7 +130,7 @@ impl Herder {
 
     /// Stores a change. It takes effect immediately in standalone mode, and by the next rebalance
     /// in distributed mode.
-    async fn write(&self, records: Vec<ConfigRecord>) -> Answer<()> {
+    async fn write(&self, records: Vec<ConfigRecord>) -> RestResult<()> {
         if let Some(log) = &self.log {
             return Ok(log.write(records).await?);
         }
@@ -142,7 +142,7 @@ impl Herder {
     }
 
     /// Replaces this worker's assignment, starting and stopping tasks accordingly.
-    pub async fn assign(&self, new: Assigned) {
+    pub async fn assign(&self, new: Assignment) {
         if let Some(assigned) = &self.assigned {
             *assigned.lock() = new;
         }
@@ -159,7 +159,7 @@ impl Herder {
             assigned.as_ref().is_none_or(|own| own.contains(&unit))
         };
         let is_own = |name: &str| has(name, None);
-        let mut wanted = BTreeMap::new();
+        let mut desired = BTreeMap::new();
         for name in configs.names() {
             let Some(config) = configs.connector(name) else { continue };
             for (number, task_config) in configs.tasks(name).iter().enumerate() {
@@ -175,12 +175,12 @@ impl Herder {
                     generation: configs.generation(name),
                     is_paused,
                 };
-                wanted.insert(id, spec);
+                desired.insert(id, spec);
             }
         }
         // Remove the statuses of tasks that no longer exist. The final status of a local task may
         // not have been read back yet.
-        for id in tasks.set(&wanted).await {
+        for id in tasks.set(&desired).await {
             let is_stopped = configs.target(&id.connector) == TargetState::Stopped;
             if is_stopped || id.task >= configs.tasks(&id.connector).len() {
                 self.context.statuses.remove_task(&id);
@@ -190,12 +190,12 @@ impl Herder {
             self.context.statuses.remove_tasks(name, configs.tasks(name).len());
         }
         drop(tasks);
-        let states = States {
+        let states = StatePublisher {
             context: Arc::clone(&self.context),
             configs: Arc::clone(&self.configs),
             assigned: self.assigned.clone(),
         };
-        states.show(configs.names().filter(|name| is_own(name))).await;
+        states.publish(configs.names().filter(|name| is_own(name))).await;
     }
 
     /// Asks a connector for its task configurations. Config provider variables remain unresolved.

@@ -11,7 +11,7 @@ use ottla_connect_api::json::Json;
 use ottla_connect_api::{ConnectError, SourceConnector, SourceOffsets as _};
 use tokio::task::spawn_blocking;
 
-use super::{Answer, Herder, Refusal};
+use super::{RestResult, Herder, RestError};
 use crate::client_settings;
 use crate::plugins::ConnectorPlugin;
 use crate::settings::ExactlyOnce;
@@ -25,7 +25,7 @@ impl Herder {
     ///
     /// # Errors
     /// Fails if the connector does not exist or the cluster is unreachable.
-    pub async fn offsets(&self, name: &str) -> Answer<Json> {
+    pub async fn offsets(&self, name: &str) -> RestResult<Json> {
         let configs = self.configs();
         let config = self.config_of(&configs, name)?;
         let pairs = match self.plugin_of(config)? {
@@ -41,36 +41,36 @@ impl Herder {
         Ok(Json::object([("offsets", Json::Array(pairs.into_iter().map(pair).collect()))]))
     }
 
-    async fn source_offsets(&self, name: &str, config: &Properties) -> Answer<ConnectorOffsets> {
+    async fn source_offsets(&self, name: &str, config: &Properties) -> RestResult<ConnectorOffsets> {
         let config = self.context.resolve(config)?;
         let worker = &self.context.config;
         let shared = &self.context.offsets;
         Ok(ConnectorOffsets::open(worker, shared, name, &config).await?)
     }
 
-    pub(super) fn plugin_of(&self, config: &Properties) -> Answer<&ConnectorPlugin> {
+    pub(super) fn plugin_of(&self, config: &Properties) -> RestResult<&ConnectorPlugin> {
         let class = config.get("connector.class").map(String::as_str).unwrap_or_default();
         let plugin = self.context.plugins.find(class);
-        plugin.ok_or_else(|| Refusal::internal(self.context.plugins.unknown(class)))
+        plugin.ok_or_else(|| RestError::internal(self.context.plugins.unknown(class)))
     }
 
     /// Creates an admin client with the connector's overrides.
-    pub(super) fn admin_of(&self, config: &Properties) -> Answer<Admin> {
+    pub(super) fn admin_for(&self, config: &Properties) -> RestResult<Admin> {
         let config = self.context.resolve(config)?;
         let settings = client_settings::admin(&self.context.config, Some(&config))?;
         let cluster =
-            Cluster::new(settings).map_err(|error| Refusal::internal(error.to_string()))?;
+            Cluster::new(settings).map_err(|error| RestError::internal(error.to_string()))?;
         Ok(Admin::new(cluster))
     }
 
-    async fn sink_offsets(&self, name: &str, config: &Properties) -> Answer<Vec<OffsetPair>> {
+    async fn sink_offsets(&self, name: &str, config: &Properties) -> RestResult<Vec<OffsetPair>> {
         let failed = |error: ottla_client::Error| {
-            Refusal::internal(format!(
+            RestError::internal(format!(
                 "Failed to retrieve consumer group offsets for sink connector {name}: {error}"
             ))
         };
-        let group = client_settings::group_of_sink(&self.context.config, name, config);
-        let committed = self.admin_of(config)?.list_group_offsets(&group, None).await;
+        let group = client_settings::sink_group_id(&self.context.config, name, config);
+        let committed = self.admin_for(config)?.list_group_offsets(&group, None).await;
         let mut pairs = Vec::new();
         for (key, committed) in committed.map_err(failed)? {
             let Some(committed) = committed.map_err(|error| failed(error.into()))? else {
@@ -88,7 +88,7 @@ impl Herder {
         Ok(pairs)
     }
 
-    /// Alters the offsets of a stopped connector, or resets them all if `given` is `None`. Returns
+    /// Alters the offsets of a stopped connector, or resets them all if `submitted` is `None`. Returns
     /// a confirmation message.
     ///
     /// # Errors
@@ -96,23 +96,23 @@ impl Herder {
     pub async fn alter_offsets(
         &self,
         name: &str,
-        given: Option<Vec<SubmittedOffset>>,
-    ) -> Answer<Json> {
-        if given.as_ref().is_some_and(Vec::is_empty) {
-            return Err(Refusal::bad_request(
+        submitted: Option<Vec<SubmittedOffset>>,
+    ) -> RestResult<Json> {
+        if submitted.as_ref().is_some_and(Vec::is_empty) {
+            return Err(RestError::bad_request(
                 "Partitions / offsets need to be provided for an alter offsets request",
             ));
         }
-        let _change = self.changing.lock().await;
+        let _guard = self.change_lock.lock().await;
         let configs = self.configs();
         let config = self.config_of(&configs, name)?;
         if configs.target(name) != TargetState::Stopped || !configs.tasks(name).is_empty() {
-            return Err(Refusal::bad_request(format!(
+            return Err(RestError::bad_request(format!(
                 "Connectors must be in the STOPPED state before their offsets can be modified. This can be done for the \
                  specified connector by issuing a 'PUT' request to the '/connectors/{name}/stop' endpoint"
             )));
         }
-        let done = if given.is_some() { "altered" } else { "reset" };
+        let done = if submitted.is_some() { "altered" } else { "reset" };
         match self.plugin_of(config)? {
             ConnectorPlugin::Source(source) => {
                 if self.context.config.exactly_once() == ExactlyOnce::Enabled {
@@ -121,15 +121,15 @@ impl Herder {
                 let offsets = self.source_offsets(name, config).await?;
                 let removed = |(partition, _)| (partition, Json::Null);
                 let pairs =
-                    given.unwrap_or_else(|| offsets.all().into_iter().map(removed).collect());
+                    submitted.unwrap_or_else(|| offsets.all().into_iter().map(removed).collect());
                 let committed = match check(source, &pairs).await {
                     Ok(()) => offsets.commit(pairs).await,
-                    refused => refused,
+                    result => result,
                 };
                 offsets.close().await;
                 committed?;
             }
-            ConnectorPlugin::Sink(_) => self.alter_sink_offsets(name, config, given).await?,
+            ConnectorPlugin::Sink(_) => self.alter_sink_offsets(name, config, submitted).await?,
         }
         let message = format!("The offsets for this connector have been {done} successfully");
         Ok(Json::object([("message", Json::from(message))]))
@@ -139,27 +139,27 @@ impl Herder {
         &self,
         name: &str,
         config: &Properties,
-        given: Option<Vec<SubmittedOffset>>,
-    ) -> Answer<()> {
+        submitted: Option<Vec<SubmittedOffset>>,
+    ) -> RestResult<()> {
         let failed = |detail: &dyn std::fmt::Display| {
             tracing::warn!(connector = name, %detail, "cannot change the offsets of a sink");
-            Refusal::internal(format!("Failed to modify offsets for sink connector {name}"))
+            RestError::internal(format!("Failed to modify offsets for sink connector {name}"))
         };
-        let admin = self.admin_of(config)?;
-        let group = client_settings::group_of_sink(&self.context.config, name, config);
-        let Some(given) = given else {
+        let admin = self.admin_for(config)?;
+        let group = client_settings::sink_group_id(&self.context.config, name, config);
+        let Some(submitted) = submitted else {
             let deleted = admin.delete_groups(std::slice::from_ref(&group)).await;
-            for (_, outcome) in deleted.map_err(|error| failed(&error))? {
-                match outcome {
-                    Err(refusal) if refusal.code != ErrorCode::GroupIdNotFound => {
-                        return Err(group_refusal("reset", name, &refusal));
+            for (_, result) in deleted.map_err(|error| failed(&error))? {
+                match result {
+                    Err(error) if error.code != ErrorCode::GroupIdNotFound => {
+                        return Err(group_error("reset", name, &error));
                     }
                     _ => {}
                 }
             }
             return Ok(());
         };
-        let offsets = sink_offsets(given)?;
+        let offsets = sink_offsets(submitted)?;
         if let Some((key, _)) =
             offsets.iter().find(|(_, offset)| offset.is_some_and(|offset| offset < 0))
         {
@@ -171,9 +171,9 @@ impl Herder {
         };
         let altered: Vec<_> = offsets.iter().filter_map(committed).collect();
         if !altered.is_empty() {
-            let outcomes = admin.alter_group_offsets(&group, &altered).await;
-            for (_, outcome) in outcomes.map_err(|error| failed(&error))? {
-                outcome.map_err(|refusal| group_refusal("alter", name, &refusal))?;
+            let results = admin.alter_group_offsets(&group, &altered).await;
+            for (_, result) in results.map_err(|error| failed(&error))? {
+                result.map_err(|error| group_error("alter", name, &error))?;
             }
         }
         let removed: Vec<TopicPartition> = offsets
@@ -182,10 +182,10 @@ impl Herder {
             .map(|(key, _)| key)
             .collect();
         if !removed.is_empty() {
-            let outcomes = admin.delete_group_offsets(&group, &removed).await;
-            match outcomes.map_err(|error| failed(&error))? {
-                Err(refusal) if refusal.code != ErrorCode::GroupIdNotFound => {
-                    return Err(group_refusal("alter", name, &refusal));
+            let results = admin.delete_group_offsets(&group, &removed).await;
+            match results.map_err(|error| failed(&error))? {
+                Err(error) if error.code != ErrorCode::GroupIdNotFound => {
+                    return Err(group_error("alter", name, &error));
                 }
                 _ => {}
             }
@@ -209,43 +209,43 @@ async fn check(
 }
 
 /// Converts a coordinator error, such as the sink's group still having members, to a REST error.
-fn group_refusal(verb: &str, name: &str, refusal: &ApiError) -> Refusal {
-    let failed = format!("Failed to {verb} consumer group offsets for connector {name}");
-    tracing::warn!(connector = name, %refusal, "cannot change the offsets of a sink");
-    match refusal.code {
+fn group_error(operation: &str, name: &str, error: &ApiError) -> RestError {
+    let failed = format!("Failed to {operation} consumer group offsets for connector {name}");
+    tracing::warn!(connector = name, %error, "cannot change the offsets of a sink");
+    match error.code {
         ErrorCode::UnknownMemberId
         | ErrorCode::GroupSubscribedToTopic
-        | ErrorCode::NonEmptyGroup => Refusal::internal(format!(
+        | ErrorCode::NonEmptyGroup => RestError::internal(format!(
             "{failed} either because its tasks haven't stopped completely yet or the connector was resumed before the \
-             request to {verb} its offsets could be successfully completed. If the connector is in a stopped state, this \
+             request to {operation} its offsets could be successfully completed. If the connector is in a stopped state, this \
              operation can be safely retried. If it doesn't eventually succeed, the Connect cluster may need to be \
              restarted to get rid of the zombie sink tasks."
         )),
-        _ => Refusal::internal(failed),
+        _ => RestError::internal(failed),
     }
 }
 
 /// Parses a sink's offsets by partition. `None` deletes the partition's offset.
-fn sink_offsets(given: Vec<SubmittedOffset>) -> Answer<BTreeMap<TopicPartition, Option<i64>>> {
-    let refused = |message: &str| Refusal::bad_request(message);
+fn sink_offsets(submitted: Vec<SubmittedOffset>) -> RestResult<BTreeMap<TopicPartition, Option<i64>>> {
+    let result = |message: &str| RestError::bad_request(message);
     let text = |json: &Json| json.as_str().map_or_else(|| json.to_string(), str::to_owned);
     let mut offsets = BTreeMap::new();
-    for (partition, offset) in given {
+    for (partition, offset) in submitted {
         if partition.is_null() {
-            return Err(refused(
+            return Err(result(
                 "The partition for a sink connector offset cannot be null or missing",
             ));
         }
         let (Some(topic), Some(number)) =
             (partition.get("kafka_topic"), partition.get("kafka_partition"))
         else {
-            return Err(refused(
+            return Err(result(
                 "The partition for a sink connector offset must contain the keys 'kafka_topic' and 'kafka_partition'",
             ));
         };
         let number = text(number);
         let invalid = |what: &str, kind: &str, value: &str| {
-            Refusal::bad_request(format!(
+            RestError::bad_request(format!(
                 "Failed to parse the following Kafka {what} value in the provided offsets: '{value}'. {kind} values for \
                  sink connectors need to be integers."
             ))
@@ -255,7 +255,7 @@ fn sink_offsets(given: Vec<SubmittedOffset>) -> Answer<BTreeMap<TopicPartition, 
         let offset = match (&offset, offset.get("kafka_offset")) {
             (Json::Null, _) => None,
             (_, None) => {
-                return Err(refused(
+                return Err(result(
                     "The offset for a sink connector should either be null or contain the key 'kafka_offset'",
                 ));
             }

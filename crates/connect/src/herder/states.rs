@@ -12,19 +12,19 @@ use tokio::task::spawn_blocking;
 use tokio::time::timeout;
 
 use crate::runtime::Context;
-use crate::store::{Assigned, Configs, State, TargetState, Unit};
-use crate::validation::withheld;
+use crate::store::{Assignment, Configs, RunState, TargetState, Unit};
+use crate::validation::disallowed_file;
 
 /// How long to wait for states to be published. This is enough for most connectors.
 const PUBLISH_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The inputs from which connector states are derived.
 #[derive(Clone)]
-pub(super) struct States {
+pub(super) struct StatePublisher {
     pub context: Arc<Context>,
     pub configs: Arc<Mutex<Configs>>,
     /// The units assigned to this worker; `None` in a standalone worker, which runs everything.
-    pub assigned: Option<Arc<Mutex<Assigned>>>,
+    pub assigned: Option<Arc<Mutex<Assignment>>>,
 }
 
 /// Asks a connector for its task configurations. Config provider variables remain unresolved.
@@ -41,8 +41,8 @@ pub(super) async fn task_configs(
     let tasks_max = config.get("tasks.max").and_then(|max| max.trim().parse().ok()).unwrap_or(1);
     let task_class = plugin.connector().task_class();
     let own = config.clone();
-    let divided = spawn_blocking(move || plugin.connector().task_configs(&own, tasks_max)).await;
-    let mut tasks = divided
+    let task_configs = spawn_blocking(move || plugin.connector().task_configs(&own, tasks_max)).await;
+    let mut tasks = task_configs
         .map_err(|error| ConnectError::connect(format!("the connector panicked: {error}")))??;
     let is_enforced = config
         .get("tasks.max.enforce")
@@ -61,17 +61,17 @@ pub(super) async fn task_configs(
     Ok(tasks)
 }
 
-impl States {
+impl StatePublisher {
     /// Publishes the states of the given connectors, without waiting for slow connectors.
-    pub async fn show(&self, names: impl Iterator<Item = &str>) {
-        let show = |name: &str| {
+    pub async fn publish(&self, names: impl Iterator<Item = &str>) {
+        let publish = |name: &str| {
             let states = self.clone();
             let name = name.to_owned();
-            tokio::spawn(async move { states.show_one(&name).await })
+            tokio::spawn(async move { states.publish_one(&name).await })
         };
-        let showing: Vec<_> = names.map(show).collect();
+        let publishing: Vec<_> = names.map(publish).collect();
         // Updates that miss the timeout continue in the background.
-        let _ = timeout(PUBLISH_TIMEOUT, join_all(showing)).await;
+        let _ = timeout(PUBLISH_TIMEOUT, join_all(publishing)).await;
     }
 
     fn is_own(&self, name: &str) -> bool {
@@ -80,14 +80,14 @@ impl States {
     }
 
     /// Publishes a connector's state if it has changed.
-    async fn show_one(&self, name: &str) {
+    async fn publish_one(&self, name: &str) {
         let now = || {
             let configs = self.configs.lock();
             let config = configs.connector(name).cloned();
             config.map(|config| (config, configs.target(name), !configs.tasks(name).is_empty()))
         };
         let Some((config, target, has_tasks)) = now() else { return };
-        let divided = match target {
+        let task_configs = match target {
             TargetState::Stopped => Ok(()),
             _ => task_configs(&self.context, &config).await.map(drop),
         };
@@ -97,39 +97,39 @@ impl States {
             // The concurrent change will publish the new state.
             return;
         }
-        let (state, trace) = match (target, divided) {
-            (TargetState::Stopped, _) => (State::Stopped, None),
+        let (state, trace) = match (target, task_configs) {
+            (TargetState::Stopped, _) => (RunState::Stopped, None),
             (_, Err(error)) if !(has_tasks && error.is_retriable()) => {
-                (State::Failed, Some(error.trace()))
+                (RunState::Failed, Some(error.trace()))
             }
-            (_, divided) => {
-                if let Err(error) = divided {
+            (_, task_configs) => {
+                if let Err(error) = task_configs {
                     tracing::warn!(connector = name, %error, "cannot generate task configurations: the existing tasks keep running");
                 }
                 let is_paused = target == TargetState::Paused;
-                (if is_paused { State::Paused } else { State::Running }, None)
+                (if is_paused { RunState::Paused } else { RunState::Running }, None)
             }
         };
         let class = config.get("connector.class").map(String::as_str).unwrap_or_default();
         let status = self.context.status(class, state, trace);
-        let is_shown = self.context.statuses.connector(name).is_some_and(|known| {
+        let is_published = self.context.statuses.connector(name).is_some_and(|known| {
             (known.state, &known.trace, &known.worker_id)
                 == (status.state, &status.trace, &status.worker_id)
         });
-        if !is_shown {
-            self.warn_of_file(name, &config);
+        if !is_published {
+            self.warn_if_file_disallowed(name, &config);
             self.context.statuses.set_connector(name, status);
         }
     }
 
     /// Warns about a connector that was created before the worker restricted file access. The
     /// connector keeps running, but its file would no longer be accepted.
-    fn warn_of_file(&self, name: &str, config: &Properties) {
+    fn warn_if_file_disallowed(&self, name: &str, config: &Properties) {
         let class = config.get("connector.class").map(String::as_str).unwrap_or_default();
         let plugin = self.context.plugins.find(class).filter(|_| self.assigned.is_some());
         let worker = &self.context.config;
-        let withheld = plugin.and_then(|plugin| withheld(worker, plugin, config, config));
-        if let Some(file) = withheld {
+        let disallowed = plugin.and_then(|plugin| disallowed_file(worker, plugin, config, config));
+        if let Some(file) = disallowed {
             tracing::warn!(
                 connector = name,
                 "the connector uses a file that this worker would not allow for a new \

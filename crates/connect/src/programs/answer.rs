@@ -22,11 +22,11 @@ const RESPONSE_BYTES_MAX: u64 = 1024 * 1024;
 ///
 /// # Errors
 /// Fails if the program cannot be started or does not respond in time.
-pub fn answer_of(program: &Path, argument: &str, input: &str) -> Result<String, ConnectError> {
-    answer_within(RESPONSE_TIMEOUT, program, argument, input)
+pub fn run_program(program: &Path, argument: &str, input: &str) -> Result<String, ConnectError> {
+    run_with_timeout(RESPONSE_TIMEOUT, program, argument, input)
 }
 
-fn answer_within(
+fn run_with_timeout(
     limit: Duration,
     program: &Path,
     argument: &str,
@@ -84,29 +84,29 @@ mod tests {
     use super::*;
 
     /// Runs a script with more input than fits in a pipe buffer.
-    fn answer(script: &str) -> Result<String, ConnectError> {
-        let folder = tempfile::tempdir().expect("a directory");
-        let program = folder.path().join("program");
+    fn run_script(script: &str) -> Result<String, ConnectError> {
+        let directory = tempfile::tempdir().expect("a directory");
+        let program = directory.path().join("program");
         std::fs::write(&program, format!("#!/bin/sh\n{script}\n")).expect("the write succeeds");
         std::fs::set_permissions(&program, Permissions::from_mode(0o755))
             .expect("the permissions can be set");
-        answer_within(Duration::from_secs(1), &program, "tasks", &"x".repeat(1 << 20))
+        run_with_timeout(Duration::from_secs(1), &program, "tasks", &"x".repeat(1 << 20))
     }
 
     #[test]
     fn hung_programs_are_reported_and_killed() {
-        let begun = Instant::now();
+        let started_at = Instant::now();
         for script in ["sleep 60", "cat > /dev/null; sleep 60 & wait"] {
-            let error = answer(script).expect_err("the program hangs");
-            let is_told = error.is_retriable() && error.message.contains("hint: run `");
-            assert!(is_told && error.message.contains("did not respond to `tasks`"), "{error}");
+            let error = run_script(script).expect_err("the program hangs");
+            let is_reported = error.is_retriable() && error.message.contains("hint: run `");
+            assert!(is_reported && error.message.contains("did not respond to `tasks`"), "{error}");
         }
-        assert!(begun.elapsed() < Duration::from_secs(30), "hung programs should be killed");
+        assert!(started_at.elapsed() < Duration::from_secs(30), "hung programs should be killed");
         assert_eq!(
-            answer("echo; echo '{}'").as_deref(),
+            run_script("echo; echo '{}'").as_deref(),
             Ok("{}"),
             "a program may ignore its input"
         );
-        assert_eq!(answer("exit 1").as_deref(), Ok(""));
+        assert_eq!(run_script("exit 1").as_deref(), Ok(""));
     }
 }

@@ -22,10 +22,10 @@ use tokio::task::JoinHandle;
 /// The maximum length of a response line.
 const LINE_BYTES_MAX: usize = 64 * 1024 * 1024;
 /// The number of trailing stderr lines to include in an error.
-const LAST_LINES: usize = 10;
+const STDERR_TAIL_LINES: usize = 10;
 /// How long a program has to exit after its input is closed.
-const END_TIMEOUT: Duration = Duration::from_secs(5);
-const END_PAUSE: Duration = Duration::from_millis(20);
+const EXIT_TIMEOUT: Duration = Duration::from_secs(5);
+const EXIT_POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// How long to wait for the rest of stderr after a program exits.
 const STDERR_DRAIN_TIMEOUT: Duration = Duration::from_secs(1);
 
@@ -41,16 +41,16 @@ pub struct Channel {
     incoming: BytesMut,
     /// Whether a response is pending.
     pub is_response_pending: bool,
-    last_lines: Arc<Mutex<VecDeque<String>>>,
+    stderr_tail: Arc<Mutex<VecDeque<String>>>,
     /// Reads the program's standard error.
     reader: Option<std::thread::JoinHandle<()>>,
-    end: Option<End>,
+    end: Option<ExitState>,
 }
 
 /// The progress of collecting a program's exit status.
-enum End {
-    Awaited(JoinHandle<Option<ExitStatus>>),
-    Seen(Option<ExitStatus>),
+enum ExitState {
+    Pending(JoinHandle<Option<ExitStatus>>),
+    Exited(Option<ExitStatus>),
 }
 
 fn failed(error: std::io::Error) -> ConnectError {
@@ -78,16 +78,16 @@ impl Channel {
             .map_err(|error| {
                 ConnectError::connect(format!("cannot start {}: {error}", program.display()))
             })?;
-        let last_lines = Arc::new(Mutex::new(VecDeque::new()));
+        let stderr_tail = Arc::new(Mutex::new(VecDeque::new()));
         let reader = child.stderr.take().map(|errors| {
-            let kept = Arc::clone(&last_lines);
+            let kept = Arc::clone(&stderr_tail);
             let class = class.to_owned();
             // The thread exits with the program.
             std::thread::spawn(move || {
                 for line in BufReader::new(errors).lines().map_while(Result::ok) {
                     tracing::info!(connector = class, "{line}");
                     let mut kept = kept.lock();
-                    if kept.len() == LAST_LINES {
+                    if kept.len() == STDERR_TAIL_LINES {
                         kept.pop_front();
                     }
                     kept.push_back(line);
@@ -101,7 +101,7 @@ impl Channel {
             outgoing: BytesMut::new(),
             incoming: BytesMut::new(),
             is_response_pending: false,
-            last_lines,
+            stderr_tail,
             reader,
             end: None,
         })
@@ -111,17 +111,17 @@ impl Channel {
     ///
     /// # Errors
     /// Fails if the program has exited or responds with an error.
-    pub async fn ask(&mut self, request: &Request) -> Result<Answer, ConnectError> {
+    pub async fn call(&mut self, request: &Request) -> Result<Answer, ConnectError> {
         let line =
             if self.is_response_pending { String::new() } else { self.codec.request(request)? };
-        self.ask_line(&line).await.map(|(answer, _)| answer)
+        self.call_raw(&line).await.map(|(response, _)| response)
     }
 
     /// Like `ask`, but takes an encoded request and also returns the raw response line.
     ///
     /// # Errors
     /// Fails if the program has exited or responds with an error.
-    pub async fn ask_line(&mut self, request: &str) -> Result<(Answer, String), ConnectError> {
+    pub async fn call_raw(&mut self, request: &str) -> Result<(Answer, String), ConnectError> {
         if !self.is_response_pending {
             self.outgoing.extend_from_slice(request.as_bytes());
             self.outgoing.extend_from_slice(b"\n");
@@ -129,14 +129,14 @@ impl Channel {
         }
         let line = match self.exchange().await {
             Ok(Some(line)) => line,
-            Ok(None) => return Err(self.ended("its output ended").await),
-            Err(error) => return Err(self.ended(&error.to_string()).await),
+            Ok(None) => return Err(self.exit_error("its output ended").await),
+            Err(error) => return Err(self.exit_error(&error.to_string()).await),
         };
         self.is_response_pending = false;
         let line = String::from_utf8_lossy(&line).into_owned();
         match self.codec.parse_answer(&line)? {
             Answer::Failed(error) => Err(error),
-            answer => Ok((answer, line)),
+            response => Ok((response, line)),
         }
     }
 
@@ -168,11 +168,11 @@ impl Channel {
     }
 
     /// Builds the error for a program that has exited, including the end of its stderr.
-    async fn ended(&mut self, detail: &str) -> ConnectError {
+    async fn exit_error(&mut self, detail: &str) -> ConnectError {
         self.stream = None;
         let status =
             self.exit_status().await.map_or_else(|| detail.to_owned(), |status| status.to_string());
-        let lines: Vec<String> = self.last_lines.lock().iter().cloned().collect();
+        let lines: Vec<String> = self.stderr_tail.lock().iter().cloned().collect();
         let error = ConnectError::connect(format!("the connector's program ended: {status}"));
         if lines.is_empty() {
             error
@@ -186,13 +186,13 @@ impl Channel {
         if let Some(mut child) = self.child.take() {
             let reader = self.reader.take();
             let ended = move || wait_and_drain_stderr(&mut child, reader.as_ref());
-            self.end = Some(End::Awaited(tokio::task::spawn_blocking(ended)));
+            self.end = Some(ExitState::Pending(tokio::task::spawn_blocking(ended)));
         }
-        if let Some(End::Awaited(ended)) = &mut self.end {
-            self.end = Some(End::Seen(ended.await.ok().flatten()));
+        if let Some(ExitState::Pending(ended)) = &mut self.end {
+            self.end = Some(ExitState::Exited(ended.await.ok().flatten()));
         }
         match self.end {
-            Some(End::Seen(status)) => status,
+            Some(ExitState::Exited(status)) => status,
             _ => None,
         }
     }
@@ -204,24 +204,24 @@ fn wait_and_drain_stderr(
     child: &mut Child,
     reader: Option<&std::thread::JoinHandle<()>>,
 ) -> Option<ExitStatus> {
-    let status = end(child);
-    let begun = Instant::now();
+    let status = wait_or_kill(child);
+    let started_at = Instant::now();
     while reader.is_some_and(|reader| !reader.is_finished())
-        && begun.elapsed() < STDERR_DRAIN_TIMEOUT
+        && started_at.elapsed() < STDERR_DRAIN_TIMEOUT
     {
-        std::thread::sleep(END_PAUSE);
+        std::thread::sleep(EXIT_POLL_INTERVAL);
     }
     status
 }
 
 /// Waits for a program to exit, and kills it after a timeout.
-fn end(child: &mut Child) -> Option<ExitStatus> {
-    let begun = Instant::now();
-    while begun.elapsed() < END_TIMEOUT {
+fn wait_or_kill(child: &mut Child) -> Option<ExitStatus> {
+    let started_at = Instant::now();
+    while started_at.elapsed() < EXIT_TIMEOUT {
         if let Ok(Some(status)) = child.try_wait() {
             return Some(status);
         }
-        std::thread::sleep(END_PAUSE);
+        std::thread::sleep(EXIT_POLL_INTERVAL);
     }
     tracing::warn!(
         process = child.id(),
@@ -233,12 +233,12 @@ fn end(child: &mut Child) -> Option<ExitStatus> {
 }
 
 /// The threads that are waiting for programs to exit.
-static ENDING: Mutex<Vec<std::thread::JoinHandle<()>>> = Mutex::new(Vec::new());
+static EXIT_WAITERS: Mutex<Vec<std::thread::JoinHandle<()>>> = Mutex::new(Vec::new());
 
 /// Waits until every program that was asked to stop has exited. The worker must not exit earlier,
 /// or hung programs would never be killed.
 pub fn wait_for_exits() {
-    let ending = std::mem::take(&mut *ENDING.lock());
+    let ending = std::mem::take(&mut *EXIT_WAITERS.lock());
     for thread in ending {
         if thread.join().is_err() {
             tracing::error!("panic while stopping a connector program");
@@ -251,10 +251,10 @@ impl Drop for Channel {
         // Closing the program's input tells it to exit.
         self.stream = None;
         if let Some(mut child) = self.child.take() {
-            let mut ending = ENDING.lock();
+            let mut ending = EXIT_WAITERS.lock();
             ending.retain(|thread| !thread.is_finished());
             ending.push(std::thread::spawn(move || {
-                end(&mut child);
+                wait_or_kill(&mut child);
             }));
         }
     }
@@ -268,17 +268,17 @@ mod tests {
 
     #[tokio::test]
     async fn a_caller_that_gives_up_learns_the_exit_status_later() {
-        let folder = tempfile::TempDir::new().expect("a temporary directory");
-        let program = folder.path().join("program");
+        let directory = tempfile::TempDir::new().expect("a temporary directory");
+        let program = directory.path().join("program");
         let script = "#!/bin/sh\necho 'no more' >&2\nexec <&- >&-\nsleep 0.2\nexit 3\n";
         std::fs::write(&program, script).expect("the write succeeds");
         let executable = std::fs::Permissions::from_mode(0o755);
         std::fs::set_permissions(&program, executable).expect("the permissions can be set");
         let mut channel = Channel::open(&program, "test").expect("started");
         let error = loop {
-            let asked = channel.ask(&Request::Poll);
-            if let Ok(answer) = tokio::time::timeout(Duration::from_millis(1), asked).await {
-                break answer.expect_err("the program has ended");
+            let result = channel.call(&Request::Poll);
+            if let Ok(response) = tokio::time::timeout(Duration::from_millis(1), result).await {
+                break response.expect_err("the program has ended");
             }
         };
         let error = format!("{error:?}");

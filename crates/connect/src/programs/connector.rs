@@ -12,7 +12,7 @@ use ottla_connect_api::process::{
 };
 use ottla_connect_api::record::ConnectRecord;
 use ottla_connect_api::{
-    BoxFuture, ConnectError, Connector, RecordPlace, SinkConnector, SinkOffsets, SinkPartition,
+    BoxFuture, ConnectError, Connector, RecordPosition, SinkConnector, SinkOffsets, SinkPartition,
     SinkTask, SourceConnector, SourceOffsets, SourceRecord, SourceTask, TransactionEnd,
 };
 
@@ -52,8 +52,8 @@ impl Program {
         tasks_max: usize,
     ) -> Result<Vec<Properties>, ConnectError> {
         let division = Division { config: config.clone(), tasks_max };
-        let answer = super::answer_of(&self.path, TASKS, &division.line())?;
-        if let Some(tasks) = Division::parse_answer(&answer) {
+        let response = super::run_program(&self.path, TASKS, &division.line())?;
+        if let Some(tasks) = Division::parse_answer(&response) {
             return tasks;
         }
         if !self.description.has_many_tasks {
@@ -73,7 +73,7 @@ impl Program {
         offsets: Vec<(Json, Json)>,
     ) -> Result<Channel, ConnectError> {
         let mut channel = Channel::open(&self.path, self.class)?;
-        channel.ask(&Request::Start { config: config.clone(), offsets }).await?;
+        channel.call(&Request::Start { config: config.clone(), offsets }).await?;
         Ok(channel)
     }
 }
@@ -145,9 +145,9 @@ impl SourceConnector for ProgramSource {
             return Ok(());
         }
         let pair = Json::Array(vec![partition.clone(), offset.clone()]);
-        let answer = super::answer_of(&self.0.path, OFFSET, &pair.to_string())?;
-        let answer = Json::parse(answer.as_bytes()).unwrap_or(Json::Null);
-        match answer.get("refused").and_then(Json::as_str) {
+        let response = super::run_program(&self.0.path, OFFSET, &pair.to_string())?;
+        let response = Json::parse(response.as_bytes()).unwrap_or(Json::Null);
+        match response.get("refused").and_then(Json::as_str) {
             Some(reason) => Err(ConnectError::connect(reason)),
             None => Ok(()),
         }
@@ -170,7 +170,7 @@ struct ProgramTask {
     channel: Channel,
     ended: Vec<Json>,
     /// The records that the program rejected in the last request.
-    refused: Vec<(usize, ConnectError)>,
+    rejected: Vec<(usize, ConnectError)>,
     /// Committed offsets that have not been reported to the program because a response is pending.
     committed: Option<Vec<(Json, Json)>>,
     /// False once the program has opted out of commit notifications.
@@ -189,7 +189,7 @@ impl ProgramTask {
         ProgramTask {
             channel,
             ended: Vec::new(),
-            refused: Vec::new(),
+            rejected: Vec::new(),
             committed: None,
             accepts_commit_notifications: true,
             is_notifying: false,
@@ -204,7 +204,7 @@ impl ProgramTask {
         if !self.calls.contains(call.name()) {
             return Ok(None);
         }
-        let (_, line) = self.channel.ask_line(&call.line()).await?;
+        let (_, line) = self.channel.call_raw(&call.line()).await?;
         Ok(Some(line))
     }
 
@@ -213,7 +213,7 @@ impl ProgramTask {
         if self.is_notifying && self.channel.is_response_pending {
             // The previous notification was canceled. Consume its response so that it is not
             // mistaken for a poll response.
-            let _ = self.channel.ask_line("").await;
+            let _ = self.channel.call_raw("").await;
         }
         self.is_notifying = false;
         if self.channel.is_response_pending {
@@ -229,7 +229,7 @@ impl ProgramTask {
             && self.accepts_commit_notifications
         {
             self.accepts_commit_notifications =
-                self.channel.ask_line(&committed_line(&offsets)).await.is_ok();
+                self.channel.call_raw(&committed_line(&offsets)).await.is_ok();
         }
         self.is_notifying = false;
     }
@@ -244,7 +244,7 @@ impl SourceTask for ProgramTask {
         Box::pin(async move {
             self.send_notifications().await;
             let request = self.channel.codec.request(&Request::Poll)?;
-            match self.channel.ask_line(&request).await? {
+            match self.channel.call_raw(&request).await? {
                 (Answer::Records { records, ended }, line) => {
                     self.ended.extend(ended);
                     self.marks = Marks::parse(&line)?;
@@ -267,9 +267,9 @@ impl SourceTask for ProgramTask {
         std::mem::take(&mut self.marks.ends)
     }
 
-    fn acknowledged(&mut self, partition: &Json, offset: &Json, place: Option<&RecordPlace>) {
+    fn acknowledged(&mut self, partition: &Json, offset: &Json, position: Option<&RecordPosition>) {
         if self.calls.contains("acknowledged") {
-            self.acknowledged.push((partition.clone(), offset.clone(), place.cloned()));
+            self.acknowledged.push((partition.clone(), offset.clone(), position.cloned()));
         }
     }
 
@@ -290,16 +290,16 @@ impl SinkTask for ProgramTask {
     fn put_from<'a>(
         &'a mut self,
         records: &'a [ConnectRecord],
-        places: &'a [RecordPlace],
+        positions: &'a [RecordPosition],
     ) -> BoxFuture<'a, Result<(), ConnectError>> {
         Box::pin(async move {
             let mut request = self.channel.codec.request(&Request::Put(records.to_vec()))?;
             if self.calls.contains(PLACES) {
-                request = with_places(&request, records, places);
+                request = with_places(&request, records, positions);
             }
-            match self.channel.ask_line(&request).await? {
+            match self.channel.call_raw(&request).await? {
                 (Answer::Done, line) => {
-                    self.refused = parse_refused(&line);
+                    self.rejected = parse_refused(&line);
                     Ok(())
                 }
                 _ => Err(unexpected()),
@@ -308,15 +308,15 @@ impl SinkTask for ProgramTask {
     }
 
     fn refused_records(&mut self) -> Vec<(usize, ConnectError)> {
-        std::mem::take(&mut self.refused)
+        std::mem::take(&mut self.rejected)
     }
 
     fn assigned<'a>(
         &'a mut self,
-        given: &'a [SinkPartition],
+        provided: &'a [SinkPartition],
         taken: &'a [SinkPartition],
     ) -> BoxFuture<'a, Result<(), ConnectError>> {
-        let call = Call::Assigned { given: given.to_vec(), taken: taken.to_vec() };
+        let call = Call::Assigned { given: provided.to_vec(), taken: taken.to_vec() };
         Box::pin(async move { self.call(call).await.map(|_| ()) })
     }
 
@@ -330,7 +330,7 @@ impl SinkTask for ProgramTask {
     ) -> BoxFuture<'a, Result<SinkOffsets, ConnectError>> {
         Box::pin(async move {
             match self.call(Call::Committable(reached.clone())).await? {
-                Some(answer) => parse_committable(&answer),
+                Some(response) => parse_committable(&response),
                 None => Ok(reached.clone()),
             }
         })

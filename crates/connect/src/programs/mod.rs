@@ -19,7 +19,7 @@ use ottla_connect_api::ConnectError;
 use ottla_connect_api::process::{DESCRIBE, Description, calls_of};
 
 use crate::plugins::Plugins;
-use answer::answer_of;
+use answer::run_program;
 pub use channel::wait_for_exits;
 use connector::{Program, ProgramSink, ProgramSource};
 
@@ -33,8 +33,8 @@ pub async fn add(mut plugins: Plugins, plugin_path: &str) -> Plugins {
         for path in find(Path::new(directory)) {
             let shown = path.display().to_string();
             let program = path.clone();
-            let asked = tokio::task::spawn_blocking(move || describe(&program)).await;
-            let described = asked.map_err(|error| ConnectError::connect(error.to_string()));
+            let result = tokio::task::spawn_blocking(move || describe(&program)).await;
+            let described = result.map_err(|error| ConnectError::connect(error.to_string()));
             match described.and_then(|described| described) {
                 Ok((description, ..))
                     if plugins.find_without_fallbacks(&description.class).is_some() =>
@@ -88,14 +88,14 @@ fn is_program(path: &Path) -> bool {
 
 /// A program's description, whether it lists all of its settings, and the optional calls that it
 /// supports.
-type Described = (Description, bool, BTreeSet<String>);
+type ProgramDescription = (Description, bool, BTreeSet<String>);
 
-fn describe(program: &Path) -> Result<Described, ConnectError> {
-    let line = answer_of(program, DESCRIBE, "")?;
+fn describe(program: &Path) -> Result<ProgramDescription, ConnectError> {
+    let line = run_program(program, DESCRIBE, "")?;
     if line.is_empty() { Err(ConnectError::connect("it wrote nothing")) } else { parse(&line) }
 }
 
-fn parse(line: &str) -> Result<Described, ConnectError> {
+fn parse(line: &str) -> Result<ProgramDescription, ConnectError> {
     Ok((Description::parse(line)?, Description::lists_all_keys(line), calls_of(line)))
 }
 
@@ -125,9 +125,9 @@ mod tests {
 
     #[test]
     fn only_programs_with_the_right_name_are_found() {
-        let folder = tempfile::tempdir().expect("a directory");
+        let directory = tempfile::tempdir().expect("a directory");
         let write = |name: &str, mode: u32| {
-            let path = folder.path().join(name);
+            let path = directory.path().join(name);
             std::fs::create_dir_all(path.parent().expect("a temporary directory"))
                 .expect("created");
             std::fs::write(&path, "#!/bin/sh\n").expect("the write succeeds");
@@ -139,7 +139,7 @@ mod tests {
         write("own/deep/ottla-connector-c", 0o755);
         write("ottla-connector-readme", 0o644);
         write("start.sh", 0o755);
-        let found = find(folder.path());
+        let found = find(directory.path());
         let names: Vec<_> = found.iter().filter_map(|path| path.file_name()?.to_str()).collect();
         assert_eq!(names, ["ottla-connector-a", "ottla-connector-b"]);
     }

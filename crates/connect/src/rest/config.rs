@@ -6,7 +6,7 @@ use ottla_connect_api::ConnectError;
 use ottla_connect_api::config::Properties;
 use ottla_http_client::{HttpClient, authority};
 use ottla_http_server::{
-    Address, ConfigError, CrossOrigin, HttpConfig, HttpListener, Https, Login, ResponseHeaders,
+    Address, ConfigError, CorsPolicy, HttpConfig, HttpListener, Https, BasicAuth, ResponseHeaders,
     tls_settings,
 };
 use ottla_settings::Values;
@@ -49,7 +49,7 @@ pub struct RestConfig {
 }
 
 /// Returns whether `key` is a listener-specific TLS setting.
-pub fn is_of_listener(key: &str) -> bool {
+pub fn is_listener_setting(key: &str) -> bool {
     key.starts_with(HTTPS) || key.starts_with(ADMIN_HTTPS)
 }
 
@@ -76,7 +76,7 @@ impl RestConfig {
         let http = HttpConfig {
             https: https(&listeners, HTTPS)?,
             login: login(settings)?,
-            cross_origin: CrossOrigin::read(|key| properties.get(key).cloned()).map_err(invalid)?,
+            cors: CorsPolicy::read(|key| properties.get(key).cloned()).map_err(invalid)?,
             response_headers: ResponseHeaders::parse(
                 &settings.string("response.http.headers.config"),
             )
@@ -128,7 +128,7 @@ fn tls_of(properties: &Properties, prefix: &str) -> Properties {
     plain.map(|(key, value)| (key.clone(), value.clone())).collect()
 }
 
-fn login(settings: &Values) -> Result<Option<Arc<Login>>, ConnectError> {
+fn login(settings: &Values) -> Result<Option<Arc<BasicAuth>>, ConnectError> {
     let extensions = settings.list("rest.extension.classes");
     let mut extensions = extensions.iter().filter(|class| !class.is_empty()).peekable();
     if extensions.peek().is_none() {
@@ -140,7 +140,7 @@ fn login(settings: &Values) -> Result<Option<Arc<Login>>, ConnectError> {
              {LOGIN_EXTENSION} is supported"
         )));
     }
-    let login = Login::load(LOGIN_CONTEXT, settings.text("java.security.auth.login.config"));
+    let login = BasicAuth::load(LOGIN_CONTEXT, settings.text("java.security.auth.login.config"));
     login
         .map(|login| Some(Arc::new(login)))
         .map_err(|error| ConnectError::config(error.to_string()))
@@ -148,9 +148,9 @@ fn login(settings: &Values) -> Result<Option<Arc<Login>>, ConnectError> {
 
 /// Returns the addresses to listen on, falling back to the legacy `rest.host.name` and `rest.port`.
 fn listeners(settings: &Values) -> Result<Vec<Address>, ConnectError> {
-    let given = settings.list(LISTENERS);
-    if !given.is_empty() {
-        return addresses(LISTENERS, given);
+    let configured = settings.list(LISTENERS);
+    if !configured.is_empty() {
+        return addresses(LISTENERS, configured);
     }
     let address = match (settings.text("rest.host.name"), settings.number::<u16>("rest.port")) {
         (None, None) => DEFAULT_LISTENER.to_owned(),
@@ -159,16 +159,16 @@ fn listeners(settings: &Values) -> Result<Vec<Address>, ConnectError> {
     Ok(vec![Address { is_secure: false, authority: address }])
 }
 
-fn addresses(key: &str, given: &[String]) -> Result<Vec<Address>, ConnectError> {
+fn addresses(key: &str, configured: &[String]) -> Result<Vec<Address>, ConnectError> {
     let address = |listener: &String| {
         let known = Address::parse(listener).filter(|_| listener.contains("://"));
         known.ok_or_else(|| {
             ConnectError::config(format!(
-                "Invalid value {given:?} for configuration {key}: Invalid scheme for listener {listener}"
+                "Invalid value {configured:?} for configuration {key}: Invalid scheme for listener {listener}"
             ))
         })
     };
-    given.iter().map(address).collect()
+    configured.iter().map(address).collect()
 }
 
 #[cfg(test)]
@@ -181,7 +181,7 @@ mod tests {
     use ottla_settings::review;
 
     use super::*;
-    use crate::rest::{Handler, Reply, RestServer};
+    use crate::rest::{Handler, RestResponse, RestServer};
     use crate::settings::Mode;
     use crate::worker_keys;
 
@@ -192,7 +192,7 @@ mod tests {
         let properties: Properties = pairs.collect();
         let keys = || worker_keys::all(Mode::Standalone);
         let reviewed = review(&properties, keys());
-        reviewed.map_err(|mistakes| ConnectError::config(mistakes[0].to_string()))?;
+        reviewed.map_err(|errors| ConnectError::config(errors[0].to_string()))?;
         RestConfig::read(&Values::read(&properties, keys()), &properties)
     }
 
@@ -201,7 +201,7 @@ mod tests {
     }
 
     #[test]
-    fn listeners_are_loopback_unless_the_file_says_otherwise() {
+    fn listeners_default_to_loopback() {
         for (pairs, addresses) in [
             (vec![], vec!["http://127.0.0.1:8083"]),
             (
@@ -235,7 +235,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn workers_show_each_other_their_certificates() {
+    async fn workers_use_mutual_tls() {
         let keys = format!("{FIXTURES}/keystore.p12");
         let trusted = format!("{FIXTURES}/truststore.p12");
         let config = read(&[
@@ -247,12 +247,12 @@ mod tests {
             ("ssl.truststore.password", "secret"),
         ])
         .expect("valid");
-        let handler: Handler = Arc::new(|_| Box::pin(async { Reply::ok(Json::Null) }));
+        let handler: Handler = Arc::new(|_| Box::pin(async { RestResponse::ok(Json::Null) }));
         let server = RestServer::start(&config, handler).await.expect("a free port");
         let url = format!("{}://{}/connectors", server.protocol, server.address);
         let request = Request::get(url).body(Bytes::new()).expect("valid");
-        let answer = config.client.exchange(request, Duration::from_secs(10)).await;
-        assert_eq!(answer.expect("a response").status(), 200);
+        let response = config.client.exchange(request, Duration::from_secs(10)).await;
+        assert_eq!(response.expect("a response").status(), 200);
     }
 
     #[test]

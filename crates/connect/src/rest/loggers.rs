@@ -7,8 +7,8 @@ use bytes::Bytes;
 use ottla_connect_api::json::Json;
 use parking_lot::Mutex;
 
-use super::Reply;
-use crate::herder::{Answer, Refusal};
+use super::RestResponse;
+use crate::herder::{RestResult, RestError};
 use crate::json_syntax;
 
 const LEVELS: [&str; 7] = ["FATAL", "ERROR", "WARN", "INFO", "DEBUG", "TRACE", "OFF"];
@@ -45,32 +45,32 @@ impl Loggers {
     }
 
     /// Lists all loggers.
-    pub fn list(&self) -> Reply {
+    pub fn list(&self) -> RestResponse {
         let all = self.levels.all();
-        Reply::ok(Json::object(all.iter().map(|(name, level)| (name, self.logger(name, level)))))
+        RestResponse::ok(Json::object(all.iter().map(|(name, level)| (name, self.logger(name, level)))))
     }
 
     /// Returns the effective level of one logger.
-    pub fn get(&self, name: &str) -> Answer<Reply> {
+    pub fn get(&self, name: &str) -> RestResult<RestResponse> {
         let name = canonical(name);
         let all = self.levels.all();
         let known = all.iter().filter(|(known, _)| name.starts_with(known.as_str()));
         let level = known.max_by_key(|(known, _)| known.len()).or_else(|| all.get_key_value(ROOT));
         match level.filter(|_| self.levels.exists(name)) {
-            Some((_, level)) => Ok(Reply::ok(self.logger(name, level))),
-            None => Err(Refusal::not_found(format!("Logger {name} not found."))),
+            Some((_, level)) => Ok(RestResponse::ok(self.logger(name, level))),
+            None => Err(RestError::not_found(format!("Logger {name} not found."))),
         }
     }
 
     /// Parses the level in a request body.
-    pub fn level(body: &Bytes) -> Answer<String> {
-        let json = json_syntax::parse(body, Json::parse).map_err(Refusal::internal)?;
+    pub fn level(body: &Bytes) -> RestResult<String> {
+        let json = json_syntax::parse(body, Json::parse).map_err(RestError::internal)?;
         let level = match json.get("level") {
             Some(Json::String(level)) => level.clone(),
             // As in Java, a non-string value is coerced to a string.
             Some(other) if *other != Json::Null => other.to_string(),
             _ => {
-                return Err(Refusal::bad_request(
+                return Err(RestError::bad_request(
                     "Desired 'level' parameter was not specified in request.",
                 ));
             }
@@ -78,7 +78,7 @@ impl Loggers {
         let known = LEVELS.into_iter().find(|known| known.eq_ignore_ascii_case(&level));
         known
             .map(str::to_owned)
-            .ok_or_else(|| Refusal::not_found(format!("invalid log level '{level}'.")))
+            .ok_or_else(|| RestError::not_found(format!("invalid log level '{level}'.")))
     }
 
     /// Sets a level and returns the loggers that it has changed.

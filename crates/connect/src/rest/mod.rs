@@ -13,7 +13,7 @@ mod loggers;
 mod routes;
 mod server;
 
-pub use config::{RestConfig, is_of_listener};
+pub use config::{RestConfig, is_listener_setting};
 pub use loggers::{LogLevels, Loggers};
 pub use routes::Api;
 pub use server::{Handler, RestServer};
@@ -23,7 +23,7 @@ use bytes::Bytes;
 use ottla_connect_api::json::Json;
 
 use crate::group::Signature;
-use crate::herder::Refusal;
+use crate::herder::RestError;
 
 /// A parsed HTTP request.
 pub struct Request {
@@ -59,7 +59,7 @@ impl Request {
 
 /// A response.
 #[derive(Debug, Default)]
-pub struct Reply {
+pub struct RestResponse {
     pub status: u16,
     pub location: Option<String>,
     pub body: Option<Json>,
@@ -67,21 +67,21 @@ pub struct Reply {
     pub text: Option<String>,
 }
 
-impl Reply {
+impl RestResponse {
     /// Creates a 200 response with a JSON body.
-    pub fn ok(body: Json) -> Reply {
-        Reply { status: 200, body: Some(body), ..Reply::default() }
+    pub fn ok(body: Json) -> RestResponse {
+        RestResponse { status: 200, body: Some(body), ..RestResponse::default() }
     }
 
     /// Creates the health response for a worker that is still starting.
-    pub fn starting() -> Reply {
+    pub fn starting() -> RestResponse {
         let body = health("starting", "Worker is still starting up.");
-        Reply { status: 503, ..Reply::ok(body) }
+        RestResponse { status: 503, ..RestResponse::ok(body) }
     }
 
     /// Creates a response with no body.
-    pub fn empty(status: u16) -> Reply {
-        Reply { status, ..Reply::default() }
+    pub fn empty(status: u16) -> RestResponse {
+        RestResponse { status, ..RestResponse::default() }
     }
 }
 
@@ -90,12 +90,12 @@ fn health(status: &str, message: &str) -> Json {
     Json::object([("status", Json::from(status)), ("message", message.into())])
 }
 
-impl From<Refusal> for Reply {
-    fn from(refusal: Refusal) -> Reply {
+impl From<RestError> for RestResponse {
+    fn from(error: RestError) -> RestResponse {
         let body = Json::object([
-            ("error_code", Json::Integer(i64::from(refusal.status))),
-            ("message", refusal.message.into()),
+            ("error_code", Json::Integer(i64::from(error.status))),
+            ("message", error.message.into()),
         ]);
-        Reply { status: refusal.status, body: Some(body), ..Reply::default() }
+        RestResponse { status: error.status, body: Some(body), ..RestResponse::default() }
     }
 }

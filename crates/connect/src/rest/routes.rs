@@ -9,15 +9,15 @@ use ottla_http_client::HttpClient;
 use percent_encoding::{AsciiSet, CONTROLS, utf8_percent_encode};
 
 use super::loggers::Loggers;
-use super::{Reply, Request, bodies, health};
+use super::{RestResponse, Request, bodies, health};
 use crate::group::{Membership, check_signature, forward};
-use crate::herder::{Answer, Herder, Refusal, Written};
+use crate::herder::{RestResult, Herder, RestError, PutResult};
 use crate::plugins::VERSION;
 use crate::store::{RestartRequest, TargetState, TaskId};
 use crate::validation;
 
 /// Characters that must be percent-encoded in a `Location` URL.
-const IN_LINKS: &AsciiSet = &CONTROLS
+const LOCATION_ENCODE_SET: &AsciiSet = &CONTROLS
     .add(b' ')
     .add(b'"')
     .add(b'#')
@@ -70,21 +70,21 @@ pub struct Api {
 
 impl Api {
     /// Handles a request.
-    pub async fn answer(&self, request: &Request) -> Reply {
+    pub async fn handle(&self, request: &Request) -> RestResponse {
         let mismatch = self.membership.as_ref().and_then(|membership| membership.mismatch());
-        let answer = match (self.worker_for(request).await, mismatch) {
+        let response = match (self.worker_for(request).await, mismatch) {
             (None, _) => self.route(request).await,
-            (Some(_), Some(mismatch)) => Err(Refusal::internal(mismatch)),
+            (Some(_), Some(mismatch)) => Err(RestError::internal(mismatch)),
             (Some(url), None) => match request.parameters("forward").first().map(String::as_str) {
                 None => forward(self.client(), &url, request, true).await,
                 Some("true") => forward(self.client(), &url, request, false).await,
-                Some(_) => Err(Refusal::new(
+                Some(_) => Err(RestError::new(
                     409,
                     "Cannot complete request because of a conflicting operation (e.g. worker rebalance)",
                 )),
             },
         };
-        answer.unwrap_or_else(Reply::from)
+        response.unwrap_or_else(RestResponse::from)
     }
 
     fn client(&self) -> &HttpClient {
@@ -110,23 +110,23 @@ impl Api {
         (url != self.herder.context.url()).then_some(url)
     }
 
-    async fn route(&self, request: &Request) -> Answer<Reply> {
+    async fn route(&self, request: &Request) -> RestResult<RestResponse> {
         let path: Vec<&str> = request.path.iter().map(String::as_str).collect();
         let herder = &self.herder;
         let body = &request.body;
         let task = |name: &str, task: &str, missing: &str| match task.parse() {
             Ok(number) => Ok(TaskId::new(name, number)),
             // The route also matches negative task numbers.
-            Err(_) => Err(Refusal::not_found(format!("{missing} {name}-{task}"))),
+            Err(_) => Err(RestError::not_found(format!("{missing} {name}-{task}"))),
         };
         Ok(match (request.method.as_str(), path.as_slice()) {
             ("GET", []) => self.root().await?,
-            ("GET", ["health"]) => Reply::ok(health(
+            ("GET", ["health"]) => RestResponse::ok(health(
                 "healthy",
                 "Worker has completed startup and is ready to handle requests.",
             )),
             ("GET", ["metrics"]) => self.metrics(),
-            ("GET", ["connectors"]) => Reply::ok(herder.list(&request.parameters("expand"))),
+            ("GET", ["connectors"]) => RestResponse::ok(herder.list(&request.parameters("expand"))),
             ("POST", ["connectors"]) => {
                 let new = bodies::new_connector(body)?;
                 created(
@@ -135,37 +135,37 @@ impl Api {
                     herder.put(&new.name, new.config, new.target, false).await?,
                 )
             }
-            ("GET", ["connectors", name]) => Reply::ok(herder.info(name)?),
+            ("GET", ["connectors", name]) => RestResponse::ok(herder.info(name)?),
             ("DELETE", ["connectors", name]) => {
                 herder.delete(name).await?;
-                Reply::empty(204)
+                RestResponse::empty(204)
             }
-            ("GET", ["connectors", name, "config"]) => Reply::ok(herder.config(name)?),
+            ("GET", ["connectors", name, "config"]) => RestResponse::ok(herder.config(name)?),
             ("PUT", ["connectors", name, "config"]) => {
                 created(request, name, herder.put(name, bodies::config(body)?, None, true).await?)
             }
             ("PATCH", ["connectors", name, "config"]) => {
                 created(request, name, herder.patch(name, bodies::config(body)?).await?)
             }
-            ("GET", ["connectors", name, "status"]) => Reply::ok(herder.status(name)?),
-            ("GET", ["connectors", name, "tasks"]) => Reply::ok(herder.tasks(name)?),
+            ("GET", ["connectors", name, "status"]) => RestResponse::ok(herder.status(name)?),
+            ("GET", ["connectors", name, "tasks"]) => RestResponse::ok(herder.tasks(name)?),
             ("POST", ["connectors", name, "tasks"]) => {
                 let tasks = bodies::tasks(body)?;
                 self.check_worker(request, "externally setting task configurations")?;
                 herder.put_tasks(name, tasks).await?;
-                Reply::empty(204)
+                RestResponse::empty(204)
             }
             ("PUT", ["connectors", name, "fence"]) => {
                 self.check_worker(request, "exactly-once source connectors")?;
                 herder.fence(name).await?;
-                Reply::empty(204)
+                RestResponse::empty(204)
             }
             ("GET", ["connectors", name, "tasks", number, "status"]) => {
-                Reply::ok(herder.task_status(&task(name, number, "No status found for task")?)?)
+                RestResponse::ok(herder.task_status(&task(name, number, "No status found for task")?)?)
             }
             ("POST", ["connectors", name, "tasks", number, "restart"]) => {
                 herder.restart_task(&task(name, number, "Unknown task:")?).await?;
-                Reply::empty(204)
+                RestResponse::empty(204)
             }
             ("POST", ["connectors", name, "restart"]) => {
                 let restart = RestartRequest {
@@ -174,8 +174,8 @@ impl Api {
                     only_failed: request.flag("onlyFailed"),
                 };
                 match herder.restart(restart).await? {
-                    Some(status) => Reply { status: 202, ..Reply::ok(status) },
-                    None => Reply::empty(204),
+                    Some(status) => RestResponse { status: 202, ..RestResponse::ok(status) },
+                    None => RestResponse::empty(204),
                 }
             }
             ("PUT", ["connectors", name, state @ ("pause" | "resume" | "stop")]) => {
@@ -185,11 +185,11 @@ impl Api {
                     _ => (TargetState::Stopped, 204),
                 };
                 herder.set_target(name, target).await?;
-                Reply::empty(status)
+                RestResponse::empty(status)
             }
             ("GET", ["connectors", name, "topics"]) => {
                 self.check_tracking("topic.tracking.enable", "Topic tracking is disabled.")?;
-                Reply::ok(herder.topics(name))
+                RestResponse::ok(herder.topics(name))
             }
             ("PUT", ["connectors", name, "topics", "reset"]) => {
                 self.check_tracking("topic.tracking.enable", "Topic tracking is disabled.")?;
@@ -198,20 +198,20 @@ impl Api {
                     "Topic tracking reset is disabled.",
                 )?;
                 herder.context.statuses.reset_topics(name);
-                Reply::empty(202)
+                RestResponse::empty(202)
             }
-            ("GET", ["connectors", name, "offsets"]) => Reply::ok(herder.offsets(name).await?),
+            ("GET", ["connectors", name, "offsets"]) => RestResponse::ok(herder.offsets(name).await?),
             ("PATCH", ["connectors", name, "offsets"]) => {
-                Reply::ok(herder.alter_offsets(name, Some(bodies::offsets(body)?)).await?)
+                RestResponse::ok(herder.alter_offsets(name, Some(bodies::offsets(body)?)).await?)
             }
             ("DELETE", ["connectors", name, "offsets"]) => {
-                Reply::ok(herder.alter_offsets(name, None).await?)
+                RestResponse::ok(herder.alter_offsets(name, None).await?)
             }
             ("GET", ["connector-plugins"]) => {
                 let connectors_only = request.parameters("connectorsOnly");
                 let with_all =
                     connectors_only.first().is_some_and(|only| !only.eq_ignore_ascii_case("true"));
-                Reply::ok(herder.context.plugins.list(with_all))
+                RestResponse::ok(herder.context.plugins.list(with_all))
             }
             ("GET", ["connector-plugins", plugin, "config"]) => self.definition(plugin, request)?,
             ("PUT", ["connector-plugins", plugin, "config", "validate"]) => {
@@ -220,30 +220,30 @@ impl Api {
             ("GET", ["admin", "loggers"]) => self.loggers.list(),
             ("GET", ["admin", "loggers", logger]) => self.loggers.get(logger)?,
             ("PUT", ["admin", "loggers", logger]) => self.set_logger(logger, request).await?,
-            _ => return Err(Refusal::not_found("HTTP 404 Not Found")),
+            _ => return Err(RestError::not_found("HTTP 404 Not Found")),
         })
     }
 
     /// Returns the worker's metrics in the Prometheus text format. Kafka's worker has no such
     /// endpoint.
-    fn metrics(&self) -> Reply {
+    fn metrics(&self) -> RestResponse {
         let panics = self.herder.context.task_panics.load(Ordering::Relaxed);
         let text = format!(
             "# HELP ottla_panics_total Panics that ended one task and not the worker.\n\
              # TYPE ottla_panics_total counter\n\
              ottla_panics_total{{scope=\"connector\"}} {panics}\n"
         );
-        Reply { status: 200, text: Some(text), ..Reply::default() }
+        RestResponse { status: 200, text: Some(text), ..RestResponse::default() }
     }
 
-    async fn root(&self) -> Answer<Reply> {
+    async fn root(&self) -> RestResult<RestResponse> {
         let cluster = self
             .herder
             .admin()
             .describe_cluster(DescribeClusterOptions::default())
             .await
-            .map_err(|error| Refusal::internal(error.to_string()))?;
-        Ok(Reply::ok(Json::object([
+            .map_err(|error| RestError::internal(error.to_string()))?;
+        Ok(RestResponse::ok(Json::object([
             ("version", Json::from(VERSION)),
             ("commit", env!("CARGO_PKG_VERSION").into()),
             ("kafka_cluster_id", cluster.cluster_id.into()),
@@ -251,10 +251,10 @@ impl Api {
     }
 
     /// Verifies that a request comes from another worker.
-    fn check_worker(&self, request: &Request, what: &str) -> Answer<()> {
+    fn check_worker(&self, request: &Request, what: &str) -> RestResult<()> {
         let Some(cluster) = &self.herder.context.config.cluster else {
             let message = format!("Kafka Connect in standalone mode does not support {what}.");
-            return Err(Refusal::internal(message));
+            return Err(RestError::internal(message));
         };
         // Older protocols do not sign requests.
         if cluster.protocol != "sessioned" {
@@ -264,37 +264,37 @@ impl Api {
         check_signature(configs.session_key(), request.signature.as_ref(), &request.body)
     }
 
-    fn check_tracking(&self, key: &str, message: &str) -> Answer<()> {
+    fn check_tracking(&self, key: &str, message: &str) -> RestResult<()> {
         let value = self.herder.context.config.properties.get(key);
         if value.is_some_and(|value| value.trim().eq_ignore_ascii_case("false")) {
-            Err(Refusal::new(403, message))
+            Err(RestError::new(403, message))
         } else {
             Ok(())
         }
     }
 
-    fn definition(&self, plugin: &str, request: &Request) -> Answer<Reply> {
+    fn definition(&self, plugin: &str, request: &Request) -> RestResult<RestResponse> {
         if let Some(connector) = self.herder.context.plugins.find(plugin) {
             let version = request.parameters("version").into_iter().next().unwrap_or_default();
-            if let Some(refusal) = validation::version_refusal(connector, &version) {
-                return Err(Refusal::bad_request(refusal));
+            if let Some(error) = validation::version_error(connector, &version) {
+                return Err(RestError::bad_request(error));
             }
-            return Ok(Reply::ok(validation::definitions(&validation::definition(connector))));
+            return Ok(RestResponse::ok(validation::definitions(&validation::definition(connector))));
         }
         match validation::definition_of_step(&self.herder.context.plugins, plugin) {
-            Some(keys) => Ok(Reply::ok(validation::definitions(&keys))),
-            None => Err(Refusal::not_found(format!("Unknown plugin {plugin}."))),
+            Some(keys) => Ok(RestResponse::ok(validation::definitions(&keys))),
+            None => Err(RestError::not_found(format!("Unknown plugin {plugin}."))),
         }
     }
 
-    fn validate(&self, plugin: &str, request: &Request) -> Answer<Reply> {
+    fn validate(&self, plugin: &str, request: &Request) -> RestResult<RestResponse> {
         const CLASS: &str = "org.apache.kafka.connect.runtime.rest.errors.BadRequestException";
-        let given = bodies::config(&request.body)?;
+        let submitted = bodies::config(&request.body)?;
         let normal = |name: &str| match name.strip_suffix("Connector") {
             Some(short) if !short.is_empty() => short.to_owned(),
             _ => name.to_owned(),
         };
-        let included = given
+        let included = submitted
             .iter()
             .rev()
             .find(|(key, _)| key == "connector.class")
@@ -302,27 +302,27 @@ impl Api {
         if let Some(included) =
             included.filter(|included| !normal(included).ends_with(&normal(plugin)))
         {
-            return Err(Refusal::bad_request(format!(
+            return Err(RestError::bad_request(format!(
                 "Included connector type {included} does not match request type {plugin}"
             )));
         }
-        let validation = self.herder.validate(&given);
+        let validation = self.herder.validate(&submitted);
         // Kafka prefixes this message with its exception class, or with two classes for an unknown
         // connector.
-        let wrapped = |refusal: Refusal| {
-            let classes = match (refusal.status, included) {
+        let wrapped = |error: RestError| {
+            let classes = match (error.status, included) {
                 (500, _) => "org.apache.kafka.common.config.ConfigException: ".to_owned(),
                 (_, None) => format!("{CLASS}: "),
                 (_, Some(_)) => {
                     format!("{CLASS}: org.apache.kafka.connect.errors.ConnectException: ")
                 }
             };
-            Refusal::internal(format!("{classes}{}", refusal.message))
+            RestError::internal(format!("{classes}{}", error.message))
         };
-        Ok(Reply::ok(validation.map_err(wrapped)?.to_json()))
+        Ok(RestResponse::ok(validation.map_err(wrapped)?.to_json()))
     }
 
-    async fn set_logger(&self, logger: &str, request: &Request) -> Answer<Reply> {
+    async fn set_logger(&self, logger: &str, request: &Request) -> RestResult<RestResponse> {
         let level = Loggers::level(&request.body)?;
         let is_for_all =
             request.parameters("scope").iter().any(|scope| scope.eq_ignore_ascii_case("cluster"));
@@ -330,21 +330,21 @@ impl Api {
             if !self.herder.set_cluster_logger(logger, &level).await? {
                 self.loggers.set(logger, &level);
             }
-            return Ok(Reply::empty(204));
+            return Ok(RestResponse::empty(204));
         }
         let changed = self.loggers.set(logger, &level);
-        Ok(Reply::ok(Json::Array(changed.into_iter().map(Json::from).collect())))
+        Ok(RestResponse::ok(Json::Array(changed.into_iter().map(Json::from).collect())))
     }
 }
 
-fn created(request: &Request, name: &str, written: Written) -> Reply {
-    let reply = Reply::ok(written.info);
+fn created(request: &Request, name: &str, written: PutResult) -> RestResponse {
+    let response = RestResponse::ok(written.info);
     if !written.is_new {
-        return reply;
+        return response;
     }
     let protocol = request.protocol;
     let host = &request.host;
     let location =
-        format!("{protocol}://{host}/connectors/{}", utf8_percent_encode(name, IN_LINKS));
-    Reply { status: 201, location: Some(location), ..reply }
+        format!("{protocol}://{host}/connectors/{}", utf8_percent_encode(name, LOCATION_ENCODE_SET));
+    RestResponse { status: 201, location: Some(location), ..response }
 }

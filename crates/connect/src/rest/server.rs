@@ -12,13 +12,13 @@ use axum::response::Response;
 use ottla_connect_api::ConnectError;
 use ottla_connect_api::data::java_text::sort_as_hash_map;
 use ottla_http_server::{
-    Address, Foreign, HttpConfig, HttpListener, HttpServer, Pages, parameters, read_json,
+    Address, CrossSite, HttpConfig, HttpListener, HttpServer, OriginPolicy, parameters, read_json,
 };
 use percent_encoding::percent_decode_str;
 
-use super::{Reply, Request, RestConfig, routes};
+use super::{RestResponse, Request, RestConfig, routes};
 use crate::group::{SIGNATURE_HEADERS, Signature};
-use crate::herder::Refusal;
+use crate::herder::RestError;
 
 /// The maximum request body size, which is ample for a handwritten configuration.
 const BODY_BYTES_MAX: usize = 4 * 1024 * 1024;
@@ -26,7 +26,7 @@ const JSON: &str = "application/json";
 
 /// Handles a request.
 pub type Handler =
-    Arc<dyn Fn(Request) -> Pin<Box<dyn Future<Output = Reply> + Send>> + Send + Sync>;
+    Arc<dyn Fn(Request) -> Pin<Box<dyn Future<Output = RestResponse> + Send>> + Send + Sync>;
 
 /// How long shutdown waits for in-flight requests. Without a limit, idle keep-alive connections
 /// would block it.
@@ -36,7 +36,7 @@ const UNAUTHORIZED: &str = "User cannot access the resource.";
 
 /// The endpoints that a listener serves.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Part {
+enum EndpointSet {
     All,
     /// Everything except the logger endpoints, which have a separate listener or are disabled.
     WithoutAdmin,
@@ -45,16 +45,16 @@ enum Part {
     Internal,
 }
 
-impl Part {
+impl EndpointSet {
     /// Returns the methods that the listener accepts for a path.
     fn methods(self, path: &[&str]) -> &'static [&'static str] {
         let is_admin = path.first() == Some(&"admin");
         match (self, path) {
-            (Part::Internal, [_, _, route @ ..]) if routes::is_internal("POST", route) => &["POST"],
-            (Part::Internal, [_, _, route @ ..]) if routes::is_internal("PUT", route) => &["PUT"],
-            (Part::Internal, _) => &[],
-            (Part::WithoutAdmin, _) if is_admin => &[],
-            (Part::Admin, _) if !is_admin => &[],
+            (EndpointSet::Internal, [_, _, route @ ..]) if routes::is_internal("POST", route) => &["POST"],
+            (EndpointSet::Internal, [_, _, route @ ..]) if routes::is_internal("PUT", route) => &["PUT"],
+            (EndpointSet::Internal, _) => &[],
+            (EndpointSet::WithoutAdmin, _) if is_admin => &[],
+            (EndpointSet::Admin, _) if !is_admin => &[],
             _ => routes::methods(path),
         }
     }
@@ -79,9 +79,9 @@ impl RestServer {
         let admin =
             bind(config.admin_listeners.as_deref().unwrap_or_default(), &config.admin_http).await?;
         let (protocol, address) = config.advertised(&public);
-        let part = if config.admin_listeners.is_some() { Part::WithoutAdmin } else { Part::All };
+        let part = if config.admin_listeners.is_some() { EndpointSet::WithoutAdmin } else { EndpointSet::All };
         let public = public.into_iter().map(|listener| (listener, &config.http, part));
-        let admin = admin.into_iter().map(|listener| (listener, &config.admin_http, Part::Admin));
+        let admin = admin.into_iter().map(|listener| (listener, &config.admin_http, EndpointSet::Admin));
         let serve = |(listener, http, part)| serve(listener, http, part, Arc::clone(&handler));
         Ok(RestServer { protocol, address, servers: public.chain(admin).map(serve).collect() })
     }
@@ -96,7 +96,7 @@ impl RestServer {
     ) -> Result<RestServer, ConnectError> {
         let listeners = bind(&config.listeners, &config.http).await?;
         let (protocol, address) = config.advertised(&listeners);
-        let serve = |listener| serve(listener, &config.http, Part::Internal, Arc::clone(&handler));
+        let serve = |listener| serve(listener, &config.http, EndpointSet::Internal, Arc::clone(&handler));
         Ok(RestServer { protocol, address, servers: listeners.into_iter().map(serve).collect() })
     }
 
@@ -122,35 +122,35 @@ async fn bind(addresses: &[Address], http: &HttpConfig) -> Result<Vec<HttpListen
     Ok(listeners)
 }
 
-fn serve(listener: HttpListener, http: &HttpConfig, part: Part, handler: Handler) -> HttpServer {
-    let gate = http.gate(&listener, Pages::OfThisServer);
+fn serve(listener: HttpListener, http: &HttpConfig, part: EndpointSet, handler: Handler) -> HttpServer {
+    let gate = http.gate(&listener, OriginPolicy::SameOrigin);
     let protocol = if listener.is_secure() { "https" } else { "http" };
     let http = Arc::new(http.clone());
-    let answer = move |request: axum::extract::Request| {
+    let service = move |request: axum::extract::Request| {
         let gate = gate.clone();
         let http = Arc::clone(&http);
         let handler = Arc::clone(&handler);
         let respond = move |request| respond(request, part, protocol, http, handler);
-        async move { gate.pass(request, refused, respond).await }
+        async move { gate.handle(request, forbidden, respond).await }
     };
-    HttpServer::start(listener, move || Router::new().fallback(answer))
+    HttpServer::start(listener, move || Router::new().fallback(service))
 }
 
 /// Rejects a request that may have been sent by a cross-origin web page.
-fn refused(foreign: Foreign<'_>) -> Response {
+fn forbidden(foreign: CrossSite<'_>) -> Response {
     let reason = match foreign {
-        Foreign::Unnamed => "the request has no Host header".to_owned(),
-        Foreign::Host(host) => {
+        CrossSite::MissingHost => "the request has no Host header".to_owned(),
+        CrossSite::Host(host) => {
             format!("Host {host} is not a name of this machine's loopback interface")
         }
-        Foreign::Origin(origin) => format!("requests from web pages of {origin} are refused"),
+        CrossSite::Origin(origin) => format!("requests from web pages of {origin} are refused"),
     };
-    to_response(Refusal::new(403, reason).into(), true)
+    to_response(RestError::new(403, reason).into(), true)
 }
 
 async fn respond(
     request: axum::extract::Request,
-    part: Part,
+    part: EndpointSet,
     protocol: &'static str,
     http: Arc<HttpConfig>,
     handler: Handler,
@@ -158,8 +158,8 @@ async fn respond(
     let (parts, body) = request.into_parts();
     let text =
         |name: header::HeaderName| parts.headers.get(name).and_then(|value| value.to_str().ok());
-    let Some(path) = path_of(parts.uri.path()) else {
-        return to_response(Refusal::bad_request("HTTP 400 Bad Request").into(), false);
+    let Some(path) = decode_path(parts.uri.path()) else {
+        return to_response(RestError::bad_request("HTTP 400 Bad Request").into(), false);
     };
     let names: Vec<&str> = path.iter().map(String::as_str).collect();
     let methods = part.methods(&names);
@@ -170,7 +170,7 @@ async fn respond(
     let router_error = |status: u16| {
         let reason = StatusCode::from_u16(status).ok().and_then(|status| status.canonical_reason());
         let message = format!("HTTP {status} {}", reason.unwrap_or_default());
-        to_response(Refusal::new(status, message).into(), status == 404 && is_task)
+        to_response(RestError::new(status, message).into(), status == 404 && is_task)
     };
     if methods.is_empty() {
         return router_error(404);
@@ -179,8 +179,8 @@ async fn respond(
     if method == "OPTIONS" {
         return if is_allowed() { options(methods) } else { unauthorized("text/plain") };
     }
-    let wanted = if method == "HEAD" { "GET" } else { method };
-    if !methods.contains(&wanted) {
+    let effective_method = if method == "HEAD" { "GET" } else { method };
+    if !methods.contains(&effective_method) {
         return router_error(405);
     }
     if !accepts_json(&parts.headers) {
@@ -193,27 +193,27 @@ async fn respond(
         Ok(body) => body,
         Err(error) => return router_error(error.status().as_u16()),
     };
-    let takes_body = matches!(wanted, "POST" | "PUT" | "PATCH");
+    let takes_body = matches!(effective_method, "POST" | "PUT" | "PATCH");
     if takes_body && !body.is_empty() && !is_json(text(header::CONTENT_TYPE)) {
         return router_error(415);
     }
     // HTTP/2 carries the host in the URI.
     let host = text(header::HOST).or(parts.uri.authority().map(|authority| authority.as_str()));
     let request = Request {
-        method: wanted.to_owned(),
+        method: effective_method.to_owned(),
         target: parts.uri.path_and_query().map_or("/", |target| target.as_str()).to_owned(),
         path,
         query: parameters(parts.uri.query().unwrap_or_default()),
         protocol,
         host: host.unwrap_or_default().to_owned(),
         authorization: parts.headers.get(header::AUTHORIZATION).cloned(),
-        signature: signature_of(&parts.headers),
+        signature: parse_signature(&parts.headers),
         body,
     };
     // A client disconnect must not cancel a change halfway through.
-    let answered = tokio::spawn(handler(request)).await;
-    let reply = answered.unwrap_or_else(|error| Refusal::internal(error.to_string()).into());
-    to_response(reply, true)
+    let result = tokio::spawn(handler(request)).await;
+    let response = result.unwrap_or_else(|error| RestError::internal(error.to_string()).into());
+    to_response(response, true)
 }
 
 /// Builds Kafka's 401 response, whose body is plain text regardless of the content type.
@@ -229,22 +229,22 @@ fn options(methods: &[&str]) -> Response {
     let head = methods.contains(&"GET").then_some("HEAD");
     let mut methods: Vec<&str> = methods.iter().copied().chain(head).chain(["OPTIONS"]).collect();
     sort_as_hash_map(&mut methods, |method| method);
-    let reply = Reply { status: 200, text: Some(methods.join(", ")), ..Reply::default() };
-    let mut response = to_response(reply, true);
+    let rest_response = RestResponse { status: 200, text: Some(methods.join(", ")), ..RestResponse::default() };
+    let mut response = to_response(rest_response, true);
     if let Ok(allowed) = HeaderValue::from_str(&methods.join(",")) {
         response.headers_mut().insert(header::ALLOW, allowed);
     }
     response
 }
 
-fn signature_of(headers: &HeaderMap) -> Option<Signature> {
+fn parse_signature(headers: &HeaderMap) -> Option<Signature> {
     let text = |name: &str| Some(headers.get(name)?.to_str().ok()?.to_owned());
     let [algorithm, value] = SIGNATURE_HEADERS.map(text);
     Some(Signature { algorithm: algorithm?, value: value? })
 }
 
 /// Decodes the segments of a path. Returns `None` if the path is malformed or ambiguous.
-fn path_of(path: &str) -> Option<Vec<String>> {
+fn decode_path(path: &str) -> Option<Vec<String>> {
     let path = path.strip_prefix('/')?;
     if path.is_empty() {
         return Some(Vec::new());
@@ -286,20 +286,20 @@ fn accepts_json(headers: &HeaderMap) -> bool {
 }
 
 /// Builds the HTTP response. As in Kafka, routing errors have no content type.
-fn to_response(reply: Reply, is_typed: bool) -> Response {
-    let (text, kind) = match (reply.body, reply.text) {
+fn to_response(rest_response: RestResponse, is_typed: bool) -> Response {
+    let (text, kind) = match (rest_response.body, rest_response.text) {
         (Some(json), _) => (json.to_string(), JSON),
         (None, Some(text)) => (text, "text/plain"),
         (None, None) => (String::new(), ""),
     };
     let mut response = Response::new(Body::from(text));
     *response.status_mut() =
-        StatusCode::from_u16(reply.status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
+        StatusCode::from_u16(rest_response.status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
     if is_typed && !kind.is_empty() {
         response.headers_mut().insert(header::CONTENT_TYPE, HeaderValue::from_static(kind));
     }
     if let Some(location) =
-        reply.location.and_then(|location| HeaderValue::from_str(&location).ok())
+        rest_response.location.and_then(|location| HeaderValue::from_str(&location).ok())
     {
         response.headers_mut().insert(header::LOCATION, location);
     }
@@ -311,8 +311,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn ambiguous_paths_are_refused() {
-        let parts = |path: &str| path_of(path).map(|parts| parts.join("|"));
+    fn ambiguous_paths_are_rejected() {
+        let parts = |path: &str| decode_path(path).map(|parts| parts.join("|"));
         for (path, expected) in [
             ("/", Some("")),
             ("/connectors/", Some("connectors")),

@@ -11,10 +11,10 @@ use futures_util::FutureExt as _;
 use ottla_client::producer::Delivery;
 use ottla_client::{Error, RecordMetadata, TopicPartition};
 use ottla_connect_api::json::Json;
-use ottla_connect_api::{ConnectError, RecordPlace, SourceTask};
+use ottla_connect_api::{ConnectError, RecordPosition, SourceTask};
 use tokio::time::timeout;
 
-use super::source::refused;
+use super::source::handle_send_error;
 use crate::store::{ConnectorOffsets, OffsetPair, TaskId};
 
 /// The maximum number of unacknowledged records. More would use memory without improving
@@ -29,10 +29,10 @@ pub struct InFlight {
 }
 
 /// The result of sending a record; `None` if it was dropped before being sent.
-pub type Outcome = Option<Result<RecordMetadata, Error>>;
+pub type SendResult = Option<Result<RecordMetadata, Error>>;
 
 /// Tracks in-flight records in source order, and the offsets that are ready to commit.
-pub struct Acknowledged {
+pub struct SubmittedRecords {
     id: TaskId,
     tolerates_all: bool,
     in_flight: VecDeque<InFlight>,
@@ -40,7 +40,7 @@ pub struct Acknowledged {
     offsets: Vec<OffsetPair>,
 }
 
-impl Acknowledged {
+impl SubmittedRecords {
     /// Creates a tracker with no records in flight.
     pub fn new(id: TaskId, tolerates_all: bool) -> Self {
         Self { id, tolerates_all, in_flight: VecDeque::new(), offsets: Vec::new() }
@@ -52,7 +52,7 @@ impl Acknowledged {
     }
 
     /// Waits for the result of the oldest in-flight record. Cancel-safe.
-    pub async fn first_outcome(&mut self) -> Outcome {
+    pub async fn oldest_result(&mut self) -> SendResult {
         match self.in_flight.front_mut() {
             Some(InFlight { delivery: Some(delivery), .. }) => Some(delivery.await),
             Some(_) => None,
@@ -64,15 +64,15 @@ impl Acknowledged {
     ///
     /// # Errors
     /// Fails if the record could not be written and errors are not tolerated.
-    pub fn settle(
+    pub fn complete_oldest(
         &mut self,
-        outcome: Outcome,
+        result: SendResult,
         task: &mut dyn SourceTask,
     ) -> Result<(), ConnectError> {
-        let place = match outcome {
-            Some(Ok(written)) => Some(place(written)),
+        let position = match result {
+            Some(Ok(written)) => Some(record_position(written)),
             Some(Err(error)) => {
-                if let Err(failure) = refused(&self.id, self.tolerates_all, error) {
+                if let Err(failure) = handle_send_error(&self.id, self.tolerates_all, error) {
                     // The task ends. The finished delivery must not be polled again, and the offset of a later
                     // record must not be committed, because a restart would then skip this record.
                     self.in_flight.clear();
@@ -83,7 +83,7 @@ impl Acknowledged {
             None => None,
         };
         if let Some(done) = self.in_flight.pop_front() {
-            task.acknowledged(&done.partition, &done.offset, place.as_ref());
+            task.acknowledged(&done.partition, &done.offset, position.as_ref());
             set(&mut self.offsets, done.partition, done.offset);
         }
         Ok(())
@@ -98,7 +98,7 @@ impl Acknowledged {
         loop {
             let must_wait = self.in_flight.len() > IN_FLIGHT_MAX;
             let Some(first) = self.in_flight.front_mut() else { return Ok(()) };
-            let outcome = match &mut first.delivery {
+            let result = match &mut first.delivery {
                 None => None,
                 Some(delivery) if must_wait => Some(delivery.await),
                 Some(delivery) => match delivery.now_or_never() {
@@ -106,7 +106,7 @@ impl Acknowledged {
                     None => return Ok(()),
                 },
             };
-            self.settle(outcome, task)?;
+            self.complete_oldest(result, task)?;
         }
     }
 
@@ -122,7 +122,7 @@ impl Acknowledged {
     ) -> Result<(), ConnectError> {
         // The offsets before a rejected record are committed too.
         let settled = self.batch_sent(task).await;
-        let pairs = written_out(task, std::mem::take(&mut self.offsets));
+        let pairs = expand_offsets(task, std::mem::take(&mut self.offsets));
         if pairs.is_empty() {
             return settled;
         }
@@ -153,13 +153,13 @@ pub async fn notify_committed(
 }
 
 /// Returns the Kafka position of a written record.
-pub fn place(written: RecordMetadata) -> RecordPlace {
+pub fn record_position(written: RecordMetadata) -> RecordPosition {
     let TopicPartition { topic, partition } = written.partition;
-    RecordPlace { topic, partition, offset: written.offset }
+    RecordPosition { topic, partition, offset: written.offset }
 }
 
 /// Expands offsets into the form that is committed.
-pub fn written_out(task: &dyn SourceTask, offsets: Vec<OffsetPair>) -> Vec<OffsetPair> {
+pub fn expand_offsets(task: &dyn SourceTask, offsets: Vec<OffsetPair>) -> Vec<OffsetPair> {
     offsets.into_iter().map(|(partition, offset)| task.written_out(partition, offset)).collect()
 }
 

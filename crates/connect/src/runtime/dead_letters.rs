@@ -10,7 +10,7 @@ use ottla_client::{
 use ottla_connect_api::ConnectError;
 use ottla_connect_api::config::Properties;
 
-use super::errors::Failure;
+use super::errors::RecordFailure;
 use crate::client_settings;
 use crate::settings::WorkerConfig;
 use crate::store::TaskId;
@@ -20,14 +20,14 @@ const HEADER: &str = "__connect.errors.";
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Writes a task's failed records to the dead-letter queue.
-pub struct DeadLetters {
+pub struct DeadLetterQueue {
     producer: Producer,
     topic: String,
     task: TaskId,
     has_context: bool,
 }
 
-impl DeadLetters {
+impl DeadLetterQueue {
     /// Creates the topic if it does not exist. Returns `None` if no dead-letter queue is
     /// configured.
     ///
@@ -37,7 +37,7 @@ impl DeadLetters {
         worker: &WorkerConfig,
         config: &Properties,
         task: &TaskId,
-    ) -> Result<Option<DeadLetters>, ConnectError> {
+    ) -> Result<Option<DeadLetterQueue>, ConnectError> {
         const NAME: &str = "errors.deadletterqueue.topic.name";
         let Some(topic) = config.get(NAME).map(|name| name.trim()).filter(|name| !name.is_empty())
         else {
@@ -64,10 +64,10 @@ impl DeadLetters {
         let known = admin.list_topics(false).await.map_err(|error| failed(&error))?;
         if !known.iter().any(|known| known.name == topic) {
             let created = admin.create_topics(&[new], CreateTopicsOptions::default()).await;
-            for (_, outcome) in created.map_err(|error| failed(&error))? {
-                match outcome {
-                    Err(refusal) if refusal.code != ErrorCode::TopicAlreadyExists => {
-                        return Err(failed(&refusal));
+            for (_, result) in created.map_err(|error| failed(&error))? {
+                match result {
+                    Err(error) if error.code != ErrorCode::TopicAlreadyExists => {
+                        return Err(failed(&error));
                     }
                     _ => {}
                 }
@@ -76,7 +76,7 @@ impl DeadLetters {
         let client_id = format!("connector-dlq-producer-{task}");
         let settings = client_settings::producer(worker, &client_id, Some(config))?;
         let enable = config.get("errors.deadletterqueue.context.headers.enable");
-        Ok(Some(DeadLetters {
+        Ok(Some(DeadLetterQueue {
             producer: Producer::new(settings).map_err(|error| failed(&error))?,
             topic: topic.to_owned(),
             task: task.clone(),
@@ -89,7 +89,7 @@ impl DeadLetters {
     pub fn dead_letter_record(
         &self,
         record: &ConsumerRecord,
-        failure: &Failure<'_>,
+        failure: &RecordFailure<'_>,
     ) -> ProducerRecord {
         let mut headers = record.headers.clone();
         if self.has_context {
@@ -125,16 +125,16 @@ impl DeadLetters {
     ///
     /// # Errors
     /// Fails if a record could not be written.
-    pub async fn write(&self, letters: Vec<ProducerRecord>) -> Result<(), ConnectError> {
+    pub async fn write(&self, records: Vec<ProducerRecord>) -> Result<(), ConnectError> {
         let failed = |error| {
             ConnectError::connect(format!(
                 "cannot write to the dead letter topic {}: {error}",
                 self.topic
             ))
         };
-        let mut deliveries = Vec::with_capacity(letters.len());
-        for letter in letters {
-            deliveries.push(self.producer.send(letter).await.map_err(failed)?);
+        let mut deliveries = Vec::with_capacity(records.len());
+        for record in records {
+            deliveries.push(self.producer.send(record).await.map_err(failed)?);
         }
         for delivery in deliveries {
             delivery.await.map_err(failed)?;

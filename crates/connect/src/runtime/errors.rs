@@ -35,7 +35,7 @@ impl Stage {
 }
 
 /// A failure that is reported, whether the task continues or not.
-pub struct Failure<'a> {
+pub struct RecordFailure<'a> {
     pub stage: Stage,
     /// Class of the converter or transform.
     pub class: &'a str,
@@ -104,7 +104,7 @@ impl ErrorPolicy {
     }
 
     /// Logs a failed record if `errors.log.enable` is set.
-    pub fn log(&self, task: &TaskId, failure: &Failure<'_>, record: FailedRecord<'_>) {
+    pub fn log(&self, task: &TaskId, failure: &RecordFailure<'_>, record: FailedRecord<'_>) {
         if !self.logs {
             return;
         }
@@ -118,7 +118,7 @@ impl ErrorPolicy {
     }
 
     /// Copies a source record before it is transformed, if [`log`](Self::log) would need it.
-    pub fn keep(&self, record: &SourceRecord) -> Option<SourceRecord> {
+    pub fn copy_for_log(&self, record: &SourceRecord) -> Option<SourceRecord> {
         (self.logs && self.logs_records).then(|| record.clone())
     }
 
@@ -132,7 +132,7 @@ impl ErrorPolicy {
         stage: Stage,
         class: &str,
         mut operation: impl FnMut() -> Result<T, ConnectError>,
-        report: &mut impl FnMut(Failure<'_>),
+        report: &mut impl FnMut(RecordFailure<'_>),
     ) -> Result<Option<T>, ConnectError> {
         // Almost all operations succeed, and reading the clock costs as much as a small conversion.
         let mut error = match operation() {
@@ -140,13 +140,13 @@ impl ErrorPolicy {
             Err(error) => error,
         };
         let mut retry_budget = RetryBudget::new(self);
-        while retry_budget.waits(&error).await {
+        while retry_budget.back_off(&error).await {
             match operation() {
                 Ok(done) => return Ok(Some(done)),
-                Err(again) => error = again,
+                Err(next_error) => error = next_error,
             }
         }
-        report(Failure { stage, class, error: &error });
+        report(RecordFailure { stage, class, error: &error });
         self.tolerate(error).map(|()| None)
     }
 
@@ -162,24 +162,24 @@ impl ErrorPolicy {
         }
     }
 
-    /// Runs an asynchronous fetch, retrying retriable errors until the retry timeout. `ask` returns
+    /// Runs an asynchronous fetch, retrying retriable errors until the retry timeout. `fetch` returns
     /// `None` if there is nothing to fetch.
     ///
     /// # Errors
     /// Returns the last error.
-    pub async fn repeat<'a>(
+    pub async fn retry<'a>(
         &self,
-        ask: impl Fn() -> Option<BoxFuture<'a, Result<(), ConnectError>>>,
+        fetch: impl Fn() -> Option<BoxFuture<'a, Result<(), ConnectError>>>,
     ) -> Result<(), ConnectError> {
-        let Some(mut asked) = ask() else { return Ok(()) };
+        let Some(mut pending) = fetch() else { return Ok(()) };
         let mut retry_budget = RetryBudget::new(self);
         loop {
-            match asked.await {
-                Err(error) if retry_budget.waits(&error).await => {}
-                outcome => return outcome,
+            match pending.await {
+                Err(error) if retry_budget.back_off(&error).await => {}
+                result => return result,
             }
-            let Some(again) = ask() else { return Ok(()) };
-            asked = again;
+            let Some(next_error) = fetch() else { return Ok(()) };
+            pending = next_error;
         }
     }
 }
@@ -187,25 +187,25 @@ impl ErrorPolicy {
 /// The backoff and remaining time for retries.
 struct RetryBudget<'a> {
     policy: &'a ErrorPolicy,
-    begun: Instant,
+    started_at: Instant,
     backoff: ExponentialBackoff,
 }
 
 impl<'a> RetryBudget<'a> {
     fn new(policy: &'a ErrorPolicy) -> Self {
         let backoff = ExponentialBackoff::new(DELAY_MIN, policy.retry_delay_max);
-        Self { policy, begun: Instant::now(), backoff }
+        Self { policy, started_at: Instant::now(), backoff }
     }
 
     /// Sleeps before the next attempt. Returns `false` if there should be no further attempt.
-    async fn waits(&mut self, error: &ConnectError) -> bool {
-        let pause = self.backoff.next_delay();
+    async fn back_off(&mut self, error: &ConnectError) -> bool {
+        let delay = self.backoff.next_delay();
         let timeout = self.policy.retry_timeout;
-        let is_over = timeout.is_some_and(|timeout| self.begun.elapsed() + pause > timeout);
+        let is_over = timeout.is_some_and(|timeout| self.started_at.elapsed() + delay > timeout);
         if !error.is_retriable() || is_over {
             return false;
         }
-        sleep(pause).await;
+        sleep(delay).await;
         true
     }
 }
@@ -220,27 +220,27 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn retriable_failures_are_repeated_until_the_time_is_over() {
-        let patient = policy(&[("errors.retry.timeout", "1000"), ("errors.tolerance", "all")]);
+    async fn retriable_failures_are_retried_until_the_timeout() {
+        let retrying = policy(&[("errors.retry.timeout", "1000"), ("errors.tolerance", "all")]);
         let mut attempts = 0;
         let mut operation = || {
             attempts += 1;
             if attempts < 3 { Err(ConnectError::retriable("busy")) } else { Ok(attempts) }
         };
-        let done = patient.attempt(Stage::KeyConverter, "C", &mut operation, &mut |_| ()).await;
+        let done = retrying.attempt(Stage::KeyConverter, "C", &mut operation, &mut |_| ()).await;
         assert_eq!(done, Ok(Some(3)));
         let mut reported = 0;
         let failing = || Err::<(), _>(ConnectError::retriable("busy"));
         let skipped =
-            patient.attempt(Stage::KeyConverter, "C", failing, &mut |_| reported += 1).await;
+            retrying.attempt(Stage::KeyConverter, "C", failing, &mut |_| reported += 1).await;
         assert_eq!((skipped, reported), (Ok(None), 1));
     }
 
     #[tokio::test]
     async fn the_first_failure_ends_a_task_that_tolerates_none() {
         let failing = || Err::<(), _>(ConnectError::data("no JSON"));
-        let outcome = policy(&[]).attempt(Stage::ValueConverter, "C", failing, &mut |_| ()).await;
-        let trace = outcome.expect_err("not tolerated").trace();
+        let result = policy(&[]).attempt(Stage::ValueConverter, "C", failing, &mut |_| ()).await;
+        let trace = result.expect_err("not tolerated").trace();
         let start = "org.apache.kafka.connect.errors.ConnectException: Tolerance exceeded in error handler\n";
         assert_eq!(
             trace,

@@ -35,11 +35,11 @@ pub use self::plan::{TaskSpec, plan};
 use crate::own_clients;
 use crate::plugins::{ConnectorPlugin, Plugins};
 use crate::settings::WorkerConfig;
-use crate::store::{Offsets, State, Status, Statuses, TaskId};
+use crate::store::{OffsetStore, RunState, Status, StatusStore, TaskId};
 
 /// The target state of a task.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Goal {
+pub enum TaskTarget {
     Run,
     Pause,
     Stop,
@@ -64,8 +64,8 @@ pub struct Context {
     pub config: WorkerConfig,
     pub plugins: Plugins,
     pub providers: ConfigProviders,
-    pub offsets: Arc<Offsets>,
-    pub statuses: Arc<Statuses>,
+    pub offsets: Arc<OffsetStore>,
+    pub statuses: Arc<StatusStore>,
     /// The protocol that workers use to reach each other, `http` or `https`.
     pub protocol: &'static str,
     /// `host:port` by which the worker is known.
@@ -98,7 +98,7 @@ impl Context {
     }
 
     /// Builds a status attributed to this worker.
-    pub fn status(&self, class: &str, state: State, trace: Option<String>) -> Status {
+    pub fn status(&self, class: &str, state: RunState, trace: Option<String>) -> Status {
         let plugin = self.plugins.find(class);
         Status {
             state,
@@ -119,21 +119,21 @@ impl Context {
     }
 
     /// Publishes a task's status as running or paused.
-    fn set_task_goal(&self, id: &TaskId, class: &str, goal: Goal) {
-        let state = if goal == Goal::Pause { State::Paused } else { State::Running };
+    fn publish_task_target(&self, id: &TaskId, class: &str, target: TaskTarget) {
+        let state = if target == TaskTarget::Pause { RunState::Paused } else { RunState::Running };
         self.statuses.set_task(id, self.status(class, state, None));
     }
 }
 
 /// Waits until the task is told to stop.
-async fn stopped(goals: &mut watch::Receiver<Goal>) {
+async fn stopped(target_receiver: &mut watch::Receiver<TaskTarget>) {
     // The sender is dropped only when the worker is dropped.
-    let _ = goals.wait_for(|goal| *goal == Goal::Stop).await;
+    let _ = target_receiver.wait_for(|target| *target == TaskTarget::Stop).await;
 }
 
 struct RunningTask {
     spec: TaskSpec,
-    goal: watch::Sender<Goal>,
+    target: watch::Sender<TaskTarget>,
     work: AbortHandle,
     /// Completes after the task's final status has been set.
     ended: JoinHandle<()>,
@@ -151,20 +151,20 @@ impl Tasks {
         Self { context, tasks: BTreeMap::new() }
     }
 
-    /// Starts and stops tasks to match `wanted`, and returns the stopped tasks. A failed task is
+    /// Starts and stops tasks to match `desired`, and returns the stopped tasks. A failed task is
     /// restarted only if its configuration has changed.
-    pub async fn set(&mut self, wanted: &BTreeMap<TaskId, TaskSpec>) -> Vec<TaskId> {
+    pub async fn set(&mut self, desired: &BTreeMap<TaskId, TaskSpec>) -> Vec<TaskId> {
         let running = self.tasks.iter().map(|(id, task)| (id.clone(), task.spec.clone())).collect();
-        let plan = plan(&running, wanted);
+        let plan = plan(&running, desired);
         self.stop(&plan.stop).await;
-        for (id, goal) in &plan.switch {
+        for (id, target) in &plan.switch {
             if let Some(task) = self.tasks.get_mut(id) {
-                task.spec.is_paused = *goal == Goal::Pause;
-                task.goal.send_replace(*goal);
+                task.spec.is_paused = *target == TaskTarget::Pause;
+                task.target.send_replace(*target);
             }
         }
         for id in plan.start {
-            if let Some(spec) = wanted.get(&id) {
+            if let Some(spec) = desired.get(&id) {
                 self.start(id, spec.clone());
             }
         }
@@ -177,7 +177,7 @@ impl Tasks {
         let stopping: Vec<(&TaskId, RunningTask)> =
             ids.iter().filter_map(|id| Some((id, self.tasks.remove(id)?))).collect();
         for (_, task) in &stopping {
-            task.goal.send_replace(Goal::Stop);
+            task.target.send_replace(TaskTarget::Stop);
         }
         let deadline = Instant::now() + self.context.config.task_shutdown_timeout;
         for (id, mut task) in stopping {
@@ -192,7 +192,7 @@ impl Tasks {
                 // If the task ever finishes, it must not overwrite its successor's status.
                 task.ended.abort();
                 let class = task.spec.class();
-                let status = self.context.status(class, State::Unassigned, None);
+                let status = self.context.status(class, RunState::Unassigned, None);
                 self.context.statuses.end_task(id, status);
             }
         }
@@ -206,31 +206,31 @@ impl Tasks {
 
     fn start(&mut self, id: TaskId, spec: TaskSpec) {
         let class = spec.class().to_owned();
-        let status = self.context.status(&class, State::Unassigned, None);
+        let status = self.context.status(&class, RunState::Unassigned, None);
         self.context.statuses.set_task(&id, status);
-        let first = if spec.is_paused { Goal::Pause } else { Goal::Run };
-        let (goal, goals) = watch::channel(first);
-        let work = tokio::spawn(run(Arc::clone(&self.context), id.clone(), spec.clone(), goals));
+        let first = if spec.is_paused { TaskTarget::Pause } else { TaskTarget::Run };
+        let (target, target_receiver) = watch::channel(first);
+        let work = tokio::spawn(run(Arc::clone(&self.context), id.clone(), spec.clone(), target_receiver));
         let abort = work.abort_handle();
         let context = Arc::clone(&self.context);
-        let of_task = id.clone();
+        let task_id = id.clone();
         let ended = tokio::spawn(async move {
             let (state, trace) = match work.await {
-                Ok(Ok(())) => (State::Unassigned, None),
-                Ok(Err(error)) => (State::Failed, Some(error.trace())),
+                Ok(Ok(())) => (RunState::Unassigned, None),
+                Ok(Err(error)) => (RunState::Failed, Some(error.trace())),
                 Err(error) if error.is_panic() => {
                     context.task_panics.fetch_add(1, Ordering::Relaxed);
-                    (State::Failed, Some(panic_trace(error)))
+                    (RunState::Failed, Some(panic_trace(error)))
                 }
-                Err(_) => (State::Unassigned, None),
+                Err(_) => (RunState::Unassigned, None),
             };
             if let Some(trace) = &trace {
                 let reason = trace.lines().map(str::trim).collect::<Vec<_>>().join("; ");
-                tracing::error!(task = %of_task, "task failed and will not be restarted automatically: {reason}");
+                tracing::error!(task = %task_id, "task failed and will not be restarted automatically: {reason}");
             }
-            context.statuses.end_task(&of_task, context.status(&class, state, trace));
+            context.statuses.end_task(&task_id, context.status(&class, state, trace));
         });
-        self.tasks.insert(id, RunningTask { spec, goal, work: abort, ended });
+        self.tasks.insert(id, RunningTask { spec, target, work: abort, ended });
     }
 }
 
@@ -248,7 +248,7 @@ async fn run(
     context: Arc<Context>,
     id: TaskId,
     spec: TaskSpec,
-    goals: watch::Receiver<Goal>,
+    target_receiver: watch::Receiver<TaskTarget>,
 ) -> Result<(), ConnectError> {
     let spec = TaskSpec {
         config: context.resolve(&spec.config)?,
@@ -273,7 +273,7 @@ async fn run(
         }
     }
     match plugin {
-        ConnectorPlugin::Source(source) => source::run(context, id, source, spec, goals).await,
-        ConnectorPlugin::Sink(sink) => sink::run(context, id, sink, spec, goals).await,
+        ConnectorPlugin::Source(source) => source::run(context, id, source, spec, target_receiver).await,
+        ConnectorPlugin::Sink(sink) => sink::run(context, id, sink, spec, target_receiver).await,
     }
 }

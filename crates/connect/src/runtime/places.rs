@@ -12,7 +12,7 @@ const PARTITIONS_MAX: usize = 50;
 /// Appends one line per partition. `records` holds topic, partition and offset, in offset order.
 /// The lines follow the innermost cause like Java stack frames, so the rest of the trace is
 /// unchanged.
-pub fn at_records<'a>(
+pub fn with_positions<'a>(
     mut error: ConnectError,
     records: impl IntoIterator<Item = (&'a str, i32, i64)>,
 ) -> ConnectError {
@@ -34,8 +34,8 @@ pub fn at_records<'a>(
 }
 
 /// Appends the stage in which a record failed, because the trace does not say whether a converter
-/// was processing the key, the value or a header. The lines of [`at_records`] come after this line.
-pub fn in_stage(mut error: ConnectError, stage: &str, class: &str) -> ConnectError {
+/// was processing the key, the value or a header. The lines of [`with_positions`] come after this line.
+pub fn with_stage(mut error: ConnectError, stage: &str, class: &str) -> ConnectError {
     append_to_last_cause(&mut error, &format!("\n\tat stage {stage}, class {class}"));
     error
 }
@@ -52,11 +52,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn places_follow_the_trace_as_it_was() {
+    fn positions_are_appended_to_the_trace() {
         let error = ConnectError::connect("outer").caused_by(ConnectError::data("inner"));
         let records = [("a", 1, 5), ("b", 0, 7), ("a", 1, 9)];
-        let places =
+        let positions =
             "\tat topic a, partition 1, offsets 5 to 9\n\tat topic b, partition 0, offset 7\n";
-        assert_eq!(at_records(error.clone(), records).trace(), error.trace() + places);
+        assert_eq!(with_positions(error.clone(), records).trace(), error.trace() + positions);
     }
 }

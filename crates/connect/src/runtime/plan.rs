@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use ottla_connect_api::config::Properties;
 
-use super::Goal;
+use super::TaskTarget;
 use crate::store::TaskId;
 
 /// Configuration of a task.
@@ -24,7 +24,7 @@ impl TaskSpec {
         self.config.get("connector.class").map(String::as_str).unwrap_or_default()
     }
 
-    fn is_same_work(&self, other: &TaskSpec) -> bool {
+    fn has_same_config(&self, other: &TaskSpec) -> bool {
         (&self.config, &self.task_config, self.generation)
             == (&other.config, &other.task_config, other.generation)
     }
@@ -34,26 +34,26 @@ impl TaskSpec {
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct TaskPlan {
     pub stop: Vec<TaskId>,
-    pub switch: Vec<(TaskId, Goal)>,
+    pub switch: Vec<(TaskId, TaskTarget)>,
     pub start: Vec<TaskId>,
 }
 
 /// Plans the steps. A task continues undisturbed while its configuration stays the same.
-pub fn plan(running: &BTreeMap<TaskId, TaskSpec>, wanted: &BTreeMap<TaskId, TaskSpec>) -> TaskPlan {
+pub fn plan(running: &BTreeMap<TaskId, TaskSpec>, desired: &BTreeMap<TaskId, TaskSpec>) -> TaskPlan {
     let mut plan = TaskPlan::default();
     for (id, spec) in running {
-        match wanted.get(id) {
-            Some(new) if new.is_same_work(spec) => {
+        match desired.get(id) {
+            Some(new) if new.has_same_config(spec) => {
                 if new.is_paused != spec.is_paused {
                     plan.switch
-                        .push((id.clone(), if new.is_paused { Goal::Pause } else { Goal::Run }));
+                        .push((id.clone(), if new.is_paused { TaskTarget::Pause } else { TaskTarget::Run }));
                 }
             }
             _ => plan.stop.push(id.clone()),
         }
     }
     let is_fresh = |id: &&TaskId| !running.contains_key(*id) || plan.stop.contains(*id);
-    plan.start = wanted.keys().filter(is_fresh).cloned().collect();
+    plan.start = desired.keys().filter(is_fresh).cloned().collect();
     plan
 }
 
@@ -71,11 +71,11 @@ mod tests {
         let task = |number| TaskId::new("c", number);
         let running =
             [(task(0), spec("a", false)), (task(1), spec("a", false)), (task(2), spec("a", false))];
-        let wanted =
+        let desired =
             [(task(0), spec("a", true)), (task(1), spec("b", false)), (task(3), spec("a", false))];
-        let plan = plan(&running.into(), &wanted.into());
+        let plan = plan(&running.into(), &desired.into());
         assert_eq!(plan.stop, [task(1), task(2)]);
-        assert_eq!(plan.switch, [(task(0), Goal::Pause)]);
+        assert_eq!(plan.switch, [(task(0), TaskTarget::Pause)]);
         assert_eq!(plan.start, [task(1), task(3)]);
     }
 }

@@ -11,26 +11,26 @@ use ottla_client::{Consumer, ConsumerRecord, RebalanceListener, TopicPartition, 
 use ottla_connect_api::config::Properties;
 use ottla_connect_api::record::ConnectRecord;
 use ottla_connect_api::{
-    ConnectError, RecordPlace, SinkConnector, SinkOffsets, SinkPartition, SinkTask,
+    ConnectError, RecordPosition, SinkConnector, SinkOffsets, SinkPartition, SinkTask,
 };
 use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-use super::dead_letters::DeadLetters;
-use super::errors::{ErrorPolicy, FailedRecord, Failure, Stage};
-use super::places::{at_records, in_stage};
+use super::dead_letters::DeadLetterQueue;
+use super::errors::{ErrorPolicy, FailedRecord, RecordFailure, Stage};
+use super::places::{with_positions, with_stage};
 use super::stages::Stages;
-use super::{Context, Goal, TaskSpec};
+use super::{Context, TaskTarget, TaskSpec};
 use crate::client_settings;
 use crate::store::TaskId;
 
 const POLL_TIMEOUT: Duration = Duration::from_secs(1);
 /// The backoff after a retriable error from the sink.
-const RETRY_PAUSE: Duration = Duration::from_secs(1);
+const RETRY_BACKOFF: Duration = Duration::from_secs(1);
 
 /// The interval between calls to `SinkTask::tick`.
-const TICK: Duration = Duration::from_secs(1);
+const TICK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// State that the consumer's listener shares with the task.
 #[derive(Default)]
@@ -38,7 +38,7 @@ struct Delivery {
     /// Offsets that are ready to be committed.
     offsets: BTreeMap<TopicPartition, i64>,
     /// Partitions revoked since the last check, including any that were assigned again.
-    taken: BTreeSet<TopicPartition>,
+    revoked: BTreeSet<TopicPartition>,
 }
 
 type Delivered = Arc<Mutex<Delivery>>;
@@ -56,25 +56,25 @@ impl RebalanceListener for CommitOnRevoke {
         partitions: &[TopicPartition],
     ) -> Vec<(TopicPartition, OffsetAndMetadata)> {
         let mut delivered = self.0.lock();
-        delivered.taken.extend(partitions.iter().cloned());
+        delivered.revoked.extend(partitions.iter().cloned());
         let offsets = partitions.iter().filter_map(|key| delivered.offsets.remove_entry(key));
         offsets.map(|(key, offset)| (key, committable(offset))).collect()
     }
 
     fn lost(&mut self, partitions: &[TopicPartition]) {
         let mut delivered = self.0.lock();
-        delivered.taken.extend(partitions.iter().cloned());
+        delivered.revoked.extend(partitions.iter().cloned());
         delivered.offsets.retain(|key, _| !partitions.contains(key));
     }
 }
 
 /// The state of a running sink task.
-struct SinkRun {
+struct SinkRunner {
     context: Arc<Context>,
     id: TaskId,
     policy: ErrorPolicy,
     stages: Stages,
-    dead_letters: Option<DeadLetters>,
+    dead_letters: Option<DeadLetterQueue>,
     consumer: Consumer,
     delivered: Delivered,
     /// Records that the sink has not accepted yet.
@@ -85,10 +85,10 @@ struct SinkRun {
     reached: BTreeMap<TopicPartition, i64>,
     /// Partitions that the sink knows of.
     assigned: BTreeSet<TopicPartition>,
-    /// `taken` holds the offsets after all records that the sink has accepted; `settled` holds the
+    /// `revoked` holds the offsets after all records that the sink has accepted; `committable` holds the
     /// offsets that it has reported as committable.
-    taken: SinkOffsets,
-    settled: SinkOffsets,
+    accepted: SinkOffsets,
+    committable: SinkOffsets,
     topics: SeenTopics,
     committed_at: Instant,
     ticked_at: Instant,
@@ -121,9 +121,9 @@ impl SeenTopics {
             let known = self.ids.get(&key.topic).zip(ids.get(&key.topic));
             known.is_some_and(|(before, now)| before != now)
         };
-        let begun: Vec<TopicPartition> = assigned.iter().filter(is_new).cloned().collect();
+        let recreated: Vec<TopicPartition> = assigned.iter().filter(is_new).cloned().collect();
         *self = SeenTopics { image, assigned, ids };
-        begun
+        recreated
     }
 }
 
@@ -136,17 +136,17 @@ pub async fn run(
     id: TaskId,
     connector: Arc<dyn SinkConnector>,
     spec: TaskSpec,
-    mut goals: watch::Receiver<Goal>,
+    mut target_receiver: watch::Receiver<TaskTarget>,
 ) -> Result<(), ConnectError> {
     let TaskSpec { config, task_config, .. } = spec;
     let group = format!("connect-{}", id.connector);
     let client_id = format!("connector-consumer-{id}");
     let settings = client_settings::consumer(&context.config, &client_id, &group, &config)?;
     let stages = Stages::new(&context, &config)?;
-    let dead_letters = DeadLetters::open(&context.config, &config, &id).await?;
+    let dead_letters = DeadLetterQueue::open(&context.config, &config, &id).await?;
     let delivered = Delivered::default();
     let consumer = Consumer::new(settings).map_err(client_error)?;
-    let mut run = SinkRun {
+    let mut run = SinkRunner {
         policy: ErrorPolicy::new(&config),
         stages,
         dead_letters,
@@ -156,20 +156,20 @@ pub async fn run(
         origins: Vec::new(),
         reached: BTreeMap::new(),
         assigned: BTreeSet::new(),
-        taken: SinkOffsets::new(),
-        settled: SinkOffsets::new(),
+        accepted: SinkOffsets::new(),
+        committable: SinkOffsets::new(),
         topics: SeenTopics::default(),
         committed_at: Instant::now(),
         ticked_at: Instant::now(),
         context,
         id,
     };
-    let outcome = run.work(&*connector, &config, &task_config, &mut goals).await;
-    run.end().await;
-    outcome
+    let result = run.work(&*connector, &config, &task_config, &mut target_receiver).await;
+    run.shut_down().await;
+    result
 }
 
-fn is_of(record: &ConsumerRecord, key: &TopicPartition) -> bool {
+fn is_in_partition(record: &ConsumerRecord, key: &TopicPartition) -> bool {
     record.partition == key.partition && record.topic == key.topic
 }
 
@@ -177,7 +177,7 @@ fn position_of(record: &ConsumerRecord) -> (&str, i32, i64) {
     (&record.topic, record.partition, record.offset)
 }
 
-fn known_to_sink(key: &TopicPartition) -> SinkPartition {
+fn to_sink_partition(key: &TopicPartition) -> SinkPartition {
     SinkPartition { topic: Arc::clone(&key.topic), partition: key.partition }
 }
 
@@ -186,10 +186,10 @@ fn unrecoverable(error: ConnectError) -> ConnectError {
 }
 
 fn client_error(error: ottla_client::Error) -> ConnectError {
-    ConnectError::of_class("org.apache.kafka.common.KafkaException", error.to_string())
+    ConnectError::with_class("org.apache.kafka.common.KafkaException", error.to_string())
 }
 
-impl SinkRun {
+impl SinkRunner {
     async fn subscribe(&mut self, config: &Properties) -> Result<(), ConnectError> {
         let listener = CommitOnRevoke(Arc::clone(&self.delivered));
         let text =
@@ -199,7 +199,7 @@ impl SinkRun {
                 .map_err(|error| ConnectError::config(format!("Invalid regex: {error}")))?;
             let matching = move |topic: &str| regex.is_match(topic).unwrap_or(false);
             self.consumer.subscribe_matching(matching).map_err(client_error)?;
-            return self.consumer.listen(listener).map_err(client_error);
+            return self.consumer.set_rebalance_listener(listener).map_err(client_error);
         }
         let topics: Vec<&str> = text("topics")
             .unwrap_or_default()
@@ -215,35 +215,35 @@ impl SinkRun {
         connector: &dyn SinkConnector,
         config: &Properties,
         task_config: &Properties,
-        goals: &mut watch::Receiver<Goal>,
+        target_receiver: &mut watch::Receiver<TaskTarget>,
     ) -> Result<(), ConnectError> {
         let mut task = connector.start(task_config).await?;
         self.subscribe(config).await?;
         loop {
-            let goal = *goals.borrow_and_update();
-            match goal {
-                Goal::Stop => return Ok(()),
-                Goal::Run | Goal::Pause => {
-                    self.context.set_task_goal(&self.id, connector.class(), goal)
+            let target = *target_receiver.borrow_and_update();
+            match target {
+                TaskTarget::Stop => return Ok(()),
+                TaskTarget::Run | TaskTarget::Pause => {
+                    self.context.publish_task_target(&self.id, connector.class(), target)
                 }
             }
             loop {
-                self.set_paused(goal == Goal::Pause || !self.batch.is_empty())?;
+                self.set_paused(target == TaskTarget::Pause || !self.batch.is_empty())?;
                 // While the sink is not accepting records, poll with paused partitions to stay in
                 // the group.
-                let pause = if self.batch.is_empty() { POLL_TIMEOUT } else { RETRY_PAUSE };
+                let timeout = if self.batch.is_empty() { POLL_TIMEOUT } else { RETRY_BACKOFF };
                 let polled = tokio::select! {
                     biased;
-                    changed = goals.changed() => match changed {
+                    changed = target_receiver.changed() => match changed {
                         Ok(()) => break,
                         Err(_) => return Ok(()),
                     },
-                    polled = self.consumer.poll(pause) => polled.map_err(client_error)?,
+                    polled = self.consumer.poll(timeout) => polled.map_err(client_error)?,
                 };
                 self.follow_assignment(&mut *task).await?;
                 self.follow_new_topics()?;
-                self.take(polled).await?;
-                if goal == Goal::Run {
+                self.convert_records(polled).await?;
+                if target == TaskTarget::Run {
                     self.deliver(&mut *task).await?;
                     self.tick(&mut *task).await?;
                 }
@@ -262,54 +262,54 @@ impl SinkRun {
     /// Seeks to the beginning of recreated topics, whose offsets start over.
     fn follow_new_topics(&mut self) -> Result<(), ConnectError> {
         let image = self.consumer.cluster().metadata();
-        let begun = self.topics.recreated_partitions(image, self.consumer.assignment());
-        if begun.is_empty() {
+        let recreated = self.topics.recreated_partitions(image, self.consumer.assignment());
+        if recreated.is_empty() {
             return Ok(());
         }
-        tracing::warn!(task = %self.id, partitions = ?begun, "topic was deleted and created again: reading it from the beginning");
-        for key in begun.iter().map(known_to_sink) {
-            self.taken.remove(&key);
-            self.settled.remove(&key);
+        tracing::warn!(task = %self.id, partitions = ?recreated, "topic was deleted and created again: reading it from the beginning");
+        for key in recreated.iter().map(to_sink_partition) {
+            self.accepted.remove(&key);
+            self.committable.remove(&key);
         }
-        self.consumer.seek_to_beginning(&begun).map_err(client_error)
+        self.consumer.seek_to_beginning(&recreated).map_err(client_error)
     }
 
     /// Drops records of revoked partitions, and notifies the sink of revoked and new ones.
     async fn follow_assignment(&mut self, task: &mut dyn SinkTask) -> Result<(), ConnectError> {
-        let taken = std::mem::take(&mut self.delivered.lock().taken);
+        let revoked = std::mem::take(&mut self.delivered.lock().revoked);
         let assigned = self.consumer.assignment();
         let has_changed = assigned.len() != self.assigned.len()
             || !assigned.iter().all(|key| self.assigned.contains(key));
-        if taken.is_empty() && !has_changed {
+        if revoked.is_empty() && !has_changed {
             return Ok(());
         }
         let assigned: BTreeSet<TopicPartition> = assigned.into_iter().collect();
-        let is_kept = |key: &TopicPartition| assigned.contains(key) && !taken.contains(key);
+        let is_kept = |key: &TopicPartition| assigned.contains(key) && !revoked.contains(key);
         self.reached.retain(|key, _| is_kept(key));
         let is_read = |origin: &ConsumerRecord| is_kept(&origin.topic_partition());
         let mut origins = self.origins.iter().map(is_read);
         self.batch.retain(|_| origins.next().unwrap_or(false));
         self.origins.retain(is_read);
         let lost: Vec<SinkPartition> =
-            self.assigned.iter().filter(|key| !is_kept(key)).map(known_to_sink).collect();
-        let is_new = |key: &&TopicPartition| !self.assigned.contains(*key) || taken.contains(*key);
-        let given: Vec<SinkPartition> = assigned.iter().filter(is_new).map(known_to_sink).collect();
+            self.assigned.iter().filter(|key| !is_kept(key)).map(to_sink_partition).collect();
+        let is_new = |key: &&TopicPartition| !self.assigned.contains(*key) || revoked.contains(*key);
+        let added: Vec<SinkPartition> = assigned.iter().filter(is_new).map(to_sink_partition).collect();
         for key in &lost {
-            self.taken.remove(key);
-            self.settled.remove(key);
+            self.accepted.remove(key);
+            self.committable.remove(key);
         }
         self.assigned = assigned;
-        task.assigned(&given, &lost).await.map_err(unrecoverable)
+        task.assigned(&added, &lost).await.map_err(unrecoverable)
     }
 
     /// Calls `SinkTask::tick` if it is due.
     async fn tick(&mut self, task: &mut dyn SinkTask) -> Result<(), ConnectError> {
-        if self.ticked_at.elapsed() < TICK {
+        if self.ticked_at.elapsed() < TICK_INTERVAL {
             return Ok(());
         }
         self.ticked_at = Instant::now();
         match task.tick().await {
-            Ok(()) => self.settle(task).await,
+            Ok(()) => self.update_committable(task).await,
             Err(error) if error.is_retriable() => {
                 tracing::warn!(task = %self.id, %error, "periodic work of the sink failed, will retry");
                 Ok(())
@@ -319,23 +319,23 @@ impl SinkRun {
     }
 
     /// Asks which offsets may be committed.
-    async fn settle(&mut self, task: &mut dyn SinkTask) -> Result<(), ConnectError> {
-        let offsets = task.committable(&self.taken).await.map_err(unrecoverable)?;
+    async fn update_committable(&mut self, task: &mut dyn SinkTask) -> Result<(), ConnectError> {
+        let offsets = task.committable(&self.accepted).await.map_err(unrecoverable)?;
         let mut delivered = self.delivered.lock();
         for (key, offset) in offsets {
-            let Some(taken) = self.taken.get(&key) else { continue };
-            let offset = offset.min(*taken);
-            if self.settled.get(&key) != Some(&offset) {
+            let Some(revoked) = self.accepted.get(&key) else { continue };
+            let offset = offset.min(*revoked);
+            if self.committable.get(&key) != Some(&offset) {
                 let partition = TopicPartition::new(Arc::clone(&key.topic), key.partition);
                 delivered.offsets.insert(partition, offset);
-                self.settled.insert(key, offset);
+                self.committable.insert(key, offset);
             }
         }
         Ok(())
     }
 
     /// Converts and transforms what was polled.
-    async fn take(&mut self, polled: Vec<ConsumerRecord>) -> Result<(), ConnectError> {
+    async fn convert_records(&mut self, polled: Vec<ConsumerRecord>) -> Result<(), ConnectError> {
         let mut dlq_records = Vec::new();
         // Records from the same partition are consecutive.
         let mut last: Option<(TopicPartition, i64)> = None;
@@ -344,7 +344,7 @@ impl SinkRun {
             let policy = &self.policy;
             let dead_letters = &self.dead_letters;
             let mut failed = None;
-            let mut report = |failure: Failure<'_>| {
+            let mut report = |failure: RecordFailure<'_>| {
                 policy.log(task, &failure, FailedRecord::Consumed(&record));
                 if policy.tolerates_all {
                     dlq_records.extend(
@@ -361,13 +361,13 @@ impl SinkRun {
             };
             let transformed = transformed.map_err(|error| {
                 let error = match failed {
-                    Some((stage, class)) => in_stage(error, stage.name(), &class),
+                    Some((stage, class)) => with_stage(error, stage.name(), &class),
                     None => error,
                 };
-                at_records(error, [position_of(&record)])
+                with_positions(error, [position_of(&record)])
             })?;
             match &mut last {
-                Some((key, next)) if is_of(&record, key) => *next = record.offset + 1,
+                Some((key, next)) if is_in_partition(&record, key) => *next = record.offset + 1,
                 _ => {
                     let next = (record.topic_partition(), record.offset + 1);
                     self.reached.extend(last.replace(next));
@@ -387,13 +387,13 @@ impl SinkRun {
 
     async fn deliver(&mut self, task: &mut dyn SinkTask) -> Result<(), ConnectError> {
         if !self.batch.is_empty() {
-            let place = |origin: &ConsumerRecord| RecordPlace {
+            let position = |origin: &ConsumerRecord| RecordPosition {
                 topic: Arc::clone(&origin.topic),
                 partition: origin.partition,
                 offset: origin.offset,
             };
-            let places: Vec<RecordPlace> = self.origins.iter().map(place).collect();
-            match task.put_from(&self.batch, &places).await {
+            let positions: Vec<RecordPosition> = self.origins.iter().map(position).collect();
+            match task.put_from(&self.batch, &positions).await {
                 Ok(()) => {}
                 Err(error) if error.is_retriable() => {
                     tracing::warn!(task = %self.id, %error, "sink cannot accept records now, will retry");
@@ -401,7 +401,7 @@ impl SinkRun {
                 }
                 Err(error) => {
                     let batch = self.origins.iter().map(position_of);
-                    return Err(unrecoverable(at_records(error, batch)));
+                    return Err(unrecoverable(with_positions(error, batch)));
                 }
             }
             self.handle_rejected(task.refused_records()).await?;
@@ -413,29 +413,29 @@ impl SinkRun {
         }
         for (key, offset) in std::mem::take(&mut self.reached) {
             self.context.track_topic(&self.id, &key.topic);
-            self.taken.insert(known_to_sink(&key), offset);
+            self.accepted.insert(to_sink_partition(&key), offset);
         }
-        self.settle(task).await
+        self.update_committable(task).await
     }
 
     /// Sends the records that the sink rejected to the dead-letter queue, or fails if errors are
     /// not tolerated.
     async fn handle_rejected(
         &mut self,
-        refused: Vec<(usize, ConnectError)>,
+        rejected: Vec<(usize, ConnectError)>,
     ) -> Result<(), ConnectError> {
         const CLASS: &str = "org.apache.kafka.connect.sink.SinkTask";
         let mut dlq_records = Vec::new();
-        for (index, error) in refused {
+        for (index, error) in rejected {
             let Some(record) = self.origins.get(index) else { continue };
-            let failure = Failure { stage: Stage::TaskPut, class: CLASS, error: &error };
+            let failure = RecordFailure { stage: Stage::TaskPut, class: CLASS, error: &error };
             self.policy.log(&self.id, &failure, FailedRecord::Consumed(record));
             dlq_records.extend(
                 self.dead_letters.as_ref().map(|to| to.dead_letter_record(record, &failure)),
             );
             self.policy
                 .tolerate(error)
-                .map_err(|error| at_records(error, [position_of(record)]))?;
+                .map_err(|error| with_positions(error, [position_of(record)]))?;
         }
         match &self.dead_letters {
             Some(dead_letters) if !dlq_records.is_empty() => dead_letters.write(dlq_records).await,
@@ -466,7 +466,7 @@ impl SinkRun {
         }
     }
 
-    async fn end(mut self) {
+    async fn shut_down(mut self) {
         let offsets = self.take_offsets();
         if !offsets.is_empty()
             && let Err(error) = self.consumer.commit_offsets(&offsets).await

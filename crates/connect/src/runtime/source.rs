@@ -11,23 +11,23 @@ use ottla_connect_api::{ConnectError, SourceConnector, SourceRecord, SourceTask,
 use tokio::sync::watch;
 use tokio::time::{MissedTickBehavior, interval, timeout};
 
-use super::acknowledged::{Acknowledged, Outcome};
-use super::errors::{ErrorPolicy, FailedRecord, Failure};
+use super::acknowledged::{SubmittedRecords, SendResult};
+use super::errors::{ErrorPolicy, FailedRecord, RecordFailure};
 use super::stages::Stages;
 use super::topics::TopicCreation;
 use super::transactions::{Boundary, Transactions};
-use super::{Context, Goal, TaskSpec, stopped};
+use super::{Context, TaskTarget, TaskSpec, stopped};
 use crate::client_settings;
 use crate::settings::ExactlyOnce;
 use crate::store::{ConnectorOffsets, TaskId};
 
 /// The backoff after a retriable error from the source.
-const RETRY_PAUSE: Duration = Duration::from_secs(1);
+const RETRY_BACKOFF: Duration = Duration::from_secs(1);
 /// Time after which waiting for a topic or its brokers is logged.
 const SEND_WARNING_INTERVAL: Duration = Duration::from_secs(5);
 
 /// The state of a running source task.
-struct SourceRun {
+struct SourceRunner {
     context: Arc<Context>,
     id: TaskId,
     policy: ErrorPolicy,
@@ -43,16 +43,16 @@ struct SourceRun {
 /// How offsets are committed.
 enum Commits {
     /// After the records are acknowledged. A crash can duplicate records.
-    Acknowledged(Acknowledged),
+    Acknowledged(SubmittedRecords),
     /// In the same transaction as the records.
     Transactions(Transactions),
 }
 
 impl Commits {
     /// Waits for the outcome of the first record in flight. In a transaction the commit reports it.
-    async fn first_outcome(&mut self) -> Outcome {
+    async fn oldest_result(&mut self) -> SendResult {
         match self {
-            Commits::Acknowledged(acknowledged) => acknowledged.first_outcome().await,
+            Commits::Acknowledged(acknowledged) => acknowledged.oldest_result().await,
             Commits::Transactions(_) => std::future::pending().await,
         }
     }
@@ -61,7 +61,7 @@ impl Commits {
 /// An event that interrupts the wait for source records.
 enum Event {
     CommitIsDue,
-    Settled(Outcome),
+    SendCompleted(SendResult),
 }
 
 /// Runs a source task until it is told to stop.
@@ -73,10 +73,10 @@ pub async fn run(
     id: TaskId,
     connector: Arc<dyn SourceConnector>,
     spec: TaskSpec,
-    mut goals: watch::Receiver<Goal>,
+    mut target_receiver: watch::Receiver<TaskTarget>,
 ) -> Result<(), ConnectError> {
-    let begun = SourceRun::begin(&context, &id, &spec, &mut goals.clone()).await?;
-    let Some(mut run) = begun else { return Ok(()) };
+    let started = SourceRunner::start(&context, &id, &spec, &mut target_receiver.clone()).await?;
+    let Some(mut run) = started else { return Ok(()) };
     let mut task = match connector.start(&spec.task_config, &run.offsets).await {
         Ok(task) => task,
         Err(error) => {
@@ -84,16 +84,16 @@ pub async fn run(
             return Err(error);
         }
     };
-    let outcome = run.work(connector.class(), &mut *task, &mut goals).await;
-    let ended = run.end(outcome.is_ok(), &mut *task).await;
-    outcome.and(ended)
+    let result = run.work(connector.class(), &mut *task, &mut target_receiver).await;
+    let ended = run.shut_down(result.is_ok(), &mut *task).await;
+    result.and(ended)
 }
 
 /// Skips a record that cannot be written, if errors are tolerated.
 ///
 /// # Errors
 /// Fails if errors are not tolerated or the error is not specific to this record.
-pub fn refused(id: &TaskId, tolerates_all: bool, error: Error) -> Result<(), ConnectError> {
+pub fn handle_send_error(id: &TaskId, tolerates_all: bool, error: Error) -> Result<(), ConnectError> {
     if tolerates_all && !error.is_retriable() {
         tracing::warn!(task = %id, %error, "record skipped: it cannot be written");
         return Ok(());
@@ -103,18 +103,18 @@ pub fn refused(id: &TaskId, tolerates_all: bool, error: Error) -> Result<(), Con
 
 fn unrecoverable(message: &str, error: &Error) -> ConnectError {
     let class = "org.apache.kafka.common.KafkaException";
-    ConnectError::connect(message).caused_by(ConnectError::of_class(class, error.to_string()))
+    ConnectError::connect(message).caused_by(ConnectError::with_class(class, error.to_string()))
 }
 
-impl SourceRun {
+impl SourceRunner {
     /// Creates the producer and loads the offsets. Returns `None` if the task was stopped in the
     /// meantime.
-    async fn begin(
+    async fn start(
         context: &Arc<Context>,
         id: &TaskId,
         spec: &TaskSpec,
-        stop: &mut watch::Receiver<Goal>,
-    ) -> Result<Option<SourceRun>, ConnectError> {
+        stop: &mut watch::Receiver<TaskTarget>,
+    ) -> Result<Option<SourceRunner>, ConnectError> {
         let worker = &context.config;
         let config = &spec.config;
         let policy = ErrorPolicy::new(config);
@@ -136,15 +136,15 @@ impl SourceRun {
                 let settings = client_settings::producer(worker, &client_id, Some(config))?;
                 let producer = Producer::new(settings)
                     .map_err(|error| ConnectError::config(error.to_string()))?;
-                let acknowledged = Acknowledged::new(id.clone(), policy.tolerates_all);
+                let acknowledged = SubmittedRecords::new(id.clone(), policy.tolerates_all);
                 (producer, Commits::Acknowledged(acknowledged))
             }
         };
-        let is_exact = matches!(commits, Commits::Transactions(_));
+        let is_exactly_once = matches!(commits, Commits::Transactions(_));
         let open = async {
             let offsets =
                 ConnectorOffsets::open(worker, &context.offsets, &id.connector, config).await?;
-            if is_exact {
+            if is_exactly_once {
                 offsets.catch_up(&producer).await?;
             }
             Ok::<_, ConnectError>(offsets)
@@ -157,12 +157,12 @@ impl SourceRun {
             Ok(Some(offsets)) => offsets,
             unopened => {
                 // A transaction left open would block every reader of the offsets topic.
-                let limit = if is_exact { worker.offset_flush_timeout } else { Duration::ZERO };
+                let limit = if is_exactly_once { worker.offset_flush_timeout } else { Duration::ZERO };
                 let _ = producer.close(limit).await;
                 return unopened.map(|_| None);
             }
         };
-        Ok(Some(SourceRun {
+        Ok(Some(SourceRunner {
             policy,
             stages: Stages::new(context, config)?,
             topics: TopicCreation::new(worker, config)?,
@@ -179,43 +179,43 @@ impl SourceRun {
         &mut self,
         class: &'static str,
         task: &mut dyn SourceTask,
-        goals: &mut watch::Receiver<Goal>,
+        target_receiver: &mut watch::Receiver<TaskTarget>,
     ) -> Result<(), ConnectError> {
-        let pause = match &self.commits {
+        let period = match &self.commits {
             Commits::Transactions(Transactions { boundary: Boundary::Interval(own), .. }) => *own,
             _ => self.context.config.offset_flush_interval,
         };
-        let mut ticks = interval(pause.max(Duration::from_millis(1)));
+        let mut ticks = interval(period.max(Duration::from_millis(1)));
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
-            let goal = *goals.borrow_and_update();
-            if goal == Goal::Stop {
+            let target = *target_receiver.borrow_and_update();
+            if target == TaskTarget::Stop {
                 return Ok(());
             }
-            self.context.set_task_goal(&self.id, class, goal);
-            if goal == Goal::Pause {
-                self.rest(task).await?;
-                if goals.changed().await.is_err() {
+            self.context.publish_task_target(&self.id, class, target);
+            if target == TaskTarget::Pause {
+                self.commit_before_pause(task).await?;
+                if target_receiver.changed().await.is_err() {
                     return Ok(());
                 }
                 continue;
             }
-            while let Some(polled) = self.poll(task, &mut ticks, goals).await? {
+            while let Some(polled) = self.poll(task, &mut ticks, target_receiver).await? {
                 let records = match polled {
                     Ok(records) => records,
                     Err(error) if error.is_retriable() => {
                         tracing::warn!(task = %self.id, %error, "cannot read from the source, will retry");
-                        match timeout(RETRY_PAUSE, goals.changed()).await {
+                        match timeout(RETRY_BACKOFF, target_receiver.changed()).await {
                             Err(_) => continue,
                             Ok(_) => break,
                         }
                     }
                     Err(error) => return Err(error),
                 };
-                if !self.send_batch(task, records, goals).await? {
+                if !self.send_batch(task, records, target_receiver).await? {
                     return Ok(());
                 }
-                if goals.has_changed().unwrap_or(true) {
+                if target_receiver.has_changed().unwrap_or(true) {
                     break;
                 }
             }
@@ -227,7 +227,7 @@ impl SourceRun {
         &mut self,
         task: &mut dyn SourceTask,
         ticks: &mut tokio::time::Interval,
-        goals: &mut watch::Receiver<Goal>,
+        target_receiver: &mut watch::Receiver<TaskTarget>,
     ) -> Result<Option<Result<Vec<SourceRecord>, ConnectError>>, ConnectError> {
         loop {
             // Source polls are cancel-safe.
@@ -235,18 +235,18 @@ impl SourceRun {
                 biased;
                 // An error means that the worker is gone, and the next check of the goal ends the
                 // task.
-                _ = goals.changed() => return Ok(None),
+                _ = target_receiver.changed() => return Ok(None),
                 _ = ticks.tick() => Event::CommitIsDue,
                 polled = task.poll() => return Ok(Some(polled)),
-                outcome = self.commits.first_outcome() => Event::Settled(outcome),
+                result = self.commits.oldest_result() => Event::SendCompleted(result),
             };
             match (event, &mut self.commits) {
                 (Event::CommitIsDue, _) => self.commit(task).await?,
-                (Event::Settled(outcome), Commits::Acknowledged(acknowledged)) => {
-                    acknowledged.settle(outcome, task)?;
+                (Event::SendCompleted(result), Commits::Acknowledged(acknowledged)) => {
+                    acknowledged.complete_oldest(result, task)?;
                     acknowledged.batch_sent(task).await?;
                 }
-                (Event::Settled(_), Commits::Transactions(_)) => {}
+                (Event::SendCompleted(_), Commits::Transactions(_)) => {}
             }
         }
     }
@@ -256,7 +256,7 @@ impl SourceRun {
         &mut self,
         task: &mut dyn SourceTask,
         records: Vec<SourceRecord>,
-        goals: &watch::Receiver<Goal>,
+        target_receiver: &watch::Receiver<TaskTarget>,
     ) -> Result<bool, ConnectError> {
         let ended = task.ended_partitions().into_iter().map(|partition| (partition, Json::Null));
         let without_records: Vec<(Json, Json)> = ended.chain(task.passed_offsets()).collect();
@@ -266,7 +266,7 @@ impl SourceRun {
             }
             Commits::Transactions(_) => Vec::new(),
             Commits::Acknowledged(_) => {
-                let mut stop = goals.clone();
+                let mut stop = target_receiver.clone();
                 // A send can block on unavailable brokers, which must not delay a stop.
                 return tokio::select! {
                     sent = self.send(task, records, &[], without_records) => sent.map(|()| true),
@@ -291,14 +291,14 @@ impl SourceRun {
             while let Some(end) = ends.next_if(|end| end.records <= sent) {
                 self.end_transaction(end, task).await?;
             }
-            let kept = self.policy.keep(&record).map(|record| {
+            let original = self.policy.copy_for_log(&record).map(|record| {
                 let (partition, offset) = task.written_out(record.partition, record.offset);
                 SourceRecord { record: record.record, partition, offset }
             });
-            self.send_record(record, kept).await?;
+            self.send_record(record, original).await?;
         }
         for (partition, offset) in without_records {
-            self.reached(None, partition, offset);
+            self.track_offset(None, partition, offset);
         }
         for end in ends {
             self.end_transaction(end, task).await?;
@@ -326,13 +326,13 @@ impl SourceRun {
     async fn send_record(
         &mut self,
         record: SourceRecord,
-        kept: Option<SourceRecord>,
+        original: Option<SourceRecord>,
     ) -> Result<(), ConnectError> {
         let task = &self.id;
         let policy = &self.policy;
         let SourceRecord { record, partition, offset } = record;
-        let mut report = |failure: Failure<'_>| {
-            policy.log(task, &failure, FailedRecord::Source(kept.as_ref()));
+        let mut report = |failure: RecordFailure<'_>| {
+            policy.log(task, &failure, FailedRecord::Source(original.as_ref()));
         };
         let mut delivery = None;
         if let Some(record) = self.stages.transform(&self.policy, record, &mut report).await?
@@ -354,13 +354,13 @@ impl SourceRun {
                 })
                 .await?;
         }
-        self.reached(delivery, partition, offset);
+        self.track_offset(delivery, partition, offset);
         Ok(())
     }
 
     /// Queues an offset to be committed with or after the preceding records. Null deletes the
     /// partition's offset.
-    fn reached(&mut self, delivery: Option<Delivery>, partition: Json, offset: Json) {
+    fn track_offset(&mut self, delivery: Option<Delivery>, partition: Json, offset: Json) {
         match &mut self.commits {
             Commits::Acknowledged(acknowledged) => acknowledged.add(delivery, partition, offset),
             Commits::Transactions(transactions) => transactions.add(delivery, partition, offset),
@@ -383,7 +383,7 @@ impl SourceRun {
         }
         match self.send_when_available(record).await {
             Ok(sent) => Ok(Some(sent)),
-            Err(error) => refused(&self.id, self.policy.tolerates_all, error).map(|()| None),
+            Err(error) => handle_send_error(&self.id, self.policy.tolerates_all, error).map(|()| None),
         }
     }
 
@@ -424,14 +424,14 @@ impl SourceRun {
     }
 
     /// Commits before the task pauses.
-    async fn rest(&mut self, task: &mut dyn SourceTask) -> Result<(), ConnectError> {
+    async fn commit_before_pause(&mut self, task: &mut dyn SourceTask) -> Result<(), ConnectError> {
         match &mut self.commits {
             Commits::Acknowledged(_) => self.commit(task).await,
             Commits::Transactions(transactions) => transactions.end(&self.offsets, task).await,
         }
     }
 
-    async fn end(
+    async fn shut_down(
         &mut self,
         is_healthy: bool,
         task: &mut dyn SourceTask,
@@ -472,7 +472,7 @@ async fn fenced_producer(
     id: &TaskId,
     spec: &TaskSpec,
     settings: ottla_client::ProducerConfig,
-    stop: &mut watch::Receiver<Goal>,
+    stop: &mut watch::Receiver<TaskTarget>,
 ) -> Result<Option<Producer>, ConnectError> {
     let fencing = context.fencing.get().ok_or_else(|| {
         ConnectError::connect("exactly-once sources require a worker in distributed mode")

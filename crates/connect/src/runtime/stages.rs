@@ -10,7 +10,7 @@ use ottla_connect_api::record::{ConnectRecord, Header};
 use ottla_connect_api::transform::{self, Found, Predicate, PredicatePlugin, Transform};
 
 use super::Context;
-use super::errors::{ErrorPolicy, Failure, Stage};
+use super::errors::{ErrorPolicy, RecordFailure, Stage};
 use crate::settings::with_prefix;
 
 /// A converter with its class.
@@ -27,7 +27,7 @@ impl NamedConverter {
         topic: &str,
         value: &SchemaAndValue,
     ) -> Result<(), ConnectError> {
-        policy.repeat(|| self.converter.prepare_to_bytes(topic, value)).await
+        policy.retry(|| self.converter.prepare_to_bytes(topic, value)).await
     }
 
     async fn before_reading(
@@ -38,7 +38,7 @@ impl NamedConverter {
         bytes: Option<&Bytes>,
     ) -> Result<(), ConnectError> {
         let prepare = || self.converter.prepare_to_value_with_headers(topic, headers, bytes);
-        policy.repeat(prepare).await
+        policy.retry(prepare).await
     }
 }
 
@@ -66,7 +66,7 @@ pub struct Converted {
 
 /// The result of a stage. `Ok(None)` means that the record is skipped, for example after a
 /// tolerated error.
-pub type Skipped<T> = Result<Option<T>, ConnectError>;
+pub type StageResult<T> = Result<Option<T>, ConnectError>;
 
 impl Stages {
     /// Creates the plugins that the connector configures, falling back to the worker's converters.
@@ -90,21 +90,21 @@ impl Stages {
         &self,
         policy: &ErrorPolicy,
         record: ConnectRecord,
-        report: &mut impl FnMut(Failure<'_>),
-    ) -> Skipped<ConnectRecord> {
+        report: &mut impl FnMut(RecordFailure<'_>),
+    ) -> StageResult<ConnectRecord> {
         let mut record = record;
         for step in &self.steps {
             if step
                 .condition
                 .as_ref()
-                .is_some_and(|(predicate, outcome)| predicate.test(&record) != *outcome)
+                .is_some_and(|(predicate, result)| predicate.test(&record) != *result)
             {
                 continue;
             }
             let attempt = || step.transform.apply(record.clone());
-            let outcome =
+            let result =
                 policy.attempt(Stage::Transformation, &step.class, attempt, report).await?;
-            match outcome.flatten() {
+            match result.flatten() {
                 Some(changed) => record = changed,
                 None => return Ok(None),
             }
@@ -120,8 +120,8 @@ impl Stages {
         &self,
         policy: &ErrorPolicy,
         record: &ConnectRecord,
-        report: &mut impl FnMut(Failure<'_>),
-    ) -> Skipped<Converted> {
+        report: &mut impl FnMut(RecordFailure<'_>),
+    ) -> StageResult<Converted> {
         let topic = &record.topic;
         let mut headers = Vec::with_capacity(record.headers.len());
         for header in &record.headers {
@@ -158,8 +158,8 @@ impl Stages {
         &self,
         policy: &ErrorPolicy,
         record: &ConsumerRecord,
-        report: &mut impl FnMut(Failure<'_>),
-    ) -> Skipped<ConnectRecord> {
+        report: &mut impl FnMut(RecordFailure<'_>),
+    ) -> StageResult<ConnectRecord> {
         let topic = &record.topic;
         let header = |header: &RecordHeader| TopicHeader {
             key: header.key.clone(),

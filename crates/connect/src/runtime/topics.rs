@@ -27,7 +27,7 @@ pub struct TopicCreation {
     groups: Vec<Group>,
     admin: Admin,
     /// Topics that exist.
-    known: BTreeSet<String>,
+    existing: BTreeSet<String>,
 }
 
 impl TopicCreation {
@@ -50,7 +50,7 @@ impl TopicCreation {
         let cluster = Cluster::new(client_settings::admin(worker, Some(config))?)
             .map_err(|error| ConnectError::config(error.to_string()))?;
         let groups = groups.collect::<Result<_, _>>()?;
-        Ok(Some(TopicCreation { groups, admin: Admin::new(cluster), known: BTreeSet::new() }))
+        Ok(Some(TopicCreation { groups, admin: Admin::new(cluster), existing: BTreeSet::new() }))
     }
 
     /// Checks a previously seen topic again, and recreates it if it was deleted.
@@ -58,7 +58,7 @@ impl TopicCreation {
     /// # Errors
     /// Fails if the cluster is unreachable or the topic cannot be created.
     pub async fn ensure_again(&mut self, topic: &str) -> Result<(), ConnectError> {
-        self.known.clear();
+        self.existing.clear();
         self.ensure(topic).await
     }
 
@@ -67,29 +67,29 @@ impl TopicCreation {
     /// # Errors
     /// The cluster can't be reached or refuses the topic.
     pub async fn ensure(&mut self, topic: &str) -> Result<(), ConnectError> {
-        if self.known.contains(topic) {
+        if self.existing.contains(topic) {
             return Ok(());
         }
         let failed = |error: &dyn std::fmt::Display| {
             ConnectError::connect(format!("Task failed to create new topic {topic}. {error}"))
         };
         let existing = self.admin.list_topics(true).await.map_err(|error| failed(&error))?;
-        self.known.extend(existing.into_iter().map(|topic| topic.name));
-        if self.known.contains(topic) {
+        self.existing.extend(existing.into_iter().map(|topic| topic.name));
+        if self.existing.contains(topic) {
             return Ok(());
         }
         let group = self.groups.iter().find(|group| group.matches(topic));
         let new = group.expect("the default group matches every name").topic(topic);
         let created = self.admin.create_topics(&[new], CreateTopicsOptions::default()).await;
-        for (_, outcome) in created.map_err(|error| failed(&error))? {
-            match outcome {
-                Err(refusal) if refusal.code != ErrorCode::TopicAlreadyExists => {
-                    return Err(failed(&refusal));
+        for (_, result) in created.map_err(|error| failed(&error))? {
+            match result {
+                Err(error) if error.code != ErrorCode::TopicAlreadyExists => {
+                    return Err(failed(&error));
                 }
                 _ => tracing::info!(topic, "topic created"),
             }
         }
-        self.known.insert(topic.to_owned());
+        self.existing.insert(topic.to_owned());
         Ok(())
     }
 }
@@ -97,11 +97,11 @@ impl TopicCreation {
 impl Group {
     fn new(config: &Properties, name: &str) -> Result<Group, ConnectError> {
         let own = with_prefix(config, &format!("topic.creation.{name}."));
-        let of_default = with_prefix(config, "topic.creation.default.");
+        let defaults = with_prefix(config, "topic.creation.default.");
         let number = |key: &str| {
             let value = own
                 .get(key)
-                .or_else(|| of_default.get(key))
+                .or_else(|| defaults.get(key))
                 .ok_or_else(|| ConnectError::missing(&format!("topic.creation.default.{key}")))?;
             let number =
                 value.trim().parse::<i32>().ok().filter(|number| *number == -1 || *number > 0);

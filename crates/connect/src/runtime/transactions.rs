@@ -14,7 +14,7 @@ use ottla_connect_api::json::Json;
 use ottla_connect_api::{ConnectError, SourceTask};
 use tokio::time::Instant;
 
-use super::acknowledged::{InFlight, notify_committed, place, set, written_out};
+use super::acknowledged::{InFlight, notify_committed, record_position, set, expand_offsets};
 use crate::store::{ConnectorOffsets, OffsetPair, TaskId};
 
 /// The record count at which a transaction is committed before its interval ends, because each
@@ -157,7 +157,7 @@ impl Transactions {
             return Ok(());
         }
         self.begin()?;
-        let reached = written_out(task, self.offsets.clone());
+        let reached = expand_offsets(task, self.offsets.clone());
         for record in offsets.records(&reached).map_err(|error| self.failed(&error))? {
             // There is no need to await the delivery: if it fails, the commit fails.
             drop(self.producer.send(record).await.map_err(|error| self.failed(&error))?);
@@ -165,9 +165,9 @@ impl Transactions {
         self.producer.commit_transaction().await.map_err(|error| self.failed(&error))?;
         self.is_open = false;
         for record in self.sent.drain(..) {
-            let outcome = record.delivery.and_then(|delivery| delivery.now_or_never());
-            let place = outcome.and_then(Result::ok).map(place);
-            task.acknowledged(&record.partition, &record.offset, place.as_ref());
+            let result = record.delivery.and_then(|delivery| delivery.now_or_never());
+            let position = result.and_then(Result::ok).map(record_position);
+            task.acknowledged(&record.partition, &record.offset, position.as_ref());
         }
         self.offsets.clear();
         offsets.copy(reached.clone()).await;
@@ -194,7 +194,7 @@ impl Transactions {
 
     fn failed(&self, error: &Error) -> ConnectError {
         let cause =
-            ConnectError::of_class("org.apache.kafka.common.KafkaException", error.to_string());
+            ConnectError::with_class("org.apache.kafka.common.KafkaException", error.to_string());
         let message = match error.code() {
             Some(ErrorCode::InvalidProducerEpoch) => format!(
                 "The task {} was unable to finish writing records to Kafka before its producer transaction expired. It \

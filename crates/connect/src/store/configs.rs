@@ -57,9 +57,9 @@ pub struct Configs {
     /// The number of task commit records read so far, by connector.
     generations: BTreeMap<String, u64>,
     /// The latest task count record of each source, for zombie fencing.
-    counted: BTreeMap<String, usize>,
+    task_counts: BTreeMap<String, usize>,
     /// Connectors whose task configurations are newer than their task count record.
-    uncounted: BTreeSet<String>,
+    pending_fencing: BTreeSet<String>,
     session_key: Option<SessionKey>,
 }
 
@@ -108,13 +108,13 @@ impl Configs {
 
     /// True if producers of earlier tasks may still write.
     pub fn is_fencing_due(&self, name: &str) -> bool {
-        self.uncounted.contains(name)
+        self.pending_fencing.contains(name)
     }
 
     /// Returns how many task producers must be fenced, or `None` if no transactional tasks have
     /// run.
     pub fn tasks_to_fence(&self, name: &str) -> Option<usize> {
-        self.counted.get(name).copied()
+        self.task_counts.get(name).copied()
     }
 
     /// Returns the key for signing requests between workers.
@@ -133,7 +133,7 @@ impl Configs {
         if let Some((name, number)) =
             key.strip_prefix("task-").and_then(|task| task.rsplit_once('-'))
         {
-            if let Some(properties) = value.and_then(properties_of) {
+            if let Some(properties) = value.and_then(parse_properties) {
                 self.pending.insert(TaskId::new(name, number.parse().ok()?), properties);
             }
             return None;
@@ -153,12 +153,12 @@ impl Configs {
         }
         if let Some(name) = key.strip_prefix("tasks-fencing-") {
             let count = usize::try_from(value?.get("task-count")?.as_i64()?).ok()?;
-            self.counted.insert(name.to_owned(), count);
-            self.uncounted.remove(name);
+            self.task_counts.insert(name.to_owned(), count);
+            self.pending_fencing.remove(name);
             return None;
         }
         if key == "session-key" {
-            self.session_key = Some(session_key_of(value?)?);
+            self.session_key = Some(parse_session_key(value?)?);
             return None;
         }
         let name = key.strip_prefix("logger-cluster-")?;
@@ -167,7 +167,7 @@ impl Configs {
     }
 
     fn apply_connector(&mut self, name: &str, value: Option<&Json>) -> Option<Change> {
-        match value.and_then(properties_of) {
+        match value.and_then(parse_properties) {
             Some(properties) => {
                 self.connectors.insert(name.to_owned(), properties);
                 Some(Change::Connector(name.to_owned()))
@@ -207,18 +207,18 @@ impl Configs {
         }
         self.tasks.insert(name.to_owned(), committed?);
         *self.generations.entry(name.to_owned()).or_default() += 1;
-        self.uncounted.insert(name.to_owned());
+        self.pending_fencing.insert(name.to_owned());
         Some(Change::Tasks(name.to_owned()))
     }
 }
 
-fn session_key_of(value: &Json) -> Option<SessionKey> {
+fn parse_session_key(value: &Json) -> Option<SessionKey> {
     let key = BASE64.decode(value.get("key")?.as_str()?).ok()?;
     let algorithm = value.get("algorithm")?.as_str()?.to_owned();
     Some(SessionKey { key, algorithm, created_at: value.get("creation-timestamp")?.as_i64()? })
 }
 
-fn properties_of(value: &Json) -> Option<Properties> {
+fn parse_properties(value: &Json) -> Option<Properties> {
     let Json::Object(members) = value.get("properties")? else { return None };
     let text = |(name, value): &(String, Json)| Some((name.clone(), value.as_str()?.to_owned()));
     Some(members.iter().filter_map(text).collect())
@@ -315,7 +315,7 @@ mod tests {
     }
 
     #[test]
-    fn tasks_count_from_their_commit_on() {
+    fn task_configs_take_effect_on_commit() {
         let mut configs = Configs::default();
         let own = config(&[("a", "1")]);
         apply_all(&mut configs, [records::connector("x-1", Some(&own))]);

@@ -15,10 +15,10 @@ const END: &[u8] = b"x";
 const NULL: &[u8] = b"p";
 
 /// A key and value. A `None` value marks a deleted entry.
-pub type Entry = (Vec<u8>, Option<Vec<u8>>);
+pub type MapEntry = (Vec<u8>, Option<Vec<u8>>);
 
 /// Serializes a map.
-pub fn write(entries: &[Entry]) -> Vec<u8> {
+pub fn write(entries: &[MapEntry]) -> Vec<u8> {
     let table = table_len(TABLE_MIN, entries.len());
     let number = |number: usize| (number as u32).to_be_bytes();
     let mut bytes =
@@ -41,7 +41,7 @@ pub fn write(entries: &[Entry]) -> Vec<u8> {
 }
 
 /// Reads a map that Kafka's worker or [`write`] has written.
-pub fn read(bytes: &[u8]) -> Option<Vec<Entry>> {
+pub fn read(bytes: &[u8]) -> Option<Vec<MapEntry>> {
     let mut rest = bytes.strip_prefix(HEAD)?.get(4..)?.strip_prefix(BLOCK)?;
     let number = |rest: &mut &[u8]| {
         let (number, remainder) = rest.split_first_chunk::<4>()?;

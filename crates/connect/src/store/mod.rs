@@ -18,10 +18,10 @@ mod topic_log;
 pub use configs::{
     Change, ConfigRecord, Configs, RestartRequest, SessionKey, TargetState, records,
 };
-pub use java_map::Entry as OffsetEntry;
-pub use offsets::{KnownOffsets, OffsetLog, OffsetPair, Offsets};
+pub use java_map::MapEntry as OffsetEntry;
+pub use offsets::{OffsetCache, OffsetLog, OffsetPair, OffsetStore};
 pub use source_offsets::ConnectorOffsets;
-pub use statuses::{STATUSES_MAX, State, Status, StatusRecord, Statuses};
+pub use statuses::{STATUSES_MAX, RunState, Status, StatusRecord, StatusStore};
 pub use topic_log::{LogRecord, TopicLog, create as create_topic};
 
 use std::collections::BTreeSet;
@@ -50,7 +50,7 @@ pub struct Unit {
 }
 
 /// Connectors and tasks of a worker.
-pub type Assigned = BTreeSet<Unit>;
+pub type Assignment = BTreeSet<Unit>;
 
 impl fmt::Display for TaskId {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {

@@ -9,7 +9,7 @@ use ottla_connect_api::json::Json;
 use ottla_connect_api::{BoxFuture, ConnectError};
 use parking_lot::Mutex;
 
-use super::java_map::{self, Entry};
+use super::java_map::{self, MapEntry};
 use super::topic_log::TopicLog;
 
 /// A partition with its offset; null removes it.
@@ -19,7 +19,7 @@ pub type OffsetPair = (Json, Json);
 pub trait OffsetLog: Send + Sync {
     /// Writes entries and waits until they are durable. They become visible only after the write,
     /// so an offset that has been reported survives a crash.
-    fn write(&self, entries: Vec<Entry>) -> BoxFuture<'_, Result<(), ConnectError>>;
+    fn write(&self, entries: Vec<MapEntry>) -> BoxFuture<'_, Result<(), ConnectError>>;
 
     /// Waits until everything that other workers have written has been read.
     fn read_to_end(&self) -> BoxFuture<'_, Result<(), ConnectError>> {
@@ -32,13 +32,13 @@ pub trait OffsetLog: Send + Sync {
     }
 }
 
-type Known = BTreeMap<String, BTreeMap<String, OffsetPair>>;
+type OffsetMap = BTreeMap<String, BTreeMap<String, OffsetPair>>;
 
 /// Offsets by connector and partition, as they were read from a file or topic.
 #[derive(Clone, Default)]
-pub struct KnownOffsets(Arc<Mutex<Known>>);
+pub struct OffsetCache(Arc<Mutex<OffsetMap>>);
 
-impl KnownOffsets {
+impl OffsetCache {
     /// Returns the offset of a source partition.
     pub fn get(&self, connector: &str, partition: &Json) -> Option<Json> {
         let known = self.0.lock();
@@ -46,7 +46,7 @@ impl KnownOffsets {
     }
 
     /// Returns all offsets of a connector.
-    pub fn of_connector(&self, connector: &str) -> Vec<OffsetPair> {
+    pub fn for_connector(&self, connector: &str) -> Vec<OffsetPair> {
         let known = self.0.lock();
         known.get(connector).map(|pairs| pairs.values().cloned().collect()).unwrap_or_default()
     }
@@ -58,8 +58,8 @@ impl KnownOffsets {
 }
 
 /// Offsets of all sources.
-pub struct Offsets {
-    known: KnownOffsets,
+pub struct OffsetStore {
+    cache: OffsetCache,
     log: Box<dyn OffsetLog>,
 }
 
@@ -78,17 +78,17 @@ fn canonical(json: &Json) -> String {
     }
 }
 
-fn apply(known: &mut Known, connector: &str, partition: Json, offset: Json) {
+fn apply(known: &mut OffsetMap, connector: &str, partition: Json, offset: Json) {
     let name = canonical(&partition);
-    let of_connector = known.entry(connector.to_owned()).or_default();
+    let connector_offsets = known.entry(connector.to_owned()).or_default();
     match offset {
-        Json::Null => of_connector.remove(&name),
-        offset => of_connector.insert(name, (partition, offset)),
+        Json::Null => connector_offsets.remove(&name),
+        offset => connector_offsets.insert(name, (partition, offset)),
     };
 }
 
 /// Applies a stored entry, whose key is `["connector",{partition}]`.
-fn apply_entry(known: &mut Known, key: &[u8], value: Option<&[u8]>) {
+fn apply_entry(known: &mut OffsetMap, key: &[u8], value: Option<&[u8]>) {
     let Ok(Json::Array(key)) = Json::parse(key) else { return };
     let [Json::String(connector), partition] = key.as_slice() else { return };
     let offset = value.and_then(|value| Json::parse(value).ok()).unwrap_or(Json::Null);
@@ -96,22 +96,22 @@ fn apply_entry(known: &mut Known, key: &[u8], value: Option<&[u8]>) {
 }
 
 /// Encodes a partition's offset as a stored key and value.
-pub fn entry(connector: &str, partition: &Json, offset: &Json) -> Entry {
+pub fn entry(connector: &str, partition: &Json, offset: &Json) -> MapEntry {
     let key = Json::Array(vec![connector.into(), partition.clone()]).to_string();
     let value = (!offset.is_null()).then(|| offset.to_string().into_bytes());
     (key.into_bytes(), value)
 }
 
-impl Offsets {
+impl OffsetStore {
     /// Opens the file-backed store of a standalone worker.
     ///
     /// # Errors
     /// Fails if the file exists but cannot be read.
-    pub fn in_file(path: PathBuf) -> Result<Offsets, ConnectError> {
+    pub fn from_file(path: PathBuf) -> Result<OffsetStore, ConnectError> {
         let failed = |detail: String| {
             ConnectError::connect(format!("cannot read {}: {detail}", path.display()))
         };
-        let mut known = Known::new();
+        let mut known = OffsetMap::new();
         match std::fs::read(&path) {
             Ok(bytes) if bytes.is_empty() => {}
             Ok(bytes) => {
@@ -125,15 +125,15 @@ impl Offsets {
             Err(error) if error.kind() == ErrorKind::NotFound => {}
             Err(error) => return Err(failed(error.to_string())),
         }
-        let known = KnownOffsets(Arc::new(Mutex::new(known)));
-        let (waiting, turn) = Default::default();
-        let file = OffsetFile { path, known: known.clone(), waiting, turn };
-        Ok(Offsets { known, log: Box::new(Arc::new(file)) })
+        let known = OffsetCache(Arc::new(Mutex::new(known)));
+        let (pending, write_lock) = Default::default();
+        let file = OffsetFile { path, cache: known.clone(), pending, write_lock };
+        Ok(OffsetStore { cache: known, log: Box::new(Arc::new(file)) })
     }
 
-    /// Creates a topic-backed store. The topic's reader must apply its records to `known`.
-    pub fn in_topic(known: KnownOffsets, log: Box<dyn OffsetLog>) -> Offsets {
-        Offsets { known, log }
+    /// Creates a topic-backed store. The topic's reader must apply its records to `cache`.
+    pub fn from_topic(known: OffsetCache, log: Box<dyn OffsetLog>) -> OffsetStore {
+        OffsetStore { cache: known, log }
     }
 
     /// Waits until the offsets that other workers have committed are known.
@@ -150,8 +150,8 @@ impl Offsets {
     }
 
     /// Returns the cached offsets.
-    pub fn known(&self) -> &KnownOffsets {
-        &self.known
+    pub fn cache(&self) -> &OffsetCache {
+        &self.cache
     }
 
     /// Commits a connector's offsets and waits until they are durable.
@@ -172,34 +172,34 @@ impl Offsets {
 /// Rewrites the entire file on each commit, as Kafka does, but replaces the old file atomically.
 struct OffsetFile {
     path: PathBuf,
-    known: KnownOffsets,
+    cache: OffsetCache,
     /// Entries for the next write, in commit order. They are written even if their commit has timed
     /// out.
-    waiting: Mutex<Vec<Entry>>,
+    pending: Mutex<Vec<MapEntry>>,
     /// Held for the whole read-modify-write, so that an older file never replaces a newer file.
-    turn: Mutex<()>,
+    write_lock: Mutex<()>,
 }
 
 impl OffsetFile {
-    fn write_waiting(&self) -> std::io::Result<()> {
-        let _turn = self.turn.lock();
-        let mut next = self.known.0.lock().clone();
-        let entries = std::mem::take(&mut *self.waiting.lock());
+    fn write_pending(&self) -> std::io::Result<()> {
+        let _guard = self.write_lock.lock();
+        let mut next = self.cache.0.lock().clone();
+        let entries = std::mem::take(&mut *self.pending.lock());
         for (key, value) in entries {
             apply_entry(&mut next, &key, value.as_deref());
         }
         let replaced = replace(&self.path, &java_map::write(&all_entries(&next)));
-        *self.known.0.lock() = next;
+        *self.cache.0.lock() = next;
         replaced
     }
 }
 
 impl OffsetLog for Arc<OffsetFile> {
-    fn write(&self, entries: Vec<Entry>) -> BoxFuture<'_, Result<(), ConnectError>> {
-        self.waiting.lock().extend(entries);
+    fn write(&self, entries: Vec<MapEntry>) -> BoxFuture<'_, Result<(), ConnectError>> {
+        self.pending.lock().extend(entries);
         let file = Arc::clone(self);
         Box::pin(async move {
-            let written = tokio::task::spawn_blocking(move || file.write_waiting()).await;
+            let written = tokio::task::spawn_blocking(move || file.write_pending()).await;
             written.unwrap_or_else(|error| Err(std::io::Error::other(error))).map_err(|error| {
                 ConnectError::connect(format!("cannot write {}: {error}", self.path.display()))
             })
@@ -207,7 +207,7 @@ impl OffsetLog for Arc<OffsetFile> {
     }
 }
 
-fn all_entries(known: &Known) -> Vec<Entry> {
+fn all_entries(known: &OffsetMap) -> Vec<MapEntry> {
     let pairs = known.iter().flat_map(|(name, pairs)| pairs.values().map(move |pair| (name, pair)));
     pairs.map(|(name, (partition, offset))| entry(name, partition, offset)).collect()
 }
@@ -228,10 +228,10 @@ mod tests {
 
     #[tokio::test]
     async fn the_file_has_every_offset_that_is_known() {
-        let folder = tempfile::tempdir().expect("a temporary directory");
-        let path = folder.path().join("offsets");
+        let directory = tempfile::tempdir().expect("a temporary directory");
+        let path = directory.path().join("offsets");
         let offsets =
-            Arc::new(Offsets::in_file(path.clone()).expect("a missing file is an empty store"));
+            Arc::new(OffsetStore::from_file(path.clone()).expect("a missing file is an empty store"));
         let names = ["a", "b", "c"];
         let last = 30;
         let mut commits = tokio::task::JoinSet::new();
@@ -245,10 +245,10 @@ mod tests {
             });
         }
         let number =
-            |offsets: &Offsets, name| offsets.known().get(name, &"partition".into())?.as_i64();
+            |offsets: &OffsetStore, name| offsets.cache().get(name, &"partition".into())?.as_i64();
         loop {
             let shown = names.map(|name| number(&offsets, name));
-            let restarted = Offsets::in_file(path.clone()).expect("the file is intact");
+            let restarted = OffsetStore::from_file(path.clone()).expect("the file is intact");
             for (name, shown) in names.into_iter().zip(shown) {
                 assert!(number(&restarted, name) >= shown, "{name} has lost {shown:?}");
             }

@@ -8,25 +8,25 @@ use ottla_connect_api::config::Properties;
 use ottla_connect_api::json::Json;
 use ottla_connect_api::{ConnectError, SourceOffsets};
 
-use super::offsets::{KnownOffsets, OffsetPair, Offsets, entry};
+use super::offsets::{OffsetCache, OffsetPair, OffsetStore, entry};
 use super::topic_log::{LogRecord, TopicLog, record_for};
 use crate::settings::{InternalTopic, WorkerConfig};
 
 /// The connector setting that names a dedicated offsets topic.
-const OWN_TOPIC: &str = "offsets.storage.topic";
+const OFFSETS_TOPIC: &str = "offsets.storage.topic";
 
 /// A source's offsets, as seen by its tasks and the REST API.
 pub struct ConnectorOffsets {
     connector: String,
-    shared: Arc<Offsets>,
+    shared: Arc<OffsetStore>,
     /// The worker's shared offsets topic; `None` in standalone mode.
     shared_topic: Option<String>,
-    own: Option<OwnTopic>,
+    own: Option<DedicatedTopic>,
 }
 
-struct OwnTopic {
+struct DedicatedTopic {
     name: String,
-    known: KnownOffsets,
+    cache: OffsetCache,
     log: TopicLog,
 }
 
@@ -37,17 +37,17 @@ impl ConnectorOffsets {
     /// Fails if a topic cannot be read.
     pub async fn open(
         worker: &WorkerConfig,
-        shared: &Arc<Offsets>,
+        shared: &Arc<OffsetStore>,
         connector: &str,
         config: &Properties,
     ) -> Result<ConnectorOffsets, ConnectError> {
         shared.read_to_end().await?;
         let shared_topic = worker.cluster.as_ref().map(|cluster| &cluster.offset_topic);
-        let name = config.get(OWN_TOPIC).map(|name| name.trim()).filter(|name| !name.is_empty());
+        let name = config.get(OFFSETS_TOPIC).map(|name| name.trim()).filter(|name| !name.is_empty());
         let own = match (shared_topic, name) {
             (Some(shared), Some(name)) if shared.name != name => {
                 let topic = InternalTopic { name: name.to_owned(), ..shared.clone() };
-                Some(OwnTopic::open(worker, &topic, config).await?)
+                Some(DedicatedTopic::open(worker, &topic, config).await?)
             }
             // A standalone worker keeps all offsets in its file, as Kafka's does.
             _ => None,
@@ -72,19 +72,19 @@ impl ConnectorOffsets {
     /// Fails if the topic cannot be written or read.
     pub async fn catch_up(&self, producer: &Producer) -> Result<(), ConnectError> {
         let Some(log) = self.topic_log() else { return Ok(()) };
-        let failed = |error: Error| log.unread(&error);
+        let failed = |error: Error| log.read_error(&error);
         let start = Json::object([("start", Json::Boolean(true))]);
         let key = Bytes::from(entry(&self.connector, &start, &Json::Null).0);
         producer.begin_transaction().map_err(failed)?;
-        let of_partition = |partition: &TopicPartition| {
+        let partition_record = |partition: &TopicPartition| {
             let record = record_for(log.topic(), (key.clone(), None));
             ProducerRecord { partition: Some(partition.partition), ..record }
         };
         let topic = &log.follower.topic;
-        let records = topic.partitions.iter().map(of_partition).collect();
+        let records = topic.partitions.iter().map(partition_record).collect();
         let written = topic.write(producer, records).await.map_err(failed)?;
         producer.commit_transaction().await.map_err(failed)?;
-        log.reach(written).await
+        log.wait_for(written).await
     }
 
     /// Returns the primary offsets topic, or an empty string in standalone mode.
@@ -131,7 +131,7 @@ impl ConnectorOffsets {
             self.shared.commit(&self.connector, removed).await?;
         }
         let written = own.log.write(self.entries(&pairs)).await?;
-        own.log.reach(written).await?;
+        own.log.wait_for(written).await?;
         self.copy(kept).await;
         Ok(())
     }
@@ -159,32 +159,32 @@ impl ConnectorOffsets {
     }
 }
 
-impl OwnTopic {
+impl DedicatedTopic {
     async fn open(
         worker: &WorkerConfig,
         topic: &InternalTopic,
         config: &Properties,
-    ) -> Result<OwnTopic, ConnectError> {
-        let known = KnownOffsets::default();
+    ) -> Result<DedicatedTopic, ConnectError> {
+        let known = OffsetCache::default();
         let reader = known.clone();
         let reader = Box::new(move |record: &ConsumerRecord| {
             reader.apply_record(record.key.as_deref().unwrap_or_default(), record.value.as_deref());
         });
-        let log = TopicLog::open(worker, Some(config), topic, OWN_TOPIC, reader).await?;
+        let log = TopicLog::open(worker, Some(config), topic, OFFSETS_TOPIC, reader).await?;
         log.read_to_end().await?;
-        Ok(OwnTopic { name: topic.name.clone(), known, log })
+        Ok(DedicatedTopic { name: topic.name.clone(), cache: known, log })
     }
 }
 
 impl SourceOffsets for ConnectorOffsets {
     fn offset(&self, partition: &Json) -> Option<Json> {
-        let own = self.own.as_ref().and_then(|own| own.known.get(&self.connector, partition));
-        own.or_else(|| self.shared.known().get(&self.connector, partition))
+        let own = self.own.as_ref().and_then(|own| own.cache.get(&self.connector, partition));
+        own.or_else(|| self.shared.cache().get(&self.connector, partition))
     }
 
     fn all(&self) -> Vec<OffsetPair> {
-        let mut pairs = self.shared.known().of_connector(&self.connector);
-        let own = self.own.as_ref().map(|own| own.known.of_connector(&self.connector));
+        let mut pairs = self.shared.cache().for_connector(&self.connector);
+        let own = self.own.as_ref().map(|own| own.cache.for_connector(&self.connector));
         for (partition, offset) in own.unwrap_or_default() {
             match pairs.iter_mut().find(|(known, _)| *known == partition) {
                 Some((_, known)) => *known = offset,

@@ -10,7 +10,7 @@ use super::TaskId;
 
 /// Connector or task state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum State {
+pub enum RunState {
     Unassigned,
     Running,
     Paused,
@@ -19,22 +19,22 @@ pub enum State {
     Restarting,
 }
 
-const STATES: [(State, &str); 6] = [
-    (State::Unassigned, "UNASSIGNED"),
-    (State::Running, "RUNNING"),
-    (State::Paused, "PAUSED"),
-    (State::Stopped, "STOPPED"),
-    (State::Failed, "FAILED"),
-    (State::Restarting, "RESTARTING"),
+const STATES: [(RunState, &str); 6] = [
+    (RunState::Unassigned, "UNASSIGNED"),
+    (RunState::Running, "RUNNING"),
+    (RunState::Paused, "PAUSED"),
+    (RunState::Stopped, "STOPPED"),
+    (RunState::Failed, "FAILED"),
+    (RunState::Restarting, "RESTARTING"),
 ];
 
-impl State {
+impl RunState {
     /// Returns the name used in responses.
     pub fn name(self) -> &'static str {
         STATES.iter().find(|(state, _)| *state == self).map_or("", |(_, name)| name)
     }
 
-    fn from_name(name: &str) -> Option<State> {
+    fn from_name(name: &str) -> Option<RunState> {
         STATES.iter().find(|(_, known)| *known == name).map(|(state, _)| *state)
     }
 }
@@ -42,7 +42,7 @@ impl State {
 /// Status of a connector or a task.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Status {
-    pub state: State,
+    pub state: RunState,
     /// Cause of a failure.
     pub trace: Option<String>,
     /// `host:port` of the worker.
@@ -66,7 +66,7 @@ impl Status {
     fn from_json(json: &Json) -> Option<Status> {
         let text = |name: &str| json.get(name).and_then(Json::as_str).map(str::to_owned);
         Some(Status {
-            state: State::from_name(json.get("state")?.as_str()?)?,
+            state: RunState::from_name(json.get("state")?.as_str()?)?,
             trace: text("trace"),
             worker_id: text("worker_id")?,
             generation: json.get("generation")?.as_i64()? as i32,
@@ -76,7 +76,7 @@ impl Status {
 }
 
 #[derive(Default)]
-struct Known {
+struct StatusCache {
     connectors: BTreeMap<String, Status>,
     tasks: BTreeMap<TaskId, Status>,
     topics: BTreeMap<String, BTreeSet<String>>,
@@ -91,16 +91,16 @@ pub const STATUSES_MAX: usize = 10_000;
 /// All statuses. In distributed mode, an update is written to the status topic and takes effect
 /// when it is read back.
 #[derive(Default)]
-pub struct Statuses {
-    known: Mutex<Known>,
+pub struct StatusStore {
+    cache: Mutex<StatusCache>,
     /// Records for the status topic.
     log: Option<mpsc::Sender<StatusRecord>>,
 }
 
-impl Statuses {
+impl StatusStore {
     /// Creates a store that writes to the status topic.
     pub fn with_log(log: mpsc::Sender<StatusRecord>) -> Self {
-        Self { known: Mutex::default(), log: Some(log) }
+        Self { cache: Mutex::default(), log: Some(log) }
     }
 
     fn write(&self, key: String, value: Option<Json>) {
@@ -113,12 +113,12 @@ impl Statuses {
 
     /// Returns a connector's status.
     pub fn connector(&self, name: &str) -> Option<Status> {
-        self.known.lock().connectors.get(name).cloned()
+        self.cache.lock().connectors.get(name).cloned()
     }
 
     /// Returns the statuses of a connector's tasks.
     pub fn tasks(&self, connector: &str) -> Vec<(usize, Status)> {
-        let known = self.known.lock();
+        let known = self.cache.lock();
         let tasks = known.tasks.iter().filter(|(id, _)| id.connector == connector);
         tasks.map(|(id, status)| (id.task, status.clone())).collect()
     }
@@ -127,7 +127,7 @@ impl Statuses {
     pub fn set_connector(&self, name: &str, status: Status) {
         self.write(format!("status-connector-{name}"), Some(status.to_json()));
         if self.log.is_none() {
-            self.known.lock().connectors.insert(name.to_owned(), status);
+            self.cache.lock().connectors.insert(name.to_owned(), status);
         }
     }
 
@@ -135,13 +135,13 @@ impl Statuses {
     pub fn set_task(&self, id: &TaskId, status: Status) {
         self.write(format!("status-task-{id}"), Some(status.to_json()));
         if self.log.is_none() {
-            self.known.lock().tasks.insert(id.clone(), status);
+            self.cache.lock().tasks.insert(id.clone(), status);
         }
     }
 
     /// Sets a task's final status, unless another worker has already taken the task over.
     pub fn end_task(&self, id: &TaskId, status: Status) {
-        let is_taken = self.known.lock().tasks.get(id).is_some_and(|known| {
+        let is_taken = self.cache.lock().tasks.get(id).is_some_and(|known| {
             known.worker_id != status.worker_id && known.generation > status.generation
         });
         if !is_taken {
@@ -151,13 +151,13 @@ impl Statuses {
 
     /// Removes the status of a local task, even if its final status has not been read back yet.
     pub fn remove_task(&self, id: &TaskId) {
-        self.known.lock().tasks.remove(id);
+        self.cache.lock().tasks.remove(id);
         self.write(format!("status-task-{id}"), None);
     }
 
     /// Removes the statuses of tasks numbered `count` or higher.
     pub fn remove_tasks(&self, connector: &str, count: usize) {
-        let mut known = self.known.lock();
+        let mut known = self.cache.lock();
         known.tasks.retain(|id, _| {
             let is_removed = id.connector == connector && id.task >= count;
             if is_removed {
@@ -171,14 +171,14 @@ impl Statuses {
     pub fn remove_connector(&self, name: &str) {
         self.remove_tasks(name, 0);
         self.reset_topics(name);
-        if self.known.lock().connectors.remove(name).is_some() {
+        if self.cache.lock().connectors.remove(name).is_some() {
             self.write(format!("status-connector-{name}"), None);
         }
     }
 
     /// Returns the topics that a connector has used.
     pub fn topics(&self, connector: &str) -> Vec<String> {
-        let known = self.known.lock();
+        let known = self.cache.lock();
         known
             .topics
             .get(connector)
@@ -188,13 +188,13 @@ impl Statuses {
 
     /// True if a connector is known to use a topic.
     pub fn has_topic(&self, id: &TaskId, topic: &str) -> bool {
-        let known = self.known.lock();
+        let known = self.cache.lock();
         known.topics.get(&id.connector).is_some_and(|topics| topics.contains(topic))
     }
 
     /// Remembers that a task has used a topic.
     pub fn add_topic(&self, id: &TaskId, topic: &str, now_ms: i64) {
-        let mut known = self.known.lock();
+        let mut known = self.cache.lock();
         known.topics.entry(id.connector.clone()).or_default().insert(topic.to_owned());
         let value = Json::object([
             ("name", Json::from(topic)),
@@ -208,7 +208,7 @@ impl Statuses {
 
     /// Clears a connector's active topics.
     pub fn reset_topics(&self, connector: &str) {
-        for topic in self.known.lock().topics.remove(connector).unwrap_or_default() {
+        for topic in self.cache.lock().topics.remove(connector).unwrap_or_default() {
             self.write(format!("status-topic-{topic}:connector-{connector}"), None);
         }
     }
@@ -216,7 +216,7 @@ impl Statuses {
     /// Applies a record from the status topic.
     pub fn apply(&self, key: &str, value: Option<&Json>) {
         let status = value.and_then(Status::from_json);
-        let mut known = self.known.lock();
+        let mut known = self.cache.lock();
         if let Some(name) = key.strip_prefix("status-connector-") {
             match status {
                 Some(status) => known.connectors.insert(name.to_owned(), status),

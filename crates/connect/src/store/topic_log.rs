@@ -121,19 +121,19 @@ impl TopicLog {
 
     async fn read_up_to(&self, isolation: IsolationLevel) -> Result<(), ConnectError> {
         let read = self.follower.read_to_end(isolation).await;
-        read.map_err(|error| self.unread(&error))
+        read.map_err(|error| self.read_error(&error))
     }
 
     /// Waits until the reader has reached the given positions.
     ///
     /// # Errors
     /// Fails if the reader has stopped.
-    pub async fn reach(&self, wanted: Positions) -> Result<(), ConnectError> {
-        self.follower.reach(wanted).await.map_err(|error| self.unread(&error))
+    pub async fn wait_for(&self, desired: Positions) -> Result<(), ConnectError> {
+        self.follower.wait_for(desired).await.map_err(|error| self.read_error(&error))
     }
 
     /// Builds the error for a failure to read to the end.
-    pub fn unread(&self, error: &Error) -> ConnectError {
+    pub fn read_error(&self, error: &Error) -> ConnectError {
         ConnectError::connect(format!("cannot read topic {} to its end: {error}", self.topic()))
     }
 
@@ -193,7 +193,7 @@ pub fn record_for(topic: &str, (key, value): LogRecord) -> ProducerRecord {
     }
 }
 
-fn not_prepared(topic: &str, key: &str, error: &dyn std::fmt::Display) -> ConnectError {
+fn setup_error(topic: &str, key: &str, error: &dyn std::fmt::Display) -> ConnectError {
     ConnectError::connect(format!("cannot prepare topic {topic}, the value of {key}: {error}"))
 }
 
@@ -203,7 +203,7 @@ fn not_prepared(topic: &str, key: &str, error: &dyn std::fmt::Display) -> Connec
 /// The cluster can't be reached or rejects the topic.
 pub async fn create(admin: &Admin, topic: &InternalTopic, key: &str) -> Result<bool, ConnectError> {
     let name = &topic.name;
-    let failed = |error: &dyn std::fmt::Display| not_prepared(name, key, error);
+    let failed = |error: &dyn std::fmt::Display| setup_error(name, key, error);
     let mut configs = topic.configs.clone();
     configs.insert("cleanup.policy".to_owned(), "compact".to_owned());
     let new = NewTopic {
@@ -236,7 +236,7 @@ async fn check_present(
     key: &str,
 ) -> Result<(), ConnectError> {
     let name = &topic.name;
-    let known = admin.list_topics(true).await.map_err(|error| not_prepared(name, key, &error))?;
+    let known = admin.list_topics(true).await.map_err(|error| setup_error(name, key, &error))?;
     if known.iter().any(|known| known.name == *name) {
         return Ok(());
     }

@@ -4,7 +4,7 @@ use ottla_connect_api::config::{ConfigKey, DefaultValue, HIDDEN, Importance, Val
 use ottla_connect_api::json::Json;
 use ottla_settings::Kind;
 
-use super::{Listed, Validation};
+use super::{ExtraSetting, Validation};
 
 /// Builds the response to `GET /connector-plugins/P/config`.
 pub fn definitions(keys: &[ConfigKey]) -> Json {
@@ -61,7 +61,7 @@ fn value(validated: &Validated) -> Json {
     ])
 }
 
-fn listed(listed: &Listed) -> Json {
+fn listed(listed: &ExtraSetting) -> Json {
     let errors = listed.errors.iter().map(|text| text.as_str().into()).collect();
     let value = Json::object([
         ("name", Json::from(listed.name.as_str())),
@@ -108,7 +108,7 @@ mod tests {
     fn responses_hide_secrets() {
         let text = |name| ConfigKey::new(name, ConfigType::String, "").or_null();
         let keys = ConfigDef::new([text("connection.user"), text("connection.password")]);
-        let given = Properties::from([
+        let submitted = Properties::from([
             ("connection.user".to_owned(), "ann".to_owned()),
             ("connection.password".to_owned(), "xyzzy".to_owned()),
         ]);
@@ -117,7 +117,7 @@ mod tests {
             let value = |one: &Validated| value(one).get("value").cloned().unwrap_or(Json::Null);
             validated.iter().map(value).collect::<Vec<_>>()
         };
-        assert_eq!(shown(&given), ["ann".into(), HIDDEN.into()]);
+        assert_eq!(shown(&submitted), ["ann".into(), HIDDEN.into()]);
         assert_eq!(shown(&Properties::new()), [Json::Null, Json::Null]);
         let kinds = keys.keys.iter().map(|key| definition(key).get("type").cloned());
         assert_eq!(kinds.collect::<Vec<_>>(), [Some("STRING".into()), Some("PASSWORD".into())]);

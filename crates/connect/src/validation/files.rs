@@ -17,19 +17,19 @@ use crate::settings::WorkerConfig;
 pub const PATHS: &str = "ottla.file.connectors.paths";
 
 /// A connector setting that names a disallowed file, and the error message.
-pub struct Withheld {
+pub struct DisallowedFile {
     pub key: &'static str,
     pub reason: String,
 }
 
 /// Checks whether a configuration names a disallowed file. `resolved` is `written` with its
 /// variables resolved.
-pub fn withheld(
+pub fn disallowed_file(
     worker: &WorkerConfig,
     plugin: &ConnectorPlugin,
     written: &Properties,
     resolved: &Properties,
-) -> Option<Withheld> {
+) -> Option<DisallowedFile> {
     let key = plugin.connector().file_key()?;
     let file = resolved.get(key).map(|file| file.trim()).filter(|file| !file.is_empty())?;
     if worker.rest.listeners.iter().all(|address| is_loopback(&address.authority)) {
@@ -38,11 +38,11 @@ pub fn withheld(
     if has_variable(worker, written, key) {
         let reason = "This worker is reachable from other machines, so variables are not allowed here: they \
              could later resolve to a different file";
-        return Some(Withheld { key, reason: invalid(key, &written[key], reason) });
+        return Some(DisallowedFile { key, reason: invalid(key, &written[key], reason) });
     }
     let allowed = worker.properties.get(PATHS).map(String::as_str).unwrap_or_default();
     let mut allowed = allowed.split(',').map(str::trim).filter(|path| !path.is_empty());
-    let real = real(Path::new(file));
+    let real = real_path(Path::new(file));
     let is_within = |allowed: &str| {
         let allowed = std::fs::canonicalize(allowed);
         real.as_ref().is_some_and(|real| allowed.is_ok_and(|allowed| real.starts_with(allowed)))
@@ -54,7 +54,7 @@ pub fn withheld(
         "This worker is reachable from other machines, so {PATHS} in its configuration must \
          name the file or its directory"
     );
-    Some(Withheld { key, reason: invalid(key, file, &reason) })
+    Some(DisallowedFile { key, reason: invalid(key, file, &reason) })
 }
 
 /// Returns whether the value contains a variable, which is resolved again whenever a task starts.
@@ -77,7 +77,7 @@ pub fn keeps_file(plugin: &ConnectorPlugin, before: &Properties, written: &Prope
 
 /// Returns whether a task names a disallowed file. The connector's own file has already been
 /// checked and is always accepted.
-pub fn is_withheld_from_task(
+pub fn is_disallowed_for_task(
     worker: &WorkerConfig,
     plugin: &ConnectorPlugin,
     connector: &Properties,
@@ -86,12 +86,12 @@ pub fn is_withheld_from_task(
 ) -> bool {
     let key = plugin.connector().file_key();
     let has_other_file = key.is_some_and(|key| task.get(key) != connector.get(key));
-    has_other_file && withheld(worker, plugin, task, resolved_task).is_some()
+    has_other_file && disallowed_file(worker, plugin, task, resolved_task).is_some()
 }
 
 /// Resolves symbolic links in the existing part of a path. Returns `None` if the remainder could
 /// lead somewhere else.
-fn real(path: &Path) -> Option<PathBuf> {
+fn real_path(path: &Path) -> Option<PathBuf> {
     let path = std::path::absolute(path).ok()?;
     let is_pattern = |part: &Component<'_>| part.as_os_str().to_string_lossy().contains(['*', '?']);
     let parts: Vec<Component<'_>> = path.components().collect();
@@ -190,7 +190,7 @@ mod tests {
     }
 
     #[test]
-    fn tasks_have_no_files_but_those_of_their_connector() {
+    fn tasks_may_only_use_their_connectors_file() {
         let plugin = ConnectorPlugin::Sink(Arc::new(FileSink));
         // The connector predates the restriction.
         let connector = with_file("/old");
@@ -201,31 +201,31 @@ mod tests {
         ] {
             let worker = worker(listeners, "");
             let task = with_file(file);
-            let is_withheld = is_withheld_from_task(&worker, &plugin, &connector, &task, &task);
-            assert_eq!(is_withheld, expected, "{listeners} {file}");
+            let is_disallowed = is_disallowed_for_task(&worker, &plugin, &connector, &task, &task);
+            assert_eq!(is_disallowed, expected, "{listeners} {file}");
         }
     }
 
     #[test]
-    fn variables_do_not_name_files_on_workers_that_others_reach() {
-        let folder = tempfile::tempdir().expect("a temporary directory");
-        let shared = folder.path().display().to_string();
+    fn remotely_reachable_workers_reject_variables_in_file_paths() {
+        let directory = tempfile::tempdir().expect("a temporary directory");
+        let shared = directory.path().display().to_string();
         let plugin = ConnectorPlugin::Sink(Arc::new(FileSink));
         // A connector that writes to the shared directory could change the variable's value.
         let written = with_file(&format!("${{file:{shared}/x.properties:path}}"));
         let resolved = with_file(&format!("{shared}/out.txt"));
         let worker_at = |listeners: &str| worker(listeners, &shared);
         let everywhere = worker_at("http://:8083");
-        let refusal =
-            withheld(&everywhere, &plugin, &written, &resolved).expect("should be rejected");
-        assert!(!refusal.reason.contains("out.txt"), "{}", refusal.reason);
-        assert!(withheld(&everywhere, &plugin, &resolved, &resolved).is_none());
-        assert!(withheld(&worker_at(""), &plugin, &written, &resolved).is_none());
-        let is_withheld = |connector: &Properties| {
-            is_withheld_from_task(&everywhere, &plugin, connector, &written, &resolved)
+        let error =
+            disallowed_file(&everywhere, &plugin, &written, &resolved).expect("should be rejected");
+        assert!(!error.reason.contains("out.txt"), "{}", error.reason);
+        assert!(disallowed_file(&everywhere, &plugin, &resolved, &resolved).is_none());
+        assert!(disallowed_file(&worker_at(""), &plugin, &written, &resolved).is_none());
+        let is_disallowed = |connector: &Properties| {
+            is_disallowed_for_task(&everywhere, &plugin, connector, &written, &resolved)
         };
-        assert!(is_withheld(&resolved));
-        assert!(!is_withheld(&written), "the connector predates the restriction");
+        assert!(is_disallowed(&resolved));
+        assert!(!is_disallowed(&written), "the connector predates the restriction");
     }
 
     #[test]
@@ -249,35 +249,35 @@ mod tests {
 
     #[test]
     fn remotely_reachable_workers_allow_only_listed_files() {
-        let folder = tempfile::tempdir().expect("a temporary directory");
-        let shared = folder.path().join("shared");
-        let file = folder.path().join("secret");
+        let directory = tempfile::tempdir().expect("a temporary directory");
+        let shared = directory.path().join("shared");
+        let file = directory.path().join("secret");
         std::fs::create_dir(&shared).expect("the directory can be created");
         let inside = shared.join("out.txt");
-        let is_withheld = |listeners: &str, paths: &str, file: &Path| {
+        let is_disallowed = |listeners: &str, paths: &str, file: &Path| {
             let config = with_file(&file.display().to_string());
             let plugin = ConnectorPlugin::Sink(Arc::new(FileSink));
-            withheld(&worker(listeners, paths), &plugin, &config, &config).is_some()
+            disallowed_file(&worker(listeners, paths), &plugin, &config, &config).is_some()
         };
         let named = shared.display().to_string();
         let everywhere = "http://:8083";
-        assert!(!is_withheld("", "", &file));
-        assert!(!is_withheld("http://localhost:8083,http://127.0.0.1:8084", "", &file));
-        assert!(is_withheld(everywhere, "", &file));
-        assert!(is_withheld("http://localhost:8083,http://10.0.0.1:8083", "", &file));
-        assert!(is_withheld(everywhere, &named, &file));
-        assert!(!is_withheld(everywhere, &named, &inside));
-        assert!(!is_withheld(everywhere, &format!("/nowhere, {named}/"), &inside));
+        assert!(!is_disallowed("", "", &file));
+        assert!(!is_disallowed("http://localhost:8083,http://127.0.0.1:8084", "", &file));
+        assert!(is_disallowed(everywhere, "", &file));
+        assert!(is_disallowed("http://localhost:8083,http://10.0.0.1:8083", "", &file));
+        assert!(is_disallowed(everywhere, &named, &file));
+        assert!(!is_disallowed(everywhere, &named, &inside));
+        assert!(!is_disallowed(everywhere, &format!("/nowhere, {named}/"), &inside));
     }
 
     #[test]
-    fn links_and_steps_up_are_resolved() {
-        let folder = tempfile::tempdir().expect("a temporary directory");
-        let root = std::fs::canonicalize(folder.path()).expect("it exists");
+    fn symlinks_and_parent_segments_are_resolved() {
+        let directory = tempfile::tempdir().expect("a temporary directory");
+        let root = std::fs::canonicalize(directory.path()).expect("it exists");
         let inside = root.join("in");
         let outside = root.join("out");
-        for folder in [&inside, &outside] {
-            std::fs::create_dir(folder).expect("the directory can be created");
+        for directory in [&inside, &outside] {
+            std::fs::create_dir(directory).expect("the directory can be created");
         }
         symlink(&outside, inside.join("link")).expect("the link can be created");
         symlink(root.join("nothing"), inside.join("dangling")).expect("the link can be created");
@@ -291,7 +291,7 @@ mod tests {
             ("new/../../out", None),
             ("*/../../out", None),
         ] {
-            assert_eq!(real(&inside.join(path)), expected, "{path}");
+            assert_eq!(real_path(&inside.join(path)), expected, "{path}");
         }
     }
 }

@@ -221,7 +221,7 @@ fn shared(worker: Option<&Properties>) -> Vec<ConfigKey> {
 }
 
 /// Returns the settings common to all sources.
-pub fn of_source(worker: Option<&Properties>) -> Vec<ConfigKey> {
+pub fn source_keys(worker: Option<&Properties>) -> Vec<ConfigKey> {
     const ONCE: &str = "Exactly Once Support";
     let mut keys = shared(worker);
     keys.extend([
@@ -277,7 +277,7 @@ pub fn of_source(worker: Option<&Properties>) -> Vec<ConfigKey> {
 }
 
 /// Returns the settings common to all sinks.
-pub fn of_sink(worker: Option<&Properties>) -> Vec<ConfigKey> {
+pub fn sink_keys(worker: Option<&Properties>) -> Vec<ConfigKey> {
     let mut keys = shared(worker);
     keys.extend([
         key("topics", ConfigType::List, Importance::High, "Topics to read.")

@@ -27,7 +27,7 @@ use crate::plugins::{ConnectorPlugin, Plugins};
 use crate::settings::{ExactlyOnce, WorkerConfig};
 
 pub use answer::definitions;
-pub use files::{PATHS, is_withheld_from_task, keeps_file, withheld};
+pub use files::{PATHS, is_disallowed_for_task, keeps_file, disallowed_file};
 
 /// The validation results for all of a connector's settings.
 pub struct Validation {
@@ -38,12 +38,12 @@ pub struct Validation {
     keys: Vec<Validated>,
     converter_keys: Vec<Validated>,
     /// Undefined settings that have errors. Kafka lists these first.
-    unknown: Vec<Listed>,
-    overrides: Vec<Listed>,
+    unknown: Vec<ExtraSetting>,
+    overrides: Vec<ExtraSetting>,
 }
 
 /// The result for a setting that the connector does not define.
-pub struct Listed {
+pub struct ExtraSetting {
     pub definition: Json,
     pub name: String,
     pub value: Option<String>,
@@ -52,7 +52,7 @@ pub struct Listed {
 
 /// An invalid client override, which aborts validation.
 #[derive(Debug)]
-pub struct Mistake {
+pub struct OverrideError {
     /// The full setting name, including its prefix.
     pub name: String,
     pub reason: String,
@@ -73,8 +73,8 @@ fn class_of(name: &str) -> String {
 /// Returns a connector's setting definitions, with the connector-specific settings first.
 pub fn definition(plugin: &ConnectorPlugin) -> Vec<ConfigKey> {
     let shared = match plugin {
-        ConnectorPlugin::Source(_) => keys::of_source(None),
-        ConnectorPlugin::Sink(_) => keys::of_sink(None),
+        ConnectorPlugin::Source(_) => keys::source_keys(None),
+        ConnectorPlugin::Sink(_) => keys::sink_keys(None),
     };
     keys::merged(plugin.connector().config().keys, shared)
 }
@@ -82,16 +82,16 @@ pub fn definition(plugin: &ConnectorPlugin) -> Vec<ConfigKey> {
 /// Returns the common definitions in three sections: all connectors, sources only, and sinks only.
 pub fn shared_keys() -> Vec<(&'static str, Vec<ConfigKey>)> {
     let is_in = |keys: &[ConfigKey], key: &ConfigKey| keys.iter().any(|one| one.name == key.name);
-    let sources = keys::of_source(None);
-    let sinks = keys::of_sink(None);
+    let sources = keys::source_keys(None);
+    let sinks = keys::sink_keys(None);
     let own_sinks = sinks.iter().filter(|key| !is_in(&sources, key)).cloned().collect();
     let (shared, own_sources) = sources.into_iter().partition(|key| is_in(&sinks, key));
     vec![("Connectors", shared), ("Sources", own_sources), ("Sinks", own_sinks)]
 }
 
 /// Returns Kafka's error message if the connector's version is outside the requested range.
-pub fn version_refusal(plugin: &ConnectorPlugin, wanted: &str) -> Option<String> {
-    versions::refusal(plugin.connector().class(), plugin.connector().version(), wanted)
+pub fn version_error(plugin: &ConnectorPlugin, requested: &str) -> Option<String> {
+    versions::mismatch_error(plugin.connector().class(), plugin.connector().version(), requested)
 }
 
 /// Validates a connector's configuration.
@@ -103,11 +103,11 @@ pub fn validate(
     worker: &WorkerConfig,
     plugin: &ConnectorPlugin,
     config: &Properties,
-) -> Result<Validation, Mistake> {
+) -> Result<Validation, OverrideError> {
     let worker_keys = Some(&worker.properties);
     let (shared, groups): (_, &[&str]) = match plugin {
-        ConnectorPlugin::Source(_) => (keys::of_source(worker_keys), &keys::SOURCE_GROUPS),
-        ConnectorPlugin::Sink(_) => (keys::of_sink(worker_keys), &keys::SINK_GROUPS),
+        ConnectorPlugin::Source(_) => (keys::source_keys(worker_keys), &keys::SOURCE_GROUPS),
+        ConnectorPlugin::Sink(_) => (keys::sink_keys(worker_keys), &keys::SINK_GROUPS),
     };
     let own = plugin.connector().config();
     let is_own = |key: &ConfigKey| own.keys.iter().any(|one| one.name == key.name);
@@ -138,9 +138,9 @@ pub fn validate(
         validation.add_converter(plugins, config, side);
     }
     let unread = unread::refused(plugin.connector(), config);
-    let logins = own_clients::refused(plugins, worker, plugin.connector(), config);
-    for (key, sentence) in unread.into_iter().chain(logins) {
-        validation.add_unknown(key, config.get(key).cloned(), sentence);
+    let logins = own_clients::disallowed_settings(plugins, worker, plugin.connector(), config);
+    for (key, message) in unread.into_iter().chain(logins) {
+        validation.add_unknown(key, config.get(key).cloned(), message);
     }
     validation.overrides = overrides::overrides(worker, plugin, config)?;
     validation.hide_versions();
@@ -193,14 +193,14 @@ impl Validation {
 
     /// Adds an error if the configuration names a disallowed file. `resolved` is `written` with its
     /// variables resolved.
-    pub fn withhold(
+    pub fn check_file_access(
         &mut self,
         worker: &WorkerConfig,
         plugin: &ConnectorPlugin,
         written: &Properties,
         resolved: &Properties,
     ) {
-        let Some(file) = withheld(worker, plugin, written, resolved) else { return };
+        let Some(file) = disallowed_file(worker, plugin, written, resolved) else { return };
         if let Some(key) = self.keys.iter_mut().find(|key| key.key.name == file.key) {
             key.errors.push(file.reason);
         }
@@ -208,9 +208,9 @@ impl Validation {
 
     /// Hides values that came from config providers, so that responses show only what the user
     /// wrote.
-    pub fn hide_resolved(&mut self, given: &Properties, resolved: &Properties) {
+    pub fn hide_resolved(&mut self, submitted: &Properties, resolved: &Properties) {
         let hide = |name: &str, errors: &mut Vec<String>| {
-            let written = given.get(name).filter(|written| resolved.get(name) != Some(*written))?;
+            let written = submitted.get(name).filter(|written| resolved.get(name) != Some(*written))?;
             if !errors.is_empty() {
                 *errors = vec![redacted_error(name)];
             }
@@ -360,8 +360,8 @@ impl Validation {
     /// Checks the connector version. A mismatch replaces all other errors.
     fn check_version(&mut self, plugin: &ConnectorPlugin, config: &Properties) {
         const VERSION: &str = "connector.plugin.version";
-        let wanted = config.get(VERSION).map(String::as_str).unwrap_or_default();
-        let Some(error) = version_refusal(plugin, wanted) else { return };
+        let requested = config.get(VERSION).map(String::as_str).unwrap_or_default();
+        let Some(error) = version_error(plugin, requested) else { return };
         self.unknown.clear();
         self.overrides.clear();
         self.converter_keys.clear();
@@ -373,7 +373,7 @@ impl Validation {
     fn add_unknown(&mut self, name: &str, value: Option<String>, error: String) {
         let name = name.to_owned();
         let errors = vec![error];
-        self.unknown.push(Listed { definition: Json::Null, name, value, errors });
+        self.unknown.push(ExtraSetting { definition: Json::Null, name, value, errors });
     }
 
     fn is_valid(&self, name: &str) -> bool {
@@ -390,7 +390,7 @@ impl Validation {
         const SUPPORT: &str = "exactly.once.support";
         const BOUNDARY: &str = "transaction.boundary";
         let is = |key: &str, value: &str| {
-            config.get(key).is_some_and(|given| given.trim().eq_ignore_ascii_case(value))
+            config.get(key).is_some_and(|submitted| submitted.trim().eq_ignore_ascii_case(value))
         };
         if is(SUPPORT, "required") && self.is_valid(SUPPORT) {
             if exactly_once != ExactlyOnce::Enabled {
@@ -436,7 +436,7 @@ impl Validation {
             return;
         }
         let name = config.get("name").map(String::as_str).unwrap_or_default();
-        if workers.strip_prefix("connect-").is_some_and(|of| of == name) {
+        if workers.strip_prefix("connect-").is_some_and(|connector| connector == name) {
             self.add_error(
                 "name",
                 format!(

@@ -7,7 +7,7 @@ use ottla_connect_api::data::java_text::sort_as_hash_map;
 use ottla_connect_api::json::Json;
 use ottla_settings::{Invalid, Key};
 
-use super::{Listed, Mistake};
+use super::{ExtraSetting, OverrideError};
 use crate::plugins::ConnectorPlugin;
 use crate::settings::{ExactlyOnce, WorkerConfig, with_prefix};
 
@@ -22,11 +22,11 @@ const REQUIRED: [&str; 5] = [
 
 /// Parses a value and formats it for the response. As in Kafka, ranges are not checked.
 fn read(key: &Key, text: &str) -> Result<String, String> {
-    let refused = |reason| {
+    let invalid = |reason| {
         let value = Some(text.trim().to_owned());
         Invalid { key: key.name.to_owned(), value, reason }.to_string()
     };
-    key.kind.read(text).map_err(refused)?;
+    key.kind.read(text).map_err(invalid)?;
     Ok(if key.is_secret() { "[hidden]".to_owned() } else { key.canonical(text) })
 }
 
@@ -55,19 +55,19 @@ pub fn overrides(
     worker: &WorkerConfig,
     plugin: &ConnectorPlugin,
     config: &Properties,
-) -> Result<Vec<Listed>, Mistake> {
+) -> Result<Vec<ExtraSetting>, OverrideError> {
     let has = |prefix: &str| config.keys().any(|key| key.starts_with(prefix));
-    let is_once = worker.exactly_once() == ExactlyOnce::Enabled;
+    let is_exactly_once = worker.exactly_once() == ExactlyOnce::Enabled;
     let (producer, consumer, admin) = match plugin {
         ConnectorPlugin::Source(_) => {
             let has_own_offsets = worker.cluster.is_some() && has("offsets.storage.topic");
-            let has_both = is_once || has_own_offsets;
+            let has_both = is_exactly_once || has_own_offsets;
             (true, has_both, has_both || has("topic.creation."))
         }
         ConnectorPlugin::Sink(_) => {
             let name = config.get("errors.deadletterqueue.topic.name");
-            let has_letters = name.is_some_and(|name| !name.trim().is_empty());
-            (has_letters, true, has_letters)
+            let has_dlq = name.is_some_and(|name| !name.trim().is_empty());
+            (has_dlq, true, has_dlq)
         }
     };
     let mut listed = Vec::new();
@@ -83,13 +83,13 @@ pub fn overrides(
             let key = of_client(keys).find(|(_, key)| key.name == name);
             let value = match key {
                 Some((_, key)) => read(key, &text)
-                    .map_err(|reason| Mistake { name: format!("{prefix}{name}"), reason })?,
+                    .map_err(|reason| OverrideError { name: format!("{prefix}{name}"), reason })?,
                 None => text,
             };
-            listed.push(Listed {
+            listed.push(ExtraSetting {
                 definition: key
                     .map_or(Json::Null, |(importance, key)| definition(&prefix, importance, key)),
-                errors: worker.override_policy.refusal(&name).into_iter().collect(),
+                errors: worker.override_policy.override_error(&name).into_iter().collect(),
                 name: format!("{prefix}{name}"),
                 value: Some(value),
             });

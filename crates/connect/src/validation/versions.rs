@@ -3,31 +3,31 @@
 use std::cmp::Ordering;
 
 /// Returns Kafka's error message if `version` does not satisfy the requirement.
-pub fn refusal(class: &str, version: &str, wanted: &str) -> Option<String> {
-    let wanted = wanted.trim();
-    if wanted.is_empty() || wanted == "latest" {
+pub fn mismatch_error(class: &str, version: &str, requested: &str) -> Option<String> {
+    let requested = requested.trim();
+    if requested.is_empty() || requested == "latest" {
         return None;
     }
-    let range = if wanted.starts_with(['[', '(']) {
-        wanted.to_owned()
+    let range = if requested.starts_with(['[', '(']) {
+        requested.to_owned()
     } else {
-        format!("[{wanted},{wanted}]")
+        format!("[{requested},{requested}]")
     };
-    (!holds(&range, version)).then(|| {
+    (!contains(&range, version)).then(|| {
         format!(
             "Plugin {class} not found that matches the version range {range}, available versions: [{version}]"
         )
     })
 }
 
-fn holds(range: &str, version: &str) -> bool {
+fn contains(range: &str, version: &str) -> bool {
     let inner = range.trim_matches(['[', '(', ']', ')']);
-    let (least, most) = inner.split_once(',').unwrap_or((inner, inner));
-    let is_above = match (least.trim(), compare(version, least)) {
+    let (min, max) = inner.split_once(',').unwrap_or((inner, inner));
+    let is_above = match (min.trim(), compare(version, min)) {
         ("", _) | (_, Ordering::Greater) => true,
         (_, order) => order == Ordering::Equal && range.starts_with('['),
     };
-    let is_below = match (most.trim(), compare(version, most)) {
+    let is_below = match (max.trim(), compare(version, max)) {
         ("", _) | (_, Ordering::Less) => true,
         (_, order) => order == Ordering::Equal && range.ends_with(']'),
     };
@@ -49,20 +49,20 @@ fn compare(left: &str, right: &str) -> Ordering {
 
 #[cfg(test)]
 mod tests {
-    use super::refusal;
+    use super::mismatch_error;
 
     #[test]
-    fn ranges_are_those_of_maven() {
-        for wanted in
+    fn ranges_match_maven() {
+        for requested in
             ["", "latest", "4.4.0", "4.4", "[4.4.0]", "[4,5)", "(,5)", "[4.4,)", "(4.3.9,4.4]"]
         {
-            assert_eq!(refusal("C", "4.4.0", wanted), None, "{wanted}");
+            assert_eq!(mismatch_error("C", "4.4.0", requested), None, "{requested}");
         }
-        for wanted in ["9", "[5,)", "(4.4.0,5)", "[4,4.4.0)", "4.4.1"] {
-            assert!(refusal("C", "4.4.0", wanted).is_some(), "{wanted}");
+        for requested in ["9", "[5,)", "(4.4.0,5)", "[4,4.4.0)", "4.4.1"] {
+            assert!(mismatch_error("C", "4.4.0", requested).is_some(), "{requested}");
         }
         assert_eq!(
-            refusal("C", "4.4.0", "9").as_deref(),
+            mismatch_error("C", "4.4.0", "9").as_deref(),
             Some(
                 "Plugin C not found that matches the version range [9,9], available versions: [4.4.0]"
             )

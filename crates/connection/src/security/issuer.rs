@@ -11,15 +11,15 @@ use tokio::sync::Mutex;
 use tokio::time::Instant;
 
 use super::assertion::assertion;
-use super::refresh::Refresh;
+use super::refresh::RefreshPolicy;
 use super::values::number;
 
 /// Maximum number of characters of an error response to include in a message.
-const SHOWN_MAX: usize = 1000;
+const ERROR_BODY_CHARACTERS_MAX: usize = 1000;
 
 /// How long to keep using the old token after a failed refresh before trying again. The Java
 /// clients use the same delay.
-const PAUSE_MS: i64 = 10_000;
+const REFRESH_BACKOFF_MS: i64 = 10_000;
 
 /// The token endpoint and cached token for one set of credentials.
 #[derive(Debug)]
@@ -28,18 +28,18 @@ pub(super) struct Issuer {
     credentials: ClientCredentials,
     retry_backoff: Duration,
     retry_backoff_max: Duration,
-    refresh: Refresh,
-    current: Mutex<Option<Current>>,
+    refresh: RefreshPolicy,
+    current: Mutex<Option<CachedToken>>,
 }
 
 /// The cached token, which must never be logged.
-struct Current {
+struct CachedToken {
     token: String,
     refresh_at_ms: i64,
     expires_at_ms: i64,
 }
 
-impl std::fmt::Debug for Current {
+impl std::fmt::Debug for CachedToken {
     fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         formatter.debug_struct("Current").finish_non_exhaustive()
     }
@@ -49,7 +49,7 @@ impl std::fmt::Debug for Current {
 enum TokenRequestError {
     /// Another attempt may succeed.
     Transient(String),
-    Final(String),
+    Fatal(String),
 }
 
 /// Reads a setting that is a duration in milliseconds.
@@ -68,7 +68,7 @@ impl Issuer {
             credentials,
             retry_backoff: millis(settings, "sasl.login.retry.backoff.ms", 100.0),
             retry_backoff_max: millis(settings, "sasl.login.retry.backoff.max.ms", 10_000.0),
-            refresh: Refresh::new(settings),
+            refresh: RefreshPolicy::new(settings),
             current: Mutex::new(None),
         }
     }
@@ -84,10 +84,10 @@ impl Issuer {
         match self.fetch().await {
             Ok(token) => {
                 *current = expires_at_ms(&token).map(|expires_at_ms| {
-                    let chance = OsRandom.below(1000) as f64 / 1000.0;
-                    let after_ms = self.refresh.after_ms(expires_at_ms - now_ms, chance);
+                    let random = OsRandom.below(1000) as f64 / 1000.0;
+                    let after_ms = self.refresh.after_ms(expires_at_ms - now_ms, random);
                     let refresh_at_ms = now_ms + after_ms;
-                    Current { token: token.clone(), refresh_at_ms, expires_at_ms }
+                    CachedToken { token: token.clone(), refresh_at_ms, expires_at_ms }
                 });
                 Ok(token)
             }
@@ -100,7 +100,7 @@ impl Issuer {
                             "failed to refresh the access token; using the old token until it \
                              expires: {error}"
                         );
-                        current.refresh_at_ms = current.expires_at_ms.min(now_ms + PAUSE_MS);
+                        current.refresh_at_ms = current.expires_at_ms.min(now_ms + REFRESH_BACKOFF_MS);
                         Ok(current.token.clone())
                     }
                     _ => Err(error),
@@ -114,9 +114,9 @@ impl Issuer {
         let deadline = Instant::now() + self.retry_backoff_max;
         let mut backoff = self.retry_backoff;
         loop {
-            let error = match self.ask().await {
+            let error = match self.request_token().await {
                 Ok(token) => return Ok(token),
-                Err(TokenRequestError::Final(error)) => return Err(error),
+                Err(TokenRequestError::Fatal(error)) => return Err(error),
                 Err(TokenRequestError::Transient(error)) => error,
             };
             if Instant::now() + backoff >= deadline {
@@ -128,13 +128,13 @@ impl Issuer {
         }
     }
 
-    async fn ask(&self) -> Result<String, TokenRequestError> {
+    async fn request_token(&self) -> Result<String, TokenRequestError> {
         let assertion = self
             .credentials
             .assertion()
             .map(assertion)
             .transpose()
-            .map_err(TokenRequestError::Final)?;
+            .map_err(TokenRequestError::Fatal)?;
         let request = self.credentials.request(assertion.as_deref());
         let mut headers = vec![("Content-Type", "application/x-www-form-urlencoded")];
         headers.extend(request.authorization.as_deref().map(|value| ("Authorization", value)));
@@ -145,10 +145,10 @@ impl Issuer {
             .map_err(TokenRequestError::Transient)?;
         match response.status() {
             StatusCode::OK | StatusCode::CREATED => token_from_response(response.body())
-                .map_err(|error| TokenRequestError::Final(error.to_string())),
+                .map_err(|error| TokenRequestError::Fatal(error.to_string())),
             status => {
                 // According to the OAuth standard, an error response contains no secrets.
-                let body: String = response.body().chars().take(SHOWN_MAX).collect();
+                let body: String = response.body().chars().take(ERROR_BODY_CHARACTERS_MAX).collect();
                 let error = format!(
                     "The response code {} and error response {body} was encountered reading the token endpoint \
                      response",
@@ -160,7 +160,7 @@ impl Issuer {
                 Err(if is_transient {
                     TokenRequestError::Transient(error)
                 } else {
-                    TokenRequestError::Final(error)
+                    TokenRequestError::Fatal(error)
                 })
             }
         }
@@ -175,7 +175,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn logins_do_not_all_wait_for_an_issuer_that_is_silent() {
+    async fn unresponsive_issuer_does_not_block_every_authentication() {
         let silent = TcpListener::bind("127.0.0.1:0").await.expect("a port");
         let url = format!("http://{}/token", silent.local_addr().expect("an address"));
         let connect = Duration::from_secs(5);
@@ -188,14 +188,14 @@ mod tests {
                 (key == "sasl.login.retry.backoff.max.ms").then(|| "1".to_owned())
             });
         let now_ms = SystemClock::new().now_ms();
-        for (life_ms, pause_ms) in [(3_600_000, PAUSE_MS), (5_000, 5_000)] {
-            let expires_at_ms = now_ms + life_ms;
-            let old = Current { token: "old".to_owned(), refresh_at_ms: now_ms, expires_at_ms };
+        for (lifetime_ms, backoff_ms) in [(3_600_000, REFRESH_BACKOFF_MS), (5_000, 5_000)] {
+            let expires_at_ms = now_ms + lifetime_ms;
+            let old = CachedToken { token: "old".to_owned(), refresh_at_ms: now_ms, expires_at_ms };
             *issuer.current.lock().await = Some(old);
             assert_eq!(issuer.token().await.as_deref(), Ok("old"));
             let refresh_at_ms = issuer.current.lock().await.as_ref().map(|old| old.refresh_at_ms);
             let refresh_at_ms = refresh_at_ms.expect("the old token");
-            assert!((now_ms + pause_ms..=expires_at_ms).contains(&refresh_at_ms), "{life_ms}");
+            assert!((now_ms + backoff_ms..=expires_at_ms).contains(&refresh_at_ms), "{lifetime_ms}");
         }
     }
 }

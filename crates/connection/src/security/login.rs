@@ -20,7 +20,7 @@ const HANDSHAKE_VERSIONS: std::ops::RangeInclusive<i16> = 1..=i16::MAX;
 
 /// Authenticates and returns the session lifetime, or `None` if it is unlimited. `timeout` applies
 /// to each request.
-pub(crate) async fn log_in(
+pub(crate) async fn authenticate(
     connection: &Connection,
     security: &Security,
     login: &ClientLogin,

@@ -28,8 +28,8 @@ mod values;
 
 pub(crate) use encryption::encrypt;
 pub use error::{AuthenticationError, SecurityError};
-pub(crate) use login::log_in;
-pub(crate) use renewal::Renewal;
+pub(crate) use login::authenticate;
+pub(crate) use renewal::Reauthenticator;
 pub use tokens::Tokens;
 
 use std::sync::Arc;
@@ -57,7 +57,7 @@ impl Security {
     /// Fails if a setting is invalid or unsupported, or if a file cannot be read.
     pub fn from_settings(settings: Settings<'_>) -> Result<Self, SecurityError> {
         let protocol = settings("security.protocol").unwrap_or_else(|| "PLAINTEXT".to_owned());
-        let (has_tls, has_login) = match protocol.trim().to_ascii_uppercase().as_str() {
+        let (has_tls, has_sasl) = match protocol.trim().to_ascii_uppercase().as_str() {
             "PLAINTEXT" => (false, false),
             "SSL" => (true, false),
             "SASL_PLAINTEXT" => (false, true),
@@ -66,10 +66,10 @@ impl Security {
         };
         values::check(settings)?;
         let tls = has_tls.then(|| ClientTls::load(settings)).transpose()?;
-        if !has_login {
+        if !has_sasl {
             return Ok(Self { tls, ..Self::default() });
         }
-        refuse_java_classes(settings)?;
+        reject_java_classes(settings)?;
         let file = settings("java.security.auth.login.config").map(login_file).transpose()?;
         let login = ClientLogin::new(settings, file.as_ref())?;
         let tokens = Tokens::new(&login, settings, file.as_ref())?;
@@ -85,7 +85,7 @@ fn login_file(path: String) -> Result<LoginFile, SecurityError> {
 
 /// Rejects custom Java classes that would change authentication. Kafka's built-in classes are
 /// accepted, because this client implements the same behavior.
-fn refuse_java_classes(settings: Settings<'_>) -> Result<(), SecurityError> {
+fn reject_java_classes(settings: Settings<'_>) -> Result<(), SecurityError> {
     const KEYS: [&str; 5] = [
         "sasl.client.callback.handler.class",
         "sasl.login.callback.handler.class",
@@ -134,20 +134,20 @@ mod tests {
 
     #[test]
     fn security_protocol_determines_which_settings_apply() {
-        let of_all = [
+        let common = [
             ("sasl.mechanism", "PLAIN"),
             ("sasl.jaas.config", PLAIN),
             ("ssl.truststore.type", "PEM"),
             ("ssl.truststore.location", "/absent"),
         ];
-        for (protocol, has_login) in [("PLAINTEXT", false), ("sasl_plaintext", true)] {
-            let security = read(&[&of_all[..], &[("security.protocol", protocol)]].concat())
+        for (protocol, has_sasl) in [("PLAINTEXT", false), ("sasl_plaintext", true)] {
+            let security = read(&[&common[..], &[("security.protocol", protocol)]].concat())
                 .expect("the trust store does not count");
-            assert_eq!((security.tls.is_some(), security.login.is_some()), (false, has_login));
+            assert_eq!((security.tls.is_some(), security.login.is_some()), (false, has_sasl));
             assert!(!format!("{security:?}").contains("secret"));
         }
         let error =
-            read(&[&of_all[..], &[("security.protocol", "SSL")]].concat()).expect_err("absent");
+            read(&[&common[..], &[("security.protocol", "SSL")]].concat()).expect_err("absent");
         assert!(error.to_string().contains("/absent"), "{error}");
     }
 

@@ -6,7 +6,7 @@ use super::values::number;
 
 /// The `sasl.login.refresh.*` settings.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub(super) struct Refresh {
+pub(super) struct RefreshPolicy {
     /// The fraction of a token's lifetime after which it is refreshed.
     window_factor: f64,
     /// The maximum random addition to that fraction, so that clients do not all refresh at once.
@@ -17,7 +17,7 @@ pub(super) struct Refresh {
     buffer_ms: f64,
 }
 
-impl Refresh {
+impl RefreshPolicy {
     pub(super) fn new(settings: Settings<'_>) -> Self {
         Self {
             window_factor: number(settings, "sasl.login.refresh.window.factor", 0.8),
@@ -27,16 +27,16 @@ impl Refresh {
         }
     }
 
-    /// Returns the milliseconds until a new token with lifetime `life_ms` should be refreshed.
-    /// `chance` is a random number between 0 and 1.
-    pub(super) fn after_ms(&self, life_ms: i64, chance: f64) -> i64 {
-        let life = life_ms.max(0) as f64;
-        let proposed = life * (self.window_factor + self.window_jitter * chance);
+    /// Returns the milliseconds until a new token with lifetime `lifetime_ms` should be refreshed.
+    /// `random` is a random number between 0 and 1.
+    pub(super) fn after_ms(&self, lifetime_ms: i64, random: f64) -> i64 {
+        let lifetime = lifetime_ms.max(0) as f64;
+        let proposed = lifetime * (self.window_factor + self.window_jitter * random);
         // Ignore the minimum period and the buffer if the lifetime is too short for both.
-        if self.min_period_ms + self.buffer_ms > life {
+        if self.min_period_ms + self.buffer_ms > lifetime {
             return proposed as i64;
         }
-        proposed.min(life - self.buffer_ms).max(self.min_period_ms) as i64
+        proposed.min(lifetime - self.buffer_ms).max(self.min_period_ms) as i64
     }
 }
 
@@ -47,7 +47,7 @@ mod tests {
     #[test]
     fn tokens_are_refreshed_shortly_before_expiry() {
         const MINUTE: i64 = 60_000;
-        let refresh = Refresh::new(&|_| None);
+        let refresh = RefreshPolicy::new(&|_| None);
         // lifetime, random number, time until the refresh
         let cases = [
             (60 * MINUTE, 0.0, 48 * MINUTE),
@@ -56,8 +56,8 @@ mod tests {
             (MINUTE, 0.0, 48_000),
             (-1, 0.0, 0),
         ];
-        for (life_ms, chance, expected) in cases {
-            assert_eq!(refresh.after_ms(life_ms, chance), expected, "{life_ms}");
+        for (lifetime_ms, random, expected) in cases {
+            assert_eq!(refresh.after_ms(lifetime_ms, random), expected, "{lifetime_ms}");
         }
     }
 }

@@ -15,7 +15,7 @@ use parking_lot::Mutex;
 use tokio::sync::{OwnedRwLockReadGuard, RwLock};
 use tokio::time::Instant;
 
-use super::{Security, log_in};
+use super::{Security, authenticate};
 use crate::connection::Connection;
 use crate::error::Error;
 
@@ -24,7 +24,7 @@ const INTERVAL_MIN: Duration = Duration::from_millis(1_010);
 
 /// The SASL session of a connection.
 #[derive(Clone, Debug)]
-pub(crate) struct Renewal {
+pub(crate) struct Reauthenticator {
     security: Security,
     login: Arc<ClientLogin>,
     timeout: Duration,
@@ -34,7 +34,7 @@ pub(crate) struct Renewal {
     due_at: Arc<Mutex<Option<Instant>>>,
 }
 
-impl Renewal {
+impl Reauthenticator {
     /// Tracks a session that has just started and expires after `lifetime`.
     pub(crate) fn new(
         security: Security,
@@ -47,19 +47,19 @@ impl Renewal {
     }
 
     /// Re-authenticates if necessary, then returns a guard to hold while queuing a request.
-    pub(crate) async fn pass(
+    pub(crate) async fn acquire(
         &self,
         connection: &Connection,
     ) -> Result<OwnedRwLockReadGuard<()>, Error> {
         loop {
-            let pass = Arc::clone(&self.gate).read_owned().await;
+            let guard = Arc::clone(&self.gate).read_owned().await;
             if !self.is_due() {
-                return Ok(pass);
+                return Ok(guard);
             }
-            drop(pass);
+            drop(guard);
             // Use a separate task, so that a canceled caller cannot leave the authentication half
             // finished.
-            let renewal = self.clone().renew(connection.for_login());
+            let renewal = self.clone().renew(connection.for_authentication());
             tokio::spawn(renewal).await.map_err(|_| connection.shared.reason())??;
         }
     }
@@ -69,18 +69,18 @@ impl Renewal {
     }
 
     async fn renew(self, connection: Connection) -> Result<(), Error> {
-        let _alone = self.gate.write().await;
+        let _guard = self.gate.write().await;
         // Another request may already have re-authenticated.
         if !self.is_due() {
             return Ok(());
         }
-        match log_in(&connection, &self.security, &self.login, self.timeout).await {
+        match authenticate(&connection, &self.security, &self.login, self.timeout).await {
             Ok(lifetime) => {
                 *self.due_at.lock() = lifetime.map(due_at);
                 Ok(())
             }
             Err(error) => {
-                connection.end(error.clone());
+                connection.close_with(error.clone());
                 Err(error)
             }
         }

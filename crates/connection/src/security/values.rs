@@ -49,7 +49,7 @@ mod tests {
             ),
         ];
         for (key, value, reason) in cases {
-            let error = check(&|asked| (asked == key).then(|| value.to_owned())).expect_err(key);
+            let error = check(&|name| (name == key).then(|| value.to_owned())).expect_err(key);
             let expected = format!("Invalid value {value} for configuration {key}: {reason}");
             assert_eq!(error.to_string(), expected);
         }

@@ -49,11 +49,11 @@ pub struct Change<'a, C> {
 
 /// The point in the stream at which a window closes.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Closing {
+pub enum WindowEnd {
     /// A watermark row in the signaling table, identified by the window ID.
-    Mark(String),
+    Watermark(String),
     /// A position in the database's log.
-    Place(u64),
+    LogPosition(u64),
 }
 
 /// A row that is ready to be emitted, with the table layout at the time it was read.
@@ -113,7 +113,7 @@ impl<C: Cell, E> Chunk<C, E> {
     ///
     /// The change may predate the chunk. That is safe because all later changes also arrive before
     /// the window closes.
-    pub(super) fn follow(&mut self, change: &Change<'_, C>) -> bool {
+    pub(super) fn apply_change(&mut self, change: &Change<'_, C>) -> bool {
         let Some(before) = change.old.or(change.new) else { return false };
         let Some(old) = identify(&self.identity, change.names, before) else { return false };
         if let Some(row) = self.row(&old) {

@@ -24,7 +24,7 @@ mod simulation;
 mod snapshots;
 mod statements;
 
-pub use chunk::{Cell, Change, Chunk, Closing, Row};
-pub use progress::{Key, Progress, Range, Request, TABLES};
+pub use chunk::{Cell, Change, Chunk, WindowEnd, Row};
+pub use progress::{Key, SnapshotProgress, Range, Request, TABLES};
 pub use snapshots::Snapshots;
 pub use statements::{Column, Layout, Order, Statements};

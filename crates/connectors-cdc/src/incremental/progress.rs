@@ -46,7 +46,7 @@ pub struct Range {
 
 /// The state needed to resume after a restart.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Progress {
+pub struct SnapshotProgress {
     /// Pending tables. The first table is the one being read.
     pub tables: VecDeque<Request>,
     /// Remaining range of the first table, once its snapshot has started.
@@ -61,9 +61,9 @@ impl Request {
     pub fn to_json(&self) -> Json {
         let optional =
             [(FILTER, &self.filter), (SURROGATE_KEY, &self.surrogate_key), (SIGNAL, &self.signal)];
-        let given =
+        let present =
             optional.into_iter().filter_map(|(name, text)| Some((name, text.clone()?.into())));
-        Json::object([(TABLE, Json::from(self.table.as_str()))].into_iter().chain(given))
+        Json::object([(TABLE, Json::from(self.table.as_str()))].into_iter().chain(present))
     }
 
     fn from_json(json: &Json) -> Option<Request> {
@@ -79,9 +79,9 @@ impl Request {
     }
 }
 
-impl Progress {
+impl SnapshotProgress {
     /// Reads the progress from a stored offset.
-    pub fn from_offset(offset: &Json) -> Progress {
+    pub fn from_offset(offset: &Json) -> SnapshotProgress {
         let nested = |name: &str| Json::parse(offset.get(name)?.as_str()?.as_bytes()).ok();
         let key = |name: &str| -> Option<(Vec<String>, Key)> {
             let Json::Object(members) = nested(name)? else { return None };
@@ -96,7 +96,7 @@ impl Progress {
             let last = key(LAST_KEY).filter(|(names, _)| *names == columns).map(|(_, last)| last);
             Range { columns, last, largest }
         });
-        Progress {
+        SnapshotProgress {
             is_paused: !tables.is_empty() && offset.get(PAUSED) == Some(&Json::Boolean(true)),
             tables,
             range,
@@ -131,7 +131,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_table_that_debezium_has_begun_is_read_from_its_first_row() {
+    fn a_table_started_by_debezium_is_read_from_its_first_row() {
         let list = format!(r#"[{{"{TABLE}":"public.a","{FILTER}":"n>1","{SURROGATE_KEY}":null}}]"#);
         let serialized = || Json::from("aced000570");
         let offset = Json::object([
@@ -139,7 +139,7 @@ mod tests {
             (LAST_KEY, serialized()),
             (LARGEST_KEY, serialized()),
         ]);
-        let progress = Progress::from_offset(&offset);
+        let progress = SnapshotProgress::from_offset(&offset);
         let table = "public.a".to_owned();
         let filter = Some("n>1".to_owned());
         assert_eq!(progress.tables, [Request { table, filter, ..Request::default() }]);

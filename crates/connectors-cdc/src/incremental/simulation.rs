@@ -8,7 +8,7 @@ use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 
 use ottla_connect_api::json::Json;
 
-use super::{Cell, Change, Chunk, Closing, Layout, Progress, Range, Snapshots, TABLES};
+use super::{Cell, Change, Chunk, WindowEnd, Layout, SnapshotProgress, Range, Snapshots, TABLES};
 use crate::signals::Signal;
 
 const SEEDS: u64 = 150;
@@ -36,7 +36,7 @@ impl Cell for Option<u64> {
 enum Entry {
     Change { old: Option<Cells>, new: Option<Cells> },
     Signal(&'static str),
-    Mark(String),
+    Watermark(String),
 }
 
 fn key(cells: &Cells) -> (u64, u64) {
@@ -83,7 +83,7 @@ impl World {
             first,
             log: vec![Entry::Signal("execute-snapshot")],
             read: 0,
-            snapshots: Snapshots::new("test", Progress::default()),
+            snapshots: Snapshots::new("test", SnapshotProgress::default()),
             copy: Table::new(),
             offsets: vec![Json::object([("read", Json::Integer(0))])],
             resumed: 0,
@@ -116,17 +116,17 @@ impl World {
 
     /// Reads a chunk, then makes up to `changes_max` changes before the closing watermark.
     fn read_chunk(&mut self, changes_max: u64) {
-        let Some((_, range)) = self.snapshots.wanted() else { return };
+        let Some((_, range)) = self.snapshots.next_request() else { return };
         // Single digits sort the same way as numbers and as strings.
         let texts = |(a, b): &(u64, u64)| vec![a.to_string(), b.to_string()];
         let names = Vec::from(NAMES.map(str::to_owned));
         let columns = names[..2].to_vec();
-        let begun = self.table.keys().next_back().map(texts).map(|largest| Range {
+        let started = self.table.keys().next_back().map(texts).map(|largest| Range {
             columns: columns.clone(),
             last: None,
             largest,
         });
-        let Some(range) = range.cloned().or(begun) else { return self.snapshots.end_table(None) };
+        let Some(range) = range.cloned().or(started) else { return self.snapshots.end_table(None) };
         let rows = self
             .table
             .iter()
@@ -141,14 +141,14 @@ impl World {
         for _ in 0..self.below(changes_max + 1) {
             self.write();
         }
-        let closing = match self.seed % 2 {
-            0 => Closing::Place(self.log.len() as u64),
+        let window_end = match self.seed % 2 {
+            0 => WindowEnd::LogPosition(self.log.len() as u64),
             _ => {
-                self.log.push(Entry::Mark(self.draws.to_string()));
-                Closing::Mark(self.draws.to_string())
+                self.log.push(Entry::Watermark(self.draws.to_string()));
+                WindowEnd::Watermark(self.draws.to_string())
             }
         };
-        self.snapshots.hold(chunk, closing);
+        self.snapshots.buffer(chunk, window_end);
     }
 
     /// Reads the next log entry, if any, and emits the rows that are ready.
@@ -158,7 +158,7 @@ impl World {
             match entry {
                 Entry::Change { old, new } => {
                     let names = NAMES.map(str::to_owned);
-                    self.snapshots.follow(&Change {
+                    self.snapshots.apply_change(&Change {
                         schema: "s",
                         table: "t",
                         names: &names,
@@ -169,13 +169,13 @@ impl World {
                     apply(&mut self.copy, old.as_ref(), new.as_ref());
                 }
                 Entry::Signal(kind) => {
-                    self.snapshots.apply(Signal::of_row("1", kind, DATA), &["s.t".to_owned()]);
+                    self.snapshots.apply(Signal::from_row("1", kind, DATA), &["s.t".to_owned()]);
                 }
-                Entry::Mark(id) => self.snapshots.reach(&Closing::Mark(id)),
+                Entry::Watermark(id) => self.snapshots.reach(&WindowEnd::Watermark(id)),
             }
             self.add_offset();
         }
-        self.snapshots.reach(&Closing::Place(self.read as u64));
+        self.snapshots.reach(&WindowEnd::LogPosition(self.read as u64));
         if !self.snapshots.is_closed() {
             return;
         }
@@ -209,7 +209,7 @@ impl World {
     fn crash(&mut self) {
         let lost = self.below(self.offsets.len().min(12) as u64) as usize;
         let offset = self.offsets.swap_remove(self.offsets.len() - 1 - lost);
-        let progress = Progress::from_offset(&offset);
+        let progress = SnapshotProgress::from_offset(&offset);
         self.resumed += u64::from(progress.range.is_some());
         self.read = offset.get("read").and_then(Json::as_i64).expect("a place") as usize;
         self.snapshots = Snapshots::new("test", progress);
@@ -228,7 +228,7 @@ impl World {
 }
 
 #[test]
-fn events_add_up_to_the_table_over_changes_and_crashes() {
+fn events_reproduce_the_table_across_changes_and_crashes() {
     let mut resumed = 0;
     for seed in 0..SEEDS {
         let mut world = World::new(seed);
@@ -248,7 +248,7 @@ fn events_add_up_to_the_table_over_changes_and_crashes() {
             world.read_chunk(0);
             world.stream();
         }
-        assert_eq!(*world.snapshots.progress(), Progress::default(), "seed {seed}");
+        assert_eq!(*world.snapshots.progress(), SnapshotProgress::default(), "seed {seed}");
         assert_eq!(world.copy, world.table, "seed {seed}");
         resumed += world.resumed;
     }

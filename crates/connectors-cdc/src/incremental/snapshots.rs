@@ -3,8 +3,8 @@
 
 use std::sync::Arc;
 
-use super::chunk::{Cell, Change, Chunk, Closing, Row};
-use super::progress::{Progress, Range, Request};
+use super::chunk::{Cell, Change, Chunk, WindowEnd, Row};
+use super::progress::{SnapshotProgress, Range, Request};
 use crate::signals::{Action, Execute, Pattern, Signal};
 
 /// Maximum size of the table list, which must fit in an offset record.
@@ -14,22 +14,22 @@ const LIST_BYTES_MAX: usize = 512 * 1024;
 pub struct Snapshots<C, E> {
     /// Connector name for log messages.
     connector: String,
-    progress: Progress,
+    progress: SnapshotProgress,
     /// Cached serialization of the table list.
     list: Option<Arc<str>>,
     /// The current chunk of the first table and the point that closes its window. The inner option
     /// is `None` once the window has closed.
-    window: Option<(Chunk<C, E>, Option<Closing>)>,
+    window: Option<(Chunk<C, E>, Option<WindowEnd>)>,
 }
 
 impl<C: Cell, E> Snapshots<C, E> {
     /// Resumes from the progress stored in an offset.
-    pub fn new(connector: &str, progress: Progress) -> Self {
+    pub fn new(connector: &str, progress: SnapshotProgress) -> Self {
         Snapshots { connector: connector.to_owned(), progress, list: None, window: None }
     }
 
     /// Returns the progress after the latest signal or row.
-    pub fn progress(&self) -> &Progress {
+    pub fn progress(&self) -> &SnapshotProgress {
         &self.progress
     }
 
@@ -63,16 +63,16 @@ impl<C: Cell, E> Snapshots<C, E> {
 
     /// Returns the table whose next chunk should be read now, with its remaining range if its
     /// snapshot has started.
-    pub fn wanted(&self) -> Option<(&Request, Option<&Range>)> {
+    pub fn next_request(&self) -> Option<(&Request, Option<&Range>)> {
         let is_due = self.window.is_none() && !self.progress.is_paused;
         let request = self.progress.tables.front().filter(|_| is_due)?;
         Some((request, self.progress.range.as_ref()))
     }
 
-    /// Buffers the chunk requested by [`wanted`](Self::wanted). The stream must not have advanced
+    /// Buffers the chunk requested by [`next_request`](Self::next_request). The stream must not have advanced
     /// since the chunk was read.
-    pub fn hold(&mut self, chunk: Chunk<C, E>, closing: Closing) {
-        self.window = Some((chunk, Some(closing)));
+    pub fn buffer(&mut self, chunk: Chunk<C, E>, window_end: WindowEnd) {
+        self.window = Some((chunk, Some(window_end)));
     }
 
     /// Finishes the first table. `failure` is the reason if the table could not be read completely.
@@ -91,27 +91,27 @@ impl<C: Cell, E> Snapshots<C, E> {
     }
 
     /// Returns true if a chunk of this table is buffered.
-    pub fn holds(&self, schema: &str, table: &str) -> bool {
+    pub fn is_buffering(&self, schema: &str, table: &str) -> bool {
         let first = self.progress.tables.front().filter(|_| self.window.is_some());
         first.and_then(|first| first.table.strip_prefix(schema)?.strip_prefix('.')) == Some(table)
     }
 
     /// Applies a streamed change to the buffered chunk.
-    pub fn follow(&mut self, change: &Change<'_, C>) {
-        if self.holds(change.schema, change.table)
+    pub fn apply_change(&mut self, change: &Change<'_, C>) {
+        if self.is_buffering(change.schema, change.table)
             && let Some((chunk, _)) = &mut self.window
-            && !chunk.follow(change)
+            && !chunk.apply_change(change)
         {
             self.window = None;
         }
     }
 
     /// Records that the stream has reached a watermark or log position.
-    pub fn reach(&mut self, reached: &Closing) {
-        let Some((_, closing)) = &mut self.window else { return };
-        closing.take_if(|closing| match (&*closing, reached) {
-            (Closing::Place(place), Closing::Place(reached)) => place <= reached,
-            (closing, reached) => closing == reached,
+    pub fn reach(&mut self, reached: &WindowEnd) {
+        let Some((_, window_end)) = &mut self.window else { return };
+        window_end.take_if(|window_end| match (&*window_end, reached) {
+            (WindowEnd::LogPosition(position), WindowEnd::LogPosition(reached)) => position <= reached,
+            (window_end, reached) => window_end == reached,
         });
     }
 
@@ -153,16 +153,16 @@ impl<C: Cell, E> Snapshots<C, E> {
         let mut requests = execute.requests(id, all)?;
         let names: Vec<&str> = requests.iter().map(|request| request.table.as_str()).collect();
         let mut message = format!("incremental snapshot requested for {}", names.join(", "));
-        let idle =
-            execute.tables.iter().filter(|pattern| !all.iter().any(|name| pattern.has(name)));
-        for pattern in idle {
+        let unmatched =
+            execute.tables.iter().filter(|pattern| !all.iter().any(|name| pattern.matches(name)));
+        for pattern in unmatched {
             message.push_str(&format!("; no table that the connector reads matches {pattern}"));
         }
         // A table in progress is queued again, because the signal also covers the rows already
         // read.
-        let begun = usize::from(self.progress.range.is_some() || self.window.is_some());
+        let started = usize::from(self.progress.range.is_some() || self.window.is_some());
         requests.retain(|new| {
-            !self.progress.tables.iter().skip(begun).any(|known| {
+            !self.progress.tables.iter().skip(started).any(|known| {
                 (&known.table, &known.filter, &known.surrogate_key)
                     == (&new.table, &new.filter, &new.surrogate_key)
             })
@@ -183,7 +183,7 @@ impl<C: Cell, E> Snapshots<C, E> {
 
     fn stop(&mut self, patterns: &[Pattern]) -> Result<String, String> {
         let is_stopped = |request: &Request| {
-            patterns.is_empty() || patterns.iter().any(|pattern| pattern.has(&request.table))
+            patterns.is_empty() || patterns.iter().any(|pattern| pattern.matches(&request.table))
         };
         let tables = &mut self.progress.tables;
         let stopped = tables.iter().filter(|request| is_stopped(request));

@@ -59,12 +59,12 @@ impl<'a, E> Statements<'a, E> {
         let orders = Vec::new();
         let optional = Vec::new();
         let mut statements = Statements { layout, filter, columns, orders, optional };
-        for wanted in request.surrogate_key.iter().chain(&layout.key) {
+        for requested in request.surrogate_key.iter().chain(&layout.key) {
             let all = || layout.names.iter().zip(&layout.columns);
             let found = all()
-                .find(|(name, _)| *name == wanted)
-                .or_else(|| all().find(|(name, _)| name.eq_ignore_ascii_case(wanted)));
-            let (name, column) = found.ok_or_else(|| format!("it has no column {wanted}"))?;
+                .find(|(name, _)| *name == requested)
+                .or_else(|| all().find(|(name, _)| name.eq_ignore_ascii_case(requested)));
+            let (name, column) = found.ok_or_else(|| format!("it has no column {requested}"))?;
             let order = column.order.as_ref().ok_or_else(|| {
                 format!("the type of its column {name} cannot be used for chunk boundaries")
             })?;
@@ -158,7 +158,7 @@ mod tests {
     }
 
     #[test]
-    fn chunks_lie_between_the_last_key_and_the_largest() {
+    fn chunks_are_bounded_by_the_last_and_largest_keys() {
         let request = Request { filter: Some("c > 0".to_owned()), ..Request::default() };
         let key = |values: [&str; 2]| Vec::from(values.map(str::to_owned));
         let range = Range {

@@ -14,7 +14,7 @@ const SERVERS: &str = "signal.kafka.bootstrap.servers";
 const GROUP: &str = "signal.kafka.groupId";
 const CONSUMER: &str = "signal.consumer.";
 const CHUNK_SIZE: &str = "incremental.snapshot.chunk.size";
-const MARKS: &str = "incremental.snapshot.watermarking.strategy";
+const WATERMARK_STRATEGY: &str = "incremental.snapshot.watermarking.strategy";
 
 /// Returns the settings shared by both sources. Each source defines `read.only` itself.
 pub fn keys() -> Vec<ConfigKey> {
@@ -45,7 +45,7 @@ pub fn keys() -> Vec<ConfigKey> {
             .or("1024")
             .check(checks::at_least_one),
         low(
-            MARKS,
+            WATERMARK_STRATEGY,
             ConfigType::String,
             "With insert_insert, each chunk leaves two rows in the signaling table; with \
              insert_delete, it leaves none.",
@@ -93,7 +93,7 @@ pub struct SignalConfig {
     pub(super) reads_table: bool,
     /// Whether windows close at log positions, so that nothing is written to the database.
     pub(super) is_read_only: bool,
-    pub(super) deletes_marks: bool,
+    pub(super) deletes_watermarks: bool,
     pub(super) chunk_size: usize,
     pub(super) topic: String,
     /// Signal consumer settings, if the `kafka` channel is in use.
@@ -123,7 +123,7 @@ impl SignalConfig {
             table,
             reads_table: has("source"),
             is_read_only: settings.flag("read.only"),
-            deletes_marks: settings.string(MARKS).eq_ignore_ascii_case("insert_delete"),
+            deletes_watermarks: settings.string(WATERMARK_STRATEGY).eq_ignore_ascii_case("insert_delete"),
             chunk_size: settings.number(CHUNK_SIZE).unwrap_or(1).max(1) as usize,
             topic: match settings.string(TOPIC) {
                 topic if topic.is_empty() => format!("{prefix}-signal"),

@@ -13,12 +13,12 @@ use ottla_time::ExponentialBackoff;
 use tokio::time::{Instant, sleep_until};
 
 use super::config::SignalConfig;
-use super::lists::Lists;
-use super::reading::{self, CLOSE, Database, Failure, OPEN};
+use super::lists::TableLists;
+use super::reading::{self, CLOSE, Database, ChunkError, OPEN};
 use super::signal::Signal;
 use super::topic::Topic;
 use crate::config::CdcConfig;
-use crate::incremental::{Cell, Change, Closing, Progress, Row, Snapshots, TABLES};
+use crate::incremental::{Cell, Change, WindowEnd, SnapshotProgress, Row, Snapshots, TABLES};
 
 /// Offset field that names the topic to which the stored signal offset refers.
 const TOPIC: &str = "incremental_snapshot_signal_topic";
@@ -34,10 +34,10 @@ pub struct Signals<C, E> {
     connector: String,
     config: SignalConfig,
     snapshots: Snapshots<C, E>,
-    lists: Lists,
+    lists: TableLists,
     topic: Option<Topic>,
     /// A signal from the topic that has not been executed yet.
-    arrived: Option<Signal>,
+    pending_signal: Option<Signal>,
     /// Whether there is progress that has not been added to an offset.
     is_unsaved: bool,
     backoff: ExponentialBackoff,
@@ -56,14 +56,14 @@ impl<C: Cell, E: Send + Sync> Signals<C, E> {
         let connector = config.name.clone();
         let config = config.signals.clone();
         config.unused.iter().for_each(|warning| tracing::warn!(connector, "{warning}"));
-        let mut progress = offset.map(Progress::from_offset).unwrap_or_default();
+        let mut progress = offset.map(SnapshotProgress::from_offset).unwrap_or_default();
         let topic = offset.and_then(|offset| offset.get(TOPIC)?.as_str());
         if topic.is_some_and(|topic| topic != config.topic) {
             progress.topic_offset = None;
         }
         if !config.is_enabled() && !progress.tables.is_empty() {
             tracing::warn!(connector, "incremental snapshot stopped: signals are turned off");
-            progress = Progress { topic_offset: progress.topic_offset, ..Progress::default() };
+            progress = SnapshotProgress { topic_offset: progress.topic_offset, ..SnapshotProgress::default() };
         }
         let start = |settings| {
             Topic::start(settings, config.topic.as_str(), connector.as_str(), progress.topic_offset)
@@ -73,9 +73,9 @@ impl<C: Cell, E: Send + Sync> Signals<C, E> {
             snapshots: Snapshots::new(&connector, progress),
             connector,
             config,
-            lists: Lists::default(),
+            lists: TableLists::default(),
             topic,
-            arrived: None,
+            pending_signal: None,
             is_unsaved: false,
             backoff: RETRY_BACKOFF,
             retry_at: Instant::now(),
@@ -84,13 +84,13 @@ impl<C: Cell, E: Send + Sync> Signals<C, E> {
     }
 
     /// Returns the table lists that the task needs to expand offsets.
-    pub fn lists(&self) -> Lists {
+    pub fn lists(&self) -> TableLists {
         self.lists.clone()
     }
 
     /// Returns true while a chunk of this table is buffered.
-    pub fn holds(&self, schema: &str, table: &str) -> bool {
-        self.snapshots.holds(schema, table)
+    pub fn is_buffering(&self, schema: &str, table: &str) -> bool {
+        self.snapshots.is_buffering(schema, table)
     }
 
     /// Discards the buffered chunk so that it is read again. Called when its table was altered, or
@@ -111,9 +111,9 @@ impl<C: Cell, E: Send + Sync> Signals<C, E> {
     ) -> Result<(), ConnectError> {
         let [id, kind, data] = [0, 1, 2].map(|position| text(row, position));
         if kind == CLOSE {
-            self.reach_mark(&id, "-close");
+            self.reach_watermark(&id, "-close");
         } else if kind != OPEN && self.config.reads_table {
-            let signal = Signal::of_row(&id, &kind, &data);
+            let signal = Signal::from_row(&id, &kind, &data);
             let tables = self.tables(database, signal.needs_tables()).await?;
             self.snapshots.apply(signal, &tables);
             self.is_unsaved = true;
@@ -123,28 +123,28 @@ impl<C: Cell, E: Send + Sync> Signals<C, E> {
 
     /// Handles a row deleted from the signaling table.
     pub fn deleted(&mut self, row: &[C]) {
-        if self.config.deletes_marks {
-            self.reach_mark(&text(row, 0), "-open");
+        if self.config.deletes_watermarks {
+            self.reach_watermark(&text(row, 0), "-open");
         }
     }
 
     /// Handles a change to any table.
-    pub fn follow(&mut self, change: &Change<'_, C>) {
-        self.snapshots.follow(change);
+    pub fn apply_change(&mut self, change: &Change<'_, C>) {
+        self.snapshots.apply_change(change);
     }
 
     /// Records that the stream has delivered all transactions before this log position.
     pub fn reach(&mut self, position: u64) {
-        self.snapshots.reach(&Closing::Place(position));
+        self.snapshots.reach(&WindowEnd::LogPosition(position));
     }
 
     /// Returns true if there is [work](Self::work) to do or there are [rows](Self::next_row) to
     /// take.
     pub fn is_due(&mut self) -> bool {
-        if self.arrived.is_none() {
-            self.arrived = self.topic.as_mut().and_then(|topic| topic.signals.try_recv().ok());
+        if self.pending_signal.is_none() {
+            self.pending_signal = self.topic.as_mut().and_then(|topic| topic.signals.try_recv().ok());
         }
-        self.arrived.is_some()
+        self.pending_signal.is_some()
             || self.snapshots.is_closed()
             || self.next_time().is_some_and(|time| time <= Instant::now())
     }
@@ -168,7 +168,7 @@ impl<C: Cell, E: Send + Sync> Signals<C, E> {
                 None => pending().await,
             }
         };
-        self.arrived = tokio::select! {
+        self.pending_signal = tokio::select! {
             Some(signal) = arrival => Some(signal),
             () = timer => None,
         };
@@ -179,9 +179,9 @@ impl<C: Cell, E: Send + Sync> Signals<C, E> {
     /// # Errors
     /// The connection is no longer usable.
     pub async fn work(&mut self, database: &mut dyn Database<C, E>) -> Result<(), ConnectError> {
-        if let Some(needs_tables) = self.arrived.as_ref().map(Signal::needs_tables) {
+        if let Some(needs_tables) = self.pending_signal.as_ref().map(Signal::needs_tables) {
             let tables = self.tables(database, needs_tables).await?;
-            if let Some(signal) = self.arrived.take() {
+            if let Some(signal) = self.pending_signal.take() {
                 self.snapshots.apply(signal, &tables);
                 self.is_unsaved = true;
             }
@@ -190,7 +190,7 @@ impl<C: Cell, E: Send + Sync> Signals<C, E> {
         if self.next_time().is_none_or(|time| time > Instant::now()) {
             return Ok(());
         }
-        let Some((request, range)) = self.snapshots.wanted() else {
+        let Some((request, range)) = self.snapshots.next_request() else {
             self.snapshots.interrupt();
             self.retry_later(
                 "its window did not close: the connector is lagging far behind the database, \
@@ -200,16 +200,16 @@ impl<C: Cell, E: Send + Sync> Signals<C, E> {
         };
         let request = request.clone();
         let range = range.cloned();
-        match reading::in_window(database, &self.config, &request, range.as_ref()).await {
-            Ok(Some((chunk, closing))) => {
+        match reading::read_in_window(database, &self.config, &request, range.as_ref()).await {
+            Ok(Some((chunk, window_end))) => {
                 let attempt = self.backoff.failures().saturating_add(1);
                 self.window_deadline = Instant::now() + WINDOW_TIMEOUT.delay_after(attempt);
-                self.snapshots.hold(chunk, closing);
+                self.snapshots.buffer(chunk, window_end);
             }
             Ok(None) => self.end_table(None),
-            Err(Failure::Refused(reason)) => self.end_table(Some(&reason)),
-            Err(Failure::Later(reason)) => self.retry_later(&reason),
-            Err(Failure::Lost(error)) => return Err(error),
+            Err(ChunkError::Rejected(reason)) => self.end_table(Some(&reason)),
+            Err(ChunkError::Transient(reason)) => self.retry_later(&reason),
+            Err(ChunkError::Disconnected(error)) => return Err(error),
         }
         Ok(())
     }
@@ -226,7 +226,7 @@ impl<C: Cell, E: Send + Sync> Signals<C, E> {
 
     /// Logs that a row was skipped. Failing the task instead would make it fail again on every
     /// restart.
-    pub fn leave_out(&self, error: &ConnectError) {
+    pub fn log_skipped_row(&self, error: &ConnectError) {
         tracing::error!(connector = self.connector, %error, "row left out of an incremental snapshot");
     }
 
@@ -237,7 +237,7 @@ impl<C: Cell, E: Send + Sync> Signals<C, E> {
     }
 
     /// Adds the progress to an offset before it is sent to the task, using the compact form of
-    /// [`Lists`].
+    /// [`TableLists`].
     pub fn stamp(&mut self, mut offset: Json) -> Json {
         self.is_unsaved = false;
         let Json::Object(members) = &mut offset else { return offset };
@@ -263,9 +263,9 @@ impl<C: Cell, E: Send + Sync> Signals<C, E> {
         Ok(tables.iter().map(|(schema, name)| format!("{schema}.{name}")).collect())
     }
 
-    fn reach_mark(&mut self, id: &str, end: &str) {
+    fn reach_watermark(&mut self, id: &str, end: &str) {
         if let Some(window) = id.strip_suffix(end) {
-            self.snapshots.reach(&Closing::Mark(window.to_owned()));
+            self.snapshots.reach(&WindowEnd::Watermark(window.to_owned()));
         }
     }
 
@@ -273,7 +273,7 @@ impl<C: Cell, E: Send + Sync> Signals<C, E> {
         if self.snapshots.is_waiting() {
             Some(self.window_deadline)
         } else {
-            self.snapshots.wanted().map(|_| self.retry_at)
+            self.snapshots.next_request().map(|_| self.retry_at)
         }
     }
 

@@ -12,9 +12,9 @@ use crate::incremental::TABLES;
 
 /// The table lists that in-flight offsets refer to, shared by a reader and its task.
 #[derive(Clone, Default)]
-pub struct Lists(Arc<Mutex<BTreeMap<i64, Arc<str>>>>);
+pub struct TableLists(Arc<Mutex<BTreeMap<i64, Arc<str>>>>);
 
-impl Lists {
+impl TableLists {
     /// Returns the number of `list`, which must be the latest list.
     pub(super) fn number(&self, list: &Arc<str>) -> i64 {
         let mut lists = self.0.lock();
@@ -28,7 +28,7 @@ impl Lists {
     }
 
     /// Expands the list number in an offset that is about to be committed.
-    pub fn written_out(&self, mut offset: Json) -> Json {
+    pub fn expand_offset(&self, mut offset: Json) -> Json {
         if let Json::Object(members) = &mut offset
             && let Some((_, value)) = members.iter_mut().find(|(name, _)| name == TABLES)
             && let Some(list) =
@@ -53,15 +53,15 @@ mod tests {
 
     #[test]
     fn lists_are_kept_until_a_later_one_is_acknowledged() {
-        let lists = Lists::default();
+        let lists = TableLists::default();
         let first: Arc<str> = "[1]".into();
         let second: Arc<str> = "[2]".into();
         let offsets = [&first, &first, &second]
             .map(|list| Json::object([(TABLES, Json::Integer(lists.number(list)))]));
         lists.acknowledged(&offsets[0]);
-        assert_eq!(lists.written_out(offsets[1].clone()).get(TABLES), Some(&Json::from("[1]")));
+        assert_eq!(lists.expand_offset(offsets[1].clone()).get(TABLES), Some(&Json::from("[1]")));
         lists.acknowledged(&offsets[2]);
-        assert_eq!(lists.written_out(offsets[2].clone()).get(TABLES), Some(&Json::from("[2]")));
+        assert_eq!(lists.expand_offset(offsets[2].clone()).get(TABLES), Some(&Json::from("[2]")));
         assert_eq!(lists.0.lock().len(), 1);
     }
 }

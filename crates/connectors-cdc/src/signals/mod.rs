@@ -16,6 +16,6 @@ mod topic;
 
 pub use config::{SignalConfig, is_consumer_key, keys};
 pub use listener::Signals;
-pub use lists::Lists;
-pub use reading::{Database, Failure, Texts};
+pub use lists::TableLists;
+pub use reading::{Database, ChunkError, TextRow};
 pub use signal::{Action, Execute, Pattern, Signal};

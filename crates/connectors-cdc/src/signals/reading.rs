@@ -6,23 +6,23 @@ use ottla_connect_api::{BoxFuture, ConnectError};
 
 use super::config::SignalConfig;
 use crate::attempts::now_ns;
-use crate::incremental::{Cell, Chunk, Closing, Key, Layout, Range, Request, Statements};
+use crate::incremental::{Cell, Chunk, WindowEnd, Key, Layout, Range, Request, Statements};
 
 /// Types of the watermark rows in the signaling table.
 pub const OPEN: &str = "snapshot-window-open";
 pub const CLOSE: &str = "snapshot-window-close";
 
 /// A row's values as strings; `None` represents null.
-pub type Texts = Vec<Option<String>>;
+pub type TextRow = Vec<Option<String>>;
 
 /// The reason why a chunk could not be read.
-pub enum Failure {
+pub enum ChunkError {
     /// The connection is no longer usable.
-    Lost(ConnectError),
+    Disconnected(ConnectError),
     /// A transient failure, such as a locked table.
-    Later(String),
+    Transient(String),
     /// The table cannot be read as requested.
-    Refused(String),
+    Rejected(String),
 }
 
 /// A connection for queries. `C` is the source's cell type, and `E` builds its events.
@@ -34,7 +34,7 @@ pub trait Database<C, E>: Send {
     fn tables(&mut self) -> BoxFuture<'_, Result<Vec<(String, String)>, ConnectError>>;
 
     /// Runs a statement.
-    fn query<'a>(&'a mut self, sql: &'a str) -> BoxFuture<'a, Result<Vec<Texts>, Failure>>;
+    fn query<'a>(&'a mut self, sql: &'a str) -> BoxFuture<'a, Result<Vec<TextRow>, ChunkError>>;
 
     /// Begins a read-only transaction that sees all changes streamed so far and prevents the
     /// table's columns from being altered.
@@ -42,7 +42,7 @@ pub trait Database<C, E>: Send {
         &'a mut self,
         schema: &'a str,
         table: &'a str,
-    ) -> BoxFuture<'a, Result<Layout<E>, Failure>>;
+    ) -> BoxFuture<'a, Result<Layout<E>, ChunkError>>;
 
     /// Runs a query that selects the table's cells followed by a key. Returns the key and cells of
     /// each row.
@@ -50,19 +50,19 @@ pub trait Database<C, E>: Send {
         &'a mut self,
         sql: &'a str,
         layout: &'a Layout<E>,
-    ) -> BoxFuture<'a, Result<Vec<(Key, Vec<C>)>, Failure>>;
+    ) -> BoxFuture<'a, Result<Vec<(Key, Vec<C>)>, ChunkError>>;
 
     /// Returns the end position of the log, which closes a window that has no watermark rows.
-    fn place(&mut self) -> BoxFuture<'_, Result<u64, Failure>>;
+    fn log_position(&mut self) -> BoxFuture<'_, Result<u64, ChunkError>>;
 }
 
 /// Reads the next chunk of a table. Returns `None` if the table is empty.
-pub async fn in_window<C: Cell, E: Send + Sync>(
+pub async fn read_in_window<C: Cell, E: Send + Sync>(
     database: &mut dyn Database<C, E>,
     config: &SignalConfig,
     request: &Request,
     range: Option<&Range>,
-) -> Result<Option<(Chunk<C, E>, Closing)>, Failure> {
+) -> Result<Option<(Chunk<C, E>, WindowEnd)>, ChunkError> {
     let marked = config
         .table
         .as_ref()
@@ -71,35 +71,35 @@ pub async fn in_window<C: Cell, E: Send + Sync>(
     // With the `-close` suffix, the ID still fits in Debezium's `varchar(42)`.
     let id = format!("{:016x}-{:016x}", now_ns(), RandomState::new().hash_one(0));
     if let Some(table) = &marked {
-        mark(database, format!("INSERT INTO {table} VALUES ('{id}-open', '{OPEN}', '{{}}')"))
+        write_watermark(database, format!("INSERT INTO {table} VALUES ('{id}-open', '{OPEN}', '{{}}')"))
             .await?;
     }
     let chunk = match read(database, request, range, config.chunk_size).await {
-        Err(lost @ Failure::Lost(_)) => return Err(lost),
+        Err(lost @ ChunkError::Disconnected(_)) => return Err(lost),
         chunk => chunk,
     };
     database.query("ROLLBACK").await?;
-    let closing = match &marked {
+    let window_end = match &marked {
         Some(table) => {
-            let sql = if config.deletes_marks {
+            let sql = if config.deletes_watermarks {
                 format!("DELETE FROM {table} WHERE id = '{id}-open'")
             } else {
                 format!("INSERT INTO {table} VALUES ('{id}-close', '{CLOSE}', '{{}}')")
             };
-            mark(database, sql).await?;
-            Closing::Mark(id)
+            write_watermark(database, sql).await?;
+            WindowEnd::Watermark(id)
         }
-        None => Closing::Place(database.place().await?),
+        None => WindowEnd::LogPosition(database.log_position().await?),
     };
-    Ok(chunk?.map(|chunk| (chunk, closing)))
+    Ok(chunk?.map(|chunk| (chunk, window_end)))
 }
 
-async fn mark<C, E>(database: &mut dyn Database<C, E>, sql: String) -> Result<(), Failure> {
+async fn write_watermark<C, E>(database: &mut dyn Database<C, E>, sql: String) -> Result<(), ChunkError> {
     let explained = |reason: String| format!("cannot write to signal.data.collection: {reason}");
     match database.query(&sql).await {
         Ok(_) => Ok(()),
-        Err(Failure::Refused(reason)) => Err(Failure::Refused(explained(reason))),
-        Err(Failure::Later(reason)) => Err(Failure::Later(explained(reason))),
+        Err(ChunkError::Rejected(reason)) => Err(ChunkError::Rejected(explained(reason))),
+        Err(ChunkError::Transient(reason)) => Err(ChunkError::Transient(explained(reason))),
         Err(lost) => Err(lost),
     }
 }
@@ -109,10 +109,10 @@ async fn read<C: Cell, E: Send + Sync>(
     request: &Request,
     range: Option<&Range>,
     size: usize,
-) -> Result<Option<Chunk<C, E>>, Failure> {
+) -> Result<Option<Chunk<C, E>>, ChunkError> {
     let (schema, table) = request.table.split_once('.').unwrap_or_default();
     let layout = database.begin(schema, table).await?;
-    let statements = Statements::new(&layout, request).map_err(Failure::Refused)?;
+    let statements = Statements::new(&layout, request).map_err(ChunkError::Rejected)?;
     // If the table's key has changed, its snapshot starts over.
     let range = match range.filter(|range| range.columns == statements.columns) {
         Some(range) => range.clone(),
@@ -122,7 +122,7 @@ async fn read<C: Cell, E: Send + Sync>(
                 && !database.query(&sql).await?.is_empty()
             {
                 let reason = format!("its key ({}) is null in a row", columns.join(", "));
-                return Err(Failure::Refused(reason));
+                return Err(ChunkError::Rejected(reason));
             }
             let largest = database.query(&statements.largest_key()).await?.pop();
             let Some(largest) = largest else { return Ok(None) };
@@ -131,5 +131,5 @@ async fn read<C: Cell, E: Send + Sync>(
     };
     let sql = statements.rows(&range, size + 1);
     let rows = database.rows(&sql, &layout).await?;
-    Chunk::new(layout, range, rows, size).map(Some).map_err(Failure::Refused)
+    Chunk::new(layout, range, rows, size).map(Some).map_err(ChunkError::Rejected)
 }

@@ -46,14 +46,14 @@ pub struct Pattern {
 
 impl Signal {
     /// Parses a row of the signaling table.
-    pub fn of_row(id: &str, kind: &str, data: &str) -> Signal {
+    pub fn from_row(id: &str, kind: &str, data: &str) -> Signal {
         let data = if data.trim().is_empty() { Ok(Json::Null) } else { parse(data.as_bytes()) };
         let action = data.and_then(|data| Action::new(kind, &data));
         Signal { id: id.to_owned(), action, topic_offset: None }
     }
 
     /// Parses the value of a record from the signal topic.
-    pub fn of_record(value: &[u8], offset: i64) -> Signal {
+    pub fn from_record(value: &[u8], offset: i64) -> Signal {
         let json = parse(value);
         let id = json
             .as_ref()
@@ -104,11 +104,11 @@ impl Execute {
             let filter = text(condition, "filter")?;
             let (table, filter) =
                 table.zip(filter).ok_or("a condition lacks its data-collection or its filter")?;
-            conditions.push((Pattern::new(table)?, checked(filter)?));
+            conditions.push((Pattern::new(table)?, validate_filter(filter)?));
         }
         // Debezium before 2.4 had one filter for all tables.
         if let Some(filter) = text(data, "additional-condition")? {
-            conditions.push((Pattern::new(".*")?, checked(filter)?));
+            conditions.push((Pattern::new(".*")?, validate_filter(filter)?));
         }
         let surrogate_key = text(data, "surrogate-key")?.map(str::to_owned);
         Ok(Execute { tables, conditions, surrogate_key })
@@ -120,24 +120,24 @@ impl Execute {
     /// # Errors
     /// No table matches, or a filter applies to none of the matching tables.
     pub fn requests(&self, signal: &str, all: &[String]) -> Result<Vec<Request>, String> {
-        let pattern_index = |name: &str| self.tables.iter().position(|pattern| pattern.has(name));
+        let pattern_index = |name: &str| self.tables.iter().position(|pattern| pattern.matches(name));
         let mut names: Vec<(usize, &String)> =
             all.iter().filter_map(|name| Some((pattern_index(name)?, name))).collect();
         names.sort();
         if names.is_empty() {
-            let patterns: Vec<&str> = self.tables.iter().map(|one| one.text.as_str()).collect();
+            let patterns: Vec<&str> = self.tables.iter().map(|item| item.text.as_str()).collect();
             let patterns = patterns.join(", ");
             return Err(format!("no table that the connector reads matches {patterns}"));
         }
         for (pattern, _) in &self.conditions {
-            if !names.iter().any(|(_, name)| pattern.has(name)) {
+            if !names.iter().any(|(_, name)| pattern.matches(name)) {
                 return Err(format!(
                     "the condition for {pattern} matches none of the requested tables"
                 ));
             }
         }
         let request = |(_, table): (usize, &String)| {
-            let condition = self.conditions.iter().find(|(pattern, _)| pattern.has(table));
+            let condition = self.conditions.iter().find(|(pattern, _)| pattern.matches(table));
             Request {
                 table: table.clone(),
                 filter: condition.map(|(_, filter)| filter.clone()),
@@ -157,8 +157,8 @@ impl Pattern {
     }
 
     /// Returns true if the pattern matches this table.
-    pub fn has(&self, name: &str) -> bool {
-        self.text.chars().filter(|letter| *letter != '"').eq(name.chars())
+    pub fn matches(&self, name: &str) -> bool {
+        self.text.chars().filter(|character| *character != '"').eq(name.chars())
             || self.regex.is_match(name).unwrap_or(false)
     }
 }
@@ -209,12 +209,12 @@ fn tables(data: &Json) -> Result<Vec<Pattern>, String> {
 }
 
 /// Checks that a filter remains a single condition when enclosed in parentheses.
-fn checked(filter: &str) -> Result<String, String> {
+fn validate_filter(filter: &str) -> Result<String, String> {
     if filter.contains(';') {
         return Err("a filter must be a single condition without semicolons".to_owned());
     }
     let mut code = filter.split('\'').step_by(2).flat_map(str::chars);
-    let depth = code.try_fold(0_usize, |depth, letter| match letter {
+    let depth = code.try_fold(0_usize, |depth, character| match character {
         '(' => Some(depth + 1),
         ')' => depth.checked_sub(1),
         _ => Some(depth),
@@ -230,7 +230,7 @@ mod tests {
     use super::*;
 
     /// Formats the requested tables with their filters, or the error.
-    fn asked(signal: Signal) -> String {
+    fn describe(signal: Signal) -> String {
         let all = ["s.a1", "s.a2", "s.b", "s.My.Table"].map(str::to_owned);
         let requests = signal.action.and_then(|action| match action {
             Action::Execute(execute) => execute.requests("", &all),
@@ -244,7 +244,7 @@ mod tests {
     }
 
     #[test]
-    fn signals_name_tables_or_are_passed_over_with_the_reason() {
+    fn signals_select_tables_or_are_skipped_with_a_reason() {
         let filtered = |table: &str, filter: &str| {
             format!(
                 r#"["s.b"], "additional-conditions": [{{"data-collection": "{table}", "filter": "{filter}"}}]"#
@@ -269,12 +269,12 @@ mod tests {
         ] {
             let data = format!(r#"{{"data-collections": {rest}}}"#);
             let record = format!(r#"{{"type": "execute-snapshot", "data": {data}}}"#);
-            let of_row = asked(Signal::of_row("1", "execute-snapshot", &data));
-            for outcome in [of_row, asked(Signal::of_record(record.as_bytes(), 0))] {
+            let from_row = describe(Signal::from_row("1", "execute-snapshot", &data));
+            for outcome in [from_row, describe(Signal::from_record(record.as_bytes(), 0))] {
                 assert!(outcome.contains(expected), "{data}: {outcome}");
             }
         }
-        assert!(asked(Signal::of_row("1", "snapshot", "")).contains("is not one of"));
-        assert!(asked(Signal::of_record(b"{}", 0)).contains("no type"));
+        assert!(describe(Signal::from_row("1", "snapshot", "")).contains("is not one of"));
+        assert!(describe(Signal::from_record(b"{}", 0)).contains("no type"));
     }
 }

@@ -14,7 +14,7 @@ use super::signal::Signal;
 /// Maximum number of signals queued for the reader.
 const SIGNALS_MAX: usize = 16;
 /// Poll timeout, and backoff after a failure.
-const PAUSE: Duration = Duration::from_secs(5);
+const POLL_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Consumes the signal topic until dropped.
 pub struct Topic {
@@ -49,7 +49,7 @@ impl Topic {
                 let connector = reader.key.as_str();
                 let topic = reader.topic.as_str();
                 tracing::warn!(connector, topic, %error, "cannot read signals, will retry");
-                sleep(PAUSE).await;
+                sleep(POLL_INTERVAL).await;
             }
         });
         Ok(Topic { signals, _background: background })
@@ -81,7 +81,7 @@ impl Reader {
             self.consumer.seek(&partition, last.saturating_add(1).max(0))?;
         }
         loop {
-            for record in self.consumer.poll(PAUSE).await? {
+            for record in self.consumer.poll(POLL_INTERVAL).await? {
                 self.last = Some(record.offset);
                 if record.key_str() != Some(self.key.as_str()) {
                     tracing::info!(
@@ -90,7 +90,7 @@ impl Reader {
                         "signal skipped: its key is not the connector's topic.prefix"
                     );
                 } else if let Some(value) = &record.value
-                    && self.out.send(Signal::of_record(value, record.offset)).await.is_err()
+                    && self.out.send(Signal::from_record(value, record.offset)).await.is_err()
                 {
                     return Ok(());
                 }

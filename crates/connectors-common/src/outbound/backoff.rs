@@ -16,12 +16,12 @@ use ottla_connect_api::ConnectError;
 use ottla_time::ExponentialBackoff;
 use tokio::time::{Instant, sleep_until};
 
-use super::Failure;
+use super::AttemptError;
 
 /// The cap on exponential growth, unless the initial backoff is longer.
-const DOUBLED_MAX: Duration = Duration::from_secs(30);
+const EXPONENTIAL_DELAY_MAX: Duration = Duration::from_secs(30);
 /// The maximum backoff, regardless of settings or `Retry-After`.
-const PAUSE_MAX: Duration = Duration::from_secs(3600);
+const DELAY_MAX: Duration = Duration::from_secs(3600);
 /// The maximum random fraction added to a backoff, so that tasks do not all retry at once.
 const JITTER_MAX: f64 = 0.2;
 /// The longest that a sink call may sleep, since the task cannot be stopped during the call.
@@ -38,10 +38,10 @@ pub struct Backoff {
 }
 
 impl Backoff {
-    /// Creates a backoff that starts at `first_pause` and doubles. It allows `retries_max` retries,
+    /// Creates a backoff that starts at `initial_backoff` and doubles. It allows `retries_max` retries,
     /// or unlimited retries for `None`.
-    pub fn new(first_pause: Duration, retries_max: Option<u64>) -> Backoff {
-        let delays = ExponentialBackoff::new(first_pause, DOUBLED_MAX.max(first_pause));
+    pub fn new(initial_backoff: Duration, retries_max: Option<u64>) -> Backoff {
+        let delays = ExponentialBackoff::new(initial_backoff, EXPONENTIAL_DELAY_MAX.max(initial_backoff));
         Backoff { delays, retries_max, failures: 0, paused: None }
     }
 
@@ -69,8 +69,8 @@ impl Backoff {
 
     /// Records a failure and starts a backoff. Returns the error for the worker, which is retriable
     /// if the failure is transient and retries remain.
-    pub fn failed(&mut self, failure: impl Into<Failure>) -> ConnectError {
-        let Failure { error, retry_after } = failure.into();
+    pub fn failed(&mut self, failure: impl Into<AttemptError>) -> ConnectError {
+        let AttemptError { error, retry_after } = failure.into();
         if !error.is_retriable() {
             return error;
         }
@@ -81,7 +81,7 @@ impl Backoff {
             return ConnectError { cause: error.cause, ..ConnectError::connect(message) };
         }
         let random = RandomState::new().hash_one(self.failures) as f64 / u64::MAX as f64;
-        self.paused = Some((Instant::now() + self.pause(retry_after, random), error.clone()));
+        self.paused = Some((Instant::now() + self.delay(retry_after, random), error.clone()));
         error
     }
 
@@ -92,9 +92,9 @@ impl Backoff {
     }
 
     /// Computes the backoff after the last failure. `random` is between 0 and 1.
-    fn pause(&self, retry_after: Option<Duration>, random: f64) -> Duration {
+    fn delay(&self, retry_after: Option<Duration>, random: f64) -> Duration {
         let own = self.delays.delay_after(self.failures.try_into().unwrap_or(u32::MAX));
-        own.max(retry_after.unwrap_or_default()).min(PAUSE_MAX).mul_f64(1.0 + JITTER_MAX * random)
+        own.max(retry_after.unwrap_or_default()).min(DELAY_MAX).mul_f64(1.0 + JITTER_MAX * random)
     }
 }
 
@@ -103,29 +103,29 @@ mod tests {
     use super::*;
 
     #[test]
-    fn pauses_double_up_to_a_bound_and_follow_the_server() {
-        let seconds = |failures, asked: Option<u64>, random| {
+    fn delays_double_up_to_a_limit_and_honor_retry_after() {
+        let seconds = |failures, retry_after: Option<u64>, random| {
             let backoff = Backoff { failures, ..Backoff::new(Duration::from_secs(10), None) };
-            backoff.pause(asked.map(Duration::from_secs), random).as_secs_f64().round() as u64
+            backoff.delay(retry_after.map(Duration::from_secs), random).as_secs_f64().round() as u64
         };
         assert_eq!([1, 2, 3, 1000].map(|failures| seconds(failures, None, 0.0)), [10, 20, 30, 30]);
-        assert_eq!([1, 99, u64::MAX].map(|asked| seconds(1, Some(asked), 0.0)), [10, 99, 3600]);
+        assert_eq!([1, 99, u64::MAX].map(|retry_after| seconds(1, Some(retry_after), 0.0)), [10, 99, 3600]);
         assert_eq!(seconds(1, None, 1.0), 12);
     }
 
     #[tokio::test]
-    async fn attempts_end_and_calls_within_a_pause_are_none() {
+    async fn calls_during_a_backoff_do_not_count_as_attempts() {
         let mut backoff = Backoff::new(Duration::from_secs(600), Some(1));
-        let away = || ConnectError::retriable("away");
+        let unavailable = || ConnectError::retriable("away");
         for _ in 0..2 {
             assert_eq!(backoff.ready().await, Ok(()));
-            assert_eq!(backoff.failed(away()), away());
-            assert_eq!(backoff.ready().await, Err(away()));
+            assert_eq!(backoff.failed(unavailable()), unavailable());
+            assert_eq!(backoff.ready().await, Err(unavailable()));
             backoff.succeeded();
         }
         assert_eq!(backoff.failed(ConnectError::data("bad")), ConnectError::data("bad"));
-        assert!(backoff.failed(away()).is_retriable());
-        let last = backoff.failed(away());
+        assert!(backoff.failed(unavailable()).is_retriable());
+        let last = backoff.failed(unavailable());
         assert_eq!(last, ConnectError::connect("attempt 2 was the last one: away"));
     }
 }

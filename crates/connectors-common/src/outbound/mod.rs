@@ -13,6 +13,6 @@ mod socket;
 mod tls;
 
 pub use backoff::Backoff;
-pub use failure::{Failure, passes};
-pub use socket::{Address, Socket, connection_failure, within};
+pub use failure::{AttemptError, is_transient_status};
+pub use socket::{Address, Socket, connection_failure, with_timeout};
 pub use tls::{TlsKeys, client_tls};

@@ -32,8 +32,8 @@ impl Address {
         };
         let port =
             if port.is_empty() { default_port } else { port.strip_prefix(':')?.parse().ok()? };
-        let is_of_host = |byte: u8| byte.is_ascii_alphanumeric() || b".-_:%".contains(&byte);
-        let is_valid = !host.is_empty() && host.bytes().all(is_of_host) && port != 0;
+        let is_host_byte = |byte: u8| byte.is_ascii_alphanumeric() || b".-_:%".contains(&byte);
+        let is_valid = !host.is_empty() && host.bytes().all(is_host_byte) && port != 0;
         is_valid.then(|| Address { host: host.to_owned(), port })
     }
 
@@ -95,7 +95,7 @@ pub fn connection_failure(server: &str, error: &io::Error) -> ConnectError {
 ///
 /// # Errors
 /// I/O errors and timeouts are converted with [`connection_failure`].
-pub async fn within<T>(
+pub async fn with_timeout<T>(
     server: &str,
     io_timeout: Duration,
     step: impl Future<Output = io::Result<T>>,

@@ -53,18 +53,18 @@ impl TlsKeys {
     /// # Errors
     /// The same as for [`client_tls`].
     pub fn load(self, settings: &Settings) -> Result<ClientTls, ConnectError> {
-        let value_of = |key: &str| {
+        let lookup = |key: &str| {
             let end = key.strip_prefix("ssl.")?;
             let value = settings.text(&format!("{}{end}", self.0))?;
             // Web forms submit empty strings for fields that were left blank.
-            let is_given = !value.is_empty() || end == "endpoint.identification.algorithm";
-            is_given.then(|| value.to_owned())
+            let is_set = !value.is_empty() || end == "endpoint.identification.algorithm";
+            is_set.then(|| value.to_owned())
         };
-        client_tls(self.0, &value_of, true)
+        client_tls(self.0, &lookup, true)
     }
 }
 
-/// Configures TLS for a connector with custom setting names. `value_of` is called with Kafka's
+/// Configures TLS for a connector with custom setting names. `lookup` is called with Kafka's
 /// names, such as `ssl.truststore.location`, and `prefix` identifies the connector's settings in
 /// error messages. If `verifies` is false, any server certificate is accepted.
 ///
@@ -72,11 +72,11 @@ impl TlsKeys {
 /// Fails if a setting is invalid or a store cannot be read.
 pub fn client_tls(
     prefix: &str,
-    value_of: &dyn Fn(&str) -> Option<String>,
+    lookup: &dyn Fn(&str) -> Option<String>,
     verifies: bool,
 ) -> Result<ClientTls, ConnectError> {
     let loaded =
-        if verifies { ClientTls::load(value_of) } else { ClientTls::load_unverified(value_of) };
+        if verifies { ClientTls::load(lookup) } else { ClientTls::load_unverified(lookup) };
     loaded.map_err(|error| ConnectError::config(format!("Invalid settings {prefix}*: {error}")))
 }
 

@@ -182,9 +182,9 @@ fn structure(parts: &Struct, schema: &Schema) -> Option<Plain> {
             Some(Plain::Number(long_decimal::text(bytes, *scale)))
         }
         (_, _, Some(Value::Bytes(binary))) if name.starts_with("geometry.") => {
-            let system =
-                if let Some(Value::Int32(system)) = parts.get("srid") { *system } else { 0 };
-            shape(system, binary).map(Plain::Bytes)
+            let srid =
+                if let Some(Value::Int32(srid)) = parts.get("srid") { *srid } else { 0 };
+            geometry(srid, binary).map(Plain::Bytes)
         }
         _ => None,
     }
@@ -192,7 +192,7 @@ fn structure(parts: &Struct, schema: &Schema) -> Option<Plain> {
 
 /// Encodes a geometry in the server's internal format: the SRID followed by well-known binary.
 /// Using a conversion function would make MySQL swap the axes.
-fn shape(system: i32, binary: &[u8]) -> Option<Vec<u8>> {
+fn geometry(srid: i32, binary: &[u8]) -> Option<Vec<u8>> {
     let (order, rest) = binary.split_first()?;
     let (kind, rest) = rest.split_first_chunk::<4>()?;
     let (kind, rest) = match u32::from_le_bytes(*kind) {
@@ -201,7 +201,7 @@ fn shape(system: i32, binary: &[u8]) -> Option<Vec<u8>> {
         }
         _ => (*kind, rest),
     };
-    Some([&system.to_le_bytes()[..], &[*order], &kind, rest].concat())
+    Some([&srid.to_le_bytes()[..], &[*order], &kind, rest].concat())
 }
 
 #[cfg(test)]
@@ -209,7 +209,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn times_are_written_as_their_column_takes_them() {
+    fn times_are_formatted_for_the_column_type() {
         let sql = |name: &str, value: Value, kind: &str| {
             let schema = Schema::new(SchemaType::Int64).named(&format!("io.debezium.time.{name}"));
             literal(&value, &schema, kind).ok().flatten().unwrap_or_default()
@@ -252,8 +252,8 @@ mod tests {
     #[test]
     fn shapes_of_postgis_lose_their_second_system() {
         let stored = vec![0xe6, 0x10, 0, 0, 1, 1, 0, 0, 0, 7];
-        assert_eq!(shape(4326, &[1, 1, 0, 0, 0, 7]), Some(stored.clone()));
-        assert_eq!(shape(4326, &[1, 1, 0, 0, 0x20, 0xe6, 0x10, 0, 0, 7]), Some(stored));
-        assert_eq!(shape(0, &[1, 1]), None);
+        assert_eq!(geometry(4326, &[1, 1, 0, 0, 0, 7]), Some(stored.clone()));
+        assert_eq!(geometry(4326, &[1, 1, 0, 0, 0x20, 0xe6, 0x10, 0, 0, 7]), Some(stored));
+        assert_eq!(geometry(0, &[1, 1]), None);
     }
 }

@@ -40,15 +40,15 @@ impl Dialect for MySql {
 }
 
 impl DatabaseError for MySqlError {
-    fn is_of_row(&self) -> bool {
-        self.is_about_row() || ROW_ERRORS.contains(&self.code())
+    fn is_row_error(&self) -> bool {
+        self.is_row_error() || ROW_ERRORS.contains(&self.code())
     }
 
-    fn is_made_already(&self) -> bool {
+    fn is_already_exists(&self) -> bool {
         ALREADY_EXISTS.contains(&self.code())
     }
 
-    fn of_task(self, action: &str) -> ConnectError {
+    fn into_task_error(self, action: &str) -> ConnectError {
         self.into_connect(action)
     }
 }

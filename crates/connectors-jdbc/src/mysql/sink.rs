@@ -10,7 +10,7 @@ use ottla_connectors_mysql::client::{Flavor, MySqlError, Row};
 use super::session::{MySql, cell};
 use super::{literals, types};
 use crate::sink::{
-    Action, ColumnTimes, Existing, Failure, KeyMode, Run, SinkColumn, SinkConfig, SinkDialect,
+    Action, ColumnTimes, ExistingColumn, WriteError, KeyMode, Run, SinkColumn, SinkConfig, SinkDialect,
     statements,
 };
 use crate::{Dialect as _, Quotes, TableName};
@@ -38,7 +38,7 @@ const INDEX_NAME: usize = 2;
 const INDEX_COLUMN: usize = 4;
 
 impl SinkDialect for MySql {
-    const DEFINES_IN_TRANSACTIONS: bool = false;
+    const HAS_TRANSACTIONAL_DDL: bool = false;
     const CHECK_CONSTRAINTS: Option<&'static str> = None;
 
     fn table(full: &str) -> TableName {
@@ -94,7 +94,7 @@ impl SinkDialect for MySql {
         self.run(&format!("SET SESSION sql_mode = 'STRICT_ALL_TABLES{zero}'")).await
     }
 
-    async fn existing(&mut self, table: &str) -> Result<BTreeMap<String, Existing>, MySqlError> {
+    async fn existing(&mut self, table: &str) -> Result<BTreeMap<String, ExistingColumn>, MySqlError> {
         let rows = match self.connection.query(&format!("SHOW FULL COLUMNS FROM {table}")).await {
             Err(error) if error.code() == NO_SUCH_TABLE => Vec::new(),
             rows => rows?,
@@ -106,13 +106,13 @@ impl SinkDialect for MySql {
             let is_required = cell(row, NULL) == "NO" && !is_filled && cell(row, KEY) != "PRI";
             (
                 cell(row, NAME).to_owned(),
-                Existing { kind: cell(row, TYPE).to_lowercase(), is_required },
+                ExistingColumn { kind: cell(row, TYPE).to_lowercase(), is_required },
             )
         };
         Ok(rows.iter().map(column).collect())
     }
 
-    async fn relaxation(
+    async fn drop_not_null_sql(
         &mut self,
         quotes: Quotes,
         table: &str,
@@ -133,7 +133,7 @@ impl SinkDialect for MySql {
         ))
     }
 
-    async fn upsert_flaw(
+    async fn upsert_warning(
         &mut self,
         table: &str,
         columns: &[SinkColumn],
@@ -144,10 +144,10 @@ impl SinkDialect for MySql {
         for row in &rows {
             indexes.entry(cell(row, INDEX_NAME)).or_default().push(cell(row, INDEX_COLUMN));
         }
-        Ok(flaw(&indexes, columns))
+        Ok(index_warning(&indexes, columns))
     }
 
-    async fn write(&mut self, quotes: Quotes, run: &Run) -> Result<(), Failure> {
+    async fn write(&mut self, quotes: Quotes, run: &Run) -> Result<(), WriteError> {
         let is_instant =
             |column: &SinkColumn| Self::times_of(&column.kind) == ColumnTimes::Instants;
         if !run.columns.iter().any(is_instant) {
@@ -156,7 +156,7 @@ impl SinkDialect for MySql {
         // In a zone with daylight saving time, a string cannot identify an instant in the repeated
         // hour. The zone's current fixed offset has no such hour, and gives `NOW()` the same value
         // in defaults and triggers.
-        let broken = |error| Failure::broken(error, "cannot set the session's time zone");
+        let broken = |error| WriteError::from_database_error(error, "cannot set the session's time zone");
         self.run(USE_CURRENT_OFFSET).await.map_err(broken)?;
         let written = self.write_rows(quotes, run).await;
         let restored = self.run(RESTORE_ZONE).await.map_err(broken);
@@ -165,10 +165,10 @@ impl SinkDialect for MySql {
 }
 
 impl MySql {
-    async fn write_rows(&mut self, quotes: Quotes, run: &Run) -> Result<(), Failure> {
+    async fn write_rows(&mut self, quotes: Quotes, run: &Run) -> Result<(), WriteError> {
         // Omit the statement, because row values must not appear in the task's status.
-        let refused = |error: MySqlError| {
-            Failure::refused(error, &format!("cannot write to {}", quotes.table(&run.table)))
+        let rejected = |error: MySqlError| {
+            WriteError::from_row_error(error, &format!("cannot write to {}", quotes.table(&run.table)))
         };
         let mut rows = run.rows.as_slice();
         let bytes_max = self.connection.statement_bytes_max();
@@ -176,7 +176,7 @@ impl MySql {
             let values = values(row);
             let (sql, count) = match run.action {
                 Action::Update => (statements::update(quotes, run, &values), 1),
-                Action::Change if self.has_row(quotes, run, &values).await.map_err(refused)? => {
+                Action::Change if self.has_row(quotes, run, &values).await.map_err(rejected)? => {
                     (statements::update(quotes, run, &values), 1)
                 }
                 Action::Change => insert(quotes, run, &rows[..1], bytes_max),
@@ -185,7 +185,7 @@ impl MySql {
                 Action::Delete => (statements::delete(quotes, run, &values), 1),
                 Action::Insert | Action::Upsert => insert(quotes, run, rows, bytes_max),
             };
-            self.run(&sql).await.map_err(refused)?;
+            self.run(&sql).await.map_err(rejected)?;
             rows = &rows[count..];
         }
         Ok(())
@@ -243,15 +243,15 @@ fn insert(
 
 /// Checks the unique indexes against the key. A MySQL upsert cannot specify its key: it updates the
 /// first row that any unique index matches.
-fn flaw(unique: &BTreeMap<&str, Vec<&str>>, columns: &[SinkColumn]) -> Option<String> {
+fn index_warning(unique: &BTreeMap<&str, Vec<&str>>, columns: &[SinkColumn]) -> Option<String> {
     let column = |name: &&str| columns.iter().find(|column| column.name.eq_ignore_ascii_case(name));
     let is_key = |name: &&str| column(name).is_some_and(|column| column.is_key);
     let keys = columns.iter().filter(|column| column.is_key).count();
-    let is_of_others = |names: &[&str]| {
+    let covers_other_columns = |names: &[&str]| {
         names.iter().any(|name| column(name).is_some())
             && names.iter().filter(|name| is_key(name)).count() < keys
     };
-    if let Some((index, _)) = unique.iter().find(|(_, names)| is_of_others(names)) {
+    if let Some((index, _)) = unique.iter().find(|(_, names)| covers_other_columns(names)) {
         return Some(format!(
             "an upsert overwrites a row with a different key if that row has the same values \
              in the unique index {index}"
@@ -280,7 +280,7 @@ mod tests {
     }
 
     #[test]
-    fn topics_of_debezium_name_no_database() {
+    fn debezium_topics_do_not_select_a_database() {
         let name = |full| MySql::table(full).full_name();
         assert_eq!(
             ["srv.shop.orders", "shop.orders", "`a.b.c`"].map(name),
@@ -289,13 +289,13 @@ mod tests {
     }
 
     #[test]
-    fn indexes_that_mislead_an_upsert_are_named() {
+    fn indexes_that_break_upserts_are_reported() {
         let columns = statements::example(Action::Upsert, &[]).columns;
-        let flaw = |other: &[&'static str]| {
-            flaw(&BTreeMap::from([("PRIMARY", vec!["ID"]), ("other", other.to_vec())]), &columns)
+        let warning = |other: &[&'static str]| {
+            index_warning(&BTreeMap::from([("PRIMARY", vec!["ID"]), ("other", other.to_vec())]), &columns)
         };
-        assert!(flaw(&["a"]).is_some_and(|sentence| sentence.ends_with("index other")));
-        assert_eq!([flaw(&["id", "a"]), flaw(&["counted"])], [None, None]);
-        assert!(super::flaw(&BTreeMap::new(), &columns).is_some());
+        assert!(warning(&["a"]).is_some_and(|sentence| sentence.ends_with("index other")));
+        assert_eq!([warning(&["id", "a"]), warning(&["counted"])], [None, None]);
+        assert!(super::index_warning(&BTreeMap::new(), &columns).is_some());
     }
 }

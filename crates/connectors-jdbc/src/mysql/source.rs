@@ -18,7 +18,7 @@ use ottla_connectors_mysql::client::{self, Column, ColumnType, MySqlError};
 
 use super::session::{MySql, cell};
 use crate::source::{
-    Clock, ColumnRole, Numbers, Origin, Row, RowTime, SourceColumn, SourceDialect, TableType,
+    Clock, ColumnRole, NumericMapping, Origin, Row, RowTime, SourceColumn, SourceDialect, TableType,
     TimeKind,
 };
 use crate::{Dialect as _, Quotes, TableName};
@@ -83,11 +83,11 @@ impl SourceDialect for MySql {
         Ok(columns.into_iter().find(Column::is_auto_increment).map(|column| column.name))
     }
 
-    fn value(column: &SourceColumn<ColumnType>, sent: &[u8]) -> Result<Value, String> {
-        read(column.form, &column.schema, sent).ok_or_else(|| {
+    fn value(column: &SourceColumn<ColumnType>, raw: &[u8]) -> Result<Value, String> {
+        read(column.form, &column.schema, raw).ok_or_else(|| {
             format!(
                 "{} is not a valid {}",
-                String::from_utf8_lossy(sent),
+                String::from_utf8_lossy(raw),
                 column.schema.kind.name()
             )
         })
@@ -96,7 +96,7 @@ impl SourceDialect for MySql {
     async fn tables(&mut self, types: &[TableType]) -> Result<Vec<TableName>, MySqlError> {
         let sql = "SELECT table_schema, table_name, table_type FROM information_schema.tables \
                    WHERE table_schema NOT IN ('information_schema', 'mysql', 'performance_schema', 'sys') ORDER BY 1, 2";
-        let is_wanted = |row: &&client::Row| match cell(row, 2) {
+        let is_included = |row: &&client::Row| match cell(row, 2) {
             "BASE TABLE" | "SYSTEM VERSIONED" => types.contains(&TableType::Table),
             "VIEW" => types.contains(&TableType::View),
             _ => false,
@@ -105,13 +105,13 @@ impl SourceDialect for MySql {
             schema: Some(cell(row, 0).to_owned()),
             name: cell(row, 1).to_owned(),
         };
-        Ok(self.connection.query(sql).await?.iter().filter(is_wanted).map(name).collect())
+        Ok(self.connection.query(sql).await?.iter().filter(is_included).map(name).collect())
     }
 
     async fn columns(
         &mut self,
         origin: &Origin,
-        _numbers: Numbers,
+        _numbers: NumericMapping,
     ) -> Result<Vec<SourceColumn<ColumnType>>, MySqlError> {
         let all = self.describe(origin).await?;
         let known = all.into_iter().filter_map(|column| {
@@ -149,7 +149,7 @@ impl SourceDialect for MySql {
         let mut rows: Vec<Row> = Vec::new();
         while self.has_rows && rows.len() < rows_max {
             match self.connection.next_row().await? {
-                Some(row) => rows.push(row.map(|sent| sent.map(<[u8]>::to_vec)).collect()),
+                Some(row) => rows.push(row.map(|raw| raw.map(<[u8]>::to_vec)).collect()),
                 None => self.has_rows = false,
             }
         }
@@ -219,9 +219,9 @@ fn schema_of(column: &Column) -> Option<Schema> {
     }))
 }
 
-fn read(form: ColumnType, schema: &Schema, sent: &[u8]) -> Option<Value> {
-    fn number<T: FromStr>(sent: &[u8]) -> Option<T> {
-        std::str::from_utf8(sent).ok()?.parse().ok()
+fn read(form: ColumnType, schema: &Schema, raw: &[u8]) -> Option<Value> {
+    fn number<T: FromStr>(raw: &[u8]) -> Option<T> {
+        std::str::from_utf8(raw).ok()?.parse().ok()
     }
     // A date with a zero part becomes null, or the Unix epoch in a NOT NULL column.
     let date =
@@ -229,32 +229,32 @@ fn read(form: ColumnType, schema: &Schema, sent: &[u8]) -> Option<Value> {
     let day = |day: Date| date(day.days().map(|days| i64::from(days) * DAY_MS));
     Some(match (form, schema.kind) {
         (ColumnType::Decimal, _) => {
-            long_decimal::value(std::str::from_utf8(sent).ok()?, schema.scale()?)?
+            long_decimal::value(std::str::from_utf8(raw).ok()?, schema.scale()?)?
         }
-        (ColumnType::Date, _) => day(Date::parse(sent)?),
-        (ColumnType::Year, _) => match number(sent)? {
+        (ColumnType::Date, _) => day(Date::parse(raw)?),
+        (ColumnType::Year, _) => match number(raw)? {
             0 => date(None),
             year => day(Date { year, month: 1, day: 1 }),
         },
         (ColumnType::Time, _) => {
-            let text = std::str::from_utf8(sent).ok()?;
+            let text = std::str::from_utf8(raw).ok()?;
             let ms = time::time_us(text.trim_start_matches('-'))? / 1000;
             Value::Date(if text.starts_with('-') { -ms } else { ms })
         }
         (ColumnType::Timestamp, _) => {
-            let us = MySql::instant_us(std::str::from_utf8(sent).ok()?)?;
+            let us = MySql::instant_us(std::str::from_utf8(raw).ok()?)?;
             date((us != 0).then_some(us / 1000))
         }
         (ColumnType::DateTime, _) => {
-            date(DateTime::parse(sent)?.epoch_us().map(|us| us.div_euclid(1000)))
+            date(DateTime::parse(raw)?.epoch_us().map(|us| us.div_euclid(1000)))
         }
-        (_, SchemaType::Int8) => Value::Int8(number(sent)?),
-        (_, SchemaType::Int16) => Value::Int16(number(sent)?),
-        (_, SchemaType::Int32) => Value::Int32(number(sent)?),
-        (_, SchemaType::Int64) => Value::Int64(number(sent)?),
-        (_, SchemaType::Float32) => Value::Float32(number(sent)?),
-        (_, SchemaType::Float64) => Value::Float64(number(sent)?),
-        (_, SchemaType::Bytes) => Value::Bytes(sent.to_vec().into()),
-        _ => Value::String(String::from_utf8_lossy(sent).into_owned()),
+        (_, SchemaType::Int8) => Value::Int8(number(raw)?),
+        (_, SchemaType::Int16) => Value::Int16(number(raw)?),
+        (_, SchemaType::Int32) => Value::Int32(number(raw)?),
+        (_, SchemaType::Int64) => Value::Int64(number(raw)?),
+        (_, SchemaType::Float32) => Value::Float32(number(raw)?),
+        (_, SchemaType::Float64) => Value::Float64(number(raw)?),
+        (_, SchemaType::Bytes) => Value::Bytes(raw.to_vec().into()),
+        _ => Value::String(String::from_utf8_lossy(raw).into_owned()),
     })
 }

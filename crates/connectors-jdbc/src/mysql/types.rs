@@ -46,8 +46,8 @@ pub fn type_of(column: &SinkColumn, all: &[SinkColumn], collation: &str) -> Opti
         return Some(fixed);
     }
     // TEXT and BLOB columns cannot be part of a key.
-    let is_open_key = |one: &&SinkColumn| one.is_key && fixed_type(&one.schema).is_none();
-    let length = KEY_LENGTH.min(KEYS_LENGTH / all.iter().filter(is_open_key).count().max(1));
+    let is_variable_length_key = |item: &&SinkColumn| item.is_key && fixed_type(&item.schema).is_none();
+    let length = KEY_LENGTH.min(KEYS_LENGTH / all.iter().filter(is_variable_length_key).count().max(1));
     Some(match (schema.kind, column.is_key) {
         (SchemaType::String, true) => {
             format!("VARCHAR({length}) CHARACTER SET utf8mb4 COLLATE {collation}")
@@ -100,7 +100,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn texts_in_a_key_share_the_length_of_an_index() {
+    fn string_key_columns_share_the_index_length_limit() {
         let text = |is_key| SinkColumn::example("c", Schema::new(SchemaType::String), is_key);
         let first = |all: &[SinkColumn]| type_of(&all[0], all, "exact").expect("a type");
         assert_eq!(

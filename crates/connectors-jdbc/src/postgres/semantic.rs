@@ -98,7 +98,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn times_are_written_as_their_column_takes_them() {
+    fn times_are_formatted_for_the_column_type() {
         let text = |name: &str, number: i64, column: &str| {
             let schema = Schema::new(SchemaType::Int64).named(&format!("io.debezium.time.{name}"));
             text(&Value::Int64(number), &schema, column)
@@ -123,9 +123,9 @@ mod tests {
     }
 
     #[test]
-    fn texts_may_have_the_number_of_a_time() {
+    fn numeric_strings_are_accepted_as_timestamps() {
         let schema = Schema::new(SchemaType::String).named("io.debezium.time.MicroTimestamp");
-        let text = |given: &str| text(&Value::String(given.to_owned()), &schema, "timestamp");
+        let text = |input: &str| text(&Value::String(input.to_owned()), &schema, "timestamp");
         assert_eq!(text("1709210096123456").as_deref(), Some("2024-02-29 12:34:56.123456"));
         assert_eq!(text("2024-02-29"), None, "the database reads it");
     }
@@ -133,9 +133,9 @@ mod tests {
     #[test]
     fn times_with_a_zone_have_years_without_a_sign() {
         let schema = Schema::new(SchemaType::String).named("io.debezium.time.ZonedTimestamp");
-        let text = |given: &str, column| text(&Value::String(given.to_owned()), &schema, column);
+        let text = |input: &str, column| text(&Value::String(input.to_owned()), &schema, column);
         let column = "timestamp with time zone";
-        for (given, expected) in [
+        for (input, expected) in [
             ("2024-02-29T12:34:56.5Z", "2024-02-29T12:34:56.5Z"),
             ("-0043-03-15T00:00:00Z", "0044-03-15T00:00:00Z BC"),
             ("0000-01-01T00:00:00Z", "0001-01-01T00:00:00Z BC"),
@@ -143,7 +143,7 @@ mod tests {
             ("infinity", "infinity"),
             ("-infinity", "-infinity"),
         ] {
-            assert_eq!(text(given, column).as_deref(), Some(expected));
+            assert_eq!(text(input, column).as_deref(), Some(expected));
         }
         assert_eq!(text("-0043-03-15T00:00:00Z", "text"), None);
     }

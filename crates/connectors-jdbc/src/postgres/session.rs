@@ -37,17 +37,17 @@ impl Dialect for Postgres {
 }
 
 impl DatabaseError for PgError {
-    fn is_of_row(&self) -> bool {
+    fn is_row_error(&self) -> bool {
         // Invalid values, constraint violations, view check options, and exceptions raised by
         // triggers.
         ["22", "23", "44", "P0"].iter().any(|class| self.code().starts_with(class))
     }
 
-    fn is_made_already(&self) -> bool {
+    fn is_already_exists(&self) -> bool {
         ["42P07", "42701", "42710", "23505"].contains(&self.code())
     }
 
-    fn of_task(self, action: &str) -> ConnectError {
+    fn into_task_error(self, action: &str) -> ConnectError {
         self.into_connect(action)
     }
 }

@@ -11,7 +11,7 @@ use ottla_connectors_postgres::source::catalog::literal;
 
 use super::{Postgres, values};
 use crate::sink::{
-    Action, ColumnTimes, Existing, Failure, Run, SinkColumn, SinkConfig, SinkDialect, statements,
+    Action, ColumnTimes, ExistingColumn, WriteError, Run, SinkColumn, SinkConfig, SinkDialect, statements,
 };
 use crate::{Dialect as _, Quotes, TableName};
 
@@ -19,7 +19,7 @@ use crate::{Dialect as _, Quotes, TableName};
 const NOT_NULL_VIOLATION: &str = "23502";
 
 impl SinkDialect for Postgres {
-    const DEFINES_IN_TRANSACTIONS: bool = true;
+    const HAS_TRANSACTIONAL_DDL: bool = true;
     const CHECK_CONSTRAINTS: Option<&'static str> = Some("SET CONSTRAINTS ALL IMMEDIATE");
 
     fn table(full: &str) -> TableName {
@@ -54,7 +54,7 @@ impl SinkDialect for Postgres {
         Ok(())
     }
 
-    async fn existing(&mut self, table: &str) -> Result<BTreeMap<String, Existing>, PgError> {
+    async fn existing(&mut self, table: &str) -> Result<BTreeMap<String, ExistingColumn>, PgError> {
         // A domain over a time is reported as its base type, which decides how the time is written.
         let sql = format!(
             "SELECT attname, format_type(CASE WHEN typtype = 'd' AND typcategory = 'D' THEN typbasetype ELSE atttypid END, -1), \
@@ -65,12 +65,12 @@ impl SinkDialect for Postgres {
         let column = |row: Row| {
             let mut cells = row.into_iter().map(Option::unwrap_or_default);
             let name = cells.next()?;
-            Some((name, Existing { kind: cells.next()?, is_required: cells.next()? == "t" }))
+            Some((name, ExistingColumn { kind: cells.next()?, is_required: cells.next()? == "t" }))
         };
         Ok(self.connection.query(&sql).await?.into_iter().filter_map(column).collect())
     }
 
-    async fn relaxation(
+    async fn drop_not_null_sql(
         &mut self,
         quotes: Quotes,
         table: &str,
@@ -79,7 +79,7 @@ impl SinkDialect for Postgres {
         Ok(format!("ALTER TABLE {table} ALTER {} DROP NOT NULL", quotes.name(column)))
     }
 
-    async fn upsert_flaw(
+    async fn upsert_warning(
         &mut self,
         _table: &str,
         _columns: &[SinkColumn],
@@ -89,12 +89,12 @@ impl SinkDialect for Postgres {
         Ok(None)
     }
 
-    async fn write(&mut self, quotes: Quotes, run: &Run) -> Result<(), Failure> {
+    async fn write(&mut self, quotes: Quotes, run: &Run) -> Result<(), WriteError> {
         let sql = statement(quotes, run);
         let written = self.connection.execute(&sql, &run.rows).await;
-        written.map(drop).map_err(|error| Failure {
-            lacks_unsent: run.action == Action::Change && error.code() == NOT_NULL_VIOLATION,
-            ..Failure::refused(error, &format!("cannot run {sql}"))
+        written.map(drop).map_err(|error| WriteError {
+            lacks_unavailable_value: run.action == Action::Change && error.code() == NOT_NULL_VIOLATION,
+            ..WriteError::from_row_error(error, &format!("cannot run {sql}"))
         })
     }
 }

@@ -7,13 +7,13 @@ use ottla_connectors_common::time::{self, DAY_US};
 use ottla_connectors_postgres::error::PgError;
 use ottla_connectors_postgres::source::catalog;
 use ottla_connectors_postgres::source::types::{
-    BinaryMode, DecimalMode, Kind, Modes, PgTypes, TimeMode, numeric,
+    BinaryMode, DecimalMode, ColumnConverter, Modes, PgTypes, TimeMode, numeric,
 };
 
 use super::Postgres;
 use super::values::in_utc;
 use crate::source::{
-    Clock, ColumnRole, Numbers, Origin, Row, RowTime, SourceColumn, SourceDialect, TableType,
+    Clock, ColumnRole, NumericMapping, Origin, Row, RowTime, SourceColumn, SourceDialect, TableType,
     TimeKind,
 };
 use crate::{Dialect as _, Quotes, TableName};
@@ -23,7 +23,7 @@ const TIMESTAMP: u32 = 1114;
 const TIMESTAMPTZ: u32 = 1184;
 
 impl SourceDialect for Postgres {
-    type Form = Kind;
+    type Form = ColumnConverter;
 
     fn row_time(columns: &[(&str, TimeKind)]) -> RowTime {
         let has_instant = columns.iter().any(|(_, kind)| *kind == TimeKind::Instant);
@@ -71,9 +71,9 @@ impl SourceDialect for Postgres {
         Ok(None)
     }
 
-    fn value(column: &SourceColumn<Kind>, sent: &[u8]) -> Result<Value, String> {
-        let text = String::from_utf8_lossy(sent);
-        if column.form.is_beyond_decimals(&text) {
+    fn value(column: &SourceColumn<ColumnConverter>, raw: &[u8]) -> Result<Value, String> {
+        let text = String::from_utf8_lossy(raw);
+        if column.form.is_non_finite(&text) {
             Err(format!("{text} has no decimal form"))
         } else {
             column.form.read(&text)
@@ -96,8 +96,8 @@ impl SourceDialect for Postgres {
     async fn columns(
         &mut self,
         origin: &Origin,
-        numbers: Numbers,
-    ) -> Result<Vec<SourceColumn<Kind>>, PgError> {
+        numbers: NumericMapping,
+    ) -> Result<Vec<SourceColumn<ColumnConverter>>, PgError> {
         if self.types.is_empty() {
             self.types = catalog::types(&mut self.connection).await?;
         }
@@ -111,7 +111,7 @@ impl SourceDialect for Postgres {
         let known = all.into_iter().filter_map(|column| {
             let kind = kind_of(&self.types, column.type_id, column.modifier, numbers)?;
             let schema = Arc::new(Schema { optional: !column.is_required, ..plain(&kind.schema) });
-            let form = kind.within(Arc::clone(&schema));
+            let form = kind.with_schema(Arc::clone(&schema));
             Some(SourceColumn {
                 role: role_of(&self.types, column.type_id, column.modifier),
                 selected: catalog::identifier(&column.name),
@@ -155,14 +155,14 @@ fn role_of(types: &PgTypes, id: u32, modifier: i32) -> ColumnRole {
 const DIGITS_MAX: i32 = 18;
 
 /// Returns the name of the primitive type that a `numeric` column is mapped to, if any.
-fn number_type(modifier: i32, numbers: Numbers) -> Option<&'static str> {
+fn number_type(modifier: i32, numbers: NumericMapping) -> Option<&'static str> {
     let (precision, scale) = numeric(modifier)?;
     let digits = precision - scale.min(0);
     let fits = digits <= DIGITS_MAX;
     let is_whole = match numbers {
-        Numbers::Decimals => return None,
-        Numbers::Whole => scale == 0,
-        Numbers::Fitting | Numbers::All => scale < 1,
+        NumericMapping::Decimals => return None,
+        NumericMapping::PrecisionOnly => scale == 0,
+        NumericMapping::BestFit | NumericMapping::All => scale < 1,
     };
     match digits {
         _ if is_whole && !fits => None,
@@ -170,13 +170,13 @@ fn number_type(modifier: i32, numbers: Numbers) -> Option<&'static str> {
         ..=4 if is_whole => Some("int2"),
         ..=9 if is_whole => Some("int4"),
         _ if is_whole => Some("int8"),
-        _ if numbers == Numbers::All || (numbers == Numbers::Fitting && fits) => Some("float8"),
+        _ if numbers == NumericMapping::All || (numbers == NumericMapping::BestFit && fits) => Some("float8"),
         _ => None,
     }
 }
 
 /// Returns a column's converter, using Kafka Connect's types for dates and times.
-fn kind_of(types: &PgTypes, id: u32, modifier: i32, numbers: Numbers) -> Option<Kind> {
+fn kind_of(types: &PgTypes, id: u32, modifier: i32, numbers: NumericMapping) -> Option<ColumnConverter> {
     let is_numeric = types.get(&id).is_some_and(|found| found.name == "numeric");
     let is_open = is_numeric && numeric(modifier).is_none();
     let number = is_numeric
@@ -194,7 +194,7 @@ fn kind_of(types: &PgTypes, id: u32, modifier: i32, numbers: Numbers) -> Option<
         maps_hstore: false,
         money_digits: 2,
     };
-    Kind::new(types, if id == TIMESTAMPTZ { TIMESTAMP } else { id }, modifier, modes)
+    ColumnConverter::new(types, if id == TIMESTAMPTZ { TIMESTAMP } else { id }, modifier, modes)
 }
 
 /// Strips Debezium's semantic type from a schema.
@@ -225,10 +225,10 @@ mod tests {
             (30, 2, "decimal", "decimal", "float8"),
             (5, -2, "decimal", "int4", "int4"),
         ] {
-            let found = [Numbers::Whole, Numbers::Fitting, Numbers::All]
+            let found = [NumericMapping::PrecisionOnly, NumericMapping::BestFit, NumericMapping::All]
                 .map(|mode| kind(precision, scale, mode));
             assert_eq!(found, [whole, fitting, all], "numeric({precision},{scale})");
-            assert_eq!(kind(precision, scale, Numbers::Decimals), "decimal");
+            assert_eq!(kind(precision, scale, NumericMapping::Decimals), "decimal");
         }
     }
 }

@@ -71,7 +71,7 @@ pub fn text(value: &Value, schema: &Schema, column: &str) -> Result<Option<Strin
         Value::Array(_) => false,
         // Only a string that the user supplied may have an offset. A string converted from a number
         // never does.
-        Value::String(given) if *given == text || schema.is("io.debezium.time.ZonedTimestamp") => {
+        Value::String(input) if *input == text || schema.is("io.debezium.time.ZonedTimestamp") => {
             time::local_timestamp_us(&text).is_some() || is_time_of_day()
         }
         _ => true,
@@ -151,7 +151,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn values_are_what_postgresql_reads() {
+    fn values_use_postgresql_text_format() {
         let read =
             |value: Value, schema: Schema| text(&value, &schema, "").expect("a column's value");
         let some = |text: &str| Some(text.to_owned());

@@ -7,7 +7,7 @@ use ottla_connect_api::ConnectError;
 use ottla_connect_api::config::{
     ConfigDef, ConfigKey, ConfigType, Importance, Properties, Settings, checks, invalid,
 };
-use ottla_connectors_common::marks::{self, Marks, PLACEHOLDER};
+use ottla_connectors_common::marks::{self, Placeholders, PLACEHOLDER};
 use ottla_connectors_common::zone::Zone;
 
 use super::zones::DatabaseZone;
@@ -199,14 +199,14 @@ pub struct SinkConfig {
     pub timestamps: (Vec<String>, &'static str),
     /// `None` for UTC.
     pub zone: Option<DatabaseZone>,
-    pub marks: Marks,
+    pub placeholders: Placeholders,
     /// `errors.tolerance=all`
-    pub tolerates: bool,
-    pub creates: bool,
-    pub evolves: bool,
+    pub tolerates_errors: bool,
+    pub auto_create: bool,
+    pub auto_evolve: bool,
     quotes: bool,
     pub retries_max: Option<u64>,
-    pub retry_pause: Duration,
+    pub retry_backoff: Duration,
 }
 
 impl SinkConfig {
@@ -259,18 +259,18 @@ impl SinkConfig {
                     _ => "io.debezium.time.MicroTimestamp",
                 },
             ),
-            marks: Marks::new(&marks::placeholder(
+            placeholders: Placeholders::new(&marks::placeholder(
                 &settings.string("unavailable.value.placeholder"),
             )?),
-            tolerates: properties
+            tolerates_errors: properties
                 .get("errors.tolerance")
                 .is_some_and(|tolerance| tolerance.trim().eq_ignore_ascii_case("all")),
-            creates: settings.flag("auto.create"),
-            evolves: settings.flag("auto.evolve"),
+            auto_create: settings.flag("auto.create"),
+            auto_evolve: settings.flag("auto.evolve"),
             quotes: lower("quote.sql.identifiers") != "never"
                 && (vendor != Vendor::Aiven || settings.flag("sql.quote.identifiers")),
             retries_max: settings.number("max.retries").map(|max| max.max(0).unsigned_abs()),
-            retry_pause: Duration::from_millis(
+            retry_backoff: Duration::from_millis(
                 settings.number("retry.backoff.ms").unwrap_or(0).max(0).unsigned_abs(),
             ),
         };

@@ -15,12 +15,12 @@ use crate::mysql::MySql;
 use crate::postgres::Postgres;
 
 /// Confluent's `JdbcSinkConnector`, for PostgreSQL, MySQL and MariaDB.
-pub struct PostgresSink;
+pub struct JdbcSink;
 
 /// Aiven's `JdbcSinkConnector`, for the same databases.
 pub struct AivenJdbcSink;
 
-impl Connector for PostgresSink {
+impl Connector for JdbcSink {
     fn class(&self) -> &'static str {
         "io.confluent.connect.jdbc.JdbcSinkConnector"
     }
@@ -76,11 +76,11 @@ impl Connector for AivenJdbcSink {
         config: &Properties,
         tasks_max: usize,
     ) -> Result<Vec<Properties>, ConnectError> {
-        PostgresSink.task_configs(config, tasks_max)
+        JdbcSink.task_configs(config, tasks_max)
     }
 }
 
-impl SinkConnector for PostgresSink {
+impl SinkConnector for JdbcSink {
     fn start<'a>(
         &'a self,
         config: &'a Properties,
@@ -109,13 +109,13 @@ fn start(vendor: Vendor, properties: &Properties) -> Result<Box<dyn SinkTask>, C
 }
 
 fn task<D: SinkDialect>(writer: Writer<D>) -> Box<dyn SinkTask> {
-    Box::new(JdbcTask { writer, refused: Vec::new(), failures: 0, not_before: None })
+    Box::new(JdbcTask { writer, rejected: Vec::new(), failures: 0, not_before: None })
 }
 
 struct JdbcTask<D: SinkDialect> {
     writer: Writer<D>,
     /// Records of the last batch that the database rejected.
-    refused: Vec<(usize, ConnectError)>,
+    rejected: Vec<(usize, ConnectError)>,
     /// Number of failures since the last successful batch.
     failures: u64,
     not_before: Option<Instant>,
@@ -131,8 +131,8 @@ impl<D: SinkDialect> SinkTask for JdbcTask<D> {
                 sleep_until(time).await;
             }
             let error = match self.writer.write(records).await {
-                Ok(refused) => {
-                    self.refused = refused;
+                Ok(rejected) => {
+                    self.rejected = rejected;
                     self.failures = 0;
                     return Ok(());
                 }
@@ -144,12 +144,12 @@ impl<D: SinkDialect> SinkTask for JdbcTask<D> {
                 // The worker would retry a retriable error forever.
                 return Err(ConnectError::connect(error.message.clone()).caused_by(error));
             }
-            self.not_before = Some(Instant::now() + config.retry_pause);
+            self.not_before = Some(Instant::now() + config.retry_backoff);
             Err(error)
         })
     }
 
     fn refused_records(&mut self) -> Vec<(usize, ConnectError)> {
-        std::mem::take(&mut self.refused)
+        std::mem::take(&mut self.rejected)
     }
 }

@@ -14,7 +14,7 @@ use crate::{DatabaseError, Dialect, Quotes, TableName};
 pub trait SinkDialect: Dialect {
     /// Whether DDL is transactional. If not, creating or altering a table commits the rows written
     /// so far.
-    const DEFINES_IN_TRANSACTIONS: bool;
+    const HAS_TRANSACTIONAL_DDL: bool;
     /// Statement that checks deferred constraints immediately, if the database supports them.
     const CHECK_CONSTRAINTS: Option<&'static str>;
 
@@ -53,10 +53,10 @@ pub trait SinkDialect: Dialect {
     fn existing(
         &mut self,
         table: &str,
-    ) -> impl Future<Output = Result<BTreeMap<String, Existing>, Self::Error>> + Send;
+    ) -> impl Future<Output = Result<BTreeMap<String, ExistingColumn>, Self::Error>> + Send;
 
     /// Returns a statement that makes a column nullable.
-    fn relaxation(
+    fn drop_not_null_sql(
         &mut self,
         quotes: Quotes,
         table: &str,
@@ -64,7 +64,7 @@ pub trait SinkDialect: Dialect {
     ) -> impl Future<Output = Result<String, Self::Error>> + Send;
 
     /// Returns a warning if an upsert of these columns could silently miss the row with its key.
-    fn upsert_flaw(
+    fn upsert_warning(
         &mut self,
         table: &str,
         columns: &[SinkColumn],
@@ -75,7 +75,7 @@ pub trait SinkDialect: Dialect {
         &mut self,
         quotes: Quotes,
         run: &Run,
-    ) -> impl Future<Output = Result<(), Failure>> + Send;
+    ) -> impl Future<Output = Result<(), WriteError>> + Send;
 }
 
 /// The kind of time values stored in a column, or in the elements of an array column.
@@ -120,7 +120,7 @@ impl Run {
 
 /// A column that exists in the database.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Existing {
+pub struct ExistingColumn {
     /// The SQL type, in lowercase.
     pub kind: String,
     /// Whether an insert must supply a value.
@@ -129,33 +129,33 @@ pub struct Existing {
 
 /// The reason why a batch could not be written.
 #[derive(Debug)]
-pub struct Failure {
+pub struct WriteError {
     pub error: ConnectError,
     /// Whether a record caused the failure, rather than the database or its tables.
     pub is_caused_by_record: bool,
     /// Whether a new row lacks a `NOT NULL` value because the source connector never received it.
-    pub lacks_unsent: bool,
+    pub lacks_unavailable_value: bool,
 }
 
-impl Failure {
+impl WriteError {
     /// Wraps an error that the rows may have caused.
-    pub fn refused(error: impl DatabaseError, action: &str) -> Failure {
-        Failure { is_caused_by_record: error.is_of_row(), ..Failure::broken(error, action) }
+    pub fn from_row_error(error: impl DatabaseError, action: &str) -> WriteError {
+        WriteError { is_caused_by_record: error.is_row_error(), ..WriteError::from_database_error(error, action) }
     }
 
     /// Wraps an error that no record caused.
-    pub fn broken(error: impl DatabaseError, action: &str) -> Failure {
-        Failure::of_task(error.of_task(action))
+    pub fn from_database_error(error: impl DatabaseError, action: &str) -> WriteError {
+        WriteError::from_task_error(error.into_task_error(action))
     }
 
     /// Wraps a task error that no record caused.
-    pub fn of_task(error: ConnectError) -> Failure {
-        Failure { error, is_caused_by_record: false, lacks_unsent: false }
+    pub fn from_task_error(error: ConnectError) -> WriteError {
+        WriteError { error, is_caused_by_record: false, lacks_unavailable_value: false }
     }
 }
 
-impl From<ConnectError> for Failure {
-    fn from(error: ConnectError) -> Failure {
-        Failure { is_caused_by_record: !error.is_retriable(), ..Failure::of_task(error) }
+impl From<ConnectError> for WriteError {
+    fn from(error: ConnectError) -> WriteError {
+        WriteError { is_caused_by_record: !error.is_retriable(), ..WriteError::from_task_error(error) }
     }
 }

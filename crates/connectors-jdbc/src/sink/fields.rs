@@ -62,7 +62,7 @@ pub fn keys_and_others(columns: &[SinkColumn]) -> (&[SinkColumn], &[SinkColumn])
     columns.split_at(columns.partition_point(|column| column.is_key))
 }
 
-fn refused(message: String) -> ConnectError {
+fn record_error(message: String) -> ConnectError {
     ConnectError::connect(message)
 }
 
@@ -77,10 +77,10 @@ fn is_primitive(kind: SchemaType) -> bool {
 /// Rejects a record that lacks the key or value that the settings require, with Confluent's error
 /// message.
 pub fn check(config: &SinkConfig, record: &ConnectRecord) -> Result<(), ConnectError> {
-    let refuse = |part: &SchemaAndValue, needs: &str, name: &str| {
+    let reject = |part: &SchemaAndValue, needs: &str, name: &str| {
         let describe = |text: Option<&str>| text.unwrap_or("null").to_owned();
         let value = part.value.java_class().rsplit('.').next().filter(|_| !part.value.is_null());
-        Err(refused(format!(
+        Err(record_error(format!(
             "Sink connector '{}' is configured with 'delete.enabled={}' and 'pk.mode={}' and therefore requires \
              records with a non-null {needs}, but found record at \
              (topic='{}',partition={},offset={},timestamp={}) with a {} {name} and {} {name} schema.",
@@ -102,12 +102,12 @@ pub fn check(config: &SinkConfig, record: &ConnectRecord) -> Result<(), ConnectE
         && is_missing(&record.key, |kind| kind == SchemaType::Struct || is_primitive(kind))
     {
         let needs = "key and non-null Struct or primitive key schema";
-        return refuse(&record.key, needs, "key");
+        return reject(&record.key, needs, "key");
     }
     let is_row = |kind| matches!(kind, SchemaType::Struct | SchemaType::String);
     if !config.deletes && is_missing(&record.value, is_row) {
         let needs = "Struct or String value and non-null Struct or String schema";
-        return refuse(&record.value, needs, "value");
+        return reject(&record.value, needs, "value");
     }
     Ok(())
 }
@@ -123,15 +123,15 @@ pub fn columns(
 ) -> Result<SinkColumns, ConnectError> {
     let value = record.value.schema.as_ref();
     if value.is_some_and(|schema| !matches!(schema.kind, SchemaType::Struct | SchemaType::String)) {
-        return Err(refused("Value schema must be of type Struct or String".to_owned()));
+        return Err(record_error("Value schema must be of type Struct or String".to_owned()));
     }
     let mut columns = keys(config, table, record)?;
-    let is_free = |columns: &SinkColumns, name: &str| columns.iter().all(|one| one.name != name);
+    let is_free = |columns: &SinkColumns, name: &str| columns.iter().all(|item| item.name != name);
     match value {
         Some(schema) if schema.kind == SchemaType::String => {
             let name = &config.text_column;
             if !is_free(&columns, name) {
-                return Err(refused(format!(
+                return Err(record_error(format!(
                     "Configured string.output.value.column.name '{name}' conflicts with a primary key column for table \
                      '{table}'"
                 )));
@@ -141,8 +141,8 @@ pub fn columns(
         }
         Some(schema) => {
             for (index, field) in schema.fields.iter().enumerate() {
-                let is_wanted = config.fields.is_empty() || config.fields.contains(&field.name);
-                if is_wanted && is_free(&columns, &field.name) {
+                let is_included = config.fields.is_empty() || config.fields.contains(&field.name);
+                if is_included && is_free(&columns, &field.name) {
                     let schema = Arc::clone(&field.schema);
                     let origin = Origin::ValueField(index);
                     columns.push(SinkColumn::new(&field.name, schema, false, origin));
@@ -159,7 +159,7 @@ pub fn columns(
         }
     }
     if columns.is_empty() {
-        return Err(refused(format!(
+        return Err(record_error(format!(
             "No fields found using key and value schemas for table: {table}"
         )));
     }
@@ -183,7 +183,7 @@ fn keys(
                 0 => KAFKA_KEY_COLUMNS.into(),
                 3 => fields.iter().map(String::as_str).collect(),
                 _ => {
-                    return Err(refused(format!(
+                    return Err(record_error(format!(
                         "PK mode for table '{table}' is {mode} so there should either be no field names defined for \
                          defaults [{}] to be applicable, or exactly 3, defined fields are: [{}]",
                         KAFKA_KEY_COLUMNS.join(", "),
@@ -205,13 +205,13 @@ fn keys(
             let is_key = config.key_mode == KeyMode::RecordKey;
             let (part, name) = if is_key { (&record.key, "key") } else { (&record.value, "value") };
             let schema = part.schema.as_ref().ok_or_else(|| {
-                refused(format!(
+                record_error(format!(
                     "PK mode for table '{table}' is {mode}, but record {name} schema is missing"
                 ))
             })?;
             if is_key && is_primitive(schema.kind) {
                 let [name] = fields.as_slice() else {
-                    return Err(refused(format!(
+                    return Err(record_error(format!(
                         "Need exactly one PK column defined since the key schema for records is a primitive type, \
                          defined columns are: [{}]",
                         fields.join(", ")
@@ -220,7 +220,7 @@ fn keys(
                 return Ok(vec![column(name, schema, Origin::Key)]);
             }
             if schema.kind != SchemaType::Struct {
-                return Err(refused(if is_key {
+                return Err(record_error(if is_key {
                     format!(
                         "Key schema must be primitive type or Struct, but is of type: {}",
                         schema.kind.name()
@@ -233,7 +233,7 @@ fn keys(
             let names = if fields.is_empty() { all } else { fields.clone() };
             let find = |field: &String| {
                 let (index, found) = schema.field(field).ok_or_else(|| {
-                    refused(format!(
+                    record_error(format!(
                         "PK mode for table '{table}' is {mode} with configured PK fields [{}], but record {name} \
                          schema does not contain field: {field}",
                         fields.join(", ")
@@ -308,7 +308,7 @@ mod tests {
     }
 
     #[test]
-    fn keys_come_from_where_the_mode_says() {
+    fn key_columns_follow_pk_mode() {
         let key = |name: &str| (name.to_owned(), true);
         let plain = |name: &str| (name.to_owned(), false);
         assert_eq!(names(&[]), Ok(vec![plain("id"), plain("a"), plain("b")]));
@@ -333,13 +333,13 @@ mod tests {
     }
 
     #[test]
-    fn records_without_a_row_are_refused() {
+    fn records_without_a_row_are_rejected() {
         let insert = config(&[]).expect("valid");
         let mut deletion = record();
         deletion.value = SchemaAndValue::NULL;
         assert!(check(&insert, &record()).is_ok());
-        let refusal = check(&insert, &deletion).expect_err("no value");
-        assert!(refusal.message.ends_with("with a null value and null value schema."), "{refusal}");
+        let error = check(&insert, &deletion).expect_err("no value");
+        assert!(error.message.ends_with("with a null value and null value schema."), "{error}");
         let delete =
             config(&[("pk.mode", "record_key"), ("delete.enabled", "true")]).expect("valid");
         assert!(check(&delete, &deletion).is_ok());

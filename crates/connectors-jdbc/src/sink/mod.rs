@@ -19,6 +19,6 @@ mod writer;
 mod zones;
 
 pub use config::{KeyMode, SinkConfig};
-pub use connector::{AivenJdbcSink, PostgresSink};
-pub use dialect::{Action, ColumnTimes, Existing, Failure, Run, SinkDialect};
+pub use connector::{AivenJdbcSink, JdbcSink};
+pub use dialect::{Action, ColumnTimes, ExistingColumn, WriteError, Run, SinkDialect};
 pub use fields::SinkColumn;

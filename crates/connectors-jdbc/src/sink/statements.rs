@@ -141,7 +141,7 @@ mod tests {
     use crate::postgres::Postgres;
 
     #[test]
-    fn new_columns_have_defaults_or_say_whether_they_may_be_null() {
+    fn new_columns_declare_a_default_or_nullability() {
         let quotes = Quotes(Some('"'));
         let default = Some(Value::String("it's".to_owned()));
         let columns = [
@@ -163,7 +163,7 @@ mod tests {
     }
 
     #[test]
-    fn modes_are_refused_without_the_columns_that_they_need() {
+    fn modes_are_rejected_without_the_columns_that_they_need() {
         let columns = example(Action::Insert, &[]).columns;
         let action = |mode, columns| action(mode, String::new, columns, true).ok();
         assert_eq!(action(InsertMode::Upsert, &columns[..]), Some(Action::Change));

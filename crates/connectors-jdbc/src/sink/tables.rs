@@ -9,32 +9,32 @@ use ottla_connect_api::data::Schema;
 use ottla_connect_api::record::ConnectRecord;
 
 use super::config::{InsertMode, SinkConfig};
-use super::dialect::{Existing, Failure, SinkDialect};
+use super::dialect::{ExistingColumn, WriteError, SinkDialect};
 use super::fields::{self, SinkColumn, SinkColumns};
 use super::statements;
 use crate::{DatabaseError, TableName};
 
 /// A table's columns by name.
-type Columns = BTreeMap<String, Existing>;
+type Columns = BTreeMap<String, ExistingColumn>;
 
 /// The columns for the key and value schemas most recently written to a table.
-struct Known {
+struct CachedColumns {
     schemas: [Option<Arc<Schema>>; 2],
     columns: Arc<SinkColumns>,
 }
 
 /// A cache of table metadata.
 #[derive(Default)]
-pub struct Tables {
+pub struct TableCache {
     existing: BTreeMap<TableName, Columns>,
-    known: BTreeMap<TableName, Known>,
+    known: BTreeMap<TableName, CachedColumns>,
     /// Tables whose indexes have been checked for upserts.
     examined: BTreeSet<TableName>,
     /// Whether a transaction is open that DDL would implicitly commit.
     pub is_frozen: bool,
 }
 
-impl Tables {
+impl TableCache {
     /// Clears the cache so that all tables are looked up again.
     pub fn forget(&mut self) {
         self.existing.clear();
@@ -48,7 +48,7 @@ impl Tables {
             (None, None) => true,
             _ => false,
         };
-        let Known { schemas: [key, value], columns } = self.known.get(table)?;
+        let CachedColumns { schemas: [key, value], columns } = self.known.get(table)?;
         (same(key, &record.key.schema) && same(value, &record.value.schema))
             .then(|| Arc::clone(columns))
     }
@@ -61,22 +61,22 @@ impl Tables {
         config: &SinkConfig,
         table: &TableName,
         record: &ConnectRecord,
-    ) -> Result<Option<Arc<SinkColumns>>, Failure> {
+    ) -> Result<Option<Arc<SinkColumns>>, WriteError> {
         let mut columns = fields::columns(config, &table.name, record)?;
         let name = config.quotes::<D>().table(table);
-        let mut definer = Definer { connection, config, name, is_frozen: self.is_frozen };
+        let mut editor = TableEditor { connection, config, name, is_frozen: self.is_frozen };
         let mut existing = match self.existing.remove(table) {
             Some(existing) => existing,
-            None => definer.look_up().await?,
+            None => editor.look_up().await?,
         };
         // A delete carries only the key, so it says nothing about the other columns.
         let has_row = record.value.schema.is_some();
         let defined = if !existing.is_empty() {
-            definer.evolve(&mut existing, &columns, has_row).await
+            editor.evolve(&mut existing, &columns, has_row).await
         } else if record.value.value.is_null() {
             return Ok(None);
         } else {
-            definer.create(&mut existing, &columns).await
+            editor.create(&mut existing, &columns).await
         };
         adopt(&existing, &mut columns);
         if !existing.is_empty() {
@@ -84,33 +84,33 @@ impl Tables {
         }
         defined?;
         if config.insert_mode == InsertMode::Upsert && has_row && !self.examined.contains(table) {
-            definer.examine(&columns).await?;
+            editor.check_indexes(&columns).await?;
             self.examined.insert(table.clone());
         }
         let columns = Arc::new(columns);
         let schemas = [record.key.schema.clone(), record.value.schema.clone()];
-        self.known.insert(table.clone(), Known { schemas, columns: Arc::clone(&columns) });
+        self.known.insert(table.clone(), CachedColumns { schemas, columns: Arc::clone(&columns) });
         Ok(Some(columns))
     }
 
     /// Makes every column of a table nullable except for the columns in `kept`.
-    pub async fn relax<D: SinkDialect>(
+    pub async fn make_nullable<D: SinkDialect>(
         &mut self,
         connection: &mut D,
         config: &SinkConfig,
         table: &TableName,
         kept: &[SinkColumn],
-    ) -> Result<(), Failure> {
+    ) -> Result<(), WriteError> {
         let Some(existing) = self.existing.get_mut(table) else { return Ok(()) };
         let name = config.quotes::<D>().table(table);
-        Definer { connection, config, name, is_frozen: self.is_frozen }.relax(existing, kept).await
+        TableEditor { connection, config, name, is_frozen: self.is_frozen }.make_nullable(existing, kept).await
     }
 }
 
 /// Finds a column by name, falling back to a case-insensitive match.
-fn find<'a>(existing: &'a Columns, wanted: &str) -> Option<(&'a String, &'a Existing)> {
-    let is_same = |(name, _): &(&String, &Existing)| name.to_lowercase() == wanted.to_lowercase();
-    existing.get_key_value(wanted).or_else(|| existing.iter().find(is_same))
+fn find<'a>(existing: &'a Columns, column_name: &str) -> Option<(&'a String, &'a ExistingColumn)> {
+    let is_same = |(name, _): &(&String, &ExistingColumn)| name.to_lowercase() == column_name.to_lowercase();
+    existing.get_key_value(column_name).or_else(|| existing.iter().find(is_same))
 }
 
 /// Copies each column's type and exact name from the table, because quoted names are
@@ -125,7 +125,7 @@ fn adopt(existing: &Columns, columns: &mut SinkColumns) {
 }
 
 /// Reads and changes the definition of one table.
-struct Definer<'a, D> {
+struct TableEditor<'a, D> {
     connection: &'a mut D,
     config: &'a SinkConfig,
     /// Name of the table in SQL.
@@ -133,23 +133,23 @@ struct Definer<'a, D> {
     is_frozen: bool,
 }
 
-impl<D: SinkDialect> Definer<'_, D> {
-    async fn look_up(&mut self) -> Result<Columns, Failure> {
+impl<D: SinkDialect> TableEditor<'_, D> {
+    async fn look_up(&mut self) -> Result<Columns, WriteError> {
         let found = self.connection.existing(&self.name).await;
-        found.map_err(|error| unread(error, &self.name))
+        found.map_err(|error| read_error(error, &self.name))
     }
 
-    async fn create(&mut self, existing: &mut Columns, all: &[SinkColumn]) -> Result<(), Failure> {
-        if !self.config.creates {
+    async fn create(&mut self, existing: &mut Columns, all: &[SinkColumn]) -> Result<(), WriteError> {
+        if !self.config.auto_create {
             let message = format!("Table {} is missing and auto-creation is disabled", self.name);
             return Err(ConnectError::connect(message).into());
         }
-        let (specifications, made) = self.specify(all, all)?;
+        let (specifications, created) = self.specify(all, all)?;
         let quotes = self.config.quotes::<D>();
         let keys = fields::keys_and_others(all).0;
         let sql = statements::create(quotes, &self.name, specifications, keys);
-        self.define(&sql).await?;
-        *existing = made;
+        self.run_ddl(&sql).await?;
+        *existing = created;
         Ok(())
     }
 
@@ -158,9 +158,9 @@ impl<D: SinkDialect> Definer<'_, D> {
         existing: &mut Columns,
         all: &[SinkColumn],
         has_row: bool,
-    ) -> Result<(), Failure> {
-        if self.config.evolves && has_row {
-            self.relax(existing, all).await?;
+    ) -> Result<(), WriteError> {
+        if self.config.auto_evolve && has_row {
+            self.make_nullable(existing, all).await?;
         }
         let is_missing = |column: &&SinkColumn| find(existing, &column.name).is_none();
         let missing: Vec<SinkColumn> = all.iter().filter(is_missing).cloned().collect();
@@ -176,7 +176,7 @@ impl<D: SinkDialect> Definer<'_, D> {
             ))
             .into());
         }
-        if !self.config.evolves {
+        if !self.config.auto_evolve {
             let names: Vec<&str> = missing.iter().map(|column| column.name.as_str()).collect();
             return Err(ConnectError::connect(format!(
                 "Table {name} is missing fields ({}) and auto-evolution is disabled",
@@ -184,24 +184,24 @@ impl<D: SinkDialect> Definer<'_, D> {
             ))
             .into());
         }
-        let (specifications, made) = self.specify(&missing, all)?;
+        let (specifications, created) = self.specify(&missing, all)?;
         let sql = statements::alter(name, &specifications);
-        self.define(&sql).await?;
-        existing.extend(made);
+        self.run_ddl(&sql).await?;
+        existing.extend(created);
         Ok(())
     }
 
     /// Makes columns nullable if the source has dropped them or this connector does not write them.
-    async fn relax(&mut self, existing: &mut Columns, all: &[SinkColumn]) -> Result<(), Failure> {
+    async fn make_nullable(&mut self, existing: &mut Columns, all: &[SinkColumn]) -> Result<(), WriteError> {
         let quotes = self.config.quotes::<D>();
         for (name, column) in existing {
-            if column.is_required && !all.iter().any(|one| one.name.eq_ignore_ascii_case(name)) {
+            if column.is_required && !all.iter().any(|item| item.name.eq_ignore_ascii_case(name)) {
                 let sql = self
                     .connection
-                    .relaxation(quotes, &self.name, name)
+                    .drop_not_null_sql(quotes, &self.name, name)
                     .await
-                    .map_err(|error| unread(error, &self.name))?;
-                self.define(&sql).await?;
+                    .map_err(|error| read_error(error, &self.name))?;
+                self.run_ddl(&sql).await?;
                 column.is_required = false;
             }
         }
@@ -209,9 +209,9 @@ impl<D: SinkDialect> Definer<'_, D> {
     }
 
     /// Warns if the table's indexes could make an upsert miss the row with its key.
-    async fn examine(&mut self, all: &[SinkColumn]) -> Result<(), Failure> {
-        let warning = self.connection.upsert_flaw(&self.name, all).await;
-        if let Some(warning) = warning.map_err(|error| unread(error, &self.name))? {
+    async fn check_indexes(&mut self, all: &[SinkColumn]) -> Result<(), WriteError> {
+        let warning = self.connection.upsert_warning(&self.name, all).await;
+        if let Some(warning) = warning.map_err(|error| read_error(error, &self.name))? {
             tracing::warn!(table = self.name, "{warning}");
         }
         Ok(())
@@ -224,7 +224,7 @@ impl<D: SinkDialect> Definer<'_, D> {
         all: &[SinkColumn],
     ) -> Result<(Vec<String>, Columns), ConnectError> {
         let mut specifications = Vec::new();
-        let mut made = Columns::new();
+        let mut created = Columns::new();
         for column in new {
             let kind = self.connection.type_of(column, all).ok_or_else(|| {
                 ConnectError::connect(format!(
@@ -241,29 +241,29 @@ impl<D: SinkDialect> Definer<'_, D> {
                 self.config.zone.as_ref(),
             )?);
             let existing =
-                Existing { kind: kind.to_lowercase(), is_required: column.is_required() };
-            made.insert(column.name.clone(), existing);
+                ExistingColumn { kind: kind.to_lowercase(), is_required: column.is_required() };
+            created.insert(column.name.clone(), existing);
         }
-        Ok((specifications, made))
+        Ok((specifications, created))
     }
 
     /// Runs a DDL statement.
-    async fn define(&mut self, sql: &str) -> Result<(), Failure> {
+    async fn run_ddl(&mut self, sql: &str) -> Result<(), WriteError> {
         if self.is_frozen {
             let message = format!("table {} changed while a batch was being written", self.name);
             return Err(ConnectError::retriable(message).into());
         }
         tracing::info!(sql, "changing the database schema");
         self.connection.run(sql).await.map_err(|error| {
-            if error.is_made_already() {
+            if error.is_already_exists() {
                 // Another task created the table or column first. The next attempt will find it.
                 return ConnectError::retriable(error.to_string()).into();
             }
-            Failure::broken(error, &format!("cannot run {sql}"))
+            WriteError::from_database_error(error, &format!("cannot run {sql}"))
         })
     }
 }
 
-fn unread(error: impl DatabaseError, table: &str) -> Failure {
-    Failure::broken(error, &format!("cannot read the columns of {table}"))
+fn read_error(error: impl DatabaseError, table: &str) -> WriteError {
+    WriteError::from_database_error(error, &format!("cannot read the columns of {table}"))
 }

@@ -9,10 +9,10 @@ use ottla_connect_api::ConnectError;
 use ottla_connect_api::record::ConnectRecord;
 
 use super::config::SinkConfig;
-use super::dialect::{Action, Failure, Run, SinkDialect};
+use super::dialect::{Action, WriteError, Run, SinkDialect};
 use super::fields::{self, SinkColumn, SinkColumns};
 use super::statements;
-use super::tables::Tables;
+use super::tables::TableCache;
 use crate::{DatabaseError as _, TableName};
 
 /// A connection and its cached table metadata.
@@ -20,11 +20,11 @@ pub struct Writer<D: SinkDialect> {
     config: SinkConfig,
     server: D::Server,
     connection: Option<D>,
-    tables: Tables,
+    tables: TableCache,
     /// Whether to make the columns of unsent large values nullable, because the batch inserts a row
     /// without them. This happens when a row's key changed and the row was gone before the source
     /// could read the values.
-    relaxes: bool,
+    makes_nullable: bool,
 }
 
 /// Strategy for writing a batch.
@@ -41,7 +41,7 @@ enum WriteStrategy {
 impl<D: SinkDialect> Writer<D> {
     /// Creates a writer, which connects when it writes its first batch.
     pub fn new(config: SinkConfig, server: D::Server) -> Writer<D> {
-        Writer { config, server, connection: None, tables: Tables::default(), relaxes: false }
+        Writer { config, server, connection: None, tables: TableCache::default(), makes_nullable: false }
     }
 
     /// Returns the task's settings.
@@ -55,15 +55,15 @@ impl<D: SinkDialect> Writer<D> {
         &mut self,
         records: &[ConnectRecord],
     ) -> Result<Vec<(usize, ConnectError)>, ConnectError> {
-        self.relaxes = false;
+        self.makes_nullable = false;
         for strategy in [WriteStrategy::Together, WriteStrategy::OneByOne] {
             let mut written = self.attempt(records, strategy).await;
-            if self.config.evolves && written.as_ref().is_err_and(|failure| failure.lacks_unsent) {
-                self.relaxes = true;
+            if self.config.auto_evolve && written.as_ref().is_err_and(|failure| failure.lacks_unavailable_value) {
+                self.makes_nullable = true;
                 written = self.attempt(records, strategy).await;
             }
             match written {
-                Err(failure) if failure.is_caused_by_record && self.config.tolerates => {}
+                Err(failure) if failure.is_caused_by_record && self.config.tolerates_errors => {}
                 written => return written.map_err(|failure| failure.error),
             }
         }
@@ -74,10 +74,10 @@ impl<D: SinkDialect> Writer<D> {
         &mut self,
         records: &[ConnectRecord],
         strategy: WriteStrategy,
-    ) -> Result<Vec<(usize, ConnectError)>, Failure> {
+    ) -> Result<Vec<(usize, ConnectError)>, WriteError> {
         let mut connection = match self.connection.take() {
             Some(connection) => connection,
-            None => self.connect().await.map_err(Failure::of_task)?,
+            None => self.connect().await.map_err(WriteError::from_task_error)?,
         };
         let written = self.transaction(&mut connection, records, strategy).await;
         if written.is_ok() {
@@ -92,8 +92,8 @@ impl<D: SinkDialect> Writer<D> {
         // Tables created on the previous connection may have been rolled back with its transaction.
         self.tables.forget();
         let mut connection = D::open(&self.server).await?;
-        let begun = connection.begin_session(&self.config).await;
-        begun.map_err(|error| error.of_task("cannot set up the session"))?;
+        let initialized = connection.begin_session(&self.config).await;
+        initialized.map_err(|error| error.into_task_error("cannot set up the session"))?;
         Ok(connection)
     }
 
@@ -102,17 +102,17 @@ impl<D: SinkDialect> Writer<D> {
         connection: &mut D,
         records: &[ConnectRecord],
         strategy: WriteStrategy,
-    ) -> Result<Vec<(usize, ConnectError)>, Failure> {
-        if !D::DEFINES_IN_TRANSACTIONS {
+    ) -> Result<Vec<(usize, ConnectError)>, WriteError> {
+        if !D::HAS_TRANSACTIONAL_DDL {
             self.define_tables(connection, records).await?;
         }
-        let begun = connection.run("BEGIN").await;
-        begun.map_err(|error| Failure::broken(error, "cannot begin a transaction"))?;
+        let initialized = connection.run("BEGIN").await;
+        initialized.map_err(|error| WriteError::from_database_error(error, "cannot begin a transaction"))?;
         let left_out = match strategy {
             WriteStrategy::Together => self.rows(connection, records).await.map(|()| Vec::new())?,
             _ => self.one_by_one(connection, records, strategy).await?,
         };
-        connection.run("COMMIT").await.map_err(|error| Failure::refused(error, "cannot commit"))?;
+        connection.run("COMMIT").await.map_err(|error| WriteError::from_row_error(error, "cannot commit"))?;
         Ok(left_out)
     }
 
@@ -121,7 +121,7 @@ impl<D: SinkDialect> Writer<D> {
         &mut self,
         connection: &mut D,
         records: &[ConnectRecord],
-    ) -> Result<(), Failure> {
+    ) -> Result<(), WriteError> {
         self.tables.is_frozen = false;
         for record in records {
             let table = D::table(&self.config.table(&record.topic));
@@ -132,7 +132,7 @@ impl<D: SinkDialect> Writer<D> {
             }
             match self.tables.prepare(connection, &self.config, &table, record).await {
                 // The record will be rejected again when it is written.
-                Err(failure) if failure.is_caused_by_record && self.config.tolerates => {}
+                Err(failure) if failure.is_caused_by_record && self.config.tolerates_errors => {}
                 Err(failure) => return Err(failure),
                 Ok(_) => {}
             }
@@ -147,27 +147,27 @@ impl<D: SinkDialect> Writer<D> {
         connection: &mut D,
         records: &[ConnectRecord],
         strategy: WriteStrategy,
-    ) -> Result<Vec<(usize, ConnectError)>, Failure> {
+    ) -> Result<Vec<(usize, ConnectError)>, WriteError> {
         let action = "cannot write an individual record";
         let mut left_out = Vec::new();
         for (index, record) in records.iter().enumerate() {
             connection
                 .run("SAVEPOINT one")
                 .await
-                .map_err(|error| Failure::broken(error, action))?;
+                .map_err(|error| WriteError::from_database_error(error, action))?;
             let mut written = self.rows(connection, std::slice::from_ref(record)).await;
             if let Some(check) = D::CHECK_CONSTRAINTS
                 && written.is_ok()
                 && strategy == WriteStrategy::Checked
             {
                 written =
-                    connection.run(check).await.map_err(|error| Failure::refused(error, action));
+                    connection.run(check).await.map_err(|error| WriteError::from_row_error(error, action));
             }
             let end = match written {
                 Ok(()) => "RELEASE SAVEPOINT one",
                 Err(failure) if failure.is_caused_by_record => {
                     left_out.push((index, failure.error));
-                    if D::DEFINES_IN_TRANSACTIONS {
+                    if D::HAS_TRANSACTIONAL_DDL {
                         // The rollback also removes any table that was created for the record.
                         self.tables.forget();
                     }
@@ -175,12 +175,12 @@ impl<D: SinkDialect> Writer<D> {
                 }
                 Err(failure) => return Err(failure),
             };
-            connection.run(end).await.map_err(|error| Failure::broken(error, action))?;
+            connection.run(end).await.map_err(|error| WriteError::from_database_error(error, action))?;
         }
         Ok(left_out)
     }
 
-    async fn rows(&mut self, connection: &mut D, records: &[ConnectRecord]) -> Result<(), Failure> {
+    async fn rows(&mut self, connection: &mut D, records: &[ConnectRecord]) -> Result<(), WriteError> {
         let quotes = self.config.quotes::<D>();
         let mut waiting: Option<Run> = None;
         for record in records {
@@ -197,11 +197,11 @@ impl<D: SinkDialect> Writer<D> {
             // A table that does not exist has no rows to delete.
             let Some(columns) = columns else { continue };
             let Some(next) = self.run_of(table, columns, record)? else { continue };
-            if self.relaxes && next.action == Action::Change {
+            if self.makes_nullable && next.action == Action::Change {
                 if let Some(run) = waiting.take() {
                     connection.write(quotes, &run).await?;
                 }
-                self.tables.relax(connection, &self.config, &next.table, &next.columns).await?;
+                self.tables.make_nullable(connection, &self.config, &next.table, &next.columns).await?;
             }
             match &mut waiting {
                 Some(run) if continues(run, &next) && run.rows.len() < self.config.batch_max => {
@@ -231,8 +231,8 @@ impl<D: SinkDialect> Writer<D> {
         let is_deletion = record.value.value.is_null();
         // The source does not receive large values that an update left unchanged.
         let is_written = |column: &&SinkColumn| {
-            let is_mark = || config.marks.is_mark(&column.schema, &fields::value(column, record));
-            column.is_key || !(is_deletion || is_mark())
+            let is_placeholder = || config.placeholders.is_placeholder(&column.schema, &fields::value(column, record));
+            column.is_key || !(is_deletion || is_placeholder())
         };
         let is_partial = !all.iter().all(|column| is_written(&column));
         let columns = if is_partial {

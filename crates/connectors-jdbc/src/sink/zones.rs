@@ -114,7 +114,7 @@ mod tests {
     #[test]
     fn instants_become_local_times_and_local_times_become_instants() {
         let zone = DatabaseZone {
-            zone: Zone::named("America/New_York").unwrap(),
+            zone: Zone::from_name("America/New_York").unwrap(),
             applies_to_dates: false,
             instant_fields: vec!["listed".to_owned()],
         };

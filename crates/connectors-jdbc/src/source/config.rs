@@ -8,8 +8,8 @@ use ottla_connectors_cdc::attempts::now_ns;
 use ottla_connectors_common::zone::Zone;
 
 use super::mode::Mode;
-use super::place::Place;
-use super::tables::{Tables, table_types};
+use super::place::Position;
+use super::tables::{TableFilter, table_types};
 use crate::database::{self, Database, TIME_ZONE, Vendor};
 
 /// Returns the definitions of all settings.
@@ -137,21 +137,21 @@ fn common_keys() -> Vec<ConfigKey> {
 
 /// `numeric.mapping`: which numeric columns are mapped to primitive types.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Numbers {
+pub enum NumericMapping {
     /// All columns remain decimals.
     Decimals,
     /// Integers that fit in a primitive type.
-    Whole,
+    PrecisionOnly,
     /// Also fractional numbers whose precision and scale fit.
-    Fitting,
+    BestFit,
     /// All columns except integers that are too large.
     All,
 }
 
 /// The starting position for a table that has no committed offset.
 #[derive(Clone, Copy, Debug)]
-pub enum Beginning {
-    Offset(Place),
+pub enum StartPosition {
+    Offset(Position),
     /// `timestamp.initial=-1`, with the time on the worker's clock.
     TaskStart {
         at_us: i64,
@@ -161,14 +161,14 @@ pub enum Beginning {
 
 /// Task settings.
 pub struct SourceConfig {
-    pub numbers: Numbers,
+    pub numbers: NumericMapping,
     /// If the incrementing column's name is empty, each table's auto-incremented column is used.
     pub mode: Mode,
     pub validates_non_null: bool,
     pub zone: Zone,
     pub delay_ms: i64,
-    pub beginning: Beginning,
-    pub tables: Tables,
+    pub start_position: StartPosition,
+    pub tables: TableFilter,
     /// A custom query to run instead of reading tables.
     pub query: Option<String>,
     pub suffix: String,
@@ -185,32 +185,32 @@ impl SourceConfig {
     pub fn new(settings: &Settings, database: &Database) -> Result<SourceConfig, ConnectError> {
         let number = |key: &str| settings.number(key).unwrap_or(0);
         let numbers = match settings.string("numeric.mapping").to_ascii_lowercase().as_str() {
-            "precision_only" => Numbers::Whole,
-            "best_fit" => Numbers::Fitting,
-            "best_fit_eager_double" => Numbers::All,
-            _ if settings.flag("numeric.precision.mapping") => Numbers::Whole,
-            _ => Numbers::Decimals,
+            "precision_only" => NumericMapping::PrecisionOnly,
+            "best_fit" => NumericMapping::BestFit,
+            "best_fit_eager_double" => NumericMapping::All,
+            _ if settings.flag("numeric.precision.mapping") => NumericMapping::PrecisionOnly,
+            _ => NumericMapping::Decimals,
         };
-        if numbers != Numbers::Decimals && matches!(database, Database::MySql(_)) {
+        if numbers != NumericMapping::Decimals && matches!(database, Database::MySql(_)) {
             tracing::warn!("numeric.mapping has no effect: MySQL's DECIMAL columns stay decimals");
         }
         let incrementing = settings.number("incrementing.initial");
-        let beginning = match settings.number("timestamp.initial") {
-            Some(..0) => Beginning::TaskStart { at_us: now_ns() / 1000, incrementing },
-            given => {
-                let ms = given.or(settings.number("timestamp.initial.ms"));
+        let start_position = match settings.number("timestamp.initial") {
+            Some(..0) => StartPosition::TaskStart { at_us: now_ns() / 1000, incrementing },
+            configured => {
+                let ms = configured.or(settings.number("timestamp.initial.ms"));
                 let timestamp_us = ms.map(|ms| ms.saturating_mul(1000));
-                Beginning::Offset(Place { timestamp_us, incrementing })
+                StartPosition::Offset(Position { timestamp_us, incrementing })
             }
         };
         Ok(SourceConfig {
             numbers,
             mode: mode(settings)?,
             delay_ms: number("timestamp.delay.interval.ms"),
-            beginning,
+            start_position,
             validates_non_null: settings.flag("validate.non.null"),
             zone: Zone::from_setting(settings, TIME_ZONE)?,
-            tables: Tables::new(settings, database)?,
+            tables: TableFilter::new(settings, database)?,
             query: ["query.masked", "query"]
                 .iter()
                 .filter_map(|key| settings.text(key))

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use ottla_connect_api::data::{Schema, Value};
 
-use super::config::Numbers;
+use super::config::NumericMapping;
 use super::tables::TableType;
 use crate::{Dialect, Quotes, TableName};
 
@@ -44,7 +44,7 @@ pub trait SourceDialect: Dialect {
     ) -> impl Future<Output = Result<Option<String>, Self::Error>> + Send;
 
     /// Parses a value, or returns the reason why it is invalid.
-    fn value(column: &SourceColumn<Self::Form>, sent: &[u8]) -> Result<Value, String>;
+    fn value(column: &SourceColumn<Self::Form>, raw: &[u8]) -> Result<Value, String>;
 
     /// Lists the non-system tables of these types, qualified by schema and sorted by name.
     fn tables(
@@ -56,7 +56,7 @@ pub trait SourceDialect: Dialect {
     fn columns(
         &mut self,
         origin: &Origin,
-        numbers: Numbers,
+        numbers: NumericMapping,
     ) -> impl Future<Output = Result<Vec<SourceColumn<Self::Form>>, Self::Error>> + Send;
 
     /// Starts a query in a transaction, which the caller ends with `COMMIT`.

@@ -21,7 +21,7 @@ mod reader;
 mod rows;
 mod tables;
 
-pub use config::Numbers;
+pub use config::NumericMapping;
 pub use connector::{AivenJdbcSource, JdbcSource};
 pub use dialect::{Clock, ColumnRole, Origin, Row, RowTime, SourceColumn, SourceDialect, TimeKind};
 pub use tables::TableType;

@@ -10,7 +10,7 @@ use ottla_connectors_common::time::{self, DAY_US};
 use ottla_connectors_common::zone::Zone;
 
 use super::dialect::{Clock, ColumnRole, Row, RowTime, SourceColumn, SourceDialect, TimeKind};
-use super::place::Place;
+use super::place::Position;
 use crate::Quotes;
 
 /// The configured timestamp and incrementing columns. If there are none, every poll reads all rows.
@@ -136,20 +136,20 @@ impl ModeColumns {
     }
 
     /// Converts a committed offset to a position.
-    pub fn position_of(&self, offset: Place, zone: &Zone) -> Place {
+    pub fn position_of(&self, offset: Position, zone: &Zone) -> Position {
         if !self.is_local() {
             return offset;
         }
-        Place { timestamp_us: offset.timestamp_us.map(|us| zone.local_us(us)), ..offset }
+        Position { timestamp_us: offset.timestamp_us.map(|us| zone.local_us(us)), ..offset }
     }
 
     /// Converts a position to an offset.
-    pub fn offset_of(&self, position: Place, zone: &Zone) -> Place {
+    pub fn offset_of(&self, position: Position, zone: &Zone) -> Position {
         if !self.is_local() {
             return position;
         }
         let timestamp_us = position.timestamp_us.map(|us| zone.earliest_instant_us(us));
-        Place { timestamp_us, ..position }
+        Position { timestamp_us, ..position }
     }
 
     /// Returns the earliest timestamp that a row can have if it was written `age_us` ago or later.
@@ -168,7 +168,7 @@ impl ModeColumns {
 
     /// Builds the `WHERE` and `ORDER BY` clauses for the rows after `position` and before
     /// `limit_us`.
-    pub fn condition<D: SourceDialect>(&self, position: Place, limit_us: i64) -> String {
+    pub fn condition<D: SourceDialect>(&self, position: Position, limit_us: i64) -> String {
         let number = position.incrementing.unwrap_or(-1);
         let Some(TimeColumns { sql, resolution_us, is_date }) = &self.time else {
             let condition = |id: &String| format!(" WHERE {id} > {number} ORDER BY {id}");
@@ -204,10 +204,10 @@ impl ModeColumns {
     ///
     /// # Errors
     /// A value cannot be an offset. The row would be read again by every query.
-    pub fn position<D: SourceDialect>(&self, row: &Row) -> Result<Place, String> {
+    pub fn position<D: SourceDialect>(&self, row: &Row) -> Result<Position, String> {
         let mut values =
             row.iter().rev().map(|value| value.as_deref().map(String::from_utf8_lossy));
-        let mut position = Place::default();
+        let mut position = Position::default();
         if let Some(id) = &self.incrementing
             && let Some(text) = values.next().flatten()
         {
@@ -276,7 +276,7 @@ mod tests {
 
     #[test]
     fn conditions_begin_after_the_position_and_end_at_a_value_that_the_column_can_store() {
-        let position = Place { timestamp_us: Some(1_500_000), incrementing: Some(7) };
+        let position = Position { timestamp_us: Some(1_500_000), incrementing: Some(7) };
         let condition = |timestamps, incrementing| {
             columns(timestamps, incrementing).condition::<MySql>(position, DAY_US + 2_700_000)
         };
@@ -316,7 +316,7 @@ mod tests {
         let hours = |count: i64| count * 3600 * SECOND_US;
         let clock = Clock { instant_us: hours(100), local_us: hours(95) };
         let limit = |column, zone| {
-            columns(column, "").earliest_time_us(clock, &Zone::named(zone).unwrap(), hours(1))
+            columns(column, "").earliest_time_us(clock, &Zone::from_name(zone).unwrap(), hours(1))
         };
         assert_eq!(limit("at", "UTC"), hours(94));
         assert_eq!(limit("at", "+02:00"), hours(101));
@@ -329,7 +329,7 @@ mod tests {
             let row = values.map(|value| Some(value.as_bytes().to_vec())).to_vec();
             columns("at", "id").position::<MySql>(&row)
         };
-        let valid = Place { timestamp_us: Some(SECOND_US), incrementing: Some(7) };
+        let valid = Position { timestamp_us: Some(SECOND_US), incrementing: Some(7) };
         assert_eq!(position(["1970-01-01 00:00:01", "7"]), Ok(valid));
         assert!(position(["2024-00-00 00:00:00", "7"]).is_err());
         assert!(position(["1970-01-01 00:00:01", "9223372036854775808"]).is_err());

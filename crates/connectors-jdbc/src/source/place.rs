@@ -4,17 +4,17 @@ use ottla_connect_api::json::Json;
 
 /// Position after the rows that were read.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Place {
+pub struct Position {
     pub timestamp_us: Option<i64>,
     pub incrementing: Option<i64>,
 }
 
-impl Place {
-    pub fn from_json(json: &Json) -> Place {
+impl Position {
+    pub fn from_json(json: &Json) -> Position {
         let number = |name: &str| json.get(name).and_then(Json::as_i64);
         let nanos = number("timestamp_nanos").unwrap_or(0);
         let seconds = |ms: i64| ms.div_euclid(1000) * 1_000_000;
-        Place {
+        Position {
             timestamp_us: number("timestamp").map(|ms| seconds(ms) + nanos / 1000),
             incrementing: number("incrementing"),
         }
@@ -36,11 +36,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn places_are_those_of_confluent() {
+    fn offsets_match_confluents_format() {
         let json = r#"{"incrementing":5,"timestamp_nanos":123456000,"timestamp":1709210096123}"#;
-        let place = Place::from_json(&Json::parse(json.as_bytes()).expect("JSON"));
-        assert_eq!(place.timestamp_us, Some(1_709_210_096_123_456));
-        assert_eq!(place.to_json().to_string(), json);
-        assert_eq!(Place::default().to_json().to_string(), "{}");
+        let position = Position::from_json(&Json::parse(json.as_bytes()).expect("JSON"));
+        assert_eq!(position.timestamp_us, Some(1_709_210_096_123_456));
+        assert_eq!(position.to_json().to_string(), json);
+        assert_eq!(Position::default().to_json().to_string(), "{}");
     }
 }

@@ -10,14 +10,14 @@ use ottla_connectors_common::time::SECOND_US;
 use tokio::sync::mpsc;
 use tokio::time::sleep;
 
-use super::config::{Beginning, SourceConfig};
+use super::config::{StartPosition, SourceConfig};
 use super::dialect::{Clock, Origin, SourceDialect};
-use super::place::Place;
+use super::place::Position;
 use super::rows::{QUERY, Rows, name_of};
 use crate::{DatabaseError as _, Quotes};
 
 /// Backoff after a failed poll.
-const RETRY_PAUSE: Duration = Duration::from_secs(2);
+const RETRY_BACKOFF: Duration = Duration::from_secs(2);
 
 /// A batch of records, or the error that fails the task.
 pub type Batch = Result<Vec<SourceRecord>, ConnectError>;
@@ -26,9 +26,9 @@ pub type Batch = Result<Vec<SourceRecord>, ConnectError>;
 pub struct Reader {
     config: SourceConfig,
     /// The committed offsets when the task started, by schema and name of the table.
-    offsets: BTreeMap<String, Place>,
+    offsets: BTreeMap<String, Position>,
     /// The position of each table that has been read since then.
-    positions: BTreeMap<String, Place>,
+    positions: BTreeMap<String, Position>,
     has_warned_of_zone: bool,
     out: mpsc::Sender<Batch>,
 }
@@ -42,7 +42,7 @@ impl Reader {
     ) -> Reader {
         let known = offsets.all().into_iter().filter_map(|(partition, offset)| {
             let name = partition.get("table").or_else(|| partition.get(QUERY))?;
-            Some((name.as_str()?.to_owned(), Place::from_json(&offset)))
+            Some((name.as_str()?.to_owned(), Position::from_json(&offset)))
         });
         Reader {
             config,
@@ -56,11 +56,11 @@ impl Reader {
     /// Polls until a non-retriable error occurs.
     pub async fn run<D: SourceDialect>(mut self, server: D::Server) {
         loop {
-            let pause = match self.read::<D>(&server).await {
+            let delay = match self.read::<D>(&server).await {
                 Ok(()) => self.config.interval,
                 Err(error) if error.is_retriable() => {
                     tracing::warn!("{error}, will retry");
-                    RETRY_PAUSE
+                    RETRY_BACKOFF
                 }
                 Err(error) => {
                     // The task may already have stopped.
@@ -68,7 +68,7 @@ impl Reader {
                     return;
                 }
             };
-            sleep(pause).await;
+            sleep(delay).await;
         }
     }
 
@@ -81,9 +81,9 @@ impl Reader {
                 let all = connection
                     .tables(&self.config.tables.types)
                     .await
-                    .map_err(|error| error.of_task("cannot read the list of tables"))?;
-                let wanted = all.into_iter().filter(|table| self.config.tables.has(table));
-                wanted.map(Origin::Table).collect()
+                    .map_err(|error| error.into_task_error("cannot read the list of tables"))?;
+                let selected = all.into_iter().filter(|table| self.config.tables.matches(table));
+                selected.map(Origin::Table).collect()
             }
         };
         for origin in origins {
@@ -103,9 +103,9 @@ impl Reader {
         origin: Origin,
     ) -> Result<Rows<D::Form>, ConnectError> {
         let failed = |error: D::Error| match &origin {
-            Origin::Query(_) => error.of_task("cannot run the query"),
+            Origin::Query(_) => error.into_task_error("cannot run the query"),
             Origin::Table(table) => {
-                error.of_task(&format!("cannot read table {}", table.full_name()))
+                error.into_task_error(&format!("cannot read table {}", table.full_name()))
             }
         };
         let columns = connection.columns(&origin, self.config.numbers).await.map_err(failed)?;
@@ -123,19 +123,19 @@ impl Reader {
     }
 
     /// Returns the position at which the next query of a table starts.
-    fn position<Form>(&self, rows: &Rows<Form>, clock: Clock) -> Place {
+    fn position<Form>(&self, rows: &Rows<Form>, clock: Clock) -> Position {
         let zone = &self.config.zone;
         if let Some(position) = self.positions.get(&rows.name) {
             return *position;
         }
-        match (self.offsets.get(&rows.name), &self.config.beginning) {
-            (Some(offset), _) | (None, Beginning::Offset(offset)) => {
+        match (self.offsets.get(&rows.name), &self.config.start_position) {
+            (Some(offset), _) | (None, StartPosition::Offset(offset)) => {
                 rows.mode.position_of(*offset, zone)
             }
-            (None, &Beginning::TaskStart { at_us, incrementing }) => {
+            (None, &StartPosition::TaskStart { at_us, incrementing }) => {
                 let age_us = now_ns() / 1000 - at_us;
                 let timestamp_us = Some(rows.mode.earliest_time_us(clock, zone, age_us));
-                Place { timestamp_us, incrementing }
+                Position { timestamp_us, incrementing }
             }
         }
     }
@@ -159,14 +159,14 @@ impl Reader {
         connection: &mut D,
         rows: &Rows<D::Form>,
     ) -> Result<(), ConnectError> {
-        let unread = |error: D::Error| error.of_task(&format!("cannot read {}", rows.name));
+        let read_error = |error: D::Error| error.into_task_error(&format!("cannot read {}", rows.name));
         let zone = self.config.zone.clone();
-        let source_record = |record, position: Place| SourceRecord {
+        let source_record = |record, position: Position| SourceRecord {
             record,
             partition: rows.partition.clone(),
             offset: rows.mode.offset_of(position, &zone).to_json(),
         };
-        let clock = connection.clock().await.map_err(unread)?;
+        let clock = connection.clock().await.map_err(read_error)?;
         if rows.mode.is_local() {
             self.warn_of_zone(&rows.name, clock);
         }
@@ -188,19 +188,19 @@ impl Reader {
         } else {
             rows.select::<D>(complete, limit_us, suffix)
         };
-        connection.select(&sql).await.map_err(unread)?;
+        connection.select(&sql).await.map_err(read_error)?;
         // A row's time can be used as an offset only if no other row with that time follows, so
         // each record is held until the next row is read.
-        let mut waiting: Option<(ConnectRecord, Place)> = None;
+        let mut waiting: Option<(ConnectRecord, Position)> = None;
         loop {
-            let fetched = connection.fetch(self.config.batch_rows).await.map_err(unread)?;
+            let fetched = connection.fetch(self.config.batch_rows).await.map_err(read_error)?;
             let is_end = fetched.is_empty();
             let mut batch = Vec::with_capacity(fetched.len() + 1);
             for row in fetched {
                 let next = rows.position::<D>(&row)?;
-                if let Some((record, place)) = waiting.replace((rows.record::<D>(&row)?, next)) {
-                    if rows.mode.is_unique() || next.timestamp_us > place.timestamp_us {
-                        complete = place;
+                if let Some((record, position)) = waiting.replace((rows.record::<D>(&row)?, next)) {
+                    if rows.mode.is_unique() || next.timestamp_us > position.timestamp_us {
+                        complete = position;
                     }
                     batch.push(source_record(record, complete));
                 }
@@ -215,7 +215,7 @@ impl Reader {
             // If the connection is lost from here on, reading resumes after these rows.
             self.positions.insert(rows.name.clone(), complete);
             if is_end {
-                return connection.run("COMMIT").await.map_err(unread);
+                return connection.run("COMMIT").await.map_err(read_error);
             }
         }
     }
@@ -228,15 +228,15 @@ async fn last_time_us<D: SourceDialect>(
     sql: &str,
     batch_rows: usize,
 ) -> Result<Option<i64>, ConnectError> {
-    let unread = |error: D::Error| error.of_task(&format!("cannot read {}", rows.name));
-    connection.select(sql).await.map_err(unread)?;
+    let read_error = |error: D::Error| error.into_task_error(&format!("cannot read {}", rows.name));
+    connection.select(sql).await.map_err(read_error)?;
     let mut last_us = None;
     loop {
-        let fetched = connection.fetch(batch_rows).await.map_err(unread)?;
+        let fetched = connection.fetch(batch_rows).await.map_err(read_error)?;
         let Some(row) = fetched.last() else { break };
         last_us = rows.position::<D>(row)?.timestamp_us;
     }
-    connection.run("COMMIT").await.map_err(unread)?;
+    connection.run("COMMIT").await.map_err(read_error)?;
     Ok(last_us)
 }
 
@@ -246,19 +246,19 @@ async fn check_nulls<D: SourceDialect>(
     connection: &mut D,
     rows: &Rows<D::Form>,
 ) -> Result<(), ConnectError> {
-    let unread = |error: D::Error| error.of_task(&format!("cannot read {}", rows.name));
+    let read_error = |error: D::Error| error.into_task_error(&format!("cannot read {}", rows.name));
     let table = rows.origin.sql(Quotes(Some(D::QUOTE)));
     for condition in rows.mode.null_conditions() {
         let sql = format!("SELECT 1 FROM {table} WHERE {condition} LIMIT 1");
-        connection.select(&sql).await.map_err(unread)?;
-        if !connection.fetch(1).await.map_err(unread)?.is_empty() {
+        connection.select(&sql).await.map_err(read_error)?;
+        if !connection.fetch(1).await.map_err(read_error)?.is_empty() {
             return Err(ConnectError::connect(format!(
                 "Cannot make incremental queries on {}: its rows where {condition} would not be read; \
                  hint: make the column NOT NULL, or set validate.non.null=false to skip these rows",
                 rows.name
             )));
         }
-        connection.run("COMMIT").await.map_err(unread)?;
+        connection.run("COMMIT").await.map_err(read_error)?;
     }
     Ok(())
 }

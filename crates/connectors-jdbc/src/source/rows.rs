@@ -12,7 +12,7 @@ use ottla_connectors_common::zone::Zone;
 use super::config::SourceConfig;
 use super::dialect::{ColumnRole, Origin, Row, SourceColumn, SourceDialect, TimeKind};
 use super::mode::{Mode, ModeColumns};
-use super::place::Place;
+use super::place::Position;
 use crate::Quotes;
 use crate::times::{convert_ms, shift_time_of_day};
 
@@ -71,7 +71,7 @@ impl<Form> Rows<Form> {
     }
 
     /// Builds the query for the rows after `position` and before `limit_us`.
-    pub fn select<D: SourceDialect>(&self, position: Place, limit_us: i64, suffix: &str) -> String {
+    pub fn select<D: SourceDialect>(&self, position: Position, limit_us: i64, suffix: &str) -> String {
         let selected: Vec<&str> = self
             .columns
             .iter()
@@ -84,7 +84,7 @@ impl<Form> Rows<Form> {
     /// Builds the same query as [`select`](Self::select), but selects only the row positions.
     pub fn select_positions<D: SourceDialect>(
         &self,
-        position: Place,
+        position: Position,
         limit_us: i64,
         suffix: &str,
     ) -> String {
@@ -95,7 +95,7 @@ impl<Form> Rows<Form> {
     fn query<D: SourceDialect>(
         &self,
         selected: &[&str],
-        position: Place,
+        position: Position,
         limit_us: i64,
         suffix: &str,
     ) -> String {
@@ -111,7 +111,7 @@ impl<Form> Rows<Form> {
     ///
     /// # Errors
     /// A column of the mode has a value that cannot be an offset.
-    pub fn position<D: SourceDialect>(&self, row: &Row) -> Result<Place, ConnectError> {
+    pub fn position<D: SourceDialect>(&self, row: &Row) -> Result<Position, ConnectError> {
         self.mode.position::<D>(row).map_err(|reason| {
             ConnectError::data(format!("a row of {} has no offset: {reason}", self.name))
         })
@@ -126,10 +126,10 @@ impl<Form> Rows<Form> {
         row: &Row,
     ) -> Result<ConnectRecord, ConnectError> {
         let mut values = Vec::with_capacity(self.columns.len());
-        for (column, sent) in self.columns.iter().zip(row) {
-            let value = sent
+        for (column, raw) in self.columns.iter().zip(row) {
+            let value = raw
                 .as_ref()
-                .map_or(Ok(Value::Null), |sent| D::value(column, sent))
+                .map_or(Ok(Value::Null), |raw| D::value(column, raw))
                 .map_err(|reason| {
                     ConnectError::data(format!("column {}.{}: {reason}", self.name, column.name))
                 })?;

@@ -3,7 +3,7 @@
 use fancy_regex::Regex;
 use ottla_connect_api::ConnectError;
 use ottla_connect_api::config::{ConfigValue, Settings, invalid};
-use ottla_connectors_cdc::filters::Names;
+use ottla_connectors_cdc::filters::NamePatterns;
 
 use crate::TableName;
 use crate::database::Database;
@@ -43,26 +43,26 @@ pub fn table_types(name: &str, value: &ConfigValue) -> Result<(), String> {
 }
 
 /// The filter that selects the tables to read.
-pub struct Tables {
+pub struct TableFilter {
     pub types: Vec<TableType>,
     /// Table names, optionally qualified by schema.
     whitelist: Vec<String>,
     blacklist: Vec<String>,
-    include: Names,
-    exclude: Names,
+    include: NamePatterns,
+    exclude: NamePatterns,
     /// Patterns that the name of a schema has to match.
     schemas: Vec<Regex>,
     /// The database in a MySQL URL, unless a pattern selects the databases. A table in another
     /// database is read only if the whitelist contains its qualified name.
-    home: Option<String>,
+    default_database: Option<String>,
 }
 
-impl Tables {
+impl TableFilter {
     /// Reads the settings.
     ///
     /// # Errors
     /// A pattern is invalid, or two settings contradict each other.
-    pub fn new(settings: &Settings, database: &Database) -> Result<Tables, ConnectError> {
+    pub fn new(settings: &Settings, database: &Database) -> Result<TableFilter, ConnectError> {
         for [old, new] in
             [["table.whitelist", "table.include.list"], ["table.blacklist", "table.exclude.list"]]
         {
@@ -75,7 +75,7 @@ impl Tables {
         let schemas = keys
             .filter_map(|key| Some(like(key, pattern(key)?)))
             .collect::<Result<Vec<Regex>, ConnectError>>()?;
-        let home = match database {
+        let default_database = match database {
             Database::Postgres(_) if pattern("catalog.pattern").is_some() => {
                 return Err(ConnectError::config(
                     "Invalid configuration catalog.pattern: it is not supported for \
@@ -87,8 +87,8 @@ impl Tables {
             }
             _ => None,
         };
-        let names = |key: &str| Names::new(key, &settings.string(key));
-        Ok(Tables {
+        let names = |key: &str| NamePatterns::new(key, &settings.string(key));
+        Ok(TableFilter {
             types: settings
                 .list("table.types")
                 .iter()
@@ -99,25 +99,25 @@ impl Tables {
             include: names("table.include.list")?,
             exclude: names("table.exclude.list")?,
             schemas,
-            home,
+            default_database,
         })
     }
 
     /// Returns true if the table should be read.
-    pub fn has(&self, table: &TableName) -> bool {
+    pub fn matches(&self, table: &TableName) -> bool {
         let full = table.full_name();
         let is_in = |list: &[String]| list.iter().any(|item| *item == table.name || *item == full);
         let is_included = if self.include.is_empty() {
             self.whitelist.is_empty() || is_in(&self.whitelist)
         } else {
-            self.include.has(&full)
+            self.include.matches(&full)
         };
         let schema = table.schema.as_deref().unwrap_or_default();
         is_included
             && !is_in(&self.blacklist)
-            && !self.exclude.has(&full)
+            && !self.exclude.matches(&full)
             && self.schemas.iter().all(|pattern| pattern.is_match(schema).unwrap_or(false))
-            && (self.home.as_deref().is_none_or(|home| home == schema)
+            && (self.default_database.as_deref().is_none_or(|default_database| default_database == schema)
                 || self.whitelist.contains(&full))
     }
 }
@@ -144,10 +144,10 @@ mod tests {
         let pairs = base.iter().chain(pairs);
         let config = pairs.map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect();
         let settings = definition(Vendor::Confluent).parse(&config)?;
-        let narrowed = Tables::new(&settings, &Database::new(&settings, &config)?)?;
+        let narrowed = TableFilter::new(&settings, &Database::new(&settings, &config)?)?;
         let names = ["public.orders", "public.users", "hr.users"]
             .into_iter()
-            .filter(|name| narrowed.has(&TableName::parse(name, '"').0));
+            .filter(|name| narrowed.matches(&TableName::parse(name, '"').0));
         Ok(names.collect::<Vec<_>>().join(" "))
     }
 
@@ -168,7 +168,7 @@ mod tests {
     }
 
     #[test]
-    fn other_databases_of_mysql_are_read_where_they_are_named() {
+    fn other_mysql_databases_are_read_only_if_named() {
         for (key, value, expected) in [
             ("table.whitelist", "", "public.orders public.users"),
             ("table.whitelist", "users", "public.users"),

@@ -214,7 +214,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn damaged_and_endlessly_nested_bytes_are_refused() {
+    fn damaged_and_endlessly_nested_bytes_are_rejected() {
         let document = Document::parse("{a: ['x', /y/i, {b: 1.5}], c: NumberLong(1)}");
         let bytes = document.expect("valid").encode().expect("no zero bytes");
         for index in 0..bytes.len() {
@@ -226,8 +226,8 @@ mod tests {
                 assert!(index > 3 || is_same == (damaged == bytes), "{index} {byte}");
             }
         }
-        let deep = (0..DEPTH_MAX).fold(Document::default(), |inner, _| Document::of("a", inner));
+        let deep = (0..DEPTH_MAX).fold(Document::default(), |inner, _| Document::from_field("a", inner));
         assert_eq!(Document::decode(&deep.encode().expect("no zero bytes")), None);
-        assert_eq!(Document::of("a\0", 1).encode(), None);
+        assert_eq!(Document::from_field("a\0", 1).encode(), None);
     }
 }

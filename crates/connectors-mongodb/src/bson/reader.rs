@@ -4,7 +4,7 @@
 
 use std::collections::BTreeMap;
 
-use super::wrappers::{called, regex, unwrapped};
+use super::wrappers::{from_constructor, regex, unwrap_extended_json};
 use super::{Bson, DEPTH_MAX, Document};
 
 impl Bson {
@@ -39,13 +39,13 @@ impl<'a> Reader<'a> {
     fn value(&mut self, depth: usize) -> Option<Bson> {
         if depth >= DEPTH_MAX {
             None
-        } else if self.takes('{') {
-            unwrapped(self.fields(depth)?)
-        } else if self.takes('[') {
+        } else if self.eat('{') {
+            unwrap_extended_json(self.fields(depth)?)
+        } else if self.eat('[') {
             let mut items = Vec::new();
-            while !self.takes(']') {
+            while !self.eat(']') {
                 items.push(self.value(depth + 1)?);
-                self.takes(',');
+                self.eat(',');
             }
             Some(Bson::Array(items))
         } else {
@@ -56,8 +56,8 @@ impl<'a> Reader<'a> {
     fn fields(&mut self, depth: usize) -> Option<Document> {
         let mut fields = Vec::<(String, Bson)>::new();
         let mut indexes = BTreeMap::new();
-        while !self.takes('}') {
-            let name = self.name().filter(|_| self.takes(':'))?;
+        while !self.eat('}') {
+            let name = self.name().filter(|_| self.eat(':'))?;
             let value = self.value(depth + 1)?;
             // The server would store duplicate names, so keep only the last value.
             let slot = *indexes.entry(name.clone()).or_insert(fields.len());
@@ -65,7 +65,7 @@ impl<'a> Reader<'a> {
                 Some(field) => field.1 = value,
                 None => fields.push((name, value)),
             }
-            self.takes(',');
+            self.eat(',');
         }
         Some(Document(fields))
     }
@@ -76,7 +76,7 @@ impl<'a> Reader<'a> {
     }
 
     fn scalar(&mut self) -> Option<Bson> {
-        if self.takes('/') {
+        if self.eat('/') {
             return self.pattern();
         }
         if self.0.starts_with(['"', '\'']) {
@@ -86,8 +86,8 @@ impl<'a> Reader<'a> {
             "true" => Bson::Boolean(true),
             "false" => Bson::Boolean(false),
             "null" => Bson::Null,
-            function if self.takes('(') => {
-                called(function, &self.name().filter(|_| self.takes(')'))?)?
+            function if self.eat('(') => {
+                from_constructor(function, &self.name().filter(|_| self.eat(')'))?)?
             }
             digits if digits.contains(['.', 'e', 'E', 'N', 'I']) => {
                 Bson::Double(digits.parse().ok()?)
@@ -100,7 +100,7 @@ impl<'a> Reader<'a> {
     }
 
     /// Skips whitespace, then consumes `character` if it is next. Returns whether it was consumed.
-    fn takes(&mut self, character: char) -> bool {
+    fn eat(&mut self, character: char) -> bool {
         self.0 = self.0.trim_start();
         self.0.strip_prefix(character).inspect(|rest| self.0 = rest).is_some()
     }

@@ -82,7 +82,7 @@ impl Bson {
 
 impl Document {
     /// Creates a document with one field.
-    pub fn of(name: &str, value: impl Into<Bson>) -> Document {
+    pub fn from_field(name: &str, value: impl Into<Bson>) -> Document {
         Document(vec![(name.to_owned(), value.into())])
     }
 
@@ -115,10 +115,10 @@ impl Document {
     }
 
     /// Looks up a field by its literal name, and then as a dotted path such as `a.b`.
-    pub fn at(&self, path: &str) -> Option<&Bson> {
+    pub fn get_path(&self, path: &str) -> Option<&Bson> {
         self.get(path).or_else(|| {
             let (first, rest) = path.split_once('.')?;
-            self.document(first)?.at(rest)
+            self.document(first)?.get_path(rest)
         })
     }
 

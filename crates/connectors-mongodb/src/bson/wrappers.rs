@@ -3,41 +3,41 @@
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use ottla_connectors_common::instants::read_instant;
+use ottla_connectors_common::instants::parse_instant;
 
 use super::{Bson, Decimal128, Document};
 
 /// Converts a wrapper object to its value, and returns any other object unchanged. Returns `None`
 /// for a wrapper with invalid contents.
-pub fn unwrapped(object: Document) -> Option<Bson> {
+pub fn unwrap_extended_json(object: Document) -> Option<Bson> {
     Some(match object.0.as_slice() {
         [(name, content)] if name.starts_with('$') => match name.as_str() {
-            "$oid" => called("ObjectId", content.as_str()?)?,
-            "$uuid" => called("UUID", content.as_str()?)?,
-            "$numberInt" => called("NumberInt", content.as_str()?)?,
-            "$numberLong" => called("NumberLong", content.as_str()?)?,
-            "$numberDecimal" => called("NumberDecimal", content.as_str()?)?,
+            "$oid" => from_constructor("ObjectId", content.as_str()?)?,
+            "$uuid" => from_constructor("UUID", content.as_str()?)?,
+            "$numberInt" => from_constructor("NumberInt", content.as_str()?)?,
+            "$numberLong" => from_constructor("NumberLong", content.as_str()?)?,
+            "$numberDecimal" => from_constructor("NumberDecimal", content.as_str()?)?,
             "$numberDouble" => Bson::Double(content.as_str()?.parse().ok()?),
-            "$date" => Bson::Date(content.as_i64().or_else(|| read_instant(content.as_str()?))?),
+            "$date" => Bson::Date(content.as_i64().or_else(|| parse_instant(content.as_str()?))?),
             "$symbol" => Bson::Symbol(content.as_str()?.to_owned()),
             "$code" => Bson::Code(content.as_str()?.to_owned()),
             "$undefined" => Bson::Undefined,
             "$minKey" => Bson::MinKey,
             "$maxKey" => Bson::MaxKey,
             "$binary" | "$regularExpression" | "$timestamp" | "$dbPointer" => {
-                of_parts(name, content.as_document()?)?
+                from_parts(name, content.as_document()?)?
             }
             _ => Bson::Document(object),
         },
         [(name, _), _] if name.starts_with('$') => {
-            of_pair(&object).unwrap_or(Bson::Document(object))
+            from_pair(&object).unwrap_or(Bson::Document(object))
         }
         _ => Bson::Document(object),
     })
 }
 
 /// Evaluates a shell constructor such as `ObjectId`.
-pub fn called(function: &str, argument: &str) -> Option<Bson> {
+pub fn from_constructor(function: &str, argument: &str) -> Option<Bson> {
     Some(match function {
         "ObjectId" => {
             let bytes = u128::from_str_radix(argument, 16).ok()?.to_be_bytes();
@@ -47,7 +47,7 @@ pub fn called(function: &str, argument: &str) -> Option<Bson> {
         "NumberInt" => Bson::Int32(argument.parse().ok()?),
         "NumberLong" => Bson::Int64(argument.parse().ok()?),
         "NumberDecimal" => Bson::Decimal(Decimal128::parse(argument)?),
-        "ISODate" => Bson::Date(read_instant(argument)?),
+        "ISODate" => Bson::Date(parse_instant(argument)?),
         _ => return None,
     })
 }
@@ -59,7 +59,7 @@ pub fn regex(pattern: &str, options: &str) -> Bson {
     Bson::Regex(pattern.to_owned(), options.into_iter().collect())
 }
 
-fn of_parts(name: &str, parts: &Document) -> Option<Bson> {
+fn from_parts(name: &str, parts: &Document) -> Option<Bson> {
     let unsigned = |name: &str| u32::try_from(parts.number(name)?).ok();
     match (name, parts.get("$id")) {
         ("$binary", _) => binary(parts.text("base64")?, parts.text("subType")?),
@@ -71,7 +71,7 @@ fn of_parts(name: &str, parts: &Document) -> Option<Bson> {
 }
 
 /// Parses a wrapper with two members. Query operators with the same names remain objects.
-fn of_pair(pair: &Document) -> Option<Bson> {
+fn from_pair(pair: &Document) -> Option<Bson> {
     if let Some(bytes) = pair.text("$binary") {
         binary(bytes, pair.text("$type")?)
     } else if let Some(pattern) = pair.text("$regex") {

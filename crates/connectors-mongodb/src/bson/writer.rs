@@ -124,8 +124,8 @@ fn write_scalar(out: &mut fmt::Formatter<'_>, value: &Bson, style: Style) -> fmt
             write!(out, r#"{{"$timestamp": {{"t": {seconds}, "i": {increment}}}}}"#)
         }
         (Bson::Pointer(namespace, id), _) => {
-            let parts = Document::of("$ref", namespace.as_str()).with("$id", Bson::ObjectId(*id));
-            let whole = if style == Canonical { Document::of("$dbPointer", parts) } else { parts };
+            let parts = Document::from_field("$ref", namespace.as_str()).with("$id", Bson::ObjectId(*id));
+            let whole = if style == Canonical { Document::from_field("$dbPointer", parts) } else { parts };
             write!(out, "{}", Styled(&whole, style))
         }
         (Bson::Boolean(flag), _) => write!(out, "{flag}"),
@@ -142,11 +142,11 @@ fn hexadecimal(id: &[u8; 12]) -> String {
 
 /// Formats a date as ISO 8601 in UTC, without trailing zeros in the fraction.
 fn date_text(ms: i64) -> String {
-    let moment = DateTime::from_ms(ms);
-    let seconds = moment.ms_of_day / 1000;
-    let fraction = format!(".{:03}", moment.ms_of_day % 1000);
+    let date_time = DateTime::from_ms(ms);
+    let seconds = date_time.ms_of_day / 1000;
+    let fraction = format!(".{:03}", date_time.ms_of_day % 1000);
     let time = format!("{:02}:{:02}:{:02}", seconds / 3600, seconds / 60 % 60, seconds % 60);
-    format!("{}T{time}{}Z", moment.local_date_text(), fraction.trim_end_matches(['0', '.']))
+    format!("{}T{time}{}Z", date_time.local_date_text(), fraction.trim_end_matches(['0', '.']))
 }
 
 struct Quoted<'a>(&'a str);

@@ -6,7 +6,7 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 use ottla_connect_api::ConnectError;
-use ottla_connectors_common::outbound::{Address, Socket, within};
+use ottla_connectors_common::outbound::{Address, Socket, with_timeout};
 use ottla_tls::ClientTls;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
@@ -44,7 +44,7 @@ impl Connection {
         common: Document,
     ) -> Result<Connection, ConnectError> {
         let name = format!("MongoDB at {address}");
-        let socket = within(&name, io_timeout, address.connect_to(resolved, tls)).await?;
+        let socket = with_timeout(&name, io_timeout, address.connect_to(resolved, tls)).await?;
         Ok(Connection { name, io_timeout, common, socket })
     }
 
@@ -73,12 +73,12 @@ impl Connection {
             .encode()
             .ok_or_else(|| ConnectError::config("a name in a command has a zero byte"))?;
         let request = message(&body, field, documents);
-        let reply = within(&self.name, self.io_timeout, exchange(&mut self.socket, &request))
+        let reply = with_timeout(&self.name, self.io_timeout, exchange(&mut self.socket, &request))
             .await?
             .ok_or_else(|| self.malformed())?;
         match reply.number("ok") {
             Some(1) => Ok(reply),
-            _ => Err(MongoError::of(&self.name, &reply)),
+            _ => Err(MongoError::from_reply(&self.name, &reply)),
         }
     }
 

@@ -24,7 +24,7 @@ impl Cursor {
         command: Document,
     ) -> Result<Cursor, MongoError> {
         let reply = connection.run(database, command).await?;
-        Ok(Cursor::of(reply).ok_or_else(|| connection.malformed())?)
+        Ok(Cursor::from_reply(reply).ok_or_else(|| connection.malformed())?)
     }
 
     /// True if no batch follows.
@@ -42,7 +42,7 @@ impl Cursor {
         options: Document,
     ) -> Result<Cursor, MongoError> {
         let (database, collection) = self.names();
-        let mut command = Document::of("getMore", self.id).with("collection", collection);
+        let mut command = Document::from_field("getMore", self.id).with("collection", collection);
         command.0.extend(options.0);
         Cursor::open(connection, database, command).await
     }
@@ -54,7 +54,7 @@ impl Cursor {
     pub async fn close(self, connection: &mut Connection) -> Result<(), MongoError> {
         let (database, collection) = self.names();
         let ids = Bson::Array(vec![self.id.into()]);
-        let command = Document::of("killCursors", collection).with("cursors", ids);
+        let command = Document::from_field("killCursors", collection).with("cursors", ids);
         connection.run(database, command).await.map(drop)
     }
 
@@ -62,7 +62,7 @@ impl Cursor {
         self.namespace.split_once('.').unwrap_or_default()
     }
 
-    fn of(mut reply: Document) -> Option<Cursor> {
+    fn from_reply(mut reply: Document) -> Option<Cursor> {
         let Bson::Document(mut cursor) = reply.remove("cursor")? else { return None };
         let mut batch = cursor.remove("firstBatch").or_else(|| cursor.remove("nextBatch"))?;
         Some(Cursor {

@@ -4,12 +4,12 @@ use std::collections::BTreeMap;
 
 use ottla_connect_api::ConnectError;
 use ottla_connect_api::config::{ConfigKey, Properties, Settings, invalid};
-use ottla_connectors_common::keys::{flag, given, text, unsupported};
+use ottla_connectors_common::keys::{flag, non_empty_text, text, unsupported};
 use ottla_connectors_common::outbound::{Address, client_tls};
 use ottla_tls::ClientTls;
 
 use super::dns::Resolver;
-use super::login::log_in;
+use super::login::authenticate;
 use super::srv;
 use super::uri::{DEFAULT_PORT, URI};
 use super::{Connection, MongoError, Uri};
@@ -85,12 +85,12 @@ impl Deployment {
     /// Fails if the connection string is missing or invalid, or a store cannot be read.
     pub fn new(properties: &Properties, settings: &Settings) -> Result<Deployment, ConnectError> {
         let uri = Uri::parse(properties.get(URI).ok_or_else(|| ConnectError::missing(URI))?)?;
-        let api = given(settings, "server.api.version").map(|version| {
-            Document::of("apiVersion", version)
+        let api = non_empty_text(settings, "server.api.version").map(|version| {
+            Document::from_field("apiVersion", version)
                 .with("apiStrict", settings.flag("server.api.strict"))
                 .with("apiDeprecationErrors", settings.flag("server.api.deprecation.errors"))
         });
-        let resolver = given(settings, DNS_SERVERS).and_then(Resolver::parse);
+        let resolver = non_empty_text(settings, DNS_SERVERS).and_then(Resolver::parse);
         Ok(Deployment { tls: tls(&uri, properties)?, uri, resolver, api: api.unwrap_or_default() })
     }
 
@@ -105,16 +105,16 @@ impl Deployment {
         let uri = match (&self.uri.srv, &self.resolver) {
             (None, _) => self.uri.clone(),
             (Some(name), Some(resolver)) => srv::resolve(&self.uri, name, resolver).await?,
-            (Some(name), None) => srv::resolve(&self.uri, name, &Resolver::of_system()?).await?,
+            (Some(name), None) => srv::resolve(&self.uri, name, &Resolver::from_system()?).await?,
         };
         let mut servers = uri.seeds.clone();
         let mut failures = Vec::new();
         while let Some(address) = servers.get(failures.len()).cloned() {
-            match self.greet_as(&uri, &address).await {
+            match self.handshake_with(&uri, &address).await {
                 Ok((mut connection, hello)) if hello.flag("isWritablePrimary") => {
                     connection.io_timeout = self.uri.socket_timeout;
                     if !self.uri.user.is_empty() {
-                        log_in(&mut connection, &uri, &hello).await?;
+                        authenticate(&mut connection, &uri, &hello).await?;
                     }
                     return Ok(connection);
                 }
@@ -142,11 +142,11 @@ impl Deployment {
     ///
     /// # Errors
     /// Fails if the server does not respond or belongs to another replica set.
-    pub async fn greet(&self, address: &Address) -> Result<(Connection, Document), MongoError> {
-        self.greet_as(&self.uri, address).await
+    pub async fn handshake(&self, address: &Address) -> Result<(Connection, Document), MongoError> {
+        self.handshake_with(&self.uri, address).await
     }
 
-    async fn greet_as(
+    async fn handshake_with(
         &self,
         uri: &Uri,
         address: &Address,
@@ -159,15 +159,15 @@ impl Deployment {
         let mut connection =
             Connection::open(address, &resolved, self.tls.as_ref(), uri.connect_timeout, api)
                 .await?;
-        let mut command = Document::of("hello", 1);
+        let mut command = Document::from_field("hello", 1);
         if !uri.user.is_empty() {
-            command.set("saslSupportedMechs", &*format!("{}.{}", uri.login_database, uri.user));
+            command.set("saslSupportedMechs", &*format!("{}.{}", uri.auth_source, uri.user));
         }
         let hello = connection.run("admin", command).await?;
         // A member that is still starting does not know its replica set yet.
         let is_starting = hello.flag("isreplicaset");
         match &uri.replica_set {
-            Some(wanted) if hello.text("setName") != Some(wanted) && !is_starting => {
+            Some(expected) if hello.text("setName") != Some(expected) && !is_starting => {
                 let message = format!("{} is not in the replicaSet of {URI}", connection.name);
                 Err(ConnectError::connect(message).into())
             }
@@ -183,15 +183,15 @@ fn members(hello: &Document) -> impl Iterator<Item = Address> {
 }
 
 fn tls(uri: &Uri, properties: &Properties) -> Result<Option<ClientTls>, ConnectError> {
-    let given = |key: String| properties.get(&key).filter(|value| !value.is_empty()).cloned();
+    let configured = |key: String| properties.get(&key).filter(|value| !value.is_empty()).cloned();
     let mut stores = BTreeMap::new();
     for store in ["truststore", "keystore"] {
-        let Some(path) = given(format!("connection.ssl.{store}")) else { continue };
+        let Some(path) = configured(format!("connection.ssl.{store}")) else { continue };
         if path.ends_with(".pem") {
             stores.insert(format!("ssl.{store}.type"), "PEM".to_owned());
         }
         stores.insert(format!("ssl.{store}.location"), path);
-        let password = given(format!("connection.ssl.{store}Password"));
+        let password = configured(format!("connection.ssl.{store}Password"));
         stores.extend(password.map(|password| (format!("ssl.{store}.password"), password)));
     }
     if !uri.is_encrypted {

@@ -41,7 +41,7 @@ impl Resolver {
     ///
     /// # Errors
     /// Fails if none are configured.
-    pub fn of_system() -> Result<Resolver, ConnectError> {
+    pub fn from_system() -> Result<Resolver, ConnectError> {
         let text = std::fs::read_to_string(RESOLV_CONF).unwrap_or_default();
         Resolver::from_resolv_conf(&text).ok_or_else(|| {
             ConnectError::connect(format!(

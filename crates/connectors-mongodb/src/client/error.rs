@@ -1,7 +1,7 @@
 //! Pure. Parses server errors and classifies them as transient or permanent.
 
 use ottla_connect_api::ConnectError;
-use ottla_connectors_common::outbound::Failure;
+use ottla_connectors_common::outbound::AttemptError;
 
 use crate::bson::{Bson, Document};
 
@@ -31,15 +31,15 @@ pub struct MongoError {
 
 impl MongoError {
     /// Reads `code` and `errmsg` from a reply, write error or write concern error.
-    pub fn of(server: &str, report: &Document) -> MongoError {
+    pub fn from_reply(server: &str, report: &Document) -> MongoError {
         let code = report.number("code").unwrap_or_default();
         let text = report.text("errmsg").unwrap_or_default();
         let message = format!("{server} answered with error {code}: {text}");
         let mut labels = report.items("errorLabels").iter().filter_map(Bson::as_str);
-        let passes = TRANSIENT_CODES.iter().any(|codes| codes.contains(&code))
+        let is_transient = TRANSIENT_CODES.iter().any(|codes| codes.contains(&code))
             || labels.any(|label| TRANSIENT_LABELS.contains(&label));
         let error =
-            if passes { ConnectError::retriable(message) } else { ConnectError::connect(message) };
+            if is_transient { ConnectError::retriable(message) } else { ConnectError::connect(message) };
         MongoError { code, error }
     }
 }
@@ -50,8 +50,8 @@ impl From<ConnectError> for MongoError {
     }
 }
 
-impl From<MongoError> for Failure {
-    fn from(failure: MongoError) -> Failure {
+impl From<MongoError> for AttemptError {
+    fn from(failure: MongoError) -> AttemptError {
         failure.error.into()
     }
 }

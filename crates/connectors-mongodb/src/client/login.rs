@@ -22,7 +22,7 @@ pub enum Mechanism {
 }
 
 impl Mechanism {
-    pub fn named(name: &str) -> Option<Mechanism> {
+    pub fn from_name(name: &str) -> Option<Mechanism> {
         [Mechanism::Sha1, Mechanism::Sha256].into_iter().find(|known| known.name() == name)
     }
 
@@ -35,7 +35,7 @@ impl Mechanism {
 }
 
 /// Authenticates a connection. `hello` is the server's reply, which lists the user's mechanisms.
-pub async fn log_in(
+pub async fn authenticate(
     connection: &mut Connection,
     uri: &Uri,
     hello: &Document,
@@ -48,17 +48,17 @@ pub async fn log_in(
     getrandom::fill(&mut random).map_err(|error| ConnectError::connect(error.to_string()))?;
     let nonce = STANDARD.encode(random);
     let first = format!("n={},r={nonce}", uri.user.replace('=', "=3D").replace(',', "=2C"));
-    let start = Document::of("saslStart", 1)
+    let start = Document::from_field("saslStart", 1)
         .with("mechanism", mechanism.name())
         .with("payload", Bson::Binary(0, format!("n,,{first}").into_bytes()))
-        .with("options", Document::of("skipEmptyExchange", true));
-    let challenge = connection.run(&uri.login_database, start).await?;
-    let answer = answer(mechanism, uri, &first, &nonce, payload(&challenge));
-    let (last, signature) = answer.ok_or_else(|| connection.malformed())?;
-    let proof = Document::of("saslContinue", 1)
+        .with("options", Document::from_field("skipEmptyExchange", true));
+    let challenge = connection.run(&uri.auth_source, start).await?;
+    let response = client_final_message(mechanism, uri, &first, &nonce, payload(&challenge));
+    let (last, signature) = response.ok_or_else(|| connection.malformed())?;
+    let proof = Document::from_field("saslContinue", 1)
         .with("conversationId", challenge.get("conversationId").cloned().unwrap_or(Bson::Null))
         .with("payload", Bson::Binary(0, last.into_bytes()));
-    let outcome = connection.run(&uri.login_database, proof).await?;
+    let outcome = connection.run(&uri.auth_source, proof).await?;
     if attribute(payload(&outcome), "v=") != Some(&signature) || !outcome.flag("done") {
         let message = format!("{} has not proven that it knows the password", connection.name);
         return Err(ConnectError::connect(message).into());
@@ -67,7 +67,7 @@ pub async fn log_in(
 }
 
 /// Computes the client-final message and the expected server signature.
-fn answer(
+fn client_final_message(
     mechanism: Mechanism,
     uri: &Uri,
     first: &str,

@@ -55,7 +55,7 @@ fn apply(uri: &Uri, srv: &Srv, mut seeds: Vec<Address>, texts: &[String]) -> Res
             );
         let (name, value) =
             known.ok_or("the TXT record may only set authSource, replicaSet and loadBalanced")?;
-        if !srv.given_options.contains(&name) {
+        if !srv.explicit_options.contains(&name) {
             uri.set(&name, value)?;
         }
     }
@@ -114,10 +114,10 @@ mod tests {
     fn the_connection_string_overrides_the_txt_record() {
         let record = ["authSource=users&replicaSet=rs0"];
         let uri = applied("mongodb+srv://c.db.test/shop", &record).unwrap();
-        assert_eq!([&uri.login_database[..], &uri.replica_set.unwrap()], ["users", "rs0"]);
+        assert_eq!([&uri.auth_source[..], &uri.replica_set.unwrap()], ["users", "rs0"]);
         assert!(uri.is_encrypted);
         let uri = applied("mongodb+srv://C.db.test/?authSource=own&tls=false", &record).unwrap();
-        assert_eq!(uri.login_database, "own");
+        assert_eq!(uri.auth_source, "own");
         assert!(!uri.is_encrypted);
         assert_eq!(applied("mongodb+srv://c.db.test/?srvMaxHosts=1", &[]).unwrap().seeds.len(), 1);
     }

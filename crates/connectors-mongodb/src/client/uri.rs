@@ -17,7 +17,7 @@ const FORM: &str = "Expected mongodb://[USER:PASSWORD@]HOST[:PORT][,…][/[DATAB
 
 /// Options that are ignored because they affect neither data nor security. Reads always go to the
 /// primary.
-const IDLE: [&str; 19] = [
+const IGNORED_OPTIONS: [&str; 19] = [
     "appname",
     "compressors",
     "heartbeatfrequencyms",
@@ -51,7 +51,7 @@ pub struct Uri {
     /// Empty if authentication is disabled.
     pub user: String,
     pub password: Secret,
-    pub login_database: String,
+    pub auth_source: String,
     /// `None` selects the strongest mechanism that the server offers for the user.
     pub mechanism: Option<Mechanism>,
     pub replica_set: Option<String>,
@@ -73,7 +73,7 @@ pub struct Srv {
     /// Zero for no limit.
     pub hosts_max: usize,
     /// The lowercase names of the options in the connection string, which override the TXT record.
-    pub given_options: Vec<String>,
+    pub explicit_options: Vec<String>,
 }
 
 impl Srv {
@@ -85,7 +85,7 @@ impl Srv {
             host: host.trim_end_matches('.').to_ascii_lowercase(),
             service_name: "mongodb".to_owned(),
             hosts_max: 0,
-            given_options: Vec::new(),
+            explicit_options: Vec::new(),
         })
     }
 }
@@ -107,8 +107,8 @@ impl Uri {
         };
         let (rest, options) = rest.split_once('?').unwrap_or((rest, ""));
         let (authority, database) = rest.split_once('/').unwrap_or((rest, ""));
-        let (login, hosts) = authority.rsplit_once('@').unwrap_or((":", authority));
-        let (user, password) = login.split_once(':').ok_or(FORM)?;
+        let (credentials, hosts) = authority.rsplit_once('@').unwrap_or((":", authority));
+        let (user, password) = credentials.split_once(':').ok_or(FORM)?;
         let srv = is_srv.then(|| Srv::new(hosts)).transpose()?;
         let mut hosts: Vec<String> = hosts.split(',').map(str::to_owned).collect();
         let seeds = hosts
@@ -122,24 +122,24 @@ impl Uri {
             hosts,
             seeds: if is_srv { Vec::new() } else { seeds },
             srv,
-            user: decoded(user),
-            password: Secret::new(decoded(password)),
-            login_database: decoded(if database.is_empty() { "admin" } else { database }),
+            user: decode(user),
+            password: Secret::new(decode(password)),
+            auth_source: decode(if database.is_empty() { "admin" } else { database }),
             mechanism: None,
             replica_set: None,
             is_direct: false,
             is_encrypted: false,
             checks_host_name: true,
-            write_concern: Document::of("w", "majority").with("wtimeout", 30_000),
+            write_concern: Document::from_field("w", "majority").with("wtimeout", 30_000),
             connect_timeout: Duration::from_secs(10),
             socket_timeout: Duration::from_secs(60),
         };
         for option in options.split(['&', ';']).filter(|option| !option.is_empty()) {
             let (name, value) = option.split_once('=').ok_or(FORM)?;
             let name = name.to_ascii_lowercase();
-            uri.set(&name, &decoded(value))?;
+            uri.set(&name, &decode(value))?;
             if let Some(srv) = &mut uri.srv {
-                srv.given_options.push(name);
+                srv.explicit_options.push(name);
             }
         }
         if let Some(srv) = &uri.srv {
@@ -147,7 +147,7 @@ impl Uri {
                 return Err("directConnection cannot be used with mongodb+srv://");
             }
             uri.is_encrypted |=
-                !srv.given_options.iter().any(|name| name == "tls" || name == "ssl");
+                !srv.explicit_options.iter().any(|name| name == "tls" || name == "ssl");
         }
         Ok(uri)
     }
@@ -159,16 +159,16 @@ impl Uri {
         let number = || value.parse::<u32>().or(Err("A timeout is not a number"));
         // Zero means no timeout, which would let a task wait forever for a dead server. Keep the
         // default instead.
-        let time = |usual| {
-            number().map(|ms| if ms == 0 { usual } else { Duration::from_millis(ms.into()) })
+        let time = |default| {
+            number().map(|ms| if ms == 0 { default } else { Duration::from_millis(ms.into()) })
         };
         match name {
-            "authsource" => self.login_database = value.to_owned(),
+            "authsource" => self.auth_source = value.to_owned(),
             "authmechanism" if value == "DEFAULT" => {}
             "authmechanism" => {
                 let reason = "Authentication mechanisms other than SCRAM-SHA-256 and SCRAM-SHA-1 are not \
                      supported";
-                self.mechanism = Some(Mechanism::named(value).ok_or(reason)?);
+                self.mechanism = Some(Mechanism::from_name(value).ok_or(reason)?);
             }
             "replicaset" => self.replica_set = Some(value.to_owned()),
             "srvservicename" => self.srv.as_mut().ok_or(NEEDS_SRV)?.service_name = value.to_owned(),
@@ -192,7 +192,7 @@ impl Uri {
             "wtimeoutms" => self.write_concern.set("wtimeout", i64::from(number()?)),
             "connecttimeoutms" => self.connect_timeout = time(self.connect_timeout)?,
             "sockettimeoutms" => self.socket_timeout = time(self.socket_timeout)?,
-            _ if IDLE.contains(&name) => {}
+            _ if IGNORED_OPTIONS.contains(&name) => {}
             _ => {
                 return Err(
                     "An option is not supported; the options that take effect are authSource, \
@@ -207,7 +207,7 @@ impl Uri {
 }
 
 /// Decodes a string like Java's `URLDecoder`.
-fn decoded(text: &str) -> String {
+fn decode(text: &str) -> String {
     percent_decode_str(&text.replace('+', " ")).decode_utf8_lossy().into_owned()
 }
 
@@ -223,7 +223,7 @@ mod tests {
         assert_eq!(uri.hosts, ["[::1]", "b:1"]);
         assert_eq!(uri.seeds[1].to_string(), "[::1]:27017");
         assert_eq!(
-            [&uri.user, uri.password.reveal(), &uri.login_database],
+            [&uri.user, uri.password.reveal(), &uri.auth_source],
             ["ann", "p@ss", "shop"]
         );
         assert!(uri.is_encrypted && uri.replica_set.as_deref() == Some("rs"));
@@ -231,7 +231,7 @@ mod tests {
     }
 
     #[test]
-    fn refusals_do_not_quote_the_string() {
+    fn errors_do_not_quote_the_connection_string() {
         for (text, reason) in [
             ("mongodb+srv://ann:xyzzy@h,i", "exactly one host"),
             ("mongodb+srv://ann:xyzzy", "without a port"),

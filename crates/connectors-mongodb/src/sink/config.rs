@@ -5,17 +5,17 @@ use std::collections::BTreeMap;
 
 use ottla_connect_api::ConnectError;
 use ottla_connect_api::config::{ConfigDef, Properties, Settings};
-use ottla_connectors_common::keys::{given, is};
-use ottla_connectors_common::marks::{Marks, PLACEHOLDER};
+use ottla_connectors_common::keys::{non_empty_text, is_set_to};
+use ottla_connectors_common::marks::{Placeholders, PLACEHOLDER};
 
 use super::keys::{DELETIONS, HANDLERS, MAPPERS, MODELS, topic_keys};
 use super::processors::{Chain, IdStrategy, Side};
-use super::writes::Model;
-use crate::keys::wrong;
+use super::writes::WriteModel;
+use crate::keys::invalid_value;
 
 /// Settings of all topics.
 pub struct SinkConfig {
-    usual: TopicConfig,
+    default: TopicConfig,
     overridden: BTreeMap<String, TopicConfig>,
 }
 
@@ -26,12 +26,12 @@ pub struct TopicConfig {
     /// Whether a record must contain the fields that name the database and collection.
     pub needs_names: bool,
     pub chain: Chain,
-    pub model: Model,
+    pub model: WriteModel,
     /// The write model for tombstones; `None` rejects them.
-    pub deletion: Option<Model>,
+    pub deletion: Option<WriteModel>,
     /// Whether values are change stream events.
     pub has_events: bool,
-    pub marks: Marks,
+    pub placeholders: Placeholders,
     pub writes_max: usize,
     /// `mongo.errors.tolerance`, if it is given.
     pub tolerates_errors: Option<bool>,
@@ -42,12 +42,12 @@ pub struct Name {
     /// The path of the record field that holds the name.
     pub field: Option<(Side, String)>,
     /// The default name; `None` uses the topic name.
-    pub usual: Option<String>,
+    pub default: Option<String>,
 }
 
 /// Splits `topic.override.TOPIC.KEY` into topic and setting. Topic names can contain dots too, so
 /// the longest known setting wins.
-pub fn overriding(name: &str) -> Option<(&str, &str)> {
+pub fn parse_override(name: &str) -> Option<(&str, &str)> {
     let rest = name.strip_prefix("topic.override.")?;
     let keys = topic_keys();
     let mut splits = rest.match_indices('.').map(|(at, _)| (&rest[..at], &rest[at + 1..]));
@@ -62,7 +62,7 @@ impl SinkConfig {
     pub fn new(properties: &Properties) -> Result<SinkConfig, ConnectError> {
         let mut topics = BTreeMap::new();
         for (name, value) in properties {
-            if let Some((topic, key)) = overriding(name) {
+            if let Some((topic, key)) = parse_override(name) {
                 let own = topics.entry(topic.to_owned()).or_insert_with(|| properties.clone());
                 own.insert(key.to_owned(), value.clone());
             }
@@ -71,11 +71,11 @@ impl SinkConfig {
             .into_iter()
             .map(|(topic, own)| Ok((topic, TopicConfig::new(&own)?)))
             .collect::<Result<_, ConnectError>>()?;
-        Ok(SinkConfig { usual: TopicConfig::new(properties)?, overridden })
+        Ok(SinkConfig { default: TopicConfig::new(properties)?, overridden })
     }
 
-    pub fn of(&self, topic: &str) -> &TopicConfig {
-        self.overridden.get(topic).unwrap_or(&self.usual)
+    pub fn for_topic(&self, topic: &str) -> &TopicConfig {
+        self.overridden.get(topic).unwrap_or(&self.default)
     }
 }
 
@@ -83,53 +83,53 @@ impl TopicConfig {
     fn new(properties: &Properties) -> Result<TopicConfig, ConnectError> {
         let settings = &ConfigDef::new(topic_keys()).parse(properties)?;
         let chain = Chain::new(settings)?;
-        let has_events = HANDLERS.chosen(settings, "change.data.capture.handler").is_some();
+        let has_events = HANDLERS.selected(settings, "change.data.capture.handler").is_some();
         if has_events && chain.changes_fields() {
             let reason = "post.processor.chain does not apply to events: use the source's pipeline";
-            return Err(wrong(settings, "change.data.capture.handler", reason));
+            return Err(invalid_value(settings, "change.data.capture.handler", reason));
         }
-        let tolerance = given(settings, "mongo.errors.tolerance");
+        let tolerance = non_empty_text(settings, "mongo.errors.tolerance");
         Ok(TopicConfig {
             database: Name::new(settings, "database")?,
             collection: Name::new(settings, "collection")?,
             needs_names: settings.flag("namespace.mapper.error.if.invalid"),
-            model: MODELS.chosen(settings, "writemodel.strategy").unwrap_or(Model::Replace),
+            model: MODELS.selected(settings, "writemodel.strategy").unwrap_or(WriteModel::Replace),
             deletion: deletion(settings, chain.strategy)?,
             chain,
             has_events,
-            marks: Marks::new(PLACEHOLDER),
+            placeholders: Placeholders::new(PLACEHOLDER),
             writes_max: match settings.number("max.batch.size") {
                 Some(writes @ 1..) => writes as usize,
                 _ => usize::MAX,
             },
-            tolerates_errors: tolerance.map(|_| !is(settings, "mongo.errors.tolerance", "none")),
+            tolerates_errors: tolerance.map(|_| !is_set_to(settings, "mongo.errors.tolerance", "none")),
         })
     }
 }
 
 impl Name {
     fn new(settings: &Settings, part: &str) -> Result<Name, ConnectError> {
-        let is_mapped = MAPPERS.chosen(settings, "namespace.mapper") == Some(true);
+        let is_mapped = MAPPERS.selected(settings, "namespace.mapper") == Some(true);
         let key = |side: Side| format!("namespace.mapper.{}.{part}.field", side.name());
-        let field = |side| Some((side, given(settings, &key(side))?.to_owned()));
+        let field = |side| Some((side, non_empty_text(settings, &key(side))?.to_owned()));
         let mut fields =
             [Side::Key, Side::Value].into_iter().filter_map(field).filter(|_| is_mapped);
         match (fields.next(), fields.next()) {
-            (field, None) => Ok(Name { field, usual: given(settings, part).map(str::to_owned) }),
-            _ => Err(wrong(settings, &key(Side::Key), &format!("{} is set too", key(Side::Value)))),
+            (field, None) => Ok(Name { field, default: non_empty_text(settings, part).map(str::to_owned) }),
+            _ => Err(invalid_value(settings, &key(Side::Key), &format!("{} is set too", key(Side::Value)))),
         }
     }
 }
 
-fn deletion(settings: &Settings, strategy: IdStrategy) -> Result<Option<Model>, ConnectError> {
+fn deletion(settings: &Settings, strategy: IdStrategy) -> Result<Option<WriteModel>, ConnectError> {
     use IdStrategy::{FullKey, Partial, Provided, ProvidedUuid};
     if !settings.flag("delete.on.null.values") {
         return Ok(None);
     }
-    match (DELETIONS.chosen(settings, "delete.writemodel.strategy") == Some(true), strategy) {
-        (true, Partial(Side::Key)) => Ok(Some(Model::DeleteByBusinessKey)),
+    match (DELETIONS.selected(settings, "delete.writemodel.strategy") == Some(true), strategy) {
+        (true, Partial(Side::Key)) => Ok(Some(WriteModel::DeleteByBusinessKey)),
         (false, FullKey | Partial(Side::Key) | Provided(Side::Key) | ProvidedUuid(Side::Key)) => {
-            Ok(Some(Model::Delete))
+            Ok(Some(WriteModel::Delete))
         }
         _ => Err(ConnectError::config(
             "delete.on.null.values needs a document.id.strategy that reads the key, and PartialKeyStrategy for a business key",

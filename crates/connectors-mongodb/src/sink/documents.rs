@@ -3,7 +3,7 @@
 use ottla_connect_api::ConnectError;
 use ottla_connect_api::data::java_text::hash_map_order;
 use ottla_connect_api::data::{Schema, SchemaAndValue, Value, logical};
-use ottla_connectors_common::marks::{Marks, PLACEHOLDER};
+use ottla_connectors_common::marks::{Placeholders, PLACEHOLDER};
 
 use crate::bson::{Bson, Decimal128, Document};
 
@@ -28,16 +28,16 @@ pub fn document(data: &SchemaAndValue) -> Result<Option<Document>, ConnectError>
 
 /// Returns the fields that hold Debezium's placeholder for a value that the source database did not
 /// send.
-pub fn marked_fields<'a>(marks: &Marks, value: &'a Value) -> Vec<&'a str> {
+pub fn unavailable_fields<'a>(placeholders: &Placeholders, value: &'a Value) -> Vec<&'a str> {
     match value {
         Value::Struct(record) => {
-            let marked =
-                record.fields().filter(|(field, value)| marks.is_mark(&field.schema, value));
-            marked.map(|(field, _)| field.name.as_str()).collect()
+            let unavailable =
+                record.fields().filter(|(field, value)| placeholders.is_placeholder(&field.schema, value));
+            unavailable.map(|(field, _)| field.name.as_str()).collect()
         }
         Value::Map(entries) => {
-            let marked = entries.iter().filter(|(_, value)| value.as_str() == Some(PLACEHOLDER));
-            marked.filter_map(|(name, _)| name.as_str()).collect()
+            let unavailable = entries.iter().filter(|(_, value)| value.as_str() == Some(PLACEHOLDER));
+            unavailable.filter_map(|(name, _)| name.as_str()).collect()
         }
         _ => Vec::new(),
     }

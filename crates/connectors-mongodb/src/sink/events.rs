@@ -10,10 +10,10 @@ use crate::bson::{Bson, Document};
 /// # Errors
 /// Fails if the document is not a change stream event.
 pub fn writes(mut event: Document) -> Result<Vec<Write>, ConnectError> {
-    let operation = event.text("operationType").ok_or_else(|| lacks("operationType"))?.to_owned();
+    let operation = event.text("operationType").ok_or_else(|| missing("operationType"))?.to_owned();
     let mut part = |name: &str| match event.remove(name) {
         Some(Bson::Document(part)) => Ok(part),
-        _ => Err(lacks(name)),
+        _ => Err(missing(name)),
     };
     let key = part("documentKey");
     let document = part("fullDocument");
@@ -35,20 +35,20 @@ pub fn writes(mut event: Document) -> Result<Vec<Write>, ConnectError> {
 /// Builds the writes for an update. Arrays are truncated in a separate write, because the same
 /// update may also set their elements.
 fn updates(key: Document, description: &Document) -> Result<Vec<Write>, ConnectError> {
-    let cut = |array: &Bson| {
+    let truncation = |array: &Bson| {
         let array = array.as_document()?;
         let push =
-            Document::of("$each", Bson::Array(Vec::new())).with("$slice", array.number("newSize")?);
+            Document::from_field("$each", Bson::Array(Vec::new())).with("$slice", array.number("newSize")?);
         Some((array.text("field")?.to_owned(), push.into()))
     };
-    let cuts: Option<Vec<_>> = description.items("truncatedArrays").iter().map(cut).collect();
-    let cuts = cuts.ok_or_else(|| lacks("valid truncatedArrays"))?;
+    let truncations: Option<Vec<_>> = description.items("truncatedArrays").iter().map(truncation).collect();
+    let truncations = truncations.ok_or_else(|| missing("valid truncatedArrays"))?;
     let mut writes = Vec::new();
-    if !cuts.is_empty() {
-        writes.push(Write::update(key.clone(), Document::of("$push", Document(cuts)), false)?);
+    if !truncations.is_empty() {
+        writes.push(Write::update(key.clone(), Document::from_field("$push", Document(truncations)), false)?);
     }
-    let updated = description.document("updatedFields").ok_or_else(|| lacks("updatedFields"))?;
-    let mut change = Document::of("$set", updated.clone());
+    let updated = description.document("updatedFields").ok_or_else(|| missing("updatedFields"))?;
+    let mut change = Document::from_field("$set", updated.clone());
     let removed: Vec<_> = description
         .items("removedFields")
         .iter()
@@ -62,6 +62,6 @@ fn updates(key: Document, description: &Document) -> Result<Vec<Write>, ConnectE
     Ok(writes)
 }
 
-fn lacks(field: &str) -> ConnectError {
+fn missing(field: &str) -> ConnectError {
     ConnectError::data(format!("the value is not a change stream event: it has no {field}"))
 }

@@ -4,16 +4,16 @@ use ottla_connect_api::config::{ConfigDef, ConfigKey, ConfigType, ConfigValue, c
 use ottla_connectors_common::keys::{flag, number, required, text, unsupported};
 
 use super::processors::{IdStrategy, Processor, Side};
-use super::writes::Model;
+use super::writes::WriteModel;
 use crate::client::connection_keys;
 use crate::keys::Classes;
 
 pub const ID_STRATEGIES: Classes<IdStrategy> = Classes {
     package: "com.mongodb.kafka.connect.sink.processor.id.strategy",
-    served: &[
+    supported: &[
         ("BsonOidStrategy", IdStrategy::ObjectId),
         ("UuidStrategy", IdStrategy::Uuid),
-        ("KafkaMetaDataStrategy", IdStrategy::Place),
+        ("KafkaMetaDataStrategy", IdStrategy::KafkaMetadata),
         ("FullKeyStrategy", IdStrategy::FullKey),
         ("PartialKeyStrategy", IdStrategy::Partial(Side::Key)),
         ("PartialValueStrategy", IdStrategy::Partial(Side::Value)),
@@ -26,7 +26,7 @@ pub const ID_STRATEGIES: Classes<IdStrategy> = Classes {
 
 pub const PROCESSORS: Classes<Processor> = Classes {
     package: "com.mongodb.kafka.connect.sink.processor",
-    served: &[
+    supported: &[
         ("DocumentIdAdder", Processor::AddId),
         ("AllowListKeyProjector", Processor::Allow(Side::Key)),
         ("AllowListValueProjector", Processor::Allow(Side::Value)),
@@ -41,36 +41,36 @@ pub const PROCESSORS: Classes<Processor> = Classes {
     ],
 };
 
-pub const MODELS: Classes<Model> = Classes {
+pub const MODELS: Classes<WriteModel> = Classes {
     package: "com.mongodb.kafka.connect.sink.writemodel.strategy",
-    served: &[
-        ("DefaultWriteModelStrategy", Model::Replace),
-        ("ReplaceOneDefaultStrategy", Model::Replace),
-        ("ReplaceOneBusinessKeyStrategy", Model::ReplaceByBusinessKey),
-        ("InsertOneDefaultStrategy", Model::Insert),
-        ("UpdateOneDefaultStrategy", Model::Update),
-        ("UpdateOneTimestampsStrategy", Model::UpdateWithTimes),
-        ("UpdateOneBusinessKeyTimestampStrategy", Model::UpdateByBusinessKey),
-        ("DeleteOneDefaultStrategy", Model::Delete),
-        ("DeleteOneBusinessKeyStrategy", Model::DeleteByBusinessKey),
+    supported: &[
+        ("DefaultWriteModelStrategy", WriteModel::Replace),
+        ("ReplaceOneDefaultStrategy", WriteModel::Replace),
+        ("ReplaceOneBusinessKeyStrategy", WriteModel::ReplaceByBusinessKey),
+        ("InsertOneDefaultStrategy", WriteModel::Insert),
+        ("UpdateOneDefaultStrategy", WriteModel::Update),
+        ("UpdateOneTimestampsStrategy", WriteModel::UpdateWithTimes),
+        ("UpdateOneBusinessKeyTimestampStrategy", WriteModel::UpdateByBusinessKey),
+        ("DeleteOneDefaultStrategy", WriteModel::Delete),
+        ("DeleteOneBusinessKeyStrategy", WriteModel::DeleteByBusinessKey),
     ],
 };
 
 /// The delete strategies. `true` means deleting by business key.
 pub const DELETIONS: Classes<bool> = Classes {
     package: MODELS.package,
-    served: &[("DeleteOneDefaultStrategy", false), ("DeleteOneTombstoneBusinessKeyStrategy", true)],
+    supported: &[("DeleteOneDefaultStrategy", false), ("DeleteOneTombstoneBusinessKeyStrategy", true)],
 };
 
 /// The namespace mappers. `true` means that record fields name the database or collection.
 pub const MAPPERS: Classes<bool> = Classes {
     package: "com.mongodb.kafka.connect.sink.namespace.mapping",
-    served: &[("DefaultNamespaceMapper", false), ("FieldPathNamespaceMapper", true)],
+    supported: &[("DefaultNamespaceMapper", false), ("FieldPathNamespaceMapper", true)],
 };
 
 pub const HANDLERS: Classes<()> = Classes {
     package: "com.mongodb.kafka.connect.sink.cdc",
-    served: &[("mongodb.ChangeStreamHandler", ())],
+    supported: &[("mongodb.ChangeStreamHandler", ())],
 };
 
 pub fn definition() -> ConfigDef {
@@ -80,7 +80,7 @@ pub fn definition() -> ConfigDef {
 
 /// Returns the settings that can be overridden with the `topic.override.TOPIC.` prefix.
 pub fn topic_keys() -> Vec<ConfigKey> {
-    [namespace_keys(), document_keys(), writing_keys()].concat()
+    [namespace_keys(), document_keys(), write_keys()].concat()
 }
 
 fn namespace_keys() -> Vec<ConfigKey> {
@@ -180,7 +180,7 @@ fn document_keys() -> Vec<ConfigKey> {
     ]
 }
 
-fn writing_keys() -> Vec<ConfigKey> {
+fn write_keys() -> Vec<ConfigKey> {
     vec![
         text(
             "writemodel.strategy",

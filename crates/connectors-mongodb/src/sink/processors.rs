@@ -7,12 +7,12 @@ use std::time::UNIX_EPOCH;
 use ottla_connect_api::ConnectError;
 use ottla_connect_api::config::Settings;
 use ottla_connect_api::record::ConnectRecord;
-use ottla_connectors_common::keys::{given, is};
+use ottla_connectors_common::keys::{non_empty_text, is_set_to};
 
 use super::keys::{ID_STRATEGIES, PROCESSORS};
 use super::projection::Projection;
 use crate::bson::{Bson, Document};
-use crate::keys::{objects, wrong};
+use crate::keys::{objects, invalid_value};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Side {
@@ -26,7 +26,7 @@ pub enum IdStrategy {
     ObjectId,
     Uuid,
     /// `TOPIC#PARTITION#OFFSET`.
-    Place,
+    KafkaMetadata,
     FullKey,
     /// A projection of key or value.
     Partial(Side),
@@ -76,7 +76,7 @@ impl Documents {
     ///
     /// # Errors
     /// Fails if the key is requested and is not a document.
-    pub fn of(&self, side: Side) -> Result<Option<&Document>, ConnectError> {
+    pub fn get(&self, side: Side) -> Result<Option<&Document>, ConnectError> {
         match (side, &self.key) {
             (Side::Value, _) => Ok(self.value.as_ref()),
             (Side::Key, Ok(key)) => Ok(key.as_ref()),
@@ -97,15 +97,15 @@ impl Chain {
             processors.insert(0, Processor::AddId);
         }
         let strategy =
-            ID_STRATEGIES.chosen(settings, "document.id.strategy").unwrap_or(IdStrategy::ObjectId);
+            ID_STRATEGIES.selected(settings, "document.id.strategy").unwrap_or(IdStrategy::ObjectId);
         let projection = |side: Side| {
             let key = format!("{}.projection.list", side.name());
             let is_used = strategy == IdStrategy::Partial(side)
                 || processors.contains(&Processor::Allow(side))
                 || processors.contains(&Processor::Block(side));
-            match given(settings, &key) {
+            match non_empty_text(settings, &key) {
                 Some(_) if !is_used => {
-                    Err(wrong(settings, &key, "post.processor.chain has no projector for it"))
+                    Err(invalid_value(settings, &key, "post.processor.chain has no projector for it"))
                 }
                 list => Ok(Projection::new(list.unwrap_or_default())),
             }
@@ -118,12 +118,12 @@ impl Chain {
         Ok(Chain {
             strategy,
             overwrites_ids: settings.flag("document.id.strategy.overwrite.existing"),
-            has_binary_uuids: is(settings, "document.id.strategy.uuid.format", "binary"),
+            has_binary_uuids: is_set_to(settings, "document.id.strategy.uuid.format", "binary"),
             projections: [projection(Side::Key)?, projection(Side::Value)?],
             processors,
             partial: partial(settings, strategy)?,
             renamed: renamed
-                .ok_or_else(|| wrong(settings, key, "Each mapping needs oldName and newName"))?,
+                .ok_or_else(|| invalid_value(settings, key, "Each mapping needs oldName and newName"))?,
         })
     }
 
@@ -136,18 +136,18 @@ impl Chain {
     ///
     /// # Errors
     /// The record has no id.
-    pub fn apply(&self, record: &ConnectRecord, both: &mut Documents) -> Result<(), ConnectError> {
+    pub fn apply(&self, record: &ConnectRecord, documents: &mut Documents) -> Result<(), ConnectError> {
         // In the Java connector, `_id` aliases the key and changes along with it. A later delete
         // finds the document only if this behavior is matched.
         let mut id_is_key = false;
         for processor in &self.processors {
             let mut change = |side: Side, change: &dyn Fn(&mut Document)| {
-                let value = both.value.as_mut();
+                let value = documents.value.as_mut();
                 if side == Side::Value {
                     return value.into_iter().for_each(change);
                 }
                 let id = value.and_then(|value| value.get_mut("_id")).filter(|_| id_is_key);
-                let keys = both.key.iter_mut().flatten();
+                let keys = documents.key.iter_mut().flatten();
                 keys.chain(id.into_iter().flat_map(Bson::documents_mut)).for_each(change);
             };
             match *processor {
@@ -165,9 +165,9 @@ impl Chain {
                 Processor::AddId => {
                     let wants_id =
                         |value: &Document| self.overwrites_ids || value.get("_id").is_none();
-                    if both.value.as_ref().is_some_and(wants_id) {
-                        let id = self.id(record, both)?;
-                        both.value.get_or_insert_default().set("_id", id);
+                    if documents.value.as_ref().is_some_and(wants_id) {
+                        let id = self.id(record, documents)?;
+                        documents.value.get_or_insert_default().set("_id", id);
                         id_is_key = self.strategy == IdStrategy::FullKey;
                     }
                 }
@@ -180,17 +180,17 @@ impl Chain {
     ///
     /// # Errors
     /// Fails if the record lacks the data that the strategy needs.
-    pub fn id(&self, record: &ConnectRecord, both: &Documents) -> Result<Bson, ConnectError> {
-        let lacks = |part: &str| ConnectError::data(format!("document.id.strategy needs {part}"));
-        let whole = |side: Side| both.of(side)?.ok_or_else(|| lacks(&format!("a {}", side.name())));
+    pub fn id(&self, record: &ConnectRecord, documents: &Documents) -> Result<Bson, ConnectError> {
+        let missing = |part: &str| ConnectError::data(format!("document.id.strategy needs {part}"));
+        let whole = |side: Side| documents.get(side)?.ok_or_else(|| missing(&format!("a {}", side.name())));
         let provided = |side: Side| {
             let id = whole(side)?.get("_id").filter(|id| **id != Bson::Null);
-            id.cloned().ok_or_else(|| lacks(&format!("the field _id in the {}", side.name())))
+            id.cloned().ok_or_else(|| missing(&format!("the field _id in the {}", side.name())))
         };
         Ok(match self.strategy {
             IdStrategy::ObjectId => new_object_id(),
             IdStrategy::Uuid => new_uuid(self.has_binary_uuids),
-            IdStrategy::Place => {
+            IdStrategy::KafkaMetadata => {
                 let partition = record.partition.unwrap_or(0);
                 let offset = record.offset.unwrap_or(0);
                 Bson::String(format!("{}#{partition}#{offset}", record.topic))
@@ -207,7 +207,7 @@ impl Chain {
             IdStrategy::Provided(side) => provided(side)?,
             IdStrategy::ProvidedUuid(side) => match provided(side)? {
                 id @ Bson::Binary(3 | 4, _) => id,
-                id => id.as_str().and_then(Bson::uuid).ok_or_else(|| lacks("a UUID as _id"))?,
+                id => id.as_str().and_then(Bson::uuid).ok_or_else(|| missing("a UUID as _id"))?,
             },
         })
     }
@@ -234,13 +234,13 @@ fn partial(settings: &Settings, strategy: IdStrategy) -> Result<(Projection, boo
     let IdStrategy::Partial(side) = strategy else { return Ok(Default::default()) };
     let setting = |end: &str| {
         let key = format!("{}.projection.{end}", side.name());
-        let own = given(settings, &format!("document.id.strategy.partial.{key}"));
-        own.or(given(settings, &key)).unwrap_or_default()
+        let own = non_empty_text(settings, &format!("document.id.strategy.partial.{key}"));
+        own.or(non_empty_text(settings, &key)).unwrap_or_default()
     };
     let keeps = match setting("type").to_ascii_lowercase().as_str() {
         "allowlist" | "whitelist" => true,
         "blocklist" | "blacklist" => false,
-        _ => return Err(wrong(settings, "document.id.strategy", "It needs a projection.type")),
+        _ => return Err(invalid_value(settings, "document.id.strategy", "It needs a projection.type")),
     };
     Ok((Projection::new(setting("list")), keeps))
 }

@@ -20,8 +20,8 @@ impl Projection {
         let whole = |path: &[String]| {
             path[0].strip_suffix('*').filter(|start| !start.is_empty()).map(str::to_owned)
         };
-        let beginnings: Vec<String> = paths.iter().filter_map(|path| whole(path)).collect();
-        allow(&paths, &beginnings, document);
+        let prefixes: Vec<String> = paths.iter().filter_map(|path| whole(path)).collect();
+        allow(&paths, &prefixes, document);
     }
 
     /// Drops the fields at the ends of the paths.
@@ -30,13 +30,13 @@ impl Projection {
     }
 }
 
-/// Applies an allowlist. Fields whose names start with one of `beginnings` are kept in full.
-fn allow(paths: &[&[String]], beginnings: &[String], document: &mut Document) {
+/// Applies an allowlist. Fields whose names start with one of `prefixes` are kept in full.
+fn allow(paths: &[&[String]], prefixes: &[String], document: &mut Document) {
     if paths.iter().any(|path| *path == ["**"]) {
         return;
     }
     document.0.retain_mut(|(name, value)| {
-        if beginnings.iter().any(|beginning| name.starts_with(beginning)) {
+        if prefixes.iter().any(|prefix| name.starts_with(prefix)) {
             return true;
         }
         let matching = paths
@@ -59,7 +59,7 @@ fn block(path: &[String], document: &mut Document) {
             value.documents_mut().for_each(|inner| block(rest, inner));
             matches!(value, Bson::Document(_))
         }
-        Some(beginning) if rest.is_empty() => !name.starts_with(beginning),
+        Some(prefix) if rest.is_empty() => !name.starts_with(prefix),
         _ if name != first => true,
         _ => {
             value.documents_mut().for_each(|inner| block(rest, inner));

@@ -14,13 +14,13 @@ use ottla_connect_api::{
 use ottla_connectors_common::keys::tolerates_errors;
 use ottla_connectors_common::outbound::Backoff;
 
-use super::config::{SinkConfig, overriding};
+use super::config::{SinkConfig, parse_override};
 use super::keys::definition;
 use super::writes::{Namespace, writes};
 use crate::bson::{Bson, Document};
 use crate::client::{Connection, Deployment, MongoError, SECRET_KEYS};
 
-const FIRST_PAUSE: Duration = Duration::from_millis(100);
+const INITIAL_BACKOFF: Duration = Duration::from_millis(100);
 /// The server's `maxBsonObjectSize`, which limits both a single write and the total size of a
 /// command's writes.
 const BYTES_MAX: usize = 16 << 20;
@@ -54,7 +54,7 @@ impl Connector for MongoSink {
     }
 
     fn has_key(&self, name: &str) -> bool {
-        SECRET_KEYS.contains(&name) || overriding(name).is_some()
+        SECRET_KEYS.contains(&name) || parse_override(name).is_some()
     }
 
     fn task_configs(
@@ -77,7 +77,7 @@ impl SinkConnector for MongoSink {
 }
 
 /// A write that the server has not confirmed.
-struct Queued {
+struct QueuedWrite {
     /// Index of its record in the batch.
     record: usize,
     namespace: Namespace,
@@ -86,7 +86,7 @@ struct Queued {
     /// The maximum number of writes in a command that starts with this write.
     writes_max: usize,
     /// Whether a failed attempt may already have applied the write.
-    is_in_doubt: bool,
+    may_be_applied: bool,
 }
 
 struct MongoTask {
@@ -96,8 +96,8 @@ struct MongoTask {
     connection: Option<Connection>,
     backoff: Backoff,
     /// Empty between batches.
-    queue: VecDeque<Queued>,
-    refused: Vec<(usize, ConnectError)>,
+    queue: VecDeque<QueuedWrite>,
+    rejected: Vec<(usize, ConnectError)>,
 }
 
 impl SinkTask for MongoTask {
@@ -117,7 +117,7 @@ impl SinkTask for MongoTask {
     }
 
     fn refused_records(&mut self) -> Vec<(usize, ConnectError)> {
-        std::mem::take(&mut self.refused)
+        std::mem::take(&mut self.rejected)
     }
 
     fn assigned<'a>(
@@ -141,19 +141,19 @@ impl MongoTask {
             config: SinkConfig::new(properties)?,
             worker_tolerates_errors: tolerates_errors(properties),
             connection: None,
-            backoff: Backoff::new(FIRST_PAUSE, None),
+            backoff: Backoff::new(INITIAL_BACKOFF, None),
             queue: VecDeque::new(),
-            refused: Vec::new(),
+            rejected: Vec::new(),
         })
     }
 
     fn prepare(&mut self, records: &[ConnectRecord]) {
-        self.refused.clear();
+        self.rejected.clear();
         let now_ms = UNIX_EPOCH.elapsed().unwrap_or_default().as_millis() as i64;
         for (index, record) in records.iter().enumerate() {
             match self.queued(index, record, now_ms) {
                 Ok(queued) => self.queue.extend(queued),
-                Err(error) => self.refused.push((index, error)),
+                Err(error) => self.rejected.push((index, error)),
             }
         }
     }
@@ -163,19 +163,19 @@ impl MongoTask {
         index: usize,
         record: &ConnectRecord,
         now_ms: i64,
-    ) -> Result<Vec<Queued>, ConnectError> {
-        let config = self.config.of(&record.topic);
+    ) -> Result<Vec<QueuedWrite>, ConnectError> {
+        let config = self.config.for_topic(&record.topic);
         let (namespace, writes) = writes(config, record, now_ms)?;
         let queued = writes.into_iter().map(|write| {
             let bytes = write.element.encode().filter(|bytes| bytes.len() <= BYTES_MAX);
             let reason = "the document is larger than 16 MiB, or has a zero byte in a field name";
-            Ok(Queued {
+            Ok(QueuedWrite {
                 record: index,
                 namespace: namespace.clone(),
                 command: write.command,
                 bytes: bytes.ok_or_else(|| ConnectError::data(reason))?,
                 writes_max: config.writes_max.min(WRITES_MAX),
-                is_in_doubt: false,
+                may_be_applied: false,
             })
         });
         queued.collect()
@@ -190,7 +190,7 @@ impl MongoTask {
             let count = self.next_count();
             let written = self.write(&mut connection, count).await;
             if written.is_err() {
-                self.queue.range_mut(..count).for_each(|write| write.is_in_doubt = true);
+                self.queue.range_mut(..count).for_each(|write| write.may_be_applied = true);
             }
             self.queue.drain(..written?);
             self.connection = Some(connection);
@@ -218,15 +218,15 @@ impl MongoTask {
         connection: &mut Connection,
         count: usize,
     ) -> Result<usize, MongoError> {
-        let Queued { namespace: (database, collection), command: (name, field), .. } =
+        let QueuedWrite { namespace: (database, collection), command: (name, field), .. } =
             &self.queue[0];
-        let command = Document::of(name, collection.as_str())
+        let command = Document::from_field(name, collection.as_str())
             .with("writeConcern", self.deployment.uri.write_concern.clone());
         let elements: Vec<&[u8]> = self.queue.range(..count).map(|write| &*write.bytes).collect();
         let reply = match connection.run_with(database, command, field, &elements).await {
             Err(failure) if RECORD_ERROR_CODES.contains(&failure.code) => {
                 if count == 1 {
-                    return Ok(self.refuse(0, failure));
+                    return Ok(self.reject(0, failure));
                 }
                 self.queue.range_mut(..count).for_each(|write| write.writes_max = count / 2);
                 return Ok(0);
@@ -234,41 +234,41 @@ impl MongoTask {
             reply => reply?,
         };
         if let Some(report) = reply.document("writeConcernError") {
-            return Err(MongoError::of(&connection.name, report));
+            return Err(MongoError::from_reply(&connection.name, report));
         }
         let Some(report) = reply.items("writeErrors").first().and_then(Bson::as_document) else {
             return Ok(count);
         };
-        let failure = MongoError::of(&connection.name, report);
+        let failure = MongoError::from_reply(&connection.name, report);
         if failure.error.is_retriable() || FATAL_WRITE_CODES.contains(&failure.code) {
             return Err(failure);
         }
         let index = report.number("index").and_then(|index| usize::try_from(index).ok());
         let index = index.filter(|index| *index < count).ok_or_else(|| connection.malformed())?;
-        let is_same_id = failure.code == DUPLICATE_KEY && report.at("keyPattern._id").is_some();
-        let is_repetition = is_same_id && self.queue[index].is_in_doubt;
-        Ok(if is_repetition { index + 1 } else { self.refuse(index, failure) })
+        let is_same_id = failure.code == DUPLICATE_KEY && report.get_path("keyPattern._id").is_some();
+        let is_duplicate = is_same_id && self.queue[index].may_be_applied;
+        Ok(if is_duplicate { index + 1 } else { self.reject(index, failure) })
     }
 
     /// Rejects a write's record, and returns the number of writes up to and including that write.
-    fn refuse(&mut self, index: usize, failure: MongoError) -> usize {
-        self.refused.push((self.queue[index].record, ConnectError::data(failure.error.message)));
+    fn reject(&mut self, index: usize, failure: MongoError) -> usize {
+        self.rejected.push((self.queue[index].record, ConnectError::data(failure.error.message)));
         index + 1
     }
 
     /// Fails on or skips rejected records if `mongo.errors.tolerance` differs from
     /// `errors.tolerance`.
     fn apply_own_tolerance(&mut self, records: &[ConnectRecord]) -> Result<(), ConnectError> {
-        self.refused.sort_by_key(|(index, _)| *index);
-        self.refused.dedup_by_key(|(index, _)| *index);
-        for (index, error) in std::mem::take(&mut self.refused) {
+        self.rejected.sort_by_key(|(index, _)| *index);
+        self.rejected.dedup_by_key(|(index, _)| *index);
+        for (index, error) in std::mem::take(&mut self.rejected) {
             let ConnectRecord { topic, partition, offset, .. } = &records[index];
-            match (self.config.of(topic).tolerates_errors, self.worker_tolerates_errors) {
+            match (self.config.for_topic(topic).tolerates_errors, self.worker_tolerates_errors) {
                 (Some(false), true) => return Err(error),
                 (Some(true), false) => {
                     tracing::warn!(topic, partition, offset, %error, "record skipped: it cannot be written to MongoDB");
                 }
-                _ => self.refused.push((index, error)),
+                _ => self.rejected.push((index, error)),
             }
         }
         Ok(())

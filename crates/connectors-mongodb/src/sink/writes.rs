@@ -4,7 +4,7 @@ use ottla_connect_api::ConnectError;
 use ottla_connect_api::record::ConnectRecord;
 
 use super::config::{Name, TopicConfig};
-use super::documents::{document, marked_fields};
+use super::documents::{document, unavailable_fields};
 use super::events;
 use super::processors::{Documents, IdStrategy, Side};
 use crate::bson::{Bson, Document};
@@ -12,7 +12,7 @@ use crate::bson::{Bson, Document};
 /// The write model. A business key is an `_id` whose fields are used as the filter and that is not
 /// stored itself.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Model {
+pub enum WriteModel {
     Insert,
     Replace,
     ReplaceByBusinessKey,
@@ -45,7 +45,7 @@ impl Write {
         change: Document,
         upserts: bool,
     ) -> Result<Write, ConnectError> {
-        let element = Document::of("q", literal(filter)?).with("u", change).with("upsert", upserts);
+        let element = Document::from_field("q", literal(filter)?).with("u", change).with("upsert", upserts);
         Ok(Write { command: ("update", "updates"), element })
     }
 
@@ -59,7 +59,7 @@ impl Write {
     }
 
     pub fn delete(filter: Document) -> Result<Write, ConnectError> {
-        let element = Document::of("q", literal(filter)?).with("limit", 1);
+        let element = Document::from_field("q", literal(filter)?).with("limit", 1);
         Ok(Write { command: ("delete", "deletes"), element })
     }
 }
@@ -75,38 +75,38 @@ pub fn writes(
 ) -> Result<(Namespace, Vec<Write>), ConnectError> {
     let value = document(&record.value)
         .map_err(|error| ConnectError::data(format!("the value is {error}")))?;
-    let mut both = Documents { key: document(&record.key), value };
-    let name = |name: &Name| name_of(name, config.needs_names, &record.topic, &both);
+    let mut documents = Documents { key: document(&record.key), value };
+    let name = |name: &Name| name_of(name, config.needs_names, &record.topic, &documents);
     let namespace = (name(&config.database)?, name(&config.collection)?);
     if config.has_events {
-        return Ok((namespace, events::writes(both.value.unwrap_or_default())?));
+        return Ok((namespace, events::writes(documents.value.unwrap_or_default())?));
     }
-    let marked = marked_fields(&config.marks, &record.value.value);
-    if let Some(value) = &mut both.value {
-        value.0.retain(|(name, _)| !marked.contains(&name.as_str()));
+    let unavailable = unavailable_fields(&config.placeholders, &record.value.value);
+    if let Some(value) = &mut documents.value {
+        value.0.retain(|(name, _)| !unavailable.contains(&name.as_str()));
     }
-    config.chain.apply(record, &mut both)?;
-    let (model, value) = match (both.value.take(), config.deletion) {
-        (Some(_), _) if config.model == Model::Delete => (Model::Delete, id_in_key(&both)?),
+    config.chain.apply(record, &mut documents)?;
+    let (model, value) = match (documents.value.take(), config.deletion) {
+        (Some(_), _) if config.model == WriteModel::Delete => (WriteModel::Delete, id_in_key(&documents)?),
         (Some(value), _) => (config.model, value),
-        (None, Some(model)) => (model, Document::of("_id", config.chain.id(record, &both)?)),
+        (None, Some(model)) => (model, Document::from_field("_id", config.chain.id(record, &documents)?)),
         (None, None) => return Err(ConnectError::data("a null value needs delete.on.null.values")),
     };
     let is_partial = matches!(config.chain.strategy, IdStrategy::Partial(_));
-    let write = write(model, value, is_partial, !marked.is_empty(), now_ms)?;
+    let write = write(model, value, is_partial, !unavailable.is_empty(), now_ms)?;
     Ok((namespace, vec![write]))
 }
 
 fn write(
-    model: Model,
+    model: WriteModel,
     mut value: Document,
     has_partial_id: bool,
     lacks_fields: bool,
     now_ms: i64,
 ) -> Result<Write, ConnectError> {
-    use Model::{DeleteByBusinessKey, ReplaceByBusinessKey, UpdateByBusinessKey};
+    use WriteModel::{DeleteByBusinessKey, ReplaceByBusinessKey, UpdateByBusinessKey};
     let filter = match model {
-        Model::Insert => return Ok(Write::insert(value)),
+        WriteModel::Insert => return Ok(Write::insert(value)),
         ReplaceByBusinessKey | UpdateByBusinessKey | DeleteByBusinessKey => {
             match value.remove("_id") {
                 Some(Bson::Document(key)) if has_partial_id => flattened("", key),
@@ -120,32 +120,32 @@ fn write(
             }
         }
         _ => {
-            let id = if model == Model::Update {
+            let id = if model == WriteModel::Update {
                 value.remove("_id")
             } else {
                 value.get("_id").cloned()
             };
-            Document::of("_id", id.ok_or_else(|| ConnectError::data("the document has no _id"))?)
+            Document::from_field("_id", id.ok_or_else(|| ConnectError::data("the document has no _id"))?)
         }
     };
     match model {
-        Model::Delete | DeleteByBusinessKey => Write::delete(filter),
-        Model::Replace | ReplaceByBusinessKey if !lacks_fields => {
+        WriteModel::Delete | DeleteByBusinessKey => Write::delete(filter),
+        WriteModel::Replace | ReplaceByBusinessKey if !lacks_fields => {
             Write::replace(filter, value, true)
         }
-        Model::UpdateWithTimes | UpdateByBusinessKey => {
-            let change = Document::of("$set", value.with("_modifiedTS", Bson::Date(now_ms)))
-                .with("$setOnInsert", Document::of("_insertedTS", Bson::Date(now_ms)));
+        WriteModel::UpdateWithTimes | UpdateByBusinessKey => {
+            let change = Document::from_field("$set", value.with("_modifiedTS", Bson::Date(now_ms)))
+                .with("$setOnInsert", Document::from_field("_insertedTS", Bson::Date(now_ms)));
             Write::update(filter, change, true)
         }
-        _ => Write::update(filter, Document::of("$set", value), true),
+        _ => Write::update(filter, Document::from_field("$set", value), true),
     }
 }
 
 /// Returns a document whose `_id` is the key's `_id` or, failing that, the entire key.
-fn id_in_key(both: &Documents) -> Result<Document, ConnectError> {
-    let key = both.of(Side::Key)?.ok_or_else(|| ConnectError::data("a deletion needs a key"))?;
-    Ok(Document::of("_id", key.get("_id").cloned().unwrap_or_else(|| key.clone().into())))
+fn id_in_key(documents: &Documents) -> Result<Document, ConnectError> {
+    let key = documents.get(Side::Key)?.ok_or_else(|| ConnectError::data("a deletion needs a key"))?;
+    Ok(Document::from_field("_id", key.get("_id").cloned().unwrap_or_else(|| key.clone().into())))
 }
 
 /// Rejects a filter that is empty or contains a query, because it could match other documents.
@@ -176,16 +176,16 @@ fn name_of(
     name: &Name,
     is_needed: bool,
     topic: &str,
-    both: &Documents,
+    documents: &Documents,
 ) -> Result<String, ConnectError> {
-    let usual = || name.usual.as_deref().unwrap_or(topic).to_owned();
-    let Some((side, path)) = &name.field else { return Ok(usual()) };
-    let found = both.of(*side)?.and_then(|document| document.at(path)?.as_str());
+    let default = || name.default.as_deref().unwrap_or(topic).to_owned();
+    let Some((side, path)) = &name.field else { return Ok(default()) };
+    let found = documents.get(*side)?.and_then(|document| document.get_path(path)?.as_str());
     match found.filter(|text| !text.is_empty() && !text.contains('\0')) {
         Some(text) => Ok(text.to_owned()),
         None if is_needed => {
             Err(ConnectError::data(format!("the {} has no name at {path}", side.name())))
         }
-        None => Ok(usual()),
+        None => Ok(default()),
     }
 }

@@ -6,13 +6,13 @@ use fancy_regex::Regex;
 use ottla_connect_api::ConnectError;
 use ottla_connect_api::config::Settings;
 use ottla_connect_api::json::Json;
-use ottla_connectors_common::instants::read_instant;
-use ottla_connectors_common::keys::{duration, given, is};
+use ottla_connectors_common::instants::parse_instant;
+use ottla_connectors_common::keys::{duration, non_empty_text, is_set_to};
 
 use super::fragments::SPLIT_STAGE;
 use crate::bson::{Bson, Document};
 use crate::client::Uri;
-use crate::keys::{object, objects, wrong};
+use crate::keys::{object, objects, invalid_value};
 
 /// Settings for reading.
 pub struct SourceConfig {
@@ -20,7 +20,7 @@ pub struct SourceConfig {
     pub database: String,
     pub collection: String,
     /// `None` if there is no initial snapshot.
-    pub copy: Option<CopyConfig>,
+    pub copy: Option<SnapshotConfig>,
     pub batch_size: i64,
     pub await_time: Duration,
     /// Whether the task continues when its resume point is no longer in the oplog.
@@ -34,7 +34,7 @@ pub struct SourceConfig {
 }
 
 /// Settings of `copy_existing`.
-pub struct CopyConfig {
+pub struct SnapshotConfig {
     pub namespaces: Regex,
     pipeline: Vec<Document>,
     allows_disk_use: bool,
@@ -43,11 +43,11 @@ pub struct CopyConfig {
 /// Returns the source partition. Apart from the scheme, it includes only the hosts of the
 /// connection string.
 pub fn partition(uri: &Uri, settings: &Settings) -> Json {
-    let names = [given(settings, "database"), given(settings, "collection")];
+    let names = [non_empty_text(settings, "database"), non_empty_text(settings, "collection")];
     let namespace = names.into_iter().flatten().collect::<Vec<_>>().join(".");
     let scheme = if uri.srv.is_some() { "mongodb+srv" } else { "mongodb" };
-    let usual = format!("{scheme}://{}/{namespace}", uri.hosts.join(","));
-    Json::object([("ns", given(settings, "offset.partition.name").unwrap_or(&usual).into())])
+    let default = format!("{scheme}://{}/{namespace}", uri.hosts.join(","));
+    Json::object([("ns", non_empty_text(settings, "offset.partition.name").unwrap_or(&default).into())])
 }
 
 impl SourceConfig {
@@ -59,18 +59,18 @@ impl SourceConfig {
         let database = settings.string("database");
         let collection = settings.string("collection");
         if database.is_empty() && !collection.is_empty() {
-            return Err(wrong(settings, "collection", "It needs a database"));
+            return Err(invalid_value(settings, "collection", "It needs a database"));
         }
-        let copies = match given(settings, "startup.mode") {
-            Some(_) => is(settings, "startup.mode", "copy_existing"),
+        let copies = match non_empty_text(settings, "startup.mode") {
+            Some(_) => is_set_to(settings, "startup.mode", "copy_existing"),
             None => settings.flag("copy.existing"),
         };
         let sizes = ["batch.size", "poll.max.batch.size"].map(|key| settings.number(key));
         Ok(SourceConfig {
-            copy: copies.then(|| CopyConfig::new(settings)).transpose()?,
+            copy: copies.then(|| SnapshotConfig::new(settings)).transpose()?,
             batch_size: sizes.into_iter().flatten().filter(|size| *size > 0).min().unwrap_or(1),
             await_time: duration(settings, "poll.await.time.ms"),
-            tolerates_gaps: is(settings, "mongo.errors.tolerance", "all"),
+            tolerates_gaps: is_set_to(settings, "mongo.errors.tolerance", "all"),
             pipeline: objects(settings, "pipeline")?,
             splits_events: false,
             options: stream_options(settings)?,
@@ -117,9 +117,9 @@ impl SourceConfig {
         }
         let target =
             if self.collection.is_empty() { 1.into() } else { self.collection.as_str().into() };
-        let mut stages = [&[Document::of("$changeStream", options)], &self.pipeline[..]].concat();
+        let mut stages = [&[Document::from_field("$changeStream", options)], &self.pipeline[..]].concat();
         if self.splits_events {
-            stages.push(Document::of(SPLIT_STAGE, Document::default()));
+            stages.push(Document::from_field(SPLIT_STAGE, Document::default()));
         }
         let mut command = aggregate(target, stages, 0);
         if !self.collation.0.is_empty() {
@@ -129,30 +129,30 @@ impl SourceConfig {
     }
 
     /// Builds the command that reads each document in a collection as an insert event.
-    pub fn read(&self, copy: &CopyConfig, database: &str, collection: &str) -> Document {
-        let namespace = Document::of("db", database).with("coll", collection);
-        let event = Document::of("_id", Document::of("_id", "$_id").with("copyingData", true))
+    pub fn read(&self, copy: &SnapshotConfig, database: &str, collection: &str) -> Document {
+        let namespace = Document::from_field("db", database).with("coll", collection);
+        let event = Document::from_field("_id", Document::from_field("_id", "$_id").with("copyingData", true))
             .with("operationType", "insert")
-            .with("documentKey", Document::of("_id", "$_id"))
+            .with("documentKey", Document::from_field("_id", "$_id"))
             .with("fullDocument", "$$ROOT")
-            .with("ns", Document::of("$literal", namespace));
-        let as_event = [Document::of("$replaceRoot", Document::of("newRoot", event))];
+            .with("ns", Document::from_field("$literal", namespace));
+        let as_event = [Document::from_field("$replaceRoot", Document::from_field("newRoot", event))];
         let stages = [&copy.pipeline[..], &as_event, &self.pipeline].concat();
         aggregate(collection.into(), stages, self.batch_size)
             .with("allowDiskUse", copy.allows_disk_use)
     }
 }
 
-impl CopyConfig {
-    fn new(settings: &Settings) -> Result<CopyConfig, ConnectError> {
+impl SnapshotConfig {
+    fn new(settings: &Settings) -> Result<SnapshotConfig, ConnectError> {
         let key = |older: &str| {
             let newer = format!("startup.mode.{older}");
-            if given(settings, &newer).is_some() { newer } else { older.to_owned() }
+            if non_empty_text(settings, &newer).is_some() { newer } else { older.to_owned() }
         };
         let expression = key("copy.existing.namespace.regex");
-        Ok(CopyConfig {
+        Ok(SnapshotConfig {
             namespaces: Regex::new(&settings.string(&expression))
-                .map_err(|error| wrong(settings, &expression, &error.to_string()))?,
+                .map_err(|error| invalid_value(settings, &expression, &error.to_string()))?,
             pipeline: objects(settings, &key("copy.existing.pipeline"))?,
             allows_disk_use: settings.flag("startup.mode.copy.existing.allow.disk.use")
                 && settings.flag("copy.existing.allow.disk.use"),
@@ -161,9 +161,9 @@ impl CopyConfig {
 }
 
 fn aggregate(target: Bson, stages: Vec<Document>, batch_size: i64) -> Document {
-    Document::of("aggregate", target)
+    Document::from_field("aggregate", target)
         .with("pipeline", Bson::Array(stages.into_iter().map(Bson::from).collect()))
-        .with("cursor", Document::of("batchSize", batch_size))
+        .with("cursor", Document::from_field("batchSize", batch_size))
 }
 
 fn stream_options(settings: &Settings) -> Result<Document, ConnectError> {
@@ -174,9 +174,9 @@ fn stream_options(settings: &Settings) -> Result<Document, ConnectError> {
         ("change.stream.full.document", "fullDocument", after),
         ("change.stream.full.document.before.change", "fullDocumentBeforeChange", before),
     ] {
-        match choices.into_iter().find(|choice| is(settings, key, choice)) {
-            None if given(settings, key).is_some() => {
-                return Err(wrong(settings, key, &format!("Expected {}", choices.join(", "))));
+        match choices.into_iter().find(|choice| is_set_to(settings, key, choice)) {
+            None if non_empty_text(settings, key).is_some() => {
+                return Err(invalid_value(settings, key, &format!("Expected {}", choices.join(", "))));
             }
             None | Some("default") => {}
             Some(choice) => options.set(option, choice),
@@ -193,12 +193,12 @@ fn stream_options(settings: &Settings) -> Result<Document, ConnectError> {
 
 fn start_time(settings: &Settings) -> Result<Option<Bson>, ConnectError> {
     let key = "startup.mode.timestamp.start.at.operation.time";
-    let text = given(settings, key).filter(|_| is(settings, "startup.mode", "timestamp"));
+    let text = non_empty_text(settings, key).filter(|_| is_set_to(settings, "startup.mode", "timestamp"));
     let Some(text) = text else { return Ok(None) };
-    let seconds = text.parse().ok().or_else(|| u32::try_from(read_instant(text)? / 1000).ok());
+    let seconds = text.parse().ok().or_else(|| u32::try_from(parse_instant(text)? / 1000).ok());
     match (seconds, Bson::parse(text)) {
         (Some(seconds), _) => Ok(Some(Bson::Timestamp(seconds, 0))),
         (None, Ok(time @ Bson::Timestamp(..))) => Ok(Some(time)),
-        _ => Err(wrong(settings, key, "Expected seconds since 1970, ISO 8601 or a $timestamp")),
+        _ => Err(invalid_value(settings, key, "Expected seconds since 1970, ISO 8601 or a $timestamp")),
     }
 }

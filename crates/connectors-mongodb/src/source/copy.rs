@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 
-use super::config::{CopyConfig, SourceConfig};
+use super::config::{SnapshotConfig, SourceConfig};
 use crate::bson::{Bson, Document};
 use crate::client::{Connection, Cursor, MongoError};
 
@@ -11,13 +11,13 @@ const INTERNAL: [&str; 3] = ["admin", "config", "local"];
 
 /// The progress of an initial snapshot.
 #[derive(Default)]
-pub struct Copying {
+pub struct Snapshot {
     /// The remaining namespaces, starting with the current one; `None` until they have been listed.
     left: Option<VecDeque<(String, String)>>,
     cursor: Option<Cursor>,
 }
 
-impl Copying {
+impl Snapshot {
     /// Returns the next documents as events, or `None` when the snapshot is complete.
     ///
     /// # Errors
@@ -26,7 +26,7 @@ impl Copying {
         &mut self,
         connection: &mut Connection,
         config: &SourceConfig,
-        copy: &CopyConfig,
+        copy: &SnapshotConfig,
     ) -> Result<Option<Vec<Document>>, MongoError> {
         let left = match &mut self.left {
             Some(left) => left,
@@ -35,7 +35,7 @@ impl Copying {
         let Some((database, collection)) = left.front() else { return Ok(None) };
         let mut cursor = match self.cursor.take() {
             Some(cursor) => {
-                cursor.next(connection, Document::of("batchSize", config.batch_size)).await?
+                cursor.next(connection, Document::from_field("batchSize", config.batch_size)).await?
             }
             None => {
                 tracing::info!(database, collection, "copying a MongoDB collection");
@@ -61,11 +61,11 @@ impl Copying {
 async fn namespaces(
     connection: &mut Connection,
     config: &SourceConfig,
-    copy: &CopyConfig,
+    copy: &SnapshotConfig,
 ) -> Result<VecDeque<(String, String)>, MongoError> {
     let mut databases = vec![config.database.clone()];
     if config.database.is_empty() {
-        let command = Document::of("listDatabases", 1).with("nameOnly", true);
+        let command = Document::from_field("listDatabases", 1).with("nameOnly", true);
         let reply = connection.run("admin", command).await?;
         databases = names(reply.items("databases").iter().filter_map(Bson::as_document));
         databases.retain(|name| !INTERNAL.contains(&name.as_str()));
@@ -89,7 +89,7 @@ async fn collections(
     connection: &mut Connection,
     database: &str,
 ) -> Result<Vec<String>, MongoError> {
-    let command = Document::of("listCollections", 1).with("nameOnly", true);
+    let command = Document::from_field("listCollections", 1).with("nameOnly", true);
     let mut cursor = Cursor::open(connection, database, command).await?;
     let mut all = names(&cursor.batch);
     while !cursor.is_exhausted() {

@@ -9,7 +9,7 @@ use crate::keys::Classes;
 
 pub const FORMATTERS: Classes<Style> = Classes {
     package: "com.mongodb.kafka.connect.source.json.formatter",
-    served: &[
+    supported: &[
         ("DefaultJson", Style::Legacy),
         ("ExtendedJson", Style::Canonical),
         ("SimplifiedJson", Style::Simplified),
@@ -18,7 +18,7 @@ pub const FORMATTERS: Classes<Style> = Classes {
 
 const MAPPERS: Classes<()> = Classes {
     package: "com.mongodb.kafka.connect.source.topic.mapping",
-    served: &[("DefaultTopicMapper", ())],
+    supported: &[("DefaultTopicMapper", ())],
 };
 
 pub fn definition() -> ConfigDef {

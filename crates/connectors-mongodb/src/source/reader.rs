@@ -9,12 +9,12 @@ use ottla_connect_api::ConnectError;
 use ottla_connectors_common::outbound::Backoff;
 
 use super::config::SourceConfig;
-use super::copy::Copying;
+use super::copy::Snapshot;
 use super::fragments::{Fragments, SPLIT_STAGE};
 use crate::bson::Document;
 use crate::client::{Connection, Cursor, Deployment, MongoError};
 
-const FIRST_PAUSE: Duration = Duration::from_millis(100);
+const INITIAL_BACKOFF: Duration = Duration::from_millis(100);
 /// Extra time allowed for a snapshot batch, whose pipeline may first scan an entire collection.
 const SNAPSHOT_EXTRA_TIMEOUT: Duration = Duration::from_secs(600);
 const HISTORY_LOST: i64 = 286;
@@ -29,7 +29,7 @@ pub struct Batch {
     /// The resume token after the events or, during the snapshot, the token captured before it.
     pub token: Document,
     /// True until the initial snapshot is complete.
-    pub is_copy: bool,
+    pub is_snapshot: bool,
 }
 
 /// Reads batches.
@@ -40,22 +40,22 @@ pub struct Reader {
     connection: Option<Connection>,
     /// The resume token after the last batch.
     token: Option<Document>,
-    copy: Option<Copying>,
+    copy: Option<Snapshot>,
     stream: Option<Cursor>,
     fragments: Fragments,
 }
 
 impl Reader {
-    /// Creates a reader that resumes after `token`. It takes a snapshot first if `may_copy` is set
+    /// Creates a reader that resumes after `token`. It takes a snapshot first if `may_snapshot` is set
     /// and the settings ask for a snapshot.
     pub fn new(
         config: SourceConfig,
         deployment: Deployment,
         token: Option<Document>,
-        may_copy: bool,
+        may_snapshot: bool,
     ) -> Reader {
-        let backoff = Backoff::new(FIRST_PAUSE, None);
-        let copy = may_copy.then(Copying::default);
+        let backoff = Backoff::new(INITIAL_BACKOFF, None);
+        let copy = may_snapshot.then(Snapshot::default);
         Reader {
             config,
             deployment,
@@ -92,17 +92,17 @@ impl Reader {
             Some(connection) => connection,
             None => self.deployment.connect().await?,
         };
-        let events = match self.copied(&mut connection).await? {
+        let events = match self.read_snapshot(&mut connection).await? {
             Some(events) => events,
             None => self.changes(&mut connection).await?,
         };
         let token = self.token.clone().ok_or_else(|| connection.malformed())?;
         self.connection = Some(connection);
-        Ok(Batch { events, token, is_copy: self.copy.is_some() })
+        Ok(Batch { events, token, is_snapshot: self.copy.is_some() })
     }
 
     /// Returns the next snapshot documents, or `None` if no snapshot is in progress.
-    async fn copied(
+    async fn read_snapshot(
         &mut self,
         connection: &mut Connection,
     ) -> Result<Option<Vec<Document>>, MongoError> {
@@ -127,7 +127,7 @@ impl Reader {
         connection.io_timeout = self.deployment.uri.socket_timeout + self.config.await_time;
         let mut stream = match self.stream.take() {
             Some(stream) => {
-                let options = Document::of("batchSize", self.config.batch_size)
+                let options = Document::from_field("batchSize", self.config.batch_size)
                     .with("maxTimeMS", self.config.await_time.as_millis() as i64);
                 stream.next(connection, options).await?
             }
@@ -141,9 +141,9 @@ impl Reader {
         if self.config.splits_events() {
             events = self.fragments.join(events).ok_or_else(|| connection.malformed())?;
         }
-        let of_batch = stream.resume_token.take().filter(|_| !self.fragments.is_pending());
-        let of_last = || events.last()?.document("_id").cloned();
-        self.token = of_batch.or_else(of_last).or(self.token.take());
+        let batch_token = stream.resume_token.take().filter(|_| !self.fragments.is_pending());
+        let last_event_token = || events.last()?.document("_id").cloned();
+        self.token = batch_token.or_else(last_event_token).or(self.token.take());
         // The server closes the stream when its collection is dropped or renamed. A new stream
         // resumes after that event.
         self.stream = Some(stream).filter(|stream| !stream.is_exhausted());
@@ -190,7 +190,7 @@ impl Reader {
         }
         self.config.start_now();
         self.token = None;
-        self.copy = Some(Copying::default());
+        self.copy = Some(Snapshot::default());
         ConnectError::retriable(format!("{message}; restarting according to startup.mode"))
             .caused_by(cause)
     }

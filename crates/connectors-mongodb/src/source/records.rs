@@ -6,13 +6,13 @@ use ottla_connect_api::ConnectError;
 use ottla_connect_api::config::{Properties, Settings};
 use ottla_connect_api::data::{Schema, SchemaAndValue, SchemaType, Value};
 use ottla_connect_api::record::ConnectRecord;
-use ottla_connectors_common::keys::{given, is, tolerates_errors};
+use ottla_connectors_common::keys::{non_empty_text, is_set_to, tolerates_errors};
 
 use super::keys::FORMATTERS;
-use super::topics::Topics;
+use super::topics::TopicMapper;
 use super::{schemas, values};
 use crate::bson::{Bson, Document, Style};
-use crate::keys::wrong;
+use crate::keys::invalid_value;
 
 /// The output format of keys or values.
 enum Format {
@@ -23,8 +23,8 @@ enum Format {
 }
 
 /// Builds records from events.
-pub struct Records {
-    topics: Topics,
+pub struct RecordBuilder {
+    topics: TopicMapper,
     key: Format,
     value: Format,
     style: Style,
@@ -35,27 +35,27 @@ pub struct Records {
     dead_letter_topic: Option<String>,
 }
 
-impl Records {
+impl RecordBuilder {
     /// Reads the settings.
     ///
     /// # Errors
     /// A schema or the map of topics is invalid.
-    pub fn new(properties: &Properties, settings: &Settings) -> Result<Records, ConnectError> {
-        let of_worker = properties.get("errors.deadletterqueue.topic.name").map(String::as_str);
-        let topic = settings.text("mongo.errors.deadletterqueue.topic.name").or(of_worker);
-        Ok(Records {
-            topics: Topics::new(settings)?,
-            key: Format::new(settings, "key", schemas::of_token)?,
-            value: match Format::new(settings, "value", schemas::of_event)? {
+    pub fn new(properties: &Properties, settings: &Settings) -> Result<RecordBuilder, ConnectError> {
+        let worker_topic = properties.get("errors.deadletterqueue.topic.name").map(String::as_str);
+        let topic = settings.text("mongo.errors.deadletterqueue.topic.name").or(worker_topic);
+        Ok(RecordBuilder {
+            topics: TopicMapper::new(settings)?,
+            key: Format::new(settings, "key", schemas::token_schema)?,
+            value: match Format::new(settings, "value", schemas::event_schema)? {
                 Format::Schema(_) if settings.flag("output.schema.infer.value") => Format::Inferred,
                 format => format,
             },
-            style: FORMATTERS.chosen(settings, "output.json.formatter").unwrap_or(Style::Legacy),
+            style: FORMATTERS.selected(settings, "output.json.formatter").unwrap_or(Style::Legacy),
             has_document_keys: settings.flag("change.stream.document.key.as.key"),
             has_only_documents: settings.flag("publish.full.document.only"),
             has_tombstones: settings.flag("publish.full.document.only.tombstone.on.delete"),
-            tolerates_errors: match given(settings, "mongo.errors.tolerance") {
-                Some(_) => is(settings, "mongo.errors.tolerance", "all"),
+            tolerates_errors: match non_empty_text(settings, "mongo.errors.tolerance") {
+                Some(_) => is_set_to(settings, "mongo.errors.tolerance", "all"),
                 None => tolerates_errors(properties),
             },
             dead_letter_topic: topic.filter(|topic| !topic.is_empty()).map(str::to_owned),
@@ -66,8 +66,8 @@ impl Records {
     ///
     /// # Errors
     /// Fails if the event does not match the schema and errors are not tolerated.
-    pub fn of(&self, event: &Document) -> Result<Option<ConnectRecord>, ConnectError> {
-        let name = |path: &str| event.at(path).and_then(Bson::as_str);
+    pub fn build(&self, event: &Document) -> Result<Option<ConnectRecord>, ConnectError> {
+        let name = |path: &str| event.get_path(path).and_then(Bson::as_str);
         let Some(database) = name("ns.db") else {
             if event.text("operationType") != Some("invalidate") {
                 tracing::warn!(
@@ -77,14 +77,14 @@ impl Records {
             }
             return Ok(None);
         };
-        let topic = self.topics.of(database, name("ns.coll").unwrap_or_default());
+        let topic = self.topics.topic_for(database, name("ns.coll").unwrap_or_default());
         let value = match event.get("fullDocument") {
             _ if !self.has_only_documents => Some(event),
             Some(Bson::Document(document)) => Some(document),
             None if self.has_tombstones => None,
             _ => return Ok(None),
         };
-        let token = Document::of("_id", event.get("_id").cloned().unwrap_or(Bson::Null));
+        let token = Document::from_field("_id", event.get("_id").cloned().unwrap_or(Bson::Null));
         let key = match self.key {
             Format::Schema(_) => event,
             _ => event.document("documentKey").filter(|_| self.has_document_keys).unwrap_or(&token),
@@ -111,21 +111,21 @@ impl Records {
         tracing::warn!("{message}");
         let text = |document: &Document| SchemaAndValue::string(document.to_json(Style::Relaxed));
         let value = value.map_or(SchemaAndValue::NULL, text);
-        let letter =
+        let dead_letter =
             |topic: &String| ConnectRecord { key: text(key), ..ConnectRecord::new(topic, value) };
-        Ok(self.dead_letter_topic.as_ref().map(letter))
+        Ok(self.dead_letter_topic.as_ref().map(dead_letter))
     }
 }
 
 impl Format {
-    fn new(settings: &Settings, side: &str, usual: fn() -> Schema) -> Result<Format, ConnectError> {
+    fn new(settings: &Settings, side: &str, default: fn() -> Schema) -> Result<Format, ConnectError> {
         let format = format!("output.format.{side}");
         let key = format!("output.schema.{side}");
-        if !is(settings, &format, "schema") {
-            return Ok(if is(settings, &format, "bson") { Format::Bson } else { Format::Json });
+        if !is_set_to(settings, &format, "schema") {
+            return Ok(if is_set_to(settings, &format, "bson") { Format::Bson } else { Format::Json });
         }
-        let schema = given(settings, &key).map_or_else(|| Ok(usual()), schemas::of_avro);
-        Ok(Format::Schema(schema.map_err(|reason| wrong(settings, &key, &reason))?.into()))
+        let schema = non_empty_text(settings, &key).map_or_else(|| Ok(default()), schemas::from_avro);
+        Ok(Format::Schema(schema.map_err(|reason| invalid_value(settings, &key, &reason))?.into()))
     }
 
     fn data(&self, document: Option<&Document>, style: Style) -> Result<SchemaAndValue, String> {
@@ -137,7 +137,7 @@ impl Format {
                 return Ok(SchemaAndValue::new(Schema::new(SchemaType::Bytes), bytes));
             }
             Format::Schema(schema) => Arc::clone(schema),
-            Format::Inferred => schemas::inferred(document).into(),
+            Format::Inferred => schemas::infer(document).into(),
         };
         let value = values::record(&schema, document, style)?;
         Ok(SchemaAndValue::new(schema, value))

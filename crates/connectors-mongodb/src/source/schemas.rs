@@ -17,24 +17,24 @@ const TOP: &str = "default";
 static UNKNOWN: LazyLock<Arc<Schema>> = LazyLock::new(|| optional(SchemaType::String));
 
 /// Returns the default key schema.
-pub fn of_token() -> Schema {
+pub fn token_schema() -> Schema {
     Schema::structure(vec![Field::new("_id", Schema::new(SchemaType::String))]).named("keySchema")
 }
 
 /// Returns the default value schema.
-pub fn of_event() -> Schema {
+pub fn event_schema() -> Schema {
     let required = |name: &str| Field::new(name, Schema::new(SchemaType::String));
     let text = |name: &str| Field::new(name, optional(SchemaType::String));
     let long = |name: &str| Field::new(name, optional(SchemaType::Int64));
     let maybe = |name: &str, schema: Schema| Field::new(name, Schema { optional: true, ..schema });
     let record = |name: &str, fields| maybe(name, Schema::structure(fields).named(name));
-    let cut = vec![required("field"), Field::new("newSize", Schema::new(SchemaType::Int32))];
+    let truncation = vec![required("field"), Field::new("newSize", Schema::new(SchemaType::Int32))];
     let update = vec![
         text("updatedFields"),
         maybe("removedFields", Schema::array(Schema::new(SchemaType::String).into())),
         maybe(
             "truncatedArrays",
-            Schema::array(Schema::structure(cut).named("truncatedArray").into()),
+            Schema::array(Schema::structure(truncation).named("truncatedArray").into()),
         ),
         text("disambiguatedPaths"),
     ];
@@ -60,7 +60,7 @@ pub fn of_event() -> Schema {
 ///
 /// # Errors
 /// Fails if the schema is invalid or unsupported.
-pub fn of_avro(text: &str) -> Result<Schema, String> {
+pub fn from_avro(text: &str) -> Result<Schema, String> {
     let schema = avro(&Json::parse(text.as_bytes())?, "", &mut Vec::new())?;
     let is_record = schema.kind == SchemaType::Struct && !schema.optional;
     if is_record { Ok(schema) } else { Err("Expected a record".to_owned()) }
@@ -132,20 +132,20 @@ fn full_name(namespace: &str, name: &str) -> String {
 }
 
 /// Infers a schema from a document's fields.
-pub fn inferred(document: &Document) -> Schema {
-    Schema { optional: false, ..of_document(TOP, document) }
+pub fn infer(document: &Document) -> Schema {
+    Schema { optional: false, ..infer_document(TOP, document) }
 }
 
-fn of_document(path: &str, document: &Document) -> Schema {
+fn infer_document(path: &str, document: &Document) -> Schema {
     let fields = document.0.iter().map(|(name, value)| {
         let is_plain = path == TOP || name == "_id";
         let path = if is_plain { name.clone() } else { format!("{path}_{name}") };
-        Field::new(name, of_value(&path, value))
+        Field::new(name, infer_value(&path, value))
     });
     structure(path, fields.collect())
 }
 
-fn of_value(path: &str, value: &Bson) -> Arc<Schema> {
+fn infer_value(path: &str, value: &Bson) -> Arc<Schema> {
     let logical = |name, scale| Arc::new(Schema { optional: true, ..Schema::logical(name, scale) });
     match value {
         Bson::Null => Arc::clone(&UNKNOWN),
@@ -158,27 +158,27 @@ fn of_value(path: &str, value: &Bson) -> Arc<Schema> {
             logical(logical::DECIMAL, number.to_decimal().map_or(0, |it| it.scale))
         }
         Bson::Date(_) | Bson::Timestamp(..) => logical(logical::TIMESTAMP, 0),
-        Bson::Document(document) => of_document(path, document).into(),
+        Bson::Document(document) => infer_document(path, document).into(),
         Bson::Array(items) => {
-            let schemas = items.iter().map(|item| of_value(path, item));
-            array(path, schemas.fold(Arc::clone(&UNKNOWN), |all, next| combined(&all, &next)))
+            let schemas = items.iter().map(|item| infer_value(path, item));
+            array(path, schemas.fold(Arc::clone(&UNKNOWN), |all, next| merge(&all, &next)))
         }
         _ => optional(SchemaType::String),
     }
 }
 
 /// Merges two schemas, falling back to a string schema if they are incompatible.
-fn combined(first: &Arc<Schema>, second: &Arc<Schema>) -> Arc<Schema> {
+fn merge(first: &Arc<Schema>, second: &Arc<Schema>) -> Arc<Schema> {
     let name = first.name.as_deref().unwrap_or_default();
     match (&first.element, &second.element) {
         _ if Arc::ptr_eq(first, &UNKNOWN) => Arc::clone(second),
         _ if Arc::ptr_eq(second, &UNKNOWN) || first == second => Arc::clone(first),
-        (Some(one), Some(other)) => array(name, combined(one, other)),
+        (Some(item), Some(other)) => array(name, merge(item, other)),
         _ if first.kind == SchemaType::Struct && second.kind == SchemaType::Struct => {
             let mut fields = first.fields.clone();
             for field in &second.fields {
                 match fields.iter_mut().find(|known| known.name == field.name) {
-                    Some(known) => known.schema = combined(&known.schema, &field.schema),
+                    Some(known) => known.schema = merge(&known.schema, &field.schema),
                     None => fields.push(field.clone()),
                 }
             }
@@ -189,8 +189,8 @@ fn combined(first: &Arc<Schema>, second: &Arc<Schema>) -> Arc<Schema> {
 }
 
 fn structure(name: &str, mut fields: Vec<Field>) -> Schema {
-    fields.sort_by(|one, other| {
-        (one.name != "_id", &one.name).cmp(&(other.name != "_id", &other.name))
+    fields.sort_by(|item, other| {
+        (item.name != "_id", &item.name).cmp(&(other.name != "_id", &other.name))
     });
     Schema { optional: true, ..Schema::structure(fields).named(name) }
 }

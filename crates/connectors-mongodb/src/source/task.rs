@@ -18,7 +18,7 @@ use ottla_connectors_common::keys::duration;
 use super::config::{SourceConfig, partition};
 use super::keys::definition;
 use super::reader::{Batch, Reader};
-use super::records::Records;
+use super::records::RecordBuilder;
 use crate::bson::{Document, Style};
 use crate::client::{Deployment, SECRET_KEYS};
 
@@ -76,32 +76,32 @@ impl SourceConnector for MongoSource {
 }
 
 /// The pending read of the next batch, which survives a canceled poll.
-type Reading = BoxFuture<'static, (Box<Reader>, Result<Batch, ConnectError>)>;
+type PendingRead = BoxFuture<'static, (Box<Reader>, Result<Batch, ConnectError>)>;
 
 struct MongoTask {
-    reading: Reading,
-    records: Records,
+    pending_read: PendingRead,
+    records: RecordBuilder,
     partition: Json,
     heartbeat_topic: String,
     /// Zero for no heartbeats.
     heartbeat_interval: Duration,
     last_heartbeat: Option<Instant>,
     /// The latest offset given to the worker, and the offset to report after this poll's records.
-    reached: Json,
-    passed: Option<Json>,
+    last_offset: Json,
+    pending_offset: Option<Json>,
 }
 
 impl SourceTask for MongoTask {
     fn poll(&mut self) -> BoxFuture<'_, Result<Vec<SourceRecord>, ConnectError>> {
         Box::pin(async move {
-            let (reader, batch) = (&mut self.reading).await;
-            self.reading = reading(reader);
+            let (reader, batch) = (&mut self.pending_read).await;
+            self.pending_read = start_read(reader);
             self.records_of(&batch?)
         })
     }
 
     fn passed_offsets(&mut self) -> Vec<(Json, Json)> {
-        self.passed.take().map(|offset| (self.partition.clone(), offset)).into_iter().collect()
+        self.pending_offset.take().map(|offset| (self.partition.clone(), offset)).into_iter().collect()
     }
 }
 
@@ -115,17 +115,17 @@ impl MongoTask {
         let partition = partition(&deployment.uri, &settings);
         let offset = offset_of(&partition).unwrap_or(Json::Null);
         let token = if offset.is_null() { None } else { token_of(&offset)? };
-        let may_copy = offset.is_null() || offset.get("copy").is_some();
-        let reader = Reader::new(SourceConfig::new(&settings)?, deployment, token, may_copy);
+        let may_snapshot = offset.is_null() || offset.get("copy").is_some();
+        let reader = Reader::new(SourceConfig::new(&settings)?, deployment, token, may_snapshot);
         Ok(MongoTask {
-            reading: reading(Box::new(reader)),
-            records: Records::new(properties, &settings)?,
+            pending_read: start_read(Box::new(reader)),
+            records: RecordBuilder::new(properties, &settings)?,
             partition,
             heartbeat_topic: settings.string("heartbeat.topic.name"),
             heartbeat_interval: duration(&settings, "heartbeat.interval.ms"),
             last_heartbeat: None,
-            reached: offset,
-            passed: None,
+            last_offset: offset,
+            pending_offset: None,
         })
     }
 
@@ -133,9 +133,9 @@ impl MongoTask {
         let token = batch.token.to_json(Style::Relaxed);
         let mut records = Vec::new();
         for event in &batch.events {
-            let Some(record) = self.records.of(event)? else { continue };
+            let Some(record) = self.records.build(event)? else { continue };
             let id = event.get("_id").map(|id| id.to_json(Style::Relaxed)).unwrap_or_default();
-            let offset = if batch.is_copy {
+            let offset = if batch.is_snapshot {
                 offset(&id, &[("copy", "true"), ("resume", &token)])
             } else {
                 offset(&id, &[])
@@ -145,13 +145,13 @@ impl MongoTask {
         // Advance the offset even without records, or an idle collection's offset would age out of
         // the oplog.
         let end = offset(&token, &[]);
-        if !batch.is_copy && end != self.reached {
+        if !batch.is_snapshot && end != self.last_offset {
             if records.is_empty() && self.is_heartbeat_due() {
                 records.push(self.heartbeat(&token))
             } else {
-                self.passed = Some(end.clone());
+                self.pending_offset = Some(end.clone());
             }
-            self.reached = end;
+            self.last_offset = end;
         }
         Ok(records)
     }
@@ -173,7 +173,7 @@ impl MongoTask {
     }
 }
 
-fn reading(mut reader: Box<Reader>) -> Reading {
+fn start_read(mut reader: Box<Reader>) -> PendingRead {
     Box::pin(async move {
         let batch = reader.next().await;
         (reader, batch)

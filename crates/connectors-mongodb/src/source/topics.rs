@@ -3,15 +3,15 @@
 use fancy_regex::Regex;
 use ottla_connect_api::ConnectError;
 use ottla_connect_api::config::Settings;
-use ottla_connectors_common::keys::given;
+use ottla_connectors_common::keys::non_empty_text;
 
 use crate::bson::Document;
-use crate::keys::{object, wrong};
+use crate::keys::{object, invalid_value};
 
 const MAP: &str = "topic.namespace.map";
 
 /// Rules for the names of topics.
-pub struct Topics {
+pub struct TopicMapper {
     prefix: String,
     suffix: String,
     separator: String,
@@ -21,35 +21,35 @@ pub struct Topics {
     templates: Vec<(Regex, String)>,
 }
 
-impl Topics {
+impl TopicMapper {
     /// Reads the settings.
     ///
     /// # Errors
     /// The map is invalid.
-    pub fn new(settings: &Settings) -> Result<Topics, ConnectError> {
+    pub fn new(settings: &Settings) -> Result<TopicMapper, ConnectError> {
         let map = object(settings, MAP)?;
         let mut templates = Vec::new();
         for (pattern, topic) in &map.0 {
             let topic =
-                topic.as_str().ok_or_else(|| wrong(settings, MAP, "Topics must be strings"))?;
+                topic.as_str().ok_or_else(|| invalid_value(settings, MAP, "Topics must be strings"))?;
             let Some(expression) = pattern.strip_prefix('/') else { continue };
-            if filled(topic, "", "", "").contains(['{', '}']) {
+            if render(topic, "", "", "").contains(['{', '}']) {
                 let reason =
                     "Variables are {db}, {sep}, {coll}, {sep_coll}, {coll_sep} and {sep_coll_sep}";
-                return Err(wrong(settings, MAP, reason));
+                return Err(invalid_value(settings, MAP, reason));
             }
             let regex = Regex::new(&format!("\\A(?:{expression})\\z"))
-                .map_err(|error| wrong(settings, MAP, &error.to_string()))?;
+                .map_err(|error| invalid_value(settings, MAP, &error.to_string()))?;
             templates.extend((!topic.is_empty()).then(|| (regex, topic.to_owned())));
         }
-        let part = |key: &str| given(settings, key).unwrap_or_default().to_owned();
+        let part = |key: &str| non_empty_text(settings, key).unwrap_or_default().to_owned();
         let prefix = part("topic.prefix");
         let suffix = part("topic.suffix");
-        Ok(Topics { prefix, suffix, separator: part("topic.separator"), map, templates })
+        Ok(TopicMapper { prefix, suffix, separator: part("topic.separator"), map, templates })
     }
 
     /// Returns the topic name. `collection` is empty for a database-level event.
-    pub fn of(&self, database: &str, collection: &str) -> String {
+    pub fn topic_for(&self, database: &str, collection: &str) -> String {
         let separator = self.separator.as_str();
         let namespace = joined(&[database, collection], ".");
         let mapped = |name: &str| self.map.text(name).filter(|topic| !topic.is_empty());
@@ -57,7 +57,7 @@ impl Topics {
             let mut templates = self.templates.iter();
             let found =
                 templates.find(|(regex, _)| regex.is_match(namespace.as_str()).unwrap_or(false));
-            found.map(|(_, template)| filled(template, database, separator, collection))
+            found.map(|(_, template)| render(template, database, separator, collection))
         };
         let name = (mapped(&namespace).map(str::to_owned))
             .or_else(|| mapped(database).map(|topic| joined(&[topic, collection], separator)))
@@ -73,7 +73,7 @@ fn joined(parts: &[&str], separator: &str) -> String {
     parts.iter().copied().filter(|part| !part.is_empty()).collect::<Vec<_>>().join(separator)
 }
 
-fn filled(template: &str, database: &str, separator: &str, collection: &str) -> String {
+fn render(template: &str, database: &str, separator: &str, collection: &str) -> String {
     let beside = if collection.is_empty() { "" } else { separator };
     template
         .replace("{sep_coll_sep}", &format!("{beside}{collection}{beside}"))

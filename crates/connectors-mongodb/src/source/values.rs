@@ -13,7 +13,7 @@ use crate::bson::{Bson, Document, Style};
 /// Names the field that is missing or has the wrong type. The message never includes data.
 pub fn record(schema: &Arc<Schema>, document: &Document, style: Style) -> Result<Value, String> {
     let values = schema.fields.iter().map(|field| {
-        let value = match (document.at(&field.name), &field.schema.default) {
+        let value = match (document.get_path(&field.name), &field.schema.default) {
             (None, Some(default)) => Ok(default.clone()),
             (None, None) if field.schema.optional => Ok(Value::Null),
             (None, None) => Err("is missing".to_owned()),

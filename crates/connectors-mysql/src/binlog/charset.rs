@@ -30,7 +30,7 @@ impl Charset {
     ///
     /// # Errors
     /// The character set is unknown.
-    pub fn named(name: &str) -> Result<Charset, MySqlError> {
+    pub fn from_name(name: &str) -> Result<Charset, MySqlError> {
         Ok(match name.to_ascii_lowercase().as_str() {
             "utf8" | "utf8mb3" | "utf8mb4" => Charset::Utf8,
             "ascii" => Charset::Ascii,
@@ -49,7 +49,7 @@ impl Charset {
     ///
     /// # Errors
     /// The character set is unknown.
-    pub fn of_collation(collation: u16) -> Result<Charset, MySqlError> {
+    pub fn from_collation(collation: u16) -> Result<Charset, MySqlError> {
         // The IDs of MariaDB's `NO PAD` collations are 1024 higher than their padded counterparts.
         let number = if (1024..2048).contains(&collation) { collation - 1024 } else { collation };
         Ok(match number {

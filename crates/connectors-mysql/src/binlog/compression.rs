@@ -17,7 +17,7 @@ const ZSTD: u64 = 0;
 const NONE: u64 = 255;
 
 /// Decompresses the statement or rows of a compressed event.
-pub fn inflated(bytes: &[u8]) -> Result<Bytes, Malformed> {
+pub fn inflate(bytes: &[u8]) -> Result<Bytes, Malformed> {
     let mut cursor = Cursor(bytes);
     let size = match cursor.u8()? {
         head @ 0x81..=0x84 => cursor.big_endian(usize::from(head & 7))?,

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use bytes::{Buf as _, Bytes};
 
-use super::compression::{Payload, inflated};
+use super::compression::{Payload, inflate};
 use super::transaction::{mariadb_gtid, mariadb_gtid_list, mysql_gtid, tagged_gtid, xa_prepare};
 use super::{Body, Change, Event, GtidSet, Header, Query, Rows, TableMap};
 use crate::client::cursor::{Cursor, Malformed, text};
@@ -15,9 +15,9 @@ use crate::client::{Flavor, MySqlError};
 pub(super) const HEADER_BYTES: usize = 19;
 
 /// Maximum number of table maps cached between statements, so that repeated maps are recognized.
-const KEPT_TABLES_MAX: usize = 1024;
+const CACHED_TABLES_MAX: usize = 1024;
 /// Hard limit on cached table maps, which also limits the number of tables in one statement.
-const TABLES_MAX: usize = 16 * KEPT_TABLES_MAX;
+const TABLES_MAX: usize = 16 * CACHED_TABLES_MAX;
 
 /// Flag for an event that a reader may ignore.
 const IGNORABLE: u16 = 0x80;
@@ -157,7 +157,7 @@ impl Decoder {
             LOAD_QUERY => Body::Query(Query::read(bytes, 13)?),
             COMPRESSED_QUERY => {
                 let query = Query::read(bytes, 0)?;
-                Body::Query(Query { statement: inflated(&query.statement)?, ..query })
+                Body::Query(Query { statement: inflate(&query.statement)?, ..query })
             }
             // Ignore the length in the first byte, which cannot exceed 255.
             ROWS_QUERY => Body::Statement(bytes.slice_ref(bytes.get(1..).ok_or(Malformed)?)),
@@ -183,7 +183,7 @@ impl Decoder {
             }
             INCIDENT => {
                 let _number = cursor.u16()?;
-                Body::Incident(text(cursor.counted(1).unwrap_or_default()))
+                Body::Incident(text(cursor.length_prefixed(1).unwrap_or_default()))
             }
             _ if IGNORED_EVENTS.contains(&kind) || header.flags & IGNORABLE != 0 => {
                 Body::Other(kind)
@@ -219,9 +219,9 @@ impl Decoder {
         let bitmaps = if change == Change::Update { 2 } else { 1 };
         let present = bytes.slice_ref(cursor.take(bitmaps * column_count.div_ceil(8))?);
         let is_compressed = kind > COMPRESSED_QUERY;
-        let images = if is_compressed { inflated(cursor.0)? } else { bytes.slice_ref(cursor.0) };
+        let images = if is_compressed { inflate(cursor.0)? } else { bytes.slice_ref(cursor.0) };
         let table = self.tables.get(&id).map(|(_, map)| Arc::clone(map));
-        if ends_statement && self.tables.len() > KEPT_TABLES_MAX {
+        if ends_statement && self.tables.len() > CACHED_TABLES_MAX {
             self.tables.clear();
         }
         match table {

@@ -171,9 +171,9 @@ impl GtidSet {
     }
 
     /// Keeps the transactions whose source, a server UUID or a domain ID, satisfies the predicate.
-    pub fn retain(&mut self, mut is_wanted: impl FnMut(&str) -> bool) {
-        self.ranges.retain(|(source, _), _| is_wanted(&Uuid(source).to_string()));
-        self.domains.retain(|domain, _| is_wanted(&domain.to_string()));
+    pub fn retain(&mut self, mut is_included: impl FnMut(&str) -> bool) {
+        self.ranges.retain(|(source, _), _| is_included(&Uuid(source).to_string()));
+        self.domains.retain(|domain, _| is_included(&domain.to_string()));
     }
 
     /// Decodes MySQL's binary format.

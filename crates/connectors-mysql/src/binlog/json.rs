@@ -123,8 +123,8 @@ impl Printer {
             INT64 => self.put(cursor.u64()? as i64),
             UINT64 => self.put(cursor.u64()?),
             DOUBLE => self.double(f64::from_bits(cursor.u64()?)),
-            STRING => self.string(counted(&mut cursor)?),
-            OPAQUE => self.opaque(cursor.u8()?, counted(&mut cursor)?)?,
+            STRING => self.string(length_prefixed(&mut cursor)?),
+            OPAQUE => self.opaque(cursor.u8()?, length_prefixed(&mut cursor)?)?,
             _ => return Err(Malformed),
         }
         Ok(())
@@ -174,7 +174,7 @@ impl Printer {
 
     /// Prints an opaque value, which holds a SQL type.
     fn opaque(&mut self, code: u8, bytes: &[u8]) -> Result<(), Malformed> {
-        let kind = ColumnType::of(code);
+        let kind = ColumnType::from_code(code);
         let mut cursor = Cursor(bytes);
         if kind == ColumnType::Decimal {
             let precision = cursor.u8()?;
@@ -205,7 +205,7 @@ impl Printer {
             return self.clock(binary_clock_us(bits) + fraction_us as i64);
         }
         let DateTime { date: Date { year, month, day }, time_us } =
-            DateTime::of_bits(bits, fraction_us as i64);
+            DateTime::from_bits(bits, fraction_us as i64);
         self.put(format_args!("{year:04}-{month:02}-{day:02}"));
         if kind != ColumnType::Date {
             self.text.push(' ');
@@ -231,7 +231,7 @@ impl Printer {
 }
 
 /// Reads bytes prefixed with a varint length.
-fn counted<'a>(cursor: &mut Cursor<'a>) -> Result<&'a [u8], Malformed> {
+fn length_prefixed<'a>(cursor: &mut Cursor<'a>) -> Result<&'a [u8], Malformed> {
     let mut length = 0;
     for shift in [0, 7, 14, 21, 28] {
         let byte = cursor.u8()?;

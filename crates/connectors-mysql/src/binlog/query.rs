@@ -54,7 +54,7 @@ impl Query {
             match variable {
                 FLAGS | AUTO_INCREMENT => _ = variables.u32()?,
                 SQL_MODE => query.sql_mode = variables.u64()?,
-                CATALOG => _ = variables.counted(1)?,
+                CATALOG => _ = variables.length_prefixed(1)?,
                 COLLATIONS => {
                     query.collation = Some(variables.u16()?);
                     let _of_connection = variables.u16()?;
@@ -70,7 +70,7 @@ impl Query {
     /// characters.
     pub fn text(&self) -> Cow<'_, str> {
         // UTF-16 and UTF-32 cannot be client character sets.
-        match self.collation.map(Charset::of_collation) {
+        match self.collation.map(Charset::from_collation) {
             Some(Ok(charset @ Charset::Legacy(_))) => charset.decode(&self.statement),
             _ => Charset::Utf8.decode(&self.statement),
         }

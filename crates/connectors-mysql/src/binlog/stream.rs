@@ -75,7 +75,7 @@ impl Stream {
         }
         connection.execute(&variables).await?;
         let mut packets = connection.into_packets();
-        packets.silence_max = Some(READ_TIMEOUT_MIN.max(3 * heartbeat));
+        packets.read_timeout = Some(READ_TIMEOUT_MIN.max(3 * heartbeat));
         packets.command(command, &request);
         packets.flush().await?;
         Ok(Stream { packets, decoder: Decoder::new(flavor) })
@@ -105,7 +105,7 @@ impl Stream {
                 packet.advance(1);
                 self.decoder.decode(packet)
             }
-            Some(ERROR) => Err(MySqlError::of_packet(&packet)),
+            Some(ERROR) => Err(MySqlError::from_packet(&packet)),
             // The server is shutting down.
             _ if is_end(&packet) => Err(closed().into()),
             _ => Err(Malformed.into()),

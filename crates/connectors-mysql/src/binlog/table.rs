@@ -55,7 +55,7 @@ pub struct TableColumn {
     pub scale: u8,
     pub name: Option<String>,
     pub is_unsigned: Option<bool>,
-    /// Collation ID; see [`Charset::of_collation`].
+    /// Collation ID; see [`Charset::from_collation`].
     pub collation: Option<u16>,
     /// Labels of an `Enum` or `Set`. Empty without full metadata, or if non-ASCII labels use an
     /// unsupported character set.
@@ -87,9 +87,9 @@ impl TableMap {
         let mut cursor = Cursor(body);
         let id = cursor.number(6)?;
         let _flags = cursor.u16()?;
-        let database = text(cursor.counted(1)?);
+        let database = text(cursor.length_prefixed(1)?);
         let _zero = cursor.u8()?;
-        let table = text(cursor.counted(1)?);
+        let table = text(cursor.length_prefixed(1)?);
         let _zero = cursor.u8()?;
         let codes = cursor.string()?;
         let mut details = Cursor(cursor.string()?);
@@ -136,10 +136,10 @@ impl TableMap {
         let mut columns: Vec<&mut TableColumn> = self
             .columns
             .iter_mut()
-            .filter(|column| is_about(field, column.kind, flavor, year_has_sign))
+            .filter(|column| applies_to(field, column.kind, flavor, year_has_sign))
             .collect();
-        let has_usual = field == DEFAULT_COLLATION || field == DEFAULT_LABEL_COLLATION;
-        let usual = if has_usual { Some(value.packed_as()?) } else { None };
+        let has_default = field == DEFAULT_COLLATION || field == DEFAULT_LABEL_COLLATION;
+        let default = if has_default { Some(value.packed_as()?) } else { None };
         for (index, column) in columns.iter_mut().enumerate() {
             // These bitmaps start with the most significant bit.
             let is_set = has_bit(value.0, index ^ 7);
@@ -151,10 +151,10 @@ impl TableMap {
                 SET_LABELS | ENUM_LABELS => column.read_labels(&mut value)?,
                 GEOMETRIES => column.geometry = Some(value.packed_as()?),
                 DIMENSIONS => column.dimensions = Some(value.packed_as()?),
-                _ => column.collation = usual,
+                _ => column.collation = default,
             }
         }
-        while has_usual && !value.is_empty() {
+        while has_default && !value.is_empty() {
             let column = columns.get_mut(value.packed_as::<usize>()?).ok_or(Malformed)?;
             column.collation = Some(value.packed_as()?);
         }
@@ -165,7 +165,7 @@ impl TableMap {
 impl TableColumn {
     fn new(code: u8, is_nullable: bool) -> TableColumn {
         TableColumn {
-            kind: ColumnType::of(code),
+            kind: ColumnType::from_code(code),
             is_nullable,
             length: 0,
             scale: 0,
@@ -201,7 +201,7 @@ impl TableColumn {
             Char | Enum | Set => {
                 // The real type comes first, with two high bits of the length folded into it.
                 let [code, low] = details.array()?;
-                self.kind = ColumnType::of(code | 0x30);
+                self.kind = ColumnType::from_code(code | 0x30);
                 match self.kind {
                     Enum | Set => self.size = low,
                     _ => self.set_length((u16::from(!code & 0x30) << 4) | u16::from(low)),
@@ -226,7 +226,7 @@ impl TableColumn {
         let count = Some(value.packed_as::<usize>()?).filter(|count| *count <= LABELS_MAX);
         let labels =
             (0..count.ok_or(Malformed)?).map(|_| value.string()).collect::<Result<Vec<_>, _>>()?;
-        let charset = match self.collation.map(Charset::of_collation) {
+        let charset = match self.collation.map(Charset::from_collation) {
             Some(Ok(charset)) => charset,
             _ if labels.iter().all(|label| label.is_ascii()) => Charset::Ascii,
             _ => return Ok(()),
@@ -237,7 +237,7 @@ impl TableColumn {
 }
 
 /// Returns true if an optional metadata field has an entry for columns of this type.
-fn is_about(field: u8, kind: ColumnType, flavor: Flavor, year_has_sign: bool) -> bool {
+fn applies_to(field: u8, kind: ColumnType, flavor: Flavor, year_has_sign: bool) -> bool {
     use ColumnType::*;
     match field {
         SIGNS if kind == Year => year_has_sign,

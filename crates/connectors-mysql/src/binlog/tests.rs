@@ -31,7 +31,7 @@ fn event(kind: u8, body: &[u8]) -> Bytes {
 }
 
 /// Decodes events and all values in them.
-fn decoded(events: &[(u8, Vec<u8>)]) -> Result<Vec<String>, MySqlError> {
+fn decode(events: &[(u8, Vec<u8>)]) -> Result<Vec<String>, MySqlError> {
     let mut decoder = Decoder::new(Flavor::MySql);
     let mut shown = Vec::new();
     for (kind, body) in events {
@@ -70,7 +70,7 @@ fn table_map_has_names_signs_collations_labels_and_key() {
     assert_eq!(collations, [8, 8, 63, 255]);
     assert_eq!(map.columns[6].labels, ["a", "é"]);
     assert_eq!((map.columns[1].length, map.columns[4].geometry), (9, Some(1)));
-    let shown = decoded(&[(19, bytes(MAP)), (30, bytes(ROWS))]).expect("valid");
+    let shown = decode(&[(19, bytes(MAP)), (30, bytes(ROWS))]).expect("valid");
     assert_eq!([&shown[1], &shown[8], &shown[10]], ["Year(2000)", r#"{"a":1}"#, "1.50 [0, 150]"]);
 }
 
@@ -79,20 +79,20 @@ fn old_times_and_vectors_are_read() {
     // MySQL 5.5's TIME, DATETIME and TIMESTAMP and MySQL 9's VECTOR(1), in a version 1 rows event.
     let map = bytes("0100000000000000016400017400040b0c07f20104000d0101");
     let time = &(-10_203i32).to_le_bytes()[..3];
-    let moment = 20_260_102_030_405u64.to_le_bytes();
+    let date_time = 20_260_102_030_405u64.to_le_bytes();
     let head = bytes("0100000000000100040f00");
-    let rows = [&head[..], time, &moment, &[9, 0, 0, 0], &[4, 0, 0, 0, 0, 0, 128, 63]].concat();
-    let shown = decoded(&[(19, map), (23, rows)]).expect("valid");
+    let rows = [&head[..], time, &date_time, &[9, 0, 0, 0], &[4, 0, 0, 0, 0, 0, 128, 63]].concat();
+    let shown = decode(&[(19, map), (23, rows)]).expect("valid");
     assert!(shown[0].contains("dimensions: Some(1)"), "{shown:?}");
-    let moment = format!("{:?}", Value::DateTime(DateTime::parse(b"2026-01-02 03:04:05").unwrap()));
+    let date_time = format!("{:?}", Value::DateTime(DateTime::parse(b"2026-01-02 03:04:05").unwrap()));
     assert_eq!(
         shown[1..],
-        ["Time(-3723000000)", &moment, "Timestamp(9000000)", "Vector([0, 0, 128, 63])"]
+        ["Time(-3723000000)", &date_time, "Timestamp(9000000)", "Vector([0, 0, 128, 63])"]
     );
 }
 
 #[test]
-fn damage_and_forms_that_are_not_served_are_named() {
+fn corruption_and_unsupported_formats_are_reported() {
     let mut damaged = event(2, &bytes(BEGIN)).to_vec();
     damaged[30] ^= 1;
     let error = Decoder::new(Flavor::MySql).decode(damaged.into()).expect_err("damaged");
@@ -104,14 +104,14 @@ fn damage_and_forms_that_are_not_served_are_named() {
         (vec![(19, bytes(MAP)), (39, partial)], "rows of i.t"),
         (vec![(19, bytes(MAP)), (30, bytes(&ROWS.replacen("0bffff", "0b0000", 1)))], "rows of i.t"),
     ] {
-        let error = decoded(&events).expect_err(words).to_string();
+        let error = decode(&events).expect_err(words).to_string();
         assert!(error.contains(words), "{error}");
     }
     assert_eq!(
-        decoded(&[(26, b"\x01\0\x04lost".to_vec())]).expect("valid"),
+        decode(&[(26, b"\x01\0\x04lost".to_vec())]).expect("valid"),
         [r#"Incident("lost")"#]
     );
-    assert!(Charset::of_collation(999).expect_err("unknown").to_string().contains("999"));
+    assert!(Charset::from_collation(999).expect_err("unknown").to_string().contains("999"));
 }
 
 #[test]
@@ -145,10 +145,10 @@ fn no_changed_or_missing_byte_panics() {
     let events =
         [(33, GTID), (2, BEGIN), (19, MAP), (30, ROWS)].map(|(kind, hex)| (kind, bytes(hex)));
     let mut accepted = 0;
-    let mut refused = 0;
-    let mut attempt = |events: &[(u8, Vec<u8>)]| match decoded(events) {
+    let mut rejected = 0;
+    let mut attempt = |events: &[(u8, Vec<u8>)]| match decode(events) {
         Ok(_) => accepted += 1,
-        Err(_) => refused += 1,
+        Err(_) => rejected += 1,
     };
     for (index, (_, body)) in events.iter().enumerate() {
         for at in 0..body.len() {
@@ -164,11 +164,11 @@ fn no_changed_or_missing_byte_panics() {
             attempt(&[events[2].clone(), (kind, body.clone())]);
         }
     }
-    assert!(accepted > 100 && refused > 100, "{accepted} accepted, {refused} refused");
+    assert!(accepted > 100 && rejected > 100, "{accepted} accepted, {rejected} refused");
 }
 
 #[test]
-fn json_whose_offsets_overlap_or_circle_is_refused() {
+fn json_with_overlapping_or_cyclic_offsets_is_rejected() {
     // Each array refers to the next array twice.
     let doubling = bytes(&format!("02{}00000400", "02000000020a00020a00".repeat(60)));
     for json in [doubling, bytes("0201000700020000")] {
@@ -177,7 +177,7 @@ fn json_whose_offsets_overlap_or_circle_is_refused() {
 }
 
 #[test]
-fn sets_of_mysql_merge_their_ranges_and_keep_their_tags() {
+fn mysql_gtid_sets_merge_ranges_and_keep_tags() {
     let parse = |ranges: &str| GtidSet::parse(&format!("{SOURCE}:{ranges}")).expect(ranges);
     let gtid = |rest: &str| Gtid::parse(&format!("{SOURCE}:{rest}")).expect(rest);
     let mut set = parse("7-9:1-3:5:Blue:2");
@@ -191,13 +191,13 @@ fn sets_of_mysql_merge_their_ranges_and_keep_their_tags() {
     for set in [set, parse("1:3-4"), GtidSet::default()] {
         assert_eq!(GtidSet::read(Cursor(&set.to_bytes())), Ok(set));
     }
-    for wrong in ["x", "a:1", &format!("{SOURCE}:2-1"), &format!("{SOURCE}:"), "1-2"] {
-        assert!(GtidSet::parse(wrong).is_err(), "{wrong}");
+    for invalid in ["x", "a:1", &format!("{SOURCE}:2-1"), &format!("{SOURCE}:"), "1-2"] {
+        assert!(GtidSet::parse(invalid).is_err(), "{invalid}");
     }
 }
 
 #[test]
-fn positions_of_mariadb_compare_by_domain() {
+fn mariadb_positions_compare_by_domain() {
     let gtid = |text: &str| Gtid::parse(text).expect(text);
     let mut set = GtidSet::parse("1-2-30,\n0-1-5").expect("valid");
     assert!(set.contains(&gtid("0-9-5")) && !set.contains(&gtid("0-1-6")));

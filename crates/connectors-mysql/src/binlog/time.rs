@@ -75,7 +75,7 @@ impl DateTime {
 
     pub(super) fn read(cursor: &mut Cursor<'_>, scale: u8) -> Result<DateTime, Malformed> {
         let bits = cursor.big_endian(5)? & 0x7f_ffff_ffff;
-        Ok(DateTime::of_bits(bits, read_fraction(cursor, scale)?))
+        Ok(DateTime::from_bits(bits, read_fraction(cursor, scale)?))
     }
 
     /// Reads the format from before MySQL 5.6: the decimal number `YYYYMMDDhhmmss`.
@@ -93,7 +93,7 @@ impl DateTime {
     }
 
     /// Unpacks 17 bits for the year and month, 5 for the day, and 17 for the time of day.
-    pub(super) fn of_bits(bits: u64, fraction_us: i64) -> DateTime {
+    pub(super) fn from_bits(bits: u64, fraction_us: i64) -> DateTime {
         let months = bits >> 22;
         let day = (bits >> 17) & 31;
         let date = Date { year: (months / 13) as u16, month: (months % 13) as u8, day: day as u8 };

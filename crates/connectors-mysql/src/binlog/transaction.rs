@@ -27,29 +27,29 @@ pub fn mysql_gtid(mut cursor: Cursor<'_>, is_anonymous: bool) -> Result<Transact
 /// prefixed with its ID.
 pub fn tagged_gtid(mut cursor: Cursor<'_>) -> Result<Transaction, Malformed> {
     let cursor = &mut cursor;
-    let _head = (variable(cursor)?, variable(cursor)?, variable(cursor)?);
+    let _head = (varint(cursor)?, varint(cursor)?, varint(cursor)?);
     let mut source = [0; 16];
     let mut tag = String::new();
     let mut number = 0;
     let mut commit_time_us = None;
     while !cursor.is_empty() {
-        match variable(cursor)? {
+        match varint(cursor)? {
             // Flags and the logical clock.
-            0 | 4 | 5 => _ = variable(cursor)?,
+            0 | 4 | 5 => _ = varint(cursor)?,
             1 => {
                 for byte in &mut source {
-                    *byte = variable(cursor)? as u8;
+                    *byte = varint(cursor)? as u8;
                 }
             }
             // The lowest bit is the sign.
-            2 => number = variable(cursor)? >> 1,
+            2 => number = varint(cursor)? >> 1,
             3 => {
-                let length = variable(cursor)?;
+                let length = varint(cursor)?;
                 tag = text(cursor.take(length as usize)?);
             }
             // The commit time on this server, then on the originating server if that is a different
             // one.
-            6 | 7 => commit_time_us = Some(variable(cursor)?),
+            6 | 7 => commit_time_us = Some(varint(cursor)?),
             _ => break,
         }
     }
@@ -64,7 +64,7 @@ pub fn tagged_gtid(mut cursor: Cursor<'_>) -> Result<Transaction, Malformed> {
 }
 
 /// Reads a variable-length integer whose first byte has one trailing 1 bit per additional byte.
-fn variable(cursor: &mut Cursor<'_>) -> Result<u64, Malformed> {
+fn varint(cursor: &mut Cursor<'_>) -> Result<u64, Malformed> {
     match cursor.0.first().ok_or(Malformed)?.trailing_ones() as usize + 1 {
         9 => cursor.u8().and_then(|_| cursor.u64()),
         size => Ok(cursor.number(size)? >> size),

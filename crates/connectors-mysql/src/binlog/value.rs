@@ -83,17 +83,17 @@ impl<'a> Value<'a> {
             }
             ColumnType::Timestamp => Value::Timestamp(read_timestamp(cursor, scale)?),
             ColumnType::Char | ColumnType::VarChar | ColumnType::Blob => {
-                Value::Bytes(cursor.counted(size)?)
+                Value::Bytes(cursor.length_prefixed(size)?)
             }
             ColumnType::Enum => Value::Enum(cursor.number(size)? as u16),
             ColumnType::Set => Value::Set(cursor.number(size)?),
-            ColumnType::Json => Value::Json(cursor.counted(size)?),
+            ColumnType::Json => Value::Json(cursor.length_prefixed(size)?),
             ColumnType::Geometry => {
-                let mut bytes = Cursor(cursor.counted(size)?);
+                let mut bytes = Cursor(cursor.length_prefixed(size)?);
                 // The value is empty in rows that existed before a NOT NULL column was added.
                 Value::Geometry { srid: bytes.u32().unwrap_or(0), wkb: bytes.0 }
             }
-            ColumnType::Vector => Value::Vector(cursor.counted(size)?),
+            ColumnType::Vector => Value::Vector(cursor.length_prefixed(size)?),
             ColumnType::Null => Value::Null,
             ColumnType::Other(_) => return Err(Malformed),
         })

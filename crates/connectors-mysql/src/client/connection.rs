@@ -10,14 +10,14 @@ use tokio::time::timeout;
 
 use super::cursor::{Cursor, Malformed, text};
 use super::login::{Greeting, log_in};
-use super::packets::{ERROR, OK, Packets, closed, is_end, silent};
+use super::packets::{ERROR, OK, Packets, closed, is_end, timed_out};
 use super::{Column, Flavor, MySqlError, RawRow, Row, Server};
 
 /// Command codes.
 const QUIT: u8 = 1;
 const QUERY: u8 = 3;
 /// First byte of a server's request for a local file.
-const WANTS_FILE: u8 = 0xfb;
+const LOCAL_INFILE: u8 = 0xfb;
 /// Status flag indicating that another result follows.
 const MORE_RESULTS: u16 = 8;
 
@@ -63,7 +63,7 @@ enum Part {
     /// Completion of a statement without a result set, with the number of matched rows.
     Count(u64),
     /// The start or end of the column definitions or rows.
-    Border,
+    Delimiter,
 }
 
 impl Connection {
@@ -75,14 +75,14 @@ impl Connection {
             Ok(connection)
         };
         let limit = server.connect_timeout;
-        timeout(limit, opening).await.map_err(|_| silent(limit))?
+        timeout(limit, opening).await.map_err(|_| timed_out(limit))?
     }
 
     /// Like [`open`](Self::open), but keeps the time zone set by the server or by the user's
     /// session variables.
     pub async fn open_in_default_zone(server: &Server) -> Result<Connection, MySqlError> {
         let limit = server.connect_timeout;
-        timeout(limit, Connection::connect(server)).await.map_err(|_| silent(limit))?
+        timeout(limit, Connection::connect(server)).await.map_err(|_| timed_out(limit))?
     }
 
     async fn connect(server: &Server) -> Result<Connection, MySqlError> {
@@ -97,7 +97,7 @@ impl Connection {
             SockRef::from(&stream).set_tcp_user_timeout(Some(UNACKNOWLEDGED_MAX))?;
         }
         let (mut packets, greeting) = log_in(Packets::new(Box::new(stream)), server).await?;
-        packets.silence_max = server.socket_timeout;
+        packets.read_timeout = server.socket_timeout;
         let mut connection = Connection {
             packets,
             greeting,
@@ -240,15 +240,15 @@ impl Connection {
         let (part, next) = match (expected, cursor.u8()?) {
             (_, ERROR) => {
                 self.expected = Expected::Nothing;
-                return Err(MySqlError::of_packet(&packet));
+                return Err(MySqlError::from_packet(&packet));
             }
             (Expected::Row, _) if is_end(&packet) => {
                 let _warnings = cursor.u16()?;
                 let status = cursor.u16()?;
-                (Part::Border, expected_after(status))
+                (Part::Delimiter, expected_after(status))
             }
             (Expected::Row, _) => (Part::Row(packet), Expected::Row),
-            (Expected::Column, _) if is_end(&packet) => (Part::Border, Expected::Row),
+            (Expected::Column, _) if is_end(&packet) => (Part::Delimiter, Expected::Row),
             (Expected::Column, _) => (Part::Column(packet), Expected::Column),
             (_, OK) => {
                 let count = cursor.packed()?;
@@ -256,12 +256,12 @@ impl Connection {
                 let status = cursor.u16()?;
                 (Part::Count(count), expected_after(status))
             }
-            (_, WANTS_FILE) => {
+            (_, LOCAL_INFILE) => {
                 return Err(MySqlError::protocol("LOAD DATA LOCAL is not supported"));
             }
             _ => {
                 self.column_count = usize::from(Cursor(&packet).packed_as::<u16>()?);
-                (Part::Border, Expected::Column)
+                (Part::Delimiter, Expected::Column)
             }
         };
         self.expected = next;

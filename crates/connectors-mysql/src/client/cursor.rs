@@ -96,7 +96,7 @@ impl<'a> Cursor<'a> {
 
     /// Reads bytes prefixed with a length field of `size` bytes (at most four).
     #[inline]
-    pub fn counted(&mut self, size: usize) -> Result<&'a [u8], Malformed> {
+    pub fn length_prefixed(&mut self, size: usize) -> Result<&'a [u8], Malformed> {
         let length = self.number(size)?;
         self.take(length as usize)
     }

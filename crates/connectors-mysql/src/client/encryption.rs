@@ -58,7 +58,7 @@ impl SslMode {
     ///
     /// # Errors
     /// The name is unknown.
-    pub fn named(name: &str) -> Result<SslMode, ConnectError> {
+    pub fn from_name(name: &str) -> Result<SslMode, ConnectError> {
         Ok(match name.trim().to_ascii_lowercase().replace('-', "_").as_str() {
             "disabled" | "disable" | "false" => SslMode::Disabled,
             "preferred" => SslMode::Preferred,
@@ -117,7 +117,7 @@ impl Encryption {
             self.store(key, value);
             self.store("ssl.truststore.type", "PEM");
         } else if name == "sslmode" || name == "ssl.mode" {
-            self.mode = Some(SslMode::named(value)?);
+            self.mode = Some(SslMode::from_name(value)?);
         } else {
             return Ok(false);
         }
@@ -144,12 +144,12 @@ impl Encryption {
                  verify_identity check certificates"
             );
         }
-        let value_of = |key: &str| match key {
+        let lookup = |key: &str| match key {
             "ssl.endpoint.identification.algorithm" => {
                 Some(if mode == SslMode::VerifyIdentity { "https" } else { "" }.to_owned())
             }
             _ => self.stores.get(key).map(|value| value.reveal().to_owned()),
         };
-        client_tls("ssl.", &value_of, verifies)
+        client_tls("ssl.", &lookup, verifies)
     }
 }

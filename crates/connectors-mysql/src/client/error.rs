@@ -24,7 +24,7 @@ const TRANSIENT: &[&[u16]] = &[
 /// Codes of row errors that their SQLSTATE does not identify as such: an oversized statement; a
 /// value that is truncated, missing, invalid in its character set, assigned to a generated column
 /// or outside all partitions; a failed check constraint; and a trigger's `SIGNAL`.
-const ABOUT_ROW: [u16; 12] =
+const ROW_ERROR_CODES: [u16; 12] =
     [1153, 1265, 1300, 1364, 1366, 1526, 1644, 1906, 3105, 3819, 3854, 3988];
 
 /// Error code for any failure to send the binary log.
@@ -48,7 +48,7 @@ impl MySqlError {
     }
 
     /// Reads an error packet.
-    pub(crate) fn of_packet(packet: &[u8]) -> MySqlError {
+    pub(crate) fn from_packet(packet: &[u8]) -> MySqlError {
         let [_, low, high, rest @ ..] = packet else {
             return MySqlError::protocol("the server has sent an error without a code");
         };
@@ -91,9 +91,9 @@ impl MySqlError {
 
     /// Returns true if a row's values caused the error, so the statement may succeed with other
     /// rows.
-    pub fn is_about_row(&self) -> bool {
+    pub fn is_row_error(&self) -> bool {
         // The SQLSTATE classes for data exceptions and constraint violations.
-        matches!(self.state().get(..2), Some("22" | "23")) || ABOUT_ROW.contains(&self.code())
+        matches!(self.state().get(..2), Some("22" | "23")) || ROW_ERROR_CODES.contains(&self.code())
     }
 
     /// Returns true if the server cannot send its binlog from the requested position or GTIDs.
@@ -108,7 +108,7 @@ impl MySqlError {
         if self.is_transient() {
             return ConnectError::retriable(message);
         }
-        let cause = ConnectError::of_class("java.sql.SQLException", self.to_string());
+        let cause = ConnectError::with_class("java.sql.SQLException", self.to_string());
         ConnectError::connect(message).caused_by(cause)
     }
 }

@@ -18,7 +18,7 @@ const TRANSACTIONS: u32 = 0x2000;
 const SECURE_CONNECTION: u32 = 0x8000;
 const MULTI_RESULTS: u32 = 0x2_0000;
 const PLUGINS: u32 = 0x8_0000;
-const NEEDED: u32 = PROTOCOL_41 | SECURE_CONNECTION | PLUGINS;
+const REQUIRED: u32 = PROTOCOL_41 | SECURE_CONNECTION | PLUGINS;
 
 const UTF8MB4: u8 = 45;
 
@@ -26,9 +26,9 @@ const NATIVE: &str = "mysql_native_password";
 const CACHING_SHA2: &str = "caching_sha2_password";
 
 /// Packets of `caching_sha2_password`.
-const IS_CACHED: &[u8] = &[1, 3];
-const WANTS_PASSWORD: &[u8] = &[1, 4];
-const SEND_KEY: &[u8] = &[2];
+const FAST_AUTH_SUCCESS: &[u8] = &[1, 3];
+const PERFORM_FULL_AUTH: &[u8] = &[1, 4];
+const REQUEST_PUBLIC_KEY: &[u8] = &[2];
 
 /// The server product.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -53,7 +53,7 @@ impl Greeting {
         let mut cursor = Cursor(packet);
         match cursor.u8()? {
             10 => {}
-            ERROR => return Err(MySqlError::of_packet(packet)),
+            ERROR => return Err(MySqlError::from_packet(packet)),
             _ => return Err(MySqlError::protocol("the server is neither MySQL nor MariaDB")),
         }
         let name = text(cursor.terminated());
@@ -68,7 +68,7 @@ impl Greeting {
         let _reserved = cursor.take(10)?;
         let second = cursor.take(nonce_size.saturating_sub(8).max(13))?;
         let capabilities = (u32::from(high) << 16) | u32::from(low);
-        if capabilities & NEEDED != NEEDED {
+        if capabilities & REQUIRED != REQUIRED {
             return Err(MySqlError::protocol(format!("version {name} of the server is too old")));
         }
         let is_mariadb = name.contains("MariaDB") || capabilities & IS_MYSQL == 0;
@@ -106,7 +106,7 @@ pub async fn log_in(
         return Err(MySqlError::protocol("the user or database name contains a zero byte"));
     }
     let mut capabilities =
-        NEEDED | IS_MYSQL | FOUND_ROWS | LONG_FLAG | TRANSACTIONS | MULTI_RESULTS;
+        REQUIRED | IS_MYSQL | FOUND_ROWS | LONG_FLAG | TRANSACTIONS | MULTI_RESULTS;
     capabilities |= if encrypts { TLS } else { 0 };
     capabilities |= if server.database.is_empty() { 0 } else { WITH_DATABASE };
     let mut response: Vec<u8> = Vec::new();
@@ -145,15 +145,15 @@ async fn authenticate(
         let mut cursor = Cursor(&packet);
         match cursor.u8()? {
             OK => return Ok(()),
-            ERROR => return Err(MySqlError::of_packet(&packet)),
+            ERROR => return Err(MySqlError::from_packet(&packet)),
             // The user's authentication plugin differs from the server's default.
             END => {
                 current = plugin(cursor.terminated())?;
                 nonce = cursor.take(20)?.to_vec();
                 packets.reply(&proof(current, server, &nonce));
             }
-            _ if current == CACHING_SHA2 && packet == IS_CACHED => {}
-            _ if current == CACHING_SHA2 && packet == WANTS_PASSWORD => {
+            _ if current == CACHING_SHA2 && packet == FAST_AUTH_SUCCESS => {}
+            _ if current == CACHING_SHA2 && packet == PERFORM_FULL_AUTH => {
                 let mut password = [server.password.reveal().as_bytes(), &[0]].concat();
                 if !is_encrypted {
                     password = public_key(packets, server).await?.encrypt(&password, &nonce)?;
@@ -198,10 +198,10 @@ async fn public_key(packets: &mut Packets, server: &Server) -> Result<PublicKey,
              allowPublicKeyRetrieval=true",
         ));
     }
-    packets.reply(SEND_KEY);
+    packets.reply(REQUEST_PUBLIC_KEY);
     let packet = packets.read().await?;
     match packet.split_first() {
         Some((1, pem)) => PublicKey::read(pem),
-        _ => Err(MySqlError::of_packet(&packet)),
+        _ => Err(MySqlError::from_packet(&packet)),
     }
 }

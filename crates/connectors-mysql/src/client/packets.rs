@@ -37,7 +37,7 @@ pub struct Packets {
     /// Sequence number of the next frame.
     sequence: u8,
     /// Read timeout.
-    pub silence_max: Option<Duration>,
+    pub read_timeout: Option<Duration>,
     waits_since: Option<Instant>,
 }
 
@@ -50,7 +50,7 @@ impl Packets {
             output: BytesMut::new(),
             needs_flush: false,
             sequence: 0,
-            silence_max: None,
+            read_timeout: None,
             waits_since: None,
         }
     }
@@ -159,8 +159,8 @@ impl Packets {
         }
         let since = *self.waits_since.get_or_insert_with(Instant::now);
         let reading = self.socket.read_buf(&mut self.input);
-        let count = match self.silence_max {
-            Some(limit) => timeout_at(since + limit, reading).await.map_err(|_| silent(limit))?,
+        let count = match self.read_timeout {
+            Some(limit) => timeout_at(since + limit, reading).await.map_err(|_| timed_out(limit))?,
             None => reading.await,
         };
         self.waits_since = None;
@@ -175,7 +175,7 @@ pub fn is_end(packet: &[u8]) -> bool {
 }
 
 /// Returns the error for an unresponsive server.
-pub fn silent(limit: Duration) -> io::Error {
+pub fn timed_out(limit: Duration) -> io::Error {
     let message = format!("the server has not answered for {} ms", limit.as_millis());
     io::Error::new(io::ErrorKind::TimedOut, message)
 }
@@ -212,10 +212,10 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn silence_is_noticed_though_each_wait_is_shorter() {
+    async fn read_timeout_spans_canceled_reads() {
         let (near, _far) = tokio::io::duplex(16);
         let mut packets = Packets::new(Box::new(near));
-        packets.silence_max = Some(Duration::from_millis(30));
+        packets.read_timeout = Some(Duration::from_millis(30));
         let error = loop {
             if let Ok(read) = tokio::time::timeout(Duration::from_millis(1), packets.read()).await {
                 break read.expect_err("nothing was sent");

@@ -41,7 +41,7 @@ impl PublicKey {
         let pem = String::from_utf8_lossy(pem);
         let base64: String =
             pem.lines().map(str::trim).filter(|line| !line.starts_with(['-', '\0'])).collect();
-        let key = STANDARD.decode(base64).ok().and_then(|der| PublicKey::of_der(&der).ok());
+        let key = STANDARD.decode(base64).ok().and_then(|der| PublicKey::from_der(&der).ok());
         // Limit both numbers, because the cost of modular exponentiation grows with their size.
         key.filter(|key| (1024..=16_384).contains(&key.modulus.bits()) && key.exponent.bits() <= 64)
             .ok_or_else(|| {
@@ -49,7 +49,7 @@ impl PublicKey {
             })
     }
 
-    fn of_der(der: &[u8]) -> Result<PublicKey, Malformed> {
+    fn from_der(der: &[u8]) -> Result<PublicKey, Malformed> {
         let mut whole = element(&mut Cursor(der), SEQUENCE)?;
         let _algorithm = element(&mut whole, SEQUENCE)?;
         let mut bits = element(&mut whole, BIT_STRING)?;

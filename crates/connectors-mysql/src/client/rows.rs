@@ -49,7 +49,7 @@ pub enum ColumnType {
 
 impl ColumnType {
     /// Converts a protocol type code.
-    pub(crate) fn of(code: u8) -> ColumnType {
+    pub(crate) fn from_code(code: u8) -> ColumnType {
         match code {
             1 => ColumnType::Tiny,
             2 => ColumnType::Short,
@@ -113,7 +113,7 @@ impl Column {
         let code = fixed.u8()?;
         let flags = fixed.u16()?;
         let decimals = fixed.u8()?;
-        let kind = match ColumnType::of(code) {
+        let kind = match ColumnType::from_code(code) {
             ColumnType::Char if flags & ENUM != 0 => ColumnType::Enum,
             ColumnType::Char if flags & SET != 0 => ColumnType::Set,
             kind => kind,

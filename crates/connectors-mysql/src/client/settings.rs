@@ -16,7 +16,7 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Driver properties that are rejected because they select another transport or restrict
 /// authentication methods.
-const REFUSED: [&str; 8] = [
+const UNSUPPORTED_PROPERTIES: [&str; 8] = [
     "socketfactory",
     "socksproxyhost",
     "localsocket",
@@ -114,33 +114,33 @@ impl Server {
         user: Option<&str>,
         password: Option<&str>,
     ) -> Result<Server, ConnectError> {
-        let form = || refused("expected jdbc:mysql://HOST:PORT/DATABASE or jdbc:mariadb://…");
+        let form = || invalid_url("expected jdbc:mysql://HOST:PORT/DATABASE or jdbc:mariadb://…");
         let (is_mariadb, rest) = scheme(url).ok_or_else(form)?;
         let rest = rest.strip_prefix("//").ok_or_else(form)?;
         let (location, options) = rest.split_once('?').unwrap_or((rest, ""));
         let (address, database) = location.split_once('/').unwrap_or((location, ""));
-        let (login, address) = address.rsplit_once('@').unwrap_or(("", address));
-        let (login_user, login_password) = login.split_once(':').unwrap_or((login, ""));
+        let (credentials, address) = address.rsplit_once('@').unwrap_or(("", address));
+        let (login_user, login_password) = credentials.split_once(':').unwrap_or((credentials, ""));
         if address.contains([',', '(']) {
-            return Err(refused("only one HOST:PORT is supported"));
+            return Err(invalid_url("only one HOST:PORT is supported"));
         }
         let (host, port) = match address.rsplit_once(':') {
             Some((host, port)) if !port.ends_with(']') => {
-                (host, port.parse().map_err(|_| refused("the port is not a number"))?)
+                (host, port.parse().map_err(|_| invalid_url("the port is not a number"))?)
             }
             _ => (address, PORT),
         };
         let host = if host.is_empty() { "localhost" } else { host };
         let mut server =
-            Server::new(host, port, &decoded(login_user), Secret::new(decoded(login_password)));
-        server.database = decoded(database);
+            Server::new(host, port, &decode(login_user), Secret::new(decode(login_password)));
+        server.database = decode(database);
         server.encryption.is_mariadb = is_mariadb;
         for option in options.split('&').filter(|option| !option.is_empty()) {
             let (name, value) = option.split_once('=').unwrap_or((option, ""));
             match name {
-                "user" => server.user = decoded(value),
-                "password" => server.password = Secret::new(decoded(value)),
-                _ if server.set(name, &decoded(value))? => {}
+                "user" => server.user = decode(value),
+                "password" => server.password = Secret::new(decode(value)),
+                _ if server.set(name, &decode(value))? => {}
                 _ => tracing::warn!(option = name, "property of the JDBC driver has no effect"),
             }
         }
@@ -171,7 +171,7 @@ impl Server {
             "sessionvariables" => value.clone_into(&mut self.session_variables),
             "allowpublickeyretrieval" => self.retrieves_public_key = flag(name, value)?,
             "serverrsapublickeyfile" => self.public_key_file = Some(value.to_owned()),
-            other if REFUSED.contains(&other) => return Err(invalid(name, "it is not supported")),
+            other if UNSUPPORTED_PROPERTIES.contains(&other) => return Err(invalid(name, "it is not supported")),
             other => return self.encryption.set(other, value),
         }
         Ok(true)
@@ -202,7 +202,7 @@ fn limit(name: &str, value: &str) -> Result<Option<Duration>, ConnectError> {
     Ok((ms > 0).then(|| Duration::from_millis(ms.into())))
 }
 
-fn decoded(text: &str) -> String {
+fn decode(text: &str) -> String {
     percent_decode_str(text).decode_utf8_lossy().into_owned()
 }
 
@@ -210,7 +210,7 @@ fn invalid(name: &str, reason: &str) -> ConnectError {
     ConnectError::config(format!("Invalid property {name} of the JDBC driver: {reason}"))
 }
 
-fn refused(reason: &str) -> ConnectError {
+fn invalid_url(reason: &str) -> ConnectError {
     ConnectError::config(format!("Invalid value for configuration connection.url: {reason}"))
 }
 
@@ -224,7 +224,7 @@ mod tests {
     }
 
     #[test]
-    fn jdbc_urls_name_place_login_and_encryption() {
+    fn jdbc_urls_specify_address_credentials_and_tls() {
         let server = read("jdbc:mysql://db:3307/shop?password=a%26b&socketTimeout=5");
         assert_eq!((&server.host[..], server.port, &server.database[..]), ("db", 3307, "shop"));
         assert_eq!(server.password.reveal(), "a&b");

@@ -9,7 +9,7 @@ mod tests;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use super::ddl::{Body, Clause, Statement, altered};
+use super::ddl::{Body, Clause, Statement, apply_clauses};
 use super::definition::{Definition, TableName};
 use crate::client::quoted_name;
 
@@ -45,7 +45,7 @@ pub struct TableChange {
 
 impl SchemaChange {
     /// Creates a change that affects no table definition.
-    pub fn of_database(database: &str, ddl: &str) -> SchemaChange {
+    pub fn for_database(database: &str, ddl: &str) -> SchemaChange {
         SchemaChange { database: database.to_owned(), ddl: ddl.to_owned(), table: None }
     }
 }
@@ -67,9 +67,9 @@ impl Catalog {
     /// Applies a parsed statement whose text is `ddl`, and returns the resulting changes.
     pub fn apply(&mut self, statement: Statement, ddl: &str) -> Vec<SchemaChange> {
         let database = match statement {
-            Statement::CreateTable { name, keeps, body } => {
+            Statement::CreateTable { name, if_not_exists, body } => {
                 let definition = match (self.table(&name), body) {
-                    (Some(known), _) if keeps => Some(Arc::clone(known)),
+                    (Some(known), _) if if_not_exists => Some(Arc::clone(known)),
                     (_, Body::Like(other)) => self.table(&other).cloned(),
                     (_, Body::Clauses(clauses)) => {
                         self.alter(&name, &Definition::default(), clauses)
@@ -85,7 +85,7 @@ impl Catalog {
             }
             Statement::RenameTables(pairs) => {
                 let rename = |(from, to): &(TableName, TableName)| {
-                    let own = format!("RENAME TABLE {} TO {}", in_sql(from), in_sql(to));
+                    let own = format!("RENAME TABLE {} TO {}", to_sql(from), to_sql(to));
                     let ddl = if pairs.len() == 1 { ddl.to_owned() } else { own };
                     let definition = self.table(from).cloned();
                     self.change("ALTER", to, Some(from), definition, ddl)
@@ -93,17 +93,17 @@ impl Catalog {
                 return pairs.iter().map(rename).collect();
             }
             Statement::DropTables(names) => {
-                let verb =
+                let keyword =
                     if ddl.contains("IF EXISTS") { "DROP TABLE IF EXISTS" } else { "DROP TABLE" };
                 let remove = |name: &TableName| {
-                    self.change("DROP", name, None, None, format!("{verb} {}", in_sql(name)))
+                    self.change("DROP", name, None, None, format!("{keyword} {}", to_sql(name)))
                 };
                 return names.iter().map(remove).collect();
             }
             Statement::CreateIndex(name) => Some(name.database),
             other => self.apply_to_database(other),
         };
-        database.iter().map(|database| SchemaChange::of_database(database, ddl)).collect()
+        database.iter().map(|database| SchemaChange::for_database(database, ddl)).collect()
     }
 
     /// Applies a database-level statement and returns the database name, which is empty for a
@@ -118,7 +118,7 @@ impl Catalog {
                 self.empty(&name);
                 return Some(name);
             }
-            Statement::CreateDatabase { name, keeps: true, .. }
+            Statement::CreateDatabase { name, if_not_exists: true, .. }
                 if self.databases.contains_key(&self.fold(&name)) =>
             {
                 return Some(name);
@@ -153,7 +153,7 @@ impl Catalog {
             .get(&self.fold(&name.database))
             .unwrap_or(&self.server_charset)
             .as_deref();
-        let changed = clauses.and_then(|clauses| altered(table, &clauses, charset));
+        let changed = clauses.and_then(|clauses| apply_clauses(table, &clauses, charset));
         let warn = |reason: &String| {
             tracing::warn!(table = %name, "cannot apply a schema change, so the table's definition is now unknown: {reason}");
         };
@@ -188,6 +188,6 @@ impl Catalog {
 }
 
 /// Returns a table's quoted, qualified name.
-pub fn in_sql(name: &TableName) -> String {
+pub fn to_sql(name: &TableName) -> String {
     format!("{}.{}", quoted_name(&name.database), quoted_name(&name.table))
 }

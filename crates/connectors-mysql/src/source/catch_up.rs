@@ -9,7 +9,7 @@ use ottla_connect_api::ConnectError;
 use super::position::Position;
 use super::reader::Reader;
 use super::recorded;
-use super::stream::Log;
+use super::stream::StreamState;
 use crate::binlog::Body;
 
 impl Reader {
@@ -43,11 +43,11 @@ impl Reader {
         }
         let partition = self.config.cdc.partition();
         let offset = &self.position;
-        let mut positions = Vec::from_iter(offset.is_copying.then(|| offset.clone()));
-        let is_ahead = |place: &Position| place.is_copying && !offset.has_passed(place);
+        let mut positions = Vec::from_iter(offset.is_snapshotting.then(|| offset.clone()));
+        let is_ahead = |position: &Position| position.is_snapshotting && !offset.has_passed(position);
         self.history
             .read(|record| {
-                positions.extend(recorded::place(record, &partition).filter(is_ahead));
+                positions.extend(recorded::record_position(record, &partition).filter(is_ahead));
                 positions.dedup();
             })
             .await?;
@@ -64,7 +64,7 @@ impl Reader {
             ));
         }
         let mut stream = self.open(self.connect().await?).await?;
-        let mut log = Log::new(self.dialect());
+        let mut log = StreamState::new(self.dialect());
         let mut is_at_end = false;
         while !log.assembler.is_idle() || !(is_at_end || self.position.has_passed(end)) {
             let event = stream.next().await.map_err(|error| self.interrupted(error))?;

@@ -9,13 +9,13 @@ use ottla_connectors_cdc::attempts::now_ns;
 use ottla_connectors_cdc::envelope::Operation;
 
 use super::catalog::SchemaChange;
-use super::config::{Handling, SnapshotMode};
+use super::config::{FailureHandling, SnapshotMode};
 use super::ddl::Statement;
 use super::definition::{Definition, TableName};
 use super::events::{Source, Table, UNSUPPORTED_COLUMN};
 use super::position::{self, Position};
 use super::reader::Reader;
-use super::stream::Log;
+use super::stream::StreamState;
 use super::transaction::{Content, Item, Transaction};
 use super::{keys, server, table_map};
 use crate::binlog::{Change, Header, Rows, TableMap};
@@ -37,7 +37,7 @@ impl Reader {
     /// Adds the events for items of a committed transaction.
     pub(super) async fn add_items(
         &mut self,
-        log: &mut Log,
+        log: &mut StreamState,
         transaction: &Transaction,
         items: Vec<Item>,
     ) -> Result<(), ConnectError> {
@@ -58,7 +58,7 @@ impl Reader {
                 }
             }
             if self.is_full() {
-                self.hand_over().await;
+                self.send_batch().await;
             }
         }
         Ok(())
@@ -66,13 +66,13 @@ impl Reader {
 
     async fn rows(
         &mut self,
-        log: &mut Log,
+        log: &mut StreamState,
         origin: Origin<'_>,
         rows: &Rows,
     ) -> Result<(), ConnectError> {
         // Execute all signals in an event before any offset advances past one of its rows.
         if origin.index > self.position.event || self.position.row == 0 {
-            self.take_signals(log, rows).await?;
+            self.handle_signal_rows(log, rows).await?;
         }
         let mut table = self.cached_table(log, &rows.table).await?;
         if let Some(known) = table.as_ref().filter(|table| !table.uncertain_labels.is_empty())
@@ -96,7 +96,7 @@ impl Reader {
 
     async fn cached_table(
         &mut self,
-        log: &mut Log,
+        log: &mut StreamState,
         map: &Arc<TableMap>,
     ) -> Result<Option<Arc<Table>>, ConnectError> {
         let known = log.tables.get(&map.database).and_then(|tables| tables.get(&map.table));
@@ -133,7 +133,7 @@ impl Reader {
                     return self.skip_unreadable(ConnectError::connect(error.to_string()));
                 }
             }
-            let first = table.of_log(&cells);
+            let first = table.convert_binlog_row(&cells);
             let values = match operation {
                 Operation::Create => first.map(|after| (None, Some(after))),
                 Operation::Delete => first.map(|before| (Some(before), None)),
@@ -141,7 +141,7 @@ impl Reader {
                     if let Err(error) = images.read(&mut cells) {
                         return self.skip_unreadable(ConnectError::connect(error.to_string()));
                     }
-                    first.and_then(|before| Ok((Some(before), Some(table.of_log(&cells)?))))
+                    first.and_then(|before| Ok((Some(before), Some(table.convert_binlog_row(&cells)?))))
                 }
             };
             if row < self.position.row {
@@ -176,16 +176,16 @@ impl Reader {
         source: Source<'_>,
         now_ns: i64,
     ) {
-        self.follow_row(table, operation, &before, &after);
+        self.apply_row_to_chunk(table, operation, &before, &after);
         if self.config.cdc.skips(operation) {
             return;
         }
-        let origin = self.sources.of_table(&source, table);
+        let origin = self.sources.for_table(&source, table);
         let records = table.events.records(operation, before, after, origin, now_ns);
         let count = records.len();
         for (index, record) in records.into_iter().enumerate() {
             let rows = source.row + u64::from(index + 1 == count);
-            self.add(record, position::short(head, self.position.event, rows));
+            self.add(record, position::compact(head, self.position.event, rows));
         }
     }
 
@@ -197,7 +197,7 @@ impl Reader {
             return Ok(None);
         }
         let recovers = self.config.snapshot_mode == SnapshotMode::Recovery;
-        let definition = match table_map::checked(self.catalog.table(&name).map(Arc::as_ref), map) {
+        let definition = match table_map::resolve_definition(self.catalog.table(&name).map(Arc::as_ref), map) {
             Err(_) if recovers => self.recover_table(&name, map).await?,
             checked => checked,
         };
@@ -225,7 +225,7 @@ impl Reader {
         let error = ConnectError::connect(format!(
             "Encountered change event for table {name} whose schema isn't known to this connector: {reason}; hint: {hint}"
         ));
-        self.leave_out(self.config.inconsistent, error).map(|()| None)
+        self.skip_or_fail(self.config.inconsistent, error).map(|()| None)
     }
 
     /// Adopts a table's current definition if it matches the table map.
@@ -235,15 +235,15 @@ impl Reader {
         map: &TableMap,
     ) -> Result<Result<Definition, String>, ConnectError> {
         let mut queries = self.connect().await?;
-        let creation = server::creation(&mut queries, name).await;
+        let creation = server::show_create_table(&mut queries, name).await;
         queries.close().await;
         let creation = match creation {
             Err(error) if error.state().starts_with("42") => return Ok(Err(error.to_string())),
             creation => creation.map_err(failed("cannot read a table's definition"))?,
         };
         let before = self.catalog.clone();
-        let changes = self.follow(vec![(name.database.clone(), creation)]);
-        let checked = table_map::checked(self.catalog.table(name).map(Arc::as_ref), map);
+        let changes = self.apply_statements(vec![(name.database.clone(), creation)]);
+        let checked = table_map::resolve_definition(self.catalog.table(name).map(Arc::as_ref), map);
         if checked.is_ok() {
             self.record_recovered(&changes).await?;
             tracing::info!(connector = self.config.cdc.name, table = %name, "definition recovered from the server");
@@ -256,20 +256,20 @@ impl Reader {
     /// Fails, warns or silently skips unreadable rows, according to
     /// `event.processing.failure.handling.mode`.
     pub(super) fn skip_unreadable(&self, mut error: ConnectError) -> Result<(), ConnectError> {
-        if self.config.unreadable == Handling::Fail {
+        if self.config.unreadable == FailureHandling::Fail {
             error.message = format!("{}; {}=warn skips such rows", error.message, keys::UNREADABLE);
         }
-        self.leave_out(self.config.unreadable, error)
+        self.skip_or_fail(self.config.unreadable, error)
     }
 
-    fn leave_out(&self, handling: Handling, error: ConnectError) -> Result<(), ConnectError> {
+    fn skip_or_fail(&self, handling: FailureHandling, error: ConnectError) -> Result<(), ConnectError> {
         match handling {
-            Handling::Fail => return Err(error),
-            Handling::Warn => {
+            FailureHandling::Fail => return Err(error),
+            FailureHandling::Warn => {
                 let offset = self.position.to_json();
                 tracing::warn!(connector = self.config.cdc.name, %offset, "rows left out: {error}");
             }
-            Handling::Skip => {}
+            FailureHandling::Skip => {}
         }
         Ok(())
     }
@@ -277,7 +277,7 @@ impl Reader {
     /// Applies a parsed statement whose text is `sql`.
     async fn statement(
         &mut self,
-        log: &mut Log,
+        log: &mut StreamState,
         origin: Origin<'_>,
         statement: Statement,
         sql: &str,
@@ -302,20 +302,20 @@ impl Reader {
             return Ok(());
         }
         log.tables.clear();
-        self.follow_statement(&changes);
-        self.follow_renames(&changes);
+        self.invalidate_changed_chunks(&changes);
+        self.handle_renames(&changes);
         // Whatever position the server reports, a reader that starts at this transaction must not
         // treat the change as already applied.
         let pos = u64::from(origin.header.next_position).max(self.position.pos + 1);
         let recorded_position =
-            Position { pos, is_copying: false, ..self.position.transaction_start() };
+            Position { pos, is_snapshotting: false, ..self.position.transaction_start() };
         self.record(&changes, &recorded_position).await?;
         // `CREATE TABLE … SELECT` has its rows in the same transaction.
         let index = origin.transaction.is_open.then_some(origin.index);
         if index.is_none_or(|index| index >= self.position.event) {
             let source = origin.transaction.source(origin.header, log.annotation.as_deref());
             let source = Source { thread: None, ..source };
-            changes.iter().for_each(|change| self.announce(change, &source));
+            changes.iter().for_each(|change| self.add_schema_event(change, &source));
             self.position.event = index.map_or(0, |index| index + 1);
             self.position.row = 0;
         }
@@ -323,7 +323,7 @@ impl Reader {
     }
 
     /// Forgets what was looked up for changed tables, and warns if a table that was not captured gets the name of a captured table.
-    fn follow_renames(&mut self, changes: &[SchemaChange]) {
+    fn handle_renames(&mut self, changes: &[SchemaChange]) {
         for table in changes.iter().filter_map(|change| change.table.as_ref()) {
             self.label_lookups.forget(&table.name);
             if let Some(previous) = &table.previous
@@ -341,7 +341,7 @@ impl Reader {
 
     fn truncate(&mut self, origin: Origin<'_>, name: &TableName) -> Result<(), ConnectError> {
         let name = self.catalog.folded(name);
-        self.follow_table(&name);
+        self.invalidate_chunk(&name);
         if origin.transaction.is_excluded
             || !self.config.has_table(&name)
             || self.config.cdc.skips(Operation::Truncate)
@@ -351,9 +351,9 @@ impl Reader {
         // The event contains no row, so the definition is optional.
         let definition = self.catalog.table(&name).cloned().unwrap_or_default();
         let table = Table::new(&self.config, &self.sources, &name, &definition, None)?;
-        let source = self.sources.of_table(&origin.transaction.source(origin.header, None), &table);
+        let source = self.sources.for_table(&origin.transaction.source(origin.header, None), &table);
         let event = table.events.event(Operation::Truncate, None, None, source, now_ns());
-        self.add(event, self.position.short());
+        self.add(event, self.position.compact());
         Ok(())
     }
 

@@ -11,16 +11,16 @@ use ottla_connect_api::{BoxFuture, ConnectError};
 use ottla_connectors_cdc::attempts::now_ns;
 use ottla_connectors_cdc::envelope::Operation;
 use ottla_connectors_cdc::incremental::{self, Column, Key, Layout, Order, Row};
-use ottla_connectors_cdc::signals::{self, Database, Failure, Texts};
+use ottla_connectors_cdc::signals::{self, Database, ChunkError, TextRow};
 
-use super::catalog::{Catalog, SchemaChange, in_sql};
+use super::catalog::{Catalog, SchemaChange, to_sql};
 use super::config::SourceConfig;
 use super::ddl::{Dialect, Statement};
 use super::definition::{self, DataType, Definition, TableName};
-use super::events::{Source, Sources, Table};
+use super::events::{Source, SourceBuilder, Table};
 use super::reader::Reader;
 use super::server;
-use super::stream::Log;
+use super::stream::StreamState;
 use crate::binlog::{self, Change, Charset, Rows, json_text};
 use crate::client::{Connection, MySqlError, failed, quoted_name, quoted_text};
 
@@ -43,14 +43,14 @@ pub type Signals = signals::Signals<Cell, Table>;
 struct Queries<'a> {
     connection: &'a mut Connection,
     config: &'a SourceConfig,
-    sources: &'a Sources,
+    sources: &'a SourceBuilder,
     catalog: &'a Catalog,
     dialect: Dialect,
 }
 
 impl Reader {
     /// Executes a signal or reads a chunk, then emits the rows that are ready.
-    pub(super) async fn serve_signals(&mut self, log: &mut Log) -> Result<(), ConnectError> {
+    pub(super) async fn process_signals(&mut self, log: &mut StreamState) -> Result<(), ConnectError> {
         let (signals, mut database) = self.signals_with(&mut log.queries).await?;
         signals.work(&mut database).await?;
         let source = Source {
@@ -66,23 +66,23 @@ impl Reader {
         };
         while let Some(Row { layout, cells }) = self.signals.next_row() {
             let table = &layout.events;
-            if let Some(place) = cells.iter().position(Option::is_none) {
+            if let Some(index) = cells.iter().position(Option::is_none) {
                 let reason = "the value cannot be represented in an event";
-                self.signals.leave_out(&table.unread(&table.columns[place], reason));
+                self.signals.log_skipped_row(&table.conversion_error(&table.columns[index], reason));
                 continue;
             }
             let row = cells.into_iter().collect();
-            let source = self.sources.of_table(&source, table);
+            let source = self.sources.for_table(&source, table);
             let event = table.events.event(Operation::Read, None, row, source, now_ns());
-            self.add(event, self.position.short());
+            self.add(event, self.position.compact());
         }
         Ok(())
     }
 
     /// Handles a rows event if it belongs to the signaling table.
-    pub(super) async fn take_signals(
+    pub(super) async fn handle_signal_rows(
         &mut self,
-        log: &mut Log,
+        log: &mut StreamState,
         rows: &Rows,
     ) -> Result<(), ConnectError> {
         if self.config.cdc.signals.table.is_none() {
@@ -110,7 +110,7 @@ impl Reader {
     }
 
     /// Applies a row change to the buffered chunk.
-    pub(super) fn follow_row(
+    pub(super) fn apply_row_to_chunk(
         &mut self,
         table: &Table,
         operation: Operation,
@@ -119,7 +119,7 @@ impl Reader {
     ) {
         let schema = table.events.schema.as_str();
         let name = table.events.name.as_str();
-        if !self.signals.holds(schema, name) {
+        if !self.signals.is_buffering(schema, name) {
             return;
         }
         let cdc = &self.config.cdc;
@@ -130,7 +130,7 @@ impl Reader {
         let old = cells(before);
         let new = cells(after);
         let names = names(table);
-        self.signals.follow(&incremental::Change {
+        self.signals.apply_change(&incremental::Change {
             schema,
             table: name,
             names: &names,
@@ -142,16 +142,16 @@ impl Reader {
 
     /// Discards the buffered chunk of a table that was truncated or altered, so that it is read
     /// again.
-    pub(super) fn follow_table(&mut self, name: &TableName) {
-        if self.signals.holds(&name.database, &name.table) {
+    pub(super) fn invalidate_chunk(&mut self, name: &TableName) {
+        if self.signals.is_buffering(&name.database, &name.table) {
             self.signals.interrupt();
         }
     }
 
-    /// Calls `follow_table` for every table that a statement changed.
-    pub(super) fn follow_statement(&mut self, changes: &[SchemaChange]) {
+    /// Calls `invalidate_chunk` for every table that a statement changed.
+    pub(super) fn invalidate_changed_chunks(&mut self, changes: &[SchemaChange]) {
         for table in changes.iter().filter_map(|change| change.table.as_ref()) {
-            table.previous.iter().chain([&table.name]).for_each(|name| self.follow_table(name));
+            table.previous.iter().chain([&table.name]).for_each(|name| self.invalidate_chunk(name));
         }
     }
 
@@ -182,9 +182,9 @@ impl Reader {
 }
 
 impl Queries<'_> {
-    async fn layout(&mut self, name: TableName) -> Result<Layout<Table>, Failure> {
+    async fn layout(&mut self, name: TableName) -> Result<Layout<Table>, ChunkError> {
         if !self.config.has_table(&name) {
-            return Err(Failure::Refused("the table is excluded by the filters".to_owned()));
+            return Err(ChunkError::Rejected("the table is excluded by the filters".to_owned()));
         }
         self.connection.execute("START TRANSACTION READ ONLY").await.map_err(failure)?;
         let definition = match self.catalog.table(&name) {
@@ -192,8 +192,8 @@ impl Queries<'_> {
             None => self.current_definition(&name).await?,
         };
         let table = Table::new(self.config, self.sources, &name, &definition, None)
-            .map_err(|error| Failure::Refused(error.message))?;
-        let from = in_sql(&name);
+            .map_err(|error| ChunkError::Rejected(error.message))?;
+        let from = to_sql(&name);
         let cells = table.expressions();
         let probe = format!(
             "SELECT {} FROM {from} LIMIT 0",
@@ -203,13 +203,13 @@ impl Queries<'_> {
             Ok(_) => {}
             // The statement that changed the column is still to come in the binlog.
             Err(error) if error.code() == NO_COLUMN => {
-                return Err(Failure::Later(error.to_string()));
+                return Err(ChunkError::Transient(error.to_string()));
             }
             Err(error) => return Err(failure(error)),
         }
         let names = names(&table);
-        let of_events = table.events.key_columns().into_iter().map(str::to_owned).collect();
-        let mut keys = [definition.key().to_vec(), of_events].into_iter();
+        let event_key = table.events.key_columns().into_iter().map(str::to_owned).collect();
+        let mut keys = [definition.key().to_vec(), event_key].into_iter();
         let key = keys.find(|key| !key.is_empty() && key.iter().all(|name| names.contains(name)));
         let columns = table
             .columns
@@ -226,12 +226,12 @@ impl Queries<'_> {
 
     /// Queries the definition of a table that the schema history omits or whose creation has not
     /// been streamed yet.
-    async fn current_definition(&mut self, name: &TableName) -> Result<Arc<Definition>, Failure> {
-        let sql = server::creation(self.connection, name).await.map_err(failure)?;
+    async fn current_definition(&mut self, name: &TableName) -> Result<Arc<Definition>, ChunkError> {
+        let sql = server::show_create_table(self.connection, name).await.map_err(failure)?;
         let mut catalog = Catalog::default();
         catalog.folds_case = self.catalog.folds_case;
         catalog.apply(Statement::parse(&sql, &name.database, self.dialect), &sql);
-        let unknown = || Failure::Refused("its definition cannot be parsed".to_owned());
+        let unknown = || ChunkError::Rejected("its definition cannot be parsed".to_owned());
         catalog.table(name).cloned().ok_or_else(unknown)
     }
 }
@@ -252,7 +252,7 @@ impl Database<Cell, Table> for Queries<'_> {
         })
     }
 
-    fn query<'a>(&'a mut self, sql: &'a str) -> BoxFuture<'a, Result<Vec<Texts>, Failure>> {
+    fn query<'a>(&'a mut self, sql: &'a str) -> BoxFuture<'a, Result<Vec<TextRow>, ChunkError>> {
         Box::pin(async move { self.connection.query(sql).await.map_err(failure) })
     }
 
@@ -260,7 +260,7 @@ impl Database<Cell, Table> for Queries<'_> {
         &'a mut self,
         schema: &'a str,
         table: &'a str,
-    ) -> BoxFuture<'a, Result<Layout<Table>, Failure>> {
+    ) -> BoxFuture<'a, Result<Layout<Table>, ChunkError>> {
         Box::pin(self.layout(TableName::new(schema, table)))
     }
 
@@ -268,7 +268,7 @@ impl Database<Cell, Table> for Queries<'_> {
         &'a mut self,
         sql: &'a str,
         layout: &'a Layout<Table>,
-    ) -> BoxFuture<'a, Result<Vec<(Key, Vec<Cell>)>, Failure>> {
+    ) -> BoxFuture<'a, Result<Vec<(Key, Vec<Cell>)>, ChunkError>> {
         Box::pin(async move {
             self.connection.select(sql).await.map_err(failure)?;
             let mut rows = Vec::new();
@@ -279,7 +279,7 @@ impl Database<Cell, Table> for Queries<'_> {
                     .iter()
                     .zip(&mut texts)
                     .map(|(column, text)| {
-                        text.map_or(Some(Value::Null), |text| column.kind.of_text(text))
+                        text.map_or(Some(Value::Null), |text| column.kind.convert_text(text))
                     })
                     .collect();
                 let key = texts.flatten().map(|text| String::from_utf8_lossy(text).into_owned());
@@ -289,9 +289,9 @@ impl Database<Cell, Table> for Queries<'_> {
         })
     }
 
-    fn place(&mut self) -> BoxFuture<'_, Result<u64, Failure>> {
+    fn log_position(&mut self) -> BoxFuture<'_, Result<u64, ChunkError>> {
         let reason = "it requires a signaling table, but signal.data.collection does not name one";
-        Box::pin(std::future::ready(Err(Failure::Refused(reason.to_owned()))))
+        Box::pin(std::future::ready(Err(ChunkError::Rejected(reason.to_owned()))))
     }
 }
 
@@ -302,10 +302,10 @@ fn names(table: &Table) -> Vec<String> {
 /// Decodes rows of the signaling table as strings. The table may be excluded by the filters and
 /// missing from the schema history.
 fn signal_rows(rows: &Rows, definition: Option<&Definition>) -> Result<Vec<Vec<Cell>>, MySqlError> {
-    let text = |(place, cell): (usize, &binlog::Value<'_>)| {
+    let text = |(index, cell): (usize, &binlog::Value<'_>)| {
         let charset = definition
-            .and_then(|known| known.columns.get(place)?.charset.as_deref())
-            .and_then(|name| Charset::named(name).ok())
+            .and_then(|known| known.columns.get(index)?.charset.as_deref())
+            .and_then(|name| Charset::from_name(name).ok())
             .unwrap_or(Charset::Utf8);
         Some(Value::String(match *cell {
             binlog::Value::Bytes(bytes) => charset.decode(bytes).into_owned(),
@@ -353,12 +353,12 @@ fn bytes(digits: &str) -> String {
     format!("X'{}'", digits.replace(|digit: char| !digit.is_ascii_hexdigit(), ""))
 }
 
-fn failure(error: MySqlError) -> Failure {
+fn failure(error: MySqlError) -> ChunkError {
     match error.code() {
-        0 => Failure::Lost(error.into_connect("cannot read a chunk of an incremental snapshot")),
+        0 => ChunkError::Disconnected(error.into_connect("cannot read a chunk of an incremental snapshot")),
         // Waiting for a missing table or column would block the other tables.
-        NO_COLUMN | NO_TABLE => Failure::Refused(error.to_string()),
-        _ if error.is_transient() => Failure::Later(error.to_string()),
-        _ => Failure::Refused(error.to_string()),
+        NO_COLUMN | NO_TABLE => ChunkError::Rejected(error.to_string()),
+        _ if error.is_transient() => ChunkError::Transient(error.to_string()),
+        _ => ChunkError::Rejected(error.to_string()),
     }
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 use ottla_connect_api::ConnectError;
 use ottla_connect_api::config::{Properties, Settings};
 use ottla_connectors_cdc::config::CdcConfig;
-use ottla_connectors_cdc::filters::Names;
+use ottla_connectors_cdc::filters::NamePatterns;
 use ottla_connectors_cdc::forms::{BinaryMode, DecimalMode, TimeMode};
 
 use super::catalog::{Catalog, SchemaChange};
@@ -46,18 +46,18 @@ pub enum Locking {
 
 /// How to handle rows that cannot be converted to events.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Handling {
+pub enum FailureHandling {
     Fail,
     Warn,
     Skip,
 }
 
-impl Handling {
-    fn of(settings: &Settings, key: &str) -> Handling {
+impl FailureHandling {
+    fn from_settings(settings: &Settings, key: &str) -> FailureHandling {
         match settings.text(key) {
-            Some("warn") => Handling::Warn,
-            Some("skip" | "ignore") => Handling::Skip,
-            _ => Handling::Fail,
+            Some("warn") => FailureHandling::Warn,
+            Some("skip" | "ignore") => FailureHandling::Skip,
+            _ => FailureHandling::Fail,
         }
     }
 }
@@ -77,7 +77,7 @@ pub struct SourceConfig {
     pub server: Server,
     pub cdc: CdcConfig,
     /// `database.initial.statements`
-    pub first_statements: Vec<String>,
+    pub initial_statements: Vec<String>,
     pub server_id: u32,
     pub history: HistoryConfig,
     keeps_only_tables: bool,
@@ -89,10 +89,10 @@ pub struct SourceConfig {
     pub locking: Locking,
     pub modes: Modes,
     /// Patterns for the included and the excluded GTID sources.
-    sources: (Names, Names),
+    sources: (NamePatterns, NamePatterns),
     pub filters_rows_by_source: bool,
-    pub inconsistent: Handling,
-    pub unreadable: Handling,
+    pub inconsistent: FailureHandling,
+    pub unreadable: FailureHandling,
 }
 
 impl SourceConfig {
@@ -105,12 +105,12 @@ impl SourceConfig {
         connector: &'static str,
     ) -> Result<SourceConfig, ConnectError> {
         let settings = keys::definition().parse(properties)?;
-        let names = |key: &str| Names::new(key, &settings.list(key).join(","));
+        let names = |key: &str| NamePatterns::new(key, &settings.list(key).join(","));
         Ok(SourceConfig {
             connector,
             server: server(&settings, properties)?,
             cdc: CdcConfig::new(&settings, properties, "database")?,
-            first_statements: statements(&settings.string("database.initial.statements")),
+            initial_statements: statements(&settings.string("database.initial.statements")),
             server_id: settings.number("database.server.id").unwrap_or(1) as u32,
             history: history(&settings, properties),
             keeps_only_tables: settings.flag(keys::ONLY_TABLES),
@@ -133,16 +133,16 @@ impl SourceConfig {
                 _ => Locking::Minimal,
             },
             modes: Modes {
-                decimal: DecimalMode::of(&settings),
-                time: TimeMode::of(&settings),
-                binary: BinaryMode::of(&settings),
+                decimal: DecimalMode::from_settings(&settings),
+                time: TimeMode::from_settings(&settings),
+                binary: BinaryMode::from_settings(&settings),
                 is_unsigned_exact: settings.text("bigint.unsigned.handling.mode")
                     == Some("precise"),
             },
             sources: (names("gtid.source.includes")?, names("gtid.source.excludes")?),
             filters_rows_by_source: settings.flag("gtid.source.filter.dml.events"),
-            inconsistent: Handling::of(&settings, keys::INCONSISTENT),
-            unreadable: Handling::of(&settings, keys::UNREADABLE),
+            inconsistent: FailureHandling::from_settings(&settings, keys::INCONSISTENT),
+            unreadable: FailureHandling::from_settings(&settings, keys::UNREADABLE),
         })
     }
 
@@ -192,7 +192,7 @@ impl SourceConfig {
     /// Returns true if transactions from this server UUID or domain are included.
     pub fn has_source(&self, source: &str) -> bool {
         let (include, exclude) = &self.sources;
-        (include.is_empty() || include.has(source)) && !exclude.has(source)
+        (include.is_empty() || include.matches(source)) && !exclude.matches(source)
     }
 }
 
@@ -263,7 +263,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn settings_that_cannot_be_kept_are_refused() {
+    fn unsupported_settings_are_rejected() {
         for (key, value) in [
             ("database.server.id", "0"),
             ("database.ssl.mode", "maybe"),
@@ -279,7 +279,7 @@ mod tests {
     }
 
     #[test]
-    fn definitions_are_kept_beyond_the_tables_that_are_read() {
+    fn history_includes_uncaptured_tables() {
         let outcome = |only: &str| {
             let config = config(&[("table.include.list", "d.t"), (only, "true")]).expect("valid");
             let names = [("d", "t"), ("d", "u"), ("mysql", "user")];

@@ -11,7 +11,7 @@ use ottla_connectors_cdc::forms::{optional, required};
 use super::config::SourceConfig;
 use super::definition::{Column, DataType, Definition, TableName};
 use super::labels;
-use super::types::Kind;
+use super::types::ColumnConverter;
 use crate::binlog::{TableMap, Value as Cell};
 use crate::client::quoted_name;
 
@@ -35,14 +35,14 @@ pub struct Source<'a> {
 }
 
 /// Builds the `source` field.
-pub struct Sources {
+pub struct SourceBuilder {
     connector: &'static str,
     server: String,
     pub schema: Arc<Schema>,
 }
 
-impl Sources {
-    pub fn new(config: &SourceConfig) -> Sources {
+impl SourceBuilder {
+    pub fn new(config: &SourceConfig) -> SourceBuilder {
         let own = vec![
             optional("table", SchemaType::String),
             required("server_id", SchemaType::Int64),
@@ -54,11 +54,11 @@ impl Sources {
             optional("query", SchemaType::String),
         ];
         let schema = Arc::new(source_schema(config.connector, own));
-        Sources { connector: config.connector, server: config.cdc.name.clone(), schema }
+        SourceBuilder { connector: config.connector, server: config.cdc.name.clone(), schema }
     }
 
     /// Builds the `source` field for an event of `table`.
-    pub fn of_table(&self, source: &Source<'_>, table: &Table) -> Value {
+    pub fn for_table(&self, source: &Source<'_>, table: &Table) -> Value {
         self.value(source, &table.events.schema, Some(&table.events.name))
     }
 
@@ -92,7 +92,7 @@ pub struct ReadColumn {
     pub name: String,
     /// Index among all columns of the table.
     pub index: usize,
-    pub kind: Kind,
+    pub kind: ColumnConverter,
 }
 
 /// A table's event builder and column converters.
@@ -112,7 +112,7 @@ impl Table {
     /// A configured mask cannot be applied, or a column has an unsupported character set.
     pub fn new(
         config: &SourceConfig,
-        sources: &Sources,
+        sources: &SourceBuilder,
         name: &TableName,
         definition: &Definition,
         map: Option<&TableMap>,
@@ -120,7 +120,7 @@ impl Table {
         let TableName { database, table } = name;
         let names = definition.columns.iter().map(|column| column.name.as_str());
         let key =
-            config.cdc.keys.of(database, table, names).unwrap_or_else(|| definition.key().to_vec());
+            config.cdc.keys.for_table(database, table, names).unwrap_or_else(|| definition.key().to_vec());
         let is_shown =
             |column: &Column| config.cdc.filter.has_column(database, table, &column.name);
         let all = definition.columns.iter().enumerate();
@@ -130,9 +130,9 @@ impl Table {
         let mut described = Vec::new();
         for (index, column) in shown.into_iter().chain(in_key) {
             let collation = map.and_then(|map| map.columns.get(index)?.collation);
-            let kind = Kind::new(column, collation, config.modes).map_err(|reason| {
+            let kind = ColumnConverter::new(column, collation, config.modes).map_err(|reason| {
                 let hint = "convert it to utf8mb4, or add it to column.exclude.list";
-                ConnectError::of_class(
+                ConnectError::with_class(
                     UNSUPPORTED_COLUMN,
                     format!("column {name}.{}: {reason}; hint: {hint}", column.name),
                 )
@@ -142,7 +142,7 @@ impl Table {
                 name: column.name.clone(),
                 schema: Arc::clone(&kind.schema),
                 length: column.length.filter(|_| has_length).map(|length| length as usize),
-                unsent: None,
+                placeholder: None,
             });
             columns.push(ReadColumn { name: column.name.clone(), index, kind });
         }
@@ -157,7 +157,7 @@ impl Table {
         Ok(Table { events, columns, uncertain_labels })
     }
 
-    /// Returns the select expressions whose results [`of_texts`](Self::of_texts) parses.
+    /// Returns the select expressions whose results [`convert_text_row`](Self::convert_text_row) parses.
     pub fn expressions(&self) -> Vec<String> {
         self.columns
             .iter()
@@ -169,19 +169,19 @@ impl Table {
     ///
     /// # Errors
     /// A value cannot be represented in an event.
-    pub fn of_texts<'a>(
+    pub fn convert_text_row<'a>(
         &self,
         texts: impl Iterator<Item = Option<&'a [u8]>>,
     ) -> Result<Vec<Value>, ConnectError> {
         let mut values = Vec::with_capacity(self.columns.len());
         for (column, text) in self.columns.iter().zip(texts) {
-            let value = text.map_or(Some(Value::Null), |text| column.kind.of_text(text));
+            let value = text.map_or(Some(Value::Null), |text| column.kind.convert_text(text));
             values.push(value.ok_or_else(|| {
-                self.unread(column, "the value is not valid for the column's type")
+                self.conversion_error(column, "the value is not valid for the column's type")
             })?);
         }
         match self.columns.get(values.len()) {
-            Some(column) => Err(self.unread(column, "the row has no value for this column")),
+            Some(column) => Err(self.conversion_error(column, "the row has no value for this column")),
             None => Ok(values),
         }
     }
@@ -190,7 +190,7 @@ impl Table {
     ///
     /// # Errors
     /// A value is missing or cannot be represented in an event.
-    pub fn of_log(&self, cells: &[Cell<'_>]) -> Result<Vec<Value>, ConnectError> {
+    pub fn convert_binlog_row(&self, cells: &[Cell<'_>]) -> Result<Vec<Value>, ConnectError> {
         let mut values = Vec::with_capacity(self.columns.len());
         for column in &self.columns {
             let cell = cells.get(column.index).copied().unwrap_or(Cell::Absent);
@@ -205,13 +205,13 @@ impl Table {
                      schema.history.internal.kafka.topic"
                 }
             };
-            values.push(column.kind.of_log(cell).ok_or_else(|| self.unread(column, reason()))?);
+            values.push(column.kind.convert_cell(cell).ok_or_else(|| self.conversion_error(column, reason()))?);
         }
         Ok(values)
     }
 
     /// Returns the error for a value that cannot be converted.
-    pub fn unread(&self, column: &ReadColumn, reason: &str) -> ConnectError {
+    pub fn conversion_error(&self, column: &ReadColumn, reason: &str) -> ConnectError {
         let TableEvents { schema, name, .. } = &self.events;
         ConnectError::data(format!("column {schema}.{name}.{}: {reason}", column.name))
     }
@@ -235,22 +235,22 @@ mod tests {
         catalog.apply(Statement::parse(&sql, "d", Dialect::default()), &sql);
         let definition = catalog.table(&name).expect("a table");
         let table =
-            Table::new(&config, &Sources::new(&config), &name, definition, None).expect("served");
-        let row = table.of_texts(texts.iter().map(|text| Some(text.as_bytes()))).expect("a row");
+            Table::new(&config, &SourceBuilder::new(&config), &name, definition, None).expect("served");
+        let row = table.convert_text_row(texts.iter().map(|text| Some(text.as_bytes()))).expect("a row");
         let event = table.events.event(Operation::Read, None, Some(row), Value::Null, 0);
         let Value::Struct(value) = &event.value.value else { panic!("no envelope") };
         format!("{} {}", event.key.value, value.values[1])
     }
 
     #[test]
-    fn columns_that_are_left_out_stay_in_the_key() {
+    fn excluded_columns_stay_in_the_key() {
         let settings = [("column.exclude.list", "d.t.a"), ("column.mask.with.2.chars", "d.t.c")];
         let columns = "a INT, b INT, c TEXT, PRIMARY KEY (a, b)";
         assert_eq!(event(&settings, columns, &["2", "x", "1"]), "Struct{a=1,b=2} Struct{b=2,c=**}");
     }
 
     #[test]
-    fn settings_choose_the_forms_of_values() {
+    fn settings_select_value_representations() {
         let columns =
             "a BIGINT UNSIGNED, b DECIMAL(6,2) ZEROFILL, c BINARY(2), d TIME(1), e TIMESTAMP(2)";
         let texts =

@@ -123,7 +123,7 @@ impl History {
     fn failed(&self, action: &str, error: &Error) -> ConnectError {
         let topic = &self.config.topic;
         let message = format!("cannot {action} the schema history topic {topic}: {error}");
-        let is_refusal = error.code().is_some() && !error.is_retriable();
-        if is_refusal { ConnectError::connect(message) } else { ConnectError::retriable(message) }
+        let is_permanent = error.code().is_some() && !error.is_retriable();
+        if is_permanent { ConnectError::connect(message) } else { ConnectError::retriable(message) }
     }
 }

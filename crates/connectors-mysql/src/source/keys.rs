@@ -41,7 +41,7 @@ fn server_id(name: &str, value: &ConfigValue) -> Result<(), String> {
 
 fn ssl_mode(name: &str, value: &ConfigValue) -> Result<(), String> {
     let ConfigValue::Text(mode) = value else { return Ok(()) };
-    SslMode::named(mode).map(drop).map_err(|error| invalid(name, mode, &error.message))
+    SslMode::from_name(mode).map(drop).map_err(|error| invalid(name, mode, &error.message))
 }
 
 fn handling(name: &str, value: &ConfigValue) -> Result<(), String> {
@@ -138,8 +138,8 @@ pub fn driver_property(key: &str) -> Option<&str> {
 }
 
 /// Returns true if the setting's name contains a user-defined part.
-pub fn is_open_key(name: &str) -> bool {
-    keys::is_open_key(name)
+pub fn is_dynamic_key(name: &str) -> bool {
+    keys::is_dynamic_key(name)
         || [HISTORY_PRODUCER, HISTORY_CONSUMER].iter().any(|prefix| name.starts_with(prefix))
         || driver_property(name).is_some()
 }

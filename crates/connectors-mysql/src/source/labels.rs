@@ -10,7 +10,7 @@ use std::time::Duration;
 use ottla_connect_api::ConnectError;
 use tokio::time::Instant;
 
-use super::catalog::{SchemaChange, TableChange, in_sql};
+use super::catalog::{SchemaChange, TableChange, to_sql};
 use super::definition::{Column, DataType, Definition, TableName};
 use super::reader::Reader;
 use crate::binlog::{Rows, Value};
@@ -247,7 +247,7 @@ async fn convert_in_variable(
     for number in numbers {
         let sql = format!(
             "BEGIN NOT ATOMIC DECLARE v TYPE OF {}.{column}; SET v = {number}; SELECT {number}, v; END",
-            in_sql(table)
+            to_sql(table)
         );
         rows.extend(queries.query(&sql).await?);
     }
@@ -261,10 +261,10 @@ async fn convert_in_temporary_table(
     column: &str,
     numbers: &[u64],
 ) -> Result<Vec<Row>, MySqlError> {
-    let copy = in_sql(&TableName::new(&table.database, "__ottla_labels"));
+    let copy = to_sql(&TableName::new(&table.database, "__ottla_labels"));
     let create = format!(
         "CREATE TEMPORARY TABLE {copy} SELECT {column} AS v FROM {} LIMIT 0",
-        in_sql(table)
+        to_sql(table)
     );
     queries.execute(&create).await?;
     let values: Vec<String> = numbers.iter().map(|number| format!("({number})")).collect();
@@ -295,7 +295,7 @@ async fn search_rows(
     let sql = format!(
         "SELECT /*+ MAX_EXECUTION_TIME({}) */ DISTINCT CAST({name} AS UNSIGNED), {name} FROM {} WHERE {condition} LIMIT {limit}",
         SEARCH_TIMEOUT.as_millis(),
-        in_sql(table)
+        to_sql(table)
     );
     queries.query(&sql).await
 }

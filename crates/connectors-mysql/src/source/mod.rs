@@ -51,10 +51,10 @@ mod types;
 use ottla_connect_api::config::{ConfigDef, Properties};
 use ottla_connect_api::json::Json;
 use ottla_connect_api::{
-    BoxFuture, ConnectError, Connector, RecordPlace, SourceConnector, SourceOffsets, SourceRecord,
+    BoxFuture, ConnectError, Connector, RecordPosition, SourceConnector, SourceOffsets, SourceRecord,
     SourceTask,
 };
-use ottla_connectors_cdc::signals::Lists;
+use ottla_connectors_cdc::signals::TableLists;
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 
@@ -109,7 +109,7 @@ impl Connector for BinlogSource {
     }
 
     fn has_key(&self, name: &str) -> bool {
-        keys::is_open_key(name)
+        keys::is_dynamic_key(name)
     }
 
     fn makes_clients(&self) -> bool {
@@ -143,7 +143,7 @@ impl SourceConnector for BinlogSource {
             let mut background = JoinSet::new();
             background.spawn(Reader::new(config, position, signals, sender).run());
             let task =
-                BinlogTask { partition, batches, passed: None, lists, _background: background };
+                BinlogTask { partition, batches, pending_offset: None, lists, _background: background };
             Ok(Box::new(task) as Box<dyn SourceTask>)
         })
     }
@@ -160,16 +160,16 @@ impl SourceConnector for BinlogSource {
 }
 
 fn read_offset(offset: &Json) -> Result<Position, ConnectError> {
-    let refusal = "Offset objects should either be null or contain the keys 'file' and 'pos', and valid 'gtids' if any";
-    Position::from_json(offset).ok_or_else(|| ConnectError::connect(refusal))
+    let error = "Offset objects should either be null or contain the keys 'file' and 'pos', and valid 'gtids' if any";
+    Position::from_json(offset).ok_or_else(|| ConnectError::connect(error))
 }
 
 struct BinlogTask {
     partition: Json,
     batches: mpsc::Receiver<Result<Batch, ConnectError>>,
     /// Offset reached after the last records were returned.
-    passed: Option<Json>,
-    lists: Lists,
+    pending_offset: Option<Json>,
+    lists: TableLists,
     /// Aborts the reader when the task is dropped.
     _background: JoinSet<()>,
 }
@@ -178,21 +178,21 @@ impl SourceTask for BinlogTask {
     fn poll(&mut self) -> BoxFuture<'_, Result<Vec<SourceRecord>, ConnectError>> {
         Box::pin(async move {
             let ended = || ConnectError::connect("the database reader stopped unexpectedly");
-            let Batch { records, passed } = self.batches.recv().await.ok_or_else(ended)??;
-            self.passed = passed;
+            let Batch { records, pending_offset } = self.batches.recv().await.ok_or_else(ended)??;
+            self.pending_offset = pending_offset;
             Ok(records)
         })
     }
 
     fn passed_offsets(&mut self) -> Vec<(Json, Json)> {
-        self.passed.take().map(|offset| (Json::Null, offset)).into_iter().collect()
+        self.pending_offset.take().map(|offset| (Json::Null, offset)).into_iter().collect()
     }
 
     fn written_out(&self, _partition: Json, offset: Json) -> (Json, Json) {
-        (self.partition.clone(), position::written_out(self.lists.written_out(offset)))
+        (self.partition.clone(), position::expand_offset(self.lists.expand_offset(offset)))
     }
 
-    fn acknowledged(&mut self, _partition: &Json, offset: &Json, _place: Option<&RecordPlace>) {
+    fn acknowledged(&mut self, _partition: &Json, offset: &Json, _position: Option<&RecordPosition>) {
         self.lists.acknowledged(offset);
     }
 }

@@ -8,7 +8,7 @@ use super::transaction::Transaction;
 use crate::binlog::{Gtid, GtidSet};
 
 /// Field of a compact offset that holds the other fields, serialized as a string.
-const SHORT: &str = "";
+const COMPACT: &str = "";
 
 /// The start of a transaction and how much of it has been read. A reader cannot start
 /// mid-transaction because it would miss the table maps.
@@ -30,7 +30,7 @@ pub struct Position {
     /// Zero during a snapshot.
     pub server_id: u32,
     /// Whether the initial snapshot is still incomplete.
-    pub is_copying: bool,
+    pub is_snapshotting: bool,
 }
 
 impl Position {
@@ -57,18 +57,18 @@ impl Position {
             row: number("row")?,
             seconds: i64::try_from(number("ts_sec")?).ok()?,
             server_id: u32::try_from(number("server_id")?).ok()?,
-            is_copying: is_set("snapshot") && !is_set("snapshot_completed"),
+            is_snapshotting: is_set("snapshot") && !is_set("snapshot_completed"),
         })
     }
 
     /// Returns the full offset.
     pub fn to_json(&self) -> Json {
-        written_out(self.short())
+        expand_offset(self.compact())
     }
 
-    /// Returns a compact offset that is cheap to attach to each record; see [`written_out`].
-    pub fn short(&self) -> Json {
-        short(&self.head(), self.event, self.row)
+    /// Returns a compact offset that is cheap to attach to each record; see [`expand_offset`].
+    pub fn compact(&self) -> Json {
+        compact(&self.head(), self.event, self.row)
     }
 
     /// Serializes the fields shared by all offsets of a transaction.
@@ -90,7 +90,7 @@ impl Position {
         if self.server_id != 0 {
             let _ = write!(head, r#","server_id":{}"#, self.server_id);
         }
-        if self.is_copying {
+        if self.is_snapshotting {
             head.push_str(r#","snapshot":"INITIAL""#);
         }
         head
@@ -102,12 +102,12 @@ impl Position {
     }
 
     /// Returns true if part of a transaction has been read.
-    pub fn is_inside(&self) -> bool {
+    pub fn is_mid_transaction(&self) -> bool {
         self.event > 0 || self.row > 0
     }
 
     /// Returns true if `event` and `row` were counted in this transaction, at this position of this server's log.
-    pub fn is_inside_of(&self, transaction: &Transaction, has_annotations: bool) -> bool {
+    pub fn is_within(&self, transaction: &Transaction, has_annotations: bool) -> bool {
         let starts = [transaction.first.position(), transaction.begin_pos];
         let gtid = transaction.gtid.as_ref().map(|(gtid, _)| gtid);
         self.file == transaction.file
@@ -149,7 +149,7 @@ impl Position {
     pub fn has_passed(&self, recorded: &Position) -> bool {
         match (self.known_gtids(), recorded.known_gtids()) {
             (Some(own), Some(before)) => {
-                own.contains_all(before) && (recorded.is_copying || !before.contains_all(own))
+                own.contains_all(before) && (recorded.is_snapshotting || !before.contains_all(own))
             }
             (Some(_), None) => true,
             (None, _) => !self.is_before(&recorded.file, recorded.pos),
@@ -165,7 +165,7 @@ fn numbered(file: &str) -> (&str, u64) {
 
 /// Returns the compact offset after `event` events and `row` rows of the transaction with this
 /// [head](Position::head).
-pub fn short(head: &str, event: u64, row: u64) -> Json {
+pub fn compact(head: &str, event: u64, row: u64) -> Json {
     let mut text = String::with_capacity(head.len() + 32);
     text.push_str(head);
     for (name, count) in [(r#","event":"#, event), (r#","row":"#, row)] {
@@ -176,14 +176,14 @@ pub fn short(head: &str, event: u64, row: u64) -> Json {
         }
     }
     text.push('}');
-    Json::Object(vec![(SHORT.to_owned(), Json::String(text))])
+    Json::Object(vec![(COMPACT.to_owned(), Json::String(text))])
 }
 
 /// Expands a compact offset for committing, keeping any fields that were added to it.
-pub fn written_out(offset: Json) -> Json {
+pub fn expand_offset(offset: Json) -> Json {
     let Json::Object(members) = offset else { return offset };
     let expanded = |(name, value): (String, Json)| match value {
-        Json::String(text) if name == SHORT => {
+        Json::String(text) if name == COMPACT => {
             Json::parse(text.as_bytes()).map(|all| all.members().to_vec()).unwrap_or_default()
         }
         value => vec![(name, value)],
@@ -201,13 +201,13 @@ mod tests {
     }
 
     #[test]
-    fn offsets_are_read_and_written_as_those_of_debezium() {
+    fn offsets_match_debeziums_format() {
         let members = r#""ts_sec":7,"file":"b.000002","pos":90,"gtids":"0-1-5","server_id":1,"event":4,"row":2"#;
         let read = position(members).expect("an offset");
         assert_eq!(read.to_json().to_string(), format!("{{{members}}}"));
-        for (mark, is_copying) in [(r#""INITIAL""#, true), ("true", true), ("false", false)] {
+        for (mark, is_snapshotting) in [(r#""INITIAL""#, true), ("true", true), ("false", false)] {
             let read = position(&format!(r#""file":"b","pos":4,"snapshot":{mark}"#));
-            assert_eq!(read.map(|read| read.is_copying), Some(is_copying));
+            assert_eq!(read.map(|read| read.is_snapshotting), Some(is_snapshotting));
         }
         for broken in [r#""file":"b""#, r#""pos":4"#, r#""file":"b","pos":4,"gtids":"x""#] {
             assert_eq!(position(broken), None, "{broken}");
@@ -234,12 +234,12 @@ mod tests {
         ] {
             let offset = position(&format!(r#""file":{members},"event":2"#)).expect("an offset");
             assert_eq!(Position::from_json(&offset.to_json()).as_ref(), Some(&offset));
-            assert_eq!(offset.is_inside_of(&transaction, false), applies, "{members}");
+            assert_eq!(offset.is_within(&transaction, false), applies, "{members}");
         }
     }
 
     #[test]
-    fn history_counts_up_to_the_changes_that_are_read_again() {
+    fn history_applies_up_to_the_resume_position() {
         for (offset, recorded, has_passed) in [
             (r#""b.9","pos":50"#, r#""b.9","pos":50"#, true),
             (r#""b.9","pos":50"#, r#""b.10","pos":4"#, false),

@@ -16,26 +16,26 @@ use super::catalog::{Catalog, SchemaChange};
 use super::chunks::Signals;
 use super::config::{SnapshotMode, SourceConfig};
 use super::ddl::Dialect;
-use super::events::{Source, Sources};
+use super::events::{Source, SourceBuilder};
 use super::history::History;
 use super::labels::LabelLookups;
 use super::position::Position;
 use super::recorded;
 use super::schema_events::SchemaEvents;
-use super::server::{self, Facts};
+use super::server::{self, ServerInfo};
 use crate::client::{Connection, failed};
 
 /// A batch is full once its rows reach this size.
 const BATCH_BYTES_MAX: usize = 4 << 20;
 /// Minimum interval between offset updates that carry no records.
-const PASS_INTERVAL: Duration = Duration::from_secs(1);
+const OFFSET_UPDATE_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Records for the worker.
 pub struct Batch {
     pub records: Vec<SourceRecord>,
     /// The offset reached, if the binlog has contained nothing for this connector since its last
     /// record.
-    pub passed: Option<Json>,
+    pub pending_offset: Option<Json>,
 }
 
 /// Reads one server and tracks its progress.
@@ -43,16 +43,16 @@ pub struct Reader {
     pub(super) config: SourceConfig,
     out: mpsc::Sender<Result<Batch, ConnectError>>,
     pub(super) history: History,
-    pub(super) facts: Facts,
+    pub(super) server_info: ServerInfo,
     /// Definitions at `position`.
     pub(super) catalog: Catalog,
-    pub(super) sources: Sources,
+    pub(super) sources: SourceBuilder,
     schema_events: SchemaEvents,
     /// Position after everything read so far. Marked as a snapshot position until a snapshot has
     /// completed.
     pub(super) position: Position,
     /// Position after the last batch, and the time that batch was sent.
-    handed: (Position, Instant),
+    last_sent: (Position, Instant),
     batch: Vec<SourceRecord>,
     pub(super) batch_bytes: usize,
     has_snapshot: bool,
@@ -71,17 +71,17 @@ impl Reader {
         signals: Signals,
         out: mpsc::Sender<Result<Batch, ConnectError>>,
     ) -> Reader {
-        let position = position.unwrap_or(Position { is_copying: true, ..Position::default() });
-        let sources = Sources::new(&config);
+        let position = position.unwrap_or(Position { is_snapshotting: true, ..Position::default() });
+        let sources = SourceBuilder::new(&config);
         Reader {
             history: History::new(config.history.clone()),
             schema_events: SchemaEvents::new(&config, &sources),
             config,
             out,
-            facts: Facts::default(),
+            server_info: ServerInfo::default(),
             catalog: Catalog::default(),
             sources,
-            handed: (position.clone(), Instant::now()),
+            last_sent: (position.clone(), Instant::now()),
             position,
             batch: Vec::new(),
             batch_bytes: 0,
@@ -95,12 +95,12 @@ impl Reader {
 
     /// Reads until the task stops or fails permanently.
     pub async fn run(mut self) {
-        let mut attempts = Attempts::begin();
+        let mut attempts = Attempts::start();
         while let Err(error) = self.read().await {
             // Flush first, so that a restart resumes at the failure without repeating earlier
             // records.
-            self.hand_over_all().await;
-            if let Err(error) = attempts.pause(&self.config.cdc, error).await {
+            self.flush().await;
+            if let Err(error) = attempts.back_off(&self.config.cdc, error).await {
                 // The task may already have stopped.
                 let _ = self.out.send(Err(error)).await;
                 return;
@@ -111,10 +111,10 @@ impl Reader {
     /// Opens a connection.
     pub(super) async fn connect(&self) -> Result<Connection, ConnectError> {
         let server = &self.config.server;
-        let place = format!("cannot connect to {}:{}", server.host, server.port);
-        let mut queries = Connection::open(server).await.map_err(failed(&place))?;
-        server::configure_session(&mut queries).await.map_err(failed(&place))?;
-        for sql in &self.config.first_statements {
+        let action = format!("cannot connect to {}:{}", server.host, server.port);
+        let mut queries = Connection::open(server).await.map_err(failed(&action))?;
+        server::configure_session(&mut queries).await.map_err(failed(&action))?;
+        for sql in &self.config.initial_statements {
             queries.query(sql).await.map_err(failed("cannot run database.initial.statements"))?;
         }
         Ok(queries)
@@ -123,20 +123,20 @@ impl Reader {
     async fn read(&mut self) -> Result<(), ConnectError> {
         let mode = self.config.snapshot_mode;
         let mut queries = self.connect().await?;
-        self.facts = server::facts(&mut queries).await?;
+        self.server_info = server::server_info(&mut queries).await?;
         self.forget_definitions();
         match mode {
-            SnapshotMode::Recovery if self.position.is_copying => {
+            SnapshotMode::Recovery if self.position.is_snapshotting => {
                 return Err(ConnectError::config(
                     "snapshot.mode=recovery needs an offset from after a completed snapshot, \
                      but the connector has none",
                 ));
             }
-            SnapshotMode::Never if self.position.is_copying => {
+            SnapshotMode::Never if self.position.is_snapshotting => {
                 let oldest = server::oldest(&mut queries).await;
                 self.position = oldest.map_err(failed("cannot list the binary logs"))?;
             }
-            _ if self.position.is_copying
+            _ if self.position.is_snapshotting
                 || (mode == SnapshotMode::Always && !self.has_snapshot) =>
             {
                 self.snapshot(&mut queries).await?;
@@ -158,7 +158,7 @@ impl Reader {
 
     pub(super) fn forget_definitions(&mut self) {
         self.catalog = Catalog::default();
-        self.catalog.folds_case = self.facts.folds_case;
+        self.catalog.folds_case = self.server_info.folds_case;
     }
 
     /// Loads the definitions as of the reader's position from the schema history. Returns false if
@@ -200,11 +200,11 @@ impl Reader {
     /// next attempt takes a new snapshot.
     pub(super) fn lost(&mut self, reason: &str, hint: &str) -> ConnectError {
         // The new snapshot is already in progress.
-        if self.position.is_copying {
+        if self.position.is_snapshotting {
             return ConnectError::connect(reason);
         }
         if self.config.snapshot_mode == SnapshotMode::WhenNeeded {
-            self.position.is_copying = true;
+            self.position.is_snapshotting = true;
             return ConnectError::retriable(format!(
                 "{reason}: taking a new snapshot of all tables"
             ));
@@ -214,7 +214,7 @@ impl Reader {
 
     /// Returns the server's default SQL dialect.
     pub(super) fn dialect(&self) -> Dialect {
-        Dialect { is_mariadb: self.facts.is_mariadb, ..Dialect::default() }
+        Dialect { is_mariadb: self.server_info.is_mariadb, ..Dialect::default() }
     }
 
     /// Writes schema changes to the history. This must happen before any offset advances past them.
@@ -233,11 +233,11 @@ impl Reader {
     }
 
     /// Adds a schema change event to the batch.
-    pub(super) fn announce(&mut self, change: &SchemaChange, source: &Source<'_>) {
+    pub(super) fn add_schema_event(&mut self, change: &SchemaChange, source: &Source<'_>) {
         if self.config.has_schema_events && self.config.keeps(change) {
             let event =
                 self.schema_events.event(change, &self.sources, source, now_ns() / 1_000_000);
-            self.add(event, self.position.short());
+            self.add(event, self.position.compact());
         }
     }
 
@@ -254,35 +254,35 @@ impl Reader {
 
     /// Returns when to advance the offset even without records, which is needed because the server
     /// purges old binlogs.
-    pub(super) fn pass_time(&self) -> Option<Instant> {
-        let has_moved = self.handed.0 != self.position || self.signals.is_unsaved();
-        has_moved.then(|| self.handed.1 + PASS_INTERVAL)
+    pub(super) fn next_offset_update(&self) -> Option<Instant> {
+        let has_moved = self.last_sent.0 != self.position || self.signals.is_unsaved();
+        has_moved.then(|| self.last_sent.1 + OFFSET_UPDATE_INTERVAL)
     }
 
     /// Sends the batch, waiting while the worker is busy. Without records, periodically sends only
     /// the offset.
-    pub(super) async fn hand_over(&mut self) {
-        if !self.batch.is_empty() || self.pass_time().is_some_and(|time| time <= Instant::now()) {
-            self.hand_over_all().await;
+    pub(super) async fn send_batch(&mut self) {
+        if !self.batch.is_empty() || self.next_offset_update().is_some_and(|time| time <= Instant::now()) {
+            self.flush().await;
         }
     }
 
     /// Sends the batch, or only the offset if it has advanced.
-    pub(super) async fn hand_over_all(&mut self) {
-        if self.batch.is_empty() && self.pass_time().is_none() {
+    pub(super) async fn flush(&mut self) {
+        if self.batch.is_empty() && self.next_offset_update().is_none() {
             return;
         }
-        let mut passed = None;
-        let offset = self.signals.stamp(self.position.short());
+        let mut pending_offset = None;
+        let offset = self.signals.stamp(self.position.compact());
         match self.batch.last_mut() {
             Some(last) => last.offset = offset,
-            None => passed = Some(offset),
+            None => pending_offset = Some(offset),
         }
         let next = Vec::with_capacity(self.batch.len());
         let records = std::mem::replace(&mut self.batch, next);
-        self.handed = (self.position.clone(), Instant::now());
+        self.last_sent = (self.position.clone(), Instant::now());
         self.batch_bytes = 0;
-        if self.out.send(Ok(Batch { records, passed })).await.is_err() {
+        if self.out.send(Ok(Batch { records, pending_offset })).await.is_err() {
             // The task has stopped, and this reader is about to be aborted.
             std::future::pending::<()>().await;
         }

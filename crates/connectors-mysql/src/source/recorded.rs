@@ -28,7 +28,7 @@ pub fn record(partition: Json, position: &Position, change: &SchemaChange, now_m
 }
 
 /// Returns a record's position if the record belongs to this source partition.
-pub fn place(record: &Json, partition: &Json) -> Option<Position> {
+pub fn record_position(record: &Json, partition: &Json) -> Option<Position> {
     record.get("source").filter(|source| *source == partition)?;
     Position::from_json(record.get("position")?)
 }
@@ -42,7 +42,7 @@ pub fn replay(
     position: &Position,
     dialect: Dialect,
 ) -> bool {
-    if !place(record, partition).is_some_and(|recorded| position.has_passed(&recorded)) {
+    if !record_position(record, partition).is_some_and(|recorded| position.has_passed(&recorded)) {
         return false;
     }
     let changes = list(record, "tableChanges");
@@ -141,7 +141,7 @@ fn read_change(change: &Json) -> Option<TableChange> {
 }
 
 fn read_table(table: &Json) -> Option<Definition> {
-    let own = list(table, "attributes").iter().find(|one| text(one, "name") == Some(KEYS));
+    let own = list(table, "attributes").iter().find(|item| text(item, "name") == Some(KEYS));
     let key = |key: &Json| Key {
         name: text(key, "name").unwrap_or_default().to_owned(),
         columns: names(key, "columns"),
@@ -185,7 +185,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn definitions_come_back_from_their_records() {
+    fn definitions_round_trip_through_history_records() {
         let sql = r"CREATE TABLE `a.b`.`c``d` (id SERIAL, size ENUM('it''s', 'a\\b') DEFAULT 'a\\b', note TEXT UNIQUE,
             price DECIMAL(5, 2) NOT NULL DEFAULT 1.5) CHARSET latin1";
         let mut catalog = Catalog::default();

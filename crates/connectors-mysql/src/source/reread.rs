@@ -7,8 +7,8 @@ use ottla_connect_api::ConnectError;
 
 use super::reader::Reader;
 use super::server::{self, FIRST_POS};
-use super::stream::{Log, SERVER_HEARTBEAT};
-use super::transaction::{Assembler, HELD_BYTES_MAX, Outcome, Prepared, Transaction};
+use super::stream::{StreamState, SERVER_HEARTBEAT};
+use super::transaction::{Assembler, BUFFERED_BYTES_MAX, TransactionOutcome, PreparedTransactions, Transaction};
 use crate::binlog::{Dump, Start, Stream};
 use crate::client::{Connection, failed};
 
@@ -19,7 +19,7 @@ impl Reader {
     /// Adds the events of a transaction whose items were released.
     pub(super) async fn reread(
         &mut self,
-        log: &mut Log,
+        log: &mut StreamState,
         transaction: &Transaction,
     ) -> Result<(), ConnectError> {
         let start = transaction.first.position().map_or(FIRST_POS, u64::from);
@@ -49,7 +49,7 @@ impl Reader {
     /// Other prepared transactions are remembered on the way, so that one search serves all of them.
     pub(super) async fn find_prepared(
         &mut self,
-        log: &mut Log,
+        log: &mut StreamState,
         commit: &Transaction,
         xid: &str,
     ) -> Result<Option<Transaction>, ConnectError> {
@@ -76,10 +76,10 @@ impl Reader {
         &mut self,
         file: &str,
         limit: &Transaction,
-    ) -> Result<Prepared, ConnectError> {
+    ) -> Result<PreparedTransactions, ConnectError> {
         let mut stream = self.open_earlier(file, FIRST_POS).await?;
-        let mut assembler = Assembler::new(self.dialect(), HELD_BYTES_MAX);
-        let mut prepared = Prepared::default();
+        let mut assembler = Assembler::new(self.dialect(), BUFFERED_BYTES_MAX);
+        let mut prepared = PreparedTransactions::default();
         loop {
             let event = stream.next().await.map_err(|error| self.interrupted(error))?;
             let ended = assembler.push(&event, &self.config, &self.catalog);
@@ -89,9 +89,9 @@ impl Reader {
             }
             let Some(ended) = ended else { continue };
             match ended.outcome {
-                Outcome::Final => {}
-                Outcome::Prepare(xid) => prepared.insert(xid, ended.transaction),
-                Outcome::CommitPrepared(xid) | Outcome::RollBackPrepared(xid) => {
+                TransactionOutcome::Final => {}
+                TransactionOutcome::Prepare(xid) => prepared.insert(xid, ended.transaction),
+                TransactionOutcome::CommitPrepared(xid) | TransactionOutcome::RollBackPrepared(xid) => {
                     prepared.remove(&xid);
                 }
             }
@@ -112,7 +112,7 @@ impl Reader {
     /// Opens a connection to the server that is being read. File names and positions mean nothing on another server.
     pub(super) async fn connect_to_same_server(&self) -> Result<Connection, ConnectError> {
         let mut queries = self.connect().await?;
-        if server::facts(&mut queries).await?.identity != self.facts.identity {
+        if server::server_info(&mut queries).await?.identity != self.server_info.identity {
             return Err(ConnectError::retriable("database.hostname now points to another server"));
         }
         Ok(queries)

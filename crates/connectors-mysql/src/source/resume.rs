@@ -23,7 +23,7 @@ const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(10);
 impl Reader {
     /// Returns the point from which to request the log: after the offset's GTIDs if it has any, or else at its position.
     pub(super) async fn start(&mut self, queries: &mut Connection) -> Result<Start, ConnectError> {
-        if !self.facts.has_gtids {
+        if !self.server_info.has_gtids {
             self.position.gtids = None;
         }
         let Some(mut gtids) = self.position.known_gtids().cloned() else {
@@ -31,10 +31,10 @@ impl Reader {
             return Ok(Start::Position { file, position: self.position.pos });
         };
         let mut read = gtids.clone();
-        if self.facts.is_mariadb {
+        if self.server_info.is_mariadb {
             self.check_mariadb(queries, read).await?;
         } else {
-            if let Some(gtid) = self.position.gtid.as_ref().filter(|_| self.position.is_inside()) {
+            if let Some(gtid) = self.position.gtid.as_ref().filter(|_| self.position.is_mid_transaction()) {
                 read.add(gtid);
             }
             read.retain(|source| self.config.has_source(source));
@@ -96,7 +96,7 @@ impl Reader {
         let timeout = if is_replica { REPLICA_CATCH_UP_TIMEOUT } else { CATCH_UP_TIMEOUT };
         let since = *self.server_behind_since.get_or_insert_with(Instant::now);
         // A new snapshot does not depend on the offset, and each attempt would lock the tables again.
-        if self.position.is_copying || since.elapsed() >= timeout {
+        if self.position.is_snapshotting || since.elapsed() >= timeout {
             self.server_behind_since = None;
             return Ok(());
         }
@@ -108,9 +108,9 @@ impl Reader {
 
     /// Moves the position to the start of a transaction. Its counts of events and rows stay only if they refer to this transaction.
     pub(super) fn enter(&mut self, transaction: &Transaction) -> Result<(), ConnectError> {
-        let has_annotations = self.facts.is_mariadb && self.config.has_queries;
+        let has_annotations = self.server_info.is_mariadb && self.config.has_queries;
         let gtid = transaction.gtid.as_ref().map(|(gtid, _)| gtid);
-        if self.position.is_inside() && !self.position.is_inside_of(transaction, has_annotations) {
+        if self.position.is_mid_transaction() && !self.position.is_within(transaction, has_annotations) {
             if let (Some(interrupted), Some(gtid)) = (&self.position.gtid, gtid)
                 && replaces(gtid, interrupted)
             {

@@ -9,7 +9,7 @@ use ottla_connectors_cdc::forms::{optional, required};
 
 use super::catalog::SchemaChange;
 use super::config::SourceConfig;
-use super::events::{Source, Sources};
+use super::events::{Source, SourceBuilder};
 use super::recorded::table_change;
 
 /// Schemas of the events.
@@ -20,7 +20,7 @@ pub struct SchemaEvents {
 }
 
 impl SchemaEvents {
-    pub fn new(config: &SourceConfig, sources: &Sources) -> SchemaEvents {
+    pub fn new(config: &SourceConfig, sources: &SourceBuilder) -> SchemaEvents {
         let name = |name: &str| format!("{}.SchemaChange{name}", config.connector);
         let fields = vec![
             Field::new("source", Arc::clone(&sources.schema)),
@@ -41,7 +41,7 @@ impl SchemaEvents {
     pub fn event(
         &self,
         change: &SchemaChange,
-        sources: &Sources,
+        sources: &SourceBuilder,
         source: &Source<'_>,
         now_ms: i64,
     ) -> ConnectRecord {

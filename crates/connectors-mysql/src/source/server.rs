@@ -5,14 +5,14 @@ use std::collections::BTreeMap;
 use ottla_connect_api::ConnectError;
 use ottla_connectors_cdc::attempts::now_ns;
 
-use super::catalog::in_sql;
+use super::catalog::to_sql;
 use super::definition::TableName;
 use super::position::Position;
 use crate::binlog::GtidSet;
 use crate::client::{Connection, Flavor, MySqlError, Row, failed, quoted_text};
 
 /// Required values of server variables. A variable that the server lacks is not checked.
-const NEEDED: [(&str, &str); 3] =
+const REQUIRED: [(&str, &str); 3] =
     [("log_bin", "ON"), ("binlog_format", "ROW"), ("binlog_row_image", "FULL")];
 /// Position of the first event in a file.
 pub const FIRST_POS: u64 = 4;
@@ -23,7 +23,7 @@ const SESSION: &str = "SET SESSION sql_mode = '', sql_quote_show_create = 1, sql
 
 /// Server settings that affect change capture.
 #[derive(Clone, Debug, Default)]
-pub struct Facts {
+pub struct ServerInfo {
     pub is_mariadb: bool,
     /// Whether every transaction has a GTID.
     pub has_gtids: bool,
@@ -74,25 +74,25 @@ pub async fn configure_session(queries: &mut Connection) -> Result<(), MySqlErro
 ///
 /// # Errors
 /// The binlog is disabled or does not contain full row images.
-pub async fn facts(queries: &mut Connection) -> Result<Facts, ConnectError> {
+pub async fn server_info(queries: &mut Connection) -> Result<ServerInfo, ConnectError> {
     let sql = "SHOW GLOBAL VARIABLES WHERE Variable_name RLIKE \
                '^(log_bin|binlog_format|binlog_row_.*|gtid_mode|lower_case_table_names|.*_server|server_id|server_uuid|hostname|port)$'";
     let settings =
         by_name(queries, sql).await.map_err(failed("cannot read the server's settings"))?;
-    let wrong: Vec<String> = NEEDED
+    let invalid: Vec<String> = REQUIRED
         .iter()
         .filter_map(|(name, needed)| {
             let value = settings.get(*name).filter(|value| !value.eq_ignore_ascii_case(needed))?;
             Some(format!("{name} is '{value}' but must be '{needed}'"))
         })
         .collect();
-    if !wrong.is_empty() {
-        let wrong = wrong.join(", ");
-        return Err(ConnectError::connect(format!("the server does not log whole rows: {wrong}")));
+    if !invalid.is_empty() {
+        let invalid = invalid.join(", ");
+        return Err(ConnectError::connect(format!("the server does not log whole rows: {invalid}")));
     }
     let setting = |name: &str| settings.get(name).cloned().unwrap_or_default();
     let is_mariadb = queries.flavor() == Flavor::MariaDb;
-    Ok(Facts {
+    Ok(ServerInfo {
         is_mariadb,
         // With `ON_PERMISSIVE`, some transactions have no GTID.
         has_gtids: is_mariadb || setting("gtid_mode") == "ON",
@@ -103,34 +103,34 @@ pub async fn facts(queries: &mut Connection) -> Result<Facts, ConnectError> {
     })
 }
 
-fn copying(file: String, pos: &str, gtids: Option<GtidSet>) -> Result<Position, MySqlError> {
+fn snapshot_position(file: String, pos: &str, gtids: Option<GtidSet>) -> Result<Position, MySqlError> {
     let pos = pos
         .parse()
         .map_err(|_| MySqlError::protocol("the server did not report a binary log position"))?;
     let seconds = now_ns() / 1_000_000_000;
-    Ok(Position { file, pos, gtids, seconds, is_copying: true, ..Position::default() })
+    Ok(Position { file, pos, gtids, seconds, is_snapshotting: true, ..Position::default() })
 }
 
 /// Begins a consistent snapshot transaction and returns the binlog position from which to stream.
 /// On MySQL, the position is exact if the tables are locked, and slightly early otherwise.
 pub async fn begin_snapshot(
     queries: &mut Connection,
-    facts: &Facts,
+    server_info: &ServerInfo,
 ) -> Result<Position, MySqlError> {
     const BEGIN: &str = "START TRANSACTION WITH CONSISTENT SNAPSHOT";
     queries.execute("SET SESSION TRANSACTION ISOLATION LEVEL REPEATABLE READ").await?;
-    if facts.is_mariadb {
+    if server_info.is_mariadb {
         queries.execute(BEGIN).await?;
         let mut status = by_name(queries, "SHOW STATUS LIKE 'binlog_snapshot_%'").await?;
         let mut part = |name: &str| status.remove(name).unwrap_or_default();
-        return copying(part("binlog_snapshot_file"), &part("binlog_snapshot_position"), None);
+        return snapshot_position(part("binlog_snapshot_file"), &part("binlog_snapshot_position"), None);
     }
     let name = if queries.version() >= (8, 2, 0) { "BINARY LOG" } else { "MASTER" };
     let status = first_row(queries, &format!("SHOW {name} STATUS")).await?;
     queries.execute(BEGIN).await?;
     // The executed GTID set includes purged transactions.
-    let gtids = facts.has_gtids.then(|| GtidSet::parse(&text(&status, 4))).transpose()?;
-    copying(text(&status, 0), &text(&status, 1), gtids)
+    let gtids = server_info.has_gtids.then(|| GtidSet::parse(&text(&status, 4))).transpose()?;
+    snapshot_position(text(&status, 0), &text(&status, 1), gtids)
 }
 
 /// Returns the GTIDs before a position in MariaDB's binlog. The server scans the file up to that
@@ -215,6 +215,6 @@ pub async fn tables(queries: &mut Connection) -> Result<Vec<TableName>, MySqlErr
 }
 
 /// Returns the `CREATE TABLE` statement for a table's current definition.
-pub async fn creation(queries: &mut Connection, name: &TableName) -> Result<String, MySqlError> {
-    Ok(text(&first_row(queries, &format!("SHOW CREATE TABLE {}", in_sql(name))).await?, 1))
+pub async fn show_create_table(queries: &mut Connection, name: &TableName) -> Result<String, MySqlError> {
+    Ok(text(&first_row(queries, &format!("SHOW CREATE TABLE {}", to_sql(name))).await?, 1))
 }

@@ -8,7 +8,7 @@ use ottla_connect_api::data::Value;
 use ottla_connectors_cdc::attempts::now_ns;
 use ottla_connectors_cdc::envelope::{Boundary, Operation, snapshot_marker};
 
-use super::catalog::{SchemaChange, in_sql};
+use super::catalog::{SchemaChange, to_sql};
 use super::config::{Locking, SnapshotMode};
 use super::ddl::Statement;
 use super::definition::TableName;
@@ -22,7 +22,7 @@ use crate::client::{Connection, MySqlError, failed, quoted_name};
 const DENIED: [u16; 4] = [1044, 1045, 1142, 1227];
 
 /// A row that is held back because its snapshot marker depends on the next row.
-struct Waiting {
+struct PendingRow {
     table: Arc<Table>,
     row: Vec<Value>,
     /// Whether the row is the first of its table, and of the whole snapshot.
@@ -37,13 +37,13 @@ impl Reader {
         // table locks.
         let mut locks = self.lock(queries).await?;
         let mut position =
-            server::begin_snapshot(queries, &self.facts).await.map_err(begin_failed())?;
+            server::begin_snapshot(queries, &self.server_info).await.map_err(begin_failed())?;
         let (tables, statements) = self.definitions(queries).await?;
         self.hold_definitions(queries, &tables).await?;
         if let Some(locks) = locks.take_if(|_| self.config.locking == Locking::Minimal) {
             locks.close().await;
         }
-        if self.facts.is_mariadb {
+        if self.server_info.is_mariadb {
             position.gtids = server::gtids_at(queries, &position).await.map_err(begin_failed())?;
         }
         if self.config.snapshot_mode != SnapshotMode::InitialOnly {
@@ -57,24 +57,24 @@ impl Reader {
             pos,
             "initial snapshot: copy of all tables begins"
         );
-        let mut changes = self.follow(statements);
+        let mut changes = self.apply_statements(statements);
         self.correct_snapshot_labels(queries, &mut changes).await?;
         self.record(&changes, &position).await?;
         self.position = position.clone();
         let source = source(&position);
         for change in &changes {
-            self.announce(change, &source);
+            self.add_schema_event(change, &source);
             if self.is_full() {
-                self.hand_over().await;
+                self.send_batch().await;
             }
         }
         if self.config.snapshot_mode != SnapshotMode::NoData {
-            let copied = self.copy(queries, &tables, &position).await;
+            let copied = self.snapshot_tables(queries, &tables, &position).await;
             self.snapshot_failures.check(copied)?;
         }
-        self.position.is_copying = false;
+        self.position.is_snapshotting = false;
         drop(locks);
-        self.hand_over_all().await;
+        self.flush().await;
         tracing::info!(connector = self.config.cdc.name, "initial snapshot completed");
         queries.execute("COMMIT").await.map(drop).map_err(failed("cannot finish the snapshot"))
     }
@@ -83,7 +83,7 @@ impl Reader {
     /// offset.
     pub(super) async fn recover(&mut self, queries: &mut Connection) -> Result<(), ConnectError> {
         let (_, statements) = self.definitions(queries).await?;
-        let changes = self.follow(statements);
+        let changes = self.apply_statements(statements);
         self.record_recovered(&changes).await?;
         tracing::info!(
             connector = self.config.cdc.name,
@@ -97,7 +97,7 @@ impl Reader {
         &mut self,
         changes: &[SchemaChange],
     ) -> Result<(), ConnectError> {
-        let position = Position { is_copying: true, ..self.position.transaction_start() };
+        let position = Position { is_snapshotting: true, ..self.position.transaction_start() };
         self.record(changes, &position).await
     }
 
@@ -120,7 +120,7 @@ impl Reader {
         let tables: Vec<String> = tables
             .iter()
             .filter(|name| self.config.has_table(name))
-            .map(|name| format!("{} READ", in_sql(name)))
+            .map(|name| format!("{} READ", to_sql(name)))
             .collect();
         if !tables.is_empty() {
             let sql = format!("LOCK TABLES {}", tables.join(", "));
@@ -145,17 +145,17 @@ impl Reader {
         let timeout = self.config.cdc.lock_timeout.as_secs().max(1);
         let set_timeout = format!("SET SESSION lock_wait_timeout = {timeout}");
         queries.execute(&set_timeout).await.map_err(failed("cannot lock the tables"))?;
-        for name in tables.iter().filter(|name| self.is_copied(name)) {
-            let opened = queries.query(&format!("SELECT 1 FROM {} LIMIT 0", in_sql(name))).await;
+        for name in tables.iter().filter(|name| self.is_in_snapshot(name)) {
+            let opened = queries.query(&format!("SELECT 1 FROM {} LIMIT 0", to_sql(name))).await;
             opened.map_err(failed(&format!("cannot read table {name}")))?;
         }
         Ok(())
     }
 
     /// Returns false for a table that `snapshot.include.collection.list` excludes.
-    fn is_copied(&self, name: &TableName) -> bool {
+    fn is_in_snapshot(&self, name: &TableName) -> bool {
         let included = &self.config.cdc.snapshot_tables;
-        included.is_empty() || included.has(&name.to_string())
+        included.is_empty() || included.matches(&name.to_string())
     }
 
     /// Returns the captured tables, and the statements that recreate all definitions as Debezium
@@ -167,21 +167,21 @@ impl Reader {
         let list_failed = || failed("cannot list the tables");
         let databases = server::databases(queries).await.map_err(list_failed())?;
         let mut tables = server::tables(queries).await.map_err(list_failed())?;
-        let idle =
-            self.config.cdc.filter.idle(tables.iter().map(|name| (&*name.database, &*name.table)));
-        if !idle.is_empty() {
+        let unmatched =
+            self.config.cdc.filter.unmatched(tables.iter().map(|name| (&*name.database, &*name.table)));
+        if !unmatched.is_empty() {
             tracing::warn!(
                 connector = self.config.cdc.name,
                 "the server has no table for {}: nothing is captured until a matching table is \
                  created",
-                idle.join(" and ")
+                unmatched.join(" and ")
             );
         }
         tables.retain(|name| self.config.keeps_table(name));
-        let server::Facts { charset, collation, .. } = &self.facts;
+        let server::ServerInfo { charset, collation, .. } = &self.server_info;
         let first = format!("SET character_set_server={charset}, collation_server={collation}");
         let mut statements = vec![(String::new(), first)];
-        let removal = |name: &TableName| format!("DROP TABLE IF EXISTS {}", in_sql(name));
+        let removal = |name: &TableName| format!("DROP TABLE IF EXISTS {}", to_sql(name));
         statements.extend(tables.iter().map(|name| (name.database.clone(), removal(name))));
         for (database, [charset, collation]) in databases {
             let name = quoted_name(&database);
@@ -191,7 +191,7 @@ impl Reader {
                 format!("USE {name}"),
             ];
             for table in tables.iter().filter(|table| table.database == database) {
-                match server::creation(queries, table).await {
+                match server::show_create_table(queries, table).await {
                     Ok(creation) => own.push(creation),
                     Err(MySqlError::Server { .. }) if !self.config.has_table(table) => {}
                     Err(error) => {
@@ -207,17 +207,17 @@ impl Reader {
     }
 
     /// Applies statements that the reader generated itself to the catalog.
-    pub(super) fn follow(&mut self, statements: Vec<(String, String)>) -> Vec<SchemaChange> {
+    pub(super) fn apply_statements(&mut self, statements: Vec<(String, String)>) -> Vec<SchemaChange> {
         let dialect = self.dialect();
         let changes =
             |(database, sql): (String, String)| match Statement::parse(&sql, &database, dialect) {
-                Statement::Other => vec![SchemaChange::of_database(&database, &sql)],
+                Statement::Other => vec![SchemaChange::for_database(&database, &sql)],
                 statement => self.catalog.apply(statement, &sql),
             };
         statements.into_iter().flat_map(changes).collect()
     }
 
-    async fn copy(
+    async fn snapshot_tables(
         &mut self,
         queries: &mut Connection,
         tables: &[TableName],
@@ -225,32 +225,32 @@ impl Reader {
     ) -> Result<(), ConnectError> {
         let head = position.head();
         let source = source(position);
-        let mut waiting: Option<Waiting> = None;
+        let mut waiting: Option<PendingRow> = None;
         for name in tables {
             let Some(table) = self.select(queries, name).await? else { continue };
             let mut is_first = true;
-            let unread =
+            let read_error =
                 |error: MySqlError| error.into_connect(&format!("cannot read table {name}"));
-            while let Some(texts) = queries.next_row().await.map_err(unread)? {
+            while let Some(texts) = queries.next_row().await.map_err(read_error)? {
                 let texts = texts.inspect(|text| self.batch_bytes += text.map_or(0, <[u8]>::len));
-                let row = table.of_texts(texts)?;
-                let next = Waiting {
+                let row = table.convert_text_row(texts)?;
+                let next = PendingRow {
                     table: Arc::clone(&table),
                     row,
                     is_first: Boundary { in_table: is_first, in_snapshot: waiting.is_none() },
                 };
                 if let Some(ready) = waiting.replace(next) {
                     let is_last = Boundary { in_table: is_first, in_snapshot: false };
-                    self.add_copied(ready, is_last, &head, source);
+                    self.add_snapshot_row(ready, is_last, &head, source);
                 }
                 is_first = false;
                 if self.is_full() {
-                    self.hand_over().await;
+                    self.send_batch().await;
                 }
             }
         }
         if let Some(last) = waiting {
-            self.add_copied(last, Boundary { in_table: true, in_snapshot: true }, &head, source);
+            self.add_snapshot_row(last, Boundary { in_table: true, in_snapshot: true }, &head, source);
         }
         Ok(())
     }
@@ -261,7 +261,7 @@ impl Reader {
         queries: &mut Connection,
         name: &TableName,
     ) -> Result<Option<Arc<Table>>, ConnectError> {
-        if !self.is_copied(name) {
+        if !self.is_in_snapshot(name) {
             return Ok(None);
         }
         let action = format!("cannot read table {name}");
@@ -274,7 +274,7 @@ impl Reader {
         let folded = self.catalog.folded(name);
         let table = Table::new(&self.config, &self.sources, &folded, definition, None)?;
         let own = self.config.cdc.selects.get(&name.to_string());
-        let rows = own.map_or_else(|| in_sql(name), |select| format!("({select}\n) AS selected"));
+        let rows = own.map_or_else(|| to_sql(name), |select| format!("({select}\n) AS selected"));
         let mut expressions = table.expressions();
         expressions.extend(expressions.is_empty().then(|| "1".to_owned()));
         match queries.select(&format!("SELECT {} FROM {rows}", expressions.join(", "))).await {
@@ -287,12 +287,12 @@ impl Reader {
         }
     }
 
-    fn add_copied(&mut self, waiting: Waiting, is_last: Boundary, head: &str, source: Source<'_>) {
-        let Waiting { table, row, is_first } = waiting;
+    fn add_snapshot_row(&mut self, waiting: PendingRow, is_last: Boundary, head: &str, source: Source<'_>) {
+        let PendingRow { table, row, is_first } = waiting;
         let source = Source { snapshot: snapshot_marker(is_first, is_last), ..source };
-        let source = self.sources.of_table(&source, &table);
+        let source = self.sources.for_table(&source, &table);
         let event = table.events.event(Operation::Read, None, Some(row), source, now_ns());
-        self.add(event, position::short(head, 0, 0));
+        self.add(event, position::compact(head, 0, 0));
     }
 }
 

@@ -10,7 +10,7 @@ use tokio::time::{Instant, sleep_until};
 use super::changes::Tables;
 use super::ddl::Dialect;
 use super::reader::Reader;
-use super::transaction::{Assembler, Ended, HELD_BYTES_MAX, Outcome, Prepared, Transaction};
+use super::transaction::{Assembler, EndedTransaction, BUFFERED_BYTES_MAX, TransactionOutcome, PreparedTransactions, Transaction};
 use crate::binlog::{Body, Dump, Event, Stream};
 use crate::client::{Connection, failed};
 
@@ -18,9 +18,9 @@ use crate::client::{Connection, failed};
 pub const SERVER_HEARTBEAT: Duration = Duration::from_secs(10);
 
 /// State that belongs to one connection to the binary log.
-pub struct Log {
+pub struct StreamState {
     pub assembler: Assembler,
-    pub prepared: Prepared,
+    pub prepared: PreparedTransactions,
     pub tables: Tables,
     /// Text of the statement that caused the rows that are being converted.
     pub annotation: Option<String>,
@@ -28,11 +28,11 @@ pub struct Log {
     pub queries: Option<Connection>,
 }
 
-impl Log {
-    pub fn new(dialect: Dialect) -> Log {
-        Log {
-            assembler: Assembler::new(dialect, HELD_BYTES_MAX),
-            prepared: Prepared::default(),
+impl StreamState {
+    pub fn new(dialect: Dialect) -> StreamState {
+        StreamState {
+            assembler: Assembler::new(dialect, BUFFERED_BYTES_MAX),
+            prepared: PreparedTransactions::default(),
             tables: Tables::new(),
             annotation: None,
             queries: None,
@@ -44,27 +44,27 @@ impl Reader {
     /// Reads changes until the connection ends.
     pub(super) async fn stream(&mut self, queries: Connection) -> Result<(), ConnectError> {
         let mut stream = self.open(queries).await?;
-        let mut log = Log::new(self.dialect());
+        let mut log = StreamState::new(self.dialect());
         self.signals.interrupt();
         let interval = self.config.cdc.heartbeat_interval;
-        let mut next_beat = interval.map(|time| Instant::now() + time);
+        let mut next_heartbeat = interval.map(|time| Instant::now() + time);
         loop {
             while let Some(event) = stream.buffered().map_err(|error| self.interrupted(error))? {
                 self.apply(&mut log, event).await?;
             }
-            if next_beat.is_some_and(|time| time <= Instant::now()) {
-                self.beat().await;
-                next_beat = interval.map(|time| Instant::now() + time);
+            if next_heartbeat.is_some_and(|time| time <= Instant::now()) {
+                self.emit_heartbeat().await;
+                next_heartbeat = interval.map(|time| Instant::now() + time);
             }
-            self.hand_over().await;
-            let idle = Instant::now() + SERVER_HEARTBEAT;
-            let wake = next_beat.into_iter().chain(self.pass_time()).fold(idle, Instant::min);
+            self.send_batch().await;
+            let idle_deadline = Instant::now() + SERVER_HEARTBEAT;
+            let wake = next_heartbeat.into_iter().chain(self.next_offset_update()).fold(idle_deadline, Instant::min);
             let event = tokio::select! {
                 biased;
                 event = stream.next() => event.map_err(|error| self.interrupted(error))?,
                 () = sleep_until(wake) => continue,
                 () = self.signals.due(), if log.assembler.is_idle() => {
-                    self.serve_signals(&mut log).await?;
+                    self.process_signals(&mut log).await?;
                     continue;
                 }
             };
@@ -74,7 +74,7 @@ impl Reader {
 
     /// Requests the binlog from the reader's position onward.
     pub(super) async fn open(&mut self, mut queries: Connection) -> Result<Stream, ConnectError> {
-        self.catalog.server_charset = Some(self.facts.charset.clone());
+        self.catalog.server_charset = Some(self.server_info.charset.clone());
         let dump = Dump {
             server_id: self.config.server_id,
             start: self.start(&mut queries).await?,
@@ -87,7 +87,7 @@ impl Reader {
     }
 
     /// Adds a heartbeat record and runs `heartbeat.action.query`.
-    async fn beat(&mut self) {
+    async fn emit_heartbeat(&mut self) {
         if let Some(sql) = &self.config.cdc.heartbeat_query {
             let run = async {
                 let mut queries = self.connect().await?;
@@ -101,10 +101,10 @@ impl Reader {
         }
         let cdc = &self.config.cdc;
         let beat = heartbeat(&cdc.heartbeat_topic, &cdc.name, now_ns() / 1_000_000);
-        self.add(beat, self.position.short());
+        self.add(beat, self.position.compact());
     }
 
-    pub(super) async fn apply(&mut self, log: &mut Log, event: Event) -> Result<(), ConnectError> {
+    pub(super) async fn apply(&mut self, log: &mut StreamState, event: Event) -> Result<(), ConnectError> {
         if let Some(ended) = log.assembler.push(&event, &self.config, &self.catalog) {
             self.complete(log, ended).await?;
         }
@@ -112,14 +112,14 @@ impl Reader {
         match event.body {
             // An offset inside a transaction identifies that transaction by its file and position.
             Body::Rotate { file, position }
-                if !self.position.is_inside() && self.position.is_before(&file, position) =>
+                if !self.position.is_mid_transaction() && self.position.is_before(&file, position) =>
             {
                 self.position.file = file;
                 self.position.pos = position;
             }
             // At the start of a file, a reader that had only a file position learns all preceding
             // GTIDs.
-            Body::PreviousGtids(gtids) if self.facts.has_gtids => {
+            Body::PreviousGtids(gtids) if self.server_info.has_gtids => {
                 self.position.gtids.get_or_insert(gtids);
             }
             Body::Rows(_) if is_idle => {
@@ -139,25 +139,25 @@ impl Reader {
             Body::Heartbeat { .. } => return Ok(()),
             _ => {}
         }
-        if is_idle && !self.position.is_copying && self.signals.is_due() {
-            self.serve_signals(log).await?;
+        if is_idle && !self.position.is_snapshotting && self.signals.is_due() {
+            self.process_signals(log).await?;
         }
         if self.is_full() {
-            self.hand_over().await;
+            self.send_batch().await;
         }
         Ok(())
     }
 
     /// Adds the events for a transaction's committed changes, and moves the position past the
     /// transaction.
-    async fn complete(&mut self, log: &mut Log, ended: Ended) -> Result<(), ConnectError> {
-        let Ended { transaction, outcome, end_pos } = ended;
+    async fn complete(&mut self, log: &mut StreamState, ended: EndedTransaction) -> Result<(), ConnectError> {
+        let EndedTransaction { transaction, outcome, end_pos } = ended;
         self.enter(&transaction)?;
         match outcome {
-            Outcome::Final => self.add_transaction(log, transaction).await?,
-            Outcome::Prepare(xid) => log.prepared.insert(xid, transaction),
-            Outcome::CommitPrepared(xid) => self.commit_prepared(log, &transaction, &xid).await?,
-            Outcome::RollBackPrepared(xid) => _ = log.prepared.remove(&xid),
+            TransactionOutcome::Final => self.add_transaction(log, transaction).await?,
+            TransactionOutcome::Prepare(xid) => log.prepared.insert(xid, transaction),
+            TransactionOutcome::CommitPrepared(xid) => self.commit_prepared(log, &transaction, &xid).await?,
+            TransactionOutcome::RollBackPrepared(xid) => _ = log.prepared.remove(&xid),
         }
         self.position.leave_transaction(end_pos);
         Ok(())
@@ -165,7 +165,7 @@ impl Reader {
 
     async fn commit_prepared(
         &mut self,
-        log: &mut Log,
+        log: &mut StreamState,
         commit: &Transaction,
         xid: &str,
     ) -> Result<(), ConnectError> {
@@ -184,7 +184,7 @@ impl Reader {
 
     async fn add_transaction(
         &mut self,
-        log: &mut Log,
+        log: &mut StreamState,
         mut transaction: Transaction,
     ) -> Result<(), ConnectError> {
         log.annotation = None;

@@ -25,7 +25,7 @@ use crate::binlog::{self, Body, Event, Gtid, Header, Query, Rows, TableMap};
 
 /// Maximum number of bytes buffered for one transaction, and for all prepared XA transactions
 /// combined.
-pub const HELD_BYTES_MAX: usize = 16 << 20;
+pub const BUFFERED_BYTES_MAX: usize = 16 << 20;
 /// Maximum number of tables for which the result of the filters is cached.
 const CACHED_TABLES_MAX: usize = 1024;
 
@@ -48,7 +48,7 @@ pub struct Transaction {
     /// Index of the current event, counted from `BEGIN`.
     index: u64,
     items: Vec<Item>,
-    held_bytes: usize,
+    buffered_bytes: usize,
     /// The items did not fit in memory.
     is_released: bool,
     /// Event indexes of the savepoints, by their lowercase names.
@@ -76,7 +76,7 @@ pub enum Content {
 
 /// How a transaction ends. XA transactions are identified by their XID.
 #[derive(Debug, PartialEq, Eq)]
-pub enum Outcome {
+pub enum TransactionOutcome {
     /// Everything that was not rolled back takes effect.
     Final,
     Prepare(String),
@@ -85,9 +85,9 @@ pub enum Outcome {
 }
 
 /// A transaction whose last event has been read.
-pub struct Ended {
+pub struct EndedTransaction {
     pub transaction: Transaction,
-    pub outcome: Outcome,
+    pub outcome: TransactionOutcome,
     /// Position after the last event, if the server reports it.
     pub end_pos: Option<u32>,
 }
@@ -95,7 +95,7 @@ pub struct Ended {
 impl Transaction {
     /// Takes the buffered items. Returns `None` if they must be read again.
     pub fn take_items(&mut self) -> Option<Vec<Item>> {
-        self.held_bytes = 0;
+        self.buffered_bytes = 0;
         (!self.is_released).then(|| std::mem::take(&mut self.items))
     }
 
@@ -122,7 +122,7 @@ impl Transaction {
 
     fn release(&mut self) {
         self.items = Vec::new();
-        self.held_bytes = 0;
+        self.buffered_bytes = 0;
         self.is_released = true;
     }
 
@@ -141,18 +141,18 @@ impl Transaction {
 pub struct Assembler {
     file: String,
     current: Option<Transaction>,
-    held_bytes_max: usize,
+    buffered_bytes_max: usize,
     dialect: Dialect,
     /// Whether a table's rows are needed, by table ID.
     filtered: HashMap<u64, (Arc<TableMap>, bool)>,
 }
 
 impl Assembler {
-    pub fn new(dialect: Dialect, held_bytes_max: usize) -> Assembler {
+    pub fn new(dialect: Dialect, buffered_bytes_max: usize) -> Assembler {
         Assembler {
             file: String::new(),
             current: None,
-            held_bytes_max,
+            buffered_bytes_max,
             dialect,
             filtered: HashMap::new(),
         }
@@ -179,7 +179,7 @@ impl Assembler {
         event: &Event,
         config: &SourceConfig,
         catalog: &Catalog,
-    ) -> Option<Ended> {
+    ) -> Option<EndedTransaction> {
         let header = &event.header;
         let mut ended = None;
         match &event.body {
@@ -195,18 +195,18 @@ impl Assembler {
             Body::Query(query) => ended = self.query(header, query),
             Body::Statement(text) if config.has_queries => {
                 let annotation = || Content::Annotation(String::from_utf8_lossy(text).into_owned());
-                self.hold(header, text.len(), annotation);
+                self.buffer(header, text.len(), annotation);
             }
             Body::Rows(rows) if self.is_needed(&rows.table, config, catalog) => {
-                self.hold(header, rows.size(), || Content::Rows(rows.detached()));
+                self.buffer(header, rows.size(), || Content::Rows(rows.detached()));
             }
             Body::Unreadable(reason) => {
-                self.hold(header, reason.len(), || Content::Unreadable(reason.clone()));
+                self.buffer(header, reason.len(), || Content::Unreadable(reason.clone()));
             }
             Body::Xid(_) | Body::XaPrepare { is_one_phase: true, .. } => {
-                ended = self.end(header, Outcome::Final);
+                ended = self.end(header, TransactionOutcome::Final);
             }
-            Body::XaPrepare { xid, .. } => ended = self.end(header, Outcome::Prepare(xid.clone())),
+            Body::XaPrepare { xid, .. } => ended = self.end(header, TransactionOutcome::Prepare(xid.clone())),
             _ => {}
         }
         if let Some(transaction) = &mut self.current {
@@ -233,7 +233,7 @@ impl Assembler {
         });
     }
 
-    fn query(&mut self, header: &Header, query: &Query) -> Option<Ended> {
+    fn query(&mut self, header: &Header, query: &Query) -> Option<EndedTransaction> {
         let dialect = Dialect {
             has_ansi_quotes: query.has_ansi_quotes(),
             has_plain_backslashes: !query.has_backslash_escapes(),
@@ -255,15 +255,15 @@ impl Assembler {
                 return None;
             }
             Statement::XaCommit(xid) if !is_open => {
-                return self.end(header, Outcome::CommitPrepared(xid));
+                return self.end(header, TransactionOutcome::CommitPrepared(xid));
             }
             Statement::XaRollback(xid) if !is_open => {
-                return self.end(header, Outcome::RollBackPrepared(xid));
+                return self.end(header, TransactionOutcome::RollBackPrepared(xid));
             }
-            Statement::Commit | Statement::XaCommit(_) => return self.end(header, Outcome::Final),
+            Statement::Commit | Statement::XaCommit(_) => return self.end(header, TransactionOutcome::Final),
             Statement::Rollback | Statement::XaRollback(_) => {
                 transaction.roll_back_from(0);
-                return self.end(header, Outcome::Final);
+                return self.end(header, TransactionOutcome::Final);
             }
             Statement::Savepoint(name) => {
                 transaction.savepoints.insert(name.to_lowercase(), transaction.index);
@@ -279,10 +279,10 @@ impl Assembler {
             Statement::Begin | Statement::Other => {}
             statement => {
                 let content = || Content::Statement(Box::new(statement), sql.trim().to_owned());
-                self.hold(header, sql.len(), content);
+                self.buffer(header, sql.len(), content);
             }
         }
-        if is_open { None } else { self.end(header, Outcome::Final) }
+        if is_open { None } else { self.end(header, TransactionOutcome::Final) }
     }
 
     /// Returns true for the rows of a captured table or of the signaling table.
@@ -304,12 +304,12 @@ impl Assembler {
         is_needed
     }
 
-    fn hold(&mut self, header: &Header, bytes: usize, content: impl FnOnce() -> Content) {
+    fn buffer(&mut self, header: &Header, bytes: usize, content: impl FnOnce() -> Content) {
         let Some(transaction) = self.current.as_mut().filter(|current| !current.is_released) else {
             return;
         };
-        transaction.held_bytes += bytes + size_of::<Item>();
-        if transaction.held_bytes > self.held_bytes_max {
+        transaction.buffered_bytes += bytes + size_of::<Item>();
+        if transaction.buffered_bytes > self.buffered_bytes_max {
             transaction.release();
         } else {
             let item = Item { index: transaction.index, header: *header, content: content() };
@@ -317,45 +317,45 @@ impl Assembler {
         }
     }
 
-    fn end(&mut self, last: &Header, outcome: Outcome) -> Option<Ended> {
+    fn end(&mut self, last: &Header, outcome: TransactionOutcome) -> Option<EndedTransaction> {
         let end_pos = Some(last.next_position).filter(|pos| *pos > 0);
-        Some(Ended { transaction: self.current.take()?, outcome, end_pos })
+        Some(EndedTransaction { transaction: self.current.take()?, outcome, end_pos })
     }
 
     /// Ends a transaction that has no final event. If it is open, a server crash interrupted it and
     /// it was rolled back.
-    fn abandon(&mut self) -> Option<Ended> {
+    fn abandon(&mut self) -> Option<EndedTransaction> {
         let transaction = self.current.take().filter(|transaction| !transaction.is_open)?;
-        Some(Ended { transaction, outcome: Outcome::Final, end_pos: None })
+        Some(EndedTransaction { transaction, outcome: TransactionOutcome::Final, end_pos: None })
     }
 }
 
 /// Prepared XA transactions that are waiting for their outcome.
 #[derive(Default)]
-pub struct Prepared {
+pub struct PreparedTransactions {
     by_xid: HashMap<String, Transaction>,
-    held_bytes: usize,
+    buffered_bytes: usize,
 }
 
-impl Prepared {
+impl PreparedTransactions {
     pub fn insert(&mut self, xid: String, mut transaction: Transaction) {
         self.remove(&xid);
-        if self.held_bytes + transaction.held_bytes > HELD_BYTES_MAX {
+        if self.buffered_bytes + transaction.buffered_bytes > BUFFERED_BYTES_MAX {
             transaction.release();
         }
-        self.held_bytes += transaction.held_bytes;
+        self.buffered_bytes += transaction.buffered_bytes;
         self.by_xid.insert(xid, transaction);
     }
 
     pub fn remove(&mut self, xid: &str) -> Option<Transaction> {
         let transaction = self.by_xid.remove(xid)?;
-        self.held_bytes -= transaction.held_bytes;
+        self.buffered_bytes -= transaction.buffered_bytes;
         Some(transaction)
     }
 
     /// Adds transactions from an earlier part of the binlog. An XID can be reused, so existing
     /// entries take precedence.
-    pub fn add_earlier(&mut self, earlier: Prepared) {
+    pub fn add_earlier(&mut self, earlier: PreparedTransactions) {
         for (xid, transaction) in earlier.by_xid {
             if !self.by_xid.contains_key(&xid) {
                 self.insert(xid, transaction);

@@ -32,13 +32,13 @@ pub struct Modes {
 
 /// A column's schema and the conversion for its values.
 #[derive(Clone, Debug)]
-pub struct Kind {
+pub struct ColumnConverter {
     pub schema: Arc<Schema>,
-    form: Form,
+    form: Conversion,
 }
 
 #[derive(Clone, Debug)]
-enum Form {
+enum Conversion {
     Boolean,
     Integer {
         is_unsigned: bool,
@@ -59,7 +59,7 @@ enum Form {
     Enum(Vec<String>),
     Set(Vec<String>),
     Json,
-    Shape {
+    Geometry {
         is_point: bool,
     },
     Vector,
@@ -68,36 +68,36 @@ enum Form {
     Inet6,
 }
 
-impl Kind {
+impl ColumnConverter {
     /// Creates the converter for a column. `collation` is the column's collation, if the binlog
     /// provides it.
     ///
     /// # Errors
     /// The column's character set is not supported.
-    pub fn new(column: &Column, collation: Option<u16>, modes: Modes) -> Result<Kind, String> {
+    pub fn new(column: &Column, collation: Option<u16>, modes: Modes) -> Result<ColumnConverter, String> {
         let (schema, form) = match column.stored_type() {
             DataType::Char | DataType::VarChar | DataType::Text => {
-                let declared = || Charset::named(column.charset.as_deref().unwrap_or("utf8mb4"));
+                let declared = || Charset::from_name(column.charset.as_deref().unwrap_or("utf8mb4"));
                 let charset = collation
-                    .map_or_else(declared, Charset::of_collation)
+                    .map_or_else(declared, Charset::from_collation)
                     .map_err(|error| error.to_string())?;
-                (Schema::new(SchemaType::String), Form::Text(charset))
+                (Schema::new(SchemaType::String), Conversion::Text(charset))
             }
             data_type => described(column, data_type, modes),
         };
         let schema = Arc::new(Schema { optional: column.is_optional, ..schema });
-        let mut kind = Kind { schema, form };
+        let mut kind = ColumnConverter { schema, form };
         let default = column.default.as_deref().and_then(|text| kind.default(text));
         Arc::make_mut(&mut kind.schema).default = default;
         Ok(kind)
     }
 }
 
-fn described(column: &Column, data_type: DataType, modes: Modes) -> (Schema, Form) {
+fn described(column: &Column, data_type: DataType, modes: Modes) -> (Schema, Conversion) {
     let plain = |kind, form| (Schema::new(kind), form);
     let text = |name: &str, form| (named(SchemaType::String, &format!("io.debezium.{name}")), form);
-    let timed = |(schema, unit): (Schema, Unit), form: fn(Unit) -> Form| (schema, form(unit));
-    let labelled = |name: &str, form: fn(Vec<String>) -> Form| {
+    let timed = |(schema, unit): (Schema, Unit), form: fn(Unit) -> Conversion| (schema, form(unit));
+    let labelled = |name: &str, form: fn(Vec<String>) -> Conversion| {
         let (mut schema, form) = text(name, form(column.labels.clone()));
         let allowed: Vec<_> = column.labels.iter().map(|label| label.replace(',', "\\,")).collect();
         schema.parameters.push(("allowed".to_owned(), allowed.join(",")));
@@ -108,9 +108,9 @@ fn described(column: &Column, data_type: DataType, modes: Modes) -> (Schema, For
     let scale = column.scale.unwrap_or(0).cast_signed();
     let is_unsigned = column.is_unsigned();
     match data_type {
-        DataType::Boolean => plain(SchemaType::Boolean, Form::Boolean),
+        DataType::Boolean => plain(SchemaType::Boolean, Conversion::Boolean),
         DataType::Integer(8) if is_unsigned && modes.is_unsigned_exact => {
-            (decimal_schema(0, Some(20)), Form::Decimal(DecimalMode::Precise, 0))
+            (decimal_schema(0, Some(20)), Conversion::Decimal(DecimalMode::Precise, 0))
         }
         DataType::Integer(bytes) => {
             let kind = match bytes + u8::from(is_unsigned) {
@@ -119,48 +119,48 @@ fn described(column: &Column, data_type: DataType, modes: Modes) -> (Schema, For
                 3 | 4 => SchemaType::Int32,
                 _ => SchemaType::Int64,
             };
-            plain(kind, Form::Integer { is_unsigned })
+            plain(kind, Conversion::Integer { is_unsigned })
         }
-        DataType::Float if column.scale.is_none() => plain(SchemaType::Float32, Form::Float),
-        DataType::Float | DataType::Double => plain(SchemaType::Float64, Form::Float),
+        DataType::Float if column.scale.is_none() => plain(SchemaType::Float32, Conversion::Float),
+        DataType::Float | DataType::Double => plain(SchemaType::Float64, Conversion::Float),
         DataType::Decimal => {
             let schema = match modes.decimal {
                 DecimalMode::Precise => decimal_schema(scale, Some(length)),
                 DecimalMode::Double => Schema::new(SchemaType::Float64),
                 DecimalMode::String => Schema::new(SchemaType::String),
             };
-            (schema, Form::Decimal(modes.decimal, scale))
+            (schema, Conversion::Decimal(modes.decimal, scale))
         }
-        DataType::Bit if size <= 1 => plain(SchemaType::Boolean, Form::Bits(0)),
-        DataType::Bit => (forms::bits_schema(length), Form::Bits(size.div_ceil(8) as usize)),
+        DataType::Bit if size <= 1 => plain(SchemaType::Boolean, Conversion::Bits(0)),
+        DataType::Bit => (forms::bits_schema(length), Conversion::Bits(size.div_ceil(8) as usize)),
         DataType::Year => {
-            (named(SchemaType::Int32, "io.debezium.time.Year"), Form::Integer { is_unsigned })
+            (named(SchemaType::Int32, "io.debezium.time.Year"), Conversion::Integer { is_unsigned })
         }
-        DataType::Date => timed(modes.time.date(), Form::Date),
-        DataType::Time => timed(modes.time.time(length), Form::Time),
-        DataType::DateTime => timed(modes.time.timestamp(length), Form::DateTime),
-        DataType::Timestamp => text("time.ZonedTimestamp", Form::Timestamp(size as usize)),
+        DataType::Date => timed(modes.time.date(), Conversion::Date),
+        DataType::Time => timed(modes.time.time(length), Conversion::Time),
+        DataType::DateTime => timed(modes.time.timestamp(length), Conversion::DateTime),
+        DataType::Timestamp => text("time.ZonedTimestamp", Conversion::Timestamp(size as usize)),
         DataType::Binary => {
-            plain(modes.binary.kind(), Form::Binary(modes.binary, size.clamp(1, 255) as usize))
+            plain(modes.binary.kind(), Conversion::Binary(modes.binary, size.clamp(1, 255) as usize))
         }
         DataType::VarBinary | DataType::Blob => {
-            plain(modes.binary.kind(), Form::Binary(modes.binary, 0))
+            plain(modes.binary.kind(), Conversion::Binary(modes.binary, 0))
         }
         DataType::Char | DataType::VarChar | DataType::Text => {
-            plain(SchemaType::String, Form::Text(Charset::Utf8))
+            plain(SchemaType::String, Conversion::Text(Charset::Utf8))
         }
-        DataType::Enum => labelled("data.Enum", Form::Enum),
-        DataType::Set => labelled("data.EnumSet", Form::Set),
-        DataType::Json => text("data.Json", Form::Json),
-        DataType::Point => (forms::point_schema(), Form::Shape { is_point: true }),
-        DataType::Geometry => (forms::geometry_schema(), Form::Shape { is_point: false }),
+        DataType::Enum => labelled("data.Enum", Conversion::Enum),
+        DataType::Set => labelled("data.EnumSet", Conversion::Set),
+        DataType::Json => text("data.Json", Conversion::Json),
+        DataType::Point => (forms::point_schema(), Conversion::Geometry { is_point: true }),
+        DataType::Geometry => (forms::geometry_schema(), Conversion::Geometry { is_point: false }),
         DataType::Vector => {
             let element = Some(Arc::new(Schema::new(SchemaType::Float32)));
             let schema = named(SchemaType::Array, "io.debezium.data.FloatVector");
-            (Schema { element, ..schema }, Form::Vector)
+            (Schema { element, ..schema }, Conversion::Vector)
         }
-        DataType::Uuid => text("data.Uuid", Form::Uuid),
-        DataType::Inet4 => plain(SchemaType::String, Form::Inet4),
-        DataType::Inet6 => plain(SchemaType::String, Form::Inet6),
+        DataType::Uuid => text("data.Uuid", Conversion::Uuid),
+        DataType::Inet4 => plain(SchemaType::String, Conversion::Inet4),
+        DataType::Inet6 => plain(SchemaType::String, Conversion::Inet6),
     }
 }

@@ -2,7 +2,7 @@
 
 use super::events::{Column, TableDefinition};
 use super::pgoutput::Lsn;
-use super::publication::{Listed, Publication};
+use super::publication::{ListedTable, Publication};
 use super::types::{PgType, PgTypes};
 use crate::connection::{Connection, Row, RowColumn};
 use crate::error::PgError;
@@ -58,7 +58,7 @@ pub async fn types(connection: &mut Connection) -> Result<PgTypes, PgError> {
 pub async fn relations(
     connection: &mut Connection,
     kinds: &[char],
-) -> Result<Vec<Listed>, PgError> {
+) -> Result<Vec<ListedTable>, PgError> {
     let kinds: Vec<String> = kinds.iter().map(|kind| format!("'{kind}'")).collect();
     let rows = connection
         .query(&format!(
@@ -74,7 +74,7 @@ pub async fn relations(
             kinds.join(", ")
         ))
         .await?;
-    let listed = |row: &Row| Listed {
+    let listed = |row: &Row| ListedTable {
         schema: text(row, 0),
         name: text(row, 1),
         is_partitioned: text(row, 2) == "t",
@@ -132,7 +132,7 @@ pub async fn table(
 /// `identity`, a SQL clause such as `FULL`.
 pub(crate) async fn other_identities(
     connection: &mut Connection,
-    table: &Listed,
+    table: &ListedTable,
     identity: &str,
 ) -> Result<Vec<String>, PgError> {
     let name = literal(&format!("{}.{}", identifier(&table.schema), identifier(&table.name)));
@@ -252,7 +252,7 @@ pub(crate) async fn publication(
         .await?;
     Ok(Some(Publication {
         has_all_tables: text(found, 0) == "t",
-        is_by_root: text(found, 1) == "true",
+        via_partition_root: text(found, 1) == "true",
         tables: tables.iter().map(|row| (text(row, 0), text(row, 1))).collect(),
     }))
 }

@@ -14,17 +14,17 @@ use super::catalog::{self, identifier, literal};
 use super::commits::Commits;
 use super::definition;
 use super::events::{Source, Table};
-use super::pgoutput::{self, Cell, Lsn, Message, Piece, Relation, Tuple};
-use super::position::{Position, Repetition};
+use super::pgoutput::{self, Cell, Lsn, Message, ReplicationMessage, Relation, Tuple};
+use super::position::{Position, DuplicateFilter};
 use super::reader::{Batch, Reader};
 use crate::connection::{Connection, Purpose};
 use crate::error::{PgError, failed};
 
 /// Number of unanswered status updates after which the connection is considered dead.
-const SILENT_REPORTS_MAX: u32 = 6;
+const UNACKNOWLEDGED_REPORTS_MAX: u32 = 6;
 
 /// A table announced in the stream: its columns and, if it is captured, its event builder.
-struct Streamed {
+struct StreamedTable {
     table: Option<Table>,
     /// Schema and name.
     full_name: (String, String),
@@ -40,7 +40,7 @@ struct Change {
     old: Option<Tuple>,
     new: Option<Tuple>,
     /// Whether the snapshot already reflects this change.
-    is_copied: bool,
+    is_in_snapshot: bool,
 }
 
 /// Transaction that is being read.
@@ -49,7 +49,7 @@ struct Transaction {
     id: i64,
     commit_us: i64,
     /// Whether the transaction committed before the snapshot.
-    is_copied: bool,
+    is_in_snapshot: bool,
 }
 
 impl Reader {
@@ -63,10 +63,10 @@ impl Reader {
                 .map_err(failed("cannot connect for replication"))?,
             received: position.start(),
             transaction: None,
-            repetition: Repetition::new(&position),
+            duplicates: DuplicateFilter::new(&position),
             tables: BTreeMap::new(),
             reported: Instant::now(),
-            silent_reports: 0,
+            unacknowledged_reports: 0,
         };
         let version = catalog::value(queries, "SHOW server_version_num").await.map_err(lost())?;
         let has_messages = version.parse::<u32>().is_ok_and(|version| version >= 140_000);
@@ -88,34 +88,34 @@ impl Reader {
         tracing::info!(connector = self.config.cdc.name, from = %position.start(), "reading changes");
         self.signals.interrupt();
         let interval = self.config.status_interval;
-        let mut next_beat = self.config.cdc.heartbeat_interval.map(|time| Instant::now() + time);
+        let mut next_heartbeat = self.config.cdc.heartbeat_interval.map(|time| Instant::now() + time);
         loop {
             if stream.transaction.is_none() {
                 self.signals.reach(stream.received.0);
                 if self.signals.is_due() {
-                    self.serve_signals(&mut stream, queries).await?;
+                    self.process_signals(&mut stream, queries).await?;
                 }
             }
             if self.is_full() {
-                self.hand_over_from(&mut stream).await.map_err(lost())?;
+                self.send_batch_with_keepalives(&mut stream).await.map_err(lost())?;
             }
             if stream.reported.elapsed() >= interval {
                 stream.report(self.confirmed(), true).await.map_err(lost())?;
-                self.pass(&stream);
+                self.advance_idle_offset(&stream);
             }
-            if next_beat.is_some_and(|time| time <= Instant::now()) {
-                self.beat(queries).await;
-                next_beat = self.config.cdc.heartbeat_interval.map(|time| Instant::now() + time);
+            if next_heartbeat.is_some_and(|time| time <= Instant::now()) {
+                self.emit_heartbeat(queries).await;
+                next_heartbeat = self.config.cdc.heartbeat_interval.map(|time| Instant::now() + time);
             }
             let at_once = stream.connection.next().now_or_never();
-            let piece = match at_once {
-                Some(piece) => piece,
+            let payload = match at_once {
+                Some(payload) => payload,
                 None => {
-                    self.hand_over_from(&mut stream).await.map_err(lost())?;
+                    self.send_batch_with_keepalives(&mut stream).await.map_err(lost())?;
                     let report = stream.reported + interval;
-                    let wake = next_beat.map_or(report, |beat| beat.min(report));
+                    let wake = next_heartbeat.map_or(report, |beat| beat.min(report));
                     tokio::select! {
-                        piece = stream.connection.next() => piece,
+                        payload = stream.connection.next() => payload,
                         () = sleep_until(wake) => continue,
                         () = self.signals.due(), if stream.transaction.is_none() => continue,
                         Ok(()) = self.committed.changed() => {
@@ -125,18 +125,18 @@ impl Reader {
                     }
                 }
             };
-            let Some(piece) = piece.map_err(lost())? else {
+            let Some(payload) = payload.map_err(lost())? else {
                 return Err(ConnectError::retriable("the server ended the replication stream"));
             };
-            stream.silent_reports = 0;
-            match pgoutput::piece(&piece) {
-                Some(Piece::Keepalive { end, wants_reply }) => {
+            stream.unacknowledged_reports = 0;
+            match pgoutput::replication_message(&payload) {
+                Some(ReplicationMessage::Keepalive { end, wants_reply }) => {
                     stream.received = stream.received.max(end);
                     if wants_reply {
                         stream.report(self.confirmed(), false).await.map_err(lost())?;
                     }
                 }
-                Some(Piece::Change { lsn, message }) => {
+                Some(ReplicationMessage::Change { lsn, message }) => {
                     let message = pgoutput::message(message).ok_or_else(|| {
                         ConnectError::connect(format!("the change at {lsn} cannot be read"))
                     })?;
@@ -149,7 +149,7 @@ impl Reader {
 
     /// Executes a signal or reads a chunk, then emits the rows that are ready. Keeps sending status
     /// updates in the meantime.
-    async fn serve_signals(
+    async fn process_signals(
         &mut self,
         stream: &mut Stream,
         queries: &mut Connection,
@@ -165,7 +165,7 @@ impl Reader {
                 }
                 let reported = stream.report(confirmed, false).await;
                 reported.map_err(failed("the replication stream was interrupted"))?;
-                stream.silent_reports = 0;
+                stream.unacknowledged_reports = 0;
             }
         }
         self.signals.reach(stream.received.0);
@@ -187,7 +187,7 @@ impl Reader {
 
     /// Advances the offset past WAL written for other databases and tables, which the server would
     /// otherwise retain.
-    fn pass(&mut self, stream: &Stream) {
+    fn advance_idle_offset(&mut self, stream: &Stream) {
         let is_done = self.batch.is_empty()
             && stream.transaction.is_none()
             && *self.committed.borrow() == self.recorded;
@@ -196,18 +196,18 @@ impl Reader {
             return;
         }
         let slot = Some(self.config.slot.clone());
-        let passed = Position { slot, ..position.committed(stream.received) };
+        let advanced = Position { slot, ..position.committed(stream.received) };
         // If the queue is full, the queued records carry their own offsets.
         if let Ok(permit) = self.out.try_reserve() {
-            let offset = self.signals.stamp(passed.to_json());
-            permit.send(Ok(Batch { records: Vec::new(), passed: Some(offset) }));
-            self.recorded = Some(passed.clone());
-            self.position = Some(passed);
+            let offset = self.signals.stamp(advanced.to_json());
+            permit.send(Ok(Batch { records: Vec::new(), pending_offset: Some(offset) }));
+            self.recorded = Some(advanced.clone());
+            self.position = Some(advanced);
         }
     }
 
     /// Sends the batch, and keeps sending status updates while the worker is busy.
-    async fn hand_over_from(&mut self, stream: &mut Stream) -> Result<(), PgError> {
+    async fn send_batch_with_keepalives(&mut self, stream: &mut Stream) -> Result<(), PgError> {
         let interval = self.config.status_interval;
         while !self.batch.is_empty() || (self.signals.is_unsaved() && self.position.is_some()) {
             let confirmed = self.confirmed();
@@ -220,13 +220,13 @@ impl Reader {
                         if passed.is_some() {
                             self.recorded.clone_from(&self.position);
                         }
-                        permit.send(Ok(Batch { records: std::mem::take(&mut self.batch), passed }));
+                        permit.send(Ok(Batch { records: std::mem::take(&mut self.batch), pending_offset: passed }));
                     }
                     Err(_) => std::future::pending().await,
                 },
                 () = sleep_until(stream.reported + interval) => {
                     stream.report(confirmed, false).await?;
-                    stream.silent_reports = 0;
+                    stream.unacknowledged_reports = 0;
                 }
             }
         }
@@ -234,7 +234,7 @@ impl Reader {
     }
 
     /// Adds a heartbeat record and runs `heartbeat.action.query`.
-    async fn beat(&mut self, queries: &mut Connection) {
+    async fn emit_heartbeat(&mut self, queries: &mut Connection) {
         if let Some(sql) = self.config.cdc.heartbeat_query.clone()
             && let Err(error) = queries.query(&sql).await
         {
@@ -260,20 +260,20 @@ impl Reader {
         lsn: Lsn,
         message: Message,
     ) -> Result<(), ConnectError> {
-        let is_copied = stream.transaction.is_some_and(|transaction| transaction.is_copied)
+        let is_in_snapshot = stream.transaction.is_some_and(|transaction| transaction.is_in_snapshot)
             && match &message {
                 Message::Insert { relation, .. }
                 | Message::Update { relation, .. }
-                | Message::Delete { relation, .. } => self.is_in_copy(stream.tables.get(relation)),
+                | Message::Delete { relation, .. } => self.is_snapshot_table(stream.tables.get(relation)),
                 _ => true,
             };
         let change = match message {
             Message::Begin { commit, commit_us, transaction } => {
-                let copied = self.position.as_ref().and_then(|position| position.copied);
-                let is_copied = copied.is_some_and(|place| commit < place);
+                let copied = self.position.as_ref().and_then(|position| position.snapshot_lsn);
+                let is_in_snapshot = copied.is_some_and(|snapshot_lsn| commit < snapshot_lsn);
                 self.chunks.commits.streamed(transaction);
                 let id = i64::from(transaction);
-                stream.transaction = Some(Transaction { id, commit_us, is_copied });
+                stream.transaction = Some(Transaction { id, commit_us, is_in_snapshot });
                 return Ok(());
             }
             Message::Commit { end } => {
@@ -283,7 +283,7 @@ impl Reader {
                 let slot = Some(self.config.slot.clone());
                 self.position = Some(Position { transaction, slot, ..position.committed(end) });
                 stream.received = stream.received.max(end);
-                stream.repetition = None;
+                stream.duplicates = None;
                 return Ok(());
             }
             Message::Relation(relation) => {
@@ -298,11 +298,11 @@ impl Reader {
             Message::Other => return Ok(()),
             Message::Truncate { relations } => {
                 for relation in relations {
-                    let is_copied = is_copied && self.is_in_copy(stream.tables.get(&relation));
+                    let is_in_snapshot = is_in_snapshot && self.is_snapshot_table(stream.tables.get(&relation));
                     let operation = Operation::Truncate;
                     let old = None;
                     let new = None;
-                    let change = Change { operation, relation, old, new, is_copied };
+                    let change = Change { operation, relation, old, new, is_in_snapshot };
                     self.change(stream, queries, lsn, change).await?;
                 }
                 return Ok(());
@@ -311,33 +311,33 @@ impl Reader {
                 let operation = Operation::Create;
                 let old = None;
                 let new = Some(new);
-                Change { operation, relation, old, new, is_copied }
+                Change { operation, relation, old, new, is_in_snapshot }
             }
-            Message::Update { relation, old: Some(old), new } if is_copied => {
+            Message::Update { relation, old: Some(old), new } if is_in_snapshot => {
                 let table = stream.tables.get(&relation);
-                let is_copied =
-                    is_same_row(table, &old, &new) || !is_gone(queries, table, &old).await?;
+                let is_in_snapshot =
+                    is_same_row(table, &old, &new) || !is_deleted(queries, table, &old).await?;
                 let operation = Operation::Delete;
                 let old = Some(old);
                 let new = None;
-                Change { operation, relation, old, new, is_copied }
+                Change { operation, relation, old, new, is_in_snapshot }
             }
             Message::Update { relation, old, mut new } => {
                 if let Some(old) = &old {
                     let table = stream.tables.get(&relation);
-                    complete(queries, &mut self.chunks.commits, table, old, &mut new).await?;
+                    fetch_toast_values(queries, &mut self.chunks.commits, table, old, &mut new).await?;
                 }
                 let operation = Operation::Update;
                 let new = Some(new);
-                Change { operation, relation, old, new, is_copied }
+                Change { operation, relation, old, new, is_in_snapshot }
             }
             Message::Delete { relation, old } => {
                 let table = stream.tables.get(&relation);
-                let is_copied = is_copied && !is_gone(queries, table, &old).await?;
+                let is_in_snapshot = is_in_snapshot && !is_deleted(queries, table, &old).await?;
                 let operation = Operation::Delete;
                 let old = Some(old);
                 let new = None;
-                Change { operation, relation, old, new, is_copied }
+                Change { operation, relation, old, new, is_in_snapshot }
             }
         };
         self.change(stream, queries, lsn, change).await
@@ -345,12 +345,12 @@ impl Reader {
 
     /// Returns false if `snapshot.include.collection.list` excludes the table, so that a snapshot
     /// has none of its rows.
-    fn is_in_copy(&self, table: Option<&Streamed>) -> bool {
+    fn is_snapshot_table(&self, table: Option<&StreamedTable>) -> bool {
         let only = &self.config.cdc.snapshot_tables;
         only.is_empty()
             || table.is_none_or(|table| {
                 let (schema, name) = &table.full_name;
-                only.has(&format!("{schema}.{name}"))
+                only.matches(&format!("{schema}.{name}"))
             })
     }
 
@@ -362,14 +362,14 @@ impl Reader {
             // sent.
             None => position.committed(Lsn(lsn.0 + 1)),
             Some(transaction) => {
-                let repetition = stream.repetition.as_mut();
-                if repetition.is_some_and(|known| known.is_known(transaction.id, lsn)) {
+                let duplicates = stream.duplicates.as_mut();
+                if duplicates.is_some_and(|known| known.is_duplicate(transaction.id, lsn)) {
                     return;
                 }
                 position.within(transaction.id, transaction.commit_us, lsn, Operation::Message)
             }
         };
-        if !self.config.messages.has(prefix) {
+        if !self.config.messages.matches(prefix) {
             self.position = Some(position);
             return;
         }
@@ -393,8 +393,8 @@ impl Reader {
         &mut self,
         queries: &mut Connection,
         relation: Relation,
-    ) -> Result<(u32, Streamed), ConnectError> {
-        let mut streamed = Streamed {
+    ) -> Result<(u32, StreamedTable), ConnectError> {
+        let mut streamed = StreamedTable {
             table: None,
             full_name: (relation.schema.clone(), relation.name.clone()),
             names: relation.columns.iter().map(|column| column.name.clone()).collect(),
@@ -403,13 +403,13 @@ impl Reader {
         if !self.config.cdc.filter.has_table(&relation.schema, &relation.name) {
             return Ok((relation.id, streamed));
         }
-        let unread = || failed("cannot read a table's definition");
+        let read_error = || failed("cannot read a table's definition");
         if relation.columns.iter().any(|column| !self.types.contains_key(&column.type_id)) {
-            self.types = catalog::types(queries).await.map_err(unread())?;
+            self.types = catalog::types(queries).await.map_err(read_error())?;
         }
         let now = catalog::table(queries, &relation.schema, &relation.name).await;
         let id = relation.id;
-        let definition = definition::then(relation, &now.map_err(unread())?);
+        let definition = definition::at_change(relation, &now.map_err(read_error())?);
         streamed.table = Some(self.events_of(&definition)?);
         Ok((id, streamed))
     }
@@ -421,12 +421,12 @@ impl Reader {
         lsn: Lsn,
         change: Change,
     ) -> Result<(), ConnectError> {
-        let Change { operation, relation, old, new, is_copied } = change;
+        let Change { operation, relation, old, new, is_in_snapshot } = change;
         let unknown = || ConnectError::connect(format!("the change at {lsn} is out of order"));
         let transaction = stream.transaction.ok_or_else(unknown)?;
-        let Streamed { table, names, full_name: (schema, name), .. } =
+        let StreamedTable { table, names, full_name: (schema, name), .. } =
             stream.tables.get(&relation).ok_or_else(unknown)?;
-        if stream.repetition.as_mut().is_some_and(|known| known.is_known(transaction.id, lsn)) {
+        if stream.duplicates.as_mut().is_some_and(|known| known.is_duplicate(transaction.id, lsn)) {
             return Ok(());
         }
         if self.config.cdc.signals.is_table(schema, name) {
@@ -444,12 +444,12 @@ impl Reader {
         };
         let position = self.position.clone().unwrap_or_default();
         let position = position.within(transaction.id, transaction.commit_us, lsn, operation);
-        let is_skipped = is_copied || self.config.cdc.skips(operation);
+        let is_skipped = is_in_snapshot || self.config.cdc.skips(operation);
         let Some(table) = table.as_ref().filter(|_| !is_skipped) else {
             // A chunk is read after the snapshot, so it already reflects any change that the
             // snapshot does.
-            if !is_copied {
-                self.signals.follow(&seen(false));
+            if !is_in_snapshot {
+                self.signals.apply_change(&seen(false));
             }
             self.position = Some(position);
             return Ok(());
@@ -467,7 +467,7 @@ impl Reader {
         let after = new.as_ref().map(|new| table.row(names, new, old.as_deref())).transpose()?;
         let records =
             table.events.records(operation, before, after, table.source(&source), now_ns());
-        self.signals.follow(&seen(!records.is_empty()));
+        self.signals.apply_change(&seen(!records.is_empty()));
         self.add(records, position);
         Ok(())
     }
@@ -475,10 +475,10 @@ impl Reader {
 
 /// Returns the names and values of a row's key columns, or `None` if a value is unknown or the
 /// table has no key.
-fn key_cells<'a>(table: &'a Streamed, cells: &'a [Cell]) -> Option<Vec<(&'a str, &'a str)>> {
+fn key_cells<'a>(table: &'a StreamedTable, cells: &'a [Cell]) -> Option<Vec<(&'a str, &'a str)>> {
     let cell = |name: &'a str| {
-        let place = table.names.iter().position(|known| known == name)?;
-        match cells.get(place)? {
+        let index = table.names.iter().position(|known| known == name)?;
+        match cells.get(index)? {
             Cell::Text(text) => Some((name, text.as_str())),
             _ => None,
         }
@@ -488,14 +488,14 @@ fn key_cells<'a>(table: &'a Streamed, cells: &'a [Cell]) -> Option<Vec<(&'a str,
 }
 
 /// Returns true if an update did not change the key.
-fn is_same_row(table: Option<&Streamed>, old: &[Cell], new: &[Cell]) -> bool {
+fn is_same_row(table: Option<&StreamedTable>, old: &[Cell], new: &[Cell]) -> bool {
     table.is_none_or(|table| key_cells(table, old) == key_cells(table, new))
 }
 
 /// Returns true if no current row has the key of `old`.
-async fn is_gone(
+async fn is_deleted(
     queries: &mut Connection,
-    table: Option<&Streamed>,
+    table: Option<&StreamedTable>,
     old: &[Cell],
 ) -> Result<bool, ConnectError> {
     let Some((table, key)) = table.and_then(|table| Some((table, key_cells(table, old)?))) else {
@@ -521,19 +521,19 @@ async fn is_gone(
 /// Fetches the unchanged TOAST values of a row whose key changed. The server does not send them,
 /// and no earlier event has them under the new key. The values may reflect a later change, whose
 /// event will follow.
-async fn complete(
+async fn fetch_toast_values(
     queries: &mut Connection,
     commits: &mut Commits,
-    table: Option<&Streamed>,
+    table: Option<&StreamedTable>,
     old: &[Cell],
     new: &mut [Cell],
 ) -> Result<(), ConnectError> {
-    let Some(Streamed { table: Some(_), full_name, names, identity }) = table else {
+    let Some(StreamedTable { table: Some(_), full_name, names, identity }) = table else {
         return Ok(());
     };
-    let is_known = |place: usize| matches!(old.get(place), Some(Cell::Text(_)));
+    let is_known = |index: usize| matches!(old.get(index), Some(Cell::Text(_)));
     let missing: Vec<usize> = (0..new.len())
-        .filter(|place| new[*place] == Cell::Unchanged && !is_known(*place))
+        .filter(|index| new[*index] == Cell::Unchanged && !is_known(*index))
         .collect();
     let condition = identity.iter().zip(names).zip(&*new).filter(|((is_key, _), _)| **is_key).map(
         |((_, name), cell)| match cell {
@@ -545,13 +545,13 @@ async fn complete(
     else {
         return Ok(());
     };
-    let unread = || failed("cannot read the unchanged values of a row");
-    commits.until_visible(queries).await.map_err(unread())?;
+    let read_error = || failed("cannot read the unchanged values of a row");
+    commits.wait_until_visible(queries).await.map_err(read_error())?;
     // Query each column separately, because some may have been dropped since.
-    for place in missing {
+    for index in missing {
         let sql = format!(
             "SELECT {} FROM {}.{} WHERE {}",
-            identifier(&names[place]),
+            identifier(&names[index]),
             identifier(&full_name.0),
             identifier(&full_name.1),
             condition.join(" AND ")
@@ -560,11 +560,11 @@ async fn complete(
             Ok(rows) => {
                 if let Some(value) = rows.into_iter().next().and_then(|row| row.into_iter().next())
                 {
-                    new[place] = value.map_or(Cell::Null, Cell::Text);
+                    new[index] = value.map_or(Cell::Null, Cell::Text);
                 }
             }
             Err(PgError::Server { .. }) => {}
-            Err(error) => return Err(unread()(error)),
+            Err(error) => return Err(read_error()(error)),
         }
     }
     Ok(())
@@ -576,23 +576,23 @@ struct Stream {
     /// Everything before this LSN has been received.
     received: Lsn,
     transaction: Option<Transaction>,
-    repetition: Option<Repetition>,
-    tables: BTreeMap<u32, Streamed>,
+    duplicates: Option<DuplicateFilter>,
+    tables: BTreeMap<u32, StreamedTable>,
     reported: Instant,
     /// Number of status updates sent since the last message from the server.
-    silent_reports: u32,
+    unacknowledged_reports: u32,
 }
 
 impl Stream {
     /// Sends a standby status update.
     async fn report(&mut self, confirmed: Lsn, wants_reply: bool) -> Result<(), PgError> {
-        if self.silent_reports >= SILENT_REPORTS_MAX {
+        if self.unacknowledged_reports >= UNACKNOWLEDGED_REPORTS_MAX {
             return Err(PgError::Io(std::io::Error::new(
                 std::io::ErrorKind::TimedOut,
                 "the server is not responding",
             )));
         }
-        self.silent_reports += 1;
+        self.unacknowledged_reports += 1;
         self.reported = Instant::now();
         let status = pgoutput::status(self.received, confirmed, now_ns() / 1000, wants_reply);
         self.connection.send(&status).await

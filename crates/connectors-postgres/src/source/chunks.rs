@@ -8,7 +8,7 @@ use ottla_connect_api::{BoxFuture, ConnectError};
 use ottla_connectors_cdc::attempts::now_ns;
 use ottla_connectors_cdc::envelope::Operation;
 use ottla_connectors_cdc::incremental::{self, Column, Key, Layout, Order, Row};
-use ottla_connectors_cdc::signals::{self, Database, Failure, Texts};
+use ottla_connectors_cdc::signals::{self, Database, ChunkError, TextRow};
 
 use super::catalog::{self, identifier, literal};
 use super::commits::Commits;
@@ -16,7 +16,7 @@ use super::config::{PublicationMode, SourceConfig};
 use super::events::{Source, Table, TableDefinition};
 use super::pgoutput::{Cell, Lsn};
 use super::preparation::TABLES;
-use super::publication::Listed;
+use super::publication::ListedTable;
 use super::reader::Reader;
 use super::types::PgTypes;
 use crate::connection::Connection;
@@ -51,7 +51,7 @@ pub struct Queries<'a> {
     config: &'a SourceConfig,
     types: &'a mut PgTypes,
     chunks: &'a mut Chunks,
-    is_by_root: bool,
+    via_partition_root: bool,
 }
 
 impl Reader {
@@ -60,8 +60,8 @@ impl Reader {
         &'a mut self,
         connection: &'a mut Connection,
     ) -> (&'a mut Signals, Queries<'a>) {
-        let Reader { signals, config, types, chunks, is_by_root, .. } = self;
-        (signals, Queries { connection, config, types, chunks, is_by_root: *is_by_root })
+        let Reader { signals, config, types, chunks, via_partition_root, .. } = self;
+        (signals, Queries { connection, config, types, chunks, via_partition_root: *via_partition_root })
     }
 
     /// Adds the signaling table to the publication, or warns that it is not published.
@@ -73,16 +73,16 @@ impl Reader {
         let connector = self.config.cdc.name.as_str();
         let name = &self.config.publication;
         let quoted = format!("{}.{}", identifier(&table.0), identifier(&table.1));
-        let unread = || failed("cannot look up signal.data.collection");
+        let read_error = || failed("cannot look up signal.data.collection");
         let found = format!("SELECT to_regclass({})", literal(&quoted));
-        if catalog::value(queries, &found).await.map_err(unread())?.is_empty() {
+        if catalog::value(queries, &found).await.map_err(read_error())?.is_empty() {
             tracing::warn!(
                 connector,
                 "the table {quoted} of signal.data.collection does not exist"
             );
             return Ok(());
         }
-        let publication = catalog::publication(queries, name).await.map_err(unread())?;
+        let publication = catalog::publication(queries, name).await.map_err(read_error())?;
         if publication.is_none_or(|sent| sent.has_all_tables || sent.tables.contains(table)) {
             return Ok(());
         }
@@ -90,7 +90,7 @@ impl Reader {
         if self.config.publication_mode == PublicationMode::Filtered {
             match queries.query(&sql).await {
                 Ok(_) => return Ok(()),
-                Err(error) if error.is_transient() => return Err(unread()(error)),
+                Err(error) if error.is_transient() => return Err(read_error()(error)),
                 Err(error) => tracing::warn!(connector, %error, "cannot change the publication"),
             }
         }
@@ -123,16 +123,16 @@ impl Reader {
                     let event = table.events.event(Operation::Read, None, row, source, now_ns());
                     self.add(vec![event], position.clone());
                 }
-                Err(error) => self.signals.leave_out(&error),
+                Err(error) => self.signals.log_skipped_row(&error),
             }
         }
     }
 }
 
 impl Queries<'_> {
-    async fn layout(&mut self, schema: &str, name: &str) -> Result<Layout<Arc<Table>>, Failure> {
+    async fn layout(&mut self, schema: &str, name: &str) -> Result<Layout<Arc<Table>>, ChunkError> {
         if !self.config.cdc.filter.has_table(schema, name) {
-            return Err(Failure::Refused("the table is excluded by the filters".to_owned()));
+            return Err(ChunkError::Rejected("the table is excluded by the filters".to_owned()));
         }
         let table = format!("{}.{}", identifier(schema), identifier(name));
         // The lock timeout is short because streaming pauses while a chunk is read.
@@ -150,14 +150,14 @@ impl Queries<'_> {
         let facts = self.connection.query(&begin).await.map_err(failure)?;
         let definition = catalog::table(self.connection, schema, name).await.map_err(failure)?;
         let events = self.events(&definition).await?;
-        let fact = |place: usize| facts.first().and_then(|row| row.get(place)?.as_deref());
+        let fact = |index: usize| facts.first().and_then(|row| row.get(index)?.as_deref());
         if !self.chunks.commits.are_visible(fact(0).unwrap_or_default()) {
-            return Err(Failure::Later("queries do not see the last commit yet".to_owned()));
+            return Err(ChunkError::Transient("queries do not see the last commit yet".to_owned()));
         }
-        let names: Vec<String> = definition.columns.iter().map(|one| one.name.clone()).collect();
+        let names: Vec<String> = definition.columns.iter().map(|item| item.name.clone()).collect();
         // Deletes identify rows by the replica identity, which may differ from the primary key.
         let identity: Vec<String> = facts.iter().filter_map(|row| row.get(2)?.clone()).collect();
-        let named = self.config.cdc.keys.of(schema, name, names.iter().map(String::as_str));
+        let named = self.config.cdc.keys.for_table(schema, name, names.iter().map(String::as_str));
         let keys = [identity, definition.key, named.unwrap_or_default()];
         let columns = definition.columns.iter().map(|column| {
             let cell = identifier(&column.name);
@@ -175,7 +175,7 @@ impl Queries<'_> {
         })
     }
 
-    async fn events(&mut self, definition: &TableDefinition) -> Result<Arc<Table>, Failure> {
+    async fn events(&mut self, definition: &TableDefinition) -> Result<Arc<Table>, ChunkError> {
         if let Some((known, table)) = &self.chunks.table
             && known == definition
         {
@@ -183,7 +183,7 @@ impl Queries<'_> {
         }
         *self.types = catalog::types(self.connection).await.map_err(failure)?;
         let table = Table::new(definition, self.types, self.config);
-        let table = Arc::new(table.map_err(|error| Failure::Refused(error.message))?);
+        let table = Arc::new(table.map_err(|error| ChunkError::Rejected(error.message))?);
         self.chunks.table = Some((definition.clone(), Arc::clone(&table)));
         Ok(table)
     }
@@ -200,14 +200,14 @@ impl Database<Cell, Arc<Table>> for Queries<'_> {
                 .await
                 .map_err(failed("cannot read the list of tables"))?;
             all.retain(|table| {
-                table.is_sent(self.is_by_root)
+                table.is_sent(self.via_partition_root)
                     && self.config.cdc.filter.has_table(&table.schema, &table.name)
             });
-            Ok(all.into_iter().map(|Listed { schema, name, .. }| (schema, name)).collect())
+            Ok(all.into_iter().map(|ListedTable { schema, name, .. }| (schema, name)).collect())
         })
     }
 
-    fn query<'a>(&'a mut self, sql: &'a str) -> BoxFuture<'a, Result<Vec<Texts>, Failure>> {
+    fn query<'a>(&'a mut self, sql: &'a str) -> BoxFuture<'a, Result<Vec<TextRow>, ChunkError>> {
         Box::pin(async move { self.connection.query(sql).await.map_err(failure) })
     }
 
@@ -215,7 +215,7 @@ impl Database<Cell, Arc<Table>> for Queries<'_> {
         &'a mut self,
         schema: &'a str,
         table: &'a str,
-    ) -> BoxFuture<'a, Result<Layout<Arc<Table>>, Failure>> {
+    ) -> BoxFuture<'a, Result<Layout<Arc<Table>>, ChunkError>> {
         Box::pin(self.layout(schema, table))
     }
 
@@ -223,10 +223,10 @@ impl Database<Cell, Arc<Table>> for Queries<'_> {
         &'a mut self,
         sql: &'a str,
         layout: &'a Layout<Arc<Table>>,
-    ) -> BoxFuture<'a, Result<Vec<(Key, Vec<Cell>)>, Failure>> {
+    ) -> BoxFuture<'a, Result<Vec<(Key, Vec<Cell>)>, ChunkError>> {
         Box::pin(async move {
             let rows = self.connection.query(sql).await.map_err(failure)?;
-            let parts = |mut row: Texts| -> (Key, Vec<Cell>) {
+            let parts = |mut row: TextRow| -> (Key, Vec<Cell>) {
                 let key = row.split_off(layout.names.len().min(row.len()));
                 let cells = row.into_iter().map(|text| text.map_or(Cell::Null, Cell::Text));
                 (key.into_iter().flatten().collect(), cells.collect())
@@ -235,26 +235,26 @@ impl Database<Cell, Arc<Table>> for Queries<'_> {
         })
     }
 
-    fn place(&mut self) -> BoxFuture<'_, Result<u64, Failure>> {
+    fn log_position(&mut self) -> BoxFuture<'_, Result<u64, ChunkError>> {
         Box::pin(async move {
             // The server streams up to this LSN, and reports reaching it even if the database is
             // idle.
             let sql = "SELECT CASE WHEN pg_is_in_recovery() THEN pg_last_wal_replay_lsn() \
                        ELSE pg_current_wal_flush_lsn() END";
-            let place = catalog::value(self.connection, sql).await.map_err(failure)?;
+            let index = catalog::value(self.connection, sql).await.map_err(failure)?;
             let unknown =
-                || Failure::Later("the server did not report the end of its WAL".to_owned());
-            Lsn::parse(&place).map(|place| place.0).ok_or_else(unknown)
+                || ChunkError::Transient("the server did not report the end of its WAL".to_owned());
+            Lsn::parse(&index).map(|index| index.0).ok_or_else(unknown)
         })
     }
 }
 
-fn failure(error: PgError) -> Failure {
+fn failure(error: PgError) -> ChunkError {
     match error.code() {
-        "" => Failure::Lost(error.into_connect("cannot read a chunk of an incremental snapshot")),
+        "" => ChunkError::Disconnected(error.into_connect("cannot read a chunk of an incremental snapshot")),
         // Waiting for a missing table or column would block the other tables.
-        "42P01" | "42703" => Failure::Refused(error.to_string()),
-        _ if error.is_transient() => Failure::Later(error.to_string()),
-        _ => Failure::Refused(error.to_string()),
+        "42P01" | "42703" => ChunkError::Rejected(error.to_string()),
+        _ if error.is_transient() => ChunkError::Transient(error.to_string()),
+        _ => ChunkError::Rejected(error.to_string()),
     }
 }

@@ -17,7 +17,7 @@ const TRANSACTIONS_MAX: usize = 1024;
 /// Maximum time to wait for visibility. The standby that a commit is waiting for may be this
 /// connector.
 const VISIBILITY_TIMEOUT: Duration = Duration::from_secs(20);
-const PAUSE: Duration = Duration::from_millis(5);
+const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 /// The most recently streamed transactions.
 #[derive(Default)]
@@ -52,7 +52,7 @@ impl Commits {
     }
 
     /// Waits until the recorded transactions are visible to queries, at most once per transaction.
-    pub async fn until_visible(&mut self, queries: &mut Connection) -> Result<(), PgError> {
+    pub async fn wait_until_visible(&mut self, queries: &mut Connection) -> Result<(), PgError> {
         let deadline = Instant::now() + VISIBILITY_TIMEOUT;
         while !self.is_awaited
             && !self.are_visible(&catalog::value(queries, "SELECT txid_current_snapshot()").await?)
@@ -66,7 +66,7 @@ impl Commits {
                 );
                 break;
             }
-            sleep(PAUSE).await;
+            sleep(POLL_INTERVAL).await;
         }
         self.is_awaited = true;
         Ok(())

@@ -5,7 +5,7 @@ use std::time::Duration;
 use ottla_connect_api::ConnectError;
 use ottla_connect_api::config::{Properties, Settings, invalid};
 use ottla_connectors_cdc::config::CdcConfig;
-use ottla_connectors_cdc::filters::{Lists, Names};
+use ottla_connectors_cdc::filters::{NameFilter, NamePatterns};
 use ottla_connectors_cdc::forms::{BinaryMode, DecimalMode, TimeMode};
 use ottla_connectors_common::marks;
 
@@ -50,11 +50,11 @@ pub struct SourceConfig {
     pub snapshot_mode: SnapshotMode,
     pub fetch_rows: i64,
     /// Filter for the prefixes of logical decoding messages.
-    pub messages: Lists,
+    pub messages: NameFilter,
     pub modes: Modes,
     pub placeholder: String,
     /// `publish.via.partition.root`; if `None`, it is derived from the filters.
-    pub is_by_root: Option<bool>,
+    pub via_partition_root: Option<bool>,
     pub checks_position: bool,
     /// Whether the connector confirms processed LSNs to the server.
     pub confirms: bool,
@@ -62,7 +62,7 @@ pub struct SourceConfig {
     /// Options for the output plugin.
     pub stream_options: Vec<(String, String)>,
     /// Table name patterns and the replica identity to set, in SQL.
-    pub identities: Vec<(Names, String)>,
+    pub identities: Vec<(NamePatterns, String)>,
     /// Time after which another client of the slot is no longer assumed to be a stale connection.
     pub slot_busy_timeout: Duration,
     pub status_interval: Duration,
@@ -110,10 +110,10 @@ impl SourceConfig {
                 _ => SnapshotMode::Initial,
             },
             fetch_rows: settings.number("snapshot.fetch.size").unwrap_or(1),
-            messages: Lists::new(&settings, "message.prefix")?,
+            messages: NameFilter::new(&settings, "message.prefix")?,
             modes: modes(&settings),
             placeholder: marks::placeholder(&settings.string("unavailable.value.placeholder"))?,
-            is_by_root: properties.contains_key(BY_ROOT).then(|| settings.flag(BY_ROOT)),
+            via_partition_root: properties.contains_key(BY_ROOT).then(|| settings.flag(BY_ROOT)),
             checks_position: settings.flag("log.position.check.enable")
                 && !["trust_slot", "trust_greater_lsn"]
                     .contains(&settings.string("offset.mismatch.strategy").as_str()),
@@ -143,17 +143,17 @@ fn pairs(
             .rsplit_once(equals)
             .map(|(name, value)| (name.trim(), value.trim()))
             .filter(|(name, value)| !name.is_empty() && !value.is_empty());
-        let refused = || {
+        let to_error = || {
             let reason = format!("each entry must have the form NAME{equals}VALUE");
             ConnectError::config(invalid(key, &text, &reason))
         };
-        pair.map(|(name, value)| (name.to_owned(), value.to_owned())).ok_or_else(refused)
+        pair.map(|(name, value)| (name.to_owned(), value.to_owned())).ok_or_else(to_error)
     };
     text.split(separator).map(str::trim).filter(|part| !part.is_empty()).map(pair).collect()
 }
 
 /// Parses the replica identity setting: `SCHEMA.TABLE:FULL,SCHEMA.TABLE:INDEX name`.
-fn identities(settings: &Settings) -> Result<Vec<(Names, String)>, ConnectError> {
+fn identities(settings: &Settings) -> Result<Vec<(NamePatterns, String)>, ConnectError> {
     const KEY: &str = "replica.identity.autoset.values";
     let identity = |(tables, identity): (String, String)| {
         let mut words = identity.split_whitespace();
@@ -166,16 +166,16 @@ fn identities(settings: &Settings) -> Result<Vec<(Names, String)>, ConnectError>
                 return Err(ConnectError::config(invalid(KEY, &identity, reason)));
             }
         };
-        Ok((Names::new(KEY, &tables)?, sql))
+        Ok((NamePatterns::new(KEY, &tables)?, sql))
     };
     pairs(settings, KEY, ',', ':')?.into_iter().map(identity).collect()
 }
 
 fn modes(settings: &Settings) -> Modes {
     Modes {
-        decimal: DecimalMode::of(settings),
-        time: TimeMode::of(settings),
-        binary: BinaryMode::of(settings),
+        decimal: DecimalMode::from_settings(settings),
+        time: TimeMode::from_settings(settings),
+        binary: BinaryMode::from_settings(settings),
         text_intervals: settings.text("interval.handling.mode") == Some("string"),
         maps_hstore: settings.text("hstore.handling.mode") == Some("map"),
         money_digits: settings.number("money.fraction.digits").unwrap_or(2) as i32,
@@ -212,17 +212,17 @@ mod tests {
         assert!(!filter.has_column("public", "orders", "card"));
         assert!(filter.has_column("public", "orders", "id"));
         assert_eq!(
-            filter.idle([("public", "orders")].into_iter()),
+            filter.unmatched([("public", "orders")].into_iter()),
             ["table.include.list=Shop\\..*"]
         );
     }
 
     #[test]
-    fn keys_are_those_of_the_settings() {
+    fn key_columns_follow_the_settings() {
         let config = config(&[("message.key.columns", "public.o.*:note,id;shop.items:sku")]);
         let keys = config.expect("valid").cdc.keys;
         let key = |schema: &str, name: &str| {
-            let key = keys.of(schema, name, ["id", "note", "sku"].into_iter());
+            let key = keys.for_table(schema, name, ["id", "note", "sku"].into_iter());
             key.map_or("id".to_owned(), |key| key.join(","))
         };
         assert_eq!(key("public", "orders"), "id,note");
@@ -231,7 +231,7 @@ mod tests {
     }
 
     #[test]
-    fn settings_with_parts_are_read() {
+    fn compound_settings_are_parsed() {
         let config = config(&[
             ("replica.identity.autoset.values", "public.a.*:full, public.b:INDEX b_key"),
             ("slot.stream.params", "origin=none; binary=false"),
@@ -242,7 +242,7 @@ mod tests {
         ]);
         let config = config.expect("valid");
         let identity = |table: &str| {
-            let found = config.identities.iter().find(|(names, _)| names.has(table));
+            let found = config.identities.iter().find(|(names, _)| names.matches(table));
             found.map(|(_, sql)| sql.as_str())
         };
         assert_eq!(identity("public.a1"), Some("FULL"));
@@ -254,7 +254,7 @@ mod tests {
             .map(|(name, value)| (name.to_owned(), value.to_owned()))
             .collect();
         assert_eq!(config.stream_options, options);
-        assert_eq!(config.cdc.first_statements, "SET a = 'x;y'; SET b = 1");
+        assert_eq!(config.cdc.initial_statements, "SET a = 'x;y'; SET b = 1");
         assert_eq!(
             (config.cdc.heartbeat_topic.as_str(), config.placeholder.as_str()),
             ("beats", "abc")
@@ -263,7 +263,7 @@ mod tests {
     }
 
     #[test]
-    fn settings_that_cannot_be_kept_are_refused() {
+    fn unsupported_settings_are_rejected() {
         for (key, value) in [
             ("plugin.name", "decoderbufs"),
             ("slot.name", "Slot"),

@@ -6,8 +6,8 @@ use super::pgoutput::{Identity, Relation, RelationColumn};
 
 /// Returns the definition for the changes that follow `relation`. `now` is the current definition
 /// under that name, which has no columns if the table was dropped.
-pub fn then(relation: Relation, now: &TableDefinition) -> TableDefinition {
-    let key = key_then(&relation, now);
+pub fn at_change(relation: Relation, now: &TableDefinition) -> TableDefinition {
+    let key = key_at_change(&relation, now);
     let column = |column: RelationColumn| {
         let known = now.columns.iter().find(|known| known.name == column.name);
         Column {
@@ -27,8 +27,8 @@ pub fn then(relation: Relation, now: &TableDefinition) -> TableDefinition {
 }
 
 /// Returns the key columns at the time of the change. A partial key would merge distinct rows.
-fn key_then(relation: &Relation, now: &TableDefinition) -> Vec<String> {
-    let is_there = |name: &String| relation.columns.iter().any(|column| column.name == *name);
+fn key_at_change(relation: &Relation, now: &TableDefinition) -> Vec<String> {
+    let exists = |name: &String| relation.columns.iter().any(|column| column.name == *name);
     let flagged: Vec<String> = relation
         .columns
         .iter()
@@ -40,7 +40,7 @@ fn key_then(relation: &Relation, now: &TableDefinition) -> Vec<String> {
     match relation.identity {
         // The primary key, in the order of the table's columns.
         Identity::Key if !flagged.is_empty() && !is_same => flagged,
-        _ if !now.key.is_empty() && now.key.iter().all(is_there) => now.key.clone(),
+        _ if !now.key.is_empty() && now.key.iter().all(exists) => now.key.clone(),
         // With REPLICA IDENTITY FULL all columns are flagged, but this table has no key.
         Identity::Row if now.key.is_empty() && !now.columns.is_empty() => Vec::new(),
         Identity::Row => renamed_key(relation, now).unwrap_or(flagged),
@@ -94,11 +94,11 @@ mod tests {
             identity,
             columns: "abc".chars().map(column).collect(),
         };
-        then(relation, &now).key.concat()
+        at_change(relation, &now).key.concat()
     }
 
     #[test]
-    fn keys_are_those_of_their_time() {
+    fn keys_reflect_the_table_at_the_time_of_the_change() {
         for (identity, marked, columns, now, expected) in [
             (Identity::Key, "ab", "abc", "ba", "ba"),
             // The key has since been renamed, partly dropped, or replaced.

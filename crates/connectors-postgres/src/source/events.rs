@@ -14,7 +14,7 @@ use ottla_connectors_cdc::naming::Naming;
 
 use super::config::SourceConfig;
 use super::pgoutput::{Cell, Lsn};
-use super::types::{Kind, PgTypes};
+use super::types::{ColumnConverter, PgTypes};
 
 /// A column of a table's definition.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -55,7 +55,7 @@ pub struct Source {
 /// A column that appears in events.
 struct ReadColumn {
     name: String,
-    kind: Kind,
+    kind: ColumnConverter,
     is_required: bool,
 }
 
@@ -79,7 +79,7 @@ impl Table {
     ) -> Result<Table, ConnectError> {
         let TableDefinition { schema, name, .. } = definition;
         let names = definition.columns.iter().map(|column| column.name.as_str());
-        let key = config.cdc.keys.of(schema, name, names).unwrap_or_else(|| definition.key.clone());
+        let key = config.cdc.keys.for_table(schema, name, names).unwrap_or_else(|| definition.key.clone());
         let is_included =
             |column: &&Column| config.cdc.filter.has_column(schema, name, &column.name);
         let (included, excluded): (Vec<_>, Vec<_>) =
@@ -89,7 +89,7 @@ impl Table {
         let mut described = Vec::new();
         for column in included.into_iter().chain(key_only) {
             let declared = types.get(&column.type_id).map_or("", |found| found.name.as_str());
-            let Some(kind) = Kind::new(types, column.type_id, column.modifier, config.modes) else {
+            let Some(kind) = ColumnConverter::new(types, column.type_id, column.modifier, config.modes) else {
                 tracing::warn!(
                     table = format!("{schema}.{name}"),
                     column = column.name,
@@ -107,9 +107,9 @@ impl Table {
                     ..(*kind.schema).clone()
                 }),
                 length: kind.length(column.modifier),
-                unsent: is_text.then(|| kind.unavailable(&config.placeholder)),
+                placeholder: is_text.then(|| kind.unavailable(&config.placeholder)),
             });
-            let kind = kind.within(Arc::clone(&described[columns.len()].schema));
+            let kind = kind.with_schema(Arc::clone(&described[columns.len()].schema));
             columns.push(ReadColumn {
                 name: column.name.clone(),
                 kind,
@@ -134,10 +134,10 @@ impl Table {
     ) -> Result<Vec<Value>, ConnectError> {
         let mut values = Vec::with_capacity(self.columns.len());
         for column in &self.columns {
-            let place = names.iter().position(|name| *name == column.name);
-            let cell = place.and_then(|place| match cells.get(place) {
+            let index = names.iter().position(|name| *name == column.name);
+            let cell = index.and_then(|index| match cells.get(index) {
                 Some(Cell::Unchanged) => {
-                    let known = before.and_then(|before| before.get(place));
+                    let known = before.and_then(|before| before.get(index));
                     known.filter(|cell| matches!(cell, Cell::Text(_))).or(Some(&Cell::Unchanged))
                 }
                 cell => cell,
@@ -153,21 +153,21 @@ impl Table {
     }
 
     fn value(&self, column: &ReadColumn, text: &str) -> Result<Value, ConnectError> {
-        let place = || format!("{}.{}.{}", self.events.schema, self.events.name, column.name);
-        if column.kind.is_beyond_decimals(text) {
+        let index = || format!("{}.{}.{}", self.events.schema, self.events.name, column.name);
+        if column.kind.is_non_finite(text) {
             let hint = "set decimal.handling.mode=string";
             if column.is_required {
-                let message = format!("column {}: {text} has no decimal form: {hint}", place());
+                let message = format!("column {}: {text} has no decimal form: {hint}", index());
                 return Err(ConnectError::data(message));
             }
             tracing::warn!(
-                column = place(),
+                column = index(),
                 hint,
                 "{text} has no decimal form and is null in its event"
             );
         }
         let read = column.kind.read(text);
-        read.map_err(|reason| ConnectError::data(format!("column {}: {reason}", place())))
+        read.map_err(|reason| ConnectError::data(format!("column {}: {reason}", index())))
     }
 
     /// Builds the `source` field of an event.
@@ -265,7 +265,7 @@ impl MessageEvents {
         let prefix = Value::String(prefix.to_owned());
         let schema = |index: usize| &self.value.fields[index].schema;
         let values = vec![
-            Value::String(Operation::Message.letter().to_owned()),
+            Value::String(Operation::Message.code().to_owned()),
             Value::Int64(now_ms),
             source.value(schema(2), "", ""),
             Value::Null,
@@ -285,7 +285,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn marks_of_values_that_were_not_sent_are_not_masked() {
+    fn unavailable_value_placeholders_are_not_masked() {
         let names = ["cut", "hashed", "starred"].map(str::to_owned);
         let column = |name: &String| Column {
             name: name.clone(),

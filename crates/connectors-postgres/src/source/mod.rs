@@ -40,10 +40,10 @@ pub mod vectors;
 use ottla_connect_api::config::{ConfigDef, Properties};
 use ottla_connect_api::json::Json;
 use ottla_connect_api::{
-    BoxFuture, ConnectError, Connector, RecordPlace, SourceConnector, SourceOffsets, SourceRecord,
+    BoxFuture, ConnectError, Connector, RecordPosition, SourceConnector, SourceOffsets, SourceRecord,
     SourceTask,
 };
-use ottla_connectors_cdc::signals::Lists;
+use ottla_connectors_cdc::signals::TableLists;
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 
@@ -76,7 +76,7 @@ impl Connector for PostgresSource {
     }
 
     fn has_key(&self, name: &str) -> bool {
-        ottla_connectors_cdc::keys::is_open_key(name)
+        ottla_connectors_cdc::keys::is_dynamic_key(name)
     }
 
     fn makes_clients(&self) -> bool {
@@ -110,11 +110,11 @@ impl SourceConnector for PostgresSource {
             let (sender, batches) = mpsc::channel(BATCHES_MAX);
             let mut background = JoinSet::new();
             background.spawn(Reader::new(config, position, signals, commits, sender).run());
-            let passed = None;
+            let pending_offset = None;
             Ok(Box::new(PostgresTask {
                 partition,
                 batches,
-                passed,
+                pending_offset,
                 lists,
                 committed,
                 _background: background,
@@ -139,8 +139,8 @@ struct PostgresTask {
     partition: Json,
     batches: mpsc::Receiver<Result<Batch, ConnectError>>,
     /// Offset reached after the last records were returned.
-    passed: Option<Json>,
-    lists: Lists,
+    pending_offset: Option<Json>,
+    lists: TableLists,
     committed: watch::Sender<Option<Position>>,
     /// Aborts the reader when the task is dropped.
     _background: JoinSet<()>,
@@ -151,8 +151,8 @@ impl SourceTask for PostgresTask {
         Box::pin(async move {
             match self.batches.recv().await {
                 Some(batch) => {
-                    let Batch { records, passed } = batch?;
-                    self.passed = passed;
+                    let Batch { records, pending_offset } = batch?;
+                    self.pending_offset = pending_offset;
                     Ok(records)
                 }
                 None => Err(ConnectError::connect("the database reader stopped unexpectedly")),
@@ -161,15 +161,15 @@ impl SourceTask for PostgresTask {
     }
 
     fn passed_offsets(&mut self) -> Vec<(Json, Json)> {
-        let passed = self.passed.take();
-        passed.map(|offset| (self.partition.clone(), offset)).into_iter().collect()
+        let pending_offset = self.pending_offset.take();
+        pending_offset.map(|offset| (self.partition.clone(), offset)).into_iter().collect()
     }
 
     fn written_out(&self, partition: Json, offset: Json) -> (Json, Json) {
-        (partition, self.lists.written_out(offset))
+        (partition, self.lists.expand_offset(offset))
     }
 
-    fn acknowledged(&mut self, _partition: &Json, offset: &Json, _place: Option<&RecordPlace>) {
+    fn acknowledged(&mut self, _partition: &Json, offset: &Json, _position: Option<&RecordPosition>) {
         self.lists.acknowledged(offset);
     }
 

@@ -28,7 +28,7 @@ impl fmt::Display for Lsn {
 
 /// A message of the streaming replication protocol.
 #[derive(Debug, PartialEq, Eq)]
-pub enum Piece<'a> {
+pub enum ReplicationMessage<'a> {
     /// A `pgoutput` message and its WAL position.
     Change { lsn: Lsn, message: &'a [u8] },
     /// Everything up to this position was sent.
@@ -116,18 +116,18 @@ pub enum Message {
 }
 
 /// Parses a replication message. Returns `None` if it is malformed.
-pub fn piece(mut bytes: &[u8]) -> Option<Piece<'_>> {
+pub fn replication_message(mut bytes: &[u8]) -> Option<ReplicationMessage<'_>> {
     match bytes.try_get_u8().ok()? {
         b'w' => {
             let lsn = Lsn(bytes.try_get_u64().ok()?);
             bytes.try_get_u64().ok()?;
             bytes.try_get_i64().ok()?;
-            Some(Piece::Change { lsn, message: bytes })
+            Some(ReplicationMessage::Change { lsn, message: bytes })
         }
         b'k' => {
             let end = Lsn(bytes.try_get_u64().ok()?);
             bytes.try_get_i64().ok()?;
-            Some(Piece::Keepalive { end, wants_reply: bytes.try_get_u8().ok()? != 0 })
+            Some(ReplicationMessage::Keepalive { end, wants_reply: bytes.try_get_u8().ok()? != 0 })
         }
         _ => None,
     }

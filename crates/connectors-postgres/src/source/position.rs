@@ -33,7 +33,7 @@ pub struct Position {
     pub slot: Option<String>,
     /// LSN of a snapshot that was taken ahead of the stream's position. The snapshot covers all
     /// earlier changes except deletes.
-    pub copied: Option<Lsn>,
+    pub snapshot_lsn: Option<Lsn>,
     /// Timeline that the LSNs belong to. Offsets of Debezium and offsets that were read from a standby lack it.
     pub timeline: Option<u32>,
 }
@@ -56,7 +56,7 @@ impl Position {
             message: json.get("messageType").and_then(Json::as_str).map(str::to_owned),
             snapshot: snapshot.map(|_| if is_done { Snapshot::Done } else { Snapshot::Running }),
             slot: json.get("slot").and_then(Json::as_str).map(str::to_owned),
-            copied: lsn("copied"),
+            snapshot_lsn: lsn("copied"),
             timeline: number("timeline").and_then(|timeline| u32::try_from(timeline).ok()),
         })
     }
@@ -66,7 +66,7 @@ impl Position {
         let lsn = |lsn: Lsn| Json::Integer(lsn.0 as i64);
         let mut members: Vec<(&str, Json)> = Vec::new();
         let slot = self.slot.as_deref().map(|slot| ("slot", slot.into()));
-        let copied = self.copied.map(|place| ("copied", lsn(place)));
+        let copied = self.snapshot_lsn.map(|snapshot_lsn| ("copied", lsn(snapshot_lsn)));
         let timeline = self.timeline.map(|timeline| ("timeline", i64::from(timeline).into()));
         if let Some(snapshot) = self.snapshot {
             let is_done = snapshot == Snapshot::Done;
@@ -138,7 +138,7 @@ impl Position {
             same_lsn: 0,
             message: Some("COMMIT".to_owned()),
             snapshot: None,
-            copied: self.copied.filter(|place| *place > end),
+            snapshot_lsn: self.snapshot_lsn.filter(|snapshot_lsn| *snapshot_lsn > end),
             ..self.clone()
         }
     }
@@ -147,18 +147,18 @@ impl Position {
 /// Detects the duplicate events of a partly read transaction, which the server resends from its
 /// start.
 #[derive(Clone, Debug)]
-pub struct Repetition {
+pub struct DuplicateFilter {
     transaction: i64,
     lsn: Lsn,
     same_lsn: i64,
 }
 
-impl Repetition {
+impl DuplicateFilter {
     /// Treats the events up to `position` as already read. Returns `None` unless the position is
     /// inside a transaction.
-    pub fn new(position: &Position) -> Option<Repetition> {
+    pub fn new(position: &Position) -> Option<DuplicateFilter> {
         let is_within = position.snapshot.is_none() && position.same_lsn > 0;
-        is_within.then_some(Repetition {
+        is_within.then_some(DuplicateFilter {
             transaction: position.transaction,
             lsn: position.lsn,
             same_lsn: position.same_lsn,
@@ -166,7 +166,7 @@ impl Repetition {
     }
 
     /// Returns true if the next event has already been read.
-    pub fn is_known(&mut self, transaction: i64, lsn: Lsn) -> bool {
+    pub fn is_duplicate(&mut self, transaction: i64, lsn: Lsn) -> bool {
         if transaction != self.transaction || lsn > self.lsn {
             return false;
         }
@@ -183,7 +183,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn offsets_of_debezium_are_read_and_written() {
+    fn debezium_offsets_round_trip() {
         for text in [
             r#"{"last_snapshot_record":false,"lsn":22305912,"txId":737,"ts_usec":1797823582843538,"snapshot":"INITIAL","snapshot_completed":false}"#,
             r#"{"lsn_proc":22306864,"lsn_events_processed":1,"messageType":"INSERT","lsn_commit":22306696,"lsn":22306864,"txId":742,"ts_usec":1797823594854422}"#,
@@ -199,15 +199,15 @@ mod tests {
     }
 
     #[test]
-    fn events_of_a_transaction_read_in_part_are_known() {
-        let begun = Position { transaction: 7, ..Position::default() };
-        let first = begun.after(Lsn(10), Operation::Create);
+    fn duplicates_in_a_partly_read_transaction_are_detected() {
+        let start = Position { transaction: 7, ..Position::default() };
+        let first = start.after(Lsn(10), Operation::Create);
         let third = first.after(Lsn(20), Operation::Create).after(Lsn(20), Operation::Create);
         assert_eq!(third.same_lsn, 2);
-        let mut repetition = Repetition::new(&third).expect("within a transaction");
+        let mut duplicates = DuplicateFilter::new(&third).expect("within a transaction");
         let known = [(7, 10), (7, 20), (7, 20), (7, 20), (7, 30), (8, 5)]
-            .map(|(transaction, lsn)| repetition.is_known(transaction, Lsn(lsn)));
+            .map(|(transaction, lsn)| duplicates.is_duplicate(transaction, Lsn(lsn)));
         assert_eq!(known, [true, true, true, false, false, false]);
-        assert!(Repetition::new(&third.committed(Lsn(30))).is_none());
+        assert!(DuplicateFilter::new(&third.committed(Lsn(30))).is_none());
     }
 }

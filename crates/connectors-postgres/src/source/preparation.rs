@@ -8,7 +8,7 @@ use super::catalog::{self, Slot, identifier};
 use super::config::{PublicationMode, SnapshotMode};
 use super::pgoutput::Lsn;
 use super::position::Snapshot;
-use super::publication::{self, Listed, Publication};
+use super::publication::{self, ListedTable, Publication};
 use super::reader::Reader;
 use crate::connection::Connection;
 use crate::error::failed;
@@ -19,33 +19,33 @@ pub(super) const TABLES: [char; 2] = ['r', 'p'];
 const SHOWN_MAX: usize = 10;
 
 /// The time since which another client has been using the replication slot.
-pub struct Busy {
+pub struct SlotInUse {
     since: Instant,
     /// The same moment on the server's clock.
     at: String,
 }
 
 /// Returns a comma-separated list of quoted table names.
-pub(super) fn in_sql(tables: &[Listed]) -> String {
+pub(super) fn to_sql(tables: &[ListedTable]) -> String {
     let name =
-        |table: &Listed| format!("{}.{}", identifier(&table.schema), identifier(&table.name));
+        |table: &ListedTable| format!("{}.{}", identifier(&table.schema), identifier(&table.name));
     tables.iter().map(name).collect::<Vec<_>>().join(", ")
 }
 
 impl Reader {
     /// Checks the server, and creates the publication.
     pub(super) async fn prepare(&mut self, queries: &mut Connection) -> Result<(), ConnectError> {
-        let unread = || failed("cannot read the server's settings");
+        let read_error = || failed("cannot read the server's settings");
         // During a failover the address may lead to the standby before it is promoted. Before PostgreSQL 16 a standby
         // rejects logical decoding with an error that would fail the task.
         let is_standby =
             "SELECT pg_is_in_recovery() AND current_setting('server_version_num')::int < 160000";
-        if catalog::value(queries, is_standby).await.map_err(unread())? == "t" {
+        if catalog::value(queries, is_standby).await.map_err(read_error())? == "t" {
             return Err(ConnectError::retriable(
                 "the server is a standby that has not been promoted",
             ));
         }
-        let level = catalog::value(queries, "SHOW wal_level").await.map_err(unread())?;
+        let level = catalog::value(queries, "SHOW wal_level").await.map_err(read_error())?;
         if level != "logical" && self.config.snapshot_mode != SnapshotMode::InitialOnly {
             return Err(ConnectError::connect(format!(
                 "the server has wal_level={level}, which does not support logical decoding. \
@@ -53,28 +53,28 @@ impl Reader {
             )));
         }
         let name = self.config.publication.clone();
-        let all = catalog::relations(queries, &TABLES).await.map_err(unread())?;
-        let idle =
-            self.config.cdc.filter.idle(all.iter().map(|table| (&*table.schema, &*table.name)));
-        if !idle.is_empty() {
-            let known: Vec<String> = all.iter().take(SHOWN_MAX).map(Listed::full_name).collect();
+        let all = catalog::relations(queries, &TABLES).await.map_err(read_error())?;
+        let unmatched =
+            self.config.cdc.filter.unmatched(all.iter().map(|table| (&*table.schema, &*table.name)));
+        if !unmatched.is_empty() {
+            let known: Vec<String> = all.iter().take(SHOWN_MAX).map(ListedTable::full_name).collect();
             tracing::warn!(
                 connector = self.config.cdc.name,
                 tables = known.join(", "),
                 "the database has no table for {}: nothing is captured until a matching table \
                  is created",
-                idle.join(" and ")
+                unmatched.join(" and ")
             );
         }
-        if let Some(publication) = catalog::publication(queries, &name).await.map_err(unread())? {
-            self.is_by_root = publication.is_by_root;
-            self.tables = self.wanted(&all)?;
-            return self.complete(queries, &publication, &all).await;
+        if let Some(publication) = catalog::publication(queries, &name).await.map_err(read_error())? {
+            self.via_partition_root = publication.via_partition_root;
+            self.tables = self.captured(&all)?;
+            return self.add_missing_tables(queries, &publication, &all).await;
         }
-        let is_sent = |is_by_root| publication::wanted(&all, is_by_root, self.is_wanted()).is_ok();
-        self.is_by_root =
-            self.config.is_by_root.unwrap_or_else(|| !is_sent(false) && is_sent(true));
-        self.tables = self.wanted(&all)?;
+        let is_sent = |via_partition_root| publication::captured(&all, via_partition_root, self.is_included()).is_ok();
+        self.via_partition_root =
+            self.config.via_partition_root.unwrap_or_else(|| !is_sent(false) && is_sent(true));
+        self.tables = self.captured(&all)?;
         let tables = match self.config.publication_mode {
             PublicationMode::Disabled => {
                 return Err(ConnectError::connect(format!(
@@ -91,12 +91,12 @@ impl Reader {
                         "no table matches the filters, so there is nothing to publish",
                     ));
                 }
-                let named = self.named(queries, &self.tables, &all).await?;
-                format!(" FOR TABLE {}", in_sql(&named))
+                let named = self.tables_to_publish(queries, &self.tables, &all).await?;
+                format!(" FOR TABLE {}", to_sql(&named))
             }
         };
         let by_root =
-            if self.is_by_root { " WITH (publish_via_partition_root = true)" } else { "" };
+            if self.via_partition_root { " WITH (publish_via_partition_root = true)" } else { "" };
         let sql = format!("CREATE PUBLICATION {}{tables}{by_root}", identifier(&name));
         match queries.query(&sql).await {
             Ok(_) => tracing::info!(publication = name, "publication created"),
@@ -111,12 +111,12 @@ impl Reader {
     }
 
     /// Checks the limit on the number of tables, and applies the configured replica identities.
-    pub(super) async fn adapt(&self, queries: &mut Connection) -> Result<(), ConnectError> {
+    pub(super) async fn apply_replica_identities(&self, queries: &mut Connection) -> Result<(), ConnectError> {
         self.config.cdc.check_count(self.tables.len())?;
         for table in &self.tables {
             let full = table.full_name();
-            let wanted = self.config.identities.iter().find(|(names, _)| names.has(&full));
-            let Some((_, identity)) = wanted else { continue };
+            let captured = self.config.identities.iter().find(|(names, _)| names.matches(&full));
+            let Some((_, identity)) = captured else { continue };
             let action = format!("cannot set the replica identity of {full}");
             let different = catalog::other_identities(queries, table, identity).await;
             for part in different.map_err(failed(&action))? {
@@ -134,21 +134,21 @@ impl Reader {
         queries: &mut Connection,
     ) -> Result<(), ConnectError> {
         let all = catalog::relations(queries, &TABLES).await;
-        self.tables = self.wanted(&all.map_err(failed("cannot read the list of tables"))?)?;
+        self.tables = self.captured(&all.map_err(failed("cannot read the list of tables"))?)?;
         Ok(())
     }
 
-    fn is_wanted(&self) -> impl Fn(&Listed) -> bool {
+    fn is_included(&self) -> impl Fn(&ListedTable) -> bool {
         |table| self.config.cdc.filter.has_table(&table.schema, &table.name)
     }
 
     /// Returns the tables that match the filters, under the names that their changes are published
     /// with.
-    fn wanted(&self, all: &[Listed]) -> Result<Vec<Listed>, ConnectError> {
+    fn captured(&self, all: &[ListedTable]) -> Result<Vec<ListedTable>, ConnectError> {
         let name = &self.config.publication;
-        let is_by_root = self.is_by_root;
-        publication::wanted(all, is_by_root, self.is_wanted()).map_err(|table| {
-            let (sent, other) = if is_by_root {
+        let via_partition_root = self.via_partition_root;
+        publication::captured(all, via_partition_root, self.is_included()).map_err(|table| {
+            let (sent, other) = if via_partition_root {
                 ("the name of its root table", "false")
             } else {
                 ("the names of its partitions", "true")
@@ -165,35 +165,35 @@ impl Reader {
 
     /// Returns the tables to list in a publication. Before PostgreSQL 13, a publication accepts
     /// partitions but not partitioned tables.
-    async fn named(
+    async fn tables_to_publish(
         &self,
         queries: &mut Connection,
-        tables: &[Listed],
-        all: &[Listed],
-    ) -> Result<Vec<Listed>, ConnectError> {
+        tables: &[ListedTable],
+        all: &[ListedTable],
+    ) -> Result<Vec<ListedTable>, ConnectError> {
         let version = catalog::value(queries, "SHOW server_version_num")
             .await
             .map_err(failed("cannot read the server's settings"))?;
         Ok(match version.parse::<u32>() {
             Ok(version) if version < 130_000 => tables.to_vec(),
-            _ => publication::named(tables, all, self.is_wanted()),
+            _ => publication::tables_to_publish(tables, all, self.is_included()),
         })
     }
 
     /// Adds missing tables to the publication if the connector manages it, and warns otherwise.
-    async fn complete(
+    async fn add_missing_tables(
         &self,
         queries: &mut Connection,
         publication: &Publication,
-        all: &[Listed],
+        all: &[ListedTable],
     ) -> Result<(), ConnectError> {
-        let lacking = publication.lacks(&self.tables);
-        if lacking.is_empty() {
+        let missing = publication.missing_tables(&self.tables);
+        if missing.is_empty() {
             return Ok(());
         }
-        let lacking = self.named(queries, &lacking, all).await?;
+        let missing = self.tables_to_publish(queries, &missing, all).await?;
         let name = &self.config.publication;
-        let tables = in_sql(&lacking);
+        let tables = to_sql(&missing);
         if self.config.publication_mode != PublicationMode::Filtered {
             tracing::warn!(
                 publication = name,
@@ -203,8 +203,8 @@ impl Reader {
             return Ok(());
         }
         let sql = format!("ALTER PUBLICATION {} ADD TABLE {tables}", identifier(name));
-        let refused = format!("cannot add {tables} to publication {name}");
-        queries.query(&sql).await.map_err(failed(&refused))?;
+        let action = format!("cannot add {tables} to publication {name}");
+        queries.query(&sql).await.map_err(failed(&action))?;
         if self.position.is_some() {
             tracing::warn!(
                 publication = name,
@@ -218,24 +218,24 @@ impl Reader {
 
     /// Fails while another client is using the slot. The error is retriable at first, because a
     /// stale connection soon disappears, and becomes fatal if the client stays active.
-    pub(super) async fn check_free(
+    pub(super) async fn check_slot_available(
         &mut self,
         queries: &mut Connection,
     ) -> Result<(), ConnectError> {
-        let unread = || failed("cannot read the slot");
+        let read_error = || failed("cannot read the slot");
         let name = &self.config.slot;
-        let slot = catalog::slot(queries, name).await.map_err(unread())?;
+        let slot = catalog::slot(queries, name).await.map_err(read_error())?;
         let Some(pid) = slot.and_then(|slot| slot.reader) else {
             self.busy = None;
             return Ok(());
         };
         if self.busy.is_none() {
             let now = catalog::value(queries, "SELECT clock_timestamp()").await;
-            self.busy = Some(Busy { since: Instant::now(), at: now.map_err(unread())? });
+            self.busy = Some(SlotInUse { since: Instant::now(), at: now.map_err(read_error())? });
         }
         let timeout = self.config.slot_busy_timeout;
         if let Some(busy) = self.busy.as_ref().filter(|busy| busy.since.elapsed() >= timeout) {
-            let reader = catalog::reader(queries, &pid, &busy.at).await.map_err(unread())?;
+            let reader = catalog::reader(queries, &pid, &busy.at).await.map_err(read_error())?;
             if let Some(reader) = reader {
                 return Err(ConnectError::connect(format!(
                     "{reader} is reading from the replication slot {name}, but a slot can have \
@@ -287,8 +287,8 @@ impl Reader {
                 "has fallen too far behind: the server has removed the log that it needs".to_owned()
             }
             Some(slot) => match self.gap(&slot) {
-                Some(place) => format!(
-                    "was recreated or advanced: it starts at {}, but the last offset is {place}",
+                Some(position) => format!(
+                    "was recreated or advanced: it starts at {}, but the last offset is {position}",
                     slot.confirmed
                 ),
                 None => return Ok(false),
@@ -310,7 +310,7 @@ impl Reader {
     /// Returns the last position read if the slot starts after it.
     fn gap(&self, slot: &Slot) -> Option<Lsn> {
         let position = self.position.as_ref().filter(|position| position.slot.is_some())?;
-        let place = position.start();
-        (self.config.checks_position && slot.confirmed > place).then_some(place)
+        let location = position.start();
+        (self.config.checks_position && slot.confirmed > location).then_some(location)
     }
 }

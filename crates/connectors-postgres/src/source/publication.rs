@@ -6,7 +6,7 @@
 
 /// A table in the database.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Listed {
+pub struct ListedTable {
     pub schema: String,
     pub name: String,
     pub is_partitioned: bool,
@@ -19,12 +19,12 @@ pub struct Listed {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Publication {
     pub has_all_tables: bool,
-    pub is_by_root: bool,
+    pub via_partition_root: bool,
     /// The schema and table names under which changes are published.
     pub tables: Vec<(String, String)>,
 }
 
-impl Listed {
+impl ListedTable {
     /// Returns the qualified name for messages.
     pub fn full_name(&self) -> String {
         format!("{}.{}", self.schema, self.name)
@@ -35,9 +35,9 @@ impl Listed {
     }
 
     /// Returns true if changes are published under this table's name.
-    pub fn is_sent(&self, is_by_root: bool) -> bool {
+    pub fn is_sent(&self, via_partition_root: bool) -> bool {
         match &self.root {
-            Some(root) if is_by_root => self.is(root),
+            Some(root) if via_partition_root => self.is(root),
             _ => !self.is_partitioned,
         }
     }
@@ -47,21 +47,21 @@ impl Listed {
 ///
 /// # Errors
 /// Returns the first included table whose rows are published under an excluded name.
-pub fn wanted(
-    all: &[Listed],
-    is_by_root: bool,
-    is_wanted: impl Fn(&Listed) -> bool,
-) -> Result<Vec<Listed>, &Listed> {
-    let is_left_out = |table: &&Listed| {
-        let is_of_same = |other: &&Listed| other.is_sent(is_by_root) && other.root == table.root;
-        !table.is_sent(is_by_root)
-            && is_wanted(table)
-            && all.iter().filter(is_of_same).any(|other| !is_wanted(other))
+pub fn captured(
+    all: &[ListedTable],
+    via_partition_root: bool,
+    is_included: impl Fn(&ListedTable) -> bool,
+) -> Result<Vec<ListedTable>, &ListedTable> {
+    let is_excluded = |table: &&ListedTable| {
+        let has_same_root = |other: &&ListedTable| other.is_sent(via_partition_root) && other.root == table.root;
+        !table.is_sent(via_partition_root)
+            && is_included(table)
+            && all.iter().filter(has_same_root).any(|other| !is_included(other))
     };
-    match all.iter().find(is_left_out) {
+    match all.iter().find(is_excluded) {
         Some(table) => Err(table),
         None => {
-            let read = all.iter().filter(|table| table.is_sent(is_by_root) && is_wanted(table));
+            let read = all.iter().filter(|table| table.is_sent(via_partition_root) && is_included(table));
             Ok(read.cloned().collect())
         }
     }
@@ -69,15 +69,15 @@ pub fn wanted(
 
 /// Returns the tables to list in a publication. An included root table replaces its partitions, so
 /// that future partitions are covered.
-pub fn named(
-    tables: &[Listed],
-    all: &[Listed],
-    is_wanted: impl Fn(&Listed) -> bool,
-) -> Vec<Listed> {
-    let mut named: Vec<Listed> = Vec::new();
+pub fn tables_to_publish(
+    tables: &[ListedTable],
+    all: &[ListedTable],
+    is_included: impl Fn(&ListedTable) -> bool,
+) -> Vec<ListedTable> {
+    let mut named: Vec<ListedTable> = Vec::new();
     for table in tables {
-        let root = table.root.as_ref().and_then(|root| all.iter().find(|one| one.is(root)));
-        let table = root.filter(|root| is_wanted(root)).unwrap_or(table);
+        let root = table.root.as_ref().and_then(|root| all.iter().find(|item| item.is(root)));
+        let table = root.filter(|root| is_included(root)).unwrap_or(table);
         if !named.contains(table) {
             named.push(table.clone());
         }
@@ -87,12 +87,12 @@ pub fn named(
 
 impl Publication {
     /// Returns the tables that the publication does not include.
-    pub fn lacks(&self, wanted: &[Listed]) -> Vec<Listed> {
+    pub fn missing_tables(&self, captured: &[ListedTable]) -> Vec<ListedTable> {
         if self.has_all_tables {
             return Vec::new();
         }
-        let is_missing = |table: &&Listed| !self.tables.iter().any(|one| table.is(one));
-        wanted.iter().filter(is_missing).cloned().collect()
+        let is_missing = |table: &&ListedTable| !self.tables.iter().any(|item| table.is(item));
+        captured.iter().filter(is_missing).cloned().collect()
     }
 }
 
@@ -100,10 +100,10 @@ impl Publication {
 mod tests {
     use super::*;
 
-    fn listed(name: &str, is_partitioned: bool, root: Option<&str>) -> Listed {
+    fn listed(name: &str, is_partitioned: bool, root: Option<&str>) -> ListedTable {
         let schema = || "public".to_owned();
         let root = root.map(|root| (schema(), root.to_owned()));
-        Listed { schema: schema(), name: name.to_owned(), is_partitioned, root }
+        ListedTable { schema: schema(), name: name.to_owned(), is_partitioned, root }
     }
 
     #[test]
@@ -114,10 +114,10 @@ mod tests {
             listed("o1", false, Some("o")),
             listed("o2", false, Some("o")),
         ];
-        let read = |is_by_root, names: &[&str]| {
-            let is_wanted =
-                |table: &Listed| names.is_empty() || names.contains(&table.name.as_str());
-            let found = wanted(&all, is_by_root, is_wanted).map_err(|table| table.name.clone());
+        let read = |via_partition_root, names: &[&str]| {
+            let is_included =
+                |table: &ListedTable| names.is_empty() || names.contains(&table.name.as_str());
+            let found = captured(&all, via_partition_root, is_included).map_err(|table| table.name.clone());
             found.map(|tables| {
                 tables.into_iter().map(|table| table.name).collect::<Vec<_>>().join(" ")
             })
@@ -141,8 +141,8 @@ mod tests {
             listed("o2", false, Some("o")),
         ];
         let read = [all[0].clone(), all[2].clone(), all[3].clone()];
-        assert_eq!(named(&read, &all, |_| true), all[..2]);
-        assert_eq!(named(&read, &all, |table| table.name != "o"), read);
+        assert_eq!(tables_to_publish(&read, &all, |_| true), all[..2]);
+        assert_eq!(tables_to_publish(&read, &all, |table| table.name != "o"), read);
     }
 
     #[test]
@@ -150,8 +150,8 @@ mod tests {
         let names = ["a", "b"].map(|name| listed(name, false, None));
         let sent = vec![("public".to_owned(), "a".to_owned())];
         let mut publication = Publication { tables: sent, ..Publication::default() };
-        assert_eq!(publication.lacks(&names), [names[1].clone()]);
+        assert_eq!(publication.missing_tables(&names), [names[1].clone()]);
         publication.has_all_tables = true;
-        assert_eq!(publication.lacks(&names), []);
+        assert_eq!(publication.missing_tables(&names), []);
     }
 }

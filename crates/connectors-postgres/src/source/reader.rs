@@ -14,8 +14,8 @@ use super::chunks::{Chunks, Signals};
 use super::config::{SnapshotMode, SourceConfig};
 use super::events::{MessageEvents, Table, TableDefinition};
 use super::position::Position;
-use super::preparation::Busy;
-use super::publication::Listed;
+use super::preparation::SlotInUse;
+use super::publication::ListedTable;
 use super::types::PgTypes;
 use crate::connection::{Connection, Purpose};
 use crate::error::failed;
@@ -26,7 +26,7 @@ pub struct Batch {
     pub records: Vec<SourceRecord>,
     /// An offset that no record carries: a position past irrelevant WAL, or progress caused by
     /// signals.
-    pub passed: Option<Json>,
+    pub pending_offset: Option<Json>,
 }
 
 /// The channel for batches, and for the error that fails the task.
@@ -48,11 +48,11 @@ pub struct Reader {
     pub(super) has_snapshot: bool,
     pub(super) snapshot_failures: SnapshotFailures,
     /// Whether changes to partitions are published under the root table's name.
-    pub(super) is_by_root: bool,
+    pub(super) via_partition_root: bool,
     /// The captured tables.
-    pub(super) tables: Vec<Listed>,
+    pub(super) tables: Vec<ListedTable>,
     /// Set while another client is using the slot.
-    pub(super) busy: Option<Busy>,
+    pub(super) busy: Option<SlotInUse>,
     pub(super) signals: Signals,
     pub(super) chunks: Chunks,
 }
@@ -77,7 +77,7 @@ impl Reader {
             types: PgTypes::new(),
             has_snapshot: false,
             snapshot_failures: SnapshotFailures::default(),
-            is_by_root: false,
+            via_partition_root: false,
             tables: Vec::new(),
             busy: None,
             signals,
@@ -87,9 +87,9 @@ impl Reader {
 
     /// Reads until the task stops or fails permanently.
     pub async fn run(mut self) {
-        let mut attempts = Attempts::begin();
+        let mut attempts = Attempts::start();
         while let Err(error) = self.read().await {
-            if let Err(error) = attempts.pause(&self.config.cdc, error).await {
+            if let Err(error) = attempts.back_off(&self.config.cdc, error).await {
                 // The task may already have stopped.
                 let _ = self.out.send(Err(error)).await;
                 return;
@@ -103,9 +103,9 @@ impl Reader {
         let context = format!("cannot connect to database {} on {}", server.database, server.host);
         let mut queries =
             Connection::open(server, Purpose::Queries).await.map_err(failed(&context))?;
-        if !self.config.cdc.first_statements.is_empty() {
+        if !self.config.cdc.initial_statements.is_empty() {
             let action = "cannot run database.initial.statements";
-            queries.query(&self.config.cdc.first_statements).await.map_err(failed(action))?;
+            queries.query(&self.config.cdc.initial_statements).await.map_err(failed(action))?;
         }
         Ok(queries)
     }
@@ -115,9 +115,9 @@ impl Reader {
         self.types = catalog::types(&mut queries).await.map_err(failed("cannot read types"))?;
         self.prepare(&mut queries).await?;
         self.publish_signals(&mut queries).await?;
-        self.adapt(&mut queries).await?;
+        self.apply_replica_identities(&mut queries).await?;
         if self.config.snapshot_mode != SnapshotMode::InitialOnly {
-            self.check_free(&mut queries).await?;
+            self.check_slot_available(&mut queries).await?;
         }
         if self.needs_snapshot(&mut queries).await? {
             self.snapshot(&mut queries).await?;
@@ -154,9 +154,9 @@ impl Reader {
     }
 
     /// Sends the batch, waiting while the worker is busy.
-    pub(super) async fn hand_over(&mut self) {
+    pub(super) async fn send_batch(&mut self) {
         if !self.batch.is_empty() {
-            let batch = Batch { records: std::mem::take(&mut self.batch), passed: None };
+            let batch = Batch { records: std::mem::take(&mut self.batch), pending_offset: None };
             if self.out.send(Ok(batch)).await.is_err() {
                 // The task has stopped, and this reader is about to be aborted.
                 std::future::pending::<()>().await;

@@ -13,7 +13,7 @@ use ottla_connectors_common::hex::from_hex;
 /// PostGIS type names.
 const POSTGIS: [&str; 2] = ["geometry", "geography"];
 /// An empty collection, as PostGIS writes it.
-pub const NOTHING: &str = "010700000000000000";
+pub const EMPTY_COLLECTION: &str = "010700000000000000";
 /// Flag in the geometry type indicating that an SRID follows.
 const HAS_SRID: u32 = 0x2000_0000;
 
@@ -80,7 +80,7 @@ pub fn separator(name: &str) -> char {
 }
 
 /// Parses a PostGIS value: hex-encoded WKB, which may include an SRID.
-fn of_postgis(schema: &Arc<Schema>, text: &str) -> Option<Value> {
+fn from_postgis(schema: &Arc<Schema>, text: &str) -> Option<Value> {
     let binary = from_hex(text)?;
     let part = |from: usize| {
         let bytes = binary.get(from..from + 4)?.try_into().ok()?;
@@ -89,11 +89,11 @@ fn of_postgis(schema: &Arc<Schema>, text: &str) -> Option<Value> {
             _ => u32::from_le_bytes(bytes),
         })
     };
-    let system = match part(1)? & HAS_SRID {
+    let srid = match part(1)? & HAS_SRID {
         0 => Value::Null,
         _ => Value::Int32(part(5)?.cast_signed()),
     };
-    let values = [Value::Bytes(binary.clone().into()), system, Value::Null];
+    let values = [Value::Bytes(binary.clone().into()), srid, Value::Null];
     let values = values.into_iter().take(schema.fields.len()).collect();
     Some(Value::Struct(Struct { schema: Arc::clone(schema), values }))
 }
@@ -101,7 +101,7 @@ fn of_postgis(schema: &Arc<Schema>, text: &str) -> Option<Value> {
 /// Reads a value of the type with this name.
 pub fn value(name: &str, schema: &Arc<Schema>, text: &str) -> Option<Value> {
     if POSTGIS.contains(&name) {
-        return of_postgis(schema, text);
+        return from_postgis(schema, text);
     }
     let numbers = numbers(text)?;
     let structure = |values| Value::Struct(Struct { schema: Arc::clone(schema), values });
@@ -211,11 +211,11 @@ mod tests {
     #[test]
     fn shapes_of_postgis_keep_their_binary_form() {
         // POINT(1 2), with SRID 4326 and without an SRID, in both byte orders.
-        for (name, text, system) in [
+        for (name, text, srid) in [
             ("geometry", "0101000020E6100000000000000000F03F0000000000000040", Value::Int32(4326)),
             ("geography", "0020000001000010E63FF00000000000004000000000000000", Value::Int32(4326)),
             ("geometry", "0101000000000000000000F03F0000000000000040", Value::Null),
-            ("geometry", NOTHING, Value::Null),
+            ("geometry", EMPTY_COLLECTION, Value::Null),
         ] {
             let schema = Arc::new(schema(name).expect("known"));
             let Some(Value::Struct(shape)) = value(name, &schema, text) else { panic!("{text}") };
@@ -223,7 +223,7 @@ mod tests {
                 shape.get("wkb"),
                 from_hex(text).map(|bytes| Value::Bytes(bytes.into())).as_ref()
             );
-            assert_eq!(shape.get("srid"), Some(&system), "{text}");
+            assert_eq!(shape.get("srid"), Some(&srid), "{text}");
             assert_eq!(shape.values.len(), schema.fields.len());
         }
         let schema = Arc::new(schema("geometry").expect("known"));

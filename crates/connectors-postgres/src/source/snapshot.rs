@@ -13,7 +13,7 @@ use super::config::SnapshotMode;
 use super::events::{Source, Table};
 use super::pgoutput::{Cell, Lsn};
 use super::position::{Position, Snapshot};
-use super::preparation::in_sql;
+use super::preparation::to_sql;
 use super::reader::Reader;
 use super::timeline;
 use crate::connection::{Connection, Purpose, Row};
@@ -23,7 +23,7 @@ use crate::error::{PgError, failed};
 /// server may abort a transaction.
 const LOCK_ATTEMPT_MS: u64 = 400;
 /// Pause between two attempts.
-const LOCK_PAUSE: Duration = Duration::from_millis(100);
+const LOCK_RETRY_BACKOFF: Duration = Duration::from_millis(100);
 /// SQLSTATE for a lock held by another transaction.
 const LOCKED: &str = "55P03";
 /// Lifts the server's time limits for the snapshot's transaction. They would end every attempt at the same table.
@@ -31,7 +31,7 @@ const NO_TIME_LIMITS: &str = "SELECT set_config(name, '0', true) FROM pg_setting
     WHERE name IN ('statement_timeout', 'idle_in_transaction_session_timeout', 'transaction_timeout')";
 
 /// A row that is held back because its snapshot marker depends on the next row.
-struct Waiting {
+struct PendingRow {
     table: usize,
     row: Row,
     is_first: bool,
@@ -76,15 +76,15 @@ impl Reader {
             };
             let needs_failover = self.config.slot_fails_over
                 && !has_slot
-                && fails_over(queries).await.map_err(failed(action))?;
+                && supports_failover(queries).await.map_err(failed(action))?;
             let options =
                 if needs_failover { "(SNAPSHOT 'export', FAILOVER)" } else { "EXPORT_SNAPSHOT" };
             let create = format!(
                 "CREATE_REPLICATION_SLOT {}{kind} LOGICAL pgoutput {options}",
                 identifier(&slot)
             );
-            let refused = format!("cannot create replication slot {slot}");
-            let created = replication.query(&create).await.map_err(failed(&refused))?;
+            let context = format!("cannot create replication slot {slot}");
+            let created = replication.query(&create).await.map_err(failed(&context))?;
             let column = |index: usize| {
                 let row = created.first();
                 row.and_then(|row| row.get(index).cloned().flatten()).unwrap_or_default()
@@ -95,7 +95,7 @@ impl Reader {
             if let (Some(slot), Some(before)) = (known, &self.position) {
                 let from = slot.confirmed.max(before.start());
                 if from < position.lsn {
-                    position.copied = Some(position.lsn);
+                    position.snapshot_lsn = Some(position.lsn);
                     position.lsn = from;
                 }
             }
@@ -112,15 +112,15 @@ impl Reader {
             // stream will not deliver.
             self.list_tables(queries).await?;
             self.lock(queries).await?;
-            let at = position.copied.unwrap_or(position.lsn);
+            let at = position.snapshot_lsn.unwrap_or(position.lsn);
             tracing::info!(connector = self.config.cdc.name, %at, "initial snapshot: copy of all tables begins");
             self.position = Some(position.clone());
-            let copied = self.copy(queries, &position).await;
+            let copied = self.snapshot_tables(queries, &position).await;
             self.snapshot_failures.check(copied)?;
         }
         queries.query("COMMIT").await.map_err(failed(action))?;
         self.position = Some(Position { snapshot: Some(Snapshot::Done), ..position });
-        self.hand_over().await;
+        self.send_batch().await;
         tracing::info!(connector = self.config.cdc.name, "initial snapshot completed");
         Ok(())
     }
@@ -136,15 +136,15 @@ impl Reader {
         let sql = format!(
             "SAVEPOINT locks; SET LOCAL lock_timeout = '{LOCK_ATTEMPT_MS} ms'; \
              LOCK TABLE {} IN ACCESS SHARE MODE; SET LOCAL lock_timeout = 0",
-            in_sql(&self.tables)
+            to_sql(&self.tables)
         );
-        let begun = Instant::now();
+        let started_at = Instant::now();
         while let Err(error) = queries.query(&sql).await {
-            if error.code() != LOCKED || begun.elapsed() > self.config.cdc.lock_timeout {
+            if error.code() != LOCKED || started_at.elapsed() > self.config.cdc.lock_timeout {
                 return Err(failed(action)(error));
             }
             queries.query("ROLLBACK TO locks").await.map_err(failed(action))?;
-            sleep(LOCK_PAUSE).await;
+            sleep(LOCK_RETRY_BACKOFF).await;
         }
         // A table that was rewritten after the snapshot was taken appears empty in it.
         let rewritten = "SELECT string_agg(oid::regclass::text, ', ') FROM pg_class \
@@ -203,24 +203,24 @@ impl Reader {
         Ok(Some(slot))
     }
 
-    async fn copy(
+    async fn snapshot_tables(
         &mut self,
         queries: &mut Connection,
         position: &Position,
     ) -> Result<(), ConnectError> {
         let mut tables: Vec<(Table, Vec<String>)> = Vec::new();
-        let mut waiting: Option<Waiting> = None;
+        let mut waiting: Option<PendingRow> = None;
         for listed in std::mem::take(&mut self.tables) {
             let full = listed.full_name();
             if !self.config.cdc.snapshot_tables.is_empty()
-                && !self.config.cdc.snapshot_tables.has(&full)
+                && !self.config.cdc.snapshot_tables.matches(&full)
             {
                 continue;
             }
             let action = format!("cannot read table {full}");
-            let unread = || failed(&action);
+            let read_error = || failed(&action);
             let definition =
-                catalog::table(queries, &listed.schema, &listed.name).await.map_err(unread())?;
+                catalog::table(queries, &listed.schema, &listed.name).await.map_err(read_error())?;
             let names: Vec<String> =
                 definition.columns.iter().map(|column| column.name.clone()).collect();
             if names.is_empty() {
@@ -238,29 +238,29 @@ impl Reader {
                 "DECLARE ottla_copy NO SCROLL CURSOR FOR SELECT {} FROM {rows}",
                 columns.join(", ")
             );
-            queries.query(&declare).await.map_err(unread())?;
+            queries.query(&declare).await.map_err(read_error())?;
             tables.push((self.events_of(&definition)?, names));
             let table = tables.len() - 1;
             let fetch = format!("FETCH {} FROM ottla_copy", self.config.fetch_rows);
             let mut is_first = true;
             loop {
-                let rows = queries.query(&fetch).await.map_err(unread())?;
+                let rows = queries.query(&fetch).await.map_err(read_error())?;
                 if rows.is_empty() {
                     break;
                 }
                 for row in rows {
-                    let next = Waiting { table, row, is_first };
+                    let next = PendingRow { table, row, is_first };
                     is_first = false;
                     if let Some(ready) = waiting.replace(next) {
                         let is_last = ready.table != table;
                         self.add_row(&tables, ready, is_last, false, position)?;
                     }
                     if self.is_full() {
-                        self.hand_over().await;
+                        self.send_batch().await;
                     }
                 }
             }
-            queries.query("CLOSE ottla_copy").await.map_err(unread())?;
+            queries.query("CLOSE ottla_copy").await.map_err(read_error())?;
         }
         match waiting {
             Some(last) => self.add_row(&tables, last, true, true, position),
@@ -271,7 +271,7 @@ impl Reader {
     fn add_row(
         &mut self,
         tables: &[(Table, Vec<String>)],
-        waiting: Waiting,
+        waiting: PendingRow,
         is_last_of_table: bool,
         is_last: bool,
         position: &Position,
@@ -291,7 +291,7 @@ impl Reader {
             database: self.config.server.database.clone(),
             commit_us: position.commit_us,
             transaction: position.transaction,
-            lsn: position.copied.unwrap_or(position.lsn),
+            lsn: position.snapshot_lsn.unwrap_or(position.lsn),
             last_commit: None,
             snapshot: marker,
         };
@@ -304,7 +304,7 @@ impl Reader {
 }
 
 /// Returns true if the server supports failover slots.
-async fn fails_over(queries: &mut Connection) -> Result<bool, PgError> {
+async fn supports_failover(queries: &mut Connection) -> Result<bool, PgError> {
     let version = catalog::value(queries, "SHOW server_version_num").await?;
     Ok(version.parse::<u32>().is_ok_and(|version| version >= 170_000))
 }

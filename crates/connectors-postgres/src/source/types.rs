@@ -1,6 +1,6 @@
 //! Maps columns to Debezium's schemas and values. Pure.
 //!
-//! PostgreSQL sends every value as text. A [`Kind`] holds a type's event schema and parses that
+//! PostgreSQL sends every value as text. A [`ColumnConverter`] holds a type's event schema and parses that
 //! text.
 //!
 //! # Layout
@@ -54,16 +54,16 @@ pub type PgTypes = BTreeMap<u32, PgType>;
 
 /// A column's schema and the parser for its values.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Kind {
+pub struct ColumnConverter {
     /// The schema of a non-null value, or the field's schema once `within` has been called.
     pub schema: Arc<Schema>,
-    form: Form,
+    form: Conversion,
     /// Name of the type, with domains resolved to their base type.
     name: String,
 }
 
 #[derive(Clone, Debug, PartialEq)]
-enum Form {
+enum Conversion {
     Boolean,
     Int16,
     Int32,
@@ -84,12 +84,12 @@ enum Form {
     Interval,
     IntervalText,
     Bits,
-    Shape,
+    Geometry,
     Vector,
     Hstore,
     /// An `hstore` represented as a map of strings.
     HstoreMap,
-    Array(Box<Kind>),
+    Array(Box<ColumnConverter>),
 }
 
 /// Length reported for an unbounded bit string.
@@ -147,9 +147,9 @@ fn variable_decimal_schema() -> Schema {
     }
 }
 
-impl Kind {
+impl ColumnConverter {
     /// Creates the converter for a column. Returns `None` for types that are omitted from events.
-    pub fn new(types: &PgTypes, id: u32, modifier: i32, modes: Modes) -> Option<Kind> {
+    pub fn new(types: &PgTypes, id: u32, modifier: i32, modes: Modes) -> Option<ColumnConverter> {
         let mut id = id;
         let mut modifier = modifier;
         let mut found = types.get(&id)?;
@@ -162,31 +162,31 @@ impl Kind {
         let (schema, form) = if !found.labels.is_empty() {
             let mut schema = named(SchemaType::String, "io.debezium.data.Enum");
             schema.parameters.push(("allowed".to_owned(), found.labels.join(",")));
-            (schema, Form::Text)
+            (schema, Conversion::Text)
         } else if found.element != 0 && name.starts_with('_') {
             let element = types.get(&found.element)?;
             if !IN_ARRAYS.contains(&element.name.as_str()) && element.labels.is_empty() {
                 return None;
             }
-            let kind = Kind::new(types, found.element, modifier, modes)?;
+            let kind = ColumnConverter::new(types, found.element, modifier, modes)?;
             // Debezium declares the elements of enum arrays as non-nullable.
             let optional = element.labels.is_empty();
             let items = Arc::new(Schema { optional, ..(*kind.schema).clone() });
-            (Schema::array(Arc::clone(&items)), Form::Array(Box::new(kind.within(items))))
+            (Schema::array(Arc::clone(&items)), Conversion::Array(Box::new(kind.with_schema(items))))
         } else {
-            match of_name(&name, modifier, modes) {
+            match from_name(&name, modifier, modes) {
                 Some(known) => known,
-                None if modes.with_unknown => (Schema::new(SchemaType::Bytes), Form::Text),
+                None if modes.with_unknown => (Schema::new(SchemaType::Bytes), Conversion::Text),
                 None => return None,
             }
         };
-        Some(Kind { schema: Arc::new(schema), form, name })
+        Some(ColumnConverter { schema: Arc::new(schema), form, name })
     }
 
     /// Returns the same converter for a field with this schema, which its struct values will refer
     /// to.
-    pub fn within(self, schema: Arc<Schema>) -> Kind {
-        Kind { schema, ..self }
+    pub fn with_schema(self, schema: Arc<Schema>) -> ColumnConverter {
+        ColumnConverter { schema, ..self }
     }
 
     /// Returns the maximum string length of a column with this modifier.
@@ -196,20 +196,20 @@ impl Kind {
     }
 }
 
-fn of_name(name: &str, modifier: i32, modes: Modes) -> Option<(Schema, Form)> {
+fn from_name(name: &str, modifier: i32, modes: Modes) -> Option<(Schema, Conversion)> {
     let plain = |kind, form| Some((Schema::new(kind), form));
-    let text = |name: &str| Some((named(SchemaType::String, name), Form::Text));
+    let text = |name: &str| Some((named(SchemaType::String, name), Conversion::Text));
     let precision = if modifier < 0 { 6 } else { modifier };
     match name {
-        "bool" => plain(SchemaType::Boolean, Form::Boolean),
-        "int2" => plain(SchemaType::Int16, Form::Int16),
-        "int4" => plain(SchemaType::Int32, Form::Int32),
-        "int8" | "oid" => plain(SchemaType::Int64, Form::Int64),
-        "float4" => plain(SchemaType::Float32, Form::Float32),
-        "float8" => plain(SchemaType::Float64, Form::Float64),
+        "bool" => plain(SchemaType::Boolean, Conversion::Boolean),
+        "int2" => plain(SchemaType::Int16, Conversion::Int16),
+        "int4" => plain(SchemaType::Int32, Conversion::Int32),
+        "int8" | "oid" => plain(SchemaType::Int64, Conversion::Int64),
+        "float4" => plain(SchemaType::Float32, Conversion::Float32),
+        "float8" => plain(SchemaType::Float64, Conversion::Float64),
         "text" | "varchar" | "bpchar" | "char" | "name" | "citext" | "inet" | "cidr"
         | "macaddr" | "macaddr8" | "int4range" | "int8range" | "numrange" | "tsrange"
-        | "tstzrange" | "daterange" | "isbn" => plain(SchemaType::String, Form::Text),
+        | "tstzrange" | "daterange" | "isbn" => plain(SchemaType::String, Conversion::Text),
         "uuid" => text("io.debezium.data.Uuid"),
         "json" | "jsonb" => text("io.debezium.data.Json"),
         "xml" => text("io.debezium.data.Xml"),
@@ -220,18 +220,18 @@ fn of_name(name: &str, modifier: i32, modes: Modes) -> Option<(Schema, Form)> {
                 Arc::new(Schema::new(SchemaType::String)),
                 Arc::new(Schema::optional(SchemaType::String)),
             );
-            Some((texts, Form::HstoreMap))
+            Some((texts, Conversion::HstoreMap))
         }
-        "hstore" => Some((named(SchemaType::String, "io.debezium.data.Json"), Form::Hstore)),
-        "bytea" => plain(modes.binary.kind(), Form::Binary(modes.binary)),
+        "hstore" => Some((named(SchemaType::String, "io.debezium.data.Json"), Conversion::Hstore)),
+        "bytea" => plain(modes.binary.kind(), Conversion::Binary(modes.binary)),
         "numeric" => match modes.decimal {
-            DecimalMode::Double => plain(SchemaType::Float64, Form::Float64),
-            DecimalMode::String => plain(SchemaType::String, Form::Text),
+            DecimalMode::Double => plain(SchemaType::Float64, Conversion::Float64),
+            DecimalMode::String => plain(SchemaType::String, Conversion::Text),
             DecimalMode::Precise => Some(match numeric(modifier) {
                 Some((precision, scale)) => {
-                    (decimal_schema(scale, Some(precision)), Form::Decimal(scale))
+                    (decimal_schema(scale, Some(precision)), Conversion::Decimal(scale))
                 }
-                None => (variable_decimal_schema(), Form::VariableDecimal),
+                None => (variable_decimal_schema(), Conversion::VariableDecimal),
             }),
         },
         "money" => {
@@ -240,40 +240,40 @@ fn of_name(name: &str, modifier: i32, modes: Modes) -> Option<(Schema, Form)> {
                 DecimalMode::Double => Schema::new(SchemaType::Float64),
                 DecimalMode::String => Schema::new(SchemaType::String),
             };
-            Some((schema, Form::Money(modes.decimal, modes.money_digits)))
+            Some((schema, Conversion::Money(modes.decimal, modes.money_digits)))
         }
         "date" => {
             let (schema, unit) = modes.time.date();
-            Some((schema, Form::Date(unit)))
+            Some((schema, Conversion::Date(unit)))
         }
         "time" => {
             let (schema, unit) = modes.time.time(precision);
-            Some((schema, Form::Time(unit)))
+            Some((schema, Conversion::Time(unit)))
         }
         "timestamp" => {
             let (schema, unit) = modes.time.timestamp(precision);
-            Some((schema, Form::Timestamp(unit)))
+            Some((schema, Conversion::Timestamp(unit)))
         }
         "timestamptz" => Some((
             named(SchemaType::String, "io.debezium.time.ZonedTimestamp"),
-            Form::ZonedTimestamp(precision as usize),
+            Conversion::ZonedTimestamp(precision as usize),
         )),
         "timetz" => {
-            Some((named(SchemaType::String, "io.debezium.time.ZonedTime"), Form::ZonedTime))
+            Some((named(SchemaType::String, "io.debezium.time.ZonedTime"), Conversion::ZonedTime))
         }
         "interval" if modes.text_intervals => {
-            Some((named(SchemaType::String, "io.debezium.time.Interval"), Form::IntervalText))
+            Some((named(SchemaType::String, "io.debezium.time.Interval"), Conversion::IntervalText))
         }
         "interval" => {
-            Some((named(SchemaType::Int64, "io.debezium.time.MicroDuration"), Form::Interval))
+            Some((named(SchemaType::Int64, "io.debezium.time.MicroDuration"), Conversion::Interval))
         }
-        "bit" | "varbit" if modifier == 1 => plain(SchemaType::Boolean, Form::Boolean),
+        "bit" | "varbit" if modifier == 1 => plain(SchemaType::Boolean, Conversion::Boolean),
         "bit" | "varbit" => {
             let len = if modifier < 0 { UNLIMITED } else { modifier };
-            Some((forms::bits_schema(len), Form::Bits))
+            Some((forms::bits_schema(len), Conversion::Bits))
         }
-        "vector" | "halfvec" | "sparsevec" => Some((vectors::schema(name)?, Form::Vector)),
-        _ => Some((shapes::schema(name)?, Form::Shape)),
+        "vector" | "halfvec" | "sparsevec" => Some((vectors::schema(name)?, Conversion::Vector)),
+        _ => Some((shapes::schema(name)?, Conversion::Geometry)),
     }
 }
 

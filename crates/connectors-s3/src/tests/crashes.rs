@@ -7,9 +7,9 @@ use super::*;
 const RECORDS: i64 = 120;
 
 /// A deterministic pseudorandom number generator.
-struct Dice(u64);
+struct Rng(u64);
 
-impl Dice {
+impl Rng {
     fn below(&mut self, end: i64) -> i64 {
         self.0 =
             self.0.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
@@ -18,48 +18,48 @@ impl Dice {
 }
 
 /// Starts a task whose rotation settings differ from its predecessor's.
-fn start(store: &Arc<MemoryStore>, dice: &mut Dice, padding: u64, committed: i64) -> Sink {
+fn start(store: &Arc<MemoryStore>, rng: &mut Rng, padding: u64, committed: i64) -> Sink {
     let settings = format!(
         "{PARTITIONER}.FieldPartitioner partition.field.name=kind rotate.schedule.interval.ms=1000
         filename.offset.zero.pad.width={padding} flush.size={} schema.compatibility={}",
-        1 + dice.below(25),
-        ["NONE", "BACKWARD"][dice.below(2) as usize]
+        1 + rng.below(25),
+        ["NONE", "BACKWARD"][rng.below(2) as usize]
     );
     Sink::on(store, &settings, committed)
 }
 
 async fn run(seed: u64) {
     let store = MemoryStore::new(seed, 0);
-    let mut dice = Dice(seed);
+    let mut rng = Rng(seed);
     let padding = seed % 2 * 10;
     let topic: Vec<_> = (0..RECORDS)
         .map(|id| match id % 17 {
             16 => tombstone(),
-            _ => record(id, 1 + dice.below(2) as i32, ["a", "a", "b"][dice.below(3) as usize]),
+            _ => record(id, 1 + rng.below(2) as i32, ["a", "a", "b"][rng.below(3) as usize]),
         })
         .collect();
     store.set_faults(Faults { lost_request: 25, lost_response: 25, ..Faults::default() });
     let mut committed = 0;
     let mut batch_length = 0;
-    let mut refused = BTreeSet::new();
-    let mut sink = start(&store, &mut dice, padding, committed);
+    let mut rejected = BTreeSet::new();
+    let mut sink = start(&store, &mut rng, padding, committed);
     while committed < RECORDS {
         if batch_length == 0 {
-            batch_length = (1 + dice.below(20)).min(RECORDS - sink.reached);
+            batch_length = (1 + rng.below(20)).min(RECORDS - sink.reached);
         }
         let batch = &topic[sink.reached as usize..][..batch_length as usize];
         if let Some(offsets) = sink.attempt(batch).await {
-            refused.extend(offsets);
+            rejected.extend(offsets);
             batch_length = 0;
         }
-        sink.now_ms.fetch_add(dice.below(600), Ordering::Relaxed);
+        sink.now_ms.fetch_add(rng.below(600), Ordering::Relaxed);
         if let Err(error) = sink.task.tick().await {
             assert!(error.is_retriable(), "{error}");
         }
-        match dice.below(12) {
+        match rng.below(12) {
             0..3 => committed = sink.committable().await.unwrap_or(committed),
             3 => {
-                sink = start(&store, &mut dice, padding, committed);
+                sink = start(&store, &mut rng, padding, committed);
                 batch_length = 0;
             }
             4 => {
@@ -75,14 +75,14 @@ async fn run(seed: u64) {
     for key in store.keys() {
         ids.extend(sink.text(&key).await.lines().map(id_in));
     }
-    assert!(refused.iter().copied().eq((16..RECORDS).step_by(17)), "{refused:?}");
-    ids.extend(refused);
+    assert!(rejected.iter().copied().eq((16..RECORDS).step_by(17)), "{rejected:?}");
+    ids.extend(rejected);
     ids.sort_unstable();
     assert!(ids.into_iter().eq(0..RECORDS), "{:#?}", sink.objects().await);
 }
 
 #[tokio::test]
-async fn each_record_is_stored_once_over_crashes_failed_requests_and_other_rules() {
+async fn each_record_is_stored_once_across_crashes_failures_and_reconfiguration() {
     for seed in 0..30 {
         println!("seed {seed}");
         run(seed).await;
@@ -100,7 +100,7 @@ async fn upload_of_a_crashed_task_is_aborted() {
 }
 
 #[tokio::test]
-async fn task_that_has_lost_its_partition_replaces_no_longer_object() {
+async fn zombie_task_does_not_overwrite_a_larger_object() {
     let mut old = Sink::new("rotate.schedule.interval.ms=1000");
     old.put(plain(0..1)).await;
     Sink::on(&old.store, "", 0).put(plain(0..3)).await;
@@ -111,7 +111,7 @@ async fn task_that_has_lost_its_partition_replaces_no_longer_object() {
 }
 
 #[tokio::test]
-async fn topic_that_begins_again_ends_the_open_files() {
+async fn recreated_topic_rotates_the_open_files() {
     let mut sink = Sink::new("");
     sink.put(plain(0..7)).await;
     sink.reached = 0;

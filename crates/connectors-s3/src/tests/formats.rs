@@ -33,13 +33,13 @@ async fn keys_and_headers_are_stored_with_values_and_tombstones_separately() {
 }
 
 #[tokio::test]
-async fn null_values_are_refused_or_ignored() {
-    let letters = "errors.tolerance=all errors.deadletterqueue.topic.name=dead";
-    for (behavior, more, refused) in
-        [("fail", "", vec![0]), ("ignore", "", vec![]), ("ignore", letters, vec![0])]
+async fn null_values_are_rejected_or_ignored() {
+    let dlq_settings = "errors.tolerance=all errors.deadletterqueue.topic.name=dead";
+    for (behavior, more, rejected) in
+        [("fail", "", vec![0]), ("ignore", "", vec![]), ("ignore", dlq_settings, vec![0])]
     {
         let mut sink = Sink::new(&format!("behavior.on.null.values={behavior} {more}"));
-        assert_eq!(sink.put([tombstone()]).await, refused);
+        assert_eq!(sink.put([tombstone()]).await, rejected);
         assert_eq!(sink.committable().await, Some(1));
     }
 }
@@ -79,7 +79,7 @@ async fn avro_has_the_converters_schema_and_the_same_bytes_each_time() {
 }
 
 #[tokio::test]
-async fn parquet_has_logical_types_and_refuses_what_is_no_row() {
+async fn parquet_has_logical_types_and_rejects_non_structs() {
     use parquet::Value as Cell;
     let mut sink = Sink::new(&format!("format.class={PARQUET} flush.size=1"));
     let int = || Arc::new(Schema::new(SchemaType::Int8));

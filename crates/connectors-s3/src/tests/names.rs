@@ -12,7 +12,7 @@ async fn offsets_are_committed_up_to_the_end_of_uploaded_objects() {
 }
 
 #[tokio::test]
-async fn extra_slashes_in_the_settings_make_no_empty_folders() {
+async fn extra_slashes_do_not_create_empty_directories() {
     let mut sink = Sink::new(&format!(
         "{PARTITIONER}.TimeBasedPartitioner partition.duration.ms=3600000 timestamp.extractor=Record \
          topics.dir=/raw//zone/ path.format=/YYYY//HH.SSSZ/ timezone=Asia/Kolkata"
@@ -22,7 +22,7 @@ async fn extra_slashes_in_the_settings_make_no_empty_folders() {
 }
 
 #[tokio::test]
-async fn files_of_a_partition_end_together_and_bad_folders_are_refused() {
+async fn partition_files_rotate_together_and_invalid_directories_are_rejected() {
     let mut sink = Sink::new(&format!("{PARTITIONER}.FieldPartitioner partition.field.name=kind"));
     let kinds = ["a", "b", "x/../..", "a", "b", "c"];
     assert_eq!(sink.put((0..).zip(kinds).map(|(id, kind)| record(id, 1, kind))).await, [2]);
@@ -31,7 +31,7 @@ async fn files_of_a_partition_end_together_and_bad_folders_are_refused() {
 }
 
 #[tokio::test]
-async fn times_of_records_end_files_and_a_quiet_topic_gets_its_last_one() {
+async fn files_rotate_by_record_time_and_when_idle() {
     let hourly =
         format!("{PARTITIONER}.HourlyPartitioner timezone=Asia/Kolkata locale=en flush.size=100");
     let mut sink =
@@ -51,7 +51,7 @@ async fn times_of_records_end_files_and_a_quiet_topic_gets_its_last_one() {
 }
 
 #[tokio::test]
-async fn schedule_ends_files_by_the_clock() {
+async fn schedule_rotates_files_by_wall_clock() {
     let mut sink = Sink::new("rotate.schedule.interval.ms=1000 timezone=UTC");
     sink.tick(1_700).await;
     sink.put(plain(0..2)).await;
@@ -62,7 +62,7 @@ async fn schedule_ends_files_by_the_clock() {
 }
 
 #[tokio::test]
-async fn schemas_by_turns_share_a_round() {
+async fn alternating_schemas_share_a_round() {
     let mut sink = Sink::new("flush.size=6");
     sink.put((0..).zip([1, 1, 2, 1, 2, 1, 2, 1]).map(|(id, version)| record(id, version, "a")))
         .await;

@@ -3,7 +3,7 @@
 use super::*;
 
 #[test]
-fn settings_that_cannot_be_kept_are_refused_by_name() {
+fn unsupported_settings_are_rejected_by_name() {
     let by_time = format!("{PARTITIONER}.TimeBasedPartitioner partition.duration.ms=1000");
     for (settings, named) in [
         ("s3.acl.canned=bucket-owner-full-control", "s3.acl.canned"),
@@ -24,8 +24,8 @@ fn settings_that_cannot_be_kept_are_refused_by_name() {
         ("partitioner.class=com.acme.Partitioner", "partitioner.class"),
         (&by_time, "path.format"),
     ] {
-        let refused = S3Sink::new(Environment::default()).task_configs(&properties(settings), 1);
-        let message = refused.expect_err(settings).message;
+        let rejected = S3Sink::new(Environment::default()).task_configs(&properties(settings), 1);
+        let message = rejected.expect_err(settings).message;
         assert!(message.contains(named) && !message.contains("xyzzy"), "{message}");
     }
 }
@@ -54,7 +54,7 @@ fn validation_reports_each_error_at_its_setting() {
 }
 
 #[test]
-fn keys_about_encryption_reach_the_store() {
+fn encryption_settings_reach_the_store() {
     let encryption = |settings| {
         let properties = properties(settings);
         let settings = definition().parse(&properties).unwrap();

@@ -15,7 +15,7 @@ const HEAD_BYTES: usize = 256;
 /// The maximum length of a line that is used as a fingerprint, including its terminator.
 const LAST_BYTES_MAX: u64 = 4096;
 /// Words that are commonly added to the name of a rotated file.
-const OLD: [&str; 6] = ["old", "bak", "prev", "orig", "copy", "save"];
+const ROTATION_WORDS: [&str; 6] = ["old", "bak", "prev", "orig", "copy", "save"];
 
 /// A fingerprint of the first bytes read from a file, up to [`HEAD_BYTES`].
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -26,7 +26,7 @@ struct Head {
 
 /// The last line that was read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct Last {
+struct LastLine {
     /// The length in bytes, including the line terminator.
     len: u64,
     hash: u64,
@@ -34,20 +34,20 @@ struct Last {
 
 /// The part of a file that was read.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Content {
+pub struct Fingerprint {
     head: Head,
     /// `None` for a long line, and for offsets written by earlier releases.
-    last: Option<Last>,
+    last: Option<LastLine>,
     /// Position after the last line.
     position: u64,
 }
 
-impl Content {
+impl Fingerprint {
     /// Parses the fingerprint in a stored offset.
-    pub fn of_offset(offset: &Json) -> Option<Content> {
+    pub fn from_offset(offset: &Json) -> Option<Fingerprint> {
         let number = |name: &str| offset.get(name)?.as_i64();
-        let last = || Some(Last { len: number("last")? as u64, hash: number("lasthash")? as u64 });
-        Some(Content {
+        let last = || Some(LastLine { len: number("last")? as u64, hash: number("lasthash")? as u64 });
+        Some(Fingerprint {
             head: Head { len: number("head")? as usize, hash: number("hash")? as u64 },
             last: last(),
             position: number("position")? as u64,
@@ -72,7 +72,7 @@ impl Content {
     pub fn add(&mut self, line: &Line) {
         let len = line.next.saturating_sub(self.position);
         let is_short = len <= LAST_BYTES_MAX;
-        self.last = is_short.then(|| Last { len, hash: hash(line.text.as_bytes()) });
+        self.last = is_short.then(|| LastLine { len, hash: hash(line.text.as_bytes()) });
         self.position = line.next;
     }
 
@@ -91,12 +91,12 @@ impl Content {
     }
 }
 
-/// Returns whether `file` appears to be a prefix of `of`, as it would during a copy.
-pub fn is_part(file: &File, of: &File) -> std::io::Result<bool> {
+/// Returns whether `file` appears to be a prefix of `original`, as it would during a copy.
+pub fn is_prefix(file: &File, original: &File) -> std::io::Result<bool> {
     let len = file.metadata()?.len();
     let end = len.saturating_sub(LAST_BYTES_MAX);
-    let same_at = |from: u64| bytes_at(file, from, len) == bytes_at(of, from, len);
-    Ok(len <= of.metadata()?.len() && same_at(0) && same_at(end))
+    let same_at = |from: u64| bytes_at(file, from, len) == bytes_at(original, from, len);
+    Ok(len <= original.metadata()?.len() && same_at(0) && same_at(end))
 }
 
 /// Reads a byte range, up to [`LAST_BYTES_MAX`] bytes.
@@ -113,13 +113,13 @@ fn bytes_at(file: &File, from: u64, to: u64) -> Vec<u8> {
     bytes
 }
 
-fn is_line(file: &File, end: u64, expected: Last) -> bool {
+fn is_line(file: &File, end: u64, expected: LastLine) -> bool {
     let bytes = bytes_at(file, end.saturating_sub(expected.len), end);
     let mut lines = Lines::default();
     // Reading from a slice cannot fail.
     let _ = lines.fill(&mut bytes.as_slice());
     let line = lines.next_line().or_else(|| lines.last_line());
-    let found = line.map(|line| Last { len: line.next, hash: hash(line.text.as_bytes()) });
+    let found = line.map(|line| LastLine { len: line.next, hash: hash(line.text.as_bytes()) });
     found.is_some_and(|found| found == expected)
 }
 
@@ -139,25 +139,25 @@ fn hash(bytes: &[u8]) -> u64 {
 /// Returns whether `name` is a rotated form of `original`, such as `access.log.1`,
 /// `access-20261130.log` or `access.log.old` for `access.log`.
 pub fn is_rotated_name(name: &str, original: &str) -> bool {
-    let starts = name.char_indices().filter(|(_, one)| matches!(one, '.' | '-' | '_'));
+    let starts = name.char_indices().filter(|(_, character)| matches!(character, '.' | '-' | '_'));
     starts.map(|(at, _)| name.split_at(at)).any(|(before, rest)| {
         let ending = original.strip_prefix(before);
         let added = ending.and_then(|ending| rest.strip_suffix(ending));
-        added.is_some_and(|added| added.len() > 1 && added.split(['.', '-', '_']).all(is_old))
+        added.is_some_and(|added| added.len() > 1 && added.split(['.', '-', '_']).all(is_rotation_word))
     })
 }
 
-fn is_old(part: &str) -> bool {
-    part.chars().all(|one| one.is_ascii_digit()) || OLD.contains(&part)
+fn is_rotation_word(part: &str) -> bool {
+    part.chars().all(|character| character.is_ascii_digit()) || ROTATION_WORDS.contains(&part)
 }
 
 /// True for the name of a rotated file, such as `access.log.1` or `access.log-20261130` for `*.log`.
 pub fn is_rotation(pattern: &str, name: &str) -> bool {
     let is_suffix = |suffix: &str| {
         suffix.len() > 1
-            && suffix[1..].chars().all(|one| one.is_ascii_digit() || "-_.".contains(one))
+            && suffix[1..].chars().all(|character| character.is_ascii_digit() || "-_.".contains(character))
     };
-    let ends = name.char_indices().filter(|(_, one)| matches!(one, '.' | '-')).map(|(at, _)| at);
+    let ends = name.char_indices().filter(|(_, character)| matches!(character, '.' | '-')).map(|(at, _)| at);
     ends.into_iter().any(|at| is_suffix(&name[at..]) && matches(pattern, &name[..at]))
 }
 
@@ -194,7 +194,7 @@ mod tests {
     }
 
     #[test]
-    fn files_are_put_aside_under_names_of_their_own() {
+    fn rotated_names_are_matched_to_the_original() {
         for name in
             ["a.log.1", "a-20261130.log", "a.1.log", "a.log.old", "a_2026-11-30.log", "a.log-1.bak"]
         {

@@ -16,7 +16,7 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 use ottla_connect_api::ConnectError;
 use ottla_connect_api::json::Json;
 
-use super::content::{Content, is_part, is_rotated_name, is_rotation, matches};
+use super::content::{Fingerprint, is_prefix, is_rotated_name, is_rotation, matches};
 use super::lines::{Line, Lines};
 use super::source::{FileLine, LineReader};
 
@@ -31,26 +31,26 @@ const MOVED_IDLE_TIMEOUT: Duration = Duration::from_secs(600);
 const COPY_IDLE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A file that is being tailed.
-struct Followed {
+struct TailedFile {
     /// Path at the time when the file was found.
     path: PathBuf,
     inode: u64,
     file: File,
     /// The fingerprint of the data read so far.
-    content: Content,
+    content: Fingerprint,
     lines: Lines,
     /// A copy never grows, so its last line does not need a terminator.
     is_copy: bool,
     /// The time since which the file has been idle and absent from the directory.
-    gone_since: Option<Instant>,
+    missing_since: Option<Instant>,
 }
 
 /// Position in a file that an earlier task committed.
-struct Remembered {
+struct CommittedFile {
     partition: Json,
     path: PathBuf,
     inode: u64,
-    content: Content,
+    content: Fingerprint,
     /// Time of the commit.
     read_at: Option<SystemTime>,
 }
@@ -59,22 +59,22 @@ struct Remembered {
 pub struct Directory {
     directory: PathBuf,
     pattern: String,
-    remembered: Vec<Remembered>,
-    followed: Vec<Followed>,
+    committed: Vec<CommittedFile>,
+    tailed: Vec<TailedFile>,
     /// The time of the last scan, or of a previous task's last commit.
-    looked_at: Option<SystemTime>,
+    scanned_at: Option<SystemTime>,
     /// The inodes of files that the last scan skipped.
-    passed: BTreeSet<u64>,
+    skipped: BTreeSet<u64>,
     /// Suspected copies by inode, each with its length and the time at which that length was first
     /// seen.
     copies: BTreeMap<u64, (u64, Instant)>,
     /// The partitions of files that are gone, and their unterminated last lines.
-    ended: Vec<Json>,
+    ended_partitions: Vec<Json>,
     last_lines: Vec<FileLine>,
     /// The starting offsets of copies that have not been read yet.
-    reached: Vec<(Json, Json)>,
+    pending_offsets: Vec<(Json, Json)>,
     /// The file to read next, so that a busy one does not starve the others.
-    turn: usize,
+    next_index: usize,
 }
 
 impl Directory {
@@ -88,22 +88,22 @@ impl Directory {
             }
             _ => (whole.to_owned(), DEFAULT_PATTERN.to_owned()),
         };
-        let remembered: Vec<Remembered> = offsets
+        let committed: Vec<CommittedFile> = offsets
             .iter()
-            .filter_map(|(partition, offset)| remembered(partition, offset))
+            .filter_map(|(partition, offset)| parse_committed(partition, offset))
             .collect();
         Directory {
             directory,
             pattern,
-            looked_at: remembered.iter().filter_map(|one| one.read_at).max(),
-            remembered,
-            followed: Vec::new(),
-            passed: BTreeSet::new(),
+            scanned_at: committed.iter().filter_map(|item| item.read_at).max(),
+            committed,
+            tailed: Vec::new(),
+            skipped: BTreeSet::new(),
             copies: BTreeMap::new(),
-            ended: Vec::new(),
+            ended_partitions: Vec::new(),
             last_lines: Vec::new(),
-            reached: Vec::new(),
-            turn: 0,
+            pending_offsets: Vec::new(),
+            next_index: 0,
         }
     }
 
@@ -128,31 +128,31 @@ impl Directory {
                 found.push((entry.path(), metadata));
             }
         }
-        found.sort_by(|(one, _), (other, _)| one.cmp(other));
-        self.drop_gone(&found);
+        found.sort_by(|(item, _), (other, _)| item.cmp(other));
+        self.drop_missing(&found);
         self.copies.retain(|inode, _| found.iter().any(|(_, metadata)| metadata.ino() == *inode));
         // Resume previously read files first, because other files may be copies of them.
         for (path, metadata) in &found {
             let inode = metadata.ino();
-            if let Some(index) = self.remembered.iter().position(|one| one.inode == inode) {
-                let remembered = self.remembered.swap_remove(index);
-                self.follow_again(path, remembered);
+            if let Some(index) = self.committed.iter().position(|item| item.inode == inode) {
+                let committed = self.committed.swap_remove(index);
+                self.resume_tailing(path, committed);
             }
         }
-        let mut passed = BTreeSet::new();
+        let mut skipped = BTreeSet::new();
         for (path, metadata) in found {
             let inode = metadata.ino();
-            if self.followed.iter().any(|known| known.inode == inode) {
+            if self.tailed.iter().any(|known| known.inode == inode) {
                 continue;
             }
             let name = path.file_name().unwrap_or_default().to_string_lossy();
-            let is_wanted = matches(&self.pattern, &name) || self.was_missed(&name, &metadata);
-            if !is_wanted || !self.follow_new(path.clone(), inode)? {
-                passed.insert(inode);
+            let is_included = matches(&self.pattern, &name) || self.was_missed(&name, &metadata);
+            if !is_included || !self.start_tailing(path.clone(), inode)? {
+                skipped.insert(inode);
             }
         }
-        self.passed = passed;
-        self.looked_at = Some(now);
+        self.skipped = skipped;
+        self.scanned_at = Some(now);
         Ok(())
     }
 
@@ -160,26 +160,26 @@ impl Directory {
     fn was_missed(&self, name: &str, metadata: &Metadata) -> bool {
         let is_new =
             |at: SystemTime| metadata.modified().is_ok_and(|modified| modified + CLOCK_SLACK >= at);
-        self.looked_at.is_some_and(is_new)
-            && !self.passed.contains(&metadata.ino())
+        self.scanned_at.is_some_and(is_new)
+            && !self.skipped.contains(&metadata.ino())
             && is_rotation(&self.pattern, name)
     }
 
     /// Stops tailing fully read files that were deleted, or were moved away and have stayed idle.
-    fn drop_gone(&mut self, found: &[(PathBuf, Metadata)]) {
-        let is_here = |inode: u64| found.iter().any(|(_, metadata)| metadata.ino() == inode);
-        let ended = &mut self.ended;
+    fn drop_missing(&mut self, found: &[(PathBuf, Metadata)]) {
+        let is_present = |inode: u64| found.iter().any(|(_, metadata)| metadata.ino() == inode);
+        let ended_partitions = &mut self.ended_partitions;
         let last_lines = &mut self.last_lines;
-        self.followed.retain_mut(|known| {
-            if is_here(known.inode) || !known.is_at_end() {
-                known.gone_since = None;
+        self.tailed.retain_mut(|known| {
+            if is_present(known.inode) || !known.is_at_end() {
+                known.missing_since = None;
                 return true;
             }
-            let gone_since = *known.gone_since.get_or_insert_with(Instant::now);
+            let missing_since = *known.missing_since.get_or_insert_with(Instant::now);
             let is_deleted = known.file.metadata().is_ok_and(|metadata| metadata.nlink() == 0);
-            let is_kept = !is_deleted && gone_since.elapsed() < MOVED_IDLE_TIMEOUT;
+            let is_kept = !is_deleted && missing_since.elapsed() < MOVED_IDLE_TIMEOUT;
             if !is_kept {
-                ended.push(known.partition());
+                ended_partitions.push(known.partition());
                 let last = known.lines.last_line();
                 last_lines.extend(last.map(|line| known.line(line)));
             }
@@ -187,37 +187,37 @@ impl Directory {
         });
         // An empty directory may be a mount point that is not mounted yet.
         if !found.is_empty() {
-            let (kept, gone) = std::mem::take(&mut self.remembered)
+            let (kept, gone) = std::mem::take(&mut self.committed)
                 .into_iter()
-                .partition(|known: &Remembered| is_here(known.inode));
-            self.remembered = kept;
-            ended.extend(gone.into_iter().map(|known: Remembered| known.partition));
+                .partition(|known: &CommittedFile| is_present(known.inode));
+            self.committed = kept;
+            ended_partitions.extend(gone.into_iter().map(|known: CommittedFile| known.partition));
         }
     }
 
     /// Resumes a file at its committed offset, unless its inode has been reused for a new file.
-    fn follow_again(&mut self, path: &Path, known: Remembered) {
-        let Some(file) = opened(path) else { return };
+    fn resume_tailing(&mut self, path: &Path, known: CommittedFile) {
+        let Some(file) = try_open(path) else { return };
         let is_same = known.path == path
             || is_rotated_name(&name_of(path), &name_of(&known.path))
             || known.content.is_in(&file).unwrap_or(true);
         if is_same {
-            self.followed.push(Followed::new(known.path, known.inode, file, known.content));
+            self.tailed.push(TailedFile::new(known.path, known.inode, file, known.content));
         } else {
-            self.ended.push(known.partition);
+            self.ended_partitions.push(known.partition);
         }
     }
 
     /// Starts tailing a file from the beginning. Returns `false` if it cannot be opened or may be a
     /// copy of another file.
-    fn follow_new(&mut self, path: PathBuf, inode: u64) -> Result<bool, ConnectError> {
-        let Some(file) = opened(&path) else { return Ok(false) };
+    fn start_tailing(&mut self, path: PathBuf, inode: u64) -> Result<bool, ConnectError> {
+        let Some(file) = try_open(&path) else { return Ok(false) };
         let is_copy = self
             .is_copy(&name_of(&path), inode, &file)
             .map_err(|error| unreadable(&path, &error))?;
         if !is_copy {
             self.copies.remove(&inode);
-            self.followed.push(Followed::new(path, inode, file, Content::default()));
+            self.tailed.push(TailedFile::new(path, inode, file, Fingerprint::default()));
         }
         Ok(!is_copy)
     }
@@ -227,7 +227,7 @@ impl Directory {
     /// unrelated file with the same initial contents.
     fn is_copy(&mut self, name: &str, inode: u64, file: &File) -> std::io::Result<bool> {
         let mut is_growing = false;
-        for known in &self.followed {
+        for known in &self.tailed {
             if !is_rotated_name(name, &name_of(&known.path)) {
                 continue;
             }
@@ -236,7 +236,7 @@ impl Directory {
                     return Ok(true);
                 }
             } else {
-                is_growing |= is_part(file, &known.file)?;
+                is_growing |= is_prefix(file, &known.file)?;
             }
         }
         let len = file.metadata()?.len();
@@ -251,15 +251,15 @@ impl Directory {
     /// Handles a truncated file by continuing in its copy at the same position and restarting the
     /// original.
     fn handle_truncation(&mut self, index: usize) -> std::io::Result<()> {
-        let cut = &self.followed[index];
-        let path = cut.path.clone();
-        let content = cut.content;
+        let truncated = &self.tailed[index];
+        let path = truncated.path.clone();
+        let content = truncated.content;
         match self.find_copy(index)? {
             Some((inode, file)) => {
-                let copy = Followed { is_copy: true, ..Followed::new(path, inode, file, content) };
-                self.reached.push((copy.partition(), copy.offset()));
+                let copy = TailedFile { is_copy: true, ..TailedFile::new(path, inode, file, content) };
+                self.pending_offsets.push((copy.partition(), copy.offset()));
                 self.copies.remove(&inode);
-                self.followed.push(copy);
+                self.tailed.push(copy);
             }
             // A previous task may already have switched to the copy.
             None if self.is_replaced(index)? => {}
@@ -270,16 +270,16 @@ impl Directory {
                  are lost"
             ),
         }
-        self.followed[index].begin_again();
+        self.tailed[index].rewind();
         Ok(())
     }
 
     fn is_replaced(&self, index: usize) -> std::io::Result<bool> {
-        let cut = &self.followed[index];
-        for other in &self.followed {
-            if other.inode != cut.inode
-                && other.path == cut.path
-                && cut.content.is_in(&other.file)?
+        let truncated = &self.tailed[index];
+        for other in &self.tailed {
+            if other.inode != truncated.inode
+                && other.path == truncated.path
+                && truncated.content.is_in(&other.file)?
             {
                 return Ok(true);
             }
@@ -290,21 +290,21 @@ impl Directory {
     /// Finds the newest file that contains a truncated file's old contents and is not tailed in its
     /// own right.
     fn find_copy(&self, index: usize) -> std::io::Result<Option<(u64, File)>> {
-        let cut = &self.followed[index];
+        let truncated = &self.tailed[index];
         let mut newest = None;
         for entry in std::fs::read_dir(&self.directory)?.flatten() {
             let Ok(metadata) = entry.metadata() else { continue };
             let inode = metadata.ino();
-            if !metadata.is_file() || self.followed.iter().any(|known| known.inode == inode) {
+            if !metadata.is_file() || self.tailed.iter().any(|known| known.inode == inode) {
                 continue;
             }
             let Ok(file) = File::open(entry.path()) else { continue };
             let name = entry.file_name().to_string_lossy().into_owned();
             let is_candidate =
-                is_rotated_name(&name, &name_of(&cut.path)) || !matches(&self.pattern, &name);
+                is_rotated_name(&name, &name_of(&truncated.path)) || !matches(&self.pattern, &name);
             let modified = (metadata.mtime(), metadata.mtime_nsec());
             if is_candidate
-                && cut.content.is_in(&file)?
+                && truncated.content.is_in(&file)?
                 && newest.as_ref().is_none_or(|(known, _)| *known < modified)
             {
                 newest = Some((modified, (inode, file)));
@@ -315,19 +315,19 @@ impl Directory {
 
     /// Reads new lines from the next file in round-robin order.
     fn read_next(&mut self, lines_max: usize) -> Result<Vec<FileLine>, ConnectError> {
-        self.turn = (self.turn + 1) % self.followed.len();
-        let failed = |known: &Followed, error| unreadable(&known.path, &error);
-        let next = &self.followed[self.turn];
+        self.next_index = (self.next_index + 1) % self.tailed.len();
+        let failed = |known: &TailedFile, error| unreadable(&known.path, &error);
+        let next = &self.tailed[self.next_index];
         if next.was_truncated().map_err(|error| failed(next, error))? {
             let path = next.path.clone();
-            self.handle_truncation(self.turn).map_err(|error| unreadable(&path, &error))?;
+            self.handle_truncation(self.next_index).map_err(|error| unreadable(&path, &error))?;
         }
-        let next = &mut self.followed[self.turn];
+        let next = &mut self.tailed[self.next_index];
         next.read(lines_max).map_err(|error| failed(next, error))
     }
 }
 
-fn opened(path: &Path) -> Option<File> {
+fn try_open(path: &Path) -> Option<File> {
     let opened = File::open(path).inspect_err(|error| {
         tracing::warn!(path = %path.display(), %error, "log file skipped: it cannot be opened");
     });
@@ -342,24 +342,24 @@ fn name_of(path: &Path) -> String {
     path.file_name().unwrap_or_default().to_string_lossy().into_owned()
 }
 
-fn remembered(partition: &Json, offset: &Json) -> Option<Remembered> {
+fn parse_committed(partition: &Json, offset: &Json) -> Option<CommittedFile> {
     let number = |json: &Json, name: &str| json.get(name)?.as_i64();
     let read_at = number(offset, "time").and_then(|time| u64::try_from(time).ok());
-    Some(Remembered {
+    Some(CommittedFile {
         partition: partition.clone(),
         read_at: read_at.map(|time| UNIX_EPOCH + Duration::from_millis(time)),
         path: partition.get("filename")?.as_str()?.into(),
         inode: number(partition, "inode")? as u64,
-        content: Content::of_offset(offset)?,
+        content: Fingerprint::from_offset(offset)?,
     })
 }
 
-impl Followed {
+impl TailedFile {
     /// Starts tailing after `content`, which a previous task read or which was read from the
     /// original file.
-    fn new(path: PathBuf, inode: u64, file: File, content: Content) -> Followed {
+    fn new(path: PathBuf, inode: u64, file: File, content: Fingerprint) -> TailedFile {
         let lines = Lines::at(content.position());
-        Followed { path, inode, file, content, lines, is_copy: false, gone_since: None }
+        TailedFile { path, inode, file, content, lines, is_copy: false, missing_since: None }
     }
 
     /// True if nothing is left to read.
@@ -405,8 +405,8 @@ impl Followed {
         Ok(!self.content.is_in(&self.file)?)
     }
 
-    fn begin_again(&mut self) {
-        self.content = Content::default();
+    fn rewind(&mut self) {
+        self.content = Fingerprint::default();
         self.lines = Lines::default();
     }
 
@@ -424,7 +424,7 @@ impl Followed {
 impl LineReader for Directory {
     fn missing(&self) -> Option<String> {
         let path = || self.directory.join(&self.pattern).display().to_string();
-        self.followed.is_empty().then(path)
+        self.tailed.is_empty().then(path)
     }
 
     fn read(&mut self, lines_max: usize) -> Result<Vec<FileLine>, ConnectError> {
@@ -432,22 +432,22 @@ impl LineReader for Directory {
         if !self.last_lines.is_empty() {
             return Ok(std::mem::take(&mut self.last_lines));
         }
-        for _ in 0..self.followed.len() {
+        for _ in 0..self.tailed.len() {
             let lines = self.read_next(lines_max)?;
             // A copy's starting offset must be reported before any lines from that copy.
-            if !lines.is_empty() || !self.reached.is_empty() {
+            if !lines.is_empty() || !self.pending_offsets.is_empty() {
                 return Ok(lines);
             }
         }
         Ok(Vec::new())
     }
 
-    fn ended(&mut self) -> Vec<Json> {
-        std::mem::take(&mut self.ended)
+    fn ended_partitions(&mut self) -> Vec<Json> {
+        std::mem::take(&mut self.ended_partitions)
     }
 
-    fn reached(&mut self) -> Vec<(Json, Json)> {
-        std::mem::take(&mut self.reached)
+    fn pending_offsets(&mut self) -> Vec<(Json, Json)> {
+        std::mem::take(&mut self.pending_offsets)
     }
 }
 
@@ -466,8 +466,8 @@ mod tests {
         let mut texts = Vec::new();
         loop {
             let lines = directory.read(100).expect("readable");
-            let reached = directory.reached();
-            if lines.is_empty() && reached.is_empty() {
+            let pending_offsets = directory.pending_offsets();
+            if lines.is_empty() && pending_offsets.is_empty() {
                 texts.sort();
                 return texts;
             }
@@ -475,16 +475,16 @@ mod tests {
                 offsets.insert(line.partition.to_string(), (line.partition, line.offset));
                 texts.push(line.text);
             }
-            let reached = reached.into_iter().map(|one| (one.0.to_string(), one));
-            offsets.extend(reached);
+            let pending_offsets = pending_offsets.into_iter().map(|item| (item.0.to_string(), item));
+            offsets.extend(pending_offsets);
         }
     }
 
     #[test]
-    fn rotated_files_are_read_once_over_a_restart() {
-        let folder = tempfile::tempdir().expect("a directory");
-        let path = |name: &str| folder.path().join(name);
-        let name = folder.path().display().to_string();
+    fn rotated_files_are_read_once_across_a_restart() {
+        let dir = tempfile::tempdir().expect("a directory");
+        let path = |name: &str| dir.path().join(name);
+        let name = dir.path().display().to_string();
         let mut offsets = BTreeMap::new();
         fs::write(path("access.log"), "a1\na2\n").expect("written");
         let mut directory = Directory::new(&name, Vec::new());
@@ -505,9 +505,9 @@ mod tests {
 
     #[test]
     fn files_that_were_rotated_unseen_are_read_and_deleted_ones_are_forgotten() {
-        let folder = tempfile::tempdir().expect("a directory");
-        let path = |name: &str| folder.path().join(name);
-        let name = folder.path().display().to_string();
+        let dir = tempfile::tempdir().expect("a directory");
+        let path = |name: &str| dir.path().join(name);
+        let name = dir.path().display().to_string();
         let mut offsets = BTreeMap::new();
         // Files rotated before the connector first started are not read.
         fs::write(path("access.log.1"), "old\n").expect("written");
@@ -524,22 +524,22 @@ mod tests {
         let mut directory = Directory::new(&name, offsets.values().cloned().collect());
         let first = offsets.keys().next().cloned().expect("one file");
         assert_eq!(read_all(&mut directory, &mut offsets), ["b1", "c1"]);
-        let ended: Vec<String> = directory.ended().iter().map(Json::to_string).collect();
-        assert_eq!(ended, [first]);
+        let ended_partitions: Vec<String> = directory.ended_partitions().iter().map(Json::to_string).collect();
+        assert_eq!(ended_partitions, [first]);
         // Deleted while it is followed: its lines are read before it is forgotten.
         fs::write(path("access.log.1"), "b1\nb2\nb3").expect("written");
         assert_eq!(read_all(&mut directory, &mut offsets), ["b2"]);
         fs::remove_file(path("access.log.1")).expect("removed");
         assert_eq!(read_all(&mut directory, &mut offsets), ["b3"]);
-        assert_eq!((directory.ended().len(), directory.followed.len()), (1, 1));
+        assert_eq!((directory.ended_partitions().len(), directory.tailed.len()), (1, 1));
     }
 
     #[test]
-    fn files_that_begin_alike_are_all_read() {
-        let folder = tempfile::tempdir().expect("a directory");
-        let path = |name: &str| folder.path().join(name);
+    fn files_with_the_same_prefix_are_all_read() {
+        let dir = tempfile::tempdir().expect("a directory");
+        let path = |name: &str| dir.path().join(name);
         let banner = "=".repeat(5000);
-        let name = folder.path().display().to_string();
+        let name = dir.path().display().to_string();
         let mut offsets = BTreeMap::new();
         fs::write(path("a.log"), "started\n").expect("written");
         fs::write(path("east.log"), format!("{banner}\neast\n")).expect("written");
@@ -567,8 +567,8 @@ mod tests {
     /// The pattern also matches the copies.
     #[test]
     fn copies_are_not_read_again() {
-        let folder = tempfile::tempdir().expect("a directory");
-        let path = |name: &str| folder.path().join(name);
+        let dir = tempfile::tempdir().expect("a directory");
+        let path = |name: &str| dir.path().join(name);
         let name = path("access*").display().to_string();
         let mut offsets = BTreeMap::new();
         fs::write(path("access.log"), "a1\n").expect("written");

@@ -31,13 +31,13 @@ impl Lines {
     }
 
     /// Returns the number of buffered bytes that have not been consumed.
-    pub fn waiting_bytes(&self) -> usize {
+    pub fn buffered_bytes(&self) -> usize {
         self.buffer.len() - self.start
     }
 
     /// Returns the position of the first unread byte.
     pub fn end(&self) -> u64 {
-        self.position + self.waiting_bytes() as u64
+        self.position + self.buffered_bytes() as u64
     }
 
     /// Reads once and returns the number of bytes.
@@ -105,7 +105,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn lines_end_with_any_of_the_three_ends() {
+    fn lines_end_with_lf_crlf_or_cr() {
         let mut lines = Lines::at(10);
         lines.fill(&mut &b"a\n\nb\r\nc\rd\xff\r"[..]).expect("read");
         let taken: Vec<Line> = std::iter::from_fn(|| lines.next_line()).collect();

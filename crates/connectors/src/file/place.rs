@@ -11,7 +11,7 @@ use super::source::{FileLine, LineReader};
 
 /// Reads the file or directory at a path. A directory may appear, or replace a file, while the task
 /// is running.
-pub struct Place {
+pub struct PathReader {
     path: String,
     /// All of the connector's offsets, kept in case the path turns out to be a directory.
     offsets: Vec<(Json, Json)>,
@@ -19,48 +19,48 @@ pub struct Place {
 }
 
 enum Reader {
-    One(SingleFile),
-    Many(Directory),
+    File(SingleFile),
+    Directory(Directory),
 }
 
-impl Place {
+impl PathReader {
     /// Starts at `position` if the path is a file, and at `offsets` otherwise.
-    pub fn new(path: &str, position: u64, offsets: Vec<(Json, Json)>) -> Place {
-        let reader = Reader::One(SingleFile::new(path, position));
-        Place { path: path.to_owned(), offsets, reader }
+    pub fn new(path: &str, position: u64, offsets: Vec<(Json, Json)>) -> PathReader {
+        let reader = Reader::File(SingleFile::new(path, position));
+        PathReader { path: path.to_owned(), offsets, reader }
     }
 
     fn reader(&mut self) -> &mut dyn LineReader {
         let is_directory = || self.path.contains(['*', '?']) || Path::new(&self.path).is_dir();
-        if matches!(self.reader, Reader::One(_)) && is_directory() {
+        if matches!(self.reader, Reader::File(_)) && is_directory() {
             let offsets = std::mem::take(&mut self.offsets);
-            self.reader = Reader::Many(Directory::new(&self.path, offsets));
+            self.reader = Reader::Directory(Directory::new(&self.path, offsets));
         }
         match &mut self.reader {
-            Reader::One(file) => file,
-            Reader::Many(directory) => directory,
+            Reader::File(file) => file,
+            Reader::Directory(directory) => directory,
         }
     }
 }
 
-impl LineReader for Place {
+impl LineReader for PathReader {
     fn read(&mut self, lines_max: usize) -> Result<Vec<FileLine>, ConnectError> {
         self.reader().read(lines_max)
     }
 
     fn missing(&self) -> Option<String> {
         match &self.reader {
-            Reader::One(file) => file.missing(),
-            Reader::Many(directory) => directory.missing(),
+            Reader::File(file) => file.missing(),
+            Reader::Directory(directory) => directory.missing(),
         }
     }
 
-    fn ended(&mut self) -> Vec<Json> {
-        self.reader().ended()
+    fn ended_partitions(&mut self) -> Vec<Json> {
+        self.reader().ended_partitions()
     }
 
-    fn reached(&mut self) -> Vec<(Json, Json)> {
-        self.reader().reached()
+    fn pending_offsets(&mut self) -> Vec<(Json, Json)> {
+        self.reader().pending_offsets()
     }
 }
 
@@ -72,16 +72,16 @@ mod tests {
 
     #[test]
     fn directory_may_be_created_later() {
-        let folder = tempfile::tempdir().expect("a directory");
-        let logs = folder.path().join("logs");
-        let mut place = Place::new(&logs.display().to_string(), 0, Vec::new());
-        assert_eq!(place.read(10).expect("nothing there").len(), 0);
-        assert_eq!(place.missing(), Some(logs.display().to_string()));
+        let directory = tempfile::tempdir().expect("a directory");
+        let logs = directory.path().join("logs");
+        let mut reader = PathReader::new(&logs.display().to_string(), 0, Vec::new());
+        assert_eq!(reader.read(10).expect("nothing there").len(), 0);
+        assert_eq!(reader.missing(), Some(logs.display().to_string()));
         fs::create_dir(&logs).expect("created");
-        assert_eq!(place.read(10).expect("an empty directory").len(), 0);
+        assert_eq!(reader.read(10).expect("an empty directory").len(), 0);
         fs::write(logs.join("a.log"), "first\n").expect("written");
         let texts: Vec<String> =
-            place.read(10).expect("a file").into_iter().map(|line| line.text).collect();
+            reader.read(10).expect("a file").into_iter().map(|line| line.text).collect();
         assert_eq!(texts, ["first"]);
     }
 }

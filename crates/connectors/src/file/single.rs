@@ -65,8 +65,8 @@ impl LineReader for SingleFile {
         while found.len() < lines_max {
             if let Some(line) = lines.next_line() {
                 if found.is_empty() {
-                    let likely = lines.waiting_bytes() / (line.text.len() + 1) + 1;
-                    found.reserve(likely.min(lines_max));
+                    let estimated_lines = lines.buffered_bytes() / (line.text.len() + 1) + 1;
+                    found.reserve(estimated_lines.min(lines_max));
                 }
                 found.push(FileLine {
                     text: line.text,
@@ -94,9 +94,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn shorter_file_is_a_new_one() {
-        let folder = tempfile::tempdir().expect("a directory");
-        let path = folder.path().join("test.txt");
+    fn truncated_file_is_read_from_the_start() {
+        let directory = tempfile::tempdir().expect("a directory");
+        let path = directory.path().join("test.txt");
         fs::write(&path, "hello\n").expect("written");
         // An offset left by the previous release that is past the end, then offsets at and before
         // the end.

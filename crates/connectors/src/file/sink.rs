@@ -53,7 +53,7 @@ impl SinkConnector for FileStreamSink {
         Box::pin(async move {
             let settings = self.config().parse(config)?;
             let out = match settings.text(FILE) {
-                None => Output::Standard,
+                None => Output::Stdout,
                 Some(path) => Output::File(open(path)?),
             };
             Ok(Box::new(FileSinkTask { out: Arc::new(out) }) as Box<dyn SinkTask>)
@@ -64,21 +64,21 @@ impl SinkConnector for FileStreamSink {
 fn open(path: &str) -> Result<File, ConnectError> {
     OpenOptions::new().create(true).append(true).open(path).map_err(|error| {
         let message = format!("Couldn't find or create file '{path}' for FileStreamSinkTask");
-        let cause = ConnectError::of_class("java.nio.file.FileSystemException", error.to_string());
+        let cause = ConnectError::with_class("java.nio.file.FileSystemException", error.to_string());
         ConnectError::connect(message).caused_by(cause)
     })
 }
 
 enum Output {
     File(File),
-    Standard,
+    Stdout,
 }
 
 impl Output {
     /// Writes all of the text or none of it, so that a full disk does not leave a partial line.
     fn write(&self, text: &str) -> std::io::Result<()> {
         match self {
-            Output::Standard => {
+            Output::Stdout => {
                 let mut out = std::io::stdout().lock();
                 out.write_all(text.as_bytes())?;
                 out.flush()

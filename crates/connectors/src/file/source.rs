@@ -14,7 +14,7 @@ use ottla_connect_api::{
 };
 use tokio::sync::mpsc;
 
-use super::place::Place;
+use super::place::PathReader;
 use super::{FILE, file_key, one_task};
 
 const TOPIC: &str = "topic";
@@ -23,7 +23,7 @@ const POSITION: &str = "position";
 const FILENAME: &str = "filename";
 
 /// Pause after a read that found nothing.
-const IDLE: Duration = Duration::from_millis(200);
+const IDLE_DELAY: Duration = Duration::from_millis(200);
 /// The maximum number of batches to read ahead.
 const BATCHES_MAX: usize = 2;
 
@@ -48,12 +48,12 @@ pub trait LineReader: Send {
     }
 
     /// Returns the partitions that ended before the last read.
-    fn ended(&mut self) -> Vec<Json> {
+    fn ended_partitions(&mut self) -> Vec<Json> {
         Vec::new()
     }
 
     /// Returns offsets that no line carries. They are committed after the lines of the last read.
-    fn reached(&mut self) -> Vec<(Json, Json)> {
+    fn pending_offsets(&mut self) -> Vec<(Json, Json)> {
         Vec::new()
     }
 }
@@ -119,7 +119,7 @@ impl SourceConnector for FileStreamSource {
             let partition = Json::object([(FILENAME, Json::from(path))]);
             let offset = offsets.offset(&partition);
             let position = offset.as_ref().and_then(|offset| offset.get(POSITION)?.as_i64());
-            let reader = Place::new(path, position.unwrap_or(0).max(0) as u64, offsets.all());
+            let reader = PathReader::new(path, position.unwrap_or(0).max(0) as u64, offsets.all());
             let task = FileSourceTask::start(Box::new(reader), lines_max, topic, partition)?;
             Ok(Box::new(task) as Box<dyn SourceTask>)
         })
@@ -133,20 +133,20 @@ impl SourceConnector for FileStreamSource {
         if offset.is_null() {
             return Ok(());
         }
-        let refused = |message| Err(ConnectError::connect(message));
+        let reject = |message| Err(ConnectError::connect(message));
         if partition.is_null() {
-            return refused("Partition objects cannot be null");
+            return reject("Partition objects cannot be null");
         }
         if partition.get(FILENAME).is_none() {
-            return refused("Partition objects should contain the key 'filename'");
+            return reject("Partition objects should contain the key 'filename'");
         }
         match offset.get(POSITION) {
-            None => refused("Offset objects should either be null or contain the key 'position'"),
+            None => reject("Offset objects should either be null or contain the key 'position'"),
             Some(Json::Integer(0..)) => Ok(()),
-            Some(Json::Integer(_)) => refused(
+            Some(Json::Integer(_)) => reject(
                 "The value for the 'position' key in the offset should be a non-negative value",
             ),
-            Some(_) => refused(
+            Some(_) => reject(
                 "The value for the 'position' key in the offset is expected to be a Long value",
             ),
         }
@@ -157,14 +157,14 @@ impl SourceConnector for FileStreamSource {
 struct Batch {
     lines: Vec<FileLine>,
     /// Partitions that ended before the lines.
-    ended: Vec<Json>,
+    ended_partitions: Vec<Json>,
     /// Partitions and offsets after the lines.
-    reached: Vec<(Json, Json)>,
+    pending_offsets: Vec<(Json, Json)>,
 }
 
 impl Batch {
     fn is_empty(&self) -> bool {
-        self.lines.is_empty() && self.ended.is_empty() && self.reached.is_empty()
+        self.lines.is_empty() && self.ended_partitions.is_empty() && self.pending_offsets.is_empty()
     }
 }
 
@@ -175,8 +175,8 @@ struct FileSourceTask {
     /// The source partition of lines whose partition is null.
     partition: Json,
     batches: mpsc::Receiver<Result<Batch, ConnectError>>,
-    ended: Vec<Json>,
-    reached: Vec<(Json, Json)>,
+    ended_partitions: Vec<Json>,
+    pending_offsets: Vec<(Json, Json)>,
     /// Dropped with the task, which wakes and ends the thread.
     _stop: SyncSender<()>,
 }
@@ -194,9 +194,9 @@ impl FileSourceTask {
             .name("file-source".to_owned())
             .spawn(move || read_batches(reader, lines_max, &sender, &stopped))
             .map_err(|error| ConnectError::connect(format!("cannot start a thread: {error}")))?;
-        let ended = Vec::new();
-        let reached = Vec::new();
-        Ok(Self { topic, partition, batches, ended, reached, _stop: stop })
+        let ended_partitions = Vec::new();
+        let pending_offsets = Vec::new();
+        Ok(Self { topic, partition, batches, ended_partitions, pending_offsets, _stop: stop })
     }
 }
 
@@ -209,9 +209,9 @@ fn read_batches(
     let mut is_missing = false;
     loop {
         let lines = reader.read(lines_max);
-        let ended = reader.ended();
-        let reached = reader.reached();
-        let batch = lines.map(|lines| Batch { lines, ended, reached });
+        let ended_partitions = reader.ended_partitions();
+        let pending_offsets = reader.pending_offsets();
+        let batch = lines.map(|lines| Batch { lines, ended_partitions, pending_offsets });
         match batch {
             Ok(batch) if batch.is_empty() => {
                 let missing = reader.missing();
@@ -219,7 +219,7 @@ fn read_batches(
                     tracing::warn!(file, "no such file, waiting for it to be created");
                 }
                 is_missing = missing.is_some();
-                if stopped.recv_timeout(IDLE) != Err(RecvTimeoutError::Timeout) {
+                if stopped.recv_timeout(IDLE_DELAY) != Err(RecvTimeoutError::Timeout) {
                     return;
                 }
             }
@@ -239,9 +239,9 @@ impl SourceTask for FileSourceTask {
             let Some(batch) = self.batches.recv().await else {
                 return Err(ConnectError::connect("the thread that reads the file has ended"));
             };
-            let Batch { lines, ended, reached } = batch?;
-            self.ended.extend(ended);
-            self.reached.extend(reached);
+            let Batch { lines, ended_partitions, pending_offsets } = batch?;
+            self.ended_partitions.extend(ended_partitions);
+            self.pending_offsets.extend(pending_offsets);
             let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
             let timestamp = Some(now.as_millis() as i64);
             let record = |line: FileLine| SourceRecord {
@@ -258,11 +258,11 @@ impl SourceTask for FileSourceTask {
     }
 
     fn ended_partitions(&mut self) -> Vec<Json> {
-        std::mem::take(&mut self.ended)
+        std::mem::take(&mut self.ended_partitions)
     }
 
     fn passed_offsets(&mut self) -> Vec<(Json, Json)> {
-        std::mem::take(&mut self.reached)
+        std::mem::take(&mut self.pending_offsets)
     }
 
     fn written_out(&self, partition: Json, offset: Json) -> (Json, Json) {

@@ -60,7 +60,7 @@ impl SourceConnector for HttpSource {
         Box::pin(async move {
             let config = SourceConfig::new(properties)?;
             let offset = match offsets.offset(&offset::partition()) {
-                Some(stored) if !stored.members().is_empty() => Offset::of_json(&stored)?,
+                Some(stored) if !stored.members().is_empty() => Offset::from_json(&stored)?,
                 _ => config.initial_offset.clone(),
             };
             Ok(Box::new(HttpTask::new(config, offset)) as Box<dyn SourceTask>)
@@ -68,13 +68,13 @@ impl SourceConnector for HttpSource {
     }
 
     fn exactly_once(&self, properties: &Properties) -> Option<bool> {
-        Some(config::page_format(properties).is_ok_and(|format| format.knows_seen_records()))
+        Some(config::page_format(properties).is_ok_and(|format| format.deduplicates_exactly()))
     }
 
     fn check_offset(&self, partition: &Json, offset: &Json) -> Result<(), ConnectError> {
         if !offset.is_null() && !partition.members().is_empty() {
             return Err(ConnectError::connect("The only partition of this connector is {}"));
         }
-        Offset::of_json(offset).map(drop)
+        Offset::from_json(offset).map(drop)
     }
 }

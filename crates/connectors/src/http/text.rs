@@ -29,7 +29,7 @@ const ILLEGAL: &AsciiSet = &CONTROLS
 
 /// Percent-encodes a path, query or form component. Unlike `ottla_http_client::escaped`, it leaves
 /// `orders-eu.v1` unchanged.
-pub fn encoded(value: &str) -> String {
+pub fn percent_encode(value: &str) -> String {
     utf8_percent_encode(value, RESERVED).to_string()
 }
 
@@ -99,9 +99,9 @@ pub fn headers(lines: impl IntoIterator<Item = impl AsRef<str>>) -> Result<Heade
     let mut headers = HeaderMap::new();
     for line in lines.into_iter().filter(|line| !line.as_ref().trim().is_empty()) {
         let number = headers.len() + 1;
-        let mistake = || format!("Header {number} is not of the form NAME:VALUE");
-        let (name, value) = line.as_ref().split_once(':').ok_or_else(mistake)?;
-        let name = HeaderName::from_bytes(name.trim().as_bytes()).map_err(|_| mistake())?;
+        let invalid = || format!("Header {number} is not of the form NAME:VALUE");
+        let (name, value) = line.as_ref().split_once(':').ok_or_else(invalid)?;
+        let name = HeaderName::from_bytes(name.trim().as_bytes()).map_err(|_| invalid())?;
         if number > HEADERS_MAX {
             return Err(format!("There are more than {HEADERS_MAX} headers"));
         }
@@ -136,13 +136,13 @@ impl StatusCodes {
     }
 
     /// True if the set has this status.
-    pub fn has(&self, status: StatusCode) -> bool {
+    pub fn contains(&self, status: StatusCode) -> bool {
         self.0.iter().any(|range| range.contains(&status.as_u16()))
     }
 }
 
 /// Validates a URL setting. The error omits the URL, because webhook URLs are secrets.
-pub fn url_rule(name: &str, value: &ConfigValue) -> Result<(), String> {
+pub fn validate_url(name: &str, value: &ConfigValue) -> Result<(), String> {
     match value {
         ConfigValue::Text(url) if !url.is_empty() => {
             check_url(url).map_err(|reason| invalid(name, HIDDEN, &reason))
@@ -169,11 +169,11 @@ mod tests {
     fn headers_and_codes_are_parsed_and_errors_hide_values() {
         let read = headers("A: x:y|B:z|".split('|')).expect("valid");
         assert_eq!((read.len(), read["a"].as_bytes()), (2, &b"x:y"[..]));
-        for wrong in ["Bearer xyzzy", "A:xy\nzzy", "xy zzy:1"] {
-            assert!(!headers([wrong]).expect_err(wrong).contains("zzy"));
+        for invalid in ["Bearer xyzzy", "A:xy\nzzy", "xy zzy:1"] {
+            assert!(!headers([invalid]).expect_err(invalid).contains("zzy"));
         }
         let codes = StatusCodes::parse("200..204, 404,500-").expect("valid");
-        let has = |code| codes.has(StatusCode::from_u16(code).expect("a status"));
+        let has = |code| codes.contains(StatusCode::from_u16(code).expect("a status"));
         assert_eq!([204, 205, 404, 599].map(has), [true, false, true, true]);
         assert!(StatusCodes::parse("5xx").is_err());
     }

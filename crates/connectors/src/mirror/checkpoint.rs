@@ -32,10 +32,10 @@ use super::formats::{Checkpoint, OffsetSync};
 use super::internal_topics::{self, TopicReader};
 use super::offsets;
 use super::settings::{
-    MirrorConfig, NameFilter, Share, Side, definition, interval, patterns, replication_keys, shares,
+    MirrorConfig, NameFilter, TaskShare, Side, definition, interval, patterns, replication_keys, task_configs,
 };
 
-const RETRY_PAUSE: Duration = Duration::from_secs(2);
+const RETRY_BACKOFF: Duration = Duration::from_secs(2);
 
 /// The minimum interval between checkpoint rounds.
 const INTERVAL_MIN: Duration = Duration::from_millis(100);
@@ -156,7 +156,7 @@ impl Connector for MirrorCheckpoint {
         if interval(&settings, "emit.checkpoints").is_none() {
             return Ok(Vec::new());
         }
-        Ok(shares(config, tasks_max.max(1)))
+        Ok(task_configs(config, tasks_max.max(1)))
     }
 }
 
@@ -167,7 +167,7 @@ impl SourceConnector for MirrorCheckpoint {
         _offsets: &'a dyn SourceOffsets,
     ) -> BoxFuture<'a, Result<Box<dyn SourceTask>, ConnectError>> {
         Box::pin(async move {
-            let share = Share::new(config);
+            let share = TaskShare::new(config);
             let config = MirrorConfig::new(&self.config(), config)?;
             let settings = &config.settings;
             let (side, syncs_topic) = config.offset_syncs();
@@ -240,7 +240,7 @@ struct Checkpoints {
     replicator: Arc<GroupReplicator>,
     syncs: Syncs,
     filter: NameFilter,
-    share: Share,
+    share: TaskShare,
     /// Wakes the per-group tasks after the offset syncs have been read.
     rounds: watch::Sender<()>,
     groups: BTreeMap<String, AbortHandle>,
@@ -251,7 +251,7 @@ impl Checkpoints {
     async fn run(mut self) {
         while let Err(error) = self.load().await {
             tracing::warn!(%error, "checkpoints cannot be read, will retry");
-            sleep(RETRY_PAUSE).await;
+            sleep(RETRY_BACKOFF).await;
         }
         let config = &self.replicator.config;
         let emit = config.interval("emit.checkpoints").unwrap_or_default().max(INTERVAL_MIN);
@@ -303,7 +303,7 @@ impl Checkpoints {
         for record in TopicReader::new(consumer, topic).read_to_end().await? {
             let (Some(key), Some(value)) = (&record.key, &record.value) else { continue };
             if let Some(checkpoint) = Checkpoint::decode(key, value)
-                && self.share.has(&checkpoint.group, 0)
+                && self.share.owns(&checkpoint.group, 0)
             {
                 self.replicator.remember(checkpoint);
             }
@@ -341,8 +341,8 @@ impl Checkpoints {
         }
         while self.tasks.try_join_next().is_some() {}
         for group in listing.groups {
-            let is_wanted = self.filter.matches(&group) && self.share.has(&group, 0);
-            if is_wanted && !self.groups.contains_key(&group) {
+            let is_included = self.filter.matches(&group) && self.share.owns(&group, 0);
+            if is_included && !self.groups.contains_key(&group) {
                 let replicator = Arc::clone(&self.replicator);
                 let task = self.tasks.spawn(replicator.run(group.clone(), self.rounds.subscribe()));
                 self.groups.insert(group, task);
@@ -376,7 +376,7 @@ async fn list_groups(source: Admin, refresh: Option<Duration>, found: mpsc::Send
             return;
         }
         match refresh {
-            _ if !is_complete => sleep(RETRY_PAUSE).await,
+            _ if !is_complete => sleep(RETRY_BACKOFF).await,
             Some(refresh) => sleep(refresh.max(INTERVAL_MIN)).await,
             None => return,
         }

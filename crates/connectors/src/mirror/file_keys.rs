@@ -163,8 +163,8 @@ impl FileKeys {
         let Some(name) = name else {
             return Some("a flow must name two different aliases from `clusters`".to_owned());
         };
-        let of_side = name.strip_prefix("source.").or_else(|| name.strip_prefix("target."));
-        let is_for_side = of_side.is_some_and(|rest| {
+        let side_key = name.strip_prefix("source.").or_else(|| name.strip_prefix("target."));
+        let is_for_side = side_key.is_some_and(|rest| {
             has_prefix(rest, &CLIENT_PREFIXES)
                 || rest.strip_prefix("cluster.").is_some_and(is_for_all_clients)
         });
@@ -172,7 +172,7 @@ impl FileKeys {
             || self.is_for_connectors(name)
             || has_prefix(name, &FLOW_PREFIXES)
             || has_prefix(name, &CLIENT_PREFIXES);
-        (!is_read).then(|| self.right_level(name))
+        (!is_read).then(|| self.misplaced_key_hint(name))
     }
 
     /// Explains why a setting of the form `ALIAS.KEY`, or an unknown top-level setting, has no
@@ -184,20 +184,20 @@ impl FileKeys {
         targets: &BTreeSet<&str>,
     ) -> Option<String> {
         let Some((alias, name)) = split_alias(key, clusters.iter().copied()) else {
-            return Some(self.right_level(key));
+            return Some(self.misplaced_key_hint(key));
         };
         if is_shared_by_clients(name) || self.is_for_one_client(name) {
             return None;
         }
         if !self.is_for_worker(name) {
-            return Some(self.right_level(name));
+            return Some(self.misplaced_key_hint(name));
         }
         (!targets.contains(alias))
             .then(|| format!("it is a worker setting, and no flow has {alias} as its target"))
     }
 
     /// Explains where a setting belongs when it appears at the wrong level.
-    fn right_level(&self, name: &str) -> String {
+    fn misplaced_key_hint(&self, name: &str) -> String {
         if let Some((_, replacement)) = REMOVED_KEYS.iter().find(|(removed, _)| *removed == name) {
             return format!("Kafka 4.0 removed it; hint: use {replacement}");
         }

@@ -57,7 +57,7 @@ pub fn plan(file: &Properties, targets: &[String], keys: &FileKeys) -> Result<Pl
     let pairs = pairs(file, &clusters);
     let flows: Vec<Flow> = pairs
         .iter()
-        .filter(|(_, target)| targets.is_empty() || targets.iter().any(|wanted| wanted == target))
+        .filter(|(_, target)| targets.is_empty() || targets.iter().any(|desired| desired == target))
         .map(|(source, target)| flow(file, source, target, keys))
         .collect();
     let has_internal_rest = has_internal_rest(file)?;
@@ -84,11 +84,11 @@ fn pairs<'a>(file: &Properties, clusters: &BTreeSet<&'a str>) -> Vec<(&'a str, &
     let mut pairs = Vec::new();
     for source in clusters {
         for target in clusters.iter().filter(|target| *target != source) {
-            let of_pair = |key: &str| flag(&format!("{source}->{target}.{key}"));
+            let flow_flag = |key: &str| flag(&format!("{source}->{target}.{key}"));
             // Source clusters receive heartbeats too. Their replicated copies show that replication
             // is working.
-            let is_enabled = of_pair("enabled").unwrap_or(false)
-                || of_pair("emit.heartbeats.enabled").unwrap_or(with_heartbeats);
+            let is_enabled = flow_flag("enabled").unwrap_or(false)
+                || flow_flag("emit.heartbeats.enabled").unwrap_or(with_heartbeats);
             if is_enabled {
                 pairs.push((*source, *target));
             }
@@ -194,8 +194,8 @@ fn connector(
     });
     for (side, alias) in [("source", source), ("target", target)] {
         for (key, value) in cluster(file, alias) {
-            let is_of_client = CLIENT_PREFIXES.iter().any(|prefix| key.starts_with(prefix));
-            let part = if is_of_client { "" } else { "cluster." };
+            let is_client_key = CLIENT_PREFIXES.iter().any(|prefix| key.starts_with(prefix));
+            let part = if is_client_key { "" } else { "cluster." };
             properties.insert(format!("{side}.{part}{key}"), value);
         }
     }
@@ -310,12 +310,12 @@ mod tests {
         assert!(flows(&file(&[]), &["c".to_owned()]).is_err());
         assert!(flows(&properties(&[]), &[]).is_err());
         let idle = file(&[("emit.heartbeats.enabled", "false"), ("a->b.enabled", "false")]);
-        let refusal = flows(&idle, &[]).expect_err("nothing to do");
-        assert_eq!(refusal.message, "No source->target replication flows.");
+        let error = flows(&idle, &[]).expect_err("nothing to do");
+        assert_eq!(error.message, "No source->target replication flows.");
     }
 
     #[test]
-    fn settings_of_a_direction_win() {
+    fn flow_settings_take_precedence() {
         let flows = flows(&file(&[("topics", "x"), ("a->b.topics", "y")]), &[]).expect("valid");
         assert_eq!(flows[0].connectors[0]["topics"], "y");
         assert_eq!(flows[1].connectors[0]["topics"], "x");

@@ -110,7 +110,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn records_have_the_bytes_of_apaches() {
+    fn records_match_apache_kafkas_encoding() {
         let sync =
             OffsetSync { partition: TopicPartition::new("t", 1), upstream: 5, downstream: 3 };
         let (key, value) = sync.encode();
@@ -136,7 +136,7 @@ mod tests {
     }
 
     #[test]
-    fn cut_records_are_none() {
+    fn truncated_records_are_rejected() {
         let sync =
             OffsetSync { partition: TopicPartition::new("topic", 1), upstream: 5, downstream: 3 };
         let (key, value) = sync.encode();

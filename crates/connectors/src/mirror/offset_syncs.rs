@@ -16,11 +16,11 @@ use super::internal_topics;
 use super::settings::MirrorConfig;
 use super::translation::SyncState;
 
-const RETRY_PAUSE: Duration = Duration::from_secs(1);
+const RETRY_BACKOFF: Duration = Duration::from_secs(1);
 
 /// The maximum number of queued syncs per partition. Beyond this, a new sync replaces the last
 /// queued sync.
-const WAITING_MAX: usize = 100;
+const QUEUED_MAX: usize = 100;
 
 #[derive(Default)]
 struct Queue {
@@ -28,13 +28,13 @@ struct Queue {
     /// Syncs to write immediately, in order.
     due: BTreeMap<TopicPartition, Vec<(i64, i64)>>,
     /// The latest sync of each partition, to be written at the next offset commit.
-    later: BTreeMap<TopicPartition, (i64, i64)>,
+    deferred: BTreeMap<TopicPartition, (i64, i64)>,
 }
 
 impl Queue {
     fn add_due(&mut self, partition: TopicPartition, pair: (i64, i64)) {
         let waiting = self.due.entry(partition).or_default();
-        if waiting.len() >= WAITING_MAX {
+        if waiting.len() >= QUEUED_MAX {
             waiting.pop();
         }
         waiting.push(pair);
@@ -79,7 +79,7 @@ impl OffsetSyncs {
             loop {
                 in_background.is_due.notified().await;
                 while !in_background.write_due().await {
-                    tokio::time::sleep(RETRY_PAUSE).await;
+                    tokio::time::sleep(RETRY_BACKOFF).await;
                 }
             }
         });
@@ -92,11 +92,11 @@ impl OffsetSyncs {
         let state = queue.states.entry(partition.clone());
         let state = state.or_insert_with(|| SyncState::new(self.0.lag_max));
         if state.update(upstream, downstream) {
-            queue.later.remove(&partition);
+            queue.deferred.remove(&partition);
             queue.add_due(partition, (upstream, downstream));
             self.0.is_due.notify_one();
         } else {
-            queue.later.insert(partition, (upstream, downstream));
+            queue.deferred.insert(partition, (upstream, downstream));
         }
     }
 
@@ -104,7 +104,7 @@ impl OffsetSyncs {
     pub async fn write_all(&self) {
         {
             let mut queue = self.0.queue.lock();
-            for (partition, pair) in std::mem::take(&mut queue.later) {
+            for (partition, pair) in std::mem::take(&mut queue.deferred) {
                 queue.add_due(partition, pair);
             }
         }

@@ -48,22 +48,22 @@ pub fn check(
     if offset.is_null() {
         return Ok(());
     }
-    let refused = |message: String| Err(ConnectError::connect(message));
+    let reject = |message: String| Err(ConnectError::connect(message));
     if partition.is_null() {
-        return refused("Source partitions may not be null".to_owned());
+        return reject("Source partitions may not be null".to_owned());
     }
     let partition_text = java_text(partition);
     let offset_text = java_text(offset);
     for key in texts {
         match partition.get(key) {
             None => {
-                return refused(format!(
+                return reject(format!(
                     "Source partition {partition_text} is missing the '{key}' key, which is required"
                 ));
             }
             Some(Json::String(_)) => {}
             Some(other) => {
-                return refused(format!(
+                return reject(format!(
                     "Source partition {partition_text} has an invalid value {} for the '{key}' key, which must be a string",
                     java_text(other)
                 ));
@@ -74,13 +74,13 @@ pub fn check(
         let number = partition.get("partition");
         let invalid = |reason: &str| {
             let value = number.map(java_text).unwrap_or_default();
-            refused(format!(
+            reject(format!(
                 "Source partition {partition_text} has an invalid value {value} for the 'partition' key, which {reason}"
             ))
         };
         match number {
             None => {
-                return refused(format!(
+                return reject(format!(
                     "Source partition {partition_text} is missing the 'partition' key, which is required"
                 ));
             }
@@ -95,10 +95,10 @@ pub fn check(
     let prefix = format!("Source offset {offset_text} for source partition {partition_text}");
     let invalid = |value: &Json, reason: &str| {
         let value = java_text(value);
-        refused(format!("{prefix} has an invalid value {value} for the 'offset' key{reason}"))
+        reject(format!("{prefix} has an invalid value {value} for the 'offset' key{reason}"))
     };
     match offset.get("offset") {
-        None => refused(format!("{prefix} is missing the 'offset' key, which is required")),
+        None => reject(format!("{prefix} is missing the 'offset' key, which is required")),
         Some(value @ Json::Integer(number)) if only_zero && *number != 0 => {
             invalid(value, "; the only accepted value is 0")
         }
@@ -128,22 +128,22 @@ mod tests {
     use super::*;
 
     #[test]
-    fn offsets_of_users_are_checked_like_kafkas() {
+    fn user_offsets_are_validated_as_in_kafka() {
         let json = |text: &str| Json::parse(text.as_bytes()).expect("JSON");
-        let refusal = |partition: &str, offset: &str| {
+        let rejection = |partition: &str, offset: &str| {
             let checked =
                 check(&json(partition), &["cluster", "topic"], true, &json(offset), false);
             checked.err().map(|error| error.message).unwrap_or_default()
         };
         let partition = r#"{"cluster":"a","partition":0,"topic":"t"}"#;
-        assert_eq!(refusal(partition, r#"{"offset":5}"#), "");
-        assert_eq!(refusal("{}", "null"), "");
+        assert_eq!(rejection(partition, r#"{"offset":5}"#), "");
+        assert_eq!(rejection("{}", "null"), "");
         assert_eq!(
-            refusal(r#"{"cluster":"a"}"#, r#"{"offset":5}"#),
+            rejection(r#"{"cluster":"a"}"#, r#"{"offset":5}"#),
             "Source partition {cluster=a} is missing the 'topic' key, which is required"
         );
         assert_eq!(
-            refusal(partition, r#"{"offset":-1}"#),
+            rejection(partition, r#"{"offset":-1}"#),
             "Source offset {offset=-1} for source partition {cluster=a, partition=0, topic=t} has an invalid value -1 \
              for the 'offset' key, which cannot be negative"
         );

@@ -263,7 +263,7 @@ impl MirrorConfig {
         let name = self.properties.get("name").map_or("mirror", String::as_str);
         let own = format!("{}->{}|{name}|{role}", self.policy.source, self.target);
         let id = match client.get("client.id") {
-            Some(given) => format!("{given}|{own}"),
+            Some(configured) => format!("{configured}|{own}"),
             None => own,
         };
         client.insert("client.id".to_owned(), id);
@@ -283,15 +283,15 @@ impl MirrorConfig {
         let mut values = self.client(side, "consumer", role)?;
         values.insert("enable.auto.commit".to_owned(), "false".to_owned());
         values.entry("auto.offset.reset".to_owned()).or_insert_with(|| "earliest".to_owned());
-        let configured = ConsumerConfig::from_properties(&values).map_err(unfit)?;
-        Consumer::new(configured.with_logged_warnings()).map_err(unusable)
+        let configured = ConsumerConfig::from_properties(&values).map_err(config_error)?;
+        Consumer::new(configured.with_logged_warnings()).map_err(client_error)
     }
 
     /// Creates a producer.
     pub fn producer(&self, side: Side, role: &str) -> Result<Producer, ConnectError> {
         let values = self.client(side, "producer", role)?;
-        let configured = ProducerConfig::from_properties(&values).map_err(unfit)?;
-        Producer::new(configured.with_logged_warnings()).map_err(unusable)
+        let configured = ProducerConfig::from_properties(&values).map_err(config_error)?;
+        Producer::new(configured.with_logged_warnings()).map_err(client_error)
     }
 
     /// Creates an admin client.
@@ -301,8 +301,8 @@ impl MirrorConfig {
         values
             .entry("default.api.timeout.ms".to_owned())
             .or_insert_with(|| timeout.clamp(1, i32::MAX.into()).to_string());
-        let configured = ClientConfig::from_properties(&values).map_err(unfit)?;
-        let cluster = Cluster::new(configured.with_logged_warnings()).map_err(unusable)?;
+        let configured = ClientConfig::from_properties(&values).map_err(config_error)?;
+        let cluster = Cluster::new(configured.with_logged_warnings()).map_err(client_error)?;
         Ok(Admin::new(cluster))
     }
 }
@@ -321,16 +321,16 @@ pub fn is_for_all_clients(key: &str) -> bool {
     key == "bootstrap.servers" || (is_security && key != "ssl.client.auth")
 }
 
-fn unfit(error: ConfigError) -> ConnectError {
+fn config_error(error: ConfigError) -> ConnectError {
     ConnectError::config(error.to_string())
 }
 
-fn unusable(error: ottla_client::Error) -> ConnectError {
+fn client_error(error: ottla_client::Error) -> ConnectError {
     ConnectError::config(error.to_string())
 }
 
 /// Builds task configurations, each with its task index and the task count.
-pub fn shares(config: &Properties, tasks: usize) -> Vec<Properties> {
+pub fn task_configs(config: &Properties, tasks: usize) -> Vec<Properties> {
     let task = |index: usize| {
         let mut task = config.clone();
         task.insert("task.index".to_owned(), index.to_string());
@@ -343,26 +343,26 @@ pub fn shares(config: &Properties, tasks: usize) -> Vec<Properties> {
 /// One task's share of the work. Ownership is hash-based, so adding or removing topics and groups
 /// does not disturb other tasks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Share {
+pub struct TaskShare {
     pub index: u64,
     pub count: u64,
 }
 
-impl Share {
+impl TaskShare {
     /// Reads a task's configuration.
-    pub fn new(config: &Properties) -> Share {
+    pub fn new(config: &Properties) -> TaskShare {
         let number = |key: &str| config.get(key).and_then(|text| text.parse().ok());
-        Share { index: number("task.index").unwrap_or(0), count: number("task.count").unwrap_or(1) }
+        TaskShare { index: number("task.index").unwrap_or(0), count: number("task.count").unwrap_or(1) }
     }
 
     /// Returns whether this task owns partition `part` of the named topic or group.
-    pub fn has(self, name: &str, part: i32) -> bool {
+    pub fn owns(self, name: &str, part: i32) -> bool {
         // FNV-1a gives the same hash on every worker.
         let hash = name.bytes().fold(0xcbf2_9ce4_8422_2325_u64, |hash, byte| {
             (hash ^ u64::from(byte)).wrapping_mul(0x0000_0100_0000_01b3)
         });
-        let place = (hash >> 32).wrapping_add(u64::from(part.unsigned_abs()));
-        place % self.count.max(1) == self.index
+        let position = (hash >> 32).wrapping_add(u64::from(part.unsigned_abs()));
+        position % self.count.max(1) == self.index
     }
 }
 
@@ -406,7 +406,7 @@ mod tests {
     }
 
     #[test]
-    fn only_kafkas_own_policies_and_filters_are_taken() {
+    fn only_built_in_policies_and_filters_are_accepted() {
         for class in ["IdentityReplicationPolicy", POLICIES[1]] {
             assert!(config(&[(POLICY, class)]).expect("valid").policy.keeps_names);
         }
@@ -436,12 +436,12 @@ mod tests {
 
     #[test]
     fn each_partition_belongs_to_one_task() {
-        let shares = [0, 1, 2].map(|index| Share { index, count: 3 });
+        let shares = [0, 1, 2].map(|index| TaskShare { index, count: 3 });
         for name in ["a", "orders", "logs"] {
             let mut owned = [0; 3];
             for partition in 0..9 {
                 let owners: Vec<usize> =
-                    (0..3).filter(|task| shares[*task].has(name, partition)).collect();
+                    (0..3).filter(|task| shares[*task].owns(name, partition)).collect();
                 assert_eq!(owners.len(), 1);
                 owned[owners[0]] += 1;
             }

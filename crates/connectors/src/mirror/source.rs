@@ -14,7 +14,7 @@ use ottla_connect_api::data::{Schema, SchemaAndValue, SchemaType, Value};
 use ottla_connect_api::json::Json;
 use ottla_connect_api::record::{ConnectRecord, Header};
 use ottla_connect_api::{
-    BoxFuture, ConnectError, Connector, RecordPlace, SourceConnector, SourceOffsets, SourceRecord,
+    BoxFuture, ConnectError, Connector, RecordPosition, SourceConnector, SourceOffsets, SourceRecord,
     SourceTask,
 };
 use ottla_time::ExponentialBackoff;
@@ -25,14 +25,14 @@ use tokio::time::sleep;
 use super::offset_syncs::OffsetSyncs;
 use super::offsets;
 use super::settings::{
-    MirrorConfig, NameFilter, Share, Side, definition, one_class, patterns, replication_keys,
-    shares,
+    MirrorConfig, NameFilter, TaskShare, Side, definition, one_class, patterns, replication_keys,
+    task_configs,
 };
 use super::topics::TopicReplicator;
 
 /// The initial backoff while topics are missing on the target. It doubles after each attempt.
-const RETRY_PAUSE_MIN: Duration = Duration::from_secs(1);
-const RETRY_PAUSE_MAX: Duration = Duration::from_secs(60);
+const RETRY_BACKOFF_MIN: Duration = Duration::from_secs(1);
+const RETRY_BACKOFF_MAX: Duration = Duration::from_secs(60);
 
 const CONFIG_FILTER: &str = "org.apache.kafka.connect.mirror.DefaultConfigPropertyFilter";
 
@@ -135,7 +135,7 @@ impl Connector for MirrorSource {
         tasks_max: usize,
     ) -> Result<Vec<Properties>, ConnectError> {
         let is_enabled = self.config().parse(config)?.flag("enabled");
-        Ok(if is_enabled { shares(config, tasks_max.max(1)) } else { Vec::new() })
+        Ok(if is_enabled { task_configs(config, tasks_max.max(1)) } else { Vec::new() })
     }
 }
 
@@ -165,7 +165,7 @@ struct MirrorSourceTask {
     config: MirrorConfig,
     consumer: Consumer,
     /// This task's source partitions that also exist on the target cluster.
-    wanted: watch::Receiver<BTreeSet<TopicPartition>>,
+    desired: watch::Receiver<BTreeSet<TopicPartition>>,
     assigned: BTreeSet<TopicPartition>,
     /// Offset of the next record of each partition, as far as known.
     positions: BTreeMap<TopicPartition, i64>,
@@ -181,7 +181,7 @@ impl MirrorSourceTask {
         committed: &dyn SourceOffsets,
     ) -> Result<Self, ConnectError> {
         let config = MirrorConfig::new(definition, properties)?;
-        let share = Share::new(properties);
+        let share = TaskShare::new(properties);
         let mut background = JoinSet::new();
         let syncs = if config.settings.flag("emit.offset-syncs.enabled") {
             Some(OffsetSyncs::start(&config, &mut background)?)
@@ -202,7 +202,7 @@ impl MirrorSourceTask {
             is_without_acls: AtomicBool::new(false),
         };
         let topics = Arc::new(topics);
-        let (found, wanted) = watch::channel(BTreeSet::new());
+        let (found, desired) = watch::channel(BTreeSet::new());
         let refresh = config.interval("refresh.topics");
         background.spawn(find_partitions(Arc::clone(&topics), share, refresh, found));
         // Only the first task syncs topic configurations and ACLs.
@@ -215,7 +215,7 @@ impl MirrorSourceTask {
                 }
             }
         }
-        let of_source = |(partition, offset): (Json, Json)| {
+        let parse_position = |(partition, offset): (Json, Json)| {
             let cluster = partition.get("cluster")?.as_str()?;
             let key = offsets::topic_partition(&partition)?;
             let offset = offset.get("offset")?.as_i64()?;
@@ -223,9 +223,9 @@ impl MirrorSourceTask {
         };
         Ok(Self {
             consumer: config.consumer(Side::Source, "replication-consumer")?,
-            wanted,
+            desired,
             assigned: BTreeSet::new(),
-            positions: committed.all().into_iter().filter_map(of_source).collect(),
+            positions: committed.all().into_iter().filter_map(parse_position).collect(),
             syncs,
             config,
             _background: background,
@@ -234,13 +234,13 @@ impl MirrorSourceTask {
 
     /// Assigns the most recently discovered partitions, resuming each at its last position.
     async fn assign(&mut self) -> Result<(), ottla_client::Error> {
-        let wanted = self.wanted.borrow_and_update().clone();
-        if wanted == self.assigned {
+        let desired = self.desired.borrow_and_update().clone();
+        if desired == self.assigned {
             return Ok(());
         }
-        let all: Vec<TopicPartition> = wanted.iter().cloned().collect();
+        let all: Vec<TopicPartition> = desired.iter().cloned().collect();
         self.consumer.assign(&all).await?;
-        for partition in wanted.difference(&self.assigned) {
+        for partition in desired.difference(&self.assigned) {
             if let Some(position) = self.positions.get(partition) {
                 self.consumer.seek(partition, *position)?;
             }
@@ -248,10 +248,10 @@ impl MirrorSourceTask {
         tracing::info!(
             source = self.config.policy.source,
             target = self.config.target,
-            partitions = wanted.len(),
+            partitions = desired.len(),
             "replicating"
         );
-        self.assigned = wanted;
+        self.assigned = desired;
         Ok(())
     }
 
@@ -259,7 +259,7 @@ impl MirrorSourceTask {
         loop {
             self.assign().await?;
             if self.assigned.is_empty() {
-                if self.wanted.changed().await.is_err() {
+                if self.desired.changed().await.is_err() {
                     // Discovery stops only when the task is shutting down.
                     std::future::pending::<()>().await;
                 }
@@ -267,7 +267,7 @@ impl MirrorSourceTask {
             }
             tokio::select! {
                 biased;
-                Ok(()) = self.wanted.changed() => {}
+                Ok(()) = self.desired.changed() => {}
                 polled = self.consumer.poll(self.config.poll_timeout()) => return polled,
             }
         }
@@ -311,13 +311,13 @@ impl SourceTask for MirrorSourceTask {
         })
     }
 
-    fn acknowledged(&mut self, partition: &Json, offset: &Json, place: Option<&RecordPlace>) {
-        let (Some(syncs), Some(place)) = (&self.syncs, place) else { return };
+    fn acknowledged(&mut self, partition: &Json, offset: &Json, position: Option<&RecordPosition>) {
+        let (Some(syncs), Some(position)) = (&self.syncs, position) else { return };
         let upstream = offset.get("offset").and_then(Json::as_i64);
         if let (Some(partition), Some(upstream)) = (offsets::topic_partition(partition), upstream)
-            && place.offset >= 0
+            && position.offset >= 0
         {
-            syncs.add(partition, upstream, place.offset);
+            syncs.add(partition, upstream, position.offset);
         }
     }
 
@@ -333,15 +333,15 @@ impl SourceTask for MirrorSourceTask {
 /// Continuously discovers partitions and creates any that the target lacks.
 async fn find_partitions(
     topics: Arc<TopicReplicator>,
-    share: Share,
+    share: TaskShare,
     refresh: Option<Duration>,
     found: watch::Sender<BTreeSet<TopicPartition>>,
 ) {
-    let mut backoff = ExponentialBackoff::new(RETRY_PAUSE_MIN, RETRY_PAUSE_MAX);
+    let mut backoff = ExponentialBackoff::new(RETRY_BACKOFF_MIN, RETRY_BACKOFF_MAX);
     loop {
         let is_complete = match topics.replicate().await {
             Ok((mut partitions, is_complete)) => {
-                partitions.retain(|key| share.has(&key.topic, key.partition));
+                partitions.retain(|key| share.owns(&key.topic, key.partition));
                 found.send_if_modified(|known| {
                     let is_new = *known != partitions;
                     *known = partitions;
@@ -357,7 +357,7 @@ async fn find_partitions(
         if is_complete {
             backoff.reset();
             match refresh {
-                Some(refresh) => sleep(refresh.max(RETRY_PAUSE_MIN)).await,
+                Some(refresh) => sleep(refresh.max(RETRY_BACKOFF_MIN)).await,
                 None => std::future::pending().await,
             }
         } else {
@@ -376,8 +376,8 @@ enum Aspect {
 
 /// Replicates an aspect of all topics now and after each interval. A failed attempt is retried sooner.
 async fn sync_periodically(topics: Arc<TopicReplicator>, aspect: Aspect, interval: Duration) {
-    let interval = interval.max(RETRY_PAUSE_MIN);
-    let mut backoff = ExponentialBackoff::new(RETRY_PAUSE_MIN, RETRY_PAUSE_MAX);
+    let interval = interval.max(RETRY_BACKOFF_MIN);
+    let mut backoff = ExponentialBackoff::new(RETRY_BACKOFF_MIN, RETRY_BACKOFF_MAX);
     loop {
         let done = match aspect {
             Aspect::Configs => topics.sync_configs().await,

@@ -24,7 +24,7 @@ const ACLS_PER_REQUEST: usize = 1000;
 const PARTITIONS_PER_REQUEST: i32 = 500;
 
 /// Partition counts by topic.
-type Sizes = BTreeMap<String, i32>;
+type PartitionCounts = BTreeMap<String, i32>;
 
 /// Replicates everything about topics but their records.
 pub struct TopicReplicator {
@@ -47,14 +47,14 @@ pub struct TopicReplicator {
 
 impl TopicReplicator {
     fn is_replicated(&self, topic: &str) -> bool {
-        let is_wanted = self.topics.matches(topic)
+        let is_included = self.topics.matches(topic)
             || (self.with_heartbeats && self.policy.is_heartbeats_topic(topic));
-        is_wanted
+        is_included
             && !self.policy.is_internal(topic)
             && !self.policy.is_cycle(topic, &self.target_alias)
     }
 
-    async fn sizes(admin: &Admin) -> Result<Sizes, Error> {
+    async fn sizes(admin: &Admin) -> Result<PartitionCounts, Error> {
         let image = admin.cluster().metadata_of_all().await?;
         let size = |topic: &ottla_client::cluster::TopicMetadata| {
             (topic.name.to_string(), topic.partitions.len() as i32)
@@ -78,16 +78,16 @@ impl TopicReplicator {
         }
         let is_complete = self::missing(&source, &target, &self.policy).is_empty();
         let partitions = source.iter().flat_map(|(topic, size)| {
-            let there = target.get(&self.policy.remote_topic(topic)).copied().unwrap_or(0);
-            (0..(*size).min(there)).map(|partition| TopicPartition::new(topic.as_str(), partition))
+            let target_count = target.get(&self.policy.remote_topic(topic)).copied().unwrap_or(0);
+            (0..(*size).min(target_count)).map(|partition| TopicPartition::new(topic.as_str(), partition))
         });
         Ok((partitions.collect(), is_complete))
     }
 
-    async fn create(&self, missing: &Sizes, target: &Sizes) -> Result<(), Error> {
-        let is_there = |topic: &String| target.contains_key(&self.policy.remote_topic(topic));
+    async fn create(&self, missing: &PartitionCounts, target: &PartitionCounts) -> Result<(), Error> {
+        let exists = |topic: &String| target.contains_key(&self.policy.remote_topic(topic));
         let (larger, new): (Vec<&String>, Vec<&String>) =
-            missing.keys().partition(|topic| is_there(topic));
+            missing.keys().partition(|topic| exists(topic));
         let mut topics = Vec::new();
         for (topic, configs) in self.source_configs(&new).await? {
             let configs = configs
@@ -119,8 +119,8 @@ impl TopicReplicator {
                 match outcome {
                     Ok(()) => tracing::info!(topic, "partitions added"),
                     // Another task was faster.
-                    Err(refusal) if refusal.code == ErrorCode::InvalidPartitions => {}
-                    Err(refusal) => tracing::warn!(topic, %refusal, "cannot add partitions"),
+                    Err(error) if error.code == ErrorCode::InvalidPartitions => {}
+                    Err(error) => tracing::warn!(topic, %error, "cannot add partitions"),
                 }
             }
         }
@@ -150,8 +150,8 @@ impl TopicReplicator {
                     });
                     all.push((resource.name, entries));
                 }
-                Err(refusal) => {
-                    tracing::warn!(topic = resource.name, %refusal, "cannot read the configuration of a topic");
+                Err(error) => {
+                    tracing::warn!(topic = resource.name, %error, "cannot read the configuration of a topic");
                 }
             }
         }
@@ -162,10 +162,10 @@ impl TopicReplicator {
     pub async fn sync_configs(&self) -> Result<(), Error> {
         let target = Self::sizes(&self.target).await?;
         let source = Self::sizes(&self.source).await?;
-        let is_there = |topic: &&String| {
+        let exists = |topic: &&String| {
             self.is_replicated(topic) && target.contains_key(&self.policy.remote_topic(topic))
         };
-        let topics: Vec<&String> = source.keys().filter(is_there).collect();
+        let topics: Vec<&String> = source.keys().filter(exists).collect();
         let mut alterations = Vec::new();
         for (topic, entries) in self.source_configs(&topics).await? {
             let change = |entry: ConfigEntry| {
@@ -187,8 +187,8 @@ impl TopicReplicator {
             return Ok(());
         }
         for (resource, outcome) in self.target.alter_configs(&alterations, false).await? {
-            if let Err(refusal) = outcome {
-                tracing::warn!(topic = resource.name, %refusal, "cannot replicate the configuration of a topic");
+            if let Err(error) = outcome {
+                tracing::warn!(topic = resource.name, %error, "cannot replicate the configuration of a topic");
             }
         }
         Ok(())
@@ -216,8 +216,8 @@ impl TopicReplicator {
             .collect();
         for batch in acls.chunks(ACLS_PER_REQUEST) {
             for (acl, outcome) in self.target.create_acls(batch).await? {
-                if let Err(refusal) = outcome {
-                    tracing::warn!(topic = &*acl.name, %refusal, "cannot replicate an ACL");
+                if let Err(error) = outcome {
+                    tracing::warn!(topic = &*acl.name, %error, "cannot replicate an ACL");
                 }
             }
         }
@@ -230,9 +230,9 @@ fn resource(topic: &str) -> ConfigResource {
 }
 
 /// Returns the source topics that are missing on the target or have fewer partitions there.
-fn missing(source: &Sizes, target: &Sizes, policy: &ReplicationPolicy) -> Sizes {
+fn missing(source: &PartitionCounts, target: &PartitionCounts, policy: &ReplicationPolicy) -> PartitionCounts {
     let is_missing = |topic: &String, size: i32| {
-        target.get(&policy.remote_topic(topic)).is_none_or(|there| *there < size)
+        target.get(&policy.remote_topic(topic)).is_none_or(|target_count| *target_count < size)
     };
     let missing = source.iter().filter(|(topic, size)| is_missing(topic, **size));
     missing.map(|(topic, size)| (topic.clone(), *size)).collect()
@@ -241,17 +241,17 @@ fn missing(source: &Sizes, target: &Sizes, policy: &ReplicationPolicy) -> Sizes 
 /// Splits new topics into requests of at most [`PARTITIONS_PER_REQUEST`] partitions.
 fn batches(topics: Vec<NewTopic>) -> Vec<Vec<NewTopic>> {
     let mut batches: Vec<Vec<NewTopic>> = Vec::new();
-    let mut room = 0;
+    let mut remaining = 0;
     for topic in topics {
         let partitions = topic.partitions.unwrap_or(1);
         match batches.last_mut() {
-            Some(batch) if partitions <= room => batch.push(topic),
+            Some(batch) if partitions <= remaining => batch.push(topic),
             _ => {
-                room = PARTITIONS_PER_REQUEST;
+                remaining = PARTITIONS_PER_REQUEST;
                 batches.push(vec![topic]);
             }
         }
-        room -= partitions;
+        remaining -= partitions;
     }
     batches
 }
@@ -285,7 +285,7 @@ mod tests {
 
     #[test]
     fn missing_topics_are_new_or_have_grown() {
-        let sizes = |pairs: &[(&str, i32)]| -> Sizes {
+        let sizes = |pairs: &[(&str, i32)]| -> PartitionCounts {
             pairs.iter().map(|(topic, size)| ((*topic).to_owned(), *size)).collect()
         };
         let source = sizes(&[("new", 2), ("grown", 3), ("same", 1), ("smaller", 1)]);

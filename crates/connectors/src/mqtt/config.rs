@@ -131,11 +131,11 @@ fn client_keys() -> Vec<ConfigKey> {
     keys
 }
 
-fn between(name: &str, value: &ConfigValue, least: i64, most: i64) -> Result<(), String> {
+fn between(name: &str, value: &ConfigValue, min: i64, max: i64) -> Result<(), String> {
     match value {
-        ConfigValue::Number(number) if (least..=most).contains(number) => Ok(()),
+        ConfigValue::Number(number) if (min..=max).contains(number) => Ok(()),
         _ => {
-            Err(invalid(name, &value.to_string(), &format!("Value must be from {least} to {most}")))
+            Err(invalid(name, &value.to_string(), &format!("Value must be from {min} to {max}")))
         }
     }
 }
@@ -166,16 +166,16 @@ pub fn is_text(text: &str) -> bool {
 
 /// Parses a server URI into its address and whether it uses TLS.
 fn server(uri: &str) -> Result<(Address, bool), String> {
-    let refused = |reason| invalid(SERVERS, if uri.contains('@') { HIDDEN } else { uri }, reason);
-    let (address, usual_port, is_encrypted) = match uri.split_once("://") {
+    let to_error = |reason| invalid(SERVERS, if uri.contains('@') { HIDDEN } else { uri }, reason);
+    let (address, default_port, is_encrypted) = match uri.split_once("://") {
         Some(("tcp" | "mqtt", address)) => (address, 1883, false),
         Some(("ssl" | "mqtts", address)) => (address, 8883, true),
-        _ => return Err(refused("tcp:// and ssl:// are supported, WebSockets are not")),
+        _ => return Err(to_error("tcp:// and ssl:// are supported, WebSockets are not")),
     };
-    match Address::parse(address.trim_end_matches('/'), usual_port) {
+    match Address::parse(address.trim_end_matches('/'), default_port) {
         Some(address) => Ok((address, is_encrypted)),
         None => {
-            Err(refused("Expected HOST:PORT; set credentials in mqtt.username and mqtt.password"))
+            Err(to_error("Expected HOST:PORT; set credentials in mqtt.username and mqtt.password"))
         }
     }
 }
@@ -204,9 +204,9 @@ impl ClientConfig {
         settings: &Settings,
         persistent_name: Option<&str>,
     ) -> Result<ClientConfig, ConnectError> {
-        let given = |key: &str| Some(settings.string(key)).filter(|value| !value.is_empty());
+        let configured = |key: &str| Some(settings.string(key)).filter(|value| !value.is_empty());
         let number = |key: &str| settings.number(key).unwrap_or_default().unsigned_abs();
-        let client_id = given(CLIENT_ID).unwrap_or_else(|| match persistent_name {
+        let client_id = configured(CLIENT_ID).unwrap_or_else(|| match persistent_name {
             Some(name) => format!("ottla-{name}"),
             // The ID must be unique, because a server disconnects a client when another client
             // connects with the same ID.
@@ -238,21 +238,21 @@ impl ClientConfig {
     }
 
     /// Returns the ping interval.
-    pub fn ping_pause(&self) -> Duration {
+    pub fn ping_interval(&self) -> Duration {
         Duration::from_secs(self.keep_alive_seconds.into()) / 2
     }
 }
 
 fn servers(settings: &Settings) -> Result<Vec<(Address, Option<ClientTls>)>, ConnectError> {
-    let value_of = |key: &str| {
-        let (own, ..) = STORES.iter().find(|(_, kafkas, _)| *kafkas == key)?;
+    let lookup = |key: &str| {
+        let (own, ..) = STORES.iter().find(|(_, kafka_key, _)| *kafka_key == key)?;
         Some(settings.string(own)).filter(|value| !value.is_empty())
     };
     let has_store = ["ssl.truststore.location", "ssl.keystore.location"]
         .into_iter()
-        .any(|key| value_of(key).is_some());
+        .any(|key| lookup(key).is_some());
     let with_tls = |uri: &String| match server(uri).map_err(ConnectError::config)? {
-        (address, true) => Ok((address, Some(client_tls("mqtt.ssl.", &value_of, true)?))),
+        (address, true) => Ok((address, Some(client_tls("mqtt.ssl.", &lookup, true)?))),
         (_, false) if has_store => {
             let reason = "A trust store or key store in mqtt.ssl.* requires ssl://: the connection would be \
                  in clear text";
@@ -268,15 +268,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn settings_that_a_server_would_not_take_are_refused_with_the_reason() {
-        let refusal = |key: &str, value: &str| {
+    fn invalid_settings_are_rejected_with_a_reason() {
+        let error = |key: &str, value: &str| {
             let pairs =
                 [(SERVERS, "tcp://a,mqtt://[::1]:1/"), ("mqtt.topics", "#,+/a/#,/+"), (key, value)];
             let pairs = pairs.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned()));
             let settings = source_definition().parse(&pairs.collect());
             settings.and_then(|settings| ClientConfig::new(&settings, None)).err()
         };
-        assert_eq!(refusal("mqtt.qos", "2"), None);
+        assert_eq!(error("mqtt.qos", "2"), None);
         let long = "xyzzy".repeat(20_000);
         for (key, value, reason) in [
             ("mqtt.qos", "3", "from 0 to 2"),
@@ -287,7 +287,7 @@ mod tests {
             ("mqtt.ssl.trust.store.path", "store", "clear text"),
             ("mqtt.password", long.as_str(), "65535"),
         ] {
-            let message = refusal(key, value).expect(key).message;
+            let message = error(key, value).expect(key).message;
             assert!(message.contains(reason) && !message.contains("xyzzy"), "{message}");
         }
     }

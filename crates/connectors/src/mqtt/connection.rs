@@ -54,7 +54,7 @@ impl Connection {
         let name = format!("MQTT server {address}");
         let io_timeout = config.timeout;
         let deadline = Instant::now() + io_timeout;
-        let socket = until(deadline, address.connect(tls))
+        let socket = with_deadline(deadline, address.connect(tls))
             .await
             .map_err(|error| connection_failure(&name, &error))?;
         let has_session = false;
@@ -71,7 +71,7 @@ impl Connection {
             config.is_clean,
             config.keep_alive_seconds,
         );
-        connection.ask(&out).await?;
+        connection.send_request(&out).await?;
         let Packet::Connected { has_session, code } = connection.receive().await? else {
             return Err(connection.malformed());
         };
@@ -81,7 +81,7 @@ impl Connection {
             // An idle server sends nothing but ping responses.
             0 => Ok(Connection {
                 has_session,
-                io_timeout: io_timeout + config.ping_pause(),
+                io_timeout: io_timeout + config.ping_interval(),
                 deadline: Instant::now() + io_timeout,
                 ..connection
             }),
@@ -107,7 +107,7 @@ impl Connection {
             socket.write_all(packets).await?;
             socket.flush().await
         };
-        let sent = until(deadline, sending).await;
+        let sent = with_deadline(deadline, sending).await;
         sent.map_err(|error| self.failed(&error))
     }
 
@@ -115,7 +115,7 @@ impl Connection {
     ///
     /// # Errors
     /// Fails if the connection is lost.
-    pub async fn ask(&mut self, packets: &[u8]) -> Result<(), ConnectError> {
+    pub async fn send_request(&mut self, packets: &[u8]) -> Result<(), ConnectError> {
         self.send(packets).await?;
         self.deadline = Instant::now() + self.io_timeout;
         Ok(())
@@ -131,7 +131,7 @@ impl Connection {
                 return Ok(packet);
             }
             self.decoder.buffer.reserve(READ_BYTES);
-            let read = until(self.deadline, self.socket.read_buf(&mut self.decoder.buffer)).await;
+            let read = with_deadline(self.deadline, self.socket.read_buf(&mut self.decoder.buffer)).await;
             match read {
                 Ok(0) => return Err(self.failed(&io::ErrorKind::UnexpectedEof.into())),
                 Ok(_) => self.deadline = Instant::now() + self.io_timeout,
@@ -153,6 +153,6 @@ impl Connection {
     }
 }
 
-async fn until<T>(deadline: Instant, step: impl Future<Output = io::Result<T>>) -> io::Result<T> {
+async fn with_deadline<T>(deadline: Instant, step: impl Future<Output = io::Result<T>>) -> io::Result<T> {
     timeout_at(deadline, step).await.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()))
 }

@@ -24,7 +24,7 @@ const PINGRESP: u8 = 0xd0;
 /// An acknowledgment packet, identified by its first byte. QoS 1 uses PUBACK, and QoS 2 uses the
 /// other three.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Step {
+pub enum AckKind {
     /// PUBACK
     Acknowledged = 0x40,
     /// PUBREC
@@ -59,7 +59,7 @@ pub enum Packet {
     /// A PUBLISH larger than [`PACKET_BYTES_MAX`], without its payload.
     Oversized(Message),
     /// An acknowledgment, with the message's packet ID.
-    Step(Step, u16),
+    Ack(AckKind, u16),
     /// SUBACK: the granted QoS for each filter, or 0x80 for a failure.
     Subscribed(Vec<u8>),
     Unsubscribed,
@@ -124,7 +124,7 @@ pub fn publish(out: &mut Vec<u8>, message: &Message) {
 }
 
 /// Appends an acknowledgment for the given packet ID.
-pub fn step(out: &mut Vec<u8>, step: Step, id: u16) {
+pub fn ack(out: &mut Vec<u8>, step: AckKind, id: u16) {
     packet(out, step as u8, &id.to_be_bytes(), &[]);
 }
 
@@ -172,7 +172,7 @@ impl Decoder {
         let first = self.buffer[0];
         let body = self.buffer.split_to(head + kept).freeze().slice(head..);
         self.bytes_to_skip = size - kept;
-        let steps = [Step::Acknowledged, Step::Received, Step::Released, Step::Completed];
+        let steps = [AckKind::Acknowledged, AckKind::Received, AckKind::Released, AckKind::Completed];
         Ok(Some(match (first, &body[..]) {
             _ if first & 0xf0 == PUBLISH => {
                 let message = message(first, &body).ok_or(Malformed)?;
@@ -188,7 +188,7 @@ impl Decoder {
             (PINGRESP, []) => Packet::Pong,
             (_, &[high, low]) => {
                 let step = steps.into_iter().find(|step| *step as u8 == first).ok_or(Malformed)?;
-                Packet::Step(step, u16::from_be_bytes([high, low]))
+                Packet::Ack(step, u16::from_be_bytes([high, low]))
             }
             _ => return Err(Malformed),
         }))
@@ -227,7 +227,7 @@ fn message(first: u8, body: &Bytes) -> Option<Message> {
 mod tests {
     use super::*;
 
-    fn decoded(bytes: &[u8], piece_bytes: usize) -> Result<Vec<Packet>, Malformed> {
+    fn decode(bytes: &[u8], piece_bytes: usize) -> Result<Vec<Packet>, Malformed> {
         let mut decoder = Decoder::default();
         let mut packets = Vec::new();
         for piece in bytes.chunks(piece_bytes) {
@@ -247,15 +247,15 @@ mod tests {
     }
 
     #[test]
-    fn packets_are_read_wherever_the_bytes_are_cut() {
+    fn packets_are_decoded_across_any_split() {
         let mut bytes = vec![CONNACK, 2, 1, 0];
         publish(&mut bytes, &sample(200));
         assert_eq!(bytes[4..14], [0x3d, 0xcf, 1, 0, 3, b'a', b'/', b'b', 1, 2]);
-        step(&mut bytes, Step::Released, 258);
+        ack(&mut bytes, AckKind::Released, 258);
         let connected = Packet::Connected { has_session: true, code: 0 };
         let expected =
-            vec![connected, Packet::Publish(sample(200)), Packet::Step(Step::Released, 258)];
-        assert_eq!(decoded(&bytes, 1), Ok(expected));
+            vec![connected, Packet::Publish(sample(200)), Packet::Ack(AckKind::Released, 258)];
+        assert_eq!(decode(&bytes, 1), Ok(expected));
     }
 
     #[test]
@@ -263,11 +263,11 @@ mod tests {
         let mut bytes = Vec::new();
         publish(&mut bytes, &sample(PACKET_BYTES_MAX));
         bytes.extend([PINGRESP, 0]);
-        assert_eq!(decoded(&bytes, 50_000), Ok(vec![Packet::Oversized(sample(0)), Packet::Pong]));
+        assert_eq!(decode(&bytes, 50_000), Ok(vec![Packet::Oversized(sample(0)), Packet::Pong]));
     }
 
     #[test]
-    fn foreign_bytes_are_malformed() {
+    fn other_protocols_are_malformed() {
         let cases: [&[u8]; 5] = [
             &[0x30, 0xff, 0xff, 0xff, 0xff],
             &[0x30, 2, 0, 9],
@@ -276,7 +276,7 @@ mod tests {
             &[0x15, 2, 0, 0],
         ];
         for bytes in cases {
-            assert_eq!(decoded(bytes, 1), Err(Malformed), "{bytes:?}");
+            assert_eq!(decode(bytes, 1), Err(Malformed), "{bytes:?}");
         }
     }
 }

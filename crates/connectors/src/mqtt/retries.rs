@@ -7,7 +7,7 @@ use ottla_connectors_common::outbound::Backoff;
 use tokio::time::Instant;
 
 /// Pause after the first failure.
-const FIRST_PAUSE: Duration = Duration::from_millis(100);
+const INITIAL_BACKOFF: Duration = Duration::from_millis(100);
 
 /// Failures since the last success.
 pub struct Retries {
@@ -19,7 +19,7 @@ pub struct Retries {
 impl Retries {
     /// Allows retries for `time_max` after the first failure, or indefinitely if it is `None`.
     pub fn new(time_max: Option<Duration>) -> Retries {
-        Retries { backoff: Backoff::new(FIRST_PAUSE, None), time_max, first_failed_at: None }
+        Retries { backoff: Backoff::new(INITIAL_BACKOFF, None), time_max, first_failed_at: None }
     }
 
     /// Starts a backoff. The returned error is retriable if the failure is transient and time

@@ -9,7 +9,7 @@ use tokio::time::{MissedTickBehavior, interval};
 
 use super::config::ClientConfig;
 use super::connection::Connection;
-use super::packet::{self, Message, PACKET_BYTES_MAX, PINGREQ, Packet, Step};
+use super::packet::{self, Message, PACKET_BYTES_MAX, PINGREQ, Packet, AckKind};
 use super::retries::Retries;
 use super::unanswered::PendingAcks;
 
@@ -35,15 +35,15 @@ pub struct Session {
     pub expects_session: bool,
     pub has_subscribed: bool,
     /// `errors.tolerance=all`
-    pub tolerates: bool,
+    pub tolerates_errors: bool,
     pub retries: Retries,
     /// This also bounds `events`, because every message in that channel is tracked here.
-    pub unanswered: PendingAcks,
+    pub pending_acks: PendingAcks,
     pub events: mpsc::UnboundedSender<Event>,
     /// The number of records that Kafka has acknowledged, and the number acknowledged to the
     /// server.
     pub written: watch::Receiver<i64>,
-    pub answered: watch::Sender<i64>,
+    pub acked: watch::Sender<i64>,
 }
 
 impl Session {
@@ -52,10 +52,10 @@ impl Session {
         loop {
             self.retries.backoff.wait().await;
             let Err(error) = self.serve().await;
-            self.unanswered.disconnected();
+            self.pending_acks.disconnected();
             let error = self.retries.failed(error);
             if !error.is_retriable() {
-                return self.tell(Event::Failed(error));
+                return self.send_event(Event::Failed(error));
             }
             tracing::warn!(connector = self.connector, %error, "no connection to the MQTT server, will retry");
         }
@@ -63,29 +63,29 @@ impl Session {
 
     async fn serve(&mut self) -> Result<Infallible, ConnectError> {
         let mut connection = self.subscribe().await?;
-        let mut pings = interval(self.config.ping_pause());
+        let mut pings = interval(self.config.ping_interval());
         pings.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let mut out = Vec::new();
         loop {
-            let has_room = self.unanswered.has_room();
+            let has_capacity = self.pending_acks.has_capacity();
             tokio::select! {
-                packet = connection.receive(), if has_room => self.take(&connection, packet?, &mut out)?,
+                packet = connection.receive(), if has_capacity => self.handle_packet(&connection, packet?, &mut out)?,
                 changed = self.written.changed() => {
                     changed.map_err(|_| ConnectError::connect("the task has ended"))?;
                 }
                 _ = pings.tick() => out.extend(PINGREQ),
             }
             let written = *self.written.borrow_and_update();
-            self.unanswered.answer(written, &mut out);
-            if !has_room {
+            self.pending_acks.ack(written, &mut out);
+            if !has_capacity {
                 // Time spent not reading must not count toward the read timeout.
-                connection.ask(&out).await?;
+                connection.send_request(&out).await?;
             } else if !out.is_empty() {
                 connection.send(&out).await?;
             }
             out.clear();
-            self.answered
-                .send_if_modified(|answered| std::mem::replace(answered, written) != written);
+            self.acked
+                .send_if_modified(|acked| std::mem::replace(acked, written) != written);
         }
     }
 
@@ -105,12 +105,12 @@ impl Session {
             packet::unsubscribe(&mut out, &self.stale_filters);
         }
         packet::subscribe(&mut out, &self.filters, self.config.qos);
-        connection.ask(&out).await?;
+        connection.send_request(&out).await?;
         Ok(connection)
     }
 
     /// Handles a packet, and appends any immediate response to `out`.
-    fn take(
+    fn handle_packet(
         &mut self,
         connection: &Connection,
         packet: Packet,
@@ -118,26 +118,26 @@ impl Session {
     ) -> Result<(), ConnectError> {
         match packet {
             Packet::Publish(message) | Packet::Oversized(message)
-                if self.unanswered.is_repeated(&message) => {}
+                if self.pending_acks.is_redelivery(&message) => {}
             Packet::Publish(message) => {
-                let number = self.unanswered.hold(&message, true);
-                self.tell(Event::Message(number, message));
+                let number = self.pending_acks.hold(&message, true);
+                self.send_event(Event::Message(number, message));
             }
             Packet::Oversized(message) => {
                 let reason = format!(
                     "a message on {} has more than {PACKET_BYTES_MAX} bytes",
                     message.topic
                 );
-                if !self.tolerates {
+                if !self.tolerates_errors {
                     return Err(ConnectError::data(format!(
                         "{reason}; hint: errors.tolerance=all skips it"
                     )));
                 }
                 tracing::warn!(connector = self.connector, reason, "MQTT message skipped");
-                self.unanswered.hold(&message, false);
+                self.pending_acks.hold(&message, false);
             }
             // PUBREC is sent only after the record is written, possibly before a restart.
-            Packet::Step(Step::Released, id) => packet::step(out, Step::Completed, id),
+            Packet::Ack(AckKind::Released, id) => packet::ack(out, AckKind::Completed, id),
             Packet::Subscribed(granted) if granted.len() == self.filters.len() => {
                 self.subscribed(&connection.name, &granted)?
             }
@@ -171,12 +171,12 @@ impl Session {
         );
         self.retries.succeeded();
         if !std::mem::replace(&mut self.has_subscribed, true) {
-            self.tell(Event::Subscribed);
+            self.send_event(Event::Subscribed);
         }
         Ok(())
     }
 
-    fn tell(&self, event: Event) {
+    fn send_event(&self, event: Event) {
         // If the task is gone, it is about to abort this session.
         let _ = self.events.send(event);
     }

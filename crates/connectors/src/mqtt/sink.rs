@@ -12,7 +12,7 @@ use tokio::time::Instant;
 
 use super::config::{CLIENT_ID, ClientConfig, is_text, sink_definition};
 use super::connection::Connection;
-use super::packet::{self, Message, PAYLOAD_BYTES_MAX, PINGREQ, Packet, Step};
+use super::packet::{self, Message, PAYLOAD_BYTES_MAX, PINGREQ, Packet, AckKind};
 use super::retries::Retries;
 
 /// The maximum number of unacknowledged messages for each QoS. Servers allow few at QoS 2;
@@ -20,7 +20,7 @@ use super::retries::Retries;
 const IN_FLIGHT_MAX: [usize; 3] = [500, 100, 10];
 /// How many times the server must disconnect on a single message before the message is considered
 /// rejected.
-const ATTEMPTS_ALONE: usize = 3;
+const INDIVIDUAL_ATTEMPTS: usize = 3;
 
 /// Confluent's `MqttSinkConnector`.
 pub struct MqttSink;
@@ -71,7 +71,7 @@ impl SinkConnector for MqttSink {
                 retains: settings.flag("mqtt.retained.enabled"),
                 connection: None,
                 sent_at: Instant::now(),
-                refused: Vec::new(),
+                rejected: Vec::new(),
             };
             Ok(Box::new(task) as Box<dyn SinkTask>)
         })
@@ -84,7 +84,7 @@ struct MqttTask {
     retries: Retries,
     connection: Option<Connection>,
     sent_at: Instant,
-    refused: Vec<(usize, ConnectError)>,
+    rejected: Vec<(usize, ConnectError)>,
 }
 
 impl SinkTask for MqttTask {
@@ -101,12 +101,12 @@ impl SinkTask for MqttTask {
     }
 
     fn refused_records(&mut self) -> Vec<(usize, ConnectError)> {
-        std::mem::take(&mut self.refused)
+        std::mem::take(&mut self.rejected)
     }
 
     fn tick(&mut self) -> BoxFuture<'_, Result<(), ConnectError>> {
         Box::pin(async move {
-            if self.connection.is_some() && self.sent_at.elapsed() >= self.config.ping_pause() {
+            if self.connection.is_some() && self.sent_at.elapsed() >= self.config.ping_interval() {
                 self.publish(&[]).await?;
             }
             Ok(())
@@ -116,24 +116,24 @@ impl SinkTask for MqttTask {
 
 impl MqttTask {
     async fn write(&mut self, records: &[ConnectRecord]) -> Result<(), ConnectError> {
-        self.refused.clear();
+        self.rejected.clear();
         let in_flight_max = IN_FLIGHT_MAX[usize::from(self.config.qos)];
         let mut messages = Vec::new();
         for (index, record) in records.iter().enumerate() {
             let id = (messages.len() % in_flight_max + 1) as u16;
             match self.message(record, id) {
                 Ok(message) => messages.push((index, message)),
-                Err(error) => self.refused.push((index, error)),
+                Err(error) => self.rejected.push((index, error)),
             }
         }
         for part in messages.chunks(in_flight_max) {
             if !self.publish(part).await? {
                 for message in part {
-                    self.publish_alone(message).await?;
+                    self.publish_individually(message).await?;
                 }
             }
         }
-        self.refused.sort_by_key(|(index, _)| *index);
+        self.rejected.sort_by_key(|(index, _)| *index);
         Ok(())
     }
 
@@ -172,8 +172,8 @@ impl MqttTask {
 
     /// Publishes a single message. Its record is rejected if the server always disconnects on this
     /// message but otherwise stays connected.
-    async fn publish_alone(&mut self, message: &(usize, Message)) -> Result<(), ConnectError> {
-        for _ in 0..ATTEMPTS_ALONE {
+    async fn publish_individually(&mut self, message: &(usize, Message)) -> Result<(), ConnectError> {
+        for _ in 0..INDIVIDUAL_ATTEMPTS {
             if self.publish(std::slice::from_ref(message)).await? {
                 return Ok(());
             }
@@ -183,7 +183,7 @@ impl MqttTask {
         }
         let reason = "The MQTT server closes the connection when it receives this message; hint: it may be \
              too large, or its topic, mqtt.qos or mqtt.retained.enabled may not be allowed";
-        self.refused.push((message.0, ConnectError::data(reason)));
+        self.rejected.push((message.0, ConnectError::data(reason)));
         Ok(())
     }
 
@@ -213,18 +213,18 @@ async fn exchange(
     // QoS 0 has no acknowledgments, but a ping response shows that the server has read everything
     // before the ping.
     out.extend(PINGREQ);
-    connection.ask(&out).await?;
-    let answered = messages.iter().filter(|(_, message)| message.qos > 0);
-    let mut open: Vec<u16> = answered.map(|(_, message)| message.id).collect();
+    connection.send_request(&out).await?;
+    let acked = messages.iter().filter(|(_, message)| message.qos > 0);
+    let mut open: Vec<u16> = acked.map(|(_, message)| message.id).collect();
     let mut has_pong = false;
     while !has_pong || !open.is_empty() {
         match connection.receive().await? {
-            Packet::Step(Step::Received, id) => {
+            Packet::Ack(AckKind::Received, id) => {
                 out.clear();
-                packet::step(&mut out, Step::Released, id);
+                packet::ack(&mut out, AckKind::Released, id);
                 connection.send(&out).await?;
             }
-            Packet::Step(Step::Acknowledged | Step::Completed, id) => open.retain(|one| *one != id),
+            Packet::Ack(AckKind::Acknowledged | AckKind::Completed, id) => open.retain(|item| *item != id),
             Packet::Pong => has_pong = true,
             _ => return Err(connection.malformed()),
         }

@@ -12,7 +12,7 @@ use ottla_connect_api::data::{Schema, SchemaAndValue, SchemaType, Value};
 use ottla_connect_api::json::Json;
 use ottla_connect_api::record::{ConnectRecord, Header};
 use ottla_connect_api::{
-    BoxFuture, ConnectError, Connector, RecordPlace, SourceConnector, SourceOffsets, SourceRecord,
+    BoxFuture, ConnectError, Connector, RecordPosition, SourceConnector, SourceOffsets, SourceRecord,
     SourceTask,
 };
 use tokio::sync::{mpsc, watch};
@@ -86,7 +86,7 @@ struct MqttTask {
     session: JoinHandle<()>,
     events: mpsc::UnboundedReceiver<Event>,
     written: watch::Sender<i64>,
-    answered: watch::Receiver<i64>,
+    acked: watch::Receiver<i64>,
     /// The error that ended the session, which is reported after its last messages.
     failure: Option<ConnectError>,
 }
@@ -102,10 +102,10 @@ impl MqttTask {
         let settings = source_definition().parse(properties)?;
         let count = |key: &str| settings.number(key).unwrap_or(1) as usize;
         let connector = properties.get("name").cloned().unwrap_or_default();
-        let lasts = !settings.flag(CLEAN_SESSION);
-        let config = ClientConfig::new(&settings, lasts.then_some(connector.as_str()))?;
+        let is_persistent = !settings.flag(CLEAN_SESSION);
+        let config = ClientConfig::new(&settings, is_persistent.then_some(connector.as_str()))?;
         let filters = settings.list("mqtt.topics").to_vec();
-        let lasting_filters = if lasts { filters.join(",") } else { String::new() };
+        let persistent_filters = if is_persistent { filters.join(",") } else { String::new() };
         let earlier = committed
             .as_ref()
             .and_then(|offset| offset.get("topics")?.as_str())
@@ -114,27 +114,27 @@ impl MqttTask {
             |filter: &String| !filter.is_empty() && is_text(filter) && !filters.contains(filter);
         let (event_sender, events) = mpsc::unbounded_channel();
         let (written, written_receiver) = watch::channel(0);
-        let (answered_sender, answered) = watch::channel(0);
+        let (acked_sender, acked) = watch::channel(0);
         let tolerance = properties.get("errors.tolerance");
         let session = Session {
             connector,
             stale_filters: earlier.split(',').map(str::to_owned).filter(is_stale).collect(),
             filters,
-            expects_session: lasts && !earlier.is_empty(),
+            expects_session: is_persistent && !earlier.is_empty(),
             has_subscribed: false,
-            tolerates: tolerance.is_some_and(|value| value.trim().eq_ignore_ascii_case("all")),
+            tolerates_errors: tolerance.is_some_and(|value| value.trim().eq_ignore_ascii_case("all")),
             retries: Retries::new(config.retry_time_max),
             config,
-            unanswered: PendingAcks::new(count("records.buffer.queue.size")),
+            pending_acks: PendingAcks::new(count("records.buffer.queue.size")),
             events: event_sender,
             written: written_receiver,
-            answered: answered_sender,
+            acked: acked_sender,
         };
         let schema = |kind| Arc::new(Schema::new(kind));
         Ok(MqttTask {
             topic: settings.string("kafka.topic"),
             batch_max: count("records.buffer.queue.max.batch.size"),
-            subscriptions: Json::object([("topics", Json::from(lasting_filters))]),
+            subscriptions: Json::object([("topics", Json::from(persistent_filters))]),
             has_just_subscribed: false,
             schemas: Schemas {
                 bytes: schema(SchemaType::Bytes),
@@ -144,7 +144,7 @@ impl MqttTask {
             session: tokio::spawn(session.run()),
             events,
             written,
-            answered,
+            acked,
             failure: None,
         })
     }
@@ -203,7 +203,7 @@ impl SourceTask for MqttTask {
         (partition(), self.subscriptions.clone())
     }
 
-    fn acknowledged(&mut self, _: &Json, offset: &Json, _: Option<&RecordPlace>) {
+    fn acknowledged(&mut self, _: &Json, offset: &Json, _: Option<&RecordPosition>) {
         if let Json::Integer(number) = offset {
             self.written.send_replace(*number);
         }
@@ -214,7 +214,7 @@ impl SourceTask for MqttTask {
             let written = *self.written.borrow();
             // Messages that are not acknowledged in time are redelivered.
             let _ =
-                timeout(ACK_TIMEOUT, self.answered.wait_for(|answered| *answered >= written)).await;
+                timeout(ACK_TIMEOUT, self.acked.wait_for(|acked| *acked >= written)).await;
         })
     }
 }

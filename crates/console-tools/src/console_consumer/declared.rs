@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use ottla_clock::{OsRandom, Random as _};
 use ottla_tool_options::connect::Properties;
-use ottla_tool_options::options::{Options, Parser, Stop};
+use ottla_tool_options::options::{Options, Parser, EarlyExit};
 use ottla_tool_options::output;
 
 use super::formatter::{DEFAULT_FORMATTER, Formatter};
@@ -25,11 +25,11 @@ const FORMATTER_PROPERTIES: [&str; 2] = [
 ];
 
 /// The former name of `--command-config`.
-const OLD_FILE: &str = "consumer.config";
+const DEPRECATED_CONFIG_OPTION: &str = "consumer.config";
 
 /// The position at which to start consuming.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Start {
+pub(super) enum StartOffset {
     Earliest,
     Latest,
     At(i64),
@@ -37,24 +37,24 @@ pub(super) enum Start {
 
 /// Topics or partition to read.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Source {
+pub(super) enum Subscription {
     Topic(String),
-    Partition(String, i32, Start),
+    Partition(String, i32, StartOffset),
     /// Topics whose whole name matches.
     Matching(String),
 }
 
 /// Parsed command line.
 #[derive(Debug)]
-pub(super) struct Declared {
-    pub(super) source: Source,
+pub(super) struct Args {
+    pub(super) source: Subscription,
     pub(super) consumer: Properties,
-    pub(super) printing: Printing,
+    pub(super) print_options: PrintOptions,
 }
 
 /// The options that control what is printed and when to stop.
 #[derive(Debug)]
-pub(super) struct Printing {
+pub(super) struct PrintOptions {
     pub(super) formatter: Formatter,
     /// The maximum number of records to print.
     pub(super) messages_max: Option<u64>,
@@ -109,7 +109,7 @@ pub(super) fn parser() -> Parser {
              '--offset' is specified.",
         )
         .described_as("partition")
-        .of_type("Integer");
+        .value_type("Integer");
     parser
         .value(
             "offset",
@@ -137,27 +137,27 @@ pub(super) fn parser() -> Parser {
         "skip-message-on-error",
         "If there is an error when processing a message, skip it instead of halt.",
     );
-    configuring(&mut parser, OLD_FILE);
-    formatting(&mut parser, "kafka", "");
-    ending(&mut parser, "consumer", "Long");
+    declare_config_options(&mut parser, DEPRECATED_CONFIG_OPTION);
+    declare_formatter_options(&mut parser, "kafka", "");
+    declare_exit_options(&mut parser, "consumer", "Long");
     parser
 }
 
-/// Declares the options for the consumer's properties; `old_file` is the former name of `--command-config`.
-pub(super) fn configuring(parser: &mut Parser, old_file: &'static str) {
+/// Declares the options for the consumer's properties; `deprecated_config_option` is the former name of `--command-config`.
+pub(super) fn declare_config_options(parser: &mut Parser, deprecated_config_option: &'static str) {
     let future = "This option will be removed in a future version. Use";
-    let single = "Consumer config properties in the form key=value.";
+    let property_option = "Consumer config properties in the form key=value.";
     let file = "Consumer config properties file. Note that [command-property] takes precedence over \
                 this config.";
     parser
         .value(
             "consumer-property",
-            format!("(DEPRECATED) {single} {future} --command-property instead."),
+            format!("(DEPRECATED) {property_option} {future} --command-property instead."),
         )
         .described_as("consumer_prop");
-    parser.value("command-property", single).described_as("consumer_prop");
+    parser.value("command-property", property_option).described_as("consumer_prop");
     parser
-        .value(old_file, format!("(DEPRECATED) {file} {future} --command-config instead."))
+        .value(deprecated_config_option, format!("(DEPRECATED) {file} {future} --command-config instead."))
         .described_as("config file");
     parser.value("command-config", file).described_as("config file");
     parser
@@ -167,7 +167,7 @@ pub(super) fn configuring(parser: &mut Parser, old_file: &'static str) {
 
 /// Declares the formatter options. `kafka` is the tool's capitalization of that word, and `further`
 /// lists additional properties.
-pub(super) fn formatting(parser: &mut Parser, kafka: &str, further: &str) {
+pub(super) fn declare_formatter_options(parser: &mut Parser, kafka: &str, further: &str) {
     parser
         .value(
             "formatter",
@@ -194,19 +194,19 @@ pub(super) fn formatting(parser: &mut Parser, kafka: &str, further: &str) {
              takes precedence over this config.",
         )
         .described_as("config file");
-    for (name, of, placeholder) in [
+    for (name, subject, placeholder) in [
         ("key-deserializer", "keys", "deserializer for keys"),
         ("value-deserializer", "values", "deserializer for values"),
     ] {
         parser
-            .value(name, format!("The name of the class to use for deserializing {of}."))
+            .value(name, format!("The name of the class to use for deserializing {subject}."))
             .described_as(placeholder);
     }
 }
 
 /// Declares the options that control when the tool exits. `timeout_type` is the Java type of
 /// `--timeout-ms`.
-pub(super) fn ending(parser: &mut Parser, consumer: &str, timeout_type: &'static str) {
+pub(super) fn declare_exit_options(parser: &mut Parser, consumer: &str, timeout_type: &'static str) {
     parser
         .value(
             "max-messages",
@@ -214,14 +214,14 @@ pub(super) fn ending(parser: &mut Parser, consumer: &str, timeout_type: &'static
              continual.",
         )
         .described_as("num_messages")
-        .of_type("Integer");
+        .value_type("Integer");
     parser
         .value(
             "timeout-ms",
             "If specified, exit if no message is available for consumption for the specified interval.",
         )
         .described_as("timeout_ms")
-        .of_type(timeout_type);
+        .value_type(timeout_type);
     parser.flag(
         "enable-systest-events",
         format!(
@@ -231,24 +231,24 @@ pub(super) fn ending(parser: &mut Parser, consumer: &str, timeout_type: &'static
     );
 }
 
-impl Declared {
-    pub(super) fn read(options: &Options<'_>) -> Result<Self, Stop> {
+impl Args {
+    pub(super) fn read(options: &Options<'_>) -> Result<Self, EarlyExit> {
         check(options)?;
-        let (file, single) = property_options(options, OLD_FILE)?;
-        let group = group(options, file, single, OLD_FILE)?;
+        let (file, property_option) = property_options(options, DEPRECATED_CONFIG_OPTION)?;
+        let group = group(options, file, property_option, DEPRECATED_CONFIG_OPTION)?;
         if group.is_some() && options.has("partition") {
             return Err(options.usage("Options group and partition cannot be specified together."));
         }
-        let consumer = consumer_properties(options, file, single, group)?;
+        let consumer = consumer_properties(options, file, property_option, group)?;
         let source = source(options)?;
-        Ok(Self { source, consumer, printing: Printing::read(options, "skip-message-on-error")? })
+        Ok(Self { source, consumer, print_options: PrintOptions::read(options, "skip-message-on-error")? })
     }
 }
 
-impl Printing {
+impl PrintOptions {
     /// Reads the options. `on_error` names the flag that lets the tool continue after a record
     /// fails to format.
-    pub(super) fn read(options: &Options<'_>, on_error: &str) -> Result<Self, Stop> {
+    pub(super) fn read(options: &Options<'_>, on_error: &str) -> Result<Self, EarlyExit> {
         let timeout = options.number::<i64>("timeout-ms")?.unwrap_or(-1);
         let messages_max = options.number::<i32>("max-messages")?.unwrap_or(-1);
         Ok(Self {
@@ -262,7 +262,7 @@ impl Printing {
     }
 }
 
-fn check(options: &Options<'_>) -> Result<(), Stop> {
+fn check(options: &Options<'_>) -> Result<(), EarlyExit> {
     options.help_or_version(
         "This tool helps to read data from Kafka topics and outputs it to standard output.",
     )?;
@@ -290,9 +290,9 @@ fn check(options: &Options<'_>) -> Result<(), Stop> {
 /// individual properties.
 pub(super) fn property_options(
     options: &Options<'_>,
-    old_file: &'static str,
-) -> Result<(&'static str, &'static str), Stop> {
-    let renamed = [("consumer-property", "command-property"), (old_file, "command-config")];
+    deprecated_config_option: &'static str,
+) -> Result<(&'static str, &'static str), EarlyExit> {
+    let renamed = [("consumer-property", "command-property"), (deprecated_config_option, "command-config")];
     for (old, new) in renamed {
         if options.has(old) && options.has(new) {
             let message = format!("Options --{old} and --{new} cannot be specified together.");
@@ -302,11 +302,11 @@ pub(super) fn property_options(
     for (old, new) in renamed {
         deprecated(options, old, new)?;
     }
-    let [single, file] = renamed.map(|(old, new)| if options.has(old) { old } else { new });
-    Ok((file, single))
+    let [property_option, file] = renamed.map(|(old, new)| if options.has(old) { old } else { new });
+    Ok((file, property_option))
 }
 
-fn deprecated(options: &Options<'_>, old: &str, new: &str) -> Result<(), Stop> {
+fn deprecated(options: &Options<'_>, old: &str, new: &str) -> Result<(), EarlyExit> {
     if !options.has(old) {
         return Ok(());
     }
@@ -319,15 +319,15 @@ fn deprecated(options: &Options<'_>, old: &str, new: &str) -> Result<(), Stop> {
 pub(super) fn group(
     options: &Options<'_>,
     file: &str,
-    single: &str,
-    old_file: &str,
-) -> Result<Option<String>, Stop> {
+    property_option: &str,
+    deprecated_config_option: &str,
+) -> Result<Option<String>, EarlyExit> {
     let mut groups: Vec<String> = Vec::new();
     if options.has("group") {
-        groups.extend(options.text("group")?.map(str::to_owned));
+        groups.extend(options.value("group")?.map(str::to_owned));
     }
-    groups.extend(key_values::in_file(options, file)?.remove("group.id"));
-    let mut singles: Vec<String> = key_values::given(options.texts(single))
+    groups.extend(key_values::read_file(options, file)?.remove("group.id"));
+    let mut singles: Vec<String> = key_values::parse_entries(options.values(property_option))
         .filter_map(|(key, value)| (key == "group.id").then_some(value))
         .collect();
     groups.extend(singles.pop());
@@ -336,7 +336,7 @@ pub(super) fn group(
         let detected: Vec<String> = groups.iter().map(|group| format!("'{group}'")).collect();
         return Err(options.usage(&format!(
             "The group ids provided in different places (directly using '--group', via \
-             '--consumer-property', or via '--{old_file}') do not match. Detected group ids: {}",
+             '--consumer-property', or via '--{deprecated_config_option}') do not match. Detected group ids: {}",
             detected.join(", ")
         )));
     }
@@ -346,14 +346,14 @@ pub(super) fn group(
 fn consumer_properties(
     options: &Options<'_>,
     file: &str,
-    single: &str,
+    property_option: &str,
     group: Option<String>,
-) -> Result<Properties, Stop> {
-    let mut properties = key_values::collect(options, file, single)?;
+) -> Result<Properties, EarlyExit> {
+    let mut properties = key_values::collect(options, file, property_option)?;
     let from_beginning = options.has("from-beginning");
     match properties.get("auto.offset.reset") {
         Some(reset) if from_beginning && reset != "earliest" => {
-            return Err(Stop::refused(format!(
+            return Err(EarlyExit::error(format!(
                 "Can't simultaneously specify --from-beginning and 'auto.offset.reset={reset}', please \
                  remove one option"
             )));
@@ -364,7 +364,7 @@ fn consumer_properties(
             properties.insert("auto.offset.reset".to_owned(), reset.to_owned());
         }
     }
-    let servers = options.text("bootstrap-server")?.unwrap_or_default();
+    let servers = options.value("bootstrap-server")?.unwrap_or_default();
     properties.insert("bootstrap.servers".to_owned(), servers.to_owned());
     properties.entry("client.id".to_owned()).or_insert_with(|| "console-consumer".to_owned());
     key_values::merge(&mut properties, "isolation.level", options, "isolation-level")?;
@@ -372,8 +372,8 @@ fn consumer_properties(
         Some(group) => group,
         // There is no point in committing offsets for a randomly named group.
         None => {
-            let never = properties.entry("enable.auto.commit".to_owned());
-            never.or_insert_with(|| "false".to_owned());
+            let auto_commit = properties.entry("enable.auto.commit".to_owned());
+            auto_commit.or_insert_with(|| "false".to_owned());
             format!("console-consumer-{}", OsRandom.next_u64() % 100_000)
         }
     };
@@ -381,30 +381,30 @@ fn consumer_properties(
     Ok(properties)
 }
 
-fn source(options: &Options<'_>) -> Result<Source, Stop> {
-    let Some(topic) = options.text("topic")? else {
-        let expression = options.text("include")?.unwrap_or_default();
-        return Ok(Source::Matching(expression.to_owned()));
+fn source(options: &Options<'_>) -> Result<Subscription, EarlyExit> {
+    let Some(topic) = options.value("topic")? else {
+        let expression = options.value("include")?.unwrap_or_default();
+        return Ok(Subscription::Matching(expression.to_owned()));
     };
     let start = start(options)?;
     Ok(match options.number::<i32>("partition")? {
-        Some(partition) => Source::Partition(topic.to_owned(), partition, start),
-        None => Source::Topic(topic.to_owned()),
+        Some(partition) => Subscription::Partition(topic.to_owned(), partition, start),
+        None => Subscription::Topic(topic.to_owned()),
     })
 }
 
-fn start(options: &Options<'_>) -> Result<Start, Stop> {
+fn start(options: &Options<'_>) -> Result<StartOffset, EarlyExit> {
     if !options.has("offset") {
         let from_beginning = options.has("from-beginning");
-        return Ok(if from_beginning { Start::Earliest } else { Start::Latest });
+        return Ok(if from_beginning { StartOffset::Earliest } else { StartOffset::Latest });
     }
-    let text = options.text("offset")?.unwrap_or_default();
+    let text = options.value("offset")?.unwrap_or_default();
     match text.to_lowercase().as_str() {
-        "earliest" => Ok(Start::Earliest),
-        "latest" => Ok(Start::Latest),
+        "earliest" => Ok(StartOffset::Earliest),
+        "latest" => Ok(StartOffset::Latest),
         number => {
             let number = number.strip_prefix('+').unwrap_or(number).parse().ok();
-            number.filter(|offset| *offset >= 0).map(Start::At).ok_or_else(|| {
+            number.filter(|offset| *offset >= 0).map(StartOffset::At).ok_or_else(|| {
                 options.usage(&format!(
                     "The provided offset value '{text}' is incorrect. Valid values are 'earliest', \
                      'latest', or a non-negative long."
@@ -414,21 +414,21 @@ fn start(options: &Options<'_>) -> Result<Start, Stop> {
     }
 }
 
-fn formatter(options: &Options<'_>) -> Result<Formatter, Stop> {
+fn formatter(options: &Options<'_>) -> Result<Formatter, EarlyExit> {
     if options.has("formatter-property") && options.has("property") {
         return Err(options
             .usage("Options --property and --formatter-property cannot be specified together."));
     }
     deprecated(options, "property", "formatter-property")?;
-    let single = if options.has("property") { "property" } else { "formatter-property" };
-    let mut properties = key_values::collect(options, "formatter-config", single)?;
+    let property_option = if options.has("property") { "property" } else { "formatter-property" };
+    let mut properties = key_values::collect(options, "formatter-config", property_option)?;
     for (option, key) in
         [("key-deserializer", "key.deserializer"), ("value-deserializer", "value.deserializer")]
     {
-        if let Some(class) = options.text(option)?.filter(|class| !class.is_empty()) {
+        if let Some(class) = options.value(option)?.filter(|class| !class.is_empty()) {
             properties.insert(key.to_owned(), class.to_owned());
         }
     }
-    let class = options.text("formatter")?.unwrap_or(DEFAULT_FORMATTER);
+    let class = options.value("formatter")?.unwrap_or(DEFAULT_FORMATTER);
     Formatter::new(class, &properties).ok_or_else(|| options.usage(class))
 }

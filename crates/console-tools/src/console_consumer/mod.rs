@@ -20,7 +20,7 @@ pub mod share;
 use std::process::ExitCode;
 
 use ottla_client::consumer::ConsumerConfig;
-use ottla_tool_options::options::{Stop, end};
+use ottla_tool_options::options::{EarlyExit, finish};
 use ottla_tool_options::{connect, java_options, local_broker, old_options};
 
 use crate::interrupt::exit_with;
@@ -30,18 +30,18 @@ const LOGGER: &str = "org.apache.kafka.tools.consumer.ConsoleConsumer";
 
 /// Runs the subcommand.
 pub fn run(arguments: &[String]) -> ExitCode {
-    end(execute(&declared::translate(&old_options::translate(arguments))))
+    finish(execute(&declared::translate(&old_options::translate(arguments))))
 }
 
-fn execute(arguments: &[String]) -> Result<(), Stop> {
+fn execute(arguments: &[String]) -> Result<(), EarlyExit> {
     let parser = declared::parser();
-    let refused = |stop: Stop| parser.usage(stop.err.trim_end());
-    let options = parser.parse(arguments).map_err(refused)?;
-    let mut declared = declared::Declared::read(&options)?;
-    java_options::add_to_client(&mut declared.consumer);
-    let configured = ConsumerConfig::from_properties(&declared.consumer);
-    let config = key_values::configured(configured)
+    let usage_error = |exit: EarlyExit| parser.usage(exit.err.trim_end());
+    let options = parser.parse(arguments).map_err(usage_error)?;
+    let mut args = declared::Args::read(&options)?;
+    java_options::add_to_client(&mut args.consumer);
+    let configured = ConsumerConfig::from_properties(&args.consumer);
+    let config = key_values::unwrap_config(configured)
         .map_err(|exception| printer::unknown_error(&exception, LOGGER))?;
     local_broker::warn_if_refused(&config.client.bootstrap_servers);
-    exit_with(connect::block_on(reading::read_records(config, declared))?)
+    exit_with(connect::block_on(reading::read_records(config, args))?)
 }

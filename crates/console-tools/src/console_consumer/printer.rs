@@ -6,67 +6,67 @@ use std::time::{Duration, Instant};
 
 use ottla_client::{ConsumerRecord, Error};
 use ottla_tool_options::binary_output::BinaryOutput;
-use ottla_tool_options::failure::Failure;
+use ottla_tool_options::failure::ToolError;
 use ottla_tool_options::mode::Mode;
-use ottla_tool_options::options::Stop;
+use ottla_tool_options::options::EarlyExit;
 use ottla_tool_options::output;
 use tokio::task::{JoinHandle, spawn_blocking};
 
-use super::declared::Printing;
-use super::formatter::Unwritable;
+use super::declared::PrintOptions;
+use super::formatter::FormatError;
 
 /// The output buffer size. The buffer is also flushed whenever no record is immediately available.
 const OUTPUT_BYTES: usize = 64 * 1024;
 /// The poll timeout without `--timeout-ms`. The tool simply polls again when it expires.
-const POLL: Duration = Duration::from_secs(60);
+const POLL_TIMEOUT: Duration = Duration::from_secs(60);
 /// The default timeout of Java's `close()`.
-pub(super) const CLOSE: Duration = Duration::from_secs(30);
+pub(super) const CLOSE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The reason consumption stopped.
-pub(super) enum End {
-    Enough,
+pub(super) enum StopReason {
+    LimitReached,
     Failed(Error),
     TimedOut,
-    Asked(u8),
-    Unwritable(String),
+    Interrupted(u8),
+    FormatFailed(String),
     /// Standard output was closed.
-    Unheard,
+    OutputClosed,
 }
 
 /// Formats and counts records.
 pub(super) struct Printer {
-    printing: Printing,
+    print_options: PrintOptions,
     /// The Apache tool's class name, used in log lines.
     logger: &'static str,
     /// How the log describes the handling of a record that fails to format, such as "skipping".
-    passing: &'static str,
+    error_action: &'static str,
     count: u64,
     out: Vec<u8>,
     /// The write in progress, which returns its buffer. It keeps running if a signal cancels the
     /// flush.
-    writing: Option<JoinHandle<io::Result<Vec<u8>>>>,
+    pending_write: Option<JoinHandle<io::Result<Vec<u8>>>>,
 }
 
 impl Printer {
-    pub(super) fn new(printing: Printing, logger: &'static str, passing: &'static str) -> Self {
+    pub(super) fn new(print_options: PrintOptions, logger: &'static str, error_action: &'static str) -> Self {
         Self {
-            printing,
+            print_options,
             logger,
-            passing,
+            error_action,
             count: 0,
             out: Vec::with_capacity(OUTPUT_BYTES),
-            writing: None,
+            pending_write: None,
         }
     }
 
-    pub(super) fn is_enough(&self) -> bool {
-        self.printing.messages_max.is_some_and(|most| self.count >= most)
+    pub(super) fn is_limit_reached(&self) -> bool {
+        self.print_options.messages_max.is_some_and(|max| self.count >= max)
     }
 
-    /// Returns the timeout for the next poll, given that the last record arrived at `heard_at`.
+    /// Returns the timeout for the next poll, given that the last record arrived at `last_record_at`.
     /// Returns zero once `--timeout-ms` has elapsed.
-    pub(super) fn remaining_wait(&self, heard_at: Instant) -> Duration {
-        self.printing.timeout.map_or(POLL, |all| all.saturating_sub(heard_at.elapsed()))
+    pub(super) fn remaining_wait(&self, last_record_at: Instant) -> Duration {
+        self.print_options.timeout.map_or(POLL_TIMEOUT, |all| all.saturating_sub(last_record_at.elapsed()))
     }
 
     /// Formats a record. Returns false if formatting failed but the tool should continue.
@@ -74,15 +74,15 @@ impl Printer {
         &mut self,
         record: &ConsumerRecord,
         delivery_count: Option<i16>,
-    ) -> Result<bool, End> {
+    ) -> Result<bool, StopReason> {
         self.count += 1;
-        let written = self.printing.formatter.write(record, delivery_count, &mut self.out).await;
+        let written = self.print_options.formatter.write(record, delivery_count, &mut self.out).await;
         let is_written = written.is_ok();
-        if let Err(Unwritable(exception)) = written {
-            if !self.printing.skip_on_error {
-                return Err(End::Unwritable(exception));
+        if let Err(FormatError(exception)) = written {
+            if !self.print_options.skip_on_error {
+                return Err(StopReason::FormatFailed(exception));
             }
-            let text = format!("Error processing message, {} this message: ", self.passing);
+            let text = format!("Error processing message, {} this message: ", self.error_action);
             output::log_error(text, self.logger);
             output::tolerated_error(exception);
         }
@@ -94,18 +94,18 @@ impl Printer {
 
     /// Writes on another thread, because a full pipe can block for a long time and this thread must
     /// send heartbeats.
-    pub(super) async fn flush(&mut self) -> Result<(), End> {
-        if self.writing.is_none() && !self.out.is_empty() {
+    pub(super) async fn flush(&mut self) -> Result<(), StopReason> {
+        if self.pending_write.is_none() && !self.out.is_empty() {
             let bytes = mem::take(&mut self.out);
-            self.writing = Some(spawn_blocking(move || {
+            self.pending_write = Some(spawn_blocking(move || {
                 let mut out = BinaryOutput::stdout();
                 out.write_all(&bytes).and_then(|()| out.flush()).map(|()| bytes)
             }));
         }
-        let Some(writing) = &mut self.writing else { return Ok(()) };
-        let written = writing.await;
-        self.writing = None;
-        self.out = written.ok().and_then(Result::ok).ok_or(End::Unheard)?;
+        let Some(pending_write) = &mut self.pending_write else { return Ok(()) };
+        let written = pending_write.await;
+        self.pending_write = None;
+        self.out = written.ok().and_then(Result::ok).ok_or(StopReason::OutputClosed)?;
         self.out.clear();
         Ok(())
     }
@@ -113,44 +113,44 @@ impl Printer {
     /// Reports why the tool is stopping, closes the consumer and returns the exit code.
     pub(super) async fn finish(
         mut self,
-        end: End,
+        end: StopReason,
         closing: impl Future<Output = Option<Result<(), Error>>>,
-    ) -> Result<u8, Stop> {
+    ) -> Result<u8, EarlyExit> {
         let end = self.flush().await.err().unwrap_or(end);
         match &end {
-            End::Failed(error) => self.terminating(&Failure::from(error.clone()).exception),
-            End::TimedOut if Mode::current() == Mode::Apache => {
-                self.terminating("org.apache.kafka.common.errors.TimeoutException");
+            StopReason::Failed(error) => self.log_termination(&ToolError::from(error.clone()).exception),
+            StopReason::TimedOut if Mode::current() == Mode::Apache => {
+                self.log_termination("org.apache.kafka.common.errors.TimeoutException");
             }
-            End::Unheard => {
+            StopReason::OutputClosed => {
                 output::plain_error("Unable to write to standard out, closing consumer.");
             }
-            End::Enough | End::TimedOut | End::Asked(_) | End::Unwritable(_) => {}
+            StopReason::LimitReached | StopReason::TimedOut | StopReason::Interrupted(_) | StopReason::FormatFailed(_) => {}
         }
         let closed = closing.await;
         output::plain_error(format_args!("Processed a total of {} messages", self.count));
-        if self.printing.prints_events {
+        if self.print_options.prints_events {
             output::line("shutdown_complete")?;
         }
         if let Some(Err(error)) = closed {
             tracing::warn!(%error, "cannot close the consumer");
         }
         match end {
-            End::Unwritable(exception) => Err(unknown_error(&exception, self.logger)),
-            End::Asked(code) => Ok(code),
+            StopReason::FormatFailed(exception) => Err(unknown_error(&exception, self.logger)),
+            StopReason::Interrupted(code) => Ok(code),
             _ => Ok(0),
         }
     }
 
-    fn terminating(&self, exception: &str) {
+    fn log_termination(&self, exception: &str) {
         output::log_error("Error processing message, terminating consumer process: ", self.logger);
         output::error(exception);
     }
 }
 
 /// Logs what the Apache tool calls an unknown error, and returns exit code 1.
-pub(super) fn unknown_error(exception: &str, logger: &str) -> Stop {
+pub(super) fn unknown_error(exception: &str, logger: &str) -> EarlyExit {
     output::log_error("Unknown error when running consumer: ", logger);
     output::error(exception);
-    Stop { out: String::new(), err: String::new(), code: 1 }
+    EarlyExit { out: String::new(), err: String::new(), code: 1 }
 }

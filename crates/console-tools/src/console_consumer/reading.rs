@@ -5,63 +5,63 @@ use std::time::{Duration, Instant};
 
 use ottla_client::consumer::{Consumer, ConsumerConfig, ConsumerRecord};
 use ottla_client::{Error, TopicPartition};
-use ottla_tool_options::failure::Failure;
-use ottla_tool_options::options::Stop;
+use ottla_tool_options::failure::ToolError;
+use ottla_tool_options::options::EarlyExit;
 use regex::Regex;
 
 use super::LOGGER;
-use super::declared::{Declared, Source, Start};
-use super::printer::{CLOSE, End, Printer, unknown_error};
+use super::declared::{Args, Subscription, StartOffset};
+use super::printer::{CLOSE_TIMEOUT, StopReason, Printer, unknown_error};
 use crate::interrupt::Interrupt;
 
 /// Consumes until a stop condition is met, and returns the exit code.
-pub(super) async fn read_records(config: ConsumerConfig, declared: Declared) -> Result<u8, Stop> {
-    let told = |error: Error| unknown_error(&Failure::from(error).exception, LOGGER);
+pub(super) async fn read_records(config: ConsumerConfig, args: Args) -> Result<u8, EarlyExit> {
+    let convert_error = |error: Error| unknown_error(&ToolError::from(error).exception, LOGGER);
     let mut interrupt = Interrupt::new()?;
-    let mut consumer = Consumer::new(config).map_err(told)?;
-    begin(&mut consumer, &declared.source).await?;
-    let mut printer = Printer::new(declared.printing, LOGGER, "skipping");
+    let mut consumer = Consumer::new(config).map_err(convert_error)?;
+    subscribe(&mut consumer, &args.source).await?;
+    let mut printer = Printer::new(args.print_options, LOGGER, "skipping");
     let end = run(&mut printer, &mut consumer, &mut interrupt).await;
-    printer.finish(end, interrupt.unless_interrupted(consumer.close(CLOSE))).await
+    printer.finish(end, interrupt.unless_interrupted(consumer.close(CLOSE_TIMEOUT))).await
 }
 
-async fn begin(consumer: &mut Consumer, source: &Source) -> Result<(), Stop> {
-    let outcome = match source {
-        Source::Topic(topic) => consumer.subscribe([topic]).await,
-        Source::Partition(topic, partition, start) => {
+async fn subscribe(consumer: &mut Consumer, source: &Subscription) -> Result<(), EarlyExit> {
+    let result = match source {
+        Subscription::Topic(topic) => consumer.subscribe([topic]).await,
+        Subscription::Partition(topic, partition, start) => {
             let key = TopicPartition::new(topic.as_str(), *partition);
             let assigned = consumer.assign(std::slice::from_ref(&key)).await;
             assigned.and_then(|()| match start {
-                Start::Earliest => consumer.seek_to_beginning(&[key]),
-                Start::Latest => consumer.seek_to_end(&[key]),
-                Start::At(offset) => consumer.seek(&key, *offset),
+                StartOffset::Earliest => consumer.seek_to_beginning(&[key]),
+                StartOffset::Latest => consumer.seek_to_end(&[key]),
+                StartOffset::At(offset) => consumer.seek(&key, *offset),
             })
         }
-        Source::Matching(expression) => {
-            let whole = Regex::new(&format!("^(?:{expression})$")).map_err(|error| {
+        Subscription::Matching(expression) => {
+            let regex = Regex::new(&format!("^(?:{expression})$")).map_err(|error| {
                 unknown_error(&format!("java.util.regex.PatternSyntaxException: {error}"), LOGGER)
             })?;
-            consumer.subscribe_matching(move |topic| whole.is_match(topic))
+            consumer.subscribe_matching(move |topic| regex.is_match(topic))
         }
     };
-    outcome.map_err(|error| unknown_error(&Failure::from(error).exception, LOGGER))
+    result.map_err(|error| unknown_error(&ToolError::from(error).exception, LOGGER))
 }
 
-async fn run(printer: &mut Printer, consumer: &mut Consumer, interrupt: &mut Interrupt) -> End {
-    let mut heard_at = Instant::now();
-    while !printer.is_enough() {
-        let timeout = printer.remaining_wait(heard_at);
+async fn run(printer: &mut Printer, consumer: &mut Consumer, interrupt: &mut Interrupt) -> StopReason {
+    let mut last_record_at = Instant::now();
+    while !printer.is_limit_reached() {
+        let timeout = printer.remaining_wait(last_record_at);
         let records = tokio::select! {
             records = poll(printer, consumer, timeout) => records,
-            code = interrupt.heard() => return End::Asked(code),
+            code = interrupt.recv() => return StopReason::Interrupted(code),
         };
         let records = match records {
             Ok(records) => records,
             Err(end) => return end,
         };
         if records.is_empty() {
-            if printer.remaining_wait(heard_at).is_zero() {
-                return End::TimedOut;
+            if printer.remaining_wait(last_record_at).is_zero() {
+                return StopReason::TimedOut;
             }
             continue;
         }
@@ -71,14 +71,14 @@ async fn run(printer: &mut Printer, consumer: &mut Consumer, interrupt: &mut Int
                 rewind_unprinted(consumer, records.as_slice());
                 return end;
             }
-            if printer.is_enough() {
+            if printer.is_limit_reached() {
                 rewind_unprinted(consumer, records.as_slice());
                 break;
             }
         }
-        heard_at = Instant::now();
+        last_record_at = Instant::now();
     }
-    End::Enough
+    StopReason::LimitReached
 }
 
 /// Returns the records that are already available. If there are none, flushes the output and waits
@@ -87,13 +87,13 @@ async fn poll(
     printer: &mut Printer,
     consumer: &mut Consumer,
     timeout: Duration,
-) -> Result<Vec<ConsumerRecord>, End> {
-    let records = consumer.poll(Duration::ZERO).await.map_err(End::Failed)?;
+) -> Result<Vec<ConsumerRecord>, StopReason> {
+    let records = consumer.poll(Duration::ZERO).await.map_err(StopReason::Failed)?;
     if !records.is_empty() {
         return Ok(records);
     }
     printer.flush().await?;
-    consumer.poll(timeout).await.map_err(End::Failed)
+    consumer.poll(timeout).await.map_err(StopReason::Failed)
 }
 
 /// Seeks back to the first of these records in each partition, so that unprinted records are not

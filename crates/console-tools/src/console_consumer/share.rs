@@ -8,12 +8,12 @@ use std::time::Instant;
 
 use ottla_client::{AcknowledgeType, Error, ShareConsumer, ShareConsumerConfig, ShareRecord};
 use ottla_tool_options::connect::{self, Properties};
-use ottla_tool_options::failure::Failure;
-use ottla_tool_options::options::{Options, Parser, Stop, end};
+use ottla_tool_options::failure::ToolError;
+use ottla_tool_options::options::{Options, Parser, EarlyExit, finish};
 use ottla_tool_options::{java_options, local_broker};
 
-use super::declared::{self, Printing};
-use super::printer::{CLOSE, End, Printer, unknown_error};
+use super::declared::{self, PrintOptions};
+use super::printer::{CLOSE_TIMEOUT, StopReason, Printer, unknown_error};
 use crate::interrupt::{Interrupt, exit_with};
 use crate::key_values;
 
@@ -21,32 +21,32 @@ const LOGGER: &str = "org.apache.kafka.tools.consumer.ConsoleShareConsumer";
 /// The default of both `group.id` and `client.id`.
 const NAME: &str = "console-share-consumer";
 /// The former name of `--command-config`.
-const OLD_FILE: &str = "consumer-config";
+const DEPRECATED_CONFIG_OPTION: &str = "consumer-config";
 
 /// Runs the subcommand.
 pub fn run(arguments: &[String]) -> ExitCode {
-    end(execute(arguments))
+    finish(execute(arguments))
 }
 
-fn execute(arguments: &[String]) -> Result<(), Stop> {
+fn execute(arguments: &[String]) -> Result<(), EarlyExit> {
     let parser = parser();
-    let options = parser.parse(arguments).map_err(|stop| parser.usage(stop.err.trim_end()))?;
+    let options = parser.parse(arguments).map_err(|exit| parser.usage(exit.err.trim_end()))?;
     let kind = check(&options)?;
     let properties = properties(&options)?;
-    let printing = Printing::read(&options, "reject-message-on-error")?;
-    let topic = options.text("topic")?.unwrap_or_default();
-    let config = key_values::configured(ShareConsumerConfig::from_properties(&properties))
+    let print_options = PrintOptions::read(&options, "reject-message-on-error")?;
+    let topic = options.value("topic")?.unwrap_or_default();
+    let config = key_values::unwrap_config(ShareConsumerConfig::from_properties(&properties))
         .map_err(|exception| unknown_error(&exception, LOGGER))?;
     local_broker::warn_if_refused(&config.client.bootstrap_servers);
     exit_with(connect::block_on(async {
-        let told = |error: Error| unknown_error(&Failure::from(error).exception, LOGGER);
+        let convert_error = |error: Error| unknown_error(&ToolError::from(error).exception, LOGGER);
         let mut interrupt = Interrupt::new()?;
-        let mut consumer = ShareConsumer::new(config).map_err(told)?;
-        consumer.subscribe([topic]).await.map_err(told)?;
-        let mut printer = Printer::new(printing, LOGGER, "rejecting");
+        let mut consumer = ShareConsumer::new(config).map_err(convert_error)?;
+        consumer.subscribe([topic]).await.map_err(convert_error)?;
+        let mut printer = Printer::new(print_options, LOGGER, "rejecting");
         let read = read_records(&mut consumer, &mut printer, kind, &mut interrupt).await;
-        let end = read.err().unwrap_or(End::Enough);
-        printer.finish(end, interrupt.unless_interrupted(consumer.close(CLOSE))).await
+        let end = read.err().unwrap_or(StopReason::LimitReached);
+        printer.finish(end, interrupt.unless_interrupted(consumer.close(CLOSE_TIMEOUT))).await
     })?)
 }
 
@@ -60,14 +60,14 @@ fn parser() -> Parser {
         "reject-message-on-error",
         "If there is an error when processing a message, reject it instead of halting.",
     );
-    declared::configuring(&mut parser, OLD_FILE);
-    declared::formatting(&mut parser, "Kafka", " print.delivery=true|false\n");
-    declared::ending(&mut parser, "share consumer", "Integer");
+    declared::declare_config_options(&mut parser, DEPRECATED_CONFIG_OPTION);
+    declared::declare_formatter_options(&mut parser, "Kafka", " print.delivery=true|false\n");
+    declared::declare_exit_options(&mut parser, "share consumer", "Integer");
     parser
 }
 
 /// Validates the command line and returns the acknowledgment type for printed records.
-fn check(options: &Options<'_>) -> Result<AcknowledgeType, Stop> {
+fn check(options: &Options<'_>) -> Result<AcknowledgeType, EarlyExit> {
     options.help_or_version(
         "This tool helps to read data from Kafka topics using share groups and outputs it to standard \
          output.",
@@ -86,12 +86,12 @@ fn check(options: &Options<'_>) -> Result<AcknowledgeType, Stop> {
     }
 }
 
-fn properties(options: &Options<'_>) -> Result<Properties, Stop> {
-    let (file, single) = declared::property_options(options, OLD_FILE)?;
-    let group = declared::group(options, file, single, OLD_FILE)?;
-    let mut properties = key_values::collect(options, file, single)?;
+fn properties(options: &Options<'_>) -> Result<Properties, EarlyExit> {
+    let (file, property_option) = declared::property_options(options, DEPRECATED_CONFIG_OPTION)?;
+    let group = declared::group(options, file, property_option, DEPRECATED_CONFIG_OPTION)?;
+    let mut properties = key_values::collect(options, file, property_option)?;
     for (key, value) in [
-        ("bootstrap.servers", options.text("bootstrap-server")?.unwrap_or_default()),
+        ("bootstrap.servers", options.value("bootstrap-server")?.unwrap_or_default()),
         ("group.id", group.as_deref().unwrap_or(NAME)),
         ("share.acknowledgement.mode", "explicit"),
     ] {
@@ -107,18 +107,18 @@ async fn read_records(
     printer: &mut Printer,
     kind: AcknowledgeType,
     interrupt: &mut Interrupt,
-) -> Result<(), End> {
-    let mut heard_at = Instant::now();
-    while !printer.is_enough() {
+) -> Result<(), StopReason> {
+    let mut last_record_at = Instant::now();
+    while !printer.is_limit_reached() {
         let records = tokio::select! {
-            records = consumer.poll(printer.remaining_wait(heard_at)) => records.map_err(End::Failed)?,
-            code = interrupt.heard() => return Err(End::Asked(code)),
+            records = consumer.poll(printer.remaining_wait(last_record_at)) => records.map_err(StopReason::Failed)?,
+            code = interrupt.recv() => return Err(StopReason::Interrupted(code)),
         };
         if !records.is_empty() {
             print(consumer, printer, &records, kind).await?;
-            heard_at = Instant::now();
-        } else if printer.remaining_wait(heard_at).is_zero() {
-            return Err(End::TimedOut);
+            last_record_at = Instant::now();
+        } else if printer.remaining_wait(last_record_at).is_zero() {
+            return Err(StopReason::TimedOut);
         }
     }
     Ok(())
@@ -130,23 +130,23 @@ async fn print(
     printer: &mut Printer,
     records: &[ShareRecord],
     kind: AcknowledgeType,
-) -> Result<(), End> {
+) -> Result<(), StopReason> {
     let mut kinds = Vec::new();
-    let mut outcome = Ok(());
+    let mut result = Ok(());
     for record in records {
         match printer.print(record, Some(record.delivery_count)).await {
             Ok(true) => kinds.push(kind),
             Ok(false) => kinds.push(AcknowledgeType::Reject),
-            Err(End::Unheard) => return Err(End::Unheard),
-            Err(end) => outcome = Err(end),
+            Err(StopReason::OutputClosed) => return Err(StopReason::OutputClosed),
+            Err(end) => result = Err(end),
         }
-        if outcome.is_err() || printer.is_enough() {
+        if result.is_err() || printer.is_limit_reached() {
             break;
         }
     }
     printer.flush().await?;
     for (record, kind) in records.iter().zip(kinds) {
-        consumer.acknowledge(record, kind).map_err(End::Failed)?;
+        consumer.acknowledge(record, kind).map_err(StopReason::Failed)?;
     }
-    outcome
+    result
 }

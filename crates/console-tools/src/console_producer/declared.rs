@@ -2,7 +2,7 @@
 
 use ottla_serializers::SchemaType;
 use ottla_tool_options::connect::Properties;
-use ottla_tool_options::options::{Options, Parser, Stop};
+use ottla_tool_options::options::{Options, Parser, EarlyExit};
 use ottla_tool_options::output;
 
 use crate::{key_values, schema_formats};
@@ -18,7 +18,7 @@ const READER_PROPERTIES: &str = "\nDefault properties include:\n parse.key=false
 
 /// Parsed command line.
 #[derive(Debug)]
-pub(super) struct Declared {
+pub(super) struct Args {
     pub(super) topic: String,
     pub(super) is_sync: bool,
     pub(super) producer: Properties,
@@ -42,20 +42,20 @@ pub(super) fn parser() -> Parser {
         "If set message send requests to the brokers are synchronously, one at a time as they arrive.",
     );
     parser
-        .perhaps_value(
+        .optional_value(
             "compression-codec",
             "The compression codec: either 'none', 'gzip', 'snappy', 'lz4', or 'zstd'.If specified \
              without value, then it defaults to 'gzip'",
         )
         .described_as("compression-codec");
-    batching(&mut parser);
+    declare_batch_options(&mut parser);
     declare_timeouts(&mut parser);
-    reading(&mut parser);
-    configuring(&mut parser);
+    declare_reader_options(&mut parser);
+    declare_config_options(&mut parser);
     parser
 }
 
-fn batching(parser: &mut Parser) {
+fn declare_batch_options(parser: &mut Parser) {
     parser
         .value(
             "batch-size",
@@ -65,7 +65,7 @@ fn batching(parser: &mut Parser) {
              note that this option will be replaced if max-partition-memory-bytes is also set.",
         )
         .described_as("size")
-        .of_type("Integer")
+        .value_type("Integer")
         .defaults_to(16 * 1024);
     parser
         .value(
@@ -75,7 +75,7 @@ fn batching(parser: &mut Parser) {
              the option to control `linger.ms` in producer configs.",
         )
         .described_as("timeout_ms")
-        .of_type("Long")
+        .value_type("Long")
         .defaults_to(1000);
     parser
         .value(
@@ -84,7 +84,7 @@ fn batching(parser: &mut Parser) {
              This is the option to control `buffer.memory` in producer configs.",
         )
         .described_as("total memory in bytes")
-        .of_type("Long")
+        .value_type("Long")
         .defaults_to(32 * 1024 * 1024);
     parser
         .value(
@@ -95,7 +95,7 @@ fn batching(parser: &mut Parser) {
              configs. This option will be removed in Apache Kafka 5.0. Use --batch-size instead.",
         )
         .described_as("memory in bytes per partition")
-        .of_type("Integer")
+        .value_type("Integer")
         .defaults_to(16 * 1024);
     parser
         .value(
@@ -104,7 +104,7 @@ fn batching(parser: &mut Parser) {
              configs.",
         )
         .described_as("size")
-        .of_type("Integer")
+        .value_type("Integer")
         .defaults_to(100 * 1024);
 }
 
@@ -117,7 +117,7 @@ fn declare_timeouts(parser: &mut Parser) {
              producer give up and drop this message. This is the option to control `retries` in producer \
              configs.",
         )
-        .of_type("Integer")
+        .value_type("Integer")
         .defaults_to(3);
     parser
         .value(
@@ -127,7 +127,7 @@ fn declare_timeouts(parser: &mut Parser) {
              waits before refreshing the metadata. This is the option to control `retry.backoff.ms` in \
              producer configs.",
         )
-        .of_type("Long")
+        .value_type("Long")
         .defaults_to(100);
     parser
         .value("request-required-acks", "The required `acks` of the producer requests")
@@ -139,7 +139,7 @@ fn declare_timeouts(parser: &mut Parser) {
             "The ack timeout of the producer requests. Value must be non-negative and non-zero.",
         )
         .described_as("request timeout ms")
-        .of_type("Integer")
+        .value_type("Integer")
         .defaults_to(1500);
     parser
         .value(
@@ -149,7 +149,7 @@ fn declare_timeouts(parser: &mut Parser) {
              producer configs.",
         )
         .described_as("metadata expiration interval")
-        .of_type("Long")
+        .value_type("Long")
         .defaults_to(5 * 60 * 1000);
     parser
         .value(
@@ -157,11 +157,11 @@ fn declare_timeouts(parser: &mut Parser) {
             "The max time that the producer will block for during a send request.",
         )
         .described_as("max block on send")
-        .of_type("Long")
+        .value_type("Long")
         .defaults_to(60 * 1000);
 }
 
-fn reading(parser: &mut Parser) {
+fn declare_reader_options(parser: &mut Parser) {
     parser
         .value(
             "line-reader",
@@ -191,7 +191,7 @@ fn reading(parser: &mut Parser) {
         .described_as("config file");
 }
 
-fn configuring(parser: &mut Parser) {
+fn declare_config_options(parser: &mut Parser) {
     parser
         .value(
             "producer-property",
@@ -217,7 +217,7 @@ fn configuring(parser: &mut Parser) {
 }
 
 /// Deprecated options and their replacements.
-const SUCCESSORS: [(&str, &str); 3] = [
+const REPLACEMENTS: [(&str, &str); 3] = [
     ("producer-property", "command-property"),
     ("producer.config", "command-config"),
     ("property", "reader-property"),
@@ -225,12 +225,12 @@ const SUCCESSORS: [(&str, &str); 3] = [
 
 /// Returns the deprecated name of `new` if that was used, and `new` otherwise. Using both has
 /// already been rejected.
-fn either<'a>(options: &Options<'_>, new: &'a str) -> &'a str {
-    let old = SUCCESSORS.iter().find(|(_, successor)| *successor == new);
+fn used_option_name<'a>(options: &Options<'_>, new: &'a str) -> &'a str {
+    let old = REPLACEMENTS.iter().find(|(_, replacement)| *replacement == new);
     old.filter(|(old, _)| options.has(old)).map_or(new, |(old, _)| old)
 }
 
-fn check(options: &Options<'_>) -> Result<(), Stop> {
+fn check(options: &Options<'_>) -> Result<(), EarlyExit> {
     options.help_or_version(
         "This tool helps to read data from standard input and publish it to Kafka.",
     )?;
@@ -245,7 +245,7 @@ fn check(options: &Options<'_>) -> Result<(), Stop> {
             return Err(options.usage(&message));
         }
     }
-    for (old, new) in SUCCESSORS {
+    for (old, new) in REPLACEMENTS {
         if options.has(old) {
             output::deprecation(format_args!(
                 "Warning: --{old} is deprecated and will be removed in a future version. Use --{new} \
@@ -259,7 +259,7 @@ fn check(options: &Options<'_>) -> Result<(), Stop> {
              5.0. Use --batch-size instead.",
         )?;
     }
-    let servers = options.text("bootstrap-server")?.unwrap_or_default();
+    let servers = options.value("bootstrap-server")?.unwrap_or_default();
     check_servers(servers).map_err(|message| options.usage(message))
 }
 
@@ -280,18 +280,18 @@ fn check_servers(servers: &str) -> Result<(), &'static str> {
     }
 }
 
-impl Declared {
-    pub(super) fn read(options: &Options<'_>) -> Result<Self, Stop> {
+impl Args {
+    pub(super) fn read(options: &Options<'_>) -> Result<Self, EarlyExit> {
         check(options)?;
-        let class = options.text("line-reader")?.unwrap_or(READER);
-        let schema_format = schema_formats::of_reader(class);
+        let class = options.value("line-reader")?.unwrap_or(READER);
+        let schema_format = schema_formats::reader_format(class);
         if class != READER && schema_format.is_none() {
-            return Err(Stop::refused(format!(
+            return Err(EarlyExit::error(format!(
                 "java.lang.ClassNotFoundException: {class}\n  hint: Java classes are not loaded; {READER} \
                  is built in"
             )));
         }
-        let topic = options.text("topic")?.unwrap_or_default().to_owned();
+        let topic = options.value("topic")?.unwrap_or_default().to_owned();
         Ok(Self {
             topic,
             is_sync: options.has("sync"),
@@ -299,20 +299,20 @@ impl Declared {
             reader: key_values::collect(
                 options,
                 "reader-config",
-                either(options, "reader-property"),
+                used_option_name(options, "reader-property"),
             )?,
             schema_format,
         })
     }
 }
 
-fn producer_properties(options: &Options<'_>) -> Result<Properties, Stop> {
-    let file = either(options, "command-config");
-    let single = either(options, "command-property");
-    let mut properties = key_values::collect(options, file, single)?;
-    let servers = options.text("bootstrap-server")?.unwrap_or_default();
+fn producer_properties(options: &Options<'_>) -> Result<Properties, EarlyExit> {
+    let file = used_option_name(options, "command-config");
+    let property_option = used_option_name(options, "command-property");
+    let mut properties = key_values::collect(options, file, property_option)?;
+    let servers = options.value("bootstrap-server")?.unwrap_or_default();
     properties.insert("bootstrap.servers".to_owned(), servers.to_owned());
-    let codec = match options.text("compression-codec")? {
+    let codec = match options.value("compression-codec")? {
         _ if !options.has("compression-codec") => "none",
         None | Some("") => "gzip",
         Some(codec) => codec,
@@ -364,13 +364,13 @@ mod tests {
         for (line, key, expected) in cases {
             let all = words(&format!("--topic t --bootstrap-server a:1 {line}"));
             let options = parser.parse(&all).expect("parsed");
-            let declared = Declared::read(&options).expect("makes sense");
-            assert_eq!(declared.producer.get(key).map(String::as_str), Some(expected), "{line}");
+            let args = Args::read(&options).expect("makes sense");
+            assert_eq!(args.producer.get(key).map(String::as_str), Some(expected), "{line}");
         }
     }
 
     #[test]
-    fn contradictory_options_are_refused() {
+    fn contradictory_options_are_rejected() {
         let cases = [
             ("--bootstrap-server a:1", "Missing required argument \"[topic]\"\n"),
             ("--topic t", "Error while validating the bootstrap address\n\n"),
@@ -391,9 +391,9 @@ mod tests {
         for (line, expected) in cases {
             let all = words(line);
             let options = parser.parse(&all).expect("parsed");
-            let stop = Declared::read(&options).expect_err(line);
-            assert!(stop.err.starts_with(expected), "{line}: {}", stop.err);
-            assert_eq!(stop.code, 1);
+            let exit = Args::read(&options).expect_err(line);
+            assert!(exit.err.starts_with(expected), "{line}: {}", exit.err);
+            assert_eq!(exit.code, 1);
         }
     }
 }

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use ottla_client::producer::ProducerRecord;
 use ottla_tool_options::connect::Properties;
-use ottla_tool_options::options::Stop;
+use ottla_tool_options::options::EarlyExit;
 use ottla_wire::records::RecordHeader;
 use regex::bytes::Regex;
 
@@ -25,10 +25,10 @@ pub(super) struct LineReader {
 
 /// A parse error, with Kafka's message.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Unreadable(pub(super) String);
+pub(super) struct ParseError(pub(super) String);
 
 impl LineReader {
-    pub(super) fn new(topic: &str, properties: &Properties) -> Result<Self, Stop> {
+    pub(super) fn new(topic: &str, properties: &Properties) -> Result<Self, EarlyExit> {
         let text = |key: &str, default: &str| {
             properties.get(key).cloned().unwrap_or_else(|| default.to_owned())
         };
@@ -43,7 +43,7 @@ impl LineReader {
         let null_marker = properties.get("null.marker").cloned();
         check(&separators, null_marker.as_deref())?;
         let headers_separator = Regex::new(&separator).map_err(|error| {
-            Stop::refused(format!("java.util.regex.PatternSyntaxException: {error}"))
+            EarlyExit::error(format!("java.util.regex.PatternSyntaxException: {error}"))
         })?;
         let [key, delimiter, _, header_key] = separators.map(|(_, value)| value);
         Ok(Self {
@@ -61,16 +61,16 @@ impl LineReader {
     }
 
     /// Parses a line into a record.
-    pub(super) fn record(&mut self, line: &Bytes) -> Result<ProducerRecord, Unreadable> {
+    pub(super) fn record(&mut self, line: &Bytes) -> Result<ProducerRecord, ParseError> {
         self.line_number += 1;
         let mut rest = line.clone();
         let headers = if self.parse_headers {
-            self.cut(line, &mut rest, &self.headers_delimiter, "headers delimiter")?
+            self.split_field(line, &mut rest, &self.headers_delimiter, "headers delimiter")?
         } else {
             None
         };
         let key = if self.parse_key {
-            self.cut(line, &mut rest, &self.key_separator, "key separator")?
+            self.split_field(line, &mut rest, &self.key_separator, "key separator")?
         } else {
             None
         };
@@ -90,27 +90,27 @@ impl LineReader {
 
     /// Splits off the part of `rest` before `separator`. Returns `None` if the separator is missing
     /// and errors are ignored.
-    fn cut(
+    fn split_field(
         &self,
         line: &Bytes,
         rest: &mut Bytes,
         separator: &str,
         name: &str,
-    ) -> Result<Option<Bytes>, Unreadable> {
-        let Some(at) = find(rest, separator) else {
+    ) -> Result<Option<Bytes>, ParseError> {
+        let Some(index) = find(rest, separator) else {
             if self.ignore_error {
                 return Ok(None);
             }
             let line = String::from_utf8_lossy(line);
             let number = self.line_number;
-            return Err(Unreadable(format!("No {name} found on line number {number}: '{line}'")));
+            return Err(ParseError(format!("No {name} found on line number {number}: '{line}'")));
         };
-        let before = rest.split_to(at);
+        let before = rest.split_to(index);
         let _ = rest.split_to(separator.len());
         Ok(Some(before))
     }
 
-    fn headers(&self, text: &Bytes) -> Result<Vec<RecordHeader>, Unreadable> {
+    fn headers(&self, text: &Bytes) -> Result<Vec<RecordHeader>, ParseError> {
         let mut pairs: Vec<&[u8]> = self.headers_separator.split(text).collect();
         // Java's `split` drops trailing empty strings, unless the input itself is empty.
         while pairs.len() > 1 && pairs.last().is_some_and(|pair| pair.is_empty()) {
@@ -119,25 +119,25 @@ impl LineReader {
         pairs.into_iter().map(|pair| self.header(&text.slice_ref(pair))).collect()
     }
 
-    fn header(&self, pair: &Bytes) -> Result<RecordHeader, Unreadable> {
-        let Some(at) = find(pair, &self.headers_key_separator) else {
+    fn header(&self, pair: &Bytes) -> Result<RecordHeader, ParseError> {
+        let Some(index) = find(pair, &self.headers_key_separator) else {
             if self.ignore_error {
                 return Ok(RecordHeader { key: pair.clone(), value: None });
             }
-            let words = String::from_utf8_lossy(pair);
-            return Err(Unreadable(format!(
-                "No header key separator found in pair '{words}' on line number {}",
+            let text = String::from_utf8_lossy(pair);
+            return Err(ParseError(format!(
+                "No header key separator found in pair '{text}' on line number {}",
                 self.line_number
             )));
         };
-        let key = pair.slice(..at);
+        let key = pair.slice(..index);
         if self.is_null(&key) {
-            return Err(Unreadable(format!(
+            return Err(ParseError(format!(
                 "Header keys should not be equal to the null marker '{}' as they can't be null",
                 self.null_marker.as_deref().unwrap_or_default()
             )));
         }
-        let value = pair.slice(at + self.headers_key_separator.len()..);
+        let value = pair.slice(index + self.headers_key_separator.len()..);
         Ok(RecordHeader { key, value: Some(value).filter(|value| !self.is_null(value)) })
     }
 
@@ -147,7 +147,7 @@ impl LineReader {
 }
 
 /// Rejects conflicting separators.
-fn check(separators: &[(&str, String); 4], null_marker: Option<&str>) -> Result<(), Stop> {
+fn check(separators: &[(&str, String); 4], null_marker: Option<&str>) -> Result<(), EarlyExit> {
     let mut pairs = Vec::new();
     for (left, right) in [(1, 2), (1, 3), (2, 3)] {
         pairs.push((&separators[left], separators[right].0, separators[right].1.as_str()));
@@ -157,25 +157,25 @@ fn check(separators: &[(&str, String); 4], null_marker: Option<&str>) -> Result<
         .find(|(left, _, right)| left.1 == *right)
         .map(|(left, right, _)| format!("{} and {right}", left.0));
     let marked = [0, 2, 1, 3]
-        .map(|at| &separators[at])
+        .map(|index| &separators[index])
         .into_iter()
         .find(|(_, value)| Some(value.as_str()) == null_marker)
         .map(|(name, _)| format!("null.marker and {name}"));
     match clash.or(marked) {
         None => Ok(()),
-        Some(names) => Err(Stop::refused(format!(
+        Some(names) => Err(EarlyExit::error(format!(
             "org.apache.kafka.common.KafkaException: {names} may not be equal"
         ))),
     }
 }
 
-/// Returns the position of `wanted` in `text`. As in Java, an empty string is found at position 0.
-fn find(text: &[u8], wanted: &str) -> Option<usize> {
-    let wanted = wanted.as_bytes();
-    match wanted {
+/// Returns the position of `needle` in `text`. As in Java, an empty string is found at position 0.
+fn find(text: &[u8], needle: &str) -> Option<usize> {
+    let needle = needle.as_bytes();
+    match needle {
         [] => Some(0),
         [byte] => text.iter().position(|known| known == byte),
-        _ => text.windows(wanted.len()).position(|window| window == wanted),
+        _ => text.windows(needle.len()).position(|window| window == needle),
     }
 }
 
@@ -189,7 +189,7 @@ mod tests {
     }
 
     /// Formats a record as `headers|key|value`, with `~` for null.
-    fn shown(record: &ProducerRecord) -> String {
+    fn format_record(record: &ProducerRecord) -> String {
         let text = |field: &Option<Bytes>| {
             field
                 .as_ref()
@@ -240,7 +240,7 @@ mod tests {
         for (settings, line, expected) in cases {
             let mut reader = LineReader::new("t", &properties(settings)).expect("valid");
             let found = reader.record(&Bytes::copy_from_slice(line.as_bytes()));
-            let found = found.as_ref().map(shown).map_err(|Unreadable(words)| words.as_str());
+            let found = found.as_ref().map(format_record).map_err(|ParseError(arguments)| arguments.as_str());
             assert_eq!(found, expected.map(str::to_owned), "{settings} {line}");
         }
     }
@@ -254,8 +254,8 @@ mod tests {
             ("key.separator=x null.marker=x", "null.marker and key.separator may not be equal"),
         ];
         for (settings, expected) in cases {
-            let stop = LineReader::new("t", &properties(settings)).expect_err(settings);
-            assert_eq!(stop.err, format!("org.apache.kafka.common.KafkaException: {expected}\n"));
+            let exit = LineReader::new("t", &properties(settings)).expect_err(settings);
+            assert_eq!(exit.err, format!("org.apache.kafka.common.KafkaException: {expected}\n"));
         }
     }
 }

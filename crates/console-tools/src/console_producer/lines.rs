@@ -8,23 +8,23 @@ const LINE_BYTES_MAX: usize = i32::MAX as usize;
 
 /// A line that is too long.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct TooLong;
+pub(super) struct LineTooLong;
 
 /// Input that has not been split into lines yet.
 #[derive(Debug, Default)]
 pub(super) struct Lines {
     block: Bytes,
     /// The beginning of a line whose end is in a later block.
-    begun: BytesMut,
+    partial_line: BytesMut,
     /// The last line ended with `\r`, so a `\n` that follows belongs to it.
-    after_return: bool,
+    after_carriage_return: bool,
 }
 
 impl Lines {
     /// Accepts the next block. The previous block must have been fully consumed.
-    pub(super) fn feed(&mut self, block: Bytes) -> Result<(), TooLong> {
-        if self.begun.len() + block.len() > LINE_BYTES_MAX {
-            return Err(TooLong);
+    pub(super) fn feed(&mut self, block: Bytes) -> Result<(), LineTooLong> {
+        if self.partial_line.len() + block.len() > LINE_BYTES_MAX {
+            return Err(LineTooLong);
         }
         self.block = block;
         Ok(())
@@ -32,30 +32,30 @@ impl Lines {
 
     /// Returns the next complete line without its terminator.
     pub(super) fn next(&mut self) -> Option<Bytes> {
-        if self.after_return && !self.block.is_empty() {
-            self.after_return = false;
+        if self.after_carriage_return && !self.block.is_empty() {
+            self.after_carriage_return = false;
             if self.block[0] == b'\n' {
                 let _ = self.block.split_to(1);
             }
         }
         let Some(end) = self.block.iter().position(|byte| matches!(byte, b'\n' | b'\r')) else {
-            self.begun.extend_from_slice(&self.block);
+            self.partial_line.extend_from_slice(&self.block);
             self.block.clear();
             return None;
         };
-        self.after_return = self.block[end] == b'\r';
+        self.after_carriage_return = self.block[end] == b'\r';
         let line = self.block.split_to(end);
         let _ = self.block.split_to(1);
-        if self.begun.is_empty() {
+        if self.partial_line.is_empty() {
             return Some(line);
         }
-        self.begun.extend_from_slice(&line);
-        Some(self.begun.split().freeze())
+        self.partial_line.extend_from_slice(&line);
+        Some(self.partial_line.split().freeze())
     }
 
     /// Returns the final, unterminated line at the end of the input.
     pub(super) fn rest(&mut self) -> Option<Bytes> {
-        Some(self.begun.split().freeze()).filter(|rest| !rest.is_empty())
+        Some(self.partial_line.split().freeze()).filter(|rest| !rest.is_empty())
     }
 }
 
@@ -77,7 +77,7 @@ mod tests {
     }
 
     #[test]
-    fn lines_end_as_in_java_wherever_blocks_end() {
+    fn lines_are_split_like_java_across_block_boundaries() {
         let cases: [(&[&str], &[&str]); 9] = [
             (&["a\nb\n"], &["a", "b"]),
             (&["a\nb"], &["a", "b"]),

@@ -19,32 +19,32 @@ mod sending;
 use std::process::ExitCode;
 
 use ottla_client::producer::ProducerConfig;
-use ottla_tool_options::options::{Stop, end};
+use ottla_tool_options::options::{EarlyExit, finish};
 use ottla_tool_options::{connect, java_options, local_broker, old_options, output};
 
 /// Runs the subcommand.
 pub fn run(arguments: &[String]) -> ExitCode {
-    end(execute(&old_options::translate(arguments)))
+    finish(execute(&old_options::translate(arguments)))
 }
 
-fn execute(arguments: &[String]) -> Result<(), Stop> {
+fn execute(arguments: &[String]) -> Result<(), EarlyExit> {
     let parser = declared::parser();
-    let refused = |stop: Stop| parser.usage(stop.err.trim_end());
-    let options = parser.parse(arguments).map_err(refused)?;
-    let mut declared = declared::Declared::read(&options)?;
-    java_options::add_to_client(&mut declared.producer);
-    let reader = line_reader::LineReader::new(&declared.topic, &declared.reader)?;
-    let configured = ProducerConfig::from_properties(&declared.producer).map_err(|error| {
-        Stop::refused(format!("org.apache.kafka.common.config.ConfigException: {error}"))
+    let usage_error = |exit: EarlyExit| parser.usage(exit.err.trim_end());
+    let options = parser.parse(arguments).map_err(usage_error)?;
+    let mut args = declared::Args::read(&options)?;
+    java_options::add_to_client(&mut args.producer);
+    let reader = line_reader::LineReader::new(&args.topic, &args.reader)?;
+    let configured = ProducerConfig::from_properties(&args.producer).map_err(|error| {
+        EarlyExit::error(format!("org.apache.kafka.common.config.ConfigException: {error}"))
     })?;
     for warning in &configured.warnings {
         output::warn(warning);
     }
-    local_broker::wait_until_it_listens(&configured.config.client.bootstrap_servers)?;
-    let schemas = declared.schema_format.map(|format| (format, declared.reader));
-    let work = sending::send_lines(configured.config, reader, schemas, declared.is_sync);
+    local_broker::wait_until_listening(&configured.config.client.bootstrap_servers)?;
+    let schemas = args.schema_format.map(|format| (format, args.reader));
+    let work = sending::send_lines(configured.config, reader, schemas, args.is_sync);
     match connect::block_on(work)? {
         0 => Ok(()),
-        code => Err(Stop { out: String::new(), err: String::new(), code }),
+        code => Err(EarlyExit { out: String::new(), err: String::new(), code }),
     }
 }

@@ -9,7 +9,7 @@ use ottla_serializers::{
     WriterSettings,
 };
 use ottla_tool_options::connect::Properties;
-use ottla_tool_options::failure::Failure;
+use ottla_tool_options::failure::ToolError;
 use ottla_tool_options::files;
 
 use crate::schema_formats;
@@ -33,9 +33,9 @@ enum KeyField {
 
 impl SchemaFields {
     /// Reads the schemas of keys and values.
-    pub(super) async fn new(format: SchemaType, properties: &Properties) -> Result<Self, Failure> {
+    pub(super) async fn new(format: SchemaType, properties: &Properties) -> Result<Self, ToolError> {
         let invalid = |error: &dyn std::fmt::Display| {
-            Failure::new("org.apache.kafka.common.config.ConfigException", error.to_string())
+            ToolError::new("org.apache.kafka.common.config.ConfigException", error.to_string())
         };
         let registry =
             Arc::new(schema_formats::registry(properties).map_err(|error| invalid(&error))?);
@@ -61,7 +61,7 @@ impl SchemaFields {
     pub(super) async fn serialize(
         &self,
         record: ProducerRecord,
-    ) -> Result<ProducerRecord, Failure> {
+    ) -> Result<ProducerRecord, ToolError> {
         let topic = &record.topic;
         let mut headers = record.headers;
         let key = match record.key {
@@ -82,7 +82,7 @@ impl KeyField {
         topic: &str,
         headers: &mut Vec<RecordHeader>,
         text: &Bytes,
-    ) -> Result<Bytes, Failure> {
+    ) -> Result<Bytes, ToolError> {
         match self {
             Self::Schema(serializer) => json(serializer, topic, headers, text).await,
             Self::Text => Ok(text.clone()),
@@ -95,7 +95,7 @@ impl KeyField {
                     number.map(|number| Bytes::copy_from_slice(&number.to_be_bytes()[8 - size..]));
                 bytes.ok_or_else(|| {
                     let message = format!("For input string: \"{text}\"");
-                    Failure::new("java.lang.NumberFormatException", message)
+                    ToolError::new("java.lang.NumberFormatException", message)
                 })
             }
         }
@@ -107,10 +107,10 @@ async fn json(
     topic: &str,
     headers: &mut Vec<RecordHeader>,
     text: &[u8],
-) -> Result<Bytes, Failure> {
+) -> Result<Bytes, ToolError> {
     let text = String::from_utf8_lossy(text);
     let serialized = serializer.serialize_json_with_headers(topic, headers, &text).await;
-    serialized.map_err(|error| match not_json(&text) {
+    serialized.map_err(|error| match json_syntax_error(&text) {
         Some(problem) => serialization_failure(problem),
         None => unserializable(&error),
     })
@@ -121,13 +121,13 @@ const SHOWN_MAX: usize = 100;
 
 /// Explains why a line is not valid JSON. Returns `None` if the JSON is valid and merely does not
 /// match the schema.
-fn not_json(text: &str) -> Option<String> {
+fn json_syntax_error(text: &str) -> Option<String> {
     let error = serde_json::from_str::<serde_json::Value>(text).err()?;
-    let shown: String = text.chars().take(SHOWN_MAX).collect();
-    let dots = if shown.len() < text.len() { "…" } else { "" };
+    let formatted: String = text.chars().take(SHOWN_MAX).collect();
+    let dots = if formatted.len() < text.len() { "…" } else { "" };
     let is_bare = !text.trim_start().starts_with(['{', '[', '"']);
     let advice = if is_bare { "a JSON string needs quotes".to_owned() } else { error.to_string() };
-    Some(format!("not JSON: {shown}{dots}; {advice}"))
+    Some(format!("not JSON: {formatted}{dots}; {advice}"))
 }
 
 async fn serializer(
@@ -135,7 +135,7 @@ async fn serializer(
     field: Field,
     format: SchemaType,
     properties: &Properties,
-) -> Result<Serializer, Failure> {
+) -> Result<Serializer, ToolError> {
     let settings = WriterSettings::from_properties(field, properties)
         .map_err(|error| unserializable(&Error::from(error)))?;
     let schema = schema(registry, field, format, properties).await?;
@@ -148,9 +148,9 @@ async fn schema(
     field: Field,
     format: SchemaType,
     properties: &Properties,
-) -> Result<Schema, Failure> {
+) -> Result<Schema, ToolError> {
     let invalid =
-        |message: String| Failure::new("org.apache.kafka.common.config.ConfigException", message);
+        |message: String| ToolError::new("org.apache.kafka.common.config.ConfigException", message);
     let name = match field {
         Field::Key => "key",
         Field::Value => "value",
@@ -159,7 +159,7 @@ async fn schema(
     if let Some(id) = property("schema.id") {
         let id = id.trim().parse().map_err(|_| {
             let message = format!("Error parsing {name}.schema.id as int");
-            Failure::new("org.apache.kafka.common.errors.SerializationException", message)
+            ToolError::new("org.apache.kafka.common.errors.SerializationException", message)
         })?;
         let schema = registry.schema(id, "").await;
         return schema
@@ -184,12 +184,12 @@ async fn schema(
     Ok(Schema { references: references.unwrap_or_default(), ..Schema::new(format, text) })
 }
 
-fn unserializable(error: &Error) -> Failure {
+fn unserializable(error: &Error) -> ToolError {
     serialization_failure(error.to_string())
 }
 
-fn serialization_failure(message: String) -> Failure {
-    Failure::new("org.apache.kafka.common.errors.SerializationException", message)
+fn serialization_failure(message: String) -> ToolError {
+    ToolError::new("org.apache.kafka.common.errors.SerializationException", message)
 }
 
 fn is_true(text: &str) -> bool {
@@ -198,14 +198,14 @@ fn is_true(text: &str) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use super::not_json;
+    use super::json_syntax_error;
 
     #[test]
     fn invalid_json_lines_are_reported_with_a_hint() {
-        let told = |text: &str| not_json(text).unwrap_or_default();
-        assert_eq!(told("red"), "not JSON: red; a JSON string needs quotes");
-        assert!(told("{\"a\": ").starts_with("not JSON: {\"a\": ; EOF while parsing"));
-        assert_eq!(told("\"red\""), "");
-        assert!(told(&"x".repeat(200)).len() < 150);
+        let message = |text: &str| json_syntax_error(text).unwrap_or_default();
+        assert_eq!(message("red"), "not JSON: red; a JSON string needs quotes");
+        assert!(message("{\"a\": ").starts_with("not JSON: {\"a\": ; EOF while parsing"));
+        assert_eq!(message("\"red\""), "");
+        assert!(message(&"x".repeat(200)).len() < 150);
     }
 }

@@ -9,14 +9,14 @@ use ottla_client::Error;
 use ottla_client::producer::{Delivery, Producer, ProducerConfig};
 use ottla_serializers::SchemaType;
 use ottla_tool_options::connect::Properties;
-use ottla_tool_options::failure::Failure;
+use ottla_tool_options::failure::ToolError;
 use ottla_tool_options::mode::Mode;
-use ottla_tool_options::options::Stop;
+use ottla_tool_options::options::EarlyExit;
 use ottla_tool_options::output;
 use tokio::sync::mpsc;
 
-use super::line_reader::{LineReader, Unreadable};
-use super::lines::{Lines, TooLong};
+use super::line_reader::{LineReader, ParseError};
+use super::lines::{Lines, LineTooLong};
 use super::schema_fields::SchemaFields;
 use crate::interrupt::Interrupt;
 
@@ -32,7 +32,7 @@ const FOREVER: Duration = Duration::from_hours(24 * 365);
 const LOGGER: &str = "org.apache.kafka.clients.producer.internals.ErrorLoggingCallback";
 
 /// An in-flight record, with the details to log if it fails.
-struct Sent {
+struct SentRecord {
     delivery: Result<Delivery, Error>,
     topic: String,
     key_size: Option<usize>,
@@ -45,14 +45,14 @@ pub(super) async fn send_lines(
     mut reader: LineReader,
     schemas: Option<(SchemaType, Properties)>,
     is_sync: bool,
-) -> Result<u8, Stop> {
+) -> Result<u8, EarlyExit> {
     let producer = Producer::new(config).map_err(|error| {
-        Stop::refused(format!("org.apache.kafka.common.KafkaException: {error}"))
+        EarlyExit::error(format!("org.apache.kafka.common.KafkaException: {error}"))
     })?;
     let schemas = match schemas {
         Some((format, properties)) => {
             let fields = SchemaFields::new(format, &properties).await;
-            Some(fields.map_err(|failure| Stop::refused(failure.exception))?)
+            Some(fields.map_err(|failure| EarlyExit::error(failure.exception))?)
         }
         None => None,
     };
@@ -64,23 +64,23 @@ pub(super) async fn send_lines(
     let code = loop {
         let line = tokio::select! {
             line = input.line() => line,
-            code = interrupt.heard() => break code,
+            code = interrupt.recv() => break code,
         };
-        let outcome = match line {
+        let result = match line {
             Ok(Some(line)) => {
                 if std::mem::take(&mut is_first_line) {
                     warn_about_byte_order_mark(&line);
                 }
-                reader.record(&line).map_err(unreadable)
+                reader.record(&line).map_err(parse_failure)
             }
             Ok(None) => break 0,
             Err(failure) => Err(failure),
         };
-        let outcome = match (outcome, &schemas) {
+        let result = match (result, &schemas) {
             (Ok(record), Some(schemas)) => schemas.serialize(record).await,
-            (outcome, _) => outcome,
+            (result, _) => result,
         };
-        let record = match outcome {
+        let record = match result {
             Ok(record) => record,
             Err(failure) => {
                 output::error(failure.exception);
@@ -92,46 +92,46 @@ pub(super) async fn send_lines(
         let value_size = record.value.as_ref().map(Bytes::len);
         let delivery = tokio::select! {
             delivery = producer.send(record) => delivery,
-            code = interrupt.heard() => break code,
+            code = interrupt.recv() => break code,
         };
         if is_sync {
-            let outcome = match delivery {
+            let result = match delivery {
                 Ok(delivery) => delivery.await,
                 Err(error) => Err(error),
             };
-            if let Err(error) = outcome {
-                let exception = Failure::from(error).exception;
+            if let Err(error) = result {
+                let exception = ToolError::from(error).exception;
                 output::error(format_args!("java.util.concurrent.ExecutionException: {exception}"));
                 break 1;
             }
             continue;
         }
-        if sent.send(Sent { delivery, topic, key_size, value_size }).await.is_err() {
+        if sent.send(SentRecord { delivery, topic, key_size, value_size }).await.is_err() {
             break 1;
         }
     };
     drop(sent);
-    let farewell = async {
+    let shutdown = async {
         // Failed records are reported individually.
         let _ = producer.close(FOREVER).await;
         watcher.await.unwrap_or(false)
     };
     // The Apache tool exits with status 0 even if records failed.
-    let are_written = interrupt.unless_interrupted(farewell).await;
-    let is_failure = are_written.is_none_or(|all| !all && Mode::current() != Mode::Apache);
+    let all_written = interrupt.unless_interrupted(shutdown).await;
+    let is_failure = all_written.is_none_or(|all| !all && Mode::current() != Mode::Apache);
     Ok(if is_failure { code.max(1) } else { code })
 }
 
 /// Logs each failed record as the Apache tool does. Returns true if all records were written.
-async fn report_failures(mut pending_sends: mpsc::Receiver<Sent>) -> bool {
-    let mut are_written = true;
+async fn report_failures(mut pending_sends: mpsc::Receiver<SentRecord>) -> bool {
+    let mut all_written = true;
     while let Some(sent) = pending_sends.recv().await {
-        let outcome = match sent.delivery {
+        let result = match sent.delivery {
             Ok(delivery) => delivery.await,
             Err(error) => Err(error),
         };
-        let Err(error) = outcome else { continue };
-        are_written = false;
+        let Err(error) = result else { continue };
+        all_written = false;
         let size = |size: Option<usize>| {
             size.map_or_else(|| "null".to_owned(), |size| format!("{size} bytes"))
         };
@@ -144,9 +144,9 @@ async fn report_failures(mut pending_sends: mpsc::Receiver<Sent>) -> bool {
             ),
             LOGGER,
         );
-        output::error(Failure::from(error).exception);
+        output::error(ToolError::from(error).exception);
     }
-    are_written
+    all_written
 }
 
 /// Warns about input that was saved with a byte-order mark. The output of Apache's tool has no such warning.
@@ -167,15 +167,15 @@ fn warn_about_byte_order_mark(first_line: &[u8]) {
     }
 }
 
-fn unreadable(Unreadable(words): Unreadable) -> Failure {
-    Failure::new("org.apache.kafka.common.KafkaException", words)
+fn parse_failure(ParseError(message): ParseError) -> ToolError {
+    ToolError::new("org.apache.kafka.common.KafkaException", message)
 }
 
 /// Standard input, read on a separate thread because a terminal may block indefinitely.
 struct Input {
     blocks: mpsc::Receiver<io::Result<Bytes>>,
     lines: Lines,
-    is_over: bool,
+    is_eof: bool,
     prompts: bool,
     prompted: bool,
 }
@@ -186,30 +186,30 @@ impl Input {
         thread::spawn(move || read_blocks(&sender));
         // Java has a console only if both standard input and standard output are terminals.
         let prompts = io::stdin().is_terminal() && io::stdout().is_terminal();
-        Self { blocks, lines: Lines::default(), is_over: false, prompts, prompted: false }
+        Self { blocks, lines: Lines::default(), is_eof: false, prompts, prompted: false }
     }
 
     /// Returns the next line, or `None` at the end of the input. This method is cancel safe.
-    async fn line(&mut self) -> Result<Option<Bytes>, Failure> {
+    async fn line(&mut self) -> Result<Option<Bytes>, ToolError> {
         self.prompt();
         loop {
             if let Some(line) = self.lines.next() {
                 self.prompted = false;
                 return Ok(Some(line));
             }
-            if self.is_over {
+            if self.is_eof {
                 return Ok(self.lines.rest());
             }
             match self.blocks.recv().await {
-                None => self.is_over = true,
-                Some(Ok(block)) => self.lines.feed(block).map_err(|TooLong| {
-                    Failure::new(
+                None => self.is_eof = true,
+                Some(Ok(block)) => self.lines.feed(block).map_err(|LineTooLong| {
+                    ToolError::new(
                         "java.lang.OutOfMemoryError",
                         "a line has more than 2147483647 bytes",
                     )
                 })?,
                 Some(Err(error)) => {
-                    return Err(Failure::new("java.io.IOException", error.to_string()));
+                    return Err(ToolError::new("java.io.IOException", error.to_string()));
                 }
             }
         }
@@ -229,7 +229,7 @@ fn read_blocks(blocks: &mpsc::Sender<io::Result<Bytes>>) {
     let mut input = io::stdin().lock();
     loop {
         let mut block = BytesMut::zeroed(BLOCK_BYTES);
-        let outcome = match input.read(&mut block) {
+        let result = match input.read(&mut block) {
             Ok(0) => return,
             Ok(size) => {
                 block.truncate(size);
@@ -238,8 +238,8 @@ fn read_blocks(blocks: &mpsc::Sender<io::Result<Bytes>>) {
             Err(error) if error.kind() == io::ErrorKind::Interrupted => continue,
             Err(error) => Err(error),
         };
-        let is_last = outcome.is_err();
-        if blocks.blocking_send(outcome).is_err() || is_last {
+        let is_last = result.is_err();
+        if blocks.blocking_send(result).is_err() || is_last {
             return;
         }
     }

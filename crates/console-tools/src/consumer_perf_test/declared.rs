@@ -5,7 +5,7 @@ use std::time::Duration;
 use ottla_clock::{OsRandom, Random as _};
 use ottla_java::date_pattern::Pattern;
 use ottla_tool_options::connect::Properties;
-use ottla_tool_options::options::{Options, Parser, Stop};
+use ottla_tool_options::options::{Options, Parser, EarlyExit};
 use ottla_tool_options::output;
 use regex::Regex;
 
@@ -20,15 +20,15 @@ pub(super) enum Topics {
 
 /// Parsed command line.
 #[derive(Debug)]
-pub(super) struct Declared {
+pub(super) struct Args {
     pub(super) topics: Topics,
-    pub(super) reporting: Reporting,
+    pub(super) report_options: ReportOptions,
     pub(super) consumer: Properties,
 }
 
 /// The options that control the length of the test and its output.
 #[derive(Debug)]
-pub(super) struct Reporting {
+pub(super) struct ReportOptions {
     pub(super) record_count: u64,
     pub(super) timeout: Duration,
     pub(super) reporting_interval: Duration,
@@ -59,21 +59,21 @@ pub(super) fn parser() -> Parser {
             "The maximum amount of data to fetch from a single partition per request.",
         )
         .described_as("size")
-        .of_type("Integer")
+        .value_type("Integer")
         .defaults_to(1024 * 1024);
     parser.flag(
         "from-latest",
         "If the consumer does not already have an established offset to consume from, start with the \
          latest record present in the log rather than the earliest record.",
     );
-    configuring(&mut parser, "consumer", "Consumer");
-    reporting(&mut parser);
+    declare_config_options(&mut parser, "consumer", "Consumer");
+    declare_report_options(&mut parser);
     parser
 }
 
 /// Declares the options for client properties. The help uses `client` within a sentence and
 /// `capitalized` at its start.
-pub(super) fn configuring(parser: &mut Parser, client: &str, capitalized: &str) {
+pub(super) fn declare_config_options(parser: &mut Parser, client: &str, capitalized: &str) {
     parser
         .value(
             "command-property",
@@ -86,7 +86,7 @@ pub(super) fn configuring(parser: &mut Parser, client: &str, capitalized: &str) 
     parser
         .value("socket-buffer-size", "The size of the tcp RECV size.")
         .described_as("size")
-        .of_type("Integer")
+        .value_type("Integer")
         .defaults_to(2 * 1024 * 1024);
     parser
         .value(
@@ -100,19 +100,19 @@ pub(super) fn configuring(parser: &mut Parser, client: &str, capitalized: &str) 
     parser.value("command-config", "Config properties file.").described_as("config file");
 }
 
-pub(super) fn reporting(parser: &mut Parser) {
+pub(super) fn declare_report_options(parser: &mut Parser) {
     parser.flag("print-metrics", "Print out the metrics.");
     parser.flag(
         "show-detailed-stats",
         "If set, stats are reported for each reporting interval as configured by reporting-interval.",
     );
     parser
-        .perhaps_value(
+        .optional_value(
             "timeout",
             "The maximum allowed time in milliseconds between returned records.",
         )
         .described_as("milliseconds")
-        .of_type("Long")
+        .value_type("Long")
         .defaults_to(10_000);
     parser
         .value(
@@ -121,15 +121,15 @@ pub(super) fn reporting(parser: &mut Parser) {
              version. Use --num-records instead.",
         )
         .described_as("count")
-        .of_type("Long");
+        .value_type("Long");
     parser
         .value("num-records", "REQUIRED: The number of records to consume.")
         .described_as("count")
-        .of_type("Long");
+        .value_type("Long");
     parser
         .value("reporting-interval", "Interval in milliseconds at which to print progress info.")
         .described_as("interval_ms")
-        .of_type("Long")
+        .value_type("Long")
         .defaults_to(5000);
     parser
         .value(
@@ -142,7 +142,7 @@ pub(super) fn reporting(parser: &mut Parser) {
     parser.flag("hide-header", "If set, skips printing the header for the stats.");
 }
 
-fn exactly_one(options: &Options<'_>, first: &str, second: &str) -> Result<(), Stop> {
+fn exactly_one(options: &Options<'_>, first: &str, second: &str) -> Result<(), EarlyExit> {
     if options.has(first) != options.has(second) {
         return Ok(());
     }
@@ -151,32 +151,32 @@ fn exactly_one(options: &Options<'_>, first: &str, second: &str) -> Result<(), S
     )))
 }
 
-impl Declared {
-    pub(super) fn read(options: &Options<'_>) -> Result<Self, Stop> {
+impl Args {
+    pub(super) fn read(options: &Options<'_>) -> Result<Self, EarlyExit> {
         options.help_or_version("This tool is used to verify the consumer performance.")?;
         options.require(&["bootstrap-server"])?;
         exactly_one(options, "topic", "include")?;
-        let reporting = Reporting::read(options)?;
-        let topics = match options.text("topic")? {
+        let report_options = ReportOptions::read(options)?;
+        let topics = match options.value("topic")? {
             Some(topic) => Topics::Named(topic.to_owned()),
             None => {
-                let expression = options.text("include")?.unwrap_or_default();
-                let whole = Regex::new(&format!("^(?:{expression})$")).map_err(|error| {
-                    Stop::refused(format!("java.util.regex.PatternSyntaxException: {error}"))
+                let expression = options.value("include")?.unwrap_or_default();
+                let regex = Regex::new(&format!("^(?:{expression})$")).map_err(|error| {
+                    EarlyExit::error(format!("java.util.regex.PatternSyntaxException: {error}"))
                 })?;
-                Topics::Matching(whole)
+                Topics::Matching(regex)
             }
         };
         let mut consumer =
             properties(options, "max.partition.fetch.bytes", "perf-consumer-client")?;
         let reset = if options.has("from-latest") { "latest" } else { "earliest" };
         consumer.insert("auto.offset.reset".to_owned(), reset.to_owned());
-        Ok(Self { topics, reporting, consumer })
+        Ok(Self { topics, report_options, consumer })
     }
 }
 
-impl Reporting {
-    pub(super) fn read(options: &Options<'_>) -> Result<Self, Stop> {
+impl ReportOptions {
+    pub(super) fn read(options: &Options<'_>) -> Result<Self, EarlyExit> {
         exactly_one(options, "messages", "num-records")?;
         options.forbid_with("consumer.config", &["command-config"])?;
         for (old, new) in [("messages", "num-records"), ("consumer.config", "command-config")] {
@@ -192,15 +192,15 @@ impl Reporting {
         let count = if options.has("messages") { "messages" } else { "num-records" };
         let millis = |name: &str| {
             let number = options.number::<i64>(name)?.unwrap_or_default();
-            Ok::<_, Stop>(Duration::from_millis(u64::try_from(number).unwrap_or(0)))
+            Ok::<_, EarlyExit>(Duration::from_millis(u64::try_from(number).unwrap_or(0)))
         };
         let reporting_interval = millis("reporting-interval")?;
         if reporting_interval.is_zero() {
-            return Err(Stop::refused(
+            return Err(EarlyExit::error(
                 "java.lang.IllegalArgumentException: Reporting interval must be greater than 0.",
             ));
         }
-        let format = options.text("date-format")?.unwrap_or_default();
+        let format = options.value("date-format")?.unwrap_or_default();
         Ok(Self {
             record_count: options.number::<u64>(count)?.unwrap_or_default(),
             timeout: millis("timeout")?,
@@ -208,13 +208,13 @@ impl Reporting {
             shows_details: options.has("show-detailed-stats"),
             hides_header: options.has("hide-header"),
             date_format: Pattern::simple(format).map_err(|error| {
-                Stop::refused(format!("java.lang.IllegalArgumentException: {error}"))
+                EarlyExit::error(format!("java.lang.IllegalArgumentException: {error}"))
             })?,
         })
     }
 
     /// Warns if fewer records were read than were asked for.
-    pub(super) fn warn_if_short(&self, record_count: u64) -> Result<(), Stop> {
+    pub(super) fn warn_if_short(&self, record_count: u64) -> Result<(), EarlyExit> {
         if record_count >= self.record_count {
             return Ok(());
         }
@@ -231,7 +231,7 @@ pub(super) fn properties(
     options: &Options<'_>,
     fetch_size_key: &str,
     default_client_id: &str,
-) -> Result<Properties, Stop> {
+) -> Result<Properties, EarlyExit> {
     let is_old = options.has("consumer.config");
     let file = if is_old { "consumer.config" } else { "command-config" };
     let mut properties = key_values::collect(options, file, "command-property")?;
@@ -241,7 +241,7 @@ pub(super) fn properties(
         ("receive.buffer.bytes", "socket-buffer-size"),
         (fetch_size_key, "fetch-size"),
     ] {
-        if let Some(value) = options.text(option)? {
+        if let Some(value) = options.value(option)? {
             properties.insert(key.to_owned(), value.to_owned());
         }
     }

@@ -5,32 +5,32 @@ use std::time::{Duration, Instant};
 
 use ottla_client::consumer::{Consumer, RebalanceListener};
 use ottla_client::{Error, TopicPartition};
-use ottla_tool_options::failure::Failure;
-use ottla_tool_options::options::Stop;
+use ottla_tool_options::failure::ToolError;
+use ottla_tool_options::options::EarlyExit;
 use ottla_tool_options::output;
 use parking_lot::Mutex;
 
-use super::declared::{Declared, Topics};
+use super::declared::{Args, Topics};
 use super::report::Report;
 
 /// The Apache tool's poll timeout.
-pub(super) const POLL: Duration = Duration::from_millis(100);
+pub(super) const POLL_TIMEOUT: Duration = Duration::from_millis(100);
 
 /// Time spent in rebalances.
-struct Joining {
+struct RebalanceTime {
     since: Instant,
     total: Duration,
-    of_period: Duration,
+    in_interval: Duration,
 }
 
-struct Listener(Arc<Mutex<Joining>>);
+struct Listener(Arc<Mutex<RebalanceTime>>);
 
 impl RebalanceListener for Listener {
     fn assigned(&mut self, _: &[TopicPartition]) -> Vec<(TopicPartition, i64)> {
-        let mut joining = self.0.lock();
-        let took = joining.since.elapsed();
-        joining.total += took;
-        joining.of_period += took;
+        let mut rebalance_time = self.0.lock();
+        let elapsed = rebalance_time.since.elapsed();
+        rebalance_time.total += elapsed;
+        rebalance_time.in_interval += elapsed;
         Vec::new()
     }
 
@@ -43,39 +43,39 @@ impl RebalanceListener for Listener {
     }
 }
 
-pub(super) async fn measure(consumer: &mut Consumer, declared: &Declared) -> Result<(), Stop> {
-    let told = |error: Error| Stop::refused(Failure::from(error).exception);
-    let nothing =
-        Joining { since: Instant::now(), total: Duration::ZERO, of_period: Duration::ZERO };
-    let joining = Arc::new(Mutex::new(nothing));
-    match &declared.topics {
-        Topics::Named(topic) => consumer.subscribe([topic]).await.map_err(told)?,
-        Topics::Matching(whole) => {
-            let whole = whole.clone();
-            consumer.subscribe_matching(move |topic| whole.is_match(topic)).map_err(told)?;
+pub(super) async fn measure(consumer: &mut Consumer, args: &Args) -> Result<(), EarlyExit> {
+    let convert_error = |error: Error| EarlyExit::error(ToolError::from(error).exception);
+    let initial =
+        RebalanceTime { since: Instant::now(), total: Duration::ZERO, in_interval: Duration::ZERO };
+    let rebalance_time = Arc::new(Mutex::new(initial));
+    match &args.topics {
+        Topics::Named(topic) => consumer.subscribe([topic]).await.map_err(convert_error)?,
+        Topics::Matching(regex) => {
+            let regex = regex.clone();
+            consumer.subscribe_matching(move |topic| regex.is_match(topic)).map_err(convert_error)?;
         }
     }
-    consumer.listen(Listener(Arc::clone(&joining))).map_err(told)?;
-    let declared = &declared.reporting;
-    let mut report = Report::new(declared.date_format.clone(), declared.shows_details);
-    if !declared.hides_header {
+    consumer.set_rebalance_listener(Listener(Arc::clone(&rebalance_time))).map_err(convert_error)?;
+    let args = &args.report_options;
+    let mut report = Report::new(args.date_format.clone(), args.shows_details);
+    if !args.hides_header {
         output::line(report.header())?;
     }
-    let mut heard_at = Instant::now();
-    while report.whole.records < declared.record_count && heard_at.elapsed() <= declared.timeout {
-        let records = consumer.poll(POLL).await.map_err(told)?;
+    let mut last_record_at = Instant::now();
+    while report.overall.records < args.record_count && last_record_at.elapsed() <= args.timeout {
+        let records = consumer.poll(POLL_TIMEOUT).await.map_err(convert_error)?;
         if !records.is_empty() {
-            heard_at = Instant::now();
+            last_record_at = Instant::now();
         }
         records.iter().for_each(|record| report.count(record));
-        if declared.shows_details && report.period_age() >= declared.reporting_interval {
-            let joined = std::mem::take(&mut joining.lock().of_period);
+        if args.shows_details && report.period_age() >= args.reporting_interval {
+            let joined = std::mem::take(&mut rebalance_time.lock().in_interval);
             output::line(report.period(joined))?;
         }
     }
-    declared.warn_if_short(report.whole.records)?;
-    if !declared.shows_details {
-        output::line(report.total(joining.lock().total))?;
+    args.warn_if_short(report.overall.records)?;
+    if !args.shows_details {
+        output::line(report.total(rebalance_time.lock().total))?;
     }
     Ok(())
 }

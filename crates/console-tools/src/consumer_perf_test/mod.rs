@@ -17,35 +17,35 @@ use std::time::Duration;
 use ottla_client::Error;
 use ottla_client::consumer::{Consumer, ConsumerConfig};
 
-use declared::Declared;
+use declared::Args;
 use measuring::measure;
-use ottla_tool_options::failure::Failure;
-use ottla_tool_options::options::{Stop, end};
+use ottla_tool_options::failure::ToolError;
+use ottla_tool_options::options::{EarlyExit, finish};
 use ottla_tool_options::{connect, java_options, old_options};
 
 use crate::key_values;
 
 /// The default timeout of Java's `close()`.
-const CLOSE: Duration = Duration::from_secs(30);
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Runs the subcommand.
 pub fn run(arguments: &[String]) -> ExitCode {
-    end(execute(&old_options::translate(arguments)))
+    finish(execute(&old_options::translate(arguments)))
 }
 
-fn execute(arguments: &[String]) -> Result<(), Stop> {
+fn execute(arguments: &[String]) -> Result<(), EarlyExit> {
     let parser = declared::parser();
     let options = parser.parse(arguments)?;
-    let mut declared = Declared::read(&options)?;
-    java_options::add_to_client(&mut declared.consumer);
-    let configured = ConsumerConfig::from_properties(&declared.consumer);
-    let config = key_values::configured(configured).map_err(Stop::refused)?;
+    let mut args = Args::read(&options)?;
+    java_options::add_to_client(&mut args.consumer);
+    let configured = ConsumerConfig::from_properties(&args.consumer);
+    let config = key_values::unwrap_config(configured).map_err(EarlyExit::error)?;
     let work = async {
-        let told = |error: Error| Stop::refused(Failure::from(error).exception);
-        let mut consumer = Consumer::new(config).map_err(told)?;
-        let outcome = measure(&mut consumer, &declared).await;
-        let closed = consumer.close(CLOSE).await.map_err(told);
-        outcome.and(closed)
+        let convert_error = |error: Error| EarlyExit::error(ToolError::from(error).exception);
+        let mut consumer = Consumer::new(config).map_err(convert_error)?;
+        let result = measure(&mut consumer, &args).await;
+        let closed = consumer.close(CLOSE_TIMEOUT).await.map_err(convert_error);
+        result.and(closed)
     };
     connect::block_on(work)
 }

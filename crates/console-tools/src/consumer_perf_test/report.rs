@@ -33,15 +33,15 @@ pub(super) struct Report {
     format: Pattern,
     shows_details: bool,
     started: SystemTime,
-    pub(super) whole: Progress,
+    pub(super) overall: Progress,
     recent: Progress,
 }
 
 impl Report {
     pub(super) fn new(format: Pattern, shows_details: bool) -> Self {
-        let whole = Progress::new();
+        let overall = Progress::new();
         let recent = Progress::new();
-        Self { format, shows_details, started: SystemTime::now(), whole, recent }
+        Self { format, shows_details, started: SystemTime::now(), overall, recent }
     }
 
     pub(super) const fn header(&self) -> &'static str {
@@ -55,7 +55,7 @@ impl Report {
     }
 
     pub(super) fn count(&mut self, record: &ConsumerRecord) {
-        self.whole.count(record);
+        self.overall.count(record);
         self.recent.count(record);
     }
 
@@ -65,36 +65,36 @@ impl Report {
     }
 
     /// Returns a progress line and starts a new reporting interval.
-    pub(super) fn period(&mut self, joining: Duration) -> String {
+    pub(super) fn period(&mut self, rebalance_time: Duration) -> String {
         let recent = std::mem::replace(&mut self.recent, Progress::new());
-        let rates = rates(&recent, recent.started.elapsed(), joining);
-        let total = self.whole.bytes as f64 / MEGABYTE;
-        let now = shown(&self.format, SystemTime::now());
+        let rates = rates(&recent, recent.started.elapsed(), rebalance_time);
+        let total = self.overall.bytes as f64 / MEGABYTE;
+        let now = format_time(&self.format, SystemTime::now());
         format!(
             "{now}, 0, {total:.4}, {:.4}, {}, {:.4}, {}, {}, {:.4}, {:.4}",
             rates.megabytes,
-            self.whole.records,
+            self.overall.records,
             rates.records,
-            joining.as_millis(),
-            rates.fetching.as_millis(),
+            rebalance_time.as_millis(),
+            rates.fetch_time.as_millis(),
             rates.fetched_megabytes,
             rates.fetched_records,
         )
     }
 
     /// Returns the final summary line.
-    pub(super) fn total(&self, joining: Duration) -> String {
-        let rates = rates(&self.whole, self.whole.started.elapsed(), joining);
+    pub(super) fn total(&self, rebalance_time: Duration) -> String {
+        let rates = rates(&self.overall, self.overall.started.elapsed(), rebalance_time);
         format!(
             "{}, {}, {:.4}, {:.4}, {}, {:.4}, {}, {}, {:.4}, {:.4}",
-            shown(&self.format, self.started),
-            shown(&self.format, SystemTime::now()),
-            self.whole.bytes as f64 / MEGABYTE,
+            format_time(&self.format, self.started),
+            format_time(&self.format, SystemTime::now()),
+            self.overall.bytes as f64 / MEGABYTE,
             rates.megabytes,
-            self.whole.records,
+            self.overall.records,
             rates.records,
-            joining.as_millis(),
-            rates.fetching.as_millis(),
+            rebalance_time.as_millis(),
+            rates.fetch_time.as_millis(),
             rates.fetched_megabytes,
             rates.fetched_records,
         )
@@ -105,31 +105,31 @@ impl Report {
 struct Rates {
     megabytes: f64,
     records: f64,
-    fetching: Duration,
+    fetch_time: Duration,
     fetched_megabytes: f64,
     fetched_records: f64,
 }
 
-fn rates(progress: &Progress, elapsed: Duration, joining: Duration) -> Rates {
-    let fetching = elapsed.saturating_sub(joining);
+fn rates(progress: &Progress, elapsed: Duration, rebalance_time: Duration) -> Rates {
+    let fetch_time = elapsed.saturating_sub(rebalance_time);
     let megabytes = progress.bytes as f64 / MEGABYTE;
     let records = progress.records as f64;
     Rates {
-        megabytes: per(megabytes, elapsed),
-        records: per(records, elapsed),
-        fetching,
-        fetched_megabytes: per(megabytes, fetching),
-        fetched_records: per(records, fetching),
+        megabytes: per_second(megabytes, elapsed),
+        records: per_second(records, elapsed),
+        fetch_time,
+        fetched_megabytes: per_second(megabytes, fetch_time),
+        fetched_records: per_second(records, fetch_time),
     }
 }
 
 /// Returns `amount` per second.
-pub(super) fn per(amount: f64, time: Duration) -> f64 {
+pub(super) fn per_second(amount: f64, time: Duration) -> f64 {
     if time.is_zero() { 0.0 } else { amount / time.as_secs_f64() }
 }
 
 /// Formats a time in UTC.
-pub(super) fn shown(format: &Pattern, at: SystemTime) -> String {
-    let since = at.duration_since(UNIX_EPOCH).unwrap_or_default();
+pub(super) fn format_time(format: &Pattern, instant: SystemTime) -> String {
+    let since = instant.duration_since(UNIX_EPOCH).unwrap_or_default();
     format.format(&ZonedTime::utc(i64::try_from(since.as_millis()).unwrap_or(i64::MAX)))
 }

@@ -6,14 +6,14 @@ use std::thread;
 use std::time::{Instant, SystemTime};
 
 use ottla_client::{Error, ShareConsumer, ShareConsumerConfig};
-use ottla_tool_options::failure::Failure;
-use ottla_tool_options::options::{Parser, Stop, end};
+use ottla_tool_options::failure::ToolError;
+use ottla_tool_options::options::{Parser, EarlyExit, finish};
 use ottla_tool_options::{connect, java_options, output};
 
-use super::CLOSE;
-use super::declared::{self, Reporting};
-use super::measuring::POLL;
-use super::report::{MEGABYTE, Progress, per, shown};
+use super::CLOSE_TIMEOUT;
+use super::declared::{self, ReportOptions};
+use super::measuring::POLL_TIMEOUT;
+use super::report::{MEGABYTE, Progress, per_second, format_time};
 use crate::key_values;
 
 const HEADER: &str = "start.time, end.time, data.consumed.in.MB, MB.sec, nMsg.sec, \
@@ -22,22 +22,22 @@ const HEADER: &str = "start.time, end.time, data.consumed.in.MB, MB.sec, nMsg.se
 /// The state of a run, shared by all of its consumers.
 struct Measurement<'a> {
     topic: &'a str,
-    reporting: Reporting,
+    report_options: ReportOptions,
     started: (Instant, SystemTime),
     record_count: AtomicU64,
 }
 
 /// Runs the subcommand.
 pub fn run(arguments: &[String]) -> ExitCode {
-    end(execute(arguments))
+    finish(execute(arguments))
 }
 
-fn execute(arguments: &[String]) -> Result<(), Stop> {
+fn execute(arguments: &[String]) -> Result<(), EarlyExit> {
     let parser = parser();
-    let options = parser.parse(arguments).map_err(|stop| parser.usage(stop.err.trim_end()))?;
+    let options = parser.parse(arguments).map_err(|exit| parser.usage(exit.err.trim_end()))?;
     options.help_or_version("This tool is used to verify the share consumer performance.")?;
     options.require(&["topic", "bootstrap-server"])?;
-    let reporting = Reporting::read(&options)?;
+    let report_options = ReportOptions::read(&options)?;
     let threads = options
         .number::<i32>("threads")?
         .filter(|count| *count > 0)
@@ -45,8 +45,8 @@ fn execute(arguments: &[String]) -> Result<(), Stop> {
     let mut properties =
         declared::properties(&options, "fetch.max.bytes", "perf-share-consumer-client")?;
     java_options::add_to_client(&mut properties);
-    let config = key_values::configured(ShareConsumerConfig::from_properties(&properties))
-        .map_err(Stop::refused)?;
+    let config = key_values::unwrap_config(ShareConsumerConfig::from_properties(&properties))
+        .map_err(EarlyExit::error)?;
     let configs = (1..=threads).map(|number| {
         let mut config = config.clone();
         if threads > 1 {
@@ -54,12 +54,12 @@ fn execute(arguments: &[String]) -> Result<(), Stop> {
         }
         config
     });
-    if !reporting.hides_header {
+    if !report_options.hides_header {
         output::line(HEADER)?;
     }
     let measurement = Measurement {
-        topic: options.text("topic")?.unwrap_or_default(),
-        reporting,
+        topic: options.value("topic")?.unwrap_or_default(),
+        report_options,
         started: (Instant::now(), SystemTime::now()),
         record_count: AtomicU64::new(0),
     };
@@ -79,25 +79,25 @@ fn parser() -> Parser {
     parser
         .value("fetch-size", "The amount of data to fetch in a single request.")
         .described_as("size")
-        .of_type("Integer")
+        .value_type("Integer")
         .defaults_to(1024 * 1024);
     parser
         .value("threads", "The number of share consumers to use for sharing the load.")
         .described_as("count")
-        .of_type("Integer")
+        .value_type("Integer")
         .defaults_to(1);
     parser.flag(
         "show-consumer-stats",
         "If set, stats are reported for each share consumer depending on the no. of threads.",
     );
-    declared::configuring(&mut parser, "share consumer", "Share consumer");
-    declared::reporting(&mut parser);
+    declared::declare_config_options(&mut parser, "share consumer", "Share consumer");
+    declared::declare_report_options(&mut parser);
     parser
 }
 
 impl Measurement<'_> {
     /// Runs one consumer thread per configuration, and prints the totals.
-    fn run(&self, configs: &[ShareConsumerConfig], shows_consumers: bool) -> Result<(), Stop> {
+    fn run(&self, configs: &[ShareConsumerConfig], shows_consumers: bool) -> Result<(), EarlyExit> {
         let read: Vec<(Progress, Instant)> = thread::scope(|scope| {
             let threads: Vec<_> = (1..)
                 .zip(configs)
@@ -105,11 +105,11 @@ impl Measurement<'_> {
                     let read = move || connect::block_on(self.read(number, config.clone()));
                     let spawned = thread::Builder::new().spawn_scoped(scope, read);
                     spawned
-                        .map_err(|error| Stop::refused(format!("cannot start a thread: {error}")))
+                        .map_err(|error| EarlyExit::error(format!("cannot start a thread: {error}")))
                 })
                 .collect::<Result<_, _>>()?;
             let ended = threads.into_iter().map(|thread| thread.join().expect("no thread panics"));
-            ended.collect::<Result<_, Stop>>()
+            ended.collect::<Result<_, EarlyExit>>()
         })?;
         let started = self.started.0;
         let ended = read.iter().map(|(_, ended)| *ended).max().unwrap_or(started);
@@ -125,7 +125,7 @@ impl Measurement<'_> {
                 ))?;
             }
         }
-        self.reporting.warn_if_short(all.records)?;
+        self.report_options.warn_if_short(all.records)?;
         output::line(self.line(&all, &all, ended))
     }
 
@@ -135,30 +135,30 @@ impl Measurement<'_> {
         &self,
         number: usize,
         config: ShareConsumerConfig,
-    ) -> Result<(Progress, Instant), Stop> {
-        let told = |error: Error| Stop::refused(Failure::from(error).exception);
-        let Reporting { record_count, timeout, reporting_interval, shows_details, .. } =
-            self.reporting;
-        let mut consumer = ShareConsumer::new(config).map_err(told)?;
-        consumer.subscribe([self.topic]).await.map_err(told)?;
-        let mut whole = Progress { started: self.started.0, ..Progress::new() };
+    ) -> Result<(Progress, Instant), EarlyExit> {
+        let convert_error = |error: Error| EarlyExit::error(ToolError::from(error).exception);
+        let ReportOptions { record_count, timeout, reporting_interval, shows_details, .. } =
+            self.report_options;
+        let mut consumer = ShareConsumer::new(config).map_err(convert_error)?;
+        consumer.subscribe([self.topic]).await.map_err(convert_error)?;
+        let mut overall = Progress { started: self.started.0, ..Progress::new() };
         let mut recent = Progress::new();
-        let mut heard_at = Instant::now();
+        let mut last_record_at = Instant::now();
         while self.record_count.load(Ordering::Relaxed) < record_count
-            && heard_at.elapsed() <= timeout
+            && last_record_at.elapsed() <= timeout
         {
-            let records = consumer.poll(POLL).await.map_err(told)?;
+            let records = consumer.poll(POLL_TIMEOUT).await.map_err(convert_error)?;
             if records.is_empty() {
                 continue;
             }
-            heard_at = Instant::now();
+            last_record_at = Instant::now();
             self.record_count.fetch_add(records.len() as u64, Ordering::Relaxed);
             for record in &records {
-                whole.count(record);
+                overall.count(record);
                 recent.count(record);
             }
             if shows_details && recent.started.elapsed() >= reporting_interval {
-                let line = self.line(&whole, &recent, heard_at);
+                let line = self.line(&overall, &recent, last_record_at);
                 output::line(format_args!("{line} for share consumer {number}"))?;
                 recent = Progress::new();
             }
@@ -166,24 +166,24 @@ impl Measurement<'_> {
         let ended = Instant::now();
         // The consumer logs the partitions that fail.
         consumer.commit_sync().await;
-        consumer.close(CLOSE).await.map_err(told)?;
-        Ok((whole, ended))
+        consumer.close(CLOSE_TIMEOUT).await.map_err(convert_error)?;
+        Ok((overall, ended))
     }
 
-    /// Formats a result line, with the totals of `whole` and the times and rates of `period`.
-    fn line(&self, whole: &Progress, period: &Progress, ended: Instant) -> String {
-        let time = |at: Instant| {
-            shown(&self.reporting.date_format, self.started.1 + at.duration_since(self.started.0))
+    /// Formats a result line, with the totals of `overall` and the times and rates of `period`.
+    fn line(&self, overall: &Progress, period: &Progress, ended: Instant) -> String {
+        let time = |instant: Instant| {
+            format_time(&self.report_options.date_format, self.started.1 + instant.duration_since(self.started.0))
         };
         let elapsed = ended.duration_since(period.started);
         format!(
             "{}, {}, {:.4}, {:.4}, {:.4}, {}, {}",
             time(period.started),
             time(ended),
-            whole.bytes as f64 / MEGABYTE,
-            per(period.bytes as f64 / MEGABYTE, elapsed),
-            per(period.records as f64, elapsed),
-            whole.records,
+            overall.bytes as f64 / MEGABYTE,
+            per_second(period.bytes as f64 / MEGABYTE, elapsed),
+            per_second(period.records as f64, elapsed),
+            overall.records,
             elapsed.as_millis(),
         )
     }

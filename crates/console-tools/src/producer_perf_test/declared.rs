@@ -5,7 +5,7 @@ use std::time::Duration;
 use ottla_client::Uuid;
 use ottla_clock::{OsRandom, Random as _};
 use ottla_tool_options::connect::{self, Properties};
-use ottla_tool_options::options::{Argument, Arguments, Command, Stop};
+use ottla_tool_options::options::{Argument, Arguments, Command, EarlyExit};
 use ottla_tool_options::output;
 
 const ONE_OF: &str = "Note that you must provide exactly one of --record-size, --payload-file or --payload-monotonic.";
@@ -27,14 +27,14 @@ pub(super) enum Keys {
     /// No record has a key.
     Absent,
     /// Numbers below this bound, round-robin.
-    InTurn(u64),
+    RoundRobin(u64),
     /// Random numbers below this bound.
     Random(u64),
 }
 
 /// Parsed command line.
 #[derive(Debug)]
-pub(super) struct Declared {
+pub(super) struct Args {
     pub(super) topic: String,
     pub(super) record_count: u64,
     pub(super) warmup_records: u64,
@@ -243,12 +243,12 @@ fn payload_arguments() -> [Argument; 3] {
     ]
 }
 
-impl Declared {
-    pub(super) fn read(arguments: &[String]) -> Result<Self, Stop> {
+impl Args {
+    pub(super) fn read(arguments: &[String]) -> Result<Self, EarlyExit> {
         let command = command();
         if arguments.is_empty() {
             let help = command.parse(&["--help".to_owned()]).expect_err("help ends the tool");
-            return Err(Stop { code: 0, ..help });
+            return Err(EarlyExit { code: 0, ..help });
         }
         let parsed = command.parse(arguments)?;
         let number = |name: &str, default: i64| parsed.number::<i64>(name).unwrap_or(default);
@@ -256,10 +256,10 @@ impl Declared {
         let warmup = number("warmup-records", 0);
         let size = parsed.number::<i32>("record-size");
         check(&command, &parsed, records, warmup, size)?;
-        let payload = match (size, parsed.text("payload-file")) {
+        let payload = match (size, parsed.value("payload-file")) {
             (Some(size), _) => Payload::Random(usize::try_from(size).unwrap_or_default()),
             (None, Some(path)) => {
-                let delimiter = parsed.text("payload-delimiter").unwrap_or("\\n");
+                let delimiter = parsed.value("payload-delimiter").unwrap_or("\\n");
                 let delimiter = if delimiter == "\\n" { "\n" } else { delimiter }.to_owned();
                 Payload::File { path: path.to_owned(), delimiter }
             }
@@ -269,7 +269,7 @@ impl Declared {
         let mut producer = properties(&parsed)?;
         let transaction_duration = transactions(&parsed, &mut producer);
         Ok(Self {
-            topic: parsed.text("topic").unwrap_or_default().to_owned(),
+            topic: parsed.value("topic").unwrap_or_default().to_owned(),
             record_count: records.unsigned_abs(),
             warmup_records: u64::try_from(warmup).unwrap_or(0),
             payload,
@@ -283,19 +283,19 @@ impl Declared {
     }
 }
 
-fn keys(command: &Command, parsed: &Arguments) -> Result<Keys, Stop> {
+fn keys(command: &Command, parsed: &Arguments) -> Result<Keys, EarlyExit> {
     let range = parsed.number::<i32>("record-key-range");
     if range.is_some_and(|range| range <= 0) {
-        return Err(command.refuse("--record-key-range should be greater than zero."));
+        return Err(command.usage_error("--record-key-range should be greater than zero."));
     }
     let range = range.map(|range| u64::from(range.unsigned_abs()));
-    match (parsed.text("key-distribution"), range) {
-        (Some("range"), Some(range)) => Ok(Keys::InTurn(range)),
+    match (parsed.value("key-distribution"), range) {
+        (Some("range"), Some(range)) => Ok(Keys::RoundRobin(range)),
         (Some("random"), Some(range)) => Ok(Keys::Random(range)),
-        (Some("range" | "random"), None) => Err(command.refuse(
+        (Some("range" | "random"), None) => Err(command.usage_error(
             "--record-key-range is required when --key-distribution is 'range' or 'random'.",
         )),
-        (_, Some(_)) => Err(command.refuse(
+        (_, Some(_)) => Err(command.usage_error(
             "--key-distribution must be 'range' or 'random' when --record-key-range is specified.",
         )),
         (_, None) => Ok(Keys::Absent),
@@ -308,22 +308,22 @@ fn check(
     records: i64,
     warmup: i64,
     size: Option<i32>,
-) -> Result<(), Stop> {
+) -> Result<(), EarlyExit> {
     let positive = |name: &str| {
         if parsed.number::<i64>(name).is_some_and(|number| number <= 0) {
-            return Err(command.refuse(&format!("--{name} should be greater than zero.")));
+            return Err(command.usage_error(&format!("--{name} should be greater than zero.")));
         }
         Ok(())
     };
     positive("num-records")?;
     if warmup >= records {
-        return Err(command.refuse(
+        return Err(command.usage_error(
             "The value for --warmup-records must be strictly fewer than the number of records in the \
              test, --num-records.",
         ));
     }
     if size.is_some_and(|size| size <= 0) {
-        return Err(command.refuse("--record-size should be greater than zero."));
+        return Err(command.usage_error("--record-size should be greater than zero."));
     }
     let sources = [
         "bootstrap-server",
@@ -333,7 +333,7 @@ fn check(
         "command-config",
     ];
     if !sources.iter().any(|name| parsed.has(name)) {
-        return Err(command.refuse(
+        return Err(command.usage_error(
             "At least one of --bootstrap-server, --command-property, --producer-props, \
              --producer.config or --command-config must be specified.",
         ));
@@ -343,18 +343,18 @@ fn check(
     {
         if parsed.has(new) && parsed.has(old) {
             let message = format!("--{new} and --{old} cannot be specified together.");
-            return Err(command.refuse(&message));
+            return Err(command.usage_error(&message));
         }
     }
     positive("transaction-duration-ms")?;
     positive("reporting-interval")?;
     if parsed.has("print-metrics") {
-        return Err(command.refuse("--print-metrics: this producer keeps no metrics."));
+        return Err(command.usage_error("--print-metrics: this producer keeps no metrics."));
     }
     Ok(())
 }
 
-fn properties(parsed: &Arguments) -> Result<Properties, Stop> {
+fn properties(parsed: &Arguments) -> Result<Properties, EarlyExit> {
     for (old, new) in
         [("producer-props", "command-property"), ("producer.config", "command-config")]
     {
@@ -365,19 +365,19 @@ fn properties(parsed: &Arguments) -> Result<Properties, Stop> {
             ))?;
         }
     }
-    let file = parsed.text("command-config").or_else(|| parsed.text("producer.config"));
+    let file = parsed.value("command-config").or_else(|| parsed.value("producer.config"));
     let mut properties = file.map_or_else(|| Ok(Properties::new()), connect::properties_file)?;
     for name in ["command-property", "producer-props"] {
-        for pair in parsed.texts(name) {
+        for pair in parsed.values(name) {
             let Some((key, value)) = pair.split_once('=') else {
-                return Err(Stop::refused(format!(
+                return Err(EarlyExit::error(format!(
                     "java.lang.IllegalArgumentException: Invalid property: {pair}"
                 )));
             };
             properties.insert(key.to_owned(), value.to_owned());
         }
     }
-    if let Some(servers) = parsed.text("bootstrap-server") {
+    if let Some(servers) = parsed.value("bootstrap-server") {
         properties.insert("bootstrap.servers".to_owned(), servers.to_owned());
     }
     let client_id = properties.entry("client.id".to_owned());
@@ -390,7 +390,7 @@ fn properties(parsed: &Arguments) -> Result<Properties, Stop> {
 fn transactions(parsed: &Arguments, producer: &mut Properties) -> Option<Duration> {
     const ID: &str = "transactional.id";
     let duration = parsed.number::<i64>("transaction-duration-ms");
-    if let Some(id) = parsed.text("transactional-id") {
+    if let Some(id) = parsed.value("transactional-id") {
         producer.insert(ID.to_owned(), id.to_owned());
     }
     if duration.is_none() && !producer.contains_key(ID) {
@@ -410,7 +410,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn command_lines_are_read_or_refused() {
+    fn command_lines_are_validated() {
         let base = "--topic t --num-records 10 --throughput -1";
         let cases = [
             ("--record-size 5 --bootstrap-server a:1", Ok(Payload::Random(5))),
@@ -445,11 +445,11 @@ mod tests {
         for (line, expected) in cases {
             let words: Vec<String> =
                 format!("{base} {line}").split(' ').map(str::to_owned).collect();
-            match (Declared::read(&words), expected) {
-                (Ok(declared), Ok(payload)) => assert_eq!(declared.payload, payload, "{line}"),
-                (Err(stop), Err(words)) => {
-                    let text: Vec<&str> = stop.err.split_whitespace().collect();
-                    assert!(text.join(" ").contains(words), "{line}: {}", stop.err);
+            match (Args::read(&words), expected) {
+                (Ok(args), Ok(payload)) => assert_eq!(args.payload, payload, "{line}"),
+                (Err(exit), Err(words)) => {
+                    let text: Vec<&str> = exit.err.split_whitespace().collect();
+                    assert!(text.join(" ").contains(words), "{line}: {}", exit.err);
                 }
                 (found, expected) => panic!("{line}: {found:?} is not {expected:?}"),
             }
@@ -474,16 +474,16 @@ mod tests {
             let line = format!(
                 "--topic t --num-records 1 --throughput -1 --record-size 1 --bootstrap-server a:1 {options}"
             );
-            let words: Vec<String> = line.split_whitespace().map(str::to_owned).collect();
-            let declared = Declared::read(&words).expect("valid");
-            let found = declared.producer.get("transactional.id");
+            let arguments: Vec<String> = line.split_whitespace().map(str::to_owned).collect();
+            let args = Args::read(&arguments).expect("valid");
+            let found = args.producer.get("transactional.id");
             assert_eq!(found.is_some(), id.is_some(), "{options}");
             assert!(
                 found.is_none_or(|found| found.starts_with(id.unwrap_or_default())),
                 "{options}"
             );
             assert_eq!(
-                declared.transaction_duration,
+                args.transaction_duration,
                 duration.map(Duration::from_millis),
                 "{options}"
             );

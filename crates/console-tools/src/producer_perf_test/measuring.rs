@@ -5,13 +5,13 @@ use std::time::Duration;
 
 use ottla_client::Error;
 use ottla_client::producer::{Producer, ProducerConfig, RecordMetadata, RecordRef};
-use ottla_tool_options::failure::Failure;
-use ottla_tool_options::options::Stop;
+use ottla_tool_options::failure::ToolError;
+use ottla_tool_options::options::EarlyExit;
 use ottla_tool_options::output;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-use super::declared::Declared;
+use super::declared::Args;
 use super::payloads::{KeySource, Payloads};
 use super::statistics::Statistics;
 use super::transactions::{Transactions, uncaught};
@@ -20,29 +20,29 @@ use crate::under_way::InFlight;
 /// Like Java's `close()`, wait indefinitely.
 const FOREVER: Duration = Duration::from_hours(24 * 365);
 /// The throttle sleeps only when the producer is at least this far ahead of schedule.
-const PAUSE_MIN: Duration = Duration::from_millis(2);
+const SLEEP_MIN: Duration = Duration::from_millis(2);
 
 /// A record that was sent.
-struct Sent {
-    at: Instant,
+struct SentRecord {
+    sent_at: Instant,
     size: usize,
     is_steady: bool,
 }
 
 /// Statistics for all records, and for the records after the warmup.
 struct Results {
-    whole: Mutex<Statistics>,
+    overall: Mutex<Statistics>,
     steady: OnceLock<Mutex<Statistics>>,
 }
 
 impl Results {
-    fn add(&self, sent: &Sent, outcome: Result<RecordMetadata, Error>) {
-        let latency = sent.at.elapsed();
-        if let Err(error) = outcome {
-            return output::error(Failure::from(error).exception);
+    fn add(&self, sent: &SentRecord, result: Result<RecordMetadata, Error>) {
+        let latency = sent.sent_at.elapsed();
+        if let Err(error) = result {
+            return output::error(ToolError::from(error).exception);
         }
         let steady = self.steady.get().filter(|_| sent.is_steady);
-        for statistics in std::iter::once(&self.whole).chain(steady) {
+        for statistics in std::iter::once(&self.overall).chain(steady) {
             if let Some(line) = statistics.lock().record(latency, sent.size) {
                 // If standard output is closed, printing the final totals reports the error.
                 let _ = output::line(line);
@@ -53,36 +53,36 @@ impl Results {
 
 pub(super) async fn measure(
     config: ProducerConfig,
-    declared: Declared,
+    args: Args,
     mut payloads: Payloads,
-) -> Result<(), Stop> {
+) -> Result<(), EarlyExit> {
     let producer = Producer::new(config).map_err(|error| {
-        Stop::refused(format!("org.apache.kafka.common.KafkaException: {error}"))
+        EarlyExit::error(format!("org.apache.kafka.common.KafkaException: {error}"))
     })?;
-    let mut transactions = Transactions::init(&producer, declared.transaction_duration).await?;
+    let mut transactions = Transactions::init(&producer, args.transaction_duration).await?;
     let started = Instant::now();
-    let whole = Statistics::new(declared.record_count, declared.reporting_interval, false);
-    let results = Arc::new(Results { whole: Mutex::new(whole), steady: OnceLock::new() });
+    let overall = Statistics::new(args.record_count, args.reporting_interval, false);
+    let results = Arc::new(Results { overall: Mutex::new(overall), steady: OnceLock::new() });
     let reported = Arc::clone(&results);
-    let mut under_way = InFlight::new(move |sent, outcome| reported.add(&sent, outcome));
-    let mut keys = KeySource::new(&declared);
+    let mut in_flight = InFlight::new(move |sent, result| reported.add(&sent, result));
+    let mut keys = KeySource::new(&args);
     let mut is_steady = false;
-    for number in 0..declared.record_count {
-        if declared.warmup_records > 0 && number == declared.warmup_records {
-            let left = declared.record_count - number;
-            results.whole.lock().is_silent = true;
+    for number in 0..args.record_count {
+        if args.warmup_records > 0 && number == args.warmup_records {
+            let left = args.record_count - number;
+            results.overall.lock().is_silent = true;
             is_steady = true;
             results.steady.get_or_init(|| {
-                Mutex::new(Statistics::new(left, declared.reporting_interval, true))
+                Mutex::new(Statistics::new(left, args.reporting_interval, true))
             });
         }
         let value = payloads.next(number);
         transactions.before_record()?;
-        let at = Instant::now();
+        let sent_at = Instant::now();
         let size = value.len();
         let key = keys.next(number);
         let record = RecordRef {
-            topic: &declared.topic,
+            topic: &args.topic,
             partition: None,
             timestamp: None,
             key: key.as_deref(),
@@ -96,16 +96,16 @@ pub(super) async fn measure(
             delivery => delivery,
         };
         let is_sent = delivery.is_ok();
-        under_way.add(Sent { at, size, is_steady }, delivery);
+        in_flight.add(SentRecord { sent_at, size, is_steady }, delivery);
         if is_sent {
-            transactions.after_record(at).await?;
-            keep_pace(&declared, number + 1, started).await;
+            transactions.after_record(sent_at).await?;
+            throttle(&args, number + 1, started).await;
         }
     }
     transactions.commit().await?;
     producer.flush().await;
-    under_way.finish().await;
-    output::line(results.whole.lock().total())?;
+    in_flight.finish().await;
+    output::line(results.overall.lock().total())?;
     if let Some(steady) = results.steady.get() {
         output::line(steady.lock().total())?;
     }
@@ -115,14 +115,14 @@ pub(super) async fn measure(
 }
 
 /// Sleeps if more was sent than `--throughput` allows. Without a limit, only yields to other tasks.
-async fn keep_pace(declared: &Declared, sent: u64, started: Instant) {
-    if declared.throughput <= 0.0 {
+async fn throttle(args: &Args, sent: u64, started: Instant) {
+    if args.throughput <= 0.0 {
         tokio::task::coop::consume_budget().await;
         return;
     }
-    let due = Duration::try_from_secs_f64(sent as f64 / declared.throughput).unwrap_or(FOREVER);
+    let due = Duration::try_from_secs_f64(sent as f64 / args.throughput).unwrap_or(FOREVER);
     let ahead = due.saturating_sub(started.elapsed());
-    if ahead >= PAUSE_MIN {
+    if ahead >= SLEEP_MIN {
         tokio::time::sleep(ahead).await;
     }
 }

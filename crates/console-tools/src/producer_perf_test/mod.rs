@@ -17,32 +17,32 @@ use std::process::ExitCode;
 
 use ottla_client::producer::ProducerConfig;
 
-use declared::Declared;
+use declared::Args;
 use measuring::measure;
-use ottla_tool_options::options::{Stop, end};
+use ottla_tool_options::options::{EarlyExit, finish};
 use ottla_tool_options::{connect, java_options, output};
 use payloads::Payloads;
 
 /// Runs the subcommand.
 pub fn run(arguments: &[String]) -> ExitCode {
-    end(execute(arguments))
+    finish(execute(arguments))
 }
 
-fn execute(arguments: &[String]) -> Result<(), Stop> {
-    let mut declared = Declared::read(arguments)?;
-    java_options::add_to_client(&mut declared.producer);
-    let payloads = Payloads::new(&declared)?;
-    let configured = ProducerConfig::from_properties(&declared.producer).map_err(|error| {
-        Stop::refused(format!("org.apache.kafka.common.config.ConfigException: {error}"))
+fn execute(arguments: &[String]) -> Result<(), EarlyExit> {
+    let mut args = Args::read(arguments)?;
+    java_options::add_to_client(&mut args.producer);
+    let payloads = Payloads::new(&args)?;
+    let configured = ProducerConfig::from_properties(&args.producer).map_err(|error| {
+        EarlyExit::error(format!("org.apache.kafka.common.config.ConfigException: {error}"))
     })?;
     for warning in &configured.warnings {
         output::warn(warning);
     }
-    if declared.warmup_records > 0 {
+    if args.warmup_records > 0 {
         output::line(format_args!(
             "Warmup first {} records. Steady state results will print after the complete test summary.",
-            declared.warmup_records
+            args.warmup_records
         ))?;
     }
-    connect::block_on(measure(configured.config, declared, payloads))
+    connect::block_on(measure(configured.config, args, payloads))
 }

@@ -2,63 +2,63 @@
 //! sequence number.
 
 use bytes::Bytes;
-use ottla_tool_options::options::Stop;
+use ottla_tool_options::options::EarlyExit;
 use ottla_tool_options::output;
 
-use super::declared::{Declared, Keys, Payload};
+use super::declared::{Args, Keys, Payload};
 
 /// A payload generator.
 pub(super) enum Payloads {
-    Random { letters: Vec<u8>, dice: Dice },
-    Pieces { pieces: Vec<Vec<u8>>, dice: Dice },
+    Random { letters: Vec<u8>, rng: Rng },
+    FromFile { payloads: Vec<Vec<u8>>, rng: Rng },
     Monotonic(String),
 }
 
 impl Payloads {
-    pub(super) fn new(declared: &Declared) -> Result<Self, Stop> {
-        let dice = Dice::new(declared.seed);
-        Ok(match &declared.payload {
-            Payload::Random(size) => Self::Random { letters: vec![0; *size], dice },
+    pub(super) fn new(args: &Args) -> Result<Self, EarlyExit> {
+        let rng = Rng::new(args.seed);
+        Ok(match &args.payload {
+            Payload::Random(size) => Self::Random { letters: vec![0; *size], dice: rng },
             Payload::Monotonic => Self::Monotonic(String::new()),
             Payload::File { path, delimiter } => {
                 output::line(format_args!("Reading payloads from: {path}"))?;
                 let text = std::fs::read(path).unwrap_or_default();
                 if text.is_empty() {
-                    return Err(Stop::refused(
+                    return Err(EarlyExit::error(
                         "java.lang.IllegalArgumentException: File does not exist or empty file provided.",
                     ));
                 }
                 let text = String::from_utf8_lossy(&text).into_owned();
-                let mut pieces: Vec<Vec<u8>> = text
+                let mut payloads: Vec<Vec<u8>> = text
                     .split(delimiter.as_str())
-                    .map(|piece| piece.as_bytes().to_owned())
+                    .map(|payload| payload.as_bytes().to_owned())
                     .collect();
-                while pieces.len() > 1 && pieces.last().is_some_and(Vec::is_empty) {
-                    pieces.pop();
+                while payloads.len() > 1 && payloads.last().is_some_and(Vec::is_empty) {
+                    payloads.pop();
                 }
-                output::line(format_args!("Number of records read: {}", pieces.len()))?;
-                Self::Pieces { pieces, dice }
+                output::line(format_args!("Number of records read: {}", payloads.len()))?;
+                Self::FromFile { pieces: payloads, dice: rng }
             }
         })
     }
 
     pub(super) fn next(&mut self, number: u64) -> &[u8] {
         match self {
-            Self::Random { letters, dice } => {
+            Self::Random { letters, rng } => {
                 // A uniform choice among 26 letters is too slow. Use five bits per letter, which
                 // makes six letters twice as likely.
-                for dozen in letters.chunks_mut(12) {
-                    let mut bits = dice.roll();
-                    for letter in dozen {
+                for chunk in letters.chunks_mut(12) {
+                    let mut bits = rng.next_u64();
+                    for letter in chunk {
                         *letter = b'A' + (bits & 31) as u8 % 26;
                         bits >>= 5;
                     }
                 }
                 letters
             }
-            Self::Pieces { pieces, dice } => {
-                let at = dice.roll() % pieces.len() as u64;
-                &pieces[usize::try_from(at).unwrap_or_default()]
+            Self::FromFile { payloads, rng } => {
+                let index = rng.next_u64() % payloads.len() as u64;
+                &payloads[usize::try_from(index).unwrap_or_default()]
             }
             Self::Monotonic(text) => {
                 *text = number.to_string();
@@ -71,35 +71,35 @@ impl Payloads {
 /// A key generator.
 pub(super) struct KeySource {
     keys: Keys,
-    dice: Dice,
+    rng: Rng,
 }
 
 impl KeySource {
-    pub(super) fn new(declared: &Declared) -> Self {
+    pub(super) fn new(args: &Args) -> Self {
         // Use a different seed from the payloads, so that keys and values are not correlated.
-        Self { keys: declared.keys, dice: Dice::new(declared.seed.wrapping_add(1)) }
+        Self { keys: args.keys, rng: Rng::new(args.seed.wrapping_add(1)) }
     }
 
     pub(super) fn next(&mut self, number: u64) -> Option<Bytes> {
         let key = match self.keys {
             Keys::Absent => return None,
-            Keys::InTurn(range) => number % range,
-            Keys::Random(range) => self.dice.roll() % range,
+            Keys::RoundRobin(range) => number % range,
+            Keys::Random(range) => self.rng.next_u64() % range,
         };
         Some(key.to_string().into())
     }
 }
 
 /// A deterministic, seeded random number generator (xorshift64*).
-pub(super) struct Dice(u64);
+pub(super) struct Rng(u64);
 
-impl Dice {
+impl Rng {
     fn new(seed: i64) -> Self {
         // Spread adjacent seeds apart, and avoid a zero state, which would stay zero.
         Self(seed.cast_unsigned().wrapping_add(1).wrapping_mul(0x9e37_79b9_7f4a_7c15).max(1))
     }
 
-    fn roll(&mut self) -> u64 {
+    fn next_u64(&mut self) -> u64 {
         self.0 ^= self.0 >> 12;
         self.0 ^= self.0 << 25;
         self.0 ^= self.0 >> 27;
@@ -113,7 +113,7 @@ mod tests {
 
     #[test]
     fn payloads_have_their_size_and_vary() {
-        let mut random = Payloads::Random { letters: vec![0; 100], dice: Dice::new(0) };
+        let mut random = Payloads::Random { letters: vec![0; 100], dice: Rng::new(0) };
         let first = random.next(0).to_owned();
         let second = random.next(1).to_owned();
         assert_eq!((first.len(), second.len()), (100, 100));
@@ -125,11 +125,11 @@ mod tests {
     #[test]
     fn keys_stay_in_their_range_and_repeat_with_the_seed() {
         let keys = |keys, seed| {
-            let mut source = KeySource { keys, dice: Dice::new(seed) };
+            let mut source = KeySource { keys, rng: Rng::new(seed) };
             (0..100).map(|number| source.next(number)).collect::<Vec<_>>()
         };
         assert!(keys(Keys::Absent, 0).iter().all(Option::is_none));
-        assert_eq!(keys(Keys::InTurn(3), 0)[..4], ["0", "1", "2", "0"].map(|key| Some(key.into())));
+        assert_eq!(keys(Keys::RoundRobin(3), 0)[..4], ["0", "1", "2", "0"].map(|key| Some(key.into())));
         let random = keys(Keys::Random(5), 7);
         assert_eq!(random, keys(Keys::Random(5), 7));
         assert_ne!(random, keys(Keys::Random(5), 8));

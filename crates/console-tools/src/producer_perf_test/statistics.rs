@@ -100,9 +100,9 @@ impl Statistics {
 
     fn total_after(&mut self, elapsed: Duration) -> String {
         self.samples.sort_unstable();
-        let percentile = |share: f64| {
-            let at = (share * self.samples.len() as f64) as usize;
-            self.samples.get(at).copied().unwrap_or(self.latency_max)
+        let percentile = |fraction: f64| {
+            let index = (fraction * self.samples.len() as f64) as usize;
+            self.samples.get(index).copied().unwrap_or(self.latency_max)
         };
         let seconds = elapsed.as_secs_f64();
         format!(
@@ -127,7 +127,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_last_line_is_kafkas() {
+    fn summary_line_matches_kafka() {
         let mut statistics = Statistics::new(1000, Duration::from_hours(1), true);
         for number in 0..1000u64 {
             let line = statistics.record(Duration::from_millis(number), 1024);
@@ -141,7 +141,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_has_no_average() {
+    fn empty_run_has_no_average() {
         let line =
             Statistics::new(1, Duration::from_hours(1), false).total_after(Duration::from_secs(1));
         assert!(line.contains("(0.00 MB/sec), NaN ms avg latency, 0.00 ms max latency"), "{line}");

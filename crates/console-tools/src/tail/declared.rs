@@ -3,11 +3,11 @@
 use std::num::NonZeroU64;
 
 use ottla_client::admin::IsolationLevel;
-use ottla_cluster_view::records::{Filter, Format, MaskedFields, Selector, Start};
+use ottla_cluster_view::records::{Filter, Format, MaskedFields, Selector, StartPosition};
 use ottla_cluster_view::text::visible;
 use ottla_serializers::RegistryClientConfig;
 use ottla_tool_options::connect::{self, Properties};
-use ottla_tool_options::options::{Parser, Stop};
+use ottla_tool_options::options::{Parser, EarlyExit};
 
 const ABOUT: &str = "Usage: ottla tail TOPIC [OPTIONS]\n\n\
      Prints the records of a topic as they arrive: time, partition, offset, key, value.\n\n\
@@ -19,10 +19,10 @@ const REGISTRY_URL: &str = "schema.registry.url";
 /// The broker and registry addresses of a node that runs without a configuration file.
 const LOCAL: (&str, &str) = ("localhost:9092", "http://localhost:8081");
 /// Prefixes of the `--command-config` settings that apply to the schema registry.
-const OF_REGISTRY: [&str; 3] = ["schema.registry.", "basic.auth.", "bearer.auth."];
+const REGISTRY_PREFIXES: [&str; 3] = ["schema.registry.", "basic.auth.", "bearer.auth."];
 
 /// Parsed command line.
-pub(super) struct Declared {
+pub(super) struct Args {
     pub(super) topic: String,
     pub(super) servers: Option<String>,
     pub(super) client: Properties,
@@ -37,29 +37,29 @@ pub(super) struct Declared {
     format: Format,
 }
 
-impl Declared {
-    pub(super) fn read(arguments: &[String]) -> Result<Self, Stop> {
+impl Args {
+    pub(super) fn read(arguments: &[String]) -> Result<Self, EarlyExit> {
         let parser = parser();
         let options = parser.parse(arguments)?;
         options.help_or_version(ABOUT)?;
-        let text = |name: &str| options.text(name).map(|text| text.map(str::to_owned));
-        let topic = match (options.texts("topic"), &options.others[..]) {
+        let text = |name: &str| options.value(name).map(|text| text.map(str::to_owned));
+        let topic = match (options.values("topic"), &options.positional[..]) {
             ([topic], []) | ([], [topic]) => topic.clone(),
-            _ => return Err(Stop::misused("specify exactly one topic: ottla tail TOPIC")),
+            _ => return Err(EarlyExit::usage_error("specify exactly one topic: ottla tail TOPIC")),
         };
         let servers = text("bootstrap-server")?;
-        let all = connect::command_config(options.text("command-config")?)?;
-        let is_of_registry = |key: &str| OF_REGISTRY.iter().any(|start| key.starts_with(start));
-        let (mut of_registry, client): (Properties, Properties) =
-            all.into_iter().partition(|(key, _)| is_of_registry(key));
+        let all = connect::command_config(options.value("command-config")?)?;
+        let is_registry_setting = |key: &str| REGISTRY_PREFIXES.iter().any(|start| key.starts_with(start));
+        let (mut registry_properties, client): (Properties, Properties) =
+            all.into_iter().partition(|(key, _)| is_registry_setting(key));
         if servers.as_deref() == Some(LOCAL.0) {
-            of_registry.entry(REGISTRY_URL.to_owned()).or_insert_with(|| LOCAL.1.to_owned());
+            registry_properties.entry(REGISTRY_URL.to_owned()).or_insert_with(|| LOCAL.1.to_owned());
         }
-        of_registry.extend(text("registry")?.map(|url| (REGISTRY_URL.to_owned(), url)));
-        let registry = of_registry
+        registry_properties.extend(text("registry")?.map(|url| (REGISTRY_URL.to_owned(), url)));
+        let registry = registry_properties
             .contains_key(REGISTRY_URL)
-            .then(|| RegistryClientConfig::from_properties(&of_registry));
-        let declared = Self {
+            .then(|| RegistryClientConfig::from_properties(&registry_properties));
+        let args = Self {
             topic,
             servers,
             client,
@@ -72,26 +72,26 @@ impl Declared {
             } else {
                 IsolationLevel::ReadCommitted
             },
-            registry: registry.transpose().map_err(Stop::refused)?,
+            registry: registry.transpose().map_err(EarlyExit::error)?,
             filter: text("where")?.unwrap_or_default(),
             from: text("from")?.unwrap_or_default(),
-            format: Format::parse(options.text("format")?.unwrap_or_default())
-                .map_err(Stop::misused)?,
+            format: Format::parse(options.value("format")?.unwrap_or_default())
+                .map_err(EarlyExit::usage_error)?,
         };
         // Report invalid options before contacting a broker.
-        declared.search(0)?;
-        Ok(declared)
+        args.search(0)?;
+        Ok(args)
     }
 
     /// Returns the start position and the record selector, both of which depend on the current
     /// time.
-    pub(super) fn search(&self, now_ms: i64) -> Result<(Start, Selector), Stop> {
-        let start = Start::parse(&self.from, now_ms)
-            .map_err(|reason| Stop::misused(format!("--from {}", visible(&reason))))?;
+    pub(super) fn search(&self, now_ms: i64) -> Result<(StartPosition, Selector), EarlyExit> {
+        let start = StartPosition::parse(&self.from, now_ms)
+            .map_err(|reason| EarlyExit::usage_error(format!("--from {}", visible(&reason))))?;
         let filter = Filter::parse(&self.filter, now_ms).map_err(|reason| {
             let hint = "a condition looks like value.total > 200 and value.country = 'AT'; put search \
                  terms in double quotes";
-            Stop::refused(format!("error: {}\n  hint: {hint}", visible(&reason)))
+            EarlyExit::error(format!("error: {}\n  hint: {hint}", visible(&reason)))
         })?;
         Ok((
             start,

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use ottla_tool_options::connect::Properties;
-use ottla_tool_options::options::{Argument, Arguments, Command, Stop};
+use ottla_tool_options::options::{Argument, Arguments, Command, EarlyExit};
 
 use crate::verifiable_options;
 
@@ -11,14 +11,14 @@ const RANGE: &str = "org.apache.kafka.clients.consumer.RangeAssignor";
 
 /// Parsed command line.
 #[derive(Debug)]
-pub(super) struct Declared {
+pub(super) struct Args {
     pub(super) topic: String,
     /// The maximum number of messages, or `None` for no limit.
     pub(super) message_count: Option<u64>,
     /// Whether to report each record.
     pub(super) is_verbose: bool,
     /// Whether auto-commit is enabled.
-    pub(super) commits_itself: bool,
+    pub(super) auto_commit: bool,
     /// The timeout for closing the consumer.
     pub(super) close_timeout: Duration,
     pub(super) consumer: Properties,
@@ -77,11 +77,11 @@ fn command() -> Command {
             .placeholder("TIMEOUT-MS")
             .number::<i32>("Integer"),
         );
-    behaviour_and_servers(command)
+    with_consumer_options(command)
 }
 
 /// Declares the options for the consumer's behavior and connection.
-fn behaviour_and_servers(command: Command) -> Command {
+fn with_consumer_options(command: Command) -> Command {
     let command = command
         .argument(Argument::new(&["--verbose"], "Enable to log individual consumed records").flag())
         .argument(
@@ -122,30 +122,30 @@ fn behaviour_and_servers(command: Command) -> Command {
             )
             .placeholder("CONFIG-FILE"),
         );
-    connecting(command)
+    with_connection_options(command)
 }
 
 /// Declares the connection options.
-pub(super) fn connecting(command: Command) -> Command {
+pub(super) fn with_connection_options(command: Command) -> Command {
     let servers = "The server(s) to connect to. Comma-separated list of Kafka brokers in the form \
                    HOST1:PORT1,HOST2:PORT2,...";
     let server = verifiable_options::bootstrap_server(servers).required();
-    verifiable_options::connecting(command, server)
+    verifiable_options::with_connection_options(command, server)
 }
 
-impl Declared {
-    pub(super) fn read(arguments: &[String]) -> Result<Self, Stop> {
+impl Args {
+    pub(super) fn read(arguments: &[String]) -> Result<Self, EarlyExit> {
         let (parsed, file) = verifiable_options::read(&command(), arguments, "consumer.config")?;
         let count = parsed.number::<i32>("max-messages").unwrap_or(-1);
         let close_timeout_ms = parsed.number::<i32>("close-timeout").unwrap_or(30_000);
         let close_timeout_ms = u64::try_from(close_timeout_ms).map_err(|_| {
-            Stop::refused("java.lang.IllegalArgumentException: The timeout cannot be negative.")
+            EarlyExit::error("java.lang.IllegalArgumentException: The timeout cannot be negative.")
         })?;
         Ok(Self {
-            topic: parsed.text("topic").unwrap_or_default().to_owned(),
+            topic: parsed.value("topic").unwrap_or_default().to_owned(),
             message_count: u64::try_from(count).ok(),
             is_verbose: parsed.has("verbose"),
-            commits_itself: parsed.has("enable-autocommit"),
+            auto_commit: parsed.has("enable-autocommit"),
             close_timeout: Duration::from_millis(close_timeout_ms),
             consumer: properties(&parsed, file),
         })
@@ -154,23 +154,23 @@ impl Declared {
 
 /// Adds the properties derived from the options to the properties from the file.
 fn properties(parsed: &Arguments, mut properties: Properties) -> Properties {
-    let commits_itself = parsed.has("enable-autocommit").to_string();
+    let auto_commit = parsed.has("enable-autocommit").to_string();
     let is_classic = parsed
-        .text("group-protocol")
+        .value("group-protocol")
         .is_none_or(|protocol| protocol.eq_ignore_ascii_case("classic"));
     for (key, value) in [
-        ("group.protocol", parsed.text("group-protocol").or(Some("classic"))),
-        ("group.remote.assignor", parsed.text("group-remote-assignor").filter(|_| !is_classic)),
+        ("group.protocol", parsed.value("group-protocol").or(Some("classic"))),
+        ("group.remote.assignor", parsed.value("group-remote-assignor").filter(|_| !is_classic)),
         (
             "partition.assignment.strategy",
-            parsed.text("assignment-strategy").or(Some(RANGE)).filter(|_| is_classic),
+            parsed.value("assignment-strategy").or(Some(RANGE)).filter(|_| is_classic),
         ),
-        ("session.timeout.ms", parsed.text("session-timeout").filter(|_| is_classic)),
-        ("group.id", parsed.text("group-id")),
-        ("group.instance.id", parsed.text("group-instance-id")),
-        ("bootstrap.servers", parsed.text("bootstrap-server")),
-        ("enable.auto.commit", Some(commits_itself.as_str())),
-        ("auto.offset.reset", parsed.text("reset-policy").or(Some("earliest"))),
+        ("session.timeout.ms", parsed.value("session-timeout").filter(|_| is_classic)),
+        ("group.id", parsed.value("group-id")),
+        ("group.instance.id", parsed.value("group-instance-id")),
+        ("bootstrap.servers", parsed.value("bootstrap-server")),
+        ("enable.auto.commit", Some(auto_commit.as_str())),
+        ("auto.offset.reset", parsed.value("reset-policy").or(Some("earliest"))),
     ] {
         if let Some(value) = value {
             properties.insert(key.to_owned(), value.to_owned());
@@ -195,9 +195,9 @@ mod tests {
         ];
         for (line, key, expected) in cases {
             let line = format!("--topic t --group-id g --bootstrap-server a:1 {line}");
-            let words: Vec<String> = line.split_whitespace().map(str::to_owned).collect();
-            let declared = Declared::read(&words).expect("valid");
-            assert_eq!(declared.consumer.get(key).map(String::as_str), expected, "{line}");
+            let arguments: Vec<String> = line.split_whitespace().map(str::to_owned).collect();
+            let args = Args::read(&arguments).expect("valid");
+            assert_eq!(args.consumer.get(key).map(String::as_str), expected, "{line}");
         }
     }
 }

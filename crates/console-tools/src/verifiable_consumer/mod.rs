@@ -15,8 +15,8 @@ use std::process::ExitCode;
 
 use ottla_client::consumer::ConsumerConfig;
 
-use declared::Declared;
-use ottla_tool_options::options::{Stop, end};
+use declared::Args;
+use ottla_tool_options::options::{EarlyExit, finish};
 use ottla_tool_options::{connect, java_options};
 use reading::read_records;
 
@@ -25,13 +25,13 @@ use crate::key_values;
 
 /// Runs the subcommand.
 pub fn run(arguments: &[String]) -> ExitCode {
-    end(execute(arguments))
+    finish(execute(arguments))
 }
 
-fn execute(arguments: &[String]) -> Result<(), Stop> {
-    let mut declared = Declared::read(arguments)?;
-    java_options::add_to_client(&mut declared.consumer);
-    let configured = ConsumerConfig::from_properties(&declared.consumer);
-    let config = key_values::configured(configured).map_err(Stop::refused)?;
-    exit_with(connect::block_on(read_records(config, declared))?)
+fn execute(arguments: &[String]) -> Result<(), EarlyExit> {
+    let mut args = Args::read(arguments)?;
+    java_options::add_to_client(&mut args.consumer);
+    let configured = ConsumerConfig::from_properties(&args.consumer);
+    let config = key_values::unwrap_config(configured).map_err(EarlyExit::error)?;
+    exit_with(connect::block_on(read_records(config, args))?)
 }

@@ -6,17 +6,17 @@ use std::time::Duration;
 use ottla_client::admin::OffsetAndMetadata;
 use ottla_client::consumer::{Consumer, ConsumerConfig, ConsumerRecord, RebalanceListener};
 use ottla_client::{Error, TopicPartition};
-use ottla_tool_options::failure::Failure;
+use ottla_tool_options::failure::ToolError;
 use ottla_tool_options::message_json::json_string;
-use ottla_tool_options::options::Stop;
+use ottla_tool_options::options::EarlyExit;
 use ottla_tool_options::output;
 
-use super::declared::Declared;
+use super::declared::Args;
 use crate::interrupt::Interrupt;
 use crate::verifiable_events::{event, fields, partitions, text};
 
 /// The poll timeout. The tool simply polls again when it expires.
-const POLL: Duration = Duration::from_secs(60);
+const POLL_TIMEOUT: Duration = Duration::from_secs(60);
 
 struct RebalanceReporter;
 
@@ -34,19 +34,19 @@ impl RebalanceListener for RebalanceReporter {
 }
 
 /// Consumes the requested records and returns the exit code.
-pub(super) async fn read_records(config: ConsumerConfig, declared: Declared) -> Result<u8, Stop> {
-    let told = |error: Error| Stop::refused(Failure::from(error).exception);
+pub(super) async fn read_records(config: ConsumerConfig, args: Args) -> Result<u8, EarlyExit> {
+    let convert_error = |error: Error| EarlyExit::error(ToolError::from(error).exception);
     let mut interrupt = Interrupt::new()?;
-    let mut consumer = Consumer::new(config).map_err(told)?;
+    let mut consumer = Consumer::new(config).map_err(convert_error)?;
     event("startup_complete", "")?;
-    consumer.subscribe([&*declared.topic]).await.map_err(told)?;
-    consumer.listen(RebalanceReporter).map_err(told)?;
+    consumer.subscribe([&*args.topic]).await.map_err(convert_error)?;
+    consumer.set_rebalance_listener(RebalanceReporter).map_err(convert_error)?;
     let mut count = 0u64;
     let mut code = 0;
-    while declared.message_count.is_none_or(|most| count < most) {
+    while args.message_count.is_none_or(|max| count < max) {
         let records = tokio::select! {
-            records = consumer.poll(POLL) => records,
-            asked = interrupt.heard() => {
+            records = consumer.poll(POLL_TIMEOUT) => records,
+            asked = interrupt.recv() => {
                 code = asked;
                 break;
             }
@@ -58,19 +58,19 @@ pub(super) async fn read_records(config: ConsumerConfig, declared: Declared) -> 
                     "Error during processing, terminating consumer process: ",
                     "org.apache.kafka.tools.VerifiableConsumer",
                 );
-                output::error(Failure::from(error).exception);
+                output::error(ToolError::from(error).exception);
                 break;
             }
         };
-        if let Some(most) = declared.message_count {
-            records.truncate(usize::try_from(most - count).unwrap_or(usize::MAX));
+        if let Some(max) = args.message_count {
+            records.truncate(usize::try_from(max - count).unwrap_or(usize::MAX));
         }
         count += records.len() as u64;
         if !records.is_empty() {
-            take(&mut consumer, &records, &declared).await?;
+            process_records(&mut consumer, &records, &args).await?;
         }
     }
-    shut_down(code, interrupt.unless_interrupted(consumer.close(declared.close_timeout))).await
+    shut_down(code, interrupt.unless_interrupted(consumer.close(args.close_timeout))).await
 }
 
 /// Closes a consumer and reports the shutdown as the Apache tools do. `code` is 0 unless a signal
@@ -78,7 +78,7 @@ pub(super) async fn read_records(config: ConsumerConfig, declared: Declared) -> 
 pub(super) async fn shut_down(
     code: u8,
     closing: impl Future<Output = Option<Result<(), Error>>>,
-) -> Result<u8, Stop> {
+) -> Result<u8, EarlyExit> {
     if code != 0 {
         event("shutdown_requested", "")?;
     }
@@ -93,7 +93,7 @@ pub(super) async fn shut_down(
 }
 
 /// Reports one record.
-pub(super) fn report_record(record: &ConsumerRecord) -> Result<(), Stop> {
+pub(super) fn report_record(record: &ConsumerRecord) -> Result<(), EarlyExit> {
     let key = text(record.key.as_deref());
     let value = text(record.value.as_deref());
     let partition = fields(&record.topic_partition());
@@ -105,32 +105,32 @@ pub(super) fn report_record(record: &ConsumerRecord) -> Result<(), Stop> {
 }
 
 /// Offsets read from one partition.
-struct Taken {
+struct ConsumedOffsets {
     count: u64,
     first: i64,
     last: i64,
 }
 
-async fn take(
+async fn process_records(
     consumer: &mut Consumer,
     records: &[ConsumerRecord],
-    declared: &Declared,
-) -> Result<(), Stop> {
-    let mut by_partition: BTreeMap<TopicPartition, Taken> = BTreeMap::new();
+    args: &Args,
+) -> Result<(), EarlyExit> {
+    let mut by_partition: BTreeMap<TopicPartition, ConsumedOffsets> = BTreeMap::new();
     for record in records {
         let key = TopicPartition::new(record.topic.clone(), record.partition);
-        if declared.is_verbose {
+        if args.is_verbose {
             report_record(record)?;
         }
-        let nothing = Taken { count: 0, first: record.offset, last: record.offset };
-        let taken = by_partition.entry(key).or_insert(nothing);
-        taken.count += 1;
-        taken.last = record.offset;
+        let initial = ConsumedOffsets { count: 0, first: record.offset, last: record.offset };
+        let consumed = by_partition.entry(key).or_insert(initial);
+        consumed.count += 1;
+        consumed.last = record.offset;
     }
-    let shown: Vec<String> = by_partition
+    let formatted: Vec<String> = by_partition
         .iter()
-        .map(|(key, taken)| {
-            let Taken { count, first, last } = taken;
+        .map(|(key, consumed)| {
+            let ConsumedOffsets { count, first, last } = consumed;
             format!(
                 "{{{},\"count\":{count},\"minOffset\":{first},\"maxOffset\":{last}}}",
                 fields(key)
@@ -138,30 +138,30 @@ async fn take(
         })
         .collect();
     let count = records.len();
-    let shown = shown.join(",");
-    event("records_consumed", &format!(",\"count\":{count},\"partitions\":[{shown}]"))?;
-    if declared.commits_itself {
+    let formatted = formatted.join(",");
+    event("records_consumed", &format!(",\"count\":{count},\"partitions\":[{formatted}]"))?;
+    if args.auto_commit {
         return Ok(());
     }
     let offset = |offset| OffsetAndMetadata { offset, ..OffsetAndMetadata::default() };
     let offsets: Vec<(TopicPartition, OffsetAndMetadata)> =
-        by_partition.into_iter().map(|(key, taken)| (key, offset(taken.last + 1))).collect();
-    let outcome = consumer.commit_offsets(&offsets).await;
-    let shown: Vec<String> = offsets
+        by_partition.into_iter().map(|(key, consumed)| (key, offset(consumed.last + 1))).collect();
+    let result = consumer.commit_offsets(&offsets).await;
+    let formatted: Vec<String> = offsets
         .iter()
         .map(|(key, committed)| format!("{{{},\"offset\":{}}}", fields(key), committed.offset))
         .collect();
-    let error = outcome
+    let error = result
         .as_ref()
         .err()
-        .map(|error| format!(",\"error\":{}", json_string(&Failure::from(error.clone()).message)));
+        .map(|error| format!(",\"error\":{}", json_string(&ToolError::from(error.clone()).message)));
     event(
         "offsets_committed",
         &format!(
             ",\"offsets\":[{}]{},\"success\":{}",
-            shown.join(","),
+            formatted.join(","),
             error.unwrap_or_default(),
-            outcome.is_ok()
+            result.is_ok()
         ),
     )
 }

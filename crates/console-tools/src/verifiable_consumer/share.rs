@@ -12,7 +12,7 @@ mod reading;
 use std::process::ExitCode;
 
 use ottla_client::ShareConsumerConfig;
-use ottla_tool_options::options::{Stop, end};
+use ottla_tool_options::options::{EarlyExit, finish};
 use ottla_tool_options::{connect, java_options};
 
 use crate::interrupt::exit_with;
@@ -20,13 +20,13 @@ use crate::key_values;
 
 /// Runs the subcommand.
 pub fn run(arguments: &[String]) -> ExitCode {
-    end(execute(arguments))
+    finish(execute(arguments))
 }
 
-fn execute(arguments: &[String]) -> Result<(), Stop> {
-    let mut declared = declared::Declared::read(arguments)?;
-    java_options::add_to_client(&mut declared.consumer);
-    let configured = ShareConsumerConfig::from_properties(&declared.consumer);
-    let config = key_values::configured(configured).map_err(Stop::refused)?;
-    exit_with(connect::block_on(reading::read_records(config, declared))?)
+fn execute(arguments: &[String]) -> Result<(), EarlyExit> {
+    let mut args = declared::Args::read(arguments)?;
+    java_options::add_to_client(&mut args.consumer);
+    let configured = ShareConsumerConfig::from_properties(&args.consumer);
+    let config = key_values::unwrap_config(configured).map_err(EarlyExit::error)?;
+    exit_with(connect::block_on(reading::read_records(config, args))?)
 }

@@ -4,16 +4,16 @@ use std::time::Duration;
 
 use ottla_client::producer::ProducerRecord;
 use ottla_tool_options::connect::Properties;
-use ottla_tool_options::options::{Argument, Command, Stop};
+use ottla_tool_options::options::{Argument, Command, EarlyExit};
 
 use crate::verifiable_options;
 
 /// Shortest sleep when throttling.
-const PAUSE_MIN: Duration = Duration::from_millis(2);
+const SLEEP_MIN: Duration = Duration::from_millis(2);
 
 /// Parsed command line.
 #[derive(Debug)]
-pub(super) struct Declared {
+pub(super) struct Args {
     pub(super) topic: String,
     /// The maximum number of messages, or `None` for no limit.
     pub(super) message_count: Option<u64>,
@@ -72,11 +72,11 @@ fn command() -> Command {
             )
             .placeholder("CONFIG-FILE"),
         );
-    records_and_servers(command)
+    with_record_options(command)
 }
 
 /// Declares the options for the record contents and the connection.
-fn records_and_servers(command: Command) -> Command {
+fn with_record_options(command: Command) -> Command {
     let command = command
         .argument(
             Argument::new(
@@ -108,19 +108,19 @@ fn records_and_servers(command: Command) -> Command {
     let servers = "REQUIRED: The server(s) to connect to. Comma-separated list of Kafka brokers in \
                    the form HOST1:PORT1,HOST2:PORT2,...";
     let server = verifiable_options::bootstrap_server(servers).required_group();
-    verifiable_options::connecting(command, server)
+    verifiable_options::with_connection_options(command, server)
 }
 
-impl Declared {
-    pub(super) fn read(arguments: &[String]) -> Result<Self, Stop> {
+impl Args {
+    pub(super) fn read(arguments: &[String]) -> Result<Self, EarlyExit> {
         let (parsed, mut producer) =
             verifiable_options::read(&command(), arguments, "producer.config")?;
         // As in Kafka, the file takes precedence over the options.
         for (key, value) in [
             // No retries: every failed send must be reported.
             ("retries", "0"),
-            ("acks", parsed.text("acks").unwrap_or("-1")),
-            ("bootstrap.servers", parsed.text("bootstrap-server").unwrap_or_default()),
+            ("acks", parsed.value("acks").unwrap_or("-1")),
+            ("bootstrap.servers", parsed.value("bootstrap-server").unwrap_or_default()),
         ] {
             producer.entry(key.to_owned()).or_insert_with(|| value.to_owned());
         }
@@ -128,10 +128,10 @@ impl Declared {
         let created_at = parsed.number::<i64>("message-create-time");
         let keys = parsed.number::<i32>("repeating-keys");
         Ok(Self {
-            topic: parsed.text("topic").unwrap_or_default().to_owned(),
+            topic: parsed.value("topic").unwrap_or_default().to_owned(),
             message_count: u64::try_from(count).ok(),
             throughput: i64::from(parsed.number::<i32>("throughput").unwrap_or(-1)),
-            created_at: created_at.filter(|at| *at >= 0),
+            created_at: created_at.filter(|timestamp| *timestamp >= 0),
             prefix: parsed.number("value-prefix"),
             repeating_keys: keys.and_then(|keys| u64::try_from(keys).ok()).filter(|keys| *keys > 0),
             producer,
@@ -146,21 +146,21 @@ impl Declared {
         };
         let elapsed = i64::try_from(elapsed.as_millis()).unwrap_or(i64::MAX);
         ProducerRecord {
-            timestamp: self.created_at.map(|at| at.saturating_add(elapsed)),
+            timestamp: self.created_at.map(|timestamp| timestamp.saturating_add(elapsed)),
             key: self.repeating_keys.map(|keys| (number % keys).to_string().into()),
             ..ProducerRecord::new(&*self.topic, value)
         }
     }
 
     /// Returns how long to sleep to stay within `--throughput`.
-    pub(super) fn ahead(&self, sent: u64, elapsed: Duration) -> Option<Duration> {
-        let pace = u64::try_from(self.throughput).ok()?;
-        if pace == 0 {
+    pub(super) fn throttle_delay(&self, sent: u64, elapsed: Duration) -> Option<Duration> {
+        let rate = u64::try_from(self.throughput).ok()?;
+        if rate == 0 {
             // A throughput of zero means that nothing more should be sent.
             return Some(Duration::from_hours(1));
         }
-        let due = Duration::from_millis(sent.saturating_mul(1000) / pace);
-        Some(due.saturating_sub(elapsed)).filter(|ahead| *ahead >= PAUSE_MIN)
+        let due = Duration::from_millis(sent.saturating_mul(1000) / rate);
+        Some(due.saturating_sub(elapsed)).filter(|delay| *delay >= SLEEP_MIN)
     }
 }
 
@@ -168,29 +168,29 @@ impl Declared {
 mod tests {
     use super::*;
 
-    fn declared(line: &str) -> Declared {
+    fn args(line: &str) -> Args {
         let line = format!("--topic t --bootstrap-server a:1 {line}");
-        let words: Vec<String> = line.split_whitespace().map(str::to_owned).collect();
-        Declared::read(&words).expect("valid")
+        let arguments: Vec<String> = line.split_whitespace().map(str::to_owned).collect();
+        Args::read(&arguments).expect("valid")
     }
 
     #[test]
-    fn records_carry_what_is_asked_for() {
+    fn records_follow_the_options() {
         let second = Duration::from_secs(1);
-        let record = declared("--value-prefix 3 --repeating-keys 2 --message-create-time 500")
+        let record = args("--value-prefix 3 --repeating-keys 2 --message-create-time 500")
             .record(5, second);
         assert_eq!(record.value.as_deref(), Some(&b"3.5"[..]));
         assert_eq!(record.key.as_deref(), Some(&b"1"[..]));
         assert_eq!(record.timestamp, Some(1500));
-        let bare = declared("").record(5, second);
+        let bare = args("").record(5, second);
         assert_eq!((bare.key, bare.timestamp), (None, None));
     }
 
     #[test]
-    fn pace_is_kept() {
-        let slow = declared("--throughput 10");
-        assert_eq!(slow.ahead(10, Duration::from_millis(400)), Some(Duration::from_millis(600)));
-        assert_eq!(slow.ahead(10, Duration::from_secs(2)), None);
-        assert_eq!(declared("").ahead(10, Duration::ZERO), None);
+    fn throughput_is_throttled() {
+        let slow = args("--throughput 10");
+        assert_eq!(slow.throttle_delay(10, Duration::from_millis(400)), Some(Duration::from_millis(600)));
+        assert_eq!(slow.throttle_delay(10, Duration::from_secs(2)), None);
+        assert_eq!(args("").throttle_delay(10, Duration::ZERO), None);
     }
 }

@@ -13,27 +13,27 @@ use std::process::ExitCode;
 
 use ottla_client::producer::ProducerConfig;
 
-use declared::Declared;
-use ottla_tool_options::options::{Stop, end};
+use declared::Args;
+use ottla_tool_options::options::{EarlyExit, finish};
 use ottla_tool_options::{connect, java_options, output};
 use sending::send_numbers;
 
 /// Runs the subcommand.
 pub fn run(arguments: &[String]) -> ExitCode {
-    end(execute(arguments))
+    finish(execute(arguments))
 }
 
-fn execute(arguments: &[String]) -> Result<(), Stop> {
-    let mut declared = Declared::read(arguments)?;
-    java_options::add_to_client(&mut declared.producer);
-    let configured = ProducerConfig::from_properties(&declared.producer).map_err(|error| {
-        Stop::refused(format!("org.apache.kafka.common.config.ConfigException: {error}"))
+fn execute(arguments: &[String]) -> Result<(), EarlyExit> {
+    let mut args = Args::read(arguments)?;
+    java_options::add_to_client(&mut args.producer);
+    let configured = ProducerConfig::from_properties(&args.producer).map_err(|error| {
+        EarlyExit::error(format!("org.apache.kafka.common.config.ConfigException: {error}"))
     })?;
     for warning in &configured.warnings {
         output::warn(warning);
     }
-    match connect::block_on(send_numbers(configured.config, declared))? {
+    match connect::block_on(send_numbers(configured.config, args))? {
         0 => Ok(()),
-        code => Err(Stop { out: String::new(), err: String::new(), code }),
+        code => Err(EarlyExit { out: String::new(), err: String::new(), code }),
     }
 }

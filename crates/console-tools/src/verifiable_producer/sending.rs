@@ -8,12 +8,12 @@ use bytes::Bytes;
 use ottla_client::Error;
 use ottla_client::producer::{Producer, ProducerConfig, RecordMetadata};
 use ottla_java::json::Json;
-use ottla_tool_options::failure::Failure;
+use ottla_tool_options::failure::ToolError;
 use ottla_tool_options::message_json::json_string;
-use ottla_tool_options::options::Stop;
+use ottla_tool_options::options::EarlyExit;
 use tokio::time::Instant;
 
-use super::declared::Declared;
+use super::declared::Args;
 use crate::interrupt::Interrupt;
 use crate::under_way::InFlight;
 use crate::verifiable_events::{event, text};
@@ -22,52 +22,52 @@ use crate::verifiable_events::{event, text};
 const FOREVER: Duration = Duration::from_hours(24 * 365);
 
 /// Sends the requested records and returns the exit code.
-pub(super) async fn send_numbers(config: ProducerConfig, declared: Declared) -> Result<u8, Stop> {
+pub(super) async fn send_numbers(config: ProducerConfig, args: Args) -> Result<u8, EarlyExit> {
     let producer = Producer::new(config).map_err(|error| {
-        Stop::refused(format!("org.apache.kafka.common.KafkaException: {error}"))
+        EarlyExit::error(format!("org.apache.kafka.common.KafkaException: {error}"))
     })?;
     let mut interrupt = Interrupt::new()?;
     let started = Instant::now();
     let acknowledged = Arc::new(AtomicU64::new(0));
     event("startup_complete", "")?;
-    let topic = declared.topic.clone();
+    let topic = args.topic.clone();
     let written = Arc::clone(&acknowledged);
-    let report = move |(key, value): (Option<Bytes>, Bytes), outcome: Result<_, _>| {
-        if outcome.is_ok() {
+    let report = move |(key, value): (Option<Bytes>, Bytes), result: Result<_, _>| {
+        if result.is_ok() {
             written.fetch_add(1, Ordering::Relaxed);
         }
         // A reader that closed the output needs no events.
-        let _ = report_send(&topic, key.as_ref(), &value, outcome);
+        let _ = report_send(&topic, key.as_ref(), &value, result);
     };
-    let mut under_way = InFlight::new(report);
+    let mut in_flight = InFlight::new(report);
     let mut sent = 0u64;
     let mut code = 0;
-    while code == 0 && declared.message_count.is_none_or(|count| sent < count) {
-        let record = declared.record(sent, started.elapsed());
+    while code == 0 && args.message_count.is_none_or(|count| sent < count) {
+        let record = args.record(sent, started.elapsed());
         let key = record.key.clone();
         let value = record.value.clone().unwrap_or_default();
         let delivery = tokio::select! {
             delivery = producer.send(record) => delivery,
-            asked = interrupt.heard() => {
+            asked = interrupt.recv() => {
                 code = asked;
                 continue;
             }
         };
         sent += 1;
-        under_way.add((key, value), delivery);
-        if let Some(ahead) = declared.ahead(sent, started.elapsed()) {
+        in_flight.add((key, value), delivery);
+        if let Some(delay) = args.throttle_delay(sent, started.elapsed()) {
             tokio::select! {
-                () = tokio::time::sleep(ahead) => {}
-                asked = interrupt.heard() => code = asked,
+                () = tokio::time::sleep(delay) => {}
+                asked = interrupt.recv() => code = asked,
             }
         }
     }
-    let farewell = async {
+    let shutdown = async {
         // Failed records are reported individually.
         let _ = producer.close(FOREVER).await;
-        under_way.finish().await;
+        in_flight.finish().await;
     };
-    interrupt.unless_interrupted(farewell).await;
+    interrupt.unless_interrupted(shutdown).await;
     event("shutdown_complete", "")?;
     let acknowledged = acknowledged.load(Ordering::Relaxed);
     let average = acknowledged as f64 / started.elapsed().as_secs_f64();
@@ -75,7 +75,7 @@ pub(super) async fn send_numbers(config: ProducerConfig, declared: Declared) -> 
         "tool_data",
         &format!(
             ",\"sent\":{sent},\"acked\":{acknowledged},\"target_throughput\":{},\"avg_throughput\":{}",
-            declared.throughput,
+            args.throughput,
             Json::Double(average)
         ),
     )?;
@@ -86,12 +86,12 @@ fn report_send(
     topic: &str,
     key: Option<&Bytes>,
     value: &Bytes,
-    outcome: Result<RecordMetadata, Error>,
-) -> Result<(), Stop> {
+    result: Result<RecordMetadata, Error>,
+) -> Result<(), EarlyExit> {
     let key = text(key.map(|key| &key[..]));
     let value = text(Some(value));
     let topic = json_string(topic);
-    match outcome {
+    match result {
         Ok(written) => event(
             "producer_send_success",
             &format!(
@@ -100,7 +100,7 @@ fn report_send(
             ),
         ),
         Err(error) => {
-            let failure = Failure::from(error);
+            let failure = ToolError::from(error);
             let class = failure.exception.split(": ").next().unwrap_or_default();
             event(
                 "producer_send_error",

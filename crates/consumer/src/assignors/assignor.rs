@@ -54,12 +54,12 @@ impl Member {
     }
 
     /// Returns whether the member's rack is in `racks`.
-    pub(super) fn is_on(&self, racks: &Racks) -> bool {
+    pub(super) fn is_in_racks(&self, racks: &Racks) -> bool {
         self.rack().is_some_and(|rack| racks.contains(rack))
     }
 
     /// Returns whether the member has a rack that is not in `racks`.
-    pub(super) fn is_off(&self, racks: &Racks) -> bool {
+    pub(super) fn is_outside_racks(&self, racks: &Racks) -> bool {
         self.rack().is_some_and(|rack| !racks.contains(rack))
     }
 }
@@ -155,8 +155,8 @@ fn withhold_moved_partitions(assignment: &mut Assignment, owners: &Owners<'_>) {
 
 /// Returns the members that subscribe to `topic`, preserving their order.
 pub(super) fn subscribers<'a>(members: &[&'a Member], topic: &str) -> Vec<&'a Member> {
-    let wants = |member: &&Member| member.subscription.topics.iter().any(|known| known == topic);
-    members.iter().copied().filter(wants).collect()
+    let is_subscribed = |member: &&Member| member.subscription.topics.iter().any(|known| known == topic);
+    members.iter().copied().filter(is_subscribed).collect()
 }
 
 pub(super) fn empty_assignment(members: &[&Member]) -> Assignment {

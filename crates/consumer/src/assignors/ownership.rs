@@ -11,7 +11,7 @@ use ottla_wire::Reader;
 use super::{Member, Topics};
 
 /// Owned partitions of a member, and the generation in which they were assigned.
-type Owned = (Vec<TopicPartition>, i32);
+type OwnedPartitions = (Vec<TopicPartition>, i32);
 
 /// The member ID of each partition's owner.
 pub(super) type Owners<'a> = HashMap<TopicPartition, &'a str>;
@@ -21,7 +21,7 @@ pub(super) type Owners<'a> = HashMap<TopicPartition, &'a str>;
 pub(super) fn owners<'a>(
     members: &[&'a Member],
     topics: &Topics,
-    owned: fn(&Member) -> Owned,
+    owned: fn(&Member) -> OwnedPartitions,
 ) -> Owners<'a> {
     let mut claims: HashMap<TopicPartition, (i32, Option<&str>)> = HashMap::new();
     for member in members {
@@ -30,8 +30,8 @@ pub(super) fn owners<'a>(
             let index = usize::try_from(partition.partition).ok();
             let known = topics.get(&*partition.topic).zip(index);
             let exists = known.is_some_and(|(partitions, index)| index < partitions.len());
-            let wanted = member.subscription.topics.iter().any(|topic| **topic == *partition.topic);
-            if !exists || !wanted {
+            let is_subscribed = member.subscription.topics.iter().any(|topic| **topic == *partition.topic);
+            if !exists || !is_subscribed {
                 continue;
             }
             let claim = claims.entry(partition).or_insert((generation, Some(&member.id)));
@@ -46,24 +46,24 @@ pub(super) fn owners<'a>(
 }
 
 /// Returns the partitions that a cooperative member still owns, according to its subscription.
-pub(super) fn owned_by_subscription(member: &Member) -> Owned {
+pub(super) fn owned_by_subscription(member: &Member) -> OwnedPartitions {
     let subscription = &member.subscription;
     // Subscriptions before version 2 carry the generation in the assignor's user data.
-    let of_user_data =
+    let user_data_generation =
         subscription.user_data.as_ref().and_then(|data| Reader::new(data).i32().ok());
-    let generation = subscription.generation.or(of_user_data).unwrap_or(-1);
+    let generation = subscription.generation.or(user_data_generation).unwrap_or(-1);
     (subscription.owned.clone(), generation)
 }
 
 /// Returns the partitions that an eager member revoked for this rebalance, according to its user
 /// data.
-pub(super) fn owned_by_user_data(member: &Member) -> Owned {
+pub(super) fn owned_by_user_data(member: &Member) -> OwnedPartitions {
     let nothing = (Vec::new(), -1);
     let Some(data) = &member.subscription.user_data else { return nothing };
     read_previous(data).unwrap_or(nothing)
 }
 
-fn read_previous(data: &Bytes) -> Option<Owned> {
+fn read_previous(data: &Bytes) -> Option<OwnedPartitions> {
     let mut reader = Reader::new(data);
     let topics = reader.array(false, 6, |reader| {
         let topic: Arc<str> = reader.string(false)?.into();

@@ -15,9 +15,9 @@ use super::{
 };
 
 pub(super) fn assign(members: &[&Member], topics: &Topics) -> Assignment {
-    let mut shares: Vec<TopicShares<'_>> = topics
+    let mut shares: Vec<TopicAssignment<'_>> = topics
         .iter()
-        .map(|(name, partitions)| TopicShares::new(name, partitions, subscribers(members, name)))
+        .map(|(name, partitions)| TopicAssignment::new(name, partitions, subscribers(members, name)))
         .collect();
     if shares.iter().any(|topic| topic.needs_rack_matching) {
         assign_by_rack(&mut shares);
@@ -33,8 +33,8 @@ pub(super) fn assign(members: &[&Member], topics: &Topics) -> Assignment {
     assignment
 }
 
-fn assign_by_rack(topics: &mut [TopicShares<'_>]) {
-    let mut co_partitioned: BTreeMap<(Vec<&str>, usize), Vec<&mut TopicShares<'_>>> =
+fn assign_by_rack(topics: &mut [TopicAssignment<'_>]) {
+    let mut co_partitioned: BTreeMap<(Vec<&str>, usize), Vec<&mut TopicAssignment<'_>>> =
         BTreeMap::new();
     for topic in topics {
         let subscribers = topic.subscribers.iter().map(|member| member.id.as_str()).collect();
@@ -43,7 +43,7 @@ fn assign_by_rack(topics: &mut [TopicShares<'_>]) {
     for mut topics in co_partitioned.into_values() {
         match topics.as_mut_slice() {
             [topic] if topic.needs_rack_matching => {
-                topic.assign_ranges(|member, racks| !member.is_off(racks));
+                topic.assign_ranges(|member, racks| !member.is_outside_racks(racks));
             }
             [_] => {}
             topics => assign_co_partitioned(topics),
@@ -52,26 +52,26 @@ fn assign_by_rack(topics: &mut [TopicShares<'_>]) {
 }
 
 /// Assigns each partition number to the first member that can take it in all of the topics.
-fn assign_co_partitioned(topics: &mut [&mut TopicShares<'_>]) {
+fn assign_co_partitioned(topics: &mut [&mut TopicAssignment<'_>]) {
     let Some(first) = topics.first() else { return };
     let subscribers = first.subscribers.clone();
     let count = first.racks.len();
     for partition in 0..count {
         let can_take = |member: &&&Member| {
-            let takes = |topic: &&mut TopicShares<'_>| {
-                topic.room(member) > 0 && !member.is_off(&topic.racks[partition])
+            let takes = |topic: &&mut TopicAssignment<'_>| {
+                topic.remaining_quota(member) > 0 && !member.is_outside_racks(&topic.racks[partition])
             };
             topics.iter().all(takes)
         };
         if let Some(member) = subscribers.iter().find(can_take).copied() {
             let index = i32::try_from(partition).unwrap_or(i32::MAX);
-            topics.iter_mut().for_each(|topic| topic.give(member, index));
+            topics.iter_mut().for_each(|topic| topic.assign(member, index));
         }
     }
 }
 
 /// Partitions of one topic, and how many of them each subscriber gets.
-struct TopicShares<'a> {
+struct TopicAssignment<'a> {
     name: Arc<str>,
     racks: &'a [Racks],
     subscribers: Vec<&'a Member>,
@@ -80,12 +80,12 @@ struct TopicShares<'a> {
     assigned: Vec<(i32, &'a Member)>,
     /// Number of assigned partitions by member id.
     counts: HashMap<&'a str, usize>,
-    share: usize,
-    /// Number of members that may still get one partition more than `share`.
-    larger_shares: usize,
+    quota: usize,
+    /// Number of members that may still get one partition more than `quota`.
+    extra_partitions: usize,
 }
 
-impl<'a> TopicShares<'a> {
+impl<'a> TopicAssignment<'a> {
     fn new(name: &str, racks: &'a [Racks], subscribers: Vec<&'a Member>) -> Self {
         let members = subscribers.len().max(1);
         Self {
@@ -95,25 +95,25 @@ impl<'a> TopicShares<'a> {
             unassigned: (0..).zip(racks).map(|(partition, _)| partition).collect(),
             assigned: Vec::with_capacity(racks.len()),
             counts: HashMap::new(),
-            share: racks.len() / members,
-            larger_shares: racks.len() % members,
+            quota: racks.len() / members,
+            extra_partitions: racks.len() % members,
             subscribers,
         }
     }
 
     /// Returns how many more partitions `member` can be assigned.
-    fn room(&self, member: &Member) -> usize {
+    fn remaining_quota(&self, member: &Member) -> usize {
         let count = self.counts.get(member.id.as_str()).copied().unwrap_or(0);
-        (self.share + usize::from(self.larger_shares > 0)).saturating_sub(count)
+        (self.quota + usize::from(self.extra_partitions > 0)).saturating_sub(count)
     }
 
-    fn give(&mut self, member: &'a Member, partition: i32) {
+    fn assign(&mut self, member: &'a Member, partition: i32) {
         self.unassigned.remove(&partition);
         self.assigned.push((partition, member));
         let count = self.counts.entry(&member.id).or_default();
         *count += 1;
-        if *count > self.share {
-            self.larger_shares -= 1;
+        if *count > self.quota {
+            self.extra_partitions -= 1;
         }
     }
 
@@ -125,8 +125,8 @@ impl<'a> TopicShares<'a> {
                 let racks = usize::try_from(*partition).ok().and_then(|at| self.racks.get(at));
                 racks.is_some_and(|racks| may_take(member, racks))
             });
-            let range: Vec<i32> = allowed.take(self.room(member)).collect();
-            range.into_iter().for_each(|partition| self.give(member, partition));
+            let range: Vec<i32> = allowed.take(self.remaining_quota(member)).collect();
+            range.into_iter().for_each(|partition| self.assign(member, partition));
         }
     }
 }

@@ -11,13 +11,13 @@ pub(super) fn assign(members: &[&Member], topics: &Topics) -> Assignment {
     let mut assignment = empty_assignment(members);
     let mut turn = 0;
     for (topic, partitions) in topics {
-        let wants = |member: &Member| member.subscription.topics.contains(topic);
-        if !members.iter().any(|member| wants(member)) {
+        let is_subscribed = |member: &Member| member.subscription.topics.contains(topic);
+        if !members.iter().any(|member| is_subscribed(member)) {
             continue;
         }
         let name: Arc<str> = topic.as_str().into();
         for (index, _) in (0..).zip(partitions) {
-            while !wants(members[turn % members.len()]) {
+            while !is_subscribed(members[turn % members.len()]) {
                 turn += 1;
             }
             let member = members[turn % members.len()];

@@ -18,11 +18,11 @@ use super::{Assignment, Member, Racks, Topics, needs_rack_matching, subscribers}
 
 pub(super) fn assign(members: &[&Member], topics: &Topics, owners: &Owners<'_>) -> Assignment {
     let mut builder = Builder::new(members, topics, owners);
-    let mut free = builder.keep_owned();
+    let mut unassigned = builder.keep_owned();
     if builder.matches_racks {
-        free = builder.assign_by_rack(free);
+        unassigned = builder.assign_by_rack(unassigned);
     }
-    builder.assign_rest(free);
+    builder.assign_rest(unassigned);
     if !builder.is_uniform {
         builder.balance();
     }
@@ -44,21 +44,21 @@ struct Builder<'a> {
     matches_racks: bool,
     assigned: Vec<Vec<Partition<'a>>>,
     /// Fair share of each member.
-    share: usize,
+    quota: usize,
     /// Number of members that may still get one partition more than the share.
-    larger_shares: usize,
+    extra_partitions: usize,
 }
 
 impl<'a> Builder<'a> {
     fn new(members: &'a [&'a Member], topics: &'a Topics, owners: &'a Owners<'_>) -> Self {
         let indexes: HashMap<&str, usize> =
             members.iter().enumerate().map(|(index, member)| (member.id.as_str(), index)).collect();
-        let of_topic = |topic: &'a String| {
+        let topic_subscribers = |topic: &'a String| {
             let subscribers = subscribers(members, topic);
             let subscribers = subscribers.iter().filter_map(|member| indexes.get(&*member.id));
             (topic.as_str(), subscribers.copied().collect::<Vec<usize>>())
         };
-        let subscribers: HashMap<&str, Vec<usize>> = topics.keys().map(of_topic).collect();
+        let subscribers: HashMap<&str, Vec<usize>> = topics.keys().map(topic_subscribers).collect();
         let count: usize = topics.values().map(Vec::len).sum();
         let owner =
             |(partition, id): (&'a TopicPartition, &&str)| Some((partition, *indexes.get(*id)?));
@@ -70,39 +70,39 @@ impl<'a> Builder<'a> {
             subscribers,
             matches_racks: needs_rack_matching(members, topics.values().flatten()),
             assigned: vec![Vec::new(); members.len()],
-            share: count / members.len().max(1),
-            larger_shares: count % members.len().max(1),
+            quota: count / members.len().max(1),
+            extra_partitions: count % members.len().max(1),
         }
     }
 
     /// Assigns partitions to their owners; returns the others.
     fn keep_owned(&mut self) -> Vec<Partition<'a>> {
-        let mut free = Vec::new();
+        let mut unassigned = Vec::new();
         for (topic, partitions) in self.topics {
             let name: Arc<str> = topic.as_str().into();
             for (index, racks) in (0..).zip(partitions) {
                 let key = TopicPartition::new(Arc::clone(&name), index);
                 let owner = self.owners.get(&key).copied().filter(|owner| {
-                    let is_off = self.matches_racks && self.members[*owner].is_off(racks);
-                    !is_off && (!self.is_uniform || self.has_room(*owner))
+                    let is_outside_racks = self.matches_racks && self.members[*owner].is_outside_racks(racks);
+                    !is_outside_racks && (!self.is_uniform || self.has_room(*owner))
                 });
                 match owner {
-                    Some(owner) => self.give(owner, (key, racks)),
-                    None => free.push((key, racks)),
+                    Some(owner) => self.assign(owner, (key, racks)),
+                    None => unassigned.push((key, racks)),
                 }
             }
         }
-        free
+        unassigned
     }
 
     /// Assigns partitions to members in the racks of their replicas, up to the fair shares; returns the others.
-    fn assign_by_rack(&mut self, free: Vec<Partition<'a>>) -> Vec<Partition<'a>> {
-        let mut near: Vec<(Vec<usize>, Partition<'a>)> = free
+    fn assign_by_rack(&mut self, unassigned: Vec<Partition<'a>>) -> Vec<Partition<'a>> {
+        let mut near: Vec<(Vec<usize>, Partition<'a>)> = unassigned
             .into_iter()
             .map(|partition| {
                 let subscribers = self.subscribers_of(&partition.0).iter().copied();
-                let is_near = |member: &usize| self.members[*member].is_on(partition.1);
-                (subscribers.filter(is_near).collect(), partition)
+                let is_in_rack = |member: &usize| self.members[*member].is_in_racks(partition.1);
+                (subscribers.filter(is_in_rack).collect(), partition)
             })
             .collect();
         // Partitions with the fewest candidates go first.
@@ -111,7 +111,7 @@ impl<'a> Builder<'a> {
         for (members, partition) in near {
             let candidates = members.into_iter().filter(|member| self.has_room(*member));
             match candidates.min_by_key(|member| self.assigned[*member].len()) {
-                Some(member) => self.give(member, partition),
+                Some(member) => self.assign(member, partition),
                 None => rest.push(partition),
             }
         }
@@ -121,18 +121,18 @@ impl<'a> Builder<'a> {
 
     /// Assigns each partition to the subscriber with the fewest partitions. Ties go to a member in
     /// a replica's rack, then to the previous owner.
-    fn assign_rest(&mut self, mut free: Vec<Partition<'a>>) {
+    fn assign_rest(&mut self, mut unassigned: Vec<Partition<'a>>) {
         // Partitions with few subscribers go first: the others have more choice.
-        free.sort_by_key(|(key, _)| self.subscribers_of(key).len());
-        for partition in free {
+        unassigned.sort_by_key(|(key, _)| self.subscribers_of(key).len());
+        for partition in unassigned {
             let owner = self.owners.get(&partition.0).copied();
             let rank = |member: &&usize| {
-                let is_off = self.matches_racks && self.members[**member].is_off(partition.1);
-                (self.assigned[**member].len(), is_off, owner != Some(**member))
+                let is_outside_racks = self.matches_racks && self.members[**member].is_outside_racks(partition.1);
+                (self.assigned[**member].len(), is_outside_racks, owner != Some(**member))
             };
             let member = self.subscribers_of(&partition.0).iter().min_by_key(rank).copied();
             if let Some(member) = member {
-                self.give(member, partition);
+                self.assign(member, partition);
             }
         }
     }
@@ -152,13 +152,13 @@ impl<'a> Builder<'a> {
         let mut best = None;
         for (from, partitions) in self.assigned.iter().enumerate() {
             for (at, (key, racks)) in partitions.iter().enumerate() {
-                let is_off =
-                    |member: usize| self.matches_racks && self.members[member].is_off(racks);
+                let is_outside_racks =
+                    |member: usize| self.matches_racks && self.members[member].is_outside_racks(racks);
                 let subscribers = self.subscribers_of(key).iter().copied();
-                let rank = |member: &usize| (self.assigned[*member].len(), is_off(*member));
+                let rank = |member: &usize| (self.assigned[*member].len(), is_outside_racks(*member));
                 let Some(to) = subscribers.min_by_key(rank) else { continue };
                 let difference = partitions.len().saturating_sub(self.assigned[to].len());
-                let rank = (difference, is_off(from), !is_off(to), Reverse((from, at)));
+                let rank = (difference, is_outside_racks(from), !is_outside_racks(to), Reverse((from, at)));
                 if difference >= 2 && best.as_ref().is_none_or(|(known, _)| rank > *known) {
                     best = Some((rank, (from, at, to)));
                 }
@@ -173,13 +173,13 @@ impl<'a> Builder<'a> {
 
     fn has_room(&self, member: usize) -> bool {
         let count = self.assigned[member].len();
-        count < self.share || (count == self.share && self.larger_shares > 0)
+        count < self.quota || (count == self.quota && self.extra_partitions > 0)
     }
 
-    fn give(&mut self, member: usize, partition: Partition<'a>) {
+    fn assign(&mut self, member: usize, partition: Partition<'a>) {
         self.assigned[member].push(partition);
-        if self.assigned[member].len() == self.share + 1 {
-            self.larger_shares = self.larger_shares.saturating_sub(1);
+        if self.assigned[member].len() == self.quota + 1 {
+            self.extra_partitions = self.extra_partitions.saturating_sub(1);
         }
     }
 

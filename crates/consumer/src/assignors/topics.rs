@@ -94,10 +94,10 @@ impl Replicas {
     /// set is assumed to have its rack from the other set, because a restart does not move
     /// replicas.
     fn matches(&self, other: &Replicas) -> bool {
-        self.racks_beside(other) == other.racks_beside(self)
+        self.racks_with_fallback(other) == other.racks_with_fallback(self)
     }
 
-    fn racks_beside<'a>(&'a self, other: &'a Replicas) -> BTreeSet<&'a Option<String>> {
+    fn racks_with_fallback<'a>(&'a self, other: &'a Replicas) -> BTreeSet<&'a Option<String>> {
         let known = self.unavailable.iter().filter_map(|id| other.available.get(id));
         self.available.values().chain(known).collect()
     }

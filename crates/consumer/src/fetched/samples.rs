@@ -39,7 +39,7 @@ pub(crate) fn marker(offset: i64, producer_id: i64, committed: bool) -> Vec<u8> 
 
 /// Builds a compressed batch at offset 0 with values of the given sizes.
 pub(crate) fn compressed(value_sizes: &[usize]) -> Vec<u8> {
-    let compression = Compression::of(CompressionType::Zstd);
+    let compression = Compression::new(CompressionType::Zstd);
     let mut builder = BatchBuilder::new(BatchOptions { compression, ..BatchOptions::default() });
     for size in value_sizes {
         builder.append(1, None, Some(&vec![0; *size]), &[]).expect("a valid record");

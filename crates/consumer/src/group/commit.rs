@@ -15,7 +15,7 @@ use crate::config::GroupProtocol;
 
 /// The first version that uses topic IDs, which prevents committing offsets to a topic that was
 /// recreated with the same name. Used only if all topic IDs are known.
-const BY_ID: i16 = 10;
+const TOPIC_IDS_MIN_VERSION: i16 = 10;
 
 /// Commits offsets. Retriable errors are retried until `default.api.timeout.ms` has passed; missing topics are
 /// retriable only with `waits_for_topics`.
@@ -41,8 +41,8 @@ pub(crate) async fn commit(
     loop {
         // With the consumer protocol the member epoch may have changed since the last attempt.
         let metadata = membership.committer().ok_or(Error::CommitFailed)?;
-        let newest =
-            if fill_topic_ids(&mut topics, &cluster.metadata()) { BY_ID } else { BY_ID - 1 };
+        let max_version =
+            if fill_topic_ids(&mut topics, &cluster.metadata()) { TOPIC_IDS_MIN_VERSION } else { TOPIC_IDS_MIN_VERSION - 1 };
         let build = |version| OffsetCommitRequest {
             group_id: metadata.group_id.clone(),
             generation_id_or_member_epoch: metadata.generation,
@@ -51,7 +51,7 @@ pub(crate) async fn commit(
             topics: topics.clone(),
             ..OffsetCommitRequest::default()
         };
-        let attempt = cluster.attempt(&target, &(2..=newest), &build, None).await;
+        let attempt = cluster.attempt(&target, &(2..=max_version), &build, None).await;
         let checked = attempt.and_then(|(response, _)| check(&response));
         let Err(error) = checked else { return Ok(()) };
         let is_classic = membership.protocol == GroupProtocol::Classic;
@@ -82,7 +82,7 @@ pub(crate) async fn commit(
                     }
                     Some(ErrorCode::UnknownTopicOrPartition) => {}
                     Some(ErrorCode::UnknownTopicId) => refresh_topic_ids(cluster, &topics).await,
-                    _ => cluster.suspect(&target, &error),
+                    _ => cluster.invalidate_on_error(&target, &error),
                 }
                 retry.again(error).await?;
             }
@@ -92,8 +92,8 @@ pub(crate) async fn commit(
 
 fn check(response: &OffsetCommitResponse) -> Result<(), Error> {
     let mut partitions = response.topics.iter().flat_map(|topic| &topic.partitions);
-    let refused = partitions.find(|partition| partition.error_code != 0);
-    Ok(ApiError::check(refused.map_or(0, |partition| partition.error_code), None)?)
+    let rejected = partitions.find(|partition| partition.error_code != 0);
+    Ok(ApiError::check(rejected.map_or(0, |partition| partition.error_code), None)?)
 }
 
 /// Fills in topic IDs from the metadata and returns whether all of them are known.

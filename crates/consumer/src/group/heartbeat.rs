@@ -23,7 +23,7 @@ pub(crate) struct Heartbeats {
 impl Heartbeats {
     /// Sends heartbeats until the generation ends. Calls `on_change` when the member has to rejoin.
     pub(crate) async fn run(self, on_change: impl Fn()) {
-        let mut heard_at = Instant::now();
+        let mut last_response_at = Instant::now();
         loop {
             tokio::time::sleep(self.timing.heartbeat_interval).await;
             let metadata = self.membership.metadata();
@@ -41,15 +41,15 @@ impl Heartbeats {
             } else {
                 match self.send(&metadata).await {
                     Ok(()) => {
-                        heard_at = Instant::now();
+                        last_response_at = Instant::now();
                         None
                     }
                     Err(error) => rejoin_reason_of(&error),
                 }
             };
-            if heard_at.elapsed() > self.timing.session_timeout {
+            if last_response_at.elapsed() > self.timing.session_timeout {
                 let error = Error::from(ErrorCode::CoordinatorNotAvailable);
-                self.cluster.suspect(&self.membership.target(), &error);
+                self.cluster.invalidate_on_error(&self.membership.target(), &error);
             }
             let Some(reason) = reason else { continue };
             self.membership.require_rejoin(&metadata, reason);
@@ -81,7 +81,7 @@ impl Heartbeats {
         if let Err(error) = &checked
             && rejoin_reason_of(error).is_none()
         {
-            self.cluster.suspect(&target, error);
+            self.cluster.invalidate_on_error(&target, error);
         }
         checked
     }

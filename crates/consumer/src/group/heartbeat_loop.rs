@@ -15,9 +15,9 @@ use super::{GroupMetadata, Membership};
 use crate::config::ConsumerConfig;
 
 /// Member epoch with which a member leaves.
-const LEAVING: i32 = -1;
+const LEAVE_GROUP_EPOCH: i32 = -1;
 /// Member epoch with which a static member leaves and keeps its assignment until it is back.
-const LEAVING_TEMPORARILY: i32 = -2;
+const STATIC_LEAVE_GROUP_EPOCH: i32 = -2;
 
 /// Reason why a membership ended.
 #[derive(Clone, Debug)]
@@ -27,7 +27,7 @@ pub(crate) enum MembershipEnd {
     /// `max.poll.interval.ms` passed without a poll, so the member left the group.
     PollTimeout,
     /// The coordinator rejected the member with a fatal error.
-    Refused(Error),
+    Rejected(Error),
 }
 
 /// The part of the heartbeats that depends on the type of the group.
@@ -84,28 +84,28 @@ impl HeartbeatLoop<'_> {
                     // Keep the membership while authentication is failing. Polls report the
                     // failure.
                     let ended = membership_end::<P>(&error).filter(|ended| {
-                        matches!(ended, MembershipEnd::Fenced) || !self.cluster.may_pass(&error)
+                        matches!(ended, MembershipEnd::Fenced) || !self.cluster.is_transient(&error)
                     });
                     if let Some(ended) = ended {
                         break ended;
                     }
                     tracing::debug!(%error, "heartbeat failed");
-                    self.cluster.suspect(&self.membership.target(), &error);
+                    self.cluster.invalidate_on_error(&self.membership.target(), &error);
                     failures += 1;
-                    let chance = self.cluster.random().next_u64();
-                    due = Instant::now() + backoff.after(failures, chance);
+                    let random = self.cluster.random().next_u64();
+                    due = Instant::now() + backoff.after(failures, random);
                 }
             }
         };
-        self.membership.left();
+        self.membership.mark_left();
         ended
     }
 
     /// Waits until a heartbeat is due, the member state changes or `max.poll.interval.ms` has passed.
     async fn wait(&self, due: Instant, failures: u32) {
-        let too_late = self.membership.polled_at() + self.config.poll_interval_max;
+        let poll_deadline = self.membership.polled_at() + self.config.poll_interval_max;
         tokio::select! {
-            () = tokio::time::sleep_until(due.min(too_late)) => {}
+            () = tokio::time::sleep_until(due.min(poll_deadline)) => {}
             // After a failure, changes wait for the backoff as well.
             () = self.changed.notified(), if failures == 0 => {}
         }
@@ -115,7 +115,7 @@ impl HeartbeatLoop<'_> {
 /// Returns the member epoch for the leave heartbeat. A dynamic member leaves permanently, and a
 /// static member leaves temporarily.
 pub(crate) fn leaving_epoch(metadata: &GroupMetadata) -> i32 {
-    if metadata.instance_id.is_some() { LEAVING_TEMPORARILY } else { LEAVING }
+    if metadata.instance_id.is_some() { STATIC_LEAVE_GROUP_EPOCH } else { LEAVE_GROUP_EPOCH }
 }
 
 /// Returns how an error ends the membership, or `None` if the next heartbeat may succeed.
@@ -126,10 +126,10 @@ fn membership_end<P: HeartbeatProtocol>(error: &Error) -> Option<MembershipEnd> 
             Some(MembershipEnd::Fenced)
         }
         Some(code @ ErrorCode::UnsupportedVersion) => {
-            let refusal = ApiError { code, message: Some(P::unsupported(error).to_owned()) };
-            Some(MembershipEnd::Refused(refusal.into()))
+            let rejection = ApiError { code, message: Some(P::unsupported(error).to_owned()) };
+            Some(MembershipEnd::Rejected(rejection.into()))
         }
         _ if error.is_retriable() || matches!(error, Error::Timeout { .. }) => None,
-        _ => Some(MembershipEnd::Refused(error.clone())),
+        _ => Some(MembershipEnd::Rejected(error.clone())),
     }
 }

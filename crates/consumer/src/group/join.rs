@@ -70,12 +70,12 @@ impl GroupJoin {
                 // `MEMBER_ID_REQUIRED` comes with the member ID for the next attempt (KIP-394).
                 Some(ErrorCode::MemberIdRequired | ErrorCode::RebalanceInProgress) => continue,
                 _ if is_removal(&error) => {
-                    self.membership.joined(String::new(), -1);
+                    self.membership.mark_joined(String::new(), -1);
                     return Err(error);
                 }
                 _ => {}
             }
-            self.cluster.suspect(&self.membership.target(), &error);
+            self.cluster.invalidate_on_error(&self.membership.target(), &error);
             match error {
                 Error::Timeout { last: Some(last), .. } => retry.again(*last).await?,
                 error => retry.again(error).await?,
@@ -88,7 +88,7 @@ impl GroupJoin {
         let protocol = response.protocol_name.unwrap_or_default();
         let member_id = response.member_id;
         let leader_id = response.leader;
-        self.membership.joined(member_id.clone(), response.generation_id);
+        self.membership.mark_joined(member_id.clone(), response.generation_id);
         let metadata = self.membership.metadata();
         let assignments = if leader_id == member_id && !response.skip_assignment {
             let members = response.members.into_iter().map(peer).collect();
@@ -143,7 +143,7 @@ impl GroupJoin {
         let attempt = self.cluster.attempt(&target, &versions, &build, self.response_timeout());
         let (response, _) = attempt.await?;
         if ErrorCode::from_code(response.error_code) == ErrorCode::MemberIdRequired {
-            self.membership.joined(response.member_id.clone(), -1);
+            self.membership.mark_joined(response.member_id.clone(), -1);
         }
         ApiError::check(response.error_code, None)?;
         Ok(response)
@@ -183,8 +183,8 @@ impl GroupJoin {
 
     /// Returns the timeout for JoinGroup and SyncGroup, both of which wait for the other members.
     fn response_timeout(&self) -> Option<Duration> {
-        let of_group = self.timing.rebalance_timeout.saturating_add(JOIN_RESPONSE_GRACE);
-        Some(self.timing.request_timeout.max(of_group))
+        let rebalance_timeout = self.timing.rebalance_timeout.saturating_add(JOIN_RESPONSE_GRACE);
+        Some(self.timing.request_timeout.max(rebalance_timeout))
     }
 }
 

@@ -139,7 +139,7 @@ pub struct GroupMember {
     membership: Arc<Membership>,
     /// Notified when the membership needs a rejoin.
     changed: Arc<Notify>,
-    joining: Option<Joining>,
+    joining: Option<PendingJoin>,
     heartbeats: Option<AbortOnDrop>,
     must_join: bool,
     has_assignment: bool,
@@ -148,7 +148,7 @@ pub struct GroupMember {
 }
 
 /// A join in progress.
-struct Joining {
+struct PendingJoin {
     outcome: oneshot::Receiver<Result<JoinedGroup, Error>>,
     _task: AbortOnDrop,
 }
@@ -191,10 +191,10 @@ impl GroupMember {
         loop {
             if let Some(joining) = &mut self.joining {
                 // The task ends without an outcome only if the handler panicked.
-                let outcome = (&mut joining.outcome).await.unwrap_or(Err(Error::Closed));
+                let result = (&mut joining.outcome).await.unwrap_or(Err(Error::Closed));
                 self.joining = None;
-                match outcome {
-                    Ok(joined) => return Ok(self.joined(joined)),
+                match result {
+                    Ok(joined) => return Ok(self.complete_join(joined)),
                     Err(error) if is_removal(&error) => {}
                     Err(error) => return Err(error),
                 }
@@ -231,7 +231,7 @@ impl GroupMember {
         let is_joining = self.joining.take().is_some();
         self.heartbeats = None;
         let metadata = self.membership.metadata();
-        self.membership.left();
+        self.membership.mark_left();
         leave(&self.cluster, &metadata, reason, is_joining).await;
     }
 
@@ -266,16 +266,16 @@ impl GroupMember {
             reason: self.requested.take(),
         };
         let handler = Arc::clone(&self.handler);
-        let (sender, outcome) = oneshot::channel();
+        let (sender, result) = oneshot::channel();
         let task = AbortOnDrop::new(async move {
             let mut handler = handler.lock().await;
             // Sending fails only after the member was dropped.
             let _ = sender.send(joining.join(&mut **handler).await);
         });
-        self.joining = Some(Joining { outcome, _task: task });
+        self.joining = Some(PendingJoin { outcome: result, _task: task });
     }
 
-    fn joined(&mut self, joined: JoinedGroup) -> GroupEvent {
+    fn complete_join(&mut self, joined: JoinedGroup) -> GroupEvent {
         self.must_join = false;
         self.has_assignment = true;
         let heartbeats = Heartbeats {

@@ -67,7 +67,7 @@ impl Membership {
     }
 
     /// Records a successful join.
-    pub(crate) fn joined(&self, member_id: String, generation: i32) {
+    pub(crate) fn mark_joined(&self, member_id: String, generation: i32) {
         let mut state = self.state.lock();
         state.metadata.member_id = member_id;
         state.metadata.generation = generation;
@@ -75,7 +75,7 @@ impl Membership {
     }
 
     /// Records that the member left the group or was removed.
-    pub(crate) fn left(&self) {
+    pub(crate) fn mark_left(&self) {
         let mut state = self.state.lock();
         state.metadata.generation = -1;
         state.rejoin_reason = None;
@@ -109,7 +109,7 @@ impl Membership {
         self.state.lock().rejoin_reason
     }
 
-    pub(crate) fn polled(&self) {
+    pub(crate) fn record_poll(&self) {
         self.state.lock().polled_at = Instant::now();
     }
 

@@ -40,4 +40,4 @@ pub(super) use commit::commit;
 pub(super) use heartbeat::Heartbeats;
 pub(super) use join::{GroupTiming, is_removal};
 pub(super) use membership::{Membership, RejoinReason, leave};
-pub(super) use subscribed_join::{Joined, SubscribedJoin};
+pub(super) use subscribed_join::{JoinResult, SubscribedJoin};

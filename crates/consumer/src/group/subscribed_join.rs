@@ -46,7 +46,7 @@ pub(crate) struct SubscribedJoin {
 
 /// Result of a consumer's join.
 #[derive(Debug)]
-pub(crate) struct Joined {
+pub(crate) struct JoinResult {
     pub(crate) metadata: GroupMetadata,
     pub(crate) assigned: AssignedPartitions,
     /// Only for the group's leader: the topics that it assigned.
@@ -56,7 +56,7 @@ pub(crate) struct Joined {
 impl SubscribedJoin {
     /// Joins the group, with retries; fails only with errors that a retry can't resolve, and if the coordinator has
     /// [removed](is_removal) a member that has partitions.
-    pub(crate) async fn join(mut self) -> Result<Joined, Error> {
+    pub(crate) async fn join(mut self) -> Result<JoinResult, Error> {
         if let Some(commit) = self.commit.take()
             && let Err(error) = commit.await
         {
@@ -79,7 +79,7 @@ impl SubscribedJoin {
         let joined = loop {
             match joining.join(&mut handler).await {
                 Err(error) if is_removal(&error) && handler.join.owned.is_empty() => {}
-                outcome => break outcome?,
+                result => break result?,
             }
         };
         let assigned = members::assignment_with_data(&joined.assignment);
@@ -89,7 +89,7 @@ impl SubscribedJoin {
                 joined.protocol
             ),
         })?;
-        Ok(Joined {
+        Ok(JoinResult {
             metadata: joined.metadata,
             assigned: AssignedPartitions { partitions, user_data },
             assigned_topics: handler.assigned_topics,

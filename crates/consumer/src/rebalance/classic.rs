@@ -9,7 +9,7 @@ use ottla_wire::ErrorCode;
 use crate::assignors::Assignor;
 use crate::client::{AbortOnDrop, Consumer, Event};
 use crate::commits::as_offsets;
-use crate::group::{Heartbeats, Joined, RejoinReason, SubscribedJoin, is_removal};
+use crate::group::{Heartbeats, JoinResult, RejoinReason, SubscribedJoin, is_removal};
 use crate::positions::{Lookup, Position};
 
 /// Difference between the owned partitions and a new assignment.
@@ -26,13 +26,13 @@ impl AssignmentChange {
     fn between(
         owned: &[TopicPartition],
         assigned: Vec<TopicPartition>,
-        wants: impl Fn(&TopicPartition) -> bool,
+        is_subscribed: impl Fn(&TopicPartition) -> bool,
     ) -> Self {
-        let (wanted, unwanted): (BTreeSet<_>, BTreeSet<_>) =
-            assigned.into_iter().partition(|partition| wants(partition));
-        let revoked: Vec<_> = owned.iter().filter(|key| !wanted.contains(key)).cloned().collect();
-        let must_rejoin = !unwanted.is_empty() || !revoked.is_empty();
-        let added = wanted.into_iter().filter(|key| !owned.contains(key)).collect();
+        let (subscribed, unsubscribed): (BTreeSet<_>, BTreeSet<_>) =
+            assigned.into_iter().partition(|partition| is_subscribed(partition));
+        let revoked: Vec<_> = owned.iter().filter(|key| !subscribed.contains(key)).cloned().collect();
+        let must_rejoin = !unsubscribed.is_empty() || !revoked.is_empty();
+        let added = subscribed.into_iter().filter(|key| !owned.contains(key)).collect();
         Self { revoked, added, must_rejoin }
     }
 }
@@ -93,11 +93,11 @@ impl Consumer {
             Some(assignor) => assignor.is_cooperative(),
             None => is_cooperative(&self.config.assignors),
         };
-        let keeps = |key: &TopicPartition| is_cooperative && subscribed.wants(key);
-        let (owned, going): (Vec<_>, Vec<_>) = assigned.iter().cloned().partition(keeps);
-        if !going.is_empty() {
-            offsets.extend(subscribed.listener.revoked(&going));
-            self.positions.remove(&going);
+        let keeps = |key: &TopicPartition| is_cooperative && subscribed.is_subscribed(key);
+        let (owned, revoked): (Vec<_>, Vec<_>) = assigned.iter().cloned().partition(keeps);
+        if !revoked.is_empty() {
+            offsets.extend(subscribed.listener.revoked(&revoked));
+            self.positions.remove(&revoked);
         }
         if !assigned.is_empty() {
             subscribed.previous = assigned;
@@ -121,9 +121,9 @@ impl Consumer {
         joining.commit = self.submit(offsets);
         let event_sender = self.event_sender.clone();
         let task = AbortOnDrop::new(async move {
-            let outcome = joining.join().await;
+            let result = joining.join().await;
             // Sending fails only after the consumer was dropped.
-            let _ = event_sender.send(Event::Joined(number, outcome)).await;
+            let _ = event_sender.send(Event::Joined(number, result)).await;
         });
         if let Some(subscribed) = &mut self.subscribed {
             subscribed.joining = Some((number, task));
@@ -131,10 +131,10 @@ impl Consumer {
     }
 
     /// Applies the result of join attempt `number`.
-    pub(crate) fn joined(
+    pub(crate) fn complete_join(
         &mut self,
         number: u64,
-        outcome: Result<Joined, Error>,
+        result: Result<JoinResult, Error>,
     ) -> Result<(), Error> {
         let (Some(subscribed), Some(membership)) = (&mut self.subscribed, &self.membership) else {
             return Ok(());
@@ -143,7 +143,7 @@ impl Consumer {
             return Ok(());
         }
         subscribed.joining = None;
-        let joined = match outcome {
+        let joined = match result {
             Ok(joined) => joined,
             Err(error) => {
                 subscribed.must_join = true;
@@ -163,7 +163,7 @@ impl Consumer {
         );
         let owned = self.positions.assigned();
         let assigned = joined.assigned.partitions.clone();
-        let change = AssignmentChange::between(&owned, assigned, |key| subscribed.wants(key));
+        let change = AssignmentChange::between(&owned, assigned, |key| subscribed.is_subscribed(key));
         subscribed.generation = joined.metadata.generation;
         subscribed.assigned_topics = joined.assigned_topics;
         subscribed.must_join |= change.must_rejoin;
@@ -230,8 +230,8 @@ mod tests {
             ("", "", "", "", false),
         ];
         for (owned, assigned, revoked, added, must_rejoin) in cases {
-            let wants = |key: &TopicPartition| &*key.topic == "a";
-            let found = AssignmentChange::between(&keys(owned), keys(assigned), wants);
+            let is_subscribed = |key: &TopicPartition| &*key.topic == "a";
+            let found = AssignmentChange::between(&keys(owned), keys(assigned), is_subscribed);
             let expected =
                 AssignmentChange { revoked: keys(revoked), added: keys(added), must_rejoin };
             assert_eq!(found, expected, "{owned} -> {assigned}");

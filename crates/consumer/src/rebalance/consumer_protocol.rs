@@ -15,7 +15,7 @@ use ottla_wire::Uuid;
 use crate::client::{AbortOnDrop, Consumer, Event};
 use crate::commits::{Offsets, as_offsets};
 use crate::group::consumer_protocol::{
-    HeartbeatTask, MemberHandle, MembershipEnd, Owned, Reconciliation,
+    HeartbeatTask, MemberHandle, MembershipEnd, OwnedPartitions, Reconciliation,
 };
 use crate::positions::{Lookup, Position};
 
@@ -23,7 +23,7 @@ use crate::positions::{Lookup, Position};
 pub(crate) struct Reconciler {
     member: Arc<MemberHandle>,
     _heartbeats: AbortOnDrop,
-    owned: Owned,
+    owned: OwnedPartitions,
     /// Whether the listener has been notified of the first assignment.
     is_assigned: bool,
     /// Assigned topics whose names are not in the metadata yet.
@@ -40,10 +40,10 @@ impl Consumer {
         if let Some(ended) = reconciler.and_then(|reconciler| reconciler.member.ended()) {
             subscribed.reconciler = None;
             if let Some(membership) = &self.membership {
-                membership.left();
+                membership.mark_left();
             }
             self.lose_partitions();
-            if let MembershipEnd::Refused(error) = ended {
+            if let MembershipEnd::Rejected(error) = ended {
                 self.fatal = Some(error.clone());
                 return Err(error);
             }
@@ -74,7 +74,7 @@ impl Consumer {
         subscribed.reconciler = Some(Reconciler {
             member,
             _heartbeats: AbortOnDrop::new(heartbeats.run()),
-            owned: Owned::default(),
+            owned: OwnedPartitions::default(),
             is_assigned: false,
             unresolved: Vec::new(),
             reconciling: None,
@@ -129,7 +129,7 @@ impl Consumer {
     }
 
     /// Continues the reconciliation with this number after its offset commit.
-    pub(crate) fn reconciled(&mut self, number: u64) {
+    pub(crate) fn continue_reconciliation(&mut self, number: u64) {
         let reconciler = self.subscribed.as_mut().and_then(|own| own.reconciler.as_mut());
         let reconciling = reconciler.map(|reconciler| &mut reconciler.reconciling);
         let waits = |waiting: &mut (u64, Reconciliation, AbortOnDrop)| waiting.0 == number;

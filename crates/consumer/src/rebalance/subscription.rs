@@ -35,9 +35,9 @@ pub trait RebalanceListener: Send {
 }
 
 /// The default listener, which does nothing.
-struct NoListener;
+struct NoopListener;
 
-impl RebalanceListener for NoListener {}
+impl RebalanceListener for NoopListener {}
 
 /// How a subscription selects its topics.
 enum SubscriptionType {
@@ -73,7 +73,7 @@ impl ActiveSubscription {
         Self {
             kind,
             topics,
-            listener: Box::new(NoListener),
+            listener: Box::new(NoopListener),
             must_join: true,
             joining: None,
             heartbeats: None,
@@ -96,7 +96,7 @@ impl ActiveSubscription {
         self.topics.iter().flatten().chain(assigned)
     }
 
-    pub(super) fn wants(&self, partition: &TopicPartition) -> bool {
+    pub(super) fn is_subscribed(&self, partition: &TopicPartition) -> bool {
         self.topics.as_ref().is_some_and(|topics| topics.contains(&*partition.topic))
     }
 
@@ -179,7 +179,7 @@ impl Consumer {
         listener: impl RebalanceListener + 'static,
     ) -> Result<(), Error> {
         self.subscribe(topics).await?;
-        self.listen(listener)
+        self.set_rebalance_listener(listener)
     }
 
     /// Subscribes to all existing and future topics whose name `matches`.
@@ -193,7 +193,7 @@ impl Consumer {
             Some(subscribed) => subscribed.kind = kind,
             None => self.subscribed = Some(ActiveSubscription::new(kind, None)),
         }
-        self.cluster.metadata_is_stale();
+        self.cluster.invalidate_metadata();
         Ok(())
     }
 
@@ -221,12 +221,16 @@ impl Consumer {
     }
 
     /// Sets the rebalance listener of the current subscription.
-    pub fn listen(&mut self, listener: impl RebalanceListener + 'static) -> Result<(), Error> {
+    pub fn set_rebalance_listener(&mut self, listener: impl RebalanceListener + 'static) -> Result<(), Error> {
         let subscribed = self.subscribed.as_mut();
         let none = || misuse("a rebalance listener needs a subscription".to_owned());
         subscribed.ok_or_else(none)?.listener = Box::new(listener);
         Ok(())
     }
+
+/// The former name of [`Self::set_rebalance_listener`].
+#[deprecated(note = "use `set_rebalance_listener`")]
+pub fn listen(&mut self, listener: impl RebalanceListener + 'static) -> Result<(), Error> { self.set_rebalance_listener(listener) }
 
     /// Returns the subscribed topics. For a pattern, these are the topics currently known to match.
     pub fn subscription(&self) -> Vec<String> {
@@ -236,7 +240,7 @@ impl Consumer {
 
     /// Unsubscribes: revokes all partitions and leaves the group.
     pub async fn unsubscribe(&mut self) {
-        let offsets = self.revoke_everything();
+        let offsets = self.revoke_all();
         for commit in self.submit(offsets).into_iter().chain(self.earlier_commits()) {
             // A failed commit is logged.
             let _ = commit.await;
@@ -259,10 +263,10 @@ impl Consumer {
         Ok(())
     }
 
-    fn check_subscribing(&self, is_alike: fn(&SubscriptionType) -> bool) -> Result<(), Error> {
-        self.need_group()?;
+    fn check_subscribing(&self, is_same_type: fn(&SubscriptionType) -> bool) -> Result<(), Error> {
+        self.require_group()?;
         let mixes = match &self.subscribed {
-            Some(subscribed) => !is_alike(&subscribed.kind),
+            Some(subscribed) => !is_same_type(&subscribed.kind),
             None => !self.positions.assigned().is_empty(),
         };
         if mixes { Err(mixed_subscription()) } else { Ok(()) }
@@ -270,7 +274,7 @@ impl Consumer {
 
     /// Revokes all partitions. Returns the offsets that the listener wants committed, plus the
     /// pending offsets of partitions revoked since the last join.
-    pub(crate) fn revoke_everything(&mut self) -> Offsets {
+    pub(crate) fn revoke_all(&mut self) -> Offsets {
         let assigned = self.positions.assigned();
         self.positions.remove(&assigned);
         let Some(subscribed) = &mut self.subscribed else { return Offsets::new() };

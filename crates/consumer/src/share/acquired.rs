@@ -20,17 +20,17 @@ use ottla_client_core::{Error, TopicPartition};
 use ottla_wire::messages::share_fetch_response::AcquiredRecords;
 use ottla_wire::records::{Batch, BatchError, Batches, Compression, RecordReader};
 
-use super::acknowledgements::Decision;
+use super::acknowledgements::AckRange;
 use super::record::{AcknowledgeType, ShareRecord};
 use crate::fetched::{PollBudget, consumer_record};
 use crate::record::ConsumerRecord;
 
 /// The acquired offsets of one partition that one poll has decoded.
 #[derive(Debug, Default)]
-pub(super) struct Decoded {
+pub(super) struct DecodedRecords {
     pub(super) records: Vec<ShareRecord>,
     /// Acknowledgements for the offsets that are not delivered to the application.
-    pub(super) decisions: Vec<Decision>,
+    pub(super) acks: Vec<AckRange>,
     /// The first batch that could not be read.
     pub(super) unreadable: Option<Error>,
     /// A valid batch whose codec is disabled in this build.
@@ -59,7 +59,7 @@ pub(super) struct Decoder {
     corrupt: Option<(i64, String)>,
     /// Acquired offsets that have not been classified yet.
     left: VecDeque<AcquiredRecords>,
-    decoded: Decoded,
+    decoded: DecodedRecords,
 }
 
 impl fmt::Debug for Decoder {
@@ -89,7 +89,7 @@ impl Decoder {
             current: None,
             corrupt: None,
             left: acquired.into(),
-            decoded: Decoded::default(),
+            decoded: DecodedRecords::default(),
         }
     }
 
@@ -99,8 +99,8 @@ impl Decoder {
     }
 
     /// Decodes acquired offsets until the budget is spent. It spends the budget only if it returns a record.
-    pub(super) fn take(&mut self, budget: &mut PollBudget) -> Decoded {
-        while !self.is_finished() && !budget.is_spent() {
+    pub(super) fn take(&mut self, budget: &mut PollBudget) -> DecodedRecords {
+        while !self.is_finished() && !budget.is_exhausted() {
             match self.current.take() {
                 Some((batch, reader)) => self.read(batch, reader, budget),
                 None => self.open_next_batch(),
@@ -111,18 +111,18 @@ impl Decoder {
 
     /// Returns acknowledgements of type `kind` for all remaining offsets, sorted and
     /// non-overlapping.
-    pub(super) fn decisions(&self, kind: AcknowledgeType) -> Vec<Decision> {
-        let mut decisions: Vec<Decision> = Vec::new();
+    pub(super) fn ack_ranges(&self, kind: AcknowledgeType) -> Vec<AckRange> {
+        let mut acks: Vec<AckRange> = Vec::new();
         for range in &self.left {
-            let first_offset = match decisions.last() {
+            let first_offset = match acks.last() {
                 Some(last) if last.last_offset >= range.last_offset => continue,
                 Some(last) => range.first_offset.max(last.last_offset + 1),
                 None => range.first_offset,
             };
-            Decision { first_offset, last_offset: range.last_offset, kind: Some(kind) }
-                .append_to(&mut decisions);
+            AckRange { first_offset, last_offset: range.last_offset, kind: Some(kind) }
+                .append_to(&mut acks);
         }
-        decisions
+        acks
     }
 
     fn open_next_batch(&mut self) {
@@ -133,7 +133,7 @@ impl Decoder {
         };
         let before = batch.base_offset.saturating_sub(1);
         if self.corrupt.is_none() {
-            self.decide_through(before, None);
+            self.acknowledge_through(before, None);
         }
         match self.open(&batch) {
             Ok(contents) => {
@@ -142,10 +142,10 @@ impl Decoder {
                 }
                 match contents {
                     Contents::Records(reader) => self.current = Some((batch, reader)),
-                    Contents::NothingAcquired => self.decide_through(batch.last_offset(), None),
+                    Contents::NothingAcquired => self.acknowledge_through(batch.last_offset(), None),
                     Contents::Unsupported(error) => {
                         self.decoded.unsupported = Some(error);
-                        self.decide_through(i64::MAX, Some(AcknowledgeType::Release));
+                        self.acknowledge_through(i64::MAX, Some(AcknowledgeType::Release));
                     }
                 }
             }
@@ -163,7 +163,7 @@ impl Decoder {
             return Ok(Contents::NothingAcquired);
         }
         let codec = batch.attributes.compression().map_err(|error| error.to_string())?;
-        if let Some(reason) = (self.unsupported_reason)(Compression::of(codec)) {
+        if let Some(reason) = (self.unsupported_reason)(Compression::new(codec)) {
             return Ok(Contents::Unsupported(Error::Unreadable {
                 partition: self.partition.clone(),
                 offset: next.first_offset,
@@ -177,13 +177,13 @@ impl Decoder {
     /// Reads the records of a batch. The batch becomes the current one if the budget is spent first.
     fn read(&mut self, batch: Batch, mut reader: RecordReader, budget: &mut PollBudget) {
         while !self.is_finished() {
-            if budget.is_spent() && !reader.is_finished() {
+            if budget.is_exhausted() && !reader.is_finished() {
                 self.current = Some((batch, reader));
                 return;
             }
             match reader.next() {
                 Some(Ok(record)) => {
-                    self.decide_through(record.offset.saturating_sub(1), None);
+                    self.acknowledge_through(record.offset.saturating_sub(1), None);
                     let is_acquired =
                         self.left.front().is_some_and(|next| next.first_offset == record.offset);
                     // Charge for records between acquired records too, because they share the same
@@ -198,7 +198,7 @@ impl Decoder {
                     return;
                 }
                 None => {
-                    self.decide_through(batch.last_offset(), None);
+                    self.acknowledge_through(batch.last_offset(), None);
                     return;
                 }
             }
@@ -213,7 +213,7 @@ impl Decoder {
         }
         match error {
             Some(error) => self.fail_through(i64::MAX, AcknowledgeType::Release, error.to_string()),
-            None => self.decide_through(i64::MAX, Some(AcknowledgeType::Release)),
+            None => self.acknowledge_through(i64::MAX, Some(AcknowledgeType::Release)),
         }
     }
 
@@ -221,18 +221,18 @@ impl Decoder {
     fn deliver(&mut self, record: ConsumerRecord) {
         if let Some(next) = self.left.front().filter(|next| next.first_offset == record.offset) {
             let delivery_count = next.delivery_count;
-            self.pass(record.offset);
+            self.advance_past(record.offset);
             self.decoded.records.push(ShareRecord { record, delivery_count });
         }
     }
 
     /// Acknowledges the acquired offsets up to and including `last`.
-    fn decide_through(&mut self, last: i64, kind: Option<AcknowledgeType>) {
+    fn acknowledge_through(&mut self, last: i64, kind: Option<AcknowledgeType>) {
         while let Some(next) = self.left.front().filter(|next| next.first_offset <= last) {
             let first_offset = next.first_offset;
             let last_offset = next.last_offset.min(last);
-            Decision { first_offset, last_offset, kind }.append_to(&mut self.decoded.decisions);
-            self.pass(last_offset);
+            AckRange { first_offset, last_offset, kind }.append_to(&mut self.decoded.acks);
+            self.advance_past(last_offset);
         }
     }
 
@@ -244,11 +244,11 @@ impl Decoder {
             let offset = next.first_offset;
             self.decoded.unreadable.get_or_insert(Error::Unreadable { partition, offset, detail });
         }
-        self.decide_through(last, Some(kind));
+        self.acknowledge_through(last, Some(kind));
     }
 
     /// Removes the offsets up to and including `last` from the remaining ranges, which may overlap.
-    fn pass(&mut self, last: i64) {
+    fn advance_past(&mut self, last: i64) {
         while let Some(next) = self.left.front_mut() {
             if next.last_offset > last {
                 next.first_offset = next.first_offset.max(last + 1);
@@ -282,9 +282,9 @@ mod tests {
         let records = decoded.records.iter();
         let mut words: Vec<String> =
             records.map(|record| format!("{}/{}", record.offset, record.delivery_count)).collect();
-        words.extend(decoded.decisions.iter().map(|decision| {
-            let kind = decision.kind.map_or("Gap".to_owned(), |kind| format!("{kind:?}"));
-            format!("{kind}:{}-{}", decision.first_offset, decision.last_offset)
+        words.extend(decoded.acks.iter().map(|ack| {
+            let kind = ack.kind.map_or("Gap".to_owned(), |kind| format!("{kind:?}"));
+            format!("{kind}:{}-{}", ack.first_offset, ack.last_offset)
         }));
         if let Some(Error::Unreadable { offset, .. }) = decoded.unreadable {
             words.push(format!("unreadable:{offset}"));
@@ -346,8 +346,8 @@ mod tests {
         let mut decoder = decoder(&parts, &[(1, 5, 1), (3, 13, 2)]);
         assert_eq!(poll(&mut decoder), "1/1 2/1 3/1 4/1");
         let kind = AcknowledgeType::Renew;
-        let rest = Decision { first_offset: 5, last_offset: 13, kind: Some(kind) };
-        assert_eq!(decoder.decisions(kind), [rest]);
+        let rest = AckRange { first_offset: 5, last_offset: 13, kind: Some(kind) };
+        assert_eq!(decoder.ack_ranges(kind), [rest]);
         assert_eq!(poll(&mut decoder), "5/1 6/2 7/2 8/2");
         assert_eq!(poll(&mut decoder), "9/2 12/2 Gap:10-11 Release:13-13");
         assert!(decoder.is_finished());

@@ -10,7 +10,7 @@ use crate::config::ConsumerConfig;
 
 /// Consumer settings that a share consumer rejects, because they are either controlled by the group
 /// or not applicable.
-const REFUSED: [&str; 10] = [
+const UNSUPPORTED_SETTINGS: [&str; 10] = [
     "auto.offset.reset",
     "enable.auto.commit",
     "group.instance.id",
@@ -107,10 +107,10 @@ impl ShareConsumerConfig {
     pub fn from_properties(
         values: &BTreeMap<String, String>,
     ) -> Result<Configured<ShareConsumerConfig>, ConfigError> {
-        let refused: Vec<&str> =
-            REFUSED.into_iter().filter(|key| values.contains_key(*key)).collect();
-        if !refused.is_empty() {
-            let detail = format!("{} cannot be set when using a share group.", refused.join(", "));
+        let unsupported: Vec<&str> =
+            UNSUPPORTED_SETTINGS.into_iter().filter(|key| values.contains_key(*key)).collect();
+        if !unsupported.is_empty() {
+            let detail = format!("{} cannot be set when using a share group.", unsupported.join(", "));
             return Err(ConfigError::Conflict { detail });
         }
         let mut properties = Properties::new(values);
@@ -212,8 +212,8 @@ mod tests {
             (&[("max.poll.records", "0")], "Value must be at least 1"),
         ];
         for (entries, expected) in cases {
-            let refusal = read(entries).expect_err("should be rejected");
-            assert!(refusal.ends_with(expected), "{refusal}");
+            let error = read(entries).expect_err("should be rejected");
+            assert!(error.ends_with(expected), "{error}");
         }
     }
 }

@@ -9,11 +9,11 @@ use ottla_client_core::metrics::ClientKind;
 use ottla_client_core::{Cluster, Error, TopicPartition};
 use tokio::time::{Instant, timeout};
 
-use super::acknowledgements::{Acknowledgements, Cause};
+use super::acknowledgements::{Acknowledgements, AckTrigger};
 use super::config::{AcknowledgementMode, ShareConsumerConfig};
 use super::heartbeats::{Heartbeats, Membership, leave};
-use super::held::Held;
-use super::leaders::Leaders;
+use super::held::InFlightRecords;
+use super::leaders::LeaderResolver;
 use super::record::{AcknowledgeType, AcknowledgementCommit, ShareRecord};
 use super::shared::Shared;
 use crate::client::{AbortOnDrop, misuse};
@@ -23,7 +23,7 @@ use crate::fetched::PollBudget;
 const RECHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The counter used in each share consumer's default `client.id`.
-static CONSUMERS: AtomicU32 = AtomicU32::new(1);
+static CONSUMER_ID_SEQUENCE: AtomicU32 = AtomicU32::new(1);
 
 /// Results of commits by partition: the first error, if there is one.
 type Results = BTreeMap<TopicPartition, Result<(), Error>>;
@@ -56,8 +56,8 @@ pub struct ShareConsumer {
     heartbeats: Option<AbortOnDrop>,
     /// The coordinator may know this member.
     has_joined: bool,
-    leaders: Leaders,
-    held: Held,
+    leaders: LeaderResolver,
+    in_flight: InFlightRecords,
     /// Number of commits without a result yet, by partition.
     committing: BTreeMap<TopicPartition, usize>,
     callback: Option<Box<dyn FnMut(AcknowledgementCommit) + Send>>,
@@ -67,15 +67,15 @@ impl ShareConsumer {
     /// Creates a share consumer, which connects at the first poll. Must be used inside a tokio runtime.
     pub fn new(mut config: ShareConsumerConfig) -> Result<ShareConsumer, Error> {
         if config.client.client_id.is_empty() {
-            let number = CONSUMERS.fetch_add(1, Ordering::Relaxed);
+            let number = CONSUMER_ID_SEQUENCE.fetch_add(1, Ordering::Relaxed);
             config.client.client_id = format!("consumer-{}-{number}", config.group_id);
         }
-        Self::over(Cluster::new(config.client.clone())?, config)
+        Self::with_cluster(Cluster::new(config.client.clone())?, config)
     }
 
     /// Creates a share consumer that uses the connections of `cluster`. Closing the consumer closes
     /// those connections.
-    pub fn over(cluster: Cluster, config: ShareConsumerConfig) -> Result<ShareConsumer, Error> {
+    pub fn with_cluster(cluster: Cluster, config: ShareConsumerConfig) -> Result<ShareConsumer, Error> {
         config.check()?;
         let attributes = [("group_id", Some(config.group_id.as_str()))];
         cluster.push_metrics(ClientKind::Consumer, &config.client, &attributes);
@@ -84,12 +84,16 @@ impl ShareConsumer {
             membership: Arc::new(Membership::new()),
             heartbeats: None,
             has_joined: false,
-            leaders: Leaders::default(),
-            held: Held::default(),
+            leaders: LeaderResolver::default(),
+            in_flight: InFlightRecords::default(),
             committing: BTreeMap::new(),
             callback: None,
         })
     }
+
+/// The former name of [`Self::with_cluster`].
+#[deprecated(note = "use `with_cluster`")]
+pub fn over(cluster: Cluster, config: ShareConsumerConfig) -> Result<ShareConsumer, Error> { Self::with_cluster(cluster, config) }
 
     /// Returns the cluster that this consumer uses.
     pub fn cluster(&self) -> &Cluster {
@@ -149,7 +153,7 @@ impl ShareConsumer {
         if self.membership.state.lock().topics.is_empty() {
             return Err(misuse("Consumer is not subscribed to any topics.".to_owned()));
         }
-        if self.held.has_undecided() {
+        if self.in_flight.has_unacknowledged() {
             let detail = "All records must be acknowledged in explicit acknowledgement mode.";
             return Err(misuse(detail.to_owned()));
         }
@@ -162,9 +166,9 @@ impl ShareConsumer {
             if !records.is_empty() || left.is_zero() {
                 return Ok(records);
             }
-            let pause = left.min(self.time_to_next_step());
+            let delay = left.min(self.time_to_next_step());
             // Whether notified or timed out, the next step checks the current state.
-            let _ = tokio::time::timeout(pause, self.shared.changed.notified()).await;
+            let _ = tokio::time::timeout(delay, self.shared.changed.notified()).await;
         }
     }
 
@@ -179,7 +183,7 @@ impl ShareConsumer {
         if self.is_implicit() {
             return Err(misuse("Implicit acknowledgement of delivery is being used.".to_owned()));
         }
-        if self.held.decide(record, kind) {
+        if self.in_flight.acknowledge(record, kind) {
             Ok(())
         } else {
             Err(misuse("The record cannot be acknowledged.".to_owned()))
@@ -213,7 +217,7 @@ impl ShareConsumer {
     /// the [callback](Self::set_acknowledgement_commit_callback).
     pub fn commit_async(&mut self) {
         self.report_completed();
-        let decided = self.held.take_decided(Cause::Commit);
+        let decided = self.in_flight.take_acknowledgements(AckTrigger::Commit);
         let mut sessions = self.shared.sessions.lock();
         for acknowledgements in decided {
             *self.committing.entry(acknowledgements.origin.partition.clone()).or_default() += 1;
@@ -256,7 +260,7 @@ impl ShareConsumer {
     /// Sends the acknowledgements for the last poll, then returns buffered records or starts new
     /// fetches.
     fn step(&mut self) -> Result<Vec<ShareRecord>, Error> {
-        self.membership.polled();
+        self.membership.record_poll();
         self.has_joined = true;
         self.heartbeats.get_or_insert_with(|| {
             let heartbeats =
@@ -267,8 +271,8 @@ impl ShareConsumer {
         let kind = self.is_implicit().then_some(AcknowledgeType::Accept);
         let member = self.membership.state.lock();
         let mut sessions = self.shared.sessions.lock();
-        self.held.take_decided(Cause::Poll).into_iter().for_each(|decided| sessions.queue(decided));
-        sessions.refresh_waiting(Instant::now());
+        self.in_flight.take_acknowledgements(AckTrigger::Poll).into_iter().for_each(|decided| sessions.queue(decided));
+        sessions.refresh_buffer(Instant::now());
         let mut records = Vec::new();
         let mut requests = Vec::new();
         // Only the byte limit splits a partition's records, because `max.poll.records` is a soft
@@ -277,22 +281,22 @@ impl ShareConsumer {
         let mut corrupt = Vec::new();
         while error.is_none()
             && records.len() < self.shared.config.poll_records_max
-            && !budget.is_spent()
+            && !budget.is_exhausted()
         {
             let Some(acquired) = sessions.take_acquired() else { break };
             if member.topics.contains(&*acquired.origin.partition.topic) {
                 let origin = acquired.origin.clone();
                 let (decoded, unreadable) = sessions.decode(acquired, &mut budget);
-                self.held.add(origin, &decoded, kind);
+                self.in_flight.add(origin, &decoded, kind);
                 records.extend(decoded);
                 corrupt.extend(unreadable);
             } else {
                 // The topic is not subscribed any more.
-                sessions.queue(Acknowledgements::of_all(
+                sessions.queue(Acknowledgements::for_records(
                     acquired.origin,
                     &acquired.records,
                     AcknowledgeType::Release,
-                    Cause::Unassigned,
+                    AckTrigger::Unassigned,
                 ));
             }
         }
@@ -328,7 +332,7 @@ impl ShareConsumer {
         let mut results = Results::new();
         for (acknowledgements, result) in completed {
             let partition = acknowledgements.origin.partition.clone();
-            if acknowledgements.cause == Cause::Commit {
+            if acknowledgements.trigger == AckTrigger::Commit {
                 if let Some(count) = self.committing.remove(&partition).filter(|count| *count > 1) {
                     self.committing.insert(partition.clone(), count - 1);
                 }
@@ -348,8 +352,8 @@ impl ShareConsumer {
         if !self.is_implicit() {
             self.commit_async();
         }
-        self.held = Held::default();
-        self.leaders = Leaders::default();
+        self.in_flight = InFlightRecords::default();
+        self.leaders = LeaderResolver::default();
         self.heartbeats = None;
         self.membership = Arc::new(Membership::new());
         let requests = {

@@ -18,13 +18,13 @@ use tokio::time::Instant;
 
 use super::shared::Shared;
 
-const JOINING: i32 = 0;
-const LEAVING: i32 = -1;
+const JOIN_GROUP_EPOCH: i32 = 0;
+const LEAVE_GROUP_EPOCH: i32 = -1;
 
 /// Initial delay after a heartbeat that carries a subscription. It doubles up to the group's
 /// heartbeat interval. The coordinator assigns partitions only after initializing them, which takes
 /// far less than a full interval.
-const FIRST_PAUSE: Duration = Duration::from_millis(100);
+const INITIAL_INTERVAL: Duration = Duration::from_millis(100);
 
 const UNSUPPORTED: &str = "The cluster does not support the share group protocol. To use share groups, the cluster \
      must have the share group protocol enabled.";
@@ -53,7 +53,7 @@ impl Membership {
         Self { state: Mutex::new(state), changed: Notify::new() }
     }
 
-    pub(super) fn polled(&self) {
+    pub(super) fn record_poll(&self) {
         let mut state = self.state.lock();
         state.polled_at = Instant::now();
         if std::mem::take(&mut state.has_left) {
@@ -75,7 +75,7 @@ pub(super) struct Heartbeats {
 
 impl Heartbeats {
     pub(super) fn new(shared: Arc<Shared>, membership: Arc<Membership>) -> Self {
-        Self { shared, membership, epoch: JOINING, reported: None, pause: FIRST_PAUSE, failures: 0 }
+        Self { shared, membership, epoch: JOIN_GROUP_EPOCH, reported: None, pause: INITIAL_INTERVAL, failures: 0 }
     }
 
     /// Sends heartbeats until the task is aborted.
@@ -85,16 +85,16 @@ impl Heartbeats {
             let polled_at = self.membership.state.lock().polled_at;
             let poll_time_left =
                 self.shared.config.poll_interval_max.saturating_sub(polled_at.elapsed());
-            let pause = due.saturating_duration_since(Instant::now());
+            let delay = due.saturating_duration_since(Instant::now());
             if poll_time_left.is_zero() {
                 self.leave_until_polled(polled_at).await;
                 due = Instant::now();
-            } else if pause.is_zero() {
-                let pause = self.beat().await;
-                due = Instant::now() + pause;
+            } else if delay.is_zero() {
+                let delay = self.send_heartbeat().await;
+                due = Instant::now() + delay;
             } else {
                 let changed = self.membership.changed.notified();
-                if tokio::time::timeout(pause.min(poll_time_left), changed).await.is_ok() {
+                if tokio::time::timeout(delay.min(poll_time_left), changed).await.is_ok() {
                     due = Instant::now();
                 }
             }
@@ -102,7 +102,7 @@ impl Heartbeats {
     }
 
     /// Sends one heartbeat; returns the time until the next one.
-    async fn beat(&mut self) -> Duration {
+    async fn send_heartbeat(&mut self) -> Duration {
         let topics = self.membership.state.lock().topics.clone();
         // After a failure, resend the topics, which also makes the coordinator resend the
         // assignment.
@@ -110,7 +110,7 @@ impl Heartbeats {
         let names = (!is_reported).then(|| topics.iter().cloned().collect());
         let response = match send(&self.shared, self.epoch, names).await {
             Ok(response) => response,
-            Err(error) => return self.failed(error),
+            Err(error) => return self.handle_error(error),
         };
         self.epoch = response.member_epoch;
         self.reported = Some(topics);
@@ -126,29 +126,29 @@ impl Heartbeats {
             self.shared.changed.notify_one();
         }
         let interval_ms = u64::try_from(response.heartbeat_interval_ms).unwrap_or(0).max(1);
-        let pause = if is_reported { self.pause * 2 } else { FIRST_PAUSE };
-        self.pause = pause.min(Duration::from_millis(interval_ms));
+        let delay = if is_reported { self.pause * 2 } else { INITIAL_INTERVAL };
+        self.pause = delay.min(Duration::from_millis(interval_ms));
         self.pause
     }
 
-    fn failed(&mut self, error: Error) -> Duration {
+    fn handle_error(&mut self, error: Error) -> Duration {
         let config = &self.shared.config;
         self.failures = self.failures.saturating_add(1);
         let backoff = Backoff::new(config.client.retry_backoff, config.client.retry_backoff_max);
-        let pause = backoff.after(self.failures, self.shared.cluster.random().next_u64());
+        let delay = backoff.after(self.failures, self.shared.cluster.random().next_u64());
         match error.code() {
             // If the group is not found, it was deleted after this member's session timed out.
             Some(
                 ErrorCode::FencedMemberEpoch
                 | ErrorCode::UnknownMemberId
                 | ErrorCode::GroupIdNotFound,
-            ) if self.epoch != JOINING => {
+            ) if self.epoch != JOIN_GROUP_EPOCH => {
                 tracing::warn!(group = %config.group_id, %error, "member fenced by the coordinator, will rejoin");
-                self.forget_membership();
+                self.reset_membership();
             }
             Some(code @ ErrorCode::UnsupportedVersion) => {
-                let refusal = ApiError { code, message: Some(UNSUPPORTED.to_owned()) };
-                self.shared.report("ShareGroupHeartbeat", &refusal.into());
+                let rejection = ApiError { code, message: Some(UNSUPPORTED.to_owned()) };
+                self.shared.report("ShareGroupHeartbeat", &rejection.into());
             }
             // Do not warn about a coordinator that is merely starting. Warn occasionally if it
             // stays unavailable.
@@ -157,7 +157,7 @@ impl Heartbeats {
             }
             _ => self.shared.report("ShareGroupHeartbeat", &error),
         }
-        pause
+        delay
     }
 
     /// Leaves the group, and waits for a poll later than the one at `polled_at`.
@@ -166,7 +166,7 @@ impl Heartbeats {
             group = %self.shared.config.group_id,
             "max.poll.interval.ms exceeded between two polls, leaving the group"
         );
-        self.forget_membership();
+        self.reset_membership();
         self.membership.state.lock().has_left = true;
         leave(&self.shared).await;
         while self.membership.state.lock().polled_at == polled_at {
@@ -174,8 +174,8 @@ impl Heartbeats {
         }
     }
 
-    fn forget_membership(&mut self) {
-        self.epoch = JOINING;
+    fn reset_membership(&mut self) {
+        self.epoch = JOIN_GROUP_EPOCH;
         self.reported = None;
         self.membership.state.lock().assignment.clear();
     }
@@ -184,12 +184,12 @@ impl Heartbeats {
 /// Sends the leave heartbeat. If that fails, the coordinator removes the member when its session
 /// times out.
 pub(super) async fn leave(shared: &Shared) {
-    let mut outcome = send(shared, LEAVING, None).await;
+    let mut result = send(shared, LEAVE_GROUP_EPOCH, None).await;
     // The coordinator may have moved since the last heartbeat.
-    if outcome.as_ref().is_err_and(|error| error.code() == Some(ErrorCode::NotCoordinator)) {
-        outcome = send(shared, LEAVING, None).await;
+    if result.as_ref().is_err_and(|error| error.code() == Some(ErrorCode::NotCoordinator)) {
+        result = send(shared, LEAVE_GROUP_EPOCH, None).await;
     }
-    if let Err(error) = outcome {
+    if let Err(error) = result {
         tracing::debug!(%error, group = %shared.config.group_id, "leaving the group failed");
     }
 }
@@ -216,5 +216,5 @@ async fn send(
         ApiError::check(response.error_code, response.error_message.clone())?;
         Ok(response)
     });
-    checked.inspect_err(|error| cluster.suspect(&target, error))
+    checked.inspect_err(|error| cluster.invalidate_on_error(&target, error))
 }

@@ -3,79 +3,79 @@
 
 use std::collections::BTreeMap;
 
-use super::acknowledgements::{Acknowledgements, Cause, Decision, Origin};
+use super::acknowledgements::{Acknowledgements, AckTrigger, AckRange, RecordOrigin};
 use super::record::{AcknowledgeType, ShareRecord};
 use super::waiting::Records;
 
 /// Records from the last poll whose acknowledgements have not been sent yet.
 #[derive(Debug, Default)]
-pub(super) struct Held(Vec<HeldPartition>);
+pub(super) struct InFlightRecords(Vec<InFlightPartition>);
 
 #[derive(Debug)]
-struct HeldPartition {
-    origin: Origin,
+struct InFlightPartition {
+    origin: RecordOrigin,
     /// In ascending order.
     offsets: Vec<(i64, Option<AcknowledgeType>)>,
     renewed: BTreeMap<i64, ShareRecord>,
 }
 
-impl Held {
+impl InFlightRecords {
     /// Adds the records that a poll returns. `kind` is their default acknowledgement type.
     pub(super) fn add(
         &mut self,
-        origin: Origin,
+        origin: RecordOrigin,
         records: &[ShareRecord],
         kind: Option<AcknowledgeType>,
     ) {
         let offsets = records.iter().map(|record| (record.offset, kind)).collect();
-        self.0.push(HeldPartition { origin, offsets, renewed: BTreeMap::new() });
+        self.0.push(InFlightPartition { origin, offsets, renewed: BTreeMap::new() });
     }
 
     /// Sets a record's acknowledgement type, replacing any earlier one. Returns false if the record
     /// is not held.
-    pub(super) fn decide(&mut self, record: &ShareRecord, kind: AcknowledgeType) -> bool {
-        let mut is_held = false;
-        for held in &mut self.0 {
-            let partition = &held.origin.partition;
+    pub(super) fn acknowledge(&mut self, record: &ShareRecord, kind: AcknowledgeType) -> bool {
+        let mut is_in_flight = false;
+        for in_flight in &mut self.0 {
+            let partition = &in_flight.origin.partition;
             if partition.partition != record.partition || partition.topic != record.topic {
                 continue;
             }
-            let found = held.offsets.binary_search_by_key(&record.offset, |(offset, _)| *offset);
+            let found = in_flight.offsets.binary_search_by_key(&record.offset, |(offset, _)| *offset);
             let Ok(index) = found else { continue };
-            held.offsets[index].1 = Some(kind);
+            in_flight.offsets[index].1 = Some(kind);
             match kind {
-                AcknowledgeType::Renew => held.renewed.insert(record.offset, record.clone()),
-                _ => held.renewed.remove(&record.offset),
+                AcknowledgeType::Renew => in_flight.renewed.insert(record.offset, record.clone()),
+                _ => in_flight.renewed.remove(&record.offset),
             };
-            is_held = true;
+            is_in_flight = true;
         }
-        is_held
+        is_in_flight
     }
 
-    pub(super) fn has_undecided(&self) -> bool {
-        self.0.iter().flat_map(|held| &held.offsets).any(|(_, kind)| kind.is_none())
+    pub(super) fn has_unacknowledged(&self) -> bool {
+        self.0.iter().flat_map(|in_flight| &in_flight.offsets).any(|(_, kind)| kind.is_none())
     }
 
     /// Removes and returns the acknowledgements. Unacknowledged records remain held.
-    pub(super) fn take_decided(&mut self, cause: Cause) -> Vec<Acknowledgements> {
+    pub(super) fn take_acknowledgements(&mut self, trigger: AckTrigger) -> Vec<Acknowledgements> {
         let mut taken = Vec::new();
-        for held in &mut self.0 {
-            let mut decisions = Vec::new();
-            held.offsets.retain(|&(offset, kind)| {
+        for in_flight in &mut self.0 {
+            let mut acks = Vec::new();
+            in_flight.offsets.retain(|&(offset, kind)| {
                 if kind.is_some() {
-                    let decision = Decision { first_offset: offset, last_offset: offset, kind };
-                    decision.append_to(&mut decisions);
+                    let ack = AckRange { first_offset: offset, last_offset: offset, kind };
+                    ack.append_to(&mut acks);
                 }
                 kind.is_none()
             });
-            if !decisions.is_empty() {
-                let renewed: Vec<_> = std::mem::take(&mut held.renewed).into_values().collect();
+            if !acks.is_empty() {
+                let renewed: Vec<_> = std::mem::take(&mut in_flight.renewed).into_values().collect();
                 let renewed = (!renewed.is_empty()).then_some(Records::Renewed(renewed));
-                let origin = held.origin.clone();
-                taken.push(Acknowledgements { origin, decisions, renewed, cause });
+                let origin = in_flight.origin.clone();
+                taken.push(Acknowledgements { origin, acks, renewed, trigger });
             }
         }
-        self.0.retain(|held| !held.offsets.is_empty());
+        self.0.retain(|in_flight| !in_flight.offsets.is_empty());
         taken
     }
 }

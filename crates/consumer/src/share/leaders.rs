@@ -15,14 +15,14 @@ use crate::client::AbortOnDrop;
 
 /// Metadata requests: one at a time, with backoff while a topic or a leader is missing.
 #[derive(Default)]
-pub(super) struct Leaders {
+pub(super) struct LeaderResolver {
     task: Option<AbortOnDrop>,
     is_refreshing: Arc<AtomicBool>,
     attempts: u32,
     not_before: Option<Instant>,
 }
 
-impl Leaders {
+impl LeaderResolver {
     /// Groups the assigned partitions of subscribed topics by leader. Refreshes the metadata if it
     /// is stale or incomplete.
     pub(super) fn find(
@@ -65,17 +65,17 @@ impl Leaders {
         let client = &shared.config.client;
         let backoff = Backoff::new(client.retry_backoff, client.retry_backoff_max);
         self.attempts = self.attempts.saturating_add(1);
-        let pause = backoff.after(self.attempts, shared.cluster.random().next_u64());
-        self.not_before = Some(Instant::now() + pause);
+        let delay = backoff.after(self.attempts, shared.cluster.random().next_u64());
+        self.not_before = Some(Instant::now() + delay);
         self.is_refreshing.store(true, Ordering::Release);
         let shared = Arc::clone(shared);
         let is_refreshing = Arc::clone(&self.is_refreshing);
         self.task = Some(AbortOnDrop::new(async move {
             let names: Vec<&str> = topics.iter().map(String::as_str).collect();
             let named = Topics::Named { names: &names, create: shared.config.create_topics };
-            let outcome = shared.cluster.refresh_once(named).await;
-            let refusal = outcome.map(|image| image.refusal(names.iter().copied()));
-            if let Some(error) = refusal.map_or_else(Some, |refusal| refusal.map(Into::into)) {
+            let result = shared.cluster.refresh_once(named).await;
+            let rejection = result.map(|image| image.refusal(names.iter().copied()));
+            if let Some(error) = rejection.map_or_else(Some, |rejection| rejection.map(Into::into)) {
                 shared.report("Metadata", &error);
             }
             is_refreshing.store(false, Ordering::Release);

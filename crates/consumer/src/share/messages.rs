@@ -14,7 +14,7 @@ use ottla_wire::messages::{
 };
 use ottla_wire::{Message, TopicIdPartition, Uuid};
 
-use super::acknowledgements::Decision;
+use super::acknowledgements::AckRange;
 use super::acquired::Decoder;
 use super::config::{AcquireMode, ShareConsumerConfig};
 use super::record::AcknowledgeType;
@@ -30,10 +30,10 @@ pub(super) fn fetch_request(
     request: &Request,
     fetch: &Fetch,
 ) -> (ShareFetchRequest, RangeInclusive<i16>) {
-    let batch = |decision: &Decision| share_fetch_request::AcknowledgementBatch {
-        first_offset: decision.first_offset,
-        last_offset: decision.last_offset,
-        acknowledge_types: vec![code(decision)],
+    let batch = |ack: &AckRange| share_fetch_request::AcknowledgementBatch {
+        first_offset: ack.first_offset,
+        last_offset: ack.last_offset,
+        acknowledge_types: vec![code(ack)],
         ..Default::default()
     };
     let acknowledged = &request.acknowledged.0;
@@ -42,7 +42,7 @@ pub(super) fn fetch_request(
     let topics = by_topic_id(named, |id| FetchPartition {
         partition_index: id.partition,
         acknowledgement_batches: (acknowledged.get(id).into_iter())
-            .flat_map(|decisions| decisions.values().map(batch))
+            .flat_map(|acks| acks.values().map(batch))
             .collect(),
         ..FetchPartition::default()
     });
@@ -76,10 +76,10 @@ pub(super) fn acknowledge_request(
     member_id: &str,
     request: &Request,
 ) -> (ShareAcknowledgeRequest, RangeInclusive<i16>) {
-    let batch = |decision: &Decision| share_acknowledge_request::AcknowledgementBatch {
-        first_offset: decision.first_offset,
-        last_offset: decision.last_offset,
-        acknowledge_types: vec![code(decision)],
+    let batch = |ack: &AckRange| share_acknowledge_request::AcknowledgementBatch {
+        first_offset: ack.first_offset,
+        last_offset: ack.last_offset,
+        acknowledge_types: vec![code(ack)],
         ..Default::default()
     };
     let acknowledged = &request.acknowledged.0;
@@ -148,8 +148,8 @@ pub(super) fn acknowledge_response(message: ShareAcknowledgeResponse) -> Result<
     Ok(response)
 }
 
-fn code(decision: &Decision) -> i8 {
-    match decision.kind {
+fn code(ack: &AckRange) -> i8 {
+    match ack.kind {
         None => 0,
         Some(AcknowledgeType::Accept) => 1,
         Some(AcknowledgeType::Release) => 2,

@@ -18,11 +18,11 @@ use ottla_client_core::{ApiError, Error, TopicPartition};
 use ottla_wire::{ErrorCode, TopicIdPartition};
 use tokio::time::Instant;
 
-use super::acknowledgements::{Acknowledgements, Cause, Merged, Origin};
-use super::acquired::{Decoded, Decoder};
+use super::acknowledgements::{Acknowledgements, AckTrigger, MergedAcks, RecordOrigin};
+use super::acquired::{DecodedRecords, Decoder};
 use super::config::{AcquireMode, ShareConsumerConfig};
 use super::record::{AcknowledgeType, ShareRecord};
-use super::waiting::{Acquired, Lock, Records, Waiting};
+use super::waiting::{AcquiredPartition, Lock, Records, RecordBuffer};
 use crate::fetched::PollBudget;
 
 /// Epoch of the fetch that opens a session.
@@ -38,7 +38,7 @@ pub(super) type Partitions = BTreeMap<TopicIdPartition, TopicPartition>;
 pub(super) struct Request {
     pub(super) node: i32,
     pub(super) epoch: i32,
-    pub(super) acknowledged: Merged,
+    pub(super) acknowledged: MergedAcks,
     pub(super) fetch: Option<Fetch>,
 }
 
@@ -65,9 +65,9 @@ pub(super) type Completed = (Acknowledgements, Result<(), Error>);
 
 /// Sessions by broker, and their results until the consumer takes them.
 #[derive(Debug)]
-pub(super) struct Sessions {
-    sessions: BTreeMap<i32, Session>,
-    waiting: Waiting,
+pub(super) struct ShareSessions {
+    sessions: BTreeMap<i32, ShareSession>,
+    buffer: RecordBuffer,
     completed: Vec<Completed>,
     /// Partitions that failed, and the end of their backoff.
     failed: BTreeMap<TopicIdPartition, Instant>,
@@ -82,7 +82,7 @@ pub(super) struct Sessions {
 }
 
 #[derive(Debug, Default)]
-struct Session {
+struct ShareSession {
     /// Number of sessions with this broker that have ended.
     number: u64,
     /// Epoch of the next request.
@@ -101,11 +101,11 @@ struct InFlight {
     is_fetch: bool,
 }
 
-impl Sessions {
+impl ShareSessions {
     pub(super) fn new(config: &ShareConsumerConfig) -> Self {
         Self {
             sessions: BTreeMap::new(),
-            waiting: Waiting::default(),
+            buffer: RecordBuffer::default(),
             completed: Vec::new(),
             failed: BTreeMap::new(),
             lock_timeout: None,
@@ -138,27 +138,27 @@ impl Sessions {
 
     /// Prepares the buffered records for a poll. Renews aging locks and discards records that this
     /// member no longer holds a lock on, which the broker will redeliver.
-    pub(super) fn refresh_waiting(&mut self, now: Instant) {
+    pub(super) fn refresh_buffer(&mut self, now: Instant) {
         let sessions = &self.sessions;
-        self.waiting.retain(|Acquired { origin, .. }| {
+        self.buffer.retain(|AcquiredPartition { origin, .. }| {
             sessions.get(&origin.node).is_some_and(|session| session.number == origin.session)
         });
         let Some(lock_timeout) = self.lock_timeout else { return };
-        for Acquired { origin, records, lock } in self.waiting.take_aged(lock_timeout, now) {
-            let renewal = Acknowledgements::of_all(
+        for AcquiredPartition { origin, records, lock } in self.buffer.take_aged(lock_timeout, now) {
+            let renewal = Acknowledgements::for_records(
                 origin,
                 &records,
                 AcknowledgeType::Renew,
-                Cause::Waiting(lock),
+                AckTrigger::BufferRenewal(lock),
             );
             self.queue(Acknowledgements { renewed: Some(records), ..renewal });
         }
-        self.waiting.retain(|acquired| now.duration_since(acquired.lock.since) < lock_timeout);
+        self.buffer.retain(|acquired| now.duration_since(acquired.lock.since) < lock_timeout);
     }
 
     /// Takes the next buffered records.
-    pub(super) fn take_acquired(&mut self) -> Option<Acquired> {
-        self.waiting.pop()
+    pub(super) fn take_acquired(&mut self) -> Option<AcquiredPartition> {
+        self.buffer.pop()
     }
 
     /// Decodes records from [`take_acquired`](Self::take_acquired) until the budget is spent, and
@@ -166,31 +166,31 @@ impl Sessions {
     /// record, and keeps the remainder for the next poll.
     pub(super) fn decode(
         &mut self,
-        Acquired { origin, records, lock }: Acquired,
+        AcquiredPartition { origin, records, lock }: AcquiredPartition,
         budget: &mut PollBudget,
     ) -> (Vec<ShareRecord>, Option<Error>) {
         let mut decoder = match records {
             Records::Fetched(decoder) => decoder,
             Records::Renewed(records) => return (records, None),
         };
-        let Decoded { records, decisions, unreadable, unsupported } = decoder.take(budget);
+        let DecodedRecords { records, acks, unreadable, unsupported } = decoder.take(budget);
         if self.unsupported.is_none() {
             self.unsupported = unsupported;
         }
-        if !decisions.is_empty() {
+        if !acks.is_empty() {
             let origin = origin.clone();
             self.queue(Acknowledgements {
                 origin,
-                decisions,
+                acks,
                 renewed: None,
-                cause: Cause::Unreadable,
+                trigger: AckTrigger::Unreadable,
             });
         }
         if !records.is_empty() {
             self.empty_fetches = 0;
         }
         if !decoder.is_finished() {
-            self.waiting.push_front(Acquired { origin, records: Records::Fetched(decoder), lock });
+            self.buffer.push_front(AcquiredPartition { origin, records: Records::Fetched(decoder), lock });
         }
         (records, unreadable)
     }
@@ -209,7 +209,7 @@ impl Sessions {
     ) -> Vec<Request> {
         // Renewed records will be returned again, and a long poll must not block their next
         // renewal.
-        if !self.waiting.is_empty() || self.sessions.values().any(Session::is_renewing) {
+        if !self.buffer.is_empty() || self.sessions.values().any(ShareSession::is_renewing) {
             return Vec::new();
         }
         self.failed.retain(|_, resumes_at| now < *resumes_at);
@@ -221,7 +221,7 @@ impl Sessions {
         });
         let mut wait_max = self.wait_max;
         if self.acquire_mode == AcquireMode::RecordLimit && !leaders.is_empty() {
-            if self.sessions.values().any(Session::is_fetching) {
+            if self.sessions.values().any(ShareSession::is_fetching) {
                 return Vec::new();
             }
             let next = leaders.keys().find(|node| **node > self.last_node);
@@ -247,7 +247,7 @@ impl Sessions {
     }
 
     /// Applies the result of the request that was sent to `node` with session epoch `epoch`.
-    pub(super) fn responded(
+    pub(super) fn handle_response(
         &mut self,
         node: i32,
         epoch: i32,
@@ -294,8 +294,8 @@ impl Sessions {
         for (id, partition, decoder) in response.fetched {
             match decoder {
                 Ok(decoder) if is_closing || decoder.is_finished() => {}
-                Ok(decoder) => self.waiting.push_back(Acquired {
-                    origin: Origin { partition, topic_id: id.topic_id, node, session: number },
+                Ok(decoder) => self.buffer.push_back(AcquiredPartition {
+                    origin: RecordOrigin { partition, topic_id: id.topic_id, node, session: number },
                     records: Records::Fetched(Box::new(decoder)),
                     lock: Lock { since: now, renewed_in: None },
                 }),
@@ -307,7 +307,7 @@ impl Sessions {
     /// Discards the buffered records and marks all sessions to be closed once their
     /// acknowledgements are sent.
     pub(super) fn close(&mut self) {
-        self.waiting.clear();
+        self.buffer.clear();
         self.sessions.values_mut().for_each(|session| session.is_closing = true);
     }
 
@@ -317,8 +317,8 @@ impl Sessions {
 
     /// Returns the earliest time at which a backoff ends.
     pub(super) fn resumes_at(&self, now: Instant) -> Option<Instant> {
-        let of_sessions = self.sessions.values().filter_map(|session| session.resumes_at);
-        of_sessions.chain(self.failed.values().copied()).filter(|at| now < *at).min()
+        let session_backoffs = self.sessions.values().filter_map(|session| session.resumes_at);
+        session_backoffs.chain(self.failed.values().copied()).filter(|at| now < *at).min()
     }
 
     /// Returns the lock duration most recently reported by a broker.
@@ -330,28 +330,28 @@ impl Sessions {
     fn keep_renewed(&mut self, sent: &mut Acknowledgements, is_renewed: bool, now: Instant) {
         let Some(records) = sent.renewed.take() else { return };
         let origin = sent.origin.clone();
-        match sent.cause {
+        match sent.trigger {
             // If the group does not allow renewals, the records are still locked for the rest of their time.
-            Cause::Waiting(lock) => {
+            AckTrigger::BufferRenewal(lock) => {
                 let lock = if is_renewed { Lock { since: now, ..lock } } else { lock };
-                self.waiting.push_back(Acquired { origin, records, lock });
+                self.buffer.push_back(AcquiredPartition { origin, records, lock });
             }
             _ if is_renewed => {
-                let lock = Lock { since: now, renewed_in: Some(self.waiting.turn()) };
-                self.waiting.push_front(Acquired { origin, records, lock });
+                let lock = Lock { since: now, renewed_in: Some(self.buffer.turn()) };
+                self.buffer.push_front(AcquiredPartition { origin, records, lock });
             }
             _ => {}
         }
     }
 
     fn complete(&mut self, acknowledgements: Acknowledgements, result: Result<(), Error>) {
-        if matches!(acknowledgements.cause, Cause::Poll | Cause::Commit) {
+        if matches!(acknowledgements.trigger, AckTrigger::Poll | AckTrigger::Commit) {
             self.completed.push((acknowledgements, result));
         }
     }
 }
 
-impl Session {
+impl ShareSession {
     fn is_fetching(&self) -> bool {
         self.in_flight.as_ref().is_some_and(|request| request.is_fetch)
     }
@@ -365,14 +365,14 @@ impl Session {
     /// partition that it acknowledges to the session, so acknowledgements for other partitions must
     /// be sent separately first.
     fn may_fetch(&mut self, partitions: &Partitions, now: Instant) -> bool {
-        let mut merged = Merged::default();
+        let mut merged = MergedAcks::default();
         let mut may_wait = true;
         for queued in &mut self.queued {
             let fits = partitions.contains_key(&queued.origin.id()) && merged.add(queued);
-            if !fits && queued.cause == Cause::Unreadable {
-                queued.cause = Cause::Unassigned;
+            if !fits && queued.trigger == AckTrigger::Unreadable {
+                queued.trigger = AckTrigger::Unassigned;
             }
-            may_wait &= fits && queued.cause != Cause::Commit;
+            may_wait &= fits && queued.trigger != AckTrigger::Commit;
         }
         let is_idle = self.in_flight.is_none() && !self.is_closing;
         may_wait && is_idle && self.resumes_at.is_none_or(|at| at <= now)
@@ -389,7 +389,7 @@ impl Session {
         if self.in_flight.is_some() {
             return None;
         }
-        if self.queued.iter().any(|queued| self.is_closing || queued.cause != Cause::Unreadable) {
+        if self.queued.iter().any(|queued| self.is_closing || queued.trigger != AckTrigger::Unreadable) {
             return Some(self.request(node, self.epoch, None));
         }
         self.is_closing &= self.epoch != FIRST_EPOCH;
@@ -398,10 +398,10 @@ impl Session {
 
     /// Builds a request with as many of the queued acknowledgements as can be combined.
     fn request(&mut self, node: i32, epoch: i32, fetch: Option<Fetch>) -> Request {
-        let mut acknowledged = Merged::default();
-        let renews_waiting = self.queued.front().is_some_and(Acknowledgements::renews_waiting);
+        let mut acknowledged = MergedAcks::default();
+        let renews_buffered = self.queued.front().is_some_and(Acknowledgements::renews_buffered);
         let fits = |queued: &&Acknowledgements| {
-            queued.renews_waiting() == renews_waiting && acknowledged.add(queued)
+            queued.renews_buffered() == renews_buffered && acknowledged.add(queued)
         };
         let count = self.queued.iter().take_while(fits).count();
         let acknowledgements = self.queued.drain(..count).collect();

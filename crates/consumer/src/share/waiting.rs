@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use super::acknowledgements::{Decision, Origin};
+use super::acknowledgements::{AckRange, RecordOrigin};
 use super::acquired::Decoder;
 use super::record::{AcknowledgeType, ShareRecord};
 
@@ -19,8 +19,8 @@ const RENEWAL_DIVISOR: u32 = 10;
 
 /// The buffered records of one partition.
 #[derive(Debug)]
-pub(super) struct Acquired {
-    pub(super) origin: Origin,
+pub(super) struct AcquiredPartition {
+    pub(super) origin: RecordOrigin,
     pub(super) records: Records,
     pub(super) lock: Lock,
 }
@@ -36,16 +36,16 @@ pub(super) enum Records {
 
 impl Records {
     /// Returns acknowledgements of type `kind` for all of the offsets.
-    pub(super) fn decisions(&self, kind: AcknowledgeType) -> Vec<Decision> {
+    pub(super) fn ack_ranges(&self, kind: AcknowledgeType) -> Vec<AckRange> {
         match self {
-            Self::Fetched(decoder) => decoder.decisions(kind),
+            Self::Fetched(decoder) => decoder.ack_ranges(kind),
             Self::Renewed(records) => {
-                let mut decisions = Vec::new();
+                let mut acks = Vec::new();
                 for offset in records.iter().map(|record| record.offset) {
-                    Decision { first_offset: offset, last_offset: offset, kind: Some(kind) }
-                        .append_to(&mut decisions);
+                    AckRange { first_offset: offset, last_offset: offset, kind: Some(kind) }
+                        .append_to(&mut acks);
                 }
-                decisions
+                acks
             }
         }
     }
@@ -56,7 +56,7 @@ impl Records {
 pub(super) struct Lock {
     /// When the response that granted or renewed the locks arrived.
     pub(super) since: Instant,
-    /// The value of [`Waiting::turn`] at the last renewal attempt. Only one attempt is made per
+    /// The value of [`RecordBuffer::turn`] at the last renewal attempt. Only one attempt is made per
     /// turn. Otherwise an application that polls rarely would keep renewing and never get records.
     pub(super) renewed_in: Option<u64>,
 }
@@ -64,13 +64,13 @@ pub(super) struct Lock {
 /// The record buffer. It holds at most one response per broker, because nothing is fetched until it
 /// is empty.
 #[derive(Debug, Default)]
-pub(super) struct Waiting {
-    queue: VecDeque<Acquired>,
+pub(super) struct RecordBuffer {
+    queue: VecDeque<AcquiredPartition>,
     /// The number of times that records were handed to the application.
     turn: u64,
 }
 
-impl Waiting {
+impl RecordBuffer {
     pub(super) fn is_empty(&self) -> bool {
         self.queue.is_empty()
     }
@@ -79,15 +79,15 @@ impl Waiting {
         self.turn
     }
 
-    pub(super) fn push_back(&mut self, acquired: Acquired) {
+    pub(super) fn push_back(&mut self, acquired: AcquiredPartition) {
         self.queue.push_back(acquired);
     }
 
-    pub(super) fn push_front(&mut self, acquired: Acquired) {
+    pub(super) fn push_front(&mut self, acquired: AcquiredPartition) {
         self.queue.push_front(acquired);
     }
 
-    pub(super) fn retain(&mut self, is_kept: impl FnMut(&Acquired) -> bool) {
+    pub(super) fn retain(&mut self, is_kept: impl FnMut(&AcquiredPartition) -> bool) {
         self.queue.retain(is_kept);
     }
 
@@ -96,7 +96,7 @@ impl Waiting {
     }
 
     /// Removes the records whose locks need a renewal.
-    pub(super) fn take_aged(&mut self, lock_timeout: Duration, now: Instant) -> Vec<Acquired> {
+    pub(super) fn take_aged(&mut self, lock_timeout: Duration, now: Instant) -> Vec<AcquiredPartition> {
         let mut aged = Vec::new();
         for mut acquired in std::mem::take(&mut self.queue) {
             let lock = &mut acquired.lock;
@@ -113,7 +113,7 @@ impl Waiting {
     }
 
     /// Removes the next records for the application.
-    pub(super) fn pop(&mut self) -> Option<Acquired> {
+    pub(super) fn pop(&mut self) -> Option<AcquiredPartition> {
         let next = self.queue.pop_front()?;
         self.turn += 1;
         Some(next)

@@ -21,10 +21,10 @@ use ottla_wire::messages::{
 };
 use ottla_wire::{ErrorCode, Uuid};
 
-use super::WITH_NETWORKS;
-use crate::controller::{Controller, Outcome, RECORDS_PER_REQUEST_MAX};
-use crate::draw::Draw;
-use crate::refusal::{Refusal, code_and_message};
+use super::CIDR_MIN_VERSION;
+use crate::controller::{Controller, ControllerResult, RECORDS_PER_REQUEST_MAX};
+use crate::draw::SeededRng;
+use crate::refusal::{ApiError, code_and_message};
 
 /// The code that matches any value.
 const ANY: i8 = 1;
@@ -32,14 +32,14 @@ const ANY: i8 = 1;
 const MATCH: i8 = 2;
 
 impl Controller {
-    pub(crate) fn create_acls(&self, request: CreateAclsRequest, draw: &mut Draw) -> Outcome {
+    pub(crate) fn create_acls(&self, request: CreateAclsRequest, rng: &mut SeededRng) -> ControllerResult {
         let results = |results| CreateAclsResponse { results, ..CreateAclsResponse::default() };
-        let all = |refusal: &Refusal| {
-            let one = |_: &AclCreation| result(Err(refusal.clone()));
-            Outcome::answer(results(request.creations.iter().map(one).collect()))
+        let all = |error: &ApiError| {
+            let one = |_: &AclCreation| result(Err(error.clone()));
+            ControllerResult::build_result(results(request.creations.iter().map(one).collect()))
         };
         if request.creations.iter().any(is_filter) {
-            return all(&Refusal::silent(ErrorCode::UnknownServerError));
+            return all(&ApiError::without_message(ErrorCode::UnknownServerError));
         }
         let mut known: BTreeSet<Acl> = self
             .image
@@ -49,36 +49,36 @@ impl Controller {
             .filter_map(|record| Acl::from_record(record))
             .collect();
         let mut records = Vec::new();
-        let mut answers = Vec::new();
+        let mut responses = Vec::new();
         for creation in &request.creations {
-            let entry = checked(creation, self.metadata_version());
-            answers.push(result(entry.as_ref().map(|_| ()).map_err(Clone::clone)));
+            let entry = validate_creation(creation, self.metadata_version());
+            responses.push(result(entry.as_ref().map(|_| ()).map_err(Clone::clone)));
             if let Ok(entry) = entry
                 && known.insert(entry.clone())
             {
                 records.push(MetadataRecord::AccessControlEntry(
-                    entry.to_record(self.new_acl_id(draw)),
+                    entry.to_record(self.new_acl_id(rng)),
                 ));
             }
         }
         if records.len() > RECORDS_PER_REQUEST_MAX {
-            return all(&Refusal::too_many_records());
+            return all(&ApiError::too_many_records());
         }
-        Outcome::new(records, results(answers))
+        ControllerResult::new(records, results(responses))
     }
 
-    fn new_acl_id(&self, draw: &mut Draw) -> Uuid {
+    fn new_acl_id(&self, rng: &mut SeededRng) -> Uuid {
         loop {
-            let id = draw.id();
+            let id = rng.uuid();
             if !self.image.security.acls.contains_key(&id) {
                 return id;
             }
         }
     }
 
-    pub(crate) fn delete_acls(&self, request: DeleteAclsRequest) -> Outcome {
+    pub(crate) fn delete_acls(&self, request: DeleteAclsRequest) -> ControllerResult {
         let mut deleted = BTreeSet::new();
-        let answer = |filter: &DeleteAclsFilter| {
+        let to_result = |filter: &DeleteAclsFilter| {
             let found = self.delete_matching(filter, &mut deleted);
             let outcome = found.as_ref().map(|_| ()).map_err(Clone::clone);
             let (error_code, error_message) = code_and_message(outcome);
@@ -89,20 +89,20 @@ impl Controller {
                 ..DeleteAclsFilterResult::default()
             }
         };
-        let filter_results = request.filters.iter().map(answer).collect();
+        let filter_results = request.filters.iter().map(to_result).collect();
         let removed = deleted.into_iter().map(|id| {
             let record = RemoveAccessControlEntryRecord { id, ..Default::default() };
             MetadataRecord::RemoveAccessControlEntry(record)
         });
         let response = DeleteAclsResponse { filter_results, ..DeleteAclsResponse::default() };
-        Outcome::new(removed.collect(), response)
+        ControllerResult::new(removed.collect(), response)
     }
 
     fn delete_matching(
         &self,
         filter: &DeleteAclsFilter,
         deleted: &mut BTreeSet<Uuid>,
-    ) -> Result<Vec<DeleteAclsMatchingAcl>, Refusal> {
+    ) -> Result<Vec<DeleteAclsMatchingAcl>, ApiError> {
         let filter = read_filter(filter)?;
         let matches = |record: &AccessControlEntryRecord| {
             Acl::from_record(record).is_some_and(|acl| filter.matches(&acl))
@@ -111,19 +111,19 @@ impl Controller {
             self.image.security.acls.values().filter(|record| matches(record)).collect();
         let new = found.iter().filter(|record| !deleted.contains(&record.id)).count();
         if deleted.len() + new > RECORDS_PER_REQUEST_MAX {
-            return Err(Refusal::too_many_records());
+            return Err(ApiError::too_many_records());
         }
         deleted.extend(found.iter().map(|record| record.id));
-        Ok(found.into_iter().map(|record| described(record)).collect())
+        Ok(found.into_iter().map(|record| to_matching_acl(record)).collect())
     }
 }
 
 /// Builds a result. Kafka sends an empty message on success and a null message for some errors.
-fn result(outcome: Result<(), Refusal>) -> AclCreationResult {
-    let Err(refusal) = outcome else { return AclCreationResult::default() };
+fn result(outcome: Result<(), ApiError>) -> AclCreationResult {
+    let Err(error) = outcome else { return AclCreationResult::default() };
     AclCreationResult {
-        error_code: refusal.code.code(),
-        error_message: refusal.message,
+        error_code: error.code.code(),
+        error_message: error.message,
         ..AclCreationResult::default()
     }
 }
@@ -136,28 +136,28 @@ fn is_filter(creation: &AclCreation) -> bool {
 }
 
 /// Validates a requested ACL, running the checks in Kafka's order.
-fn checked(creation: &AclCreation, version: MetadataVersion) -> Result<Acl, Refusal> {
-    let refuse = |message: String| Err(Refusal::invalid_request(message));
+fn validate_creation(creation: &AclCreation, version: MetadataVersion) -> Result<Acl, ApiError> {
+    let reject = |message: String| Err(ApiError::invalid_request(message));
     let resource = ResourceType::from_code(creation.resource_type);
     if resource == Some(ResourceType::Cluster) && creation.resource_name != CLUSTER_NAME {
-        return refuse(format!("The only valid name for the CLUSTER resource is {CLUSTER_NAME}"));
+        return reject(format!("The only valid name for the CLUSTER resource is {CLUSTER_NAME}"));
     }
     if creation.resource_name.is_empty() {
-        return refuse("Invalid empty resource name".to_owned());
+        return reject("Invalid empty resource name".to_owned());
     }
-    let Some(resource) = resource else { return refuse("Invalid resourceType UNKNOWN".to_owned()) };
+    let Some(resource) = resource else { return reject("Invalid resourceType UNKNOWN".to_owned()) };
     let Some(pattern) = PatternType::from_code(creation.resource_pattern_type) else {
-        return refuse("Invalid patternType UNKNOWN".to_owned());
+        return reject("Invalid patternType UNKNOWN".to_owned());
     };
     let Some(operation) = Operation::from_code(creation.operation) else {
-        return refuse("Invalid operation UNKNOWN".to_owned());
+        return reject("Invalid operation UNKNOWN".to_owned());
     };
     let Some(permission) = Permission::from_code(creation.permission_type) else {
-        return refuse("Invalid permissionType UNKNOWN".to_owned());
+        return reject("Invalid permissionType UNKNOWN".to_owned());
     };
     let principal = &creation.principal;
     if !principal.contains(':') {
-        return refuse(format!(
+        return reject(format!(
             "Could not parse principal from `{principal}` (no colon is present separating the principal type from \
              the principal name)"
         ));
@@ -176,37 +176,37 @@ fn checked(creation: &AclCreation, version: MetadataVersion) -> Result<Acl, Refu
 
 /// Validates a host pattern. A host with a slash is a CIDR range. Hostnames are not resolved, so
 /// they never match a client.
-fn check_host(host: &str, version: MetadataVersion) -> Result<(), Refusal> {
+fn check_host(host: &str, version: MetadataVersion) -> Result<(), ApiError> {
     if host.is_empty() {
-        return Err(Refusal::invalid_request("Host pattern cannot be null or empty"));
+        return Err(ApiError::invalid_request("Host pattern cannot be null or empty"));
     }
     if host == WILDCARD || !host.contains('/') {
         return Ok(());
     }
-    if version < WITH_NETWORKS {
+    if version < CIDR_MIN_VERSION {
         let message = "CIDR-based ACL host patterns require metadata version 4.4-IV1 or higher.";
-        return Err(Refusal::new(ErrorCode::UnsupportedVersion, message));
+        return Err(ApiError::new(ErrorCode::UnsupportedVersion, message));
     }
     if is_network(host) {
         return Ok(());
     }
     let message = format!("Invalid CIDR notation '{host}': Could not parse [{host}]");
-    Err(Refusal::invalid_request(message))
+    Err(ApiError::invalid_request(message))
 }
 
-fn read_filter(filter: &DeleteAclsFilter) -> Result<AclFilter, Refusal> {
+fn read_filter(filter: &DeleteAclsFilter) -> Result<AclFilter, ApiError> {
     let codes = FilterCodes {
         resource: filter.resource_type_filter,
         pattern: filter.pattern_type_filter,
         operation: filter.operation,
         permission: filter.permission_type,
     };
-    let of_pattern = FilterCodes { operation: ANY, permission: ANY, ..codes };
-    if AclFilter::from_codes(of_pattern).is_none() {
-        return Err(Refusal::invalid_request("Unknown patternFilter."));
+    let pattern_codes = FilterCodes { operation: ANY, permission: ANY, ..codes };
+    if AclFilter::from_codes(pattern_codes).is_none() {
+        return Err(ApiError::invalid_request("Unknown patternFilter."));
     }
     let read = AclFilter::from_codes(codes)
-        .ok_or_else(|| Refusal::invalid_request("Unknown entryFilter."))?;
+        .ok_or_else(|| ApiError::invalid_request("Unknown entryFilter."))?;
     Ok(AclFilter {
         name: filter.resource_name_filter.clone(),
         principal: filter.principal_filter.clone(),
@@ -215,7 +215,7 @@ fn read_filter(filter: &DeleteAclsFilter) -> Result<AclFilter, Refusal> {
     })
 }
 
-fn described(record: &AccessControlEntryRecord) -> DeleteAclsMatchingAcl {
+fn to_matching_acl(record: &AccessControlEntryRecord) -> DeleteAclsMatchingAcl {
     DeleteAclsMatchingAcl {
         resource_type: record.resource_type,
         resource_name: record.resource_name.clone(),

@@ -13,18 +13,18 @@ use ottla_wire::messages::{
     ResponseBody,
 };
 
-use super::WITH_DELEGATION_TOKENS;
-use crate::controller::{Controller, Outcome, RECORDS_PER_REQUEST_MAX, Touch};
-use crate::draw::Draw;
+use super::DELEGATION_TOKENS_MIN_VERSION;
+use crate::controller::{Controller, ControllerResult, RECORDS_PER_REQUEST_MAX, SoftStateUpdate};
+use crate::draw::SeededRng;
 
 impl Controller {
     pub(crate) fn create_delegation_token(
         &self,
         request: CreateDelegationTokenRequest,
         requester: &Principal,
-        draw: &mut Draw,
+        rng: &mut SeededRng,
         now: MonotonicMillis,
-    ) -> Outcome {
+    ) -> ControllerResult {
         let kind = request.owner_principal_type.as_deref().unwrap_or_default();
         let owner = match request.owner_principal_name.as_deref() {
             None | Some("") => requester.clone(),
@@ -46,11 +46,11 @@ impl Controller {
             let lifetime_max_ms = request.max_lifetime_ms;
             let new_token =
                 NewToken { owner: &owner, requester, renewers: &renewers, lifetime_max_ms };
-            let token = tokens.create(new_token, draw.id().to_string(), self.wall_time(now))?;
+            let token = tokens.create(new_token, rng.uuid().to_string(), self.wall_time(now))?;
             Ok((tokens.hmac(&token.token_id), token))
         });
         match created {
-            Err(code) => Outcome::answer(CreateDelegationTokenResponse {
+            Err(code) => ControllerResult::build_result(CreateDelegationTokenResponse {
                 error_code: code.code(),
                 ..response
             }),
@@ -63,7 +63,7 @@ impl Controller {
                     hmac: hmac.into(),
                     ..response
                 };
-                Outcome::new(vec![MetadataRecord::DelegationToken(token)], response)
+                ControllerResult::new(vec![MetadataRecord::DelegationToken(token)], response)
             }
         }
     }
@@ -73,13 +73,13 @@ impl Controller {
         request: &RenewDelegationTokenRequest,
         requester: &Principal,
         now: MonotonicMillis,
-    ) -> Outcome {
+    ) -> ControllerResult {
         let now = self.wall_time(now);
-        let renewed = self.token_of(&request.hmac).and_then(|(tokens, token)| {
+        let renewed = self.find_token(&request.hmac).and_then(|(tokens, token)| {
             tokens.renew(token, requester, request.renew_period_ms, now)
         });
         match renewed {
-            Err(code) => Outcome::answer(RenewDelegationTokenResponse {
+            Err(code) => ControllerResult::build_result(RenewDelegationTokenResponse {
                 error_code: code.code(),
                 ..RenewDelegationTokenResponse::default()
             }),
@@ -88,7 +88,7 @@ impl Controller {
                     expiry_timestamp_ms: token.expiration_timestamp,
                     ..RenewDelegationTokenResponse::default()
                 };
-                Outcome::new(vec![MetadataRecord::DelegationToken(token)], response)
+                ControllerResult::new(vec![MetadataRecord::DelegationToken(token)], response)
             }
         }
     }
@@ -98,9 +98,9 @@ impl Controller {
         request: &ExpireDelegationTokenRequest,
         requester: &Principal,
         now: MonotonicMillis,
-    ) -> Outcome {
+    ) -> ControllerResult {
         let now = self.wall_time(now);
-        let expired = self.token_of(&request.hmac).and_then(|(tokens, token)| {
+        let expired = self.find_token(&request.hmac).and_then(|(tokens, token)| {
             let expiry = tokens.expire(token, requester, request.expiry_time_period_ms, now)?;
             Ok(match expiry {
                 Expiry::Removed => (removal(token), now),
@@ -111,7 +111,7 @@ impl Controller {
             })
         });
         match expired {
-            Err(code) => Outcome::answer(ExpireDelegationTokenResponse {
+            Err(code) => ControllerResult::build_result(ExpireDelegationTokenResponse {
                 error_code: code.code(),
                 ..ExpireDelegationTokenResponse::default()
             }),
@@ -120,7 +120,7 @@ impl Controller {
                     expiry_timestamp_ms,
                     ..ExpireDelegationTokenResponse::default()
                 };
-                Outcome::new(vec![record], response)
+                ControllerResult::new(vec![record], response)
             }
         }
     }
@@ -135,13 +135,13 @@ impl Controller {
         let wall_time = self.wall_time(now);
         let expired = tokens.filter(|token| is_expired(token, wall_time));
         decision.records.extend(expired.take(RECORDS_PER_REQUEST_MAX).map(|token| removal(token)));
-        decision.touches.push(Touch::TokensDue(now + self.token_check_interval_ms()));
+        decision.touches.push(SoftStateUpdate::TokensDue(now + self.token_check_interval_ms()));
         decision
     }
 
     /// Returns the interval at which expired tokens are removed.
     pub(crate) fn token_check_interval_ms(&self) -> Millis {
-        self.settings.server.whole("delegation.token.expiry.check.interval.ms")
+        self.settings.server.long("delegation.token.expiry.check.interval.ms")
     }
 
     fn delegation_tokens(&self) -> Result<DelegationTokens, ErrorCode> {
@@ -150,17 +150,17 @@ impl Controller {
             .text("delegation.token.secret.key")
             .filter(|secret| !secret.is_empty())
             .ok_or(ErrorCode::DelegationTokenAuthDisabled)?;
-        if self.metadata_version() < WITH_DELEGATION_TOKENS {
+        if self.metadata_version() < DELEGATION_TOKENS_MIN_VERSION {
             return Err(ErrorCode::UnsupportedVersion);
         }
         Ok(DelegationTokens::new(
             secret,
-            server.whole("delegation.token.max.lifetime.ms"),
-            server.whole("delegation.token.expiry.time.ms"),
+            server.long("delegation.token.max.lifetime.ms"),
+            server.long("delegation.token.expiry.time.ms"),
         ))
     }
 
-    fn token_of(
+    fn find_token(
         &self,
         hmac: &[u8],
     ) -> Result<(DelegationTokens, &DelegationTokenRecord), ErrorCode> {
@@ -173,7 +173,7 @@ impl Controller {
 }
 
 /// Blanks the requester of a new token, for which older versions of the response have no field.
-pub(crate) fn without_requester_before_v3(mut created: Outcome, version: i16) -> Outcome {
+pub(crate) fn without_requester_before_v3(mut created: ControllerResult, version: i16) -> ControllerResult {
     if version < 3
         && let ResponseBody::CreateDelegationToken(response) = &mut created.response
     {

@@ -12,8 +12,8 @@ pub(crate) use delegation_tokens::without_requester_before_v3;
 use ottla_metadata::MetadataVersion;
 
 /// The `metadata.version` that introduced SCRAM credentials (KIP-900).
-const WITH_SCRAM: MetadataVersion = MetadataVersion(11);
+const SCRAM_MIN_VERSION: MetadataVersion = MetadataVersion(11);
 /// The `metadata.version` that introduced delegation tokens.
-const WITH_DELEGATION_TOKENS: MetadataVersion = MetadataVersion(14);
+const DELEGATION_TOKENS_MIN_VERSION: MetadataVersion = MetadataVersion(14);
 /// The `metadata.version` that introduced CIDR host patterns in ACLs.
-const WITH_NETWORKS: MetadataVersion = MetadataVersion(32);
+const CIDR_MIN_VERSION: MetadataVersion = MetadataVersion(32);

@@ -13,21 +13,21 @@ use ottla_wire::messages::{
     RemoveUserScramCredentialRecord,
 };
 
-use super::WITH_SCRAM;
-use crate::controller::{Controller, Outcome};
-use crate::refusal::{Refusal, code_and_message};
+use super::SCRAM_MIN_VERSION;
+use crate::controller::{Controller, ControllerResult};
+use crate::refusal::{ApiError, code_and_message};
 
-fn altered_twice() -> Refusal {
+fn duplicate_user_error() -> ApiError {
     let message = "A user credential cannot be altered twice in the same request";
-    Refusal::new(ErrorCode::DuplicateResource, message)
+    ApiError::new(ErrorCode::DuplicateResource, message)
 }
 
 impl Controller {
     pub(crate) fn alter_user_scram_credentials(
         &self,
         request: AlterUserScramCredentialsRequest,
-    ) -> Outcome {
-        let mut decided: BTreeMap<&str, Result<MetadataRecord, Refusal>> = BTreeMap::new();
+    ) -> ControllerResult {
+        let mut decided: BTreeMap<&str, Result<MetadataRecord, ApiError>> = BTreeMap::new();
         let deletions = request
             .deletions
             .iter()
@@ -42,7 +42,7 @@ impl Controller {
                 .entry(user)
                 .and_modify(|decision| {
                     if decision.is_ok() {
-                        *decision = Err(altered_twice());
+                        *decision = Err(duplicate_user_error());
                     }
                 })
                 .or_insert(decision);
@@ -63,18 +63,18 @@ impl Controller {
             results,
             ..AlterUserScramCredentialsResponse::default()
         };
-        Outcome::new(records, response)
+        ControllerResult::new(records, response)
     }
 
     fn delete_credential(
         &self,
         deletion: &ScramCredentialDeletion,
-    ) -> Result<MetadataRecord, Refusal> {
+    ) -> Result<MetadataRecord, ApiError> {
         let mechanism = self.check_user(&deletion.name, deletion.mechanism)?;
         let key = (mechanism.code(), deletion.name.clone());
         if !self.image.security.scram.contains_key(&key) {
             let message = "Attempt to delete a user credential that does not exist";
-            return Err(Refusal::new(ErrorCode::ResourceNotFound, message));
+            return Err(ApiError::new(ErrorCode::ResourceNotFound, message));
         }
         let (mechanism, name) = key;
         let record = RemoveUserScramCredentialRecord { name, mechanism, ..Default::default() };
@@ -84,9 +84,9 @@ impl Controller {
     fn upsert_credential(
         &self,
         upsertion: &ScramCredentialUpsertion,
-    ) -> Result<MetadataRecord, Refusal> {
+    ) -> Result<MetadataRecord, ApiError> {
         let mechanism = self.check_user(&upsertion.name, upsertion.mechanism)?;
-        let unacceptable = |message| Err(Refusal::new(ErrorCode::UnacceptableCredential, message));
+        let unacceptable = |message| Err(ApiError::new(ErrorCode::UnacceptableCredential, message));
         let iterations = upsertion.iterations;
         if iterations < ITERATIONS_MIN {
             return unacceptable("Too few iterations");
@@ -101,17 +101,17 @@ impl Controller {
         Ok(MetadataRecord::UserScramCredential(record))
     }
 
-    fn check_user(&self, name: &str, mechanism: i8) -> Result<ScramMechanism, Refusal> {
-        if self.metadata_version() < WITH_SCRAM {
+    fn check_user(&self, name: &str, mechanism: i8) -> Result<ScramMechanism, ApiError> {
+        if self.metadata_version() < SCRAM_MIN_VERSION {
             let message = "The current metadata.version does not support SCRAM";
-            return Err(Refusal::new(ErrorCode::UnsupportedVersion, message));
+            return Err(ApiError::new(ErrorCode::UnsupportedVersion, message));
         }
         if name.is_empty() {
             let message = "Username must not be empty";
-            return Err(Refusal::new(ErrorCode::UnacceptableCredential, message));
+            return Err(ApiError::new(ErrorCode::UnacceptableCredential, message));
         }
         ScramMechanism::from_code(mechanism).ok_or_else(|| {
-            Refusal::new(ErrorCode::UnsupportedSaslMechanism, "Unknown SCRAM mechanism")
+            ApiError::new(ErrorCode::UnsupportedSaslMechanism, "Unknown SCRAM mechanism")
         })
     }
 }

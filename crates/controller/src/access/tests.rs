@@ -33,11 +33,11 @@ fn creation(name: &str) -> AclCreation {
 
 /// Creates ACLs and returns the error codes and messages, along with the number of records.
 fn create(
-    lab: &mut TestController,
+    fixture: &mut TestController,
     creations: &[AclCreation],
 ) -> (Vec<(i16, Option<String>)>, usize) {
     let request = CreateAclsRequest { creations: creations.to_vec(), ..Default::default() };
-    let (records, response) = lab.call(request, 3);
+    let (records, response) = fixture.call(request, 3);
     let ResponseBody::CreateAcls(response) = response else { panic!("{response:?}") };
     let results = response.results.into_iter();
     (results.map(|result| (result.error_code, result.error_message)).collect(), records.len())
@@ -45,21 +45,21 @@ fn create(
 
 #[test]
 fn entries_are_created_once() {
-    let mut lab = TestController::new();
+    let mut fixture = TestController::new();
     let a = creation("a");
     let b = creation("b");
     let fine = || (0, Some(String::new()));
-    assert_eq!(create(&mut lab, &[a.clone(), a.clone(), b]), (vec![fine(), fine(), fine()], 2));
-    assert_eq!(create(&mut lab, &[a]), (vec![fine()], 0));
-    assert_eq!(lab.controller.image().security.acls.len(), 2);
+    assert_eq!(create(&mut fixture, &[a.clone(), a.clone(), b]), (vec![fine(), fine(), fine()], 2));
+    assert_eq!(create(&mut fixture, &[a]), (vec![fine()], 0));
+    assert_eq!(fixture.controller.image().security.acls.len(), 2);
 }
 
 #[test]
 fn invalid_acls_return_kafkas_error_messages() {
-    let mut lab = TestController::new();
-    let of_cluster = AclCreation { resource_type: 4, ..creation("x") };
+    let mut fixture = TestController::new();
+    let cluster_wide = AclCreation { resource_type: 4, ..creation("x") };
     let cases = [
-        (of_cluster, "The only valid name for the CLUSTER resource is kafka-cluster"),
+        (cluster_wide, "The only valid name for the CLUSTER resource is kafka-cluster"),
         (creation(""), "Invalid empty resource name"),
         (AclCreation { resource_type: 99, ..creation("a") }, "Invalid resourceType UNKNOWN"),
         (AclCreation { resource_pattern_type: 9, ..creation("a") }, "Invalid patternType UNKNOWN"),
@@ -80,25 +80,25 @@ fn invalid_acls_return_kafkas_error_messages() {
         ),
     ];
     for (entry, message) in cases {
-        let answers = create(&mut lab, &[entry, creation("a")]).0;
-        assert_eq!(answers, [(42, Some(message.to_owned())), (0, Some(String::new()))]);
+        let responses = create(&mut fixture, &[entry, creation("a")]).0;
+        assert_eq!(responses, [(42, Some(message.to_owned())), (0, Some(String::new()))]);
     }
     let network = AclCreation { host: "10.0.0.0/8".to_owned(), ..creation("n") };
-    assert_eq!(create(&mut lab, &[network]).1, 1);
-    for of_filter in [
+    assert_eq!(create(&mut fixture, &[network]).1, 1);
+    for filter_only in [
         AclCreation { resource_type: 1, ..creation("a") },
         AclCreation { resource_pattern_type: 2, ..creation("a") },
         AclCreation { operation: 1, ..creation("a") },
     ] {
-        let answers = create(&mut lab, &[creation("new"), of_filter]);
-        assert_eq!(answers, (vec![(-1, None), (-1, None)], 0));
+        let responses = create(&mut fixture, &[creation("new"), filter_only]);
+        assert_eq!(responses, (vec![(-1, None), (-1, None)], 0));
     }
 }
 
 #[test]
 fn filters_delete_what_they_match() {
-    let mut lab = TestController::new();
-    create(&mut lab, &[creation("a"), creation("b"), creation("*")]);
+    let mut fixture = TestController::new();
+    create(&mut fixture, &[creation("a"), creation("b"), creation("*")]);
     let filter = |name: Option<&str>, pattern_type_filter| DeleteAclsFilter {
         resource_type_filter: 2,
         resource_name_filter: name.map(str::to_owned),
@@ -111,19 +111,19 @@ fn filters_delete_what_they_match() {
     };
     let unknown = DeleteAclsFilter { operation: 99, ..filter(None, 1) };
     let filters = vec![filter(Some("a"), 2), filter(Some("a"), 1), unknown, filter(None, 9)];
-    let (records, response) = lab.call(DeleteAclsRequest { filters, ..Default::default() }, 3);
+    let (records, response) = fixture.call(DeleteAclsRequest { filters, ..Default::default() }, 3);
     let ResponseBody::DeleteAcls(response) = response else { panic!("{response:?}") };
     let results = response.filter_results.iter();
     let found: Vec<_> = results
         .map(|result| (result.matching_acls.len(), result.error_message.as_deref()))
         .collect();
-    let refused = |message| (0, Some(message));
+    let rejected = |message| (0, Some(message));
     assert_eq!(
         found,
-        [(2, None), (1, None), refused("Unknown entryFilter."), refused("Unknown patternFilter.")]
+        [(2, None), (1, None), rejected("Unknown entryFilter."), rejected("Unknown patternFilter.")]
     );
     assert_eq!(records.len(), 2, "an entry that two filters match is removed once");
-    assert_eq!(lab.controller.image().security.acls.len(), 1);
+    assert_eq!(fixture.controller.image().security.acls.len(), 1);
 }
 
 fn upsertion(name: &str, mechanism: i8, iterations: i32) -> ScramCredentialUpsertion {
@@ -142,12 +142,12 @@ fn deletion(name: &str, mechanism: i8) -> ScramCredentialDeletion {
 }
 
 #[test]
-fn credentials_are_answered_by_user() {
-    let mut lab = TestController::new();
+fn credential_results_are_per_user() {
+    let mut fixture = TestController::new();
     let mut alter = |deletions, upsertions| {
         let request =
             AlterUserScramCredentialsRequest { deletions, upsertions, ..Default::default() };
-        let (records, response) = lab.call(request, 0);
+        let (records, response) = fixture.call(request, 0);
         let ResponseBody::AlterUserScramCredentials(response) = response else {
             panic!("{response:?}")
         };
@@ -188,7 +188,7 @@ fn credentials_are_answered_by_user() {
 type Change<'a> = (&'a str, f64, bool);
 
 fn alter_quota(
-    lab: &mut TestController,
+    fixture: &mut TestController,
     entity: &[(&str, Option<&str>)],
     changes: &[Change<'_>],
 ) -> (i16, Option<String>, usize) {
@@ -205,27 +205,27 @@ fn alter_quota(
     });
     let entry = EntryData { entity: entity.collect(), ops: ops.collect(), ..EntryData::default() };
     let (records, response) =
-        lab.call(AlterClientQuotasRequest { entries: vec![entry], ..Default::default() }, 1);
+        fixture.call(AlterClientQuotasRequest { entries: vec![entry], ..Default::default() }, 1);
     let ResponseBody::AlterClientQuotas(mut response) = response else { panic!("{response:?}") };
-    let answer = response.entries.pop().expect("an answer");
-    (answer.error_code, answer.error_message, records.len())
+    let reply = response.entries.pop().expect("an answer");
+    (reply.error_code, reply.error_message, records.len())
 }
 
 #[test]
 fn quotas_are_set_changed_and_removed() {
-    let mut lab = TestController::new();
+    let mut fixture = TestController::new();
     let user = [("user", Some("u"))];
     let rate = "producer_byte_rate";
-    assert_eq!(alter_quota(&mut lab, &user, &[(rate, 5.0, false)]), (0, None, 1));
-    assert_eq!(alter_quota(&mut lab, &user, &[(rate, 5.0, false)]), (0, None, 0), "as it is");
-    assert_eq!(alter_quota(&mut lab, &user, &[(rate, 0.0, true)]), (0, None, 1));
-    assert_eq!(alter_quota(&mut lab, &user, &[(rate, 0.0, true)]), (0, None, 0), "gone already");
-    assert!(lab.controller.image().security.client_quotas.is_empty());
+    assert_eq!(alter_quota(&mut fixture, &user, &[(rate, 5.0, false)]), (0, None, 1));
+    assert_eq!(alter_quota(&mut fixture, &user, &[(rate, 5.0, false)]), (0, None, 0), "as it is");
+    assert_eq!(alter_quota(&mut fixture, &user, &[(rate, 0.0, true)]), (0, None, 1));
+    assert_eq!(alter_quota(&mut fixture, &user, &[(rate, 0.0, true)]), (0, None, 0), "gone already");
+    assert!(fixture.controller.image().security.client_quotas.is_empty());
 }
 
 #[test]
 fn invalid_quotas_return_kafkas_error_messages() {
-    let mut lab = TestController::new();
+    let mut fixture = TestController::new();
     let user = [("user", None)];
     let ip = [("ip", Some("127.0.0.1"))];
     let rate = "consumer_byte_rate";
@@ -250,20 +250,20 @@ fn invalid_quotas_return_kafkas_error_messages() {
         ),
     ];
     for (entity, change, message) in cases {
-        let answer = alter_quota(&mut lab, entity, &[change]);
-        assert_eq!(answer, (42, Some(message.to_owned()), 0));
+        let response = alter_quota(&mut fixture, entity, &[change]);
+        assert_eq!(response, (42, Some(message.to_owned()), 0));
     }
-    assert_eq!(alter_quota(&mut lab, &user, &[("request_percentage", 1.5, false)]), (0, None, 1));
+    assert_eq!(alter_quota(&mut fixture, &user, &[("request_percentage", 1.5, false)]), (0, None, 1));
     let twice = [(rate, 1.0, false), (rate, 2.0, false)];
-    let (code, message, records) = alter_quota(&mut lab, &user, &twice);
+    let (code, message, records) = alter_quota(&mut fixture, &user, &twice);
     assert_eq!((code, records), (42, 0));
-    let told = "Ignoring duplicate entity ClientQuotaEntity(entries={user=null})";
-    assert_eq!(message.as_deref(), Some(told));
+    let expected_message = "Ignoring duplicate entity ClientQuotaEntity(entries={user=null})";
+    assert_eq!(message.as_deref(), Some(expected_message));
 }
 
 #[test]
-fn entities_that_come_twice_are_set_once_and_answered_once() {
-    let mut lab = TestController::new();
+fn duplicate_entities_are_applied_and_reported_once() {
+    let mut fixture = TestController::new();
     let entry = |value| EntryData {
         entity: vec![EntityData {
             entity_type: "user".to_owned(),
@@ -280,76 +280,76 @@ fn entities_that_come_twice_are_set_once_and_answered_once() {
     };
     let request =
         AlterClientQuotasRequest { entries: vec![entry(1.0), entry(2.0)], ..Default::default() };
-    let (records, response) = lab.call(request, 1);
+    let (records, response) = fixture.call(request, 1);
     let ResponseBody::AlterClientQuotas(response) = response else { panic!("{response:?}") };
-    let answers: Vec<_> = response
+    let responses: Vec<_> = response
         .entries
         .iter()
         .map(|entry| (entry.error_code, entry.error_message.as_deref()))
         .collect();
     let message = "Ignoring duplicate entity ClientQuotaEntity(entries={user=u})";
-    assert_eq!((answers, records.len()), (vec![(42, Some(message))], 1));
+    assert_eq!((responses, records.len()), (vec![(42, Some(message))], 1));
 }
 
-fn ask(
-    lab: &mut TestController,
+fn send(
+    fixture: &mut TestController,
     user: &str,
     body: impl Into<RequestBody>,
 ) -> (Vec<MetadataRecord>, ResponseBody) {
     let request = Request::call(body, 3, [3, 4]).requested_by(Principal::user(user));
-    let (records, response) = lab.run(request);
+    let (records, response) = fixture.run(request);
     (records, response.into_body().expect("decided here"))
 }
 
 #[test]
 fn delegation_tokens_live_until_they_expire() {
-    let mut lab = TestController::new();
-    let disabled = ask(&mut lab, "a", CreateDelegationTokenRequest::default()).1;
+    let mut fixture = TestController::new();
+    let disabled = send(&mut fixture, "a", CreateDelegationTokenRequest::default()).1;
     let ResponseBody::CreateDelegationToken(disabled) = disabled else { panic!("{disabled:?}") };
     assert_eq!(disabled.error_code, 61);
 
-    lab.controller.settings.server.set_default("delegation.token.secret.key", "secret");
+    fixture.controller.settings.server.set_default("delegation.token.secret.key", "secret");
     let renewer = CreatableRenewers {
         principal_type: "User".to_owned(),
         principal_name: "b".to_owned(),
         ..CreatableRenewers::default()
     };
-    let wish = CreateDelegationTokenRequest {
+    let create_request = CreateDelegationTokenRequest {
         renewers: vec![renewer],
         max_lifetime_ms: 10_000,
         ..CreateDelegationTokenRequest::default()
     };
-    let (records, created) = ask(&mut lab, "a", wish);
+    let (records, created) = send(&mut fixture, "a", create_request);
     let ResponseBody::CreateDelegationToken(created) = created else { panic!("{created:?}") };
     assert_eq!((created.error_code, created.principal_name.as_str(), records.len()), (0, "a", 1));
-    assert_eq!(created.expiry_timestamp_ms, lab.now.0 + 10_000);
+    assert_eq!(created.expiry_timestamp_ms, fixture.now.0 + 10_000);
     assert_eq!(created.token_id.len(), 22);
     assert_eq!(created.token_requester_principal_name, "a");
     let old = Request::call(CreateDelegationTokenRequest::default(), 2, [5, 6]);
-    let old = lab.run(old).1.into_body().expect("decided here");
+    let old = fixture.run(old).1.into_body().expect("decided here");
     assert!(old.encode(&mut Writer::contiguous(256), 2).is_ok(), "without a requester");
 
-    let expire = |lab: &mut TestController, user: &str, expiry_time_period_ms| {
+    let expire = |fixture: &mut TestController, user: &str, expiry_time_period_ms| {
         let hmac = created.hmac.clone();
         let request =
             ExpireDelegationTokenRequest { hmac, expiry_time_period_ms, ..Default::default() };
-        let ResponseBody::ExpireDelegationToken(response) = ask(lab, user, request).1 else {
+        let ResponseBody::ExpireDelegationToken(response) = send(fixture, user, request).1 else {
             panic!("another answer")
         };
         response.error_code
     };
-    assert_eq!(expire(&mut lab, "c", 5000), 63);
-    assert_eq!(expire(&mut lab, "b", 5000), 0);
+    assert_eq!(expire(&mut fixture, "c", 5000), 63);
+    assert_eq!(expire(&mut fixture, "b", 5000), 0);
     let unknown = RenewDelegationTokenRequest { hmac: "x".into(), ..Default::default() };
-    let ResponseBody::RenewDelegationToken(unknown) = ask(&mut lab, "a", unknown).1 else {
+    let ResponseBody::RenewDelegationToken(unknown) = send(&mut fixture, "a", unknown).1 else {
         panic!()
     };
     assert_eq!(unknown.error_code, 62);
 
-    lab.now += 5001;
-    assert_eq!(expire(&mut lab, "b", 5000), 66);
-    lab.now += 3_600_000;
-    while !lab.expire().is_empty() {}
-    let left = &lab.controller.image().security.delegation_tokens;
+    fixture.now += 5001;
+    assert_eq!(expire(&mut fixture, "b", 5000), 66);
+    fixture.now += 3_600_000;
+    while !fixture.expire().is_empty() {}
+    let left = &fixture.controller.image().security.delegation_tokens;
     assert!(left.len() == 1 && !left.contains_key(&created.token_id), "the other lives for days");
 }

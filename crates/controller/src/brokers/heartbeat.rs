@@ -18,17 +18,17 @@ use ottla_wire::messages::{
 };
 
 use super::fence::PARTITIONS_PER_STEP_MAX;
-use super::sessions::SessionTouch;
-use crate::controller::{Controller, Outcome, Touch};
+use super::sessions::SessionUpdate;
+use crate::controller::{Controller, ControllerResult, SoftStateUpdate};
 
 /// The state of a broker.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum State {
+enum BrokerControlState {
     Fenced,
     Unfenced,
-    Leaving,
+    ControlledShutdown,
     /// The broker's process may exit.
-    Gone,
+    ShutdownNow,
 }
 
 impl Controller {
@@ -36,16 +36,16 @@ impl Controller {
         &self,
         request: BrokerHeartbeatRequest,
         now: MonotonicMillis,
-    ) -> Outcome {
+    ) -> ControllerResult {
         let id = NodeId(request.broker_id);
         let epoch = BrokerEpoch(request.broker_epoch);
         let known = self.check_broker_epoch(id, epoch).map(|()| self.image.broker(id));
         let broker = match known {
             Ok(Some(broker)) => broker,
             Ok(None) => unreachable!("an unregistered broker never passes the epoch check"),
-            Err(refusal) => {
-                return Outcome::answer(BrokerHeartbeatResponse {
-                    error_code: refusal.code.code(),
+            Err(error) => {
+                return ControllerResult::build_result(BrokerHeartbeatResponse {
+                    error_code: error.code.code(),
                     is_fenced: true,
                     ..Default::default()
                 });
@@ -53,137 +53,137 @@ impl Controller {
         };
         if request.want_fence && request.want_shut_down {
             let response = BrokerHeartbeatResponse { is_fenced: true, ..Default::default() };
-            return Outcome::answer(response).touching([SessionTouch::Gone { broker: id }]);
+            return ControllerResult::build_result(response).with_session_updates([SessionUpdate::Dead { broker: id }]);
         }
         let current = self.state_of(broker);
         let next = self.next_state(broker, current, &request);
         let (mut records, entered) =
             if current == next { (Vec::new(), None) } else { self.enter(broker, next, now) };
-        records.extend(self.directories_of(broker, &request));
+        records.extend(self.directory_changes(broker, &request));
         let offset = request.current_metadata_offset;
-        let mut touches = vec![
-            SessionTouch::Heard { broker: id, epoch, at: now },
-            SessionTouch::Followed { broker: id, offset },
+        let mut updates = vec![
+            SessionUpdate::Heartbeat { broker: id, epoch, at: now },
+            SessionUpdate::MetadataOffset { broker: id, offset },
         ];
-        if next == State::Gone {
+        if next == BrokerControlState::ShutdownNow {
             // The next incarnation need not wait for the session to expire.
-            touches.push(SessionTouch::Ended { broker: id });
+            updates.push(SessionUpdate::Ended { broker: id });
         }
         let response = BrokerHeartbeatResponse {
             is_caught_up: offset >= self.registration_offset(id),
-            is_fenced: matches!(next, State::Fenced | State::Gone),
-            should_shut_down: next == State::Gone,
+            is_fenced: matches!(next, BrokerControlState::Fenced | BrokerControlState::ShutdownNow),
+            should_shut_down: next == BrokerControlState::ShutdownNow,
             ..Default::default()
         };
-        let mut outcome = Outcome::new(records, response).touching(touches);
-        outcome.touches.extend(entered);
+        let mut outcome = ControllerResult::new(records, response).with_session_updates(updates);
+        outcome.updates.extend(entered);
         outcome
     }
 
-    fn state_of(&self, broker: &BrokerImage) -> State {
+    fn state_of(&self, broker: &BrokerImage) -> BrokerControlState {
         match (broker.fenced, broker.in_controlled_shutdown) {
-            (true, _) => State::Fenced,
-            (false, true) => State::Leaving,
-            (false, false) => State::Unfenced,
+            (true, _) => BrokerControlState::Fenced,
+            (false, true) => BrokerControlState::ControlledShutdown,
+            (false, false) => BrokerControlState::Unfenced,
         }
     }
 
     fn next_state(
         &self,
         broker: &BrokerImage,
-        current: State,
+        current: BrokerControlState,
         request: &BrokerHeartbeatRequest,
-    ) -> State {
+    ) -> BrokerControlState {
         let leads = || self.index.led_by(broker.id).next().is_some();
         let follows_many =
             || self.index.served_in_sync(broker.id).nth(PARTITIONS_PER_STEP_MAX).is_some();
         match current {
-            State::Fenced if request.want_shut_down => State::Gone,
-            State::Fenced if request.want_fence => State::Fenced,
-            State::Fenced
+            BrokerControlState::Fenced if request.want_shut_down => BrokerControlState::ShutdownNow,
+            BrokerControlState::Fenced if request.want_fence => BrokerControlState::Fenced,
+            BrokerControlState::Fenced
                 if request.current_metadata_offset >= self.registration_offset(broker.id) =>
             {
-                State::Unfenced
+                BrokerControlState::Unfenced
             }
-            State::Fenced => State::Fenced,
-            State::Unfenced if request.want_fence => State::Fenced,
-            State::Unfenced if !request.want_shut_down => State::Unfenced,
-            State::Unfenced if leads() || follows_many() => State::Leaving,
-            State::Unfenced => State::Gone,
-            State::Leaving if leads() || !self.all_followed_past(broker.id) => State::Leaving,
-            State::Leaving | State::Gone => State::Gone,
+            BrokerControlState::Fenced => BrokerControlState::Fenced,
+            BrokerControlState::Unfenced if request.want_fence => BrokerControlState::Fenced,
+            BrokerControlState::Unfenced if !request.want_shut_down => BrokerControlState::Unfenced,
+            BrokerControlState::Unfenced if leads() || follows_many() => BrokerControlState::ControlledShutdown,
+            BrokerControlState::Unfenced => BrokerControlState::ShutdownNow,
+            BrokerControlState::ControlledShutdown if leads() || !self.all_replayed_shutdown(broker.id) => BrokerControlState::ControlledShutdown,
+            BrokerControlState::ControlledShutdown | BrokerControlState::ShutdownNow => BrokerControlState::ShutdownNow,
         }
     }
 
     fn enter(
         &self,
         broker: &BrokerImage,
-        next: State,
+        next: BrokerControlState,
         now: MonotonicMillis,
-    ) -> (Vec<MetadataRecord>, Option<Touch>) {
+    ) -> (Vec<MetadataRecord>, Option<SoftStateUpdate>) {
         match next {
             // The broker is already fenced, so there is nothing to write.
-            State::Gone if broker.fenced => (Vec::new(), None),
-            State::Fenced | State::Gone => (self.fence(broker), None),
-            State::Unfenced => {
+            BrokerControlState::ShutdownNow if broker.fenced => (Vec::new(), None),
+            BrokerControlState::Fenced | BrokerControlState::ShutdownNow => (self.fence(broker), None),
+            BrokerControlState::Unfenced => {
                 let (records, next) = self.unfence(broker, now);
-                (records, next.map(|next| Touch::MissingLeadersDue(Some(next))))
+                (records, next.map(|next| SoftStateUpdate::MissingLeadersDue(Some(next))))
             }
-            State::Leaving => {
-                let begun = BrokerRegistrationChangeRecord {
+            BrokerControlState::ControlledShutdown => {
+                let shutdown_record = BrokerRegistrationChangeRecord {
                     broker_id: broker.id.0,
                     broker_epoch: broker.epoch.0,
                     in_controlled_shutdown: 1,
                     ..Default::default()
                 };
-                self.leave(broker.id, vec![MetadataRecord::BrokerRegistrationChange(begun)])
+                self.controlled_shutdown_step(broker.id, vec![MetadataRecord::BrokerRegistrationChange(shutdown_record)])
             }
         }
     }
 
     /// Runs one step of a controlled shutdown, appending partition changes to `records`. The final
     /// step also returns a session update.
-    fn leave(
+    fn controlled_shutdown_step(
         &self,
         broker: NodeId,
         mut records: Vec<MetadataRecord>,
-    ) -> (Vec<MetadataRecord>, Option<Touch>) {
+    ) -> (Vec<MetadataRecord>, Option<SoftStateUpdate>) {
         let before = records.len();
-        records.extend(self.left_by(broker).take(PARTITIONS_PER_STEP_MAX));
+        records.extend(self.changes_on_departure(broker).take(PARTITIONS_PER_STEP_MAX));
         let is_last = records.len() - before < PARTITIONS_PER_STEP_MAX;
         let offset = self.next_offset + records.len() as Offset - 1;
-        let left = Touch::Session(SessionTouch::Leaving { broker, offset });
+        let left = SoftStateUpdate::Session(SessionUpdate::ControlledShutdown { broker, offset });
         (records, is_last.then_some(left))
     }
 
     /// Runs the next step of an unfinished controlled shutdown, if any.
     pub(crate) fn continue_controlled_shutdown(&self) -> Option<Decision<Self>> {
-        let (records, left) = self.leave(self.next_leaving()?, Vec::new());
+        let (records, left) = self.controlled_shutdown_step(self.next_shutting_down()?, Vec::new());
         Some(Decision { records, touches: left.into_iter().collect(), ..Decision::nothing() })
     }
 
     /// Returns a broker in controlled shutdown that may still have partitions to give up.
-    pub(crate) fn next_leaving(&self) -> Option<NodeId> {
+    pub(crate) fn next_shutting_down(&self) -> Option<NodeId> {
         let mut leaving =
-            self.image.brokers.values().filter(|broker| self.state_of(broker) == State::Leaving);
+            self.image.brokers.values().filter(|broker| self.state_of(broker) == BrokerControlState::ControlledShutdown);
         let has_left =
-            |id| self.sessions.get(id).is_some_and(|session| session.leaving_at.is_some());
+            |id| self.sessions.get(id).is_some_and(|session| session.shutdown_offset.is_some());
         leaving.find(|broker| !has_left(broker.id)).map(|broker| broker.id)
     }
 
     /// Returns true once every active broker has replayed the records of this broker's controlled
     /// shutdown.
-    fn all_followed_past(&self, leaving: NodeId) -> bool {
-        let Some(begun) = self.sessions.get(leaving).and_then(|session| session.leaving_at) else {
+    fn all_replayed_shutdown(&self, leaving: NodeId) -> bool {
+        let Some(started_at) = self.sessions.get(leaving).and_then(|session| session.shutdown_offset) else {
             return false;
         };
         let active = self.image.brokers.values().filter(|broker| broker.is_active());
-        let mut followed = active
-            .map(|broker| self.sessions.get(broker.id).map_or(-1, |session| session.followed));
-        followed.all(|offset| offset >= begun)
+        let mut metadata_offsets = active
+            .map(|broker| self.sessions.get(broker.id).map_or(-1, |session| session.metadata_offset));
+        metadata_offsets.all(|offset| offset >= started_at)
     }
 
-    fn directories_of(
+    fn directory_changes(
         &self,
         broker: &BrokerImage,
         request: &BrokerHeartbeatRequest,

@@ -19,10 +19,10 @@ use ottla_wire::messages::{
 };
 
 use super::fence::PARTITIONS_PER_STEP_MAX;
-use super::sessions::SessionTouch;
-use crate::controller::{Controller, Outcome};
+use super::sessions::SessionUpdate;
+use crate::controller::{Controller, ControllerResult};
 use crate::partitions::leaders::BrokerChange;
-use crate::refusal::Refusal;
+use crate::refusal::ApiError;
 
 const CORDONED: &str = "cordoned.log.dirs";
 
@@ -31,10 +31,10 @@ impl Controller {
         &self,
         request: BrokerRegistrationRequest,
         now: MonotonicMillis,
-    ) -> Outcome {
+    ) -> ControllerResult {
         let existing = self.image.broker(NodeId(request.broker_id));
-        if let Err(refusal) = self.check_registration(&request, existing, now) {
-            return refused(refusal.code);
+        if let Err(error) = self.check_registration(&request, existing, now) {
+            return error_result(error.code);
         }
         let broker = NodeId(request.broker_id);
         let amended = existing.filter(|known| known.incarnation_id == request.incarnation_id);
@@ -45,14 +45,14 @@ impl Controller {
             let was_clean = existing
                 .is_some_and(|known| known.epoch == BrokerEpoch(request.previous_broker_epoch));
             records =
-                self.left_at_restart(broker, was_clean).take(PARTITIONS_PER_STEP_MAX).collect();
+                self.changes_on_restart(broker, was_clean).take(PARTITIONS_PER_STEP_MAX).collect();
             if records.len() == PARTITIONS_PER_STEP_MAX {
                 // The changes are made in steps while the broker retries.
-                let touch = SessionTouch::Returning { broker: broker, was_clean };
-                return refused(ErrorCode::DuplicateBrokerRegistration).touching([touch]);
+                let update = SessionUpdate::Reregistering { broker, was_clean };
+                return error_result(ErrorCode::DuplicateBrokerRegistration).with_session_updates([update]);
             }
         }
-        let mut record = self.record_of(request);
+        let mut record = self.registration_record(request);
         if let Some(known) = amended {
             record.fenced = known.fenced;
             record.in_controlled_shutdown = known.in_controlled_shutdown;
@@ -61,8 +61,8 @@ impl Controller {
         let response =
             BrokerRegistrationResponse { broker_epoch: record.broker_epoch, ..Default::default() };
         records.push(MetadataRecord::RegisterBroker(record));
-        let fresh = amended.is_none().then_some(SessionTouch::Registered { broker: broker });
-        Outcome::new(records, response).touching(fresh)
+        let fresh = amended.is_none().then_some(SessionUpdate::Registered { broker });
+        ControllerResult::new(records, response).with_session_updates(fresh)
     }
 
     fn check_registration(
@@ -70,18 +70,18 @@ impl Controller {
         request: &BrokerRegistrationRequest,
         existing: Option<&BrokerImage>,
         now: MonotonicMillis,
-    ) -> Result<(), Refusal> {
+    ) -> Result<(), ApiError> {
         if request.cluster_id != self.settings.cluster_id {
-            return Err(Refusal::silent(ErrorCode::InconsistentClusterId));
+            return Err(ApiError::without_message(ErrorCode::InconsistentClusterId));
         }
         if let Some(known) = existing
             && known.incarnation_id != request.incarnation_id
             && self.has_valid_session(known, now)
         {
-            return Err(Refusal::silent(ErrorCode::DuplicateBrokerRegistration));
+            return Err(ApiError::without_message(ErrorCode::DuplicateBrokerRegistration));
         }
         if request.is_migrating_zk_broker {
-            return Err(Refusal::silent(ErrorCode::BrokerIdNotRegistered));
+            return Err(ApiError::without_message(ErrorCode::BrokerIdNotRegistered));
         }
         if self.metadata_version().supports_directories() {
             self.check_directories(request)?;
@@ -89,7 +89,7 @@ impl Controller {
         self.check_features(&request.features)
     }
 
-    fn check_directories(&self, request: &BrokerRegistrationRequest) -> Result<(), Refusal> {
+    fn check_directories(&self, request: &BrokerRegistrationRequest) -> Result<(), ApiError> {
         let distinct: BTreeSet<_> = request.log_dirs.iter().collect();
         let taken = || {
             let others =
@@ -101,31 +101,31 @@ impl Controller {
             || distinct.len() != request.log_dirs.len()
             || taken()
         {
-            return Err(Refusal::silent(ErrorCode::InvalidRegistration));
+            return Err(ApiError::without_message(ErrorCode::InvalidRegistration));
         }
         Ok(())
     }
 
     /// Rejects a broker that does not support a finalized feature level.
-    fn check_features(&self, features: &[Feature]) -> Result<(), Refusal> {
+    fn check_features(&self, features: &[Feature]) -> Result<(), ApiError> {
         for feature in features {
             let level = self.image.feature_level(&feature.name);
             let range = feature.min_supported_version..=feature.max_supported_version;
             if !range.contains(&level) {
-                return Err(Refusal::silent(ErrorCode::UnsupportedVersion));
+                return Err(ApiError::without_message(ErrorCode::UnsupportedVersion));
             }
         }
         if !features.iter().any(|feature| feature.name == METADATA_VERSION) {
-            return Err(Refusal::silent(ErrorCode::InvalidRegistration));
+            return Err(ApiError::without_message(ErrorCode::InvalidRegistration));
         }
         let missing = |name: &String| !features.iter().any(|feature| feature.name == *name);
         if self.image.features.keys().any(missing) {
-            return Err(Refusal::silent(ErrorCode::UnsupportedVersion));
+            return Err(ApiError::without_message(ErrorCode::UnsupportedVersion));
         }
         Ok(())
     }
 
-    fn record_of(&self, request: BrokerRegistrationRequest) -> RegisterBrokerRecord {
+    fn registration_record(&self, request: BrokerRegistrationRequest) -> RegisterBrokerRecord {
         let endpoints = request.listeners.into_iter().map(|listener| BrokerEndpoint {
             name: listener.name,
             host: listener.host,
@@ -139,7 +139,7 @@ impl Controller {
             max_supported_version: feature.max_supported_version,
             ..Default::default()
         });
-        let tells_directories = self.metadata_version().supports_directories();
+        let supports_directories = self.metadata_version().supports_directories();
         RegisterBrokerRecord {
             broker_id: request.broker_id,
             incarnation_id: request.incarnation_id,
@@ -147,30 +147,30 @@ impl Controller {
             features: features.collect(),
             rack: request.rack,
             fenced: true,
-            log_dirs: if tells_directories { request.log_dirs } else { Vec::new() },
+            log_dirs: if supports_directories { request.log_dirs } else { Vec::new() },
             ..Default::default()
         }
     }
 
-    pub(crate) fn unregister_broker(&self, request: UnregisterBrokerRequest) -> Outcome {
+    pub(crate) fn unregister_broker(&self, request: UnregisterBrokerRequest) -> ControllerResult {
         let id = NodeId(request.broker_id);
         let Some(broker) = self.image.broker(id) else {
-            return Outcome::answer(UnregisterBrokerResponse {
+            return ControllerResult::build_result(UnregisterBrokerResponse {
                 error_code: ErrorCode::BrokerIdNotRegistered.code(),
                 error_message: Some(format!("Broker ID {id} is not currently registered")),
                 ..Default::default()
             });
         };
         let changed = BrokerChange::leaving(id);
-        let mut records = self.follow(changed, self.index.in_sync(id));
-        records.extend(self.follow(changed, self.index.eligible(id)));
+        let mut records = self.partition_changes(changed, self.index.in_sync(id));
+        records.extend(self.partition_changes(changed, self.index.eligible(id)));
         records.extend(self.uncordon(id));
         records.push(MetadataRecord::UnregisterBroker(UnregisterBrokerRecord {
             broker_id: id.0,
             broker_epoch: broker.epoch.0,
             ..Default::default()
         }));
-        Outcome::new(records, UnregisterBrokerResponse::default())
+        ControllerResult::new(records, UnregisterBrokerResponse::default())
     }
 
     /// Removes the cordon of a broker that is being unregistered. A future broker with the same ID
@@ -192,13 +192,13 @@ impl Controller {
         &self,
         broker: NodeId,
         epoch: BrokerEpoch,
-    ) -> Result<(), Refusal> {
+    ) -> Result<(), ApiError> {
         match self.image.broker(broker) {
-            None => Err(Refusal::new(
+            None => Err(ApiError::new(
                 ErrorCode::StaleBrokerEpoch,
                 format!("No broker registration found for broker id {broker}"),
             )),
-            Some(known) if known.epoch != epoch => Err(Refusal::new(
+            Some(known) if known.epoch != epoch => Err(ApiError::new(
                 ErrorCode::StaleBrokerEpoch,
                 format!("Expected broker epoch {}, but got broker epoch {epoch}", known.epoch),
             )),
@@ -208,8 +208,8 @@ impl Controller {
 }
 
 /// Builds the response for a rejected registration, which has no error message field.
-fn refused(code: ErrorCode) -> Outcome {
-    Outcome::answer(BrokerRegistrationResponse {
+fn error_result(code: ErrorCode) -> ControllerResult {
+    ControllerResult::build_result(BrokerRegistrationResponse {
         error_code: code.code(),
         broker_epoch: -1,
         ..Default::default()

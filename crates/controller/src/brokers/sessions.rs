@@ -12,21 +12,21 @@ const LONG_AGO: MonotonicMillis = MonotonicMillis(i64::MIN / 4);
 
 /// An update to a session.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum SessionTouch {
+pub enum SessionUpdate {
     /// A new incarnation registered and has not sent a heartbeat yet.
     Registered { broker: NodeId },
     /// A session that a new active controller assumes until the first heartbeat.
     Assumed { broker: NodeId, epoch: BrokerEpoch, at: MonotonicMillis },
     /// A heartbeat arrived.
-    Heard { broker: NodeId, epoch: BrokerEpoch, at: MonotonicMillis },
+    Heartbeat { broker: NodeId, epoch: BrokerEpoch, at: MonotonicMillis },
     /// The metadata offset of the broker's last heartbeat.
-    Followed { broker: NodeId, offset: Offset },
+    MetadataOffset { broker: NodeId, offset: Offset },
     /// The controlled shutdown ends at `offset` of the log.
-    Leaving { broker: NodeId, offset: Offset },
+    ControlledShutdown { broker: NodeId, offset: Offset },
     /// The broker is dead, so its session expires early.
-    Gone { broker: NodeId },
+    Dead { broker: NodeId },
     /// The broker is re-registering and must first be removed from its partitions.
-    Returning { broker: NodeId, was_clean: bool },
+    Reregistering { broker: NodeId, was_clean: bool },
     /// The session is over.
     Ended { broker: NodeId },
 }
@@ -34,21 +34,21 @@ pub enum SessionTouch {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Session {
     /// Epoch and time of the last heartbeat.
-    pub heard: Option<(BrokerEpoch, MonotonicMillis)>,
+    pub last_heartbeat: Option<(BrokerEpoch, MonotonicMillis)>,
     /// True if no heartbeat has arrived since the controller became active.
     pub assumed: bool,
     /// The metadata offset that the broker last reported, or -1 if unknown.
-    pub followed: Offset,
+    pub metadata_offset: Offset,
     /// Offset of the last record of the broker's controlled shutdown, once other brokers lead its partitions.
-    pub leaving_at: Option<Offset>,
+    pub shutdown_offset: Option<Offset>,
     /// Set while a re-registering broker is being removed from its partitions. The value is true if
     /// its shutdown was clean.
-    returning: Option<bool>,
+    reregistering: Option<bool>,
 }
 
 impl Session {
     const UNKNOWN: Self =
-        Self { heard: None, assumed: false, followed: -1, leaving_at: None, returning: None };
+        Self { last_heartbeat: None, assumed: false, metadata_offset: -1, shutdown_offset: None, reregistering: None };
 }
 
 /// Sessions by broker.
@@ -64,49 +64,49 @@ impl Sessions {
 
     /// Returns a re-registering broker that still has partitions, and whether its shutdown was
     /// clean.
-    pub fn returning(&self) -> Option<(NodeId, bool)> {
+    pub fn reregistering(&self) -> Option<(NodeId, bool)> {
         let mut sessions = self.by_broker.iter();
-        sessions.find_map(|(broker, session)| Some((*broker, session.returning?)))
+        sessions.find_map(|(broker, session)| Some((*broker, session.reregistering?)))
     }
 
     pub fn forget(&mut self, broker: NodeId) {
         self.by_broker.remove(&broker);
     }
 
-    pub fn touch(&mut self, touch: SessionTouch) {
-        let (SessionTouch::Registered { broker }
-        | SessionTouch::Assumed { broker, .. }
-        | SessionTouch::Heard { broker, .. }
-        | SessionTouch::Followed { broker, .. }
-        | SessionTouch::Leaving { broker, .. }
-        | SessionTouch::Gone { broker }
-        | SessionTouch::Returning { broker, .. }
-        | SessionTouch::Ended { broker }) = touch;
+    pub fn update(&mut self, update: SessionUpdate) {
+        let (SessionUpdate::Registered { broker }
+        | SessionUpdate::Assumed { broker, .. }
+        | SessionUpdate::Heartbeat { broker, .. }
+        | SessionUpdate::MetadataOffset { broker, .. }
+        | SessionUpdate::ControlledShutdown { broker, .. }
+        | SessionUpdate::Dead { broker }
+        | SessionUpdate::Reregistering { broker, .. }
+        | SessionUpdate::Ended { broker }) = update;
         let session = self.by_broker.entry(broker).or_insert(Session::UNKNOWN);
-        match touch {
-            SessionTouch::Registered { .. } => {
+        match update {
+            SessionUpdate::Registered { .. } => {
                 *session = Session::UNKNOWN;
             }
-            SessionTouch::Assumed { epoch, at, .. } => {
-                session.heard = Some((epoch, at));
+            SessionUpdate::Assumed { epoch, at, .. } => {
+                session.last_heartbeat = Some((epoch, at));
                 session.assumed = true;
             }
-            SessionTouch::Heard { epoch, at, .. } => {
-                session.heard = Some((epoch, at));
+            SessionUpdate::Heartbeat { epoch, at, .. } => {
+                session.last_heartbeat = Some((epoch, at));
                 session.assumed = false;
-                session.returning = None;
+                session.reregistering = None;
             }
-            SessionTouch::Followed { offset, .. } => session.followed = offset,
-            SessionTouch::Leaving { offset, .. } => {
-                session.leaving_at.get_or_insert(offset);
+            SessionUpdate::MetadataOffset { offset, .. } => session.metadata_offset = offset,
+            SessionUpdate::ControlledShutdown { offset, .. } => {
+                session.shutdown_offset.get_or_insert(offset);
             }
-            SessionTouch::Gone { .. } => {
-                session.heard = session.heard.map(|(epoch, _)| (epoch, LONG_AGO));
+            SessionUpdate::Dead { .. } => {
+                session.last_heartbeat = session.last_heartbeat.map(|(epoch, _)| (epoch, LONG_AGO));
             }
-            SessionTouch::Returning { was_clean, .. } => session.returning = Some(was_clean),
-            SessionTouch::Ended { .. } => {
-                session.heard = None;
-                session.returning = None;
+            SessionUpdate::Reregistering { was_clean, .. } => session.reregistering = Some(was_clean),
+            SessionUpdate::Ended { .. } => {
+                session.last_heartbeat = None;
+                session.reregistering = None;
             }
         }
     }

@@ -9,37 +9,37 @@ use crate::fixture::TestController;
 
 #[test]
 fn registered_brokers_are_unfenced_once_they_have_caught_up() {
-    let mut lab = TestController::new();
-    assert_eq!(lab.register(1, 1, -1), 0);
-    let epoch = lab.epoch(1);
-    let behind = BrokerHeartbeatRequest {
+    let mut fixture = TestController::new();
+    assert_eq!(fixture.register(1, 1, -1), 0);
+    let epoch = fixture.epoch(1);
+    let lagging = BrokerHeartbeatRequest {
         broker_id: 1,
         broker_epoch: epoch,
-        current_metadata_offset: lab.offset - 2,
+        current_metadata_offset: fixture.offset - 2,
         ..Default::default()
     };
-    let ResponseBody::BrokerHeartbeat(answer) = lab.call(behind, 1).1 else { panic!() };
-    assert!(answer.is_fenced && !answer.is_caught_up);
-    let answer = lab.heartbeat(1, false);
-    assert!(!answer.is_fenced && answer.is_caught_up && !answer.should_shut_down);
-    assert!(lab.controller.is_active(NodeId(1)));
+    let ResponseBody::BrokerHeartbeat(response) = fixture.call(lagging, 1).1 else { panic!() };
+    assert!(response.is_fenced && !response.is_caught_up);
+    let response = fixture.heartbeat(1, false);
+    assert!(!response.is_fenced && response.is_caught_up && !response.should_shut_down);
+    assert!(fixture.controller.is_active(NodeId(1)));
 }
 
 #[test]
-fn invalid_registrations_are_refused() {
-    let good = |lab: &mut TestController| {
-        assert_eq!(lab.register(1, 1, -1), 0);
-        lab.heartbeat(1, false);
+fn invalid_registrations_are_rejected() {
+    let good = |fixture: &mut TestController| {
+        assert_eq!(fixture.register(1, 1, -1), 0);
+        fixture.heartbeat(1, false);
     };
-    let mut lab = TestController::new();
-    good(&mut lab);
+    let mut fixture = TestController::new();
+    good(&mut fixture);
     // A second process uses the same ID while the first is alive.
-    assert_eq!(lab.register(1, 2, -1), ErrorCode::DuplicateBrokerRegistration.code());
-    lab.now += 9_000;
-    assert_eq!(lab.register(1, 2, -1), 0);
+    assert_eq!(fixture.register(1, 2, -1), ErrorCode::DuplicateBrokerRegistration.code());
+    fixture.now += 9_000;
+    assert_eq!(fixture.register(1, 2, -1), 0);
 
-    type Spoil = fn(&mut BrokerRegistrationRequest);
-    let cases: [(Spoil, ErrorCode); 6] = [
+    type Mutation = fn(&mut BrokerRegistrationRequest);
+    let cases: [(Mutation, ErrorCode); 6] = [
         (|request| request.cluster_id = "other".to_owned(), ErrorCode::InconsistentClusterId),
         (|request| request.log_dirs = vec![], ErrorCode::InvalidRegistration),
         (
@@ -53,7 +53,7 @@ fn invalid_registrations_are_refused() {
         (|request| request.features = vec![], ErrorCode::InvalidRegistration),
         (|request| request.is_migrating_zk_broker = true, ErrorCode::BrokerIdNotRegistered),
     ];
-    for (at, (spoil, code)) in cases.into_iter().enumerate() {
+    for (at, (mutate, code)) in cases.into_iter().enumerate() {
         let mut request = BrokerRegistrationRequest {
             broker_id: 2,
             cluster_id: "cluster".to_owned(),
@@ -61,8 +61,8 @@ fn invalid_registrations_are_refused() {
             log_dirs: vec![Uuid::from_halves(9, 9)],
             ..Default::default()
         };
-        spoil(&mut request);
-        let (records, response) = lab.call(request, 4);
+        mutate(&mut request);
+        let (records, response) = fixture.call(request, 4);
         let ResponseBody::BrokerRegistration(response) = response else { panic!("{response:?}") };
         assert_eq!((at, response.error_code, records.len()), (at, code.code(), 0));
     }
@@ -70,100 +70,100 @@ fn invalid_registrations_are_refused() {
 
 #[test]
 fn brokers_without_heartbeats_are_fenced_until_the_next_one() {
-    let mut lab = TestController::with_brokers(&[1, 2]);
-    lab.topic("t", &[&[1, 2]]);
-    assert_eq!(lab.partition("t", 0).leader, NodeId(1));
-    lab.now += 5_000;
-    lab.heartbeat(2, false);
-    let due = lab.now + 4_000;
-    assert!(lab.controller.next_deadline().is_some_and(|at| at <= due));
-    lab.now = due.saturating_sub(1);
-    while !lab.expire().is_empty() {}
-    assert!(lab.controller.is_active(NodeId(1)));
-    lab.now = due;
-    lab.expire();
-    assert!(!lab.controller.is_active(NodeId(1)));
-    let partition = lab.partition("t", 0);
+    let mut fixture = TestController::with_brokers(&[1, 2]);
+    fixture.topic("t", &[&[1, 2]]);
+    assert_eq!(fixture.partition("t", 0).leader, NodeId(1));
+    fixture.now += 5_000;
+    fixture.heartbeat(2, false);
+    let due = fixture.now + 4_000;
+    assert!(fixture.controller.next_deadline().is_some_and(|at| at <= due));
+    fixture.now = due.saturating_sub(1);
+    while !fixture.expire().is_empty() {}
+    assert!(fixture.controller.is_active(NodeId(1)));
+    fixture.now = due;
+    fixture.expire();
+    assert!(!fixture.controller.is_active(NodeId(1)));
+    let partition = fixture.partition("t", 0);
     assert_eq!(
         (partition.leader, partition.leader_epoch, partition.isr),
         (NodeId(2), LeaderEpoch(1), vec![NodeId(2)])
     );
-    lab.heartbeat(1, false);
-    assert!(lab.controller.is_active(NodeId(1)));
+    fixture.heartbeat(1, false);
+    assert!(fixture.controller.is_active(NodeId(1)));
     // Out of sync: it must catch up before it may lead.
-    assert_eq!(lab.partition("t", 0).leader, NodeId(2));
+    assert_eq!(fixture.partition("t", 0).leader, NodeId(2));
 }
 
 #[test]
 fn brokers_that_are_reported_gone_are_fenced_and_register_again_at_once() {
-    let mut lab = TestController::with_brokers(&[1, 2]);
-    lab.topic("t", &[&[1, 2]]);
-    let last_words = BrokerHeartbeatRequest {
+    let mut fixture = TestController::with_brokers(&[1, 2]);
+    fixture.topic("t", &[&[1, 2]]);
+    let final_heartbeat = BrokerHeartbeatRequest {
         broker_id: 1,
-        broker_epoch: lab.epoch(1),
+        broker_epoch: fixture.epoch(1),
         want_fence: true,
         want_shut_down: true,
         ..Default::default()
     };
-    lab.call(last_words.clone(), 1);
-    lab.expire();
+    fixture.call(final_heartbeat.clone(), 1);
+    fixture.expire();
     assert_eq!(
-        (lab.controller.is_active(NodeId(1)), lab.partition("t", 0).leader),
+        (fixture.controller.is_active(NodeId(1)), fixture.partition("t", 0).leader),
         (false, NodeId(2))
     );
     // If the report was a false positive, the next heartbeat unfences the broker.
-    lab.heartbeat(1, false);
-    assert!(lab.controller.is_active(NodeId(1)));
-    lab.call(last_words, 1);
-    assert_eq!(lab.register(1, 2, -1), 0);
+    fixture.heartbeat(1, false);
+    assert!(fixture.controller.is_active(NodeId(1)));
+    fixture.call(final_heartbeat, 1);
+    assert_eq!(fixture.register(1, 2, -1), 0);
 }
 
 #[test]
 fn brokers_with_many_partitions_are_fenced_in_steps() {
-    let mut lab = TestController::with_brokers(&[1, 2]);
+    let mut fixture = TestController::with_brokers(&[1, 2]);
     let count = PARTITIONS_PER_STEP_MAX + 1;
     let both: &[i32] = &[1, 2];
     let alone: &[i32] = &[1];
-    lab.topic("t", &vec![both; count]);
-    lab.topic("alone", &[alone]);
-    lab.now += 5_000;
-    lab.heartbeat(2, false);
-    lab.now += 4_000;
-    assert_eq!(lab.expire().len(), PARTITIONS_PER_STEP_MAX);
-    assert!(lab.controller.is_active(NodeId(1)));
+    fixture.topic("t", &vec![both; count]);
+    fixture.topic("alone", &[alone]);
+    fixture.now += 5_000;
+    fixture.heartbeat(2, false);
+    fixture.now += 4_000;
+    assert_eq!(fixture.expire().len(), PARTITIONS_PER_STEP_MAX);
+    assert!(fixture.controller.is_active(NodeId(1)));
     // Records for the remaining partition, the single-replica partition, and the broker itself.
-    assert_eq!(lab.expire().len(), 3);
-    assert!(!lab.controller.is_active(NodeId(1)));
-    assert_eq!(lab.controller.index.led_by(NodeId(2)).count(), count);
-    assert_eq!(lab.partition("alone", 0).leader, NO_LEADER);
+    assert_eq!(fixture.expire().len(), 3);
+    assert!(!fixture.controller.is_active(NodeId(1)));
+    assert_eq!(fixture.controller.index.led_by(NodeId(2)).count(), count);
+    assert_eq!(fixture.partition("alone", 0).leader, NO_LEADER);
 }
 
 #[test]
 fn partitions_that_wait_for_a_lost_broker_are_looked_at_once() {
-    let mut lab = TestController::without_elr(&[1, 2]);
+    let mut fixture = TestController::without_elr(&[1, 2]);
     let alone: &[i32] = &[1];
-    lab.topic("t", &vec![alone; PARTITIONS_PER_STEP_MAX + 1]);
-    lab.now += 5_000;
-    lab.heartbeat(2, false);
-    lab.now += 4_000;
-    assert_eq!(lab.expire().len(), PARTITIONS_PER_STEP_MAX);
-    let index = &lab.controller.index;
+    fixture.topic("t", &vec![alone; PARTITIONS_PER_STEP_MAX + 1]);
+    fixture.now += 5_000;
+    fixture.heartbeat(2, false);
+    fixture.now += 4_000;
+    assert_eq!(fixture.expire().len(), PARTITIONS_PER_STEP_MAX);
+    let index = &fixture.controller.index;
     assert_eq!(
         (index.served_in_sync(NodeId(1)).count(), index.waiting_for(NodeId(1)).count()),
         (1, 1_000)
     );
-    assert_eq!(lab.expire().len(), 2);
-    assert!(!lab.controller.is_active(NodeId(1)));
-    lab.heartbeat(1, false);
-    assert_eq!(lab.expire().len(), 1);
-    assert_eq!(lab.controller.index.led_by(NodeId(1)).count(), PARTITIONS_PER_STEP_MAX + 1);
+    assert_eq!(fixture.expire().len(), 2);
+    assert!(!fixture.controller.is_active(NodeId(1)));
+    fixture.heartbeat(1, false);
+    assert_eq!(fixture.expire().len(), 1);
+    assert_eq!(fixture.controller.index.led_by(NodeId(1)).count(), PARTITIONS_PER_STEP_MAX + 1);
 }
 
 /// Runs steps until none is due, and returns the number of records of each.
-fn steps(lab: &mut TestController) -> Vec<usize> {
+fn steps(fixture: &mut TestController) -> Vec<usize> {
     let mut steps = Vec::new();
-    while lab.controller.next_deadline().is_some_and(|at| at <= lab.now) {
-        steps.push(lab.expire().len());
+    while fixture.controller.next_deadline().is_some_and(|at| at <= fixture.now) {
+        steps.push(fixture.expire().len());
         assert!(steps.len() < 100, "the steps come to an end: {steps:?}");
     }
     steps
@@ -171,102 +171,102 @@ fn steps(lab: &mut TestController) -> Vec<usize> {
 
 #[test]
 fn brokers_with_many_partitions_leave_and_return_in_steps() {
-    let mut lab = TestController::with_brokers(&[1, 2]);
+    let mut fixture = TestController::with_brokers(&[1, 2]);
     let count = 2 * PARTITIONS_PER_STEP_MAX + 1;
     let both: &[i32] = &[1, 2];
     let alone: &[i32] = &[1];
-    lab.topic("alone", &vec![alone; count]);
-    lab.topic("t", &[both]);
-    assert!(!lab.heartbeat(1, true).should_shut_down);
-    lab.heartbeat(2, false);
-    assert!(!lab.heartbeat(1, true).should_shut_down, "it still leads partitions");
+    fixture.topic("alone", &vec![alone; count]);
+    fixture.topic("t", &[both]);
+    assert!(!fixture.heartbeat(1, true).should_shut_down);
+    fixture.heartbeat(2, false);
+    assert!(!fixture.heartbeat(1, true).should_shut_down, "it still leads partitions");
     // The next controller continues the work.
-    let settings = lab.controller.settings.clone();
-    let image = lab.controller.image().clone();
-    lab.controller = crate::controller::Controller::from_image(settings, image);
-    lab.run(crate::request::Request::activate([0, 0]));
-    assert_eq!(steps(&mut lab), [PARTITIONS_PER_STEP_MAX, 2, 0]);
+    let settings = fixture.controller.settings.clone();
+    let image = fixture.controller.image().clone();
+    fixture.controller = crate::controller::Controller::from_image(settings, image);
+    fixture.run(crate::request::Request::activate([0, 0]));
+    assert_eq!(steps(&mut fixture), [PARTITIONS_PER_STEP_MAX, 2, 0]);
     assert_eq!(
-        (lab.controller.index.led_by(NodeId(1)).count(), lab.partition("t", 0).leader),
+        (fixture.controller.index.led_by(NodeId(1)).count(), fixture.partition("t", 0).leader),
         (0, NodeId(2))
     );
-    lab.heartbeat(2, false);
-    assert!(lab.heartbeat(1, true).should_shut_down);
+    fixture.heartbeat(2, false);
+    assert!(fixture.heartbeat(1, true).should_shut_down);
 
-    let epoch = lab.epoch(1);
-    assert_eq!(lab.register(1, 2, epoch), 0);
-    lab.heartbeat(1, false);
-    assert_eq!(lab.controller.index.led_by(NodeId(1)).count(), PARTITIONS_PER_STEP_MAX);
-    let settings = lab.controller.settings.clone();
-    let image = lab.controller.image().clone();
-    lab.controller = crate::controller::Controller::from_image(settings, image);
-    lab.run(crate::request::Request::activate([0, 0]));
-    assert_eq!(steps(&mut lab), [PARTITIONS_PER_STEP_MAX, 1]);
-    assert_eq!(lab.controller.index.led_by(NodeId(1)).count(), count);
+    let epoch = fixture.epoch(1);
+    assert_eq!(fixture.register(1, 2, epoch), 0);
+    fixture.heartbeat(1, false);
+    assert_eq!(fixture.controller.index.led_by(NodeId(1)).count(), PARTITIONS_PER_STEP_MAX);
+    let settings = fixture.controller.settings.clone();
+    let image = fixture.controller.image().clone();
+    fixture.controller = crate::controller::Controller::from_image(settings, image);
+    fixture.run(crate::request::Request::activate([0, 0]));
+    assert_eq!(steps(&mut fixture), [PARTITIONS_PER_STEP_MAX, 1]);
+    assert_eq!(fixture.controller.index.led_by(NodeId(1)).count(), count);
 }
 
 #[test]
 fn killed_brokers_with_many_partitions_register_once_these_have_changed() {
-    let refused = ErrorCode::DuplicateBrokerRegistration.code();
+    let rejected = ErrorCode::DuplicateBrokerRegistration.code();
     let count = PARTITIONS_PER_STEP_MAX + 1;
     let alone: &[i32] = &[1];
     for was_fenced in [false, true] {
-        let mut lab = TestController::with_brokers(&[1]);
-        lab.topic("t", &vec![alone; count]);
-        lab.now += 9_000;
+        let mut fixture = TestController::with_brokers(&[1]);
+        fixture.topic("t", &vec![alone; count]);
+        fixture.now += 9_000;
         if was_fenced {
-            steps(&mut lab);
+            steps(&mut fixture);
         }
-        assert_eq!(lab.register(1, 2, -1), refused);
-        steps(&mut lab);
-        assert!(!lab.controller.is_active(NodeId(1)));
-        assert_eq!(lab.register(1, 2, -1), 0);
-        assert!(lab.partition("t", 0).elr.is_empty(), "it may lack records");
-        lab.heartbeat(1, false);
-        steps(&mut lab);
-        assert_eq!(lab.controller.index.led_by(NodeId(1)).count(), count);
+        assert_eq!(fixture.register(1, 2, -1), rejected);
+        steps(&mut fixture);
+        assert!(!fixture.controller.is_active(NodeId(1)));
+        assert_eq!(fixture.register(1, 2, -1), 0);
+        assert!(fixture.partition("t", 0).elr.is_empty(), "it may lack records");
+        fixture.heartbeat(1, false);
+        steps(&mut fixture);
+        assert_eq!(fixture.controller.index.led_by(NodeId(1)).count(), count);
     }
 }
 
 #[test]
 fn single_brokers_lead_again_after_an_unclean_shutdown() {
-    let mut lab = TestController::with_brokers(&[1]);
-    lab.topic("t", &[&[1]]);
-    lab.now += 60_000;
-    assert_eq!(lab.register(1, 2, -1), 0);
-    assert_eq!(lab.partition("t", 0).leader, NO_LEADER);
-    lab.heartbeat(1, false);
-    let partition = lab.partition("t", 0);
+    let mut fixture = TestController::with_brokers(&[1]);
+    fixture.topic("t", &[&[1]]);
+    fixture.now += 60_000;
+    assert_eq!(fixture.register(1, 2, -1), 0);
+    assert_eq!(fixture.partition("t", 0).leader, NO_LEADER);
+    fixture.heartbeat(1, false);
+    let partition = fixture.partition("t", 0);
     assert_eq!((partition.leader, partition.isr), (NodeId(1), vec![NodeId(1)]));
 }
 
 #[test]
 fn controlled_shutdown_waits_for_new_leaders() {
-    let mut lab = TestController::with_brokers(&[1, 2]);
-    lab.topic("t", &[&[1, 2]]);
-    let answer = lab.heartbeat(1, true);
-    assert!(!answer.should_shut_down && !answer.is_fenced);
-    assert_eq!(lab.partition("t", 0).leader, NodeId(2));
+    let mut fixture = TestController::with_brokers(&[1, 2]);
+    fixture.topic("t", &[&[1, 2]]);
+    let response = fixture.heartbeat(1, true);
+    assert!(!response.should_shut_down && !response.is_fenced);
+    assert_eq!(fixture.partition("t", 0).leader, NodeId(2));
     // Broker 2 has not read those records yet.
-    assert!(!lab.heartbeat(1, true).should_shut_down);
-    lab.heartbeat(2, false);
-    let answer = lab.heartbeat(1, true);
-    assert!(answer.should_shut_down && answer.is_fenced);
-    assert!(!lab.controller.is_active(NodeId(1)));
+    assert!(!fixture.heartbeat(1, true).should_shut_down);
+    fixture.heartbeat(2, false);
+    let response = fixture.heartbeat(1, true);
+    assert!(response.should_shut_down && response.is_fenced);
+    assert!(!fixture.controller.is_active(NodeId(1)));
 }
 
 #[test]
 fn last_brokers_shut_down_at_once_and_lead_again_later() {
-    let mut lab = TestController::with_brokers(&[1]);
-    lab.topic("t", &[&[1]]);
-    lab.heartbeat(1, true);
-    let partition = lab.partition("t", 0);
+    let mut fixture = TestController::with_brokers(&[1]);
+    fixture.topic("t", &[&[1]]);
+    fixture.heartbeat(1, true);
+    let partition = fixture.partition("t", 0);
     assert_eq!((partition.leader, partition.elr), (NO_LEADER, vec![NodeId(1)]));
-    assert!(lab.heartbeat(1, true).should_shut_down);
-    let epoch = lab.epoch(1);
-    assert_eq!(lab.register(1, 2, epoch), 0, "the process that was told to end has no session");
-    lab.heartbeat(1, false);
-    let partition = lab.partition("t", 0);
+    assert!(fixture.heartbeat(1, true).should_shut_down);
+    let epoch = fixture.epoch(1);
+    assert_eq!(fixture.register(1, 2, epoch), 0, "the process that was told to end has no session");
+    fixture.heartbeat(1, false);
+    let partition = fixture.partition("t", 0);
     assert_eq!(
         (partition.leader, partition.isr, partition.elr),
         (NodeId(1), vec![NodeId(1)], vec![])
@@ -274,11 +274,11 @@ fn last_brokers_shut_down_at_once_and_lead_again_later() {
 }
 
 #[test]
-fn older_broker_epochs_are_refused() {
-    let mut lab = TestController::with_brokers(&[1]);
-    for (broker_id, broker_epoch) in [(1, lab.epoch(1) - 1), (7, 0)] {
+fn older_broker_epochs_are_rejected() {
+    let mut fixture = TestController::with_brokers(&[1]);
+    for (broker_id, broker_epoch) in [(1, fixture.epoch(1) - 1), (7, 0)] {
         let request = BrokerHeartbeatRequest { broker_id, broker_epoch, ..Default::default() };
-        let (records, response) = lab.call(request, 1);
+        let (records, response) = fixture.call(request, 1);
         let ResponseBody::BrokerHeartbeat(response) = response else { panic!("{response:?}") };
         assert_eq!(response.error_code, ErrorCode::StaleBrokerEpoch.code());
         assert_eq!(records, []);
@@ -287,33 +287,33 @@ fn older_broker_epochs_are_refused() {
 
 #[test]
 fn unregistered_brokers_are_removed() {
-    let mut lab = TestController::with_brokers(&[1, 2]);
-    lab.topic("t", &[&[1, 2]]);
-    let ask = |lab: &mut TestController, broker_id: i32| {
+    let mut fixture = TestController::with_brokers(&[1, 2]);
+    fixture.topic("t", &[&[1, 2]]);
+    let send = |fixture: &mut TestController, broker_id: i32| {
         let request = UnregisterBrokerRequest { broker_id, ..Default::default() };
-        match lab.call(request, 0).1 {
-            ResponseBody::UnregisterBroker(answer) => (answer.error_code, answer.error_message),
+        match fixture.call(request, 0).1 {
+            ResponseBody::UnregisterBroker(response) => (response.error_code, response.error_message),
             other => panic!("{other:?}"),
         }
     };
     let missing = "Broker ID 9 is not currently registered".to_owned();
-    assert_eq!(ask(&mut lab, 9), (ErrorCode::BrokerIdNotRegistered.code(), Some(missing)));
+    assert_eq!(send(&mut fixture, 9), (ErrorCode::BrokerIdNotRegistered.code(), Some(missing)));
     // Kafka leaves the message at its default, which is empty.
-    assert_eq!(ask(&mut lab, 1), (0, Some(String::new())));
-    assert!(lab.controller.image().broker(NodeId(1)).is_none());
-    assert_eq!(lab.partition("t", 0).leader, NodeId(2));
+    assert_eq!(send(&mut fixture, 1), (0, Some(String::new())));
+    assert!(fixture.controller.image().broker(NodeId(1)).is_none());
+    assert_eq!(fixture.partition("t", 0).leader, NodeId(2));
 }
 
 #[test]
 fn local_brokers_register_at_once_after_a_crash() {
-    let mut lab = TestController::with_brokers(&[1, 2]);
-    let image = lab.controller.image().clone();
-    let settings = lab.controller.settings.clone();
-    lab.controller = crate::controller::Controller::from_image(settings, image);
-    lab.run(crate::request::Request::activate([0, 0]));
-    assert_eq!(lab.register(2, 2, -1), ErrorCode::DuplicateBrokerRegistration.code());
-    assert_eq!(lab.register(1, 2, -1), 0);
-    assert_eq!(lab.register(1, 3, -1), 0);
-    lab.heartbeat(1, false);
-    assert_eq!(lab.register(1, 4, -1), ErrorCode::DuplicateBrokerRegistration.code());
+    let mut fixture = TestController::with_brokers(&[1, 2]);
+    let image = fixture.controller.image().clone();
+    let settings = fixture.controller.settings.clone();
+    fixture.controller = crate::controller::Controller::from_image(settings, image);
+    fixture.run(crate::request::Request::activate([0, 0]));
+    assert_eq!(fixture.register(2, 2, -1), ErrorCode::DuplicateBrokerRegistration.code());
+    assert_eq!(fixture.register(1, 2, -1), 0);
+    assert_eq!(fixture.register(1, 3, -1), 0);
+    fixture.heartbeat(1, false);
+    assert_eq!(fixture.register(1, 4, -1), ErrorCode::DuplicateBrokerRegistration.code());
 }

@@ -16,21 +16,21 @@ use ottla_wire::messages::{
 };
 
 use super::rules;
-use crate::controller::{Controller, Outcome, RECORDS_PER_REQUEST_MAX};
-use crate::refusal::{Refusal, code_and_message};
-use crate::repeated::once_each;
+use crate::controller::{Controller, ControllerResult, RECORDS_PER_REQUEST_MAX};
+use crate::refusal::{ApiError, code_and_message};
+use crate::repeated::unique_by_name;
 
 impl Controller {
     pub(crate) fn incremental_alter_configs(
         &self,
         request: IncrementalAlterConfigsRequest,
-    ) -> Outcome {
-        let name = |of: &AlterConfigsResource| (of.resource_type, of.resource_name.clone());
+    ) -> ControllerResult {
+        let name = |resource: &AlterConfigsResource| (resource.resource_type, resource.resource_name.clone());
         let alter = |resource: &AlterConfigsResource| self.alter_resource(resource);
         let resources = &request.resources;
         let validate_only = request.validate_only;
-        let (records, responses) = self.alter_each(resources, validate_only, name, alter, answer);
-        Outcome::new(records, IncrementalAlterConfigsResponse { responses, ..Default::default() })
+        let (records, responses) = self.alter_each(resources, validate_only, name, alter, build_result);
+        ControllerResult::new(records, IncrementalAlterConfigsResponse { responses, ..Default::default() })
     }
 
     /// Alters each resource independently and returns the records and responses.
@@ -39,21 +39,21 @@ impl Controller {
         resources: &[Resource],
         validate_only: bool,
         name: impl Fn(&Resource) -> (i8, String),
-        alter: impl Fn(&Resource) -> Result<Vec<MetadataRecord>, Refusal>,
-        answer: impl Fn(&Resource, Result<(), Refusal>) -> Response,
+        alter: impl Fn(&Resource) -> Result<Vec<MetadataRecord>, ApiError>,
+        to_response: impl Fn(&Resource, Result<(), ApiError>) -> Response,
     ) -> (Vec<MetadataRecord>, Vec<Response>) {
         let mut records = Vec::new();
         let mut responses = Vec::new();
-        for (resource, is_repeated) in once_each(resources, name) {
-            let outcome = if is_repeated {
-                Err(Refusal::invalid_request("Duplicate resource."))
+        for (resource, is_duplicate) in unique_by_name(resources, name) {
+            let outcome = if is_duplicate {
+                Err(ApiError::invalid_request("Duplicate resource."))
             } else {
                 alter(resource)
             };
-            responses.push(answer(resource, outcome.map(|written| records.extend(written))));
+            responses.push(to_response(resource, outcome.map(|written| records.extend(written))));
             if records.len() > RECORDS_PER_REQUEST_MAX {
-                let refused = |each| answer(each, Err(Refusal::too_many_records()));
-                return (Vec::new(), resources.iter().map(refused).collect());
+                let rejected = |each| to_response(each, Err(ApiError::too_many_records()));
+                return (Vec::new(), resources.iter().map(rejected).collect());
             }
         }
         records.extend(self.clear_elr_records(&records));
@@ -66,9 +66,9 @@ impl Controller {
     fn alter_resource(
         &self,
         requested: &AlterConfigsResource,
-    ) -> Result<Vec<MetadataRecord>, Refusal> {
+    ) -> Result<Vec<MetadataRecord>, ApiError> {
         let resource = resource_of(requested.resource_type, &requested.resource_name)?;
-        let current = self.current(&resource);
+        let current = self.current_overrides(&resource);
         // If a setting is changed more than once, the last change wins.
         let by_name: BTreeMap<&str, &AlterableConfig> =
             requested.configs.iter().map(|config| (config.name.as_str(), config)).collect();
@@ -82,13 +82,13 @@ impl Controller {
                 changes.push((name.to_owned(), after));
             }
         }
-        self.write(&resource, changes)
+        self.config_records(&resource, changes)
     }
 }
 
-fn answer(
+fn build_result(
     resource: &AlterConfigsResource,
-    outcome: Result<(), Refusal>,
+    outcome: Result<(), ApiError>,
 ) -> AlterConfigsResourceResponse {
     let (error_code, error_message) = code_and_message(outcome);
     AlterConfigsResourceResponse {
@@ -101,10 +101,10 @@ fn answer(
 }
 
 /// Resolves the resource specified in a request.
-pub(super) fn resource_of(code: i8, name: &str) -> Result<ConfigResource, Refusal> {
+pub(super) fn resource_of(code: i8, name: &str) -> Result<ConfigResource, ApiError> {
     match ResourceType::from_code(code) {
         Some(kind) => Ok(ConfigResource { kind, name: name.to_owned() }),
-        None => Err(Refusal::new(
+        None => Err(ApiError::new(
             ErrorCode::UnsupportedVersion,
             format!("Unknown resource type {code}."),
         )),
@@ -115,14 +115,14 @@ fn changed_value(
     resource: &ConfigResource,
     config: &AlterableConfig,
     before: Option<&str>,
-) -> Result<Option<String>, Refusal> {
+) -> Result<Option<String>, ApiError> {
     let operation = match config.config_operation {
         0 | 1 => None,
         2 => Some("APPEND"),
         3 => Some("SUBTRACT"),
         unknown => {
             let message = format!("Unknown operation type {unknown}");
-            return Err(Refusal::invalid_request(message));
+            return Err(ApiError::invalid_request(message));
         }
     };
     let Some(operation) = operation else {
@@ -130,21 +130,21 @@ fn changed_value(
     };
     let name = &config.name;
     if !rules::is_list(resource.kind, name) {
-        return Err(Refusal::new(
+        return Err(ApiError::new(
             ErrorCode::InvalidConfig,
             format!("Can't {operation} to key {name} because its type is not LIST."),
         ));
     }
     let start = before.or_else(|| rules::default_of(resource.kind, name)).unwrap_or_default();
     let mut items: Vec<&str> = start.split(',').filter(|item| !item.is_empty()).collect();
-    let given = config.value.as_deref().unwrap_or_default().split(',');
+    let provided = config.value.as_deref().unwrap_or_default().split(',');
     if operation == "APPEND" {
         let mut known: BTreeSet<&str> = items.iter().copied().collect();
-        items.extend(given.filter(|item| known.insert(item)));
+        items.extend(provided.filter(|item| known.insert(item)));
     } else {
         // Each listed item removes one occurrence.
         let mut taken: BTreeMap<&str, usize> = BTreeMap::new();
-        given.for_each(|item| *taken.entry(item).or_default() += 1);
+        provided.for_each(|item| *taken.entry(item).or_default() += 1);
         items.retain(|item| match taken.get_mut(item) {
             Some(left) if *left > 0 => {
                 *left -= 1;

@@ -9,10 +9,10 @@ use std::collections::BTreeSet;
 use ottla_metadata::config::broker::{self, absent};
 use ottla_metadata::config::requirements::violations;
 use ottla_metadata::config::{
-    Key, Kind, Layers, Rule, Update, Values, list_items, listener, resolve,
+    Key, Kind, Layers, Rule, UpdateMode, Values, list_items, listener, resolve,
 };
 
-use crate::refusal::Refusal;
+use crate::refusal::ApiError;
 
 const LISTENER: &str = "listener.name.";
 const CLEANER_THREADS: &str = "log.cleaner.threads";
@@ -31,7 +31,7 @@ const THREADS: [&str; 9] = [
 ];
 
 /// Dynamic Kafka settings that have no effect in this version. Their values are only validated.
-const ELSEWHERE: [Key; 5] = [
+const UNUSED_DYNAMIC_KEYS: [Key; 5] = [
     flag("group.consumer.assignor.offload.enable"),
     flag("group.share.assignor.offload.enable"),
     flag("group.streams.assignor.offload.enable"),
@@ -53,8 +53,8 @@ const DYNAMIC_TLS_SETTINGS: [&str; 10] = [
     "ssl.truststore.type",
 ];
 
-const fn number(name: &'static str, kind: Kind, least: i64, default: &'static str) -> Key {
-    Key::new(name, kind, "").or(default).rule(Rule::AtLeast(least))
+const fn number(name: &'static str, kind: Kind, min: i64, default: &'static str) -> Key {
+    Key::new(name, kind, "").or(default).rule(Rule::AtLeast(min))
 }
 
 const fn flag(name: &'static str) -> Key {
@@ -66,21 +66,21 @@ const fn class(name: &'static str, known: &'static [&'static str]) -> Key {
 }
 
 /// Rejects any configuration that a Kafka broker would reject.
-pub(super) fn validate(layers: Layers<'_>, name: &str, values: &Values) -> Result<(), Refusal> {
+pub(super) fn validate(layers: Layers<'_>, name: &str, values: &Values) -> Result<(), ApiError> {
     validate_name(name)?;
-    let those = |update: Update| -> Vec<&str> {
+    let names_with_mode = |update: UpdateMode| -> Vec<&str> {
         let known = values.keys().filter_map(|name| broker::find(name));
         known.filter(|found| found.update == update).map(|found| found.key.name).collect()
     };
-    let mut fixed = those(Update::ReadOnly);
-    fixed.extend(values.keys().map(String::as_str).filter(|name| is_fixed_elsewhere(name)));
-    refuse("Cannot update these configs dynamically", &fixed)?;
+    let mut fixed = names_with_mode(UpdateMode::ReadOnly);
+    fixed.extend(values.keys().map(String::as_str).filter(|name| is_unused_read_only(name)));
+    reject("Cannot update these configs dynamically", &fixed)?;
     let secrets: Vec<&str> = values
         .keys()
         .map(String::as_str)
         .filter(|name| DYNAMIC_TLS_SETTINGS.contains(name))
         .collect();
-    refuse(
+    reject(
         "These security configs can be dynamically updated only per-listener using the listener prefix",
         &secrets,
     )?;
@@ -90,90 +90,90 @@ pub(super) fn validate(layers: Layers<'_>, name: &str, values: &Values) -> Resul
     if name.is_empty() {
         let what =
             "Cannot update these configs at default cluster level, broker id must be specified";
-        let mut own = those(Update::PerBroker);
+        let mut own = names_with_mode(UpdateMode::PerBroker);
         own.extend(values.keys().map(String::as_str).filter(|name| is_per_broker(name)));
-        refuse(what, &own)?;
+        reject(what, &own)?;
     }
-    let then = match name {
+    let proposed = match name {
         "" => Layers { cluster: Some(values), ..layers },
         _ => Layers { broker: Some(values), ..layers },
     };
-    if let Some(first) = violations(|name| in_force(then, name)).into_iter().next() {
-        return Err(Refusal::invalid_request(first.reason));
+    if let Some(first) = violations(|name| effective_value(proposed, name)).into_iter().next() {
+        return Err(ApiError::invalid_request(first.reason));
     }
-    let steps = Sizes { values, layers }.check_steps();
-    steps.and_then(|()| super::tiering::check_broker(layers, then)).map_err(|message| {
-        Refusal::invalid_request(format!(
+    let steps = ProposedConfig { values, layers }.check_steps();
+    steps.and_then(|()| super::tiering::check_broker(layers, proposed)).map_err(|message| {
+        ApiError::invalid_request(format!(
             "Invalid value org.apache.kafka.common.config.ConfigException: {message} for configuration \
              Invalid dynamic configuration"
         ))
     })
 }
 
-fn refuse(what: &str, names: &[&str]) -> Result<(), Refusal> {
+fn reject(what: &str, names: &[&str]) -> Result<(), ApiError> {
     match names {
         [] => Ok(()),
-        names => Err(Refusal::invalid_request(format!("{what}: [{}]", names.join(", ")))),
+        names => Err(ApiError::invalid_request(format!("{what}: [{}]", names.join(", ")))),
     }
 }
 
-fn validate_name(name: &str) -> Result<(), Refusal> {
+fn validate_name(name: &str) -> Result<(), ApiError> {
     if name.is_empty() {
         return Ok(());
     }
     match name.parse::<i32>() {
-        Err(_) => Err(Refusal::invalid_request("Unable to parse broker name as a base 10 number.")),
-        Ok(id) if id < 0 => Err(Refusal::invalid_request("Invalid negative broker ID.")),
+        Err(_) => Err(ApiError::invalid_request("Unable to parse broker name as a base 10 number.")),
+        Ok(id) if id < 0 => Err(ApiError::invalid_request("Invalid negative broker ID.")),
         Ok(_) => Ok(()),
     }
 }
 
 /// Returns true for read-only Kafka settings that Ottla does not use.
-fn is_fixed_elsewhere(name: &str) -> bool {
+fn is_unused_read_only(name: &str) -> bool {
     absent::contains(name) && !broker::dynamic().contains(&name)
 }
 
 /// Returns true for listener settings that can only be set per broker.
 fn is_per_broker(name: &str) -> bool {
-    let of_cluster = ["max.connections", "max.connection.creation.rate", "num.network.threads"];
+    let cluster_wide = ["max.connections", "max.connection.creation.rate", "num.network.threads"];
     let key = name.strip_prefix(LISTENER).and_then(|rest| rest.split_once('.'));
-    key.is_some_and(|(_, key)| !of_cluster.contains(&key))
+    key.is_some_and(|(_, key)| !cluster_wide.contains(&key))
 }
 
-fn elsewhere(name: &str) -> Option<&'static Key> {
-    ELSEWHERE.iter().find(|key| key.name == name)
+fn find_unused_key(name: &str) -> Option<&'static Key> {
+    UNUSED_DYNAMIC_KEYS.iter().find(|key| key.name == name)
 }
 
 /// Returns a setting's definition, ignoring any listener prefix.
 fn key_of(name: &str) -> Option<&'static Key> {
-    let of_listener = name.strip_prefix(LISTENER).and_then(|rest| rest.split_once('.'));
-    let base = of_listener.map_or(name, |(_, key)| key);
-    listener::key_of(name).map(|entry| &entry.key).or_else(|| elsewhere(base))
+    let listener_setting = name.strip_prefix(LISTENER).and_then(|rest| rest.split_once('.'));
+    let base = listener_setting.map_or(name, |(_, key)| key);
+    listener::key_of(name).map(|entry| &entry.key).or_else(|| find_unused_key(base))
 }
 
 /// Returns the effective value of a setting in these layers.
-fn in_force(layers: Layers<'_>, name: &str) -> Option<String> {
+fn effective_value(layers: Layers<'_>, name: &str) -> Option<String> {
     match key_of(name) {
-        Some(key) => resolve::in_force(key, &resolve::broker(key, broker::synonyms(name), layers)),
+        Some(key) => resolve::effective_value(key, &resolve::broker(key, broker::synonyms(name), layers)),
         None => layers.file.get(name).cloned(),
     }
 }
 
-fn validate_type(name: &str, value: &str) -> Result<(), Refusal> {
+fn validate_type(name: &str, value: &str) -> Result<(), ApiError> {
     let Some(key) = key_of(name) else { return Ok(()) };
-    let refusal = |message: String| Err(Refusal::invalid_request(message));
+    let error = |message: String| Err(ApiError::invalid_request(message));
     match (key.validate(value), key.kind, key.name) {
         (Ok(()), Kind::List, name) if has_duplicates(value) => {
-            refusal(format!("Configuration '{name}' values must not be duplicated."))
+            error(format!("Configuration '{name}' values must not be duplicated."))
         }
         (Ok(()), ..) => Ok(()),
-        (Err(_), Kind::Class, "metric.reporters") => refusal(
+        (Err(_), Kind::Class, "metric.reporters") => error(
             "Invalid value org.apache.kafka.common.config.ConfigException: Validation of dynamic config update \
              of Set(metric.reporters) failed with class class kafka.server.DynamicMetricsReporters for \
              configuration Invalid dynamic configuration"
                 .to_owned(),
         ),
-        (Err(invalid), ..) => refusal(invalid.to_string()),
+        (Err(invalid), ..) => error(invalid.to_string()),
     }
 }
 
@@ -185,59 +185,59 @@ fn has_duplicates(list: &str) -> bool {
 }
 
 /// A broker's proposed values and its current configuration.
-struct Sizes<'a> {
+struct ProposedConfig<'a> {
     values: &'a Values,
     layers: Layers<'a>,
 }
 
-impl Sizes<'_> {
+impl ProposedConfig<'_> {
     /// Returns the current effective value of a setting.
     fn current(&self, name: &str) -> Option<i64> {
-        in_force(self.layers, name)?.parse().ok()
+        effective_value(self.layers, name)?.parse().ok()
     }
 
     /// Returns the proposed value of a setting.
-    fn set(&self, name: &str) -> Option<i64> {
+    fn proposed(&self, name: &str) -> Option<i64> {
         self.values.get(name)?.trim().parse().ok()
     }
 
     /// Rejects changes that Kafka considers too large for a running broker.
     fn check_steps(&self) -> Result<(), String> {
         for name in THREADS {
-            let of_listener =
+            let listener_setting =
                 |key: &&String| key.ends_with(&format!(".{name}")) && key.starts_with(LISTENER);
-            let listeners = self.values.keys().filter(of_listener).map(String::as_str);
-            for wanted in [name].into_iter().chain(listeners).filter_map(|key| self.set(key)) {
+            let listeners = self.values.keys().filter(listener_setting).map(String::as_str);
+            for requested in [name].into_iter().chain(listeners).filter_map(|key| self.proposed(key)) {
                 let Some(now) = self.current(name) else { continue };
                 let failed =
-                    format!("Dynamic thread count update validation failed for {name}={wanted}");
-                if wanted < now / 2 {
+                    format!("Dynamic thread count update validation failed for {name}={requested}");
+                if requested < now / 2 {
                     return Err(format!(
                         "{failed}, value should be at least half the current value {now}"
                     ));
                 }
-                if wanted > now * 2 {
+                if requested > now * 2 {
                     return Err(format!(
                         "{failed}, value should not be greater than double the current value {now}"
                     ));
                 }
             }
         }
-        if let (Some(wanted), Some(now)) =
-            (self.set(CLEANER_THREADS), self.current(CLEANER_THREADS))
+        if let (Some(requested), Some(now)) =
+            (self.proposed(CLEANER_THREADS), self.current(CLEANER_THREADS))
         {
             let step = "Log cleaner threads cannot be";
-            if wanted < now / 2 {
+            if requested < now / 2 {
                 return Err(format!("{step} reduced to less than half the current value {now}"));
             }
-            if wanted > now * 2 {
+            if requested > now * 2 {
                 return Err(format!(
                     "{step} increased to more than double the current value {now}"
                 ));
             }
         }
         for name in ["max.connections", "max.connection.creation.rate"] {
-            if self.set(name) == Some(0) {
+            if self.proposed(name) == Some(0) {
                 return Err(format!("Invalid {name} 0"));
             }
         }
@@ -254,7 +254,7 @@ mod tests {
     }
 
     #[test]
-    fn changes_that_kafka_refuses_are_refused() {
+    fn changes_that_kafka_rejects_are_rejected() {
         let file = values(&[("num.io.threads", "6")]);
         let cluster = values(&[("num.io.threads", "10"), ("log.cleaner.threads", "4")]);
         let layers = Layers { broker: None, cluster: Some(&cluster), file: &file };
@@ -294,9 +294,9 @@ mod tests {
             let found = validate(layers, "1", &values(set));
             match (&found, expected) {
                 (Ok(()), None) => {}
-                (Err(refusal), Some(words)) => {
-                    let message = refusal.message.as_deref().unwrap_or_default();
-                    assert!(message.contains(words), "{set:?}: {message}");
+                (Err(error), Some(message_text)) => {
+                    let message = error.message.as_deref().unwrap_or_default();
+                    assert!(message.contains(message_text), "{set:?}: {message}");
                 }
                 _ => panic!("{set:?}: {found:?}"),
             }

@@ -4,7 +4,7 @@ use ottla_metadata::config::{Values, list_items};
 use ottla_wire::ErrorCode;
 
 use super::java_pattern;
-use crate::refusal::Refusal;
+use crate::refusal::ApiError;
 
 /// The allowed range of the push interval, in milliseconds.
 const INTERVAL_MS: std::ops::RangeInclusive<i32> = 100..=3_600_000;
@@ -20,9 +20,9 @@ const SELECTORS: [&str; 6] = [
 ];
 
 /// Rejects invalid subscriptions.
-pub(super) fn validate(subscription: &str, values: &Values) -> Result<(), Refusal> {
+pub(super) fn validate(subscription: &str, values: &Values) -> Result<(), ApiError> {
     if subscription.is_empty() {
-        return Err(Refusal::invalid_request("Subscription name can't be empty"));
+        return Err(ApiError::invalid_request("Subscription name can't be empty"));
     }
     for (name, value) in values {
         match name.as_str() {
@@ -34,14 +34,14 @@ pub(super) fn validate(subscription: &str, values: &Values) -> Result<(), Refusa
             }
             unknown => {
                 let message = format!("Unknown client metrics configuration: {unknown}");
-                return Err(Refusal::invalid_request(message));
+                return Err(ApiError::invalid_request(message));
             }
         }
     }
     Ok(())
 }
 
-fn validate_interval(value: &str) -> Result<(), Refusal> {
+fn validate_interval(value: &str) -> Result<(), ApiError> {
     let Ok(interval) = value.trim().parse::<i32>() else {
         return Err(super::rules::invalid_config(format!(
             "Invalid value {value} for configuration interval.ms: Not a number of type INT"
@@ -53,11 +53,11 @@ fn validate_interval(value: &str) -> Result<(), Refusal> {
     let message = format!(
         "Invalid value {interval} for interval.ms, interval must be between 100 and 3600000 (1 hour)"
     );
-    Err(Refusal::invalid_request(message))
+    Err(ApiError::invalid_request(message))
 }
 
 /// Rejects empty list items. The list itself may be empty.
-fn require_items(name: &str, value: &str) -> Result<(), Refusal> {
+fn require_items(name: &str, value: &str) -> Result<(), ApiError> {
     let is_empty = |item: &str| item.trim().is_empty();
     if !is_empty(value) && value.split(',').any(is_empty) {
         Err(super::rules::invalid_config(format!(
@@ -69,7 +69,7 @@ fn require_items(name: &str, value: &str) -> Result<(), Refusal> {
 }
 
 /// Checks that each entry has the form `selector=pattern`.
-fn validate_match(value: &str) -> Result<(), Refusal> {
+fn validate_match(value: &str) -> Result<(), ApiError> {
     for entry in list_items(value) {
         let mut parts = entry.split('=');
         let parts = (parts.next(), parts.next(), parts.next());
@@ -83,7 +83,7 @@ fn validate_match(value: &str) -> Result<(), Refusal> {
         };
         if !is_legal {
             let message = format!("Illegal client matching pattern: {entry}");
-            return Err(Refusal::new(ErrorCode::InvalidConfig, message));
+            return Err(ApiError::new(ErrorCode::InvalidConfig, message));
         }
     }
     Ok(())

@@ -4,7 +4,7 @@
 use ottla_ids::LeaderEpoch;
 use ottla_metadata::config::Values;
 use ottla_metadata::config::tiering::{
-    DISKLESS_ENABLE, SEGMENTS_TOPIC, SNAPSHOT_ENABLE, STORE_URL, SYSTEM_ENABLE, asks_for_snapshots,
+    DISKLESS_ENABLE, SEGMENTS_TOPIC, SNAPSHOT_ENABLE, STORE_URL, SYSTEM_ENABLE, snapshot_override,
     is_diskless,
 };
 use ottla_metadata::{LeaderRecovery, PartitionImage};
@@ -12,7 +12,7 @@ use ottla_wire::messages::{MetadataRecord, PartitionChangeRecord};
 
 use super::rules::invalid_config;
 use crate::controller::{Controller, RECORDS_PER_REQUEST_MAX};
-use crate::refusal::Refusal;
+use crate::refusal::ApiError;
 
 /// The topics that brokers write themselves.
 const INTERNAL_TOPICS: [&str; 4] =
@@ -26,16 +26,16 @@ impl Controller {
         topic: &str,
         before: &Values,
         after: &Values,
-    ) -> Result<(), Refusal> {
+    ) -> Result<(), ApiError> {
         let checked = match (is_diskless(before), is_diskless(after)) {
-            (false, true) => self.check_switch_on(topic),
-            (true, false) => self.check_switch_off(topic),
+            (false, true) => self.check_enable_diskless(topic),
+            (true, false) => self.check_disable_diskless(topic),
             _ => Ok(()),
         };
         checked.and_then(|()| self.check_snapshots(topic, before, after)).map_err(invalid_config)
     }
 
-    fn check_switch_on(&self, topic: &str) -> Result<(), String> {
+    fn check_enable_diskless(&self, topic: &str) -> Result<(), String> {
         if INTERNAL_TOPICS.contains(&topic) {
             return Err(format!(
                 "{DISKLESS_ENABLE} cannot be set on {topic}: writes to internal topics are \
@@ -47,10 +47,10 @@ impl Controller {
 
     /// Checks that diskless mode can be disabled. The leaders' disks become authoritative, so each
     /// leader must have every record that is in object storage.
-    fn check_switch_off(&self, topic: &str) -> Result<(), String> {
+    fn check_disable_diskless(&self, topic: &str) -> Result<(), String> {
         let Some(known) = self.image.topics.by_name(topic) else { return Ok(()) };
         let mut partitions = known.partitions.iter();
-        match partitions.find_map(|(index, partition)| Some((index, unsettled(partition)?))) {
+        match partitions.find_map(|(index, partition)| Some((index, unavailable_reason(partition)?))) {
             None => Ok(()),
             Some((index, state)) => Err(format!(
                 "{DISKLESS_ENABLE} cannot be switched off: partition {topic}-{index} {state}, \
@@ -61,12 +61,12 @@ impl Controller {
     }
 
     fn check_snapshots(&self, topic: &str, before: &Values, after: &Values) -> Result<(), String> {
-        match asks_for_snapshots(after) {
+        match snapshot_override(after) {
             Some(false) if is_diskless(after) => Err(format!(
                 "{SNAPSHOT_ENABLE}=false cannot be combined with {DISKLESS_ENABLE}=true: a \
                  diskless topic keeps its records in snapshots. Delete one of the two settings."
             )),
-            Some(true) if asks_for_snapshots(before) == Some(true) => Ok(()),
+            Some(true) if snapshot_override(before) == Some(true) => Ok(()),
             Some(true) if topic == SEGMENTS_TOPIC => Err(format!(
                 "{SNAPSHOT_ENABLE} cannot be set on {topic}: the snapshots of tiered topics \
                  list their remote segments. Leave the setting unset."
@@ -83,7 +83,7 @@ impl Controller {
                  controllers included, as s3://BUCKET/PREFIX or file:///FOLDER."
             ));
         }
-        match self.image.brokers.values().find(|broker| !broker.serves_diskless()) {
+        match self.image.brokers.values().find(|broker| !broker.supports_diskless()) {
             None => Ok(()),
             Some(broker) => Err(format!(
                 "{key} cannot be set: broker {} would ignore it. Every registered broker must \
@@ -95,7 +95,7 @@ impl Controller {
 
     /// Bumps each partition's leader epoch when the topic stops being diskless. This invalidates
     /// the leaders' claims in object storage, so a failover cannot rely on them. Re-enabling
-    /// diskless mode bumps the epoch again, which [`crate::is_whole_in_store`] relies on.
+    /// diskless mode bumps the epoch again, which [`crate::is_complete_in_storage`] relies on.
     pub(super) fn end_claims(
         &self,
         topic: &str,
@@ -127,7 +127,7 @@ impl Controller {
 }
 
 /// Describes why a partition is unavailable, or returns `None` if it is available.
-fn unsettled(partition: &PartitionImage) -> Option<&'static str> {
+fn unavailable_reason(partition: &PartitionImage) -> Option<&'static str> {
     if !partition.has_leader() {
         return Some("has no leader");
     }

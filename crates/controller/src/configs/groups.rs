@@ -104,26 +104,26 @@ pub(super) fn validate(server: &ServerConfig, values: &Values) -> Result<(), Str
         entry.key.validate(value).map_err(|invalid| invalid.to_string())?;
         validate_text(entry, value.trim())?;
     }
-    for (name, least, most) in BOUNDS {
+    for (name, min, max) in BOUNDS {
         if let Some(number) = values.get(name).and_then(|value| value.trim().parse().ok()) {
-            let of = |bound: Bound| bound.map(|(key, default)| set_or(server, key, default));
-            validate_bounds(name, number, (of(least), of(most)))?;
+            let resolve_bound = |bound: Bound| bound.map(|(key, default)| configured_or(server, key, default));
+            validate_bounds(name, number, (resolve_bound(min), resolve_bound(max)))?;
         }
     }
     for (session, heartbeat) in PAIRS {
-        let in_force = |name: &str| -> Option<i64> {
+        let effective_value = |name: &str| -> Option<i64> {
             match values.get(name) {
                 Some(value) => value.trim().parse().ok(),
                 None => {
                     let default = group::find(name)?.key.default?.parse().ok()?;
-                    Some(set_or(server, &format!("group.{name}"), default))
+                    Some(configured_or(server, &format!("group.{name}"), default))
                 }
             }
         };
         if !values.contains_key(session) && !values.contains_key(heartbeat) {
             continue;
         }
-        if let (Some(timeout), Some(interval)) = (in_force(session), in_force(heartbeat))
+        if let (Some(timeout), Some(interval)) = (effective_value(session), effective_value(heartbeat))
             && timeout <= interval
         {
             return Err(format!("{session} must be greater than {heartbeat}"));
@@ -137,17 +137,17 @@ fn validate_bounds(
     number: i64,
     bounds: (Option<i64>, Option<i64>),
 ) -> Result<(), String> {
-    let least = bounds.0.unwrap_or(i64::MIN);
-    let most = bounds.1.unwrap_or(i64::MAX);
-    if (least..=most).contains(&number) {
+    let min = bounds.0.unwrap_or(i64::MIN);
+    let max = bounds.1.unwrap_or(i64::MAX);
+    if (min..=max).contains(&number) {
         return Ok(());
     }
     Err(match bounds {
-        (Some(least), Some(most)) => {
-            format!("{name} must be in the range {least} to {most} inclusive.")
+        (Some(min), Some(max)) => {
+            format!("{name} must be in the range {min} to {max} inclusive.")
         }
-        (_, Some(most)) => format!("{name} must be less than or equal to {most}"),
-        _ => format!("{name} must be greater than or equal to {least}"),
+        (_, Some(max)) => format!("{name} must be less than or equal to {max}"),
+        _ => format!("{name} must be greater than or equal to {min}"),
     })
 }
 
@@ -176,8 +176,8 @@ fn validate_text(entry: &GroupKey, value: &str) -> Result<(), String> {
         }),
         "streams.rack.aware.assignment.tags" => {
             let mut tags = BTreeSet::new();
-            let is_repeated = !list_items(value).all(|tag| tags.insert(tag));
-            is_repeated.then(|| format!("{name} must not contain duplicate tag keys."))
+            let is_duplicate = !list_items(value).all(|tag| tags.insert(tag));
+            is_duplicate.then(|| format!("{name} must not contain duplicate tag keys."))
         }
         _ => None,
     };
@@ -185,7 +185,7 @@ fn validate_text(entry: &GroupKey, value: &str) -> Result<(), String> {
 }
 
 /// Returns the configured value of a broker setting, or `default`.
-fn set_or(server: &ServerConfig, name: &str, default: i64) -> i64 {
-    let given = server.values().get(name).and_then(|value| value.trim().parse().ok());
-    given.unwrap_or(default)
+fn configured_or(server: &ServerConfig, name: &str, default: i64) -> i64 {
+    let provided = server.values().get(name).and_then(|value| value.trim().parse().ok());
+    provided.unwrap_or(default)
 }

@@ -15,20 +15,20 @@ const FOREIGN_ESCAPES: &str = "hHvVRXGZzeE";
 
 /// Returns true if Java would compile the pattern.
 pub(super) fn is_valid(pattern: &str) -> bool {
-    let mut rewriting = Rewriting { rest: pattern.chars().peekable(), plain: String::new() };
-    rewriting.run().is_some()
-        && match regex::Regex::new(&rewriting.plain) {
+    let mut rewriter = Rewriter { rest: pattern.chars().peekable(), plain: String::new() };
+    rewriter.run().is_some()
+        && match regex::Regex::new(&rewriter.plain) {
             Ok(_) | Err(regex::Error::CompiledTooBig(_)) => true,
             Err(_) => false,
         }
 }
 
-struct Rewriting<'a> {
+struct Rewriter<'a> {
     rest: Peekable<Chars<'a>>,
     plain: String,
 }
 
-impl Rewriting<'_> {
+impl Rewriter<'_> {
     /// Rewrites the pattern. Returns `None` for syntax that Java rejects but the `regex` crate
     /// would accept.
     fn run(&mut self) -> Option<()> {

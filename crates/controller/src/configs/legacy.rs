@@ -9,25 +9,25 @@ use ottla_wire::messages::alter_configs_response::AlterConfigsResourceResponse;
 use ottla_wire::messages::{AlterConfigsRequest, AlterConfigsResponse, MetadataRecord};
 
 use super::alter::resource_of;
-use crate::controller::{Controller, Outcome};
-use crate::refusal::{Refusal, code_and_message};
+use crate::controller::{Controller, ControllerResult};
+use crate::refusal::{ApiError, code_and_message};
 
 impl Controller {
-    pub(crate) fn alter_configs(&self, request: AlterConfigsRequest) -> Outcome {
-        let name = |of: &AlterConfigsResource| (of.resource_type, of.resource_name.clone());
+    pub(crate) fn alter_configs(&self, request: AlterConfigsRequest) -> ControllerResult {
+        let name = |resource: &AlterConfigsResource| (resource.resource_type, resource.resource_name.clone());
         let replace = |resource: &AlterConfigsResource| self.replace_values(resource);
         let resources = &request.resources;
         let validate_only = request.validate_only;
-        let (records, responses) = self.alter_each(resources, validate_only, name, replace, answer);
-        Outcome::new(records, AlterConfigsResponse { responses, ..Default::default() })
+        let (records, responses) = self.alter_each(resources, validate_only, name, replace, build_result);
+        ControllerResult::new(records, AlterConfigsResponse { responses, ..Default::default() })
     }
 
     fn replace_values(
         &self,
         requested: &AlterConfigsResource,
-    ) -> Result<Vec<MetadataRecord>, Refusal> {
+    ) -> Result<Vec<MetadataRecord>, ApiError> {
         let resource = resource_of(requested.resource_type, &requested.resource_name)?;
-        let current = self.current(&resource);
+        let current = self.current_overrides(&resource);
         let by_name: BTreeMap<&str, Option<&String>> = requested
             .configs
             .iter()
@@ -45,13 +45,13 @@ impl Controller {
             .keys()
             .filter(|name| !by_name.contains_key(name.as_str()) && *name != STORE_ID)
             .map(|name| (name.clone(), None));
-        self.write(&resource, set.chain(dropped).collect())
+        self.config_records(&resource, set.chain(dropped).collect())
     }
 }
 
-fn answer(
+fn build_result(
     resource: &AlterConfigsResource,
-    outcome: Result<(), Refusal>,
+    outcome: Result<(), ApiError>,
 ) -> AlterConfigsResourceResponse {
     let (error_code, error_message) = code_and_message(outcome);
     AlterConfigsResourceResponse {

@@ -6,7 +6,7 @@ use ottla_metadata::config::{
 use ottla_metadata::{ConfigResource, ResourceType};
 use ottla_wire::ErrorCode;
 
-use crate::refusal::Refusal;
+use crate::refusal::ApiError;
 
 /// Rejects an invalid configuration. `values` is the resource's complete proposed configuration,
 /// and `layers` holds the current broker configuration.
@@ -15,32 +15,32 @@ pub(crate) fn validate(
     layers: Layers<'_>,
     resource: &ConfigResource,
     values: &Values,
-) -> Result<(), Refusal> {
+) -> Result<(), ApiError> {
     match resource.kind {
         ResourceType::Topic => {
             if resource.name.is_empty() {
-                return Err(Refusal::invalid_request("Default topic resources are not allowed."));
+                return Err(ApiError::invalid_request("Default topic resources are not allowed."));
             }
             crate::topics::validate_name(&resource.name)
-                .map_err(|message| Refusal::new(ErrorCode::InvalidTopicException, message))?;
+                .map_err(|message| ApiError::new(ErrorCode::InvalidTopicException, message))?;
             validate_topic(values).map_err(invalid_config)
         }
         ResourceType::Broker => super::brokers::validate(layers, &resource.name, values),
         ResourceType::ClientMetrics => super::client_metrics::validate(&resource.name, values),
         ResourceType::Group => {
             if resource.name.is_empty() {
-                return Err(Refusal::invalid_request("Default group resources are not allowed."));
+                return Err(ApiError::invalid_request("Default group resources are not allowed."));
             }
             super::groups::validate(server, values).map_err(invalid_config)
         }
         ResourceType::BrokerLogger => {
-            Err(Refusal::invalid_request("Unknown resource type BROKER_LOGGER"))
+            Err(ApiError::invalid_request("Unknown resource type BROKER_LOGGER"))
         }
     }
 }
 
-pub(super) fn invalid_config(message: String) -> Refusal {
-    Refusal::new(ErrorCode::InvalidConfig, message)
+pub(super) fn invalid_config(message: String) -> ApiError {
+    ApiError::new(ErrorCode::InvalidConfig, message)
 }
 
 /// Returns true for settings of type LIST, which support append and subtract.
@@ -64,12 +64,12 @@ pub(crate) fn default_of(kind: ResourceType, name: &str) -> Option<&'static str>
 }
 
 /// Checks that `cordoned.log.dirs` lists only directories from `log.dirs`.
-pub(super) fn check_cordoned(server: &ServerConfig, values: &Values) -> Result<(), Refusal> {
+pub(super) fn check_cordoned(server: &ServerConfig, values: &Values) -> Result<(), ApiError> {
     let cordoned = values.get("cordoned.log.dirs").map(String::as_str).unwrap_or_default();
     let cordoned: Vec<String> = list_items(cordoned).map(str::to_owned).collect();
-    match cordoned::refusal(&cordoned, &server.list("log.dirs")) {
+    match cordoned::validation_error(&cordoned, &server.list("log.dirs")) {
         None => Ok(()),
-        Some(why) => Err(Refusal::invalid_request(format!("requirement failed: {why}"))),
+        Some(why) => Err(ApiError::invalid_request(format!("requirement failed: {why}"))),
     }
 }
 

@@ -14,7 +14,7 @@ const METRICS: i8 = 16;
 const GROUP: i8 = 32;
 
 fn alter(
-    lab: &mut TestController,
+    fixture: &mut TestController,
     resource: (i8, &str),
     change: (&str, Option<&str>, i8),
 ) -> (Vec<MetadataRecord>, i16, Option<String>) {
@@ -32,16 +32,16 @@ fn alter(
     };
     let request =
         IncrementalAlterConfigsRequest { resources: vec![resource], ..Default::default() };
-    let (records, response) = lab.call(request, 1);
+    let (records, response) = fixture.call(request, 1);
     let ResponseBody::IncrementalAlterConfigs(mut response) = response else {
         panic!("{response:?}")
     };
-    let answer = response.responses.pop().expect("one resource, one answer");
-    (records, answer.error_code, answer.error_message)
+    let reply = response.responses.pop().expect("one resource, one answer");
+    (records, reply.error_code, reply.error_message)
 }
 
 #[test]
-fn refused_changes_have_kafkas_messages() {
+fn rejected_changes_have_kafkas_messages() {
     type Case<'a> = ((i8, &'a str), (&'a str, Option<&'a str>, i8), i16, &'a str);
     let cases: [Case<'_>; 34] = [
         (
@@ -204,19 +204,19 @@ fn refused_changes_have_kafkas_messages() {
             "Illegal client matching pattern: client_id=a=b",
         ),
     ];
-    let mut lab = TestController::with_brokers(&[1]);
-    lab.topic("ok.1", &[&[1]]);
+    let mut fixture = TestController::with_brokers(&[1]);
+    fixture.topic("ok.1", &[&[1]]);
     for (resource, change, code, message) in cases {
-        let (records, found, words) = alter(&mut lab, resource, change);
-        assert_eq!((found, words.as_deref()), (code, Some(message)), "{resource:?} {change:?}");
+        let (records, found, message_text) = alter(&mut fixture, resource, change);
+        assert_eq!((found, message_text.as_deref()), (code, Some(message)), "{resource:?} {change:?}");
         assert_eq!(records, [], "{message}");
     }
 }
 
 #[test]
 fn values_are_set_appended_subtracted_and_deleted() {
-    let mut lab = TestController::with_brokers(&[1]);
-    lab.topic("t", &[&[1]]);
+    let mut fixture = TestController::with_brokers(&[1]);
+    fixture.topic("t", &[&[1]]);
     let steps: [(&str, Option<&str>, i8, Option<&str>); 7] = [
         ("cleanup.policy", Some("compact"), 2, Some("delete,compact")),
         ("cleanup.policy", Some("compact"), 2, Some("delete,compact")),
@@ -227,25 +227,25 @@ fn values_are_set_appended_subtracted_and_deleted() {
         ("unknown.key", None, 1, None),
     ];
     for (key, value, operation, expected) in steps {
-        let (_, code, message) = alter(&mut lab, (TOPIC, "t"), (key, value, operation));
+        let (_, code, message) = alter(&mut fixture, (TOPIC, "t"), (key, value, operation));
         assert_eq!((code, message), (0, None), "{key}");
-        let values = lab.controller.image().configs.topic("t");
+        let values = fixture.controller.image().configs.topic("t");
         let found = values.and_then(|values| values.get(key)).map(String::as_str);
         assert_eq!(found, expected, "{key} {value:?} {operation}");
     }
     // An unchanged value is not written again, except for brokers, which reload it.
-    assert_eq!(alter(&mut lab, (TOPIC, "t"), ("retention.ms", Some("9"), 0)).0.len(), 0);
+    assert_eq!(alter(&mut fixture, (TOPIC, "t"), ("retention.ms", Some("9"), 0)).0.len(), 0);
     for _ in 0..2 {
         let change = ("log.retention.ms", Some("9"), 0);
-        assert_eq!(alter(&mut lab, (BROKER, "1"), change).0.len(), 1);
+        assert_eq!(alter(&mut fixture, (BROKER, "1"), change).0.len(), 1);
     }
 }
 
 #[test]
 fn new_minimums_clear_eligible_replicas() {
-    let mut lab = TestController::with_brokers(&[1]);
-    lab.topic("t", &[&[1]]);
-    let (records, ..) = alter(&mut lab, (TOPIC, "t"), ("min.insync.replicas", Some("2"), 0));
+    let mut fixture = TestController::with_brokers(&[1]);
+    fixture.topic("t", &[&[1]]);
+    let (records, ..) = alter(&mut fixture, (TOPIC, "t"), ("min.insync.replicas", Some("2"), 0));
     let names: Vec<&str> = records
         .iter()
         .map(|record| match record {
@@ -259,10 +259,10 @@ fn new_minimums_clear_eligible_replicas() {
 
 #[test]
 fn alter_configs_deletes_values_it_does_not_name() {
-    let mut lab = TestController::with_brokers(&[1]);
-    lab.topic("t", &[&[1]]);
-    lab.set_topic_config("t", "retention.ms", "1");
-    lab.set_topic_config("t", "segment.ms", "2");
+    let mut fixture = TestController::with_brokers(&[1]);
+    fixture.topic("t", &[&[1]]);
+    fixture.set_topic_config("t", "retention.ms", "1");
+    fixture.set_topic_config("t", "segment.ms", "2");
     let config = alter_configs_request::AlterableConfig {
         name: "segment.ms".to_owned(),
         value: Some("3".to_owned()),
@@ -275,19 +275,19 @@ fn alter_configs_deletes_values_it_does_not_name() {
         ..Default::default()
     };
     let resources = vec![resource.clone()];
-    lab.call(AlterConfigsRequest { resources, ..Default::default() }, 2);
-    let values = lab.controller.image().configs.topic("t").expect("one value is left");
+    fixture.call(AlterConfigsRequest { resources, ..Default::default() }, 2);
+    let values = fixture.controller.image().configs.topic("t").expect("one value is left");
     assert_eq!(values.iter().collect::<Vec<_>>(), [(&"segment.ms".to_owned(), &"3".to_owned())]);
 
     let resources = vec![resource.clone(), resource];
-    let (records, response) = lab.call(AlterConfigsRequest { resources, ..Default::default() }, 2);
+    let (records, response) = fixture.call(AlterConfigsRequest { resources, ..Default::default() }, 2);
     let ResponseBody::AlterConfigs(response) = response else { panic!("{response:?}") };
     assert_eq!((records.len(), response.responses.len()), (0, 1));
     assert_eq!(response.responses[0].error_message.as_deref(), Some("Duplicate resource."));
 }
 
 #[test]
-fn requests_for_more_than_ten_thousand_records_are_refused() {
+fn requests_for_more_than_ten_thousand_records_are_rejected() {
     let named = |count: usize| (0..count).map(|index| format!("listener.name.n{index}.value"));
     for (count, code) in [(10_000, 0), (10_001, 44)] {
         let config = |name| AlterableConfig { name, value: text("1"), ..Default::default() };
@@ -329,14 +329,14 @@ fn text(value: &str) -> Option<String> {
 
 #[test]
 fn replacing_all_cluster_settings_keeps_the_identity_of_the_bucket() {
-    let mut lab = TestController::without_elr(&[1]);
+    let mut fixture = TestController::without_elr(&[1]);
     for (name, value) in [("ottla.remote.storage.id", "first"), ("log.retention.ms", "5")] {
-        assert_eq!(alter(&mut lab, (BROKER, ""), (name, Some(value), 0)).1, 0);
+        assert_eq!(alter(&mut fixture, (BROKER, ""), (name, Some(value), 0)).1, 0);
     }
     let resource =
         alter_configs_request::AlterConfigsResource { resource_type: BROKER, ..Default::default() };
     let request = AlterConfigsRequest { resources: vec![resource], ..Default::default() };
-    let (records, _) = lab.call(request, 2);
+    let (records, _) = fixture.call(request, 2);
     let [MetadataRecord::Config(deleted)] = &records[..] else { panic!("{records:?}") };
     assert_eq!(deleted.name, "log.retention.ms");
 }

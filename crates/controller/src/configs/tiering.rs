@@ -6,7 +6,7 @@ use ottla_metadata::config::{Layers, Values, list_items, resolve, topic};
 
 use super::rules::invalid_config;
 use crate::controller::Controller;
-use crate::refusal::Refusal;
+use crate::refusal::ApiError;
 
 const TABLE_MODE: &str = "ottla.iceberg.mode";
 
@@ -17,13 +17,13 @@ impl Controller {
         &self,
         before: &Values,
         after: &Values,
-    ) -> Result<(), Refusal> {
+    ) -> Result<(), ApiError> {
         let checked = self.check_tiering(before, after);
         checked.and_then(|()| self.check_table(before, after)).map_err(invalid_config)
     }
 
     fn check_tiering(&self, before: &Values, after: &Values) -> Result<(), String> {
-        let value = in_force(Some(after), self.layers());
+        let value = effective_value(Some(after), self.layers());
         if !tiering::is_enabled(after) {
             if tiering::is_enabled(before) && value("remote.log.delete.on.disable") != "true" {
                 return Err("It is invalid to disable remote storage without deleting remote data. If you want to keep the \
@@ -54,13 +54,13 @@ impl Controller {
     }
 
     fn check_table(&self, before: &Values, after: &Values) -> Result<(), String> {
-        let mode = |own| in_force(Some(own), self.layers())(TABLE_MODE);
-        let wanted = mode(after);
-        if wanted == "off" || self.has_store_url() || wanted == mode(before) {
+        let mode = |own| effective_value(Some(own), self.layers())(TABLE_MODE);
+        let requested = mode(after);
+        if requested == "off" || self.has_store_url() || requested == mode(before) {
             return Ok(());
         }
         Err(format!(
-            "{TABLE_MODE}={wanted} needs object storage for the table's files. Set {STORE_URL} \
+            "{TABLE_MODE}={requested} needs object storage for the table's files. Set {STORE_URL} \
              on every node, controllers included, as s3://BUCKET/PREFIX or file:///FOLDER."
         ))
     }
@@ -71,14 +71,14 @@ impl Controller {
 }
 
 /// Validates a change to a broker's topic defaults.
-pub(super) fn check_broker(now: Layers<'_>, then: Layers<'_>) -> Result<(), String> {
+pub(super) fn check_broker(now: Layers<'_>, proposed: Layers<'_>) -> Result<(), String> {
     let check = |layers| {
         let limits =
-            ["ms", "bytes"].map(|unit| Retention::of(unit, "log.", in_force(None, layers)));
+            ["ms", "bytes"].map(|unit| Retention::from_config(unit, "log.", effective_value(None, layers)));
         check_limits(&limits)
     };
     // A violation that already exists in the static configuration must not block unrelated changes.
-    let after = check(then);
+    let after = check(proposed);
     if after == check(now) { Ok(()) } else { after }
 }
 
@@ -89,7 +89,7 @@ fn check_tiered(value: &impl Fn(&str) -> String) -> Result<(), String> {
             .to_owned());
     }
     let units = ["bytes", "ms"];
-    let limits = units.map(|unit| Retention::of(unit, "", value));
+    let limits = units.map(|unit| Retention::from_config(unit, "", value));
     check_limits(&limits)?;
     match units.iter().zip(&limits).find(|(_, limits)| !limits.is_all_local()) {
         Some((unit, _)) if value("remote.log.copy.disable") == "true" => Err(format!(
@@ -107,7 +107,7 @@ fn check_limits(limits: &[Retention]) -> Result<(), String> {
 }
 
 /// Returns a function that looks up the effective value of a topic setting.
-fn in_force<'a>(own: Option<&'a Values>, layers: Layers<'a>) -> impl Fn(&str) -> String + 'a {
+fn effective_value<'a>(own: Option<&'a Values>, layers: Layers<'a>) -> impl Fn(&str) -> String + 'a {
     move |name| resolve::topic_value(topic::find(name).expect("a key of topics"), own, layers)
 }
 

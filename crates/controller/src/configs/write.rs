@@ -11,7 +11,7 @@ use ottla_wire::messages::{ClearElrRecord, ConfigRecord, MetadataRecord};
 
 use super::rules;
 use crate::controller::Controller;
-use crate::refusal::Refusal;
+use crate::refusal::ApiError;
 
 /// Maximum length of a value, in UTF-16 code units.
 const VALUE_LENGTH_MAX: usize = i16::MAX as usize;
@@ -31,17 +31,17 @@ impl Controller {
     }
 
     /// Returns a resource's current overrides.
-    pub(super) fn current(&self, resource: &ConfigResource) -> Values {
+    pub(super) fn current_overrides(&self, resource: &ConfigResource) -> Values {
         self.image.configs.get(resource).map(|values| values.as_ref().clone()).unwrap_or_default()
     }
 
     /// Checks changes (`None` deletes) and turns them into records.
-    pub(super) fn write(
+    pub(super) fn config_records(
         &self,
         resource: &ConfigResource,
         changes: Vec<(String, Option<String>)>,
-    ) -> Result<Vec<MetadataRecord>, Refusal> {
-        let mut values = self.current(resource);
+    ) -> Result<Vec<MetadataRecord>, ApiError> {
+        let mut values = self.current_overrides(resource);
         for (name, value) in &changes {
             self.check_change(resource, name, value.as_deref())?;
             match value {
@@ -52,7 +52,7 @@ impl Controller {
         rules::validate(&self.settings.server, self.layers(), resource, &values)?;
         let mut new_epochs = Vec::new();
         if resource.kind == ResourceType::Topic {
-            let before = self.current(resource);
+            let before = self.current_overrides(resource);
             self.check_object_storage(&before, &values)?;
             self.check_diskless(&resource.name, &before, &values)?;
             new_epochs = self.end_claims(&resource.name, &before, &values);
@@ -82,7 +82,7 @@ impl Controller {
         resource: &ConfigResource,
         name: &str,
         value: Option<&str>,
-    ) -> Result<(), Refusal> {
+    ) -> Result<(), ApiError> {
         let invalid = |message: &str| Err(rules::invalid_config(message.to_owned()));
         if value.is_some_and(|value| value.encode_utf16().count() > VALUE_LENGTH_MAX) {
             return invalid(
@@ -92,7 +92,7 @@ impl Controller {
         if resource.kind == ResourceType::Group
             && value.is_some_and(|value| group::enables_ottla_setting(name, value))
             && let Some(other) =
-                self.image.brokers.values().find(|broker| !broker.serves_own_group_keys())
+                self.image.brokers.values().find(|broker| !broker.supports_ottla_group_configs())
         {
             return invalid(&format!(
                 "{name} cannot be set: broker {} would ignore it. Every registered broker must \
@@ -123,24 +123,24 @@ impl Controller {
         Ok(())
     }
 
-    fn check_exists(&self, resource: &ConfigResource) -> Result<(), Refusal> {
+    fn check_exists(&self, resource: &ConfigResource) -> Result<(), ApiError> {
         let name = &resource.name;
         match resource.kind {
-            ResourceType::Topic if self.image.topics.id_of(name).is_none() => Err(Refusal::new(
+            ResourceType::Topic if self.image.topics.id_of(name).is_none() => Err(ApiError::new(
                 ErrorCode::UnknownTopicOrPartition,
                 format!("The topic '{name}' does not exist."),
             )),
             ResourceType::Broker if !name.is_empty() => {
                 let id: NodeId = name
                     .parse()
-                    .map_err(|_| Refusal::invalid_request(format!("Invalid broker name {name}")))?;
+                    .map_err(|_| ApiError::invalid_request(format!("Invalid broker name {name}")))?;
                 let is_controller =
                     id == self.settings.node_id || self.image.controllers.contains_key(&id);
                 if self.image.broker(id).is_some() || is_controller {
                     return Ok(());
                 }
                 let message = format!("No node with id {id} found.");
-                Err(Refusal::new(ErrorCode::BrokerIdNotRegistered, message))
+                Err(ApiError::new(ErrorCode::BrokerIdNotRegistered, message))
             }
             _ => Ok(()),
         }

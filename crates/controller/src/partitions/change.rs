@@ -44,7 +44,7 @@ pub(crate) enum Election {
     /// Like `Online`, but elects an out-of-sync replica as a last resort.
     Unclean,
     /// Elects this broker, which recovers the records from object storage.
-    TakeOver(NodeId),
+    Failover(NodeId),
 }
 
 /// A builder for a partition change record.
@@ -83,11 +83,11 @@ impl Controller {
     ) -> PartitionChange<'a> {
         let topic = self.image.topics.by_id(key.topic_id);
         let min_isr = topic.map_or(1, |topic| self.effective_min_isr(topic));
-        self.change_above(min_isr, key, partition, may_lead)
+        self.change_with_min_isr(min_isr, key, partition, may_lead)
     }
 
     /// Like `change`, for a topic whose `min.insync.replicas` is already known.
-    pub(super) fn change_above<'a>(
+    pub(super) fn change_with_min_isr<'a>(
         &'a self,
         min_isr: usize,
         key: TopicIdPartition,
@@ -136,7 +136,7 @@ impl PartitionChange<'_> {
             ..Default::default()
         };
         self.complete_reassignment();
-        self.follow_elr();
+        self.update_elr();
         self.elect(&mut record);
         self.bump_epoch_for_removed_replicas(&mut record);
         self.record_elr(&mut record);
@@ -180,7 +180,7 @@ impl PartitionChange<'_> {
 
     /// Updates the ELR (KIP-966). While the ISR is below `min.insync.replicas`, replicas that leave
     /// it remain eligible.
-    fn follow_elr(&mut self) {
+    fn update_elr(&mut self) {
         if !self.elr_enabled {
             return;
         }
@@ -242,7 +242,7 @@ impl PartitionChange<'_> {
                 self.replicas.get(1..).unwrap_or_default()
             }
             Election::Online | Election::Unclean => &self.replicas,
-            Election::TakeOver(taker) => return (taker, true),
+            Election::Failover(new_leader) => return (new_leader, true),
         };
         if self.is_valid_leader(self.partition.leader) {
             return (self.partition.leader, false);

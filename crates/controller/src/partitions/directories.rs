@@ -14,24 +14,24 @@ use ottla_wire::messages::{
 use ottla_wire::{ErrorCode, TopicIdPartition, Uuid};
 
 use super::leaders::BrokerChange;
-use crate::controller::{Controller, Outcome};
+use crate::controller::{Controller, ControllerResult};
 
 impl Controller {
-    pub(crate) fn assign_replicas_to_dirs(&self, request: AssignReplicasToDirsRequest) -> Outcome {
-        let refuse = |code: ErrorCode| {
+    pub(crate) fn assign_replicas_to_dirs(&self, request: AssignReplicasToDirsRequest) -> ControllerResult {
+        let reject = |code: ErrorCode| {
             let error_code = code.code();
-            Outcome::answer(AssignReplicasToDirsResponse { error_code, ..Default::default() })
+            ControllerResult::build_result(AssignReplicasToDirsResponse { error_code, ..Default::default() })
         };
         if !self.metadata_version().supports_directories() {
-            return refuse(ErrorCode::UnsupportedVersion);
+            return reject(ErrorCode::UnsupportedVersion);
         }
-        if let Err(refusal) =
+        if let Err(error) =
             self.check_broker_epoch(NodeId(request.broker_id), BrokerEpoch(request.broker_epoch))
         {
-            return refuse(refusal.code);
+            return reject(error.code);
         }
         let Some(broker) = self.image.broker(NodeId(request.broker_id)) else {
-            return refuse(ErrorCode::BrokerIdNotRegistered);
+            return reject(ErrorCode::BrokerIdNotRegistered);
         };
         let mut records = Vec::new();
         let directories = request
@@ -39,7 +39,7 @@ impl Controller {
             .into_iter()
             .map(|requested| self.assign(broker, requested, &mut records))
             .collect();
-        Outcome::new(records, AssignReplicasToDirsResponse { directories, ..Default::default() })
+        ControllerResult::new(records, AssignReplicasToDirsResponse { directories, ..Default::default() })
     }
 
     fn assign(
@@ -106,7 +106,7 @@ impl Controller {
         let mut records = Vec::new();
         for directory in lost {
             let partitions = self.index.in_directory(directory);
-            records.extend(self.follow(BrokerChange::leaving(broker.id), partitions));
+            records.extend(self.partition_changes(BrokerChange::leaving(broker.id), partitions));
         }
         records.push(MetadataRecord::BrokerRegistrationChange(BrokerRegistrationChangeRecord {
             broker_id: broker.id.0,

@@ -5,15 +5,15 @@ use ottla_wire::messages::{ElectLeadersRequest, ElectLeadersResponse, MetadataRe
 use ottla_wire::{ErrorCode, TopicIdPartition};
 
 use super::change::Election;
-use crate::controller::{Controller, Outcome};
-use crate::refusal::{Refusal, code_and_message};
+use crate::controller::{Controller, ControllerResult};
+use crate::refusal::{ApiError, code_and_message};
 
 impl Controller {
-    pub(crate) fn elect_leaders(&self, request: ElectLeadersRequest) -> Outcome {
+    pub(crate) fn elect_leaders(&self, request: ElectLeadersRequest) -> ControllerResult {
         let election = match request.election_type {
             0 => Election::Preferred,
             1 => Election::Unclean,
-            unknown => return Outcome::answer(unknown_type(&request, unknown)),
+            unknown => return ControllerResult::build_result(unknown_type(&request, unknown)),
         };
         let mut records = Vec::new();
         let mut results = Vec::new();
@@ -42,7 +42,7 @@ impl Controller {
         }
         let response =
             ElectLeadersResponse { replica_election_results: results, ..Default::default() };
-        Outcome::new(records, response)
+        ControllerResult::new(records, response)
     }
 
     fn elect_leader(
@@ -50,8 +50,8 @@ impl Controller {
         name: &str,
         index: i32,
         election: Election,
-    ) -> Result<MetadataRecord, Refusal> {
-        let unknown = |message: String| Refusal::new(ErrorCode::UnknownTopicOrPartition, message);
+    ) -> Result<MetadataRecord, ApiError> {
+        let unknown = |message: String| ApiError::new(ErrorCode::UnknownTopicOrPartition, message);
         let topic = self
             .image
             .topics
@@ -65,22 +65,22 @@ impl Controller {
                 partition.leader == partition.preferred_leader(),
                 ErrorCode::PreferredLeaderNotAvailable,
             ),
-            Election::Online | Election::Unclean | Election::TakeOver(_) => {
+            Election::Online | Election::Unclean | Election::Failover(_) => {
                 (partition.has_leader(), ErrorCode::EligibleLeadersNotAvailable)
             }
         };
         if is_settled {
-            return Err(Refusal::plain(ErrorCode::ElectionNotNeeded));
+            return Err(ApiError::from_code(ErrorCode::ElectionNotNeeded));
         }
         let key = TopicIdPartition::new(topic.id, index);
         let mut change = self.change(key, partition, |id| self.is_active(id));
         change.election = election;
-        let record = change.build().ok_or_else(|| Refusal::plain(otherwise))?;
+        let record = change.build().ok_or_else(|| ApiError::from_code(otherwise))?;
         Ok(MetadataRecord::PartitionChange(record))
     }
 }
 
-fn result(topic: &str, outcomes: Vec<(i32, Result<(), Refusal>)>) -> ReplicaElectionResult {
+fn result(topic: &str, outcomes: Vec<(i32, Result<(), ApiError>)>) -> ReplicaElectionResult {
     let partitions = outcomes.into_iter().map(|(partition_id, outcome)| {
         let (error_code, error_message) = code_and_message(outcome);
         PartitionResult { partition_id, error_code, error_message, ..Default::default() }
@@ -94,12 +94,12 @@ fn result(topic: &str, outcomes: Vec<(i32, Result<(), Refusal>)>) -> ReplicaElec
 
 fn unknown_type(request: &ElectLeadersRequest, election_type: i8) -> ElectLeadersResponse {
     let message = format!("Unknown election type {election_type}");
-    let refusal = Refusal::invalid_request(message);
+    let error = ApiError::invalid_request(message);
     // Kafka does not reject an unknown type if the partition list is empty.
     let is_empty = request.topic_partitions.as_ref().is_some_and(Vec::is_empty);
-    let code = if is_empty { ErrorCode::None } else { refusal.code };
+    let code = if is_empty { ErrorCode::None } else { error.code };
     let topics = request.topic_partitions.iter().flatten().map(|topic| {
-        let outcomes = topic.partitions.iter().map(|at| (*at, Err(refusal.clone())));
+        let outcomes = topic.partitions.iter().map(|at| (*at, Err(error.clone())));
         result(&topic.topic, outcomes.collect())
     });
     ElectLeadersResponse {

@@ -13,15 +13,15 @@ use ottla_wire::messages::{AlterPartitionRequest, AlterPartitionResponse, Metada
 use ottla_wire::{ErrorCode, TopicIdPartition};
 
 use super::change::{Election, NO_LEADER_CHANGE};
-use crate::controller::{Controller, Outcome};
+use crate::controller::{Controller, ControllerResult};
 
 impl Controller {
-    pub(crate) fn alter_partition(&self, request: AlterPartitionRequest, version: i16) -> Outcome {
-        if let Err(refusal) =
+    pub(crate) fn alter_partition(&self, request: AlterPartitionRequest, version: i16) -> ControllerResult {
+        if let Err(error) =
             self.check_broker_epoch(NodeId(request.broker_id), BrokerEpoch(request.broker_epoch))
         {
-            let error_code = refusal.code.code();
-            return Outcome::answer(AlterPartitionResponse { error_code, ..Default::default() });
+            let error_code = error.code.code();
+            return ControllerResult::build_result(AlterPartitionResponse { error_code, ..Default::default() });
         }
         let mut records = Vec::new();
         let topics = request
@@ -29,7 +29,7 @@ impl Controller {
             .into_iter()
             .map(|topic| self.alter_topic(NodeId(request.broker_id), topic, version, &mut records))
             .collect();
-        Outcome::new(records, AlterPartitionResponse { topics, ..Default::default() })
+        ControllerResult::new(records, AlterPartitionResponse { topics, ..Default::default() })
     }
 
     fn alter_topic(
@@ -49,7 +49,7 @@ impl Controller {
                 None => Err(ErrorCode::UnknownTopicId),
                 Some(topic) => self.alter_isr(broker, topic, &requested, records),
             };
-            answer(index, outcome)
+            build_result(index, outcome)
         });
         let partitions = partitions.collect();
         TopicData { topic_id: requested.topic_id, partitions, ..Default::default() }
@@ -65,7 +65,7 @@ impl Controller {
     ) -> Result<PartitionImage, ErrorCode> {
         let index = requested.partition_index;
         let partition = topic.partition(index).ok_or(ErrorCode::UnknownTopicOrPartition)?;
-        let recovery = self.check(broker, partition, requested)?;
+        let recovery = self.validate_isr_change(broker, partition, requested)?;
         let key = TopicIdPartition::new(topic.id, index);
         let mut change = self.change(key, partition, |id| self.is_active(id));
         if self.unclean_election_enabled(&topic.name) {
@@ -86,7 +86,7 @@ impl Controller {
         Ok(altered)
     }
 
-    fn check(
+    fn validate_isr_change(
         &self,
         broker: NodeId,
         partition: &PartitionImage,
@@ -151,7 +151,7 @@ fn without_epochs(isr: &[i32]) -> Vec<BrokerState> {
 }
 
 /// Builds a partition's result from its new state or an error.
-pub(super) fn answer(index: i32, outcome: Result<PartitionImage, ErrorCode>) -> PartitionData {
+pub(super) fn build_result(index: i32, outcome: Result<PartitionImage, ErrorCode>) -> PartitionData {
     match outcome {
         Ok(partition) => accepted(index, &partition),
         Err(code) => {

@@ -12,7 +12,7 @@ use ottla_wire::messages::MetadataRecord;
 use ottla_wire::{TopicIdPartition, Uuid};
 
 use super::change::{Election, PartitionChange};
-use crate::controller::{Controller, Touch};
+use crate::controller::{Controller, SoftStateUpdate};
 
 /// Limits on the elections performed and the partitions examined in one step. The next step resumes
 /// immediately.
@@ -44,10 +44,10 @@ pub(super) struct ElectionRules {
 
 /// Caches the most recent topic and its rules while iterating over partitions grouped by topic.
 #[derive(Clone, Copy, Default)]
-struct LastTopic<'a>(Option<(&'a TopicImage, ElectionRules)>);
+struct TopicCache<'a>(Option<(&'a TopicImage, ElectionRules)>);
 
-impl<'a> LastTopic<'a> {
-    fn of(
+impl<'a> TopicCache<'a> {
+    fn get(
         &mut self,
         controller: &'a Controller,
         topic: Uuid,
@@ -66,13 +66,13 @@ pub(crate) struct BrokerChange {
     /// A broker that may no longer lead and leaves every ISR.
     pub leaving: NodeId,
     /// A broker that may lead, although the image still shows it as fenced.
-    pub coming: NodeId,
+    pub joining: NodeId,
     /// A broker that may have lost records and leaves every ISR and ELR.
     pub unclean: NodeId,
 }
 
 impl BrokerChange {
-    pub const NONE: Self = Self { leaving: NO_LEADER, coming: NO_LEADER, unclean: NO_LEADER };
+    pub const NONE: Self = Self { leaving: NO_LEADER, joining: NO_LEADER, unclean: NO_LEADER };
 
     pub fn leaving(broker: NodeId) -> Self {
         Self { leaving: broker, ..Self::NONE }
@@ -81,23 +81,23 @@ impl BrokerChange {
 
 impl Controller {
     /// Returns the partition changes that result from a broker change.
-    pub(crate) fn follow(
+    pub(crate) fn partition_changes(
         &self,
         changed: BrokerChange,
         partitions: impl Iterator<Item = TopicIdPartition>,
     ) -> Vec<MetadataRecord> {
-        self.following(changed, partitions).collect()
+        self.partition_changes_iter(changed, partitions).collect()
     }
 
     /// Like `follow`, but computes the changes lazily.
-    pub(crate) fn following(
+    pub(crate) fn partition_changes_iter(
         &self,
         changed: BrokerChange,
         partitions: impl Iterator<Item = TopicIdPartition>,
     ) -> impl Iterator<Item = MetadataRecord> {
-        let mut last = LastTopic::default();
+        let mut last = TopicCache::default();
         partitions.filter_map(move |key| {
-            let (topic, rules) = last.of(self, key.topic_id)?;
+            let (topic, rules) = last.get(self, key.topic_id)?;
             let change = self.change_after(changed, rules, key, topic.partition(key.partition)?);
             change.build().map(MetadataRecord::PartitionChange)
         })
@@ -114,9 +114,9 @@ impl Controller {
         let may_lead = move |replica: NodeId| {
             replica != changed.leaving
                 && replica != changed.unclean
-                && (replica == changed.coming || self.is_active(replica))
+                && (replica == changed.joining || self.is_active(replica))
         };
-        let mut change = self.change_above(rules.min_isr, key, partition, may_lead);
+        let mut change = self.change_with_min_isr(rules.min_isr, key, partition, may_lead);
         if rules.allows_unclean {
             change.election = Election::Unclean;
         }
@@ -144,9 +144,9 @@ impl Controller {
 
     /// Returns a topic's `min.insync.replicas`, capped at its replication factor.
     pub(crate) fn effective_min_isr(&self, topic: &TopicImage) -> usize {
-        let wanted = self.topic_value("min.insync.replicas", &topic.name).parse().unwrap_or(1);
+        let requested = self.topic_value("min.insync.replicas", &topic.name).parse().unwrap_or(1);
         let replicas = topic.partition(0).map_or(1, |partition| partition.replicas.len());
-        replicas.min(wanted)
+        replicas.min(requested)
     }
 
     /// Returns a topic's `unclean.leader.election.enable`.
@@ -171,7 +171,7 @@ impl Controller {
         };
         let (records, next) = self.change_where(partitions, change, now);
         let next = next.unwrap_or_else(|| ScanDue::first(now + self.balance_interval_ms()));
-        Decision { records, touches: vec![Touch::BalanceDue(next)], ..Decision::nothing() }
+        Decision { records, touches: vec![SoftStateUpdate::BalanceDue(next)], ..Decision::nothing() }
     }
 
     /// Runs unclean leader elections for topics that allow them, every
@@ -186,14 +186,14 @@ impl Controller {
         let (records, next) = self.change_where(self.index.leaderless(due.after), change, now);
         let next =
             next.unwrap_or_else(|| ScanDue::first(now + self.unclean_election_interval_ms()));
-        Decision { records, touches: vec![Touch::UncleanElectionDue(next)], ..Decision::nothing() }
+        Decision { records, touches: vec![SoftStateUpdate::UncleanElectionDue(next)], ..Decision::nothing() }
     }
 
     /// Runs the next step of the elections started by [`Controller::elect_missing`].
     pub(crate) fn elect_missing_leaders(&self, now: MonotonicMillis) -> Decision<Self> {
         let after = self.missing_leaders_due.and_then(|due| due.after);
         let (records, next) = self.elect_missing(BrokerChange::NONE, after, now);
-        Decision { records, touches: vec![Touch::MissingLeadersDue(next)], ..Decision::nothing() }
+        Decision { records, touches: vec![SoftStateUpdate::MissingLeadersDue(next)], ..Decision::nothing() }
     }
 
     /// Runs one step of elections for leaderless partitions, resuming past `after`. Also returns
@@ -218,7 +218,7 @@ impl Controller {
         partition: &'a PartitionImage,
     ) -> PartitionChange<'a> {
         let is_active = |id| self.is_active(id);
-        let mut change = self.change_above(rules.min_isr, key, partition, is_active);
+        let mut change = self.change_with_min_isr(rules.min_isr, key, partition, is_active);
         change.election = election;
         change
     }
@@ -236,15 +236,15 @@ impl Controller {
         now: MonotonicMillis,
     ) -> (Vec<MetadataRecord>, Option<ScanDue>) {
         let mut records = Vec::new();
-        let mut last = LastTopic::default();
+        let mut last = TopicCache::default();
         let mut elect = |key: TopicIdPartition| {
-            let (topic, rules) = last.of(self, key.topic_id)?;
+            let (topic, rules) = last.get(self, key.topic_id)?;
             let change = change(key, rules, topic.partition(key.partition)?)?;
             change.build().map(MetadataRecord::PartitionChange)
         };
-        for (looks, key) in (1..).zip(partitions) {
+        for (scanned, key) in (1..).zip(partitions) {
             records.extend(elect(key));
-            if records.len() >= ELECTIONS_PER_STEP_MAX || looks >= SCANNED_PER_STEP_MAX {
+            if records.len() >= ELECTIONS_PER_STEP_MAX || scanned >= SCANNED_PER_STEP_MAX {
                 return (records, Some(ScanDue { at: now, after: Some(key) }));
             }
         }
@@ -252,10 +252,10 @@ impl Controller {
     }
 
     pub(crate) fn balance_interval_ms(&self) -> Millis {
-        self.settings.server.whole("leader.imbalance.check.interval.seconds").saturating_mul(1_000)
+        self.settings.server.long("leader.imbalance.check.interval.seconds").saturating_mul(1_000)
     }
 
     pub(crate) fn unclean_election_interval_ms(&self) -> Millis {
-        self.settings.server.whole("unclean.leader.election.interval.ms")
+        self.settings.server.long("unclean.leader.election.interval.ms")
     }
 }

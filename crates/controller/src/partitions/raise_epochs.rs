@@ -10,15 +10,15 @@ use ottla_wire::messages::alter_partition_response::TopicData;
 use ottla_wire::messages::{AlterPartitionRequest, AlterPartitionResponse, MetadataRecord};
 use ottla_wire::{ErrorCode, Uuid};
 
-use super::isr::answer;
-use crate::controller::{Controller, Outcome};
+use super::isr::build_result;
+use crate::controller::{Controller, ControllerResult};
 
 /// The internal AlterPartition version that raises leader epochs. It is never accepted over the
 /// network.
 pub const RAISE_EPOCHS_VERSION: i16 = -2;
 
 impl Controller {
-    pub(crate) fn raise_leader_epochs(&self, request: AlterPartitionRequest) -> Outcome {
+    pub(crate) fn raise_leader_epochs(&self, request: AlterPartitionRequest) -> ControllerResult {
         let mut records = Vec::new();
         let mut topics = Vec::new();
         for topic in request.topics {
@@ -31,11 +31,11 @@ impl Controller {
                     // A PartitionChangeRecord can only add one to the epoch.
                     records.push(MetadataRecord::Partition(raised.to_record(topic_id, index)));
                 }
-                partitions.push(answer(index, outcome));
+                partitions.push(build_result(index, outcome));
             }
             topics.push(TopicData { topic_id, partitions, ..Default::default() });
         }
-        Outcome::new(records, AlterPartitionResponse { topics, ..Default::default() })
+        ControllerResult::new(records, AlterPartitionResponse { topics, ..Default::default() })
     }
 
     fn with_raised_epoch(
@@ -68,28 +68,28 @@ mod tests {
     use super::*;
     use crate::fixture::TestController;
 
-    fn raise(lab: &mut TestController, leader_epoch: i32, partition_epoch: i32) -> PartitionImage {
+    fn raise(fixture: &mut TestController, leader_epoch: i32, partition_epoch: i32) -> PartitionImage {
         let topic = alter_partition_request::TopicData {
-            topic_id: lab.controller.image.topics.id_of("t").expect("the topic exists"),
+            topic_id: fixture.controller.image.topics.id_of("t").expect("the topic exists"),
             partitions: vec![PartitionData { leader_epoch, partition_epoch, ..Default::default() }],
             ..Default::default()
         };
         let request = AlterPartitionRequest { topics: vec![topic], ..Default::default() };
-        lab.call(request, RAISE_EPOCHS_VERSION);
-        lab.partition("t", 0)
+        fixture.call(request, RAISE_EPOCHS_VERSION);
+        fixture.partition("t", 0)
     }
 
     #[test]
     fn only_the_epochs_change_and_only_upwards_from_the_state_that_was_seen() {
-        let mut lab = TestController::with_store(&[1, 2], true);
-        lab.topic("t", &[&[1, 2]]);
+        let mut fixture = TestController::with_store(&[1, 2], true);
+        fixture.topic("t", &[&[1, 2]]);
         let raised = PartitionImage {
             leader_epoch: LeaderEpoch(1_004),
             partition_epoch: PartitionEpoch(1),
-            ..lab.partition("t", 0)
+            ..fixture.partition("t", 0)
         };
-        assert_eq!(raise(&mut lab, 1_004, 0), raised);
-        assert_eq!(raise(&mut lab, 2_000, 0), raised);
-        assert_eq!(raise(&mut lab, 7, 1), raised);
+        assert_eq!(raise(&mut fixture, 1_004, 0), raised);
+        assert_eq!(raise(&mut fixture, 2_000, 0), raised);
+        assert_eq!(raise(&mut fixture, 7, 1), raised);
     }
 }

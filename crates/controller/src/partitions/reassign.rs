@@ -23,15 +23,15 @@ use ottla_wire::messages::{
 use ottla_wire::{ErrorCode, TopicIdPartition, Uuid};
 
 use super::change::Election;
-use crate::controller::{Controller, Outcome, RECORDS_PER_REQUEST_MAX};
-use crate::refusal::{Refusal, code_and_message};
+use crate::controller::{Controller, ControllerResult, RECORDS_PER_REQUEST_MAX};
+use crate::refusal::{ApiError, code_and_message};
 use crate::topics::validate_manual;
 
 impl Controller {
     pub(crate) fn alter_reassignments(
         &self,
         request: AlterPartitionReassignmentsRequest,
-    ) -> Outcome {
+    ) -> ControllerResult {
         let allow_factor_change = request.allow_replication_factor_change;
         let mut records = Vec::new();
         let mut responses = Vec::new();
@@ -41,7 +41,7 @@ impl Controller {
                 let outcome =
                     self.reassign(&topic.name, target, allow_factor_change).and_then(|record| {
                         if record.is_some() && records.len() >= RECORDS_PER_REQUEST_MAX {
-                            return Err(Refusal::silent(ErrorCode::UnknownServerError));
+                            return Err(ApiError::without_message(ErrorCode::UnknownServerError));
                         }
                         records.extend(record.map(MetadataRecord::PartitionChange));
                         Ok(())
@@ -64,7 +64,7 @@ impl Controller {
             responses,
             ..Default::default()
         };
-        Outcome::new(records, response)
+        ControllerResult::new(records, response)
     }
 
     fn reassign(
@@ -72,8 +72,8 @@ impl Controller {
         name: &str,
         target: &ReassignablePartition,
         allow_factor_change: bool,
-    ) -> Result<Option<PartitionChangeRecord>, Refusal> {
-        let unknown = |message: String| Refusal::new(ErrorCode::UnknownTopicOrPartition, message);
+    ) -> Result<Option<PartitionChangeRecord>, ApiError> {
+        let unknown = |message: String| ApiError::new(ErrorCode::UnknownTopicOrPartition, message);
         let topic = self
             .image
             .topics
@@ -87,7 +87,7 @@ impl Controller {
             None => self.cancel_reassignment(topic, index, partition),
             Some(replicas) => {
                 let replicas: Vec<_> = NodeId::from_wire(replicas);
-                self.begin(topic, index, partition, &replicas, allow_factor_change)
+                self.begin_reassignment(topic, index, partition, &replicas, allow_factor_change)
             }
         }
     }
@@ -97,11 +97,11 @@ impl Controller {
         topic: &TopicImage,
         index: i32,
         partition: &PartitionImage,
-    ) -> Result<Option<PartitionChangeRecord>, Refusal> {
+    ) -> Result<Option<PartitionChangeRecord>, ApiError> {
         if !partition.is_reassigning() {
-            return Err(Refusal::silent(ErrorCode::NoReassignmentInProgress));
+            return Err(ApiError::without_message(ErrorCode::NoReassignmentInProgress));
         }
-        let invalid = |message: String| Refusal::new(ErrorCode::InvalidReplicaAssignment, message);
+        let invalid = |message: String| ApiError::new(ErrorCode::InvalidReplicaAssignment, message);
         let keep = |ids: &[NodeId]| -> Vec<NodeId> {
             ids.iter().copied().filter(|id| !partition.adding.contains(id)).collect()
         };
@@ -135,21 +135,21 @@ impl Controller {
         Ok(change.build())
     }
 
-    fn begin(
+    fn begin_reassignment(
         &self,
         topic: &TopicImage,
         index: i32,
         partition: &PartitionImage,
         target: &[NodeId],
         allow_factor_change: bool,
-    ) -> Result<Option<PartitionChangeRecord>, Refusal> {
+    ) -> Result<Option<PartitionChangeRecord>, ApiError> {
         validate_manual(&self.image, target, None)?;
         if !allow_factor_change {
             check_factor(partition, target)?;
         }
-        let difference = |of: &[NodeId], other: &[NodeId]| -> Vec<NodeId> {
+        let difference = |replicas: &[NodeId], other: &[NodeId]| -> Vec<NodeId> {
             let mut ids: Vec<NodeId> =
-                of.iter().copied().filter(|id| !other.contains(id)).collect();
+                replicas.iter().copied().filter(|id| !other.contains(id)).collect();
             ids.sort_unstable();
             ids
         };
@@ -166,7 +166,7 @@ impl Controller {
         Ok(change.build())
     }
 
-    pub(crate) fn list_reassignments(&self, request: ListPartitionReassignmentsRequest) -> Outcome {
+    pub(crate) fn list_reassignments(&self, request: ListPartitionReassignmentsRequest) -> ControllerResult {
         let mut open: BTreeMap<Uuid, Vec<i32>> = BTreeMap::new();
         match request.topics {
             None => {
@@ -184,7 +184,7 @@ impl Controller {
         }
         let topics =
             open.into_iter().filter_map(|(id, partitions)| self.ongoing(id, &partitions)).collect();
-        Outcome::answer(ListPartitionReassignmentsResponse {
+        ControllerResult::build_result(ListPartitionReassignmentsResponse {
             error_message: None,
             topics,
             ..Default::default()
@@ -217,11 +217,11 @@ impl Controller {
 
 /// Rejects a change of the replication factor. Replicas that an ongoing reassignment is removing
 /// are not counted.
-fn check_factor(partition: &PartitionImage, target: &[NodeId]) -> Result<(), Refusal> {
+fn check_factor(partition: &PartitionImage, target: &[NodeId]) -> Result<(), ApiError> {
     let current = partition.replicas.iter().filter(|id| !partition.removing.contains(id)).count();
     if current == target.len() {
         return Ok(());
     }
     let message = format!("The replication factor is changed from {current} to {}", target.len());
-    Err(Refusal::new(ErrorCode::InvalidReplicationFactor, message))
+    Err(ApiError::new(ErrorCode::InvalidReplicationFactor, message))
 }

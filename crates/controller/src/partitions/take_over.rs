@@ -2,8 +2,8 @@
 //! from object storage.
 //!
 //! The state machine cannot read the bucket, so the node reads the partition's claim and requests a
-//! failover only if [`is_whole_in_store`] holds. The request is an AlterPartition with version
-//! [`TAKE_OVER_VERSION`]. It carries the leader epoch that the node checked for each partition, and
+//! failover only if [`is_complete_in_storage`] holds. The request is an AlterPartition with version
+//! [`FAILOVER_VERSION`]. It carries the leader epoch that the node checked for each partition, and
 //! a partition is rejected if its epoch has changed since.
 //!
 //! The new leader becomes the only ISR member and stays RECOVERING until it has rebuilt its log and
@@ -23,12 +23,12 @@ use ottla_wire::messages::{
 use ottla_wire::{ErrorCode, TopicIdPartition};
 
 use super::change::Election;
-use super::isr::answer;
-use crate::controller::{Controller, Outcome};
+use super::isr::build_result;
+use crate::controller::{Controller, ControllerResult};
 
 /// The internal AlterPartition version that requests failovers. It is never accepted over the
 /// network.
-pub const TAKE_OVER_VERSION: i16 = -1;
+pub const FAILOVER_VERSION: i16 = -1;
 
 /// Returns true if object storage has every acknowledged record of a leaderless diskless partition,
 /// given that this was true in `claimed_epoch`.
@@ -45,21 +45,21 @@ pub const TAKE_OVER_VERSION: i16 = -1;
 /// RECOVERING by itself proves nothing, because a leader that returns from a crash is also in that
 /// state.
 #[must_use]
-pub fn is_whole_in_store(partition: &PartitionImage, claimed_epoch: LeaderEpoch) -> bool {
+pub fn is_complete_in_storage(partition: &PartitionImage, claimed_epoch: LeaderEpoch) -> bool {
     let is_recovering = partition.leader_recovery == LeaderRecovery::Recovering;
-    let begun_since = partition.leader_epoch.0.wrapping_sub(claimed_epoch.0);
-    !partition.has_leader() && (begun_since == 1 || (matches!(begun_since, 2 | 3) && is_recovering))
+    let epochs_since_claim = partition.leader_epoch.0.wrapping_sub(claimed_epoch.0);
+    !partition.has_leader() && (epochs_since_claim == 1 || (matches!(epochs_since_claim, 2 | 3) && is_recovering))
 }
 
 /// Returns true if diskless partitions may fail over to this broker.
 #[must_use]
-pub fn may_take_over(broker: &BrokerImage) -> bool {
-    broker.is_active() && !broker.is_cordoned() && broker.serves_diskless()
+pub fn is_failover_target(broker: &BrokerImage) -> bool {
+    broker.is_active() && !broker.is_cordoned() && broker.supports_diskless()
 }
 
 /// How suitable a broker is as a failover target, from best to worst.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum Standing {
+enum Suitability {
     /// A replica that is out of sync.
     Replica,
     /// A replica that has lost its log.
@@ -73,7 +73,7 @@ enum Standing {
 type Load = BTreeMap<NodeId, usize>;
 
 impl Controller {
-    pub(crate) fn take_over(&self, request: AlterPartitionRequest) -> Outcome {
+    pub(crate) fn fail_over(&self, request: AlterPartitionRequest) -> ControllerResult {
         let mut load = Load::new();
         for partition in self.image.diskless_topics().flat_map(|topic| topic.partitions.values()) {
             *load.entry(partition.leader).or_default() += 1;
@@ -81,27 +81,27 @@ impl Controller {
         let mut records = Vec::new();
         let mut topics = Vec::new();
         for topic in request.topics {
-            let partitions = topic.partitions.iter().map(|wanted| {
-                let key = TopicIdPartition::new(topic.topic_id, wanted.partition_index);
+            let partitions = topic.partitions.iter().map(|requested| {
+                let key = TopicIdPartition::new(topic.topic_id, requested.partition_index);
                 let outcome =
-                    self.fail_over_partition(key, wanted, &load).map(|(record, given)| {
-                        *load.entry(given.leader).or_default() += 1;
+                    self.fail_over_partition(key, requested, &load).map(|(record, updated)| {
+                        *load.entry(updated.leader).or_default() += 1;
                         records.push(MetadataRecord::PartitionChange(record));
-                        given
+                        updated
                     });
-                answer(wanted.partition_index, outcome)
+                build_result(requested.partition_index, outcome)
             });
             let partitions = partitions.collect();
             topics.push(TopicData { topic_id: topic.topic_id, partitions, ..Default::default() });
         }
-        Outcome::new(records, AlterPartitionResponse { topics, ..Default::default() })
+        ControllerResult::new(records, AlterPartitionResponse { topics, ..Default::default() })
     }
 
     /// Fails over one partition. Returns the change record and the partition's new state.
     fn fail_over_partition(
         &self,
         key: TopicIdPartition,
-        wanted: &Wanted,
+        requested: &Wanted,
         load: &Load,
     ) -> Result<(PartitionChangeRecord, PartitionImage), ErrorCode> {
         let topic = self.image.topics.by_id(key.topic_id).ok_or(ErrorCode::UnknownTopicId)?;
@@ -109,35 +109,35 @@ impl Controller {
         if !self.image.configs.topic(&topic.name).is_some_and(|own| is_diskless(own)) {
             return Err(ErrorCode::InvalidRequest);
         }
-        if partition.leader_epoch != LeaderEpoch(wanted.leader_epoch) {
+        if partition.leader_epoch != LeaderEpoch(requested.leader_epoch) {
             return Err(ErrorCode::FencedLeaderEpoch);
         }
         if partition.has_leader() {
             return Err(ErrorCode::ElectionNotNeeded);
         }
-        let taker =
+        let new_leader =
             self.failover_target(partition, load).ok_or(ErrorCode::EligibleLeadersNotAvailable)?;
-        let mut change = self.change(key, partition, |id| id == taker.id);
-        change.election = Election::TakeOver(taker.id);
-        change.isr = vec![taker.id];
+        let mut change = self.change(key, partition, |id| id == new_leader.id);
+        change.election = Election::Failover(new_leader.id);
+        change.isr = vec![new_leader.id];
         // The broker chooses a directory for a replica that is new or lost.
-        change.directories.retain(|id, known| *id != taker.id || *known != directory::LOST);
-        if let Some(replaced) = self.replaced_by(taker, partition) {
+        change.directories.retain(|id, known| *id != new_leader.id || *known != directory::LOST);
+        if let Some(replaced) = self.replaced_by(new_leader, partition) {
             let all = [&mut change.replicas, &mut change.adding, &mut change.removing];
-            all.into_iter().flatten().filter(|id| **id == replaced).for_each(|id| *id = taker.id);
+            all.into_iter().flatten().filter(|id| **id == replaced).for_each(|id| *id = new_leader.id);
         }
         let record = change.build().expect("a partition that gets a leader changes");
-        let mut given = partition.clone();
-        given.merge(&record);
-        Ok((record, given))
+        let mut updated = partition.clone();
+        updated.merge(&record);
+        Ok((record, updated))
     }
 
     /// Picks the most suitable broker, breaking ties by lowest load.
     fn failover_target(&self, partition: &PartitionImage, load: &Load) -> Option<&BrokerImage> {
-        let brokers = self.image.brokers.values().filter(|broker| may_take_over(broker));
+        let brokers = self.image.brokers.values().filter(|broker| is_failover_target(broker));
         let ranked = brokers.filter_map(|broker| {
             let led = load.get(&broker.id).copied().unwrap_or(0);
-            Some(((standing(broker, partition)?, led), broker.as_ref()))
+            Some(((suitability(broker, partition)?, led), broker.as_ref()))
         });
         ranked.min_by_key(|(rank, _)| *rank).map(|(_, broker)| broker)
     }
@@ -145,14 +145,14 @@ impl Controller {
     /// Picks the replica that the new leader replaces, unless it is already a replica. Reassignment
     /// targets are kept if possible. A replica in the new leader's rack is preferred, so that the
     /// partition still spans as many racks.
-    fn replaced_by(&self, taker: &BrokerImage, partition: &PartitionImage) -> Option<NodeId> {
-        if partition.replicas.contains(&taker.id) {
+    fn replaced_by(&self, new_leader: &BrokerImage, partition: &PartitionImage) -> Option<NodeId> {
+        if partition.replicas.contains(&new_leader.id) {
             return None;
         }
         partition.replicas.iter().copied().min_by_key(|id| {
             let broker = self.image.broker(*id);
             let is_in_other_rack =
-                taker.rack.is_none() || broker.is_none_or(|broker| broker.rack != taker.rack);
+                new_leader.rack.is_none() || broker.is_none_or(|broker| broker.rack != new_leader.rack);
             let stays = !partition.removing.contains(id);
             (partition.adding.contains(id), stays, is_in_other_rack, broker.is_some())
         })
@@ -161,13 +161,13 @@ impl Controller {
 
 /// Ranks a broker. Returns `None` if its replica is in a failed directory, because it cannot create
 /// a second log for the partition.
-fn standing(broker: &BrokerImage, partition: &PartitionImage) -> Option<Standing> {
+fn suitability(broker: &BrokerImage, partition: &PartitionImage) -> Option<Suitability> {
     match partition.directory_of(broker.id) {
-        None => Some(Standing::NoReplica),
+        None => Some(Suitability::NoReplica),
         Some(known) if known != directory::LOST && !broker.has_online_directory(known) => None,
-        Some(_) if partition.removing.contains(&broker.id) => Some(Standing::LeavingReplica),
-        Some(directory::LOST) => Some(Standing::EmptyReplica),
-        Some(_) => Some(Standing::Replica),
+        Some(_) if partition.removing.contains(&broker.id) => Some(Suitability::LeavingReplica),
+        Some(directory::LOST) => Some(Suitability::EmptyReplica),
+        Some(_) => Some(Suitability::Replica),
     }
 }
 

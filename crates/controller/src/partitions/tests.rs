@@ -14,43 +14,43 @@ use ottla_wire::{ErrorCode, Uuid};
 use super::leaders::SCANNED_PER_STEP_MAX;
 use crate::fixture::TestController;
 
-fn state(lab: &TestController, broker_id: i32) -> BrokerState {
-    BrokerState { broker_id, broker_epoch: lab.epoch(broker_id), ..Default::default() }
+fn state(fixture: &TestController, broker_id: i32) -> BrokerState {
+    BrokerState { broker_id, broker_epoch: fixture.epoch(broker_id), ..Default::default() }
 }
 
 /// Builds an ISR change request from the leader of `t-0`.
-pub(super) fn wanted(lab: &TestController, isr: &[i32]) -> PartitionData {
-    let partition = lab.partition("t", 0);
+pub(super) fn isr_request(fixture: &TestController, isr: &[i32]) -> PartitionData {
+    let partition = fixture.partition("t", 0);
     PartitionData {
         partition_index: 0,
         leader_epoch: partition.leader_epoch.0,
         partition_epoch: partition.partition_epoch.0,
-        new_isr_with_epochs: isr.iter().map(|id| state(lab, *id)).collect(),
+        new_isr_with_epochs: isr.iter().map(|id| state(fixture, *id)).collect(),
         leader_recovery_state: 0,
         ..Default::default()
     }
 }
 
 pub(super) fn alter(
-    lab: &mut TestController,
+    fixture: &mut TestController,
     broker_id: i32,
     partition: PartitionData,
 ) -> (i16, Vec<i32>) {
-    let topic_id = lab.controller.image().topics.id_of("t").expect("the topic exists");
+    let topic_id = fixture.controller.image().topics.id_of("t").expect("the topic exists");
     let topic = TopicData { topic_id, partitions: vec![partition], ..Default::default() };
     let request = AlterPartitionRequest {
         broker_id,
-        broker_epoch: lab.epoch(broker_id),
+        broker_epoch: fixture.epoch(broker_id),
         topics: vec![topic],
         ..Default::default()
     };
-    let ResponseBody::AlterPartition(answer) = lab.call(request, 3).1 else { panic!() };
-    let partition = &answer.topics[0].partitions[0];
+    let ResponseBody::AlterPartition(response) = fixture.call(request, 3).1 else { panic!() };
+    let partition = &response.topics[0].partitions[0];
     (partition.error_code, partition.isr.clone())
 }
 
 pub(super) fn reassign(
-    lab: &mut TestController,
+    fixture: &mut TestController,
     replicas: Option<&[i32]>,
 ) -> (i16, Option<String>) {
     let partition = ReassignablePartition {
@@ -64,14 +64,14 @@ pub(super) fn reassign(
         ..Default::default()
     };
     let request = AlterPartitionReassignmentsRequest { topics: vec![topic], ..Default::default() };
-    let ResponseBody::AlterPartitionReassignments(answer) = lab.call(request, 1).1 else {
+    let ResponseBody::AlterPartitionReassignments(response) = fixture.call(request, 1).1 else {
         panic!()
     };
-    let partition = &answer.responses[0].partitions[0];
+    let partition = &response.responses[0].partitions[0];
     (partition.error_code, partition.error_message.clone())
 }
 
-fn elect(lab: &mut TestController, election_type: i8, topic: &str) -> (i16, Option<String>) {
+fn elect(fixture: &mut TestController, election_type: i8, topic: &str) -> (i16, Option<String>) {
     let topics =
         TopicPartitions { topic: topic.to_owned(), partitions: vec![0], ..Default::default() };
     let request = ElectLeadersRequest {
@@ -79,89 +79,89 @@ fn elect(lab: &mut TestController, election_type: i8, topic: &str) -> (i16, Opti
         topic_partitions: Some(vec![topics]),
         ..Default::default()
     };
-    let ResponseBody::ElectLeaders(answer) = lab.call(request, 2).1 else { panic!() };
-    let partition = &answer.replica_election_results[0].partition_result[0];
+    let ResponseBody::ElectLeaders(response) = fixture.call(request, 2).1 else { panic!() };
+    let partition = &response.replica_election_results[0].partition_result[0];
     (partition.error_code, partition.error_message.clone())
 }
 
 /// Lets one broker's session expire while the other brokers keep sending heartbeats.
-pub(super) fn silence(lab: &mut TestController, broker: i32, others: &[i32]) {
-    lab.now += 9_000;
+pub(super) fn expire_session(fixture: &mut TestController, broker: i32, others: &[i32]) {
+    fixture.now += 9_000;
     for other in others {
-        lab.heartbeat(*other, false);
+        fixture.heartbeat(*other, false);
     }
-    while lab.controller.is_active(NodeId(broker)) {
-        lab.expire();
+    while fixture.controller.is_active(NodeId(broker)) {
+        fixture.expire();
     }
 }
 
 #[test]
-fn leaders_shrink_and_grow_their_in_sync_sets() {
-    let mut lab = TestController::with_brokers(&[1, 2, 3]);
-    lab.topic("t", &[&[1, 2, 3]]);
+fn leaders_shrink_and_grow_their_isrs() {
+    let mut fixture = TestController::with_brokers(&[1, 2, 3]);
+    fixture.topic("t", &[&[1, 2, 3]]);
     for isr in [&[1, 2][..], &[1], &[1, 2, 3]] {
-        let request = wanted(&lab, isr);
-        assert_eq!(alter(&mut lab, 1, request), (0, isr.to_vec()));
-        assert_eq!(NodeId::to_wire(&lab.partition("t", 0).isr), isr);
-        assert_eq!(lab.partition("t", 0).leader_epoch, LeaderEpoch(0));
+        let request = isr_request(&fixture, isr);
+        assert_eq!(alter(&mut fixture, 1, request), (0, isr.to_vec()));
+        assert_eq!(NodeId::to_wire(&fixture.partition("t", 0).isr), isr);
+        assert_eq!(fixture.partition("t", 0).leader_epoch, LeaderEpoch(0));
     }
 }
 
 #[test]
-fn invalid_in_sync_sets_are_refused() {
+fn invalid_isrs_are_rejected() {
     use ErrorCode as E;
-    type Spoil = fn(&mut PartitionData);
-    let cases: [(i32, Spoil, ErrorCode); 9] = [
-        (1, |wanted| wanted.partition_index = 9, E::UnknownTopicOrPartition),
-        (1, |wanted| wanted.leader_epoch += 1, E::NotController),
-        (1, |wanted| wanted.partition_epoch += 1, E::NotController),
-        (1, |wanted| wanted.leader_epoch -= 1, E::FencedLeaderEpoch),
+    type Mutation = fn(&mut PartitionData);
+    let cases: [(i32, Mutation, ErrorCode); 9] = [
+        (1, |requested| requested.partition_index = 9, E::UnknownTopicOrPartition),
+        (1, |requested| requested.leader_epoch += 1, E::NotController),
+        (1, |requested| requested.partition_epoch += 1, E::NotController),
+        (1, |requested| requested.leader_epoch -= 1, E::FencedLeaderEpoch),
         (2, |_| (), E::InvalidRequest),
-        (1, |wanted| wanted.partition_epoch -= 1, E::InvalidUpdateVersion),
-        (1, |wanted| wanted.new_isr_with_epochs.remove(0).broker_id = 0, E::InvalidRequest),
-        (1, |wanted| wanted.leader_recovery_state = 1, E::InvalidRequest),
-        (1, |wanted| wanted.new_isr_with_epochs[1].broker_epoch += 1, E::IneligibleReplica),
+        (1, |requested| requested.partition_epoch -= 1, E::InvalidUpdateVersion),
+        (1, |requested| requested.new_isr_with_epochs.remove(0).broker_id = 0, E::InvalidRequest),
+        (1, |requested| requested.leader_recovery_state = 1, E::InvalidRequest),
+        (1, |requested| requested.new_isr_with_epochs[1].broker_epoch += 1, E::IneligibleReplica),
     ];
-    let mut lab = TestController::with_brokers(&[1, 2, 3]);
-    lab.topic("t", &[&[1, 2]]);
-    for (broker, spoil, code) in cases {
-        let mut request = wanted(&lab, &[1, 2]);
-        spoil(&mut request);
-        assert_eq!(alter(&mut lab, broker, request).0, code.code(), "{code}");
+    let mut fixture = TestController::with_brokers(&[1, 2, 3]);
+    fixture.topic("t", &[&[1, 2]]);
+    for (broker, mutate, code) in cases {
+        let mut request = isr_request(&fixture, &[1, 2]);
+        mutate(&mut request);
+        assert_eq!(alter(&mut fixture, broker, request).0, code.code(), "{code}");
     }
-    assert_eq!(lab.partition("t", 0).partition_epoch, PartitionEpoch(0));
+    assert_eq!(fixture.partition("t", 0).partition_epoch, PartitionEpoch(0));
 }
 
 #[test]
 fn reassignments_complete_once_new_replicas_are_in_sync() {
-    let mut lab = TestController::with_brokers(&[1, 2, 3]);
-    lab.topic("t", &[&[1, 2]]);
-    assert_eq!(reassign(&mut lab, Some(&[3, 2])), (0, None));
-    let open = lab.partition("t", 0);
+    let mut fixture = TestController::with_brokers(&[1, 2, 3]);
+    fixture.topic("t", &[&[1, 2]]);
+    assert_eq!(reassign(&mut fixture, Some(&[3, 2])), (0, None));
+    let open = fixture.partition("t", 0);
     assert_eq!(
         (open.replicas, open.adding, open.removing),
         (vec![NodeId(3), NodeId(2), NodeId(1)], vec![NodeId(3)], vec![NodeId(1)])
     );
     let request = ListPartitionReassignmentsRequest::default();
     let request = ListPartitionReassignmentsRequest { topics: None, ..request };
-    let ResponseBody::ListPartitionReassignments(list) = lab.call(request, 0).1 else { panic!() };
+    let ResponseBody::ListPartitionReassignments(list) = fixture.call(request, 0).1 else { panic!() };
     assert_eq!(list.topics[0].partitions[0].adding_replicas, [3]);
     // The last step removes the leader, whose request gets NEW_LEADER_ELECTED.
-    let request = wanted(&lab, &[1, 2, 3]);
-    assert_eq!(alter(&mut lab, 1, request).0, ErrorCode::NewLeaderElected.code());
-    let done = lab.partition("t", 0);
+    let request = isr_request(&fixture, &[1, 2, 3]);
+    assert_eq!(alter(&mut fixture, 1, request).0, ErrorCode::NewLeaderElected.code());
+    let done = fixture.partition("t", 0);
     assert_eq!((done.replicas.as_slice(), done.leader), (&[NodeId(3), NodeId(2)][..], NodeId(3)));
     assert!(!done.is_reassigning());
 }
 
 #[test]
 fn cancelled_reassignments_restore_the_replicas() {
-    let mut lab = TestController::with_brokers(&[1, 2, 3]);
-    lab.topic("t", &[&[1, 2]]);
-    assert_eq!(reassign(&mut lab, None), (85, None), "Kafka has no words for it");
-    reassign(&mut lab, Some(&[3, 2]));
-    assert_eq!(reassign(&mut lab, None), (0, None));
-    let partition = lab.partition("t", 0);
+    let mut fixture = TestController::with_brokers(&[1, 2, 3]);
+    fixture.topic("t", &[&[1, 2]]);
+    assert_eq!(reassign(&mut fixture, None), (85, None), "Kafka has no words for it");
+    reassign(&mut fixture, Some(&[3, 2]));
+    assert_eq!(reassign(&mut fixture, None), (0, None));
+    let partition = fixture.partition("t", 0);
     assert_eq!(
         (partition.replicas.as_slice(), partition.leader),
         (&[NodeId(2), NodeId(1)][..], NodeId(1))
@@ -172,31 +172,31 @@ fn cancelled_reassignments_restore_the_replicas() {
 
 #[test]
 fn preferred_leaders_are_elected_on_request_and_periodically() {
-    let mut lab = TestController::with_brokers(&[1, 2]);
-    lab.topic("t", &[&[1, 2]]);
+    let mut fixture = TestController::with_brokers(&[1, 2]);
+    fixture.topic("t", &[&[1, 2]]);
     let settled = (84, Some(ErrorCode::ElectionNotNeeded.message().to_owned()));
-    assert_eq!(elect(&mut lab, 0, "t"), settled);
-    assert_eq!(elect(&mut lab, 0, "nn"), (3, Some("No such topic as nn".to_owned())));
-    silence(&mut lab, 1, &[2]);
-    assert_eq!(lab.partition("t", 0).leader, NodeId(2));
-    assert_eq!(elect(&mut lab, 0, "t").0, ErrorCode::PreferredLeaderNotAvailable.code());
-    lab.heartbeat(1, false);
-    let request = wanted(&lab, &[2, 1]);
-    assert_eq!(alter(&mut lab, 2, request).0, 0);
+    assert_eq!(elect(&mut fixture, 0, "t"), settled);
+    assert_eq!(elect(&mut fixture, 0, "nn"), (3, Some("No such topic as nn".to_owned())));
+    expire_session(&mut fixture, 1, &[2]);
+    assert_eq!(fixture.partition("t", 0).leader, NodeId(2));
+    assert_eq!(elect(&mut fixture, 0, "t").0, ErrorCode::PreferredLeaderNotAvailable.code());
+    fixture.heartbeat(1, false);
+    let request = isr_request(&fixture, &[2, 1]);
+    assert_eq!(alter(&mut fixture, 2, request).0, 0);
     // The controller also runs the election automatically every five minutes.
-    lab.now += 300_000;
+    fixture.now += 300_000;
     for _ in 0..20 {
-        lab.heartbeat(1, false);
-        lab.heartbeat(2, false);
-        lab.expire();
+        fixture.heartbeat(1, false);
+        fixture.heartbeat(2, false);
+        fixture.expire();
     }
-    assert_eq!(lab.partition("t", 0).leader, NodeId(1));
+    assert_eq!(fixture.partition("t", 0).leader, NodeId(1));
 }
 
 #[test]
 fn unknown_election_type_without_partitions_is_not_an_error() {
-    let mut lab = TestController::with_brokers(&[1]);
-    lab.topic("t", &[&[1]]);
+    let mut fixture = TestController::with_brokers(&[1]);
+    fixture.topic("t", &[&[1]]);
     for (topic_partitions, expected) in
         [(Some(Vec::new()), ErrorCode::None), (None, ErrorCode::InvalidRequest)]
     {
@@ -205,21 +205,21 @@ fn unknown_election_type_without_partitions_is_not_an_error() {
             topic_partitions,
             ..ElectLeadersRequest::default()
         };
-        let ResponseBody::ElectLeaders(response) = lab.call(request, 2).1 else { panic!() };
+        let ResponseBody::ElectLeaders(response) = fixture.call(request, 2).1 else { panic!() };
         assert_eq!(response.error_code, expected.code());
     }
 }
 
 #[test]
-fn unclean_elections_need_the_topics_consent() {
+fn unclean_elections_must_be_enabled_for_the_topic() {
     for (enabled, leader) in [("false", NO_LEADER), ("true", NodeId(2))] {
-        let mut lab = TestController::with_brokers(&[1, 2]);
-        lab.topic("t", &[&[1, 2]]);
-        lab.set_topic_config("t", "unclean.leader.election.enable", enabled);
-        let request = wanted(&lab, &[1]);
-        alter(&mut lab, 1, request);
-        silence(&mut lab, 1, &[2]);
-        let partition = lab.partition("t", 0);
+        let mut fixture = TestController::with_brokers(&[1, 2]);
+        fixture.topic("t", &[&[1, 2]]);
+        fixture.set_topic_config("t", "unclean.leader.election.enable", enabled);
+        let request = isr_request(&fixture, &[1]);
+        alter(&mut fixture, 1, request);
+        expire_session(&mut fixture, 1, &[2]);
+        let partition = fixture.partition("t", 0);
         assert_eq!(partition.leader, leader, "{enabled}");
         if leader == NodeId(2) {
             assert_eq!(partition.isr, [NodeId(2)]);
@@ -230,51 +230,51 @@ fn unclean_elections_need_the_topics_consent() {
 
 #[test]
 fn periodic_elections_continue_past_partitions_without_their_preferred_leader() {
-    let mut lab = TestController::with_brokers(&[1, 2, 3]);
-    let of_lost: &[i32] = &[3, 1];
-    lab.topic("lost", &vec![of_lost; SCANNED_PER_STEP_MAX]);
-    lab.topic("t", &[&[2, 1]]);
-    silence(&mut lab, 3, &[1, 2]);
-    silence(&mut lab, 2, &[1]);
-    lab.heartbeat(2, false);
-    let request = wanted(&lab, &[1, 2]);
-    assert_eq!(alter(&mut lab, 1, request), (0, vec![1, 2]));
-    lab.now += 300_000;
-    lab.heartbeat(1, false);
-    lab.heartbeat(2, false);
+    let mut fixture = TestController::with_brokers(&[1, 2, 3]);
+    let lost_assignment: &[i32] = &[3, 1];
+    fixture.topic("lost", &vec![lost_assignment; SCANNED_PER_STEP_MAX]);
+    fixture.topic("t", &[&[2, 1]]);
+    expire_session(&mut fixture, 3, &[1, 2]);
+    expire_session(&mut fixture, 2, &[1]);
+    fixture.heartbeat(2, false);
+    let request = isr_request(&fixture, &[1, 2]);
+    assert_eq!(alter(&mut fixture, 1, request), (0, vec![1, 2]));
+    fixture.now += 300_000;
+    fixture.heartbeat(1, false);
+    fixture.heartbeat(2, false);
     let steps = (1..=3).find(|_| {
-        lab.expire();
-        lab.partition("t", 0).leader == NodeId(2)
+        fixture.expire();
+        fixture.partition("t", 0).leader == NodeId(2)
     });
     assert!(steps.is_some_and(|steps| steps <= 2), "{steps:?}");
 }
 
 #[test]
 fn replicas_stay_eligible_below_min_insync_replicas() {
-    let mut lab = TestController::with_brokers(&[1, 2]);
-    lab.topic("t", &[&[1, 2]]);
-    lab.set_topic_config("t", "min.insync.replicas", "2");
-    silence(&mut lab, 2, &[1]);
-    let partition = lab.partition("t", 0);
+    let mut fixture = TestController::with_brokers(&[1, 2]);
+    fixture.topic("t", &[&[1, 2]]);
+    fixture.set_topic_config("t", "min.insync.replicas", "2");
+    expire_session(&mut fixture, 2, &[1]);
+    let partition = fixture.partition("t", 0);
     assert_eq!(
         (partition.isr.as_slice(), partition.elr.as_slice()),
         (&[NodeId(1)][..], &[NodeId(2)][..])
     );
-    silence(&mut lab, 1, &[]);
-    let partition = lab.partition("t", 0);
+    expire_session(&mut fixture, 1, &[]);
+    let partition = fixture.partition("t", 0);
     assert_eq!((partition.leader, partition.elr), (NO_LEADER, vec![NodeId(1), NodeId(2)]));
     // The eligible replica's broker comes back first and leads, without loss.
-    lab.heartbeat(2, false);
-    let partition = lab.partition("t", 0);
+    fixture.heartbeat(2, false);
+    let partition = fixture.partition("t", 0);
     assert_eq!((partition.leader, partition.isr.as_slice()), (NodeId(2), &[NodeId(2)][..]));
     assert_eq!(partition.leader_recovery, LeaderRecovery::Recovered);
     assert_eq!(partition.elr, [NodeId(1)]);
 }
 
 /// A broker reports the directory of its replica of `t-0`.
-fn assign(lab: &mut TestController, broker_id: i32, directory: Uuid) {
+fn assign(fixture: &mut TestController, broker_id: i32, directory: Uuid) {
     let topic = assignments::TopicData {
-        topic_id: lab.controller.image().topics.id_of("t").expect("the topic exists"),
+        topic_id: fixture.controller.image().topics.id_of("t").expect("the topic exists"),
         partitions: vec![assignments::PartitionData::default()],
         ..Default::default()
     };
@@ -282,79 +282,79 @@ fn assign(lab: &mut TestController, broker_id: i32, directory: Uuid) {
         assignments::DirectoryData { id: directory, topics: vec![topic], ..Default::default() };
     let request = AssignReplicasToDirsRequest {
         broker_id,
-        broker_epoch: lab.epoch(broker_id),
+        broker_epoch: fixture.epoch(broker_id),
         directories: vec![directory],
         ..Default::default()
     };
-    let ResponseBody::AssignReplicasToDirs(answer) = lab.call(request, 0).1 else { panic!() };
+    let ResponseBody::AssignReplicasToDirs(response) = fixture.call(request, 0).1 else { panic!() };
     assert_eq!(
-        (answer.error_code, answer.directories[0].topics[0].partitions[0].error_code),
+        (response.error_code, response.directories[0].topics[0].partitions[0].error_code),
         (0, 0)
     );
 }
 
 /// Sets up `t-0` with broker 1 as leader and broker 2 in the ELR after a clean shutdown.
-fn lab_with_eligible_replica() -> TestController {
-    let mut lab = TestController::with_brokers(&[1, 2]);
-    lab.topic("t", &[&[1, 2]]);
-    lab.set_topic_config("t", "min.insync.replicas", "2");
-    lab.heartbeat(2, true);
+fn fixture_with_eligible_replica() -> TestController {
+    let mut fixture = TestController::with_brokers(&[1, 2]);
+    fixture.topic("t", &[&[1, 2]]);
+    fixture.set_topic_config("t", "min.insync.replicas", "2");
+    fixture.heartbeat(2, true);
     assert_eq!(
-        (lab.partition("t", 0).isr, lab.partition("t", 0).elr),
+        (fixture.partition("t", 0).isr, fixture.partition("t", 0).elr),
         (vec![NodeId(1)], vec![NodeId(2)])
     );
-    lab
+    fixture
 }
 
 /// An unregistered broker may come back with different disks and without its records.
 #[test]
 fn unregistered_brokers_are_not_eligible_when_they_come_back() {
-    let mut lab = lab_with_eligible_replica();
-    let epoch = lab.epoch(2);
-    lab.call(UnregisterBrokerRequest { broker_id: 2, ..Default::default() }, 0);
-    assert_eq!(lab.register(2, 9, epoch), 0);
-    assert!(lab.partition("t", 0).elr.is_empty());
-    lab.heartbeat(2, false);
-    silence(&mut lab, 1, &[2]);
+    let mut fixture = fixture_with_eligible_replica();
+    let epoch = fixture.epoch(2);
+    fixture.call(UnregisterBrokerRequest { broker_id: 2, ..Default::default() }, 0);
+    assert_eq!(fixture.register(2, 9, epoch), 0);
+    assert!(fixture.partition("t", 0).elr.is_empty());
+    fixture.heartbeat(2, false);
+    expire_session(&mut fixture, 1, &[2]);
     assert_eq!(
-        (lab.partition("t", 0).leader, lab.partition("t", 0).elr),
+        (fixture.partition("t", 0).leader, fixture.partition("t", 0).elr),
         (NO_LEADER, vec![NodeId(1)])
     );
-    lab.heartbeat(1, false);
-    assert_eq!(lab.partition("t", 0).leader, NodeId(1));
+    fixture.heartbeat(1, false);
+    assert_eq!(fixture.partition("t", 0).leader, NodeId(1));
 }
 
 #[test]
 fn replicas_without_their_log_are_not_eligible() {
-    let mut lab = lab_with_eligible_replica();
-    let epoch = lab.epoch(2);
-    assert_eq!(lab.register(2, 9, epoch), 0);
-    assert_eq!(lab.partition("t", 0).elr, [NodeId(2)], "the shutdown was clean");
-    assign(&mut lab, 2, directory::LOST);
-    assert!(lab.partition("t", 0).elr.is_empty());
-    lab.heartbeat(2, false);
-    assign(&mut lab, 2, Uuid::from_halves(1_000, 2));
-    silence(&mut lab, 1, &[2]);
-    assert_eq!(lab.partition("t", 0).leader, NO_LEADER);
-    lab.heartbeat(1, false);
-    assert_eq!(lab.partition("t", 0).leader, NodeId(1));
+    let mut fixture = fixture_with_eligible_replica();
+    let epoch = fixture.epoch(2);
+    assert_eq!(fixture.register(2, 9, epoch), 0);
+    assert_eq!(fixture.partition("t", 0).elr, [NodeId(2)], "the shutdown was clean");
+    assign(&mut fixture, 2, directory::LOST);
+    assert!(fixture.partition("t", 0).elr.is_empty());
+    fixture.heartbeat(2, false);
+    assign(&mut fixture, 2, Uuid::from_halves(1_000, 2));
+    expire_session(&mut fixture, 1, &[2]);
+    assert_eq!(fixture.partition("t", 0).leader, NO_LEADER);
+    fixture.heartbeat(1, false);
+    assert_eq!(fixture.partition("t", 0).leader, NodeId(1));
 }
 
 #[test]
 fn any_replica_leads_when_all_have_lost_their_log() {
-    let mut lab = TestController::with_brokers(&[1, 2]);
-    lab.topic("t", &[&[1, 2]]);
-    silence(&mut lab, 2, &[1]);
-    silence(&mut lab, 1, &[]);
+    let mut fixture = TestController::with_brokers(&[1, 2]);
+    fixture.topic("t", &[&[1, 2]]);
+    expire_session(&mut fixture, 2, &[1]);
+    expire_session(&mut fixture, 1, &[]);
     for broker in [1, 2] {
-        assert_eq!(lab.register(broker, 9, -1), 0);
-        assign(&mut lab, broker, directory::LOST);
-        assert_eq!(lab.partition("t", 0).leader, NO_LEADER);
+        assert_eq!(fixture.register(broker, 9, -1), 0);
+        assign(&mut fixture, broker, directory::LOST);
+        assert_eq!(fixture.partition("t", 0).leader, NO_LEADER);
     }
     // Broker 1 was the last one in sync, and does not come back.
-    lab.heartbeat(2, false);
+    fixture.heartbeat(2, false);
     assert_eq!(
-        (lab.partition("t", 0).leader, lab.partition("t", 0).isr),
+        (fixture.partition("t", 0).leader, fixture.partition("t", 0).isr),
         (NodeId(2), vec![NodeId(2)])
     );
 }
@@ -362,17 +362,17 @@ fn any_replica_leads_when_all_have_lost_their_log() {
 /// A broker deletes the log of a removed replica.
 #[test]
 fn removed_replicas_are_not_eligible_when_they_are_added_again() {
-    let mut lab = TestController::with_brokers(&[1, 2, 3, 4]);
-    lab.topic("t", &[&[1, 2, 4]]);
-    lab.set_topic_config("t", "min.insync.replicas", "3");
-    silence(&mut lab, 4, &[1, 2, 3]);
-    silence(&mut lab, 2, &[1, 3]);
-    assert_eq!(lab.partition("t", 0).elr, [2, 4].map(NodeId));
-    reassign(&mut lab, Some(&[1, 2, 3]));
-    let request = wanted(&lab, &[1, 3]);
-    assert_eq!(alter(&mut lab, 1, request).0, 0);
+    let mut fixture = TestController::with_brokers(&[1, 2, 3, 4]);
+    fixture.topic("t", &[&[1, 2, 4]]);
+    fixture.set_topic_config("t", "min.insync.replicas", "3");
+    expire_session(&mut fixture, 4, &[1, 2, 3]);
+    expire_session(&mut fixture, 2, &[1, 3]);
+    assert_eq!(fixture.partition("t", 0).elr, [2, 4].map(NodeId));
+    reassign(&mut fixture, Some(&[1, 2, 3]));
+    let request = isr_request(&fixture, &[1, 3]);
+    assert_eq!(alter(&mut fixture, 1, request).0, 0);
     assert_eq!(
-        (lab.partition("t", 0).replicas, lab.partition("t", 0).elr),
+        (fixture.partition("t", 0).replicas, fixture.partition("t", 0).elr),
         (vec![NodeId(1), NodeId(2), NodeId(3)], vec![NodeId(2)])
     );
 }
@@ -380,35 +380,35 @@ fn removed_replicas_are_not_eligible_when_they_are_added_again() {
 /// A leaderless partition's ISR can become empty only if ELR was disabled when it lost its leader.
 #[test]
 fn last_replica_in_sync_is_the_last_known_leader() {
-    let mut lab = TestController::with_brokers(&[1]);
-    lab.topic("t", &[&[1]]);
-    let set_level = |lab: &mut TestController, max_version_level, upgrade_type| {
+    let mut fixture = TestController::with_brokers(&[1]);
+    fixture.topic("t", &[&[1]]);
+    let set_level = |fixture: &mut TestController, max_version_level, upgrade_type| {
         let feature = ELR_VERSION.to_owned();
         let update =
             FeatureUpdateKey { feature, max_version_level, upgrade_type, ..Default::default() };
         let request = UpdateFeaturesRequest { feature_updates: vec![update], ..Default::default() };
-        let ResponseBody::UpdateFeatures(answer) = lab.call(request, 1).1 else { panic!() };
-        assert_eq!(answer.error_code, 0, "{answer:?}");
+        let ResponseBody::UpdateFeatures(response) = fixture.call(request, 1).1 else { panic!() };
+        assert_eq!(response.error_code, 0, "{response:?}");
     };
-    set_level(&mut lab, 0, 2);
-    silence(&mut lab, 1, &[]);
+    set_level(&mut fixture, 0, 2);
+    expire_session(&mut fixture, 1, &[]);
     assert_eq!(
-        (lab.partition("t", 0).leader, lab.partition("t", 0).isr),
+        (fixture.partition("t", 0).leader, fixture.partition("t", 0).isr),
         (NO_LEADER, vec![NodeId(1)])
     );
-    set_level(&mut lab, 1, 1);
-    assert_eq!(lab.register(1, 9, -1), 0);
-    let partition = lab.partition("t", 0);
+    set_level(&mut fixture, 1, 1);
+    assert_eq!(fixture.register(1, 9, -1), 0);
+    let partition = fixture.partition("t", 0);
     assert_eq!((partition.isr, partition.last_known_elr), (vec![], vec![NodeId(1)]));
-    lab.heartbeat(1, false);
-    assert_eq!(lab.partition("t", 0).leader, NodeId(1));
+    fixture.heartbeat(1, false);
+    assert_eq!(fixture.partition("t", 0).leader, NodeId(1));
 }
 
 #[test]
 fn requests_reassign_ten_thousand_partitions_at_most() {
-    let mut lab = TestController::with_brokers(&[1, 2]);
+    let mut fixture = TestController::with_brokers(&[1, 2]);
     for name in ["a", "b"] {
-        lab.topic(name, &[&[1][..]; 5_001]);
+        fixture.topic(name, &[&[1][..]; 5_001]);
     }
     let partition = |partition_index| ReassignablePartition {
         partition_index,
@@ -422,9 +422,9 @@ fn requests_reassign_ten_thousand_partitions_at_most() {
     };
     let topics = vec![topic("a"), topic("b")];
     let request = AlterPartitionReassignmentsRequest { topics, ..Default::default() };
-    let (records, response) = lab.call(request, 1);
+    let (records, response) = fixture.call(request, 1);
     let ResponseBody::AlterPartitionReassignments(response) = response else { panic!() };
-    let answers = response.responses.iter().flat_map(|topic| &topic.partitions);
-    let refused = answers.filter(|partition| partition.error_code == -1).count();
-    assert_eq!((records.len(), refused), (10_000, 2));
+    let responses = response.responses.iter().flat_map(|topic| &topic.partitions);
+    let rejected = responses.filter(|partition| partition.error_code == -1).count();
+    assert_eq!((records.len(), rejected), (10_000, 2));
 }

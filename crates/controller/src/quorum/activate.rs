@@ -13,8 +13,8 @@ use ottla_wire::messages::{
     FeatureLevelRecord, MetadataRecord, NoOpRecord,
 };
 
-use crate::brokers::sessions::SessionTouch;
-use crate::controller::{Controller, Touch};
+use crate::brokers::sessions::SessionUpdate;
+use crate::controller::{Controller, SoftStateUpdate};
 use crate::partitions::leaders::ScanDue;
 use crate::request::Response;
 
@@ -28,25 +28,25 @@ impl Controller {
             }));
         }
         if self.image.metadata_version().is_none() || !self.has_bootstrapped() {
-            decision.records.extend(self.first_records());
+            decision.records.extend(self.bootstrap_records());
         }
         for broker in self.image.brokers.values().filter(|broker| !broker.fenced) {
-            let assumed = SessionTouch::Assumed { broker: broker.id, epoch: broker.epoch, at: now };
-            decision.touches.push(Touch::Session(assumed));
+            let assumed = SessionUpdate::Assumed { broker: broker.id, epoch: broker.epoch, at: now };
+            decision.touches.push(SoftStateUpdate::Session(assumed));
         }
         if self.settings.server.flag("auto.leader.rebalance.enable") {
             decision
                 .touches
-                .push(Touch::BalanceDue(ScanDue::first(now + self.balance_interval_ms())));
+                .push(SoftStateUpdate::BalanceDue(ScanDue::first(now + self.balance_interval_ms())));
         }
         let unclean = ScanDue::first(now + self.unclean_election_interval_ms());
-        decision.touches.push(Touch::UncleanElectionDue(unclean));
+        decision.touches.push(SoftStateUpdate::UncleanElectionDue(unclean));
         if self.index.leaderless(None).next().is_some() {
             // The previous controller may have stopped partway through these elections.
-            decision.touches.push(Touch::MissingLeadersDue(Some(ScanDue::first(now))));
+            decision.touches.push(SoftStateUpdate::MissingLeadersDue(Some(ScanDue::first(now))));
         }
-        let idle = self.no_op_interval_ms().map(|interval| Touch::NoOpDue(now + interval));
-        let tokens = Touch::TokensDue(now + self.token_check_interval_ms());
+        let idle = self.no_op_interval_ms().map(|interval| SoftStateUpdate::NoOpDue(now + interval));
+        let tokens = SoftStateUpdate::TokensDue(now + self.token_check_interval_ms());
         decision.touches.extend(idle.into_iter().chain([tokens]));
         decision
     }
@@ -59,13 +59,13 @@ impl Controller {
             && self.no_op_due.is_some_and(|at| at <= now)
         {
             decision.records.push(MetadataRecord::NoOp(NoOpRecord::default()));
-            decision.touches.push(Touch::NoOpDue(now + interval));
+            decision.touches.push(SoftStateUpdate::NoOpDue(now + interval));
         }
         decision
     }
 
     fn no_op_interval_ms(&self) -> Option<Millis> {
-        let interval = self.settings.server.whole("metadata.max.idle.interval.ms");
+        let interval = self.settings.server.long("metadata.max.idle.interval.ms");
         (interval > 0).then_some(interval)
     }
 
@@ -80,10 +80,10 @@ impl Controller {
 
     /// Returns the bootstrap records, matching what `kafka-storage format` and Kafka's first
     /// controller produce.
-    fn first_records(&self) -> Vec<MetadataRecord> {
+    fn bootstrap_records(&self) -> Vec<MetadataRecord> {
         let features = &self.settings.bootstrap_features;
-        let level = |wanted: &str| {
-            features.iter().find(|(name, _)| name == wanted).map_or(0, |(_, level)| *level)
+        let level = |requested: &str| {
+            features.iter().find(|(name, _)| name == requested).map_or(0, |(_, level)| *level)
         };
         let in_transaction = MetadataVersion(level(METADATA_VERSION)).has_transactions();
         let mut records = Vec::new();

@@ -10,12 +10,12 @@ use ottla_wire::messages::{
     UnregisterControllerResponse,
 };
 
-use crate::controller::{Controller, Outcome};
+use crate::controller::{Controller, ControllerResult};
 
 impl Controller {
-    pub(crate) fn register_controller(&self, request: ControllerRegistrationRequest) -> Outcome {
+    pub(crate) fn register_controller(&self, request: ControllerRegistrationRequest) -> ControllerResult {
         if !self.metadata_version().registers_controllers() {
-            return Outcome::answer(ControllerRegistrationResponse {
+            return ControllerResult::build_result(ControllerRegistrationResponse {
                 error_code: ErrorCode::UnsupportedVersion.code(),
                 error_message: Some(
                     "The current MetadataVersion is too old to support controller registrations."
@@ -45,18 +45,18 @@ impl Controller {
             features: features.collect(),
             ..Default::default()
         });
-        Outcome::new(vec![record], ControllerRegistrationResponse::default())
+        ControllerResult::new(vec![record], ControllerRegistrationResponse::default())
     }
-    pub(crate) fn unregister_controller(&self, request: UnregisterControllerRequest) -> Outcome {
-        let refuse = |code: ErrorCode, message: String| {
-            Outcome::answer(UnregisterControllerResponse {
+    pub(crate) fn unregister_controller(&self, request: UnregisterControllerRequest) -> ControllerResult {
+        let reject = |code: ErrorCode, message: String| {
+            ControllerResult::build_result(UnregisterControllerResponse {
                 error_code: code.code(),
                 error_message: Some(message),
                 ..Default::default()
             })
         };
         if !self.metadata_version().unregisters_controllers() {
-            return refuse(
+            return reject(
                 ErrorCode::UnsupportedVersion,
                 "The current MetadataVersion is too old to support controller unregistration."
                     .to_owned(),
@@ -65,10 +65,10 @@ impl Controller {
         let controller_id = request.controller_id;
         if !self.image.controllers.contains_key(&NodeId(controller_id)) {
             let message = format!("Controller ID {controller_id} is not currently registered.");
-            return refuse(ErrorCode::ControllerIdNotRegistered, message);
+            return reject(ErrorCode::ControllerIdNotRegistered, message);
         }
         let record = UnregisterControllerRecord { controller_id, ..Default::default() };
-        Outcome::new(
+        ControllerResult::new(
             vec![MetadataRecord::UnregisterController(record)],
             UnregisterControllerResponse::default(),
         )

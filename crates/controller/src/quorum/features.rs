@@ -15,26 +15,26 @@ use ottla_wire::messages::{
     ConfigRecord, FeatureLevelRecord, MetadataRecord, UpdateFeaturesRequest, UpdateFeaturesResponse,
 };
 
-use crate::controller::{Controller, Outcome};
-use crate::refusal::Refusal;
+use crate::controller::{Controller, ControllerResult};
+use crate::refusal::ApiError;
 
 /// The upgrade type of a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Direction {
+enum UpgradeType {
     Unknown,
-    Up,
-    SafeDown,
-    UnsafeDown,
+    Upgrade,
+    SafeDowngrade,
+    UnsafeDowngrade,
 }
 
 impl Controller {
-    pub(crate) fn update_features(&self, request: UpdateFeaturesRequest, version: i16) -> Outcome {
+    pub(crate) fn update_features(&self, request: UpdateFeaturesRequest, version: i16) -> ControllerResult {
         let mut records = Vec::new();
         for update in &request.feature_updates {
-            if let Err(refusal) = self.update_feature(update, version, &mut records) {
-                let reason = refusal.message.unwrap_or_default();
-                return Outcome::answer(UpdateFeaturesResponse {
-                    error_code: refusal.code.code(),
+            if let Err(error) = self.update_feature(update, version, &mut records) {
+                let reason = error.message.unwrap_or_default();
+                return ControllerResult::build_result(UpdateFeaturesResponse {
+                    error_code: error.code.code(),
                     error_message: Some(format!(
                         "The update failed for all features since the following feature had an error: {reason}"
                     )),
@@ -57,7 +57,7 @@ impl Controller {
         if request.validate_only {
             records.clear();
         }
-        Outcome::new(records, response)
+        ControllerResult::new(records, response)
     }
 
     fn update_feature(
@@ -65,15 +65,15 @@ impl Controller {
         update: &FeatureUpdateKey,
         version: i16,
         records: &mut Vec<MetadataRecord>,
-    ) -> Result<(), Refusal> {
+    ) -> Result<(), ApiError> {
         let name = update.feature.as_str();
         let level = update.max_version_level;
         let invalid = |reason: &str| {
             let message = format!("Invalid update version {level} for feature {name}. {reason}");
-            Refusal::new(ErrorCode::InvalidUpdateVersion, message)
+            ApiError::new(ErrorCode::InvalidUpdateVersion, message)
         };
-        let upgrade = upgrade_of(update, version);
-        if upgrade == Direction::Unknown {
+        let upgrade = upgrade_type(update, version);
+        if upgrade == UpgradeType::Unknown {
             return Err(invalid("The controller does not support the given upgrade type."));
         }
         if level < 0 {
@@ -84,13 +84,13 @@ impl Controller {
             return Err(invalid(&format!("Feature {name} not found.")));
         }
         let current = self.image.feature_level(name);
-        if level < current && upgrade == Direction::Up {
+        if level < current && upgrade == UpgradeType::Upgrade {
             return Err(invalid(
                 "Can't downgrade the version of this feature without setting the upgrade type to \
                  either safe or unsafe downgrade.",
             ));
         }
-        if level > current && upgrade != Direction::Up {
+        if level > current && upgrade != UpgradeType::Upgrade {
             return Err(invalid("Can't downgrade to a newer version."));
         }
         if name == METADATA_VERSION {
@@ -120,17 +120,17 @@ impl Controller {
         let own =
             SUPPORTED_FEATURES.iter().find(|(known, _)| *known == name).map(|(_, range)| *range);
         let local = format!("Local controller {}", self.settings.node_id);
-        reason_against(own.map(|range| (range.min, range.max)), level, &local)?;
+        check_level_in_range(own.map(|range| (range.min, range.max)), level, &local)?;
         for broker in self.image.brokers.values() {
             let range = broker.features.get(name).map(|range| (range.min, range.max));
-            reason_against(range, level, &format!("Broker {}", broker.id))?;
+            check_level_in_range(range, level, &format!("Broker {}", broker.id))?;
         }
         for controller in self.image.controllers.values() {
             let feature = controller.features.iter().find(|feature| feature.name == name);
             let range = feature
                 .map(|feature| (feature.min_supported_version, feature.max_supported_version));
             let node = format!("Controller {}", controller.controller_id);
-            reason_against(range, level, &node)?;
+            check_level_in_range(range, level, &node)?;
         }
         Ok(())
     }
@@ -138,13 +138,13 @@ impl Controller {
     fn check_metadata_version(
         &self,
         next: MetadataVersion,
-        upgrade: Direction,
-    ) -> Result<(), Refusal> {
-        let refuse = |message: String| Err(Refusal::new(ErrorCode::InvalidUpdateVersion, message));
+        upgrade: UpgradeType,
+    ) -> Result<(), ApiError> {
+        let reject = |message: String| Err(ApiError::new(ErrorCode::InvalidUpdateVersion, message));
         if next.name().is_none() {
             let min = MetadataVersion::MIN.0;
             let max = MetadataVersion::LATEST.0;
-            return refuse(format!(
+            return reject(format!(
                 "Invalid metadata.version {}. Valid versions are from {min} to {max}.",
                 next.0
             ));
@@ -152,14 +152,14 @@ impl Controller {
         let current = self.metadata_version();
         if next < current && current.loses_metadata_at(next) {
             let reason = match upgrade {
-                Direction::UnsafeDown => {
+                UpgradeType::UnsafeDowngrade => {
                     "Unsafe metadata downgrade is not supported in this version."
                 }
                 _ => {
                     "Refusing to perform the requested downgrade because it might delete metadata information."
                 }
             };
-            return refuse(format!(
+            return reject(format!(
                 "Unsupported metadata.version downgrade from {} to {}. {reason}",
                 current.0, next.0
             ));
@@ -194,17 +194,17 @@ impl Controller {
     }
 }
 
-fn upgrade_of(update: &FeatureUpdateKey, version: i16) -> Direction {
+fn upgrade_type(update: &FeatureUpdateKey, version: i16) -> UpgradeType {
     match (version, update.upgrade_type) {
-        (0, _) if update.allow_downgrade => Direction::SafeDown,
-        (0, _) | (_, 1) => Direction::Up,
-        (_, 2) => Direction::SafeDown,
-        (_, 3) => Direction::UnsafeDown,
-        _ => Direction::Unknown,
+        (0, _) if update.allow_downgrade => UpgradeType::SafeDowngrade,
+        (0, _) | (_, 1) => UpgradeType::Upgrade,
+        (_, 2) => UpgradeType::SafeDowngrade,
+        (_, 3) => UpgradeType::UnsafeDowngrade,
+        _ => UpgradeType::Unknown,
     }
 }
 
-fn reason_against(range: Option<(i16, i16)>, level: i16, node: &str) -> Result<(), String> {
+fn check_level_in_range(range: Option<(i16, i16)>, level: i16, node: &str) -> Result<(), String> {
     match range {
         // Level zero disables a feature, so even a node without the feature supports it.
         None if level == 0 => Ok(()),

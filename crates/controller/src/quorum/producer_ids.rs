@@ -7,7 +7,7 @@ use ottla_wire::messages::{
     AllocateProducerIdsRequest, AllocateProducerIdsResponse, MetadataRecord, ProducerIdsRecord,
 };
 
-use crate::controller::{Controller, Outcome};
+use crate::controller::{Controller, ControllerResult};
 
 /// The number of ids in a block.
 const BLOCK_SIZE: i32 = 1_000;
@@ -17,19 +17,19 @@ impl Controller {
         &self,
         request: AllocateProducerIdsRequest,
         now: MonotonicMillis,
-    ) -> Outcome {
-        let refuse = |code: ErrorCode| {
+    ) -> ControllerResult {
+        let reject = |code: ErrorCode| {
             let error_code = code.code();
-            Outcome::answer(AllocateProducerIdsResponse { error_code, ..Default::default() })
+            ControllerResult::build_result(AllocateProducerIdsResponse { error_code, ..Default::default() })
         };
-        if let Err(refusal) =
+        if let Err(error) =
             self.check_broker_epoch(NodeId(request.broker_id), BrokerEpoch(request.broker_epoch))
         {
-            return refuse(refusal.code);
+            return reject(error.code);
         }
         let first = self.first_free_producer_id(now);
         let Some(next) = first.checked_add(i64::from(BLOCK_SIZE)) else {
-            return refuse(ErrorCode::UnknownServerError);
+            return reject(ErrorCode::UnknownServerError);
         };
         let record = MetadataRecord::ProducerIds(ProducerIdsRecord {
             broker_id: request.broker_id,
@@ -42,7 +42,7 @@ impl Controller {
             producer_id_len: BLOCK_SIZE,
             ..Default::default()
         };
-        Outcome::new(vec![record], response)
+        ControllerResult::new(vec![record], response)
     }
 
     /// Returns the first ID of the next block.

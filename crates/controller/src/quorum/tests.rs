@@ -47,8 +47,8 @@ fn empty_logs_begin_with_kafkas_records() {
 
 #[test]
 fn logs_with_a_metadata_version_get_no_first_records() {
-    let mut lab = TestController::new();
-    assert_eq!(lab.run(Request::activate([0, 0])).0, []);
+    let mut fixture = TestController::new();
+    assert_eq!(fixture.run(Request::activate([0, 0])).0, []);
 }
 
 #[test]
@@ -73,27 +73,27 @@ fn interrupted_first_transactions_are_aborted_and_repeated() {
         controller.apply(offset, record);
     }
     assert_eq!(controller.image().features.len(), 6);
-    assert_eq!(controller.fault(), None);
+    assert_eq!(controller.apply_error(), None);
 }
 
 #[test]
 fn producer_id_blocks_never_overlap() {
-    let mut lab = TestController::with_brokers(&[1]);
-    let ask = |lab: &mut TestController, broker_epoch: i64| {
+    let mut fixture = TestController::with_brokers(&[1]);
+    let send = |fixture: &mut TestController, broker_epoch: i64| {
         let request =
             AllocateProducerIdsRequest { broker_id: 1, broker_epoch, ..Default::default() };
-        match lab.call(request, 0).1 {
-            ResponseBody::AllocateProducerIds(answer) => {
-                (answer.error_code, answer.producer_id_start, answer.producer_id_len)
+        match fixture.call(request, 0).1 {
+            ResponseBody::AllocateProducerIds(response) => {
+                (response.error_code, response.producer_id_start, response.producer_id_len)
             }
             other => panic!("{other:?}"),
         }
     };
-    let epoch = lab.epoch(1);
-    assert_eq!(ask(&mut lab, epoch), (0, 0, 1000));
-    assert_eq!(ask(&mut lab, epoch), (0, 1000, 1000));
-    assert_eq!(ask(&mut lab, epoch + 1).0, ErrorCode::StaleBrokerEpoch.code());
-    assert_eq!(ask(&mut lab, epoch), (0, 2000, 1000));
+    let epoch = fixture.epoch(1);
+    assert_eq!(send(&mut fixture, epoch), (0, 0, 1000));
+    assert_eq!(send(&mut fixture, epoch), (0, 1000, 1000));
+    assert_eq!(send(&mut fixture, epoch + 1).0, ErrorCode::StaleBrokerEpoch.code());
+    assert_eq!(send(&mut fixture, epoch), (0, 2000, 1000));
 }
 
 #[test]
@@ -155,7 +155,7 @@ fn feature_updates_are_checked_against_every_node() {
         ),
     ];
     for (feature, max_version_level, upgrade_type, reason) in cases {
-        let mut lab = TestController::with_brokers(&[1]);
+        let mut fixture = TestController::with_brokers(&[1]);
         let update = FeatureUpdateKey {
             feature: feature.to_owned(),
             max_version_level,
@@ -163,7 +163,7 @@ fn feature_updates_are_checked_against_every_node() {
             ..Default::default()
         };
         let request = UpdateFeaturesRequest { feature_updates: vec![update], ..Default::default() };
-        let (records, response) = lab.call(request, 2);
+        let (records, response) = fixture.call(request, 2);
         let ResponseBody::UpdateFeatures(response) = response else { panic!("{response:?}") };
         let expected = (!reason.is_empty()).then(|| format!("{ALL}{reason}"));
         assert_eq!(response.error_message, expected);
@@ -173,38 +173,38 @@ fn feature_updates_are_checked_against_every_node() {
 
 #[test]
 fn replaying_an_image_yields_the_same_controller() {
-    let mut lab = TestController::with_brokers(&[1, 2]);
-    lab.topic("a", &[&[1, 2], &[2, 1]]);
+    let mut fixture = TestController::with_brokers(&[1, 2]);
+    fixture.topic("a", &[&[1, 2], &[2, 1]]);
     let mut replayed = Controller::new(Settings::new("cluster", NodeId(1), Default::default()));
-    for (offset, record) in (0..).zip(&lab.controller.image().to_records()) {
+    for (offset, record) in (0..).zip(&fixture.controller.image().to_records()) {
         replayed.apply(offset, record);
     }
-    assert_eq!(replayed.image(), lab.controller.image());
-    assert_eq!(replayed.index, lab.controller.index);
+    assert_eq!(replayed.image(), fixture.controller.image());
+    assert_eq!(replayed.index, fixture.controller.index);
 }
 
 #[test]
 fn registered_controllers_can_be_unregistered_from_level_33_on() {
-    let unregister = |lab: &mut TestController, controller_id: i32| {
+    let unregister = |fixture: &mut TestController, controller_id: i32| {
         let request = UnregisterControllerRequest { controller_id, ..Default::default() };
-        match lab.call(request, 0) {
-            (records, ResponseBody::UnregisterController(answer)) => {
-                (records.len(), answer.error_code, answer.error_message)
+        match fixture.call(request, 0) {
+            (records, ResponseBody::UnregisterController(response)) => {
+                (records.len(), response.error_code, response.error_message)
             }
             (_, other) => panic!("{other:?}"),
         }
     };
-    let mut lab = TestController::new();
+    let mut fixture = TestController::new();
     let register = ControllerRegistrationRequest { controller_id: 7, ..Default::default() };
-    lab.call(register, 0);
-    assert!(lab.controller.image().controllers.contains_key(&NodeId(7)));
+    fixture.call(register, 0);
+    assert!(fixture.controller.image().controllers.contains_key(&NodeId(7)));
     let unknown = "Controller ID 8 is not currently registered.".to_owned();
-    assert_eq!(unregister(&mut lab, 8), (0, 136, Some(unknown)));
+    assert_eq!(unregister(&mut fixture, 8), (0, 136, Some(unknown)));
     // Kafka leaves the message at its default, which is empty.
-    assert_eq!(unregister(&mut lab, 7), (1, 0, Some(String::new())));
-    assert!(lab.controller.image().controllers.is_empty());
+    assert_eq!(unregister(&mut fixture, 7), (1, 0, Some(String::new())));
+    assert!(fixture.controller.image().controllers.is_empty());
 
-    lab.controller.image.apply(&feature("metadata.version", 32)).expect("a level fits");
-    let (records, code, _) = unregister(&mut lab, 7);
+    fixture.controller.image.apply(&feature("metadata.version", 32)).expect("a level fits");
+    let (records, code, _) = unregister(&mut fixture, 7);
     assert_eq!((records, code), (0, ErrorCode::UnsupportedVersion.code()));
 }

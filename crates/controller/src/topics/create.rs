@@ -17,11 +17,11 @@ use ottla_wire::{ErrorCode, Uuid};
 
 use super::placement::{Placement, validate_manual};
 use crate::configs::rules;
-use crate::controller::{Controller, Outcome, RECORDS_PER_REQUEST_MAX};
-use crate::draw::Draw;
+use crate::controller::{Controller, ControllerResult, RECORDS_PER_REQUEST_MAX};
+use crate::draw::SeededRng;
 use crate::mutation_quota::Mutations;
-use crate::refusal::Refusal;
-use crate::repeated::repeated;
+use crate::refusal::ApiError;
+use crate::repeated::find_duplicates;
 
 /// The name of the metadata log, which is reserved.
 const CLUSTER_METADATA: &str = "__cluster_metadata";
@@ -30,45 +30,45 @@ impl Controller {
     pub(crate) fn create_topics(
         &self,
         request: CreateTopicsRequest,
-        draw: &mut Draw,
+        rng: &mut SeededRng,
         mut mutations: Mutations,
-    ) -> Outcome {
-        if let Err(refusal) = self.check_size(&request) {
-            return all_refused(&request, &refusal);
+    ) -> ControllerResult {
+        if let Err(error) = self.check_size(&request) {
+            return reject_all(&request, &error);
         }
-        let repeated = repeated(request.topics.iter().map(|topic| topic.name.as_str()));
+        let duplicates = find_duplicates(request.topics.iter().map(|topic| topic.name.as_str()));
         let is_forbidden = |topic: &CreatableTopic| topic.name == CLUSTER_METADATA;
         let mut records = Vec::new();
         let mut topics = Vec::new();
         for topic in &request.topics {
-            if repeated.set.contains(topic.name.as_str()) || is_forbidden(topic) {
+            if duplicates.set.contains(topic.name.as_str()) || is_forbidden(topic) {
                 continue;
             }
-            topics.push(match self.create_topic(topic, draw, &mut mutations, &mut records) {
+            topics.push(match self.create_topic(topic, rng, &mut mutations, &mut records) {
                 Ok(result) => result,
-                Err(refusal) => refused(&topic.name, refusal),
+                Err(error) => error_result(&topic.name, error),
             });
             if records.len() > RECORDS_PER_REQUEST_MAX {
-                return all_refused(&request, &Refusal::too_many_records());
+                return reject_all(&request, &ApiError::too_many_records());
             }
         }
-        for name in repeated.order {
-            topics.push(refused(name, Refusal::invalid_request("Duplicate topic name.")));
+        for name in duplicates.order {
+            topics.push(error_result(name, ApiError::invalid_request("Duplicate topic name.")));
         }
         if request.topics.iter().any(is_forbidden) {
             let message = format!("Creation of internal topic {CLUSTER_METADATA} is prohibited.");
-            topics.push(refused(CLUSTER_METADATA, Refusal::invalid_request(message)));
+            topics.push(error_result(CLUSTER_METADATA, ApiError::invalid_request(message)));
         }
         if request.validate_only {
             records.clear();
         }
         let throttle_time_ms = mutations.throttle_time_ms();
         let response = CreateTopicsResponse { topics, throttle_time_ms, ..Default::default() };
-        Outcome::new(records, response)
+        ControllerResult::new(records, response)
     }
 
     /// Rejects a request for more partitions than fit in one batch of records.
-    fn check_size(&self, request: &CreateTopicsRequest) -> Result<(), Refusal> {
+    fn check_size(&self, request: &CreateTopicsRequest) -> Result<(), ApiError> {
         let partitions = request.topics.iter().map(|topic| match topic.num_partitions {
             _ if !topic.assignments.is_empty() => topic.assignments.len(),
             -1 => self.partitions_default() as usize,
@@ -76,23 +76,23 @@ impl Controller {
         });
         if partitions.fold(0, usize::saturating_add) > RECORDS_PER_REQUEST_MAX {
             let message = "Excessively large number of partitions per request.";
-            return Err(Refusal::new(ErrorCode::PolicyViolation, message));
+            return Err(ApiError::new(ErrorCode::PolicyViolation, message));
         }
         Ok(())
     }
 
     /// Returns `num.partitions`, which is at least 1.
     fn partitions_default(&self) -> i64 {
-        self.settings.server.whole("num.partitions")
+        self.settings.server.long("num.partitions")
     }
 
     fn create_topic(
         &self,
         topic: &CreatableTopic,
-        draw: &mut Draw,
+        rng: &mut SeededRng,
         mutations: &mut Mutations,
         records: &mut Vec<MetadataRecord>,
-    ) -> Result<CreatableTopicResult, Refusal> {
+    ) -> Result<CreatableTopicResult, ApiError> {
         self.check_name(&topic.name)?;
         let configs = creation_configs(topic)?;
         let resource = ConfigResource::topic(&topic.name);
@@ -100,12 +100,12 @@ impl Controller {
         self.check_object_storage(&Values::new(), &configs)?;
         self.check_diskless(&topic.name, &Values::new(), &configs)?;
         let partitions = if topic.assignments.is_empty() {
-            self.placed_partitions(topic, &configs, draw)?
+            self.placed_partitions(topic, &configs, rng)?
         } else {
             self.assigned_partitions(topic)?
         };
         mutations.record(partitions.len())?;
-        let topic_id = self.unused_topic_id(draw);
+        let topic_id = self.unused_topic_id(rng);
         records.push(MetadataRecord::Topic(TopicRecord {
             name: topic.name.clone(),
             topic_id,
@@ -136,39 +136,39 @@ impl Controller {
         })
     }
 
-    fn check_name(&self, name: &str) -> Result<(), Refusal> {
+    fn check_name(&self, name: &str) -> Result<(), ApiError> {
         if self.image.topics.id_of(name).is_some() {
             let message = format!("Topic '{name}' already exists.");
-            return Err(Refusal::new(ErrorCode::TopicAlreadyExists, message));
+            return Err(ApiError::new(ErrorCode::TopicAlreadyExists, message));
         }
         let collides = || {
             let other = self.index.collides_with(name)?;
             Some(format!("Topic '{name}' collides with existing topic: {other}"))
         };
         match collides().or_else(|| super::validate_name(name).err()) {
-            Some(message) => Err(Refusal::new(ErrorCode::InvalidTopicException, message)),
+            Some(message) => Err(ApiError::new(ErrorCode::InvalidTopicException, message)),
             None => Ok(()),
         }
     }
 
-    fn assigned_partitions(&self, topic: &CreatableTopic) -> Result<Vec<PartitionImage>, Refusal> {
+    fn assigned_partitions(&self, topic: &CreatableTopic) -> Result<Vec<PartitionImage>, ApiError> {
         if topic.replication_factor != -1 {
-            return Err(Refusal::invalid_request(
+            return Err(ApiError::invalid_request(
                 "A manual partition assignment was specified, but replication factor was not set to -1.",
             ));
         }
         if topic.num_partitions != -1 {
-            return Err(Refusal::invalid_request(
+            return Err(ApiError::invalid_request(
                 "A manual partition assignment was specified, but numPartitions was not set to -1.",
             ));
         }
-        let refuse = |message: String| Refusal::new(ErrorCode::InvalidReplicaAssignment, message);
+        let reject = |message: String| ApiError::new(ErrorCode::InvalidReplicaAssignment, message);
         let mut partitions = std::collections::BTreeMap::new();
         let mut replication_factor = None;
         for assignment in &topic.assignments {
             let index = assignment.partition_index;
             if partitions.contains_key(&index) {
-                return Err(refuse(format!(
+                return Err(reject(format!(
                     "Found multiple manual partition assignments for partition {index}"
                 )));
             }
@@ -176,7 +176,7 @@ impl Controller {
             validate_manual(&self.image, &replicas, replication_factor)?;
             replication_factor = Some(assignment.broker_ids.len());
             let partition = self.new_partition(&replicas).ok_or_else(|| {
-                refuse(format!(
+                reject(format!(
                     "All brokers specified in the manual partition assignment for partition {index} \
                      are fenced or in controlled shutdown."
                 ))
@@ -184,7 +184,7 @@ impl Controller {
             partitions.insert(index, partition);
         }
         if !partitions.keys().copied().eq((0..).take(partitions.len())) {
-            return Err(refuse(
+            return Err(reject(
                 "partitions should be a consecutive 0-based integer sequence".to_owned(),
             ));
         }
@@ -195,16 +195,16 @@ impl Controller {
         &self,
         topic: &CreatableTopic,
         configs: &Values,
-        draw: &mut Draw,
-    ) -> Result<Vec<PartitionImage>, Refusal> {
+        rng: &mut SeededRng,
+    ) -> Result<Vec<PartitionImage>, ApiError> {
         if topic.replication_factor < -1 || topic.replication_factor == 0 {
-            return Err(Refusal::new(
+            return Err(ApiError::new(
                 ErrorCode::InvalidReplicationFactor,
                 "Replication factor must be larger than 0, or -1 to use the default value.",
             ));
         }
         if topic.num_partitions < -1 || topic.num_partitions == 0 {
-            return Err(Refusal::new(
+            return Err(ApiError::new(
                 ErrorCode::InvalidPartitions,
                 "Number of partitions was set to an invalid non-positive value.",
             ));
@@ -212,27 +212,27 @@ impl Controller {
         let server = &self.settings.server;
         let count = match topic.num_partitions {
             -1 => self.partitions_default(),
-            given => i64::from(given),
+            provided => i64::from(provided),
         };
         let factor = match topic.replication_factor {
             // Object storage provides the redundancy.
             -1 if tiering::is_diskless(configs) => 1,
-            -1 => i16::try_from(server.whole("default.replication.factor")).unwrap_or(i16::MAX),
-            given => given,
+            -1 => i16::try_from(server.long("default.replication.factor")).unwrap_or(i16::MAX),
+            provided => provided,
         };
-        let refuse = |reason: &str| {
+        let reject = |reason: &str| {
             let message = format!("Unable to replicate the partition {factor} time(s): {reason}");
-            Refusal::new(ErrorCode::InvalidReplicationFactor, message)
+            ApiError::new(ErrorCode::InvalidReplicationFactor, message)
         };
-        let mut placement = Placement::new(&self.image, draw);
-        let wanted = placement
+        let mut placement = Placement::new(&self.image, rng);
+        let requested = placement
             .check(factor)
-            .map_err(|refusal| refuse(refusal.message.as_deref().unwrap_or_default()))?;
+            .map_err(|error| reject(error.message.as_deref().unwrap_or_default()))?;
         (0..count)
             .map(|_| {
-                let replicas = placement.next(wanted, draw);
+                let replicas = placement.next(requested, rng);
                 self.new_partition(&replicas).ok_or_else(|| {
-                    refuse("All brokers are currently fenced or in controlled shutdown.")
+                    reject("All brokers are currently fenced or in controlled shutdown.")
                 })
             })
             .collect()
@@ -259,9 +259,9 @@ impl Controller {
         })
     }
 
-    fn unused_topic_id(&self, draw: &mut Draw) -> Uuid {
+    fn unused_topic_id(&self, rng: &mut SeededRng) -> Uuid {
         loop {
-            let id = draw.id();
+            let id = rng.uuid();
             if self.image.topics.by_id(id).is_none() {
                 return id;
             }
@@ -273,7 +273,7 @@ impl Controller {
         let entries = topic::described_keys(Some(configs)).map(|entry| {
             let nearest = resolve::topic(entry, Some(configs), self.layers()).into_iter().next();
             let (value, source) = nearest
-                .map_or((None, resolve::Source::Default), |layer| (layer.value, layer.source));
+                .map_or((None, resolve::ConfigSource::Default), |layer| (layer.value, layer.source));
             CreatableTopicConfigs {
                 name: entry.key.name.to_owned(),
                 value: value.filter(|_| !entry.key.is_secret()),
@@ -287,21 +287,21 @@ impl Controller {
     }
 }
 
-fn all_refused(request: &CreateTopicsRequest, refusal: &Refusal) -> Outcome {
-    let topics = request.topics.iter().map(|topic| refused(&topic.name, refusal.clone()));
-    Outcome::answer(CreateTopicsResponse { topics: topics.collect(), ..Default::default() })
+fn reject_all(request: &CreateTopicsRequest, error: &ApiError) -> ControllerResult {
+    let topics = request.topics.iter().map(|topic| error_result(&topic.name, error.clone()));
+    ControllerResult::build_result(CreateTopicsResponse { topics: topics.collect(), ..Default::default() })
 }
 
-fn refused(name: &str, refusal: Refusal) -> CreatableTopicResult {
+fn error_result(name: &str, error: ApiError) -> CreatableTopicResult {
     CreatableTopicResult {
         name: name.to_owned(),
-        error_code: refusal.code.code(),
-        error_message: refusal.message,
+        error_code: error.code.code(),
+        error_message: error.message,
         ..Default::default()
     }
 }
 
-fn creation_configs(topic: &CreatableTopic) -> Result<Values, Refusal> {
+fn creation_configs(topic: &CreatableTopic) -> Result<Values, ApiError> {
     let missing: Vec<&str> = topic
         .configs
         .iter()
@@ -310,7 +310,7 @@ fn creation_configs(topic: &CreatableTopic) -> Result<Values, Refusal> {
         .collect();
     if !missing.is_empty() {
         let message = format!("Null value not supported for topic configs: {}", missing.join(","));
-        return Err(Refusal::new(ErrorCode::InvalidConfig, message));
+        return Err(ApiError::new(ErrorCode::InvalidConfig, message));
     }
     let values = topic.configs.iter();
     Ok(values.filter_map(|config| Some((config.name.clone(), config.value.clone()?))).collect())

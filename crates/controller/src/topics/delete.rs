@@ -11,32 +11,32 @@ use ottla_wire::messages::{
 };
 use ottla_wire::{ErrorCode, Uuid};
 
-use crate::controller::{Controller, Outcome, RECORDS_PER_REQUEST_MAX};
+use crate::controller::{Controller, ControllerResult, RECORDS_PER_REQUEST_MAX};
 use crate::mutation_quota::Mutations;
-use crate::refusal::Refusal;
+use crate::refusal::ApiError;
 
 /// Requested names or IDs in request order, with duplicate tracking.
 struct RequestedItems<T> {
     order: Vec<T>,
     seen: BTreeSet<T>,
-    repeated: BTreeSet<T>,
+    duplicates: BTreeSet<T>,
 }
 
 impl<T: Clone + Ord> RequestedItems<T> {
     fn new() -> Self {
-        Self { order: Vec::new(), seen: BTreeSet::new(), repeated: BTreeSet::new() }
+        Self { order: Vec::new(), seen: BTreeSet::new(), duplicates: BTreeSet::new() }
     }
 
     fn add(&mut self, item: T) {
         if self.seen.insert(item.clone()) {
             self.order.push(item);
         } else {
-            self.repeated.insert(item);
+            self.duplicates.insert(item);
         }
     }
 
-    fn once(&self) -> impl Iterator<Item = &T> {
-        self.order.iter().filter(|item| !self.repeated.contains(*item))
+    fn unique(&self) -> impl Iterator<Item = &T> {
+        self.order.iter().filter(|item| !self.duplicates.contains(*item))
     }
 }
 
@@ -46,40 +46,40 @@ impl Controller {
         request: DeleteTopicsRequest,
         version: i16,
         mut mutations: Mutations,
-    ) -> Outcome {
+    ) -> ControllerResult {
         if !self.settings.server.flag("delete.topic.enable") {
-            return Outcome::answer(deletion_disabled(&request, version));
+            return ControllerResult::build_result(deletion_disabled(&request, version));
         }
         let mut responses = Vec::new();
         let (names, ids) = split_names_and_ids(request, &mut responses);
-        for name in &names.repeated {
-            let refusal = Refusal::invalid_request("Duplicate topic name.");
-            responses.push(refused(Some(name), Uuid::ZERO, refusal));
+        for name in &names.duplicates {
+            let error = ApiError::invalid_request("Duplicate topic name.");
+            responses.push(error_result(Some(name), Uuid::ZERO, error));
         }
-        for id in &ids.repeated {
-            let refusal = Refusal::invalid_request("Duplicate topic id.");
-            responses.push(refused(None, *id, refusal));
+        for id in &ids.duplicates {
+            let error = ApiError::invalid_request("Duplicate topic id.");
+            responses.push(error_result(None, *id, error));
         }
         let mut chosen: BTreeMap<Uuid, String> = BTreeMap::new();
-        for id in ids.once() {
+        for id in ids.unique() {
             match self.image.topics.by_id(*id) {
                 None => {
-                    responses.push(refused(None, *id, Refusal::plain(ErrorCode::UnknownTopicId)))
+                    responses.push(error_result(None, *id, ApiError::from_code(ErrorCode::UnknownTopicId)))
                 }
                 Some(topic) => {
                     chosen.insert(*id, topic.name.to_string());
                 }
             }
         }
-        for name in names.once() {
+        for name in names.unique() {
             let Some(id) = self.image.topics.id_of(name) else {
-                let refusal = Refusal::plain(ErrorCode::UnknownTopicOrPartition);
-                responses.push(refused(Some(name), Uuid::ZERO, refusal));
+                let error = ApiError::from_code(ErrorCode::UnknownTopicOrPartition);
+                responses.push(error_result(Some(name), Uuid::ZERO, error));
                 continue;
             };
-            if ids.repeated.contains(&id) || chosen.remove(&id).is_some() {
+            if ids.duplicates.contains(&id) || chosen.remove(&id).is_some() {
                 let message = "The provided topic name maps to an ID that was already supplied.";
-                responses.push(refused(Some(name), id, Refusal::invalid_request(message)));
+                responses.push(error_result(Some(name), id, ApiError::invalid_request(message)));
             } else {
                 chosen.insert(id, name.clone());
             }
@@ -88,14 +88,14 @@ impl Controller {
         for (topic_id, name) in chosen {
             if records.len() >= RECORDS_PER_REQUEST_MAX {
                 // Kafka returns this error for topics that exceed its record limit.
-                let refusal = Refusal::silent(ErrorCode::UnknownServerError);
-                responses.push(refused(Some(&name), topic_id, refusal));
+                let error = ApiError::without_message(ErrorCode::UnknownServerError);
+                responses.push(error_result(Some(&name), topic_id, error));
                 continue;
             }
             let partitions =
                 self.image.topics.by_id(topic_id).map_or(0, |topic| topic.partitions.len());
-            if let Err(refusal) = mutations.record(partitions) {
-                responses.push(refused(Some(&name), topic_id, refusal));
+            if let Err(error) = mutations.record(partitions) {
+                responses.push(error_result(Some(&name), topic_id, error));
                 continue;
             }
             records.push(MetadataRecord::RemoveTopic(RemoveTopicRecord {
@@ -107,7 +107,7 @@ impl Controller {
         }
         let throttle_time_ms = mutations.throttle_time_ms();
         let response = DeleteTopicsResponse { responses, throttle_time_ms, ..Default::default() };
-        Outcome::new(records, response)
+        ControllerResult::new(records, response)
     }
 }
 
@@ -127,24 +127,24 @@ fn split_names_and_ids(
             (None, false) => ids.add(topic.topic_id),
             (None, true) => {
                 let message = "Neither topic name nor id were specified.";
-                responses.push(refused(None, Uuid::ZERO, Refusal::invalid_request(message)));
+                responses.push(error_result(None, Uuid::ZERO, ApiError::invalid_request(message)));
             }
             (Some(name), false) => {
                 let message = "You may not specify both topic name and topic id.";
-                let refusal = Refusal::invalid_request(message);
-                responses.push(refused(Some(&name), topic.topic_id, refusal));
+                let error = ApiError::invalid_request(message);
+                responses.push(error_result(Some(&name), topic.topic_id, error));
             }
         }
     }
     (names, ids)
 }
 
-fn refused(name: Option<&String>, topic_id: Uuid, refusal: Refusal) -> DeletableTopicResult {
+fn error_result(name: Option<&String>, topic_id: Uuid, error: ApiError) -> DeletableTopicResult {
     DeletableTopicResult {
         name: name.cloned(),
         topic_id,
-        error_code: refusal.code.code(),
-        error_message: refusal.message,
+        error_code: error.code.code(),
+        error_message: error.message,
         ..Default::default()
     }
 }

@@ -8,41 +8,41 @@ use ottla_wire::messages::create_partitions_response::CreatePartitionsTopicResul
 use ottla_wire::messages::{CreatePartitionsRequest, CreatePartitionsResponse, MetadataRecord};
 
 use super::placement::{Placement, validate_manual};
-use crate::controller::{Controller, Outcome, RECORDS_PER_REQUEST_MAX};
-use crate::draw::Draw;
+use crate::controller::{Controller, ControllerResult, RECORDS_PER_REQUEST_MAX};
+use crate::draw::SeededRng;
 use crate::mutation_quota::Mutations;
-use crate::refusal::{Refusal, code_and_message};
-use crate::repeated::repeated;
+use crate::refusal::{ApiError, code_and_message};
+use crate::repeated::find_duplicates;
 
 impl Controller {
     pub(crate) fn create_partitions(
         &self,
         request: CreatePartitionsRequest,
-        draw: &mut Draw,
+        rng: &mut SeededRng,
         mut mutations: Mutations,
-    ) -> Outcome {
+    ) -> ControllerResult {
         let mut records = Vec::new();
         let mut results = Vec::new();
-        let repeated = repeated(request.topics.iter().map(|topic| topic.name.as_str()));
+        let duplicates = find_duplicates(request.topics.iter().map(|topic| topic.name.as_str()));
         for topic in &request.topics {
             let name = topic.name.as_str();
-            if repeated.set.contains(name) {
+            if duplicates.set.contains(name) {
                 continue;
             }
             let outcome = self
-                .added_partitions(topic, records.len(), draw, &mut mutations)
+                .added_partitions(topic, records.len(), rng, &mut mutations)
                 .map(|added| records.extend(added));
             results.push(result(name, outcome));
         }
-        for name in repeated.order {
-            results.push(result(name, Err(Refusal::invalid_request("Duplicate topic name."))));
+        for name in duplicates.order {
+            results.push(result(name, Err(ApiError::invalid_request("Duplicate topic name."))));
         }
         if request.validate_only {
             records.clear();
         }
         let throttle_time_ms = mutations.throttle_time_ms();
         let response = CreatePartitionsResponse { results, throttle_time_ms, ..Default::default() };
-        Outcome::new(records, response)
+        ControllerResult::new(records, response)
     }
 
     /// Builds the records for a topic's new partitions. `before` is the number of records that this
@@ -51,24 +51,24 @@ impl Controller {
         &self,
         topic: &CreatePartitionsTopic,
         before: usize,
-        draw: &mut Draw,
+        rng: &mut SeededRng,
         mutations: &mut Mutations,
-    ) -> Result<Vec<MetadataRecord>, Refusal> {
+    ) -> Result<Vec<MetadataRecord>, ApiError> {
         let image = self
             .image
             .topics
             .by_name(&topic.name)
-            .ok_or(Refusal::silent(ErrorCode::UnknownTopicOrPartition))?;
+            .ok_or(ApiError::without_message(ErrorCode::UnknownTopicOrPartition))?;
         let additional = additional(topic, image)?;
         mutations.record(additional)?;
         if before.saturating_add(additional) > RECORDS_PER_REQUEST_MAX {
             let message = "Excessively large number of additional partitions per request.";
-            return Err(Refusal::new(ErrorCode::PolicyViolation, message));
+            return Err(ApiError::new(ErrorCode::PolicyViolation, message));
         }
         let first = image.partitions.values().next().ok_or_else(|| {
             let message =
                 format!("Invalid state: topic {} appears to have no partitions.", topic.name);
-            Refusal::new(ErrorCode::UnknownServerError, message)
+            ApiError::new(ErrorCode::UnknownServerError, message)
         })?;
         let factor = first.replicas.len();
         let begin = image.partitions.len() as i32;
@@ -81,7 +81,7 @@ impl Controller {
                     self.assigned(&replicas, factor, index)
                 })
                 .collect::<Result<Vec<_>, _>>()?,
-            None => self.placed(additional, factor, draw)?,
+            None => self.placed(additional, factor, rng)?,
         };
         let numbered = partitions.iter().zip(begin..);
         Ok(numbered
@@ -96,14 +96,14 @@ impl Controller {
         replicas: &[NodeId],
         factor: usize,
         index: i32,
-    ) -> Result<PartitionImage, Refusal> {
+    ) -> Result<PartitionImage, ApiError> {
         validate_manual(&self.image, replicas, Some(factor))?;
         self.new_partition(replicas).ok_or_else(|| {
             let message = format!(
                 "All brokers specified in the manual partition assignment for partition {index} \
                  are fenced or in controlled shutdown."
             );
-            Refusal::new(ErrorCode::InvalidReplicaAssignment, message)
+            ApiError::new(ErrorCode::InvalidReplicaAssignment, message)
         })
     }
 
@@ -111,19 +111,19 @@ impl Controller {
         &self,
         count: usize,
         factor: usize,
-        draw: &mut Draw,
-    ) -> Result<Vec<PartitionImage>, Refusal> {
-        let mut placement = Placement::new(&self.image, draw);
-        let wanted = placement.check(i16::try_from(factor).unwrap_or(i16::MAX))?;
+        rng: &mut SeededRng,
+    ) -> Result<Vec<PartitionImage>, ApiError> {
+        let mut placement = Placement::new(&self.image, rng);
+        let requested = placement.check(i16::try_from(factor).unwrap_or(i16::MAX))?;
         (0..count)
             .map(|_| {
-                let replicas = placement.next(wanted, draw);
+                let replicas = placement.next(requested, rng);
                 self.new_partition(&replicas).ok_or_else(|| {
                     let message = format!(
                         "Unable to replicate the partition {factor} time(s): All brokers are \
                          currently fenced or in controlled shutdown."
                     );
-                    Refusal::new(ErrorCode::InvalidReplicationFactor, message)
+                    ApiError::new(ErrorCode::InvalidReplicationFactor, message)
                 })
             })
             .collect()
@@ -131,22 +131,22 @@ impl Controller {
 }
 
 /// Returns the number of partitions to add.
-fn additional(topic: &CreatePartitionsTopic, image: &TopicImage) -> Result<usize, Refusal> {
+fn additional(topic: &CreatePartitionsTopic, image: &TopicImage) -> Result<usize, ApiError> {
     let current = image.partitions.len();
     let count = i64::from(topic.count);
-    let refuse = |message: String| Err(Refusal::new(ErrorCode::InvalidPartitions, message));
+    let reject = |message: String| Err(ApiError::new(ErrorCode::InvalidPartitions, message));
     if count == current as i64 {
-        return refuse(format!("Topic already has {current} partition(s)."));
+        return reject(format!("Topic already has {current} partition(s)."));
     }
     if count < current as i64 {
-        return refuse(format!(
+        return reject(format!(
             "The topic {} currently has {current} partition(s); {count} would not be an increase.",
             topic.name
         ));
     }
     let additional = topic.count as usize - current;
     match &topic.assignments {
-        Some(assignments) if assignments.len() != additional => Err(Refusal::new(
+        Some(assignments) if assignments.len() != additional => Err(ApiError::new(
             ErrorCode::InvalidReplicaAssignment,
             format!(
                 "Attempted to add {additional} additional partition(s), but only {} assignment(s) were specified.",
@@ -157,7 +157,7 @@ fn additional(topic: &CreatePartitionsTopic, image: &TopicImage) -> Result<usize
     }
 }
 
-fn result(name: &str, outcome: Result<(), Refusal>) -> CreatePartitionsTopicResult {
+fn result(name: &str, outcome: Result<(), ApiError>) -> CreatePartitionsTopicResult {
     let (error_code, error_message) = code_and_message(outcome);
     CreatePartitionsTopicResult {
         name: name.to_owned(),

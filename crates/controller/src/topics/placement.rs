@@ -10,8 +10,8 @@ use ottla_ids::NodeId;
 use ottla_metadata::{BrokerImage, MetadataImage};
 use ottla_wire::ErrorCode;
 
-use crate::draw::Draw;
-use crate::refusal::Refusal;
+use crate::draw::SeededRng;
+use crate::refusal::ApiError;
 
 /// The fenced or the unfenced brokers of one rack, visited round-robin.
 #[derive(Debug, Default)]
@@ -23,9 +23,9 @@ struct Ring {
 }
 
 impl Ring {
-    fn begin(&mut self, draw: &mut Draw) {
+    fn begin(&mut self, rng: &mut SeededRng) {
         if !self.brokers.is_empty() {
-            self.offset = draw.below(self.brokers.len());
+            self.offset = rng.below(self.brokers.len());
         }
     }
 
@@ -74,11 +74,11 @@ pub(crate) struct Placement {
 
 impl Placement {
     /// Creates a placement over the brokers that accept new replicas.
-    pub fn new(image: &MetadataImage, draw: &mut Draw) -> Self {
+    pub fn new(image: &MetadataImage, rng: &mut SeededRng) -> Self {
         let mut racks: BTreeMap<Option<&str>, Rack> = BTreeMap::new();
         let mut brokers = 0;
         let mut unfenced = 0;
-        for broker in image.brokers.values().filter(|broker| takes_replicas(broker)) {
+        for broker in image.brokers.values().filter(|broker| accepts_replicas(broker)) {
             let rack = racks.entry(broker.rack.as_deref()).or_default();
             brokers += 1;
             if broker.fenced {
@@ -90,48 +90,48 @@ impl Placement {
         }
         let mut racks: Vec<Rack> = racks.into_values().collect();
         for rack in &mut racks {
-            rack.fenced.begin(draw);
-            rack.unfenced.begin(draw);
+            rack.fenced.begin(rng);
+            rack.unfenced.begin(rng);
         }
-        let offset = if racks.is_empty() { 0 } else { draw.below(racks.len()) };
+        let offset = if racks.is_empty() { 0 } else { rng.below(racks.len()) };
         Self { racks, brokers, unfenced, epoch: 0, offset }
     }
 
     /// Rejects a replication factor that these brokers cannot satisfy.
-    pub fn check(&self, replication_factor: i16) -> Result<usize, Refusal> {
-        let refuse = |message: String| Refusal::new(ErrorCode::InvalidReplicationFactor, message);
-        let wanted = usize::try_from(replication_factor).ok().filter(|wanted| *wanted > 0).ok_or_else(|| {
-            refuse(format!(
+    pub fn check(&self, replication_factor: i16) -> Result<usize, ApiError> {
+        let reject = |message: String| ApiError::new(ErrorCode::InvalidReplicationFactor, message);
+        let replica_count = usize::try_from(replication_factor).ok().filter(|replica_count| *replica_count > 0).ok_or_else(|| {
+            reject(format!(
                 "Invalid replication factor {replication_factor}: the replication factor must be positive."
             ))
         })?;
-        if wanted > self.brokers {
+        if replica_count > self.brokers {
             let brokers = self.brokers;
-            return Err(refuse(format!(
-                "The target replication factor of {wanted} cannot be reached because only {brokers} \
+            return Err(reject(format!(
+                "The target replication factor of {replica_count} cannot be reached because only {brokers} \
                  broker(s) are registered or some brokers have all their log directories cordoned."
             )));
         }
         if self.unfenced == 0 {
-            return Err(refuse(
+            return Err(reject(
                 "All brokers are currently fenced, or have all their log directories cordoned."
                     .to_owned(),
             ));
         }
-        Ok(wanted)
+        Ok(replica_count)
     }
 
-    /// Returns the replicas of the next partition, leader first. `wanted` comes from
+    /// Returns the replicas of the next partition, leader first. `replica_count` comes from
     /// [`Placement::check`].
-    pub fn next(&mut self, wanted: usize, draw: &mut Draw) -> Vec<NodeId> {
+    pub fn next(&mut self, replica_count: usize, rng: &mut SeededRng) -> Vec<NodeId> {
         if self.epoch == self.unfenced && self.unfenced > 1 {
-            self.begin_again(draw);
+            self.reshuffle(rng);
         }
         self.offset %= self.racks.len();
         let (mut first_rack, leader) = self.leader();
         let mut replicas = vec![leader];
         let mut at = self.offset;
-        while replicas.len() < wanted {
+        while replicas.len() < replica_count {
             if first_rack == Some(at) {
                 // Skip the leader's rack in the first round.
                 first_rack = None;
@@ -156,11 +156,11 @@ impl Placement {
     }
 
     /// Shuffles once every broker has led, so that assignments don't repeat.
-    fn begin_again(&mut self, draw: &mut Draw) {
-        draw.shuffle(&mut self.racks);
+    fn reshuffle(&mut self, rng: &mut SeededRng) {
+        rng.shuffle(&mut self.racks);
         for rack in &mut self.racks {
-            draw.shuffle(&mut rack.unfenced.brokers);
-            draw.shuffle(&mut rack.fenced.brokers);
+            rng.shuffle(&mut rack.unfenced.brokers);
+            rng.shuffle(&mut rack.fenced.brokers);
             for ring in [&mut rack.unfenced, &mut rack.fenced] {
                 ring.epoch = 0;
                 ring.index = 0;
@@ -172,7 +172,7 @@ impl Placement {
 
 /// Returns true if the broker accepts new replicas. After a completed controlled shutdown, it is
 /// treated like any other fenced broker, although its registration keeps the flag.
-fn takes_replicas(broker: &BrokerImage) -> bool {
+fn accepts_replicas(broker: &BrokerImage) -> bool {
     let is_shutting_down = broker.in_controlled_shutdown && !broker.fenced;
     !is_shutting_down && !broker.is_cordoned()
 }
@@ -182,10 +182,10 @@ pub(crate) fn validate_manual(
     image: &MetadataImage,
     replicas: &[NodeId],
     replication_factor: Option<usize>,
-) -> Result<(), Refusal> {
-    let refuse = |message: String| Err(Refusal::new(ErrorCode::InvalidReplicaAssignment, message));
+) -> Result<(), ApiError> {
+    let reject = |message: String| Err(ApiError::new(ErrorCode::InvalidReplicaAssignment, message));
     if replicas.is_empty() {
-        return refuse(
+        return reject(
             "The manual partition assignment includes an empty replica list.".to_owned(),
         );
     }
@@ -194,19 +194,19 @@ pub(crate) fn validate_manual(
     let mut previous = None;
     for broker in sorted {
         if image.broker(broker).is_none() {
-            return refuse(format!(
+            return reject(format!(
                 "The manual partition assignment includes broker {broker}, but no such broker is registered."
             ));
         }
         if previous == Some(broker) {
-            return refuse(format!(
+            return reject(format!(
                 "The manual partition assignment includes the broker {broker} more than once."
             ));
         }
         previous = Some(broker);
     }
     match replication_factor {
-        Some(factor) if factor != replicas.len() => refuse(format!(
+        Some(factor) if factor != replicas.len() => reject(format!(
             "The manual partition assignment includes a partition with {} replica(s), but this is \
              not consistent with previous partitions, which have {factor} replica(s).",
             replicas.len()
@@ -234,10 +234,10 @@ mod tests {
     }
 
     fn place(image: &MetadataImage, partitions: usize, factor: i16, seed: u64) -> Vec<Vec<i32>> {
-        let mut draw = Draw::new([seed, seed]);
-        let mut placement = Placement::new(image, &mut draw);
-        let wanted = placement.check(factor).expect("enough brokers");
-        (0..partitions).map(|_| NodeId::to_wire(&placement.next(wanted, &mut draw))).collect()
+        let mut rng = SeededRng::new([seed, seed]);
+        let mut placement = Placement::new(image, &mut rng);
+        let replica_count = placement.check(factor).expect("enough brokers");
+        (0..partitions).map(|_| NodeId::to_wire(&placement.next(replica_count, &mut rng))).collect()
     }
 
     #[test]
@@ -277,8 +277,8 @@ mod tests {
     }
 
     #[test]
-    fn factors_that_cannot_be_given_are_refused() {
-        let mut draw = Draw::new([1, 2]);
+    fn unsatisfiable_replication_factors_are_rejected() {
+        let mut rng = SeededRng::new([1, 2]);
         let cases: [(Brokers<'_>, i16, &str); 4] = [
             (
                 &[(1, None, false)],
@@ -302,9 +302,9 @@ mod tests {
             ),
         ];
         for (brokers, factor, message) in cases {
-            let refusal =
-                Placement::new(&image(brokers), &mut draw).check(factor).expect_err(message);
-            assert_eq!(refusal, Refusal::new(ErrorCode::InvalidReplicationFactor, message));
+            let error =
+                Placement::new(&image(brokers), &mut rng).check(factor).expect_err(message);
+            assert_eq!(error, ApiError::new(ErrorCode::InvalidReplicationFactor, message));
         }
     }
 }

@@ -40,17 +40,17 @@ fn assigned(name: &str, partitions: &[(i32, &[i32])]) -> CreatableTopic {
 }
 
 fn create(
-    lab: &mut TestController,
+    fixture: &mut TestController,
     topics: Vec<CreatableTopic>,
 ) -> (Vec<MetadataRecord>, CreateTopicsResponse) {
-    let (records, response) = lab.call(CreateTopicsRequest { topics, ..Default::default() }, 7);
+    let (records, response) = fixture.call(CreateTopicsRequest { topics, ..Default::default() }, 7);
     let ResponseBody::CreateTopics(response) = response else { panic!("{response:?}") };
     (records, *response)
 }
 
 /// The expected codes and messages are what Kafka 4.3.1 returned for the same requests.
 #[test]
-fn refused_topics_have_kafkas_messages() {
+fn rejected_topics_have_kafkas_messages() {
     use ErrorCode as E;
     let cases: Vec<(CreatableTopic, ErrorCode, &str)> = vec![
         (topic("ok.1", 1, 1), E::TopicAlreadyExists, "Topic 'ok.1' already exists."),
@@ -168,10 +168,10 @@ fn refused_topics_have_kafkas_messages() {
             "A manual partition assignment was specified, but replication factor was not set to -1.",
         ),
     ];
-    let mut lab = TestController::with_brokers(&[1]);
-    lab.topic("ok.1", &[&[1]]);
+    let mut fixture = TestController::with_brokers(&[1]);
+    fixture.topic("ok.1", &[&[1]]);
     for (topic, code, message) in cases {
-        let (records, response) = create(&mut lab, vec![topic]);
+        let (records, response) = create(&mut fixture, vec![topic]);
         let result = &response.topics[0];
         assert_eq!(
             (result.error_code, result.error_message.as_deref()),
@@ -183,10 +183,10 @@ fn refused_topics_have_kafkas_messages() {
 
 #[test]
 fn created_topics_have_configuration_and_partitions() {
-    let mut lab = TestController::with_brokers(&[1]);
-    let wanted =
+    let mut fixture = TestController::with_brokers(&[1]);
+    let requested =
         CreatableTopic { num_partitions: 3, ..configured("t", "retention.ms", Some("77")) };
-    let (records, response) = create(&mut lab, vec![wanted]);
+    let (records, response) = create(&mut fixture, vec![requested]);
     let kinds: Vec<&str> = records
         .iter()
         .map(|record| match record {
@@ -211,7 +211,7 @@ fn created_topics_have_configuration_and_partitions() {
     // The cluster-wide value from the bootstrap records.
     assert_eq!(value("min.insync.replicas"), (Some("1"), 3));
     assert!(configs.windows(2).all(|pair| pair[0].name < pair[1].name));
-    let partition = lab.partition("t", 2);
+    let partition = fixture.partition("t", 2);
     assert_eq!(
         (partition.leader, partition.isr, partition.leader_epoch),
         (NodeId(1), vec![NodeId(1)], LeaderEpoch(0))
@@ -220,7 +220,7 @@ fn created_topics_have_configuration_and_partitions() {
 
 #[test]
 fn invalid_and_repeated_topics_do_not_stop_the_others() {
-    let mut lab = TestController::with_brokers(&[1]);
+    let mut fixture = TestController::with_brokers(&[1]);
     let topics = vec![
         topic("a", 1, 1),
         topic("twice", 1, 1),
@@ -228,7 +228,7 @@ fn invalid_and_repeated_topics_do_not_stop_the_others() {
         topic("twice", 2, 1),
         topic("b", -1, -1),
     ];
-    let (_, response) = create(&mut lab, topics);
+    let (_, response) = create(&mut fixture, topics);
     let results: Vec<(&str, i16)> =
         response.topics.iter().map(|result| (result.name.as_str(), result.error_code)).collect();
     let invalid = ErrorCode::InvalidTopicException.code();
@@ -238,28 +238,28 @@ fn invalid_and_repeated_topics_do_not_stop_the_others() {
     );
     assert_eq!(response.topics[3].error_message.as_deref(), Some("Duplicate topic name."));
     let names: Vec<String> =
-        lab.controller.image().topics.iter().map(|topic| topic.name.to_string()).collect();
+        fixture.controller.image().topics.iter().map(|topic| topic.name.to_string()).collect();
     assert_eq!(names, ["a", "b"]);
 }
 
 #[test]
 fn validate_only_writes_no_records() {
-    let mut lab = TestController::with_brokers(&[1]);
+    let mut fixture = TestController::with_brokers(&[1]);
     let request = CreateTopicsRequest {
         topics: vec![topic("a", 2, 1)],
         validate_only: true,
         ..Default::default()
     };
-    let (records, response) = lab.call(request, 7);
+    let (records, response) = fixture.call(request, 7);
     let ResponseBody::CreateTopics(response) = response else { panic!("{response:?}") };
     assert_eq!((records.len(), response.topics[0].error_code), (0, 0));
 }
 
 #[test]
 fn topics_named_twice_are_not_deleted() {
-    let mut lab = TestController::with_brokers(&[1]);
-    let ids: Vec<Uuid> = ["a", "b", "c", "d"].iter().map(|name| lab.topic(name, &[&[1]])).collect();
-    lab.set_topic_config("a", "retention.ms", "5");
+    let mut fixture = TestController::with_brokers(&[1]);
+    let ids: Vec<Uuid> = ["a", "b", "c", "d"].iter().map(|name| fixture.topic(name, &[&[1]])).collect();
+    fixture.set_topic_config("a", "retention.ms", "5");
     let unknown = Uuid::from_halves(4, 4);
     let state = |name: Option<&str>, topic_id: Uuid| DeleteTopicState {
         name: name.map(str::to_owned),
@@ -278,7 +278,7 @@ fn topics_named_twice_are_not_deleted() {
         state(Some("d"), Uuid::ZERO),
         state(Some("d"), Uuid::ZERO),
     ];
-    let (_, response) = lab.call(DeleteTopicsRequest { topics, ..Default::default() }, 6);
+    let (_, response) = fixture.call(DeleteTopicsRequest { topics, ..Default::default() }, 6);
     let ResponseBody::DeleteTopics(response) = response else { panic!("{response:?}") };
     let mut results: Vec<(i16, Option<&str>, Option<&str>)> = response
         .responses
@@ -304,15 +304,15 @@ fn topics_named_twice_are_not_deleted() {
     expected.sort_unstable();
     assert_eq!(results, expected);
     let names: Vec<String> =
-        lab.controller.image().topics.iter().map(|topic| topic.name.to_string()).collect();
+        fixture.controller.image().topics.iter().map(|topic| topic.name.to_string()).collect();
     assert_eq!(names, ["c", "d"]);
-    assert!(lab.controller.image().configs.topic("a").is_none());
+    assert!(fixture.controller.image().configs.topic("a").is_none());
 }
 
 #[test]
 fn partitions_can_only_be_added() {
-    let mut lab = TestController::with_brokers(&[1]);
-    lab.topic("ok.1", &[&[1], &[1], &[1]]);
+    let mut fixture = TestController::with_brokers(&[1]);
+    fixture.topic("ok.1", &[&[1], &[1], &[1]]);
     let excessive = "Excessively large number of additional partitions per request.";
     let cases: Vec<(&str, i32, Option<Vec<Vec<i32>>>, i16, Option<&str>)> = vec![
         ("nope", 3, None, 3, None),
@@ -366,38 +366,38 @@ fn partitions_can_only_be_added() {
             ..Default::default()
         };
         let request = CreatePartitionsRequest { topics: vec![topic], ..Default::default() };
-        let (_, response) = lab.call(request, 3);
+        let (_, response) = fixture.call(request, 3);
         let ResponseBody::CreatePartitions(response) = response else { panic!("{response:?}") };
         let result = &response.results[0];
         assert_eq!((result.error_code, result.error_message.as_deref()), (code, message));
     }
-    assert_eq!(lab.partition("ok.1", 4).leader, NodeId(1));
+    assert_eq!(fixture.partition("ok.1", 4).leader, NodeId(1));
 }
 
 #[test]
 fn requests_delete_ten_thousand_topics_at_most() {
-    let mut lab = TestController::with_brokers(&[1]);
+    let mut fixture = TestController::with_brokers(&[1]);
     for part in 0..3 {
         let named = |index: i32| topic(&format!("t{}", part * 3_334 + index), 1, 1);
         let topics = (0..3_334).map(named).collect();
-        lab.call(CreateTopicsRequest { topics, ..Default::default() }, 7);
+        fixture.call(CreateTopicsRequest { topics, ..Default::default() }, 7);
     }
-    assert_eq!(lab.controller.image().topics.iter().count(), 10_002);
+    assert_eq!(fixture.controller.image().topics.iter().count(), 10_002);
     let topic_names = (0..10_002).map(|index| format!("t{index}")).collect();
     let request = DeleteTopicsRequest { topic_names, ..Default::default() };
-    let (records, response) = lab.call(request, 5);
+    let (records, response) = fixture.call(request, 5);
     let ResponseBody::DeleteTopics(response) = response else { panic!("{response:?}") };
-    let refused = response.responses.iter().filter(|topic| topic.error_code == -1).count();
-    assert_eq!((records.len(), refused), (10_000, 2));
+    let rejected = response.responses.iter().filter(|topic| topic.error_code == -1).count();
+    assert_eq!((records.len(), rejected), (10_000, 2));
 }
 
 #[test]
 fn topics_without_a_count_take_num_partitions_of_the_request_limit() {
     let file = ottla_metadata::config::properties::parse("num.partitions=5001");
     let (server, _) = ottla_metadata::config::ServerConfig::new(file).expect("valid");
-    let mut lab = TestController::with_brokers(&[1]);
-    lab.controller.settings.server = server;
-    let (_, response) = create(&mut lab, vec![topic("a", -1, 1), topic("b", -1, 1)]);
+    let mut fixture = TestController::with_brokers(&[1]);
+    fixture.controller.settings.server = server;
+    let (_, response) = create(&mut fixture, vec![topic("a", -1, 1), topic("b", -1, 1)]);
     let message = response.topics[0].error_message.as_deref();
     assert_eq!(message, Some("Excessively large number of partitions per request."));
 }

@@ -27,20 +27,20 @@ impl GroupCoordinators {
         config: Config,
         log_config: CoordinatorLogConfig,
     ) -> Self {
-        Self::of(GroupShard::new(config), RuntimeParts { runtime, clock, log_config })
+        Self::with_shard(GroupShard::new(config), RuntimeParts { runtime, clock, log_config })
     }
 
     /// Writes a transaction marker through the coordinator of partition `index`.
     ///
     /// # Errors
-    /// See [`CoordinatorRuntime::ask_in_transaction`].
+    /// See [`CoordinatorRuntime::call_in_transaction`].
     pub async fn end_transaction(
         &self,
         index: i32,
         ended: EndedTransaction,
     ) -> Result<(), ErrorCode> {
-        let answered = self.begin_to_end_transaction(index, ended)?.await;
-        answered.unwrap_or(Err(ErrorCode::NotCoordinator)).map(|_| ())
+        let response = self.submit_end_transaction(index, ended)?.await;
+        response.unwrap_or(Err(ErrorCode::NotCoordinator)).map(|_| ())
     }
 
     /// Like [`GroupCoordinators::end_transaction`], but does not wait for the marker to be
@@ -48,22 +48,22 @@ impl GroupCoordinators {
     ///
     /// # Errors
     /// Returns `NOT_COORDINATOR` or `COORDINATOR_LOAD_IN_PROGRESS`.
-    pub(crate) fn begin_to_end_transaction(
+    pub(crate) fn submit_end_transaction(
         &self,
         index: i32,
         ended: EndedTransaction,
     ) -> Result<PendingResponse<GroupShard>, ErrorCode> {
         let request = internal(Body::EndTransaction(ended));
-        self.at(index)?.send(request, Verification::NotRequired)
+        self.queue_at(index)?.send(request, Verification::NotRequired)
     }
 
     /// Returns the groups and offsets of all loaded shards.
     pub async fn snapshots(&self) -> Vec<GroupsSnapshot> {
         let mut snapshots = vec![self.shard().retired()];
         let now_ms = self.parts().clock.now_ms();
-        for queue in self.all() {
+        for queue in self.queues() {
             snapshots
-                .extend(queue.inspect(move |machine| GroupsSnapshot::of(machine, now_ms)).await);
+                .extend(queue.inspect(move |machine| GroupsSnapshot::capture(machine, now_ms)).await);
         }
         snapshots
     }
@@ -71,23 +71,23 @@ impl GroupCoordinators {
     /// Sends changed cluster metadata to every shard without waiting. Calls must come in the order of the metadata log.
     pub fn metadata_changed(&self, image: &Arc<MetadataImage>, topics: TopicChanges) {
         let metadata = self.shard().advance(image, topics);
-        for queue in self.all() {
+        for queue in self.queues() {
             let request = || internal(Body::MetadataChanged(metadata.clone()));
             if !queue.send_internal(request()) {
                 // If newer metadata arrives first, the shard ignores this update.
                 let request = request();
                 self.parts()
                     .runtime
-                    .spawn(async move { queue.send_internal_when_room(request).await });
+                    .spawn(async move { queue.send_internal_when_ready(request).await });
             }
         }
     }
 
     /// Sends deleted topics to every shard without waiting.
     pub fn topics_deleted(&self, topics: &[DeletedTopic]) {
-        for queue in self.all() {
+        for queue in self.queues() {
             let request = internal(Body::TopicsDeleted(topics.to_vec()));
-            self.parts().runtime.spawn(async move { queue.send_internal_when_room(request).await });
+            self.parts().runtime.spawn(async move { queue.send_internal_when_ready(request).await });
         }
     }
 }

@@ -13,4 +13,4 @@ mod snapshot;
 mod tests;
 
 pub use coordinators::GroupCoordinators;
-pub use snapshot::{GroupsSnapshot, OffsetSnapshot, lag_behind};
+pub use snapshot::{GroupsSnapshot, OffsetSnapshot, consumer_lag};

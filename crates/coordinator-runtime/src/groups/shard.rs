@@ -38,7 +38,7 @@ impl GroupShard {
 
     /// Returns the counters of shards that were dropped.
     pub(super) fn retired(&self) -> GroupsSnapshot {
-        GroupsSnapshot { work: *self.retired.lock(), ..GroupsSnapshot::default() }
+        GroupsSnapshot { counters: *self.retired.lock(), ..GroupsSnapshot::default() }
     }
 
     /// Stores a metadata change, and returns the new metadata for shards that are already loaded.
@@ -54,11 +54,11 @@ impl CoordinatorShard for GroupShard {
 
     const NAME: &'static str = "group";
 
-    fn refusal(&self, request: &Request) -> Option<Response> {
-        request.refusal(&self.config)
+    fn reject_invalid(&self, request: &Request) -> Option<Response> {
+        request.reject_invalid(&self.config)
     }
 
-    fn machine(&self) -> GroupCoordinator {
+    fn new_machine(&self) -> GroupCoordinator {
         GroupCoordinator::new(self.config.clone(), self.metadata.lock().clone())
     }
 
@@ -103,7 +103,7 @@ impl CoordinatorShard for GroupShard {
         }
     }
 
-    fn writes_in_transaction(request: &Request) -> Option<Record> {
+    fn transactional_record(request: &Request) -> Option<Record> {
         match &request.body {
             Body::TxnOffsetCommit(request) => {
                 let producer_id = request.producer_id;
@@ -123,7 +123,7 @@ impl CoordinatorShard for GroupShard {
     }
 
     fn retire(&self, machine: &GroupCoordinator) {
-        self.retired.lock().add(machine.work());
+        self.retired.lock().add(machine.counters());
     }
 
     fn unload(machine: &GroupCoordinator) -> Vec<Answer<Response>> {

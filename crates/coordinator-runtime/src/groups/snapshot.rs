@@ -2,16 +2,16 @@
 
 use std::collections::BTreeMap;
 
-use ottla_group_coordinator::{GroupCoordinator, GroupCounters, State};
+use ottla_group_coordinator::{GroupCoordinator, GroupCounters, GroupState};
 use ottla_replicas::ReplicaManager;
 
 /// Groups and offsets of a shard.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct GroupsSnapshot {
     /// Number of groups by state.
-    pub groups: BTreeMap<State, usize>,
+    pub groups: BTreeMap<GroupState, usize>,
     /// Events since the shard was loaded.
-    pub work: GroupCounters,
+    pub counters: GroupCounters,
     pub offsets: Vec<OffsetSnapshot>,
 }
 
@@ -27,7 +27,7 @@ pub struct OffsetSnapshot {
 }
 
 impl GroupsSnapshot {
-    pub(super) fn of(machine: &GroupCoordinator, now_ms: i64) -> Self {
+    pub(super) fn capture(machine: &GroupCoordinator, now_ms: i64) -> Self {
         let offsets = machine.committed_offsets().map(|committed| OffsetSnapshot {
             group: committed.group_id.to_owned(),
             topic: committed.topic.to_owned(),
@@ -35,13 +35,13 @@ impl GroupsSnapshot {
             offset: committed.offset,
             rate_millis: committed.rate_millis(now_ms),
         });
-        Self { groups: machine.groups_by_state(), work: machine.work(), offsets: offsets.collect() }
+        Self { groups: machine.groups_by_state(), counters: machine.counters(), offsets: offsets.collect() }
     }
 }
 
 /// Returns the lag between a committed offset and the high watermark, or `None` if this broker has
 /// no replica of the partition.
-pub fn lag_behind(
+pub fn consumer_lag(
     partitions: &ReplicaManager,
     topic: &str,
     index: i32,

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use ottla_group_coordinator::{Body, Caller, Config, Record, Request, Response};
 use ottla_log::{AppendOrigin, Verification};
-use ottla_replicas::Append;
+use ottla_replicas::AppendOptions;
 use ottla_replicas::fixture::{BROKER, Fixture, START_MS};
 use ottla_wire::ErrorCode;
 use ottla_wire::messages::{ConsumerGroupHeartbeatRequest, OffsetCommitKey, OffsetCommitValue};
@@ -12,7 +12,7 @@ use ottla_wire::records::{BatchBuilder, BatchOptions, Compression};
 
 use super::GroupCoordinators;
 use super::shard::GroupShard;
-use crate::loading::{Loaded, Loader};
+use crate::loading::{LoadProgress, Loader};
 use crate::{CoordinatorLogConfig, Linger, OFFSETS_TOPIC};
 
 /// Builds a batch with one consumer's offset commits.
@@ -33,7 +33,7 @@ fn committed(group: i32, partitions: i32) -> bytes::Bytes {
 }
 
 #[tokio::test]
-async fn large_partition_loads_completely_in_pieces() {
+async fn large_partition_loads_completely_in_chunks() {
     let groups = 1_000;
     let partitions = 20;
     let mut fixture = Fixture::new();
@@ -41,7 +41,7 @@ async fn large_partition_loads_completely_in_pieces() {
     fixture.create_replicated(OFFSETS_TOPIC, 1, &[], &[BROKER], &[BROKER]);
     let partition = fixture.partition(OFFSETS_TOPIC, 0);
     for group in 0..groups {
-        let append = Append {
+        let append = AppendOptions {
             origin: AppendOrigin::Coordinator,
             required_acks: -1,
             now_ms: START_MS,
@@ -52,15 +52,15 @@ async fn large_partition_loads_completely_in_pieces() {
     }
     let shard = GroupShard::new(Config::default());
     let mut loader = Loader::new(&shard, partition, 100_000).expect("an open log");
-    let mut pieces = 1;
+    let mut chunks = 1;
     let runner = loop {
-        match loader.replay_piece().expect("readable") {
-            Loaded::Piece(more) => loader = more,
-            Loaded::All(runner) => break runner,
+        match loader.replay_chunk().expect("readable") {
+            LoadProgress::Partial(more) => loader = more,
+            LoadProgress::Complete(runner) => break runner,
         }
-        pieces += 1;
+        chunks += 1;
     };
-    assert!(pieces > 10, "{pieces}");
+    assert!(chunks > 10, "{chunks}");
     let loaded = runner.machine().committed_offsets().count();
     assert_eq!(i32::try_from(loaded), Ok(groups * partitions));
 }
@@ -80,7 +80,7 @@ async fn heartbeat(groups: &GroupCoordinators, member_epoch: i32) -> Result<i32,
     let caller = Caller { api_version: 1, ..Caller::default() };
     loop {
         let body = Body::ConsumerGroupHeartbeat(body.clone());
-        match groups.ask("group", Request { caller: caller.clone(), body }).await {
+        match groups.call("group", Request { caller: caller.clone(), body }).await {
             Err(ErrorCode::CoordinatorLoadInProgress) => tokio::task::yield_now().await,
             Ok(Response::ConsumerGroupHeartbeat(response)) if response.error_code == 0 => {
                 return Ok(response.member_epoch);
@@ -94,7 +94,7 @@ async fn heartbeat(groups: &GroupCoordinators, member_epoch: i32) -> Result<i32,
 }
 
 #[tokio::test(start_paused = true)]
-async fn sessions_outlast_steps_of_the_wall_clock_and_end_in_time() {
+async fn session_timeouts_ignore_wall_clock_jumps() {
     let mut fixture = Fixture::new();
     fixture.create_replicated(OFFSETS_TOPIC, 1, &[], &[BROKER], &[BROKER]);
     let log_config = CoordinatorLogConfig {
@@ -107,7 +107,7 @@ async fn sessions_outlast_steps_of_the_wall_clock_and_end_in_time() {
     let groups =
         GroupCoordinators::new(runtime, fixture.clock.clone(), Config::default(), log_config);
     groups.reconcile(1, &[fixture.partition(OFFSETS_TOPIC, 0)], fixture.partitions().jobs());
-    let pass = async |seconds: u64| {
+    let advance = async |seconds: u64| {
         let duration = Duration::from_secs(seconds);
         fixture.clock.advance(duration);
         tokio::time::advance(duration).await;
@@ -119,10 +119,10 @@ async fn sessions_outlast_steps_of_the_wall_clock_and_end_in_time() {
     let epoch = heartbeat(&groups, 0).await.expect("the member joins");
     for step_ms in [140_000, -300_000] {
         fixture.clock.step(step_ms);
-        pass(1).await;
-        pass(40).await;
+        advance(1).await;
+        advance(40).await;
         assert_eq!(heartbeat(&groups, epoch).await, Ok(epoch), "stepped by {step_ms} ms");
     }
-    pass(46).await;
+    advance(46).await;
     assert_eq!(heartbeat(&groups, epoch).await, Err(ErrorCode::UnknownMemberId));
 }

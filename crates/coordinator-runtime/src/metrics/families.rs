@@ -14,7 +14,7 @@ use prometheus_client::registry::Registry;
 use super::Histogram;
 
 /// Renders a metrics page from the families that `write` emits.
-pub fn page(write: impl Fn(&mut Families<'_>) -> fmt::Result + Send + Sync + 'static) -> String {
+pub fn render_page(write: impl Fn(&mut MetricsWriter<'_>) -> fmt::Result + Send + Sync + 'static) -> String {
     let mut registry = Registry::default();
     registry.register_collector(Box::new(Page(write)));
     let mut page = String::new();
@@ -36,29 +36,29 @@ impl<Write> fmt::Debug for Page<Write> {
 
 impl<Write> Collector for Page<Write>
 where
-    Write: Fn(&mut Families<'_>) -> fmt::Result + Send + Sync + 'static,
+    Write: Fn(&mut MetricsWriter<'_>) -> fmt::Result + Send + Sync + 'static,
 {
     fn encode(&self, encoder: DescriptorEncoder<'_>) -> fmt::Result {
-        (self.0)(&mut Families(encoder))
+        (self.0)(&mut MetricsWriter(encoder))
     }
 }
 
 /// A gauge or counter value. Whole numbers are written without a decimal point.
 #[derive(Clone, Copy, Debug)]
 pub enum Number {
-    Whole(i64),
-    Real(f64),
+    Integer(i64),
+    Float(f64),
 }
 
 impl From<i64> for Number {
     fn from(value: i64) -> Self {
-        Self::Whole(value)
+        Self::Integer(value)
     }
 }
 
 impl From<u64> for Number {
     fn from(value: u64) -> Self {
-        Self::Whole(i64::try_from(value).unwrap_or(i64::MAX))
+        Self::Integer(i64::try_from(value).unwrap_or(i64::MAX))
     }
 }
 
@@ -71,27 +71,27 @@ impl From<usize> for Number {
 impl From<f64> for Number {
     fn from(value: f64) -> Self {
         let whole = value as i64;
-        if whole as f64 == value { Self::Whole(whole) } else { Self::Real(value) }
+        if whole as f64 == value { Self::Integer(whole) } else { Self::Float(value) }
     }
 }
 
 impl Number {
     fn encode(self, kind: MetricType, encoder: MetricEncoder<'_>) -> fmt::Result {
         match (self, kind) {
-            (Self::Whole(value), MetricType::Counter) => {
+            (Self::Integer(value), MetricType::Counter) => {
                 ConstCounter::new(value.unsigned_abs()).encode(encoder)
             }
-            (Self::Real(value), MetricType::Counter) => ConstCounter::new(value).encode(encoder),
-            (Self::Whole(value), _) => ConstGauge::new(value).encode(encoder),
-            (Self::Real(value), _) => ConstGauge::new(value).encode(encoder),
+            (Self::Float(value), MetricType::Counter) => ConstCounter::new(value).encode(encoder),
+            (Self::Integer(value), _) => ConstGauge::new(value).encode(encoder),
+            (Self::Float(value), _) => ConstGauge::new(value).encode(encoder),
         }
     }
 }
 
 /// A writer for the metric families on a page.
-pub struct Families<'a>(DescriptorEncoder<'a>);
+pub struct MetricsWriter<'a>(DescriptorEncoder<'a>);
 
-impl Families<'_> {
+impl MetricsWriter<'_> {
     /// Writes a gauge without labels.
     pub fn gauge(&mut self, name: &str, help: &str, value: impl Into<Number>) -> fmt::Result {
         let family = self.0.encode_descriptor(name, help, None, MetricType::Gauge)?;

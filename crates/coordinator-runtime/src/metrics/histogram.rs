@@ -21,11 +21,11 @@ pub struct Histogram {
 
 impl Histogram {
     /// Adds one observation.
-    pub fn add(&self, took: Duration) {
-        let took_us = u64::try_from(took.as_micros()).unwrap_or(u64::MAX);
+    pub fn observe(&self, elapsed: Duration) {
+        let elapsed_us = u64::try_from(elapsed.as_micros()).unwrap_or(u64::MAX);
         self.count.fetch_add(1, Ordering::Relaxed);
-        self.total_us.fetch_add(took_us, Ordering::Relaxed);
-        if let Some(at) = BUCKETS_US.iter().position(|bound| took_us <= *bound) {
+        self.total_us.fetch_add(elapsed_us, Ordering::Relaxed);
+        if let Some(at) = BUCKETS_US.iter().position(|bound| elapsed_us <= *bound) {
             self.buckets[at].fetch_add(1, Ordering::Relaxed);
         }
     }
@@ -43,7 +43,7 @@ impl Histogram {
     }
 
     /// Adds the observations of another histogram.
-    pub fn add_all(&self, other: &Histogram) {
+    pub fn merge(&self, other: &Histogram) {
         let add = |to: &AtomicU64, from: &AtomicU64| {
             to.fetch_add(from.load(Ordering::Relaxed), Ordering::Relaxed);
         };
@@ -54,23 +54,23 @@ impl Histogram {
         }
     }
 
-    /// Estimates the quantile `share` (0 to 1) of the observations made since `earlier`, a snapshot
+    /// Estimates the quantile `quantile` (0 to 1) of the observations made since `earlier`, a snapshot
     /// of this histogram. It interpolates linearly within a bucket. The result is zero if there are
     /// no observations, and never exceeds the last bucket bound.
     #[must_use]
-    pub fn quantile_since(&self, earlier: &Histogram, share: f64) -> Duration {
+    pub fn quantile_since(&self, earlier: &Histogram, quantile: f64) -> Duration {
         let since = |now: &AtomicU64, then: &AtomicU64| {
             now.load(Ordering::Relaxed).saturating_sub(then.load(Ordering::Relaxed)) as f64
         };
-        let mut wanted = share * since(&self.count, &earlier.count);
+        let mut rank = quantile * since(&self.count, &earlier.count);
         let mut lower_us = 0;
         for (index, upper_us) in BUCKETS_US.into_iter().enumerate() {
             let within = since(&self.buckets[index], &earlier.buckets[index]);
-            if wanted <= within {
-                let part_us = (upper_us - lower_us) as f64 * wanted / within.max(1.0);
+            if rank <= within {
+                let part_us = (upper_us - lower_us) as f64 * rank / within.max(1.0);
                 return Duration::from_micros(lower_us + part_us as u64);
             }
-            wanted -= within;
+            rank -= within;
             lower_us = upper_us;
         }
         Duration::from_micros(lower_us)
@@ -99,12 +99,12 @@ mod tests {
     fn quantiles_count_only_later_observations() {
         let all = Histogram::default();
         let earlier = Histogram::default();
-        all.add(Duration::from_secs(9));
+        all.observe(Duration::from_secs(9));
         assert_eq!(all.quantile_since(&earlier, 0.99), Duration::from_secs(1));
-        earlier.add_all(&all);
+        earlier.merge(&all);
         assert_eq!(all.quantile_since(&earlier, 0.99), Duration::ZERO);
         for micros in [10, 10, 600, 900] {
-            all.add(Duration::from_micros(micros));
+            all.observe(Duration::from_micros(micros));
         }
         assert_eq!(all.quantile_since(&earlier, 0.75), Duration::from_micros(750));
     }

@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use ottla_time::MonotonicTime;
 use ottla_world::Clock;
 
-use super::{Families, Histogram};
+use super::{MetricsWriter, Histogram};
 
 /// A measured time span of a shard.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -53,36 +53,36 @@ impl Span {
 
 /// Shard state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Stage {
+pub(crate) enum ShardState {
     Loading,
     Active,
     Failed,
 }
 
-impl Stage {
+impl ShardState {
     const ALL: [(Self, &'static str); 3] =
         [(Self::Loading, "loading"), (Self::Active, "active"), (Self::Failed, "failed")];
 }
 
 /// Metrics of one type of coordinator.
-pub(crate) struct LoopMetrics {
+pub(crate) struct ShardMetrics {
     clock: Arc<dyn Clock>,
     spans: [Histogram; Span::ALL.len()],
-    stages: [AtomicU64; Stage::ALL.len()],
+    states: [AtomicU64; ShardState::ALL.len()],
 }
 
 /// A guard that counts a shard as being in a state until the guard is dropped.
-pub(crate) struct AtStage<'a>(&'a AtomicU64);
+pub(crate) struct StateGuard<'a>(&'a AtomicU64);
 
-impl Drop for AtStage<'_> {
+impl Drop for StateGuard<'_> {
     fn drop(&mut self) {
         self.0.fetch_sub(1, Ordering::Relaxed);
     }
 }
 
-impl LoopMetrics {
+impl ShardMetrics {
     pub(crate) fn new(clock: Arc<dyn Clock>) -> Self {
-        Self { clock, spans: Default::default(), stages: Default::default() }
+        Self { clock, spans: Default::default(), states: Default::default() }
     }
 
     /// Returns the current monotonic time.
@@ -90,31 +90,31 @@ impl LoopMetrics {
         self.clock.monotonic_time()
     }
 
-    /// Records the time since `begun` for a span and returns the current time.
-    pub(crate) fn note(&self, span: Span, begun: MonotonicTime) -> MonotonicTime {
+    /// Records the time since `started_at` for a span and returns the current time.
+    pub(crate) fn record(&self, span: Span, started_at: MonotonicTime) -> MonotonicTime {
         let now = self.now();
-        self.spans[span as usize].add(now.duration_since(begun));
+        self.spans[span as usize].observe(now.duration_since(started_at));
         now
     }
 
-    pub(crate) fn at(&self, stage: Stage) -> AtStage<'_> {
-        let count = &self.stages[stage as usize];
+    pub(crate) fn enter(&self, state: ShardState) -> StateGuard<'_> {
+        let count = &self.states[state as usize];
         count.fetch_add(1, Ordering::Relaxed);
-        AtStage(count)
+        StateGuard(count)
     }
 
     /// Writes all metrics under names that begin with `prefix`. `queued` is the number of queued requests.
     pub(crate) fn write(
         &self,
-        metrics: &mut Families<'_>,
+        metrics: &mut MetricsWriter<'_>,
         prefix: &str,
         queued: usize,
     ) -> fmt::Result {
-        let count = |(stage, label)| {
-            ([("state", label)], self.stages[stage as usize].load(Ordering::Relaxed))
+        let count = |(state, label)| {
+            ([("state", label)], self.states[state as usize].load(Ordering::Relaxed))
         };
         let help = "Partitions of the coordinator's topic";
-        metrics.gauges(&format!("{prefix}num_partitions"), help, Stage::ALL.map(count))?;
+        metrics.gauges(&format!("{prefix}num_partitions"), help, ShardState::ALL.map(count))?;
         metrics.gauge(&format!("{prefix}event_queue_size"), "Requests in the queues", queued)?;
         for span in Span::ALL {
             let name = format!("{prefix}{}", span.name());
@@ -130,21 +130,21 @@ mod tests {
     use std::time::Duration;
 
     use super::*;
-    use crate::metrics::page;
+    use crate::metrics::render_page;
 
     #[test]
     fn spans_and_states_are_written() {
         let clock = Arc::new(ManualClock::new(0));
-        let metrics = Arc::new(LoopMetrics::new(clock.clone()));
-        let begun = metrics.now();
+        let metrics = Arc::new(ShardMetrics::new(clock.clone()));
+        let started_at = metrics.now();
         clock.advance(Duration::from_millis(3));
-        let decided = metrics.note(Span::Queue, begun);
+        let decided = metrics.record(Span::Queue, started_at);
         clock.advance(Duration::from_millis(20));
-        metrics.note(Span::Purgatory, decided);
-        let _active = metrics.at(Stage::Active);
-        drop(metrics.at(Stage::Failed));
+        metrics.record(Span::Purgatory, decided);
+        let _active = metrics.enter(ShardState::Active);
+        drop(metrics.enter(ShardState::Failed));
         let written = Arc::clone(&metrics);
-        let text = page(move |families| written.write(families, "x_", 7));
+        let text = render_page(move |families| written.write(families, "x_", 7));
         for line in [
             "x_num_partitions{state=\"loading\"} 0",
             "x_num_partitions{state=\"active\"} 1",

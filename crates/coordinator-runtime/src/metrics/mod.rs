@@ -12,8 +12,8 @@ mod loops;
 mod shares;
 mod transactions;
 
-pub use families::{Families, Number, page};
+pub use families::{MetricsWriter, Number, render_page};
 pub use histogram::Histogram;
-pub(crate) use loops::{LoopMetrics, Span, Stage};
+pub(crate) use loops::{ShardMetrics, Span, ShardState};
 pub(crate) use shares::ShareMetrics;
 pub use transactions::TransactionMetrics;

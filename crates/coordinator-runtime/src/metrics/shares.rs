@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 
-use super::{Families, Histogram};
+use super::{MetricsWriter, Histogram};
 
 /// Metrics of one broker's share coordinators.
 #[derive(Debug, Default)]
@@ -21,18 +21,18 @@ pub(crate) struct ShareMetrics {
 
 impl ShareMetrics {
     /// Records a write request that covered `partitions` share partitions.
-    pub(crate) fn written(&self, partitions: usize, took: Duration) {
+    pub(crate) fn record_write(&self, partitions: usize, elapsed: Duration) {
         self.writes.fetch_add(partitions as u64, Ordering::Relaxed);
-        self.latency.add(took);
+        self.latency.observe(elapsed);
     }
 
     /// Notes that records before `offset` were deleted.
-    pub(crate) fn pruned(&self, partition: i32, offset: i64) {
+    pub(crate) fn record_prune(&self, partition: i32, offset: i64) {
         self.pruned.lock().insert(partition, offset);
     }
 
     /// Writes the metrics.
-    pub(crate) fn write(&self, metrics: &mut Families<'_>) -> fmt::Result {
+    pub(crate) fn write(&self, metrics: &mut MetricsWriter<'_>) -> fmt::Result {
         const PREFIX: &str = "kafka_server_share_coordinator_metrics_";
         metrics.counter(
             &format!("{PREFIX}write"),

@@ -5,7 +5,7 @@ use std::fmt;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use super::{Families, Histogram};
+use super::{MetricsWriter, Histogram};
 
 /// Transaction metrics of one broker.
 #[derive(Debug, Default)]
@@ -35,33 +35,33 @@ impl Drop for GaugeGuard<'_> {
 
 impl TransactionMetrics {
     /// Counts a transaction whose markers are all written.
-    pub(crate) fn ended(&self, is_commit: bool) {
+    pub(crate) fn record_end(&self, is_commit: bool) {
         let count = if is_commit { &self.committed } else { &self.aborted };
         count.fetch_add(1, Ordering::Relaxed);
     }
 
     /// Counts markers as waiting for a retry until the guard is dropped.
-    pub(crate) fn retry(&self, markers: usize) -> GaugeGuard<'_> {
-        waits(&self.retried, markers as u64)
+    pub(crate) fn track_retry(&self, markers: usize) -> GaugeGuard<'_> {
+        track(&self.retried, markers as u64)
     }
 
     /// Counts a transaction as unreported until the guard is dropped.
-    pub(crate) fn report(&self) -> GaugeGuard<'_> {
-        waits(&self.unreported, 1)
+    pub(crate) fn track_report(&self) -> GaugeGuard<'_> {
+        track(&self.unreported, 1)
     }
 
     /// Records a verification's duration and the number of partitions that the coordinator
     /// rejected.
-    pub fn verified(&self, took: Duration, refused: usize) {
-        self.verification.add(took);
-        self.verification_failures.fetch_add(refused as u64, Ordering::Relaxed);
+    pub fn record_verification(&self, elapsed: Duration, rejected: usize) {
+        self.verification.observe(elapsed);
+        self.verification_failures.fetch_add(rejected as u64, Ordering::Relaxed);
     }
 
     /// Writes the metrics.
     ///
     /// # Errors
     /// Fails if the output cannot be written.
-    pub fn write(&self, metrics: &mut Families<'_>) -> fmt::Result {
+    pub fn write(&self, metrics: &mut MetricsWriter<'_>) -> fmt::Result {
         const MARKERS: &str = "kafka_coordinator_transaction_transactionmarkerchannelmanager_";
         const VERIFICATION: &str = "kafka_server_addpartitionstotxnmanager_";
         let count = |count: &AtomicU64| count.load(Ordering::Relaxed);
@@ -92,7 +92,7 @@ impl TransactionMetrics {
     }
 }
 
-fn waits(gauge: &AtomicU64, count: u64) -> GaugeGuard<'_> {
+fn track(gauge: &AtomicU64, count: u64) -> GaugeGuard<'_> {
     gauge.fetch_add(count, Ordering::Relaxed);
     GaugeGuard { gauge, count }
 }
@@ -102,23 +102,23 @@ mod tests {
     use std::sync::Arc;
 
     use super::*;
-    use crate::metrics::page;
+    use crate::metrics::render_page;
 
     #[test]
     fn waiting_markers_are_counted_until_written() {
         let metrics = Arc::new(TransactionMetrics::default());
         let line = |name: &str| {
             let written = Arc::clone(&metrics);
-            let text = page(move |families| written.write(families));
+            let text = render_page(move |families| written.write(families));
             let found = text.lines().find(|line| line.starts_with(name)).map(str::to_owned);
             found.unwrap_or_else(|| panic!("no {name} in\n{text}"))
         };
         let retried = "kafka_coordinator_transaction_transactionmarkerchannelmanager_unknown";
         let unreported = "kafka_coordinator_transaction_transactionmarkerchannelmanager_logappend";
-        let waits = (metrics.retry(3), metrics.report());
+        let guards = (metrics.track_retry(3), metrics.track_report());
         assert!(line(retried).ends_with(" 3"), "{}", line(retried));
         assert!(line(unreported).ends_with(" 1"), "{}", line(unreported));
-        drop(waits);
+        drop(guards);
         assert!(line(retried).ends_with(" 0") && line(unreported).ends_with(" 0"));
     }
 }

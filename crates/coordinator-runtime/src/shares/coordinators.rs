@@ -15,7 +15,7 @@ use parking_lot::Mutex;
 use tokio::runtime::Handle;
 
 use super::shard::ShareShard;
-use crate::metrics::{Families, ShareMetrics};
+use crate::metrics::{MetricsWriter, ShareMetrics};
 use crate::runtime::Queue;
 use crate::{CoordinatorLogConfig, CoordinatorRuntime, RuntimeParts};
 
@@ -33,12 +33,12 @@ impl ShareCoordinators {
     ) -> Self {
         let metadata = Mutex::new(Arc::new(MetadataImage::empty()));
         let shard = ShareShard { config, metadata, metrics: ShareMetrics::default() };
-        Self::of(shard, RuntimeParts { runtime, clock, log_config })
+        Self::with_shard(shard, RuntimeParts { runtime, clock, log_config })
     }
 
     /// Handles a share state request by sending each partition to its shard concurrently.
-    pub async fn answer<R: StateRequest>(&self, request: R) -> R::Response {
-        let begun = self.parts().clock.monotonic_time();
+    pub async fn handle<R: StateRequest>(&self, request: R) -> R::Response {
+        let started_at = self.parts().clock.monotonic_time();
         let (group_id, parts) = request.into_parts();
         if group_id.is_empty() {
             // As in Kafka.
@@ -47,25 +47,25 @@ impl ShareCoordinators {
         let count = parts.len();
         let outcomes = parts.into_iter().map(|(topic_id, part)| {
             let key = R::key(&group_id, topic_id, &part);
-            async move { (topic_id, self.outcome::<R>(key, part).await) }
+            async move { (topic_id, self.handle_partition::<R>(key, part).await) }
         });
         let outcomes = join_all(outcomes).await;
         if is_write::<R>() {
-            let took = self.parts().clock.monotonic_time().duration_since(begun);
-            self.shard().metrics.written(count, took);
+            let elapsed = self.parts().clock.monotonic_time().duration_since(started_at);
+            self.shard().metrics.record_write(count, elapsed);
         }
         R::response(outcomes)
     }
 
     /// Handles one partition of a request.
-    pub async fn outcome<R: StateRequest>(&self, key: PartitionKey, part: R::Part) -> R::Outcome {
+    pub async fn handle_partition<R: StateRequest>(&self, key: PartitionKey, part: R::Part) -> R::Outcome {
         let name = key.to_string();
         let partition = key.partition;
-        let answer = self.ask(&name, R::question(key, part)).await;
-        let answer =
-            answer.and_then(|answer| R::answer(answer).ok_or(ErrorCode::UnknownServerError));
-        answer.unwrap_or_else(|code| {
-            R::refused(partition, code, format!("{}: {}", R::FAILURE, code.message()))
+        let response = self.call(&name, R::coordinator_request(key, part)).await;
+        let response =
+            response.and_then(|response| R::extract_outcome(response).ok_or(ErrorCode::UnknownServerError));
+        response.unwrap_or_else(|code| {
+            R::error_outcome(partition, code, format!("{}: {}", R::ERROR_PREFIX, code.message()))
         })
     }
 
@@ -80,11 +80,11 @@ impl ShareCoordinators {
                 Request::Metadata(Arc::clone(image))
             }
         };
-        for queue in self.all() {
+        for queue in self.queues() {
             if !queue.send_internal(request()) {
                 // If newer metadata arrives first, the shard keeps the newer metadata.
                 let request = request();
-                let send = async move { queue.send_internal_when_room(request).await };
+                let send = async move { queue.send_internal_when_ready(request).await };
                 self.parts().runtime.spawn(send);
             }
         }
@@ -95,8 +95,8 @@ impl ShareCoordinators {
         for (partition, queue) in self.partitions() {
             let shard = Arc::clone(self.shard());
             self.parts().runtime.spawn(async move {
-                if let Some(offset) = pruned(&partition, queue).await {
-                    shard.metrics.pruned(partition.index(), offset);
+                if let Some(offset) = prune_partition(&partition, queue).await {
+                    shard.metrics.record_prune(partition.index(), offset);
                 }
             });
         }
@@ -106,16 +106,16 @@ impl ShareCoordinators {
     ///
     /// # Errors
     /// Fails if the output cannot be written.
-    pub fn write_share_metrics(&self, metrics: &mut Families<'_>) -> fmt::Result {
+    pub fn write_share_metrics(&self, metrics: &mut MetricsWriter<'_>) -> fmt::Result {
         self.shard().metrics.write(metrics)
     }
 }
 
 /// Deletes redundant records. Returns the new log start offset, or `None` if nothing was deleted.
-async fn pruned(partition: &Partition, queue: Queue<ShareShard>) -> Option<i64> {
+async fn prune_partition(partition: &Partition, queue: Queue<ShareShard>) -> Option<i64> {
     // The response arrives only after the snapshots that it depends on are committed.
-    let answer = queue.ask(Request::RedundantOffset, Verification::NotRequired).await;
-    let Ok(Response::RedundantOffset(offset)) = answer else { return None };
+    let response = queue.call(Request::RedundantOffset, Verification::NotRequired).await;
+    let Ok(Response::RedundantOffset(offset)) = response else { return None };
     if partition.log_offsets().ok()?.log_start >= offset {
         return None;
     }

@@ -26,7 +26,7 @@ impl CoordinatorShard for ShareShard {
 
     const NAME: &'static str = "share";
 
-    fn machine(&self) -> ShareCoordinator {
+    fn new_machine(&self) -> ShareCoordinator {
         ShareCoordinator::new(self.config, Arc::clone(&self.metadata.lock()))
     }
 

@@ -16,7 +16,7 @@ use ottla_wire::messages::{
 use ottla_wire::{ErrorCode, Uuid};
 
 use super::ShareCoordinators;
-use crate::metrics::page;
+use crate::metrics::render_page;
 use crate::{CoordinatorLogConfig, Linger, SHARE_STATE_TOPIC};
 
 fn coordinators(fixture: &Fixture) -> ShareCoordinators {
@@ -42,7 +42,7 @@ async fn initialize(coordinators: &ShareCoordinators, topic_id: Uuid) -> ErrorCo
         topics: vec![topic],
         ..Default::default()
     };
-    let InitializeShareGroupStateResponse { results, .. } = coordinators.answer(request).await;
+    let InitializeShareGroupStateResponse { results, .. } = coordinators.handle(request).await;
     ErrorCode::from_code(results[0].partitions[0].error_code)
 }
 
@@ -55,7 +55,7 @@ async fn write(coordinators: &ShareCoordinators, topic_id: Uuid, start_offset: i
         topics: vec![topic],
         ..Default::default()
     };
-    let response = coordinators.answer(request).await;
+    let response = coordinators.handle(request).await;
     assert_eq!(response.results[0].partitions[0].error_code, ErrorCode::None.code());
 }
 
@@ -67,7 +67,7 @@ async fn read(coordinators: &ShareCoordinators, topic_id: Uuid) -> PartitionResu
         topics: vec![topic],
         ..Default::default()
     };
-    coordinators.answer(request).await.results.remove(0).partitions.remove(0)
+    coordinators.handle(request).await.results.remove(0).partitions.remove(0)
 }
 
 #[tokio::test]
@@ -94,7 +94,7 @@ async fn state_is_read_from_a_log_without_its_redundant_records() {
     assert_eq!(log_start(), 3, "the last snapshot stays");
     tokio::task::yield_now().await;
     let metrics = Arc::clone(&first);
-    let page = page(move |families| metrics.write_share_metrics(families));
+    let page = render_page(move |families| metrics.write_share_metrics(families));
     for line in [
         "kafka_server_share_coordinator_metrics_write_total 3",
         "kafka_server_share_coordinator_metrics_last_pruned_offset{partition=\"0\"} 3",

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use ottla_transaction_coordinator::{Body, Config, Request, State, TransactionCoordinator};
+use ottla_transaction_coordinator::{Body, Config, Request, TxnState, TransactionCoordinator};
 use ottla_world::Clock;
 use parking_lot::Mutex;
 use tokio::runtime::Handle;
@@ -32,7 +32,7 @@ impl TransactionCoordinators {
         let TransactionParts { runtime, clock, config, log_config, markers } = parts;
         let transaction_version = Mutex::new(config.transaction_version);
         let shard = TransactionShard { config, transaction_version, markers };
-        Self::of(shard, RuntimeParts { runtime, clock, log_config })
+        Self::with_shard(shard, RuntimeParts { runtime, clock, log_config })
     }
 
     /// Returns the transaction marker writer.
@@ -49,23 +49,23 @@ impl TransactionCoordinators {
         if std::mem::replace(&mut *current, level) == level {
             return;
         }
-        for queue in self.all() {
+        for queue in self.queues() {
             if queue.send_internal(Request::from(Body::TransactionVersion(level))) {
                 continue;
             }
             let shard = Arc::clone(self.shard());
             self.parts().runtime.spawn(async move {
-                let Some(room) = queue.room().await else { return };
+                let Some(permit) = queue.reserve().await else { return };
                 let level = shard.transaction_version.lock();
-                room.send_internal(Request::from(Body::TransactionVersion(*level)));
+                permit.send_internal(Request::from(Body::TransactionVersion(*level)));
             });
         }
     }
 
     /// Returns the number of transactional IDs in each state, for each loaded shard.
-    pub async fn snapshots(&self) -> Vec<BTreeMap<State, usize>> {
+    pub async fn snapshots(&self) -> Vec<BTreeMap<TxnState, usize>> {
         let mut snapshots = Vec::new();
-        for queue in self.all() {
+        for queue in self.queues() {
             snapshots.extend(queue.inspect(TransactionCoordinator::transactions_by_state).await);
         }
         snapshots

@@ -12,9 +12,9 @@ use bytes::BytesMut;
 use futures_util::FutureExt;
 use futures_util::future::{BoxFuture, Shared};
 use ottla_ids::ProducerEpoch;
-use ottla_log::{AppendOrigin, Appended, Verification};
+use ottla_log::{AppendOrigin, AppendInfo, Verification};
 use ottla_metadata::MetadataImage;
-use ottla_replicas::{Append, Partition, ReplicaManager, Until, Waiter};
+use ottla_replicas::{AppendOptions, Partition, ReplicaManager, WakeCondition, Waiter};
 use ottla_wire::ErrorCode;
 use ottla_wire::records::{EndedTransaction, ProducerIdAndEpoch};
 use ottla_world::Clock;
@@ -26,7 +26,7 @@ use crate::groups::GroupCoordinators;
 
 /// Maximum number of tracked markers. At the limit they are all dropped, and retries append their
 /// markers again.
-const REMEMBERED_MAX: usize = 10_000;
+const TRACKED_MAX: usize = 10_000;
 
 /// A commit or abort marker for one partition.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -42,11 +42,11 @@ pub(super) struct LocalMarkers {
     groups: Arc<GroupCoordinators>,
     clock: Arc<dyn Clock>,
     /// Appended markers that may not be committed yet.
-    unfinished: Mutex<HashMap<TransactionMarker, Commit>>,
+    unfinished: Mutex<HashMap<TransactionMarker, CommitFuture>>,
 }
 
 /// A future that resolves when an appended marker is committed or fails.
-type Commit = Shared<BoxFuture<'static, Result<(), ErrorCode>>>;
+type CommitFuture = Shared<BoxFuture<'static, Result<(), ErrorCode>>>;
 
 impl LocalMarkers {
     pub(super) fn new(
@@ -67,10 +67,10 @@ impl LocalMarkers {
         wait_max: Duration,
     ) -> Vec<Result<(), ErrorCode>> {
         let deadline = Instant::now() + wait_max;
-        let mut appended: Vec<(TransactionMarker, Result<Commit, ErrorCode>)> = Vec::new();
+        let mut appended: Vec<(TransactionMarker, Result<CommitFuture, ErrorCode>)> = Vec::new();
         for marker in markers {
             // As in Kafka, a marker listed twice in one request is appended twice.
-            let is_own = |commit: &Commit| {
+            let is_own = |commit: &CommitFuture| {
                 let mut own = appended.iter().filter_map(|(_, own)| own.as_ref().ok());
                 own.any(|own| own.ptr_eq(commit))
             };
@@ -108,8 +108,8 @@ impl LocalMarkers {
         &self,
         image: &MetadataImage,
         marker: &TransactionMarker,
-        is_own: impl Fn(&Commit) -> bool,
-    ) -> Result<Commit, ErrorCode> {
+        is_own: impl Fn(&CommitFuture) -> bool,
+    ) -> Result<CommitFuture, ErrorCode> {
         let TransactionMarker { topic, partition: index, ended } = marker;
         let partition = self.partitions.find(topic, *index, image)?;
         let ProducerIdAndEpoch { producer_id, producer_epoch } = ended.producer;
@@ -125,7 +125,7 @@ impl LocalMarkers {
         }
         let commit = self.append(partition, marker)?;
         let mut unfinished = self.unfinished.lock();
-        if unfinished.len() >= REMEMBERED_MAX {
+        if unfinished.len() >= TRACKED_MAX {
             unfinished.clear();
         }
         unfinished.insert(marker.clone(), commit.clone());
@@ -136,17 +136,17 @@ impl LocalMarkers {
         &self,
         partition: Arc<Partition>,
         TransactionMarker { topic, partition: index, ended }: &TransactionMarker,
-    ) -> Result<Commit, ErrorCode> {
+    ) -> Result<CommitFuture, ErrorCode> {
         if topic == OFFSETS_TOPIC {
             // The group coordinator must write this marker, because it also updates the
             // coordinator's state.
             let pending =
-                self.groups.begin_to_end_transaction(*index, *ended).map_err(of_partition)?;
-            let answered = pending.map(|answered| {
-                let answer = answered.unwrap_or(Err(ErrorCode::NotCoordinator));
-                answer.map(drop).map_err(of_partition)
+                self.groups.submit_end_transaction(*index, *ended).map_err(to_partition_error)?;
+            let received = pending.map(|received| {
+                let response = received.unwrap_or(Err(ErrorCode::NotCoordinator));
+                response.map(drop).map_err(to_partition_error)
             });
-            return Ok(answered.boxed().shared());
+            return Ok(received.boxed().shared());
         }
         let ProducerIdAndEpoch { producer_id, producer_epoch } = ended.producer;
         let now_ms = self.clock.now_ms();
@@ -155,7 +155,7 @@ impl LocalMarkers {
             .batch(producer_id, producer_epoch, now_ms)
             .map(BytesMut::freeze)
             .map_err(|_| ErrorCode::InvalidRequest)?;
-        let append = Append {
+        let append = AppendOptions {
             origin: AppendOrigin::Coordinator,
             required_acks: -1,
             now_ms,
@@ -163,11 +163,11 @@ impl LocalMarkers {
             verification: Verification::NotRequired,
         };
         let appended = partition.append(batch, append).map_err(|failure| failure.code)?;
-        Ok(async move { replicated(&partition, &appended).await }.boxed().shared())
+        Ok(async move { wait_for_replication(&partition, &appended).await }.boxed().shared())
     }
 
     /// Stops tracking a completed marker, unless a newer marker has replaced it.
-    fn forget(&self, marker: &TransactionMarker, commit: &Commit) {
+    fn forget(&self, marker: &TransactionMarker, commit: &CommitFuture) {
         let mut unfinished = self.unfinished.lock();
         if unfinished.get(marker).is_some_and(|known| known.ptr_eq(commit)) {
             unfinished.remove(marker);
@@ -175,10 +175,10 @@ impl LocalMarkers {
     }
 }
 
-async fn replicated(partition: &Arc<Partition>, appended: &Appended) -> Result<(), ErrorCode> {
+async fn wait_for_replication(partition: &Arc<Partition>, appended: &AppendInfo) -> Result<(), ErrorCode> {
     while !partition.is_acknowledged(appended, -1)? {
         let waiter = Waiter::for_commit();
-        let _joined = partition.waiters().join(&waiter, Until::Committed(appended.last_offset + 1));
+        let _registration = partition.waiters().register(&waiter, WakeCondition::Committed(appended.last_offset + 1));
         // A commit between the check and the registration would not have woken the waiter.
         if partition.is_acknowledged(appended, -1)? {
             break;
@@ -190,7 +190,7 @@ async fn replicated(partition: &Arc<Partition>, appended: &Appended) -> Result<(
 
 /// Maps a group coordinator error to a partition error. Apache Kafka's transaction coordinator
 /// expects only partition errors, and any other error would kill its marker sender thread.
-fn of_partition(code: ErrorCode) -> ErrorCode {
+fn to_partition_error(code: ErrorCode) -> ErrorCode {
     match code {
         ErrorCode::NotCoordinator
         | ErrorCode::CoordinatorLoadInProgress
@@ -223,15 +223,15 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn group_coordinator_that_is_not_ready_is_a_leader_that_is_not() {
+    async fn unready_group_coordinator_maps_to_a_leader_error() {
         let (mut fixture, markers) = fixture();
         fixture.create(OFFSETS_TOPIC, 1, &[]);
         let outcomes = markers.write(&fixture.image, vec![marker(OFFSETS_TOPIC, 1)], TIMEOUT);
         assert_eq!(outcomes.await, [Err(ErrorCode::NotLeaderOrFollower)]);
         for code in [ErrorCode::CoordinatorLoadInProgress, ErrorCode::CoordinatorNotAvailable] {
-            assert_eq!(of_partition(code), ErrorCode::NotLeaderOrFollower);
+            assert_eq!(to_partition_error(code), ErrorCode::NotLeaderOrFollower);
         }
-        assert_eq!(of_partition(ErrorCode::InvalidProducerEpoch), ErrorCode::InvalidProducerEpoch);
+        assert_eq!(to_partition_error(ErrorCode::InvalidProducerEpoch), ErrorCode::InvalidProducerEpoch);
     }
 
     /// Broker 2 follows `slow` and fetches nothing; `quick` has no other replica.
@@ -246,46 +246,46 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn partition_that_does_not_replicate_holds_up_no_other() {
+    async fn stalled_partition_does_not_block_others() {
         let (fixture, markers) = fixture();
-        let wanted = vec![marker("slow", 1), marker("quick", 1), marker("slow", 2)];
-        let mut writing = pin!(markers.write(&fixture.image, wanted, TIMEOUT));
-        let begun = timeout(Duration::ZERO, writing.as_mut()).await;
-        assert!(begun.is_err(), "waits for broker 2");
+        let requested = vec![marker("slow", 1), marker("quick", 1), marker("slow", 2)];
+        let mut writing = pin!(markers.write(&fixture.image, requested, TIMEOUT));
+        let first_poll = timeout(Duration::ZERO, writing.as_mut()).await;
+        assert!(first_poll.is_err(), "waits for broker 2");
         assert_eq!(records_per_batch(&fixture.partition("quick", 0)), [1]);
         assert_eq!(records_per_batch(&fixture.partition("slow", 0)), [1, 1]);
-        let late = Err(ErrorCode::RequestTimedOut);
-        assert_eq!(writing.await, [late, Ok(()), late]);
+        let timed_out = Err(ErrorCode::RequestTimedOut);
+        assert_eq!(writing.await, [timed_out, Ok(()), timed_out]);
     }
 
     #[tokio::test(start_paused = true)]
-    async fn marker_that_is_asked_for_again_is_waited_for_and_not_repeated() {
+    async fn retried_marker_is_not_appended_again() {
         let (fixture, markers) = fixture();
-        let wanted = || vec![marker("slow", 1)];
+        let requested = || vec![marker("slow", 1)];
         for _ in 0..3 {
-            let outcomes = markers.write(&fixture.image, wanted(), TIMEOUT).await;
+            let outcomes = markers.write(&fixture.image, requested(), TIMEOUT).await;
             assert_eq!(outcomes, [Err(ErrorCode::RequestTimedOut)]);
         }
         let partition = fixture.partition("slow", 0);
         assert_eq!(records_per_batch(&partition), [1]);
         follow(&partition, 2, 0, 1);
-        assert_eq!(markers.write(&fixture.image, wanted(), TIMEOUT).await, [Ok(())]);
+        assert_eq!(markers.write(&fixture.image, requested(), TIMEOUT).await, [Ok(())]);
         assert_eq!(records_per_batch(&partition), [1]);
         assert_eq!(markers.unfinished_count(), 0);
     }
 
     #[tokio::test]
-    async fn marker_that_one_request_has_twice_is_appended_twice() {
+    async fn duplicate_marker_in_one_request_is_appended_twice() {
         let (fixture, markers) = fixture();
-        let wanted = vec![marker("quick", 1), marker("quick", 1)];
-        assert_eq!(markers.write(&fixture.image, wanted, TIMEOUT).await, [Ok(()), Ok(())]);
+        let requested = vec![marker("quick", 1), marker("quick", 1)];
+        assert_eq!(markers.write(&fixture.image, requested, TIMEOUT).await, [Ok(()), Ok(())]);
         assert_eq!(records_per_batch(&fixture.partition("quick", 0)), [1, 1]);
     }
 
     /// The coordinator retries on a new connection while the leader is still processing the
     /// previous request.
     #[tokio::test(start_paused = true)]
-    async fn marker_that_is_asked_for_twice_at_once_is_appended_once() {
+    async fn concurrently_requested_marker_is_appended_once() {
         let (fixture, markers) = fixture();
         let partition = fixture.partition("slow", 0);
         let write = |wait_max| markers.write(&fixture.image, vec![marker("slow", 1)], wait_max);

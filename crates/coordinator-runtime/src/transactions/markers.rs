@@ -24,7 +24,7 @@ use tokio::sync::watch;
 
 use super::local_markers::{LocalMarkers, TransactionMarker};
 use super::remote_markers::RemoteMarkers;
-use crate::gathered::{Destination, GatheredRequests};
+use crate::gathered::{Destination, RequestBatcher};
 use crate::groups::GroupCoordinators;
 use crate::metrics::TransactionMetrics;
 
@@ -33,16 +33,16 @@ const COMMIT_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// How long a WriteTxnMarkers request waits for replication. It is short because the coordinator's
 /// next markers are queued behind the request. The coordinator retries any marker that times out.
-const ANSWER_TIMEOUT: Duration = Duration::from_secs(1);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Backoff before retrying failed markers.
-const RETRY_PAUSE: Duration = Duration::from_millis(100);
+const RETRY_BACKOFF: Duration = Duration::from_millis(100);
 
 /// Name of the connection that normally carries markers.
-const MARKERS: &str = "transaction markers";
+const MARKER_CONNECTION: &str = "transaction markers";
 /// A separate connection for partitions whose last marker timed out, so that they do not delay
 /// other markers.
-const LATE_MARKERS: &str = "late transaction markers";
+const SLOW_MARKER_CONNECTION: &str = "late transaction markers";
 
 const MARKER_WRITES: JobKind = JobKind {
     name: "transaction-markers",
@@ -56,9 +56,9 @@ const MARKER_WRITES: JobKind = JobKind {
 pub struct MarkerWriter {
     partitions: Arc<ReplicaManager>,
     local: LocalMarkers,
-    remote: Arc<GatheredRequests<RemoteMarkers>>,
+    remote: Arc<RequestBatcher<RemoteMarkers>>,
     /// Remote partitions whose last marker timed out.
-    late: Mutex<HashSet<TopicPartition>>,
+    slow: Mutex<HashSet<TopicPartition>>,
     image: ArcSwap<MetadataImage>,
     /// Notified of each new image.
     published: watch::Sender<()>,
@@ -72,9 +72,9 @@ type PartitionRef<'a> = (&'a str, i32);
 type Step<'a> = Pin<Box<dyn Future<Output = Progress<'a>> + Send + 'a>>;
 
 enum Progress<'a> {
-    Tried(Vec<(PartitionRef<'a>, Result<(), ErrorCode>)>),
+    Attempted(Vec<(PartitionRef<'a>, Result<(), ErrorCode>)>),
     /// The backoff has elapsed.
-    Due(Vec<PartitionRef<'a>>),
+    RetryDue(Vec<PartitionRef<'a>>),
 }
 
 impl MarkerWriter {
@@ -87,9 +87,9 @@ impl MarkerWriter {
     ) -> Self {
         Self {
             local: LocalMarkers::new(Arc::clone(&partitions), groups, clock),
-            remote: GatheredRequests::new(Arc::clone(&partitions)),
+            remote: RequestBatcher::new(Arc::clone(&partitions)),
             partitions,
-            late: Mutex::default(),
+            slow: Mutex::default(),
             image: ArcSwap::from_pointee(MetadataImage::empty()),
             published: watch::Sender::new(()),
             metrics: TransactionMetrics::default(),
@@ -105,7 +105,7 @@ impl MarkerWriter {
     /// Replaces the cluster metadata.
     pub fn publish(&self, image: &Arc<MetadataImage>) {
         self.image.store(Arc::clone(image));
-        self.late.lock().retain(|late| self.other_leader((&late.topic, late.partition)).is_some());
+        self.slow.lock().retain(|slow| self.remote_leader((&slow.topic, slow.partition)).is_some());
         let own = Some(self.partitions.broker_id());
         self.local.forget_partitions(|topic, index| self.leader(topic, index) == own);
         self.published.send_replace(());
@@ -131,22 +131,22 @@ impl MarkerWriter {
     /// Writes a request's markers to partitions that this broker leads. Each result is the same as
     /// for [`MarkerWriter::write`], or `REQUEST_TIMED_OUT` if replication is slow. A retry resumes
     /// waiting for the same marker.
-    pub async fn write_together(
+    pub async fn write_batch(
         &self,
         markers: Vec<TransactionMarker>,
     ) -> Vec<Result<(), ErrorCode>> {
         let image = self.image.load_full();
-        self.local.write(&image, markers, ANSWER_TIMEOUT).await
+        self.local.write(&image, markers, RESPONSE_TIMEOUT).await
     }
 
-    /// Writes all of a transaction's markers, retrying failures while `is_wanted` returns true.
+    /// Writes all of a transaction's markers, retrying failures while `is_needed` returns true.
     /// Returns the partitions that need no further attempts, or `None` if this coordinator is
     /// fenced by a newer coordinator, which writes the markers itself.
     pub(super) async fn write_all(
         &self,
         markers: &Markers,
         coordinator_epoch: LeaderEpoch,
-        is_wanted: impl Fn() -> bool,
+        is_needed: impl Fn() -> bool,
     ) -> Option<Named> {
         let ended = EndedTransaction {
             producer: ProducerIdAndEpoch {
@@ -166,15 +166,15 @@ impl MarkerWriter {
             topics.flat_map(|(topic, all)| all.iter().map(|index| (topic.as_str(), *index)));
         let mut steps: FuturesUnordered<Step<'_>> =
             self.attempts(targets.collect(), ended).into_iter().collect();
-        while is_wanted()
+        while is_needed()
             && let Some(progress) = steps.next().await
         {
             let outcomes = match progress {
-                Progress::Due(targets) => {
+                Progress::RetryDue(targets) => {
                     steps.extend(self.attempts(targets, ended));
                     continue;
                 }
-                Progress::Tried(outcomes) => outcomes,
+                Progress::Attempted(outcomes) => outcomes,
             };
             let mut failed = Vec::new();
             for ((topic, index), outcome) in outcomes {
@@ -190,7 +190,7 @@ impl MarkerWriter {
                         );
                         return None;
                     }
-                    Err(code) if !self.is_settled(topic, index, code) => {
+                    Err(code) if !self.is_obsolete(topic, index, code) => {
                         let code = code.name();
                         tracing::debug!(
                             topic,
@@ -211,16 +211,16 @@ impl MarkerWriter {
                 }
             }
             if !failed.is_empty() {
-                steps.push(Box::pin(self.pause(failed)));
+                steps.push(Box::pin(self.back_off(failed)));
             }
         }
         Some(done)
     }
 
-    async fn pause<'a>(&self, failed: Vec<PartitionRef<'a>>) -> Progress<'a> {
-        let _waits = self.metrics.retry(failed.len());
-        tokio::time::sleep(RETRY_PAUSE).await;
-        Progress::Due(failed)
+    async fn back_off<'a>(&self, failed: Vec<PartitionRef<'a>>) -> Progress<'a> {
+        let _guard = self.metrics.track_retry(failed.len());
+        tokio::time::sleep(RETRY_BACKOFF).await;
+        Progress::RetryDue(failed)
     }
 
     /// Creates one write attempt per local partition and one per remote leader.
@@ -230,28 +230,28 @@ impl MarkerWriter {
         ended: EndedTransaction,
     ) -> Vec<Step<'a>> {
         let mut steps: Vec<Step<'a>> = Vec::new();
-        let mut elsewhere = BTreeMap::<Destination, Vec<PartitionRef<'a>>>::new();
+        let mut remote = BTreeMap::<Destination, Vec<PartitionRef<'a>>>::new();
         for target @ (topic, index) in targets {
-            match self.other_leader(target) {
+            match self.remote_leader(target) {
                 Some(leader) => {
-                    let is_late = self.late.lock().contains(&TopicPartition::new(topic, index));
-                    let connection = if is_late { LATE_MARKERS } else { MARKERS };
-                    elsewhere.entry((leader, connection)).or_default().push(target);
+                    let is_slow = self.slow.lock().contains(&TopicPartition::new(topic, index));
+                    let connection = if is_slow { SLOW_MARKER_CONNECTION } else { MARKER_CONNECTION };
+                    remote.entry((leader, connection)).or_default().push(target);
                 }
                 None => steps.push(Box::pin(async move {
-                    Progress::Tried(vec![(target, self.write(topic, index, ended).await)])
+                    Progress::Attempted(vec![(target, self.write(topic, index, ended).await)])
                 })),
             }
         }
-        for (destination, targets) in elsewhere {
-            steps.push(Box::pin(self.write_at(destination, targets, ended)));
+        for (destination, targets) in remote {
+            steps.push(Box::pin(self.write_remote(destination, targets, ended)));
         }
         steps
     }
 
     /// Sends markers to another broker. If that broker loses leadership of the partitions, it may
     /// have crashed, so this stops waiting and lets the caller try the new leader.
-    async fn write_at<'a>(
+    async fn write_remote<'a>(
         &self,
         destination: Destination,
         targets: Vec<PartitionRef<'a>>,
@@ -263,43 +263,43 @@ impl MarkerWriter {
             partition: *partition,
             ended,
         };
-        let mut answered =
+        let mut responses =
             join_all(self.remote.send(destination, targets.iter().map(marker).collect()));
-        while targets.iter().any(|target| self.other_leader(*target) == Some(destination.0)) {
+        while targets.iter().any(|target| self.remote_leader(*target) == Some(destination.0)) {
             tokio::select! {
                 biased;
-                answers = &mut answered => {
+                answers = &mut responses => {
                     // A closed channel means that the broker is unreachable or not responding.
                     let outcomes = answers.into_iter().map(|answer| {
                         answer.unwrap_or(Err(ErrorCode::NetworkException))
                     });
                     let outcomes: Vec<_> = targets.into_iter().zip(outcomes).collect();
-                    self.note_late(&outcomes);
-                    return Progress::Tried(outcomes);
+                    self.record_timeouts(&outcomes);
+                    return Progress::Attempted(outcomes);
                 }
                 Ok(()) = published.changed() => {}
             }
         }
         let moved = Err(ErrorCode::NotLeaderOrFollower);
-        Progress::Tried(targets.into_iter().map(|target| (target, moved)).collect())
+        Progress::Attempted(targets.into_iter().map(|target| (target, moved)).collect())
     }
 
-    fn note_late(&self, outcomes: &[(PartitionRef<'_>, Result<(), ErrorCode>)]) {
-        let mut late = self.late.lock();
+    fn record_timeouts(&self, outcomes: &[(PartitionRef<'_>, Result<(), ErrorCode>)]) {
+        let mut slow = self.slow.lock();
         for ((topic, index), outcome) in outcomes {
             let target = TopicPartition::new(*topic, *index);
             match outcome {
-                Err(ErrorCode::RequestTimedOut) if self.other_leader((topic, *index)).is_some() => {
-                    late.insert(target)
+                Err(ErrorCode::RequestTimedOut) if self.remote_leader((topic, *index)).is_some() => {
+                    slow.insert(target)
                 }
                 Err(ErrorCode::NetworkException) => false,
-                _ => late.remove(&target),
+                _ => slow.remove(&target),
             };
         }
     }
 
     /// Returns a partition's leader if it is another broker.
-    fn other_leader(&self, target: PartitionRef<'_>) -> Option<NodeId> {
+    fn remote_leader(&self, target: PartitionRef<'_>) -> Option<NodeId> {
         self.partitions.broker_connections()?;
         let own = self.partitions.broker_id();
         let (topic, index) = target;
@@ -312,13 +312,13 @@ impl MarkerWriter {
 
     /// Returns true if a failed marker needs no retry, because its partition was deleted or already
     /// has a newer producer epoch.
-    fn is_settled(&self, topic: &str, index: i32, code: ErrorCode) -> bool {
-        let is_gone = || {
+    fn is_obsolete(&self, topic: &str, index: i32, code: ErrorCode) -> bool {
+        let is_deleted = || {
             let image = self.image.load();
             let known = image.topics.by_name(topic);
             known.is_none_or(|known| known.partition(index).is_none())
         };
-        code == ErrorCode::InvalidProducerEpoch || is_gone()
+        code == ErrorCode::InvalidProducerEpoch || is_deleted()
     }
 }
 
@@ -371,11 +371,11 @@ mod tests {
             transaction_version: 0,
         };
         assert_eq!(writer.write("slow", 0, ended).await, Err(ErrorCode::RequestTimedOut));
-        writer.late.lock().insert(TopicPartition::new("slow", 0));
+        writer.slow.lock().insert(TopicPartition::new("slow", 0));
         assert_eq!(writer.local.unfinished_count(), 1);
         fixture.delete(topic_id);
         writer.publish(&fixture.image);
-        assert!(writer.late.lock().is_empty());
+        assert!(writer.slow.lock().is_empty());
         assert_eq!(writer.local.unfinished_count(), 0);
     }
 }

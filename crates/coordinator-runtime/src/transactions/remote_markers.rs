@@ -9,12 +9,12 @@ use ottla_wire::messages::write_txn_markers_request::{WritableTxnMarker, Writabl
 use ottla_wire::messages::{WriteTxnMarkersRequest, WriteTxnMarkersResponse};
 
 use super::local_markers::TransactionMarker;
-use crate::gathered::GatheredRequest;
+use crate::gathered::BatchedRequest;
 
 /// Markers for the partitions of one broker.
 pub(super) struct RemoteMarkers;
 
-impl GatheredRequest for RemoteMarkers {
+impl BatchedRequest for RemoteMarkers {
     type Request = WriteTxnMarkersRequest;
     type Part = TransactionMarker;
     type Answer = Result<(), ErrorCode>;
@@ -24,17 +24,17 @@ impl GatheredRequest for RemoteMarkers {
     /// The response is keyed only by producer ID, so a request can contain only one transaction per
     /// producer.
     fn add(request: &mut WriteTxnMarkersRequest, part: &TransactionMarker) -> bool {
-        let wanted = transaction(part);
+        let entry = transaction(part);
         // Search from the end, because a transaction's partitions usually arrive consecutively.
         let known = request.markers.iter_mut().rev();
-        let mut known = known.filter(|known| known.producer_id == wanted.producer_id);
+        let mut known = known.filter(|known| known.producer_id == entry.producer_id);
         let Some(marker) = known.next() else {
             let topics = vec![topic(part)];
-            request.markers.push(WritableTxnMarker { topics, ..wanted });
+            request.markers.push(WritableTxnMarker { topics, ..entry });
             return true;
         };
         let topics = std::mem::take(&mut marker.topics);
-        let is_same = *marker == wanted;
+        let is_same = *marker == entry;
         marker.topics = topics;
         if is_same {
             match marker.topics.iter_mut().rev().find(|known| known.name == part.topic) {
@@ -45,7 +45,7 @@ impl GatheredRequest for RemoteMarkers {
         is_same
     }
 
-    fn answer(
+    fn extract_result(
         response: &WriteTxnMarkersResponse,
         part: &TransactionMarker,
     ) -> Result<(), ErrorCode> {
@@ -53,8 +53,8 @@ impl GatheredRequest for RemoteMarkers {
         let markers = response.markers.iter().filter(|marker| marker.producer_id == producer_id);
         let topics = markers.flat_map(|marker| &marker.topics);
         let mut results = topics
-            .filter(|answered| answered.name == part.topic)
-            .flat_map(|answered| &answered.partitions);
+            .filter(|topic| topic.name == part.topic)
+            .flat_map(|topic| &topic.partitions);
         let result = results.find(|result| result.partition_index == part.partition);
         match result.map(|result| ErrorCode::from_code(result.error_code)) {
             Some(ErrorCode::None) => Ok(()),
@@ -129,7 +129,7 @@ mod tests {
     }
 
     #[test]
-    fn other_end_of_the_same_producer_waits_for_the_next_request() {
+    fn different_marker_of_the_same_producer_waits_for_the_next_request() {
         let mut request = WriteTxnMarkersRequest::default();
         let first = marker(7, "a", 0);
         let mut other = marker(7, "a", 1);
@@ -141,7 +141,7 @@ mod tests {
     }
 
     #[test]
-    fn partition_without_an_answer_is_tried_again() {
+    fn partition_missing_from_the_response_is_retried() {
         let partition = |partition_index, code: ErrorCode| WritableTxnMarkerPartitionResult {
             partition_index,
             error_code: code.code(),
@@ -159,7 +159,7 @@ mod tests {
             WritableTxnMarkerResult { producer_id: 7, topics: vec![topic], ..Default::default() };
         let response = WriteTxnMarkersResponse { markers: vec![result], ..Default::default() };
         let code = |producer_id, partition| {
-            RemoteMarkers::answer(&response, &marker(producer_id, "a", partition))
+            RemoteMarkers::extract_result(&response, &marker(producer_id, "a", partition))
         };
         assert_eq!(code(7, 0), Ok(()));
         assert_eq!(code(7, 1), Err(ErrorCode::InvalidProducerEpoch));

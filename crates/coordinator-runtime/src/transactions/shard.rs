@@ -28,12 +28,12 @@ impl CoordinatorShard for TransactionShard {
 
     const NAME: &'static str = "transaction";
 
-    fn refusal(&self, request: &Request) -> Option<Response> {
+    fn reject_invalid(&self, request: &Request) -> Option<Response> {
         let level = *self.transaction_version.lock();
-        request.body.refusal(&self.config, level)
+        request.body.reject_invalid(&self.config, level)
     }
 
-    fn machine(&self) -> TransactionCoordinator {
+    fn new_machine(&self) -> TransactionCoordinator {
         let transaction_version = *self.transaction_version.lock();
         TransactionCoordinator::new(Config { transaction_version, ..self.config.clone() })
     }
@@ -56,12 +56,12 @@ impl CoordinatorShard for TransactionShard {
 
     /// Spawns a marker task for each transaction whose prepare record was just committed. There is
     /// at most one task per transactional ID.
-    fn committed(
+    fn on_commit(
         context: &ShardContext<Self>,
         machine: &TransactionCoordinator,
-        newly: Range<i64>,
+        offsets: Range<i64>,
     ) {
-        for markers in machine.markers(newly.start, newly.end) {
+        for markers in machine.markers(offsets.start, offsets.end) {
             write_markers(context, markers);
         }
     }
@@ -74,16 +74,16 @@ fn write_markers(context: &ShardContext<TransactionShard>, markers: Markers) {
     // partition's current epoch may already be higher.
     let coordinator_epoch = context.leader_epoch;
     context.parts.runtime.spawn(async move {
-        let is_wanted = || queue.upgrade().is_some();
-        let written = writer.write_all(&markers, coordinator_epoch, is_wanted).await;
+        let is_needed = || queue.upgrade().is_some();
+        let written = writer.write_all(&markers, coordinator_epoch, is_needed).await;
         let Some(partitions) = written else { return };
         // If the queue is closed, the next coordinator writes the markers again.
         let Some(queue) = queue.upgrade() else { return };
         let Markers { transactional_id, prepared_at, is_commit, .. } = markers;
-        writer.metrics().ended(is_commit);
-        let _waits = writer.metrics().report();
+        writer.metrics().record_end(is_commit);
+        let _guard = writer.metrics().track_report();
         let body = Body::MarkersWritten { transactional_id, prepared_at, partitions };
-        queue.send_internal_when_room(Request::from(body)).await;
+        queue.send_internal_when_ready(Request::from(body)).await;
     });
 }
 
@@ -97,7 +97,7 @@ mod tests {
 
     use super::*;
     use crate::failures::ShardFailures;
-    use crate::metrics::LoopMetrics;
+    use crate::metrics::ShardMetrics;
     use crate::runtime::Queue;
     use crate::transactions::tests::{LOG_CONFIG, markers};
     use crate::{RuntimeParts, TRANSACTIONS_TOPIC};
@@ -110,7 +110,7 @@ mod tests {
         let transactions = fixture.create(TRANSACTIONS_TOPIC, 1, &[]);
         fixture.create("data", 1, &[]);
         let partition = fixture.partition(TRANSACTIONS_TOPIC, 0);
-        let metrics = Arc::new(LoopMetrics::new(fixture.clock.clone()));
+        let metrics = Arc::new(ShardMetrics::new(fixture.clock.clone()));
         let (queue, mut commands) = Queue::new(Arc::clone(&metrics));
         let context = ShardContext {
             shard: Arc::new(TransactionShard {
@@ -129,7 +129,7 @@ mod tests {
             metrics,
             failures: ShardFailures::new(fixture.partitions().jobs(), TRANSACTIONS_TOPIC, 0),
         };
-        fixture.lead_elsewhere(transactions, 2);
+        fixture.move_leadership(transactions, 2);
         assert!(partition.leader().1 > context.leader_epoch);
         let ended = Markers {
             transactional_id: "id".to_owned(),

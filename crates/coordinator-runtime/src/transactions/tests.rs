@@ -71,7 +71,7 @@ async fn transaction_version_reaches_a_shard_whose_queue_is_full() {
         &[fixture.partition(TRANSACTIONS_TOPIC, 0)],
         fixture.partitions().jobs(),
     );
-    let queue = coordinators.at(0).expect("a shard");
+    let queue = coordinators.queue_at(0).expect("a shard");
     while queue.send_internal(Request::from(Body::TransactionVersion(2))) {}
     coordinators.set_transaction_version(1);
     // Only transaction.version 2 lets a producer keep its transaction.
@@ -82,12 +82,12 @@ async fn transaction_version_reaches_a_shard_whose_queue_is_full() {
         enable_two_phase_commit: false,
         keep_prepared: true,
     });
-    let refused = Ok(Response::Producer(Err(ErrorCode::UnsupportedVersion)));
+    let rejected = Ok(Response::Producer(Err(ErrorCode::UnsupportedVersion)));
     let arrives = async {
         loop {
             let request = Request::from(request.clone());
-            match queue.clone().ask(request, Verification::NotRequired).await {
-                answer if answer == refused => break,
+            match queue.clone().call(request, Verification::NotRequired).await {
+                response if response == rejected => break,
                 // The shard is still loading or has the old level.
                 Err(ErrorCode::CoordinatorLoadInProgress) | Ok(Response::NeedsProducerId) => {
                     tokio::task::yield_now().await;
@@ -130,7 +130,7 @@ async fn markers_are_left_to_a_later_coordinator() {
 /// A newly loaded coordinator must not reveal uncommitted records, which a leader change could
 /// discard.
 #[tokio::test(start_paused = true)]
-async fn transactions_are_listed_or_refused_while_other_replicas_are_down() {
+async fn transactions_are_listed_or_rejected_while_other_replicas_are_down() {
     let mut fixture = Fixture::new();
     fixture.create_replicated(TRANSACTIONS_TOPIC, 3, &[], &[BROKER, 2], &[BROKER, 2]);
     let led = [0, 1, 2].map(|index| fixture.partition(TRANSACTIONS_TOPIC, index));
@@ -138,7 +138,7 @@ async fn transactions_are_listed_or_refused_while_other_replicas_are_down() {
         partition.append(batch(&["uncommitted"]), append(1)).expect("it leads");
     }
     let values = BrokerValues::new(Arc::default(), NodeId(BROKER), &fixture.image);
-    let log_config = CoordinatorLogConfig::of_transactions(&values);
+    let log_config = CoordinatorLogConfig::for_transactions(&values);
     let coordinators = coordinators_with(&fixture, 2, log_config);
     coordinators.reconcile(3, &led, fixture.partitions().jobs());
     let time_passes = async {
@@ -152,7 +152,7 @@ async fn transactions_are_listed_or_refused_while_other_replicas_are_down() {
     };
     let request = Body::List(ListTransactionsRequest::default());
     tokio::select! {
-        listed = coordinators.ask_all(|| Request::from(request.clone())) => {
+        listed = coordinators.call_all(|| Request::from(request.clone())) => {
             assert_eq!(listed, vec![Err(ErrorCode::CoordinatorNotAvailable); 3]);
         }
         () = time_passes => panic!("no answer after request.timeout.ms"),

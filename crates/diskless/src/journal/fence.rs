@@ -20,44 +20,44 @@ use std::sync::Arc;
 use bytes::Bytes;
 use ottla_wire::TopicIdPartition;
 
-use super::object::Index;
-use super::reading::{Fronts, Rebuilds};
+use super::object::ObjectIndex;
+use super::reading::{ObjectHeadCache, RebuildCache};
 use crate::error::{Error, Result};
 use crate::keys::JournalId;
-use crate::rebuild::Tail;
-use crate::snapshot::{Manifest, Rank};
+use crate::rebuild::JournalTail;
+use crate::snapshot::{Manifest, FencingToken};
 use crate::storage::LogStore;
 
 /// Maximum distance that a fence is placed ahead of a busy writer.
-const AHEAD_MAX: u64 = 1 << 12;
+const FENCE_DISTANCE_MAX: u64 = 1 << 12;
 
 /// State for reading other brokers' journals. Concurrent failovers share fences and cached indexes
 /// until the last of them completes.
 #[derive(Debug, Default)]
 pub(crate) struct FailoverState {
     /// Ticket and rank of each new leader.
-    waiting: BTreeMap<TopicIdPartition, (u64, Rank)>,
-    journals: BTreeMap<JournalId, Arc<tokio::sync::Mutex<Fenced>>>,
-    pub(super) rebuilds: Rebuilds,
+    waiting: BTreeMap<TopicIdPartition, (u64, FencingToken)>,
+    journals: BTreeMap<JournalId, Arc<tokio::sync::Mutex<FencedJournal>>>,
+    pub(super) rebuilds: RebuildCache,
 }
 
 /// A journal from which partitions are being recovered.
 #[derive(Debug, Default)]
-struct Fenced {
+struct FencedJournal {
     /// The sequence number of the latest fence and the tickets of the leaders that it lists.
     fence: Option<(u64, Vec<u64>)>,
     start: u64,
-    fronts: Fronts,
+    heads: ObjectHeadCache,
 }
 
 impl FailoverState {
-    pub(crate) fn expect(&mut self, key: TopicIdPartition, ticket: u64, rank: Rank) {
-        let known = self.waiting.entry(key).or_insert((ticket, rank));
-        *known = (ticket, rank).max(*known);
+    pub(crate) fn register(&mut self, key: TopicIdPartition, leadership_id: u64, fencing_token: FencingToken) {
+        let known = self.waiting.entry(key).or_insert((leadership_id, fencing_token));
+        *known = (leadership_id, fencing_token).max(*known);
     }
 
-    pub(crate) fn forget(&mut self, key: TopicIdPartition, ticket: u64) {
-        if self.waiting.get(&key).is_some_and(|(known, _)| *known == ticket) {
+    pub(crate) fn unregister(&mut self, key: TopicIdPartition, leadership_id: u64) {
+        if self.waiting.get(&key).is_some_and(|(known, _)| *known == leadership_id) {
             self.waiting.remove(&key);
         }
         if self.waiting.is_empty() {
@@ -70,53 +70,53 @@ impl LogStore {
     /// Fences the journal that a manifest claims and returns the records after the snapshot.
     /// Together they contain every acknowledged record, unless the manifest has since been
     /// replaced.
-    pub(crate) async fn fenced_tail(
+    pub(crate) async fn fence_and_read_tail(
         &self,
         key: TopicIdPartition,
-        ticket: u64,
+        leadership_id: u64,
         manifest: &Manifest,
-    ) -> Result<Tail> {
-        let Some(claim) = &manifest.claim else { return Ok(Tail::default()) };
+    ) -> Result<JournalTail> {
+        let Some(claim) = &manifest.claim else { return Ok(JournalTail::default()) };
         let shared =
             Arc::clone(self.failover_state.lock().journals.entry(claim.journal).or_default());
         let mut fenced = shared.lock().await;
         let number = match &fenced.fence {
-            Some((number, named)) if *number >= claim.first && named.contains(&ticket) => *number,
+            Some((number, leadership_ids)) if *number >= claim.first && leadership_ids.contains(&leadership_id) => *number,
             _ => {
                 let waiting = self.failover_state.lock().waiting.clone();
-                let named: Vec<u64> = waiting.values().map(|(ticket, _)| *ticket).collect();
-                if !named.contains(&ticket) {
-                    return Err(Error::Over);
+                let leadership_ids: Vec<u64> = waiting.values().map(|(leadership_id, _)| *leadership_id).collect();
+                if !leadership_ids.contains(&leadership_id) {
+                    return Err(Error::Cancelled);
                 }
-                let ranks = waiting.into_iter().map(|(key, (_, rank))| (key, rank)).collect();
-                let index = Index { time_ms: self.now_ms(), entries: Vec::new(), fenced: ranks };
+                let fencing_tokens = waiting.into_iter().map(|(key, (_, fencing_token))| (key, fencing_token)).collect();
+                let index = ObjectIndex { time_ms: self.now_ms(), entries: Vec::new(), fenced: fencing_tokens };
                 let number =
                     self.write_fence(claim.journal, claim.first, index.encode().into()).await?;
-                fenced.start = self.list_journal(&claim.journal.starts()).await?.start();
+                fenced.start = self.list_journal(&claim.journal.start_marker_prefix()).await?.start();
                 if fenced.start > number {
-                    return Err(Error::Contended);
+                    return Err(Error::Conflict);
                 }
-                fenced.fence = Some((number, named));
+                fenced.fence = Some((number, leadership_ids));
                 number
             }
         };
-        self.tail(key, manifest, claim, fenced.start..number, &mut fenced.fronts).await
+        self.read_complete_tail(key, manifest, claim, fenced.start..number, &mut fenced.heads).await
     }
 
     /// Writes a fence at the first free sequence number at or after `first`, and returns that
     /// number.
     async fn write_fence(&self, id: JournalId, first: u64, fence: Bytes) -> Result<u64> {
-        let start = self.list_journal(&id.starts()).await?.start();
+        let start = self.list_journal(&id.start_marker_prefix()).await?.start();
         let listing = self.list_journal_from(id, start.max(first)).await?;
         let mut free = self.written_end(id, &listing).await?.max(first);
         while listing.objects.contains(&free) {
             free += 1;
         }
         let mut ahead = 0;
-        while !self.put_if_absent(&id.object(free + ahead), fence.clone()).await? {
+        while !self.put_if_absent(&id.object_key(free + ahead), fence.clone()).await? {
             ahead = (2 * ahead).max(1);
-            if ahead > AHEAD_MAX {
-                return Err(Error::Contended);
+            if ahead > FENCE_DISTANCE_MAX {
+                return Err(Error::Conflict);
             }
         }
         if ahead > 1 {
@@ -124,7 +124,7 @@ impl LogStore {
             let listing = self.list_journal_from(id, free).await?;
             for gap in (free + 1).max(listing.start())..free + ahead {
                 if !listing.objects.contains(&gap)
-                    && self.put_if_absent(&id.object(gap), fence.clone()).await?
+                    && self.put_if_absent(&id.object_key(gap), fence.clone()).await?
                 {
                     return Ok(gap);
                 }

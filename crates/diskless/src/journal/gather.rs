@@ -5,20 +5,20 @@ use crate::keys::partition_path;
 use bytes::Bytes;
 use ottla_wire::records::crc32c;
 
-use super::members::Turn;
-use super::object::{Entry, Index};
-use crate::batches::{Batches, Chunk};
+use super::members::QueuedMember;
+use super::object::{IndexEntry, ObjectIndex};
+use crate::batches::{BatchReader, Chunk};
 use crate::error::{Error, Result};
 use crate::lineage::end_in_epoch;
-use crate::seams::{Journaled, LeaderLog};
-use crate::storage::locked;
+use crate::seams::{JournaledOffsets, LeaderLog};
+use crate::storage::with_locked_log;
 
 /// The result of reading one member's log.
 #[derive(Debug)]
-pub(super) enum Gathered {
+pub(super) enum GatherOutcome {
     /// There is nothing to upload, or leadership has ended.
     Nothing,
-    Share(Share),
+    Records(Contribution),
     /// The member cannot continue without a snapshot, because its records are unreadable or it is
     /// already waiting for one.
     NeedsSnapshot,
@@ -26,87 +26,87 @@ pub(super) enum Gathered {
 
 /// One member's contribution to a journal object.
 #[derive(Debug)]
-pub(super) struct Share {
+pub(super) struct Contribution {
     chunk: Chunk,
     log_start: i64,
     /// True if the log has no further records to upload.
-    pub(super) is_all: bool,
+    pub(super) is_drained: bool,
 }
 
-impl Share {
-    pub(super) fn reach(&self) -> Journaled {
+impl Contribution {
+    pub(super) fn offsets(&self) -> JournaledOffsets {
         let end = self.chunk.offsets.end;
-        Journaled { end, log_start: self.log_start.min(end) }
+        JournaledOffsets { end, log_start: self.log_start.min(end) }
     }
 }
 
 /// Reads about `bytes_max` bytes from the logs, dividing the space equally if they have more.
 /// Members that do not fit are omitted from the result. Blocks on disk I/O.
 pub(super) fn gather<L: LeaderLog>(
-    turns: Vec<(Turn, Arc<L>)>,
+    queued_members: Vec<(QueuedMember, Arc<L>)>,
     bytes_max: usize,
-) -> Vec<(Turn, Arc<L>, Gathered)> {
-    let found: Vec<_> = turns.iter().map(|(turn, log)| find(turn, log.as_ref())).collect();
+) -> Vec<(QueuedMember, Arc<L>, GatherOutcome)> {
+    let found: Vec<_> = queued_members.iter().map(|(queued, log)| pending_batches(queued, log.as_ref())).collect();
     let sizes = found.iter().flatten().flatten().map(|(batches, _)| batches.bytes());
-    let share_bytes = share_bytes(sizes.collect(), bytes_max);
+    let bytes_per_member = member_byte_limit(sizes.collect(), bytes_max);
     let mut outcomes = Vec::new();
     let mut bytes = 0;
-    for ((turn, log), found) in turns.into_iter().zip(found) {
+    for ((queued, log), found) in queued_members.into_iter().zip(found) {
         if bytes >= bytes_max {
             break;
         }
-        let share = found.and_then(|found| {
+        let contribution = found.and_then(|found| {
             let Some((mut batches, log_start)) = found else { return Ok(None) };
-            let chunk = batches.read(share_bytes);
+            let chunk = batches.read(bytes_per_member);
             // A follower may truncate its log, so the bytes are valid only if this broker is still
             // the leader.
-            locked(log.as_ref(), |_| Ok(()))?;
-            Ok(Some(Share { chunk: chunk?, log_start, is_all: batches.is_done() }))
+            with_locked_log(log.as_ref(), |_| Ok(()))?;
+            Ok(Some(Contribution { chunk: chunk?, log_start, is_drained: batches.is_done() }))
         });
-        let outcome = match share {
-            Ok(Some(share)) => {
-                bytes += share.chunk.bytes.len();
-                Gathered::Share(share)
+        let outcome = match contribution {
+            Ok(Some(contribution)) => {
+                bytes += contribution.chunk.bytes.len();
+                GatherOutcome::Records(contribution)
             }
-            Ok(None) | Err(Error::Over) => Gathered::Nothing,
-            Err(Error::Contended) => Gathered::NeedsSnapshot,
+            Ok(None) | Err(Error::Cancelled) => GatherOutcome::Nothing,
+            Err(Error::Conflict) => GatherOutcome::NeedsSnapshot,
             Err(error) => {
-                tracing::warn!(partition = %partition_path(turn.key), %error, "cannot read records for the journal: they will be uploaded with the next \
+                tracing::warn!(partition = %partition_path(queued.key), %error, "cannot read records for the journal: they will be uploaded with the next \
                      snapshot");
-                Gathered::NeedsSnapshot
+                GatherOutcome::NeedsSnapshot
             }
         };
-        outcomes.push((turn, log, outcome));
+        outcomes.push((queued, log, outcome));
     }
     outcomes
 }
 
 /// Returns the batches that have not been uploaded, and the log start offset. Returns
-/// [`Error::Contended`] if a snapshot is needed first.
-fn find(turn: &Turn, log: &impl LeaderLog) -> Result<Option<(Batches, i64)>> {
-    locked(log, |log| {
-        let stored = turn.stored;
-        let end = end_in_epoch(log, turn.leader_epoch);
+/// [`Error::Conflict`] if a snapshot is needed first.
+fn pending_batches(queued: &QueuedMember, log: &impl LeaderLog) -> Result<Option<(BatchReader, i64)>> {
+    with_locked_log(log, |log| {
+        let stored = queued.stored;
+        let end = end_in_epoch(log, queued.leader_epoch);
         let log_start = log.log_start_offset().min(end);
-        if stored.covers(Journaled { end, log_start }) {
+        if stored.covers(JournaledOffsets { end, log_start }) {
             return Ok(None);
         }
-        if turn.is_waiting || stored.end < log.local_log_start_offset() {
-            return Err(Error::Contended);
+        if queued.is_waiting || stored.end < log.local_log_start_offset() {
+            return Err(Error::Conflict);
         }
-        Ok(Some((Batches::of(log, stored.end..end.max(stored.end))?, log_start)))
+        Ok(Some((BatchReader::new(log, stored.end..end.max(stored.end))?, log_start)))
     })
 }
 
 /// Returns the largest per-member limit at which everything fits. Space that small members do not
 /// use goes to the others.
-fn share_bytes(mut sizes: Vec<usize>, bytes_max: usize) -> usize {
+fn member_byte_limit(mut sizes: Vec<usize>, bytes_max: usize) -> usize {
     sizes.sort_unstable();
     let mut left = bytes_max;
     for (index, size) in sizes.iter().enumerate() {
-        let share = left / (sizes.len() - index);
-        if *size > share {
-            return share;
+        let limit = left / (sizes.len() - index);
+        if *size > limit {
+            return limit;
         }
         left -= size;
     }
@@ -114,27 +114,27 @@ fn share_bytes(mut sizes: Vec<usize>, bytes_max: usize) -> usize {
 }
 
 /// Encodes a journal object from the members' shares.
-pub(super) fn encode(shares: &[(Turn, Share)], time_ms: i64) -> Bytes {
+pub(super) fn encode(contributions: &[(QueuedMember, Contribution)], time_ms: i64) -> Bytes {
     let mut position = 0;
-    let entry = |(turn, share): &(Turn, Share)| {
-        let Chunk { offsets, bytes, .. } = &share.chunk;
+    let entry = |(queued, contribution): &(QueuedMember, Contribution)| {
+        let Chunk { offsets, bytes, .. } = &contribution.chunk;
         position += bytes.len() as u64;
-        Entry {
-            partition: turn.key,
-            leader_epoch: turn.leader_epoch,
-            log_start: share.reach().log_start,
+        IndexEntry {
+            partition: queued.key,
+            leader_epoch: queued.leader_epoch,
+            log_start: contribution.offsets().log_start,
             offsets: offsets.clone(),
             position: position - bytes.len() as u64,
             bytes: bytes.len(),
             crc: crc32c(bytes),
         }
     };
-    let mut entries: Vec<Entry> = shares.iter().map(entry).collect();
+    let mut entries: Vec<IndexEntry> = contributions.iter().map(entry).collect();
     entries.sort_unstable_by_key(|entry| entry.partition);
-    let mut object = Index { time_ms, entries, fenced: Vec::new() }.encode();
+    let mut object = ObjectIndex { time_ms, entries, fenced: Vec::new() }.encode();
     object.reserve_exact(position as usize);
-    for (_, share) in shares {
-        object.extend_from_slice(&share.chunk.bytes);
+    for (_, contribution) in contributions {
+        object.extend_from_slice(&contribution.chunk.bytes);
     }
     object.into()
 }

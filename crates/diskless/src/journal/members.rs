@@ -15,8 +15,8 @@ use ottla_ids::LeaderEpoch;
 use ottla_wire::TopicIdPartition;
 
 use crate::error::{Error, Result};
-use crate::seams::Journaled;
-use crate::snapshot::Rank;
+use crate::seams::JournaledOffsets;
+use crate::snapshot::FencingToken;
 
 /// The state of a journal's writer.
 #[derive(Debug)]
@@ -35,22 +35,22 @@ pub(super) struct Members<L> {
 /// A partition that claims the journal, or has left entries in it.
 #[derive(Debug)]
 pub(super) struct Member<L> {
-    pub(super) ticket: u64,
-    pub(super) rank: Rank,
+    pub(super) leadership_id: u64,
+    pub(super) fencing_token: FencingToken,
     /// `None` once its leader is dropped.
     pub(super) log: Option<Arc<L>>,
-    pub(super) phase: Phase,
+    pub(super) state: MemberState,
     /// The offsets confirmed to be in object storage.
-    pub(super) stored: Journaled,
+    pub(super) stored: JournaledOffsets,
     /// The offsets that are in object storage or in flight.
-    sent: Journaled,
-    pub(super) pin: Option<Pin>,
+    sent: JournaledOffsets,
+    pub(super) pin: Option<PinnedRange>,
     /// Counts calls to `wake` while the member is queued. `None` if it is not queued.
-    wakes: Option<u64>,
+    wake_count: Option<u64>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Phase {
+pub(super) enum MemberState {
     /// The member must commit a manifest that claims the journal from `since` or a later number.
     Waiting {
         since: u64,
@@ -63,7 +63,7 @@ pub(super) enum Phase {
 
 /// The range of objects with entries that are not known to be covered by a snapshot.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Pin {
+pub(super) struct PinnedRange {
     pub(super) first: u64,
     pub(super) last: u64,
     /// Total size of the objects before `first`.
@@ -84,19 +84,19 @@ pub(crate) struct Membership {
 
 /// The state of a queued member at the start of an upload.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Turn {
+pub(super) struct QueuedMember {
     pub(super) key: TopicIdPartition,
-    pub(super) ticket: u64,
+    pub(super) leadership_id: u64,
     pub(super) leader_epoch: LeaderEpoch,
-    pub(super) stored: Journaled,
+    pub(super) stored: JournaledOffsets,
     pub(super) is_waiting: bool,
-    wakes: u64,
+    wake_count: u64,
 }
 
 impl<L> Member<L> {
     /// Returns the log if its leader may still write to the journal.
     pub(super) fn live_log(&self) -> Option<&Arc<L>> {
-        self.log.as_ref().filter(|_| !matches!(self.phase, Phase::Fenced { .. }))
+        self.log.as_ref().filter(|_| !matches!(self.state, MemberState::Fenced { .. }))
     }
 }
 
@@ -109,65 +109,65 @@ impl<L> Members<L> {
 
     /// Adds a leader if it is not a member yet. The previous leader's pin remains until a snapshot
     /// replaces its claim.
-    pub(super) fn seat(
+    pub(super) fn join(
         &mut self,
         key: TopicIdPartition,
-        ticket: u64,
-        rank: Rank,
+        leadership_id: u64,
+        fencing_token: FencingToken,
         log: &Arc<L>,
     ) -> Result<Membership> {
         let before = self.by_key.get(&key);
-        if before.is_none_or(|it| it.ticket < ticket || (it.ticket == ticket && it.log.is_none())) {
+        if before.is_none_or(|it| it.leadership_id < leadership_id || (it.leadership_id == leadership_id && it.log.is_none())) {
             let member = Member {
-                ticket,
-                rank,
+                leadership_id,
+                fencing_token,
                 log: Some(Arc::clone(log)),
-                phase: Phase::Waiting { since: self.next },
-                stored: Journaled::NOTHING,
-                sent: Journaled::NOTHING,
-                pin: before.and_then(|before| before.pin).map(|pin| Pin { trims: 0, ..pin }),
-                wakes: before.and_then(|before| before.wakes),
+                state: MemberState::Waiting { since: self.next },
+                stored: JournaledOffsets::NONE,
+                sent: JournaledOffsets::NONE,
+                pin: before.and_then(|before| before.pin).map(|pin| PinnedRange { trims: 0, ..pin }),
+                wake_count: before.and_then(|before| before.wake_count),
             };
             self.by_key.insert(key, member);
         }
         let first = self.next;
-        let member = self.unfenced(key, ticket)?;
-        let is_waiting = member.phase != Phase::Active;
+        let member = self.unfenced_member(key, leadership_id)?;
+        let is_waiting = member.state != MemberState::Active;
         Ok(Membership { first, is_waiting, pins_objects: member.pin.is_some() })
     }
 
     /// Records a committed manifest that claims the journal starting at `first`.
-    pub(super) fn cover(
+    pub(super) fn on_snapshot_committed(
         &mut self,
         key: TopicIdPartition,
-        ticket: u64,
+        leadership_id: u64,
         first: u64,
-        covered: Journaled,
+        covered: JournaledOffsets,
     ) -> Result<()> {
         let bytes_before = self.written_bytes;
-        let member = self.unfenced(key, ticket)?;
-        member.stored = member.stored.with(covered);
-        member.pin = (member.pin.filter(|_| !covered.covers(member.sent))).map(|pin| Pin {
+        let member = self.unfenced_member(key, leadership_id)?;
+        member.stored = member.stored.merge(covered);
+        member.pin = (member.pin.filter(|_| !covered.covers(member.sent))).map(|pin| PinnedRange {
             first: pin.first.max(first),
             bytes_before,
             ..pin
         });
-        if matches!(member.phase, Phase::Waiting { since } if since <= first) {
-            member.phase = Phase::Active;
+        if matches!(member.state, MemberState::Waiting { since } if since <= first) {
+            member.state = MemberState::Active;
         }
         self.wake(key);
         Ok(())
     }
 
-    pub(super) fn leave(&mut self, key: TopicIdPartition, ticket: u64) -> Option<Arc<L>> {
-        self.by_key.get_mut(&key).filter(|member| member.ticket == ticket)?.log.take()
+    pub(super) fn leave(&mut self, key: TopicIdPartition, leadership_id: u64) -> Option<Arc<L>> {
+        self.by_key.get_mut(&key).filter(|member| member.leadership_id == leadership_id)?.log.take()
     }
 
-    fn unfenced(&mut self, key: TopicIdPartition, ticket: u64) -> Result<&mut Member<L>> {
+    fn unfenced_member(&mut self, key: TopicIdPartition, leadership_id: u64) -> Result<&mut Member<L>> {
         let member =
-            self.by_key.get_mut(&key).filter(|it| it.ticket == ticket).ok_or(Error::Over)?;
-        match member.phase {
-            Phase::Fenced { leader_epoch } => Err(Error::Superseded { leader_epoch }),
+            self.by_key.get_mut(&key).filter(|it| it.leadership_id == leadership_id).ok_or(Error::Cancelled)?;
+        match member.state {
+            MemberState::Fenced { leader_epoch } => Err(Error::Superseded { leader_epoch }),
             _ => Ok(member),
         }
     }
@@ -175,7 +175,7 @@ impl<L> Members<L> {
     /// Queues a partition for upload. Returns true if it was not already queued.
     pub(super) fn wake(&mut self, key: TopicIdPartition) -> bool {
         let Some(member) = self.by_key.get_mut(&key) else { return false };
-        let is_new = member.wakes.replace(member.wakes.map_or(0, |wakes| wakes + 1)).is_none();
+        let is_new = member.wake_count.replace(member.wake_count.map_or(0, |wake_count| wake_count + 1)).is_none();
         if is_new {
             self.queue.push_back(key);
         }
@@ -186,62 +186,62 @@ impl<L> Members<L> {
         self.is_in_flight || !self.queue.is_empty()
     }
 
-    /// Returns the queued members. They stay queued until [`Members::served`], so a canceled upload
+    /// Returns the queued members. They stay queued until [`Members::dequeue`], so a canceled upload
     /// loses none of them.
-    pub(super) fn turns(&mut self) -> Vec<(Turn, Arc<L>)> {
-        let mut turns = Vec::new();
+    pub(super) fn queued_members(&mut self) -> Vec<(QueuedMember, Arc<L>)> {
+        let mut queued_members = Vec::new();
         self.queue.retain(|key| {
             let Some(member) = self.by_key.get_mut(key) else { return false };
-            let (Some(log), Some(wakes)) = (member.live_log(), member.wakes) else {
-                member.wakes = None;
+            let (Some(log), Some(wake_count)) = (member.live_log(), member.wake_count) else {
+                member.wake_count = None;
                 return false;
             };
-            let Member { ticket, stored, rank: Rank { leader_epoch, .. }, .. } = *member;
-            let is_waiting = member.phase != Phase::Active;
-            let turn = Turn { key: *key, ticket, leader_epoch, stored, is_waiting, wakes };
-            turns.push((turn, Arc::clone(log)));
+            let Member { leadership_id, stored, fencing_token: FencingToken { leader_epoch, .. }, .. } = *member;
+            let is_waiting = member.state != MemberState::Active;
+            let queued = QueuedMember { key: *key, leadership_id, leader_epoch, stored, is_waiting, wake_count };
+            queued_members.push((queued, Arc::clone(log)));
             true
         });
-        turns
+        queued_members
     }
 
-    /// Returns the member for `turn` if it is still active.
-    pub(super) fn active(&mut self, turn: &Turn) -> Option<&mut Member<L>> {
-        let member = self.unfenced(turn.key, turn.ticket).ok();
-        member.filter(|member| member.phase == Phase::Active && member.log.is_some())
+    /// Returns the member for `queued` if it is still active.
+    pub(super) fn active_member(&mut self, queued: &QueuedMember) -> Option<&mut Member<L>> {
+        let member = self.unfenced_member(queued.key, queued.leadership_id).ok();
+        member.filter(|member| member.state == MemberState::Active && member.log.is_some())
     }
 
     /// Pins the next object for an entry. Returns false if the entry must be omitted.
-    pub(super) fn send(&mut self, turn: &Turn, sent: Journaled) -> bool {
+    pub(super) fn pin_for_upload(&mut self, queued: &QueuedMember, sent: JournaledOffsets) -> bool {
         let last = self.next;
         let bytes_before = self.written_bytes;
-        let Some(member) = self.active(turn) else { return false };
-        member.sent = member.sent.with(sent);
-        member.pin.get_or_insert(Pin { first: last, last, bytes_before, trims: 0 }).last = last;
+        let Some(member) = self.active_member(queued) else { return false };
+        member.sent = member.sent.merge(sent);
+        member.pin.get_or_insert(PinnedRange { first: last, last, bytes_before, trims: 0 }).last = last;
         true
     }
 
     /// Dequeues members, and requeues any that have more to upload or were woken in the meantime.
-    pub(super) fn served(&mut self, turns: impl Iterator<Item = (Turn, bool)>) {
-        let mut again = Vec::new();
-        for (turn, is_done) in turns {
-            let Some(member) = self.by_key.get_mut(&turn.key) else { continue };
-            if member.wakes.take() != Some(turn.wakes) || !is_done {
-                again.push(turn.key);
+    pub(super) fn dequeue(&mut self, queued_members: impl Iterator<Item = (QueuedMember, bool)>) {
+        let mut requeued = Vec::new();
+        for (queued, is_done) in queued_members {
+            let Some(member) = self.by_key.get_mut(&queued.key) else { continue };
+            if member.wake_count.take() != Some(queued.wake_count) || !is_done {
+                requeued.push(queued.key);
             }
         }
-        self.queue.retain(|key| self.by_key.get(key).is_some_and(|it| it.wakes.is_some()));
-        for key in again {
+        self.queue.retain(|key| self.by_key.get(key).is_some_and(|it| it.wake_count.is_some()));
+        for key in requeued {
             self.wake(key);
         }
     }
 
     /// Fences the members that the listed leaders outrank, and returns their logs.
-    pub(super) fn fence(&mut self, fenced: &[(TopicIdPartition, Rank)]) -> Vec<Arc<L>> {
-        let end_claim = |(key, rank): &(TopicIdPartition, Rank)| {
-            let member = self.by_key.get_mut(key).filter(|member| member.rank < *rank)?;
+    pub(super) fn fence(&mut self, fenced: &[(TopicIdPartition, FencingToken)]) -> Vec<Arc<L>> {
+        let end_claim = |(key, fencing_token): &(TopicIdPartition, FencingToken)| {
+            let member = self.by_key.get_mut(key).filter(|member| member.fencing_token < *fencing_token)?;
             let log = member.live_log().cloned();
-            member.phase = Phase::Fenced { leader_epoch: rank.leader_epoch };
+            member.state = MemberState::Fenced { leader_epoch: fencing_token.leader_epoch };
             log
         };
         fenced.iter().filter_map(end_claim).collect()
@@ -251,14 +251,14 @@ impl<L> Members<L> {
     /// writer may have missed a fence.
     pub(super) fn require_new_claims(&mut self) {
         for member in self.by_key.values_mut().filter(|member| member.live_log().is_some()) {
-            member.phase = Phase::Waiting { since: self.next };
+            member.state = MemberState::Waiting { since: self.next };
         }
     }
 
     /// Removes departed members that pin nothing, and returns the first sequence number that is
     /// still needed.
     pub(super) fn first_needed(&mut self) -> u64 {
-        self.by_key.retain(|_, it| it.log.is_some() || it.pin.is_some() || it.wakes.is_some());
+        self.by_key.retain(|_, it| it.log.is_some() || it.pin.is_some() || it.wake_count.is_some());
         let pins = self.by_key.values().filter_map(|member| member.pin);
         pins.fold(self.next, |first, pin| first.min(pin.first))
     }

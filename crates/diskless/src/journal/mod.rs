@@ -33,5 +33,5 @@ mod trim;
 mod upload;
 
 pub(crate) use fence::FailoverState;
-pub(crate) use listing::Listing;
-pub use upload::{Journal, Uploaded};
+pub(crate) use listing::JournalListing;
+pub use upload::{Journal, UploadStats};

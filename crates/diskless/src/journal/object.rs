@@ -8,24 +8,24 @@ use ottla_wire::TopicIdPartition;
 use ottla_wire::codec::Reader;
 
 use crate::format::{FormatError, body, frame, list, put_list};
-use crate::snapshot::Rank;
+use crate::snapshot::FencingToken;
 
 pub(crate) const MAGIC: &[u8; 4] = b"OTWL";
 
 /// The index at the start of an object. An object either has entries or is a fence.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Index {
+pub(crate) struct ObjectIndex {
     pub(super) time_ms: i64,
     /// Sorted by partition.
-    pub(super) entries: Vec<Entry>,
+    pub(super) entries: Vec<IndexEntry>,
     /// Fenced partitions and the ranks of their new leaders. Claims of lower-ranked leaders end at
     /// this object.
-    pub(super) fenced: Vec<(TopicIdPartition, Rank)>,
+    pub(super) fenced: Vec<(TopicIdPartition, FencingToken)>,
 }
 
 /// Describes one partition's batches. An entry has no batches if only the log start offset changed.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Entry {
+pub(super) struct IndexEntry {
     pub(super) partition: TopicIdPartition,
     /// Leader epoch of the claim.
     pub(super) leader_epoch: LeaderEpoch,
@@ -37,12 +37,12 @@ pub(super) struct Entry {
     pub(super) crc: u32,
 }
 
-impl Index {
+impl ObjectIndex {
     pub(super) fn entry(
         &self,
         partition: TopicIdPartition,
         leader_epoch: LeaderEpoch,
-    ) -> Option<&Entry> {
+    ) -> Option<&IndexEntry> {
         let index = self.entries.binary_search_by_key(&partition, |entry| entry.partition).ok()?;
         self.entries.get(index).filter(|entry| entry.leader_epoch == leader_epoch)
     }
@@ -60,9 +60,9 @@ impl Index {
             out.put_u32(entry.bytes as u32);
             out.put_u32(entry.crc);
         });
-        put_list(&mut out, &self.fenced, |(partition, rank), out| {
+        put_list(&mut out, &self.fenced, |(partition, fencing_token), out| {
             put_partition(out, *partition);
-            rank.put(out);
+            fencing_token.put(out);
         });
         frame(MAGIC, &out)
     }
@@ -74,7 +74,7 @@ impl Index {
         Ok(Self {
             time_ms: reader.i64()?,
             entries: list(reader, |reader| {
-                Ok(Entry {
+                Ok(IndexEntry {
                     partition: partition(reader)?,
                     leader_epoch: LeaderEpoch(reader.i32()?),
                     log_start: reader.i64()?,
@@ -84,7 +84,7 @@ impl Index {
                     crc: reader.i32()? as u32,
                 })
             })?,
-            fenced: list(reader, |reader| Ok((partition(reader)?, Rank::read(reader)?)))?,
+            fenced: list(reader, |reader| Ok((partition(reader)?, FencingToken::read(reader)?)))?,
         })
     }
 }
@@ -92,7 +92,7 @@ impl Index {
 /// Reads a position. Limiting it to `i64::MAX` ensures that adding a length cannot overflow.
 fn position(reader: &mut Reader<'_>) -> Result<u64, FormatError> {
     u64::try_from(reader.i64()?)
-        .map_err(|_| FormatError::Damaged("a position is negative".to_owned()))
+        .map_err(|_| FormatError::Corrupt("a position is negative".to_owned()))
 }
 
 fn put_partition(out: &mut Vec<u8>, partition: TopicIdPartition) {

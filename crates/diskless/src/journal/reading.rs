@@ -15,17 +15,17 @@ use ottla_object_store::StoreError;
 use ottla_tiered::PartitionId;
 use ottla_wire::TopicIdPartition;
 
-use super::Listing;
-use super::object::Index;
+use super::JournalListing;
+use super::object::ObjectIndex;
 use crate::error::{Error, Result};
 use crate::format::{FormatError, frame_bytes};
 use crate::keys::JournalId;
-use crate::rebuild::{Source, Tail};
+use crate::rebuild::{BatchLocation, JournalTail};
 use crate::snapshot::{Claim, Manifest};
 use crate::storage::{LogStore, REQUESTS_MAX};
 
 /// Size of the initial read for an object's index. Small objects are read completely.
-const FRONT_BYTES: usize = 128 << 10;
+const HEAD_READ_BYTES: usize = 128 << 10;
 /// Maximum size of the batches cached with one journal's indexes.
 const CACHED_BYTES_MAX: usize = 64 << 20;
 /// Number of journals whose batches are cached for rebuilds. For any others, only the indexes are
@@ -36,8 +36,8 @@ const LOST_OBJECT_HINT: &str = "it may hold acknowledged records: put it back, o
 
 /// The first bytes of an object.
 #[derive(Debug)]
-pub(super) struct Front {
-    pub(super) index: std::result::Result<Index, FormatError>,
+pub(super) struct ObjectHead {
+    pub(super) index: std::result::Result<ObjectIndex, FormatError>,
     index_bytes: u64,
     /// The batch data that was read along with the index.
     batches: Bytes,
@@ -45,32 +45,32 @@ pub(super) struct Front {
 
 /// A cache of one journal's objects, shared by all partitions that need them.
 #[derive(Debug, Default)]
-pub(super) struct Fronts {
-    by_number: BTreeMap<u64, Front>,
+pub(super) struct ObjectHeadCache {
+    by_number: BTreeMap<u64, ObjectHead>,
     cached_bytes: usize,
 }
 
 /// The journals that rebuilds have read. A restore rebuilds every partition, and reads each object once for all of them.
 #[derive(Debug, Default)]
-pub(super) struct Rebuilds {
-    journals: BTreeMap<JournalId, Arc<tokio::sync::Mutex<Listed>>>,
+pub(super) struct RebuildCache {
+    journals: BTreeMap<JournalId, Arc<tokio::sync::Mutex<ListedJournal>>>,
     /// For each partition, a missing object that may have held its last records.
     missing: BTreeMap<TopicIdPartition, String>,
 }
 
 /// The part of a journal that has been listed so far.
 #[derive(Debug)]
-struct Listed {
+struct ListedJournal {
     /// The number after the last object with entries.
     end: u64,
-    fronts: Fronts,
+    heads: ObjectHeadCache,
 }
 
-impl Rebuilds {
-    fn journal(&mut self, id: JournalId) -> Arc<tokio::sync::Mutex<Listed>> {
+impl RebuildCache {
+    fn journal(&mut self, id: JournalId) -> Arc<tokio::sync::Mutex<ListedJournal>> {
         let has_room = self.journals.len() < CACHED_JOURNALS_MAX;
         let cached_bytes = if has_room { 0 } else { CACHED_BYTES_MAX };
-        let listed = Listed { end: 0, fronts: Fronts { cached_bytes, ..Fronts::default() } };
+        let listed = ListedJournal { end: 0, heads: ObjectHeadCache { cached_bytes, ..ObjectHeadCache::default() } };
         Arc::clone(self.journals.entry(id).or_insert_with(|| Arc::new(listed.into())))
     }
 }
@@ -79,20 +79,20 @@ impl LogStore {
     /// Reads the current tail of the claimed journal without fencing it. A missing object is not an
     /// error here, so that a restore can keep the other records; see
     /// [`LogStore::missing_journal_object`].
-    pub(crate) async fn listed_tail(
+    pub(crate) async fn read_unfenced_tail(
         &self,
         key: TopicIdPartition,
         manifest: &Manifest,
-    ) -> Result<Tail> {
+    ) -> Result<JournalTail> {
         self.failover_state.lock().rebuilds.missing.remove(&key);
-        let Some(claim) = &manifest.claim else { return Ok(Tail::default()) };
+        let Some(claim) = &manifest.claim else { return Ok(JournalTail::default()) };
         let shared = self.failover_state.lock().rebuilds.journal(claim.journal);
         let mut listed = shared.lock().await;
         let listing = self.list_journal_from(claim.journal, listed.end).await?;
         listed.end = listed.end.max(self.written_end(claim.journal, &listing).await?);
         let numbers = listing.start()..listed.end;
         let (tail, missing) =
-            self.read_tail(key, manifest, claim, numbers, &mut listed.fronts).await?;
+            self.read_tail(key, manifest, claim, numbers, &mut listed.heads).await?;
         self.failover_state.lock().rebuilds.missing.extend(missing.map(|object| (key, object)));
         Ok(tail)
     }
@@ -108,10 +108,10 @@ impl LogStore {
 
     /// Lists a journal's objects starting at `first`, and all of its start markers. In a versioned
     /// bucket, listing the whole prefix would scan the delete marker of every object ever trimmed.
-    pub(super) async fn list_journal_from(&self, id: JournalId, first: u64) -> Result<Listing> {
-        let after = first.checked_sub(1).map(|before| id.object(before));
-        let mut listing = Listing::default();
-        for object in self.list_after(&id.folder(), after.as_deref()).await? {
+    pub(super) async fn list_journal_from(&self, id: JournalId, first: u64) -> Result<JournalListing> {
+        let after = first.checked_sub(1).map(|before| id.object_key(before));
+        let mut listing = JournalListing::default();
+        for object in self.list_after(&id.prefix(), after.as_deref()).await? {
             if let Some((_, name)) = JournalId::parse(&object.key) {
                 listing.add(name, &object);
             }
@@ -121,15 +121,15 @@ impl LogStore {
 
     /// Returns a claim's moved pieces and its entries in the objects in `numbers`, all of which
     /// must have been written.
-    pub(super) async fn tail(
+    pub(super) async fn read_complete_tail(
         &self,
         key: TopicIdPartition,
         manifest: &Manifest,
         claim: &Claim,
         numbers: Range<u64>,
-        fronts: &mut Fronts,
-    ) -> Result<Tail> {
-        match self.read_tail(key, manifest, claim, numbers, fronts).await? {
+        heads: &mut ObjectHeadCache,
+    ) -> Result<JournalTail> {
+        match self.read_tail(key, manifest, claim, numbers, heads).await? {
             (tail, None) => Ok(tail),
             (_, Some(object)) => {
                 Err(self.unreadable(&object, format!("it does not exist; {LOST_OBJECT_HINT}")))
@@ -137,7 +137,7 @@ impl LogStore {
         }
     }
 
-    /// Like [`LogStore::tail`], but returns the key of a missing object that may have held the last
+    /// Like [`LogStore::read_complete_tail`], but returns the key of a missing object that may have held the last
     /// records instead of failing.
     async fn read_tail(
         &self,
@@ -145,23 +145,23 @@ impl LogStore {
         manifest: &Manifest,
         claim: &Claim,
         numbers: Range<u64>,
-        fronts: &mut Fronts,
-    ) -> Result<(Tail, Option<String>)> {
+        heads: &mut ObjectHeadCache,
+    ) -> Result<(JournalTail, Option<String>)> {
         let id = claim.journal;
         let first = numbers.start.max(claim.first);
         let numbers = first..numbers.end.max(first);
-        self.read_fronts(id, numbers.clone(), fronts).await?;
-        let sources = claim.moved.iter().map(|piece| Source::piece(key, piece)).collect();
-        let mut tail = Tail { sources, log_start: claim.log_start, time_ms: 0 };
+        self.read_heads(id, numbers.clone(), heads).await?;
+        let sources = claim.moved.iter().map(|piece| BatchLocation::from_piece(key, piece)).collect();
+        let mut tail = JournalTail { sources, log_start: claim.log_start, time_ms: 0 };
         // An offset gap reveals whether a lost object had records for this partition, but only if a
         // later object has some too.
-        let mut doubt = None;
+        let mut corrupt_object = None;
         let mut missing = None;
         for number in numbers {
-            let (front, index) = match fronts.by_number.get(&number).map(|it| (it, &it.index)) {
-                Some((front, Ok(index))) => (front, index),
-                Some((_, Err(flaw))) => {
-                    doubt = Some((number, flaw.clone()));
+            let (head, index) = match heads.by_number.get(&number).map(|it| (it, &it.index)) {
+                Some((head, Ok(index))) => (head, index),
+                Some((_, Err(cause))) => {
+                    corrupt_object = Some((number, cause.clone()));
                     continue;
                 }
                 None => {
@@ -169,87 +169,87 @@ impl LogStore {
                     continue;
                 }
             };
-            let Some(entry) = index.entry(key, manifest.rank.leader_epoch) else { continue };
+            let Some(entry) = index.entry(key, manifest.fencing_token.leader_epoch) else { continue };
             tail.log_start = tail.log_start.max(entry.log_start);
             tail.time_ms = index.time_ms;
             if entry.bytes > 0 {
-                doubt = None;
+                corrupt_object = None;
                 missing = None;
                 let within = entry.position as usize..entry.position as usize + entry.bytes;
-                tail.sources.push(Source {
-                    key: id.object(number),
-                    position: front.index_bytes + entry.position,
+                tail.sources.push(BatchLocation {
+                    key: id.object_key(number),
+                    position: head.index_bytes + entry.position,
                     bytes: entry.bytes,
                     crc: entry.crc,
                     offsets: entry.offsets.clone(),
-                    cached: (within.end <= front.batches.len())
-                        .then(|| front.batches.slice(within)),
+                    cached: (within.end <= head.batches.len())
+                        .then(|| head.batches.slice(within)),
                 });
             }
         }
-        if let Some((number, mut flaw)) = doubt {
-            if let FormatError::Damaged(detail) = &mut flaw {
+        if let Some((number, mut cause)) = corrupt_object {
+            if let FormatError::Corrupt(detail) = &mut cause {
                 *detail = format!("{detail}; {LOST_OBJECT_HINT}");
             }
-            return Err(self.format_error(&id.object(number), flaw));
+            return Err(self.format_error(&id.object_key(number), cause));
         }
         // The start marker advances before objects are trimmed, so a missing object at or after it
         // was lost.
         if let Some(number) = missing
-            && self.list_journal(&id.starts()).await?.start() <= number
+            && self.list_journal(&id.start_marker_prefix()).await?.start() <= number
         {
-            return Ok((tail, Some(id.object(number))));
+            return Ok((tail, Some(id.object_key(number))));
         }
         Ok((tail, None))
     }
 
-    async fn read_fronts(
+    async fn read_heads(
         &self,
         id: JournalId,
         numbers: Range<u64>,
-        fronts: &mut Fronts,
+        heads: &mut ObjectHeadCache,
     ) -> Result<()> {
         // A damaged object may have been repaired or replaced since.
-        fronts.by_number.retain(|_, front| front.index.is_ok());
-        let unread: Vec<u64> = numbers.filter(|it| !fronts.by_number.contains_key(it)).collect();
+        heads.by_number.retain(|_, head| head.index.is_ok());
+        let unread: Vec<u64> = numbers.filter(|it| !heads.by_number.contains_key(it)).collect();
         let read = |number: u64| async move {
-            self.read_front(id, number).await.map(|front| (number, front))
+            self.read_head(id, number).await.map(|head| (number, head))
         };
         let mut reads = pin!(stream::iter(unread).map(read).buffer_unordered(REQUESTS_MAX));
-        while let Some((number, front)) = reads.try_next().await? {
-            let Some(mut front) = front else { continue };
-            if fronts.cached_bytes + front.batches.len() > CACHED_BYTES_MAX {
-                front.batches = Bytes::new();
+        while let Some((number, head)) = reads.try_next().await? {
+            let Some(mut head) = head else { continue };
+            if heads.cached_bytes + head.batches.len() > CACHED_BYTES_MAX {
+                head.batches = Bytes::new();
             }
-            fronts.cached_bytes += front.batches.len();
-            fronts.by_number.insert(number, front);
+            heads.cached_bytes += head.batches.len();
+            heads.by_number.insert(number, head);
         }
         Ok(())
     }
 
     /// Reads an object's index and leading batches. Returns `None` if the object does not exist.
-    pub(super) async fn read_front(&self, id: JournalId, number: u64) -> Result<Option<Front>> {
-        let key = id.object(number);
-        let mut wanted = FRONT_BYTES.min(self.object_bytes);
+    pub(super) async fn read_head(&self, id: JournalId, number: u64) -> Result<Option<ObjectHead>> {
+        let key = id.object_key(number);
+        let mut read_len = HEAD_READ_BYTES.min(self.object_bytes);
         loop {
-            let bytes = match self.get_range(&key, 0..wanted as u64).await {
+            let bytes = match self.get_range(&key, 0..read_len as u64).await {
                 // An empty object has no range to read.
-                Err(refusal @ Error::Store(StoreError::Refused { .. })) => {
-                    Some(self.get(&key).await?.filter(Bytes::is_empty).ok_or(refusal)?)
+                Err(error @ Error::Store(StoreError::Rejected { .. })) => {
+                    Some(self.get(&key).await?.filter(Bytes::is_empty).ok_or(error)?)
                 }
                 read => read?,
             };
             let Some(bytes) = bytes else { return Ok(None) };
             let index_bytes = frame_bytes(&bytes).unwrap_or(0);
-            if bytes.len() == wanted && index_bytes > wanted {
-                wanted = index_bytes;
+            if bytes.len() == read_len && index_bytes > read_len {
+                read_len = index_bytes;
                 continue;
             }
             let batches = bytes.slice(index_bytes.min(bytes.len())..);
             // An operator accepts the loss of a missing or corrupt object by replacing it with an
             // empty object.
-            let index = if bytes.is_empty() { Ok(Index::default()) } else { Index::decode(&bytes) };
-            return Ok(Some(Front { index, index_bytes: index_bytes as u64, batches }));
+            let index = if bytes.is_empty() { Ok(ObjectIndex::default()) } else { ObjectIndex::decode(&bytes) };
+            return Ok(Some(ObjectHead { index, index_bytes: index_bytes as u64, batches }));
         }
     }
 }

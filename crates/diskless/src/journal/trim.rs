@@ -9,11 +9,11 @@ use std::sync::Arc;
 use ottla_wire::TopicIdPartition;
 
 use super::Journal;
-use super::members::Pin;
-use super::reading::Fronts;
+use super::members::PinnedRange;
+use super::reading::ObjectHeadCache;
 use crate::batches::{Chunk, from_offset};
 use crate::error::Result;
-use crate::rebuild::Tail;
+use crate::rebuild::JournalTail;
 use crate::seams::LeaderLog;
 use crate::snapshot::{Claim, Manifest, PieceWriter};
 
@@ -30,12 +30,12 @@ impl<L: LeaderLog> Journal<L> {
     /// Fails if an object storage request fails or an object is corrupt.
     pub async fn trim(&self) -> Result<()> {
         let mut trimmed = self.trimmed.lock().await;
-        let (overdue, departed) = self.review();
-        overdue.iter().for_each(|log| log.wants_snapshot());
-        let mut fronts = Fronts::default();
+        let (overdue, departed) = self.scan_pins();
+        overdue.iter().for_each(|log| log.request_snapshot());
+        let mut heads = ObjectHeadCache::default();
         let mut outcome = Ok(());
-        for (key, ticket, pin) in departed {
-            outcome = outcome.and(self.release(key, ticket, pin, &mut fronts).await);
+        for (key, leadership_id, pin) in departed {
+            outcome = outcome.and(self.release(key, leadership_id, pin, &mut heads).await);
         }
         let start = self.members.lock().first_needed();
         if start > *trimmed {
@@ -47,7 +47,7 @@ impl<L: LeaderLog> Journal<L> {
     }
 
     /// Returns the logs that pin too much, and the pins of departed leaders.
-    fn review(&self) -> (Vec<Arc<L>>, Vec<(TopicIdPartition, u64, Pin)>) {
+    fn scan_pins(&self) -> (Vec<Arc<L>>, Vec<(TopicIdPartition, u64, PinnedRange)>) {
         let members = self.members.lock();
         let mut overdue = Vec::new();
         let mut departed = Vec::new();
@@ -57,7 +57,7 @@ impl<L: LeaderLog> Journal<L> {
                 || members.written_bytes - pin.bytes_before > PINNED_BYTES_MAX;
             match member.live_log() {
                 Some(log) => overdue.extend(is_overdue.then(|| Arc::clone(log))),
-                None => departed.push((*key, member.ticket, pin)),
+                None => departed.push((*key, member.leadership_id, pin)),
             }
         }
         (overdue, departed)
@@ -68,39 +68,39 @@ impl<L: LeaderLog> Journal<L> {
     async fn release(
         &self,
         key: TopicIdPartition,
-        ticket: u64,
-        pin: Pin,
-        fronts: &mut Fronts,
+        leadership_id: u64,
+        pin: PinnedRange,
+        heads: &mut ObjectHeadCache,
     ) -> Result<()> {
         let next = self.members.lock().next;
-        let manifest = self.store.newest_snapshot(key).await?;
+        let manifest = self.store.latest_snapshot(key).await?;
         let claimed = manifest.as_deref().and_then(|it| Some((it, it.claim.as_ref()?)));
         let left = match claimed.filter(|(_, it)| it.journal == self.id && it.first <= pin.last) {
             None => None,
             Some(_) if pin.trims < TRIMS_BEFORE_MOVE || pin.last >= next => {
-                Some(Pin { trims: pin.trims.saturating_add(1), ..pin })
+                Some(PinnedRange { trims: pin.trims.saturating_add(1), ..pin })
             }
             Some((manifest, claim)) => {
-                let tail = self.store.tail(key, manifest, claim, pin.first..next, fronts).await?;
-                self.move_out(key, manifest, Claim { first: next, ..claim.clone() }, tail).await?;
+                let tail = self.store.read_complete_tail(key, manifest, claim, pin.first..next, heads).await?;
+                self.move_to_pieces(key, manifest, Claim { first: next, ..claim.clone() }, tail).await?;
                 None
             }
         };
         let mut members = self.members.lock();
         let member = members.by_key.get_mut(&key);
-        if let Some(member) = member.filter(|it| it.ticket == ticket && it.live_log().is_none()) {
+        if let Some(member) = member.filter(|it| it.leadership_id == leadership_id && it.live_log().is_none()) {
             member.pin = left;
         }
         Ok(())
     }
 
     /// Copies the records of `tail` into pieces and commits a manifest that lists them.
-    async fn move_out(
+    async fn move_to_pieces(
         &self,
         key: TopicIdPartition,
         manifest: &Manifest,
         mut claim: Claim,
-        tail: Tail,
+        tail: JournalTail,
     ) -> Result<()> {
         let store = self.store.as_ref();
         let number = manifest.number + 1;
@@ -110,7 +110,7 @@ impl<L: LeaderLog> Journal<L> {
         let mut batches = Vec::new();
         for (index, source) in tail.sources.iter().enumerate() {
             if source.offsets.start > end {
-                return Err(store.gap_before(source, end));
+                return Err(store.gap_error(source, end));
             }
             if source.offsets.end > end {
                 batches.extend_from_slice(&from_offset(&store.download(source).await?, end));
@@ -119,7 +119,7 @@ impl<L: LeaderLog> Journal<L> {
             let is_last = index + 1 == tail.sources.len();
             if batches.len() >= store.object_bytes || (is_last && start < end) {
                 let bytes = std::mem::take(&mut batches).into();
-                let chunk = Chunk { offsets: start..end, thinned_to: start, bytes };
+                let chunk = Chunk { offsets: start..end, compacted_to: start, bytes };
                 claim.moved.push(writer.write(store, chunk).await?);
                 start = end;
             }

@@ -17,20 +17,20 @@ use ottla_wire::TopicIdPartition;
 use parking_lot::Mutex;
 use tokio::sync::{Notify, OnceCell};
 
-use super::gather::{Gathered, encode, gather};
-use super::members::{Members, Membership, Phase, Turn};
-use super::object::Index;
+use super::gather::{GatherOutcome, encode, gather};
+use super::members::{Members, Membership, MemberState, QueuedMember};
+use super::object::ObjectIndex;
 use crate::error::{Error, Result};
 use crate::hedging::hedged;
 use crate::keys::JournalId;
-use crate::seams::{Journaled, LeaderLog};
-use crate::snapshot::Rank;
+use crate::seams::{JournaledOffsets, LeaderLog};
+use crate::snapshot::FencingToken;
 use crate::storage::LogStore;
-use crate::sweep::FENCE_LIFE;
+use crate::sweep::FENCE_RETENTION;
 
 /// After this long without a write, the writer assumes that a fence may have been written and swept
 /// in the meantime.
-const SILENCE_MAX: Duration = Duration::from_secs(FENCE_LIFE.as_secs() / 2);
+const IDLE_MAX: Duration = Duration::from_secs(FENCE_RETENTION.as_secs() / 2);
 
 /// This broker's journal for one broker epoch. It makes no requests until a partition claims it.
 pub struct Journal<L> {
@@ -40,7 +40,7 @@ pub struct Journal<L> {
     pub(super) members: Mutex<Members<L>>,
     /// The sequence number below which objects have been deleted.
     pub(super) trimmed: tokio::sync::Mutex<u64>,
-    flight: tokio::sync::Mutex<Flight>,
+    upload_state: tokio::sync::Mutex<UploadState>,
     /// The time just before the journal was first listed.
     opened_ms: OnceCell<i64>,
     work: Notify,
@@ -49,24 +49,24 @@ pub struct Journal<L> {
 /// An object that [`Journal::upload`] has written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
-pub struct Uploaded {
+pub struct UploadStats {
     pub bytes: u64,
     pub partitions: usize,
 }
 
 #[derive(Default)]
-struct Flight {
-    object: Option<Pending>,
+struct UploadState {
+    object: Option<PendingObject>,
     /// Creation time of the last object whose sequence number the writer has passed.
-    passed_ms: Option<i64>,
+    last_completed_ms: Option<i64>,
 }
 
-struct Pending {
+struct PendingObject {
     number: u64,
-    made_ms: i64,
+    created_ms: i64,
     bytes: Bytes,
     /// The offsets that each entry reaches, and whether that is the end of its log.
-    entries: Vec<(Turn, Journaled, bool)>,
+    entries: Vec<(QueuedMember, JournaledOffsets, bool)>,
 }
 
 impl<L> std::fmt::Debug for Journal<L> {
@@ -84,7 +84,7 @@ impl<L: LeaderLog> Journal<L> {
             id,
             members: Mutex::new(Members::new()),
             trimmed: tokio::sync::Mutex::default(),
-            flight: tokio::sync::Mutex::default(),
+            upload_state: tokio::sync::Mutex::default(),
             opened_ms: OnceCell::new(),
             work: Notify::new(),
         }
@@ -110,22 +110,22 @@ impl<L: LeaderLog> Journal<L> {
     ///
     /// # Errors
     /// Fails if an object storage request fails. The next call resends the same object.
-    pub async fn upload(&self) -> Result<Option<Uploaded>> {
-        let mut flight = self.flight.lock().await;
-        if flight.object.is_none() {
-            flight.object = self.make_object().await?;
+    pub async fn upload(&self) -> Result<Option<UploadStats>> {
+        let mut upload_state = self.upload_state.lock().await;
+        if upload_state.object.is_none() {
+            upload_state.object = self.build_object().await?;
         }
-        let Some(object) = &flight.object else { return Ok(None) };
-        let key = self.id.object(object.number);
+        let Some(object) = &upload_state.object else { return Ok(None) };
+        let key = self.id.object_key(object.number);
         let mut other = None;
         let size = object.bytes.len();
         if !hedged(size, || self.store.put_if_absent(&key, object.bytes.clone())).await? {
-            let found = hedged(size, || self.store.get(&key)).await?.ok_or(Error::Contended)?;
-            other = (found != object.bytes).then(|| Index::decode(&found));
+            let found = hedged(size, || self.store.get(&key)).await?.ok_or(Error::Conflict)?;
+            other = (found != object.bytes).then(|| ObjectIndex::decode(&found));
         }
-        let Some(object) = flight.object.take() else { return Ok(None) };
-        let since_ms = flight.passed_ms.replace(object.made_ms).or(self.opened_ms.get().copied());
-        let silence_ms = since_ms.map_or(0, |since_ms| self.store.now_ms() - since_ms);
+        let Some(object) = upload_state.object.take() else { return Ok(None) };
+        let since_ms = upload_state.last_completed_ms.replace(object.created_ms).or(self.opened_ms.get().copied());
+        let idle_ms = since_ms.map_or(0, |since_ms| self.store.now_ms() - since_ms);
 
         let mut members = self.members.lock();
         members.next = object.number + 1;
@@ -135,7 +135,7 @@ impl<L: LeaderLog> Journal<L> {
             _ => None,
         };
         let is_unknown = other.is_some() && fence.is_none();
-        if is_unknown || silence_ms > SILENCE_MAX.as_millis() as i64 {
+        if is_unknown || idle_ms > IDLE_MAX.as_millis() as i64 {
             members.require_new_claims();
         }
         let fenced = members.fence(fence.unwrap_or_default());
@@ -150,99 +150,99 @@ impl<L: LeaderLog> Journal<L> {
                  process: all partitions will claim the journal again"
             );
         }
-        fenced.iter().for_each(|log| log.fenced());
-        stored.iter().for_each(|(log, reach)| log.journaled(*reach));
+        fenced.iter().for_each(|log| log.on_fenced());
+        stored.iter().for_each(|(log, offsets)| log.on_journaled(*offsets));
         let bytes = object.bytes.len() as u64;
         let partitions = object.entries.len();
-        Ok(other.is_none().then_some(Uploaded { bytes, partitions }))
+        Ok(other.is_none().then_some(UploadStats { bytes, partitions }))
     }
 
-    async fn make_object(&self) -> Result<Option<Pending>> {
-        let turns = self.members.lock().turns();
+    async fn build_object(&self) -> Result<Option<PendingObject>> {
+        let queued_members = self.members.lock().queued_members();
         let bytes_max = self.store.object_bytes;
-        if turns.is_empty() {
+        if queued_members.is_empty() {
             return Ok(None);
         }
-        let made_ms = self.store.now_ms();
-        let outcomes = self.store.blocking(move || Ok(gather(turns, bytes_max))).await?;
-        let mut shares = Vec::new();
+        let created_ms = self.store.now_ms();
+        let outcomes = self.store.blocking(move || Ok(gather(queued_members, bytes_max))).await?;
+        let mut contributions = Vec::new();
         let mut idle = Vec::new();
         let mut waiting = Vec::new();
         let mut members = self.members.lock();
         let number = members.next;
-        for (turn, log, outcome) in &outcomes {
-            if matches!(outcome, Gathered::NeedsSnapshot) {
-                if let Some(member) = members.active(turn).filter(|it| it.stored == turn.stored) {
-                    member.phase = Phase::Waiting { since: number };
+        for (queued, log, outcome) in &outcomes {
+            if matches!(outcome, GatherOutcome::NeedsSnapshot) {
+                if let Some(member) = members.active_member(queued).filter(|it| it.stored == queued.stored) {
+                    member.state = MemberState::Waiting { since: number };
                 }
                 waiting.push(Arc::clone(log));
             }
         }
         // Keep the logs so that they are dropped after the lock is released.
         let mut logs = Vec::new();
-        for (turn, log, outcome) in outcomes {
+        for (queued, log, outcome) in outcomes {
             logs.push(log);
             match outcome {
-                Gathered::Share(share) if members.send(&turn, share.reach()) => {
-                    shares.push((turn, share))
+                GatherOutcome::Records(contribution) if members.pin_for_upload(&queued, contribution.offsets()) => {
+                    contributions.push((queued, contribution))
                 }
-                Gathered::Share(_) => {}
-                Gathered::Nothing | Gathered::NeedsSnapshot => idle.push((turn, true)),
+                GatherOutcome::Records(_) => {}
+                GatherOutcome::Nothing | GatherOutcome::NeedsSnapshot => idle.push((queued, true)),
             }
         }
-        members.served(idle.into_iter());
-        members.is_in_flight = !shares.is_empty();
+        members.dequeue(idle.into_iter());
+        members.is_in_flight = !contributions.is_empty();
         drop(members);
-        waiting.iter().for_each(|log| log.wants_snapshot());
-        let entries = shares.iter().map(|(turn, share)| (*turn, share.reach(), share.is_all));
-        Ok((!shares.is_empty()).then(|| Pending {
+        waiting.iter().for_each(|log| log.request_snapshot());
+        let entries = contributions.iter().map(|(queued, contribution)| (*queued, contribution.offsets(), contribution.is_drained));
+        Ok((!contributions.is_empty()).then(|| PendingObject {
             number,
-            made_ms,
-            bytes: encode(&shares, made_ms),
+            created_ms,
+            bytes: encode(&contributions, created_ms),
             entries: entries.collect(),
         }))
     }
 
     /// Records a successful upload and returns the logs to notify.
-    fn apply(members: &mut Members<L>, object: &Pending) -> Vec<(Arc<L>, Journaled)> {
+    fn apply(members: &mut Members<L>, object: &PendingObject) -> Vec<(Arc<L>, JournaledOffsets)> {
         members.written_bytes += object.bytes.len() as u64;
         let mut stored = Vec::new();
-        let mut served = Vec::new();
-        for (turn, reach, is_all) in &object.entries {
-            let Some(member) = members.active(turn) else { continue };
-            member.stored = member.stored.with(*reach);
+        let mut uploaded = Vec::new();
+        for (queued, offsets, is_drained) in &object.entries {
+            let Some(member) = members.active_member(queued) else { continue };
+            member.stored = member.stored.merge(*offsets);
             stored.extend(member.log.clone().map(|log| (log, member.stored)));
-            served.push((*turn, *is_all));
+            uploaded.push((*queued, *is_drained));
         }
-        members.served(served.into_iter());
+        members.dequeue(uploaded.into_iter());
         stored
     }
 
     /// Adds a leader as a member if necessary. From then on, a fence ends its claim.
-    pub(crate) async fn seat(
+    pub(crate) async fn join(
         &self,
         key: TopicIdPartition,
-        ticket: u64,
-        rank: Rank,
+        leadership_id: u64,
+        fencing_token: FencingToken,
         log: &Arc<L>,
     ) -> Result<Membership> {
         self.open().await?;
-        self.members.lock().seat(key, ticket, rank, log)
+        self.members.lock().join(key, leadership_id, fencing_token, log)
     }
 
     /// Finds the first sequence number and verifies that the object store supports conditional
     /// writes. Does nothing after the first success.
     pub(crate) async fn open(&self) -> Result<()> {
-        self.opened_ms.get_or_try_init(|| self.begin()).await.map(drop)
+        self.opened_ms.get_or_try_init(|| self.initialize()).await.map(drop)
     }
 
-    async fn begin(&self) -> Result<i64> {
+    async fn initialize(&self) -> Result<i64> {
         let now_ms = self.store.now_ms();
-        let listing = self.store.list_journal(&self.id.folder()).await?;
-        let start = self.id.start(listing.start());
+        let listing = self.store.list_journal(&self.id.prefix()).await?;
+        let start = self.id.start_marker_key(listing.start());
         self.store.put_if_absent(&start, Bytes::new()).await?;
         if self.store.put_if_absent(&start, Bytes::new()).await? {
-            return Err(Error::Unconditional { url: self.store.parts.store.url(&start) });
+            return Err(Error::ConditionalWritesUnsupported { url: self.store.parts.store.url(&start) });
         }
         // An earlier cluster may have had the same broker epoch.
         let next = listing.objects.last().map_or(0, |last| last + 1).max(listing.start());
@@ -252,25 +252,25 @@ impl<L: LeaderLog> Journal<L> {
     }
 
     /// Records a committed manifest that claims this journal starting at `first`.
-    pub(crate) fn cover(
+    pub(crate) fn on_snapshot_committed(
         &self,
         key: TopicIdPartition,
-        ticket: u64,
+        leadership_id: u64,
         first: u64,
-        covered: Journaled,
+        covered: JournaledOffsets,
     ) -> Result<()> {
         let log = {
             let mut members = self.members.lock();
-            members.cover(key, ticket, first, covered)?;
+            members.on_snapshot_committed(key, leadership_id, first, covered)?;
             members.by_key.get(&key).and_then(|member| member.log.clone())
         };
         self.work.notify_one();
-        log.inspect(|log| log.journaled(covered));
+        log.inspect(|log| log.on_journaled(covered));
         Ok(())
     }
 
-    pub(crate) fn leave(&self, key: TopicIdPartition, ticket: u64) {
-        let log = self.members.lock().leave(key, ticket);
+    pub(crate) fn leave(&self, key: TopicIdPartition, leadership_id: u64) {
+        let log = self.members.lock().leave(key, leadership_id);
         drop(log);
     }
 }

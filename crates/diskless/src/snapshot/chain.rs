@@ -16,22 +16,22 @@ use crate::hedging::hedged;
 use crate::keys::{
     SnapshotName, manifest_key, manifest_prefix, partition_path, piece_key, piece_prefix,
 };
-use crate::storage::{LogStore, TRIES_MAX};
+use crate::storage::{LogStore, ATTEMPTS_MAX};
 
 /// The latest manifest in a chain.
 #[derive(Clone, Debug)]
-pub(crate) enum Newest {
+pub(crate) enum LatestManifest {
     None,
-    Whole(Arc<Manifest>),
-    Invalid { number: u64, flaw: FormatError },
+    Valid(Arc<Manifest>),
+    Invalid { number: u64, cause: FormatError },
 }
 
-impl Newest {
+impl LatestManifest {
     /// Returns the manifest number, or 0 if there is no manifest.
     pub(crate) fn number(&self) -> u64 {
         match self {
             Self::None => 0,
-            Self::Whole(manifest) => manifest.number,
+            Self::Valid(manifest) => manifest.number,
             Self::Invalid { number, .. } => *number,
         }
     }
@@ -39,41 +39,41 @@ impl Newest {
     /// Returns the manifest unless it is corrupt or a placeholder.
     pub(crate) fn snapshot(&self) -> Option<&Arc<Manifest>> {
         match self {
-            Self::Whole(manifest) if manifest.has_log => Some(manifest),
+            Self::Valid(manifest) if manifest.has_log => Some(manifest),
             _ => None,
         }
     }
 }
 
 impl LogStore {
-    pub(crate) async fn newest(&self, partition: TopicIdPartition) -> Result<Newest> {
-        for _ in 0..TRIES_MAX {
-            let mut number = self.newest_number(partition).await?;
+    pub(crate) async fn latest_manifest(&self, partition: TopicIdPartition) -> Result<LatestManifest> {
+        for _ in 0..ATTEMPTS_MAX {
+            let mut number = self.latest_manifest_number(partition).await?;
             if number == 0 {
                 // List again, because a directory listing can miss both a manifest and its
                 // concurrent replacement.
-                number = self.newest_number(partition).await?;
+                number = self.latest_manifest_number(partition).await?;
             }
             if number == 0 {
-                return Ok(Newest::None);
+                return Ok(LatestManifest::None);
             }
-            if let Some(newest) = self.manifest(partition, number).await? {
-                return Ok(newest);
+            if let Some(latest) = self.manifest(partition, number).await? {
+                return Ok(latest);
             }
         }
-        Err(Error::Contended)
+        Err(Error::Conflict)
     }
 
     /// Reads the latest manifest. Returns `None` if it is missing or a placeholder.
-    pub(crate) async fn newest_snapshot(
+    pub(crate) async fn latest_snapshot(
         &self,
         partition: TopicIdPartition,
     ) -> Result<Option<Arc<Manifest>>> {
-        match self.newest(partition).await? {
-            Newest::Invalid { number, flaw } => {
-                Err(self.format_error(&manifest_key(partition, number), flaw))
+        match self.latest_manifest(partition).await? {
+            LatestManifest::Invalid { number, cause } => {
+                Err(self.format_error(&manifest_key(partition, number), cause))
             }
-            newest => Ok(newest.snapshot().cloned()),
+            latest => Ok(latest.snapshot().cloned()),
         }
     }
 
@@ -82,20 +82,20 @@ impl LogStore {
         &self,
         partition: TopicIdPartition,
         number: u64,
-    ) -> Result<Option<Newest>> {
+    ) -> Result<Option<LatestManifest>> {
         let key = manifest_key(partition, number);
         let bytes = hedged(0, || self.get(&key)).await?;
         Ok(bytes.map(|bytes| match Manifest::decode(&bytes) {
-            Ok(manifest) if manifest.number == number => Newest::Whole(Arc::new(manifest)),
+            Ok(manifest) if manifest.number == number => LatestManifest::Valid(Arc::new(manifest)),
             Ok(_) => {
-                Newest::Invalid { number, flaw: FormatError::Damaged("it was renamed".to_owned()) }
+                LatestManifest::Invalid { number, flaw: FormatError::Corrupt("it was renamed".to_owned()) }
             }
-            Err(flaw) => Newest::Invalid { number, flaw },
+            Err(cause) => LatestManifest::Invalid { number, flaw: cause },
         }))
     }
 
     /// Returns the highest manifest number, or 0 if there is no manifest.
-    pub(crate) async fn newest_number(&self, partition: TopicIdPartition) -> Result<u64> {
+    pub(crate) async fn latest_manifest_number(&self, partition: TopicIdPartition) -> Result<u64> {
         let prefix = manifest_prefix(partition);
         let listed = hedged(0, || self.list(&prefix)).await?;
         let numbers = listed.iter().filter_map(|object| match SnapshotName::parse(&object.key)? {
@@ -122,7 +122,7 @@ impl LogStore {
     /// Commits a manifest as the latest, so that the writer of the next manifest must have read it.
     ///
     /// # Errors
-    /// Returns [`Error::Contended`] if another writer won. After any error, the manifest may still
+    /// Returns [`Error::Conflict`] if another writer won. After any error, the manifest may still
     /// have been added to the chain.
     pub(crate) async fn commit(
         &self,
@@ -135,10 +135,10 @@ impl LogStore {
             || self.get(&key).await?.is_some_and(|found| found == bytes);
         // The write also succeeds if a manifest with this number has already been replaced and
         // deleted.
-        if is_written && self.newest_number(partition).await? == manifest.number {
+        if is_written && self.latest_manifest_number(partition).await? == manifest.number {
             return Ok(());
         }
-        Err(Error::Contended)
+        Err(Error::Conflict)
     }
 
     /// Deletes the previous manifest and the pieces that only it needed. If this fails, a later

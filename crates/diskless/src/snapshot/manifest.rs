@@ -15,7 +15,7 @@ pub(crate) const MAGIC: &[u8; 4] = b"OTSM";
 /// Orders a partition's leaders. The broker epoch breaks ties, because a restarted broker may lead
 /// in the same leader epoch.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Rank {
+pub(crate) struct FencingToken {
     pub(crate) leader_epoch: LeaderEpoch,
     pub(crate) broker_epoch: BrokerEpoch,
 }
@@ -29,7 +29,7 @@ pub(crate) struct Manifest {
     /// Offset of a metadata image in which the topic has snapshots enabled.
     pub(crate) metadata_offset: i64,
     pub(crate) time_ms: i64,
-    pub(crate) rank: Rank,
+    pub(crate) fencing_token: FencingToken,
     /// False for a placeholder manifest, which only occupies its number in the chain.
     pub(crate) has_log: bool,
     pub(crate) log_start: i64,
@@ -42,7 +42,7 @@ pub(crate) struct Manifest {
     pub(crate) producers: Bytes,
     /// Contiguous pieces in offset order. The first may begin before `start`.
     pub(crate) pieces: Vec<Piece>,
-    pub(crate) remote: Option<Remote>,
+    pub(crate) remote: Option<RemoteSegments>,
     pub(crate) claim: Option<Claim>,
 }
 
@@ -52,14 +52,14 @@ pub(crate) struct Piece {
     pub(crate) id: PieceId,
     pub(crate) offsets: Range<i64>,
     /// The offset after the last compaction gap, or the start offset if there are no gaps.
-    pub(crate) thinned_to: i64,
+    pub(crate) compacted_to: i64,
     pub(crate) bytes: usize,
     pub(crate) crc: u32,
 }
 
 /// The part of a tiered log before the pieces.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Remote {
+pub(crate) struct RemoteSegments {
     /// Producer state at the manifest's `start`.
     pub(crate) producers: Bytes,
     /// An object that lists the remote segments.
@@ -80,10 +80,10 @@ pub(crate) struct Claim {
 
 impl Manifest {
     /// Returns a placeholder manifest from the same leader.
-    pub(crate) fn blank(&self, number: u64) -> Self {
-        let Self { metadata_offset, time_ms, rank, .. } = *self;
+    pub(crate) fn placeholder(&self, number: u64) -> Self {
+        let Self { metadata_offset, time_ms, fencing_token, .. } = *self;
         let cluster_id = self.cluster_id.clone();
-        Self { number, cluster_id, metadata_offset, time_ms, rank, ..Self::default() }
+        Self { number, cluster_id, metadata_offset, time_ms, fencing_token, ..Self::default() }
     }
 
     pub(crate) fn lineage(&self) -> Lineage {
@@ -91,8 +91,8 @@ impl Manifest {
     }
 
     /// Returns the offset after the last compaction gap, or -1 if there are no gaps.
-    pub(crate) fn thinned_to(&self) -> i64 {
-        self.pieces.iter().rfind(|piece| piece.has_gaps()).map_or(-1, |piece| piece.thinned_to)
+    pub(crate) fn compacted_to(&self) -> i64 {
+        self.pieces.iter().rfind(|piece| piece.has_gaps()).map_or(-1, |piece| piece.compacted_to)
     }
 
     /// Returns all objects that the manifest references.
@@ -109,7 +109,7 @@ impl Manifest {
         put_bytes(&mut out, self.cluster_id.as_bytes());
         out.put_i64(self.metadata_offset);
         out.put_i64(self.time_ms);
-        self.rank.put(&mut out);
+        self.fencing_token.put(&mut out);
         out.put_u8(self.has_log.into());
         for offset in [self.log_start, self.start, self.end] {
             out.put_i64(offset);
@@ -136,7 +136,7 @@ impl Manifest {
             cluster_id: String::from_utf8_lossy(&reader.bytes(false)?).into_owned(),
             metadata_offset: reader.i64()?,
             time_ms: reader.i64()?,
-            rank: Rank::read(reader)?,
+            fencing_token: FencingToken::read(reader)?,
             has_log: reader.bool()?,
             log_start: reader.i64()?,
             start: reader.i64()?,
@@ -150,7 +150,7 @@ impl Manifest {
             producers: reader.bytes(false)?,
             pieces: list(reader, Piece::read)?,
             remote: list(reader, |reader| {
-                Ok(Remote { producers: reader.bytes(false)?, segments: Piece::read(reader)? })
+                Ok(RemoteSegments { producers: reader.bytes(false)?, segments: Piece::read(reader)? })
             })?
             .pop(),
             claim: list(reader, Claim::read)?.pop(),
@@ -158,7 +158,7 @@ impl Manifest {
     }
 }
 
-impl Rank {
+impl FencingToken {
     pub(crate) fn put(&self, out: &mut Vec<u8>) {
         out.put_i32(self.leader_epoch.0);
         out.put_i64(self.broker_epoch.0);
@@ -174,13 +174,13 @@ impl Rank {
 
 impl Piece {
     pub(crate) fn has_gaps(&self) -> bool {
-        self.thinned_to > self.offsets.start
+        self.compacted_to > self.offsets.start
     }
 
     fn put(&self, out: &mut Vec<u8>) {
         out.put_u64(self.id.number);
         out.put_u64(self.id.random);
-        for offset in [self.offsets.start, self.offsets.end, self.thinned_to] {
+        for offset in [self.offsets.start, self.offsets.end, self.compacted_to] {
             out.put_i64(offset);
         }
         out.put_u32(self.bytes as u32);
@@ -191,7 +191,7 @@ impl Piece {
         Ok(Self {
             id: PieceId { number: reader.i64()? as u64, random: reader.i64()? as u64 },
             offsets: reader.i64()?..reader.i64()?,
-            thinned_to: reader.i64()?,
+            compacted_to: reader.i64()?,
             bytes: reader.i32()? as u32 as usize,
             crc: reader.i32()? as u32,
         })

@@ -16,7 +16,7 @@ mod segments;
 
 pub use leaders::StoredLeader;
 
-pub(crate) use chain::Newest;
-pub(crate) use manifest::{Claim, MAGIC as MANIFEST_MAGIC, Manifest, Piece, Rank, Remote};
+pub(crate) use chain::LatestManifest;
+pub(crate) use manifest::{Claim, MAGIC as MANIFEST_MAGIC, Manifest, Piece, FencingToken, RemoteSegments};
 pub(crate) use pieces::PieceWriter;
-pub(crate) use plan::{Compactions, Plan, PlanOptions};
+pub(crate) use plan::{CompactionVersion, SnapshotPlan, PlanOptions};

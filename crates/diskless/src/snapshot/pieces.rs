@@ -3,7 +3,7 @@ use ottla_wire::TopicIdPartition;
 use ottla_wire::records::crc32c;
 
 use super::Piece;
-use crate::batches::{Batches, Chunk};
+use crate::batches::{BatchReader, Chunk};
 use crate::error::Result;
 use crate::keys::{PieceId, piece_key};
 use crate::storage::LogStore;
@@ -37,27 +37,27 @@ impl PieceWriter {
     pub(crate) async fn write_all(
         &mut self,
         store: &LogStore,
-        kept: Vec<(Piece, Option<Batches>)>,
-        rest: Batches,
+        reused: Vec<(Piece, Option<BatchReader>)>,
+        rest: BatchReader,
     ) -> Result<Vec<Piece>> {
-        let mut are_stale = Vec::with_capacity(kept.len());
-        for (piece, batches) in &kept {
+        let mut are_stale = Vec::with_capacity(reused.len());
+        for (piece, batches) in &reused {
             are_stale.push(match batches {
                 Some(batches) => !is_equal(store, piece, batches.clone()).await?,
                 None => false,
             });
         }
         // Compaction shrinks pieces, so merge a stale piece with its small neighbors.
-        let is_small = |index: usize| kept[index].0.bytes < store.object_bytes / 4;
-        for index in 1..kept.len() {
+        let is_small = |index: usize| reused[index].0.bytes < store.object_bytes / 4;
+        for index in 1..reused.len() {
             are_stale[index] |= are_stale[index - 1] && is_small(index);
         }
-        for index in (1..kept.len()).rev() {
+        for index in (1..reused.len()).rev() {
             are_stale[index - 1] |= are_stale[index] && is_small(index - 1);
         }
         let mut pieces = Vec::new();
         let mut run = None;
-        for ((piece, batches), is_stale) in kept.into_iter().zip(are_stale) {
+        for ((piece, batches), is_stale) in reused.into_iter().zip(are_stale) {
             match batches.filter(|_| is_stale) {
                 Some(batches) => run = Some(joined(run, batches)),
                 None => {
@@ -75,7 +75,7 @@ impl PieceWriter {
     async fn write_run(
         &mut self,
         store: &LogStore,
-        mut run: Batches,
+        mut run: BatchReader,
         pieces: &mut Vec<Piece>,
     ) -> Result<()> {
         let bytes_max = store.object_bytes;
@@ -89,9 +89,9 @@ impl PieceWriter {
     }
 
     pub(crate) async fn write(&mut self, store: &LogStore, chunk: Chunk) -> Result<Piece> {
-        let Chunk { offsets, thinned_to, bytes } = chunk;
+        let Chunk { offsets, compacted_to, bytes } = chunk;
         let id = PieceId { number: self.number, random: store.parts.random.next_u64() };
-        let piece = Piece { id, offsets, thinned_to, bytes: bytes.len(), crc: crc32c(&bytes) };
+        let piece = Piece { id, offsets, compacted_to, bytes: bytes.len(), crc: crc32c(&bytes) };
         let is_same = |other: &&Piece| **other == Piece { id: other.id, ..piece.clone() };
         if let Some(written) = self.written.iter().find(is_same) {
             return Ok(written.clone());
@@ -105,7 +105,7 @@ impl PieceWriter {
     }
 }
 
-fn joined(before: Option<Batches>, batches: Batches) -> Batches {
+fn joined(before: Option<BatchReader>, batches: BatchReader) -> BatchReader {
     let Some(mut all) = before else { return batches };
     all.extend(batches);
     all
@@ -113,7 +113,7 @@ fn joined(before: Option<Batches>, batches: Batches) -> Batches {
 
 /// Compares a piece with the log by checksum. Equal sizes prove nothing, because compaction may
 /// have removed different records of the same size on two replicas.
-async fn is_equal(store: &LogStore, piece: &Piece, mut batches: Batches) -> Result<bool> {
+async fn is_equal(store: &LogStore, piece: &Piece, mut batches: BatchReader) -> Result<bool> {
     let Piece { bytes, crc, .. } = *piece;
     if batches.bytes() != bytes {
         return Ok(false);

@@ -11,13 +11,13 @@ use ottla_ids::LeaderEpoch;
 use ottla_log::{EpochStart, Log, ProducersAt};
 
 use super::{Manifest, Piece};
-use crate::batches::Batches;
+use crate::batches::BatchReader;
 use crate::error::{Error, Result};
 use crate::lineage::{Lineage, end_in_epoch};
 
 /// A value that changes whenever a log is compacted. It includes the path because the count resets
 /// when the log moves.
-pub(crate) type Compactions = (PathBuf, u64);
+pub(crate) type CompactionVersion = (PathBuf, u64);
 
 /// A leader's options for its next snapshot.
 #[derive(Debug)]
@@ -27,9 +27,9 @@ pub(crate) struct PlanOptions<'a> {
     pub(crate) is_own: bool,
     pub(crate) leader_epoch: LeaderEpoch,
     /// Whether to include records above the high watermark.
-    pub(crate) reaches_log_end: bool,
+    pub(crate) includes_uncommitted: bool,
     /// The log's compaction state when the previous pieces were last known to match it.
-    pub(crate) compared: Option<&'a Compactions>,
+    pub(crate) verified_compactions: Option<&'a CompactionVersion>,
     /// Whether to compare the old pieces regardless of the cleanup policy.
     pub(crate) must_compare: bool,
     /// Whether to defer the comparison if possible, because acknowledgments are waiting.
@@ -39,7 +39,7 @@ pub(crate) struct PlanOptions<'a> {
 
 /// A point-in-time view of a log from which a snapshot is written.
 #[derive(Debug)]
-pub(crate) struct Plan {
+pub(crate) struct SnapshotPlan {
     pub(crate) log_start: i64,
     pub(crate) start: i64,
     pub(crate) end: i64,
@@ -48,21 +48,21 @@ pub(crate) struct Plan {
     /// Producer state at `start`, if remote segments precede it.
     pub(crate) remote_producers: Option<ProducersAt>,
     /// Old pieces, with the log's batches if they are to be compared.
-    pub(crate) kept: Vec<(Piece, Option<Batches>)>,
-    pub(crate) rest: Batches,
-    pub(crate) compactions: Compactions,
+    pub(crate) reused: Vec<(Piece, Option<BatchReader>)>,
+    pub(crate) rest: BatchReader,
+    pub(crate) compactions: CompactionVersion,
     /// True if the pieces will match the log exactly.
     pub(crate) is_exact: bool,
     /// True if the previous snapshot has records that are unexpectedly missing from the log.
     pub(crate) drops_records: bool,
 }
 
-impl Plan {
-    pub(crate) fn of(log: &Log, options: &PlanOptions<'_>) -> Result<Self> {
+impl SnapshotPlan {
+    pub(crate) fn new(log: &Log, options: &PlanOptions<'_>) -> Result<Self> {
         let log_start = log.log_start_offset();
         let log_end = end_in_epoch(log, options.leader_epoch);
         if log_end < log.local_log_start_offset() {
-            return Err(Error::Over);
+            return Err(Error::Cancelled);
         }
         let previous = options.previous;
         let shared = previous
@@ -77,22 +77,22 @@ impl Plan {
         let start = first_in_pieces(log, previous, shared).min(log_end);
         // The high watermark of a new leader may be behind what was committed.
         let committed = log.high_watermark().max(shared).clamp(start, log_end);
-        let end = if options.reaches_log_end { log_end } else { committed };
+        let end = if options.includes_uncommitted { log_end } else { committed };
 
         let mut pieces = usable_pieces(previous, start, shared);
         let after = |pieces: &[Piece]| pieces.last().map_or(start, |last| last.offsets.end)..end;
-        let mut rest = Batches::of(log, after(&pieces))?;
+        let mut rest = BatchReader::new(log, after(&pieces))?;
         if !rest.is_done() {
             pieces.truncate(unmerged_count(&pieces, rest.bytes(), options.piece_bytes));
-            rest = Batches::of(log, after(&pieces))?;
+            rest = BatchReader::new(log, after(&pieces))?;
         }
         let compactions = (log.directory().to_owned(), log.compactions());
-        let is_known = pieces.is_empty() || options.compared == Some(&compactions);
+        let is_known = pieces.is_empty() || options.verified_compactions == Some(&compactions);
         let is_due = log.config().cleanup_policy.compact && !options.is_urgent;
         let compares = !is_known && (options.must_compare || is_due);
         let with_batches = |piece: Piece| {
             let offsets = piece.offsets.start.max(start)..piece.offsets.end;
-            Ok((piece, compares.then(|| Batches::of(log, offsets)).transpose()?))
+            Ok((piece, compares.then(|| BatchReader::new(log, offsets)).transpose()?))
         };
 
         // Producer state cannot be compared, so it is not taken from another leader's snapshot that is in doubt.
@@ -111,7 +111,7 @@ impl Plan {
             epochs: Lineage::up_to(log.leader_epochs(), end).epochs,
             producers: log.producers_at(end, at_end)?,
             remote_producers: remote_producers.transpose()?,
-            kept: pieces.into_iter().map(with_batches).collect::<Result<_>>()?,
+            reused: pieces.into_iter().map(with_batches).collect::<Result<_>>()?,
             rest,
             compactions,
             is_exact: is_known || compares,

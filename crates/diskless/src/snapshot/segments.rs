@@ -5,7 +5,7 @@ use std::ops::Range;
 
 use bytes::Bytes;
 use ottla_ids::NodeId;
-use ottla_tiered::{Change, Event, PartitionId, RemoteSegment, SegmentState};
+use ottla_tiered::{SegmentChange, SegmentEvent, PartitionId, RemoteSegment, SegmentState};
 use ottla_wire::codec::Reader;
 use ottla_wire::records::crc32c;
 
@@ -13,7 +13,7 @@ use super::{Manifest, Piece, PieceWriter};
 use crate::batches::Chunk;
 use crate::error::{Error, Result};
 use crate::format::{FormatError, body, frame, list, put_bytes, put_list};
-use crate::rebuild::Source;
+use crate::rebuild::BatchLocation;
 use crate::storage::LogStore;
 
 const MAGIC: &[u8; 4] = b"OTSR";
@@ -25,14 +25,14 @@ impl LogStore {
     /// Fails if an object storage request fails or an object is corrupt.
     pub async fn remote_segments(&self, partition: &PartitionId) -> Result<Vec<RemoteSegment>> {
         let key = partition.key();
-        let manifest = self.newest_snapshot(key).await?;
+        let manifest = self.latest_snapshot(key).await?;
         let Some(remote) = manifest.as_ref().and_then(|manifest| manifest.remote.as_ref()) else {
             return Ok(Vec::new());
         };
-        let source = Source::piece(key, &remote.segments);
+        let source = BatchLocation::from_piece(key, &remote.segments);
         let bytes = self.download(&source).await?;
-        let mut segments = decode(&bytes).map_err(|flaw| self.format_error(&source.key, flaw))?;
-        let listed = self.list(&partition.folder()).await?;
+        let mut segments = decode(&bytes).map_err(|cause| self.format_error(&source.key, cause))?;
+        let listed = self.list(&partition.key_prefix()).await?;
         let present: BTreeSet<String> = listed.into_iter().map(|object| object.key).collect();
         segments.retain(|it| partition.object_keys(it).iter().all(|key| present.contains(key)));
         Ok(segments)
@@ -48,24 +48,24 @@ impl LogStore {
         writer: &mut PieceWriter,
     ) -> Result<Piece> {
         let before = previous.and_then(|it| Some(&it.remote.as_ref()?.segments));
-        let catalogue = self.parts.catalogue.as_ref().filter(|it| it.is_loaded(partition));
-        let known = catalogue.map(|catalogue| catalogue.segments(partition)).unwrap_or_default();
+        let catalog = self.parts.catalog.as_ref().filter(|it| it.is_loaded(partition));
+        let known = catalog.map(|catalog| catalog.segments(partition)).unwrap_or_default();
         let segments: Vec<RemoteSegment> = (known.into_iter())
             .filter(|(_, state)| *state == SegmentState::CopyFinished)
             .map(|(segment, _)| segment)
             .filter(|it| it.start_offset < offsets.end && it.end_offset >= offsets.start)
             .collect();
         // A new leader's catalog may lag behind the previous leader's.
-        let is_behind = segments.iter().all(|segment| segment.next_offset() < offsets.end);
-        match before.filter(|before| is_behind && before.offsets.end == offsets.end) {
+        let is_lagging = segments.iter().all(|segment| segment.next_offset() < offsets.end);
+        match before.filter(|before| is_lagging && before.offsets.end == offsets.end) {
             Some(before) => return Ok(before.clone()),
-            None if catalogue.is_none() => return Err(Error::NotLoaded),
+            None if catalog.is_none() => return Err(Error::NotLoaded),
             None => {}
         }
         let bytes = encode(partition, segments)?;
         match before.filter(|it| it.bytes == bytes.len() && it.crc == crc32c(&bytes)) {
             Some(before) => Ok(Piece { offsets, ..before.clone() }),
-            None => writer.write(self, Chunk { thinned_to: offsets.start, offsets, bytes }).await,
+            None => writer.write(self, Chunk { compacted_to: offsets.start, offsets, bytes }).await,
         }
     }
 }
@@ -73,9 +73,9 @@ impl LogStore {
 fn encode(partition: &PartitionId, segments: Vec<RemoteSegment>) -> Result<Bytes> {
     let record = |segment| {
         let partition = partition.clone();
-        let change = Change::Added(segment);
+        let change = SegmentChange::Added(segment);
         let event =
-            Event { partition, broker_id: NodeId::NONE, timestamp_ms: -1, change, writer: None };
+            SegmentEvent { partition, broker_id: NodeId::NONE, timestamp_ms: -1, change, writer: None };
         event.encode().map_err(|error| Error::Batch { detail: error.to_string() })
     };
     let records: Vec<Bytes> = segments.into_iter().map(record).collect::<Result<_>>()?;
@@ -86,9 +86,9 @@ fn encode(partition: &PartitionId, segments: Vec<RemoteSegment>) -> Result<Bytes
 
 fn decode(bytes: &Bytes) -> std::result::Result<Vec<RemoteSegment>, FormatError> {
     list(&mut Reader::new(&body(MAGIC, bytes)?), |reader| {
-        match Event::decode(&reader.bytes(false)?).map_err(FormatError::Damaged)? {
-            Some(Event { change: Change::Added(segment), .. }) => Ok(segment),
-            _ => Err(FormatError::Damaged(
+        match SegmentEvent::decode(&reader.bytes(false)?).map_err(FormatError::Corrupt)? {
+            Some(SegmentEvent { change: SegmentChange::Added(segment), .. }) => Ok(segment),
+            _ => Err(FormatError::Corrupt(
                 "it contains a record that does not add a segment".to_owned(),
             )),
         }

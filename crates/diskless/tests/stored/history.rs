@@ -76,7 +76,7 @@ impl History {
         let index = self.batches.partition_point(|(it, _)| it.header.next_offset() <= offset);
         let known = &self.batches[index].0;
         let facts =
-            |of: &BatchHeader| (of.base_offset, of.last_offset(), of.partition_leader_epoch);
+            |header: &BatchHeader| (header.base_offset, header.last_offset(), header.partition_leader_epoch);
         assert_eq!(facts(&batch.header), facts(&known.header), "an acknowledged batch is replaced");
         assert!(batch.records.iter().all(|it| known.records.contains(it)), "{batch:?} {known:?}");
     }

@@ -30,15 +30,15 @@ impl Link {
         })
     }
 
-    async fn awake(&self) {
+    async fn wait_until_resumed(&self) {
         self.is_paused.subscribe().wait_for(|is_paused| !is_paused).await.unwrap();
     }
 
-    async fn pass<T>(&self, request: impl Future<Output = T>) -> T {
-        self.awake().await;
-        let answer = request.await;
-        self.awake().await;
-        answer
+    async fn forward<T>(&self, request: impl Future<Output = T>) -> T {
+        self.wait_until_resumed().await;
+        let response = request.await;
+        self.wait_until_resumed().await;
+        response
     }
 }
 
@@ -49,7 +49,7 @@ impl ObjectStore for Link {
     }
 
     async fn put(&self, key: &str, bytes: Bytes) -> StoreResult<()> {
-        self.pass(self.store.put(key, bytes)).await
+        self.forward(self.store.put(key, bytes)).await
     }
 
     async fn put_if_absent(&self, key: &str, bytes: Bytes) -> StoreResult<()> {
@@ -60,27 +60,27 @@ impl ObjectStore for Link {
         if is_journal && self.pauses_at_journal.swap(false, Ordering::Relaxed) {
             self.is_paused.send_replace(true);
         }
-        self.pass(self.store.put_if_absent(key, bytes)).await
+        self.forward(self.store.put_if_absent(key, bytes)).await
     }
 
     async fn get(&self, key: &str) -> StoreResult<Bytes> {
-        self.pass(self.store.get(key)).await
+        self.forward(self.store.get(key)).await
     }
 
     async fn get_range(&self, key: &str, range: Range<u64>) -> StoreResult<Bytes> {
-        self.pass(self.store.get_range(key, range)).await
+        self.forward(self.store.get_range(key, range)).await
     }
 
     async fn size(&self, key: &str) -> StoreResult<u64> {
-        self.pass(self.store.size(key)).await
+        self.forward(self.store.size(key)).await
     }
 
     async fn list(&self, prefix: &str, after: Option<&str>) -> StoreResult<Vec<Object>> {
-        self.pass(self.store.list(prefix, after)).await
+        self.forward(self.store.list(prefix, after)).await
     }
 
     async fn delete(&self, key: &str) -> StoreResult<()> {
-        self.pass(self.store.delete(key)).await
+        self.forward(self.store.delete(key)).await
     }
 
     async fn begin_upload(&self, key: &str) -> StoreResult<String> {

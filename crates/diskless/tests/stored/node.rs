@@ -6,16 +6,16 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use ottla_diskless::{
-    ClusterView, Journal, JournalId, Journaled, Leader, LeaderLog, Leadership, LockedLog, LogStore,
-    PartitionId, Parts,
+    ClusterView, Journal, JournalId, JournaledOffsets, Leader, LeaderLog, Leadership, LockedLog, LogStore,
+    PartitionId, LogStoreDependencies,
 };
 use ottla_ids::{BrokerEpoch, LeaderEpoch, NodeId};
 use ottla_log::{
-    AppendError, AppendOrigin, CleanerMemory, CleanupPolicy, FullSpeed, LeaderAppend, Log,
-    LogConfig, OpenLog, Tiering, Verification,
+    AppendError, AppendOrigin, CleanerMemory, CleanupPolicy, Unthrottled, LeaderAppendOptions, Log,
+    LogConfig, OpenLogOptions, TieringConfig, Verification,
 };
 use ottla_object_store::MemoryStore;
-use ottla_tiered::{Activity, Catalogue, Observer, RemoteStorage};
+use ottla_tiered::{Activity, Catalog, Observer, RemoteStorage};
 use ottla_wire::Uuid;
 use ottla_wire::records::{BatchBuilder, BatchOptions, EndTransactionMarker};
 use ottla_world::memory::{MemoryDisk, SeededRandom};
@@ -28,7 +28,7 @@ use crate::history::{History, batches_of};
 use crate::link::Link;
 use crate::topic::{Feed, Topic};
 
-const BEGUN_MS: i64 = 1_700_000_000_000;
+const START_MS: i64 = 1_700_000_000_000;
 pub const HOUR: Duration = Duration::from_secs(3600);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -49,7 +49,7 @@ pub struct World {
     pub object_bytes: usize,
     topic: Arc<Topic>,
     random: Arc<SeededRandom>,
-    begun: Instant,
+    started_at: Instant,
 }
 
 /// An image of the metadata.
@@ -80,14 +80,14 @@ pub struct Replica {
     pub is_diskless: bool,
     /// The checkpointed recovery point.
     checkpoint: i64,
-    journaled: Option<Journaled>,
+    journaled: Option<JournaledOffsets>,
     acknowledged: i64,
 }
 
 /// Access to a replica within one leader epoch.
 pub struct Handle {
     pub replica: Arc<Mutex<Replica>>,
-    pub wants_snapshot: Notify,
+    pub snapshot_requested: Notify,
     pub is_fenced: Mutex<bool>,
     history: Arc<Mutex<History>>,
     epoch: LeaderEpoch,
@@ -101,25 +101,25 @@ pub fn partition(index: usize) -> PartitionId {
 impl World {
     pub fn new(seed: u64, kinds: &[Kind], object_bytes: usize) -> Self {
         Self {
-            store: MemoryStore::new(seed, BEGUN_MS),
+            store: MemoryStore::new(seed, START_MS),
             kinds: kinds.to_vec(),
             histories: kinds.iter().map(|_| Arc::default()).collect(),
             object_bytes,
             topic: Topic::new(!seed),
             random: Arc::new(SeededRandom::new(seed ^ 0xabc)),
-            begun: Instant::now(),
+            started_at: Instant::now(),
         }
     }
 
-    pub fn parts(&self) -> Parts {
+    pub fn parts(&self) -> LogStoreDependencies {
         let clock = Arc::new(self.clone());
         let random = self.random.clone();
-        Parts {
+        LogStoreDependencies {
             store: self.store.clone(),
             clock,
             random,
             cluster_id: "ours".to_owned(),
-            catalogue: None,
+            catalog: None,
         }
     }
 
@@ -158,10 +158,10 @@ impl World {
             ..LogConfig::default()
         };
         let mut options =
-            OpenLog::new(format!("/data/topic{index}-0"), Arc::new(config), self.now_ms());
+            OpenLogOptions::new(format!("/data/topic{index}-0"), Arc::new(config), self.now_ms());
         options.recovery_point = recovery_point;
         let mut log = Log::open(Arc::new(disk.clone()), options).unwrap();
-        let tiering = Tiering { local_retention_bytes: 0, ..Tiering::default() };
+        let tiering = TieringConfig { local_retention_bytes: 0, ..TieringConfig::default() };
         log.set_tiering((kind == Kind::Tiered).then_some(tiering)).unwrap();
         log
     }
@@ -169,11 +169,11 @@ impl World {
 
 impl Clock for World {
     fn now_ms(&self) -> i64 {
-        BEGUN_MS + self.monotonic().as_millis() as i64
+        START_MS + self.monotonic().as_millis() as i64
     }
 
     fn monotonic(&self) -> Duration {
-        self.begun.elapsed()
+        self.started_at.elapsed()
     }
 }
 
@@ -182,7 +182,7 @@ impl ClusterView for View {
         self.offset
     }
 
-    fn wants_snapshots(&self, topic_id: Uuid) -> Option<bool> {
+    fn snapshots_enabled(&self, topic_id: Uuid) -> Option<bool> {
         self.topics.get(&topic_id).copied()
     }
 
@@ -216,20 +216,20 @@ impl Node {
 
     fn start(world: &World, id: JournalId, disk: MemoryDisk, checkpoints: &[i64]) -> Self {
         let link = Link::new(&world.store);
-        let catalogue = Arc::new(Catalogue::new());
+        let catalog = Arc::new(Catalog::new());
         let topic = Arc::clone(&world.topic);
         let applied = Mutex::new(0);
-        let feed = Arc::new(Feed { topic, catalogue: Arc::clone(&catalogue), applied });
-        let remote = ottla_tiered::Parts {
+        let feed = Arc::new(Feed { topic, catalog: Arc::clone(&catalog), applied });
+        let remote = ottla_tiered::TieredStorageParts {
             store: link.clone(),
-            catalogue: Arc::clone(&catalogue),
+            catalog: Arc::clone(&catalog),
             metadata: feed.clone(),
             observer: Arc::new(Unlimited),
             clock: Arc::new(world.clone()),
             random: world.random.clone(),
             broker_id: id.node_id,
         };
-        let parts = Parts { store: link.clone(), catalogue: Some(catalogue), ..world.parts() };
+        let parts = LogStoreDependencies { store: link.clone(), catalog: Some(catalog), ..world.parts() };
         let store = Arc::new(LogStore::simulated(parts, world.object_bytes));
         let replica = |index: usize| {
             Arc::new(Mutex::new(Replica {
@@ -275,9 +275,9 @@ impl Node {
             let _ = replica.log.assign_epoch_start(epoch);
         }
         let history = Arc::clone(&self.world.histories[index]);
-        let wants_snapshot = Notify::new();
+        let snapshot_requested = Notify::new();
         let is_fenced = Mutex::new(false);
-        let handle = Arc::new(Handle { replica, wants_snapshot, is_fenced, history, epoch });
+        let handle = Arc::new(Handle { replica, snapshot_requested, is_fenced, history, epoch });
         let leadership = Leadership {
             partition: partition(index),
             leader_epoch: epoch,
@@ -327,9 +327,9 @@ impl Node {
         let Some(leader_epoch) = replica.epoch.filter(|_| replica.is_serving) else { return };
         let now_ms = self.world.now_ms();
         let verification = Verification::NotRequired;
-        let options = LeaderAppend { leader_epoch, now_ms, transaction_version: 0, verification };
-        if let Err(AppendError::Refused(refusal)) = replica.log.append(records, origin, options) {
-            panic!("{refusal}");
+        let options = LeaderAppendOptions { leader_epoch, now_ms, transaction_version: 0, verification };
+        if let Err(AppendError::Rejected(error)) = replica.log.append(records, origin, options) {
+            panic!("{error}");
         }
         if !replica.has_claimed() {
             let _ = replica.log.flush(now_ms);
@@ -364,7 +364,7 @@ impl Node {
                 CleanerMemory { dedupe_bytes: 4096, io_bytes: 1024, ..CleanerMemory::default() };
             match log.plan_compaction(None, now_ms)? {
                 Some(plan) => {
-                    log.install_compaction(plan.run(&memory, now_ms, &FullSpeed)?, now_ms)
+                    log.install_compaction(plan.run(&memory, now_ms, &Unthrottled)?, now_ms)
                 }
                 None => Ok(false),
             }
@@ -417,7 +417,7 @@ impl Handle {
         if replica.epoch != Some(self.epoch) {
             return;
         }
-        if !replica.is_diskless && replica.log.flush(BEGUN_MS).is_err() {
+        if !replica.is_diskless && replica.log.flush(START_MS).is_err() {
             return;
         }
         let offsets = replica.log.offsets();
@@ -425,9 +425,9 @@ impl Handle {
         let (deleted_before, deleted_in) = history.deleted_before;
         // A log that continued after the claim keeps its own start offset, which these disks do not
         // checkpoint.
-        let went_on = (replica.log.leader_epochs().iter())
+        let has_continued = (replica.log.leader_epochs().iter())
             .any(|at| at.leader_epoch > deleted_in && at.start_offset < offsets.log_end);
-        let may_lack_start = !replica.is_diskless || deleted_in > self.epoch || went_on;
+        let may_lack_start = !replica.is_diskless || deleted_in > self.epoch || has_continued;
         assert!(may_lack_start || offsets.log_start >= deleted_before, "deleted records are back");
         if history.check(&replica.log).is_ok() {
             replica.is_serving = true;
@@ -445,22 +445,22 @@ impl LockedLog for Handle {
 }
 
 impl LeaderLog for Handle {
-    fn journaled(&self, stored: Journaled) {
+    fn on_journaled(&self, stored: JournaledOffsets) {
         let replica = &mut *self.replica.lock();
         if replica.epoch == Some(self.epoch) {
             let known = replica.journaled.unwrap_or(stored);
             let end = known.end.max(stored.end);
             let log_start = known.log_start.max(stored.log_start);
-            replica.journaled = Some(Journaled { end, log_start });
+            replica.journaled = Some(JournaledOffsets { end, log_start });
             replica.commit(&mut self.history.lock());
         }
     }
 
-    fn fenced(&self) {
+    fn on_fenced(&self) {
         *self.is_fenced.lock() = true;
     }
 
-    fn wants_snapshot(&self) {
-        self.wants_snapshot.notify_one();
+    fn request_snapshot(&self) {
+        self.snapshot_requested.notify_one();
     }
 }

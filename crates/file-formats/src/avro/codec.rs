@@ -23,7 +23,7 @@ impl Codec {
         }
     }
 
-    pub fn named(name: &str) -> Option<Self> {
+    pub fn from_name(name: &str) -> Option<Self> {
         let all = [Self::Null, Self::Deflate, Self::Snappy, Self::Zstandard];
         all.into_iter().find(|codec| codec.name() == name)
     }

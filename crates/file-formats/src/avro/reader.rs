@@ -42,7 +42,7 @@ impl<'a> Reader<'a> {
         let schema =
             text(&metadata, SCHEMA_KEY).ok_or_else(|| Error::unreadable("it has no schema"))?;
         let codec = text(&metadata, CODEC_KEY).unwrap_or(Codec::Null.name());
-        let codec = Codec::named(codec)
+        let codec = Codec::from_name(codec)
             .ok_or_else(|| Error::Unreadable(format!("the codec {codec} is not supported")))?;
         Ok(Self { metadata, schema, codec, sync_marker, rest, block_bytes_max })
     }

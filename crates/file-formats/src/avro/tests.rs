@@ -30,7 +30,7 @@ fn file_has_the_bytes_of_the_specification() {
 }
 
 #[test]
-fn datums_come_back_with_each_codec_whenever_bytes_are_taken() {
+fn datums_round_trip_with_each_codec() {
     for codec in CODECS {
         let file = file_of_longs(codec, 30_000, true);
         assert_eq!(file, file_of_longs(codec, 30_000, false));
@@ -47,7 +47,7 @@ fn datums_come_back_with_each_codec_whenever_bytes_are_taken() {
 }
 
 #[test]
-fn block_beyond_the_bound_is_an_error_and_the_last_item() {
+fn oversized_block_ends_iteration_with_an_error() {
     for codec in CODECS {
         let file = file_of_longs(codec, 30_000, false);
         let blocks: Vec<_> = Reader::new(&file, 1_000).unwrap().collect();
@@ -56,7 +56,7 @@ fn block_beyond_the_bound_is_an_error_and_the_last_item() {
 }
 
 #[test]
-fn file_that_is_cut_short_gives_no_block() {
+fn truncated_file_yields_no_block() {
     for codec in CODECS {
         let file = file_of_longs(codec, 20, false);
         for length in 0..file.len() {

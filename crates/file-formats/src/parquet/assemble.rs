@@ -15,14 +15,14 @@ struct Assembler<'a> {
 }
 
 impl Assembler<'_> {
-    /// Assembles the fields of a group. `around` holds the group's maximum levels.
-    fn fields(&mut self, fields: &[Field], around: Levels) -> Option<Vec<Value>> {
-        fields.iter().map(|field| self.field(field, around)).collect()
+    /// Assembles the fields of a group. `parent_levels` holds the group's maximum levels.
+    fn fields(&mut self, fields: &[Field], parent_levels: Levels) -> Option<Vec<Value>> {
+        fields.iter().map(|field| self.field(field, parent_levels)).collect()
     }
 
-    fn field(&mut self, field: &Field, mut around: Levels) -> Option<Value> {
-        around.definition += i16::from(field.is_optional);
-        if self.definition()? < around.definition {
+    fn field(&mut self, field: &Field, mut parent_levels: Levels) -> Option<Value> {
+        parent_levels.definition += i16::from(field.is_optional);
+        if self.definition()? < parent_levels.definition {
             self.skip(field);
             return Some(Value::Null);
         }
@@ -31,15 +31,15 @@ impl Assembler<'_> {
                 self.skip(field);
                 self.leaves[self.next_leaf - 1].values.pop_front()
             }
-            Type::Struct(fields) => self.fields(fields, around).map(Value::Struct),
+            Type::Struct(fields) => self.fields(fields, parent_levels).map(Value::Struct),
             Type::List(element) => self
-                .repeated(field, around, |this, around| this.field(element, around))
+                .repeated(field, parent_levels, |this, parent_levels| this.field(element, parent_levels))
                 .map(Value::List),
             Type::Map(key, value) => {
-                let entry = |this: &mut Self, around| {
-                    Some((this.field(key, around)?, this.field(value, around)?))
+                let entry = |this: &mut Self, parent_levels| {
+                    Some((this.field(key, parent_levels)?, this.field(value, parent_levels)?))
                 };
-                self.repeated(field, around, entry).map(Value::Map)
+                self.repeated(field, parent_levels, entry).map(Value::Map)
             }
         }
     }
@@ -47,10 +47,10 @@ impl Assembler<'_> {
     fn repeated<T>(
         &mut self,
         field: &Field,
-        around: Levels,
+        parent_levels: Levels,
         item: impl Fn(&mut Self, Levels) -> Option<T>,
     ) -> Option<Vec<T>> {
-        let inner = Levels { repetition: around.repetition + 1, definition: around.definition + 1 };
+        let inner = Levels { repetition: parent_levels.repetition + 1, definition: parent_levels.definition + 1 };
         let mut items = Vec::new();
         if self.definition()? < inner.definition {
             self.skip(field);
@@ -73,7 +73,7 @@ impl Assembler<'_> {
 
     /// Consumes one pair of levels from each leaf of the field.
     fn skip(&mut self, field: &Field) {
-        field.each_leaf(&mut |_, _| {
+        field.for_each_leaf(&mut |_, _| {
             self.leaves[self.next_leaf].levels.pop_front();
             self.next_leaf += 1;
         });

@@ -144,10 +144,10 @@ impl Batch {
                 read(reader, rows_max, |value| Some(Value::Double(value)))
             }
             ColumnReader::ByteArrayColumnReader(reader) => {
-                read(reader, rows_max, |value| of_bytes(primitive, value.data()))
+                read(reader, rows_max, |value| decode_bytes(primitive, value.data()))
             }
             ColumnReader::FixedLenByteArrayColumnReader(reader) => {
-                read(reader, rows_max, |value| of_bytes(primitive, value.data()))
+                read(reader, rows_max, |value| decode_bytes(primitive, value.data()))
             }
             ColumnReader::Int96ColumnReader(_) => Err(Error::unreadable("INT96 is not supported")),
         }
@@ -181,7 +181,7 @@ fn read<T: DataType>(
     Ok(Batch { row_count, levels, values })
 }
 
-fn of_bytes(primitive: Primitive, bytes: &[u8]) -> Option<Value> {
+fn decode_bytes(primitive: Primitive, bytes: &[u8]) -> Option<Value> {
     match primitive {
         Primitive::String => Some(Value::String(str::from_utf8(bytes).ok()?.to_owned())),
         Primitive::Decimal { .. } => {

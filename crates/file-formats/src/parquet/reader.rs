@@ -37,7 +37,7 @@ impl Reader {
         let schema = stored::schema(file.metadata().file_metadata().schema())?;
         let mut primitives = Vec::new();
         for field in &schema.fields {
-            field.each_leaf(&mut |_, primitive| primitives.push(primitive));
+            field.for_each_leaf(&mut |_, primitive| primitives.push(primitive));
         }
         Ok(Self {
             file,
@@ -69,7 +69,7 @@ impl Reader {
             }
         }
         self.batch_rows_left -= 1;
-        assemble(&self.schema.fields, &mut self.batches).map(Some).ok_or_else(columns_disagree)
+        assemble(&self.schema.fields, &mut self.batches).map(Some).ok_or_else(inconsistent_columns)
     }
 
     fn read_batches(&mut self) -> Result<(), Error> {
@@ -79,7 +79,7 @@ impl Reader {
             .collect::<Result<_, _>>()?;
         self.batch_rows_left = self.batches.first().map_or(0, |batch| batch.row_count);
         let agree = self.batches.iter().all(|batch| batch.row_count == self.batch_rows_left);
-        if agree { Ok(()) } else { Err(columns_disagree()) }
+        if agree { Ok(()) } else { Err(inconsistent_columns()) }
     }
 
     /// Opens the next row group. Returns false at the end of the file.
@@ -106,6 +106,6 @@ impl Iterator for Reader {
     }
 }
 
-fn columns_disagree() -> Error {
+fn inconsistent_columns() -> Error {
     Error::unreadable("its columns do not have the same rows")
 }

@@ -86,7 +86,7 @@ impl Schema {
     /// Checks that Parquet can represent the schema. Fails with [`Error::Schema`].
     pub fn check(&self) -> Result<(), Error> {
         if self.fields.is_empty() {
-            return Err(refused("it has no fields").within(&self.name));
+            return Err(schema_error("it has no fields").within(&self.name));
         }
         check_fields(&self.fields, 0)
     }
@@ -107,14 +107,14 @@ impl Field {
     }
 
     /// Visits the primitive fields, in the order of the file's columns.
-    pub(super) fn each_leaf(&self, visit: &mut impl FnMut(&Self, Primitive)) {
+    pub(super) fn for_each_leaf(&self, visit: &mut impl FnMut(&Self, Primitive)) {
         match &self.kind {
             Type::Primitive(primitive) => visit(self, *primitive),
-            Type::Struct(fields) => fields.iter().for_each(|field| field.each_leaf(visit)),
-            Type::List(element) => element.each_leaf(visit),
+            Type::Struct(fields) => fields.iter().for_each(|field| field.for_each_leaf(visit)),
+            Type::List(element) => element.for_each_leaf(visit),
             Type::Map(key, value) => {
-                key.each_leaf(visit);
-                value.each_leaf(visit);
+                key.for_each_leaf(visit);
+                value.for_each_leaf(visit);
             }
         }
     }
@@ -124,7 +124,7 @@ fn check_fields(fields: &[Field], depth: usize) -> Result<(), Error> {
     let mut names = BTreeSet::new();
     for field in fields {
         if !names.insert(&field.name) {
-            return Err(refused("its name is not unique").within(&field.name));
+            return Err(schema_error("its name is not unique").within(&field.name));
         }
         check_field(field, depth)?;
     }
@@ -133,20 +133,20 @@ fn check_fields(fields: &[Field], depth: usize) -> Result<(), Error> {
 
 fn check_field(field: &Field, depth: usize) -> Result<(), Error> {
     let checked = match &field.kind {
-        _ if depth >= DEPTH_MAX => Err(refused("it is nested too deeply")),
+        _ if depth >= DEPTH_MAX => Err(schema_error("it is nested too deeply")),
         Type::Primitive(Primitive::Fixed(length)) if !(1..1 << 31).contains(length) => {
-            Err(refused("its length is out of range"))
+            Err(schema_error("its length is out of range"))
         }
         Type::Primitive(Primitive::Decimal { precision, scale })
             if !(1..1 << 31).contains(precision) || scale > precision =>
         {
-            Err(refused("its precision is out of range or less than its scale"))
+            Err(schema_error("its precision is out of range or less than its scale"))
         }
         Type::Primitive(_) => Ok(()),
-        Type::Struct(fields) if fields.is_empty() => Err(refused("it has no fields")),
+        Type::Struct(fields) if fields.is_empty() => Err(schema_error("it has no fields")),
         Type::Struct(fields) => check_fields(fields, depth + 1),
         Type::List(element) => check_field(element, depth + 1),
-        Type::Map(key, _) if key.is_optional => Err(refused("its key is optional")),
+        Type::Map(key, _) if key.is_optional => Err(schema_error("its key is optional")),
         Type::Map(key, value) => {
             check_field(key, depth + 1).and_then(|()| check_field(value, depth + 1))
         }
@@ -154,6 +154,6 @@ fn check_field(field: &Field, depth: usize) -> Result<(), Error> {
     checked.map_err(|error| error.within(&field.name))
 }
 
-fn refused(reason: &'static str) -> Error {
+fn schema_error(reason: &'static str) -> Error {
     Error::Schema { path: String::new(), reason }
 }

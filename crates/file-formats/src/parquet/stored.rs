@@ -11,7 +11,7 @@ use crate::Error;
 
 /// Converts a validated schema to a Parquet message type.
 pub(super) fn message(schema: &Schema) -> Result<TypePtr, ParquetError> {
-    let fields = schema.fields.iter().map(store).collect::<Result<_, _>>()?;
+    let fields = schema.fields.iter().map(to_parquet).collect::<Result<_, _>>()?;
     Stored::group_type_builder(&schema.name).with_fields(fields).build().map(Arc::new)
 }
 
@@ -42,25 +42,25 @@ pub(super) fn physical(primitive: Primitive) -> (Physical, Option<u32>) {
     }
 }
 
-fn store(field: &Field) -> Result<TypePtr, ParquetError> {
+fn to_parquet(field: &Field) -> Result<TypePtr, ParquetError> {
     let repetition = if field.is_optional { Repetition::OPTIONAL } else { Repetition::REQUIRED };
     let repeated = |name, fields| {
         let group = Stored::group_type_builder(name).with_repetition(Repetition::REPEATED);
         group.with_fields(fields).build().map(|group| vec![Arc::new(group)])
     };
     let (logical, fields) = match &field.kind {
-        Type::Primitive(primitive) => return store_leaf(field, *primitive, repetition),
-        Type::Struct(fields) => (None, fields.iter().map(store).collect::<Result<_, _>>()?),
-        Type::List(element) => (Some(LogicalType::List), repeated("list", vec![store(element)?])?),
+        Type::Primitive(primitive) => return leaf_to_parquet(field, *primitive, repetition),
+        Type::Struct(fields) => (None, fields.iter().map(to_parquet).collect::<Result<_, _>>()?),
+        Type::List(element) => (Some(LogicalType::List), repeated("list", vec![to_parquet(element)?])?),
         Type::Map(key, value) => {
-            (Some(LogicalType::Map), repeated("key_value", vec![store(key)?, store(value)?])?)
+            (Some(LogicalType::Map), repeated("key_value", vec![to_parquet(key)?, to_parquet(value)?])?)
         }
     };
     let group = Stored::group_type_builder(&field.name).with_repetition(repetition);
     group.with_id(field.id).with_logical_type(logical).with_fields(fields).build().map(Arc::new)
 }
 
-fn store_leaf(
+fn leaf_to_parquet(
     field: &Field,
     primitive: Primitive,
     repetition: Repetition,
@@ -100,21 +100,21 @@ fn logical(primitive: Primitive) -> Option<LogicalType> {
 /// Converts a file's schema. Fails if it uses types that this crate does not write.
 pub(super) fn schema(message: &Stored) -> Result<Schema, Error> {
     let Stored::GroupType { fields, .. } = message else { return Err(unsupported(message)) };
-    let fields = fields.iter().map(|field| load(field, 0)).collect::<Result<_, _>>()?;
+    let fields = fields.iter().map(|field| from_parquet(field, 0)).collect::<Result<_, _>>()?;
     let schema = Schema { name: message.name().to_owned(), fields };
     schema.check().map_err(Error::unreadable)?;
     Ok(schema)
 }
 
-fn load(stored: &Stored, depth: usize) -> Result<Field, Error> {
-    let facts = stored.get_basic_info();
-    if depth >= DEPTH_MAX || !facts.has_repetition() || is_repeated(stored) {
+fn from_parquet(stored: &Stored, depth: usize) -> Result<Field, Error> {
+    let info = stored.get_basic_info();
+    if depth >= DEPTH_MAX || !info.has_repetition() || is_repeated(stored) {
         return Err(unsupported(stored));
     }
-    let inner = |field: &TypePtr| load(field, depth + 1);
-    let kind = match (stored, facts.logical_type_ref(), repeated_fields(stored)) {
+    let inner = |field: &TypePtr| from_parquet(field, depth + 1);
+    let kind = match (stored, info.logical_type_ref(), repeated_fields(stored)) {
         (Stored::PrimitiveType { physical_type, type_length, .. }, logical, _) => {
-            let primitive = load_primitive(*physical_type, *type_length as u32, logical);
+            let primitive = primitive_from_parquet(*physical_type, *type_length as u32, logical);
             primitive.ok_or_else(|| unsupported(stored))?.into()
         }
         (Stored::GroupType { fields, .. }, None, _) => {
@@ -126,7 +126,7 @@ fn load(stored: &Stored, depth: usize) -> Result<Field, Error> {
         }
         _ => return Err(unsupported(stored)),
     };
-    let id = facts.has_id().then(|| facts.id());
+    let id = info.has_id().then(|| info.id());
     Ok(Field { name: stored.name().to_owned(), id, is_optional: stored.is_optional(), kind })
 }
 
@@ -140,11 +140,11 @@ fn repeated_fields(stored: &Stored) -> &[TypePtr] {
 }
 
 fn is_repeated(stored: &Stored) -> bool {
-    let facts = stored.get_basic_info();
-    facts.has_repetition() && facts.repetition() == Repetition::REPEATED
+    let info = stored.get_basic_info();
+    info.has_repetition() && info.repetition() == Repetition::REPEATED
 }
 
-fn load_primitive(
+fn primitive_from_parquet(
     stored: Physical,
     length: u32,
     logical: Option<&LogicalType>,

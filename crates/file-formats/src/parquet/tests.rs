@@ -49,7 +49,7 @@ fn schema() -> Schema {
 }
 
 /// Generates a deterministic pseudorandom value for the field.
-fn draw(field: &Field, state: &mut u64) -> Value {
+fn random_value(field: &Field, state: &mut u64) -> Value {
     *state = state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
     let number = (*state >> 32) as i32;
     if field.is_optional && number % 5 == 0 {
@@ -58,11 +58,11 @@ fn draw(field: &Field, state: &mut u64) -> Value {
     let items = 0..number.rem_euclid(4);
     match &field.kind {
         Type::Struct(fields) => {
-            Value::Struct(fields.iter().map(|field| draw(field, state)).collect())
+            Value::Struct(fields.iter().map(|field| random_value(field, state)).collect())
         }
-        Type::List(element) => Value::List(items.map(|_| draw(element, state)).collect()),
+        Type::List(element) => Value::List(items.map(|_| random_value(element, state)).collect()),
         Type::Map(key, value) => {
-            Value::Map(items.map(|_| (draw(key, state), draw(value, state))).collect())
+            Value::Map(items.map(|_| (random_value(key, state), random_value(value, state))).collect())
         }
         Type::Primitive(primitive) => match *primitive {
             Primitive::Boolean => Value::Boolean(number > 0),
@@ -90,7 +90,7 @@ fn rows(count: usize) -> Vec<Vec<Value>> {
     let schema = schema();
     let mut state = 1;
     (0..count)
-        .map(|_| schema.fields.iter().map(|field| draw(field, &mut state)).collect())
+        .map(|_| schema.fields.iter().map(|field| random_value(field, &mut state)).collect())
         .collect()
 }
 
@@ -117,7 +117,7 @@ fn read(file: Vec<u8>) -> Vec<Vec<Value>> {
 }
 
 #[test]
-fn rows_of_all_types_come_back_with_each_codec_whenever_bytes_are_taken() {
+fn rows_of_all_types_round_trip_with_each_codec() {
     let rows = rows(1_000);
     for codec in [Codec::None, Codec::Snappy, Codec::Gzip, Codec::Zstd] {
         let file = write(&rows, codec, true);
@@ -129,12 +129,12 @@ fn rows_of_all_types_come_back_with_each_codec_whenever_bytes_are_taken() {
 }
 
 #[test]
-fn file_without_rows_is_a_file() {
+fn empty_file_is_valid() {
     assert!(read(write(&[], Codec::Snappy, false)).is_empty());
 }
 
 #[test]
-fn refused_row_leaves_no_trace() {
+fn rejected_row_leaves_no_trace() {
     let rows = rows(2);
     let options = Options::default();
     let mut plain = Writer::new(schema(), &options).unwrap();
@@ -166,10 +166,10 @@ fn summary_counts_nulls_and_bounds_all_but_nan() {
     for number in [Value::Double(2.0), Value::Null, Value::Double(-1.0)] {
         writer.append(&[number, Value::List(Vec::new())]).unwrap();
     }
-    let facts = |leaf: LeafSummary| {
+    let info = |leaf: LeafSummary| {
         (leaf.id, leaf.is_repeated, leaf.value_count, leaf.null_count, leaf.nan_count, leaf.bounds)
     };
-    let leaves: Vec<_> = writer.finish().unwrap().1.leaves.into_iter().map(facts).collect();
+    let leaves: Vec<_> = writer.finish().unwrap().1.leaves.into_iter().map(info).collect();
     assert_eq!(
         leaves[0],
         (Some(1), false, 4, 1, 1, Some((Value::Double(-1.0), Value::Double(2.0))))
@@ -178,7 +178,7 @@ fn summary_counts_nulls_and_bounds_all_but_nan() {
 }
 
 #[test]
-fn schemas_that_parquet_cannot_hold_are_refused() {
+fn schemas_that_parquet_cannot_hold_are_rejected() {
     let deep = (0..100)
         .fold(Primitive::Int.into(), |inner: Type, _| list(Field::required("element", inner)));
     let twice = Type::Struct(vec![Field::required("a", Primitive::Int); 2]);

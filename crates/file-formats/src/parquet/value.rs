@@ -49,7 +49,7 @@ impl super::Schema {
     /// Checks that a row matches this schema. Fails with [`Error::Row`].
     pub fn check_row(&self, row: &[Value]) -> Result<(), Error> {
         if row.len() != self.fields.len() {
-            return Err(refused("it has the wrong number of fields").within(&self.name));
+            return Err(row_error("it has the wrong number of fields").within(&self.name));
         }
         check_each(&self.fields, row)
     }
@@ -62,7 +62,7 @@ fn check_each(fields: &[Field], values: &[Value]) -> Result<(), Error> {
 fn check(field: &Field, value: &Value) -> Result<(), Error> {
     let checked = match (&field.kind, value) {
         (_, Value::Null) if field.is_optional => Ok(()),
-        (_, Value::Null) => Err(refused("it is required and null")),
+        (_, Value::Null) => Err(row_error("it is required and null")),
         (Type::Primitive(primitive), value) => check_primitive(*primitive, value),
         (Type::Struct(fields), Value::Struct(values)) if fields.len() == values.len() => {
             check_each(fields, values)
@@ -73,13 +73,13 @@ fn check(field: &Field, value: &Value) -> Result<(), Error> {
         (Type::Map(keys, values), Value::Map(entries)) => entries
             .iter()
             .try_for_each(|(key, value)| check(keys, key).and_then(|()| check(values, value))),
-        _ => Err(refused("it has the wrong type")),
+        _ => Err(row_error("it has the wrong type")),
     };
     checked.map_err(|error| error.within(&field.name))
 }
 
 fn check_primitive(primitive: Primitive, value: &Value) -> Result<(), Error> {
-    let unless = |fits: bool, reason| if fits { Ok(()) } else { Err(refused(reason)) };
+    let ensure = |fits: bool, reason| if fits { Ok(()) } else { Err(row_error(reason)) };
     match (primitive, value) {
         (Primitive::Boolean, Value::Boolean(_))
         | (Primitive::Int | Primitive::Date, Value::Int(_))
@@ -89,25 +89,25 @@ fn check_primitive(primitive: Primitive, value: &Value) -> Result<(), Error> {
         | (Primitive::Float, Value::Float(_))
         | (Primitive::Double, Value::Double(_)) => Ok(()),
         (Primitive::String, Value::String(text)) => {
-            unless(text.len() <= VALUE_BYTES_MAX, "it is too long")
+            ensure(text.len() <= VALUE_BYTES_MAX, "it is too long")
         }
         (Primitive::Bytes, Value::Bytes(bytes)) => {
-            unless(bytes.len() <= VALUE_BYTES_MAX, "it is too long")
+            ensure(bytes.len() <= VALUE_BYTES_MAX, "it is too long")
         }
         (Primitive::Fixed(length), Value::Bytes(bytes)) => {
-            unless(bytes.len() == length as usize, "it has the wrong length")
+            ensure(bytes.len() == length as usize, "it has the wrong length")
         }
         (Primitive::Uuid, Value::Bytes(bytes)) => {
-            unless(bytes.len() == 16, "it has the wrong length")
+            ensure(bytes.len() == 16, "it has the wrong length")
         }
         (Primitive::Decimal { precision, .. }, Value::Decimal(digits)) => {
             let end = 10_u128.checked_pow(precision);
-            unless(end.is_none_or(|end| digits.unsigned_abs() < end), "it has too many digits")
+            ensure(end.is_none_or(|end| digits.unsigned_abs() < end), "it has too many digits")
         }
-        _ => Err(refused("it has the wrong type")),
+        _ => Err(row_error("it has the wrong type")),
     }
 }
 
-fn refused(reason: &'static str) -> Error {
+fn row_error(reason: &'static str) -> Error {
     Error::Row { path: String::new(), reason }
 }

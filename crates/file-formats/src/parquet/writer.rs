@@ -63,7 +63,7 @@ impl Writer {
             .map_err(Error::unwritable)?;
         let mut leaves = Vec::new();
         for field in &schema.fields {
-            field.each_leaf(&mut |leaf, primitive| {
+            field.for_each_leaf(&mut |leaf, primitive| {
                 let is_repeated = file.schema_descr().column(leaves.len()).max_rep_level() > 0;
                 leaves.push(LeafSummary::new(leaf.id, primitive, is_repeated));
             });

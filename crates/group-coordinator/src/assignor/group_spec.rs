@@ -37,7 +37,7 @@ pub enum Assignor {
 impl Assignor {
     /// Looks up an assignor by its name or by its Apache Kafka class name.
     #[must_use]
-    pub fn of_name(name: &str) -> Option<Self> {
+    pub fn from_name(name: &str) -> Option<Self> {
         const PACKAGE: &str = "org.apache.kafka.coordinator.group.assignor.";
         match name.strip_prefix(PACKAGE).unwrap_or(name) {
             "uniform" | "UniformAssignor" => Some(Self::Uniform),

@@ -16,7 +16,7 @@ use crate::modern::Assignment;
 /// passes with diminishing returns.
 const ROUNDS_MAX: usize = 16;
 
-struct Balance<'a> {
+struct Balancer<'a> {
     spec: &'a GroupSpec,
     members: Vec<&'a String>,
     /// Indices of the members that subscribe to each topic.
@@ -27,15 +27,15 @@ struct Balance<'a> {
 }
 
 pub(super) fn assign(spec: &GroupSpec) -> BTreeMap<String, Assignment> {
-    let mut balance = Balance::of(spec);
-    balance.keep();
-    balance.hand_out();
-    balance.even_out();
-    balance.into_assignments()
+    let mut balancer = Balancer::new(spec);
+    balancer.keep_current();
+    balancer.assign_unassigned();
+    balancer.rebalance();
+    balancer.into_assignments()
 }
 
-impl<'a> Balance<'a> {
-    fn of(spec: &'a GroupSpec) -> Self {
+impl<'a> Balancer<'a> {
+    fn new(spec: &'a GroupSpec) -> Self {
         let mut subscribers: BTreeMap<Uuid, Vec<usize>> = BTreeMap::new();
         for (index, member) in spec.members.values().enumerate() {
             for topic in member.topics.iter() {
@@ -55,7 +55,7 @@ impl<'a> Balance<'a> {
         }
     }
 
-    fn keep(&mut self) {
+    fn keep_current(&mut self) {
         for (index, member) in self.spec.members.values().enumerate() {
             for (topic, partitions) in member.current.iter() {
                 if !member.topics.contains(topic) {
@@ -78,8 +78,8 @@ impl<'a> Balance<'a> {
     fn topics(&self) -> Vec<Uuid> {
         let mut topics: Vec<Uuid> = self.subscribers.keys().copied().collect();
         topics.sort_by(|one, other| {
-            let ratio = |topic: &Uuid, of: &Uuid| {
-                self.owners[topic].len() as u64 * self.subscribers[of].len() as u64
+            let ratio = |topic: &Uuid, divisor: &Uuid| {
+                self.owners[topic].len() as u64 * self.subscribers[divisor].len() as u64
             };
             let order = ratio(other, one).cmp(&ratio(one, other));
             let fewer = self.subscribers[one].len().cmp(&self.subscribers[other].len());
@@ -93,7 +93,7 @@ impl<'a> Balance<'a> {
         self.subscribers[topic].iter().map(|index| (self.loads[*index], *index)).collect()
     }
 
-    fn hand_out(&mut self) {
+    fn assign_unassigned(&mut self) {
         for topic in self.topics() {
             let mut by_load = self.by_load(&topic);
             let Some(owners) = self.owners.get_mut(&topic) else { continue };
@@ -106,10 +106,10 @@ impl<'a> Balance<'a> {
         }
     }
 
-    fn even_out(&mut self) {
+    fn rebalance(&mut self) {
         let topics = self.topics();
         for _ in 0..ROUNDS_MAX {
-            let moves: usize = topics.iter().map(|topic| self.even_out_topic(topic)).sum();
+            let moves: usize = topics.iter().map(|topic| self.rebalance_topic(topic)).sum();
             if moves == 0 {
                 return;
             }
@@ -117,7 +117,7 @@ impl<'a> Balance<'a> {
     }
 
     /// Balances one topic. Returns the number of moved partitions.
-    fn even_out_topic(&mut self, topic: &Uuid) -> usize {
+    fn rebalance_topic(&mut self, topic: &Uuid) -> usize {
         let mut by_load = self.by_load(topic);
         let mut owned: BTreeMap<usize, Vec<usize>> = BTreeMap::new();
         for (partition, owner) in self.owners[topic].iter().enumerate() {
@@ -125,30 +125,30 @@ impl<'a> Balance<'a> {
                 owned.entry(*owner).or_default().push(partition);
             }
         }
-        let mut givers: BTreeSet<Reverse<(usize, usize)>> =
+        let mut donors: BTreeSet<Reverse<(usize, usize)>> =
             owned.keys().map(|index| Reverse((self.loads[*index], *index))).collect();
         let mut moves = 0;
-        while let (Some((least, taker)), Some(Reverse((most, giver)))) =
-            (by_load.first().copied(), givers.first().copied())
+        while let (Some((least, recipient)), Some(Reverse((max, donor)))) =
+            (by_load.first().copied(), donors.first().copied())
         {
-            if most <= least + 1 {
+            if max <= least + 1 {
                 break;
             }
-            givers.remove(&Reverse((most, giver)));
-            let Some(partition) = owned.get_mut(&giver).and_then(Vec::pop) else { continue };
+            donors.remove(&Reverse((max, donor)));
+            let Some(partition) = owned.get_mut(&donor).and_then(Vec::pop) else { continue };
             if let Some(owners) = self.owners.get_mut(topic) {
-                owners[partition] = Some(taker);
+                owners[partition] = Some(recipient);
             }
-            by_load.remove(&(least, taker));
-            by_load.remove(&(most, giver));
-            by_load.insert((least + 1, taker));
-            by_load.insert((most - 1, giver));
-            givers.insert(Reverse((most - 1, giver)));
-            if givers.remove(&Reverse((least, taker))) {
-                givers.insert(Reverse((least + 1, taker)));
+            by_load.remove(&(least, recipient));
+            by_load.remove(&(max, donor));
+            by_load.insert((least + 1, recipient));
+            by_load.insert((max - 1, donor));
+            donors.insert(Reverse((max - 1, donor)));
+            if donors.remove(&Reverse((least, recipient))) {
+                donors.insert(Reverse((least + 1, recipient)));
             }
-            self.loads[giver] -= 1;
-            self.loads[taker] += 1;
+            self.loads[donor] -= 1;
+            self.loads[recipient] += 1;
             moves += 1;
         }
         moves

@@ -12,9 +12,9 @@ use super::{GroupSpec, Subscriber};
 use crate::modern::Assignment;
 
 /// Progress of one topic's assignment.
-struct Shares {
+struct RangeAllocator {
     partitions: i32,
-    each: i32,
+    per_member: i32,
     /// Number of members that still get an extra partition.
     extra: i32,
     next: i32,
@@ -27,13 +27,13 @@ pub(super) fn assign(spec: &GroupSpec) -> BTreeMap<String, Assignment> {
     for topic in members.iter().flat_map(|(_, member)| member.topics.iter()) {
         *subscribers.entry(topic).or_default() += 1;
     }
-    let mut shares: BTreeMap<&Uuid, Shares> = subscribers
+    let mut shares: BTreeMap<&Uuid, RangeAllocator> = subscribers
         .into_iter()
         .map(|(topic, count)| {
             let partitions = spec.partition_count(topic);
-            let each = partitions / count;
+            let per_member = partitions / count;
             let extra = partitions % count;
-            (topic, Shares { partitions, each, extra, next: 0 })
+            (topic, RangeAllocator { partitions, per_member, extra, next: 0 })
         })
         .collect();
     let mut assignments = BTreeMap::new();
@@ -51,10 +51,10 @@ pub(super) fn assign(spec: &GroupSpec) -> BTreeMap<String, Assignment> {
     assignments
 }
 
-impl Shares {
+impl RangeAllocator {
     fn take(&mut self) -> std::ops::Range<i32> {
         let start = self.next;
-        self.next = (start + self.each + i32::from(self.extra > 0)).min(self.partitions);
+        self.next = (start + self.per_member + i32::from(self.extra > 0)).min(self.partitions);
         self.extra -= i32::from(self.extra > 0);
         start..self.next
     }

@@ -27,14 +27,14 @@ pub(crate) fn assign<'a>(
     let mut assigned: Vec<BTreeSet<TopicIdPartition>> = vec![BTreeSet::new(); members.len()];
     // The remaining quota of each member.
     let bound = |index: usize| (total * index).div_ceil(members.len());
-    let mut room: Vec<usize> =
+    let mut remaining: Vec<usize> =
         (0..members.len()).map(|index| bound(index + 1) - bound(index)).collect();
     for (index, member) in members.iter().enumerate() {
         for (partition, owners) in &mut owners {
-            if room[index] > 0 && *owners < sharing && is_current(member, *partition) {
+            if remaining[index] > 0 && *owners < sharing && is_current(member, *partition) {
                 assigned[index].insert(*partition);
                 *owners += 1;
-                room[index] -= 1;
+                remaining[index] -= 1;
             }
         }
     }
@@ -45,9 +45,9 @@ pub(crate) fn assign<'a>(
             if *owners == sharing {
                 break;
             }
-            if room[next] > 0 && assigned[next].insert(*partition) {
+            if remaining[next] > 0 && assigned[next].insert(*partition) {
                 *owners += 1;
-                room[next] -= 1;
+                remaining[next] -= 1;
             }
             next = (next + 1) % members.len();
         }

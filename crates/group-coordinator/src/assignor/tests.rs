@@ -67,9 +67,9 @@ fn check(spec: &GroupSpec, assignments: &BTreeMap<String, Assignment>) {
             }
         }
     }
-    let wanted: BTreeSet<&Uuid> =
+    let subscribed: BTreeSet<&Uuid> =
         spec.members.values().flat_map(|member| member.topics.iter()).collect();
-    let count: i32 = wanted.iter().map(|topic| spec.partition_count(topic)).sum();
+    let count: i32 = subscribed.iter().map(|topic| spec.partition_count(topic)).sum();
     assert_eq!(owners.len(), usize::try_from(count).expect("a count"), "partitions are missing");
 }
 
@@ -123,8 +123,8 @@ fn different_subscriptions_are_balanced_as_far_as_possible() {
     check(&spec, &first);
     let shares = sizes(&first);
     let least = shares.iter().min();
-    let most = shares.iter().max();
-    assert!(most.zip(least).is_some_and(|(most, least)| most - least <= 2), "{shares:?}");
+    let max = shares.iter().max();
+    assert!(max.zip(least).is_some_and(|(max, least)| max - least <= 2), "{shares:?}");
     keep_assignments(&mut spec, &first);
     assert_eq!(Assignor::Uniform.assign(&spec), first);
     // A member that unsubscribes from a topic loses its partitions and gets others.
@@ -182,7 +182,7 @@ fn every_sequence_of_changes_is_balanced() {
             check(&spec, &assignments);
             let shares = sizes(&assignments);
             let spread =
-                shares.iter().max().zip(shares.iter().min()).map(|(most, least)| most - least);
+                shares.iter().max().zip(shares.iter().min()).map(|(max, least)| max - least);
             assert!(!same || spread <= Some(1), "seed {seed}, round {round}: {shares:?}");
             check(&spec, &Assignor::Range.assign(&spec));
         }

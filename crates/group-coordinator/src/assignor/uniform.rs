@@ -10,7 +10,7 @@ use crate::modern::Assignment;
 
 /// The partition quotas that remain to be allocated.
 struct Quotas {
-    each: usize,
+    per_member: usize,
     /// Number of members that can still get an extra partition.
     extra: usize,
     /// Number of members that have no quota yet.
@@ -30,7 +30,7 @@ pub(super) fn assign(spec: &GroupSpec) -> BTreeMap<String, Assignment> {
     let count = all.len();
     let members = spec.members.len();
     let mut quotas =
-        Quotas { each: count / members, extra: count % members, members_left: members };
+        Quotas { per_member: count / members, extra: count % members, members_left: members };
     let mut free: BTreeSet<TopicIdPartition> = all.into_iter().collect();
     for (topic, partitions) in spec.members.values().flat_map(|member| member.current.iter()) {
         for partition in partitions {
@@ -40,16 +40,16 @@ pub(super) fn assign(spec: &GroupSpec) -> BTreeMap<String, Assignment> {
     let mut assignments = BTreeMap::new();
     let mut unfilled = Vec::new();
     for (id, member) in &spec.members {
-        let (kept, room) = keep(member, topics, &mut quotas, &mut free);
-        if room > 0 {
-            unfilled.push((id, room));
+        let (kept, remaining) = keep_current(member, topics, &mut quotas, &mut free);
+        if remaining > 0 {
+            unfilled.push((id, remaining));
         }
         assignments.insert(id.clone(), kept);
     }
     let mut free = free.into_iter();
-    for (id, room) in unfilled {
+    for (id, remaining) in unfilled {
         let Some(assignment) = assignments.get_mut(id) else { continue };
-        for TopicIdPartition { topic_id, partition } in free.by_ref().take(room) {
+        for TopicIdPartition { topic_id, partition } in free.by_ref().take(remaining) {
             assignment.entry(topic_id).or_default().insert(partition);
         }
     }
@@ -57,19 +57,19 @@ pub(super) fn assign(spec: &GroupSpec) -> BTreeMap<String, Assignment> {
 }
 
 /// Returns the partitions that a member keeps and its remaining quota.
-fn keep(
+fn keep_current(
     member: &Subscriber,
     topics: &BTreeSet<Uuid>,
     quotas: &mut Quotas,
     free: &mut BTreeSet<TopicIdPartition>,
 ) -> (Assignment, usize) {
     let mut has_extra = quotas.extra > 0;
-    let mut room = quotas.each + usize::from(has_extra);
+    let mut remaining = quotas.per_member + usize::from(has_extra);
     let mut kept = Assignment::new();
     for (topic, partitions) in member.current.iter().filter(|(topic, _)| topics.contains(topic)) {
         for partition in partitions {
-            if room > 0 {
-                room -= 1;
+            if remaining > 0 {
+                remaining -= 1;
                 kept.entry(*topic).or_default().insert(*partition);
             } else {
                 free.insert(TopicIdPartition::new(*topic, *partition));
@@ -78,11 +78,11 @@ fn keep(
     }
     // A member that does not already fill the larger quota leaves the extra partition to a later
     // member, unless too few members remain.
-    if room > 0 && has_extra && quotas.members_left > quotas.extra {
-        room -= 1;
+    if remaining > 0 && has_extra && quotas.members_left > quotas.extra {
+        remaining -= 1;
         has_extra = false;
     }
     quotas.extra -= usize::from(has_extra);
     quotas.members_left -= 1;
-    (kept, room)
+    (kept, remaining)
 }

@@ -2,26 +2,26 @@
 
 use ottla_wire::messages::describe_groups_response::{DescribedGroup, DescribedGroupMember};
 
-use super::{ClassicGroup, Member, State};
+use super::{ClassicGroup, Member, ClassicGroupState};
 
 impl ClassicGroup {
     /// Describes the group. The selected protocol and the members' metadata for it are reported
     /// only when the group is stable.
-    pub(crate) fn described(&self) -> DescribedGroup {
-        let protocol = self.protocol.as_deref().filter(|_| self.state == State::Stable);
+    pub(crate) fn describe(&self) -> DescribedGroup {
+        let protocol = self.protocol.as_deref().filter(|_| self.state == ClassicGroupState::Stable);
         DescribedGroup {
             group_id: self.id.clone(),
             group_state: self.state.name().to_owned(),
             protocol_type: self.protocol_type.clone().unwrap_or_default(),
             protocol_data: protocol.unwrap_or_default().to_owned(),
-            members: self.members().map(|member| member.described(protocol)).collect(),
+            members: self.members().map(|member| member.describe(protocol)).collect(),
             ..DescribedGroup::default()
         }
     }
 }
 
 impl Member {
-    fn described(&self, protocol: Option<&str>) -> DescribedGroupMember {
+    fn describe(&self, protocol: Option<&str>) -> DescribedGroupMember {
         DescribedGroupMember {
             member_id: self.id.clone(),
             group_instance_id: self.instance_id.clone(),

@@ -3,13 +3,13 @@
 use ottla_state_machine::Decision;
 use ottla_time::MonotonicMillis;
 
-use super::{ClassicGroup, Draft, JoinDeadline, State};
+use super::{ClassicGroup, Draft, JoinDeadline, ClassicGroupState};
 use crate::coordinator::GroupCoordinator;
 use crate::group::CauseKind;
 
 /// A deadline that has passed.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum Due {
+enum Timeout {
     /// A client was issued a member ID but has not joined with it.
     PendingJoin(String),
     Session(String),
@@ -28,7 +28,7 @@ impl GroupCoordinator {
         for (_, due) in group.due(now) {
             draft.expire(&due);
         }
-        draft.group.find_wake();
+        draft.group.recompute_deadline();
         draft.into_decision()
     }
 
@@ -47,13 +47,13 @@ impl GroupCoordinator {
             }
         }
         if draft.group.members.len() > self.config().members_max() {
-            draft.note(
+            draft.add_cause(
                 CauseKind::GroupTooLarge.without_member("group.max.size is lower than before"),
             );
             draft.prepare_rebalance();
-        } else if draft.group.state == State::PreparingRebalance {
+        } else if draft.group.state == ClassicGroupState::PreparingRebalance {
             let reason = "the coordinator changed before the group had rebalanced";
-            draft.note(CauseKind::Downgraded.without_member(reason));
+            draft.add_cause(CauseKind::Downgraded.without_member(reason));
             draft.prepare_rebalance();
         }
         draft.into_decision()
@@ -62,24 +62,24 @@ impl GroupCoordinator {
 
 impl ClassicGroup {
     /// Returns the expired deadlines, earliest first.
-    fn due(&self, now: MonotonicMillis) -> Vec<(MonotonicMillis, Due)> {
+    fn due(&self, now: MonotonicMillis) -> Vec<(MonotonicMillis, Timeout)> {
         let pending = self
             .pending_joins
             .iter()
-            .map(|(member_id, until)| (*until, Due::PendingJoin(member_id.clone())));
+            .map(|(member_id, until)| (*until, Timeout::PendingJoin(member_id.clone())));
         let sessions = self.members.values().filter_map(|member| {
-            member.session_deadline.map(|until| (until, Due::Session(member.id.clone())))
+            member.session_deadline.map(|until| (until, Timeout::Session(member.id.clone())))
         });
-        let join = self.join_deadline.map(|deadline| (deadline.at(), Due::JoinPhase));
-        let sync = self.sync_deadline.map(|until| (until, Due::SyncPhase));
-        let mut due: Vec<(MonotonicMillis, Due)> =
+        let join = self.join_deadline.map(|deadline| (deadline.at(), Timeout::JoinPhase));
+        let sync = self.sync_deadline.map(|until| (until, Timeout::SyncPhase));
+        let mut due: Vec<(MonotonicMillis, Timeout)> =
             pending.chain(sessions).chain(join).chain(sync).filter(|(at, _)| *at <= now).collect();
         due.sort();
         due
     }
 
     /// Computes the group's next deadline.
-    fn find_wake(&mut self) {
+    fn recompute_deadline(&mut self) {
         let pending = self.pending_joins.values().copied();
         let sessions = self.members.values().filter_map(|member| member.session_deadline);
         let phases = self.join_deadline.map(JoinDeadline::at).into_iter().chain(self.sync_deadline);
@@ -90,15 +90,15 @@ impl ClassicGroup {
 impl Draft<'_> {
     /// Handles one deadline. Earlier deadlines may have changed the group, so each case rechecks
     /// its condition.
-    fn expire(&mut self, due: &Due) {
+    fn expire(&mut self, due: &Timeout) {
         match due {
-            Due::PendingJoin(member_id) => {
+            Timeout::PendingJoin(member_id) => {
                 self.group.pending_joins.remove(member_id);
                 self.complete_join_without_missing();
             }
-            Due::Session(member_id) => self.end_session(member_id),
-            Due::JoinPhase => self.end_join_phase(),
-            Due::SyncPhase => self.end_sync_phase(),
+            Timeout::Session(member_id) => self.end_session(member_id),
+            Timeout::JoinPhase => self.end_join_phase(),
+            Timeout::SyncPhase => self.end_sync_phase(),
         }
     }
 
@@ -112,20 +112,20 @@ impl Draft<'_> {
             self.group.update(member_id, |member| member.session_deadline = None);
             return;
         }
-        self.note_member(
+        self.add_member_cause(
             CauseKind::SessionExpired,
             member_id,
             "no heartbeat within its session timeout",
         );
         self.remove_member(member_id);
         match self.group.state {
-            State::Stable | State::CompletingRebalance => self.rebalance(),
-            State::PreparingRebalance | State::Empty => self.complete_join_without_missing(),
+            ClassicGroupState::Stable | ClassicGroupState::CompletingRebalance => self.rebalance(),
+            ClassicGroupState::PreparingRebalance | ClassicGroupState::Empty => self.complete_join_without_missing(),
         }
     }
 
     fn complete_join_without_missing(&mut self) {
-        if self.group.state == State::PreparingRebalance && self.group.has_everyone_joined() {
+        if self.group.state == ClassicGroupState::PreparingRebalance && self.group.has_everyone_joined() {
             self.complete_join();
         }
     }
@@ -149,7 +149,7 @@ impl Draft<'_> {
         let missing: Vec<String> = self.group.pending_syncs.iter().cloned().collect();
         for member_id in &missing {
             let reason = "it did not sync within its rebalance timeout";
-            self.note_member(CauseKind::SyncTimedOut, member_id, reason);
+            self.add_member_cause(CauseKind::SyncTimedOut, member_id, reason);
             self.remove_member(member_id);
         }
         if !missing.is_empty() {

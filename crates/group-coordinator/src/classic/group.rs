@@ -25,7 +25,7 @@ const CONSUMER_PROTOCOL_TYPE: &str = "consumer";
 
 /// Classic group state, as in Kafka.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum State {
+pub enum ClassicGroupState {
     /// No members; offsets may remain.
     Empty,
     /// Waiting for members to join.
@@ -36,7 +36,7 @@ pub enum State {
     Stable,
 }
 
-impl State {
+impl ClassicGroupState {
     /// Returns the state name used in responses.
     #[must_use]
     pub fn name(self) -> &'static str {
@@ -71,7 +71,7 @@ impl JoinDeadline {
 #[derive(Clone, Debug)]
 pub(crate) struct ClassicGroup {
     pub(crate) id: String,
-    pub(super) state: State,
+    pub(super) state: ClassicGroupState,
     /// Set if the group was empty before this rebalance.
     pub(super) initial_rebalance: bool,
     /// Wall-clock time at which the group entered its state. `None` for simple groups and for
@@ -107,7 +107,7 @@ impl ClassicGroup {
     pub(crate) fn empty(id: String, state_since: Option<Millis>) -> Self {
         Self {
             id,
-            state: State::Empty,
+            state: ClassicGroupState::Empty,
             initial_rebalance: false,
             state_since,
             generation: 0,
@@ -130,7 +130,7 @@ impl ClassicGroup {
 
     /// Returns true if the group exists only because it has offsets, with no group metadata record.
     pub(crate) fn holds_only_offsets(&self) -> bool {
-        self.state == State::Empty
+        self.state == ClassicGroupState::Empty
             && self.generation == 0
             && self.state_since.is_none()
             && self.protocol_type.is_none()
@@ -144,9 +144,9 @@ impl ClassicGroup {
         group.protocol = value.protocol.clone();
         group.leader = value.leader.clone();
         group.state = match &value.leader {
-            _ if value.members.is_empty() => State::Empty,
-            Some(_) => State::Stable,
-            None => State::PreparingRebalance,
+            _ if value.members.is_empty() => ClassicGroupState::Empty,
+            Some(_) => ClassicGroupState::Stable,
+            None => ClassicGroupState::PreparingRebalance,
         };
         for member in &value.members {
             group.insert(Member::from_record(member, value.protocol.as_deref()));
@@ -164,7 +164,7 @@ impl ClassicGroup {
         now: Millis,
     ) -> Self {
         let mut group = Self::empty(id, Some(now));
-        group.state = State::Stable;
+        group.state = ClassicGroupState::Stable;
         group.generation = generation;
         group.protocol_type = Some(CONSUMER_PROTOCOL_TYPE.to_owned());
         for member in members {
@@ -199,13 +199,13 @@ impl ClassicGroup {
         self.protocol.as_deref()
     }
 
-    pub(crate) fn state(&self) -> State {
+    pub(crate) fn state(&self) -> ClassicGroupState {
         self.state
     }
 
     /// Returns true if the group has no members. As in Kafka, pending member IDs are not counted.
     pub(crate) fn is_empty(&self) -> bool {
-        self.state == State::Empty
+        self.state == ClassicGroupState::Empty
     }
 
     pub(crate) fn wake_at(&self) -> Option<MonotonicMillis> {
@@ -316,7 +316,7 @@ impl ClassicGroup {
         self.update(member_id, |member| member.session_deadline = Some(deadline));
     }
 
-    pub(super) fn enter(&mut self, state: State, now: Millis) {
+    pub(super) fn transition_to(&mut self, state: ClassicGroupState, now: Millis) {
         self.state = state;
         self.state_since = Some(now);
     }

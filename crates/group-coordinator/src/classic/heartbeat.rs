@@ -8,8 +8,8 @@ use ottla_time::MonotonicMillis;
 use ottla_wire::ErrorCode;
 use ottla_wire::messages::{HeartbeatRequest, HeartbeatResponse};
 
-use super::{ClassicGroup, State};
-use crate::coordinator::{GroupCoordinator, Touch};
+use super::{ClassicGroup, ClassicGroupState};
+use crate::coordinator::{GroupCoordinator, SoftStateUpdate};
 use crate::group::Group;
 use crate::request::Response;
 
@@ -46,12 +46,12 @@ impl GroupCoordinator {
             return Err(ErrorCode::IllegalGeneration);
         }
         let error = match group.state() {
-            State::Empty => return Err(ErrorCode::UnknownMemberId),
-            State::PreparingRebalance => ErrorCode::RebalanceInProgress,
-            State::CompletingRebalance | State::Stable => ErrorCode::None,
+            ClassicGroupState::Empty => return Err(ErrorCode::UnknownMemberId),
+            ClassicGroupState::PreparingRebalance => ErrorCode::RebalanceInProgress,
+            ClassicGroupState::CompletingRebalance | ClassicGroupState::Stable => ErrorCode::None,
         };
         let mut decision = Decision::nothing();
-        decision.touches.push(Touch::renew_session(&group.id, member, now));
+        decision.touches.push(SoftStateUpdate::renew_session(&group.id, member, now));
         Ok((error, decision))
     }
 }

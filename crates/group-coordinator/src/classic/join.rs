@@ -11,10 +11,10 @@ use ottla_time::MonotonicMillis;
 use ottla_wire::ErrorCode;
 use ottla_wire::messages::JoinGroupRequest;
 
-use super::rebalance::{join_answer, join_refusal, join_response, new_group_record};
-use super::{ClassicGroup, Draft, Member, State, Waiting};
+use super::rebalance::{join_reply, failed_join, join_response, new_group_record};
+use super::{ClassicGroup, Draft, Member, ClassicGroupState, PendingRequest};
 use crate::config::{Config, NEW_MEMBER_JOIN_TIMEOUT_MS};
-use crate::consumer::{ConsumerGroup, Joined};
+use crate::consumer::{ConsumerGroup, JoinOutcome};
 use crate::coordinator::GroupCoordinator;
 use crate::group::{CauseKind, Group};
 use crate::record::Record;
@@ -25,7 +25,7 @@ const FIRST_VERSION_WITH_REQUIRED_MEMBER_ID: i16 = 4;
 
 /// A JoinGroup request and the destination of its response.
 pub(super) struct Join<'a> {
-    pub(super) waiting: Waiting,
+    pub(super) waiting: PendingRequest,
     pub(super) caller: &'a Caller,
     pub(super) request: &'a JoinGroupRequest,
 }
@@ -38,7 +38,7 @@ impl Join<'_> {
 }
 
 /// The error code and member ID to return for a rejected join.
-pub(super) struct Refusal(ErrorCode, String);
+pub(super) struct JoinError(ErrorCode, String);
 
 impl GroupCoordinator {
     pub(crate) fn join_group(
@@ -48,17 +48,17 @@ impl GroupCoordinator {
         request: &JoinGroupRequest,
         now: MonotonicMillis,
     ) -> Decision<Self> {
-        let waiting = Waiting { token, api_version: caller.api_version };
+        let waiting = PendingRequest { token, api_version: caller.api_version };
         match self.group(&request.group_id) {
             Some(Group::Consumer(group)) if !group.is_empty() => {
                 self.join_consumer(waiting, group, caller, request, now)
             }
-            Some(Group::Share(_)) => refuse_join(waiting, "", ErrorCode::InconsistentGroupProtocol),
+            Some(Group::Share(_)) => reject_join(waiting, "", ErrorCode::InconsistentGroupProtocol),
             Some(Group::Streams(group)) if !group.is_empty() => {
-                refuse_join(waiting, "", ErrorCode::InconsistentGroupProtocol)
+                reject_join(waiting, "", ErrorCode::InconsistentGroupProtocol)
             }
             known if !request.member_id.is_empty() && !matches!(known, Some(Group::Classic(_))) => {
-                refuse_join(waiting, &request.member_id, ErrorCode::UnknownMemberId)
+                reject_join(waiting, &request.member_id, ErrorCode::UnknownMemberId)
             }
             Some(Group::Classic(group)) => {
                 self.join_classic_group(waiting, caller, request, group.clone(), now)
@@ -73,7 +73,7 @@ impl GroupCoordinator {
 
     fn join_new_group(
         &self,
-        waiting: Waiting,
+        waiting: PendingRequest,
         caller: &Caller,
         request: &JoinGroupRequest,
         mut records: Vec<Record>,
@@ -91,35 +91,35 @@ impl GroupCoordinator {
 
     fn join_consumer(
         &self,
-        waiting: Waiting,
+        waiting: PendingRequest,
         group: &ConsumerGroup,
         caller: &Caller,
         request: &JoinGroupRequest,
         now: MonotonicMillis,
     ) -> Decision<Self> {
         match self.join_consumer_group(group, caller, request, now) {
-            Ok((decision, Joined::Answer(response))) => {
-                let answer = join_answer(waiting, response);
-                decision.and_answer(answer.token, answer.response)
+            Ok((decision, JoinOutcome::Response(response))) => {
+                let reply = join_reply(waiting, response);
+                decision.and_answer(reply.token, reply.response)
             }
-            Ok((_, Joined::MemberId(member_id))) => {
-                refuse_join(waiting, &member_id, ErrorCode::MemberIdRequired)
+            Ok((_, JoinOutcome::MemberId(member_id))) => {
+                reject_join(waiting, &member_id, ErrorCode::MemberIdRequired)
             }
-            Err(error) => refuse_join(waiting, "", error),
+            Err(error) => reject_join(waiting, "", error),
         }
     }
 
     fn join_classic_group(
         &self,
-        waiting: Waiting,
+        waiting: PendingRequest,
         caller: &Caller,
         request: &JoinGroupRequest,
         group: ClassicGroup,
         now: MonotonicMillis,
     ) -> Decision<Self> {
         let mut draft = self.draft(group, now);
-        if let Err(Refusal(error, member_id)) = draft.join(&Join { waiting, caller, request }) {
-            draft.answer_join(waiting, join_refusal(&member_id, error));
+        if let Err(JoinError(error, member_id)) = draft.join(&Join { waiting, caller, request }) {
+            draft.respond_to_join(waiting, failed_join(&member_id, error));
         }
         draft.into_decision()
     }
@@ -139,27 +139,27 @@ pub(crate) fn validate_join(config: &Config, request: &JoinGroupRequest) -> Resu
 }
 
 /// Rejects a JoinGroup request.
-fn refuse_join(waiting: Waiting, member_id: &str, error: ErrorCode) -> Decision<GroupCoordinator> {
-    let answer = join_answer(waiting, join_refusal(member_id, error));
-    Decision::answer(answer.token, answer.response)
+fn reject_join(waiting: PendingRequest, member_id: &str, error: ErrorCode) -> Decision<GroupCoordinator> {
+    let response = join_reply(waiting, failed_join(member_id, error));
+    Decision::answer(response.token, response.response)
 }
 
-pub(crate) fn join_refused(caller: &Caller, member_id: &str, error: ErrorCode) -> Response {
-    join_response(caller.api_version, join_refusal(member_id, error))
+pub(crate) fn join_error_response(caller: &Caller, member_id: &str, error: ErrorCode) -> Response {
+    join_response(caller.api_version, failed_join(member_id, error))
 }
 
 impl Draft<'_> {
-    fn join(&mut self, join: &Join) -> Result<(), Refusal> {
+    fn join(&mut self, join: &Join) -> Result<(), JoinError> {
         let request = join.request;
-        let refusal = |error| Refusal(error, request.member_id.clone());
-        if !self.has_room_for(&request.member_id) {
+        let error = |error| JoinError(error, request.member_id.clone());
+        if !self.has_capacity_for(&request.member_id) {
             self.remove_member(&request.member_id);
             self.try_complete_join();
-            return Err(Refusal(ErrorCode::GroupMaxSizeReached, String::new()));
+            return Err(JoinError(ErrorCode::GroupMaxSizeReached, String::new()));
         }
         let names = request.protocols.iter().map(|protocol| protocol.name.as_str());
         if !self.group.supports(&request.protocol_type, names) {
-            return Err(refusal(ErrorCode::InconsistentGroupProtocol));
+            return Err(error(ErrorCode::InconsistentGroupProtocol));
         }
         if request.member_id.is_empty() {
             self.join_without_id(join);
@@ -168,27 +168,27 @@ impl Draft<'_> {
         if self.group.pending_joins.contains_key(&request.member_id) {
             if request.group_instance_id.is_some() {
                 // Only dynamic members are issued an ID before they join.
-                return Err(Refusal(ErrorCode::UnknownServerError, String::new()));
+                return Err(JoinError(ErrorCode::UnknownServerError, String::new()));
             }
             self.add_member(join, request.member_id.clone());
             return Ok(());
         }
-        self.join_with_id(join).map_err(refusal)
+        self.join_with_id(join).map_err(error)
     }
 
     /// Returns true if the member can join without exceeding `group.max.size`. During a rebalance,
     /// only members that have rejoined are counted, so lowering the limit evicts the last members
     /// to rejoin.
-    fn has_room_for(&self, member_id: &str) -> bool {
+    fn has_capacity_for(&self, member_id: &str) -> bool {
         let members_max = self.config.members_max();
         let member = self.group.member(member_id);
         match self.group.state {
-            State::Empty => true,
-            State::PreparingRebalance => {
+            ClassicGroupState::Empty => true,
+            ClassicGroupState::PreparingRebalance => {
                 member.is_some_and(|member| member.awaiting_join.is_some())
                     || self.group.awaiting_joins < members_max
             }
-            State::CompletingRebalance | State::Stable => {
+            ClassicGroupState::CompletingRebalance | ClassicGroupState::Stable => {
                 member.is_some() || self.group.members.len() < members_max
             }
         }
@@ -203,10 +203,10 @@ impl Draft<'_> {
                 None => self.add_member(join, member_id),
             },
             None if join.caller.api_version >= FIRST_VERSION_WITH_REQUIRED_MEMBER_ID => {
-                let until = self.after(join.request.session_timeout_ms);
+                let until = self.deadline_after(join.request.session_timeout_ms);
                 self.group.expect_join(member_id.clone(), until);
-                let response = join_refusal(&member_id, ErrorCode::MemberIdRequired);
-                self.answer_join(join.waiting, response);
+                let response = failed_join(&member_id, ErrorCode::MemberIdRequired);
+                self.respond_to_join(join.waiting, response);
             }
             None => self.add_member(join, member_id),
         }
@@ -219,22 +219,22 @@ impl Draft<'_> {
         let is_leader = self.group.is_leader(&request.member_id);
         let has_changed = !member.matches(request);
         match self.group.state {
-            State::Empty => return Err(ErrorCode::UnknownMemberId),
-            State::PreparingRebalance => self.rejoin(join),
+            ClassicGroupState::Empty => return Err(ErrorCode::UnknownMemberId),
+            ClassicGroupState::PreparingRebalance => self.rejoin(join),
             // The metadata is unchanged, so the member lost the response and the generation is
             // still valid.
-            State::CompletingRebalance if !has_changed => {
-                let response = self.group.joined(&request.member_id);
-                self.answer_join(join.waiting, response);
+            ClassicGroupState::CompletingRebalance if !has_changed => {
+                let response = self.group.join_success(&request.member_id);
+                self.respond_to_join(join.waiting, response);
             }
             // This shortcut is for followers only: the leader also rejoins to trigger a rebalance
             // when topic metadata that only it watches has changed.
-            State::Stable if !has_changed && !is_leader => {
-                let response = self.group.joined(&request.member_id);
-                self.answer_join(join.waiting, response);
+            ClassicGroupState::Stable if !has_changed && !is_leader => {
+                let response = self.group.join_success(&request.member_id);
+                self.respond_to_join(join.waiting, response);
             }
-            State::CompletingRebalance | State::Stable => {
-                self.note_member(CauseKind::MemberRejoined, &request.member_id, join.reason());
+            ClassicGroupState::CompletingRebalance | ClassicGroupState::Stable => {
+                self.add_member_cause(CauseKind::MemberRejoined, &request.member_id, join.reason());
                 self.rejoin(join);
             }
         }
@@ -249,28 +249,28 @@ impl Draft<'_> {
         if let Some(waiting) = displaced {
             // The superseded request would otherwise never get a response. A client that is still
             // waiting for it will rejoin.
-            let refusal = join_refusal(&join.request.member_id, ErrorCode::RebalanceInProgress);
-            self.answer_join(waiting, refusal);
+            let error = failed_join(&join.request.member_id, ErrorCode::RebalanceInProgress);
+            self.respond_to_join(waiting, error);
         }
         self.rebalance();
     }
 
     fn add_member(&mut self, join: &Join, member_id: String) {
-        if self.group.state == State::PreparingRebalance && self.group.initial_rebalance {
+        if self.group.state == ClassicGroupState::PreparingRebalance && self.group.initial_rebalance {
             self.group.new_member_added = true;
         }
         if self.group.members.is_empty() {
             self.group.protocol_type = Some(join.request.protocol_type.clone());
         }
-        let mut member = Member::joining(member_id, join.caller, join.request);
-        self.note(CauseKind::MemberJoined.by(
+        let mut member = Member::from_join_request(member_id, join.caller, join.request);
+        self.add_cause(CauseKind::MemberJoined.with_member(
             &member.id,
             &member.client_id,
             &member.client_host,
             join.reason(),
         ));
         member.awaiting_join = Some(join.waiting);
-        member.session_deadline = Some(self.after(NEW_MEMBER_JOIN_TIMEOUT_MS));
+        member.session_deadline = Some(self.deadline_after(NEW_MEMBER_JOIN_TIMEOUT_MS));
         self.group.insert(member);
         self.rebalance();
     }

@@ -12,7 +12,7 @@ use ottla_wire::messages::leave_group_request::MemberIdentity;
 use ottla_wire::messages::leave_group_response::MemberResponse;
 use ottla_wire::messages::{LeaveGroupRequest, LeaveGroupResponse};
 
-use super::{ClassicGroup, Draft, State};
+use super::{ClassicGroup, Draft, ClassicGroupState};
 use crate::coordinator::GroupCoordinator;
 use crate::group::{CauseKind, Group};
 use crate::request::{Caller, Response};
@@ -65,7 +65,7 @@ fn leaving_members(
 }
 
 /// Builds a response with a top-level error.
-pub(crate) fn leave_refused(error: ErrorCode) -> Response {
+pub(crate) fn leave_error_response(error: ErrorCode) -> Response {
     Response::LeaveGroup(LeaveGroupResponse {
         error_code: error.code(),
         ..LeaveGroupResponse::default()
@@ -102,7 +102,7 @@ fn response_for(member: &MemberIdentity, left: Result<(), ErrorCode>) -> MemberR
 impl Draft<'_> {
     fn leave(&mut self, members: &[MemberIdentity]) -> Vec<Result<(), ErrorCode>> {
         let results: Vec<_> = members.iter().map(|member| self.leave_one(member)).collect();
-        if results.iter().any(Result::is_ok) && self.group.state != State::Empty {
+        if results.iter().any(Result::is_ok) && self.group.state != ClassicGroupState::Empty {
             self.rebalance();
         }
         results
@@ -120,7 +120,7 @@ impl Draft<'_> {
         };
         let reason = member.reason.as_deref().unwrap_or_default();
         if self.group.member(&member_id).is_some() {
-            self.note_member(CauseKind::MemberLeft, &member_id, reason);
+            self.add_member_cause(CauseKind::MemberLeft, &member_id, reason);
         }
         self.remove_member(&member_id);
         Ok(())

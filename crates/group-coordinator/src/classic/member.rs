@@ -12,7 +12,7 @@ use crate::request::Caller;
 
 /// A pending request that a later decision will complete.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Waiting {
+pub(crate) struct PendingRequest {
     pub(crate) token: Token,
     /// The request version, which determines the response format.
     pub(crate) api_version: i16,
@@ -41,13 +41,13 @@ pub(crate) struct Member {
     /// When the session expires. `None` before the coordinator has started and while a pending
     /// request keeps the member alive.
     pub(crate) session_deadline: Option<MonotonicMillis>,
-    pub(crate) awaiting_join: Option<Waiting>,
-    pub(crate) awaiting_sync: Option<Waiting>,
+    pub(crate) awaiting_join: Option<PendingRequest>,
+    pub(crate) awaiting_sync: Option<PendingRequest>,
 }
 
 impl Member {
     /// Creates a member from its JoinGroup request.
-    pub(crate) fn joining(id: String, caller: &Caller, request: &JoinGroupRequest) -> Self {
+    pub(crate) fn from_join_request(id: String, caller: &Caller, request: &JoinGroupRequest) -> Self {
         Self {
             id,
             instance_id: request.group_instance_id.clone(),

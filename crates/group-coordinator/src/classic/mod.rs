@@ -36,9 +36,9 @@ mod tests;
 
 pub(crate) use group::ClassicGroup;
 use group::JoinDeadline;
-pub use group::State;
-pub(crate) use join::{join_refused, validate_join};
-pub(crate) use leave::leave_refused;
-pub(crate) use member::{Member, Protocol, Waiting, detached};
+pub use group::ClassicGroupState;
+pub(crate) use join::{join_error_response, validate_join};
+pub(crate) use leave::leave_error_response;
+pub(crate) use member::{Member, Protocol, PendingRequest, detached};
 pub(crate) use rebalance::Draft;
-pub(crate) use sync::{sync_refused, validate_sync};
+pub(crate) use sync::{sync_error_response, validate_sync};

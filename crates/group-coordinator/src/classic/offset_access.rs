@@ -4,9 +4,9 @@ use ottla_state_machine::Answer;
 use ottla_wire::ErrorCode;
 use ottla_wire::messages::{OffsetCommitRequest, TxnOffsetCommitRequest};
 
-use super::rebalance::{join_answer, join_refusal, sync_refusal};
-use super::{ClassicGroup, Member, State};
-use crate::group::Expiry;
+use super::rebalance::{join_reply, failed_join, failed_sync};
+use super::{ClassicGroup, Member, ClassicGroupState};
+use crate::group::RetentionStart;
 use crate::request::Response;
 
 impl ClassicGroup {
@@ -21,7 +21,7 @@ impl ClassicGroup {
     ) -> Result<Option<&Member>, ErrorCode> {
         let generation = request.generation_id_or_member_epoch;
         let instance_id = request.group_instance_id.as_deref();
-        if generation < 0 && self.state == State::Empty {
+        if generation < 0 && self.state == ClassicGroupState::Empty {
             return Ok(None);
         }
         if generation < 0 && request.member_id.is_empty() && instance_id.is_none() {
@@ -34,9 +34,9 @@ impl ClassicGroup {
         match self.state {
             // The member has joined but not yet synced. The error must imply neither that it has
             // lost its partitions nor that it can keep them.
-            State::CompletingRebalance => Err(ErrorCode::RebalanceInProgress),
-            State::Empty => Ok(None),
-            State::PreparingRebalance | State::Stable => Ok(Some(member)),
+            ClassicGroupState::CompletingRebalance => Err(ErrorCode::RebalanceInProgress),
+            ClassicGroupState::Empty => Ok(None),
+            ClassicGroupState::PreparingRebalance | ClassicGroupState::Stable => Ok(Some(member)),
         }
     }
 
@@ -50,9 +50,9 @@ impl ClassicGroup {
     ) -> Result<(), ErrorCode> {
         let generation = request.generation_id_or_member_epoch;
         let instance_id = request.group_instance_id.as_deref();
-        let names_no_member =
+        let is_anonymous =
             generation < 0 && request.member_id.is_empty() && instance_id.is_none();
-        if names_no_member || generation < 0 && self.state == State::Empty {
+        if is_anonymous || generation < 0 && self.state == ClassicGroupState::Empty {
             return Ok(());
         }
         self.validate_member(&request.member_id, instance_id)?;
@@ -67,7 +67,7 @@ impl ClassicGroup {
     /// cannot parse.
     pub(crate) fn validate_offset_delete(&self) -> Result<(), ErrorCode> {
         match self.state {
-            State::Empty => Ok(()),
+            ClassicGroupState::Empty => Ok(()),
             _ if self.uses_consumer_protocol() => Ok(()),
             _ => Err(ErrorCode::NonEmptyGroup),
         }
@@ -75,26 +75,26 @@ impl ClassicGroup {
 
     /// Returns when the retention period starts for offsets of unsubscribed topics, or `None` while
     /// the subscriptions are unknown.
-    pub(crate) fn offset_expiry(&self) -> Option<Expiry> {
+    pub(crate) fn offset_expiry(&self) -> Option<RetentionStart> {
         if self.protocol_type.is_none() {
-            return Some(Expiry::SinceCommit);
+            return Some(RetentionStart::SinceCommit);
         }
         match self.state {
-            State::Empty => Some(self.state_since.map_or(Expiry::SinceCommit, Expiry::SinceEmpty)),
-            State::Stable if self.subscribed.is_some() => Some(Expiry::SinceCommit),
+            ClassicGroupState::Empty => Some(self.state_since.map_or(RetentionStart::SinceCommit, RetentionStart::SinceEmpty)),
+            ClassicGroupState::Stable if self.subscribed.is_some() => Some(RetentionStart::SinceCommit),
             _ => None,
         }
     }
 
     /// Fails all pending JoinGroup and SyncGroup requests.
-    pub(crate) fn refuse_all(&self, error: ErrorCode) -> impl Iterator<Item = Answer<Response>> {
+    pub(crate) fn fail_pending(&self, error: ErrorCode) -> impl Iterator<Item = Answer<Response>> {
         self.members().flat_map(move |member| {
             let join = member
                 .awaiting_join
-                .map(|waiting| join_answer(waiting, join_refusal(&member.id, error)));
+                .map(|waiting| join_reply(waiting, failed_join(&member.id, error)));
             let sync = member.awaiting_sync.map(|waiting| Answer {
                 token: waiting.token,
-                response: Response::SyncGroup(sync_refusal(error)),
+                response: Response::SyncGroup(failed_sync(error)),
             });
             join.into_iter().chain(sync)
         })

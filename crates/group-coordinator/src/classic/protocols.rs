@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::{ClassicGroup, Member, State};
+use super::{ClassicGroup, Member, ClassicGroupState};
 
 /// Number of members that support each protocol.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -38,7 +38,7 @@ impl ClassicGroup {
         protocol_type: &str,
         mut protocols: impl Iterator<Item = &'a str>,
     ) -> bool {
-        if self.state == State::Empty {
+        if self.state == ClassicGroupState::Empty {
             return !protocol_type.is_empty() && protocols.next().is_some();
         }
         self.protocol_type.as_deref() == Some(protocol_type)
@@ -57,7 +57,7 @@ impl ClassicGroup {
                 *votes.entry(&protocol.name).or_default() += 1;
             }
         }
-        let most = votes.values().copied().max()?;
-        votes.into_iter().find(|(_, count)| *count == most).map(|(name, _)| name.to_owned())
+        let max = votes.values().copied().max()?;
+        votes.into_iter().find(|(_, count)| *count == max).map(|(name, _)| name.to_owned())
     }
 }

@@ -13,16 +13,16 @@ use ottla_wire::messages::group_metadata_value::MemberMetadata;
 use ottla_wire::messages::join_group_response::JoinGroupResponseMember;
 use ottla_wire::messages::{GroupMetadataValue, JoinGroupResponse, SyncGroupResponse};
 
-use super::{ClassicGroup, JoinDeadline, Member, State, Waiting};
+use super::{ClassicGroup, JoinDeadline, Member, ClassicGroupState, PendingRequest};
 use crate::config::Config;
-use crate::coordinator::{GroupCoordinator, Touch};
-use crate::group::{CauseKind, Event, Group};
+use crate::coordinator::{GroupCoordinator, SoftStateUpdate};
+use crate::group::{CauseKind, RebalanceEvent, Group};
 use crate::record::Record;
 use crate::request::Response;
 
 /// Minimum delay before checking again whether a static member has joined. It is needed because
 /// members can request a rebalance timeout of zero.
-const NO_MEMBER_JOINED_PAUSE_MS: i32 = 100;
+const NO_MEMBER_JOINED_RETRY_MS: i32 = 100;
 
 /// A working copy of a group for one decision, with the records and responses produced so far.
 pub(crate) struct Draft<'a> {
@@ -33,10 +33,10 @@ pub(crate) struct Draft<'a> {
     pub(super) wall_time: Millis,
     pub(super) group: ClassicGroup,
     records: Vec<Record>,
-    answers: Vec<Answer<Response>>,
+    replies: Vec<Answer<Response>>,
     /// Causes of a rebalance that has not started yet.
     causes: Vec<Cause>,
-    events: Vec<Event>,
+    events: Vec<RebalanceEvent>,
 }
 
 impl<'a> Draft<'a> {
@@ -52,82 +52,82 @@ impl<'a> Draft<'a> {
             wall_time,
             group,
             records: Vec::new(),
-            answers: Vec::new(),
+            replies: Vec::new(),
             causes: Vec::new(),
             events: Vec::new(),
         }
     }
 
     /// Records a rebalance cause.
-    pub(crate) fn note(&mut self, cause: Cause) {
+    pub(crate) fn add_cause(&mut self, cause: Cause) {
         self.causes.push(cause);
     }
 
     /// Records a rebalance cause attributed to a member.
-    pub(super) fn note_member(&mut self, kind: CauseKind, member_id: &str, reason: &str) {
+    pub(super) fn add_member_cause(&mut self, kind: CauseKind, member_id: &str, reason: &str) {
         let member = self.group.member(member_id);
         let (client_id, host) = member
             .map_or(("", ""), |member| (member.client_id.as_str(), member.client_host.as_str()));
-        self.causes.push(kind.by(member_id, client_id, host, reason));
+        self.causes.push(kind.with_member(member_id, client_id, host, reason));
     }
 
     /// Records in the history that the rebalance is complete.
     pub(crate) fn end_rebalance(&mut self) {
         let generation = self.group.generation;
         let members = self.group.members.len();
-        self.events.push(Event::Ended { at: self.now, generation, members });
+        self.events.push(RebalanceEvent::Ended { at: self.now, generation, members });
     }
 
     /// Converts the draft into a decision with its records, responses and updated group.
     pub(crate) fn into_decision(self) -> Decision<GroupCoordinator> {
         let mut events = self.events;
-        events.extend(self.causes.into_iter().map(Event::Caused));
-        let rebalance = Touch::rebalance(&self.group.id, events);
-        let touches = std::iter::once(Touch::put_group(Group::Classic(self.group)));
+        events.extend(self.causes.into_iter().map(RebalanceEvent::Caused));
+        let rebalance = SoftStateUpdate::rebalance(&self.group.id, events);
+        let updates = std::iter::once(SoftStateUpdate::put_group(Group::Classic(self.group)));
         Decision {
             records: self.records,
-            touches: touches.chain(rebalance).collect(),
-            answers: self.answers,
+            touches: updates.chain(rebalance).collect(),
+            answers: self.replies,
         }
     }
 
     /// Returns the deadline `timeout_ms` from now. A negative timeout expires immediately.
-    pub(super) fn after(&self, timeout_ms: i32) -> MonotonicMillis {
+    pub(super) fn deadline_after(&self, timeout_ms: i32) -> MonotonicMillis {
         self.now.saturating_add(Millis::from(timeout_ms.max(0)))
     }
 
-    pub(super) fn answer_join(&mut self, waiting: Waiting, response: JoinGroupResponse) {
-        self.answers.push(join_answer(waiting, response));
+    pub(super) fn respond_to_join(&mut self, waiting: PendingRequest, response: JoinGroupResponse) {
+        self.replies.push(join_reply(waiting, response));
     }
 
-    pub(super) fn answer_sync(&mut self, waiting: Waiting, response: SyncGroupResponse) {
-        self.answers.push(Answer { token: waiting.token, response: Response::SyncGroup(response) });
+    pub(super) fn respond_to_sync(&mut self, waiting: PendingRequest, response: SyncGroupResponse) {
+        self.replies.push(Answer { token: waiting.token, response: Response::SyncGroup(response) });
     }
 
     /// Starts a rebalance after a change that affects the assignment. If the group is already in
     /// the join phase, completes that phase once all members have joined.
     pub(super) fn rebalance(&mut self) {
         match self.group.state {
-            State::PreparingRebalance => self.try_complete_join(),
-            State::Empty | State::CompletingRebalance | State::Stable => self.prepare_rebalance(),
+            ClassicGroupState::PreparingRebalance => self.try_complete_join(),
+            ClassicGroupState::Empty | ClassicGroupState::CompletingRebalance | ClassicGroupState::Stable => self.prepare_rebalance(),
         }
     }
 
     /// Starts the join phase. Members that are waiting for an assignment must rejoin.
     pub(crate) fn prepare_rebalance(&mut self) {
-        if self.group.state == State::CompletingRebalance {
-            self.withdraw_syncs();
+        if self.group.state == ClassicGroupState::CompletingRebalance {
+            self.cancel_pending_syncs();
         }
         self.group.pending_syncs.clear();
         self.group.sync_deadline = None;
-        self.group.initial_rebalance = self.group.state == State::Empty;
-        self.group.enter(State::PreparingRebalance, self.wall_time);
+        self.group.initial_rebalance = self.group.state == ClassicGroupState::Empty;
+        self.group.transition_to(ClassicGroupState::PreparingRebalance, self.wall_time);
         let causes = std::mem::take(&mut self.causes);
-        self.events.push(Event::Began { at: self.now, causes });
+        self.events.push(RebalanceEvent::Started { at: self.now, causes });
         if self.group.initial_rebalance {
             let delay_ms = self.config.group_initial_rebalance_delay_ms;
             let remaining_ms = (self.group.rebalance_timeout_ms() - delay_ms).max(0);
-            let at = self.after(delay_ms);
+            let at = self.deadline_after(delay_ms);
             self.group.set_join_deadline(JoinDeadline::Initial { at, delay_ms, remaining_ms });
         } else if self.group.has_everyone_joined() {
             self.complete_join();
@@ -137,11 +137,11 @@ impl<'a> Draft<'a> {
     }
 
     fn await_rejoins(&mut self, timeout_ms: i32) {
-        let at = self.after(timeout_ms);
+        let at = self.deadline_after(timeout_ms);
         self.group.set_join_deadline(JoinDeadline::Rejoin { at });
     }
 
-    fn withdraw_syncs(&mut self) {
+    fn cancel_pending_syncs(&mut self) {
         for member_id in self.group.members.keys().cloned().collect::<Vec<_>>() {
             let deadline = self.session_deadline(&member_id);
             let mut withdrawn = None;
@@ -153,20 +153,20 @@ impl<'a> Draft<'a> {
                 }
             });
             if let Some(waiting) = withdrawn {
-                self.answer_sync(waiting, sync_refusal(ErrorCode::RebalanceInProgress));
+                self.respond_to_sync(waiting, failed_sync(ErrorCode::RebalanceInProgress));
             }
         }
     }
 
     /// Returns the deadline that the member's session would have if it were renewed now.
     pub(super) fn session_deadline(&self, member_id: &str) -> Option<MonotonicMillis> {
-        self.group.member(member_id).map(|member| self.after(member.session_timeout_ms))
+        self.group.member(member_id).map(|member| self.deadline_after(member.session_timeout_ms))
     }
 
     /// Completes the join phase if all members have joined. A new group always waits out its
     /// initial delay.
     pub(super) fn try_complete_join(&mut self) {
-        if self.group.state == State::PreparingRebalance
+        if self.group.state == ClassicGroupState::PreparingRebalance
             && !self.group.initial_rebalance
             && self.group.has_everyone_joined()
         {
@@ -183,7 +183,7 @@ impl<'a> Draft<'a> {
         self.group.new_member_added = false;
         let next_delay_ms = self.config.group_initial_rebalance_delay_ms.min(remaining_ms);
         self.group.set_join_deadline(JoinDeadline::Initial {
-            at: self.after(next_delay_ms),
+            at: self.deadline_after(next_delay_ms),
             delay_ms: next_delay_ms,
             remaining_ms: (remaining_ms - delay_ms).max(0),
         });
@@ -202,10 +202,10 @@ impl<'a> Draft<'a> {
             .collect();
         for member_id in missing {
             let reason = "it did not rejoin within its rebalance timeout";
-            self.note_member(CauseKind::RebalanceTimedOut, &member_id, reason);
+            self.add_member_cause(CauseKind::RebalanceTimedOut, &member_id, reason);
             self.remove_member(&member_id);
         }
-        self.events.extend(self.causes.drain(..).map(Event::Caused));
+        self.events.extend(self.causes.drain(..).map(RebalanceEvent::Caused));
         if self.group.members.is_empty() {
             self.become_empty();
         } else if self.elect_joined_leader() {
@@ -213,7 +213,7 @@ impl<'a> Draft<'a> {
         } else {
             // Only static members are left and none has joined. Wait until they join or their
             // sessions expire.
-            self.await_rejoins(self.group.rebalance_timeout_ms().max(NO_MEMBER_JOINED_PAUSE_MS));
+            self.await_rejoins(self.group.rebalance_timeout_ms().max(NO_MEMBER_JOINED_RETRY_MS));
         }
     }
 
@@ -236,7 +236,7 @@ impl<'a> Draft<'a> {
         self.group.protocol = None;
         self.group.leader = None;
         self.group.pending_syncs.clear();
-        self.group.enter(State::Empty, self.wall_time);
+        self.group.transition_to(ClassicGroupState::Empty, self.wall_time);
         self.group.subscribed = self.group.read_subscriptions();
         self.write_group();
         self.end_rebalance();
@@ -248,7 +248,7 @@ impl<'a> Draft<'a> {
         self.group.generation = next_generation(self.group.generation);
         self.group.protocol = self.group.choose_protocol();
         self.group.subscribed = self.group.read_subscriptions();
-        self.group.enter(State::CompletingRebalance, self.wall_time);
+        self.group.transition_to(ClassicGroupState::CompletingRebalance, self.wall_time);
         let member_ids: Vec<String> = self.group.members.keys().cloned().collect();
         for member_id in &member_ids {
             let deadline = self.session_deadline(member_id);
@@ -259,12 +259,12 @@ impl<'a> Draft<'a> {
                 member.session_deadline = deadline;
             });
             if let Some(waiting) = joined {
-                let response = self.group.joined(member_id);
-                self.answer_join(waiting, response);
+                let response = self.group.join_success(member_id);
+                self.respond_to_join(waiting, response);
             }
         }
         self.group.pending_syncs = member_ids.into_iter().collect();
-        let at = self.after(self.group.rebalance_timeout_ms());
+        let at = self.deadline_after(self.group.rebalance_timeout_ms());
         self.group.set_sync_deadline(at);
     }
 
@@ -272,10 +272,10 @@ impl<'a> Draft<'a> {
     pub(super) fn remove_member(&mut self, member_id: &str) {
         let Some(member) = self.group.remove(member_id) else { return };
         if let Some(waiting) = member.awaiting_join {
-            self.answer_join(waiting, join_refusal("", ErrorCode::UnknownMemberId));
+            self.respond_to_join(waiting, failed_join("", ErrorCode::UnknownMemberId));
         }
         if let Some(waiting) = member.awaiting_sync {
-            self.answer_sync(waiting, sync_refusal(ErrorCode::UnknownMemberId));
+            self.respond_to_sync(waiting, failed_sync(ErrorCode::UnknownMemberId));
         }
     }
 
@@ -317,7 +317,7 @@ impl ClassicGroup {
             assignment: member.assignment.clone(),
             ..MemberMetadata::default()
         };
-        let is_settled = self.state != State::PreparingRebalance;
+        let is_settled = self.state != ClassicGroupState::PreparingRebalance;
         GroupMetadataValue {
             protocol_type: self.protocol_type.clone().unwrap_or_default(),
             generation: self.generation,
@@ -330,7 +330,7 @@ impl ClassicGroup {
     }
 
     /// Builds the response for a member that has joined the current generation.
-    pub(super) fn joined(&self, member_id: &str) -> JoinGroupResponse {
+    pub(super) fn join_success(&self, member_id: &str) -> JoinGroupResponse {
         let members =
             if self.is_leader(member_id) { self.members_for_leader() } else { Vec::new() };
         JoinGroupResponse {
@@ -357,7 +357,7 @@ impl ClassicGroup {
 }
 
 /// Addresses a response to a pending join.
-pub(crate) fn join_answer(waiting: Waiting, response: JoinGroupResponse) -> Answer<Response> {
+pub(crate) fn join_reply(waiting: PendingRequest, response: JoinGroupResponse) -> Answer<Response> {
     Answer { token: waiting.token, response: join_response(waiting.api_version, response) }
 }
 
@@ -369,7 +369,7 @@ pub(super) fn join_response(api_version: i16, mut response: JoinGroupResponse) -
     Response::JoinGroup(response)
 }
 
-pub(super) fn join_refusal(member_id: &str, error: ErrorCode) -> JoinGroupResponse {
+pub(super) fn failed_join(member_id: &str, error: ErrorCode) -> JoinGroupResponse {
     JoinGroupResponse {
         error_code: error.code(),
         member_id: member_id.to_owned(),
@@ -377,6 +377,6 @@ pub(super) fn join_refusal(member_id: &str, error: ErrorCode) -> JoinGroupRespon
     }
 }
 
-pub(super) fn sync_refusal(error: ErrorCode) -> SyncGroupResponse {
+pub(super) fn failed_sync(error: ErrorCode) -> SyncGroupResponse {
     SyncGroupResponse { error_code: error.code(), ..SyncGroupResponse::default() }
 }

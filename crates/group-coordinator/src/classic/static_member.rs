@@ -5,8 +5,8 @@ use ottla_wire::ErrorCode;
 use ottla_wire::messages::{JoinGroupResponse, SyncGroupResponse};
 
 use super::join::Join;
-use super::rebalance::{join_refusal, sync_refusal};
-use super::{Draft, Member, State};
+use super::rebalance::{failed_join, failed_sync};
+use super::{Draft, Member, ClassicGroupState};
 use crate::group::CauseKind;
 
 /// First version in which the response can tell the leader to keep the assignment (KIP-814).
@@ -18,27 +18,27 @@ impl Draft<'_> {
     pub(super) fn replace_static_member(&mut self, join: &Join, old_id: &str, new_id: String) {
         let former_leader = self.group.leader.clone();
         self.swap_static_member(join, old_id, new_id.clone());
-        let is_silent = self.group.state == State::Stable
+        let skips_rebalance = self.group.state == ClassicGroupState::Stable
             && self.group.choose_protocol() == self.group.protocol;
-        if !is_silent {
-            self.note_member(CauseKind::MemberReplaced, &new_id, join.reason());
+        if !skips_rebalance {
+            self.add_member_cause(CauseKind::MemberReplaced, &new_id, join.reason());
         }
         match self.group.state {
-            State::Stable if is_silent => {
+            ClassicGroupState::Stable if skips_rebalance => {
                 self.return_to_generation(join, &new_id, former_leader);
             }
-            State::Stable => self.rebalance(),
+            ClassicGroupState::Stable => self.rebalance(),
             // The leader's join response may have listed the old member ID, in which case the new
             // member would be assigned nothing.
-            State::CompletingRebalance => self.prepare_rebalance(),
-            State::PreparingRebalance | State::Empty => self.try_complete_join(),
+            ClassicGroupState::CompletingRebalance => self.prepare_rebalance(),
+            ClassicGroupState::PreparingRebalance | ClassicGroupState::Empty => self.try_complete_join(),
         }
     }
 
     fn swap_static_member(&mut self, join: &Join, old_id: &str, new_id: String) {
         let Some(old) = self.group.take(old_id) else { return };
         self.fence(&old);
-        let session_deadline = Some(self.after(old.session_timeout_ms));
+        let session_deadline = Some(self.deadline_after(old.session_timeout_ms));
         let mut member = Member {
             id: new_id.clone(),
             is_new: false,
@@ -62,20 +62,20 @@ impl Draft<'_> {
         if let Some(waiting) = old.awaiting_join {
             let response = JoinGroupResponse {
                 protocol_name: None,
-                ..join_refusal(&old.id, ErrorCode::FencedInstanceId)
+                ..failed_join(&old.id, ErrorCode::FencedInstanceId)
             };
-            self.answer_join(waiting, response);
+            self.respond_to_join(waiting, response);
         }
         if let Some(waiting) = old.awaiting_sync {
-            let response = SyncGroupResponse { ..sync_refusal(ErrorCode::FencedInstanceId) };
-            self.answer_sync(waiting, response);
+            let response = SyncGroupResponse { ..failed_sync(ErrorCode::FencedInstanceId) };
+            self.respond_to_sync(waiting, response);
         }
     }
 
     fn return_to_generation(&mut self, join: &Join, new_id: &str, former_leader: Option<String>) {
         self.group.update(new_id, |member| member.awaiting_join = None);
         self.write_group();
-        let mut response = self.group.joined(new_id);
+        let mut response = self.group.join_success(new_id);
         if join.caller.api_version >= FIRST_VERSION_WITH_SKIPPED_ASSIGNMENT {
             response.skip_assignment = self.group.is_leader(new_id);
         } else {
@@ -84,6 +84,6 @@ impl Draft<'_> {
             response.leader = former_leader.unwrap_or_default();
             response.members = Vec::new();
         }
-        self.answer_join(join.waiting, response);
+        self.respond_to_join(join.waiting, response);
     }
 }

@@ -12,8 +12,8 @@ use ottla_wire::ErrorCode;
 use ottla_wire::messages::{SyncGroupRequest, SyncGroupResponse};
 
 use super::member::detached;
-use super::rebalance::sync_refusal;
-use super::{ClassicGroup, Draft, Member, State, Waiting};
+use super::rebalance::failed_sync;
+use super::{ClassicGroup, Draft, Member, ClassicGroupState, PendingRequest};
 use crate::coordinator::GroupCoordinator;
 use crate::group::Group;
 use crate::request::{Caller, Response};
@@ -31,14 +31,14 @@ impl GroupCoordinator {
     ) -> Decision<Self> {
         match self.group(&request.group_id).filter(|group| !group.is_empty()) {
             None | Some(Group::Share(_) | Group::Streams(_)) => {
-                refuse_sync(token, ErrorCode::UnknownMemberId)
+                reject_sync(token, ErrorCode::UnknownMemberId)
             }
             Some(Group::Classic(group)) => {
                 self.sync_classic_group(token, caller, group, request, now)
             }
             Some(Group::Consumer(group)) => self
                 .sync_consumer_group(token, group, request, now)
-                .unwrap_or_else(|error| refuse_sync(token, error)),
+                .unwrap_or_else(|error| reject_sync(token, error)),
         }
     }
 
@@ -51,21 +51,21 @@ impl GroupCoordinator {
         now: MonotonicMillis,
     ) -> Decision<Self> {
         if let Err(error) = group.validate_sync(request) {
-            return refuse_sync(token, error);
+            return reject_sync(token, error);
         }
         let mut draft = self.draft(group.clone(), now);
-        draft.sync(Waiting { token, api_version: caller.api_version }, request);
+        draft.sync(PendingRequest { token, api_version: caller.api_version }, request);
         draft.into_decision()
     }
 }
 
 /// Rejects a SyncGroup request.
-fn refuse_sync(token: Token, error: ErrorCode) -> Decision<GroupCoordinator> {
-    Decision::answer(token, sync_refused(error))
+fn reject_sync(token: Token, error: ErrorCode) -> Decision<GroupCoordinator> {
+    Decision::answer(token, sync_error_response(error))
 }
 
-pub(crate) fn sync_refused(error: ErrorCode) -> Response {
-    Response::SyncGroup(sync_refusal(error))
+pub(crate) fn sync_error_response(error: ErrorCode) -> Response {
+    Response::SyncGroup(failed_sync(error))
 }
 
 /// Checks the fields of a SyncGroup request that do not depend on the group.
@@ -83,15 +83,15 @@ fn differ(requested: &Option<String>, known: &Option<String>) -> bool {
 }
 
 impl Draft<'_> {
-    fn sync(&mut self, waiting: Waiting, request: &SyncGroupRequest) {
+    fn sync(&mut self, waiting: PendingRequest, request: &SyncGroupRequest) {
         self.group.pending_syncs.remove(&request.member_id);
         if self.group.pending_syncs.is_empty() {
             self.group.sync_deadline = None;
         }
-        if self.group.state == State::Stable {
+        if self.group.state == ClassicGroupState::Stable {
             if let Some(member) = self.group.member(&request.member_id) {
-                let response = self.group.assigned(member);
-                self.answer_sync(waiting, response);
+                let response = self.group.sync_success(member);
+                self.respond_to_sync(waiting, response);
             }
             return;
         }
@@ -102,7 +102,7 @@ impl Draft<'_> {
         if let Some(displaced) = displaced {
             // The superseded request would otherwise never get a response. A client that is still
             // waiting for it will rejoin.
-            self.answer_sync(displaced, sync_refusal(ErrorCode::RebalanceInProgress));
+            self.respond_to_sync(displaced, failed_sync(ErrorCode::RebalanceInProgress));
         }
         if self.group.is_leader(&request.member_id) {
             self.assign(request);
@@ -124,14 +124,14 @@ impl Draft<'_> {
             });
         }
         self.write_group();
-        self.group.enter(State::Stable, self.wall_time);
+        self.group.transition_to(ClassicGroupState::Stable, self.wall_time);
         self.end_rebalance();
         for member_id in &member_ids {
-            self.hand_out(member_id);
+            self.send_assignment(member_id);
         }
     }
 
-    fn hand_out(&mut self, member_id: &str) {
+    fn send_assignment(&mut self, member_id: &str) {
         let deadline = self.session_deadline(member_id);
         let mut waiting = None;
         self.group.update(member_id, |member| {
@@ -141,8 +141,8 @@ impl Draft<'_> {
             }
         });
         if let (Some(waiting), Some(member)) = (waiting, self.group.member(member_id)) {
-            let response = self.group.assigned(member);
-            self.answer_sync(waiting, response);
+            let response = self.group.sync_success(member);
+            self.respond_to_sync(waiting, response);
         }
     }
 }
@@ -159,12 +159,12 @@ impl ClassicGroup {
             return Err(ErrorCode::InconsistentGroupProtocol);
         }
         match self.state {
-            State::PreparingRebalance => Err(ErrorCode::RebalanceInProgress),
+            ClassicGroupState::PreparingRebalance => Err(ErrorCode::RebalanceInProgress),
             _ => Ok(()),
         }
     }
 
-    fn assigned(&self, member: &Member) -> SyncGroupResponse {
+    fn sync_success(&self, member: &Member) -> SyncGroupResponse {
         SyncGroupResponse {
             protocol_type: self.protocol_type.clone(),
             protocol_name: self.protocol.clone(),

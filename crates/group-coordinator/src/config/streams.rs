@@ -43,7 +43,7 @@ impl Default for StreamsConfig {
 }
 
 impl StreamsConfig {
-    pub(super) fn of(values: &BrokerValues) -> Self {
+    pub(super) fn from_config(values: &BrokerValues) -> Self {
         let tags = values.text("group.streams.rack.aware.assignment.tags").unwrap_or_default();
         Self {
             session_timeout_ms: values.int("group.streams.session.timeout.ms"),

@@ -26,7 +26,7 @@ impl GroupCoordinator {
     ) -> Decision<Self> {
         let groups = request.group_ids.iter().map(|group_id| match self.modern_group(group_id) {
             Ok(group) => self.describe_consumer_group(group),
-            Err(refusal) => not_found(group_id, refusal.message),
+            Err(error) => not_found(group_id, error.message),
         });
         let groups = groups.collect();
         let response =

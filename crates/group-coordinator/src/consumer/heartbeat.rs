@@ -17,7 +17,7 @@ use super::state::{Consumer, ConsumerGroup, Draft, Member};
 use crate::config::ConsumerConfig;
 use crate::coordinator::GroupCoordinator;
 use crate::group::{CauseKind, Group};
-use crate::modern::{GroupEpoch, Refusal, interval_ms};
+use crate::modern::{GroupEpoch, GroupError, interval_ms};
 use crate::request::{Caller, Response};
 
 /// First version in which clients generate their own member IDs.
@@ -37,7 +37,7 @@ impl GroupCoordinator {
             }
             _ => self.heartbeat_consumer_group(token, caller, request, now),
         };
-        decided.unwrap_or_else(|refusal| Decision::answer(token, refused(refusal)))
+        decided.unwrap_or_else(|error| Decision::answer(token, error_response(error)))
     }
 
     fn heartbeat_consumer_group(
@@ -46,7 +46,7 @@ impl GroupCoordinator {
         caller: &Caller,
         request: &ConsumerGroupHeartbeatRequest,
         now: MonotonicMillis,
-    ) -> Result<Decision<Self>, Refusal> {
+    ) -> Result<Decision<Self>, GroupError> {
         let mut draft = self.draft_for_heartbeat(request, now)?;
         let response = draft.heartbeat(caller, request)?;
         let response = Response::ConsumerGroupHeartbeat(response);
@@ -59,18 +59,18 @@ impl GroupCoordinator {
         &self,
         request: &ConsumerGroupHeartbeatRequest,
         now: MonotonicMillis,
-    ) -> Result<Draft<'_>, Refusal> {
+    ) -> Result<Draft<'_>, GroupError> {
         let joins = GroupEpoch(request.member_epoch) == GroupEpoch::JOIN;
         match self.group(&request.group_id) {
             Some(Group::Consumer(group)) => Ok(Draft::new(self, now, group.clone())),
             Some(Group::Classic(group)) if joins => self.upgrade(group, now),
             Some(Group::Classic(_) | Group::Share(_) | Group::Streams(_)) => {
-                Err(Refusal::wrong_type::<Consumer>(&request.group_id))
+                Err(GroupError::wrong_type::<Consumer>(&request.group_id))
             }
             None if joins => {
                 Ok(Draft::new(self, now, ConsumerGroup::new(request.group_id.clone())))
             }
-            None => Err(Refusal::not_found("Consumer group", &request.group_id)),
+            None => Err(GroupError::not_found("Consumer group", &request.group_id)),
         }
     }
 }
@@ -83,8 +83,8 @@ pub(crate) fn validate_heartbeat(
     config: &ConsumerConfig,
     api_version: i16,
     request: &ConsumerGroupHeartbeatRequest,
-) -> Result<(), Refusal> {
-    let invalid = |message: &str| Err(Refusal::new(ErrorCode::InvalidRequest, message));
+) -> Result<(), GroupError> {
+    let invalid = |message: &str| Err(GroupError::new(ErrorCode::InvalidRequest, message));
     let is_blank = |text: &Option<String>| text.as_ref().is_some_and(|text| text.trim().is_empty());
     let epoch = GroupEpoch(request.member_epoch);
     let needs_id = api_version >= FIRST_VERSION_WITH_OWN_MEMBER_ID
@@ -119,13 +119,13 @@ pub(crate) fn validate_heartbeat(
                 "ServerAssignor {name} is not supported. Supported assignors: {}.",
                 names.join(", ")
             );
-            Err(Refusal::new(ErrorCode::UnsupportedAssignor, message))
+            Err(GroupError::new(ErrorCode::UnsupportedAssignor, message))
         }
     }
 }
 
-fn validate_join(request: &ConsumerGroupHeartbeatRequest) -> Result<(), Refusal> {
-    let invalid = |message: &str| Err(Refusal::new(ErrorCode::InvalidRequest, message));
+fn validate_join(request: &ConsumerGroupHeartbeatRequest) -> Result<(), GroupError> {
+    let invalid = |message: &str| Err(GroupError::new(ErrorCode::InvalidRequest, message));
     if request.rebalance_timeout_ms == -1 {
         return invalid("RebalanceTimeoutMs must be provided in first request.");
     }
@@ -145,8 +145,8 @@ impl Draft<'_> {
         &mut self,
         caller: &Caller,
         request: &ConsumerGroupHeartbeatRequest,
-    ) -> Result<ConsumerGroupHeartbeatResponse, Refusal> {
-        self.group.check_room(&request.member_id, self.config.consumer.max_size)?;
+    ) -> Result<ConsumerGroupHeartbeatResponse, GroupError> {
+        self.group.check_capacity(&request.member_id, self.config.consumer.max_size)?;
         let member_id = if request.member_id.is_empty() {
             random_member_id(caller)
         } else {
@@ -166,12 +166,12 @@ impl Draft<'_> {
         let subscription = self.subscribe(&before, &updated)?;
         if joins || subscription.has_changed {
             let kind = if joins { CauseKind::MemberJoined } else { CauseKind::SubscriptionChanged };
-            self.note_member(kind, &updated, "");
+            self.add_member_cause(kind, &updated, "");
         }
         let has_new_assignor = self.assignor() != assignor_before;
         if has_new_assignor && !subscription.bumps_epoch {
             let reason = "most members now prefer a different assignor";
-            self.note(CauseKind::AssignorChanged, reason);
+            self.add_cause(CauseKind::AssignorChanged, reason);
         }
         let bumps_epoch = subscription.bumps_epoch || has_new_assignor;
         if bumps_epoch || self.is_metadata_stale() {
@@ -195,9 +195,9 @@ impl Draft<'_> {
     fn interval_ms(&mut self, regular_ms: i32) -> i32 {
         // Classic members heartbeat at their own interval, so faster heartbeats from the other
         // members would not shorten the rebalance.
-        let hastens = self.group.details.classic_members == 0 && self.is_rebalancing();
+        let shortens = self.group.details.classic_members == 0 && self.is_rebalancing();
         let rebalancing_for =
-            hastens.then(|| self.wall_time.saturating_sub(self.group.target_since));
+            shortens.then(|| self.wall_time.saturating_sub(self.group.target_since));
         interval_ms(regular_ms, self.group.members.len(), rebalancing_for)
     }
 }
@@ -247,10 +247,10 @@ pub(super) fn random_member_id(caller: &Caller) -> String {
     Uuid::from_random(caller.random.to_be_bytes()).to_string()
 }
 
-pub(crate) fn refused(refusal: Refusal) -> Response {
+pub(crate) fn error_response(error: GroupError) -> Response {
     Response::ConsumerGroupHeartbeat(ConsumerGroupHeartbeatResponse {
-        error_code: refusal.code.code(),
-        error_message: Some(refusal.message),
+        error_code: error.code.code(),
+        error_message: Some(error.message),
         ..ConsumerGroupHeartbeatResponse::default()
     })
 }

@@ -9,7 +9,7 @@ use ottla_wire::messages::{ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeat
 use super::state::{Consumer, ConsumerGroup, Draft};
 use crate::coordinator::GroupCoordinator;
 use crate::group::CauseKind;
-use crate::modern::{GroupEpoch, Refusal};
+use crate::modern::{GroupEpoch, GroupError};
 use crate::request::Response;
 
 impl GroupCoordinator {
@@ -18,7 +18,7 @@ impl GroupCoordinator {
         token: Token,
         request: &ConsumerGroupHeartbeatRequest,
         now: MonotonicMillis,
-    ) -> Result<Decision<Self>, Refusal> {
+    ) -> Result<Decision<Self>, GroupError> {
         let group = self.modern_group::<Consumer>(&request.group_id)?;
         let member = group.known_member(&request.member_id, request.instance_id.as_deref())?;
         let mut draft = Draft::new(self, now, group.clone());
@@ -34,8 +34,8 @@ impl GroupCoordinator {
             draft.leave_temporarily(member, member.reserved());
             return Ok(draft.into_decision().and_answer(token, response));
         }
-        draft.note_member(CauseKind::MemberLeft, member, "");
-        Ok(draft.without([member.id.clone()].into()).and_answer(token, response))
+        draft.add_member_cause(CauseKind::MemberLeft, member, "");
+        Ok(draft.decide_removal([member.id.clone()].into()).and_answer(token, response))
     }
 
     /// Handles a group's expired deadlines.
@@ -49,15 +49,15 @@ impl GroupCoordinator {
         if draft.group.soft.take_scheduled(now) {
             draft.resolve();
         }
-        draft.group.soft.find_wake();
-        draft.without(overdue)
+        draft.group.soft.recompute_deadline();
+        draft.decide_removal(overdue)
     }
 }
 
 impl Draft<'_> {
     /// Returns the decision that removes the given members. The group is downgraded if only classic
     /// members remain.
-    pub(super) fn without(mut self, leaving: BTreeSet<String>) -> Decision<GroupCoordinator> {
+    pub(super) fn decide_removal(mut self, leaving: BTreeSet<String>) -> Decision<GroupCoordinator> {
         if leaving.is_empty() {
             return self.into_decision();
         }

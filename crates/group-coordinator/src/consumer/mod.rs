@@ -23,7 +23,7 @@ mod target_assignment;
 #[cfg(test)]
 mod tests;
 
-pub(crate) use heartbeat::{refused, validate_heartbeat};
-pub(crate) use mixed::Joined;
-pub use state::State;
+pub(crate) use heartbeat::{error_response, validate_heartbeat};
+pub(crate) use mixed::JoinOutcome;
+pub use state::ConsumerGroupState;
 pub(crate) use state::{Consumer, ConsumerDetails, ConsumerGroup};

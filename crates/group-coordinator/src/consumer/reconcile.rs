@@ -13,8 +13,8 @@ use std::collections::BTreeSet;
 use ottla_wire::messages::consumer_group_heartbeat_request::TopicPartitions;
 use ottla_wire::{ErrorCode, Uuid};
 
-use super::state::{Member, Owned};
-use crate::modern::{Assignment, GroupEpoch, MemberState, Refusal};
+use super::state::{Member, OwnedPartitions};
+use crate::modern::{Assignment, GroupEpoch, MemberState, GroupError};
 
 /// Input for the reconciliation of one member.
 pub(super) struct Reconciliation<'a, IsTaken> {
@@ -25,19 +25,19 @@ pub(super) struct Reconciliation<'a, IsTaken> {
     /// The partitions that the member reports owning, or `None` if the request omits them.
     pub(super) claimed: Option<&'a [TopicPartitions]>,
     /// Returns true if another member owns the partition.
-    pub(super) is_taken: IsTaken,
+    pub(super) is_owned_by_other: IsTaken,
 }
 
 impl<IsTaken: Fn(Uuid, i32) -> bool> Reconciliation<'_, IsTaken> {
     /// Returns the member's next state, which is unchanged if there is nothing to do.
-    pub(super) fn of(&self, member: &Member) -> Result<Member, Refusal> {
+    pub(super) fn reconcile(&self, member: &Member) -> Result<Member, GroupError> {
         match member.state {
             MemberState::Stable if member.epoch != self.target_epoch => {
                 Ok(self.next_step(member, member.epoch))
             }
-            MemberState::Stable => Ok(self.follow_subscription(member)),
+            MemberState::Stable => Ok(self.revoke_unsubscribed(member)),
             MemberState::Unrevoked if self.claims_any_of(&member.revoking) => {
-                Ok(self.follow_subscription(member))
+                Ok(self.revoke_unsubscribed(member))
             }
             MemberState::Unrevoked | MemberState::Unreleased => {
                 Ok(self.next_step(member, member.epoch))
@@ -45,7 +45,7 @@ impl<IsTaken: Fn(Uuid, i32) -> bool> Reconciliation<'_, IsTaken> {
             MemberState::Unknown(_) if self.claimed.is_some_and(<[_]>::is_empty) => {
                 Ok(self.next_step(member, self.target_epoch))
             }
-            MemberState::Unknown(_) => Err(Refusal::new(
+            MemberState::Unknown(_) => Err(GroupError::new(
                 ErrorCode::FencedMemberEpoch,
                 "The consumer group member is in a unknown state. The member must abandon all its partitions \
                  and rejoin.",
@@ -55,7 +55,7 @@ impl<IsTaken: Fn(Uuid, i32) -> bool> Reconciliation<'_, IsTaken> {
 
     /// Returns true if the member reports owning any of these partitions, or did not report its
     /// partitions.
-    fn claims_any_of(&self, owned: &Owned) -> bool {
+    fn claims_any_of(&self, owned: &OwnedPartitions) -> bool {
         let Some(claimed) = self.claimed else { return true };
         claimed.iter().any(|topic| {
             owned.get(&topic.topic_id).is_some_and(|partitions| {
@@ -66,7 +66,7 @@ impl<IsTaken: Fn(Uuid, i32) -> bool> Reconciliation<'_, IsTaken> {
 
     /// Revokes the partitions of topics that the member has unsubscribed from, even without a new
     /// target assignment.
-    fn follow_subscription(&self, member: &Member) -> Member {
+    fn revoke_unsubscribed(&self, member: &Member) -> Member {
         let mut next = member.clone();
         if !self.has_subscription_changed {
             return next;
@@ -91,11 +91,11 @@ impl<IsTaken: Fn(Uuid, i32) -> bool> Reconciliation<'_, IsTaken> {
     }
 
     fn next_step(&self, member: &Member, epoch: GroupEpoch) -> Member {
-        let mut kept = Owned::new();
-        let mut revoked = Owned::new();
+        let mut kept = OwnedPartitions::new();
+        let mut revoked = OwnedPartitions::new();
         for (topic, partitions) in &member.assigned {
             for (partition, since) in partitions {
-                let side = if self.wants(*topic, *partition) { &mut kept } else { &mut revoked };
+                let side = if self.is_in_target(*topic, *partition) { &mut kept } else { &mut revoked };
                 side.entry(*topic).or_default().insert(*partition, *since);
             }
         }
@@ -117,7 +117,7 @@ impl<IsTaken: Fn(Uuid, i32) -> bool> Reconciliation<'_, IsTaken> {
                 if kept.get(topic).is_some_and(|kept| kept.contains_key(partition)) {
                     continue;
                 }
-                if (self.is_taken)(*topic, *partition) {
+                if (self.is_owned_by_other)(*topic, *partition) {
                     waits = true;
                 } else {
                     kept.entry(*topic).or_default().insert(*partition, self.target_epoch);
@@ -129,12 +129,12 @@ impl<IsTaken: Fn(Uuid, i32) -> bool> Reconciliation<'_, IsTaken> {
             previous_epoch: member.epoch,
             epoch: self.target_epoch,
             assigned: kept,
-            revoking: Owned::new(),
+            revoking: OwnedPartitions::new(),
             ..member.clone()
         }
     }
 
-    fn wants(&self, topic: Uuid, partition: i32) -> bool {
+    fn is_in_target(&self, topic: Uuid, partition: i32) -> bool {
         self.subscribed.contains(&topic)
             && self.target.get(&topic).is_some_and(|partitions| partitions.contains(&partition))
     }

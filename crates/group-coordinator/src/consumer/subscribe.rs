@@ -11,16 +11,16 @@ use ottla_state_machine::Millis;
 use ottla_wire::ErrorCode;
 use regex::Regex;
 
-use super::state::{ConsumerGroup, Draft, Member, Resolved};
+use super::state::{ConsumerGroup, Draft, Member, ResolvedRegex};
 use crate::group::CauseKind;
-use crate::modern::Refusal;
+use crate::modern::GroupError;
 
 /// Minimum interval between two resolutions of a group's regular expressions.
-const RESOLVE_PAUSE_MS: Millis = 10_000;
+const RESOLVE_INTERVAL_MS: Millis = 10_000;
 
 /// Effect of a heartbeat on the member's subscription.
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Subscription {
+pub(super) struct SubscriptionChange {
     pub(super) has_changed: bool,
     /// Whether the change bumps the group epoch immediately. A new regular expression bumps it only
     /// once resolved.
@@ -33,15 +33,15 @@ impl Draft<'_> {
         &mut self,
         before: &Member,
         updated: &Member,
-    ) -> Result<Subscription, Refusal> {
+    ) -> Result<SubscriptionChange, GroupError> {
         let group = self.group.clone();
         self.update_member(before, updated);
         let have_topics_changed = updated.details.topics != before.details.topics;
         let mut subscription =
-            Subscription { has_changed: have_topics_changed, bumps_epoch: have_topics_changed };
+            SubscriptionChange { has_changed: have_topics_changed, bumps_epoch: have_topics_changed };
         let has_new_regex = self.change_regex(&group, before, updated, &mut subscription)?;
         if has_new_regex || !group.details.regexes.is_empty() {
-            self.plan_resolution(has_new_regex);
+            self.schedule_resolution(has_new_regex);
         }
         Ok(subscription)
     }
@@ -53,8 +53,8 @@ impl Draft<'_> {
         group: &ConsumerGroup,
         before: &Member,
         updated: &Member,
-        subscription: &mut Subscription,
-    ) -> Result<bool, Refusal> {
+        subscription: &mut SubscriptionChange,
+    ) -> Result<bool, GroupError> {
         if before.details.regex == updated.details.regex {
             return Ok(false);
         }
@@ -79,7 +79,7 @@ impl Draft<'_> {
         }
     }
 
-    fn plan_resolution(&mut self, has_new_regex: bool) {
+    fn schedule_resolution(&mut self, has_new_regex: bool) {
         if self.group.soft.scheduled_at.is_some() {
             return;
         }
@@ -88,7 +88,7 @@ impl Draft<'_> {
             last.map_or((Millis::MIN, 0), |last| (last.resolved_at, last.version));
         // The last resolution can be in the future if the wall clock was set back.
         let elapsed_ms = self.wall_time.saturating_sub(resolved_at);
-        if (0..=RESOLVE_PAUSE_MS).contains(&elapsed_ms) {
+        if (0..=RESOLVE_INTERVAL_MS).contains(&elapsed_ms) {
             return;
         }
         let refresh_ms = Millis::from(self.config.consumer.regex_refresh_interval_ms);
@@ -112,13 +112,13 @@ impl Draft<'_> {
                 None => !topics.is_empty(),
             };
             let resolved =
-                Resolved { topics, version: self.metadata.version(), resolved_at: self.wall_time };
+                ResolvedRegex { topics, version: self.metadata.version(), resolved_at: self.wall_time };
             self.write(self.group.regex_record(&regex, Some(resolved)));
         }
         let hash = self.topics_hash();
         if have_changed || hash != self.group.metadata_hash {
             let reason = "regular expressions now match different topics";
-            self.note(CauseKind::TopicsChanged, reason);
+            self.add_cause(CauseKind::TopicsChanged, reason);
             self.write_epoch(self.group.epoch.next(), hash);
             self.mark_metadata_checked();
         }
@@ -137,10 +137,10 @@ impl Draft<'_> {
     }
 }
 
-fn compile(regex: &str) -> Result<Regex, Refusal> {
+fn compile(regex: &str) -> Result<Regex, GroupError> {
     ottla_re2::whole_match(regex).map_err(|reason| {
         let message =
             format!("SubscribedTopicRegex `{regex}` is not a valid regular expression: {reason}.");
-        Refusal::new(ErrorCode::InvalidRegularExpression, message)
+        GroupError::new(ErrorCode::InvalidRegularExpression, message)
     })
 }

@@ -10,7 +10,7 @@ use ottla_wire::messages::consumer_group_heartbeat_request::TopicPartitions;
 use super::reconcile::Reconciliation;
 use super::state::{Draft, Member};
 use crate::assignor::{Assignor, GroupSpec, Subscriber};
-use crate::modern::Refusal;
+use crate::modern::GroupError;
 
 impl Draft<'_> {
     /// Updates the group epoch, and deletes the obsolete partition metadata record if there is one.
@@ -27,7 +27,7 @@ impl Draft<'_> {
 
     /// Returns the assignor that most members prefer, or the default.
     pub(super) fn assignor(&self) -> Assignor {
-        let preferred = self.group.preferred_assignor().and_then(Assignor::of_name);
+        let preferred = self.group.preferred_assignor().and_then(Assignor::from_name);
         let offered =
             preferred.filter(|assignor| self.config.consumer.assignors.contains(assignor));
         offered.unwrap_or_else(|| self.config.consumer.default_assignor())
@@ -66,7 +66,7 @@ impl Draft<'_> {
         member_id: &str,
         has_subscription_changed: bool,
         claimed: Option<&[TopicPartitions]>,
-    ) -> Result<Arc<Member>, Refusal> {
+    ) -> Result<Arc<Member>, GroupError> {
         let member = Arc::clone(self.group.known_member(member_id, None)?);
         if !has_subscription_changed && member.is_reconciled_to(self.group.target_epoch) {
             return Ok(member);
@@ -79,9 +79,9 @@ impl Draft<'_> {
             subscribed: &subscribed,
             has_subscription_changed,
             claimed,
-            is_taken: |topic, partition| self.group.is_taken(topic, partition, member_id),
+            is_owned_by_other: |topic, partition| self.group.is_owned_by_other(topic, partition, member_id),
         };
-        let next = reconciliation.of(&member)?;
+        let next = reconciliation.reconcile(&member)?;
         self.update_current(&member, &next);
         Ok(Arc::new(next))
     }

@@ -9,7 +9,7 @@ use ottla_wire::messages::delete_groups_response::DeletableGroupResult;
 use ottla_wire::messages::{DeleteGroupsRequest, DeleteGroupsResponse};
 
 use super::Group;
-use crate::coordinator::{GroupCoordinator, Touch};
+use crate::coordinator::{GroupCoordinator, SoftStateUpdate};
 use crate::record::Record;
 use crate::request::Response;
 
@@ -29,9 +29,9 @@ impl GroupCoordinator {
         }
         let mut decision = Decision::nothing();
         let mut results: Vec<DeletableGroupResult> = Vec::new();
-        let mut answered = BTreeSet::new();
+        let mut seen = BTreeSet::new();
         for group_id in &request.groups_names {
-            if !answered.insert(group_id) {
+            if !seen.insert(group_id) {
                 continue;
             }
             let error = match self.group(group_id) {
@@ -40,7 +40,7 @@ impl GroupCoordinator {
                 Some(group) => {
                     decision.records.extend(self.offsets().tombstones_of(group_id));
                     decision.records.extend(self.group_tombstones(group));
-                    decision.touches.push(Touch::forget_history(group_id));
+                    decision.touches.push(SoftStateUpdate::forget_history(group_id));
                     ErrorCode::None
                 }
             };
@@ -63,8 +63,8 @@ impl GroupCoordinator {
             Group::Share(group) => group.tombstones(),
             Group::Streams(group) => group.tombstones(),
         };
-        if let Some(Group::Streams(hidden)) = self.hidden(group.id()) {
-            tombstones.extend(hidden.tombstones());
+        if let Some(Group::Streams(shadowed)) = self.shadowed(group.id()) {
+            tombstones.extend(shadowed.tombstones());
         }
         tombstones
     }

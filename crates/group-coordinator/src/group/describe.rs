@@ -41,18 +41,18 @@ impl From<ListGroupsRequest> for GroupFilter {
 }
 
 impl GroupFilter {
-    fn admits(&self, group: &Group) -> bool {
+    fn matches(&self, group: &Group) -> bool {
         let state = group.state().name().to_lowercase();
-        let is_type_wanted =
+        let matches_type =
             self.types.is_empty() || self.types.contains(group.state().group_type());
-        is_type_wanted && (self.states.is_empty() || self.states.contains(&state))
+        matches_type && (self.states.is_empty() || self.states.contains(&state))
     }
 }
 
 impl GroupCoordinator {
     pub(crate) fn list_groups(&self, token: Token, filter: &GroupFilter) -> Decision<Self> {
-        let wanted = self.groups().filter(|group| filter.admits(group));
-        let groups = wanted.map(Group::listed).collect();
+        let matching = self.groups().filter(|group| filter.matches(group));
+        let groups = matching.map(Group::listed).collect();
         let response = ListGroupsResponse { groups, ..ListGroupsResponse::default() };
         Decision::answer(token, Response::ListGroups(response))
     }
@@ -67,7 +67,7 @@ impl GroupCoordinator {
             .groups
             .iter()
             .map(|group_id| match self.group(group_id) {
-                Some(Group::Classic(group)) => group.described(),
+                Some(Group::Classic(group)) => group.describe(),
                 Some(Group::Consumer(_) | Group::Share(_) | Group::Streams(_)) => {
                     let message = format!("Group {group_id} is not a classic group.");
                     not_found(caller, group_id, message)

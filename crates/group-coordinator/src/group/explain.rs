@@ -8,7 +8,7 @@ use ottla_wire::group_explanation::{ExplainedOffset, ExplainedTopic, Rebalance};
 
 use super::Group;
 use crate::coordinator::GroupCoordinator;
-use crate::offsets::Committed;
+use crate::offsets::OffsetAndMetadata;
 use crate::request::Response;
 
 /// Sentinel for a missing timestamp or an unknown number.
@@ -35,7 +35,7 @@ impl GroupCoordinator {
                 },
             );
         let topics =
-            self.offsets().of_group(group.id()).into_iter().flatten().map(|(topic, partitions)| {
+            self.offsets().for_group(group.id()).into_iter().flatten().map(|(topic, partitions)| {
                 let offsets = partitions.iter().map(|(partition, committed)| {
                     self.explain(group, topic, *partition, committed, now)
                 });
@@ -53,7 +53,7 @@ impl GroupCoordinator {
         group: &Group,
         topic: &str,
         partition: i32,
-        committed: &Committed,
+        committed: &OffsetAndMetadata,
         now: MonotonicMillis,
     ) -> ExplainedOffset {
         let is_in_use = group.is_subscribed_to(topic)

@@ -7,7 +7,7 @@ use ottla_wire::messages::{
     ConsumerGroupHeartbeatRequest, DeleteGroupsRequest, HeartbeatRequest, LeaveGroupRequest,
 };
 
-use crate::harness::{BEGIN, GROUP, Harness, SESSION_MS, commit_request, join_request};
+use crate::harness::{START_MS, GROUP, Harness, SESSION_MS, commit_request, join_request};
 use crate::{Body, Config, GroupCounters, Response};
 
 const HOUR_MS: i64 = 3_600_000;
@@ -45,11 +45,11 @@ fn leave(member_id: &str, reason: &str) -> LeaveGroupRequest {
 fn classic_rebalances_are_explained_by_their_causes() {
     let (mut harness, members) = Harness::stable(2);
     let joined = words(&["member-joined", "member-joined"]);
-    let took = harness.now.0 - BEGIN;
-    assert!(took >= 3_000, "the first rebalance waits for others: {took}");
-    assert_eq!(rebalances(&mut harness), [(1, took, 2, joined)]);
+    let elapsed = harness.now.0 - START_MS;
+    assert!(elapsed >= 3_000, "the first rebalance waits for others: {elapsed}");
+    assert_eq!(rebalances(&mut harness), [(1, elapsed, 2, joined)]);
     harness.leave(leave(&members[1], "it is closed"));
-    harness.pass(500);
+    harness.advance(500);
     assert_eq!(rebalances(&mut harness)[1..], [(-1, -1, 0, words(&["member-left"]))]);
     let rejoin = harness.rejoin(&members[0]);
     assert_eq!(harness.joined(rejoin).generation_id, 2);
@@ -63,19 +63,19 @@ fn classic_rebalances_are_explained_by_their_causes() {
     // The leader finds that its topic has more partitions.
     let mut request = join_request(&members[0]);
     request.reason = Some("topics have grown".to_owned());
-    harness.ask(9, Body::JoinGroup(request));
-    harness.pass(SESSION_MS * 2);
+    harness.send_request(9, Body::JoinGroup(request));
+    harness.advance(SESSION_MS * 2);
     let after = &rebalances(&mut harness)[2..];
     assert_eq!(after[0].3, words(&["member-rejoined"]), "{after:?}");
     // The member never synced and its session has expired, so the group is empty.
     assert_eq!((&after[1].3, after[1].2), (&words(&["session-expired"]), 0), "{after:?}");
-    assert_eq!(harness.runner.machine().work().classic_rebalances, 2);
+    assert_eq!(harness.runner.machine().counters().classic_rebalances, 2);
 }
 
 #[test]
 fn history_is_dropped_with_its_group_or_coordinator() {
     let (mut harness, members) = Harness::stable(1);
-    assert_eq!(explained(&mut harness).known_since_ms, BEGIN);
+    assert_eq!(explained(&mut harness).known_since_ms, START_MS);
     harness.reload();
     let now = harness.now.0;
     let explanation = explained(&mut harness);
@@ -97,10 +97,10 @@ fn history_is_dropped_with_its_group_or_coordinator() {
 fn missing_sync_is_a_cause() {
     let mut harness = Harness::new(Config::default());
     let (member_id, token) = harness.join_new();
-    harness.await_answer(token);
+    harness.await_response(token);
     // The member sends heartbeats but never syncs.
     for _ in 0..20 {
-        harness.pass(SESSION_MS / 2);
+        harness.advance(SESSION_MS / 2);
         let request = HeartbeatRequest {
             group_id: GROUP.to_owned(),
             generation_id: 1,
@@ -144,22 +144,22 @@ fn consumer_rebalances_are_explained_by_their_causes() {
     let epoch = epoch_after(&mut harness, heartbeat("one", 0, &["a"]));
     assert_eq!(rebalances(&mut harness), [(epoch, 0, 1, words(&["member-joined"]))]);
     harness.set_topics(&[("a", 2)]);
-    harness.pass(2_000);
+    harness.advance(2_000);
     let epoch = epoch_after(&mut harness, heartbeat("one", epoch, &["a"]));
     assert_eq!(rebalances(&mut harness)[1..], [(epoch, 0, 1, words(&["topics-changed"]))]);
-    harness.pass(2_000);
+    harness.advance(2_000);
     let epoch = epoch_after(&mut harness, heartbeat("one", epoch, &["a", "b"]));
     assert_eq!(rebalances(&mut harness)[2..], [(epoch, 0, 1, words(&["subscription-changed"]))]);
     // A heartbeat without changes does not cause a rebalance.
     epoch_after(&mut harness, heartbeat("one", epoch, &["a", "b"]));
     assert_eq!(rebalances(&mut harness).len(), 3);
-    harness.pass(60_000);
+    harness.advance(60_000);
     assert_eq!(rebalances(&mut harness)[3..], [(epoch + 1, 0, 0, words(&["session-expired"]))]);
-    assert_eq!(harness.runner.machine().work().consumer_rebalances, 4);
+    assert_eq!(harness.runner.machine().counters().consumer_rebalances, 4);
 }
 
 #[test]
-fn history_outlasts_an_upgrade() {
+fn history_survives_an_upgrade() {
     let (mut harness, members) = Harness::stable(1);
     harness.set_topics(&[("topic", 2)]);
     // Its assignment can't be upgraded, so the classic member leaves first.
@@ -182,7 +182,7 @@ fn explained_expiry_is_when_the_offset_is_removed() {
     assert_eq!((alone.offset, alone.committed_at_ms), (5, harness.now.0));
     assert_eq!(alone.expires_at_ms, harness.now.0 + HOUR_MS);
     let (member_id, join) = harness.join_new();
-    harness.await_answer(join);
+    harness.await_response(join);
     assert_eq!(harness.joined(join).generation_id, 1);
     assert_eq!(offset(&mut harness).expires_at_ms, -1, "a group that rebalances uses everything");
     harness.sync_all(std::slice::from_ref(&member_id), 1);
@@ -193,9 +193,9 @@ fn explained_expiry_is_when_the_offset_is_removed() {
     // The scan for expired offsets runs every ten minutes.
     let until = |at: i64, now: i64| i32::try_from(at - now).expect("an hour");
     let wait = until(expires_at, harness.now.0) - 1;
-    harness.pass(wait);
+    harness.advance(wait);
     assert_eq!(harness.committed().len(), 1);
-    harness.pass(600_000);
+    harness.advance(600_000);
     assert_eq!(harness.committed(), []);
     // Old OffsetCommit versions specify their own retention time.
     let mut request = commit_request("", -1, "topic", 5);
@@ -209,16 +209,16 @@ fn consumption_rate_is_explained() {
     let mut harness = Harness::new(Config::default());
     for step in 0..5 {
         harness.commit("", -1, step * 500);
-        harness.pass(5_000);
+        harness.advance(5_000);
     }
     assert_eq!(offset(&mut harness).rate_millis, 100_000);
     // The rate is rebuilt from the log.
     harness.reload();
     assert_eq!(offset(&mut harness).rate_millis, 100_000);
-    harness.pass(60_000);
+    harness.advance(60_000);
     assert_eq!(offset(&mut harness).rate_millis, 0);
     let expected = GroupCounters { offset_commits: 0, ..GroupCounters::default() };
-    assert_eq!(harness.runner.machine().work(), expected, "what is loaded was not done now");
+    assert_eq!(harness.runner.machine().counters(), expected, "what is loaded was not done now");
     harness.commit("", -1, 1);
-    assert_eq!(harness.runner.machine().work().offset_commits, 1);
+    assert_eq!(harness.runner.machine().counters().offset_commits, 1);
 }

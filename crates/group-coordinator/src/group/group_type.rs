@@ -14,14 +14,14 @@ use crate::streams::{self, StreamsGroup};
 
 /// Group state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum State {
-    Classic(classic::State),
-    Consumer(consumer::State),
-    Share(share::State),
-    Streams(streams::State),
+pub enum GroupState {
+    Classic(classic::ClassicGroupState),
+    Consumer(consumer::ConsumerGroupState),
+    Share(share::ShareGroupState),
+    Streams(streams::StreamsGroupState),
 }
 
-impl State {
+impl GroupState {
     /// Returns the group type name that tools filter by.
     #[must_use]
     pub fn group_type(self) -> &'static str {
@@ -47,14 +47,14 @@ impl State {
 
 /// When an offset's retention period starts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Expiry {
+pub(crate) enum RetentionStart {
     SinceEmpty(Millis),
     SinceCommit,
 }
 
 /// Permission to commit offsets.
 #[derive(Debug, Default)]
-pub(crate) struct Permit<'a> {
+pub(crate) struct CommitPermit<'a> {
     /// Classic member whose session the commit renews.
     pub(crate) session: Option<&'a classic::Member>,
     /// An additional check to run on each partition.
@@ -68,7 +68,7 @@ pub(crate) enum OlderEpoch<'a> {
     Streams(&'a StreamsGroup, modern::OlderEpoch<streams::StreamsDetails>),
 }
 
-impl Permit<'_> {
+impl CommitPermit<'_> {
     /// # Errors
     /// The error applies to the whole commit.
     pub(crate) fn check(
@@ -113,12 +113,12 @@ impl Group {
         }
     }
 
-    pub(crate) fn state(&self) -> State {
+    pub(crate) fn state(&self) -> GroupState {
         match self {
-            Self::Classic(group) => State::Classic(group.state()),
-            Self::Consumer(group) => State::Consumer(group.state()),
-            Self::Share(group) => State::Share(group.state()),
-            Self::Streams(group) => State::Streams(group.state()),
+            Self::Classic(group) => GroupState::Classic(group.state()),
+            Self::Consumer(group) => GroupState::Consumer(group.state()),
+            Self::Share(group) => GroupState::Share(group.state()),
+            Self::Streams(group) => GroupState::Streams(group.state()),
         }
     }
 
@@ -165,7 +165,7 @@ impl Group {
         &self,
         request: &OffsetCommitRequest,
         api_version: i16,
-    ) -> Result<Permit<'_>, ErrorCode> {
+    ) -> Result<CommitPermit<'_>, ErrorCode> {
         let committer = Committer {
             member_id: &request.member_id,
             instance_id: request.group_instance_id.as_deref(),
@@ -174,17 +174,17 @@ impl Group {
         match self {
             Self::Classic(group) => {
                 let session = group.validate_commit(request)?;
-                Ok(Permit { session, older_epoch: None })
+                Ok(CommitPermit { session, older_epoch: None })
             }
             Self::Consumer(group) => {
                 let older_epoch = group.validate_commit(committer, Some(api_version))?;
-                Ok(Permit { session: None, older_epoch: older_epoch.map(OlderEpoch::Consumer) })
+                Ok(CommitPermit { session: None, older_epoch: older_epoch.map(OlderEpoch::Consumer) })
             }
             Self::Share(_) => Err(ErrorCode::GroupIdNotFound),
             Self::Streams(group) => {
                 let older_epoch = group.validate_commit(committer, Some(api_version))?;
                 let older_epoch = older_epoch.map(|older| OlderEpoch::Streams(group, older));
-                Ok(Permit { session: None, older_epoch })
+                Ok(CommitPermit { session: None, older_epoch })
             }
         }
     }
@@ -196,7 +196,7 @@ impl Group {
     pub(crate) fn validate_transactional_commit(
         &self,
         request: &TxnOffsetCommitRequest,
-    ) -> Result<Permit<'_>, ErrorCode> {
+    ) -> Result<CommitPermit<'_>, ErrorCode> {
         let committer = Committer {
             member_id: &request.member_id,
             instance_id: request.group_instance_id.as_deref(),
@@ -205,17 +205,17 @@ impl Group {
         match self {
             Self::Classic(group) => {
                 group.validate_transactional_commit(request)?;
-                Ok(Permit::default())
+                Ok(CommitPermit::default())
             }
             Self::Consumer(group) => {
                 let older_epoch = group.validate_commit(committer, None)?;
-                Ok(Permit { session: None, older_epoch: older_epoch.map(OlderEpoch::Consumer) })
+                Ok(CommitPermit { session: None, older_epoch: older_epoch.map(OlderEpoch::Consumer) })
             }
             Self::Share(_) => Err(ErrorCode::GroupIdNotFound),
             Self::Streams(group) => {
                 let older_epoch = group.validate_commit(committer, None)?;
                 let older_epoch = older_epoch.map(|older| OlderEpoch::Streams(group, older));
-                Ok(Permit { session: None, older_epoch })
+                Ok(CommitPermit { session: None, older_epoch })
             }
         }
     }
@@ -256,18 +256,18 @@ impl Group {
 
     /// Returns when the retention period starts for offsets of unsubscribed topics. Returns `None`
     /// while the subscriptions are unknown, and for share groups, which have no committed offsets.
-    pub(crate) fn offset_expiry(&self) -> Option<Expiry> {
+    pub(crate) fn offset_expiry(&self) -> Option<RetentionStart> {
         match self {
             Self::Classic(group) => group.offset_expiry(),
-            Self::Consumer(_) | Self::Streams(_) => Some(Expiry::SinceCommit),
+            Self::Consumer(_) | Self::Streams(_) => Some(RetentionStart::SinceCommit),
             Self::Share(_) => None,
         }
     }
 
     /// Fails all pending JoinGroup and SyncGroup requests.
-    pub(crate) fn refuse_all(&self, error: ErrorCode) -> Vec<Answer<Response>> {
+    pub(crate) fn fail_pending(&self, error: ErrorCode) -> Vec<Answer<Response>> {
         match self {
-            Self::Classic(group) => group.refuse_all(error).collect(),
+            Self::Classic(group) => group.fail_pending(error).collect(),
             Self::Consumer(_) | Self::Share(_) | Self::Streams(_) => Vec::new(),
         }
     }

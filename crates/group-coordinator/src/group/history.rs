@@ -70,31 +70,31 @@ impl CauseKind {
 
     /// Creates a cause that is not attributed to a member.
     pub(crate) fn without_member(self, reason: &str) -> Cause {
-        self.by("", "", "", reason)
+        self.with_member("", "", "", reason)
     }
 
     /// Creates a cause attributed to the member with this member ID, client ID and host.
-    pub(crate) fn by(self, member_id: &str, client_id: &str, host: &str, reason: &str) -> Cause {
+    pub(crate) fn with_member(self, member_id: &str, client_id: &str, host: &str, reason: &str) -> Cause {
         Cause {
             kind: self.name().to_owned(),
-            member_id: cut(member_id),
-            client_id: cut(client_id),
-            host: cut(host),
-            reason: cut(reason),
+            member_id: truncate(member_id),
+            client_id: truncate(client_id),
+            host: truncate(host),
+            reason: truncate(reason),
         }
     }
 }
 
-fn cut(text: &str) -> String {
+fn truncate(text: &str) -> String {
     text.chars().take(TEXT_CHARS_MAX).collect()
 }
 
 /// A rebalance event.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Event {
+pub(crate) enum RebalanceEvent {
     /// A cause of the current rebalance, or of the next one.
     Caused(Cause),
-    Began {
+    Started {
         at: MonotonicMillis,
         causes: Vec<Cause>,
     },
@@ -135,15 +135,15 @@ impl GroupCounters {
     }
 
     /// Counts the rebalances that these events start or, for a classic group, complete.
-    pub(crate) fn for_rebalance(group: Option<&Group>, events: &[Event]) -> Self {
-        let count = |is_wanted: fn(&Event) -> bool| {
-            events.iter().filter(|event| is_wanted(event)).count() as u64
+    pub(crate) fn for_rebalance(group: Option<&Group>, events: &[RebalanceEvent]) -> Self {
+        let count = |predicate: fn(&RebalanceEvent) -> bool| {
+            events.iter().filter(|event| predicate(event)).count() as u64
         };
-        let begun = || count(|event| matches!(event, Event::Began { .. }));
-        let ended = || count(|event| matches!(event, Event::Ended { members, .. } if *members > 0));
+        let started = || count(|event| matches!(event, RebalanceEvent::Started { .. }));
+        let ended = || count(|event| matches!(event, RebalanceEvent::Ended { members, .. } if *members > 0));
         match group {
-            Some(Group::Consumer(_)) => Self { consumer_rebalances: begun(), ..Self::default() },
-            Some(Group::Streams(_)) => Self { streams_rebalances: begun(), ..Self::default() },
+            Some(Group::Consumer(_)) => Self { consumer_rebalances: started(), ..Self::default() },
+            Some(Group::Streams(_)) => Self { streams_rebalances: started(), ..Self::default() },
             _ => Self { classic_rebalances: ended(), ..Self::default() },
         }
     }
@@ -151,30 +151,30 @@ impl GroupCounters {
 
 /// A group's recent rebalances.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct History {
+pub(crate) struct RebalanceHistory {
     rebalances: VecDeque<Rebalance>,
     /// Causes of a rebalance that has not started yet.
-    early: Vec<Cause>,
+    pending_causes: Vec<Cause>,
 }
 
-impl History {
+impl RebalanceHistory {
     pub(crate) fn rebalances(&self) -> impl Iterator<Item = &Rebalance> {
         self.rebalances.iter()
     }
 
-    pub(crate) fn add(&mut self, event: Event) {
+    pub(crate) fn add(&mut self, event: RebalanceEvent) {
         match event {
-            Event::Caused(cause) => {
+            RebalanceEvent::Caused(cause) => {
                 if let Some(rebalance) = self.current() {
                     add_cause(rebalance, cause);
-                } else if self.early.len() < CAUSES_MAX {
-                    self.early.push(cause);
+                } else if self.pending_causes.len() < CAUSES_MAX {
+                    self.pending_causes.push(cause);
                 }
             }
-            Event::Began { at, causes } => {
-                if let Some(overtaken) = self.current() {
-                    overtaken.took_ms = (at.0 - overtaken.began_at_ms).max(0);
-                    overtaken.is_superseded = true;
+            RebalanceEvent::Started { at, causes } => {
+                if let Some(superseded) = self.current() {
+                    superseded.took_ms = (at.0 - superseded.began_at_ms).max(0);
+                    superseded.is_superseded = true;
                 }
                 if self.rebalances.len() == REBALANCES_MAX {
                     self.rebalances.pop_front();
@@ -185,12 +185,12 @@ impl History {
                     generation: -1,
                     ..Rebalance::default()
                 };
-                let causes = self.early.drain(..).chain(causes);
+                let causes = self.pending_causes.drain(..).chain(causes);
                 causes.for_each(|cause| add_cause(&mut rebalance, cause));
                 self.rebalances.push_back(rebalance);
             }
-            Event::Ended { at, generation, members } => {
-                self.early.clear();
+            RebalanceEvent::Ended { at, generation, members } => {
+                self.pending_causes.clear();
                 if let Some(rebalance) = self.current() {
                     rebalance.took_ms = (at.0 - rebalance.began_at_ms).max(0);
                     rebalance.generation = generation;
@@ -216,14 +216,14 @@ fn add_cause(rebalance: &mut Rebalance, cause: Cause) {
 mod tests {
     use super::*;
 
-    fn began(at: i64, causes: usize) -> Event {
-        let cause = CauseKind::MemberLeft.by("m", "c", "/h", "closed");
-        Event::Began { at: MonotonicMillis(at), causes: vec![cause; causes] }
+    fn started(at: i64, causes: usize) -> RebalanceEvent {
+        let cause = CauseKind::MemberLeft.with_member("m", "c", "/h", "closed");
+        RebalanceEvent::Started { at: MonotonicMillis(at), causes: vec![cause; causes] }
     }
 
     /// Returns the start time, duration, generation, superseded flag and cause counts of each
     /// rebalance.
-    fn summary(history: &History) -> Vec<(i64, i64, i32, bool, i32, usize)> {
+    fn summary(history: &RebalanceHistory) -> Vec<(i64, i64, i32, bool, i32, usize)> {
         let summary = |one: &Rebalance| {
             let Rebalance { began_at_ms, took_ms, generation, is_superseded, cause_count, .. } =
                 *one;
@@ -234,31 +234,31 @@ mod tests {
 
     #[test]
     fn causes_belong_to_the_current_or_the_next_rebalance() {
-        let mut history = History::default();
-        history.add(Event::Caused(CauseKind::TopicsChanged.without_member("t")));
-        history.add(began(10, 1));
-        history.add(Event::Caused(CauseKind::MemberJoined.without_member("")));
+        let mut history = RebalanceHistory::default();
+        history.add(RebalanceEvent::Caused(CauseKind::TopicsChanged.without_member("t")));
+        history.add(started(10, 1));
+        history.add(RebalanceEvent::Caused(CauseKind::MemberJoined.without_member("")));
         assert_eq!(summary(&history), [(10, -1, -1, false, 3, 3)]);
-        history.add(Event::Ended { at: MonotonicMillis(15), generation: 4, members: 2 });
+        history.add(RebalanceEvent::Ended { at: MonotonicMillis(15), generation: 4, members: 2 });
         // A completed rebalance does not change.
-        history.add(Event::Ended { at: MonotonicMillis(19), generation: 5, members: 2 });
+        history.add(RebalanceEvent::Ended { at: MonotonicMillis(19), generation: 5, members: 2 });
         assert_eq!(summary(&history), [(10, 5, 4, false, 3, 3)]);
-        history.add(began(20, 0));
-        history.add(began(27, 0));
+        history.add(started(20, 0));
+        history.add(started(27, 0));
         let last = &summary(&history)[1..];
         assert_eq!(last, [(20, 7, -1, true, 0, 0), (27, -1, -1, false, 0, 0)]);
     }
 
     #[test]
     fn history_is_bounded() {
-        let mut history = History::default();
+        let mut history = RebalanceHistory::default();
         let long = "é".repeat(10_000);
         for at in 0..100 {
             for _ in 0..100 {
-                history.add(Event::Caused(CauseKind::MemberLeft.by(&long, &long, &long, &long)));
+                history.add(RebalanceEvent::Caused(CauseKind::MemberLeft.with_member(&long, &long, &long, &long)));
             }
-            let cause = CauseKind::MemberLeft.by(&long, &long, &long, &long);
-            history.add(Event::Began { at: MonotonicMillis(at), causes: vec![cause; 100] });
+            let cause = CauseKind::MemberLeft.with_member(&long, &long, &long, &long);
+            history.add(RebalanceEvent::Started { at: MonotonicMillis(at), causes: vec![cause; 100] });
         }
         let kept = summary(&history);
         assert_eq!((kept.len(), kept[0].0), (REBALANCES_MAX, 90), "{kept:?}");
@@ -266,6 +266,6 @@ mod tests {
             |one: &Rebalance| one.causes.iter().map(|cause| cause.reason.chars().count()).max();
         assert_eq!(history.rebalances().map(|one| one.causes.len()).max(), Some(CAUSES_MAX));
         assert_eq!(history.rebalances().map(causes).max(), Some(Some(TEXT_CHARS_MAX)));
-        assert_eq!(history.early.len(), 0);
+        assert_eq!(history.pending_causes.len(), 0);
     }
 }

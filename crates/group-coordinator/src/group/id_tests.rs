@@ -69,21 +69,21 @@ fn streams_member() -> [Record; 4] {
         state: 1,
         ..Default::default()
     };
-    let of_member = StreamsGroupCurrentMemberAssignmentKey {
+    let member_key = StreamsGroupCurrentMemberAssignmentKey {
         group_id: group_id.clone(),
         member_id: MEMBER.to_owned(),
     };
-    let of_target = StreamsGroupTargetAssignmentMetadataKey { group_id: group_id.clone() };
+    let target_key = StreamsGroupTargetAssignmentMetadataKey { group_id: group_id.clone() };
     [
         record(member, Some(&StreamsGroupMemberMetadataValue::default())),
         record(StreamsGroupTopologyKey { group_id }, Some(&topology)),
-        record(of_target, Some(&target)),
-        record(of_member, Some(&current)),
+        record(target_key, Some(&target)),
+        record(member_key, Some(&current)),
     ]
 }
 
 /// Creates a coordinator that takes over the partition from a broker that supports all group types.
-fn taken_over(records: impl IntoIterator<Item = Record>) -> Harness {
+fn after_failover(records: impl IntoIterator<Item = Record>) -> Harness {
     let mut harness = Harness::new(Config::default());
     harness.set_topics(&[("__consumer_offsets", 1), ("topic", 1)]);
     harness.rewrite(|log| log.extend(records));
@@ -148,20 +148,20 @@ fn no_consumer_takes_over_the_id_of_a_share_or_streams_group() {
         ("streams", streams_member().into_iter().chain([streams_group(3)]).collect()),
     ];
     for (group_type, records) in types {
-        let mut harness = taken_over(records);
+        let mut harness = after_failover(records);
         let written = harness.log.len();
         for member_id in ["", "somebody"] {
-            let token = harness.ask(9, Body::JoinGroup(join_request(member_id)));
-            let refused = code(harness.joined(token).error_code);
-            assert_eq!(refused, ErrorCode::InconsistentGroupProtocol, "{group_type}");
+            let token = harness.send_request(9, Body::JoinGroup(join_request(member_id)));
+            let rejected = code(harness.joined(token).error_code);
+            assert_eq!(rejected, ErrorCode::InconsistentGroupProtocol, "{group_type}");
         }
         let token = harness.sync("somebody", 1, &[]);
         assert_eq!(code(harness.synced(token).error_code), ErrorCode::UnknownMemberId);
         assert_eq!(harness.heartbeat("somebody", 1), ErrorCode::UnknownMemberId);
         for epoch in [0, 1, -1] {
             let message = format!("Group {GROUP} is not a consumer group.");
-            let refused = (ErrorCode::GroupIdNotFound, Some(message));
-            assert_eq!(consumer_heartbeat(&mut harness, epoch), refused, "{group_type}");
+            let rejected = (ErrorCode::GroupIdNotFound, Some(message));
+            assert_eq!(consumer_heartbeat(&mut harness, epoch), rejected, "{group_type}");
         }
         let [(listed_type, protocol_type, _)] = &listed(&mut harness)[..] else {
             panic!("one group")
@@ -174,7 +174,7 @@ fn no_consumer_takes_over_the_id_of_a_share_or_streams_group() {
             assert_ne!(delete_group(&mut harness), ErrorCode::None);
             continue;
         }
-        harness.pass(TWO_WEEKS_MS);
+        harness.advance(TWO_WEEKS_MS);
         assert_eq!(listed(&mut harness).len(), 1);
     }
 }
@@ -206,9 +206,9 @@ fn streams_keys_left(harness: &Harness) -> usize {
 #[test]
 fn consumers_join_under_the_id_of_a_streams_group_that_has_ended() {
     for (records, pause_ms) in ended_streams_groups() {
-        let mut harness = taken_over(records);
-        harness.pass(pause_ms);
-        let token = harness.ask(9, Body::JoinGroup(join_request("")));
+        let mut harness = after_failover(records);
+        harness.advance(pause_ms);
+        let token = harness.send_request(9, Body::JoinGroup(join_request("")));
         assert_eq!(code(harness.joined(token).error_code), ErrorCode::MemberIdRequired);
         assert_eq!(streams_keys_left(&harness), 0);
         harness.reload();
@@ -219,10 +219,10 @@ fn consumers_join_under_the_id_of_a_streams_group_that_has_ended() {
 #[test]
 fn streams_groups_that_have_ended_are_deleted_with_their_offsets() {
     for (records, pause_ms) in ended_streams_groups() {
-        let mut harness = taken_over([streams_group(1)]);
+        let mut harness = after_failover([streams_group(1)]);
         assert_eq!(harness.commit("", -1, 5), ErrorCode::None);
         harness.rewrite(|log| log.extend(records));
-        harness.pass(pause_ms);
+        harness.advance(pause_ms);
         assert_eq!(delete_group(&mut harness), ErrorCode::None);
         assert_eq!(streams_keys_left(&harness), 0);
         harness.reload();
@@ -232,18 +232,18 @@ fn streams_groups_that_have_ended_are_deleted_with_their_offsets() {
 
 #[test]
 fn empty_streams_group_expires_with_its_offsets() {
-    let mut harness = taken_over([streams_group(1)]);
+    let mut harness = after_failover([streams_group(1)]);
     assert_eq!(harness.commit("", -1, 5), ErrorCode::None);
-    harness.pass(TWO_WEEKS_MS / 4);
+    harness.advance(TWO_WEEKS_MS / 4);
     assert_eq!(harness.committed(), [("topic".to_owned(), 0, 5)]);
-    harness.pass(TWO_WEEKS_MS);
+    harness.advance(TWO_WEEKS_MS);
     assert_eq!((harness.committed(), listed(&mut harness)), (vec![], vec![]));
     assert_eq!(streams_keys_left(&harness), 0);
 }
 
 #[test]
-fn requests_to_a_share_group_are_refused_as_kafka_refuses_them() {
-    let mut harness = taken_over([share_group()]);
+fn requests_to_a_share_group_are_rejected_as_kafka_rejects_them() {
+    let mut harness = after_failover([share_group()]);
     assert_eq!(listed(&mut harness)[0].2, "Empty");
     assert_eq!(harness.commit("", -1, 5), ErrorCode::GroupIdNotFound);
     assert_eq!(harness.commit("somebody", 1, 5), ErrorCode::GroupIdNotFound);
@@ -269,7 +269,7 @@ fn requests_to_a_share_group_are_refused_as_kafka_refuses_them() {
 
 #[test]
 fn members_of_a_streams_group_commit_and_others_do_not() {
-    let mut harness = taken_over([streams_group(1)]);
+    let mut harness = after_failover([streams_group(1)]);
     assert_eq!(harness.commit("", -1, 4), ErrorCode::None, "an operator, to an empty group");
     harness.rewrite(|log| log.extend(streams_member()));
     assert_eq!(harness.commit("", -1, 5), ErrorCode::UnknownMemberId);
@@ -299,7 +299,7 @@ fn members_of_a_streams_group_commit_and_others_do_not() {
 
 #[test]
 fn a_streams_group_without_its_records_is_a_simple_one() {
-    let mut harness = taken_over([]);
+    let mut harness = after_failover([]);
     assert_eq!(harness.commit("", -1, 5), ErrorCode::None);
     // The offset is in the log before the group.
     harness.rewrite(|log| {
@@ -316,14 +316,14 @@ fn a_streams_group_without_its_records_is_a_simple_one() {
     });
     let simple = ("classic".to_owned(), String::new(), "Empty".to_owned());
     assert_eq!(listed(&mut harness), [simple]);
-    harness.pass(TWO_WEEKS_MS);
+    harness.advance(TWO_WEEKS_MS);
     assert_eq!((harness.committed(), listed(&mut harness)), (vec![], vec![]));
 }
 
 #[test]
 fn state_of_a_streams_group_is_that_of_its_records() {
     let [member, topology, target, current] = streams_member();
-    let mut harness = taken_over([streams_group(3)]);
+    let mut harness = after_failover([streams_group(3)]);
     for (record, expected) in [
         (member, "NotReady"),
         (topology, "Assigning"),
@@ -341,10 +341,10 @@ fn state_of_a_streams_group_is_that_of_its_records() {
 fn consumer_group_beside_a_share_group_keeps_working() {
     let (mut consumers, members) = Harness::stable(1);
     let log = std::mem::take(&mut consumers.log);
-    let mut harness = taken_over([share_group()].into_iter().chain(log));
+    let mut harness = after_failover([share_group()].into_iter().chain(log));
     assert_eq!(harness.heartbeat(&members[0], 1), ErrorCode::None);
     assert_eq!(listed(&mut harness).len(), 1);
-    harness.pass(10_000);
+    harness.advance(10_000);
     assert_eq!(delete_group(&mut harness), ErrorCode::None);
     assert_eq!(listed(&mut harness)[0].0, "share");
     harness.reload();
@@ -357,8 +357,8 @@ fn shadowed_streams_group_is_deleted_with_the_consumer_group() {
     let (mut consumers, _) = Harness::stable(1);
     let log = std::mem::take(&mut consumers.log);
     let streams = streams_member().into_iter().chain([streams_group(3)]);
-    let mut harness = taken_over(streams.chain(log));
-    harness.pass(10_000);
+    let mut harness = after_failover(streams.chain(log));
+    harness.advance(10_000);
     assert_eq!(delete_group(&mut harness), ErrorCode::None);
     assert_eq!(streams_keys_left(&harness), 0);
     assert!(listed(&mut harness).is_empty());

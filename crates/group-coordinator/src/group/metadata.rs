@@ -49,7 +49,7 @@ impl Metadata {
         let version = image.provenance.offset;
         let later = |has_changed: bool, before: i64| if has_changed { version } else { before };
         Self {
-            topics_created: later(topics == TopicChanges::New, self.topics_created),
+            topics_created: later(topics == TopicChanges::Created, self.topics_created),
             topics_changed: later(topics != TopicChanges::None, self.topics_changed),
             image,
         }
@@ -168,9 +168,9 @@ pub enum TopicChanges {
     /// No topics changed.
     None,
     /// Topics were changed or deleted.
-    Known,
+    Modified,
     /// Topics were created.
-    New,
+    Created,
 }
 
 fn units(text: &str) -> i32 {

@@ -23,9 +23,9 @@ mod id_tests;
 mod tests;
 
 pub use describe::GroupFilter;
-pub use group_type::State;
-pub(crate) use group_type::{Expiry, Group, Permit};
+pub use group_type::GroupState;
+pub(crate) use group_type::{RetentionStart, Group, CommitPermit};
 pub use history::GroupCounters;
-pub(crate) use history::{CauseKind, Event, History};
+pub(crate) use history::{CauseKind, RebalanceEvent, RebalanceHistory};
 pub(crate) use metadata::GroupSettings;
 pub use metadata::{Metadata, TopicChanges};

@@ -9,8 +9,8 @@ use ottla_wire::group_explanation::Cause;
 
 use super::{GroupEpoch, Member, MemberDetails, ModernGroup, Protocol};
 use crate::config::Config;
-use crate::coordinator::{GroupCoordinator, Touch};
-use crate::group::{CauseKind, Event, Metadata};
+use crate::coordinator::{GroupCoordinator, SoftStateUpdate};
+use crate::group::{CauseKind, RebalanceEvent, Metadata};
 use crate::record::{GroupRecord, Record, TargetMetadata};
 use crate::request::Response;
 
@@ -23,7 +23,7 @@ pub(crate) struct Draft<'a, P: Protocol> {
     pub(crate) wall_time: Millis,
     pub(crate) group: ModernGroup<P>,
     pub(crate) records: Vec<Record>,
-    pub(crate) answers: Vec<Answer<Response>>,
+    pub(crate) replies: Vec<Answer<Response>>,
     /// Causes of a group epoch bump, in this decision or a later one.
     pub(crate) causes: Vec<Cause>,
     /// Group epoch before this decision.
@@ -48,7 +48,7 @@ impl<'a, P: Protocol> Draft<'a, P> {
             epoch_before: group.epoch,
             group,
             records: Vec::new(),
-            answers: Vec::new(),
+            replies: Vec::new(),
             causes: Vec::new(),
             settings: OnceCell::new(),
             state_computed_at: 0,
@@ -65,34 +65,34 @@ impl<'a, P: Protocol> Draft<'a, P> {
     }
 
     /// Records a rebalance cause attributed to a member.
-    pub(crate) fn note_member(
+    pub(crate) fn add_member_cause(
         &mut self,
         kind: CauseKind,
         member: &Member<P::Details>,
         reason: &str,
     ) {
-        self.causes.push(kind.by(&member.id, &member.client_id, &member.client_host, reason));
+        self.causes.push(kind.with_member(&member.id, &member.client_id, &member.client_host, reason));
     }
 
     /// Records a rebalance cause that is not attributed to a member.
-    pub(crate) fn note(&mut self, kind: CauseKind, reason: &str) {
+    pub(crate) fn add_cause(&mut self, kind: CauseKind, reason: &str) {
         self.causes.push(kind.without_member(reason));
     }
 
     /// Returns the events for the rebalance history. A rebalance lasts from a group epoch bump
     /// until every member has reached its target assignment.
-    fn take_events(&mut self) -> Vec<Event> {
+    fn take_events(&mut self) -> Vec<RebalanceEvent> {
         let causes = std::mem::take(&mut self.causes);
         let mut events = Vec::new();
         if self.has_new_epoch() {
-            events.push(Event::Began { at: self.now, causes });
+            events.push(RebalanceEvent::Started { at: self.now, causes });
         } else {
-            events.extend(causes.into_iter().map(Event::Caused));
+            events.extend(causes.into_iter().map(RebalanceEvent::Caused));
         }
         if !self.records.is_empty() && !self.is_rebalancing() {
             let generation = self.group.epoch.0;
             let members = self.group.members.len();
-            events.push(Event::Ended { at: self.now, generation, members });
+            events.push(RebalanceEvent::Ended { at: self.now, generation, members });
         }
         events
     }
@@ -112,10 +112,10 @@ impl<'a, P: Protocol> Draft<'a, P> {
     /// Converts the draft into a decision with its records, responses and soft state.
     pub(crate) fn into_decision(mut self) -> Decision<GroupCoordinator> {
         let events = if P::HAS_HISTORY { self.take_events() } else { Vec::new() };
-        let rebalance = Touch::rebalance(&self.group.id, events);
-        let soft = P::touch(self.group.id, self.group.soft);
-        let touches = std::iter::once(soft).chain(rebalance).collect();
-        Decision { records: self.records, touches, answers: self.answers }
+        let rebalance = SoftStateUpdate::rebalance(&self.group.id, events);
+        let soft = P::soft_state_update(self.group.id, self.group.soft);
+        let updates = std::iter::once(soft).chain(rebalance).collect();
+        Decision { records: self.records, touches: updates, answers: self.replies }
     }
 
     pub(crate) fn write(&mut self, record: P::Record) {
@@ -146,7 +146,7 @@ impl<'a, P: Protocol> Draft<'a, P> {
 
     /// Deletes a member's records. Kafka can load these tombstones only in this order, which
     /// releases the assignment first.
-    pub(super) fn forget_member(&mut self, member_id: &str) {
+    pub(super) fn delete_member(&mut self, member_id: &str) {
         self.write(P::Record::current_member(&self.group.id, member_id, None));
         self.write(P::Record::target_member(&self.group.id, member_id, None));
         self.write(P::Record::member(&self.group.id, member_id, None));

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use imbl::OrdMap;
 use ottla_state_machine::Millis;
 
-use super::{GroupEpoch, Member, MemberDetails, MemberState, Protocol, Refusal, SoftState};
+use super::{GroupEpoch, Member, MemberDetails, MemberState, Protocol, GroupError, SoftState};
 use crate::coordinator::GroupCoordinator;
 use crate::record::{GroupRecord, Record, TargetMetadata};
 
@@ -39,9 +39,9 @@ impl GroupCoordinator {
     pub(crate) fn modern_group<P: Protocol>(
         &self,
         group_id: &str,
-    ) -> Result<&ModernGroup<P>, Refusal> {
-        let group = self.group(group_id).ok_or_else(|| Refusal::not_found("Group", group_id))?;
-        P::downcast(group).ok_or_else(|| Refusal::wrong_type::<P>(group_id))
+    ) -> Result<&ModernGroup<P>, GroupError> {
+        let group = self.group(group_id).ok_or_else(|| GroupError::not_found("Group", group_id))?;
+        P::downcast(group).ok_or_else(|| GroupError::wrong_type::<P>(group_id))
     }
 }
 

@@ -8,10 +8,10 @@
 use ottla_state_machine::Millis;
 
 /// Shortest heartbeat interval during a rebalance.
-const SHORTEST_MS: i64 = 200;
+const INTERVAL_MIN_MS: i64 = 200;
 
 /// Minimum interval per member, which limits a rebalancing group to 100 heartbeats per second.
-const MEMBER_SHARE_MS: i64 = 10;
+const PER_MEMBER_MS: i64 = 10;
 
 /// Returns the heartbeat interval in milliseconds.
 ///
@@ -20,8 +20,8 @@ const MEMBER_SHARE_MS: i64 = 10;
 /// others back off to half the time that the rebalance has taken so far.
 pub(crate) fn interval_ms(regular_ms: i32, members: usize, rebalancing_for: Option<Millis>) -> i32 {
     let Some(rebalancing_for) = rebalancing_for else { return regular_ms };
-    let share = i64::try_from(members).unwrap_or(i64::MAX).saturating_mul(MEMBER_SHARE_MS);
-    let sooner = SHORTEST_MS.max(share).max(rebalancing_for / 2);
+    let share = i64::try_from(members).unwrap_or(i64::MAX).saturating_mul(PER_MEMBER_MS);
+    let sooner = INTERVAL_MIN_MS.max(share).max(rebalancing_for / 2);
     i32::try_from(sooner).map_or(regular_ms, |sooner| sooner.min(regular_ms))
 }
 

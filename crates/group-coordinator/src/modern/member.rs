@@ -20,7 +20,7 @@ pub(crate) enum MemberState {
 impl MemberState {
     /// Decodes a state. The codes are consecutive and start at `stable`, which depends on the group
     /// type.
-    pub(crate) fn of_code(code: i8, stable: i8) -> Self {
+    pub(crate) fn from_code(code: i8, stable: i8) -> Self {
         match code.checked_sub(stable) {
             Some(0) => Self::Stable,
             Some(1) => Self::Unrevoked,
@@ -29,7 +29,7 @@ impl MemberState {
         }
     }
 
-    /// The inverse of [`MemberState::of_code`].
+    /// The inverse of [`MemberState::from_code`].
     pub(crate) fn code(self, stable: i8) -> i8 {
         match self {
             Self::Stable => stable,

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use ottla_wire::ErrorCode;
 
-use super::{Draft, GroupEpoch, Member, MemberDetails, ModernGroup, Protocol, Refusal};
+use super::{Draft, GroupEpoch, Member, MemberDetails, ModernGroup, Protocol, GroupError};
 
 impl<P: Protocol> ModernGroup<P> {
     /// Returns an existing member. If `instance_id` is set, the member must own that instance ID.
@@ -12,15 +12,15 @@ impl<P: Protocol> ModernGroup<P> {
         &self,
         member_id: &str,
         instance_id: Option<&str>,
-    ) -> Result<&Arc<Member<P::Details>>, Refusal> {
+    ) -> Result<&Arc<Member<P::Details>>, GroupError> {
         let Some(instance_id) = instance_id else {
             return self
                 .member(member_id)
-                .ok_or_else(|| Refusal::unknown_member(&self.id, member_id));
+                .ok_or_else(|| GroupError::unknown_member(&self.id, member_id));
         };
         let Some(known) = self.static_member(instance_id) else {
             let message = format!("Instance id {instance_id} is unknown.");
-            return Err(Refusal::new(ErrorCode::UnknownMemberId, message));
+            return Err(GroupError::new(ErrorCode::UnknownMemberId, message));
         };
         if known.id == member_id {
             return Ok(known);
@@ -29,7 +29,7 @@ impl<P: Protocol> ModernGroup<P> {
             "Static member {member_id} with instance id {instance_id} was fenced by member {}.",
             known.id
         );
-        Err(Refusal::new(ErrorCode::FencedInstanceId, message))
+        Err(GroupError::new(ErrorCode::FencedInstanceId, message))
     }
 
     /// Returns a copy of a member, or a new member if the ID is unknown.
@@ -41,14 +41,14 @@ impl<P: Protocol> ModernGroup<P> {
     }
 
     /// Rejects a new member if the group already has `max` members.
-    pub(crate) fn check_room(&self, member_id: &str, max: i32) -> Result<(), Refusal> {
+    pub(crate) fn check_capacity(&self, member_id: &str, max: i32) -> Result<(), GroupError> {
         let has_room = self.members.len() < usize::try_from(max).unwrap_or(0);
         if has_room || self.members.contains_key(member_id) {
             return Ok(());
         }
         let message =
             format!("The {} group has reached its maximum capacity of {max} members.", P::NAME);
-        Err(Refusal::new(ErrorCode::GroupMaxSizeReached, message))
+        Err(GroupError::new(ErrorCode::GroupMaxSizeReached, message))
     }
 }
 
@@ -64,7 +64,7 @@ impl<P: Protocol> Draft<'_, P> {
         instance_id: Option<&str>,
         epoch: GroupEpoch,
         owns_only_assigned: impl FnOnce(&Member<P::Details>) -> bool,
-    ) -> Result<Member<P::Details>, Refusal> {
+    ) -> Result<Member<P::Details>, GroupError> {
         if epoch == GroupEpoch::JOIN {
             return self.join(member_id, instance_id);
         }
@@ -73,7 +73,7 @@ impl<P: Protocol> Draft<'_, P> {
         if epoch == member.epoch || (is_previous && owns_only_assigned(member)) {
             Ok(Member::clone(member))
         } else {
-            Err(Refusal::fenced_epoch::<P>(member, epoch))
+            Err(GroupError::fenced_epoch::<P>(member, epoch))
         }
     }
 
@@ -81,7 +81,7 @@ impl<P: Protocol> Draft<'_, P> {
         &mut self,
         member_id: &str,
         instance_id: Option<&str>,
-    ) -> Result<Member<P::Details>, Refusal> {
+    ) -> Result<Member<P::Details>, GroupError> {
         if let Some(instance_id) = instance_id
             && let Some(known) = self.group.static_member(instance_id).cloned()
         {
@@ -94,7 +94,7 @@ impl<P: Protocol> Draft<'_, P> {
                  because the instance id is owned by {} member.",
                 known.id
             );
-            return Err(Refusal::new(ErrorCode::UnreleasedInstanceId, message));
+            return Err(GroupError::new(ErrorCode::UnreleasedInstanceId, message));
         }
         Ok(self.group.member_or_new(member_id))
     }
@@ -113,7 +113,7 @@ impl<P: Protocol> Draft<'_, P> {
             previous_epoch: GroupEpoch::JOIN,
             ..known.clone()
         };
-        self.forget_member(&known.id);
+        self.delete_member(&known.id);
         self.write_member(&member);
         self.write_target(member_id, &target);
         self.write_current(&member);
@@ -156,7 +156,7 @@ impl<P: Protocol> Draft<'_, P> {
         bump_epoch: impl FnOnce(&mut Self),
     ) {
         for member_id in member_ids {
-            self.forget_member(member_id.as_ref());
+            self.delete_member(member_id.as_ref());
         }
         bump_epoch(self);
         if self.group.is_empty() {

@@ -41,6 +41,6 @@ pub(crate) use heartbeat_interval::interval_ms;
 pub(crate) use member::{Member, MemberState};
 pub(crate) use offset_access::{Committer, OlderEpoch};
 pub(crate) use protocol::{MemberDetails, Protocol, TopicProtocol};
-pub(crate) use refusal::Refusal;
+pub(crate) use refusal::GroupError;
 pub(crate) use soft_state::SoftState;
 pub(crate) use target_assignment::{Assignment, TargetUpdate, read_partitions};

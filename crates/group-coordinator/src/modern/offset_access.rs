@@ -63,9 +63,9 @@ impl<P: Protocol> ModernGroup<P> {
         if !epoch.is_valid() && self.is_empty() {
             return Ok(None);
         }
-        let names_no_member =
+        let is_anonymous =
             epoch == GroupEpoch::NONE && member_id.is_empty() && instance_id.is_none();
-        if api_version.is_none() && names_no_member {
+        if api_version.is_none() && is_anonymous {
             return Ok(None);
         }
         let member = self.member(member_id).ok_or(ErrorCode::UnknownMemberId)?;

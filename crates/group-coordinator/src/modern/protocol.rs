@@ -5,7 +5,7 @@ use std::fmt::Debug;
 
 use super::{GroupEpoch, Member, ModernGroup, SoftState};
 use crate::config::Config;
-use crate::coordinator::Touch;
+use crate::coordinator::SoftStateUpdate;
 use crate::group::{Group, GroupSettings, Metadata};
 use crate::record::GroupRecord;
 
@@ -35,7 +35,7 @@ pub(crate) trait Protocol: Clone + Default {
     fn downcast(group: &Group) -> Option<&ModernGroup<Self>>;
 
     /// Returns the touch that replaces a group's soft state.
-    fn touch(group_id: String, soft: SoftState<Self>) -> Touch;
+    fn soft_state_update(group_id: String, soft: SoftState<Self>) -> SoftStateUpdate;
 
     /// Returns a group's effective configuration.
     fn settings(metadata: &Metadata, group_id: &str, config: &Config) -> Self::Settings;

@@ -6,12 +6,12 @@ use super::{GroupEpoch, Member, Protocol};
 
 /// An error code with a message.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Refusal {
+pub(crate) struct GroupError {
     pub code: ErrorCode,
     pub message: String,
 }
 
-impl Refusal {
+impl GroupError {
     pub(crate) fn new(code: ErrorCode, message: impl Into<String>) -> Self {
         Self { code, message: message.into() }
     }

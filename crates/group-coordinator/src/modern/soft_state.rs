@@ -33,7 +33,7 @@ pub(crate) struct SoftState<P: Protocol> {
     /// extended.
     wake_at: Option<MonotonicMillis>,
     /// The metadata version and group epoch at which the topic hash was last checked.
-    pub(super) compared: Option<(i64, GroupEpoch)>,
+    pub(super) metadata_checked: Option<(i64, GroupEpoch)>,
     /// When the group's deferred work is due. A consumer group then resolves its regular
     /// expressions, and a streams group ends its initial rebalance delay.
     pub(crate) scheduled_at: Option<MonotonicMillis>,
@@ -80,7 +80,7 @@ impl<P: Protocol> SoftState<P> {
     }
 
     /// Computes the group's next deadline.
-    pub(crate) fn find_wake(&mut self) {
+    pub(crate) fn recompute_deadline(&mut self) {
         let timers = self.timers.values().filter_map(Timers::first);
         self.wake_at = timers.chain(self.scheduled_at).min();
     }

@@ -34,12 +34,12 @@ impl<P: Protocol> Draft<'_, P> {
     /// Returns true if topics may have changed since the group last checked them.
     pub(crate) fn is_metadata_stale(&self) -> bool {
         let topics_changed = self.metadata.topics_changed();
-        let compared = self.group.soft.compared;
-        compared.is_none_or(|(version, epoch)| version < topics_changed || self.group.epoch < epoch)
+        let metadata_checked = self.group.soft.metadata_checked;
+        metadata_checked.is_none_or(|(version, epoch)| version < topics_changed || self.group.epoch < epoch)
     }
 
     pub(crate) fn mark_metadata_checked(&mut self) {
-        self.group.soft.compared = Some((self.metadata.version(), self.group.epoch));
+        self.group.soft.metadata_checked = Some((self.metadata.version(), self.group.epoch));
     }
 
     /// Computes a new target assignment with `assign` if the group has a new epoch and the
@@ -79,7 +79,7 @@ impl<P: Protocol> Draft<'_, P> {
     ) {
         if next != before {
             self.write_current(next);
-            self.time_revocation(next);
+            self.update_revocation_timer(next);
         }
     }
 }
@@ -106,7 +106,7 @@ impl<P: TopicProtocol> Draft<'_, P> {
         if force || hash != self.group.metadata_hash {
             if !force {
                 let reason = "topics were created or deleted, or partitions were added";
-                self.note(CauseKind::TopicsChanged, reason);
+                self.add_cause(CauseKind::TopicsChanged, reason);
             }
             self.write_epoch(self.group.epoch.next(), hash);
         }

@@ -10,7 +10,7 @@ use crate::group::CauseKind;
 
 impl<P: Protocol> Draft<'_, P> {
     /// Returns the deadline `timeout_ms` from now. A negative timeout expires immediately.
-    pub(crate) fn after(&self, timeout_ms: i32) -> MonotonicMillis {
+    pub(crate) fn deadline_after(&self, timeout_ms: i32) -> MonotonicMillis {
         self.now.saturating_add(Millis::from(timeout_ms.max(0)))
     }
 
@@ -18,14 +18,14 @@ impl<P: Protocol> Draft<'_, P> {
     pub(crate) fn with_timers_started(mut self) -> Self {
         for member in self.group.members.clone().values() {
             self.renew_session(&member.id);
-            self.time_revocation(member);
+            self.update_revocation_timer(member);
         }
         self
     }
 
     /// Extends a member's session. Also clears any timers that it had as a classic member.
     pub(crate) fn renew_session(&mut self, member_id: &str) {
-        let deadline = self.after(self.settings().as_ref().session_timeout_ms);
+        let deadline = self.deadline_after(self.settings().as_ref().session_timeout_ms);
         self.group.soft.set(member_id, |timers| {
             timers.session = Some(deadline);
             timers.join = None;
@@ -35,11 +35,11 @@ impl<P: Protocol> Draft<'_, P> {
 
     /// Starts or clears the revocation timer. A member must finish revoking within its rebalance
     /// timeout. Classic members have join and sync timers instead.
-    pub(super) fn time_revocation(&mut self, member: &Member<P::Details>) {
+    pub(super) fn update_revocation_timer(&mut self, member: &Member<P::Details>) {
         if member.uses_classic_protocol() {
             return;
         }
-        let deadline = self.after(member.rebalance_timeout_ms);
+        let deadline = self.deadline_after(member.rebalance_timeout_ms);
         let revocation =
             (member.state == MemberState::Unrevoked).then_some((deadline, member.epoch));
         self.group.soft.set(&member.id, |timers| timers.revocation = revocation);
@@ -56,7 +56,7 @@ impl<P: Protocol> Draft<'_, P> {
                 continue;
             };
             if let Some((kind, reason)) = self.timeout_cause(&member) {
-                self.note_member(kind, &member, &reason);
+                self.add_member_cause(kind, &member, &reason);
                 overdue.insert(member_id);
             } else {
                 self.group.soft.set(&member_id, |timers| timers.revocation = None);

@@ -20,8 +20,8 @@ use ottla_wire::messages::offset_commit_response::{
 };
 use ottla_wire::messages::{OffsetCommitRequest, OffsetCommitResponse, OffsetCommitValue};
 
-use crate::coordinator::{GroupCoordinator, Touch};
-use crate::group::{Group, GroupCounters, Permit};
+use crate::coordinator::{GroupCoordinator, SoftStateUpdate};
+use crate::group::{Group, GroupCounters, CommitPermit};
 use crate::record::Record;
 use crate::request::{Caller, Response};
 
@@ -36,11 +36,11 @@ impl GroupCoordinator {
         now: MonotonicMillis,
     ) -> Decision<Self> {
         let permitted = self
-            .permit_commit(caller, &request)
+            .validate_commit(caller, &request)
             .and_then(|permit| self.check_partitions(&permit, &request.topics).map(|()| permit));
         let permit = match permitted {
             Ok(permit) => permit,
-            Err(error) => return Decision::answer(token, answer(refused(request.topics, error))),
+            Err(error) => return Decision::answer(token, build_response(error_topics(request.topics, error))),
         };
         let committed_at = self.wall_time(now);
         let expires_at = match request.retention_time_ms {
@@ -48,14 +48,14 @@ impl GroupCoordinator {
             retention_ms => committed_at.saturating_add(retention_ms),
         };
         let mut decision = Decision::nothing();
-        decision.touches.extend(self.touch_of(&permit, &request.group_id, now));
+        decision.touches.extend(self.soft_state_update(&permit, &request.group_id, now));
         let OffsetCommitRequest { group_id, topics, .. } = request;
-        let (records, topics) = self.commit(&group_id, topics, Times { committed_at, expires_at });
-        let work =
+        let (records, topics) = self.commit(&group_id, topics, CommitTimes { committed_at, expires_at });
+        let counters =
             GroupCounters { offset_commits: records.len() as u64, ..GroupCounters::default() };
-        decision.touches.extend(Touch::worked(work));
+        decision.touches.extend(SoftStateUpdate::add_counters(counters));
         decision.records = records;
-        decision.and_answer(token, answer(topics))
+        decision.and_answer(token, build_response(topics))
     }
 
     /// Returns the records and per-partition responses for a validated commit.
@@ -63,10 +63,10 @@ impl GroupCoordinator {
         &self,
         group_id: &str,
         topics: Vec<OffsetCommitRequestTopic>,
-        times: Times,
+        times: CommitTimes,
     ) -> (Vec<Record>, Vec<OffsetCommitResponseTopic>) {
         let mut records = Vec::new();
-        let mut answered = Vec::with_capacity(topics.len());
+        let mut results = Vec::with_capacity(topics.len());
         for topic in topics {
             let mut partitions = Vec::with_capacity(topic.partitions.len());
             for partition in &topic.partitions {
@@ -88,19 +88,19 @@ impl GroupCoordinator {
                 let index = partition.partition_index;
                 records.push(Record::offset(group_id, &topic.name, index, value));
             }
-            answered.push(response_topic(topic, partitions));
+            results.push(response_topic(topic, partitions));
         }
-        (records, answered)
+        (records, results)
     }
 
-    fn permit_commit(
+    fn validate_commit(
         &self,
         caller: &Caller,
         request: &OffsetCommitRequest,
-    ) -> Result<Permit<'_>, ErrorCode> {
+    ) -> Result<CommitPermit<'_>, ErrorCode> {
         match self.group(&request.group_id) {
             Some(group) => group.validate_commit(request, caller.api_version),
-            None if request.generation_id_or_member_epoch < 0 => Ok(Permit::default()),
+            None if request.generation_id_or_member_epoch < 0 => Ok(CommitPermit::default()),
             None if caller.api_version >= FIRST_VERSION_WITH_NOT_FOUND => {
                 Err(ErrorCode::GroupIdNotFound)
             }
@@ -112,7 +112,7 @@ impl GroupCoordinator {
     /// request. Partitions with oversized metadata are skipped here and rejected individually.
     pub(super) fn check_partitions(
         &self,
-        permit: &Permit<'_>,
+        permit: &CommitPermit<'_>,
         topics: &[OffsetCommitRequestTopic],
     ) -> Result<(), ErrorCode> {
         for topic in topics {
@@ -129,10 +129,10 @@ impl GroupCoordinator {
 
     /// Returns the soft state change for a commit, which creates a simple group or renews the
     /// member's session.
-    fn touch_of(&self, permit: &Permit<'_>, group_id: &str, now: MonotonicMillis) -> Option<Touch> {
+    fn soft_state_update(&self, permit: &CommitPermit<'_>, group_id: &str, now: MonotonicMillis) -> Option<SoftStateUpdate> {
         match (self.group(group_id), permit.session) {
-            (None, _) => Some(Touch::put_group(Group::simple(group_id.to_owned(), None))),
-            (Some(_), Some(member)) => Some(Touch::renew_session(group_id, member, now)),
+            (None, _) => Some(SoftStateUpdate::put_group(Group::simple(group_id.to_owned(), None))),
+            (Some(_), Some(member)) => Some(SoftStateUpdate::renew_session(group_id, member, now)),
             (Some(_), None) => None,
         }
     }
@@ -146,26 +146,26 @@ impl GroupCoordinator {
 
 /// The wall-clock time of a commit and its explicit expiration time (-1 if it has none).
 #[derive(Clone, Copy)]
-pub(super) struct Times {
+pub(super) struct CommitTimes {
     pub(super) committed_at: Millis,
     pub(super) expires_at: Millis,
 }
 
-fn answer(topics: Vec<OffsetCommitResponseTopic>) -> Response {
+fn build_response(topics: Vec<OffsetCommitResponseTopic>) -> Response {
     Response::OffsetCommit(OffsetCommitResponse { topics, ..OffsetCommitResponse::default() })
 }
 
 /// Builds a response with the same error for every partition.
-pub(super) fn refused(
+pub(super) fn error_topics(
     topics: Vec<OffsetCommitRequestTopic>,
     error: ErrorCode,
 ) -> Vec<OffsetCommitResponseTopic> {
-    let refuse = |topic: OffsetCommitRequestTopic| {
+    let reject = |topic: OffsetCommitRequestTopic| {
         let partitions =
             topic.partitions.iter().map(|partition| outcome(partition, error)).collect();
         response_topic(topic, partitions)
     };
-    topics.into_iter().map(refuse).collect()
+    topics.into_iter().map(reject).collect()
 }
 
 fn response_topic(

@@ -15,7 +15,7 @@ use crate::record::Record;
 
 /// Committed offset of a partition.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Committed {
+pub(crate) struct OffsetAndMetadata {
     pub(crate) offset: i64,
     /// `NONE` if the client did not send it.
     pub(crate) leader_epoch: LeaderEpoch,
@@ -36,7 +36,7 @@ struct CommitMetadata {
     expires_at: Option<Millis>,
 }
 
-impl Committed {
+impl OffsetAndMetadata {
     pub(crate) fn new(record_offset: Offset, value: &OffsetCommitValue) -> Self {
         let expires_at = Some(value.expire_timestamp).filter(|at| *at != -1);
         let has_metadata = expires_at.is_some() || !value.metadata.is_empty();
@@ -74,7 +74,7 @@ impl Committed {
     }
 
     /// Carries over the rate samples from `previous`, the commit that this commit replaces.
-    fn follow(&mut self, previous: &mut Self) {
+    fn inherit_samples(&mut self, previous: &mut Self) {
         let before = previous.samples.take();
         let from = (previous.committed_at, previous.offset);
         let to = (self.committed_at, self.offset);
@@ -82,7 +82,7 @@ impl Committed {
     }
 }
 
-type ByPartition = BTreeMap<i32, Committed>;
+type ByPartition = BTreeMap<i32, OffsetAndMetadata>;
 type ByTopic = BTreeMap<String, ByPartition>;
 
 /// Committed offsets by group, topic and partition.
@@ -98,9 +98,9 @@ impl Offsets {
         &mut self,
         group_id: &str,
         topic: &str,
-        mut commits: Vec<(i32, Committed)>,
+        mut commits: Vec<(i32, OffsetAndMetadata)>,
     ) {
-        let partitions = value_of(value_of(&mut self.by_group, group_id), topic);
+        let partitions = get_or_insert(get_or_insert(&mut self.by_group, group_id), topic);
         commits.sort_by_key(|(partition, _)| *partition);
         if partitions.is_empty() && commits.is_sorted_by(|(one, _), (next, _)| one < next) {
             // A bulk-built map has no unused capacity.
@@ -111,7 +111,7 @@ impl Offsets {
             match partitions.entry(partition) {
                 Entry::Vacant(slot) => drop(slot.insert(offset)),
                 Entry::Occupied(mut known) => {
-                    offset.follow(known.get_mut());
+                    offset.inherit_samples(known.get_mut());
                     known.insert(offset);
                 }
             }
@@ -123,7 +123,7 @@ impl Offsets {
         &mut self,
         producer_id: i64,
         key: &OffsetCommitKey,
-        offset: Committed,
+        offset: OffsetAndMetadata,
     ) {
         self.pending.insert(producer_id, key, offset);
     }
@@ -149,15 +149,15 @@ impl Offsets {
 
     /// Returns true if the group has committed or pending offsets.
     pub(crate) fn has_any(&self, group_id: &str) -> bool {
-        self.by_group.contains_key(group_id) || self.pending.of_group(group_id).next().is_some()
+        self.by_group.contains_key(group_id) || self.pending.for_group(group_id).next().is_some()
     }
 
     /// Returns a group's committed offsets by topic and partition.
-    pub(crate) fn of_group(&self, group_id: &str) -> Option<&ByTopic> {
+    pub(crate) fn for_group(&self, group_id: &str) -> Option<&ByTopic> {
         self.by_group.get(group_id)
     }
 
-    pub(crate) fn get(&self, group_id: &str, topic: &str, partition: i32) -> Option<&Committed> {
+    pub(crate) fn get(&self, group_id: &str, topic: &str, partition: i32) -> Option<&OffsetAndMetadata> {
         self.by_group.get(group_id)?.get(topic)?.get(&partition)
     }
 
@@ -179,12 +179,12 @@ impl Offsets {
     /// Returns tombstones for all of a group's offsets.
     pub(crate) fn tombstones_of(&self, group_id: &str) -> impl Iterator<Item = Record> {
         let committed =
-            self.of_group(group_id).into_iter().flatten().flat_map(move |(topic, partitions)| {
+            self.for_group(group_id).into_iter().flatten().flat_map(move |(topic, partitions)| {
                 partitions
                     .keys()
                     .map(move |partition| Record::offset_tombstone(group_id, topic, *partition))
             });
-        let pending = self.pending.of_group(group_id);
+        let pending = self.pending.for_group(group_id);
         let only_pending = pending
             .filter(move |(topic, index)| self.get(group_id, topic, *index).is_none())
             .map(move |(topic, index)| Record::offset_tombstone(group_id, topic, index));
@@ -209,7 +209,7 @@ impl Offsets {
 
 /// Returns the value for `name`, inserting a default if necessary. The name is copied only on
 /// insertion.
-fn value_of<'a, V: Default>(map: &'a mut BTreeMap<String, V>, name: &str) -> &'a mut V {
+fn get_or_insert<'a, V: Default>(map: &'a mut BTreeMap<String, V>, name: &str) -> &'a mut V {
     if !map.contains_key(name) {
         map.insert(name.to_owned(), V::default());
     }

@@ -11,7 +11,7 @@ use ottla_wire::messages::offset_delete_response::{
 use ottla_wire::messages::{OffsetDeleteRequest, OffsetDeleteResponse};
 use ottla_wire::{ErrorCode, Uuid};
 
-use crate::coordinator::{GroupCoordinator, Touch};
+use crate::coordinator::{GroupCoordinator, SoftStateUpdate};
 use crate::group::{Group, GroupCounters};
 use crate::record::Record;
 use crate::request::{DeletedTopic, Response};
@@ -42,11 +42,11 @@ impl GroupCoordinator {
             }
             topics.push(outcome(group, topic));
         }
-        let work = GroupCounters {
+        let counters = GroupCounters {
             offset_deletions: decision.records.len() as u64,
             ..GroupCounters::default()
         };
-        decision.touches.extend(Touch::worked(work));
+        decision.touches.extend(SoftStateUpdate::add_counters(counters));
         let response = OffsetDeleteResponse { topics, ..OffsetDeleteResponse::default() };
         decision.and_answer(token, Response::OffsetDelete(response))
     }
@@ -102,9 +102,9 @@ impl GroupCoordinator {
         if self.metadata().id_of(OFFSETS_TOPIC).is_none() {
             return Decision::nothing().and_answer(token, Response::TopicsDeleted);
         }
-        let is_gone = |topic: &str, of: Uuid| {
+        let is_gone = |topic: &str, topic_id: Uuid| {
             let id = self.metadata().id_of(topic);
-            id.is_none_or(|id| of != Uuid::ZERO && of != id)
+            id.is_none_or(|id| topic_id != Uuid::ZERO && topic_id != id)
         };
         let mut decision = self.forget(is_gone);
         let is_missing = |id| self.metadata().name_of(id).is_none();
@@ -116,7 +116,7 @@ impl GroupCoordinator {
     fn forget(&self, is_gone: impl Fn(&str, Uuid) -> bool) -> Decision<Self> {
         let mut decision = Decision::nothing();
         for group in self.groups() {
-            let committed = self.offsets().of_group(group.id()).into_iter().flatten().flat_map(
+            let committed = self.offsets().for_group(group.id()).into_iter().flatten().flat_map(
                 |(topic, partitions)| {
                     let gone = partitions.iter().filter(|(_, each)| is_gone(topic, each.topic_id));
                     gone.map(|(index, _)| (topic.as_str(), *index))

@@ -7,9 +7,9 @@
 use ottla_state_machine::{Decision, Millis};
 use ottla_time::MonotonicMillis;
 
-use super::Committed;
-use crate::coordinator::{GroupCoordinator, Touch};
-use crate::group::{Expiry, Group, GroupCounters};
+use super::OffsetAndMetadata;
+use crate::coordinator::{GroupCoordinator, SoftStateUpdate};
+use crate::group::{RetentionStart, Group, GroupCounters};
 use crate::record::Record;
 
 /// Maximum number of records per decision, because they are appended as one batch. Any remaining
@@ -20,7 +20,7 @@ impl GroupCoordinator {
     pub(crate) fn expire_offsets(&self, now: MonotonicMillis) -> Decision<Self> {
         let mut decision = Decision::nothing();
         let wall_time = self.wall_time(now);
-        let mut work = GroupCounters::default();
+        let mut counters = GroupCounters::default();
         let may_expire = |group: &&Group| match group {
             Group::Classic(_) | Group::Consumer(_) | Group::Streams(_) => true,
             // A share group also has state in the share coordinators, so it must be deleted
@@ -30,19 +30,19 @@ impl GroupCoordinator {
         for group in self.groups().filter(may_expire) {
             let before = decision.records.len();
             let has_finished = self.expire_offsets_of(group, wall_time, &mut decision.records);
-            work.offset_expirations += (decision.records.len() - before) as u64;
+            counters.offset_expirations += (decision.records.len() - before) as u64;
             if decision.records.len() >= TOMBSTONES_MAX {
-                decision.touches.extend(Touch::worked(work));
-                decision.touches.push(Touch::check_offsets_at(now));
+                decision.touches.extend(SoftStateUpdate::add_counters(counters));
+                decision.touches.push(SoftStateUpdate::check_offsets_at(now));
                 return decision;
             }
             if has_finished && group.is_empty() {
                 decision.records.extend(self.group_tombstones(group));
-                decision.touches.push(Touch::forget_history(group.id()));
+                decision.touches.push(SoftStateUpdate::forget_history(group.id()));
             }
         }
-        decision.touches.extend(Touch::worked(work));
-        decision.touches.push(Touch::check_offsets_at(self.next_check_after(now)));
+        decision.touches.extend(SoftStateUpdate::add_counters(counters));
+        decision.touches.push(SoftStateUpdate::check_offsets_at(self.next_check_after(now)));
         decision
     }
 
@@ -54,8 +54,8 @@ impl GroupCoordinator {
         records: &mut Vec<Record>,
     ) -> bool {
         let pending = self.offsets().pending();
-        let mut has_finished = pending.of_group(group.id()).next().is_none();
-        let Some(topics) = self.offsets().of_group(group.id()) else { return has_finished };
+        let mut has_finished = pending.for_group(group.id()).next().is_none();
+        let Some(topics) = self.offsets().for_group(group.id()) else { return has_finished };
         let Some(expiry) = group.offset_expiry() else { return false };
         for (topic, partitions) in topics {
             if group.is_subscribed_to(topic) {
@@ -78,10 +78,10 @@ impl GroupCoordinator {
     }
 
     /// Returns the wall-clock time at which an unused offset expires.
-    pub(crate) fn expires_at(&self, committed: &Committed, expiry: Expiry) -> Millis {
+    pub(crate) fn expires_at(&self, committed: &OffsetAndMetadata, expiry: RetentionStart) -> Millis {
         let unused_since = match expiry {
-            Expiry::SinceEmpty(at) => at,
-            Expiry::SinceCommit => committed.committed_at,
+            RetentionStart::SinceEmpty(at) => at,
+            RetentionStart::SinceCommit => committed.committed_at,
         };
         let usual = unused_since.saturating_add(self.config().offsets_retention_ms());
         committed.expires_at().unwrap_or(usual)

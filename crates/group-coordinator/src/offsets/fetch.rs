@@ -21,14 +21,14 @@ use ottla_wire::messages::offset_fetch_response::{
 use ottla_wire::messages::{OffsetFetchRequest, OffsetFetchResponse};
 use ottla_wire::{ErrorCode, Uuid};
 
-use super::{Committed, Offsets};
+use super::{OffsetAndMetadata, Offsets};
 use crate::coordinator::GroupCoordinator;
 use crate::group::Metadata;
 use crate::modern::GroupEpoch;
 use crate::request::{Caller, Response};
 
 const FIRST_VERSION_WITH_GROUPS: i16 = 8;
-const NOTHING_COMMITTED: i64 = -1;
+const NO_OFFSET: i64 = -1;
 
 impl GroupCoordinator {
     pub(crate) fn fetch_offsets(
@@ -151,14 +151,14 @@ impl Offsets {
         topic: OffsetFetchRequestTopics,
         metadata: &Metadata,
     ) -> OffsetFetchResponseTopics {
-        let wanted = match topic.topic_id {
+        let requested = match topic.topic_id {
             Uuid::ZERO => metadata.id_of(&topic.name).unwrap_or_default(),
             named => named,
         };
         let fetch = |index: &i32| {
             let committed = self
                 .get(group_id, &topic.name, *index)
-                .filter(|known| is_same_topic(known.topic_id, wanted));
+                .filter(|known| is_same_topic(known.topic_id, requested));
             response_partition(*index, committed)
         };
         OffsetFetchResponseTopics {
@@ -170,7 +170,7 @@ impl Offsets {
     }
 
     fn fetch_all(&self, group_id: &str, metadata: &Metadata) -> Vec<OffsetFetchResponseTopics> {
-        let topics = self.of_group(group_id).into_iter().flatten().map(|(name, partitions)| {
+        let topics = self.for_group(group_id).into_iter().flatten().map(|(name, partitions)| {
             let current = metadata.id_of(name).unwrap_or_default();
             OffsetFetchResponseTopics {
                 name: name.clone(),
@@ -187,14 +187,14 @@ impl Offsets {
 }
 
 /// Returns false if the topic was recreated with a new ID, which invalidates its old offsets.
-fn is_same_topic(committed: Uuid, wanted: Uuid) -> bool {
-    committed == Uuid::ZERO || wanted == Uuid::ZERO || committed == wanted
+fn is_same_topic(committed: Uuid, requested: Uuid) -> bool {
+    committed == Uuid::ZERO || requested == Uuid::ZERO || committed == requested
 }
 
-fn response_partition(index: i32, committed: Option<&Committed>) -> OffsetFetchResponsePartitions {
+fn response_partition(index: i32, committed: Option<&OffsetAndMetadata>) -> OffsetFetchResponsePartitions {
     OffsetFetchResponsePartitions {
         partition_index: index,
-        committed_offset: committed.map_or(NOTHING_COMMITTED, |committed| committed.offset),
+        committed_offset: committed.map_or(NO_OFFSET, |committed| committed.offset),
         committed_leader_epoch: committed.map_or(-1, |committed| committed.leader_epoch.0),
         metadata: Some(
             committed.map_or_else(String::new, |committed| committed.metadata().to_owned()),

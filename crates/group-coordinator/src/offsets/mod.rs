@@ -16,7 +16,7 @@ mod pending;
 mod rate;
 mod transactional;
 
-pub(crate) use committed::{Committed, Offsets};
+pub(crate) use committed::{OffsetAndMetadata, Offsets};
 
 #[cfg(test)]
 mod tests;

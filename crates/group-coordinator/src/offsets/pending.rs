@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use ottla_wire::Uuid;
 use ottla_wire::messages::OffsetCommitKey;
 
-use super::Committed;
+use super::OffsetAndMetadata;
 
 /// A group ID, topic name and partition index.
 type GroupPartition = (String, String, i32);
@@ -16,19 +16,19 @@ type GroupPartition = (String, String, i32);
 /// Pending offsets by producer.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct PendingOffsets {
-    by_producer: BTreeMap<i64, BTreeMap<GroupPartition, Committed>>,
+    by_producer: BTreeMap<i64, BTreeMap<GroupPartition, OffsetAndMetadata>>,
     producers: BTreeMap<GroupPartition, BTreeSet<i64>>,
 }
 
 impl PendingOffsets {
-    pub(super) fn insert(&mut self, producer_id: i64, key: &OffsetCommitKey, offset: Committed) {
+    pub(super) fn insert(&mut self, producer_id: i64, key: &OffsetCommitKey, offset: OffsetAndMetadata) {
         let partition = group_partition(key);
         self.producers.entry(partition.clone()).or_default().insert(producer_id);
         self.by_producer.entry(producer_id).or_default().insert(partition, offset);
     }
 
     /// Removes and returns the offsets of a producer whose transaction has ended.
-    pub(super) fn end(&mut self, producer_id: i64) -> BTreeMap<GroupPartition, Committed> {
+    pub(super) fn end(&mut self, producer_id: i64) -> BTreeMap<GroupPartition, OffsetAndMetadata> {
         let ended = self.by_producer.remove(&producer_id).unwrap_or_default();
         for partition in ended.keys() {
             if let Some(producers) = self.producers.get_mut(partition) {
@@ -69,7 +69,7 @@ impl PendingOffsets {
         group_id: &str,
         is_gone: impl Fn(&str, Uuid) -> bool,
     ) -> impl Iterator<Item = (&str, i32)> {
-        self.of_group(group_id).filter(move |(topic, index)| {
+        self.for_group(group_id).filter(move |(topic, index)| {
             let partition = (group_id.to_owned(), (*topic).to_owned(), *index);
             self.producers.get(&partition).into_iter().flatten().all(|producer| {
                 let pending = self.by_producer.get(producer).and_then(|all| all.get(&partition));
@@ -79,7 +79,7 @@ impl PendingOffsets {
     }
 
     /// Returns the group's partitions that have pending offsets.
-    pub(crate) fn of_group(&self, group_id: &str) -> impl Iterator<Item = (&str, i32)> {
+    pub(crate) fn for_group(&self, group_id: &str) -> impl Iterator<Item = (&str, i32)> {
         let first = (group_id.to_owned(), String::new(), i32::MIN);
         let partitions = self.producers.range(first..).map(|(partition, _)| partition);
         let group_id = group_id.to_owned();

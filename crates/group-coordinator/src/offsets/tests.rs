@@ -64,7 +64,7 @@ fn commits_are_checked_by_member_and_generation() {
     harness.rejoin(member);
     assert_eq!(harness.state(), "CompletingRebalance");
     assert_eq!(harness.commit(member, 2, 6), ErrorCode::RebalanceInProgress);
-    harness.pass(SESSION_MS);
+    harness.advance(SESSION_MS);
     assert_eq!(harness.state(), "Empty");
     assert_eq!(
         harness.commit("", -1, 7),
@@ -182,7 +182,7 @@ fn offsets_of_subscribed_topics_are_not_deleted() {
 fn offsets_of_other_protocol_types_are_not_deleted_while_members_exist() {
     let mut harness = Harness::new(Config::default());
     let request = JoinGroupRequest { protocol_type: "connect".into(), ..join_request("") };
-    harness.ask(3, Body::JoinGroup(request));
+    harness.send_request(3, Body::JoinGroup(request));
     assert_eq!(delete(&mut harness, GROUP, "topic"), (ErrorCode::NonEmptyGroup, vec![]));
 }
 
@@ -191,11 +191,11 @@ fn unused_offsets_expire_with_their_group() {
     let config = Config { offsets_retention_minutes: 120, ..Config::default() };
     let mut harness = Harness::new(config);
     harness.commit("", -1, 5);
-    harness.pass(HOUR_MS);
+    harness.advance(HOUR_MS);
     harness.commit("", -1, 6);
-    harness.pass(HOUR_MS);
+    harness.advance(HOUR_MS);
     assert_eq!(harness.committed().len(), 1, "the later commit counts");
-    harness.pass(HOUR_MS + 600_000);
+    harness.advance(HOUR_MS + 600_000);
     assert_eq!(harness.committed(), []);
     assert_eq!(harness.state(), "Dead");
     harness.reload();
@@ -209,18 +209,18 @@ fn retention_counts_from_when_the_group_became_empty() {
     let week_in_hours = 7 * 24;
     for _ in 0..2 * week_in_hours {
         for _ in 0..HOUR_MS / 9_000 {
-            harness.pass(9_000);
+            harness.advance(9_000);
             harness.heartbeat(&members[0], 1);
         }
     }
     assert_eq!(harness.committed().len(), 1, "in use, however old");
-    harness.pass(SESSION_MS);
+    harness.advance(SESSION_MS);
     for _ in 0..week_in_hours - 1 {
-        harness.pass(HOUR_MS);
+        harness.advance(HOUR_MS);
     }
     harness.reload();
     assert_eq!(harness.committed().len(), 1);
-    harness.pass(HOUR_MS + 600_000);
+    harness.advance(HOUR_MS + 600_000);
     assert_eq!(harness.committed(), []);
 }
 
@@ -231,11 +231,11 @@ fn offsets_of_unsubscribed_topics_expire() {
     commit_error(&mut harness, 9, commit_request("", -1, "left", 5));
     harness.commit("", -1, 6);
     let (member_id, join) = harness.join_new();
-    harness.pass(3_000);
+    harness.advance(3_000);
     assert_eq!(harness.joined(join).generation_id, 1);
     harness.sync_all(std::slice::from_ref(&member_id), 1);
     for _ in 0..2 * HOUR_MS / 9_000 {
-        harness.pass(9_000);
+        harness.advance(9_000);
         harness.heartbeat(&member_id, 1);
     }
     assert_eq!(harness.committed(), [("topic".to_owned(), 0, 6)]);
@@ -249,7 +249,7 @@ fn commit_with_its_own_retention_time_expires() {
     commit_error(&mut harness, 4, request);
     harness.reload();
     assert_eq!(harness.committed().len(), 1);
-    harness.pass(600_000);
+    harness.advance(600_000);
     assert_eq!(harness.committed(), []);
 }
 
@@ -266,7 +266,7 @@ fn many_offsets_expire_in_batches() {
     }
     commit_error(&mut harness, 4, request);
     assert_eq!(harness.committed().len(), 2_500);
-    harness.pass(600_000);
+    harness.advance(600_000);
     assert_eq!(harness.committed(), []);
     assert_eq!(harness.state(), "Dead");
 }
@@ -380,11 +380,11 @@ fn offsets_follow_the_wall_clock_and_sessions_do_not() {
         panic!("no commit in the log")
     };
     assert_eq!(value.commit_timestamp, harness.now.0 + i64::from(HOUR_MS));
-    harness.pass(SESSION_MS - 1);
+    harness.advance(SESSION_MS - 1);
     assert_eq!(harness.state(), "Stable");
-    harness.pass(1);
+    harness.advance(1);
     assert_eq!(harness.state(), "Empty");
     harness.runner.set_wall_clock_lead(i64::from(HOUR_MS) * 24 * 8);
-    harness.pass(600_000);
+    harness.advance(600_000);
     assert_eq!(harness.committed(), []);
 }

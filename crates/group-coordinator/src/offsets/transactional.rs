@@ -22,8 +22,8 @@ use ottla_wire::messages::txn_offset_commit_response::{
 use ottla_wire::messages::{TxnOffsetCommitRequest, TxnOffsetCommitResponse};
 use ottla_wire::records::{EndedTransaction, ProducerIdAndEpoch};
 
-use super::commit::{Times, refused};
-use crate::coordinator::{GroupCoordinator, Touch};
+use super::commit::{CommitTimes, error_topics};
+use crate::coordinator::{GroupCoordinator, SoftStateUpdate};
 use crate::group::{Group, GroupCounters};
 use crate::record::Record;
 use crate::request::{Caller, Response};
@@ -43,7 +43,7 @@ impl GroupCoordinator {
         let topics: Vec<_> = std::mem::take(&mut request.topics).into_iter().map(plain).collect();
         let mut decision = Decision::nothing();
         match self.validate_transactional_commit(&request, &topics) {
-            Ok(touch) => decision.touches.extend(touch),
+            Ok(update) => decision.touches.extend(update),
             Err(error) => {
                 let error = match error {
                     ErrorCode::GroupIdNotFound | ErrorCode::StaleMemberEpoch
@@ -53,29 +53,29 @@ impl GroupCoordinator {
                     }
                     error => error,
                 };
-                return Decision::answer(token, answer(refused(topics, error)));
+                return Decision::answer(token, build_response(error_topics(topics, error)));
             }
         }
         let TxnOffsetCommitRequest { group_id, producer_id, producer_epoch, .. } = request;
         let producer = ProducerIdAndEpoch { producer_id, producer_epoch };
-        let times = Times { committed_at: self.wall_time(now), expires_at: -1 };
+        let times = CommitTimes { committed_at: self.wall_time(now), expires_at: -1 };
         let (records, topics) = self.commit(&group_id, topics, times);
-        let work =
+        let counters =
             GroupCounters { offset_commits: records.len() as u64, ..GroupCounters::default() };
-        decision.touches.extend(Touch::worked(work));
+        decision.touches.extend(SoftStateUpdate::add_counters(counters));
         let in_transaction = |record: Record| record.in_transaction(producer);
         decision.records = records.into_iter().map(in_transaction).collect();
-        decision.and_answer(token, answer(topics))
+        decision.and_answer(token, build_response(topics))
     }
 
     fn validate_transactional_commit(
         &self,
         request: &TxnOffsetCommitRequest,
         topics: &[OffsetCommitRequestTopic],
-    ) -> Result<Option<Touch>, ErrorCode> {
+    ) -> Result<Option<SoftStateUpdate>, ErrorCode> {
         let Some(group) = self.group(&request.group_id) else {
             return match request.generation_id_or_member_epoch {
-                ..0 => Ok(Some(Touch::put_group(Group::simple(request.group_id.clone(), None)))),
+                ..0 => Ok(Some(SoftStateUpdate::put_group(Group::simple(request.group_id.clone(), None)))),
                 0.. => Err(ErrorCode::GroupIdNotFound),
             };
         };
@@ -108,7 +108,7 @@ fn plain(topic: TxnOffsetCommitRequestTopic) -> OffsetCommitRequestTopic {
     }
 }
 
-fn answer(topics: Vec<OffsetCommitResponseTopic>) -> Response {
+fn build_response(topics: Vec<OffsetCommitResponseTopic>) -> Response {
     let transactional = |topic: OffsetCommitResponseTopic| TxnOffsetCommitResponseTopic {
         partitions: topic
             .partitions

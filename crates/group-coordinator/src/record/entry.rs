@@ -10,12 +10,12 @@ const VALUE_VERSION: i16 = 0;
 
 /// A key and its value; without a value it is a tombstone.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Entry<Key, Value> {
+pub struct KeyedRecord<Key, Value> {
     pub key: Key,
     pub value: Option<Value>,
 }
 
-impl<Key: Message, Value: Message> Entry<Key, Value> {
+impl<Key: Message, Value: Message> KeyedRecord<Key, Value> {
     pub(super) fn decode(
         key_type: i16,
         key: &Bytes,

@@ -8,7 +8,7 @@ use ottla_state_machine::Millis;
 use ottla_wire::codec::EncodeError;
 use ottla_wire::messages;
 
-use super::{Entry, Record, RecordError};
+use super::{KeyedRecord, Record, RecordError};
 
 /// The value of a target assignment metadata record.
 #[derive(Clone, Copy, Debug)]
@@ -43,7 +43,7 @@ macro_rules! group_records {
         $(#[$doc])*
         #[derive(Clone, Debug, PartialEq)]
         pub enum $name {
-            $($(#[$row_doc])* $variant(Entry<messages::$key, messages::$value>),)+
+            $($(#[$row_doc])* $variant(KeyedRecord<messages::$key, messages::$value>),)+
         }
 
         impl $name {
@@ -55,7 +55,7 @@ macro_rules! group_records {
                 value: Option<&Bytes>,
             ) -> Result<Option<Self>, RecordError> {
                 match key_type {
-                    $($key_type => Ok(Some(Self::$variant(Entry::decode(key_type, key, value)?))),)+
+                    $($key_type => Ok(Some(Self::$variant(KeyedRecord::decode(key_type, key, value)?))),)+
                     _ => Ok(None),
                 }
             }
@@ -111,14 +111,14 @@ macro_rules! impl_group_record {
 
             fn group(group_id: &str, value: Option<Self::GroupValue>) -> Self {
                 let key = messages::$group_key { group_id: group_id.into() };
-                Self::Group(Entry { key, value })
+                Self::Group(KeyedRecord { key, value })
             }
 
             fn member(group_id: &str, member_id: &str, value: Option<Self::MemberValue>) -> Self {
                 let group_id = group_id.to_owned();
                 let member_id = member_id.to_owned();
                 let key = messages::$member_key { group_id, member_id };
-                Self::Member(Entry { key, value })
+                Self::Member(KeyedRecord { key, value })
             }
 
             fn target_metadata(group_id: &str, value: Option<TargetMetadata>) -> Self {
@@ -128,7 +128,7 @@ macro_rules! impl_group_record {
                     assignment_timestamp: value.timestamp,
                     ..Default::default()
                 });
-                Self::TargetMetadata(Entry { key, value })
+                Self::TargetMetadata(KeyedRecord { key, value })
             }
 
             fn target_member(
@@ -139,7 +139,7 @@ macro_rules! impl_group_record {
                 let group_id = group_id.to_owned();
                 let member_id = member_id.to_owned();
                 let key = messages::$target_key { group_id, member_id };
-                Self::TargetMember(Entry { key, value })
+                Self::TargetMember(KeyedRecord { key, value })
             }
 
             fn current_member(
@@ -150,7 +150,7 @@ macro_rules! impl_group_record {
                 let group_id = group_id.to_owned();
                 let member_id = member_id.to_owned();
                 let key = messages::$current_key { group_id, member_id };
-                Self::CurrentMember(Entry { key, value })
+                Self::CurrentMember(KeyedRecord { key, value })
             }
         }
 

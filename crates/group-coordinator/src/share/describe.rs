@@ -21,9 +21,9 @@ impl GroupCoordinator {
         let groups =
             request.group_ids.iter().map(|group_id| match self.modern_group::<Share>(group_id) {
                 Ok(group) => self.describe_share_group(group),
-                Err(refusal) => DescribedGroup {
-                    error_code: refusal.code.code(),
-                    error_message: Some(refusal.message),
+                Err(error) => DescribedGroup {
+                    error_code: error.code.code(),
+                    error_message: Some(error.message),
                     group_id: group_id.clone(),
                     ..DescribedGroup::default()
                 },

@@ -13,9 +13,9 @@ use ottla_wire::messages::share_group_heartbeat_response::{Assignment, TopicPart
 use ottla_wire::messages::{ShareGroupHeartbeatRequest, ShareGroupHeartbeatResponse};
 
 use super::state::{Draft, Member, Share, ShareGroup};
-use crate::coordinator::{GroupCoordinator, Touch};
+use crate::coordinator::{GroupCoordinator, SoftStateUpdate};
 use crate::group::{Group, GroupCounters};
-use crate::modern::{GroupEpoch, Refusal};
+use crate::modern::{GroupEpoch, GroupError};
 use crate::request::{Caller, Response};
 
 impl GroupCoordinator {
@@ -30,7 +30,7 @@ impl GroupCoordinator {
             GroupEpoch::LEAVE => self.leave_share_group(token, request, now),
             _ => self.heartbeat_share_group(token, caller, request, now),
         };
-        decided.unwrap_or_else(|refusal| Decision::answer(token, refused(refusal)))
+        decided.unwrap_or_else(|error| Decision::answer(token, error_response(error)))
     }
 
     fn heartbeat_share_group(
@@ -39,31 +39,31 @@ impl GroupCoordinator {
         caller: &Caller,
         request: &ShareGroupHeartbeatRequest,
         now: MonotonicMillis,
-    ) -> Result<Decision<Self>, Refusal> {
+    ) -> Result<Decision<Self>, GroupError> {
         let group = match self.group(&request.group_id) {
             None if GroupEpoch(request.member_epoch) == GroupEpoch::JOIN => {
                 ShareGroup::new(request.group_id.clone())
             }
-            None => return Err(Refusal::not_found("Share group", &request.group_id)),
+            None => return Err(GroupError::not_found("Share group", &request.group_id)),
             Some(Group::Share(group)) => group.clone(),
-            Some(_) => return Err(Refusal::wrong_type::<Share>(&request.group_id)),
+            Some(_) => return Err(GroupError::wrong_type::<Share>(&request.group_id)),
         };
         let mut draft = Draft::new(self, now, group);
         let response = draft.heartbeat(caller, request)?;
         let initialize = draft.initialize_subscribed();
         let response = Response::ShareGroupHeartbeat(response, initialize);
         let share_rebalances = u64::from(draft.has_new_epoch());
-        let work = GroupCounters { share_rebalances, ..GroupCounters::default() };
+        let counters = GroupCounters { share_rebalances, ..GroupCounters::default() };
         let mut decision = draft.into_decision();
-        decision.touches.extend(Touch::worked(work));
+        decision.touches.extend(SoftStateUpdate::add_counters(counters));
         Ok(decision.and_answer(token, response))
     }
 }
 
-fn refused(refusal: Refusal) -> Response {
+fn error_response(error: GroupError) -> Response {
     let response = ShareGroupHeartbeatResponse {
-        error_code: refusal.code.code(),
-        error_message: Some(refusal.message),
+        error_code: error.code.code(),
+        error_message: Some(error.message),
         ..ShareGroupHeartbeatResponse::default()
     };
     Response::ShareGroupHeartbeat(response, None)
@@ -87,7 +87,7 @@ pub(crate) fn validate_heartbeat(request: &ShareGroupHeartbeatRequest) -> Option
     } else {
         return None;
     };
-    Some(refused(Refusal::new(ErrorCode::InvalidRequest, message)))
+    Some(error_response(GroupError::new(ErrorCode::InvalidRequest, message)))
 }
 
 impl Draft<'_> {
@@ -95,8 +95,8 @@ impl Draft<'_> {
         &mut self,
         caller: &Caller,
         request: &ShareGroupHeartbeatRequest,
-    ) -> Result<ShareGroupHeartbeatResponse, Refusal> {
-        self.group.check_room(&request.member_id, self.config.share.max_size)?;
+    ) -> Result<ShareGroupHeartbeatResponse, GroupError> {
+        self.group.check_capacity(&request.member_id, self.config.share.max_size)?;
         let epoch = GroupEpoch(request.member_epoch);
         // Partitions are not owned exclusively, so the previous epoch is always safe to accept.
         let before = self.find_member(&request.member_id, None, epoch, |_| true)?;
@@ -104,10 +104,10 @@ impl Draft<'_> {
         update(&mut updated, caller, request);
         self.update_member(&before, &updated);
         // If an assignment is being delayed, the epoch has already been bumped for it.
-        let must = updated.details.topics != before.details.topics
+        let force = updated.details.topics != before.details.topics
             || !self.group.is_assigning() && self.is_assignment_pending();
-        if must || self.is_metadata_stale() {
-            self.update_epoch(must);
+        if force || self.is_metadata_stale() {
+            self.update_epoch(force);
         }
         self.update_target_with(Self::assign);
         let member = self.reconcile(&updated, self.has_new_epoch());

@@ -6,7 +6,7 @@ use ottla_wire::messages::{ShareGroupHeartbeatRequest, ShareGroupHeartbeatRespon
 
 use super::state::{Draft, Share, ShareGroup};
 use crate::coordinator::GroupCoordinator;
-use crate::modern::Refusal;
+use crate::modern::GroupError;
 use crate::request::Response;
 
 impl GroupCoordinator {
@@ -15,7 +15,7 @@ impl GroupCoordinator {
         token: Token,
         request: &ShareGroupHeartbeatRequest,
         now: MonotonicMillis,
-    ) -> Result<Decision<Self>, Refusal> {
+    ) -> Result<Decision<Self>, GroupError> {
         let group = self.modern_group::<Share>(&request.group_id)?;
         let member = group.known_member(&request.member_id, None)?;
         let mut draft = Draft::new(self, now, group.clone());
@@ -40,7 +40,7 @@ impl GroupCoordinator {
         if !expired.is_empty() {
             draft.remove_members(expired, Draft::bump_epoch);
         }
-        draft.group.soft.find_wake();
+        draft.group.soft.recompute_deadline();
         draft.into_decision()
     }
 

@@ -24,5 +24,5 @@ mod target_assignment;
 mod tests;
 
 pub(crate) use heartbeat::validate_heartbeat;
-pub use state::State;
+pub use state::ShareGroupState;
 pub(crate) use state::{Share, ShareGroup};

@@ -23,7 +23,7 @@ use super::partitions::Offsets;
 use super::state::{Draft, Share, ShareGroup};
 use crate::coordinator::GroupCoordinator;
 use crate::group::Group;
-use crate::modern::Refusal;
+use crate::modern::GroupError;
 use crate::request::Response;
 
 /// The partitions whose state is to be deleted, by topic.
@@ -40,14 +40,14 @@ impl GroupCoordinator {
         let group = match self.group(&request.group_id) {
             None => Ok(ShareGroup::new(request.group_id.clone())),
             Some(Group::Share(group)) => require_empty(group).cloned(),
-            Some(_) => Err(Refusal::wrong_type::<Share>(&request.group_id)),
+            Some(_) => Err(GroupError::wrong_type::<Share>(&request.group_id)),
         };
         let group = match group {
             Ok(group) => group,
-            Err(refusal) => {
+            Err(error) => {
                 let response = AlterShareGroupOffsetsResponse {
-                    error_code: refusal.code.code(),
-                    error_message: Some(refusal.message),
+                    error_code: error.code.code(),
+                    error_message: Some(error.message),
                     ..AlterShareGroupOffsetsResponse::default()
                 };
                 return Decision::answer(token, Response::AlterShareGroupOffsets(response, None));
@@ -75,10 +75,10 @@ impl GroupCoordinator {
     ) -> Decision<Self> {
         let group = match self.modern_group::<Share>(&request.group_id).and_then(require_empty) {
             Ok(group) => group,
-            Err(refusal) => {
+            Err(error) => {
                 let response = DeleteShareGroupOffsetsResponse {
-                    error_code: refusal.code.code(),
-                    error_message: Some(refusal.message),
+                    error_code: error.code.code(),
+                    error_message: Some(error.message),
                     ..DeleteShareGroupOffsetsResponse::default()
                 };
                 return Decision::answer(token, Response::DeleteShareGroupOffsets(response, None));
@@ -90,7 +90,7 @@ impl GroupCoordinator {
         if group.details.state_partitions.is_some() {
             for topic in &request.topics {
                 match draft.deletable(&topic.topic_name) {
-                    Ok((id, of_topic)) => drop(partitions.insert(id, of_topic)),
+                    Ok((id, topic_partitions)) => drop(partitions.insert(id, topic_partitions)),
                     Err(message) => response.responses.push(DeleteShareGroupOffsetsResponseTopic {
                         topic_name: topic.topic_name.clone(),
                         error_code: ErrorCode::UnknownTopicOrPartition.code(),
@@ -124,11 +124,11 @@ impl GroupCoordinator {
     }
 }
 
-fn require_empty(group: &ShareGroup) -> Result<&ShareGroup, Refusal> {
+fn require_empty(group: &ShareGroup) -> Result<&ShareGroup, GroupError> {
     if group.is_empty() {
         Ok(group)
     } else {
-        Err(Refusal::new(ErrorCode::NonEmptyGroup, "The group is not empty."))
+        Err(GroupError::new(ErrorCode::NonEmptyGroup, "The group is not empty."))
     }
 }
 
@@ -144,7 +144,7 @@ impl Draft<'_> {
         let count = id.map_or(0, |id| self.metadata.partition_count(id));
         let partitions = topic.partitions.iter().map(|partition| {
             let index = partition.partition_index;
-            let mut answer = AlterShareGroupOffsetsResponsePartition {
+            let mut response = AlterShareGroupOffsetsResponsePartition {
                 partition_index: index,
                 ..AlterShareGroupOffsetsResponsePartition::default()
             };
@@ -153,11 +153,11 @@ impl Draft<'_> {
                     offsets.entry(id).or_default().insert(index, partition.start_offset);
                 }
                 None => {
-                    answer.error_code = ErrorCode::UnknownTopicOrPartition.code();
-                    answer.error_message = Some(UNKNOWN_TOPIC.to_owned());
+                    response.error_code = ErrorCode::UnknownTopicOrPartition.code();
+                    response.error_message = Some(UNKNOWN_TOPIC.to_owned());
                 }
             }
-            answer
+            response
         });
         AlterShareGroupOffsetsResponseTopic {
             partitions: partitions.collect(),

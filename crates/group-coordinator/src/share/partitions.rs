@@ -43,8 +43,8 @@ impl GroupCoordinator {
         response: &InitializeShareGroupStateResponse,
         now: MonotonicMillis,
     ) -> Decision<Self> {
-        let answer = Decision::answer(token, Response::ShareStateReported);
-        let Some(Group::Share(group)) = self.group(group_id) else { return answer };
+        let reply = Decision::answer(token, Response::ShareStateReported);
+        let Some(Group::Share(group)) = self.group(group_id) else { return reply };
         let mut results = response.results.iter().flat_map(|topic| &topic.partitions);
         let has_failed = results.any(|result| result.error_code != ErrorCode::None.code());
         let mut draft = Draft::new(self, now, group.clone());
@@ -71,8 +71,8 @@ impl GroupCoordinator {
         topics: &[Uuid],
         now: MonotonicMillis,
     ) -> Decision<Self> {
-        let answer = Decision::answer(token, Response::ShareStateReported);
-        let Some(Group::Share(group)) = self.group(group_id) else { return answer };
+        let reply = Decision::answer(token, Response::ShareStateReported);
+        let Some(Group::Share(group)) = self.group(group_id) else { return reply };
         let mut draft = Draft::new(self, now, group.clone());
         let mut state = draft.state_partitions();
         // A topic that is being reinitialized has already been removed from this map.

@@ -53,10 +53,10 @@ impl Draft<'_> {
                 assignable.iter().flat_map(|(topic, partitions)| pairs(topic, partitions));
             vec![(members, partitions.collect())]
         } else {
-            let of_topic = |(topic, partitions): (&Uuid, &BTreeSet<i32>)| {
+            let topic_partitions = |(topic, partitions): (&Uuid, &BTreeSet<i32>)| {
                 (self.subscribers(*topic), pairs(topic, partitions))
             };
-            assignable.iter().map(of_topic).collect()
+            assignable.iter().map(topic_partitions).collect()
         };
         for (members, partitions) in shares {
             let current = |member: &str, key: TopicIdPartition| {

@@ -48,9 +48,9 @@ fn heartbeat(member_id: &str, epoch: i32, topics: &[&str]) -> ShareGroupHeartbea
     }
 }
 
-type Answered = (ShareGroupHeartbeatResponse, Option<InitializeShareGroupStateRequest>);
+type HeartbeatResult = (ShareGroupHeartbeatResponse, Option<InitializeShareGroupStateRequest>);
 
-fn send(harness: &mut Harness, request: ShareGroupHeartbeatRequest) -> Answered {
+fn send(harness: &mut Harness, request: ShareGroupHeartbeatRequest) -> HeartbeatResult {
     match harness.call(1, Body::ShareGroupHeartbeat(request)) {
         Response::ShareGroupHeartbeat(response, initialize) => (response, initialize),
         other => panic!("not a heartbeat answer: {other:?}"),
@@ -99,7 +99,7 @@ fn join(harness: &mut Harness, member_id: &str, topics: &[&str]) -> i32 {
     if let Some(request) = initialize {
         report(harness, &request, ErrorCode::None);
     }
-    harness.pass(INTERVAL_MS);
+    harness.advance(INTERVAL_MS);
     response.member_epoch
 }
 
@@ -154,7 +154,7 @@ fn partitions_are_assigned_once_their_state_is_initialized() {
     // The request is not repeated while its result is pending.
     assert_eq!(send(&mut harness, heartbeat("m", 2, &[])).1, None);
     report(&mut harness, &initialize.expect("a request"), ErrorCode::None);
-    harness.pass(INTERVAL_MS);
+    harness.advance(INTERVAL_MS);
     let (response, initialize) = send(&mut harness, heartbeat("m", 2, &[]));
     assert_eq!((response.member_epoch, initialize), (3, None));
     let topics = response.assignment.expect("an assignment").topic_partitions;
@@ -178,7 +178,7 @@ fn failed_initialization_is_repeated_as_for_a_new_topic() {
     // The coordinator crashes before the result arrives. The new coordinator waits before retrying.
     harness.reload();
     assert_eq!(send(&mut harness, heartbeat("m", 2, &[])).1, None);
-    harness.pass(30_000);
+    harness.advance(30_000);
     let (_, initialize) = send(&mut harness, heartbeat("m", 2, &[]));
     assert_eq!(offsets(initialize.as_ref()), [("a", 0, -1), ("a", 1, -1)]);
 }
@@ -191,7 +191,7 @@ fn added_partitions_are_read_from_their_beginning() {
     let (response, initialize) = send(&mut harness, heartbeat("m", 2, &[]));
     assert_eq!(offsets(initialize.as_ref()), [("a", 2, 0), ("a", 3, 0)]);
     report(&mut harness, &initialize.expect("a request"), ErrorCode::None);
-    harness.pass(INTERVAL_MS);
+    harness.advance(INTERVAL_MS);
     send(&mut harness, heartbeat("m", response.member_epoch, &[]));
     let all: Vec<_> = (0..4).map(|index| partition("a", index)).collect();
     assert_eq!(assigned(&mut harness)["m"], all);
@@ -202,7 +202,7 @@ fn members_share_partitions_evenly() {
     let mut harness = harness();
     let first = join(&mut harness, "m-1", &["a"]);
     send(&mut harness, heartbeat("m-1", first, &[]));
-    harness.pass(INTERVAL_MS);
+    harness.advance(INTERVAL_MS);
     let all = vec![partition("a", 0), partition("a", 1)];
     assert_eq!(assigned(&mut harness)["m-1"], all);
     for member_id in ["m-2", "m-3"] {
@@ -220,36 +220,36 @@ fn members_share_partitions_evenly() {
 }
 
 #[test]
-fn heartbeats_are_refused_as_kafka_refuses_them() {
+fn heartbeats_are_rejected_as_kafka_rejects_them() {
     let share = ShareConfig { max_size: 1, ..ShareConfig::default() };
     let mut harness = Harness::new(Config { share, ..Config::default() });
     harness.set_topics(&[("a", 2)]);
-    let mut refusal = |request| {
+    let mut error_for = |request| {
         let (response, _) = send(&mut harness, request);
         (code(response.error_code), response.error_message.unwrap_or_default())
     };
-    let refused = |code, message: &str| (code, message.to_owned());
-    let invalid = |message| refused(ErrorCode::InvalidRequest, message);
-    assert_eq!(refusal(heartbeat("", 0, &["a"])), invalid("MemberId can't be empty."));
+    let rejected = |code, message: &str| (code, message.to_owned());
+    let invalid = |message| rejected(ErrorCode::InvalidRequest, message);
+    assert_eq!(error_for(heartbeat("", 0, &["a"])), invalid("MemberId can't be empty."));
     let expected = invalid("SubscribedTopicNames must be set in first request.");
-    assert_eq!(refusal(heartbeat("m", 0, &[])), expected);
-    assert_eq!(refusal(heartbeat("m", -2, &["a"])), invalid("MemberEpoch is invalid."));
-    let expected = refused(ErrorCode::GroupIdNotFound, "Share group group not found.");
-    assert_eq!(refusal(heartbeat("m", 1, &["a"])), expected);
-    assert_eq!(refusal(heartbeat("m", 0, &["a"])).0, ErrorCode::None);
+    assert_eq!(error_for(heartbeat("m", 0, &[])), expected);
+    assert_eq!(error_for(heartbeat("m", -2, &["a"])), invalid("MemberEpoch is invalid."));
+    let expected = rejected(ErrorCode::GroupIdNotFound, "Share group group not found.");
+    assert_eq!(error_for(heartbeat("m", 1, &["a"])), expected);
+    assert_eq!(error_for(heartbeat("m", 0, &["a"])).0, ErrorCode::None);
     let full = "The share group has reached its maximum capacity of 1 members.";
-    assert_eq!(refusal(heartbeat("n", 0, &["a"])), refused(ErrorCode::GroupMaxSizeReached, full));
-    let (error, message) = refusal(heartbeat("m", 3, &[]));
+    assert_eq!(error_for(heartbeat("n", 0, &["a"])), rejected(ErrorCode::GroupMaxSizeReached, full));
+    let (error, message) = error_for(heartbeat("m", 3, &[]));
     assert_eq!(error, ErrorCode::FencedMemberEpoch);
     assert!(
         message.starts_with("The share group member has a greater member epoch (3)"),
         "{message}"
     );
-    assert_eq!(refusal(heartbeat("m", 1, &[])).0, ErrorCode::FencedMemberEpoch);
+    assert_eq!(error_for(heartbeat("m", 1, &[])).0, ErrorCode::FencedMemberEpoch);
     // The member may have missed its join response, so it can join again.
-    assert_eq!(refusal(heartbeat("m", 0, &["a"])).0, ErrorCode::None);
-    let expected = refused(ErrorCode::UnknownMemberId, "Member n is not a member of group group.");
-    assert_eq!(refusal(heartbeat("n", -1, &[])), expected);
+    assert_eq!(error_for(heartbeat("m", 0, &["a"])).0, ErrorCode::None);
+    let expected = rejected(ErrorCode::UnknownMemberId, "Member n is not a member of group group.");
+    assert_eq!(error_for(heartbeat("n", -1, &[])), expected);
 }
 
 #[test]
@@ -263,7 +263,7 @@ fn members_leave_and_expire_in_the_order_that_kafka_replays() {
     let gone = [(14, false), (13, false), (10, false), (11, true)];
     assert_eq!(key_types(&harness.log[written..]), gone);
     let written = harness.log.len();
-    harness.pass(SESSION_MS);
+    harness.advance(SESSION_MS);
     // The assignment epoch follows the group epoch even though no members are left.
     assert_eq!(key_types(&harness.log[written..]), [&gone[..], &[(12, true)]].concat());
     let group = describe(&mut harness);
@@ -294,9 +294,9 @@ fn alter(
     };
     match harness.call(0, Body::AlterShareGroupOffsets(request)) {
         Response::AlterShareGroupOffsets(response, initialize) => {
-            let of_partition =
+            let partition_error =
                 response.responses.first().map_or(0, |topic| topic.partitions[0].error_code);
-            (code(response.error_code.max(of_partition)), initialize)
+            (code(response.error_code.max(partition_error)), initialize)
         }
         other => panic!("not an answer: {other:?}"),
     }
@@ -317,8 +317,8 @@ fn delete_offsets(
     };
     match harness.call(0, Body::DeleteShareGroupOffsets(request)) {
         Response::DeleteShareGroupOffsets(response, delete) => {
-            let refused = response.responses.into_iter();
-            let messages = refused.filter_map(|topic| topic.error_message);
+            let rejected = response.responses.into_iter();
+            let messages = rejected.filter_map(|topic| topic.error_message);
             (response.error_message.into_iter().chain(messages).collect(), delete)
         }
         other => panic!("not an answer: {other:?}"),
@@ -346,8 +346,8 @@ fn offsets_are_set_and_deleted_while_the_group_is_empty() {
     assert_eq!(alter(&mut harness, "c", 0, 7), (ErrorCode::UnknownTopicOrPartition, None));
     join(&mut harness, "m", &["b"]);
     assert_eq!(alter(&mut harness, "a", 1, 8), (ErrorCode::NonEmptyGroup, None));
-    let refused = ["The group is not empty.".to_owned()];
-    assert_eq!(delete_offsets(&mut harness, "a"), (refused.to_vec(), None));
+    let rejected = ["The group is not empty.".to_owned()];
+    assert_eq!(delete_offsets(&mut harness, "a"), (rejected.to_vec(), None));
     send(&mut harness, heartbeat("m", -1, &[]));
     let (_, delete) = delete_offsets(&mut harness, "a");
     let partitions = |delete: Option<DeleteShareGroupStateRequest>| {
@@ -407,7 +407,7 @@ fn deleted_topics_are_forgotten() {
 }
 
 #[test]
-fn log_of_kafka_is_read() {
+fn kafka_log_is_replayed() {
     let read = |line: &str| {
         let (key, value) = line.split_once(' ').expect("a key and a value");
         let bytes = (hex(key), (value != "-").then(|| hex(value)));

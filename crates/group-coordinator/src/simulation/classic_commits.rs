@@ -12,7 +12,7 @@ use crate::{Body, Response};
 const TOPIC: &str = "topic";
 
 /// A delayed commit.
-pub(super) struct Late {
+pub(super) struct DelayedCommit {
     /// The group's incarnation and generation when the commit was sent.
     since: (usize, i32),
     version: i16,
@@ -41,7 +41,7 @@ impl ClassicGroupRun {
 
     /// Advances all positions and commits them. Returns true if the commit was acknowledged.
     pub(super) fn commit(&mut self, index: usize, faults: bool) -> bool {
-        let step = 1 + self.dice.below(3) as i64;
+        let step = 1 + self.rng.below(3) as i64;
         let client = &mut self.clients[index];
         let Phase::Working { generation, positions } = &mut client.phase else { return false };
         // Consumed records stay consumed, whatever the result of the commit.
@@ -56,15 +56,15 @@ impl ClassicGroupRun {
             generation: *generation,
             positions: positions.clone(),
         };
-        let in_transaction = faults && client.transaction.is_none() && self.dice.one_in(3);
+        let in_transaction = faults && client.transaction.is_none() && self.rng.one_in(3);
         let (version, body) = commit.request(in_transaction.then_some(client.producer));
-        if faults && self.dice.one_in(10) {
-            let since = (self.life(), commit.generation);
-            self.late.push(Late { since, version, body });
+        if faults && self.rng.one_in(10) {
+            let since = (self.incarnation(), commit.generation);
+            self.late.push(DelayedCommit { since, version, body });
             return false;
         }
-        let answer = self.call(version, body);
-        let result = answer.map(|response| error_of(&response));
+        let reply = self.call(version, body);
+        let result = reply.map(|response| error_of(&response));
         let is_acknowledged = result == Some(ErrorCode::None);
         if in_transaction {
             if is_acknowledged || result.is_none() {
@@ -102,9 +102,9 @@ impl ClassicGroupRun {
 
     /// Delivers a commit from an old generation. It must be rejected, or it would overwrite newer
     /// offsets.
-    pub(super) fn deliver_late(&mut self) {
+    pub(super) fn deliver_delayed(&mut self) {
         let newest =
-            self.owners.keys().next_back().map(|(life, generation, _)| (*life, *generation));
+            self.owners.keys().next_back().map(|(incarnation, generation, _)| (*incarnation, *generation));
         let Some(at) = self.late.iter().position(|late| Some(late.since) < newest) else { return };
         let late = self.late.swap_remove(at);
         let Some(response) = self.call(late.version, late.body) else { return };
@@ -117,13 +117,13 @@ impl ClassicGroupRun {
 
     /// Returns the group's incarnation number. An empty group with no offsets is deleted and can
     /// then be recreated.
-    pub(super) fn life(&mut self) -> usize {
-        self.account.read_new_records(&self.harness.log, self.harness.crashes);
-        self.account.lives
+    pub(super) fn incarnation(&mut self) -> usize {
+        self.ledger.read_new_records(&self.harness.log, self.harness.crashes);
+        self.ledger.incarnations
     }
 
     pub(super) fn check_offsets(&mut self) {
-        self.account.read_new_records(&self.harness.log, self.harness.crashes);
-        self.account.check(&self.acknowledged, self.harness.machine());
+        self.ledger.read_new_records(&self.harness.log, self.harness.crashes);
+        self.ledger.check(&self.acknowledged, self.harness.machine());
     }
 }

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use ottla_sim::Dice;
+use ottla_sim::SimRng;
 use ottla_state_machine::{Millis, Token};
 use ottla_wire::ErrorCode;
 use ottla_wire::messages::leave_group_request::MemberIdentity;
@@ -14,8 +14,8 @@ use ottla_wire::messages::{
 };
 
 use super::classic_client::{ClassicClient, Phase};
-use super::classic_commits::{Fetched, Late};
-use super::commits::{Account, Acknowledged};
+use super::classic_commits::{Fetched, DelayedCommit};
+use super::commits::{Ledger, AcknowledgedOffsets};
 use crate::group::Group;
 use crate::harness::{GROUP, Harness, code, commit_request, heartbeat_request, sync_request};
 use crate::{Body, Config, Response};
@@ -27,17 +27,17 @@ const STABLE_ROUNDS: usize = 6;
 const HEARTBEAT_MS: i32 = 2_500;
 
 pub(super) struct ClassicGroupRun {
-    pub(super) dice: Dice,
+    pub(super) rng: SimRng,
     pub(super) harness: Harness,
     pub(super) clients: Vec<ClassicClient>,
     /// Requests without a response, including those whose sender has given up.
     open: BTreeSet<Token>,
     /// Partition owners, keyed by group incarnation, generation and partition.
     pub(super) owners: BTreeMap<(usize, i32, i32), String>,
-    pub(super) acknowledged: Acknowledged,
+    pub(super) acknowledged: AcknowledgedOffsets,
     /// Delayed commits.
-    pub(super) late: Vec<Late>,
-    pub(super) account: Account,
+    pub(super) late: Vec<DelayedCommit>,
+    pub(super) ledger: Ledger,
     generations: BTreeSet<i32>,
     /// Numbers of commits made during fault injection and of transactions that committed offsets.
     pub(super) commits: usize,
@@ -45,28 +45,28 @@ pub(super) struct ClassicGroupRun {
 }
 
 impl ClassicGroupRun {
-    pub(super) fn new(dice: Dice) -> Self {
+    pub(super) fn new(rng: SimRng) -> Self {
         let config = Config { group_initial_rebalance_delay_ms: 1_000, ..Config::default() };
-        let clients = (0..3 + dice.below(4))
+        let clients = (0..3 + rng.below(4))
             .map(|index| {
-                let instance = match dice.below(4) {
+                let instance = match rng.below(4) {
                     0 => Some(format!("instance-{index}")),
                     1 => Some("double".to_owned()),
                     _ => None,
                 };
-                let version = if instance.is_some() { 8 } else { 3 } + dice.below(2) as i16;
+                let version = if instance.is_some() { 8 } else { 3 } + rng.below(2) as i16;
                 ClassicClient::new(index as i64, instance, version)
             })
             .collect();
         Self {
-            dice,
+            rng,
             harness: Harness::new(config),
             clients,
             open: BTreeSet::new(),
             owners: BTreeMap::new(),
-            acknowledged: Acknowledged::default(),
+            acknowledged: AcknowledgedOffsets::default(),
             late: Vec::new(),
-            account: Account::default(),
+            ledger: Ledger::default(),
             generations: BTreeSet::new(),
             commits: 0,
             transactions: 0,
@@ -87,21 +87,21 @@ impl ClassicGroupRun {
     }
 
     pub(super) fn step_with_faults(&mut self) {
-        let pause = self.dice.below(1_500) as i32;
-        self.pass(pause);
+        let delay = self.rng.below(1_500) as i32;
+        self.advance(delay);
         let crashes = self.harness.crashes;
-        super::disturb(&mut self.harness, &self.dice);
-        self.notice_crash(crashes);
-        if self.dice.one_in(10) {
-            self.deliver_late();
+        super::inject_faults(&mut self.harness, &self.rng);
+        self.handle_crash(crashes);
+        if self.rng.one_in(10) {
+            self.deliver_delayed();
         }
-        if self.dice.one_in(4) {
-            let index = self.dice.below(self.clients.len() as u64) as usize;
+        if self.rng.one_in(4) {
+            let index = self.rng.below(self.clients.len() as u64) as usize;
             self.end_transaction(index);
         }
         // Several clients act in a step, or the group would rarely become stable.
         for index in 0..self.clients.len() {
-            if self.dice.one_in(2) {
+            if self.rng.one_in(2) {
                 self.act_with_faults(index);
             }
         }
@@ -114,19 +114,19 @@ impl ClassicGroupRun {
         if client.is_dead || client.asleep_until > now {
             return;
         }
-        if self.dice.one_in(100) {
-            client.asleep_until = now + self.dice.below(40_000) as Millis;
+        if self.rng.one_in(100) {
+            client.asleep_until = now + self.rng.below(40_000) as Millis;
             return;
         }
-        if self.dice.one_in(60) {
+        if self.rng.one_in(60) {
             // The connection drops. Its requests may still complete, but the client never receives
             // the responses.
             if matches!(client.phase, Phase::Joining(_) | Phase::Syncing { .. }) {
                 client.phase = Phase::Out;
             }
-        } else if self.dice.one_in(150) {
+        } else if self.rng.one_in(150) {
             self.leave(index);
-        } else if self.dice.one_in(20) {
+        } else if self.rng.one_in(20) {
             self.send_forged_request(index);
         } else {
             self.act(index, true);
@@ -142,7 +142,7 @@ impl ClassicGroupRun {
             let history = self.harness.machine().history_of(GROUP);
             assert!(round < 2_000, "never stable: {:?} {history:?}", self.clients);
             // In a stable group members send heartbeats at the interval of real clients.
-            self.pass(if stable_rounds > 0 { HEARTBEAT_MS } else { 500 });
+            self.advance(if stable_rounds > 0 { HEARTBEAT_MS } else { 500 });
             for index in 0..self.clients.len() {
                 self.end_transaction(index);
                 if !self.clients[index].is_dead {
@@ -164,10 +164,10 @@ impl ClassicGroupRun {
             assert!(has_committed || !has_work, "a settled member can commit");
         }
         // Abandoned requests also get a response, no later than the session and rebalance timeouts.
-        self.pass(600_000);
+        self.advance(600_000);
         self.collect_abandoned();
         assert!(self.open.is_empty(), "never answered: {:?}", self.open);
-        let pending = self.harness.machine().offsets().pending().of_group(GROUP).next();
+        let pending = self.harness.machine().offsets().pending().for_group(GROUP).next();
         assert_eq!(pending, None, "every transaction has ended");
     }
 
@@ -205,7 +205,7 @@ impl ClassicGroupRun {
     }
 
     /// Abandons pending requests after a crash. The clients find the new coordinator and retry.
-    fn notice_crash(&mut self, crashes_before: usize) -> bool {
+    fn handle_crash(&mut self, crashes_before: usize) -> bool {
         if self.harness.crashes == crashes_before {
             return false;
         }
@@ -218,17 +218,17 @@ impl ClassicGroupRun {
         true
     }
 
-    fn pass(&mut self, duration_ms: i32) {
+    fn advance(&mut self, duration_ms: i32) {
         let crashes = self.harness.crashes;
-        self.harness.pass(duration_ms);
-        self.notice_crash(crashes);
+        self.harness.advance(duration_ms);
+        self.handle_crash(crashes);
     }
 
     /// Sends a request. Returns `None` if the coordinator crashed while handling it.
-    fn ask(&mut self, version: i16, body: Body) -> Option<Token> {
+    fn send_request(&mut self, version: i16, body: Body) -> Option<Token> {
         let crashes = self.harness.crashes;
-        let token = self.harness.ask(version, body);
-        if self.notice_crash(crashes) {
+        let token = self.harness.send_request(version, body);
+        if self.handle_crash(crashes) {
             return None;
         }
         self.open.insert(token);
@@ -236,20 +236,20 @@ impl ClassicGroupRun {
     }
 
     pub(super) fn call(&mut self, version: i16, body: Body) -> Option<Response> {
-        let token = self.ask(version, body)?;
+        let token = self.send_request(version, body)?;
         self.take(token)
     }
 
     /// Sends a request that may complete later, occasionally duplicating it.
-    fn ask_maybe_twice(&mut self, version: i16, body: Body, faults: bool) -> Option<Token> {
-        if faults && self.dice.one_in(10) {
-            self.ask(version, body.clone())?;
+    fn send_maybe_twice(&mut self, version: i16, body: Body, faults: bool) -> Option<Token> {
+        if faults && self.rng.one_in(10) {
+            self.send_request(version, body.clone())?;
         }
-        self.ask(version, body)
+        self.send_request(version, body)
     }
 
     fn take(&mut self, token: Token) -> Option<Response> {
-        let response = self.harness.answer(token)?;
+        let response = self.harness.take_response(token)?;
         self.open.remove(&token);
         Some(response)
     }
@@ -260,8 +260,8 @@ impl ClassicGroupRun {
                 let client = &self.clients[index];
                 let version = client.join_version;
                 let request = client.join_request();
-                let asked = self.ask_maybe_twice(version, Body::JoinGroup(request), faults);
-                if let Some(token) = asked {
+                let sent = self.send_maybe_twice(version, Body::JoinGroup(request), faults);
+                if let Some(token) = sent {
                     self.clients[index].phase = Phase::Joining(token);
                 }
             }
@@ -272,8 +272,8 @@ impl ClassicGroupRun {
             },
             Phase::Joined { generation, members } => {
                 let request = self.sync_request(index, generation, &members);
-                let asked = self.ask_maybe_twice(5, Body::SyncGroup(request), faults);
-                self.clients[index].phase = match asked {
+                let sent = self.send_maybe_twice(5, Body::SyncGroup(request), faults);
+                self.clients[index].phase = match sent {
                     Some(token) => Phase::Syncing { token, generation },
                     None => Phase::Out,
                 };
@@ -283,8 +283,8 @@ impl ClassicGroupRun {
                 Some(other) => panic!("expected a SyncGroup response: {other:?}"),
                 None => {}
             },
-            Phase::Working { .. } => match self.dice.below(4) {
-                0 if faults && self.dice.one_in(4) => self.clients[index].phase = Phase::Out,
+            Phase::Working { .. } => match self.rng.below(4) {
+                0 if faults && self.rng.one_in(4) => self.clients[index].phase = Phase::Out,
                 0 | 1 => {
                     self.commit(index, faults);
                 }
@@ -332,9 +332,9 @@ impl ClassicGroupRun {
         let client = &self.clients[index];
         let mut request = sync_request(&client.member_id, generation, &[]);
         request.group_instance_id.clone_from(&client.instance);
-        for (place, member_id) in members.iter().enumerate() {
+        for (position, member_id) in members.iter().enumerate() {
             let partitions = (0..PARTITIONS as u8)
-                .filter(|partition| usize::from(*partition) % members.len() == place);
+                .filter(|partition| usize::from(*partition) % members.len() == position);
             request.assignments.push(SyncGroupRequestAssignment {
                 member_id: member_id.clone(),
                 assignment: partitions.collect::<Bytes>(),
@@ -353,10 +353,10 @@ impl ClassicGroupRun {
             }
         }
         self.generations.insert(generation);
-        let life = self.life();
+        let incarnation = self.incarnation();
         let owner = self.clients[index].owner();
         for partition in response.assignment.iter().map(|byte| i32::from(*byte)) {
-            let first = self.owners.entry((life, generation, partition)).or_insert(owner.clone());
+            let first = self.owners.entry((incarnation, generation, partition)).or_insert(owner.clone());
             assert_eq!(*first, owner, "partition {partition} of generation {generation}");
         }
         let assigned = response.assignment.iter().map(|byte| i32::from(*byte)).collect();
@@ -405,16 +405,16 @@ impl ClassicGroupRun {
     /// effect.
     fn send_forged_request(&mut self, index: usize) {
         let client = &self.clients[index];
-        let is_unknown = client.member_id.is_empty() || self.dice.one_in(2);
+        let is_unknown = client.member_id.is_empty() || self.rng.one_in(2);
         let member_id = if is_unknown { "unknown".to_owned() } else { client.member_id.clone() };
         let group_instance_id = client.instance.clone();
         // An unknown member may have a valid generation and instance id.
         let generation = match &client.phase {
-            Phase::Working { generation, .. } if is_unknown && self.dice.one_in(2) => *generation,
-            _ => self.dice.pick(&[1_000_000, i32::MAX]),
+            Phase::Working { generation, .. } if is_unknown && self.rng.one_in(2) => *generation,
+            _ => self.rng.pick(&[1_000_000, i32::MAX]),
         };
         let before = (self.harness.log.len(), self.harness.crashes);
-        let answer = match self.dice.below(4) {
+        let reply = match self.rng.below(4) {
             0 => {
                 let request = heartbeat_request(&member_id, generation);
                 self.call(4, Body::Heartbeat(HeartbeatRequest { group_instance_id, ..request }))
@@ -439,7 +439,7 @@ impl ClassicGroupRun {
                 self.call(5, Body::LeaveGroup(request))
             }
         };
-        let result = match answer {
+        let result = match reply {
             None => return,
             Some(Response::Heartbeat(response)) => response.error_code,
             Some(Response::SyncGroup(response)) => response.error_code,
@@ -459,7 +459,7 @@ impl ClassicGroupRun {
 
     fn collect_abandoned(&mut self) {
         let harness = &mut self.harness;
-        self.open.retain(|token| harness.answer(*token).is_none());
+        self.open.retain(|token| harness.take_response(*token).is_none());
     }
 
     fn check(&mut self) {

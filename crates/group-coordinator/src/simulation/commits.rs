@@ -157,9 +157,9 @@ impl Transaction {
 
 /// Highest offset by partition that a client knows to be committed.
 #[derive(Debug, Default)]
-pub(super) struct Acknowledged(BTreeMap<i32, i64>);
+pub(super) struct AcknowledgedOffsets(BTreeMap<i32, i64>);
 
-impl Acknowledged {
+impl AcknowledgedOffsets {
     /// Adds acknowledged offsets.
     pub(super) fn add(&mut self, positions: &BTreeMap<i32, i64>) {
         for (partition, position) in positions {
@@ -181,18 +181,18 @@ impl Acknowledged {
 
 /// The offsets in the log, read incrementally. After a crash, the log is reread from the start.
 #[derive(Debug, Default)]
-pub(super) struct Account {
+pub(super) struct Ledger {
     crashes: usize,
     read: usize,
     /// Number of times that the group has been deleted.
-    pub(super) lives: usize,
+    pub(super) incarnations: usize,
     /// The commit record's log position and the committed offset, by partition.
     committed: BTreeMap<i32, (usize, i64)>,
     /// Like `committed`, but for each producer's open transaction.
     pending: BTreeMap<i64, BTreeMap<i32, (usize, i64)>>,
 }
 
-impl Account {
+impl Ledger {
     /// Reads new records. A change in `crashes` means that the log may have been truncated.
     pub(super) fn read_new_records(&mut self, log: &[Record], crashes: usize) {
         if self.crashes != crashes {
@@ -202,22 +202,22 @@ impl Account {
     }
 
     /// Checks that no offset was lost and that the coordinator's offsets match the log.
-    pub(super) fn check(&self, acknowledged: &Acknowledged, coordinator: &GroupCoordinator) {
+    pub(super) fn check(&self, acknowledged: &AcknowledgedOffsets, coordinator: &GroupCoordinator) {
         for (partition, acknowledged) in &acknowledged.0 {
             let kept = self.committed.get(partition).map_or(0, |(_, offset)| *offset);
             assert!(kept >= *acknowledged, "partition {partition} lost {acknowledged}");
         }
         let known: Vec<(i32, i64)> =
             coordinator.committed_offsets().map(|each| (each.partition, each.offset)).collect();
-        let said = self.committed.iter().map(|(partition, (_, offset))| (*partition, *offset));
-        assert_eq!(known, said.collect::<Vec<_>>(), "the coordinator's offsets match the log");
+        let logged = self.committed.iter().map(|(partition, (_, offset))| (*partition, *offset));
+        assert_eq!(known, logged.collect::<Vec<_>>(), "the coordinator's offsets match the log");
     }
 
     fn apply_record(&mut self, record: &Record) {
         let log_position = self.read;
         self.read += 1;
         match record {
-            Record::GroupMetadata { value: None, .. } => self.lives += 1,
+            Record::GroupMetadata { value: None, .. } => self.incarnations += 1,
             Record::OffsetCommit { key, value: Some(value) } => {
                 self.commit(key.partition, (log_position, value.offset));
             }

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::record::{Entry, Record, ShareRecord};
+use crate::record::{KeyedRecord, Record, ShareRecord};
 
 /// The member epoch or assignment epoch after the corresponding assignment has been deleted.
 const NONE: i32 = -1;
@@ -34,34 +34,34 @@ impl Group {
     /// Applies a record. Returns false if it removes the group.
     fn apply(&mut self, record: &ShareRecord, offset: usize) -> bool {
         match record {
-            ShareRecord::Member(Entry { key, value: Some(_) }) => {
+            ShareRecord::Member(KeyedRecord { key, value: Some(_) }) => {
                 self.members.entry(key.member_id.clone()).or_default();
             }
-            ShareRecord::Member(Entry { key, value: None }) => {
+            ShareRecord::Member(KeyedRecord { key, value: None }) => {
                 let epoch = self.members.remove(&key.member_id);
                 assert!(epoch.is_none_or(|epoch| epoch == NONE), "{offset}: it has an assignment");
                 assert!(!self.targets.contains(&key.member_id), "{offset}: it has a target");
             }
-            ShareRecord::CurrentMember(Entry { key, value: Some(value) }) => {
+            ShareRecord::CurrentMember(KeyedRecord { key, value: Some(value) }) => {
                 self.members.insert(key.member_id.clone(), value.member_epoch);
             }
-            ShareRecord::CurrentMember(Entry { key, value: None }) => {
+            ShareRecord::CurrentMember(KeyedRecord { key, value: None }) => {
                 self.members.entry(key.member_id.clone()).and_modify(|epoch| *epoch = NONE);
             }
-            ShareRecord::TargetMember(Entry { key, value: Some(_) }) => {
+            ShareRecord::TargetMember(KeyedRecord { key, value: Some(_) }) => {
                 self.targets.insert(key.member_id.clone());
             }
-            ShareRecord::TargetMember(Entry { key, value: None }) => {
+            ShareRecord::TargetMember(KeyedRecord { key, value: None }) => {
                 self.targets.remove(&key.member_id);
             }
-            ShareRecord::TargetMetadata(Entry { value: Some(value), .. }) => {
+            ShareRecord::TargetMetadata(KeyedRecord { value: Some(value), .. }) => {
                 self.target_epoch = value.assignment_epoch;
             }
-            ShareRecord::TargetMetadata(Entry { value: None, .. }) => {
+            ShareRecord::TargetMetadata(KeyedRecord { value: None, .. }) => {
                 assert!(self.targets.is_empty(), "{offset}: members have targets");
                 self.target_epoch = NONE;
             }
-            ShareRecord::Group(Entry { value: None, .. }) => {
+            ShareRecord::Group(KeyedRecord { value: None, .. }) => {
                 assert!(self.members.is_empty() && self.targets.is_empty(), "{offset}: members");
                 assert_eq!(self.target_epoch, NONE, "{offset}: it has a target epoch");
                 return false;

@@ -56,7 +56,7 @@ pub(super) struct MixedClient {
     /// The position in each assigned partition, starting from the committed offset.
     pub(super) positions: BTreeMap<i32, i64>,
     pub(super) asleep_until: MonotonicMillis,
-    pub(super) lives: usize,
+    pub(super) incarnations: usize,
     /// Number of times that the client has lost its membership.
     pub(super) memberships_lost: usize,
     /// Number of assignment changes.
@@ -77,7 +77,7 @@ impl MixedClient {
             since: BTreeMap::new(),
             positions: BTreeMap::new(),
             asleep_until: MonotonicMillis::ZERO,
-            lives: 0,
+            incarnations: 0,
             memberships_lost: 0,
             changes: 0,
             producer: ProducerIdAndEpoch { producer_id: 1_000 + index, producer_epoch: 0 },
@@ -87,10 +87,10 @@ impl MixedClient {
 
     /// Restarts the client's process.
     pub(super) fn restart(&mut self, name: usize, as_consumer: bool) {
-        self.lives += 1;
+        self.incarnations += 1;
         self.abandon();
         if as_consumer {
-            self.id = format!("consumer-{name}-{}", self.lives);
+            self.id = format!("consumer-{name}-{}", self.incarnations);
             self.protocol = Protocol::Consumer { target: None, needs_full_heartbeat: true };
         } else {
             self.id.clear();

@@ -2,7 +2,7 @@
 
 use ottla_wire::ErrorCode;
 
-use super::commits::{Account, Commit, Transaction, error_of, fetch, fetched};
+use super::commits::{Ledger, Commit, Transaction, error_of, fetch, fetched};
 use super::mixed_client::{Protocol, TOPIC};
 use super::mixed_group::{MixedGroup, PARTITIONS_MAX};
 use crate::group::Group;
@@ -10,7 +10,7 @@ use crate::harness::GROUP;
 use crate::{Body, Response};
 
 /// A delayed commit.
-pub(super) struct Late {
+pub(super) struct DelayedCommit {
     /// The sender, and how many times it had lost its membership when it sent the commit.
     index: usize,
     memberships_lost: usize,
@@ -21,7 +21,7 @@ pub(super) struct Late {
 impl MixedGroup {
     /// Advances and commits the positions of the partitions that the member believes it owns.
     pub(super) fn commit(&mut self, index: usize, faults: bool) {
-        let step = 1 + self.dice.below(3) as i64;
+        let step = 1 + self.rng.below(3) as i64;
         let (version, body) = fetch(TOPIC, 0..PARTITIONS_MAX);
         let Some(response) = self.call(version, body) else { return };
         let committed = fetched(&response);
@@ -32,8 +32,8 @@ impl MixedGroup {
         }
         for partition in client.owned.clone() {
             // A member does not consume a partition until it knows the stable offset (KIP-447).
-            let begun = client.positions.get(&partition).copied();
-            let Some(before) = begun.or(committed[&partition]) else { return };
+            let current = client.positions.get(&partition).copied();
+            let Some(before) = current.or(committed[&partition]) else { return };
             client.positions.insert(partition, before + step);
         }
         let commit = Commit {
@@ -45,13 +45,13 @@ impl MixedGroup {
         };
         let producer = client.producer;
         let memberships_lost = client.memberships_lost;
-        let is_transactional = faults && client.transaction.is_none() && self.dice.one_in(3);
-        if faults && self.dice.one_in(8) {
-            return self.late.push(Late { index, memberships_lost, commit, is_transactional });
+        let is_transactional = faults && client.transaction.is_none() && self.rng.one_in(3);
+        if faults && self.rng.one_in(8) {
+            return self.late.push(DelayedCommit { index, memberships_lost, commit, is_transactional });
         }
         let (version, body) = commit.request(is_transactional.then_some(producer));
-        let answer = self.call(version, body);
-        let result = answer.map(|response| error_of(&response));
+        let reply = self.call(version, body);
+        let result = reply.map(|response| error_of(&response));
         if is_transactional {
             match result {
                 None | Some(ErrorCode::None) => {
@@ -115,12 +115,12 @@ impl MixedGroup {
 
     /// Delivers a commit whose sender has since left the group or lost a partition. It must be
     /// rejected, or it would overwrite the new owner's offsets.
-    pub(super) fn deliver_late(&mut self) {
+    pub(super) fn deliver_delayed(&mut self) {
         let Some(Group::Consumer(group)) = self.harness.runner.machine().group(GROUP) else {
             return;
         };
         let owners = group.owners();
-        let is_over = |late: &Late| {
+        let is_over = |late: &DelayedCommit| {
             let member_id = late.commit.member_id.as_str();
             let Some(owned) = owners.get(member_id) else { return true };
             // A member that is revoking partitions keeps its epoch and can still commit offsets for
@@ -139,19 +139,19 @@ impl MixedGroup {
                 && late.commit.positions.keys().any(is_lost)
         };
         let Some(at) = self.late.iter().position(is_over) else { return };
-        let Late { index, commit, is_transactional, .. } = self.late.swap_remove(at);
+        let DelayedCommit { index, commit, is_transactional, .. } = self.late.swap_remove(at);
         let producer = self.clients[index].producer;
         let (version, body) = commit.request(is_transactional.then_some(producer));
         let Some(response) = self.call(version, body) else { return };
         assert_ne!(error_of(&response), ErrorCode::None, "a late commit is accepted");
-        self.refused += 1;
+        self.rejected += 1;
     }
 
     pub(super) fn check_offsets(&self) {
-        let mut account = Account::default();
-        account.read_new_records(&self.harness.log, 0);
-        account.check(&self.acknowledged, self.harness.machine());
-        let pending = self.harness.machine().offsets().pending().of_group(GROUP).next();
+        let mut ledger = Ledger::default();
+        ledger.read_new_records(&self.harness.log, 0);
+        ledger.check(&self.acknowledged, self.harness.machine());
+        let pending = self.harness.machine().offsets().pending().for_group(GROUP).next();
         assert_eq!(pending, None, "every transaction has ended");
     }
 }

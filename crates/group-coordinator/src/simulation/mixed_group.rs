@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use ottla_sim::Dice;
+use ottla_sim::SimRng;
 use ottla_state_machine::{Millis, Token};
 use ottla_wire::ErrorCode;
 use ottla_wire::messages::consumer_group_heartbeat_request::TopicPartitions;
@@ -17,9 +17,9 @@ use ottla_wire::messages::{
     JoinGroupResponse, LeaveGroupRequest,
 };
 
-use super::commits::Acknowledged;
+use super::commits::AcknowledgedOffsets;
 use super::mixed_client::{Classic, MixedClient, Protocol, TOPIC, read, write};
-use super::mixed_commits::Late;
+use super::mixed_commits::DelayedCommit;
 use crate::group::Group;
 use crate::harness::{GROUP, Harness, code, sync_request, topic_id};
 use crate::{Body, Config, Record, Response};
@@ -33,15 +33,15 @@ const STABLE_ROUNDS: usize = 20;
 const HEARTBEAT_MS: i32 = 2_500;
 
 pub(super) struct MixedGroup {
-    pub(super) dice: Dice,
+    pub(super) rng: SimRng,
     /// Set if all members use the consumer protocol.
     only_consumers: bool,
     pub(super) harness: Harness,
     pub(super) clients: Vec<MixedClient>,
-    pub(super) acknowledged: Acknowledged,
-    pub(super) late: Vec<Late>,
+    pub(super) acknowledged: AcknowledgedOffsets,
+    pub(super) late: Vec<DelayedCommit>,
     pub(super) commits: usize,
-    pub(super) refused: usize,
+    pub(super) rejected: usize,
     /// Transactions that have committed offsets.
     pub(super) transactions: usize,
     /// The crash, record and assignment change counts at the last ownership check.
@@ -51,27 +51,27 @@ pub(super) struct MixedGroup {
 }
 
 impl MixedGroup {
-    pub(super) fn new(dice: Dice, only_consumers: bool) -> Self {
+    pub(super) fn new(rng: SimRng, only_consumers: bool) -> Self {
         let config = Config { group_initial_rebalance_delay_ms: 1_000, ..Config::default() };
-        let clients = (0..2 + dice.below(4))
+        let clients = (0..2 + rng.below(4))
             .map(|index| {
-                let instance = (dice.below(4) == 0).then(|| format!("instance-{index}"));
+                let instance = (rng.below(4) == 0).then(|| format!("instance-{index}"));
                 let mut client = MixedClient::new(index as i64, instance);
-                client.restart(index as usize, only_consumers || dice.one_in(2));
+                client.restart(index as usize, only_consumers || rng.one_in(2));
                 client
             })
             .collect();
         let mut harness = Harness::new(config);
         harness.set_topics(&[(TOPIC, PARTITIONS)]);
         Self {
-            dice,
+            rng,
             only_consumers,
             harness,
             clients,
-            acknowledged: Acknowledged::default(),
+            acknowledged: AcknowledgedOffsets::default(),
             late: Vec::new(),
             commits: 0,
-            refused: 0,
+            rejected: 0,
             transactions: 0,
             checked: (0, 0, 0),
             generation: 0,
@@ -83,8 +83,8 @@ impl MixedGroup {
     }
 
     /// Returns the number of late commits that were rejected.
-    pub(super) fn refused(&self) -> usize {
-        self.refused
+    pub(super) fn rejected(&self) -> usize {
+        self.rejected
     }
 
     pub(super) fn crashes(&self) -> usize {
@@ -115,36 +115,36 @@ impl MixedGroup {
     }
 
     pub(super) fn step_with_faults(&mut self) {
-        let pause = self.dice.below(1_500) as i32;
-        self.pass(pause);
+        let delay = self.rng.below(1_500) as i32;
+        self.advance(delay);
         let crashes = self.harness.crashes;
-        super::disturb(&mut self.harness, &self.dice);
-        self.notice_crash(crashes);
-        if self.dice.one_in(60) {
-            let partitions = PARTITIONS + self.dice.below(3) as i32;
+        super::inject_faults(&mut self.harness, &self.rng);
+        self.handle_crash(crashes);
+        if self.rng.one_in(60) {
+            let partitions = PARTITIONS + self.rng.below(3) as i32;
             self.harness.set_topics(&[(TOPIC, partitions)]);
         }
-        let index = self.dice.below(self.clients.len() as u64) as usize;
-        if self.dice.one_in(8) {
-            self.deliver_late();
+        let index = self.rng.below(self.clients.len() as u64) as usize;
+        if self.rng.one_in(8) {
+            self.deliver_delayed();
         }
-        if self.dice.one_in(4) {
-            let ending = self.dice.below(self.clients.len() as u64) as usize;
+        if self.rng.one_in(4) {
+            let ending = self.rng.below(self.clients.len() as u64) as usize;
             self.end_transaction(ending);
         }
         if self.clients[index].asleep_until > self.harness.now {
             return;
         }
-        if self.dice.one_in(25) {
-            let until = self.harness.now + self.dice.below(60_000) as Millis;
+        if self.rng.one_in(25) {
+            let until = self.harness.now + self.rng.below(60_000) as Millis;
             self.clients[index].asleep_until = until;
-        } else if self.dice.one_in(30) {
+        } else if self.rng.one_in(30) {
             self.leave(index);
-            let as_consumer = self.only_consumers || self.dice.one_in(2);
+            let as_consumer = self.only_consumers || self.rng.one_in(2);
             self.clients[index].restart(index, as_consumer);
-        } else if self.dice.one_in(20) {
+        } else if self.rng.one_in(20) {
             self.send_forged_request(index);
-        } else if self.dice.one_in(4) {
+        } else if self.rng.one_in(4) {
             self.commit(index, true);
         } else {
             self.act(index, true);
@@ -162,7 +162,7 @@ impl MixedGroup {
             let history = self.harness.machine().history_of(GROUP);
             assert!(round < 2_000, "never stable: {:?} {history:?}", self.clients);
             // In a stable group members send heartbeats at the interval of real clients.
-            self.pass(if stable_rounds > 0 { HEARTBEAT_MS } else { 500 });
+            self.advance(if stable_rounds > 0 { HEARTBEAT_MS } else { 500 });
             for index in 0..self.clients.len() {
                 self.end_transaction(index);
                 self.act(index, false);
@@ -210,7 +210,7 @@ impl MixedGroup {
         let members: BTreeSet<&str> =
             self.clients.iter().map(|client| client.id.as_str()).collect();
         // In this simulation the leader of a classic group does not learn of new partitions.
-        let (is_whole, wanted) = match group {
+        let (is_whole, expected) = match group {
             Some(Group::Classic(group)) => {
                 let known = group.members().map(|member| member.id.as_str());
                 (known.eq(members.iter().copied()), PARTITIONS)
@@ -220,17 +220,17 @@ impl MixedGroup {
             }
             Some(Group::Share(_) | Group::Streams(_)) | None => (members.is_empty(), 0),
         };
-        is_whole && owned.len() >= wanted as usize
+        is_whole && owned.len() >= expected as usize
     }
 
-    fn pass(&mut self, duration_ms: i32) {
+    fn advance(&mut self, duration_ms: i32) {
         let crashes = self.harness.crashes;
-        self.harness.pass(duration_ms);
-        self.notice_crash(crashes);
+        self.harness.advance(duration_ms);
+        self.handle_crash(crashes);
     }
 
     /// Abandons pending requests after a crash, because they will never get a response.
-    fn notice_crash(&mut self, crashes_before: usize) -> bool {
+    fn handle_crash(&mut self, crashes_before: usize) -> bool {
         if self.harness.crashes == crashes_before {
             return false;
         }
@@ -244,15 +244,15 @@ impl MixedGroup {
         true
     }
 
-    fn ask(&mut self, version: i16, body: Body) -> Option<Token> {
+    fn send_request(&mut self, version: i16, body: Body) -> Option<Token> {
         let crashes = self.harness.crashes;
-        let token = self.harness.ask(version, body);
-        (!self.notice_crash(crashes)).then_some(token)
+        let token = self.harness.send_request(version, body);
+        (!self.handle_crash(crashes)).then_some(token)
     }
 
     pub(super) fn call(&mut self, version: i16, body: Body) -> Option<Response> {
-        let token = self.ask(version, body)?;
-        self.harness.answer(token)
+        let token = self.send_request(version, body)?;
+        self.harness.take_response(token)
     }
 
     fn act(&mut self, index: usize, faults: bool) {
@@ -272,7 +272,7 @@ impl MixedGroup {
         faults: bool,
     ) {
         if let Some(target) = target
-            && !(faults && self.dice.one_in(3))
+            && !(faults && self.rng.one_in(3))
         {
             // The member changes its assignment and confirms it with its next heartbeat.
             let client = &mut self.clients[index];
@@ -287,7 +287,7 @@ impl MixedGroup {
                 Protocol::Consumer { target: None, needs_full_heartbeat };
         }
         let mut request = self.clients[index].heartbeat(needs_full_heartbeat);
-        if faults && self.dice.one_in(10) {
+        if faults && self.rng.one_in(10) {
             // The response is lost: the member sends a full heartbeat next.
             let lost = self.call(1, Body::ConsumerGroupHeartbeat(request));
             if let Protocol::Consumer { needs_full_heartbeat, .. } =
@@ -295,7 +295,7 @@ impl MixedGroup {
             {
                 *needs_full_heartbeat = true;
             }
-            if lost.is_none() || self.dice.one_in(2) {
+            if lost.is_none() || self.rng.one_in(2) {
                 return;
             }
             self.clients[index].protocol =
@@ -303,7 +303,7 @@ impl MixedGroup {
             request = self.clients[index].heartbeat(true);
         }
         match self.call(1, Body::ConsumerGroupHeartbeat(request)) {
-            Some(Response::ConsumerGroupHeartbeat(response)) => self.heard(index, &response),
+            Some(Response::ConsumerGroupHeartbeat(response)) => self.handle_heartbeat(index, &response),
             Some(other) => panic!("expected a heartbeat response: {other:?}"),
             // The coordinator may have changed the assignment: the member sends a full heartbeat next.
             None => {
@@ -316,7 +316,7 @@ impl MixedGroup {
         }
     }
 
-    fn heard(&mut self, index: usize, response: &ConsumerGroupHeartbeatResponse) {
+    fn handle_heartbeat(&mut self, index: usize, response: &ConsumerGroupHeartbeatResponse) {
         let client = &mut self.clients[index];
         match code(response.error_code) {
             ErrorCode::None => {}
@@ -347,16 +347,16 @@ impl MixedGroup {
                 // With the eager protocol a member revokes everything before it joins.
                 self.clients[index].own(BTreeSet::new());
                 let request = self.clients[index].join();
-                if let Some(token) = self.ask(9, Body::JoinGroup(request)) {
+                if let Some(token) = self.send_request(9, Body::JoinGroup(request)) {
                     self.clients[index].protocol = Protocol::Classic(Classic::Joining(token));
                 }
             }
-            Classic::Joining(token) => match self.harness.answer(token) {
+            Classic::Joining(token) => match self.harness.take_response(token) {
                 Some(Response::JoinGroup(response)) => self.joined(index, response),
                 Some(other) => panic!("expected a JoinGroup response: {other:?}"),
                 None => {}
             },
-            Classic::Syncing(token) => match self.harness.answer(token) {
+            Classic::Syncing(token) => match self.harness.take_response(token) {
                 Some(Response::SyncGroup(response)) => match code(response.error_code) {
                     ErrorCode::None => {
                         let client = &mut self.clients[index];
@@ -368,7 +368,7 @@ impl MixedGroup {
                 Some(other) => panic!("expected a SyncGroup response: {other:?}"),
                 None => {}
             },
-            Classic::Working if faults && self.dice.one_in(20) => {
+            Classic::Working if faults && self.rng.one_in(20) => {
                 self.clients[index].protocol = Protocol::Classic(Classic::Out);
             }
             Classic::Working => {
@@ -406,9 +406,9 @@ impl MixedGroup {
         request.group_instance_id.clone_from(&client.instance);
         if !response.skip_assignment {
             let members = response.members.len() as i32;
-            for (place, member) in (0..).zip(&response.members) {
+            for (position, member) in (0..).zip(&response.members) {
                 let count = self.harness.partitions(TOPIC);
-                let partitions = (0..count).filter(|partition| partition % members == place);
+                let partitions = (0..count).filter(|partition| partition % members == position);
                 request.assignments.push(SyncGroupRequestAssignment {
                     member_id: member.member_id.clone(),
                     assignment: write(partitions),
@@ -416,7 +416,7 @@ impl MixedGroup {
                 });
             }
         }
-        if let Some(token) = self.ask(5, Body::SyncGroup(request)) {
+        if let Some(token) = self.send_request(5, Body::SyncGroup(request)) {
             self.clients[index].protocol = Protocol::Classic(Classic::Syncing(token));
         }
     }
@@ -443,7 +443,7 @@ impl MixedGroup {
         let mut request = client.heartbeat(true);
         let claims_all = matches!(client.protocol, Protocol::Consumer { .. })
             && client.epoch > 0
-            && self.dice.one_in(3);
+            && self.rng.one_in(3);
         if claims_all {
             let all = TopicPartitions {
                 topic_id: topic_id(TOPIC),
@@ -460,17 +460,17 @@ impl MixedGroup {
             }
             return;
         }
-        let is_unknown = request.member_id.is_empty() || self.dice.one_in(2);
+        let is_unknown = request.member_id.is_empty() || self.rng.one_in(2);
         if is_unknown {
             request.member_id = "unknown".to_owned();
         }
         // An unknown member may have a valid epoch and instance id.
-        if !(is_unknown && request.member_epoch > 0 && self.dice.one_in(2)) {
-            request.member_epoch = self.dice.pick(&[1_000_000, i32::MAX]);
+        if !(is_unknown && request.member_epoch > 0 && self.rng.one_in(2)) {
+            request.member_epoch = self.rng.pick(&[1_000_000, i32::MAX]);
         }
         let before = (self.harness.log.len(), self.harness.crashes);
-        let Some(answer) = self.call(1, Body::ConsumerGroupHeartbeat(request)) else { return };
-        let Response::ConsumerGroupHeartbeat(response) = answer else { panic!("{answer:?}") };
+        let Some(reply) = self.call(1, Body::ConsumerGroupHeartbeat(request)) else { return };
+        let Response::ConsumerGroupHeartbeat(response) = reply else { panic!("{reply:?}") };
         assert_ne!(code(response.error_code), ErrorCode::None, "a forged request is accepted");
         assert_eq!(
             (self.harness.log.len(), self.harness.crashes),
@@ -484,9 +484,9 @@ impl MixedGroup {
         let is_static = client.instance.is_some();
         match client.protocol {
             Protocol::Consumer { .. } => {
-                let for_a_while = is_static && self.dice.one_in(2);
+                let is_temporary = is_static && self.rng.one_in(2);
                 let request = ConsumerGroupHeartbeatRequest {
-                    member_epoch: if for_a_while { -2 } else { -1 },
+                    member_epoch: if is_temporary { -2 } else { -1 },
                     ..client.heartbeat(false)
                 };
                 self.call(1, Body::ConsumerGroupHeartbeat(request));
@@ -508,7 +508,7 @@ impl MixedGroup {
     }
 
     fn check(&mut self) {
-        if self.dice.one_in(10) {
+        if self.rng.one_in(10) {
             super::reload_checks::check_reload(&mut self.harness);
         }
         // A generation begins before its record is written.
@@ -518,8 +518,8 @@ impl MixedGroup {
         }
         // Ownership changes only when records are written or clients apply assignments.
         let changes = self.clients.iter().map(|client| client.changes).sum();
-        let news = (self.harness.crashes, self.harness.log.len(), changes);
-        if std::mem::replace(&mut self.checked, news) == news {
+        let progress = (self.harness.crashes, self.harness.log.len(), changes);
+        if std::mem::replace(&mut self.checked, progress) == progress {
             return;
         }
         let Some(Group::Consumer(group)) = group else { return };

@@ -7,12 +7,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use ottla_sim::{Dice, Subject};
+use ottla_sim::{SimRng, Subject};
 use ottla_state_machine::Runner;
 
 use crate::group::Group;
-use crate::harness::{Hard, Harness, hard_state};
-use crate::offsets::Committed;
+use crate::harness::{HardState, Harness, hard_state};
+use crate::offsets::OffsetAndMetadata;
 use crate::{GroupCoordinator, Record};
 
 /// Checks that a coordinator loaded from the log has the same state as the running coordinator,
@@ -30,10 +30,10 @@ pub(super) fn check_reload(harness: &mut Harness) {
 
 /// Loads a log that was compacted up to a random offset. The offset is seeded from the log length,
 /// so this check does not affect the simulation's random sequence.
-pub(super) fn check_cleaned(harness: &mut Harness) {
-    let dice = Dice::new(harness.log.len() as u64);
-    let end = dice.below(harness.committed_end() as u64 + 1) as usize;
-    let left = clean(&harness.log, end, dice.one_in(2));
+pub(super) fn check_compacted(harness: &mut Harness) {
+    let rng = SimRng::new(harness.log.len() as u64);
+    let end = rng.below(harness.committed_end() as u64 + 1) as usize;
+    let left = compact(&harness.log, end, rng.one_in(2));
     let mut runner = Runner::new(harness.subject.start(), 1);
     runner.replay_all(left.iter().map(|offset| (*offset as i64, &harness.log[*offset])));
     let (_, whole) = harness.running_and_replayed();
@@ -44,7 +44,7 @@ pub(super) fn check_cleaned(harness: &mut Harness) {
 }
 
 /// Returns the offsets of the records that survive compaction up to `end`.
-fn clean(log: &[Record], end: usize, is_late: bool) -> Vec<usize> {
+fn compact(log: &[Record], end: usize, is_late: bool) -> Vec<usize> {
     // Records of open transactions, by producer.
     let mut open: BTreeMap<i64, Vec<usize>> = BTreeMap::new();
     let mut aborted = BTreeSet::new();
@@ -89,19 +89,19 @@ fn clean(log: &[Record], end: usize, is_late: bool) -> Vec<usize> {
 
 /// Returns the groups that have any state besides their ID. A group with only an ID may have been
 /// created by an offset that compaction removed.
-fn groups(coordinator: &GroupCoordinator) -> Vec<Hard<'_>> {
+fn groups(coordinator: &GroupCoordinator) -> Vec<HardState<'_>> {
     let mut groups = hard_state(coordinator);
     groups.retain(|hard| match hard {
-        Hard::Classic(_, _, record) => !record.protocol_type.is_empty() || record.generation > 0,
-        Hard::Consumer(_) | Hard::Share(_) | Hard::Streams(_) => true,
-        Hard::Offset(_) => false,
+        HardState::Classic(_, _, record) => !record.protocol_type.is_empty() || record.generation > 0,
+        HardState::Consumer(_) | HardState::Share(_) | HardState::Streams(_) => true,
+        HardState::Offset(_) => false,
     });
     groups
 }
 
 /// Returns the committed offsets without their rates, which depend on records that compaction
 /// removes.
-fn offsets(coordinator: &GroupCoordinator) -> Vec<(&str, &str, i32, Committed)> {
+fn offsets(coordinator: &GroupCoordinator) -> Vec<(&str, &str, i32, OffsetAndMetadata)> {
     let offsets = coordinator.committed_offsets();
     let result = offsets.map(|each| {
         (each.group_id, each.topic, each.partition, each.committed.clone().without_rate())

@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use ottla_sim::Dice;
+use ottla_sim::SimRng;
 use ottla_state_machine::Millis;
 use ottla_time::MonotonicMillis;
 use ottla_wire::messages::initialize_share_group_state_response::{
@@ -30,7 +30,7 @@ const PARTITIONS: i32 = 3;
 const ROUNDS: usize = 80;
 
 pub(super) struct ShareGroupRun {
-    dice: Dice,
+    rng: SimRng,
     pub(super) harness: Harness,
     clients: Vec<Client>,
     /// Number of clients started so far, used to generate member IDs.
@@ -96,7 +96,7 @@ impl Client {
 }
 
 impl ShareGroupRun {
-    pub(super) fn new(dice: Dice) -> Self {
+    pub(super) fn new(rng: SimRng) -> Self {
         let mut run = Self {
             harness: Harness::new(Config::default()),
             clients: Vec::new(),
@@ -106,10 +106,10 @@ impl ShareGroupRun {
             states: BTreeSet::new(),
             late: Vec::new(),
             fenced: 0,
-            dice,
+            rng,
         };
         run.set_topics();
-        for _ in 0..2 + run.dice.below(4) {
+        for _ in 0..2 + run.rng.below(4) {
             let client = run.new_client();
             run.clients.push(client);
         }
@@ -148,7 +148,7 @@ impl ShareGroupRun {
     }
 
     fn some_topics(&self) -> Vec<String> {
-        let names: &[&str] = match self.dice.below(4) {
+        let names: &[&str] = match self.rng.below(4) {
             0 => &["a"],
             1 => &["b"],
             _ => &TOPICS,
@@ -157,24 +157,24 @@ impl ShareGroupRun {
     }
 
     pub(super) fn step_with_faults(&mut self) {
-        let pause = self.dice.below(2_500) as i32;
-        self.harness.pass(pause);
-        super::disturb(&mut self.harness, &self.dice);
-        if self.dice.one_in(60) {
-            self.partitions[self.dice.below(2) as usize] += 1;
+        let delay = self.rng.below(2_500) as i32;
+        self.harness.advance(delay);
+        super::inject_faults(&mut self.harness, &self.rng);
+        if self.rng.one_in(60) {
+            self.partitions[self.rng.below(2) as usize] += 1;
             self.set_topics();
         }
-        if self.dice.one_in(3) {
-            let fails = self.dice.one_in(5);
-            let is_lost = self.dice.one_in(6);
-            self.answer_state_request(fails, is_lost);
+        if self.rng.one_in(3) {
+            let fails = self.rng.one_in(5);
+            let is_lost = self.rng.one_in(6);
+            self.complete_state_request(fails, is_lost);
         }
-        if self.dice.one_in(8) && !self.late.is_empty() {
-            let at = self.dice.below(self.late.len() as u64) as usize;
+        if self.rng.one_in(8) && !self.late.is_empty() {
+            let at = self.rng.below(self.late.len() as u64) as usize;
             let request = self.late.swap_remove(at);
             self.send(request);
         }
-        let index = self.dice.below(self.clients.len() as u64) as usize;
+        let index = self.rng.below(self.clients.len() as u64) as usize;
         if self.clients[index].asleep_until <= self.harness.now {
             self.step_of(index);
         }
@@ -182,28 +182,28 @@ impl ShareGroupRun {
     }
 
     fn step_of(&mut self, index: usize) {
-        if self.dice.one_in(25) {
-            let until = self.harness.now + self.dice.below(60_000) as Millis;
+        if self.rng.one_in(25) {
+            let until = self.harness.now + self.rng.below(60_000) as Millis;
             self.clients[index].asleep_until = until;
-        } else if self.dice.one_in(30) {
+        } else if self.rng.one_in(30) {
             // The client either leaves the group or crashes.
-            if self.dice.one_in(2) {
+            if self.rng.one_in(2) {
                 let request = self.clients[index].request();
                 self.send(ShareGroupHeartbeatRequest { member_epoch: -1, ..request });
             }
             self.clients[index] = self.new_client();
         } else {
-            if self.dice.one_in(20) {
+            if self.rng.one_in(20) {
                 self.clients[index].topics = self.some_topics();
                 self.clients[index].must_name_topics = true;
             }
-            self.heartbeat(index, self.dice.one_in(8));
+            self.heartbeat(index, self.rng.one_in(8));
         }
     }
 
     fn heartbeat(&mut self, index: usize, is_lost: bool) {
         let request = self.clients[index].request();
-        if self.dice.one_in(6) {
+        if self.rng.one_in(6) {
             self.late.push(request.clone());
         }
         let response = self.send(request).filter(|_| !is_lost);
@@ -221,8 +221,8 @@ impl ShareGroupRun {
     /// Sends a heartbeat. The broker sends any follow-up request whether or not the client receives
     /// the response.
     fn send(&mut self, request: ShareGroupHeartbeatRequest) -> Option<ShareGroupHeartbeatResponse> {
-        let token = self.harness.ask(1, Body::ShareGroupHeartbeat(request));
-        match self.harness.answer(token)? {
+        let token = self.harness.send_request(1, Body::ShareGroupHeartbeat(request));
+        match self.harness.take_response(token)? {
             Response::ShareGroupHeartbeat(response, initialize) => {
                 self.requests.extend(initialize);
                 Some(response)
@@ -233,11 +233,11 @@ impl ShareGroupRun {
 
     /// Simulates the share coordinators' response to a request. The broker may crash before
     /// reporting it.
-    fn answer_state_request(&mut self, fails: bool, is_lost: bool) {
+    fn complete_state_request(&mut self, fails: bool, is_lost: bool) {
         if self.requests.is_empty() {
             return;
         }
-        let at = self.dice.below(self.requests.len() as u64) as usize;
+        let at = self.rng.below(self.requests.len() as u64) as usize;
         let request = self.requests.swap_remove(at);
         let error = if fails { ErrorCode::CoordinatorNotAvailable } else { ErrorCode::None };
         let topics = request.topics.iter().map(|topic| {
@@ -262,7 +262,7 @@ impl ShareGroupRun {
         if !is_lost {
             let response = InitializeShareGroupStateResponse { results, ..Default::default() };
             let body = Body::ShareStateInitialized { group_id: GROUP.to_owned(), response };
-            self.harness.ask(0, body);
+            self.harness.send_request(0, body);
         }
     }
 
@@ -288,9 +288,9 @@ impl ShareGroupRun {
     }
 
     fn round(&mut self) {
-        self.harness.pass(1_000);
+        self.harness.advance(1_000);
         while !self.requests.is_empty() {
-            self.answer_state_request(false, false);
+            self.complete_state_request(false, false);
         }
         for index in 0..self.clients.len() {
             self.heartbeat(index, false);
@@ -318,10 +318,10 @@ impl ShareGroupRun {
         assert!(owners.keys().eq(&all), "every partition is read: {owners:?}");
         let shares = self.clients.iter().map(|client| client.assigned.len());
         let least = shares.clone().min();
-        let most = shares.max();
+        let max = shares.max();
         if self.clients.len() <= all.len() {
             assert!(owners.values().all(|owners| *owners == 1), "{owners:?}");
-            assert!(most <= least.map(|least| least + 1), "{least:?} to {most:?}");
+            assert!(max <= least.map(|least| least + 1), "{least:?} to {max:?}");
         }
     }
 }

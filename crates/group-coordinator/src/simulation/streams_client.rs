@@ -40,7 +40,7 @@ pub(super) struct StreamsClient {
     /// Set if the next heartbeat has to list the tasks.
     pub(super) must_report: bool,
     pub(super) asleep_until: MonotonicMillis,
-    lives: usize,
+    incarnations: usize,
 }
 
 impl StreamsClient {
@@ -54,14 +54,14 @@ impl StreamsClient {
             target: None,
             must_report: false,
             asleep_until: MonotonicMillis::ZERO,
-            lives: 0,
+            incarnations: 0,
         }
     }
 
     /// Restarts the thread with a new member ID.
     pub(super) fn restart(&mut self, name: usize) {
-        self.lives += 1;
-        self.id = format!("thread-{name}-{}", self.lives);
+        self.incarnations += 1;
+        self.id = format!("thread-{name}-{}", self.incarnations);
         self.abandon();
     }
 
@@ -114,11 +114,11 @@ fn topology() -> Topology {
         repartition_sink_topics: vec!["app-repartition".to_owned()],
         ..Subtopology::default()
     };
-    let keeper = Subtopology {
+    let stateful = Subtopology {
         subtopology_id: "1".to_owned(),
         repartition_source_topics: vec![topic("app-repartition")],
         state_changelog_topics: vec![topic("app-changelog")],
         ..Subtopology::default()
     };
-    Topology { subtopologies: vec![reader, keeper], ..Topology::default() }
+    Topology { subtopologies: vec![reader, stateful], ..Topology::default() }
 }

@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use ottla_sim::Dice;
+use ottla_sim::SimRng;
 use ottla_state_machine::Millis;
 use ottla_wire::ErrorCode;
 use ottla_wire::messages::{StreamsGroupHeartbeatRequest, StreamsGroupHeartbeatResponse};
@@ -26,7 +26,7 @@ const STABLE_ROUNDS: usize = 20;
 const HEARTBEAT_MS: i32 = 2_500;
 
 pub(super) struct StreamsGroupRun {
-    dice: Dice,
+    rng: SimRng,
     pub(super) harness: Harness,
     clients: Vec<StreamsClient>,
     /// Heartbeats that arrive late.
@@ -34,23 +34,23 @@ pub(super) struct StreamsGroupRun {
 }
 
 impl StreamsGroupRun {
-    pub(super) fn new(dice: Dice) -> Self {
+    pub(super) fn new(rng: SimRng) -> Self {
         let streams = StreamsConfig {
-            initial_rebalance_delay_ms: dice.pick(&[0, 1_000]),
-            standby_replicas: dice.below(3) as i32,
+            initial_rebalance_delay_ms: rng.pick(&[0, 1_000]),
+            standby_replicas: rng.below(3) as i32,
             ..StreamsConfig::default()
         };
-        let clients = (0..2 + dice.below(4) as usize)
+        let clients = (0..2 + rng.below(4) as usize)
             .map(|index| {
-                let instance = dice.one_in(4).then(|| format!("instance-{index}"));
-                let mut client = StreamsClient::new(dice.below(PROCESSES) as usize, instance);
+                let instance = rng.one_in(4).then(|| format!("instance-{index}"));
+                let mut client = StreamsClient::new(rng.below(PROCESSES) as usize, instance);
                 client.restart(index);
                 client
             })
             .collect();
         let mut harness = Harness::new(Config { streams, ..Config::default() });
         harness.set_topics(&TOPICS);
-        Self { dice, harness, clients, late: Vec::new() }
+        Self { rng, harness, clients, late: Vec::new() }
     }
 
     pub(super) fn crashes(&self) -> usize {
@@ -69,27 +69,27 @@ impl StreamsGroupRun {
     }
 
     pub(super) fn step_with_faults(&mut self) {
-        let pause = self.dice.below(1_500) as i32;
-        self.harness.pass(pause);
-        super::disturb(&mut self.harness, &self.dice);
-        if self.dice.one_in(60) {
+        let delay = self.rng.below(1_500) as i32;
+        self.harness.advance(delay);
+        super::inject_faults(&mut self.harness, &self.rng);
+        if self.rng.one_in(60) {
             // Delete or recreate the internal topics.
-            let count = self.dice.pick(&[1, 2, TOPICS.len(), TOPICS.len()]);
+            let count = self.rng.pick(&[1, 2, TOPICS.len(), TOPICS.len()]);
             self.harness.set_topics(&TOPICS[..count]);
         }
-        if self.dice.one_in(8)
+        if self.rng.one_in(8)
             && let Some(request) = self.late.pop()
         {
             self.send(request);
         }
-        let index = self.dice.below(self.clients.len() as u64) as usize;
+        let index = self.rng.below(self.clients.len() as u64) as usize;
         if self.clients[index].asleep_until > self.harness.now {
             return;
         }
-        if self.dice.one_in(25) {
-            let until = self.harness.now + self.dice.below(60_000) as Millis;
+        if self.rng.one_in(25) {
+            let until = self.harness.now + self.rng.below(60_000) as Millis;
             self.clients[index].asleep_until = until;
-        } else if self.dice.one_in(30) {
+        } else if self.rng.one_in(30) {
             self.leave(index);
             self.clients[index].restart(index);
         } else {
@@ -106,7 +106,7 @@ impl StreamsGroupRun {
         let mut stable_rounds = 0;
         for round in 0.. {
             assert!(round < 2_000, "never stable: {:?}", self.clients);
-            self.harness.pass(if stable_rounds > 0 { HEARTBEAT_MS } else { 500 });
+            self.harness.advance(if stable_rounds > 0 { HEARTBEAT_MS } else { 500 });
             for index in 0..self.clients.len() {
                 self.act(index, false);
                 self.check();
@@ -150,8 +150,8 @@ impl StreamsGroupRun {
     }
 
     fn call(&mut self, version: i16, body: Body) -> Option<Response> {
-        let token = self.harness.ask(version, body);
-        self.harness.answer(token)
+        let token = self.harness.send_request(version, body);
+        self.harness.take_response(token)
     }
 
     fn send(
@@ -165,7 +165,7 @@ impl StreamsGroupRun {
     }
 
     fn act(&mut self, index: usize, faults: bool) {
-        let takes_over = !(faults && self.dice.one_in(3));
+        let takes_over = !(faults && self.rng.one_in(3));
         let client = &mut self.clients[index];
         if let Some(target) = client.target.take_if(|_| takes_over) {
             // The thread changes its tasks and reports them with its next heartbeat.
@@ -179,7 +179,7 @@ impl StreamsGroupRun {
             client.target = None;
         }
         let request = client.heartbeat();
-        if faults && self.dice.one_in(10) {
+        if faults && self.rng.one_in(10) {
             // A heartbeat without tasks may be delayed. A heartbeat with tasks can only be
             // duplicated, because the connection preserves ordering.
             match request.active_tasks {
@@ -187,15 +187,15 @@ impl StreamsGroupRun {
                 Some(_) => drop(self.send(request.clone())),
             }
         }
-        let is_lost = faults && self.dice.one_in(10);
+        let is_lost = faults && self.rng.one_in(10);
         match self.send(request) {
-            Some(response) if !is_lost => self.heard(index, &response),
+            Some(response) if !is_lost => self.handle_heartbeat(index, &response),
             // The thread does not know what changed, so it reports its tasks next time.
             _ => self.clients[index].must_report = true,
         }
     }
 
-    fn heard(&mut self, index: usize, response: &StreamsGroupHeartbeatResponse) {
+    fn handle_heartbeat(&mut self, index: usize, response: &StreamsGroupHeartbeatResponse) {
         let client = &mut self.clients[index];
         match code(response.error_code) {
             ErrorCode::None => {}
@@ -219,9 +219,9 @@ impl StreamsGroupRun {
 
     fn leave(&mut self, index: usize) {
         let client = &self.clients[index];
-        let for_a_while = client.instance.is_some() && self.dice.one_in(2);
+        let is_temporary = client.instance.is_some() && self.rng.one_in(2);
         let request = StreamsGroupHeartbeatRequest {
-            member_epoch: if for_a_while { -2 } else { -1 },
+            member_epoch: if is_temporary { -2 } else { -1 },
             topology: None,
             active_tasks: None,
             standby_tasks: None,
@@ -232,7 +232,7 @@ impl StreamsGroupRun {
     }
 
     fn check(&mut self) {
-        if self.dice.one_in(10) {
+        if self.rng.one_in(10) {
             super::reload_checks::check_reload(&mut self.harness);
         }
         let Some(group) = self.group() else { return };

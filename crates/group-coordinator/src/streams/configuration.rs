@@ -10,23 +10,23 @@ use ottla_wire::messages::streams_group_heartbeat_request::{TaskOffset, Topology
 
 use super::state::{Draft, TaskOffsets};
 use super::tasks::{TaskId, Tasks};
-use super::topology::{Configured, Topology, configure, recorded};
+use super::topology::{ConfiguredTopology, Topology, configure, topology_record};
 use crate::group::CauseKind;
-use crate::modern::Refusal;
+use crate::modern::GroupError;
 
 /// The validated topology epoch while topics are missing or incorrectly partitioned.
 const NOT_VALIDATED: i32 = -1;
 
 impl Draft<'_> {
     /// Applies the request's topology and task offsets and checks the cluster's topics. Bumps the
-    /// group epoch if `must` is set or a change requires a new assignment.
+    /// group epoch if `force` is set or a change requires a new assignment.
     pub(super) fn configure(
         &mut self,
         request: &StreamsGroupHeartbeatRequest,
         reported: Option<&Tasks>,
-        must: bool,
-    ) -> Result<(), Refusal> {
-        let topology = self.take_topology(request.topology.as_ref())?;
+        force: bool,
+    ) -> Result<(), GroupError> {
+        let topology = self.apply_topology(request.topology.as_ref())?;
         let hash = self.compare_topics(&topology)?;
         let configured = self.group.soft.details.configured.clone();
         let configured = configured.filter(|configured| configured.is_ready());
@@ -34,17 +34,17 @@ impl Draft<'_> {
         if let (Some(configured), Some(reported)) = (configured, reported) {
             check_tasks(&configured, reported)?;
         }
-        self.take_offsets(request)?;
+        self.apply_offsets(request)?;
         let configs = self.settings().assignment_configs();
         let has_other_topics = hash != self.group.metadata_hash;
         let has_other_state = validated != self.group.details.validated_topology;
         if has_other_topics || has_other_state {
-            self.note(
+            self.add_cause(
                 CauseKind::TopicsChanged,
                 "topics of the topology were created, deleted or changed",
             );
         }
-        if must
+        if force
             || has_other_topics
             || has_other_state
             || configs != self.group.details.assignment_configs
@@ -56,15 +56,15 @@ impl Draft<'_> {
 
     /// Returns the group's topology, which the first member supplies. Later members must send the
     /// same topology or an older epoch.
-    fn take_topology(&mut self, sent: Option<&Sent>) -> Result<Arc<Topology>, Refusal> {
+    fn apply_topology(&mut self, sent: Option<&Sent>) -> Result<Arc<Topology>, GroupError> {
         let known = self.group.details.topology.clone();
-        match (known, sent.map(recorded)) {
+        match (known, sent.map(topology_record)) {
             (Some(known), None) => Ok(known),
             (Some(known), Some(sent)) if known.epoch > sent.epoch => Ok(known),
             (Some(known), Some(sent)) if *known == Topology::new(&sent) => Ok(known),
             (Some(_), Some(_)) => {
                 let message = "Topology updates are not supported yet.";
-                Err(Refusal::new(ErrorCode::InvalidRequest, message))
+                Err(GroupError::new(ErrorCode::InvalidRequest, message))
             }
             (None, Some(sent)) => {
                 self.write_topology(sent);
@@ -75,7 +75,7 @@ impl Draft<'_> {
     }
 
     /// Reconfigures the topology if topics may have changed, and returns the topics' hash.
-    fn compare_topics(&mut self, topology: &Topology) -> Result<i64, Refusal> {
+    fn compare_topics(&mut self, topology: &Topology) -> Result<i64, GroupError> {
         if !self.is_metadata_stale() && self.group.soft.details.configured.is_some() {
             return Ok(self.group.metadata_hash);
         }
@@ -92,7 +92,7 @@ impl Draft<'_> {
         Ok(hash)
     }
 
-    fn take_offsets(&mut self, request: &StreamsGroupHeartbeatRequest) -> Result<(), Refusal> {
+    fn apply_offsets(&mut self, request: &StreamsGroupHeartbeatRequest) -> Result<(), GroupError> {
         if request.task_offsets.is_none() && request.task_end_offsets.is_none() {
             return Ok(());
         }
@@ -109,13 +109,13 @@ impl Draft<'_> {
     }
 }
 
-fn without_topology() -> Refusal {
+fn without_topology() -> GroupError {
     let message = "The topology is null and the group topology is also null.";
-    Refusal::new(ErrorCode::UnknownServerError, message)
+    GroupError::new(ErrorCode::UnknownServerError, message)
 }
 
 /// Rejects tasks that are not in the topology.
-fn check_tasks(configured: &Configured, reported: &Tasks) -> Result<(), Refusal> {
+fn check_tasks(configured: &ConfiguredTopology, reported: &Tasks) -> Result<(), GroupError> {
     for task in reported.active.iter().chain(&reported.standby).chain(&reported.warmup) {
         let TaskId { subtopology, partition } = task;
         let known = configured.subtopologies.get(&**subtopology);
@@ -127,12 +127,12 @@ fn check_tasks(configured: &Configured, reported: &Tasks) -> Result<(), Refusal>
             ),
             None => format!("Subtopology {subtopology} does not exist in the topology."),
         };
-        return Err(Refusal::new(ErrorCode::InvalidRequest, message));
+        return Err(GroupError::new(ErrorCode::InvalidRequest, message));
     }
     Ok(())
 }
 
-fn by_task(sent: &[TaskOffset]) -> Result<BTreeMap<TaskId, i64>, Refusal> {
+fn by_task(sent: &[TaskOffset]) -> Result<BTreeMap<TaskId, i64>, GroupError> {
     let mut offsets = BTreeMap::new();
     for TaskOffset { subtopology_id, partition, offset, .. } in sent {
         let task =
@@ -141,7 +141,7 @@ fn by_task(sent: &[TaskOffset]) -> Result<BTreeMap<TaskId, i64>, Refusal> {
             let message = format!(
                 "Task offsets contain a duplicate entry for subtopology {subtopology_id} and partition {partition}."
             );
-            return Err(Refusal::new(ErrorCode::InvalidRequest, message));
+            return Err(GroupError::new(ErrorCode::InvalidRequest, message));
         }
     }
     Ok(offsets)

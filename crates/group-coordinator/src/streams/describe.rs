@@ -19,7 +19,7 @@ use super::state::{Member, Streams, StreamsGroup};
 use super::tasks::{TaskId, by_subtopology};
 use super::topology::Topology;
 use crate::coordinator::GroupCoordinator;
-use crate::modern::Refusal;
+use crate::modern::GroupError;
 use crate::request::Response;
 
 /// The only assignor.
@@ -41,9 +41,9 @@ impl GroupCoordinator {
                     } else {
                         0
                     },
-                    ..group.described()
+                    ..group.describe()
                 },
-                Err(refusal) => not_found(group_id, refusal),
+                Err(error) => not_found(group_id, error),
             });
         let groups = groups.collect();
         let response =
@@ -52,24 +52,24 @@ impl GroupCoordinator {
     }
 }
 
-fn not_found(group_id: &str, refusal: Refusal) -> DescribedGroup {
+fn not_found(group_id: &str, error: GroupError) -> DescribedGroup {
     DescribedGroup {
-        error_code: refusal.code.code(),
-        error_message: Some(refusal.message),
+        error_code: error.code.code(),
+        error_message: Some(error.message),
         group_id: group_id.to_owned(),
         ..DescribedGroup::default()
     }
 }
 
 impl StreamsGroup {
-    fn described(&self) -> DescribedGroup {
+    fn describe(&self) -> DescribedGroup {
         DescribedGroup {
             group_id: self.id.clone(),
             group_state: self.state().name().to_owned(),
             group_epoch: self.epoch.0,
             assignment_epoch: self.target_epoch.0,
-            topology: self.described_topology(),
-            members: self.members.values().map(|member| self.described_member(member)).collect(),
+            topology: self.describe_topology(),
+            members: self.members.values().map(|member| self.describe_member(member)).collect(),
             assignor_name: Some(ASSIGNOR.to_owned()),
             ..DescribedGroup::default()
         }
@@ -77,7 +77,7 @@ impl StreamsGroup {
 
     /// Describes the topology with the partition counts of its internal topics, or as the first
     /// member sent it if the counts are unknown.
-    fn described_topology(&self) -> Option<DescribedTopology> {
+    fn describe_topology(&self) -> Option<DescribedTopology> {
         let topology = self.details.topology.as_deref()?;
         let configured =
             self.soft.details.configured.as_ref().filter(|configured| configured.is_ready());
@@ -95,7 +95,7 @@ impl StreamsGroup {
         })
     }
 
-    fn described_member(&self, member: &Member) -> DescribedMember {
+    fn describe_member(&self, member: &Member) -> DescribedMember {
         let target = self.target_of(&member.id);
         let offsets = self.soft.details.task_offsets.get(&member.id).cloned().unwrap_or_default();
         let tags = member.details.client_tags.iter().map(|(key, value)| KeyValue {

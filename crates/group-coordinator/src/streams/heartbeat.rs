@@ -15,13 +15,13 @@ use ottla_wire::messages::create_topics_request::CreatableTopic;
 use ottla_wire::messages::streams_group_heartbeat_response::{Status, TaskIds};
 use ottla_wire::messages::{StreamsGroupHeartbeatRequest, StreamsGroupHeartbeatResponse};
 
-use super::state::{Draft, Member, State, Streams, StreamsGroup};
+use super::state::{Draft, Member, StreamsGroupState, Streams, StreamsGroup};
 use super::status::{MISSING_CLIENT_TAGS, SHUTDOWN_APPLICATION, STALE_TOPOLOGY, status};
 use super::tasks::{TaskId, Tasks, by_subtopology, task_ids};
-use super::validation::refused;
+use super::validation::error_response;
 use crate::coordinator::GroupCoordinator;
 use crate::group::{CauseKind, Group};
-use crate::modern::{GroupEpoch, Refusal, interval_ms};
+use crate::modern::{GroupEpoch, GroupError, interval_ms};
 use crate::request::{Caller, Response};
 
 /// First version that reports missing client tags.
@@ -49,7 +49,7 @@ impl GroupCoordinator {
             }
             _ => self.heartbeat_streams_group(token, caller, request, now),
         };
-        decided.unwrap_or_else(|refusal| Decision::answer(token, refused(refusal)))
+        decided.unwrap_or_else(|error| Decision::answer(token, error_response(error)))
     }
 
     fn heartbeat_streams_group(
@@ -58,7 +58,7 @@ impl GroupCoordinator {
         caller: &Caller,
         request: &StreamsGroupHeartbeatRequest,
         now: MonotonicMillis,
-    ) -> Result<Decision<Self>, Refusal> {
+    ) -> Result<Decision<Self>, GroupError> {
         let mut draft = self.draft_for_streams_heartbeat(request, now)?;
         let heartbeat = draft.heartbeat(caller, request)?;
         let response = Response::StreamsGroupHeartbeat(Box::new(heartbeat));
@@ -71,7 +71,7 @@ impl GroupCoordinator {
         &self,
         request: &StreamsGroupHeartbeatRequest,
         now: MonotonicMillis,
-    ) -> Result<Draft<'_>, Refusal> {
+    ) -> Result<Draft<'_>, GroupError> {
         let group_id = &request.group_id;
         let joins = GroupEpoch(request.member_epoch) == GroupEpoch::JOIN;
         let new = || Draft::new(self, now, StreamsGroup::new(group_id.clone()));
@@ -82,9 +82,9 @@ impl GroupCoordinator {
                 draft.records = self.group_tombstones(known);
                 Ok(draft)
             }
-            Some(_) => Err(Refusal::wrong_type::<Streams>(group_id)),
+            Some(_) => Err(GroupError::wrong_type::<Streams>(group_id)),
             None if joins => Ok(new()),
-            None => Err(Refusal::not_found("Streams group", group_id)),
+            None => Err(GroupError::not_found("Streams group", group_id)),
         }
     }
 }
@@ -94,7 +94,7 @@ impl Draft<'_> {
         &mut self,
         caller: &Caller,
         request: &StreamsGroupHeartbeatRequest,
-    ) -> Result<StreamsHeartbeat, Refusal> {
+    ) -> Result<StreamsHeartbeat, GroupError> {
         let joins = GroupEpoch(request.member_epoch) == GroupEpoch::JOIN;
         let was_empty = self.group.is_empty();
         let is_new = self.group.details.topology.is_none();
@@ -105,7 +105,7 @@ impl Draft<'_> {
         let mut statuses: Vec<Status> = self.stale_topology(&updated).into_iter().collect();
         self.configure(request, reported.as_ref(), bumps_epoch)?;
         if was_empty && self.settings().first_assignment_delay_ms > 0 {
-            let until = self.after(self.settings().first_assignment_delay_ms);
+            let until = self.deadline_after(self.settings().first_assignment_delay_ms);
             self.group.soft.schedule(until);
         }
         statuses.extend(self.update_target());
@@ -152,14 +152,14 @@ impl Draft<'_> {
         &mut self,
         request: &StreamsGroupHeartbeatRequest,
         reported: Option<&Tasks>,
-    ) -> Result<Member, Refusal> {
+    ) -> Result<Member, GroupError> {
         let epoch = GroupEpoch(request.member_epoch);
         let instance_id = request.instance_id.as_deref();
         // A static member that replaces another does not make the group larger.
         if epoch == GroupEpoch::JOIN
             && instance_id.is_none_or(|id| self.group.static_member(id).is_none())
         {
-            self.group.check_room(&request.member_id, self.config.streams.max_size)?;
+            self.group.check_capacity(&request.member_id, self.config.streams.max_size)?;
         }
         self.find_member(&request.member_id, instance_id, epoch, |member| {
             reported.is_some_and(|tasks| tasks.is_within(&member.assigned))
@@ -180,7 +180,7 @@ impl Draft<'_> {
             || before.details.process_id != updated.details.process_id;
         if is_relevant {
             let kind = if is_new { CauseKind::MemberJoined } else { CauseKind::MemberRejoined };
-            self.note_member(kind, updated, "");
+            self.add_member_cause(kind, updated, "");
         }
         is_relevant
     }
@@ -188,7 +188,7 @@ impl Draft<'_> {
     /// Returns the heartbeat interval, which is shorter than Kafka's while the group is waiting for
     /// topics, assigning or reconciling.
     fn heartbeat_interval_ms(&self) -> i32 {
-        let is_rebalancing = matches!(self.group.state(), State::Assigning | State::Reconciling);
+        let is_rebalancing = matches!(self.group.state(), StreamsGroupState::Assigning | StreamsGroupState::Reconciling);
         let rebalancing_for = is_rebalancing.then(|| match self.group.target_since {
             0 => 0,
             since => self.wall_time.saturating_sub(since),

@@ -8,7 +8,7 @@ use super::heartbeat::StreamsHeartbeat;
 use super::state::{Draft, Streams, StreamsGroup};
 use crate::coordinator::GroupCoordinator;
 use crate::group::CauseKind;
-use crate::modern::{GroupEpoch, Refusal};
+use crate::modern::{GroupEpoch, GroupError};
 use crate::request::Response;
 
 impl GroupCoordinator {
@@ -17,7 +17,7 @@ impl GroupCoordinator {
         token: Token,
         request: &StreamsGroupHeartbeatRequest,
         now: MonotonicMillis,
-    ) -> Result<Decision<Self>, Refusal> {
+    ) -> Result<Decision<Self>, GroupError> {
         let group = self.modern_group::<Streams>(&request.group_id)?;
         let member = group.known_member(&request.member_id, request.instance_id.as_deref())?;
         let mut draft = Draft::new(self, now, group.clone());
@@ -29,7 +29,7 @@ impl GroupCoordinator {
         {
             draft.leave_temporarily(member, member.reserved());
         } else {
-            draft.note_member(CauseKind::MemberLeft, member, "");
+            draft.add_member_cause(CauseKind::MemberLeft, member, "");
             draft.fence(&member.id);
         }
         let response = StreamsGroupHeartbeatResponse {
@@ -59,7 +59,7 @@ impl GroupCoordinator {
         {
             draft.update_target();
         }
-        draft.group.soft.find_wake();
+        draft.group.soft.recompute_deadline();
         draft.into_decision()
     }
 }

@@ -33,6 +33,6 @@ mod validation;
 mod tests;
 
 pub use heartbeat::StreamsHeartbeat;
-pub use state::State;
+pub use state::StreamsGroupState;
 pub(crate) use state::{Streams, StreamsDetails, StreamsGroup};
-pub(crate) use validation::{refused, validate_heartbeat};
+pub(crate) use validation::{error_response, validate_heartbeat};

@@ -11,8 +11,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use ottla_wire::ErrorCode;
 
 use super::state::{Member, StreamsGroup};
-use super::tasks::{Owned, TaskId, Tasks};
-use crate::modern::{GroupEpoch, MemberState, Refusal};
+use super::tasks::{OwnedTasks, TaskId, Tasks};
+use crate::modern::{GroupEpoch, MemberState, GroupError};
 
 /// Input for the reconciliation of one member.
 pub(super) struct Reconciliation<'a> {
@@ -31,7 +31,7 @@ struct Change<Set> {
 
 impl Reconciliation<'_> {
     /// Returns the member's next state, which is unchanged if there is nothing to do.
-    pub(super) fn of(&self, member: &Member) -> Result<Member, Refusal> {
+    pub(super) fn reconcile(&self, member: &Member) -> Result<Member, GroupError> {
         match member.state {
             MemberState::Stable if member.epoch == self.group.target_epoch => Ok(member.clone()),
             MemberState::Unrevoked if self.still_has(&member.revoking) => Ok(member.clone()),
@@ -42,7 +42,7 @@ impl Reconciliation<'_> {
             MemberState::Unknown(_) if self.reported.is_some_and(Tasks::is_empty) => {
                 Ok(self.next_step(member, self.group.target_epoch))
             }
-            MemberState::Unknown(_) => Err(Refusal::new(
+            MemberState::Unknown(_) => Err(GroupError::new(
                 ErrorCode::FencedMemberEpoch,
                 "The streams group member is in a unknown state. The member must abandon all its tasks and rejoin.",
             )),
@@ -50,7 +50,7 @@ impl Reconciliation<'_> {
     }
 
     /// Returns true if the member reports owning any of these tasks, or did not report its tasks.
-    fn still_has(&self, owned: &Owned) -> bool {
+    fn still_has(&self, owned: &OwnedTasks) -> bool {
         self.reported.is_none_or(|reported| reported.overlaps(owned))
     }
 
@@ -71,15 +71,15 @@ impl Reconciliation<'_> {
         });
         // The member already has the state of these tasks, so they change role immediately.
         for task in assigned.active.keys() {
-            standby.take_over(task);
+            standby.keep_gained(task);
         }
         for task in &assigned.standby {
-            if warmup.take_over(task) {
+            if warmup.keep_gained(task) {
                 standby.lost.remove(task);
             }
         }
         for task in &assigned.warmup {
-            if standby.take_over(task) {
+            if standby.keep_gained(task) {
                 warmup.lost.remove(task);
             }
         }
@@ -90,7 +90,7 @@ impl Reconciliation<'_> {
         for task in assigned.warmup.iter().filter(is_promoted) {
             warmup.lost.remove(task);
         }
-        let revoking = Owned { active: active.lost, standby: standby.lost, warmup: warmup.lost };
+        let revoking = OwnedTasks { active: active.lost, standby: standby.lost, warmup: warmup.lost };
         let must_revoke = !revoking.is_empty() && self.still_has(&revoking);
         // The member keeps its standby or warm-up copy until the active task is granted.
         let waits_for_grant = |task: &&TaskId| {
@@ -99,7 +99,7 @@ impl Reconciliation<'_> {
         standby.kept.extend(assigned.standby.iter().filter(waits_for_grant).cloned());
         warmup.kept.extend(assigned.warmup.iter().filter(waits_for_grant).cloned());
         if must_revoke {
-            let kept = Owned { active: active.kept, standby: standby.kept, warmup: warmup.kept };
+            let kept = OwnedTasks { active: active.kept, standby: standby.kept, warmup: warmup.kept };
             return Member {
                 state: MemberState::Unrevoked,
                 previous_epoch: member.epoch,
@@ -116,21 +116,21 @@ impl Reconciliation<'_> {
             state: if waits { MemberState::Unreleased } else { MemberState::Stable },
             previous_epoch: member.epoch,
             epoch: self.group.target_epoch,
-            assigned: Owned { active: active.kept, standby: standby.kept, warmup: warmup.kept },
-            revoking: Owned::default(),
+            assigned: OwnedTasks { active: active.kept, standby: standby.kept, warmup: warmup.kept },
+            revoking: OwnedTasks::default(),
             ..member.clone()
         }
     }
 
     fn change_active(
         &self,
-        assigned: &Owned,
+        assigned: &OwnedTasks,
         mut is_free: impl FnMut(&TaskId) -> bool,
     ) -> Change<BTreeMap<TaskId, GroupEpoch>> {
-        let wanted = &self.target.active;
+        let target = &self.target.active;
         let (kept, lost): (BTreeMap<_, _>, BTreeMap<_, _>) =
-            assigned.active.clone().into_iter().partition(|(task, _)| wanted.contains(task));
-        let missing = wanted.iter().filter(|task| !kept.contains_key(*task));
+            assigned.active.clone().into_iter().partition(|(task, _)| target.contains(task));
+        let missing = target.iter().filter(|task| !kept.contains_key(*task));
         let gained = missing
             .filter(|task| is_free(task))
             .map(|task| (task.clone(), self.group.target_epoch))
@@ -170,16 +170,16 @@ impl Reconciliation<'_> {
 
 fn change(
     assigned: &BTreeSet<TaskId>,
-    wanted: &BTreeSet<TaskId>,
+    target: &BTreeSet<TaskId>,
     mut is_free: impl FnMut(&TaskId) -> bool,
 ) -> Change<BTreeSet<TaskId>> {
-    let gained = wanted.difference(assigned).filter(|task| is_free(task)).cloned().collect();
-    Change { kept: assigned & wanted, lost: assigned - wanted, gained }
+    let gained = target.difference(assigned).filter(|task| is_free(task)).cloned().collect();
+    Change { kept: assigned & target, lost: assigned - target, gained }
 }
 
 impl Change<BTreeSet<TaskId>> {
     /// Moves a task from `gained` to `kept`. Returns false if it was not in `gained`.
-    fn take_over(&mut self, task: &TaskId) -> bool {
+    fn keep_gained(&mut self, task: &TaskId) -> bool {
         let is_gained = self.gained.remove(task);
         if is_gained {
             self.kept.insert(task.clone());

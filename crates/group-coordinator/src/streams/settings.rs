@@ -32,7 +32,7 @@ impl AsRef<GroupSettings> for StreamsSettings {
 }
 
 impl StreamsSettings {
-    pub(super) fn of(metadata: &Metadata, group_id: &str, config: &Config) -> Self {
+    pub(super) fn from_config(metadata: &Metadata, group_id: &str, config: &Config) -> Self {
         let defaults = &config.streams;
         let own = |key: &str| metadata.group_value(group_id, key);
         let number = |key: &str, default: i32| {

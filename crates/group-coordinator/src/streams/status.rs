@@ -2,7 +2,7 @@
 
 use ottla_wire::messages::streams_group_heartbeat_response::Status;
 
-use crate::modern::Refusal;
+use crate::modern::GroupError;
 
 /// Codes of a [`Status`].
 pub(in crate::streams) const STALE_TOPOLOGY: i8 = 0;
@@ -19,15 +19,15 @@ pub(in crate::streams) fn status(status_code: i8, detail: impl Into<String>) -> 
 
 /// Why a topology cannot run.
 #[derive(Clone, Debug, PartialEq)]
-pub(in crate::streams) enum Problem {
+pub(in crate::streams) enum TopologyError {
     /// Topics are missing or incorrectly partitioned. The group waits until they are fixed.
     Topics(Status),
     /// The topology is invalid, so the member cannot join.
-    Refused(Refusal),
+    Invalid(GroupError),
 }
 
-impl Problem {
-    pub(in crate::streams) fn wrongly_partitioned(detail: impl Into<String>) -> Self {
+impl TopologyError {
+    pub(in crate::streams) fn incorrectly_partitioned(detail: impl Into<String>) -> Self {
         Self::Topics(status(INCORRECTLY_PARTITIONED_TOPICS, detail))
     }
 }

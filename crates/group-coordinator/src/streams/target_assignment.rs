@@ -10,8 +10,8 @@ use super::state::{Draft, Member, TaskOffsets};
 use super::status::{ASSIGNMENT_DELAYED, status};
 use super::sticky::{GroupSpec, MemberSpec, SubtopologySpec, assign};
 use super::tasks::Tasks;
-use super::topology::Configured;
-use crate::modern::{Refusal, TargetUpdate};
+use super::topology::ConfiguredTopology;
+use crate::modern::{GroupError, TargetUpdate};
 
 impl Draft<'_> {
     /// Computes a new target assignment if the group has a new epoch. Returns a status if the
@@ -37,7 +37,7 @@ impl Draft<'_> {
         }
     }
 
-    fn run_assignor(&self, configured: &Configured) -> BTreeMap<String, Tasks> {
+    fn run_assignor(&self, configured: &ConfiguredTopology) -> BTreeMap<String, Tasks> {
         let no_offsets = TaskOffsets::default();
         let members = self.group.members.values().map(|member| {
             let offsets = self.group.soft.details.task_offsets.get(&member.id);
@@ -65,10 +65,10 @@ impl Draft<'_> {
         &mut self,
         member: &Member,
         reported: Option<&Tasks>,
-    ) -> Result<Member, Refusal> {
+    ) -> Result<Member, GroupError> {
         let target = self.group.target_of(&member.id);
         let reconciliation = Reconciliation { group: &self.group, target: &target, reported };
-        let next = reconciliation.of(member)?;
+        let next = reconciliation.reconcile(member)?;
         self.update_current(member, &next);
         Ok(next)
     }

@@ -23,7 +23,7 @@ pub(crate) struct Tasks {
 
 /// The tasks that a member owns.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub(crate) struct Owned {
+pub(crate) struct OwnedTasks {
     /// Each with the epoch in which it was assigned.
     pub(crate) active: BTreeMap<TaskId, GroupEpoch>,
     pub(crate) standby: BTreeSet<TaskId>,
@@ -32,21 +32,21 @@ pub(crate) struct Owned {
 
 impl Tasks {
     /// Returns true if `owned` has any of these tasks in the same role.
-    pub(crate) fn overlaps(&self, owned: &Owned) -> bool {
+    pub(crate) fn overlaps(&self, owned: &OwnedTasks) -> bool {
         self.active.iter().any(|task| owned.active.contains_key(task))
             || !self.standby.is_disjoint(&owned.standby)
             || !self.warmup.is_disjoint(&owned.warmup)
     }
 
     /// Returns true if `owned` has the same tasks.
-    pub(crate) fn equals(&self, owned: &Owned) -> bool {
+    pub(crate) fn equals(&self, owned: &OwnedTasks) -> bool {
         self.active.iter().eq(owned.active.keys())
             && self.standby == owned.standby
             && self.warmup == owned.warmup
     }
 
     /// Returns true if `owned` has each task in the same role.
-    pub(crate) fn is_within(&self, owned: &Owned) -> bool {
+    pub(crate) fn is_within(&self, owned: &OwnedTasks) -> bool {
         self.active.iter().all(|task| owned.active.contains_key(task))
             && self.standby.is_subset(&owned.standby)
             && self.warmup.is_subset(&owned.warmup)
@@ -57,7 +57,7 @@ impl Tasks {
     }
 }
 
-impl Owned {
+impl OwnedTasks {
     pub(crate) fn is_empty(&self) -> bool {
         self.active.is_empty() && self.standby.is_empty() && self.warmup.is_empty()
     }

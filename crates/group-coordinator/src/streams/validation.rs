@@ -5,14 +5,14 @@ use ottla_wire::messages::streams_group_heartbeat_request::{TaskIds, Topology};
 use ottla_wire::messages::{StreamsGroupHeartbeatRequest, StreamsGroupHeartbeatResponse};
 
 use super::heartbeat::StreamsHeartbeat;
-use crate::modern::{GroupEpoch, Refusal};
+use crate::modern::{GroupEpoch, GroupError};
 use crate::request::Response;
 
 /// Checks the fields of a request, in Kafka's order.
 ///
 /// # Errors
 /// `INVALID_REQUEST` or `STREAMS_INVALID_TOPOLOGY`.
-pub(crate) fn validate_heartbeat(request: &StreamsGroupHeartbeatRequest) -> Result<(), Refusal> {
+pub(crate) fn validate_heartbeat(request: &StreamsGroupHeartbeatRequest) -> Result<(), GroupError> {
     let is_blank = |text: Option<&str>| text.is_some_and(|text| text.trim().is_empty());
     let regexes = request.topology.iter().flat_map(|topology| &topology.subtopologies);
     let lists = [&request.active_tasks, &request.standby_tasks, &request.warmup_tasks];
@@ -33,9 +33,9 @@ pub(crate) fn validate_heartbeat(request: &StreamsGroupHeartbeatRequest) -> Resu
         let message = format!("MemberEpoch is {epoch}, but must be greater than or equal to -2.");
         require(false, &message)?;
     }
-    let given = lists.iter().filter(|tasks| tasks.is_some()).count();
+    let provided = lists.iter().filter(|tasks| tasks.is_some()).count();
     require(
-        given == 0 || given == lists.len(),
+        provided == 0 || provided == lists.len(),
         "If one task-type is non-null, all must be non-null.",
     )?;
     require(
@@ -44,11 +44,11 @@ pub(crate) fn validate_heartbeat(request: &StreamsGroupHeartbeatRequest) -> Resu
     )
 }
 
-fn require(holds: bool, message: &str) -> Result<(), Refusal> {
-    if holds { Ok(()) } else { Err(Refusal::new(ErrorCode::InvalidRequest, message)) }
+fn require(condition: bool, message: &str) -> Result<(), GroupError> {
+    if condition { Ok(()) } else { Err(GroupError::new(ErrorCode::InvalidRequest, message)) }
 }
 
-fn validate_join(request: &StreamsGroupHeartbeatRequest) -> Result<(), Refusal> {
+fn validate_join(request: &StreamsGroupHeartbeatRequest) -> Result<(), GroupError> {
     let is_empty = |tasks: &Option<Vec<TaskIds>>| tasks.as_ref().is_some_and(Vec::is_empty);
     require(
         request.rebalance_timeout_ms != -1,
@@ -63,7 +63,7 @@ fn validate_join(request: &StreamsGroupHeartbeatRequest) -> Result<(), Refusal> 
     }
 }
 
-fn validate_topology(topology: &Topology) -> Result<(), Refusal> {
+fn validate_topology(topology: &Topology) -> Result<(), GroupError> {
     let subtopologies = topology.subtopologies.iter();
     let mut changelogs = subtopologies.flat_map(|subtopology| &subtopology.state_changelog_topics);
     let Some(topic) = changelogs.find(|topic| topic.partitions != 0) else { return Ok(()) };
@@ -71,14 +71,14 @@ fn validate_topology(topology: &Topology) -> Result<(), Refusal> {
         "Changelog topic {} must have an undefined partition count, but it is set to {}.",
         topic.name, topic.partitions
     );
-    Err(Refusal::new(ErrorCode::StreamsInvalidTopology, message))
+    Err(GroupError::new(ErrorCode::StreamsInvalidTopology, message))
 }
 
 /// Builds the response to a rejected heartbeat.
-pub(crate) fn refused(refusal: Refusal) -> Response {
+pub(crate) fn error_response(error: GroupError) -> Response {
     let response = StreamsGroupHeartbeatResponse {
-        error_code: refusal.code.code(),
-        error_message: Some(refusal.message),
+        error_code: error.code.code(),
+        error_message: Some(error.message),
         ..StreamsGroupHeartbeatResponse::default()
     };
     Response::StreamsGroupHeartbeat(Box::new(StreamsHeartbeat {

@@ -35,13 +35,13 @@ impl Password {
     }
 
     /// Compares passwords in constant time.
-    pub fn is(&self, given: &str) -> bool {
+    pub fn matches(&self, provided: &str) -> bool {
         match self {
             Self::Plain(text) => {
-                let digests = (Sha256::digest(text.as_bytes()), Sha256::digest(given.as_bytes()));
+                let digests = (Sha256::digest(text.as_bytes()), Sha256::digest(provided.as_bytes()));
                 digests.0.as_slice().ct_eq(digests.1.as_slice()).into()
             }
-            Self::Md5(hash) => Md5::digest(given.as_bytes()).as_slice().ct_eq(hash).into(),
+            Self::Md5(hash) => Md5::digest(provided.as_bytes()).as_slice().ct_eq(hash).into(),
         }
     }
 }
@@ -89,8 +89,8 @@ mod tests {
             ("OBF:1u2u1wml1z7s1z7a1wnl1u2g", "keypwd"),
         ] {
             let known = Password::parse(text).expect(text);
-            assert!(known.is(password), "{text}");
-            assert!(!known.is("Secret") && !known.is(""), "{text}");
+            assert!(known.matches(password), "{text}");
+            assert!(!known.matches("Secret") && !known.matches(""), "{text}");
         }
         for damaged in ["MD5:5ebe", "OBF:1u2", "OBF:$$$$", "CRYPT:ad1ks..kc.1Ug"] {
             assert!(Password::parse(damaged).is_err(), "{damaged}");

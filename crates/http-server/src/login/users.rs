@@ -13,11 +13,11 @@ use super::password::Password;
 use super::warn_if_readable;
 
 /// Kafka Connect's login module, whose file format is `name=password`.
-const OF_APACHE: &str =
+const APACHE_MODULE: &str =
     "org.apache.kafka.connect.rest.basic.auth.extension.PropertyFileLoginModule";
 /// The common suffix of the class names that Jetty's module has had. Its file format is
 /// `name: password, role, role`.
-const OF_JETTY: &str = ".jaas.spi.PropertyFileLoginModule";
+const JETTY_MODULE_SUFFIX: &str = ".jaas.spi.PropertyFileLoginModule";
 
 /// Time after which a file that failed to load is read again, even if it looks unchanged.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
@@ -40,11 +40,11 @@ struct State {
     version: Version,
     users: ByName,
     /// The latest reload, if it failed.
-    failure: Option<Failure>,
+    failure: Option<ReloadFailure>,
 }
 
 #[derive(Clone, Copy)]
-struct Failure {
+struct ReloadFailure {
     version: Version,
     retry_at: Instant,
     warned_at: Instant,
@@ -65,13 +65,13 @@ impl fmt::Debug for Users {
 
 impl Users {
     /// Reads the file that a login module names.
-    pub fn of_module(module: &LoginModule) -> Result<Self, String> {
+    pub fn from_module(module: &LoginModule) -> Result<Self, String> {
         let class = module.class.trim();
-        let has_roles = class.starts_with("org.eclipse.jetty.") && class.ends_with(OF_JETTY);
-        if !has_roles && class != OF_APACHE {
+        let has_roles = class.starts_with("org.eclipse.jetty.") && class.ends_with(JETTY_MODULE_SUFFIX);
+        if !has_roles && class != APACHE_MODULE {
             return Err(format!(
-                "the login module {class} is not supported\n  hint: use {OF_APACHE} or \
-                 org.eclipse.jetty{OF_JETTY}"
+                "the login module {class} is not supported\n  hint: use {APACHE_MODULE} or \
+                 org.eclipse.jetty{JETTY_MODULE_SUFFIX}"
             ));
         }
         let path = module.option("file").map(str::trim).filter(|path| !path.is_empty());
@@ -95,10 +95,10 @@ impl Users {
     pub fn roles(&self, name: &str, password: &str) -> Option<Vec<String>> {
         let users = self.current(Instant::now());
         match users.get(name) {
-            Some(user) => user.password.is(password).then(|| user.roles.clone()),
+            Some(user) => user.password.matches(password).then(|| user.roles.clone()),
             None => {
                 // Make an unknown username take as long as a wrong password.
-                let _ = Password::plain("").is(password);
+                let _ = Password::plain("").matches(password);
                 None
             }
         }
@@ -134,7 +134,7 @@ impl Users {
                     }
                 };
                 state.failure =
-                    Some(Failure { version, retry_at: now + RETRY_INTERVAL, warned_at });
+                    Some(ReloadFailure { version, retry_at: now + RETRY_INTERVAL, warned_at });
             }
         }
     }
@@ -150,8 +150,8 @@ fn modified(path: &Path) -> Option<(SystemTime, u64)> {
 fn read(path: &Path, has_roles: bool) -> Result<BTreeMap<String, User>, String> {
     let failed = |problem: &dyn fmt::Display| format!("{}: {problem}", path.display());
     let bytes = std::fs::read(path).map_err(|error| failed(&error))?;
-    let text = ottla_text_files::decode(&bytes).map_err(|mistake| failed(&mistake))?;
-    let entries = ottla_text_files::properties::parse(&text).map_err(|mistake| failed(&mistake))?;
+    let text = ottla_text_files::decode(&bytes).map_err(|error| failed(&error))?;
+    let entries = ottla_text_files::properties::parse(&text).map_err(|error| failed(&error))?;
     let user = |value: &str| -> Result<User, String> {
         if !has_roles {
             return Ok(User { password: Password::plain(value), roles: Vec::new() });
@@ -176,8 +176,8 @@ mod tests {
 
     #[test]
     fn failed_reload_is_retried_although_the_file_looks_unchanged() {
-        let folder = tempfile::tempdir().expect("a directory");
-        let path = folder.path().join("users");
+        let directory = tempfile::tempdir().expect("a directory");
+        let path = directory.path().join("users");
         let write = |text: &str| {
             std::fs::write(&path, text).expect("the file is written");
             let file = std::fs::File::options().append(true).open(&path).expect("the file opens");

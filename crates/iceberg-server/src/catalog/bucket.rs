@@ -16,9 +16,9 @@ use bytes::Bytes;
 use ottla_iceberg::{Commit, Mode, TableMetadata};
 use ottla_object_store::{ObjectStore, StoreError, list_all};
 
-use super::{Catalog, NAMESPACE, Version, now_ms, random};
+use super::{Catalog, NAMESPACE, TableVersion, now_ms, random};
 use crate::error::Error;
-use crate::files::{ROOT, TableFolder};
+use crate::files::{ROOT, TableDirectory};
 
 pub(crate) struct BucketCatalog {
     store: Arc<dyn ObjectStore>,
@@ -31,13 +31,13 @@ impl BucketCatalog {
 
     /// Returns the names of all tables.
     pub async fn names(&self) -> Result<Vec<String>, StoreError> {
-        let prefix = folder("");
+        let prefix = directory("");
         let mut names = Vec::new();
         let mut after = None;
         while let Some(first) = self.store.list(&prefix, after.as_deref()).await?.first() {
             let rest = first.key.strip_prefix(&prefix).and_then(|rest| rest.split_once('/'));
             // `0` sorts right after `/`, so the next listing starts after this table's files.
-            after = Some(rest.map_or_else(|| first.key.clone(), |(name, _)| folder(name) + "0"));
+            after = Some(rest.map_or_else(|| first.key.clone(), |(name, _)| directory(name) + "0"));
             names.extend(rest.map(|(name, _)| name.to_owned()));
         }
         names.sort();
@@ -45,20 +45,20 @@ impl BucketCatalog {
     }
 
     /// Returns the current version of a table, or `None` if the table does not exist.
-    pub async fn load(&self, name: &str) -> Result<Option<Version>, Error> {
+    pub async fn load(&self, name: &str) -> Result<Option<TableVersion>, Error> {
         let Some(number) = self.newest(name).await? else { return Ok(None) };
         let key = key(name, number);
         let location = self.store.url(&key);
         let table = TableMetadata::parse(&location, &self.store.get(&key).await?)?;
-        Ok(Some(Version { location, table }))
+        Ok(Some(TableVersion { location, table }))
     }
 
     async fn newest(&self, name: &str) -> Result<Option<u64>, StoreError> {
-        let files = list_all(&*self.store, &format!("{}/metadata/v", folder(name))).await?;
-        Ok(files.iter().filter_map(|file| number_of(&file.key)).max())
+        let files = list_all(&*self.store, &format!("{}/metadata/v", directory(name))).await?;
+        Ok(files.iter().filter_map(|file| parse_version_number(&file.key)).max())
     }
 
-    async fn create(&self, name: &str, mode: Mode) -> Result<Version, Error> {
+    async fn create(&self, name: &str, mode: Mode) -> Result<TableVersion, Error> {
         // The hint is written after a version, so a hint without versions means that metadata was
         // lost. A new table would then delete the old data files as orphans.
         match self.store.size(&hint_key(name)).await {
@@ -67,7 +67,7 @@ impl BucketCatalog {
             // Another writer may have created the table just now.
             Ok(_) => return self.load(name).await?.ok_or_else(|| self.lost_metadata(name)),
         }
-        let table = TableMetadata::new(&self.store.url(&folder(name)), mode, random(), now_ms());
+        let table = TableMetadata::new(&self.store.url(&directory(name)), mode, random(), now_ms());
         match self.store.put_if_absent(&key(name, 1), table.to_bytes().into()).await {
             Ok(()) => tracing::info!(topic = name, at = table.location, "created an Iceberg table"),
             Err(StoreError::AlreadyExists { .. }) => {}
@@ -80,14 +80,14 @@ impl BucketCatalog {
         Error::Catalog(format!(
             "the table at {} has lost its metadata files; hint: put them back, or delete the \
              whole directory to write the table from scratch",
-            self.store.url(&folder(name))
+            self.store.url(&directory(name))
         ))
     }
 }
 
 #[async_trait]
 impl Catalog for BucketCatalog {
-    async fn open(&self, name: &str, mode: Mode) -> Result<Version, Error> {
+    async fn open(&self, name: &str, mode: Mode) -> Result<TableVersion, Error> {
         let version = match self.load(name).await? {
             Some(version) => version,
             None => self.create(name, mode).await?,
@@ -101,11 +101,11 @@ impl Catalog for BucketCatalog {
         Ok(version)
     }
 
-    async fn commit(&self, name: &str, base: &Version, commit: &Commit) -> Result<Version, Error> {
+    async fn commit(&self, name: &str, base: &TableVersion, commit: &Commit) -> Result<TableVersion, Error> {
         let applied = base
             .table
             .apply(commit, &base.location, now_ms())
-            .map_err(|refusal| Error::Catalog(refusal.to_string()))?;
+            .map_err(|error| Error::Catalog(error.to_string()))?;
         // Do not resurrect a table whose directory was deleted, because its files are gone.
         self.store.size(&key(name, base.number())).await?;
         let number = base.number().saturating_add(1);
@@ -115,34 +115,34 @@ impl Catalog for BucketCatalog {
             return Err(Error::Catalog("another writer has committed a later version".to_owned()));
         }
         self.store.put(&hint_key(name), number.to_string().into()).await?;
-        let files = TableFolder::new(Arc::clone(&self.store), &applied.table.location)?;
+        let files = TableDirectory::new(Arc::clone(&self.store), &applied.table.location)?;
         if let Err(error) = files.delete(&applied.unused).await {
             tracing::debug!(%error, "cannot delete an old table version; leaving it to orphan file cleanup");
         }
-        Ok(Version { location: self.store.url(&key), table: applied.table })
+        Ok(TableVersion { location: self.store.url(&key), table: applied.table })
     }
 }
 
-impl Version {
+impl TableVersion {
     fn number(&self) -> u64 {
-        number_of(&self.location).expect("metadata file names contain a version number")
+        parse_version_number(&self.location).expect("metadata file names contain a version number")
     }
 }
 
-fn folder(name: &str) -> String {
+fn directory(name: &str) -> String {
     format!("{ROOT}{NAMESPACE}/{name}")
 }
 
 fn key(name: &str, number: u64) -> String {
-    format!("{}/metadata/v{number}.metadata.json", folder(name))
+    format!("{}/metadata/v{number}.metadata.json", directory(name))
 }
 
 /// Returns the key of the file that holds the current version number, for readers without a
 /// catalog.
 fn hint_key(name: &str) -> String {
-    format!("{}/metadata/version-hint.text", folder(name))
+    format!("{}/metadata/version-hint.text", directory(name))
 }
 
-fn number_of(key: &str) -> Option<u64> {
+fn parse_version_number(key: &str) -> Option<u64> {
     key.strip_suffix(".metadata.json")?.rsplit_once("/v")?.1.parse().ok()
 }

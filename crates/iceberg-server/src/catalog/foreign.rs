@@ -13,8 +13,8 @@ use ottla_object_store::{ObjectStore, Secret};
 use parking_lot::Mutex;
 use serde_json::{Value, json};
 
-use super::{Catalog, Version, random};
-use crate::config::ForeignConfig;
+use super::{Catalog, TableVersion, random};
+use crate::config::ExternalCatalogConfig;
 use crate::error::Error;
 use crate::files::ROOT;
 
@@ -22,8 +22,8 @@ const TIMEOUT: Duration = Duration::from_mins(1);
 /// The HTTP status with which older catalogs report an expired token.
 const TOKEN_EXPIRED: u16 = 419;
 
-pub(crate) struct ForeignCatalog {
-    config: ForeignConfig,
+pub(crate) struct ExternalCatalog {
+    config: ExternalCatalogConfig,
     store: Arc<dyn ObjectStore>,
     http: HttpClient,
     token: Mutex<Option<Secret>>,
@@ -36,8 +36,8 @@ struct CatalogResponse {
     body: Value,
 }
 
-impl ForeignCatalog {
-    pub fn new(config: ForeignConfig, store: Arc<dyn ObjectStore>) -> Self {
+impl ExternalCatalog {
+    pub fn new(config: ExternalCatalogConfig, store: Arc<dyn ObjectStore>) -> Self {
         let http = HttpClient::new(config.tls.clone());
         let token = Mutex::new(config.token.clone());
         Self { config, store, http, token, namespaces: Mutex::default() }
@@ -47,11 +47,11 @@ impl ForeignCatalog {
         if let Some(known) = self.namespaces.lock().clone() {
             return Ok(known);
         }
-        let ForeignConfig { uri, warehouse, .. } = &self.config;
+        let ExternalCatalogConfig { uri, warehouse, .. } = &self.config;
         let query = warehouse.as_ref().map(|name| format!("?warehouse={}", escaped(name)));
         let catalog_config =
-            self.ask(&format!("{uri}/v1/config{}", query.unwrap_or_default()), None).await?;
-        let catalog_config = catalog_config.accepted("its configuration")?;
+            self.request(&format!("{uri}/v1/config{}", query.unwrap_or_default()), None).await?;
+        let catalog_config = catalog_config.into_body("its configuration")?;
         let prefix = catalog_config["overrides"]["prefix"]
             .as_str()
             .or(catalog_config["defaults"]["prefix"].as_str());
@@ -70,24 +70,24 @@ impl ForeignCatalog {
         Ok(format!("{}/{name}", self.tables_uri().await?))
     }
 
-    async fn create(&self, name: &str, mode: Mode) -> Result<Version, Error> {
+    async fn create(&self, name: &str, mode: Mode) -> Result<TableVersion, Error> {
         let namespace = json!({"namespace": self.config.namespace.split('.').collect::<Vec<_>>()});
         // Ignore the status. The namespace may exist, or only another user may be allowed to create
         // it. Creating the table reveals any problem.
-        self.ask(&self.namespaces_uri().await?, Some(&namespace)).await?;
+        self.request(&self.namespaces_uri().await?, Some(&namespace)).await?;
         // Use a unique location, so that the files of a dropped table with this name are not
         // treated as orphans of the new table.
         let location = self.store.url(&format!("{ROOT}foreign/{name}-{:08x}", random() as u32));
         let table = TableMetadata::create_request(name, Some(&location), mode);
         let version =
-            self.ask(&self.tables_uri().await?, Some(&table)).await?.version("a new table")?;
+            self.request(&self.tables_uri().await?, Some(&table)).await?.into_version("a new table")?;
         tracing::info!(topic = name, at = version.table.location, "created an Iceberg table");
         Ok(version)
     }
 
     /// Sends a GET, or a POST if there is a body. Retries once with a new token if the token is
     /// rejected.
-    async fn ask(&self, uri: &str, body: Option<&Value>) -> Result<CatalogResponse, Error> {
+    async fn request(&self, uri: &str, body: Option<&Value>) -> Result<CatalogResponse, Error> {
         let method = if body.is_some() { Method::POST } else { Method::GET };
         let body = Bytes::from(body.map(Value::to_string).unwrap_or_default());
         let send = || {
@@ -96,16 +96,16 @@ impl ForeignCatalog {
         };
         let Some(credential) = &self.config.credential else { return send().await };
         if self.token.lock().is_some() {
-            let answer = send().await?;
-            if answer.status != StatusCode::UNAUTHORIZED && answer.status != TOKEN_EXPIRED {
-                return Ok(answer);
+            let response = send().await?;
+            if response.status != StatusCode::UNAUTHORIZED && response.status != TOKEN_EXPIRED {
+                return Ok(response);
             }
         }
-        self.log_in(credential).await?;
+        self.fetch_token(credential).await?;
         send().await
     }
 
-    async fn log_in(&self, Secret(credential): &Secret) -> Result<(), Error> {
+    async fn fetch_token(&self, Secret(credential): &Secret) -> Result<(), Error> {
         let (id, secret) = credential.split_once(':').unwrap_or(("", credential));
         let id = escaped(id);
         let secret = escaped(secret);
@@ -122,7 +122,7 @@ impl ForeignCatalog {
                 form.into(),
             )
             .await?;
-        let token = granted.accepted("a token")?["access_token"].as_str().map(str::to_owned);
+        let token = granted.into_body("a token")?["access_token"].as_str().map(str::to_owned);
         *self.token.lock() = token.map(Secret);
         Ok(())
     }
@@ -152,37 +152,37 @@ impl ForeignCatalog {
 }
 
 #[async_trait]
-impl Catalog for ForeignCatalog {
-    async fn open(&self, name: &str, mode: Mode) -> Result<Version, Error> {
-        let answer = self.ask(&self.table_uri(name).await?, None).await?;
-        match answer.status {
+impl Catalog for ExternalCatalog {
+    async fn open(&self, name: &str, mode: Mode) -> Result<TableVersion, Error> {
+        let response = self.request(&self.table_uri(name).await?, None).await?;
+        match response.status {
             StatusCode::NOT_FOUND => self.create(name, mode).await,
-            _ => answer.version("the table"),
+            _ => response.into_version("the table"),
         }
     }
 
-    async fn commit(&self, name: &str, _: &Version, commit: &Commit) -> Result<Version, Error> {
-        self.ask(&self.table_uri(name).await?, Some(&json!(commit))).await?.version("a commit")
+    async fn commit(&self, name: &str, _: &TableVersion, commit: &Commit) -> Result<TableVersion, Error> {
+        self.request(&self.table_uri(name).await?, Some(&json!(commit))).await?.into_version("a commit")
     }
 }
 
 impl CatalogResponse {
-    /// Returns the body of a successful response. `wanted` describes the request in the error
+    /// Returns the body of a successful response. `action` describes the request in the error
     /// message.
-    fn accepted(self, wanted: &str) -> Result<Value, Error> {
+    fn into_body(self, action: &str) -> Result<Value, Error> {
         let Self { status, body } = self;
         if status.is_success() {
             return Ok(body);
         }
         let reasons = [&body["error"]["message"], &body["error_description"], &body["error"]];
         let reason = reasons.into_iter().find_map(Value::as_str).unwrap_or("no reason given");
-        Err(Error::Catalog(format!("the request for {wanted} failed with {status}: {reason}")))
+        Err(Error::Catalog(format!("the request for {action} failed with {status}: {reason}")))
     }
 
-    fn version(self, wanted: &str) -> Result<Version, Error> {
-        let body = self.accepted(wanted)?;
+    fn into_version(self, action: &str) -> Result<TableVersion, Error> {
+        let body = self.into_body(action)?;
         let location = body["metadata-location"].as_str().unwrap_or_default().to_owned();
         let table = TableMetadata::parse(&location, body["metadata"].to_string().as_bytes())?;
-        Ok(Version { location, table })
+        Ok(TableVersion { location, table })
     }
 }

@@ -8,14 +8,14 @@ use axum::response::{IntoResponse, Response};
 use serde_json::{Value, json};
 
 /// An error response.
-pub(super) struct Refusal {
+pub(super) struct RestError {
     pub status: StatusCode,
     /// The name of the exception that clients raise.
     kind: &'static str,
     pub message: String,
 }
 
-impl Refusal {
+impl RestError {
     pub fn new(status: StatusCode, kind: &'static str, message: impl Display) -> Self {
         Self { status, kind, message: message.to_string() }
     }
@@ -38,7 +38,7 @@ impl Refusal {
     }
 }
 
-impl IntoResponse for Refusal {
+impl IntoResponse for RestError {
     fn into_response(self) -> Response {
         let Self { status, kind, message } = self;
         let error = json!({"error": {"message": message, "type": kind, "code": status.as_u16()}});

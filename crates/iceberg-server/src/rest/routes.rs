@@ -11,9 +11,9 @@ use ottla_http_server::{Peer, parameters, read_body};
 use percent_encoding::percent_decode_str;
 use serde_json::{Value, json};
 
-use super::Rest;
-use super::refusal::{Refusal, reply};
-use super::users::{Login, TOKEN_LIFETIME, User};
+use super::RestState;
+use super::refusal::{RestError, reply};
+use super::users::{Credentials, TOKEN_LIFETIME, User};
 use crate::catalog::NAMESPACE;
 
 /// Maximum body size of a token request.
@@ -29,20 +29,20 @@ const ENDPOINTS: [&str; 6] = [
     "HEAD /v1/{prefix}/namespaces/{namespace}/tables/{table}",
 ];
 
-pub(super) async fn answer(rest: &Rest, request: Request) -> Result<Response, Refusal> {
+pub(super) async fn route(rest: &RestState, request: Request) -> Result<Response, RestError> {
     let (head, body) = request.into_parts();
-    let steps: Vec<_> = head
+    let segments: Vec<_> = head
         .uri
         .path()
         .split('/')
-        .filter(|step| !step.is_empty())
-        .map(|step| percent_decode_str(step).decode_utf8_lossy())
+        .filter(|segment| !segment.is_empty())
+        .map(|segment| percent_decode_str(segment).decode_utf8_lossy())
         .collect();
-    let path: Vec<&str> = steps.iter().map(|step| &**step).collect();
+    let path: Vec<&str> = segments.iter().map(|segment| &**segment).collect();
     if head.method == Method::POST && path == ["v1", "oauth", "tokens"] {
         return Ok(token(rest, &head, body).await);
     }
-    let user = rest.users.log_in(Login::of(&head.headers), peer(&head)).await?;
+    let user = rest.users.authenticate(Credentials::from_headers(&head.headers), peer(&head)).await?;
     let found = match (&head.method, &path[..]) {
         // Accept and discard the scan metrics that clients report.
         (&Method::POST, ["v1", "namespaces", _, "tables", _, "metrics"]) => None,
@@ -51,7 +51,7 @@ pub(super) async fn answer(rest: &Rest, request: Request) -> Result<Response, Re
             Some(read(rest, &user, &path, head.uri.query().unwrap_or_default()).await?)
         }
         _ => {
-            return Err(Refusal::forbidden(
+            return Err(RestError::forbidden(
                 "This catalog is read-only: its tables are written from topics that set \
                  ottla.iceberg.mode",
             ));
@@ -63,7 +63,7 @@ pub(super) async fn answer(rest: &Rest, request: Request) -> Result<Response, Re
     })
 }
 
-async fn read(rest: &Rest, user: &User, path: &[&str], query: &str) -> Result<Value, Refusal> {
+async fn read(rest: &RestState, user: &User, path: &[&str], query: &str) -> Result<Value, RestError> {
     match *path {
         ["v1", "config"] => Ok(json!({"defaults": {}, "overrides": {}, "endpoints": ENDPOINTS})),
         ["v1", "namespaces"] => match parameter(&parameters(query), "parent") {
@@ -78,18 +78,18 @@ async fn read(rest: &Rest, user: &User, path: &[&str], query: &str) -> Result<Va
         ["v1", "namespaces", other] | ["v1", "namespaces", other, "tables"] => {
             Err(no_namespace(other))
         }
-        _ => Err(Refusal::not_found("NotFoundException", "This catalog has no such endpoint")),
+        _ => Err(RestError::not_found("NotFoundException", "This catalog has no such endpoint")),
     }
 }
 
-async fn list_tables(rest: &Rest, user: &User) -> Result<Value, Refusal> {
-    let names = rest.catalog.names().await.map_err(Refusal::unavailable)?;
+async fn list_tables(rest: &RestState, user: &User) -> Result<Value, RestError> {
+    let names = rest.catalog.names().await.map_err(RestError::unavailable)?;
     let names = user.readable(names).await?.into_iter();
     let identifiers = names.map(|name| json!({"namespace": [NAMESPACE], "name": name}));
     Ok(json!({"identifiers": identifiers.collect::<Vec<_>>()}))
 }
 
-async fn load_table(rest: &Rest, user: &User, name: &str) -> Result<Value, Refusal> {
+async fn load_table(rest: &RestState, user: &User, name: &str) -> Result<Value, RestError> {
     if !is_topic_name(name) || user.readable(vec![name.to_owned()]).await?.is_empty() {
         return Err(no_table(NAMESPACE, name));
     }
@@ -97,7 +97,7 @@ async fn load_table(rest: &Rest, user: &User, name: &str) -> Result<Value, Refus
         .catalog
         .load(name)
         .await
-        .map_err(Refusal::unavailable)?
+        .map_err(RestError::unavailable)?
         .ok_or_else(|| no_table(NAMESPACE, name))?;
     Ok(json!({
         "metadata-location": version.location,
@@ -108,37 +108,37 @@ async fn load_table(rest: &Rest, user: &User, name: &str) -> Result<Value, Refus
 
 /// Issues a token in exchange for a username and password, or for a valid token. Errors use the
 /// OAuth 2 format.
-async fn token(rest: &Rest, head: &Parts, body: Body) -> Response {
+async fn token(rest: &RestState, head: &Parts, body: Body) -> Response {
     const EXCHANGE: &str = "urn:ietf:params:oauth:grant-type:token-exchange";
-    let refused = |status, error: &str, description: &str| {
+    let oauth_error = |status, error: &str, description: &str| {
         reply(status, &json!({"error": error, "error_description": description}))
     };
     let form = match read_body(body, FORM_BYTES_MAX).await {
         Ok(form) => parameters(&String::from_utf8_lossy(&form)),
-        Err(error) => return refused(error.status(), "invalid_request", &error.to_string()),
+        Err(error) => return oauth_error(error.status(), "invalid_request", &error.to_string()),
     };
     if !["client_credentials", EXCHANGE].contains(&parameter(&form, "grant_type")) {
-        let served = "grant_type must be client_credentials or a token exchange";
-        return refused(StatusCode::BAD_REQUEST, "unsupported_grant_type", served);
+        let unsupported_grant = "grant_type must be client_credentials or a token exchange";
+        return oauth_error(StatusCode::BAD_REQUEST, "unsupported_grant_type", unsupported_grant);
     }
-    let login = match (parameter(&form, "client_id"), parameter(&form, "client_secret")) {
-        (_, "") => Login::of(&head.headers),
-        (user, password) => Login::password(user, password),
+    let credentials = match (parameter(&form, "client_id"), parameter(&form, "client_secret")) {
+        (_, "") => Credentials::from_headers(&head.headers),
+        (user, password) => Credentials::password(user, password),
     };
-    match rest.users.log_in(login, peer(head)).await {
+    match rest.users.authenticate(credentials, peer(head)).await {
         Ok(user) => {
             let granted = json!({
-                "access_token": rest.users.grant(user),
+                "access_token": rest.users.issue_token(user),
                 "token_type": "bearer",
                 "expires_in": TOKEN_LIFETIME.as_secs(),
                 "issued_token_type": "urn:ietf:params:oauth:token-type:access_token",
             });
             reply(StatusCode::OK, &granted)
         }
-        Err(refusal) if refusal.status == StatusCode::UNAUTHORIZED => {
-            refused(refusal.status, "invalid_client", &refusal.message)
+        Err(error) if error.status == StatusCode::UNAUTHORIZED => {
+            oauth_error(error.status, "invalid_client", &error.message)
         }
-        Err(refusal) => refusal.into_response(),
+        Err(error) => error.into_response(),
     }
 }
 
@@ -156,12 +156,12 @@ fn is_topic_name(name: &str) -> bool {
     name.len() < 250 && name.bytes().all(is_legal) && !matches!(name, "." | "..")
 }
 
-fn no_namespace(name: &str) -> Refusal {
+fn no_namespace(name: &str) -> RestError {
     let message = format!("Namespace does not exist: {name}; tables of topics are in {NAMESPACE}");
-    Refusal::not_found("NoSuchNamespaceException", message)
+    RestError::not_found("NoSuchNamespaceException", message)
 }
 
-fn no_table(namespace: &str, name: &str) -> Refusal {
+fn no_table(namespace: &str, name: &str) -> RestError {
     let message = format!("Table does not exist, or its topic may not be read: {namespace}.{name}");
-    Refusal::not_found("NoSuchTableException", message)
+    RestError::not_found("NoSuchTableException", message)
 }

@@ -8,7 +8,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use ottla_client::Uuid;
 use ottla_file_formats::parquet::Value;
-use ottla_iceberg::upkeep::Limits;
+use ottla_iceberg::upkeep::MaintenanceLimits;
 use ottla_iceberg::{Mode, Record};
 use ottla_object_store::{Faults, MemoryStore, ObjectStore as _};
 use ottla_supervision::{JobKind, JobMonitor};
@@ -18,15 +18,15 @@ use tokio::time::{advance, timeout};
 
 use crate::catalog::{BucketCatalog, Catalog as _, now_ms};
 use crate::error::Error;
-use crate::files::TableFolder;
+use crate::files::TableDirectory;
 use crate::topics::TableTopic;
-use crate::writing::memory::Memory;
+use crate::writing::memory::MemoryBudget;
 use crate::writing::table::Table;
 
-const FOLDER: &str = "iceberg/topics/t";
+const DIRECTORY: &str = "iceberg/topics/t";
 
 /// Limits that give every maintenance round something to do.
-const EAGER: Limits = Limits {
+const EAGER: MaintenanceLimits = MaintenanceLimits {
     file_bytes: 1 << 20,
     files_per_merge: 2,
     manifests_max: 2,
@@ -42,7 +42,7 @@ async fn open_with(store: &Arc<MemoryStore>, jobs: &JobMonitor) -> Result<Table,
     let topic =
         TableTopic::read("t", Uuid::default(), 1, |_| Some("raw")).expect("Iceberg is enabled");
     let catalog = Arc::new(BucketCatalog::new(store.clone()));
-    Table::open(store.clone(), catalog, Arc::new(Memory::new(1 << 30)), &topic, jobs).await
+    Table::open(store.clone(), catalog, Arc::new(MemoryBudget::new(1 << 30)), &topic, jobs).await
 }
 
 /// Appends the next records of the topic, whose values are their offsets, and commits them.
@@ -66,7 +66,7 @@ async fn checked_rows(store: &Arc<MemoryStore>) -> i64 {
 
 /// Runs a writer that is killed repeatedly. Returns the highest offset whose commit was
 /// acknowledged.
-async fn live(store: &Arc<MemoryStore>, dice: &SeededRandom) -> i64 {
+async fn run_crashing_writer(store: &Arc<MemoryStore>, dice: &SeededRandom) -> i64 {
     let mut committed = 0;
     for _ in 0..5 {
         let life = async {
@@ -74,7 +74,7 @@ async fn live(store: &Arc<MemoryStore>, dice: &SeededRandom) -> i64 {
             for _ in 0..3 {
                 committed = committed.max(write(&mut table, 1 + dice.below(3) as i64).await?);
                 if dice.below(2) == 0 {
-                    table.keep_up(&EAGER).await?;
+                    table.run_maintenance(&EAGER).await?;
                 }
             }
             Ok::<(), Error>(())
@@ -94,7 +94,7 @@ async fn two_writers_that_are_killed_on_a_failing_store_write_each_record_once()
     let rounds = i64::try_from(seeds.end - seeds.start).expect("a number of rounds");
     let mut all = 0;
     for seed in seeds {
-        let _seed = ottla_sim::Seed(seed);
+        let _seed = ottla_sim::SeedGuard(seed);
         let store = MemoryStore::new(seed, now_ms());
         let dice = SeededRandom::new(!seed);
         let delay_max = Duration::from_millis(100);
@@ -108,7 +108,7 @@ async fn two_writers_that_are_killed_on_a_failing_store_write_each_record_once()
             repeated: one_in,
             late_max,
         });
-        let (first, second) = tokio::join!(live(&store, &dice), live(&store, &dice));
+        let (first, second) = tokio::join!(run_crashing_writer(&store, &dice), run_crashing_writer(&store, &dice));
         store.set_faults(Faults::default());
         advance(late_max).await;
         let end = write(&mut open(&store).await.expect("opened"), 1).await.expect("committed");
@@ -129,19 +129,19 @@ async fn a_writer_whose_next_version_was_deleted_as_old_commits_nothing() {
     for _ in 0..110 {
         newest = catalog.commit("t", &newest, &nothing).await.expect("accepted");
     }
-    let version = |number| format!("{FOLDER}/metadata/v{number}.metadata.json");
+    let version = |number| format!("{DIRECTORY}/metadata/v{number}.metadata.json");
     assert!(!store.keys().contains(&version(2)));
     assert!(catalog.commit("t", &old, &nothing).await.is_err());
     // A delayed retry may recreate the old version that it originally wrote.
     store.put(&version(1), old.table.to_bytes().into()).await.expect("written");
     assert!(catalog.commit("t", &old, &nothing).await.is_err());
-    let hint = store.get(&format!("{FOLDER}/metadata/version-hint.text")).await;
+    let hint = store.get(&format!("{DIRECTORY}/metadata/version-hint.text")).await;
     assert_eq!(hint, Ok("111".into()));
     assert_eq!(catalog.open("t", Mode::Raw).await.expect("loaded").location, newest.location);
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_commit_waits_out_hours_without_the_store() {
+async fn commit_survives_a_long_object_storage_outage() {
     let store = MemoryStore::new(0, now_ms());
     let mut table = open(&store).await.expect("opened");
     store.start_outage(Duration::from_hours(5));
@@ -150,7 +150,7 @@ async fn a_commit_waits_out_hours_without_the_store() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn upkeep_leaves_the_files_of_the_table_and_those_beside_it() {
+async fn maintenance_keeps_live_and_unrelated_files() {
     let store = MemoryStore::new(0, now_ms() - 4 * 24 * 60 * 60 * 1000);
     let others =
         ["iceberg/topics/t-2/data/a.parquet", "iceberg/topics/t0/data/a.parquet", "t-id/0"];
@@ -161,17 +161,17 @@ async fn upkeep_leaves_the_files_of_the_table_and_those_beside_it() {
     for _ in 0..4 {
         write(&mut table, 2).await.expect("committed");
     }
-    table.keep_up(&EAGER).await.expect("maintenance succeeds");
+    table.run_maintenance(&EAGER).await.expect("maintenance succeeds");
     table.delete_orphans().await.expect("deleted");
     assert_eq!(checked_rows(&store).await, 8);
     let keys = store.keys();
-    let data = keys.iter().filter(|key| key.starts_with(&format!("{FOLDER}/data/")));
+    let data = keys.iter().filter(|key| key.starts_with(&format!("{DIRECTORY}/data/")));
     assert_eq!(data.count(), 1, "{keys:#?}");
     assert!(others.iter().all(|other| keys.iter().any(|key| key == other)), "{keys:#?}");
     let names = BucketCatalog::new(store.clone()).names().await.expect("listed");
     assert_eq!(names, ["t", "t-2", "t0"]);
     for location in ["memory:///", "memory:///iceberg/topics", "s3://other/iceberg/topics/t"] {
-        assert!(TableFolder::new(store.clone(), location).is_err(), "{location}");
+        assert!(TableDirectory::new(store.clone(), location).is_err(), "{location}");
     }
 }
 

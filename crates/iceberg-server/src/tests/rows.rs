@@ -3,7 +3,7 @@
 use async_trait::async_trait;
 use bytes::Bytes;
 use ottla_file_formats::parquet::{Reader, Value};
-use ottla_iceberg::{Error, Files, TableMetadata, upkeep};
+use ottla_iceberg::{Error, FileIo, TableMetadata, upkeep};
 use ottla_object_store::{ObjectStore, list_all};
 
 /// The partition, the offset, and the columns after `kafka`.
@@ -12,7 +12,7 @@ pub type Row = (i32, i64, Vec<Value>);
 struct Stored<'a>(&'a dyn ObjectStore);
 
 #[async_trait]
-impl Files for Stored<'_> {
+impl FileIo for Stored<'_> {
     async fn read(&self, location: &str) -> Result<Bytes, Error> {
         let key = &location[location.rfind("iceberg/").expect("a table's file")..];
         self.0.get(key).await.map_err(|error| Error::Store(error.to_string()))

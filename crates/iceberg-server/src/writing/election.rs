@@ -23,7 +23,7 @@ use crate::topics::TableTopic;
 
 const GROUP: &str = "ottla-tables";
 /// Backoff after a failure to join the group.
-const RETRY_PAUSE: Duration = Duration::from_secs(10);
+const RETRY_BACKOFF: Duration = Duration::from_secs(10);
 
 /// A node that writes tables.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -49,33 +49,33 @@ impl Member {
 
 /// This node as a member of the group.
 pub(super) struct Election {
-    own: Member,
+    local: Member,
     /// The members as of the last rebalance. The list stays in effect while the coordinator is
     /// unavailable.
     members: watch::Receiver<Vec<Member>>,
     stop: oneshot::Sender<()>,
-    following: JoinHandle<()>,
+    membership_task: JoinHandle<()>,
 }
 
 impl Election {
     /// Joins the group. A background task maintains the membership and reports failures to `job`.
-    pub fn join(client: &ClientConfig, own: Member, job: Job) -> Self {
+    pub fn join(client: &ClientConfig, local: Member, job: Job) -> Self {
         let (members_sender, members) = watch::channel(Vec::new());
         let (stop, stopped) = oneshot::channel();
-        let following = tokio::spawn(follow(client.clone(), own, members_sender, job, stopped));
-        Self { own, members, stop, following }
+        let membership_task = tokio::spawn(maintain_membership(client.clone(), local, members_sender, job, stopped));
+        Self { local, members, stop, membership_task }
     }
 
     /// Returns true if this node writes the topic's table.
-    pub fn is_won(&self, topic: &TableTopic) -> bool {
-        owner(&self.members.borrow(), topic) == Some(self.own.node_id)
+    pub fn is_owner(&self, topic: &TableTopic) -> bool {
+        owner(&self.members.borrow(), topic) == Some(self.local.node_id)
     }
 
     /// Leaves the group, so that the other nodes take over immediately.
     pub async fn leave(self) {
         drop(self.stop);
         // It only fails if the task panicked, after which there is nothing to leave.
-        let _ = self.following.await;
+        let _ = self.membership_task.await;
     }
 }
 
@@ -83,8 +83,8 @@ impl Election {
 /// one. When a member joins or leaves, only its own tables move.
 fn owner(members: &[Member], topic: &TableTopic) -> Option<i32> {
     let rank = |&Member { node_id, has_registry }: &Member| {
-        let is_able = has_registry || topic.source.mode == Mode::Raw;
-        (is_able, murmur2(format!("{node_id} {}", topic.name).as_bytes()), node_id)
+        let is_eligible = has_registry || topic.source.mode == Mode::Raw;
+        (is_eligible, murmur2(format!("{node_id} {}", topic.name).as_bytes()), node_id)
     };
     members.iter().map(rank).max().map(|(_, _, node_id)| node_id)
 }
@@ -106,9 +106,9 @@ impl GroupProtocolHandler for Member {
     }
 }
 
-async fn follow(
+async fn maintain_membership(
     client: ClientConfig,
-    own: Member,
+    local: Member,
     members: watch::Sender<Vec<Member>>,
     job: Job,
     mut stopped: oneshot::Receiver<()>,
@@ -118,8 +118,8 @@ async fn follow(
         Err(error) => return tracing::error!(%error, "this node writes no Iceberg tables"),
     };
     let config = GroupMemberConfig::new(client, GROUP, "tables");
-    let mut member = GroupMember::new(cluster, config, Box::new(own));
-    let following = async {
+    let mut member = GroupMember::new(cluster, config, Box::new(local));
+    let membership_task = async {
         loop {
             match member.poll().await {
                 Ok(GroupEvent::Assigned { assignment, .. }) => {
@@ -131,13 +131,13 @@ async fn follow(
                 Err(error) => {
                     tracing::warn!(%error, "cannot join {GROUP}, the group of the nodes that write Iceberg tables, will retry");
                     job.failed("", format_args!("cannot join the group {GROUP}: {error}"));
-                    sleep(RETRY_PAUSE).await;
+                    sleep(RETRY_BACKOFF).await;
                 }
             }
         }
     };
     tokio::select! {
-        () = following => {}
+        () = membership_task => {}
         _ = &mut stopped => {}
     }
     member.leave("the node is being stopped").await;

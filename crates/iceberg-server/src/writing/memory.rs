@@ -3,7 +3,7 @@
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use ottla_iceberg::MemoryPool;
-use ottla_iceberg::upkeep::Limits;
+use ottla_iceberg::upkeep::MaintenanceLimits;
 use tokio::sync::{Semaphore, SemaphorePermit};
 
 /// Maximum number of tables per node that read whole data files concurrently, for compaction or key
@@ -14,7 +14,7 @@ pub(super) const FILE_READERS_MAX: usize = 2;
 const FETCH_BYTES_MIN: usize = 64 << 10;
 const FETCH_BYTES_MAX: usize = 4 << 20;
 
-pub(crate) struct Memory {
+pub(crate) struct MemoryBudget {
     /// Three sixteenths are for uncommitted rows.
     pub rows: MemoryPool,
     /// A quarter is for the keys of upsert tables.
@@ -27,7 +27,7 @@ pub(crate) struct Memory {
     tables: AtomicUsize,
 }
 
-impl Memory {
+impl MemoryBudget {
     pub fn new(limit_bytes: usize) -> Self {
         let sixteenth = limit_bytes / 16;
         let file_bytes = (8 * sixteenth / (2 * FILE_READERS_MAX)) as u64;
@@ -35,7 +35,7 @@ impl Memory {
             rows: MemoryPool::new(3 * sixteenth),
             keys: MemoryPool::new(4 * sixteenth),
             fetch_bytes: sixteenth,
-            file_bytes: file_bytes.min(Limits::default().file_bytes),
+            file_bytes: file_bytes.min(MaintenanceLimits::default().file_bytes),
             file_readers: Semaphore::new(FILE_READERS_MAX),
             tables: AtomicUsize::new(1),
         }
@@ -58,7 +58,7 @@ impl Memory {
     }
 
     /// Acquires a permit to read whole data files.
-    pub async fn read_files(&self) -> SemaphorePermit<'_> {
+    pub async fn acquire_file_permit(&self) -> SemaphorePermit<'_> {
         self.file_readers.acquire().await.expect("the semaphore is never closed")
     }
 }

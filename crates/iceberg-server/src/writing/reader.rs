@@ -27,7 +27,7 @@ use crate::topics::TableTopic;
 /// removed the records before it.
 const FRESH_RECORD_MS: i64 = 10_000;
 
-pub(super) struct Reader {
+pub(super) struct TopicReader {
     consumer: Consumer,
     opened_ms: i64,
     /// Indexed by partition number.
@@ -42,7 +42,7 @@ struct PartitionState {
     complete_until: Option<i64>,
 }
 
-impl Reader {
+impl TopicReader {
     pub fn new(client: &ClientConfig, fetch_bytes_max: i32) -> Result<Self, Error> {
         let consumer = Consumer::new(ConsumerConfig {
             client: client.clone(),
@@ -93,7 +93,7 @@ impl Reader {
 
     /// Moves the writer to the consumer's positions, past transaction markers and aborted records. All records of the last
     /// poll must have been appended.
-    pub async fn follow_positions(&mut self, writer: &mut Writer) -> Result<(), Error> {
+    pub async fn sync_positions(&mut self, writer: &mut Writer) -> Result<(), Error> {
         let mut ends_before_table = false;
         for PartitionState { name, .. } in &self.partitions {
             // With a known lag, the position is returned without a request.
@@ -118,7 +118,7 @@ impl Reader {
         let name = |index| TopicPartition::new(topic.name.as_str(), index);
         let names: Vec<_> = (0..topic.partitions).map(name).collect();
         self.consumer.assign(&names).await?;
-        self.consumer.cluster().metadata_is_stale();
+        self.consumer.cluster().invalidate_metadata();
         for name in names.into_iter().skip(self.partitions.len()) {
             self.partitions.push(PartitionState { name, is_verified: true, complete_until: None });
             self.seek_to_table(self.partitions.len() - 1, writer)?;
@@ -163,7 +163,7 @@ impl Reader {
                 self.rewind(index, offset, description, writer)?;
                 rewound.push(index);
             } else if writer.next_offset(record.partition) <= Some(record.offset) {
-                self.look_for_compacted_records(&record, writer).await?;
+                self.detect_compacted_records(&record, writer).await?;
                 new_records.push(record);
             }
         }
@@ -200,7 +200,7 @@ impl Reader {
     }
 
     /// Reports a gap if compaction has removed records before this one that the table does not have.
-    async fn look_for_compacted_records(
+    async fn detect_compacted_records(
         &mut self,
         record: &ConsumerRecord,
         writer: &mut Writer,
@@ -320,7 +320,7 @@ fn describe_deletion(first: i64, last: i64, may_be_markers: bool) -> Option<Stri
 
 fn report_gap(writer: &mut Writer, partition: &TopicPartition, description: String) {
     tracing::warn!(%partition, "the Iceberg table has a gap: {description}");
-    writer.note_gap(partition.partition, description);
+    writer.record_gap(partition.partition, description);
 }
 
 #[cfg(test)]

@@ -7,8 +7,8 @@ use tokio::time::Instant;
 /// How long a previously idle table collects records before it commits.
 const LINGER: Duration = Duration::from_secs(1);
 /// Maintenance runs after this many commits or after this interval, whichever comes first.
-const UPKEEP_COMMITS: u32 = 16;
-const UPKEEP_INTERVAL: Duration = Duration::from_mins(10);
+const MAINTENANCE_COMMITS: u32 = 16;
+const MAINTENANCE_INTERVAL: Duration = Duration::from_mins(10);
 /// Interval between orphan file scans, which list all of a table's files.
 const ORPHANS_INTERVAL: Duration = Duration::from_hours(24);
 
@@ -17,24 +17,24 @@ pub(super) struct Schedule {
     committed_at: Option<Instant>,
     /// The number of commits since the last maintenance round.
     commits: u32,
-    upkeep_at: Instant,
+    maintenance_at: Instant,
     orphans_at: Instant,
 }
 
 impl Schedule {
     pub fn new() -> Self {
-        let soon = Instant::now() + UPKEEP_INTERVAL;
+        let soon = Instant::now() + MAINTENANCE_INTERVAL;
         Self {
             pending_since: None,
             committed_at: None,
             commits: 0,
-            upkeep_at: soon,
+            maintenance_at: soon,
             orphans_at: soon,
         }
     }
 
     /// Notes that there are uncommitted records.
-    pub fn note_pending(&mut self) {
+    pub fn mark_pending(&mut self) {
         self.pending_since.get_or_insert_with(Instant::now);
     }
 
@@ -42,9 +42,9 @@ impl Schedule {
     /// start at least `interval` apart.
     pub fn until_commit(&self, interval: Duration) -> Duration {
         let Some(since) = self.pending_since else { return Duration::MAX };
-        let collecting = interval.min(LINGER).saturating_sub(since.elapsed());
-        let resting = self.committed_at.map(|at| interval.saturating_sub(at.elapsed()));
-        collecting.max(resting.unwrap_or_default())
+        let linger_left = interval.min(LINGER).saturating_sub(since.elapsed());
+        let interval_left = self.committed_at.map(|at| interval.saturating_sub(at.elapsed()));
+        linger_left.max(interval_left.unwrap_or_default())
     }
 
     pub fn begin_commit(&mut self) {
@@ -54,11 +54,11 @@ impl Schedule {
     }
 
     /// Returns true if maintenance is due, and then schedules the next round.
-    pub fn begin_upkeep(&mut self) -> bool {
-        let is_due = self.commits >= UPKEEP_COMMITS || Instant::now() >= self.upkeep_at;
+    pub fn begin_maintenance(&mut self) -> bool {
+        let is_due = self.commits >= MAINTENANCE_COMMITS || Instant::now() >= self.maintenance_at;
         if is_due {
             self.commits = 0;
-            self.upkeep_at = Instant::now() + UPKEEP_INTERVAL;
+            self.maintenance_at = Instant::now() + MAINTENANCE_INTERVAL;
         }
         is_due
     }
@@ -68,7 +68,7 @@ impl Schedule {
     }
 
     pub fn end_orphan_search(&mut self, has_succeeded: bool) {
-        let pause = if has_succeeded { ORPHANS_INTERVAL } else { UPKEEP_INTERVAL };
-        self.orphans_at = Instant::now() + pause;
+        let delay = if has_succeeded { ORPHANS_INTERVAL } else { MAINTENANCE_INTERVAL };
+        self.orphans_at = Instant::now() + delay;
     }
 }

@@ -26,7 +26,7 @@ pub(super) async fn find(
     loop {
         let error = match registry {
             None => NO_REGISTRY.to_owned(),
-            Some(registry) => match ask(registry, topic, id).await {
+            Some(registry) => match fetch(registry, topic, id).await {
                 Err(ClientError::Refused { code, message }) if NOT_FOUND.contains(&code) => {
                     return Err(message);
                 }
@@ -37,11 +37,11 @@ pub(super) async fn find(
                 }
             },
         };
-        outage.pause(&error).await;
+        outage.back_off(&error).await;
     }
 }
 
-async fn ask(
+async fn fetch(
     registry: &RegistryClient,
     topic: &str,
     id: SchemaId,

@@ -6,15 +6,15 @@
 
 use std::sync::Arc;
 
-use ottla_iceberg::upkeep::{self, Limits};
+use ottla_iceberg::upkeep::{self, MaintenanceLimits};
 use ottla_iceberg::{Commit, Mode, Progress, Record, WriteMode, Writer, WriterOptions};
 use ottla_object_store::{ObjectStore, StoreError};
 use ottla_supervision::JobMonitor;
 
-use super::memory::Memory;
-use crate::catalog::{Catalog, Version, now_ms, random};
+use super::memory::MemoryBudget;
+use crate::catalog::{Catalog, TableVersion, now_ms, random};
 use crate::error::{Error, Outage};
-use crate::files::{TableFiles, TableFolder};
+use crate::files::{TableFiles, TableDirectory};
 use crate::topics::TableTopic;
 
 /// Uncommitted files are abandoned at this age, well before they could be deleted as orphans.
@@ -32,10 +32,10 @@ pub(crate) struct Table {
     has_upserts: bool,
     store: Arc<dyn ObjectStore>,
     catalog: Arc<dyn Catalog>,
-    memory: Arc<Memory>,
+    memory: Arc<MemoryBudget>,
     files: Arc<TableFiles>,
     /// The latest known version.
-    version: Version,
+    version: TableVersion,
     pending_since_ms: Option<i64>,
 }
 
@@ -44,16 +44,16 @@ impl Table {
     pub async fn open(
         store: Arc<dyn ObjectStore>,
         catalog: Arc<dyn Catalog>,
-        memory: Arc<Memory>,
+        memory: Arc<MemoryBudget>,
         topic: &TableTopic,
         jobs: &JobMonitor,
     ) -> Result<Self, Error> {
         let name = topic.name.clone();
         let source = topic.source.clone();
         let version = catalog.open(&name, source.mode).await?;
-        let folder = TableFolder::new(Arc::clone(&store), &version.table.location)?;
-        let files = Arc::new(TableFiles { folder, topic: name.clone(), jobs: jobs.clone() });
-        if Progress::of(&version.table).is_some_and(|found| found.topic_id != source.topic_id) {
+        let directory = TableDirectory::new(Arc::clone(&store), &version.table.location)?;
+        let files = Arc::new(TableFiles { directory, topic: name.clone(), jobs: jobs.clone() });
+        if Progress::from_table(&version.table).is_some_and(|found| found.topic_id != source.topic_id) {
             tracing::warn!(
                 topic = name,
                 "the Iceberg table has rows of an earlier topic of this name: they stay, and all new records are added"
@@ -89,22 +89,22 @@ impl Table {
     pub async fn commit(&mut self) -> Result<(), Error> {
         let mut outage = Outage::new(&self.name, "commit", &self.files.jobs);
         loop {
-            let permit = if self.has_upserts { Some(self.memory.read_files().await) } else { None };
+            let permit = if self.has_upserts { Some(self.memory.acquire_file_permit().await) } else { None };
             let planned = self.writer.commit(&self.version.table, now_ms()).await?;
             drop(permit);
             let Some(commit) = planned else { break };
             if self.pending_since_ms.is_some_and(|since| now_ms() - since > PENDING_AGE_MAX_MS) {
                 return Err(Error::Outdated("rows have waited a day for their commit"));
             }
-            let mut answer = self.catalog.commit(&self.name, &self.version, &commit).await;
+            let mut result = self.catalog.commit(&self.name, &self.version, &commit).await;
             let version = loop {
-                match answer {
+                match result {
                     Ok(version) => break version,
-                    Err(error) => outage.pause(&error).await,
+                    Err(error) => outage.back_off(&error).await,
                 }
-                answer = self.catalog.open(&self.name, self.mode).await;
+                result = self.catalog.open(&self.name, self.mode).await;
             };
-            self.version.follow(version)?;
+            self.version.advance_to(version)?;
         }
         outage.end();
         self.pending_since_ms = None;
@@ -120,11 +120,11 @@ impl Table {
 
     /// Merges small files and manifests, expires old snapshots, and deletes the files that only
     /// those snapshots reference.
-    pub async fn keep_up(&mut self, limits: &Limits) -> Result<(), Error> {
+    pub async fn run_maintenance(&mut self, limits: &MaintenanceLimits) -> Result<(), Error> {
         self.reload().await?;
         let files = Arc::clone(&self.files);
         for _ in 0..MERGES_PER_ROUND {
-            let permit = self.memory.read_files().await;
+            let permit = self.memory.acquire_file_permit().await;
             let table = &self.version.table;
             let planned = upkeep::merge_files(&*files, table, limits, random(), now_ms()).await?;
             drop(permit);
@@ -139,38 +139,38 @@ impl Table {
         if let Some(expiry) = upkeep::expire(&*files, &self.version.table, limits, now_ms()).await?
         {
             self.commit_once(&expiry.commit).await?;
-            files.folder.delete(&expiry.unused).await?;
+            files.directory.delete(&expiry.unused).await?;
         }
         Ok(())
     }
 
     /// Deletes old files that the table does not reference.
     pub async fn delete_orphans(&mut self) -> Result<(), Error> {
-        let listing = self.files.folder.list().await?;
+        let listing = self.files.directory.list().await?;
         self.reload().await?;
-        let Version { location, table } = &self.version;
+        let TableVersion { location, table } = &self.version;
         let orphans = upkeep::orphans(&*self.files, table, location, listing, now_ms()).await?;
         if !orphans.is_empty() {
             let topic = &self.name;
             let files = orphans.len();
             tracing::info!(topic, files, "deleting orphan files of the Iceberg table");
         }
-        Ok(self.files.folder.delete(&orphans).await?)
+        Ok(self.files.directory.delete(&orphans).await?)
     }
 
     async fn reload(&mut self) -> Result<(), Error> {
         let version = self.catalog.open(&self.name, self.mode).await?;
-        self.version.follow(version)
+        self.version.advance_to(version)
     }
 
     async fn commit_once(&mut self, commit: &Commit) -> Result<(), Error> {
         let version = self.catalog.commit(&self.name, &self.version, commit).await?;
-        self.version.follow(version)
+        self.version.advance_to(version)
     }
 }
 
-impl Version {
-    fn follow(&mut self, next: Version) -> Result<(), Error> {
+impl TableVersion {
+    fn advance_to(&mut self, next: TableVersion) -> Result<(), Error> {
         if next.table.table_uuid != self.table.table_uuid {
             return Err(Error::Outdated("the table was dropped and will be written from scratch"));
         }

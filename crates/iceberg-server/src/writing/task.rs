@@ -9,16 +9,16 @@ use std::time::Duration;
 
 use ottla_client::ConsumerRecord;
 use ottla_iceberg::Record;
-use ottla_iceberg::upkeep::Limits;
+use ottla_iceberg::upkeep::MaintenanceLimits;
 use ottla_supervision::Job;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-use super::reader::Reader;
+use super::reader::TopicReader;
 use super::schedule::Schedule;
 use super::table::Table;
 use super::{Shared, schemas};
-use crate::error::{COMMIT, Error, Outage, PARTITIONING, UPKEEP};
+use crate::error::{COMMIT, Error, Outage, PARTITIONING, MAINTENANCE};
 use crate::topics::{LOOKUP_INTERVAL, TableTopic};
 
 /// Time after which a reopened table that has nothing to commit is considered recovered.
@@ -43,7 +43,7 @@ struct Session<'a> {
     settings: Settings,
     topic: TableTopic,
     table: Table,
-    reader: Reader,
+    reader: TopicReader,
     schedule: Schedule,
     /// The number of bad records that were logged.
     logged_bad_records: u64,
@@ -57,8 +57,8 @@ pub(super) async fn run(shared: Arc<Shared>, mut settings: Settings) {
     tracing::info!(topic = name, "this node writes the topic's Iceberg table");
     let mut outage = Outage::new(&name, "write it", &shared.jobs);
     let jobs = Jobs {
-        merges: shared.jobs.job(&UPKEEP),
-        orphans: shared.jobs.job(&UPKEEP),
+        merges: shared.jobs.job(&MAINTENANCE),
+        orphans: shared.jobs.job(&MAINTENANCE),
         publication: shared.jobs.job(&COMMIT),
         partitioning: shared.jobs.job(&PARTITIONING),
     };
@@ -74,9 +74,9 @@ pub(super) async fn run(shared: Arc<Shared>, mut settings: Settings) {
             Err(error) => Err(error),
         };
         if let Err(error) = outcome {
-            let pause = outage.pause(&error);
+            let backoff = outage.back_off(&error);
             tokio::select! {
-                () = pause => {}
+                () = backoff => {}
                 () = closed(&mut settings) => {}
             }
         }
@@ -96,7 +96,7 @@ impl<'a> Session<'a> {
             settings,
             topic,
             table,
-            reader: Reader::new(&shared.client, shared.memory.fetch_bytes())?,
+            reader: TopicReader::new(&shared.client, shared.memory.fetch_bytes())?,
             schedule: Schedule::new(),
             logged_bad_records: 0,
             is_published: false,
@@ -111,7 +111,7 @@ impl<'a> Session<'a> {
             let interval = self.topic.commit_interval;
             self.read(self.schedule.until_commit(interval).min(LOOKUP_INTERVAL)).await?;
             if self.table.writer.has_pending() {
-                self.schedule.note_pending();
+                self.schedule.mark_pending();
                 if !self.table.writer.is_full() && !self.schedule.until_commit(interval).is_zero() {
                     // Yield, or a backlog of fetched records would starve the other tables on this
                     // thread.
@@ -123,7 +123,7 @@ impl<'a> Session<'a> {
             } else if opened_at.elapsed() >= RECOVERY_TIME {
                 outage.end();
             }
-            match self.keep_up().await {
+            match self.run_maintenance().await {
                 Err(error @ Error::Outdated(_)) => return Err(error),
                 Err(error) => {
                     let topic = &self.topic.name;
@@ -154,12 +154,12 @@ impl<'a> Session<'a> {
                         .commit_and_fail(Error::Outdated("the schema registry is unavailable"))
                         .await;
                 };
-                self.table.writer.learn(id, schema);
+                self.table.writer.add_schema(id, schema);
             }
             self.table.append(&row).await?;
-            self.table.writer.note_last_record(&row, record.leader_epoch.unwrap_or(-1));
+            self.table.writer.set_last_record(&row, record.leader_epoch.unwrap_or(-1));
         }
-        if let Err(error) = self.reader.follow_positions(&mut self.table.writer).await {
+        if let Err(error) = self.reader.sync_positions(&mut self.table.writer).await {
             return self.commit_and_fail(error).await;
         }
         Ok(!records.is_empty())
@@ -241,10 +241,10 @@ impl<'a> Session<'a> {
     }
 
     /// Runs any maintenance that is due.
-    async fn keep_up(&mut self) -> Result<(), Error> {
-        if self.schedule.begin_upkeep() {
+    async fn run_maintenance(&mut self) -> Result<(), Error> {
+        if self.schedule.begin_maintenance() {
             let limits = limits(&self.topic, self.shared.memory.file_bytes());
-            let outcome = self.table.keep_up(&limits).await;
+            let outcome = self.table.run_maintenance(&limits).await;
             self.jobs.merges.report(&self.topic.name, &outcome);
             outcome?;
         }
@@ -258,13 +258,13 @@ impl<'a> Session<'a> {
     }
 }
 
-fn limits(topic: &TableTopic, file_bytes: u64) -> Limits {
-    let limits = Limits { file_bytes, ..Limits::default() };
+fn limits(topic: &TableTopic, file_bytes: u64) -> MaintenanceLimits {
+    let limits = MaintenanceLimits { file_bytes, ..MaintenanceLimits::default() };
     match topic.snapshot_retention_ms {
         // The default limit on the number of snapshots must not shorten an explicitly configured
         // retention.
         Some(snapshot_age_ms) => {
-            Limits { snapshot_age_ms, snapshots_max: i32::MAX as usize, ..limits }
+            MaintenanceLimits { snapshot_age_ms, snapshots_max: i32::MAX as usize, ..limits }
         }
         None => limits,
     }

@@ -18,14 +18,14 @@ use crate::topics::TableTopic;
 pub(super) struct Tasks {
     shared: Arc<Shared>,
     /// Started with the first task.
-    threads: Option<Runtime>,
-    running: BTreeMap<String, Running>,
+    runtime: Option<Runtime>,
+    running: BTreeMap<String, RunningTask>,
     /// Tasks that are making their final commit. A new task for the same table starts only after
     /// that.
-    ending: BTreeMap<String, JoinHandle<()>>,
+    stopping: BTreeMap<String, JoinHandle<()>>,
 }
 
-struct Running {
+struct RunningTask {
     /// Dropping this sender makes the task commit and exit.
     settings: watch::Sender<TableTopic>,
     task: JoinHandle<()>,
@@ -33,14 +33,14 @@ struct Running {
 
 impl Tasks {
     pub fn new(shared: Arc<Shared>) -> Self {
-        Self { shared, threads: None, running: BTreeMap::new(), ending: BTreeMap::new() }
+        Self { shared, runtime: None, running: BTreeMap::new(), stopping: BTreeMap::new() }
     }
 
     /// Aborts the task of a table that has moved to another node. That node rereads the pending
     /// records.
     pub fn hand_over(&mut self, topic: &TableTopic) {
         let is_same_topic =
-            |running: &Running| running.settings.borrow().source.topic_id == topic.source.topic_id;
+            |running: &RunningTask| running.settings.borrow().source.topic_id == topic.source.topic_id;
         if self.running.get(&topic.name).is_some_and(is_same_topic)
             && let Some(running) = self.running.remove(&topic.name)
         {
@@ -50,9 +50,9 @@ impl Tasks {
     }
 
     /// Runs tasks for these topics, and stops all other tasks.
-    pub fn keep(&mut self, topics: Vec<TableTopic>) {
+    pub fn reconcile(&mut self, topics: Vec<TableTopic>) {
         self.shared.memory.set_table_count(topics.len());
-        self.ending.retain(|_, task| !task.is_finished());
+        self.stopping.retain(|_, task| !task.is_finished());
         let mut previous = std::mem::take(&mut self.running);
         for topic in topics {
             let name = topic.name.clone();
@@ -63,23 +63,23 @@ impl Tasks {
                     self.running.insert(name, running);
                 }
                 Some(running) => {
-                    self.ending.insert(name, running.task);
+                    self.stopping.insert(name, running.task);
                 }
-                None if self.ending.contains_key(&name) => {}
+                None if self.stopping.contains_key(&name) => {}
                 None => self.start(topic),
             }
         }
         for (name, running) in previous {
             log_end(&name);
-            self.ending.insert(name, running.task);
+            self.stopping.insert(name, running.task);
         }
     }
 
     /// Aborts the running tasks, and waits for the tasks that are making their final commit.
-    pub async fn stop(mut self, time_max: Duration) {
+    pub async fn stop(mut self, stop_timeout: Duration) {
         self.running.values().for_each(|running| running.task.abort());
-        for (topic, task) in std::mem::take(&mut self.ending) {
-            if timeout(time_max, task).await.is_err() {
+        for (topic, task) in std::mem::take(&mut self.stopping) {
+            if timeout(stop_timeout, task).await.is_err() {
                 tracing::warn!(
                     topic,
                     "the node is shutting down before the last commit to the Iceberg table"
@@ -90,7 +90,7 @@ impl Tasks {
     }
 
     fn start(&mut self, topic: TableTopic) {
-        if self.threads.is_none() {
+        if self.runtime.is_none() {
             let cores = std::thread::available_parallelism().map_or(1, usize::from);
             let mut threads = Builder::new_multi_thread();
             threads.worker_threads((cores / 2).max(FILE_READERS_MAX + 1)).thread_name("tables");
@@ -98,19 +98,19 @@ impl Tasks {
             let failed = |error: &std::io::Error| {
                 tracing::warn!(%error, "cannot start threads for Iceberg tables, will retry");
             };
-            self.threads = threads.enable_all().build().inspect_err(failed).ok();
+            self.runtime = threads.enable_all().build().inspect_err(failed).ok();
         }
-        let Some(threads) = &self.threads else { return };
+        let Some(threads) = &self.runtime else { return };
         let name = topic.name.clone();
         let (settings, receiver) = watch::channel(topic);
         let task = threads.spawn(task::run(Arc::clone(&self.shared), receiver));
-        self.running.insert(name, Running { settings, task });
+        self.running.insert(name, RunningTask { settings, task });
     }
 }
 
 impl Drop for Tasks {
     fn drop(&mut self) {
-        if let Some(threads) = self.threads.take() {
+        if let Some(threads) = self.runtime.take() {
             threads.shutdown_background();
         }
     }

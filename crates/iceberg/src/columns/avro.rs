@@ -13,30 +13,30 @@ use ottla_registry::schema::avro::binary::{InvalidData, Reader};
 use ottla_registry::schema::avro::{AvroSchema, Primitive};
 
 use super::legacy::LegacyColumns;
-pub use super::plan::Step;
+pub use super::plan::DecodeStep;
 use super::plan::temporal_value;
 use crate::metadata::Type;
 
 /// Returns the column type and the decoding plan for a schema. Fails if the schema has too many
 /// fields.
-pub fn plan(schema: &AvroSchema) -> Result<(Type, Step), String> {
+pub fn plan(schema: &AvroSchema) -> Result<(Type, DecodeStep), String> {
     super::plan::plan(&Model::from_avro(schema), LegacyColumns::default())
 }
 
 /// Decodes one value from the start of `bytes`, and returns it with the remaining bytes.
 pub fn read<'a>(
     schema: &AvroSchema,
-    step: &Step,
+    step: &DecodeStep,
     bytes: &'a [u8],
 ) -> Result<(Value, &'a [u8]), String> {
     let mut decoder = Decoder { schema, reader: Reader::new(bytes) };
-    let value = decoder.value(step).map_err(|Invalid(reason)| reason)?;
+    let value = decoder.value(step).map_err(|DecodeError(reason)| reason)?;
     Ok((value, decoder.reader.rest()))
 }
 
-struct Invalid(String);
+struct DecodeError(String);
 
-impl<E: ToString> From<E> for Invalid {
+impl<E: ToString> From<E> for DecodeError {
     fn from(reason: E) -> Self {
         Self(reason.to_string())
     }
@@ -48,22 +48,22 @@ struct Decoder<'a, 's> {
 }
 
 impl Decoder<'_, '_> {
-    fn value(&mut self, step: &Step) -> Result<Value, Invalid> {
+    fn value(&mut self, step: &DecodeStep) -> Result<Value, DecodeError> {
         // An optional value counts once, as its branch.
-        self.reader.budget().spend_values(usize::from(!matches!(step, Step::Optional(_))))?;
+        self.reader.budget().spend_values(usize::from(!matches!(step, DecodeStep::Optional(_))))?;
         Ok(match step {
-            Step::Null => Value::Null,
-            Step::Boolean => self.primitive(Primitive::Boolean)?,
-            Step::Int => self.primitive(Primitive::Int)?,
-            Step::Long => self.primitive(Primitive::Long)?,
-            Step::Float => self.primitive(Primitive::Float)?,
-            Step::Double => self.primitive(Primitive::Double)?,
-            Step::String | Step::Digits => self.primitive(Primitive::String)?,
-            Step::Bytes => self.primitive(Primitive::Bytes)?,
-            Step::Date | Step::Time(_) | Step::Timestamp(_) => {
+            DecodeStep::Null => Value::Null,
+            DecodeStep::Boolean => self.primitive(Primitive::Boolean)?,
+            DecodeStep::Int => self.primitive(Primitive::Int)?,
+            DecodeStep::Long => self.primitive(Primitive::Long)?,
+            DecodeStep::Float => self.primitive(Primitive::Float)?,
+            DecodeStep::Double => self.primitive(Primitive::Double)?,
+            DecodeStep::String | DecodeStep::Digits => self.primitive(Primitive::String)?,
+            DecodeStep::Bytes => self.primitive(Primitive::Bytes)?,
+            DecodeStep::Date | DecodeStep::Time(_) | DecodeStep::Timestamp(_) => {
                 temporal_value(step, self.reader.number()?)?
             }
-            Step::Decimal { size, precision } => {
+            DecodeStep::Decimal { size, precision } => {
                 let bytes = match size {
                     Some(size) => self.reader.fixed(*size)?,
                     None => self.reader.sized()?,
@@ -71,42 +71,42 @@ impl Decoder<'_, '_> {
                 let too_long = || format!("a decimal has more than {precision} digits");
                 Value::Decimal(unscaled(bytes, *precision).ok_or_else(too_long)?)
             }
-            Step::Fixed(size) => Value::Bytes(self.reader.fixed(*size)?.to_vec()),
-            Step::Enum(symbols) => Value::String(self.reader.symbol(symbols)?.to_owned()),
-            Step::Record { fields, .. } => {
+            DecodeStep::Fixed(size) => Value::Bytes(self.reader.fixed(*size)?.to_vec()),
+            DecodeStep::Enum(symbols) => Value::String(self.reader.symbol(symbols)?.to_owned()),
+            DecodeStep::Record { fields, .. } => {
                 let mut values = Vec::with_capacity(fields.len());
                 for step in fields.values() {
                     values.push(self.value(step)?);
                 }
                 Value::Struct(values)
             }
-            Step::Wrapped(step) => Value::Struct(vec![self.value(step)?]),
-            Step::Conditional(step) | Step::Convertible(_, step) => self.value(step)?,
-            Step::Array(step) => Value::List(self.items(|decoder| decoder.value(step))?),
-            Step::Map(step) => {
+            DecodeStep::Wrapped(step) => Value::Struct(vec![self.value(step)?]),
+            DecodeStep::Conditional(step) | DecodeStep::Convertible(_, step) => self.value(step)?,
+            DecodeStep::Array(step) => Value::List(self.items(|decoder| decoder.value(step))?),
+            DecodeStep::Map(step) => {
                 let entries = self.items(|decoder| Ok((decoder.text()?, decoder.value(step)?)))?;
                 // A duplicate key would make every query of the column fail.
                 let unique = BTreeMap::from_iter(entries).into_iter();
                 Value::Map(unique.map(|(key, value)| (Value::String(key), value)).collect())
             }
-            Step::Optional(branches) => {
+            DecodeStep::Optional(branches) => {
                 let step = self.reader.one_of(branches)?;
                 self.value(step)?
             }
-            Step::Union { width, branches } => {
-                let Some((place, step)) = self.reader.one_of(branches)? else {
+            DecodeStep::Union { width, branches } => {
+                let Some((index, step)) = self.reader.one_of(branches)? else {
                     return Ok(Value::Null);
                 };
                 self.reader.budget().spend_values(*width)?;
                 let mut fields = vec![Value::Null; *width];
-                fields[*place] = self.value(step)?;
+                fields[*index] = self.value(step)?;
                 Value::Struct(fields)
             }
-            Step::Json(id) => Value::String(self.json(*id)?.to_string()),
+            DecodeStep::Json(id) => Value::String(self.json(*id)?.to_string()),
         })
     }
 
-    fn primitive(&mut self, primitive: Primitive) -> Result<Value, Invalid> {
+    fn primitive(&mut self, primitive: Primitive) -> Result<Value, DecodeError> {
         Ok(match primitive {
             Primitive::Null => Value::Null,
             Primitive::Boolean => match self.reader.array()? {
@@ -132,8 +132,8 @@ impl Decoder<'_, '_> {
     /// Reads the items of an array or a map.
     fn items<T>(
         &mut self,
-        item: impl Fn(&mut Self) -> Result<T, Invalid>,
-    ) -> Result<Vec<T>, Invalid> {
+        item: impl Fn(&mut Self) -> Result<T, DecodeError>,
+    ) -> Result<Vec<T>, DecodeError> {
         let mut items = Vec::new();
         while let Some(count) = self.reader.block()? {
             for _ in 0..count {

@@ -80,7 +80,7 @@ impl Conversion {
         field.other.insert(KEY.to_owned(), serde_json::json!(self));
     }
 
-    pub fn of(field: &Field) -> Option<Self> {
+    pub fn from_field(field: &Field) -> Option<Self> {
         Self::deserialize(field.other.get(KEY)?).ok()
     }
 
@@ -138,7 +138,7 @@ impl Conversion {
 
     /// Returns the placeholder of an unchanged list whose converted items are numbers. It has one item for each byte, as
     /// Debezium's placeholder in a list of integers does.
-    pub fn spell(self, placeholder: &str) -> Option<Vec<Value>> {
+    pub fn placeholder_as_numbers(self, placeholder: &str) -> Option<Vec<Value>> {
         let item: fn(u8) -> Value = match self.primitive() {
             Primitive::Timestamptz => |byte| Value::Long(byte.into()),
             Primitive::Decimal { .. } => |byte| Value::Decimal(byte.into()),
@@ -148,7 +148,7 @@ impl Conversion {
     }
 
     /// Prepares a value for a legacy column of the underlying type.
-    pub fn skip(self, value: Value) -> Result<Value, String> {
+    pub fn apply_legacy(self, value: Value) -> Result<Value, String> {
         match (self, value) {
             (Self::Time, Value::Long(micros)) if !(0..DAY_MICROS).contains(&micros) => {
                 Err(format!("{micros} microseconds are out of the range of a time"))

@@ -32,8 +32,8 @@ struct Decoder {
 
 #[derive(Debug)]
 enum Format {
-    Avro(AvroSchema, avro::Step),
-    Json(json_schema::Step),
+    Avro(AvroSchema, avro::DecodeStep),
+    Json(json_schema::DecodeStep),
     Protobuf(MessageDescriptor, Type),
 }
 
@@ -61,14 +61,14 @@ impl Decoders {
         };
         let decoder = match self.by_message.entry(message) {
             Entry::Occupied(known) => known.into_mut(),
-            Entry::Vacant(place) => {
-                let decoder = Decoder::new(&self.schema, place.key(), self.is_envelope, columns)?;
-                place.insert(decoder)
+            Entry::Vacant(vacant) => {
+                let decoder = Decoder::new(&self.schema, vacant.key(), self.is_envelope, columns)?;
+                vacant.insert(decoder)
             }
         };
         let value = decoder.format.read(bytes)?;
         let row = match decoder.envelope {
-            Some(envelope) => envelope.open(value)?,
+            Some(envelope) => envelope.unwrap_row(value)?,
             None => Some(value),
         };
         Ok(row.map(|row| match row {
@@ -100,17 +100,17 @@ impl Decoder {
                 (kind.clone(), Format::Protobuf(message, kind))
             }
         };
-        let mut fields = fields_of(Field::optional(VALUE, kind));
+        let mut fields = into_fields(Field::optional(VALUE, kind));
         let envelope = is_envelope.then(|| Envelope::find(&fields)).transpose()?;
         if let Some(envelope) = envelope {
-            fields = fields_of(fields.swap_remove(envelope.after));
+            fields = into_fields(fields.swap_remove(envelope.after));
         }
-        Ok(Self { format, envelope, layout: Layout::written(fields) })
+        Ok(Self { format, envelope, layout: Layout::for_writer_schema(fields) })
     }
 }
 
 /// Returns the fields of a struct. Any other value is the only field, and keeps its conversion.
-fn fields_of(field: Field) -> Vec<Field> {
+fn into_fields(field: Field) -> Vec<Field> {
     match field.kind {
         Type::Struct { fields } => fields,
         kind => vec![Field { other: field.other, ..Field::optional(VALUE, kind) }],
@@ -132,15 +132,15 @@ impl Format {
 
 impl Envelope {
     fn find(fields: &[Field]) -> Result<Self, String> {
-        let place = |name: &str| {
+        let vacant = |name: &str| {
             let missing = || format!("it is not Debezium's envelope, which has a field {name}");
             fields.iter().position(|field| field.name == name).ok_or_else(missing)
         };
-        Ok(Self { operation: place("op")?, after: place("after")? })
+        Ok(Self { operation: vacant("op")?, after: vacant("after")? })
     }
 
     /// Returns the row after the change, or `None` if it was deleted.
-    fn open(self, envelope: Value) -> Result<Option<Value>, String> {
+    fn unwrap_row(self, envelope: Value) -> Result<Option<Value>, String> {
         let Value::Struct(mut values) = envelope else {
             return Err("the envelope is null".to_owned());
         };

@@ -31,18 +31,18 @@ pub fn extend(
 }
 
 /// One of the two forms in which a column can hold a field: converted to its logical type, or as it is decoded.
-struct Form {
+struct ColumnForm {
     kind: Type,
     doc: Option<&'static str>,
     /// The placement of the innermost values, if the field has a logical type.
     innermost: Option<Placement>,
 }
 
-impl Form {
+impl ColumnForm {
     /// Returns the forms of a field, starting with the form of a new column.
     fn all(field: &Field) -> Vec<Self> {
         let decoded = Self { kind: field.kind.clone(), doc: None, innermost: None };
-        let Some(conversion) = Conversion::of(field) else { return vec![decoded] };
+        let Some(conversion) = Conversion::from_field(field) else { return vec![decoded] };
         let converted = Self {
             kind: with_innermost(&field.kind, conversion.primitive()),
             doc: conversion.doc(),
@@ -68,11 +68,11 @@ fn extend_struct(
     last_id: &mut i32,
     last_legacy_id: i32,
 ) -> Placement {
-    let mut places: Vec<Option<(usize, Placement)>> = Vec::with_capacity(fields.len());
+    let mut indexes: Vec<Option<(usize, Placement)>> = Vec::with_capacity(fields.len());
     for field in fields {
-        let mut forms = Form::all(field);
+        let mut forms = ColumnForm::all(field);
         let form_for = |index: usize| {
-            let is_free = places.iter().flatten().all(|(taken, _)| *taken != index);
+            let is_free = indexes.iter().flatten().all(|(taken, _)| *taken != index);
             forms.iter().position(|form| is_free && form.fits(&columns[index], last_legacy_id))
         };
         let (index, form) = match find(columns, &field.name, reserved, form_for) {
@@ -82,16 +82,16 @@ fn extend_struct(
                 (columns.len() - 1, 0)
             }
         };
-        let Form { kind, innermost, .. } = forms.swap_remove(form);
+        let ColumnForm { kind, innermost, .. } = forms.swap_remove(form);
         let placement = widen(&mut columns[index].kind, &kind, innermost, last_id, last_legacy_id);
-        places.push(Some((index, placement)));
+        indexes.push(Some((index, placement)));
     }
-    Placement::Struct { width: columns.len(), places }
+    Placement::Struct { width: columns.len(), places: indexes }
 }
 
-fn new_column(name: &str, form: &Form, last_id: &mut i32) -> Field {
-    let id = next(last_id);
-    let mut column = Field { id, ..Field::optional(name, outline(&form.kind, last_id)) };
+fn new_column(name: &str, form: &ColumnForm, last_id: &mut i32) -> Field {
+    let id = next_id(last_id);
+    let mut column = Field { id, ..Field::optional(name, skeleton(&form.kind, last_id)) };
     column.other.extend(form.doc.map(|doc| ("doc".to_owned(), doc.into())));
     column
 }
@@ -146,18 +146,18 @@ pub fn column_name(field_name: &str) -> String {
     if field_name.is_empty() { "_".to_owned() } else { field_name.replace('.', "_") }
 }
 
-fn fits(column: &Type, written: &Type) -> bool {
+fn fits(column: &Type, writer_type: &Type) -> bool {
     use Primitive::{Decimal, Double, Float, Int, Long};
-    match (column, written) {
+    match (column, writer_type) {
         (Type::Struct { .. }, Type::Struct { .. }) => true,
         (Type::List { element: column, .. }, Type::List { element, .. }) => fits(column, element),
         (Type::Map { key: column_key, value: column, .. }, Type::Map { key, value, .. }) => {
             column_key == key && fits(column, value)
         }
-        (Type::Primitive(column), Type::Primitive(written)) => match (column, written) {
+        (Type::Primitive(column), Type::Primitive(writer_type)) => match (column, writer_type) {
             (Int | Long, Int | Long) | (Float | Double, Float | Double) => true,
             (Decimal { scale: column, .. }, Decimal { scale, .. }) => column == scale,
-            _ => column == written,
+            _ => column == writer_type,
         },
         _ => false,
     }
@@ -166,13 +166,13 @@ fn fits(column: &Type, written: &Type) -> bool {
 /// Changes a column that [`fits`] so that it holds all values of the writer's type.
 fn widen(
     column: &mut Type,
-    written: &Type,
+    writer_type: &Type,
     innermost: Option<Placement>,
     last_id: &mut i32,
     last_legacy_id: i32,
 ) -> Placement {
     use Primitive::{Decimal, Double, Float, Int, Long};
-    match (column, written) {
+    match (column, writer_type) {
         (Type::Struct { fields: columns }, Type::Struct { fields }) => {
             extend_struct(columns, fields, &[], last_id, last_legacy_id)
         }
@@ -184,12 +184,12 @@ fn widen(
             let value = Box::new(widen(column, value, innermost, last_id, last_legacy_id));
             Placement::Map { leaves: 1 + column.leaves(), value }
         }
-        (Type::Primitive(column), Type::Primitive(written)) => {
-            match (&*column, written) {
+        (Type::Primitive(column), Type::Primitive(writer_type)) => {
+            match (&*column, writer_type) {
                 (Long, Int) | (Double, Float) => return Placement::Widened,
-                (Decimal { precision: held, .. }, Decimal { precision, .. })
-                    if held >= precision => {}
-                _ => *column = written.clone(),
+                (Decimal { precision: column_precision, .. }, Decimal { precision, .. })
+                    if column_precision >= precision => {}
+                _ => *column = writer_type.clone(),
             }
             innermost.unwrap_or(Placement::Same)
         }
@@ -199,26 +199,26 @@ fn widen(
 
 /// Returns the type of a new column with its structs left empty. [`widen`] then adds their fields
 /// by the same rules as for existing columns.
-fn outline(written: &Type, last_id: &mut i32) -> Type {
-    match written {
+fn skeleton(writer_type: &Type, last_id: &mut i32) -> Type {
+    match writer_type {
         Type::Struct { .. } => Type::Struct { fields: Vec::new() },
         Type::List { element, .. } => Type::List {
-            element_id: next(last_id),
-            element: Box::new(outline(element, last_id)),
+            element_id: next_id(last_id),
+            element: Box::new(skeleton(element, last_id)),
             element_required: false,
         },
         Type::Map { key, value, .. } => Type::Map {
-            key_id: next(last_id),
+            key_id: next_id(last_id),
             key: key.clone(),
-            value_id: next(last_id),
-            value: Box::new(outline(value, last_id)),
+            value_id: next_id(last_id),
+            value: Box::new(skeleton(value, last_id)),
             value_required: false,
         },
-        Type::Primitive(_) => written.clone(),
+        Type::Primitive(_) => writer_type.clone(),
     }
 }
 
-fn next(last_id: &mut i32) -> i32 {
+fn next_id(last_id: &mut i32) -> i32 {
     *last_id = last_id.saturating_add(1);
     *last_id
 }

@@ -7,58 +7,58 @@ use ottla_registry::decoding::Budget;
 use ottla_registry::schema::json_schema::JsonSchema;
 
 use super::legacy::LegacyColumns;
-pub use super::plan::Step;
+pub use super::plan::DecodeStep;
 use super::plan::temporal_value;
 use crate::metadata::Type;
 
 /// Returns the column type and the decoding plan for a schema. Fails if the schema has too many
 /// fields.
-pub fn plan(schema: &JsonSchema, legacy: LegacyColumns<'_>) -> Result<(Type, Step), String> {
+pub fn plan(schema: &JsonSchema, legacy: LegacyColumns<'_>) -> Result<(Type, DecodeStep), String> {
     super::plan::plan(schema.model().map_err(|error| error.to_string())?, legacy)
 }
 
-pub fn read(step: &Step, bytes: &[u8]) -> Result<Value, String> {
+pub fn read(step: &DecodeStep, bytes: &[u8]) -> Result<Value, String> {
     let mut budget = Budget::for_json(bytes)?;
     let json = Json::parse_exact(bytes).map_err(|error| format!("invalid JSON: {error}"))?;
     value(step, json, &mut budget)
 }
 
-fn value(step: &Step, json: Json, budget: &mut Budget) -> Result<Value, String> {
+fn value(step: &DecodeStep, json: Json, budget: &mut Budget) -> Result<Value, String> {
     let mismatch = || "the value is not of its schema's type".to_owned();
     budget.spend_values(1)?;
     Ok(match (step, json) {
-        (Step::Wrapped(step), json) => Value::Struct(vec![value(step, json, budget)?]),
+        (DecodeStep::Wrapped(step), json) => Value::Struct(vec![value(step, json, budget)?]),
         (_, Json::Null) => Value::Null,
-        (Step::Conditional(step) | Step::Convertible(_, step), json) => value(step, json, budget)?,
-        (Step::Json(_), json) => text(&json, budget)?,
-        (Step::Boolean, Json::Boolean(flag)) => Value::Boolean(flag),
-        (Step::Long, Json::Number(digits)) => Value::Long(integer(&digits).ok_or_else(mismatch)?),
-        (Step::Date | Step::Time(_) | Step::Timestamp(_), Json::Number(digits)) => {
+        (DecodeStep::Conditional(step) | DecodeStep::Convertible(_, step), json) => value(step, json, budget)?,
+        (DecodeStep::Json(_), json) => text(&json, budget)?,
+        (DecodeStep::Boolean, Json::Boolean(flag)) => Value::Boolean(flag),
+        (DecodeStep::Long, Json::Number(digits)) => Value::Long(integer(&digits).ok_or_else(mismatch)?),
+        (DecodeStep::Date | DecodeStep::Time(_) | DecodeStep::Timestamp(_), Json::Number(digits)) => {
             temporal_value(step, integer(&digits).ok_or_else(mismatch)?)?
         }
-        (Step::Double, Json::Number(digits)) => {
+        (DecodeStep::Double, Json::Number(digits)) => {
             let number = digits.parse().ok().filter(|number: &f64| number.is_finite());
             Value::Double(number.ok_or_else(mismatch)?)
         }
         // Connect's converter writes non-finite doubles as strings.
-        (Step::Double, Json::String(text)) => match text.as_str() {
+        (DecodeStep::Double, Json::String(text)) => match text.as_str() {
             "NaN" => Value::Double(f64::NAN),
             "Infinity" => Value::Double(f64::INFINITY),
             "-Infinity" => Value::Double(f64::NEG_INFINITY),
             _ => return Err(mismatch()),
         },
-        (Step::String, Json::String(text)) | (Step::Digits, Json::Number(text)) => {
+        (DecodeStep::String, Json::String(text)) | (DecodeStep::Digits, Json::Number(text)) => {
             budget.spend(text.len())?;
             Value::String(text)
         }
-        (Step::Record { fields, keeps_additional }, Json::Object(members)) => {
+        (DecodeStep::Record { fields, keeps_additional }, Json::Object(members)) => {
             record(fields, *keeps_additional, members, budget)?
         }
-        (Step::Array(step), Json::Array(items)) => {
+        (DecodeStep::Array(step), Json::Array(items)) => {
             let items = items.into_iter().map(|item| value(step, item, budget));
             Value::List(items.collect::<Result<_, _>>()?)
         }
-        (Step::Map(step), Json::Object(members)) => {
+        (DecodeStep::Map(step), Json::Object(members)) => {
             let mut entries = Vec::with_capacity(members.len());
             for (name, json) in members {
                 budget.spend_values(1)?;
@@ -72,7 +72,7 @@ fn value(step: &Step, json: Json, budget: &mut Budget) -> Result<Value, String> 
 }
 
 fn record(
-    fields: &IndexMap<String, Step>,
+    fields: &IndexMap<String, DecodeStep>,
     keeps_additional: bool,
     members: Vec<(String, Json)>,
     budget: &mut Budget,
@@ -100,26 +100,26 @@ fn record(
 }
 
 /// Returns false for the value of a conditional member that does not have the member's type.
-fn belongs_in_field(step: &Step, json: &Json) -> bool {
+fn belongs_in_field(step: &DecodeStep, json: &Json) -> bool {
     match step {
-        Step::Conditional(step) => has_type(step, json),
+        DecodeStep::Conditional(step) => has_type(step, json),
         _ => true,
     }
 }
 
 /// Returns true if the step can read the value.
-fn has_type(step: &Step, json: &Json) -> bool {
+fn has_type(step: &DecodeStep, json: &Json) -> bool {
     match (step, json) {
         // A nested conditional member accepts any value, because its own object keeps the value.
-        (Step::Json(_) | Step::Conditional(_), _) => true,
-        (Step::Record { fields, .. }, Json::Object(members)) => members
+        (DecodeStep::Json(_) | DecodeStep::Conditional(_), _) => true,
+        (DecodeStep::Record { fields, .. }, Json::Object(members)) => members
             .iter()
             .all(|(name, json)| fields.get(name).is_none_or(|step| has_type(step, json))),
-        (Step::Array(step), Json::Array(items)) => items.iter().all(|item| has_type(step, item)),
-        (Step::Map(step), Json::Object(members)) => {
+        (DecodeStep::Array(step), Json::Array(items)) => items.iter().all(|item| has_type(step, item)),
+        (DecodeStep::Map(step), Json::Object(members)) => {
             members.iter().all(|(_, json)| has_type(step, json))
         }
-        (Step::Convertible(conversion, step), _) => {
+        (DecodeStep::Convertible(conversion, step), _) => {
             let mut budget = Budget::for_input(0);
             let decoded = value(step, json.clone(), &mut budget);
             decoded.and_then(|decoded| conversion.apply(decoded, &mut budget)).is_ok()

@@ -37,11 +37,11 @@ pub struct Layout {
     fields: Vec<Field>,
     /// False for built-in layouts, which must accept any record regardless of the limits.
     is_bounded: bool,
-    placed: Option<(u64, Result<Placement, String>)>,
+    cached_placement: Option<(u64, Result<Placement, String>)>,
 }
 
 /// Returns the schema of a new table and its highest field ID.
-pub fn first_schema(mode: Mode) -> (Schema, i32) {
+pub fn initial_schema(mode: Mode) -> (Schema, i32) {
     let mut fields = vec![kafka_field()];
     if mode == Mode::Raw {
         fields.push(Field { id: 10, ..value_field() });
@@ -96,20 +96,20 @@ pub fn error_field() -> Field {
 }
 
 impl Layout {
-    pub fn own(field: Option<Field>) -> Self {
+    pub fn built_in(field: Option<Field>) -> Self {
         let fields = std::iter::once(kafka_field()).chain(field).collect();
-        Self { fields, is_bounded: false, placed: None }
+        Self { fields, is_bounded: false, cached_placement: None }
     }
 
     /// Creates the layout for the fields of a writer schema.
-    pub fn written(mut fields: Vec<Field>) -> Self {
+    pub fn for_writer_schema(mut fields: Vec<Field>) -> Self {
         // Reserve the name of the error column. `kafka` needs no such handling, because every row
         // already uses it.
         for field in fields.iter_mut().filter(|field| field.name.eq_ignore_ascii_case(ERROR)) {
             field.name.push_str("__2");
         }
         fields.insert(0, kafka_field());
-        Self { fields, is_bounded: true, placed: None }
+        Self { fields, is_bounded: true, cached_placement: None }
     }
 }
 
@@ -133,25 +133,25 @@ impl Columns {
         record: &Record<'_>,
         mut values: Vec<Value>,
     ) -> Result<Vec<Value>, String> {
-        let placement = match layout.placed.take() {
+        let placement = match layout.cached_placement.take() {
             Some((version, placement)) if version == self.version => placement,
             _ => self.extend(layout),
         };
-        let (_, placement) = layout.placed.insert((self.version, placement));
+        let (_, placement) = layout.cached_placement.insert((self.version, placement));
         let length = record.value.map_or(0, <[u8]>::len);
         let budget =
             if layout.is_bounded { Budget::for_input(length) } else { Budget::unlimited() };
         values.insert(0, kafka_value(record));
         let placement = placement.as_ref().map_err(String::clone)?;
         self.written.clear();
-        if let Placement::Struct { places, .. } = placement {
-            self.written.extend(places.iter().flatten().map(|(index, _)| *index));
+        if let Placement::Struct { positions: indexes, .. } = placement {
+            self.written.extend(indexes.iter().flatten().map(|(index, _)| *index));
         }
-        placement.row_with(values, budget, &self.placeholder)
+        placement.map_row_with_placeholder(values, budget, &self.placeholder)
     }
 
-    /// Builds a row for a [built-in](Layout::own) layout, which cannot fail.
-    pub fn own_row(
+    /// Builds a row for a [built-in](Layout::built_in) layout, which cannot fail.
+    pub fn built_in_row(
         &mut self,
         layout: &mut Layout,
         record: &Record<'_>,

@@ -28,7 +28,7 @@ pub enum Placement {
     /// For each writer field, its index among the `width` table fields, or `None` if it is dropped.
     Struct {
         width: usize,
-        places: Vec<Option<(usize, Placement)>>,
+        positions: Vec<Option<(usize, Placement)>>,
     },
     /// Each element takes `leaves` values in the file, even if it is null.
     List {
@@ -43,25 +43,25 @@ pub enum Placement {
 
 impl Placement {
     /// Maps a row to the table's columns. Fails if the result would exceed the budget.
-    pub fn row(&self, values: Vec<Value>, budget: Budget) -> Result<Vec<Value>, String> {
-        self.row_with(values, budget, DEFAULT_PLACEHOLDER)
+    pub fn map_row(&self, values: Vec<Value>, budget: Budget) -> Result<Vec<Value>, String> {
+        self.map_row_with_placeholder(values, budget, DEFAULT_PLACEHOLDER)
     }
 
     /// Like `row`, but keeps `placeholder`, which marks unchanged values, recognizable after
     /// conversion.
-    pub fn row_with(
+    pub fn map_row_with_placeholder(
         &self,
         values: Vec<Value>,
         mut budget: Budget,
         placeholder: &str,
     ) -> Result<Vec<Value>, String> {
-        match self.place(Value::Struct(values), &mut budget, placeholder)? {
+        match self.map_value(Value::Struct(values), &mut budget, placeholder)? {
             Value::Struct(row) => Ok(row),
             _ => unreachable!("a struct always maps to a struct"),
         }
     }
 
-    fn place(&self, value: Value, budget: &mut Budget, placeholder: &str) -> Result<Value, String> {
+    fn map_value(&self, value: Value, budget: &mut Budget, placeholder: &str) -> Result<Value, String> {
         Ok(match (self, value) {
             (Self::Widened, Value::Int(number)) => Value::Long(number.into()),
             (Self::Widened, Value::Float(number)) => Value::Double(number.into()),
@@ -75,31 +75,31 @@ impl Placement {
                 conversion.apply(value, budget).map_err(|reason| format!("{name}: {reason}"))?
             }
             (Self::Unconverted { name, conversion }, value) => {
-                conversion.skip(value).map_err(|reason| format!("{name}: {reason}"))?
+                conversion.apply_legacy(value).map_err(|reason| format!("{name}: {reason}"))?
             }
-            (Self::Struct { width, places }, Value::Struct(values)) => {
-                let mut placed = vec![Value::Null; *width];
-                for (place, value) in places.iter().zip(values) {
-                    let Some((place, placement)) = place else { continue };
-                    placed[*place] = placement.place(value, budget, placeholder)?;
+            (Self::Struct { width, positions: indexes }, Value::Struct(values)) => {
+                let mut mapped = vec![Value::Null; *width];
+                for (index, value) in indexes.iter().zip(values) {
+                    let Some((index, placement)) = index else { continue };
+                    mapped[*index] = placement.map_value(value, budget, placeholder)?;
                 }
-                Value::Struct(placed)
+                Value::Struct(mapped)
             }
             (Self::List { leaves, element }, Value::List(values)) => {
                 if let (Self::Converted { conversion, .. }, [value]) = (&**element, &values[..])
                     && is_placeholder(value, placeholder)
-                    && let Some(numbers) = conversion.spell(placeholder)
+                    && let Some(numbers) = conversion.placeholder_as_numbers(placeholder)
                 {
                     return Ok(Value::List(numbers));
                 }
                 budget.spend_values(values.len().saturating_mul(*leaves))?;
-                let placed =
-                    values.into_iter().map(|value| element.place(value, budget, placeholder));
-                Value::List(placed.collect::<Result<_, _>>()?)
+                let mapped =
+                    values.into_iter().map(|value| element.map_value(value, budget, placeholder));
+                Value::List(mapped.collect::<Result<_, _>>()?)
             }
             (Self::Map { leaves, value: placement }, Value::Map(entries)) => {
                 budget.spend_values(entries.len().saturating_mul(*leaves))?;
-                let entry = |(key, value)| Ok((key, placement.place(value, budget, placeholder)?));
+                let entry = |(key, value)| Ok((key, placement.map_value(value, budget, placeholder)?));
                 Value::Map(entries.into_iter().map(entry).collect::<Result<_, String>>()?)
             }
             (_, value) => value,

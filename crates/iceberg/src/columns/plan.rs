@@ -22,7 +22,7 @@ const ADDITIONAL_MEMBERS: &str = "additional_properties";
 
 /// How to decode a value of one type.
 #[derive(Debug)]
-pub enum Step {
+pub enum DecodeStep {
     Null,
     Boolean,
     Int,
@@ -44,31 +44,31 @@ pub enum Step {
         precision: u8,
     },
     Record {
-        fields: IndexMap<String, Step>,
+        fields: IndexMap<String, DecodeStep>,
         /// True if an extra trailing field holds the undeclared members of a JSON object.
         keeps_additional: bool,
     },
     /// A value that is the only field of a struct.
-    Wrapped(Box<Step>),
+    Wrapped(Box<DecodeStep>),
     /// A member of a JSON object that may have another type. Such a value is kept with the additional members.
-    Conditional(Box<Step>),
+    Conditional(Box<DecodeStep>),
     /// A value inside a conditional member, which has its type only if the conversion accepts it.
-    Convertible(Conversion, Box<Step>),
-    Array(Box<Step>),
-    Map(Box<Step>),
+    Convertible(Conversion, Box<DecodeStep>),
+    Array(Box<DecodeStep>),
+    Map(Box<DecodeStep>),
     /// An Avro union with at most one type besides null.
-    Optional(Vec<Step>),
+    Optional(Vec<DecodeStep>),
     /// An Avro union as a struct of `width` fields, with the index of the field for each branch except null.
     Union {
         width: usize,
-        branches: Vec<Option<(usize, Step)>>,
+        branches: Vec<Option<(usize, DecodeStep)>>,
     },
     /// A value that has no column type, which is kept as a JSON string.
     Json(TypeId),
 }
 
 /// Returns the type of a schema's values and the step that reads them. Fails if the schema has too many fields.
-pub fn plan(model: &Model, legacy: LegacyColumns<'_>) -> Result<(Type, Step), String> {
+pub fn plan(model: &Model, legacy: LegacyColumns<'_>) -> Result<(Type, DecodeStep), String> {
     // If merging objects exceeds the field limit, fall back to storing unions as JSON text.
     let planned = Planner::new(model, legacy, true)
         .plan(model.root())
@@ -80,30 +80,30 @@ pub fn plan(model: &Model, legacy: LegacyColumns<'_>) -> Result<(Type, Step), St
     }
     // Only a field can carry a conversion.
     let (field, step) = planned.into_field(VALUE);
-    Ok((Type::Struct { fields: vec![field] }, Step::Wrapped(Box::new(step))))
+    Ok((Type::Struct { fields: vec![field] }, DecodeStep::Wrapped(Box::new(step))))
 }
 
-struct Planned {
+struct PlannedType {
     kind: Type,
-    step: Step,
+    step: DecodeStep,
     /// The conversion of the value, or of the innermost values of a list or a map.
     conversion: Option<Conversion>,
 }
 
-impl Planned {
-    fn new(kind: impl Into<Type>, step: Step) -> Self {
+impl PlannedType {
+    fn new(kind: impl Into<Type>, step: DecodeStep) -> Self {
         Self { kind: kind.into(), step, conversion: None }
     }
 
     fn json(id: TypeId) -> Self {
-        Self::new(Primitive::String, Step::Json(id)).converted(Conversion::Json)
+        Self::new(Primitive::String, DecodeStep::Json(id)).converted(Conversion::Json)
     }
 
     fn converted(self, conversion: Conversion) -> Self {
         Self { conversion: Some(conversion), ..self }
     }
 
-    fn into_field(self, name: &str) -> (Field, Step) {
+    fn into_field(self, name: &str) -> (Field, DecodeStep) {
         let mut field = Field::optional(name, self.kind);
         if let Some(conversion) = self.conversion {
             conversion.attach_to(&mut field);
@@ -115,7 +115,7 @@ impl Planned {
 struct Planner<'a> {
     model: &'a Model,
     /// The types that enclose the current type.
-    around: Vec<TypeId>,
+    ancestors: Vec<TypeId>,
     /// The number of fields so far.
     fields: usize,
     legacy: LegacyColumns<'a>,
@@ -133,7 +133,7 @@ impl<'a> Planner<'a> {
     fn new(model: &'a Model, legacy: LegacyColumns<'a>, merges_objects: bool) -> Self {
         Self {
             model,
-            around: Vec::new(),
+            ancestors: Vec::new(),
             fields: 0,
             legacy,
             path: Vec::new(),
@@ -147,17 +147,17 @@ impl<'a> Planner<'a> {
         self.model.format() == SchemaType::Json
     }
 
-    fn plan(&mut self, id: TypeId) -> Result<Planned, String> {
+    fn plan(&mut self, id: TypeId) -> Result<PlannedType, String> {
         let model = self.model;
         let declared = model.get(id);
         if let Kind::Union { branches, common } = &declared.kind {
             return self.union(id, branches, *common);
         }
         if declared.is_loose && self.is_plain_string(id) {
-            return Ok(Planned::new(Primitive::String, Step::String));
+            return Ok(PlannedType::new(Primitive::String, DecodeStep::String));
         }
         if declared.is_loose || declared.meaning() == Some(Meaning::Json) {
-            return Ok(Planned::json(id));
+            return Ok(PlannedType::json(id));
         }
         if let Some(planned) = self.scalar(id) {
             return Ok(self.checked(planned));
@@ -168,40 +168,40 @@ impl<'a> Planner<'a> {
         if !is_level {
             return self.container(id);
         }
-        if self.around.contains(&model.origin(id)) || self.around.len() >= DEPTH_MAX {
-            return Ok(Planned::json(id));
+        if self.ancestors.contains(&model.origin(id)) || self.ancestors.len() >= DEPTH_MAX {
+            return Ok(PlannedType::json(id));
         }
-        self.around.push(model.origin(id));
+        self.ancestors.push(model.origin(id));
         let planned = self.container(id);
-        self.around.pop();
+        self.ancestors.pop();
         planned
     }
 
-    fn container(&mut self, id: TypeId) -> Result<Planned, String> {
+    fn container(&mut self, id: TypeId) -> Result<PlannedType, String> {
         Ok(match self.model.kind(id) {
             Kind::Array(item) | Kind::Entries(item) => {
-                let Planned { kind, step, conversion } =
+                let PlannedType { kind, step, conversion } =
                     self.plan_inner(Segment::Element, *item)?;
-                Planned { kind: Type::list(kind), step: Step::Array(Box::new(step)), conversion }
+                PlannedType { kind: Type::list(kind), step: DecodeStep::Array(Box::new(step)), conversion }
             }
             Kind::Map { key, value } => {
                 let key = self.plan(*key)?.kind;
-                let Planned { kind, step, conversion } =
+                let PlannedType { kind, step, conversion } =
                     self.plan_inner(Segment::MapValue, *value)?;
-                Planned { kind: Type::map(key, kind), step: Step::Map(Box::new(step)), conversion }
+                PlannedType { kind: Type::map(key, kind), step: DecodeStep::Map(Box::new(step)), conversion }
             }
             // Parquet has no empty struct.
             Kind::Record(record)
-                if !record.fields.is_empty() || self.around.len() == 1 && !self.is_json() =>
+                if !record.fields.is_empty() || self.ancestors.len() == 1 && !self.is_json() =>
             {
                 let planned = self.record(record)?;
-                self.checked(Planned { conversion: self.struct_conversion(id, record), ..planned })
+                self.checked(PlannedType { conversion: self.struct_conversion(id, record), ..planned })
             }
-            _ => Planned::json(id),
+            _ => PlannedType::json(id),
         })
     }
 
-    fn plan_inner(&mut self, segment: Segment, id: TypeId) -> Result<Planned, String> {
+    fn plan_inner(&mut self, segment: Segment, id: TypeId) -> Result<PlannedType, String> {
         self.path.push(segment);
         let planned = self.plan(id);
         self.path.pop();
@@ -209,16 +209,16 @@ impl<'a> Planner<'a> {
     }
 
     /// Lets a conditional member check its conversion while it is read, because a later failure would fail the record.
-    fn checked(&self, planned: Planned) -> Planned {
+    fn checked(&self, planned: PlannedType) -> PlannedType {
         match planned.conversion {
             Some(conversion) if self.is_conditional && conversion != Conversion::Json => {
-                Planned { step: Step::Convertible(conversion, Box::new(planned.step)), ..planned }
+                PlannedType { step: DecodeStep::Convertible(conversion, Box::new(planned.step)), ..planned }
             }
             _ => planned,
         }
     }
 
-    fn record(&mut self, record: &Record) -> Result<Planned, String> {
+    fn record(&mut self, record: &Record) -> Result<PlannedType, String> {
         let mut members = Vec::with_capacity(record.fields.len());
         for field in &record.fields {
             let planned = self
@@ -233,8 +233,8 @@ impl<'a> Planner<'a> {
         &mut self,
         name: &str,
         is_conditional: bool,
-        plan: impl FnOnce(&mut Self) -> Result<Planned, String>,
-    ) -> Result<Planned, String> {
+        plan: impl FnOnce(&mut Self) -> Result<PlannedType, String>,
+    ) -> Result<PlannedType, String> {
         self.count_field()?;
         let was_conditional = self.is_conditional;
         self.is_conditional |= is_conditional;
@@ -243,8 +243,8 @@ impl<'a> Planner<'a> {
         self.path.pop();
         self.is_conditional = was_conditional;
         let mut planned = planned?;
-        if is_conditional && !matches!(planned.step, Step::Json(_)) {
-            planned.step = Step::Conditional(Box::new(planned.step));
+        if is_conditional && !matches!(planned.step, DecodeStep::Json(_)) {
+            planned.step = DecodeStep::Conditional(Box::new(planned.step));
         }
         Ok(planned)
     }
@@ -252,9 +252,9 @@ impl<'a> Planner<'a> {
     /// Plans a struct of the members, with a last field for additional members if there can be any.
     fn structure(
         &mut self,
-        members: Vec<(Field, Step)>,
+        members: Vec<(Field, DecodeStep)>,
         has_additional_members: bool,
-    ) -> Result<Planned, String> {
+    ) -> Result<PlannedType, String> {
         let mut columns = Vec::with_capacity(members.len());
         let mut fields = IndexMap::with_capacity(members.len());
         for (column, step) in members {
@@ -262,23 +262,23 @@ impl<'a> Planner<'a> {
             columns.push(column);
         }
         let keeps_additional = has_additional_members
-            || fields.values().any(|step| matches!(step, Step::Conditional(_)));
+            || fields.values().any(|step| matches!(step, DecodeStep::Conditional(_)));
         if keeps_additional {
             self.count_field()?;
             let mut column = Field::optional(ADDITIONAL_MEMBERS, Primitive::String);
             Conversion::Json.attach_to(&mut column);
             columns.push(column);
         }
-        let step = Step::Record { fields, keeps_additional };
-        Ok(Planned::new(Type::Struct { fields: columns }, step))
+        let step = DecodeStep::Record { fields, keeps_additional };
+        Ok(PlannedType::new(Type::Struct { fields: columns }, step))
     }
 
-    fn field(&mut self, field: &model::Field) -> Result<Planned, String> {
+    fn field(&mut self, field: &model::Field) -> Result<PlannedType, String> {
         // The first declaration of a member decides whether it is a JSON string. Existing tables depend on that.
         let first = self.model.get(self.model.unwrap_nullable(field.first_declared).0);
         let is_untyped = first.is_loose || matches!(first.kind, Kind::Any);
         if is_untyped && !self.is_plain_string(field.id) {
-            return Ok(Planned::json(field.id));
+            return Ok(PlannedType::json(field.id));
         }
         self.plan(field.id)
     }
@@ -296,40 +296,40 @@ impl<'a> Planner<'a> {
         id: TypeId,
         branches: &[TypeId],
         common: Option<TypeId>,
-    ) -> Result<Planned, String> {
+    ) -> Result<PlannedType, String> {
         let model = self.model;
         let others = model.branches(id);
         match (model.format(), &others[..], common) {
             (SchemaType::Avro, [] | [_], _) => self.optional(branches),
             (SchemaType::Avro, ..) => {
-                self.around.push(id);
+                self.ancestors.push(id);
                 let planned = self.union_struct(branches);
-                self.around.pop();
+                self.ancestors.pop();
                 planned
             }
             (_, [only], _) => self.plan(*only),
             (_, _, Some(common)) => self.plan(common),
             (SchemaType::Json, ..) => self.alternatives(id),
-            _ => Ok(Planned::json(id)),
+            _ => Ok(PlannedType::json(id)),
         }
     }
 
-    fn optional(&mut self, branches: &[TypeId]) -> Result<Planned, String> {
-        let mut planned = Planned::new(Primitive::String, Step::Null);
+    fn optional(&mut self, branches: &[TypeId]) -> Result<PlannedType, String> {
+        let mut planned = PlannedType::new(Primitive::String, DecodeStep::Null);
         let mut steps = Vec::with_capacity(branches.len());
         for branch in branches {
             if self.model.is_null(*branch) {
-                steps.push(Step::Null);
+                steps.push(DecodeStep::Null);
             } else {
                 planned = self.plan(*branch)?;
-                steps.push(std::mem::replace(&mut planned.step, Step::Null));
+                steps.push(std::mem::replace(&mut planned.step, DecodeStep::Null));
             }
         }
-        Ok(Planned { step: Step::Optional(steps), ..planned })
+        Ok(PlannedType { step: DecodeStep::Optional(steps), ..planned })
     }
 
     /// Plans a struct with a field for each branch, named after the branch's type.
-    fn union_struct(&mut self, ids: &[TypeId]) -> Result<Planned, String> {
+    fn union_struct(&mut self, ids: &[TypeId]) -> Result<PlannedType, String> {
         let mut fields = Vec::new();
         let mut branches = Vec::new();
         for id in ids {
@@ -344,11 +344,11 @@ impl<'a> Planner<'a> {
             fields.push(field);
         }
         let width = fields.len();
-        Ok(Planned::new(Type::Struct { fields }, Step::Union { width, branches }))
+        Ok(PlannedType::new(Type::Struct { fields }, DecodeStep::Union { width, branches }))
     }
 
     /// Plans a type that is a single column. Returns `None` for other types.
-    fn scalar(&self, id: TypeId) -> Option<Planned> {
+    fn scalar(&self, id: TypeId) -> Option<PlannedType> {
         let declared = self.model.get(id);
         let meaning = declared.meaning();
         let is_integer =
@@ -357,42 +357,42 @@ impl<'a> Planner<'a> {
             return Some(planned);
         }
         Some(match &declared.kind {
-            Kind::Null if !self.is_json() => Planned::new(Primitive::String, Step::Null),
-            Kind::Any | Kind::Null => Planned::json(id),
-            Kind::Boolean => Planned::new(Primitive::Boolean, Step::Boolean),
-            Kind::Int32 if !self.is_json() => Planned::new(Primitive::Int, Step::Int),
+            Kind::Null if !self.is_json() => PlannedType::new(Primitive::String, DecodeStep::Null),
+            Kind::Any | Kind::Null => PlannedType::json(id),
+            Kind::Boolean => PlannedType::new(Primitive::Boolean, DecodeStep::Boolean),
+            Kind::Int32 if !self.is_json() => PlannedType::new(Primitive::Int, DecodeStep::Int),
             Kind::Int8 | Kind::Int16 | Kind::Int32 | Kind::Int64 | Kind::UInt32 => {
-                Planned::new(Primitive::Long, Step::Long)
+                PlannedType::new(Primitive::Long, DecodeStep::Long)
             }
             Kind::UInt64 => {
-                Planned::new(Primitive::Decimal { precision: 20, scale: 0 }, Step::Long)
+                PlannedType::new(Primitive::Decimal { precision: 20, scale: 0 }, DecodeStep::Long)
             }
-            Kind::Float32 if !self.is_json() => Planned::new(Primitive::Float, Step::Float),
+            Kind::Float32 if !self.is_json() => PlannedType::new(Primitive::Float, DecodeStep::Float),
             Kind::Float32 | Kind::Float64 | Kind::ExactNumber => match digits(meaning) {
-                Some(digits) if self.is_json() => Planned::new(Primitive::Double, Step::Digits)
+                Some(digits) if self.is_json() => PlannedType::new(Primitive::Double, DecodeStep::Digits)
                     .converted(Conversion::Decimal(Encoding::Digits, digits)),
-                _ => Planned::new(Primitive::Double, Step::Double),
+                _ => PlannedType::new(Primitive::Double, DecodeStep::Double),
             },
             Kind::String if meaning == Some(Meaning::ZonedTimestamp) => {
-                Planned::new(Primitive::String, Step::String).converted(Conversion::Timestamp)
+                PlannedType::new(Primitive::String, DecodeStep::String).converted(Conversion::Timestamp)
             }
-            Kind::String => Planned::new(Primitive::String, Step::String),
+            Kind::String => PlannedType::new(Primitive::String, DecodeStep::String),
             Kind::Bytes if self.is_json() => {
                 let decimal = |digits| Conversion::Decimal(Encoding::Base64, digits);
                 let conversion = digits(meaning).map_or(Conversion::Base64, decimal);
-                Planned::new(Primitive::String, Step::String).converted(conversion)
+                PlannedType::new(Primitive::String, DecodeStep::String).converted(conversion)
             }
             Kind::Bytes => binary(declared, None),
             Kind::Fixed(size) => binary(declared, Some(*size)),
-            Kind::Enum(symbols) if !symbols.iter().all(is_string_or_null) => Planned::json(id),
+            Kind::Enum(symbols) if !symbols.iter().all(is_string_or_null) => PlannedType::json(id),
             Kind::Enum(symbols) if self.model.format() == SchemaType::Avro => {
                 let symbols = symbols.iter().filter_map(Json::as_str).map(str::to_owned);
-                Planned::new(Primitive::String, Step::Enum(symbols.collect()))
+                PlannedType::new(Primitive::String, DecodeStep::Enum(symbols.collect()))
             }
-            Kind::Enum(_) => Planned::new(Primitive::String, Step::String),
+            Kind::Enum(_) => PlannedType::new(Primitive::String, DecodeStep::String),
             Kind::Record(_) => match (self.model.format(), meaning) {
                 (SchemaType::Protobuf, Some(Meaning::Timestamp(unit))) => {
-                    Planned::new(Primitive::Timestamptz, Step::Timestamp(unit))
+                    PlannedType::new(Primitive::Timestamptz, DecodeStep::Timestamp(unit))
                 }
                 _ => return None,
             },
@@ -422,28 +422,28 @@ impl<'a> Planner<'a> {
 }
 
 /// Plans an integer that stands for a date or a time.
-fn temporal(meaning: Meaning) -> Option<Planned> {
+fn temporal(meaning: Meaning) -> Option<PlannedType> {
     Some(match meaning {
-        Meaning::Date => Planned::new(Primitive::Date, Step::Date),
+        Meaning::Date => PlannedType::new(Primitive::Date, DecodeStep::Date),
         Meaning::Time(unit) => {
-            Planned::new(Primitive::Time, Step::Time(unit)).converted(Conversion::Time)
+            PlannedType::new(Primitive::Time, DecodeStep::Time(unit)).converted(Conversion::Time)
         }
-        Meaning::LocalTimestamp(unit) => Planned::new(Primitive::Timestamp, Step::Timestamp(unit)),
-        Meaning::Timestamp(unit) => Planned::new(Primitive::Timestamptz, Step::Timestamp(unit)),
+        Meaning::LocalTimestamp(unit) => PlannedType::new(Primitive::Timestamp, DecodeStep::Timestamp(unit)),
+        Meaning::Timestamp(unit) => PlannedType::new(Primitive::Timestamptz, DecodeStep::Timestamp(unit)),
         Meaning::ZonedTimestamp | Meaning::Decimal { .. } | Meaning::Json => return None,
     })
 }
 
 /// Plans bytes in Avro or Protobuf, which have a `size` if they are fixed.
-fn binary(declared: &model::Type, size: Option<u64>) -> Planned {
-    let bytes = Planned::new(Primitive::Binary, size.map_or(Step::Bytes, Step::Fixed));
+fn binary(declared: &model::Type, size: Option<u64>) -> PlannedType {
+    let bytes = PlannedType::new(Primitive::Binary, size.map_or(DecodeStep::Bytes, DecodeStep::Fixed));
     let Some(digits) = digits(declared.meaning()) else { return bytes };
     let is_avro = declared.logical.is_some_and(|one| one.vocabulary == model::Vocabulary::Avro);
     let precision = digits.precision.and_then(|precision| u8::try_from(precision).ok());
     let scale = digits.scale.and_then(|scale| u8::try_from(scale).ok());
     match (precision, scale) {
         (Some(precision @ 1..=PRECISION_MAX), Some(scale)) if is_avro && scale <= precision => {
-            Planned::new(Primitive::Decimal { precision, scale }, Step::Decimal { size, precision })
+            PlannedType::new(Primitive::Decimal { precision, scale }, DecodeStep::Decimal { size, precision })
         }
         _ => bytes.converted(Conversion::Decimal(Encoding::Bytes, digits)),
     }
@@ -460,15 +460,15 @@ fn is_string_or_null(json: &Json) -> bool {
     matches!(json, Json::String(_) | Json::Null)
 }
 
-/// Converts the number of a [`Step::Date`], [`Step::Time`] or [`Step::Timestamp`] to days or microseconds.
-pub fn temporal_value(step: &Step, number: i64) -> Result<Value, String> {
+/// Converts the number of a [`DecodeStep::Date`], [`DecodeStep::Time`] or [`DecodeStep::Timestamp`] to days or microseconds.
+pub fn temporal_value(step: &DecodeStep, number: i64) -> Result<Value, String> {
     let out_of_range = |name: &str| format!("{number} is out of the range of a {name}");
     match step {
-        Step::Time(unit) => {
+        DecodeStep::Time(unit) => {
             unit.to_micros(number).map(Value::Long).ok_or_else(|| out_of_range("time"))
         }
         // PostgreSQL's infinity arrives as the largest number of milliseconds, and stays the largest.
-        Step::Timestamp(unit) => {
+        DecodeStep::Timestamp(unit) => {
             let infinity = if number < 0 { -i64::MAX } else { i64::MAX };
             Ok(Value::Long(unit.to_micros(number).unwrap_or(infinity)))
         }

@@ -60,7 +60,7 @@ fn read_message(message: &DynamicMessage, kind: &Type) -> Result<Value, String> 
 }
 
 fn read_value(written: &Written, field: &FieldDescriptor, kind: &Type) -> Result<Value, String> {
-    let unplanned = || format!("field {} is not of its type", field.name());
+    let mismatch = || format!("field {} is not of its type", field.name());
     Ok(match written {
         Written::Bool(flag) => Value::Boolean(*flag),
         Written::I32(number) => Value::Int(*number),
@@ -79,20 +79,20 @@ fn read_value(written: &Written, field: &FieldDescriptor, kind: &Type) -> Result
         }
         Written::Message(message) => read_message(message, kind)?,
         Written::List(items) => {
-            let Type::List { element, .. } = kind else { return Err(unplanned()) };
+            let Type::List { element, .. } = kind else { return Err(mismatch()) };
             let items = items.iter().map(|item| read_value(item, field, element));
             Value::List(items.collect::<Result<_, _>>()?)
         }
         Written::Map(entries) => {
-            let (Type::Map { key, value, .. }, Some((of_key, of_value))) = (kind, entry(field))
+            let (Type::Map { key, value, .. }, Some((key_field, value_field))) = (kind, entry(field))
             else {
-                return Err(unplanned());
+                return Err(mismatch());
             };
             let mut entries: Vec<_> = entries.iter().collect();
             entries.sort_unstable_by_key(|(name, _)| *name);
             let entries = entries.into_iter().map(|(name, item)| {
-                let name = read_value(&name.clone().into(), &of_key, key)?;
-                Ok((name, read_value(item, &of_value, value)?))
+                let name = read_value(&name.clone().into(), &key_field, key)?;
+                Ok((name, read_value(item, &value_field, value)?))
             });
             Value::Map(entries.collect::<Result<_, String>>()?)
         }

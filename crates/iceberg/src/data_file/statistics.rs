@@ -30,8 +30,8 @@ pub fn describe(location: String, summary: &Summary) -> DataFile {
             file.nan_counts.insert(id, leaf.nan_count as i64);
         }
         // Some readers treat a manifest that has only one of the two bounds as corrupt.
-        if let Some((least, greatest)) = &leaf.bounds
-            && let (Some(lower), Some(upper)) = (lower_bound(least), upper_bound(greatest))
+        if let Some((min, max)) = &leaf.bounds
+            && let (Some(lower), Some(upper)) = (lower_bound(min), upper_bound(max))
         {
             file.lower_bounds.insert(id, lower);
             file.upper_bounds.insert(id, upper);
@@ -62,23 +62,23 @@ fn upper_bound(value: &Value) -> Option<Vec<u8>> {
     match value {
         Value::String(text) => {
             let next = |character: char| char::from_u32(u32::from(character) + 1);
-            above(text.chars(), next).map(|bound| String::from_iter(bound).into())
+            truncate_upper_bound(text.chars(), next).map(|bound| String::from_iter(bound).into())
         }
-        Value::Bytes(bytes) => above(bytes.iter().copied(), |byte| byte.checked_add(1)),
+        Value::Bytes(bytes) => truncate_upper_bound(bytes.iter().copied(), |byte| byte.checked_add(1)),
         other => lower_bound(other),
     }
 }
 
 /// Returns an upper bound for a sequence. A long sequence is truncated, and its last element that
 /// can be incremented is incremented. Returns `None` if there is no such element.
-fn above<T: Copy>(
+fn truncate_upper_bound<T: Copy>(
     mut parts: impl Iterator<Item = T>,
     next: impl Fn(T) -> Option<T>,
 ) -> Option<Vec<T>> {
     let mut bound: Vec<T> = parts.by_ref().take(BOUND_LENGTH_MAX).collect();
     if parts.next().is_some() {
-        let raised = std::iter::from_fn(|| bound.pop()).find_map(next)?;
-        bound.push(raised);
+        let incremented = std::iter::from_fn(|| bound.pop()).find_map(next)?;
+        bound.push(incremented);
     }
     Some(bound)
 }

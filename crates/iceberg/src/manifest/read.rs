@@ -7,10 +7,10 @@ use ottla_file_formats::avro::Reader;
 use ottla_file_formats::parquet::Value;
 use ottla_registry::schema::avro::AvroSchema;
 
-use super::{DataFile, Entry, Manifest, PartitionSummary, Status};
+use super::{DataFile, ManifestEntry, Manifest, PartitionSummary, EntryStatus};
 use crate::columns::avro;
 use crate::error::Error;
-use crate::files::Files;
+use crate::files::FileIo;
 use crate::metadata::{Snapshot, Type};
 use crate::partitioning::{Partition, PartitionValue};
 
@@ -18,22 +18,22 @@ use crate::partitioning::{Partition, PartitionValue};
 const BLOCK_BYTES_MAX: usize = 256 << 20;
 
 /// Reads the manifest list of a snapshot.
-pub async fn read_list(files: &dyn Files, snapshot: &Snapshot) -> Result<Vec<Manifest>, Error> {
+pub async fn read_list(files: &dyn FileIo, snapshot: &Snapshot) -> Result<Vec<Manifest>, Error> {
     let location = &snapshot.manifest_list;
     let bytes = files.read(location).await?;
     records(&bytes, manifest).map_err(|reason| Error::invalid(location, reason))
 }
 
 /// Reads the added and existing entries of a manifest.
-pub async fn read_entries(files: &dyn Files, manifest: &Manifest) -> Result<Vec<Entry>, Error> {
+pub async fn read_entries(files: &dyn FileIo, manifest: &Manifest) -> Result<Vec<ManifestEntry>, Error> {
     let bytes = files.read(&manifest.location).await?;
     let mut entries = records(&bytes, |record| entry(record, manifest))
         .map_err(|reason| Error::invalid(&manifest.location, reason))?;
-    entries.retain(|entry| entry.status != Status::Deleted);
+    entries.retain(|entry| entry.status != EntryStatus::Deleted);
     Ok(entries)
 }
 
-fn records<T>(bytes: &[u8], convert: impl Fn(Typed<'_>) -> Option<T>) -> Result<Vec<T>, String> {
+fn records<T>(bytes: &[u8], convert: impl Fn(TypedValue<'_>) -> Option<T>) -> Result<Vec<T>, String> {
     let reader = Reader::new(bytes, BLOCK_BYTES_MAX).map_err(|error| error.to_string())?;
     let schema = AvroSchema::parse(reader.schema(), &[], false).map_err(|error| error.0)?;
     let (kind, step) = avro::plan(&schema)?;
@@ -44,20 +44,20 @@ fn records<T>(bytes: &[u8], convert: impl Fn(Typed<'_>) -> Option<T>) -> Result<
         for _ in 0..block.count {
             let value;
             (value, rest) = avro::read(&schema, &step, rest)?;
-            records.push(convert(Typed(&kind, &value)).ok_or("a record lacks a field")?);
+            records.push(convert(TypedValue(&kind, &value)).ok_or("a record lacks a field")?);
         }
     }
     Ok(records)
 }
 
-fn manifest(record: Typed<'_>) -> Option<Manifest> {
+fn manifest(record: TypedValue<'_>) -> Option<Manifest> {
     // Older versions of the Iceberg library use different names for these fields.
     let files = |status: &str| {
         let count = |name: &str| record.number(&format!("{status}_{name}_count"));
         count("files").or_else(|| count("data_files"))
     };
     let rows = |status: &str| record.number(&format!("{status}_rows_count"));
-    let summary = |summary: Typed<'_>| {
+    let summary = |summary: TypedValue<'_>| {
         Some(PartitionSummary {
             contains_null: summary.flag("contains_null")?,
             contains_nan: summary.flag("contains_nan"),
@@ -79,14 +79,14 @@ fn manifest(record: Typed<'_>) -> Option<Manifest> {
     })
 }
 
-fn entry(record: Typed<'_>, manifest: &Manifest) -> Option<Entry> {
+fn entry(record: TypedValue<'_>, manifest: &Manifest) -> Option<ManifestEntry> {
     let status = record.number("status")?;
-    let statuses = [Status::Existing, Status::Added, Status::Deleted];
+    let statuses = [EntryStatus::Existing, EntryStatus::Added, EntryStatus::Deleted];
     let sequence_number = record.number("sequence_number").unwrap_or(manifest.sequence_number);
     let file = record.field("data_file")?;
     let counts = |name| file.by_id(name, |pair| pair.number("value"));
     let bounds = |name| file.by_id(name, |pair| pair.bytes("value"));
-    Some(Entry {
+    Some(ManifestEntry {
         status: statuses.into_iter().find(|known| *known as i64 == status)?,
         snapshot_id: record.number("snapshot_id").unwrap_or(manifest.snapshot_id),
         sequence_number,
@@ -109,21 +109,21 @@ fn entry(record: Typed<'_>, manifest: &Manifest) -> Option<Entry> {
             nan_counts: counts("nan_value_counts"),
             lower_bounds: bounds("lower_bounds"),
             upper_bounds: bounds("upper_bounds"),
-            equality_ids: file.items("equality_ids").filter_map(Typed::as_number).collect(),
+            equality_ids: file.items("equality_ids").filter_map(TypedValue::as_number).collect(),
         },
     })
 }
 
-fn partition_value(partition: Typed<'_>) -> Option<PartitionValue> {
+fn partition_value(partition: TypedValue<'_>) -> Option<PartitionValue> {
     let Value::Struct(values) = partition.1 else { return None };
     PartitionValue::from_value(values.first()?)
 }
 
 /// A value paired with its type, so that fields can be looked up by name.
 #[derive(Clone, Copy)]
-struct Typed<'a>(&'a Type, &'a Value);
+struct TypedValue<'a>(&'a Type, &'a Value);
 
-impl<'a> Typed<'a> {
+impl<'a> TypedValue<'a> {
     fn field(self, name: &str) -> Option<Self> {
         let Self(Type::Struct { fields }, Value::Struct(values)) = self else { return None };
         let (field, value) = fields.iter().zip(values).find(|(field, _)| field.name == name)?;
@@ -157,12 +157,12 @@ impl<'a> Typed<'a> {
         Some(bytes.to_vec())
     }
 
-    fn items(self, name: &str) -> impl Iterator<Item = Typed<'a>> + use<'a> {
+    fn items(self, name: &str) -> impl Iterator<Item = TypedValue<'a>> + use<'a> {
         let (kind, items) = match self.field(name) {
             Some(Self(Type::List { element, .. }, Value::List(items))) => (&**element, &items[..]),
             _ => (self.0, &[][..]),
         };
-        items.iter().map(move |item| Typed(kind, item))
+        items.iter().map(move |item| TypedValue(kind, item))
     }
 
     /// Reads a map with integer keys, which Avro stores as a list of pairs.

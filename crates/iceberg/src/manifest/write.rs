@@ -8,17 +8,17 @@ use ottla_registry::framing::write_number;
 use ottla_registry::schema::avro::binary::{begin_block, write_sized};
 use serde_json::{Value, json};
 
-use super::{DATA, Entry, Manifest, PartitionSummary};
+use super::{DATA, ManifestEntry, Manifest, PartitionSummary};
 use crate::files::digest;
 use crate::metadata::{Primitive, Schema, Snapshot};
-use crate::partitioning::{PartitionField, PartitionValue, Spec};
+use crate::partitioning::{PartitionField, PartitionValue, BoundSpec};
 
 /// Encodes a manifest for the given table schema and partition spec.
 pub fn manifest_bytes(
     manifest: &Manifest,
     schema: &Schema,
-    spec: &Spec,
-    entries: &[Entry],
+    spec: &BoundSpec,
+    entries: &[ManifestEntry],
 ) -> Vec<u8> {
     let content = if manifest.content == DATA { "data" } else { "deletes" };
     let metadata = [
@@ -28,7 +28,7 @@ pub fn manifest_bytes(
         ("partition-spec-id", manifest.spec_id.to_string()),
         ("content", content.to_owned()),
     ];
-    let write = |entry: &Entry, out: &mut Vec<u8>| write_entry(entry, spec, out);
+    let write = |entry: &ManifestEntry, out: &mut Vec<u8>| write_entry(entry, spec, out);
     container(&manifest.location, &entry_schema(spec), &metadata, entries, write)
 }
 
@@ -108,7 +108,7 @@ fn write_summary(summary: &PartitionSummary, out: &mut Vec<u8>) {
     write_optional(summary.upper_bound.as_deref(), out, write_sized);
 }
 
-fn entry_schema(spec: &Spec) -> Value {
+fn entry_schema(spec: &BoundSpec) -> Value {
     let partition: Vec<_> = spec.field.iter().map(partition_field).collect();
     let file = [
         required(134, "content", "int"),
@@ -169,7 +169,7 @@ fn write_partition_value(value: &PartitionValue, out: &mut Vec<u8>) {
     }
 }
 
-fn write_entry(entry: &Entry, spec: &Spec, out: &mut Vec<u8>) {
+fn write_entry(entry: &ManifestEntry, spec: &BoundSpec, out: &mut Vec<u8>) {
     write_number(entry.status as i64, out);
     for number in [entry.snapshot_id, entry.sequence_number, entry.file_sequence_number] {
         write_optional(Some(number), out, write_number);

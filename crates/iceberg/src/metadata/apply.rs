@@ -2,13 +2,13 @@
 
 use super::{
     Commit, DEFAULT_SPEC_ID, LAST_PARTITION_ID, MAIN, METADATA_LOG_MAX, MetadataLogEntry,
-    PartitionSpec, Reference, Requirement, Schema, Snapshot, SnapshotLogEntry, TableMetadata,
+    PartitionSpec, SnapshotRef, Requirement, Schema, Snapshot, SnapshotLogEntry, TableMetadata,
     Update,
 };
 
 /// The next version of a table.
 #[derive(Clone, Debug)]
-pub struct Applied {
+pub struct AppliedCommit {
     pub table: TableMetadata,
     /// Metadata files that were dropped from the metadata log. Delete them once this version is
     /// committed.
@@ -17,7 +17,7 @@ pub struct Applied {
 
 /// The reason why a commit was rejected.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Refusal {
+pub enum CommitError {
     /// The commit was based on a different version of the table: 409, `CommitFailedException`.
     #[error("Requirement failed: {0}")]
     Conflict(String),
@@ -36,7 +36,7 @@ impl TableMetadata {
         commit: &Commit,
         metadata_location: &str,
         now_ms: i64,
-    ) -> Result<Applied, Refusal> {
+    ) -> Result<AppliedCommit, CommitError> {
         commit.requirements.iter().try_for_each(|requirement| self.check(requirement))?;
         let mut table = self.clone();
         // Readers reject logs whose timestamps decrease, which clock skew between nodes could
@@ -53,10 +53,10 @@ impl TableMetadata {
         let kept = table.property(METADATA_LOG_MAX.0).unwrap_or(METADATA_LOG_MAX.1).max(1);
         let excess = table.metadata_log.len().saturating_sub(kept);
         let unused = table.metadata_log.drain(..excess).map(|entry| entry.metadata_file).collect();
-        Ok(Applied { table, unused })
+        Ok(AppliedCommit { table, unused })
     }
 
-    fn check(&self, requirement: &Requirement) -> Result<(), Refusal> {
+    fn check(&self, requirement: &Requirement) -> Result<(), CommitError> {
         let (is_met, subject) = match requirement {
             Requirement::TableUuid { uuid } => {
                 (uuid.eq_ignore_ascii_case(&self.table_uuid), "the table's UUID")
@@ -78,10 +78,10 @@ impl TableMetadata {
                 (*default_spec_id == self.default_spec_id(), "the default partition spec")
             }
         };
-        if is_met { Ok(()) } else { Err(Refusal::Conflict(format!("{subject} has changed"))) }
+        if is_met { Ok(()) } else { Err(CommitError::Conflict(format!("{subject} has changed"))) }
     }
 
-    fn update(&mut self, update: &Update, added_schema: &mut Option<i32>) -> Result<(), Refusal> {
+    fn update(&mut self, update: &Update, added_schema: &mut Option<i32>) -> Result<(), CommitError> {
         match update {
             Update::AddSchema { schema, last_column_id } => {
                 let highest = schema.highest_field_id().max(last_column_id.unwrap_or_default());
@@ -94,18 +94,18 @@ impl TableMetadata {
                 self.current_schema_id =
                     added_schema.filter(|_| *schema_id == -1).unwrap_or(*schema_id);
                 if self.current_schema().is_none() {
-                    return Err(Refusal::Invalid(format!("there is no schema {schema_id}")));
+                    return Err(CommitError::Invalid(format!("there is no schema {schema_id}")));
                 }
             }
             Update::AddSpec { spec } => self.add_spec(spec)?,
             Update::SetDefaultSpec { spec_id } => {
                 if !self.partition_specs.iter().any(|spec| i64::from(spec.spec_id) == *spec_id) {
-                    return Err(Refusal::Invalid(format!("there is no partition spec {spec_id}")));
+                    return Err(CommitError::Invalid(format!("there is no partition spec {spec_id}")));
                 }
                 self.other.insert(DEFAULT_SPEC_ID.to_owned(), (*spec_id).into());
             }
             Update::AddSnapshot { snapshot } => self.add_snapshot(snapshot)?,
-            Update::SetSnapshotRef { ref_name, reference } => self.refer(ref_name, reference)?,
+            Update::SetSnapshotRef { ref_name, reference } => self.set_ref(ref_name, reference)?,
             Update::RemoveSnapshotRef { ref_name } => {
                 self.refs.remove(ref_name);
             }
@@ -123,10 +123,10 @@ impl TableMetadata {
         self.schemas.iter().map(|schema| schema.schema_id.saturating_add(1)).max().unwrap_or(0)
     }
 
-    fn add_spec(&mut self, spec: &PartitionSpec) -> Result<(), Refusal> {
+    fn add_spec(&mut self, spec: &PartitionSpec) -> Result<(), CommitError> {
         let id = spec.spec_id;
         if self.partition_specs.iter().any(|known| known.spec_id == id) {
-            return Err(Refusal::Invalid(format!("there is a partition spec {id} already")));
+            return Err(CommitError::Invalid(format!("there is a partition spec {id} already")));
         }
         let field_ids = spec.fields.iter().filter_map(|field| field["field-id"].as_i64());
         let highest = field_ids.fold(self.last_partition_id().into(), i64::max);
@@ -135,13 +135,13 @@ impl TableMetadata {
         Ok(())
     }
 
-    fn add_snapshot(&mut self, snapshot: &Snapshot) -> Result<(), Refusal> {
+    fn add_snapshot(&mut self, snapshot: &Snapshot) -> Result<(), CommitError> {
         let id = snapshot.snapshot_id;
         if self.snapshot(id).is_some() {
-            return Err(Refusal::Invalid(format!("there is a snapshot {id} already")));
+            return Err(CommitError::Invalid(format!("there is a snapshot {id} already")));
         }
         if snapshot.sequence_number <= self.last_sequence_number {
-            return Err(Refusal::Conflict("the last sequence number has changed".to_owned()));
+            return Err(CommitError::Conflict("the last sequence number has changed".to_owned()));
         }
         self.last_sequence_number = snapshot.sequence_number;
         self.last_updated_ms = self.last_updated_ms.max(snapshot.timestamp_ms);
@@ -149,10 +149,10 @@ impl TableMetadata {
         Ok(())
     }
 
-    fn refer(&mut self, name: &str, reference: &Reference) -> Result<(), Refusal> {
+    fn set_ref(&mut self, name: &str, reference: &SnapshotRef) -> Result<(), CommitError> {
         let snapshot_id = reference.snapshot_id;
         if self.snapshot(snapshot_id).is_none() {
-            return Err(Refusal::Invalid(format!("there is no snapshot {snapshot_id}")));
+            return Err(CommitError::Invalid(format!("there is no snapshot {snapshot_id}")));
         }
         if name == MAIN && self.current_snapshot_id != Some(snapshot_id) {
             let timestamp_ms = self.last_updated_ms;

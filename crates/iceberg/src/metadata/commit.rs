@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{PartitionSpec, Properties, Reference, Schema, Snapshot};
+use super::{PartitionSpec, Properties, SnapshotRef, Schema, Snapshot};
 
 /// Updates that a catalog applies atomically if the table meets the requirements. Serialized with
 /// `serde`.
@@ -61,7 +61,7 @@ pub enum Update {
     SetSnapshotRef {
         ref_name: String,
         #[serde(flatten)]
-        reference: Reference,
+        reference: SnapshotRef,
     },
     RemoveSnapshotRef {
         ref_name: String,

@@ -5,7 +5,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use super::Other;
+use super::ExtraFields;
 
 /// One version of a table's columns.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -16,7 +16,7 @@ pub struct Schema {
     pub fields: Vec<Field>,
     /// Includes `"type": "struct"`.
     #[serde(flatten)]
-    pub other: Other,
+    pub other: ExtraFields,
 }
 
 /// A column, or a field of a struct.
@@ -28,7 +28,7 @@ pub struct Field {
     #[serde(rename = "type")]
     pub kind: Type,
     #[serde(flatten)]
-    pub other: Other,
+    pub other: ExtraFields,
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -78,7 +78,7 @@ pub enum Primitive {
 
 impl Schema {
     pub(crate) fn new(fields: Vec<Field>) -> Self {
-        Self { schema_id: 0, fields, other: Other::from_iter([("type".into(), "struct".into())]) }
+        Self { schema_id: 0, fields, other: ExtraFields::from_iter([("type".into(), "struct".into())]) }
     }
 
     pub(crate) fn highest_field_id(&self) -> i32 {
@@ -95,7 +95,7 @@ impl Field {
     pub(crate) fn optional(name: &str, kind: impl Into<Type>) -> Self {
         let name = name.to_owned();
         let kind = kind.into();
-        Self { id: 0, name, required: false, kind, other: Other::new() }
+        Self { id: 0, name, required: false, kind, other: ExtraFields::new() }
     }
 }
 

@@ -36,11 +36,11 @@ impl Totals {
     }
 
     pub fn add(&mut self, file: &DataFile) {
-        *self = self.plus(Self::of_file(file, 1));
+        *self = self.plus(Self::from_file(file, 1));
     }
 
     pub fn subtract(&mut self, file: &DataFile) {
-        *self = self.plus(Self::of_file(file, -1));
+        *self = self.plus(Self::from_file(file, -1));
     }
 
     pub fn plus(self, other: Self) -> Self {
@@ -51,7 +51,7 @@ impl Totals {
         }
     }
 
-    fn of_file(file: &DataFile, sign: i64) -> Self {
+    fn from_file(file: &DataFile, sign: i64) -> Self {
         let rows =
             |content| if file.content == content { file.rows.saturating_mul(sign) } else { 0 };
         Self {

@@ -13,15 +13,15 @@ use ottla_registry::framing::{SchemaId, write_number};
 use ottla_registry::schema::{ParsedSchema, SchemaType};
 use serde_json::{Value as Json, json};
 
-use crate::deletes::Deletes;
-use crate::files::Names;
+use crate::deletes::PositionDeletes;
+use crate::files::NameGenerator;
 use crate::manifest::{DATA, DataFile};
 use crate::metadata::{Field, Type};
-use crate::partitioning::Spec;
-use crate::snapshot::{Draft, Live};
-use crate::upkeep::{self, Limits};
+use crate::partitioning::BoundSpec;
+use crate::snapshot::{SnapshotBuilder, LiveFile};
+use crate::upkeep::{self, MaintenanceLimits};
 use crate::{
-    Commit, Error, Files, MemoryPool, Mode, PartitionBy, Record, Refusal, Source, TableMetadata,
+    Commit, Error, FileIo, MemoryPool, Mode, PartitionBy, Record, CommitError, Source, TableMetadata,
     WriteMode, Writer, WriterOptions, data_file,
 };
 
@@ -42,7 +42,7 @@ pub struct Store {
 }
 
 #[async_trait]
-impl Files for Store {
+impl FileIo for Store {
     async fn read(&self, location: &str) -> Result<Bytes, Error> {
         let found = self.files.lock().unwrap().get(location).cloned();
         Ok(found.unwrap_or_else(|| panic!("{location} is named and not there")))
@@ -60,7 +60,7 @@ impl Files for Store {
     }
 }
 
-pub struct Bench {
+pub struct Fixture {
     pub store: Arc<Store>,
     pub table: TableMetadata,
     pub source: Source,
@@ -74,7 +74,7 @@ pub struct Bench {
     seeds: u128,
 }
 
-impl Bench {
+impl Fixture {
     pub fn new(mode: Mode, write_mode: WriteMode) -> Self {
         let store = Arc::<Store>::default();
         let now_ms = 1_700_000_000_000;
@@ -136,7 +136,7 @@ impl Bench {
     pub fn append(&mut self, record: &Record<'_>) -> Result<(), Error> {
         if let Some(id @ SchemaId::Id(number)) = self.writer.missing_schema(record) {
             let schema = self.schemas.get(number as usize - 1).cloned();
-            self.writer.learn(id, schema.ok_or_else(|| "not found".to_owned()));
+            self.writer.add_schema(id, schema.ok_or_else(|| "not found".to_owned()));
         }
         run(self.writer.append(record))
     }
@@ -165,7 +165,7 @@ impl Bench {
 
     /// Applies a commit as a catalog would, round-tripping both the commit and the table through
     /// JSON.
-    pub fn apply(&mut self, commit: &Commit) -> Result<(), Refusal> {
+    pub fn apply(&mut self, commit: &Commit) -> Result<(), CommitError> {
         let sent = serde_json::from_value(json!(commit)).unwrap();
         assert_eq!(commit, &sent);
         let applied = self.table.apply(&sent, &self.metadata_location(), self.now_ms)?;
@@ -187,7 +187,7 @@ impl Bench {
         self.store.files.lock().unwrap().retain(|location, _| !locations.contains(location));
     }
 
-    pub fn merge(&mut self, limits: &Limits) {
+    pub fn merge(&mut self, limits: &MaintenanceLimits) {
         let store = self.store.clone();
         for round in 0.. {
             assert!(round < 100, "merging does not end");
@@ -201,7 +201,7 @@ impl Bench {
         plan.unwrap().inspect(|commit| self.apply(commit).unwrap());
     }
 
-    pub fn expire(&mut self, limits: &Limits) {
+    pub fn expire(&mut self, limits: &MaintenanceLimits) {
         let plan = run(upkeep::expire(&*self.store, &self.table, limits, self.now_ms));
         if let Some(expiry) = plan.unwrap() {
             self.apply(&expiry.commit).unwrap();
@@ -217,7 +217,7 @@ impl Bench {
         run(upkeep::orphans(&*self.store, &self.table, &location, listing, self.now_ms)).unwrap()
     }
 
-    pub fn live(&self) -> Vec<Live> {
+    pub fn live(&self) -> Vec<LiveFile> {
         live(&self.store, &self.table)
     }
 
@@ -238,10 +238,10 @@ impl Bench {
     }
 }
 
-fn live(store: &Store, table: &TableMetadata) -> Vec<Live> {
+fn live(store: &Store, table: &TableMetadata) -> Vec<LiveFile> {
     let schema = table.current_schema().unwrap();
-    let mut names = Names::new("", 0);
-    run(run(Draft::begin(store, table, schema, &mut names)).unwrap().live()).unwrap()
+    let mut names = NameGenerator::new("", 0);
+    run(run(SnapshotBuilder::begin(store, table, schema, &mut names)).unwrap().live_files()).unwrap()
 }
 
 /// Returns the rows of the current snapshot, sorted by partition and offset. Nulls are omitted, and
@@ -249,15 +249,15 @@ fn live(store: &Store, table: &TableMetadata) -> Vec<Live> {
 pub fn rows(store: &Store, table: &TableMetadata) -> Vec<Json> {
     let fields = &table.current_schema().unwrap().fields;
     let live = live(store, table);
-    let specs = Spec::all_of(table, table.current_schema().unwrap());
+    let specs = BoundSpec::all_supported(table, table.current_schema().unwrap());
     check_totals(table, &live);
     let mut deletes_by_partition = BTreeMap::new();
     let mut rows = Vec::new();
-    for Live { file, .. } in live.iter().filter(|live| live.file.content == DATA) {
+    for LiveFile { file, .. } in live.iter().filter(|live| live.file.content == DATA) {
         // As in Iceberg's readers, only the deletes of a file's own partition apply to it.
         let deletes = deletes_by_partition.entry(&file.partition).or_insert_with(|| {
             let related = live.iter().filter(|other| other.file.partition == file.partition);
-            run(Deletes::read(store, &related.cloned().collect::<Vec<_>>())).unwrap()
+            run(PositionDeletes::read(store, &related.cloned().collect::<Vec<_>>())).unwrap()
         });
         let spec = specs.iter().find(|spec| spec.id == file.partition.spec_id).unwrap();
         let bytes = run(store.read(&file.location)).unwrap();
@@ -267,7 +267,7 @@ pub fn rows(store: &Store, table: &TableMetadata) -> Vec<Json> {
             if spec.field.is_some() {
                 assert_eq!(spec.partition_of(&row).as_ref(), Some(&file.partition));
             }
-            if !deletes.of(&file.location).contains(&positions.next().unwrap()) {
+            if !deletes.positions(&file.location).contains(&positions.next().unwrap()) {
                 rows.push(object(fields, row));
             }
             Ok(())
@@ -279,7 +279,7 @@ pub fn rows(store: &Store, table: &TableMetadata) -> Vec<Json> {
 }
 
 /// Compares the totals in the summary of the current snapshot with its files.
-fn check_totals(table: &TableMetadata, live: &[Live]) {
+fn check_totals(table: &TableMetadata, live: &[LiveFile]) {
     let Some(snapshot) = table.current_snapshot() else { return };
     let sum = |value: fn(&DataFile) -> i64| {
         live.iter().map(|live| value(&live.file)).sum::<i64>().to_string()
@@ -292,18 +292,18 @@ fn check_totals(table: &TableMetadata, live: &[Live]) {
 
 fn object(fields: &[Field], values: Vec<Value>) -> Json {
     let members = fields.iter().zip(values).filter(|(_, value)| *value != Value::Null);
-    members.map(|(field, value)| (field.name.clone(), shown(&field.kind, value))).collect()
+    members.map(|(field, value)| (field.name.clone(), to_json(&field.kind, value))).collect()
 }
 
-fn shown(kind: &Type, value: Value) -> Json {
+fn to_json(kind: &Type, value: Value) -> Json {
     match (kind, value) {
         (Type::Struct { fields }, Value::Struct(values)) => object(fields, values),
         (Type::List { element, .. }, Value::List(items)) => {
-            items.into_iter().map(|item| shown(element, item)).collect()
+            items.into_iter().map(|item| to_json(element, item)).collect()
         }
         (Type::Map { key, value, .. }, Value::Map(entries)) => entries
             .into_iter()
-            .map(|entry| json!([shown(key, entry.0), shown(value, entry.1)]))
+            .map(|entry| json!([to_json(key, entry.0), to_json(value, entry.1)]))
             .collect(),
         (_, Value::Boolean(flag)) => flag.into(),
         (_, Value::Int(number)) => number.into(),

@@ -8,43 +8,43 @@ use prost_reflect::DynamicMessage;
 use prost_reflect::prost::Message as _;
 use serde_json::json;
 
-use super::bench::{Bench, longs, record, text};
+use super::bench::{Fixture, longs, record, text};
 use crate::metadata::Field;
-use crate::upkeep::Limits;
+use crate::upkeep::MaintenanceLimits;
 use crate::{Mode, Record, WriteMode};
 
 const TOO_LARGE: &str = "the data decodes to more than 64 MiB; split it into smaller records";
 
-fn bench() -> Bench {
-    Bench::new(Mode::Schema, WriteMode::Append)
+fn schema_fixture() -> Fixture {
+    Fixture::new(Mode::Schema, WriteMode::Append)
 }
 
 #[test]
-fn raw_rows_have_all_of_their_records() {
-    let mut bench = Bench::new(Mode::Raw, WriteMode::Append);
+fn raw_rows_contain_the_whole_record() {
+    let mut fixture = Fixture::new(Mode::Raw, WriteMode::Append);
     let headers = vec![(&b"a"[..], Some(&b"1"[..])), (b"a", None)];
     let key = Some(&b"k"[..]);
     let value = Some(&b"v"[..]);
-    bench
+    fixture
         .append(&Record { partition: 2, offset: 7, timestamp_ms: 5, key, value, headers })
         .unwrap();
-    bench
+    fixture
         .append(&Record { partition: 2, offset: 9, timestamp_ms: -1, ..Record::default() })
         .unwrap();
-    bench.commit();
+    fixture.commit();
     let headers = json!([{"key": "a", "value": "1"}, {"key": "a"}]);
     let kafka =
         json!({"partition": 2, "offset": 7, "timestamp": 5000, "key": "k", "headers": headers});
     let tombstone = json!({"kafka": {"partition": 2, "offset": 9, "headers": []}});
-    assert_eq!(bench.rows(), [json!({"kafka": kafka, "value": "v"}), tombstone]);
-    assert_eq!((bench.columns().as_str(), bench.table.schemas.len()), ("value binary", 1));
+    assert_eq!(fixture.rows(), [json!({"kafka": kafka, "value": "v"}), tombstone]);
+    assert_eq!((fixture.columns().as_str(), fixture.table.schemas.len()), ("value binary", 1));
 }
 
 #[test]
-fn types_of_avro_become_columns() {
-    let mut bench = bench();
+fn avro_types_become_columns() {
+    let mut fixture = schema_fixture();
     let logical = |kind: &str, name: &str| json!({"type": kind, "logicalType": name});
-    let prefix = bench.avro(&[
+    let prefix = fixture.avro(&[
         ("flag", json!("boolean")),
         ("note", json!(["null", "string"])),
         ("either", json!(["null", "int", record("Point", &[("x", json!("long"))])])),
@@ -68,10 +68,10 @@ fn types_of_avro_become_columns() {
     let price = [4, 0xff, 0x38];
     let links = longs(&[1, 1, 1, 2, 0]);
     let moments = longs(&[3, 4, 5, 6]);
-    bench.send_parts(&[&prefix, &[1], &longs(&[0, 2, 9, 1]), &price, &moments, &twice, &links]);
-    bench.commit();
+    fixture.send_parts(&[&prefix, &[1], &longs(&[0, 2, 9, 1]), &price, &moments, &twice, &links]);
+    fixture.commit();
     assert_eq!(
-        bench.columns(),
+        fixture.columns(),
         "flag boolean, note string, either {int int, Point {x long}}, state string, price decimal(5, 2), day date, \
          time long, at timestamptz, local timestamp, tags <string: [int]>, nothing string, next {n int, next string}"
     );
@@ -79,11 +79,11 @@ fn types_of_avro_become_columns() {
         "flag": true, "either": {"Point": {"x": 9}}, "state": "OFF", "price": "-200", "day": 3, "time": 4000, "at": 5000,
         "local": 6, "tags": [["a", [4]]], "nothing": "{}", "next": {"n": 1, "next": r#"{"n":2,"next":null}"#},
     });
-    assert_eq!(bench.values(), json!([row]));
+    assert_eq!(fixture.values(), json!([row]));
 }
 
 #[test]
-fn types_of_protobuf_become_columns() {
+fn protobuf_types_become_columns() {
     let text = r#"syntax = "proto3";
         import "google/protobuf/timestamp.proto"; import "google/protobuf/wrappers.proto"; import "google/protobuf/struct.proto";
         message Other { bool flag = 1; }
@@ -93,8 +93,8 @@ fn types_of_protobuf_become_columns() {
             map<int32, Other> others = 9; repeated Row children = 10; oneof pick { bytes left = 11; float right = 12; }
             enum State { ON = 0; OFF = 1; }
         }"#;
-    let mut bench = bench();
-    let prefix = bench.register(SchemaType::Protobuf, text);
+    let mut fixture = schema_fixture();
+    let prefix = fixture.register(SchemaType::Protobuf, text);
     let Ok(ParsedSchema::Protobuf(schema)) =
         ParsedSchema::parse(SchemaType::Protobuf, text, &[], false)
     else {
@@ -105,11 +105,11 @@ fn types_of_protobuf_become_columns() {
         "any": {"a": true}, "others": {"5": {"flag": true}}, "children": [{"zero": 1}], "right": 0.5,
     });
     let row = DynamicMessage::deserialize(schema.message_at(&[1]).unwrap(), row).unwrap();
-    bench.send_parts(&[&prefix, &longs(&[1, 1]), &row.encode_to_vec()]);
-    bench.send_parts(&[&prefix, &[0]]);
-    bench.commit();
+    fixture.send_parts(&[&prefix, &longs(&[1, 1]), &row.encode_to_vec()]);
+    fixture.send_parts(&[&prefix, &[0]]);
+    fixture.commit();
     assert_eq!(
-        bench.columns(),
+        fixture.columns(),
         "small long, large decimal(20, 0), note string, zero int, state string, at timestamptz, maybe int, any string, \
          others <int: {flag boolean}>, children [string], left binary, right float, flag boolean"
     );
@@ -117,25 +117,25 @@ fn types_of_protobuf_become_columns() {
         "small": u32::MAX, "large": u64::MAX.to_string(), "zero": 0, "state": "OFF", "at": 1_000_002, "maybe": 0,
         "any": r#"{"a":true}"#, "others": [[5, {"flag": true}]], "children": [r#"{"zero":1}"#], "right": 0.5,
     });
-    assert_eq!(bench.values(), json!([row, {"flag": false}]));
+    assert_eq!(fixture.values(), json!([row, {"flag": false}]));
 }
 
 #[test]
-fn types_of_json_schema_become_columns() {
-    let mut bench = bench();
+fn json_schema_types_become_columns() {
+    let mut fixture = schema_fixture();
     let schema = r##"{"type": "object", "allOf": [{"properties": {"more": {"type": "boolean"}}}], "properties": {
         "id": {"type": "integer"}, "rate": {"type": ["null", "number"]}, "state": {"enum": ["on", "off"]},
         "either": {"type": ["string", "integer"]}, "child": {"$ref": "#"},
         "place": {"oneOf": [{"type": "null"}, {"$ref": "#/definitions/place"}]},
         "counts": {"type": "object", "additionalProperties": {"type": "array", "items": {"type": "integer"}}}},
         "definitions": {"place": {"properties": {"zip.code": {"type": "string"}}}}}"##;
-    let prefix = bench.register(SchemaType::Json, schema);
+    let prefix = fixture.register(SchemaType::Json, schema);
     let row = br#"{"id": 1.0, "rate": 2, "state": "on", "either": "x", "child": {"id": 2}, "place": {"zip.code": "z"},
         "counts": {"a": [1, null]}, "more": true}"#;
-    bench.send_parts(&[&prefix, row]);
-    bench.commit();
+    fixture.send_parts(&[&prefix, row]);
+    fixture.commit();
     assert_eq!(
-        bench.columns(),
+        fixture.columns(),
         "id long, rate double, state string, either string, child string, place {zip_code string}, \
          counts <string: [long]>, more boolean"
     );
@@ -143,107 +143,107 @@ fn types_of_json_schema_become_columns() {
         "id": 1, "rate": 2.0, "state": "on", "either": "\"x\"", "child": r#"{"id":2}"#, "place": {"zip_code": "z"},
         "counts": [["a", [1, null]]], "more": true,
     });
-    assert_eq!(bench.values(), json!([row]));
+    assert_eq!(fixture.values(), json!([row]));
 }
 
 #[test]
 fn fields_find_their_columns_through_changes_and_restarts() {
-    let mut bench = bench();
+    let mut fixture = schema_fixture();
     let items = |fields: &[_]| json!({"type": "array", "items": record("Item", fields)});
-    let first = bench.avro(&[("n", json!("int")), ("items", items(&[("a", json!("int"))]))]);
+    let first = fixture.avro(&[("n", json!("int")), ("items", items(&[("a", json!("int"))]))]);
     let wider = items(&[("b", json!("int")), ("a", json!("long"))]);
-    let second = bench.avro(&[("items", wider), ("n", json!("long"))]);
-    let third = bench.avro(&[("n", json!("string")), ("N", json!("int"))]);
+    let second = fixture.avro(&[("items", wider), ("n", json!("long"))]);
+    let third = fixture.avro(&[("n", json!("string")), ("N", json!("int"))]);
     for _ in 0..2 {
-        bench.send_parts(&[&first, &longs(&[1, 1, 2, 0])]);
-        bench.send_parts(&[&second, &longs(&[1, 3, 1 << 40, 0, 1 << 41])]);
-        bench.send_parts(&[&third, &text("x"), &longs(&[4])]);
-        bench.commit();
-        bench.restart();
+        fixture.send_parts(&[&first, &longs(&[1, 1, 2, 0])]);
+        fixture.send_parts(&[&second, &longs(&[1, 3, 1 << 40, 0, 1 << 41])]);
+        fixture.send_parts(&[&third, &text("x"), &longs(&[4])]);
+        fixture.commit();
+        fixture.restart();
     }
-    assert_eq!(bench.columns(), "n long, items [{a long, b int}], n__2 string, N__3 int");
+    assert_eq!(fixture.columns(), "n long, items [{a long, b int}], n__2 string, N__3 int");
     let rows = [
         json!({"n": 1, "items": [{"a": 2}]}),
         json!({"n": 1_i64 << 41, "items": [{"a": 1_i64 << 40, "b": 3}]}),
         json!({"n__2": "x", "N__3": 4}),
     ];
-    assert_eq!(bench.values(), json!([rows.clone(), rows].concat()));
-    assert_eq!(bench.table.schemas.len(), 2);
+    assert_eq!(fixture.values(), json!([rows.clone(), rows].concat()));
+    assert_eq!(fixture.table.schemas.len(), 2);
 }
 
 #[test]
 fn floats_and_decimals_are_widened_also_in_merged_files() {
-    let mut bench = bench();
+    let mut fixture = schema_fixture();
     let decimal = |precision: u8, scale: u8| json!({"type": "bytes", "logicalType": "decimal", "precision": precision, "scale": scale});
-    let narrow = bench.avro(&[("rate", json!("float")), ("price", decimal(4, 2))]);
-    let wide = bench.avro(&[("rate", json!("double")), ("price", decimal(30, 2))]);
-    let finer = bench.avro(&[("price", decimal(4, 3))]);
-    bench.send_parts(&[&narrow, &0.5_f32.to_le_bytes(), &[2, 0xff]]);
-    bench.send_parts(&[&wide, &0.1_f64.to_le_bytes(), &[32], &(1_i128 << 80).to_be_bytes()]);
-    bench.send_parts(&[&narrow, &1.5_f32.to_le_bytes(), &[2, 3]]);
-    bench.send_parts(&[&finer, &[2, 4]]);
-    bench.commit();
-    assert_eq!(bench.columns(), "rate double, price decimal(30, 2), price__2 decimal(4, 3)");
+    let narrow = fixture.avro(&[("rate", json!("float")), ("price", decimal(4, 2))]);
+    let wide = fixture.avro(&[("rate", json!("double")), ("price", decimal(30, 2))]);
+    let finer = fixture.avro(&[("price", decimal(4, 3))]);
+    fixture.send_parts(&[&narrow, &0.5_f32.to_le_bytes(), &[2, 0xff]]);
+    fixture.send_parts(&[&wide, &0.1_f64.to_le_bytes(), &[32], &(1_i128 << 80).to_be_bytes()]);
+    fixture.send_parts(&[&narrow, &1.5_f32.to_le_bytes(), &[2, 3]]);
+    fixture.send_parts(&[&finer, &[2, 4]]);
+    fixture.commit();
+    assert_eq!(fixture.columns(), "rate double, price decimal(30, 2), price__2 decimal(4, 3)");
     let rows = json!([
         {"rate": 0.5, "price": "-1"}, {"rate": 0.1, "price": (1_i128 << 80).to_string()},
         {"rate": 1.5, "price": "3"}, {"price__2": "4"},
     ]);
-    assert_eq!((bench.values(), bench.live().len()), (rows.clone(), 3));
-    bench.merge(&Limits { file_bytes: 3 << 12, files_per_merge: 3, ..Limits::default() });
-    assert_eq!((bench.values(), bench.live().len()), (rows, 1));
+    assert_eq!((fixture.values(), fixture.live().len()), (rows.clone(), 3));
+    fixture.merge(&MaintenanceLimits { file_bytes: 3 << 12, files_per_merge: 3, ..MaintenanceLimits::default() });
+    assert_eq!((fixture.values(), fixture.live().len()), (rows, 1));
 }
 
 #[test]
 fn table_with_too_many_fields_keeps_records_of_further_schemas_as_bad() {
-    let mut bench = bench();
+    let mut fixture = schema_fixture();
     let lists = (0..15).fold(json!("int"), |inner, _| json!({"type": "array", "items": inner}));
     let names: Vec<_> = (0..300).map(|number| format!("f{number}")).collect();
     let fields: Vec<_> = names.iter().map(|name| (name.as_str(), lists.clone())).collect();
-    let prefix = bench.avro(&fields);
-    bench.send_parts(&[&prefix, &[0; 300]]);
-    assert_eq!(bench.writer.bad_records(), (1, Some("the table would have more than 4000 fields")));
+    let prefix = fixture.avro(&fields);
+    fixture.send_parts(&[&prefix, &[0; 300]]);
+    assert_eq!(fixture.writer.bad_records(), (1, Some("the table would have more than 4000 fields")));
 }
 
 #[test]
-fn names_of_our_own_columns_and_changes_of_mode_leave_all_values_apart() {
-    let mut bench = Bench::new(Mode::Raw, WriteMode::Append);
-    bench.send_parts(&[b"raw"]);
-    bench.commit();
-    bench.source.mode = Mode::Schema;
-    bench.restart();
-    let named = bench.avro(&[("kafka", json!("int")), ("kafka_error", json!("int"))]);
-    let plain = bench.register(SchemaType::Avro, "\"string\"");
-    bench.send_parts(&[&named, &longs(&[1, 2])]);
-    bench.send_parts(&[&plain, &text("text")]);
-    bench.send(Some("gone"), None);
-    bench.commit();
+fn built_in_column_names_and_mode_changes_cause_no_collisions() {
+    let mut fixture = Fixture::new(Mode::Raw, WriteMode::Append);
+    fixture.send_parts(&[b"raw"]);
+    fixture.commit();
+    fixture.source.mode = Mode::Schema;
+    fixture.restart();
+    let named = fixture.avro(&[("kafka", json!("int")), ("kafka_error", json!("int"))]);
+    let plain = fixture.register(SchemaType::Avro, "\"string\"");
+    fixture.send_parts(&[&named, &longs(&[1, 2])]);
+    fixture.send_parts(&[&plain, &text("text")]);
+    fixture.send(Some("gone"), None);
+    fixture.commit();
     let rows =
         json!([{"value": "raw"}, {"kafka__2": 1, "kafka_error__2": 2}, {"value__2": "text"}, {}]);
-    assert_eq!(bench.values(), rows);
+    assert_eq!(fixture.values(), rows);
 }
 
 #[test]
 fn id_in_a_header_names_the_schema() {
-    let mut bench = bench();
-    let id = bench.avro(&[("n", json!("int"))]);
+    let mut fixture = schema_fixture();
+    let id = fixture.avro(&[("n", json!("int"))]);
     let headers = vec![(&b"__value_schema_id"[..], Some(&id[..]))];
-    bench.append(&Record { value: Some(&longs(&[8])), headers, ..Record::default() }).unwrap();
-    bench.commit();
-    assert_eq!(bench.values(), json!([{"n": 8}]));
+    fixture.append(&Record { value: Some(&longs(&[8])), headers, ..Record::default() }).unwrap();
+    fixture.commit();
+    assert_eq!(fixture.values(), json!([{"n": 8}]));
 }
 
 #[test]
 fn bad_records_are_kept_with_their_reasons_and_add_no_other_column() {
-    let mut bench = bench();
-    let avro = bench.avro(&[("n", json!("int"))]);
+    let mut fixture = schema_fixture();
+    let avro = fixture.avro(&[("n", json!("int"))]);
     let price = json!({"type": "bytes", "logicalType": "decimal", "precision": 2});
-    let decimal = bench.avro(&[("price", price)]);
-    let nulls = bench.register(SchemaType::Avro, r#"{"type": "array", "items": "null"}"#);
-    let json = bench.register(SchemaType::Json, r#"{"properties": {"n": {"type": "integer"}}}"#);
+    let decimal = fixture.avro(&[("price", price)]);
+    let nulls = fixture.register(SchemaType::Avro, r#"{"type": "array", "items": "null"}"#);
+    let json = fixture.register(SchemaType::Json, r#"{"properties": {"n": {"type": "integer"}}}"#);
     let doubled = (0..20).fold(record("R0", &[("n", json!("int"))]), |inner, level| {
         record(&format!("R{}", level + 1), &[("a", inner), ("b", json!(format!("R{level}")))])
     });
-    let huge = bench.register(SchemaType::Avro, &doubled.to_string());
+    let huge = fixture.register(SchemaType::Avro, &doubled.to_string());
     let cases: [(&[u8], &[u8], &str); 8] = [
         (b"", b"plain", "the value does not begin with the id of a schema"),
         (&[0, 0, 0, 0, 99], b"", "schema 99: not found"),
@@ -256,26 +256,26 @@ fn bad_records_are_kept_with_their_reasons_and_add_no_other_column() {
     ];
     let mut rows = Vec::new();
     for (prefix, data, reason) in cases {
-        bench.send_parts(&[prefix, data]);
+        fixture.send_parts(&[prefix, data]);
         let value = String::from_utf8_lossy(&[prefix, data].concat()).into_owned();
         rows.push(json!({"kafka_error": {"reason": reason, "value": value}}));
     }
-    bench.commit();
-    assert_eq!(bench.values(), json!(rows));
-    assert_eq!(bench.columns(), "kafka_error {reason string, value binary}");
-    assert_eq!(bench.writer.bad_records(), (8, Some(cases[7].2)));
+    fixture.commit();
+    assert_eq!(fixture.values(), json!(rows));
+    assert_eq!(fixture.columns(), "kafka_error {reason string, value binary}");
+    assert_eq!(fixture.writer.bad_records(), (8, Some(cases[7].2)));
 }
 
 #[test]
 fn deepest_columns_leave_the_metadata_readable() {
-    let mut bench = bench();
+    let mut fixture = schema_fixture();
     let deep =
         (0..30).fold(json!("int"), |inner, level| record(&format!("R{level}"), &[("a", inner)]));
-    let prefix = bench.register(SchemaType::Avro, &deep.to_string());
-    bench.send_parts(&[&prefix, &longs(&[1])]);
-    bench.commit();
+    let prefix = fixture.register(SchemaType::Avro, &deep.to_string());
+    fixture.send_parts(&[&prefix, &longs(&[1])]);
+    fixture.commit();
     let rest = format!("{}1{}", r#"{"a":"#.repeat(14), "}".repeat(14));
-    assert_eq!(bench.values()[0].pointer(&"/a".repeat(16)), Some(&json!(rest)));
+    assert_eq!(fixture.values()[0].pointer(&"/a".repeat(16)), Some(&json!(rest)));
 }
 
 const DECIMAL: &str = "org.apache.kafka.connect.data.Decimal";
@@ -285,7 +285,7 @@ fn json_decimal(kind: &str, parameters: serde_json::Value) -> serde_json::Value 
 }
 
 /// Sends one row with each logical type of Connect's JSON Schema converter that needs a conversion.
-fn send_logical_types(bench: &mut Bench) {
+fn send_logical_types(fixture: &mut Fixture) {
     let bytes = json!({"type": "string", "connect.type": "bytes"});
     let variable = json!({
         "title": "io.debezium.data.VariableScaleDecimal", "properties": {"scale": {"type": "integer"}, "value": bytes},
@@ -299,33 +299,33 @@ fn send_logical_types(bench: &mut Bench) {
         "f": {"type": "integer", "title": "io.debezium.time.Time"},
         "g": bytes,
     }});
-    let prefix = bench.register(SchemaType::Json, &schema.to_string());
+    let prefix = fixture.register(SchemaType::Json, &schema.to_string());
     let row = br#"{"a": "BNI=", "b": 1234567890123456.78, "c": "AQ==", "d": {"scale": 2, "value": "BNI="},
         "e": ["1970-01-01T01:00:01+01:00"], "f": 5, "g": "aGk="}"#;
-    bench.send_parts(&[&prefix, row]);
-    bench.commit();
+    fixture.send_parts(&[&prefix, row]);
+    fixture.commit();
 }
 
 #[test]
 fn logical_types_of_connect_and_debezium_become_typed_columns() {
-    let mut bench = bench();
-    send_logical_types(&mut bench);
-    bench.restart();
-    send_logical_types(&mut bench);
+    let mut fixture = schema_fixture();
+    send_logical_types(&mut fixture);
+    fixture.restart();
+    send_logical_types(&mut fixture);
     assert_eq!(
-        bench.columns(),
+        fixture.columns(),
         "a decimal(10, 2), b decimal(38, 2), c string, d string, e [timestamptz], f long, g binary"
     );
     let row = json!({
         "a": "1234", "b": "123456789012345678", "c": format!("0.{}1", "0".repeat(29)), "d": "12.34",
         "e": [1_000_000], "f": 5000, "g": "hi",
     });
-    assert_eq!(bench.values(), json!([row, row]));
+    assert_eq!(fixture.values(), json!([row, row]));
 }
 
 #[test]
 fn columns_of_an_earlier_release_keep_their_types_and_values() {
-    let mut bench = bench();
+    let mut fixture = schema_fixture();
     let column = |id: i32, name: &str, kind| json!({"id": id, "name": name, "required": false, "type": kind});
     let parts = [column(15, "scale", json!("long")), column(16, "value", json!("string"))];
     let list =
@@ -341,84 +341,84 @@ fn columns_of_an_earlier_release_keep_their_types_and_values() {
         column(21, "_deleted", json!("int")),
     ];
     let columns = columns.map(|column| serde_json::from_value::<Field>(column).unwrap());
-    bench.table.schemas[0].fields.extend(columns);
-    bench.table.last_column_id = 21;
-    bench.restart();
-    let before = bench.columns();
-    send_logical_types(&mut bench);
-    let reserved = bench.avro(&[("_deleted", json!("int"))]);
-    bench.send_parts(&[&reserved, &longs(&[1])]);
-    bench.commit();
-    assert_eq!(bench.columns(), before);
+    fixture.table.schemas[0].fields.extend(columns);
+    fixture.table.last_column_id = 21;
+    fixture.restart();
+    let before = fixture.columns();
+    send_logical_types(&mut fixture);
+    let reserved = fixture.avro(&[("_deleted", json!("int"))]);
+    fixture.send_parts(&[&reserved, &longs(&[1])]);
+    fixture.commit();
+    assert_eq!(fixture.columns(), before);
     let row = json!({
         "a": "BNI=", "b": 1_234_567_890_123_456.8, "c": "AQ==", "d": {"scale": 2, "value": "BNI="},
         "e": ["1970-01-01T01:00:01+01:00"], "f": 5000, "g": "aGk=",
     });
-    assert_eq!(bench.values(), json!([row, {"_deleted": 1}]));
+    assert_eq!(fixture.values(), json!([row, {"_deleted": 1}]));
 }
 
 #[test]
 fn new_columns_avoid_the_names_and_types_that_spark_rejects() {
-    let mut bench = bench();
+    let mut fixture = schema_fixture();
     let times = json!({"type": "array", "items": {"type": "int", "logicalType": "time-millis"}});
     let nested = record("Nested", &[("_file", json!("int"))]);
-    let first = bench.avro(&[("_deleted", json!("int")), ("_POS", nested), ("t", times)]);
-    let second = bench.avro(&[("t", json!({"type": "array", "items": "long"}))]);
-    bench.send_parts(&[&first, &longs(&[1, 2, 1, 86_400_000, 0])]);
-    bench.send_parts(&[&second, &longs(&[1, 3, 0])]);
-    bench.commit();
-    assert_eq!(bench.columns(), "_deleted__2 int, _POS__2 {_file int}, t [long], t__2 [long]");
+    let first = fixture.avro(&[("_deleted", json!("int")), ("_POS", nested), ("t", times)]);
+    let second = fixture.avro(&[("t", json!({"type": "array", "items": "long"}))]);
+    fixture.send_parts(&[&first, &longs(&[1, 2, 1, 86_400_000, 0])]);
+    fixture.send_parts(&[&second, &longs(&[1, 3, 0])]);
+    fixture.commit();
+    assert_eq!(fixture.columns(), "_deleted__2 int, _POS__2 {_file int}, t [long], t__2 [long]");
     let row = json!({"_deleted__2": 1, "_POS__2": {"_file": 2}, "t": [86_400_000_000_i64]});
-    assert_eq!(bench.values(), json!([row, {"t__2": [3]}]));
+    assert_eq!(fixture.values(), json!([row, {"t__2": [3]}]));
 }
 
 #[test]
 fn members_of_branches_and_unnamed_members_have_columns() {
-    let mut bench = bench();
+    let mut fixture = schema_fixture();
     let schema = r#"{"properties": {"id": {"type": "integer"}}, "patternProperties": {"^x-": {"type": "string"}}, "oneOf": [
         {"properties": {"kind": {"const": "card"}, "number": {"type": "integer"}, "at": {"properties": {"a": {"type": "number"}}}}},
         {"properties": {"kind": {"const": "iban"}, "number": {"type": "string"}, "at": {"properties": {"b": {"type": "boolean"}}}}}]}"#;
-    let prefix = bench.register(SchemaType::Json, schema);
-    bench.send_parts(&[
+    let prefix = fixture.register(SchemaType::Json, schema);
+    fixture.send_parts(&[
         &prefix,
         br#"{"id": 1, "kind": "iban", "number": "AT61", "at": {"b": true}, "x-a": "y"}"#,
     ]);
-    bench.commit();
+    fixture.commit();
     assert_eq!(
-        bench.columns(),
+        fixture.columns(),
         "id long, kind string, number string, at {a double, b boolean, additional_properties string}, \
          additional_properties string"
     );
     let row = json!({
         "id": 1, "kind": "iban", "number": "\"AT61\"", "at": {"b": true}, "additional_properties": r#"{"x-a":"y"}"#,
     });
-    assert_eq!(bench.values(), json!([row]));
+    assert_eq!(fixture.values(), json!([row]));
 }
 
 #[test]
-fn small_records_that_decode_to_very_much_are_bad_records() {
-    let mut bench = bench();
+fn records_that_expand_excessively_are_bad_records() {
+    let mut fixture = schema_fixture();
     let long = "A".repeat(4000);
     let symbols = json!({"type": "enum", "name": "E", "symbols": [long]});
-    let avro = bench.avro(&[("a", json!({"type": "array", "items": symbols}))]);
+    let avro = fixture.avro(&[("a", json!({"type": "array", "items": symbols}))]);
     let protobuf =
         format!(r#"syntax = "proto3"; message M {{ repeated E e = 1; }} enum E {{ {long} = 0; }}"#);
-    let protobuf = bench.register(SchemaType::Protobuf, &protobuf);
-    bench.send_parts(&[&avro, &longs(&[50_000]), &[0; 50_001]]);
-    bench.send_parts(&[&protobuf, &[0], &[8, 0].repeat(50_000)]);
-    assert_eq!(bench.writer.bad_records(), (2, Some(format!("schema 2: {TOO_LARGE}").as_str())));
+    let protobuf = fixture.register(SchemaType::Protobuf, &protobuf);
+    fixture.send_parts(&[&avro, &longs(&[50_000]), &[0; 50_001]]);
+    fixture.send_parts(&[&protobuf, &[0], &[8, 0].repeat(50_000)]);
+    assert_eq!(fixture.writer.bad_records(), (2, Some(format!("schema 2: {TOO_LARGE}").as_str())));
 }
 
 #[test]
 fn placeholder_of_unchanged_values_survives_conversions() {
-    let mut bench = bench();
+    let mut fixture = schema_fixture();
     let placeholder = "__debezium_unavailable_value";
     let zoned = json!({"type": "string", "connect.name": "io.debezium.time.ZonedTimestamp"});
     let long = json!({"type": "bytes", "logicalType": "decimal", "precision": 1000});
-    let prefix = bench.avro(&[("at", json!({"type": "array", "items": zoned})), ("n", long)]);
-    bench.send_parts(&[&prefix, &longs(&[1]), &text(placeholder), &[0], &text(placeholder)]);
-    bench.commit();
-    assert_eq!(bench.values(), json!([{"at": placeholder.as_bytes(), "n": placeholder}]));
+    let prefix = fixture.avro(&[("at", json!({"type": "array", "items": zoned})), ("n", long)]);
+    fixture.send_parts(&[&prefix, &longs(&[1]), &text(placeholder), &[0], &text(placeholder)]);
+    fixture.commit();
+    assert_eq!(fixture.values(), json!([{"at": placeholder.as_bytes(), "n": placeholder}]));
 }
 
 #[test]
@@ -430,12 +430,12 @@ fn logical_types_of_protobuf_become_typed_columns() {
             google.type.Date day = 1; google.type.TimeOfDay time = 2; confluent.type.Decimal any = 3;
             confluent.type.Decimal price = 4 [(confluent.field_meta) = {params: [{key: "scale", value: "2"}]}];
         }"#;
-    let mut bench = bench();
-    let prefix = bench.register(SchemaType::Protobuf, text);
+    let mut fixture = schema_fixture();
+    let prefix = fixture.register(SchemaType::Protobuf, text);
     let day = [0x0a, 7, 8, 0xb2, 0x0f, 16, 1, 24, 3];
     let time = [0x12, 2, 24, 4];
     let one_and_a_half = [5, 0x0a, 1, 15, 24, 1];
-    bench.send_parts(&[
+    fixture.send_parts(&[
         &prefix,
         &[0],
         &day,
@@ -445,10 +445,10 @@ fn logical_types_of_protobuf_become_typed_columns() {
         &[0x22],
         &one_and_a_half,
     ]);
-    bench.commit();
-    assert_eq!(bench.columns(), "day date, time long, any string, price decimal(38, 2)");
+    fixture.commit();
+    assert_eq!(fixture.columns(), "day date, time long, any string, price decimal(38, 2)");
     assert_eq!(
-        bench.values(),
+        fixture.values(),
         json!([{"day": 2, "time": 4_000_000, "any": "1.5", "price": "150"}])
     );
 }

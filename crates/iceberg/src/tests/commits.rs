@@ -2,36 +2,36 @@
 
 use serde_json::json;
 
-use super::bench::{Bench, longs};
+use super::bench::{Fixture, longs};
 use crate::metadata::{Commit, Update};
-use crate::{Error, Mode, Progress, Record, Refusal, TableMetadata, WriteMode, Writer};
+use crate::{Error, Mode, Progress, Record, CommitError, TableMetadata, WriteMode, Writer};
 
-fn bench_with(values: &[&str]) -> Bench {
-    let mut bench = Bench::new(Mode::Raw, WriteMode::Append);
+fn fixture_with(values: &[&str]) -> Fixture {
+    let mut fixture = Fixture::new(Mode::Raw, WriteMode::Append);
     for value in values {
-        bench.send_parts(&[value.as_bytes()]);
-        bench.commit();
+        fixture.send_parts(&[value.as_bytes()]);
+        fixture.commit();
     }
-    bench
+    fixture
 }
 
 fn updates(updates: serde_json::Value) -> Commit {
     serde_json::from_value(json!({"requirements": [], "updates": updates})).unwrap()
 }
 
-fn move_main(bench: &mut Bench, id: i64) {
+fn move_main(fixture: &mut Fixture, id: i64) {
     let update = json!({"action": "set-snapshot-ref", "ref-name": "main", "type": "branch", "snapshot-id": id});
-    bench.apply(&updates(json!([update]))).unwrap();
+    fixture.apply(&updates(json!([update]))).unwrap();
 }
 
 #[test]
 fn commit_has_the_members_of_the_rest_catalog() {
-    let mut bench = Bench::new(Mode::Schema, WriteMode::Append);
-    let prefix = bench.avro(&[("n", json!("int"))]);
-    bench.send_parts(&[&prefix, &longs(&[1])]);
-    let commit = json!(bench.plan().unwrap().unwrap());
+    let mut fixture = Fixture::new(Mode::Schema, WriteMode::Append);
+    let prefix = fixture.avro(&[("n", json!("int"))]);
+    fixture.send_parts(&[&prefix, &longs(&[1])]);
+    let commit = json!(fixture.plan().unwrap().unwrap());
     let requirements = json!([
-        {"type": "assert-table-uuid", "uuid": bench.table.table_uuid},
+        {"type": "assert-table-uuid", "uuid": fixture.table.table_uuid},
         {"type": "assert-ref-snapshot-id", "ref": "main", "snapshot-id": null},
         {"type": "assert-current-schema-id", "current-schema-id": 0},
         {"type": "assert-last-assigned-field-id", "last-assigned-field-id": 9},
@@ -50,80 +50,80 @@ fn commit_has_the_members_of_the_rest_catalog() {
 
 #[test]
 fn commit_that_arrives_after_its_retry_was_planned_is_applied_once() {
-    let mut bench = bench_with(&["a"]);
-    bench.send_parts(&[b"b"]);
-    let late = bench.plan().unwrap().unwrap();
-    let repeated = bench.plan().unwrap().unwrap();
-    bench.apply(&late).unwrap();
-    assert!(matches!(bench.apply(&repeated), Err(Refusal::Conflict(_))));
-    assert_eq!(bench.plan(), Ok(None));
-    assert_eq!(bench.values(), json!([{"value": "a"}, {"value": "b"}]));
+    let mut fixture = fixture_with(&["a"]);
+    fixture.send_parts(&[b"b"]);
+    let late = fixture.plan().unwrap().unwrap();
+    let repeated = fixture.plan().unwrap().unwrap();
+    fixture.apply(&late).unwrap();
+    assert!(matches!(fixture.apply(&repeated), Err(CommitError::Conflict(_))));
+    assert_eq!(fixture.plan(), Ok(None));
+    assert_eq!(fixture.values(), json!([{"value": "a"}, {"value": "b"}]));
 }
 
 #[test]
-fn writer_whose_records_another_has_committed_is_overtaken() {
-    let mut bench = bench_with(&["a"]);
-    let other = Writer::open(bench.store.clone(), &bench.table, bench.source.clone(), 99).unwrap();
-    bench.send_parts(&[b"b"]);
-    bench.plan().unwrap();
-    let first = std::mem::replace(&mut bench.writer, other);
-    bench.send_parts(&[b"b"]);
-    bench.commit();
-    bench.writer = first;
-    assert!(matches!(bench.plan(), Err(Error::Overtaken(_))));
+fn writer_detects_a_concurrent_commit_of_its_records() {
+    let mut fixture = fixture_with(&["a"]);
+    let other = Writer::open(fixture.store.clone(), &fixture.table, fixture.source.clone(), 99).unwrap();
+    fixture.send_parts(&[b"b"]);
+    fixture.plan().unwrap();
+    let first = std::mem::replace(&mut fixture.writer, other);
+    fixture.send_parts(&[b"b"]);
+    fixture.commit();
+    fixture.writer = first;
+    assert!(matches!(fixture.plan(), Err(Error::ConcurrentWrite(_))));
 }
 
 #[test]
 fn offsets_survive_external_snapshots_and_snapshot_expiration() {
-    let mut bench = bench_with(&["a", "b"]);
-    let ours: Vec<_> = bench.table.snapshots.iter().map(|snapshot| snapshot.snapshot_id).collect();
-    let list = &bench.table.current_snapshot().unwrap().manifest_list;
+    let mut fixture = fixture_with(&["a", "b"]);
+    let ours: Vec<_> = fixture.table.snapshots.iter().map(|snapshot| snapshot.snapshot_id).collect();
+    let list = &fixture.table.current_snapshot().unwrap().manifest_list;
     let foreign = json!({"snapshot-id": 5, "parent-snapshot-id": ours[1], "sequence-number": 3, "timestamp-ms": 1,
         "manifest-list": list, "summary": {"operation": "replace"}});
-    bench.apply(&updates(json!([{"action": "add-snapshot", "snapshot": foreign}]))).unwrap();
-    move_main(&mut bench, 5);
-    bench.restart();
-    assert_eq!(bench.writer.next_offset(0), Some(2));
-    bench
+    fixture.apply(&updates(json!([{"action": "add-snapshot", "snapshot": foreign}]))).unwrap();
+    move_main(&mut fixture, 5);
+    fixture.restart();
+    assert_eq!(fixture.writer.next_offset(0), Some(2));
+    fixture
         .apply(&Commit {
             updates: vec![Update::RemoveSnapshots { snapshot_ids: ours }],
             ..Commit::default()
         })
         .unwrap();
-    bench.restart();
-    assert_eq!(bench.writer.next_offset(0), Some(2));
-    bench.append(&Record { offset: 1, value: Some(b"again"), ..Record::default() }).unwrap();
-    assert!(!bench.writer.has_pending());
+    fixture.restart();
+    assert_eq!(fixture.writer.next_offset(0), Some(2));
+    fixture.append(&Record { offset: 1, value: Some(b"again"), ..Record::default() }).unwrap();
+    assert!(!fixture.writer.has_pending());
 }
 
 #[test]
 fn table_that_is_rolled_back_is_filled_again() {
-    let mut bench = bench_with(&["a", "b"]);
-    let first = bench.table.snapshots[0].snapshot_id;
-    move_main(&mut bench, first);
-    bench.send_parts(&[b"c"]);
-    assert!(matches!(bench.plan(), Err(Error::Overtaken(_))));
-    bench.restart();
-    assert_eq!(bench.writer.next_offset(0), Some(1));
+    let mut fixture = fixture_with(&["a", "b"]);
+    let first = fixture.table.snapshots[0].snapshot_id;
+    move_main(&mut fixture, first);
+    fixture.send_parts(&[b"c"]);
+    assert!(matches!(fixture.plan(), Err(Error::ConcurrentWrite(_))));
+    fixture.restart();
+    assert_eq!(fixture.writer.next_offset(0), Some(1));
 }
 
 #[test]
 fn recreated_topic_is_read_from_its_beginning() {
-    let mut bench = bench_with(&["a", "b"]);
-    bench.source.topic_id = "second".to_owned();
-    bench.restart();
-    assert_eq!(bench.writer.next_offset(0), None);
-    bench.send_parts(&[b"c"]);
-    bench.commit();
-    let progress = Progress::of(&bench.table).unwrap();
+    let mut fixture = fixture_with(&["a", "b"]);
+    fixture.source.topic_id = "second".to_owned();
+    fixture.restart();
+    assert_eq!(fixture.writer.next_offset(0), None);
+    fixture.send_parts(&[b"c"]);
+    fixture.commit();
+    let progress = Progress::from_table(&fixture.table).unwrap();
     assert_eq!((progress.topic_id.as_str(), progress.next_offsets[&0]), ("second", 1));
-    assert_eq!(bench.rows().len(), 3);
+    assert_eq!(fixture.rows().len(), 3);
 }
 
 #[test]
 fn members_and_columns_of_other_programs_are_kept() {
-    let mut bench = bench_with(&[]);
-    let mut table = json!(bench.table);
+    let mut fixture = fixture_with(&[]);
+    let mut table = json!(fixture.table);
     table["statistics"] = json!([{"snapshot-id": 1, "statistics-path": "s", "file-size-in-bytes": 9,
         "file-footer-size-in-bytes": 8, "blob-metadata": []}]);
     table["last-column-id"] = json!(12);
@@ -132,24 +132,24 @@ fn members_and_columns_of_other_programs_are_kept() {
         json!({"id": 11, "name": "id", "required": false, "type": "uuid", "doc": "theirs"}),
         json!({"id": 12, "name": "hash", "required": false, "type": "fixed[4]"}),
     ]);
-    bench.table = TableMetadata::parse("", table.to_string().as_bytes()).unwrap();
-    bench.source.mode = Mode::Schema;
-    bench.restart();
-    bench.send_parts(&[b"bad"]);
-    bench.commit();
-    let after = json!(bench.table);
+    fixture.table = TableMetadata::parse("", table.to_string().as_bytes()).unwrap();
+    fixture.source.mode = Mode::Schema;
+    fixture.restart();
+    fixture.send_parts(&[b"bad"]);
+    fixture.commit();
+    let after = json!(fixture.table);
     assert_eq!(after["statistics"], table["statistics"]);
     assert_eq!(after["schemas"][1]["identifier-field-ids"], json!([3]));
     assert_eq!(after["schemas"][1]["fields"][2], table["schemas"][0]["fields"][2]);
-    assert_eq!((bench.rows().len(), bench.table.last_column_id), (1, 15));
+    assert_eq!((fixture.rows().len(), fixture.table.last_column_id), (1, 15));
 }
 
 #[test]
 fn metadata_files_beyond_the_bound_of_their_log_are_deleted() {
-    let mut bench = bench_with(&[]);
+    let mut fixture = fixture_with(&[]);
     let bound = json!({"write.metadata.previous-versions-max": "3"});
     for _ in 0..10 {
-        bench.apply(&updates(json!([{"action": "set-properties", "updates": bound}]))).unwrap();
+        fixture.apply(&updates(json!([{"action": "set-properties", "updates": bound}]))).unwrap();
     }
-    assert_eq!((bench.table.metadata_log.len(), bench.store.files.lock().unwrap().len()), (3, 4));
+    assert_eq!((fixture.table.metadata_log.len(), fixture.store.files.lock().unwrap().len()), (3, 4));
 }

@@ -1,6 +1,6 @@
 //! Tests the memory limit that writers share.
 
-use super::bench::Bench;
+use super::bench::Fixture;
 use crate::{MemoryPool, Mode, WriteMode};
 
 #[test]
@@ -9,37 +9,37 @@ fn writers_that_share_a_pool_stay_within_it_and_lose_no_row() {
     let pool = MemoryPool::new(LIMIT);
     let open = |index: usize| {
         let write_mode = if index < 4 { WriteMode::Append } else { WriteMode::Upsert };
-        let mut bench = Bench::new(Mode::Raw, write_mode);
-        bench.options.row_memory = pool.clone();
-        bench.restart();
-        bench
+        let mut fixture = Fixture::new(Mode::Raw, write_mode);
+        fixture.options.row_memory = pool.clone();
+        fixture.restart();
+        fixture
     };
-    let mut benches: Vec<_> = (0..8).map(open).collect();
+    let mut fixtures: Vec<_> = (0..8).map(open).collect();
     let value = vec![b'x'; 10_000];
     for number in 0..60 {
-        for bench in &mut benches {
-            bench.send(Some(&number.to_string()), Some(&value));
+        for fixture in &mut fixtures {
+            fixture.send(Some(&number.to_string()), Some(&value));
             assert!(pool.used_bytes() <= LIMIT, "{} bytes", pool.used_bytes());
         }
     }
     assert!(pool.used_bytes() > 0);
-    for bench in &mut benches {
-        bench.commit();
-        assert_eq!(bench.rows().len(), 60);
-        assert!(bench.live().len() > 1, "all rows have stayed in memory");
+    for fixture in &mut fixtures {
+        fixture.commit();
+        assert_eq!(fixture.rows().len(), 60);
+        assert!(fixture.live().len() > 1, "all rows have stayed in memory");
     }
     assert_eq!(pool.used_bytes(), 0);
 }
 
 #[test]
 fn commit_is_due_when_the_changed_keys_exceed_the_pool() {
-    let mut bench = Bench::new(Mode::Raw, WriteMode::Upsert);
-    bench.options.row_memory = MemoryPool::new(64 << 10);
-    bench.restart();
+    let mut fixture = Fixture::new(Mode::Raw, WriteMode::Upsert);
+    fixture.options.row_memory = MemoryPool::new(64 << 10);
+    fixture.restart();
     for number in 0..1000 {
-        bench.send(Some(&number.to_string()), None);
+        fixture.send(Some(&number.to_string()), None);
     }
-    assert!(bench.writer.is_full());
-    bench.commit();
-    assert!(!bench.writer.is_full());
+    assert!(fixture.writer.is_full());
+    fixture.commit();
+    assert!(!fixture.writer.is_full());
 }

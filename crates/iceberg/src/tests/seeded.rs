@@ -2,16 +2,16 @@
 //! records, while injecting crashes, lost and delayed commits, and table maintenance.
 
 use ottla_registry::schema::SchemaType;
-use ottla_sim::{Dice, Seed, seeds};
+use ottla_sim::{SimRng, SeedGuard, seeds};
 use serde_json::{Value as Json, json};
 
-use super::bench::{self, Bench, longs, text};
-use crate::upkeep::Limits;
+use super::bench::{self, Fixture, longs, text};
+use crate::upkeep::MaintenanceLimits;
 use crate::{Commit, Error, Mode, Progress, Record, WriteMode};
 
 const PARTITIONS: usize = 3;
 
-const LIMITS: Limits = Limits {
+const LIMITS: MaintenanceLimits = MaintenanceLimits {
     file_bytes: 12_000,
     files_per_merge: 3,
     manifests_max: 3,
@@ -19,33 +19,33 @@ const LIMITS: Limits = Limits {
     snapshots_max: 6,
 };
 
-struct Sent {
+struct SentRecord {
     key: Option<String>,
     value: Option<Vec<u8>>,
     /// The expected columns other than `kafka`.
     row: Json,
 }
 
-struct Trial {
-    dice: Dice,
-    bench: Bench,
+struct Simulation {
+    dice: SimRng,
+    fixture: Fixture,
     prefixes: [Vec<u8>; 4],
-    topic: [Vec<Sent>; PARTITIONS],
+    topic: [Vec<SentRecord>; PARTITIONS],
     /// Commits that got no response and may still reach the catalog.
     late: Vec<Commit>,
 }
 
 #[test]
-fn table_equals_its_topic_whatever_happens() {
+fn table_matches_its_topic_under_faults() {
     for seed in seeds(6) {
-        let _seed = Seed(seed);
-        let mut trial = Trial::run(seed);
+        let _seed = SeedGuard(seed);
+        let mut simulation = Simulation::run(seed);
         // After orphan cleanup, exactly the files that the last snapshot needs remain.
-        trial.bench.now_ms += 1_000_000;
-        trial.bench.expire(&LIMITS);
-        trial.bench.delete(&trial.bench.orphans(0));
-        let files = trial
-            .bench
+        simulation.fixture.now_ms += 1_000_000;
+        simulation.fixture.expire(&LIMITS);
+        simulation.fixture.delete(&simulation.fixture.orphans(0));
+        let files = simulation
+            .fixture
             .store
             .files
             .lock()
@@ -53,38 +53,38 @@ fn table_equals_its_topic_whatever_happens() {
             .keys()
             .filter(|key| key.contains("/data/"))
             .count();
-        assert_eq!((trial.bench.table.snapshots.len(), files), (1, trial.bench.live().len()));
-        trial.check();
+        assert_eq!((simulation.fixture.table.snapshots.len(), files), (1, simulation.fixture.live().len()));
+        simulation.check();
     }
 }
 
-impl Trial {
+impl Simulation {
     fn run(seed: u64) -> Self {
         let write_mode = if seed.is_multiple_of(2) { WriteMode::Append } else { WriteMode::Upsert };
-        let mut bench = Bench::new(Mode::Schema, write_mode);
+        let mut fixture = Fixture::new(Mode::Schema, write_mode);
         let prefixes = [
-            bench.avro(&[("n", json!("int"))]),
-            bench.avro(&[("note", json!("string")), ("n", json!("long"))]),
-            bench.avro(&[("list", json!({"type": "array", "items": "long"}))]),
-            bench.register(SchemaType::Json, r#"{"properties": {"note": {"type": "string"}}}"#),
+            fixture.avro(&[("n", json!("int"))]),
+            fixture.avro(&[("note", json!("string")), ("n", json!("long"))]),
+            fixture.avro(&[("list", json!({"type": "array", "items": "long"}))]),
+            fixture.register(SchemaType::Json, r#"{"properties": {"note": {"type": "string"}}}"#),
         ];
-        let dice = Dice::new(seed);
+        let dice = SimRng::new(seed);
         let topic = Default::default();
         let late = Vec::new();
-        let mut trial = Self { dice, bench, prefixes, topic, late };
+        let mut simulation = Self { dice, fixture, prefixes, topic, late };
         for step in 0..25 {
-            (0..trial.dice.below(12)).for_each(|_| trial.produce(step));
-            trial.step();
-            trial.check();
+            (0..simulation.dice.below(12)).for_each(|_| simulation.produce(step));
+            simulation.step();
+            simulation.check();
         }
-        trial.late.clear();
-        while trial.write().is_err() {
-            trial.bench.restart();
+        simulation.late.clear();
+        while simulation.write().is_err() {
+            simulation.fixture.restart();
         }
-        let progress = Progress::of(&trial.bench.table).unwrap();
+        let progress = Progress::from_table(&simulation.fixture.table).unwrap();
         let written: i64 = progress.next_offsets.values().sum();
-        assert_eq!(written as usize, trial.topic.iter().map(Vec::len).sum::<usize>());
-        trial
+        assert_eq!(written as usize, simulation.topic.iter().map(Vec::len).sum::<usize>());
+        simulation
     }
 
     /// Produces a random record. Later steps use more kinds of records.
@@ -114,7 +114,7 @@ impl Trial {
                 )
             }
         };
-        let sent = Sent { key: (key < 42).then(|| key.to_string()), value, row };
+        let sent = SentRecord { key: (key < 42).then(|| key.to_string()), value, row };
         self.topic[key % PARTITIONS].push(sent);
     }
 
@@ -122,25 +122,25 @@ impl Trial {
         if self.dice.one_in(6) {
             let settings =
                 ["none", "day", "identity(kafka.partition)", "identity(n)", "identity(note)"];
-            self.bench.partition_by(settings[self.dice.below(settings.len() as u64) as usize]);
+            self.fixture.partition_by(settings[self.dice.below(settings.len() as u64) as usize]);
         }
-        *self.bench.store.writes_left.lock().unwrap() =
+        *self.fixture.store.writes_left.lock().unwrap() =
             self.dice.one_in(5).then(|| self.dice.below(4));
         if self.write().is_err() {
-            self.bench.restart();
+            self.fixture.restart();
         }
-        *self.bench.store.writes_left.lock().unwrap() = None;
+        *self.fixture.store.writes_left.lock().unwrap() = None;
         self.interfere();
     }
 
     fn write(&mut self) -> Result<(), Error> {
         for (partition, records) in (0..).zip(&self.topic) {
-            let next = self.bench.writer.next_offset(partition).unwrap_or_default();
+            let next = self.fixture.writer.next_offset(partition).unwrap_or_default();
             // A consumer may deliver a record twice.
             for (offset, sent) in (0..).zip(records).skip((next as usize).saturating_sub(1)) {
                 let key = sent.key.as_deref().map(str::as_bytes);
                 let value = sent.value.as_deref();
-                self.bench.append(&Record {
+                self.fixture.append(&Record {
                     partition,
                     offset,
                     key,
@@ -149,12 +149,12 @@ impl Trial {
                 })?;
             }
         }
-        while let Some(commit) = self.bench.plan()? {
+        while let Some(commit) = self.fixture.plan()? {
             if self.dice.one_in(4) {
                 self.late.push(commit);
                 self.interfere();
             } else {
-                self.bench.apply(&commit).unwrap();
+                self.fixture.apply(&commit).unwrap();
             }
             if self.dice.one_in(8) {
                 return Err(Error::Store("the node is killed".to_owned()));
@@ -167,26 +167,26 @@ impl Trial {
         if self.dice.one_in(2) && !self.late.is_empty() {
             let commit = self.late.swap_remove(self.dice.below(self.late.len() as u64) as usize);
             // Most delayed commits are rejected.
-            self.bench.apply(&commit).ok();
+            self.fixture.apply(&commit).ok();
         }
         if self.dice.one_in(3) {
-            let writes_left = self.bench.store.writes_left.lock().unwrap().take();
-            self.bench.merge(&LIMITS);
-            self.bench.expire(&LIMITS);
-            *self.bench.store.writes_left.lock().unwrap() = writes_left;
+            let writes_left = self.fixture.store.writes_left.lock().unwrap().take();
+            self.fixture.merge(&LIMITS);
+            self.fixture.expire(&LIMITS);
+            *self.fixture.store.writes_left.lock().unwrap() = writes_left;
         }
     }
 
     /// Checks that the current and the oldest snapshot contain exactly the records before their
     /// stored offsets.
     fn check(&self) {
-        let mut table = self.bench.table.clone();
+        let mut table = self.fixture.table.clone();
         for snapshot in
             [table.current_snapshot_id, table.snapshots.first().map(|oldest| oldest.snapshot_id)]
         {
             table.current_snapshot_id = snapshot;
-            let progress = Progress::of(&table).unwrap_or_default();
-            assert_eq!(bench::rows(&self.bench.store, &table), self.expected(&progress));
+            let progress = Progress::from_table(&table).unwrap_or_default();
+            assert_eq!(bench::rows(&self.fixture.store, &table), self.expected(&progress));
         }
     }
 
@@ -197,7 +197,7 @@ impl Trial {
             for (offset, sent) in records.iter().enumerate() {
                 let is_replaced = records[offset + 1..].iter().any(|later| later.key == sent.key);
                 let has_upserts =
-                    self.bench.source.write_mode == WriteMode::Upsert && sent.key.is_some();
+                    self.fixture.source.write_mode == WriteMode::Upsert && sent.key.is_some();
                 if has_upserts && (is_replaced || sent.value.is_none()) {
                     continue;
                 }

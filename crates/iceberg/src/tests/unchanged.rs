@@ -3,24 +3,24 @@
 use std::collections::BTreeMap;
 
 use ottla_registry::schema::SchemaType;
-use ottla_sim::{Dice, Seed, seeds};
+use ottla_sim::{SimRng, SeedGuard, seeds};
 use serde_json::{Value as Json, json};
 
-use super::bench::Bench;
-use crate::upkeep::Limits;
+use super::bench::Fixture;
+use crate::upkeep::MaintenanceLimits;
 use crate::{Mode, Record, WriteMode};
 
 const UNAVAILABLE: &str = "__debezium_unavailable_value";
 
 struct Changes {
-    bench: Bench,
+    fixture: Fixture,
     prefix: Vec<u8>,
 }
 
 impl Changes {
     fn new() -> Self {
         let mut changes =
-            Self { bench: Bench::new(Mode::Schema, WriteMode::Debezium), prefix: Vec::new() };
+            Self { fixture: Fixture::new(Mode::Schema, WriteMode::Debezium), prefix: Vec::new() };
         changes.set_columns(&["a", "b"]);
         changes
     }
@@ -31,7 +31,7 @@ impl Changes {
         let after = json!({"type": ["object", "null"], "properties": columns});
         let schema =
             json!({"type": "object", "properties": {"op": {"type": "string"}, "after": after}});
-        self.prefix = self.bench.register(SchemaType::Json, &schema.to_string());
+        self.prefix = self.fixture.register(SchemaType::Json, &schema.to_string());
     }
 
     /// Sends a change, which is a deletion if `after` is null.
@@ -41,7 +41,7 @@ impl Changes {
         let value = [&self.prefix, envelope.as_bytes()].concat();
         let key = id.to_string();
         let record = Record {
-            offset: self.bench.writer.next_offset(0).unwrap_or_default(),
+            offset: self.fixture.writer.next_offset(0).unwrap_or_default(),
             key: Some(key.as_bytes()),
             value: Some(&value),
             headers: Vec::from_iter(
@@ -49,22 +49,22 @@ impl Changes {
             ),
             ..Record::default()
         };
-        self.bench.append(&record).unwrap();
+        self.fixture.append(&record).unwrap();
     }
 
     fn commit(&mut self) -> Json {
-        self.bench.commit();
-        self.bench.values()
+        self.fixture.commit();
+        self.fixture.values()
     }
 }
 
 #[test]
 fn table_equals_the_database_when_updates_leave_values_out() {
     for seed in seeds(2) {
-        let _seed = Seed(seed);
-        let dice = Dice::new(seed);
+        let _seed = SeedGuard(seed);
+        let dice = SimRng::new(seed);
         let mut changes = Changes::new();
-        changes.bench.partition_by(if dice.one_in(2) { "identity(a)" } else { "none" });
+        changes.fixture.partition_by(if dice.one_in(2) { "identity(a)" } else { "none" });
         let mut database = BTreeMap::<u64, Json>::new();
         for step in 0..120 {
             if step == 60 {
@@ -91,10 +91,10 @@ fn table_equals_the_database_when_updates_leave_values_out() {
                 let mut rows = changes.commit().as_array().unwrap().clone();
                 rows.sort_by_key(|row| row["id"].as_u64());
                 assert_eq!(rows, database.values().cloned().collect::<Vec<_>>());
-                assert_eq!(changes.bench.writer.bad_records(), (0, None));
+                assert_eq!(changes.fixture.writer.bad_records(), (0, None));
                 if dice.one_in(3) {
-                    changes.bench.merge(&Limits::default());
-                    changes.bench.restart();
+                    changes.fixture.merge(&MaintenanceLimits::default());
+                    changes.fixture.restart();
                 }
             }
         }
@@ -109,7 +109,7 @@ fn value_without_a_previous_row_is_null_and_reported() {
     changes.send(1, &Json::Null, None);
     changes.send(1, &json!({"id": 1, "a": UNAVAILABLE, "b": "new"}), None);
     assert_eq!(changes.commit(), json!([{"id": 1, "b": "new"}]));
-    let (count, reason) = changes.bench.writer.bad_records();
+    let (count, reason) = changes.fixture.writer.bad_records();
     assert_eq!(count, 1);
     assert!(reason.unwrap().contains("REPLICA IDENTITY FULL"), "{reason:?}");
 }
@@ -141,8 +141,8 @@ fn value_follows_an_update_of_the_primary_key_in_either_order() {
 #[test]
 fn configured_placeholder_replaces_the_default() {
     let mut changes = Changes::new();
-    changes.bench.options.placeholder = Some("same".to_owned());
-    changes.bench.restart();
+    changes.fixture.options.placeholder = Some("same".to_owned());
+    changes.fixture.restart();
     changes.send(1, &json!({"id": 1, "a": "large", "b": "old"}), None);
     changes.send(1, &json!({"id": 1, "a": "same", "b": UNAVAILABLE}), None);
     assert_eq!(changes.commit(), json!([{"id": 1, "a": "large", "b": UNAVAILABLE}]));

@@ -2,22 +2,22 @@
 
 use serde_json::json;
 
-use super::bench::{Bench, longs, record, text};
-use crate::upkeep::Limits;
+use super::bench::{Fixture, longs, record, text};
+use crate::upkeep::MaintenanceLimits;
 use crate::{Error, Mode, WriteMode, Writer};
 
 #[test]
 fn last_record_of_a_key_is_its_row_within_and_across_commits() {
-    let mut bench = Bench::new(Mode::Raw, WriteMode::Upsert);
-    let send = |bench: &mut Bench, changes: &[(Option<&str>, Option<&str>)]| {
-        changes.iter().for_each(|(key, value)| bench.send(*key, value.map(str::as_bytes)));
-        bench.commit();
-        bench.rows().iter().map(|row| row["value"].as_str().unwrap()).collect::<Vec<_>>().join(" ")
+    let mut fixture = Fixture::new(Mode::Raw, WriteMode::Upsert);
+    let send = |fixture: &mut Fixture, changes: &[(Option<&str>, Option<&str>)]| {
+        changes.iter().for_each(|(key, value)| fixture.send(*key, value.map(str::as_bytes)));
+        fixture.commit();
+        fixture.rows().iter().map(|row| row["value"].as_str().unwrap()).collect::<Vec<_>>().join(" ")
     };
     let a = Some("a");
     let b = Some("b");
     let c = Some("c");
-    assert_eq!(send(&mut bench, &[(a, None)]), "");
+    assert_eq!(send(&mut fixture, &[(a, None)]), "");
     let changes = [
         (a, Some("a1")),
         (b, Some("b1")),
@@ -26,20 +26,20 @@ fn last_record_of_a_key_is_its_row_within_and_across_commits() {
         (c, None),
         (None, Some("x")),
     ];
-    assert_eq!(send(&mut bench, &changes), "b1 a2 x");
-    assert_eq!(send(&mut bench, &[(b, None), (b, Some("b2")), (None, Some("y"))]), "a2 x b2 y");
-    bench.restart();
-    assert_eq!(send(&mut bench, &[(a, None)]), "x b2 y");
-    bench.merge(&Limits::default());
-    assert_eq!(bench.live().iter().map(|live| live.file.rows).sum::<i64>(), 3);
-    assert_eq!(send(&mut bench, &[(b, Some("b3"))]), "x y b3");
+    assert_eq!(send(&mut fixture, &changes), "b1 a2 x");
+    assert_eq!(send(&mut fixture, &[(b, None), (b, Some("b2")), (None, Some("y"))]), "a2 x b2 y");
+    fixture.restart();
+    assert_eq!(send(&mut fixture, &[(a, None)]), "x b2 y");
+    fixture.merge(&MaintenanceLimits::default());
+    assert_eq!(fixture.live().iter().map(|live| live.file.rows).sum::<i64>(), 3);
+    assert_eq!(send(&mut fixture, &[(b, Some("b3"))]), "x y b3");
 }
 
 #[test]
 fn changes_of_debezium_are_applied_and_others_are_kept_as_bad() {
-    let mut bench = Bench::new(Mode::Schema, WriteMode::Debezium);
+    let mut fixture = Fixture::new(Mode::Schema, WriteMode::Debezium);
     let row = json!(["null", record("Value", &[("n", json!("int"))])]);
-    let prefix = bench.avro(&[
+    let prefix = fixture.avro(&[
         ("before", row),
         ("after", json!(["null", "Value"])),
         ("op", json!("string")),
@@ -53,10 +53,10 @@ fn changes_of_debezium_are_applied_and_others_are_kept_as_bad() {
         (None, &[0, 0], "t"),
     ];
     for (key, rows, operation) in changes {
-        bench.send(key, Some(&[&prefix[..], &longs(rows), &text(operation)].concat()));
-        bench.commit();
+        fixture.send(key, Some(&[&prefix[..], &longs(rows), &text(operation)].concat()));
+        fixture.commit();
     }
-    let rows = bench.values();
+    let rows = fixture.values();
     assert_eq!((&rows[0], rows.as_array().unwrap().len()), (&json!({"n": 11}), 3));
     assert_eq!(rows[1]["kafka_error"]["reason"], "a deletion without a key names no row");
     assert_eq!(
@@ -64,7 +64,7 @@ fn changes_of_debezium_are_applied_and_others_are_kept_as_bad() {
         "schema 1: operation t has no row, and is not applied"
     );
 
-    bench.source.mode = Mode::Raw;
-    let raw = Writer::open(bench.store.clone(), &bench.table, bench.source.clone(), 99);
+    fixture.source.mode = Mode::Raw;
+    let raw = Writer::open(fixture.store.clone(), &fixture.table, fixture.source.clone(), 99);
     assert!(matches!(raw, Err(Error::Unsupported(_))));
 }

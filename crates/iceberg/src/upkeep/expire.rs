@@ -2,9 +2,9 @@
 
 use std::collections::HashSet;
 
-use super::{Limits, Unused, manifests_of, may_delete};
+use super::{MaintenanceLimits, DeletionCandidates, manifests_of, may_delete};
 use crate::error::Error;
-use crate::files::Files;
+use crate::files::FileIo;
 use crate::manifest;
 use crate::metadata::{Commit, MAIN, Requirement, Snapshot, TableMetadata, Update};
 
@@ -27,12 +27,12 @@ pub struct Expiry {
 /// # Errors
 /// Fails if a manifest cannot be read.
 pub async fn expire(
-    files: &dyn Files,
+    files: &dyn FileIo,
     table: &TableMetadata,
-    limits: &Limits,
+    limits: &MaintenanceLimits,
     now_ms: i64,
 ) -> Result<Option<Expiry>, Error> {
-    let kept_ids = kept(table, limits, now_ms);
+    let kept_ids = retained_ids(table, limits, now_ms);
     let (kept, expired): (Vec<&Snapshot>, Vec<_>) =
         table.snapshots.iter().partition(|snapshot| kept_ids.contains(&snapshot.snapshot_id));
     if expired.is_empty() || expired.len() * KEPT_PER_EXPIRED_MAX < kept.len() || !may_delete(table)
@@ -40,7 +40,7 @@ pub async fn expire(
         return Ok(None);
     }
     let kept_manifests = manifests_of(files, &kept).await?;
-    let mut unused = Unused::default();
+    let mut unused = DeletionCandidates::default();
     expired.iter().for_each(|snapshot| unused.add(snapshot.manifest_list.clone()));
     for (location, manifest) in manifests_of(files, &expired).await? {
         if !kept_manifests.contains_key(&location) {
@@ -50,7 +50,7 @@ pub async fn expire(
         }
     }
     kept.iter().for_each(|snapshot| unused.keep(&snapshot.manifest_list));
-    unused.keep_named(files, &kept_manifests).await?;
+    unused.keep_referenced(files, &kept_manifests).await?;
 
     let unmoved = table.refs.iter().map(|(name, reference)| Requirement::Reference {
         name: name.clone(),
@@ -68,10 +68,10 @@ pub async fn expire(
 }
 
 /// Returns the IDs of the snapshots to retain.
-fn kept(table: &TableMetadata, limits: &Limits, now_ms: i64) -> HashSet<i64> {
-    let rule = |of_branch: &str| {
-        let own = table.refs.get(MAIN).and_then(|main| main.other.get(of_branch)?.as_i64());
-        own.or_else(|| table.property(&format!("history.expire.{of_branch}")))
+fn retained_ids(table: &TableMetadata, limits: &MaintenanceLimits, now_ms: i64) -> HashSet<i64> {
+    let rule = |property: &str| {
+        let branch_value = table.refs.get(MAIN).and_then(|main| main.other.get(property)?.as_i64());
+        branch_value.or_else(|| table.property(&format!("history.expire.{property}")))
     };
     let (age_ms, count_max) = match rule("max-snapshot-age-ms") {
         Some(age_ms) => (age_ms, i64::MAX),
@@ -82,8 +82,8 @@ fn kept(table: &TableMetadata, limits: &Limits, now_ms: i64) -> HashSet<i64> {
 
     // Snapshots outside the current lineage are staged or rolled back, so only their own age
     // matters.
-    let young = table.snapshots.iter().filter(|snapshot| snapshot.timestamp_ms >= since_ms);
-    let mut kept: HashSet<_> = young.map(|snapshot| snapshot.snapshot_id).collect();
+    let recent = table.snapshots.iter().filter(|snapshot| snapshot.timestamp_ms >= since_ms);
+    let mut kept: HashSet<_> = recent.map(|snapshot| snapshot.snapshot_id).collect();
     // Measure age from when a snapshot was superseded, because a query may have started on it until
     // then.
     let mut replaced_ms = i64::MAX;
@@ -98,8 +98,8 @@ fn kept(table: &TableMetadata, limits: &Limits, now_ms: i64) -> HashSet<i64> {
     }
     for (_, reference) in table.refs.iter().filter(|(name, _)| *name != MAIN) {
         let count = if reference.kind == "branch" { usize::MAX } else { 1 };
-        let own = table.ancestors_of(Some(reference.snapshot_id)).take(count);
-        kept.extend(own.map(|snapshot| snapshot.snapshot_id));
+        let branch_value = table.ancestors_of(Some(reference.snapshot_id)).take(count);
+        kept.extend(branch_value.map(|snapshot| snapshot.snapshot_id));
     }
     kept
 }

@@ -6,16 +6,16 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::Limits;
-use crate::data_file::{self, OWN_SUFFIX, OpenFile};
-use crate::deletes::Deletes;
+use super::MaintenanceLimits;
+use crate::data_file::{self, DATA_FILE_SUFFIX, OpenFile};
+use crate::deletes::PositionDeletes;
 use crate::error::Error;
-use crate::files::{Files, Names};
+use crate::files::{FileIo, NameGenerator};
 use crate::manifest::{DATA, DataFile, POSITION_DELETES};
 use crate::metadata::{Commit, Field, TableMetadata};
 use crate::partitioning::Partition;
 use crate::progress::Progress;
-use crate::snapshot::{Draft, Live};
+use crate::snapshot::{SnapshotBuilder, LiveFile};
 
 /// Maximum number of input files per merged file.
 const GROUP_FILES_MAX: usize = 256;
@@ -33,21 +33,21 @@ const DELETES_MAX: usize = 2_000_000;
 /// # Errors
 /// Fails if a file cannot be read or written.
 pub async fn merge_files(
-    files: &dyn Files,
+    files: &dyn FileIo,
     table: &TableMetadata,
-    limits: &Limits,
+    limits: &MaintenanceLimits,
     seed: u128,
     now_ms: i64,
 ) -> Result<Option<Commit>, Error> {
-    let mut names = Names::new(&table.location, seed);
-    let schema = table.writable()?.0;
-    let mut draft = Draft::begin(files, table, schema, &mut names).await?;
-    let live = draft.live().await?;
-    let (data, mut delete_files): (Vec<&Live>, Vec<_>) =
+    let mut names = NameGenerator::new(&table.location, seed);
+    let schema = table.check_writable()?.0;
+    let mut builder = SnapshotBuilder::begin(files, table, schema, &mut names).await?;
+    let live = builder.live_files().await?;
+    let (data, mut delete_files): (Vec<&LiveFile>, Vec<_>) =
         live.iter().partition(|live| live.file.content == DATA);
     // With any other kind of delete file, merging would resurrect rows that another program has
     // deleted.
-    let is_plain = |live: &&Live| {
+    let is_plain = |live: &&LiveFile| {
         live.file.content == POSITION_DELETES
             && live.file.format.eq_ignore_ascii_case("parquet")
             && !live.is_foreign
@@ -55,7 +55,7 @@ pub async fn merge_files(
     if !delete_files.iter().all(is_plain) {
         return Ok(None);
     }
-    let mut deletes = Deletes::read(files, &live).await?;
+    let mut deletes = PositionDeletes::read(files, &live).await?;
     let groups = choose_groups(data, &deletes, limits);
     let mut changed: BTreeSet<&Partition> = groups.keys().copied().collect();
     let crowded = by_partition(delete_files.iter().copied())
@@ -68,33 +68,33 @@ pub async fn merge_files(
 
     let mut merged = Vec::new();
     for (partition, group) in &groups {
-        let location = draft.names().location("data", OWN_SUFFIX);
+        let location = builder.names().location("data", DATA_FILE_SUFFIX);
         let open = OpenFile::new(location, &schema.fields, (*partition).clone())?;
         merged.extend(merge(files, group, &schema.fields, &deletes, open).await?);
     }
-    let replaced: Vec<&Live> = groups.into_values().flatten().collect();
+    let replaced: Vec<&LiveFile> = groups.into_values().flatten().collect();
     replaced.iter().for_each(|live| deletes.remove(&live.file.location));
-    draft.remove(&replaced).await?;
-    draft.add(&merged).await?;
+    builder.remove(&replaced).await?;
+    builder.add(&merged).await?;
 
     delete_files.retain(|live| changed.contains(&live.file.partition));
     deletes.retain(|partition| changed.contains(partition));
-    draft.remove(&delete_files).await?;
-    let left = deletes.write(files, draft.names()).await?;
-    draft.add(&left).await?;
-    draft.finish("replace", Progress::of(table).as_ref(), now_ms).await.map(Some)
+    builder.remove(&delete_files).await?;
+    let left = deletes.write(files, builder.names()).await?;
+    builder.add(&left).await?;
+    builder.finish("replace", Progress::from_table(table).as_ref(), now_ms).await.map(Some)
 }
 
 /// Writes the rows of a group that are not deleted into one file.
 async fn merge(
-    files: &dyn Files,
-    group: &[&Live],
+    files: &dyn FileIo,
+    group: &[&LiveFile],
     columns: &[Field],
-    deletes: &Deletes,
+    deletes: &PositionDeletes,
     mut merged: OpenFile,
 ) -> Result<Option<DataFile>, Error> {
-    for Live { file, .. } in group.iter().copied() {
-        let deleted = deletes.of(&file.location);
+    for LiveFile { file, .. } in group.iter().copied() {
+        let deleted = deletes.positions(&file.location);
         let mut position = 0;
         data_file::read(&file.location, files.read(&file.location).await?, columns, |row| {
             let is_deleted = deleted.binary_search(&position).is_ok();
@@ -111,9 +111,9 @@ async fn merge(
     merged.write(files).await
 }
 
-type Groups<'a> = BTreeMap<&'a Partition, Vec<&'a Live>>;
+type Groups<'a> = BTreeMap<&'a Partition, Vec<&'a LiveFile>>;
 
-fn by_partition<'a>(files: impl IntoIterator<Item = &'a Live>) -> Groups<'a> {
+fn by_partition<'a>(files: impl IntoIterator<Item = &'a LiveFile>) -> Groups<'a> {
     let mut groups = Groups::new();
     for live in files {
         groups.entry(&live.file.partition).or_default().push(live);
@@ -122,8 +122,8 @@ fn by_partition<'a>(files: impl IntoIterator<Item = &'a Live>) -> Groups<'a> {
 }
 
 /// Chooses the groups that one commit merges. Each group becomes one file.
-fn choose_groups<'a>(mut data: Vec<&'a Live>, deletes: &Deletes, limits: &Limits) -> Groups<'a> {
-    data.retain(|live| live.file.location.ends_with(OWN_SUFFIX) && !live.is_foreign);
+fn choose_groups<'a>(mut data: Vec<&'a LiveFile>, deletes: &PositionDeletes, limits: &MaintenanceLimits) -> Groups<'a> {
+    data.retain(|live| live.file.location.ends_with(DATA_FILE_SUFFIX) && !live.is_foreign);
     data.sort_by_key(|live| live.sequence_number);
     let mut groups = Groups::new();
     let mut total_bytes = 0;
@@ -141,7 +141,7 @@ fn choose_groups<'a>(mut data: Vec<&'a Live>, deletes: &Deletes, limits: &Limits
         }
     }
     if groups.is_empty() && deletes.count() > DELETES_MAX {
-        let deleted = |live: &&Live| deletes.of(&live.file.location).len();
+        let deleted = |live: &&LiveFile| deletes.positions(&live.file.location).len();
         let most = data.into_iter().max_by_key(deleted);
         return by_partition(most.filter(|live| deleted(live) > 0));
     }
@@ -149,31 +149,31 @@ fn choose_groups<'a>(mut data: Vec<&'a Live>, deletes: &Deletes, limits: &Limits
 }
 
 /// Chooses the files of one partition to merge, oldest first.
-fn choose<'a>(data: &[&'a Live], deletes: &Deletes, limits: &Limits) -> Vec<&'a Live> {
-    let deleted = |live: &Live| deletes.of(&live.file.location).len();
+fn choose<'a>(data: &[&'a LiveFile], deletes: &PositionDeletes, limits: &MaintenanceLimits) -> Vec<&'a LiveFile> {
+    let deleted = |live: &LiveFile| deletes.positions(&live.file.location).len();
     let count_min = limits.files_per_merge.max(2);
 
     // Tier 0 holds the largest of the undersized files.
-    let mut tiers = BTreeMap::<u32, Vec<&Live>>::new();
+    let mut tiers = BTreeMap::<u32, Vec<&LiveFile>>::new();
     for live in data.iter().copied().filter(|live| bytes(live) <= limits.file_bytes / 2) {
         let tier = (limits.file_bytes / bytes(live)).ilog(count_min as u64);
         tiers.entry(tier).or_default().push(live);
     }
-    let is_due = |tier: &Vec<&Live>| {
+    let is_due = |tier: &Vec<&LiveFile>| {
         tier.len() >= count_min
             || tier.iter().map(|live| bytes(live)).sum::<u64>() >= limits.file_bytes
     };
     if let Some(tier) = tiers.into_values().rfind(is_due) {
-        return fitting(tier, limits);
+        return take_fitting(tier, limits);
     }
-    let is_hollow = |live: &&Live| deleted(live) > 0 && deleted(live) as i64 >= live.file.rows / 3;
-    fitting(data.iter().copied().filter(is_hollow).collect(), limits)
+    let is_sparse = |live: &&LiveFile| deleted(live) > 0 && deleted(live) as i64 >= live.file.rows / 3;
+    take_fitting(data.iter().copied().filter(is_sparse).collect(), limits)
 }
 
 /// Returns the leading files that fit into one merged file, and always at least one.
-fn fitting<'a>(files: Vec<&'a Live>, limits: &Limits) -> Vec<&'a Live> {
+fn take_fitting<'a>(files: Vec<&'a LiveFile>, limits: &MaintenanceLimits) -> Vec<&'a LiveFile> {
     let mut sum = 0_u64;
-    let fits = |live: &&Live| {
+    let fits = |live: &&LiveFile| {
         let is_first = sum == 0;
         sum = sum.saturating_add(bytes(live));
         is_first || sum <= limits.file_bytes
@@ -181,6 +181,6 @@ fn fitting<'a>(files: Vec<&'a Live>, limits: &Limits) -> Vec<&'a Live> {
     files.into_iter().take(GROUP_FILES_MAX).take_while(fits).collect()
 }
 
-fn bytes(live: &Live) -> u64 {
+fn bytes(live: &LiveFile) -> u64 {
     live.file.bytes.unsigned_abs().max(1)
 }

@@ -1,12 +1,12 @@
 //! Merges manifests. Each commit adds a manifest, and a query opens all of them.
 
-use super::Limits;
+use super::MaintenanceLimits;
 use crate::error::Error;
-use crate::files::{Files, Names};
+use crate::files::{FileIo, NameGenerator};
 use crate::manifest::{DATA, Manifest, POSITION_DELETES};
 use crate::metadata::{Commit, TableMetadata};
 use crate::progress::Progress;
-use crate::snapshot::Draft;
+use crate::snapshot::SnapshotBuilder;
 
 /// Manifests of at least this size are not merged. A merged manifest can be up to twice as large.
 const MANIFEST_BYTES: i64 = 1 << 20;
@@ -16,18 +16,18 @@ const MANIFEST_BYTES: i64 = 1 << 20;
 /// # Errors
 /// A file cannot be read or written.
 pub async fn merge_manifests(
-    files: &dyn Files,
+    files: &dyn FileIo,
     table: &TableMetadata,
-    limits: &Limits,
+    limits: &MaintenanceLimits,
     seed: u128,
     now_ms: i64,
 ) -> Result<Option<Commit>, Error> {
-    let mut names = Names::new(&table.location, seed);
-    let mut draft = Draft::begin(files, table, table.writable()?.0, &mut names).await?;
+    let mut names = NameGenerator::new(&table.location, seed);
+    let mut builder = SnapshotBuilder::begin(files, table, table.check_writable()?.0, &mut names).await?;
     let is_small = |manifest: &&Manifest| {
-        draft.spec(manifest.spec_id).is_some() && manifest.bytes < MANIFEST_BYTES
+        builder.spec(manifest.spec_id).is_some() && manifest.bytes < MANIFEST_BYTES
     };
-    let small: Vec<_> = draft.manifests.iter().filter(is_small).cloned().collect();
+    let small: Vec<_> = builder.manifests.iter().filter(is_small).cloned().collect();
     if small.len() <= limits.manifests_max {
         return Ok(None);
     }
@@ -38,14 +38,14 @@ pub async fn merge_manifests(
             group.push(manifest.location.clone());
             bytes += manifest.bytes;
             if bytes >= MANIFEST_BYTES {
-                draft.rewrite(&group, &[]).await?;
+                builder.rewrite(&group, &[]).await?;
                 group = Vec::new();
                 bytes = 0;
             }
         }
         if group.len() > 1 {
-            draft.rewrite(&group, &[]).await?;
+            builder.rewrite(&group, &[]).await?;
         }
     }
-    draft.finish("replace", Progress::of(table).as_ref(), now_ms).await.map(Some)
+    builder.finish("replace", Progress::from_table(table).as_ref(), now_ms).await.map(Some)
 }

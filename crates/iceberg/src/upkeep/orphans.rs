@@ -2,9 +2,9 @@
 
 use ottla_java::calendar::DAY_MS;
 
-use super::{Unused, is_within, manifests_of, may_delete};
+use super::{DeletionCandidates, is_within, manifests_of, may_delete};
 use crate::error::Error;
-use crate::files::Files;
+use crate::files::FileIo;
 use crate::metadata::TableMetadata;
 
 /// Minimum age of an orphan. A newer file may still be waiting for its commit.
@@ -20,13 +20,13 @@ const VERSION_HINT: &str = "version-hint.text";
 /// # Errors
 /// Fails if a manifest cannot be read.
 pub async fn orphans(
-    files: &dyn Files,
+    files: &dyn FileIo,
     table: &TableMetadata,
     metadata_location: &str,
     listing: Vec<(String, i64)>,
     now_ms: i64,
 ) -> Result<Vec<String>, Error> {
-    let mut unused = Unused::default();
+    let mut unused = DeletionCandidates::default();
     for (location, written_ms) in listing {
         if written_ms < now_ms.saturating_sub(AGE_MIN_MS) && is_within(table, &location) {
             unused.add(location);
@@ -45,6 +45,6 @@ pub async fn orphans(
         return Ok(Vec::new());
     }
     let snapshots: Vec<_> = table.snapshots.iter().collect();
-    unused.keep_named(files, &manifests_of(files, &snapshots).await?).await?;
+    unused.keep_referenced(files, &manifests_of(files, &snapshots).await?).await?;
     Ok(unused.within(table))
 }

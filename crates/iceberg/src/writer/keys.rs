@@ -11,13 +11,13 @@ use ottla_file_formats::parquet::Value;
 use super::pending::RowPosition;
 use crate::columns::KAFKA;
 use crate::data_file;
-use crate::deletes::Deletes;
+use crate::deletes::PositionDeletes;
 use crate::error::Error;
-use crate::files::{Files, digest};
+use crate::files::{FileIo, digest};
 use crate::manifest::{DATA, DataFile};
 use crate::memory::{MemoryPool, Reservation};
 use crate::metadata::{Field, Type};
-use crate::snapshot::Live;
+use crate::snapshot::LiveFile;
 
 /// Memory for one key in the index.
 const KEY_BYTES: usize = size_of::<u128>();
@@ -29,7 +29,7 @@ const CHANGE_BYTES: usize = 128;
 const NO_KEY: u128 = 0;
 
 #[derive(Debug)]
-pub struct Keys {
+pub struct KeyIndex {
     /// Key digests by data file location. Files that do not fit in memory are reread for each
     /// commit.
     index: HashMap<String, Vec<u128>>,
@@ -42,11 +42,11 @@ pub struct Keys {
     changed: HashMap<u128, Option<RowPosition>>,
 }
 
-impl Keys {
+impl KeyIndex {
     pub fn new(memory: &MemoryPool) -> Self {
         Self {
             index: HashMap::new(),
-            memory: memory.join(),
+            memory: memory.reserve(),
             pending: Vec::new(),
             pending_rows: 0,
             changed: HashMap::new(),
@@ -69,7 +69,7 @@ impl Keys {
 
     /// Returns the pending change of a key: the position of its row, or `Some(None)` if the key is
     /// deleted.
-    pub fn change_of(&self, key: u128) -> Option<Option<RowPosition>> {
+    pub fn pending_change(&self, key: u128) -> Option<Option<RowPosition>> {
         self.changed.get(&key).copied()
     }
 
@@ -86,13 +86,13 @@ impl Keys {
     /// Returns the superseded rows in the table's `live` files and in the `pending` files.
     pub async fn replaced(
         &mut self,
-        files: &dyn Files,
+        files: &dyn FileIo,
         columns: &[Field],
-        live: &[Live],
+        live: &[LiveFile],
         pending: &[DataFile],
-    ) -> Result<Deletes, Error> {
+    ) -> Result<PositionDeletes, Error> {
         let changed = self.changed.keys().copied().collect();
-        let mut replaced = Deletes::default();
+        let mut replaced = PositionDeletes::default();
         for (file, rows) in self.find(files, columns, live, &changed).await? {
             replaced.add(file, rows.into_iter().map(|(position, _)| position));
         }
@@ -106,29 +106,29 @@ impl Keys {
         Ok(replaced)
     }
 
-    /// Finds the committed rows that have one of the `wanted` keys and are not deleted. Returns their positions and keys, for
+    /// Finds the committed rows that have one of the `target_keys` keys and are not deleted. Returns their positions and keys, for
     /// each file that has any.
     pub async fn find<'a>(
         &mut self,
-        files: &dyn Files,
+        files: &dyn FileIo,
         columns: &[Field],
-        live: &'a [Live],
-        wanted: &HashSet<u128>,
+        live: &'a [LiveFile],
+        target_keys: &HashSet<u128>,
     ) -> Result<Vec<(&'a DataFile, Vec<(i64, u128)>)>, Error> {
         let locations: HashSet<_> = live.iter().map(|live| &live.file.location).collect();
         self.index.retain(|location, _| locations.contains(location));
         self.memory.resize(self.index.values().map(Vec::len).sum::<usize>() * KEY_BYTES);
-        let deletes = Deletes::read(files, live).await?;
+        let deletes = PositionDeletes::read(files, live).await?;
         let mut found = Vec::new();
-        for Live { file, is_foreign, .. } in live.iter().filter(|live| live.file.content == DATA) {
+        for LiveFile { file, is_foreign, .. } in live.iter().filter(|live| live.file.content == DATA) {
             if *is_foreign {
                 let reason = "another program has written files with a partition spec that upserts do not support";
                 return Err(Error::Unsupported(reason.to_owned()));
             }
-            let deleted = deletes.of(&file.location);
+            let deleted = deletes.positions(&file.location);
             let matching = |keys: &[u128]| -> Vec<(i64, u128)> {
                 let is_match = |(position, key): &(i64, u128)| {
-                    wanted.contains(key) && deleted.binary_search(position).is_err()
+                    target_keys.contains(key) && deleted.binary_search(position).is_err()
                 };
                 (0..).zip(keys.iter().copied()).filter(is_match).collect()
             };
@@ -137,7 +137,7 @@ impl Keys {
                 None => {
                     let keys = read_keys(files, &file.location, columns).await?;
                     let rows = matching(&keys);
-                    self.remember(file, keys);
+                    self.index_file(file, keys);
                     rows
                 }
             };
@@ -149,15 +149,15 @@ impl Keys {
     }
 
     /// Moves the keys of the pending files to the index after a successful commit.
-    pub fn committed(&mut self, pending: &[DataFile]) {
+    pub fn on_commit(&mut self, pending: &[DataFile]) {
         for (file, keys) in pending.iter().zip(std::mem::take(&mut self.pending)) {
-            self.remember(file, keys);
+            self.index_file(file, keys);
         }
         self.pending_rows = 0;
         self.changed = HashMap::new();
     }
 
-    fn remember(&mut self, file: &DataFile, mut keys: Vec<u128>) {
+    fn index_file(&mut self, file: &DataFile, mut keys: Vec<u128>) {
         if self.memory.try_grow(keys.len() * KEY_BYTES) {
             keys.shrink_to_fit();
             self.index.insert(file.location.clone(), keys);
@@ -166,7 +166,7 @@ impl Keys {
 }
 
 async fn read_keys(
-    files: &dyn Files,
+    files: &dyn FileIo,
     location: &str,
     columns: &[Field],
 ) -> Result<Vec<u128>, Error> {

@@ -6,11 +6,11 @@ use std::collections::BTreeMap;
 use ottla_file_formats::parquet::Value;
 
 use crate::columns::Columns;
-use crate::data_file::{OWN_SUFFIX, OpenFile};
+use crate::data_file::{DATA_FILE_SUFFIX, OpenFile};
 use crate::error::Error;
-use crate::files::{Files, Names};
+use crate::files::{FileIo, NameGenerator};
 use crate::manifest::DataFile;
-use crate::partitioning::{Partition, PartitionBy, PartitionValue, Spec, Specs};
+use crate::partitioning::{Partition, PartitionBy, PartitionValue, BoundSpec, Specs};
 
 /// The size at which an open file is uploaded. Compaction creates larger files later.
 const FILE_BYTES_MAX: usize = 32 << 20;
@@ -28,20 +28,20 @@ const WRITTEN_BYTES_MAX: i64 = 1 << 30;
 /// The position of a pending row.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RowPosition {
-    /// The index in [`Pending::files`].
+    /// The index in [`PendingFiles::files`].
     pub file: usize,
     pub row: i64,
 }
 
-pub struct Pending {
+pub struct PendingFiles {
     unpartitioned: Partition,
     partition_by: Option<PartitionBy>,
     specs: Specs,
     /// The cached spec for `partition_by`, with the column version that it was computed for.
-    spec: Option<(u64, Result<Spec, String>)>,
+    spec: Option<(u64, Result<BoundSpec, String>)>,
     /// The version of the columns in all open files.
     version: u64,
-    open: BTreeMap<Partition, Open>,
+    open: BTreeMap<Partition, OpenEntry>,
     open_bytes: usize,
     /// Uploaded files, keyed by the order in which they were opened.
     written: BTreeMap<usize, DataFile>,
@@ -49,7 +49,7 @@ pub struct Pending {
     pushed_rows: u64,
 }
 
-struct Open {
+struct OpenEntry {
     file: OpenFile,
     next: RowPosition,
     overhead_bytes: usize,
@@ -57,13 +57,13 @@ struct Open {
     used_at: u64,
 }
 
-impl Open {
+impl OpenEntry {
     fn bytes(&self) -> usize {
         self.file.bytes() + self.overhead_bytes
     }
 }
 
-impl Pending {
+impl PendingFiles {
     pub fn new(unpartitioned_id: i64, partition_by: Option<PartitionBy>, specs: Specs) -> Self {
         Self {
             unpartitioned: Partition { spec_id: unpartitioned_id, value: PartitionValue::Null },
@@ -82,8 +82,8 @@ impl Pending {
     /// Adds a row that has these columns to the file of its partition.
     pub async fn push(
         &mut self,
-        files: &dyn Files,
-        names: &mut Names,
+        files: &dyn FileIo,
+        names: &mut NameGenerator,
         columns: &Columns,
         row: &[Value],
     ) -> Result<RowPosition, Error> {
@@ -113,7 +113,7 @@ impl Pending {
     }
 
     /// Returns the partition spec for rows with these columns.
-    pub fn spec(&mut self, columns: &Columns) -> Option<&Spec> {
+    pub fn spec(&mut self, columns: &Columns) -> Option<&BoundSpec> {
         let partition_by = self.partition_by.as_ref()?;
         self.spec.take_if(|(version, _)| *version != columns.version);
         let (_, spec) = self.spec.get_or_insert_with(|| {
@@ -127,7 +127,7 @@ impl Pending {
         self.partition_by.is_none().then_some(self.unpartitioned.spec_id)
     }
 
-    /// Returns the error from the last call to [`Pending::spec`], if any rows have been written.
+    /// Returns the error from the last call to [`PendingFiles::spec`], if any rows have been written.
     pub fn partitioning_error(&self) -> Option<&str> {
         let (_, spec) = self.spec.as_ref().filter(|_| self.pushed_rows > 0)?;
         spec.as_ref().err().map(String::as_str)
@@ -142,7 +142,7 @@ impl Pending {
         self.written.len() >= WRITTEN_FILES_MAX || self.written_bytes >= WRITTEN_BYTES_MAX
     }
 
-    pub async fn close_largest(&mut self, files: &dyn Files) -> Result<(), Error> {
+    pub async fn close_largest(&mut self, files: &dyn FileIo) -> Result<(), Error> {
         let largest = self
             .open
             .iter()
@@ -151,21 +151,21 @@ impl Pending {
         self.close(files, largest).await
     }
 
-    pub async fn close_all(&mut self, files: &dyn Files) -> Result<(), Error> {
+    pub async fn close_all(&mut self, files: &dyn FileIo) -> Result<(), Error> {
         while let Some(first) = self.open.keys().next().cloned() {
             self.close(files, Some(first)).await?;
         }
         Ok(())
     }
 
-    /// Returns all pending files. Call [`Pending::close_all`] first.
+    /// Returns all pending files. Call [`PendingFiles::close_all`] first.
     pub fn files(&self) -> Vec<DataFile> {
         assert!(self.open.is_empty(), "all files must be closed first");
         self.written.values().cloned().collect()
     }
 
     /// Clears the pending files after a successful commit, and adopts the table's current `specs`.
-    pub fn committed(&mut self, specs: Specs) {
+    pub fn on_commit(&mut self, specs: Specs) {
         self.written.clear();
         self.written_bytes = 0;
         if self.specs != specs {
@@ -176,8 +176,8 @@ impl Pending {
 
     async fn open_file(
         &mut self,
-        files: &dyn Files,
-        names: &mut Names,
+        files: &dyn FileIo,
+        names: &mut NameGenerator,
         columns: &Columns,
         partition: &Partition,
     ) -> Result<(), Error> {
@@ -189,8 +189,8 @@ impl Pending {
                 .map(|(partition, _)| partition.clone());
             self.close(files, oldest).await?;
         }
-        let location = names.location("data", OWN_SUFFIX);
-        let open = Open {
+        let location = names.location("data", DATA_FILE_SUFFIX);
+        let open = OpenEntry {
             file: OpenFile::new(location, &columns.fields, partition.clone())?,
             next: RowPosition { file: self.open.len() + self.written.len(), row: 0 },
             overhead_bytes: columns.last_id.unsigned_abs() as usize * FIELD_OVERHEAD_BYTES,
@@ -203,7 +203,7 @@ impl Pending {
 
     async fn close(
         &mut self,
-        files: &dyn Files,
+        files: &dyn FileIo,
         partition: Option<Partition>,
     ) -> Result<(), Error> {
         let Some(open) = partition.and_then(|partition| self.open.remove(&partition)) else {

@@ -44,11 +44,11 @@ impl Placeholder {
             Value::List(items) => match items.as_slice() {
                 [Value::String(text)] if text == DEFAULT_UUID => true,
                 [item] if self.matches(item) => true,
-                _ => self.is_spelled_by(items.iter().map(entry_value)),
+                _ => self.is_encoded_by(items.iter().map(entry_value)),
             },
             Value::Map(entries) => match entries.as_slice() {
                 [(key, value)] if self.matches(key) => self.matches(value),
-                _ => self.is_spelled_by(entries.iter().map(|(_, value)| value)),
+                _ => self.is_encoded_by(entries.iter().map(|(_, value)| value)),
             },
             Value::Struct(fields) => {
                 fields.iter().any(|field| self.matches(field))
@@ -59,7 +59,7 @@ impl Placeholder {
     }
 
     /// Returns true if the items encode the placeholder with one number, date or boolean per byte.
-    fn is_spelled_by<'a>(&self, items: impl ExactSizeIterator<Item = &'a Value>) -> bool {
+    fn is_encoded_by<'a>(&self, items: impl ExactSizeIterator<Item = &'a Value>) -> bool {
         items.len() == self.bytes.len()
             && items.zip(&self.bytes).all(|(item, byte)| match item {
                 Value::Boolean(flag) => *flag == (byte % 2 == 1),

@@ -22,18 +22,18 @@ use std::collections::{HashMap, HashSet};
 use ottla_file_formats::parquet::Value;
 use serde_json::Value as Json;
 
-use self::filling::{Change, Filling, Unfilled};
-use super::keys::Keys;
+use self::filling::{Change, RowFiller, UnfilledRow};
+use super::keys::KeyIndex;
 use super::pending::RowPosition;
 use super::placeholder::Placeholder;
 use crate::columns::Columns;
 use crate::data_file;
 use crate::error::Error;
-use crate::files::Files;
+use crate::files::FileIo;
 use crate::manifest::DataFile;
 use crate::metadata::Field;
 use crate::record::Record;
-use crate::snapshot::Live;
+use crate::snapshot::LiveFile;
 
 const NEW_KEY_HEADER: &[u8] = b"__debezium.newkey";
 const OLD_KEY_HEADER: &[u8] = b"__debezium.oldkey";
@@ -43,7 +43,7 @@ const ROW_OVERHEAD_BYTES: usize = 512;
 
 /// The rows with placeholders since the last commit.
 #[derive(Debug)]
-pub struct Unchanged {
+pub struct UnchangedValues {
     /// `None` if values are not decoded.
     placeholder: Option<Placeholder>,
     /// The chain of each key whose newest row has placeholders, by key digest.
@@ -77,7 +77,7 @@ enum Origin {
 }
 
 /// A row whose placeholders are replaced.
-pub struct Filled {
+pub struct FilledRow {
     pub key: u128,
     pub partition: i32,
     pub offset: i64,
@@ -86,7 +86,7 @@ pub struct Filled {
     pub missing: Vec<String>,
 }
 
-impl Unchanged {
+impl UnchangedValues {
     pub fn new(placeholder: Option<Placeholder>) -> Self {
         Self { placeholder, chains: HashMap::new(), moved: HashMap::new(), bytes: 0 }
     }
@@ -99,7 +99,7 @@ impl Unchanged {
         record: &Record<'_>,
         row: &[Value],
         columns: &Columns,
-        keys: &Keys,
+        keys: &KeyIndex,
     ) {
         let Some(placeholder) = &self.placeholder else { return };
         // The first column is `kafka`.
@@ -120,7 +120,7 @@ impl Unchanged {
     }
 
     /// Tracks a deletion. Must be called before the deletion is added to `keys`.
-    pub fn delete(&mut self, key: u128, record: &Record<'_>, keys: &Keys) {
+    pub fn delete(&mut self, key: u128, record: &Record<'_>, keys: &KeyIndex) {
         let chain = self.take_chain(key, keys);
         // The tombstone after a deletion has the same header.
         if !matches!(chain.origin, Origin::None) || !chain.incomplete.is_empty() {
@@ -147,12 +147,12 @@ impl Unchanged {
     /// Reads the rows with placeholders back from the `pending` files, and locates their previous rows.
     pub async fn begin(
         &mut self,
-        files: &dyn Files,
+        files: &dyn FileIo,
         columns: &[Field],
         pending: Vec<DataFile>,
-        live: &[Live],
-        keys: &mut Keys,
-    ) -> Result<Filling, Error> {
+        live: &[LiveFile],
+        keys: &mut KeyIndex,
+    ) -> Result<RowFiller, Error> {
         let placeholder = self.placeholder.clone().expect("a placeholder is configured");
         let mut chains: Vec<_> = std::mem::take(&mut self.chains).into_iter().collect();
         chains.sort_by_key(|(_, chain)| chain.record);
@@ -185,7 +185,7 @@ impl Unchanged {
             locations.extend(rows.into_iter().map(|(row, key)| (key, (&file.location, row))));
         }
 
-        let mut filling = Filling::new(placeholder);
+        let mut filler = RowFiller::new(placeholder);
         for (key, chain) in chains {
             let (partition, offset) = chain.record;
             let changes: Vec<Change> = chain
@@ -204,14 +204,14 @@ impl Unchanged {
                 Origin::Pending(at) => Some((&pending[at.file].location, at.row)),
                 Origin::None | Origin::Moved(_) => None,
             };
-            filling.add(origin, Unfilled { key, partition, offset, changes });
+            filler.add(origin, UnfilledRow { key, partition, offset, changes });
         }
-        Ok(filling)
+        Ok(filler)
     }
 
-    fn take_chain(&mut self, key: u128, keys: &Keys) -> Chain {
+    fn take_chain(&mut self, key: u128, keys: &KeyIndex) -> Chain {
         self.chains.remove(&key).unwrap_or_else(|| {
-            Chain::new(match keys.change_of(key) {
+            Chain::new(match keys.pending_change(key) {
                 Some(Some(position)) => Origin::Pending(position),
                 Some(None) => Origin::None,
                 None => Origin::Committed(key),
@@ -228,24 +228,24 @@ impl Chain {
 
 /// Reads the incomplete rows of all chains, keyed by file index and row position.
 async fn read_incomplete(
-    files: &dyn Files,
+    files: &dyn FileIo,
     columns: &[Field],
     pending: &[DataFile],
     chains: &[(u128, Chain)],
 ) -> Result<HashMap<(usize, i64), Vec<Value>>, Error> {
-    let mut wanted = vec![HashSet::new(); pending.len()];
+    let mut positions = vec![HashSet::new(); pending.len()];
     for position in chains.iter().flat_map(|(_, chain)| &chain.incomplete) {
-        wanted[position.file].insert(position.row);
+        positions[position.file].insert(position.row);
     }
     let mut found = HashMap::new();
     for (index, file) in pending.iter().enumerate() {
-        if wanted[index].is_empty() {
+        if positions[index].is_empty() {
             continue;
         }
         let bytes = files.read(&file.location).await?;
         for (position, row) in (0..).zip(data_file::rows(&file.location, bytes, columns)?) {
             let row = row?;
-            if wanted[index].contains(&position) {
+            if positions[index].contains(&position) {
                 found.insert((index, position), row);
             }
         }

@@ -36,7 +36,7 @@ impl DateFields {
 
     /// Returns the 1-based position at which a field was last set, or 0 if it is unset.
     fn stamp(&self, field: Field) -> usize {
-        self.0.iter().rposition(|(known, _)| *known == field).map_or(0, |place| place + 1)
+        self.0.iter().rposition(|(known, _)| *known == field).map_or(0, |index| index + 1)
     }
 
     pub(super) fn year(&self) -> i64 {
@@ -59,7 +59,7 @@ impl DateFields {
         }
         let year = self.year();
         let first = days(year, self.month(), 1);
-        match self.naming() {
+        match self.deciding_field() {
             Field::DayOfYear => days(year, 1, self.get(Field::DayOfYear).unwrap_or(1)),
             Field::WeekOfYear => in_week(year),
             Field::WeekOfMonth => {
@@ -76,7 +76,7 @@ impl DateFields {
 
     /// Returns the field that determines the day: the most recently set field that identifies one,
     /// alone or with the weekday.
-    fn naming(&self) -> Field {
+    fn deciding_field(&self) -> Field {
         let with_weekday = |field| match (self.stamp(field), self.stamp(Field::Weekday)) {
             (0, _) | (_, 0) => 0,
             (own, weekday) => own.max(weekday),

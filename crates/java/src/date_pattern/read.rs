@@ -6,7 +6,7 @@ use crate::calendar::{DAY_MS, days_in_month};
 
 /// Two-digit years up to this value are in the 2000s. `SimpleDateFormat` uses a window from 80
 /// years ago to 20 years from now, but this crate has no clock.
-const CENTURY_ENDS: i64 = 46;
+const TWO_DIGIT_YEAR_PIVOT: i64 = 46;
 
 /// A parsed date and time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -106,24 +106,24 @@ impl Pattern {
         let text = if is_simple { text.trim_start_matches([' ', '\t']) } else { text };
         match letter {
             'M' | 'L' if count >= 3 => {
-                let (month, rest) = named(text, &MONTHS)?;
+                let (month, rest) = match_name(text, &MONTHS)?;
                 fields.date.set(Field::Month, month + 1);
                 return Some(rest);
             }
             'E' | 'e' | 'c' if letter == 'E' || count >= 3 => {
-                let (weekday, rest) = named(text, &WEEKDAYS)?;
+                let (weekday, rest) = match_name(text, &WEEKDAYS)?;
                 if is_simple {
                     fields.date.set(Field::Weekday, weekday);
                 }
                 return Some(rest);
             }
             'G' => {
-                let (era, rest) = named(text, &ERAS)?;
+                let (era, rest) = match_name(text, &ERAS)?;
                 fields.date.set(Field::Era, era);
                 return Some(rest);
             }
             'a' => {
-                let (half, rest) = named(text, &["AM", "PM"])?;
+                let (half, rest) = match_name(text, &["AM", "PM"])?;
                 fields.is_afternoon = half == 1;
                 return Some(rest);
             }
@@ -162,7 +162,7 @@ impl Pattern {
             return None;
         }
         let is_short = width == 2 && !is_signed && (count == 2 || count == 1 && is_simple);
-        let century = if is_simple && number > CENTURY_ENDS { 1900 } else { 2000 };
+        let century = if is_simple && number > TWO_DIGIT_YEAR_PIVOT { 1900 } else { 2000 };
         let year = if is_short { century + number } else { number };
         match letter {
             'y' => fields.date.set(Field::Year, year),
@@ -176,7 +176,7 @@ impl Pattern {
             'D' => fields.date.set(Field::DayOfYear, number),
             'H' => fields.hour = Some(number),
             'k' => fields.hour = Some(number % 24),
-            'h' | 'K' => fields.half_hour = number % 12,
+            'h' | 'K' => fields.hour_of_half_day = number % 12,
             'm' => fields.minute = number,
             's' => fields.second = number,
             'S' if is_simple => fields.ms = number,
@@ -199,7 +199,7 @@ impl Pattern {
 struct Fields<'t> {
     date: DateFields,
     hour: Option<i64>,
-    half_hour: i64,
+    hour_of_half_day: i64,
     is_afternoon: bool,
     minute: i64,
     second: i64,
@@ -218,7 +218,7 @@ impl Fields<'_> {
                 Class::Strict => return None,
             }
         }
-        let hour = self.hour.unwrap_or(self.half_hour + 12 * i64::from(self.is_afternoon));
+        let hour = self.hour.unwrap_or(self.hour_of_half_day + 12 * i64::from(self.is_afternoon));
         let time = ((hour * 60 + self.minute) * 60 + self.second) * 1000 + self.ms;
         self.date.days().checked_mul(DAY_MS)?.checked_add(self.ms_of_day.unwrap_or(time))
     }
@@ -264,7 +264,7 @@ fn is_in_range(letter: char, number: i64) -> bool {
 
 /// Matches a full or abbreviated name at the start of `text`. Returns its index and the remaining
 /// input.
-fn named<'t>(text: &'t str, names: &[&str]) -> Option<(i64, &'t str)> {
+fn match_name<'t>(text: &'t str, names: &[&str]) -> Option<(i64, &'t str)> {
     names.iter().zip(0..).find_map(|(name, number)| {
         [name.len(), name.len().min(3)].into_iter().find_map(|length| {
             let (start, rest) = text.split_at_checked(length)?;

@@ -6,7 +6,7 @@ use ottla_ids::ProducerEpoch;
 use ottla_wire::records::{BatchError, BatchView, RecordView, retain};
 
 use super::offset_map::OffsetMap;
-use super::rewrite::LastSafe;
+use super::rewrite::LastSafeBatch;
 use super::transactions::CleanedTransactions;
 use crate::producers::{LastBatch, Marker};
 
@@ -17,7 +17,7 @@ pub(super) struct Filter<'a> {
     pub(super) last_batches: &'a HashMap<i64, LastBatch>,
     /// The last batch in the compacted range for each producer whose latest batch could still be
     /// lost in a crash or truncation.
-    pub(super) last_safe: HashMap<i64, LastSafe>,
+    pub(super) last_safe: HashMap<i64, LastSafeBatch>,
     /// End offset of the range being compacted.
     pub(super) end_offset: i64,
     /// The batch that ends at this offset is retained, even if empty, so that the log never ends
@@ -33,7 +33,7 @@ pub(super) struct Filter<'a> {
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum FilterOutcome {
     /// The batch is retained unchanged.
-    Kept,
+    Retained,
     /// The batch is retained with fewer records or with a delete horizon.
     Rewritten(Bytes),
     /// The batch is removed.
@@ -50,18 +50,18 @@ impl Filter<'_> {
     ) -> Result<FilterOutcome, BatchError> {
         let now_ms = self.now_ms;
         let horizon_passed = batch.delete_horizon_ms().is_some_and(|horizon| horizon <= now_ms);
-        let (is_void, needless_marker) = if batch.is_control() {
-            let needless = self.transactions.is_marker_obsolete(batch, marker);
-            (needless && horizon_passed, needless)
+        let (is_aborted, is_marker_obsolete) = if batch.is_control() {
+            let is_obsolete = self.transactions.is_marker_obsolete(batch, marker);
+            (is_obsolete && horizon_passed, is_obsolete)
         } else {
-            (self.transactions.is_void(batch), false)
+            (self.transactions.is_aborted(batch), false)
         };
         let keeps_empty =
             self.is_last_of_producer(batch) || batch.next_offset() == self.high_watermark;
-        if is_void && !keeps_empty {
+        if is_aborted && !keeps_empty {
             return Ok(FilterOutcome::Dropped);
         }
-        self.filtered(batch, is_void, needless_marker, keeps_empty)
+        self.filter_records(batch, is_aborted, is_marker_obsolete, keeps_empty)
     }
 
     /// Returns true for a producer's last batch, and for the batch that would become its last after
@@ -82,15 +82,15 @@ impl Filter<'_> {
             || self.last_batches.get(&batch.producer_id).is_some_and(is_last)
     }
 
-    fn filtered(
+    fn filter_records(
         &self,
         batch: &BatchView<'_>,
-        is_void: bool,
-        needless_marker: bool,
+        is_aborted: bool,
+        is_marker_obsolete: bool,
         keeps_empty: bool,
     ) -> Result<FilterOutcome, BatchError> {
         let is_kept =
-            |record: &RecordView<'_>| !is_void && (batch.is_control() || self.stays(batch, record));
+            |record: &RecordView<'_>| !is_aborted && (batch.is_control() || self.should_retain(batch, record));
         // The first pass only counts, because the records of a batch may not fit in memory.
         let mut records = batch.reader()?.with_record_limit(self.record_bytes_max);
         let mut kept = 0;
@@ -103,12 +103,12 @@ impl Filter<'_> {
             }
         }
         let needs_horizon =
-            batch.delete_horizon_ms().is_none() && (has_tombstones || needless_marker);
+            batch.delete_horizon_ms().is_none() && (has_tombstones || is_marker_obsolete);
         if kept == 0 && !keeps_empty {
             return Ok(FilterOutcome::Dropped);
         }
         if kept == batch.count && !needs_horizon {
-            return Ok(FilterOutcome::Kept);
+            return Ok(FilterOutcome::Retained);
         }
         let horizon = needs_horizon.then(|| self.now_ms.saturating_add(self.delete_retention_ms));
         Ok(FilterOutcome::Rewritten(match retain(batch, horizon, usize::MAX, is_kept)? {
@@ -117,7 +117,7 @@ impl Filter<'_> {
         }))
     }
 
-    fn stays(&self, batch: &BatchView<'_>, record: &RecordView<'_>) -> bool {
+    fn should_retain(&self, batch: &BatchView<'_>, record: &RecordView<'_>) -> bool {
         // The offset map filled up before this offset, so the remaining keys are unknown.
         if record.offset >= self.end_offset {
             return true;

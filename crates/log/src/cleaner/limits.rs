@@ -18,17 +18,17 @@ impl Default for CleanerMemory {
 }
 
 /// An I/O throttle that a compaction calls before it reads or writes more bytes.
-pub trait Pace {
+pub trait IoThrottle {
     /// Accounts for `bytes`, blocking if necessary. Returns false to abort the compaction.
-    fn spend(&self, bytes: u64) -> bool;
+    fn acquire(&self, bytes: u64) -> bool;
 }
 
 /// No throttle.
 #[derive(Clone, Copy, Debug)]
-pub struct FullSpeed;
+pub struct Unthrottled;
 
-impl Pace for FullSpeed {
-    fn spend(&self, _bytes: u64) -> bool {
+impl IoThrottle for Unthrottled {
+    fn acquire(&self, _bytes: u64) -> bool {
         true
     }
 }

@@ -24,8 +24,8 @@ mod transactions;
 #[cfg(test)]
 mod tests;
 
-pub use limits::{CleanerMemory, FullSpeed, Pace};
-pub use need::CompactionNeed;
-pub(crate) use rewrite::Source;
-pub use rewrite::{Cleaned, CleanerStats, Compaction};
+pub use limits::{CleanerMemory, Unthrottled, IoThrottle};
+pub use need::DirtyStats;
+pub(crate) use rewrite::SourceSegment;
+pub use rewrite::{CleanedSegments, CleanerStats, Compaction};
 pub(crate) use swap::{complete_swap, discard, rename_all};

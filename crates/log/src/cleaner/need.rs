@@ -2,7 +2,7 @@
 
 /// The size and age of a log's dirty section.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub struct CompactionNeed {
+pub struct DirtyStats {
     /// Bytes of closed segments that are not compacted.
     pub dirty_bytes: u64,
     /// Bytes of closed segments.
@@ -13,7 +13,7 @@ pub struct CompactionNeed {
     pub(crate) ratio_min: f64,
 }
 
-impl CompactionNeed {
+impl DirtyStats {
     /// Returns the dirty ratio: dirty bytes as a fraction of all cleanable bytes. A higher ratio is
     /// more urgent.
     pub fn ratio(&self) -> f64 {
@@ -21,7 +21,7 @@ impl CompactionNeed {
     }
 
     /// Returns true if the dirty ratio or the delay makes the log eligible for compaction.
-    pub fn is_enough(&self) -> bool {
+    pub fn is_eligible(&self) -> bool {
         self.delay_ms > 0 || self.ratio() > self.ratio_min
     }
 }

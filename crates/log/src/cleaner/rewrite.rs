@@ -5,25 +5,25 @@ use std::sync::Arc;
 
 use ottla_ids::ProducerEpoch;
 use ottla_wire::records::{BatchHeader, BatchView};
-use ottla_world::{Descriptors, Disk};
+use ottla_world::{DescriptorCache, Disk};
 
 use super::filter::{Filter, FilterOutcome};
 use super::offset_map::OffsetMap;
 use super::swap::{discard, rename_all};
 use super::transactions::CleanedTransactions;
-use super::{CleanerMemory, Pace};
+use super::{CleanerMemory, IoThrottle};
 use crate::append::transaction_marker;
 use crate::config::LogConfig;
 use crate::error::{Error, Result};
 use crate::names::{CLEANED_SUFFIX, SWAP_SUFFIX};
 use crate::producers::LastBatch;
 use crate::segment::{
-    AbortedRange, AppendedBatch, LazyFile, Located, Scan, Segment, SegmentLocation,
+    AbortedRange, AppendedBatch, LazyFile, LocatedBatch, Scan, Segment, SegmentLocation,
 };
 
 /// A closed segment that is an input to compaction.
 #[derive(Debug)]
-pub(crate) struct Source {
+pub(crate) struct SourceSegment {
     pub(crate) base_offset: i64,
     /// Base offset of the next segment.
     pub(crate) next_base: i64,
@@ -37,10 +37,10 @@ pub(crate) struct Source {
 pub struct Compaction {
     pub(crate) disk: Arc<dyn Disk>,
     pub(crate) directory: PathBuf,
-    pub(crate) descriptors: Arc<Descriptors>,
+    pub(crate) descriptors: Arc<DescriptorCache>,
     pub(crate) config: Arc<LogConfig>,
     /// Closed segments, beginning with the first segment of the log.
-    pub(crate) sources: Vec<Source>,
+    pub(crate) sources: Vec<SourceSegment>,
     /// First dirty offset. Everything below it is already compacted.
     pub(crate) first_dirty: i64,
     pub(crate) high_watermark: i64,
@@ -51,14 +51,14 @@ pub struct Compaction {
 
 /// A producer's last batch that is certain to survive a crash or truncation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct LastSafe {
+pub(super) struct LastSafeBatch {
     epoch: ProducerEpoch,
     pub(super) last_offset: i64,
 }
 
 /// Compacted segments, ready to be swapped in by [`crate::Log::install_compaction`].
 #[derive(Debug)]
-pub struct Cleaned {
+pub struct CleanedSegments {
     /// For each new segment, the base offsets of the segments it replaces. The first is also the
     /// new segment's base offset.
     pub(crate) groups: Vec<Vec<i64>>,
@@ -78,7 +78,7 @@ pub struct CleanerStats {
     pub map_utilization: f64,
 }
 
-impl Cleaned {
+impl CleanedSegments {
     /// Returns the offset up to which the log is compacted once the result is installed.
     pub fn cleaned_to(&self) -> i64 {
         self.cleaned_to
@@ -92,9 +92,9 @@ impl Cleaned {
 
 /// Throttle and size of reads.
 #[derive(Clone, Copy)]
-struct Budget<'a> {
-    pace: &'a dyn Pace,
-    piece_bytes: usize,
+struct IoBudget<'a> {
+    throttle: &'a dyn IoThrottle,
+    chunk_bytes: usize,
 }
 
 impl Compaction {
@@ -106,12 +106,12 @@ impl Compaction {
     /// Writes and syncs the new segments, leaving the old segments in place.
     ///
     /// # Errors
-    /// Returns [`Error::Stopped`] if `pace` aborts the run. The new files are removed after any
+    /// Returns [`Error::Stopped`] if `throttle` aborts the run. The new files are removed after any
     /// error.
-    pub fn run(&self, memory: &CleanerMemory, now_ms: i64, pace: &dyn Pace) -> Result<Cleaned> {
+    pub fn run(&self, memory: &CleanerMemory, now_ms: i64, throttle: &dyn IoThrottle) -> Result<CleanedSegments> {
         let mut map = OffsetMap::new(memory);
-        let budget = Budget { pace, piece_bytes: memory.io_bytes.max(1) };
-        let cleaned_to = self.fill(&mut map, budget)?;
+        let budget = IoBudget { throttle, chunk_bytes: memory.io_bytes.max(1) };
+        let cleaned_to = self.build_offset_map(&mut map, budget)?;
         let mut stats =
             CleanerStats { map_utilization: map.utilization(), ..CleanerStats::default() };
         let mut filter = Filter {
@@ -131,14 +131,14 @@ impl Compaction {
             match self.rewrite(group, &mut filter, budget, now_ms) {
                 Ok(bytes) => stats.bytes_written += bytes,
                 Err(error) => {
-                    let begun = group.first().map(|source| source.base_offset);
-                    self.discard(groups.iter().map(|group| group[0]).chain(begun));
+                    let partial_base = group.first().map(|source| source.base_offset);
+                    self.discard(groups.iter().map(|group| group[0]).chain(partial_base));
                     return Err(error);
                 }
             }
             groups.push(group.iter().map(|source| source.base_offset).collect());
         }
-        Ok(Cleaned { groups, cleaned_to, truncations: self.truncations, stats })
+        Ok(CleanedSegments { groups, cleaned_to, truncations: self.truncations, stats })
     }
 
     /// Removes the files of a failed run. Any that cannot be removed are deleted at the next
@@ -156,8 +156,8 @@ impl Compaction {
     }
 
     /// Charges `bytes` to the throttle, and fails if the throttle aborts the run.
-    fn spend(&self, budget: Budget<'_>, bytes: usize) -> Result<()> {
-        if budget.pace.spend(bytes as u64) {
+    fn throttle_io(&self, budget: IoBudget<'_>, bytes: usize) -> Result<()> {
+        if budget.throttle.acquire(bytes as u64) {
             return Ok(());
         }
         Err(Error::Stopped { path: self.directory.clone() })
@@ -165,14 +165,14 @@ impl Compaction {
 
     /// Finds the last batch in the source segments for each producer whose latest batch could still
     /// be lost.
-    fn last_safe(&self) -> Result<HashMap<i64, LastSafe>> {
-        let mut last: HashMap<i64, LastSafe> = HashMap::new();
+    fn last_safe(&self) -> Result<HashMap<i64, LastSafeBatch>> {
+        let mut last: HashMap<i64, LastSafeBatch> = HashMap::new();
         if self.last_batches.values().all(|last| last.is_safe) {
             return Ok(last);
         }
         for source in &self.sources {
             let mut scan = Scan::headers(&source.records, 0, source.bytes);
-            while let Some(Located { header, .. }) = scan.next()? {
+            while let Some(LocatedBatch { header, .. }) = scan.next()? {
                 let known = self.last_batches.get(&header.producer_id);
                 if !header.has_producer_id() || known.is_none_or(|known| known.is_safe) {
                     continue;
@@ -181,7 +181,7 @@ impl Compaction {
                 let before = last.get(&header.producer_id);
                 // A marker is used only if its producer epoch has no data batches.
                 if !header.is_control() || before.is_none_or(|before| before.epoch != epoch) {
-                    let batch = LastSafe { epoch, last_offset: header.last_offset() };
+                    let batch = LastSafeBatch { epoch, last_offset: header.last_offset() };
                     last.insert(header.producer_id, batch);
                 }
             }
@@ -191,19 +191,19 @@ impl Compaction {
 
     /// Builds the offset map from the dirty section until the map is full. Returns the offset
     /// reached.
-    fn fill(&self, map: &mut OffsetMap, budget: Budget<'_>) -> Result<i64> {
+    fn build_offset_map(&self, map: &mut OffsetMap, budget: IoBudget<'_>) -> Result<i64> {
         let dirty = || self.sources.iter().filter(|source| source.next_base > self.first_dirty);
         let start = dirty().next().map_or(self.first_dirty, |source| source.base_offset);
-        let begun = self.aborted.iter().filter(|range| range.last_offset >= start);
-        let mut transactions = CleanedTransactions::new(begun.copied().collect());
+        let aborted = self.aborted.iter().filter(|range| range.last_offset >= start);
+        let mut transactions = CleanedTransactions::new(aborted.copied().collect());
         let mut end = self.first_dirty;
         for source in dirty() {
             let scan = Scan::batches(&source.records, 0, source.bytes);
-            let mut scan = scan.in_pieces(budget.piece_bytes);
+            let mut scan = scan.with_chunk_size(budget.chunk_bytes);
             while let Some(located) = scan.next()? {
-                self.spend(budget, located.header.size())?;
+                self.throttle_io(budget, located.header.size())?;
                 let bytes = scan.borrow(&located)?;
-                if !self.note(map, &mut transactions, bytes, source, &located)? {
+                if !self.add_batch_keys(map, &mut transactions, bytes, source, &located)? {
                     tracing::info!(directory = %self.directory.display(), end, "offset map is full: the rest is left for the next compaction");
                     return Ok(end);
                 }
@@ -215,22 +215,22 @@ impl Compaction {
     }
 
     /// Adds a batch's keys to the offset map. Returns false if the map is full.
-    fn note(
+    fn add_batch_keys(
         &self,
         map: &mut OffsetMap,
         transactions: &mut CleanedTransactions,
         bytes: &[u8],
-        source: &Source,
-        located: &Located,
+        source: &SourceSegment,
+        located: &LocatedBatch,
     ) -> Result<bool> {
-        let batch = BatchView::first(bytes).map_err(|error| damaged(source, located, error))?;
+        let batch = BatchView::first(bytes).map_err(|error| corrupt_batch(source, located, error))?;
         if batch.is_control() {
             let marker =
-                transaction_marker(&batch).map_err(|error| damaged(source, located, error))?;
+                transaction_marker(&batch).map_err(|error| corrupt_batch(source, located, error))?;
             transactions.is_marker_obsolete(&batch, marker);
             return Ok(true);
         }
-        if transactions.is_void(&batch) || batch.last_offset() < self.first_dirty {
+        if transactions.is_aborted(&batch) || batch.last_offset() < self.first_dirty {
             return Ok(true);
         }
         let failed = |error| Error::batch(&source.records.path(), located.position, error);
@@ -249,7 +249,7 @@ impl Compaction {
     }
 
     /// Groups adjacent segments that fit into one segment, up to the segment that contains `end`.
-    fn groups(&self, end: i64) -> impl Iterator<Item = &[Source]> {
+    fn groups(&self, end: i64) -> impl Iterator<Item = &[SourceSegment]> {
         let mut rest = &self.sources[..];
         std::iter::from_fn(move || {
             let first = rest.first().filter(|first| first.base_offset < end)?;
@@ -277,28 +277,28 @@ impl Compaction {
     /// Compacts a group of segments into one segment and returns the number of bytes written.
     fn rewrite(
         &self,
-        group: &[Source],
+        group: &[SourceSegment],
         filter: &mut Filter<'_>,
-        budget: Budget<'_>,
+        budget: IoBudget<'_>,
         now_ms: i64,
     ) -> Result<u64> {
         let first = group.first().expect("never empty");
         let last = group.last().expect("never empty");
-        let home = Arc::new(SegmentLocation {
+        let location = Arc::new(SegmentLocation {
             disk: Arc::clone(&self.disk),
             descriptors: Arc::clone(&self.descriptors),
             directory: self.directory.clone(),
             suffix: CLEANED_SUFFIX,
         });
         let config = LogConfig { preallocate: false, ..(*self.config).clone() };
-        let mut cleaned = Segment::create(&home, first.base_offset, &config, now_ms)?;
+        let mut cleaned = Segment::create(&location, first.base_offset, &config, now_ms)?;
         for source in group {
             self.copy(source, &mut cleaned, filter, budget)?;
         }
         cleaned.seal()?;
         let modified_ms = last.records.modified_ms()?;
         for file in cleaned.files_to_sync(true)? {
-            file.handle()?.sync_all().map_err(file.name().fault("sync"))?;
+            file.handle()?.sync_all().map_err(file.name().io_error("sync"))?;
         }
         let records = cleaned.records().path();
         self.disk.set_modified(&records, modified_ms).map_err(Error::io("date", &records))?;
@@ -310,37 +310,37 @@ impl Compaction {
 
     fn copy(
         &self,
-        source: &Source,
+        source: &SourceSegment,
         cleaned: &mut Segment,
         filter: &mut Filter<'_>,
-        budget: Budget<'_>,
+        budget: IoBudget<'_>,
     ) -> Result<()> {
         let interval = u64::try_from(self.config.index_interval_bytes).unwrap_or(0);
         let scan = Scan::batches(&source.records, 0, source.bytes);
-        let mut scan = scan.in_pieces(budget.piece_bytes);
+        let mut scan = scan.with_chunk_size(budget.chunk_bytes);
         while let Some(located) = scan.next()? {
-            self.spend(budget, located.header.size())?;
+            self.throttle_io(budget, located.header.size())?;
             let bytes = scan.borrow(&located)?;
             let batch =
-                BatchView::first(bytes).map_err(|error| damaged(source, &located, error))?;
+                BatchView::first(bytes).map_err(|error| corrupt_batch(source, &located, error))?;
             let marker =
-                transaction_marker(&batch).map_err(|error| damaged(source, &located, error))?;
-            let fate = filter
+                transaction_marker(&batch).map_err(|error| corrupt_batch(source, &located, error))?;
+            let outcome = filter
                 .filter_batch(&batch, marker)
                 .map_err(|error| Error::batch(&source.records.path(), located.position, error))?;
-            for aborted in filter.transactions.take_kept() {
+            for aborted in filter.transactions.take_retained() {
                 cleaned.append_aborted(aborted)?;
             }
-            match fate {
+            match outcome {
                 FilterOutcome::Dropped => {}
-                FilterOutcome::Kept => {
-                    self.spend(budget, bytes.len())?;
+                FilterOutcome::Retained => {
+                    self.throttle_io(budget, bytes.len())?;
                     append(cleaned, batch.header(), bytes, interval)?;
                 }
                 FilterOutcome::Rewritten(bytes) => {
-                    self.spend(budget, bytes.len())?;
+                    self.throttle_io(budget, bytes.len())?;
                     let header = BatchHeader::read(&bytes)
-                        .map_err(|error| damaged(source, &located, error))?;
+                        .map_err(|error| corrupt_batch(source, &located, error))?;
                     append(cleaned, &header, &bytes, interval)?;
                 }
             }
@@ -359,6 +359,6 @@ fn append(cleaned: &mut Segment, header: &BatchHeader, bytes: &[u8], interval: u
     cleaned.append([bytes, &[]], &[batch], interval, 0)
 }
 
-fn damaged(source: &Source, located: &Located, error: impl std::fmt::Display) -> Error {
+fn corrupt_batch(source: &SourceSegment, located: &LocatedBatch, error: impl std::fmt::Display) -> Error {
     Error::corrupt(&source.records.path(), format!("batch at {}: {error}", located.position))
 }

@@ -57,11 +57,11 @@ pub(crate) fn discard(
 /// Completes a swap that a crash interrupted. A `.log.swap` file is complete and replaces the
 /// segments that it covers. The index files of a committed swap are renamed too, and the `.swap`
 /// files of an uncommitted swap are deleted.
-pub(crate) fn complete_swap(home: &SegmentLocation, names: &[String]) -> Result<()> {
-    let SegmentLocation { disk, directory, .. } = home;
+pub(crate) fn complete_swap(location: &SegmentLocation, names: &[String]) -> Result<()> {
+    let SegmentLocation { disk, directory, .. } = location;
     let swapping = Arc::new(SegmentLocation {
         disk: Arc::clone(disk),
-        descriptors: Arc::clone(&home.descriptors),
+        descriptors: Arc::clone(&location.descriptors),
         directory: directory.clone(),
         suffix: SWAP_SUFFIX,
     });
@@ -73,9 +73,9 @@ pub(crate) fn complete_swap(home: &SegmentLocation, names: &[String]) -> Result<
     // Kafka renames multiple new segments in descending order, and none is valid until all are
     // renamed.
     let first_unready = parsed(CLEANED_SUFFIX).into_iter().map(|(base, _)| base).min();
-    let is_void = |(base, _): &(i64, FileKind)| first_unready.is_some_and(|first| *base >= first);
-    let (void, swapped): (Vec<_>, Vec<_>) = parsed(SWAP_SUFFIX).into_iter().partition(is_void);
-    for (base_offset, kind) in void {
+    let is_incomplete = |(base, _): &(i64, FileKind)| first_unready.is_some_and(|first| *base >= first);
+    let (incomplete, swapped): (Vec<_>, Vec<_>) = parsed(SWAP_SUFFIX).into_iter().partition(is_incomplete);
+    for (base_offset, kind) in incomplete {
         remove(disk.as_ref(), &with_suffix(&kind.path(directory, base_offset), SWAP_SUFFIX))?;
     }
     for (base_offset, _) in swapped.iter().copied().filter(is_records) {

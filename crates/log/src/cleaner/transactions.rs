@@ -12,29 +12,29 @@ use crate::segment::AbortedRange;
 #[derive(Debug, Default)]
 pub(super) struct CleanedTransactions {
     /// Aborted transactions that the scan has not reached yet, sorted by first offset.
-    coming: VecDeque<AbortedRange>,
+    upcoming: VecDeque<AbortedRange>,
     /// Each producer's current aborted transaction, and whether any of its batches has been seen.
     aborted: HashMap<i64, (AbortedRange, bool)>,
     /// Producers in a transaction that was not aborted.
     committed: HashSet<i64>,
     /// Aborted transactions that still have batches and belong in the new transaction index.
-    kept: Vec<AbortedRange>,
+    retained: Vec<AbortedRange>,
 }
 
 impl CleanedTransactions {
     pub(super) fn new(mut aborted: Vec<AbortedRange>) -> CleanedTransactions {
         aborted.sort_by_key(|range| range.first_offset);
-        CleanedTransactions { coming: aborted.into(), ..CleanedTransactions::default() }
+        CleanedTransactions { upcoming: aborted.into(), ..CleanedTransactions::default() }
     }
 
     fn begin_up_to(&mut self, offset: i64) {
-        while let Some(range) = self.coming.pop_front_if(|range| range.first_offset <= offset) {
+        while let Some(range) = self.upcoming.pop_front_if(|range| range.first_offset <= offset) {
             self.aborted.entry(range.producer_id).or_insert((range, false));
         }
     }
 
     /// Returns true if a data batch belongs to an aborted transaction.
-    pub(super) fn is_void(&mut self, header: &BatchHeader) -> bool {
+    pub(super) fn is_aborted(&mut self, header: &BatchHeader) -> bool {
         self.begin_up_to(header.last_offset());
         if !header.is_transactional() {
             return false;
@@ -60,7 +60,7 @@ impl CleanedTransactions {
         }
         match self.aborted.remove(&header.producer_id) {
             Some((range, true)) => {
-                self.kept.push(range);
+                self.retained.push(range);
                 false
             }
             _ => true,
@@ -68,7 +68,7 @@ impl CleanedTransactions {
     }
 
     /// Returns the aborted transactions found since the last call that must be added to the index.
-    pub(super) fn take_kept(&mut self) -> Vec<AbortedRange> {
-        std::mem::take(&mut self.kept)
+    pub(super) fn take_retained(&mut self) -> Vec<AbortedRange> {
+        std::mem::take(&mut self.retained)
     }
 }

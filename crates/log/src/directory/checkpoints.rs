@@ -56,7 +56,7 @@ impl LogDirectory {
 
     /// Reads `cleaner-offset-checkpoint`.
     pub fn cleaned_offsets(&self) -> Result<OffsetsByPartition> {
-        lenient_offsets(self.disk.as_ref(), &self.path.join(CLEANED))
+        read_offsets_or_empty(self.disk.as_ref(), &self.path.join(CLEANED))
     }
 
     /// Removes a partition from every checkpoint. All other partitions without a log are removed in the same write, so that
@@ -67,7 +67,7 @@ impl LogDirectory {
             if checkpointed.get(file).is_some_and(|names| !names.contains(partition)) {
                 continue;
             }
-            let mut offsets = lenient_offsets(self.disk.as_ref(), &self.path.join(file))?;
+            let mut offsets = read_offsets_or_empty(self.disk.as_ref(), &self.path.join(file))?;
             if offsets.remove(partition).is_some_and(|offset| offset > 0) {
                 let present = self.present_partitions()?;
                 offsets.retain(|name, _| present.contains(name));
@@ -80,8 +80,8 @@ impl LogDirectory {
     }
 
     /// Reads a checkpoint at startup, and rewrites it if it contains offsets of earlier logs.
-    pub(super) fn repaired_offsets(&self, file: &'static str) -> Result<OffsetsByPartition> {
-        let mut offsets = lenient_offsets(self.disk.as_ref(), &self.path.join(file))?;
+    pub(super) fn read_and_repair_offsets(&self, file: &'static str) -> Result<OffsetsByPartition> {
+        let mut offsets = read_offsets_or_empty(self.disk.as_ref(), &self.path.join(file))?;
         if self.drop_stale_offsets(file, &mut offsets)
             && let Err(error) = self.checkpoint(file, &offsets)
         {
@@ -142,7 +142,7 @@ fn names_with_offsets(offsets: &OffsetsByPartition) -> HashSet<TopicPartition> {
 }
 
 /// Reads a checkpoint, treating a corrupt file as empty. Recovery then has to scan more data.
-pub(super) fn lenient_offsets(disk: &dyn Disk, path: &Path) -> Result<OffsetsByPartition> {
+pub(super) fn read_offsets_or_empty(disk: &dyn Disk, path: &Path) -> Result<OffsetsByPartition> {
     match read_offsets(disk, path) {
         Err(error @ Error::Corrupt { .. }) => {
             tracing::warn!(%error, "damaged checkpoint ignored");

@@ -23,12 +23,12 @@ pub struct LogContents {
 
 impl LogDirectory {
     /// Reads the state of a listed log from its files.
-    pub fn contents_of(&self, partition: &TopicPartition) -> Result<LogContents> {
+    pub fn read_contents(&self, partition: &TopicPartition) -> Result<LogContents> {
         let path = self.path.join(partition.to_string());
         let topic_id = topic_id_in(self.disk.as_ref(), &path)?;
         let key =
             topic_id.map(|topic_id| TopicIdPartition { topic_id, partition: partition.partition });
-        let mut has_records = key.is_some_and(|key| self.is_journaled(key));
+        let mut has_records = key.is_some_and(|key| self.has_wal_records(key));
         for entry in self.disk.read_dir(&path).map_err(Error::io("list", &path))? {
             let Some((base_offset, FileKind::Records)) = FileKind::parse(&entry.name) else {
                 continue;
@@ -49,9 +49,9 @@ impl LogDirectory {
     }
 
     /// Sets aside a listed but unopened log because another directory has the authoritative copy.
-    pub fn set_aside_unopened(&self, partition: &TopicPartition, unique: &str) -> Result<PathBuf> {
-        let aside = self.set_aside_failed(partition, unique)?;
+    pub fn mark_unopened_stray(&self, partition: &TopicPartition, unique: &str) -> Result<PathBuf> {
+        let stray_path = self.mark_failed_stray(partition, unique)?;
         self.on_log_skipped()?;
-        Ok(aside)
+        Ok(stray_path)
     }
 }

@@ -6,15 +6,15 @@ use std::sync::Arc;
 use ottla_ids::BrokerEpoch;
 use ottla_wire::{TopicPartition, Uuid};
 use ottla_world::disk::{Lock, read_file, replace_file};
-use ottla_world::{Descriptors, Disk};
+use ottla_world::{DescriptorCache, Disk};
 use parking_lot::Mutex;
 
-use super::checkpoints::{CheckpointedNames, HIGH_WATERMARKS, OffsetsByPartition, lenient_offsets};
+use super::checkpoints::{CheckpointedNames, HIGH_WATERMARKS, OffsetsByPartition, read_offsets_or_empty};
 use super::inventory::Inventory;
 use super::wal::DirectoryWal;
 use crate::config::LogConfig;
 use crate::error::{Error, Result};
-use crate::log::{Log, OpenLog, topic_id_in};
+use crate::log::{Log, OpenLogOptions, topic_id_in};
 
 const LOCK: &str = ".lock";
 const CLEAN_SHUTDOWN: &str = ".kafka_cleanshutdown";
@@ -36,8 +36,8 @@ pub struct LogDirectory {
     pub(super) inventory: Arc<Inventory>,
     /// Broker epoch from the clean shutdown marker, read when the directory was opened.
     pub(super) clean_shutdown: Option<BrokerEpoch>,
-    pub(super) descriptors: Arc<Descriptors>,
-    pub(super) journal: Option<DirectoryWal>,
+    pub(super) descriptors: Arc<DescriptorCache>,
+    pub(super) wal: Option<DirectoryWal>,
     #[expect(dead_code, reason = "held, not used")]
     pub(super) lock: Box<dyn Lock>,
 }
@@ -58,7 +58,7 @@ impl LogDirectory {
             }
             Err(error) => return Err(Error::io("lock", &lock_path)(error)),
         };
-        let mut high_watermarks = lenient_offsets(disk.as_ref(), &path.join(HIGH_WATERMARKS))?;
+        let mut high_watermarks = read_offsets_or_empty(disk.as_ref(), &path.join(HIGH_WATERMARKS))?;
         let mut directory = LogDirectory {
             inventory: Arc::new(Inventory::read(Arc::clone(&disk), path)),
             disk,
@@ -66,7 +66,7 @@ impl LogDirectory {
             high_watermarks: OffsetsByPartition::new(),
             checkpointed: Mutex::default(),
             clean_shutdown: None,
-            journal: None,
+            wal: None,
             descriptors: Arc::default(),
             lock,
         };
@@ -82,7 +82,7 @@ impl LogDirectory {
     }
 
     /// Makes this directory's logs share an open file limit with the logs of other directories.
-    pub fn share_descriptors(&mut self, descriptors: &Arc<Descriptors>) {
+    pub fn share_descriptors(&mut self, descriptors: &Arc<DescriptorCache>) {
         self.descriptors = Arc::clone(descriptors);
     }
 
@@ -103,7 +103,7 @@ impl LogDirectory {
 
     /// Reads the topic ID from the `partition.metadata` of a log, which need not be open. Returns
     /// `None` if the file is missing or corrupt.
-    pub fn topic_id_of(&self, partition: &TopicPartition) -> Result<Option<Uuid>> {
+    pub fn read_topic_id(&self, partition: &TopicPartition) -> Result<Option<Uuid>> {
         topic_id_in(self.disk.as_ref(), &self.log_path(partition))
     }
 
@@ -131,7 +131,7 @@ impl LogDirectory {
         // killed before syncing. A power failure would then restore the marker, and recovery would
         // be skipped.
         self.disk.sync_dir(&self.path).map_err(Error::io("sync", &self.path))?;
-        Ok(contents.as_deref().map(broker_epoch_of))
+        Ok(contents.as_deref().map(parse_broker_epoch))
     }
 
     /// Writes `.kafka_cleanshutdown`. Every log must be closed and the recovery points checkpointed
@@ -160,7 +160,7 @@ impl LogDirectory {
             return Err(Error::Occupied { path: directory });
         }
         self.remove_from_checkpoints(partition)?;
-        let mut options = OpenLog::new(directory, config, now_ms);
+        let mut options = OpenLogOptions::new(directory, config, now_ms);
         options.descriptors = Arc::clone(&self.descriptors);
         let mut log = Log::open(Arc::clone(&self.disk), options)?;
         if let Some(topic_id) = topic_id {
@@ -177,7 +177,7 @@ impl LogDirectory {
         if !self.disk.exists(&path).map_err(Error::io("stat", &path))? {
             return Ok(true);
         }
-        let contents = self.contents_of(partition)?;
+        let contents = self.read_contents(partition)?;
         if contents.topic_id.is_some() {
             return Ok(contents.topic_id == topic_id);
         }
@@ -197,7 +197,7 @@ impl LogDirectory {
     /// Renames a log's directory to `<topic>-<partition>.<unique>-stray`. Used when the partition
     /// is missing from the metadata but is not known to have been deleted. The files remain until
     /// an operator removes them.
-    pub fn set_aside(&self, log: Log, unique: &str) -> Result<PathBuf> {
+    pub fn mark_stray(&self, log: Log, unique: &str) -> Result<PathBuf> {
         self.rename_log(log, unique, STRAY_SUFFIX)
     }
 
@@ -206,13 +206,13 @@ impl LogDirectory {
         self.rename_directory(&self.log_path(partition), partition, unique, DELETE_SUFFIX)
     }
 
-    /// Like [`LogDirectory::set_aside`], but for a log that could not be opened.
-    pub fn set_aside_failed(&self, partition: &TopicPartition, unique: &str) -> Result<PathBuf> {
+    /// Like [`LogDirectory::mark_stray`], but for a log that could not be opened.
+    pub fn mark_failed_stray(&self, partition: &TopicPartition, unique: &str) -> Result<PathBuf> {
         self.rename_directory(&self.log_path(partition), partition, unique, STRAY_SUFFIX)
     }
 
     fn rename_log(&self, mut log: Log, unique: &str, kind: &str) -> Result<PathBuf> {
-        log.leave_journal();
+        log.detach_wal();
         self.rename_directory(log.directory(), log.partition(), unique, kind)
     }
 
@@ -223,7 +223,7 @@ impl LogDirectory {
         unique: &str,
         kind: &str,
     ) -> Result<PathBuf> {
-        let renamed = self.path.join(aside_name(partition, unique, kind));
+        let renamed = self.path.join(name_with_suffix(partition, unique, kind));
         self.disk.rename(directory, &renamed).map_err(Error::io("rename", directory))?;
         if directory == self.log_path(partition) {
             self.inventory.remove(partition);
@@ -244,24 +244,24 @@ impl LogDirectory {
 /// Creates a directory if it is missing, and makes any newly created ancestors durable. `open`
 /// syncs the directory's own entry.
 fn create(disk: &dyn Disk, path: &Path) -> Result<()> {
-    let mut made = Vec::new();
-    for folder in path.ancestors().filter(|folder| *folder != Path::new("")) {
-        if disk.exists(folder).map_err(Error::io("stat", folder))? {
+    let mut created = Vec::new();
+    for directory in path.ancestors().filter(|directory| *directory != Path::new("")) {
+        if disk.exists(directory).map_err(Error::io("stat", directory))? {
             break;
         }
-        made.push(folder);
+        created.push(directory);
     }
-    if made.is_empty() {
+    if created.is_empty() {
         return Ok(());
     }
     disk.create_dir_all(path).map_err(Error::io("create", path))?;
-    made.iter().skip(1).try_for_each(|folder| sync_parent_directory(disk, folder))
+    created.iter().skip(1).try_for_each(|directory| sync_parent_directory(disk, directory))
 }
 
 /// Makes a directory's entry durable by syncing its parent.
-fn sync_parent_directory(disk: &dyn Disk, folder: &Path) -> Result<()> {
+fn sync_parent_directory(disk: &dyn Disk, directory: &Path) -> Result<()> {
     // A single-component path has an empty parent, which means the current directory.
-    let parent = (folder.parent())
+    let parent = (directory.parent())
         .map(|parent| if parent == Path::new("") { Path::new(".") } else { parent });
     let Some(parent) = parent else { return Ok(()) };
     match disk.sync_dir(parent) {
@@ -273,7 +273,7 @@ fn sync_parent_directory(disk: &dyn Disk, folder: &Path) -> Result<()> {
 
 /// Returns `<topic>-<partition>.<unique>` followed by `kind`, truncating the partition name if the
 /// result would be too long.
-fn aside_name(partition: &TopicPartition, unique: &str, kind: &str) -> String {
+fn name_with_suffix(partition: &TopicPartition, unique: &str, kind: &str) -> String {
     let suffix = format!(".{unique}{kind}");
     let mut name = partition.to_string();
     name.truncate(NAME_BYTES_MAX - suffix.len());
@@ -282,7 +282,7 @@ fn aside_name(partition: &TopicPartition, unique: &str, kind: &str) -> String {
 
 /// Parses the number after `"brokerEpoch":`. Returns -1 if it is missing, as in markers written by
 /// older versions.
-fn broker_epoch_of(contents: &[u8]) -> BrokerEpoch {
+fn parse_broker_epoch(contents: &[u8]) -> BrokerEpoch {
     let text = String::from_utf8_lossy(contents);
     let Some((_, after)) = text.split_once("\"brokerEpoch\":") else { return BrokerEpoch::NONE };
     let number = after.trim_start().split([',', '}', ' ']).next().unwrap_or_default();

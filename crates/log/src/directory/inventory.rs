@@ -160,7 +160,7 @@ mod tests {
     }
 
     #[test]
-    fn inventory_is_complete_only_after_it_has_begun() {
+    fn inventory_is_complete_only_after_initialization() {
         let disk = MemoryDisk::new(1);
         let inventory = read(&disk);
         inventory.add(&partition(0), OLD);

@@ -11,7 +11,7 @@ use super::folder::{DELETE_SUFFIX, LogDirectory, STRAY_SUFFIX};
 use super::moving::FutureLog;
 use crate::config::LogConfig;
 use crate::error::{Error, Result};
-use crate::log::{Log, OpenLog, RecoveryWatch, UnopenedLog};
+use crate::log::{Log, OpenLogOptions, RecoveryProgress, UnopenedLog};
 use crate::names::{FUTURE_SUFFIX, parse_directory_name};
 
 /// The metadata log, which the node manages separately.
@@ -19,7 +19,7 @@ const METADATA_TOPIC: &str = "__cluster_metadata";
 
 /// The contents of a log directory, according to its entries and checkpoints.
 #[derive(Debug, Default)]
-pub struct Listing {
+pub struct DirectoryListing {
     /// Partitions that have a log, in name order.
     pub partitions: Vec<TopicPartition>,
     /// Directories of deleted logs, for [`LogDirectory::remove`].
@@ -58,12 +58,12 @@ pub struct LoadedLogs {
 impl LogDirectory {
     /// Lists the logs without opening them. Skips `__cluster_metadata`, which the node manages, and
     /// any directory that does not belong to a partition.
-    pub fn list(&self) -> Result<Listing> {
-        let mut listing = Listing {
-            recovery_points: self.repaired_offsets(RECOVERY_POINTS)?,
-            log_starts: self.repaired_offsets(LOG_STARTS)?,
+    pub fn list(&self) -> Result<DirectoryListing> {
+        let mut listing = DirectoryListing {
+            recovery_points: self.read_and_repair_offsets(RECOVERY_POINTS)?,
+            log_starts: self.read_and_repair_offsets(LOG_STARTS)?,
             cleaned: self.cleaned_offsets()?,
-            ..Listing::default()
+            ..DirectoryListing::default()
         };
         let entries = self.disk.read_dir(&self.path).map_err(Error::io("list", &self.path))?;
         for entry in entries.into_iter().filter(|entry| entry.is_dir) {
@@ -93,11 +93,11 @@ impl LogDirectory {
     pub fn find_log(
         &self,
         partition: &TopicPartition,
-        listing: &Listing,
+        listing: &DirectoryListing,
         config: Arc<LogConfig>,
         now_ms: i64,
     ) -> Result<UnopenedLog> {
-        let mut options = OpenLog::new(self.path.join(partition.to_string()), config, now_ms);
+        let mut options = OpenLogOptions::new(self.path.join(partition.to_string()), config, now_ms);
         let offset_of = |offsets: &OffsetsByPartition| offsets.get(partition).copied().unwrap_or(0);
         options.recovery_point = offset_of(&listing.recovery_points);
         options.log_start_offset = offset_of(&listing.log_starts);
@@ -111,11 +111,11 @@ impl LogDirectory {
     /// Opens a log returned by `find_log`, recovering it after an unclean shutdown.
     ///
     /// # Errors
-    /// Returns [`Error::Stopped`] if the recovery was canceled through `watch`.
-    pub fn open_log(&self, found: UnopenedLog, watch: &RecoveryWatch) -> Result<Log> {
+    /// Returns [`Error::Stopped`] if the recovery was canceled through `progress`.
+    pub fn open_log(&self, found: UnopenedLog, progress: &RecoveryProgress) -> Result<Log> {
         let now_ms = found.now_ms();
         let synced_to = found.recovery_point();
-        let mut log = self.restore(found.open(watch), synced_to, now_ms)?;
+        let mut log = self.restore(found.open(progress), synced_to, now_ms)?;
         log.attach_inventory(Arc::clone(&self.inventory));
         if let Some(high_watermark) = self.high_watermarks.get(log.partition()) {
             log.update_high_watermark(*high_watermark)?;
@@ -130,7 +130,7 @@ impl LogDirectory {
         let open = |partition: &TopicPartition| {
             let config = (options.config_for)(partition);
             let found = self.find_log(partition, &listing, config, options.now_ms)?;
-            self.open_log(found, &RecoveryWatch::default())
+            self.open_log(found, &RecoveryProgress::default())
         };
         let opened = in_parallel(partitions, options.threads, &open);
         let mut loaded = LoadedLogs { deleted: listing.deleted, ..LoadedLogs::default() };

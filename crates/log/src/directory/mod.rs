@@ -24,5 +24,5 @@ pub use checkpoints::OffsetsByPartition;
 pub use duplicate::LogContents;
 pub use folder::LogDirectory;
 pub use inventory::Inventory;
-pub use load::{Listing, LoadOptions, LoadedLogs};
+pub use load::{DirectoryListing, LoadOptions, LoadedLogs};
 pub use moving::{FutureLog, can_move};

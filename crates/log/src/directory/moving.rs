@@ -8,7 +8,7 @@ use ottla_wire::{TopicPartition, Uuid};
 use super::folder::{LogDirectory, NAME_BYTES_MAX};
 use crate::config::LogConfig;
 use crate::error::{Error, Result};
-use crate::log::{Log, OpenLog, topic_id_in};
+use crate::log::{Log, OpenLogOptions, topic_id_in};
 use crate::names::FUTURE_SUFFIX;
 
 /// A future log left by an earlier process.
@@ -22,7 +22,7 @@ pub struct FutureLog {
 
 /// Offsets of a cleanly closed log.
 #[derive(Clone, Copy, Debug, Default)]
-struct Closed {
+struct ClosedOffsets {
     /// End of the synced records.
     end: i64,
     log_start: i64,
@@ -57,7 +57,7 @@ impl LogDirectory {
 
     /// Reads the topic ID of an unopened future log. Returns `None` if its `partition.metadata` is
     /// missing or corrupt.
-    pub fn topic_id_of_future(&self, future: &FutureLog) -> Result<Option<Uuid>> {
+    pub fn read_future_topic_id(&self, future: &FutureLog) -> Result<Option<Uuid>> {
         topic_id_in(self.disk.as_ref(), &future.path)
     }
 
@@ -68,7 +68,7 @@ impl LogDirectory {
         config: Arc<LogConfig>,
         now_ms: i64,
     ) -> Result<Log> {
-        let closed = self.clean_shutdown.map(|_| Closed::default());
+        let closed = self.clean_shutdown.map(|_| ClosedOffsets::default());
         self.open_moved(future.path.clone(), config, now_ms, closed)
     }
 
@@ -85,7 +85,7 @@ impl LogDirectory {
         self.disk.sync_dir(&self.path).map_err(Error::io("sync", &self.path))?;
         let config = Arc::clone(future.config());
         drop(future);
-        let closed = Closed { end: recovered_to, log_start };
+        let closed = ClosedOffsets { end: recovered_to, log_start };
         let mut log = self.open_moved(path, config, now_ms, Some(closed))?;
         log.update_high_watermark(high_watermark)?;
         self.attach(&mut log);
@@ -107,12 +107,12 @@ impl LogDirectory {
         path: PathBuf,
         config: Arc<LogConfig>,
         now_ms: i64,
-        closed: Option<Closed>,
+        closed: Option<ClosedOffsets>,
     ) -> Result<Log> {
-        let mut options = OpenLog::new(path, config, now_ms);
+        let mut options = OpenLogOptions::new(path, config, now_ms);
         options.descriptors = Arc::clone(&self.descriptors);
         options.clean = closed.is_some();
-        let Closed { end, log_start } = closed.unwrap_or_default();
+        let ClosedOffsets { end, log_start } = closed.unwrap_or_default();
         options.recovery_point = end;
         options.log_start_offset = log_start;
         Log::open(Arc::clone(&self.disk), options)

@@ -80,7 +80,7 @@ fn logs_are_loaded_with_their_checkpoints() {
 }
 
 #[test]
-fn second_process_is_refused() {
+fn second_process_is_rejected() {
     let disk = MemoryDisk::new(1);
     let directory = open(&disk);
     let second = LogDirectory::open(Arc::new(disk.clone()), Path::new("/data"));
@@ -142,7 +142,7 @@ fn garbage_in_a_checkpoint_causes_a_longer_recovery() {
 }
 
 #[test]
-fn new_folder_and_parents_survive_a_power_loss() {
+fn new_directory_and_parents_survive_a_power_loss() {
     let path = Path::new("/srv/ottla/data");
     for seed in 0..40 {
         let disk = MemoryDisk::new(seed);

@@ -2,7 +2,7 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use ottla_wal::{Journal, JournalSize, Replay};
+use ottla_wal::{Wal, WalSize, Replay};
 use ottla_wire::{TopicIdPartition, Uuid};
 
 use super::LogDirectory;
@@ -12,7 +12,7 @@ use crate::log::Log;
 /// The WAL of a log directory and its recovery state.
 #[derive(Debug)]
 pub(super) struct DirectoryWal {
-    journal: Arc<Journal>,
+    wal: Arc<Wal>,
     /// Records that the segments may lack.
     replay: Replay,
     /// Number of logs that have not been opened since startup.
@@ -26,42 +26,42 @@ impl LogDirectory {
     ///
     /// # Errors
     /// Fails on an I/O error.
-    pub fn open_journal(&mut self, directory_id: Uuid, size: JournalSize) -> Result<Arc<Journal>> {
-        let is_settled = self.clean_shutdown.is_some();
-        let replay = Replay::read(self.disk.as_ref(), &self.path, directory_id, is_settled)?;
+    pub fn open_wal(&mut self, directory_id: Uuid, size: WalSize) -> Result<Arc<Wal>> {
+        let is_clean_shutdown = self.clean_shutdown.is_some();
+        let replay = Replay::read(self.disk.as_ref(), &self.path, directory_id, is_clean_shutdown)?;
         let disk = Arc::clone(&self.disk);
-        let journal = Arc::new(Journal::new(disk, &self.path, directory_id, size, &replay));
+        let wal = Arc::new(Wal::new(disk, &self.path, directory_id, size, &replay));
         if replay.is_empty() {
-            journal.begin(&replay)?;
+            wal.start(&replay)?;
         }
         let unopened = AtomicUsize::new(0);
-        self.journal = Some(DirectoryWal { journal: Arc::clone(&journal), replay, unopened });
-        Ok(journal)
+        self.wal = Some(DirectoryWal { wal: Arc::clone(&wal), replay, unopened });
+        Ok(wal)
     }
 
     /// Returns the directory's WAL, if it has been opened.
-    pub fn journal(&self) -> Option<&Arc<Journal>> {
-        self.journal.as_ref().map(|folder| &folder.journal)
+    pub fn wal(&self) -> Option<&Arc<Wal>> {
+        self.wal.as_ref().map(|directory_wal| &directory_wal.wal)
     }
 
     /// Sets the number of logs to be opened. The WAL starts writing once the last one is open.
     pub(super) fn expect_logs(&self, count: usize) -> Result<()> {
-        let Some(folder) = self.journal.as_ref() else { return Ok(()) };
-        folder.unopened.store(count, Ordering::Release);
-        if count == 0 { folder.begin() } else { Ok(()) }
+        let Some(directory_wal) = self.wal.as_ref() else { return Ok(()) };
+        directory_wal.unopened.store(count, Ordering::Release);
+        if count == 0 { directory_wal.begin() } else { Ok(()) }
     }
 
     /// Restores an opened log's missing records from the WAL, and attaches the WAL for future
     /// appends.
     pub(super) fn restore(&self, opened: Result<Log>, synced_to: i64, now_ms: i64) -> Result<Log> {
-        let Some(folder) = self.journal.as_ref() else { return opened };
+        let Some(directory_wal) = self.wal.as_ref() else { return opened };
         let restored = opened.and_then(|mut log| {
-            log.replay(&folder.replay, synced_to, now_ms)?;
-            log.attach_journal(Arc::clone(&folder.journal));
+            log.replay(&directory_wal.replay, synced_to, now_ms)?;
+            log.attach_wal(Arc::clone(&directory_wal.wal));
             Ok(log)
         });
         match &restored {
-            Ok(_) => folder.on_log_opened()?,
+            Ok(_) => directory_wal.on_log_opened()?,
             Err(Error::Stopped { .. }) => {}
             Err(_) => self.on_log_open_failed(),
         }
@@ -71,7 +71,7 @@ impl LogDirectory {
     /// Stops the WAL after a log has failed to open. The WAL may hold the only copy of that log's
     /// latest records, which must not be overwritten.
     pub(super) fn on_log_open_failed(&self) {
-        let Some(folder) = self.journal.as_ref().filter(|folder| !folder.replay.is_empty()) else {
+        let Some(directory_wal) = self.wal.as_ref().filter(|directory_wal| !directory_wal.replay.is_empty()) else {
             return;
         };
         tracing::error!(
@@ -80,24 +80,24 @@ impl LogDirectory {
              ottla.durability=fsync are rejected until that log is repaired or removed and the \
              node is restarted"
         );
-        folder.journal.fail();
+        directory_wal.wal.fail();
     }
 
     /// Returns true if the WAL has records that may be missing from the log's segments.
-    pub(super) fn is_journaled(&self, key: TopicIdPartition) -> bool {
-        self.journal.as_ref().is_some_and(|folder| folder.replay.log(key).is_some())
+    pub(super) fn has_wal_records(&self, key: TopicIdPartition) -> bool {
+        self.wal.as_ref().is_some_and(|directory_wal| directory_wal.replay.log(key).is_some())
     }
 
     /// Records that a listed log will not be opened.
     pub(super) fn on_log_skipped(&self) -> Result<()> {
-        self.journal.as_ref().map_or(Ok(()), DirectoryWal::on_log_opened)
+        self.wal.as_ref().map_or(Ok(()), DirectoryWal::on_log_opened)
     }
 
     /// Attaches the inventory and the WAL to a new log.
     pub(super) fn attach(&self, log: &mut Log) {
         log.attach_inventory(Arc::clone(&self.inventory));
-        if let Some(folder) = &self.journal {
-            log.attach_journal(Arc::clone(&folder.journal));
+        if let Some(directory_wal) = &self.wal {
+            log.attach_wal(Arc::clone(&directory_wal.wal));
         }
     }
 }
@@ -110,9 +110,9 @@ impl DirectoryWal {
 
     fn begin(&self) -> Result<()> {
         // A WAL with nothing to replay has already been started.
-        if self.replay.is_empty() || self.journal.has_failed() {
+        if self.replay.is_empty() || self.wal.has_failed() {
             return Ok(());
         }
-        Ok(self.journal.begin(&self.replay)?)
+        Ok(self.wal.start(&self.replay)?)
     }
 }

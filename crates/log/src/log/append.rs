@@ -5,16 +5,16 @@ use ottla_wire::ErrorCode;
 use ottla_wire::records::{HEADER_BYTES, TimestampType};
 
 use super::Log;
-use super::condition::Needs;
-use crate::append::{AppendOrigin, Refusal, ValidatedBatch, ValidatedBatches};
+use super::condition::Requirement;
+use crate::append::{AppendOrigin, AppendRejection, ValidatedBatch, ValidatedBatches};
 use crate::error::{AppendError, Result};
-use crate::producers::verification::Verifying;
-use crate::producers::{Check, ProducerAppend, RememberedBatch, Verification, VerificationGuard};
+use crate::producers::verification::VerificationRequest;
+use crate::producers::{ProducerCheck, ProducerAppend, BatchMetadata, Verification, VerificationGuard};
 use crate::segment::{AppendedBatch, LogPosition};
 
 /// Options for an append as leader.
 #[derive(Clone, Copy, Debug)]
-pub struct LeaderAppend {
+pub struct LeaderAppendOptions {
     /// The leader epoch to write into every batch.
     pub leader_epoch: LeaderEpoch,
     /// Wall-clock time in milliseconds since the Unix epoch.
@@ -27,7 +27,7 @@ pub struct LeaderAppend {
 
 /// Result of an append.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Appended {
+pub struct AppendInfo {
     /// Offset of the first record. For a duplicate, this is the originally assigned offset.
     pub base_offset: i64,
     /// Offset of the last record.
@@ -57,12 +57,12 @@ impl Log {
     pub fn append_as_leader(
         &mut self,
         batches: ValidatedBatches,
-        options: LeaderAppend,
-    ) -> std::result::Result<Appended, AppendError> {
-        self.require(Needs::Room)?;
+        options: LeaderAppendOptions,
+    ) -> std::result::Result<AppendInfo, AppendError> {
+        self.require(Requirement::FreeSpace)?;
         match batches.origin {
             AppendOrigin::Client | AppendOrigin::Coordinator => {
-                self.append_assigning(batches, options)
+                self.append_assigning_offsets(batches, options)
             }
             AppendOrigin::RaftLeader | AppendOrigin::Replication => {
                 self.append_with_offsets(batches, options.leader_epoch)
@@ -77,21 +77,21 @@ impl Log {
     pub fn would_append(
         &mut self,
         batches: &ValidatedBatches,
-        options: LeaderAppend,
+        options: LeaderAppendOptions,
     ) -> std::result::Result<(), AppendError> {
-        self.require(Needs::Room)?;
+        self.require(Requirement::FreeSpace)?;
         let mut batch = *batches.batches.first().expect("validation lets nothing empty through");
         batch.header.base_offset = self.log_end;
         match self.check_producer(&batch, batches.origin, options)? {
-            Check::Append | Check::Duplicate(_) => Ok(()),
-            Check::Refused(refusal) => Err(refusal.into()),
+            ProducerCheck::Append | ProducerCheck::Duplicate(_) => Ok(()),
+            ProducerCheck::Rejected(rejection) => Err(rejection.into()),
         }
     }
 
     /// Starts verification for a producer that may be about to begin a transaction on this
     /// partition. Once the transaction coordinator confirms the transaction, pass the returned
     /// guard with the first batch. Returns `None` if the transaction is already open.
-    pub fn verify(&mut self, request: Verifying, now_ms: i64) -> Option<VerificationGuard> {
+    pub fn verify(&mut self, request: VerificationRequest, now_ms: i64) -> Option<VerificationGuard> {
         self.producers.verify(request, now_ms)
     }
 
@@ -101,8 +101,8 @@ impl Log {
         &mut self,
         records: Bytes,
         origin: AppendOrigin,
-        options: LeaderAppend,
-    ) -> std::result::Result<Appended, AppendError> {
+        options: LeaderAppendOptions,
+    ) -> std::result::Result<AppendInfo, AppendError> {
         let batches = self.append_policy().validate(records, origin, options.now_ms)?;
         self.append_as_leader(batches, options)
     }
@@ -114,36 +114,36 @@ impl Log {
         records: Bytes,
         leader_epoch: LeaderEpoch,
         now_ms: i64,
-    ) -> std::result::Result<Appended, AppendError> {
-        self.require(Needs::Room)?;
+    ) -> std::result::Result<AppendInfo, AppendError> {
+        self.require(Requirement::FreeSpace)?;
         let batches = self.append_policy().validate(records, AppendOrigin::Replication, now_ms)?;
         self.append_with_offsets(batches, leader_epoch)
     }
 
-    fn append_assigning(
+    fn append_assigning_offsets(
         &mut self,
         batches: ValidatedBatches,
-        options: LeaderAppend,
-    ) -> std::result::Result<Appended, AppendError> {
+        options: LeaderAppendOptions,
+    ) -> std::result::Result<AppendInfo, AppendError> {
         let mut batch = *batches.batches.first().expect("validation lets nothing empty through");
         batch.header.base_offset = self.log_end;
         batch.header.partition_leader_epoch = options.leader_epoch.0;
         let bytes = batches.bytes.len();
-        self.check_segment_holds(bytes)?;
+        self.check_fits_in_segment(bytes)?;
         if batch.header.has_producer_id() {
             match self.check_producer(&batch, batches.origin, options)? {
-                Check::Append => {}
-                Check::Duplicate(known) => {
+                ProducerCheck::Append => {}
+                ProducerCheck::Duplicate(known) => {
                     return Ok(self.duplicate(&known, options.leader_epoch));
                 }
-                Check::Refused(refusal) => return Err(refusal.into()),
+                ProducerCheck::Rejected(rejection) => return Err(rejection.into()),
             }
         }
         let header = batch.header.encode();
         let pieces = [&header[..], &batches.bytes[HEADER_BYTES..]];
-        self.change(Needs::Room, |log| log.write(pieces, &[batch], options.now_ms))?;
+        self.mutate(Requirement::FreeSpace, |log| log.write(pieces, &[batch], options.now_ms))?;
         let log_append_time = self.config.timestamp_type == TimestampType::LogAppendTime;
-        Ok(Appended {
+        Ok(AppendInfo {
             base_offset: batch.header.base_offset,
             last_offset: batch.header.last_offset(),
             log_append_time_ms: if log_append_time { batch.header.max_timestamp } else { -1 },
@@ -155,12 +155,12 @@ impl Log {
         })
     }
 
-    fn check_segment_holds(&self, bytes: usize) -> std::result::Result<(), Refusal> {
+    fn check_fits_in_segment(&self, bytes: usize) -> std::result::Result<(), AppendRejection> {
         let maximum = self.config.segment_bytes;
         if i32::try_from(bytes).is_ok_and(|bytes| bytes <= maximum) {
             return Ok(());
         }
-        Err(Refusal::new(
+        Err(AppendRejection::new(
             ErrorCode::RecordListTooLarge,
             format!(
                 "Message batch size is {bytes} bytes in append to partition {}, which exceeds the maximum \
@@ -174,11 +174,11 @@ impl Log {
         &mut self,
         batch: &ValidatedBatch,
         origin: AppendOrigin,
-        options: LeaderAppend,
-    ) -> Result<Check> {
+        options: LeaderAppendOptions,
+    ) -> Result<ProducerCheck> {
         let checked = self.check_producer_state(batch, origin, options);
         if origin == AppendOrigin::Client
-            && matches!(checked, Check::Refused(_))
+            && matches!(checked, ProducerCheck::Rejected(_))
             && let Some(end) = self.producers.unread_before(&batch.header)
         {
             self.read_back_producers(end)?;
@@ -191,8 +191,8 @@ impl Log {
         &self,
         batch: &ValidatedBatch,
         origin: AppendOrigin,
-        options: LeaderAppend,
-    ) -> Check {
+        options: LeaderAppendOptions,
+    ) -> ProducerCheck {
         self.producers.check(&ProducerAppend {
             header: &batch.header,
             marker: batch.marker,
@@ -203,8 +203,8 @@ impl Log {
         })
     }
 
-    fn duplicate(&self, known: &RememberedBatch, leader_epoch: LeaderEpoch) -> Appended {
-        Appended {
+    fn duplicate(&self, known: &BatchMetadata, leader_epoch: LeaderEpoch) -> AppendInfo {
+        AppendInfo {
             base_offset: known.first_offset(),
             last_offset: known.last_offset,
             log_append_time_ms: known.timestamp,
@@ -220,7 +220,7 @@ impl Log {
         &mut self,
         batches: ValidatedBatches,
         leader_epoch: LeaderEpoch,
-    ) -> std::result::Result<Appended, AppendError> {
+    ) -> std::result::Result<AppendInfo, AppendError> {
         self.require_epoch(&batches, leader_epoch)?;
         let newer = |batch: &ValidatedBatch| {
             LeaderEpoch(batch.header.partition_leader_epoch) > leader_epoch
@@ -231,10 +231,10 @@ impl Log {
             return Ok(self.nothing_appended());
         };
         for batch in kept {
-            self.check_segment_holds(batch.header.size())?;
+            self.check_fits_in_segment(batch.header.size())?;
         }
         if first.header.base_offset >= self.log_end {
-            return Ok(self.append_kept(&batches, kept)?);
+            return Ok(self.append_batches(&batches, kept)?);
         }
         // The log start offset falls inside this batch, so an empty log must restart at the batch's
         // base offset.
@@ -243,27 +243,27 @@ impl Log {
             return Err(self.unexpected_offset(&first.header, &last.header));
         }
         self.truncate_fully_and_start_at(first.header.base_offset, batches.now_ms)?;
-        let appended = self.append_kept(&batches, kept)?;
-        self.change(Needs::Names, |log| log.move_log_start(start))?;
-        Ok(Appended { log_start_offset: start, ..appended })
+        let appended = self.append_batches(&batches, kept)?;
+        self.mutate(Requirement::DirectoryEntries, |log| log.move_log_start(start))?;
+        Ok(AppendInfo { log_start_offset: start, ..appended })
     }
 
     /// Appends batches that the log has lost, ignoring the current segment size limit.
-    pub(super) fn append_restored(&mut self, batches: &ValidatedBatches) -> Result<Appended> {
-        self.append_kept(batches, &batches.batches)
+    pub(super) fn append_restored(&mut self, batches: &ValidatedBatches) -> Result<AppendInfo> {
+        self.append_batches(batches, &batches.batches)
     }
 
-    fn append_kept(
+    fn append_batches(
         &mut self,
         batches: &ValidatedBatches,
         kept: &[ValidatedBatch],
-    ) -> Result<Appended> {
+    ) -> Result<AppendInfo> {
         let (Some(first), Some(last)) = (kept.first(), kept.last()) else {
             return Ok(self.nothing_appended());
         };
         let bytes = self
-            .change(Needs::Room, |log| log.write_in_chunks(&batches.bytes, kept, batches.now_ms))?;
-        Ok(Appended {
+            .mutate(Requirement::FreeSpace, |log| log.write_in_chunks(&batches.bytes, kept, batches.now_ms))?;
+        Ok(AppendInfo {
             base_offset: first.header.base_offset,
             last_offset: last.header.last_offset(),
             log_append_time_ms: -1,
@@ -279,7 +279,7 @@ impl Log {
         &self,
         batches: &ValidatedBatches,
         leader_epoch: LeaderEpoch,
-    ) -> std::result::Result<(), Refusal> {
+    ) -> std::result::Result<(), AppendRejection> {
         if batches.origin != AppendOrigin::RaftLeader {
             return Ok(());
         }
@@ -287,7 +287,7 @@ impl Log {
             batches.batches.iter().map(|batch| LeaderEpoch(batch.header.partition_leader_epoch));
         match epochs.into_iter().find(|epoch| *epoch != leader_epoch) {
             None => Ok(()),
-            Some(epoch) => Err(Refusal::new(
+            Some(epoch) => Err(AppendRejection::new(
                 ErrorCode::InvalidRecord,
                 format!(
                     "Append from Raft leader did not set the batch epoch correctly, expected {leader_epoch} \
@@ -311,11 +311,11 @@ impl Log {
             last.last_offset(),
             self.log_start
         );
-        Refusal::new(ErrorCode::UnknownServerError, message).into()
+        AppendRejection::new(ErrorCode::UnknownServerError, message).into()
     }
 
-    fn nothing_appended(&self) -> Appended {
-        Appended {
+    fn nothing_appended(&self) -> AppendInfo {
+        AppendInfo {
             base_offset: self.log_end,
             last_offset: self.log_end - 1,
             log_append_time_ms: -1,
@@ -390,7 +390,7 @@ impl Log {
         }
         let base_offset = first.header.base_offset;
         let last_offset = last.header.last_offset();
-        self.journal(
+        self.append_to_wal(
             base_offset,
             last_offset,
             LeaderEpoch(last.header.partition_leader_epoch),

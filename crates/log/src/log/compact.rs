@@ -2,8 +2,8 @@
 use std::sync::Arc;
 
 use super::Log;
-use super::condition::Needs;
-use crate::cleaner::{Cleaned, Compaction, CompactionNeed, Source, discard, rename_all};
+use super::condition::Requirement;
+use crate::cleaner::{CleanedSegments, Compaction, DirtyStats, SourceSegment, discard, rename_all};
 use crate::error::Result;
 use crate::names::SWAP_SUFFIX;
 use crate::segment::{AbortedRange, Segment};
@@ -11,22 +11,22 @@ use crate::segment::{AbortedRange, Segment};
 impl Log {
     /// Measures the dirty section, or returns `None` if there is nothing to compact. `cleaned_to`
     /// is the end offset of the last compaction.
-    pub fn compaction_need(
+    pub fn dirty_stats(
         &self,
         cleaned_to: Option<i64>,
         now_ms: i64,
-    ) -> Result<Option<CompactionNeed>> {
+    ) -> Result<Option<DirtyStats>> {
         if !self.config.cleanup_policy.compact || self.is_offline() || self.segments.len() < 2 {
             return Ok(None);
         }
         let (first_dirty, bound) = self.cleanable_range(cleaned_to, now_ms)?;
-        let mut need = CompactionNeed {
+        let mut need = DirtyStats {
             dirty_bytes: 0,
             total_bytes: 0,
             delay_ms: self.compaction_delay_ms(first_dirty, now_ms)?,
             ratio_min: self.config.min_cleanable_dirty_ratio,
         };
-        for (segment, next_base) in self.whole_segments(bound) {
+        for (segment, next_base) in self.closed_segments_below(bound) {
             need.total_bytes += segment.bytes();
             if next_base > first_dirty {
                 need.dirty_bytes += segment.bytes();
@@ -42,12 +42,12 @@ impl Log {
         cleaned_to: Option<i64>,
         now_ms: i64,
     ) -> Result<Option<Compaction>> {
-        let need = self.compaction_need(cleaned_to, now_ms)?;
-        if !need.is_some_and(|need| need.is_enough()) {
+        let need = self.dirty_stats(cleaned_to, now_ms)?;
+        if !need.is_some_and(|need| need.is_eligible()) {
             return Ok(None);
         }
         let (first_dirty, bound) = self.cleanable_range(cleaned_to, now_ms)?;
-        if let Some((_, end_offset)) = self.whole_segments(bound).last() {
+        if let Some((_, end_offset)) = self.closed_segments_below(bound).last() {
             self.warn_if_table_is_overtaken("compaction", end_offset);
         }
         // Read all segments, because a transaction is indexed in the segment of its marker, which
@@ -60,7 +60,7 @@ impl Log {
         Ok(Some(Compaction {
             disk: Arc::clone(&self.disk),
             directory: self.directory.clone(),
-            descriptors: Arc::clone(&self.home.descriptors),
+            descriptors: Arc::clone(&self.location.descriptors),
             config: Arc::clone(&self.config),
             sources: self.sources(bound)?,
             first_dirty,
@@ -103,7 +103,7 @@ impl Log {
         let lag_ms = self.config.min_compaction_lag_ms;
         if lag_ms > 0 {
             for (base_offset, segment) in self.segments.range(..bound) {
-                if segment.age_timestamp()? > now_ms.saturating_sub(lag_ms) {
+                if segment.retention_timestamp()? > now_ms.saturating_sub(lag_ms) {
                     bound = *base_offset;
                     break;
                 }
@@ -113,15 +113,15 @@ impl Log {
     }
 
     /// Returns the closed segments below `bound`, each with the base offset of the next segment.
-    fn whole_segments(&self, bound: i64) -> impl Iterator<Item = (&Segment, i64)> {
+    fn closed_segments_below(&self, bound: i64) -> impl Iterator<Item = (&Segment, i64)> {
         let bases = self.segments.keys().skip(1).copied();
         let segments = self.segments.values().map(|segment| &**segment);
         segments.zip(bases).take_while(move |(_, next_base)| *next_base <= bound)
     }
 
-    fn sources(&self, bound: i64) -> Result<Vec<Source>> {
+    fn sources(&self, bound: i64) -> Result<Vec<SourceSegment>> {
         let source = |(segment, next_base): (&Segment, i64)| {
-            Ok(Source {
+            Ok(SourceSegment {
                 base_offset: segment.base_offset(),
                 next_base,
                 records: segment.records().duplicate(),
@@ -129,7 +129,7 @@ impl Log {
                 index_bytes: segment.index_bytes()?,
             })
         };
-        self.whole_segments(bound).map(source).collect()
+        self.closed_segments_below(bound).map(source).collect()
     }
 
     /// Returns the milliseconds by which the oldest dirty record in a closed segment has exceeded
@@ -150,8 +150,8 @@ impl Log {
 
     /// Swaps in compacted segments. If the log was truncated in the meantime, discards them and
     /// returns false.
-    pub fn install_compaction(&mut self, cleaned: Cleaned, now_ms: i64) -> Result<bool> {
-        self.change(Needs::Records, |log| {
+    pub fn install_compaction(&mut self, cleaned: CleanedSegments, now_ms: i64) -> Result<bool> {
+        self.mutate(Requirement::IntactRecords, |log| {
             let present =
                 |group: &Vec<i64>| group.iter().all(|base| log.segments.contains_key(base));
             if cleaned.truncations != log.truncations || !cleaned.groups.iter().all(present) {
@@ -175,7 +175,7 @@ impl Log {
             self.retire_compacted(*base_offset, *base_offset != first, now_ms)?;
         }
         rename_all(self.disk.as_ref(), &self.directory, first, [SWAP_SUFFIX, ""])?;
-        let segment = Segment::open(&self.home, first, &self.config, now_ms)?;
+        let segment = Segment::open(&self.location, first, &self.config, now_ms)?;
         self.segments.insert(first, Box::new(segment));
         Ok(())
     }

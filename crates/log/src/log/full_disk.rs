@@ -7,23 +7,23 @@
 use std::sync::Arc;
 
 use super::Log;
-use super::condition::Condition;
+use super::condition::LogStatus;
 use crate::error::{Error, Result};
 
 impl Log {
     /// Suspends writes until space is available. Returns false if the log must go offline instead.
-    pub(super) fn runs_out_of_room(&mut self, error: &Error) -> bool {
-        if self.condition == Condition::Offline {
+    pub(super) fn handle_disk_full(&mut self, error: &Error) -> bool {
+        if self.status == LogStatus::Offline {
             return false;
         }
-        let is_unsynced = error.is_failed_sync() || self.condition == Condition::OutOfRoomUnsynced;
+        let is_unsynced = error.is_failed_sync() || self.status == LogStatus::DiskFullUnsynced;
         if !is_unsynced && let Err(error) = self.roll_back_failed_append() {
             tracing::warn!(partition = %self.name, error = &error as &dyn std::error::Error, "cannot roll back a failed append");
             return false;
         }
         self.stop_writing(error);
         if is_unsynced {
-            self.condition = Condition::OutOfRoomUnsynced;
+            self.status = LogStatus::DiskFullUnsynced;
         }
         true
     }
@@ -32,7 +32,7 @@ impl Log {
     /// log. Writes are suspended, and [`Log::try_resume`] later writes whatever was skipped.
     pub(super) fn tolerate_full_disk<T>(&mut self, outcome: Result<T>) -> Result<Option<T>> {
         match outcome {
-            Err(error) if error.is_out_of_room() && !error.is_failed_sync() => {
+            Err(error) if error.is_disk_full() && !error.is_failed_sync() => {
                 self.stop_writing(&error);
                 Ok(None)
             }
@@ -41,29 +41,29 @@ impl Log {
     }
 
     /// Records that a sync of `partition.metadata` and the leader epoch checkpoint may have failed.
-    pub(super) fn doubt_small_files(&mut self) {
-        self.doubted_files = Some(self.doubt.raise_for_sync());
+    pub(super) fn mark_metadata_for_rewrite(&mut self) {
+        self.pending_metadata_rewrite = Some(self.recovery_marker.set_for_sync());
     }
 
     /// Rewrites those two files if that is still pending. A full disk may have prevented it when
     /// the log was opened.
-    pub(super) fn write_doubted_files(&mut self) -> Result<()> {
-        if self.doubted_files.is_some() {
-            self.write_topic_id_again()?;
-            self.epochs.write_again()?;
-            self.doubted_files = None;
+    pub(super) fn rewrite_metadata_files(&mut self) -> Result<()> {
+        if self.pending_metadata_rewrite.is_some() {
+            self.rewrite_topic_id()?;
+            self.epochs.rewrite()?;
+            self.pending_metadata_rewrite = None;
         }
         Ok(())
     }
 
     fn stop_writing(&mut self, error: &Error) {
-        if self.condition == Condition::Online {
+        if self.status == LogStatus::Online {
             tracing::error!(
                 partition = %self.name, error = error as &dyn std::error::Error,
                 "the disk is full: the log rejects writes until space is available; retention \
                  and DeleteRecords still work"
             );
-            self.condition = Condition::OutOfRoom;
+            self.status = LogStatus::DiskFull;
         }
     }
 
@@ -94,25 +94,25 @@ impl Log {
     /// Fails on any other disk error, or if records were lost. The log is then offline until the
     /// next restart.
     pub fn try_resume(&mut self, now_ms: i64) -> Result<bool> {
-        if !self.is_out_of_room() {
-            return Ok(self.condition == Condition::Online);
+        if !self.is_disk_full() {
+            return Ok(self.status == LogStatus::Online);
         }
-        let resumed = match self.has_room_for_batch() {
+        let resumed = match self.has_space_for_batch() {
             Ok(false) => return Ok(false),
             Ok(true) => self.sync_before_resuming(now_ms),
             Err(error) => Err(error),
         };
         match resumed {
             Ok(()) => {
-                self.condition = Condition::Online;
+                self.status = LogStatus::Online;
                 tracing::info!(partition = %self.name, log_end = self.log_end, "disk space is available again: the log accepts writes");
                 Ok(true)
             }
             // A partial recovery cannot be retried without a restart.
             Err(error)
-                if error.is_out_of_room()
-                    && self.condition != Condition::OutOfRoomUnsynced
-                    && self.runs_out_of_room(&error) =>
+                if error.is_disk_full()
+                    && self.status != LogStatus::DiskFullUnsynced
+                    && self.handle_disk_full(&error) =>
             {
                 Ok(false)
             }
@@ -123,23 +123,23 @@ impl Log {
         }
     }
 
-    fn has_room_for_batch(&mut self) -> Result<bool> {
+    fn has_space_for_batch(&mut self) -> Result<bool> {
         let bytes = self.config.max_message_bytes.min(self.config.segment_bytes);
-        self.active_mut().has_disk_for(u64::try_from(bytes).unwrap_or(0))
+        self.active_mut().has_space_for(u64::try_from(bytes).unwrap_or(0))
     }
 
     fn sync_before_resuming(&mut self, now_ms: i64) -> Result<()> {
-        if self.condition == Condition::OutOfRoomUnsynced {
+        if self.status == LogStatus::DiskFullUnsynced {
             self.recover_unsynced(now_ms)?;
-            self.condition = Condition::OutOfRoom;
+            self.status = LogStatus::DiskFull;
         }
-        self.write_doubted_files()?;
+        self.rewrite_metadata_files()?;
         // A truncation may have had no space to write its marker.
         let recovery_point = self.recovery_point();
-        self.doubt.raise_for_truncation(recovery_point)?;
-        self.epochs.write_announced()?;
+        self.recovery_marker.set_for_truncation(recovery_point)?;
+        self.epochs.write_pending()?;
         let flushed = self.sync_everything()?;
-        self.doubt.has_started_over()?;
-        self.flushed_to(flushed.offset)
+        self.recovery_marker.finish_full_truncation()?;
+        self.on_flushed(flushed.offset)
     }
 }

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use ottla_wire::records::BatchView;
 
-use super::condition::Needs;
+use super::condition::Requirement;
 use super::{FileSlice, Log};
 use crate::append::transaction_marker;
 use crate::epochs::{EpochStart, epochs_within};
@@ -12,10 +12,10 @@ use crate::producers::Producers;
 
 /// The producer state of a log at an offset, which can be read without the log's lock.
 #[derive(Debug)]
-pub struct ProducersAt(Found);
+pub struct ProducersAt(ProducerSource);
 
 #[derive(Debug)]
-enum Found {
+enum ProducerSource {
     Snapshot(Bytes),
     /// An earlier state and the batches to replay on top of it.
     Earlier(Box<Producers>, Vec<FileSlice>),
@@ -31,15 +31,15 @@ impl Log {
     /// earlier result and its offset, which avoids rereading the batches before it.
     pub fn producers_at(&self, offset: i64, known: Option<(i64, &Bytes)>) -> Result<ProducersAt> {
         if offset >= self.log_end {
-            return Ok(ProducersAt(Found::Snapshot(self.producers.snapshot_bytes()?)));
+            return Ok(ProducersAt(ProducerSource::Snapshot(self.producers.snapshot_bytes()?)));
         }
         let mut earlier = self.producers.newest_snapshot_up_to(offset)?;
         let useful = earlier.end_offset().max(self.log_start)..=offset;
         if let Some((at, bytes)) = known.filter(|(at, _)| useful.contains(at)) {
-            earlier = self.producers.decoded(at, bytes)?;
+            earlier = self.producers.decode_snapshot(at, bytes)?;
         }
         let slices = self.slices(earlier.end_offset()..offset)?;
-        Ok(ProducersAt(Found::Earlier(Box::new(earlier), slices)))
+        Ok(ProducersAt(ProducerSource::Earlier(Box::new(earlier), slices)))
     }
 
     /// Imports the history of another log after its batches up to `end` have been copied. Batches
@@ -57,13 +57,13 @@ impl Log {
         producer_snapshot: &Bytes,
         now_ms: i64,
     ) -> Result<()> {
-        let mut producers = self.producers.decoded(end, producer_snapshot)?;
+        let mut producers = self.producers.decode_snapshot(end, producer_snapshot)?;
         producers.expire(now_ms);
         if self.log_end > end {
             self.producers.add_unknown(producers);
-            return self.change(Needs::Names, |log| log.adopt_epochs(epochs));
+            return self.mutate(Requirement::DirectoryEntries, |log| log.adopt_epochs(epochs));
         }
-        self.change(Needs::Records, |log| {
+        self.mutate(Requirement::IntactRecords, |log| {
             if !log.producers.agrees_with(&producers) {
                 // Only a snapshot at a segment's base offset survives every restart.
                 if log.active().bytes() > 0 {
@@ -83,7 +83,7 @@ impl Log {
     /// epoch starts at its first surviving batch, so the earlier start offset wins.
     fn adopt_epochs(&mut self, theirs: &[EpochStart]) -> Result<()> {
         let end = self.log_end;
-        let theirs = epochs_within(theirs, self.kept_start()..end);
+        let theirs = epochs_within(theirs, self.retained_start_offset()..end);
         let Some(last) = theirs.last().map(|last| last.leader_epoch) else { return Ok(()) };
         // An epoch that was announced when the log was shorter has no records at that start offset.
         let is_real = |own: &&EpochStart| own.leader_epoch <= last || own.start_offset >= end;
@@ -108,8 +108,8 @@ impl ProducersAt {
     /// Returns the producer state in the `.snapshot` file format. Blocks on disk I/O.
     pub fn read(self, now_ms: i64) -> Result<Bytes> {
         let (mut producers, slices) = match self.0 {
-            Found::Snapshot(bytes) => return Ok(bytes),
-            Found::Earlier(producers, slices) => (producers, slices),
+            ProducerSource::Snapshot(bytes) => return Ok(bytes),
+            ProducerSource::Earlier(producers, slices) => (producers, slices),
         };
         for slice in &slices {
             for batch in slice.batches() {

@@ -8,7 +8,7 @@ use ottla_world::Disk;
 use ottla_world::disk::{read_file, replace_file, replace_file_unsynced};
 
 use super::Log;
-use super::condition::Needs;
+use super::condition::Requirement;
 use crate::directory::Inventory;
 use crate::error::{Error, Result};
 
@@ -35,7 +35,7 @@ impl Log {
             );
             return Err(Error::corrupt(&self.directory.join(FILE_NAME), detail));
         }
-        self.change(Needs::Room, |log| {
+        self.mutate(Requirement::FreeSpace, |log| {
             let path = log.directory.join(FILE_NAME);
             replace_file_unsynced(log.disk.as_ref(), &path, contents(topic_id).as_bytes())
                 .map_err(Error::io("write", &path))?;
@@ -63,7 +63,7 @@ impl Log {
 
     /// Rewrites the file if the log has a topic ID. The write must be atomic, because WAL entries
     /// are looked up by that ID.
-    pub(super) fn write_topic_id_again(&self) -> Result<()> {
+    pub(super) fn rewrite_topic_id(&self) -> Result<()> {
         let Some(topic_id) = self.topic_id else { return Ok(()) };
         let path = self.directory.join(FILE_NAME);
         replace_file(self.disk.as_ref(), &path, contents(topic_id).as_bytes())

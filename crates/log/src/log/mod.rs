@@ -41,15 +41,15 @@ mod tests;
 mod tiering;
 mod truncate;
 
-pub use append::{Appended, LeaderAppend};
-pub use durability::{DOUBT_FILE, FlushedTo, PendingFlush};
+pub use append::{AppendInfo, LeaderAppendOptions};
+pub use durability::{RECOVERY_MARKER_FILE, FlushedTo, PendingFlush};
 pub use history::ProducersAt;
 pub use offsets::{Offsets, TimestampOffset};
-pub use open::{OpenLog, RecoveryWatch, UnopenedLog};
+pub use open::{OpenLogOptions, RecoveryProgress, UnopenedLog};
 pub use read::{AbortedTransaction, FileSlice, Isolation, LogRead, ReadOptions};
 pub use slice_batches::{SliceBatch, SliceBatches};
 pub use state::Log;
 pub use table_hold::{TableHold, TablePosition};
-pub use tiering::{ClosedSegment, RemotePart, SegmentIndexes, SegmentSummary, Tiering};
+pub use tiering::{ClosedSegment, RemotePart, SegmentIndexes, SegmentSummary, TieringConfig};
 
 pub(crate) use identity::{topic_id_in, topic_id_written_ms};

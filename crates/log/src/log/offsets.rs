@@ -1,12 +1,12 @@
 //! The high watermark, last stable offset and log start offset, and lookups by leader epoch and
 //! timestamp.
 use ottla_ids::LeaderEpoch;
-use ottla_wal::Event;
+use ottla_wal::WalEvent;
 use ottla_wire::ErrorCode;
 
 use super::Log;
-use super::condition::Needs;
-use crate::append::Refusal;
+use super::condition::Requirement;
+use crate::append::AppendRejection;
 use crate::epochs::EpochEnd;
 use crate::error::{AppendError, Result};
 use crate::segment::TimestampedRecord;
@@ -79,7 +79,7 @@ impl Log {
     /// Sets the high watermark, clamped between the local log start offset and the log end offset,
     /// and returns the new value. Fails if the log is offline.
     pub fn update_high_watermark(&mut self, offset: i64) -> Result<i64> {
-        self.require(Needs::Records)?;
+        self.require(Requirement::IntactRecords)?;
         self.high_watermark = offset.clamp(self.log_start, self.log_end);
         self.producers.release_before(self.high_watermark);
         Ok(self.high_watermark)
@@ -100,12 +100,12 @@ impl Log {
                  high watermark {}",
                 self.name, self.high_watermark
             );
-            return Err(Refusal::new(ErrorCode::OffsetOutOfRange, message).into());
+            return Err(AppendRejection::new(ErrorCode::OffsetOutOfRange, message).into());
         }
         if offset <= self.log_start_offset() {
             return Ok(false);
         }
-        self.change(Needs::Names, |log| {
+        self.mutate(Requirement::DirectoryEntries, |log| {
             log.move_log_start(offset)?;
             log.delete_before_start_if_full()
         })?;
@@ -118,10 +118,10 @@ impl Log {
         self.high_watermark = self.high_watermark.max(self.log_start);
         let remote_start = self.remote.start.map(|start| start.max(offset));
         self.remote.start = remote_start.filter(|start| *start < self.log_start);
-        let start = self.kept_start();
+        let start = self.retained_start_offset();
         self.epochs.truncate_from_start(start)?;
         self.producers.log_start_moved(start);
-        self.write_wal_event(Event::StartMoved(start));
+        self.write_wal_event(WalEvent::LogStartMoved(start));
         Ok(())
     }
 
@@ -144,7 +144,7 @@ impl Log {
     pub fn offset_for_timestamp(&self, timestamp: i64) -> Result<Option<TimestampOffset>> {
         let record_bytes_max = self.config.record_bytes_max();
         for segment in self.segments.values() {
-            if segment.age_timestamp()? < timestamp {
+            if segment.retention_timestamp()? < timestamp {
                 continue;
             }
             let found = segment.find_timestamp(timestamp, self.log_start, record_bytes_max)?;
@@ -204,8 +204,8 @@ impl Log {
 
     /// Records that `leader_epoch` starts at the log end offset. Called on becoming leader.
     pub fn assign_epoch_start(&mut self, leader_epoch: LeaderEpoch) -> Result<()> {
-        self.require(Needs::Records)?;
-        self.epochs.announce(leader_epoch, self.log_end);
+        self.require(Requirement::IntactRecords)?;
+        self.epochs.assign_in_memory(leader_epoch, self.log_end);
         Ok(())
     }
 

@@ -138,7 +138,7 @@ impl FileSlice {
         let Some(range) = &self.0 else { return Ok(Bytes::new()) };
         let mut bytes = vec![0; range.len];
         let filled = read_up_to(range.file.as_ref(), &mut bytes, range.position)
-            .map_err(range.name.fault("read"))?;
+            .map_err(range.name.io_error("read"))?;
         bytes.truncate(filled);
         Ok(bytes.into())
     }
@@ -201,7 +201,7 @@ impl Log {
             return Ok((FileSlice::EMPTY, first));
         }
         // A fetch that already has records gets the rest next time, as if its response were full.
-        if !options.min_one_batch && self.home.descriptors.is_congested() {
+        if !options.min_one_batch && self.location.descriptors.is_congested() {
             return Ok((FileSlice::EMPTY, first));
         }
         for (base_offset, segment) in self.segments.range(first..) {

@@ -16,7 +16,7 @@ impl Log {
     /// that is already current is kept, because a snapshot may hold only each producer's last
     /// batch, and a producer may retry several batches after a crash.
     pub(super) fn reload_producers(&mut self, now_ms: i64) -> Result<()> {
-        let start = self.kept_start();
+        let start = self.retained_start_offset();
         if self.producers.end_offset() == self.log_end {
             self.producers.remove_snapshots_outside(start, self.log_end)?;
             self.producers.log_start_moved(start);
@@ -41,7 +41,7 @@ impl Log {
         let earlier = match self.read_back(end) {
             Err(error @ Error::Corrupt { .. }) => {
                 tracing::warn!(partition = %self.name, %error, "cannot read the producers' earlier batches: retried batches may be rejected");
-                self.producers.beginning_at(end)
+                self.producers.empty_at(end)
             }
             read => read?,
         };
@@ -52,7 +52,7 @@ impl Log {
     /// Builds producer state from the records shortly before `end`.
     fn read_back(&self, end: i64) -> Result<Producers> {
         let start = self.read_back_from(end, READ_BACK_BYTES)?;
-        let mut earlier = self.producers.beginning_at(start);
+        let mut earlier = self.producers.empty_at(start);
         let from = self.floor_base(start);
         for segment in self.segments.range(from..end.max(from)).map(|(_, segment)| segment) {
             replay(&mut earlier, segment, end)?;

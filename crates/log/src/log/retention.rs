@@ -5,10 +5,10 @@
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
-use ottla_world::disk::is_without_room;
+use ottla_world::disk::is_disk_full;
 
 use super::Log;
-use super::condition::Needs;
+use super::condition::Requirement;
 use crate::cleaner::discard;
 use crate::error::{Error, Result};
 use crate::names::{DELETED_SUFFIX, SWAP_SUFFIX, with_suffix};
@@ -16,14 +16,14 @@ use crate::segment::Segment;
 
 /// Files that will be removed.
 #[derive(Debug)]
-pub(super) struct Retired {
+pub(super) struct RetiredFiles {
     paths: Vec<PathBuf>,
     due_ms: i64,
 }
 
 /// Reason for a deletion.
 #[derive(Clone, Copy, Debug)]
-pub(super) enum Reason {
+pub(super) enum DeletionReason {
     LogStart,
     Size { excess_bytes: u64 },
     Time { now_ms: i64, retention_ms: i64 },
@@ -38,8 +38,8 @@ impl Log {
     /// have been copied, and keeps its log start offset. An expired active segment is rolled so
     /// that it can be copied.
     pub fn delete_old_segments(&mut self, now_ms: i64) -> Result<usize> {
-        self.change(Needs::Names, |log| {
-            let mut deleted = log.delete_for(Reason::LogStart, now_ms)?;
+        self.mutate(Requirement::DirectoryEntries, |log| {
+            let mut deleted = log.delete_for(DeletionReason::LogStart, now_ms)?;
             if let Some(tiering) = log.remote.tiering.filter(|tiering| !tiering.is_copy_disabled) {
                 deleted += log.delete_copied(&tiering, now_ms)?;
                 return log.reclaim_space().map(|()| deleted);
@@ -51,18 +51,18 @@ impl Log {
             if let Ok(kept) = u64::try_from(log.config.retention_bytes)
                 && size >= kept
             {
-                deleted += log.delete_for(Reason::Size { excess_bytes: size - kept }, now_ms)?;
+                deleted += log.delete_for(DeletionReason::Size { excess_bytes: size - kept }, now_ms)?;
             }
             let retention_ms = log.config.retention_ms;
             if retention_ms >= 0 {
-                deleted += log.delete_for(Reason::Time { now_ms, retention_ms }, now_ms)?;
+                deleted += log.delete_for(DeletionReason::Time { now_ms, retention_ms }, now_ms)?;
             }
             log.reclaim_space()?;
             Ok(deleted)
         })
     }
 
-    fn delete_for(&mut self, reason: Reason, now_ms: i64) -> Result<usize> {
+    fn delete_for(&mut self, reason: DeletionReason, now_ms: i64) -> Result<usize> {
         let mut deletable = self.deletable(reason)?;
         if !deletable.is_empty() {
             let first_held = self.first_held_from_retention(reason, now_ms)?;
@@ -77,7 +77,7 @@ impl Log {
                 deletable.pop();
             } else if let Err(error) = self.roll_to_delete(now_ms) {
                 // A full disk may have no space for a new file until the old files are deleted.
-                if !self.is_out_of_room() || !error.is_out_of_room() || deletable.len() == 1 {
+                if !self.is_disk_full() || !error.is_disk_full() || deletable.len() == 1 {
                     return Err(error);
                 }
                 deletable.pop();
@@ -105,7 +105,7 @@ impl Log {
     /// Rolls an empty segment so that all other segments can be deleted.
     fn roll_to_delete(&mut self, now_ms: i64) -> Result<()> {
         let next_base = self.next_base();
-        if !self.is_out_of_room() {
+        if !self.is_disk_full() {
             return self.roll_at(next_base, now_ms);
         }
         // Skip sealing the indexes and taking a snapshot: both need space, and the records are
@@ -117,7 +117,7 @@ impl Log {
 
     /// Returns the oldest segments to which `reason` applies. Only segments entirely below the high
     /// watermark qualify.
-    pub(super) fn deletable(&self, reason: Reason) -> Result<Vec<i64>> {
+    pub(super) fn deletable(&self, reason: DeletionReason) -> Result<Vec<i64>> {
         let mut deletable = Vec::new();
         let mut reason = reason;
         let mut segments = self.segments.iter().peekable();
@@ -125,7 +125,7 @@ impl Log {
             let next = segments.peek().map(|(next, _)| **next);
             let committed = self.high_watermark >= next.unwrap_or(self.log_end);
             let empty_end = next.is_none() && segment.bytes() == 0;
-            if !committed || empty_end || !self.holds(&mut reason, segment, next)? {
+            if !committed || empty_end || !self.is_breached(&mut reason, segment, next)? {
                 break;
             }
             deletable.push(*base_offset);
@@ -133,22 +133,22 @@ impl Log {
         Ok(deletable)
     }
 
-    fn holds(&self, reason: &mut Reason, segment: &Segment, next: Option<i64>) -> Result<bool> {
+    fn is_breached(&self, reason: &mut DeletionReason, segment: &Segment, next: Option<i64>) -> Result<bool> {
         Ok(match reason {
             // On a full disk no append will roll the active segment, so it can be deleted too.
-            Reason::LogStart => match next {
-                None => self.is_out_of_room() && self.log_end <= self.log_start,
+            DeletionReason::LogStart => match next {
+                None => self.is_disk_full() && self.log_end <= self.log_start,
                 Some(next) => next <= self.log_start,
             },
-            Reason::Size { excess_bytes } => match excess_bytes.checked_sub(segment.bytes()) {
+            DeletionReason::Size { excess_bytes } => match excess_bytes.checked_sub(segment.bytes()) {
                 Some(rest) => {
                     *excess_bytes = rest;
                     true
                 }
                 None => false,
             },
-            Reason::Time { now_ms, retention_ms } => {
-                now_ms.saturating_sub(segment.age_timestamp()?) > *retention_ms
+            DeletionReason::Time { now_ms, retention_ms } => {
+                now_ms.saturating_sub(segment.retention_timestamp()?) > *retention_ms
             }
         })
     }
@@ -182,7 +182,7 @@ impl Log {
                 Ok(()) => paths.push(retired),
                 Err(error) if error.kind() == ErrorKind::NotFound => {}
                 // The directory has no space for a longer name.
-                Err(error) if is_without_room(&error) => self.remove_file(&path)?,
+                Err(error) if is_disk_full(&error) => self.remove_file(&path)?,
                 Err(error) => return Err(Error::io("rename", &path)(error)),
             }
         }
@@ -190,7 +190,7 @@ impl Log {
             paths.extend(self.producers.retire_snapshot(base_offset)?);
         }
         let due_ms = now_ms.saturating_add(self.config.file_delete_delay_ms);
-        self.retired.push(Retired { paths, due_ms });
+        self.retired.push(RetiredFiles { paths, due_ms });
         Ok(())
     }
 
@@ -209,7 +209,7 @@ impl Log {
         if self.retired.iter().all(|retired| retired.due_ms > now_ms) {
             return Ok(());
         }
-        self.change(Needs::Names, |log| log.remove_retired(|retired| retired.due_ms <= now_ms))
+        self.mutate(Requirement::DirectoryEntries, |log| log.remove_retired(|retired| retired.due_ms <= now_ms))
     }
 
     pub(super) fn remove_all_retired(&mut self) -> Result<()> {
@@ -219,7 +219,7 @@ impl Log {
     /// Removes deleted files immediately if the disk is full. Fetches hold their files open, but
     /// the cleaner does not, so a compacted log still waits for `file.delete.delay.ms`.
     fn reclaim_space(&mut self) -> Result<()> {
-        if self.is_out_of_room() && !self.config.cleanup_policy.compact {
+        if self.is_disk_full() && !self.config.cleanup_policy.compact {
             self.remove_all_retired()?;
         }
         Ok(())
@@ -228,20 +228,20 @@ impl Log {
     /// Deletes the segments below the log start offset if the disk is full. Otherwise, the next
     /// retention check deletes them.
     pub(super) fn delete_before_start_if_full(&mut self) -> Result<()> {
-        if !self.is_out_of_room() {
+        if !self.is_disk_full() {
             return Ok(());
         }
-        match self.delete_for(Reason::LogStart, self.last_flush_ms) {
+        match self.delete_for(DeletionReason::LogStart, self.last_flush_ms) {
             // There is no space to create a new segment. Retention will retry.
-            Err(error) if error.is_out_of_room() => Ok(()),
+            Err(error) if error.is_disk_full() => Ok(()),
             deleted => deleted.and_then(|_| self.reclaim_space()),
         }
     }
 
-    fn remove_retired(&mut self, is_due: impl Fn(&Retired) -> bool) -> Result<()> {
+    fn remove_retired(&mut self, is_due: impl Fn(&RetiredFiles) -> bool) -> Result<()> {
         let (due, later) = std::mem::take(&mut self.retired).into_iter().partition(is_due);
         self.retired = later;
-        let due: Vec<Retired> = due;
+        let due: Vec<RetiredFiles> = due;
         self.unsynced.has_deleted_files |= !due.is_empty();
         for path in due.iter().flat_map(|retired| &retired.paths) {
             self.remove_file(path)?;

@@ -2,7 +2,7 @@
 use std::sync::Arc;
 
 use super::Log;
-use super::condition::Needs;
+use super::condition::Requirement;
 use crate::error::{Error, Result};
 use crate::names::FileKind;
 use crate::segment::{AppendedBatch, Segment};
@@ -10,7 +10,7 @@ use crate::segment::{AppendedBatch, Segment};
 impl Log {
     /// Rolls a new segment unless the active segment is empty.
     pub fn roll(&mut self, now_ms: i64) -> Result<()> {
-        self.change(Needs::Room, |log| {
+        self.mutate(Requirement::FreeSpace, |log| {
             if log.active().bytes() == 0 {
                 return Ok(());
             }
@@ -37,7 +37,7 @@ impl Log {
         let timestamp = batches.iter().map(|batch| batch.max_timestamp).max().unwrap_or(-1);
         let active = self.active_mut();
         if active.is_full_for(bytes, last_offset, &config)?
-            || active.is_due(now_ms, timestamp, &config)?
+            || active.is_roll_due(now_ms, timestamp, &config)?
         {
             let next_base = self.next_base();
             let can_hold_gap = last_offset - next_base <= i64::from(i32::MAX);
@@ -54,8 +54,8 @@ impl Log {
             let detail = format!("a segment at {base_offset} would overlap others");
             return Err(Error::corrupt(&self.directory, detail));
         }
-        if self.is_kept_whole {
-            self.sync_to_stay_whole()?;
+        if self.has_prefix_guarantee {
+            self.sync_for_prefix_guarantee()?;
         }
         // If a gap follows the records, the recovery point may be past them. Lower it so that the
         // closed segment is synced.
@@ -70,23 +70,23 @@ impl Log {
 
     /// Returns true if the active segment has zero padding after its records, which is added at
     /// high write rates.
-    pub fn has_room(&self) -> bool {
-        self.active().has_room()
+    pub fn has_padding(&self) -> bool {
+        self.active().has_padding()
     }
 
     /// Trims the zero padding unless the log is still being written. Returns true if padding
     /// remains.
-    pub fn trim_room(&mut self, now_ms: i64) -> Result<bool> {
-        self.change(Needs::Records, |log| log.active_mut().trim_room(now_ms))
+    pub fn trim_padding(&mut self, now_ms: i64) -> Result<bool> {
+        self.mutate(Requirement::IntactRecords, |log| log.active_mut().trim_padding(now_ms))
     }
 
     /// Creates an empty active segment.
     pub(super) fn add_segment(&mut self, base_offset: i64, now_ms: i64) -> Result<()> {
-        let created = Segment::create(&self.home, base_offset, &self.config, now_ms);
+        let created = Segment::create(&self.location, base_offset, &self.config, now_ms);
         if created.is_err() && !self.segments.contains_key(&base_offset) {
             // The next startup would mistake leftover files for a segment.
             let paths =
-                Segment::without_files(&self.home, base_offset, &self.config, now_ms).paths();
+                Segment::without_files(&self.location, base_offset, &self.config, now_ms).paths();
             paths.iter().try_for_each(|path| self.remove_file(path))?;
         }
         let mut segment = created?;
@@ -106,13 +106,13 @@ impl Log {
 /// Returns a jitter below `segment.jitter.ms` that varies by partition and segment, so that logs do
 /// not all roll at once.
 fn jitter_ms(config: &crate::config::LogConfig, name: &str, base_offset: i64, now_ms: i64) -> i64 {
-    let most = config.segment_jitter_ms.min(config.roll_ms());
-    if most <= 0 {
+    let limit = config.segment_jitter_ms.min(config.roll_ms());
+    if limit <= 0 {
         return 0;
     }
     let seed =
         name.bytes().fold(base_offset as u64 ^ (now_ms as u64).rotate_left(32), |mixed, byte| {
             (mixed ^ u64::from(byte)).wrapping_mul(0x0000_0100_0000_01b3)
         });
-    (seed % most.unsigned_abs()) as i64
+    (seed % limit.unsigned_abs()) as i64
 }

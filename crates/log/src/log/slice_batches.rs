@@ -6,7 +6,7 @@ use super::FileSlice;
 use crate::error::Result;
 
 /// Read size. One read covers several small batches.
-const PIECE_BYTES: usize = 4 * 1024;
+const CHUNK_BYTES: usize = 4 * 1024;
 
 /// A batch's header and its byte range in a slice.
 #[derive(Clone, Copy, Debug)]
@@ -24,15 +24,15 @@ pub struct SliceBatch {
 pub struct SliceBatches<'a> {
     slice: &'a FileSlice,
     next: usize,
-    piece: Vec<u8>,
-    piece_start: usize,
+    buffer: Vec<u8>,
+    buffer_start: usize,
 }
 
 impl FileSlice {
     /// Iterates over the complete batches in the slice without reading their records.
     #[must_use]
     pub fn batches(&self) -> SliceBatches<'_> {
-        SliceBatches { slice: self, next: 0, piece: Vec::new(), piece_start: 0 }
+        SliceBatches { slice: self, next: 0, buffer: Vec::new(), buffer_start: 0 }
     }
 }
 
@@ -52,11 +52,11 @@ impl SliceBatches<'_> {
         if start + HEADER_BYTES > self.slice.len() {
             return Ok(None);
         }
-        let piece_end = self.piece_start + self.piece.len();
-        if start < self.piece_start || start + HEADER_BYTES > piece_end {
+        let buffer_end = self.buffer_start + self.buffer.len();
+        if start < self.buffer_start || start + HEADER_BYTES > buffer_end {
             self.read_from(start)?;
         }
-        let Ok(header) = BatchHeader::read(&self.piece[start - self.piece_start..]) else {
+        let Ok(header) = BatchHeader::read(&self.buffer[start - self.buffer_start..]) else {
             return Ok(None);
         };
         let end = start + header.size();
@@ -69,12 +69,12 @@ impl SliceBatches<'_> {
 
     fn read_from(&mut self, start: usize) -> Result<()> {
         let Some(range) = &self.slice.0 else { return Ok(()) };
-        self.piece.resize(PIECE_BYTES.min(range.len - start), 0);
-        self.piece_start = start;
+        self.buffer.resize(CHUNK_BYTES.min(range.len - start), 0);
+        self.buffer_start = start;
         let position = range.position + start as u64;
-        let filled = read_up_to(range.file.as_ref(), &mut self.piece, position)
-            .map_err(range.name.fault("read"))?;
-        self.piece.truncate(filled);
+        let filled = read_up_to(range.file.as_ref(), &mut self.buffer, position)
+            .map_err(range.name.io_error("read"))?;
+        self.buffer.truncate(filled);
         Ok(())
     }
 }

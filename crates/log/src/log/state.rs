@@ -7,12 +7,12 @@ use ottla_ids::ProducerEpoch;
 use ottla_wire::{TopicPartition, Uuid};
 use ottla_world::Disk;
 
-use super::condition::Condition;
-use super::durability::{Doubt, Journaling, Unsynced};
+use super::condition::LogStatus;
+use super::durability::{RecoveryMarker, WalState, UnsyncedChanges};
 use super::recent::RecentBatches;
-use super::retention::Retired;
+use super::retention::RetiredFiles;
 use super::table_hold::TablePosition;
-use super::tiering::Remote;
+use super::tiering::RemoteState;
 use crate::append::AppendPolicy;
 use crate::config::LogConfig;
 use crate::directory::Inventory;
@@ -26,7 +26,7 @@ pub struct Log {
     pub(super) disk: Arc<dyn Disk>,
     pub(super) directory: PathBuf,
     /// Location of the segments' files.
-    pub(super) home: Arc<SegmentLocation>,
+    pub(super) location: Arc<SegmentLocation>,
     pub(super) partition: TopicPartition,
     /// The partition's name, for messages.
     pub(super) name: Arc<str>,
@@ -39,7 +39,7 @@ pub struct Log {
     pub(super) producers: Producers,
     /// The local log start. A tiered log may start before it.
     pub(super) log_start: i64,
-    pub(super) remote: Remote,
+    pub(super) remote: RemoteState,
     pub(super) table_position: TablePosition,
     pub(super) high_watermark: i64,
     pub(super) log_end: i64,
@@ -47,24 +47,24 @@ pub struct Log {
     pub(super) records_end: i64,
     pub(super) recovery_point: i64,
     pub(super) last_flush_ms: i64,
-    pub(super) unsynced: Unsynced,
+    pub(super) unsynced: UnsyncedChanges,
     /// Number of truncations, so that the result of an older flush is not applied.
     pub(super) truncations: u64,
     pub(super) compactions: u64,
     pub(super) recent: RecentBatches,
-    pub(super) retired: Vec<Retired>,
+    pub(super) retired: Vec<RetiredFiles>,
     /// True if the log's directory and its entries are durable.
-    pub(super) is_settled: bool,
-    /// Set by [`Log::keep_whole`].
-    pub(super) is_kept_whole: bool,
-    pub(super) journaling: Option<Journaling>,
+    pub(super) is_directory_durable: bool,
+    /// Set by [`Log::enable_prefix_guarantee`].
+    pub(super) has_prefix_guarantee: bool,
+    pub(super) wal_state: Option<WalState>,
     /// The inventory of the directory, until this log is listed there.
     pub(super) inventory: Option<Arc<Inventory>>,
-    pub(super) doubt: Doubt,
+    pub(super) recovery_marker: RecoveryMarker,
     /// Keeps the `ottla-doubt` marker in place until the topic ID and leader epoch files have been
     /// rewritten after a possibly failed sync.
-    pub(super) doubted_files: Option<Arc<()>>,
-    pub(super) condition: Condition,
+    pub(super) pending_metadata_rewrite: Option<Arc<()>>,
+    pub(super) status: LogStatus,
 }
 
 impl Log {

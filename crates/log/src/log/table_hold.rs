@@ -7,7 +7,7 @@
 use ottla_ids::LeaderEpoch;
 
 use super::Log;
-use super::retention::Reason;
+use super::retention::DeletionReason;
 use crate::error::Result;
 
 /// The part of a log that its table has committed.
@@ -30,7 +30,7 @@ pub struct TableHold {
 impl TableHold {
     /// Returns true if the segment that ends before `next_offset` must be kept. Its hold began at
     /// `since_ms`.
-    pub fn keeps(&self, next_offset: i64, since_ms: i64, now_ms: i64) -> bool {
+    pub fn retains(&self, next_offset: i64, since_ms: i64, now_ms: i64) -> bool {
         next_offset > self.offset && now_ms.saturating_sub(since_ms) < self.wait_ms
     }
 }
@@ -65,12 +65,12 @@ impl Log {
 
     /// Returns the base offset of the oldest segment that retention must keep for the table. The
     /// hold does not apply on a full disk.
-    pub(super) fn first_held_from_retention(&self, reason: Reason, now_ms: i64) -> Result<i64> {
+    pub(super) fn first_held_from_retention(&self, reason: DeletionReason, now_ms: i64) -> Result<i64> {
         match reason {
-            Reason::LogStart => Ok(i64::MAX),
-            _ if self.is_out_of_room() => Ok(i64::MAX),
-            Reason::Size { .. } => self.first_held(0, now_ms),
-            Reason::Time { retention_ms, .. } => self.first_held(retention_ms, now_ms),
+            DeletionReason::LogStart => Ok(i64::MAX),
+            _ if self.is_disk_full() => Ok(i64::MAX),
+            DeletionReason::Size { .. } => self.first_held(0, now_ms),
+            DeletionReason::Time { retention_ms, .. } => self.first_held(retention_ms, now_ms),
         }
     }
 
@@ -82,7 +82,7 @@ impl Log {
         let ends = segments().skip(1).map(|(next, _)| *next).chain([self.log_end]);
         for ((base_offset, segment), next_offset) in segments().zip(ends) {
             let since_ms = segment.records().modified_ms()?.saturating_add(delay_ms);
-            if hold.keeps(next_offset, since_ms, now_ms) {
+            if hold.retains(next_offset, since_ms, now_ms) {
                 return Ok(*base_offset);
             }
         }

@@ -1,9 +1,9 @@
 //! Log truncation, which a follower uses to remove records that its leader does not have.
 use std::sync::Arc;
 
-use ottla_wal::Event;
+use ottla_wal::WalEvent;
 
-use super::condition::Needs;
+use super::condition::Requirement;
 use super::{Log, RemotePart};
 use crate::cleaner::discard;
 use crate::epochs::EPOCHS_FILE;
@@ -25,28 +25,28 @@ impl Log {
             let high_watermark = self.high_watermark;
             tracing::warn!(partition = %self.name, offset, high_watermark, "truncating below the high watermark");
         }
-        self.change(Needs::Records, |log| {
+        self.mutate(Requirement::IntactRecords, |log| {
             if offset >= log.log_end {
                 log.epochs.truncate_from_end(offset)?;
                 return Ok(false);
             }
             let first = log.segments.first_key_value().map(|(base_offset, _)| *base_offset);
             if first.is_some_and(|first| first > offset) {
-                log.start_over_at(offset.min(log.log_start_offset()), now_ms)?;
+                log.truncate_fully_at(offset.min(log.log_start_offset()), now_ms)?;
             } else {
-                log.cut_at(offset, now_ms)?;
+                log.truncate_segments(offset, now_ms)?;
             }
             log.sync_truncation()?;
             Ok(true)
         })
     }
 
-    fn cut_at(&mut self, offset: i64, now_ms: i64) -> Result<()> {
+    fn truncate_segments(&mut self, offset: i64, now_ms: i64) -> Result<()> {
         let keeps = self.floor_base(offset);
         let later: Vec<i64> =
             self.segments.range(keeps + 1..).map(|(base_offset, _)| *base_offset).collect();
         let is_whole = later.is_empty();
-        let raised = self.doubt.raise_for_truncation(self.recovery_point().min(offset));
+        let raised = self.recovery_marker.set_for_truncation(self.recovery_point().min(offset));
         self.tolerate_full_disk(raised)?;
         for base_offset in later.into_iter().rev() {
             self.remove_segment_now(base_offset)?;
@@ -62,21 +62,21 @@ impl Log {
         active.unseal(&config)?;
         self.records_end = self.active().next_offset()?;
         self.epochs.truncate_from_end(offset)?;
-        self.ends_at(offset);
+        self.set_log_end(offset);
         self.log_start = self.log_start.min(offset);
-        self.write_wal_event(Event::Truncated(offset));
+        self.write_wal_event(WalEvent::Truncated(offset));
         self.reload_producers(now_ms)
     }
 
     /// Syncs the truncation. Otherwise, a crash could bring back the removed records in place of
     /// newer records, or mixed with them.
     pub(super) fn sync_truncation(&mut self) -> Result<()> {
-        let kept = self.sync_everything().and_then(|flushed| self.flushed_to(flushed.offset));
+        let kept = self.sync_everything().and_then(|flushed| self.on_flushed(flushed.offset));
         self.tolerate_full_disk(kept).map(drop)
     }
 
     /// Lowers the offsets to the new log end.
-    fn ends_at(&mut self, offset: i64) {
+    fn set_log_end(&mut self, offset: i64) {
         self.log_end = offset;
         self.recovery_point = self.recovery_point.min(offset);
         self.producers.set_synced_to(self.recovery_point);
@@ -88,27 +88,27 @@ impl Log {
 
     /// Removes all records and restarts the log at `offset`.
     pub fn truncate_fully_and_start_at(&mut self, offset: i64, now_ms: i64) -> Result<()> {
-        self.change(Needs::Records, |log| {
-            log.start_over_at(offset, now_ms)?;
+        self.mutate(Requirement::IntactRecords, |log| {
+            log.truncate_fully_at(offset, now_ms)?;
             log.sync_truncation()
         })
     }
 
-    pub(super) fn start_over_at(&mut self, offset: i64, now_ms: i64) -> Result<()> {
-        self.start_over(offset, None, now_ms)
+    pub(super) fn truncate_fully_at(&mut self, offset: i64, now_ms: i64) -> Result<()> {
+        self.truncate_fully(offset, None, now_ms)
     }
 
     /// Empties the log. If a crash interrupts this, `remote` is dropped too, and the log is left
     /// empty at its log start offset.
-    pub(super) fn start_over(
+    pub(super) fn truncate_fully(
         &mut self,
         offset: i64,
         remote: Option<&RemotePart>,
         now_ms: i64,
     ) -> Result<()> {
         // This offset may be checkpointed from now on.
-        self.doubt.may_checkpoint(offset);
-        self.doubt.raise_for_start_over(remote.map_or(offset, |part| part.log_start))?;
+        self.recovery_marker.on_checkpointable(offset);
+        self.recovery_marker.set_for_full_truncation(remote.map_or(offset, |part| part.log_start))?;
         let outcome = self.replace_all(offset, remote, now_ms);
         if outcome.is_err() {
             // Only a restart can finish the truncation, even if the error was a full disk.
@@ -116,7 +116,7 @@ impl Log {
         }
         if self.segments.is_empty() {
             // An offline log is still queried for its offsets, so it needs a segment.
-            let segment = Segment::without_files(&self.home, offset, &self.config, now_ms);
+            let segment = Segment::without_files(&self.location, offset, &self.config, now_ms);
             self.segments.insert(offset, Box::new(segment));
         }
         outcome
@@ -133,8 +133,8 @@ impl Log {
         }
         self.add_segment(offset, now_ms)?;
         self.epochs.clear()?;
-        self.producers.start_over_at(offset)?;
-        self.ends_at(offset);
+        self.producers.truncate_fully_at(offset)?;
+        self.set_log_end(offset);
         self.records_end = offset;
         // There are no records left for a crash to lose.
         self.recovery_point = offset;
@@ -142,20 +142,20 @@ impl Log {
         self.high_watermark = offset;
         self.remote.start = None;
         if let Some(part) = remote {
-            self.take_remote_part(part, now_ms)?;
+            self.init_remote_part(part, now_ms)?;
         }
-        self.write_wal_event(Event::StartedOver(self.remote.start.unwrap_or(offset)));
+        self.write_wal_event(WalEvent::FullyTruncated(self.remote.start.unwrap_or(offset)));
         // Sync the new segment before any append, because until then a restart would empty the log
         // again.
         self.sync_everything()?;
-        self.doubt.has_started_over()
+        self.recovery_marker.finish_full_truncation()
     }
 }
 
 /// Finishes a full truncation that a crash interrupted. `names` lists the files in the log's
 /// directory.
-pub(super) fn finish_start_over(home: &SegmentLocation, names: &[String]) -> Result<()> {
-    let SegmentLocation { disk, directory, .. } = home;
+pub(super) fn finish_full_truncation(location: &SegmentLocation, names: &[String]) -> Result<()> {
+    let SegmentLocation { disk, directory, .. } = location;
     for name in names {
         let whole = name.strip_suffix(SWAP_SUFFIX).unwrap_or(name);
         if FileKind::parse(whole).is_none() && name != EPOCHS_FILE {

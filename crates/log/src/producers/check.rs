@@ -4,9 +4,9 @@ use ottla_wire::ErrorCode;
 use ottla_wire::records::BatchHeader;
 
 use super::Marker;
-use super::entry::{Producer, RememberedBatch};
+use super::entry::{Producer, BatchMetadata};
 use super::verification::{PendingVerification, Verification};
-use crate::append::{AppendOrigin, Refusal};
+use crate::append::{AppendOrigin, AppendRejection};
 
 /// A batch to be appended.
 pub(crate) struct ProducerAppend<'a> {
@@ -24,13 +24,13 @@ pub(crate) struct ProducerAppend<'a> {
 
 /// The result of validating a batch.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) enum Check {
+pub(crate) enum ProducerCheck {
     /// The batch can be appended.
     Append,
     /// The batch has already been appended.
-    Duplicate(RememberedBatch),
+    Duplicate(BatchMetadata),
     /// The batch is rejected.
-    Refused(Refusal),
+    Rejected(AppendRejection),
 }
 
 pub(super) fn check(
@@ -38,11 +38,11 @@ pub(super) fn check(
     pending: Option<&PendingVerification>,
     is_verified: bool,
     append: &ProducerAppend<'_>,
-) -> Check {
+) -> ProducerCheck {
     if append.origin == AppendOrigin::Client
         && let Some(batch) = known.and_then(|producer| producer.find_duplicate(append.header))
     {
-        return Check::Duplicate(batch);
+        return ProducerCheck::Duplicate(batch);
     }
     let new = Producer::new(append.header.producer_id);
     let producer = known.unwrap_or(&new);
@@ -53,8 +53,8 @@ pub(super) fn check(
             .and_then(|()| check_data(producer, pending, append)),
     };
     match checked {
-        Ok(()) => Check::Append,
-        Err(refusal) => Check::Refused(refusal),
+        Ok(()) => ProducerCheck::Append,
+        Err(rejection) => ProducerCheck::Rejected(rejection),
     }
 }
 
@@ -64,7 +64,7 @@ fn check_open(
     producer: &Producer,
     is_verified: bool,
     append: &ProducerAppend<'_>,
-) -> Result<(), Refusal> {
+) -> Result<(), AppendRejection> {
     let header = append.header;
     let is_open = producer.transaction_start.is_some()
         && producer.epoch == ProducerEpoch(header.producer_epoch);
@@ -72,14 +72,14 @@ fn check_open(
         return Ok(());
     }
     let message = "Record was not part of an ongoing transaction".to_owned();
-    Err(Refusal::new(ErrorCode::InvalidTxnState, message))
+    Err(AppendRejection::new(ErrorCode::InvalidTxnState, message))
 }
 
 fn check_data(
     producer: &Producer,
     pending: Option<&PendingVerification>,
     append: &ProducerAppend<'_>,
-) -> Result<(), Refusal> {
+) -> Result<(), AppendRejection> {
     let header = append.header;
     check_epoch(producer, append, 0)?;
     if append.origin == AppendOrigin::Client {
@@ -87,7 +87,7 @@ fn check_data(
         check_sequence(producer, append)?;
     }
     if producer.transaction_start.is_some() && !header.is_transactional() {
-        return Err(Refusal::new(
+        return Err(AppendRejection::new(
             ErrorCode::InvalidTxnState,
             format!(
                 "Expected transactional write from producer {} at offset {} in partition {}",
@@ -102,11 +102,11 @@ fn check_marker(
     producer: &Producer,
     append: &ProducerAppend<'_>,
     marker: &Marker,
-) -> Result<(), Refusal> {
+) -> Result<(), AppendRejection> {
     check_epoch(producer, append, append.transaction_version)?;
     let epoch = LeaderEpoch(marker.marker.coordinator_epoch);
     if producer.coordinator_epoch > epoch {
-        return Err(Refusal::new(
+        return Err(AppendRejection::new(
             ErrorCode::TransactionCoordinatorFenced,
             format!(
                 "Invalid coordinator epoch for producerId {} at offset {} in partition {}: \
@@ -127,7 +127,7 @@ fn check_epoch(
     producer: &Producer,
     append: &ProducerAppend<'_>,
     transaction_version: i16,
-) -> Result<(), Refusal> {
+) -> Result<(), AppendRejection> {
     let epoch = ProducerEpoch(append.header.producer_epoch);
     let current = producer.epoch;
     let strictly = transaction_version >= 2;
@@ -139,7 +139,7 @@ fn check_epoch(
     }
     let comparison = if strictly { "<=" } else { "<" };
     let version = if append.marker.is_some() { transaction_version } else { -1 };
-    Err(Refusal::new(
+    Err(AppendRejection::new(
         ErrorCode::InvalidProducerEpoch,
         format!(
             "Epoch of producer {} at offset {} in {} is {epoch}, which is {comparison} the last seen \
@@ -154,14 +154,14 @@ fn check_first_sequence(
     producer: &Producer,
     pending: Option<&PendingVerification>,
     append: &ProducerAppend<'_>,
-) -> Result<(), Refusal> {
+) -> Result<(), AppendRejection> {
     let Some(pending) = pending else { return Ok(()) };
     let header = append.header;
     let sequence = header.base_sequence;
-    let place = format_args!("offset {} in partition {}", header.base_offset, append.partition);
+    let location = format_args!("offset {} in partition {}", header.base_offset, append.partition);
     if pending.starts_at_zero && sequence != 0 && producer.last().is_none() {
         return Err(out_of_order(format!(
-            "Invalid sequence number for producer {} at {place}: {sequence} (incoming seq. number). \
+            "Invalid sequence number for producer {} at {location}: {sequence} (incoming seq. number). \
              Expected sequence 0 for transactions v2 idempotent producer with no existing state.",
             header.producer_id
         )));
@@ -174,7 +174,7 @@ fn check_first_sequence(
     }
     if sequence > pending.lowest_sequence {
         return Err(out_of_order(format!(
-            "Out of order sequence number for producer {} at {place}: {sequence} (incoming seq. number), \
+            "Out of order sequence number for producer {} at {location}: {sequence} (incoming seq. number), \
              {} (earliest seen sequence)",
             header.producer_id, pending.lowest_sequence
         )));
@@ -182,14 +182,14 @@ fn check_first_sequence(
     Ok(())
 }
 
-fn check_sequence(producer: &Producer, append: &ProducerAppend<'_>) -> Result<(), Refusal> {
+fn check_sequence(producer: &Producer, append: &ProducerAppend<'_>) -> Result<(), AppendRejection> {
     let header = append.header;
     let sequence = header.base_sequence;
-    let place = format_args!("offset {} in partition {}", header.base_offset, append.partition);
+    let index = format_args!("offset {} in partition {}", header.base_offset, append.partition);
     if ProducerEpoch(header.producer_epoch) != producer.epoch {
         if sequence != 0 && producer.epoch != ProducerEpoch::NONE {
             return Err(out_of_order(format!(
-                "Invalid sequence number for new epoch of producer {}at {place}: {} (request epoch), \
+                "Invalid sequence number for new epoch of producer {}at {index}: {} (request epoch), \
                  {sequence} (seq. number), {} (current producer epoch)",
                 header.producer_id, header.producer_epoch, producer.epoch
             )));
@@ -203,12 +203,12 @@ fn check_sequence(producer: &Producer, append: &ProducerAppend<'_>) -> Result<()
         return Ok(());
     }
     Err(out_of_order(format!(
-        "Out of order sequence number for producer {} at {place}: {sequence} (incoming seq. number), \
+        "Out of order sequence number for producer {} at {index}: {sequence} (incoming seq. number), \
          {last} (current end sequence number)",
         header.producer_id
     )))
 }
 
-fn out_of_order(message: String) -> Refusal {
-    Refusal::new(ErrorCode::OutOfOrderSequenceNumber, message)
+fn out_of_order(message: String) -> AppendRejection {
+    AppendRejection::new(ErrorCode::OutOfOrderSequenceNumber, message)
 }

@@ -7,18 +7,18 @@ use ottla_wire::records::{BatchHeader, NO_SEQUENCE, decrement_sequence, incremen
 use super::ActiveProducer;
 
 /// Number of batches retained per producer, which equals its maximum number of in-flight requests.
-const REMEMBERED_BATCHES: usize = 5;
+const RETAINED_BATCHES: usize = 5;
 
 /// Metadata of an appended batch, retained for duplicate detection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct RememberedBatch {
+pub(crate) struct BatchMetadata {
     pub(crate) last_sequence: i32,
     pub(crate) last_offset: i64,
     pub(crate) offset_delta: i32,
     pub(crate) timestamp: i64,
 }
 
-impl RememberedBatch {
+impl BatchMetadata {
     pub(crate) fn first_offset(&self) -> i64 {
         self.last_offset - i64::from(self.offset_delta)
     }
@@ -38,7 +38,7 @@ pub(super) struct Producer {
     /// Last offset of the producer's latest batch or marker, or -1 if the producer is known only
     /// from a snapshot.
     pub(super) newest_offset: i64,
-    batches: VecDeque<RememberedBatch>,
+    batches: VecDeque<BatchMetadata>,
 }
 
 impl Producer {
@@ -57,7 +57,7 @@ impl Producer {
     /// Applies an appended data batch.
     pub(super) fn add(&mut self, header: &BatchHeader) {
         self.bump(header);
-        self.remember(RememberedBatch {
+        self.remember(BatchMetadata {
             last_sequence: header.last_sequence(),
             last_offset: header.last_offset(),
             offset_delta: header.last_offset_delta,
@@ -65,8 +65,8 @@ impl Producer {
         });
     }
 
-    pub(super) fn remember(&mut self, batch: RememberedBatch) {
-        if self.batches.len() == REMEMBERED_BATCHES {
+    pub(super) fn remember(&mut self, batch: BatchMetadata) {
+        if self.batches.len() == RETAINED_BATCHES {
             self.batches.pop_front();
         }
         self.batches.push_back(batch);
@@ -85,7 +85,7 @@ impl Producer {
     /// Returns true if there may be batches of `epoch` below `offset` that are not retained here.
     pub(super) fn may_have_earlier(&self, epoch: ProducerEpoch, offset: i64) -> bool {
         self.epoch == epoch
-            && self.batches.len() < REMEMBERED_BATCHES
+            && self.batches.len() < RETAINED_BATCHES
             && self.batches.front().is_some_and(|first| first.first_offset() < offset)
     }
 
@@ -100,7 +100,7 @@ impl Producer {
                 continue;
             }
             let joins = increment_sequence(batch.last_sequence, 1) == first.first_sequence();
-            if !joins || self.batches.len() == REMEMBERED_BATCHES {
+            if !joins || self.batches.len() == RETAINED_BATCHES {
                 return;
             }
             self.batches.push_front(*batch);
@@ -108,11 +108,11 @@ impl Producer {
     }
 
     /// Returns all retained batches except the last, oldest first.
-    pub(super) fn earlier(&self) -> impl Iterator<Item = &RememberedBatch> {
+    pub(super) fn earlier(&self) -> impl Iterator<Item = &BatchMetadata> {
         self.batches.range(..self.batches.len().saturating_sub(1))
     }
 
-    pub(super) fn last(&self) -> Option<&RememberedBatch> {
+    pub(super) fn last(&self) -> Option<&BatchMetadata> {
         self.batches.back()
     }
 
@@ -121,11 +121,11 @@ impl Producer {
     }
 
     /// Returns the retained batch that `header` duplicates, if any.
-    pub(super) fn find_duplicate(&self, header: &BatchHeader) -> Option<RememberedBatch> {
+    pub(super) fn find_duplicate(&self, header: &BatchHeader) -> Option<BatchMetadata> {
         if ProducerEpoch(header.producer_epoch) != self.epoch {
             return None;
         }
-        let same = |batch: &&RememberedBatch| {
+        let same = |batch: &&BatchMetadata| {
             batch.first_sequence() == header.base_sequence
                 && batch.last_sequence == header.last_sequence()
         };

@@ -20,8 +20,8 @@ mod state;
 mod tests;
 pub mod verification;
 
-pub(crate) use check::{Check, ProducerAppend};
-pub(crate) use entry::RememberedBatch;
+pub(crate) use check::{ProducerCheck, ProducerAppend};
+pub(crate) use entry::BatchMetadata;
 pub use state::ActiveProducer;
 pub(crate) use state::{LastBatch, Marker, Producers};
 pub use verification::{Verification, VerificationGuard};

@@ -13,7 +13,7 @@ use ottla_wire::records::{NO_SEQUENCE, crc32c};
 use ottla_world::Disk;
 use ottla_world::disk::read_file;
 
-use super::entry::{Producer, RememberedBatch};
+use super::entry::{Producer, BatchMetadata};
 use crate::error::{Error, Result};
 
 const VERSION: i16 = 1;
@@ -32,8 +32,8 @@ pub(super) fn encode<'a>(
     for producer in producers {
         let earlier = producer.earlier().filter(|_| with_earlier);
         producer_entries
-            .extend(earlier.map(|batch| entry_of(producer, Some(batch), batch.timestamp)));
-        producer_entries.push(entry_of(producer, producer.last(), producer.last_timestamp));
+            .extend(earlier.map(|batch| to_entry(producer, Some(batch), batch.timestamp)));
+        producer_entries.push(to_entry(producer, producer.last(), producer.last_timestamp));
     }
     producer_entries.sort_unstable_by_key(|entry| (entry.producer_id, entry.last_offset));
     let snapshot = ProducerSnapshot { crc: 0, producer_entries };
@@ -44,7 +44,7 @@ pub(super) fn encode<'a>(
     Ok(bytes)
 }
 
-fn entry_of(producer: &Producer, batch: Option<&RememberedBatch>, timestamp: i64) -> ProducerEntry {
+fn to_entry(producer: &Producer, batch: Option<&BatchMetadata>, timestamp: i64) -> ProducerEntry {
     ProducerEntry {
         producer_id: producer.producer_id,
         epoch: producer.epoch.0,
@@ -71,7 +71,7 @@ pub(super) fn decode(path: &Path, bytes: &Bytes) -> Result<Vec<Producer>> {
         return Err(Error::corrupt(path, "the CRC does not match"));
     }
     let mut producers: Vec<Producer> = Vec::new();
-    for mut producer in snapshot.producer_entries.into_iter().map(producer_of) {
+    for mut producer in snapshot.producer_entries.into_iter().map(from_entry) {
         if let Some(earlier) = producers.pop_if(|last| last.producer_id == producer.producer_id) {
             producer.remember_earlier(&earlier);
         }
@@ -80,7 +80,7 @@ pub(super) fn decode(path: &Path, bytes: &Bytes) -> Result<Vec<Producer>> {
     Ok(producers)
 }
 
-fn producer_of(entry: ProducerEntry) -> Producer {
+fn from_entry(entry: ProducerEntry) -> Producer {
     let ProducerEntry { last_sequence, last_offset, offset_delta, timestamp, .. } = entry;
     let mut producer = Producer::new(entry.producer_id);
     producer.epoch = ProducerEpoch(entry.epoch);
@@ -88,7 +88,7 @@ fn producer_of(entry: ProducerEntry) -> Producer {
     producer.last_timestamp = timestamp;
     producer.transaction_start = Some(entry.current_txn_first_offset).filter(|first| *first >= 0);
     if last_offset >= 0 {
-        producer.remember(RememberedBatch { last_sequence, last_offset, offset_delta, timestamp });
+        producer.remember(BatchMetadata { last_sequence, last_offset, offset_delta, timestamp });
     }
     producer
 }

@@ -24,7 +24,7 @@ impl Producers {
     /// range. The caller replays the batches that follow.
     pub(crate) fn reload(&mut self, log_start: i64, end: i64, now_ms: i64) -> Result<()> {
         self.remove_snapshots_outside(log_start, end)?;
-        self.forget();
+        self.clear();
         self.log_start = log_start;
         self.end_offset = log_start;
         while let Some(offset) = self.snapshots.last().copied() {
@@ -76,7 +76,7 @@ impl Producers {
     /// Returns the state in the latest valid snapshot at or below `offset`, or an empty state at
     /// offset 0.
     pub(crate) fn newest_snapshot_up_to(&self, offset: i64) -> Result<Producers> {
-        let mut producers = self.beginning_at(0);
+        let mut producers = self.empty_at(0);
         for at in self.snapshots.range(..=offset).rev() {
             if producers.read_snapshot_at(*at)? {
                 break;
@@ -86,8 +86,8 @@ impl Producers {
     }
 
     /// Decodes `bytes` as the state at `offset`.
-    pub(crate) fn decoded(&self, offset: i64, bytes: &Bytes) -> Result<Producers> {
-        let mut producers = self.beginning_at(offset);
+    pub(crate) fn decode_snapshot(&self, offset: i64, bytes: &Bytes) -> Result<Producers> {
+        let mut producers = self.empty_at(offset);
         producers.load(offset, snapshot::decode(&self.snapshot_path(offset), bytes)?);
         Ok(producers)
     }
@@ -97,7 +97,7 @@ impl Producers {
     pub(crate) fn replace(&mut self, offset: i64, bytes: &Bytes) -> Result<PathBuf> {
         let producers = snapshot::decode(&self.snapshot_path(offset), bytes)?;
         let path = self.add_snapshot(offset, bytes)?;
-        self.forget();
+        self.clear();
         self.load(offset, producers);
         Ok(path)
     }
@@ -142,7 +142,7 @@ impl Producers {
     }
 
     /// Returns an empty state for a replay starting at `offset`.
-    pub(crate) fn beginning_at(&self, offset: i64) -> Producers {
+    pub(crate) fn empty_at(&self, offset: i64) -> Producers {
         let disk = Arc::clone(&self.disk);
         let snapshots = BTreeSet::new();
         let mut beginning = Producers::open(disk, &self.directory, self.expiration_ms, snapshots);

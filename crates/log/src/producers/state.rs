@@ -8,9 +8,9 @@ use ottla_ids::{LeaderEpoch, ProducerEpoch};
 use ottla_wire::records::{BatchHeader, EndTransactionMarker};
 use ottla_world::Disk;
 
-use super::check::{self, Check, ProducerAppend};
+use super::check::{self, ProducerCheck, ProducerAppend};
 use super::entry::Producer;
-use super::verification::{Verification, VerificationGuard, Verifications, Verifying};
+use super::verification::{Verification, VerificationGuard, Verifications, VerificationRequest};
 use crate::error::Result;
 use crate::segment::AbortedRange;
 
@@ -107,7 +107,7 @@ impl Producers {
     /// Returns true if every producer in `other` has the same state here, and the open transactions
     /// are the same.
     pub(crate) fn agrees_with(&self, other: &Producers) -> bool {
-        let facts = |of: &Producer| (of.epoch, of.last_sequence(), of.coordinator_epoch);
+        let facts = |producer: &Producer| (producer.epoch, producer.last_sequence(), producer.coordinator_epoch);
         self.ongoing == other.ongoing
             && (other.producers.iter())
                 .all(|(id, theirs)| self.producers.get(id).map(facts) == Some(facts(theirs)))
@@ -138,7 +138,7 @@ impl Producers {
         self.ends_unread_before = offset;
     }
 
-    pub(super) fn forget(&mut self) {
+    pub(super) fn clear(&mut self) {
         self.producers.clear();
         self.verifications.clear();
         self.ongoing.clear();
@@ -148,18 +148,18 @@ impl Producers {
     }
 
     /// Validates a producer's next batch without changing any state.
-    pub(crate) fn check(&self, append: &ProducerAppend<'_>) -> Check {
+    pub(crate) fn check(&self, append: &ProducerAppend<'_>) -> ProducerCheck {
         let producer_id = append.header.producer_id;
         let known = self.producers.get(&producer_id);
         let is_verified = match append.verification {
             Verification::NotRequired => true,
             Verification::Required(guard) => self.verifications.accepts(producer_id, guard),
         };
-        check::check(known, self.verifications.of(producer_id), is_verified, append)
+        check::check(known, self.verifications.get(producer_id), is_verified, append)
     }
 
     /// Returns a verification guard, or `None` if the producer's transaction is already open.
-    pub(crate) fn verify(&mut self, request: Verifying, now_ms: i64) -> Option<VerificationGuard> {
+    pub(crate) fn verify(&mut self, request: VerificationRequest, now_ms: i64) -> Option<VerificationGuard> {
         if self.has_open_transaction(request.producer_id, request.producer_epoch) {
             return None;
         }
@@ -189,7 +189,7 @@ impl Producers {
             return None;
         }
         if header.is_control() {
-            self.verifications.marker(header.producer_id, ProducerEpoch(header.producer_epoch));
+            self.verifications.on_marker(header.producer_id, ProducerEpoch(header.producer_epoch));
         } else if header.is_transactional() {
             self.verifications.end(header.producer_id);
         }
@@ -282,8 +282,8 @@ impl Producers {
     }
 
     /// Clears all state and snapshots for a log that restarts at `offset`.
-    pub(crate) fn start_over_at(&mut self, offset: i64) -> Result<()> {
-        self.forget();
+    pub(crate) fn truncate_fully_at(&mut self, offset: i64) -> Result<()> {
+        self.clear();
         self.ended_from = None;
         while let Some(snapshot) = self.snapshots.last().copied() {
             self.remove_snapshot(snapshot)?;

@@ -28,7 +28,7 @@ pub enum Verification {
 
 /// A producer that may be about to begin a transaction.
 #[derive(Clone, Copy, Debug)]
-pub struct Verifying {
+pub struct VerificationRequest {
     /// Producer id.
     pub producer_id: i64,
     /// Producer epoch.
@@ -59,7 +59,7 @@ pub(super) struct Verifications {
 
 impl Verifications {
     /// Returns the producer's guard, creating it if necessary.
-    pub(super) fn begin(&mut self, request: Verifying, now_ms: i64) -> VerificationGuard {
+    pub(super) fn begin(&mut self, request: VerificationRequest, now_ms: i64) -> VerificationGuard {
         let last_guard = &mut self.last_guard;
         let pending = self.pending.entry(request.producer_id).or_insert_with(|| {
             *last_guard += 1;
@@ -80,12 +80,12 @@ impl Verifications {
         pending.guard
     }
 
-    pub(super) fn of(&self, producer_id: i64) -> Option<&PendingVerification> {
+    pub(super) fn get(&self, producer_id: i64) -> Option<&PendingVerification> {
         self.pending.get(&producer_id)
     }
 
     pub(super) fn accepts(&self, producer_id: i64, guard: Option<VerificationGuard>) -> bool {
-        self.of(producer_id).is_some_and(|pending| Some(pending.guard) == guard)
+        self.get(producer_id).is_some_and(|pending| Some(pending.guard) == guard)
     }
 
     pub(super) fn end(&mut self, producer_id: i64) {
@@ -95,10 +95,10 @@ impl Verifications {
     /// Invalidates the producer's guard, unless the marker belongs to the previous transaction. A
     /// coordinator rewrites its markers after it is reloaded or gets no response. Such markers
     /// cannot be recognized before `transaction.version` 2.
-    pub(super) fn marker(&mut self, producer_id: i64, epoch: ProducerEpoch) {
-        let is_of_former =
+    pub(super) fn on_marker(&mut self, producer_id: i64, epoch: ProducerEpoch) {
+        let is_previous_transaction =
             |pending: &PendingVerification| pending.starts_at_zero && epoch <= pending.epoch;
-        if !self.of(producer_id).is_some_and(is_of_former) {
+        if !self.get(producer_id).is_some_and(is_previous_transaction) {
             self.end(producer_id);
         }
     }

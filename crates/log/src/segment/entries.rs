@@ -26,25 +26,25 @@ pub(super) struct EntryFile<const N: usize> {
     /// Buffered entries that follow the entries in the file.
     tail: Vec<[u8; N]>,
     /// Capacity in entries.
-    room: usize,
+    capacity: usize,
     /// True if the next write should preallocate the file.
     is_growing: bool,
     /// Index of the last entry found in the file. Most readers continue from there.
-    found: AtomicUsize,
+    last_hit: AtomicUsize,
 }
 
 impl<const N: usize> EntryFile<N> {
     /// Opens an existing file. The number of entries is derived from its size.
     pub(super) fn open(file: LazyFile, bytes_max: usize) -> EntryFile<N> {
-        let room = bytes_max / N;
+        let capacity = bytes_max / N;
         let written = OnceLock::new();
         EntryFile {
             file,
             written,
             tail: Vec::new(),
-            room,
+            capacity,
             is_growing: false,
-            found: AtomicUsize::new(0),
+            last_hit: AtomicUsize::new(0),
         }
     }
 
@@ -53,10 +53,10 @@ impl<const N: usize> EntryFile<N> {
         file.create()?;
         // The first write may be a long time away.
         file.release();
-        let room = bytes_max / N;
+        let capacity = bytes_max / N;
         let written = OnceLock::from(0);
-        let found = AtomicUsize::new(0);
-        Ok(EntryFile { file, written, tail: Vec::new(), room, is_growing: true, found })
+        let last_hit = AtomicUsize::new(0);
+        Ok(EntryFile { file, written, tail: Vec::new(), capacity, is_growing: true, last_hit })
     }
 
     fn written(&self) -> Result<usize> {
@@ -75,20 +75,20 @@ impl<const N: usize> EntryFile<N> {
         Ok(self.written()? + self.tail.len())
     }
 
-    pub(super) fn room(&self) -> usize {
-        self.room
+    pub(super) fn capacity(&self) -> usize {
+        self.capacity
     }
 
     /// Restores the capacity when the segment becomes active again.
     pub(super) fn set_capacity(&mut self, bytes_max: usize) -> Result<()> {
-        self.room = (bytes_max / N).max(self.len()?);
+        self.capacity = (bytes_max / N).max(self.len()?);
         self.is_growing = true;
         Ok(())
     }
 
     /// Returns true if the file size is not a multiple of the entry size. Also caches the number of
     /// entries.
-    pub(super) fn is_ragged(&self) -> Result<bool> {
+    pub(super) fn has_partial_entry(&self) -> Result<bool> {
         let bytes = self.file.len()?;
         let _ = self.written.set(usize::try_from(bytes).unwrap_or(usize::MAX) / N);
         Ok(bytes % N as u64 != 0)
@@ -114,7 +114,7 @@ impl<const N: usize> EntryFile<N> {
         }
         match self.write_tail() {
             // The entries stay buffered until the segment is closed.
-            Err(error) if error.is_out_of_room() => Ok(()),
+            Err(error) if error.is_disk_full() => Ok(()),
             written => written,
         }
     }
@@ -127,7 +127,7 @@ impl<const N: usize> EntryFile<N> {
         let written = self.written()?;
         if std::mem::take(&mut self.is_growing) {
             // Later entries overwrite the zeros.
-            self.file.set_len((self.room.max(written + self.tail.len()) * N) as u64)?;
+            self.file.set_len((self.capacity.max(written + self.tail.len()) * N) as u64)?;
         }
         let bytes = self.tail.as_flattened();
         self.file.write(&mut [IoSlice::new(bytes)], (written * N) as u64)?;
@@ -177,13 +177,13 @@ impl<const N: usize> EntryFile<N> {
         }
         let mut low = 0;
         let mut high = self.written()?;
-        let near = self.found.load(Ordering::Relaxed);
+        let near = self.last_hit.load(Ordering::Relaxed);
         if near < high && high > BLOCK_ENTRIES {
             let end = high.min(near + BLOCK_ENTRIES);
             match self.floor_within(near..end, &at_or_before)? {
                 None => high = near,
                 Some((index, _)) if index + 1 == end && end < high => low = index,
-                found => return Ok(found),
+                last_hit => return Ok(last_hit),
             }
         }
         while high - low > BLOCK_ENTRIES {
@@ -211,7 +211,7 @@ impl<const N: usize> EntryFile<N> {
         let Some(index) = block.partition_point(at_or_before).checked_sub(1) else {
             return Ok(None);
         };
-        self.found.store(range.start + index, Ordering::Relaxed);
+        self.last_hit.store(range.start + index, Ordering::Relaxed);
         Ok(Some((range.start + index, block[index])))
     }
 }
@@ -220,21 +220,21 @@ impl<const N: usize> EntryFile<N> {
 mod tests {
     use std::sync::Arc;
 
-    use ottla_world::Descriptors;
+    use ottla_world::DescriptorCache;
     use ottla_world::memory::MemoryDisk;
 
     use super::super::file::SegmentLocation;
     use super::*;
     use crate::names::FileKind;
 
-    fn entries(room: usize) -> EntryFile<8> {
-        let home = Arc::new(SegmentLocation {
+    fn entries(capacity: usize) -> EntryFile<8> {
+        let location = Arc::new(SegmentLocation {
             disk: Arc::new(MemoryDisk::new(1)),
-            descriptors: Arc::new(Descriptors::new(1)),
+            descriptors: Arc::new(DescriptorCache::new(1)),
             directory: "/".into(),
             suffix: "",
         });
-        EntryFile::create(LazyFile::new(&home, 0, FileKind::OffsetIndex), room).unwrap()
+        EntryFile::create(LazyFile::new(&location, 0, FileKind::OffsetIndex), capacity).unwrap()
     }
 
     #[test]
@@ -249,8 +249,8 @@ mod tests {
         // Each search begins where the one before it ended.
         for before in targets {
             for (target, expected) in [before].into_iter().chain(targets) {
-                let found = entries.floor(|entry| u64::from_be_bytes(*entry) <= target).unwrap();
-                assert_eq!(found.map(|(index, _)| index), Some(expected), "{target} {before:?}");
+                let last_hit = entries.floor(|entry| u64::from_be_bytes(*entry) <= target).unwrap();
+                assert_eq!(last_hit.map(|(index, _)| index), Some(expected), "{target} {before:?}");
             }
         }
         assert_eq!(entries.floor(|_| false).unwrap(), None);
@@ -263,20 +263,20 @@ mod tests {
     }
 
     #[test]
-    fn room_is_reserved_from_the_first_entry_until_trimmed() {
+    fn space_is_reserved_from_the_first_entry_until_trimmed() {
         let mut entries = entries(100);
-        assert_eq!((entries.room(), entries.file.len().unwrap()), (12, 0));
+        assert_eq!((entries.capacity(), entries.file.len().unwrap()), (12, 0));
         entries.push([1; 8]).unwrap();
         entries.write_tail().unwrap();
         assert_eq!(entries.file.len().unwrap(), 96);
         entries.trim().unwrap();
         assert_eq!(entries.file.len().unwrap(), 8);
-        assert!(!entries.is_ragged().unwrap());
+        assert!(!entries.has_partial_entry().unwrap());
         entries.set_capacity(100).unwrap();
         entries.push([2; 8]).unwrap();
         entries.write_tail().unwrap();
         assert_eq!(entries.file.len().unwrap(), 96);
         entries.file.set_len(9).unwrap();
-        assert!(entries.is_ragged().unwrap());
+        assert!(entries.has_partial_entry().unwrap());
     }
 }

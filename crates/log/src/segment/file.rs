@@ -5,9 +5,9 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
 
-use ottla_world::descriptors::{Descriptors, OpenFile};
+use ottla_world::descriptors::{DescriptorCache, OpenFile};
 use ottla_world::disk::{
-    Metadata, read_exact_at, read_up_to, write_again, write_all_at, write_needed_at,
+    Metadata, read_exact_at, read_up_to, rewrite, write_all_at, write_at_least,
 };
 use ottla_world::{Disk, File, OpenMode};
 use parking_lot::Mutex;
@@ -19,7 +19,7 @@ use crate::names::{DELETED_SUFFIX, FileKind, with_suffix};
 #[derive(Debug)]
 pub(crate) struct SegmentLocation {
     pub(crate) disk: Arc<dyn Disk>,
-    pub(crate) descriptors: Arc<Descriptors>,
+    pub(crate) descriptors: Arc<DescriptorCache>,
     pub(crate) directory: PathBuf,
     /// File name suffix, which is empty except for files that compaction is writing.
     pub(crate) suffix: &'static str,
@@ -28,19 +28,19 @@ pub(crate) struct SegmentLocation {
 /// Identifies one file of a segment. Kept small because every segment file has one.
 #[derive(Clone, Debug)]
 pub(crate) struct FileName {
-    home: Arc<SegmentLocation>,
+    location: Arc<SegmentLocation>,
     base_offset: i64,
     kind: FileKind,
 }
 
 impl FileName {
     pub(crate) fn path(&self) -> PathBuf {
-        let path = self.kind.path(&self.home.directory, self.base_offset);
-        if self.home.suffix.is_empty() { path } else { with_suffix(&path, self.home.suffix) }
+        let path = self.kind.path(&self.location.directory, self.base_offset);
+        if self.location.suffix.is_empty() { path } else { with_suffix(&path, self.location.suffix) }
     }
 
     /// Builds the error with this file's path, for `map_err`.
-    pub(crate) fn fault(&self, operation: &'static str) -> impl FnOnce(std::io::Error) -> Error {
+    pub(crate) fn io_error(&self, operation: &'static str) -> impl FnOnce(std::io::Error) -> Error {
         move |source| Error::io(operation, &self.path())(source)
     }
 }
@@ -55,8 +55,8 @@ pub(crate) struct LazyFile {
 }
 
 impl LazyFile {
-    pub(crate) fn new(home: &Arc<SegmentLocation>, base_offset: i64, kind: FileKind) -> LazyFile {
-        let name = FileName { home: Arc::clone(home), base_offset, kind };
+    pub(crate) fn new(location: &Arc<SegmentLocation>, base_offset: i64, kind: FileKind) -> LazyFile {
+        let name = FileName { location: Arc::clone(location), base_offset, kind };
         LazyFile { name, open: Mutex::default(), is_written: AtomicBool::new(false) }
     }
 
@@ -96,7 +96,7 @@ impl LazyFile {
         let open = self.open.lock().upgrade();
         if let Some(open) = open {
             self.is_written.store(true, Ordering::Relaxed);
-            return open.file().set_len(0).map_err(self.name.fault("empty"));
+            return open.file().set_len(0).map_err(self.name.io_error("empty"));
         }
         match self.open_as(OpenMode::CreateNew) {
             Err(Error::Io { cause, .. }) if cause.kind() == ErrorKind::AlreadyExists => {
@@ -108,14 +108,14 @@ impl LazyFile {
     }
 
     fn open_as(&self, mode: OpenMode) -> Result<Arc<dyn File>> {
-        let descriptors = &self.name.home.descriptors;
+        let descriptors = &self.name.location.descriptors;
         let mut known = self.open.lock();
         if let Some(open) = known.upgrade() {
-            descriptors.used(&open);
+            descriptors.touch(&open);
             return Ok(Arc::clone(open.file()));
         }
         let path = self.path();
-        let disk = &self.name.home.disk;
+        let disk = &self.name.location.disk;
         let open = descriptors.open(|| match disk.open(&path, mode) {
             // Retention may have renamed a file that is still being read.
             Err(error) if error.kind() == ErrorKind::NotFound && mode == OpenMode::Write => {
@@ -132,50 +132,50 @@ impl LazyFile {
     pub(crate) fn release(&self) {
         let open = std::mem::take(&mut *self.open.lock());
         if let Some(open) = open.upgrade() {
-            self.name.home.descriptors.close(&open);
+            self.name.location.descriptors.close(&open);
         }
     }
 
     pub(crate) fn read_exact(&self, buffer: &mut [u8], position: u64) -> Result<()> {
         let file = self.handle()?;
-        read_exact_at(file.as_ref(), buffer, position).map_err(self.name.fault("read"))
+        read_exact_at(file.as_ref(), buffer, position).map_err(self.name.io_error("read"))
     }
 
     /// Reads until the buffer is full or the file ends.
     pub(crate) fn read_up_to(&self, buffer: &mut [u8], position: u64) -> Result<usize> {
         let file = self.handle()?;
-        read_up_to(file.as_ref(), buffer, position).map_err(self.name.fault("read"))
+        read_up_to(file.as_ref(), buffer, position).map_err(self.name.io_error("read"))
     }
 
     /// Writes at `position`, creating the file if necessary.
     pub(crate) fn write(&self, slices: &mut [IoSlice<'_>], position: u64) -> Result<()> {
         let file = self.open_to_write()?;
-        write_all_at(file.as_ref(), slices, position).map_err(self.name.fault("write"))
+        write_all_at(file.as_ref(), slices, position).map_err(self.name.io_error("write"))
     }
 
     /// Writes at least the first `needed` bytes, creating the file if necessary. Returns the number
     /// of bytes written.
-    pub(crate) fn write_needed(
+    pub(crate) fn write_at_least(
         &self,
         slices: &mut [IoSlice<'_>],
         needed: usize,
         position: u64,
     ) -> Result<usize> {
         let file = self.open_to_write()?;
-        write_needed_at(file.as_ref(), slices, needed, position).map_err(self.name.fault("write"))
+        write_at_least(file.as_ref(), slices, needed, position).map_err(self.name.io_error("write"))
     }
 
     /// Rewrites the first `len` bytes so that the next sync writes them to disk.
-    pub(crate) fn write_again(&self, len: u64) -> Result<()> {
-        write_again(self.open_to_write()?.as_ref(), len).map_err(self.name.fault("write"))
+    pub(crate) fn rewrite(&self, len: u64) -> Result<()> {
+        rewrite(self.open_to_write()?.as_ref(), len).map_err(self.name.io_error("write"))
     }
 
     pub(crate) fn set_len(&self, len: u64) -> Result<()> {
-        self.open_to_write()?.set_len(len).map_err(self.name.fault("resize"))
+        self.open_to_write()?.set_len(len).map_err(self.name.io_error("resize"))
     }
 
     pub(crate) fn allocate(&self, len: u64) -> Result<()> {
-        self.open_to_write()?.allocate(len).map_err(self.name.fault("preallocate"))
+        self.open_to_write()?.allocate(len).map_err(self.name.io_error("preallocate"))
     }
 
     /// Returns the file size, or 0 if the file does not exist.
@@ -196,11 +196,11 @@ impl LazyFile {
             found => found,
         };
         let modified_ms = found.map(|metadata| metadata.modified_ms);
-        modified_ms.ok_or_else(|| self.name.fault("stat")(ErrorKind::NotFound.into()))
+        modified_ms.ok_or_else(|| self.name.io_error("stat")(ErrorKind::NotFound.into()))
     }
 
     fn metadata(&self, path: &Path) -> Result<Option<Metadata>> {
-        match self.name.home.disk.metadata(path) {
+        match self.name.location.disk.metadata(path) {
             Ok(metadata) => Ok(Some(metadata)),
             Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
             Err(error) => Err(Error::io("stat", path)(error)),

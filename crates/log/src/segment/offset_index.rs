@@ -47,7 +47,7 @@ impl OffsetIndex {
     }
 
     pub(super) fn is_full(&self) -> Result<bool> {
-        Ok(self.entries.len()? >= self.entries.room())
+        Ok(self.entries.len()? >= self.entries.capacity())
     }
 
     /// Adds the position of the batch whose last offset is `offset`. Offsets must be ascending.
@@ -88,7 +88,7 @@ impl OffsetIndex {
 
     /// Sanity-checks the index against a segment of `records_bytes` bytes.
     pub(super) fn is_plausible(&self, records_bytes: u64) -> Result<bool> {
-        if self.entries.is_ragged()? {
+        if self.entries.has_partial_entry()? {
             return Ok(false);
         }
         Ok(match self.last()? {

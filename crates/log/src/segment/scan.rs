@@ -11,12 +11,12 @@ const BATCH_SCAN_BYTES: usize = 256 * 1024;
 
 /// A batch's header and where the batch starts.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Located {
+pub(crate) struct LocatedBatch {
     pub(crate) position: u64,
     pub(crate) header: BatchHeader,
 }
 
-impl Located {
+impl LocatedBatch {
     /// Returns the position of the next batch.
     pub(crate) fn end(&self) -> u64 {
         self.position + self.header.size() as u64
@@ -24,13 +24,13 @@ impl Located {
 }
 
 /// The result of reading at a position.
-pub(crate) enum Found {
+pub(crate) enum ScanResult {
     /// A batch whose length fits within the range.
-    Batch(Located),
+    Batch(LocatedBatch),
     /// The end of the range.
     End,
     /// No valid batch.
-    Broken(BatchError),
+    Invalid(BatchError),
 }
 
 /// A buffered reader for a range of a `.log` file.
@@ -41,7 +41,7 @@ pub(crate) struct Scan<'a> {
     end: u64,
     buffer: Vec<u8>,
     buffer_position: u64,
-    piece_bytes: usize,
+    chunk_bytes: usize,
 }
 
 impl<'a> Scan<'a> {
@@ -56,49 +56,49 @@ impl<'a> Scan<'a> {
     }
 
     /// Sets the number of bytes read at once.
-    pub(crate) fn in_pieces(self, piece_bytes: usize) -> Scan<'a> {
-        Scan { piece_bytes, ..self }
+    pub(crate) fn with_chunk_size(self, chunk_bytes: usize) -> Scan<'a> {
+        Scan { chunk_bytes, ..self }
     }
 
-    fn new(file: &'a LazyFile, start: u64, end: u64, piece_bytes: usize) -> Scan<'a> {
+    fn new(file: &'a LazyFile, start: u64, end: u64, chunk_bytes: usize) -> Scan<'a> {
         let buffer = Vec::new();
-        Scan { file, position: start, end, buffer, buffer_position: start, piece_bytes }
+        Scan { file, position: start, end, buffer, buffer_position: start, chunk_bytes }
     }
 
     /// Rewinds to a previously found batch.
-    pub(crate) fn back_to(&mut self, located: &Located) {
+    pub(crate) fn rewind_to(&mut self, located: &LocatedBatch) {
         self.position = located.position;
     }
 
-    /// Reads the next header. The scan does not advance after [`Found::Broken`].
-    pub(crate) fn find(&mut self) -> Result<Found> {
+    /// Reads the next header. The scan does not advance after [`ScanResult::Invalid`].
+    pub(crate) fn find(&mut self) -> Result<ScanResult> {
         let remaining = self.end.saturating_sub(self.position);
         if remaining == 0 {
-            return Ok(Found::End);
+            return Ok(ScanResult::End);
         }
-        let wanted = HEADER_BYTES.min(usize::try_from(remaining).unwrap_or(usize::MAX));
-        let bytes = self.bytes_at(self.position, wanted)?;
+        let read_len = HEADER_BYTES.min(usize::try_from(remaining).unwrap_or(usize::MAX));
+        let bytes = self.bytes_at(self.position, read_len)?;
         match BatchHeader::read(bytes) {
             Ok(header) if header.size() as u64 > remaining => {
                 let needed = header.size();
                 let available = remaining as usize;
-                Ok(Found::Broken(BatchError::Truncated { needed, available }))
+                Ok(ScanResult::Invalid(BatchError::Truncated { needed, available }))
             }
             Ok(header) => {
-                let located = Located { position: self.position, header };
+                let located = LocatedBatch { position: self.position, header };
                 self.position = located.end();
-                Ok(Found::Batch(located))
+                Ok(ScanResult::Batch(located))
             }
-            Err(error) => Ok(Found::Broken(error)),
+            Err(error) => Ok(ScanResult::Invalid(error)),
         }
     }
 
     /// Reads the next header in previously validated data, treating an invalid batch as corruption.
-    pub(crate) fn next(&mut self) -> Result<Option<Located>> {
+    pub(crate) fn next(&mut self) -> Result<Option<LocatedBatch>> {
         match self.find()? {
-            Found::Batch(located) => Ok(Some(located)),
-            Found::End => Ok(None),
-            Found::Broken(error) => {
+            ScanResult::Batch(located) => Ok(Some(located)),
+            ScanResult::End => Ok(None),
+            ScanResult::Invalid(error) => {
                 let detail = format!("no batch at position {}: {error}", self.position);
                 Err(Error::corrupt(&self.file.path(), detail))
             }
@@ -106,7 +106,7 @@ impl<'a> Scan<'a> {
     }
 
     /// Returns the bytes of a found batch, borrowed until the next call.
-    pub(crate) fn borrow(&mut self, located: &Located) -> Result<&[u8]> {
+    pub(crate) fn borrow(&mut self, located: &LocatedBatch) -> Result<&[u8]> {
         self.bytes_at(located.position, located.header.size())
     }
 
@@ -115,7 +115,7 @@ impl<'a> Scan<'a> {
         let holds = within.is_some_and(|start| start + len as u64 <= self.buffer.len() as u64);
         if !holds {
             let remaining = usize::try_from(self.end - position).unwrap_or(usize::MAX);
-            self.buffer.resize(self.piece_bytes.max(len).min(remaining), 0);
+            self.buffer.resize(self.chunk_bytes.max(len).min(remaining), 0);
             let filled = self.file.read_up_to(&mut self.buffer, position)?;
             self.buffer.truncate(filled);
             self.buffer_position = position;

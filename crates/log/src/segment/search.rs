@@ -2,7 +2,7 @@
 use ottla_ids::LeaderEpoch;
 use ottla_wire::records::{BatchHeader, BatchView};
 
-use super::{Found, Located, Scan, Segment};
+use super::{ScanResult, LocatedBatch, Scan, Segment};
 use crate::error::{Error, Result};
 
 /// Position and size of a batch.
@@ -44,15 +44,15 @@ impl Segment {
         leader_epoch: LeaderEpoch,
     ) -> Result<bool> {
         let mut scan = self.scan_from(base_offset)?;
-        let mut has_begun = false;
-        while let Some(Located { header, .. }) = scan.next()? {
+        let mut has_started = false;
+        while let Some(LocatedBatch { header, .. }) = scan.next()? {
             if header.last_offset() < base_offset {
                 continue;
             }
-            has_begun |= header.base_offset == base_offset;
-            if !has_begun || header.last_offset() >= last_offset {
+            has_started |= header.base_offset == base_offset;
+            if !has_started || header.last_offset() >= last_offset {
                 let is_last = header.last_offset() == last_offset;
-                return Ok(has_begun
+                return Ok(has_started
                     && is_last
                     && LeaderEpoch(header.partition_leader_epoch) == leader_epoch);
             }
@@ -70,11 +70,11 @@ impl Segment {
         }
         let mut scan = Scan::headers(self.records(), entry.position, self.bytes);
         if entry.position < self.bytes
-            && let Found::Batch(located) = scan.find()?
+            && let ScanResult::Batch(located) = scan.find()?
             && located.header.last_offset() == entry.offset
         {
             if entry.offset >= offset {
-                scan.back_to(&located);
+                scan.rewind_to(&located);
             }
             return Ok(scan);
         }
@@ -144,16 +144,16 @@ impl Segment {
         &self,
         mut scan: Scan<'_>,
         record_bytes_max: usize,
-        batch_may: impl Fn(&BatchHeader) -> bool,
-        is_wanted: impl Fn(i64, i64) -> bool,
+        may_match: impl Fn(&BatchHeader) -> bool,
+        is_match: impl Fn(i64, i64) -> bool,
     ) -> Result<Option<TimestampedRecord>> {
         while let Some(located) = scan.next()? {
-            if !batch_may(&located.header) {
+            if !may_match(&located.header) {
                 continue;
             }
             let failed = |error| Error::batch(&self.records().path(), located.position, error);
             let batch = BatchView::first(scan.borrow(&located)?).map_err(failed)?;
-            let found = batch.find_record(record_bytes_max, &is_wanted).map_err(failed)?;
+            let found = batch.find_record(record_bytes_max, &is_match).map_err(failed)?;
             if let Some((offset, timestamp)) = found {
                 let leader_epoch = LeaderEpoch(located.header.partition_leader_epoch);
                 return Ok(Some(TimestampedRecord { timestamp, offset, leader_epoch }));

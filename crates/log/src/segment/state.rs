@@ -2,11 +2,11 @@
 use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
-use ottla_world::room::Room;
+use ottla_world::room::Padding;
 
 use super::file::{LazyFile, SegmentLocation};
 use super::offset_index::OffsetIndex;
-use super::scan::{Located, Scan};
+use super::scan::{LocatedBatch, Scan};
 use super::time_index::{TimeIndex, TimestampAt};
 use super::transaction_index::{AbortedRange, TransactionIndex};
 use crate::config::LogConfig;
@@ -27,7 +27,7 @@ pub(crate) struct Segment {
     pub(super) base_offset: i64,
     pub(super) records: LazyFile,
     pub(super) bytes: u64,
-    pub(super) room: Room,
+    pub(super) padding: Padding,
     pub(super) offset_index: OffsetIndex,
     pub(super) time_index: TimeIndex,
     pub(super) transaction_index: TransactionIndex,
@@ -44,31 +44,31 @@ pub(crate) struct Segment {
 impl Segment {
     /// Opens an existing segment, reading only its size.
     pub(crate) fn open(
-        home: &Arc<SegmentLocation>,
+        location: &Arc<SegmentLocation>,
         base_offset: i64,
         config: &LogConfig,
         now_ms: i64,
     ) -> Result<Segment> {
-        let mut segment = Segment::without_files(home, base_offset, config, now_ms);
+        let mut segment = Segment::without_files(location, base_offset, config, now_ms);
         segment.bytes = segment.records.len()?;
         Ok(segment)
     }
 
     /// Constructs a segment without accessing or creating its files.
     pub(crate) fn without_files(
-        home: &Arc<SegmentLocation>,
+        location: &Arc<SegmentLocation>,
         base_offset: i64,
         config: &LogConfig,
         now_ms: i64,
     ) -> Segment {
-        let file = |kind| LazyFile::new(home, base_offset, kind);
+        let file = |kind| LazyFile::new(location, base_offset, kind);
         let base = base_offset;
         let index_bytes = index_bytes(config);
         let records = file(FileKind::Records);
         Segment {
             base_offset,
             bytes: 0,
-            room: Room::default(),
+            padding: Padding::default(),
             records,
             offset_index: OffsetIndex::open(file(FileKind::OffsetIndex), base, index_bytes),
             time_index: TimeIndex::open(file(FileKind::TimeIndex), base, index_bytes),
@@ -83,25 +83,25 @@ impl Segment {
 
     /// Creates an empty segment, truncating any leftover files with the same names.
     pub(crate) fn create(
-        home: &Arc<SegmentLocation>,
+        location: &Arc<SegmentLocation>,
         base_offset: i64,
         config: &LogConfig,
         now_ms: i64,
     ) -> Result<Segment> {
-        let file = |kind| LazyFile::new(home, base_offset, kind);
+        let file = |kind| LazyFile::new(location, base_offset, kind);
         let base = base_offset;
         let index_bytes = index_bytes(config);
         let records = file(FileKind::Records);
         records.create()?;
-        let mut room = Room::default();
+        let mut padding = Padding::default();
         if config.preallocate {
             let bytes = u64::try_from(config.segment_bytes).unwrap_or(0);
             match records.allocate(bytes) {
                 // Without space to preallocate, the file grows as it is written.
-                Err(error) if error.is_out_of_room() => records.set_len(0)?,
+                Err(error) if error.is_disk_full() => records.set_len(0)?,
                 reserved => {
                     reserved?;
-                    room = Room::preallocated(bytes);
+                    padding = Padding::preallocated(bytes);
                 }
             }
         }
@@ -110,7 +110,7 @@ impl Segment {
         Ok(Segment {
             base_offset,
             bytes: 0,
-            room,
+            padding,
             records,
             offset_index: OffsetIndex::create(file(FileKind::OffsetIndex), base, index_bytes)?,
             time_index: TimeIndex::create(file(FileKind::TimeIndex), base, index_bytes)?,
@@ -124,8 +124,8 @@ impl Segment {
     }
 
     /// Returns an independent handle to a closed segment, for reading without the log's lock.
-    pub(crate) fn duplicate(&self, home: &Arc<SegmentLocation>, config: &LogConfig) -> Segment {
-        let mut duplicate = Segment::without_files(home, self.base_offset, config, self.created_ms);
+    pub(crate) fn duplicate(&self, location: &Arc<SegmentLocation>, config: &LogConfig) -> Segment {
+        let mut duplicate = Segment::without_files(location, self.base_offset, config, self.created_ms);
         duplicate.bytes = self.bytes;
         duplicate
     }
@@ -150,13 +150,13 @@ impl Segment {
     }
 
     /// Records that the segment has no aborted transactions.
-    pub(crate) fn has_no_aborted(&mut self) {
-        self.transaction_index.is_absent();
+    pub(crate) fn mark_no_aborts(&mut self) {
+        self.transaction_index.mark_absent();
     }
 
     /// Returns true if the size of the transaction index shows that it is torn.
     pub(crate) fn transaction_index_is_torn(&self) -> Result<bool> {
-        self.transaction_index.is_ragged()
+        self.transaction_index.has_partial_entry()
     }
 
     pub(crate) fn base_offset(&self) -> i64 {
@@ -206,7 +206,7 @@ impl Segment {
     fn scan_for_largest(&self) -> Result<TimestampAt> {
         let mut largest = TimestampAt { timestamp: -1, offset: self.base_offset };
         let mut scan = Scan::headers(&self.records, 0, self.bytes);
-        while let Some(Located { header, .. }) = scan.next()? {
+        while let Some(LocatedBatch { header, .. }) = scan.next()? {
             if header.max_timestamp > largest.timestamp {
                 let timestamp = header.max_timestamp;
                 let offset = header.last_offset();
@@ -218,7 +218,7 @@ impl Segment {
 
     /// Returns the time used for retention: the maximum timestamp, or else the file's modification
     /// time.
-    pub(crate) fn age_timestamp(&self) -> Result<i64> {
+    pub(crate) fn retention_timestamp(&self) -> Result<i64> {
         let largest = self.largest()?;
         if largest.timestamp >= 0 { Ok(largest.timestamp) } else { self.records.modified_ms() }
     }
@@ -254,7 +254,7 @@ impl Segment {
 
     /// Returns the segment's age for rolling, measured to `timestamp` if its first batch has a
     /// timestamp and to `now_ms` otherwise.
-    pub(crate) fn waited_ms(&mut self, now_ms: i64, timestamp: i64) -> Result<i64> {
+    pub(crate) fn age_ms(&mut self, now_ms: i64, timestamp: i64) -> Result<i64> {
         if self.first_timestamp.is_none() && self.bytes > 0 {
             let first = Scan::headers(&self.records, 0, self.bytes).next()?;
             self.first_timestamp = first.map(|located| located.header.max_timestamp);
@@ -266,7 +266,7 @@ impl Segment {
     }
 
     /// Returns true if the segment is not empty and is older than `segment.ms`.
-    pub(crate) fn is_due(
+    pub(crate) fn is_roll_due(
         &mut self,
         now_ms: i64,
         timestamp: i64,
@@ -275,7 +275,7 @@ impl Segment {
         if self.bytes == 0 {
             return Ok(false);
         }
-        Ok(self.waited_ms(now_ms, timestamp)? > config.roll_ms().saturating_sub(self.jitter_ms))
+        Ok(self.age_ms(now_ms, timestamp)? > config.roll_ms().saturating_sub(self.jitter_ms))
     }
 
     pub(crate) fn corrupt(&self, detail: impl Into<String>) -> Error {

@@ -61,7 +61,7 @@ impl TimeIndex {
 
     /// Returns true if only the slot reserved for the final entry is left.
     pub(super) fn is_full(&self) -> Result<bool> {
-        Ok(self.entries.len()? + 1 >= self.entries.room())
+        Ok(self.entries.len()? + 1 >= self.entries.capacity())
     }
 
     /// Appends an entry if its timestamp is greater than the last entry's. If `closing` is set, it
@@ -123,7 +123,7 @@ impl TimeIndex {
     }
 
     fn looks_plausible(&self) -> Result<bool> {
-        if self.entries.is_ragged()? {
+        if self.entries.has_partial_entry()? {
             return Ok(false);
         }
         let Some(last) = self.entries.last()?.map(|entry| self.decode(&entry)) else {

@@ -33,17 +33,17 @@ pub(super) struct TransactionIndex {
     /// The file's size, read on demand; 0 without a file.
     bytes: OnceLock<u64>,
     /// True after a truncation that was not synced.
-    is_cut: bool,
+    is_truncated: bool,
 }
 
 impl TransactionIndex {
     /// Opens the index lazily. The file need not exist.
     pub(super) fn open(file: LazyFile) -> TransactionIndex {
-        TransactionIndex { file, bytes: OnceLock::new(), is_cut: false }
+        TransactionIndex { file, bytes: OnceLock::new(), is_truncated: false }
     }
 
     /// Records that the file does not exist.
-    pub(super) fn is_absent(&mut self) {
+    pub(super) fn mark_absent(&mut self) {
         self.bytes = OnceLock::from(0);
     }
 
@@ -59,7 +59,7 @@ impl TransactionIndex {
         Ok(*self.bytes.get_or_init(|| bytes))
     }
 
-    pub(super) fn is_ragged(&self) -> Result<bool> {
+    pub(super) fn has_partial_entry(&self) -> Result<bool> {
         Ok(!self.bytes()?.is_multiple_of(ENTRY_BYTES as u64))
     }
 
@@ -68,12 +68,12 @@ impl TransactionIndex {
     }
 
     /// Returns true if a flush must include the file.
-    pub(super) fn has_to_be_synced(&self) -> Result<bool> {
-        Ok(self.is_cut || !self.is_empty()?)
+    pub(super) fn needs_sync(&self) -> Result<bool> {
+        Ok(self.is_truncated || !self.is_empty()?)
     }
 
     /// Repeats the truncation so that the next sync persists it.
-    pub(super) fn cut_again(&mut self) -> Result<()> {
+    pub(super) fn repeat_truncation(&mut self) -> Result<()> {
         if self.file.exists()? { self.cut_to(self.bytes()?) } else { Ok(()) }
     }
 
@@ -104,7 +104,7 @@ impl TransactionIndex {
 
     fn cut_to(&mut self, bytes: u64) -> Result<()> {
         self.file.set_len(bytes)?;
-        self.is_cut = true;
+        self.is_truncated = true;
         self.bytes = OnceLock::from(bytes);
         Ok(())
     }

@@ -3,7 +3,7 @@ use std::io::IoSlice;
 use std::path::PathBuf;
 use std::sync::OnceLock;
 
-use ottla_world::room::{Room, ZEROS};
+use ottla_world::room::{Padding, ZEROS};
 
 use super::file::LazyFile;
 use super::state::{AppendedBatch, Segment, index_bytes};
@@ -27,22 +27,22 @@ impl Segment {
         }
         let bytes: usize = pieces.iter().map(|piece| piece.len()).sum();
         let end = self.bytes + bytes as u64;
-        let zeros = &ZEROS[..self.room.ahead(end, now_ms)];
+        let zeros = &ZEROS[..self.padding.zeros_to_write(end, now_ms)];
         let mut slices = [pieces[0], pieces[1], zeros].map(IoSlice::new);
-        let written = self.records.write_needed(&mut slices, bytes, self.bytes)?;
-        self.room.written(self.bytes, end, (written - bytes) as u64, now_ms);
+        let written = self.records.write_at_least(&mut slices, bytes, self.bytes)?;
+        self.padding.record_write(self.bytes, end, (written - bytes) as u64, now_ms);
         if self.bytes == 0 {
             self.first_timestamp = Some(batches[0].max_timestamp);
         }
         for batch in batches {
-            self.note(batch, index_interval_bytes)?;
+            self.index_batch(batch, index_interval_bytes)?;
         }
         Ok(())
     }
 
     /// Returns true if zero padding follows the records.
-    pub(crate) fn has_room(&self) -> bool {
-        self.room.is_ahead_of(self.bytes)
+    pub(crate) fn has_padding(&self) -> bool {
+        self.padding.extends_past(self.bytes)
     }
 
     /// Returns true if only zero padding follows the last valid batch, which means that the process
@@ -58,8 +58,8 @@ impl Segment {
     }
 
     /// Trims the zero padding unless the segment is being written. Returns true if padding remains.
-    pub(crate) fn trim_room(&mut self, now_ms: i64) -> Result<bool> {
-        match self.room.is_left_over(self.bytes, now_ms) {
+    pub(crate) fn trim_padding(&mut self, now_ms: i64) -> Result<bool> {
+        match self.padding.should_trim(self.bytes, now_ms) {
             None => return Ok(true),
             Some(false) => {}
             Some(true) => self.truncate_to_tracked_size()?,
@@ -68,7 +68,7 @@ impl Segment {
     }
 
     /// Updates the size, timestamps and indexes for the next batch in the file.
-    pub(crate) fn note(&mut self, batch: &AppendedBatch, index_interval_bytes: u64) -> Result<()> {
+    pub(crate) fn index_batch(&mut self, batch: &AppendedBatch, index_interval_bytes: u64) -> Result<()> {
         let mut largest = self.largest()?;
         if batch.max_timestamp > largest.timestamp {
             largest = TimestampAt { timestamp: batch.max_timestamp, offset: batch.last_offset };
@@ -118,7 +118,7 @@ impl Segment {
 
     /// Truncates the file to the tracked size.
     pub(crate) fn truncate_to_tracked_size(&mut self) -> Result<()> {
-        self.room = Room::default();
+        self.padding = Padding::default();
         self.records.set_len(self.bytes)
     }
 
@@ -131,7 +131,7 @@ impl Segment {
         self.bytes = location.position;
         self.truncate_to_tracked_size()?;
         self.bytes_since_index_entry = 0;
-        self.largest = OnceLock::from(self.largest_left()?);
+        self.largest = OnceLock::from(self.largest_remaining()?);
         if self.bytes == 0 {
             self.created_ms = now_ms;
             self.first_timestamp = None;
@@ -141,7 +141,7 @@ impl Segment {
 
     /// Finds the maximum timestamp of the remaining batches. This needs a scan, because the index
     /// is current only up to its last entry.
-    fn largest_left(&self) -> Result<TimestampAt> {
+    fn largest_remaining(&self) -> Result<TimestampAt> {
         let mut largest = self.time_index.last()?;
         let mut scan = self.scan_from(largest.offset)?;
         while let Some(located) = scan.next()? {
@@ -158,16 +158,16 @@ impl Segment {
     pub(crate) fn roll_back_to(&mut self, log_end: i64, config: &LogConfig) -> Result<()> {
         self.truncate_to(log_end, self.created_ms)?;
         self.truncate_to_tracked_size()?;
-        self.transaction_index.cut_again()?;
+        self.transaction_index.repeat_truncation()?;
         self.unseal(config)
     }
 
     /// Returns true if the disk has space for `bytes` more bytes of records.
-    pub(crate) fn has_disk_for(&mut self, bytes: u64) -> Result<bool> {
+    pub(crate) fn has_space_for(&mut self, bytes: u64) -> Result<bool> {
         let reserved = self.records.allocate(self.bytes + bytes);
         self.truncate_to_tracked_size()?;
         match reserved {
-            Err(error) if error.is_out_of_room() => Ok(false),
+            Err(error) if error.is_disk_full() => Ok(false),
             reserved => reserved.map(|()| true),
         }
     }
@@ -187,7 +187,7 @@ impl Segment {
         self.offset_index.entries().write_tail()?;
         self.time_index.entries().write_tail()?;
         let mut files = vec![&self.records, self.offset_index.file(), self.time_index.file()];
-        if self.transaction_index.has_to_be_synced()? {
+        if self.transaction_index.needs_sync()? {
             files.push(self.transaction_index.file());
         }
         Ok(files)
@@ -195,9 +195,9 @@ impl Segment {
 
     /// Rewrites the records unchanged so that the next sync writes them to disk. The offset and
     /// time indexes have just been rebuilt.
-    pub(crate) fn write_again(&mut self) -> Result<()> {
-        self.records.write_again(self.bytes)?;
-        self.transaction_index.cut_again()
+    pub(crate) fn rewrite(&mut self) -> Result<()> {
+        self.records.rewrite(self.bytes)?;
+        self.transaction_index.repeat_truncation()
     }
 
     /// Returns the paths of the segment's files, whether or not they exist.

@@ -34,19 +34,19 @@ struct Change<'a> {
     lacks_value: bool,
 }
 
-type Refusal = (ErrorCode, String);
+type ResourceError = (ErrorCode, String);
 
 /// Removes the invalid resources from a request sent to this node. Returns their error responses,
 /// each with the resource's original index.
 #[must_use]
-pub fn take_refused(
+pub fn take_invalid(
     node_id: NodeId,
     request: &mut AlterConfigsRequest,
 ) -> Vec<(usize, AlterConfigsResourceResponse)> {
-    let refused = take_out(
+    let rejected = extract_invalid(
         &mut request.resources,
         |resource| (resource.resource_type, &resource.resource_name),
-        |resource, is_repeated| {
+        |resource, is_duplicate| {
             let changes = resource.configs.iter().map(|config| Change {
                 name: &config.name,
                 operation: 0,
@@ -54,33 +54,33 @@ pub fn take_refused(
             });
             let kind = resource.resource_type;
             let name = &resource.resource_name;
-            let loggers_too = false;
-            refusal(node_id, kind, name, loggers_too, is_repeated, changes.collect())
+            let allows_loggers = false;
+            validation_error(node_id, kind, name, allows_loggers, is_duplicate, changes.collect())
         },
     );
-    let answer = |(at, resource, (code, message)): (usize, AlterConfigsResource, Refusal)| {
-        let answer = AlterConfigsResourceResponse {
+    let to_response = |(at, resource, (code, message)): (usize, AlterConfigsResource, ResourceError)| {
+        let to_response = AlterConfigsResourceResponse {
             error_code: code.code(),
             error_message: Some(message),
             resource_type: resource.resource_type,
             resource_name: resource.resource_name,
             ..AlterConfigsResourceResponse::default()
         };
-        (at, answer)
+        (at, to_response)
     };
-    refused.into_iter().map(answer).collect()
+    rejected.into_iter().map(to_response).collect()
 }
 
-/// Like [`take_refused`], but for IncrementalAlterConfigs.
+/// Like [`take_invalid`], but for IncrementalAlterConfigs.
 #[must_use]
-pub fn take_refused_incremental(
+pub fn take_invalid_incremental(
     node_id: NodeId,
     request: &mut IncrementalAlterConfigsRequest,
 ) -> Vec<(usize, IncrementalResponse)> {
-    let refused = take_out(
+    let rejected = extract_invalid(
         &mut request.resources,
         |resource| (resource.resource_type, &resource.resource_name),
-        |resource, is_repeated| {
+        |resource, is_duplicate| {
             let changes = resource.configs.iter().map(|config| Change {
                 name: &config.name,
                 operation: config.config_operation,
@@ -88,59 +88,59 @@ pub fn take_refused_incremental(
             });
             let kind = resource.resource_type;
             let name = &resource.resource_name;
-            let loggers_too = true;
-            refusal(node_id, kind, name, loggers_too, is_repeated, changes.collect())
+            let allows_loggers = true;
+            validation_error(node_id, kind, name, allows_loggers, is_duplicate, changes.collect())
         },
     );
-    let answer = |(at, resource, (code, message)): (usize, IncrementalResource, Refusal)| {
-        let answer = IncrementalResponse {
+    let to_response = |(at, resource, (code, message)): (usize, IncrementalResource, ResourceError)| {
+        let to_response = IncrementalResponse {
             error_code: code.code(),
             error_message: Some(message),
             resource_type: resource.resource_type,
             resource_name: resource.resource_name,
             ..IncrementalResponse::default()
         };
-        (at, answer)
+        (at, to_response)
     };
-    refused.into_iter().map(answer).collect()
+    rejected.into_iter().map(to_response).collect()
 }
 
 /// Removes the rejected resources and returns each with its index and error. The remaining
 /// resources keep their order.
-fn take_out<Resource>(
+fn extract_invalid<Resource>(
     resources: &mut Vec<Resource>,
     key: impl Fn(&Resource) -> (i8, &String),
-    refusal: impl Fn(&Resource, bool) -> Option<Refusal>,
-) -> Vec<(usize, Resource, Refusal)> {
+    validate: impl Fn(&Resource, bool) -> Option<ResourceError>,
+) -> Vec<(usize, Resource, ResourceError)> {
     let mut times: HashMap<(i8, &String), usize> = HashMap::new();
     for resource in resources.iter() {
         *times.entry(key(resource)).or_default() += 1;
     }
-    let is_repeated = |resource| times.get(&key(resource)).is_some_and(|times| *times > 1);
-    let refusals: Vec<Option<Refusal>> =
-        resources.iter().map(|resource| refusal(resource, is_repeated(resource))).collect();
-    let mut refused = Vec::new();
-    for (at, (resource, refusal)) in std::mem::take(resources).into_iter().zip(refusals).enumerate()
+    let is_duplicate = |resource| times.get(&key(resource)).is_some_and(|times| *times > 1);
+    let errors: Vec<Option<ResourceError>> =
+        resources.iter().map(|resource| validate(resource, is_duplicate(resource))).collect();
+    let mut rejected = Vec::new();
+    for (at, (resource, validate)) in std::mem::take(resources).into_iter().zip(errors).enumerate()
     {
-        match refusal {
+        match validate {
             None => resources.push(resource),
-            Some(refusal) => refused.push((at, resource, refusal)),
+            Some(validate) => rejected.push((at, resource, validate)),
         }
     }
-    refused
+    rejected
 }
 
 /// Returns the first validation error for a resource, checking in the same order as Kafka.
-fn refusal(
+fn validation_error(
     node_id: NodeId,
     kind: i8,
     name: &str,
-    loggers_too: bool,
-    is_repeated: bool,
+    allows_loggers: bool,
+    is_duplicate: bool,
     changes: Vec<Change<'_>>,
-) -> Option<Refusal> {
+) -> Option<ResourceError> {
     let invalid = |message: String| Some((ErrorCode::InvalidRequest, message));
-    if is_repeated {
+    if is_duplicate {
         return invalid("Each resource must appear at most once.".to_owned());
     }
     let nulls: Vec<&str> =
@@ -155,9 +155,9 @@ fn refusal(
         return invalid("Error due to duplicate config keys".to_owned());
     }
     match ResourceType::from_code(kind) {
-        Some(ResourceType::Broker) => not_this_broker(node_id, name)
-            .map_or_else(|| changes.iter().find_map(not_a_list), invalid),
-        Some(ResourceType::BrokerLogger) if !loggers_too => {
+        Some(ResourceType::Broker) => check_broker_id(node_id, name)
+            .map_or_else(|| changes.iter().find_map(check_list_operation), invalid),
+        Some(ResourceType::BrokerLogger) if !allows_loggers => {
             invalid(format!("Unknown resource type {kind}"))
         }
         None => invalid(format!("Unknown resource type {kind}")),
@@ -166,7 +166,7 @@ fn refusal(
 }
 
 /// Rejects an append or subtract operation on a broker setting that is not a list.
-fn not_a_list(change: &Change<'_>) -> Option<Refusal> {
+fn check_list_operation(change: &Change<'_>) -> Option<ResourceError> {
     let name = change.name;
     let operation = match change.operation {
         APPEND => "append",
@@ -183,7 +183,7 @@ fn not_a_list(change: &Change<'_>) -> Option<Refusal> {
 }
 
 /// Rejects another broker's ID. An empty name means all brokers.
-fn not_this_broker(node_id: NodeId, name: &str) -> Option<String> {
+fn check_broker_id(node_id: NodeId, name: &str) -> Option<String> {
     if name.is_empty() {
         return None;
     }
@@ -225,7 +225,7 @@ mod tests {
     }
 
     #[test]
-    fn refusals_have_kafkas_messages() {
+    fn rejections_have_kafkas_messages() {
         let cases = [
             (resource(2, "t", &[("a", 0, Some("1"))]), None),
             (resource(2, "t", &[("a", DELETE, None)]), None),
@@ -257,24 +257,24 @@ mod tests {
                 resources: vec![resource.clone()],
                 ..IncrementalAlterConfigsRequest::default()
             };
-            let refused = take_refused_incremental(NodeId(1), &mut request);
-            let message = refused.first().and_then(|(_, answer)| answer.error_message.clone());
+            let rejected = take_invalid_incremental(NodeId(1), &mut request);
+            let message = rejected.first().and_then(|(_, to_response)| to_response.error_message.clone());
             assert_eq!(message.as_deref(), expected, "{resource:?}");
-            assert_eq!(request.resources.len() + refused.len(), 1);
+            assert_eq!(request.resources.len() + rejected.len(), 1);
         }
     }
 
     #[test]
-    fn resources_named_twice_are_refused_twice() {
+    fn resources_named_twice_are_rejected_twice() {
         let twice = resource(2, "t", &[]);
         let once = resource(2, "u", &[]);
         let mut request = IncrementalAlterConfigsRequest {
             resources: vec![twice.clone(), once.clone(), twice],
             ..IncrementalAlterConfigsRequest::default()
         };
-        let refused = take_refused_incremental(NodeId(1), &mut request);
-        let places: Vec<usize> = refused.iter().map(|(at, _)| *at).collect();
-        assert_eq!(places, [0, 2]);
+        let rejected = take_invalid_incremental(NodeId(1), &mut request);
+        let indexes: Vec<usize> = rejected.iter().map(|(at, _)| *at).collect();
+        assert_eq!(indexes, [0, 2]);
         assert_eq!(request.resources, [once]);
     }
 }

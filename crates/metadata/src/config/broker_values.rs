@@ -18,7 +18,7 @@ use crate::image::ConfigResource;
 #[derive(Clone, Debug)]
 pub struct BrokerValues {
     file: Arc<Values>,
-    own: Arc<Values>,
+    per_broker: Arc<Values>,
     cluster: Arc<Values>,
 }
 
@@ -30,22 +30,22 @@ impl BrokerValues {
         let set = |resource| image.configs.get(&resource).cloned().unwrap_or_default();
         Self {
             file,
-            own: set(ConfigResource::broker(node_id)),
+            per_broker: set(ConfigResource::broker(node_id)),
             cluster: set(ConfigResource::all_brokers()),
         }
     }
 
     /// Returns a copy with these changes applied to the per-broker values. `None` removes a value.
     #[must_use]
-    pub fn with_own(&self, changes: impl IntoIterator<Item = (String, Option<String>)>) -> Self {
-        let mut own = Values::clone(&self.own);
+    pub fn with_overrides(&self, changes: impl IntoIterator<Item = (String, Option<String>)>) -> Self {
+        let mut own = Values::clone(&self.per_broker);
         for (name, value) in changes {
             match value {
                 Some(value) => own.insert(name, value),
                 None => own.remove(&name),
             };
         }
-        Self { own: Arc::new(own), ..self.clone() }
+        Self { per_broker: Arc::new(own), ..self.clone() }
     }
 
     /// Returns the values from the properties file and command line.
@@ -63,7 +63,7 @@ impl BrokerValues {
     /// Returns the layers used to resolve topic and broker settings.
     #[must_use]
     pub fn layers(&self) -> Layers<'_> {
-        Layers { broker: Some(&self.own), cluster: Some(&self.cluster), file: &self.file }
+        Layers { broker: Some(&self.per_broker), cluster: Some(&self.cluster), file: &self.file }
     }
 
     /// Returns a setting's effective value in Kafka's canonical form, or `None` if the setting is
@@ -71,13 +71,13 @@ impl BrokerValues {
     #[must_use]
     pub fn text(&self, name: &str) -> Option<String> {
         let key = &find(name)?.key;
-        resolve::in_force(key, &resolve::broker(key, synonyms(name), self.layers()))
+        resolve::effective_value(key, &resolve::broker(key, synonyms(name), self.layers()))
     }
 
     /// Returns the names of all settings that have a static or dynamic value.
     #[must_use]
     pub fn names(&self) -> BTreeSet<&str> {
-        let names = [&self.file, &self.own, &self.cluster].into_iter().flat_map(|set| set.keys());
+        let names = [&self.file, &self.per_broker, &self.cluster].into_iter().flat_map(|set| set.keys());
         names.map(String::as_str).collect()
     }
 
@@ -101,28 +101,28 @@ impl BrokerValues {
     /// # Panics
     /// Panics if the fallback is needed and the setting has no numeric default.
     #[must_use]
-    pub fn whole(&self, name: &str) -> i64 {
+    pub fn long(&self, name: &str) -> i64 {
         let default = || find(name)?.key.default?.parse().ok();
         self.number(name).or_else(default).expect("the key has a numeric default")
     }
 
-    /// Like [`BrokerValues::whole`], but for a setting of type INT.
+    /// Like [`BrokerValues::long`], but for a setting of type INT.
     #[must_use]
     pub fn int(&self, name: &str) -> i32 {
-        i32::try_from(self.whole(name)).unwrap_or(i32::MAX)
+        i32::try_from(self.long(name)).unwrap_or(i32::MAX)
     }
 
-    /// Like [`BrokerValues::whole`], but for a size or a count.
+    /// Like [`BrokerValues::long`], but for a size or a count.
     #[must_use]
     pub fn size(&self, name: &str) -> usize {
-        usize::try_from(self.whole(name)).unwrap_or(0)
+        usize::try_from(self.long(name)).unwrap_or(0)
     }
 
     /// Returns a millisecond setting as a duration, or `None` if it is negative, which means no
     /// limit.
     #[must_use]
     pub fn duration(&self, name: &str) -> Option<Duration> {
-        u64::try_from(self.whole(name)).ok().map(Duration::from_millis)
+        u64::try_from(self.long(name)).ok().map(Duration::from_millis)
     }
 
     /// Returns a boolean setting, or `false` if it has neither a value nor a default.
@@ -133,13 +133,13 @@ impl BrokerValues {
 
     /// Returns true if the setting appears in the properties file or on the command line.
     #[must_use]
-    pub fn is_given(&self, name: &str) -> bool {
+    pub fn is_configured(&self, name: &str) -> bool {
         self.file.contains_key(name)
     }
 
     /// Returns true if the setting has a dynamic value.
     #[must_use]
     pub fn is_dynamic(&self, name: &str) -> bool {
-        self.own.contains_key(name) || self.cluster.contains_key(name)
+        self.per_broker.contains_key(name) || self.cluster.contains_key(name)
     }
 }

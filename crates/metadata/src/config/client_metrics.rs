@@ -64,7 +64,7 @@ pub struct RequestedMetrics {
 impl RequestedMetrics {
     /// Merges the subscriptions that match a client, using their shortest interval.
     #[must_use]
-    pub fn of(matching: &[&Subscription]) -> Self {
+    pub fn from_subscriptions(matching: &[&Subscription]) -> Self {
         let all = matching.iter().flat_map(|subscription| &subscription.prefixes);
         let mut prefixes = distinct(all.map(String::as_str));
         if prefixes.iter().any(|prefix| prefix == ALL) {
@@ -114,14 +114,14 @@ mod tests {
     fn clients_get_the_union_at_the_shortest_interval() {
         let one = subscription("b., a.", " 5000");
         let other = subscription("b.,c.", "1000");
-        let requested = RequestedMetrics::of(&[&one, &other]);
+        let requested = RequestedMetrics::from_subscriptions(&[&one, &other]);
         assert_eq!(BTreeSet::from_iter(&requested.prefixes).len(), 3);
         assert_eq!((requested.prefixes.len(), requested.interval_ms), (3, 1_000));
         assert!(requested.contains("a.rate") && !requested.contains("d.a."));
-        let all = RequestedMetrics::of(&[&one, &subscription("x,*", "3600000")]);
+        let all = RequestedMetrics::from_subscriptions(&[&one, &subscription("x,*", "3600000")]);
         assert_eq!(all.prefixes, ["*"]);
         assert!(all.contains("d"));
-        let none = RequestedMetrics::of(&[&subscription("", "3600000")]);
+        let none = RequestedMetrics::from_subscriptions(&[&subscription("", "3600000")]);
         assert_eq!(none, RequestedMetrics { prefixes: Vec::new(), interval_ms: 300_000 });
     }
 }

@@ -6,7 +6,7 @@ const ALL: &str = "*";
 /// Validates a list of cordoned directories. Returns Kafka's error message, or `None` if the list
 /// is valid.
 #[must_use]
-pub fn refusal(cordoned: &[String], log_dirs: &[String]) -> Option<String> {
+pub fn validation_error(cordoned: &[String], log_dirs: &[String]) -> Option<String> {
     if cordoned.iter().any(|item| item == ALL) {
         let message = "When cordoned.log.dirs is set to *, it must not contain other values";
         return (cordoned.len() > 1).then(|| message.to_owned());
@@ -36,9 +36,9 @@ mod tests {
     }
 
     #[test]
-    fn lists_are_judged_as_kafka_does() {
+    fn lists_are_validated_as_in_kafka() {
         let log_dirs = list(&["/a", "/b"]);
-        for (cordoned, complaint) in [
+        for (cordoned, expected_error) in [
             (list(&[]), None),
             (list(&["/a"]), None),
             (list(&["/b", "/b"]), None),
@@ -46,10 +46,10 @@ mod tests {
             (list(&["*", "/a"]), Some("must not contain other values")),
             (list(&["/a", "/x", "/y"]), Some("Missing entries : /x, /y")),
         ] {
-            let refusal = refusal(&cordoned, &log_dirs);
-            assert_eq!(refusal.is_some(), complaint.is_some(), "{cordoned:?}");
-            let message = refusal.unwrap_or_default();
-            assert!(message.contains(complaint.unwrap_or_default()), "{message}");
+            let error = validation_error(&cordoned, &log_dirs);
+            assert_eq!(error.is_some(), expected_error.is_some(), "{cordoned:?}");
+            let message = error.unwrap_or_default();
+            assert!(message.contains(expected_error.unwrap_or_default()), "{message}");
         }
         assert!(cordons(&list(&["*"]), "/a"));
         assert!(cordons(&list(&["/a"]), "/a"));

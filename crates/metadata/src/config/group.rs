@@ -16,11 +16,11 @@ pub struct GroupKey {
 const fn number(
     name: &'static str,
     default: &'static str,
-    least: i64,
+    min: i64,
     synonym: &'static str,
     doc: &'static str,
 ) -> GroupKey {
-    with_synonym(synonym, other(name, Kind::Int, default, Rule::AtLeast(least), doc))
+    with_synonym(synonym, other(name, Kind::Int, default, Rule::AtLeast(min), doc))
 }
 
 const fn other(
@@ -248,7 +248,7 @@ pub static INTERNAL_GROUP_KEYS: &[GroupKey] = &[
 ];
 
 /// Ottla-specific group settings, sorted by name. DescribeConfigs lists them only if they are set.
-pub static OWN_GROUP_KEYS: &[GroupKey] = &[
+pub static OTTLA_GROUP_KEYS: &[GroupKey] = &[
     other(
         "share.ordering",
         Kind::String,
@@ -277,7 +277,7 @@ pub static OWN_GROUP_KEYS: &[GroupKey] = &[
 /// Returns true if the value enables a feature that only Ottla brokers support.
 #[must_use]
 pub fn enables_ottla_setting(name: &str, value: &str) -> bool {
-    OWN_GROUP_KEYS.iter().any(|entry| entry.key.name == name && entry.key.asks(value))
+    OTTLA_GROUP_KEYS.iter().any(|entry| entry.key.name == name && entry.key.asks(value))
 }
 
 const fn offload(name: &'static str) -> GroupKey {
@@ -309,9 +309,9 @@ pub static CLIENT_METRICS_KEYS: &[Key] = &[
 ];
 
 /// Returns the settings that DescribeConfigs lists for a group with these overrides.
-pub fn described(own: Option<&Values>) -> impl Iterator<Item = &'static GroupKey> {
-    let is_set = move |entry: &&GroupKey| own.is_some_and(|own| own.contains_key(entry.key.name));
-    GROUP_KEYS.iter().chain(INTERNAL_GROUP_KEYS.iter().chain(OWN_GROUP_KEYS).filter(is_set))
+pub fn described(overrides: Option<&Values>) -> impl Iterator<Item = &'static GroupKey> {
+    let is_set = move |entry: &&GroupKey| overrides.is_some_and(|overrides| overrides.contains_key(entry.key.name));
+    GROUP_KEYS.iter().chain(INTERNAL_GROUP_KEYS.iter().chain(OTTLA_GROUP_KEYS).filter(is_set))
 }
 
 /// Looks up a group setting by name.
@@ -321,7 +321,7 @@ pub fn find(name: &str) -> Option<&'static GroupKey> {
 }
 
 fn all() -> impl Iterator<Item = &'static GroupKey> {
-    GROUP_KEYS.iter().chain(INTERNAL_GROUP_KEYS).chain(OWN_GROUP_KEYS)
+    GROUP_KEYS.iter().chain(INTERNAL_GROUP_KEYS).chain(OTTLA_GROUP_KEYS)
 }
 
 #[cfg(test)]
@@ -330,7 +330,7 @@ mod tests {
 
     #[test]
     fn keys_are_sorted_and_their_defaults_are_valid() {
-        for keys in [GROUP_KEYS, INTERNAL_GROUP_KEYS, OWN_GROUP_KEYS] {
+        for keys in [GROUP_KEYS, INTERNAL_GROUP_KEYS, OTTLA_GROUP_KEYS] {
             assert!(keys.windows(2).all(|pair| pair[0].key.name < pair[1].key.name));
         }
         let groups = all().map(|entry| &entry.key);
@@ -345,8 +345,8 @@ mod tests {
     #[test]
     fn internal_keys_are_described_once_they_are_set() {
         let name = "streams.num.warmup.replicas";
-        let own = Values::from([(name.to_owned(), "3".to_owned())]);
-        let has = |own: Option<&Values>| described(own).any(|entry| entry.key.name == name);
-        assert!(has(Some(&own)) && !has(None));
+        let overrides = Values::from([(name.to_owned(), "3".to_owned())]);
+        let has = |overrides: Option<&Values>| described(overrides).any(|entry| entry.key.name == name);
+        assert!(has(Some(&overrides)) && !has(None));
     }
 }

@@ -20,7 +20,7 @@ pub fn warnings(delta: &MetadataDelta) -> Vec<String> {
         let set =
             now.filter(|(key, value)| before.and_then(|before| before.get(*key)) != Some(*value));
         for (key, value) in set {
-            if let Some((owner, reason)) = idle(resource.kind, key, value) {
+            if let Some((owner, reason)) = no_effect_reason(resource.kind, key, value) {
                 found.entry((owner, key, value, reason)).or_default().push(&resource.name);
             }
         }
@@ -42,16 +42,16 @@ fn ignored_by_new_brokers(delta: &MetadataDelta) -> impl Iterator<Item = String>
     let registered = changed.filter(|broker| {
         delta.base().brokers.get(&broker.id).is_none_or(|before| before.epoch != broker.epoch)
     });
-    registered.filter(|broker| !broker.serves_own_group_keys()).filter_map(|broker| {
+    registered.filter(|broker| !broker.supports_ottla_group_configs()).filter_map(|broker| {
         let groups = delta.next().configs.iter();
-        let mut asked = groups.filter(|(resource, _)| resource.kind == ResourceType::Group).filter_map(
+        let mut affected = groups.filter(|(resource, _)| resource.kind == ResourceType::Group).filter_map(
             |(resource, values)| {
                 let set = values.iter().find(|(key, value)| group::enables_ottla_setting(key, value))?;
                 Some((&resource.name, set))
             },
         );
-        let (group, (key, value)) = asked.next()?;
-        let others = match asked.count() {
+        let (group, (key, value)) = affected.next()?;
+        let others = match affected.count() {
             0 => String::new(),
             count => format!(", nor do similar settings of {count} other groups"),
         };
@@ -64,7 +64,7 @@ fn ignored_by_new_brokers(delta: &MetadataDelta) -> impl Iterator<Item = String>
 }
 
 /// Returns the resource type and the reason if a value requests an unsupported feature.
-fn idle(kind: ResourceType, key: &str, value: &str) -> Option<(&'static str, &'static str)> {
+fn no_effect_reason(kind: ResourceType, key: &str, value: &str) -> Option<(&'static str, &'static str)> {
     let (owner, key) = match kind {
         ResourceType::Topic => ("topic", &topic::find(key)?.key),
         ResourceType::Group => ("group", &group::find(key)?.key),
@@ -115,7 +115,7 @@ mod tests {
         let mut delta = MetadataDelta::new(MetadataImage::empty());
         let ordered = config(ResourceType::Group.code(), "a", "share.ordering", Some("key"));
         delta.apply(&ordered).expect("a known type");
-        for (broker_id, feature) in [(1, crate::version::OWN_GROUP_KEYS_MARK.0), (2, "other")] {
+        for (broker_id, feature) in [(1, crate::version::OTTLA_GROUP_CONFIGS_FEATURE.0), (2, "other")] {
             let features = vec![BrokerFeature { name: feature.to_owned(), ..Default::default() }];
             let record = RegisterBrokerRecord { broker_id, features, ..Default::default() };
             delta.apply(&MetadataRecord::RegisterBroker(record)).expect("a new broker");

@@ -20,41 +20,41 @@ const REMOVED: &[(&str, &str)] = &[
 ];
 
 /// Replaces legacy settings with their current equivalents, adding a notice for each.
-pub(super) fn translate(given: &mut Values, notices: &mut Vec<Notice>) {
-    let is_current = given.contains_key("listeners") || given.contains_key("process.roles");
-    endpoint(given, notices, "host.name", "port", "listeners");
-    advertised(given, notices, is_current);
+pub(super) fn translate(originals: &mut Values, notices: &mut Vec<Notice>) {
+    let is_current = originals.contains_key("listeners") || originals.contains_key("process.roles");
+    endpoint(originals, notices, "host.name", "port", "listeners");
+    advertised(originals, notices, is_current);
     let zookeeper: Vec<String> =
-        given.keys().filter(|name| name.starts_with("zookeeper.")).cloned().collect();
+        originals.keys().filter(|name| name.starts_with("zookeeper.")).cloned().collect();
     for name in zookeeper {
-        given.remove(&name);
+        originals.remove(&name);
         notices.push(Notice::Warn(format!(
             "{name} is ignored: there is no ZooKeeper; the node keeps the cluster's metadata in its own quorum"
         )));
     }
     for (name, now) in REMOVED {
-        if given.remove(*name).is_some() {
+        if originals.remove(*name).is_some() {
             notices.push(Notice::Warn(format!("{name} is ignored: {now}")));
         }
     }
-    if given.contains_key("broker.id") && !given.contains_key("node.id") {
+    if originals.contains_key("broker.id") && !originals.contains_key("node.id") {
         notices.push(Notice::Info("broker.id is the old name of node.id".to_owned()));
         // -1 made old brokers generate an id.
-        if given.get("broker.id").is_some_and(|id| id.trim() == "-1") {
-            given.remove("broker.id");
+        if originals.get("broker.id").is_some_and(|id| id.trim() == "-1") {
+            originals.remove("broker.id");
         }
     }
 }
 
 fn endpoint(
-    given: &mut Values,
+    originals: &mut Values,
     notices: &mut Vec<Notice>,
     host_key: &str,
     port_key: &str,
-    today: &str,
+    current_key: &str,
 ) {
-    let host = given.remove(host_key);
-    let port = given.remove(port_key);
+    let host = originals.remove(host_key);
+    let port = originals.remove(port_key);
     if host.is_none() && port.is_none() {
         return;
     }
@@ -64,37 +64,37 @@ fn endpoint(
         .map(|(name, _)| name)
         .collect();
     let old = old.join(" and ");
-    if given.contains_key(today) {
+    if originals.contains_key(current_key) {
         notices
-            .push(Notice::Warn(format!("{old} is ignored: {today} is set and takes precedence")));
+            .push(Notice::Warn(format!("{old} is ignored: {current_key} is set and takes precedence")));
         return;
     }
     let host = host.unwrap_or_default();
     let port = port.unwrap_or_else(|| "9092".to_owned());
     let value = format!("PLAINTEXT://{}:{}", host.trim(), port.trim());
-    notices.push(Notice::Warn(format!("{old} is obsolete and was translated to {today}={value}")));
-    given.insert(today.to_owned(), value);
+    notices.push(Notice::Warn(format!("{old} is obsolete and was translated to {current_key}={value}")));
+    originals.insert(current_key.to_owned(), value);
 }
 
 /// Translates `advertised.host.name` and `advertised.port`, which Kafka has ignored since 3.0. They
 /// are honored only in a legacy file, which has neither `listeners` nor `process.roles`. A missing
 /// host or port is taken from the listener.
-fn advertised(given: &mut Values, notices: &mut Vec<Notice>, is_current: bool) {
+fn advertised(originals: &mut Values, notices: &mut Vec<Notice>, is_current: bool) {
     let keys = ["advertised.host.name", "advertised.port"];
-    let [host, port] = keys.map(|key| given.remove(key));
+    let [host, port] = keys.map(|key| originals.remove(key));
     let present = [&host, &port].into_iter().zip(keys).filter(|(value, _)| value.is_some());
     let names = present.map(|(_, key)| key).collect::<Vec<_>>().join(" and ");
     if names.is_empty() {
         return;
     }
-    if is_current || given.contains_key("advertised.listeners") {
+    if is_current || originals.contains_key("advertised.listeners") {
         notices.push(Notice::Warn(format!(
             "{names} has no effect since Kafka 3.0: set advertised.listeners if clients need a \
              different address from the one in listeners"
         )));
         return;
     }
-    let listener = given.get("listeners").map_or("PLAINTEXT://:9092", String::as_str);
+    let listener = originals.get("listeners").map_or("PLAINTEXT://:9092", String::as_str);
     let address = listener.rsplit_once("://").map_or(listener, |(_, address)| address);
     let (own_host, own_port) = address.rsplit_once(':').unwrap_or((address, "9092"));
     let or = |value: Option<String>, own: &str| {
@@ -107,7 +107,7 @@ fn advertised(given: &mut Values, notices: &mut Vec<Notice>, is_current: bool) {
     notices.push(Notice::Warn(format!(
         "{names} is obsolete and was translated to advertised.listeners={value}"
     )));
-    given.insert("advertised.listeners".to_owned(), value);
+    originals.insert("advertised.listeners".to_owned(), value);
 }
 
 #[cfg(test)]

@@ -35,11 +35,11 @@ impl<'a> ListenerKey<'a> {
     #[must_use]
     pub fn parse(name: &'a str) -> Option<Self> {
         let (listener, rest) = name.strip_prefix(PREFIX)?.split_once('.')?;
-        if let Some(entry) = of_listeners(rest) {
+        if let Some(entry) = find_listener_key(rest) {
             return Some(Self { listener, mechanism: None, entry });
         }
         let (mechanism, rest) = rest.split_once('.')?;
-        let entry = of_listeners(rest).filter(|entry| is_sasl_setting(entry.key.name))?;
+        let entry = find_listener_key(rest).filter(|entry| is_sasl_setting(entry.key.name))?;
         Some(Self { listener, mechanism: Some(mechanism), entry })
     }
 
@@ -56,12 +56,12 @@ impl<'a> ListenerKey<'a> {
 
     /// Returns true if the setting has no effect in Ottla.
     #[must_use]
-    pub fn is_idle(&self) -> bool {
+    pub fn has_no_effect(&self) -> bool {
         matches!(self.entry.key.effect, Effect::None(_))
     }
 }
 
-fn of_listeners(name: &str) -> Option<&'static BrokerKey> {
+fn find_listener_key(name: &str) -> Option<&'static BrokerKey> {
     let is_known = name.starts_with("ssl.") || name.starts_with("sasl.") || OTHERS.contains(&name);
     if is_known { broker::find(name) } else { None }
 }
@@ -110,35 +110,35 @@ impl<'a> ListenerValues<'a> {
     /// default.
     #[must_use]
     pub fn text(&self, name: &str) -> Option<String> {
-        self.own(name).or_else(|| self.shared(name))
+        self.listener_override(name).or_else(|| self.shared(name))
     }
 
     /// Returns this listener's override for a setting.
     #[must_use]
-    pub fn own(&self, name: &str) -> Option<String> {
-        self.given(&format!("{}{name}", self.prefix), name)
+    pub fn listener_override(&self, name: &str) -> Option<String> {
+        self.configured_value(&format!("{}{name}", self.prefix), name)
     }
 
     /// Returns a setting's effective value for one SASL mechanism.
     #[must_use]
-    pub fn of_mechanism(&self, mechanism: &str, name: &str) -> Option<String> {
+    pub fn for_mechanism(&self, mechanism: &str, name: &str) -> Option<String> {
         let own = format!("{}{}.{name}", self.prefix, mechanism.to_lowercase());
-        self.given(&own, name).or_else(|| self.text(name))
+        self.configured_value(&own, name).or_else(|| self.text(name))
     }
 
     /// Returns the unparsed value for an exact name, such as `plain.sasl.jaas.config`.
     #[must_use]
     pub fn raw(&self, name: &str) -> Option<String> {
-        self.layers.nearest(name).cloned()
+        self.layers.first_value(name).cloned()
     }
 
     fn shared(&self, name: &str) -> Option<String> {
         let key = &broker::find(name)?.key;
-        resolve::in_force(key, &resolve::broker(key, broker::synonyms(name), self.layers))
+        resolve::effective_value(key, &resolve::broker(key, broker::synonyms(name), self.layers))
     }
 
-    fn given(&self, whole_name: &str, name: &str) -> Option<String> {
-        let value = self.layers.nearest(whole_name)?;
+    fn configured_value(&self, full_name: &str, name: &str) -> Option<String> {
+        let value = self.layers.first_value(full_name)?;
         Some(broker::find(name).map_or_else(|| value.clone(), |entry| entry.key.canonical(value)))
     }
 }
@@ -193,10 +193,10 @@ mod tests {
         for (found, expected) in [
             (external.text("ssl.client.auth"), Some("required")),
             (internal.text("ssl.client.auth"), Some("none")),
-            (internal.own("ssl.client.auth"), None),
-            (external.of_mechanism("PLAIN", reauth), Some("3")),
-            (external.of_mechanism("SCRAM-SHA-256", reauth), Some("2")),
-            (internal.of_mechanism("PLAIN", reauth), Some("1")),
+            (internal.listener_override("ssl.client.auth"), None),
+            (external.for_mechanism("PLAIN", reauth), Some("3")),
+            (external.for_mechanism("SCRAM-SHA-256", reauth), Some("2")),
+            (internal.for_mechanism("PLAIN", reauth), Some("1")),
             (external.text("ssl.keystore.location"), Some("/new")),
             (internal.text("ssl.keystore.location"), None),
             (internal.text("ssl.keystore.type"), Some("JKS")),

@@ -34,10 +34,10 @@ pub mod share_group;
 pub mod tiering;
 pub mod topic;
 
-pub use broker::Update;
+pub use broker::UpdateMode;
 pub use broker_values::BrokerValues;
 pub use listener::{ListenerKey, ListenerValues};
 pub use ottla_settings::{Effect, Invalid, Key, Kind, Rule, list_items, without_logins};
-pub use resolve::{Layer, Layers, Source, Values};
+pub use resolve::{Layer, Layers, ConfigSource, Values};
 pub use server::{Notice, ServerConfig};
 pub use share_group::{DeadLetterConfig, ShareGroupConfig, ShareOffsetReset};

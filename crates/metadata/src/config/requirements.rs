@@ -22,7 +22,7 @@ const REPLICA_FETCH_WAIT: (&str, i64) = ("replica.fetch.wait.max.ms", 500);
 const REPLICA_SOCKET_TIMEOUT: (&str, i64) = ("replica.socket.timeout.ms", 30_000);
 
 /// Settings for Java classes that restrict clients, each with Ottla's alternative.
-pub const GUARDS: [(&str, &str); 3] = [
+pub const POLICY_CLASS_SETTINGS: [(&str, &str); 3] = [
     ("alter.config.policy.class.name", "use ACLs to control who can change configurations"),
     ("client.quota.callback.class", "use kafka-configs.sh to set user and client quotas"),
     ("create.topic.policy.class.name", "use ACLs to control who can create topics"),
@@ -50,7 +50,7 @@ pub fn violations(value: impl Fn(&str) -> Option<String>) -> Vec<Invalid> {
     all.extend(values.share_partitions());
     all.extend(values.standby_replicas());
     all.extend(values.authorizer());
-    all.extend(values.guards());
+    all.extend(values.policy_classes());
     all.extend(values.super_users());
     all
 }
@@ -60,13 +60,13 @@ struct EffectiveValues<'a> {
 }
 
 /// Creates an error whose message already names the settings.
-fn sentence(reason: impl Into<String>) -> Invalid {
+fn constraint_error(reason: impl Into<String>) -> Invalid {
     Invalid { key: String::new(), value: None, reason: reason.into() }
 }
 
 /// Returns an error in the format of Kafka's `require` unless the condition holds.
 fn require(holds: bool, reason: &str) -> Option<Invalid> {
-    (!holds).then(|| sentence(format!("requirement failed: {reason}")))
+    (!holds).then(|| constraint_error(format!("requirement failed: {reason}")))
 }
 
 impl EffectiveValues<'_> {
@@ -90,7 +90,7 @@ impl EffectiveValues<'_> {
             .map(|(name, _)| name.to_ascii_uppercase())
             .collect();
         let unknown = list_items(&early).find(|early| !names.iter().any(|name| name == early))?;
-        Some(sentence(format!(
+        Some(constraint_error(format!(
             "early.start.listeners contains listener {unknown}, but this is not contained in listeners or \
              controller.listener.names"
         )))
@@ -101,7 +101,7 @@ impl EffectiveValues<'_> {
         let class = self.text(AUTHORIZER);
         let is_known = ["", STANDARD_AUTHORIZER].contains(&class.trim());
         (!is_known).then(|| {
-            sentence(format!(
+            constraint_error(format!(
                 "{AUTHORIZER}={} is a Java class, which Ottla can't load; the only supported \
                  authorizer is {STANDARD_AUTHORIZER}",
                 class.trim()
@@ -111,23 +111,23 @@ impl EffectiveValues<'_> {
 
     /// Rejects Java policy and quota classes. Ignoring them would let clients do what the classes
     /// are meant to prevent.
-    fn guards(&self) -> Vec<Invalid> {
-        let given = GUARDS
+    fn policy_classes(&self) -> Vec<Invalid> {
+        let configured = POLICY_CLASS_SETTINGS
             .iter()
             .map(|(key, instead)| (key, self.text(key), instead))
             .filter(|(_, class, _)| !class.trim().is_empty());
-        let refused = given.map(|(key, class, instead)| {
+        let rejected = configured.map(|(key, class, instead)| {
             let class = class.trim();
-            sentence(format!("{key}={class} is a Java class, which Ottla can't load; {instead}"))
+            constraint_error(format!("{key}={class} is a Java class, which Ottla can't load; {instead}"))
         });
-        refused.collect()
+        rejected.collect()
     }
 
     fn super_users(&self) -> Option<Invalid> {
         let users = self.text(SUPER_USERS);
         let mut users = users.split(';').map(str::trim).filter(|user| !user.is_empty());
         let wrong = users.find(|user| !user.contains(':'))?;
-        Some(sentence(format!(
+        Some(constraint_error(format!(
             "{SUPER_USERS}: expected a string in format principalType:principalName but got {wrong}"
         )))
     }
@@ -135,19 +135,19 @@ impl EffectiveValues<'_> {
     fn protocols(&self) -> Option<Invalid> {
         let protocols = self.text(PROTOCOLS);
         let has_classic = list_items(&protocols).any(|protocol| protocol == "classic");
-        (!has_classic).then(|| sentence("Disabling the 'classic' protocol is not supported."))
+        (!has_classic).then(|| constraint_error("Disabling the 'classic' protocol is not supported."))
     }
 
     fn offsets_codec(&self) -> Option<Invalid> {
         let id = self.number("offsets.topic.compression.codec")?;
-        (!(0..=4).contains(&id)).then(|| sentence(format!("Unknown compression type id: {id}")))
+        (!(0..=4).contains(&id)).then(|| constraint_error(format!("Unknown compression type id: {id}")))
     }
 
     fn node_id(&self) -> Option<Invalid> {
         // -1 is the default value of `broker.id`.
         let old = self.number("broker.id").filter(|id| *id != -1)?;
         (self.number("node.id")? != old).then(|| {
-            sentence(
+            constraint_error(
                 "`node.id` and `broker.id` must be set to the same value. `broker.id` is deprecated, please \
                  use `node.id` instead.",
             )
@@ -155,7 +155,7 @@ impl EffectiveValues<'_> {
     }
 
     fn log(&self) -> [Option<Invalid>; 3] {
-        let at_least = |name: &str, least: i64| self.number(name).is_none_or(|ms| ms >= least);
+        let at_least = |name: &str, min: i64| self.number(name).is_none_or(|ms| ms >= min);
         let roll = at_least("log.roll.ms", 1);
         let jitter = at_least("log.roll.jitter.ms", 0);
         // Zero means no retention in any unit, but users often write it when they mean "no limit".
@@ -234,10 +234,10 @@ impl EffectiveValues<'_> {
         for name in ["heartbeat.interval.ms", "session.timeout.ms", "assignment.interval.ms"] {
             let own = format!("group.{group_type}.{name}");
             let bound = |side: &str| format!("group.{group_type}.{side}.{name}");
-            let least = bound("min");
-            let most = bound("max");
+            let min = bound("min");
+            let max = bound("max");
             for (lesser, greater, is_upper_bound) in
-                [(&least, &most, false), (&least, &own, false), (&own, &most, true)]
+                [(&min, &max, false), (&min, &own, false), (&own, &max, true)]
             {
                 if self.number(lesser) <= self.number(greater) {
                     continue;
@@ -254,7 +254,7 @@ impl EffectiveValues<'_> {
         if self.number(&heartbeat) >= self.number(&session) {
             reasons.push(format!("{heartbeat} must be less than {session}"));
         }
-        reasons.into_iter().map(sentence).collect()
+        reasons.into_iter().map(constraint_error).collect()
     }
 
     /// Like [`Self::groups_with_bounds`], but for a share group's delivery and record lock limits.
@@ -264,22 +264,22 @@ impl EffectiveValues<'_> {
             ["delivery.count.limit", "partition.max.record.locks", "record.lock.duration.ms"]
         {
             let own = format!("group.share.{name}");
-            let least = format!("group.share.min.{name}");
-            let most = format!("group.share.max.{name}");
-            for (greater, lesser) in [(&most, &own), (&own, &least)] {
+            let min = format!("group.share.min.{name}");
+            let max = format!("group.share.max.{name}");
+            for (greater, lesser) in [(&max, &own), (&own, &min)] {
                 if self.number(greater) < self.number(lesser) {
                     reasons.push(format!("{greater} must be greater than or equal to {lesser}"));
                 }
             }
         }
-        reasons.into_iter().map(sentence).collect()
+        reasons.into_iter().map(constraint_error).collect()
     }
 
     fn standby_replicas(&self) -> Option<Invalid> {
         let own = "group.streams.num.standby.replicas";
-        let most = "group.streams.max.standby.replicas";
-        (self.number(own) > self.number(most))
-            .then(|| sentence(format!("{own} must be less than or equal to {most}")))
+        let max = "group.streams.max.standby.replicas";
+        (self.number(own) > self.number(max))
+            .then(|| constraint_error(format!("{own} must be less than or equal to {max}")))
     }
 }
 
@@ -369,7 +369,7 @@ mod tests {
     ];
 
     #[test]
-    fn files_that_kafka_refuses_are_refused() {
+    fn files_that_kafka_rejects_are_rejected() {
         for (file, expected) in CASES {
             match (ServerConfig::new(parse(file)), expected) {
                 (Ok(_), None) => {}

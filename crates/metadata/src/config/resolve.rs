@@ -15,7 +15,7 @@ pub type Values = BTreeMap<String, String>;
 
 /// The source of a value, as reported by DescribeConfigs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Source {
+pub enum ConfigSource {
     Topic,
     DynamicBroker,
     DynamicDefaultBroker,
@@ -26,7 +26,7 @@ pub enum Source {
     Group,
 }
 
-impl Source {
+impl ConfigSource {
     /// Returns the code used in DescribeConfigs responses.
     #[must_use]
     pub const fn code(self) -> i8 {
@@ -49,7 +49,7 @@ impl Source {
 pub struct Layer {
     pub name: String,
     pub value: Option<String>,
-    pub source: Source,
+    pub source: ConfigSource,
 }
 
 /// The configuration layers used to resolve broker and topic settings.
@@ -66,18 +66,18 @@ pub struct Layers<'a> {
 impl<'a> Layers<'a> {
     /// Returns the unparsed value with the highest precedence for an exact name.
     #[must_use]
-    pub fn nearest(&self, name: &str) -> Option<&'a String> {
+    pub fn first_value(&self, name: &str) -> Option<&'a String> {
         let layers = [self.broker, self.cluster, Some(self.file)];
         layers.into_iter().flatten().find_map(|values| values.get(name))
     }
 
     /// Returns every layer that sets `name`, in order of precedence and excluding the default.
     #[must_use]
-    pub fn of(&self, name: &str, unit: Unit) -> Vec<Layer> {
+    pub fn for_setting(&self, name: &str, unit: Unit) -> Vec<Layer> {
         let layers = [
-            (self.broker, Source::DynamicBroker),
-            (self.cluster, Source::DynamicDefaultBroker),
-            (Some(self.file), Source::StaticBroker),
+            (self.broker, ConfigSource::DynamicBroker),
+            (self.cluster, ConfigSource::DynamicDefaultBroker),
+            (Some(self.file), ConfigSource::StaticBroker),
         ];
         let mut found = Vec::new();
         for (values, source) in layers {
@@ -96,14 +96,14 @@ impl<'a> Layers<'a> {
 /// Returns a topic setting's layers in order of precedence. The result is never empty, and the
 /// first layer is effective.
 #[must_use]
-pub fn topic(entry: &TopicKey, own: Option<&Values>, layers: Layers<'_>) -> Vec<Layer> {
+pub fn topic(entry: &TopicKey, overrides: Option<&Values>, layers: Layers<'_>) -> Vec<Layer> {
     let mut all = Vec::new();
-    if let Some(value) = own.and_then(|own| own.get(entry.key.name)) {
+    if let Some(value) = overrides.and_then(|overrides| overrides.get(entry.key.name)) {
         let name = entry.key.name.to_owned();
-        all.push(Layer { name, value: Some(value.clone()), source: Source::Topic });
+        all.push(Layer { name, value: Some(value.clone()), source: ConfigSource::Topic });
     }
     for synonym in entry.synonyms {
-        all.extend(layers.of(synonym.name, synonym.unit));
+        all.extend(layers.for_setting(synonym.name, synonym.unit));
     }
     let fallback = entry.synonyms.last().map_or(entry.key.name, |synonym| synonym.name);
     all.push(default_layer(fallback, &entry.key));
@@ -119,34 +119,34 @@ pub fn topic(entry: &TopicKey, own: Option<&Values>, layers: Layers<'_>) -> Vec<
 #[must_use]
 pub fn described_topic_layers(
     entry: &TopicKey,
-    own: Option<&Values>,
+    overrides: Option<&Values>,
     layers: Layers<'_>,
 ) -> Vec<Layer> {
     let [first, _, ..] = entry.synonyms else {
         let mut all = topic(entry, None, layers);
         // A setting with no broker equivalent does not list its default as a synonym.
-        all.retain(|layer| !entry.synonyms.is_empty() || layer.source != Source::Default);
-        all.splice(0..0, own_layer(&entry.key, own, Source::Topic));
+        all.retain(|layer| !entry.synonyms.is_empty() || layer.source != ConfigSource::Default);
+        all.splice(0..0, override_layer(&entry.key, overrides, ConfigSource::Topic));
         return all;
     };
     let synonyms = entry.synonyms.iter();
     let mut others: Vec<Layer> =
-        synonyms.clone().flat_map(|synonym| layers.of(synonym.name, Unit::Same)).collect();
+        synonyms.clone().flat_map(|synonym| layers.for_setting(synonym.name, Unit::Same)).collect();
     others.sort_by_key(|layer| layer.source.code());
     let defaults = synonyms.filter_map(|synonym| super::broker::find(synonym.name));
     others.extend(defaults.map(|entry| default_layer(entry.key.name, &entry.key)));
     others.retain(|layer| layer.value.is_some());
     let known = others.into_iter().skip_while(|layer| layer.name != first.name);
-    own_layer(&entry.key, own, Source::Topic).into_iter().chain(known).collect()
+    override_layer(&entry.key, overrides, ConfigSource::Topic).into_iter().chain(known).collect()
 }
 
 /// Returns a broker setting's layers in order of precedence. The result is never empty, and the
 /// first layer is effective.
 #[must_use]
 pub fn broker(key: &Key, synonyms: &[Synonym], layers: Layers<'_>) -> Vec<Layer> {
-    let mut all = layers.of(key.name, Unit::Same);
+    let mut all = layers.for_setting(key.name, Unit::Same);
     for synonym in synonyms.iter().filter(|synonym| synonym.name != key.name) {
-        all.extend(layers.of(synonym.name, Unit::Same));
+        all.extend(layers.for_setting(synonym.name, Unit::Same));
     }
     all.push(default_layer(key.name, key));
     all
@@ -155,10 +155,10 @@ pub fn broker(key: &Key, synonyms: &[Synonym], layers: Layers<'_>) -> Vec<Layer>
 /// Returns a group setting's layers in order of precedence. The result is never empty, and the
 /// first layer is effective.
 #[must_use]
-pub fn group(entry: &GroupKey, own: Option<&Values>, layers: Layers<'_>) -> Vec<Layer> {
-    let mut all: Vec<Layer> = own_layer(&entry.key, own, Source::Group).into_iter().collect();
+pub fn group(entry: &GroupKey, overrides: Option<&Values>, layers: Layers<'_>) -> Vec<Layer> {
+    let mut all: Vec<Layer> = override_layer(&entry.key, overrides, ConfigSource::Group).into_iter().collect();
     if let Some(synonym) = entry.synonym {
-        all.extend(layers.of(synonym, Unit::Same));
+        all.extend(layers.for_setting(synonym, Unit::Same));
     }
     all.push(default_layer(entry.synonym.unwrap_or(entry.key.name), &entry.key));
     all
@@ -166,32 +166,32 @@ pub fn group(entry: &GroupKey, own: Option<&Values>, layers: Layers<'_>) -> Vec<
 
 /// Returns the only layer of a client metrics setting, or `None` if it is not set.
 #[must_use]
-pub fn client_metrics(key: &Key, own: Option<&Values>) -> Option<Layer> {
-    own_layer(key, own, Source::ClientMetrics)
+pub fn client_metrics(key: &Key, overrides: Option<&Values>) -> Option<Layer> {
+    override_layer(key, overrides, ConfigSource::ClientMetrics)
 }
 
 /// Returns a resource's override for a setting, in canonical form. As in Kafka, the broker values
 /// that it overrides are reported exactly as they were set.
-fn own_layer(key: &Key, own: Option<&Values>, source: Source) -> Option<Layer> {
-    let value = Some(key.canonical(own?.get(key.name)?));
+fn override_layer(key: &Key, overrides: Option<&Values>, source: ConfigSource) -> Option<Layer> {
+    let value = Some(key.canonical(overrides?.get(key.name)?));
     Some(Layer { name: key.name.to_owned(), value, source })
 }
 
 fn default_layer(name: &str, key: &Key) -> Layer {
     let value = key.default.map(str::to_owned);
-    Layer { name: name.to_owned(), value, source: Source::Default }
+    Layer { name: name.to_owned(), value, source: ConfigSource::Default }
 }
 
 /// Returns a topic setting's effective value in Kafka's canonical form.
 #[must_use]
-pub fn topic_value(entry: &TopicKey, own: Option<&Values>, layers: Layers<'_>) -> String {
-    in_force(&entry.key, &topic(entry, own, layers)).unwrap_or_default()
+pub fn topic_value(entry: &TopicKey, overrides: Option<&Values>, layers: Layers<'_>) -> String {
+    effective_value(&entry.key, &topic(entry, overrides, layers)).unwrap_or_default()
 }
 
 /// Returns the effective value among a setting's layers, in the canonical form that DescribeConfigs
 /// reports.
 #[must_use]
-pub fn in_force(key: &Key, layers: &[Layer]) -> Option<String> {
+pub fn effective_value(key: &Key, layers: &[Layer]) -> Option<String> {
     Some(key.canonical(layers.first()?.value.as_deref()?))
 }
 
@@ -210,29 +210,29 @@ mod tests {
         let none = values(&[]);
         let hours = values(&[("log.retention.hours", "2")]);
         let dynamic = values(&[("log.retention.ms", "5")]);
-        let own = values(&[("retention.ms", "9")]);
+        let overrides = values(&[("retention.ms", "9")]);
         let cases = [
-            (None, None, &none, "604800000", Source::Default),
-            (None, None, &hours, "7200000", Source::StaticBroker),
-            (None, Some(&dynamic), &hours, "5", Source::DynamicDefaultBroker),
-            (Some(&own), Some(&dynamic), &hours, "9", Source::Topic),
+            (None, None, &none, "604800000", ConfigSource::Default),
+            (None, None, &hours, "7200000", ConfigSource::StaticBroker),
+            (None, Some(&dynamic), &hours, "5", ConfigSource::DynamicDefaultBroker),
+            (Some(&overrides), Some(&dynamic), &hours, "9", ConfigSource::Topic),
         ];
-        for (own, cluster, file, value, source) in cases {
-            let layers = topic(retention, own, Layers { broker: None, cluster, file });
+        for (overrides, cluster, file, value, source) in cases {
+            let layers = topic(retention, overrides, Layers { broker: None, cluster, file });
             assert_eq!(layers[0].value.as_deref(), Some(value));
             assert_eq!(layers[0].source, source);
-            assert_eq!(layers.last().map(|layer| layer.source), Some(Source::Default));
+            assert_eq!(layers.last().map(|layer| layer.source), Some(ConfigSource::Default));
         }
     }
 
     #[test]
     fn values_in_other_units_follow_one_in_the_keys_unit() {
         let retention = find("retention.ms").expect("a topic key");
-        let described = |own: &[(&str, &str)], file: &[(&str, &str)]| {
-            let own = values(own);
+        let described = |overrides: &[(&str, &str)], file: &[(&str, &str)]| {
+            let overrides = values(overrides);
             let file = values(file);
             let layers = Layers { broker: None, cluster: None, file: &file };
-            let layers = described_topic_layers(retention, Some(&own), layers).into_iter();
+            let layers = described_topic_layers(retention, Some(&overrides), layers).into_iter();
             layers
                 .map(|layer| {
                     format!(

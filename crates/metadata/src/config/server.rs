@@ -31,15 +31,15 @@ pub enum Notice {
 #[derive(Clone, Default, PartialEq, Eq)]
 pub struct ServerConfig {
     /// The values as the user wrote them.
-    given: Values,
+    originals: Values,
     /// The values of known settings, in Kafka's canonical form.
     canonical: Values,
 }
 
 impl fmt::Debug for ServerConfig {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let given = WithoutSecrets(&self.given);
-        formatter.debug_struct("ServerConfig").field("given", &given).finish_non_exhaustive()
+        let originals = WithoutSecrets(&self.originals);
+        formatter.debug_struct("ServerConfig").field("given", &originals).finish_non_exhaustive()
     }
 }
 
@@ -51,14 +51,14 @@ impl ServerConfig {
     pub fn new(
         properties: impl IntoIterator<Item = Property>,
     ) -> Result<(Self, Vec<Notice>), Vec<Invalid>> {
-        let mut given: Values =
+        let mut originals: Values =
             properties.into_iter().map(|property| (property.key, property.value)).collect();
         let mut notices = Vec::new();
-        legacy::translate(&mut given, &mut notices);
+        legacy::translate(&mut originals, &mut notices);
         let mut idle = Vec::new();
         let mut unsupported_names = Vec::new();
         let mut invalid = Vec::new();
-        for (name, value) in &given {
+        for (name, value) in &originals {
             match broker::find(name) {
                 Some(entry) => {
                     invalid.extend(entry.key.validate(value).err());
@@ -67,7 +67,7 @@ impl ServerConfig {
                     }
                 }
                 None if absent::contains(name) => unsupported_names.push(name.as_str()),
-                None if tiering::is_of_plug_in(&given, name) => {}
+                None if tiering::is_plugin_setting(&originals, name) => {}
                 None if listener::has_mechanism_prefix(name) => {
                     // As in Kafka, only the JAAS configuration can be set per mechanism for all
                     // listeners.
@@ -80,7 +80,7 @@ impl ServerConfig {
                 None => match ListenerKey::parse(name) {
                     Some(key) => {
                         invalid.extend(key.validate(name, value).err());
-                        if key.is_idle() {
+                        if key.has_no_effect() {
                             idle.push(name.as_str());
                         }
                     }
@@ -104,12 +104,12 @@ impl ServerConfig {
             return Err(invalid);
         }
         let mut config = Self::default();
-        for (name, value) in given {
+        for (name, value) in originals {
             config.insert(name, value);
         }
         let invalid = violations(|name| match broker::find(name) {
             Some(_) => config.text(name).map(str::to_owned),
-            None => config.given.get(name).cloned(),
+            None => config.originals.get(name).cloned(),
         });
         if !invalid.is_empty() {
             return Err(invalid);
@@ -128,16 +128,16 @@ impl ServerConfig {
         if let Some(entry) = broker::find(&name) {
             self.canonical.insert(name.clone(), entry.key.canonical(&value));
         }
-        self.given.insert(name, value);
+        self.originals.insert(name, value);
     }
 
     /// Returns a warning for each list with duplicate items, which are ignored.
     fn repeated_items(&self) -> impl Iterator<Item = Notice> {
-        self.given.iter().filter_map(|(name, value)| {
+        self.originals.iter().filter_map(|(name, value)| {
             let kept = self.canonical.get(name)?;
             let is_list = broker::find(name)?.key.kind == Kind::List;
-            let is_repeated = list_items(value).count() > list_items(kept).count();
-            (is_list && is_repeated).then(|| {
+            let is_duplicate = list_items(value).count() > list_items(kept).count();
+            (is_list && is_duplicate).then(|| {
                 Notice::Warn(format!(
                     "{name} contains duplicate items, which are ignored: {name}={kept}"
                 ))
@@ -148,20 +148,20 @@ impl ServerConfig {
     /// Returns the values as the user wrote them, keyed by their current names.
     #[must_use]
     pub fn values(&self) -> &Values {
-        &self.given
+        &self.originals
     }
 
     /// Applies a default from the embedded configuration, unless the setting already has a value.
     pub fn set_default(&mut self, name: &str, value: &str) {
-        if !self.is_given(name) {
+        if !self.is_configured(name) {
             self.insert(name.to_owned(), value.to_owned());
         }
     }
 
     /// Returns true if the setting appears in the file or on the command line.
     #[must_use]
-    pub fn is_given(&self, name: &str) -> bool {
-        self.given.contains_key(name)
+    pub fn is_configured(&self, name: &str) -> bool {
+        self.originals.contains_key(name)
     }
 
     /// Returns the effective value in Kafka's canonical form: the configured value, a synonym's
@@ -171,8 +171,8 @@ impl ServerConfig {
         let entry = broker::find(name).expect("callers look up only known settings");
         let mut names =
             std::iter::once(name).chain(broker::synonyms(name).iter().map(|synonym| synonym.name));
-        let given = names.find_map(|name| self.canonical.get(name)).map(String::as_str);
-        given.or(entry.key.default)
+        let originals = names.find_map(|name| self.canonical.get(name)).map(String::as_str);
+        originals.or(entry.key.default)
     }
 
     /// Returns an integer setting, or `None` if it has neither a value nor a default.
@@ -183,7 +183,7 @@ impl ServerConfig {
 
     /// Returns the integer value of a setting that has a default.
     #[must_use]
-    pub fn whole(&self, name: &str) -> i64 {
+    pub fn long(&self, name: &str) -> i64 {
         self.number(name).expect("the key has a default")
     }
 
@@ -196,7 +196,7 @@ impl ServerConfig {
     /// Returns the configuration of one listener.
     #[must_use]
     pub fn listener(&self, name: &str) -> ListenerValues<'_> {
-        ListenerValues::new(name, Layers { broker: None, cluster: None, file: &self.given })
+        ListenerValues::new(name, Layers { broker: None, cluster: None, file: &self.originals })
     }
 
     /// Returns the items of a list setting.
@@ -209,13 +209,13 @@ impl ServerConfig {
 /// Returns the settings that are ignored as unknown or unsupported. Names that do not look like
 /// Kafka settings are omitted, because they may be fragments of a password that was split across
 /// lines.
-pub fn ignored_keys(given: &Values) -> impl Iterator<Item = &str> {
-    given.keys().map(String::as_str).filter(|name| {
+pub fn ignored_keys(originals: &Values) -> impl Iterator<Item = &str> {
+    originals.keys().map(String::as_str).filter(|name| {
         let is_plain =
             |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || b"._-".contains(&byte);
         let is_used = broker::find(name).is_some()
             || name.ends_with(".sasl.jaas.config")
-            || tiering::is_of_plug_in(given, name)
+            || tiering::is_plugin_setting(originals, name)
             || ListenerKey::parse(name).is_some();
         !is_used && name.contains('.') && name.bytes().all(is_plain)
     })
@@ -276,7 +276,7 @@ mod tests {
     }
 
     #[test]
-    fn bounds_of_groups_must_fit_each_other() {
+    fn group_bounds_must_be_consistent() {
         for (file, expected) in [
             (
                 "group.consumer.session.timeout.ms=44999",
@@ -298,8 +298,8 @@ mod tests {
                 "Disabling the 'classic' protocol is not supported.",
             ),
         ] {
-            let refused = ServerConfig::new(parse(file)).expect_err(expected);
-            let reasons: Vec<String> = refused.iter().map(ToString::to_string).collect();
+            let rejected = ServerConfig::new(parse(file)).expect_err(expected);
+            let reasons: Vec<String> = rejected.iter().map(ToString::to_string).collect();
             assert_eq!(reasons, [expected]);
         }
     }
@@ -310,14 +310,14 @@ mod tests {
         let (config, notices) = ServerConfig::new(parse(file)).expect("valid");
         let warning = "log.dirs contains duplicate items, which are ignored: log.dirs=/a,/b";
         assert!(notices.contains(&Notice::Warn(warning.to_owned())), "{notices:?}");
-        assert_eq!((config.text("num.partitions"), config.whole("num.partitions")), (Some("3"), 3));
+        assert_eq!((config.text("num.partitions"), config.long("num.partitions")), (Some("3"), 3));
         assert!(!config.flag("auto.create.topics.enable"));
         assert_eq!(config.list("log.dirs"), ["/a", "/b"]);
         assert_eq!(config.values()["num.partitions"], "+03  ");
     }
 
     #[test]
-    fn keys_of_single_listeners_are_checked_as_those_of_all() {
+    fn per_listener_settings_are_validated_like_broker_settings() {
         let file = "listener.name.a.ssl.client.auth=required\nplain.sasl.jaas.config=x\n\
                     listener.name.a.plain.sasl.jaas.config= p \nlistener.name.a.log.retention.ms=1\n\
                     ssl.keystore.password=p \n";
@@ -325,10 +325,10 @@ mod tests {
         assert!(matches!(&notices[..], [Notice::Warn(text)] if text.contains("log.retention.ms")));
         assert_eq!(config.listener("A").text("ssl.client.auth").as_deref(), Some("required"));
         assert_eq!(config.text("ssl.keystore.password"), Some("p "), "passwords keep their spaces");
-        let refused = ServerConfig::new(parse("listener.name.a.ssl.client.auth=maybe"));
+        let rejected = ServerConfig::new(parse("listener.name.a.ssl.client.auth=maybe"));
         let expected = "Invalid value maybe for configuration listener.name.a.ssl.client.auth: String must \
                         be one of: required, requested, none";
-        assert_eq!(refused.expect_err("a wrong value")[0].to_string(), expected);
+        assert_eq!(rejected.expect_err("a wrong value")[0].to_string(), expected);
     }
 
     #[test]
@@ -349,7 +349,7 @@ mod tests {
     }
 
     #[test]
-    fn bad_values_are_refused_all_at_once() {
+    fn bad_values_are_rejected_all_at_once() {
         let invalid = ServerConfig::new(parse("num.partitions=0\nlog.retention.ms=x\n"))
             .expect_err("two bad values");
         let messages: Vec<_> = invalid.iter().map(ToString::to_string).collect();

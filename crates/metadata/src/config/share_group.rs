@@ -50,13 +50,13 @@ pub struct ShareGroupConfig {
 impl ShareGroupConfig {
     /// Resolves a group's configuration from its overrides and the broker defaults.
     #[must_use]
-    pub fn of(group_id: &str, image: &MetadataImage, layers: Layers<'_>) -> Self {
+    pub fn for_group(group_id: &str, image: &MetadataImage, layers: Layers<'_>) -> Self {
         let resource = ConfigResource { kind: ResourceType::Group, name: group_id.to_owned() };
         let own = image.configs.get(&resource);
         let text = |name| {
             let entry = super::group::find(name).expect("a group key");
             let layers = resolve::group(entry, own.map(AsRef::as_ref), layers);
-            let valid = resolve::in_force(&entry.key, &layers)
+            let valid = resolve::effective_value(&entry.key, &layers)
                 .filter(|value| entry.key.validate(value).is_ok());
             valid.unwrap_or_else(|| entry.key.default.unwrap_or_default().to_owned())
         };
@@ -101,7 +101,7 @@ mod tests {
     use crate::{MetadataDelta, Provenance};
 
     #[test]
-    fn a_groups_own_values_come_before_the_brokers() {
+    fn group_overrides_take_precedence_over_broker_defaults() {
         let mut delta = MetadataDelta::new(MetadataImage::empty());
         let own = [
             ("share.record.lock.duration.ms", "15000"),
@@ -140,8 +140,8 @@ mod tests {
             backoff_max: Duration::ZERO,
             is_ordered_by_key: true,
         };
-        assert_eq!(ShareGroupConfig::of("mine", &image, layers), expected);
-        let others = ShareGroupConfig::of("other", &image, layers);
+        assert_eq!(ShareGroupConfig::for_group("mine", &image, layers), expected);
+        let others = ShareGroupConfig::for_group("other", &image, layers);
         assert_eq!(others.lock_duration, Duration::from_secs(20));
         assert_eq!(others.offset_reset, ShareOffsetReset::Latest);
     }

@@ -28,7 +28,7 @@ pub const DISKLESS_ENABLE: &str = "ottla.diskless.enable";
 pub const UPLOAD_INTERVAL: &str = "ottla.diskless.upload.interval.ms";
 
 /// The topic setting that enables or disables snapshots, overriding the default rule in
-/// [`gets_snapshots`].
+/// [`snapshots_enabled`].
 pub const SNAPSHOT_ENABLE: &str = "ottla.remote.snapshot.enable";
 
 /// The broker setting for how far snapshots can lag behind the cluster. -1 disables the snapshots
@@ -39,62 +39,62 @@ pub const SNAPSHOT_INTERVAL: &str = "ottla.remote.snapshot.interval.ms";
 pub const SEGMENTS_TOPIC: &str = "__remote_log_metadata";
 
 /// The local retention value that means "same as the total retention".
-const AS_TOTAL: i64 = -2;
+const USE_TOTAL_RETENTION: i64 = -2;
 
 /// Returns true if these topic overrides enable tiered storage.
 #[must_use]
-pub fn is_enabled(own: &Values) -> bool {
-    flag(own, "remote.storage.enable") == Some(true)
+pub fn is_enabled(overrides: &Values) -> bool {
+    flag(overrides, "remote.storage.enable") == Some(true)
 }
 
 /// Returns true if these topic overrides make the topic diskless.
 #[must_use]
-pub fn is_diskless(own: &Values) -> bool {
-    flag(own, DISKLESS_ENABLE) == Some(true)
+pub fn is_diskless(overrides: &Values) -> bool {
+    flag(overrides, DISKLESS_ENABLE) == Some(true)
 }
 
 /// Returns the topic's value for [`SNAPSHOT_ENABLE`], or `None` if it is not set.
 #[must_use]
-pub fn asks_for_snapshots(own: &Values) -> Option<bool> {
-    flag(own, SNAPSHOT_ENABLE)
+pub fn snapshot_override(overrides: &Values) -> Option<bool> {
+    flag(overrides, SNAPSHOT_ENABLE)
 }
 
 /// Returns true if a broker with object storage and the configuration `layers` writes snapshots of
-/// topic `name`, whose overrides are `own`.
+/// topic `name`, whose overrides are `overrides`.
 ///
 /// Diskless topics always get snapshots. Other topics get none if [`SNAPSHOT_INTERVAL`] is -1, and
 /// otherwise follow [`SNAPSHOT_ENABLE`]. If that is not set, snapshots cover tiered topics and
 /// topics that hold state: compacted topics, and topics named like the internal topics of servers
 /// or Kafka Streams.
 #[must_use]
-pub fn gets_snapshots(name: &str, own: Option<&Values>, layers: Layers<'_>) -> bool {
-    if own.is_some_and(is_diskless) {
+pub fn snapshots_enabled(name: &str, overrides: Option<&Values>, layers: Layers<'_>) -> bool {
+    if overrides.is_some_and(is_diskless) {
         return true;
     }
-    let interval = layers.nearest(SNAPSHOT_INTERVAL);
+    let interval = layers.first_value(SNAPSHOT_INTERVAL);
     if interval.is_some_and(|value| value.trim().parse() == Ok(-1)) {
         return false;
     }
-    own.and_then(asks_for_snapshots).unwrap_or_else(|| {
+    overrides.and_then(snapshot_override).unwrap_or_else(|| {
         let is_compacted = topic::find("cleanup.policy").is_some_and(|entry| {
-            list_items(&resolve::topic_value(entry, own, layers)).any(|policy| policy == "compact")
+            list_items(&resolve::topic_value(entry, overrides, layers)).any(|policy| policy == "compact")
         });
         let is_named_as_state = name.starts_with('_')
             || ["-changelog", "-repartition"].iter().any(|end| name.ends_with(end));
-        name != SEGMENTS_TOPIC && (own.is_some_and(is_enabled) || is_compacted || is_named_as_state)
+        name != SEGMENTS_TOPIC && (overrides.is_some_and(is_enabled) || is_compacted || is_named_as_state)
     })
 }
 
-fn flag(own: &Values, name: &str) -> Option<bool> {
-    own.get(name).map(|value| value.trim().eq_ignore_ascii_case("true"))
+fn flag(overrides: &Values, name: &str) -> Option<bool> {
+    overrides.get(name).map(|value| value.trim().eq_ignore_ascii_case("true"))
 }
 
 /// Returns true for a setting of Kafka's tiered storage plugins. These settings are not defined in
 /// any table; the node reads them at startup.
-pub(super) fn is_of_plug_in(given: &Values, name: &str) -> bool {
+pub(super) fn is_plugin_setting(originals: &Values, name: &str) -> bool {
     [STORAGE_PREFIX, METADATA_PREFIX].into_iter().any(|key| {
         let prefix =
-            given.get(key).map(|prefix| prefix.trim()).or_else(|| broker::find(key)?.key.default);
+            originals.get(key).map(|prefix| prefix.trim()).or_else(|| broker::find(key)?.key.default);
         prefix.is_some_and(|prefix| name.starts_with(prefix))
     })
 }
@@ -114,19 +114,19 @@ struct Limit {
 }
 
 impl Limit {
-    fn refused(&self, reason: String) -> Invalid {
+    fn invalid(&self, reason: String) -> Invalid {
         Invalid { key: self.key.clone(), value: Some(self.value.to_string()), reason }
     }
 }
 
 impl Retention {
-    /// Reads the limits in `unit`, which is `ms` or `bytes`. `in_force` returns a topic setting's
+    /// Reads the limits in `unit`, which is `ms` or `bytes`. `effective_value` returns a topic setting's
     /// effective value. Error messages prepend `prefix` (`log.` for a broker) to the setting's
     /// name.
-    pub fn of(unit: &str, prefix: &str, in_force: impl Fn(&str) -> String) -> Self {
+    pub fn from_config(unit: &str, prefix: &str, effective_value: impl Fn(&str) -> String) -> Self {
         let limit = |name: &str| {
             let name = format!("{name}.{unit}");
-            Limit { value: in_force(&name).parse().unwrap_or(-1), key: format!("{prefix}{name}") }
+            Limit { value: effective_value(&name).parse().unwrap_or(-1), key: format!("{prefix}{name}") }
         };
         Self {
             total: limit("retention"),
@@ -145,10 +145,10 @@ impl Retention {
             _ if *total < 0 => Ok(()),
             -1 => Err(self
                 .local
-                .refused(format!("Value must not be -1 as {key} value is set as {total}."))),
+                .invalid(format!("Value must not be -1 as {key} value is set as {total}."))),
             local if local > *total => Err(self
                 .local
-                .refused(format!("Value must not be more than {key} property value: {total}"))),
+                .invalid(format!("Value must not be more than {key} property value: {total}"))),
             _ => Ok(()),
         }
     }
@@ -158,18 +158,18 @@ impl Retention {
     /// # Errors
     /// Returns Kafka's error for the copy lag setting.
     pub fn check_copy_lag(&self) -> Result<(), Invalid> {
-        let local = if self.local.value == AS_TOTAL { self.total.value } else { self.local.value };
+        let local = if self.local.value == USE_TOTAL_RETENTION { self.total.value } else { self.local.value };
         if local < 0 || self.copy_lag.value <= local {
             return Ok(());
         }
         let reason = format!("Value must not exceed {} (effective value: {local})", self.local.key);
-        Err(self.copy_lag.refused(reason))
+        Err(self.copy_lag.invalid(reason))
     }
 
     /// Returns true if the whole log is retained locally.
     #[must_use]
     pub fn is_all_local(&self) -> bool {
-        [AS_TOTAL, self.total.value].contains(&self.local.value)
+        [USE_TOTAL_RETENTION, self.total.value].contains(&self.local.value)
     }
 }
 
@@ -183,7 +183,7 @@ mod tests {
     }
 
     #[test]
-    fn snapshots_go_by_the_kind_of_a_topic_unless_a_key_decides() {
+    fn snapshot_default_depends_on_topic_kind_unless_overridden() {
         let never = "ottla.remote.snapshot.interval.ms=-1";
         let cases = [
             ("orders", "", "", false),
@@ -200,10 +200,10 @@ mod tests {
             ("shop-counts-changelog", "", "", true),
             ("shop-counts-repartition", "", "", true),
         ];
-        for (name, own, file, expected) in cases {
+        for (name, overrides, file, expected) in cases {
             let layers = Layers { broker: None, cluster: None, file: &values(file) };
-            let found = gets_snapshots(name, Some(&values(own)), layers);
-            assert_eq!(found, expected, "{name} with {own} on {file}");
+            let found = snapshots_enabled(name, Some(&values(overrides)), layers);
+            assert_eq!(found, expected, "{name} with {overrides} on {file}");
         }
     }
 }

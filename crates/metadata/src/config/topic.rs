@@ -26,19 +26,19 @@ pub fn kafka_names() -> impl Iterator<Item = &'static str> {
 
 /// Returns the settings that DescribeConfigs lists for a topic with these overrides. Iceberg
 /// settings, diskless settings and settings with no default are listed only if they are set.
-pub fn described_keys(own: Option<&Values>) -> impl Iterator<Item = &'static TopicKey> {
+pub fn described_keys(overrides: Option<&Values>) -> impl Iterator<Item = &'static TopicKey> {
     TOPIC_KEYS.iter().filter(move |entry| {
-        let is_of = |feature| entry.key.name.starts_with(feature);
+        let belongs_to = |feature| entry.key.name.starts_with(feature);
         let is_always =
-            entry.key.default.is_some() && !is_of("ottla.iceberg.") && !is_of("ottla.diskless.");
-        is_always || own.is_some_and(|own| own.contains_key(entry.key.name))
+            entry.key.default.is_some() && !belongs_to("ottla.iceberg.") && !belongs_to("ottla.diskless.");
+        is_always || overrides.is_some_and(|overrides| overrides.contains_key(entry.key.name))
     })
 }
 
 /// Returns true if a topic with these overrides is written to an Iceberg table.
 #[must_use]
-pub fn has_table(own: &Values) -> bool {
-    own.get("ottla.iceberg.mode").is_some_and(|mode| mode.trim() != "off")
+pub fn has_table(overrides: &Values) -> bool {
+    overrides.get("ottla.iceberg.mode").is_some_and(|mode| mode.trim() != "off")
 }
 
 fn check_partition_by(_: &str, value: &ottla_settings::Value) -> Result<(), String> {

@@ -38,16 +38,16 @@ fn deltas_name_what_their_records_changed() {
         ],
     );
     let changes = delta.changes();
-    let fates: Vec<_> = changes
+    let kinds: Vec<_> = changes
         .topics
         .iter()
-        .map(|(id, change)| (*id, change.fate, change.partitions.clone()))
+        .map(|(id, change)| (*id, change.kind, change.partitions.clone()))
         .collect();
     let expected = vec![
         (new, TopicChangeKind::Created, BTreeSet::from([0])),
         (TOPIC, TopicChangeKind::Changed, BTreeSet::from([1])),
     ];
-    assert_eq!(fates, expected);
+    assert_eq!(kinds, expected);
     assert_eq!(changes.configs, BTreeSet::from([ConfigResource::topic("c")]));
     assert_eq!(changes.brokers, BTreeSet::from([NodeId(3)]));
     assert!(!changes.features && !changes.acls);
@@ -77,14 +77,14 @@ fn recreated_topics_have_a_separate_change() {
     let base = image_of(&everything());
     let new = Uuid::from_halves(6, 6);
     let delta = delta_of(&base, &[remove(TOPIC), topic("b", new), partition(new, 0, &[1])]);
-    let fates: Vec<_> = delta
+    let kinds: Vec<_> = delta
         .changes()
         .topics
         .iter()
-        .map(|(id, change)| (*id, change.fate, &*change.name))
+        .map(|(id, change)| (*id, change.kind, &*change.name))
         .collect();
     assert_eq!(
-        fates,
+        kinds,
         [(new, TopicChangeKind::Created, "b"), (TOPIC, TopicChangeKind::Deleted, "b")]
     );
     assert_eq!(delta.changes().configs, BTreeSet::from([ConfigResource::topic("b")]));
@@ -123,7 +123,7 @@ fn metadata_transactions_become_visible_as_a_whole_or_not_at_all() {
         replayer.image().topics.iter().map(|topic| topic.name.to_string()).collect()
     };
     let feed = |replayer: &mut Replayer, records: &[&MetadataRecord], offset: i64| {
-        replayer.batch(records.iter().copied(), at(offset)).expect("the records fit")
+        replayer.apply_batch(records.iter().copied(), at(offset)).expect("the records fit")
     };
     let a = topic("a", TOPIC);
     let b = topic("b", new);
@@ -151,13 +151,13 @@ fn metadata_transactions_become_visible_as_a_whole_or_not_at_all() {
 fn snapshots_replace_the_image() {
     let mut replayer = Replayer::new(image_of(&everything()));
     let records = [topic("z", Uuid::from_halves(8, 8))];
-    let delta = replayer.snapshot(&records, at(99)).expect("the records fit");
+    let delta = replayer.load_snapshot(&records, at(99)).expect("the records fit");
     assert_eq!(replayer.image().provenance, at(99));
     assert_eq!(replayer.image().topics.len(), 1);
-    let fates: Vec<TopicChangeKind> =
-        delta.changes().topics.values().map(|change| change.fate).collect();
+    let kinds: Vec<TopicChangeKind> =
+        delta.changes().topics.values().map(|change| change.kind).collect();
     assert_eq!(
-        fates,
+        kinds,
         [TopicChangeKind::Deleted, TopicChangeKind::Created, TopicChangeKind::Deleted]
     );
     assert!(delta.changes().features && delta.changes().acls);

@@ -35,7 +35,7 @@ pub enum ApplyError {
     #[error(
         "{record} names epoch {epoch} of broker {id}, which is registered with epoch {current}"
     )]
-    OtherBrokerEpoch { record: &'static str, id: NodeId, epoch: BrokerEpoch, current: BrokerEpoch },
+    BrokerEpochMismatch { record: &'static str, id: NodeId, epoch: BrokerEpoch, current: BrokerEpoch },
     #[error("{record} has unknown value {value} in {field}")]
     UnknownValue { record: &'static str, field: &'static str, value: i64 },
     #[error("producer ids must increase, but {next} follows {current}")]
@@ -143,7 +143,7 @@ impl MetadataImage {
         let broker = self.brokers.get_mut(&id).ok_or(ApplyError::NoSuchBroker { record, id })?;
         if broker.epoch != epoch {
             let current = broker.epoch;
-            return Err(ApplyError::OtherBrokerEpoch { record, id, epoch, current });
+            return Err(ApplyError::BrokerEpochMismatch { record, id, epoch, current });
         }
         Ok(Arc::make_mut(broker))
     }

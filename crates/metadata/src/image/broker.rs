@@ -57,21 +57,21 @@ pub struct BrokerImage {
 impl BrokerImage {
     /// Returns true if the broker supports Ottla-specific group settings.
     #[must_use]
-    pub fn serves_own_group_keys(&self) -> bool {
-        self.features.contains_key(crate::version::OWN_GROUP_KEYS_MARK.0)
+    pub fn supports_ottla_group_configs(&self) -> bool {
+        self.features.contains_key(crate::version::OTTLA_GROUP_CONFIGS_FEATURE.0)
     }
 
     /// Returns true for an Ottla broker that cannot read remote segments. Apache Kafka brokers do
     /// not advertise this capability.
     #[must_use]
     pub fn lacks_tiering(&self) -> bool {
-        self.serves_own_group_keys() && !self.features.contains_key(crate::version::TIERING_MARK.0)
+        self.supports_ottla_group_configs() && !self.features.contains_key(crate::version::TIERING_FEATURE.0)
     }
 
     /// Returns true if the broker writes snapshots and supports diskless topics.
     #[must_use]
-    pub fn serves_diskless(&self) -> bool {
-        self.features.contains_key(crate::version::DISKLESS_MARK.0)
+    pub fn supports_diskless(&self) -> bool {
+        self.features.contains_key(crate::version::DISKLESS_FEATURE.0)
     }
 
     /// Creates a broker from its registration record.

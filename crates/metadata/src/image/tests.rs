@@ -161,7 +161,7 @@ pub(crate) fn everything() -> Vec<MetadataRecord> {
 }
 
 #[test]
-fn images_survive_the_way_through_records() {
+fn images_round_trip_through_records() {
     let image = image_of(&everything());
     let records = image.to_records();
     let first = MetadataRecord::from(FeatureLevelRecord {
@@ -174,7 +174,7 @@ fn images_survive_the_way_through_records() {
 }
 
 #[test]
-fn images_survive_the_way_through_bytes() {
+fn images_round_trip_through_bytes() {
     let image = image_of(&everything());
     let version = image.metadata_version().expect("finalized above");
     let records = image.to_records();
@@ -274,7 +274,7 @@ fn records_that_do_not_fit_leave_the_image_unchanged() {
         ),
         (
             UnfenceBrokerRecord { id: 1, epoch: 1, ..Default::default() }.into(),
-            ApplyError::OtherBrokerEpoch {
+            ApplyError::BrokerEpochMismatch {
                 record: "UnfenceBrokerRecord",
                 id: NodeId(1),
                 epoch: BrokerEpoch(1),

@@ -55,7 +55,7 @@ impl Topics {
     }
 
     /// Iterates over topics in name order, starting at `name`.
-    pub fn from_name(&self, name: &str) -> impl Iterator<Item = &Arc<TopicImage>> {
+    pub fn iter_from(&self, name: &str) -> impl Iterator<Item = &Arc<TopicImage>> {
         self.by_name.range(Arc::<str>::from(name)..).filter_map(|(_, id)| self.by_id.get(id))
     }
 

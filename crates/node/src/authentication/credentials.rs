@@ -16,15 +16,15 @@ use super::store_watch::StoreWatch;
 use crate::error::StartError;
 
 /// Settings that select the SASL mechanism for connections to brokers and to controllers.
-pub(crate) const BROKERS: &str = "sasl.mechanism.inter.broker.protocol";
-pub(crate) const CONTROLLERS: &str = "sasl.mechanism.controller.protocol";
+pub(crate) const BROKER_MECHANISM_KEY: &str = "sasl.mechanism.inter.broker.protocol";
+pub(crate) const CONTROLLER_MECHANISM_KEY: &str = "sasl.mechanism.controller.protocol";
 
 /// A listener on other nodes that this node connects to.
 pub(crate) struct PeerListener<'a> {
     /// Listener name, in uppercase.
     pub name: &'a str,
     pub protocol: SecurityProtocol,
-    /// The setting that selects the SASL mechanism: [`BROKERS`] or [`CONTROLLERS`].
+    /// The setting that selects the SASL mechanism: [`BROKER_MECHANISM_KEY`] or [`CONTROLLER_MECHANISM_KEY`].
     pub mechanism_key: &'static str,
 }
 
@@ -48,16 +48,16 @@ impl PeerListener<'_> {
         let failed = |error: &dyn std::error::Error| {
             let primary =
                 format!("cannot connect to listener {name} of other nodes using {protocol}");
-            StartError::caused(primary, error)
+            StartError::caused_by(primary, error)
         };
         let mechanism = values.text(mechanism_key).unwrap_or_default();
         let mut module = None;
-        if protocol.has_login() {
+        if protocol.has_sasl() {
             let known = Mechanism::from_name(&mechanism)
                 .map_err(|error| StartError::config(mechanism_key, error))?;
             let enabled = values.text("sasl.enabled.mechanisms").unwrap_or_default();
             let is_enabled = list_items(&enabled).any(|enabled| enabled == mechanism);
-            if *mechanism_key == BROKERS && !is_enabled {
+            if *mechanism_key == BROKER_MECHANISM_KEY && !is_enabled {
                 let detail = format!("{mechanism} is not among sasl.enabled.mechanisms of {name}");
                 return Err(StartError::config(mechanism_key, detail).hint(
                     "all nodes share this configuration: enable the mechanism, or choose one \
@@ -71,7 +71,7 @@ impl PeerListener<'_> {
             "security.protocol" => Some(protocol.name().to_owned()),
             "sasl.mechanism" => Some(mechanism.clone()),
             "sasl.jaas.config" => module.clone(),
-            key => values.of_mechanism(&mechanism, key),
+            key => values.for_mechanism(&mechanism, key),
         };
         let security = Security::from_settings(&setting).map_err(|error| failed(&error))?;
         if let Some(own) = own {
@@ -115,10 +115,10 @@ impl PeerStores {
 
     /// Reloads the stores if their settings or files have changed. Open connections are not
     /// affected.
-    pub(crate) fn follow(&self, values: &ListenerValues<'_>) -> Option<String> {
+    pub(crate) fn reload_if_changed(&self, values: &ListenerValues<'_>) -> Option<String> {
         let reload = || self.tls.reload(&|key| values.text(key));
         let purpose = "connections to other nodes";
-        self.stores.follow(&self.listener, purpose, values, || self.tls.has_changed_files(), reload)
+        self.stores.reload_if_changed(&self.listener, purpose, values, || self.tls.has_changed_files(), reload)
     }
 }
 
@@ -128,14 +128,14 @@ impl PeerStores {
 /// # Errors
 /// The mechanism is not supported, or neither the configuration nor the JAAS file has a login
 /// module for it.
-pub fn node_login(
+pub fn node_jaas_config(
     config: &ServerConfig,
     listener: &str,
     mechanism: &str,
     disk: &dyn Disk,
 ) -> Result<String, StartError> {
     let failed = |error: &dyn std::error::Error| {
-        StartError::caused(
+        StartError::caused_by(
             format!("cannot authenticate to listener {listener} using {mechanism}"),
             error,
         )
@@ -179,7 +179,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn own_login_comes_from_the_module_of_the_listener() {
+    fn node_credentials_come_from_the_listener_login_module() {
         let module = "org.apache.kafka.common.security.plain.PlainLoginModule required username=admin \
                       password=\"a\\\\b\\\"c;\" user_admin=x;";
         let module = LoginModule::parse(module).expect("valid");

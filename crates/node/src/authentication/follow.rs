@@ -22,20 +22,20 @@ const RELOAD: JobKind = JobKind {
 };
 
 /// All users of key stores and trust stores.
-pub(crate) struct Followers {
+pub(crate) struct StoreUsers {
     pub listeners: Vec<Arc<ListenerAuthentication>>,
     pub peers: Vec<PeerStores>,
 }
 
-impl Followers {
+impl StoreUsers {
     /// Reloads the stores that have changed. Returns the listeners whose stores cannot be loaded, with the errors.
-    fn follow(&self, values: &BrokerValues) -> Vec<(String, String)> {
+    fn reload_if_changed(&self, values: &BrokerValues) -> Vec<(String, String)> {
         let listeners = self.listeners.iter().filter_map(|listener| {
-            let error = listener.follow(&values.listener(&listener.name))?;
+            let error = listener.reload_if_changed(&values.listener(&listener.name))?;
             Some((listener.name.clone(), error))
         });
         let peers = self.peers.iter().filter_map(|peer| {
-            let error = peer.follow(&values.listener(&peer.listener))?;
+            let error = peer.reload_if_changed(&values.listener(&peer.listener))?;
             Some((peer.listener.clone(), error))
         });
         listeners.chain(peers).collect()
@@ -44,30 +44,30 @@ impl Followers {
 
 /// Starts the reload task, unless nothing uses TLS. `values` returns this node's current
 /// configuration, and `changed` is notified when it changes.
-pub(crate) fn follow_changes(
-    mut followers: Followers,
+pub(crate) fn spawn_reload_task(
+    mut users: StoreUsers,
     values: impl Fn() -> BrokerValues + Send + Sync + 'static,
     changed: Arc<Notify>,
     jobs: &JobMonitor,
 ) {
-    followers.listeners.retain(|listener| listener.tls.is_some());
-    if followers.listeners.is_empty() && followers.peers.is_empty() {
+    users.listeners.retain(|listener| listener.tls.is_some());
+    if users.listeners.is_empty() && users.peers.is_empty() {
         return;
     }
-    let followers = Arc::new(followers);
+    let users = Arc::new(users);
     let values = Arc::new(values);
     let job = jobs.job(&RELOAD);
     tokio::spawn(async move {
         loop {
             // Check after a notification and after a timeout alike.
             let _ = tokio::time::timeout(FILE_CHECK_INTERVAL, changed.notified()).await;
-            let followers = Arc::clone(&followers);
+            let users = Arc::clone(&users);
             let values = Arc::clone(&values);
             // Loading a store reads from disk, and deriving a key from its password is
             // CPU-intensive.
-            let looking = tokio::task::spawn_blocking(move || followers.follow(&values()));
+            let reloading = tokio::task::spawn_blocking(move || users.reload_if_changed(&values()));
             // Joining fails only while the runtime shuts down.
-            let Ok(errors) = looking.await else { return };
+            let Ok(errors) = reloading.await else { return };
             job.finish_round(errors);
         }
     });

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use ottla_metadata::config::{BrokerValues, ListenerValues};
 use ottla_tls::ServerTls;
 
-use super::login_counts::LoginCounts;
-use super::logins::{LoginParts, Logins};
+use super::login_counts::AuthCounters;
+use super::logins::{SaslParts, SaslListener};
 use super::protocol::SecurityProtocol;
 use super::store_watch::{DYNAMIC_TLS_SETTINGS, StoreWatch};
 use crate::error::StartError;
@@ -20,8 +20,8 @@ pub(crate) struct ListenerAuthentication {
     pub(crate) name: String,
     pub(crate) protocol: SecurityProtocol,
     pub(crate) tls: Option<ServerTls>,
-    pub(crate) logins: Option<Arc<Logins>>,
-    pub(crate) counts: Arc<LoginCounts>,
+    pub(crate) sasl: Option<Arc<SaslListener>>,
+    pub(crate) counts: Arc<AuthCounters>,
     stores: StoreWatch,
 }
 
@@ -33,7 +33,7 @@ impl ListenerAuthentication {
     pub(crate) fn load(
         endpoint: &Endpoint,
         values: &ListenerValues<'_>,
-        parts: &LoginParts,
+        parts: &SaslParts,
     ) -> Result<Self, StartError> {
         let name = endpoint.name.clone();
         let protocol = endpoint.protocol;
@@ -42,7 +42,7 @@ impl ListenerAuthentication {
             .then(|| ServerTls::load(&|key| setting(values, protocol, key)))
             .transpose()
             .map_err(|error| {
-                StartError::caused(format!("listener {name} can't serve TLS"), &error).hint(
+                StartError::caused_by(format!("listener {name} can't serve TLS"), &error).hint(
                     format!(
                         "correct the ssl.… or listener.name.{}.ssl.… settings",
                         name.to_lowercase()
@@ -50,7 +50,7 @@ impl ListenerAuthentication {
                 )
             })?;
         if protocol == SecurityProtocol::SaslSsl
-            && values.own(CLIENT_AUTH).is_none()
+            && values.listener_override(CLIENT_AUTH).is_none()
             && values.text(CLIENT_AUTH).is_some_and(|value| value != "none")
         {
             tracing::warn!(
@@ -60,20 +60,20 @@ impl ListenerAuthentication {
                 name.to_lowercase()
             );
         }
-        let logins = protocol
-            .has_login()
-            .then(|| Logins::load(&name, values, parts).map(Arc::new))
+        let sasl = protocol
+            .has_sasl()
+            .then(|| SaslListener::load(&name, values, parts).map(Arc::new))
             .transpose()?;
-        let counts = logins.as_ref().map(|logins| Arc::clone(&logins.counts)).unwrap_or_default();
-        Ok(Self { name, protocol, tls, logins, counts, stores: StoreWatch::new(values) })
+        let counts = sasl.as_ref().map(|sasl| Arc::clone(&sasl.counts)).unwrap_or_default();
+        Ok(Self { name, protocol, tls, sasl, counts, stores: StoreWatch::new(values) })
     }
 
     /// Reloads the stores if their settings or files have changed. Open connections are not
     /// affected.
-    pub(crate) fn follow(&self, values: &ListenerValues<'_>) -> Option<String> {
+    pub(crate) fn reload_if_changed(&self, values: &ListenerValues<'_>) -> Option<String> {
         let tls = self.tls.as_ref()?;
         let reload = || tls.reload(&|key| setting(values, self.protocol, key));
-        self.stores.follow(
+        self.stores.reload_if_changed(
             &self.name,
             "new connections",
             values,
@@ -86,12 +86,12 @@ impl ListenerAuthentication {
     ///
     /// # Errors
     /// Returns Kafka's error message if a running node cannot apply the change.
-    pub(crate) fn check(&self, now: &BrokerValues, then: &BrokerValues) -> Result<(), String> {
+    pub(crate) fn validate(&self, current: &BrokerValues, proposed: &BrokerValues) -> Result<(), String> {
         let prefix = format!("listener.name.{}.", self.name.to_lowercase());
-        let mut names = now.names().into_iter().chain(then.names());
+        let mut names = current.names().into_iter().chain(proposed.names());
         let is_fixed = |name: &str| {
-            name.strip_prefix(&prefix).is_some_and(|key| !may_change(key))
-                && now.layers().nearest(name) != then.layers().nearest(name)
+            name.strip_prefix(&prefix).is_some_and(|key| !is_dynamic(key))
+                && current.layers().first_value(name) != proposed.layers().first_value(name)
         };
         if names.any(is_fixed) {
             return Err(format!(
@@ -101,8 +101,8 @@ impl ListenerAuthentication {
             ));
         }
         let Some(tls) = &self.tls else { return Ok(()) };
-        let values = then.listener(&self.name);
-        if self.stores.has_seen(&values) && !tls.has_changed_files() {
+        let values = proposed.listener(&self.name);
+        if self.stores.is_unchanged(&values) && !tls.has_changed_files() {
             return Ok(());
         }
         tls.check(&|key| setting(&values, self.protocol, key)).map_err(|error| {
@@ -115,16 +115,16 @@ impl ListenerAuthentication {
 }
 
 /// Returns true for listener settings that can be updated dynamically.
-fn may_change(key: &str) -> bool {
-    let of_connections = ["max.connections", "max.connection.creation.rate", "num.network.threads"];
-    DYNAMIC_TLS_SETTINGS.contains(&key) || of_connections.contains(&key)
+fn is_dynamic(key: &str) -> bool {
+    let connection_settings = ["max.connections", "max.connection.creation.rate", "num.network.threads"];
+    DYNAMIC_TLS_SETTINGS.contains(&key) || connection_settings.contains(&key)
 }
 
 /// Looks up a TLS setting. A `SASL_SSL` listener requests client certificates only if
 /// `ssl.client.auth` is set with the listener's prefix.
 fn setting(values: &ListenerValues<'_>, protocol: SecurityProtocol, key: &str) -> Option<String> {
     match protocol {
-        SecurityProtocol::SaslSsl if key == CLIENT_AUTH => values.own(key),
+        SecurityProtocol::SaslSsl if key == CLIENT_AUTH => values.listener_override(key),
         _ => values.text(key),
     }
 }

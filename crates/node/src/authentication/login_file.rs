@@ -45,7 +45,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn file_is_found_among_the_options_of_java() {
+    fn jaas_file_is_found_in_java_options() {
         for (options, expected) in [
             (
                 "-Djava.security.auth.login.config=/etc/kafka/jaas.conf",

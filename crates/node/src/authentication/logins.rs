@@ -15,8 +15,8 @@ use ottla_security::scram::{ScramCredential, ScramMechanism};
 use ottla_supervision::JobMonitor;
 use ottla_world::{Clock, Disk, Random};
 
-use super::login_counts::LoginCounts;
-use super::token_keys::TokenCheck;
+use super::login_counts::AuthCounters;
+use super::token_keys::TokenValidator;
 use crate::error::StartError;
 
 /// Maximum number of characters logged of the reason for rejecting a token.
@@ -30,7 +30,7 @@ pub(crate) type StoredAccountsSource = Arc<dyn Fn() -> Option<StoredAccounts> + 
 
 /// Dependencies of SASL authentication.
 #[derive(Clone)]
-pub(crate) struct LoginParts {
+pub(crate) struct SaslParts {
     pub clock: Arc<dyn Clock>,
     pub random: Arc<dyn Random>,
     pub disk: Arc<dyn Disk>,
@@ -41,27 +41,27 @@ pub(crate) struct LoginParts {
 }
 
 /// The SASL configuration of one listener.
-pub(crate) struct Logins {
+pub(crate) struct SaslListener {
     pub(crate) settings: SessionSettings,
     /// `sasl.server.max.receive.size`
     pub(crate) request_bytes_max: usize,
     /// `connection.failed.authentication.delay.ms`
     pub(crate) failure_delay: Duration,
-    pub(crate) counts: Arc<LoginCounts>,
+    pub(crate) counts: Arc<AuthCounters>,
     /// The PLAIN login modules, which define the users.
     users: Vec<LoginModule>,
     /// The token validator, if OAUTHBEARER is enabled.
-    tokens: Option<TokenCheck>,
-    parts: LoginParts,
+    tokens: Option<TokenValidator>,
+    parts: SaslParts,
 }
 
-impl std::fmt::Debug for Logins {
+impl std::fmt::Debug for SaslListener {
     fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         formatter.debug_struct("Logins").field("settings", &self.settings).finish_non_exhaustive()
     }
 }
 
-impl Logins {
+impl SaslListener {
     /// Reads the settings of a listener.
     ///
     /// # Errors
@@ -69,11 +69,11 @@ impl Logins {
     pub(crate) fn load(
         listener: &str,
         values: &ListenerValues<'_>,
-        parts: &LoginParts,
+        parts: &SaslParts,
     ) -> Result<Self, StartError> {
         let key = format!("listener.name.{}.{MECHANISMS}", listener.to_lowercase());
         let names = values.text(MECHANISMS).unwrap_or_default();
-        let mut logins = Self {
+        let mut sasl = Self {
             settings: SessionSettings::default(),
             request_bytes_max: usize::try_from(number(values, "sasl.server.max.receive.size"))
                 .unwrap_or_default(),
@@ -104,10 +104,10 @@ impl Logins {
             let file = parts.file.as_deref();
             let modules = server_modules(listener, mechanism, raw, file).map_err(module)?;
             match mechanism {
-                Mechanism::Plain => logins.users = modules,
+                Mechanism::Plain => sasl.users = modules,
                 Mechanism::OAuthBearer => {
-                    let check = TokenCheck::load(values, &modules, parts).map_err(module)?;
-                    if matches!(check, TokenCheck::Unsecured(_)) {
+                    let check = TokenValidator::load(values, &modules, parts).map_err(module)?;
+                    if matches!(check, TokenValidator::Unsecured(_)) {
                         let listener = listener.to_lowercase();
                         tracing::warn!(
                             "listener {listener} accepts unsigned tokens: any client can log in as any user; hint: \
@@ -115,21 +115,21 @@ impl Logins {
                              common.security.oauthbearer.OAuthBearerValidatorCallbackHandler"
                         );
                     }
-                    logins.tokens = Some(check);
+                    sasl.tokens = Some(check);
                 }
                 Mechanism::Scram(_) => {}
             }
             let lifetime = values
-                .of_mechanism(name, "connections.max.reauth.ms")
+                .for_mechanism(name, "connections.max.reauth.ms")
                 .and_then(|value| value.parse().ok())
                 .unwrap_or(0);
-            logins.settings.mechanisms.push((mechanism, lifetime));
+            sasl.settings.mechanisms.push((mechanism, lifetime));
         }
-        if logins.settings.mechanisms.is_empty() {
+        if sasl.settings.mechanisms.is_empty() {
             return Err(StartError::config(&key, "No SASL mechanisms are enabled")
                 .hint("specify PLAIN, SCRAM-SHA-256, SCRAM-SHA-512 or OAUTHBEARER"));
         }
-        Ok(logins)
+        Ok(sasl)
     }
 
     /// Returns the wall-clock time.
@@ -147,7 +147,7 @@ fn number(values: &ListenerValues<'_>, name: &str) -> i64 {
     values.text(name).and_then(|value| value.parse().ok()).unwrap_or_default()
 }
 
-impl Accounts for Logins {
+impl Accounts for SaslListener {
     fn password(&self, user: &str) -> Option<String> {
         plain_password(&self.users, user).map(str::to_owned)
     }

@@ -24,9 +24,9 @@ pub mod protocol;
 mod store_watch;
 mod token_keys;
 
-pub use credentials::node_login;
+pub use credentials::node_jaas_config;
 pub(crate) use listener::ListenerAuthentication;
-pub(crate) use login_counts::{LoginCounts, LoginOutcome};
-pub(crate) use logins::Logins;
+pub(crate) use login_counts::{AuthCounters, AuthOutcome};
+pub(crate) use logins::SaslListener;
 pub(crate) use node::NodeAuthentication;
 pub use protocol::{ProtocolMap, SecurityProtocol};

@@ -4,7 +4,7 @@ use std::sync::{Arc, OnceLock};
 
 use ottla_broker::accounts::delegation_tokens;
 use ottla_broker::metrics::history::CertificateSource;
-use ottla_broker::{Accounts as StoredAccounts, ValuesCheck};
+use ottla_broker::{Accounts as StoredAccounts, ConfigValidator};
 use ottla_connection::Security;
 use ottla_ids::NodeId;
 use ottla_metadata::MetadataImage;
@@ -15,17 +15,17 @@ use ottla_wire::additions::Certificate;
 use tokio::sync::Notify;
 
 use super::core_files;
-use super::credentials::{BROKERS, CONTROLLERS, PeerListener, PeerStores};
-use super::follow::{Followers, follow_changes};
+use super::credentials::{BROKER_MECHANISM_KEY, CONTROLLER_MECHANISM_KEY, PeerListener, PeerStores};
+use super::follow::{StoreUsers, spawn_reload_task};
 use super::listener::ListenerAuthentication;
 use super::login_file;
-use super::logins::LoginParts;
+use super::logins::SaslParts;
 use super::protocol::{ProtocolMap, SecurityProtocol};
 use crate::controller::bootstrap::listener_name;
 use crate::error::StartError;
 use crate::membership::Membership;
 use crate::metadata_log::Publish;
-use crate::network::{Bound, Endpoints, SecuredListeners};
+use crate::network::{BoundListener, Endpoints, SecuredListeners};
 use crate::node::NodeContext;
 
 /// Returns this node's current metadata image.
@@ -33,7 +33,7 @@ pub(crate) type ImageSource = Arc<dyn Fn() -> Arc<MetadataImage> + Send + Sync>;
 
 /// TLS and SASL configuration for connections to other nodes.
 #[derive(Default)]
-pub(crate) struct Peers {
+pub(crate) struct PeerSecurity {
     /// For the inter-broker listener.
     pub brokers: Security,
     /// For the controller listener.
@@ -45,7 +45,7 @@ pub(crate) struct Peers {
 /// The authentication state of all listeners of a node.
 pub(crate) struct NodeAuthentication {
     node_id: NodeId,
-    login_file: Option<Arc<LoginFile>>,
+    jaas_file: Option<Arc<LoginFile>>,
     file: Arc<Values>,
     listeners: Vec<Arc<ListenerAuthentication>>,
     /// Set once the metadata log is open.
@@ -74,14 +74,14 @@ impl NodeAuthentication {
             let seed = [random.next_u64(), random.next_u64()];
             Some(StoredAccounts::new(image, delegation_tokens(&values), clock.now_ms(), seed))
         };
-        let login_file = login_file::read(environment.disk.as_ref())?.map(Arc::new);
-        let parts = LoginParts {
+        let jaas_file = login_file::read(environment.disk.as_ref())?.map(Arc::new);
+        let parts = SaslParts {
             clock: Arc::clone(&environment.clock),
             random: Arc::clone(&environment.random),
             disk: Arc::clone(&environment.disk),
             jobs: environment.jobs.clone(),
             stored: Arc::new(stored),
-            file: login_file.clone(),
+            file: jaas_file.clone(),
         };
         let endpoints = endpoints.broker.iter().chain(&endpoints.controller);
         let listeners = endpoints
@@ -91,11 +91,11 @@ impl NodeAuthentication {
             })
             .collect::<Result<Vec<_>, _>>()?;
         if listeners.iter().any(|listener| listener.protocol != SecurityProtocol::Plaintext) {
-            core_files::forbid();
+            core_files::disable();
         }
         Ok(Self {
             node_id,
-            login_file,
+            jaas_file,
             file,
             listeners,
             image,
@@ -114,16 +114,16 @@ impl NodeAuthentication {
         config: &ServerConfig,
         endpoints: &Endpoints,
         membership: Membership,
-    ) -> Result<Peers, StartError> {
+    ) -> Result<PeerSecurity, StartError> {
         let mut stores = Vec::new();
         let mut security_at = |listener: PeerListener<'_>| {
             let name = listener.name;
             let values = config.listener(listener.name);
             // Controllers may be configured differently, but all brokers share the same settings.
-            let mut alike = self.listeners.iter().filter(|_| listener.mechanism_key == BROKERS);
-            let own = alike.find(|own| own.name == name).and_then(|own| own.tls.as_ref());
-            match listener.security(&values, self.login_file.as_deref(), own) {
-                Err(error) if membership.is_by_itself => {
+            let mut candidates = self.listeners.iter().filter(|_| listener.mechanism_key == BROKER_MECHANISM_KEY);
+            let own = candidates.find(|own| own.name == name).and_then(|own| own.tls.as_ref());
+            match listener.security(&values, self.jaas_file.as_deref(), own) {
+                Err(error) if membership.is_standalone => {
                     tracing::info!(
                         listener = name,
                         reason = error.detail,
@@ -138,18 +138,18 @@ impl NodeAuthentication {
                 }
             }
         };
-        let mut peers = Peers::default();
+        let mut peers = PeerSecurity::default();
         if membership.may_have_peers {
             let name = &listener_name(config).to_ascii_uppercase();
-            let protocol = ProtocolMap::new(config)?.of(name)?;
-            let listener = PeerListener { name, protocol, mechanism_key: CONTROLLERS };
+            let protocol = ProtocolMap::new(config)?.protocol_for(name)?;
+            let listener = PeerListener { name, protocol, mechanism_key: CONTROLLER_MECHANISM_KEY };
             peers.controllers = security_at(listener)?;
         }
         let brokers = endpoints.broker.iter();
         for own in brokers.filter(|endpoint| endpoint.name == endpoints.inter_broker) {
             let name = own.name.as_str();
             let protocol = own.protocol;
-            peers.brokers = security_at(PeerListener { name, protocol, mechanism_key: BROKERS })?;
+            peers.brokers = security_at(PeerListener { name, protocol, mechanism_key: BROKER_MECHANISM_KEY })?;
         }
         peers.stores = stores;
         Ok(peers)
@@ -157,14 +157,14 @@ impl NodeAuthentication {
 
     /// Makes SASL look up accounts in the metadata, and starts watching key stores and trust stores
     /// for changes.
-    pub(crate) fn follow(&self, image: ImageSource, peers: Vec<PeerStores>) {
+    pub(crate) fn watch(&self, image: ImageSource, peers: Vec<PeerStores>) {
         // A node has one metadata log.
         let _ = self.image.set(Arc::clone(&image));
         let file = Arc::clone(&self.file);
         let node_id = self.node_id;
         let values = move || BrokerValues::new(Arc::clone(&file), node_id, &image());
-        let followers = Followers { listeners: self.listeners.clone(), peers };
-        follow_changes(followers, values, Arc::clone(&self.changed), &self.jobs);
+        let users = StoreUsers { listeners: self.listeners.clone(), peers };
+        spawn_reload_task(users, values, Arc::clone(&self.changed), &self.jobs);
     }
 
     /// Returns the authentication state of each listener.
@@ -190,21 +190,21 @@ impl NodeAuthentication {
         let values = BrokerValues::new(Arc::clone(&self.file), self.node_id, image);
         for listener in &self.listeners {
             // The reload task reports any failure.
-            listener.follow(&values.listener(&listener.name));
+            listener.reload_if_changed(&values.listener(&listener.name));
         }
     }
 
     /// Returns the validator for dynamic changes to this node's configuration.
-    pub(crate) fn check(&self) -> ValuesCheck {
+    pub(crate) fn validator(&self) -> ConfigValidator {
         let file = Arc::clone(&self.file);
         let node_id = self.node_id;
         let image = Arc::clone(&self.image);
         let changed = Arc::clone(&self.changed);
         let listeners = self.listeners.clone();
-        Box::new(move |then| {
+        Box::new(move |proposed| {
             let Some(image) = image.get() else { return Ok(()) };
             let now = BrokerValues::new(Arc::clone(&file), node_id, &image());
-            listeners.iter().try_for_each(|listener| listener.check(&now, then))?;
+            listeners.iter().try_for_each(|listener| listener.validate(&now, proposed))?;
             // Setting the same path again signals that the file has changed.
             changed.notify_one();
             Ok(())
@@ -212,7 +212,7 @@ impl NodeAuthentication {
     }
 
     /// Wraps `publish` so that listeners apply configuration changes as soon as they are published.
-    pub(crate) fn noticing(&self, mut publish: Publish) -> Publish {
+    pub(crate) fn wrap_publish(&self, mut publish: Publish) -> Publish {
         let changed = Arc::clone(&self.changed);
         Box::new(move |image, delta| {
             publish(image, delta);
@@ -223,8 +223,8 @@ impl NodeAuthentication {
     }
 
     /// Pairs each bound listener with its authentication state.
-    pub(crate) fn protect(&self, bound: Vec<Bound>) -> SecuredListeners {
-        let protected = bound.into_iter().map(|bound| {
+    pub(crate) fn secure(&self, bound: Vec<BoundListener>) -> SecuredListeners {
+        let secured = bound.into_iter().map(|bound| {
             let own = self
                 .listeners
                 .iter()
@@ -232,6 +232,6 @@ impl NodeAuthentication {
                 .expect("every endpoint of the configuration has one");
             (bound, Arc::clone(own))
         });
-        protected.collect()
+        secured.collect()
     }
 }

@@ -23,7 +23,7 @@ impl SecurityProtocol {
 
     /// Looks up a protocol by name, ignoring case.
     #[must_use]
-    pub fn of_name(name: &str) -> Option<Self> {
+    pub fn from_name(name: &str) -> Option<Self> {
         Self::ALL.into_iter().find(|protocol| protocol.name().eq_ignore_ascii_case(name.trim()))
     }
 
@@ -52,7 +52,7 @@ impl SecurityProtocol {
 
     /// Returns true if clients authenticate with SASL.
     #[must_use]
-    pub const fn has_login(self) -> bool {
+    pub const fn has_sasl(self) -> bool {
         matches!(self, Self::SaslPlaintext | Self::SaslSsl)
     }
 }
@@ -88,7 +88,7 @@ impl ProtocolMap {
                 )
                 .hint("specify pairs, for example EXTERNAL:SSL,INTERNAL:SASL_PLAINTEXT"));
             };
-            let Some(known) = SecurityProtocol::of_name(protocol) else {
+            let Some(known) = SecurityProtocol::from_name(protocol) else {
                 let detail = format!("Invalid security protocol `{}`", protocol.trim());
                 return Err(StartError::config(MAP, detail)
                     .hint("specify PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL"));
@@ -118,7 +118,7 @@ impl ProtocolMap {
     ///
     /// # Errors
     /// The map has no entry for the listener.
-    pub fn of(&self, name: &str) -> Result<SecurityProtocol, StartError> {
+    pub fn protocol_for(&self, name: &str) -> Result<SecurityProtocol, StartError> {
         let is_controller = self.controllers.iter().any(|controller| controller == name);
         match self.mapped(name) {
             Some(protocol) => Ok(protocol),
@@ -140,10 +140,10 @@ mod tests {
 
     #[test]
     fn controllers_without_an_entry_are_plaintext_only_among_plaintext_listeners() {
-        let of = |lines: &str, name: &str| {
+        let protocol_for = |lines: &str, name: &str| {
             let lines = format!("controller.listener.names=C\n{lines}");
             let (config, _) = ServerConfig::new(parse(&lines)).expect("valid values");
-            ProtocolMap::new(&config).and_then(|map| map.of(name)).map_err(|error| error.detail)
+            ProtocolMap::new(&config).and_then(|map| map.protocol_for(name)).map_err(|error| error.detail)
         };
         let missing = "No security protocol defined for listener C".to_owned();
         for (lines, name, expected) in [
@@ -162,9 +162,9 @@ mod tests {
             ),
             ("", "SASL_PLAINTEXT", Ok(SecurityProtocol::SaslPlaintext)),
         ] {
-            assert_eq!(of(lines, name), expected, "{lines}");
+            assert_eq!(protocol_for(lines, name), expected, "{lines}");
         }
-        assert!(of("listener.security.protocol.map=A", "A").is_err());
-        assert!(of("listener.security.protocol.map=A:TLS", "A").is_err());
+        assert!(protocol_for("listener.security.protocol.map=A", "A").is_err());
+        assert!(protocol_for("listener.security.protocol.map=A:TLS", "A").is_err());
     }
 }

@@ -20,29 +20,29 @@ pub(super) const DYNAMIC_TLS_SETTINGS: [&str; 10] = [
 ];
 
 /// Tracks the stores of a listener, or the stores used for connections to other nodes.
-pub(super) struct StoreWatch(Mutex<Seen>);
+pub(super) struct StoreWatch(Mutex<LastLoad>);
 
-struct Seen {
+struct LastLoad {
     /// The settings of the last load attempt, whether or not it succeeded.
     values: Vec<Option<String>>,
-    refusal: Option<String>,
+    error: Option<String>,
 }
 
 impl StoreWatch {
     /// Tracks stores that were loaded with `values`.
     pub(super) fn new(values: &ListenerValues<'_>) -> Self {
-        Self(Mutex::new(Seen { values: dynamic_tls_values(values), refusal: None }))
+        Self(Mutex::new(LastLoad { values: dynamic_tls_values(values), error: None }))
     }
 
     /// Returns true if the last load attempt used these settings.
-    pub(super) fn has_seen(&self, values: &ListenerValues<'_>) -> bool {
+    pub(super) fn is_unchanged(&self, values: &ListenerValues<'_>) -> bool {
         self.0.lock().values == dynamic_tls_values(values)
     }
 
     /// Reloads the stores if their settings or files have changed. `purpose` describes their use in
     /// log messages. Returns the error of the last reload for as long as the previous certificates
     /// stay in use.
-    pub(super) fn follow(
+    pub(super) fn reload_if_changed(
         &self,
         listener: &str,
         purpose: &str,
@@ -50,34 +50,34 @@ impl StoreWatch {
         has_changed_files: impl FnOnce() -> bool,
         reload: impl FnOnce() -> Result<(), TlsError>,
     ) -> Option<String> {
-        let mut seen = self.0.lock();
-        let wanted = dynamic_tls_values(values);
-        let has_new_values = wanted != seen.values;
+        let mut last_load = self.0.lock();
+        let current = dynamic_tls_values(values);
+        let has_new_values = current != last_load.values;
         if !has_new_values && !has_changed_files() {
-            return seen.refusal.clone();
+            return last_load.error.clone();
         }
         match reload() {
             Ok(()) => {
-                seen.refusal = None;
+                last_load.error = None;
                 tracing::info!(listener, purpose, "certificates reloaded");
             }
             Err(error) => {
                 // The file may be partially written, so keep retrying, but log each distinct error
                 // only once.
-                let refusal = error.to_string();
-                if has_new_values || seen.refusal.as_ref() != Some(&refusal) {
+                let message = error.to_string();
+                if has_new_values || last_load.error.as_ref() != Some(&message) {
                     tracing::warn!(
                         listener,
                         purpose,
-                        error = refusal,
+                        error = message,
                         "cannot reload certificates, the previous ones stay in use"
                     );
                 }
-                seen.refusal = Some(refusal);
+                last_load.error = Some(message);
             }
         }
-        seen.values = wanted;
-        seen.refusal.clone()
+        last_load.values = current;
+        last_load.error.clone()
     }
 }
 

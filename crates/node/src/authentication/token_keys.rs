@@ -22,7 +22,7 @@ use tokio::sync::Notify;
 use tokio::task::AbortHandle;
 use tokio::time::{sleep, timeout};
 
-use super::logins::LoginParts;
+use super::logins::SaslParts;
 
 const FETCH: JobKind = JobKind {
     name: "token-keys",
@@ -38,7 +38,7 @@ const SIGNED_TOKENS_HANDLER: &str = "OAuthBearerValidatorCallbackHandler";
 
 /// Minimum interval between fetches triggered by unknown keys, since any client can send such a
 /// token.
-const UNKNOWN_KEY_PAUSE: Duration = Duration::from_secs(2);
+const UNKNOWN_KEY_FETCH_INTERVAL: Duration = Duration::from_secs(2);
 
 /// Timeout for one fetch.
 const FETCH_TIMEOUT: Duration = Duration::from_secs(10);
@@ -46,7 +46,7 @@ const FETCH_TIMEOUT: Duration = Duration::from_secs(10);
 const FILE_BYTES_MAX: u64 = 1 << 20;
 
 /// The token validator of a listener.
-pub(super) enum TokenCheck {
+pub(super) enum TokenValidator {
     /// Unsigned tokens, which Kafka accepts if no handler is configured.
     Unsecured(UnsecuredSettings),
     Signed(TokenSettings, Arc<Keys>),
@@ -55,7 +55,7 @@ pub(super) enum TokenCheck {
 /// A key set that is refreshed periodically.
 pub(super) struct Keys {
     current: ArcSwap<KeySet>,
-    wanted: Arc<Notify>,
+    refresh_requested: Arc<Notify>,
     task: OnceLock<AbortHandle>,
 }
 
@@ -67,15 +67,15 @@ impl Drop for Keys {
     }
 }
 
-impl TokenCheck {
+impl TokenValidator {
     /// Reads the settings and, if signed tokens are required, starts fetching keys.
     pub(super) fn load(
         values: &ListenerValues<'_>,
         modules: &[LoginModule],
-        parts: &LoginParts,
+        parts: &SaslParts,
     ) -> Result<Self, JaasError> {
         let mechanism = Mechanism::OAuthBearer;
-        let value = |key: &str| values.of_mechanism(mechanism.name(), key);
+        let value = |key: &str| values.for_mechanism(mechanism.name(), key);
         let handler = value("sasl.server.callback.handler.class").unwrap_or_default();
         if !handler.ends_with(&format!(".{SIGNED_TOKENS_HANDLER}")) {
             let module = modules
@@ -92,7 +92,7 @@ impl TokenCheck {
         }
         let settings = TokenSettings::new(value)?;
         let source = KeySource::new(value, &parts.disk)?;
-        Ok(Self::Signed(settings, Keys::follow(source, parts.jobs.job(&FETCH))))
+        Ok(Self::Signed(settings, Keys::spawn(source, parts.jobs.job(&FETCH))))
     }
 
     /// Checks a token.
@@ -102,7 +102,7 @@ impl TokenCheck {
             Self::Signed(settings, keys) => {
                 let checked = settings.validate(token, &keys.current.load(), now_ms);
                 if matches!(checked, Err(TokenError::UnknownKey(_))) {
-                    keys.wanted.notify_one();
+                    keys.refresh_requested.notify_one();
                 }
                 checked
             }
@@ -111,16 +111,16 @@ impl TokenCheck {
 }
 
 impl Keys {
-    fn follow(source: KeySource, job: Job) -> Arc<Self> {
+    fn spawn(source: KeySource, job: Job) -> Arc<Self> {
         let keys = Arc::new(Self {
             current: ArcSwap::from_pointee(KeySet::default()),
-            wanted: Arc::default(),
+            refresh_requested: Arc::default(),
             task: OnceLock::new(),
         });
         let weak = Arc::downgrade(&keys);
-        let wanted = Arc::clone(&keys.wanted);
+        let refresh_requested = Arc::clone(&keys.refresh_requested);
         let task = tokio::spawn(async move {
-            let mut backoff = ExponentialBackoff::new(source.pause_min, source.pause_max);
+            let mut backoff = ExponentialBackoff::new(source.backoff_min, source.backoff_max);
             loop {
                 let fetched = source.fetch().await;
                 let Some(keys) = weak.upgrade() else { return };
@@ -142,9 +142,9 @@ impl Keys {
                         keys.current.store(Arc::new(set));
                         drop(keys);
                         backoff.reset();
-                        sleep(UNKNOWN_KEY_PAUSE).await;
+                        sleep(UNKNOWN_KEY_FETCH_INTERVAL).await;
                         // Fetch again after a notification and after a timeout alike.
-                        let _ = timeout(source.refresh, wanted.notified()).await;
+                        let _ = timeout(source.refresh_interval, refresh_requested.notified()).await;
                     }
                     Err(error) => {
                         tracing::warn!(
@@ -167,10 +167,10 @@ impl Keys {
 /// The location of a key set and its refresh schedule.
 struct KeySource {
     url: String,
-    place: KeyLocation,
-    refresh: Duration,
-    pause_min: Duration,
-    pause_max: Duration,
+    location: KeyLocation,
+    refresh_interval: Duration,
+    backoff_min: Duration,
+    backoff_max: Duration,
 }
 
 enum KeyLocation {
@@ -189,7 +189,7 @@ impl KeySource {
             .ok_or_else(|| {
                 JaasError(format!("The OAuth configuration option {URL} value must be non-null"))
             })?;
-        let place = match url.strip_prefix("file:") {
+        let location = match url.strip_prefix("file:") {
             // `file:/path` and `file:///path` are the same.
             Some(path) => {
                 KeyLocation::File(path.strip_prefix("//").unwrap_or(path).into(), Arc::clone(disk))
@@ -208,16 +208,16 @@ impl KeySource {
             Duration::from_millis(value).max(Duration::from_millis(10))
         };
         Ok(Self {
-            place,
-            refresh: millis("refresh"),
-            pause_min: millis("retry.backoff"),
-            pause_max: millis("retry.backoff.max"),
+            location,
+            refresh_interval: millis("refresh"),
+            backoff_min: millis("retry.backoff"),
+            backoff_max: millis("retry.backoff.max"),
             url: without_logins(&url),
         })
     }
 
     async fn fetch(&self) -> Result<KeySet, String> {
-        let text = match &self.place {
+        let text = match &self.location {
             KeyLocation::File(path, disk) => {
                 let path = path.clone();
                 let disk = Arc::clone(disk);

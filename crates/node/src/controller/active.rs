@@ -26,17 +26,17 @@ pub(crate) const STALL_MS: i64 = 500;
 
 /// Grace period after a stall during which no broker session expires, because heartbeats or their
 /// responses were delayed too.
-const CATCHING_UP_MS: i64 = 1_500;
+const STALL_GRACE_MS: i64 = 1_500;
 
 /// Upper limit on the grace period across consecutive stalls. A slow disk must not let a dead
 /// broker remain a leader.
-const CATCHING_UP_MAX_MS: i64 = 6_000;
+const STALL_GRACE_MAX_MS: i64 = 6_000;
 
 /// Maximum number of responses that can wait for a commit.
 const PARKED_MAX: usize = 100_000;
 
 /// The channel that receives the response to a request.
-pub(crate) type Caller = oneshot::Sender<Result<Response, ErrorCode>>;
+pub(crate) type Responder = oneshot::Sender<Result<Response, ErrorCode>>;
 
 /// The active controller of an epoch.
 pub(crate) struct ActiveController {
@@ -44,7 +44,7 @@ pub(crate) struct ActiveController {
     epoch: LeaderEpoch,
     /// Offset of the next batch.
     end: i64,
-    callers: HashMap<Token, Caller>,
+    responders: HashMap<Token, Responder>,
     next_token: u64,
     /// Batches that are not in the log yet.
     batches: Vec<Bytes>,
@@ -63,14 +63,14 @@ struct Stalls {
 
 impl Stalls {
     /// Extends the series with a stall at `now`, or starts a new series.
-    fn and(row: Option<Self>, now: MonotonicMillis) -> Self {
-        let row = row.filter(|row| now.millis_since(row.last) <= 2 * CATCHING_UP_MS);
-        Self { first: row.map_or(now, |row| row.first), last: now }
+    fn extend_or_start(series: Option<Self>, now: MonotonicMillis) -> Self {
+        let series = series.filter(|series| now.millis_since(series.last) <= 2 * STALL_GRACE_MS);
+        Self { first: series.map_or(now, |series| series.first), last: now }
     }
 
     /// Returns the time before which nothing expires.
-    fn catching_up_until(self) -> MonotonicMillis {
-        (self.last + CATCHING_UP_MS).min(self.first + CATCHING_UP_MAX_MS)
+    fn grace_until(self) -> MonotonicMillis {
+        (self.last + STALL_GRACE_MS).min(self.first + STALL_GRACE_MAX_MS)
     }
 }
 
@@ -103,7 +103,7 @@ impl ActiveController {
             runner,
             epoch: position.epoch,
             end: position.offset,
-            callers: HashMap::new(),
+            responders: HashMap::new(),
             next_token: 0,
             batches: Vec::new(),
             uncommitted: VecDeque::new(),
@@ -114,20 +114,20 @@ impl ActiveController {
 
     /// Records a stall of this thread or of the disks of a majority of voters.
     pub fn record_stall(&mut self, now: Now) {
-        self.stalls = Some(Stalls::and(self.stalls, now.steady_ms));
+        self.stalls = Some(Stalls::extend_or_start(self.stalls, now.monotonic_ms));
     }
 
     /// Activates the controller: writes the bootstrap records if the log is empty, and gives every
     /// broker a fresh session.
     pub fn activate(&mut self, seed: [u64; 2], now: Now) -> Result<(), LogError> {
-        let (answer, _) = oneshot::channel();
-        self.decide(Request::activate(seed), answer, now)?;
+        let (responder, _) = oneshot::channel();
+        self.decide(Request::activate(seed), responder, now)?;
         self.activated_at = Some(self.end);
         Ok(())
     }
 
     /// Returns true if [`ActiveController::activate`] has been called.
-    pub fn has_begun(&self) -> bool {
+    pub fn is_activation_started(&self) -> bool {
         self.activated_at.is_some()
     }
 
@@ -150,18 +150,18 @@ impl ActiveController {
     ///
     /// # Errors
     /// The records cannot be written.
-    pub fn decide(&mut self, request: Request, caller: Caller, now: Now) -> Result<(), LogError> {
+    pub fn decide(&mut self, request: Request, responder: Responder, now: Now) -> Result<(), LogError> {
         let token = Token(self.next_token);
         self.next_token += 1;
-        self.runner.set_wall_clock_lead(now.wall_ms - now.steady_ms.0);
-        match self.runner.submit(token, request, now.steady_ms) {
+        self.runner.set_wall_clock_lead(now.wall_ms - now.monotonic_ms.0);
+        match self.runner.submit(token, request, now.monotonic_ms) {
             Ok(step) => {
-                self.callers.insert(token, caller);
-                self.take(step, now)
+                self.responders.insert(token, responder);
+                self.apply_step(step, now)
             }
             Err(_) => {
                 // The caller may no longer be waiting.
-                let _ = caller.send(Err(ErrorCode::RequestTimedOut));
+                let _ = responder.send(Err(ErrorCode::RequestTimedOut));
                 Ok(())
             }
         }
@@ -173,23 +173,23 @@ impl ActiveController {
     /// See [`ActiveController::decide`].
     pub fn expire(&mut self, now: Now) -> Result<(), LogError> {
         let oldest = self.uncommitted.front();
-        if oldest.is_some_and(|batch| now.steady_ms.millis_since(batch.decided_ms) > STALL_MS) {
+        if oldest.is_some_and(|batch| now.monotonic_ms.millis_since(batch.decided_ms) > STALL_MS) {
             self.record_stall(now);
         }
-        if self.next_deadline().is_none_or(|at| at > now.steady_ms) {
+        if self.next_deadline().is_none_or(|at| at > now.monotonic_ms) {
             return Ok(());
         }
-        self.runner.set_wall_clock_lead(now.wall_ms - now.steady_ms.0);
-        let step = self.runner.tick(now.steady_ms);
-        self.take(step, now)
+        self.runner.set_wall_clock_lead(now.wall_ms - now.monotonic_ms.0);
+        let step = self.runner.tick(now.monotonic_ms);
+        self.apply_step(step, now)
     }
 
     /// Returns the next monotonic time at which [`ActiveController::expire`] has work to do.
     pub fn next_deadline(&self) -> Option<MonotonicMillis> {
-        let next = self.runner.next_deadline().filter(|_| self.has_begun());
-        let catching_up_until =
-            self.stalls.map_or(MonotonicMillis(i64::MIN), Stalls::catching_up_until);
-        next.map(|at| at.max(catching_up_until))
+        let next = self.runner.next_deadline().filter(|_| self.is_activation_started());
+        let grace_until =
+            self.stalls.map_or(MonotonicMillis(i64::MIN), Stalls::grace_until);
+        next.map(|at| at.max(grace_until))
     }
 
     /// Takes the batches produced since the last call, to be appended to the log.
@@ -226,18 +226,18 @@ impl ActiveController {
 
     /// Responds to the requests whose records are committed.
     pub fn respond_before(&mut self, end: i64) {
-        let answers = self.runner.committed(end);
-        self.answer(answers);
+        let responses = self.runner.committed(end);
+        self.respond(responses);
     }
 
     /// Ends the term and fails pending requests, whose outcome this controller cannot know.
-    pub fn end(self, code: ErrorCode) {
-        for caller in self.callers.into_values() {
-            let _ = caller.send(Err(code));
+    pub fn resign(self, code: ErrorCode) {
+        for responder in self.responders.into_values() {
+            let _ = responder.send(Err(code));
         }
     }
 
-    fn take(&mut self, step: Step<Controller>, now: Now) -> Result<(), LogError> {
+    fn apply_step(&mut self, step: Step<Controller>, now: Now) -> Result<(), LogError> {
         let Step { records, replies } = step;
         if !records.is_empty() {
             let level = self.runner.machine().image().metadata_version();
@@ -254,18 +254,18 @@ impl ActiveController {
                 records,
                 provenance,
                 bytes,
-                decided_ms: now.steady_ms,
+                decided_ms: now.monotonic_ms,
             });
             self.batches.push(batch);
         }
-        self.answer(replies);
+        self.respond(replies);
         Ok(())
     }
 
-    fn answer(&mut self, answers: Vec<Answer<Response>>) {
-        for Answer { token, response } in answers {
-            if let Some(caller) = self.callers.remove(&token) {
-                let _ = caller.send(Ok(response));
+    fn respond(&mut self, responses: Vec<Answer<Response>>) {
+        for Answer { token, response } in responses {
+            if let Some(responder) = self.responders.remove(&token) {
+                let _ = responder.send(Ok(response));
             }
         }
     }
@@ -281,7 +281,7 @@ mod tests {
 
     use super::*;
 
-    const NOW: Now = Now { wall_ms: 5, steady_ms: MonotonicMillis(7) };
+    const NOW: Now = Now { wall_ms: 5, monotonic_ms: MonotonicMillis(7) };
 
     fn controller(offset: i64) -> ActiveController {
         let settings = Settings::new("cluster", NodeId(1), ServerConfig::default());
@@ -297,7 +297,7 @@ mod tests {
     }
 
     #[test]
-    fn decisions_are_published_and_answered_once_they_are_committed() {
+    fn publication_and_response_wait_for_the_commit() {
         let mut active = controller(1);
         active.activate([1, 2], NOW).expect("encoded");
         let first = active.take_batches().expect("the first records of a log");
@@ -305,48 +305,48 @@ mod tests {
         let end = active.end;
         // Raft appends a control record for a new voter.
         active.advance_offsets(AppendPosition { epoch: LeaderEpoch(4), offset: end + 1 }, 1);
-        let (caller, mut answered) = oneshot::channel();
+        let (responder, mut receiver) = oneshot::channel();
         let topic = CreatableTopic { name: "t".to_owned(), ..CreatableTopic::default() };
         let request = CreateTopicsRequest { topics: vec![topic], ..Default::default() };
-        active.decide(Request::call(request, 7, [3, 4]), caller, NOW).expect("encoded");
+        active.decide(Request::call(request, 7, [3, 4]), responder, NOW).expect("encoded");
         assert_eq!(active.take_batches(), None, "there is no broker for the topic");
         let mut publisher = Publisher::new(MetadataImage::empty());
         let published = active.publish_before(end, &mut publisher).expect("records that fit");
         assert_eq!(published, first.len() as u64);
         assert_eq!(publisher.image().provenance.offset, end - 1);
         active.respond_before(end);
-        assert!(active.is_active(end) && answered.try_recv().is_err(), "it saw a later record");
+        assert!(active.is_active(end) && receiver.try_recv().is_err(), "it saw a later record");
         active.respond_before(end + 1);
-        let answer = answered.try_recv().expect("answered").expect("decided").into_body();
-        assert!(matches!(answer, Some(ResponseBody::CreateTopics(_))));
+        let response = receiver.try_recv().expect("answered").expect("decided").into_body();
+        assert!(matches!(response, Some(ResponseBody::CreateTopics(_))));
     }
 
     #[test]
-    fn nothing_expires_while_commits_are_held_up() {
+    fn nothing_expires_while_commits_are_stalled() {
         let mut active = controller(1);
         active.activate([1, 2], NOW).expect("encoded");
         let no_op = active.next_deadline().expect("an idle record");
-        let late = Now { steady_ms: no_op + 10_000, ..NOW };
+        let late = Now { monotonic_ms: no_op + 10_000, ..NOW };
         active.take_batches();
         active.expire(late).expect("encoded");
         assert_eq!(active.take_batches(), None, "the first records are not committed yet");
-        let catching_up_until = late.steady_ms + CATCHING_UP_MS;
-        assert_eq!(active.next_deadline(), Some(catching_up_until));
+        let grace_until = late.monotonic_ms + STALL_GRACE_MS;
+        assert_eq!(active.next_deadline(), Some(grace_until));
         // Even if every commit is slow, the grace period eventually ends.
         let mut now = late;
         while active.take_batches().is_none() {
-            now.steady_ms += STALL_MS;
+            now.monotonic_ms += STALL_MS;
             active.expire(now).expect("encoded");
         }
-        assert_eq!(now.steady_ms, late.steady_ms + CATCHING_UP_MAX_MS);
+        assert_eq!(now.monotonic_ms, late.monotonic_ms + STALL_GRACE_MAX_MS);
     }
 
     #[test]
-    fn open_requests_learn_that_the_controller_is_another_one() {
+    fn pending_requests_fail_with_not_controller() {
         let mut active = controller(1);
-        let (caller, mut answered) = oneshot::channel();
-        active.decide(Request::activate([1, 2]), caller, NOW).expect("encoded");
-        active.end(ErrorCode::NotController);
-        assert_eq!(answered.try_recv(), Ok(Err(ErrorCode::NotController)));
+        let (responder, mut receiver) = oneshot::channel();
+        active.decide(Request::activate([1, 2]), responder, NOW).expect("encoded");
+        active.resign(ErrorCode::NotController);
+        assert_eq!(receiver.try_recv(), Ok(Err(ErrorCode::NotController)));
     }
 }

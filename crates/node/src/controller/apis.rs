@@ -10,7 +10,7 @@ use std::sync::{Arc, OnceLock};
 use bytes::{Bytes, BytesMut};
 use ottla_broker::metrics::jobs::job_failures;
 use ottla_broker::{
-    Answer, Broker, Connection, ControllerChannel as _, Gate, Outcome, Piece,
+    Completion, Broker, Connection, ControllerChannel as _, AuthorizingController, RequestOutcome, ResponseChunk,
     controller_api_versions, node_error,
 };
 use ottla_ids::NodeId;
@@ -28,7 +28,7 @@ use ottla_wire::messages::{
 use ottla_wire::{ApiKey, EncodeError, ErrorCode, Writer};
 
 use crate::membership::Liveness;
-use crate::membership::envelope::{UnsealError, unseal};
+use crate::membership::envelope::{EnvelopeError, unwrap_request};
 use crate::quorum::QuorumHandle;
 
 /// Memory limit for the decoded array elements of one request.
@@ -44,7 +44,7 @@ pub(crate) struct ControllerApis {
     pub jobs: JobMonitor,
     pub quorum: Arc<QuorumHandle>,
     /// Authorizes requests.
-    pub gate: Arc<Gate>,
+    pub gate: Arc<AuthorizingController>,
     /// `unstable.api.versions.enable`.
     pub has_unstable_versions: bool,
     /// The broker in this process, once it is built.
@@ -61,7 +61,7 @@ impl ControllerApis {
     ///
     /// # Errors
     /// Returns the reason for rejecting the request and closing the connection.
-    pub(crate) async fn answer(
+    pub(crate) async fn handle(
         &self,
         connection: &Arc<Connection>,
         frame: Bytes,
@@ -70,54 +70,54 @@ impl ControllerApis {
         let start = decode_request_header(&mut reader).map_err(|error| error.to_string())?;
         let api = start.api_key;
         let version = start.header.request_api_version;
-        let address = Address { api, version, correlation_id: start.header.correlation_id };
+        let address = ReplyTo { api, version, correlation_id: start.header.correlation_id };
         let client_id = start.header.client_id.unwrap_or_default();
         if !self.versions(api).contains(&version) {
             if api == ApiKey::ApiVersions {
-                let refused = ApiVersionsResponse {
+                let error_response = ApiVersionsResponse {
                     error_code: ErrorCode::UnsupportedVersion.code(),
                     ..ApiVersionsResponse::default()
                 };
-                return Address { version: 0, ..address }.reply(&refused.into()).map(Some);
+                return ReplyTo { version: 0, ..address }.reply(&error_response.into()).map(Some);
             }
             return Err(format!("version {version} of {api} is not supported"));
         }
         // Without a local broker, the controller handles the request as it would a forwarded
         // request.
-        if let Some(broker) = self.broker.get().filter(|_| !is_answered_here(api)) {
-            return ask_broker(broker, connection, frame.clone(), api).await.map(Some);
+        if let Some(broker) = self.broker.get().filter(|_| !is_node_api(api)) {
+            return call_broker(broker, connection, frame.clone(), api).await.map(Some);
         }
         let body = RequestBody::decode(api, &mut reader, version)
             .map_err(|error| format!("malformed {api} request, version {version}: {error}"))?;
         let sender = connection.requester(&client_id);
-        let is_of_node = is_answered_here(api);
-        if is_of_node && let Some(refusal) = self.gate.refusal(&body, version, sender) {
-            return address.reply(&refusal).map(Some);
+        let is_node_request = is_node_api(api);
+        if is_node_request && let Some(denial) = self.gate.denial_response(&body, version, sender) {
+            return address.reply(&denial).map(Some);
         }
-        self.liveness.heard(connection.id, &body).await;
-        let asks_for_jobs = matches!(&body, RequestBody::BrokerHeartbeat(request)
+        self.liveness.observe_request(connection.id, &body).await;
+        let requests_jobs = matches!(&body, RequestBody::BrokerHeartbeat(request)
             if JobFailures::is_asked_for(&request.unknown_tagged_fields));
         let mut response = match body {
             RequestBody::ApiVersions(request) => self.api_versions(&request, version).into(),
             RequestBody::DescribeCluster(request) => {
                 let mut described = self.describe_cluster(&request, connection);
                 if request.include_cluster_authorized_operations && described.error_code == 0 {
-                    described.cluster_authorized_operations = self.gate.operations(sender);
+                    described.cluster_authorized_operations = self.gate.authorized_operations(sender);
                 }
                 described.into()
             }
-            RequestBody::Envelope(request) => self.unseal(&request).await?.into(),
+            RequestBody::Envelope(request) => self.handle_envelope(&request).await?.into(),
             body if SERVED_APIS.contains(&api) => {
-                match self.quorum.exchange(body, version, &connection.listener).await {
+                match self.quorum.call_raft(body, version, &connection.listener).await {
                     Ok(response) => response,
                     Err(_) => return Ok(None),
                 }
             }
             body => {
-                let decided = if is_of_node {
-                    self.quorum.ask(body, version, sender).await
+                let decided = if is_node_request {
+                    self.quorum.send(body, version, sender).await
                 } else {
-                    self.gate.ask(body, version, sender).await
+                    self.gate.send(body, version, sender).await
                 };
                 match decided.map_err(|code| (code, node_error(api, code))) {
                     Ok(response) | Err((_, Some(response))) => response,
@@ -129,7 +129,7 @@ impl ControllerApis {
                 }
             }
         };
-        if asks_for_jobs && let ResponseBody::BrokerHeartbeat(heartbeat) = &mut response {
+        if requests_jobs && let ResponseBody::BrokerHeartbeat(heartbeat) = &mut response {
             let failures = job_failures(&self.jobs, self.node_id);
             // The strings are short, so encoding cannot fail.
             heartbeat.unknown_tagged_fields.extend(failures.field().ok());
@@ -194,20 +194,20 @@ impl ControllerApis {
 
     /// Passes a forwarded request to the controller. Any error other than `NOT_CONTROLLER` closes
     /// the client's connection.
-    async fn unseal(&self, request: &EnvelopeRequest) -> Result<EnvelopeResponse, String> {
+    async fn handle_envelope(&self, request: &EnvelopeRequest) -> Result<EnvelopeResponse, String> {
         let error = |code: ErrorCode| EnvelopeResponse {
             error_code: code.code(),
             ..EnvelopeResponse::default()
         };
-        let unsealed = match unseal(request) {
-            Ok(unsealed) => unsealed,
-            Err(UnsealError::Sender(code)) => return Ok(error(code)),
+        let inner = match unwrap_request(request) {
+            Ok(inner) => inner,
+            Err(EnvelopeError::Sender(code)) => return Ok(error(code)),
             Err(malformed) => return Err(format!("malformed envelope: {malformed}")),
         };
-        let body = unsealed.body.clone();
-        let version = unsealed.version;
-        let answered = self.gate.ask(body, version, unsealed.sender.requester()).await;
-        Ok(match answered.map(|response| unsealed.answer(&response)) {
+        let body = inner.body.clone();
+        let version = inner.version;
+        let result = self.gate.send(body, version, inner.sender.requester()).await;
+        Ok(match result.map(|response| inner.encode_response(&response)) {
             Ok(Ok(data)) => {
                 EnvelopeResponse { response_data: Some(data), ..EnvelopeResponse::default() }
             }
@@ -221,23 +221,23 @@ impl ControllerApis {
 }
 
 /// Passes a request to the broker in this process.
-pub(crate) async fn ask_broker(
+pub(crate) async fn call_broker(
     broker: &Broker,
     connection: &Arc<Connection>,
     frame: Bytes,
     api: ApiKey,
 ) -> Result<Frame, String> {
-    let Answer::Now(outcome) = broker.handle(connection, frame).await else {
+    let Completion::Ready(outcome) = broker.handle(connection, frame).await else {
         return Err(format!("{api} is not supported on {}", connection.listener));
     };
     match outcome {
-        Outcome::Reply { size, pieces } => {
+        RequestOutcome::Reply { size, chunks } => {
             let mut framed = BytesMut::with_capacity(4 + size as usize);
             framed.extend_from_slice(&size.to_be_bytes());
-            for piece in pieces {
-                match piece {
-                    Piece::Bytes(bytes) => framed.extend_from_slice(&bytes),
-                    Piece::File(_) => {
+            for chunk in chunks {
+                match chunk {
+                    ResponseChunk::Bytes(bytes) => framed.extend_from_slice(&bytes),
+                    ResponseChunk::File(_) => {
                         return Err(format!(
                             "{api} cannot return records on a controller listener"
                         ));
@@ -246,13 +246,13 @@ pub(crate) async fn ask_broker(
             }
             Ok(framed.freeze())
         }
-        Outcome::Silent => Err(format!("{api} has no response")),
-        Outcome::Close(reason) => Err(reason),
+        RequestOutcome::NoResponse => Err(format!("{api} has no response")),
+        RequestOutcome::Close(reason) => Err(reason),
     }
 }
 
 /// Returns true for the Raft APIs and the APIs that nodes call on their own behalf.
-fn is_answered_here(api: ApiKey) -> bool {
+fn is_node_api(api: ApiKey) -> bool {
     SERVED_APIS.contains(&api)
         || matches!(
             api,
@@ -270,13 +270,13 @@ fn is_answered_here(api: ApiKey) -> bool {
 
 /// The request that a response belongs to.
 #[derive(Clone, Copy)]
-struct Address {
+struct ReplyTo {
     api: ApiKey,
     version: i16,
     correlation_id: i32,
 }
 
-impl Address {
+impl ReplyTo {
     fn reply(self, response: &ResponseBody) -> Result<Frame, String> {
         let Self { api, version, correlation_id } = self;
         let mut writer = Writer::contiguous(256);

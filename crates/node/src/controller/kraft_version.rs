@@ -9,7 +9,7 @@ use ottla_wire::messages::update_features_request::FeatureUpdateKey;
 use ottla_wire::messages::{RequestBody as WireRequest, UpdateFeaturesResponse};
 
 /// The level required for a dynamic quorum (KIP-853), which is also the highest level.
-const VOTERS_IN_LOG: i16 = 1;
+const DYNAMIC_QUORUM_LEVEL: i16 = 1;
 
 /// `FeatureUpdate.UpgradeType` code.
 const UPGRADE: i8 = 1;
@@ -24,24 +24,24 @@ pub(crate) struct Upgrade {
 /// Removes the upgrade from the request and returns it. Any other change to `kraft.version` is left
 /// for the state machine to reject.
 pub(crate) fn take_upgrade(request: &mut Request, current: i16) -> Option<Upgrade> {
-    let RequestBody::Call { body: WireRequest::UpdateFeatures(wanted), .. } = &mut request.body
+    let RequestBody::Call { body: WireRequest::UpdateFeatures(requested), .. } = &mut request.body
     else {
         return None;
     };
     let is_upgrade = |update: &FeatureUpdateKey| {
         update.feature == KRAFT_VERSION
-            && current < VOTERS_IN_LOG
-            && update.max_version_level == VOTERS_IN_LOG
+            && current < DYNAMIC_QUORUM_LEVEL
+            && update.max_version_level == DYNAMIC_QUORUM_LEVEL
             && update.upgrade_type == UPGRADE
             && !update.allow_downgrade
     };
-    let at = wanted.feature_updates.iter().position(is_upgrade)?;
-    let level = wanted.feature_updates.remove(at).max_version_level;
-    Some(Upgrade { level, is_validate_only: wanted.validate_only })
+    let at = requested.feature_updates.iter().position(is_upgrade)?;
+    let level = requested.feature_updates.remove(at).max_version_level;
+    Some(Upgrade { level, is_validate_only: requested.validate_only })
 }
 
 /// Builds the response for an upgrade that the quorum cannot perform.
-pub(crate) fn refused(reason: &str) -> Response {
+pub(crate) fn error_response(reason: &str) -> Response {
     let response = UpdateFeaturesResponse {
         error_code: ErrorCode::InvalidUpdateVersion.code(),
         error_message: Some(format!(
@@ -76,14 +76,14 @@ mod tests {
             }
             other => panic!("{other:?}"),
         };
-        let mut wanted = request(1);
+        let mut requested = request(1);
         let upgrade = Upgrade { level: 1, is_validate_only: false };
-        assert_eq!(take_upgrade(&mut wanted, 0), Some(upgrade));
-        assert_eq!(names(wanted), ["group.version"]);
+        assert_eq!(take_upgrade(&mut requested, 0), Some(upgrade));
+        assert_eq!(names(requested), ["group.version"]);
         for (level, current) in [(1, 1), (0, 1), (9, 0)] {
-            let mut wanted = request(level);
-            assert_eq!(take_upgrade(&mut wanted, current), None);
-            assert_eq!(names(wanted).len(), 2);
+            let mut requested = request(level);
+            assert_eq!(take_upgrade(&mut requested, current), None);
+            assert_eq!(names(requested).len(), 2);
         }
     }
 }

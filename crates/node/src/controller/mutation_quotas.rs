@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use ottla_broker::Requester;
 use ottla_controller::MutationQuota;
-use ottla_coordinator_runtime::metrics::Families;
+use ottla_coordinator_runtime::metrics::MetricsWriter;
 use ottla_metadata::MetadataImage;
 use ottla_metadata::config::ServerConfig;
 use ottla_metadata::image::Security;
@@ -35,8 +35,8 @@ impl ControllerMutationQuotas {
     /// Creates quotas with the configured sample windows.
     pub fn new(config: &ServerConfig, clock: SteadyClock) -> Self {
         let windows = Windows {
-            count: config.whole("controller.quota.window.num").try_into().unwrap_or(u32::MAX),
-            size_ms: 1000 * config.whole("controller.quota.window.size.seconds"),
+            count: config.long("controller.quota.window.num").try_into().unwrap_or(u32::MAX),
+            size_ms: 1000 * config.long("controller.quota.window.size.seconds"),
         };
         Self {
             clients: Arc::new(Mutex::new(MutationQuotas::new(windows))),
@@ -46,7 +46,7 @@ impl ControllerMutationQuotas {
     }
 
     /// Writes each client's remaining tokens under Kafka's metric names.
-    pub fn write_metrics(&self, metrics: &mut Families<'_>) -> fmt::Result {
+    pub fn write_metrics(&self, metrics: &mut MetricsWriter<'_>) -> fmt::Result {
         let clients = self.clients.lock().unwrap_or_else(PoisonError::into_inner);
         let report = clients.report(self.clock.now().0);
         drop(clients);
@@ -62,7 +62,7 @@ impl ControllerMutationQuotas {
     }
 
     /// Returns the quota that applies to a request.
-    pub fn of(
+    pub fn quota_for(
         &self,
         api: ApiKey,
         principal: &Principal,

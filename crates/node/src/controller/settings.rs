@@ -19,7 +19,7 @@ use crate::remote_storage::store_url;
 pub(crate) fn controller_settings(parts: &SourceParts<'_>) -> Result<Settings, StartError> {
     let SourceParts { node, storage, .. } = *parts;
     let NodeContext { config, environment, node_id, membership } = node;
-    if storage.is_new && membership.is_by_itself {
+    if storage.is_new && membership.is_standalone {
         let format = MetadataFormat {
             config,
             node_id,
@@ -31,7 +31,7 @@ pub(crate) fn controller_settings(parts: &SourceParts<'_>) -> Result<Settings, S
     }
     let formatted = BootstrapRecords::read(environment.disk.as_ref(), &storage.metadata_directory)?;
     let mut server = config.clone();
-    if membership.is_by_itself {
+    if membership.is_standalone {
         // No-op records show followers that the leader is alive, and a single-node quorum has no
         // followers.
         server.set_default("metadata.max.idle.interval.ms", "0");
@@ -45,7 +45,7 @@ pub(crate) fn controller_settings(parts: &SourceParts<'_>) -> Result<Settings, S
         settings.bootstrap_features = formatted.levels;
     }
     // Eligible leader replicas serve no purpose when every partition has a single replica.
-    if membership.is_by_itself {
+    if membership.is_standalone {
         settings.bootstrap_features.retain(|(name, _)| name != ELR_VERSION);
     }
     settings.bootstrap_records = formatted.others;
@@ -132,7 +132,7 @@ mod tests {
         let membership = Membership {
             is_broker: true,
             is_controller: true,
-            is_by_itself: true,
+            is_standalone: true,
             may_have_peers: false,
         };
         let node = NodeContext { config: &config, environment, node_id: NodeId(1), membership };
@@ -157,14 +157,14 @@ mod tests {
         Ok(image)
     }
 
-    async fn ask(
+    async fn send(
         controller: &MetadataSource,
         request: impl Into<RequestBody>,
         version: i16,
     ) -> ResponseBody {
         controller
             .channel()
-            .ask(request.into(), version, Requester::BROKER)
+            .send(request.into(), version, Requester::BROKER)
             .await
             .expect("an answer")
     }
@@ -190,7 +190,7 @@ mod tests {
             log_dirs: vec![Uuid::from_bytes([2; 16])],
             ..BrokerRegistrationRequest::default()
         };
-        let ResponseBody::BrokerRegistration(registered) = ask(&controller, registration, 4).await
+        let ResponseBody::BrokerRegistration(registered) = send(&controller, registration, 4).await
         else {
             panic!("another response");
         };
@@ -201,7 +201,7 @@ mod tests {
             current_metadata_offset: i64::MAX,
             ..BrokerHeartbeatRequest::default()
         };
-        ask(&controller, heartbeat, 1).await;
+        send(&controller, heartbeat, 1).await;
         let fenced = Arc::new(Mutex::new(Vec::new()));
         let seen = Arc::clone(&fenced);
         let publish = move |image: &Arc<MetadataImage>, _: &MetadataDelta| {
@@ -211,26 +211,26 @@ mod tests {
         clock.step(60 * 60 * 1000);
         // The controller checks for expired sessions between requests.
         for _ in 0..100 {
-            ask(&controller, DescribeQuorumRequest::default(), 2).await;
+            send(&controller, DescribeQuorumRequest::default(), 2).await;
         }
         controller.stop();
         assert_eq!(*fenced.lock(), [false]);
     }
 
     #[tokio::test]
-    async fn cluster_that_kafka_formatted_begins_with_the_served_levels() {
+    async fn cluster_formatted_by_kafka_starts_with_the_supported_levels() {
         let environment = formatted(CHECKPOINT);
         let image = run(&environment).await.expect("a new cluster");
         assert_eq!(run(&environment).await.expect("a cluster").features, image.features);
         let levels: Vec<_> = image.features.iter().map(|(name, level)| (&**name, *level)).collect();
-        let served = [
+        let supported = [
             ("group.version", 1),
             ("metadata.version", 33),
             ("share.version", 2),
             ("streams.version", 1),
             ("transaction.version", 2),
         ];
-        assert_eq!(levels, served);
+        assert_eq!(levels, supported);
         assert_eq!(image.kraft_version, 1);
         let is_alice = |record: &MetadataRecord| match record {
             MetadataRecord::UserScramCredential(user) => user.name == "alice",
@@ -240,8 +240,8 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn newer_formatted_levels_are_refused_before_the_log_is_written() {
-        let levels = bootstrap::first_records([(METADATA_VERSION, 1000)], &[], 0).expect("records");
+    async fn newer_formatted_levels_are_rejected_before_the_log_is_written() {
+        let levels = bootstrap::bootstrap_checkpoint([(METADATA_VERSION, 1000)], &[], 0).expect("records");
         let environment = formatted(&levels);
         let error = run(&environment).await.expect_err("a level of the future");
         assert!(error.detail.contains("metadata.version is 1000"), "{error}");

@@ -8,7 +8,7 @@ use crate::error::StartError;
 use crate::metadata_log::feature_check::first_unsupported;
 use crate::network::Endpoint;
 
-const REFUSED: &str = "cannot join the cluster";
+const CANNOT_JOIN: &str = "cannot join the cluster";
 
 /// Rejects a cluster whose metadata requires something that this node does not support. For
 /// example, a broker that ignores ACLs would let any client read topics that the other brokers
@@ -19,7 +19,7 @@ const REFUSED: &str = "cannot join the cluster";
 pub(crate) fn check_cluster(image: &MetadataImage, has_authorizer: bool) -> Result<(), StartError> {
     let levels = image.features.iter().map(|(name, level)| (name.as_str(), *level));
     if let Some(level) = first_unsupported(levels) {
-        return Err(StartError::new(REFUSED, &level).hint(format!(
+        return Err(StartError::new(CANNOT_JOIN, &level).hint(format!(
             "run `kafka-features.sh --bootstrap-server HOST:PORT {}`",
             level.downgrade()
         )));
@@ -27,7 +27,7 @@ pub(crate) fn check_cluster(image: &MetadataImage, has_authorizer: bool) -> Resu
     let acls = image.security.acls.len();
     if acls > 0 && !has_authorizer {
         let detail = format!("its metadata has {acls} ACLs, and this node has no authorizer");
-        return Err(StartError::new(REFUSED, detail)
+        return Err(StartError::new(CANNOT_JOIN, detail)
             .hint(format!("add {AUTHORIZER}={STANDARD_AUTHORIZER}, as on the other nodes")));
     }
     Ok(())
@@ -48,7 +48,7 @@ pub(super) fn check_listeners(
     for broker in others {
         let Some(endpoint) = broker.endpoint(listener) else {
             let detail = format!("broker {} has no listener {listener}", broker.id);
-            return Err(StartError::new(REFUSED, detail).hint(
+            return Err(StartError::new(CANNOT_JOIN, detail).hint(
                 "set inter.broker.listener.name to the listener that is used between brokers",
             ));
         };
@@ -57,7 +57,7 @@ pub(super) fn check_listeners(
                 "listener {listener} of broker {} uses a security protocol other than {}",
                 broker.id, own.protocol
             );
-            return Err(StartError::new(REFUSED, detail).hint(
+            return Err(StartError::new(CANNOT_JOIN, detail).hint(
                 "map the listener to the same protocol in listener.security.protocol.map on \
                      every broker",
             ));
@@ -97,7 +97,7 @@ mod tests {
     }
 
     #[test]
-    fn clusters_that_ask_for_more_are_refused_with_the_reason() {
+    fn unsupported_clusters_are_rejected_with_a_reason() {
         let level = FeatureLevelRecord {
             name: "metadata.version".to_owned(),
             feature_level: 1000,
@@ -114,9 +114,9 @@ mod tests {
         ] {
             let mut image = MetadataImage::empty();
             image.apply(&record).expect("a record that fits");
-            let refusal =
+            let error =
                 check_cluster(&image, false).and(check_listeners(&image, NodeId(1), &own)).err();
-            let detail = refusal.map(|refusal| refusal.detail);
+            let detail = error.map(|error| error.detail);
             match (detail, reason) {
                 (None, None) => {}
                 (Some(detail), Some(reason)) => assert!(detail.contains(reason), "{detail}"),

@@ -27,13 +27,13 @@ use crate::error::{NODE_WITHOUT_PERMISSION, StartError};
 const REGISTRATION_VERSION: i16 = 4;
 const HEARTBEAT_VERSION: i16 = 2;
 const ASSIGNMENT_VERSION: i16 = 0;
-const IN_SYNC_VERSION: i16 = 3;
+const ALTER_PARTITION_VERSION: i16 = 3;
 
 /// Heartbeat interval during startup and shutdown.
 const FAST_HEARTBEAT_INTERVAL: Duration = Duration::from_millis(10);
 
 /// Maximum heartbeat interval during shutdown.
-const SHUTDOWN_PAUSE_MAX: Duration = Duration::from_millis(50);
+const SHUTDOWN_INTERVAL_MAX: Duration = Duration::from_millis(50);
 
 /// How long a broker stays fenced after a disk was full, since the disk would otherwise fill up
 /// again immediately.
@@ -43,8 +43,8 @@ const DISK_FULL_HOLD: Duration = Duration::from_secs(5);
 const CONTROLLER_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Initial backoff between registration attempts. It doubles after each attempt, up to the maximum.
-const REGISTRATION_PAUSE: Duration = Duration::from_millis(50);
-const REGISTRATION_PAUSE_MAX: Duration = Duration::from_secs(2);
+const REGISTRATION_BACKOFF: Duration = Duration::from_millis(50);
+const REGISTRATION_BACKOFF_MAX: Duration = Duration::from_secs(2);
 
 /// Retry timeouts for a starting broker.
 #[derive(Clone, Copy, Debug)]
@@ -108,10 +108,10 @@ impl BrokerRegistration {
         request: BrokerRegistrationRequest,
         retry_timeouts: RetryTimeouts,
     ) -> Result<Self, StartError> {
-        let begun = Instant::now();
+        let started_at = Instant::now();
         let node_id = NodeId(request.broker_id);
         let request = RequestBody::from(request);
-        let refused = |code: ErrorCode| {
+        let start_error = |code: ErrorCode| {
             let primary = format!("cannot register broker {node_id}");
             let failed = StartError::new(primary, format!("{}: {}", code.name(), code.message()));
             match code {
@@ -125,11 +125,11 @@ impl BrokerRegistration {
                 _ => failed,
             }
         };
-        let mut backoff = ExponentialBackoff::new(REGISTRATION_PAUSE, REGISTRATION_PAUSE_MAX);
+        let mut backoff = ExponentialBackoff::new(REGISTRATION_BACKOFF, REGISTRATION_BACKOFF_MAX);
         let epoch = loop {
             let request = request.clone();
-            let answer = controller.ask(request, REGISTRATION_VERSION, Requester::BROKER).await;
-            let code = match answer {
+            let result = controller.send(request, REGISTRATION_VERSION, Requester::BROKER).await;
+            let code = match result {
                 Ok(ResponseBody::BrokerRegistration(response)) if response.error_code == 0 => {
                     break BrokerEpoch(response.broker_epoch);
                 }
@@ -139,12 +139,12 @@ impl BrokerRegistration {
                 Ok(_) => ErrorCode::UnknownServerError,
                 Err(code) => code,
             };
-            let pause = backoff.next_delay();
-            if begun.elapsed() + pause > retry_timeouts.for_error(code) {
-                return Err(refused(code));
+            let delay = backoff.next_delay();
+            if started_at.elapsed() + delay > retry_timeouts.for_error(code) {
+                return Err(start_error(code));
             }
             tracing::info!(code = code.name(), "not registered yet, will retry");
-            tokio::time::sleep(pause).await;
+            tokio::time::sleep(delay).await;
         };
         Ok(Self {
             controller,
@@ -167,7 +167,7 @@ impl BrokerRegistration {
     }
 
     /// Records that the broker has read the metadata log up to `offset`.
-    pub fn read_up_to(&self, offset: i64) {
+    pub fn advance_metadata_offset(&self, offset: i64) {
         let mut known = self.metadata_offset.lock();
         *known = offset.max(*known);
     }
@@ -179,7 +179,7 @@ impl BrokerRegistration {
     pub async fn assign_replicas(&self, directories: Vec<DirectoryData>) -> Result<(), ErrorCode> {
         let request = assignment_request(self.node_id, self.epoch, directories);
         let request = RequestBody::from(request);
-        match self.controller.ask(request, ASSIGNMENT_VERSION, Requester::BROKER).await? {
+        match self.controller.send(request, ASSIGNMENT_VERSION, Requester::BROKER).await? {
             ResponseBody::AssignReplicasToDirs(response) if response.error_code == 0 => {
                 let topics = response.directories.iter().flat_map(|directory| &directory.topics);
                 let partitions = topics.flat_map(|topic| &topic.partitions);
@@ -211,7 +211,7 @@ impl BrokerRegistration {
             ..AlterPartitionRequest::default()
         };
         let request = RequestBody::from(request);
-        match self.controller.ask(request, IN_SYNC_VERSION, Requester::BROKER).await? {
+        match self.controller.send(request, ALTER_PARTITION_VERSION, Requester::BROKER).await? {
             ResponseBody::AlterPartition(response) if response.error_code == 0 => Ok(*response),
             ResponseBody::AlterPartition(response) => {
                 Err(ErrorCode::from_code(response.error_code))
@@ -224,9 +224,9 @@ impl BrokerRegistration {
     ///
     /// # Errors
     /// The controller rejects the broker epoch.
-    pub async fn unfenced(&self) -> Result<(), StartError> {
+    pub async fn wait_until_unfenced(&self) -> Result<(), StartError> {
         self.is_ready.store(true, Ordering::Release);
-        let begun = Instant::now();
+        let started_at = Instant::now();
         loop {
             match self.heartbeat(false).await {
                 Ok(response) if !response.is_fenced => {
@@ -234,7 +234,7 @@ impl BrokerRegistration {
                     return Ok(());
                 }
                 Ok(_) => tokio::time::sleep(FAST_HEARTBEAT_INTERVAL).await,
-                Err(code) if begun.elapsed() < self.retry_timeouts.for_error(code) => {
+                Err(code) if started_at.elapsed() < self.retry_timeouts.for_error(code) => {
                     tokio::time::sleep(FAST_HEARTBEAT_INTERVAL).await;
                 }
                 Err(code) => {
@@ -251,19 +251,19 @@ impl BrokerRegistration {
     /// to other brokers, or after `wait_max`.
     pub async fn shut_down(&self, wait_max: Duration) {
         let shutting_down = async {
-            let mut backoff = ExponentialBackoff::new(FAST_HEARTBEAT_INTERVAL, SHUTDOWN_PAUSE_MAX);
-            let mut answered = Instant::now();
+            let mut backoff = ExponentialBackoff::new(FAST_HEARTBEAT_INTERVAL, SHUTDOWN_INTERVAL_MAX);
+            let mut last_response_at = Instant::now();
             loop {
                 // A hung controller never responds.
-                let left = CONTROLLER_TIMEOUT.saturating_sub(answered.elapsed());
-                let answer = tokio::time::timeout(left, self.heartbeat(true)).await;
-                match answer.unwrap_or(Err(ErrorCode::RequestTimedOut)) {
+                let left = CONTROLLER_TIMEOUT.saturating_sub(last_response_at.elapsed());
+                let result = tokio::time::timeout(left, self.heartbeat(true)).await;
+                match result.unwrap_or(Err(ErrorCode::RequestTimedOut)) {
                     Ok(response) if response.should_shut_down => return,
                     // In a cluster, other brokers must take over leadership first.
-                    Ok(_) => answered = Instant::now(),
+                    Ok(_) => last_response_at = Instant::now(),
                     // The controller may just be busy, or the whole cluster may be shutting down
                     // with no controller left.
-                    Err(ErrorCode::RequestTimedOut) if answered.elapsed() < CONTROLLER_TIMEOUT => {}
+                    Err(ErrorCode::RequestTimedOut) if last_response_at.elapsed() < CONTROLLER_TIMEOUT => {}
                     Err(code) => {
                         tracing::warn!(
                             code = code.name(),
@@ -332,7 +332,7 @@ impl BrokerRegistration {
             unknown_tagged_fields: vec![JobFailures::question()],
         };
         let request = RequestBody::from(request);
-        match self.controller.ask(request, HEARTBEAT_VERSION, Requester::BROKER).await? {
+        match self.controller.send(request, HEARTBEAT_VERSION, Requester::BROKER).await? {
             ResponseBody::BrokerHeartbeat(response) if response.error_code == 0 => {
                 // The report is informational, so a malformed one must not fail the heartbeat.
                 let failures = JobFailures::find(&response.unknown_tagged_fields).ok().flatten();

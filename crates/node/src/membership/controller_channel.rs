@@ -24,7 +24,7 @@ use crate::quorum::{ControllerAddress, QuorumHandle};
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Backoff before retrying a rejected or failed request.
-const RETRY_PAUSE: Duration = Duration::from_millis(50);
+const RETRY_BACKOFF: Duration = Duration::from_millis(50);
 
 /// How long to keep waiting for a controller after it has been replaced, since its response may be
 /// in flight.
@@ -36,7 +36,7 @@ pub struct ActiveControllerChannel {
     client_id: String,
     quorum: Arc<QuorumHandle>,
     /// The controller in this process.
-    here: Arc<dyn ControllerChannel>,
+    local: Arc<dyn ControllerChannel>,
     network: Arc<dyn Network>,
     /// TLS and SASL configuration for the controller listener.
     security: Security,
@@ -60,25 +60,25 @@ struct Connections {
 type Slot = Mutex<Option<(ControllerAddress, Connection)>>;
 
 /// A client request, prepared for both a local and a remote controller.
-struct Forwarded {
+struct ForwardedRequest {
     sender: Sender,
     envelope: EnvelopeRequest,
 }
 
 /// Why an attempt produced no response.
-enum Failure {
+enum AttemptError {
     /// Another attempt may succeed.
     Transient(String),
     /// The request can't be sent to this controller at all.
-    Refused(ErrorCode),
+    Permanent(ErrorCode),
 }
 
-impl From<Error> for Failure {
+impl From<Error> for AttemptError {
     fn from(error: Error) -> Self {
         match error {
             Error::UnsupportedVersion { .. } | Error::Inexpressible { .. } => {
                 tracing::warn!(%error, "the controller does not support a request of this broker");
-                Self::Refused(ErrorCode::UnsupportedVersion)
+                Self::Permanent(ErrorCode::UnsupportedVersion)
             }
             error => Self::Transient(error.to_string()),
         }
@@ -86,13 +86,13 @@ impl From<Error> for Failure {
 }
 
 impl ActiveControllerChannel {
-    /// Creates a channel to the quorum's active controller. `here` is used while that controller is
+    /// Creates a channel to the quorum's active controller. `local` is used while that controller is
     /// in this process. Heartbeats time out after `heartbeat_timeout`.
     #[must_use]
     pub fn new(
         node_id: NodeId,
         quorum: Arc<QuorumHandle>,
-        here: Arc<dyn ControllerChannel>,
+        local: Arc<dyn ControllerChannel>,
         network: Arc<dyn Network>,
         security: Security,
         heartbeat_timeout: Duration,
@@ -104,7 +104,7 @@ impl ActiveControllerChannel {
             node_id,
             client_id,
             quorum,
-            here,
+            local,
             network,
             security,
             heartbeat_timeout,
@@ -117,7 +117,7 @@ impl ActiveControllerChannel {
         &self,
         request: RequestBody,
         version: i16,
-        forwarded: Option<Forwarded>,
+        forwarded: Option<ForwardedRequest>,
     ) -> Result<ResponseBody, ErrorCode> {
         let api = request.api_key();
         let (slot, wait_max) = self.route_for(api);
@@ -126,48 +126,48 @@ impl ActiveControllerChannel {
             matches!(&request, RequestBody::BrokerHeartbeat(request) if request.want_shut_down);
         loop {
             let controller = tokio::select! {
-                controller = self.active(deadline) => controller,
+                controller = self.wait_for_active(deadline) => controller,
                 // The whole cluster is shutting down, and no controller is left to take over.
-                () = self.without_majority(), if is_last => return Err(ErrorCode::NotController),
+                () = self.wait_for_majority_loss(), if is_last => return Err(ErrorCode::NotController),
             };
             let Some(controller) = controller else { return Err(ErrorCode::RequestTimedOut) };
-            let time = deadline.saturating_duration_since(Instant::now());
+            let time_left = deadline.saturating_duration_since(Instant::now());
             let attempt = async {
                 if controller.id == self.node_id {
                     let sender = forwarded
                         .as_ref()
                         .map(|forwarded| forwarded.sender.requester())
                         .unwrap_or(Requester::BROKER);
-                    return self.decide_here(&request, version, sender, time).await;
+                    return self.send_local(&request, version, sender, time_left).await;
                 }
                 let connection = self.connection(slot, &controller).await?;
                 match &forwarded {
-                    Some(Forwarded { envelope, .. }) => {
-                        let response = call(&connection, envelope, 0, time).await?;
+                    Some(ForwardedRequest { envelope, .. }) => {
+                        let response = call(&connection, envelope, 0, time_left).await?;
                         match ErrorCode::from_code(response.error_code) {
                             ErrorCode::None => {}
                             ErrorCode::NotController => return Err(not_active(&controller)),
-                            code => return Err(Failure::Refused(code)),
+                            code => return Err(AttemptError::Permanent(code)),
                         }
                         let data = response.response_data.unwrap_or_default();
-                        envelope::open(api, version, &data).map_err(|error| {
+                        envelope::unwrap_response(api, version, &data).map_err(|error| {
                             tracing::warn!(%api, %error, "cannot decode the controller's response");
-                            Failure::Refused(ErrorCode::UnknownServerError)
+                            AttemptError::Permanent(ErrorCode::UnknownServerError)
                         })
                     }
-                    None => own(&connection, &request, version, time, &controller).await,
+                    None => send_direct(&connection, &request, version, time_left, &controller).await,
                 }
             };
             let attempt = tokio::select! {
                 outcome = attempt => outcome,
                 // The previous controller may be hung and never respond.
-                () = self.replaced(&controller) => Err(not_active(&controller)),
-                () = self.without_majority(), if is_last => return Err(ErrorCode::NotController),
+                () = self.wait_until_replaced(&controller) => Err(not_active(&controller)),
+                () = self.wait_for_majority_loss(), if is_last => return Err(ErrorCode::NotController),
             };
             match attempt {
                 Ok(response) => return Ok(response),
-                Err(Failure::Refused(code)) => return Err(code),
-                Err(Failure::Transient(detail)) => {
+                Err(AttemptError::Permanent(code)) => return Err(code),
+                Err(AttemptError::Transient(detail)) => {
                     tracing::debug!(
                         %api,
                         controller = controller.id.0,
@@ -177,29 +177,29 @@ impl ActiveControllerChannel {
                     *slot.lock().await = None;
                 }
             }
-            if Instant::now() + RETRY_PAUSE >= deadline {
+            if Instant::now() + RETRY_BACKOFF >= deadline {
                 return Err(ErrorCode::RequestTimedOut);
             }
-            tokio::time::sleep(RETRY_PAUSE).await;
+            tokio::time::sleep(RETRY_BACKOFF).await;
         }
     }
 
     /// Sends the request to the controller in this process.
-    async fn decide_here(
+    async fn send_local(
         &self,
         request: &RequestBody,
         version: i16,
         sender: Requester<'_>,
-        time: Duration,
-    ) -> Result<ResponseBody, Failure> {
-        let asked = self.here.ask(request.clone(), version, sender);
-        match tokio::time::timeout(time, asked).await {
+        time_left: Duration,
+    ) -> Result<ResponseBody, AttemptError> {
+        let pending = self.local.send(request.clone(), version, sender);
+        match tokio::time::timeout(time_left, pending).await {
             Ok(Ok(response)) => Ok(response),
             Ok(Err(ErrorCode::NotController)) => {
-                Err(Failure::Transient("the local controller is not active".to_owned()))
+                Err(AttemptError::Transient("the local controller is not active".to_owned()))
             }
-            Ok(Err(code)) => Err(Failure::Refused(code)),
-            Err(_) => Err(Failure::Refused(ErrorCode::RequestTimedOut)),
+            Ok(Err(code)) => Err(AttemptError::Permanent(code)),
+            Err(_) => Err(AttemptError::Permanent(ErrorCode::RequestTimedOut)),
         }
     }
 
@@ -215,7 +215,7 @@ impl ActiveControllerChannel {
     }
 
     /// Waits until an active controller is known, or until the deadline.
-    async fn active(&self, deadline: Instant) -> Option<ControllerAddress> {
+    async fn wait_for_active(&self, deadline: Instant) -> Option<ControllerAddress> {
         let mut state = self.quorum.state();
         let known = state.wait_for(|state| state.controller.is_some());
         let state = tokio::time::timeout_at(deadline, known).await.ok()?.ok()?;
@@ -224,7 +224,7 @@ impl ActiveControllerChannel {
 
     /// Waits until another controller is active and the last responses from `controller` have had
     /// time to arrive.
-    async fn replaced(&self, controller: &ControllerAddress) {
+    async fn wait_until_replaced(&self, controller: &ControllerAddress) {
         let mut state = self.quorum.state();
         let is_newer =
             |other: &ControllerAddress| other.epoch > controller.epoch && other.id != controller.id;
@@ -236,7 +236,7 @@ impl ActiveControllerChannel {
     }
 
     /// Waits until the quorum has lost its majority.
-    async fn without_majority(&self) {
+    async fn wait_for_majority_loss(&self) {
         let mut state = self.quorum.state();
         if state.wait_for(|state| state.has_lost_majority).await.is_err() {
             std::future::pending::<()>().await;
@@ -270,7 +270,7 @@ impl ActiveControllerChannel {
 }
 
 impl ControllerChannel for ActiveControllerChannel {
-    fn ask(
+    fn send(
         &self,
         request: RequestBody,
         version: i16,
@@ -280,8 +280,8 @@ impl ControllerChannel for ActiveControllerChannel {
             None
         } else {
             let sender = Sender::from(requester);
-            match envelope::seal(&request, version, &sender) {
-                Ok(envelope) => Some(Forwarded { sender, envelope }),
+            match envelope::wrap_request(&request, version, &sender) {
+                Ok(envelope) => Some(ForwardedRequest { sender, envelope }),
                 Err(error) => {
                     tracing::warn!(%error, "a request can't be forwarded");
                     return Box::pin(std::future::ready(Err(ErrorCode::InvalidRequest)));
@@ -298,45 +298,45 @@ impl ControllerChannel for ActiveControllerChannel {
     }
 }
 
-fn not_active(controller: &ControllerAddress) -> Failure {
-    Failure::Transient(format!("controller {} is not active", controller.id))
+fn not_active(controller: &ControllerAddress) -> AttemptError {
+    AttemptError::Transient(format!("controller {} is not active", controller.id))
 }
 
 /// Sends one of this node's own requests, without an envelope.
-async fn own(
+async fn send_direct(
     connection: &Connection,
     request: &RequestBody,
     version: i16,
-    time: Duration,
+    time_left: Duration,
     controller: &ControllerAddress,
-) -> Result<ResponseBody, Failure> {
+) -> Result<ResponseBody, AttemptError> {
     let (code, response): (i16, ResponseBody) = match request {
         RequestBody::BrokerRegistration(request) => {
-            let response = call(connection, request.as_ref(), version, time).await?;
+            let response = call(connection, request.as_ref(), version, time_left).await?;
             (response.error_code, response.into())
         }
         RequestBody::BrokerHeartbeat(request) => {
-            let response = call(connection, request.as_ref(), version, time).await?;
+            let response = call(connection, request.as_ref(), version, time_left).await?;
             (response.error_code, response.into())
         }
         RequestBody::AlterPartition(request) => {
-            let response = call(connection, request.as_ref(), version, time).await?;
+            let response = call(connection, request.as_ref(), version, time_left).await?;
             (response.error_code, response.into())
         }
         RequestBody::AssignReplicasToDirs(request) => {
-            let response = call(connection, request.as_ref(), version, time).await?;
+            let response = call(connection, request.as_ref(), version, time_left).await?;
             (response.error_code, response.into())
         }
         RequestBody::AllocateProducerIds(request) => {
-            let response = call(connection, request.as_ref(), version, time).await?;
+            let response = call(connection, request.as_ref(), version, time_left).await?;
             (response.error_code, response.into())
         }
         RequestBody::ControllerRegistration(request) => {
-            let response = call(connection, request.as_ref(), version, time).await?;
+            let response = call(connection, request.as_ref(), version, time_left).await?;
             (response.error_code, response.into())
         }
         RequestBody::CreateTopics(request) => {
-            let response = call(connection, request.as_ref(), version, time).await?;
+            let response = call(connection, request.as_ref(), version, time_left).await?;
             // An inactive controller reports the error for each topic.
             (response.topics.first().map_or(0, |topic| topic.error_code), response.into())
         }
@@ -350,8 +350,8 @@ async fn call<R: Request>(
     connection: &Connection,
     request: &R,
     version: i16,
-    time: Duration,
-) -> Result<R::Response, Failure> {
+    time_left: Duration,
+) -> Result<R::Response, AttemptError> {
     let version = connection.newest_version::<R>(&(0..=version))?;
-    Ok(connection.call(request, version, time).await?)
+    Ok(connection.call(request, version, time_left).await?)
 }

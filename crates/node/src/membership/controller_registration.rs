@@ -14,8 +14,8 @@ use tokio::task::JoinHandle;
 use crate::quorum::QuorumHandle;
 
 /// Initial and maximum retry backoff.
-const PAUSE_MIN: Duration = Duration::from_millis(100);
-const PAUSE_MAX: Duration = Duration::from_secs(120);
+const BACKOFF_MIN: Duration = Duration::from_millis(100);
+const BACKOFF_MAX: Duration = Duration::from_secs(120);
 
 /// Registers the controller whenever the metadata does not list this incarnation.
 pub(crate) fn keep_registered(
@@ -27,7 +27,7 @@ pub(crate) fn keep_registered(
     let incarnation_id = request.incarnation_id;
     let request = RequestBody::from(request);
     tokio::spawn(async move {
-        let mut backoff = ExponentialBackoff::new(PAUSE_MIN, PAUSE_MAX);
+        let mut backoff = ExponentialBackoff::new(BACKOFF_MIN, BACKOFF_MAX);
         let mut state = quorum.state();
         loop {
             state.mark_unchanged();
@@ -39,8 +39,8 @@ pub(crate) fn keep_registered(
                 }
                 continue;
             }
-            let answer = controller.ask(request.clone(), 0, Requester::BROKER).await;
-            let code = match answer {
+            let result = controller.send(request.clone(), 0, Requester::BROKER).await;
+            let code = match result {
                 Ok(ResponseBody::ControllerRegistration(response)) => {
                     ErrorCode::from_code(response.error_code)
                 }

@@ -59,7 +59,7 @@ impl Sender {
 }
 
 /// Wraps a request in an envelope.
-pub(crate) fn seal(
+pub(crate) fn wrap_request(
     request: &RequestBody,
     version: i16,
     sender: &Sender,
@@ -92,7 +92,7 @@ pub(crate) fn seal(
 }
 
 /// Decodes the response inside an envelope response.
-pub(crate) fn open(
+pub(crate) fn unwrap_response(
     api: ApiKey,
     version: i16,
     response: &Bytes,
@@ -103,7 +103,7 @@ pub(crate) fn open(
 }
 
 /// A request that came in an envelope.
-pub(crate) struct Unsealed {
+pub(crate) struct EnvelopedRequest {
     pub body: RequestBody,
     pub version: i16,
     pub sender: Sender,
@@ -112,7 +112,7 @@ pub(crate) struct Unsealed {
 
 /// The reason why an envelope can't be opened.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum UnsealError {
+pub(crate) enum EnvelopeError {
     #[error(transparent)]
     Header(#[from] HeaderError),
     #[error(transparent)]
@@ -124,26 +124,26 @@ pub(crate) enum UnsealError {
 }
 
 /// Decodes the request inside an envelope.
-pub(crate) fn unseal(envelope: &EnvelopeRequest) -> Result<Unsealed, UnsealError> {
+pub(crate) fn unwrap_request(envelope: &EnvelopeRequest) -> Result<EnvelopedRequest, EnvelopeError> {
     let mut reader = Reader::bounded(&envelope.request_data, ELEMENT_BYTES_MAX);
     let start = decode_request_header(&mut reader)?;
     let api = start.api_key;
     let version = start.header.request_api_version;
     if !api.versions().contains(&version) {
-        return Err(UnsealError::Version { api, version });
+        return Err(EnvelopeError::Version { api, version });
     }
     let body = RequestBody::decode(api, &mut reader, version)?;
     let principal = principal(envelope)
-        .ok_or(UnsealError::Sender(ErrorCode::PrincipalDeserializationFailure))?;
+        .ok_or(EnvelopeError::Sender(ErrorCode::PrincipalDeserializationFailure))?;
     let address = address(&envelope.client_host_address)
-        .ok_or(UnsealError::Sender(ErrorCode::InvalidRequest))?;
+        .ok_or(EnvelopeError::Sender(ErrorCode::InvalidRequest))?;
     let sender = Sender {
         principal: Principal::new(&principal.r#type, &principal.name),
         host: format!("/{address}"),
         is_delegated: principal.token_authenticated,
         client_id: start.header.client_id.unwrap_or_default(),
     };
-    Ok(Unsealed { body, version, sender, correlation_id: start.header.correlation_id })
+    Ok(EnvelopedRequest { body, version, sender, correlation_id: start.header.correlation_id })
 }
 
 fn principal(envelope: &EnvelopeRequest) -> Option<DefaultPrincipalData> {
@@ -153,13 +153,13 @@ fn principal(envelope: &EnvelopeRequest) -> Option<DefaultPrincipalData> {
 }
 
 fn address(octets: &[u8]) -> Option<IpAddr> {
-    let of_4 = || <[u8; 4]>::try_from(octets).ok().map(IpAddr::from);
-    of_4().or_else(|| <[u8; 16]>::try_from(octets).ok().map(IpAddr::from))
+    let ipv4 = || <[u8; 4]>::try_from(octets).ok().map(IpAddr::from);
+    ipv4().or_else(|| <[u8; 16]>::try_from(octets).ok().map(IpAddr::from))
 }
 
-impl Unsealed {
+impl EnvelopedRequest {
     /// Encodes the response to embed in the envelope response.
-    pub(crate) fn answer(&self, response: &ResponseBody) -> Result<Bytes, EncodeError> {
+    pub(crate) fn encode_response(&self, response: &ResponseBody) -> Result<Bytes, EncodeError> {
         let mut writer = Writer::contiguous(256);
         let api = self.body.api_key();
         encode_response_header(&mut writer, api, self.version, self.correlation_id)?;
@@ -185,10 +185,10 @@ mod tests {
             client_id: "tool".to_owned(),
         };
         assert_eq!(Sender::from(sender.requester()), sender);
-        let envelope = seal(&body, 6, &sender).expect("a small request");
-        let unsealed = unseal(&envelope).expect("a request");
-        assert_eq!((&unsealed.body, unsealed.version), (&body, 6));
-        assert_eq!(unsealed.sender, sender);
+        let envelope = wrap_request(&body, 6, &sender).expect("a small request");
+        let inner = unwrap_request(&envelope).expect("a request");
+        assert_eq!((&inner.body, inner.version), (&body, 6));
+        assert_eq!(inner.sender, sender);
         assert_eq!(&envelope.client_host_address[..], [10, 0, 0, 9]);
         for (broken, expected) in [
             (
@@ -200,13 +200,13 @@ mod tests {
                 ErrorCode::InvalidRequest,
             ),
         ] {
-            let refused = unseal(&broken).err();
-            assert!(matches!(refused, Some(UnsealError::Sender(code)) if code == expected));
+            let error = unwrap_request(&broken).err();
+            assert!(matches!(error, Some(EnvelopeError::Sender(code)) if code == expected));
         }
 
         let response = DeleteTopicsResponse { throttle_time_ms: 3, ..Default::default() };
-        let answer = unsealed.answer(&response.clone().into()).expect("a small response");
-        let opened = open(ApiKey::DeleteTopics, 6, &answer);
+        let encoded = inner.encode_response(&response.clone().into()).expect("a small response");
+        let opened = unwrap_response(ApiKey::DeleteTopics, 6, &encoded);
         assert_eq!(opened, Ok(response.into()));
     }
 }

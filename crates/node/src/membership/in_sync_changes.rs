@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ottla_ids::{BrokerEpoch, LeaderEpoch, NodeId, PartitionEpoch};
-use ottla_replicas::{InSyncDecision, InSyncProposal, Partition, ReplicaManager};
+use ottla_replicas::{IsrDecision, IsrProposal, Partition, ReplicaManager};
 use ottla_wire::messages::AlterPartitionResponse;
 use ottla_wire::messages::alter_partition_request::{BrokerState, PartitionData, TopicData};
 use ottla_wire::{ErrorCode, TopicIdPartition, Uuid};
@@ -14,10 +14,10 @@ use tokio::task::JoinHandle;
 use crate::membership::BrokerRegistration;
 
 /// Backoff before retrying after a top-level error.
-const RETRY_PAUSE: Duration = Duration::from_millis(50);
+const RETRY_BACKOFF: Duration = Duration::from_millis(50);
 
 /// Proposed changes, each with its partition.
-pub(crate) type Proposals = Vec<(Arc<Partition>, InSyncProposal)>;
+pub(crate) type Proposals = Vec<(Arc<Partition>, IsrProposal)>;
 
 /// Handle to the task, which is aborted on drop.
 #[derive(Debug)]
@@ -31,8 +31,8 @@ impl InSyncChanges {
     ) -> Self {
         Self(tokio::spawn(async move {
             loop {
-                partitions.in_sync_set_proposed().await;
-                let proposals = partitions.take_in_sync_proposals();
+                partitions.isr_change_proposed().await;
+                let proposals = partitions.take_isr_proposals();
                 if !proposals.is_empty() {
                     propose(&partitions, &registration, &proposals).await;
                 }
@@ -53,20 +53,20 @@ async fn propose(
     proposals: &Proposals,
 ) {
     match registration.alter_partitions(topics(proposals)).await {
-        Ok(response) => settle(partitions, proposals, response),
+        Ok(response) => apply_decisions(partitions, proposals, response),
         Err(code) => {
             tracing::warn!(
                 code = code.name(),
                 "the controller did not process the ISR changes, will retry"
             );
-            proposals.iter().for_each(|(partition, _)| partitions.propose_again(partition));
-            tokio::time::sleep(RETRY_PAUSE).await;
+            proposals.iter().for_each(|(partition, _)| partitions.requeue_isr_proposal(partition));
+            tokio::time::sleep(RETRY_BACKOFF).await;
         }
     }
 }
 
 /// Applies the controller's decisions to the partitions.
-pub(crate) fn settle(
+pub(crate) fn apply_decisions(
     partitions: &ReplicaManager,
     proposals: &Proposals,
     response: AlterPartitionResponse,
@@ -76,12 +76,12 @@ pub(crate) fn settle(
         let decision = decisions
             .get(&TopicIdPartition::new(partition.topic_id(), partition.index()))
             .cloned()
-            .unwrap_or(InSyncDecision::Refused(ErrorCode::UnknownServerError));
+            .unwrap_or(IsrDecision::Rejected(ErrorCode::UnknownServerError));
         let topic = partition.topic();
         let index = partition.index();
         tracing::debug!(%topic, partition = index, ?decision, "controller responded to ISR change");
-        if partition.in_sync_decided(proposal, decision) {
-            partitions.propose_again(partition);
+        if partition.on_isr_decision(proposal, decision) {
+            partitions.requeue_isr_proposal(partition);
         }
     }
 }
@@ -107,17 +107,17 @@ pub(crate) fn topics(proposals: &Proposals) -> Vec<TopicData> {
     topics.into_iter().map(topic).collect()
 }
 
-fn decisions(response: AlterPartitionResponse) -> BTreeMap<TopicIdPartition, InSyncDecision> {
+fn decisions(response: AlterPartitionResponse) -> BTreeMap<TopicIdPartition, IsrDecision> {
     let mut decisions = BTreeMap::new();
     for topic in response.topics {
         for partition in topic.partitions {
             let decision = match ErrorCode::from_code(partition.error_code) {
-                ErrorCode::None => InSyncDecision::Current {
+                ErrorCode::None => IsrDecision::Current {
                     isr: NodeId::from_wire(&partition.isr),
                     leader_epoch: LeaderEpoch(partition.leader_epoch),
                     partition_epoch: PartitionEpoch(partition.partition_epoch),
                 },
-                code => InSyncDecision::Refused(code),
+                code => IsrDecision::Rejected(code),
             };
             let key = TopicIdPartition::new(topic.topic_id, partition.partition_index);
             decisions.insert(key, decision);

@@ -29,13 +29,13 @@ use ottla_wire::messages::{BrokerHeartbeatRequest, RequestBody};
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
-use self::listeners::{Sign, connection_to, ended, passes_probe};
+use self::listeners::{Probe, connection_to, wait_for_close, passes_probe};
 use crate::quorum::QuorumHandle;
 
 /// Initial and maximum backoff between probes of a broker whose connection has closed. Its
 /// listeners may outlive the connection.
-const CHECK_PAUSE: Duration = Duration::from_millis(20);
-const CHECK_PAUSE_MAX: Duration = Duration::from_millis(320);
+const PROBE_BACKOFF: Duration = Duration::from_millis(20);
+const PROBE_BACKOFF_MAX: Duration = Duration::from_millis(320);
 
 /// Probe timeout for the previous controller's broker, which has already been silent for a while.
 const SHORT_PROBE_TIMEOUT: Duration = Duration::from_millis(250);
@@ -43,14 +43,14 @@ const SHORT_PROBE_TIMEOUT: Duration = Duration::from_millis(250);
 /// Minimum heartbeat silence before a broker is probed (more if its heartbeat interval is long),
 /// and the probe timeout. A machine that is merely busy responds within the timeout.
 const SILENCE_MIN: Duration = Duration::from_secs(1);
-const ANSWER_TIMEOUT: Duration = Duration::from_secs(1);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Minimum heartbeat silence before a broker is considered stuck even though its listeners respond
 /// (more if its heartbeat interval is long).
 const STUCK_SILENCE_MIN: Duration = Duration::from_secs(3);
 
 /// Interval between probes of a silent broker.
-const RETRY_PAUSE: Duration = Duration::from_millis(250);
+const PROBE_INTERVAL: Duration = Duration::from_millis(250);
 
 const HEARTBEAT_VERSION: i16 = 1;
 
@@ -60,9 +60,9 @@ pub(crate) struct Liveness {
     quorum: Arc<QuorumHandle>,
     /// True if silent brokers are probed, which is the case unless `broker.session.timeout.ms` is
     /// set.
-    asks: bool,
+    probes_enabled: bool,
     /// Keyed by broker ID.
-    pulses: Mutex<BTreeMap<NodeId, Pulse>>,
+    contacts: Mutex<BTreeMap<NodeId, Contact>>,
 }
 
 /// A connection that closes when the broker's process exits.
@@ -71,41 +71,41 @@ enum Link {
     /// The connection that carried the last heartbeat.
     Heartbeats(u64),
     /// A connection opened by the active controller of this epoch, used until the first heartbeat.
-    Own(LeaderEpoch),
+    Outbound(LeaderEpoch),
 }
 
 /// The last sign of life from a broker.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct Pulse {
+struct Contact {
     link: Link,
     epoch: BrokerEpoch,
     is_closed: bool,
-    heard: Instant,
+    seen_at: Instant,
     /// The last two intervals between heartbeats.
     intervals: [Option<Duration>; 2],
 }
 
-impl Pulse {
+impl Contact {
     fn new(link: Link, epoch: BrokerEpoch) -> Self {
-        let heard = Instant::now();
+        let seen_at = Instant::now();
         let intervals = [None; 2];
-        Self { link, epoch, is_closed: false, heard, intervals }
+        Self { link, epoch, is_closed: false, seen_at, intervals }
     }
 
-    fn next(self, epoch: BrokerEpoch, heard: Instant) -> Self {
-        Self { epoch, heard, intervals: [Some(heard - self.heard), self.intervals[0]], ..self }
+    fn next(self, epoch: BrokerEpoch, seen_at: Instant) -> Self {
+        Self { epoch, seen_at, intervals: [Some(seen_at - self.seen_at), self.intervals[0]], ..self }
     }
 
     /// Returns when the broker should be probed. A single late heartbeat does not extend the
     /// allowed silence.
-    fn due(&self) -> Instant {
-        self.heard + SILENCE_MIN.max(2 * self.interval().unwrap_or_default())
+    fn probe_at(&self) -> Instant {
+        self.seen_at + SILENCE_MIN.max(2 * self.interval().unwrap_or_default())
     }
 
     /// Returns when the broker is considered stuck regardless of probes. Returns `None` before its
     /// second heartbeat, because early heartbeats may still go to another controller.
-    fn stuck(&self) -> Option<Instant> {
-        Some(self.heard + STUCK_SILENCE_MIN.max(4 * self.interval()?))
+    fn stuck_at(&self) -> Option<Instant> {
+        Some(self.seen_at + STUCK_SILENCE_MIN.max(4 * self.interval()?))
     }
 
     fn interval(&self) -> Option<Duration> {
@@ -117,62 +117,62 @@ impl Liveness {
     /// Monitors the brokers whenever this node is the active controller, until the quorum thread
     /// exits.
     pub fn start(node_id: NodeId, quorum: Arc<QuorumHandle>, config: &ServerConfig) -> Arc<Self> {
-        let asks = !config.is_given("broker.session.timeout.ms");
-        let liveness = Arc::new(Self { node_id, quorum, asks, pulses: Mutex::default() });
+        let probes_enabled = !config.is_configured("broker.session.timeout.ms");
+        let liveness = Arc::new(Self { node_id, quorum, probes_enabled, contacts: Mutex::default() });
         tokio::spawn(Arc::clone(&liveness).follow_controllers());
         liveness
     }
 
     /// Records a heartbeat. A registration from a new incarnation fences the previous incarnation
     /// if its connection has closed.
-    pub async fn heard(self: &Arc<Self>, connection: u64, request: &RequestBody) {
+    pub async fn observe_request(self: &Arc<Self>, connection: u64, request: &RequestBody) {
         match request {
-            RequestBody::BrokerHeartbeat(request) => self.note(connection, request),
+            RequestBody::BrokerHeartbeat(request) => self.record_heartbeat(connection, request),
             RequestBody::BrokerRegistration(request) => {
                 let broker = NodeId(request.broker_id);
-                let pulse = self.pulses.lock().get(&broker).copied();
+                let contact = self.contacts.lock().get(&broker).copied();
                 let is_other = self
                     .quorum
                     .image()
                     .broker(broker)
                     .is_some_and(|known| known.incarnation_id != request.incarnation_id);
-                if let Some(pulse) = pulse.filter(|pulse| pulse.is_closed && is_other) {
-                    self.fence(broker, pulse.epoch).await;
+                if let Some(contact) = contact.filter(|contact| contact.is_closed && is_other) {
+                    self.fence(broker, contact.epoch).await;
                 }
             }
             _ => {}
         }
     }
 
-    fn note(self: &Arc<Self>, connection: u64, request: &BrokerHeartbeatRequest) {
+    fn record_heartbeat(self: &Arc<Self>, connection: u64, request: &BrokerHeartbeatRequest) {
         let broker = NodeId(request.broker_id);
         let epoch = BrokerEpoch(request.broker_epoch);
         let link = Link::Heartbeats(connection);
-        if let Some(pulse) = self.pulses.lock().get_mut(&broker).filter(|known| known.link == link)
+        if let Some(contact) = self.contacts.lock().get_mut(&broker).filter(|known| known.link == link)
         {
-            *pulse = pulse.next(epoch, Instant::now());
+            *contact = contact.next(epoch, Instant::now());
             return;
         }
-        self.begin(broker, Pulse::new(link, epoch));
+        self.track(broker, Contact::new(link, epoch));
     }
 
     /// Starts tracking a new connection for a broker, if the broker is registered.
-    fn begin(self: &Arc<Self>, broker: NodeId, pulse: Pulse) {
+    fn track(self: &Arc<Self>, broker: NodeId, contact: Contact) {
         let image = self.quorum.image();
         if image.broker(broker).is_none() {
             return;
         }
-        let mut pulses = self.pulses.lock();
-        pulses.retain(|known, _| image.broker(*known).is_some());
-        pulses.insert(broker, pulse);
-        if self.asks {
-            tokio::spawn(Arc::clone(self).watch(broker, pulse.link));
+        let mut contacts = self.contacts.lock();
+        contacts.retain(|known, _| image.broker(*known).is_some());
+        contacts.insert(broker, contact);
+        if self.probes_enabled {
+            tokio::spawn(Arc::clone(self).watch(broker, contact.link));
         }
     }
 
     /// Returns the broker's last sign of life, if it arrived on this connection.
-    fn pulse(&self, broker: NodeId, link: Link) -> Option<Pulse> {
-        self.pulses.lock().get(&broker).copied().filter(|pulse| pulse.link == link)
+    fn contact(&self, broker: NodeId, link: Link) -> Option<Contact> {
+        self.contacts.lock().get(&broker).copied().filter(|contact| contact.link == link)
     }
 
     /// Probes a broker whenever its heartbeats are overdue, for as long as `link` is its current
@@ -181,24 +181,24 @@ impl Liveness {
         let image = self.quorum.image();
         // Brokers must reach each other to replicate. A controller-only node may be on another
         // network, in which case it can rely only on the broker's session.
-        let is_within_reach = image.broker(self.node_id).is_some()
+        let is_reachable = image.broker(self.node_id).is_some()
             || match image.broker(broker) {
-                Some(known) => passes_probe(known, Sign::Answer(ANSWER_TIMEOUT)).await,
+                Some(known) => passes_probe(known, Probe::Response(RESPONSE_TIMEOUT)).await,
                 None => false,
             };
-        while is_within_reach && self.is_active() {
-            let Some(pulse) = self.pulse(broker, link) else { return };
-            if Instant::now() < pulse.due() {
-                sleep_until(pulse.due()).await;
+        while is_reachable && self.is_active() {
+            let Some(contact) = self.contact(broker, link) else { return };
+            if Instant::now() < contact.probe_at() {
+                sleep_until(contact.probe_at()).await;
                 continue;
             }
-            let is_stuck = pulse.stuck().is_some_and(|stuck| stuck <= Instant::now());
-            let sign = (!is_stuck).then_some(Sign::Answer(ANSWER_TIMEOUT));
-            let is_fenced = self.fence_unless(broker, sign).await;
-            if is_fenced && pulse.is_closed {
+            let is_stuck = contact.stuck_at().is_some_and(|stuck_at| stuck_at <= Instant::now());
+            let probe = (!is_stuck).then_some(Probe::Response(RESPONSE_TIMEOUT));
+            let is_fenced = self.fence_unless(broker, probe).await;
+            if is_fenced && contact.is_closed {
                 return;
             }
-            sleep(RETRY_PAUSE).await;
+            sleep(PROBE_INTERVAL).await;
         }
     }
 
@@ -210,26 +210,26 @@ impl Liveness {
     }
 
     /// Probes the brokers whose heartbeat connection has just closed.
-    pub fn closed(self: &Arc<Self>, connection: u64) {
+    pub fn connection_closed(self: &Arc<Self>, connection: u64) {
         let link = Link::Heartbeats(connection);
-        for (broker, pulse) in self.pulses.lock().iter_mut() {
-            self.lost(*broker, pulse, link);
+        for (broker, contact) in self.contacts.lock().iter_mut() {
+            self.link_lost(*broker, contact, link);
         }
     }
 
     /// Probes a broker if `link` was its current connection.
-    fn lost(self: &Arc<Self>, broker: NodeId, pulse: &mut Pulse, link: Link) {
-        if pulse.link == link {
-            pulse.is_closed = true;
-            tokio::spawn(Arc::clone(self).probe_after_close(broker, *pulse));
+    fn link_lost(self: &Arc<Self>, broker: NodeId, contact: &mut Contact, link: Link) {
+        if contact.link == link {
+            contact.is_closed = true;
+            tokio::spawn(Arc::clone(self).probe_after_close(broker, *contact));
         }
     }
 
     /// Checks the listeners of a broker whose connection has closed, until it is fenced or sends a heartbeat.
-    async fn probe_after_close(self: Arc<Self>, broker: NodeId, pulse: Pulse) {
-        let mut backoff = ExponentialBackoff::new(CHECK_PAUSE, CHECK_PAUSE_MAX);
-        while self.is_active() && self.pulse(broker, pulse.link) == Some(pulse) {
-            if self.fence_unless(broker, Some(Sign::Connection)).await {
+    async fn probe_after_close(self: Arc<Self>, broker: NodeId, contact: Contact) {
+        let mut backoff = ExponentialBackoff::new(PROBE_BACKOFF, PROBE_BACKOFF_MAX);
+        while self.is_active() && self.contact(broker, contact.link) == Some(contact) {
+            if self.fence_unless(broker, Some(Probe::Connection)).await {
                 return;
             }
             sleep(backoff.next_delay()).await;
@@ -261,43 +261,43 @@ impl Liveness {
         let image = self.quorum.image();
         let others = image.brokers.values().filter(|broker| broker.id != self.node_id);
         for broker in others.filter(|broker| !broker.fenced).map(|broker| broker.id) {
-            let sign = if Some(broker) == former {
-                Sign::Answer(SHORT_PROBE_TIMEOUT)
+            let probe = if Some(broker) == former {
+                Probe::Response(SHORT_PROBE_TIMEOUT)
             } else {
-                Sign::Connection
+                Probe::Connection
             };
-            tokio::spawn(Arc::clone(self).take_over(broker, sign, Link::Own(epoch)));
+            tokio::spawn(Arc::clone(self).probe_after_failover(broker, probe, Link::Outbound(epoch)));
         }
     }
 
     /// Probes a broker and keeps a connection to it open until its first heartbeat arrives.
-    async fn take_over(self: Arc<Self>, broker: NodeId, sign: Sign, link: Link) {
+    async fn probe_after_failover(self: Arc<Self>, broker: NodeId, probe: Probe, link: Link) {
         let image = self.quorum.image();
         let Some(known) = image.broker(broker) else { return };
-        self.begin(broker, Pulse::new(link, known.epoch));
-        if self.fence_unless(broker, Some(sign)).await {
+        self.track(broker, Contact::new(link, known.epoch));
+        if self.fence_unless(broker, Some(probe)).await {
             return;
         }
         if let Some(connection) = connection_to(known).await {
-            let mut ending = pin!(ended(connection));
+            let mut ending = pin!(wait_for_close(connection));
             while timeout(SILENCE_MIN, &mut ending).await.is_err() {
-                if !self.is_active() || self.pulse(broker, link).is_none() {
+                if !self.is_active() || self.contact(broker, link).is_none() {
                     return;
                 }
             }
         }
-        if let Some(pulse) = self.pulses.lock().get_mut(&broker) {
-            self.lost(broker, pulse, link);
+        if let Some(contact) = self.contacts.lock().get_mut(&broker) {
+            self.link_lost(broker, contact, link);
         }
     }
 
-    /// Fences a broker unless one of its listeners passes the probe `sign`. With `None`, fences it
+    /// Fences a broker unless one of its listeners passes the probe `probe`. With `None`, fences it
     /// without probing. Returns true if the broker is fenced.
-    async fn fence_unless(&self, broker: NodeId, sign: Option<Sign>) -> bool {
+    async fn fence_unless(&self, broker: NodeId, probe: Option<Probe>) -> bool {
         let image = self.quorum.image();
         let Some(known) = image.broker(broker).filter(|known| !known.fenced) else { return true };
-        if let Some(sign) = sign
-            && passes_probe(known, sign).await
+        if let Some(probe) = probe
+            && passes_probe(known, probe).await
         {
             return false;
         }
@@ -315,7 +315,7 @@ impl Liveness {
             want_shut_down: true,
             ..BrokerHeartbeatRequest::default()
         };
-        let decided = self.quorum.decide(request.into(), HEARTBEAT_VERSION).await;
+        let decided = self.quorum.call_controller(request.into(), HEARTBEAT_VERSION).await;
         if let Err(code) = decided {
             tracing::debug!(
                 broker_id = broker_id.0,
@@ -332,18 +332,18 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_broker_is_asked_by_the_pace_of_its_heartbeats() {
-        let begun = Instant::now();
+    fn probe_time_follows_the_heartbeat_interval() {
+        let started_at = Instant::now();
         let second = Duration::from_secs(1);
-        let mut pulse = Pulse { heard: begun, ..Pulse::new(Link::Heartbeats(1), BrokerEpoch(1)) };
-        let silence = |pulse: Pulse| pulse.due() - pulse.heard;
-        assert_eq!((silence(pulse), pulse.stuck()), (SILENCE_MIN, None));
+        let mut contact = Contact { seen_at: started_at, ..Contact::new(Link::Heartbeats(1), BrokerEpoch(1)) };
+        let silence = |contact: Contact| contact.probe_at() - contact.seen_at;
+        assert_eq!((silence(contact), contact.stuck_at()), (SILENCE_MIN, None));
         for beat in 1..=3 {
-            pulse = pulse.next(BrokerEpoch(1), begun + 2 * beat * second);
+            contact = contact.next(BrokerEpoch(1), started_at + 2 * beat * second);
         }
-        assert_eq!(silence(pulse), 4 * second);
-        pulse = pulse.next(BrokerEpoch(1), begun + 30 * second);
-        assert_eq!(silence(pulse), 4 * second, "one heartbeat came late");
-        assert_eq!(pulse.stuck(), Some(pulse.heard + 8 * second));
+        assert_eq!(silence(contact), 4 * second);
+        contact = contact.next(BrokerEpoch(1), started_at + 30 * second);
+        assert_eq!(silence(contact), 4 * second, "one heartbeat came late");
+        assert_eq!(contact.stuck_at(), Some(contact.seen_at + 8 * second));
     }
 }

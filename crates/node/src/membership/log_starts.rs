@@ -45,7 +45,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn task_of_a_start_that_fails_ends() {
+    async fn task_ends_when_startup_fails() {
         let fixture = Fixture::new();
         let partitions = fixture.partitions();
         let holders = Arc::strong_count(partitions);

@@ -10,7 +10,7 @@ use ottla_wire::messages::assign_replicas_to_dirs_request::DirectoryData;
 use super::broker_registration::{BrokerRegistration, is_transient};
 use crate::error::StartError;
 use crate::quorum::QuorumHandle;
-use crate::waits::announced;
+use crate::waits::log_while_waiting;
 
 const FAILED: &str = "cannot report lost replicas to the controller";
 
@@ -18,7 +18,7 @@ const FAILED: &str = "cannot report lost replicas to the controller";
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// Maximum number of partitions listed in a message.
-const NAMED_MAX: usize = 5;
+const LISTED_MAX: usize = 5;
 
 /// Returns once the metadata marks every lost replica. This needs the active controller and no other broker.
 ///
@@ -56,7 +56,7 @@ pub(crate) async fn report_lost_replicas(
                 .hint("check that a majority of the controllers is running"));
         }
         let waiting = || format!("the controller to mark replicas as lost: {names}");
-        match announced(waiting, registration.assign_replicas(lost)).await {
+        match log_while_waiting(waiting, registration.assign_replicas(lost)).await {
             // This metadata version does not track directories.
             Err(ErrorCode::UnsupportedVersion) => return Ok(()),
             Err(code) if !is_transient(code) => {
@@ -80,8 +80,8 @@ fn names(image: &MetadataImage, replicas: &[DirectoryData]) -> String {
             partitions.map(|partition| format!("{}-{}", known.name, partition.partition_index)),
         );
     }
-    let others = names.len().saturating_sub(NAMED_MAX);
-    names.truncate(NAMED_MAX);
+    let others = names.len().saturating_sub(LISTED_MAX);
+    names.truncate(LISTED_MAX);
     let names = names.join(", ");
     if others == 0 { names } else { format!("{names} and {others} more") }
 }

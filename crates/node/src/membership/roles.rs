@@ -22,7 +22,7 @@ pub(crate) struct Membership {
     pub is_controller: bool,
     /// True for a standalone node, whose configuration lists no other node. Its directories are
     /// formatted on first startup.
-    pub is_by_itself: bool,
+    pub is_standalone: bool,
     /// True if other brokers may exist, because they share the controllers or can reach this node's
     /// controller.
     pub may_have_peers: bool,
@@ -51,7 +51,7 @@ impl Membership {
     ///
     /// # Errors
     /// The node cannot communicate with the configured controllers.
-    pub fn of(
+    pub fn from_config(
         config: &ServerConfig,
         node_id: NodeId,
         endpoints: &Endpoints,
@@ -62,7 +62,7 @@ impl Membership {
             return Ok(Self {
                 is_broker,
                 is_controller,
-                is_by_itself: false,
+                is_standalone: false,
                 may_have_peers: true,
             });
         }
@@ -70,13 +70,13 @@ impl Membership {
         let voters = config.list(VOTERS);
         let servers = config.list(SERVERS);
         let own = format!("{node_id}@");
-        let is_by_itself = match voters.as_slice() {
+        let is_standalone = match voters.as_slice() {
             // Without a controller listener, a single bootstrap server can only be this node.
             [] if !has_listener => servers.len() <= 1,
             [] => servers.iter().all(|server| is_own(server, &endpoints.controller)),
             voters => voters.iter().all(|voter| voter.starts_with(&own)),
         };
-        if !is_by_itself && !has_listener {
+        if !is_standalone && !has_listener {
             let (key, named) =
                 if voters.is_empty() { (SERVERS, servers) } else { (VOTERS, voters) };
             let detail = format!(
@@ -95,7 +95,7 @@ impl Membership {
                 "add {node_id}@HOST:PORT on every node, or set process.roles=broker"
             )));
         }
-        Ok(Self { is_broker, is_controller: true, is_by_itself, may_have_peers: has_listener })
+        Ok(Self { is_broker, is_controller: true, is_standalone, may_have_peers: has_listener })
     }
 }
 
@@ -144,7 +144,7 @@ pub(crate) fn require_controllers(config: &ServerConfig) -> Result<(), StartErro
         ));
     };
     // The map needs an entry for this listener if any listener uses TLS or SASL.
-    ProtocolMap::new(config)?.of(&name.trim().to_ascii_uppercase()).map(drop)
+    ProtocolMap::new(config)?.protocol_for(&name.trim().to_ascii_uppercase()).map(drop)
 }
 
 #[cfg(test)]
@@ -155,14 +155,14 @@ mod tests {
 
     fn membership(lines: &str) -> Result<Membership, StartError> {
         let (config, _) = ServerConfig::new(parse(lines)).expect("valid values");
-        Membership::of(&config, NodeId(1), &Endpoints::from_config(&config)?)
+        Membership::from_config(&config, NodeId(1), &Endpoints::from_config(&config)?)
     }
 
     #[test]
     fn node_is_standalone_unless_other_nodes_are_configured() {
         let listeners = "listeners=PLAINTEXT://127.0.0.1:9092,CONTROLLER://127.0.0.1:9093\n\
                          controller.listener.names=CONTROLLER\n";
-        for (quorum, is_by_itself) in [
+        for (quorum, is_standalone) in [
             ("", true),
             ("controller.quorum.voters=1@127.0.0.1:9093", true),
             ("controller.quorum.voters=1@127.0.0.1:9093,2@127.0.0.2:9093", false),
@@ -174,17 +174,17 @@ mod tests {
             let expected = Membership {
                 is_broker: true,
                 is_controller: true,
-                is_by_itself,
+                is_standalone,
                 may_have_peers: true,
             };
             assert_eq!(found, expected, "{quorum}");
         }
-        let alone = membership("listeners=PLAINTEXT://127.0.0.1:9092").expect("valid");
-        assert_eq!((alone.is_by_itself, alone.may_have_peers), (true, false));
+        let standalone = membership("listeners=PLAINTEXT://127.0.0.1:9092").expect("valid");
+        assert_eq!((standalone.is_standalone, standalone.may_have_peers), (true, false));
     }
 
     #[test]
-    fn controllers_that_cannot_meet_are_refused() {
+    fn controllers_that_cannot_connect_are_rejected() {
         for (lines, expected) in [
             ("controller.quorum.bootstrap.servers=a:1,b:1", "no controller listener"),
             ("controller.quorum.voters=1@a:1,2@b:1", "no controller listener"),
@@ -194,8 +194,8 @@ mod tests {
                 "does not include node 1",
             ),
         ] {
-            let refused = membership(lines).expect_err(lines);
-            assert!(refused.detail.contains(expected) && refused.hint.is_some(), "{refused}");
+            let error = membership(lines).expect_err(lines);
+            assert!(error.detail.contains(expected) && error.hint.is_some(), "{error}");
         }
     }
 }

@@ -9,10 +9,10 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use ottla_ids::LeaderEpoch;
-use ottla_log::{AppendError, Isolation, Log, LogConfig, OpenLog, ReadOptions};
+use ottla_log::{AppendError, Isolation, Log, LogConfig, OpenLogOptions, ReadOptions};
 use ottla_metadata::config::ServerConfig;
 use ottla_metadata::{MetadataImage, Provenance, Replayer};
-use ottla_raft::{Election, LogIndex, LogPosition, VoterSet};
+use ottla_raft::{ElectionState, LogIndex, LogPosition, VoterSet};
 use ottla_supervision::JobMonitor;
 use ottla_time::MonotonicMillis;
 use ottla_wire::messages::MetadataRecord;
@@ -47,7 +47,7 @@ const APPEND_BYTES_MAX: i32 = 8 * 1024 * 1024;
 #[derive(Clone, Copy, Debug)]
 pub struct Now {
     pub wall_ms: i64,
-    pub steady_ms: MonotonicMillis,
+    pub monotonic_ms: MonotonicMillis,
 }
 
 /// A failure of the metadata log.
@@ -71,7 +71,7 @@ pub enum LogError {
 
 impl LogError {
     /// Classifies a write failure as retriable or fatal.
-    fn of(error: &ottla_log::Error) -> Self {
+    fn from_write_error(error: &ottla_log::Error) -> Self {
         let detail = error.to_string();
         if error.is_disk_failure() { Self::Broken(detail) } else { Self::Write(detail) }
     }
@@ -108,31 +108,31 @@ impl MetadataLog {
         jobs: &JobMonitor,
         now: Now,
     ) -> Result<(Self, StartingImage), StartError> {
-        let Now { wall_ms, steady_ms } = now;
+        let Now { wall_ms, monotonic_ms } = now;
         let directory = directory.join(DIRECTORY);
         let failed = |error: &dyn std::error::Error| {
-            StartError::caused("cannot open the metadata log", error)
+            StartError::caused_by("cannot open the metadata log", error)
                 .hint(format!("check {} and its disk", directory.display()))
         };
         let unusable = |error: LogError| match error {
             LogError::UnsupportedLevel(level) => unsupported(&level),
             error => failed(&error),
         };
-        let segment_bytes = config.whole("metadata.log.segment.bytes");
+        let segment_bytes = config.long("metadata.log.segment.bytes");
         let log_config = LogConfig {
             segment_bytes: i32::try_from(segment_bytes).unwrap_or(i32::MAX),
-            segment_ms: config.whole("metadata.log.segment.ms"),
+            segment_ms: config.long("metadata.log.segment.ms"),
             retention_ms: -1,
             retention_bytes: -1,
             max_message_bytes: APPEND_BYTES_MAX,
             ..LogConfig::default()
         };
-        let options = OpenLog::new(directory.clone(), Arc::new(log_config), wall_ms);
+        let options = OpenLogOptions::new(directory.clone(), Arc::new(log_config), wall_ms);
         let mut log = Log::open(Arc::clone(disk), options).map_err(|error| failed(&error))?;
-        let policy = SnapshotPolicy::of(config);
+        let policy = SnapshotPolicy::from_config(config);
         let range = log.log_start_offset()..log.log_end_offset();
         let (snapshots, newest) =
-            SnapshotStore::load(disk, directory.clone(), policy, range, jobs, steady_ms)
+            SnapshotStore::load(disk, directory.clone(), policy, range, jobs, monotonic_ms)
                 .map_err(unusable)?;
         let starting_image = starting_image(&mut log, newest, wall_ms).map_err(unusable)?;
         let disk = Arc::clone(disk);
@@ -143,7 +143,7 @@ impl MetadataLog {
     ///
     /// # Errors
     /// An I/O error occurs, or the file is not in Kafka's format.
-    pub fn election(&self) -> Result<Option<Election>, LogError> {
+    pub fn election(&self) -> Result<Option<ElectionState>, LogError> {
         let path = self.directory.join(QUORUM_STATE);
         let failed = |error: &dyn std::fmt::Display| LogError::Read {
             offset: self.end(),
@@ -151,7 +151,7 @@ impl MetadataLog {
         };
         match read_file(self.disk.as_ref(), &path, QUORUM_STATE_BYTES_MAX) {
             Ok(text) => {
-                let election = Election::read(&String::from_utf8_lossy(&text));
+                let election = ElectionState::read(&String::from_utf8_lossy(&text));
                 election.map(Some).map_err(|error| failed(&error))
             }
             Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
@@ -200,8 +200,8 @@ impl MetadataLog {
         // Raft validates the sequence of epochs, so accept any epoch here.
         match self.log.append_as_follower(batches, LeaderEpoch(i32::MAX), now_ms) {
             Ok(_) => Ok(self.end()),
-            Err(AppendError::Fault(fault)) => Err(LogError::of(&fault)),
-            Err(refused @ AppendError::Refused(_)) => Err(LogError::Write(refused.to_string())),
+            Err(AppendError::Storage(fault)) => Err(LogError::from_write_error(&fault)),
+            Err(error @ AppendError::Rejected(_)) => Err(LogError::Write(error.to_string())),
         }
     }
 
@@ -210,7 +210,7 @@ impl MetadataLog {
     /// # Errors
     /// An I/O error occurs.
     pub fn truncate(&mut self, offset: i64, now_ms: i64) -> Result<(), LogError> {
-        self.log.truncate_to(offset, now_ms).map(drop).map_err(|error| LogError::of(&error))
+        self.log.truncate_to(offset, now_ms).map(drop).map_err(|error| LogError::from_write_error(&error))
     }
 
     /// Syncs all appended records.
@@ -218,7 +218,7 @@ impl MetadataLog {
     /// # Errors
     /// The disk fails; the log must then be closed and opened again.
     pub fn flush(&mut self, now_ms: i64) -> Result<(), LogError> {
-        self.log.flush(now_ms).map_err(|error| LogError::of(&error))
+        self.log.flush(now_ms).map_err(|error| LogError::from_write_error(&error))
     }
 
     /// Marks the records before `end` as committed. Only committed records may be replaced by a
@@ -227,7 +227,7 @@ impl MetadataLog {
     /// # Errors
     /// The log is offline.
     pub fn commit_before(&mut self, end: i64) -> Result<(), LogError> {
-        self.log.update_high_watermark(end).map(drop).map_err(|error| LogError::of(&error))
+        self.log.update_high_watermark(end).map(drop).map_err(|error| LogError::from_write_error(&error))
     }
 
     /// Accounts for `bytes` of newly committed records, and starts a snapshot of `image` if one is
@@ -237,10 +237,10 @@ impl MetadataLog {
         bytes: u64,
         image: &MetadataImage,
         index: &LogIndex,
-        steady_ms: MonotonicMillis,
+        monotonic_ms: MonotonicMillis,
     ) {
         let quorum = |id: SnapshotId| QuorumRecords::as_of(index, id.offset);
-        self.snapshots.committed(bytes, image, quorum, steady_ms);
+        self.snapshots.committed(bytes, image, quorum, monotonic_ms);
     }
 
     /// Deletes snapshots that exceed retention, and the part of the log before the oldest remaining
@@ -248,23 +248,23 @@ impl MetadataLog {
     ///
     /// # Errors
     /// An I/O error occurs. The log must then be closed and reopened.
-    pub fn clean(&mut self, now_ms: i64, steady_ms: MonotonicMillis) -> Result<(), LogError> {
+    pub fn clean(&mut self, now_ms: i64, monotonic_ms: MonotonicMillis) -> Result<(), LogError> {
         self.snapshots.collect();
-        if !self.snapshots.is_time_to_clean(steady_ms) {
+        if !self.snapshots.is_time_to_clean(monotonic_ms) {
             return Ok(());
         }
         let failed = |error: &dyn std::fmt::Display| LogError::Write(error.to_string());
-        while let Some(oldest) = self.snapshots.drop_oldest(self.log.size(), now_ms, steady_ms) {
+        while let Some(oldest) = self.snapshots.drop_oldest(self.log.size(), now_ms, monotonic_ms) {
             self.log.increment_log_start_offset(oldest.offset).map_err(|error| failed(&error))?;
-            self.log.delete_old_segments(now_ms).map_err(|error| LogError::of(&error))?;
+            self.log.delete_old_segments(now_ms).map_err(|error| LogError::from_write_error(&error))?;
         }
-        self.log.remove_deleted_files(now_ms).map_err(|error| LogError::of(&error))
+        self.log.remove_deleted_files(now_ms).map_err(|error| LogError::from_write_error(&error))
     }
 
     /// Returns the next monotonic time at which [`MetadataLog::clean`] has work to do.
     #[must_use]
-    pub fn next_deadline(&self, steady_ms: MonotonicMillis) -> Option<MonotonicMillis> {
-        self.snapshots.next_deadline(steady_ms)
+    pub fn next_deadline(&self, monotonic_ms: MonotonicMillis) -> Option<MonotonicMillis> {
+        self.snapshots.next_deadline(monotonic_ms)
     }
 
     /// Builds the index of offsets, epochs and voters that the Raft replica needs. `static_voters`
@@ -287,16 +287,16 @@ impl MetadataLog {
         }
         let mut index = LogIndex::recovered(static_voters, start, epochs);
         let mut next = start;
-        let damaged = |offset: i64, error: &dyn std::fmt::Display| LogError::Read {
+        let corrupt = |offset: i64, error: &dyn std::fmt::Display| LogError::Read {
             offset,
             detail: error.to_string(),
         };
         if let Some((id, bytes)) = self.snapshots.newest() {
-            let first = snapshot_file::start(self.disk.as_ref(), &self.directory, id)?;
-            let first = BatchView::first(&first).map_err(|error| damaged(id.offset, &error))?;
+            let first = snapshot_file::read_header(self.disk.as_ref(), &self.directory, id)?;
+            let first = BatchView::first(&first).map_err(|error| corrupt(id.offset, &error))?;
             index
                 .load_snapshot(id.into(), bytes, &first)
-                .map_err(|error| damaged(id.offset, &error))?;
+                .map_err(|error| corrupt(id.offset, &error))?;
             next = id.offset;
         }
         while next < end {
@@ -305,12 +305,12 @@ impl MetadataLog {
                 let Ok(batch) = batch else { break };
                 let view = batch.view();
                 if view.header().base_offset >= next {
-                    index.append(&view).map_err(|error| damaged(next, &error))?;
+                    index.append(&view).map_err(|error| corrupt(next, &error))?;
                     next = view.header().next_offset();
                 }
             }
             if next == before {
-                return Err(damaged(next, &"no complete batch was found"));
+                return Err(corrupt(next, &"no complete batch was found"));
             }
         }
         Ok(index)
@@ -326,7 +326,7 @@ impl MetadataLog {
         position: i64,
         bytes: &Bytes,
     ) -> Result<(), LogError> {
-        self.snapshots.write_piece(id.into(), position, bytes)
+        self.snapshots.write_chunk(id.into(), position, bytes)
     }
 
     /// Replaces the log with a fetched snapshot and returns the snapshot's records.
@@ -338,10 +338,10 @@ impl MetadataLog {
         id: LogPosition,
         now: Now,
     ) -> Result<Snapshot, LogError> {
-        let snapshot = self.snapshots.install(id.into(), now.steady_ms)?;
+        let snapshot = self.snapshots.install(id.into(), now.monotonic_ms)?;
         self.log
             .truncate_fully_and_start_at(id.offset, now.wall_ms)
-            .map_err(|error| LogError::of(&error))?;
+            .map_err(|error| LogError::from_write_error(&error))?;
         Ok(snapshot)
     }
 
@@ -363,7 +363,7 @@ impl MetadataLog {
         let position = u64::try_from(position).unwrap_or(0);
         let bytes_max = usize::try_from(bytes_max).unwrap_or(0);
         let id = SnapshotId::from(id);
-        snapshot_file::read_part(self.disk.as_ref(), &self.directory, id, position, bytes_max)
+        snapshot_file::read_chunk(self.disk.as_ref(), &self.directory, id, position, bytes_max)
             .map_err(|error| LogError::Read {
                 offset: id.offset,
                 detail: format!("snapshot {id}: {error}"),
@@ -500,7 +500,7 @@ fn starting_image(
     let provenance =
         Provenance { offset: id.offset - 1, epoch: id.epoch, timestamp_ms: snapshot.timestamp_ms };
     let mut replayer = Replayer::default();
-    replayer.snapshot(&snapshot.records, provenance).map_err(|error| LogError::Read {
+    replayer.load_snapshot(&snapshot.records, provenance).map_err(|error| LogError::Read {
         offset: id.offset,
         detail: format!("snapshot {id}: {error}"),
     })?;

@@ -49,7 +49,7 @@ impl Publisher {
         records: impl IntoIterator<Item = &'a MetadataRecord>,
         provenance: Provenance,
     ) -> Result<(), ApplyError> {
-        let delta = self.replayer.batch(records, provenance)?;
+        let delta = self.replayer.apply_batch(records, provenance)?;
         if let (Some(delta), Some(publish)) = (delta, &mut self.publish) {
             publish(&Arc::new(self.replayer.image().clone()), &delta);
         }
@@ -65,7 +65,7 @@ impl Publisher {
         records: impl IntoIterator<Item = &'a MetadataRecord>,
         provenance: Provenance,
     ) -> Result<(), ApplyError> {
-        let delta = self.replayer.snapshot(records, provenance)?;
+        let delta = self.replayer.load_snapshot(records, provenance)?;
         if let Some(publish) = &mut self.publish {
             publish(&Arc::new(self.replayer.image().clone()), &delta);
         }

@@ -66,7 +66,7 @@ impl From<SnapshotId> for LogPosition {
 impl SnapshotId {
     /// Returns the snapshot ID for an image with this provenance.
     #[must_use]
-    pub fn of(provenance: Provenance) -> Self {
+    pub fn from_provenance(provenance: Provenance) -> Self {
         Self { offset: provenance.offset + 1, epoch: provenance.epoch.max(LeaderEpoch(0)) }
     }
 
@@ -100,7 +100,7 @@ impl QuorumRecords {
         Self { version: (level > 0).then(|| encode(&version)).flatten(), voters }
     }
 
-    fn note(&mut self, record: &Record) {
+    fn record(&mut self, record: &Record) {
         match ControlType::from_key(record.key.as_deref()) {
             Ok(Some(ControlType::KRaftVersion)) => self.version.clone_from(&record.value),
             Ok(Some(ControlType::KRaftVoters)) => self.voters.clone_from(&record.value),
@@ -155,7 +155,7 @@ pub(crate) fn write(
     image: &MetadataImage,
     quorum: &QuorumRecords,
 ) -> Result<u64, LogError> {
-    let id = SnapshotId::of(image.provenance);
+    let id = SnapshotId::from_provenance(image.provenance);
     let failed = |error: &dyn std::fmt::Display| LogError::Write(format!("snapshot {id}: {error}"));
     let part = id.path(directory, PART_SUFFIX);
     let file = disk.open(&part, OpenMode::Truncate).map_err(|error| failed(&error))?;
@@ -185,14 +185,14 @@ pub(crate) fn to_bytes(image: &MetadataImage) -> Result<Bytes, LogError> {
     Ok(bytes.into())
 }
 
-/// Calls `take` with each batch of the snapshot, in order.
+/// Calls `emit` with each batch of the snapshot, in order.
 fn for_each_batch(
     image: &MetadataImage,
     quorum: &QuorumRecords,
-    mut take: impl FnMut(Bytes) -> Result<(), LogError>,
+    mut emit: impl FnMut(Bytes) -> Result<(), LogError>,
 ) -> Result<(), LogError> {
     let Provenance { timestamp_ms, .. } = image.provenance;
-    let epoch = SnapshotId::of(image.provenance).epoch;
+    let epoch = SnapshotId::from_provenance(image.provenance).epoch;
     let level = image.metadata_version().unwrap_or(MetadataVersion::LATEST);
     let options = |base_offset: i64| BatchOptions {
         base_offset,
@@ -207,7 +207,7 @@ fn for_each_batch(
     control.extend(quorum.iter());
     let batch =
         control_batch(options(0), timestamp_ms, &control).map_err(|error| failed(&error))?;
-    take(batch.freeze())?;
+    emit(batch.freeze())?;
     let mut next = control.len() as i64;
     let mut builder = BatchBuilder::new(options(next));
     for record in image.records() {
@@ -216,22 +216,22 @@ fn for_each_batch(
         next += 1;
         if builder.uncompressed_bytes() >= BATCH_BYTES {
             let full = std::mem::replace(&mut builder, BatchBuilder::new(options(next)));
-            take(full.build().map_err(|error| failed(&error))?.freeze())?;
+            emit(full.build().map_err(|error| failed(&error))?.freeze())?;
         }
     }
     if !builder.is_empty() {
-        take(builder.build().map_err(|error| failed(&error))?.freeze())?;
+        emit(builder.build().map_err(|error| failed(&error))?.freeze())?;
     }
     let footer = SnapshotFooterRecord::default();
     let footer = footer.encode_to_bytes(0).map_err(|error| failed(&error))?;
     let control = [(ControlType::SnapshotFooter, &*footer)];
     let batch =
         control_batch(options(next), timestamp_ms, &control).map_err(|error| failed(&error))?;
-    take(batch.freeze())
+    emit(batch.freeze())
 }
 
 /// Writes a chunk of a fetched snapshot to its partial file. Position 0 starts a new file.
-pub(super) fn write_piece(
+pub(super) fn write_chunk(
     disk: &dyn Disk,
     directory: &Path,
     id: SnapshotId,
@@ -260,7 +260,7 @@ pub(super) fn remove_part(disk: &dyn Disk, directory: &Path, id: SnapshotId) -> 
 }
 
 /// Reads the beginning of a snapshot file, which includes the header batch.
-pub(super) fn start(disk: &dyn Disk, directory: &Path, id: SnapshotId) -> Result<Bytes, LogError> {
+pub(super) fn read_header(disk: &dyn Disk, directory: &Path, id: SnapshotId) -> Result<Bytes, LogError> {
     let failed = |error: io::Error| LogError::Read {
         offset: id.offset,
         detail: format!("snapshot {id}: {error}"),
@@ -273,7 +273,7 @@ pub(super) fn start(disk: &dyn Disk, directory: &Path, id: SnapshotId) -> Result
 }
 
 /// Reads a part of a snapshot file.
-pub(super) fn read_part(
+pub(super) fn read_chunk(
     disk: &dyn Disk,
     directory: &Path,
     id: SnapshotId,
@@ -299,7 +299,7 @@ pub(super) fn summary(
         detail: format!("snapshot {id}: {detail}"),
     };
     let bytes = disk.metadata(&id.path(directory, SUFFIX)).map_err(|error| failed(&error))?.len;
-    let batch = Batch::first(&start(disk, directory, id)?).map_err(|error| failed(&error))?;
+    let batch = Batch::first(&read_header(disk, directory, id)?).map_err(|error| failed(&error))?;
     let records = batch.records(BATCH_BYTES_MAX).map_err(|error| failed(&error))?;
     let first = records.iter().next().ok_or_else(|| failed(&"its header is empty"))?;
     let value = first.map_err(|error| failed(&error))?.value.unwrap_or_default();
@@ -317,7 +317,7 @@ pub(crate) fn read(
 }
 
 /// Reads a fetched snapshot from its partial file and checks that it is complete.
-pub(super) fn read_copied(
+pub(super) fn read_fetched(
     disk: &dyn Disk,
     directory: &Path,
     id: SnapshotId,
@@ -367,7 +367,7 @@ pub(crate) fn parse(file: Bytes, id: SnapshotId) -> Result<Snapshot, LogError> {
                     snapshot.timestamp_ms = header.last_contained_log_timestamp;
                 }
                 Ok(Some(ControlType::SnapshotFooter)) => has_footer = true,
-                _ => snapshot.quorum.note(&record),
+                _ => snapshot.quorum.record(&record),
             }
         }
     }
@@ -377,13 +377,13 @@ pub(crate) fn parse(file: Bytes, id: SnapshotId) -> Result<Snapshot, LogError> {
     Err(failed("its header or footer is missing".to_owned()))
 }
 
-/// Deletes a snapshot: its file is renamed now and removed by [`remove_retired`].
-pub(super) fn retire(disk: &dyn Disk, directory: &Path, id: SnapshotId) -> io::Result<()> {
+/// Deletes a snapshot: its file is renamed now and removed by [`remove_deleted`].
+pub(super) fn mark_deleted(disk: &dyn Disk, directory: &Path, id: SnapshotId) -> io::Result<()> {
     disk.rename(&id.path(directory, SUFFIX), &id.path(directory, DELETED_SUFFIX))
 }
 
 /// Removes the renamed file of a deleted snapshot.
-pub(super) fn remove_retired(disk: &dyn Disk, directory: &Path, id: SnapshotId) -> io::Result<()> {
+pub(super) fn remove_deleted(disk: &dyn Disk, directory: &Path, id: SnapshotId) -> io::Result<()> {
     match disk.remove_file(&id.path(directory, DELETED_SUFFIX)) {
         Err(error) if error.kind() != ErrorKind::NotFound => Err(error),
         _ => Ok(()),

@@ -22,10 +22,10 @@ use super::snapshot_file::{self, QuorumRecords, Snapshot, SnapshotId};
 
 /// Interval between retention checks, and the delay before a deleted snapshot's file is removed.
 /// Both match Kafka.
-const CLEAN_EVERY_MS: i64 = 60_000;
+const CLEAN_INTERVAL_MS: i64 = 60_000;
 
 /// Interval at which the controller checks if the thread has finished a snapshot.
-const COLLECT_EVERY_MS: i64 = 100;
+const COLLECT_INTERVAL_MS: i64 = 100;
 
 const SNAPSHOTS: JobKind = JobKind {
     name: "metadata-snapshot",
@@ -55,15 +55,15 @@ pub struct SnapshotPolicy {
 impl SnapshotPolicy {
     /// Reads the policy from a server's configuration.
     #[must_use]
-    pub fn of(config: &ServerConfig) -> Self {
-        let record_bytes = config.whole("metadata.log.max.record.bytes.between.snapshots");
-        let interval_ms = config.whole("metadata.log.max.snapshot.interval.ms");
-        let retention_ms = config.whole("metadata.max.retention.ms");
+    pub fn from_config(config: &ServerConfig) -> Self {
+        let record_bytes = config.long("metadata.log.max.record.bytes.between.snapshots");
+        let interval_ms = config.long("metadata.log.max.snapshot.interval.ms");
+        let retention_ms = config.long("metadata.max.retention.ms");
         Self {
             record_bytes_max: u64::try_from(record_bytes).unwrap_or(u64::MAX),
             interval_ms: Some(interval_ms).filter(|interval| *interval > 0),
-            retention_bytes: u64::try_from(config.whole("metadata.max.retention.bytes")).ok(),
-            retention_ms: Some(retention_ms).filter(|kept| *kept >= 0),
+            retention_bytes: u64::try_from(config.long("metadata.max.retention.bytes")).ok(),
+            retention_ms: Some(retention_ms).filter(|retained| *retained >= 0),
         }
     }
 }
@@ -74,7 +74,7 @@ struct SnapshotSummary {
     timestamp_ms: i64,
 }
 
-type Written = Result<(SnapshotId, SnapshotSummary), LogError>;
+type WriteResult = Result<(SnapshotId, SnapshotSummary), LogError>;
 
 /// The snapshots of the metadata log.
 #[derive(Debug)]
@@ -82,15 +82,15 @@ pub(super) struct SnapshotStore {
     disk: Arc<dyn Disk>,
     directory: PathBuf,
     policy: SnapshotPolicy,
-    kept: BTreeMap<SnapshotId, SnapshotSummary>,
+    retained: BTreeMap<SnapshotId, SnapshotSummary>,
     /// Deleted snapshots whose renamed files remain, with the time to remove them.
-    retired: Vec<(MonotonicMillis, SnapshotId)>,
+    deleted: Vec<(MonotonicMillis, SnapshotId)>,
     /// The snapshot that is being fetched from another replica.
-    copied: Option<SnapshotId>,
+    fetching: Option<SnapshotId>,
     bytes_since: u64,
     last_ms: MonotonicMillis,
     cleaned_ms: MonotonicMillis,
-    writing: Option<JoinHandle<Written>>,
+    writing: Option<JoinHandle<WriteResult>>,
     job: Job,
 }
 
@@ -104,7 +104,7 @@ impl SnapshotStore {
         policy: SnapshotPolicy,
         range: Range<i64>,
         jobs: &JobMonitor,
-        steady_ms: MonotonicMillis,
+        monotonic_ms: MonotonicMillis,
     ) -> Result<(Self, Option<(SnapshotId, Snapshot)>), LogError> {
         let failed =
             |error: std::io::Error| LogError::Read { offset: 0, detail: error.to_string() };
@@ -113,12 +113,12 @@ impl SnapshotStore {
             disk: Arc::clone(disk),
             directory,
             policy,
-            kept: BTreeMap::new(),
-            retired: Vec::new(),
-            copied: None,
+            retained: BTreeMap::new(),
+            deleted: Vec::new(),
+            fetching: None,
             bytes_since: 0,
-            last_ms: steady_ms,
-            cleaned_ms: steady_ms,
+            last_ms: monotonic_ms,
+            cleaned_ms: monotonic_ms,
             writing: None,
             job: jobs.job(&SNAPSHOTS),
         };
@@ -132,14 +132,14 @@ impl SnapshotStore {
             match snapshots.read(newest) {
                 Ok(read) => break Some((newest, read)),
                 Err(error @ LogError::Read { .. }) if is_dispensable => {
-                    snapshots.delete_damaged(newest, &error, steady_ms)?;
+                    snapshots.delete_corrupt(newest, &error, monotonic_ms)?;
                 }
                 Err(error) => return Err(error),
             }
         };
         for older in ids {
             if let Err(error) = snapshots.summarize(older) {
-                snapshots.delete_damaged(older, &error, steady_ms)?;
+                snapshots.delete_corrupt(older, &error, monotonic_ms)?;
             }
         }
         Ok((snapshots, newest))
@@ -154,31 +154,31 @@ impl SnapshotStore {
     fn summarize(&mut self, id: SnapshotId) -> Result<(), LogError> {
         let (bytes, timestamp_ms) =
             snapshot_file::summary(self.disk.as_ref(), &self.directory, id)?;
-        self.kept.insert(id, SnapshotSummary { bytes, timestamp_ms });
+        self.retained.insert(id, SnapshotSummary { bytes, timestamp_ms });
         Ok(())
     }
 
-    fn delete_damaged(
+    fn delete_corrupt(
         &mut self,
         id: SnapshotId,
-        damage: &LogError,
-        steady_ms: MonotonicMillis,
+        cause: &LogError,
+        monotonic_ms: MonotonicMillis,
     ) -> Result<(), LogError> {
-        tracing::error!(snapshot = %id, error = %damage, "damaged metadata snapshot deleted: it is not needed");
-        let retired = snapshot_file::retire(self.disk.as_ref(), &self.directory, id);
-        retired.map_err(|error| LogError::Write(format!("snapshot {id}: {error}")))?;
-        self.retired.push((steady_ms + CLEAN_EVERY_MS, id));
+        tracing::error!(snapshot = %id, error = %cause, "damaged metadata snapshot deleted: it is not needed");
+        let deleted = snapshot_file::mark_deleted(self.disk.as_ref(), &self.directory, id);
+        deleted.map_err(|error| LogError::Write(format!("snapshot {id}: {error}")))?;
+        self.deleted.push((monotonic_ms + CLEAN_INTERVAL_MS, id));
         Ok(())
     }
 
     /// Returns the latest snapshot's ID and size.
     pub(super) fn newest(&self) -> Option<(SnapshotId, u64)> {
-        self.kept.last_key_value().map(|(id, kept)| (*id, kept.bytes))
+        self.retained.last_key_value().map(|(id, retained)| (*id, retained.bytes))
     }
 
     /// Writes a chunk of a fetched snapshot. Position 0 starts a new file and removes any earlier
     /// partial file.
-    pub(super) fn write_piece(
+    pub(super) fn write_chunk(
         &mut self,
         id: SnapshotId,
         position: i64,
@@ -188,11 +188,11 @@ impl SnapshotStore {
         let directory = &self.directory;
         let failed = |error: std::io::Error| LogError::Write(format!("snapshot {id}: {error}"));
         if position == 0
-            && let Some(unfinished) = self.copied.replace(id).filter(|unfinished| *unfinished != id)
+            && let Some(unfinished) = self.fetching.replace(id).filter(|unfinished| *unfinished != id)
         {
             snapshot_file::remove_part(disk, directory, unfinished).map_err(failed)?;
         }
-        snapshot_file::write_piece(disk, directory, id, position, bytes).map_err(failed)
+        snapshot_file::write_chunk(disk, directory, id, position, bytes).map_err(failed)
     }
 
     /// Reads and finalizes a fetched snapshot, and deletes older snapshots. An unusable snapshot is
@@ -200,14 +200,14 @@ impl SnapshotStore {
     pub(super) fn install(
         &mut self,
         id: SnapshotId,
-        steady_ms: MonotonicMillis,
+        monotonic_ms: MonotonicMillis,
     ) -> Result<Snapshot, LogError> {
         self.finish();
         let disk = self.disk.as_ref();
         let directory = &self.directory;
         let failed = |error: std::io::Error| LogError::Write(format!("snapshot {id}: {error}"));
         let read =
-            snapshot_file::read_copied(disk, directory, id).and_then(
+            snapshot_file::read_fetched(disk, directory, id).and_then(
                 |read| match first_unsupported(levels_of(&read.records)) {
                     Some(level) => Err(level.into()),
                     None => Ok(read),
@@ -222,15 +222,15 @@ impl SnapshotStore {
         };
         snapshot_file::complete(disk, directory, id).map_err(failed)?;
         let (bytes, timestamp_ms) = snapshot_file::summary(disk, directory, id)?;
-        for older in self.kept.keys().filter(|older| **older < id) {
-            snapshot_file::retire(disk, directory, *older).map_err(failed)?;
-            self.retired.push((steady_ms + CLEAN_EVERY_MS, *older));
+        for older in self.retained.keys().filter(|older| **older < id) {
+            snapshot_file::mark_deleted(disk, directory, *older).map_err(failed)?;
+            self.deleted.push((monotonic_ms + CLEAN_INTERVAL_MS, *older));
         }
-        self.kept.retain(|kept, _| *kept > id);
-        self.kept.insert(id, SnapshotSummary { bytes, timestamp_ms });
-        self.copied = None;
+        self.retained.retain(|retained, _| *retained > id);
+        self.retained.insert(id, SnapshotSummary { bytes, timestamp_ms });
+        self.fetching = None;
         self.bytes_since = 0;
-        self.last_ms = steady_ms;
+        self.last_ms = monotonic_ms;
         Ok(read)
     }
 
@@ -241,21 +241,21 @@ impl SnapshotStore {
         bytes: u64,
         image: &MetadataImage,
         quorum: impl FnOnce(SnapshotId) -> QuorumRecords,
-        steady_ms: MonotonicMillis,
+        monotonic_ms: MonotonicMillis,
     ) {
         self.bytes_since = self.bytes_since.saturating_add(bytes);
         let is_overdue = self
             .policy
             .interval_ms
-            .is_some_and(|interval| steady_ms.millis_since(self.last_ms) >= interval);
+            .is_some_and(|interval| monotonic_ms.millis_since(self.last_ms) >= interval);
         let is_due = self.bytes_since >= self.policy.record_bytes_max || is_overdue;
-        let id = SnapshotId::of(image.provenance);
-        let newest = self.kept.last_key_value().map(|(id, _)| *id);
+        let id = SnapshotId::from_provenance(image.provenance);
+        let newest = self.retained.last_key_value().map(|(id, _)| *id);
         if !is_due || self.writing.is_some() || newest.is_some_and(|newest| newest >= id) {
             return;
         }
         self.bytes_since = 0;
-        self.last_ms = steady_ms;
+        self.last_ms = monotonic_ms;
         let disk = Arc::clone(&self.disk);
         let directory = self.directory.clone();
         let image = image.clone();
@@ -292,8 +292,8 @@ impl SnapshotStore {
     pub(super) fn finish(&mut self) {
         let Some(thread) = self.writing.take() else { return };
         match thread.join() {
-            Ok(Ok((id, kept))) => {
-                self.kept.insert(id, kept);
+            Ok(Ok((id, retained))) => {
+                self.retained.insert(id, retained);
                 self.job.succeeded(WRITING);
             }
             // The records are still in the log, and the next snapshot may succeed.
@@ -306,20 +306,20 @@ impl SnapshotStore {
     }
 
     /// Returns the next time to check for a finished or expired snapshot.
-    pub(super) fn next_deadline(&self, steady_ms: MonotonicMillis) -> Option<MonotonicMillis> {
-        let collect = self.writing.is_some().then_some(steady_ms + COLLECT_EVERY_MS);
-        let is_pending = self.kept.len() > 1 || !self.retired.is_empty();
-        let clean = is_pending.then_some(self.cleaned_ms + CLEAN_EVERY_MS);
+    pub(super) fn next_deadline(&self, monotonic_ms: MonotonicMillis) -> Option<MonotonicMillis> {
+        let collect = self.writing.is_some().then_some(monotonic_ms + COLLECT_INTERVAL_MS);
+        let is_pending = self.retained.len() > 1 || !self.deleted.is_empty();
+        let clean = is_pending.then_some(self.cleaned_ms + CLEAN_INTERVAL_MS);
         collect.into_iter().chain(clean).min()
     }
 
-    /// Returns true once every `CLEAN_EVERY_MS`, when old snapshots should be deleted.
-    pub(super) fn is_time_to_clean(&mut self, steady_ms: MonotonicMillis) -> bool {
-        if steady_ms.millis_since(self.cleaned_ms) < CLEAN_EVERY_MS {
+    /// Returns true once every `CLEAN_INTERVAL_MS`, when old snapshots should be deleted.
+    pub(super) fn is_time_to_clean(&mut self, monotonic_ms: MonotonicMillis) -> bool {
+        if monotonic_ms.millis_since(self.cleaned_ms) < CLEAN_INTERVAL_MS {
             return false;
         }
-        self.cleaned_ms = steady_ms;
-        self.remove_retired(steady_ms);
+        self.cleaned_ms = monotonic_ms;
+        self.remove_deleted(monotonic_ms);
         true
     }
 
@@ -330,34 +330,34 @@ impl SnapshotStore {
         &mut self,
         log_bytes: u64,
         now_ms: i64,
-        steady_ms: MonotonicMillis,
+        monotonic_ms: MonotonicMillis,
     ) -> Option<SnapshotId> {
-        let mut kept = self.kept.iter();
-        let (id, oldest) = kept.next().map(|(id, kept)| (*id, *kept))?;
-        let next = *kept.next()?.0;
-        let total = log_bytes + self.kept.values().map(|kept| kept.bytes).sum::<u64>();
+        let mut retained = self.retained.iter();
+        let (id, oldest) = retained.next().map(|(id, retained)| (*id, *retained))?;
+        let next = *retained.next()?.0;
+        let total = log_bytes + self.retained.values().map(|retained| retained.bytes).sum::<u64>();
         let age_ms = now_ms.saturating_sub(oldest.timestamp_ms);
-        let is_old = self.policy.retention_ms.is_some_and(|kept| age_ms > kept);
-        let is_much = self.policy.retention_bytes.is_some_and(|kept| total > kept);
-        if !is_old && !is_much {
+        let is_too_old = self.policy.retention_ms.is_some_and(|retained| age_ms > retained);
+        let is_too_large = self.policy.retention_bytes.is_some_and(|retained| total > retained);
+        if !is_too_old && !is_too_large {
             return None;
         }
-        let retired = snapshot_file::retire(self.disk.as_ref(), &self.directory, id);
-        self.job.report(DELETING, &retired);
-        if let Err(error) = retired {
+        let deleted = snapshot_file::mark_deleted(self.disk.as_ref(), &self.directory, id);
+        self.job.report(DELETING, &deleted);
+        if let Err(error) = deleted {
             tracing::error!(snapshot = %id, %error, "cannot delete a metadata snapshot");
             return None;
         }
-        tracing::info!(snapshot = %id, is_old, is_much, "metadata snapshot deleted");
-        self.retired.push((steady_ms + CLEAN_EVERY_MS, id));
-        self.kept.remove(&id);
+        tracing::info!(snapshot = %id, is_too_old, is_too_large, "metadata snapshot deleted");
+        self.deleted.push((monotonic_ms + CLEAN_INTERVAL_MS, id));
+        self.retained.remove(&id);
         Some(next)
     }
 
-    fn remove_retired(&mut self, steady_ms: MonotonicMillis) {
-        let due: Vec<_> = self.retired.extract_if(.., |(due_ms, _)| *due_ms <= steady_ms).collect();
+    fn remove_deleted(&mut self, monotonic_ms: MonotonicMillis) {
+        let due: Vec<_> = self.deleted.extract_if(.., |(due_ms, _)| *due_ms <= monotonic_ms).collect();
         for (_, id) in due {
-            let removed = snapshot_file::remove_retired(self.disk.as_ref(), &self.directory, id);
+            let removed = snapshot_file::remove_deleted(self.disk.as_ref(), &self.directory, id);
             self.job.report(DELETING, &removed);
             if let Err(error) = removed {
                 tracing::error!(snapshot = %id, %error, "cannot remove the file of a deleted metadata snapshot");

@@ -24,7 +24,7 @@ const EPOCH: LeaderEpoch = LeaderEpoch(1);
 
 /// Returns the same time for both clocks.
 fn at(time_ms: i64) -> Now {
-    Now { wall_ms: time_ms, steady_ms: MonotonicMillis(time_ms) }
+    Now { wall_ms: time_ms, monotonic_ms: MonotonicMillis(time_ms) }
 }
 
 fn config(lines: &str) -> ServerConfig {
@@ -75,14 +75,14 @@ impl LoadedLog {
         let end = log.end();
         log.replay(next_offset, end, |records, provenance| {
             let records = records.iter().map(|(_, record)| record);
-            replayer.batch(records, provenance).map(|_| ()).map_err(|error| error.to_string())
+            replayer.apply_batch(records, provenance).map(|_| ()).map_err(|error| error.to_string())
         })
         .map_err(|error| error.to_string())?;
         Ok(Self { disk: Arc::clone(disk), log, replayer, jobs, clock, now_ms })
     }
 
     /// Appends and commits a record, then writes and deletes snapshots as they are due.
-    fn decide(&mut self, record: MetadataRecord) {
+    fn commit(&mut self, record: MetadataRecord) {
         self.now_ms += 60_000;
         let before = self.log.bytes();
         let version = |record: &MetadataRecord| MetadataVersion::LATEST.record_version(record);
@@ -93,7 +93,7 @@ impl LoadedLog {
         self.log.flush(self.now_ms).expect("synced");
         self.log.commit_before(end).expect("committed");
         let provenance = Provenance { offset: end - 1, epoch: EPOCH, timestamp_ms: self.now_ms };
-        self.replayer.batch(&records, provenance).expect("a record that fits");
+        self.replayer.apply_batch(&records, provenance).expect("a record that fits");
         let bytes = self.log.bytes().saturating_sub(before);
         let index = LogIndex::new(VoterSet::default());
         self.log.committed(bytes, self.replayer.image(), &index, MonotonicMillis(self.now_ms));
@@ -119,9 +119,9 @@ fn log_before_the_oldest_snapshot_is_deleted() {
                  metadata.max.retention.bytes=12000\n";
     let config = config(lines);
     let mut loaded = LoadedLog::open(&disk, &config, NOW).expect("a new log");
-    loaded.decide(level());
+    loaded.commit(level());
     for number in 0..60 {
-        loaded.decide(topic(number));
+        loaded.commit(topic(number));
     }
     let ids = loaded.snapshots();
     assert!((2..9).contains(&ids.len()), "{ids:?}");
@@ -152,14 +152,14 @@ fn failed_snapshot_is_listed_until_the_next_one_is_written() {
     let disk: Arc<dyn Disk> = Arc::new(memory.clone());
     let config = config("metadata.log.max.record.bytes.between.snapshots=1\n");
     let mut loaded = LoadedLog::open(&disk, &config, NOW).expect("a new log");
-    loaded.decide(level());
+    loaded.commit(level());
     // Snapshots create files, but appends do not.
-    memory.set_faults(Faults { name_error_one_in: 1, ..Faults::default() });
-    loaded.decide(topic(1));
+    memory.set_faults(Faults { directory_error_one_in: 1, ..Faults::default() });
+    loaded.commit(topic(1));
     loaded.clock.advance(JobKind::GRACE);
     assert_eq!(loaded.jobs.failing()[0].kind.name, "metadata-snapshot");
     memory.set_faults(Faults::default());
-    loaded.decide(topic(2));
+    loaded.commit(topic(2));
     assert_eq!(loaded.jobs.failing(), []);
 }
 
@@ -173,18 +173,18 @@ fn snapshots_are_written_and_deleted_by_time() {
         DAY
     );
     let mut loaded = LoadedLog::open(&disk, &config(&lines), NOW).expect("a new log");
-    loaded.decide(level());
+    loaded.commit(level());
     for number in 0..9 {
-        loaded.decide(topic(number));
+        loaded.commit(topic(number));
     }
     assert_eq!(loaded.snapshots().len(), 1, "one in ten minutes");
     loaded.now_ms += 2 * DAY;
-    loaded.decide(topic(100));
+    loaded.commit(topic(100));
     assert_eq!(loaded.snapshots().len(), 1, "the first one is too old once there is another");
     let never = "metadata.log.max.snapshot.interval.ms=0\n";
     let mut loaded = LoadedLog::open(&self::disk(), &config(never), NOW).expect("a new log");
     loaded.now_ms += 30 * DAY;
-    loaded.decide(level());
+    loaded.commit(level());
     assert_eq!(loaded.snapshots(), []);
 }
 
@@ -194,7 +194,7 @@ fn log_that_ends_before_its_snapshot_continues_after_it() {
     let config = config("metadata.log.max.record.bytes.between.snapshots=1\n");
     let mut loaded = LoadedLog::open(&disk, &config, NOW).expect("a new log");
     for record in [level(), topic(1), topic(2)] {
-        loaded.decide(record);
+        loaded.commit(record);
     }
     let metadata = loaded.metadata();
     let now_ms = loaded.now_ms;
@@ -212,7 +212,7 @@ fn damaged_snapshot_is_an_error_and_unfinished_one_is_removed() {
     let disk = disk();
     let config = config("metadata.log.max.record.bytes.between.snapshots=1\n");
     let mut loaded = LoadedLog::open(&disk, &config, NOW).expect("a new log");
-    loaded.decide(level());
+    loaded.commit(level());
     let id = *loaded.snapshots().last().expect("a snapshot");
     let directory = Path::new("/data").join(DIRECTORY);
     let part = directory.join("00000000000000000009-0000000001.checkpoint.part");
@@ -228,18 +228,18 @@ fn damaged_snapshot_is_an_error_and_unfinished_one_is_removed() {
 }
 
 #[test]
-fn damaged_copy_of_a_snapshot_does_not_hinder_the_next_start() {
+fn corrupt_fetched_snapshot_does_not_prevent_a_restart() {
     let disk = disk();
     let config = config("metadata.log.max.record.bytes.between.snapshots=1\n");
     let mut loaded = LoadedLog::open(&disk, &config, NOW).expect("a new log");
-    loaded.decide(level());
-    loaded.decide(topic(1));
+    loaded.commit(level());
+    loaded.commit(topic(1));
     let known = loaded.snapshots();
     let metadata = loaded.metadata();
     let newer = LogPosition { epoch: EPOCH, offset: 1_000 };
     loaded.log.write_snapshot(newer, 0, &vec![7; 500].into()).expect("written");
-    let refused = loaded.log.install_snapshot(newer, at(NOW)).expect_err("it is damaged");
-    assert!(refused.to_string().contains("0000001000"), "{refused}");
+    let error = loaded.log.install_snapshot(newer, at(NOW)).expect_err("it is damaged");
+    assert!(error.to_string().contains("0000001000"), "{error}");
     assert_eq!(loaded.snapshots(), known);
     drop(loaded);
     // Earlier versions renamed the file before validating it.
@@ -256,7 +256,7 @@ fn damaged_copy_of_a_snapshot_does_not_hinder_the_next_start() {
 }
 
 #[test]
-fn damaged_copy_on_a_new_replica_is_copied_again() {
+fn new_replica_refetches_a_corrupt_snapshot() {
     let disk = disk();
     let directory = Path::new("/data").join(DIRECTORY);
     disk.create_dir_all(&directory).expect("a directory");
@@ -267,36 +267,36 @@ fn damaged_copy_on_a_new_replica_is_copied_again() {
 }
 
 #[test]
-fn snapshot_of_kafka_is_read_and_written_again() {
+fn kafka_snapshot_round_trips() {
     let bytes = include_bytes!("../../../../tests/golden/metadata/kafka-4.3.1.checkpoint");
     let disk = disk();
     let directory = Path::new("/data");
     let id = SnapshotId { offset: 349, epoch: LeaderEpoch(1) };
     let path = directory.join(format!("{id}.checkpoint"));
     ottla_world::disk::replace_file(disk.as_ref(), &path, bytes).expect("written");
-    let kafkas = snapshot_file::read(disk.as_ref(), directory, id).expect("Kafka's snapshot");
+    let original = snapshot_file::read(disk.as_ref(), directory, id).expect("Kafka's snapshot");
     let provenance =
-        Provenance { offset: 348, epoch: LeaderEpoch(1), timestamp_ms: kafkas.timestamp_ms };
+        Provenance { offset: 348, epoch: LeaderEpoch(1), timestamp_ms: original.timestamp_ms };
     let mut replayer = Replayer::default();
-    replayer.snapshot(&kafkas.records, provenance).expect("records that fit");
+    replayer.load_snapshot(&original.records, provenance).expect("records that fit");
     let image = replayer.image();
     assert_eq!(image.topics.by_name("golden").expect("a topic").partitions.len(), 3);
     let is_retention = |record: &MetadataRecord| matches!(record, MetadataRecord::Config(ConfigRecord { value: Some(value), .. }) if value == "12345");
-    assert!(kafkas.records.iter().any(is_retention));
+    assert!(original.records.iter().any(is_retention));
 
-    snapshot_file::write(disk.as_ref(), directory, image, &kafkas.quorum).expect("written");
+    snapshot_file::write(disk.as_ref(), directory, image, &original.quorum).expect("written");
     let ours = snapshot_file::read(disk.as_ref(), directory, id).expect("our snapshot");
     let mut again = Replayer::default();
-    again.snapshot(&ours.records, provenance).expect("records that fit");
+    again.load_snapshot(&ours.records, provenance).expect("records that fit");
     assert_eq!(again.image(), image, "the order is Kafka's where Kafka has one");
-    assert_eq!(ours.quorum, kafkas.quorum, "the voters are kept");
-    assert_eq!(ours.timestamp_ms, kafkas.timestamp_ms);
+    assert_eq!(ours.quorum, original.quorum, "the voters are kept");
+    assert_eq!(ours.timestamp_ms, original.timestamp_ms);
     let size = disk.metadata(&path).expect("a file").len;
     assert_eq!(size, bytes.len() as u64, "not a byte more or less");
 }
 
 #[test]
-fn snapshot_with_newer_levels_is_refused_with_the_downgrade() {
+fn snapshot_with_newer_levels_is_rejected_with_the_downgrade() {
     let disk = disk();
     let config = config("metadata.log.max.record.bytes.between.snapshots=1\n");
     let mut loaded = LoadedLog::open(&disk, &config, NOW).expect("a new log");
@@ -305,7 +305,7 @@ fn snapshot_with_newer_levels_is_refused_with_the_downgrade() {
         feature_level: MetadataVersion::LATEST.0 + 1,
         ..FeatureLevelRecord::default()
     };
-    loaded.decide(MetadataRecord::FeatureLevel(newer));
+    loaded.commit(MetadataRecord::FeatureLevel(newer));
     loaded.log.close(NOW).expect("closed");
     let error = LoadedLog::open(&disk, &config, NOW).map(|_| ()).expect_err("a newer log");
     let downgrade = format!("downgrade --feature metadata.version={}", MetadataVersion::LATEST.0);

@@ -10,11 +10,11 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 /// Bytes per permit, so that large limits fit in a semaphore.
-const UNIT: u64 = 1024;
+const BYTES_PER_PERMIT: u64 = 1024;
 
 /// The memory budget for requests, shared by all connections.
 #[derive(Clone, Debug)]
-pub struct Budget {
+pub struct MemoryBudget {
     permits: Option<(Arc<Semaphore>, u32)>,
     waiting: Arc<AtomicUsize>,
 }
@@ -37,19 +37,19 @@ impl Drop for WaiterGuard<'_> {
 
 /// Memory reserved for one request, released on drop.
 #[derive(Debug)]
-pub struct Share {
+pub struct Reservation {
     _permit: Option<OwnedSemaphorePermit>,
 }
 
-impl Budget {
+impl MemoryBudget {
     /// Creates a budget of `bytes`. Zero or a negative value means unlimited.
     #[must_use]
     pub fn new(bytes: i64) -> Self {
         let Some(bytes) = u64::try_from(bytes).ok().filter(|bytes| *bytes > 0) else {
             return Self { permits: None, waiting: Arc::default() };
         };
-        let most = (Semaphore::MAX_PERMITS as u64).min(u64::from(u32::MAX));
-        let total = u32::try_from(bytes.div_ceil(UNIT).min(most)).unwrap_or(u32::MAX);
+        let max = (Semaphore::MAX_PERMITS as u64).min(u64::from(u32::MAX));
+        let total = u32::try_from(bytes.div_ceil(BYTES_PER_PERMIT).min(max)).unwrap_or(u32::MAX);
         let semaphore = Arc::new(Semaphore::new(total as usize));
         Self { permits: Some((semaphore, total)), waiting: Arc::default() }
     }
@@ -60,13 +60,13 @@ impl Budget {
     }
 
     /// Waits until `bytes` are available and reserves them.
-    pub async fn take(&self, bytes: usize) -> Share {
-        let Some((semaphore, total)) = &self.permits else { return Share { _permit: None } };
-        let units = (bytes as u64).div_ceil(UNIT).min(u64::from(*total));
+    pub async fn reserve(&self, bytes: usize) -> Reservation {
+        let Some((semaphore, total)) = &self.permits else { return Reservation { _permit: None } };
+        let units = (bytes as u64).div_ceil(BYTES_PER_PERMIT).min(u64::from(*total));
         let units = u32::try_from(units).unwrap_or(*total);
         let _waiting = WaiterGuard::new(&self.waiting);
         let permit = Arc::clone(semaphore).acquire_many_owned(units).await;
-        Share { _permit: permit.ok() }
+        Reservation { _permit: permit.ok() }
     }
 }
 
@@ -83,10 +83,10 @@ mod tests {
     }
 
     #[test]
-    fn request_waits_until_others_are_answered() {
-        let budget = Budget::new(10 * 1024);
-        let Poll::Ready(first) = poll(pin!(budget.take(8 * 1024))) else { panic!("fits") };
-        let mut second = pin!(budget.take(4 * 1024));
+    fn request_waits_until_others_complete() {
+        let budget = MemoryBudget::new(10 * 1024);
+        let Poll::Ready(first) = poll(pin!(budget.reserve(8 * 1024))) else { panic!("fits") };
+        let mut second = pin!(budget.reserve(4 * 1024));
         assert!(!budget.has_waiters());
         assert!(poll(second.as_mut()).is_pending());
         assert!(budget.has_waiters());
@@ -97,14 +97,14 @@ mod tests {
 
     #[test]
     fn request_larger_than_the_budget_takes_all_of_it() {
-        let budget = Budget::new(1024);
-        let Poll::Ready(all) = poll(pin!(budget.take(1 << 20))) else { panic!("fits when alone") };
-        assert!(poll(pin!(budget.take(1))).is_pending());
+        let budget = MemoryBudget::new(1024);
+        let Poll::Ready(all) = poll(pin!(budget.reserve(1 << 20))) else { panic!("fits when alone") };
+        assert!(poll(pin!(budget.reserve(1))).is_pending());
         drop(all);
     }
 
     #[test]
     fn unlimited_budget_never_waits() {
-        assert!(poll(pin!(Budget::new(-1).take(usize::MAX))).is_ready());
+        assert!(poll(pin!(MemoryBudget::new(-1).reserve(usize::MAX))).is_ready());
     }
 }

@@ -16,7 +16,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use ottla_broker::metrics::requests::Phase;
-use ottla_broker::{Answer, Broker, Connection};
+use ottla_broker::{Completion, Broker, Connection};
 use ottla_security::sasl::Claim;
 use ottla_time::MonotonicTime;
 use ottla_wire::ApiKey;
@@ -24,17 +24,17 @@ use tokio::net::TcpStream;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
 
-use super::budget::{Budget, Share};
+use super::budget::{MemoryBudget, Reservation};
 use super::halves::{Incoming, Outgoing};
-use super::inbox::{Inbox, Next, READ_BYTES, poll_once};
-use super::login::Login;
-use super::outbox::Outbox;
+use super::inbox::{ReadBuffer, ReadEvent, READ_BYTES, poll_once};
+use super::login::SaslAuthenticator;
+use super::outbox::WriteBuffer;
 use super::pipeline::{InFlight, Pipeline};
 use super::response_times::ResponseTimes;
-use super::secured::{Channel, Opened};
+use super::secured::{Channel, AuthenticatedConnection};
 
 /// Responses are written once they reach this size, even while more requests wait to be handled.
-const OUTBOX_BYTES: usize = 256 * 1024;
+const WRITE_BUFFER_BYTES: usize = 256 * 1024;
 
 /// The only API whose requests keep their memory reservation while waiting, because they hold
 /// records.
@@ -49,10 +49,10 @@ const FETCHES: [[u8; 2]; 2] =
 #[derive(Clone, Debug)]
 pub(super) struct ConnectionLimits {
     pub request_bytes_max: usize,
-    pub idle: Duration,
+    pub idle_timeout: Duration,
     /// The first file descriptor that is reserved for logs.
     pub first_reserved: u64,
-    pub budget: Budget,
+    pub budget: MemoryBudget,
     /// Becomes true at shutdown. Connections then finish their in-flight requests.
     pub stopping: watch::Receiver<bool>,
 }
@@ -73,17 +73,17 @@ pub(super) struct RequestLimit {
 
 /// Why a connection closed.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum End {
+pub(super) enum CloseReason {
     /// The peer closed the connection, or the node is shutting down.
     Closed,
     Idle,
     /// The SASL session expired without reauthentication.
     Expired,
     /// The peer sent something other than a valid request.
-    Refused(String),
+    InvalidRequest(String),
     /// The TLS handshake or SASL authentication failed.
     Unauthenticated {
-        is_renewal: bool,
+        is_reauthentication: bool,
         reason: String,
         claim: Option<Box<Claim>>,
     },
@@ -93,7 +93,7 @@ pub(super) enum End {
 /// Interrupts the work on a connection.
 #[derive(Debug)]
 pub(super) enum Disconnect {
-    End(End),
+    Close(CloseReason),
     Failed(io::Error),
 }
 
@@ -109,32 +109,32 @@ pub(super) async fn serve(
     broker: Arc<Broker>,
     connection: Arc<Connection>,
     limits: ConnectionLimits,
-) -> End {
-    let inbox = Inbox::new(limits.idle, limits.stopping.clone());
-    let (reading, writing) = stream.split();
-    ConnectionHandler::new(reading, writing, &broker, &connection, inbox, limits, None)
+) -> CloseReason {
+    let read_buffer = ReadBuffer::new(limits.idle_timeout, limits.stopping.clone());
+    let (reader, writer) = stream.split();
+    ConnectionHandler::new(reader, writer, &broker, &connection, read_buffer, limits, None)
         .serve()
         .await
 }
 
 /// Serves a connection that uses TLS, SASL or both until it closes.
 pub(super) async fn serve_secured(
-    opened: Opened,
+    opened: AuthenticatedConnection,
     broker: Arc<Broker>,
     limits: ConnectionLimits,
-) -> End {
-    let Opened { channel, inbox, connection, login } = opened;
+) -> CloseReason {
+    let AuthenticatedConnection { channel, read_buffer, connection, sasl } = opened;
 
     match channel {
         Channel::Tcp(mut stream) => {
-            let (reading, writing) = stream.split();
-            ConnectionHandler::new(reading, writing, &broker, &connection, inbox, limits, login)
+            let (reader, writer) = stream.split();
+            ConnectionHandler::new(reader, writer, &broker, &connection, read_buffer, limits, sasl)
                 .serve()
                 .await
         }
         Channel::Tls(mut stream) => {
-            let (reading, writing) = stream.split();
-            ConnectionHandler::new(reading, writing, &broker, &connection, inbox, limits, login)
+            let (reader, writer) = stream.split();
+            ConnectionHandler::new(reader, writer, &broker, &connection, read_buffer, limits, sasl)
                 .serve()
                 .await
         }
@@ -142,54 +142,54 @@ pub(super) async fn serve_secured(
 }
 
 /// Maps an I/O error to a close reason.
-pub(super) fn end_after(error: &io::Error) -> End {
+pub(super) fn close_reason(error: &io::Error) -> CloseReason {
     match error.kind() {
         io::ErrorKind::ConnectionReset
         | io::ErrorKind::BrokenPipe
-        | io::ErrorKind::UnexpectedEof => End::Closed,
+        | io::ErrorKind::UnexpectedEof => CloseReason::Closed,
         // The peer did not read any response within the idle timeout.
-        io::ErrorKind::TimedOut => End::Idle,
-        _ => End::Failed(error.to_string()),
+        io::ErrorKind::TimedOut => CloseReason::Idle,
+        _ => CloseReason::Failed(error.to_string()),
     }
 }
 
 /// An open connection.
 struct ConnectionHandler<'a, I, O> {
-    reading: I,
+    reader: I,
     broker: &'a Broker,
     connection: &'a Arc<Connection>,
-    inbox: Inbox,
+    read_buffer: ReadBuffer,
     pipeline: Pipeline<'a, O>,
     limits: ConnectionLimits,
     /// The client's SASL session, if the listener requires one.
-    login: Option<Box<Login>>,
+    sasl: Option<Box<SaslAuthenticator>>,
 }
 
 impl<'a, I: Incoming, O: Outgoing> ConnectionHandler<'a, I, O> {
     fn new(
-        reading: I,
-        writing: O,
+        reader: I,
+        writer: O,
         broker: &'a Arc<Broker>,
         connection: &'a Arc<Connection>,
-        inbox: Inbox,
+        read_buffer: ReadBuffer,
         limits: ConnectionLimits,
-        login: Option<Box<Login>>,
+        sasl: Option<Box<SaslAuthenticator>>,
     ) -> Self {
-        let outbox = Outbox::new(limits.idle, ResponseTimes::new(Arc::clone(broker)));
-        let pipeline = Pipeline::new(broker, writing, outbox);
-        Self { reading, broker, connection, inbox, pipeline, limits, login }
+        let write_buffer = WriteBuffer::new(limits.idle_timeout, ResponseTimes::new(Arc::clone(broker)));
+        let pipeline = Pipeline::new(broker, writer, write_buffer);
+        Self { reader, broker, connection, read_buffer, pipeline, limits, sasl }
     }
 
     /// Serves the connection until it ends.
-    async fn serve(&mut self) -> End {
+    async fn serve(&mut self) -> CloseReason {
         let error = match self.run().await {
             Disconnect::Failed(error) => error,
-            Disconnect::End(end) => match self.pipeline.finish().await {
+            Disconnect::Close(end) => match self.pipeline.finish().await {
                 Ok(()) => return end,
                 Err(error) => error,
             },
         };
-        end_after(&error)
+        close_reason(&error)
     }
 
     async fn run(&mut self) -> Disconnect {
@@ -202,26 +202,26 @@ impl<'a, I: Incoming, O: Outgoing> ConnectionHandler<'a, I, O> {
 
     /// Handles every request that has arrived, and waits for more bytes.
     async fn exchange(&mut self) -> Result<(), Disconnect> {
-        let arrived = self.broker.monotonic();
-        while let Some(length) = self.inbox.frame_length() {
-            self.unmuted().await?;
-            self.request(length, arrived).await?;
-            if self.pipeline.len() >= OUTBOX_BYTES {
+        let arrived_at = self.broker.monotonic_time();
+        while let Some(length) = self.read_buffer.frame_length() {
+            self.wait_until_unmuted().await?;
+            self.handle_request(length, arrived_at).await?;
+            if self.pipeline.len() >= WRITE_BUFFER_BYTES {
                 self.pipeline.write().await?;
             }
         }
         self.pipeline.write().await?;
         if *self.limits.stopping.borrow() {
-            return Err(Disconnect::End(End::Closed));
+            return Err(Disconnect::Close(CloseReason::Closed));
         }
-        self.unmuted().await?;
+        self.wait_until_unmuted().await?;
         self.read().await
     }
 
     /// Waits while the client is throttled (KIP-219). Responses are written before and during the
     /// wait.
-    async fn unmuted(&mut self) -> Result<(), Disconnect> {
-        while let Some(left) = self.connection.mute.left(|| self.broker.monotonic()) {
+    async fn wait_until_unmuted(&mut self) -> Result<(), Disconnect> {
+        while let Some(left) = self.connection.mute.remaining(|| self.broker.monotonic_time()) {
             // Boxed so that this future does not add to the size of every idle connection.
             Box::pin(self.wait_muted(left)).await?;
         }
@@ -236,126 +236,126 @@ impl<'a, I: Incoming, O: Outgoing> ConnectionHandler<'a, I, O> {
         };
         let waiting = pin!(timeout(left, stopped));
         if self.pipeline.write_while(waiting).await?.is_ok() {
-            return Err(Disconnect::End(End::Closed));
+            return Err(Disconnect::Close(CloseReason::Closed));
         }
-        self.inbox.quiet_from(Instant::now());
+        self.read_buffer.reset_idle(Instant::now());
         Ok(())
     }
 
     async fn read(&mut self) -> Result<(), Disconnect> {
         loop {
-            let next = if self.pipeline.is_clear() {
-                self.inbox.read(&mut self.reading).await?
+            let next = if self.pipeline.is_drained() {
+                self.read_buffer.read(&mut self.reader).await?
             } else {
-                let reading = pin!(self.inbox.read(&mut self.reading));
-                self.pipeline.write_while(reading).await??
+                let reader = pin!(self.read_buffer.read(&mut self.reader));
+                self.pipeline.write_while(reader).await??
             };
-            let last_sent_at = self.pipeline.last_sent_at();
+            let last_sent_at = self.pipeline.take_last_sent_at();
             match next {
-                Next::Bytes => return Ok(()),
+                ReadEvent::Bytes => return Ok(()),
                 // A client that waits for a response is not idle.
-                Next::Idle if !self.pipeline.is_clear() => self.inbox.quiet_from(Instant::now()),
-                Next::Idle if let Some(at) = last_sent_at => self.inbox.quiet_from(at),
-                next => return Err(end(next, 0)),
+                ReadEvent::Idle if !self.pipeline.is_drained() => self.read_buffer.reset_idle(Instant::now()),
+                ReadEvent::Idle if let Some(at) = last_sent_at => self.read_buffer.reset_idle(at),
+                next => return Err(incomplete_request(next, 0)),
             }
         }
     }
 
     /// Handles the request at the front of the inbox.
-    async fn request(&mut self, length: i32, arrived: MonotonicTime) -> Result<(), Disconnect> {
+    async fn handle_request(&mut self, length: i32, arrived_at: MonotonicTime) -> Result<(), Disconnect> {
         let length = match usize::try_from(length) {
             Ok(length) if length <= self.limits.request_bytes_max => length,
             _ => return Err(oversized(length, self.limits.request_limit())),
         };
-        let share = self.fill(length).await?;
-        let frame = self.inbox.take(length);
+        let reservation = self.fill(length).await?;
+        let frame = self.read_buffer.take(length);
         let api = frame.first_chunk().copied();
         let number = api.map_or(-1, i16::from_be_bytes);
-        if self.login.as_ref().is_some_and(|login| login.takes(number)) {
-            return Box::pin(self.renew(frame)).await;
+        if self.sasl.as_ref().is_some_and(|sasl| sasl.intercepts(number)) {
+            return Box::pin(self.reauthenticate(frame)).await;
         }
-        if !self.pipeline.is_clear() {
+        if !self.pipeline.is_drained() {
             match api {
-                Some(PRODUCE) => self.pipeline.room().await?,
-                _ => self.pipeline.clear().await?,
+                Some(PRODUCE) => self.pipeline.wait_for_capacity().await?,
+                _ => self.pipeline.drain().await?,
             }
         }
-        let queued = self.broker.monotonic().duration_since(arrived);
+        let queued = self.broker.monotonic_time().duration_since(arrived_at);
         self.broker.requests.add(number, Phase::Queue, queued);
-        let mut request = InFlight { api: number, bytes: length, share };
-        let renewed = self.login.as_ref().map(|login| Arc::clone(login.connection()));
+        let mut request = InFlight { api: number, bytes: length, reservation };
+        let renewed = self.sasl.as_ref().map(|sasl| Arc::clone(sasl.connection()));
         let connection = renewed.as_ref().unwrap_or(self.connection);
         let handling = pin!(self.broker.handle(connection, frame));
-        let answer = self.answer(&mut request, handling).await?;
-        self.pipeline.add(request, answer)
+        let completion = self.await_handler(&mut request, handling).await?;
+        self.pipeline.add(request, completion)
     }
 
     /// Handles a reauthentication request after all earlier requests have completed.
-    async fn renew(&mut self, frame: Bytes) -> Result<(), Disconnect> {
-        self.pipeline.clear().await?;
+    async fn reauthenticate(&mut self, frame: Bytes) -> Result<(), Disconnect> {
+        self.pipeline.drain().await?;
         self.pipeline.write().await?;
-        let Some(login) = &mut self.login else { return Ok(()) };
-        login.serve(&frame, self.pipeline.stream(), self.limits.idle).await
+        let Some(sasl) = &mut self.sasl else { return Ok(()) };
+        sasl.serve(&frame, self.pipeline.stream(), self.limits.idle_timeout).await
     }
 
     /// Waits until the request of this length has arrived, and reserves memory for it.
-    async fn fill(&mut self, length: usize) -> Result<Option<Share>, Disconnect> {
+    async fn fill(&mut self, length: usize) -> Result<Option<Reservation>, Disconnect> {
         // Requests that fit in the read buffer are not counted, so large requests never block small
         // ones. Memory for a large request is reserved once its first bytes have arrived.
-        let begun = (4 + length).min(READ_BYTES);
-        self.arrived(begun, length, false).await?;
+        let prefix_bytes = (4 + length).min(READ_BYTES);
+        self.wait_for_bytes(prefix_bytes, length, false).await?;
         if 4 + length <= READ_BYTES {
             return Ok(None);
         }
-        let share = self.take_share(length).await?;
-        self.arrived(4 + length, length, true).await?;
-        Ok(Some(share))
+        let reservation = self.reserve_memory(length).await?;
+        self.wait_for_bytes(4 + length, length, true).await?;
+        Ok(Some(reservation))
     }
 
     /// Waits until the first `needed` bytes of a request have arrived. Completed responses are
     /// written before and during the wait.
-    async fn arrived(
+    async fn wait_for_bytes(
         &mut self,
         needed: usize,
         length: usize,
-        holds_room: bool,
+        has_reservation: bool,
     ) -> Result<(), Disconnect> {
-        if self.inbox.has(needed) {
+        if self.read_buffer.has(needed) {
             return Ok(());
         }
         self.pipeline.write().await?;
-        let budget = holds_room.then_some(&self.limits.budget);
-        let filling = pin!(self.inbox.fill(&mut self.reading, needed, budget));
+        let budget = has_reservation.then_some(&self.limits.budget);
+        let filling = pin!(self.read_buffer.fill(&mut self.reader, needed, budget));
         let filled = self.pipeline.write_while(filling).await??;
-        filled.map_err(|next| end(next, length))
+        filled.map_err(|next| incomplete_request(next, length))
     }
 
     /// Reserves memory for a request. Ready responses are written before it waits.
-    async fn take_share(&mut self, length: usize) -> Result<Share, Disconnect> {
+    async fn reserve_memory(&mut self, length: usize) -> Result<Reservation, Disconnect> {
         let budget = self.limits.budget.clone();
-        let mut taking = pin!(budget.take(length));
-        if let Poll::Ready(share) = poll_once(taking.as_mut()).await {
-            return Ok(share);
+        let mut reserving = pin!(budget.reserve(length));
+        if let Poll::Ready(reservation) = poll_once(reserving.as_mut()).await {
+            return Ok(reservation);
         }
         self.pipeline.write().await?;
-        self.pipeline.write_while(taking).await
+        self.pipeline.write_while(reserving).await
     }
 
     /// Waits for the response to a request while writing earlier responses. If the node shuts down
     /// first, a fetch request is dropped and the connection is closed.
-    async fn answer<Handling: Future<Output = Answer>>(
+    async fn await_handler<Handling: Future<Output = Completion>>(
         &mut self,
         request: &mut InFlight,
         mut handling: Pin<&mut Handling>,
-    ) -> Result<Answer, Disconnect> {
-        if let Poll::Ready(answer) = poll_once(handling.as_mut()).await {
-            return Ok(answer);
+    ) -> Result<Completion, Disconnect> {
+        if let Poll::Ready(completion) = poll_once(handling.as_mut()).await {
+            return Ok(completion);
         }
         let api = request.api.to_be_bytes();
         if api != PRODUCE {
             // A long poll or a group join is small and may wait for minutes, so release its
             // reservation.
-            request.share = None;
+            request.reservation = None;
         }
         self.pipeline.write().await?;
         if !FETCHES.contains(&api) {
@@ -364,18 +364,18 @@ impl<'a, I: Incoming, O: Outgoing> ConnectionHandler<'a, I, O> {
         let mut stopping = self.limits.stopping.clone();
         tokio::select! {
             biased;
-            answer = handling => Ok(answer),
-            _ = stopping.wait_for(|stopping| *stopping) => Err(Disconnect::End(End::Closed)),
+            completion = handling => Ok(completion),
+            _ = stopping.wait_for(|stopping| *stopping) => Err(Disconnect::Close(CloseReason::Closed)),
         }
     }
 }
 
 /// Returns the close reason when the rest of a request of `length` bytes does not arrive.
-pub(super) fn end(next: Next, length: usize) -> Disconnect {
-    Disconnect::End(match next {
-        Next::Bytes | Next::End => End::Closed,
-        Next::Idle => End::Idle,
-        Next::Slow => End::Refused(format!(
+pub(super) fn incomplete_request(next: ReadEvent, length: usize) -> Disconnect {
+    Disconnect::Close(match next {
+        ReadEvent::Bytes | ReadEvent::Closed => CloseReason::Closed,
+        ReadEvent::Idle => CloseReason::Idle,
+        ReadEvent::Slow => CloseReason::InvalidRequest(format!(
             "a request of {length} bytes arrived too slowly while other requests were waiting \
              for memory"
         )),
@@ -393,5 +393,5 @@ pub(super) fn oversized(length: i32, limit: RequestLimit) -> Disconnect {
         }
         _ => format!("a request of {length} bytes was announced; {key} is {bytes_max}"),
     };
-    Disconnect::End(End::Refused(reason))
+    Disconnect::Close(CloseReason::InvalidRequest(reason))
 }

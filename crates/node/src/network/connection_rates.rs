@@ -35,7 +35,7 @@ struct State {
     rates: quota::ConnectionRates,
     has_node_limits: bool,
     has_address_limits: bool,
-    held_back: HashMap<String, ThrottleTimes>,
+    throttle_times: HashMap<String, ThrottleTimes>,
     /// Addresses of hosts with a quota.
     hosts: HashMap<String, Vec<IpAddr>>,
 }
@@ -44,9 +44,9 @@ struct State {
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct ThrottleTimes {
     /// Throttle time due to the node and listener limits.
-    pub served_ms: i64,
+    pub accept_ms: i64,
     /// Throttle time due to per-IP limits.
-    pub refused_ms: i64,
+    pub per_ip_ms: i64,
 }
 
 /// The configured limits, in connections per second.
@@ -91,7 +91,7 @@ impl ConnectionRates {
             rates: quota::ConnectionRates::new(limits.windows),
             has_node_limits: false,
             has_address_limits: false,
-            held_back: HashMap::new(),
+            throttle_times: HashMap::new(),
             hosts: HashMap::new(),
         };
         let is_set = AtomicBool::new(false);
@@ -110,19 +110,19 @@ impl ConnectionRates {
         let is_inter_broker = state.inter_broker.as_deref() == Some(listener);
         let decision = state.rates.accept(listener, is_inter_broker, address, now_ms);
         if decision != (Decision::Serve { after_ms: 0 }) {
-            let held_back = state.held_back.entry(listener.to_owned()).or_default();
+            let throttle_times = state.throttle_times.entry(listener.to_owned()).or_default();
             match decision {
-                Decision::Serve { after_ms } => held_back.served_ms += after_ms,
-                Decision::Close { after_ms } => held_back.refused_ms += after_ms,
+                Decision::Serve { after_ms } => throttle_times.accept_ms += after_ms,
+                Decision::Close { after_ms } => throttle_times.per_ip_ms += after_ms,
             }
         }
         decision
     }
 
     /// Returns the throttle times of listeners that have throttled connections.
-    pub fn held_back(&self) -> Vec<(String, ThrottleTimes)> {
+    pub fn throttle_times(&self) -> Vec<(String, ThrottleTimes)> {
         let state = self.state.lock();
-        state.held_back.iter().map(|(listener, time)| (listener.clone(), *time)).collect()
+        state.throttle_times.iter().map(|(listener, time)| (listener.clone(), *time)).collect()
     }
 
     /// Applies the current configuration. The sample windows cannot change.
@@ -136,9 +136,9 @@ impl ConnectionRates {
         for (listener, limit) in &limits.listeners {
             state.rates.set_listener_limit(listener, *limit);
         }
-        let mut of_listeners = limits.listeners.iter().map(|(_, limit)| limit);
-        state.has_node_limits = limits.node.is_some() || of_listeners.any(Option::is_some);
-        self.note(&state);
+        let mut listener_limits = limits.listeners.iter().map(|(_, limit)| limit);
+        state.has_node_limits = limits.node.is_some() || listener_limits.any(Option::is_some);
+        self.update_is_set(&state);
     }
 
     /// Applies the per-IP quotas. Resolves any new hostnames, which may block.
@@ -151,7 +151,7 @@ impl ConnectionRates {
             let Some(limit) = values.get(CONNECTION_CREATION_RATE).copied() else { continue };
             match entity.get(IP) {
                 Some(Some(host)) => {
-                    let addresses = known.remove(host).unwrap_or_else(|| resolved(host));
+                    let addresses = known.remove(host).unwrap_or_else(|| resolve(host));
                     limits.extend(addresses.iter().map(|address| (*address, limit)));
                     hosts.insert(host.clone(), addresses);
                 }
@@ -163,16 +163,16 @@ impl ConnectionRates {
         state.hosts = hosts;
         state.has_address_limits = default.is_some() || !limits.is_empty();
         state.rates.set_address_limits(default, limits);
-        self.note(&state);
+        self.update_is_set(&state);
     }
 
-    fn note(&self, state: &State) {
+    fn update_is_set(&self, state: &State) {
         let is_set = state.has_node_limits || state.has_address_limits;
         self.is_set.store(is_set, Ordering::Relaxed);
     }
 }
 
-fn resolved(host: &str) -> Vec<IpAddr> {
+fn resolve(host: &str) -> Vec<IpAddr> {
     if let Ok(address) = host.parse::<IpAddr>() {
         return vec![address];
     }
@@ -219,7 +219,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn addresses_have_the_quotas_of_the_cluster() {
+    async fn ip_quotas_come_from_the_cluster_metadata() {
         let rates = rates(&[], &names(&["L"]));
         assert_eq!(count_served(&rates, "L", A), 100);
         let mut image = MetadataImage::empty();
@@ -243,7 +243,7 @@ mod tests {
         set(Some("127.0.0.2"), 2.0, false);
         assert_eq!((count_served(&rates, "L", A), count_served(&rates, "L", B)), (10, 20));
         assert_eq!(rates.accept("L", A), Decision::Close { after_ms: 1000 });
-        assert!(rates.held_back()[0].1.refused_ms > 1000);
+        assert!(rates.throttle_times()[0].1.per_ip_ms > 1000);
         set(None, 0.0, true);
         set(Some("127.0.0.2"), 0.0, true);
         assert_eq!(count_served(&rates, "L", A), 100);
@@ -251,12 +251,12 @@ mod tests {
 
     #[test]
     fn limits_are_read_for_each_listener() {
-        let given = values(&[
+        let configured = values(&[
             ("max.connection.creation.rate", "9"),
             ("listener.name.slow.max.connection.creation.rate", "5"),
             ("quota.window.num", "3"),
         ]);
-        let limits = RateLimits::new(&given, &names(&["SLOW", "FAST"]));
+        let limits = RateLimits::new(&configured, &names(&["SLOW", "FAST"]));
         let expected = RateLimits {
             windows: Windows { count: 3, size_ms: 1000 },
             node: Some(9.0),
@@ -266,7 +266,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn listener_of_other_brokers_does_not_count_towards_the_node() {
+    async fn inter_broker_listener_is_exempt_from_the_node_limit() {
         let names = names(&["BROKERS", "SLOW", "FAST"]);
         let limited = [
             ("max.connection.creation.rate", "2"),

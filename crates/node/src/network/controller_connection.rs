@@ -7,12 +7,12 @@ use bytes::Bytes;
 use ottla_broker::{Broker, Connection};
 use tokio::net::TcpStream;
 
-use super::connection::{ConnectionLimits, Disconnect, End, end_after};
+use super::connection::{ConnectionLimits, Disconnect, CloseReason, close_reason};
 use super::halves::{Incoming, Outgoing, write_all};
-use super::inbox::Inbox;
+use super::inbox::ReadBuffer;
 use super::listener::Service;
-use super::login::Login;
-use super::secured::{Channel, Opened};
+use super::login::SaslAuthenticator;
+use super::secured::{Channel, AuthenticatedConnection};
 use crate::controller::apis::ControllerApis;
 
 impl Service for Arc<ControllerApis> {
@@ -25,26 +25,26 @@ impl Service for Arc<ControllerApis> {
         stream: TcpStream,
         connection: Arc<Connection>,
         limits: ConnectionLimits,
-    ) -> End {
-        let inbox = Inbox::new(limits.idle, limits.stopping.clone());
+    ) -> CloseReason {
+        let read_buffer = ReadBuffer::new(limits.idle_timeout, limits.stopping.clone());
         let channel = Channel::Tcp(stream);
-        self.serve_secured(Opened { channel, inbox, connection, login: None }, limits).await
+        self.serve_secured(AuthenticatedConnection { channel, read_buffer, connection, sasl: None }, limits).await
     }
 
-    async fn serve_secured(self, opened: Opened, limits: ConnectionLimits) -> End {
-        let Opened { channel, inbox, connection, login } = opened;
+    async fn serve_secured(self, opened: AuthenticatedConnection, limits: ConnectionLimits) -> CloseReason {
+        let AuthenticatedConnection { channel, read_buffer, connection, sasl } = opened;
         let id = connection.id;
-        let serving = ControllerConnection { apis: &self, connection, limits, inbox, login };
+        let serving = ControllerConnection { apis: &self, connection, limits, read_buffer, sasl };
         let end = match channel {
             Channel::Tcp(mut stream) => serving.run(stream.split()).await,
             Channel::Tls(mut stream) => serving.run(stream.split()).await,
         };
-        self.liveness.closed(id);
+        self.liveness.connection_closed(id);
         end
     }
 
-    async fn answer(&self, connection: &Arc<Connection>, frame: Bytes) -> Result<Bytes, String> {
-        let response = ControllerApis::answer(self, connection, frame).await?;
+    async fn handle_one(&self, connection: &Arc<Connection>, frame: Bytes) -> Result<Bytes, String> {
+        let response = ControllerApis::handle(self, connection, frame).await?;
         response.ok_or_else(|| "the controller has shut down".to_owned())
     }
 }
@@ -53,40 +53,40 @@ struct ControllerConnection<'a> {
     apis: &'a ControllerApis,
     connection: Arc<Connection>,
     limits: ConnectionLimits,
-    inbox: Inbox,
-    login: Option<Box<Login>>,
+    read_buffer: ReadBuffer,
+    sasl: Option<Box<SaslAuthenticator>>,
 }
 
 impl ControllerConnection<'_> {
-    async fn run(mut self, (mut reading, writing): (impl Incoming, impl Outgoing)) -> End {
+    async fn run(mut self, (mut reader, writer): (impl Incoming, impl Outgoing)) -> CloseReason {
         loop {
-            match self.answer_next(&mut reading, &writing).await {
+            match self.handle_next(&mut reader, &writer).await {
                 Ok(()) => {}
-                Err(Disconnect::End(end)) => return end,
-                Err(Disconnect::Failed(error)) => return end_after(&error),
+                Err(Disconnect::Close(end)) => return end,
+                Err(Disconnect::Failed(error)) => return close_reason(&error),
             }
         }
     }
 
-    async fn answer_next(
+    async fn handle_next(
         &mut self,
-        reading: &mut impl Incoming,
-        writing: &impl Outgoing,
+        reader: &mut impl Incoming,
+        writer: &impl Outgoing,
     ) -> Result<(), Disconnect> {
-        let frame = self.inbox.next_frame(reading, self.limits.request_limit()).await?;
-        let idle = self.limits.idle;
+        let frame = self.read_buffer.next_frame(reader, self.limits.request_limit()).await?;
+        let idle = self.limits.idle_timeout;
         let api = frame.first_chunk().map_or(-1, |number| i16::from_be_bytes(*number));
-        if let Some(login) = self.login.as_mut().filter(|login| login.takes(api)) {
-            login.serve(&frame, writing, idle).await?;
-            self.connection = Arc::clone(login.connection());
+        if let Some(sasl) = self.sasl.as_mut().filter(|sasl| sasl.intercepts(api)) {
+            sasl.serve(&frame, writer, idle).await?;
+            self.connection = Arc::clone(sasl.connection());
             return Ok(());
         }
         let response = self
             .apis
-            .answer(&self.connection, frame)
+            .handle(&self.connection, frame)
             .await
-            .map_err(|reason| Disconnect::End(End::Refused(reason)))?
-            .ok_or(Disconnect::End(End::Closed))?;
-        Ok(write_all(writing, &response, idle).await?)
+            .map_err(|reason| Disconnect::Close(CloseReason::InvalidRequest(reason)))?
+            .ok_or(Disconnect::Close(CloseReason::Closed))?;
+        Ok(write_all(writer, &response, idle).await?)
     }
 }

@@ -7,28 +7,28 @@
 use ottla_world::real::raise_open_files_limit;
 
 /// An eighth of the descriptors is reserved, within these bounds.
-const RESERVED_SHARE: u64 = 8;
+const RESERVED_DIVISOR: u64 = 8;
 const RESERVED_MIN: u64 = 16;
 const RESERVED_MAX: u64 = 1024;
 
 /// Returns how many files the logs may keep open: `ottla.log.open.files.max`, or half of the
 /// process limit.
 pub fn for_logs(configured: i64) -> usize {
-    let most = match u64::try_from(configured) {
-        Ok(most) => most,
+    let max = match u64::try_from(configured) {
+        Ok(max) => max,
         Err(_) => raise_open_files_limit() / 2,
     };
-    usize::try_from(most).unwrap_or(usize::MAX)
+    usize::try_from(max).unwrap_or(usize::MAX)
 }
 
 /// Raises this process's limit to the maximum allowed, as the JVM does, and returns the first
 /// descriptor that is reserved for logs.
-pub fn claim() -> u64 {
+pub fn raise_limit() -> u64 {
     ceiling(raise_open_files_limit())
 }
 
 fn ceiling(limit: u64) -> u64 {
-    limit.saturating_sub((limit / RESERVED_SHARE).clamp(RESERVED_MIN, RESERVED_MAX))
+    limit.saturating_sub((limit / RESERVED_DIVISOR).clamp(RESERVED_MIN, RESERVED_MAX))
 }
 
 #[cfg(test)]

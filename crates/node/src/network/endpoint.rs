@@ -60,7 +60,7 @@ impl Endpoints {
         let all = parse_all(config, "listeners", &protocols)?;
         let controller_names: Vec<String> =
             config.list("controller.listener.names").iter().map(|name| upper(name)).collect();
-        unique(&all, "listeners")?;
+        check_unique(&all, "listeners")?;
         let is_controller = |endpoint: &Endpoint| controller_names.contains(&endpoint.name);
         let (controller, broker): (Vec<_>, Vec<_>) = all.into_iter().partition(is_controller);
         let advertised_controller = advertised_controller(config, &controller, &protocols)?;
@@ -98,9 +98,9 @@ fn advertised(
     protocols: &ProtocolMap,
 ) -> Result<Vec<Endpoint>, StartError> {
     let key = "advertised.listeners";
-    let mut given = parse_all(config, key, protocols)?;
-    given.retain(|endpoint| !controller_names.contains(&endpoint.name));
-    for endpoint in &given {
+    let mut configured = parse_all(config, key, protocols)?;
+    configured.retain(|endpoint| !controller_names.contains(&endpoint.name));
+    for endpoint in &configured {
         if matches!(endpoint.host.as_str(), "0.0.0.0" | "::") {
             return Err(StartError::config(
                 key,
@@ -113,11 +113,11 @@ fn advertised(
                 .hint("advertise only listener names that appear in listeners"));
         }
     }
-    if given.is_empty() {
-        given = broker.to_vec();
+    if configured.is_empty() {
+        configured = broker.to_vec();
     }
-    name_own_host(&mut given);
-    Ok(given)
+    fill_in_hostname(&mut configured);
+    Ok(configured)
 }
 
 /// Returns each controller endpoint from `advertised.listeners`, falling back to `listeners`.
@@ -126,19 +126,19 @@ fn advertised_controller(
     controller: &[Endpoint],
     protocols: &ProtocolMap,
 ) -> Result<Vec<Endpoint>, StartError> {
-    let given = parse_all(config, "advertised.listeners", protocols)?;
+    let configured = parse_all(config, "advertised.listeners", protocols)?;
     let advertised = |listener: &Endpoint| {
-        let named = given.iter().find(|endpoint| endpoint.name == listener.name);
+        let named = configured.iter().find(|endpoint| endpoint.name == listener.name);
         named.unwrap_or(listener).clone()
     };
     let mut advertised: Vec<Endpoint> = controller.iter().map(advertised).collect();
-    name_own_host(&mut advertised);
+    fill_in_hostname(&mut advertised);
     Ok(advertised)
 }
 
 /// Fills in this machine's hostname for endpoints without a host, as Kafka does. The lookup can be
 /// slow, so it runs at most once and only when needed.
-fn name_own_host(endpoints: &mut [Endpoint]) {
+fn fill_in_hostname(endpoints: &mut [Endpoint]) {
     let mut own_name = None;
     for endpoint in endpoints {
         if matches!(endpoint.host.as_str(), "" | "0.0.0.0" | "::") {
@@ -153,7 +153,7 @@ fn inter_broker(config: &ServerConfig, advertised: &[Endpoint]) -> Result<String
     let by_name = "inter.broker.listener.name";
     let by_protocol = "security.inter.broker.protocol";
     let named = config.text(by_name).map(upper);
-    let protocol = config.text(by_protocol).filter(|_| config.is_given(by_protocol)).map(upper);
+    let protocol = config.text(by_protocol).filter(|_| config.is_configured(by_protocol)).map(upper);
     let is_known = |name: &str| advertised.iter().any(|endpoint| endpoint.name == name);
     match (named, protocol) {
         (Some(_), Some(_)) => {
@@ -176,7 +176,7 @@ fn inter_broker(config: &ServerConfig, advertised: &[Endpoint]) -> Result<String
     }
 }
 
-fn unique(endpoints: &[Endpoint], key: &str) -> Result<(), StartError> {
+fn check_unique(endpoints: &[Endpoint], key: &str) -> Result<(), StartError> {
     for (at, endpoint) in endpoints.iter().enumerate() {
         let earlier = &endpoints[..at];
         if earlier.iter().any(|other| other.name == endpoint.name) {
@@ -204,7 +204,7 @@ fn parse_all(
             StartError::config(key, format!("{entry} is not an endpoint"))
                 .hint("use NAME://host:port, for example PLAINTEXT://localhost:9092")
         })?;
-        let protocol = protocols.of(&name)?;
+        let protocol = protocols.protocol_for(&name)?;
         Ok(Endpoint { name, host, port, protocol })
     });
     parsed.collect()
@@ -285,7 +285,7 @@ mod tests {
     }
 
     #[test]
-    fn contradictory_listeners_are_refused_with_a_hint() {
+    fn contradictory_listeners_are_rejected_with_a_hint() {
         let cases = [
             ("listeners=localhost:9092", "is not an endpoint"),
             ("listeners=PLAINTEXT://h:70000", "is not an endpoint"),

@@ -46,8 +46,8 @@ mod tests {
             _ => Vec::new(),
         };
         let find = |host_name: &str, found: Option<&str>| {
-            canonical(host_name, addresses_of, |asked| {
-                assert_eq!(asked, address, "IPv4 comes first");
+            canonical(host_name, addresses_of, |requested| {
+                assert_eq!(requested, address, "IPv4 comes first");
                 found.map(str::to_owned)
             })
         };

@@ -15,8 +15,8 @@ use bytes::{Buf, Bytes, BytesMut};
 use tokio::sync::watch;
 use tokio::time::{Instant, Sleep, timeout};
 
-use super::budget::Budget;
-use super::connection::{Disconnect, RequestLimit, end, oversized};
+use super::budget::MemoryBudget;
+use super::connection::{Disconnect, RequestLimit, incomplete_request, oversized};
 use super::halves::Incoming;
 
 /// Size of a read when no large request is expected.
@@ -28,8 +28,8 @@ const RESERVE_BYTES_MAX: usize = 1 << 20;
 
 /// Minimum rate at which a request with a memory reservation must arrive while other connections
 /// wait for memory.
-const PACE_BYTES: usize = 16 * 1024;
-const PACE: Duration = Duration::from_secs(3);
+const MIN_RATE_BYTES: usize = 16 * 1024;
+const MIN_RATE_WINDOW: Duration = Duration::from_secs(3);
 
 thread_local! {
     /// A spare read buffer, usually from the most recent connection. It is likely still in the CPU
@@ -39,23 +39,23 @@ thread_local! {
 
 /// Result of waiting for bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Next {
+pub(super) enum ReadEvent {
     Bytes,
     Idle,
     /// The request is arriving too slowly while other connections wait for its reserved memory.
     Slow,
     /// The peer closed the connection, or the node is shutting down.
-    End,
+    Closed,
 }
 
 /// Received bytes that have not been handled yet.
-pub(super) struct Inbox {
+pub(super) struct ReadBuffer {
     buffer: BytesMut,
     /// The buffer is larger than `READ_BYTES`.
     has_grown: bool,
-    idle: Duration,
+    idle_timeout: Duration,
     /// Start of the current idle period; `None` until the connection starts waiting.
-    quiet_since: Option<Instant>,
+    idle_since: Option<Instant>,
     timer: Pin<Box<Sleep>>,
     stopping: watch::Receiver<bool>,
     stopped: Pin<Box<dyn Future<Output = ()> + Send>>,
@@ -63,16 +63,16 @@ pub(super) struct Inbox {
     is_armed: bool,
 }
 
-impl Inbox {
-    /// Creates an empty inbox that stops waiting after `idle`, or when `stopping` becomes true.
-    pub(super) fn new(idle: Duration, stopping: watch::Receiver<bool>) -> Self {
+impl ReadBuffer {
+    /// Creates an empty inbox that stops waiting after `idle_timeout`, or when `stopping` becomes true.
+    pub(super) fn new(idle_timeout: Duration, stopping: watch::Receiver<bool>) -> Self {
         let mut signal = stopping.clone();
         Self {
             buffer: BytesMut::new(),
             has_grown: false,
-            idle,
-            quiet_since: None,
-            timer: Box::pin(tokio::time::sleep(idle)),
+            idle_timeout,
+            idle_since: None,
+            timer: Box::pin(tokio::time::sleep(idle_timeout)),
             stopping,
             stopped: Box::pin(async move {
                 let _ = signal.wait_for(|stopping| *stopping).await;
@@ -100,28 +100,28 @@ impl Inbox {
         &mut self,
         stream: &mut impl Incoming,
         needed: usize,
-        budget: Option<&Budget>,
-    ) -> io::Result<Result<(), Next>> {
+        budget: Option<&MemoryBudget>,
+    ) -> io::Result<Result<(), ReadEvent>> {
         if self.has(needed) {
             return Ok(Ok(()));
         }
-        let mut paced = (Instant::now(), self.buffer.len());
+        let mut window_start = (Instant::now(), self.buffer.len());
         while !self.has(needed) {
             // The rest of a large request is read in place; its memory was taken from the budget.
             self.buffer.reserve((needed - self.buffer.len()).min(RESERVE_BYTES_MAX));
             self.has_grown = true;
-            if let Ok(read) = timeout(PACE, self.read(stream)).await {
+            if let Ok(read) = timeout(MIN_RATE_WINDOW, self.read(stream)).await {
                 match read? {
-                    Next::Bytes => {}
+                    ReadEvent::Bytes => {}
                     next => return Ok(Err(next)),
                 }
             }
-            if paced.0.elapsed() >= PACE {
-                let is_slow = self.buffer.len() - paced.1 < PACE_BYTES;
-                if is_slow && budget.is_some_and(Budget::has_waiters) {
-                    return Ok(Err(Next::Slow));
+            if window_start.0.elapsed() >= MIN_RATE_WINDOW {
+                let is_slow = self.buffer.len() - window_start.1 < MIN_RATE_BYTES;
+                if is_slow && budget.is_some_and(MemoryBudget::has_waiters) {
+                    return Ok(Err(ReadEvent::Slow));
                 }
-                paced = (Instant::now(), self.buffer.len());
+                window_start = (Instant::now(), self.buffer.len());
             }
         }
         Ok(Ok(()))
@@ -138,8 +138,8 @@ impl Inbox {
                 break length;
             }
             match self.read(stream).await? {
-                Next::Bytes => {}
-                next => return Err(end(next, 0)),
+                ReadEvent::Bytes => {}
+                next => return Err(incomplete_request(next, 0)),
             }
         };
         let length = match usize::try_from(announced) {
@@ -147,24 +147,24 @@ impl Inbox {
             _ => return Err(oversized(announced, limit)),
         };
         let filled = self.fill(stream, 4 + length, None).await?;
-        filled.map_err(|next| end(next, length))?;
+        filled.map_err(|next| incomplete_request(next, length))?;
         Ok(self.take(length))
     }
 
     /// Restarts the idle period at `at`, because the peer was waiting for a response until then.
-    pub(super) fn quiet_from(&mut self, at: Instant) {
-        self.quiet_since = Some(at);
+    pub(super) fn reset_idle(&mut self, at: Instant) {
+        self.idle_since = Some(at);
     }
 
     /// Removes a fully received frame of `length` bytes and returns it without its length prefix.
     pub(super) fn take(&mut self, length: usize) -> Bytes {
-        self.quiet_since = None;
+        self.idle_since = None;
         self.buffer.advance(4);
         self.buffer.split_to(length).freeze()
     }
 
     /// Waits for data and reads what is available.
-    pub(super) async fn read(&mut self, stream: &mut impl Incoming) -> io::Result<Next> {
+    pub(super) async fn read(&mut self, stream: &mut impl Incoming) -> io::Result<ReadEvent> {
         loop {
             if let Some(next) = self.ready(stream).await? {
                 return Ok(next);
@@ -176,8 +176,8 @@ impl Inbox {
             let buffer = &mut self.buffer;
             let read = poll_fn(|context| Poll::Ready(stream.poll_read(context, buffer))).await;
             if let Poll::Ready(count) = read {
-                self.quiet_since = None;
-                return Ok(if count? == 0 { Next::End } else { Next::Bytes });
+                self.idle_since = None;
+                return Ok(if count? == 0 { ReadEvent::Closed } else { ReadEvent::Bytes });
             }
         }
     }
@@ -200,7 +200,7 @@ impl Inbox {
 
     /// Waits until the socket is readable and returns `None`, or returns the reason to stop
     /// reading.
-    async fn ready(&mut self, stream: &mut impl Incoming) -> io::Result<Option<Next>> {
+    async fn ready(&mut self, stream: &mut impl Incoming) -> io::Result<Option<ReadEvent>> {
         let mut is_first = true;
         poll_fn(|context| {
             if let Poll::Ready(ready) = stream.poll_ready(context) {
@@ -223,20 +223,20 @@ impl Inbox {
         if self.buffer.is_empty() {
             self.release_buffer();
         }
-        self.quiet_since.get_or_insert_with(Instant::now);
+        self.idle_since.get_or_insert_with(Instant::now);
         !self.is_armed || self.timer.is_elapsed() || self.stopping.has_changed().unwrap_or(true)
     }
 
     /// Polls the stop signal and the idle timer.
-    fn poll_signals(&mut self, context: &mut Context<'_>) -> Poll<Next> {
+    fn poll_signals(&mut self, context: &mut Context<'_>) -> Poll<ReadEvent> {
         self.is_armed = true;
         if self.stopped.as_mut().poll(context).is_ready() {
-            return Poll::Ready(Next::End);
+            return Poll::Ready(ReadEvent::Closed);
         }
         while self.timer.as_mut().poll(context).is_ready() {
-            let deadline = self.quiet_since.unwrap_or_else(Instant::now) + self.idle;
+            let deadline = self.idle_since.unwrap_or_else(Instant::now) + self.idle_timeout;
             if deadline <= Instant::now() {
-                return Poll::Ready(Next::Idle);
+                return Poll::Ready(ReadEvent::Idle);
             }
             self.timer.as_mut().reset(deadline);
         }
@@ -268,7 +268,7 @@ mod tests {
         let (mut stream, mut peer) = pair().await;
         let (mut stream, _) = stream.split();
         let (_stop, stopping) = watch::channel(false);
-        let mut inbox = Inbox::new(Duration::from_secs(60), stopping);
+        let mut read_buffer = ReadBuffer::new(Duration::from_secs(60), stopping);
         let large = vec![7; 300_000];
         let sent = [&b"one"[..], b"", &large, b"last"];
         let sending = async {
@@ -277,23 +277,23 @@ mod tests {
                 bytes.extend_from_slice(&u32::try_from(frame.len()).expect("small").to_be_bytes());
                 bytes.extend_from_slice(frame);
             }
-            for piece in bytes.chunks(7_777) {
-                peer.write_all(piece).await.expect("written");
+            for chunk in bytes.chunks(7_777) {
+                peer.write_all(chunk).await.expect("written");
             }
             peer
         };
         let receiving = async {
             let mut frames = Vec::new();
             while frames.len() < sent.len() {
-                match inbox.frame_length() {
+                match read_buffer.frame_length() {
                     Some(length) => {
                         let length = usize::try_from(length).expect("a length");
-                        let filled = inbox.fill(&mut stream, 4 + length, None).await;
+                        let filled = read_buffer.fill(&mut stream, 4 + length, None).await;
                         filled.expect("readable").expect("more comes");
-                        frames.push(inbox.take(length));
+                        frames.push(read_buffer.take(length));
                     }
                     None => {
-                        assert_eq!(inbox.read(&mut stream).await.expect("readable"), Next::Bytes);
+                        assert_eq!(read_buffer.read(&mut stream).await.expect("readable"), ReadEvent::Bytes);
                     }
                 }
             }
@@ -302,7 +302,7 @@ mod tests {
         let (peer, frames) = tokio::join!(sending, receiving);
         assert_eq!(frames, sent);
         drop(peer);
-        assert_eq!(inbox.read(&mut stream).await.expect("readable"), Next::End);
+        assert_eq!(read_buffer.read(&mut stream).await.expect("readable"), ReadEvent::Closed);
     }
 
     #[tokio::test]
@@ -310,22 +310,22 @@ mod tests {
         let (_stop, stopping) = watch::channel(false);
         let mut connections = Vec::new();
         for _ in 0..2 {
-            connections.push((pair().await, Inbox::new(Duration::from_secs(60), stopping.clone())));
+            connections.push((pair().await, ReadBuffer::new(Duration::from_secs(60), stopping.clone())));
         }
         let mut addresses = Vec::new();
-        for ((stream, peer), inbox) in &mut connections {
+        for ((stream, peer), read_buffer) in &mut connections {
             let (mut stream, _) = stream.split();
             for round in 0..2 {
                 peer.write_all(b"\0\0\0\x01a").await.expect("written");
-                assert_eq!(inbox.read(&mut stream).await.expect("readable"), Next::Bytes);
-                let frame = inbox.take(1);
+                assert_eq!(read_buffer.read(&mut stream).await.expect("readable"), ReadEvent::Bytes);
+                let frame = read_buffer.take(1);
                 addresses.push(frame.as_ptr());
                 let held = (round == 1).then_some(frame);
-                assert!(poll_once(pin!(inbox.read(&mut stream))).await.is_pending());
+                assert!(poll_once(pin!(read_buffer.read(&mut stream))).await.is_pending());
                 let spare = SPARE.take();
                 assert_eq!(spare.is_none(), held.is_some(), "a request in use keeps its buffer");
                 SPARE.set(spare);
-                assert_eq!(inbox.buffer.capacity(), 0, "an idle connection has no buffer");
+                assert_eq!(read_buffer.buffer.capacity(), 0, "an idle connection has no buffer");
             }
         }
         assert_eq!(addresses[0], addresses[1]);
@@ -336,14 +336,14 @@ mod tests {
         let (mut stream, mut peer) = pair().await;
         let (mut stream, _) = stream.split();
         let (stop, stopping) = watch::channel(false);
-        let mut inbox = Inbox::new(Duration::from_secs(60), stopping);
+        let mut read_buffer = ReadBuffer::new(Duration::from_secs(60), stopping);
         peer.write_all(b"\0\0\0\x01").await.expect("written");
-        assert_eq!(inbox.read(&mut stream).await.expect("readable"), Next::Bytes);
-        assert!(poll_once(pin!(inbox.read(&mut stream))).await.is_pending());
+        assert_eq!(read_buffer.read(&mut stream).await.expect("readable"), ReadEvent::Bytes);
+        assert!(poll_once(pin!(read_buffer.read(&mut stream))).await.is_pending());
         // The signal arrives while the connection is not reading.
         stop.send(true).expect("received");
         tokio::task::yield_now().await;
-        assert_eq!(inbox.read(&mut stream).await.expect("readable"), Next::End);
+        assert_eq!(read_buffer.read(&mut stream).await.expect("readable"), ReadEvent::Closed);
     }
 
     #[tokio::test(start_paused = true)]
@@ -351,15 +351,15 @@ mod tests {
         let (mut stream, _peer) = pair().await;
         let (mut stream, _) = stream.split();
         let (_stop, stopping) = watch::channel(false);
-        let idle = Duration::from_secs(600);
-        let mut inbox = Inbox::new(idle, stopping);
-        assert!(poll_once(pin!(inbox.read(&mut stream))).await.is_pending());
+        let idle_timeout = Duration::from_secs(600);
+        let mut read_buffer = ReadBuffer::new(idle_timeout, stopping);
+        assert!(poll_once(pin!(read_buffer.read(&mut stream))).await.is_pending());
         // The time that a request took does not count as idle.
-        tokio::time::advance(2 * idle).await;
-        inbox.quiet_since = None;
-        let begun = Instant::now();
-        assert_eq!(inbox.read(&mut stream).await.expect("readable"), Next::Idle);
-        assert!(begun.elapsed() >= idle, "{:?}", begun.elapsed());
+        tokio::time::advance(2 * idle_timeout).await;
+        read_buffer.idle_since = None;
+        let started_at = Instant::now();
+        assert_eq!(read_buffer.read(&mut stream).await.expect("readable"), ReadEvent::Idle);
+        assert!(started_at.elapsed() >= idle_timeout, "{:?}", started_at.elapsed());
     }
 
     #[tokio::test(start_paused = true)]
@@ -367,19 +367,19 @@ mod tests {
         let (mut stream, mut peer) = pair().await;
         let (mut stream, _) = stream.split();
         let (_stop, stopping) = watch::channel(false);
-        let idle = Duration::from_secs(600);
-        let mut inbox = Inbox::new(idle, stopping);
+        let idle_timeout = Duration::from_secs(600);
+        let mut read_buffer = ReadBuffer::new(idle_timeout, stopping);
         peer.write_all(b"\0\x10\0\0").await.expect("written");
-        let budget = Budget::new(1 << 20);
-        let _share = budget.take(1 << 20).await;
-        let begun = Instant::now();
-        let filled = inbox.fill(&mut stream, 1 << 20, Some(&budget)).await.expect("readable");
-        assert_eq!((filled, begun.elapsed() >= idle), (Err(Next::Idle), true));
-        let mut wanting = pin!(budget.take(1));
-        assert!(poll_once(wanting.as_mut()).await.is_pending());
-        inbox.quiet_since = None;
-        let begun = Instant::now();
-        let filled = inbox.fill(&mut stream, 1 << 20, Some(&budget)).await.expect("readable");
-        assert_eq!((filled, begun.elapsed() < 2 * PACE), (Err(Next::Slow), true));
+        let budget = MemoryBudget::new(1 << 20);
+        let _reservation = budget.reserve(1 << 20).await;
+        let started_at = Instant::now();
+        let filled = read_buffer.fill(&mut stream, 1 << 20, Some(&budget)).await.expect("readable");
+        assert_eq!((filled, started_at.elapsed() >= idle_timeout), (Err(ReadEvent::Idle), true));
+        let mut waiter = pin!(budget.reserve(1));
+        assert!(poll_once(waiter.as_mut()).await.is_pending());
+        read_buffer.idle_since = None;
+        let started_at = Instant::now();
+        let filled = read_buffer.fill(&mut stream, 1 << 20, Some(&budget)).await.expect("readable");
+        assert_eq!((filled, started_at.elapsed() < 2 * MIN_RATE_WINDOW), (Err(ReadEvent::Slow), true));
     }
 }

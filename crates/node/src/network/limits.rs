@@ -57,7 +57,7 @@ struct State {
 /// The configured connection count limits.
 #[derive(Debug, PartialEq)]
 struct CountSettings {
-    most: usize,
+    max_total: usize,
     max_per_address: usize,
     /// A comma-separated list of `host:count` entries.
     overrides: String,
@@ -70,15 +70,15 @@ impl CountSettings {
         let count =
             |text: Option<String>| text.and_then(|text| text.parse().ok()).unwrap_or(usize::MAX);
         // A listener's limit defaults to the node's limit.
-        let of_listener = |listener: ListenerValues<'_>| count(listener.text(COUNT));
+        let listener_limit = |listener: ListenerValues<'_>| count(listener.text(COUNT));
         Self {
-            most: count(values.text(COUNT)),
+            max_total: count(values.text(COUNT)),
             max_per_address: count(values.text("max.connections.per.ip")),
             overrides: values.text("max.connections.per.ip.overrides").unwrap_or_default(),
             max_per_listener: names
                 .all
                 .iter()
-                .map(|name| of_listener(values.listener(name)))
+                .map(|name| listener_limit(values.listener(name)))
                 .collect(),
         }
     }
@@ -144,26 +144,26 @@ impl Limits {
         self.changed.notify_waiters();
     }
 
-    fn place(&self, listener: &str) -> usize {
-        let place = self.names.all.iter().position(|name| name == listener);
-        place.expect("every listener that uses these limits is listed")
+    fn listener_index(&self, listener: &str) -> usize {
+        let index = self.names.all.iter().position(|name| name == listener);
+        index.expect("every listener that uses these limits is listed")
     }
 
     /// Returns true for the inter-broker listener, unless it is the only listener.
-    pub(crate) fn is_for_brokers(&self, listener: &str) -> bool {
+    pub(crate) fn is_inter_broker(&self, listener: &str) -> bool {
         self.names.inter_broker.as_deref() == Some(listener)
     }
 
     /// Waits until the listener can accept another connection.
-    pub async fn room(&self, listener: &str) {
-        let place = self.place(listener);
-        let is_exempt_from_total = self.is_for_brokers(listener);
+    pub async fn wait_for_capacity(&self, listener: &str) {
+        let index = self.listener_index(listener);
+        let is_exempt_from_total = self.is_inter_broker(listener);
         loop {
             let changed = self.changed.notified();
             {
                 let State { settings, total, by_listener, .. } = &*self.state.lock();
-                let has_own = by_listener[place] < settings.max_per_listener[place];
-                if has_own && (is_exempt_from_total || *total < settings.most) {
+                let has_own = by_listener[index] < settings.max_per_listener[index];
+                if has_own && (is_exempt_from_total || *total < settings.max_total) {
                     return;
                 }
             }
@@ -174,12 +174,12 @@ impl Limits {
     /// Acquires a permit for a connection from `address`. Returns `None` if the address has reached
     /// its limit.
     #[must_use]
-    pub fn enter(self: &Arc<Self>, listener: &str, address: IpAddr) -> Option<ConnectionPermit> {
-        let listener = self.place(listener);
+    pub fn try_acquire(self: &Arc<Self>, listener: &str, address: IpAddr) -> Option<ConnectionPermit> {
+        let listener = self.listener_index(listener);
         let mut state = self.state.lock();
-        let most = *state.overrides.get(&address).unwrap_or(&state.settings.max_per_address);
+        let max = *state.overrides.get(&address).unwrap_or(&state.settings.max_per_address);
         let count = state.by_address.entry(address).or_default();
-        if *count >= most {
+        if *count >= max {
             if *count == 0 {
                 state.by_address.remove(&address);
             }
@@ -251,7 +251,7 @@ mod tests {
     }
 
     fn has_room(limits: &Limits, listener: &str) -> bool {
-        let room = pin!(limits.room(listener));
+        let room = pin!(limits.wait_for_capacity(listener));
         room.poll(&mut Context::from_waker(Waker::noop())).is_ready()
     }
 
@@ -260,37 +260,37 @@ mod tests {
         let settings =
             [("max.connections.per.ip", "1"), ("max.connections.per.ip.overrides", "127.0.0.2:2")];
         let limits = limits(&settings, &["L"]);
-        let first = limits.enter("L", A).expect("the first");
-        assert!(limits.enter("L", A).is_none());
-        let _others = [limits.enter("L", B).expect("one"), limits.enter("L", B).expect("two")];
-        assert!(limits.enter("L", B).is_none());
+        let first = limits.try_acquire("L", A).expect("the first");
+        assert!(limits.try_acquire("L", A).is_none());
+        let _others = [limits.try_acquire("L", B).expect("one"), limits.try_acquire("L", B).expect("two")];
+        assert!(limits.try_acquire("L", B).is_none());
         drop(first);
-        assert!(limits.enter("L", A).is_some());
+        assert!(limits.try_acquire("L", A).is_some());
     }
 
     #[test]
     fn accepting_waits_at_max_connections() {
         let limits = limits(&[("max.connections", "1")], &["L"]);
-        let permit = limits.enter("L", A).expect("fits");
-        let mut room = pin!(limits.room("L"));
+        let permit = limits.try_acquire("L", A).expect("fits");
+        let mut room = pin!(limits.wait_for_capacity("L"));
         let mut context = Context::from_waker(Waker::noop());
         assert!(room.as_mut().poll(&mut context).is_pending());
         drop(permit);
         assert!(room.as_mut().poll(&mut context).is_ready());
         assert_eq!(limits.count(), 0);
-        let _permit = limits.enter("L", A).expect("fits");
+        let _permit = limits.try_acquire("L", A).expect("fits");
         limits.configure(&values(&[("max.connections", "2")]));
         assert!(has_room(&limits, "L"));
     }
 
     #[test]
-    fn listeners_have_limits_of_their_own() {
+    fn listeners_have_separate_limits() {
         let settings = [("max.connections", "2"), ("listener.name.slow.max.connections", "1")];
         let limits = limits(&settings, &["BROKERS", "SLOW", "FAST"]);
         let room = || ["BROKERS", "SLOW", "FAST"].map(|listener| has_room(&limits, listener));
-        let slow = limits.enter("SLOW", A).expect("fits");
+        let slow = limits.try_acquire("SLOW", A).expect("fits");
         assert_eq!(room(), [true, false, true]);
-        let _fast = limits.enter("FAST", A).expect("fits");
+        let _fast = limits.try_acquire("FAST", A).expect("fits");
         assert_eq!(room(), [true, false, false], "the broker is full, but for other brokers");
         drop(slow);
         assert_eq!(room(), [true, true, true]);

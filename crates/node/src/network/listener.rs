@@ -26,20 +26,20 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
-use super::connection::{self, ConnectionLimits, End};
+use super::connection::{self, ConnectionLimits, CloseReason};
 use super::endpoint::Endpoint;
 use super::limits::Limits;
-use super::login_slots::LoginSlots;
-use super::secured::{self, Opened};
-use crate::authentication::{ListenerAuthentication, LoginOutcome, SecurityProtocol};
-use crate::controller::apis::{ControllerApis, ask_broker};
+use super::login_slots::HandshakeSlots;
+use super::secured::{self, AuthenticatedConnection};
+use crate::authentication::{ListenerAuthentication, AuthOutcome, SecurityProtocol};
+use crate::controller::apis::{ControllerApis, call_broker};
 use crate::error::{LIST_SOCKETS, StartError};
 
 /// Interval between warnings about connections that can't be accepted.
 const WARNING_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Backoff after `accept` fails, for example because no file descriptor is free.
-const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
+const ACCEPT_BACKOFF: Duration = Duration::from_millis(100);
 
 /// Configured socket buffer sizes and listen backlog.
 #[derive(Clone, Copy, Debug)]
@@ -53,7 +53,7 @@ pub struct SocketOptions {
 
 /// A bound listener that is not accepting connections yet.
 #[derive(Debug)]
-pub struct Bound {
+pub struct BoundListener {
     pub endpoint: Endpoint,
     /// True if it serves the controller's APIs.
     pub is_controller: bool,
@@ -62,7 +62,7 @@ pub struct Bound {
     listener: TcpListener,
 }
 
-impl Bound {
+impl BoundListener {
     /// Binds one endpoint.
     ///
     /// # Errors
@@ -167,21 +167,21 @@ pub(super) trait Service: Clone + Send + Sync + 'static {
         stream: TcpStream,
         connection: Arc<Connection>,
         limits: ConnectionLimits,
-    ) -> impl Future<Output = End> + Send;
+    ) -> impl Future<Output = CloseReason> + Send;
 
     /// Serves a connection that uses TLS, SASL or both until it closes.
     fn serve_secured(
         self,
-        opened: Opened,
+        opened: AuthenticatedConnection,
         limits: ConnectionLimits,
-    ) -> impl Future<Output = End> + Send;
+    ) -> impl Future<Output = CloseReason> + Send;
 
     /// Handles a single request, such as ApiVersions before authentication, and returns the
     /// response frame.
     ///
     /// # Errors
     /// Returns the reason for closing the connection.
-    fn answer(
+    fn handle_one(
         &self,
         connection: &Arc<Connection>,
         frame: Bytes,
@@ -198,28 +198,28 @@ impl Service for Arc<Broker> {
         stream: TcpStream,
         connection: Arc<Connection>,
         limits: ConnectionLimits,
-    ) -> End {
-        let _connected = Connected { broker: Arc::clone(&self), id: connection.id };
+    ) -> CloseReason {
+        let _connected = ConnectionGuard { broker: Arc::clone(&self), id: connection.id };
         connection::serve(stream, self, connection, limits).await
     }
 
-    async fn serve_secured(self, opened: Opened, limits: ConnectionLimits) -> End {
-        let _connected = Connected { broker: Arc::clone(&self), id: opened.connection.id };
+    async fn serve_secured(self, opened: AuthenticatedConnection, limits: ConnectionLimits) -> CloseReason {
+        let _connected = ConnectionGuard { broker: Arc::clone(&self), id: opened.connection.id };
         connection::serve_secured(opened, self, limits).await
     }
 
-    async fn answer(&self, connection: &Arc<Connection>, frame: Bytes) -> Result<Bytes, String> {
-        ask_broker(self, connection, frame, ApiKey::ApiVersions).await
+    async fn handle_one(&self, connection: &Arc<Connection>, frame: Bytes) -> Result<Bytes, String> {
+        call_broker(self, connection, frame, ApiKey::ApiVersions).await
     }
 }
 
 /// Notifies the broker when a connection closes, even after a panic.
-struct Connected {
+struct ConnectionGuard {
     broker: Arc<Broker>,
     id: u64,
 }
 
-impl Drop for Connected {
+impl Drop for ConnectionGuard {
     fn drop(&mut self) {
         self.broker.disconnected(self.id);
         self.broker.client_metrics.disconnected(self.id);
@@ -237,14 +237,14 @@ pub struct Network {
 #[derive(Clone, Debug)]
 pub struct NetworkOptions {
     pub request_bytes_max: usize,
-    pub idle: Duration,
+    pub idle_timeout: Duration,
     /// `queued.max.request.bytes`.
     pub queued_bytes_max: i64,
     pub node_id: NodeId,
 }
 
 /// The bound listeners of a broker or controller, each with its authentication state.
-pub(crate) type SecuredListeners = Vec<(Bound, Arc<ListenerAuthentication>)>;
+pub(crate) type SecuredListeners = Vec<(BoundListener, Arc<ListenerAuthentication>)>;
 
 impl Network {
     /// Starts accepting connections on the bound listeners of a broker or controller.
@@ -258,19 +258,19 @@ impl Network {
         let (stop, stopping) = watch::channel(false);
         let connection_limits = ConnectionLimits {
             request_bytes_max: options.request_bytes_max,
-            idle: options.idle,
-            first_reserved: super::descriptors::claim(),
-            budget: super::budget::Budget::new(options.queued_bytes_max),
+            idle_timeout: options.idle_timeout,
+            first_reserved: super::descriptors::raise_limit(),
+            budget: super::budget::MemoryBudget::new(options.queued_bytes_max),
             stopping,
         };
         let mut accepting = JoinSet::new();
         // Separate pools, so that clients cannot prevent other brokers from authenticating.
-        let of_clients = Arc::<LoginSlots>::default();
-        let of_brokers = Arc::<LoginSlots>::default();
+        let client_slots = Arc::<HandshakeSlots>::default();
+        let broker_slots = Arc::<HandshakeSlots>::default();
         for (listener, security) in bound {
-            let is_for_brokers = limits.is_for_brokers(&listener.endpoint.name);
-            let slots = if is_for_brokers { &of_brokers } else { &of_clients };
-            let guard = Guard { security, slots: Arc::clone(slots), node_id: options.node_id };
+            let is_inter_broker = limits.is_inter_broker(&listener.endpoint.name);
+            let slots = if is_inter_broker { &broker_slots } else { &client_slots };
+            let guard = ListenerSecurity { security, slots: Arc::clone(slots), node_id: options.node_id };
             accepting.spawn(accept(
                 listener,
                 guard,
@@ -284,7 +284,7 @@ impl Network {
 
     /// Serves the listeners of a broker.
     #[must_use]
-    pub(crate) fn of_broker(
+    pub(crate) fn for_broker(
         bound: SecuredListeners,
         broker: &Arc<Broker>,
         limits: &Arc<Limits>,
@@ -295,7 +295,7 @@ impl Network {
 
     /// Serves the listeners of a controller.
     #[must_use]
-    pub(crate) fn of_controller(
+    pub(crate) fn for_controller(
         bound: SecuredListeners,
         apis: &Arc<ControllerApis>,
         limits: &Arc<Limits>,
@@ -319,20 +319,20 @@ static NEXT_CONNECTION: AtomicU64 = AtomicU64::new(0);
 
 /// A listener's authentication state, and context for its log messages.
 #[derive(Clone)]
-struct Guard {
+struct ListenerSecurity {
     security: Arc<ListenerAuthentication>,
-    slots: Arc<LoginSlots>,
+    slots: Arc<HandshakeSlots>,
     node_id: NodeId,
 }
 
 async fn accept<S: Service>(
-    bound: Bound,
-    guard: Guard,
+    bound: BoundListener,
+    guard: ListenerSecurity,
     service: S,
     limits: Arc<Limits>,
     connection_limits: ConnectionLimits,
 ) {
-    let Bound { endpoint, is_controller, listener, .. } = bound;
+    let BoundListener { endpoint, is_controller, listener, .. } = bound;
     let mut stopping = connection_limits.stopping.clone();
     let mut connections = JoinSet::new();
     let mut warnings = AcceptWarnings::default();
@@ -341,13 +341,13 @@ async fn accept<S: Service>(
             biased;
             _ = stopping.wait_for(|stopping| *stopping) => break,
             Some(_) = connections.join_next() => continue,
-            next = accept_within(&listener, &endpoint.name, &limits) => next,
+            next = accept_within_limits(&listener, &endpoint.name, &limits) => next,
         };
         let (stream, peer) = match next {
             Ok(next) => next,
             Err(error) => {
                 warnings.warn(&endpoint, &error);
-                tokio::time::sleep(ACCEPT_PAUSE).await;
+                tokio::time::sleep(ACCEPT_BACKOFF).await;
                 continue;
             }
         };
@@ -374,7 +374,7 @@ async fn accept<S: Service>(
                 continue;
             }
         }
-        let Some(permit) = limits.enter(&endpoint.name, address) else {
+        let Some(permit) = limits.try_acquire(&endpoint.name, address) else {
             tracing::info!(
                 listener = endpoint.name, %address,
                 "connection refused: the address has reached max.connections.per.ip"
@@ -402,7 +402,7 @@ async fn accept<S: Service>(
                 let serving =
                     pin!(service.serve(stream, Arc::clone(&connection), connection_limits));
                 if let Some(end) = Scope::Connection.contain(serving).await {
-                    report(&connection, end);
+                    log_close(&connection, end);
                 }
             });
             continue;
@@ -426,19 +426,19 @@ async fn delay(milliseconds: i64, stopping: &mut watch::Receiver<bool>) {
     let _ = tokio::time::timeout(Duration::from_millis(milliseconds.unsigned_abs()), stopped).await;
 }
 
-fn report(connection: &Connection, end: End) {
+fn log_close(connection: &Connection, end: CloseReason) {
     let peer = connection.peer;
     match end {
-        End::Closed | End::Idle | End::Expired => {
+        CloseReason::Closed | CloseReason::Idle | CloseReason::Expired => {
             tracing::debug!(connection = connection.id, ?end, "connection ended");
         }
-        End::Refused(reason) => tracing::warn!(%peer, reason, "connection closed: bad request"),
-        End::Unauthenticated { reason, .. } => tracing::info!(%peer, reason, "login failed"),
-        End::Failed(error) => tracing::warn!(%peer, error, "connection failed"),
+        CloseReason::InvalidRequest(reason) => tracing::warn!(%peer, reason, "connection closed: bad request"),
+        CloseReason::Unauthenticated { reason, .. } => tracing::info!(%peer, reason, "login failed"),
+        CloseReason::Failed(error) => tracing::warn!(%peer, error, "connection failed"),
     }
 }
 
-impl Guard {
+impl ListenerSecurity {
     /// Serves a connection that uses TLS, SASL or both until it closes.
     async fn serve(
         &self,
@@ -452,18 +452,18 @@ impl Guard {
         let slots = Arc::clone(&self.slots);
         let served = Arc::clone(&connection);
         match secured::serve(service.clone(), stream, served, security, slots, limits).await {
-            End::Unauthenticated { is_renewal, reason, claim } => {
+            CloseReason::Unauthenticated { is_reauthentication, reason, claim } => {
                 let local = local.map_or_else(|_| String::new(), |local| local.to_string());
-                self.report_failure(&connection, &local, is_renewal, &reason, claim.as_deref());
+                self.report_failure(&connection, &local, is_reauthentication, &reason, claim.as_deref());
                 if let Some(broker) = service.broker() {
-                    broker.activity.login_refused(connection.peer, claim.as_deref(), &reason);
+                    broker.activity.record_authentication_failure(connection.peer, claim.as_deref(), &reason);
                 }
             }
             end => {
-                if end == End::Expired {
-                    self.security.counts.add(LoginOutcome::Expired);
+                if end == CloseReason::Expired {
+                    self.security.counts.add(AuthOutcome::Expired);
                 }
-                report(&connection, end);
+                log_close(&connection, end);
             }
         }
     }
@@ -474,17 +474,17 @@ impl Guard {
         &self,
         connection: &Connection,
         local: &str,
-        is_renewal: bool,
+        is_reauthentication: bool,
         reason: &str,
         claim: Option<&Claim>,
     ) {
-        self.security.counts.add(if is_renewal {
-            LoginOutcome::RenewalFailed
+        self.security.counts.add(if is_reauthentication {
+            AuthOutcome::ReauthenticationFailed
         } else {
-            LoginOutcome::Failed
+            AuthOutcome::Failed
         });
         let kind = if connection.is_controller_listener { "CONTROLLER" } else { "BROKER" };
-        let attempt = if is_renewal { "re-authentication" } else { "authentication" };
+        let attempt = if is_reauthentication { "re-authentication" } else { "authentication" };
         let Connection { id, host, peer, peer_port, .. } = connection;
         tracing::info!(
             user = claim.and_then(|claim| claim.user.as_deref()),
@@ -517,12 +517,12 @@ impl AcceptWarnings {
 }
 
 /// Waits until `max.connections` allows another connection, then accepts it.
-async fn accept_within(
+async fn accept_within_limits(
     listener: &TcpListener,
     name: &str,
     limits: &Limits,
 ) -> std::io::Result<(TcpStream, SocketAddr)> {
-    limits.room(name).await;
+    limits.wait_for_capacity(name).await;
     listener.accept().await
 }
 
@@ -560,7 +560,7 @@ mod tests {
     }
 
     #[test]
-    fn buffers_have_the_configured_size_or_that_of_the_system() {
+    fn buffers_have_the_configured_or_default_size() {
         let address = SocketAddr::from(([127, 0, 0, 1], 0));
         let sizes = |send_buffer_bytes, receive_buffer_bytes| {
             let options = SocketOptions { send_buffer_bytes, receive_buffer_bytes, backlog: 1 };

@@ -15,12 +15,12 @@ use ottla_wire::header::{decode_request_header, encode_response_header};
 use ottla_wire::messages::{ApiVersionsResponse, SaslAuthenticateRequest, SaslHandshakeRequest};
 use ottla_wire::{ApiKey, ErrorCode};
 
-use super::connection::{Disconnect, End, RequestLimit};
+use super::connection::{Disconnect, CloseReason, RequestLimit};
 use super::halves::{Incoming, Outgoing, write_all};
-use super::inbox::Inbox;
+use super::inbox::ReadBuffer;
 use super::listener::Service;
-use super::login_slots::LoginSlot;
-use crate::authentication::{LoginOutcome, Logins};
+use super::login_slots::HandshakeSlot;
+use crate::authentication::{AuthOutcome, SaslListener};
 
 const HANDSHAKE: i16 = ApiKey::SaslHandshake.number();
 const AUTHENTICATE: i16 = ApiKey::SaslAuthenticate.number();
@@ -29,21 +29,21 @@ const AUTHENTICATE: i16 = ApiKey::SaslAuthenticate.number();
 const ELEMENT_BYTES_MAX: usize = 64 * 1024;
 
 /// The SASL state of a connection.
-pub(super) struct Login {
-    logins: Arc<Logins>,
+pub(super) struct SaslAuthenticator {
+    listener: Arc<SaslListener>,
     session: SaslSession,
     /// The connection with its most recently authenticated principal.
     connection: Arc<Connection>,
     /// False until the initial authentication completes.
-    is_renewal: bool,
+    is_reauthentication: bool,
 }
 
 /// The action to take for a SASL request.
-enum LoginAction {
+enum SaslAction {
     /// Send this response frame.
     Respond(Bytes),
     /// Send this response frame after a delay, then close the connection for the given reason.
-    Refuse(Bytes, String),
+    Reject(Bytes, String),
     /// Close the connection without a response.
     Close(String),
     /// Close the connection without a response, because the session expired and the client did not
@@ -51,10 +51,10 @@ enum LoginAction {
     Expire,
 }
 
-impl Login {
+impl SaslAuthenticator {
     /// Creates the state for an unauthenticated connection.
-    pub(super) fn new(logins: Arc<Logins>, connection: Arc<Connection>) -> Self {
-        Self { logins, session: SaslSession::default(), connection, is_renewal: false }
+    pub(super) fn new(listener: Arc<SaslListener>, connection: Arc<Connection>) -> Self {
+        Self { listener, session: SaslSession::default(), connection, is_reauthentication: false }
     }
 
     /// Returns the connection with its most recently authenticated principal.
@@ -62,41 +62,41 @@ impl Login {
         &self.connection
     }
 
-    /// Returns true if [`Login::serve`] must handle the request: any SASL request, and every
+    /// Returns true if [`SaslAuthenticator::serve`] must handle the request: any SASL request, and every
     /// request while authentication is required.
-    pub(super) fn takes(&self, api: i16) -> bool {
-        let is_over = |end: i64| self.logins.now_ms() > end;
+    pub(super) fn intercepts(&self, api: i16) -> bool {
+        let is_expired = |end: i64| self.listener.now_ms() > end;
         [HANDSHAKE, AUTHENTICATE].contains(&api)
             || self.session.login().is_none()
-            || self.session.expires_at_ms().is_some_and(is_over)
+            || self.session.expires_at_ms().is_some_and(is_expired)
     }
 
     /// Serves requests until the client is authenticated.
-    pub(super) async fn complete(
+    pub(super) async fn authenticate(
         &mut self,
-        reading: &mut impl Incoming,
-        writing: &impl Outgoing,
-        inbox: &mut Inbox,
+        reader: &mut impl Incoming,
+        writer: &impl Outgoing,
+        read_buffer: &mut ReadBuffer,
         service: &impl Service,
         wait_max: Duration,
-        slot: &LoginSlot<'_>,
+        slot: &HandshakeSlot<'_>,
     ) -> Result<(), Disconnect> {
         let limit = RequestLimit {
             key: "sasl.server.max.receive.size",
-            bytes_max: self.logins.request_bytes_max,
+            bytes_max: self.listener.request_bytes_max,
         };
         while self.session.login().is_none() {
-            let frame = inbox.next_frame(reading, limit).await?;
-            slot.heard();
+            let frame = read_buffer.next_frame(reader, limit).await?;
+            slot.record_activity();
             if self.is_api_versions(&frame) {
-                let answered = service.answer(&self.connection, frame).await;
-                let response = answered.map_err(|reason| Disconnect::End(End::Refused(reason)))?;
-                write_all(writing, &response, wait_max).await?;
+                let result = service.handle_one(&self.connection, frame).await;
+                let response = result.map_err(|reason| Disconnect::Close(CloseReason::InvalidRequest(reason)))?;
+                write_all(writer, &response, wait_max).await?;
             } else {
-                self.serve(&frame, writing, wait_max).await?;
+                self.serve(&frame, writer, wait_max).await?;
             }
         }
-        self.is_renewal = true;
+        self.is_reauthentication = true;
         Ok(())
     }
 
@@ -104,96 +104,96 @@ impl Login {
     pub(super) async fn serve(
         &mut self,
         frame: &Bytes,
-        writing: &impl Outgoing,
+        writer: &impl Outgoing,
         wait_max: Duration,
     ) -> Result<(), Disconnect> {
-        match self.answer(frame) {
-            LoginAction::Respond(response) => Ok(write_all(writing, &response, wait_max).await?),
-            LoginAction::Refuse(response, reason) => {
-                tokio::time::sleep(self.logins.failure_delay).await;
-                write_all(writing, &response, wait_max).await?;
+        match self.handle(frame) {
+            SaslAction::Respond(response) => Ok(write_all(writer, &response, wait_max).await?),
+            SaslAction::Reject(response, reason) => {
+                tokio::time::sleep(self.listener.failure_delay).await;
+                write_all(writer, &response, wait_max).await?;
                 Err(self.failed(reason))
             }
-            LoginAction::Close(reason) => Err(self.failed(reason)),
-            LoginAction::Expire => Err(Disconnect::End(End::Expired)),
+            SaslAction::Close(reason) => Err(self.failed(reason)),
+            SaslAction::Expire => Err(Disconnect::Close(CloseReason::Expired)),
         }
     }
 
     /// Builds the close reason for an authentication failure.
     fn failed(&self, reason: String) -> Disconnect {
         let claim = self.session.claim().cloned().map(Box::new);
-        Disconnect::End(End::Unauthenticated { is_renewal: self.is_renewal, reason, claim })
+        Disconnect::Close(CloseReason::Unauthenticated { is_renewal: self.is_reauthentication, reason, claim })
     }
 
     fn is_api_versions(&self, frame: &Bytes) -> bool {
         const API_VERSIONS: [u8; 2] = ApiKey::ApiVersions.number().to_be_bytes();
-        let has_begun = self.session.expects_bare_tokens() || self.session.expects_message();
-        frame.starts_with(&API_VERSIONS) && !has_begun
+        let has_started = self.session.expects_bare_tokens() || self.session.expects_message();
+        frame.starts_with(&API_VERSIONS) && !has_started
     }
 
     /// Handles a request frame that has no length prefix.
-    fn answer(&mut self, frame: &Bytes) -> LoginAction {
+    fn handle(&mut self, frame: &Bytes) -> SaslAction {
         let is_due = self.session.login().is_none();
-        let answer = if self.session.expects_bare_tokens() {
-            self.answer_token(frame)
+        let action = if self.session.expects_bare_tokens() {
+            self.handle_token(frame)
         } else {
-            self.answer_request(frame).unwrap_or_else(LoginAction::Close)
+            self.handle_request(frame).unwrap_or_else(SaslAction::Close)
         };
-        if self.is_renewal && is_due && self.session.login().is_some() {
-            self.logins.counts.add(LoginOutcome::Renewed);
+        if self.is_reauthentication && is_due && self.session.login().is_some() {
+            self.listener.counts.add(AuthOutcome::Reauthenticated);
         }
-        if let Some(login) = self.session.login()
-            && (login.principal != self.connection.principal
-                || login.is_delegated != self.connection.is_delegated)
+        if let Some(session) = self.session.login()
+            && (session.principal != self.connection.principal
+                || session.is_delegated != self.connection.is_delegated)
         {
             self.connection = Arc::new(Connection {
-                principal: login.principal.clone(),
-                is_delegated: login.is_delegated,
+                principal: session.principal.clone(),
+                is_delegated: session.is_delegated,
                 ..Connection::clone(&self.connection)
             });
         }
-        answer
+        action
     }
 
-    fn answer_token(&mut self, token: &[u8]) -> LoginAction {
-        let settings = &self.logins.settings;
-        let now_ms = self.logins.now_ms();
-        match self.session.authenticate_bare(settings, self.logins.as_ref(), token, now_ms) {
+    fn handle_token(&mut self, token: &[u8]) -> SaslAction {
+        let settings = &self.listener.settings;
+        let now_ms = self.listener.now_ms();
+        match self.session.authenticate_bare(settings, self.listener.as_ref(), token, now_ms) {
             Answer::Respond(bytes) => {
                 let mut frame = BytesMut::with_capacity(4 + bytes.len());
                 frame.put_u32(u32::try_from(bytes.len()).unwrap_or(0));
                 frame.extend_from_slice(&bytes);
-                LoginAction::Respond(frame.freeze())
+                SaslAction::Respond(frame.freeze())
             }
             Answer::RespondAndClose(_, reason) | Answer::Close(reason) => {
-                LoginAction::Close(reason)
+                SaslAction::Close(reason)
             }
         }
     }
 
-    fn answer_request(&mut self, frame: &Bytes) -> Result<LoginAction, String> {
+    fn handle_request(&mut self, frame: &Bytes) -> Result<SaslAction, String> {
         let mut reader = Reader::bounded(frame, ELEMENT_BYTES_MAX);
         let start = decode_request_header(&mut reader).map_err(|error| error.to_string())?;
         let api = start.api_key;
         let version = start.header.request_api_version;
-        let request = Request { api, version, correlation_id: start.header.correlation_id };
+        let request = ReplyTo { api, version, correlation_id: start.header.correlation_id };
         if !api.versions().contains(&version) {
             return Err(format!("version {version} of {api} is not supported"));
         }
         let malformed = |error: &dyn std::fmt::Display| format!("malformed {api} request: {error}");
-        let settings = &self.logins.settings;
-        let now_ms = self.logins.now_ms();
+        let settings = &self.listener.settings;
+        let now_ms = self.listener.now_ms();
         match api {
             ApiKey::SaslHandshake => {
                 let body = SaslHandshakeRequest::decode(&mut reader, version)
                     .map_err(|error| malformed(&error))?;
-                let nonce = self.logins.nonce();
+                let nonce = self.listener.nonce();
                 request.respond(self.session.handshake(settings, &body, version, nonce, now_ms))
             }
             ApiKey::SaslAuthenticate => {
                 let body = SaslAuthenticateRequest::decode(&mut reader, version)
                     .map_err(|error| malformed(&error))?;
-                let accounts = self.logins.as_ref();
+                let accounts = self.listener.as_ref();
                 request.respond(self.session.authenticate(settings, accounts, &body, now_ms))
             }
             ApiKey::ApiVersions if self.session.expects_message() => {
@@ -201,7 +201,7 @@ impl Login {
                 let response = ApiVersionsResponse { error_code, ..Default::default() };
                 request.respond(Answer::RespondAndClose(response, unexpected(api)))
             }
-            _ if self.session.login().is_some() => Ok(LoginAction::Expire),
+            _ if self.session.login().is_some() => Ok(SaslAction::Expire),
             api => Err(unexpected(api)),
         }
     }
@@ -213,20 +213,20 @@ fn unexpected(api: ApiKey) -> String {
 
 /// The request that a response belongs to.
 #[derive(Clone, Copy)]
-struct Request {
+struct ReplyTo {
     api: ApiKey,
     version: i16,
     correlation_id: i32,
 }
 
-impl Request {
-    fn respond<Response: Message>(self, answer: Answer<Response>) -> Result<LoginAction, String> {
-        Ok(match answer {
-            Answer::Respond(response) => LoginAction::Respond(self.frame(&response)?),
+impl ReplyTo {
+    fn respond<Response: Message>(self, result: Answer<Response>) -> Result<SaslAction, String> {
+        Ok(match result {
+            Answer::Respond(response) => SaslAction::Respond(self.frame(&response)?),
             Answer::RespondAndClose(response, reason) => {
-                LoginAction::Refuse(self.frame(&response)?, reason)
+                SaslAction::Reject(self.frame(&response)?, reason)
             }
-            Answer::Close(reason) => LoginAction::Close(reason),
+            Answer::Close(reason) => SaslAction::Close(reason),
         })
     }
 

@@ -44,5 +44,5 @@ pub(crate) use descriptors::for_logs as descriptors_for_logs;
 pub use endpoint::{Endpoint, Endpoints};
 pub use limits::Limits;
 pub(crate) use listener::SecuredListeners;
-pub use listener::{Bound, Network, NetworkOptions, SocketOptions};
+pub use listener::{BoundListener, Network, NetworkOptions, SocketOptions};
 pub(crate) use node_limits::NodeLimits;

@@ -4,7 +4,7 @@
 use std::fmt;
 use std::sync::Arc;
 
-use ottla_coordinator_runtime::metrics::Families;
+use ottla_coordinator_runtime::metrics::MetricsWriter;
 use ottla_ids::NodeId;
 use ottla_metadata::config::{BrokerValues, ServerConfig};
 use ottla_metadata::{MetadataDelta, MetadataImage};
@@ -29,11 +29,11 @@ impl NodeLimits {
         let names = |endpoints: &[Endpoint]| {
             endpoints.iter().map(|endpoint| endpoint.name.clone()).collect::<Vec<_>>()
         };
-        let of_broker = ListenerNames::new(names(&endpoints.broker), Some(&endpoints.inter_broker));
-        let of_controller = ListenerNames::new(names(&endpoints.controller), None);
+        let broker_names = ListenerNames::new(names(&endpoints.broker), Some(&endpoints.inter_broker));
+        let controller_names = ListenerNames::new(names(&endpoints.controller), None);
         Self {
-            broker: Limits::new(&values, of_broker),
-            controller: Limits::new(&values, of_controller),
+            broker: Limits::new(&values, broker_names),
+            controller: Limits::new(&values, controller_names),
         }
     }
 
@@ -55,24 +55,24 @@ impl NodeLimits {
     }
 
     /// Writes the connection count and throttle time metrics.
-    pub fn write_metrics(&self, metrics: &mut Families<'_>) -> fmt::Result {
+    pub fn write_metrics(&self, metrics: &mut MetricsWriter<'_>) -> fmt::Result {
         let count = self.broker.count() + self.controller.count();
         metrics.gauge("kafka_server_connections", "Open connections", count)?;
-        let mut held_back = self.broker.rates().held_back();
-        held_back.extend(self.controller.rates().held_back());
-        if held_back.is_empty() {
+        let mut throttle_times = self.broker.rates().throttle_times();
+        throttle_times.extend(self.controller.rates().throttle_times());
+        if throttle_times.is_empty() {
             return Ok(());
         }
         let kinds: [(&str, &str, fn(&ThrottleTimes) -> i64); 2] = [
-            ("connection_accept", "due to its connection rate limit", |time| time.served_ms),
+            ("connection_accept", "due to its connection rate limit", |time| time.accept_ms),
             ("ip_connection_accept", "due to per-IP connection rate limits", |time| {
-                time.refused_ms
+                time.per_ip_ms
             }),
         ];
         for (kind, reason, milliseconds) in kinds {
             let name = format!("kafka_server_socket_server_metrics_{kind}_throttle_time_seconds");
             let help = format!("Time that a listener throttled new connections, {reason}.");
-            let seconds = held_back.iter().map(|(listener, time)| {
+            let seconds = throttle_times.iter().map(|(listener, time)| {
                 ([("listener", listener.as_str())], milliseconds(time) as f64 / 1000.0)
             });
             metrics.counters(&name, &help, seconds)?;

@@ -6,7 +6,7 @@ use std::io::{self, IoSlice};
 use std::time::Duration;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
-use ottla_broker::Piece;
+use ottla_broker::ResponseChunk;
 use ottla_log::FileSlice;
 use tokio::time::timeout;
 
@@ -20,15 +20,15 @@ const SENDFILE_BYTES_MIN: usize = 16 * 1024;
 const COPY_BYTES_MAX: usize = 4 * 1024;
 
 /// An idle connection keeps a buffer of at most this size for its next response.
-const ROOM_BYTES_MAX: usize = 512;
+const IDLE_CAPACITY_MAX: usize = 512;
 
 /// Number of buffers in one vectored write.
 const SLICES_MAX: usize = 32;
 
 /// Responses to write, in order.
 #[derive(Debug)]
-pub(super) struct Outbox {
-    queue: VecDeque<QueuedPiece>,
+pub(super) struct WriteBuffer {
+    queue: VecDeque<QueuedChunk>,
     /// Small pieces coalesced since the last queue entry.
     tail: BytesMut,
     len: usize,
@@ -38,12 +38,12 @@ pub(super) struct Outbox {
 }
 
 #[derive(Debug)]
-enum QueuedPiece {
+enum QueuedChunk {
     Bytes(Bytes),
     File(FileSlice),
 }
 
-impl Outbox {
+impl WriteBuffer {
     /// Creates an empty buffer. A write fails if the peer reads nothing for `wait_max`.
     pub(super) fn new(wait_max: Duration, response_times: ResponseTimes) -> Self {
         Self { queue: VecDeque::new(), tail: BytesMut::new(), len: 0, wait_max, response_times }
@@ -55,21 +55,21 @@ impl Outbox {
     }
 
     /// Queues a response with its length prefix.
-    pub(super) fn push(&mut self, api: i16, size: u32, pieces: Vec<Piece>) {
+    pub(super) fn push(&mut self, api: i16, size: u32, chunks: Vec<ResponseChunk>) {
         self.response_times.ready(api);
         self.tail.reserve(4 + (size as usize).min(COPY_BYTES_MAX));
         self.tail.put_u32(size);
         self.len += 4 + size as usize;
-        for piece in pieces {
-            match piece {
-                Piece::Bytes(bytes) if bytes.len() <= COPY_BYTES_MAX => self.tail.put(bytes),
-                Piece::Bytes(bytes) => {
-                    self.end_tail();
-                    self.queue.push_back(QueuedPiece::Bytes(bytes));
+        for chunk in chunks {
+            match chunk {
+                ResponseChunk::Bytes(bytes) if bytes.len() <= COPY_BYTES_MAX => self.tail.put(bytes),
+                ResponseChunk::Bytes(bytes) => {
+                    self.seal_tail();
+                    self.queue.push_back(QueuedChunk::Bytes(bytes));
                 }
-                Piece::File(slice) => {
-                    self.end_tail();
-                    self.queue.push_back(QueuedPiece::File(slice));
+                ResponseChunk::File(slice) => {
+                    self.seal_tail();
+                    self.queue.push_back(QueuedChunk::File(slice));
                 }
             }
         }
@@ -80,14 +80,14 @@ impl Outbox {
     /// # Errors
     /// The connection is closed, or the peer stops reading (`TimedOut`).
     pub(super) async fn write(&mut self, stream: &impl Outgoing) -> io::Result<()> {
-        let begun = self.response_times.begin();
+        let started_at = self.response_times.begin();
         self.write_tail(stream)?;
-        self.end_tail();
-        while let Some(piece) = self.queue.front() {
-            match piece {
-                QueuedPiece::Bytes(_) => self.write_bytes(stream).await?,
-                QueuedPiece::File(_) => {
-                    if let Some(QueuedPiece::File(slice)) = self.queue.pop_front() {
+        self.seal_tail();
+        while let Some(chunk) = self.queue.front() {
+            match chunk {
+                QueuedChunk::Bytes(_) => self.write_bytes(stream).await?,
+                QueuedChunk::File(_) => {
+                    if let Some(QueuedChunk::File(slice)) = self.queue.pop_front() {
                         self.send_file(stream, slice).await?;
                     }
                 }
@@ -95,7 +95,7 @@ impl Outbox {
         }
         flush(stream, self.wait_max).await?;
         self.len = 0;
-        self.response_times.done(begun);
+        self.response_times.done(started_at);
         Ok(())
     }
 
@@ -108,7 +108,7 @@ impl Outbox {
         match stream.try_write(&self.tail) {
             Ok(0) => return Err(io::ErrorKind::WriteZero.into()),
             Ok(written) if written < self.tail.len() => self.tail.advance(written),
-            Ok(_) if self.tail.capacity() <= ROOM_BYTES_MAX => self.tail.clear(),
+            Ok(_) if self.tail.capacity() <= IDLE_CAPACITY_MAX => self.tail.clear(),
             Ok(_) => self.tail = BytesMut::new(),
             Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
             Err(error) => return Err(error),
@@ -116,17 +116,17 @@ impl Outbox {
         Ok(())
     }
 
-    fn end_tail(&mut self) {
+    fn seal_tail(&mut self) {
         if !self.tail.is_empty() {
-            self.queue.push_back(QueuedPiece::Bytes(std::mem::take(&mut self.tail).freeze()));
+            self.queue.push_back(QueuedChunk::Bytes(std::mem::take(&mut self.tail).freeze()));
         }
     }
 
     async fn write_bytes(&mut self, stream: &impl Outgoing) -> io::Result<()> {
         let mut slices = [IoSlice::new(&[]); SLICES_MAX];
         let mut count = 0;
-        for piece in self.queue.iter().take(SLICES_MAX) {
-            let QueuedPiece::Bytes(bytes) = piece else { break };
+        for chunk in self.queue.iter().take(SLICES_MAX) {
+            let QueuedChunk::Bytes(bytes) = chunk else { break };
             slices[count] = IoSlice::new(bytes);
             count += 1;
         }
@@ -146,7 +146,7 @@ impl Outbox {
             }
         };
         while written > 0 {
-            let Some(QueuedPiece::Bytes(bytes)) = self.queue.front_mut() else { break };
+            let Some(QueuedChunk::Bytes(bytes)) = self.queue.front_mut() else { break };
             let step = written.min(bytes.len());
             bytes.advance(step);
             written -= step;
@@ -162,7 +162,7 @@ impl Outbox {
             Some(file) if slice.len() >= SENDFILE_BYTES_MIN && file.as_fd().is_some() => file,
             _ => {
                 let bytes = slice.read().map_err(io::Error::other)?;
-                self.queue.push_front(QueuedPiece::Bytes(bytes));
+                self.queue.push_front(QueuedChunk::Bytes(bytes));
                 return Ok(());
             }
         };

@@ -9,13 +9,13 @@ use std::future::Future;
 use std::io;
 use std::pin::Pin;
 
-use ottla_broker::{Answer, Broker, DelayedProduce, Outcome};
+use ottla_broker::{Completion, Broker, DelayedProduce, RequestOutcome};
 use tokio::time::Instant;
 
-use super::budget::Share;
-use super::connection::{Disconnect, End};
+use super::budget::Reservation;
+use super::connection::{Disconnect, CloseReason};
 use super::halves::Outgoing;
-use super::outbox::Outbox;
+use super::outbox::WriteBuffer;
 
 /// Maximum number of in-flight requests per connection.
 const IN_FLIGHT_MAX: usize = 64;
@@ -27,7 +27,7 @@ const IN_FLIGHT_BYTES_MAX: usize = 4 << 20;
 pub(super) struct Pipeline<'a, O> {
     broker: &'a Broker,
     stream: O,
-    outbox: Outbox,
+    write_buffer: WriteBuffer,
     /// In request order. Later responses wait for the first.
     pending: VecDeque<PendingResponse>,
     /// Total size of the pending requests.
@@ -40,9 +40,9 @@ pub(super) struct Pipeline<'a, O> {
 struct PendingResponse {
     api: i16,
     request_bytes: usize,
-    answer: Answer,
-    may_be_followed: bool,
-    _share: Option<Share>,
+    completion: Completion,
+    allows_pipelining: bool,
+    _reservation: Option<Reservation>,
 }
 
 /// A request that is being handled.
@@ -50,28 +50,28 @@ pub(super) struct InFlight {
     pub(super) api: i16,
     pub(super) bytes: usize,
     /// Memory that is reserved for the request until it is answered.
-    pub(super) share: Option<Share>,
+    pub(super) reservation: Option<Reservation>,
 }
 
 impl<'a, O: Outgoing> Pipeline<'a, O> {
-    pub(super) fn new(broker: &'a Broker, stream: O, outbox: Outbox) -> Self {
+    pub(super) fn new(broker: &'a Broker, stream: O, write_buffer: WriteBuffer) -> Self {
         let pending = VecDeque::new();
-        Pipeline { broker, stream, outbox, pending, pending_bytes: 0, last_sent_at: None }
+        Pipeline { broker, stream, write_buffer, pending, pending_bytes: 0, last_sent_at: None }
     }
 
     /// Returns the number of bytes that are ready to be written.
     pub(super) fn len(&self) -> usize {
-        self.outbox.len()
+        self.write_buffer.len()
     }
 
     /// Returns true when every response is ready.
-    pub(super) fn is_clear(&self) -> bool {
+    pub(super) fn is_drained(&self) -> bool {
         self.pending.is_empty()
     }
 
     /// Takes the time at which a response was last sent while the connection was waiting for the
     /// peer.
-    pub(super) fn last_sent_at(&mut self) -> Option<Instant> {
+    pub(super) fn take_last_sent_at(&mut self) -> Option<Instant> {
         self.last_sent_at.take()
     }
 
@@ -79,28 +79,28 @@ impl<'a, O: Outgoing> Pipeline<'a, O> {
     ///
     /// # Errors
     /// The request requires closing the connection.
-    pub(super) fn add(&mut self, request: InFlight, answer: Answer) -> Result<(), Disconnect> {
-        let InFlight { api, bytes, share } = request;
-        let may_be_followed = match answer {
-            Answer::Now(outcome) if self.pending.is_empty() => return self.push(api, outcome),
-            Answer::Now(_) => true,
-            Answer::Later(ref later) => later.may_be_followed(),
+    pub(super) fn add(&mut self, request: InFlight, completion: Completion) -> Result<(), Disconnect> {
+        let InFlight { api, bytes, reservation } = request;
+        let allows_pipelining = match completion {
+            Completion::Ready(outcome) if self.pending.is_empty() => return self.push(api, outcome),
+            Completion::Ready(_) => true,
+            Completion::Delayed(ref delayed) => delayed.allows_pipelining(),
         };
         self.pending_bytes += bytes;
         let response =
-            PendingResponse { api, request_bytes: bytes, answer, may_be_followed, _share: share };
+            PendingResponse { api, request_bytes: bytes, completion, allows_pipelining, _reservation: reservation };
         self.pending.push_back(response);
         Ok(())
     }
 
-    fn push(&mut self, api: i16, outcome: Outcome) -> Result<(), Disconnect> {
+    fn push(&mut self, api: i16, outcome: RequestOutcome) -> Result<(), Disconnect> {
         match outcome {
-            Outcome::Reply { size, pieces } => self.outbox.push(api, size, pieces),
-            Outcome::Silent => {}
-            Outcome::Close(reason) => {
+            RequestOutcome::Reply { size, chunks } => self.write_buffer.push(api, size, chunks),
+            RequestOutcome::NoResponse => {}
+            RequestOutcome::Close(reason) => {
                 // Later requests get no response.
                 self.pending.clear();
-                return Err(Disconnect::End(End::Refused(reason)));
+                return Err(Disconnect::Close(CloseReason::InvalidRequest(reason)));
             }
         }
         Ok(())
@@ -112,15 +112,15 @@ impl<'a, O: Outgoing> Pipeline<'a, O> {
     /// The connection is closed, or a request requires closing it.
     pub(super) async fn write(&mut self) -> Result<(), Disconnect> {
         self.collect()?;
-        Ok(self.outbox.write(&self.stream).await?)
+        Ok(self.write_buffer.write(&self.stream).await?)
     }
 
     /// Moves ready responses to the write buffer, up to the first one that is not ready.
     fn collect(&mut self) -> Result<(), Disconnect> {
         while let Some(first) = self.pending.front_mut() {
-            let outcome = match &mut first.answer {
-                Answer::Now(outcome) => std::mem::replace(outcome, Outcome::Silent),
-                Answer::Later(later) => match later.try_answer(self.broker) {
+            let outcome = match &mut first.completion {
+                Completion::Ready(outcome) => std::mem::replace(outcome, RequestOutcome::NoResponse),
+                Completion::Delayed(delayed) => match delayed.try_complete(self.broker) {
                     Some(outcome) => outcome,
                     None => break,
                 },
@@ -131,17 +131,17 @@ impl<'a, O: Outgoing> Pipeline<'a, O> {
     }
 
     /// Moves the first response to the write buffer.
-    fn pop(&mut self, outcome: Outcome) -> Result<(), Disconnect> {
+    fn pop(&mut self, outcome: RequestOutcome) -> Result<(), Disconnect> {
         let first = self.pending.pop_front().expect("the outcome is that of the first response");
         self.pending_bytes -= first.request_bytes;
         self.push(first.api, outcome)
     }
 
     /// Waits until the first response is ready.
-    async fn first(pending: &mut VecDeque<PendingResponse>, broker: &Broker) -> Outcome {
-        match pending.front_mut().map(|first| &mut first.answer) {
-            Some(Answer::Later(later)) => DelayedProduce::answer(later, broker).await,
-            Some(Answer::Now(outcome)) => std::mem::replace(outcome, Outcome::Silent),
+    async fn first(pending: &mut VecDeque<PendingResponse>, broker: &Broker) -> RequestOutcome {
+        match pending.front_mut().map(|first| &mut first.completion) {
+            Some(Completion::Delayed(delayed)) => DelayedProduce::complete(delayed, broker).await,
+            Some(Completion::Ready(outcome)) => std::mem::replace(outcome, RequestOutcome::NoResponse),
             None => std::future::pending().await,
         }
     }
@@ -170,7 +170,7 @@ impl<'a, O: Outgoing> Pipeline<'a, O> {
     ///
     /// # Errors
     /// See [`Pipeline::write`].
-    pub(super) async fn room(&mut self) -> Result<(), Disconnect> {
+    pub(super) async fn wait_for_capacity(&mut self) -> Result<(), Disconnect> {
         while self.is_full() {
             self.next().await?;
         }
@@ -180,7 +180,7 @@ impl<'a, O: Outgoing> Pipeline<'a, O> {
     fn is_full(&self) -> bool {
         self.pending.len() >= IN_FLIGHT_MAX
             || self.pending_bytes >= IN_FLIGHT_BYTES_MAX
-            || self.pending.back().is_some_and(|last| !last.may_be_followed)
+            || self.pending.back().is_some_and(|last| !last.allows_pipelining)
     }
 
     /// Returns the write half, for sending a response directly after the pipeline has drained.
@@ -192,7 +192,7 @@ impl<'a, O: Outgoing> Pipeline<'a, O> {
     ///
     /// # Errors
     /// See [`Pipeline::write`].
-    pub(super) async fn clear(&mut self) -> Result<(), Disconnect> {
+    pub(super) async fn drain(&mut self) -> Result<(), Disconnect> {
         while !self.pending.is_empty() {
             self.next().await?;
         }
@@ -210,9 +210,9 @@ impl<'a, O: Outgoing> Pipeline<'a, O> {
     /// # Errors
     /// The connection is already closed.
     pub(super) async fn finish(&mut self) -> io::Result<()> {
-        match self.clear().await {
+        match self.drain().await {
             Err(Disconnect::Failed(error)) => Err(error),
-            Ok(()) | Err(Disconnect::End(_)) => self.outbox.write(&self.stream).await,
+            Ok(()) | Err(Disconnect::Close(_)) => self.write_buffer.write(&self.stream).await,
         }
     }
 }

@@ -25,21 +25,21 @@ impl ResponseTimes {
 
     /// Records that a response is ready.
     pub(super) fn ready(&mut self, api: i16) {
-        self.waiting.push((api, self.broker.monotonic()));
+        self.waiting.push((api, self.broker.monotonic_time()));
     }
 
     /// Returns the start time of a send, or `None` if no response is ready.
     pub(super) fn begin(&self) -> Option<MonotonicTime> {
-        (!self.waiting.is_empty()).then(|| self.broker.monotonic())
+        (!self.waiting.is_empty()).then(|| self.broker.monotonic_time())
     }
 
     /// Records that all ready responses have been sent.
-    pub(super) fn done(&mut self, begun: Option<MonotonicTime>) {
-        let Some(begun) = begun else { return };
-        let took = self.broker.monotonic().duration_since(begun);
+    pub(super) fn done(&mut self, started_at: Option<MonotonicTime>) {
+        let Some(started_at) = started_at else { return };
+        let elapsed = self.broker.monotonic_time().duration_since(started_at);
         for (api, ready) in self.waiting.drain(..) {
-            self.broker.requests.add(api, Phase::ResponseQueue, begun.duration_since(ready));
-            self.broker.requests.add(api, Phase::Send, took);
+            self.broker.requests.add(api, Phase::ResponseQueue, started_at.duration_since(ready));
+            self.broker.requests.add(api, Phase::Send, elapsed);
         }
     }
 }

@@ -10,16 +10,16 @@ use ottla_tls::TlsFailure;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
-use super::connection::{ConnectionLimits, Disconnect, End, end_after};
-use super::inbox::Inbox;
+use super::connection::{ConnectionLimits, Disconnect, CloseReason, close_reason};
+use super::inbox::ReadBuffer;
 use super::listener::Service;
-use super::login::Login;
-use super::login_slots::{LoginSlot, LoginSlots};
+use super::login::SaslAuthenticator;
+use super::login_slots::{HandshakeSlot, HandshakeSlots};
 use super::tls_stream::TlsStream;
-use crate::authentication::{ListenerAuthentication, LoginOutcome};
+use crate::authentication::{ListenerAuthentication, AuthOutcome};
 
 /// Combined timeout for the TLS handshake and SASL authentication.
-const LOGIN_TIMEOUT: Duration = Duration::from_secs(30);
+const AUTHENTICATION_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The stream of a connection, with or without TLS.
 pub(super) enum Channel {
@@ -28,12 +28,12 @@ pub(super) enum Channel {
 }
 
 /// An authenticated connection.
-pub(super) struct Opened {
+pub(super) struct AuthenticatedConnection {
     pub(super) channel: Channel,
     /// Bytes that have arrived already.
-    pub(super) inbox: Inbox,
+    pub(super) read_buffer: ReadBuffer,
     pub(super) connection: Arc<Connection>,
-    pub(super) login: Option<Box<Login>>,
+    pub(super) sasl: Option<Box<SaslAuthenticator>>,
 }
 
 /// Authenticates a connection and serves it until it closes.
@@ -42,20 +42,20 @@ pub(super) async fn serve<S: Service>(
     stream: TcpStream,
     connection: Arc<Connection>,
     security: Arc<ListenerAuthentication>,
-    slots: Arc<LoginSlots>,
+    slots: Arc<HandshakeSlots>,
     limits: ConnectionLimits,
-) -> End {
+) -> CloseReason {
     let mut stopping = limits.stopping.clone();
     let opening = async {
-        let slot = slots.enter(connection.peer).await;
+        let slot = slots.acquire(connection.peer).await;
         let connection = Arc::clone(&connection);
         let opening = open(&service, stream, connection, &security, &limits, &slot);
         tokio::select! {
             biased;
-            opened = timeout(LOGIN_TIMEOUT, opening) => opened.unwrap_or_else(|_| {
-                Err(unauthenticated(format!("authentication did not complete within {} s", LOGIN_TIMEOUT.as_secs())))
+            opened = timeout(AUTHENTICATION_TIMEOUT, opening) => opened.unwrap_or_else(|_| {
+                Err(unauthenticated(format!("authentication did not complete within {} s", AUTHENTICATION_TIMEOUT.as_secs())))
             }),
-            () = slot.lost() => {
+            () = slot.evicted() => {
                 let reason = "the client was silent while other clients were waiting to authenticate";
                 Err(unauthenticated(reason.to_owned()))
             }
@@ -64,15 +64,15 @@ pub(super) async fn serve<S: Service>(
     let opened = tokio::select! {
         biased;
         opened = opening => opened,
-        _ = stopping.wait_for(|stopping| *stopping) => return End::Closed,
+        _ = stopping.wait_for(|stopping| *stopping) => return CloseReason::Closed,
     };
     match opened {
         Ok(opened) => {
-            security.counts.add(LoginOutcome::Successful);
+            security.counts.add(AuthOutcome::Successful);
             service.serve_secured(opened, limits).await
         }
-        Err(Disconnect::End(end)) => end,
-        Err(Disconnect::Failed(error)) => end_after(&error),
+        Err(Disconnect::Close(end)) => end,
+        Err(Disconnect::Failed(error)) => close_reason(&error),
     }
 }
 
@@ -82,14 +82,14 @@ async fn open(
     mut connection: Arc<Connection>,
     security: &ListenerAuthentication,
     limits: &ConnectionLimits,
-    slot: &LoginSlot<'_>,
-) -> Result<Opened, Disconnect> {
+    slot: &HandshakeSlot<'_>,
+) -> Result<AuthenticatedConnection, Disconnect> {
     let mut channel = match &security.tls {
         None => Channel::Tcp(stream),
         Some(tls) => {
             let (session, arrived) = tls.open(&mut stream).await.map_err(handshake_failed)?;
-            slot.heard();
-            if security.logins.is_none() {
+            slot.record_activity();
+            if security.sasl.is_none() {
                 let principal = tls
                     .principal_of(&session)
                     .map_err(|error| unauthenticated(error.to_string()))?;
@@ -98,28 +98,28 @@ async fn open(
             Channel::Tls(Box::new(TlsStream::new(stream, session, arrived)))
         }
     };
-    let mut inbox = Inbox::new(limits.idle, limits.stopping.clone());
-    let mut login = None;
-    if let Some(logins) = &security.logins {
-        let mut begun = Box::new(Login::new(Arc::clone(logins), connection));
+    let mut read_buffer = ReadBuffer::new(limits.idle_timeout, limits.stopping.clone());
+    let mut sasl = None;
+    if let Some(listener) = &security.sasl {
+        let mut authenticator = Box::new(SaslAuthenticator::new(Arc::clone(listener), connection));
         match &mut channel {
             Channel::Tcp(stream) => {
-                let (mut reading, writing) = stream.split();
-                begun
-                    .complete(&mut reading, &writing, &mut inbox, service, LOGIN_TIMEOUT, slot)
+                let (mut reader, writer) = stream.split();
+                authenticator
+                    .authenticate(&mut reader, &writer, &mut read_buffer, service, AUTHENTICATION_TIMEOUT, slot)
                     .await?;
             }
             Channel::Tls(stream) => {
-                let (mut reading, writing) = stream.split();
-                begun
-                    .complete(&mut reading, &writing, &mut inbox, service, LOGIN_TIMEOUT, slot)
+                let (mut reader, writer) = stream.split();
+                authenticator
+                    .authenticate(&mut reader, &writer, &mut read_buffer, service, AUTHENTICATION_TIMEOUT, slot)
                     .await?;
             }
         }
-        connection = Arc::clone(begun.connection());
-        login = Some(begun);
+        connection = Arc::clone(authenticator.connection());
+        sasl = Some(authenticator);
     }
-    Ok(Opened { channel, inbox, connection, login })
+    Ok(AuthenticatedConnection { channel, read_buffer, connection, sasl })
 }
 
 /// Classifies a handshake error. A port probe does not count as an authentication failure.
@@ -131,5 +131,5 @@ fn handshake_failed(error: io::Error) -> Disconnect {
 }
 
 fn unauthenticated(reason: String) -> Disconnect {
-    Disconnect::End(End::Unauthenticated { is_renewal: false, reason, claim: None })
+    Disconnect::Close(CloseReason::Unauthenticated { is_renewal: false, reason, claim: None })
 }

@@ -22,13 +22,13 @@ use tokio::net::TcpStream;
 use tokio::net::tcp::{ReadHalf, WriteHalf};
 
 use super::halves::{Incoming, Outgoing, wait_after};
-use super::transfer::{PIECE_BYTES, run_blocking};
+use super::transfer::{CHUNK_BYTES, run_blocking};
 
 /// Number of TLS records sent per system call.
-const RECORDS_SENT: usize = 4;
+const RECORDS_PER_WRITE: usize = 4;
 
-/// Space for `RECORDS_SENT` records plus one TLS protocol message.
-const BUFFER_BYTES: usize = RECORDS_SENT * (PLAINTEXT_MAX + RECORD_EXTRA_MAX) + 64;
+/// Space for `RECORDS_PER_WRITE` records plus one TLS protocol message.
+const BUFFER_BYTES: usize = RECORDS_PER_WRITE * (PLAINTEXT_MAX + RECORD_EXTRA_MAX) + 64;
 
 thread_local! {
     /// A spare buffer, usually from the most recent connection.
@@ -44,12 +44,12 @@ fn take_buffer() -> Box<[u8]> {
 pub(super) struct TlsStream {
     socket: TcpStream,
     /// Shared by both halves, which run in the same task.
-    sending: Mutex<Sending>,
-    received: Received,
+    sending: Mutex<SendState>,
+    received: ReceiveBuffer,
 }
 
 /// The TLS session and the encrypted records that the socket has not accepted yet.
-struct Sending {
+struct SendState {
     session: Session,
     /// Empty unless records are waiting to be sent.
     buffer: Box<[u8]>,
@@ -58,7 +58,7 @@ struct Sending {
 
 /// Bytes that have arrived and are not in the read buffer yet.
 #[derive(Default)]
-struct Received {
+struct ReceiveBuffer {
     /// Empty unless bytes are left.
     buffer: Box<[u8]>,
     data: Range<usize>,
@@ -72,21 +72,21 @@ struct Received {
 /// The read half of a TLS connection.
 pub(super) struct TlsIncoming<'a> {
     socket: ReadHalf<'a>,
-    sending: &'a Mutex<Sending>,
-    received: &'a mut Received,
+    sending: &'a Mutex<SendState>,
+    received: &'a mut ReceiveBuffer,
 }
 
 /// The write half of a TLS connection.
 pub(super) struct TlsOutgoing<'a> {
     socket: WriteHalf<'a>,
-    sending: &'a Mutex<Sending>,
+    sending: &'a Mutex<SendState>,
 }
 
 impl TlsStream {
     /// Wraps a connection after its handshake. `arrived` holds any bytes received since then.
     pub(super) fn new(socket: TcpStream, session: Session, arrived: Vec<u8>) -> Self {
-        let sending = Mutex::new(Sending { session, buffer: Box::default(), records: 0..0 });
-        let mut received = Received::default();
+        let sending = Mutex::new(SendState { session, buffer: Box::default(), records: 0..0 });
+        let mut received = ReceiveBuffer::default();
         if !arrived.is_empty() {
             received.encrypted = 0..arrived.len();
             received.buffer = arrived.into_boxed_slice();
@@ -96,10 +96,10 @@ impl TlsStream {
 
     /// Splits the stream into its read and write halves.
     pub(super) fn split(&mut self) -> (TlsIncoming<'_>, TlsOutgoing<'_>) {
-        let (reading, writing) = self.socket.split();
+        let (reader, writer) = self.socket.split();
         let sending = &self.sending;
-        let incoming = TlsIncoming { socket: reading, sending, received: &mut self.received };
-        (incoming, TlsOutgoing { socket: writing, sending })
+        let incoming = TlsIncoming { socket: reader, sending, received: &mut self.received };
+        (incoming, TlsOutgoing { socket: writer, sending })
     }
 }
 
@@ -117,7 +117,7 @@ impl Drop for TlsStream {
     }
 }
 
-impl Sending {
+impl SendState {
     /// Sends the records that are ready.
     fn send(&mut self, socket: &TcpStream) -> io::Result<()> {
         while !self.records.is_empty() {
@@ -150,7 +150,7 @@ impl Sending {
         let mut buffer = take_buffer();
         let mut end = self.session.seal_own(&mut buffer).map_err(io::Error::other)?;
         let mut taken = 0;
-        for _ in 0..RECORDS_SENT {
+        for _ in 0..RECORDS_PER_WRITE {
             let begin = end + self.session.lead();
             let length = fill(&mut buffer[begin..begin + PLAINTEXT_MAX])?;
             if length == 0 {
@@ -165,17 +165,17 @@ impl Sending {
     }
 }
 
-impl Received {
+impl ReceiveBuffer {
     /// Moves plaintext into the spare capacity of `buffer`. Returns `None` if more ciphertext is
     /// needed, or zero if the peer has closed the session.
     fn take(&mut self, session: &mut Session, buffer: &mut BytesMut) -> io::Result<Option<usize>> {
         let before = buffer.len();
         loop {
-            let room = buffer.capacity() - buffer.len();
-            let count = self.data.len().min(room);
+            let space = buffer.capacity() - buffer.len();
+            let count = self.data.len().min(space);
             buffer.extend_from_slice(&self.buffer[self.data.start..self.data.start + count]);
             self.data.start += count;
-            if self.has_ended || count == room {
+            if self.has_ended || count == space {
                 return Ok(Some(buffer.len() - before));
             }
             let begin = self.encrypted.start;
@@ -187,7 +187,7 @@ impl Received {
             };
             self.encrypted.start += length;
             match content {
-                Content::Data(place) => self.data = begin + place.start..begin + place.end,
+                Content::Data(range) => self.data = begin + range.start..begin + range.end,
                 Content::Own => {}
                 Content::End => self.has_ended = true,
             }
@@ -255,12 +255,12 @@ impl Incoming for TlsIncoming<'_> {
             }
             self.received.make_room();
             let received = &mut *self.received;
-            let mut room = ReadBuf::new(&mut received.buffer[received.encrypted.end..]);
-            let reading = Pin::new(&mut self.socket).poll_read(context, &mut room);
-            let count = room.filled().len();
+            let mut space = ReadBuf::new(&mut received.buffer[received.encrypted.end..]);
+            let reader = Pin::new(&mut self.socket).poll_read(context, &mut space);
+            let count = space.filled().len();
             if count == 0 {
                 received.release_buffer();
-                return reading.map_ok(|()| 0);
+                return reader.map_ok(|()| 0);
             }
             received.encrypted.end += count;
             received.is_partial = false;
@@ -276,15 +276,15 @@ impl Outgoing for TlsOutgoing<'_> {
     fn try_write_vectored(&self, slices: &[IoSlice<'_>]) -> io::Result<usize> {
         let mut slices = slices.iter();
         let mut rest: &[u8] = &[];
-        self.encrypt(|room| {
+        self.encrypt(|space| {
             let mut length = 0;
-            while length < room.len() {
+            while length < space.len() {
                 if rest.is_empty() {
                     let Some(next) = slices.next() else { break };
                     rest = next;
                 }
-                let count = rest.len().min(room.len() - length);
-                room[length..length + count].copy_from_slice(&rest[..count]);
+                let count = rest.len().min(space.len() - length);
+                space[length..length + count].copy_from_slice(&rest[..count]);
                 rest = &rest[count..];
                 length += count;
             }
@@ -307,10 +307,10 @@ impl Outgoing for TlsOutgoing<'_> {
         wait_max: Duration,
     ) -> io::Result<()> {
         while !range.is_empty() {
-            let piece = range.start..range.end.min(range.start + PIECE_BYTES);
-            let is_in_memory = file.is_in_memory(piece.clone());
-            while range.start < piece.end {
-                let sending = || self.try_send_file(file, range.start..piece.end);
+            let chunk = range.start..range.end.min(range.start + CHUNK_BYTES);
+            let is_in_memory = file.is_in_memory(chunk.clone());
+            while range.start < chunk.end {
+                let sending = || self.try_send_file(file, range.start..chunk.end);
                 let sent = if is_in_memory { sending() } else { run_blocking(sending) };
                 match sent {
                     Ok(0) => return Err(io::ErrorKind::UnexpectedEof.into()),
@@ -338,13 +338,13 @@ impl TlsOutgoing<'_> {
 
     /// Sends the beginning of a range of a file.
     fn try_send_file(&self, file: &dyn File, mut range: Range<u64>) -> io::Result<usize> {
-        self.encrypt(|room| {
+        self.encrypt(|space| {
             let left = usize::try_from(range.end - range.start).unwrap_or(usize::MAX);
             if left == 0 {
                 return Ok(0);
             }
-            let length = left.min(room.len());
-            let read = file.read_at(&mut room[..length], range.start)?;
+            let length = left.min(space.len());
+            let read = file.read_at(&mut space[..length], range.start)?;
             range.start += read as u64;
             Ok(read)
         })
@@ -363,7 +363,7 @@ mod tests {
 
     use super::super::connection::RequestLimit;
     use super::super::halves::write_all;
-    use super::super::inbox::{Inbox, Next};
+    use super::super::inbox::{ReadBuffer, ReadEvent};
     use super::*;
 
     const FIXTURES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../tls/fixtures");
@@ -417,18 +417,18 @@ mod tests {
                 client.flush().await.expect("written");
                 client
             };
-            let (mut reading, _writing) = server.split();
+            let (mut reader, _writer) = server.split();
             let (_stop, stopping) = watch::channel(false);
-            let mut inbox = Inbox::new(TIMEOUT, stopping);
+            let mut read_buffer = ReadBuffer::new(TIMEOUT, stopping);
             let receiving = async {
                 for size in sizes {
-                    let frame = inbox.next_frame(&mut reading, LIMIT).await;
+                    let frame = read_buffer.next_frame(&mut reader, LIMIT).await;
                     assert!(frame.expect("a frame") == numbers(size as usize), "{version}: {size}");
                 }
             };
             let (mut client, ()) = tokio::join!(sending, receiving);
             client.shutdown().await.expect("open");
-            assert_eq!(inbox.read(&mut reading).await.expect("readable"), Next::End);
+            assert_eq!(read_buffer.read(&mut reader).await.expect("readable"), ReadEvent::Closed);
             assert!(server.received.buffer.is_empty(), "an idle connection has no buffer");
         }
     }
@@ -436,41 +436,41 @@ mod tests {
     #[tokio::test]
     async fn both_sides_change_their_keys() {
         let (mut server, mut client) = pair("TLSv1.3").await;
-        let (mut reading, writing) = server.split();
+        let (mut reader, writer) = server.split();
         let (_stop, stopping) = watch::channel(false);
-        let mut inbox = Inbox::new(TIMEOUT, stopping);
+        let mut read_buffer = ReadBuffer::new(TIMEOUT, stopping);
         for round in 0..3 {
             client.get_mut().1.refresh_traffic_keys().expect("TLS 1.3");
             client.write_all(&[0, 0, 0, 1, round]).await.expect("written");
             client.flush().await.expect("written");
-            let frame = inbox.next_frame(&mut reading, LIMIT).await.expect("a frame");
+            let frame = read_buffer.next_frame(&mut reader, LIMIT).await.expect("a frame");
             assert_eq!(*frame, [round]);
-            write_all(&writing, &[round], TIMEOUT).await.expect("sent");
+            write_all(&writer, &[round], TIMEOUT).await.expect("sent");
             assert_eq!(client.read_u8().await.expect("received"), round);
         }
     }
 
     #[tokio::test]
     async fn bytes_and_files_go_out_while_the_peer_reads_slowly() {
-        let folder = std::env::temp_dir().join(format!("ottla-tls-stream-{}", std::process::id()));
-        std::fs::create_dir_all(&folder).expect("a writable folder");
-        let path = folder.join("segment");
+        let directory = std::env::temp_dir().join(format!("ottla-tls-stream-{}", std::process::id()));
+        std::fs::create_dir_all(&directory).expect("a writable folder");
+        let path = directory.join("segment");
         let contents = numbers(5 << 20);
         std::fs::write(&path, &contents).expect("a writable folder");
         let file = RealDisk.open(Path::new(&path), OpenMode::Read).expect("a file");
         let (mut server, mut client) = pair("TLSv1.3").await;
-        let (_reading, writing) = server.split();
+        let (_reader, writer) = server.split();
         let sending = async {
-            write_all(&writing, &contents[..200_000], TIMEOUT).await.expect("sent");
+            write_all(&writer, &contents[..200_000], TIMEOUT).await.expect("sent");
             let range = 1000..contents.len() as u64;
-            writing.send_file(file.as_ref(), range, TIMEOUT).await.expect("sent");
-            write_all(&writing, b"end", TIMEOUT).await.expect("sent");
+            writer.send_file(file.as_ref(), range, TIMEOUT).await.expect("sent");
+            write_all(&writer, b"end", TIMEOUT).await.expect("sent");
         };
         let expected = [&contents[..200_000], &contents[1000..], b"end"].concat();
         let mut received = vec![0; expected.len()];
         let (_, read) = tokio::join!(sending, client.read_exact(&mut received));
         read.expect("received");
-        std::fs::remove_dir_all(&folder).expect("a writable folder");
+        std::fs::remove_dir_all(&directory).expect("a writable folder");
         assert!(received == expected, "not what was sent");
     }
 }

@@ -16,7 +16,7 @@ use tokio::time::timeout;
 
 /// Bytes per call. The task yields between calls so that a fast client cannot starve other
 /// connections.
-pub(super) const PIECE_BYTES: u64 = 1 << 20;
+pub(super) const CHUNK_BYTES: u64 = 1 << 20;
 
 /// Bytes that are copied at a time where `sendfile` is not used.
 const COPY_BYTES: usize = 64 * 1024;
@@ -33,12 +33,12 @@ pub(super) async fn send(
     wait_max: Duration,
 ) -> io::Result<()> {
     while !range.is_empty() {
-        let piece = range.start..range.end.min(range.start + PIECE_BYTES);
+        let chunk = range.start..range.end.min(range.start + CHUNK_BYTES);
         let sending = stream.async_io(Interest::WRITABLE, || {
-            if file.is_in_memory(piece.clone()) {
-                send_piece(stream, file, &piece)
+            if file.is_in_memory(chunk.clone()) {
+                send_chunk(stream, file, &chunk)
             } else {
-                run_blocking(|| send_piece(stream, file, &piece))
+                run_blocking(|| send_chunk(stream, file, &chunk))
             }
         });
         let sent = timeout(wait_max, sending).await??;
@@ -54,25 +54,25 @@ pub(super) async fn send(
 }
 
 /// Sends the beginning of a piece, and returns the number of bytes sent.
-fn send_piece(stream: &TcpStream, file: &dyn File, piece: &Range<u64>) -> io::Result<usize> {
-    let len = usize::try_from(piece.end - piece.start).unwrap_or(usize::MAX);
+fn send_chunk(stream: &TcpStream, file: &dyn File, chunk: &Range<u64>) -> io::Result<usize> {
+    let len = usize::try_from(chunk.end - chunk.start).unwrap_or(usize::MAX);
     #[cfg(target_os = "linux")]
     if !ottla_world::platform::uses_portable_io() {
         use rustix::io::Errno;
 
         let from = file.as_fd().ok_or(io::ErrorKind::Unsupported)?;
-        let mut position = piece.start;
+        let mut position = chunk.start;
         match rustix::fs::sendfile(stream, from, Some(&mut position), len) {
             // Some sandboxes and file systems do not support it; see NOTES in sendfile(2).
             Err(Errno::INVAL | Errno::NOSYS) => {}
             sent => return Ok(sent?),
         }
     }
-    copy_piece(stream, file, piece.start, len)
+    copy_chunk(stream, file, chunk.start, len)
 }
 
 /// Sends the beginning of a piece by copying it through a buffer.
-fn copy_piece(stream: &TcpStream, file: &dyn File, position: u64, len: usize) -> io::Result<usize> {
+fn copy_chunk(stream: &TcpStream, file: &dyn File, position: u64, len: usize) -> io::Result<usize> {
     let mut buffer = vec![0; len.min(COPY_BYTES)];
     match file.read_at(&mut buffer, position)? {
         0 => Ok(0),
@@ -101,12 +101,12 @@ mod tests {
 
     /// A file that exposes a directory's descriptor, which `sendfile` rejects.
     #[derive(Debug)]
-    struct RefusedFile {
+    struct UnsendableFile {
         contents: Vec<u8>,
         directory: std::fs::File,
     }
 
-    impl File for RefusedFile {
+    impl File for UnsendableFile {
         fn read_at(&self, buffer: &mut [u8], offset: u64) -> io::Result<usize> {
             let rest = &self.contents
                 [usize::try_from(offset).expect("a position").min(self.contents.len())..];
@@ -145,14 +145,14 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn contents_are_copied_where_sendfile_is_refused() {
+    async fn contents_are_copied_where_sendfile_is_rejected() {
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
         let address = listener.local_addr().expect("bound");
         let mut client = TcpStream::connect(address).await.expect("a connection");
         let (server, _) = listener.accept().await.expect("a connection");
         let contents: Vec<u8> = (0..=250).cycle().take(3 << 20).collect();
         let directory = std::fs::File::open("/").expect("a directory");
-        let file = RefusedFile { contents, directory };
+        let file = UnsendableFile { contents, directory };
         let range = 1000..file.contents.len() as u64;
         let sending = async {
             let sent = send(&server, &file, range.clone(), Duration::from_secs(60)).await;
@@ -173,7 +173,7 @@ mod tests {
         let _client = TcpStream::connect(address).await.expect("a connection");
         let (server, _) = listener.accept().await.expect("a connection");
         let directory = std::fs::File::open("/").expect("a directory");
-        let file = RefusedFile { contents: vec![7; 100], directory };
+        let file = UnsendableFile { contents: vec![7; 100], directory };
         let sent = send(&server, &file, 0..200, Duration::from_secs(60)).await;
         assert_eq!(sent.expect_err("bytes are missing").kind(), io::ErrorKind::UnexpectedEof);
     }

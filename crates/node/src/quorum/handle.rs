@@ -7,7 +7,7 @@ use std::thread::JoinHandle;
 use arc_swap::ArcSwap;
 use ottla_broker::{ControllerChannel, ControllerFuture, Requester};
 use ottla_controller::{Request, Response};
-use ottla_coordinator_runtime::metrics::Families;
+use ottla_coordinator_runtime::metrics::MetricsWriter;
 use ottla_metadata::MetadataImage;
 use ottla_raft::SERVED_APIS;
 use ottla_security::Principal;
@@ -47,7 +47,7 @@ impl QuorumHandle {
     }
 
     /// Writes the mutation quota metrics.
-    pub fn write_metrics(&self, metrics: &mut Families<'_>) -> fmt::Result {
+    pub fn write_metrics(&self, metrics: &mut MetricsWriter<'_>) -> fmt::Result {
         self.mutation_quotas.write_metrics(metrics)
     }
 
@@ -64,17 +64,17 @@ impl QuorumHandle {
     ///
     /// # Errors
     /// The thread's queue is full, or the thread has exited.
-    pub async fn exchange(
+    pub async fn call_raft(
         &self,
         body: RequestBody,
         version: i16,
         listener: &str,
     ) -> Result<ResponseBody, ErrorCode> {
-        let (answer, answered) = oneshot::channel();
+        let (responder, receiver) = oneshot::channel();
         let listener = listener.to_owned();
-        let request = QuorumRequest { body, version, listener, answer };
+        let request = QuorumRequest { body, version, listener, responder };
         self.inbox.send(Message::Request(request))?;
-        answered.await.map_err(|_| ErrorCode::NotController)
+        receiver.await.map_err(|_| ErrorCode::NotController)
     }
 
     /// Passes a request to the controller in this process.
@@ -82,7 +82,7 @@ impl QuorumHandle {
     /// # Errors
     /// `NOT_CONTROLLER` if this controller is not active; `REQUEST_TIMED_OUT` if too many requests
     /// are queued.
-    pub async fn decide(&self, body: RequestBody, version: i16) -> Result<ResponseBody, ErrorCode> {
+    pub async fn call_controller(&self, body: RequestBody, version: i16) -> Result<ResponseBody, ErrorCode> {
         self.submit(self.request(body, version, Requester::BROKER)?).await
     }
 
@@ -99,14 +99,14 @@ impl QuorumHandle {
         })?;
         let seed = [self.random.next_u64(), self.random.next_u64()];
         let quotas = &self.mutation_quotas;
-        let quota = quotas.of(body.api_key(), &principal, requester, &self.image.load());
-        Ok(Request::call(body, version, seed).requested_by(principal).under(quota))
+        let quota = quotas.quota_for(body.api_key(), &principal, requester, &self.image.load());
+        Ok(Request::call(body, version, seed).requested_by(principal).with_quota(quota))
     }
 
     async fn submit(&self, request: Request) -> Result<ResponseBody, ErrorCode> {
-        let (caller, answered) = oneshot::channel();
-        self.inbox.ask(ControllerRequest { request, caller })?;
-        let response: Response = answered.await.unwrap_or(Err(ErrorCode::NotController))?;
+        let (responder, receiver) = oneshot::channel();
+        self.inbox.send_request(ControllerRequest { request, responder })?;
+        let response: Response = receiver.await.unwrap_or(Err(ErrorCode::NotController))?;
         response.into_body().ok_or(ErrorCode::UnsupportedVersion)
     }
 
@@ -123,14 +123,14 @@ impl QuorumHandle {
 }
 
 impl ControllerChannel for QuorumHandle {
-    fn ask(
+    fn send(
         &self,
         request: RequestBody,
         version: i16,
         requester: Requester<'_>,
     ) -> ControllerFuture<'_> {
         if SERVED_APIS.contains(&request.api_key()) {
-            return Box::pin(self.exchange(request, version, &self.listener));
+            return Box::pin(self.call_raft(request, version, &self.listener));
         }
         match self.request(request, version, requester) {
             Ok(request) => Box::pin(self.submit(request)),

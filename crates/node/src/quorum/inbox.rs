@@ -8,13 +8,13 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 use ottla_controller::{Request, RequestBody as ControllerCall};
-use ottla_raft::SendFailure;
+use ottla_raft::SendError;
 use ottla_wire::ErrorCode;
 use ottla_wire::messages::{RequestBody, ResponseBody};
 use parking_lot::{Condvar, Mutex};
 use tokio::sync::oneshot;
 
-use crate::controller::active::Caller;
+use crate::controller::active::Responder;
 use crate::metadata_log::Publish;
 
 /// Maximum number of queued messages. Each replica has one request in flight.
@@ -26,7 +26,7 @@ const REQUESTS_MAX: usize = 10_000;
 /// A Raft message or a metadata subscription.
 pub(super) enum Message {
     /// The outcome of a request to another replica.
-    Response { correlation: u64, outcome: Result<ResponseBody, SendFailure> },
+    Response { correlation: u64, outcome: Result<ResponseBody, SendError> },
     /// A request from another replica, or an administrative request about the quorum.
     Request(QuorumRequest),
     /// Publishes all metadata, then every change.
@@ -39,13 +39,13 @@ pub(super) struct QuorumRequest {
     pub version: i16,
     /// Name of the listener that received it.
     pub listener: String,
-    pub answer: oneshot::Sender<ResponseBody>,
+    pub responder: oneshot::Sender<ResponseBody>,
 }
 
 /// A request that the active controller handles.
 pub(super) struct ControllerRequest {
     pub request: Request,
-    pub caller: Caller,
+    pub responder: Responder,
 }
 
 /// The queue.
@@ -84,7 +84,7 @@ impl Inbox {
     ///
     /// # Errors
     /// See [`Inbox::send`].
-    pub fn ask(&self, request: ControllerRequest) -> Result<(), ErrorCode> {
+    pub fn send_request(&self, request: ControllerRequest) -> Result<(), ErrorCode> {
         let is_heartbeat = matches!(
             &request.request.body,
             ControllerCall::Call { body: RequestBody::BrokerHeartbeat(_), .. }
@@ -100,14 +100,14 @@ impl Inbox {
 
     fn add<T>(
         &self,
-        place: impl FnOnce(&mut Queues) -> (&mut VecDeque<T>, T, usize),
+        select: impl FnOnce(&mut Queues) -> (&mut VecDeque<T>, T, usize),
     ) -> Result<(), ErrorCode> {
         let mut queues = self.queues.lock();
         if queues.is_closed {
             return Err(ErrorCode::NotController);
         }
-        let (queue, item, most) = place(&mut queues);
-        if queue.len() >= most {
+        let (queue, item, max) = select(&mut queues);
+        if queue.len() >= max {
             return Err(ErrorCode::RequestTimedOut);
         }
         queue.push_back(item);
@@ -131,13 +131,13 @@ impl Inbox {
     /// Waits until something arrives, at most for `wait_max`, and returns all messages.
     pub fn wait(&self, wait_max: Duration) -> Wakeup {
         let mut queues = self.queues.lock();
-        let is_quiet = |queues: &Queues| {
+        let is_idle = |queues: &Queues| {
             queues.messages.is_empty()
                 && queues.heartbeats.is_empty()
                 && queues.requests.is_empty()
                 && !queues.is_stop_requested
         };
-        if is_quiet(&queues) && !wait_max.is_zero() {
+        if is_idle(&queues) && !wait_max.is_zero() {
             self.arrived.wait_for(&mut queues, wait_max);
         }
         Wakeup {
@@ -161,30 +161,30 @@ mod tests {
 
     fn request()
     -> (ControllerRequest, oneshot::Receiver<Result<ottla_controller::Response, ErrorCode>>) {
-        let (caller, answered) = oneshot::channel();
-        (ControllerRequest { request: Request::activate([0, 0]), caller }, answered)
+        let (responder, receiver) = oneshot::channel();
+        (ControllerRequest { request: Request::activate([0, 0]), responder }, receiver)
     }
 
     #[test]
-    fn full_queue_refuses_and_closed_one_lets_callers_go() {
+    fn full_queue_rejects_and_closed_queue_releases_callers() {
         let inbox = Inbox::default();
-        let mut answers = Vec::new();
+        let mut receivers = Vec::new();
         for _ in 0..REQUESTS_MAX {
-            let (request, answered) = request();
-            inbox.ask(request).expect("room");
-            answers.push(answered);
+            let (request, receiver) = request();
+            inbox.send_request(request).expect("room");
+            receivers.push(receiver);
         }
-        assert_eq!(inbox.ask(request().0), Err(ErrorCode::RequestTimedOut));
-        let failed = Message::Response { correlation: 1, outcome: Err(SendFailure::Refused) };
+        assert_eq!(inbox.send_request(request().0), Err(ErrorCode::RequestTimedOut));
+        let failed = Message::Response { correlation: 1, outcome: Err(SendError::ConnectionRefused) };
         inbox.send(failed).expect("messages have room of their own");
-        let woken = inbox.wait(Duration::from_secs(60));
-        assert_eq!((woken.messages.len(), woken.is_stop_requested), (1, false));
+        let wakeup = inbox.wait(Duration::from_secs(60));
+        assert_eq!((wakeup.messages.len(), wakeup.is_stop_requested), (1, false));
         assert!(inbox.next_request().is_some());
         inbox.close();
-        assert_eq!(inbox.ask(request().0), Err(ErrorCode::NotController));
+        assert_eq!(inbox.send_request(request().0), Err(ErrorCode::NotController));
         assert!(
-            answers.iter_mut().all(|answered| {
-                answered.try_recv() == Err(oneshot::error::TryRecvError::Closed)
+            receivers.iter_mut().all(|receiver| {
+                receiver.try_recv() == Err(oneshot::error::TryRecvError::Closed)
             })
         );
     }
@@ -194,8 +194,8 @@ mod tests {
         let inbox = Inbox::default();
         let heartbeat = BrokerHeartbeatRequest::default();
         for request in [Request::activate([0, 0]), Request::call(heartbeat, 1, [0, 0])] {
-            let (caller, _) = oneshot::channel();
-            inbox.ask(ControllerRequest { request, caller }).expect("room");
+            let (responder, _) = oneshot::channel();
+            inbox.send_request(ControllerRequest { request, responder }).expect("room");
         }
         let is_call = || {
             let next = inbox.next_request().expect("two were asked");

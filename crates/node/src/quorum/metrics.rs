@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use ottla_coordinator_runtime::metrics::Families;
+use ottla_coordinator_runtime::metrics::MetricsWriter;
 use ottla_ids::NodeId;
 use ottla_metadata::{MetadataImage, NO_LEADER, PartitionImage};
 
@@ -13,7 +13,7 @@ type Gauge = (&'static str, &'static str, i64);
 
 /// Writes the metrics. Only controllers report cluster-wide metrics.
 pub(crate) fn write(
-    metrics: &mut Families<'_>,
+    metrics: &mut MetricsWriter<'_>,
     node_id: NodeId,
     is_controller: bool,
     state: &QuorumState,
@@ -44,18 +44,18 @@ pub(crate) fn write(
         ),
     ];
     let is_active = controller.is_some_and(|controller| controller.id == node_id);
-    let cluster = is_controller.then(|| of_cluster(is_active, image));
+    let cluster = is_controller.then(|| cluster_gauges(is_active, image));
     for (name, help, value) in quorum.into_iter().chain(cluster.into_iter().flatten()) {
         metrics.gauge(&format!("kafka_{name}"), &format!("{help}."), value)?;
     }
     Ok(())
 }
 
-fn of_cluster(is_active: bool, image: &MetadataImage) -> [Gauge; 7] {
+fn cluster_gauges(is_active: bool, image: &MetadataImage) -> [Gauge; 7] {
     let count = |number: usize| i64::try_from(number).unwrap_or(i64::MAX);
     let partitions = || image.topics.iter().flat_map(|topic| topic.partitions.values());
-    let of_partitions = |is: fn(&PartitionImage) -> bool| {
-        count(partitions().filter(|partition| is(partition)).count())
+    let count_partitions = |predicate: fn(&PartitionImage) -> bool| {
+        count(partitions().filter(|partition| predicate(partition)).count())
     };
     let fenced = image.brokers.values().filter(|broker| broker.fenced).count();
     [
@@ -88,19 +88,19 @@ fn of_cluster(is_active: bool, image: &MetadataImage) -> [Gauge; 7] {
         (
             "controller_kafkacontroller_offlinepartitionscount",
             "Partitions without a leader",
-            of_partitions(|partition| partition.leader == NO_LEADER),
+            count_partitions(|partition| partition.leader == NO_LEADER),
         ),
         (
             "controller_kafkacontroller_preferredreplicaimbalancecount",
             "Partitions whose leader is not the preferred replica",
-            of_partitions(|partition| partition.leader != partition.preferred_leader()),
+            count_partitions(|partition| partition.leader != partition.preferred_leader()),
         ),
     ]
 }
 
 #[cfg(test)]
 mod tests {
-    use ottla_coordinator_runtime::metrics::page;
+    use ottla_coordinator_runtime::metrics::render_page;
     use ottla_ids::LeaderEpoch;
     use ottla_wire::messages::{
         MetadataRecord, PartitionRecord, RegisterBrokerRecord, TopicRecord,
@@ -110,7 +110,7 @@ mod tests {
     use crate::quorum::ControllerAddress;
 
     #[test]
-    fn controllers_tell_what_the_cluster_lacks() {
+    fn controllers_report_cluster_health() {
         let mut image = MetadataImage::empty();
         let topic_id = ottla_wire::Uuid::from_halves(1, 1);
         let topic = TopicRecord { name: "t".to_owned(), topic_id, ..TopicRecord::default() };
@@ -135,7 +135,7 @@ mod tests {
         let page_of = |node_id, is_controller| {
             let state = state.clone();
             let image = image.clone();
-            page(move |metrics| write(metrics, node_id, is_controller, &state, &image))
+            render_page(move |metrics| write(metrics, node_id, is_controller, &state, &image))
         };
         let text = page_of(NodeId(1), true);
         for line in [

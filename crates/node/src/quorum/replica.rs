@@ -19,7 +19,7 @@ use ottla_controller::Settings;
 use ottla_metadata::config::ServerConfig;
 use ottla_metadata::{MetadataImage, Provenance};
 use ottla_raft::{
-    Effect, Event, Inbound, Leadership, LogPosition, Piece, Quorum, QuorumConfig, SendFailure,
+    Effect, Event, InboundRequest, Leadership, LogPosition, Payload, Quorum, QuorumConfig, SendError,
     Token, VoterSet,
 };
 use ottla_supervision::JobMonitor;
@@ -31,10 +31,10 @@ use ottla_world::{Clock, Disk, Random, SteadyClock};
 use tokio::sync::{oneshot, watch};
 
 use super::inbox::{ControllerRequest, Inbox, Message, QuorumRequest, Wakeup};
-use super::requests::{Messenger, host_and_port};
+use super::requests::{RaftTransport, host_and_port};
 use super::state::{ControllerAddress, QuorumState};
-use crate::controller::active::{ActiveController, Caller, STALL_MS};
-use crate::controller::kraft_version::{refused, take_upgrade};
+use crate::controller::active::{ActiveController, Responder, STALL_MS};
+use crate::controller::kraft_version::{error_response, take_upgrade};
 use crate::error::{NODE_WITHOUT_PERMISSION, StartError};
 use crate::metadata_log::feature_check::first_unsupported;
 use crate::metadata_log::log::unsupported;
@@ -62,13 +62,13 @@ pub struct ReplicaParts {
     /// The voter set that applies until the log defines one.
     pub static_voters: VoterSet,
     /// True for a standalone node, whose configuration lists no other node.
-    pub is_by_itself: bool,
+    pub is_standalone: bool,
     /// Controller settings; `None` on a node without that role.
     pub controller: Option<Settings>,
     /// For timestamps.
     pub clock: Arc<dyn Clock>,
     /// For sessions and other deadlines.
-    pub steady: SteadyClock,
+    pub monotonic: SteadyClock,
     pub random: Arc<dyn Random>,
     pub jobs: JobMonitor,
 }
@@ -79,7 +79,7 @@ pub(super) struct QuorumChannels {
     pub inbox: Arc<Inbox>,
     pub state: Arc<watch::Sender<QuorumState>>,
     pub image: Arc<ArcSwap<MetadataImage>>,
-    pub messenger: Arc<dyn Messenger>,
+    pub transport: Arc<dyn RaftTransport>,
 }
 
 /// State carried over to the reopened replica after a log failure.
@@ -104,7 +104,7 @@ pub(super) struct Replica {
     known_snapshot: Option<SnapshotId>,
     active: Option<ActiveController>,
     /// Response channels of pending Raft requests.
-    callers: HashMap<Token, oneshot::Sender<ResponseBody>>,
+    responders: HashMap<Token, oneshot::Sender<ResponseBody>>,
     next_token: u64,
     has_stopped: bool,
     /// The shutdown deadline.
@@ -120,7 +120,7 @@ pub(super) struct FirstStep {
 
 impl ReplicaParts {
     fn now(&self) -> Now {
-        Now { wall_ms: self.clock.now_ms(), steady_ms: self.steady.now() }
+        Now { wall_ms: self.clock.now_ms(), monotonic_ms: self.monotonic.now() }
     }
 
     /// Opens the log.
@@ -131,8 +131,8 @@ impl ReplicaParts {
         MetadataLog::open(&self.disk, &self.directory, &self.config, &self.jobs, self.now())
     }
 
-    fn damaged(&self, error: &dyn std::error::Error) -> StartError {
-        let failed = StartError::caused("cannot load the metadata log", error);
+    fn load_error(&self, error: &dyn std::error::Error) -> StartError {
+        let failed = StartError::caused_by("cannot load the metadata log", error);
         match self.controller {
             Some(_) => {
                 failed.hint("restore the log directory from a backup, or start with an empty one")
@@ -147,7 +147,7 @@ impl ReplicaParts {
 
 impl Replica {
     /// Loads the committed metadata from a log in which all offsets before `published` are known to
-    /// be committed. Writes nothing; [`Replica::begin`] joins the quorum.
+    /// be committed. Writes nothing; [`Replica::join`] joins the quorum.
     ///
     /// # Errors
     /// The log is corrupt, has lost records, or is from a newer version of Kafka.
@@ -157,14 +157,14 @@ impl Replica {
         (log, StartingImage { image, next_offset }): (MetadataLog, StartingImage),
         published: i64,
     ) -> Result<(Self, FirstStep), StartError> {
-        let damaged = |error: LogError| parts.damaged(&error);
-        let index = log.index(parts.static_voters.clone()).map_err(damaged)?;
-        let election = log.election().map_err(damaged)?;
+        let load_error = |error: LogError| parts.load_error(&error);
+        let index = log.index(parts.static_voters.clone()).map_err(load_error)?;
+        let election = log.election().map_err(load_error)?;
         if log.end() < published {
             // For example, a different directory was mounted here. Missing topics must not be
             // treated as deleted.
             let detail = format!("{} has lost committed records", parts.directory.display());
-            return Err(damaged(LogError::Broken(detail)));
+            return Err(load_error(LogError::Broken(detail)));
         }
         let mut config = parts.quorum.clone();
         let voters = index.voters();
@@ -175,7 +175,7 @@ impl Replica {
             .map(|voter| voter.key)
             .filter(|voter| voter.id == config.replica.id);
         if let Some(voter) =
-            only.filter(|voter| parts.is_by_itself && !voter.matches(config.replica))
+            only.filter(|voter| parts.is_standalone && !voter.matches(config.replica))
         {
             // A standalone node's directory was copied and now has a different ID.
             config.replica = voter;
@@ -187,9 +187,9 @@ impl Replica {
         let replayed = replay(&log, &mut publisher, next_offset, committed);
         // Check this first, because unreadable records may come from a newer version.
         require_supported(publisher.image(), parts.controller.as_ref())?;
-        let replayed_bytes = replayed.map_err(damaged)?;
+        let replayed_bytes = replayed.map_err(load_error)?;
         let seed = parts.random.next_u64();
-        let now_ms = parts.steady.now();
+        let now_ms = parts.monotonic.now();
         let (quorum, effects) = Quorum::start(config, index, election, seed, now_ms);
         let replica = Self {
             parts: Arc::clone(parts),
@@ -200,7 +200,7 @@ impl Replica {
             publisher,
             applied: committed,
             active: None,
-            callers: HashMap::new(),
+            responders: HashMap::new(),
             next_token: 0,
             has_stopped: false,
             stop_by: MonotonicMillis::MAX,
@@ -209,7 +209,7 @@ impl Replica {
     }
 
     /// Resumes publishing to the subscriber of a replica whose log failed.
-    pub fn take_over(&mut self, Handover { image, publish, .. }: Handover) {
+    pub fn resume(&mut self, Handover { image, publish, .. }: Handover) {
         self.publisher.resume(image, publish);
     }
 
@@ -217,19 +217,19 @@ impl Replica {
     ///
     /// # Errors
     /// The log cannot be written.
-    pub fn begin(&mut self, first: FirstStep) -> Result<(), LogError> {
+    pub fn join(&mut self, first: FirstStep) -> Result<(), LogError> {
         self.log.commit_before(self.applied)?;
-        let steady_ms = self.parts.steady.now();
+        let monotonic_ms = self.parts.monotonic.now();
         let image = self.publisher.image();
         let index = self.quorum.log();
-        self.log.committed(first.replayed_bytes, image, index, steady_ms);
+        self.log.committed(first.replayed_bytes, image, index, monotonic_ms);
         self.channels.image.store(Arc::new(image.clone()));
         if self.quorum.log().kraft_version() > 0 {
             let voters = self.other_controllers().into();
             self.channels.state.send_modify(|state| state.recorded_voters = voters);
         }
         self.execute_effects(first.effects)?;
-        self.decide()
+        self.process_requests()
     }
 
     /// Takes part in the quorum until the process stops.
@@ -237,19 +237,19 @@ impl Replica {
     /// # Errors
     /// The log failed.
     pub fn run(&mut self) -> Result<(), LogError> {
-        let mut begun_ms = self.now().steady_ms;
+        let mut started_ms = self.now().monotonic_ms;
         while !self.has_stopped() {
-            let wait_max = self.sleep();
-            let turn_ms = self.now().steady_ms.millis_since(begun_ms);
-            let woken = self.channels.inbox.wait(wait_max);
+            let wait_max = self.sleep_duration();
+            let iteration_ms = self.now().monotonic_ms.millis_since(started_ms);
+            let wakeup = self.channels.inbox.wait(wait_max);
             let now = self.now();
-            let slept_ms = now.steady_ms.millis_since(begun_ms) - turn_ms;
+            let slept_ms = now.monotonic_ms.millis_since(started_ms) - iteration_ms;
             let late_ms = slept_ms - i64::try_from(wait_max.as_millis()).unwrap_or(i64::MAX);
-            if let Some(active) = self.active.as_mut().filter(|_| turn_ms.max(late_ms) > STALL_MS) {
+            if let Some(active) = self.active.as_mut().filter(|_| iteration_ms.max(late_ms) > STALL_MS) {
                 active.record_stall(now);
             }
-            begun_ms = now.steady_ms;
-            self.turn(woken)?;
+            started_ms = now.monotonic_ms;
+            self.run_once(wakeup)?;
         }
         Ok(())
     }
@@ -258,17 +258,17 @@ impl Replica {
     ///
     /// # Errors
     /// The log failed.
-    pub fn turn(&mut self, woken: Wakeup) -> Result<(), LogError> {
-        for message in woken.messages {
+    pub fn run_once(&mut self, wakeup: Wakeup) -> Result<(), LogError> {
+        for message in wakeup.messages {
             self.receive(message)?;
         }
-        if self.quorum.next_deadline() <= self.parts.steady.now() {
+        if self.quorum.next_deadline() <= self.parts.monotonic.now() {
             self.step(Event::Tick)?;
         }
-        self.decide()?;
+        self.process_requests()?;
         self.clean()?;
-        if woken.is_stop_requested {
-            self.stop_by = self.parts.steady.now() + SUCCESSION_MS;
+        if wakeup.is_stop_requested {
+            self.stop_by = self.parts.monotonic.now() + SUCCESSION_MS;
             self.step(Event::Shutdown)?;
         }
         Ok(())
@@ -277,7 +277,7 @@ impl Replica {
     /// Returns true once the process may exit, because another controller is active or none can be
     /// elected.
     pub fn has_stopped(&self) -> bool {
-        self.has_stopped || self.stop_by <= self.parts.steady.now()
+        self.has_stopped || self.stop_by <= self.parts.monotonic.now()
     }
 
     /// Closes the log.
@@ -310,11 +310,11 @@ impl Replica {
     }
 
     /// Returns the time until the next deadline.
-    pub fn sleep(&self) -> Duration {
-        if self.active.as_ref().is_some_and(|active| !active.has_begun()) {
+    pub fn sleep_duration(&self) -> Duration {
+        if self.active.as_ref().is_some_and(|active| !active.is_activation_started()) {
             return Duration::ZERO;
         }
-        let now_ms = self.parts.steady.now();
+        let now_ms = self.parts.monotonic.now();
         let controller = self.active.as_ref().and_then(ActiveController::next_deadline);
         let deadlines = [self.log.next_deadline(now_ms), controller];
         let next =
@@ -338,77 +338,77 @@ impl Replica {
                 let leader_committed = self.inspect_response(&outcome);
                 self.step(Event::Response { correlation, outcome })?;
                 if leader_committed.is_some_and(|committed| committed <= self.applied) {
-                    self.note_up_to_date();
+                    self.mark_caught_up();
                 }
                 Ok(())
             }
-            Message::Request(QuorumRequest { body, version, listener, answer }) => {
+            Message::Request(QuorumRequest { body, version, listener, responder }) => {
                 let token = Token(self.next_token);
                 self.next_token += 1;
-                self.callers.insert(token, answer);
-                self.step(Event::Request(Inbound { token, version, listener, body }))
+                self.responders.insert(token, responder);
+                self.step(Event::Request(InboundRequest { token, version, listener, body }))
             }
         }
     }
 
     /// Runs queued requests and expired deadlines through the active controller, and appends the
     /// resulting records together.
-    fn decide(&mut self) -> Result<(), LogError> {
-        self.append_decided()?;
-        let begun = self.now();
-        if let Some(active) = self.active.as_mut().filter(|active| !active.has_begun()) {
+    fn process_requests(&mut self) -> Result<(), LogError> {
+        self.append_pending()?;
+        let started_at = self.now();
+        if let Some(active) = self.active.as_mut().filter(|active| !active.is_activation_started()) {
             let random = &self.parts.random;
-            active.activate([random.next_u64(), random.next_u64()], begun)?;
+            active.activate([random.next_u64(), random.next_u64()], started_at)?;
         }
         for _ in 0..ROUND_REQUESTS_MAX {
-            if self.parts.steady.now().millis_since(begun.steady_ms) > ROUND_MS {
+            if self.parts.monotonic.now().millis_since(started_at.monotonic_ms) > ROUND_MS {
                 break;
             }
             let Some(next) = self.channels.inbox.next_request() else { break };
-            self.decide_one(next)?;
+            self.process_request(next)?;
         }
         let now = self.now();
         if let Some(active) = &mut self.active {
             active.expire(now)?;
         }
-        self.append_decided()?;
+        self.append_pending()?;
         if self.active.as_ref().is_some_and(|active| active.is_active(self.applied)) {
-            self.note_up_to_date();
+            self.mark_caught_up();
         }
         Ok(())
     }
 
-    fn decide_one(&mut self, next: ControllerRequest) -> Result<(), LogError> {
-        let ControllerRequest { mut request, caller } = next;
+    fn process_request(&mut self, next: ControllerRequest) -> Result<(), LogError> {
+        let ControllerRequest { mut request, responder: reply_to } = next;
         // The caller may no longer be waiting.
-        let answer = |caller: Caller, answer| drop(caller.send(answer));
+        let responder = |reply_to: Responder, responder| drop(reply_to.send(responder));
         if self.active.is_none() {
-            answer(caller, Err(ErrorCode::NotController));
+            responder(reply_to, Err(ErrorCode::NotController));
             return Ok(());
         }
         if let Some(upgrade) = take_upgrade(&mut request, self.quorum.log().kraft_version()) {
             if let Err(reason) = self.quorum.check_kraft_version(upgrade.level) {
-                answer(caller, Ok(refused(&reason)));
+                responder(reply_to, Ok(error_response(&reason)));
                 return Ok(());
             }
             if !upgrade.is_validate_only {
-                self.append_decided()?;
+                self.append_pending()?;
                 self.step(Event::UpgradeKRaftVersion(upgrade.level))?;
-                self.append_decided()?;
+                self.append_pending()?;
             }
         }
         let now = self.now();
         match &mut self.active {
-            Some(active) => active.decide(request, caller, now),
+            Some(active) => active.decide(request, reply_to, now),
             None => {
-                answer(caller, Err(ErrorCode::NotController));
+                responder(reply_to, Err(ErrorCode::NotController));
                 Ok(())
             }
         }
     }
 
     /// Appends the controller's pending batches and advances the controller to the log end offset.
-    fn append_decided(&mut self) -> Result<(), LogError> {
+    fn append_pending(&mut self) -> Result<(), LogError> {
         if let Some(batches) = self.active.as_mut().and_then(ActiveController::take_batches) {
             self.step(Event::Append(batches))?;
         }
@@ -419,7 +419,7 @@ impl Replica {
     }
 
     fn step(&mut self, event: Event) -> Result<(), LogError> {
-        let effects = self.quorum.step(event, self.parts.steady.now());
+        let effects = self.quorum.step(event, self.parts.monotonic.now());
         let has_lost_majority = self.quorum.has_lost_majority();
         self.channels.state.send_if_modified(|state| {
             std::mem::replace(&mut state.has_lost_majority, has_lost_majority) != has_lost_majority
@@ -437,15 +437,15 @@ impl Replica {
                 Effect::Flush => self.log.flush(now_ms)?,
                 Effect::Commit(end) => self.commit(end)?,
                 Effect::LeaderChange(leadership) => self.leader_changed(leadership),
-                Effect::Send { correlation, to, request } => {
+                Effect::Send { correlation_id: correlation, to, request } => {
                     let inbox = Arc::clone(&self.channels.inbox);
-                    let answered = move |outcome| {
+                    let on_response = move |outcome| {
                         // If the queue is full, the response is treated as lost.
                         let _ = inbox.send(Message::Response { correlation, outcome });
                     };
-                    self.channels.messenger.send(&to.address, request, Box::new(answered));
+                    self.channels.transport.send(&to.address, request, Box::new(on_response));
                 }
-                Effect::Respond { token, response, piece } => self.respond(token, response, piece),
+                Effect::Respond { token, response, payload: chunk } => self.respond(token, response, chunk),
                 Effect::WriteSnapshot { id, position, bytes } => {
                     self.log.write_snapshot(id, position, &bytes)?;
                 }
@@ -473,12 +473,12 @@ impl Replica {
         if let Some(level) = first_unsupported(levels) {
             return Err(level.into());
         }
-        self.log.committed(bytes, image, self.quorum.log(), self.parts.steady.now());
+        self.log.committed(bytes, image, self.quorum.log(), self.parts.monotonic.now());
         self.share_image();
         let Some(active) = &mut self.active else { return Ok(()) };
         active.respond_before(end);
         if active.is_active(end) {
-            self.note_up_to_date();
+            self.mark_caught_up();
         }
         Ok(())
     }
@@ -517,11 +517,11 @@ impl Replica {
         }
     }
 
-    fn respond(&mut self, token: Token, mut response: ResponseBody, piece: Option<Piece>) {
-        let Some(answer) = self.callers.remove(&token) else { return };
-        if let Some(piece) = piece {
-            match self.read(piece) {
-                Ok(bytes) => Piece::place(&mut response, Records::Bytes(bytes)),
+    fn respond(&mut self, token: Token, mut response: ResponseBody, chunk: Option<Payload>) {
+        let Some(responder) = self.responders.remove(&token) else { return };
+        if let Some(chunk) = chunk {
+            match self.read(chunk) {
+                Ok(bytes) => Payload::attach(&mut response, Records::Bytes(bytes)),
                 Err(error) => {
                     // The other replica retries when it gets no response.
                     tracing::warn!(%error, "cannot send metadata to another replica");
@@ -529,22 +529,22 @@ impl Replica {
                 }
             }
         }
-        let _ = answer.send(response);
+        let _ = responder.send(response);
     }
 
-    fn read(&self, piece: Piece) -> Result<Bytes, LogError> {
-        match piece {
-            Piece::Log { offset, bytes_max } => {
+    fn read(&self, chunk: Payload) -> Result<Bytes, LogError> {
+        match chunk {
+            Payload::Log { offset, bytes_max } => {
                 self.log.read(offset, usize::try_from(bytes_max).unwrap_or(0))
             }
-            Piece::Snapshot { id, position, bytes } => self.log.read_snapshot(id, position, bytes),
+            Payload::Snapshot { id, position, bytes } => self.log.read_snapshot(id, position, bytes),
         }
     }
 
     /// Deletes old snapshots, and reports new ones to the quorum.
     fn clean(&mut self) -> Result<(), LogError> {
         let start = self.log.start();
-        self.log.clean(self.parts.clock.now_ms(), self.parts.steady.now())?;
+        self.log.clean(self.parts.clock.now_ms(), self.parts.monotonic.now())?;
         if let Some((id, bytes)) = self.log.newest_snapshot()
             && self.known_snapshot != Some(id)
         {
@@ -595,27 +595,27 @@ impl Replica {
 
     fn resign(&mut self, code: ErrorCode) {
         if let Some(active) = self.active.take() {
-            active.end(code);
+            active.resign(code);
         }
     }
 
     /// Returns the leader's high watermark from a fetch response. Also records the error if the
     /// controllers reject this node.
-    fn inspect_response(&self, outcome: &Result<ResponseBody, SendFailure>) -> Option<i64> {
+    fn inspect_response(&self, outcome: &Result<ResponseBody, SendError>) -> Option<i64> {
         const UNAUTHORIZED: i16 = ErrorCode::ClusterAuthorizationFailed.code();
-        let refusal = match outcome {
+        let error = match outcome {
             Ok(ResponseBody::Fetch(response)) => response.error_code,
             // If votes are denied, no leader is elected, so no fetch response would report the
             // error.
             Ok(ResponseBody::Vote(response)) if response.error_code == UNAUTHORIZED => UNAUTHORIZED,
             _ => return None,
         };
-        let refusal = Some(ErrorCode::from_code(refusal)).filter(|code| *code != ErrorCode::None);
+        let error = Some(ErrorCode::from_code(error)).filter(|code| *code != ErrorCode::None);
         let is_new = self
             .channels
             .state
-            .send_if_modified(|state| std::mem::replace(&mut state.refusal, refusal) != refusal);
-        if is_new && refusal == Some(ErrorCode::ClusterAuthorizationFailed) {
+            .send_if_modified(|state| std::mem::replace(&mut state.rejection, error) != error);
+        if is_new && error == Some(ErrorCode::ClusterAuthorizationFailed) {
             tracing::warn!(hint = NODE_WITHOUT_PERMISSION, "the controllers reject this node");
         }
         let Ok(ResponseBody::Fetch(response)) = outcome else { return None };
@@ -628,7 +628,7 @@ impl Replica {
 
     /// Sets the first image once this replica has caught up. A new cluster must have its feature
     /// levels first.
-    fn note_up_to_date(&self) {
+    fn mark_caught_up(&self) {
         let image = self.publisher.image();
         let state = &self.channels.state;
         if state.borrow().first_image.is_none() && image.metadata_version().is_some() {

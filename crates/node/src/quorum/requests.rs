@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ottla_connection::{Connection, ConnectionOptions, Error, Network, Security};
-use ottla_raft::{Address, SendFailure};
+use ottla_raft::{Address, SendError};
 use ottla_wire::api::Request;
 use ottla_wire::messages::{RequestBody, ResponseBody};
 use parking_lot::Mutex;
@@ -14,15 +14,15 @@ use tokio::runtime::Handle;
 
 /// Backoff after an authentication failure in either direction, since an immediate retry is
 /// unlikely to succeed.
-const REFUSAL_PAUSE: Duration = Duration::from_secs(1);
+const AUTH_FAILURE_BACKOFF: Duration = Duration::from_secs(1);
 
 /// Callback that receives the response or the failure.
-pub(super) type ResponseCallback = Box<dyn FnOnce(Result<ResponseBody, SendFailure>) + Send>;
+pub(super) type ResponseCallback = Box<dyn FnOnce(Result<ResponseBody, SendError>) + Send>;
 
 /// Sends requests to other replicas.
-pub(super) trait Messenger: Send + Sync {
-    /// Sends a request. `answered` is called once.
-    fn send(&self, to: &Address, request: RequestBody, answered: ResponseCallback);
+pub(super) trait RaftTransport: Send + Sync {
+    /// Sends a request. `on_response` is called once.
+    fn send(&self, to: &Address, request: RequestBody, on_response: ResponseCallback);
 }
 
 /// Connections to controllers, by address.
@@ -38,7 +38,7 @@ pub(super) struct QuorumRequests {
     pub open: Arc<Mutex<HashMap<String, Connection>>>,
     /// The last connection error for each failing address, and its number of consecutive
     /// occurrences.
-    pub refusals: Arc<Mutex<HashMap<String, (String, u32)>>>,
+    pub failures: Arc<Mutex<HashMap<String, (String, u32)>>>,
 }
 
 /// Formats an address as `host:port`.
@@ -47,8 +47,8 @@ pub(super) fn host_and_port(address: &Address) -> String {
     if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") }
 }
 
-impl Messenger for QuorumRequests {
-    fn send(&self, to: &Address, request: RequestBody, answered: ResponseCallback) {
+impl RaftTransport for QuorumRequests {
+    fn send(&self, to: &Address, request: RequestBody, on_response: ResponseCallback) {
         let requests = self.clone();
         let address = host_and_port(to);
         self.runtime.spawn(async move {
@@ -57,10 +57,10 @@ impl Messenger for QuorumRequests {
                 tracing::debug!(address, %error, "request to a controller failed");
                 requests.open.lock().remove(&address);
                 if error.authentication().is_some() {
-                    tokio::time::sleep(REFUSAL_PAUSE).await;
+                    tokio::time::sleep(AUTH_FAILURE_BACKOFF).await;
                 }
             }
-            answered(outcome.map_err(|error| failure(&error)));
+            on_response(outcome.map_err(|error| failure(&error)));
         });
     }
 }
@@ -81,7 +81,7 @@ impl QuorumRequests {
                 let opened = Connection::open(self.network.as_ref(), address, &options).await;
                 let opened =
                     opened.inspect_err(|error| self.warn_handshake_failure(address, error))?;
-                self.refusals.lock().remove(address);
+                self.failures.lock().remove(address);
                 self.open.lock().insert(address.to_owned(), opened.clone());
                 opened
             }
@@ -125,8 +125,8 @@ impl QuorumRequests {
             _ => 1,
         };
         let reason = error.to_string();
-        let mut refusals = self.refusals.lock();
-        let (last, count) = refusals.entry(address.to_owned()).or_default();
+        let mut failures = self.failures.lock();
+        let (last, count) = failures.entry(address.to_owned()).or_default();
         if *last != reason {
             *last = reason.clone();
             *count = 0;
@@ -152,14 +152,14 @@ impl QuorumRequests {
     }
 }
 
-fn failure(error: &Error) -> SendFailure {
+fn failure(error: &Error) -> SendError {
     match error {
         Error::Connect { source, .. } if source.kind() == ErrorKind::ConnectionRefused => {
-            SendFailure::Refused
+            SendError::ConnectionRefused
         }
         Error::UnsupportedVersion { .. } | Error::Inexpressible { .. } => {
-            SendFailure::UnsupportedVersion
+            SendError::UnsupportedVersion
         }
-        _ => SendFailure::Disconnected,
+        _ => SendError::Disconnected,
     }
 }

@@ -15,7 +15,7 @@ const KRAFT_VERSIONS: VersionRange = VersionRange { min: 0, max: 1 };
 /// Maximum delay before an election after the active controller's process exits, unless the fetch
 /// timeout is set explicitly. Kafka waits for the full fetch timeout, but a host that refuses
 /// connections cannot be running the leader.
-const GONE_LEADER_MS: i64 = 300;
+const LEADER_EXIT_ELECTION_MS: i64 = 300;
 
 /// How long the active controller may be silent before an election starts, unless the fetch timeout
 /// is set explicitly. A healthy leader responds to a fetch every half second, even without new
@@ -23,7 +23,7 @@ const GONE_LEADER_MS: i64 = 300;
 const SILENT_LEADER_MS: i64 = 1_500;
 
 /// The node that the settings are for.
-pub(crate) struct OwnReplica<'a> {
+pub(crate) struct LocalReplica<'a> {
     pub key: ReplicaKey,
     pub cluster_id: &'a str,
     pub membership: Membership,
@@ -37,7 +37,7 @@ pub(crate) struct OwnReplica<'a> {
 /// An address cannot be parsed.
 pub(crate) fn quorum_config(
     config: &ServerConfig,
-    own: &OwnReplica<'_>,
+    own: &LocalReplica<'_>,
 ) -> Result<(QuorumConfig, VoterSet), StartError> {
     let listener = listener_name(config);
     let key = "controller.quorum.bootstrap.servers";
@@ -60,7 +60,7 @@ pub(crate) fn quorum_config(
         timeouts: timeouts(config),
     };
     let mut voters = static_voters(config)?;
-    if voters.is_empty() && own.membership.is_by_itself {
+    if voters.is_empty() && own.membership.is_standalone {
         // Directories written by early releases have no voter set.
         let voter = own_voter(config, own.key.id, own.key.directory_id);
         voters.push((voter.id, Address { host: voter.host, port: voter.port }));
@@ -68,7 +68,7 @@ pub(crate) fn quorum_config(
     Ok((quorum, VoterSet::from_addresses(&listener, voters)))
 }
 
-fn endpoints(config: &ServerConfig, own: &OwnReplica<'_>) -> Endpoints {
+fn endpoints(config: &ServerConfig, own: &LocalReplica<'_>) -> Endpoints {
     if !own.membership.is_controller {
         return Endpoints::default();
     }
@@ -102,16 +102,16 @@ fn static_voters(config: &ServerConfig) -> Result<Vec<(NodeId, Address)>, StartE
 }
 
 fn timeouts(config: &ServerConfig) -> Timeouts {
-    let millis = |name: &str| config.whole(&format!("controller.quorum.{name}.ms"));
+    let millis = |name: &str| config.long(&format!("controller.quorum.{name}.ms"));
     let bytes = |name: &str| {
-        i32::try_from(config.whole(&format!("controller.quorum.{name}.max.bytes")))
+        i32::try_from(config.long(&format!("controller.quorum.{name}.max.bytes")))
             .unwrap_or(i32::MAX)
     };
-    let is_given = |name: &str| config.is_given(&format!("controller.quorum.{name}.ms"));
+    let is_set = |name: &str| config.is_configured(&format!("controller.quorum.{name}.ms"));
     Timeouts {
         election_ms: millis("election.timeout"),
         fetch_ms: millis("fetch.timeout"),
-        silent_leader_ms: if is_given("fetch.timeout") {
+        silent_leader_ms: if is_set("fetch.timeout") {
             millis("fetch.timeout")
         } else {
             SILENT_LEADER_MS
@@ -120,8 +120,8 @@ fn timeouts(config: &ServerConfig) -> Timeouts {
         request_ms: millis("request.timeout"),
         retry_backoff_ms: millis("retry.backoff"),
         // Changes that arrive during a write are batched into the next write anyway.
-        append_linger_ms: if is_given("append.linger") { millis("append.linger") } else { 0 },
-        gone_leader_ms: (!is_given("fetch.timeout")).then_some(GONE_LEADER_MS),
+        append_linger_ms: if is_set("append.linger") { millis("append.linger") } else { 0 },
+        dead_leader_ms: (!is_set("fetch.timeout")).then_some(LEADER_EXIT_ELECTION_MS),
         fetch_bytes_max: bytes("fetch"),
         fetch_snapshot_bytes_max: bytes("fetch.snapshot"),
     }
@@ -142,15 +142,15 @@ mod tests {
 
     use super::*;
 
-    fn read(lines: &str, is_by_itself: bool) -> Result<(QuorumConfig, VoterSet), StartError> {
+    fn read(lines: &str, is_standalone: bool) -> Result<(QuorumConfig, VoterSet), StartError> {
         let (config, _) = ServerConfig::new(parse(lines)).expect("valid values");
-        let own = OwnReplica {
+        let own = LocalReplica {
             key: ReplicaKey { id: NodeId(1), directory_id: Uuid::ONE },
             cluster_id: "cluster",
             membership: Membership {
                 is_broker: true,
                 is_controller: true,
-                is_by_itself,
+                is_standalone,
                 may_have_peers: true,
             },
             endpoints: &[],
@@ -159,22 +159,22 @@ mod tests {
     }
 
     #[test]
-    fn given_times_hold_and_others_are_shorter_than_kafkas() {
+    fn configured_timeouts_apply_and_defaults_are_shorter_than_kafkas() {
         let (quick, _) = read("", true).expect("valid");
         assert_eq!((quick.timeouts.append_linger_ms, quick.timeouts.fetch_ms), (0, 2000));
-        assert_eq!(quick.timeouts.gone_leader_ms, Some(GONE_LEADER_MS));
+        assert_eq!(quick.timeouts.dead_leader_ms, Some(LEADER_EXIT_ELECTION_MS));
         assert_eq!(quick.timeouts.silent_leader_ms, SILENT_LEADER_MS);
-        let given = "controller.quorum.append.linger.ms=7\ncontroller.quorum.fetch.timeout.ms=9\n";
-        let (given, _) = read(given, true).expect("valid");
-        let timeouts = given.timeouts;
-        let found = (timeouts.append_linger_ms, timeouts.fetch_ms, timeouts.gone_leader_ms);
+        let configured = "controller.quorum.append.linger.ms=7\ncontroller.quorum.fetch.timeout.ms=9\n";
+        let (configured, _) = read(configured, true).expect("valid");
+        let timeouts = configured.timeouts;
+        let found = (timeouts.append_linger_ms, timeouts.fetch_ms, timeouts.dead_leader_ms);
         assert_eq!((found, timeouts.silent_leader_ms), ((7, 9, None), 9));
     }
 
     #[test]
     fn voters_come_from_the_configuration_or_default_to_this_node() {
-        let ids = |lines: &str, is_by_itself| -> Vec<NodeId> {
-            let (_, voters) = read(lines, is_by_itself).expect("valid");
+        let ids = |lines: &str, is_standalone| -> Vec<NodeId> {
+            let (_, voters) = read(lines, is_standalone).expect("valid");
             voters.iter().map(|voter| voter.key.id).collect()
         };
         assert_eq!(ids("", true), [NodeId(1)]);

@@ -25,7 +25,7 @@ use crate::error::StartError;
 use crate::metadata_log::LogError;
 
 /// Pause before a failed log is opened again.
-const REOPEN_PAUSE: Duration = Duration::from_secs(2);
+const REOPEN_BACKOFF: Duration = Duration::from_secs(2);
 
 /// How long each of the other controllers is assumed to be active before the next is tried.
 const CONTROLLER_GUESS_TIME: Duration = Duration::from_millis(100);
@@ -49,32 +49,32 @@ pub fn start(
         client_id: format!("raft-client-{}", parts.quorum.replica.id),
         timeout: Duration::from_millis(parts.quorum.timeouts.request_ms.unsigned_abs()),
         open: Arc::default(),
-        refusals: Arc::default(),
+        failures: Arc::default(),
     };
-    let surroundings = QuorumChannels {
+    let channels = QuorumChannels {
         inbox: Arc::default(),
         state: Arc::new(state_sender),
         image: Arc::new(ArcSwap::from_pointee(MetadataImage::empty())),
-        messenger: Arc::new(requests),
+        transport: Arc::new(requests),
     };
     let parts = Arc::new(parts);
-    let (mut replica, first) = Replica::load(&parts, surroundings.clone(), parts.open_log()?, 0)?;
+    let (mut replica, first) = Replica::load(&parts, channels.clone(), parts.open_log()?, 0)?;
     replica
-        .begin(first)
-        .map_err(|error| StartError::caused("cannot write the metadata log", &error))?;
+        .join(first)
+        .map_err(|error| StartError::caused_by("cannot write the metadata log", &error))?;
     let handle = QuorumHandle {
-        inbox: Arc::clone(&surroundings.inbox),
+        inbox: Arc::clone(&channels.inbox),
         state,
-        image: Arc::clone(&surroundings.image),
+        image: Arc::clone(&channels.image),
         listener: parts.quorum.listener.clone(),
         random: Arc::clone(&parts.random),
-        mutation_quotas: ControllerMutationQuotas::new(&parts.config, parts.steady.clone()),
+        mutation_quotas: ControllerMutationQuotas::new(&parts.config, parts.monotonic.clone()),
         thread: parking_lot::Mutex::default(),
     };
     let body = move || {
-        let inbox = Arc::clone(&surroundings.inbox);
-        let _closing = Closing(&inbox);
-        if let Err(error) = run(replica, &parts, &surroundings) {
+        let inbox = Arc::clone(&channels.inbox);
+        let _closing = CloseOnDrop(&inbox);
+        if let Err(error) = run(replica, &parts, &channels) {
             failed(error);
         }
     };
@@ -87,9 +87,9 @@ pub fn start(
 }
 
 /// Closes the queue when the thread ends, so that no request waits for it.
-struct Closing<'a>(&'a Inbox);
+struct CloseOnDrop<'a>(&'a Inbox);
 
-impl Drop for Closing<'_> {
+impl Drop for CloseOnDrop<'_> {
     fn drop(&mut self) {
         self.0.close();
     }
@@ -99,7 +99,7 @@ impl Drop for Closing<'_> {
 fn run(
     mut replica: Replica,
     parts: &Arc<ReplicaParts>,
-    surroundings: &QuorumChannels,
+    channels: &QuorumChannels,
 ) -> Result<(), LogError> {
     loop {
         match replica.run() {
@@ -116,7 +116,7 @@ fn run(
                 return Err(error);
             }
         }
-        match reopen(replica.hand_over(), parts, surroundings)? {
+        match reopen(replica.hand_over(), parts, channels)? {
             Some(opened) => replica = opened,
             None => return Ok(()),
         }
@@ -132,10 +132,10 @@ fn run(
 fn reopen(
     mut handover: Handover,
     parts: &Arc<ReplicaParts>,
-    surroundings: &QuorumChannels,
+    channels: &QuorumChannels,
 ) -> Result<Option<Replica>, LogError> {
     loop {
-        if !refuse(&mut handover, parts, surroundings) {
+        if !reject_requests(&mut handover, parts, channels) {
             return Ok(None);
         }
         let opened = match parts.open_log() {
@@ -146,10 +146,10 @@ fn reopen(
             }
         };
         let published = handover.image.provenance.offset + 1;
-        let (mut replica, first) = Replica::load(parts, surroundings.clone(), opened, published)
+        let (mut replica, first) = Replica::load(parts, channels.clone(), opened, published)
             .map_err(|error| LogError::Broken(error.to_string()))?;
-        replica.take_over(handover);
-        match replica.begin(first) {
+        replica.resume(handover);
+        match replica.join(first) {
             Ok(()) => return Ok(Some(replica)),
             Err(error) => {
                 tracing::debug!(%error, "metadata log still cannot be written");
@@ -159,28 +159,28 @@ fn reopen(
     }
 }
 
-/// Rejects requests for `REOPEN_PAUSE`. Returns false if the process shuts down first.
-fn refuse(handover: &mut Handover, parts: &ReplicaParts, surroundings: &QuorumChannels) -> bool {
-    let QuorumChannels { inbox, state, .. } = surroundings;
-    let take_for_active = |controller| state.send_modify(|state| state.controller = controller);
-    let due = parts.clock.monotonic_time() + REOPEN_PAUSE;
+/// Rejects requests for `REOPEN_BACKOFF`. Returns false if the process shuts down first.
+fn reject_requests(handover: &mut Handover, parts: &ReplicaParts, channels: &QuorumChannels) -> bool {
+    let QuorumChannels { inbox, state, .. } = channels;
+    let assume_active = |controller| state.send_modify(|state| state.controller = controller);
+    let due = parts.clock.monotonic_time() + REOPEN_BACKOFF;
     let mut guess_due = MonotonicTime::ZERO;
     loop {
         let now = parts.clock.monotonic_time();
         if due <= now {
-            take_for_active(None);
+            assume_active(None);
             return true;
         }
         if guess_due <= now {
             handover.others.rotate_left(handover.others.len().min(1));
-            take_for_active(handover.others.front().cloned());
+            assume_active(handover.others.front().cloned());
             guess_due = now + CONTROLLER_GUESS_TIME;
         }
-        let woken = inbox.wait(due.min(guess_due).duration_since(now));
-        if woken.is_stop_requested {
+        let wakeup = inbox.wait(due.min(guess_due).duration_since(now));
+        if wakeup.is_stop_requested {
             return false;
         }
-        for message in woken.messages {
+        for message in wakeup.messages {
             // Drop requests from other replicas, which will retry.
             let Message::Subscribe { mut publish, done } = message else { continue };
             let image = Arc::new(handover.image.clone());
@@ -189,7 +189,7 @@ fn refuse(handover: &mut Handover, parts: &ReplicaParts, surroundings: &QuorumCh
             let _ = done.send(());
         }
         while let Some(request) = inbox.next_request() {
-            let _ = request.caller.send(Err(ErrorCode::KafkaStorageError));
+            let _ = request.responder.send(Err(ErrorCode::KafkaStorageError));
         }
     }
 }

@@ -26,7 +26,7 @@ pub struct QuorumState {
     /// The other voters that the metadata log named when it was opened. The list is empty for a static quorum.
     pub recorded_voters: Vec<ControllerAddress>,
     /// The error with which the controllers reject this node.
-    pub refusal: Option<ErrorCode>,
+    pub rejection: Option<ErrorCode>,
     /// Metadata offset of the last change to the controller registrations.
     pub controllers_changed_at: i64,
     /// True while so many controllers refuse connections that the rest cannot form a majority.

@@ -6,7 +6,7 @@ use ottla_metadata::config::ServerConfig;
 use ottla_metadata::config::tiering::{STORE_URL, SYSTEM_ENABLE};
 use ottla_object_store::ObjectStore;
 
-use super::identity::{Guarded, IdentityCheck};
+use super::identity::{GuardedStore, IdentityCheck};
 use super::images::{Images, NewPartitions};
 use super::store::{segment_store, store_settings};
 use super::tiering::Tiering;
@@ -14,7 +14,7 @@ use crate::error::StartError;
 use crate::fatal_error::NodeStopper;
 use crate::metadata_source::MetadataSource;
 use crate::node::{NodeContext, millis};
-use crate::waits::announced;
+use crate::waits::log_while_waiting;
 
 /// The background tasks for the bucket, which stop on drop.
 pub(crate) struct Bucket {
@@ -51,7 +51,7 @@ impl Bucket {
             let new_partitions =
                 NewPartitions::new(node, cluster_id, Arc::clone(&for_images), quorum);
             let images = Images::start(node, cluster_id, for_images, &guard, quorum);
-            let for_logs = Guarded { store, guard, new_partitions: Some(new_partitions) };
+            let for_logs = GuardedStore { store, guard, new_partitions: Some(new_partitions) };
             bucket.logs = Some((Arc::new(for_logs), images));
         }
         Ok(Some(bucket))
@@ -73,7 +73,7 @@ impl Bucket {
     /// Wraps another object store in the same bucket, so that its requests fail unless the bucket
     /// belongs to this cluster.
     pub(crate) fn guard(&self, store: Arc<dyn ObjectStore>) -> Arc<dyn ObjectStore> {
-        Arc::new(Guarded { store, guard: Arc::clone(&self.identity.guard), new_partitions: None })
+        Arc::new(GuardedStore { store, guard: Arc::clone(&self.identity.guard), new_partitions: None })
     }
 
     /// Waits briefly for the identity check, then gives `tiering` a guarded object store.
@@ -86,8 +86,8 @@ impl Bucket {
         node: NodeContext<'_>,
         metadata: &MetadataSource,
     ) -> Result<(), StartError> {
-        let wait_max = millis(node.config.whole("initial.broker.registration.timeout.ms"));
-        let first = announced(|| metadata.missing(), metadata.first_image(wait_max)).await?;
+        let wait_max = millis(node.config.long("initial.broker.registration.timeout.ms"));
+        let first = log_while_waiting(|| metadata.describe_wait(), metadata.first_image(wait_max)).await?;
         self.identity.admit_broker(&first).await?;
         tiering.store = self.log_store().expect("a broker with tiering stores logs");
         Ok(())

@@ -26,7 +26,7 @@ pub use restore::{Restore, RestoreReport};
 pub use store::store_settings;
 
 pub(crate) use bucket::Bucket;
-pub(crate) use duties::ControllerDuties;
-pub(crate) use restore::refuse_unfinished;
+pub(crate) use duties::ControllerTasks;
+pub(crate) use restore::reject_unfinished;
 pub(crate) use store::store_url;
-pub(crate) use tiering::{RunningTiering, Tiering, refuse_tiered_topics};
+pub(crate) use tiering::{RunningTiering, Tiering, reject_tiered_topics};

@@ -9,19 +9,19 @@ use bytes::Bytes;
 use ottla_object_store::{Object, ObjectStore, Page, StoreError};
 
 #[derive(Debug)]
-pub(super) struct Prefixed {
+pub(super) struct PrefixedStore {
     pub store: Arc<dyn ObjectStore>,
     pub prefix: String,
 }
 
-impl Prefixed {
+impl PrefixedStore {
     fn key(&self, key: &str) -> String {
         format!("{}{key}", self.prefix)
     }
 }
 
 #[async_trait]
-impl ObjectStore for Prefixed {
+impl ObjectStore for PrefixedStore {
     fn url(&self, key: &str) -> String {
         self.store.url(&self.key(key))
     }

@@ -12,10 +12,10 @@ use crate::quorum::QuorumHandle;
 pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Pause after a failed request.
-pub(super) const RETRY_PAUSE: Duration = Duration::from_secs(1);
+pub(super) const RETRY_BACKOFF: Duration = Duration::from_secs(1);
 
 /// Timeout for one request or listing.
-const REQUEST_TIME_MAX: Duration = Duration::from_secs(5 * 60);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(5 * 60);
 
 /// Interval at which a persistent failure is logged again.
 const REMINDER_INTERVAL: Duration = Duration::from_secs(5 * 60);
@@ -26,8 +26,8 @@ pub(super) async fn with_request_timeout<T>(
     key: &str,
     request: impl Future<Output = Result<T, StoreError>>,
 ) -> Result<T, StoreError> {
-    tokio::time::timeout(REQUEST_TIME_MAX, request).await.unwrap_or_else(|_| {
-        let detail = format!("no response within {} s", REQUEST_TIME_MAX.as_secs());
+    tokio::time::timeout(REQUEST_TIMEOUT, request).await.unwrap_or_else(|_| {
+        let detail = format!("no response within {} s", REQUEST_TIMEOUT.as_secs());
         Err(StoreError::Failed { url: store.url(key), detail })
     })
 }
@@ -39,9 +39,9 @@ pub(super) fn is_active(quorum: &QuorumHandle, node_id: NodeId) -> bool {
 
 /// Rate-limits log messages about a persistent failure.
 #[derive(Default)]
-pub(super) struct Reminder(Option<Instant>);
+pub(super) struct LogThrottle(Option<Instant>);
 
-impl Reminder {
+impl LogThrottle {
     pub(super) fn is_due(&mut self) -> bool {
         let is_due = self.0.is_none_or(|last| last.elapsed() >= REMINDER_INTERVAL);
         if is_due {

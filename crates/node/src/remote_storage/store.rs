@@ -6,11 +6,11 @@ use std::sync::Arc;
 use ottla_metadata::config::ServerConfig;
 use ottla_metadata::config::tiering::{STORAGE_PREFIX, STORE_URL};
 use ottla_object_store::{
-    AzureLogin, Credentials, Encryption, Environment, ObjectStore, Secret, StoreSettings,
+    AzureCredentials, Credentials, Encryption, Environment, ObjectStore, Secret, StoreSettings,
 };
 
 use super::plug_in::PluginSettings;
-use super::prefixed::Prefixed;
+use super::prefixed::PrefixedStore;
 use crate::error::StartError;
 
 const OWN_ENDPOINT: &str = "ottla.remote.storage.endpoint";
@@ -51,12 +51,12 @@ pub(super) fn segment_store(
     let store = settings.open().map_err(unusable)?;
     Ok(Some(match name_prefix(config) {
         "" => store,
-        prefix => Arc::new(Prefixed { store, prefix: prefix.to_owned() }),
+        prefix => Arc::new(PrefixedStore { store, prefix: prefix.to_owned() }),
     }))
 }
 
 /// Returns the plugin settings that are set but have no effect.
-pub(super) fn idle_keys(config: &ServerConfig) -> Vec<&str> {
+pub(super) fn ignored_settings(config: &ServerConfig) -> Vec<&str> {
     let mut read = vec![PATH_STYLE, KEY_ID, SECRET, SESSION_TOKEN, ENCRYPTION, FORMAT];
     for (own_key, others) in [
         (STORE_URL, &[BACKEND, BUCKET, ROOT, KEY_PREFIX][..]),
@@ -99,10 +99,10 @@ fn settings_in(
     let mut settings = StoreSettings::new(&url, environment);
     settings.endpoint = either(OWN_ENDPOINT, ENDPOINT);
     settings.region = either(OWN_REGION, REGION);
-    settings.is_bucket_in_host = keys.parsed(PATH_STYLE)? == Some(false);
+    settings.is_virtual_hosted = keys.parsed(PATH_STYLE)? == Some(false);
     settings.credentials = credentials(keys)?;
     settings.encryption = encryption(config)?;
-    settings.azure_login = azure_login(config)?;
+    settings.azure_credentials = azure_credentials(config)?;
     settings.gcs_credentials_path = own(config, GCS_CREDENTIALS_PATH).map(str::to_owned);
     Ok(Some(settings))
 }
@@ -113,14 +113,14 @@ pub(crate) fn store_url(config: &ServerConfig) -> Option<String> {
         return Some(url.to_owned());
     }
     let keys = PluginSettings::new(config, STORAGE_PREFIX);
-    let place = match keys.text(BACKEND).and_then(|class| class.rsplit('.').next()) {
+    let base = match keys.text(BACKEND).and_then(|class| class.rsplit('.').next()) {
         Some("FileSystemStorage") => format!("file://{}", keys.text(ROOT)?.trim_end_matches('/')),
         Some("S3Storage") | None => format!("s3://{}", keys.text(BUCKET)?),
         Some(_) => return None,
     };
     Some(match keys.text(KEY_PREFIX).and_then(|prefix| prefix.rsplit_once('/')) {
-        Some((folders, _)) => format!("{place}/{folders}"),
-        None => place,
+        Some((directories, _)) => format!("{base}/{directories}"),
+        None => base,
     })
 }
 
@@ -146,12 +146,12 @@ fn encryption(config: &ServerConfig) -> Result<Option<Encryption>, String> {
     }
 }
 
-fn azure_login(config: &ServerConfig) -> Result<Option<AzureLogin>, String> {
+fn azure_credentials(config: &ServerConfig) -> Result<Option<AzureCredentials>, String> {
     let secret = |key| own(config, key).map(|text| Secret(text.to_owned()));
     match (secret(AZURE_ACCOUNT_KEY), secret(AZURE_SAS_TOKEN)) {
         (Some(_), Some(_)) => Err(format!("set either {AZURE_ACCOUNT_KEY} or {AZURE_SAS_TOKEN}")),
-        (Some(key), None) => Ok(Some(AzureLogin::AccountKey(key))),
-        (None, token) => Ok(token.map(AzureLogin::SasToken)),
+        (Some(key), None) => Ok(Some(AzureCredentials::AccountKey(key))),
+        (None, token) => Ok(token.map(AzureCredentials::SasToken)),
     }
 }
 
@@ -226,7 +226,7 @@ mod tests {
                 .map(|settings| settings.expect("a store"))
         };
         let settings = read(format!("{AZURE_SAS_TOKEN}=sig=hush")).expect("valid");
-        assert_eq!(settings.azure_login, Some(AzureLogin::SasToken(Secret("sig=hush".into()))));
+        assert_eq!(settings.azure_credentials, Some(AzureCredentials::SasToken(Secret("sig=hush".into()))));
         assert!(!format!("{settings:?}").contains("hush"));
         let settings = read(format!("{GCS_CREDENTIALS_PATH}=key.json")).expect("valid");
         assert_eq!(settings.gcs_credentials_path.as_deref(), Some("key.json"));
@@ -243,7 +243,7 @@ mod tests {
             settings_in(&config, Environment::default()).expect("valid").expect("a store");
         assert_eq!(settings.effective_region(), "south");
         assert_eq!(settings.effective_endpoint(), Some("http://127.0.0.1:1"));
-        assert!(settings.is_bucket_in_host);
-        assert_eq!(idle_keys(&config), ["rsm.config.chunk.size", "rsm.config.storage.s3.region"]);
+        assert!(settings.is_virtual_hosted);
+        assert_eq!(ignored_settings(&config), ["rsm.config.chunk.size", "rsm.config.storage.s3.region"]);
     }
 }

@@ -4,7 +4,7 @@ use std::num::NonZeroU16;
 use std::path::Path;
 use std::sync::Arc;
 
-use ottla_broker::{Broker, MetadataTopicShape, RemoteMetadata, RemoteMetadataParts};
+use ottla_broker::{Broker, MetadataTopicConfig, RemoteMetadata, RemoteMetadataParts};
 use ottla_ids::BrokerEpoch;
 use ottla_metadata::config::tiering::{
     DISKLESS_ENABLE, METADATA_PREFIX, Retention, SEGMENTS_TOPIC, STORE_URL, SYSTEM_ENABLE,
@@ -16,7 +16,7 @@ use ottla_object_store::{ObjectStore, URL_FORMS};
 use ottla_replicas::{LogStoreParts, RemoteStorageParts, ReplicaManager};
 
 use super::plug_in::PluginSettings;
-use super::store::{idle_keys, segment_store};
+use super::store::{ignored_settings, segment_store};
 use crate::error::StartError;
 use crate::node::Environment;
 
@@ -35,7 +35,7 @@ const SNAPSHOT_FILE: &str = "ottla-remote-log-metadata";
 /// A broker's validated tiered storage configuration.
 pub(crate) struct Tiering {
     pub(super) store: Arc<dyn ObjectStore>,
-    shape: MetadataTopicShape,
+    topic_config: MetadataTopicConfig,
 }
 
 /// Handle to running tiered storage.
@@ -50,7 +50,7 @@ impl Tiering {
     ///
     /// # Errors
     /// The configuration is invalid or has no object storage URL.
-    pub(crate) fn of(config: &ServerConfig) -> Result<Option<Self>, StartError> {
+    pub(crate) fn from_config(config: &ServerConfig) -> Result<Option<Self>, StartError> {
         warn_about_ignored_settings(config);
         if !config.flag(SYSTEM_ENABLE) {
             return Ok(None);
@@ -58,24 +58,24 @@ impl Tiering {
         let Some(store) = segment_store(config)? else {
             let hint = format!("set {STORE_URL} to {URL_FORMS}");
             return Err(
-                refused(format!("{SYSTEM_ENABLE}=true, but {STORE_URL} is not set")).hint(hint)
+                config_error(format!("{SYSTEM_ENABLE}=true, but {STORE_URL} is not set")).hint(hint)
             );
         };
         let built_in = broker::find(METADATA_MANAGER).and_then(|entry| entry.key.default);
         if let Some(class) = config.text(METADATA_MANAGER).filter(|class| Some(*class) != built_in)
         {
-            return Err(refused(format!(
+            return Err(config_error(format!(
                 "{METADATA_MANAGER}={class} is a Java class, which Ottla can't load; the segments that it lists would be lost"
             )));
         }
         let layers = Layers { broker: None, cluster: None, file: config.values() };
-        let in_force = |name: &str| {
+        let effective = |name: &str| {
             resolve::topic_value(topic::find(name).expect("a key of topics"), None, layers)
         };
         for unit in ["bytes", "ms"] {
-            Retention::of(unit, "log.", in_force).check_local().map_err(refused)?;
+            Retention::from_config(unit, "log.", effective).check_local().map_err(config_error)?;
         }
-        Ok(Some(Self { store, shape: shape(config).map_err(refused)? }))
+        Ok(Some(Self { store, topic_config: topic_config(config).map_err(config_error)? }))
     }
 
     /// Starts following the remote log metadata, and starts the background work for tiering,
@@ -89,14 +89,14 @@ impl Tiering {
     ) -> RunningTiering {
         tracing::info!(store = self.store.url(""), "tiered storage is on");
         let parts = RemoteMetadataParts {
-            shape: self.shape,
+            topic_config: self.topic_config,
             disk: Arc::clone(&environment.disk),
             snapshot_file: metadata_directory.join(SNAPSHOT_FILE),
         };
         let mut metadata = RemoteMetadata::start(broker, parts);
         let parts = RemoteStorageParts {
             store: Arc::clone(&self.store),
-            catalogue: metadata.catalogue(),
+            catalog: metadata.catalog(),
             metadata: metadata.log(),
         };
         let storage = broker.replicas.start_remote_storage(parts, &broker.values());
@@ -123,7 +123,7 @@ impl RunningTiering {
 ///
 /// # Errors
 /// A topic is tiered or diskless, so its acknowledged records may exist only in object storage.
-pub(crate) fn refuse_tiered_topics(image: &MetadataImage) -> Result<(), StartError> {
+pub(crate) fn reject_tiered_topics(image: &MetadataImage) -> Result<(), StartError> {
     let hint = format!("start with {SYSTEM_ENABLE}=true and {STORE_URL}");
     if let Some(topic) = image.diskless_topics().next() {
         let detail =
@@ -152,14 +152,14 @@ pub(super) fn tiered_topics(image: &MetadataImage) -> impl Iterator<Item = &Arc<
     tiered.filter_map(|(resource, _)| image.topics.by_name(&resource.name))
 }
 
-fn refused(detail: impl std::fmt::Display) -> StartError {
+fn config_error(detail: impl std::fmt::Display) -> StartError {
     StartError::new("cannot start tiered storage", detail)
 }
 
-fn shape(config: &ServerConfig) -> Result<MetadataTopicShape, String> {
+fn topic_config(config: &ServerConfig) -> Result<MetadataTopicConfig, String> {
     let keys = PluginSettings::new(config, METADATA_PREFIX);
     let count = |name| Ok::<_, String>(keys.parsed::<NonZeroU16>(name)?.map(NonZeroU16::get));
-    Ok(MetadataTopicShape {
+    Ok(MetadataTopicConfig {
         partitions: count(PARTITIONS)?.map_or(PARTITIONS_DEFAULT, i32::from),
         replication: count(REPLICATION)?.map(|count| i16::try_from(count).unwrap_or(i16::MAX)),
         min_isr: count(MIN_ISR)?.map(i32::from),
@@ -171,7 +171,7 @@ fn warn_about_ignored_settings(config: &ServerConfig) {
     let mut read = vec![PARTITIONS, REPLICATION, MIN_ISR];
     // An event is needed for as long as its segment exists, so the topic always retains all events.
     read.extend((keys.text(RETENTION) == Some("-1")).then_some(RETENTION));
-    let names = [idle_keys(config), keys.others(&read)].concat();
+    let names = [ignored_settings(config), keys.others(&read)].concat();
     if !names.is_empty() {
         tracing::warn!(
             "these tiered storage plugin settings have no effect in Ottla: {}",
@@ -187,7 +187,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn configurations_that_would_lose_records_or_protection_are_refused() {
+    fn configurations_that_would_lose_records_or_protection_are_rejected() {
         for (line, expected) in [
             ("", None),
             ("ottla.remote.storage.url=", Some("ottla.remote.storage.url is not set")),
@@ -201,7 +201,7 @@ mod tests {
         ] {
             let file = format!("{SYSTEM_ENABLE}=true\n{STORE_URL}=file:///store\n{line}");
             let (config, _) = ServerConfig::new(parse(&file)).expect("valid");
-            match (Tiering::of(&config).err(), expected) {
+            match (Tiering::from_config(&config).err(), expected) {
                 (None, None) => {}
                 (Some(error), Some(words)) => {
                     assert!(error.detail.contains(words), "{line}: {error}")

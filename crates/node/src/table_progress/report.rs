@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
-use ottla_coordinator_runtime::metrics::Families;
+use ottla_coordinator_runtime::metrics::MetricsWriter;
 use ottla_iceberg::{Incidents, PartitionHistory};
 use ottla_supervision::{Job, JobKind, JobMonitor};
 use ottla_time::MonotonicTime;
@@ -88,7 +88,7 @@ struct Target {
 
 impl TableReports {
     /// Writes the table metrics, if this broker leads any partition that has a table.
-    pub(crate) fn write_metrics(&self, metrics: &mut Families<'_>) -> fmt::Result {
+    pub(crate) fn write_metrics(&self, metrics: &mut MetricsWriter<'_>) -> fmt::Result {
         let reports = self.0.load();
         if reports.is_empty() {
             return Ok(());

@@ -10,7 +10,7 @@ use object_store::azure::{
 
 use super::Container;
 use crate::bucket::endpoint::{self, check_name};
-use crate::{AzureLogin, Environment, Secret, StoreSettings};
+use crate::{AzureCredentials, Environment, Secret, StoreSettings};
 
 const CONNECTION_STRING: &str = "AZURE_STORAGE_CONNECTION_STRING";
 const CLIENT_ID: &str = "AZURE_CLIENT_ID";
@@ -22,7 +22,7 @@ const TOKEN_FILE: &str = "AZURE_FEDERATED_TOKEN_FILE";
 pub(super) struct Access<'a> {
     pub endpoint: String,
     /// `None` for a Microsoft Entra ID identity.
-    login: Option<AzureLogin>,
+    credentials: Option<AzureCredentials>,
     environment: &'a Environment,
 }
 
@@ -33,7 +33,7 @@ impl<'a> Access<'a> {
     ) -> Result<Self, String> {
         let environment = &settings.environment;
         let mut endpoint = settings.endpoint.as_deref();
-        let mut login = settings.azure_login.clone();
+        let mut credentials = settings.azure_credentials.clone();
         let from_variables = || {
             secret(environment.get("AZURE_STORAGE_KEY"), environment.get("AZURE_STORAGE_SAS_TOKEN"))
         };
@@ -44,15 +44,15 @@ impl<'a> Access<'a> {
                 let own = secret(field(text, "AccountKey"), field(text, "SharedAccessSignature"));
                 let missing =
                     || format!("{CONNECTION_STRING} has no AccountKey or SharedAccessSignature");
-                login = Some(login.or(own).or_else(from_variables).ok_or_else(missing)?);
-            } else if login.is_none() {
+                credentials = Some(credentials.or(own).or_else(from_variables).ok_or_else(missing)?);
+            } else if credentials.is_none() {
                 return Err(format!("{CONNECTION_STRING} is not for the account {account}"));
             }
         }
-        let login = login.or_else(from_variables);
+        let credentials = credentials.or_else(from_variables);
         let public = container.public_endpoint();
         let endpoint = endpoint::parse("Azure Blob Storage", endpoint.unwrap_or(&public))?;
-        Ok(Self { endpoint, login, environment })
+        Ok(Self { endpoint, credentials, environment })
     }
 
     pub(super) fn add_to(
@@ -60,12 +60,12 @@ impl<'a> Access<'a> {
         builder: MicrosoftAzureBuilder,
     ) -> Result<MicrosoftAzureBuilder, String> {
         let builder = builder.with_endpoint(self.endpoint.clone());
-        let credential = match &self.login {
-            Some(AzureLogin::AccountKey(Secret(key))) => {
+        let credential = match &self.credentials {
+            Some(AzureCredentials::AccountKey(Secret(key))) => {
                 let key = AzureAccessKey::try_new(key.trim());
                 AzureCredential::AccessKey(key.map_err(|_| "the account key is not valid Base64")?)
             }
-            Some(AzureLogin::SasToken(Secret(token))) => {
+            Some(AzureCredentials::SasToken(Secret(token))) => {
                 let pairs = split_sas(token.trim()).ok().filter(|pairs| {
                     pairs.iter().any(|(name, _)| name == "sig") && !token.contains("://")
                 });
@@ -130,9 +130,9 @@ fn field<'t>(connection_string: &'t str, name: &str) -> Option<&'t str> {
     fields.find(|(found, _)| found.trim().eq_ignore_ascii_case(name)).map(|(_, value)| value.trim())
 }
 
-fn secret(account_key: Option<&str>, sas_token: Option<&str>) -> Option<AzureLogin> {
-    let key = account_key.map(|key| AzureLogin::AccountKey(Secret(key.to_owned())));
-    key.or_else(|| sas_token.map(|token| AzureLogin::SasToken(Secret(token.to_owned()))))
+fn secret(account_key: Option<&str>, sas_token: Option<&str>) -> Option<AzureCredentials> {
+    let key = account_key.map(|key| AzureCredentials::AccountKey(Secret(key.to_owned())));
+    key.or_else(|| sas_token.map(|token| AzureCredentials::SasToken(Secret(token.to_owned()))))
 }
 
 #[cfg(test)]
@@ -144,15 +144,15 @@ mod tests {
     /// Opening a store validates the endpoint without a request, so an invalid one shows which endpoint was chosen.
     #[test]
     fn blob_endpoint_of_the_same_account_applies_with_separate_credentials() {
-        let open = |account: &str, login: Option<AzureLogin>| {
+        let open = |account: &str, credentials: Option<AzureCredentials>| {
             let text = format!("AccountName={account};BlobEndpoint=ftp://a");
             let variables = [(CONNECTION_STRING, text.as_str()), ("AZURE_STORAGE_KEY", "a2V5")];
             let mut settings = StoreSettings::new(URL, Environment::new(variables));
-            settings.azure_login = login;
+            settings.azure_credentials = credentials;
             settings.open().map(drop)
         };
-        for login in [secret(Some("a2V5"), None), secret(None, Some("sig=a")), None] {
-            let error = open("account", login).unwrap_err();
+        for credentials in [secret(Some("a2V5"), None), secret(None, Some("sig=a")), None] {
+            let error = open("account", credentials).unwrap_err();
             assert!(error.contains("http://HOST:PORT"), "{error}");
         }
         assert_eq!(open("other", secret(Some("a2V5"), None)), Ok(()));

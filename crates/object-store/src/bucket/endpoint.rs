@@ -27,7 +27,7 @@ pub(crate) fn parse(service: &str, text: &str) -> Result<String, String> {
 
 /// Rejects a name that cannot be part of a host name or a path.
 pub(crate) fn check_name(what: &str, name: &str) -> Result<(), String> {
-    let is_plain = |letter: char| letter.is_ascii_alphanumeric() || "-._".contains(letter);
+    let is_plain = |character: char| character.is_ascii_alphanumeric() || "-._".contains(character);
     if !name.starts_with(char::is_alphanumeric) || !name.chars().all(is_plain) {
         return Err(format!(
             "the name of a {what} must start with a letter or digit and contain only letters, \
@@ -38,6 +38,6 @@ pub(crate) fn check_name(what: &str, name: &str) -> Result<(), String> {
 }
 
 /// Encodes a value for a query, or one segment of a path.
-pub(crate) fn escaped(text: &str) -> PercentEncode<'_> {
+pub(crate) fn percent_encoded(text: &str) -> PercentEncode<'_> {
     utf8_percent_encode(text, RESERVED)
 }

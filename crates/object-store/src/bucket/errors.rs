@@ -6,7 +6,7 @@ use crate::StoreError;
 
 /// Non-retriable S3 and Google Cloud Storage error codes. For a listing, the library exposes the
 /// status only in its error message.
-const REFUSALS: [&str; 16] = [
+const PERMANENT_ERRORS: [&str; 16] = [
     "AccessDenied",
     "AuthenticationRequired",
     "AuthorizationHeaderMalformed",
@@ -26,7 +26,7 @@ const REFUSALS: [&str; 16] = [
 ];
 
 /// Non-retriable Azure error codes, each with its usual remedy.
-const AZURE_REFUSALS: [(&str, &str); 10] = [
+const AZURE_PERMANENT_ERRORS: [(&str, &str); 10] = [
     ("AccountIsDisabled", "enable the storage account"),
     (
         "AuthenticationFailed",
@@ -46,36 +46,36 @@ const PERMISSIONS: &str =
     "grant the role Storage Blob Data Contributor, or use a SAS token with the permissions racwdl";
 
 /// Errors that a token service returns when it rejects credentials (RFC 6749, section 5.2).
-const OAUTH_REFUSALS: [&str; 3] = ["invalid_client", "invalid_grant", "unauthorized_client"];
+const OAUTH_REJECTIONS: [&str; 3] = ["invalid_client", "invalid_grant", "unauthorized_client"];
 
-pub(super) fn of_library(url: String, error: &Error) -> StoreError {
+pub(super) fn to_store_error(url: String, error: &Error) -> StoreError {
     let text = error.to_string();
     let code = element(&text, "Code").unwrap_or_default();
     let detail = detail(&text);
-    if let Some((_, hint)) = AZURE_REFUSALS.iter().find(|(refusal, _)| *refusal == code) {
-        return StoreError::Refused { url, detail: format!("{detail}; hint: {hint}") };
+    if let Some((_, hint)) = AZURE_PERMANENT_ERRORS.iter().find(|(known_code, _)| *known_code == code) {
+        return StoreError::Rejected { url, detail: format!("{detail}; hint: {hint}") };
     }
-    if let Some(refusal) = OAUTH_REFUSALS.iter().find(|name| text.contains(&format!("\"{name}\"")))
+    if let Some(known_code) = OAUTH_REJECTIONS.iter().find(|name| text.contains(&format!("\"{name}\"")))
     {
-        let detail = format!("the token service rejects the credentials ({refusal}): {detail}");
-        return StoreError::Refused { url, detail };
+        let detail = format!("the token service rejects the credentials ({known_code}): {detail}");
+        return StoreError::Rejected { url, detail };
     }
     match error {
-        _ if REFUSALS.contains(&code) => StoreError::Refused { url, detail },
+        _ if PERMANENT_ERRORS.contains(&code) => StoreError::Rejected { url, detail },
         // The library's own range check, which fails if the server did not return `InvalidRange`.
         Error::Generic { .. } if text.contains("Wanted range starting at") => {
-            StoreError::Refused { url, detail }
+            StoreError::Rejected { url, detail }
         }
         Error::NotFound { .. } => StoreError::NotFound { url },
         // The upload was already completed or aborted.
         _ if matches!(code, "NoSuchUpload" | "InvalidBlockList") => StoreError::NotFound { url },
         Error::AlreadyExists { source, .. }
-            if code == "BlobAlreadyExists" || is_failed_condition(&source.to_string()) =>
+            if code == "BlobAlreadyExists" || is_precondition_failure(&source.to_string()) =>
         {
             StoreError::AlreadyExists { url }
         }
         Error::PermissionDenied { .. } | Error::Unauthenticated { .. } => {
-            StoreError::Refused { url, detail }
+            StoreError::Rejected { url, detail }
         }
         _ => StoreError::Failed { url, detail },
     }
@@ -84,7 +84,7 @@ pub(super) fn of_library(url: String, error: &Error) -> StoreError {
 /// Returns true for status 412 or 304, which proves that the key exists. The library also reports
 /// every 409 as an existing object, but a 409 may only mean that another write to the key is in
 /// progress, and that write may still fail.
-fn is_failed_condition(text: &str) -> bool {
+fn is_precondition_failure(text: &str) -> bool {
     let status = text.split_once("non-2xx status code: ").and_then(|(_, rest)| rest.get(..3));
     matches!(status, Some("412" | "304"))
 }

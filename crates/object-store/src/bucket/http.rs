@@ -60,14 +60,14 @@ impl HttpService for Connections {
         let (head, body) = request.into_parts();
         let body = body.collect().await?.to_bytes();
         let limit = READ_TIMEOUT + Duration::from_secs(body.len() as u64 / BYTES_PER_SECOND_MIN);
-        let answer = self.0.open(Request::from_parts(head, body), limit).await;
-        let (head, mut body) = answer.map_err(of_library)?.into_parts();
+        let response = self.0.open(Request::from_parts(head, body), limit).await;
+        let (head, mut body) = response.map_err(to_library_error)?.into_parts();
         let mut read = BytesMut::new();
         loop {
             let next = tokio::time::timeout(READ_TIMEOUT, body.next())
                 .await
                 .map_err(|late| HttpError::new(HttpErrorKind::Timeout, late))?;
-            match next.map_err(of_library)? {
+            match next.map_err(to_library_error)? {
                 Some(bytes) => read.extend_from_slice(&bytes),
                 None => return Ok(Response::from_parts(head, read.freeze().into())),
             }
@@ -75,7 +75,7 @@ impl HttpService for Connections {
     }
 }
 
-fn of_library(error: ottla_http_client::HttpError) -> HttpError {
+fn to_library_error(error: ottla_http_client::HttpError) -> HttpError {
     let kind = match error {
         ottla_http_client::HttpError::Connect { .. } => HttpErrorKind::Connect,
         ottla_http_client::HttpError::Interrupted { .. } => HttpErrorKind::Interrupted,

@@ -11,13 +11,13 @@ use object_store::{ObjectStoreExt as _, Result, RetryConfig};
 use crate::Object;
 use crate::store::PAGE_OBJECTS;
 
-/// Maximum number of immediate retries, which stop after `RETRY_TIME`. The caller must handle
+/// Maximum number of immediate retries, which stop after `RETRY_TIMEOUT`. The caller must handle
 /// longer outages.
 const RETRIES: usize = 2;
-const RETRY_TIME: Duration = Duration::from_secs(10);
+const RETRY_TIMEOUT: Duration = Duration::from_secs(10);
 
-pub(crate) fn retries() -> RetryConfig {
-    RetryConfig { max_retries: RETRIES, retry_timeout: RETRY_TIME, ..RetryConfig::default() }
+pub(crate) fn retry_config() -> RetryConfig {
+    RetryConfig { max_retries: RETRIES, retry_timeout: RETRY_TIMEOUT, ..RetryConfig::default() }
 }
 
 /// The library's client for one bucket.

@@ -7,18 +7,18 @@ use object_store::client::HttpRequest;
 use object_store::path::Path;
 use serde::Deserialize;
 
-use super::endpoint::escaped;
+use super::endpoint::percent_encoded;
 use super::http::{self, Connections};
 
 #[derive(Deserialize)]
 struct Listing {
     #[serde(rename = "Upload", default)]
-    uploads: Vec<Listed>,
+    uploads: Vec<ListedUpload>,
 }
 
 #[derive(Deserialize)]
 #[serde(rename_all = "PascalCase")]
-struct Listed {
+struct ListedUpload {
     key: String,
     upload_id: String,
 }
@@ -40,7 +40,7 @@ impl UnfinishedUploads {
 
     /// Builds the request for [`Self::list`]. The caller must authorize it.
     pub(crate) fn request(&self, path: &Path) -> object_store::Result<HttpRequest> {
-        let uri = format!("{}?prefix={}&uploads=", self.address, escaped(path.as_ref()));
+        let uri = format!("{}?prefix={}&uploads=", self.address, percent_encoded(path.as_ref()));
         http::request(Method::GET, &uri)
     }
 
@@ -69,7 +69,7 @@ impl UnfinishedUploads {
             _ => return Err(http::unexpected(status, &body)),
         }
         let listing: Listing = quick_xml::de::from_str(&body).map_err(http::failure)?;
-        let of_key = listing.uploads.into_iter().filter(|upload| upload.key == path.as_ref());
-        Ok(of_key.map(|upload| upload.upload_id).collect())
+        let key_uploads = listing.uploads.into_iter().filter(|upload| upload.key == path.as_ref());
+        Ok(key_uploads.map(|upload| upload.upload_id).collect())
     }
 }

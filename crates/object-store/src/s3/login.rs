@@ -32,8 +32,8 @@ pub(super) fn add(
     settings: &StoreSettings,
 ) -> Result<AmazonS3Builder, String> {
     let environment = &settings.environment;
-    let given = settings.credentials.clone();
-    if let Some(fixed) = given.or_else(|| access_key(|name| environment.get(name))) {
+    let configured = settings.credentials.clone();
+    if let Some(fixed) = configured.or_else(|| access_key(|name| environment.get(name))) {
         let provider = StaticCredentialProvider::new(for_signing(fixed)?);
         return Ok(builder.with_credentials(Arc::new(provider)));
     }
@@ -73,7 +73,7 @@ pub(super) fn for_signing(credentials: Credentials) -> Result<AwsCredential, Str
     let Credentials { key_id, secret, session_token } = credentials;
     let token = session_token.map(|token| token.0);
     let mut in_headers = key_id.chars().chain(token.as_deref().unwrap_or_default().chars());
-    if !in_headers.all(|letter| letter.is_ascii_graphic()) {
+    if !in_headers.all(|character| character.is_ascii_graphic()) {
         return Err("the access key for S3 contains spaces or non-ASCII characters".to_owned());
     }
     Ok(AwsCredential { key_id, secret_key: secret.0, token })
@@ -86,17 +86,17 @@ mod tests {
     use crate::bucket::http::Connections;
 
     #[test]
-    fn settings_come_before_variables_and_those_before_the_profile() {
+    fn settings_override_environment_which_overrides_profile() {
         let file = tempfile::NamedTempFile::new().expect("a file");
         let profiles = "[default]\r\naws_access_key_id = usual # first\r\naws_secret_access_key=s\r\n\
                         [ other ]\naws_access_key_id=other\naws_secret_access_key=s\n[empty]\n";
         std::fs::write(file.path(), profiles).expect("written");
         let runtime = tokio::runtime::Runtime::new().expect("a runtime");
-        let key_id = |given: Option<&str>, variables: &[(&str, &str)]| {
+        let key_id = |configured: Option<&str>, variables: &[(&str, &str)]| {
             let path = ("AWS_SHARED_CREDENTIALS_FILE", file.path().to_str().expect("UTF-8"));
             let environment = Environment::new([path].iter().chain(variables).copied());
             let mut settings = StoreSettings::new("s3://bucket", environment);
-            settings.credentials = given.and_then(|given| access_key(|_| Some(given)));
+            settings.credentials = configured.and_then(|configured| access_key(|_| Some(configured)));
             let builder = add(AmazonS3Builder::new(), &settings)?;
             let client =
                 builder.with_bucket_name("bucket").with_http_connector(Connections::default());

@@ -60,7 +60,7 @@ async fn only_an_existing_blob_or_a_failed_condition_proves_that_a_key_is_taken(
 }
 
 #[tokio::test]
-async fn missing_container_and_wrong_credentials_are_no_missing_blob() {
+async fn missing_container_and_bad_credentials_are_not_reported_as_not_found() {
     for (status, code, hint) in [
         (404, "ContainerNotFound", "create the container"),
         (403, "AuthenticationFailed", "SAS token"),
@@ -69,7 +69,7 @@ async fn missing_container_and_wrong_credentials_are_no_missing_blob() {
         let (store, _requests) = container(move |_| error(status, code));
         let listed = store.list("", None).await.map(drop);
         for outcome in [store.get("a").await.map(drop), store.delete("a").await, listed] {
-            let Err(StoreError::Refused { detail, .. }) = outcome else { panic!("{outcome:?}") };
+            let Err(StoreError::Rejected { detail, .. }) = outcome else { panic!("{outcome:?}") };
             assert!(detail.starts_with(code) && detail.contains(hint), "{detail}");
             assert!(!detail.contains('\n'), "{detail}");
         }

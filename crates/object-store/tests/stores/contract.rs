@@ -21,7 +21,7 @@ async fn single_objects(store: &dyn ObjectStore) {
     assert_eq!(again, Err(StoreError::AlreadyExists { url: store.url(key) }));
     assert_eq!(store.get_range(key, 1..99).await, Ok("irst".into()));
     let beyond = store.get_range(key, 5..9).await;
-    assert!(matches!(beyond, Err(StoreError::Refused { .. })), "{beyond:?}");
+    assert!(matches!(beyond, Err(StoreError::Rejected { .. })), "{beyond:?}");
     store.put(key, "replaced".into()).await.expect("written");
     assert_eq!(store.size(key).await, Ok(8));
     assert_eq!(store.list("a=1/t+", None).await.expect("listed")[0].key, key);
@@ -32,7 +32,7 @@ async fn single_objects(store: &dyn ObjectStore) {
     assert_eq!(store.size(key).await, Err(StoreError::NotFound { url: store.url(key) }));
     for wrong in ["", "/a", "a//b", "../a", "a\n"] {
         let written = store.put(wrong, Bytes::new()).await;
-        assert!(matches!(written, Err(StoreError::Refused { .. })), "{wrong:?}: {written:?}");
+        assert!(matches!(written, Err(StoreError::Rejected { .. })), "{wrong:?}: {written:?}");
     }
 }
 

@@ -34,7 +34,7 @@ async fn deletion_ignores_a_missing_object_but_not_a_missing_bucket() {
     assert_eq!(store.delete("a").await, Ok(()));
     let (store, _requests) = bucket(|_| error(404, "NoSuchBucket"));
     let outcome = store.delete("a").await;
-    assert!(matches!(outcome, Err(StoreError::Refused { .. })), "{outcome:?}");
+    assert!(matches!(outcome, Err(StoreError::Rejected { .. })), "{outcome:?}");
 }
 
 #[tokio::test]

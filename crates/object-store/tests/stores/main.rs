@@ -16,9 +16,9 @@ use ottla_object_store::{
 };
 
 #[tokio::test]
-async fn a_folder_and_the_memory_keep_the_contract() {
-    let folder = tempfile::tempdir().expect("a directory");
-    let url = format!("file://{}/not/there/yet", folder.path().display());
+async fn directory_and_memory_stores_satisfy_the_contract() {
+    let directory = tempfile::tempdir().expect("a directory");
+    let url = format!("file://{}/not/there/yet", directory.path().display());
     let store = StoreSettings::new(&url, Environment::default()).open().expect("a folder");
     contract::check(store, 3).await;
     // More objects than fit in one page of a listing.
@@ -40,10 +40,10 @@ async fn a_late_write_outlives_the_deletion_that_followed_it() {
 }
 
 #[tokio::test]
-async fn link_without_a_target_is_not_taken_for_an_existing_object() {
-    let folder = tempfile::tempdir().expect("a directory");
-    let link = folder.path().join("link");
-    std::os::unix::fs::symlink(folder.path().join("not-mounted"), &link).expect("a link");
+async fn dangling_symlink_is_not_an_existing_object() {
+    let directory = tempfile::tempdir().expect("a directory");
+    let link = directory.path().join("link");
+    std::os::unix::fs::symlink(directory.path().join("not-mounted"), &link).expect("a link");
     let url = format!("file://{}", link.display());
     let store = StoreSettings::new(&url, Environment::default()).open().expect("a folder");
     let outcome = store.put_if_absent("a", Bytes::new()).await;

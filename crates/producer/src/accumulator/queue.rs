@@ -18,23 +18,23 @@ use ottla_client_core::TopicPartition;
 use ottla_wire::records::BuildError;
 use tokio::sync::OwnedSemaphorePermit;
 
-use super::{Added, Rules};
-use crate::batch::{Content, Millis, OpenBatch, Order, SealedBatch};
+use super::{AppendResult, BatchConfig};
+use crate::batch::{RecordContent, Millis, OpenBatch, BatchOrder, SealedBatch};
 use crate::config::IDEMPOTENT_IN_FLIGHT_MAX;
-use crate::delivery::{BatchedRecord, Outcome, PendingDelivery};
-use crate::sequences::{Identity, Sequences};
+use crate::delivery::{BatchedRecord, BatchCompletion, PendingDelivery};
+use crate::sequences::{ProducerIdentity, Sequences};
 
 /// Batches of one partition.
 #[derive(Debug, Default)]
-pub(super) struct Queue {
+pub(super) struct PartitionQueue {
     /// Batches awaiting a retry, in order. They are sent before the open batches.
-    pub(super) again: VecDeque<SealedBatch>,
+    pub(super) retries: VecDeque<SealedBatch>,
     /// Batches that have not been sent yet. Only the last one accepts records.
     pub(super) open: VecDeque<OpenBatch>,
-    pub(super) in_flight: Vec<InFlight>,
+    pub(super) in_flight: Vec<InFlightBatch>,
     /// The most recently sent batches with sequence numbers, as many as a broker caches per
     /// producer.
-    remembered: VecDeque<Order>,
+    recently_sent: VecDeque<BatchOrder>,
     pub(super) sequences: Sequences,
     pub(super) problem: Option<SequenceProblem>,
 }
@@ -53,29 +53,29 @@ pub(super) enum SequenceProblem {
 
 /// A batch in a request to the broker.
 #[derive(Debug)]
-pub(super) struct InFlight {
-    order: Order,
+pub(super) struct InFlightBatch {
+    order: BatchOrder,
     pub(super) expires_at: Millis,
     pub(super) count: i32,
-    pub(super) outcome: Arc<Outcome>,
+    pub(super) completion: Arc<BatchCompletion>,
 }
 
-impl Queue {
+impl PartitionQueue {
     /// Adds a record to the last batch, or to a new one if there is memory for it.
     pub(super) fn add(
         &mut self,
-        rules: &Rules,
+        config: &BatchConfig,
         ratio: f32,
         partition: &TopicPartition,
-        content: &Content<'_>,
+        content: &RecordContent<'_>,
         memory: &mut Option<OwnedSemaphorePermit>,
         now: Millis,
-    ) -> Result<Option<Added>, BuildError> {
-        let size = rules.batch_size;
-        let begins = !self.open.back().is_some_and(|last| last.has_room(content, ratio, size));
-        if begins {
+    ) -> Result<Option<AppendResult>, BuildError> {
+        let size = config.batch_size;
+        let needs_new_batch = !self.open.back().is_some_and(|last| last.has_room(content, ratio, size));
+        if needs_new_batch {
             let Some(permit) = memory.take() else { return Ok(None) };
-            let Rules { compression, is_transactional, .. } = *rules;
+            let BatchConfig { compression, is_transactional, .. } = *config;
             let partition = partition.clone();
             let memory = Some(permit);
             let batch = OpenBatch::new(partition, compression, is_transactional, now, memory, size);
@@ -84,10 +84,10 @@ impl Queue {
         let waiting = self.open.len();
         let Some(last) = self.open.back_mut() else { return Ok(None) };
         let bytes_before = last.size();
-        let (index, outcome) = match last.append(content) {
+        let (index, completion) = match last.append(content) {
             Ok(added) => added,
             Err(error) => {
-                if begins {
+                if needs_new_batch {
                     self.open.pop_back();
                 }
                 return Err(error);
@@ -100,33 +100,33 @@ impl Queue {
             key_size: length(content.key),
             value_size: length(content.value),
         };
-        Ok(Some(Added {
-            delivery: PendingDelivery { outcome, first: index, record },
+        Ok(Some(AppendResult {
+            delivery: PendingDelivery { completion, first: index, record },
             // If an earlier complete batch is queued, the sender has already been woken and is
             // waiting for the broker.
-            wake: if begins { waiting <= 2 } else { batch_complete && waiting == 1 },
+            wake: if needs_new_batch { waiting <= 2 } else { batch_complete && waiting == 1 },
             bytes: last.size() - bytes_before,
             batch_complete,
         }))
     }
 
     pub(super) fn is_idle(&self) -> bool {
-        self.again.is_empty() && self.open.is_empty() && self.in_flight.is_empty()
+        self.retries.is_empty() && self.open.is_empty() && self.in_flight.is_empty()
     }
 
-    pub(super) fn waits(&self) -> bool {
-        !self.again.is_empty() || !self.open.is_empty()
+    pub(super) fn has_queued_batches(&self) -> bool {
+        !self.retries.is_empty() || !self.open.is_empty()
     }
 
     /// Returns when the first batch will be ready, or `None` if it must wait for another batch.
-    pub(super) fn ready_at(&self, rules: &Rules, ratio: f32, flushing: bool) -> Option<Millis> {
-        if rules.one_at_a_time && !self.in_flight.is_empty() {
+    pub(super) fn ready_at(&self, config: &BatchConfig, ratio: f32, flushing: bool) -> Option<Millis> {
+        if config.one_at_a_time && !self.in_flight.is_empty() {
             return None;
         }
-        if let Some(front) = self.again.front() {
+        if let Some(front) = self.retries.front() {
             // Batches in flight with lower sequences come first, or the broker sees a gap.
             let overtakes = self.in_flight.iter().any(|batch| batch.order < front.order);
-            let ordered = front.base_sequence.is_some() || rules.one_at_a_time;
+            let ordered = front.base_sequence.is_some() || config.one_at_a_time;
             return if overtakes && ordered { None } else { Some(front.not_before) };
         }
         // After a disconnect, batches are requeued one at a time, so some are resent while others
@@ -138,10 +138,10 @@ impl Queue {
             return None;
         }
         let front = self.open.front()?;
-        if self.open.len() > 1 || flushing || front.is_full(ratio, rules.batch_size) {
+        if self.open.len() > 1 || flushing || front.is_full(ratio, config.batch_size) {
             return Some(0);
         }
-        Some(front.created_at.saturating_add(rules.linger))
+        Some(front.created_at.saturating_add(config.linger))
     }
 
     /// Returns true if another batch would evict an in-flight batch from the broker's
@@ -150,7 +150,7 @@ impl Queue {
     /// broker has already become the leader.
     fn would_evict_in_flight_batch(&self) -> bool {
         let oldest =
-            self.remembered.front().filter(|_| self.remembered.len() == IDEMPOTENT_IN_FLIGHT_MAX);
+            self.recently_sent.front().filter(|_| self.recently_sent.len() == IDEMPOTENT_IN_FLIGHT_MAX);
         oldest.is_some_and(|oldest| self.in_flight.iter().any(|batch| batch.order == *oldest))
     }
 
@@ -161,32 +161,32 @@ impl Queue {
         }
     }
 
-    pub(super) fn gave_up(&mut self, batch: &SealedBatch) {
+    pub(super) fn abandon(&mut self, batch: &SealedBatch) {
         match batch.base_sequence {
             Some(_) if batch.may_be_written => self.report(SequenceProblem::Unresolved),
-            Some(_) => self.misses(&batch.order),
+            Some(_) => self.mark_unwritten(&batch.order),
             None => {}
         }
     }
 
     /// Records that a batch failed without being written. Earlier batches may have been written.
-    pub(super) fn misses(&mut self, order: &Order) {
-        let is_last = !self.is_open_before(order);
+    pub(super) fn mark_unwritten(&mut self, order: &BatchOrder) {
+        let is_last = !self.has_outstanding_before(order);
         self.report(if is_last { SequenceProblem::Gap } else { SequenceProblem::Unresolved });
     }
 
-    pub(super) fn is_open_before(&self, order: &Order) -> bool {
+    pub(super) fn has_outstanding_before(&self, order: &BatchOrder) -> bool {
         let in_flight = self.in_flight.iter().map(|batch| &batch.order);
-        let mut open = in_flight.chain(self.again.iter().map(|batch| &batch.order));
+        let mut open = in_flight.chain(self.retries.iter().map(|batch| &batch.order));
         open.any(|other| other < order)
     }
 
     /// Returns whether the partition needs a newer epoch than that of `identity`. Also resolves
     /// failed batches once all other batches have completed.
-    pub(super) fn needs_new_epoch(&mut self, identity: Option<Identity>) -> bool {
+    pub(super) fn needs_new_epoch(&mut self, identity: Option<ProducerIdentity>) -> bool {
         let Some(identity) = identity else { return false };
-        let is_settled = self.again.is_empty() && self.in_flight.is_empty();
-        if self.problem == Some(SequenceProblem::Unresolved) && is_settled {
+        let is_complete = self.retries.is_empty() && self.in_flight.is_empty();
+        if self.problem == Some(SequenceProblem::Unresolved) && is_complete {
             // If the broker accepted a later sequence number, it must have the failed batch too.
             self.problem = Some(SequenceProblem::Gap).filter(|_| !self.sequences.is_complete());
         }
@@ -195,21 +195,21 @@ impl Queue {
 
     /// Returns whether the first batch can be sent, renumbering the queued retries for `identity`
     /// if necessary.
-    pub(super) fn prepare_to_send(&mut self, identity: Option<Identity>) -> bool {
+    pub(super) fn prepare_to_send(&mut self, identity: Option<ProducerIdentity>) -> bool {
         let Some(identity) = identity else { return true };
         let is_stale = self.sequences.is_stale(identity);
         match self.problem {
-            Some(SequenceProblem::Unresolved) => return !self.again.is_empty(),
+            Some(SequenceProblem::Unresolved) => return !self.retries.is_empty(),
             Some(SequenceProblem::Gap) if !is_stale || !self.in_flight.is_empty() => return false,
             // Batches keep their sequence numbers until they complete.
-            None if !is_stale || !self.again.is_empty() => return true,
+            None if !is_stale || !self.retries.is_empty() => return true,
             None if !self.in_flight.is_empty() => return false,
             Some(SequenceProblem::Gap) | None => {}
         }
         self.problem = None;
-        self.remembered.clear();
+        self.recently_sent.clear();
         self.sequences.restart(identity);
-        for batch in &mut self.again {
+        for batch in &mut self.retries {
             let first = self.sequences.take(batch.count);
             batch.renumber(identity, first);
         }
@@ -217,7 +217,7 @@ impl Queue {
     }
 
     pub(super) fn front_size(&self) -> usize {
-        match self.again.front() {
+        match self.retries.front() {
             Some(sealed) => sealed.bytes.len(),
             None => self.open.front().map_or(0, OpenBatch::size),
         }
@@ -226,32 +226,32 @@ impl Queue {
     pub(super) fn take(
         &mut self,
         order: u64,
-        identity: Option<Identity>,
-    ) -> Result<SealedBatch, (Arc<Outcome>, BuildError)> {
-        if let Some(sealed) = self.again.pop_front() {
+        identity: Option<ProducerIdentity>,
+    ) -> Result<SealedBatch, (Arc<BatchCompletion>, BuildError)> {
+        if let Some(sealed) = self.retries.pop_front() {
             return Ok(sealed);
         }
         let open = self.open.pop_front().expect("the queue has a ready batch");
         let numbers = identity.map(|identity| (identity, self.sequences.take(open.count())));
-        open.seal(Order::new(order), numbers)
+        open.seal(BatchOrder::new(order), numbers)
     }
 
-    pub(super) fn depart(&mut self, batch: &SealedBatch, delivery_timeout: Millis) {
-        if batch.base_sequence.is_some() && !self.remembered.contains(&batch.order) {
-            if self.remembered.len() == IDEMPOTENT_IN_FLIGHT_MAX {
-                self.remembered.pop_front();
+    pub(super) fn add_in_flight(&mut self, batch: &SealedBatch, delivery_timeout: Millis) {
+        if batch.base_sequence.is_some() && !self.recently_sent.contains(&batch.order) {
+            if self.recently_sent.len() == IDEMPOTENT_IN_FLIGHT_MAX {
+                self.recently_sent.pop_front();
             }
-            self.remembered.push_back(batch.order.clone());
+            self.recently_sent.push_back(batch.order.clone());
         }
-        self.in_flight.push(InFlight {
+        self.in_flight.push(InFlightBatch {
             order: batch.order.clone(),
             expires_at: batch.created_at.saturating_add(delivery_timeout),
             count: batch.count,
-            outcome: Arc::clone(&batch.outcome),
+            completion: Arc::clone(&batch.completion),
         });
     }
 
-    pub(super) fn arrive(&mut self, order: &Order) {
+    pub(super) fn remove_in_flight(&mut self, order: &BatchOrder) {
         self.in_flight.retain(|batch| batch.order != *order);
     }
 }

@@ -8,10 +8,10 @@ use tokio::sync::Semaphore;
 
 use super::*;
 
-const IDENTITY: Identity = Identity { producer_id: 9, epoch: 0 };
+const IDENTITY: ProducerIdentity = ProducerIdentity { producer_id: 9, epoch: 0 };
 
-fn rules() -> Rules {
-    Rules {
+fn config() -> BatchConfig {
+    BatchConfig {
         batch_size: 300,
         linger: 5,
         delivery_timeout: 1000,
@@ -23,44 +23,44 @@ fn rules() -> Rules {
     }
 }
 
-fn add(accumulator: &mut Accumulator, partition: i32, now: Millis) -> Added {
+fn add(accumulator: &mut Accumulator, partition: i32, now: Millis) -> AppendResult {
     let memory = Arc::new(Semaphore::new(1)).try_acquire_owned().ok();
     let value = [7; 100];
-    let content = Content { timestamp: 1, key: None, value: Some(&value), headers: &[] };
+    let content = RecordContent { timestamp: 1, key: None, value: Some(&value), headers: &[] };
     let key = TopicPartition::new("t", partition);
     let added = accumulator.add(&key, &content, &mut { memory }, now);
     added.expect("valid").expect("memory was reserved")
 }
 
-fn drain(accumulator: &mut Accumulator, now: Millis, identity: Option<Identity>) -> Drained {
+fn drain(accumulator: &mut Accumulator, now: Millis, identity: Option<ProducerIdentity>) -> DrainResult {
     let leader = |key: &TopicPartition| Some(key.partition % 2).filter(|_| key.partition < 10);
-    accumulator.drain(now, &routes(&leader, identity))
+    accumulator.drain(now, &drain_context(&leader, identity))
 }
 
-fn routes(
+fn drain_context(
     leader: &dyn Fn(&TopicPartition) -> Option<i32>,
-    identity: Option<Identity>,
-) -> Routes<'_> {
-    Routes { leader, may_send: &|_| true, may_write: &|_| true, identity, is_ending: false }
+    identity: Option<ProducerIdentity>,
+) -> DrainContext<'_> {
+    DrainContext { leader, may_send: &|_| true, may_write: &|_| true, identity, is_ending: false }
 }
 
-fn only(drained: Drained) -> SealedBatch {
+fn only(drained: DrainResult) -> SealedBatch {
     let mut batches: Vec<SealedBatch> = drained.by_leader.into_values().flatten().collect();
     assert_eq!(batches.len(), 1);
     batches.remove(0)
 }
 
 /// Completes the first batch, so that later batches may be in flight concurrently.
-fn begin(accumulator: &mut Accumulator, identity: Option<Identity>) {
+fn begin(accumulator: &mut Accumulator, identity: Option<ProducerIdentity>) {
     accumulator.flushes = 1;
     add(accumulator, 0, 0);
     let first = only(drain(accumulator, 0, identity));
-    accumulator.settled(&first);
+    accumulator.complete(&first);
 }
 
 #[test]
 fn batches_are_sent_when_full_or_after_linger_ms() {
-    let mut accumulator = Accumulator::new(rules());
+    let mut accumulator = Accumulator::new(config());
     assert!(add(&mut accumulator, 0, 0).wake);
     let drained = drain(&mut accumulator, 4, None);
     assert!(drained.by_leader.is_empty());
@@ -81,7 +81,7 @@ fn batches_are_sent_when_full_or_after_linger_ms() {
 
 #[test]
 fn the_sender_is_woken_once_for_the_batches_that_wait_for_a_broker() {
-    let mut accumulator = Accumulator::new(rules());
+    let mut accumulator = Accumulator::new(config());
     begin(&mut accumulator, None);
     accumulator.flushes = 0;
     let woken: Vec<bool> = (0..8).map(|_| add(&mut accumulator, 0, 0).wake).collect();
@@ -95,22 +95,22 @@ fn the_sender_is_woken_once_for_the_batches_that_wait_for_a_broker() {
 }
 
 #[test]
-fn records_without_keys_move_on_between_two_batches() {
-    let mut accumulator = Accumulator::new(rules());
+fn records_without_keys_switch_partitions_between_batches() {
+    let mut accumulator = Accumulator::new(config());
     let topic: Arc<str> = "t".into();
-    let choice = Choice { topic: &topic, key: None, partition_count: 2, available: &|| vec![0, 1] };
+    let input = PartitionerInput { topic: &topic, key: None, partition_count: 2, available: &|| vec![0, 1] };
     let mut chosen = Vec::new();
-    for chance in [0, 0, 0, 0, 1, 1, 1, 1, 0] {
+    for random in [0, 0, 0, 0, 1, 1, 1, 1, 0] {
         // A record that does not fit completes the batch and chooses a partition again.
         let value = [7; 100];
-        let content = Content { timestamp: 1, key: None, value: Some(&value), headers: &[] };
-        let first = accumulator.choose(&choice, || chance);
+        let content = RecordContent { timestamp: 1, key: None, value: Some(&value), headers: &[] };
+        let first = accumulator.choose_partition(&input, || random);
         let key = TopicPartition::new("t", first);
         let added = accumulator.add(&key, &content, &mut None, 0).expect("valid");
         let partition = match added {
             Some(_) => first,
             None => {
-                let partition = accumulator.choose(&choice, || chance);
+                let partition = accumulator.choose_partition(&input, || random);
                 add(&mut accumulator, partition, 0);
                 partition
             }
@@ -121,8 +121,8 @@ fn records_without_keys_move_on_between_two_batches() {
 }
 
 #[test]
-fn returned_batches_are_not_overtaken() {
-    let mut accumulator = Accumulator::new(rules());
+fn requeued_batches_are_not_overtaken() {
+    let mut accumulator = Accumulator::new(config());
     begin(&mut accumulator, Some(IDENTITY));
     for now in [0, 10, 20] {
         add(&mut accumulator, 0, now);
@@ -139,27 +139,27 @@ fn returned_batches_are_not_overtaken() {
     // The second batch is rejected as out of order while the first is still in flight.
     let order = second.order.clone();
     let sequence = second.base_sequence;
-    accumulator.returned(&order, vec![second]);
+    accumulator.requeue(&order, vec![second]);
     assert!(drain(&mut accumulator, 23, Some(IDENTITY)).by_leader.is_empty());
     let order = first.order.clone();
-    accumulator.returned(&order, vec![first]);
+    accumulator.requeue(&order, vec![first]);
     let first = only(drain(&mut accumulator, 24, Some(IDENTITY)));
     assert_eq!(first.base_sequence, Some(1));
     assert!(drain(&mut accumulator, 24, Some(IDENTITY)).by_leader.is_empty());
-    accumulator.settled(&first);
+    accumulator.complete(&first);
     let second = only(drain(&mut accumulator, 25, Some(IDENTITY)));
     assert!(accumulator.is_next(&second));
     assert_eq!(second.base_sequence, sequence);
-    accumulator.settled(&second);
+    accumulator.complete(&second);
     let third = only(drain(&mut accumulator, 26, Some(IDENTITY)));
-    accumulator.settled(&third);
+    accumulator.complete(&third);
     assert!(accumulator.is_empty());
 }
 
 #[test]
 fn batches_in_flight_stay_within_the_number_that_a_broker_remembers() {
     for identity in [Some(IDENTITY), None] {
-        let mut accumulator = Accumulator::new(rules());
+        let mut accumulator = Accumulator::new(config());
         begin(&mut accumulator, identity);
         let mut send = |now| {
             add(&mut accumulator, 0, now);
@@ -172,11 +172,11 @@ fn batches_in_flight_stay_within_the_number_that_a_broker_remembers() {
         // The first is returned and sent again before the others are returned.
         let first = sent.remove(0);
         let order = first.order.clone();
-        accumulator.returned(&order, vec![first]);
+        accumulator.requeue(&order, vec![first]);
         let first = only(drain(&mut accumulator, 6, identity));
         assert_eq!(first.order, order);
         assert!(drain(&mut accumulator, 6, identity).by_leader.is_empty());
-        accumulator.settled(&first);
+        accumulator.complete(&first);
         let drained = drain(&mut accumulator, 7, identity);
         assert_eq!(drained.by_leader.is_empty(), identity.is_none(), "{identity:?}");
     }
@@ -184,8 +184,8 @@ fn batches_in_flight_stay_within_the_number_that_a_broker_remembers() {
 
 /// One batch may be stuck on a dead broker while the others go to the new leader.
 #[test]
-fn no_batch_is_sent_that_would_push_one_in_flight_out_of_the_memory_of_a_broker() {
-    let mut accumulator = Accumulator::new(rules());
+fn no_batch_evicts_an_in_flight_batch_from_the_broker_cache() {
+    let mut accumulator = Accumulator::new(config());
     begin(&mut accumulator, Some(IDENTITY));
     let send = |accumulator: &mut Accumulator, now| {
         add(accumulator, 0, now);
@@ -195,107 +195,107 @@ fn no_batch_is_sent_that_would_push_one_in_flight_out_of_the_memory_of_a_broker(
     let late = send(&mut accumulator, 1).expect("there is capacity");
     for now in 2..6 {
         let later = send(&mut accumulator, now).expect("there is capacity");
-        accumulator.settled(&later);
+        accumulator.complete(&later);
     }
     assert!(send(&mut accumulator, 6).is_none(), "four batches followed the in-flight batch");
-    accumulator.settled(&late);
+    accumulator.complete(&late);
     assert!(send(&mut accumulator, 7).is_some());
 }
 
 #[test]
 fn sequences_restart_under_the_next_epoch_after_a_gap() {
-    let mut accumulator = Accumulator::new(rules());
+    let mut accumulator = Accumulator::new(config());
     begin(&mut accumulator, Some(IDENTITY));
     add(&mut accumulator, 0, 0);
     let lost = only(drain(&mut accumulator, 0, Some(IDENTITY)));
     add(&mut accumulator, 0, 1);
-    let behind = only(drain(&mut accumulator, 1, Some(IDENTITY)));
+    let following = only(drain(&mut accumulator, 1, Some(IDENTITY)));
     add(&mut accumulator, 0, 2);
-    accumulator.abandoned(&lost);
+    accumulator.abandon(&lost);
     let drained = drain(&mut accumulator, 2, Some(IDENTITY));
     assert!(drained.needs_new_epoch && drained.by_leader.is_empty());
     let next = IDENTITY.next().expect("the epoch is not exhausted");
     assert!(drain(&mut accumulator, 3, Some(next)).by_leader.is_empty(), "a batch is in flight");
-    let order = behind.order.clone();
-    accumulator.returned(&order, vec![behind]);
-    let behind = only(drain(&mut accumulator, 4, Some(next)));
-    assert_eq!(behind.base_sequence, Some(0));
+    let order = following.order.clone();
+    accumulator.requeue(&order, vec![following]);
+    let following = only(drain(&mut accumulator, 4, Some(next)));
+    assert_eq!(following.base_sequence, Some(0));
     assert!(
         drain(&mut accumulator, 4, Some(next)).by_leader.is_empty(),
         "only one batch is in flight until the first is acknowledged"
     );
-    accumulator.settled(&behind);
+    accumulator.complete(&following);
     let newest = only(drain(&mut accumulator, 4, Some(next)));
     assert_eq!(newest.base_sequence, Some(1));
 }
 
 #[test]
 fn possibly_written_batches_keep_their_sequence_until_settled() {
-    for behind_is_written in [false, true] {
-        let mut accumulator = Accumulator::new(rules());
+    for following_is_written in [false, true] {
+        let mut accumulator = Accumulator::new(config());
         begin(&mut accumulator, Some(IDENTITY));
         let mut send = |now| {
             add(&mut accumulator, 0, now);
             only(drain(&mut accumulator, now, Some(IDENTITY)))
         };
         let mut lost = send(0);
-        let mut behind = send(1);
-        let number = behind.base_sequence;
+        let mut following = send(1);
+        let number = following.base_sequence;
         // The connection closed, so either batch may have been written. The first has expired.
         lost.may_be_written = true;
-        behind.may_be_written = true;
-        let order = behind.order.clone();
-        accumulator.returned(&order, vec![behind]);
-        accumulator.abandoned(&lost);
+        following.may_be_written = true;
+        let order = following.order.clone();
+        accumulator.requeue(&order, vec![following]);
+        accumulator.abandon(&lost);
         add(&mut accumulator, 0, 2);
         let drained = drain(&mut accumulator, 2, Some(IDENTITY));
         assert!(!drained.needs_new_epoch);
-        let behind = only(drained);
-        assert_eq!(behind.base_sequence, number, "a possibly written batch keeps its sequence");
+        let following = only(drained);
+        assert_eq!(following.base_sequence, number, "a possibly written batch keeps its sequence");
         let drained = drain(&mut accumulator, 3, Some(IDENTITY));
         assert!(drained.by_leader.is_empty() && !drained.needs_new_epoch);
-        assert!(accumulator.is_next(&behind));
+        assert!(accumulator.is_next(&following));
         let mut identity = IDENTITY;
-        if behind_is_written {
-            accumulator.settled(&behind);
+        if following_is_written {
+            accumulator.complete(&following);
         } else {
-            accumulator.abandoned(&behind);
+            accumulator.abandon(&following);
             assert!(drain(&mut accumulator, 4, Some(identity)).needs_new_epoch);
             identity = identity.next().expect("the epoch is not exhausted");
         }
         let newest = only(drain(&mut accumulator, 5, Some(identity)));
-        let expected = if behind_is_written { number.map(|first| first + 1) } else { Some(0) };
+        let expected = if following_is_written { number.map(|first| first + 1) } else { Some(0) };
         assert_eq!(newest.base_sequence, expected);
     }
 }
 
 #[test]
 fn batches_before_a_gap_keep_their_sequence() {
-    let mut accumulator = Accumulator::new(rules());
+    let mut accumulator = Accumulator::new(config());
     begin(&mut accumulator, Some(IDENTITY));
     let mut send = |now| {
         add(&mut accumulator, 0, now);
         only(drain(&mut accumulator, now, Some(IDENTITY)))
     };
     let mut before = send(0);
-    let refused = send(1);
+    let rejected = send(1);
     before.may_be_written = true;
     let order = before.order.clone();
     let bytes = before.bytes.clone();
-    accumulator.returned(&order, vec![before]);
-    accumulator.abandoned(&refused);
+    accumulator.requeue(&order, vec![before]);
+    accumulator.abandon(&rejected);
     let drained = drain(&mut accumulator, 2, Some(IDENTITY));
     assert!(!drained.needs_new_epoch);
     let before = only(drained);
     assert_eq!(before.bytes, bytes);
-    accumulator.settled(&before);
+    accumulator.complete(&before);
     add(&mut accumulator, 0, 3);
     assert!(drain(&mut accumulator, 3, Some(IDENTITY)).needs_new_epoch);
 }
 
 #[test]
 fn partitions_without_a_gap_keep_their_sequences_when_the_epoch_is_bumped() {
-    let mut accumulator = Accumulator::new(rules());
+    let mut accumulator = Accumulator::new(config());
     accumulator.flushes = 1;
     add(&mut accumulator, 0, 0);
     let mut first = only(drain(&mut accumulator, 0, Some(IDENTITY)));
@@ -303,19 +303,19 @@ fn partitions_without_a_gap_keep_their_sequences_when_the_epoch_is_bumped() {
     first.may_be_written = true;
     let order = first.order.clone();
     let bytes = first.bytes.clone();
-    accumulator.returned(&order, vec![first]);
+    accumulator.requeue(&order, vec![first]);
     add(&mut accumulator, 0, 1);
     let first = only(drain(&mut accumulator, 1, Some(next)));
     assert_eq!(first.bytes, bytes, "a new sequence would duplicate the batch");
     assert!(drain(&mut accumulator, 1, Some(next)).by_leader.is_empty());
-    accumulator.settled(&first);
+    accumulator.complete(&first);
     let second = only(drain(&mut accumulator, 2, Some(next)));
     assert_eq!(second.base_sequence, Some(0));
 }
 
 #[test]
 fn partition_without_room_is_first_in_the_next_request() {
-    let mut accumulator = Accumulator::new(Rules { request_size_max: 200, ..rules() });
+    let mut accumulator = Accumulator::new(BatchConfig { request_size_max: 200, ..config() });
     accumulator.flushes = 1;
     let mut turns = Vec::new();
     for now in 0..6 {
@@ -329,22 +329,22 @@ fn partition_without_room_is_first_in_the_next_request() {
 
 #[test]
 fn batches_expire_while_waiting_and_in_flight() {
-    let mut accumulator = Accumulator::new(rules());
-    let waiting = add(&mut accumulator, 12, 0).delivery.outcome;
-    let in_flight = add(&mut accumulator, 0, 100).delivery.outcome;
+    let mut accumulator = Accumulator::new(config());
+    let waiting = add(&mut accumulator, 12, 0).delivery.completion;
+    let in_flight = add(&mut accumulator, 0, 100).delivery.completion;
     let batch = only(drain(&mut accumulator, 200, Some(IDENTITY)));
     assert_eq!(accumulator.expire(999), Some(1000));
     assert_eq!(accumulator.expire(1000), Some(1100));
-    assert!(waiting.is_settled() && !in_flight.is_settled());
+    assert!(waiting.is_complete() && !in_flight.is_complete());
     assert_eq!(accumulator.expire(1100), None);
-    assert!(in_flight.is_settled());
-    accumulator.abandoned(&batch);
+    assert!(in_flight.is_complete());
+    accumulator.abandon(&batch);
     assert!(accumulator.is_empty());
 }
 
 #[test]
 fn requests_stay_within_their_size_and_reach_every_partition() {
-    let mut accumulator = Accumulator::new(Rules { request_size_max: 400, ..rules() });
+    let mut accumulator = Accumulator::new(BatchConfig { request_size_max: 400, ..config() });
     accumulator.flushes = 1;
     for partition in [0, 2, 4, 6] {
         add(&mut accumulator, partition, 0);
@@ -367,22 +367,22 @@ fn requests_stay_within_their_size_and_reach_every_partition() {
 
 #[test]
 fn batches_of_an_aborted_transaction_fail_unless_they_may_be_written() {
-    let mut accumulator = Accumulator::new(rules());
+    let mut accumulator = Accumulator::new(config());
     begin(&mut accumulator, Some(IDENTITY));
-    let mut outcomes = Vec::new();
+    let mut completions = Vec::new();
     let mut send = |now| {
-        outcomes.push(add(&mut accumulator, 0, now).delivery.outcome);
+        completions.push(add(&mut accumulator, 0, now).delivery.completion);
         only(drain(&mut accumulator, now, Some(IDENTITY)))
     };
-    let refused = send(0);
-    let behind = send(1);
-    let order = behind.order.clone();
-    accumulator.returned(&order, vec![behind]);
-    let unsent = add(&mut accumulator, 0, 2).delivery.outcome;
+    let rejected = send(0);
+    let following = send(1);
+    let order = following.order.clone();
+    accumulator.requeue(&order, vec![following]);
+    let unsent = add(&mut accumulator, 0, 2).delivery.completion;
     accumulator.fail_unwritten(&Error::TransactionAborted);
-    assert!(unsent.is_settled() && !outcomes[1].is_settled(), "the batch may have been written");
-    accumulator.abandoned(&refused);
+    assert!(unsent.is_complete() && !completions[1].is_complete(), "the batch may have been written");
+    accumulator.abandon(&rejected);
     accumulator.fail_unwritten(&Error::TransactionAborted);
-    assert!(outcomes[1].is_settled(), "nothing after a gap is written");
+    assert!(completions[1].is_complete(), "nothing after a gap is written");
     assert!(accumulator.is_empty());
 }

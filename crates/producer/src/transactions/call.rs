@@ -9,25 +9,25 @@ use tokio::sync::Notify;
 /// The result of a call that waits for a coordinator. It is set once, and outlives a timed-out
 /// caller so that the call can be retried.
 #[derive(Debug, Default)]
-pub(crate) struct Call {
+pub(crate) struct TransactionalCall {
     result: OnceLock<Result<(), Error>>,
-    known: Notify,
+    completed: Notify,
     is_acknowledged: AtomicBool,
-    refusals: AtomicU32,
+    rejections: AtomicU32,
 }
 
-impl Call {
+impl TransactionalCall {
     /// Sets the result and wakes all waiters. The first result wins.
-    pub(super) fn settle(&self, result: Result<(), Error>) {
+    pub(super) fn complete(&self, result: Result<(), Error>) {
         // A call that was failed by a fatal producer error may still get a response.
         let _ = self.result.set(result);
-        self.known.notify_waiters();
+        self.completed.notify_waiters();
     }
 
     /// Counts a rejected attempt and returns whether to log it. Logging every attempt would produce
     /// one line per second.
-    pub(super) fn refused(&self) -> bool {
-        (self.refusals.fetch_add(1, Ordering::Relaxed) + 1).is_power_of_two()
+    pub(super) fn record_rejection(&self) -> bool {
+        (self.rejections.fetch_add(1, Ordering::Relaxed) + 1).is_power_of_two()
     }
 
     /// Returns true once a caller has seen the result.
@@ -45,7 +45,7 @@ impl Call {
     /// Waits for the result.
     pub(crate) async fn wait(&self) -> Result<(), Error> {
         loop {
-            let notified = self.known.notified();
+            let notified = self.completed.notified();
             tokio::pin!(notified);
             notified.as_mut().enable();
             if let Some(result) = self.result() {
@@ -58,11 +58,11 @@ impl Call {
 
 #[cfg(test)]
 mod tests {
-    use super::Call;
+    use super::TransactionalCall;
 
     #[test]
     fn rejections_are_logged_with_decreasing_frequency() {
-        let call = Call::default();
-        assert_eq!((0..100).filter(|_| call.refused()).count(), 7);
+        let call = TransactionalCall::default();
+        assert_eq!((0..100).filter(|_| call.record_rejection()).count(), 7);
     }
 }

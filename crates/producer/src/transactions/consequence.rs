@@ -7,7 +7,7 @@ use super::request::Request;
 
 /// The consequence of a failed request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Consequence {
+pub(super) enum ErrorAction {
     /// Retry the request.
     Retry,
     /// The transaction must be aborted.
@@ -21,52 +21,52 @@ pub(super) enum Consequence {
 }
 
 /// Classifies an API or transport error.
-pub(super) fn of_error(request: &Request, error: &Error) -> Consequence {
+pub(super) fn classify_error(request: &Request, error: &Error) -> ErrorAction {
     match error {
-        Error::Api(refusal) => of_code(request, refusal.code),
-        error if error.is_retriable() => Consequence::Retry,
-        _ => Consequence::Fatal,
+        Error::Api(rejection) => classify_code(request, rejection.code),
+        error if error.is_retriable() => ErrorAction::Retry,
+        _ => ErrorAction::Fatal,
     }
 }
 
 /// Classifies an error code.
-pub(super) fn of_code(request: &Request, code: ErrorCode) -> Consequence {
+pub(super) fn classify_code(request: &Request, code: ErrorCode) -> ErrorAction {
     use ErrorCode::*;
     match (request, code) {
-        (_, code) if code.is_retriable() => Consequence::Retry,
-        (_, InvalidProducerEpoch | ProducerFenced) => Consequence::Fatal,
+        (_, code) if code.is_retriable() => ErrorAction::Retry,
+        (_, InvalidProducerEpoch | ProducerFenced) => ErrorAction::Fatal,
         // The transaction is being aborted already, so another abort does not help.
         (Request::End { committed: false }, TransactionAbortable | UnknownProducerId) => {
-            Consequence::Fatal
+            ErrorAction::Fatal
         }
-        (_, TransactionAbortable) => Consequence::Abortable,
+        (_, TransactionAbortable) => ErrorAction::Abortable,
         (
-            Request::Identify { .. },
+            Request::InitProducerId { .. },
             TransactionalIdAuthorizationFailed | ClusterAuthorizationFailed,
-        ) => Consequence::Uninitialized,
+        ) => ErrorAction::Uninitialized,
         (
             Request::AddPartitions { .. } | Request::AddOffsets { .. } | Request::End { .. },
             UnknownProducerId,
-        ) => Consequence::AbortableWithNewEpoch,
+        ) => ErrorAction::AbortableWithNewEpoch,
         (
             Request::AddPartitions { .. },
             TransactionalIdAuthorizationFailed | InvalidTxnState | InvalidProducerIdMapping,
-        ) => Consequence::Fatal,
-        (Request::AddPartitions { .. }, _) => Consequence::Abortable,
+        ) => ErrorAction::Fatal,
+        (Request::AddPartitions { .. }, _) => ErrorAction::Abortable,
         (Request::AddOffsets { .. } | Request::CommitOffsets { .. }, GroupAuthorizationFailed) => {
-            Consequence::Abortable
+            ErrorAction::Abortable
         }
         (
             Request::CommitOffsets { .. },
             FencedInstanceId | UnknownMemberId | IllegalGeneration | GroupIdNotFound
             | StaleMemberEpoch,
-        ) => Consequence::Abortable,
-        _ => Consequence::Fatal,
+        ) => ErrorAction::Abortable,
+        _ => ErrorAction::Fatal,
     }
 }
 
 /// Gives the error the message that the Java client uses.
-pub(super) fn explained(request: &Request, error: Error) -> Error {
+pub(super) fn with_java_message(request: &Request, error: Error) -> Error {
     use ErrorCode::*;
     let Error::Api(ApiError { code, message }) = error else { return error };
     let group = match request {

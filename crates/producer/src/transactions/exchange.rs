@@ -18,70 +18,70 @@ use ottla_wire::messages::{
 };
 use ottla_wire::{ApiKey, ErrorCode, Uuid};
 
-use super::call::Call;
-use super::request::{Answer, Answered, CoordinatorVersions, OffsetsOfGroup, Outgoing, Request};
-use crate::sequences::Identity;
+use super::call::TransactionalCall;
+use super::request::{CoordinatorResponse, CompletedRequest, CoordinatorVersions, GroupOffsets, OutgoingRequest, Request};
+use crate::sequences::ProducerIdentity;
 
 /// Newest version of AddPartitionsToTxn for clients; later ones are for brokers.
-const ADD_PARTITIONS_MAX: i16 = 3;
+const ADD_PARTITIONS_MAX_VERSION: i16 = 3;
 /// The first versions that imply `transaction.version` 2 (KIP-890).
-const IMPLICIT_END_FROM: i16 = 5;
-const IMPLICIT_OFFSETS_FROM: i16 = 5;
+const IMPLICIT_END_MIN_VERSION: i16 = 5;
+const IMPLICIT_OFFSETS_MIN_VERSION: i16 = 5;
 /// The first version of TxnOffsetCommit with topic ids.
-const OFFSETS_BY_ID_FROM: i16 = 6;
+const OFFSET_TOPIC_IDS_MIN_VERSION: i16 = 6;
 /// The first version of InitProducerId that takes the current epoch.
-const BUMP_FROM: i16 = 3;
+const EPOCH_BUMP_MIN_VERSION: i16 = 3;
 
 /// Sends a request after its backoff and waits for the response.
-pub(crate) async fn exchange(cluster: &Cluster, timeout_ms: i32, outgoing: Outgoing) -> Answered {
-    if !outgoing.pause.is_zero() {
-        tokio::time::sleep(outgoing.pause).await;
+pub(crate) async fn exchange(cluster: &Cluster, timeout_ms: i32, outgoing: OutgoingRequest) -> CompletedRequest {
+    if !outgoing.backoff.is_zero() {
+        tokio::time::sleep(outgoing.backoff).await;
     }
     let target = match &outgoing.request {
         Request::CommitOffsets { commit } => Target::Group(commit.group.group_id.clone()),
         _ => Target::Transaction(outgoing.transactional_id.to_string()),
     };
-    let (outcome, versions) = match cluster.connection(&target).await {
+    let (result, versions) = match cluster.connection(&target).await {
         Ok(connection) => {
             let exchange = Exchange { cluster, connection: &connection, outgoing: &outgoing };
             (exchange.run(timeout_ms).await, Some(versions(connection.versions())))
         }
         Err(error) => (Err(error), None),
     };
-    let outcome =
-        outcome.map_err(|error| make_auth_error_retriable(cluster, &outgoing.call, error));
-    if let Some(error) = moved(&outcome) {
-        cluster.suspect(&target, &error);
+    let result =
+        result.map_err(|error| make_auth_error_retriable(cluster, &outgoing.call, error));
+    if let Some(error) = coordinator_error(&result) {
+        cluster.invalidate_on_error(&target, &error);
     }
-    let Outgoing { request, call, .. } = outgoing;
-    Answered { request, call, outcome, versions }
+    let OutgoingRequest { request, call, .. } = outgoing;
+    CompletedRequest { request, call, result, versions }
 }
 
 /// Converts an authentication failure into a retriable disconnect if the client has authenticated
 /// successfully before.
-fn make_auth_error_retriable(cluster: &Cluster, call: &Call, error: Error) -> Error {
-    if error.is_retriable() || !cluster.may_pass(&error) {
+fn make_auth_error_retriable(cluster: &Cluster, call: &TransactionalCall, error: Error) -> Error {
+    if error.is_retriable() || !cluster.is_transient(&error) {
         return error;
     }
-    if call.refused() {
+    if call.record_rejection() {
         tracing::warn!(%error, "authentication with the coordinator failed; the transaction request will be retried");
     }
     Error::Disconnected { address: "the coordinator".to_owned(), detail: error.to_string() }
 }
 
 /// Returns the error, if any, that requires looking up the coordinator again.
-fn moved(outcome: &Result<Answer, Error>) -> Option<Error> {
+fn coordinator_error(result: &Result<CoordinatorResponse, Error>) -> Option<Error> {
     use ErrorCode::*;
-    let is_about_coordinator = |code: ErrorCode| {
+    let is_coordinator_error = |code: ErrorCode| {
         matches!(code, NotCoordinator | CoordinatorNotAvailable | RequestTimedOut)
     };
-    match outcome {
+    match result {
         Err(error) => {
-            let stays = error.code().is_some_and(|code| !is_about_coordinator(code));
+            let stays = error.code().is_some_and(|code| !is_coordinator_error(code));
             Some(error.clone()).filter(|_| !stays)
         }
-        Ok(Answer::Partitions(results)) => {
-            let moved = results.iter().find(|(_, code)| is_about_coordinator(*code));
+        Ok(CoordinatorResponse::Partitions(results)) => {
+            let moved = results.iter().find(|(_, code)| is_coordinator_error(*code));
             moved.map(|(_, code)| (*code).into())
         }
         Ok(_) => Option::None,
@@ -94,7 +94,7 @@ fn versions(versions: &BrokerVersions) -> CoordinatorVersions {
     CoordinatorVersions {
         features_epoch: versions.finalized_epoch,
         transaction_version: level.map_or(0, |feature| feature.max_level),
-        bumps_epochs: identify.is_some_and(|(_, newest)| *newest >= BUMP_FROM),
+        bumps_epochs: identify.is_some_and(|(_, max_version)| *max_version >= EPOCH_BUMP_MIN_VERSION),
     }
 }
 
@@ -102,13 +102,13 @@ fn versions(versions: &BrokerVersions) -> CoordinatorVersions {
 struct Exchange<'a> {
     cluster: &'a Cluster,
     connection: &'a Connection,
-    outgoing: &'a Outgoing,
+    outgoing: &'a OutgoingRequest,
 }
 
 impl Exchange<'_> {
-    async fn run(&self, timeout_ms: i32) -> Result<Answer, Error> {
+    async fn run(&self, timeout_ms: i32) -> Result<CoordinatorResponse, Error> {
         match &self.outgoing.request {
-            Request::Identify { current } => self.identify(*current, timeout_ms).await,
+            Request::InitProducerId { current } => self.init_producer_id(*current, timeout_ms).await,
             Request::AddPartitions { partitions } => self.add_partitions(partitions).await,
             Request::AddOffsets { commit } => self.add_offsets(commit).await,
             Request::CommitOffsets { commit } => self.commit_offsets(commit).await,
@@ -116,14 +116,14 @@ impl Exchange<'_> {
         }
     }
 
-    /// Sends a message in the newest version up to `newest`.
+    /// Sends a message in the newest version up to `max_version`.
     async fn call<R: Message>(
         &self,
-        newest: i16,
+        max_version: i16,
         build: impl FnOnce(i16) -> R,
     ) -> Result<R::Response, Error> {
-        let wanted = 0..=newest;
-        let version = self.connection.versions().newest::<R>(self.connection.address(), &wanted)?;
+        let requested = 0..=max_version;
+        let version = self.connection.versions().newest::<R>(self.connection.address(), &requested)?;
         let timeout = self.cluster.config().request_timeout;
         self.connection.call(&build(version), version, timeout).await
     }
@@ -137,7 +137,7 @@ impl Exchange<'_> {
         self.outgoing.transactional_id.to_string()
     }
 
-    async fn identify(&self, current: Option<Identity>, timeout_ms: i32) -> Result<Answer, Error> {
+    async fn init_producer_id(&self, current: Option<ProducerIdentity>, timeout_ms: i32) -> Result<CoordinatorResponse, Error> {
         let (producer_id, producer_epoch) =
             current.map_or((-1, -1), |current| (current.producer_id, current.epoch));
         let request = InitProducerIdRequest {
@@ -151,10 +151,10 @@ impl Exchange<'_> {
         ApiError::check(response.error_code, None)?;
         let producer_id = response.producer_id;
         let epoch = response.producer_epoch;
-        Ok(Answer::Identified(Identity { producer_id, epoch }))
+        Ok(CoordinatorResponse::ProducerId(ProducerIdentity { producer_id, epoch }))
     }
 
-    async fn add_partitions(&self, partitions: &[TopicPartition]) -> Result<Answer, Error> {
+    async fn add_partitions(&self, partitions: &[TopicPartition]) -> Result<CoordinatorResponse, Error> {
         let (producer_id, producer_epoch) = self.identity();
         let topics = by_topic(partitions.iter().map(|key| (key.clone(), ())), |index, ()| index);
         let topic = |(name, partitions)| AddPartitionsToTxnTopic {
@@ -169,7 +169,7 @@ impl Exchange<'_> {
             v3_and_below_topics: topics.into_iter().map(topic).collect(),
             ..AddPartitionsToTxnRequest::default()
         };
-        let response = self.call(ADD_PARTITIONS_MAX, |_| request).await?;
+        let response = self.call(ADD_PARTITIONS_MAX_VERSION, |_| request).await?;
         let mut results = Vec::new();
         for topic in response.results_by_topic_v3_and_below {
             let name: Arc<str> = topic.name.into();
@@ -178,10 +178,10 @@ impl Exchange<'_> {
                 (key, ErrorCode::from_code(result.partition_error_code))
             }));
         }
-        Ok(Answer::Partitions(results))
+        Ok(CoordinatorResponse::Partitions(results))
     }
 
-    async fn add_offsets(&self, commit: &OffsetsOfGroup) -> Result<Answer, Error> {
+    async fn add_offsets(&self, commit: &GroupOffsets) -> Result<CoordinatorResponse, Error> {
         let (producer_id, producer_epoch) = self.identity();
         let request = AddOffsetsToTxnRequest {
             transactional_id: self.transactional_id(),
@@ -192,10 +192,10 @@ impl Exchange<'_> {
         };
         let response = self.call(i16::MAX, |_| request).await?;
         ApiError::check(response.error_code, None)?;
-        Ok(Answer::OffsetsAdded)
+        Ok(CoordinatorResponse::OffsetsAdded)
     }
 
-    async fn commit_offsets(&self, commit: &OffsetsOfGroup) -> Result<Answer, Error> {
+    async fn commit_offsets(&self, commit: &GroupOffsets) -> Result<CoordinatorResponse, Error> {
         let image = self.cluster.metadata();
         let topics = commit.offsets.iter().map(|(key, _)| &key.topic);
         let ids: Option<BTreeMap<Arc<str>, Uuid>> = topics
@@ -204,14 +204,14 @@ impl Exchange<'_> {
                 (!id.is_zero()).then(|| (Arc::clone(topic), id))
             })
             .collect();
-        let newest = match (self.outgoing.is_implicit, &ids) {
-            (false, _) => IMPLICIT_OFFSETS_FROM - 1,
-            (true, None) => OFFSETS_BY_ID_FROM - 1,
+        let max_version = match (self.outgoing.is_implicit, &ids) {
+            (false, _) => IMPLICIT_OFFSETS_MIN_VERSION - 1,
+            (true, None) => OFFSET_TOPIC_IDS_MIN_VERSION - 1,
             (true, Some(_)) => i16::MAX,
         };
         let ids = ids.unwrap_or_default();
         let build = |version| self.offsets_message(commit, &ids, version);
-        let response = self.call(newest, build).await?;
+        let response = self.call(max_version, build).await?;
         let mut results = Vec::new();
         for topic in response.topics {
             let named = ids.iter().find(|(_, id)| topic.name.is_empty() && **id == topic.topic_id);
@@ -222,7 +222,7 @@ impl Exchange<'_> {
             }));
         }
         self.skip_deleted_topics(&mut results).await;
-        Ok(Answer::Partitions(results))
+        Ok(CoordinatorResponse::Partitions(results))
     }
 
     /// Treats offsets for deleted topics as committed. The group would not keep them anyway, and
@@ -248,7 +248,7 @@ impl Exchange<'_> {
 
     fn offsets_message(
         &self,
-        commit: &OffsetsOfGroup,
+        commit: &GroupOffsets,
         ids: &BTreeMap<Arc<str>, Uuid>,
         version: i16,
     ) -> TxnOffsetCommitRequest {
@@ -262,7 +262,7 @@ impl Exchange<'_> {
                 ..TxnOffsetCommitRequestPartition::default()
             }
         });
-        let by_id = version >= OFFSETS_BY_ID_FROM;
+        let by_id = version >= OFFSET_TOPIC_IDS_MIN_VERSION;
         let topic = |(name, partitions): (String, _)| TxnOffsetCommitRequestTopic {
             topic_id: ids.get(&*name).copied().filter(|_| by_id).unwrap_or_default(),
             name: if by_id { String::new() } else { name },
@@ -286,7 +286,7 @@ impl Exchange<'_> {
         request
     }
 
-    async fn end(&self, committed: bool) -> Result<Answer, Error> {
+    async fn end(&self, committed: bool) -> Result<CoordinatorResponse, Error> {
         let (producer_id, producer_epoch) = self.identity();
         let request = EndTxnRequest {
             transactional_id: self.transactional_id(),
@@ -295,10 +295,10 @@ impl Exchange<'_> {
             committed,
             ..EndTxnRequest::default()
         };
-        let newest = if self.outgoing.is_implicit { i16::MAX } else { IMPLICIT_END_FROM - 1 };
-        let response = self.call(newest, |_| request).await?;
+        let max_version = if self.outgoing.is_implicit { i16::MAX } else { IMPLICIT_END_MIN_VERSION - 1 };
+        let response = self.call(max_version, |_| request).await?;
         ApiError::check(response.error_code, None)?;
-        let next = Identity { producer_id: response.producer_id, epoch: response.producer_epoch };
-        Ok(Answer::Ended(Some(next).filter(|next| next.producer_id >= 0)))
+        let next = ProducerIdentity { producer_id: response.producer_id, epoch: response.producer_epoch };
+        Ok(CoordinatorResponse::Ended(Some(next).filter(|next| next.producer_id >= 0)))
     }
 }

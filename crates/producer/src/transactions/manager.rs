@@ -19,38 +19,38 @@ use ottla_client_core::members::GroupMetadata;
 use ottla_client_core::{ApiError, Error, TopicPartition};
 use ottla_wire::ErrorCode;
 
-use super::call::Call;
-use super::request::{CoordinatorVersions, OffsetsOfGroup, Outgoing, Request};
-use super::state::State;
-use crate::sequences::Identity;
+use super::call::TransactionalCall;
+use super::request::{CoordinatorVersions, GroupOffsets, OutgoingRequest, Request};
+use super::state::TransactionState;
+use crate::sequences::ProducerIdentity;
 
 /// The first `transaction.version` at which brokers add partitions implicitly and every transaction
 /// has its own epoch.
-const IMPLICIT_FROM: i16 = 2;
+const IMPLICIT_MIN_VERSION: i16 = 2;
 
 /// Transactions of one producer.
 #[derive(Debug)]
 pub(crate) struct TransactionManager {
     transactional_id: Arc<str>,
-    retry_pause: Duration,
-    state: State,
+    retry_backoff: Duration,
+    state: TransactionState,
     /// The cause of an error state.
     cause: Option<Error>,
-    identity: Option<Identity>,
+    identity: Option<ProducerIdentity>,
     versions: Option<CoordinatorVersions>,
     /// The open transaction uses `transaction.version` 2.
     is_implicit: bool,
     /// Sequences have a gap, so the next transaction needs a new epoch.
     needs_new_epoch: bool,
     /// The coordinator knows of the open transaction.
-    has_begun: bool,
+    has_started: bool,
     /// Partitions with records of the open transaction.
     partitions: BTreeSet<TopicPartition>,
     /// The subset of `partitions` that may be written to.
     added_partitions: BTreeSet<TopicPartition>,
     /// The subset of `partitions` not yet included in an AddPartitionsToTxn request.
     new_partitions: Vec<TopicPartition>,
-    queue: Vec<Queued>,
+    queue: Vec<QueuedRequest>,
     is_in_flight: bool,
     last_call: Option<StateCall>,
     /// The error that caused the last retry.
@@ -58,18 +58,18 @@ pub(crate) struct TransactionManager {
 }
 
 #[derive(Debug)]
-struct Queued {
+struct QueuedRequest {
     request: Request,
-    call: Arc<Call>,
+    call: Arc<TransactionalCall>,
     /// The backoff before a retry, or `None` for the first attempt.
-    pause: Option<Duration>,
+    backoff: Option<Duration>,
 }
 
 /// A call that changes the state. If it times out, it must be retried before any other call.
 #[derive(Debug)]
 struct StateCall {
     operation: &'static str,
-    call: Arc<Call>,
+    call: Arc<TransactionalCall>,
 }
 
 const INIT: &str = "initTransactions";
@@ -77,17 +77,17 @@ const COMMIT: &str = "commitTransaction";
 const ABORT: &str = "abortTransaction";
 
 impl TransactionManager {
-    pub(crate) fn new(transactional_id: Arc<str>, retry_pause: Duration) -> Self {
+    pub(crate) fn new(transactional_id: Arc<str>, retry_backoff: Duration) -> Self {
         Self {
             transactional_id,
-            retry_pause,
-            state: State::Uninitialized,
+            retry_backoff,
+            state: TransactionState::Uninitialized,
             cause: None,
             identity: None,
             versions: None,
             is_implicit: false,
             needs_new_epoch: false,
-            has_begun: false,
+            has_started: false,
             partitions: BTreeSet::new(),
             added_partitions: BTreeSet::new(),
             new_partitions: Vec::new(),
@@ -99,41 +99,41 @@ impl TransactionManager {
     }
 
     /// `init_transactions`: asks for a producer id, which fences producers with the same transactional id.
-    pub(crate) fn init(&mut self) -> Result<Arc<Call>, Error> {
+    pub(crate) fn init(&mut self) -> Result<Arc<TransactionalCall>, Error> {
         self.check_state()?;
-        if let Some(call) = self.repeated_call(INIT)? {
+        if let Some(call) = self.retried_call(INIT)? {
             return Ok(call);
         }
-        self.become_state(State::Initializing)?;
-        Ok(self.request(INIT, Request::Identify { current: None }))
+        self.transition_to(TransactionState::Initializing)?;
+        Ok(self.request(INIT, Request::InitProducerId { current: None }))
     }
 
     /// `begin_transaction`: opens a transaction locally.
     pub(crate) fn begin(&mut self) -> Result<(), Error> {
         self.check_no_call("beginTransaction")?;
         self.check_state()?;
-        self.become_state(State::InTransaction)
+        self.transition_to(TransactionState::InTransaction)
     }
 
     /// `commit_transaction`: ends the transaction once all its batches are written.
-    pub(crate) fn commit(&mut self) -> Result<Arc<Call>, Error> {
-        if let Some(call) = self.repeated_call(COMMIT)? {
+    pub(crate) fn commit(&mut self) -> Result<Arc<TransactionalCall>, Error> {
+        if let Some(call) = self.retried_call(COMMIT)? {
             return Ok(call);
         }
         self.check_state()?;
-        self.become_state(State::Committing)?;
+        self.transition_to(TransactionState::Committing)?;
         Ok(self.request(COMMIT, Request::End { committed: true }))
     }
 
     /// `abort_transaction`: ends the transaction once no batch is in flight.
-    pub(crate) fn abort(&mut self) -> Result<Arc<Call>, Error> {
-        if let Some(call) = self.repeated_call(ABORT)? {
+    pub(crate) fn abort(&mut self) -> Result<Arc<TransactionalCall>, Error> {
+        if let Some(call) = self.retried_call(ABORT)? {
             return Ok(call);
         }
-        if self.state != State::AbortableError {
+        if self.state != TransactionState::AbortableError {
             self.check_state()?;
         }
-        self.become_state(State::Aborting)?;
+        self.transition_to(TransactionState::Aborting)?;
         self.cause = None;
         self.new_partitions.clear();
         Ok(self.request(ABORT, Request::End { committed: false }))
@@ -141,7 +141,7 @@ impl TransactionManager {
 
     /// Ends the open transaction because the producer is closing. Returns `None` if no transaction
     /// is open.
-    pub(crate) fn close(&mut self) -> Option<Arc<Call>> {
+    pub(crate) fn close(&mut self) -> Option<Arc<TransactionalCall>> {
         if self.is_ending() {
             self.last_call.as_ref().map(|last| Arc::clone(&last.call))
         } else if self.is_open() {
@@ -156,23 +156,23 @@ impl TransactionManager {
         &mut self,
         offsets: &[(TopicPartition, OffsetAndMetadata)],
         group: &GroupMetadata,
-    ) -> Result<Arc<Call>, Error> {
+    ) -> Result<Arc<TransactionalCall>, Error> {
         self.check_no_call("sendOffsetsToTransaction")?;
         self.check_state()?;
-        if self.state != State::InTransaction {
+        if self.state != TransactionState::InTransaction {
             return Err(misuse(format!(
                 "Cannot send offsets if a transaction is not in progress (currentState= {})",
                 self.state.name()
             )));
         }
-        let commit = OffsetsOfGroup { group: Arc::new(group.clone()), offsets: offsets.to_vec() };
+        let commit = GroupOffsets { group: Arc::new(group.clone()), offsets: offsets.to_vec() };
         let request = if self.is_implicit {
-            self.has_begun = true;
+            self.has_started = true;
             Request::CommitOffsets { commit }
         } else {
             Request::AddOffsets { commit }
         };
-        let call = Arc::new(Call::default());
+        let call = Arc::new(TransactionalCall::default());
         self.enqueue(request, Arc::clone(&call), None);
         Ok(call)
     }
@@ -180,15 +180,15 @@ impl TransactionManager {
     /// Fails unless a record may be sent to `partition`.
     pub(crate) fn check_send(&self, partition: &TopicPartition) -> Result<(), Error> {
         self.check_state()?;
-        if let Some(open) = self.open_call() {
-            return Err(must_be_repeated("send", open.operation));
+        if let Some(open) = self.pending_call() {
+            return Err(pending_call_error("send", open.operation));
         }
         if self.identity.is_none() {
             return Err(misuse(format!(
                 "Cannot add partition {partition} to transaction before completing a call to initTransactions"
             )));
         }
-        if self.state != State::InTransaction {
+        if self.state != TransactionState::InTransaction {
             return Err(misuse(format!(
                 "Cannot add partition {partition} to transaction while in state  {}",
                 self.state.name()
@@ -205,7 +205,7 @@ impl TransactionManager {
         }
         self.partitions.insert(partition.clone());
         if self.is_implicit {
-            self.has_begun = true;
+            self.has_started = true;
             self.added_partitions.insert(partition.clone());
             return false;
         }
@@ -215,7 +215,7 @@ impl TransactionManager {
 
     /// Returns true if batches of `partition` may go to its leader.
     pub(crate) fn may_write(&self, partition: &TopicPartition) -> bool {
-        self.state != State::FatalError && self.added_partitions.contains(partition)
+        self.state != TransactionState::FatalError && self.added_partitions.contains(partition)
     }
 
     /// Handles the permanent failure of a record or batch, after which the transaction cannot be
@@ -240,7 +240,7 @@ impl TransactionManager {
     /// Handles a sequence gap that no other batch can fill. Returns whether the state changed.
     pub(crate) fn sequences_lost(&mut self) -> bool {
         let before = self.state;
-        if self.needs_new_epoch || matches!(before, State::AbortableError | State::FatalError) {
+        if self.needs_new_epoch || matches!(before, TransactionState::AbortableError | TransactionState::FatalError) {
             return false;
         }
         let lost = "The client hasn't received acknowledgment for some previously sent messages and can no longer \
@@ -251,7 +251,7 @@ impl TransactionManager {
     }
 
     /// Returns the producer ID and epoch to use for batches.
-    pub(crate) fn identity(&self) -> Option<Identity> {
+    pub(crate) fn identity(&self) -> Option<ProducerIdentity> {
         self.identity
     }
 
@@ -267,12 +267,12 @@ impl TransactionManager {
     /// Returns whether the transaction is committing or aborting, in which case batches must not
     /// linger.
     pub(crate) fn is_ending(&self) -> bool {
-        matches!(self.state, State::Committing | State::Aborting)
+        matches!(self.state, TransactionState::Committing | TransactionState::Aborting)
     }
 
     /// Returns true from `begin_transaction` until the coordinator has ended the transaction.
     pub(crate) fn is_open(&self) -> bool {
-        self.is_ending() || matches!(self.state, State::InTransaction | State::AbortableError)
+        self.is_ending() || matches!(self.state, TransactionState::InTransaction | TransactionState::AbortableError)
     }
 
     /// Returns true while a request is queued or in flight.
@@ -281,17 +281,17 @@ impl TransactionManager {
     }
 
     /// Returns the error with which to fail unsent batches, if they must no longer be written.
-    pub(crate) fn error_of_waiting_batches(&self) -> Option<Error> {
+    pub(crate) fn unsent_batch_error(&self) -> Option<Error> {
         match self.state {
-            State::AbortableError => self.cause.clone(),
-            State::Aborting => Some(Error::TransactionAborted),
+            TransactionState::AbortableError => self.cause.clone(),
+            TransactionState::Aborting => Some(Error::TransactionAborted),
             _ => None,
         }
     }
 
     /// Returns the fatal error, if any.
     pub(crate) fn fatal_error(&self) -> Option<Error> {
-        if self.state == State::FatalError { self.cause.clone() } else { None }
+        if self.state == TransactionState::FatalError { self.cause.clone() } else { None }
     }
 
     /// Returns the error that caused the last retry.
@@ -301,7 +301,7 @@ impl TransactionManager {
 
     /// Takes the next request, unless one is in flight. EndTxn is held back while `has_batches` is
     /// true.
-    pub(crate) fn next_request(&mut self, has_batches: bool) -> Option<Outgoing> {
+    pub(crate) fn next_request(&mut self, has_batches: bool) -> Option<OutgoingRequest> {
         if self.is_in_flight {
             return None;
         }
@@ -316,20 +316,20 @@ impl TransactionManager {
             if is_end && has_batches {
                 return None;
             }
-            let Queued { request, call, pause } = self.queue.remove(first);
-            if let Some(error) = self.cause_of_state() {
+            let QueuedRequest { request, call, backoff } = self.queue.remove(first);
+            if let Some(error) = self.error_cause() {
                 // An earlier attempt may have started the transaction on the coordinator. An epoch
                 // bump aborts it.
-                self.needs_new_epoch |= pause.is_some() && !self.is_implicit;
-                call.settle(Err(error));
-            } else if is_end && !self.has_begun {
-                self.transaction_ended(call);
+                self.needs_new_epoch |= backoff.is_some() && !self.is_implicit;
+                call.complete(Err(error));
+            } else if is_end && !self.has_started {
+                self.handle_end_txn(call);
             } else {
                 self.is_in_flight = true;
-                return Some(Outgoing {
+                return Some(OutgoingRequest {
                     request,
                     call,
-                    pause: pause.unwrap_or_default(),
+                    backoff: backoff.unwrap_or_default(),
                     transactional_id: Arc::clone(&self.transactional_id),
                     identity: self.identity,
                     is_implicit: self.is_implicit,
@@ -348,9 +348,9 @@ impl TransactionManager {
         }
         // Keep the state if the transaction is already being aborted, or if there is no transaction
         // to abort.
-        if self.state.may_become(State::AbortableError) {
+        if self.state.can_transition_to(TransactionState::AbortableError) {
             tracing::debug!(transactional_id = %self.transactional_id, %error, "the transaction has to be aborted");
-            self.state = State::AbortableError;
+            self.state = TransactionState::AbortableError;
             self.cause = Some(error);
         }
     }
@@ -363,49 +363,49 @@ impl TransactionManager {
                 "the transactional producer hit a fatal error and must be closed: {error}"
             );
         }
-        self.state = State::FatalError;
+        self.state = TransactionState::FatalError;
         self.cause = Some(error.clone());
         for queued in self.queue.drain(..) {
-            queued.call.settle(Err(producer_failed(error.clone())));
+            queued.call.complete(Err(producer_failed(error.clone())));
         }
         if let Some(open) = &self.last_call {
-            open.call.settle(Err(producer_failed(error)));
+            open.call.complete(Err(producer_failed(error)));
         }
     }
 
-    fn request(&mut self, operation: &'static str, request: Request) -> Arc<Call> {
-        let call = Arc::new(Call::default());
+    fn request(&mut self, operation: &'static str, request: Request) -> Arc<TransactionalCall> {
+        let call = Arc::new(TransactionalCall::default());
         self.last_failure = None;
         self.last_call = Some(StateCall { operation, call: Arc::clone(&call) });
         self.enqueue(request, Arc::clone(&call), None);
         call
     }
 
-    fn enqueue(&mut self, request: Request, call: Arc<Call>, pause: Option<Duration>) {
-        self.queue.push(Queued { request, call, pause });
+    fn enqueue(&mut self, request: Request, call: Arc<TransactionalCall>, backoff: Option<Duration>) {
+        self.queue.push(QueuedRequest { request, call, backoff });
     }
 
     fn uses_implicit(&self) -> bool {
-        self.versions.is_some_and(|versions| versions.transaction_version >= IMPLICIT_FROM)
+        self.versions.is_some_and(|versions| versions.transaction_version >= IMPLICIT_MIN_VERSION)
     }
 
     /// Returns the call that timed out and has not been retried yet.
-    fn open_call(&self) -> Option<&StateCall> {
+    fn pending_call(&self) -> Option<&StateCall> {
         self.last_call.as_ref().filter(|last| !last.call.is_acknowledged())
     }
 
     fn check_no_call(&self, operation: &str) -> Result<(), Error> {
-        match self.open_call() {
-            Some(open) => Err(must_be_repeated(operation, open.operation)),
+        match self.pending_call() {
+            Some(open) => Err(pending_call_error(operation, open.operation)),
             None => Ok(()),
         }
     }
 
     /// Returns the timed-out call that `operation` retries. Fails if a different call is pending.
-    fn repeated_call(&self, operation: &'static str) -> Result<Option<Arc<Call>>, Error> {
-        match self.open_call() {
+    fn retried_call(&self, operation: &'static str) -> Result<Option<Arc<TransactionalCall>>, Error> {
+        match self.pending_call() {
             Some(open) if open.operation == operation => Ok(Some(Arc::clone(&open.call))),
-            Some(open) => Err(must_be_repeated(operation, open.operation)),
+            Some(open) => Err(pending_call_error(operation, open.operation)),
             None => Ok(None),
         }
     }
@@ -417,8 +417,8 @@ impl TransactionManager {
     /// Returns the error with which every call fails in an error state.
     fn state_error(&self) -> Option<Error> {
         let is_fatal = match self.state {
-            State::FatalError => true,
-            State::AbortableError => false,
+            TransactionState::FatalError => true,
+            TransactionState::AbortableError => false,
             _ => return None,
         };
         let cause = self.cause.clone().unwrap_or(Error::Closed);
@@ -448,17 +448,17 @@ impl TransactionManager {
     }
 
     /// Returns the cause of the current error state, for failing a request that will not be sent.
-    fn cause_of_state(&self) -> Option<Error> {
+    fn error_cause(&self) -> Option<Error> {
         let cause = self.cause.clone()?;
         match self.state {
-            State::AbortableError => Some(transaction_failed(cause)),
-            State::FatalError => Some(producer_failed(cause)),
+            TransactionState::AbortableError => Some(transaction_failed(cause)),
+            TransactionState::FatalError => Some(producer_failed(cause)),
             _ => None,
         }
     }
 
-    fn become_state(&mut self, next: State) -> Result<(), Error> {
-        if !self.state.may_become(next) {
+    fn transition_to(&mut self, next: TransactionState) -> Result<(), Error> {
+        if !self.state.can_transition_to(next) {
             return Err(misuse(format!(
                 "TransactionalId {}: Invalid transition attempted from state {} to state {}",
                 self.transactional_id,
@@ -475,7 +475,7 @@ fn misuse(detail: String) -> Error {
     Error::Misuse { detail }
 }
 
-fn must_be_repeated(operation: &str, earlier: &str) -> Error {
+fn pending_call_error(operation: &str, earlier: &str) -> Error {
     misuse(format!(
         "Cannot attempt operation `{operation}` because the previous call to `{earlier}` timed out and must be retried"
     ))

@@ -29,7 +29,7 @@ mod manager;
 mod request;
 mod state;
 
-pub(super) use call::Call;
+pub(super) use call::TransactionalCall;
 pub(super) use exchange::exchange;
 pub(super) use manager::TransactionManager;
-pub(super) use request::Answered;
+pub(super) use request::CompletedRequest;

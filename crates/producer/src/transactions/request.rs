@@ -9,27 +9,27 @@ use ottla_client_core::members::GroupMetadata;
 use ottla_client_core::{Error, TopicPartition};
 use ottla_wire::ErrorCode;
 
-use super::call::Call;
-use crate::sequences::Identity;
+use super::call::TransactionalCall;
+use crate::sequences::ProducerIdentity;
 
 /// A request to a coordinator.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) enum Request {
     /// InitProducerId: a producer id, or the next epoch of `current`.
-    Identify { current: Option<Identity> },
+    InitProducerId { current: Option<ProducerIdentity> },
     /// AddPartitionsToTxn.
     AddPartitions { partitions: Vec<TopicPartition> },
     /// AddOffsetsToTxn; the offsets are committed afterwards.
-    AddOffsets { commit: OffsetsOfGroup },
+    AddOffsets { commit: GroupOffsets },
     /// TxnOffsetCommit.
-    CommitOffsets { commit: OffsetsOfGroup },
+    CommitOffsets { commit: GroupOffsets },
     /// EndTxn.
     End { committed: bool },
 }
 
 /// Offsets that belong to a transaction.
 #[derive(Clone, Debug, PartialEq)]
-pub(super) struct OffsetsOfGroup {
+pub(super) struct GroupOffsets {
     pub(super) group: Arc<GroupMetadata>,
     pub(super) offsets: Vec<(TopicPartition, OffsetAndMetadata)>,
 }
@@ -37,7 +37,7 @@ pub(super) struct OffsetsOfGroup {
 impl Request {
     pub(super) fn name(&self) -> &'static str {
         match self {
-            Request::Identify { .. } => "InitProducerId",
+            Request::InitProducerId { .. } => "InitProducerId",
             Request::AddPartitions { .. } => "AddPartitionsToTxn",
             Request::AddOffsets { .. } => "AddOffsetsToTxn",
             Request::CommitOffsets { .. } => "TxnOffsetCommit",
@@ -49,25 +49,25 @@ impl Request {
     /// transaction.
     pub(super) fn priority(&self) -> u8 {
         match self {
-            Request::Identify { current: None } => 0,
+            Request::InitProducerId { current: None } => 0,
             Request::AddPartitions { .. }
             | Request::AddOffsets { .. }
             | Request::CommitOffsets { .. } => 1,
             Request::End { .. } => 2,
-            Request::Identify { current: Some(_) } => 3,
+            Request::InitProducerId { current: Some(_) } => 3,
         }
     }
 }
 
 /// A request to be sent, with everything that its message needs.
 #[derive(Debug)]
-pub(crate) struct Outgoing {
+pub(crate) struct OutgoingRequest {
     pub(super) request: Request,
-    pub(super) call: Arc<Call>,
+    pub(super) call: Arc<TransactionalCall>,
     /// The delay before sending the request.
-    pub(super) pause: Duration,
+    pub(super) backoff: Duration,
     pub(super) transactional_id: Arc<str>,
-    pub(super) identity: Option<Identity>,
+    pub(super) identity: Option<ProducerIdentity>,
     /// Brokers add partitions and offsets to the transaction (`transaction.version` 2).
     pub(super) is_implicit: bool,
 }
@@ -85,23 +85,23 @@ pub(super) struct CoordinatorVersions {
 
 /// A successful response.
 #[derive(Clone, Debug, PartialEq)]
-pub(super) enum Answer {
+pub(super) enum CoordinatorResponse {
     /// The InitProducerId response.
-    Identified(Identity),
+    ProducerId(ProducerIdentity),
     /// The AddPartitionsToTxn or TxnOffsetCommit response.
     Partitions(Vec<(TopicPartition, ErrorCode)>),
     /// The AddOffsetsToTxn response.
     OffsetsAdded,
     /// The EndTxn response, with the identity for the next transaction if the coordinator assigned
     /// one.
-    Ended(Option<Identity>),
+    Ended(Option<ProducerIdentity>),
 }
 
 /// A completed request and its result.
 #[derive(Debug)]
-pub(crate) struct Answered {
+pub(crate) struct CompletedRequest {
     pub(super) request: Request,
-    pub(super) call: Arc<Call>,
-    pub(super) outcome: Result<Answer, Error>,
+    pub(super) call: Arc<TransactionalCall>,
+    pub(super) result: Result<CoordinatorResponse, Error>,
     pub(super) versions: Option<CoordinatorVersions>,
 }

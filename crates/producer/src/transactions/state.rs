@@ -2,7 +2,7 @@
 
 /// Transactional producer state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum State {
+pub(super) enum TransactionState {
     /// `init_transactions` has not been called, or was rejected.
     Uninitialized,
     /// Waiting for a producer ID or a new epoch.
@@ -21,36 +21,36 @@ pub(super) enum State {
     FatalError,
 }
 
-impl State {
+impl TransactionState {
     #[cfg(test)]
-    pub(super) const ALL: [State; 8] = [
-        State::Uninitialized,
-        State::Initializing,
-        State::Ready,
-        State::InTransaction,
-        State::Committing,
-        State::Aborting,
-        State::AbortableError,
-        State::FatalError,
+    pub(super) const ALL: [TransactionState; 8] = [
+        TransactionState::Uninitialized,
+        TransactionState::Initializing,
+        TransactionState::Ready,
+        TransactionState::InTransaction,
+        TransactionState::Committing,
+        TransactionState::Aborting,
+        TransactionState::AbortableError,
+        TransactionState::FatalError,
     ];
 
     /// Returns the name that the Java client uses in its messages.
     pub(super) const fn name(self) -> &'static str {
         match self {
-            State::Uninitialized => "UNINITIALIZED",
-            State::Initializing => "INITIALIZING",
-            State::Ready => "READY",
-            State::InTransaction => "IN_TRANSACTION",
-            State::Committing => "COMMITTING_TRANSACTION",
-            State::Aborting => "ABORTING_TRANSACTION",
-            State::AbortableError => "ABORTABLE_ERROR",
-            State::FatalError => "FATAL_ERROR",
+            TransactionState::Uninitialized => "UNINITIALIZED",
+            TransactionState::Initializing => "INITIALIZING",
+            TransactionState::Ready => "READY",
+            TransactionState::InTransaction => "IN_TRANSACTION",
+            TransactionState::Committing => "COMMITTING_TRANSACTION",
+            TransactionState::Aborting => "ABORTING_TRANSACTION",
+            TransactionState::AbortableError => "ABORTABLE_ERROR",
+            TransactionState::FatalError => "FATAL_ERROR",
         }
     }
 
     /// Returns whether the transition to `next` is valid.
-    pub(super) const fn may_become(self, next: State) -> bool {
-        use State::*;
+    pub(super) const fn can_transition_to(self, next: TransactionState) -> bool {
+        use TransactionState::*;
         match next {
             Uninitialized => matches!(self, Ready | AbortableError),
             Initializing => matches!(self, Uninitialized | Committing | Aborting),

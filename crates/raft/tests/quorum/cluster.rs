@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use ottla_ids::NodeId;
-use ottla_raft::{Effect, Event, Inbound, Role, SendFailure};
-use ottla_sim::Dice;
+use ottla_raft::{Effect, Event, InboundRequest, Role, SendError};
+use ottla_sim::SimRng;
 use ottla_wire::ApiKey;
 use ottla_wire::codec::{EncodeError, Reader, Writer};
 use ottla_wire::messages::api_versions_response::SupportedFeatureKey;
@@ -38,7 +38,7 @@ enum SimEvent {
     Response {
         from: NodeId,
         caller: Caller,
-        outcome: Result<ResponseBody, SendFailure>,
+        outcome: Result<ResponseBody, SendError>,
     },
     Restart {
         node: NodeId,
@@ -46,7 +46,7 @@ enum SimEvent {
     /// The graceful shutdown timeout has expired.
     EndShutdown {
         node: NodeId,
-        life: u64,
+        incarnation: u64,
     },
 }
 
@@ -58,13 +58,13 @@ pub struct Links {
     /// One in this many messages is lost; 0 disables loss.
     pub loss: u64,
     /// One in this many requests is duplicated.
-    pub doubling: u64,
+    pub duplication: u64,
     pub delay_max_ms: u64,
 }
 
 /// The state of all replicas at the current simulated time.
 pub struct Cluster {
-    pub dice: Dice,
+    pub rng: SimRng,
     pub now: i64,
     pub nodes: BTreeMap<NodeId, Node>,
     pub links: Links,
@@ -72,22 +72,22 @@ pub struct Cluster {
     /// Digest of everything that has happened.
     pub trace: u64,
     /// True if transitions are printed.
-    pub is_printed: bool,
+    pub is_verbose: bool,
     scheduled_events: BTreeMap<(i64, u64), SimEvent>,
     count: u64,
     steps: BTreeMap<NodeId, u64>,
 }
 
 impl Cluster {
-    pub fn new(dice: Dice, nodes: impl IntoIterator<Item = Node>, is_printed: bool) -> Self {
+    pub fn new(rng: SimRng, nodes: impl IntoIterator<Item = Node>, is_verbose: bool) -> Self {
         Self {
-            dice,
+            rng,
             now: 0,
             nodes: nodes.into_iter().map(|node| (node.key().id, node)).collect(),
             links: Links::default(),
             history: History::default(),
             trace: 0,
-            is_printed,
+            is_verbose,
             scheduled_events: BTreeMap::new(),
             count: 0,
             steps: BTreeMap::new(),
@@ -99,9 +99,9 @@ impl Cluster {
         while let Some(entry) =
             self.scheduled_events.first_entry().filter(|entry| entry.key().0 <= end)
         {
-            let ((at, _), happening) = entry.remove_entry();
+            let ((at, _), event) = entry.remove_entry();
             self.now = self.now.max(at);
-            self.happen(happening)?;
+            self.handle_event(event)?;
         }
         self.now = end;
         Ok(())
@@ -112,7 +112,7 @@ impl Cluster {
         if node.quorum.is_some() {
             return Ok(());
         }
-        let effects = node.start(self.now, &self.dice);
+        let effects = node.start(self.now, &self.rng);
         self.after_step(id, effects)
     }
 
@@ -123,8 +123,8 @@ impl Cluster {
     /// Shuts a process down gracefully and then restarts it.
     pub fn shut_down(&mut self, id: NodeId) -> Result<(), String> {
         self.print(id, "shuts down");
-        let life = self.nodes[&id].life;
-        self.schedule(SHUTDOWN_MS, SimEvent::EndShutdown { node: id, life });
+        let incarnation = self.nodes[&id].incarnation;
+        self.schedule(SHUTDOWN_MS, SimEvent::EndShutdown { node: id, life: incarnation });
         self.step(id, Event::Shutdown)
     }
 
@@ -132,9 +132,9 @@ impl Cluster {
     pub fn crash(&mut self, id: NodeId) {
         self.print(id, "is killed");
         let node = self.nodes.get_mut(&id).expect("a known node");
-        node.crash(&self.dice);
+        node.crash(&self.rng);
         for caller in std::mem::take(&mut node.callers).into_values() {
-            self.respond(id, caller, Err(SendFailure::Disconnected));
+            self.respond(id, caller, Err(SendError::Disconnected));
         }
     }
 
@@ -148,15 +148,15 @@ impl Cluster {
     }
 
     /// Sends an administrative request to a replica.
-    pub fn ask(&mut self, id: NodeId, body: impl Into<RequestBody>) -> Result<(), String> {
-        let caller = Caller { id: ADMINISTRATOR, life: 0, correlation: 0 };
+    pub fn send_request(&mut self, id: NodeId, body: impl Into<RequestBody>) -> Result<(), String> {
+        let caller = Caller { id: ADMINISTRATOR, incarnation: 0, correlation_id: 0 };
         let body = body.into();
         let version = newest(&body.api_key(), false);
-        self.happen(SimEvent::Request { to: id, caller, version, body })
+        self.handle_event(SimEvent::Request { to: id, caller, version, body })
     }
 
     pub fn print(&self, id: NodeId, what: &str) {
-        if self.is_printed {
+        if self.is_verbose {
             eprintln!("{:>7} node {id} {what}", self.now);
         }
     }
@@ -167,7 +167,7 @@ impl Cluster {
             let node = self.nodes.get_mut(&id).expect("a known node");
             match &mut node.effects_left {
                 Some(0) => {
-                    let delay_ms = self.dice.between(0, 3000);
+                    let delay_ms = self.rng.between(0, 3000);
                     self.crash(id);
                     self.start_later(id, delay_ms);
                     return Ok(());
@@ -175,10 +175,10 @@ impl Cluster {
                 Some(left) => *left -= 1,
                 None => {}
             }
-            let life = node.life;
-            match node.carry_out(effect, &mut self.history)? {
-                Some(Outgoing::Request { to, correlation, body }) => {
-                    self.request(to, Caller { id, life, correlation }, body);
+            let incarnation = node.incarnation;
+            match node.execute(effect, &mut self.history)? {
+                Some(Outgoing::Request { to, correlation_id, body }) => {
+                    self.request(to, Caller { id, incarnation, correlation_id }, body);
                 }
                 Some(Outgoing::Response { to, body }) => self.respond(id, to, Ok(body)),
                 None => {}
@@ -186,7 +186,7 @@ impl Cluster {
         }
         let node = self.nodes.get_mut(&id).expect("a known node");
         if node.has_stopped {
-            let delay_ms = self.dice.between(0, 3000);
+            let delay_ms = self.rng.between(0, 3000);
             self.crash(id);
             self.start_later(id, delay_ms);
             return Ok(());
@@ -213,7 +213,7 @@ impl Cluster {
         for number in digest {
             self.trace = (self.trace ^ number).wrapping_mul(0x0000_0100_0000_01b3).rotate_left(17);
         }
-        if self.is_printed {
+        if self.is_verbose {
             let end = quorum.log().last_position();
             eprintln!(
                 "{:>7} node {id} {role:?} in epoch {epoch}, log end {}-{}, {:?}",
@@ -238,8 +238,8 @@ impl Cluster {
         }
     }
 
-    fn happen(&mut self, happening: SimEvent) -> Result<(), String> {
-        let receiver = match &happening {
+    fn handle_event(&mut self, event: SimEvent) -> Result<(), String> {
+        let receiver = match &event {
             SimEvent::Wake { node, .. }
             | SimEvent::Restart { node }
             | SimEvent::EndShutdown { node, .. } => *node,
@@ -248,19 +248,19 @@ impl Cluster {
         };
         let Some(node) = self.nodes.get(&receiver) else { return Ok(()) };
         let paused_until = node.paused_until;
-        let life = node.life;
+        let incarnation = node.incarnation;
         if paused_until > self.now {
-            self.schedule(paused_until - self.now, happening);
+            self.schedule(paused_until - self.now, event);
             return Ok(());
         }
-        match happening {
+        match event {
             SimEvent::Wake { node, steps } if self.steps.get(&node) == Some(&steps) => {
                 self.step(node, Event::Tick)
             }
             SimEvent::Wake { .. } => Ok(()),
             SimEvent::Restart { node } => self.start(node),
-            SimEvent::EndShutdown { node, life: ending } => {
-                if ending == life {
+            SimEvent::EndShutdown { node, incarnation: ending } => {
+                if ending == incarnation {
                     self.crash(node);
                 }
                 self.start(node)
@@ -272,11 +272,11 @@ impl Cluster {
                 self.receive(to, caller, version, body)
             }
             SimEvent::Response { from, caller, outcome } => {
-                let is_current = life == caller.life;
+                let is_current = incarnation == caller.incarnation;
                 if self.links.cut.contains(&(from, caller.id)) || !is_current {
                     return Ok(());
                 }
-                self.step(caller.id, Event::Response { correlation: caller.correlation, outcome })
+                self.step(caller.id, Event::Response { correlation: caller.correlation_id, outcome })
             }
         }
     }
@@ -290,7 +290,7 @@ impl Cluster {
     ) -> Result<(), String> {
         let node = self.nodes.get_mut(&to).expect("a known node");
         if node.quorum.is_none() {
-            self.respond(to, caller, Err(SendFailure::Refused));
+            self.respond(to, caller, Err(SendError::ConnectionRefused));
             return Ok(());
         }
         if body.api_key() == ApiKey::ApiVersions {
@@ -308,7 +308,7 @@ impl Cluster {
         }
         let token = node.token(caller);
         let listener = LISTENER.to_owned();
-        self.step(to, Event::Request(Inbound { token, version, listener, body }))
+        self.step(to, Event::Request(InboundRequest { token, version, listener, body }))
     }
 
     fn request(&mut self, to: NodeId, caller: Caller, body: RequestBody) {
@@ -316,7 +316,7 @@ impl Cluster {
             self.nodes[&caller.id].is_old || self.nodes.get(&to).is_some_and(|node| node.is_old);
         let api = body.api_key();
         let version = newest(&api, is_old);
-        let is_encoded = is_old || self.dice.one_in(ENCODED);
+        let is_encoded = is_old || self.rng.one_in(ENCODED);
         let sent = if is_encoded {
             transfer(
                 |writer| body.encode(writer, version),
@@ -326,14 +326,14 @@ impl Cluster {
             Ok(body)
         };
         let Ok(body) = sent else {
-            let outcome = Err(SendFailure::UnsupportedVersion);
+            let outcome = Err(SendError::UnsupportedVersion);
             self.schedule(0, SimEvent::Response { from: caller.id, caller, outcome });
             return;
         };
         if self.is_lost() {
             return;
         }
-        if self.links.doubling > 0 && self.dice.one_in(self.links.doubling) {
+        if self.links.duplication > 0 && self.rng.one_in(self.links.duplication) {
             let delay_ms = self.delay_ms() * 3;
             self.schedule(delay_ms, SimEvent::Request { to, caller, version, body: body.clone() });
         }
@@ -345,7 +345,7 @@ impl Cluster {
         &mut self,
         from: NodeId,
         caller: Caller,
-        outcome: Result<ResponseBody, SendFailure>,
+        outcome: Result<ResponseBody, SendError>,
     ) {
         if caller.id == ADMINISTRATOR {
             if let Ok(body) = outcome {
@@ -354,7 +354,7 @@ impl Cluster {
             return;
         }
         let is_old = [from, caller.id].iter().any(|id| self.nodes[id].is_old);
-        let is_encoded = is_old || self.dice.one_in(ENCODED);
+        let is_encoded = is_old || self.rng.one_in(ENCODED);
         let outcome = outcome.map(|body| {
             let api = body.api_key();
             let version = newest(&api, is_old);
@@ -377,16 +377,16 @@ impl Cluster {
     }
 
     fn is_lost(&self) -> bool {
-        self.links.loss > 0 && self.dice.one_in(self.links.loss)
+        self.links.loss > 0 && self.rng.one_in(self.links.loss)
     }
 
     fn delay_ms(&self) -> i64 {
-        self.dice.below(self.links.delay_max_ms + 1) as i64
+        self.rng.below(self.links.delay_max_ms + 1) as i64
     }
 
-    fn schedule(&mut self, delay_ms: i64, happening: SimEvent) {
+    fn schedule(&mut self, delay_ms: i64, event: SimEvent) {
         self.count += 1;
-        self.scheduled_events.insert((self.now + delay_ms, self.count), happening);
+        self.scheduled_events.insert((self.now + delay_ms, self.count), event);
     }
 }
 

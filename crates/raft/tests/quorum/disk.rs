@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use bytes::{Bytes, BytesMut};
 use ottla_ids::LeaderEpoch;
 use ottla_raft::{LogIndex, LogPosition, VoterSet};
-use ottla_sim::Dice;
+use ottla_sim::SimRng;
 use ottla_wire::records::{BatchView, BatchViews};
 
 /// The log, its snapshots, and `quorum-state`.
@@ -59,11 +59,11 @@ impl Disk {
     }
 
     /// Discards a random amount of unsynced data.
-    pub fn crash(&mut self, dice: &Dice) {
+    pub fn crash(&mut self, rng: &SimRng) {
         let unsynced = self.batches.len() - self.synced;
-        self.batches.truncate(self.synced + dice.below(unsynced as u64 + 1) as usize);
+        self.batches.truncate(self.synced + rng.below(unsynced as u64 + 1) as usize);
         if let Some(batches) = self.before_truncation.take()
-            && dice.one_in(2)
+            && rng.one_in(2)
         {
             self.batches = batches;
         }

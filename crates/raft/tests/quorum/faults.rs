@@ -11,27 +11,27 @@ use crate::disk::Disk;
 use crate::node::{LISTENER, address_of};
 
 /// Injects a random fault.
-pub fn cause_fault(cluster: &mut Cluster) -> Result<(), String> {
+pub fn inject_fault(cluster: &mut Cluster) -> Result<(), String> {
     let ids: Vec<NodeId> = cluster.nodes.keys().copied().collect();
-    let id = cluster.dice.pick(&ids);
-    match cluster.dice.below(16) {
+    let id = cluster.rng.pick(&ids);
+    match cluster.rng.below(16) {
         0..=2 => {
             // The crash can also happen between two effects of one step.
-            let effects = cluster.dice.below(20);
+            let effects = cluster.rng.below(20);
             cluster.nodes.get_mut(&id).expect("a known node").effects_left = Some(effects);
         }
         3 => {
             cluster.crash(id);
-            let delay_ms = cluster.dice.between(0, 5000);
+            let delay_ms = cluster.rng.between(0, 5000);
             cluster.start_later(id, delay_ms);
         }
         4 => {
-            let until = cluster.now + cluster.dice.between(100, 5000);
+            let until = cluster.now + cluster.rng.between(100, 5000);
             cluster.print(id, &format!("is paused until {until}"));
             cluster.nodes.get_mut(&id).expect("a known node").paused_until = until;
         }
         5..=7 => {
-            let other = cluster.dice.pick(&ids);
+            let other = cluster.rng.pick(&ids);
             cluster.print(id, &format!("does not reach node {other}"));
             cluster.links.cut.insert((id, other));
         }
@@ -42,9 +42,9 @@ pub fn cause_fault(cluster: &mut Cluster) -> Result<(), String> {
         9..=10 => cluster.links.cut.clear(),
         11 => {
             let links = &mut cluster.links;
-            links.loss = cluster.dice.pick(&[0, 0, 3, 20]);
-            links.doubling = cluster.dice.pick(&[0, 2, 10]);
-            links.delay_max_ms = cluster.dice.pick(&[1, 10, 100, 700]);
+            links.loss = cluster.rng.pick(&[0, 0, 3, 20]);
+            links.duplication = cluster.rng.pick(&[0, 2, 10]);
+            links.delay_max_ms = cluster.rng.pick(&[1, 10, 100, 700]);
         }
         12 => snapshot(cluster, id)?,
         13 => {
@@ -61,14 +61,14 @@ pub fn cause_fault(cluster: &mut Cluster) -> Result<(), String> {
 pub fn heal(cluster: &mut Cluster) -> Result<(), String> {
     cluster.links.cut.clear();
     cluster.links.loss = 0;
-    cluster.links.doubling = 0;
+    cluster.links.duplication = 0;
     cluster.links.delay_max_ms = 2;
     let ids: Vec<NodeId> = cluster.nodes.keys().copied().collect();
     for id in ids {
         let node = cluster.nodes.get_mut(&id).expect("a known node");
         node.effects_left = None;
         node.paused_until = 0;
-        let is_ending = node.quorum.is_some() && cluster.dice.one_in(10);
+        let is_ending = node.quorum.is_some() && cluster.rng.one_in(10);
         if is_ending {
             cluster.crash(id);
         }
@@ -95,14 +95,14 @@ fn snapshot(cluster: &mut Cluster, id: NodeId) -> Result<(), String> {
 /// Restarts a node with an empty disk, as a new replica. The old replica remains a voter until it
 /// is removed.
 fn replace_disk(cluster: &mut Cluster, id: NodeId) -> Result<(), String> {
-    let directory_id = Uuid::from_random([cluster.dice.below(256) as u8; 16]);
-    let is_possible = |voters: &VoterSet| has_majority(cluster, voters, Some(id));
+    let directory_id = Uuid::from_random([cluster.rng.below(256) as u8; 16]);
+    let is_valid = |voters: &VoterSet| has_majority(cluster, voters, Some(id));
     let quorums = cluster.nodes.values().map(|node| node.quorum.as_ref());
     let is_dynamic = |quorum: &Quorum| quorum.log().kraft_version() > 0;
-    let is_possible = quorums.into_iter().all(|quorum| {
-        quorum.is_some_and(|quorum| is_dynamic(quorum) && is_possible(quorum.log().voters()))
+    let is_valid = quorums.into_iter().all(|quorum| {
+        quorum.is_some_and(|quorum| is_dynamic(quorum) && is_valid(quorum.log().voters()))
     });
-    if !is_possible || cluster.nodes[&id].key().directory_id == directory_id {
+    if !is_valid || cluster.nodes[&id].key().directory_id == directory_id {
         return Ok(());
     }
     cluster.print(id, &format!("has a new disk, {directory_id}"));
@@ -133,8 +133,8 @@ pub fn administer(cluster: &mut Cluster) -> Result<(), String> {
         return Ok(());
     };
     if quorum.log().kraft_version() == 0 {
-        let is_possible = quorum.check_kraft_version(1).is_ok();
-        return if is_possible && cluster.dice.one_in(3) {
+        let is_valid = quorum.check_kraft_version(1).is_ok();
+        return if is_valid && cluster.rng.one_in(3) {
             cluster.step(leader, Event::UpgradeKRaftVersion(1))
         } else {
             Ok(())
@@ -143,10 +143,10 @@ pub fn administer(cluster: &mut Cluster) -> Result<(), String> {
     let voters = quorum.log().voters().clone();
     let nodes = cluster.nodes.values().filter(|node| node.config.is_controller);
     let keys: Vec<ReplicaKey> = nodes.map(|node| node.key()).collect();
-    let key = if cluster.dice.one_in(2) {
-        cluster.dice.pick(&keys)
+    let key = if cluster.rng.one_in(2) {
+        cluster.rng.pick(&keys)
     } else {
-        cluster.dice.pick(&voters.iter().map(|voter| voter.key).collect::<Vec<_>>())
+        cluster.rng.pick(&voters.iter().map(|voter| voter.key).collect::<Vec<_>>())
     };
     if !voters.contains(key) {
         let address = address_of(key.id);
@@ -161,10 +161,10 @@ pub fn administer(cluster: &mut Cluster) -> Result<(), String> {
             voter_id: key.id.0,
             voter_directory_id: key.directory_id,
             listeners: vec![listener],
-            ack_when_committed: cluster.dice.one_in(2),
+            ack_when_committed: cluster.rng.one_in(2),
             ..AddRaftVoterRequest::default()
         };
-        return cluster.ask(leader, request);
+        return cluster.send_request(leader, request);
     }
     // Skip a removal that would leave the surviving replicas without a majority.
     let is_safe = voters.without(key).is_some_and(|voters| has_majority(cluster, &voters, None));
@@ -177,5 +177,5 @@ pub fn administer(cluster: &mut Cluster) -> Result<(), String> {
         voter_directory_id: key.directory_id,
         ..RemoveRaftVoterRequest::default()
     };
-    cluster.ask(leader, request)
+    cluster.send_request(leader, request)
 }

@@ -27,7 +27,7 @@ mod rules;
 mod simulation;
 mod voter_changes;
 
-use ottla_sim::{Seed, seeds};
+use ottla_sim::{SeedGuard, seeds};
 
 use crate::simulation::{ContractViolation, simulate};
 
@@ -37,22 +37,22 @@ const SEEDS: u64 = 150;
 #[test]
 fn replicas_agree_and_recover_under_faults() {
     for seed in seeds(SEEDS) {
-        let _printed = Seed(seed);
+        let _printed = SeedGuard(seed);
         simulate(seed, None).unwrap_or_else(|finding| panic!("seed {seed}: {finding}"));
     }
 }
 
 #[test]
-fn seed_repeats_bit_by_bit() {
+fn same_seed_is_deterministic() {
     for seed in [3, 4, 5] {
         assert_eq!(simulate(seed, None), simulate(seed, None));
     }
 }
 
 #[test]
-fn broken_promises_of_a_driver_are_found() {
-    for promise in ContractViolation::ALL {
-        let found = (0..SEEDS).find_map(|seed| simulate(seed, Some(promise)).err());
-        println!("{promise:?}: {}", found.unwrap_or_else(|| panic!("{promise:?} has no effect")));
+fn driver_contract_violations_are_detected() {
+    for violation in ContractViolation::ALL {
+        let found = (0..SEEDS).find_map(|seed| simulate(seed, Some(violation)).err());
+        println!("{violation:?}: {}", found.unwrap_or_else(|| panic!("{violation:?} has no effect")));
     }
 }

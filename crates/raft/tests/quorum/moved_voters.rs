@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use ottla_ids::NodeId;
-use ottla_raft::{Address, Effect, Endpoints, Event, LogIndex, Role, SendFailure};
+use ottla_raft::{Address, Effect, Endpoints, Event, LogIndex, Role, SendError};
 use ottla_wire::messages::RequestBody;
 
 use crate::node::{LISTENER, address_of, config};
@@ -29,17 +29,17 @@ fn is_elected(
     let end = candidate.now + 60_000;
     while candidate.now < end && candidate.quorum.role() != Role::Leader {
         match effects.pop_front() {
-            Some(Effect::Send { correlation, to, request }) => {
+            Some(Effect::Send { correlation_id, to, request }) => {
                 let receiver = replicas
                     .get_mut(&to.address)
                     .filter(|_| matches!(request, RequestBody::Vote(_)));
                 let outcome = receiver
-                    .map(|receiver| response(&receiver.ask(request)).clone())
-                    .ok_or(SendFailure::Refused);
-                effects.extend(candidate.step(Event::Response { correlation, outcome }));
+                    .map(|receiver| response(&receiver.send_request(request)).clone())
+                    .ok_or(SendError::ConnectionRefused);
+                effects.extend(candidate.step(Event::Response { correlation: correlation_id, outcome }));
             }
             Some(_) => {}
-            None => effects.extend(candidate.pass(10)),
+            None => effects.extend(candidate.advance(10)),
         }
     }
     candidate.quorum.role() == Role::Leader

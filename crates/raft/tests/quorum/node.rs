@@ -5,10 +5,10 @@ use std::collections::BTreeMap;
 use bytes::{Bytes, BytesMut};
 use ottla_ids::NodeId;
 use ottla_raft::{
-    Address, Effect, Election, Endpoints, Event, Leadership, LogPosition, Piece, Quorum,
+    Address, Effect, ElectionState, Endpoints, Event, Leadership, LogPosition, Payload, Quorum,
     QuorumConfig, ReplicaKey, Role, Token, VersionRange, VoterSet,
 };
-use ottla_sim::Dice;
+use ottla_sim::SimRng;
 use ottla_time::MonotonicMillis;
 use ottla_wire::codec::{Message, Records};
 use ottla_wire::messages::{KRaftVersionRecord, RequestBody, ResponseBody, SnapshotHeaderRecord};
@@ -29,14 +29,14 @@ pub fn address_of(id: NodeId) -> Address {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Caller {
     pub id: NodeId,
-    pub life: u64,
-    pub correlation: u64,
+    pub incarnation: u64,
+    pub correlation_id: u64,
 }
 
 /// An outgoing message from a replica.
 #[derive(Debug)]
 pub enum Outgoing {
-    Request { to: NodeId, correlation: u64, body: RequestBody },
+    Request { to: NodeId, correlation_id: u64, body: RequestBody },
     Response { to: Caller, body: ResponseBody },
 }
 
@@ -47,7 +47,7 @@ pub struct Node {
     pub disk: Disk,
     pub quorum: Option<Quorum>,
     /// Number of starts.
-    pub life: u64,
+    pub incarnation: u64,
     pub applied: Applied,
     pub leadership: Leadership,
     /// Requests that wait for a response.
@@ -61,21 +61,21 @@ pub struct Node {
     pub clock_rate: i64,
     pub paused_until: i64,
     pub has_stopped: bool,
-    pub broken: Option<ContractViolation>,
+    pub violation: Option<ContractViolation>,
 }
 
 impl Node {
     pub fn new(
         config: QuorumConfig,
         static_voters: VoterSet,
-        broken: Option<ContractViolation>,
+        violation: Option<ContractViolation>,
     ) -> Self {
         Self {
             config,
             static_voters,
             disk: Disk::default(),
             quorum: None,
-            life: 0,
+            incarnation: 0,
             applied: Applied::default(),
             leadership: Leadership::default(),
             callers: BTreeMap::new(),
@@ -85,7 +85,7 @@ impl Node {
             clock_rate: 1000,
             paused_until: 0,
             has_stopped: false,
-            broken,
+            violation,
         }
     }
 
@@ -109,23 +109,23 @@ impl Node {
     }
 
     /// Starts the process from its disk.
-    pub fn start(&mut self, now: i64, dice: &Dice) -> Vec<Effect> {
+    pub fn start(&mut self, now: i64, rng: &SimRng) -> Vec<Effect> {
         let index = self.disk.index(self.static_voters.clone());
         let election = self
             .disk
             .quorum_state
             .as_deref()
-            .map(|text| Election::read(text).expect("Kafka's format"));
+            .map(|text| ElectionState::read(text).expect("Kafka's format"));
         self.applied =
             self.disk.newest_snapshot().map_or(Applied::default(), |(_, bytes)| read_state(bytes));
-        self.life += 1;
+        self.incarnation += 1;
         self.leadership = Leadership::default();
         self.has_stopped = false;
         let (quorum, effects) = Quorum::start(
             self.config.clone(),
             index,
             election,
-            dice.below(u64::MAX),
+            rng.below(u64::MAX),
             self.local_time(now),
         );
         self.quorum = Some(quorum);
@@ -133,10 +133,10 @@ impl Node {
     }
 
     /// Crashes the process.
-    pub fn crash(&mut self, dice: &Dice) {
+    pub fn crash(&mut self, rng: &SimRng) {
         self.quorum = None;
         self.effects_left = None;
-        self.disk.crash(dice);
+        self.disk.crash(rng);
     }
 
     /// Registers a request's caller and returns its token.
@@ -148,12 +148,12 @@ impl Node {
     }
 
     /// Executes one effect.
-    pub fn carry_out(
+    pub fn execute(
         &mut self,
         effect: Effect,
         history: &mut History,
     ) -> Result<Option<Outgoing>, String> {
-        let is_broken = |promise| self.broken == Some(promise);
+        let is_broken = |violation| self.violation == Some(violation);
         match effect {
             Effect::WriteQuorumState(_) if is_broken(ContractViolation::KeepsNoVote) => {}
             Effect::WriteQuorumState(text) => self.disk.quorum_state = Some(text),
@@ -163,14 +163,14 @@ impl Node {
             Effect::Flush => self.disk.flush(),
             Effect::Commit(end) => self.apply(end, history)?,
             Effect::LeaderChange(leadership) => self.leadership = leadership,
-            Effect::Send { correlation, to, request } => {
+            Effect::Send { correlation_id, to, request } => {
                 let host = to.address.host.strip_prefix('n').and_then(|id| id.parse().ok());
                 let to = host.expect("an address of the simulation");
-                return Ok(Some(Outgoing::Request { to, correlation, body: request }));
+                return Ok(Some(Outgoing::Request { to, correlation: correlation_id, body: request }));
             }
-            Effect::Respond { token, mut response, piece } => {
-                if let Some(piece) = piece {
-                    Piece::place(&mut response, Records::Bytes(self.read(piece)));
+            Effect::Respond { token, mut response, payload } => {
+                if let Some(payload) = payload {
+                    Payload::attach(&mut response, Records::Bytes(self.read(payload)));
                 }
                 let caller = self.callers.remove(&token).expect("one response to each request");
                 return Ok(Some(Outgoing::Response { to: caller, body: response }));
@@ -189,15 +189,15 @@ impl Node {
                 history.commit(self.key(), state)?;
             }
             Effect::Stopped => self.has_stopped = true,
-            Effect::Fail(fault) => return Err(fault.to_string()),
+            Effect::Fail(error) => return Err(error.to_string()),
         }
         Ok(None)
     }
 
-    fn read(&self, piece: Piece) -> Bytes {
-        match piece {
-            Piece::Log { offset, bytes_max } => self.disk.read(offset, bytes_max as usize),
-            Piece::Snapshot { id, position, bytes } => {
+    fn read(&self, payload: Payload) -> Bytes {
+        match payload {
+            Payload::Log { offset, bytes_max } => self.disk.read(offset, bytes_max as usize),
+            Payload::Snapshot { id, position, bytes } => {
                 self.disk.read_snapshot(id, position as usize, bytes as usize)
             }
         }

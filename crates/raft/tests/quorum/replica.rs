@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use ottla_ids::NodeId;
 use ottla_raft::{
-    Effect, Election, Event, Inbound, LogIndex, LogPosition, Quorum, QuorumConfig, ReplicaKey,
+    Effect, ElectionState, Event, InboundRequest, LogIndex, LogPosition, Quorum, QuorumConfig, ReplicaKey,
     Role, Token, VersionRange, Voter, VoterSet,
 };
 use ottla_time::MonotonicMillis;
@@ -86,14 +86,14 @@ pub struct Replica {
 
 impl Replica {
     /// Starts replica 1.
-    pub fn start(log: LogIndex, election: Option<Election>) -> (Self, Vec<Effect>) {
+    pub fn start(log: LogIndex, election: Option<ElectionState>) -> (Self, Vec<Effect>) {
         Self::start_with(config(key(1), true), log, election)
     }
 
     pub fn start_with(
         config: QuorumConfig,
         log: LogIndex,
-        election: Option<Election>,
+        election: Option<ElectionState>,
     ) -> (Self, Vec<Effect>) {
         let now = MonotonicMillis(1_000_000);
         let (quorum, effects) = Quorum::start(config, log, election, 7, now);
@@ -114,28 +114,28 @@ impl Replica {
     }
 
     /// Delivers a request using its latest version.
-    pub fn ask(&mut self, body: impl Into<RequestBody>) -> Vec<Effect> {
+    pub fn send_request(&mut self, body: impl Into<RequestBody>) -> Vec<Effect> {
         let body = body.into();
-        self.ask_in(*body.api_key().versions().end(), body)
+        self.send_request_with_version(*body.api_key().versions().end(), body)
     }
 
-    pub fn ask_in(&mut self, version: i16, body: impl Into<RequestBody>) -> Vec<Effect> {
+    pub fn send_request_with_version(&mut self, version: i16, body: impl Into<RequestBody>) -> Vec<Effect> {
         let body = body.into();
         self.tokens += 1;
         let token = Token(self.tokens);
         let listener = LISTENER.to_owned();
-        self.step(Event::Request(Inbound { token, version, listener, body }))
+        self.step(Event::Request(InboundRequest { token, version, listener, body }))
     }
 
     /// Delivers a response to the matching request in `effects`.
     pub fn reply(&mut self, effects: &[Effect], response: impl Into<ResponseBody>) -> Vec<Effect> {
         let response = response.into();
-        let correlation = sent(effects, response.api_key()).expect("a request of this API");
-        self.step(Event::Response { correlation, outcome: Ok(response) })
+        let correlation_id = sent(effects, response.api_key()).expect("a request of this API");
+        self.step(Event::Response { correlation: correlation_id, outcome: Ok(response) })
     }
 
     /// Advances time from deadline to deadline without responding to any request.
-    pub fn pass(&mut self, duration_ms: i64) -> Vec<Effect> {
+    pub fn advance(&mut self, duration_ms: i64) -> Vec<Effect> {
         let end = self.now + duration_ms;
         let mut effects = Vec::new();
         while self.quorum.next_deadline() <= end {
@@ -152,19 +152,19 @@ impl Replica {
         &mut self,
         mut effects: Vec<Effect>,
         is_done: impl Fn(&Quorum) -> bool,
-        answer: impl Fn(&RequestBody) -> Option<ResponseBody>,
+        respond: impl Fn(&RequestBody) -> Option<ResponseBody>,
     ) -> Vec<Effect> {
         for _ in 0..1000 {
             if is_done(&self.quorum) {
                 return effects;
             }
-            let answered = effects.iter().find_map(|effect| match effect {
-                Effect::Send { correlation, request, .. } => Some((*correlation, answer(request)?)),
+            let responded = effects.iter().find_map(|effect| match effect {
+                Effect::Send { correlation_id, request, .. } => Some((*correlation_id, respond(request)?)),
                 _ => None,
             });
-            effects = match answered {
-                Some((correlation, response)) => {
-                    self.step(Event::Response { correlation, outcome: Ok(response) })
+            effects = match responded {
+                Some((correlation_id, response)) => {
+                    self.step(Event::Response { correlation: correlation_id, outcome: Ok(response) })
                 }
                 None => {
                     self.now = self.quorum.next_deadline().max(self.now);
@@ -179,7 +179,7 @@ impl Replica {
 /// Returns the correlation ID of the `api` request in `effects`.
 pub fn sent(effects: &[Effect], api: ApiKey) -> Option<u64> {
     effects.iter().find_map(|effect| match effect {
-        Effect::Send { correlation, request, .. } if request.api_key() == api => Some(*correlation),
+        Effect::Send { correlation_id, request, .. } if request.api_key() == api => Some(*correlation_id),
         _ => None,
     })
 }
@@ -213,10 +213,10 @@ pub fn fetched(effects: &[Effect]) -> &fetch_response::PartitionData {
 /// Grants every vote.
 pub fn grant(request: &RequestBody) -> Option<ResponseBody> {
     let RequestBody::Vote(request) = request else { return None };
-    Some(vote_answer(request.topics[0].partitions[0].replica_epoch, true).into())
+    Some(build_vote_response(request.topics[0].partitions[0].replica_epoch, true).into())
 }
 
-pub fn vote_answer(epoch: i32, is_granted: bool) -> VoteResponse {
+pub fn build_vote_response(epoch: i32, is_granted: bool) -> VoteResponse {
     let partition = vote_response::PartitionData {
         leader_id: -1,
         leader_epoch: epoch,
@@ -309,7 +309,7 @@ pub fn fetch(replica: ReplicaKey, epoch: i32, end: LogPosition) -> FetchRequest 
 }
 
 /// Builds a leader's response to a fetch.
-pub fn fetch_answer(
+pub fn build_fetch_response(
     leader: i32,
     epoch: i32,
     partition: fetch_response::PartitionData,
@@ -330,7 +330,7 @@ pub fn fetch_answer(
     FetchResponse { responses: vec![topic], ..FetchResponse::default() }
 }
 
-/// Builds the partition data for [`fetch_answer`].
+/// Builds the partition data for [`build_fetch_response`].
 pub fn records(batches: &[Bytes], high_watermark: i64) -> fetch_response::PartitionData {
     fetch_response::PartitionData {
         high_watermark,

@@ -2,11 +2,11 @@
 
 use ottla_ids::NodeId;
 use ottla_raft::{ReplicaKey, VersionRange, Voter, VoterSet};
-use ottla_sim::Dice;
+use ottla_sim::SimRng;
 use ottla_wire::Uuid;
 
 use crate::cluster::{Cluster, Links};
-use crate::faults::{administer, cause_fault, heal};
+use crate::faults::{administer, inject_fault, heal};
 use crate::history::Applied;
 use crate::node::{LISTENER, Node, address_of, config, snapshot};
 
@@ -38,24 +38,24 @@ pub struct Summary {
 }
 
 /// Runs a seed.
-pub fn simulate(seed: u64, broken: Option<ContractViolation>) -> Result<Summary, String> {
-    let dice = Dice::new(seed);
-    let nodes = nodes(&dice, broken);
+pub fn simulate(seed: u64, violation: Option<ContractViolation>) -> Result<Summary, String> {
+    let rng = SimRng::new(seed);
+    let nodes = nodes(&rng, violation);
     let is_set = |name| std::env::var_os(name).is_some();
-    let is_printed = is_set("OTTLA_TEST_SEED") && !is_set("OTTLA_TEST_ROUNDS");
-    let mut cluster = Cluster::new(dice, nodes, is_printed);
+    let is_verbose = is_set("OTTLA_TEST_SEED") && !is_set("OTTLA_TEST_ROUNDS");
+    let mut cluster = Cluster::new(rng, nodes, is_verbose);
     cluster.links = Links { delay_max_ms: 5, ..Links::default() };
     for id in cluster.nodes.keys().copied().collect::<Vec<_>>() {
-        let delay_ms = cluster.dice.between(0, 500);
+        let delay_ms = cluster.rng.between(0, 500);
         cluster.start_later(id, delay_ms);
     }
-    let pause_ms = cluster.dice.pick(&[100, 300, 1000]);
+    let pause_ms = cluster.rng.pick(&[100, 300, 1000]);
     let mut value = 0;
     while cluster.now < FAULTS_MS {
-        let pause = cluster.dice.between(1, pause_ms);
+        let pause = cluster.rng.between(1, pause_ms);
         cluster.run_until(cluster.now + pause)?;
-        match cluster.dice.below(4) {
-            0 => cause_fault(&mut cluster)?,
+        match cluster.rng.below(4) {
+            0 => inject_fault(&mut cluster)?,
             1 => administer(&mut cluster)?,
             _ => append(&mut cluster, &mut value)?,
         }
@@ -68,15 +68,15 @@ pub fn simulate(seed: u64, broken: Option<ContractViolation>) -> Result<Summary,
 }
 
 /// Creates the voters and, at random, extra controllers and a broker.
-fn nodes(dice: &Dice, broken: Option<ContractViolation>) -> Vec<Node> {
-    let voters = dice.pick(&[1, 2, 3, 3, 3, 4, 5]);
-    let controllers = voters + dice.pick(&[0, 0, 1, 2]);
-    let brokers = dice.pick(&[0, 1]);
+fn nodes(rng: &SimRng, violation: Option<ContractViolation>) -> Vec<Node> {
+    let voters = rng.pick(&[1, 2, 3, 3, 3, 4, 5]);
+    let controllers = voters + rng.pick(&[0, 0, 1, 2]);
+    let brokers = rng.pick(&[0, 1]);
     let key = |id: i32| ReplicaKey {
         id: NodeId(id),
         directory_id: Uuid::from_random([100 + id as u8; 16]),
     };
-    let is_static = dice.one_in(3);
+    let is_static = rng.one_in(3);
     let static_voters = if is_static {
         VoterSet::from_addresses(LISTENER, (1..=voters).map(NodeId).map(|id| (id, address_of(id))))
     } else {
@@ -87,26 +87,26 @@ fn nodes(dice: &Dice, broken: Option<ContractViolation>) -> Vec<Node> {
         endpoints: config(key(id), true).endpoints,
         kraft_versions: VersionRange { min: 0, max: 1 },
     }));
-    let auto_join = dice.one_in(3);
-    let gone_leader_ms = dice.pick(&[None, Some(100)]);
+    let auto_join = rng.one_in(3);
+    let dead_leader_ms = rng.pick(&[None, Some(100)]);
     // Small fetches leave followers below the leader's high watermark and split a snapshot's first
     // batch.
-    let bytes_max = dice.pick(&[100, 1024 * 1024]);
+    let bytes_max = rng.pick(&[100, 1024 * 1024]);
     // Leader discovery retries dominate the run time, so usually pick a longer backoff.
-    let retry_backoff_ms = dice.pick(&[20, 150, 150, 150]);
+    let retry_backoff_ms = rng.pick(&[20, 150, 150, 150]);
     let node = |id| {
         let mut config = config(key(id), id <= controllers);
         config.auto_join = auto_join;
-        config.timeouts.gone_leader_ms = gone_leader_ms;
+        config.timeouts.dead_leader_ms = dead_leader_ms;
         config.timeouts.retry_backoff_ms = retry_backoff_ms;
         config.timeouts.fetch_bytes_max = bytes_max;
         config.timeouts.fetch_snapshot_bytes_max = bytes_max;
         if !is_static {
             config.bootstrap_servers = (1..=controllers).map(NodeId).map(address_of).collect();
         }
-        let mut node = Node::new(config, static_voters.clone(), broken);
-        node.clock_rate = dice.pick(&[1000, 1000, 900, 1100]);
-        node.is_old = dice.one_in(10);
+        let mut node = Node::new(config, static_voters.clone(), violation);
+        node.clock_rate = rng.pick(&[1000, 1000, 900, 1100]);
+        node.is_old = rng.one_in(10);
         if !is_static && id <= voters {
             let bootstrap = snapshot(1, Some(&first_voters), Applied::default());
             node.disk.add_snapshot(ottla_raft::LogPosition::default(), bootstrap);
@@ -133,10 +133,10 @@ fn append(cluster: &mut Cluster, value: &mut u64) -> Result<(), String> {
 
 /// Waits for a leader that commits, and for all replicas to have its records.
 fn recover(cluster: &mut Cluster, mut value: u64) -> Result<(), String> {
-    let begun = cluster.now;
+    let started_at = cluster.now;
     let end = cluster.history.end();
     let mut committed = end;
-    while cluster.now < begun + RECOVERY_MS {
+    while cluster.now < started_at + RECOVERY_MS {
         append(cluster, &mut value)?;
         cluster.run_until(cluster.now + 100)?;
         if committed == end {

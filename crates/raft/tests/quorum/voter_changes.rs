@@ -1,7 +1,7 @@
 //! Tests that voter changes follow Kafka's preconditions and error codes.
 
 use ottla_ids::{LeaderEpoch, NodeId};
-use ottla_raft::{Effect, Event, LogPosition, Role, SendFailure};
+use ottla_raft::{Effect, Event, LogPosition, Role, SendError};
 use ottla_wire::messages::add_raft_voter_request::Listener;
 use ottla_wire::messages::api_versions_response::SupportedFeatureKey;
 use ottla_wire::messages::update_raft_voter_request::{self, KRaftVersionFeature};
@@ -88,34 +88,34 @@ fn code(effects: &[Effect]) -> ErrorCode {
 fn active(ids: &[i32]) -> Replica {
     let (mut replica, _) = Replica::leader(dynamic_log(ids));
     for id in ids.iter().filter(|id| **id != 1) {
-        replica.ask(fetch(key(*id), 1, at(1, 3)));
+        replica.send_request(fetch(key(*id), 1, at(1, 3)));
     }
     assert_eq!(replica.quorum.leadership().leader, Some(NodeId(1)));
     replica
 }
 
 #[test]
-fn newcomer_joins_when_it_has_caught_up() {
+fn new_voter_joins_once_caught_up() {
     let mut replica = active(&[1]);
-    let effects = replica.ask(add(2));
+    let effects = replica.send_request(add(2));
     let effects = replica.reply(&effects, versions(1));
     assert_eq!(code(&effects), ErrorCode::RequestTimedOut, "it has never fetched");
-    replica.ask(fetch(key(2), 1, at(1, 3)));
-    let effects = replica.ask(add(2));
+    replica.send_request(fetch(key(2), 1, at(1, 3)));
+    let effects = replica.send_request(add(2));
     let effects = replica.reply(&effects, versions(0));
     assert_eq!(code(&effects), ErrorCode::InvalidRequest, "it knows no voter changes");
-    let effects = replica.ask(add(2));
-    let correlation = sent(&effects, ApiKey::ApiVersions).expect("a question");
-    let effects = replica.step(Event::Response { correlation, outcome: Err(SendFailure::Refused) });
+    let effects = replica.send_request(add(2));
+    let correlation_id = sent(&effects, ApiKey::ApiVersions).expect("a question");
+    let effects = replica.step(Event::Response { correlation: correlation_id, outcome: Err(SendError::ConnectionRefused) });
     assert_eq!(code(&effects), ErrorCode::RequestTimedOut);
-    replica.pass(20);
-    let effects = replica.ask(add(2));
+    replica.advance(20);
+    let effects = replica.send_request(add(2));
     let effects = replica.reply(&effects, versions(1));
     assert!(matches!(effects.as_slice(), [Effect::Append(_), Effect::Flush, ..]), "{effects:?}");
     assert_eq!(replica.quorum.log().voters().len(), 2);
-    assert_eq!(code(&replica.ask(remove(1))), ErrorCode::RequestTimedOut, "one change at a time");
+    assert_eq!(code(&replica.send_request(remove(1))), ErrorCode::RequestTimedOut, "one change at a time");
     // The change is committed by a majority of the new voter set.
-    let effects = replica.ask(fetch(key(2), 1, at(1, 4)));
+    let effects = replica.send_request(fetch(key(2), 1, at(1, 4)));
     assert_eq!(effects[0], Effect::Commit(4));
     let codes = effects.iter().filter_map(|effect| match effect {
         Effect::Respond { response: ResponseBody::AddRaftVoter(response), .. } => {
@@ -124,61 +124,61 @@ fn newcomer_joins_when_it_has_caught_up() {
         _ => None,
     });
     assert_eq!(codes.collect::<Vec<_>>(), [0]);
-    assert_eq!(code(&replica.ask(add(2))), ErrorCode::DuplicateVoter);
+    assert_eq!(code(&replica.send_request(add(2))), ErrorCode::DuplicateVoter);
 }
 
 #[test]
-fn newcomer_that_does_not_wait_is_answered_at_once() {
+fn add_voter_without_commit_ack_responds_immediately() {
     let mut replica = active(&[1]);
-    replica.ask(fetch(key(2), 1, at(1, 3)));
-    let effects = replica.ask(AddRaftVoterRequest { ack_when_committed: false, ..add(2) });
+    replica.send_request(fetch(key(2), 1, at(1, 3)));
+    let effects = replica.send_request(AddRaftVoterRequest { ack_when_committed: false, ..add(2) });
     assert_eq!(code(&replica.reply(&effects, versions(1))), ErrorCode::None);
     assert_eq!(replica.quorum.high_watermark(), Some(3));
-    assert_eq!(code(&replica.ask(remove(2))), ErrorCode::RequestTimedOut, "it is not committed");
+    assert_eq!(code(&replica.send_request(remove(2))), ErrorCode::RequestTimedOut, "it is not committed");
 }
 
 #[test]
 fn removed_leader_leads_until_the_change_is_committed() {
     let mut replica = active(&[1, 2, 3]);
-    assert_eq!(code(&replica.ask(remove(4))), ErrorCode::VoterNotFound);
-    replica.ask(remove(1));
+    assert_eq!(code(&replica.send_request(remove(4))), ErrorCode::VoterNotFound);
+    replica.send_request(remove(1));
     assert!(!replica.quorum.is_voter());
-    replica.ask(fetch(key(2), 1, at(1, 4)));
+    replica.send_request(fetch(key(2), 1, at(1, 4)));
     assert_eq!((replica.quorum.role(), replica.quorum.high_watermark()), (Role::Leader, Some(3)));
-    let effects = replica.ask(fetch(key(3), 1, at(1, 4)));
+    let effects = replica.send_request(fetch(key(3), 1, at(1, 4)));
     assert_eq!((&effects[0], replica.quorum.role()), (&Effect::Commit(4), Role::Resigned));
-    replica.pass(60_000);
+    replica.advance(60_000);
     assert_eq!(replica.quorum.role(), Role::Unattached, "an observer stands for no election");
 }
 
 #[test]
 fn changes_need_a_committed_epoch_and_the_version() {
     let (mut replica, _) = Replica::leader(dynamic_log(&[1, 2, 3]));
-    assert_eq!(code(&replica.ask(add(4))), ErrorCode::RequestTimedOut);
-    assert_eq!(code(&replica.ask(remove(2))), ErrorCode::RequestTimedOut);
+    assert_eq!(code(&replica.send_request(add(4))), ErrorCode::RequestTimedOut);
+    assert_eq!(code(&replica.send_request(remove(2))), ErrorCode::RequestTimedOut);
     let (mut replica, _) = Replica::leader(static_log(&[1]));
-    assert_eq!(code(&replica.ask(add(4))), ErrorCode::UnsupportedVersion);
-    assert_eq!(code(&replica.ask(remove(1))), ErrorCode::UnsupportedVersion);
+    assert_eq!(code(&replica.send_request(add(4))), ErrorCode::UnsupportedVersion);
+    assert_eq!(code(&replica.send_request(remove(1))), ErrorCode::UnsupportedVersion);
     let (mut replica, _) = Replica::start(dynamic_log(&[1, 2, 3]), None);
-    assert_eq!(code(&replica.ask(add(4))), ErrorCode::NotLeaderOrFollower);
+    assert_eq!(code(&replica.send_request(add(4))), ErrorCode::NotLeaderOrFollower);
     let mut replica = active(&[1]);
     let other = AddRaftVoterRequest { cluster_id: Some("other".to_owned()), ..add(4) };
-    assert_eq!(code(&replica.ask(other)), ErrorCode::InconsistentClusterId);
+    assert_eq!(code(&replica.send_request(other)), ErrorCode::InconsistentClusterId);
     let nameless = AddRaftVoterRequest { voter_directory_id: Uuid::ZERO, ..add(4) };
-    assert_eq!(code(&replica.ask(nameless)), ErrorCode::InvalidRequest);
+    assert_eq!(code(&replica.send_request(nameless)), ErrorCode::InvalidRequest);
     let unreachable = AddRaftVoterRequest { listeners: Vec::new(), ..add(4) };
-    assert_eq!(code(&replica.ask(unreachable)), ErrorCode::InvalidRequest);
+    assert_eq!(code(&replica.send_request(unreachable)), ErrorCode::InvalidRequest);
 }
 
 #[test]
 fn voter_updates_its_addresses() {
     let mut replica = active(&[1, 2]);
-    assert_eq!(code(&replica.ask(update(2, 0, 1))), ErrorCode::FencedLeaderEpoch);
-    assert_eq!(code(&replica.ask(update(3, 1, 1))), ErrorCode::VoterNotFound);
-    assert_eq!(code(&replica.ask(update(2, 1, 1))), ErrorCode::None);
+    assert_eq!(code(&replica.send_request(update(2, 0, 1))), ErrorCode::FencedLeaderEpoch);
+    assert_eq!(code(&replica.send_request(update(3, 1, 1))), ErrorCode::VoterNotFound);
+    assert_eq!(code(&replica.send_request(update(2, 1, 1))), ErrorCode::None);
     let endpoints = replica.quorum.log().voters().endpoints(NodeId(2));
     assert_eq!(endpoints.get(LISTENER).map(|address| address.host.as_str()), Some("moved"));
-    assert_eq!(code(&replica.ask(update(2, 1, 2))), ErrorCode::RequestTimedOut);
+    assert_eq!(code(&replica.send_request(update(2, 1, 2))), ErrorCode::RequestTimedOut);
 }
 
 #[test]
@@ -193,10 +193,10 @@ fn single_node_becomes_the_first_voter_of_a_cluster() {
         (log.kraft_version(), log.voters().get(NodeId(1)).map(|voter| voter.key)),
         (1, Some(key(1)))
     );
-    replica.ask(fetch(key(2), 1, at(1, 3)));
-    let effects = replica.ask(add(2));
+    replica.send_request(fetch(key(2), 1, at(1, 3)));
+    let effects = replica.send_request(add(2));
     replica.reply(&effects, versions(1));
-    replica.ask(fetch(key(2), 1, at(1, 4)));
+    replica.send_request(fetch(key(2), 1, at(1, 4)));
     assert_eq!(
         (replica.quorum.high_watermark(), replica.quorum.log().voters().len()),
         (Some(4), 2)
@@ -206,10 +206,10 @@ fn single_node_becomes_the_first_voter_of_a_cluster() {
 #[test]
 fn upgrade_needs_the_directories_of_all_voters() {
     let (mut replica, _) = Replica::leader(static_log(&[1, 2]));
-    replica.ask(fetch(key(2), 1, at(1, 1)));
+    replica.send_request(fetch(key(2), 1, at(1, 1)));
     assert!(replica.quorum.check_kraft_version(1).is_err());
     assert_eq!(replica.step(Event::UpgradeKRaftVersion(1)), []);
-    assert_eq!(code(&replica.ask(update(2, 1, 9093))), ErrorCode::None);
+    assert_eq!(code(&replica.send_request(update(2, 1, 9093))), ErrorCode::None);
     assert_eq!(replica.quorum.check_kraft_version(1), Ok(()));
     replica.step(Event::UpgradeKRaftVersion(1));
     assert_eq!(replica.quorum.log().voters().get(NodeId(2)).map(|voter| voter.key), Some(key(2)));
@@ -224,13 +224,13 @@ fn replaced_replica_removes_its_old_self_and_joins() {
     let (mut replica, _) = Replica::start_with(settings, dynamic_log(&[1, 2, 3]), None);
     let mut leader = begin_epoch(2, 1);
     leader.voter_id = -1;
-    let mut effects = replica.ask(leader);
+    let mut effects = replica.send_request(leader);
     for (api, voters) in
         [(ApiKey::RemoveRaftVoter, &[2, 3][..]), (ApiKey::AddRaftVoter, &[2, 3, 4])]
     {
         while sent(&effects, api).is_none() {
             replica.now += 500;
-            effects = replica.reply(&effects, fetch_answer(2, 1, records(&[], -1)));
+            effects = replica.reply(&effects, build_fetch_response(2, 1, records(&[], -1)));
         }
         let end = replica.quorum.log().end();
         let done = match api {
@@ -239,6 +239,6 @@ fn replaced_replica_removes_its_old_self_and_joins() {
         };
         effects = replica.reply(&effects, done);
         let changed = voters_batch(1, end, &crate::replica::voters(voters));
-        effects = replica.reply(&effects, fetch_answer(2, 1, records(&[changed], -1)));
+        effects = replica.reply(&effects, build_fetch_response(2, 1, records(&[changed], -1)));
     }
 }

@@ -24,11 +24,11 @@ pub const ANYTHING: &str = r#"{"type":"record","name":"Anything","namespace":"io
 
 /// Returns the Avro schema as JSON text.
 pub fn text(format: &Avro, schema: &Schema) -> Result<String, ConnectError> {
-    let mut describer = Describer { format, declared: Vec::new(), unnamed: 0 };
-    Ok(describer.schema(schema, false)?.to_string())
+    let mut generator = SchemaGenerator { format, declared: Vec::new(), unnamed: 0 };
+    Ok(generator.schema(schema, false)?.to_string())
 }
 
-struct Describer<'a> {
+struct SchemaGenerator<'a> {
     format: &'a Avro,
     /// The types defined so far, with their full names. Later uses refer to them by name.
     declared: Vec<(Schema, String)>,
@@ -64,12 +64,12 @@ fn number(number: i64) -> Json {
     Json::Number(number.into())
 }
 
-impl Describer<'_> {
+impl SchemaGenerator<'_> {
     fn schema(&mut self, schema: &Schema, ignores_optional: bool) -> Result<Json, ConnectError> {
         if schema.is(UNION) {
             return self.union(schema);
         }
-        let described = self.described(schema)?;
+        let described = self.generate(schema)?;
         if !schema.optional || ignores_optional {
             return Ok(described);
         }
@@ -90,14 +90,14 @@ impl Describer<'_> {
         Ok(Json::Array(branches))
     }
 
-    fn described(&mut self, schema: &Schema) -> Result<Json, ConnectError> {
+    fn generate(&mut self, schema: &Schema) -> Result<Json, ConnectError> {
         let mut members = Members::new();
         members.insert("type".to_owned(), word(schema).into());
         match schema.kind {
             SchemaType::Struct => {
                 if let Some(id) = schema.repeats() {
-                    let is_it = |(known, _): &&(Schema, String)| known.struct_id() == Some(id);
-                    let found = self.declared.iter().rev().find(is_it);
+                    let is_target = |(known, _): &&(Schema, String)| known.struct_id() == Some(id);
+                    let found = self.declared.iter().rev().find(is_target);
                     let missing = || {
                         let message = format!(
                             "the schema refers to the struct {id}, which does not enclose it"
@@ -155,11 +155,11 @@ impl Describer<'_> {
     /// Returns a type's name if it has already been defined. As in Confluent's converter, types are
     /// matched by name, even if their versions or parameters differ.
     fn known(&self, schema: &Schema) -> Result<Option<Json>, ConnectError> {
-        let is_it = |(known, _): &&(Schema, String)| match &schema.name {
+        let is_target = |(known, _): &&(Schema, String)| match &schema.name {
             Some(name) => known.name.as_ref() == Some(name),
             None => known == schema,
         };
-        let Some((known, name)) = self.declared.iter().find(is_it) else { return Ok(None) };
+        let Some((known, name)) = self.declared.iter().find(is_target) else { return Ok(None) };
         if has_same_data(known, schema) {
             Ok(Some(name.as_str().into()))
         } else {

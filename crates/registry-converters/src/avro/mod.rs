@@ -70,7 +70,7 @@ impl Format for Avro {
         }
     }
 
-    fn describe(&self, schema: Option<&Arc<Schema>>) -> Result<String, ConnectError> {
+    fn to_schema_text(&self, schema: Option<&Arc<Schema>>) -> Result<String, ConnectError> {
         let text = match schema {
             None => describe::ANYTHING.to_owned(),
             Some(schema) => describe::text(self, schema)?,
@@ -95,7 +95,7 @@ impl Format for Avro {
         written.map_err(|error| ConnectError::data(error.to_string()))
     }
 
-    fn understand(
+    fn to_connect_schema(
         &self,
         writer: &ParsedSchema,
         _path: &[usize],
@@ -140,21 +140,21 @@ mod tests {
     }
 
     /// Round-trips a value and returns the schema text.
-    fn round(format: &Avro, given: &SchemaAndValue) -> String {
-        let text = format.describe(given.schema.as_ref()).expect("a schema");
+    fn round_trip(format: &Avro, input: &SchemaAndValue) -> String {
+        let text = format.to_schema_text(input.schema.as_ref()).expect("a schema");
         let parsed = ParsedSchema::parse(SchemaType::Avro, &text, &[], true).expect("valid");
         let mut bytes = Vec::new();
-        format.write(&parsed, given, &mut bytes).expect("the write succeeds");
-        let schema = format.understand(&parsed, &[], None).expect("the schema converts");
-        assert_eq!(schema, given.schema, "{text}");
+        format.write(&parsed, input, &mut bytes).expect("the write succeeds");
+        let schema = format.to_connect_schema(&parsed, &[], None).expect("the schema converts");
+        assert_eq!(schema, input.schema, "{text}");
         let value =
             format.read(&parsed, &[], schema.as_ref(), &bytes).expect("the data is readable");
-        assert_eq!(value, given.value, "{text}");
+        assert_eq!(value, input.value, "{text}");
         text
     }
 
     #[test]
-    fn texts_are_those_of_confluents_converter() {
+    fn texts_match_confluents_converter() {
         let schema = Schema::structure(vec![
             Field::new("id", Schema::new(Kind::Int32)),
             Field::new("small", Schema::optional(Kind::Int8)),
@@ -174,7 +174,7 @@ mod tests {
                 Value::Array(vec![Value::String("a".to_owned())]),
             ],
         });
-        let text = round(&avro(&[]), &SchemaAndValue { schema: Some(schema), value });
+        let text = round_trip(&avro(&[]), &SchemaAndValue { schema: Some(schema), value });
         let expected = concat!(
             r#"{"type":"record","name":"Order","namespace":"com.acme","fields":[{"name":"id","type":"int"},"#,
             r#"{"name":"small","type":["null",{"type":"int","connect.type":"int8"}],"default":null},"#,
@@ -189,7 +189,7 @@ mod tests {
     }
 
     #[test]
-    fn values_of_all_kinds_survive() {
+    fn values_of_all_kinds_round_trip() {
         let format = avro(&[]);
         let string = || Arc::new(Schema::new(Kind::String));
         let bytes = || Value::Bytes(vec![0, 255].into());
@@ -214,21 +214,21 @@ mod tests {
             ),
         ];
         for (schema, value) in values {
-            round(&format, &SchemaAndValue::new(schema, value));
+            round_trip(&format, &SchemaAndValue::new(schema, value));
         }
     }
 
     #[test]
-    fn data_without_a_schema_survive() {
+    fn data_without_a_schema_round_trip() {
         let value = Value::Map(vec![(
             Value::String("a".to_owned()),
             Value::Array(vec![Value::Int64(1), Value::Null, Value::Bytes(vec![200].into())]),
         )]);
-        round(&avro(&[]), &SchemaAndValue { schema: None, value });
+        round_trip(&avro(&[]), &SchemaAndValue { schema: None, value });
     }
 
     #[test]
-    fn a_struct_that_comes_again_is_named() {
+    fn repeated_struct_is_referenced_by_name() {
         let format = avro(&[]);
         let point = Arc::new(
             Schema::structure(vec![Field::new("x", Schema::new(Kind::Int32))]).named("Point"),
@@ -237,7 +237,7 @@ mod tests {
             Field::new("from", Arc::clone(&point)),
             Field::new("to", Schema { optional: true, ..(*point).clone() }),
         ]);
-        let text = format.describe(Some(&Arc::new(line))).expect("a schema");
+        let text = format.to_schema_text(Some(&Arc::new(line))).expect("a schema");
         assert!(
             text.contains(r#""name":"to","type":["null","Point"]"#) || text.contains(".Point\""),
             "{text}"
@@ -245,7 +245,7 @@ mod tests {
     }
 
     #[test]
-    fn structs_that_hold_themselves_survive() {
+    fn recursive_structs_round_trip() {
         let text = concat!(
             r#"{"type":"record","name":"Tree","namespace":"a","fields":[{"name":"name","type":"string"},"#,
             r#"{"name":"mother","type":["null","Tree"],"default":null},"#,
@@ -255,8 +255,8 @@ mod tests {
         );
         let format = avro(&[]);
         let parsed = ParsedSchema::parse(SchemaType::Avro, text, &[], true).expect("valid");
-        let schema = format.understand(&parsed, &[], None).expect("the schema converts");
-        let described = format.describe(schema.as_ref()).expect("the schema converts");
+        let schema = format.to_connect_schema(&parsed, &[], None).expect("the schema converts");
+        let described = format.to_schema_text(schema.as_ref()).expect("the schema converts");
         assert_eq!(described, text);
 
         let leaf = r#"{"name":"b","mother":null,"below":[],"others":{}}"#;

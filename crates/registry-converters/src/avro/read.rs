@@ -41,41 +41,41 @@ fn bytes(json: &Json) -> Option<Vec<u8>> {
 }
 
 impl Reader<'_> {
-    /// Converts a value of type `id` from Avro's JSON encoding. `around` holds the structs that
+    /// Converts a value of type `id` from Avro's JSON encoding. `scope` holds the structs that
     /// enclose its schema.
     pub fn value(
         &self,
         id: TypeId,
         schema: &Arc<Schema>,
         json: Json,
-        around: Option<&Around<'_>>,
+        scope: Option<&Around<'_>>,
     ) -> Result<Value, ConnectError> {
         let failed = || mismatch(schema, &Json::Null);
-        let (schema, around) = Around::resolve(schema, around).ok_or_else(failed)?;
+        let (schema, scope) = Around::resolve(schema, scope).ok_or_else(failed)?;
         match (self.avro.kind(id), json) {
             (_, Json::Null) => Ok(Value::Null),
-            (Kind::Union(branches), json) => self.union(branches, schema, json, around),
+            (Kind::Union(branches), json) => self.union(branches, schema, json, scope),
             (Kind::Primitive(_) | Kind::Fixed(..) | Kind::Enum(..), json) => {
                 plain(schema, &json).ok_or_else(|| mismatch(schema, &json))
             }
             (Kind::Array(items), Json::Array(values)) if is_map_entry(self.avro, *items) => {
-                self.entries(*items, schema, values, around)
+                self.entries(*items, schema, values, scope)
             }
             (Kind::Array(items), Json::Array(values)) => {
                 let element = schema.element.as_ref().ok_or_else(failed)?;
-                let value = |value| self.value(*items, element, value, around);
+                let value = |value| self.value(*items, element, value, scope);
                 let values = values.into_iter().map(value);
                 Ok(Value::Array(values.collect::<Result<_, _>>()?))
             }
             (Kind::Map(items), Json::Object(members)) => {
                 let element = schema.element.as_ref().ok_or_else(failed)?;
                 let entry = |(name, value): (String, Json)| {
-                    Ok((Value::String(name), self.value(*items, element, value, around)?))
+                    Ok((Value::String(name), self.value(*items, element, value, scope)?))
                 };
                 Ok(Value::Map(members.into_iter().map(entry).collect::<Result<_, ConnectError>>()?))
             }
             (Kind::Record(_, record), Json::Object(mut members)) => {
-                let inside = Around::fields_of(schema, around);
+                let inside = Around::fields_of(schema, scope);
                 let mut values = Vec::with_capacity(record.fields.len());
                 for (field, own) in record.fields.iter().zip(&schema.fields) {
                     let value = members.swap_remove(&field.name).unwrap_or(Json::Null);
@@ -92,7 +92,7 @@ impl Reader<'_> {
         branches: &[TypeId],
         schema: &Arc<Schema>,
         json: Json,
-        around: Option<&Around<'_>>,
+        scope: Option<&Around<'_>>,
     ) -> Result<Value, ConnectError> {
         let Json::Object(members) = json else { return Err(mismatch(schema, &json)) };
         let Some((name, value)) = members.into_iter().next() else { return Ok(Value::Null) };
@@ -102,12 +102,12 @@ impl Reader<'_> {
         let is_null =
             |id: &&TypeId| matches!(self.avro.kind(**id), Kind::Primitive(Primitive::Null));
         if branches.iter().filter(|id| !is_null(id)).count() == 1 {
-            return self.value(branch, schema, value, around);
+            return self.value(branch, schema, value, scope);
         }
         let field = branch_name(self.format, self.avro.kind(branch));
         let (index, own) = schema.field(&field).ok_or_else(unknown)?;
         let mut values = vec![Value::Null; schema.fields.len()];
-        values[index] = self.value(branch, own, value, around)?;
+        values[index] = self.value(branch, own, value, scope)?;
         Ok(Value::Struct(Struct { schema: Arc::clone(schema), values }))
     }
 
@@ -116,7 +116,7 @@ impl Reader<'_> {
         id: TypeId,
         schema: &Arc<Schema>,
         entries: Vec<Json>,
-        around: Option<&Around<'_>>,
+        scope: Option<&Around<'_>>,
     ) -> Result<Value, ConnectError> {
         let (Kind::Record(_, record), Some(key), Some(element)) =
             (self.avro.kind(id), &schema.key, &schema.element)
@@ -129,8 +129,8 @@ impl Reader<'_> {
             let mut part = |name: &str| members.swap_remove(name).unwrap_or(Json::Null);
             let own_key = part("key");
             let own_value = part("value");
-            let key = self.value(keys, key, own_key, around)?;
-            Ok((key, self.value(values, element, own_value, around)?))
+            let key = self.value(keys, key, own_key, scope)?;
+            Ok((key, self.value(values, element, own_value, scope)?))
         };
         Ok(Value::Map(entries.into_iter().map(entry).collect::<Result<_, _>>()?))
     }

@@ -13,7 +13,7 @@ use super::{
     Avro, DEFAULT_NAME, ENUM, FIXED_SIZE, MAP_ENTRY, NAMESPACE, PRECISION, PRECISION_DEFAULT, UNION,
 };
 use crate::converter::STRUCTS_MAX;
-use crate::known::Known;
+use crate::known::StructCache;
 
 /// Converts an Avro schema. `version` is its version in the subject.
 pub fn schema(
@@ -23,8 +23,8 @@ pub fn schema(
 ) -> Result<Schema, ConnectError> {
     let open = Vec::new();
     let repeated = BTreeSet::new();
-    let known = Known::default();
-    let mut mapper = SchemaMapper { format, avro, open, repeated, known, records: 0 };
+    let known = StructCache::default();
+    let mut mapper = SchemaMapper { format, avro, open, repeated, cache: known, records: 0 };
     mapper.schema(avro.root(), UsageContext { version, ..UsageContext::default() })
 }
 
@@ -35,7 +35,7 @@ struct SchemaMapper<'a> {
     open: Vec<TypeId>,
     /// Recursive records.
     repeated: BTreeSet<TypeId>,
-    known: Known<TypeId>,
+    cache: StructCache<TypeId>,
     /// Number of records expanded so far.
     records: usize,
 }
@@ -75,20 +75,20 @@ pub fn is_map_entry(avro: &AvroSchema, id: TypeId) -> bool {
 }
 
 impl SchemaMapper<'_> {
-    fn schema(&mut self, id: TypeId, around: UsageContext<'_>) -> Result<Schema, ConnectError> {
+    fn schema(&mut self, id: TypeId, usage: UsageContext<'_>) -> Result<Schema, ConnectError> {
         let avro = self.avro;
         let kind = avro.kind(id);
         let attributes = avro.attributes(id);
         if let Kind::Union(branches) = kind {
-            return self.union(branches, around);
+            return self.union(branches, usage);
         }
         let mut schema = self.bare(id, kind, attributes)?;
-        self.add_meta(&mut schema, attributes, &around);
+        self.add_meta(&mut schema, attributes, &usage);
         let own = attributes.iter().filter(|(name, _)| name.starts_with("avro"));
         schema.parameters.extend(own.map(|(name, value)| {
             (name.clone(), value.as_text().map_or_else(|| value.to_string(), str::to_owned))
         }));
-        let default = around.default.or_else(|| attributes.get("connect.default"));
+        let default = usage.default.or_else(|| attributes.get("connect.default"));
         schema.default = default.and_then(|default| value_of(&schema, default));
         if schema.name.is_none() {
             let own = kind.named().map(|named| named.name.full());
@@ -96,22 +96,22 @@ impl SchemaMapper<'_> {
             let unnamed = format!("{NAMESPACE}.{DEFAULT_NAME}");
             schema.name = name.filter(|name| !name.starts_with(&unnamed));
         }
-        schema.optional = around.is_optional;
+        schema.optional = usage.is_optional;
         Ok(schema)
     }
 
     fn union(
         &mut self,
         branches: &[TypeId],
-        around: UsageContext<'_>,
+        usage: UsageContext<'_>,
     ) -> Result<Schema, ConnectError> {
         let avro = self.avro;
         let is_null = |id: &TypeId| matches!(avro.kind(*id), Kind::Primitive(Primitive::Null));
         let others: Vec<TypeId> = branches.iter().filter(|id| !is_null(id)).copied().collect();
         let has_null = others.len() < branches.len();
         if let [only] = others.as_slice() {
-            let around = UsageContext { is_optional: has_null, default: None, ..around };
-            return self.schema(*only, around);
+            let usage = UsageContext { is_optional: has_null, default: None, ..usage };
+            return self.schema(*only, usage);
         }
         let mut fields = Vec::new();
         for branch in others {
@@ -119,7 +119,7 @@ impl SchemaMapper<'_> {
             let name = branch_name(self.format, avro.kind(branch));
             fields.push(Field::new(name, self.schema(branch, inner)?));
         }
-        let optional = has_null || around.is_optional;
+        let optional = has_null || usage.is_optional;
         Ok(Schema { optional, ..Schema::structure(fields).named(UNION) })
     }
 
@@ -201,10 +201,10 @@ impl SchemaMapper<'_> {
                 let name = named.name.full();
                 if let Some(depth) = self.open.iter().position(|open| *open == id) {
                     self.repeated.insert(id);
-                    self.known.lead_to(depth);
+                    self.cache.record_reference(depth);
                     return Ok(Schema::repeated(name));
                 }
-                if let Some(known) = self.known.get(&id) {
+                if let Some(known) = self.cache.get(&id) {
                     return Ok(known);
                 }
                 self.records += 1;
@@ -214,7 +214,7 @@ impl SchemaMapper<'_> {
                     );
                     return Err(ConnectError::data(message));
                 }
-                let outer = self.known.enter();
+                let outer = self.cache.enter();
                 self.open.push(id);
                 let fields = self.fields(record);
                 self.open.pop();
@@ -225,7 +225,7 @@ impl SchemaMapper<'_> {
                 if self.repeated.contains(&id) {
                     schema.parameters.push((STRUCT_ID.to_owned(), name));
                 }
-                self.known.leave(outer, self.open.len(), id, &schema);
+                self.cache.leave(outer, self.open.len(), id, &schema);
                 schema
             }
             Kind::Union(_) => return Err(ConnectError::data("a union has no schema of its own")),
@@ -236,8 +236,8 @@ impl SchemaMapper<'_> {
         let mut fields = Vec::with_capacity(record.fields.len());
         for field in &record.fields {
             let default = field.default.as_ref().filter(|default| **default != Json::Null);
-            let around = UsageContext { default, ..UsageContext::default() };
-            let mut schema = self.schema(field.schema, around)?;
+            let usage = UsageContext { default, ..UsageContext::default() };
+            let mut schema = self.schema(field.schema, usage)?;
             // When a named type is reused, its parameters are stored on the field.
             let own = field.attributes.get("connect.parameters").and_then(Json::as_object);
             for (name, value) in own.into_iter().flatten().filter(|_| self.format.has_meta) {
@@ -250,10 +250,10 @@ impl SchemaMapper<'_> {
         Ok(fields)
     }
 
-    fn add_meta(&self, schema: &mut Schema, attributes: &Members, around: &UsageContext<'_>) {
+    fn add_meta(&self, schema: &mut Schema, attributes: &Members, usage: &UsageContext<'_>) {
         let version =
             whole(attributes, "connect.version").and_then(|version| version.try_into().ok());
-        schema.version = version.or(schema.version).or(around.version);
+        schema.version = version.or(schema.version).or(usage.version);
         if !self.format.has_meta {
             return;
         }
@@ -265,7 +265,7 @@ impl SchemaMapper<'_> {
                 schema.parameters.push((name.clone(), value.to_owned()));
             }
         }
-        if around.default.is_some() && !attributes.contains_key("connect.default") {
+        if usage.default.is_some() && !attributes.contains_key("connect.default") {
             let flag = format!("{NAMESPACE}.field.default");
             schema.parameters.push((flag, "true".to_owned()));
         }
@@ -281,13 +281,13 @@ fn decimal(precision: Option<u32>, scale: Option<i32>) -> Schema {
     schema
 }
 
-fn docs(of_record: Option<&str>, record: &Record) -> Vec<(String, String)> {
-    let of_record = of_record.map(|doc| (format!("{NAMESPACE}.record.doc"), doc.to_owned()));
-    let of_fields = record.fields.iter().filter_map(|field| {
+fn docs(record_doc: Option<&str>, record: &Record) -> Vec<(String, String)> {
+    let record_doc = record_doc.map(|doc| (format!("{NAMESPACE}.record.doc"), doc.to_owned()));
+    let field_docs = record.fields.iter().filter_map(|field| {
         let doc = field.documentation.clone()?;
         Some((format!("{NAMESPACE}.field.doc.{}", field.name), doc))
     });
-    of_record.into_iter().chain(of_fields).collect()
+    record_doc.into_iter().chain(field_docs).collect()
 }
 
 /// Converts a default value. Returns `None` if it does not match the schema, because Confluent's

@@ -18,7 +18,7 @@ pub fn has_text_keys(schema: &Schema) -> bool {
 }
 
 /// Encodes bytes as a string with one character per byte.
-fn latin(bytes: &[u8]) -> Json {
+fn latin1(bytes: &[u8]) -> Json {
     Json::Text(bytes.iter().map(|byte| char::from(*byte)).collect())
 }
 
@@ -43,13 +43,13 @@ fn float(schema: &Schema, branch: &str, value: f64) -> Json {
 /// Encodes bytes or an unscaled decimal. A decimal is sign-extended to the size of a `fixed` type.
 fn bytes_of(schema: &Schema, bytes: &[u8]) -> Json {
     if !is_fixed(schema) {
-        return named(schema, "bytes", latin(bytes));
+        return named(schema, "bytes", latin1(bytes));
     }
     let size = parameter(schema, FIXED_SIZE).and_then(|size| size.parse().ok()).unwrap_or(0);
     let missing = if schema.is(logical::DECIMAL) { size.max(bytes.len()) - bytes.len() } else { 0 };
     let sign = if bytes.first().is_some_and(|byte| byte & 0x80 != 0) { 0xff } else { 0 };
     let whole = [vec![sign; missing], bytes.to_vec()].concat();
-    named(schema, schema.name.as_deref().unwrap_or_default(), latin(&whole))
+    named(schema, schema.name.as_deref().unwrap_or_default(), latin1(&whole))
 }
 
 fn mismatch(schema: &Schema, value: &Value) -> ConnectError {
@@ -58,9 +58,9 @@ fn mismatch(schema: &Schema, value: &Value) -> ConnectError {
 
 /// Converts a value with this schema. Null is replaced with the default, if there is one, unless
 /// `keeps_nulls` is set.
-pub fn value(schema: &Schema, given: &Value, keeps_nulls: bool) -> Result<Json, ConnectError> {
+pub fn value(schema: &Schema, input: &Value, keeps_nulls: bool) -> Result<Json, ConnectError> {
     let integer = |number: i64| Ok(Json::Number(number.into()));
-    Ok(match (schema.kind, given) {
+    Ok(match (schema.kind, input) {
         (_, Value::Null) => match &schema.default {
             _ if schema.optional && keeps_nulls => Json::Null,
             Some(default) => return value(schema, default, keeps_nulls),
@@ -110,7 +110,7 @@ pub fn value(schema: &Schema, given: &Value, keeps_nulls: bool) -> Result<Json, 
             }
             Json::Object(members)
         }
-        _ => return Err(mismatch(schema, given)),
+        _ => return Err(mismatch(schema, input)),
     })
 }
 
@@ -159,20 +159,20 @@ pub fn default_value(schema: &Schema, default: &Value) -> Result<Json, ConnectEr
 }
 
 /// Converts a schemaless value, storing it in the field named after its type.
-pub fn anything(given: &Value) -> Result<Json, ConnectError> {
+pub fn anything(input: &Value) -> Result<Json, ConnectError> {
     let integer = |name, number: i64| (name, Json::Number(number.into()));
     let plain = |kind| Schema::new(kind);
-    let (name, json) = match given {
+    let (name, json) = match input {
         Value::Null => return Ok(Json::Object(Members::new())),
         Value::Int8(number) => integer("int", (*number).into()),
         Value::Int16(number) => integer("int", (*number).into()),
         Value::Int32(number) => integer("int", (*number).into()),
         Value::Int64(number) => integer("long", *number),
-        Value::Float32(_) => ("float", value(&plain(SchemaType::Float32), given, false)?),
-        Value::Float64(_) => ("double", value(&plain(SchemaType::Float64), given, false)?),
+        Value::Float32(_) => ("float", value(&plain(SchemaType::Float32), input, false)?),
+        Value::Float64(_) => ("double", value(&plain(SchemaType::Float64), input, false)?),
         Value::Boolean(flag) => ("boolean", Json::Bool(*flag)),
         Value::String(text) => ("string", Json::Text(text.clone())),
-        Value::Bytes(bytes) => ("bytes", object("bytes", latin(bytes))),
+        Value::Bytes(bytes) => ("bytes", object("bytes", latin1(bytes))),
         Value::Array(items) => {
             ("array", Json::Array(items.iter().map(anything).collect::<Result<_, _>>()?))
         }
@@ -184,7 +184,7 @@ pub fn anything(given: &Value) -> Result<Json, ConnectError> {
             ("map", Json::Array(entries.iter().map(entry).collect::<Result<_, ConnectError>>()?))
         }
         Value::Struct(_) | Value::Decimal(_) | Value::Date(_) => {
-            let class = given.java_class();
+            let class = input.java_class();
             return Err(ConnectError::data(format!(
                 "Unknown Java type for schemaless data: {class}"
             )));

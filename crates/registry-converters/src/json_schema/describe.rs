@@ -15,13 +15,13 @@ use super::{ENUM, JsonSchema, KEY, NAMESPACE, NULL_SYMBOL, ONE_OF, TYPES, VALUE}
 
 /// Converts a Connect schema to a JSON Schema.
 pub fn schema(format: &JsonSchema, schema: &Schema) -> Result<Json, ConnectError> {
-    Describer { format, declared: BTreeSet::new(), is_earlier: false }.described(schema, None)
+    SchemaGenerator { format, declared: BTreeSet::new(), is_legacy: false }.generate(schema, None)
 }
 
 /// Returns the JSON Schema that Ottla's first release generated.
-pub fn earlier(format: &JsonSchema, schema: &Schema) -> Result<Json, ConnectError> {
-    let mut describer = Describer { format, declared: BTreeSet::new(), is_earlier: true };
-    Ok(in_earlier_order(describer.described(schema, None)?))
+pub fn legacy(format: &JsonSchema, schema: &Schema) -> Result<Json, ConnectError> {
+    let mut generator = SchemaGenerator { format, declared: BTreeSet::new(), is_legacy: true };
+    Ok(in_legacy_order(generator.generate(schema, None)?))
 }
 
 type Member = (String, Json);
@@ -36,12 +36,12 @@ struct Shape {
     inner: Option<Member>,
 }
 
-struct Describer<'a> {
+struct SchemaGenerator<'a> {
     format: &'a JsonSchema,
     /// IDs of the structs that have been defined and can be referenced.
     declared: BTreeSet<String>,
     /// Whether to skip normalizing parameters and defaults, as the first release did.
-    is_earlier: bool,
+    is_legacy: bool,
 }
 
 /// Returns the anchor that references a schema within its document.
@@ -53,9 +53,9 @@ fn member(name: &str, value: impl Into<Json>) -> Member {
     (name.to_owned(), value.into())
 }
 
-impl Describer<'_> {
+impl SchemaGenerator<'_> {
     /// Describes a schema. `index` is its position among a struct's fields or a union's branches.
-    fn described(&mut self, schema: &Schema, index: Option<usize>) -> Result<Json, ConnectError> {
+    fn generate(&mut self, schema: &Schema, index: Option<usize>) -> Result<Json, ConnectError> {
         let index = index.map(|index| member("connect.index", index as i64));
         let others = if schema.is(ONE_OF) {
             self.branches(schema)?
@@ -73,7 +73,7 @@ impl Describer<'_> {
         let mut branches = Vec::with_capacity(union.fields.len());
         for (index, field) in union.fields.iter().enumerate() {
             let schema = Schema { optional: false, ..(*field.schema).clone() };
-            branches.push(self.described(&schema, Some(index))?);
+            branches.push(self.generate(&schema, Some(index))?);
         }
         Ok(branches)
     }
@@ -97,7 +97,7 @@ impl Describer<'_> {
         members.extend(schema.doc.as_deref().map(|doc| member("description", doc)));
         if let Some(default) = &schema.default {
             let json = self.format.writer.value(Some(&required(schema)), default)?;
-            let json = json.map(|json| if self.is_earlier { json } else { as_default(json) });
+            let json = json.map(|json| if self.is_legacy { json } else { as_default(json) });
             members.extend(json.map(|json| member("default", json)));
         }
         members.extend(schema.struct_id().map(|id| member("$id", anchor(id))));
@@ -105,7 +105,7 @@ impl Describer<'_> {
         members.extend(schema.version.map(|version| member("connect.version", i64::from(version))));
         members.extend(own.map(|own| member("connect.type", own)));
         members.extend(
-            parameters(schema, self.is_earlier).map(|own| member("connect.parameters", own)),
+            parameters(schema, self.is_legacy).map(|own| member("connect.parameters", own)),
         );
         members.extend(inner);
         Ok(Json::Object(members))
@@ -119,30 +119,30 @@ impl Describer<'_> {
         let own = TYPES.iter().find(|(kind, ..)| *kind == schema.kind);
         Ok(match schema.kind {
             Kind::Map if has_text_keys(schema) => {
-                let values = member("additionalProperties", self.described(element()?, None)?);
+                let values = member("additionalProperties", self.generate(element()?, None)?);
                 Shape { head: typed("object"), own: Some("map"), inner: Some(values) }
             }
             Kind::Map => {
                 let key = schema.key.as_deref().ok_or_else(missing)?;
                 let entry = vec![
-                    (KEY.to_owned(), self.described(key, Some(0))?),
-                    (VALUE.to_owned(), self.described(element()?, Some(1))?),
+                    (KEY.to_owned(), self.generate(key, Some(0))?),
+                    (VALUE.to_owned(), self.generate(element()?, Some(1))?),
                 ];
                 let entry = [typed("object"), vec![properties(entry)]].concat();
                 let items = member("items", Json::Object(entry));
                 Shape { head: typed("array"), own: Some("map"), inner: Some(items) }
             }
             Kind::Array => {
-                let items = member("items", self.described(element()?, None)?);
+                let items = member("items", self.generate(element()?, None)?);
                 Shape { head: typed("array"), own: None, inner: Some(items) }
             }
             Kind::Struct => {
                 let mut fields = Vec::with_capacity(schema.fields.len());
                 for (index, field) in schema.fields.iter().enumerate() {
-                    fields.push((field.name.clone(), self.described(&field.schema, Some(index))?));
+                    fields.push((field.name.clone(), self.generate(&field.schema, Some(index))?));
                 }
                 let mut head = typed("object");
-                if !self.format.allows_more {
+                if !self.format.allows_additional_properties {
                     head.push(member("additionalProperties", false));
                 }
                 let inner = (!fields.is_empty()).then(|| properties(fields));
@@ -194,11 +194,11 @@ fn text(schema: &Schema) -> Vec<Member> {
 }
 
 /// Returns the parameters that have no JSON Schema keyword.
-fn parameters(schema: &Schema, is_earlier: bool) -> Option<Json> {
+fn parameters(schema: &Schema, is_legacy: bool) -> Option<Json> {
     let is_own = |(name, _): &&(String, String)| !name.starts_with(NAMESPACE) && name != STRUCT_ID;
     let mut own: Vec<_> = schema.parameters.iter().filter(is_own).collect();
     let count = own.len();
-    if !is_earlier {
+    if !is_legacy {
         sort_as_hash_map(&mut own, |(name, _)| name);
         sort_as_sized_hash_map(&mut own, count, |(name, _)| name);
     }
@@ -207,7 +207,7 @@ fn parameters(schema: &Schema, is_earlier: bool) -> Option<Json> {
 }
 
 /// Reorders a schema as Ottla's first release did. For example, fields are in declaration order.
-fn in_earlier_order(json: Json) -> Json {
+fn in_legacy_order(json: Json) -> Json {
     const ORDER: [&str; 15] = [
         "type",
         "enum",
@@ -231,18 +231,18 @@ fn in_earlier_order(json: Json) -> Json {
             members.sort_by_key(|(name, _)| ORDER.iter().position(|known| known == name));
             for (name, value) in &mut members {
                 if matches!(name.as_str(), "items" | "additionalProperties" | "oneOf") {
-                    *value = in_earlier_order(std::mem::replace(value, Json::Null));
+                    *value = in_legacy_order(std::mem::replace(value, Json::Null));
                 }
                 if let ("properties", Json::Object(fields)) = (name.as_str(), value) {
                     fields.sort_by_key(|(_, field)| index(field));
                     for (_, field) in fields {
-                        *field = in_earlier_order(std::mem::replace(field, Json::Null));
+                        *field = in_legacy_order(std::mem::replace(field, Json::Null));
                     }
                 }
             }
             Json::Object(members)
         }
-        Json::Array(items) => Json::Array(items.into_iter().map(in_earlier_order).collect()),
+        Json::Array(items) => Json::Array(items.into_iter().map(in_legacy_order).collect()),
         other => other,
     }
 }

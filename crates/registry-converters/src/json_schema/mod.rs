@@ -38,7 +38,7 @@ const VALUE: &str = "value";
 /// The mapping and its settings.
 pub struct JsonSchema {
     writer: write::Writer,
-    allows_more: bool,
+    allows_additional_properties: bool,
     is_optional_unless_required: bool,
 }
 
@@ -64,19 +64,19 @@ impl Format for JsonSchema {
         let keeps_nulls = keeps_nulls(properties);
         Self {
             writer: write::Writer { decimals_as_numbers, keeps_nulls, plain },
-            allows_more: is_set(properties, "object.additional.properties", true),
+            allows_additional_properties: is_set(properties, "object.additional.properties", true),
             is_optional_unless_required: is_set(properties, "use.optional.for.nonrequired", false),
         }
     }
 
-    fn describe(&self, schema: Option<&Arc<Schema>>) -> Result<String, ConnectError> {
+    fn to_schema_text(&self, schema: Option<&Arc<Schema>>) -> Result<String, ConnectError> {
         // Schemaless data gets the schema that allows everything.
         let Some(schema) = schema else { return Ok("{}".to_owned()) };
         Ok(describe::schema(self, schema)?.to_string())
     }
 
-    fn describe_earlier(&self, schema: Option<&Arc<Schema>>) -> Option<String> {
-        Some(describe::earlier(self, schema?).ok()?.to_string())
+    fn to_legacy_schema_text(&self, schema: Option<&Arc<Schema>>) -> Option<String> {
+        Some(describe::legacy(self, schema?).ok()?.to_string())
     }
 
     fn write(
@@ -90,7 +90,7 @@ impl Format for JsonSchema {
         Ok(())
     }
 
-    fn understand(
+    fn to_connect_schema(
         &self,
         writer: &ParsedSchema,
         _path: &[usize],
@@ -140,7 +140,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn structs_survive_with_the_order_of_their_fields() {
+    fn structs_round_trip_with_the_order_of_their_fields() {
         let format = JsonSchema::new(&Properties::new());
         let schema = Schema::structure(vec![
             Field::new("z", Schema::new(Kind::Int32)),
@@ -158,40 +158,40 @@ mod tests {
             Value::Array(vec![Value::Float64(1.5)]),
         ];
         let value = Value::Struct(Struct { schema: Arc::clone(&schema), values });
-        let text = format.describe(Some(&schema)).expect("a schema");
-        let earlier = format.describe_earlier(Some(&schema)).expect("a schema");
-        assert!(earlier.starts_with(r#"{"type":"object","properties":{"z":{"type":"integer","connect.type":"int32","connect.index":0}"#), "{earlier}");
+        let text = format.to_schema_text(Some(&schema)).expect("a schema");
+        let legacy = format.to_legacy_schema_text(Some(&schema)).expect("a schema");
+        assert!(legacy.starts_with(r#"{"type":"object","properties":{"z":{"type":"integer","connect.type":"int32","connect.index":0}"#), "{legacy}");
         let parsed = ParsedSchema::parse(SchemaType::Json, &text, &[], true).expect("valid");
         let mut bytes = Vec::new();
-        let given = SchemaAndValue { schema: Some(Arc::clone(&schema)), value };
-        format.write(&parsed, &given, &mut bytes).expect("the write succeeds");
+        let input = SchemaAndValue { schema: Some(Arc::clone(&schema)), value };
+        format.write(&parsed, &input, &mut bytes).expect("the write succeeds");
         assert_eq!(
             String::from_utf8_lossy(&bytes),
             r#"{"z":1,"a":null,"raw":"AQI=","at":5,"tags":[1.5]}"#
         );
-        let read = format.understand(&parsed, &[], None).expect("the schema converts");
+        let read = format.to_connect_schema(&parsed, &[], None).expect("the schema converts");
         assert_eq!(read, Some(schema));
-        assert_eq!(format.read(&parsed, &[], read.as_ref(), &bytes), Ok(given.value));
+        assert_eq!(format.read(&parsed, &[], read.as_ref(), &bytes), Ok(input.value));
     }
 
     #[test]
-    fn schemas_of_others_are_understood() {
+    fn third_party_schemas_are_converted() {
         let format = JsonSchema::new(&Properties::new());
-        let understand = |text: &str| {
+        let to_connect_schema = |text: &str| {
             let parsed = ParsedSchema::parse(SchemaType::Json, text, &[], true).expect("valid");
-            format.understand(&parsed, &[], Some(3))
+            format.to_connect_schema(&parsed, &[], Some(3))
         };
         let text = r##"{"type":"object","properties":{"n":{"type":["integer","null"]},"home":{"$ref":"#/definitions/A"},
             "either":{"oneOf":[{"type":"string"},{"type":"number"}]}},
             "definitions":{"A":{"type":"object","properties":{"street":{"type":"string"}}}}}"##;
-        let schema = understand(text).expect("the schema converts").expect("a schema");
+        let schema = to_connect_schema(text).expect("the schema converts").expect("a schema");
         assert_eq!(schema.version, Some(3));
         let kinds: Vec<_> =
             schema.fields.iter().map(|field| (field.schema.kind, field.schema.optional)).collect();
         assert_eq!(kinds, [(Kind::Int64, true), (Kind::Struct, false), (Kind::Struct, false)]);
         let endless = r##"{"type":"array","items":{"$ref":"#"}}"##;
         assert!(
-            understand(endless)
+            to_connect_schema(endless)
                 .expect_err("only objects may be recursive")
                 .message
                 .contains("is recursive")
@@ -199,13 +199,13 @@ mod tests {
     }
 
     #[test]
-    fn objects_that_hold_themselves_survive() {
+    fn recursive_objects_round_trip() {
         let format = JsonSchema::new(&Properties::new());
         let text = r##"{"type":"object","title":"Tree","properties":{"name":{"type":"string"},"mother":{"$ref":"#"},
             "below":{"type":"array","items":{"oneOf":[{"type":"integer"},{"$ref":"#/definitions/B"}]}}},
             "definitions":{"B":{"allOf":[{"$ref":"#/definitions/B"},{"properties":{"tree":{"$ref":"#"}}}]}}}"##;
         let parsed = ParsedSchema::parse(SchemaType::Json, text, &[], true).expect("valid");
-        let schema = format.understand(&parsed, &[], None).expect("the schema converts");
+        let schema = format.to_connect_schema(&parsed, &[], None).expect("the schema converts");
         let data =
             r#"{"name":"a","mother":{"name":"b"},"below":[7,{"tree":{"name":"c","below":[]}}]}"#;
         let value = format
@@ -224,7 +224,7 @@ mod tests {
         ]);
         let parameters = vec![("ottla.connect.struct.id".to_owned(), "N".to_owned())];
         let node = Arc::new(Schema { parameters, ..node });
-        let text = format.describe(Some(&node)).expect("the schema converts");
+        let text = format.to_schema_text(Some(&node)).expect("the schema converts");
         assert!(
             text.contains(r##"{"connect.index":1,"oneOf":[{"type":"null"},{"$ref":"#N"}]}"##),
             "{text}"
@@ -233,14 +233,14 @@ mod tests {
         let last = Struct { schema: Arc::clone(&node), values: vec![Value::Int32(2), Value::Null] };
         let values = vec![Value::Int32(1), Value::Struct(last)];
         let value = Value::Struct(Struct { schema: Arc::clone(&node), values });
-        let given = SchemaAndValue { schema: Some(node), value };
+        let input = SchemaAndValue { schema: Some(node), value };
         let mut bytes = Vec::new();
-        format.write(&parsed, &given, &mut bytes).expect("the write succeeds");
+        format.write(&parsed, &input, &mut bytes).expect("the write succeeds");
         assert_eq!(String::from_utf8_lossy(&bytes), r#"{"id":1,"next":{"id":2,"next":null}}"#);
-        let schema = format.understand(&parsed, &[], None).expect("the schema converts");
+        let schema = format.to_connect_schema(&parsed, &[], None).expect("the schema converts");
         let read =
             format.read(&parsed, &[], schema.as_ref(), &bytes).expect("the data is readable");
-        assert_eq!(read.to_string(), given.value.to_string());
+        assert_eq!(read.to_string(), input.value.to_string());
     }
 
     #[test]
@@ -251,18 +251,18 @@ mod tests {
         let dependency = Dependency { name: "address.json".to_owned(), schema: address.to_owned() };
         let parsed =
             ParsedSchema::parse(SchemaType::Json, text, &[dependency], true).expect("valid");
-        let schema = format.understand(&parsed, &[], None).expect("the schema converts");
+        let schema = format.to_connect_schema(&parsed, &[], None).expect("the schema converts");
         let data = br#"{"home":{"land":"CH"}}"#;
         let read = format.read(&parsed, &[], schema.as_ref(), data).expect("the data is readable");
         assert_eq!(read.to_string(), "Struct{home=Struct{land=CH}}");
     }
 
     #[test]
-    fn data_of_others_arrive_whole() {
+    fn third_party_data_is_read_without_loss() {
         let format = JsonSchema::new(&Properties::new());
         let read = |schema: &str, data: &str| {
             let parsed = ParsedSchema::parse(SchemaType::Json, schema, &[], true).expect("valid");
-            let schema = format.understand(&parsed, &[], None).expect("the schema converts");
+            let schema = format.to_connect_schema(&parsed, &[], None).expect("the schema converts");
             format
                 .read(&parsed, &[], schema.as_ref(), data.as_bytes())
                 .map(|value| value.to_string())

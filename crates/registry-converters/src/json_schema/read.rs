@@ -26,19 +26,19 @@ pub fn too_large(error: TooLarge) -> ConnectError {
 }
 
 impl Reader<'_> {
-    /// Reads a value. `around` holds the structs that enclose its schema. A missing property is
+    /// Reads a value. `scope` holds the structs that enclose its schema. A missing property is
     /// never an error, regardless of its schema.
     pub fn value(
         &mut self,
         id: TypeId,
         schema: &Arc<Schema>,
         json: Option<&Json>,
-        around: Option<&Around<'_>>,
+        scope: Option<&Around<'_>>,
     ) -> Result<Value, ConnectError> {
         let (id, _) = self.model.unwrap_nullable(id);
         self.spend(VALUE_BYTES)?;
         match (json, &schema.default) {
-            (Some(json), _) if !json.is_null() => self.present(id, schema, json, around),
+            (Some(json), _) if !json.is_null() => self.present(id, schema, json, scope),
             (_, Some(default)) if !self.keeps_nulls => {
                 self.spend(content_bytes(default))?;
                 Ok(default.clone())
@@ -53,13 +53,13 @@ impl Reader<'_> {
         id: TypeId,
         schema: &Arc<Schema>,
         json: &Json,
-        around: Option<&Around<'_>>,
+        scope: Option<&Around<'_>>,
     ) -> Result<Value, ConnectError> {
         let model = self.model;
         let unknown =
             || ConnectError::data("the schema refers to a struct that does not enclose it");
-        let (schema, around) = Around::resolve(schema, around).ok_or_else(unknown)?;
-        let inside = Around::fields_of(schema, around);
+        let (schema, scope) = Around::resolve(schema, scope).ok_or_else(unknown)?;
+        let inside = Around::fields_of(schema, scope);
         match (model.kind(id), json, &schema.element) {
             (Kind::Union { .. }, ..) => self.union(id, schema, json, &inside),
             (Kind::Record(record), Json::Object(_), _) => {
@@ -71,20 +71,20 @@ impl Reader<'_> {
                 Ok(Value::Struct(Struct { schema: Arc::clone(schema), values }))
             }
             (Kind::Array(item), Json::Array(items), Some(element)) => {
-                let items = items.iter().map(|json| self.value(*item, element, Some(json), around));
+                let items = items.iter().map(|json| self.value(*item, element, Some(json), scope));
                 Ok(Value::Array(items.collect::<Result<_, _>>()?))
             }
             (Kind::Map { value, .. }, Json::Object(members), Some(element)) => {
                 let mut entries = Vec::with_capacity(members.len());
                 for (name, json) in members {
                     self.spend(VALUE_BYTES + name.len())?;
-                    let value = self.value(*value, element, Some(json), around)?;
+                    let value = self.value(*value, element, Some(json), scope)?;
                     entries.push((Value::String(name.clone()), value));
                 }
                 Ok(Value::Map(entries))
             }
             (Kind::Entries(entry), Json::Array(entries), _) => {
-                self.entries(*entry, schema, entries, around)
+                self.entries(*entry, schema, entries, scope)
             }
             (Kind::Any | Kind::Null, ..) => self.text(json),
             // Symbols can be numbers.
@@ -126,7 +126,7 @@ impl Reader<'_> {
         entry: TypeId,
         schema: &Schema,
         entries: &[Json],
-        around: Option<&Around<'_>>,
+        scope: Option<&Around<'_>>,
     ) -> Result<Value, ConnectError> {
         let invalid = || ConnectError::data("Found invalid map entry");
         let [key_id, value_id] = entry_types(self.model, entry)?;
@@ -136,8 +136,8 @@ impl Reader<'_> {
             if entry.members().len() != 2 {
                 return Err(invalid());
             }
-            let key = self.value(key_id, key, entry.get(KEY), around)?;
-            pairs.push((key, self.value(value_id, value, entry.get(VALUE), around)?));
+            let key = self.value(key_id, key, entry.get(KEY), scope)?;
+            pairs.push((key, self.value(value_id, value, entry.get(VALUE), scope)?));
         }
         Ok(Value::Map(pairs))
     }

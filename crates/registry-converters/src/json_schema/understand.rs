@@ -12,7 +12,7 @@ use ottla_registry::model::{Kind, Model, Presence, Record, Type, TypeId};
 
 use super::{ENUM, KEY, NULL_SYMBOL, ONE_OF, VALUE};
 use crate::converter::STRUCTS_MAX;
-use crate::known::Known;
+use crate::known::StructCache;
 
 /// Maximum nesting depth of schemas.
 const DEPTH_MAX: usize = 64;
@@ -27,7 +27,7 @@ pub fn schema(model: &Model, is_optional_unless_required: bool) -> Result<Schema
         is_optional_unless_required,
         open: Vec::new(),
         repeated: BTreeSet::new(),
-        known: Known::default(),
+        cache: StructCache::default(),
         depth: 0,
         structs: 0,
     };
@@ -41,7 +41,7 @@ struct Mapper<'a> {
     open: Vec<TypeId>,
     /// The structs that contain themselves.
     repeated: BTreeSet<TypeId>,
-    known: Known<(TypeId, bool)>,
+    cache: StructCache<(TypeId, bool)>,
     depth: usize,
     /// Number of structs expanded so far.
     structs: usize,
@@ -61,7 +61,7 @@ impl Mapper<'_> {
         self.depth += 1;
         let schema = match self.model.kind(id) {
             Kind::Record(_) | Kind::Union { .. } => self.shared_struct(id, is_optional),
-            _ => self.written_out(id, is_optional),
+            _ => self.expand(id, is_optional),
         };
         self.depth -= 1;
         schema
@@ -72,29 +72,29 @@ impl Mapper<'_> {
         let struct_id = format!("#id{}", id.index() + 1);
         if let Some(position) = self.open.iter().position(|open| *open == id) {
             self.repeated.insert(id);
-            self.known.lead_to(position);
+            self.cache.record_reference(position);
             return Ok(Schema { optional: is_optional, ..Schema::repeated(struct_id) });
         }
-        if let Some(known) = self.known.get(&(id, is_optional)) {
+        if let Some(known) = self.cache.get(&(id, is_optional)) {
             return Ok(known);
         }
         self.structs += 1;
         if self.structs > STRUCTS_MAX && !self.repeated.is_empty() {
             return Err(unsupported("it has too many mutually recursive objects"));
         }
-        let outer = self.known.enter();
+        let outer = self.cache.enter();
         self.open.push(id);
-        let schema = self.written_out(id, is_optional);
+        let schema = self.expand(id, is_optional);
         self.open.pop();
         let mut schema = schema?;
         if self.repeated.contains(&id) {
             schema.parameters.push((STRUCT_ID.to_owned(), struct_id));
         }
-        self.known.leave(outer, self.open.len(), (id, is_optional), &schema);
+        self.cache.leave(outer, self.open.len(), (id, is_optional), &schema);
         Ok(schema)
     }
 
-    fn written_out(&mut self, id: TypeId, is_optional: bool) -> Result<Schema, ConnectError> {
+    fn expand(&mut self, id: TypeId, is_optional: bool) -> Result<Schema, ConnectError> {
         let declared = self.model.get(id);
         let mut schema = match &declared.kind {
             Kind::Any | Kind::Null => Schema::optional(SchemaType::String).named(JSON_TEXT),

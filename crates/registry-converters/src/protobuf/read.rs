@@ -12,15 +12,15 @@ use prost_reflect::{
 
 use super::{NANOS_PER_MS, UNION, entry_of, wrapped};
 
-/// Converts a message to a struct. `around` holds the structs that enclose its schema.
+/// Converts a message to a struct. `scope` holds the structs that enclose its schema.
 pub(super) fn read_message(
     message: &DynamicMessage,
     schema: &Arc<Schema>,
-    around: Option<&Around<'_>>,
+    scope: Option<&Around<'_>>,
 ) -> Result<Value, ConnectError> {
     let unknown = || ConnectError::data("the schema refers to a struct that does not enclose it");
-    let (schema, around) = Around::resolve(schema, around).ok_or_else(unknown)?;
-    let inside = Around::fields_of(schema, around);
+    let (schema, scope) = Around::resolve(schema, scope).ok_or_else(unknown)?;
+    let inside = Around::fields_of(schema, scope);
     let inside = Some(&inside);
     let descriptor = message.descriptor();
     let mut values = Vec::with_capacity(schema.fields.len());
@@ -58,7 +58,7 @@ pub(super) fn read_value(
     value: &ProtobufValue,
     field: &FieldDescriptor,
     schema: &Arc<Schema>,
-    around: Option<&Around<'_>>,
+    scope: Option<&Around<'_>>,
 ) -> Result<Value, ConnectError> {
     let mismatch = || ConnectError::data(format!("Invalid type for {}", schema.kind.name()));
     let whole = match value {
@@ -71,7 +71,7 @@ pub(super) fn read_value(
     Ok(match (schema.kind, value, whole) {
         (Type::Array, ProtobufValue::List(items), _) => {
             let element = schema.element.as_ref().ok_or_else(mismatch)?;
-            let items = items.iter().map(|item| read_value(item, field, element, around));
+            let items = items.iter().map(|item| read_value(item, field, element, scope));
             Value::Array(items.collect::<Result<_, _>>()?)
         }
         (Type::Map, ProtobufValue::Map(entries), _) => {
@@ -80,16 +80,16 @@ pub(super) fn read_value(
             else {
                 return Err(mismatch());
             };
-            let of_value = entry.map_entry_value_field();
+            let value_field = entry.map_entry_value_field();
             let pair = |(name, value): (&MapKey, &ProtobufValue)| {
                 let name = ProtobufValue::from(name.clone());
-                let name = read_value(&name, &entry.map_entry_key_field(), key, around)?;
-                Ok((name, read_value(value, &of_value, element, around)?))
+                let name = read_value(&name, &entry.map_entry_key_field(), key, scope)?;
+                Ok((name, read_value(value, &value_field, element, scope)?))
             };
             Value::Map(entries.iter().map(pair).collect::<Result<_, ConnectError>>()?)
         }
         (Type::Map, ProtobufValue::List(entries), _) => {
-            let (Some(key), Some(element), Some([of_key, of_value])) =
+            let (Some(key), Some(element), Some([key_field, value_field])) =
                 (&schema.key, &schema.element, entry_of(field))
             else {
                 return Err(mismatch());
@@ -99,19 +99,19 @@ pub(super) fn read_value(
                 let part = |field: &FieldDescriptor, schema: &Arc<Schema>| {
                     let is_present = !field.supports_presence() || entry.has_field(field);
                     let value = entry.get_field(field);
-                    is_present.then(|| read_value(&value, field, schema, around)).transpose()
+                    is_present.then(|| read_value(&value, field, schema, scope)).transpose()
                 };
-                let key = part(&of_key, key)?;
-                let value = part(&of_value, element)?;
+                let key = part(&key_field, key)?;
+                let value = part(&value_field, element)?;
                 Ok((key.unwrap_or(Value::Null), value.unwrap_or(Value::Null)))
             };
             Value::Map(entries.iter().map(pair).collect::<Result<_, ConnectError>>()?)
         }
         (_, ProtobufValue::Message(message), _) => match schema.kind {
-            Type::Struct => read_message(message, schema, around)?,
+            Type::Struct => read_message(message, schema, scope)?,
             _ if wrapped(&message.descriptor()).is_some() => {
                 let field = message.descriptor().get_field_by_name("value").ok_or_else(mismatch)?;
-                read_value(&message.get_field(&field), &field, schema, around)?
+                read_value(&message.get_field(&field), &field, schema, scope)?
             }
             _ => logical_value(message, schema).ok_or_else(mismatch)?,
         },
@@ -124,8 +124,8 @@ pub(super) fn read_value(
         (Type::Boolean, ProtobufValue::Bool(flag), _) => Value::Boolean(*flag),
         (Type::String, ProtobufValue::String(text), _) => Value::String(text.clone()),
         (Type::String, ProtobufValue::EnumNumber(number), _) => {
-            let Kind::Enum(of) = field.kind() else { return Err(mismatch()) };
-            let symbol = of.get_value(*number).map(|symbol| symbol.name().to_owned());
+            let Kind::Enum(enum_type) = field.kind() else { return Err(mismatch()) };
+            let symbol = enum_type.get_value(*number).map(|symbol| symbol.name().to_owned());
             Value::String(symbol.unwrap_or_else(|| number.to_string()))
         }
         (Type::Bytes, ProtobufValue::Bytes(bytes), _) => Value::Bytes(bytes.clone()),

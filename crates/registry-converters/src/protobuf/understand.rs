@@ -11,7 +11,7 @@ use prost_reflect::{Cardinality, FieldDescriptor, Kind, MessageDescriptor};
 
 use super::{ENUM, KIND, PRECISION, Protobuf, TAG, UNION, WRAPPER, entry_of, wrapped};
 use crate::converter::STRUCTS_MAX;
-use crate::known::Known;
+use crate::known::StructCache;
 
 /// Derives a map's name from the name of its entry message: `stock` for `StockEntry`.
 fn map_name(entry: &str) -> String {
@@ -31,12 +31,12 @@ fn map_name(entry: &str) -> String {
 }
 
 /// Conversion state, including the full names of the messages that enclose the current field.
-struct Open<'a> {
+struct ConversionState<'a> {
     schema: &'a ProtobufSchema,
     messages: Vec<String>,
     /// Recursive messages.
     repeated: BTreeSet<String>,
-    known: Known<String>,
+    cache: StructCache<String>,
     /// Number of messages expanded so far.
     count: usize,
 }
@@ -52,11 +52,11 @@ impl Protobuf {
         if let Some(kind) = wrapped(message) {
             return Ok(Schema::new(kind));
         }
-        let mut open = Open {
+        let mut open = ConversionState {
             schema,
             messages: Vec::new(),
             repeated: BTreeSet::new(),
-            known: Known::default(),
+            cache: StructCache::default(),
             count: 0,
         };
         self.structure(message, &mut open)
@@ -65,16 +65,16 @@ impl Protobuf {
     fn structure(
         &self,
         message: &MessageDescriptor,
-        open: &mut Open<'_>,
+        open: &mut ConversionState<'_>,
     ) -> Result<Schema, ConnectError> {
         let full = message.full_name().to_owned();
         let name = if self.is_enhanced { message.full_name() } else { message.name() };
         if let Some(depth) = open.messages.iter().position(|open| *open == full) {
             open.repeated.insert(full.clone());
-            open.known.lead_to(depth);
+            open.cache.record_reference(depth);
             return Ok(Schema::repeated(full).named(name));
         }
-        if let Some(known) = open.known.get(&full) {
+        if let Some(known) = open.cache.get(&full) {
             return Ok(known);
         }
         open.count += 1;
@@ -83,7 +83,7 @@ impl Protobuf {
                 format!("Unsupported schema: too many mutually recursive messages at {full}");
             return Err(ConnectError::data(message));
         }
-        let outer = open.known.enter();
+        let outer = open.cache.enter();
         open.messages.push(full.clone());
         let mut fields = Vec::new();
         for (index, one_of) in
@@ -106,11 +106,11 @@ impl Protobuf {
         if open.repeated.contains(&full) {
             schema.parameters.push((STRUCT_ID.to_owned(), full.clone()));
         }
-        open.known.leave(outer, open.messages.len(), full, &schema);
+        open.cache.leave(outer, open.messages.len(), full, &schema);
         Ok(schema)
     }
 
-    fn field(&self, field: &FieldDescriptor, open: &mut Open<'_>) -> Result<Schema, ConnectError> {
+    fn field(&self, field: &FieldDescriptor, open: &mut ConversionState<'_>) -> Result<Schema, ConnectError> {
         let entry = entry_of(field);
         let mut schema = match (&entry, field.kind()) {
             (Some([key, value]), Kind::Message(entry)) => {
@@ -149,7 +149,7 @@ impl Protobuf {
         &self,
         field: &FieldDescriptor,
         kind: Kind,
-        open: &mut Open<'_>,
+        open: &mut ConversionState<'_>,
     ) -> Result<Schema, ConnectError> {
         // Types that Connect lacks are recorded in a parameter.
         let own_kind = match kind {
@@ -187,13 +187,13 @@ impl Protobuf {
             Kind::Bool => Schema::new(Type::Boolean),
             Kind::String => Schema::new(Type::String),
             Kind::Bytes => Schema::new(Type::Bytes),
-            Kind::Enum(of) => {
-                let name = if self.is_enhanced { of.full_name() } else { of.name() };
+            Kind::Enum(enum_type) => {
+                let name = if self.is_enhanced { enum_type.full_name() } else { enum_type.name() };
                 let symbol = |value: prost_reflect::EnumValueDescriptor| {
                     (format!("{ENUM}.{}", value.name()), value.number().to_string())
                 };
-                let own = [(ENUM.to_owned(), of.name().to_owned())].into_iter();
-                let parameters = own.chain(of.values().map(symbol)).collect();
+                let own = [(ENUM.to_owned(), enum_type.name().to_owned())].into_iter();
+                let parameters = own.chain(enum_type.values().map(symbol)).collect();
                 Schema { parameters, ..Schema::new(Type::String).named(name) }
             }
             Kind::Message(message) => match logical_schema(field, open.schema) {

@@ -152,8 +152,8 @@ fn value_for(kind: &Kind, value: &Value, keeps_nulls: bool) -> Result<ProtobufVa
         (Kind::Bool, Value::Boolean(flag), _) => ProtobufValue::Bool(*flag),
         (Kind::String, Value::String(text), _) => ProtobufValue::String(text.clone()),
         (Kind::Bytes, Value::Bytes(bytes), _) => ProtobufValue::Bytes(bytes.clone()),
-        (Kind::Enum(of), Value::String(text), _) => {
-            let symbol = of.get_value_by_name(text).ok_or_else(mismatch)?;
+        (Kind::Enum(enum_type), Value::String(text), _) => {
+            let symbol = enum_type.get_value_by_name(text).ok_or_else(mismatch)?;
             ProtobufValue::EnumNumber(symbol.number())
         }
         (Kind::Message(descriptor), Value::Struct(record), _) => {

@@ -160,7 +160,7 @@ mod tests {
     }
 
     #[test]
-    fn each_topic_has_an_instance_that_writes() {
+    fn each_topic_has_its_own_leader() {
         let on = |topic: &str, id: &str, port| {
             let (id, identity) = member(id, port, true, false);
             (id, Identity { topic: topic.to_owned(), ..identity })
@@ -173,7 +173,7 @@ mod tests {
     }
 
     #[test]
-    fn messages_are_those_of_confluent() {
+    fn messages_match_confluent() {
         let identity = r#"{"version":1,"host":"h","port":8081,"master_eligibility":true,"scheme":"http","leader":false}"#;
         let text = format!(
             r#"{{"version":1,"error":0,"master":"sr-1-abc","master_identity":{identity}}}"#

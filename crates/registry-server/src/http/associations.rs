@@ -10,10 +10,10 @@ use ottla_registry::state::associations::{
 use ottla_registry::state::{Registry, SchemaRequest, VersionNumber};
 use serde::{Deserialize, Serialize};
 
-use super::call::Call;
+use super::call::RequestContext;
 use super::entity::{SchemaBody, SchemaEntity};
-use super::reply::Reply;
-use crate::error::Refusal;
+use super::reply::JsonResponse;
+use crate::error::RestError;
 
 /// Wildcard for a resource name or namespace.
 const ANY: &str = "-";
@@ -33,7 +33,7 @@ struct AssociationEntity<'a> {
 }
 
 impl<'a> AssociationEntity<'a> {
-    fn of(association: &'a Association) -> Self {
+    fn new(association: &'a Association) -> Self {
         Self {
             subject: &association.subject,
             guid: &association.guid,
@@ -48,12 +48,12 @@ impl<'a> AssociationEntity<'a> {
 }
 
 /// Builds a filter from the query parameters.
-fn filter(call: &Call) -> Result<AssociationFilter, Refusal> {
+fn filter(call: &RequestContext) -> Result<AssociationFilter, RestError> {
     let lifecycle = match call.text("lifecycle") {
         None | Some("") => None,
         Some("STRONG") => Some(Lifecycle::Strong),
         Some("WEAK") => Some(Lifecycle::Weak),
-        Some(_) => return Err(Refusal::plain(404, "HTTP 404 Not Found")),
+        Some(_) => return Err(RestError::plain(404, "HTTP 404 Not Found")),
     };
     let resource_type = call.text("resourceType").filter(|name| !name.is_empty());
     Ok(AssociationFilter {
@@ -64,29 +64,29 @@ fn filter(call: &Call) -> Result<AssociationFilter, Refusal> {
     })
 }
 
-fn list(call: &Call, filter: &AssociationFilter) -> Result<Reply, Refusal> {
+fn list(call: &RequestContext, filter: &AssociationFilter) -> Result<JsonResponse, RestError> {
     call.read(|registry| {
         let found = call.page(registry.associations(filter))?;
-        Reply::of(&found.into_iter().map(AssociationEntity::of).collect::<Vec<_>>())
+        JsonResponse::new(&found.into_iter().map(AssociationEntity::new).collect::<Vec<_>>())
     })
 }
 
-pub(super) async fn of_subject(Path(name): Path<String>, call: Call) -> Result<Reply, Refusal> {
+pub(super) async fn by_subject(Path(name): Path<String>, call: RequestContext) -> Result<JsonResponse, RestError> {
     let subject = Some(call.subject(&name).to_string());
     list(&call, &AssociationFilter { subject, ..filter(&call)? })
 }
 
-pub(super) async fn of_resource(Path(id): Path<String>, call: Call) -> Result<Reply, Refusal> {
+pub(super) async fn by_resource_id(Path(id): Path<String>, call: RequestContext) -> Result<JsonResponse, RestError> {
     list(&call, &AssociationFilter { resource_id: Some(id), ..filter(&call)? })
 }
 
-pub(super) async fn of_named_resource(
+pub(super) async fn by_resource_name(
     Path((namespace, name)): Path<(String, String)>,
-    call: Call,
-) -> Result<Reply, Refusal> {
-    let given = |name: String| Some(name).filter(|name| name != ANY);
-    let resource_name = given(name);
-    let resource_namespace = given(namespace);
+    call: RequestContext,
+) -> Result<JsonResponse, RestError> {
+    let specified = |name: String| Some(name).filter(|name| name != ANY);
+    let resource_name = specified(name);
+    let resource_namespace = specified(namespace);
     list(&call, &AssociationFilter { resource_name, resource_namespace, ..filter(&call)? })
 }
 
@@ -116,7 +116,7 @@ struct AssociationBody {
 }
 
 impl AssociationBody {
-    fn into_request(self) -> Result<AssociationRequest, Refusal> {
+    fn into_request(self) -> Result<AssociationRequest, RestError> {
         let schema = match self.schema {
             Some(mut schema) => {
                 let normalize = self.normalize.filter(|normalize| *normalize);
@@ -128,7 +128,7 @@ impl AssociationBody {
         Ok(AssociationRequest { subject, association_type, lifecycle, frozen, schema })
     }
 
-    fn into_operation(self) -> Result<Operation, Refusal> {
+    fn into_operation(self) -> Result<Operation, RestError> {
         Ok(match self.op_type.as_deref() {
             Some("CREATE") => Operation::Create(self.into_request()?),
             Some("UPSERT") => Operation::Upsert(self.into_request()?),
@@ -136,7 +136,7 @@ impl AssociationBody {
                 association_type: self.association_type,
                 cascade: self.cascade_lifecycle.unwrap_or_default(),
             },
-            _ => return Err(Refusal::plain(400, "opType must be CREATE, UPSERT or DELETE")),
+            _ => return Err(RestError::plain(400, "opType must be CREATE, UPSERT or DELETE")),
         })
     }
 }
@@ -165,12 +165,12 @@ struct AssociatedEntity {
 }
 
 impl ResourceEntity {
-    fn of(registry: &Registry, response: AssociationsResponse) -> Self {
+    fn new(registry: &Registry, response: AssociationsResponse) -> Self {
         let associations = response.associations.into_iter().map(|associated| {
             let schema = associated.registered.and_then(|(subject, number)| {
                 let number = VersionNumber::Number(number);
                 let (number, version) = registry.version(&subject, number, true).ok()?;
-                Some(SchemaEntity::of_version(registry, &subject, number, version))
+                Some(SchemaEntity::for_version(registry, &subject, number, version))
             });
             let Association { subject, association_type, lifecycle, .. } = associated.association;
             AssociatedEntity { subject, association_type, lifecycle, schema }
@@ -187,30 +187,30 @@ impl ResourceEntity {
 
 /// Returns the context for unqualified subjects, from the `context` parameter or else from the
 /// path.
-fn context(call: &Call) -> String {
+fn context(call: &RequestContext) -> String {
     call.subject(call.text("context").unwrap_or_default()).context
 }
 
-pub(super) async fn create(call: Call) -> Result<Reply, Refusal> {
+pub(super) async fn create(call: RequestContext) -> Result<JsonResponse, RestError> {
     let body: ResourceBody<AssociationBody> = call.body()?;
     associate(&call, body, true).await
 }
 
-pub(super) async fn upsert(Path(id): Path<String>, call: Call) -> Result<Reply, Refusal> {
+pub(super) async fn upsert(Path(id): Path<String>, call: RequestContext) -> Result<JsonResponse, RestError> {
     let mut body: ResourceBody<AssociationBody> = call.body()?;
     if body.resource_id.get_or_insert_with(|| id.clone()) != &id {
         let message = "The association specified an invalid value for property: 'resourceId', detail: Resource ID in \
                        the path parameter does not match the one in the request";
-        return Err(Refusal { code: 42212, ..Refusal::plain(422, message) });
+        return Err(RestError { code: 42212, ..RestError::plain(422, message) });
     }
     associate(&call, body, false).await
 }
 
 async fn associate(
-    call: &Call,
+    call: &RequestContext,
     body: ResourceBody<AssociationBody>,
     is_create: bool,
-) -> Result<Reply, Refusal> {
+) -> Result<JsonResponse, RestError> {
     let associations = body.associations.into_iter().map(AssociationBody::into_request);
     let request = AssociationsRequest {
         resource_name: body.resource_name.unwrap_or_default(),
@@ -224,10 +224,10 @@ async fn associate(
     let response = call
         .change(move |registry| registry.associate(&context, request, is_create, dry_run))
         .await?;
-    call.read(|registry| Reply::of(&ResourceEntity::of(registry, response)))
+    call.read(|registry| JsonResponse::new(&ResourceEntity::new(registry, response)))
 }
 
-pub(super) async fn delete(Path(id): Path<String>, call: Call) -> Result<HttpResponse, Refusal> {
+pub(super) async fn delete(Path(id): Path<String>, call: RequestContext) -> Result<HttpResponse, RestError> {
     let filter = AssociationFilter { resource_id: Some(id), lifecycle: None, ..filter(&call)? };
     let cascade = call.flag("cascadeLifecycle");
     let dry_run = call.flag("dryRun");
@@ -242,13 +242,13 @@ struct BatchBody<T> {
 }
 
 impl<T> BatchBody<T> {
-    fn checked(self) -> Result<Vec<T>, Refusal> {
+    fn checked(self) -> Result<Vec<T>, RestError> {
         if !self.requests.is_empty() {
             return Ok(self.requests);
         }
         let message = "The association specified an invalid value for property: 'requests', detail: cannot be null \
                        or empty";
-        Err(Refusal { code: 42212, ..Refusal::plain(422, message) })
+        Err(RestError { code: 42212, ..RestError::plain(422, message) })
     }
 }
 
@@ -266,35 +266,35 @@ enum ResultEntity {
 }
 
 impl ResultEntity {
-    fn of(outcome: Result<ResourceEntity, Refusal>) -> Self {
-        match outcome {
+    fn new(result: Result<ResourceEntity, RestError>) -> Self {
+        match result {
             Ok(entity) => Self::Result(entity),
-            Err(Refusal { code, message, .. }) => Self::Error { error_code: code, message },
+            Err(RestError { code, message, .. }) => Self::Error { error_code: code, message },
         }
     }
 }
 
 /// Builds a 207 Multi-Status response, with a separate result for each request.
-fn batch(results: Vec<ResultEntity>) -> Result<HttpResponse, Refusal> {
-    let mut response = Reply::of(&BatchEntity { results })?.into_response();
+fn batch(results: Vec<ResultEntity>) -> Result<HttpResponse, RestError> {
+    let mut response = JsonResponse::new(&BatchEntity { results })?.into_response();
     *response.status_mut() = StatusCode::MULTI_STATUS;
     Ok(response)
 }
 
 /// Applies a batch of changes. Each resource succeeds or fails independently.
-pub(super) async fn change(call: Call) -> Result<HttpResponse, Refusal> {
+pub(super) async fn change(call: RequestContext) -> Result<HttpResponse, RestError> {
     let body: BatchBody<ResourceBody<AssociationBody>> = call.body()?;
     let mut results = Vec::new();
     for request in body.checked()? {
-        results.push(ResultEntity::of(change_one(&call, request).await));
+        results.push(ResultEntity::new(change_one(&call, request).await));
     }
     batch(results)
 }
 
 async fn change_one(
-    call: &Call,
+    call: &RequestContext,
     body: ResourceBody<AssociationBody>,
-) -> Result<ResourceEntity, Refusal> {
+) -> Result<ResourceEntity, RestError> {
     let operations = body.associations.into_iter().map(AssociationBody::into_operation);
     let request = OperationsRequest {
         resource_name: body.resource_name.unwrap_or_default(),
@@ -308,7 +308,7 @@ async fn change_one(
     let response = call
         .change(move |registry| registry.change_associations(&context, request, dry_run))
         .await?;
-    call.read(|registry| Ok(ResourceEntity::of(registry, response)))
+    call.read(|registry| Ok(ResourceEntity::new(registry, response)))
 }
 
 /// A query for one resource's associations.
@@ -323,14 +323,14 @@ struct GetBody {
     lifecycle: Option<Lifecycle>,
 }
 
-pub(super) async fn of_resources(call: Call) -> Result<HttpResponse, Refusal> {
+pub(super) async fn batch_get(call: RequestContext) -> Result<HttpResponse, RestError> {
     let body: BatchBody<GetBody> = call.body()?;
     let with_schemas = call.flag("includeSchemas");
     let requests = body.checked()?;
     let results = call.read(|registry| {
         let found = requests
             .into_iter()
-            .map(|request| ResultEntity::of(find(registry, request, with_schemas)));
+            .map(|request| ResultEntity::new(find(registry, request, with_schemas)));
         Ok(found.collect())
     })?;
     batch(results)
@@ -340,17 +340,17 @@ fn find(
     registry: &Registry,
     request: GetBody,
     with_schemas: bool,
-) -> Result<ResourceEntity, Refusal> {
-    let given = |name: Option<String>| name.filter(|name| !name.is_empty());
-    let resource_id = given(request.resource_id);
-    let name = given(request.resource_name);
-    let namespace = given(request.resource_namespace);
+) -> Result<ResourceEntity, RestError> {
+    let specified = |name: Option<String>| name.filter(|name| !name.is_empty());
+    let resource_id = specified(request.resource_id);
+    let name = specified(request.resource_name);
+    let namespace = specified(request.resource_namespace);
     if resource_id.is_none() && (name.is_none() || namespace.is_none()) {
         let message = "Error while getting associations: specify a resource ID, or a resource name and \
              namespace";
-        return Err(Refusal::plain(500, message));
+        return Err(RestError::plain(500, message));
     }
-    let resource_type = given(request.resource_type).unwrap_or_else(|| "topic".to_owned());
+    let resource_type = specified(request.resource_type).unwrap_or_else(|| "topic".to_owned());
     let filter = AssociationFilter {
         resource_name: name.clone().filter(|_| resource_id.is_none()),
         resource_namespace: namespace.clone().filter(|_| resource_id.is_none()),
@@ -367,7 +367,7 @@ fn find(
         let latest = registry.version(&subject, VersionNumber::Latest, false).ok();
         let schema = latest
             .filter(|_| with_schemas)
-            .map(|(number, version)| SchemaEntity::of_version(registry, &subject, number, version));
+            .map(|(number, version)| SchemaEntity::for_version(registry, &subject, number, version));
         AssociatedEntity {
             subject: association.subject.clone(),
             association_type: association.association_type.clone(),

@@ -10,11 +10,11 @@ use ottla_registry::state::subject::DEFAULT_CONTEXT;
 use ottla_registry::state::{Entry, Registry, Request as Change, Response, Subject};
 use serde::de::DeserializeOwned;
 
-use super::forward::REPEATED;
+use super::forward::RETRIED;
 use super::{App, PathContext, REQUEST_BYTES_MAX};
-use crate::error::Refusal;
+use crate::error::RestError;
 use crate::service::Service;
-use crate::writer::Decided;
+use crate::writer::DecisionResult;
 
 /// Accepted request content types. A body without a content type is also treated as JSON.
 const BODY_TYPES: [&str; 4] = [
@@ -26,97 +26,97 @@ const BODY_TYPES: [&str; 4] = [
 
 /// A request to a registry that has finished loading.
 #[derive(Clone)]
-pub(super) struct Call {
+pub(super) struct RequestContext {
     app: Arc<App>,
     parameters: Vec<(String, String)>,
     context: String,
     body: Bytes,
     /// True if this is a retry of a request that may already have taken effect.
-    pub(super) is_repeated: bool,
+    pub(super) is_retry: bool,
 }
 
-impl FromRequest<Arc<App>> for Call {
-    type Rejection = Refusal;
+impl FromRequest<Arc<App>> for RequestContext {
+    type Rejection = RestError;
 
-    async fn from_request(request: Request, app: &Arc<App>) -> Result<Self, Refusal> {
+    async fn from_request(request: Request, app: &Arc<App>) -> Result<Self, RestError> {
         check_type(&request)?;
         app.started().await?;
         let parameters = parameters(request.uri().query().unwrap_or_default());
-        let is_repeated = request.headers().contains_key(REPEATED);
+        let is_retry = request.headers().contains_key(RETRIED);
         let context = request
             .extensions()
             .get::<PathContext>()
             .map_or(DEFAULT_CONTEXT, |PathContext(name)| name)
             .to_owned();
-        let body = read_json(request.into_body(), REQUEST_BYTES_MAX).await.map_err(unread)?;
-        Ok(Self { app: Arc::clone(app), parameters, context, body, is_repeated })
+        let body = read_json(request.into_body(), REQUEST_BYTES_MAX).await.map_err(body_error)?;
+        Ok(Self { app: Arc::clone(app), parameters, context, body, is_retry })
     }
 }
 
 /// Drops the new version from a decision if the request is a retry that has already created it.
-pub(super) fn once(
-    is_repeated: bool,
+pub(super) fn deduplicate(
+    is_retry: bool,
     registry: &Registry,
     response: Response,
     entries: Vec<Entry>,
 ) -> (Response, Vec<Entry>) {
-    if is_repeated { registry.without_repetition(response, entries) } else { (response, entries) }
+    if is_retry { registry.without_repetition(response, entries) } else { (response, entries) }
 }
 
 /// Returns the error response for a body that could not be read.
-pub(super) fn unread(error: BodyError) -> Refusal {
+pub(super) fn body_error(error: BodyError) -> RestError {
     let status = error.status().as_u16();
     match error {
         BodyError::TooLarge => {
             let message = format!("The request body must be at most {} bytes", REQUEST_BYTES_MAX);
-            Refusal::plain(status, message)
+            RestError::plain(status, message)
         }
-        _ => Refusal::plain(status, format!("The body cannot be read: {error}")),
+        _ => RestError::plain(status, format!("The body cannot be read: {error}")),
     }
 }
 
 /// Rejects content types other than JSON, which also blocks HTML form submissions.
-fn check_type(request: &Request) -> Result<(), Refusal> {
-    let Some(given) = request.headers().get(CONTENT_TYPE) else { return Ok(()) };
-    let given = given.to_str().unwrap_or_default();
-    let given = given.split(';').next().unwrap_or_default().trim();
-    if BODY_TYPES.iter().any(|known| known.eq_ignore_ascii_case(given)) {
+fn check_type(request: &Request) -> Result<(), RestError> {
+    let Some(content_type) = request.headers().get(CONTENT_TYPE) else { return Ok(()) };
+    let content_type = content_type.to_str().unwrap_or_default();
+    let content_type = content_type.split(';').next().unwrap_or_default().trim();
+    if BODY_TYPES.iter().any(|known| known.eq_ignore_ascii_case(content_type)) {
         Ok(())
     } else {
-        Err(Refusal::plain(415, "HTTP 415 Unsupported Media Type"))
+        Err(RestError::plain(415, "HTTP 415 Unsupported Media Type"))
     }
 }
 
-impl Call {
-    pub(super) fn service(&self) -> Result<&Service, Refusal> {
-        self.app.service.get().ok_or_else(Refusal::unknown_leader)
+impl RequestContext {
+    pub(super) fn service(&self) -> Result<&Service, RestError> {
+        self.app.service.get().ok_or_else(RestError::unknown_leader)
     }
 
     /// Runs a query on the state.
     pub(super) fn read<T>(
         &self,
-        question: impl FnOnce(&Registry) -> Result<T, Refusal>,
-    ) -> Result<T, Refusal> {
-        self.service()?.store.read(question)
+        query: impl FnOnce(&Registry) -> Result<T, RestError>,
+    ) -> Result<T, RestError> {
+        self.service()?.store.read(query)
     }
 
     /// Runs an expensive query on a blocking thread, so that it does not delay other requests.
     pub(super) async fn compute<T: Send + 'static>(
         &self,
-        question: impl FnOnce(&Self, &Registry) -> Result<T, Refusal> + Send + 'static,
-    ) -> Result<T, Refusal> {
+        query: impl FnOnce(&Self, &Registry) -> Result<T, RestError> + Send + 'static,
+    ) -> Result<T, RestError> {
         let call = self.clone();
         let store = Arc::clone(&self.service()?.store);
-        let answer = move || store.read(|registry| question(&call, registry));
-        let answer = tokio::task::spawn_blocking(answer).await;
-        answer.map_err(|error| Refusal::plain(500, error.to_string()))?
+        let run = move || store.read(|registry| query(&call, registry));
+        let run = tokio::task::spawn_blocking(run).await;
+        run.map_err(|error| RestError::plain(500, error.to_string()))?
     }
 
-    pub(super) async fn write(&self, change: Change) -> Result<Response, Refusal> {
-        let is_repeated = self.is_repeated;
+    pub(super) async fn write(&self, change: Change) -> Result<Response, RestError> {
+        let is_retry = self.is_retry;
         self.change(move |registry| {
             let (response, entries) = registry.decide_change(change)?;
-            Ok(once(is_repeated, registry, response, entries))
+            Ok(deduplicate(is_retry, registry, response, entries))
         })
         .await
     }
@@ -124,8 +124,8 @@ impl Call {
     /// Decides and commits a write.
     pub(super) async fn change<T: Send + 'static>(
         &self,
-        decide: impl FnOnce(&Registry) -> Decided<T> + Send + 'static,
-    ) -> Result<T, Refusal> {
+        decide: impl FnOnce(&Registry) -> DecisionResult<T> + Send + 'static,
+    ) -> Result<T, RestError> {
         self.service()?.write(decide).await
     }
 
@@ -135,7 +135,7 @@ impl Call {
     }
 
     /// Parses a subject name and resolves any alias.
-    pub(super) fn resolved(&self, name: &str) -> Result<Subject, Refusal> {
+    pub(super) fn resolved(&self, name: &str) -> Result<Subject, RestError> {
         let subject = self.subject(name);
         self.read(|registry| Ok(registry.resolve(&subject)))
     }
@@ -161,20 +161,20 @@ impl Call {
     }
 
     /// Applies the `offset` and `limit` parameters to a list.
-    pub(super) fn page<T>(&self, items: impl IntoIterator<Item = T>) -> Result<Vec<T>, Refusal> {
+    pub(super) fn page<T>(&self, items: impl IntoIterator<Item = T>) -> Result<Vec<T>, RestError> {
         let offset = usize::try_from(self.number("offset", 0)?).unwrap_or_default();
         let limit = self.number("limit", -1)?;
         let limit = usize::try_from(limit).ok().filter(|limit| *limit > 0).unwrap_or(usize::MAX);
         Ok(items.into_iter().skip(offset).take(limit).collect())
     }
 
-    pub(super) fn number(&self, name: &str, default: i32) -> Result<i32, Refusal> {
+    pub(super) fn number(&self, name: &str, default: i32) -> Result<i32, RestError> {
         let number = self.text(name).map_or(Ok(default), str::parse);
-        number.map_err(|_| Refusal::plain(404, "HTTP 404 Not Found"))
+        number.map_err(|_| RestError::plain(404, "HTTP 404 Not Found"))
     }
 
     /// Deserializes the JSON body.
-    pub(super) fn body<T: DeserializeOwned>(&self) -> Result<T, Refusal> {
-        serde_json::from_slice(&self.body).map_err(|error| Refusal::plain(400, error.to_string()))
+    pub(super) fn body<T: DeserializeOwned>(&self) -> Result<T, RestError> {
+        serde_json::from_slice(&self.body).map_err(|error| RestError::plain(400, error.to_string()))
     }
 }

@@ -7,8 +7,8 @@ use ottla_registry::state::subject::DEFAULT_CONTEXT;
 use ottla_registry::state::{ErrorCode, Registry, RegistryError, SchemaRequest, Subject, Version};
 use serde::{Deserialize, Serialize};
 
-use super::call::Call;
-use crate::error::Refusal;
+use super::call::RequestContext;
+use crate::error::RestError;
 
 /// A schema in the body of a request.
 #[derive(Deserialize)]
@@ -31,7 +31,7 @@ pub(super) struct SchemaBody {
 
 impl SchemaBody {
     /// Parses the schema that a request registers or looks up.
-    pub(super) fn of(call: &Call) -> Result<(Self, SchemaRequest), Refusal> {
+    pub(super) fn parse(call: &RequestContext) -> Result<(Self, SchemaRequest), RestError> {
         let mut body: Self = call.body()?;
         let request = SchemaRequest {
             // A client can enable normalization, but cannot disable it.
@@ -43,7 +43,7 @@ impl SchemaBody {
     }
 
     /// Moves the schema and its references, metadata, rules and tags out of the body.
-    pub(super) fn take_request(&mut self) -> Result<SchemaRequest, Refusal> {
+    pub(super) fn take_request(&mut self) -> Result<SchemaRequest, RestError> {
         let schema_type = match self.schema_type.as_deref() {
             None | Some("") => SchemaType::Avro,
             Some(name) => SchemaType::named(name).ok_or_else(|| RegistryError {
@@ -101,7 +101,7 @@ pub(super) struct SchemaEntity {
 }
 
 impl SchemaEntity {
-    pub(super) fn of(content: &Content) -> Self {
+    pub(super) fn new(content: &Content) -> Self {
         Self {
             guid: content.guid().to_string(),
             schema_type: content.schema_type,
@@ -113,7 +113,7 @@ impl SchemaEntity {
         }
     }
 
-    pub(super) fn of_version(
+    pub(super) fn for_version(
         registry: &Registry,
         subject: &Subject,
         number: i32,
@@ -125,24 +125,24 @@ impl SchemaEntity {
             id: Some(version.id),
             timestamp_ms: registry.written_ms(subject, number),
             deleted: Some(version.deleted),
-            ..Self::of(&version.content)
+            ..Self::new(&version.content)
         }
     }
 }
 
 /// The output options for a schema, taken from query parameters.
-pub(super) struct Presentation<'a> {
+pub(super) struct OutputOptions<'a> {
     format: Option<&'a str>,
     has_qualified_references: bool,
-    wanted_tags: Vec<String>,
+    requested_tags: Vec<String>,
 }
 
-impl<'a> Presentation<'a> {
-    pub(super) fn of(call: &'a Call) -> Self {
+impl<'a> OutputOptions<'a> {
+    pub(super) fn from_query(call: &'a RequestContext) -> Self {
         Self {
             format: call.text("format"),
             has_qualified_references: call.text("referenceFormat") == Some("qualified"),
-            wanted_tags: call.texts("findTags"),
+            requested_tags: call.texts("findTags"),
         }
     }
 
@@ -154,17 +154,17 @@ impl<'a> Presentation<'a> {
         context: &str,
         content: &Content,
         mut entity: SchemaEntity,
-    ) -> Result<SchemaEntity, Refusal> {
+    ) -> Result<SchemaEntity, RestError> {
         let has_format = matches!(
             (content.schema_type, self.format),
             (SchemaType::Protobuf, Some("serialized")) | (SchemaType::Avro, Some("resolved"))
         );
-        if has_format || !self.wanted_tags.is_empty() {
+        if has_format || !self.requested_tags.is_empty() {
             let parsed = parse(registry, context, content)?;
             entity.schema_tags = parsed.tags();
-            let is_wanted =
-                |tag: &String| self.wanted_tags.iter().any(|wanted| wanted == "*" || wanted == tag);
-            entity.schema_tags.retain(|found| found.tags.iter().any(is_wanted));
+            let matches =
+                |tag: &String| self.requested_tags.iter().any(|requested| requested == "*" || requested == tag);
+            entity.schema_tags.retain(|found| found.tags.iter().any(matches));
             if has_format {
                 entity.schema = match parsed {
                     ParsedSchema::Avro(schema) => schema.resolved_text(),
@@ -182,9 +182,9 @@ impl<'a> Presentation<'a> {
     }
 }
 
-fn parse(registry: &Registry, context: &str, content: &Content) -> Result<ParsedSchema, Refusal> {
+fn parse(registry: &Registry, context: &str, content: &Content) -> Result<ParsedSchema, RestError> {
     let invalid = |error: InvalidSchema| {
-        Refusal::from(RegistryError { code: ErrorCode::InvalidSchema, message: error.to_string() })
+        RestError::from(RegistryError { code: ErrorCode::InvalidSchema, message: error.to_string() })
     };
     let dependencies = registry
         .dependencies(&Subject::of_context(context), &content.references)

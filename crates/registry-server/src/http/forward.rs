@@ -16,16 +16,16 @@ use ottla_http_client::{HttpError, escaped};
 use ottla_http_server::read_body;
 use tokio::time::Instant;
 
-use super::call::unread;
+use super::call::body_error;
 use super::{App, PathContext, REQUEST_BYTES_MAX};
 use crate::election::{Identity, Leader};
-use crate::error::{Refusal, Repeat};
+use crate::error::{RestError, RetryPolicy};
 use crate::service::Service;
 
 /// How long a write is retried.
 const RETRY_TIMEOUT: Duration = Duration::from_secs(20);
 /// Backoff between attempts, which lets a competing instance finish its own writes.
-const PAUSE: Duration = Duration::from_millis(50);
+const RETRY_BACKOFF: Duration = Duration::from_millis(50);
 
 /// Timeout for fetching the topic's end offset before a 404 is returned.
 const END_OFFSET_TIMEOUT: Duration = Duration::from_millis(100);
@@ -36,16 +36,16 @@ const READ_MAX: Duration = Duration::from_secs(2);
 const FORWARDED: HeaderName = HeaderName::from_static("x-forward");
 
 /// Marks the retry of a request that may have taken effect although its response was lost.
-pub(super) const REPEATED: HeaderName = HeaderName::from_static("x-repeated");
+pub(super) const RETRIED: HeaderName = HeaderName::from_static("x-repeated");
 
 /// Headers that are copied to a forwarded request.
-const KEPT: [HeaderName; 3] = [AUTHORIZATION, CONTENT_TYPE, REPEATED];
+const FORWARDED_HEADERS: [HeaderName; 3] = [AUTHORIZATION, CONTENT_TYPE, RETRIED];
 
 /// Routes a write to the leader, with retries.
 ///
 /// If the leader is unreachable and can be fenced through transactions, this instance performs the
 /// write itself. A crashed leader therefore blocks writes only until the connection attempt fails.
-pub(super) async fn to_writer(
+pub(super) async fn route_to_leader(
     State(app): State<Arc<App>>,
     request: Request,
     next: Next,
@@ -53,39 +53,39 @@ pub(super) async fn to_writer(
     let (mut parts, body) = request.into_parts();
     let body = match read_body(body, REQUEST_BYTES_MAX).await {
         Ok(body) => body,
-        Err(error) => return unread(error).into_response(),
+        Err(error) => return body_error(error).into_response(),
     };
     let service = match app.started().await {
         Ok(service) => service,
-        Err(refusal) => return refusal.into_response(),
+        Err(error) => return error.into_response(),
     };
     let deadline = Instant::now() + RETRY_TIMEOUT;
     loop {
-        let leader = match writer_for(service, &parts).await {
+        let leader = match forward_target(service, &parts).await {
             Ok(leader) => leader,
-            Err(refusal) => return refusal.into_response(),
+            Err(error) => return error.into_response(),
         };
-        let elsewhere = match leader {
+        let forwarded = match leader {
             Some(leader) => forward(service, &leader, &parts, &body).await,
             None => None,
         };
-        let response = match elsewhere {
+        let response = match forwarded {
             Some(response) => response,
-            None => next.clone().run(repeated(&parts, &body)).await,
+            None => next.clone().run(clone_request(&parts, &body)).await,
         };
-        let repeat = response.extensions().get::<Repeat>().copied();
-        let may_repeat = match repeat {
-            None | Some(Repeat::Never) => false,
-            Some(Repeat::IfIdempotent) => is_idempotent(&parts),
-            Some(Repeat::Always) => true,
+        let retry = response.extensions().get::<RetryPolicy>().copied();
+        let may_retry = match retry {
+            None | Some(RetryPolicy::Never) => false,
+            Some(RetryPolicy::IfIdempotent) => is_idempotent(&parts),
+            Some(RetryPolicy::Always) => true,
         };
-        if repeat == Some(Repeat::IfIdempotent) {
-            parts.headers.insert(REPEATED, HeaderValue::from_static("true"));
+        if retry == Some(RetryPolicy::IfIdempotent) {
+            parts.headers.insert(RETRIED, HeaderValue::from_static("true"));
         }
-        if !may_repeat || Instant::now() > deadline {
+        if !may_retry || Instant::now() > deadline {
             return response;
         }
-        tokio::time::sleep(PAUSE).await;
+        tokio::time::sleep(RETRY_BACKOFF).await;
     }
 }
 
@@ -96,15 +96,15 @@ fn is_idempotent(parts: &Parts) -> bool {
 }
 
 /// Returns the instance to forward a write to, or `None` to handle it locally.
-async fn writer_for(service: &Service, parts: &Parts) -> Result<Option<Identity>, Refusal> {
+async fn forward_target(service: &Service, parts: &Parts) -> Result<Option<Identity>, RestError> {
     // Do not forward a request twice, because two instances may briefly disagree about the leader.
-    if parts.headers.contains_key(FORWARDED) && service.config.may_write {
+    if parts.headers.contains_key(FORWARDED) && service.config.is_leader_eligible {
         return Ok(None);
     }
     match service.election().await.term().await?.leader {
         Leader::Here => Ok(None),
         Leader::There(identity) => Ok(Some(identity)),
-        Leader::Nobody => Err(Refusal::unknown_leader()),
+        Leader::Nobody => Err(RestError::unknown_leader()),
     }
 }
 
@@ -125,46 +125,46 @@ async fn forward(
     let uri = format!("{}{path}", leader.request_url());
     let mut request = axum::http::Request::builder().method(&parts.method).uri(uri);
     request = request.header(FORWARDED, "true");
-    for name in KEPT {
+    for name in FORWARDED_HEADERS {
         if let Some(value) = parts.headers.get(&name) {
             request = request.header(name, value);
         }
     }
     let request = match request.body(body.clone()) {
         Ok(request) => request,
-        Err(error) => return Some(Refusal::not_forwarded(error.to_string()).into_response()),
+        Err(error) => return Some(RestError::forwarding_failed(error.to_string()).into_response()),
     };
-    let failed = |repeat: Repeat, error: &dyn std::fmt::Display| {
+    let failed = |retry: RetryPolicy, error: &dyn std::fmt::Display| {
         tracing::info!(%error, "cannot forward a request to the leader");
         let message = format!("Error while forwarding the request: {error}");
-        Some(Refusal { repeat, ..Refusal::not_forwarded(message) }.into_response())
+        Some(RestError { retry, ..RestError::forwarding_failed(message) }.into_response())
     };
     let limit = service.config.forward_timeout;
-    let answer = tokio::select! {
-        answer = service.http.exchange(request, limit) => answer,
+    let reply = tokio::select! {
+        reply = service.http.exchange(request, limit) => reply,
         // A hung process or a failed machine may never close the connection.
-        () = service.election().await.ended(leader), if is_idempotent(parts) => {
-            return failed(Repeat::IfIdempotent, &"another instance was elected");
+        () = service.election().await.wait_for_leader_change(leader), if is_idempotent(parts) => {
+            return failed(RetryPolicy::IfIdempotent, &"another instance was elected");
         }
     };
-    match answer {
-        Ok(answer) => {
+    match reply {
+        Ok(reply) => {
             // Catch up so that the client can read its own write from this instance.
             if let Err(error) = service.store.catch_up().await {
                 tracing::warn!(%error, "cannot read up to the leader's last change: schemas may be stale");
             }
-            let status = answer.status();
-            let body = answer.into_body();
+            let status = reply.status();
+            let body = reply.into_body();
             let mut response = Response::new(Body::from(body));
             *response.status_mut() = status;
             Some(response)
         }
-        Err(HttpError::Connect { .. }) if leader.transactional && service.config.may_write => {
+        Err(HttpError::Connect { .. }) if leader.transactional && service.config.is_leader_eligible => {
             tracing::info!(leader = leader.authority(), "leader is gone, writing on this instance");
             None
         }
-        Err(error @ HttpError::Connect { .. }) => failed(Repeat::Always, &error),
-        Err(error) => failed(Repeat::IfIdempotent, &error),
+        Err(error @ HttpError::Connect { .. }) => failed(RetryPolicy::Always, &error),
+        Err(error) => failed(RetryPolicy::IfIdempotent, &error),
     }
 }
 
@@ -181,10 +181,10 @@ pub(super) async fn retry_not_found(
     let (parts, body) = request.into_parts();
     let body = match read_body(body, REQUEST_BYTES_MAX).await {
         Ok(body) => body,
-        Err(error) => return unread(error).into_response(),
+        Err(error) => return body_error(error).into_response(),
     };
     let position = service.store.position();
-    let response = next.clone().run(repeated(&parts, &body)).await;
+    let response = next.clone().run(clone_request(&parts, &body)).await;
     if response.status() != StatusCode::NOT_FOUND {
         return response;
     }
@@ -194,12 +194,12 @@ pub(super) async fn retry_not_found(
     if end <= position {
         return response;
     }
-    match tokio::time::timeout(READ_MAX, service.store.applied_to(end)).await {
-        Ok(Ok(())) => next.run(repeated(&parts, &body)).await,
+    match tokio::time::timeout(READ_MAX, service.store.wait_until_applied(end)).await {
+        Ok(Ok(())) => next.run(clone_request(&parts, &body)).await,
         _ => response,
     }
 }
 
-fn repeated(parts: &Parts, body: &Bytes) -> Request {
+fn clone_request(parts: &Parts, body: &Bytes) -> Request {
     Request::from_parts(parts.clone(), Body::from(body.clone()))
 }

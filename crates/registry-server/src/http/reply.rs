@@ -8,7 +8,7 @@ use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 use serde::Serialize;
 
-use crate::error::Refusal;
+use crate::error::RestError;
 
 /// Response content types, in order of preference.
 const TYPES: [&str; 3] = [
@@ -18,12 +18,12 @@ const TYPES: [&str; 3] = [
 ];
 
 /// A JSON response body.
-pub(super) struct Reply(String);
+pub(super) struct JsonResponse(String);
 
-impl Reply {
-    pub(super) fn of(value: &impl Serialize) -> Result<Self, Refusal> {
+impl JsonResponse {
+    pub(super) fn new(value: &impl Serialize) -> Result<Self, RestError> {
         let text = serde_json::to_string(value);
-        text.map(Self).map_err(|error| Refusal::plain(500, error.to_string()))
+        text.map(Self).map_err(|error| RestError::plain(500, error.to_string()))
     }
 
     /// Creates a response from a verbatim string, such as a schema.
@@ -32,7 +32,7 @@ impl Reply {
     }
 }
 
-impl IntoResponse for Reply {
+impl IntoResponse for JsonResponse {
     fn into_response(self) -> Response {
         Response::new(Body::from(self.0))
     }
@@ -44,7 +44,7 @@ struct ErrorBody<'a> {
     message: &'a str,
 }
 
-impl IntoResponse for Refusal {
+impl IntoResponse for RestError {
     fn into_response(self) -> Response {
         let status = StatusCode::from_u16(self.status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
         let body = ErrorBody { error_code: self.code, message: &self.message };
@@ -52,7 +52,7 @@ impl IntoResponse for Refusal {
         let mut response = Response::new(Body::from(body));
         *response.status_mut() = status;
         // The forwarding middleware uses this to decide whether to retry.
-        response.extensions_mut().insert(self.repeat);
+        response.extensions_mut().insert(self.retry);
         response
     }
 }
@@ -61,8 +61,8 @@ impl IntoResponse for Refusal {
 pub(super) async fn finish(request: Request, next: Next) -> Response {
     let content_type = accepted(request.headers());
     let Some(content_type) = content_type else {
-        let refusal = Refusal::plain(406, "HTTP 406 Not Acceptable");
-        return typed(refusal.into_response());
+        let error = RestError::plain(406, "HTTP 406 Not Acceptable");
+        return typed(error.into_response());
     };
     let mut response = next.run(request).await;
     let status = response.status();
@@ -72,7 +72,7 @@ pub(super) async fn finish(request: Request, next: Next) -> Response {
     if is_routers {
         let reason = status.canonical_reason().unwrap_or_default();
         let message = format!("HTTP {} {reason}", status.as_u16());
-        response = Refusal::plain(status.as_u16(), message).into_response();
+        response = RestError::plain(status.as_u16(), message).into_response();
     }
     if status == StatusCode::NO_CONTENT { response } else { with_type(response, content_type) }
 }

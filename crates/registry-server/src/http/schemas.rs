@@ -7,57 +7,57 @@ use ottla_registry::state::content::{Content, RuleSet};
 use ottla_registry::state::{ErrorCode, Registry, RegistryError, Subject, VersionNumber};
 use serde::Serialize;
 
-use super::call::Call;
-use super::entity::{Presentation, SchemaEntity};
-use super::reply::Reply;
+use super::call::RequestContext;
+use super::entity::{OutputOptions, SchemaEntity};
+use super::reply::JsonResponse;
 use super::subjects::Prefix;
-use crate::error::Refusal;
+use crate::error::RestError;
 
-pub(super) async fn types() -> Result<Reply, Refusal> {
-    Reply::of(&["JSON", "PROTOBUF", "AVRO"])
+pub(super) async fn types() -> Result<JsonResponse, RestError> {
+    JsonResponse::new(&["JSON", "PROTOBUF", "AVRO"])
 }
 
-pub(super) async fn by_id(Path(id): Path<String>, call: Call) -> Result<Reply, Refusal> {
+pub(super) async fn by_id(Path(id): Path<String>, call: RequestContext) -> Result<JsonResponse, RestError> {
     let id = number(&id)?;
     let entity = call.read(|registry| {
         let context = context_of(registry, &call, id);
         let (content, versions) = registry.schema(&context, id)?;
-        let wanted = call.subject(call.text("subject").unwrap_or_default()).name;
-        let place = versions.iter().rfind(|(subject, _)| subject.name == wanted);
-        let version = place.or(versions.first()).and_then(|(subject, number)| {
+        let requested = call.subject(call.text("subject").unwrap_or_default()).name;
+        let subject_version = versions.iter().rfind(|(subject, _)| subject.name == requested);
+        let version = subject_version.or(versions.first()).and_then(|(subject, number)| {
             let (number, version) =
                 registry.version(subject, VersionNumber::Number(*number), true).ok()?;
-            Some(SchemaEntity::of_version(registry, subject, number, version))
+            Some(SchemaEntity::for_version(registry, subject, number, version))
         });
         let entity = SchemaEntity {
             id: None,
             max_id: call.flag("fetchMaxId").then(|| registry.last_id(&context)),
-            ..version.unwrap_or_else(|| SchemaEntity::of(content))
+            ..version.unwrap_or_else(|| SchemaEntity::new(content))
         };
-        Presentation::of(&call).apply(registry, &context, content, entity)
+        OutputOptions::from_query(&call).apply(registry, &context, content, entity)
     })?;
-    Reply::of(&entity)
+    JsonResponse::new(&entity)
 }
 
-pub(super) async fn text_by_id(Path(id): Path<String>, call: Call) -> Result<Reply, Refusal> {
+pub(super) async fn text_by_id(Path(id): Path<String>, call: RequestContext) -> Result<JsonResponse, RestError> {
     let id = number(&id)?;
     let entity = call.read(|registry| {
         let context = context_of(registry, &call, id);
         let (content, _) = registry.schema(&context, id)?;
-        let entity = SchemaEntity::of(content);
-        Presentation::of(&call).apply(registry, &context, content, entity)
+        let entity = SchemaEntity::new(content);
+        OutputOptions::from_query(&call).apply(registry, &context, content, entity)
     })?;
-    Ok(Reply::text(entity.schema))
+    Ok(JsonResponse::text(entity.schema))
 }
 
-pub(super) async fn subjects_of_id(Path(id): Path<String>, call: Call) -> Result<Reply, Refusal> {
+pub(super) async fn subjects_of_id(Path(id): Path<String>, call: RequestContext) -> Result<JsonResponse, RestError> {
     let versions = versions(&call, &id)?;
     let subjects: BTreeSet<String> = versions.into_iter().map(|version| version.subject).collect();
-    Reply::of(&call.page(subjects)?)
+    JsonResponse::new(&call.page(subjects)?)
 }
 
-pub(super) async fn versions_of_id(Path(id): Path<String>, call: Call) -> Result<Reply, Refusal> {
-    Reply::of(&call.page(versions(&call, &id)?)?)
+pub(super) async fn versions_of_id(Path(id): Path<String>, call: RequestContext) -> Result<JsonResponse, RestError> {
+    JsonResponse::new(&call.page(versions(&call, &id)?)?)
 }
 
 #[derive(Serialize)]
@@ -66,7 +66,7 @@ struct SubjectVersion {
     version: i32,
 }
 
-fn versions(call: &Call, id: &str) -> Result<Vec<SubjectVersion>, Refusal> {
+fn versions(call: &RequestContext, id: &str) -> Result<Vec<SubjectVersion>, RestError> {
     let id = number(id)?;
     call.read(|registry| {
         let (_, versions) = registry.schema(&context_of(registry, call, id), id)?;
@@ -81,14 +81,14 @@ fn versions(call: &Call, id: &str) -> Result<Vec<SubjectVersion>, Refusal> {
     })
 }
 
-pub(super) async fn by_guid(Path(guid): Path<String>, call: Call) -> Result<Reply, Refusal> {
+pub(super) async fn by_guid(Path(guid): Path<String>, call: RequestContext) -> Result<JsonResponse, RestError> {
     let entity = call.read(|registry| {
         let (context, id) = *ids(registry, &guid)?.first().ok_or_else(|| not_found(&guid))?;
         let (content, _) = registry.schema(context, id)?;
-        let entity = SchemaEntity::of(content);
-        Presentation::of(&call).apply(registry, context, content, entity)
+        let entity = SchemaEntity::new(content);
+        OutputOptions::from_query(&call).apply(registry, context, content, entity)
     })?;
-    Reply::of(&entity)
+    JsonResponse::new(&entity)
 }
 
 #[derive(Serialize)]
@@ -97,27 +97,27 @@ struct ContextId {
     id: i32,
 }
 
-pub(super) async fn ids_of_guid(Path(guid): Path<String>, call: Call) -> Result<Reply, Refusal> {
+pub(super) async fn ids_of_guid(Path(guid): Path<String>, call: RequestContext) -> Result<JsonResponse, RestError> {
     let ids = call.read(|registry| {
         let ids = ids(registry, &guid)?.into_iter();
         Ok(ids
             .map(|(context, id)| ContextId { context: context.to_owned(), id })
             .collect::<Vec<_>>())
     })?;
-    Reply::of(&ids)
+    JsonResponse::new(&ids)
 }
 
-fn ids<'a>(registry: &'a Registry, guid: &str) -> Result<Vec<(&'a str, i32)>, Refusal> {
+fn ids<'a>(registry: &'a Registry, guid: &str) -> Result<Vec<(&'a str, i32)>, RestError> {
     let ids = guid.parse().map(|guid| registry.ids_of(guid)).unwrap_or_default();
     if ids.is_empty() { Err(not_found(guid)) } else { Ok(ids.into_iter().collect()) }
 }
 
-fn not_found(guid: &str) -> Refusal {
+fn not_found(guid: &str) -> RestError {
     let message = format!("Schema {guid} not found");
     RegistryError { code: ErrorCode::SchemaNotFound, message }.into()
 }
 
-pub(super) async fn list(call: Call) -> Result<Reply, Refusal> {
+pub(super) async fn list(call: RequestContext) -> Result<JsonResponse, RestError> {
     let prefix = Prefix::parse(call.text("subjectPrefix").unwrap_or_default(), &call);
     let deleted = call.flag("deleted");
     let latest_only = call.flag("latestOnly");
@@ -135,12 +135,12 @@ pub(super) async fn list(call: Call) -> Result<Reply, Refusal> {
                 .filter(|(_, version)| has_rule(&version.content, &rule_types));
             entities.extend(shown.map(|(number, version)| SchemaEntity {
                 aliases: aliases.iter().map(ToString::to_string).collect(),
-                ..SchemaEntity::of_version(registry, &subject, *number, version)
+                ..SchemaEntity::for_version(registry, &subject, *number, version)
             }));
         }
         Ok(entities)
     })?;
-    Reply::of(&call.page(entities)?)
+    JsonResponse::new(&call.page(entities)?)
 }
 
 /// Returns true if `types` is empty or the schema has a rule of one of these types.
@@ -156,7 +156,7 @@ fn has_rule(content: &Content, types: &[String]) -> bool {
 
 /// Returns the context in which to resolve an ID, from the `subject` parameter or else from the
 /// path. An unqualified subject is searched for in all contexts.
-fn context_of(registry: &Registry, call: &Call, id: i32) -> String {
+fn context_of(registry: &Registry, call: &RequestContext, id: i32) -> String {
     let subject = call.subject(call.text("subject").unwrap_or_default());
     let has_id = |subject: &Subject| {
         let versions = registry.versions(subject, true);
@@ -165,6 +165,6 @@ fn context_of(registry: &Registry, call: &Call, id: i32) -> String {
     registry.in_any_context(&subject, has_id).context
 }
 
-fn number(id: &str) -> Result<i32, Refusal> {
-    id.parse().map_err(|_| Refusal::plain(404, "HTTP 404 Not Found"))
+fn number(id: &str) -> Result<i32, RestError> {
+    id.parse().map_err(|_| RestError::plain(404, "HTTP 404 Not Found"))
 }

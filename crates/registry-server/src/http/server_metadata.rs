@@ -2,27 +2,27 @@
 
 use serde_json::json;
 
-use super::call::Call;
-use super::reply::Reply;
-use crate::error::Refusal;
+use super::call::RequestContext;
+use super::reply::JsonResponse;
+use crate::error::RestError;
 
-pub(super) async fn root() -> Reply {
-    Reply::text("{}".to_owned())
+pub(super) async fn root() -> JsonResponse {
+    JsonResponse::text("{}".to_owned())
 }
 
-pub(super) async fn cluster_id(call: Call) -> Result<Reply, Refusal> {
+pub(super) async fn cluster_id(call: RequestContext) -> Result<JsonResponse, RestError> {
     let service = call.service()?;
     let clusters = json!({
         "kafka-cluster": service.cluster_id,
         "schema-registry-cluster": service.config.group_id,
     });
-    Reply::of(&json!({ "scope": { "path": [], "clusters": clusters }, "id": "" }))
+    JsonResponse::new(&json!({ "scope": { "path": [], "clusters": clusters }, "id": "" }))
 }
 
-pub(super) async fn version() -> Result<Reply, Refusal> {
-    Reply::of(&json!({ "version": env!("CARGO_PKG_VERSION"), "commitId": "" }))
+pub(super) async fn version() -> Result<JsonResponse, RestError> {
+    JsonResponse::new(&json!({ "version": env!("CARGO_PKG_VERSION"), "commitId": "" }))
 }
 
-pub(super) async fn deployment() -> Result<Reply, Refusal> {
-    Reply::of(&json!({ "attributes": ["opensource"] }))
+pub(super) async fn deployment() -> Result<JsonResponse, RestError> {
+    JsonResponse::new(&json!({ "attributes": ["opensource"] }))
 }

@@ -7,10 +7,10 @@ use ottla_registry::state::{ErrorCode, Mode, RegistryError, Request, Response, S
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
-use super::call::Call;
-use super::reply::Reply;
+use super::call::RequestContext;
+use super::reply::JsonResponse;
 use super::subjects::unexpected;
-use crate::error::Refusal;
+use crate::error::RestError;
 
 /// The name of the level field in update requests and their responses. Everywhere else it is
 /// `compatibilityLevel`.
@@ -19,15 +19,15 @@ const LEVEL_ELSEWHERE: &str = "compatibilityLevel";
 /// The policy field, whose value is case-insensitive.
 const POLICY: &str = "compatibilityPolicy";
 
-pub(super) async fn config(call: Call) -> Result<Reply, Refusal> {
+pub(super) async fn config(call: RequestContext) -> Result<JsonResponse, RestError> {
     show_config(call.scope().as_ref(), &call)
 }
 
-pub(super) async fn subject_config(Path(name): Path<String>, call: Call) -> Result<Reply, Refusal> {
+pub(super) async fn subject_config(Path(name): Path<String>, call: RequestContext) -> Result<JsonResponse, RestError> {
     show_config(scope_named(&name, &call)?.as_ref(), &call)
 }
 
-fn show_config(subject: Option<&Subject>, call: &Call) -> Result<Reply, Refusal> {
+fn show_config(subject: Option<&Subject>, call: &RequestContext) -> Result<JsonResponse, RestError> {
     let config = call.read(|registry| {
         if call.flag("defaultToGlobal") {
             Ok(registry.config_in_scope(subject))
@@ -35,11 +35,11 @@ fn show_config(subject: Option<&Subject>, call: &Call) -> Result<Reply, Refusal>
             Ok(registry.config(subject)?)
         }
     })?;
-    Reply::of(&config)
+    JsonResponse::new(&config)
 }
 
 /// Returns the settings scope for a name in a path. The default context maps to the global scope.
-fn scope_named(name: &str, call: &Call) -> Result<Option<Subject>, Refusal> {
+fn scope_named(name: &str, call: &RequestContext) -> Result<Option<Subject>, RestError> {
     let subject = call.subject(name);
     if !subject.can_have_settings() {
         let message = format!("The specified subject '{name}' is not a valid.");
@@ -48,19 +48,19 @@ fn scope_named(name: &str, call: &Call) -> Result<Option<Subject>, Refusal> {
     Ok(Some(subject).filter(|subject| *subject != Subject::of_context(DEFAULT_CONTEXT)))
 }
 
-pub(super) async fn update_config(call: Call) -> Result<Reply, Refusal> {
+pub(super) async fn update_config(call: RequestContext) -> Result<JsonResponse, RestError> {
     update(call.scope(), &call).await
 }
 
 pub(super) async fn update_subject_config(
     Path(name): Path<String>,
-    call: Call,
-) -> Result<Reply, Refusal> {
+    call: RequestContext,
+) -> Result<JsonResponse, RestError> {
     update(scope_named(&name, &call)?, &call).await
 }
 
 /// Updates the settings in the request body, and responds with all of the subject's settings.
-async fn update(subject: Option<Subject>, call: &Call) -> Result<Reply, Refusal> {
+async fn update(subject: Option<Subject>, call: &RequestContext) -> Result<JsonResponse, RestError> {
     let mut members: Map<String, Value> = call.body()?;
     if let Some(level) = members.remove(LEVEL) {
         let level = if level.is_null() {
@@ -76,29 +76,29 @@ async fn update(subject: Option<Subject>, call: &Call) -> Result<Reply, Refusal>
     let change = ConfigChange::new(members)?;
     let changed = call.write(Request::UpdateConfig { subject, change }).await?;
     let Response::Config(config) = changed else { return Err(unexpected()) };
-    let mut answer = serde_json::to_value(&config).unwrap_or_default();
-    if let Some(members) = answer.as_object_mut()
+    let mut response = serde_json::to_value(&config).unwrap_or_default();
+    if let Some(members) = response.as_object_mut()
         && let Some(level) = members.remove(LEVEL_ELSEWHERE)
     {
         members.insert(LEVEL.to_owned(), level);
     }
-    Reply::of(&answer)
+    JsonResponse::new(&response)
 }
 
-pub(super) async fn delete_config(call: Call) -> Result<Reply, Refusal> {
+pub(super) async fn delete_config(call: RequestContext) -> Result<JsonResponse, RestError> {
     remove_config(call.scope(), &call).await
 }
 
 pub(super) async fn delete_subject_config(
     Path(name): Path<String>,
-    call: Call,
-) -> Result<Reply, Refusal> {
+    call: RequestContext,
+) -> Result<JsonResponse, RestError> {
     remove_config(scope_named(&name, &call)?, &call).await
 }
 
-async fn remove_config(subject: Option<Subject>, call: &Call) -> Result<Reply, Refusal> {
+async fn remove_config(subject: Option<Subject>, call: &RequestContext) -> Result<JsonResponse, RestError> {
     match call.write(Request::DeleteConfig { subject }).await? {
-        Response::Config(config) => Reply::of(&config),
+        Response::Config(config) => JsonResponse::new(&config),
         _ => Err(unexpected()),
     }
 }
@@ -113,15 +113,15 @@ struct ModeBody {
     mode: Option<String>,
 }
 
-pub(super) async fn mode(call: Call) -> Result<Reply, Refusal> {
+pub(super) async fn mode(call: RequestContext) -> Result<JsonResponse, RestError> {
     show_mode(call.scope().as_ref(), &call)
 }
 
-pub(super) async fn subject_mode(Path(name): Path<String>, call: Call) -> Result<Reply, Refusal> {
+pub(super) async fn subject_mode(Path(name): Path<String>, call: RequestContext) -> Result<JsonResponse, RestError> {
     show_mode(scope_named(&name, &call)?.as_ref(), &call)
 }
 
-fn show_mode(subject: Option<&Subject>, call: &Call) -> Result<Reply, Refusal> {
+fn show_mode(subject: Option<&Subject>, call: &RequestContext) -> Result<JsonResponse, RestError> {
     let mode = call.read(|registry| {
         if call.flag("defaultToGlobal") {
             Ok(registry.mode_in_scope(subject))
@@ -129,21 +129,21 @@ fn show_mode(subject: Option<&Subject>, call: &Call) -> Result<Reply, Refusal> {
             Ok(registry.mode(subject)?)
         }
     })?;
-    Reply::of(&ModeEntity { mode })
+    JsonResponse::new(&ModeEntity { mode })
 }
 
-pub(super) async fn set_mode(call: Call) -> Result<Reply, Refusal> {
+pub(super) async fn set_mode(call: RequestContext) -> Result<JsonResponse, RestError> {
     change_mode(call.scope(), &call).await
 }
 
 pub(super) async fn set_subject_mode(
     Path(name): Path<String>,
-    call: Call,
-) -> Result<Reply, Refusal> {
+    call: RequestContext,
+) -> Result<JsonResponse, RestError> {
     change_mode(scope_named(&name, &call)?, &call).await
 }
 
-async fn change_mode(subject: Option<Subject>, call: &Call) -> Result<Reply, Refusal> {
+async fn change_mode(subject: Option<Subject>, call: &RequestContext) -> Result<JsonResponse, RestError> {
     check_mutable(call)?;
     let body: ModeBody = call.body()?;
     let Some(name) = body.mode else {
@@ -151,38 +151,38 @@ async fn change_mode(subject: Option<Subject>, call: &Call) -> Result<Reply, Ref
         if call.read(|registry| Ok(registry.mode(subject.as_ref()).is_ok()))? {
             call.write(Request::DeleteMode { subject, recursive: false }).await?;
         }
-        return Ok(Reply::text("{}".to_owned()));
+        return Ok(JsonResponse::text("{}".to_owned()));
     };
     let mode = Mode::named(&name)?;
     let force = call.flag("force");
-    answer_mode(call.write(Request::SetMode { subject, mode, force }).await?)
+    mode_response(call.write(Request::SetMode { subject, mode, force }).await?)
 }
 
-pub(super) async fn delete_mode(call: Call) -> Result<Reply, Refusal> {
+pub(super) async fn delete_mode(call: RequestContext) -> Result<JsonResponse, RestError> {
     remove_mode(call.scope(), &call).await
 }
 
 pub(super) async fn delete_subject_mode(
     Path(name): Path<String>,
-    call: Call,
-) -> Result<Reply, Refusal> {
+    call: RequestContext,
+) -> Result<JsonResponse, RestError> {
     remove_mode(scope_named(&name, &call)?, &call).await
 }
 
-async fn remove_mode(subject: Option<Subject>, call: &Call) -> Result<Reply, Refusal> {
+async fn remove_mode(subject: Option<Subject>, call: &RequestContext) -> Result<JsonResponse, RestError> {
     check_mutable(call)?;
     let recursive = call.flag("recursive");
-    answer_mode(call.write(Request::DeleteMode { subject, recursive }).await?)
+    mode_response(call.write(Request::DeleteMode { subject, recursive }).await?)
 }
 
-fn answer_mode(response: Response) -> Result<Reply, Refusal> {
+fn mode_response(response: Response) -> Result<JsonResponse, RestError> {
     match response {
-        Response::Mode(mode) => Reply::of(&ModeEntity { mode }),
+        Response::Mode(mode) => JsonResponse::new(&ModeEntity { mode }),
         _ => Err(unexpected()),
     }
 }
 
-fn check_mutable(call: &Call) -> Result<(), Refusal> {
+fn check_mutable(call: &RequestContext) -> Result<(), RestError> {
     if call.service()?.config.modes_are_mutable {
         return Ok(());
     }

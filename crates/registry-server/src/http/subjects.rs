@@ -9,10 +9,10 @@ use ottla_registry::state::{
 };
 use serde::Serialize;
 
-use super::call::Call;
-use super::entity::{Presentation, SchemaBody, SchemaEntity};
-use super::reply::Reply;
-use crate::error::Refusal;
+use super::call::RequestContext;
+use super::entity::{OutputOptions, SchemaBody, SchemaEntity};
+use super::reply::JsonResponse;
+use crate::error::RestError;
 
 /// A subject name prefix. It applies to one context, or to all contexts if it starts with `:*:`.
 pub(super) struct Prefix {
@@ -21,7 +21,7 @@ pub(super) struct Prefix {
 }
 
 impl Prefix {
-    pub(super) fn parse(text: &str, call: &Call) -> Self {
+    pub(super) fn parse(text: &str, call: &RequestContext) -> Self {
         match text.strip_prefix(":*:") {
             Some(name) => Self { context: None, name: name.to_owned() },
             None => {
@@ -37,7 +37,7 @@ impl Prefix {
     }
 }
 
-pub(super) async fn list(call: Call) -> Result<Reply, Refusal> {
+pub(super) async fn list(call: RequestContext) -> Result<JsonResponse, RestError> {
     let everywhere = if call.scope().is_some() { "" } else { ":*:" };
     let prefix = Prefix::parse(call.text("subjectPrefix").unwrap_or(everywhere), &call);
     let deleted_only = call.flag("deletedOnly");
@@ -48,10 +48,10 @@ pub(super) async fn list(call: Call) -> Result<Reply, Refusal> {
         };
         call.page(registry.subjects(deleted).filter(is_shown).map(|subject| subject.to_string()))
     })?;
-    Reply::of(&names)
+    JsonResponse::new(&names)
 }
 
-pub(super) async fn versions(Path(name): Path<String>, call: Call) -> Result<Reply, Refusal> {
+pub(super) async fn versions(Path(name): Path<String>, call: RequestContext) -> Result<JsonResponse, RestError> {
     let subject = call.resolved(&name)?;
     let deleted = call.flag("deleted");
     let deleted_only = call.flag("deletedOnly");
@@ -68,24 +68,24 @@ pub(super) async fn versions(Path(name): Path<String>, call: Call) -> Result<Rep
             );
         call.page(shown)
     })?;
-    Reply::of(&numbers)
+    JsonResponse::new(&numbers)
 }
 
 pub(super) async fn version(
     Path((name, number)): Path<(String, String)>,
-    call: Call,
-) -> Result<Reply, Refusal> {
-    Reply::of(&entity(&call, &name, &number)?)
+    call: RequestContext,
+) -> Result<JsonResponse, RestError> {
+    JsonResponse::new(&entity(&call, &name, &number)?)
 }
 
 pub(super) async fn version_text(
     Path((name, number)): Path<(String, String)>,
-    call: Call,
-) -> Result<Reply, Refusal> {
-    Ok(Reply::text(entity(&call, &name, &number)?.schema))
+    call: RequestContext,
+) -> Result<JsonResponse, RestError> {
+    Ok(JsonResponse::text(entity(&call, &name, &number)?.schema))
 }
 
-fn entity(call: &Call, name: &str, number: &str) -> Result<SchemaEntity, Refusal> {
+fn entity(call: &RequestContext, name: &str, number: &str) -> Result<SchemaEntity, RestError> {
     let subject = call.resolved(name)?;
     let number = VersionNumber::parse(number)?;
     let deleted = call.flag("deleted");
@@ -93,44 +93,44 @@ fn entity(call: &Call, name: &str, number: &str) -> Result<SchemaEntity, Refusal
         let has_version = |subject: &Subject| registry.version(subject, number, deleted).is_ok();
         let subject = registry.in_any_context(&subject, has_version);
         let (number, version) = registry.version(&subject, number, deleted)?;
-        shown(call, registry, &subject, number, version)
+        render_version(call, registry, &subject, number, version)
     })
 }
 
 /// Renders a version with the requested output options.
-fn shown(
-    call: &Call,
+fn render_version(
+    call: &RequestContext,
     registry: &Registry,
     subject: &Subject,
     number: i32,
     version: &Version,
-) -> Result<SchemaEntity, Refusal> {
-    let entity = SchemaEntity::of_version(registry, subject, number, version);
-    Presentation::of(call).apply(registry, &subject.context, &version.content, entity)
+) -> Result<SchemaEntity, RestError> {
+    let entity = SchemaEntity::for_version(registry, subject, number, version);
+    OutputOptions::from_query(call).apply(registry, &subject.context, &version.content, entity)
 }
 
 /// Returns the latest version whose metadata has the requested properties.
-pub(super) async fn with_metadata(Path(name): Path<String>, call: Call) -> Result<Reply, Refusal> {
+pub(super) async fn with_metadata(Path(name): Path<String>, call: RequestContext) -> Result<JsonResponse, RestError> {
     let subject = call.resolved(&name)?;
-    let wanted: Vec<_> = call.texts("key").into_iter().zip(call.texts("value")).collect();
+    let requested: Vec<_> = call.texts("key").into_iter().zip(call.texts("value")).collect();
     let entity = call.read(|registry| {
         let versions = registry.versions(&subject, call.flag("deleted"))?;
         let found = versions.iter().rfind(|(_, version)| {
-            wanted.iter().all(|(key, value)| version.content.property(key) == Some(value))
+            requested.iter().all(|(key, value)| version.content.property(key) == Some(value))
         });
         let (number, version) = found.ok_or_else(|| RegistryError {
             code: ErrorCode::SchemaNotFound,
             message: "Schema not found".to_owned(),
         })?;
-        shown(&call, registry, &subject, *number, version)
+        render_version(&call, registry, &subject, *number, version)
     })?;
-    Reply::of(&entity)
+    JsonResponse::new(&entity)
 }
 
 pub(super) async fn referenced_by(
     Path((name, number)): Path<(String, String)>,
-    call: Call,
-) -> Result<Reply, Refusal> {
+    call: RequestContext,
+) -> Result<JsonResponse, RestError> {
     let subject = call.resolved(&name)?;
     let number = VersionNumber::parse(&number)?;
     let ids = call.read(|registry| {
@@ -139,17 +139,17 @@ pub(super) async fn referenced_by(
         let (number, _) = registry.version(&subject, number, true)?;
         call.page(registry.referring_ids(&subject, number, call.flag("deleted")))
     })?;
-    Reply::of(&ids)
+    JsonResponse::new(&ids)
 }
 
 /// Builds the response to a registration from the stored version. A Base64 descriptor is echoed
 /// unchanged, because the client caches the response and parses it again.
 pub(super) fn registered(
-    call: &Call,
+    call: &RequestContext,
     subject: &Subject,
     response: &Response,
     descriptor: Option<String>,
-) -> Result<Reply, Refusal> {
+) -> Result<JsonResponse, RestError> {
     let Response::Registered { id, version } = response else { return Err(unexpected()) };
     let entity = call.read(|registry| {
         let found = registry.version(subject, VersionNumber::Number(*version), true);
@@ -158,22 +158,22 @@ pub(super) fn registered(
         let entity = SchemaEntity {
             version: Some(number),
             id: Some(*id),
-            ..SchemaEntity::of(&found.content)
+            ..SchemaEntity::new(&found.content)
         };
-        Presentation::of(call).apply(registry, &subject.context, &found.content, entity).map(Some)
+        OutputOptions::from_query(call).apply(registry, &subject.context, &found.content, entity).map(Some)
     })?;
     match entity {
         Some(mut entity) => {
             entity.schema = descriptor.unwrap_or(entity.schema);
-            Reply::of(&entity)
+            JsonResponse::new(&entity)
         }
-        None => Reply::of(&serde_json::json!({ "id": id, "version": version })),
+        None => JsonResponse::new(&serde_json::json!({ "id": id, "version": version })),
     }
 }
 
-pub(super) async fn register(Path(name): Path<String>, call: Call) -> Result<Reply, Refusal> {
+pub(super) async fn register(Path(name): Path<String>, call: RequestContext) -> Result<JsonResponse, RestError> {
     let subject = call.resolved(&name)?;
-    let (body, schema) = SchemaBody::of(&call)?;
+    let (body, schema) = SchemaBody::parse(&call)?;
     // Clients send -1 for no ID and 0 for no version. Version -1 means the next version.
     let id = body.id.filter(|id| *id > 0);
     let version = body.version.filter(|version| *version != 0);
@@ -186,41 +186,41 @@ pub(super) async fn register(Path(name): Path<String>, call: Call) -> Result<Rep
     registered(&call, &subject, &call.write(change).await?, descriptor)
 }
 
-pub(super) async fn lookup(Path(name): Path<String>, call: Call) -> Result<Reply, Refusal> {
+pub(super) async fn lookup(Path(name): Path<String>, call: RequestContext) -> Result<JsonResponse, RestError> {
     let subject = call.resolved(&name)?;
-    let (_, schema) = SchemaBody::of(&call)?;
+    let (_, schema) = SchemaBody::parse(&call)?;
     let deleted = call.flag("deleted");
     let entity = call.compute(move |call, registry| {
         if let Ok((number, version)) = registry.lookup(&subject, schema.clone(), deleted) {
-            return shown(call, registry, &subject, number, version);
+            return render_version(call, registry, &subject, number, version);
         }
         let has_schema =
             |subject: &Subject| registry.lookup(subject, schema.clone(), deleted).is_ok();
         let subject = registry.in_any_context(&subject, has_schema);
         let (number, version) = registry.lookup(&subject, schema, deleted)?;
-        shown(call, registry, &subject, number, version)
+        render_version(call, registry, &subject, number, version)
     });
-    Reply::of(&entity.await?)
+    JsonResponse::new(&entity.await?)
 }
 
-pub(super) async fn delete(Path(name): Path<String>, call: Call) -> Result<Reply, Refusal> {
+pub(super) async fn delete(Path(name): Path<String>, call: RequestContext) -> Result<JsonResponse, RestError> {
     let subject = call.resolved(&name)?;
     let permanent = call.flag("permanent");
     match call.write(Request::DeleteSubject { subject, permanent }).await? {
-        Response::SubjectDeleted(versions) => Reply::of(&versions),
+        Response::SubjectDeleted(versions) => JsonResponse::new(&versions),
         _ => Err(unexpected()),
     }
 }
 
 pub(super) async fn delete_version(
     Path((name, number)): Path<(String, String)>,
-    call: Call,
-) -> Result<Reply, Refusal> {
+    call: RequestContext,
+) -> Result<JsonResponse, RestError> {
     let subject = call.resolved(&name)?;
     let permanent = call.flag("permanent");
     let version = VersionNumber::parse(&number)?;
     match call.write(Request::DeleteVersion { subject, version, permanent }).await? {
-        Response::VersionDeleted(version) => Reply::of(&version),
+        Response::VersionDeleted(version) => JsonResponse::new(&version),
         _ => Err(unexpected()),
     }
 }
@@ -232,20 +232,20 @@ struct Compatibility {
     messages: Vec<String>,
 }
 
-pub(super) async fn compatibility(Path(name): Path<String>, call: Call) -> Result<Reply, Refusal> {
+pub(super) async fn compatibility(Path(name): Path<String>, call: RequestContext) -> Result<JsonResponse, RestError> {
     check(&name, None, &call).await
 }
 
 pub(super) async fn compatibility_with_version(
     Path((name, number)): Path<(String, String)>,
-    call: Call,
-) -> Result<Reply, Refusal> {
+    call: RequestContext,
+) -> Result<JsonResponse, RestError> {
     check(&name, Some(VersionNumber::parse(&number)?), &call).await
 }
 
-async fn check(name: &str, version: Option<VersionNumber>, call: &Call) -> Result<Reply, Refusal> {
+async fn check(name: &str, version: Option<VersionNumber>, call: &RequestContext) -> Result<JsonResponse, RestError> {
     let subject = call.resolved(name)?;
-    let (_, schema) = SchemaBody::of(call)?;
+    let (_, schema) = SchemaBody::parse(call)?;
     let is_verbose = call.flag("verbose");
     let messages = call
         .compute(move |_, registry| match registry.compatibility(&subject, schema, version) {
@@ -257,28 +257,28 @@ async fn check(name: &str, version: Option<VersionNumber>, call: &Call) -> Resul
         .await?;
     let is_compatible = messages.is_empty();
     let messages = if is_verbose { messages } else { Vec::new() };
-    Reply::of(&Compatibility { is_compatible, messages })
+    JsonResponse::new(&Compatibility { is_compatible, messages })
 }
 
-pub(super) async fn contexts(call: Call) -> Result<Reply, Refusal> {
+pub(super) async fn contexts(call: RequestContext) -> Result<JsonResponse, RestError> {
     let prefix = call.text("contextPrefix").unwrap_or_default();
     let names = call.read(|registry| {
         let names = registry.contexts().into_iter().filter(|name| name.starts_with(prefix));
         call.page(names.map(str::to_owned))
     })?;
-    Reply::of(&names)
+    JsonResponse::new(&names)
 }
 
 pub(super) async fn delete_context(
     Path(name): Path<String>,
-    call: Call,
-) -> Result<HttpResponse, Refusal> {
+    call: RequestContext,
+) -> Result<HttpResponse, RestError> {
     let context = name.trim_matches(':').to_owned();
     call.write(Request::DeleteContext { context }).await?;
     Ok(StatusCode::NO_CONTENT.into_response())
 }
 
 /// Returns the internal error for a response whose type does not match the request.
-pub(super) fn unexpected() -> Refusal {
-    Refusal::plain(500, "the registry produced an unexpected response")
+pub(super) fn unexpected() -> RestError {
+    RestError::plain(500, "the registry produced an unexpected response")
 }

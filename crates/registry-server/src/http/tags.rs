@@ -7,10 +7,10 @@ use ottla_registry::state::tags::TagRequest;
 use ottla_registry::state::{Subject, VersionNumber};
 use serde::Deserialize;
 
-use super::call::{Call, once};
-use super::reply::Reply;
+use super::call::{RequestContext, deduplicate};
+use super::reply::JsonResponse;
 use super::subjects::registered;
-use crate::error::Refusal;
+use crate::error::RestError;
 
 #[derive(Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
@@ -26,8 +26,8 @@ struct TagBody {
 
 pub(super) async fn change(
     Path((name, number)): Path<(String, String)>,
-    call: Call,
-) -> Result<Reply, Refusal> {
+    call: RequestContext,
+) -> Result<JsonResponse, RestError> {
     let subject = call.resolved(&name)?;
     let number = VersionNumber::parse(&number)?;
     let body: TagBody = call.body()?;
@@ -42,12 +42,12 @@ pub(super) async fn change(
         rules_to_merge: body.rules_to_merge,
         rules_to_remove: body.rules_to_remove,
     };
-    let is_repeated = call.is_repeated;
+    let is_retry = call.is_retry;
     let response = call.change(move |registry| {
         let has_version = |subject: &Subject| registry.version(subject, number, false).is_ok();
         let subject = registry.in_any_context(&subject, has_version);
         let (response, entries) = registry.decide_tags(&subject, number, request)?;
-        let (response, entries) = once(is_repeated, registry, response, entries);
+        let (response, entries) = deduplicate(is_retry, registry, response, entries);
         Ok(((subject, response), entries))
     });
     let (subject, response) = response.await?;

@@ -101,7 +101,7 @@ impl fmt::Display for Incompatibility {
 #[must_use]
 pub fn incompatibilities(reader: &AvroSchema, writer: &AvroSchema) -> Vec<Incompatibility> {
     let postponed = vec![(reader.root(), writer.root(), String::new())];
-    let mut check = Check { reader, writer, known: HashMap::new(), depth: 0, postponed };
+    let mut check = Checker { reader, writer, cache: HashMap::new(), depth: 0, postponed };
     let mut found = Vec::new();
     while let Some((reader, writer, location)) = check.postponed.pop() {
         found.extend_from_slice(&check.pair(reader, writer, &location));
@@ -109,36 +109,36 @@ pub fn incompatibilities(reader: &AvroSchema, writer: &AvroSchema) -> Vec<Incomp
     found
 }
 
-type Found = Rc<[Incompatibility]>;
+type Incompatibilities = Rc<[Incompatibility]>;
 
 /// Maximum recursion depth. Deeper pairs of types are postponed.
 const DEPTH_MAX: usize = 100;
 
-struct Check<'a> {
+struct Checker<'a> {
     reader: &'a AvroSchema,
     writer: &'a AvroSchema,
     /// The result for each pair of types, empty while the pair is being checked. As in Apache Avro,
     /// a pair keeps the location where it was first seen.
-    known: HashMap<(TypeId, TypeId), Found>,
+    cache: HashMap<(TypeId, TypeId), Incompatibilities>,
     depth: usize,
     /// Pairs beyond `DEPTH_MAX`. They are assumed to be compatible until they are checked.
     postponed: Vec<(TypeId, TypeId, String)>,
 }
 
-impl Check<'_> {
-    fn pair(&mut self, reader: TypeId, writer: TypeId, location: &str) -> Found {
-        if let Some(found) = self.known.get(&(reader, writer)) {
+impl Checker<'_> {
+    fn pair(&mut self, reader: TypeId, writer: TypeId, location: &str) -> Incompatibilities {
+        if let Some(found) = self.cache.get(&(reader, writer)) {
             return Rc::clone(found);
         }
         if self.depth == DEPTH_MAX {
             self.postponed.push((reader, writer, location.to_owned()));
             return Rc::default();
         }
-        self.known.insert((reader, writer), Rc::default());
+        self.cache.insert((reader, writer), Rc::default());
         self.depth += 1;
-        let found: Found = self.types(reader, writer, location).into();
+        let found: Incompatibilities = self.types(reader, writer, location).into();
         self.depth -= 1;
-        self.known.insert((reader, writer), Rc::clone(&found));
+        self.cache.insert((reader, writer), Rc::clone(&found));
         found
     }
 
@@ -162,19 +162,19 @@ impl Check<'_> {
             (Kind::Union(branches), _) => {
                 // A union can have many records, so skip those whose names do not match.
                 let fits = |branch: &TypeId| {
-                    let is_alike = match (self.reader.kind(*branch).named(), writer.named()) {
-                        (Some(reader), Some(writer)) => are_alike(reader, writer),
+                    let has_matching_name = match (self.reader.kind(*branch).named(), writer.named()) {
+                        (Some(reader), Some(writer)) => names_match(reader, writer),
                         _ => true,
                     };
-                    is_alike && self.pair(*branch, writer_id, "").is_empty()
+                    has_matching_name && self.pair(*branch, writer_id, "").is_empty()
                 };
                 if branches.iter().any(fits) {
                     return Vec::new();
                 }
                 let message = format!("reader union lacking writer type: {}", upper(writer));
-                vec![found(IncompatibilityType::MissingUnionBranch, location, message)]
+                vec![incompatibility(IncompatibilityType::MissingUnionBranch, location, message)]
             }
-            (Kind::Primitive(reader), Kind::Primitive(writer)) if reads(*reader, *writer) => {
+            (Kind::Primitive(reader), Kind::Primitive(writer)) if can_read(*reader, *writer) => {
                 Vec::new()
             }
             (Kind::Array(reader), Kind::Array(writer)) => {
@@ -187,7 +187,7 @@ impl Check<'_> {
                 let mut all = names(reader, writer, location);
                 if reader_size != writer_size {
                     let message = format!("expected: {writer_size}, found: {reader_size}");
-                    all.push(found(
+                    all.push(incompatibility(
                         IncompatibilityType::FixedSizeMismatch,
                         &step(location, "size"),
                         message,
@@ -211,7 +211,7 @@ impl Check<'_> {
                     upper(reader),
                     upper(writer)
                 );
-                vec![found(IncompatibilityType::TypeMismatch, location, message)]
+                vec![incompatibility(IncompatibilityType::TypeMismatch, location, message)]
             }
         }
     }
@@ -250,13 +250,13 @@ impl Check<'_> {
                             &step(&location, "type"),
                         ));
                     }
-                    _ => all.push(found(
+                    _ => all.push(incompatibility(
                         IncompatibilityType::ReaderFieldMissingDefaultValue,
                         &location,
                         field.name.clone(),
                     )),
                 },
-                _ => all.push(found(
+                _ => all.push(incompatibility(
                     IncompatibilityType::AmbiguousField,
                     &location,
                     field.name.clone(),
@@ -266,7 +266,7 @@ impl Check<'_> {
     }
 }
 
-fn found(kind: IncompatibilityType, location: &str, message: String) -> Incompatibility {
+fn incompatibility(kind: IncompatibilityType, location: &str, message: String) -> Incompatibility {
     let location = if location.is_empty() { "/" } else { location };
     Incompatibility { kind, location: location.to_owned(), message }
 }
@@ -279,7 +279,7 @@ fn upper(kind: &Kind) -> String {
     kind.word().to_ascii_uppercase()
 }
 
-fn reads(reader: Primitive, writer: Primitive) -> bool {
+fn can_read(reader: Primitive, writer: Primitive) -> bool {
     use Primitive::{Bytes, Double, Float, Int, Long, String};
     reader == writer
         || matches!(
@@ -294,16 +294,16 @@ fn reads(reader: Primitive, writer: Primitive) -> bool {
 
 /// Returns true if the unqualified names are equal, or a reader alias equals the writer's full
 /// name.
-fn are_alike(reader: &Named, writer: &Named) -> bool {
+fn names_match(reader: &Named, writer: &Named) -> bool {
     reader.name.simple == writer.name.simple || reader.aliases.contains(&writer.name)
 }
 
 fn names(reader: &Named, writer: &Named, location: &str) -> Vec<Incompatibility> {
-    if are_alike(reader, writer) {
+    if names_match(reader, writer) {
         return Vec::new();
     }
     let message = format!("expected: {}", writer.name.full());
-    vec![found(IncompatibilityType::NameMismatch, &step(location, "name"), message)]
+    vec![incompatibility(IncompatibilityType::NameMismatch, &step(location, "name"), message)]
 }
 
 fn symbols(reader: &Symbols, writer: &Symbols, location: &str) -> Option<Incompatibility> {
@@ -319,5 +319,5 @@ fn symbols(reader: &Symbols, writer: &Symbols, location: &str) -> Option<Incompa
     }
     missing.sort_unstable();
     let message = format!("[{}]", missing.join(", "));
-    Some(found(IncompatibilityType::MissingEnumSymbols, &step(location, "symbols"), message))
+    Some(incompatibility(IncompatibilityType::MissingEnumSymbols, &step(location, "symbols"), message))
 }

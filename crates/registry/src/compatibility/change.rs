@@ -105,11 +105,11 @@ impl Differences {
 
     /// Adds the differences of another comparison of the same schemas.
     pub fn extend(&mut self, found: &Self) {
-        self.add_below("", found);
+        self.add_nested("", found);
     }
 
     /// Adds the differences in `found`, prefixing their paths with `path`.
-    pub(super) fn add_below(&mut self, path: &str, found: &Self) {
+    pub(super) fn add_nested(&mut self, path: &str, found: &Self) {
         for difference in &found.0 {
             self.push(Difference {
                 change: difference.change,

@@ -25,8 +25,8 @@ pub fn differences(original: &JsonSchema, update: &JsonSchema, policy: Policy) -
     loop {
         let mut comparison = Comparison {
             policy,
-            known: HashMap::new(),
-            open: HashSet::new(),
+            cache: HashMap::new(),
+            in_progress: HashSet::new(),
             incompatible,
             has_assumed: false,
             left,
@@ -37,9 +37,9 @@ pub fn differences(original: &JsonSchema, update: &JsonSchema, policy: Policy) -
         let mut found = Differences::default();
         while let Some((path, original, update)) = comparison.postponed.pop() {
             comparison.trail = vec![path.clone()];
-            found.add_below(&path, &comparison.compare(original, update));
+            found.add_nested(&path, &comparison.compare(original, update));
         }
-        let known = std::mem::take(&mut comparison.known);
+        let known = std::mem::take(&mut comparison.cache);
         let now: HashMap<_, _> =
             known.into_iter().filter(|(_, found)| !found.are_compatible(policy)).collect();
         let is_settled = now.len() == comparison.incompatible.len();
@@ -107,9 +107,9 @@ const DEPTH_MAX: usize = 60;
 struct Comparison<'a> {
     policy: Policy,
     /// Differences of the pairs that were compared.
-    known: HashMap<Pair, Rc<Differences>>,
+    cache: HashMap<Pair, Rc<Differences>>,
     /// Pairs that are being compared.
-    open: HashSet<Pair>,
+    in_progress: HashSet<Pair>,
     /// Differences of the pairs that an earlier round found incompatible.
     incompatible: HashMap<Pair, Rc<Differences>>,
     /// True if a pair was assumed to be compatible while it was still being compared.
@@ -127,14 +127,14 @@ struct Comparison<'a> {
 impl<'a> Comparison<'a> {
     fn compare(&mut self, original: Side<'a>, update: Side<'a>) -> Rc<Differences> {
         let pair = (original.key(), update.key());
-        if let Some(found) = self.known.get(&pair) {
+        if let Some(found) = self.cache.get(&pair) {
             return Rc::clone(found);
         }
         if self.depth == DEPTH_MAX {
             self.postponed.push((self.trail.concat(), original, update));
             return Rc::default();
         }
-        if !self.open.insert(pair) {
+        if !self.in_progress.insert(pair) {
             let known = self.incompatible.get(&pair).cloned();
             self.has_assumed |= known.is_none();
             return known.unwrap_or_default();
@@ -143,9 +143,9 @@ impl<'a> Comparison<'a> {
         let mut found = Differences::default();
         self.kinds(original, update, &mut found);
         self.depth -= 1;
-        self.open.remove(&pair);
+        self.in_progress.remove(&pair);
         let found = Rc::new(found);
-        self.known.insert(pair, Rc::clone(&found));
+        self.cache.insert(pair, Rc::clone(&found));
         found
     }
 
@@ -253,7 +253,7 @@ impl<'a> Comparison<'a> {
             (None, None) => {}
             (None, Some(_)) => found.add(changes::SCHEMA_ADDED, path),
             (Some(_), None) => found.add(changes::SCHEMA_REMOVED, path),
-            (Some(old), Some(new)) => self.below(path, original.at(old), update.at(new), found),
+            (Some(old), Some(new)) => self.compare_nested(path, original.at(old), update.at(new), found),
         }
     }
 
@@ -281,7 +281,7 @@ impl<'a> Comparison<'a> {
                 _ => match (is_empty(original, old), is_empty(update, new)) {
                     (true, false) => changes.narrowed,
                     (false, true) => changes.extended,
-                    _ => return self.below(path, original.at(old), update.at(new), found),
+                    _ => return self.compare_nested(path, original.at(old), update.at(new), found),
                 },
             },
         };
@@ -289,10 +289,10 @@ impl<'a> Comparison<'a> {
     }
 
     /// Compares two nodes that are both at `path`.
-    fn below(&mut self, path: &str, original: Side<'a>, update: Side<'a>, found: &mut Differences) {
+    fn compare_nested(&mut self, path: &str, original: Side<'a>, update: Side<'a>, found: &mut Differences) {
         self.trail.push(path.to_owned());
-        let below = self.compare(original, update);
+        let nested = self.compare(original, update);
         self.trail.pop();
-        found.add_below(path, &below);
+        found.add_nested(path, &nested);
     }
 }

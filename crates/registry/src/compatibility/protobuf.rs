@@ -25,8 +25,8 @@ pub fn differences(original: &ProtobufSchema, update: &ProtobufSchema) -> Differ
     let new_names = update.names();
     let mut comparison = Comparison {
         names: (&old_names, &new_names),
-        open: HashSet::new(),
-        known: HashMap::new(),
+        in_progress: HashSet::new(),
+        cache: HashMap::new(),
         depth: 0,
         postponed: Vec::new(),
     };
@@ -69,9 +69,9 @@ struct Comparison<'s> {
     names: (&'s Names<'s>, &'s Names<'s>),
     /// Addresses of the original messages that are being compared. Recursive occurrences are
     /// assumed to be equal.
-    open: HashSet<usize>,
+    in_progress: HashSet<usize>,
     /// Cached differences between imported messages, keyed by the addresses of both messages.
-    known: HashMap<(usize, usize), Rc<Differences>>,
+    cache: HashMap<(usize, usize), Rc<Differences>>,
     depth: usize,
     /// Pairs beyond the depth limit, with the paths of their fields. They are assumed to be
     /// compatible until they are checked.
@@ -130,13 +130,13 @@ impl<'s> Comparison<'s> {
         found: &mut Differences,
     ) {
         let address = std::ptr::from_ref(old) as usize;
-        let is_new = self.open.insert(address);
+        let is_new = self.in_progress.insert(address);
         if is_new {
             self.fields(old, new, at, path, found);
         }
         self.types(&old.types, &new.types, at, path, found);
         if is_new {
-            self.open.remove(&address);
+            self.in_progress.remove(&address);
         }
     }
 }

@@ -21,22 +21,22 @@ const ANY: &str = "google.protobuf.Any";
 pub fn decode_message(message: MessageDescriptor, bytes: &[u8]) -> Result<DynamicMessage, String> {
     let mut meter = Meter { budget: Budget::for_input(bytes.len()), sizes: HashMap::new() };
     match meter.message(Some(&message), &mut &*bytes, 0) {
-        Err(Stop::TooLarge(error)) => Err(error.into()),
-        Err(Stop::TooDeep) => Err("the Protobuf data is nested too deeply".to_owned()),
+        Err(MeasureError::TooLarge(error)) => Err(error.into()),
+        Err(MeasureError::TooDeep) => Err("the Protobuf data is nested too deeply".to_owned()),
         // The decoder stops at malformed data too, and describes it better.
-        Ok(()) | Err(Stop::Malformed) => {
+        Ok(()) | Err(MeasureError::Malformed) => {
             DynamicMessage::decode(message, bytes).map_err(|error| error.to_string())
         }
     }
 }
 
-enum Stop {
+enum MeasureError {
     TooLarge(TooLarge),
     TooDeep,
     Malformed,
 }
 
-impl From<TooLarge> for Stop {
+impl From<TooLarge> for MeasureError {
     fn from(error: TooLarge) -> Self {
         Self::TooLarge(error)
     }
@@ -55,15 +55,15 @@ impl Meter {
         message: Option<&MessageDescriptor>,
         bytes: &mut &[u8],
         depth: usize,
-    ) -> Result<(), Stop> {
+    ) -> Result<(), MeasureError> {
         if depth > DEPTH_MAX {
-            return Err(Stop::TooDeep);
+            return Err(MeasureError::TooDeep);
         }
         let size = message.map_or(VALUE_BYTES, |message| self.empty_size(message, depth));
         self.budget.spend(size)?;
         let mut any = [&[][..]; 2];
         while !bytes.is_empty() {
-            let (number, wire_type) = decode_key(bytes).map_err(|_| Stop::Malformed)?;
+            let (number, wire_type) = decode_key(bytes).map_err(|_| MeasureError::Malformed)?;
             let field = message.and_then(|message| message.get_field(number));
             let kind = field.as_ref().map(FieldDescriptor::kind);
             if field.as_ref().is_none_or(|field| field.is_list() || field.is_map()) {
@@ -82,7 +82,7 @@ impl Meter {
                 }
                 WireType::EndGroup => break,
                 WireType::LengthDelimited => {
-                    let length = decode_varint(bytes).map_err(|_| Stop::Malformed)?;
+                    let length = decode_varint(bytes).map_err(|_| MeasureError::Malformed)?;
                     let content = take(bytes, length)?;
                     self.delimited(kind.as_ref(), content, depth)?;
                     if let 1 | 2 = number {
@@ -97,10 +97,10 @@ impl Meter {
         }
     }
 
-    fn varint(&mut self, kind: Option<&Kind>, bytes: &mut &[u8]) -> Result<(), Stop> {
-        let number = decode_varint(bytes).map_err(|_| Stop::Malformed)?;
+    fn varint(&mut self, kind: Option<&Kind>, bytes: &mut &[u8]) -> Result<(), MeasureError> {
+        let number = decode_varint(bytes).map_err(|_| MeasureError::Malformed)?;
         // The decoder truncates the number of a symbol in the same way.
-        let symbol = kind.and_then(Kind::as_enum).and_then(|of| of.get_value(number as i32));
+        let symbol = kind.and_then(Kind::as_enum).and_then(|descriptor| descriptor.get_value(number as i32));
         Ok(self.budget.spend(symbol.map_or(0, |symbol| symbol.name().len()))?)
     }
 
@@ -109,7 +109,7 @@ impl Meter {
         kind: Option<&Kind>,
         mut content: &[u8],
         depth: usize,
-    ) -> Result<(), Stop> {
+    ) -> Result<(), MeasureError> {
         match kind {
             Some(Kind::Message(message)) => self.message(Some(message), &mut content, depth + 1)?,
             None | Some(Kind::String | Kind::Bytes) => self.budget.spend(content.len())?,
@@ -135,13 +135,13 @@ impl Meter {
         any: &MessageDescriptor,
         [url, mut value]: [&[u8]; 2],
         depth: usize,
-    ) -> Result<(), Stop> {
+    ) -> Result<(), MeasureError> {
         let name = str::from_utf8(url).ok().and_then(|url| url.rsplit('/').next());
         let Some(inner) = name.and_then(|name| any.parent_pool().get_message_by_name(name)) else {
             return Ok(());
         };
         match self.message(Some(&inner), &mut value, depth + 1) {
-            Err(Stop::Malformed) => Ok(()),
+            Err(MeasureError::Malformed) => Ok(()),
             measured => measured,
         }
     }
@@ -171,9 +171,9 @@ fn default_size(field: &FieldDescriptor) -> usize {
     }
 }
 
-fn take<'a>(bytes: &mut &'a [u8], length: u64) -> Result<&'a [u8], Stop> {
+fn take<'a>(bytes: &mut &'a [u8], length: u64) -> Result<&'a [u8], MeasureError> {
     let split = usize::try_from(length).ok().and_then(|length| bytes.split_at_checked(length));
-    let (taken, rest) = split.ok_or(Stop::Malformed)?;
+    let (taken, rest) = split.ok_or(MeasureError::Malformed)?;
     *bytes = rest;
     Ok(taken)
 }

@@ -61,7 +61,7 @@ pub fn select_branches<T: JsonTarget>(
 ) -> Result<Vec<usize>, TooLarge> {
     let mut fits = Vec::with_capacity(branches.len());
     for (index, branch) in branches.iter().enumerate() {
-        if let Some(fit) = Fit::of_branch(*branch, json, 0, budget)? {
+        if let Some(fit) = Fit::for_branch(*branch, json, 0, budget)? {
             fits.push((index, fit));
         }
     }
@@ -125,7 +125,7 @@ impl Fit {
     }
 
     /// Compares a value with a branch. Returns `None` if the branch does not hold values of that JSON type.
-    fn of_branch<T: JsonTarget>(
+    fn for_branch<T: JsonTarget>(
         branch: T,
         json: &Json,
         unions: usize,
@@ -204,7 +204,7 @@ impl Fit {
     ) -> Result<bool, TooLarge> {
         let mut fits = Vec::new();
         for branch in branches {
-            fits.extend(Self::of_branch(*branch, json, unions, budget)?);
+            fits.extend(Self::for_branch(*branch, json, unions, budget)?);
         }
         let Some(best) = fits.iter().min_by_key(|fit| fit.rank()) else { return Ok(false) };
         self.mismatches += best.mismatches;

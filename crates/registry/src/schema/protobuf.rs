@@ -54,12 +54,12 @@ impl ProtobufSchema {
         dependencies: &[Dependency],
         new: bool,
     ) -> Result<Self, InvalidSchema> {
-        let source = source_of(text)?;
+        let source = parse_source(text)?;
         let references = dependencies
             .iter()
-            .map(|dependency| source_of(&dependency.schema))
+            .map(|dependency| parse_source(&dependency.schema))
             .collect::<Result<Vec<_>, _>>()?;
-        let names = Names::of(&source, references.iter());
+        let names = Names::value(&source, references.iter());
         let normal = match normal::source(&source, text, &names) {
             Err(_) if !new => source.clone(),
             normal => normal?,
@@ -121,7 +121,7 @@ impl ProtobufSchema {
     #[must_use]
     pub fn descriptor_text(&self) -> String {
         let mut file = self.file.file_descriptor_proto().clone();
-        file.message_type.iter_mut().for_each(without_usual_names);
+        file.message_type.iter_mut().for_each(strip_default_json_names);
         STANDARD.encode(file.encode_to_vec())
     }
 
@@ -192,22 +192,22 @@ impl ProtobufSchema {
     }
 
     pub(crate) fn names(&self) -> Names<'_> {
-        Names::of(&self.source, self.references.iter())
+        Names::value(&self.source, self.references.iter())
     }
 }
 
 /// Removes the default JSON names that the compiler adds. Readers of the descriptor would mistake
 /// them for explicit options.
-fn without_usual_names(message: &mut DescriptorProto) {
+fn strip_default_json_names(message: &mut DescriptorProto) {
     for field in &mut message.field {
-        let usual = earlier::camel_case(field.name());
-        field.json_name = field.json_name.take().filter(|name| *name != usual);
+        let default_name = earlier::camel_case(field.name());
+        field.json_name = field.json_name.take().filter(|name| *name != default_name);
     }
-    message.nested_type.iter_mut().for_each(without_usual_names);
+    message.nested_type.iter_mut().for_each(strip_default_json_names);
 }
 
 /// Parses either `.proto` text or a Base64 file descriptor.
-fn source_of(text: &str) -> Result<Source, InvalidSchema> {
+fn parse_source(text: &str) -> Result<Source, InvalidSchema> {
     read::source(text).or_else(|error| {
         let bytes = STANDARD.decode(text.trim()).ok().filter(|bytes| !bytes.is_empty());
         bytes.and_then(|bytes| describe::source(&bytes)).ok_or(error)

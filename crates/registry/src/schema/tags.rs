@@ -77,16 +77,16 @@ impl TagChanges {
 
     /// Applies the changes for `entity` to its current `tags`.
     pub(super) fn apply(&self, entity: &Entity, mut tags: Vec<String>) -> Vec<String> {
-        let of_entity = |changes: &[EntityTags]| -> Vec<String> {
+        let entity_tags = |changes: &[EntityTags]| -> Vec<String> {
             let own = changes.iter().filter(|change| change.schema_entity == *entity);
             own.flat_map(|change| change.tags.iter().cloned()).collect()
         };
-        for tag in of_entity(&self.added) {
+        for tag in entity_tags(&self.added) {
             if !tags.contains(&tag) {
                 tags.push(tag);
             }
         }
-        let removed = of_entity(&self.removed);
+        let removed = entity_tags(&self.removed);
         tags.retain(|tag| !removed.contains(tag));
         tags
     }

@@ -27,45 +27,45 @@ pub use request::{AssociationRequest, AssociationsRequest, Operation, Operations
 pub(super) mod refusals {
     use super::super::error::RequestError;
 
-    fn refusal(number: u32, message: String) -> RequestError {
+    fn request_error(number: u32, message: String) -> RequestError {
         RequestError { number, message }
     }
 
     pub fn invalid(property: &str, detail: impl std::fmt::Display) -> RequestError {
         let message = "The association specified an invalid value for property";
-        refusal(42212, format!("{message}: '{property}', detail: {detail}"))
+        request_error(42212, format!("{message}: '{property}', detail: {detail}"))
     }
 
     pub fn not_found(resource: &str) -> RequestError {
-        refusal(40410, format!("Association for '{resource}' not found."))
+        request_error(40410, format!("Association for '{resource}' not found."))
     }
 
     pub fn of_resource_exists(kind: &str, resource: &str) -> RequestError {
         let message = format!("An association of type '{kind}' already exists for resource");
-        refusal(40903, format!("{message} '{resource}'"))
+        request_error(40903, format!("{message} '{resource}'"))
     }
 
     pub fn of_subject_exists(subject: &str) -> RequestError {
-        refusal(40904, format!("An association already exists for subject '{subject}'"))
+        request_error(40904, format!("An association already exists for subject '{subject}'"))
     }
 
     pub fn strong_exists(subject: &str) -> RequestError {
-        refusal(40905, format!("A strong association already exists for subject '{subject}'"))
+        request_error(40905, format!("A strong association already exists for subject '{subject}'"))
     }
 
     pub fn no_version(subject: &str) -> RequestError {
-        refusal(40907, format!("No active (non-deleted) version exists for subject '{subject}'"))
+        request_error(40907, format!("No active (non-deleted) version exists for subject '{subject}'"))
     }
 
     pub fn frozen(kind: &str, subject: &str) -> RequestError {
-        refusal(
+        request_error(
             40908,
             format!("The association of type  '{kind}' is frozen for subject '{subject}'"),
         )
     }
 
     pub fn incompatible(messages: &[String]) -> RequestError {
-        refusal(40901, format!("[{}]", messages.join(", ")))
+        request_error(40901, format!("[{}]", messages.join(", ")))
     }
 }
 
@@ -134,8 +134,8 @@ pub struct AssociationFilter {
 
 impl AssociationFilter {
     fn accepts(&self, found: &Association) -> bool {
-        let is = |wanted: &Option<String>, value: &str| {
-            wanted.as_deref().is_none_or(|wanted| wanted == value)
+        let is = |requested: &Option<String>, value: &str| {
+            requested.as_deref().is_none_or(|requested| requested == value)
         };
         is(&self.subject, &found.subject)
             && is(&self.resource_id, &found.resource_id)

@@ -162,7 +162,7 @@ impl Content {
 
     /// Returns true if this schema, as sent by a client, matches `known`, which is version `number`
     /// of a subject. Either side may lack the `confluent:version` property.
-    pub(super) fn means(&self, known: &Self, number: i32) -> bool {
+    pub(super) fn matches(&self, known: &Self, number: i32) -> bool {
         let version = |content: &Self| content.property(VERSION).map(str::to_owned);
         let same_metadata = match (version(self), version(known)) {
             (None, None) | (Some(_), Some(_)) => is_same(&self.metadata, &known.metadata),
@@ -180,7 +180,7 @@ impl Content {
     pub(super) fn repeats(&self, other: &Self) -> bool {
         let content =
             |content: &Self| Self { metadata: content.without_version(), ..content.clone() };
-        content(self).means(&content(other), 0)
+        content(self).matches(&content(other), 0)
     }
 
     fn without_version(&self) -> Option<Metadata> {
@@ -207,7 +207,7 @@ fn is_same<T: Default + PartialEq>(one: &Option<T>, other: &Option<T>) -> bool {
 
 impl Metadata {
     /// Merges this metadata over `other`. On a conflict, this metadata wins.
-    pub(super) fn over(mut self, other: &Self) -> Self {
+    pub(super) fn merge_over(mut self, other: &Self) -> Self {
         for (path, tags) in &other.tags {
             self.tags.entry(path.clone()).or_insert_with(|| tags.clone());
         }
@@ -233,7 +233,7 @@ impl Metadata {
 
 impl RuleSet {
     /// Appends these rules to the rules of `other`, replacing any with the same name.
-    pub(super) fn over(self, other: &Self) -> Self {
+    pub(super) fn merge_over(self, other: &Self) -> Self {
         let merge = |rules: Vec<Rule>, others: &[Rule]| -> Vec<Rule> {
             let is_kept = |other: &&Rule| rules.iter().all(|rule| rule.name != other.name);
             let kept: Vec<Rule> = others.iter().filter(is_kept).cloned().collect();

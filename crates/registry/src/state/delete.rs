@@ -43,8 +43,8 @@ impl Registry {
         }
         if permanent {
             // Delete the newest version first, since later versions may refer to earlier ones.
-            let gone = numbers.iter().rev().map(|number| gone(&subject, *number));
-            let mut records: Vec<Record> = [self.last_ids()].into_iter().chain(gone).collect();
+            let tombstones = numbers.iter().rev().map(|number| tombstone(&subject, *number));
+            let mut records: Vec<Record> = [self.last_ids()].into_iter().chain(tombstones).collect();
             records.extend(self.without_settings(&subject));
             return Ok((numbers, records));
         }
@@ -76,7 +76,7 @@ impl Registry {
             let message = format!("{shown} not deleted first before being permanently deleted");
             return Err(RegistryError::new(ErrorCode::VersionNotSoftDeleted, message));
         }
-        let mut records = vec![self.last_ids(), gone(&subject, number)];
+        let mut records = vec![self.last_ids(), tombstone(&subject, number)];
         if self.stored(&subject).is_none_or(|versions| versions.len() == 1) {
             records.extend(self.without_settings(&subject));
         }
@@ -100,7 +100,7 @@ impl Registry {
                 .flatten()
                 .rev()
                 .filter(|(_, version)| version.deleted);
-            records.extend(versions.map(|(number, _)| gone(&subject, *number)));
+            records.extend(versions.map(|(number, _)| tombstone(&subject, *number)));
         }
         if !records.is_empty() {
             records.insert(0, self.last_ids());
@@ -145,7 +145,7 @@ impl Registry {
 }
 
 /// Returns the tombstone for a version.
-pub(super) fn gone(subject: &Subject, version: i32) -> Record {
+pub(super) fn tombstone(subject: &Subject, version: i32) -> Record {
     Record::Schema { subject: subject.clone(), version, value: None }
 }
 

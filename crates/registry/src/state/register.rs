@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::{Arc, PoisonError};
 
 use super::content::{Content, Metadata, Reference, RuleSet, VERSION};
-use super::delete::gone;
+use super::delete::tombstone;
 use super::error::{ErrorCode, RegistryError};
 use super::record::{Record, SchemaValue};
 use super::registry::{Registry, Version, VersionNumber};
@@ -39,9 +39,9 @@ struct RequestedSchema<'r> {
 
 impl RequestedSchema<'_> {
     /// Returns true if this schema matches `known`, which is version `number` of a subject.
-    fn is(&self, known: &Content, number: i32) -> bool {
+    fn matches(&self, known: &Content, number: i32) -> bool {
         let texts = [Some(&self.content), self.earlier.as_ref()];
-        if texts.into_iter().flatten().any(|content| content.means(known, number)) {
+        if texts.into_iter().flatten().any(|content| content.matches(known, number)) {
             return true;
         }
         let canonical = self
@@ -50,7 +50,7 @@ impl RequestedSchema<'_> {
             .filter(|text| **text == *self.content.schema);
         canonical.is_some_and(|text| {
             let known = Content { schema: text.to_string(), ..known.clone() };
-            self.content.means(&known, number)
+            self.content.matches(&known, number)
         })
     }
 }
@@ -97,23 +97,23 @@ impl Registry {
             request
         };
         let is_checked = id.is_none() && config.validate_new_schemas != Some(false);
-        let sought = self.parse_request(subject, request, &config, is_checked)?;
+        let requested = self.parse_request(subject, request, &config, is_checked)?;
         let mut versions = stored.into_iter().flatten().filter(|(_, version)| !version.deleted);
         let known = versions.rfind(|(number, known)| {
             version.is_none()
                 && id.is_none_or(|id| id == known.id)
-                && sought.is(&known.content, **number)
+                && requested.matches(&known.content, **number)
         });
         if let Some((number, known)) = known {
             return Ok((Registered { id: known.id, version: *number }, Vec::new()));
         }
-        let given = version.filter(|version| *version != -1);
+        let requested_version = version.filter(|version| *version != -1);
         let (registered, content) = match id {
-            Some(id) => self.import(subject, &sought, id, given.map_or(next, Ok)?)?,
+            Some(id) => self.import(subject, &requested, id, requested_version.map_or(next, Ok)?)?,
             None => {
                 let next = next?;
-                let RequestedSchema { mut content, earlier, parsed, .. } = sought;
-                if given.is_some_and(|version| version != next) {
+                let RequestedSchema { mut content, earlier, parsed, .. } = requested;
+                if requested_version.is_some_and(|version| version != next) {
                     return Err(RegistryError::new(
                         ErrorCode::InvalidSchema,
                         format!("Version is not one more than previous version {}", next - 1),
@@ -175,12 +175,12 @@ impl Registry {
         if is_changed || request.schema.trim().is_empty() || self.stored(subject).is_none() {
             return Ok(None);
         }
-        let sought = self.parse_request(subject, request.clone(), config, false)?;
+        let requested = self.parse_request(subject, request.clone(), config, false)?;
         let stored = self.stored(subject).into_iter().flatten().rev();
         let mut undeleted = stored.filter(|(_, version)| !version.deleted);
         let latest_only = if version == Some(-1) { 1 } else { usize::MAX };
         let found = undeleted.by_ref().take(latest_only).find(|(number, known)| {
-            sought.is(&known.content, **number)
+            requested.matches(&known.content, **number)
                 && id.is_none_or(|id| id == known.id)
                 && version.is_none_or(|version| version == -1 || version == **number)
         });
@@ -197,7 +197,7 @@ impl Registry {
                 && **number < registered.version
                 && self.referring_ids(subject, **number, true).is_empty()
         });
-        replaced.map(|(number, _)| gone(subject, *number)).collect()
+        replaced.map(|(number, _)| tombstone(subject, *number)).collect()
     }
 
     /// Applies the request's tag changes to the schema. A retagged schema also records its version
@@ -266,13 +266,13 @@ impl Registry {
                 &config.default_metadata,
                 metadata,
                 &config.override_metadata,
-                Metadata::over,
+                Metadata::merge_over,
             ),
             rule_set: layered(
                 &config.default_rule_set,
                 rule_set,
                 &config.override_rule_set,
-                RuleSet::over,
+                RuleSet::merge_over,
             ),
             ..request
         }
@@ -299,7 +299,7 @@ impl Registry {
     fn import(
         &self,
         subject: &Subject,
-        sought: &RequestedSchema<'_>,
+        requested: &RequestedSchema<'_>,
         id: i32,
         version: i32,
     ) -> Result<(Registered, Content), RegistryError> {
@@ -308,17 +308,17 @@ impl Registry {
                 "Id {id} and version {version} must be positive"
             )));
         }
-        if self.unread.contains(&(subject.clone(), version)) {
+        if self.unreadable.contains(&(subject.clone(), version)) {
             return Err(RegistryError::not_permitted(format!(
                 "Overwrite version {version} of subject '{subject}', whose record cannot be read, is not permitted."
             )));
         }
-        let mut content = sought.content.clone();
+        let mut content = requested.content.clone();
         if let Ok((known, _)) = self.schema(&subject.context, id) {
             // Keep the text already stored for this ID. An earlier release or another
             // implementation may have formatted it differently.
             content.schema.clone_from(&known.schema);
-            if content != *known || !sought.is(known, version) {
+            if content != *known || !requested.matches(known, version) {
                 let context = Subject::of_context(&subject.context);
                 return Err(RegistryError::not_permitted(format!(
                     "Overwrite new schema with id {id} in context {context} is not permitted."
@@ -357,13 +357,13 @@ impl Registry {
         deleted: bool,
     ) -> Result<Option<(i32, &Version)>, RegistryError> {
         let normalize = request.normalize.or(config.normalize).unwrap_or_default();
-        let sought = self.parse_request(subject, request, config, false)?;
-        let RequestedSchema { content, parsed, .. } = &sought;
+        let requested = self.parse_request(subject, request, config, false)?;
+        let RequestedSchema { content, parsed, .. } = &requested;
         let stored = || {
             let stored = self.stored(subject).into_iter().flatten().rev();
             stored.filter(|(_, version)| deleted || !version.deleted)
         };
-        let mut found = stored().find(|(number, known)| sought.is(&known.content, **number));
+        let mut found = stored().find(|(number, known)| requested.matches(&known.content, **number));
         // Serializers may send an Avro schema with its referenced types inlined.
         if let (None, ParsedSchema::Avro(avro), true) =
             (found, parsed, content.references.is_empty())
@@ -630,11 +630,11 @@ fn layered<T: Clone>(
     default: &Option<T>,
     own: Option<T>,
     replacing: &Option<T>,
-    over: impl Fn(T, &T) -> T,
+    merge_over: impl Fn(T, &T) -> T,
 ) -> Option<T> {
     [own, replacing.clone()].into_iter().flatten().fold(default.clone(), |below, above| {
         Some(match below {
-            Some(below) => over(above, &below),
+            Some(below) => merge_over(above, &below),
             None => above,
         })
     })

@@ -30,7 +30,7 @@ pub struct Registry {
     /// The record timestamp of each version.
     pub(super) written_ms: HashMap<(Subject, i32), i64>,
     /// Versions whose records cannot be read.
-    pub(super) unread: BTreeSet<(Subject, i32)>,
+    pub(super) unreadable: BTreeSet<(Subject, i32)>,
     /// Cache of canonical schema strings, with `None` if the stored string is already canonical.
     /// The key includes the schema type, because the GUID does not cover it.
     pub(super) canonical_texts: Arc<Mutex<HashMap<(SchemaType, Guid), Option<Arc<str>>>>>,
@@ -136,21 +136,21 @@ impl Registry {
         used.chain(self.recorded_contexts.iter().map(String::as_str)).collect()
     }
 
-    /// Returns `subject` if it satisfies `is_wanted`. Otherwise, an unqualified name is searched
+    /// Returns `subject` if it satisfies `matches`. Otherwise, an unqualified name is searched
     /// for in the other contexts. Falls back to `subject` if nothing matches.
     #[must_use]
     pub fn in_any_context(
         &self,
         subject: &Subject,
-        is_wanted: impl Fn(&Subject) -> bool,
+        matches: impl Fn(&Subject) -> bool,
     ) -> Subject {
-        if subject.context != DEFAULT_CONTEXT || subject.name.is_empty() || is_wanted(subject) {
+        if subject.context != DEFAULT_CONTEXT || subject.name.is_empty() || matches(subject) {
             return subject.clone();
         }
         let contexts = self.contexts.keys().filter(|context| *context != DEFAULT_CONTEXT);
         let mut others = contexts
             .map(|context| Subject { context: context.clone(), name: subject.name.clone() });
-        others.find(is_wanted).unwrap_or_else(|| subject.clone())
+        others.find(matches).unwrap_or_else(|| subject.clone())
     }
 
     /// Returns the subjects that have a version. Soft-deleted versions are considered only if
@@ -178,8 +178,8 @@ impl Registry {
     pub fn aliases_of(&self, subject: &Subject) -> Vec<Subject> {
         let names = self.configs.iter().filter_map(|(name, config)| {
             let name = name.as_ref()?;
-            let stands_for = Subject::parse_within(config.alias.as_deref()?, &name.context);
-            (stands_for == *subject).then(|| name.clone())
+            let target = Subject::parse_within(config.alias.as_deref()?, &name.context);
+            (target == *subject).then(|| name.clone())
         });
         names.collect()
     }
@@ -324,7 +324,7 @@ impl Registry {
     pub(super) fn next_version(&self, subject: &Subject) -> Result<i32, RegistryError> {
         let stored = self.stored(subject).and_then(BTreeMap::last_key_value);
         let unread = (subject.clone(), i32::MIN)..=(subject.clone(), i32::MAX);
-        let unread = self.unread.range(unread).next_back().map(|(_, last)| *last);
+        let unread = self.unreadable.range(unread).next_back().map(|(_, last)| *last);
         let last = stored.map(|(last, _)| *last).max(unread).unwrap_or(0);
         let next = last.checked_add(1);
         next.ok_or_else(|| RegistryError::not_permitted("Version numbers are exhausted"))
@@ -339,8 +339,8 @@ impl Registry {
     /// Returns a record that preserves the highest ID of each context, even after its schemas are
     /// deleted.
     pub(super) fn last_ids(&self) -> Record {
-        let given = self.contexts.iter().filter(|(_, context)| context.last_id() > 0);
-        Record::LastIds(given.map(|(name, context)| (name.clone(), context.last_id())).collect())
+        let used = self.contexts.iter().filter(|(_, context)| context.last_id() > 0);
+        Record::LastIds(used.map(|(name, context)| (name.clone(), context.last_id())).collect())
     }
 
     /// Returns true if the context has records whose IDs are unreadable.
@@ -358,7 +358,7 @@ impl Registry {
         match record {
             Record::Schema { subject, version, value } => {
                 self.remove(subject, *version);
-                self.forget_unread(subject, *version);
+                self.release_unreadable(subject, *version);
                 if let Some(value) = value {
                     self.insert(subject, *version, value);
                 }
@@ -405,8 +405,8 @@ impl Registry {
     }
 
     /// Releases the version number of an unreadable record. Its ID stays reserved.
-    fn forget_unread(&mut self, subject: &Subject, number: i32) {
-        if !self.unread.remove(&(subject.clone(), number)) {
+    fn release_unreadable(&mut self, subject: &Subject, number: i32) {
+        if !self.unreadable.remove(&(subject.clone(), number)) {
             return;
         }
         let Some(context) = self.contexts.get_mut(&subject.context) else { return };
@@ -425,8 +425,8 @@ impl Registry {
             versions: Vec::with_capacity(1),
         });
         let version = (subject.name.clone(), number);
-        if let Err(place) = schema.versions.binary_search(&version) {
-            schema.versions.insert(place, version);
+        if let Err(index) = schema.versions.binary_search(&version) {
+            schema.versions.insert(index, version);
         }
         let content = if schema.guid == guid {
             Arc::clone(&schema.content)

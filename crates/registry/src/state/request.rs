@@ -145,7 +145,7 @@ impl Machine for Registry {
     fn decide(&self, token: Token, request: Request, _: MonotonicMillis) -> Decision<Self> {
         let (response, records) = match self.decide_request(request) {
             Ok((response, records)) => (Ok(response), records),
-            Err(refusal) => (Err(refusal), Vec::new()),
+            Err(error) => (Err(error), Vec::new()),
         };
         Decision { records, touches: Vec::new(), answers: vec![Answer { token, response }] }
     }

@@ -139,7 +139,7 @@ pub fn level_named(name: &str) -> Result<Level, RegistryError> {
 pub struct ConfigChange {
     members: Map<String, Value>,
     /// The result of applying the update to an empty config.
-    asked: Config,
+    requested: Config,
 }
 
 impl ConfigChange {
@@ -148,11 +148,11 @@ impl ConfigChange {
     /// # Errors
     /// Fails if a setting has an invalid value.
     pub fn new(members: Map<String, Value>) -> Result<Self, RegistryError> {
-        let change = Self { members, asked: Config::default() };
-        Ok(Self { asked: change.over(&Config::default())?, ..change })
+        let change = Self { members, requested: Config::default() };
+        Ok(Self { requested: change.merge_over(&Config::default())?, ..change })
     }
 
-    fn over(&self, known: &Config) -> Result<Config, RegistryError> {
+    fn merge_over(&self, known: &Config) -> Result<Config, RegistryError> {
         let invalid = |error: serde_json::Error| {
             RegistryError::new(ErrorCode::InvalidCompatibilityLevel, error.to_string())
         };
@@ -171,7 +171,7 @@ impl From<Config> for ConfigChange {
             Ok(Value::Object(members)) => members,
             _ => Map::new(),
         };
-        Self { members, asked: config }
+        Self { members, requested: config }
     }
 }
 
@@ -270,17 +270,17 @@ impl Registry {
         change: &ConfigChange,
     ) -> Result<(Config, Vec<Record>), RegistryError> {
         self.check_writable(subject.as_ref())?;
-        let asked = &change.asked;
-        let rules = [&asked.default_rule_set, &asked.override_rule_set];
+        let requested = &change.requested;
+        let rules = [&requested.default_rule_set, &requested.override_rule_set];
         if let Some(reason) = rules.into_iter().flatten().find_map(|rules| rules.check().err()) {
             return Err(RegistryError::new(ErrorCode::InvalidRuleSet, reason));
         }
-        if asked.compatibility_policy == Some(PolicyName::Logical) {
+        if requested.compatibility_policy == Some(PolicyName::Logical) {
             return Err(RegistryError::new(ErrorCode::InvalidCompatibilityLevel, NO_LOGICAL));
         }
         let config = match self.configs.get(&subject) {
-            Some(known) => change.over(known)?,
-            None => asked.clone(),
+            Some(known) => change.merge_over(known)?,
+            None => requested.clone(),
         };
         Ok((config.clone(), vec![Record::Config { subject, value: Some(config) }]))
     }

@@ -100,7 +100,7 @@ impl Registry {
             .ok()
             .and_then(|(_, version)| version.content.rule_set.clone());
         let mut rules = match (before, request.rules_to_merge.clone()) {
-            (Some(before), Some(merged)) => merged.over(&before),
+            (Some(before), Some(merged)) => merged.merge_over(&before),
             (before, merged) => before.or(merged)?,
         };
         let removed = request.rules_to_remove.as_deref().unwrap_or_default();

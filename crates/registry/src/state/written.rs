@@ -6,7 +6,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::delete::gone;
+use super::delete::tombstone;
 use super::entry::Entry;
 use super::record::Record;
 use super::registry::Registry;
@@ -49,7 +49,7 @@ impl ForeignKeys {
 
     /// Returns the encodings that need a tombstone. Ottla's encoding comes last, so that applying
     /// its tombstone clears the entry.
-    fn ending(&self, own: Vec<u8>) -> Vec<Vec<u8>> {
+    fn tombstone_keys(&self, own: Vec<u8>) -> Vec<Vec<u8>> {
         let held = self.held.get(&own).into_iter().flatten();
         held.filter(|key| **key != own).cloned().chain([own.clone()]).collect()
     }
@@ -68,18 +68,18 @@ impl Registry {
     /// Applies a record that [`Entry::decode`] rejected. Its ID and version are reserved, because
     /// data may refer to the ID and other implementations may be able to read the record.
     pub fn apply_unread(&mut self, key: &[u8], value: Option<&[u8]>) {
-        let Some((subject, version, id)) = Record::taken(key, value) else { return };
+        let Some((subject, version, id)) = Record::reserved_identifiers(key, value) else { return };
         // A tombstone for this version must also be written under this key.
-        self.foreign_keys.apply(key, gone(&subject, version).key(), false);
+        self.foreign_keys.apply(key, tombstone(&subject, version).key(), false);
         self.reserve_id(&subject, version, id);
-        self.unread.insert((subject, version));
+        self.unreadable.insert((subject, version));
     }
 
     /// Returns the keys to write an entry under: Ottla's encoding and, for a tombstone, every other
     /// encoding that holds a value.
     #[must_use]
     pub fn keys_of(&self, entry: &Entry) -> Vec<Vec<u8>> {
-        if entry.is_end() { self.foreign_keys.ending(entry.key()) } else { vec![entry.key()] }
+        if entry.is_end() { self.foreign_keys.tombstone_keys(entry.key()) } else { vec![entry.key()] }
     }
 
     /// Returns the keys that still hold deleted state. Write tombstones for them before anything
@@ -87,7 +87,7 @@ impl Registry {
     #[must_use]
     pub fn unfinished_keys(&self) -> Vec<Vec<u8>> {
         let own = self.foreign_keys.unfinished.iter().cloned();
-        own.flat_map(|own| self.foreign_keys.ending(own)).collect()
+        own.flat_map(|own| self.foreign_keys.tombstone_keys(own)).collect()
     }
 
     /// Returns the timestamp of a version's record in milliseconds since the Unix epoch, if known.

@@ -2,12 +2,12 @@
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use ottla_sim::Dice;
+use ottla_sim::SimRng;
 
 use super::{SCALE, Type, Value};
 
-pub fn encode(root: &Type, value: &Value, dice: &Dice) -> (String, Vec<u8>) {
-    let mut writer = SchemaWriter { dice, definitions: Vec::new() };
+pub fn encode(root: &Type, value: &Value, rng: &SimRng) -> (String, Vec<u8>) {
+    let mut writer = SchemaWriter { rng, definitions: Vec::new() };
     let keywords = writer.keywords(root);
     let definitions = writer.definitions.iter().enumerate();
     let definitions = join(definitions.map(|(index, schema)| format!(r#""d{index}":{schema}"#)));
@@ -19,14 +19,14 @@ fn join(texts: impl Iterator<Item = String>) -> String {
 }
 
 struct SchemaWriter<'a> {
-    dice: &'a Dice,
+    rng: &'a SimRng,
     definitions: Vec<String>,
 }
 
 impl SchemaWriter<'_> {
     fn schema(&mut self, kind: &Type) -> String {
         let schema = format!("{{{}}}", self.keywords(kind));
-        match self.dice.below(6) {
+        match self.rng.below(6) {
             0 => format!("{{{}}}", self.define(schema)),
             1 => format!(r#"{{"description":"x","allOf":[{{{}}}]}}"#, self.define(schema)),
             _ => schema,
@@ -44,13 +44,13 @@ impl SchemaWriter<'_> {
     }
 
     fn keywords(&mut self, kind: &Type) -> String {
-        let choice = self.dice.pick(&["oneOf", "anyOf"]);
+        let choice = self.rng.pick(&["oneOf", "anyOf"]);
         match kind {
             Type::Long => r#""type":"integer""#.to_owned(),
             Type::Double => r#""type":"number""#.to_owned(),
             Type::String => r#""type":"string""#.to_owned(),
             Type::Bytes => r#""type":"string","connect.type":"bytes""#.to_owned(),
-            Type::Enum(symbol) if self.dice.one_in(3) => format!(r#""const":"{symbol}""#),
+            Type::Enum(symbol) if self.rng.one_in(3) => format!(r#""const":"{symbol}""#),
             Type::Enum(symbol) => format!(r#""enum":["NONE","{symbol}"]"#),
             Type::Decimal => format!(
                 r#""type":"string","connect.type":"bytes","title":"org.apache.kafka.connect.data.Decimal","connect.parameters":{{"scale":"{SCALE}"}}"#
@@ -68,7 +68,7 @@ impl SchemaWriter<'_> {
             }
             Type::Record(fields) => self.object(fields),
             Type::Union(branches) => match branches[..] {
-                [Type::Long, Type::String] if self.dice.one_in(2) => {
+                [Type::Long, Type::String] if self.rng.one_in(2) => {
                     r#""type":["integer","string"]"#.to_owned()
                 }
                 _ => {
@@ -92,7 +92,7 @@ impl SchemaWriter<'_> {
         let own = self.properties(first);
         let others = self.properties(others);
         let never = r#"{"properties":{"never":{"type":"string"}},"required":["never"]}"#;
-        match self.dice.below(8) {
+        match self.rng.below(8) {
             0 => format!(r#"{own},"allOf":[{{{others}}}]"#),
             1 => format!(r#""allOf":[{{{own}}},{{{}}}]"#, self.define(format!("{{{others}}}"))),
             2 => format!(r#""type":"object",{own},"oneOf":[{never},{{{others}}}]"#),

@@ -8,7 +8,7 @@ mod json;
 mod protobuf;
 
 use ottla_registry::schema::SchemaType;
-use ottla_sim::{Dice, Seed, seeds};
+use ottla_sim::{SimRng, SeedGuard, seeds};
 
 /// The scale of all decimals.
 const SCALE: u32 = 2;
@@ -39,7 +39,7 @@ pub enum Leaf {
 /// leaf, that text must contain one of the strings that `forms` returns.
 pub fn check_leaves(check: impl Fn(&Case) -> String, forms: impl Fn(&Leaf) -> Vec<String>) {
     for seed in seeds(150) {
-        let _seed = Seed(seed);
+        let _seed = SeedGuard(seed);
         for format in [SchemaType::Avro, SchemaType::Json, SchemaType::Protobuf] {
             let case = generate(seed, format);
             let decoded = check(&case);
@@ -89,19 +89,19 @@ enum Value {
 }
 
 struct Generator {
-    dice: Dice,
+    rng: SimRng,
     last_number: i64,
     leaves: Vec<Leaf>,
 }
 
 fn generate(seed: u64, format: SchemaType) -> Case {
     let mut generator =
-        Generator { dice: Dice::new(seed), last_number: 1_000_000, leaves: Vec::new() };
+        Generator { rng: SimRng::new(seed), last_number: 1_000_000, leaves: Vec::new() };
     let root = generator.record(0);
     let value = generator.value(&root);
     let (schema, data) = match format {
         SchemaType::Avro => avro::encode(&root, &value),
-        SchemaType::Json => json::encode(&root, &value, &generator.dice),
+        SchemaType::Json => json::encode(&root, &value, &generator.rng),
         SchemaType::Protobuf => protobuf::encode(&root, &value),
     };
     Case { format, schema, data, leaves: generator.leaves }
@@ -115,7 +115,7 @@ impl Generator {
     }
 
     fn record(&mut self, depth: usize) -> Type {
-        let count = self.dice.between(1, 4);
+        let count = self.rng.between(1, 4);
         // Names contain no digits, so that they cannot match a leaf.
         let name =
             |number: i64| number.to_string().bytes().map(|digit| char::from(digit + 49)).collect();
@@ -123,16 +123,16 @@ impl Generator {
     }
 
     fn field(&mut self, depth: usize) -> Type {
-        match self.dice.below(10) {
+        match self.rng.below(10) {
             0 | 1 => Type::Nullable(Box::new(self.element(depth))),
             2 => Type::Array(Box::new(self.element(depth))),
             3 => Type::Map(Box::new(self.element(depth))),
             4 | 5 => {
-                let text = if self.dice.one_in(3) { Type::Decimal } else { Type::String };
+                let text = if self.rng.one_in(3) { Type::Decimal } else { Type::String };
                 let mut branches = vec![Type::Long, text];
                 if depth < 4 {
                     branches.extend(
-                        (0..self.dice.below(3)).map(|_| self.record(depth)).collect::<Vec<_>>(),
+                        (0..self.rng.below(3)).map(|_| self.record(depth)).collect::<Vec<_>>(),
                     );
                 }
                 Type::Union(branches)
@@ -142,7 +142,7 @@ impl Generator {
     }
 
     fn element(&mut self, depth: usize) -> Type {
-        match self.dice.below(if depth < 4 { 12 } else { 8 }) {
+        match self.rng.below(if depth < 4 { 12 } else { 8 }) {
             0 => Type::Long,
             1 => Type::Double,
             2 => Type::String,
@@ -163,7 +163,7 @@ impl Generator {
 
     fn value(&mut self, kind: &Type) -> Value {
         let number = self.number();
-        let count = self.dice.between(1, 3);
+        let count = self.rng.between(1, 3);
         let (leaf, value) = match kind {
             Type::Long => (Leaf::Plain(number.to_string()), Value::Long(number)),
             Type::Double => {
@@ -177,7 +177,7 @@ impl Generator {
             Type::Decimal => (Leaf::Decimal(number), Value::Bytes(unscaled_bytes(number))),
             Type::Timestamp => (Leaf::Timestamp(number), Value::Long(number)),
             Type::String => return Value::String(self.text()),
-            Type::Nullable(_) if self.dice.one_in(4) => return Value::Null,
+            Type::Nullable(_) if self.rng.one_in(4) => return Value::Null,
             Type::Nullable(inner) => return self.value(inner),
             Type::Array(item) => {
                 return Value::Array((0..count).map(|_| self.value(item)).collect());
@@ -189,7 +189,7 @@ impl Generator {
                 return Value::Record(fields.iter().map(|(_, kind)| self.value(kind)).collect());
             }
             Type::Union(branches) => {
-                let index = self.dice.below(branches.len() as u64) as usize;
+                let index = self.rng.below(branches.len() as u64) as usize;
                 return Value::Branch(index, Box::new(self.value(&branches[index])));
             }
             Type::Chain => return Value::Chain((0..count).map(|_| self.text()).collect()),

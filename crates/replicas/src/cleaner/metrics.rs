@@ -6,25 +6,25 @@ use std::time::Duration;
 use ottla_log::CleanerStats;
 use parking_lot::Mutex;
 
-use super::schedule::{ScanSummary, Uncleanable};
+use super::schedule::{ScanSummary, UncleanableStats};
 use super::threads::Shared;
 
 /// The last run of each thread.
 #[derive(Debug, Default)]
 pub(super) struct CleanerMetrics {
-    last: Mutex<BTreeMap<usize, Run>>,
+    last: Mutex<BTreeMap<usize, CleanerRun>>,
 }
 
 /// The duration and statistics of one compaction.
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Run {
+pub(super) struct CleanerRun {
     pub(super) took: Duration,
     pub(super) stats: CleanerStats,
 }
 
 /// The state of the cleaner for metrics.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct Report {
+pub struct CleanerReport {
     /// The highest offset map utilization among the threads' last runs.
     pub buffer_utilization_percent: i64,
     /// Bytes written as a percentage of bytes read in the threads' last runs.
@@ -39,16 +39,16 @@ pub struct Report {
     /// Number of threads that exited unexpectedly.
     pub dead_threads: usize,
     /// Logs that can't be cleaned, by directory.
-    pub uncleanable: Vec<(String, Uncleanable)>,
+    pub uncleanable: Vec<(String, UncleanableStats)>,
 }
 
 impl CleanerMetrics {
-    pub(super) fn ran(&self, number: usize, run: Run) {
+    pub(super) fn record_run(&self, number: usize, run: CleanerRun) {
         self.last.lock().insert(number, run);
     }
 
-    pub(super) fn report(&self, shared: &Shared, dead_threads: usize) -> Report {
-        let last: Vec<Run> = self.last.lock().values().copied().collect();
+    pub(super) fn report(&self, shared: &Shared, dead_threads: usize) -> CleanerReport {
+        let last: Vec<CleanerRun> = self.last.lock().values().copied().collect();
         let utilization = last.iter().map(|run| run.stats.map_utilization).fold(0.0, f64::max);
         let read: u64 = last.iter().map(|run| run.stats.bytes_read).sum();
         let written: u64 = last.iter().map(|run| run.stats.bytes_written).sum();
@@ -57,7 +57,7 @@ impl CleanerMetrics {
         let ScanSummary { at_ms, dirty_ratio_max, delay_ms_max } = shared.schedule.scan_summary();
         let now_ms = shared.clock.now_ms();
         let paths = shared.partitions.directory_paths().map(|path| path.display().to_string());
-        Report {
+        CleanerReport {
             buffer_utilization_percent: percent(utilization),
             recopy_percent: percent(recopied),
             clean_time_secs: i64::try_from(longest.as_secs()).unwrap_or(i64::MAX),

@@ -17,6 +17,6 @@ mod worker;
 #[cfg(test)]
 mod tests;
 
-pub use metrics::Report;
+pub use metrics::CleanerReport;
 pub use threads::Cleaner;
 pub(crate) use throttle::Throttle;

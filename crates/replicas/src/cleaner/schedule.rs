@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use ottla_log::{Compaction, CompactionNeed, Error};
+use ottla_log::{Compaction, DirtyStats, Error};
 use ottla_supervision::Job;
 use ottla_wire::TopicPartition;
 use parking_lot::Mutex;
@@ -58,7 +58,7 @@ pub(super) struct ScanSummary {
 
 /// Totals for the uncleanable logs in one directory.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Uncleanable {
+pub struct UncleanableStats {
     pub partitions: usize,
     pub bytes: u64,
 }
@@ -105,12 +105,12 @@ impl Schedule {
                 && partition.take_rebuilt()
                 && self.cleaned_to(&partition).is_some()
             {
-                self.cleaned(partitions, &partition, 0);
+                self.on_cleaned(partitions, &partition, 0);
             }
-            let Some(need) = self.need(&partition, now_ms) else { continue };
+            let Some(need) = self.dirty_stats(&partition, now_ms) else { continue };
             scan_summary.dirty_ratio_max = scan_summary.dirty_ratio_max.max(need.ratio());
             scan_summary.delay_ms_max = scan_summary.delay_ms_max.max(need.delay_ms);
-            if need.is_enough() && !partition.is_being_cleaned() {
+            if need.is_eligible() && !partition.is_being_cleaned() {
                 waiting.push((need.ratio(), partition));
             }
         }
@@ -119,7 +119,7 @@ impl Schedule {
         dirtiest.map(|(_, partition)| partition)
     }
 
-    fn need(&self, partition: &Partition, now_ms: i64) -> Option<CompactionNeed> {
+    fn dirty_stats(&self, partition: &Partition, now_ms: i64) -> Option<DirtyStats> {
         let id = log_id(partition);
         let cleaned_to = {
             let state = self.state.lock();
@@ -132,16 +132,16 @@ impl Schedule {
             }
             state.entries.get(&id).map(|entry| entry.cleaned_to)
         };
-        match partition.with_whole_log(|log| log.compaction_need(cleaned_to, now_ms))? {
+        match partition.with_recovered_log(|log| log.dirty_stats(cleaned_to, now_ms))? {
             Ok(need) => {
-                let is_due = need.as_ref().is_some_and(CompactionNeed::is_enough);
+                let is_due = need.as_ref().is_some_and(DirtyStats::is_eligible);
                 if !is_due && self.state.lock().deferred.remove(&id).is_some() {
                     self.job.succeeded(&id.0);
                 }
                 need
             }
             Err(error) => {
-                self.failed(partition, &error, now_ms);
+                self.on_failure(partition, &error, now_ms);
                 None
             }
         }
@@ -151,14 +151,14 @@ impl Schedule {
     pub(super) fn plan(
         &self,
         partition: &Partition,
-        _turn: &CleaningGuard<'_>,
+        _cleaning_guard: &CleaningGuard<'_>,
         now_ms: i64,
     ) -> Option<Compaction> {
         let cleaned_to = self.cleaned_to(partition);
-        match partition.with_whole_log(|log| log.plan_compaction(cleaned_to, now_ms))? {
+        match partition.with_recovered_log(|log| log.plan_compaction(cleaned_to, now_ms))? {
             Ok(plan) => plan,
             Err(error) => {
-                self.failed(partition, &error, now_ms);
+                self.on_failure(partition, &error, now_ms);
                 None
             }
         }
@@ -170,7 +170,7 @@ impl Schedule {
     }
 
     /// Records and checkpoints the offset up to which a log has been cleaned.
-    pub(super) fn cleaned(&self, partitions: &ReplicaManager, partition: &Partition, to: i64) {
+    pub(super) fn on_cleaned(&self, partitions: &ReplicaManager, partition: &Partition, to: i64) {
         let directory = partition.directory();
         self.state.lock().entries.insert(log_id(partition), Entry { directory, cleaned_to: to });
         self.job.succeeded(partition.name());
@@ -179,9 +179,9 @@ impl Schedule {
 
     /// Records a failed compaction. It is retried if the disk was full; any other error marks the
     /// log uncleanable.
-    pub(super) fn failed(&self, partition: &Partition, error: &Error, now_ms: i64) {
-        if !error.is_out_of_room() {
-            return self.give_up(partition, error);
+    pub(super) fn on_failure(&self, partition: &Partition, error: &Error, now_ms: i64) {
+        if !error.is_disk_full() {
+            return self.mark_uncleanable(partition, error);
         }
         let topic = partition.topic();
         let index = partition.index();
@@ -192,7 +192,7 @@ impl Schedule {
     }
 
     /// Marks a log uncleanable. It is skipped until the settings change or the node restarts.
-    pub(super) fn give_up(&self, partition: &Partition, error: &(dyn std::error::Error + 'static)) {
+    pub(super) fn mark_uncleanable(&self, partition: &Partition, error: &(dyn std::error::Error + 'static)) {
         let topic = partition.topic();
         let index = partition.index();
         tracing::warn!(%topic, partition = index, error, "log will not be compacted until a log.cleaner setting changes or the node restarts");
@@ -265,9 +265,9 @@ impl Schedule {
     }
 
     /// Returns the totals of uncleanable logs for each directory.
-    pub(super) fn uncleanable(&self, partitions: &ReplicaManager) -> Vec<Uncleanable> {
+    pub(super) fn uncleanable(&self, partitions: &ReplicaManager) -> Vec<UncleanableStats> {
         let logs = self.state.lock().uncleanable.clone();
-        let mut by_directory = vec![Uncleanable::default(); partitions.directories.len()];
+        let mut by_directory = vec![UncleanableStats::default(); partitions.directories.len()];
         for id in &logs {
             let Some(partition) = hosted(partitions, id) else { continue };
             let bytes = partition.usage().map_or(0, |usage| usage.bytes);

@@ -45,7 +45,7 @@ impl Default for CleanerSettings {
 
 impl CleanerSettings {
     /// Reads the cleaner's settings from the broker configuration.
-    pub(super) fn of(values: &BrokerValues) -> Self {
+    pub(super) fn from_config(values: &BrokerValues) -> Self {
         let fraction = |name: &str| values.text(name).and_then(|value| value.parse::<f64>().ok());
         let own = Self::default();
         Self {
@@ -80,9 +80,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn defaults_are_those_of_the_table() {
+    fn defaults_match_the_setting_definitions() {
         let values = BrokerValues::new(Default::default(), NodeId(1), &MetadataImage::empty());
-        assert_eq!(CleanerSettings::of(&values), CleanerSettings::default());
+        assert_eq!(CleanerSettings::from_config(&values), CleanerSettings::default());
     }
 
     #[test]

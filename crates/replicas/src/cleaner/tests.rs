@@ -179,7 +179,7 @@ async fn damaged_logs_do_not_keep_others_from_being_compacted() {
 }
 
 #[tokio::test]
-async fn compaction_without_room_is_put_off_and_not_by_a_clock_that_was_set_back() {
+async fn compaction_on_full_disk_is_deferred_regardless_of_clock_steps() {
     let mut fixture = Fixture::new();
     fixture.create("a", 1, &COMPACT);
     write(&fixture, "a", 2, 40);

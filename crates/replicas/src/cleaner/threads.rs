@@ -8,7 +8,7 @@ use ottla_metadata::config::BrokerValues;
 use ottla_world::Clock;
 use parking_lot::{Condvar, Mutex};
 
-use super::metrics::{CleanerMetrics, Report};
+use super::metrics::{CleanerMetrics, CleanerReport};
 use super::schedule::Schedule;
 use super::settings::CleanerSettings;
 use super::throttle::Throttle;
@@ -79,12 +79,12 @@ impl Cleaner {
 
     /// Applies the `log.cleaner.*` settings, starting or stopping threads as needed.
     pub fn configure(&self, values: &BrokerValues) {
-        if let Err(error) = self.take_over(CleanerSettings::of(values)) {
+        if let Err(error) = self.apply_settings(CleanerSettings::from_config(values)) {
             tracing::error!(%error, "cannot start all threads of the log cleaner");
         }
     }
 
-    fn take_over(&self, settings: CleanerSettings) -> io::Result<()> {
+    fn apply_settings(&self, settings: CleanerSettings) -> io::Result<()> {
         {
             let mut control = self.shared.control.lock();
             if control.settings == settings {
@@ -99,17 +99,17 @@ impl Cleaner {
     /// Resizes the thread pool to the configured size, or to zero if the cleaner is not running.
     fn resize_pool(&self) -> io::Result<()> {
         let mut threads = self.threads.lock();
-        let wanted = {
+        let target_count = {
             let mut control = self.shared.control.lock();
-            let is_wanted = control.is_started && control.settings.is_enabled;
-            control.threads = if is_wanted { control.settings.threads } else { 0 };
+            let should_run = control.is_started && control.settings.is_enabled;
+            control.threads = if should_run { control.settings.threads } else { 0 };
             control.threads
         };
         self.shared.changed.notify_all();
-        let kept = wanted.min(threads.len());
-        let superfluous = threads.split_off(kept);
-        superfluous.into_iter().for_each(join);
-        while threads.len() < wanted {
+        let kept = target_count.min(threads.len());
+        let surplus = threads.split_off(kept);
+        surplus.into_iter().for_each(join);
+        while threads.len() < target_count {
             let number = threads.len();
             let shared = Arc::clone(&self.shared);
             let thread = std::thread::Builder::new()
@@ -135,7 +135,7 @@ impl Cleaner {
 
     /// Returns the cleaner's metrics.
     #[must_use]
-    pub fn report(&self) -> Report {
+    pub fn report(&self) -> CleanerReport {
         let dead = self.threads.lock().iter().filter(|thread| thread.is_finished()).count();
         self.shared.metrics.report(&self.shared, dead)
     }
@@ -159,7 +159,7 @@ impl Shared {
     }
 
     /// Returns true if thread `number` should exit.
-    pub(super) fn is_superfluous(&self, number: usize) -> bool {
+    pub(super) fn should_exit(&self, number: usize) -> bool {
         number >= self.control.lock().threads
     }
 }

@@ -51,33 +51,33 @@ enum RequestKind {
 /// A request in progress: the partitions to read, and the session state needed to filter the
 /// response.
 #[derive(Debug)]
-pub struct Opened {
+pub struct FetchContext {
     kind: RequestKind,
     /// The partitions in the order in which they are served.
-    pub asked: Vec<PartitionToRead>,
+    pub to_read: Vec<PartitionToRead>,
 }
 
-impl Opened {
+impl FetchContext {
     /// Takes the partitions to read. For a full request they are cloned, because `close` still
     /// needs them.
     #[must_use]
     pub fn take_partitions_to_read(&mut self) -> Vec<PartitionToRead> {
         match self.kind {
-            RequestKind::Full { .. } => self.asked.clone(),
+            RequestKind::Full { .. } => self.to_read.clone(),
             RequestKind::Sessionless | RequestKind::Incremental { .. } => {
-                std::mem::take(&mut self.asked)
+                std::mem::take(&mut self.to_read)
             }
         }
     }
 }
 
-impl Opened {
+impl FetchContext {
     /// Finishes a request whose records are withheld, and returns the session ID for the response.
     /// An existing session is left unchanged, and no new session is created.
     ///
     /// # Errors
     /// The same as for [`FetchSessions::close`].
-    pub fn hold_back(self) -> Result<i32, (ErrorCode, i32)> {
+    pub fn finish_throttled(self) -> Result<i32, (ErrorCode, i32)> {
         match self.kind {
             RequestKind::Sessionless | RequestKind::Full { .. } => Ok(NO_SESSION),
             RequestKind::Incremental { id, expected_epoch, session } => {
@@ -102,7 +102,7 @@ impl FetchSessions {
         request: SessionRequest,
         now_ms: i64,
         resolve: impl Fn(&TopicKey) -> Option<Arc<str>>,
-    ) -> Result<Opened, ErrorCode> {
+    ) -> Result<FetchContext, ErrorCode> {
         let SessionRequest { session_id, epoch, uses_topic_ids, is_from_follower, .. } = request;
         if epoch == INITIAL_EPOCH || epoch == FINAL_EPOCH {
             if session_id != NO_SESSION {
@@ -113,7 +113,7 @@ impl FetchSessions {
             } else {
                 RequestKind::Full { uses_topic_ids, is_from_follower }
             };
-            return Ok(Opened { kind, asked: listed(request.partitions, resolve) });
+            return Ok(FetchContext { kind, to_read: deduplicate(request.partitions, resolve) });
         }
         let mut slots = self.slots.lock();
         let session = slots.get(session_id).ok_or(ErrorCode::FetchSessionIdNotFound)?;
@@ -124,8 +124,8 @@ impl FetchSessions {
         if locked.uses_topic_ids != uses_topic_ids {
             return Err(ErrorCode::FetchSessionTopicIdError);
         }
-        for (key, wanted) in &request.partitions {
-            locked.set(key, resolve(&key.topic).as_ref(), wanted.clone());
+        for (key, partition_request) in &request.partitions {
+            locked.set(key, resolve(&key.topic).as_ref(), partition_request.clone());
         }
         for key in &request.forgotten {
             locked.forget(key);
@@ -133,24 +133,24 @@ impl FetchSessions {
         if locked.is_empty() {
             drop(locked);
             slots.remove(session_id);
-            let asked = listed(request.partitions, resolve);
-            return Ok(Opened { kind: RequestKind::Sessionless, asked });
+            let to_read = deduplicate(request.partitions, resolve);
+            return Ok(FetchContext { kind: RequestKind::Sessionless, to_read });
         }
         slots.touch(session_id, locked.len(), now_ms);
         drop(slots);
         let expected_epoch = next_epoch(epoch);
         locked.epoch = expected_epoch;
-        let mut asked = Vec::with_capacity(locked.len());
+        let mut to_read = Vec::with_capacity(locked.len());
         locked.visit(resolve, |key, topic, request| {
             let key = key.clone();
             let topic = topic.cloned();
             let request = request.clone();
-            asked.push(PartitionToRead { key, topic, request });
+            to_read.push(PartitionToRead { key, topic, request });
         });
         drop(locked);
-        Ok(Opened {
+        Ok(FetchContext {
             kind: RequestKind::Incremental { id: session_id, expected_epoch, session },
-            asked,
+            to_read,
         })
     }
 
@@ -162,22 +162,22 @@ impl FetchSessions {
     /// session in the meantime.
     pub fn close<Answer>(
         &self,
-        opened: Opened,
+        context: FetchContext,
         responses: &mut Vec<(PartitionKey, Answer)>,
         state_of: impl Fn(&Answer) -> ReportedState,
         now_ms: i64,
         random: impl FnMut() -> u64,
     ) -> Result<i32, (ErrorCode, i32)> {
-        match opened.kind {
+        match context.kind {
             RequestKind::Sessionless => Ok(NO_SESSION),
             RequestKind::Full { uses_topic_ids, is_from_follower } => {
                 let mut session = Session::new(uses_topic_ids);
-                let mut asked: HashMap<_, _> =
-                    opened.asked.into_iter().map(|asked| (asked.key.clone(), asked)).collect();
-                for (key, answer) in responses.iter() {
-                    if let Some(PartitionToRead { topic, request, .. }) = asked.remove(key) {
+                let mut to_read: HashMap<_, _> =
+                    context.to_read.into_iter().map(|to_read| (to_read.key.clone(), to_read)).collect();
+                for (key, response) in responses.iter() {
+                    if let Some(PartitionToRead { topic, request, .. }) = to_read.remove(key) {
                         session.set(key, topic.as_ref(), request);
-                        session.remember(key, &state_of(answer));
+                        session.remember(key, &state_of(response));
                     }
                 }
                 Ok(self.insert(session, is_from_follower, now_ms, random))
@@ -187,7 +187,7 @@ impl FetchSessions {
                 if session.epoch != expected_epoch {
                     return Err((ErrorCode::InvalidFetchSessionEpoch, id));
                 }
-                responses.retain(|(key, answer)| session.update(key, &state_of(answer)));
+                responses.retain(|(key, response)| session.update(key, &state_of(response)));
                 Ok(id)
             }
         }
@@ -196,20 +196,20 @@ impl FetchSessions {
 
 /// Lists the partitions of a full or sessionless request. If a partition appears more than once,
 /// its last entry wins.
-fn listed(
+fn deduplicate(
     partitions: Vec<(PartitionKey, PartitionRequest)>,
     resolve: impl Fn(&TopicKey) -> Option<Arc<str>>,
 ) -> Vec<PartitionToRead> {
-    let mut places: HashMap<PartitionKey, usize> = HashMap::with_capacity(partitions.len());
-    let mut asked: Vec<PartitionToRead> = Vec::with_capacity(partitions.len());
+    let mut positions: HashMap<PartitionKey, usize> = HashMap::with_capacity(partitions.len());
+    let mut to_read: Vec<PartitionToRead> = Vec::with_capacity(partitions.len());
     for (key, request) in partitions {
-        match places.get(&key) {
-            Some(&index) => asked[index].request = request,
+        match positions.get(&key) {
+            Some(&index) => to_read[index].request = request,
             None => {
-                places.insert(key.clone(), asked.len());
-                asked.push(PartitionToRead { topic: resolve(&key.topic), key, request });
+                positions.insert(key.clone(), to_read.len());
+                to_read.push(PartitionToRead { topic: resolve(&key.topic), key, request });
             }
         }
     }
-    asked
+    to_read
 }

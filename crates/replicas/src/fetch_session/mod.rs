@@ -13,7 +13,7 @@ pub mod context;
 pub mod session;
 
 pub use cache::FetchSessions;
-pub use context::{Opened, SessionRequest};
+pub use context::{FetchContext, SessionRequest};
 pub use session::{PartitionKey, ReportedState, TopicKey};
 
 /// The session ID that means no session.

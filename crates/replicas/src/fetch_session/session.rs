@@ -41,7 +41,7 @@ pub struct ReportedState {
 }
 
 #[derive(Clone, Debug)]
-struct Cached {
+struct CachedPartition {
     key: PartitionKey,
     /// The topic name once it has been resolved. It is retained if the topic is deleted.
     name: Option<Arc<str>>,
@@ -50,7 +50,7 @@ struct Cached {
     log_start_offset: i64,
 }
 
-impl Cached {
+impl CachedPartition {
     /// Remembers the offsets of a response. The receiver ignores those that come with an error or a diverging epoch, so the
     /// next response has to include the partition again.
     fn remember(&mut self, state: &ReportedState) {
@@ -65,9 +65,9 @@ impl Cached {
 pub struct Session {
     pub(super) epoch: i32,
     pub(super) uses_topic_ids: bool,
-    places: HashMap<PartitionKey, u64>,
-    line: BTreeMap<u64, Cached>,
-    next_rank: u64,
+    positions: HashMap<PartitionKey, u64>,
+    queue: BTreeMap<u64, CachedPartition>,
+    next_position: u64,
 }
 
 impl Session {
@@ -80,18 +80,18 @@ impl Session {
     /// Returns the number of partitions.
     #[must_use]
     pub fn len(&self) -> usize {
-        self.line.len()
+        self.queue.len()
     }
 
     /// Returns true if the session has no partitions.
     #[must_use]
     pub fn is_empty(&self) -> bool {
-        self.line.is_empty()
+        self.queue.is_empty()
     }
 
     /// Adds a partition, or changes its fetch parameters.
     pub fn set(&mut self, key: &PartitionKey, name: Option<&Arc<str>>, request: PartitionRequest) {
-        if let Some(cached) = self.places.get(key).and_then(|rank| self.line.get_mut(rank)) {
+        if let Some(cached) = self.positions.get(key).and_then(|position| self.queue.get_mut(position)) {
             // A follower discards any response from the previous leader epoch, including its
             // offsets.
             if request.is_from_follower()
@@ -102,24 +102,24 @@ impl Session {
             cached.request = request;
             return;
         }
-        let rank = self.next_rank;
-        self.next_rank += 1;
-        self.places.insert(key.clone(), rank);
+        let position = self.next_position;
+        self.next_position += 1;
+        self.positions.insert(key.clone(), position);
         let name = name.cloned();
-        let cached = Cached {
+        let cached = CachedPartition {
             key: key.clone(),
             name,
             request,
             high_watermark: UNREPORTED,
             log_start_offset: UNREPORTED,
         };
-        self.line.insert(rank, cached);
+        self.queue.insert(position, cached);
     }
 
     /// Removes a partition.
     pub fn forget(&mut self, key: &PartitionKey) {
-        if let Some(rank) = self.places.remove(key) {
-            self.line.remove(&rank);
+        if let Some(position) = self.positions.remove(key) {
+            self.queue.remove(&position);
         }
     }
 
@@ -130,7 +130,7 @@ impl Session {
         resolve: impl Fn(&TopicKey) -> Option<Arc<str>>,
         mut visit: impl FnMut(&PartitionKey, Option<&Arc<str>>, &PartitionRequest),
     ) {
-        for cached in self.line.values_mut() {
+        for cached in self.queue.values_mut() {
             if cached.name.is_none() {
                 cached.name = resolve(&cached.key.topic);
             }
@@ -140,25 +140,25 @@ impl Session {
 
     /// Remembers the state of a partition in a full response.
     pub fn remember(&mut self, key: &PartitionKey, state: &ReportedState) {
-        if let Some(cached) = self.places.get(key).and_then(|rank| self.line.get_mut(rank)) {
+        if let Some(cached) = self.positions.get(key).and_then(|position| self.queue.get_mut(position)) {
             cached.remember(state);
         }
     }
 
     /// Returns true when an incremental response must include the partition, and remembers its state.
     pub fn update(&mut self, key: &PartitionKey, state: &ReportedState) -> bool {
-        let Some(rank) = self.places.get_mut(key) else { return false };
-        let Some(cached) = self.line.get_mut(rank) else { return false };
+        let Some(position) = self.positions.get_mut(key) else { return false };
+        let Some(cached) = self.queue.get_mut(position) else { return false };
         let mut must_include = state.has_records || state.is_urgent || state.has_error;
         must_include |= cached.high_watermark != state.high_watermark;
         must_include |= cached.log_start_offset != state.log_start_offset;
         cached.remember(state);
         if state.has_records
-            && let Some(cached) = self.line.remove(rank)
+            && let Some(cached) = self.queue.remove(position)
         {
-            *rank = self.next_rank;
-            self.next_rank += 1;
-            self.line.insert(*rank, cached);
+            *position = self.next_position;
+            self.next_position += 1;
+            self.queue.insert(*position, cached);
         }
         must_include
     }

@@ -65,17 +65,17 @@ fn round(
     now_ms: i64,
     state_for: impl Fn(&PartitionKey) -> ReportedState,
 ) -> Result<(i32, Vec<PartitionKey>), ErrorCode> {
-    let mut opened = sessions.open(request, now_ms, resolve)?;
-    let asked = opened.take_partitions_to_read();
-    let mut answers: Vec<(PartitionKey, ReportedState)> =
-        asked.iter().map(|asked| (asked.key.clone(), state_for(&asked.key))).collect();
+    let mut context = sessions.open(request, now_ms, resolve)?;
+    let to_read = context.take_partitions_to_read();
+    let mut responses: Vec<(PartitionKey, ReportedState)> =
+        to_read.iter().map(|to_read| (to_read.key.clone(), state_for(&to_read.key))).collect();
     let mut next = now_ms.cast_unsigned() << 33;
     let random = || {
         next = next.wrapping_add(1 << 33);
         next
     };
-    let closed = sessions.close(opened, &mut answers, |state| *state, now_ms, random);
-    let keys = answers.into_iter().map(|(key, _)| key).collect();
+    let closed = sessions.close(context, &mut responses, |state| *state, now_ms, random);
+    let keys = responses.into_iter().map(|(key, _)| key).collect();
     closed.map(|session_id| (session_id, keys)).map_err(|(code, _)| code)
 }
 
@@ -93,7 +93,7 @@ fn epochs_follow_each_other_and_wrap() {
 
 #[test]
 fn incremental_responses_hold_only_changes() {
-    let news = [
+    let changes = [
         ("nothing", QUIET, false),
         ("records", ReportedState { has_records: true, ..QUIET }, true),
         ("a high watermark", ReportedState { high_watermark: 11, ..QUIET }, true),
@@ -101,7 +101,7 @@ fn incremental_responses_hold_only_changes() {
         ("an error", ReportedState { has_error: true, ..QUIET }, true),
         ("a diverging epoch", ReportedState { is_urgent: true, ..QUIET }, true),
     ];
-    for (what, state, is_mentioned) in news {
+    for (what, state, is_mentioned) in changes {
         let sessions = FetchSessions::new(10);
         let full = request(0, 0, &[(name("a", 0), 0), (name("a", 1), 0)]);
         let (session, mentioned) = round(&sessions, full, 0, |_| QUIET).expect("a new session");
@@ -157,7 +157,7 @@ fn follower_is_sent_the_offsets_again_in_a_new_leader_epoch() {
 }
 
 #[test]
-fn wrong_ids_epochs_and_kinds_of_names_are_refused() {
+fn wrong_ids_epochs_and_kinds_of_names_are_rejected() {
     let sessions = FetchSessions::new(10);
     let full = request(0, 0, &[(name("a", 0), 0)]);
     let (session, _) = round(&sessions, full, 0, |_| QUIET).expect("a new session");
@@ -179,14 +179,14 @@ fn wrong_ids_epochs_and_kinds_of_names_are_refused() {
 }
 
 #[test]
-fn overtaken_requests_are_refused() {
+fn overtaken_requests_are_rejected() {
     let sessions = FetchSessions::new(10);
     let full = request(0, 0, &[(name("a", 0), 0)]);
     let (session, _) = round(&sessions, full, 0, |_| QUIET).expect("a new session");
     let first = sessions.open(request(session, 1, &[]), 0, resolve).expect("an open session");
     round(&sessions, request(session, 2, &[]), 0, |_| QUIET).expect("the next epoch");
-    let mut answers: Vec<(PartitionKey, ReportedState)> = Vec::new();
-    let closed = sessions.close(first, &mut answers, |state| *state, 0, || 0);
+    let mut responses: Vec<(PartitionKey, ReportedState)> = Vec::new();
+    let closed = sessions.close(first, &mut responses, |state| *state, 0, || 0);
     assert_eq!(closed, Err((ErrorCode::InvalidFetchSessionEpoch, session)));
 }
 
@@ -196,11 +196,11 @@ fn sessions_add_change_and_forget_partitions() {
     let full = request(0, 0, &[(name("a", 0), 0), (name("a", 1), 0)]);
     let (session, _) = round(&sessions, full, 0, |_| QUIET).expect("a new session");
     let changed = request(session, 1, &[(name("a", 0), 5), (name("b", 0), 6)]);
-    let mut opened = sessions.open(changed, 0, resolve).expect("an open session");
-    let asked = opened.take_partitions_to_read();
-    let asked: Vec<_> =
-        asked.into_iter().map(|asked| (asked.key, asked.request.fetch_offset)).collect();
-    assert_eq!(asked, [(name("a", 0), 5), (name("a", 1), 0), (name("b", 0), 6)]);
+    let mut context = sessions.open(changed, 0, resolve).expect("an open session");
+    let to_read = context.take_partitions_to_read();
+    let to_read: Vec<_> =
+        to_read.into_iter().map(|to_read| (to_read.key, to_read.request.fetch_offset)).collect();
+    assert_eq!(to_read, [(name("a", 0), 5), (name("a", 1), 0), (name("b", 0), 6)]);
     assert_eq!(counts(&sessions), (1, 3, 0));
     let forget = SessionRequest {
         forgotten: vec![name("a", 0), name("a", 1), name("missing", 9)],
@@ -236,9 +236,9 @@ fn partitions_with_records_are_served_last() {
     let (session, _) = round(&sessions, full, 0, |_| QUIET).expect("a new session");
     let state_for = |key: &PartitionKey| ReportedState { has_records: key.partition == 0, ..QUIET };
     round(&sessions, request(session, 1, &[]), 0, state_for).expect("an open session");
-    let mut opened = sessions.open(request(session, 2, &[]), 0, resolve).expect("open");
+    let mut context = sessions.open(request(session, 2, &[]), 0, resolve).expect("open");
     let order: Vec<_> =
-        opened.take_partitions_to_read().into_iter().map(|asked| asked.key.partition).collect();
+        context.take_partitions_to_read().into_iter().map(|to_read| to_read.key.partition).collect();
     assert_eq!(order, [1, 2, 0]);
 }
 
@@ -247,29 +247,29 @@ fn topic_ids_get_names_once_they_are_known() {
     let unknown = PartitionKey { topic: TopicKey::Id(Uuid::from_bytes([9; 16])), partition: 0 };
     let sessions = FetchSessions::new(10);
     let full = request(0, 0, &[(id(0), 0), (unknown.clone(), 0)]);
-    let mut opened = sessions.open(full, 0, resolve).expect("full requests work");
+    let mut context = sessions.open(full, 0, resolve).expect("full requests work");
     let names: Vec<_> =
-        opened.take_partitions_to_read().into_iter().map(|asked| asked.topic).collect();
+        context.take_partitions_to_read().into_iter().map(|to_read| to_read.topic).collect();
     assert_eq!(names, [Some("seven".into()), None]);
-    let mut answers = vec![(id(0), QUIET), (unknown, ReportedState { has_error: true, ..QUIET })];
+    let mut responses = vec![(id(0), QUIET), (unknown, ReportedState { has_error: true, ..QUIET })];
     let session =
-        sessions.close(opened, &mut answers, |state| *state, 0, || 5 << 33).expect("a new session");
+        sessions.close(context, &mut responses, |state| *state, 0, || 5 << 33).expect("a new session");
     let next = SessionRequest { uses_topic_ids: true, ..request(session, 1, &[]) };
-    let mut opened = sessions.open(next, 0, |_| Some("found".into())).expect("open");
+    let mut context = sessions.open(next, 0, |_| Some("found".into())).expect("open");
     let names: Vec<_> =
-        opened.take_partitions_to_read().into_iter().map(|asked| asked.topic).collect();
+        context.take_partitions_to_read().into_iter().map(|to_read| to_read.topic).collect();
     assert_eq!(names, [Some("seven".into()), Some("found".into())]);
 }
 
 #[test]
-fn repeated_partitions_count_as_named_last() {
+fn last_duplicate_partition_wins() {
     let sessions = FetchSessions::new(10);
     let twice = request(0, -1, &[(name("a", 0), 1), (name("a", 1), 2), (name("a", 0), 3)]);
-    let mut opened = sessions.open(twice, 0, resolve).expect("full requests work");
-    let asked = opened.take_partitions_to_read();
-    let asked: Vec<_> =
-        asked.into_iter().map(|asked| (asked.key, asked.request.fetch_offset)).collect();
-    assert_eq!(asked, [(name("a", 0), 3), (name("a", 1), 2)]);
+    let mut context = sessions.open(twice, 0, resolve).expect("full requests work");
+    let to_read = context.take_partitions_to_read();
+    let to_read: Vec<_> =
+        to_read.into_iter().map(|to_read| (to_read.key, to_read.request.fetch_offset)).collect();
+    assert_eq!(to_read, [(name("a", 0), 3), (name("a", 1), 2)]);
 }
 
 /// Opens a follower or consumer session with `size` partitions at `now_ms`.

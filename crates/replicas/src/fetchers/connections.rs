@@ -35,7 +35,7 @@ pub struct BrokerConnections {
 /// The reason why a broker can't be reached.
 #[derive(Clone, Debug, thiserror::Error)]
 #[non_exhaustive]
-pub enum ConnectionFailure {
+pub enum BrokerConnectionError {
     #[error("the metadata has no address for broker {broker} on listener {listener}")]
     NoAddress { broker: NodeId, listener: String },
     #[error(transparent)]
@@ -65,7 +65,7 @@ impl BrokerConnections {
         &self,
         broker: NodeId,
         client_id: &str,
-    ) -> Result<Connection, ConnectionFailure> {
+    ) -> Result<Connection, BrokerConnectionError> {
         self.open_to(&self.address_of(broker)?, client_id).await
     }
 
@@ -73,7 +73,7 @@ impl BrokerConnections {
     ///
     /// # Errors
     /// The same as for [`BrokerConnections::open`].
-    pub async fn shared(&self, broker: NodeId) -> Result<Connection, ConnectionFailure> {
+    pub async fn shared(&self, broker: NodeId) -> Result<Connection, BrokerConnectionError> {
         self.shared_for(broker, "").await
     }
 
@@ -86,7 +86,7 @@ impl BrokerConnections {
         &self,
         broker: NodeId,
         purpose: &'static str,
-    ) -> Result<Connection, ConnectionFailure> {
+    ) -> Result<Connection, BrokerConnectionError> {
         let address = self.address_of(broker)?;
         if let Some((known, connection)) = self.shared.lock().get(&(broker, purpose))
             && *known == address
@@ -103,7 +103,7 @@ impl BrokerConnections {
         &self,
         address: &str,
         client_id: &str,
-    ) -> Result<Connection, ConnectionFailure> {
+    ) -> Result<Connection, BrokerConnectionError> {
         let options = ConnectionOptions {
             client_id: client_id.to_owned(),
             connect_timeout: CONNECT_TIMEOUT,
@@ -116,11 +116,11 @@ impl BrokerConnections {
         Ok(Connection::open(self.network.as_ref(), address, &options).await?)
     }
 
-    fn address_of(&self, broker: NodeId) -> Result<String, ConnectionFailure> {
+    fn address_of(&self, broker: NodeId) -> Result<String, BrokerConnectionError> {
         let image = self.cluster.image();
         let endpoint =
             image.broker(broker).and_then(|known| known.endpoint(&self.listener.name)).ok_or_else(
-                || ConnectionFailure::NoAddress { broker, listener: self.listener.name.clone() },
+                || BrokerConnectionError::NoAddress { broker, listener: self.listener.name.clone() },
             )?;
         let host = &endpoint.host;
         let port = endpoint.port;

@@ -20,15 +20,15 @@ impl Failures {
         Self { job, failing: BTreeMap::new() }
     }
 
-    pub(super) fn failed(&mut self, partition: &Partition, leader: NodeId, error: &dyn Display) {
+    pub(super) fn on_failure(&mut self, partition: &Partition, leader: NodeId, error: &dyn Display) {
         let id = partition.key();
         let name = self.failing.entry(id).or_insert_with(|| partition.name());
         self.job.failed(name, format_args!("fetch from broker {leader}: {error}"));
     }
 
-    /// Clears the failures of the partitions for which `is_over` returns true.
-    pub(super) fn withdraw(&mut self, is_over: impl Fn(&TopicIdPartition) -> bool) {
-        for (_, name) in self.failing.extract_if(.., |id, _| is_over(id)) {
+    /// Clears the failures of the partitions for which `is_resolved` returns true.
+    pub(super) fn clear_where(&mut self, is_resolved: impl Fn(&TopicIdPartition) -> bool) {
+        for (_, name) in self.failing.extract_if(.., |id, _| is_resolved(id)) {
             self.job.succeeded(name);
         }
     }
@@ -49,10 +49,10 @@ mod tests {
         let monitor = fixture.partitions().jobs();
         let mut failures = Failures::new(monitor.job(&FETCH));
         for index in [0, 1] {
-            failures.failed(&fixture.partition("t", index), NodeId(2), &"CORRUPT_MESSAGE");
+            failures.on_failure(&fixture.partition("t", index), NodeId(2), &"CORRUPT_MESSAGE");
         }
         fixture.clock.advance(JobKind::GRACE);
-        failures.withdraw(|id| id.partition == 0);
+        failures.clear_where(|id| id.partition == 0);
         let failing = monitor.failing();
         assert_eq!(failing[0].subjects, ["t-1"]);
         assert_eq!(failing[0].last_error, "fetch from broker 2: CORRUPT_MESSAGE");

@@ -15,15 +15,15 @@ use ottla_wire::messages::{FetchRequest, FetchResponse};
 use ottla_wire::{ErrorCode, TopicIdPartition};
 use tokio::time::Instant;
 
-use super::connections::ConnectionFailure;
+use super::connections::BrokerConnectionError;
 use super::failures::Failures;
-use super::followed::{Followed, FollowedPartition, Ready};
-use super::from_store::StartFromStore;
+use super::followed::{FollowedPartitions, FollowedPartition, ReadyPartitions};
+use super::from_store::RemoteBootstrap;
 use super::manager::Shared;
 use super::questions::LeaderEndpoint;
 use super::session::{FetchSession, RequestedPartition, SessionRequest};
 use crate::jobs::FETCH;
-use crate::partition::{FetchedRecords, FollowFailure, FollowPosition, timestamp};
+use crate::partition::{FetchedRecords, FollowerError, FollowPosition, timestamp};
 
 /// The first Fetch version with topic IDs. Every supported `metadata.version` allows it.
 const FETCH_VERSION_MIN: i16 = 13;
@@ -35,7 +35,7 @@ const REPLICA_STATE_FROM: i16 = 15;
 pub(super) struct Fetcher {
     leader: NodeId,
     client_id: String,
-    followed: Arc<Followed>,
+    followed: Arc<FollowedPartitions>,
     shared: Arc<Shared>,
     connection: Option<Connection>,
     session: FetchSession,
@@ -43,13 +43,13 @@ pub(super) struct Fetcher {
     failures: Failures,
 }
 
-type Requested = BTreeMap<TopicIdPartition, (FollowedPartition, FollowPosition)>;
+type RequestedPartitions = BTreeMap<TopicIdPartition, (FollowedPartition, FollowPosition)>;
 
 impl Fetcher {
     pub(super) fn new(
         leader: NodeId,
         number: usize,
-        followed: Arc<Followed>,
+        followed: Arc<FollowedPartitions>,
         shared: Arc<Shared>,
     ) -> Self {
         let client_id = format!("broker-{}-fetcher-{number}", shared.cluster.broker_id);
@@ -68,8 +68,8 @@ impl Fetcher {
     /// Fetches until the task is aborted.
     pub(super) async fn run(mut self) {
         loop {
-            self.failures.withdraw(|id| !self.followed.contains(id));
-            let Ready { partitions, next_at } = self.followed.ready(Instant::now());
+            self.failures.clear_where(|id| !self.followed.contains(id));
+            let ReadyPartitions { partitions, next_at } = self.followed.ready(Instant::now());
             if partitions.is_empty() {
                 self.wait_until(next_at).await;
                 continue;
@@ -78,13 +78,13 @@ impl Fetcher {
             let fetched = tokio::select! {
                 fetched = self.fetch(&partitions) => fetched,
                 // Abandon the request, because the leader may be down and never respond.
-                () = all_left(&followed) => {
+                () = wait_until_empty(&followed) => {
                     self.reset_connection();
                     continue;
                 }
             };
             match fetched {
-                Ok(response) => self.take_in(&partitions, response).await,
+                Ok(response) => self.process_response(&partitions, response).await,
                 Err(error) => {
                     self.report(&error);
                     self.all_failed(&partitions, &error);
@@ -111,10 +111,10 @@ impl Fetcher {
 
     fn reset_connection(&mut self) {
         self.connection = None;
-        self.session.failed();
+        self.session.on_failure();
     }
 
-    fn report(&mut self, error: &ConnectionFailure) {
+    fn report(&mut self, error: &BrokerConnectionError) {
         let leader = self.leader;
         let was_failing = self.is_failing;
         self.is_failing = true;
@@ -125,13 +125,13 @@ impl Fetcher {
         }
     }
 
-    fn all_failed(&mut self, partitions: &Requested, error: &dyn std::fmt::Display) {
+    fn all_failed(&mut self, partitions: &RequestedPartitions, error: &dyn std::fmt::Display) {
         for (followed, _) in partitions.values() {
-            self.failures.failed(&followed.partition, self.leader, error);
+            self.failures.on_failure(&followed.partition, self.leader, error);
         }
     }
 
-    async fn fetch(&mut self, partitions: &Requested) -> Result<FetchResponse, ConnectionFailure> {
+    async fn fetch(&mut self, partitions: &RequestedPartitions) -> Result<FetchResponse, BrokerConnectionError> {
         let connection = match &self.connection {
             Some(connection) => connection.clone(),
             None => {
@@ -158,7 +158,7 @@ impl Fetcher {
         for (
             TopicIdPartition { topic_id, partition },
             RequestedPartition { leader_epoch, position },
-        ) in part.named
+        ) in part.to_send
         {
             let partition = FetchPartition {
                 partition,
@@ -190,7 +190,7 @@ impl Fetcher {
             }
         }
         let replica_id = self.shared.cluster.broker_id;
-        let replica_epoch = self.shared.cluster.own_epoch();
+        let replica_epoch = self.shared.cluster.own_broker_epoch();
         let mut request = FetchRequest {
             max_wait_ms: config.wait_max_ms,
             min_bytes: config.bytes_min,
@@ -213,15 +213,15 @@ impl Fetcher {
         request
     }
 
-    async fn take_in(&mut self, partitions: &Requested, response: FetchResponse) {
+    async fn process_response(&mut self, partitions: &RequestedPartitions, response: FetchResponse) {
         if response.error_code != ErrorCode::None.code() {
             let code = ErrorCode::from_code(response.error_code);
             tracing::debug!(leader = self.leader.0, code = code.name(), "fetch session ended");
             self.all_failed(partitions, &code.name());
-            self.session.failed();
+            self.session.on_failure();
             return;
         }
-        self.session.answered(response.session_id);
+        self.session.on_response(response.session_id);
         if std::mem::take(&mut self.is_failing) {
             tracing::info!(leader = self.leader.0, "fetching from the leader again");
         }
@@ -231,20 +231,20 @@ impl Fetcher {
             for data in topic.partitions {
                 let id = TopicIdPartition::new(topic.topic_id, data.partition_index);
                 let Some((followed, position)) = partitions.get(&id) else { continue };
-                match self.take_partition(id, followed, *position, data).await {
+                match self.process_partition(id, followed, *position, data).await {
                     Ok(true) => appended.push(&followed.partition),
                     Ok(false) => {}
                     Err(reason) => {
                         let retry_at = Instant::now() + self.shared.config.backoff;
                         self.followed.back_off(id, followed.leader_epoch, retry_at);
-                        self.failures.failed(&followed.partition, self.leader, &reason);
+                        self.failures.on_failure(&followed.partition, self.leader, &reason);
                         failed.insert(id);
                     }
                 }
             }
         }
         // An incremental response omits unchanged partitions, but never a partition with an error.
-        self.failures.withdraw(|id| partitions.contains_key(id) && !failed.contains(id));
+        self.failures.clear_where(|id| partitions.contains_key(id) && !failed.contains(id));
         for partition in appended {
             partition.synced().await;
         }
@@ -255,7 +255,7 @@ impl Fetcher {
     ///
     /// # Errors
     /// Returns the reason that the fetch must be retried after a backoff.
-    async fn take_partition(
+    async fn process_partition(
         &self,
         id: TopicIdPartition,
         followed: &FollowedPartition,
@@ -293,7 +293,7 @@ impl Fetcher {
                 }
             }
             code @ (ErrorCode::OffsetMovedToTieredStorage | ErrorCode::OffsetOutOfRange)
-                if self.start_from_store(followed, position.fetch_offset, code) =>
+                if self.start_remote_bootstrap(followed, position.fetch_offset, code) =>
             {
                 return Ok(false);
             }
@@ -301,7 +301,7 @@ impl Fetcher {
                 Ok((start, end)) => {
                     tracing::warn!(%topic, partition = index, from = position.fetch_offset, leader_start = start, leader_end = end, "the fetch offset is out of range on the leader: truncating the local log \
                          to match");
-                    partition.fit_to_leader(*leader_epoch, start, end, now_ms)
+                    partition.handle_out_of_range(*leader_epoch, start, end, now_ms)
                 }
                 Err(detail) => {
                     tracing::debug!(%topic, partition = index, detail, "cannot get the leader's log start and end offsets");
@@ -319,7 +319,7 @@ impl Fetcher {
         };
         match outcome {
             Ok(()) => {}
-            Err(FollowFailure::Over) => self.followed.wait_for_metadata(id, *leader_epoch),
+            Err(FollowerError::Cancelled) => self.followed.wait_for_metadata(id, *leader_epoch),
             Err(error) => {
                 tracing::warn!(%topic, partition = index, %error, "cannot follow the leader of a partition, will retry");
                 return Err(error.to_string());
@@ -339,7 +339,7 @@ impl Fetcher {
 
     /// Starts rebuilding the log from remote storage if the leader's error calls for it. Returns
     /// true if it did.
-    fn start_from_store(
+    fn start_remote_bootstrap(
         &self,
         followed: &FollowedPartition,
         log_end: i64,
@@ -348,7 +348,7 @@ impl Fetcher {
         let Some(remote) = self.shared.cluster.remote.load_full() else { return false };
         let shared = Arc::clone(&self.shared);
         let followed = followed.clone();
-        let start = StartFromStore { remote, shared, leader: self.leader, followed, log_end };
+        let start = RemoteBootstrap { remote, shared, leader: self.leader, followed, log_end };
         let is_due = code == ErrorCode::OffsetMovedToTieredStorage || start.skips_copied();
         if is_due {
             start.spawn(Arc::clone(&self.followed));
@@ -358,7 +358,7 @@ impl Fetcher {
 }
 
 /// Waits until a fetcher has no partition left.
-async fn all_left(followed: &Followed) {
+async fn wait_until_empty(followed: &FollowedPartitions) {
     while !followed.is_empty() {
         followed.changed().await;
     }

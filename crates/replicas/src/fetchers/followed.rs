@@ -18,35 +18,35 @@ pub(super) struct FollowedPartition {
     pub partition: Arc<Partition>,
     pub leader_epoch: LeaderEpoch,
     /// When to fetch next. Reset when the leader epoch changes.
-    next: Next,
+    next: NextFetch,
 }
 
 /// When a partition is fetched next.
 #[derive(Clone, Copy, Debug)]
-enum Next {
+enum NextFetch {
     Now,
     At(Instant),
     /// Paused, because the leader's epoch is newer than the local metadata or the log is being
     /// rebuilt from remote storage.
-    WithMetadata,
+    Paused,
 }
 
 /// Partitions of one fetcher.
 #[derive(Debug, Default)]
-pub(super) struct Followed {
+pub(super) struct FollowedPartitions {
     partitions: Mutex<BTreeMap<TopicIdPartition, FollowedPartition>>,
     changed: Notify,
 }
 
 /// The partitions that are ready to be fetched, with their positions.
 #[derive(Debug, Default)]
-pub(super) struct Ready {
+pub(super) struct ReadyPartitions {
     pub partitions: BTreeMap<TopicIdPartition, (FollowedPartition, FollowPosition)>,
     /// The earliest time at which another partition becomes ready.
     pub next_at: Option<Instant>,
 }
 
-impl Followed {
+impl FollowedPartitions {
     /// Adds a partition or updates its leader epoch.
     pub(super) fn set(
         &self,
@@ -60,7 +60,7 @@ impl Followed {
         };
         if !partitions.get(&id).is_some_and(is_same) {
             let partition = Arc::clone(partition);
-            partitions.insert(id, FollowedPartition { partition, leader_epoch, next: Next::Now });
+            partitions.insert(id, FollowedPartition { partition, leader_epoch, next: NextFetch::Now });
             self.changed.notify_one();
         }
     }
@@ -90,7 +90,7 @@ impl Followed {
 
     /// Delays the next fetch of a partition until `at`.
     pub(super) fn back_off(&self, id: TopicIdPartition, leader_epoch: LeaderEpoch, at: Instant) {
-        self.set_next_fetch(id, leader_epoch, Next::At(at));
+        self.set_next_fetch(id, leader_epoch, NextFetch::At(at));
     }
 
     /// Resumes fetching at `at`, after another task has finished with the partition.
@@ -101,10 +101,10 @@ impl Followed {
 
     /// Pauses a partition until its leader epoch changes or it is resumed.
     pub(super) fn wait_for_metadata(&self, id: TopicIdPartition, leader_epoch: LeaderEpoch) {
-        self.set_next_fetch(id, leader_epoch, Next::WithMetadata);
+        self.set_next_fetch(id, leader_epoch, NextFetch::Paused);
     }
 
-    fn set_next_fetch(&self, id: TopicIdPartition, leader_epoch: LeaderEpoch, next: Next) {
+    fn set_next_fetch(&self, id: TopicIdPartition, leader_epoch: LeaderEpoch, next: NextFetch) {
         let mut partitions = self.partitions.lock();
         if let Some(known) = partitions.get_mut(&id)
             && known.leader_epoch == leader_epoch
@@ -114,16 +114,16 @@ impl Followed {
     }
 
     /// Returns the partitions that are ready to be fetched at `now`.
-    pub(super) fn ready(&self, now: Instant) -> Ready {
-        let mut ready = Ready::default();
+    pub(super) fn ready(&self, now: Instant) -> ReadyPartitions {
+        let mut ready = ReadyPartitions::default();
         for (id, followed) in self.partitions.lock().iter() {
             match followed.next {
-                Next::At(at) if at > now => {
+                NextFetch::At(at) if at > now => {
                     ready.next_at = Some(ready.next_at.map_or(at, |next| next.min(at)));
                 }
-                Next::WithMetadata => {}
-                Next::Now | Next::At(_) => {
-                    if let Some(wait) = followed.partition.wait_to_follow() {
+                NextFetch::Paused => {}
+                NextFetch::Now | NextFetch::At(_) => {
+                    if let Some(wait) = followed.partition.follower_throttle_delay() {
                         let at = now + wait;
                         ready.next_at = Some(ready.next_at.map_or(at, |next| next.min(at)));
                         continue;

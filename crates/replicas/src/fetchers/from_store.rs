@@ -12,19 +12,19 @@ use ottla_tiered::{Error, LeaderStart, LockedLog};
 use ottla_time::ExponentialBackoff;
 use tokio::time::{Instant, sleep};
 
-use super::followed::{Followed, FollowedPartition};
+use super::followed::{FollowedPartitions, FollowedPartition};
 use super::manager::Shared;
 use super::questions::LeaderEndpoint;
 use crate::partition::{ReplicaLog, timestamp};
 use crate::remote::RemoteLogManager;
 
 /// Initial retry backoff, which doubles after each attempt.
-const PAUSE_MIN: Duration = Duration::from_millis(100);
+const BACKOFF_MIN: Duration = Duration::from_millis(100);
 /// Maximum retry backoff.
-const PAUSE_MAX: Duration = Duration::from_secs(5);
+const BACKOFF_MAX: Duration = Duration::from_secs(5);
 
 /// The task that rebuilds one follower from remote storage.
-pub(super) struct StartFromStore {
+pub(super) struct RemoteBootstrap {
     pub remote: Arc<RemoteLogManager>,
     pub shared: Arc<Shared>,
     pub leader: NodeId,
@@ -33,9 +33,9 @@ pub(super) struct StartFromStore {
     pub log_end: i64,
 }
 
-impl StartFromStore {
+impl RemoteBootstrap {
     /// Spawns the task and pauses fetching until the log has been rebuilt or no longer needs to be.
-    pub fn spawn(self, fetcher: Arc<Followed>) {
+    pub fn spawn(self, fetcher: Arc<FollowedPartitions>) {
         let FollowedPartition { partition, leader_epoch, .. } = &self.followed;
         let id = partition.key();
         let leader_epoch = *leader_epoch;
@@ -55,15 +55,15 @@ impl StartFromStore {
 
     async fn run(&self) {
         let log = self.log();
-        let mut backoff = ExponentialBackoff::new(PAUSE_MIN, PAUSE_MAX);
+        let mut backoff = ExponentialBackoff::new(BACKOFF_MIN, BACKOFF_MAX);
         let topic = log.partition.topic();
         let partition = log.partition.index();
         while log.with_log(|log| log.tiering().is_some()) == Some(true) {
-            let outcome = self.remote.starts.run(self.attempt(&log)).await;
-            let failure = outcome.err().filter(|error| !matches!(error, Error::Over));
-            self.remote.accounts.add(topic, |counts| {
-                counts.start_requests += 1;
-                counts.start_errors += u64::from(failure.is_some());
+            let outcome = self.remote.bootstraps.run(self.attempt(&log)).await;
+            let failure = outcome.err().filter(|error| !matches!(error, Error::Cancelled));
+            self.remote.accounting.add(topic, |counts| {
+                counts.bootstrap_requests += 1;
+                counts.bootstrap_errors += u64::from(failure.is_some());
             });
             let Some(failure) = failure else { return };
             log.report(&failure);
@@ -99,7 +99,7 @@ impl StartFromStore {
         let id = log.partition.remote_id();
         let start = LeaderStart { log_start, fetch_from };
         let epoch_end = |leader_epoch| leader.epoch_end(leader_epoch);
-        self.remote.storage.start_from_store(&id, log, start, epoch_end).await.map(drop)
+        self.remote.storage.bootstrap_follower(&id, log, start, epoch_end).await.map(drop)
     }
 
     fn log(&self) -> ReplicaLog {

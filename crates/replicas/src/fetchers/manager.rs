@@ -16,7 +16,7 @@ use tokio::task::AbortHandle;
 
 use super::connections::{BrokerConnections, BrokerListener};
 use super::fetcher::Fetcher;
-use super::followed::{Followed, FollowedPartition};
+use super::followed::{FollowedPartitions, FollowedPartition};
 use crate::cluster::Cluster;
 use crate::partition::Partition;
 use crate::replica_manager::ReplicaManager;
@@ -47,12 +47,12 @@ const BACKOFF: Duration = Duration::from_millis(50);
 impl FetcherConfig {
     /// Reads the settings of a broker's fetchers.
     #[must_use]
-    pub fn of(values: &BrokerValues) -> Self {
+    pub fn from_config(values: &BrokerValues) -> Self {
         let backoff = "replica.fetch.backoff.ms";
-        let given = values.duration(backoff).filter(|_| values.is_given(backoff));
+        let configured = values.duration(backoff).filter(|_| values.is_configured(backoff));
         Self {
             fetchers: values.size("num.replica.fetchers"),
-            backoff: given.unwrap_or(BACKOFF),
+            backoff: configured.unwrap_or(BACKOFF),
             wait_max_ms: values.int("replica.fetch.wait.max.ms"),
             bytes_min: values.int("replica.fetch.min.bytes"),
             partition_bytes_max: values.int("replica.fetch.max.bytes"),
@@ -84,7 +84,7 @@ pub(crate) struct ReplicaFetchers {
 struct State {
     /// Number of fetchers for each leader.
     count: usize,
-    fetchers: HashMap<FetcherId, (Arc<Followed>, AbortHandle)>,
+    fetchers: HashMap<FetcherId, (Arc<FollowedPartitions>, AbortHandle)>,
     by_partition: HashMap<TopicIdPartition, FetcherId>,
     /// True once the broker is shutting down. Logs created after that are not fetched.
     is_stopped: bool,
@@ -157,7 +157,7 @@ impl ReplicaFetchers {
         if state.is_stopped {
             return;
         }
-        let fetcher = is_other.then(|| (leader, number_of(id, state.count)));
+        let fetcher = is_other.then(|| (leader, fetcher_index(id, state.count)));
         if let Some(former) = state.by_partition.get(&id).copied()
             && Some(former) != fetcher
         {
@@ -172,7 +172,7 @@ impl ReplicaFetchers {
     }
 
     /// Stops fetching a partition.
-    pub(crate) fn leave(&self, partition: &Partition) {
+    pub(crate) fn unfollow(&self, partition: &Partition) {
         self.state.lock().forget(partition.key());
     }
 
@@ -200,9 +200,9 @@ impl ReplicaFetchers {
         }
     }
 
-    fn start(&self, id: FetcherId) -> (Arc<Followed>, AbortHandle) {
+    fn start(&self, id: FetcherId) -> (Arc<FollowedPartitions>, AbortHandle) {
         let (leader, number) = id;
-        let followed = Arc::<Followed>::default();
+        let followed = Arc::<FollowedPartitions>::default();
         let fetcher = Fetcher::new(leader, number, Arc::clone(&followed), Arc::clone(&self.shared));
         let task = self.runtime.spawn(fetcher.run());
         (followed, task.abort_handle())
@@ -210,7 +210,7 @@ impl ReplicaFetchers {
 }
 
 /// Returns the index of the fetcher that handles a partition.
-fn number_of(id: TopicIdPartition, count: usize) -> usize {
+fn fetcher_index(id: TopicIdPartition, count: usize) -> usize {
     let bytes = id.topic_id.as_bytes().iter();
     let topic = bytes.fold(0usize, |hash, byte| hash.wrapping_mul(31).wrapping_add((*byte).into()));
     topic.wrapping_add(usize::try_from(id.partition).unwrap_or(0)) % count
@@ -252,10 +252,10 @@ mod tests {
             fetchers.state.lock().fetchers.len()
         };
         let id = fixture.create_replicated("t", 1, &[], &[BROKER, 2], &[BROKER, 2]);
-        fixture.lead_elsewhere(id, 2);
+        fixture.move_leadership(id, 2);
         assert_eq!(fetchers(), 1);
         partitions.stop_following();
-        fixture.lead_elsewhere(id, 2);
+        fixture.move_leadership(id, 2);
         assert_eq!(fetchers(), 0);
     }
 }

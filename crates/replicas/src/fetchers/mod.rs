@@ -21,6 +21,6 @@ mod manager;
 mod questions;
 mod session;
 
-pub use connections::{BrokerConnections, BrokerListener, ConnectionFailure};
+pub use connections::{BrokerConnections, BrokerListener, BrokerConnectionError};
 pub use manager::FetcherConfig;
 pub(crate) use manager::ReplicaFetchers;

@@ -27,7 +27,7 @@ impl LeaderEndpoint<'_> {
         let level = shared.cluster.image().metadata_version().unwrap_or_default();
         let version = connection
             .newest_version::<ListOffsetsRequest>(&(0..=level.list_offsets_version()))
-            .map_err(text)?;
+            .map_err(error_message)?;
         let partition = ListOffsetsPartition {
             partition_index: followed.partition.index(),
             current_leader_epoch: followed.leader_epoch.0,
@@ -45,16 +45,16 @@ impl LeaderEndpoint<'_> {
             ..ListOffsetsRequest::default()
         };
         let timeout = shared.config.request_timeout;
-        let response = connection.call(&request, version, timeout).await.map_err(text)?;
+        let response = connection.call(&request, version, timeout).await.map_err(error_message)?;
         let found = response.topics.first().and_then(|topic| topic.partitions.first());
-        answer(found.map(|found| (found.error_code, found.offset)))
+        to_result(found.map(|found| (found.error_code, found.offset)))
     }
 
     /// Requests the end of a leader epoch. Returns `None` if the leader does not know the epoch.
     pub async fn epoch_end(&self, leader_epoch: LeaderEpoch) -> Result<Option<EpochEnd>, String> {
         let Self { shared, connection, followed } = self;
         let version =
-            connection.newest_version::<OffsetForLeaderEpochRequest>(&(3..=4)).map_err(text)?;
+            connection.newest_version::<OffsetForLeaderEpochRequest>(&(3..=4)).map_err(error_message)?;
         let partition = OffsetForLeaderPartition {
             partition: followed.partition.index(),
             current_leader_epoch: followed.leader_epoch.0,
@@ -72,9 +72,9 @@ impl LeaderEndpoint<'_> {
             ..OffsetForLeaderEpochRequest::default()
         };
         let timeout = shared.config.request_timeout;
-        let response = connection.call(&request, version, timeout).await.map_err(text)?;
+        let response = connection.call(&request, version, timeout).await.map_err(error_message)?;
         let found = response.topics.first().and_then(|topic| topic.partitions.first());
-        answer(found.map(|found| {
+        to_result(found.map(|found| {
             let end = EpochEnd {
                 leader_epoch: LeaderEpoch(found.leader_epoch),
                 end_offset: found.end_offset,
@@ -84,7 +84,7 @@ impl LeaderEndpoint<'_> {
     }
 }
 
-fn answer<T>(found: Option<(i16, T)>) -> Result<T, String> {
+fn to_result<T>(found: Option<(i16, T)>) -> Result<T, String> {
     let (code, value) = found.ok_or("an empty response")?;
     match ErrorCode::from_code(code) {
         ErrorCode::None => Ok(value),
@@ -92,6 +92,6 @@ fn answer<T>(found: Option<(i16, T)>) -> Result<T, String> {
     }
 }
 
-fn text(error: Error) -> String {
+fn error_message(error: Error) -> String {
     error.to_string()
 }

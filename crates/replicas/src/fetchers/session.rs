@@ -23,7 +23,7 @@ pub(super) struct RequestedPartition {
 pub(super) struct SessionRequest {
     pub id: i32,
     pub epoch: i32,
-    pub named: Vec<(TopicIdPartition, RequestedPartition)>,
+    pub to_send: Vec<(TopicIdPartition, RequestedPartition)>,
     /// Partitions to remove from the session.
     pub forgotten: Vec<TopicIdPartition>,
 }
@@ -41,27 +41,27 @@ impl FetchSession {
     /// Builds the next request for the given partitions.
     pub(super) fn request(
         &mut self,
-        wanted: BTreeMap<TopicIdPartition, RequestedPartition>,
+        requested: BTreeMap<TopicIdPartition, RequestedPartition>,
     ) -> SessionRequest {
         let is_new = self.epoch == INITIAL_EPOCH;
         let has_changed = |(id, partition): &(&TopicIdPartition, &RequestedPartition)| {
             is_new || self.sent.get(*id) != Some(*partition)
         };
-        let named = wanted.iter().filter(has_changed).map(|(id, partition)| (*id, *partition));
-        let forgotten = self.sent.keys().filter(|id| !is_new && !wanted.contains_key(*id));
+        let to_send = requested.iter().filter(has_changed).map(|(id, partition)| (*id, *partition));
+        let forgotten = self.sent.keys().filter(|id| !is_new && !requested.contains_key(*id));
         let request = SessionRequest {
             id: self.id,
             epoch: self.epoch,
-            named: named.collect(),
+            to_send: to_send.collect(),
             forgotten: forgotten.copied().collect(),
         };
-        self.sent = wanted;
+        self.sent = requested;
         request
     }
 
     /// Records the session ID of a successful response. A leader whose cache is full returns no
     /// session.
-    pub(super) fn answered(&mut self, id: i32) {
+    pub(super) fn on_response(&mut self, id: i32) {
         self.epoch = match id {
             NO_SESSION => INITIAL_EPOCH,
             _ => next_epoch(self.epoch),
@@ -71,7 +71,7 @@ impl FetchSession {
 
     /// Resets the session after an error. The next request closes the old session if the leader
     /// still has it.
-    pub(super) fn failed(&mut self) {
+    pub(super) fn on_failure(&mut self) {
         self.epoch = INITIAL_EPOCH;
     }
 }
@@ -98,7 +98,7 @@ mod tests {
 
     fn names(request: &SessionRequest) -> (Vec<i32>, Vec<i32>) {
         let forgotten = request.forgotten.iter().map(|id| id.partition);
-        (request.named.iter().map(|(id, _)| id.partition).collect(), forgotten.collect())
+        (request.to_send.iter().map(|(id, _)| id.partition).collect(), forgotten.collect())
     }
 
     #[test]
@@ -106,15 +106,15 @@ mod tests {
         let mut session = FetchSession::default();
         let first = session.request(partitions(&[(0, 5), (1, 5)]));
         assert_eq!((first.id, first.epoch, names(&first)), (0, 0, (vec![0, 1], vec![])));
-        session.answered(77);
+        session.on_response(77);
         let second = session.request(partitions(&[(0, 5), (1, 6), (2, 0)]));
         assert_eq!((second.id, second.epoch, names(&second)), (77, 1, (vec![1, 2], vec![])));
-        session.answered(77);
+        session.on_response(77);
         let third = session.request(partitions(&[(1, 6)]));
         assert_eq!((third.epoch, names(&third)), (2, (vec![], vec![0, 2])));
-        session.failed();
-        let anew = session.request(partitions(&[(1, 6)]));
-        assert_eq!((anew.id, anew.epoch, names(&anew)), (77, 0, (vec![1], vec![])));
+        session.on_failure();
+        let after_reset = session.request(partitions(&[(1, 6)]));
+        assert_eq!((after_reset.id, after_reset.epoch, names(&after_reset)), (77, 0, (vec![1], vec![])));
     }
 
     #[test]
@@ -123,7 +123,7 @@ mod tests {
         for _ in 0..2 {
             let request = session.request(partitions(&[(0, 5)]));
             assert_eq!((request.id, request.epoch, names(&request).0), (0, 0, vec![0]));
-            session.answered(NO_SESSION);
+            session.on_response(NO_SESSION);
         }
     }
 }

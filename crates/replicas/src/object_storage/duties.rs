@@ -15,19 +15,19 @@ use tokio::time::{Instant, sleep, timeout};
 use super::LogStoreManager;
 use super::jobs::{FENCED, LeaderJobs};
 use super::leader::LeaderTask;
-use super::progress::{Phase, Progress};
-use crate::partition::{LedLog, StoreDuty};
+use super::progress::{StoragePhase, StorageTaskProgress};
+use crate::partition::{LeaderLogHandle, StorageTaskSpec};
 use crate::{Partition, ReplicaManager};
 
 /// Maximum time between reconciliations.
-const REVIEW_INTERVAL: Duration = Duration::from_secs(10);
+const RECONCILE_INTERVAL_MAX: Duration = Duration::from_secs(10);
 /// Minimum time between reconciliations, because each one scans all partitions and changes come in
 /// bursts.
-const REVIEW_PAUSE: Duration = Duration::from_millis(20);
+const RECONCILE_INTERVAL_MIN: Duration = Duration::from_millis(20);
 
 /// The per-partition tasks.
 #[derive(Debug, Default)]
-pub(super) struct Duties {
+pub(super) struct PartitionTasks {
     pub changed: Notify,
     tasks: Mutex<HashMap<TopicIdPartition, Task>>,
 }
@@ -35,9 +35,9 @@ pub(super) struct Duties {
 /// One partition's task, which is aborted on drop.
 #[derive(Debug)]
 struct Task {
-    log: Arc<LedLog>,
-    duty: StoreDuty,
-    progress: Arc<Mutex<Progress>>,
+    log: Arc<LeaderLogHandle>,
+    task_spec: StorageTaskSpec,
+    progress: Arc<Mutex<StorageTaskProgress>>,
     handle: AbortHandle,
     _jobs: Arc<LeaderJobs>,
 }
@@ -48,31 +48,31 @@ impl Drop for Task {
     }
 }
 
-impl Duties {
+impl PartitionTasks {
     /// Returns each partition that has a task, with the task's progress.
-    pub fn progress(&self) -> Vec<(Arc<Partition>, Progress)> {
-        let of = |task: &Task| (Arc::clone(&task.log.partition), *task.progress.lock());
-        self.tasks.lock().values().map(of).collect()
+    pub fn progress(&self) -> Vec<(Arc<Partition>, StorageTaskProgress)> {
+        let task_progress = |task: &Task| (Arc::clone(&task.log.partition), *task.progress.lock());
+        self.tasks.lock().values().map(task_progress).collect()
     }
 
     /// Requests an immediate snapshot of every non-diskless partition, and waits until each has
     /// succeeded or failed.
     pub async fn catch_up(&self) {
-        let begun = Instant::now();
-        let is_due = |(partition, progress): &(Arc<Partition>, Progress)| {
-            progress.phase == Phase::Snapshots
-                && progress.as_of < begun
+        let started_at = Instant::now();
+        let is_due = |(partition, progress): &(Arc<Partition>, StorageTaskProgress)| {
+            progress.phase == StoragePhase::Snapshots
+                && progress.as_of < started_at
                 && !progress.is_failing
                 && progress.lag(partition).is_some()
         };
-        let has_no_journal = |task: &&Task| !task.duty.is_diskless;
+        let has_no_journal = |task: &&Task| !task.task_spec.is_diskless;
         self.tasks
             .lock()
             .values()
             .filter(has_no_journal)
-            .for_each(|task| task.log.wants_snapshot());
+            .for_each(|task| task.log.request_snapshot());
         while self.progress().iter().any(is_due) {
-            sleep(REVIEW_PAUSE).await;
+            sleep(RECONCILE_INTERVAL_MIN).await;
         }
     }
 
@@ -80,33 +80,33 @@ impl Duties {
     /// disabled, and waits until each has succeeded or failed. Without them, the next leader would
     /// drop the records for which the last snapshot refers to those segments.
     pub async fn replace_remote_segments(&self) {
-        let is_due = |(partition, progress): &(Arc<Partition>, Progress)| {
+        let is_due = |(partition, progress): &(Arc<Partition>, StorageTaskProgress)| {
             !progress.is_failing && partition.awaits_full_snapshot()
         };
         for (partition, _) in self.progress().into_iter().filter(is_due) {
             self.request_snapshot(&partition);
         }
         while self.progress().iter().any(is_due) {
-            sleep(REVIEW_PAUSE).await;
+            sleep(RECONCILE_INTERVAL_MIN).await;
         }
     }
 
     /// Makes the task of a partition write a snapshot without waiting for the interval.
     pub fn request_snapshot(&self, partition: &Partition) {
         if let Some(task) = self.tasks.lock().get(&partition.key()) {
-            task.log.wants_snapshot();
+            task.log.request_snapshot();
         }
     }
 
     /// Counts the partitions that have changed since their last snapshot and have neither a journal
     /// nor a new leader.
     pub fn count_outdated_snapshots(&self) -> usize {
-        let is_behind = |(partition, progress): &(Arc<Partition>, Progress)| {
-            matches!(progress.phase, Phase::Snapshots | Phase::Switching)
+        let is_outdated = |(partition, progress): &(Arc<Partition>, StorageTaskProgress)| {
+            matches!(progress.phase, StoragePhase::Snapshots | StoragePhase::Switching)
                 && progress.lag(partition).is_some()
-                && partition.store_duty().is_some()
+                && partition.storage_task_spec().is_some()
         };
-        self.progress().into_iter().filter(is_behind).count()
+        self.progress().into_iter().filter(is_outdated).count()
     }
 }
 
@@ -117,36 +117,36 @@ impl LogStoreManager {
         let fenced_job = self.remote.jobs.job(&FENCED);
         loop {
             let Some(replicas) = replicas.upgrade() else { return };
-            self.review(&replicas);
+            self.reconcile(&replicas);
             let fenced = replicas.all().into_iter().filter(|partition| partition.is_fenced());
             let error =
                 "object storage has a leader with a higher epoch than this broker's metadata";
             fenced_job.finish_round(fenced.map(|partition| (partition.remote_id(), error)));
             drop(replicas);
             self.warn_of_stalls(&mut warned_at);
-            sleep(REVIEW_PAUSE).await;
-            let _ = timeout(REVIEW_INTERVAL, self.duties.changed.notified()).await;
+            sleep(RECONCILE_INTERVAL_MIN).await;
+            let _ = timeout(RECONCILE_INTERVAL_MAX, self.partition_tasks.changed.notified()).await;
         }
     }
 
     /// Starts and stops tasks to match the partitions' roles and settings.
-    pub(super) fn review(self: &Arc<Self>, replicas: &ReplicaManager) {
+    pub(super) fn reconcile(self: &Arc<Self>, replicas: &ReplicaManager) {
         // Hold the lock throughout, so that an older reconciliation never undoes a newer one.
-        let mut tasks = self.duties.tasks.lock();
+        let mut tasks = self.partition_tasks.tasks.lock();
         // Acting on stale metadata could fence the current leader.
-        if !replicas.is_caught_up() || *self.is_ending.borrow() {
+        if !replicas.is_caught_up() || *self.is_shutting_down.borrow() {
             return;
         }
         let mut former = std::mem::take(&mut *tasks);
         let mut due = Vec::new();
         for partition in replicas.all() {
-            let Some(duty) = partition.store_duty() else { continue };
+            let Some(task_spec) = partition.storage_task_spec() else { continue };
             let id = partition.key();
             let is_same =
-                |task: &Task| task.duty == duty && Arc::ptr_eq(&task.log.partition, &partition);
+                |task: &Task| task.task_spec == task_spec && Arc::ptr_eq(&task.log.partition, &partition);
             match former.remove(&id).filter(is_same) {
                 Some(task) => drop(tasks.insert(id, task)),
-                None => due.push((id, partition, duty)),
+                None => due.push((id, partition, task_spec)),
             }
         }
         drop(former);
@@ -156,17 +156,17 @@ impl LogStoreManager {
         // Create all tasks before starting any, so that failovers from the same journal share one
         // fence.
         let new: Vec<_> = (due.iter())
-            .map(|(id, partition, duty)| {
-                let is_failover = duty.is_diskless && replicas.cluster.failovers.contains(*id);
-                LeaderTask::new(self, partition, *duty, metadata_offset, is_failover)
+            .map(|(id, partition, task_spec)| {
+                let is_failover = task_spec.is_diskless && replicas.cluster.failovers.contains(*id);
+                LeaderTask::new(self, partition, *task_spec, metadata_offset, is_failover)
             })
             .collect();
-        for ((id, _, duty), task) in due.into_iter().zip(new) {
+        for ((id, _, task_spec), task) in due.into_iter().zip(new) {
             let log = task.log();
             let progress = task.progress();
             let jobs = task.jobs();
-            let handle = self.remote.spawn(task.run(self.is_ending.subscribe()));
-            tasks.insert(id, Task { log, duty, progress, handle, _jobs: jobs });
+            let handle = self.remote.spawn(task.run(self.is_shutting_down.subscribe()));
+            tasks.insert(id, Task { log, task_spec, progress, handle, _jobs: jobs });
         }
     }
 }

@@ -2,7 +2,7 @@
 
 use ottla_supervision::{Job, JobKind, JobMonitor};
 
-use super::progress::Phase;
+use super::progress::StoragePhase;
 
 const SNAPSHOT: JobKind = JobKind {
     name: "partition-snapshot",
@@ -68,11 +68,11 @@ impl LeaderJobs {
     }
 
     /// Returns the job that a leader in this phase is doing.
-    pub fn of(&self, phase: Phase) -> &Job {
+    pub fn for_phase(&self, phase: StoragePhase) -> &Job {
         match phase {
-            Phase::TakingOver => &self.recovery,
-            Phase::Switching => &self.claim,
-            Phase::Diskless | Phase::Snapshots => &self.snapshot,
+            StoragePhase::Recovering => &self.recovery,
+            StoragePhase::Switching => &self.claim,
+            StoragePhase::Diskless | StoragePhase::Snapshots => &self.snapshot,
         }
     }
 }

@@ -10,21 +10,21 @@ use tokio::time::{Instant, sleep, sleep_until};
 use super::LogStoreManager;
 use super::jobs::{JOURNAL_TRIM, JOURNAL_UPLOAD};
 use super::retries::Retries;
-use crate::partition::LedLog;
+use crate::partition::LeaderLogHandle;
 
 /// Maximum backoff between upload attempts. Producers are blocked until an attempt succeeds.
-const UPLOAD_PAUSE_MAX: Duration = Duration::from_secs(1);
+const UPLOAD_BACKOFF_MAX: Duration = Duration::from_secs(1);
 /// How often journal objects that are covered by snapshots are deleted.
 const TRIM_INTERVAL: Duration = Duration::from_secs(5);
 
 /// A handle through which a partition requests a journal upload.
-pub(crate) struct Uploads {
+pub(crate) struct UploadHandle {
     /// Weak, since the journal holds its partitions.
-    journal: Weak<Journal<LedLog>>,
+    journal: Weak<Journal<LeaderLogHandle>>,
     partition: PartitionId,
 }
 
-impl Uploads {
+impl UploadHandle {
     /// Includes the partition in the next upload.
     pub fn wake(&self) {
         if let Some(journal) = self.journal.upgrade() {
@@ -33,7 +33,7 @@ impl Uploads {
     }
 }
 
-impl fmt::Debug for Uploads {
+impl fmt::Debug for UploadHandle {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         formatter.debug_tuple("Uploads").field(&self.partition).finish()
     }
@@ -41,26 +41,26 @@ impl fmt::Debug for Uploads {
 
 impl LogStoreManager {
     /// Returns a partition's upload handle. The first call starts the journal's background tasks.
-    pub(super) fn uploads(self: &Arc<Self>, partition: PartitionId) -> Uploads {
+    pub(super) fn uploads(self: &Arc<Self>, partition: PartitionId) -> UploadHandle {
         self.journal_started.call_once(|| {
             self.remote.spawn(Arc::clone(self).upload());
             self.remote.spawn(Arc::clone(self).trim());
         });
-        Uploads { journal: Arc::downgrade(&self.journal), partition }
+        UploadHandle { journal: Arc::downgrade(&self.journal), partition }
     }
 
     async fn upload(self: Arc<Self>) {
-        let mut retries = Retries::new(UPLOAD_PAUSE_MAX);
+        let mut retries = Retries::new(UPLOAD_BACKOFF_MAX);
         let job = self.remote.jobs.job(&JOURNAL_UPLOAD);
         loop {
             self.journal.wait().await;
             let due = loop {
-                let begun = Instant::now();
+                let started_at = Instant::now();
                 let failure = match self.journal.upload().await {
-                    Ok(None) => break begun,
+                    Ok(None) => break started_at,
                     Ok(Some(uploaded)) => {
-                        self.counts.lock().uploaded(uploaded.bytes, begun.elapsed());
-                        break begun + self.intervals.borrow().upload;
+                        self.counts.lock().uploaded(uploaded.bytes, started_at.elapsed());
+                        break started_at + self.intervals.borrow().upload;
                     }
                     Err(failure) => failure,
                 };
@@ -73,10 +73,10 @@ impl LogStoreManager {
                          acknowledge records until then; hint: check object storage"
                     );
                 }
-                retries.pause().await;
+                retries.back_off().await;
             };
             job.succeeded("");
-            if retries.succeeded() {
+            if retries.on_success() {
                 tracing::info!("journal uploads have resumed");
             }
             if due > Instant::now() {
@@ -95,7 +95,7 @@ impl LogStoreManager {
             let outcome = self.journal.trim().await;
             job.report("", &outcome);
             match outcome {
-                Ok(()) => _ = retries.succeeded(),
+                Ok(()) => _ = retries.on_success(),
                 Err(failure) if retries.is_warning_due() => tracing::warn!(
                     error = &failure as &dyn std::error::Error,
                     "cannot delete old journal objects, will retry"

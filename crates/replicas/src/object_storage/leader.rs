@@ -21,9 +21,9 @@ use tokio::time::{Instant, sleep_until, timeout};
 
 use super::LogStoreManager;
 use super::jobs::LeaderJobs;
-use super::progress::{Extent, Phase, Progress};
+use super::progress::{CommittedRange, StoragePhase, StorageTaskProgress};
 use super::retries::Retries;
-use crate::partition::{LedLog, Partition, StoreDuty};
+use crate::partition::{LeaderLogHandle, Partition, StorageTaskSpec};
 
 /// Maximum number of bytes that a claim should upload while clients wait. A larger log is first
 /// uploaded through snapshots.
@@ -32,7 +32,7 @@ const CLAIM_BYTES_MAX: u64 = 32 << 20;
 /// caught up with its producers.
 const CATCH_UP_ROUNDS_MAX: usize = 20;
 /// Maximum retry backoff.
-const PAUSE_MAX: Duration = Duration::from_secs(3);
+const BACKOFF_MAX: Duration = Duration::from_secs(3);
 /// Maximum number of attempts at the final snapshot.
 const FINAL_SNAPSHOT_ATTEMPTS_MAX: usize = 3;
 
@@ -40,10 +40,10 @@ const FINAL_SNAPSHOT_ATTEMPTS_MAX: usize = 3;
 pub(super) struct LeaderTask {
     manager: Arc<LogStoreManager>,
     leadership: Leadership,
-    duty: StoreDuty,
-    log: Arc<LedLog>,
-    leader: Leader<LedLog>,
-    progress: Arc<Mutex<Progress>>,
+    task_spec: StorageTaskSpec,
+    log: Arc<LeaderLogHandle>,
+    leader: Leader<LeaderLogHandle>,
+    progress: Arc<Mutex<StorageTaskProgress>>,
     retries: Retries,
     jobs: Arc<LeaderJobs>,
     /// True if the controller has moved the partition here because it read a claim.
@@ -57,38 +57,38 @@ impl LeaderTask {
     pub fn new(
         manager: &Arc<LogStoreManager>,
         partition: &Arc<Partition>,
-        duty: StoreDuty,
+        task_spec: StorageTaskSpec,
         metadata_offset: i64,
         is_failover: bool,
     ) -> Self {
-        let leader_epoch = duty.leader_epoch;
-        let log = Arc::new(LedLog::in_epoch(partition, leader_epoch));
+        let leader_epoch = task_spec.leader_epoch;
+        let log = Arc::new(LeaderLogHandle::in_epoch(partition, leader_epoch));
         let leadership =
             Leadership { partition: partition.remote_id(), leader_epoch, metadata_offset };
         let mut leader =
             Leader::new(Arc::clone(&manager.journal), leadership.clone(), Arc::clone(&log));
-        let phase = if partition.is_withheld() {
-            Phase::TakingOver
-        } else if duty.is_diskless {
-            Phase::Switching
+        let phase = if partition.is_serving_blocked() {
+            StoragePhase::Recovering
+        } else if task_spec.is_diskless {
+            StoragePhase::Switching
         } else {
-            Phase::Snapshots
+            StoragePhase::Snapshots
         };
-        if phase == Phase::TakingOver {
-            leader.expect_take_over();
+        if phase == StoragePhase::Recovering {
+            leader.register_failover();
         }
         if is_failover {
             leader.require_claim();
         }
         let jobs = Arc::new(LeaderJobs::new(&manager.remote.jobs));
         let progress =
-            Progress { phase, as_of: Instant::now(), extent: Extent::default(), is_failing: false };
+            StorageTaskProgress { phase, as_of: Instant::now(), committed_range: CommittedRange::default(), is_failing: false };
         let progress = Arc::new(Mutex::new(progress));
-        let retries = Retries::new(PAUSE_MAX);
+        let retries = Retries::new(BACKOFF_MAX);
         Self {
             manager: Arc::clone(manager),
             leadership,
-            duty,
+            task_spec,
             log,
             leader,
             progress,
@@ -105,29 +105,29 @@ impl LeaderTask {
         Arc::clone(&self.jobs)
     }
 
-    pub fn log(&self) -> Arc<LedLog> {
+    pub fn log(&self) -> Arc<LeaderLogHandle> {
         Arc::clone(&self.log)
     }
 
-    pub fn progress(&self) -> Arc<Mutex<Progress>> {
+    pub fn progress(&self) -> Arc<Mutex<StorageTaskProgress>> {
         Arc::clone(&self.progress)
     }
 
     /// Runs until the task is aborted or the broker shuts down.
-    pub async fn run(mut self, mut is_ending: watch::Receiver<bool>) {
-        let ending = async { drop(is_ending.wait_for(|is_ending| *is_ending).await) };
+    pub async fn run(mut self, mut is_shutting_down: watch::Receiver<bool>) {
+        let ending = async { drop(is_shutting_down.wait_for(|is_shutting_down| *is_shutting_down).await) };
         tokio::select! {
             biased;
             () = ending => {}
             () = self.lead() => return,
         }
-        if self.phase() == Phase::TakingOver || !self.duty.gets_snapshots {
+        if self.phase() == StoragePhase::Recovering || !self.task_spec.snapshots_enabled {
             return;
         }
-        self.retries = Retries::new(PAUSE_MAX);
+        self.retries = Retries::new(BACKOFF_MAX);
         for _ in 0..FINAL_SNAPSHOT_ATTEMPTS_MAX {
             let Err(failure) = self.snapshot().await else { return };
-            if matches!(failure, Error::Over) || !self.may_retry(failure).await {
+            if matches!(failure, Error::Cancelled) || !self.may_retry(failure).await {
                 return;
             }
         }
@@ -138,13 +138,13 @@ impl LeaderTask {
         loop {
             let phase = self.phase();
             let outcome = match phase {
-                Phase::TakingOver => self.take_over().await,
-                Phase::Switching => self.switch().await,
-                Phase::Snapshots if !self.duty.gets_snapshots => return,
-                Phase::Snapshots | Phase::Diskless => self.round().await,
+                StoragePhase::Recovering => self.fail_over().await,
+                StoragePhase::Switching => self.switch_to_diskless().await,
+                StoragePhase::Snapshots if !self.task_spec.snapshots_enabled => return,
+                StoragePhase::Snapshots | StoragePhase::Diskless => self.round().await,
             };
             match outcome {
-                Ok(()) => self.succeeded(phase),
+                Ok(()) => self.on_success(phase),
                 Err(failure) => {
                     if !self.may_retry(failure).await {
                         return;
@@ -155,24 +155,24 @@ impl LeaderTask {
     }
 
     /// Recovers the log from object storage and starts serving the partition.
-    async fn take_over(&mut self) -> Result<(), Error> {
+    async fn fail_over(&mut self) -> Result<(), Error> {
         let manager = Arc::clone(&self.manager);
         let next = manager.claims.run(self.recover_log()).await?;
-        self.log.serve()?;
+        self.log.complete_failover()?;
         self.progress.lock().phase = next;
         let partition = &self.leadership.partition;
-        let leader_epoch = self.duty.leader_epoch;
+        let leader_epoch = self.task_spec.leader_epoch;
         let log_end = self.log.with_log(|log| log.log_end_offset());
-        if next != Phase::Switching {
+        if next != StoragePhase::Switching {
             tracing::info!(%partition, leader_epoch = leader_epoch.0, log_end, "partition taken over from the store");
         }
         Ok(())
     }
 
-    async fn recover_log(&mut self) -> Result<Phase, Error> {
-        if !self.duty.is_diskless {
+    async fn recover_log(&mut self) -> Result<StoragePhase, Error> {
+        if !self.task_spec.is_diskless {
             self.leader.recover().await?;
-            return Ok(Phase::Snapshots);
+            return Ok(StoragePhase::Snapshots);
         }
         // Without a claim, no leader has completed the switch to diskless, so the local disks have
         // all records. Clients should not have to wait for the whole log to be uploaded.
@@ -186,16 +186,16 @@ impl LeaderTask {
             let journal = Arc::clone(&self.manager.journal);
             let log = Arc::clone(&self.log);
             self.leader = Leader::new(journal, self.leadership.clone(), log);
-            return Ok(Phase::Switching);
+            return Ok(StoragePhase::Switching);
         }
-        self.log.wait_for_journal(self.manager.uploads(self.leadership.partition.clone()))?;
-        self.leader.take_over().await?;
-        Ok(Phase::Diskless)
+        self.log.enable_journaling(self.manager.uploads(self.leadership.partition.clone()))?;
+        self.leader.fail_over().await?;
+        Ok(StoragePhase::Diskless)
     }
 
     /// Claims the journal for a partition that is already serving. This happens when
     /// `ottla.diskless.enable` is turned on, and in each later leader epoch.
-    async fn switch(&mut self) -> Result<(), Error> {
+    async fn switch_to_diskless(&mut self) -> Result<(), Error> {
         if !self.log.waits_for_journal() {
             // This also verifies that object storage works before acknowledgments depend on it.
             for _ in 0..CATCH_UP_ROUNDS_MAX {
@@ -203,34 +203,34 @@ impl LeaderTask {
                     break;
                 }
             }
-            self.log.wait_for_journal(self.manager.uploads(self.leadership.partition.clone()))?;
+            self.log.enable_journaling(self.manager.uploads(self.leadership.partition.clone()))?;
         }
         self.manager.claims.run(self.leader.claim()).await?;
-        self.progress.lock().phase = Phase::Diskless;
+        self.progress.lock().phase = StoragePhase::Diskless;
         let partition = &self.leadership.partition;
-        let leader_epoch = self.duty.leader_epoch;
+        let leader_epoch = self.task_spec.leader_epoch;
         tracing::info!(%partition, leader_epoch = leader_epoch.0, "partition is diskless: all acknowledged records are in object storage");
         Ok(())
     }
 
     /// Writes a snapshot, and waits until the next one is due.
     async fn round(&mut self) -> Result<(), Error> {
-        let begun = Instant::now();
+        let started_at = Instant::now();
         let mut intervals = self.manager.intervals.subscribe();
-        let accounts = Arc::clone(&self.manager.remote.accounts);
+        let accounts = Arc::clone(&self.manager.remote.accounting);
         // Diskless snapshots count toward the copy quota but do not wait for it, because the
         // journal grows until they are written.
-        if !self.duty.is_diskless && self.progress_now().lag(&self.log.partition).is_some() {
+        if !self.task_spec.is_diskless && self.progress_now().lag(&self.log.partition).is_some() {
             let interval = intervals.borrow().snapshot;
-            let _ = timeout(interval, accounts.copy_turn()).await;
+            let _ = timeout(interval, accounts.wait_for_copy_quota()).await;
         }
         self.snapshot().await?;
-        self.succeeded(self.phase());
+        self.on_success(self.phase());
         loop {
-            let due = begun + intervals.borrow_and_update().snapshot;
+            let due = started_at + intervals.borrow_and_update().snapshot;
             tokio::select! {
                 () = sleep_until(due) => return Ok(()),
-                () = self.log.snapshot_wanted.notified() => return Ok(()),
+                () = self.log.snapshot_requested.notified() => return Ok(()),
                 _ = intervals.changed() => {}
             }
         }
@@ -239,32 +239,32 @@ impl LeaderTask {
     /// Writes a snapshot if anything has changed. Returns the number of bytes uploaded.
     async fn snapshot(&mut self) -> Result<u64, Error> {
         let as_of = Instant::now();
-        let extent = self.log.with_log(Extent::of).ok_or(Error::Over)?;
+        let committed_range = self.log.with_log(CommittedRange::from_log).ok_or(Error::Cancelled)?;
         let mut bytes = 0;
         let mut needs_remote_segments = false;
         // A log that never had a record is restored without a snapshot.
-        if self.duty.is_diskless
-            || extent != Extent::default()
+        if self.task_spec.is_diskless
+            || committed_range != CommittedRange::default()
             || self.has_discarded_snapshot().await
         {
             let pool = match self.phase() {
-                Phase::Diskless => &self.manager.diskless_snapshots,
+                StoragePhase::Diskless => &self.manager.diskless_snapshots,
                 _ => &self.manager.snapshots,
             };
             let snapshot = pool.run(self.leader.snapshot()).await?;
             bytes = snapshot.bytes;
             needs_remote_segments = snapshot.needs_remote_segments;
-            self.manager.remote.accounts.count_copied(bytes);
+            self.manager.remote.accounting.count_copied(bytes);
             let mut counts = self.manager.counts.lock();
             counts.snapshots += u64::from(snapshot.is_written);
             counts.snapshot_bytes += bytes;
         }
         if !needs_remote_segments {
-            self.log.snapshot_has_all_records();
+            self.log.mark_snapshot_full();
         }
         let mut progress = self.progress.lock();
         progress.as_of = as_of;
-        progress.extent = extent;
+        progress.committed_range = committed_range;
         progress.is_failing = false;
         Ok(bytes)
     }
@@ -280,7 +280,7 @@ impl LeaderTask {
         let describe = self.manager.store.describe(&self.leadership.partition);
         // After a failure, the next round checks again.
         let Ok(stored) = self.manager.snapshots.run(describe).await else { return false };
-        let leader_epoch = self.duty.leader_epoch;
+        let leader_epoch = self.task_spec.leader_epoch;
         self.may_have_discarded_snapshot = stored.is_some_and(|stored| {
             let distance = leader_epoch.0.saturating_sub(stored.leader_epoch.0);
             stored.log_end > 0 && (distance == 0 || distance >= LEADER_EPOCH_GAP)
@@ -288,9 +288,9 @@ impl LeaderTask {
         self.may_have_discarded_snapshot
     }
 
-    fn succeeded(&mut self, phase: Phase) {
-        self.jobs.of(phase).succeeded(&self.leadership.partition);
-        if self.retries.succeeded() {
+    fn on_success(&mut self, phase: StoragePhase) {
+        self.jobs.for_phase(phase).succeeded(&self.leadership.partition);
+        if self.retries.on_success() {
             tracing::info!(partition = %self.leadership.partition, "object storage requests for a partition are succeeding again");
         }
     }
@@ -298,25 +298,25 @@ impl LeaderTask {
     /// Logs a failure and backs off. Returns false if this leader must stop writing.
     async fn may_retry(&mut self, failure: Error) -> bool {
         self.progress.lock().is_failing = true;
-        let may_retry = self.note(&failure);
+        let may_retry = self.record_failure(&failure);
         if may_retry {
-            self.retries.pause().await;
+            self.retries.back_off().await;
         }
         may_retry
     }
 
-    fn note(&mut self, failure: &Error) -> bool {
+    fn record_failure(&mut self, failure: &Error) -> bool {
         let partition = &self.leadership.partition;
         let phase = self.phase();
         let error = failure as &dyn std::error::Error;
         match failure {
             // The task is about to be replaced, or the log is offline.
-            Error::Over => {}
+            Error::Cancelled => {}
             Error::Superseded { .. } => {
-                if phase == Phase::TakingOver || self.log.waits_for_journal() {
-                    self.log.fenced();
+                if phase == StoragePhase::Recovering || self.log.waits_for_journal() {
+                    self.log.on_fenced();
                 } else {
-                    self.jobs.of(phase).failed(partition, failure);
+                    self.jobs.for_phase(phase).failed(partition, failure);
                     tracing::warn!(
                         %partition, error,
                         "no more snapshots in this leader epoch: object storage has a snapshot \
@@ -330,19 +330,19 @@ impl LeaderTask {
                 if let Error::Log(error) = other {
                     self.log.partition.report(error);
                 }
-                self.manager.counts.lock().failed(phase);
-                self.jobs.of(phase).failed(partition, other);
+                self.manager.counts.lock().on_failure(phase);
+                self.jobs.for_phase(phase).failed(partition, other);
                 match phase {
                     _ if !self.retries.is_warning_due() => {}
-                    Phase::TakingOver => tracing::warn!(
+                    StoragePhase::Recovering => tracing::warn!(
                         %partition, error,
                         "cannot recover a partition from object storage, will retry: it is \
                          unavailable until then; hint: check object storage"
                     ),
-                    Phase::Switching => {
+                    StoragePhase::Switching => {
                         tracing::warn!(%partition, error, "cannot claim the journal for a diskless partition yet, will retry");
                     }
-                    Phase::Diskless | Phase::Snapshots => {
+                    StoragePhase::Diskless | StoragePhase::Snapshots => {
                         tracing::warn!(%partition, error, "cannot write a snapshot, will retry");
                     }
                 }
@@ -355,11 +355,11 @@ impl LeaderTask {
         self.log.with_log(|log| log.size() > CLAIM_BYTES_MAX) == Some(true)
     }
 
-    fn phase(&self) -> Phase {
+    fn phase(&self) -> StoragePhase {
         self.progress_now().phase
     }
 
-    fn progress_now(&self) -> Progress {
+    fn progress_now(&self) -> StorageTaskProgress {
         *self.progress.lock()
     }
 }

@@ -4,7 +4,7 @@ use std::fmt;
 use std::sync::{Arc, Once};
 use std::time::Duration;
 
-use ottla_diskless::{Journal, JournalId, LogStore, Parts};
+use ottla_diskless::{Journal, JournalId, LogStore, LogStoreDependencies};
 use ottla_ids::BrokerEpoch;
 use ottla_metadata::config::BrokerValues;
 use ottla_metadata::config::tiering::{SNAPSHOT_INTERVAL, UPLOAD_INTERVAL};
@@ -14,8 +14,8 @@ use tokio::sync::watch;
 use tokio::time::timeout;
 
 use super::LogStoreCounts;
-use super::duties::Duties;
-use crate::partition::LedLog;
+use super::duties::PartitionTasks;
+use crate::partition::LeaderLogHandle;
 use crate::remote::{Pool, RemoteLogManager};
 use crate::{Partition, ReplicaManager};
 
@@ -45,7 +45,7 @@ pub(crate) struct LogStoreManager {
     /// Tiered storage, whose runtime and quota are shared.
     pub(super) remote: Arc<RemoteLogManager>,
     pub(super) store: Arc<LogStore>,
-    pub(super) journal: Arc<Journal<LedLog>>,
+    pub(super) journal: Arc<Journal<LeaderLogHandle>>,
     pub(super) journal_started: Once,
     pub(super) intervals: watch::Sender<Intervals>,
     pub(super) snapshots: Pool,
@@ -54,9 +54,9 @@ pub(crate) struct LogStoreManager {
     pub(super) diskless_snapshots: Pool,
     pub(super) claims: Pool,
     pub(super) counts: Mutex<LogStoreCounts>,
-    pub(super) duties: Duties,
+    pub(super) partition_tasks: PartitionTasks,
     /// True once the final snapshots are due. Every partition's task holds a receiver.
-    pub(super) is_ending: watch::Sender<bool>,
+    pub(super) is_shutting_down: watch::Sender<bool>,
 }
 
 /// The currently configured intervals.
@@ -72,12 +72,12 @@ impl ReplicaManager {
     /// changes go through [`ReplicaManager::configure`].
     pub fn start_log_store(self: &Arc<Self>, parts: LogStoreParts, values: &BrokerValues) {
         let Some(remote) = self.cluster.remote.load_full() else { return };
-        let store = Arc::new(LogStore::new(Parts {
+        let store = Arc::new(LogStore::new(LogStoreDependencies {
             store: parts.store,
             clock: Arc::clone(&self.environment.clock),
             random: Arc::clone(&self.environment.random),
             cluster_id: parts.cluster_id,
-            catalogue: Some(Arc::clone(remote.storage.catalogue())),
+            catalog: Some(Arc::clone(remote.storage.catalog())),
         }));
         let id = JournalId { node_id: self.broker_id(), broker_epoch: parts.broker_epoch };
         let manager = Arc::new(LogStoreManager {
@@ -85,13 +85,13 @@ impl ReplicaManager {
             journal: Arc::new(Journal::new(Arc::clone(&store), id)),
             store,
             journal_started: Once::new(),
-            intervals: watch::Sender::new(Intervals::of(values)),
+            intervals: watch::Sender::new(Intervals::from_config(values)),
             snapshots: Pool::new(SNAPSHOTS_MAX),
             diskless_snapshots: Pool::new(SNAPSHOTS_MAX),
             claims: Pool::new(CLAIMS_MAX),
             counts: Mutex::default(),
-            duties: Duties::default(),
-            is_ending: watch::Sender::new(false),
+            partition_tasks: PartitionTasks::default(),
+            is_shutting_down: watch::Sender::new(false),
         });
         self.cluster.log_store.store(Some(Arc::clone(&manager)));
         manager.remote.spawn(Arc::clone(&manager).supervise(Arc::downgrade(self)));
@@ -102,9 +102,9 @@ impl ReplicaManager {
     /// cluster shuts down, the next leader may exit before it learns which records are committed.
     pub async fn catch_up_snapshots(&self) {
         let Some(manager) = self.cluster.log_store.load_full() else { return };
-        manager.review(self);
-        let _ = timeout(HANDOVER_SNAPSHOTS_TIMEOUT, manager.duties.catch_up()).await;
-        let replaced = manager.duties.replace_remote_segments();
+        manager.reconcile(self);
+        let _ = timeout(HANDOVER_SNAPSHOTS_TIMEOUT, manager.partition_tasks.catch_up()).await;
+        let replaced = manager.partition_tasks.replace_remote_segments();
         if timeout(LAST_SNAPSHOTS_TIMEOUT, replaced).await.is_err() {
             tracing::warn!(
                 "shutting down before the local records of a topic whose tiering was disabled \
@@ -119,10 +119,10 @@ impl ReplicaManager {
     /// [`ReplicaManager::stop_remote_storage`].
     pub async fn write_last_snapshots(&self) {
         let Some(manager) = self.cluster.log_store.load_full() else { return };
-        manager.review(self);
-        manager.is_ending.send_replace(true);
-        let _ = timeout(LAST_SNAPSHOTS_TIMEOUT, manager.is_ending.closed()).await;
-        let partitions = manager.duties.count_outdated_snapshots();
+        manager.reconcile(self);
+        manager.is_shutting_down.send_replace(true);
+        let _ = timeout(LAST_SNAPSHOTS_TIMEOUT, manager.is_shutting_down.closed()).await;
+        let partitions = manager.partition_tasks.count_outdated_snapshots();
         if partitions > 0 {
             tracing::warn!(
                 partitions,
@@ -137,23 +137,23 @@ impl ReplicaManager {
 impl LogStoreManager {
     /// Applies the current settings.
     pub fn configure(&self, values: &BrokerValues) {
-        let intervals = Intervals::of(values);
+        let intervals = Intervals::from_config(values);
         self.intervals.send_if_modified(|known| std::mem::replace(known, intervals) != intervals);
     }
 
     /// Makes the leader of a partition write a snapshot without waiting for the interval.
     pub fn request_snapshot(&self, partition: &Partition) {
-        self.duties.request_snapshot(partition);
+        self.partition_tasks.request_snapshot(partition);
     }
 
     /// Requests that the tasks be reconciled with the partitions' roles and settings.
-    pub fn request_review(&self) {
-        self.duties.changed.notify_one();
+    pub fn request_reconcile(&self) {
+        self.partition_tasks.changed.notify_one();
     }
 }
 
 impl Intervals {
-    fn of(values: &BrokerValues) -> Self {
+    fn from_config(values: &BrokerValues) -> Self {
         Self {
             snapshot: values.duration(SNAPSHOT_INTERVAL).unwrap_or(DISKLESS_SNAPSHOT_INTERVAL),
             upload: values.duration(UPLOAD_INTERVAL).unwrap_or_default(),

@@ -31,5 +31,5 @@ pub use manager::LogStoreParts;
 pub use report::{LogStoreCounts, LogStoreReport, StoredTopicReport};
 
 pub(crate) use failovers::Failovers;
-pub(crate) use journal::Uploads;
+pub(crate) use journal::UploadHandle;
 pub(crate) use manager::LogStoreManager;

@@ -10,13 +10,13 @@ use crate::Partition;
 
 /// Time without progress, in addition to the snapshot interval, before a warning is logged. The
 /// warning repeats at this interval.
-const STALL: Duration = Duration::from_secs(5 * 60);
+const STALL_THRESHOLD: Duration = Duration::from_secs(5 * 60);
 
 /// The phase of a leader's object storage task.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Phase {
+pub(super) enum StoragePhase {
     /// The partition is being recovered from object storage and is unavailable.
-    TakingOver,
+    Recovering,
     /// The partition is configured as diskless but has not claimed the journal in this leader
     /// epoch.
     Switching,
@@ -28,34 +28,34 @@ pub(super) enum Phase {
 
 /// The state of a task, for metrics and warnings.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Progress {
-    pub phase: Phase,
+pub(super) struct StorageTaskProgress {
+    pub phase: StoragePhase,
     /// The last time that the snapshot was up to date, or else the task's start time.
     pub as_of: Instant,
     /// The committed records at that time.
-    pub extent: Extent,
+    pub committed_range: CommittedRange,
     /// True from a failure until the next snapshot.
     pub is_failing: bool,
 }
 
 /// Start and end of a log's committed records.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) struct Extent {
+pub(super) struct CommittedRange {
     start: i64,
     end: i64,
 }
 
-impl Extent {
-    pub fn of(log: &mut Log) -> Self {
+impl CommittedRange {
+    pub fn from_log(log: &mut Log) -> Self {
         Self { start: log.log_start_offset(), end: log.high_watermark() }
     }
 }
 
-impl Progress {
+impl StorageTaskProgress {
     /// Returns an upper bound on the age of changes that are not in a snapshot, or `None` if there
     /// are none.
     pub fn lag(&self, partition: &Partition) -> Option<Duration> {
-        let has_changed = partition.with_log(Extent::of)? != self.extent;
+        let has_changed = partition.with_log(CommittedRange::from_log)? != self.committed_range;
         has_changed.then(|| self.as_of.elapsed())
     }
 }
@@ -63,14 +63,14 @@ impl Progress {
 impl LogStoreManager {
     /// Logs a rate-limited warning about partitions whose snapshot or failover is overdue.
     pub(super) fn warn_of_stalls(&self, warned_at: &mut Option<Instant>) {
-        if warned_at.is_some_and(|at| at.elapsed() < STALL) {
+        if warned_at.is_some_and(|at| at.elapsed() < STALL_THRESHOLD) {
             return;
         }
-        let limit = STALL.saturating_add(self.intervals.borrow().snapshot);
-        let mut stalled = self.duties.progress();
+        let limit = STALL_THRESHOLD.saturating_add(self.intervals.borrow().snapshot);
+        let mut stalled = self.partition_tasks.progress();
         stalled.retain(|(partition, progress)| {
             progress.as_of.elapsed() > limit
-                && (progress.phase == Phase::TakingOver || progress.lag(partition).is_some())
+                && (progress.phase == StoragePhase::Recovering || progress.lag(partition).is_some())
         });
         let oldest = stalled.iter().min_by_key(|(_, progress)| progress.as_of);
         let Some((partition, progress)) = oldest else { return };

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::progress::Phase;
+use super::progress::StoragePhase;
 use crate::ReplicaManager;
 
 /// The current state of a broker's snapshots and journal.
@@ -39,7 +39,7 @@ pub struct StoredTopicReport {
     /// An upper bound on the age of changes that are not in a snapshot.
     pub snapshot_lag: Duration,
     /// Partitions that are unavailable until they have been recovered from object storage.
-    pub taking_over: u64,
+    pub recovering: u64,
     /// Diskless partitions that are serving but have not claimed the journal in their leader epoch.
     pub unclaimed: u64,
     /// Diskless partitions that have claimed the journal, so that all acknowledged records are in
@@ -56,10 +56,10 @@ impl LogStoreCounts {
         self.upload_time += time;
     }
 
-    pub(super) fn failed(&mut self, phase: Phase) {
+    pub(super) fn on_failure(&mut self, phase: StoragePhase) {
         match phase {
-            Phase::TakingOver | Phase::Switching => self.claim_errors += 1,
-            Phase::Diskless | Phase::Snapshots => self.snapshot_errors += 1,
+            StoragePhase::Recovering | StoragePhase::Switching => self.claim_errors += 1,
+            StoragePhase::Diskless | StoragePhase::Snapshots => self.snapshot_errors += 1,
         }
     }
 }
@@ -70,16 +70,16 @@ impl ReplicaManager {
     pub fn log_store_report(&self) -> Option<LogStoreReport> {
         let manager = self.cluster.log_store.load_full()?;
         let mut by_topic: BTreeMap<Arc<str>, StoredTopicReport> = BTreeMap::new();
-        for (partition, progress) in manager.duties.progress() {
+        for (partition, progress) in manager.partition_tasks.progress() {
             let topic = by_topic.entry(Arc::clone(partition.topic())).or_default();
             let lag = progress.lag(&partition).unwrap_or_default();
             topic.snapshot_lag = topic.snapshot_lag.max(lag);
             topic.unjournaled_bytes += partition.unjournaled_bytes();
             match progress.phase {
-                Phase::TakingOver => topic.taking_over += 1,
-                Phase::Switching => topic.unclaimed += 1,
-                Phase::Diskless => topic.claimed += 1,
-                Phase::Snapshots => {}
+                StoragePhase::Recovering => topic.recovering += 1,
+                StoragePhase::Switching => topic.unclaimed += 1,
+                StoragePhase::Diskless => topic.claimed += 1,
+                StoragePhase::Snapshots => {}
             }
         }
         let counts = *manager.counts.lock();

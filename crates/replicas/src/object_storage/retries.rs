@@ -6,7 +6,7 @@ use ottla_time::ExponentialBackoff;
 use tokio::time::{Instant, sleep};
 
 /// Initial backoff, which doubles after each consecutive failure.
-const FIRST_PAUSE: Duration = Duration::from_millis(50);
+const INITIAL_BACKOFF: Duration = Duration::from_millis(50);
 /// Interval between warnings while failures continue.
 const WARNING_INTERVAL: Duration = Duration::from_secs(5 * 60);
 
@@ -18,8 +18,8 @@ pub(super) struct Retries {
 }
 
 impl Retries {
-    pub fn new(pause_max: Duration) -> Self {
-        Self { backoff: ExponentialBackoff::new(FIRST_PAUSE, pause_max), warned_at: None }
+    pub fn new(backoff_max: Duration) -> Self {
+        Self { backoff: ExponentialBackoff::new(INITIAL_BACKOFF, backoff_max), warned_at: None }
     }
 
     /// Returns true for the first failure and then once per warning interval.
@@ -32,12 +32,12 @@ impl Retries {
     }
 
     /// Sleeps until the next attempt.
-    pub async fn pause(&mut self) {
+    pub async fn back_off(&mut self) {
         sleep(self.backoff.next_delay()).await;
     }
 
     /// Resets the backoff. Returns true if a warning had been logged.
-    pub fn succeeded(&mut self) -> bool {
+    pub fn on_success(&mut self) -> bool {
         self.backoff.reset();
         self.warned_at.take().is_some()
     }

@@ -11,19 +11,19 @@ use std::sync::Arc;
 use bytes::Bytes;
 use ottla_ids::{LeaderEpoch, NodeId};
 use ottla_log::{
-    AppendError, AppendOrigin, Appended, Committed, Durability, LeaderAppend, Log, Offsets,
-    RecordError, Refusal, Verification, VerificationGuard, Verifying,
+    AppendError, AppendOrigin, AppendInfo, DurablePosition, Durability, LeaderAppendOptions, Log, Offsets,
+    RecordError, AppendRejection, Verification, VerificationGuard, VerificationRequest,
 };
 use ottla_wire::ErrorCode;
 
 use super::Partition;
-use super::state::State;
+use super::state::PartitionState;
 use crate::cluster::Cluster;
 use crate::waiters::ENOUGH;
 
 /// Options for an append.
 #[derive(Clone, Copy, Debug)]
-pub struct Append {
+pub struct AppendOptions {
     pub origin: AppendOrigin,
     /// The producer's `acks`. -1 enforces `min.insync.replicas`.
     pub required_acks: i16,
@@ -36,7 +36,7 @@ pub struct Append {
 
 /// The reason why records were not appended.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct AppendFailure {
+pub struct PartitionAppendError {
     pub code: ErrorCode,
     pub message: String,
     /// True if the response includes the message. As in Kafka, few errors do.
@@ -46,10 +46,10 @@ pub struct AppendFailure {
     pub log_start_offset: i64,
 }
 
-impl AppendFailure {
+impl PartitionAppendError {
     /// Creates a failure with the error code's default message.
     #[must_use]
-    pub fn of(code: ErrorCode) -> Self {
+    pub fn from_code(code: ErrorCode) -> Self {
         let message = code.message().to_owned();
         Self {
             code,
@@ -60,8 +60,8 @@ impl AppendFailure {
         }
     }
 
-    fn refused(refusal: Refusal, log: &Log) -> Self {
-        let Refusal { code, message, record_errors } = refusal;
+    fn from_rejection(error: AppendRejection, log: &Log) -> Self {
+        let AppendRejection { code, message, record_errors } = error;
         let includes_message = !record_errors.is_empty();
         Self {
             code,
@@ -82,8 +82,8 @@ impl Partition {
     pub fn append(
         self: &Arc<Self>,
         records: Bytes,
-        append: Append,
-    ) -> Result<Appended, AppendFailure> {
+        append: AppendOptions,
+    ) -> Result<AppendInfo, PartitionAppendError> {
         self.append_in(None, records, append)
     }
 
@@ -96,8 +96,8 @@ impl Partition {
         self: &Arc<Self>,
         leader_epoch: LeaderEpoch,
         records: Bytes,
-        append: Append,
-    ) -> Result<Appended, AppendFailure> {
+        append: AppendOptions,
+    ) -> Result<AppendInfo, PartitionAppendError> {
         self.append_in(Some(leader_epoch), records, append)
     }
 
@@ -105,15 +105,15 @@ impl Partition {
         self: &Arc<Self>,
         leader_epoch: Option<LeaderEpoch>,
         records: Bytes,
-        append: Append,
-    ) -> Result<Appended, AppendFailure> {
+        append: AppendOptions,
+    ) -> Result<AppendInfo, PartitionAppendError> {
         let broker_id = self.identity.broker_id;
         let validated = self.policy.load().validate(records, append.origin, append.now_ms);
         let mut state = self.state.lock();
         // Leadership and ISR errors take precedence over validation errors.
-        state.leader_log(broker_id).map_err(AppendFailure::of)?;
+        state.leader_log(broker_id).map_err(PartitionAppendError::from_code)?;
         if leader_epoch.is_some_and(|epoch| epoch != state.leadership.leader_epoch()) {
-            return Err(AppendFailure::of(ErrorCode::NotLeaderOrFollower));
+            return Err(PartitionAppendError::from_code(ErrorCode::NotLeaderOrFollower));
         }
         let enough_replicas = state.isr_len() >= state.min_isr();
         // Object storage acts as a diskless partition's replica. Markers are still accepted so that
@@ -121,42 +121,42 @@ impl Partition {
         let is_journal_backlog_full =
             state.stored.is_full() && append.origin == AppendOrigin::Client;
         if append.required_acks == -1 && !enough_replicas || is_journal_backlog_full {
-            return Err(AppendFailure::of(ErrorCode::NotEnoughReplicas));
+            return Err(PartitionAppendError::from_code(ErrorCode::NotEnoughReplicas));
         }
-        let options = LeaderAppend {
+        let options = LeaderAppendOptions {
             leader_epoch: state.leadership.leader_epoch(),
             now_ms: append.now_ms,
             transaction_version: append.transaction_version,
             verification: append.verification,
         };
-        let log = state.leader_log(broker_id).map_err(AppendFailure::of)?;
-        let batches = validated.map_err(|refusal| AppendFailure::refused(refusal, log))?;
+        let log = state.leader_log(broker_id).map_err(PartitionAppendError::from_code)?;
+        let batches = validated.map_err(|error| PartitionAppendError::from_rejection(error, log))?;
         let appended = match log.append_as_leader(batches, options) {
             Ok(appended) => appended,
-            Err(AppendError::Refused(refusal)) => return Err(AppendFailure::refused(refusal, log)),
-            Err(AppendError::Fault(error)) => {
+            Err(AppendError::Rejected(error)) => return Err(PartitionAppendError::from_rejection(error, log)),
+            Err(AppendError::Storage(error)) => {
                 let is_offline = log.is_offline();
                 drop(state);
                 // A full disk blocks only appends. Reads continue, so no waiters need to be woken.
                 if is_offline {
-                    self.failed(&error);
+                    self.on_failure(&error);
                 }
-                return Err(AppendFailure::of(ErrorCode::KafkaStorageError));
+                return Err(PartitionAppendError::from_code(ErrorCode::KafkaStorageError));
             }
         };
-        let has_room = log.has_room();
+        let has_padding = log.has_padding();
         if !appended.duplicate {
-            state.stored.changed(appended.bytes);
+            state.stored.request_upload(appended.bytes);
         }
-        let flush_is_due = state.flush_is_due();
+        let is_flush_due = state.is_flush_due();
         let progress = state.advance(&self.cluster);
         let is_replicated = state.leadership.is_replicated();
         drop(state);
         self.counters.appended(&appended);
-        if flush_is_due {
+        if is_flush_due {
             self.request_flush();
         }
-        if has_room {
+        if has_padding {
             self.request_trim();
         }
         if is_replicated {
@@ -165,8 +165,8 @@ impl Partition {
         match progress {
             Ok(progress) => self.wake_waiters(progress, appended.bytes),
             Err(error) => {
-                self.failed(&error);
-                return Err(AppendFailure::of(ErrorCode::KafkaStorageError));
+                self.on_failure(&error);
+                return Err(PartitionAppendError::from_code(ErrorCode::KafkaStorageError));
             }
         }
         Ok(appended)
@@ -176,21 +176,21 @@ impl Partition {
     ///
     /// # Errors
     /// Returns the error that [`Partition::append`] would return.
-    pub fn would_append(&self, records: Bytes, append: Append) -> Result<(), AppendFailure> {
+    pub fn would_append(&self, records: Bytes, append: AppendOptions) -> Result<(), PartitionAppendError> {
         let validated = self.policy.load().validate(records, append.origin, append.now_ms);
         let mut state = self.state.lock();
-        let options = LeaderAppend {
+        let options = LeaderAppendOptions {
             leader_epoch: state.leadership.leader_epoch(),
             now_ms: append.now_ms,
             transaction_version: append.transaction_version,
             verification: append.verification,
         };
-        let log = state.leader_log(self.identity.broker_id).map_err(AppendFailure::of)?;
-        let batches = validated.map_err(|refusal| AppendFailure::refused(refusal, log))?;
+        let log = state.leader_log(self.identity.broker_id).map_err(PartitionAppendError::from_code)?;
+        let batches = validated.map_err(|error| PartitionAppendError::from_rejection(error, log))?;
         match log.would_append(&batches, options) {
             Ok(()) => Ok(()),
-            Err(AppendError::Refused(refusal)) => Err(AppendFailure::refused(refusal, log)),
-            Err(AppendError::Fault(_)) => Err(AppendFailure::of(ErrorCode::KafkaStorageError)),
+            Err(AppendError::Rejected(error)) => Err(PartitionAppendError::from_rejection(error, log)),
+            Err(AppendError::Storage(_)) => Err(PartitionAppendError::from_code(ErrorCode::KafkaStorageError)),
         }
     }
 
@@ -201,7 +201,7 @@ impl Partition {
     /// Returns a leadership error or `KAFKA_STORAGE_ERROR`.
     pub fn verify(
         &self,
-        request: Verifying,
+        request: VerificationRequest,
         now_ms: i64,
     ) -> Result<Option<VerificationGuard>, ErrorCode> {
         let mut state = self.state.lock();
@@ -226,7 +226,7 @@ impl Partition {
     /// unless the records were committed anyway.
     pub fn is_acknowledged(
         &self,
-        appended: &Appended,
+        appended: &AppendInfo,
         required_acks: i16,
     ) -> Result<bool, ErrorCode> {
         let mut state = self.state.lock();
@@ -241,7 +241,7 @@ impl Partition {
 
     /// Returns true if another broker is now the leader and, as far as is known, has the appended
     /// records and may still commit them.
-    pub fn may_still_commit(&self, appended: &Appended) -> bool {
+    pub fn may_still_commit(&self, appended: &AppendInfo) -> bool {
         let state = self.state.lock();
         state.leadership.follows(self.identity.broker_id) && state.is_committed(appended).is_none()
     }
@@ -263,29 +263,29 @@ impl Partition {
 
     /// Returns true if the backlog for the disk or object storage is so large that producers must
     /// wait before sending more.
-    pub fn is_behind(&self) -> bool {
+    pub fn is_backlogged(&self) -> bool {
         let state = self.state.lock();
-        state.log.as_ref().is_some_and(Log::is_behind) || state.stored.is_behind()
+        state.log.as_ref().is_some_and(Log::is_backlogged) || state.stored.is_backlogged()
     }
 
     /// Records that the WAL has committed appended records.
-    pub(crate) fn journaled(&self, committed: Committed) {
-        let _ = self.with_log(|log| log.journaled(committed));
-        self.durable_end_moved(committed.bytes);
+    pub(crate) fn on_wal_commit(&self, committed: DurablePosition) {
+        let _ = self.with_log(|log| log.on_wal_commit(committed));
+        self.on_durable_end_moved(committed.bytes);
     }
 
     /// Advances the high watermark after at most `bytes` more bytes have become durable.
-    pub(super) fn durable_end_moved(&self, bytes: u64) {
+    pub(super) fn on_durable_end_moved(&self, bytes: u64) {
         let progress = self.state.lock().advance(&self.cluster);
         match progress {
             Ok(progress) => self.wake_waiters(progress, bytes),
-            Err(error) => self.failed(&error),
+            Err(error) => self.on_failure(&error),
         }
     }
 
     /// Wakes waiters after `bytes` bytes of records were appended or became durable.
-    fn wake_waiters(&self, progress: Progress, bytes: u64) {
-        let Progress { high_watermark, durable_end, stable_moved } = progress;
+    fn wake_waiters(&self, progress: AppendProgress, bytes: u64) {
+        let AppendProgress { high_watermark, durable_end, stable_moved } = progress;
         if high_watermark.is_some() {
             let bytes = i64::try_from(bytes).unwrap_or(ENOUGH);
             // The end of a transaction makes all records that it held back readable at once.
@@ -298,7 +298,7 @@ impl Partition {
 }
 
 /// The progress of a partition after an append or a flush.
-struct Progress {
+struct AppendProgress {
     /// The high watermark, if it moved.
     high_watermark: Option<i64>,
     /// The end offset of the records on disk, if acknowledgments wait for the disk.
@@ -307,13 +307,13 @@ struct Progress {
     stable_moved: bool,
 }
 
-impl State {
+impl PartitionState {
     /// Raises the high watermark as far as the in-sync replicas allow.
-    fn advance(&mut self, cluster: &Cluster) -> Result<Progress, ottla_log::Error> {
+    fn advance(&mut self, cluster: &Cluster) -> Result<AppendProgress, ottla_log::Error> {
         let stable_before = self.stable_gap();
         let high_watermark = self.advance_high_watermark(cluster)?;
         let relying = |log: &&Log| log.config().durability == Durability::Fsync;
-        Ok(Progress {
+        Ok(AppendProgress {
             high_watermark,
             durable_end: self.log.as_ref().filter(relying).map(Log::durable_end),
             stable_moved: stable_before > 0 && self.stable_gap() < stable_before,
@@ -323,13 +323,13 @@ impl State {
     /// Returns whether an append is committed (`true`) or lost (`false`), regardless of the current
     /// leader, or `None` if that is undecided. This relies on an offset and a leader epoch
     /// identifying the same record on all replicas.
-    fn is_committed(&self, appended: &Appended) -> Option<bool> {
+    fn is_committed(&self, appended: &AppendInfo) -> Option<bool> {
         let log = self.log.as_ref().filter(|log| !log.is_offline());
         let last = appended.last_offset;
-        let is_there = |log: &&Log| {
+        let is_present = |log: &&Log| {
             last < log.log_end_offset() && log.epoch_for_offset(last) == Some(appended.leader_epoch)
         };
-        match log.filter(is_there) {
+        match log.filter(is_present) {
             Some(log) => (last < log.high_watermark()).then_some(true),
             None => Some(false),
         }
@@ -350,13 +350,13 @@ impl State {
                 flush_messages == i64::MAX || offset - log.recovery_point() < flush_messages
             }
         };
-        if required_acks == -1 && is_committed && self.largest_isr_len() < self.min_isr() {
+        if required_acks == -1 && is_committed && self.maximal_isr_len() < self.min_isr() {
             return Err(ErrorCode::NotEnoughReplicasAfterAppend);
         }
         Ok(is_committed && is_flushed && self.stored.acknowledged_end() >= offset)
     }
 
-    pub(super) fn flush_is_due(&self) -> bool {
+    pub(super) fn is_flush_due(&self) -> bool {
         let flush_messages = self.settings.log.flush_messages;
         self.log.as_ref().is_some_and(|log| {
             // Flush closed segments promptly to keep crash recovery short.

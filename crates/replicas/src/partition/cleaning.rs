@@ -4,7 +4,7 @@ use parking_lot::{Condvar, Mutex};
 
 /// The compaction lock of one log.
 #[derive(Debug, Default)]
-pub(super) struct Cleaning {
+pub(super) struct CleaningLock {
     state: Mutex<State>,
     ended: Condvar,
 }
@@ -13,17 +13,17 @@ pub(super) struct Cleaning {
 struct State {
     is_running: bool,
     /// True once the log is being closed or removed, after which no compaction may begin.
-    is_over: bool,
+    is_cancelled: bool,
 }
 
 /// A guard that grants the exclusive right to compact a log.
 #[derive(Debug)]
-pub(crate) struct CleaningGuard<'a>(&'a Cleaning);
+pub(crate) struct CleaningGuard<'a>(&'a CleaningLock);
 
-impl Cleaning {
-    pub(super) fn begin(&self) -> Option<CleaningGuard<'_>> {
+impl CleaningLock {
+    pub(super) fn try_acquire(&self) -> Option<CleaningGuard<'_>> {
         let mut state = self.state.lock();
-        if state.is_running || state.is_over {
+        if state.is_running || state.is_cancelled {
             return None;
         }
         state.is_running = true;
@@ -35,9 +35,9 @@ impl Cleaning {
     }
 
     /// Prevents further compactions and waits for the current compaction to stop.
-    pub(super) fn end(&self) {
+    pub(super) fn cancel_and_wait(&self) {
         let mut state = self.state.lock();
-        state.is_over = true;
+        state.is_cancelled = true;
         while state.is_running {
             self.ended.wait(&mut state);
         }
@@ -46,8 +46,8 @@ impl Cleaning {
 
 impl CleaningGuard<'_> {
     /// Returns true if the compaction should stop because the log is being closed or removed.
-    pub(crate) fn is_over(&self) -> bool {
-        self.0.state.lock().is_over
+    pub(crate) fn is_cancelled(&self) -> bool {
+        self.0.state.lock().is_cancelled
     }
 }
 
@@ -67,24 +67,24 @@ mod tests {
 
     #[test]
     fn one_compaction_runs_at_a_time_and_none_after_the_end() {
-        let cleaning = Arc::new(Cleaning::default());
-        let turn = cleaning.begin().expect("no compaction is running");
-        assert!(cleaning.begin().is_none());
+        let cleaning = Arc::new(CleaningLock::default());
+        let cleaning_guard = cleaning.try_acquire().expect("no compaction is running");
+        assert!(cleaning.try_acquire().is_none());
         let ended = Arc::new(AtomicBool::new(false));
         std::thread::scope(|scope| {
             let other = Arc::clone(&cleaning);
             let flag = Arc::clone(&ended);
             scope.spawn(move || {
-                other.end();
+                other.cancel_and_wait();
                 flag.store(true, Ordering::Release);
             });
-            while !turn.is_over() {
+            while !cleaning_guard.is_cancelled() {
                 std::thread::yield_now();
             }
             assert!(!ended.load(Ordering::Acquire), "the end waits for the turn");
-            drop(turn);
+            drop(cleaning_guard);
         });
         assert!(ended.load(Ordering::Acquire));
-        assert!(cleaning.begin().is_none());
+        assert!(cleaning.try_acquire().is_none());
     }
 }

@@ -2,7 +2,7 @@
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use ottla_log::Appended;
+use ottla_log::AppendInfo;
 
 macro_rules! counters {
     ($($(#[$doc:meta])* $name:ident,)*) => {
@@ -60,7 +60,7 @@ counters! {
 }
 
 impl Counters {
-    pub(super) fn appended(&self, appended: &Appended) {
+    pub(super) fn appended(&self, appended: &AppendInfo) {
         if !appended.duplicate {
             let records = u64::try_from(appended.record_count).unwrap_or(0);
             self.messages_in.fetch_add(records, Ordering::Relaxed);

@@ -44,8 +44,8 @@ impl Flusher {
     /// # Errors
     /// Fails if the thread cannot be spawned.
     pub(crate) fn start(clock: Arc<dyn Clock>) -> io::Result<Self> {
-        let (queue, asked) = channel();
-        let work = move || FlushThread { clock, asked, untrimmed: Vec::new() }.run();
+        let (queue, receiver) = channel();
+        let work = move || FlushThread { clock, receiver, untrimmed: Vec::new() }.run();
         thread::Builder::new().name("ottla-flush".to_owned()).spawn(work)?;
         Ok(Self(queue))
     }
@@ -54,7 +54,7 @@ impl Flusher {
 /// The queued work of the thread.
 struct FlushThread {
     clock: Arc<dyn Clock>,
-    asked: Receiver<Task>,
+    receiver: Receiver<Task>,
     untrimmed: Vec<Weak<Partition>>,
 }
 
@@ -64,9 +64,9 @@ impl FlushThread {
         loop {
             let task = if self.untrimmed.is_empty() {
                 trim_at = Instant::now() + TRIM_INTERVAL;
-                self.asked.recv().map_err(RecvTimeoutError::from)
+                self.receiver.recv().map_err(RecvTimeoutError::from)
             } else {
-                self.asked.recv_timeout(trim_at.saturating_duration_since(Instant::now()))
+                self.receiver.recv_timeout(trim_at.saturating_duration_since(Instant::now()))
             };
             match task {
                 Ok(Task::Flush(partition)) => {
@@ -81,7 +81,7 @@ impl FlushThread {
             if Instant::now() >= trim_at {
                 let now_ms = self.clock.now_ms();
                 self.untrimmed.retain(|partition| {
-                    partition.upgrade().is_some_and(|partition| partition.trim_room(now_ms))
+                    partition.upgrade().is_some_and(|partition| partition.trim_padding(now_ms))
                 });
                 trim_at = Instant::now() + TRIM_INTERVAL;
             }
@@ -93,18 +93,18 @@ impl Partition {
     /// Queues a sync of the log.
     pub(crate) fn request_flush(self: &Arc<Self>) {
         if !self.queued_tasks.flush.swap(true, Ordering::AcqRel) {
-            self.ask(Task::Flush(Arc::downgrade(self)));
+            self.enqueue(Task::Flush(Arc::downgrade(self)));
         }
     }
 
     /// Queues the log to have its zero padding trimmed once it is idle.
     pub(super) fn request_trim(self: &Arc<Self>) {
         if !self.queued_tasks.trim.swap(true, Ordering::AcqRel) {
-            self.ask(Task::Trim(Arc::downgrade(self)));
+            self.enqueue(Task::Trim(Arc::downgrade(self)));
         }
     }
 
-    fn ask(&self, task: Task) {
+    fn enqueue(&self, task: Task) {
         if self.flusher.0.send(task).is_err() {
             // The thread can only have exited by panicking. Requests that wait for a flush will
             // never be acknowledged.
@@ -116,18 +116,18 @@ impl Partition {
     }
 
     /// Trims the log if it is idle. Returns false if there is nothing left to trim.
-    fn trim_room(&self, now_ms: i64) -> bool {
+    fn trim_padding(&self, now_ms: i64) -> bool {
         let trimmed = self.with_log(|log| {
-            let trimmed = log.trim_room(now_ms);
+            let trimmed = log.trim_padding(now_ms);
             // Update the flag under the log's lock, so that the next padded append queues another
             // trim.
             self.queued_tasks.trim.store(matches!(trimmed, Ok(true)), Ordering::Release);
             trimmed
         });
         match trimmed {
-            Some(Ok(has_room)) => has_room,
+            Some(Ok(has_padding)) => has_padding,
             Some(Err(error)) => {
-                self.failed(&error);
+                self.on_failure(&error);
                 false
             }
             None => false,
@@ -153,15 +153,15 @@ impl Partition {
         match finished {
             Ok(()) => {
                 self.jobs.flush.succeeded(self.name());
-                self.durable_end_moved(u64::MAX);
+                self.on_durable_end_moved(u64::MAX);
                 let high_watermark = self.with_log(|log| log.high_watermark());
                 self.waiters.committed(high_watermark.unwrap_or(i64::MAX));
             }
             Err(error) => {
-                if error.is_out_of_room() {
+                if error.is_disk_full() {
                     self.jobs.flush.failed(self.name(), &error);
                 }
-                self.failed(&error);
+                self.on_failure(&error);
             }
         }
     }

@@ -12,8 +12,8 @@ use ottla_ids::LeaderEpoch;
 use ottla_log::{AppendError, Durability, EpochEnd, Log};
 
 use super::Partition;
-use super::state::State;
-use crate::waiters::{Until, Waiter};
+use super::state::PartitionState;
+use crate::waiters::{WakeCondition, Waiter};
 
 /// Maximum time that a throttled replica waits before checking again, since the quota may change.
 const THROTTLED_MAX: Duration = Duration::from_secs(1);
@@ -42,14 +42,14 @@ pub(crate) struct FetchedRecords {
 
 /// The reason that a follower cannot continue replicating a partition.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum FollowFailure {
+pub(crate) enum FollowerError {
     /// The leader has changed, or the log is closed.
     #[error("the partition has a different leader or is no longer hosted on this broker")]
-    Over,
+    Cancelled,
     #[error("the log can't be written")]
     Storage,
     #[error("the leader's records can't be appended: {0}")]
-    Refused(String),
+    Rejected(String),
 }
 
 impl Partition {
@@ -77,19 +77,19 @@ impl Partition {
         if !is_outdated {
             state.requested_start = None;
         } else if state.requested_start.replace(log_start) != Some(log_start) {
-            self.cluster.note_raised_log_start();
+            self.cluster.notify_log_start_raised();
         }
         Some(position)
     }
 
     /// Records that a log start offset has been checkpointed.
-    pub(crate) fn log_start_is_checkpointed(&self, log_start: i64) {
+    pub(crate) fn on_log_start_checkpointed(&self, log_start: i64) {
         self.state.lock().checkpointed_start = log_start;
     }
 
     /// Returns how long the replication throttle delays this replica. In-sync replicas are never
     /// throttled.
-    pub(crate) fn wait_to_follow(&self) -> Option<Duration> {
+    pub(crate) fn follower_throttle_delay(&self) -> Option<Duration> {
         let topic = self.topic();
         let index = self.index();
         let now = self.cluster.now();
@@ -106,17 +106,17 @@ impl Partition {
         leader_epoch: LeaderEpoch,
         fetched: FetchedRecords,
         now_ms: i64,
-    ) -> Result<(), FollowFailure> {
+    ) -> Result<(), FollowerError> {
         let bytes = fetched.records.len();
-        let (advanced, flush_is_due, has_room) = self.following(leader_epoch, |state| {
-            let log = Self::follower_log(state, leader_epoch).ok_or(FollowFailure::Over)?;
+        let (advanced, is_flush_due, has_padding) = self.with_follower_state(leader_epoch, |state| {
+            let log = Self::follower_log(state, leader_epoch).ok_or(FollowerError::Cancelled)?;
             let log_end = log.log_end_offset();
             if !fetched.records.is_empty() && fetched.fetch_offset == log_end {
                 // After an unclean election, the leader's log may start at this offset in the
                 // middle of a batch. Only an empty log accepts such a batch.
                 let first = (fetched.log_start_offset == log_end).then(|| fetched.records.clone());
                 match (log.append_as_follower(fetched.records, leader_epoch, now_ms), first) {
-                    (Err(AppendError::Refused(_)), Some(first)) if log.size() > 0 => {
+                    (Err(AppendError::Rejected(_)), Some(first)) if log.size() > 0 => {
                         log.truncate_fully_and_start_at(log_end, now_ms)?;
                         log.append_as_follower(first, leader_epoch, now_ms)?
                     }
@@ -127,24 +127,24 @@ impl Partition {
             let before = log.high_watermark();
             let after = log.update_high_watermark(fetched.high_watermark.max(before))?;
             match log.increment_log_start_offset(fetched.log_start_offset.min(after)) {
-                Err(AppendError::Fault(error)) => return Err(error.into()),
-                Ok(_) | Err(AppendError::Refused(_)) => {}
+                Err(AppendError::Storage(error)) => return Err(error.into()),
+                Ok(_) | Err(AppendError::Rejected(_)) => {}
             }
-            let has_room = log.has_room();
+            let has_padding = log.has_padding();
             state.lag = lag;
-            Ok(((after > before).then_some(after), state.flush_is_due(), has_room))
+            Ok(((after > before).then_some(after), state.is_flush_due(), has_padding))
         })?;
         let topic = self.topic();
         let index = self.index();
         let now = self.cluster.now();
-        self.cluster.throttles.follower.spend(topic, index, bytes, now);
-        if flush_is_due {
+        self.cluster.throttles.follower.record_bytes(topic, index, bytes, now);
+        if is_flush_due {
             self.request_flush();
         }
-        if has_room && bytes > 0 {
+        if has_padding && bytes > 0 {
             self.request_trim();
         }
-        self.high_watermark_moved(advanced);
+        self.on_high_watermark_moved(advanced);
         Ok(())
     }
 
@@ -156,9 +156,9 @@ impl Partition {
         leader_epoch: LeaderEpoch,
         leader: EpochEnd,
         now_ms: i64,
-    ) -> Result<i64, FollowFailure> {
-        self.following(leader_epoch, |state| {
-            let log = Self::follower_log(state, leader_epoch).ok_or(FollowFailure::Over)?;
+    ) -> Result<i64, FollowerError> {
+        self.with_follower_state(leader_epoch, |state| {
+            let log = Self::follower_log(state, leader_epoch).ok_or(FollowerError::Cancelled)?;
             let own = log.end_offset_for_epoch(leader.leader_epoch);
             let offset = match own {
                 Some(own) if own.leader_epoch == leader.leader_epoch => {
@@ -181,15 +181,15 @@ impl Partition {
     }
 
     /// Handles an out-of-range fetch by moving the log end offset into the leader's offset range.
-    pub(crate) fn fit_to_leader(
+    pub(crate) fn handle_out_of_range(
         &self,
         leader_epoch: LeaderEpoch,
         leader_start: i64,
         leader_end: i64,
         now_ms: i64,
-    ) -> Result<(), FollowFailure> {
-        self.following(leader_epoch, |state| {
-            let log = Self::follower_log(state, leader_epoch).ok_or(FollowFailure::Over)?;
+    ) -> Result<(), FollowerError> {
+        self.with_follower_state(leader_epoch, |state| {
+            let log = Self::follower_log(state, leader_epoch).ok_or(FollowerError::Cancelled)?;
             let end = log.log_end_offset();
             if end < leader_start {
                 log.truncate_fully_and_start_at(leader_start, now_ms)?;
@@ -212,7 +212,7 @@ impl Partition {
         };
         while let Some(end) = missing() {
             let waiter = Waiter::for_commit();
-            let _joined = self.waiters.join(&waiter, Until::Committed(end));
+            let _registration = self.waiters.register(&waiter, WakeCondition::Committed(end));
             // Check again, because a sync before the registration would not wake this waiter.
             if missing().is_some() {
                 waiter.woken().await;
@@ -220,50 +220,50 @@ impl Partition {
         }
     }
 
-    fn following<Output>(
+    fn with_follower_state<Output>(
         &self,
         leader_epoch: LeaderEpoch,
-        work: impl FnOnce(&mut State) -> Result<Output, Failure>,
-    ) -> Result<Output, FollowFailure> {
+        work: impl FnOnce(&mut PartitionState) -> Result<Output, LockedFollowerError>,
+    ) -> Result<Output, FollowerError> {
         let mut state = self.state.lock();
         let outcome = work(&mut state);
         drop(state);
         outcome.map_err(|failure| match failure {
-            Failure::Follow(failure) => failure,
-            Failure::Fault(error) => {
+            LockedFollowerError::Follow(failure) => failure,
+            LockedFollowerError::Storage(error) => {
                 let topic = self.topic();
                 let partition = self.index();
                 tracing::debug!(%topic, partition, leader_epoch = leader_epoch.0, %error, "cannot follow the leader");
-                self.failed(&error);
-                FollowFailure::Storage
+                self.on_failure(&error);
+                FollowerError::Storage
             }
         })
     }
 }
 
 /// A failure under the partition's lock.
-enum Failure {
-    Follow(FollowFailure),
-    Fault(ottla_log::Error),
+enum LockedFollowerError {
+    Follow(FollowerError),
+    Storage(ottla_log::Error),
 }
 
-impl From<FollowFailure> for Failure {
-    fn from(failure: FollowFailure) -> Self {
+impl From<FollowerError> for LockedFollowerError {
+    fn from(failure: FollowerError) -> Self {
         Self::Follow(failure)
     }
 }
 
-impl From<ottla_log::Error> for Failure {
+impl From<ottla_log::Error> for LockedFollowerError {
     fn from(error: ottla_log::Error) -> Self {
-        Self::Fault(error)
+        Self::Storage(error)
     }
 }
 
-impl From<AppendError> for Failure {
+impl From<AppendError> for LockedFollowerError {
     fn from(error: AppendError) -> Self {
         match error {
-            AppendError::Fault(error) => Self::Fault(error),
-            AppendError::Refused(refusal) => Self::Follow(FollowFailure::Refused(refusal.message)),
+            AppendError::Storage(error) => Self::Storage(error),
+            AppendError::Rejected(rejection) => Self::Follow(FollowerError::Rejected(rejection.message)),
         }
     }
 }
@@ -302,7 +302,7 @@ mod tests {
         for value in ["1", "2"] {
             partition.append(batch(&[value]), append(1)).expect("leads");
         }
-        fixture.lead_elsewhere(id, 2);
+        fixture.move_leadership(id, 2);
         partition
             .append_fetched(LeaderEpoch(1), fetched(2, replicated(1, 2), 1), START_MS)
             .expect("follows");
@@ -327,17 +327,17 @@ mod tests {
         assert_eq!(partition.follow_position(LeaderEpoch(0)), None);
         let late =
             partition.append_fetched(LeaderEpoch(0), fetched(3, replicated(0, 3), 1), START_MS);
-        assert_eq!(late, Err(FollowFailure::Over), "from the leader before");
+        assert_eq!(late, Err(FollowerError::Cancelled), "from the leader before");
         partition
             .append(batch(&["3"]), append(1))
             .expect_err("a follower takes no clients' records");
     }
 
     #[tokio::test]
-    async fn replica_that_is_held_back_soon_asks_for_a_new_limit() {
+    async fn throttled_replica_rechecks_its_limit_soon() {
         let mut fixture = Fixture::new();
         let id = fixture.create_replicated("a", 1, &[], &[BROKER, 2], &[2]);
-        fixture.lead_elsewhere(id, 2);
+        fixture.move_leadership(id, 2);
         fixture.apply([config("a", "follower.replication.throttled.replicas", Some("*"))]);
         let rate = ("follower.replication.throttled.rate".to_owned(), "1".to_owned());
         let values = BrokerValues::new(Arc::new([rate].into()), NodeId(BROKER), &fixture.image);
@@ -346,7 +346,7 @@ mod tests {
         partition
             .append_fetched(LeaderEpoch(1), fetched(0, replicated(1, 0), 0), START_MS)
             .expect("follows");
-        assert_eq!(partition.wait_to_follow(), Some(THROTTLED_MAX));
+        assert_eq!(partition.follower_throttle_delay(), Some(THROTTLED_MAX));
     }
 
     /// The leader completes DeleteRecords based on this offset.
@@ -357,11 +357,11 @@ mod tests {
         let raised = FetchedRecords { log_start_offset: 2, ..fetched(3, Bytes::new(), 3) };
         partition.append_fetched(LeaderEpoch(1), raised, START_MS).expect("follows");
         assert_eq!(partition.log_offsets().expect("open").log_start, 2);
-        let told = || partition.follow_position(LeaderEpoch(1)).expect("follows").log_start_offset;
-        assert_eq!(told(), 0);
+        let reported = || partition.follow_position(LeaderEpoch(1)).expect("follows").log_start_offset;
+        assert_eq!(reported(), 0);
         fixture.partitions().log_start_raised().await;
         assert!(fixture.partitions().checkpoint_log_starts().is_empty());
-        assert_eq!(told(), 2);
+        assert_eq!(reported(), 2);
     }
 
     async fn is_checkpoint_requested(fixture: &Fixture) -> bool {
@@ -376,7 +376,7 @@ mod tests {
     async fn log_start_inside_the_first_fetched_batch_requests_one_checkpoint() {
         let mut fixture = Fixture::new();
         let partition = follower(&mut fixture);
-        partition.fit_to_leader(LeaderEpoch(1), 11, 13, START_MS).expect("follows");
+        partition.handle_out_of_range(LeaderEpoch(1), 11, 13, START_MS).expect("follows");
         let options =
             BatchOptions { base_offset: 10, partition_leader_epoch: 1, ..BatchOptions::default() };
         let around = fetched(11, batch_with(options, &["10", "11", "12"]), 13);
@@ -400,7 +400,7 @@ mod tests {
         partition.append_fetched(LeaderEpoch(1), raised, START_MS).expect("follows");
         fixture.partitions().checkpoint_log_starts();
         is_checkpoint_requested(&fixture).await;
-        partition.fit_to_leader(LeaderEpoch(1), 0, 0, START_MS).expect("follows");
+        partition.handle_out_of_range(LeaderEpoch(1), 0, 0, START_MS).expect("follows");
         assert_eq!(partition.follow_position(LeaderEpoch(1)).expect("follows").log_start_offset, 0);
         assert!(is_checkpoint_requested(&fixture).await);
     }
@@ -422,29 +422,29 @@ mod tests {
         let partition = fixture.partition("a", 0);
         let appended = partition.append(batch(&["lost"]), append(-1)).expect("leads");
         assert_eq!(partition.is_acknowledged(&appended, -1), Ok(false));
-        fixture.lead_elsewhere(id, 2);
+        fixture.move_leadership(id, 2);
         let empty = EpochEnd { leader_epoch: LeaderEpoch(0), end_offset: 0 };
         partition.truncate_to_leader(LeaderEpoch(1), empty, START_MS).expect("follows");
         partition
             .append_fetched(LeaderEpoch(1), fetched(0, replicated(1, 0), 1), START_MS)
             .expect("follows");
-        fixture.lead_elsewhere(id, BROKER);
+        fixture.move_leadership(id, BROKER);
         assert_eq!(partition.is_durable(1, 1), Ok(true), "there is a committed record");
-        let refused = Err(ErrorCode::NotLeaderOrFollower);
-        assert_eq!(partition.is_acknowledged(&appended, -1), refused);
+        let rejected = Err(ErrorCode::NotLeaderOrFollower);
+        assert_eq!(partition.is_acknowledged(&appended, -1), rejected);
         assert_eq!(
             partition.offsets_led_since(LeaderEpoch(0)).map(drop),
             Err(ErrorCode::NotLeaderOrFollower)
         );
         // Re-electing the same leader does not affect pending appends.
         let appended = partition.append(batch(&["kept"]), append(1)).expect("leads");
-        fixture.lead_elsewhere(id, BROKER);
+        fixture.move_leadership(id, BROKER);
         assert_eq!(partition.is_acknowledged(&appended, 1), Ok(true));
         assert!(partition.offsets_led_since(LeaderEpoch(2)).is_ok());
     }
 
     #[tokio::test]
-    async fn log_is_truncated_where_the_epochs_part() {
+    async fn log_is_truncated_where_the_epochs_diverge() {
         let mut fixture = Fixture::new();
         let partition = follower(&mut fixture);
         let end = || partition.log_offsets().expect("open").log_end;
@@ -473,12 +473,12 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn log_outside_of_the_leaders_begins_anew() {
+    async fn log_outside_the_leaders_range_is_fully_truncated() {
         let mut fixture = Fixture::new();
         let partition = follower(&mut fixture);
-        partition.fit_to_leader(LeaderEpoch(1), 0, 2, START_MS).expect("follows");
+        partition.handle_out_of_range(LeaderEpoch(1), 0, 2, START_MS).expect("follows");
         assert_eq!(partition.log_offsets().expect("open").log_end, 2);
-        partition.fit_to_leader(LeaderEpoch(1), 50, 90, START_MS).expect("follows");
+        partition.handle_out_of_range(LeaderEpoch(1), 50, 90, START_MS).expect("follows");
         let offsets = partition.log_offsets().expect("open");
         assert_eq!((offsets.log_start, offsets.log_end, offsets.high_watermark), (50, 50, 50));
     }

@@ -16,7 +16,7 @@ use crate::replica_manager::DirectorySlot;
 
 /// The future log and its directory.
 #[derive(Debug)]
-pub(super) struct Future {
+pub(super) struct FutureReplica {
     log: Log,
     slot: DirectorySlot,
 }
@@ -31,40 +31,40 @@ pub struct FutureUsage {
 
 /// The outcome of one step of copying.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Copied {
+pub(crate) enum CopyOutcome {
     Bytes(u64),
     /// The future log has caught up.
     CaughtUp,
     /// The future log or the current log no longer exists.
-    Over,
+    Cancelled,
 }
 
 /// The reason that copying failed. Disk errors have already been reported.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum CopyFailure {
+pub(crate) enum CopyError {
     #[error("the log cannot be read: {0}")]
     Read(Error),
     #[error("the copy cannot be written: {0}")]
     Write(Error),
     #[error("the copy rejected a batch of the log: {0}")]
-    Refused(String),
+    Rejected(String),
 }
 
 /// The outcome of an attempt to replace the log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Promoted {
+pub(crate) enum PromoteOutcome {
     /// The future log is now the current log.
     Done,
     /// The current log has grown, so copying continues.
-    Behind,
+    Lagging,
     /// The future log or the current log no longer exists.
-    Over,
+    Cancelled,
 }
 
 impl Partition {
     /// Starts a move with an empty future log or one left by an earlier process.
     pub(crate) fn begin_future(&self, log: Log, slot: DirectorySlot) {
-        *self.future.lock() = Some(Future { log, slot });
+        *self.future.lock() = Some(FutureReplica { log, slot });
     }
 
     /// Returns the directory of the future log.
@@ -110,18 +110,18 @@ impl Partition {
         if !matches_directory(future.as_ref()?.slot.directory()) {
             return None;
         }
-        let Future { log, slot } = future.take()?;
+        let FutureReplica { log, slot } = future.take()?;
         Some((log, slot.directory()))
     }
 
     /// Copies up to about `bytes` bytes.
-    pub(crate) fn copy_some(&self, bytes: usize, now_ms: i64) -> Result<Copied, CopyFailure> {
+    pub(crate) fn copy_chunk(&self, bytes: usize, now_ms: i64) -> Result<CopyOutcome, CopyError> {
         let mut future = self.future.lock();
-        let Some(future) = future.as_mut() else { return Ok(Copied::Over) };
+        let Some(future) = future.as_mut() else { return Ok(CopyOutcome::Cancelled) };
         let read = {
             let mut state = self.state.lock();
-            let Ok(log) = state.log_mut() else { return Ok(Copied::Over) };
-            future.follow(log, now_ms)?;
+            let Ok(log) = state.log_mut() else { return Ok(CopyOutcome::Cancelled) };
+            future.align_with(log, now_ms)?;
             future.read(log, bytes).map_err(|error| self.unreadable(error))?
         };
         match read {
@@ -129,20 +129,20 @@ impl Partition {
                 let records = read.slice.read().map_err(|error| self.unreadable(error))?;
                 future.append(records, read.offsets.high_watermark, now_ms)
             }
-            None => Ok(Copied::CaughtUp),
+            None => Ok(CopyOutcome::CaughtUp),
         }
     }
 
     /// Flushes the future log, so that little remains to sync while promotion blocks the partition.
-    pub(crate) fn flush_future(&self, now_ms: i64) -> Result<(), CopyFailure> {
+    pub(crate) fn flush_future(&self, now_ms: i64) -> Result<(), CopyError> {
         let prepared = match self.future.lock().as_mut() {
-            Some(future) => future.tried(Log::prepare_flush)?,
+            Some(future) => future.with_log(Log::prepare_flush)?,
             None => None,
         };
         let Some(pending) = prepared else { return Ok(()) };
         let outcome = pending.run();
         match self.future.lock().as_mut() {
-            Some(future) => future.tried(|log| log.finish_flush(outcome, now_ms)),
+            Some(future) => future.with_log(|log| log.finish_flush(outcome, now_ms)),
             None => Ok(()),
         }
     }
@@ -155,32 +155,32 @@ impl Partition {
         retire: impl FnOnce(Log, usize),
         bytes_max: usize,
         now_ms: i64,
-    ) -> Result<Promoted, CopyFailure> {
+    ) -> Result<PromoteOutcome, CopyError> {
         let mut guard = self.future.lock();
-        let Some(future) = guard.as_mut() else { return Ok(Promoted::Over) };
+        let Some(future) = guard.as_mut() else { return Ok(PromoteOutcome::Cancelled) };
         let mut state = self.state.lock();
         let leader_epoch = state.leadership.leader_epoch();
         // A follower's latest epoch must come from its records, because the leader uses that epoch
         // to detect a divergent tail.
-        let has_epoch_begun = state.leadership.has_led_since(leader_epoch);
+        let has_epoch_started = state.leadership.has_led_since(leader_epoch);
         let settings = Arc::clone(&state.settings);
-        let Ok(log) = state.log_mut() else { return Ok(Promoted::Over) };
-        future.follow(log, now_ms)?;
+        let Ok(log) = state.log_mut() else { return Ok(PromoteOutcome::Cancelled) };
+        future.align_with(log, now_ms)?;
         if let Some(read) = future.read(log, bytes_max).map_err(|error| self.unreadable(error))? {
             let records = read.slice.read().map_err(|error| self.unreadable(error))?;
             future.append(records, read.offsets.high_watermark, now_ms)?;
             if future.log.log_end_offset() < log.log_end_offset() {
-                return Ok(Promoted::Behind);
+                return Ok(PromoteOutcome::Lagging);
             }
         }
         let high_watermark = log.high_watermark();
         let tiering = log.tiering().copied();
         let highest_remote = log.highest_remote_offset();
-        future.tried(|log| log.update_high_watermark(high_watermark))?;
-        let Some(Future { log: copy, slot }) = guard.take() else { return Ok(Promoted::Over) };
+        future.with_log(|log| log.update_high_watermark(high_watermark))?;
+        let Some(FutureReplica { log: copy, slot }) = guard.take() else { return Ok(PromoteOutcome::Cancelled) };
         let failed = |error: Error| {
             slot.report(&error);
-            CopyFailure::Write(error)
+            CopyError::Write(error)
         };
         let mut promoted = directory.promote(copy, now_ms).map_err(failed)?;
         promoted.update_config(Arc::clone(&settings.log));
@@ -188,71 +188,71 @@ impl Partition {
         if let Some(offset) = highest_remote {
             promoted.set_highest_remote_offset(offset);
         }
-        if has_epoch_begun {
+        if has_epoch_started {
             promoted.assign_epoch_start(leader_epoch).map_err(failed)?;
         }
         self.policy.store(Arc::new(promoted.append_policy()));
         let old = state.log.replace(promoted);
-        state.keep_whole_if_diskless();
+        state.enable_prefix_guarantee_if_diskless();
         let old_slot = self.slot.swap(Arc::new(slot));
-        old_slot.give_up();
+        old_slot.release();
         drop(state);
         // The future log was synced when it was closed, and any pending sync of the old log will
         // never complete.
-        self.durable_end_moved(u64::MAX);
+        self.on_durable_end_moved(u64::MAX);
         self.waiters.changed();
         if let Some(old) = old {
             retire(old, old_slot.directory());
         }
-        Ok(Promoted::Done)
+        Ok(PromoteOutcome::Done)
     }
 
-    fn unreadable(&self, error: Error) -> CopyFailure {
+    fn unreadable(&self, error: Error) -> CopyError {
         self.report(&error);
-        CopyFailure::Read(error)
+        CopyError::Read(error)
     }
 }
 
-impl Future {
+impl FutureReplica {
     /// Runs `work` on the future log and reports any storage error.
-    fn tried<T>(
+    fn with_log<T>(
         &mut self,
         work: impl FnOnce(&mut Log) -> ottla_log::Result<T>,
-    ) -> Result<T, CopyFailure> {
+    ) -> Result<T, CopyError> {
         work(&mut self.log).map_err(|error| {
             self.slot.report(&error);
-            CopyFailure::Write(error)
+            CopyError::Write(error)
         })
     }
 
     /// Truncates either end of the future log to match the current log.
-    fn follow(&mut self, log: &Log, now_ms: i64) -> Result<(), CopyFailure> {
+    fn align_with(&mut self, log: &Log, now_ms: i64) -> Result<(), CopyError> {
         let log_start = log.log_start_offset();
         let log_end = log.log_end_offset();
         let local_start = log.local_log_start_offset();
         let tiering = log.tiering().copied();
         if self.log.tiering() != tiering.as_ref() {
-            self.tried(|copy| copy.set_tiering(tiering))?;
+            self.with_log(|copy| copy.set_tiering(tiering))?;
         }
         let known = self.log.latest_epoch().and_then(|epoch| log.end_offset_for_epoch(epoch));
         let common = known.map_or(log_end, |known| known.end_offset).min(log_end);
         if self.log.log_end_offset() > common {
-            self.tried(|copy| copy.truncate_to(common, now_ms).map(drop))?;
+            self.with_log(|copy| copy.truncate_to(common, now_ms).map(drop))?;
         }
         let lacks_remote = tiering.is_some() && self.log.log_start_offset() > log_start;
         if self.log.log_end_offset() < local_start || lacks_remote {
-            let remote = log.remote_part().map_err(CopyFailure::Read)?;
-            return self.tried(|copy| match &remote {
+            let remote = log.remote_part().map_err(CopyError::Read)?;
+            return self.with_log(|copy| match &remote {
                 Some(remote) => copy.start_after_remote(remote, now_ms),
                 None => copy.truncate_fully_and_start_at(local_start, now_ms),
             });
         }
         if log_start > self.log.log_start_offset() {
-            self.tried(|copy| {
+            self.with_log(|copy| {
                 copy.update_high_watermark(log_start)?;
                 match copy.increment_log_start_offset(log_start) {
-                    Err(AppendError::Fault(error)) => Err(error),
-                    Ok(_) | Err(AppendError::Refused(_)) => Ok(()),
+                    Err(AppendError::Storage(error)) => Err(error),
+                    Ok(_) | Err(AppendError::Rejected(_)) => Ok(()),
                 }
             })?;
         }
@@ -272,7 +272,7 @@ impl Future {
             Ok(read) => Ok(Some(read)),
             // `follow` has just checked both ends under the same lock.
             Err(ReadError::OutOfRange { .. }) => Ok(None),
-            Err(ReadError::Fault(error)) => Err(error),
+            Err(ReadError::Storage(error)) => Err(error),
         }
     }
 
@@ -281,15 +281,15 @@ impl Future {
         records: bytes::Bytes,
         high_watermark: i64,
         now_ms: i64,
-    ) -> Result<Copied, CopyFailure> {
+    ) -> Result<CopyOutcome, CopyError> {
         // Accept batches from any leader epoch.
         match self.log.append_as_follower(records, LeaderEpoch(i32::MAX), now_ms) {
             Ok(appended) => {
-                self.tried(|copy| copy.update_high_watermark(high_watermark))?;
-                Ok(Copied::Bytes(appended.bytes))
+                self.with_log(|copy| copy.update_high_watermark(high_watermark))?;
+                Ok(CopyOutcome::Bytes(appended.bytes))
             }
-            Err(AppendError::Fault(error)) => self.tried(|_| Err(error)),
-            Err(AppendError::Refused(refusal)) => Err(CopyFailure::Refused(refusal.message)),
+            Err(AppendError::Storage(error)) => self.with_log(|_| Err(error)),
+            Err(AppendError::Rejected(error)) => Err(CopyError::Rejected(error.message)),
         }
     }
 }

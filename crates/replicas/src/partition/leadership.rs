@@ -19,8 +19,8 @@ use ottla_wire::ErrorCode;
 
 use super::Partition;
 use super::consumers::ReadableFollower;
-use super::leading::{FollowerFetch, InSyncProposal, Leading};
-use super::state::State;
+use super::leading::{FollowerFetch, IsrProposal, LeaderState};
+use super::state::PartitionState;
 use super::stored::Election;
 use crate::cluster::Cluster;
 
@@ -41,10 +41,10 @@ pub(crate) struct Assignment {
 /// The role of this broker's replica.
 #[derive(Debug)]
 pub(super) enum Role {
-    Leader(Leading),
+    Leader(LeaderState),
     /// Elected at this monotonic time, but not serving until the log has been recovered from object
     /// storage.
-    TakingOver(MonotonicTime),
+    Recovering(MonotonicTime),
     /// The leader according to stale metadata. A newer leader has fenced this broker in object
     /// storage.
     Fenced,
@@ -65,14 +65,14 @@ pub(super) struct Leadership {
 
 /// The controller's decision on a proposed ISR change.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum InSyncDecision {
+pub enum IsrDecision {
     /// The current ISR.
     Current {
         isr: Vec<NodeId>,
         leader_epoch: LeaderEpoch,
         partition_epoch: PartitionEpoch,
     },
-    Refused(ErrorCode),
+    Rejected(ErrorCode),
 }
 
 impl Default for Leadership {
@@ -93,8 +93,8 @@ impl Leadership {
 
     /// Returns true if the metadata names this broker as the leader but its log may be missing
     /// acknowledged records.
-    pub(super) fn is_withheld(&self) -> bool {
-        matches!(self.role, Role::TakingOver(_) | Role::Fenced)
+    pub(super) fn is_serving_blocked(&self) -> bool {
+        matches!(self.role, Role::Recovering(_) | Role::Fenced)
     }
 
     /// Returns true if another broker is the leader.
@@ -120,9 +120,9 @@ impl Leadership {
     /// Returns the in-sync followers and their log start offsets. Empty unless this broker is the
     /// leader.
     pub(super) fn followers_in_sync(&self, now: MonotonicTime) -> Vec<(i64, ReadableFollower)> {
-        let Some(leading) = self.leading() else { return Vec::new() };
+        let Some(leader_state) = self.leader_state() else { return Vec::new() };
         let view = |replica: &NodeId| {
-            let (log_start, log_end, lag) = leading.progress(*replica, now)?;
+            let (log_start, log_end, lag) = leader_state.progress(*replica, now)?;
             Some((log_start, ReadableFollower { broker: *replica, log_end, lag }))
         };
         self.assignment.isr.iter().filter_map(view).collect()
@@ -136,7 +136,7 @@ impl Leadership {
     /// Returns true while the high watermark is below the start of the leader epoch, which means
     /// that a new leader does not know yet which records are committed.
     pub(super) fn is_lagging(&self, high_watermark: i64) -> bool {
-        let epoch_start = self.leading().and_then(|leading| leading.epoch_start);
+        let epoch_start = self.leader_state().and_then(|leader_state| leader_state.epoch_start);
         epoch_start.is_some_and(|start| start > high_watermark)
     }
 
@@ -153,23 +153,23 @@ impl Leadership {
         }
     }
 
-    fn leading(&self) -> Option<&Leading> {
+    fn leader_state(&self) -> Option<&LeaderState> {
         match &self.role {
-            Role::Leader(leading) => Some(leading),
-            Role::TakingOver(_) | Role::Fenced | Role::Follower => None,
+            Role::Leader(leader_state) => Some(leader_state),
+            Role::Recovering(_) | Role::Fenced | Role::Follower => None,
         }
     }
 
     /// Returns the leader state and the current assignment.
-    fn leading_mut(&mut self) -> Option<(&mut Leading, &Assignment)> {
+    fn leader_state_mut(&mut self) -> Option<(&mut LeaderState, &Assignment)> {
         match &mut self.role {
-            Role::Leader(leading) => Some((leading, &self.assignment)),
-            Role::TakingOver(_) | Role::Fenced | Role::Follower => None,
+            Role::Leader(leader_state) => Some((leader_state, &self.assignment)),
+            Role::Recovering(_) | Role::Fenced | Role::Follower => None,
         }
     }
 }
 
-impl State {
+impl PartitionState {
     /// Returns `min.insync.replicas`, capped at the number of replicas. Replicas that a
     /// reassignment is still adding are excluded, because a single-replica partition would
     /// otherwise reject producers until its whole log had been copied.
@@ -184,8 +184,8 @@ impl State {
     }
 
     /// Returns the size of the maximal ISR, which includes a replica that is about to join.
-    pub(super) fn largest_isr_len(&self) -> usize {
-        let joining = self.leadership.leading().and_then(Leading::joining);
+    pub(super) fn maximal_isr_len(&self) -> usize {
+        let joining = self.leadership.leader_state().and_then(LeaderState::joining);
         self.isr_len() + usize::from(joining.is_some())
     }
 
@@ -201,7 +201,7 @@ impl State {
     }
 
     pub(super) fn leader_log(&mut self, broker_id: NodeId) -> Result<&mut Log, ErrorCode> {
-        let is_leader = self.leadership.is_leader(broker_id) && !self.leadership.is_withheld();
+        let is_leader = self.leadership.is_leader(broker_id) && !self.leadership.is_serving_blocked();
         let log = self.log_mut()?;
         if is_leader { Ok(log) } else { Err(ErrorCode::NotLeaderOrFollower) }
     }
@@ -211,10 +211,10 @@ impl State {
         &mut self,
         broker_id: NodeId,
     ) -> Result<&mut Log, ErrorCode> {
-        if self.log.as_ref().is_none_or(|log| !log.is_out_of_room()) {
+        if self.log.as_ref().is_none_or(|log| !log.is_disk_full()) {
             return self.leader_log(broker_id);
         }
-        let is_leader = self.leadership.is_leader(broker_id) && !self.leadership.is_withheld();
+        let is_leader = self.leadership.is_leader(broker_id) && !self.leadership.is_serving_blocked();
         self.log.as_mut().filter(|_| is_leader).ok_or(ErrorCode::NotLeaderOrFollower)
     }
 
@@ -226,16 +226,16 @@ impl State {
     ) -> Result<Option<i64>, ottla_log::Error> {
         let has_enough = self.isr_len() >= self.min_isr();
         let Some(log) = self.log.as_mut().filter(|_| has_enough) else { return Ok(None) };
-        let Some(leading) = self.leadership.leading() else { return Ok(None) };
+        let Some(leader_state) = self.leadership.leader_state() else { return Ok(None) };
         let leader_end = log.log_end_offset();
         // Also wait for caught-up followers outside the ISR, or they would never reach the high
         // watermark under load.
-        let reached = leading.replicated_end(
+        let reached = leader_state.replicated_end(
             &self.leadership.assignment,
             log.durable_end().min(self.stored.acknowledged_end()),
             |id, follower| {
                 follower.is_caught_up(leader_end, cluster.now(), cluster.lag_max)
-                    && cluster.may_join(id, follower.broker_epoch)
+                    && cluster.is_isr_eligible(id, follower.broker_epoch)
             },
         );
         match reached.filter(|reached| *reached > log.high_watermark()) {
@@ -266,31 +266,31 @@ impl Partition {
             let leads = leader == self.identity.broker_id;
             state.leadership.adding_count = self.count_adding(&assignment);
             state.leadership.assignment = assignment;
-            let State { leadership, stored, .. } = &mut *state;
+            let PartitionState { leadership, stored, .. } = &mut *state;
             match leadership {
                 leadership if !leads => {
-                    let has_served = is_unbroken && !leadership.is_withheld();
+                    let has_served = is_unbroken && !leadership.is_serving_blocked();
                     stored.leadership_ended(leader, has_served);
                     leadership.role = Role::Follower;
                 }
-                Leadership { role: Role::Leader(leading), assignment, .. } if !is_new_epoch => {
-                    leading.reassigned(assignment);
+                Leadership { role: Role::Leader(leader_state), assignment, .. } if !is_new_epoch => {
+                    leader_state.on_reassigned(assignment);
                 }
-                leadership if leadership.is_withheld() && !is_new_epoch => {}
+                leadership if leadership.is_serving_blocked() && !is_new_epoch => {}
                 leadership => {
                     let election = Election {
                         leader_epoch: leadership.leader_epoch(),
-                        is_reelection: is_unbroken && leadership.leading().is_some(),
+                        is_reelection: is_unbroken && leadership.leader_state().is_some(),
                         is_unclean: is_recovering && self.cluster.has_store(),
                     };
-                    if stored.elected(election) {
-                        leadership.role = Role::TakingOver(self.cluster.now());
+                    if stored.on_elected(election) {
+                        leadership.role = Role::Recovering(self.cluster.now());
                     } else {
-                        self.begin_to_lead(&mut state)?;
+                        self.make_leader(&mut state)?;
                     }
                 }
             }
-            self.note_role(&state);
+            self.publish_role(&state);
             self.report_recovery(&mut state);
             let waits_for_flush = leads && state.log.as_ref().is_some_and(Log::waits_for_flush);
             (state.advance_high_watermark(&self.cluster)?, waits_for_flush)
@@ -317,29 +317,29 @@ impl Partition {
 
     /// Starts a leader epoch. The log is not truncated, because records above the high watermark
     /// may be committed in this epoch.
-    pub(super) fn begin_to_lead(&self, state: &mut State) -> Result<(), ottla_log::Error> {
+    pub(super) fn make_leader(&self, state: &mut PartitionState) -> Result<(), ottla_log::Error> {
         let epoch = state.leadership.leader_epoch();
         let epoch_start = state.log.as_ref().map(Log::log_end_offset);
         if let Some(log) = &mut state.log {
             log.assign_epoch_start(epoch)?;
         }
-        if state.leadership.leading().is_none() {
+        if state.leadership.leader_state().is_none() {
             state.leadership.led_since = epoch;
         }
         if state.leadership.is_replicated() {
-            self.cluster.handovers.note(self.cluster.now());
+            self.cluster.handovers.begin_settling(self.cluster.now());
         }
-        state.leadership.role = Role::Leader(Leading::new(epoch_start, self.cluster.now()));
+        state.leadership.role = Role::Leader(LeaderState::new(epoch_start, self.cluster.now()));
         Ok(())
     }
 
     /// Reports to the controller that the leader has recovered after an unclean election (KIP-704).
     /// Without object storage there is nothing to recover, and the next ISR change reports it.
-    pub(super) fn report_recovery(&self, state: &mut State) {
-        if let Some((leading, assignment)) = state.leadership.leading_mut()
+    pub(super) fn report_recovery(&self, state: &mut PartitionState) {
+        if let Some((leader_state, assignment)) = state.leadership.leader_state_mut()
             && assignment.is_recovering
             && self.cluster.has_store()
-            && leading.propose_same(assignment, self.cluster.own_epoch())
+            && leader_state.propose_unchanged(assignment, self.cluster.own_broker_epoch())
         {
             self.cluster.propose(self.key());
         }
@@ -361,36 +361,36 @@ impl Partition {
 
     /// Updates a follower's progress from its fetch, and proposes adding it to the ISR if it has
     /// caught up.
-    pub(super) fn follower_fetched(
+    pub(super) fn on_follower_fetch(
         &self,
-        state: &mut State,
+        state: &mut PartitionState,
         fetch: FollowerFetch,
     ) -> Result<(), ErrorCode> {
         let FollowerFetch { replica, broker_epoch, log_start, .. } = fetch;
-        if self.cluster.is_former(replica, broker_epoch) {
+        if self.cluster.is_stale_epoch(replica, broker_epoch) {
             return Err(ErrorCode::NotLeaderOrFollower);
         }
         let offsets = state.log()?.offsets();
-        if let Some((leading, assignment)) = state.leadership.leading_mut() {
-            leading.fetched(fetch, offsets.log_end, self.cluster.now());
+        if let Some((leader_state, assignment)) = state.leadership.leader_state_mut() {
+            leader_state.record_fetch(fetch, offsets.log_end, self.cluster.now());
             // Otherwise, if it became the leader, the follower would bring back records that were
             // deleted while it was offline.
             let has_deleted = log_start >= offsets.log_start;
             if !assignment.isr.contains(&replica)
                 && has_deleted
-                && self.cluster.may_join(replica, broker_epoch)
+                && self.cluster.is_isr_eligible(replica, broker_epoch)
             {
-                let own_epoch = self.cluster.own_epoch();
-                if leading.propose_joining(assignment, replica, offsets.high_watermark, own_epoch) {
+                let own_broker_epoch = self.cluster.own_broker_epoch();
+                if leader_state.propose_expand(assignment, replica, offsets.high_watermark, own_broker_epoch) {
                     self.cluster.propose(self.key());
                 }
             }
         }
         let advanced = state.advance_high_watermark(&self.cluster);
         match advanced {
-            Ok(advanced) => self.high_watermark_moved(advanced),
+            Ok(advanced) => self.on_high_watermark_moved(advanced),
             Err(error) => {
-                self.failed(&error);
+                self.on_failure(&error);
                 return Err(ErrorCode::KafkaStorageError);
             }
         }
@@ -401,9 +401,9 @@ impl Partition {
     /// Returns the smallest log start offset among the replicas that are alive (KIP-107) or
     /// eligible to lead, or -1 if any of them has not fetched from this leader. Records below it
     /// cannot reappear after a leader change.
-    pub(super) fn smallest_log_start(&self, state: &State) -> i64 {
+    pub(super) fn smallest_log_start(&self, state: &PartitionState) -> i64 {
         let own = state.log.as_ref().map_or(-1, Log::log_start_offset);
-        let Some(leading) = state.leadership.leading() else { return own };
+        let Some(leader_state) = state.leadership.leader_state() else { return own };
         let own = own.min(state.stored.log_start());
         let image = self.cluster.image();
         let known = image.partition(self.identity.topic_id, self.identity.index);
@@ -414,36 +414,36 @@ impl Partition {
                 .is_some_and(|known| known.isr.contains(*replica) || known.elr.contains(*replica));
             **replica != *leader && (may_lead || is_alive())
         };
-        let log_start = |replica: &NodeId| match leading.follower(*replica) {
-            Some(known) if !self.cluster.is_former(*replica, known.broker_epoch) => known.log_start,
+        let log_start = |replica: &NodeId| match leader_state.follower(*replica) {
+            Some(known) if !self.cluster.is_stale_epoch(*replica, known.broker_epoch) => known.log_start,
             _ => -1,
         };
         replicas.iter().filter(counts).map(log_start).fold(own, i64::min)
     }
 
     /// Wakes the DeleteRecords requests that all replicas have applied.
-    pub(super) fn wake_deletions(&self, state: &State) {
+    pub(super) fn wake_deletions(&self, state: &PartitionState) {
         if !self.waiters.is_empty() {
             self.waiters.deleted(self.smallest_log_start(state));
         }
     }
 
     /// Prompts the followers to fetch immediately.
-    pub(super) fn wake_follower_fetches(&self, state: &State) {
+    pub(super) fn wake_follower_fetches(&self, state: &PartitionState) {
         if state.leadership.is_replicated() {
             let now = self.cluster.now();
-            self.cluster.handovers.note(now);
+            self.cluster.handovers.begin_settling(now);
             self.cluster.handovers.announce(now);
         }
     }
 
     /// Makes pending DeleteRecords requests recheck the replicas after brokers have joined or left.
     /// This does not lock the partition, because a hung disk would then block all metadata updates.
-    pub(crate) fn brokers_changed(&self) {
+    pub(crate) fn on_brokers_changed(&self) {
         self.waiters.deleted(i64::MAX);
     }
 
-    pub(super) fn high_watermark_moved(&self, advanced: Option<i64>) {
+    pub(super) fn on_high_watermark_moved(&self, advanced: Option<i64>) {
         if let Some(high_watermark) = advanced {
             self.waiters.committed(high_watermark);
             self.waiters.readable(crate::waiters::ENOUGH);
@@ -452,21 +452,21 @@ impl Partition {
 
     /// Proposes removing lagging followers from the ISR. Returns false if the partition could not
     /// be locked by `deadline`.
-    pub(crate) fn shrink_in_sync_set(&self, deadline: Instant) -> bool {
+    pub(crate) fn maybe_shrink_isr(&self, deadline: Instant) -> bool {
         let Some(mut state) = self.state.try_lock_until(deadline) else { return false };
-        self.propose_shrinking(&mut state);
+        self.propose_isr_shrink(&mut state);
         // Retry the report, which the controller rejects while the broker is fenced.
         self.report_recovery(&mut state);
         true
     }
 
-    fn propose_shrinking(&self, state: &mut State) {
+    fn propose_isr_shrink(&self, state: &mut PartitionState) {
         let Ok(leader_end) = state.log().map(Log::log_end_offset) else { return };
-        let Some((leading, assignment)) = state.leadership.leading_mut() else { return };
+        let Some((leader_state, assignment)) = state.leadership.leader_state_mut() else { return };
         let now = self.cluster.now();
         let lag_max = self.cluster.lag_max;
-        let own_epoch = self.cluster.own_epoch();
-        let lagging = leading.propose_leaving(assignment, leader_end, now, lag_max, own_epoch);
+        let own_broker_epoch = self.cluster.own_broker_epoch();
+        let lagging = leader_state.propose_shrink(assignment, leader_end, now, lag_max, own_broker_epoch);
         if !lagging.is_empty() {
             let topic = &self.identity.topic;
             let index = self.identity.index;
@@ -477,40 +477,40 @@ impl Partition {
 
     /// Returns the pending ISR change, if any.
     #[must_use]
-    pub fn in_sync_proposal(&self) -> Option<InSyncProposal> {
-        self.state.lock().leadership.leading()?.proposal().cloned()
+    pub fn isr_proposal(&self) -> Option<IsrProposal> {
+        self.state.lock().leadership.leader_state()?.proposal().cloned()
     }
 
     /// Applies the controller's decision on a proposal, unless a metadata update has already
     /// resolved it. Returns true if the proposal must be resent.
-    pub fn in_sync_decided(&self, proposal: &InSyncProposal, decision: InSyncDecision) -> bool {
+    pub fn on_isr_decision(&self, proposal: &IsrProposal, decision: IsrDecision) -> bool {
         let mut state = self.state.lock();
-        let Some((leading, _)) = state.leadership.leading_mut() else { return false };
-        if leading.proposal() != Some(proposal) {
+        let Some((leader_state, _)) = state.leadership.leader_state_mut() else { return false };
+        if leader_state.proposal() != Some(proposal) {
             return false;
         }
         match decision {
-            InSyncDecision::Current { isr, leader_epoch, partition_epoch } => {
+            IsrDecision::Current { isr, leader_epoch, partition_epoch } => {
                 let known = &state.leadership.assignment;
                 if leader_epoch != known.leader_epoch || partition_epoch < known.partition_epoch {
                     return false;
                 }
-                self.cluster.note_in_sync_change(known.isr.len(), isr.len());
-                if let Some((leading, _)) = state.leadership.leading_mut() {
-                    leading.withdraw(proposal);
+                self.cluster.record_isr_change(known.isr.len(), isr.len());
+                if let Some((leader_state, _)) = state.leadership.leader_state_mut() {
+                    leader_state.withdraw(proposal);
                 }
                 state.leadership.assignment.isr = isr;
                 state.leadership.assignment.is_recovering = false;
                 state.leadership.assignment.partition_epoch = partition_epoch;
             }
             // The controller has not applied it and never will.
-            InSyncDecision::Refused(
+            IsrDecision::Rejected(
                 ErrorCode::IneligibleReplica | ErrorCode::OperationNotAttempted,
             ) => {
-                leading.withdraw(proposal);
+                leader_state.withdraw(proposal);
             }
             // The local metadata is stale. Keep using the maximal ISR until the update arrives.
-            InSyncDecision::Refused(
+            IsrDecision::Rejected(
                 ErrorCode::FencedLeaderEpoch
                 | ErrorCode::InvalidUpdateVersion
                 | ErrorCode::InvalidRequest
@@ -518,26 +518,26 @@ impl Partition {
                 | ErrorCode::UnknownTopicOrPartition
                 | ErrorCode::NewLeaderElected,
             ) => return false,
-            InSyncDecision::Refused(_) => return true,
+            IsrDecision::Rejected(_) => return true,
         }
         let advanced = state.advance_high_watermark(&self.cluster);
         drop(state);
         match advanced {
-            Ok(advanced) => self.high_watermark_moved(advanced),
-            Err(error) => self.failed(&error),
+            Ok(advanced) => self.on_high_watermark_moved(advanced),
+            Err(error) => self.on_failure(&error),
         }
         self.waiters.changed();
         false
     }
 
     /// Returns true if `replica` is a follower of the partition.
-    pub(super) fn is_replica(state: &State, replica: NodeId) -> bool {
+    pub(super) fn is_replica(state: &PartitionState, replica: NodeId) -> bool {
         let assignment = &state.leadership.assignment;
         replica != assignment.leader && assignment.replicas.contains(&replica)
     }
 
     /// Returns the log if this replica is a follower in `leader_epoch`.
-    pub(super) fn follower_log(state: &mut State, leader_epoch: LeaderEpoch) -> Option<&mut Log> {
+    pub(super) fn follower_log(state: &mut PartitionState, leader_epoch: LeaderEpoch) -> Option<&mut Log> {
         let follows = matches!(state.leadership.role, Role::Follower)
             && state.leadership.leader_epoch() == leader_epoch;
         state.log.as_mut().filter(|log| follows && !log.is_offline())

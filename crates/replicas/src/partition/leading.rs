@@ -56,7 +56,7 @@ pub(super) struct FollowerFetch {
 
 /// An ISR change proposed to the controller.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct InSyncProposal {
+pub struct IsrProposal {
     pub leader_epoch: LeaderEpoch,
     pub partition_epoch: PartitionEpoch,
     /// The members of the new ISR and the broker epochs from their fetches (-1 if unknown).
@@ -66,23 +66,23 @@ pub struct InSyncProposal {
 
 /// The leader's state for one leader epoch.
 #[derive(Debug)]
-pub(super) struct Leading {
+pub(super) struct LeaderState {
     /// Log end offset at the start of the epoch, or `None` if there is no log.
     pub epoch_start: Option<i64>,
     /// Start time of the epoch, at which in-sync followers are assumed to be caught up.
-    began: MonotonicTime,
+    started_at: MonotonicTime,
     followers: BTreeMap<NodeId, Follower>,
-    proposal: Option<InSyncProposal>,
+    proposal: Option<IsrProposal>,
 }
 
-impl Leading {
-    pub(super) fn new(epoch_start: Option<i64>, began: MonotonicTime) -> Self {
-        Self { epoch_start, began, followers: BTreeMap::new(), proposal: None }
+impl LeaderState {
+    pub(super) fn new(epoch_start: Option<i64>, started_at: MonotonicTime) -> Self {
+        Self { epoch_start, started_at, followers: BTreeMap::new(), proposal: None }
     }
 
     /// Applies a metadata change within the leader epoch. A newer partition epoch resolves the
     /// pending proposal.
-    pub(super) fn reassigned(&mut self, assignment: &Assignment) {
+    pub(super) fn on_reassigned(&mut self, assignment: &Assignment) {
         self.followers.retain(|replica, _| assignment.replicas.contains(replica));
         self.proposal.take_if(|open| open.partition_epoch < assignment.partition_epoch);
     }
@@ -99,14 +99,14 @@ impl Leading {
         now: MonotonicTime,
     ) -> Option<(i64, i64, Duration)> {
         let follower = self.followers.get(&replica)?;
-        let caught_up_at = follower.caught_up_at.unwrap_or(self.began);
+        let caught_up_at = follower.caught_up_at.unwrap_or(self.started_at);
         Some((follower.log_start, follower.log_end, now.duration_since(caught_up_at)))
     }
 
     /// Records a fetch. A follower is caught up if it has reached the leader's log end offset,
     /// either now or as of its previous fetch. The second rule is needed because a follower never
     /// has the newest record under load.
-    pub(super) fn fetched(&mut self, fetch: FollowerFetch, leader_end: i64, now: MonotonicTime) {
+    pub(super) fn record_fetch(&mut self, fetch: FollowerFetch, leader_end: i64, now: MonotonicTime) {
         let known = self.followers.get(&fetch.replica);
         let caught_up_at = match known {
             _ if fetch.log_end >= leader_end => Some(now),
@@ -156,23 +156,23 @@ impl Leading {
         self.proposal.as_ref().and_then(|proposal| proposal.joining)
     }
 
-    pub(super) fn proposal(&self) -> Option<&InSyncProposal> {
+    pub(super) fn proposal(&self) -> Option<&IsrProposal> {
         self.proposal.as_ref()
     }
 
     /// Withdraws a proposal. Returns false if it is not the pending proposal.
-    pub(super) fn withdraw(&mut self, proposal: &InSyncProposal) -> bool {
+    pub(super) fn withdraw(&mut self, proposal: &IsrProposal) -> bool {
         self.proposal.take_if(|open| open == proposal).is_some()
     }
 
     /// Proposes adding a follower that has reached both the high watermark and the start of this
     /// leader epoch. Until then, it might still have to truncate.
-    pub(super) fn propose_joining(
+    pub(super) fn propose_expand(
         &mut self,
         assignment: &Assignment,
         replica: NodeId,
         high_watermark: i64,
-        own_epoch: BrokerEpoch,
+        own_broker_epoch: BrokerEpoch,
     ) -> bool {
         let Some(follower) = self.followers.get(&replica) else { return false };
         let is_in_sync = follower.log_end >= high_watermark
@@ -181,19 +181,19 @@ impl Leading {
             return false;
         }
         let brokers = assignment.isr.iter().copied().chain([replica]);
-        self.propose(assignment, brokers.collect(), Some(replica), own_epoch);
+        self.propose(assignment, brokers.collect(), Some(replica), own_broker_epoch);
         true
     }
 
     /// Proposes removing the followers that have not been caught up within the last `lag_max`, and
     /// returns them.
-    pub(super) fn propose_leaving(
+    pub(super) fn propose_shrink(
         &mut self,
         assignment: &Assignment,
         leader_end: i64,
         now: MonotonicTime,
         lag_max: Duration,
-        own_epoch: BrokerEpoch,
+        own_broker_epoch: BrokerEpoch,
     ) -> Vec<NodeId> {
         if self.proposal.is_some() {
             return Vec::new();
@@ -202,23 +202,23 @@ impl Leading {
             let follower = self.followers.get(replica);
             let has_all = follower.is_some_and(|follower| follower.log_end >= leader_end);
             let caught_up_at = follower.and_then(|follower| follower.caught_up_at);
-            !has_all && now.duration_since(caught_up_at.unwrap_or(self.began)) > lag_max
+            !has_all && now.duration_since(caught_up_at.unwrap_or(self.started_at)) > lag_max
         };
         let others = assignment.isr.iter().filter(|replica| **replica != assignment.leader);
         let lagging: Vec<NodeId> = others.filter(|replica| lags(replica)).copied().collect();
         if !lagging.is_empty() {
             let brokers = assignment.isr.iter().filter(|replica| !lagging.contains(replica));
-            self.propose(assignment, brokers.copied().collect(), None, own_epoch);
+            self.propose(assignment, brokers.copied().collect(), None, own_broker_epoch);
         }
         lagging
     }
 
     /// Proposes an unchanged ISR, which like every proposal reports that the leader has recovered.
     /// Returns false if another proposal is pending.
-    pub(super) fn propose_same(&mut self, assignment: &Assignment, own_epoch: BrokerEpoch) -> bool {
+    pub(super) fn propose_unchanged(&mut self, assignment: &Assignment, own_broker_epoch: BrokerEpoch) -> bool {
         let is_free = self.proposal.is_none();
         if is_free {
-            self.propose(assignment, assignment.isr.clone(), None, own_epoch);
+            self.propose(assignment, assignment.isr.clone(), None, own_broker_epoch);
         }
         is_free
     }
@@ -228,14 +228,14 @@ impl Leading {
         assignment: &Assignment,
         brokers: Vec<NodeId>,
         joining: Option<NodeId>,
-        own_epoch: BrokerEpoch,
+        own_broker_epoch: BrokerEpoch,
     ) {
         let epoch = |broker: NodeId| match self.followers.get(&broker) {
-            _ if broker == assignment.leader => own_epoch,
+            _ if broker == assignment.leader => own_broker_epoch,
             Some(follower) => follower.broker_epoch,
             None => BrokerEpoch::NONE,
         };
-        self.proposal = Some(InSyncProposal {
+        self.proposal = Some(IsrProposal {
             leader_epoch: assignment.leader_epoch,
             partition_epoch: assignment.partition_epoch,
             brokers: brokers.into_iter().map(|broker| (broker, epoch(broker))).collect(),
@@ -268,7 +268,7 @@ mod tests {
 
     /// Simulates a fetch by `replica` at `log_end` while the leader's log ends at `leader_end`.
     fn fetch(
-        leading: &mut Leading,
+        leader_state: &mut LeaderState,
         replica: i32,
         log_end: i64,
         leader_end: i64,
@@ -280,92 +280,92 @@ mod tests {
             log_end,
             log_start: 0,
         };
-        leading.fetched(fetch, leader_end, now);
+        leader_state.record_fetch(fetch, leader_end, now);
     }
 
-    fn end(leading: &Leading, assignment: &Assignment) -> Option<i64> {
-        leading.replicated_end(assignment, 100, |_, _| false)
+    fn end(leader_state: &LeaderState, assignment: &Assignment) -> Option<i64> {
+        leader_state.replicated_end(assignment, 100, |_, _| false)
     }
 
     #[test]
     fn newcomer_holds_the_high_watermark_back_before_it_is_in_sync() {
-        let mut leading = Leading::new(Some(10), at(0));
+        let mut leader_state = LeaderState::new(Some(10), at(0));
         let alone = assignment(&[1]);
-        fetch(&mut leading, 2, 50, 100, at(0));
-        assert_eq!(end(&leading, &alone), Some(100));
+        fetch(&mut leader_state, 2, 50, 100, at(0));
+        assert_eq!(end(&leader_state, &alone), Some(100));
         assert_eq!(
-            leading.replicated_end(&alone, 100, |replica, _| replica == NodeId(2)),
+            leader_state.replicated_end(&alone, 100, |replica, _| replica == NodeId(2)),
             Some(50)
         );
         assert!(
-            !leading.propose_joining(&alone, NodeId(2), 51, OWN_EPOCH),
+            !leader_state.propose_expand(&alone, NodeId(2), 51, OWN_EPOCH),
             "behind the high watermark"
         );
-        assert!(leading.propose_joining(&alone, NodeId(2), 50, OWN_EPOCH));
-        assert_eq!(end(&leading, &alone), Some(50));
-        let proposal = leading.proposal().expect("one is open").clone();
+        assert!(leader_state.propose_expand(&alone, NodeId(2), 50, OWN_EPOCH));
+        assert_eq!(end(&leader_state, &alone), Some(50));
+        let proposal = leader_state.proposal().expect("one is open").clone();
         assert_eq!(proposal.brokers, [(NodeId(1), OWN_EPOCH), (NodeId(2), BrokerEpoch(9))]);
-        fetch(&mut leading, 3, 100, 100, at(0));
+        fetch(&mut leader_state, 3, 100, 100, at(0));
         assert!(
-            !leading.propose_joining(&alone, NodeId(3), 50, OWN_EPOCH),
+            !leader_state.propose_expand(&alone, NodeId(3), 50, OWN_EPOCH),
             "one proposal at a time"
         );
-        assert!(leading.withdraw(&proposal) && !leading.withdraw(&proposal));
-        assert_eq!(end(&leading, &alone), Some(100));
+        assert!(leader_state.withdraw(&proposal) && !leader_state.withdraw(&proposal));
+        assert_eq!(end(&leader_state, &alone), Some(100));
     }
 
     #[test]
     fn replica_before_the_start_of_the_leader_epoch_is_not_in_sync() {
-        let mut leading = Leading::new(Some(80), at(0));
-        fetch(&mut leading, 2, 60, 100, at(0));
-        assert!(!leading.propose_joining(&assignment(&[1]), NodeId(2), 50, OWN_EPOCH));
-        fetch(&mut leading, 2, 80, 100, at(0));
-        assert!(leading.propose_joining(&assignment(&[1]), NodeId(2), 50, OWN_EPOCH));
+        let mut leader_state = LeaderState::new(Some(80), at(0));
+        fetch(&mut leader_state, 2, 60, 100, at(0));
+        assert!(!leader_state.propose_expand(&assignment(&[1]), NodeId(2), 50, OWN_EPOCH));
+        fetch(&mut leader_state, 2, 80, 100, at(0));
+        assert!(leader_state.propose_expand(&assignment(&[1]), NodeId(2), 50, OWN_EPOCH));
     }
 
     #[test]
     fn leaving_replica_counts_until_the_controller_agrees() {
-        let mut leading = Leading::new(Some(0), at(0));
+        let mut leader_state = LeaderState::new(Some(0), at(0));
         let all = assignment(&[1, 2, 3]);
-        assert_eq!(end(&leading, &all), None, "no follower has fetched");
-        fetch(&mut leading, 2, 100, 100, at(10));
-        fetch(&mut leading, 3, 20, 100, at(10));
-        assert!(leading.propose_leaving(&all, 100, at(30), LAG_MAX, OWN_EPOCH).is_empty());
-        assert_eq!(leading.propose_leaving(&all, 100, at(31), LAG_MAX, OWN_EPOCH), [NodeId(3)]);
-        assert_eq!(end(&leading, &all), Some(20));
+        assert_eq!(end(&leader_state, &all), None, "no follower has fetched");
+        fetch(&mut leader_state, 2, 100, 100, at(10));
+        fetch(&mut leader_state, 3, 20, 100, at(10));
+        assert!(leader_state.propose_shrink(&all, 100, at(30), LAG_MAX, OWN_EPOCH).is_empty());
+        assert_eq!(leader_state.propose_shrink(&all, 100, at(31), LAG_MAX, OWN_EPOCH), [NodeId(3)]);
+        assert_eq!(end(&leader_state, &all), Some(20));
         let smaller = Assignment { partition_epoch: PartitionEpoch(8), ..assignment(&[1, 2]) };
-        leading.reassigned(&smaller);
-        assert_eq!((leading.proposal(), end(&leading, &smaller)), (None, Some(100)));
+        leader_state.on_reassigned(&smaller);
+        assert_eq!((leader_state.proposal(), end(&leader_state, &smaller)), (None, Some(100)));
     }
 
     #[test]
     fn slow_replica_under_load_leaves_and_an_idle_one_stays() {
         let all = assignment(&[1, 2]);
-        let mut leading = Leading::new(Some(0), at(0));
-        fetch(&mut leading, 2, 100, 100, at(1));
-        let idle = leading.propose_leaving(&all, 100, at(1000), LAG_MAX, OWN_EPOCH);
+        let mut leader_state = LeaderState::new(Some(0), at(0));
+        fetch(&mut leader_state, 2, 100, 100, at(1));
+        let idle = leader_state.propose_shrink(&all, 100, at(1000), LAG_MAX, OWN_EPOCH);
         assert!(idle.is_empty(), "it has everything");
         // A follower stays in sync if each fetch reaches the leader's log end offset as of the
         // previous fetch.
         for second in 2..100 {
             let end = 100 * second;
-            fetch(&mut leading, 2, end - 100, end, at(second as u64));
+            fetch(&mut leader_state, 2, end - 100, end, at(second as u64));
         }
-        assert!(leading.propose_leaving(&all, 10_000, at(100), LAG_MAX, OWN_EPOCH).is_empty());
+        assert!(leader_state.propose_shrink(&all, 10_000, at(100), LAG_MAX, OWN_EPOCH).is_empty());
         // From now on it falls behind.
         for second in 100..140 {
-            fetch(&mut leading, 2, 9_700, 100 * second, at(second as u64));
+            fetch(&mut leader_state, 2, 9_700, 100 * second, at(second as u64));
         }
-        assert_eq!(leading.propose_leaving(&all, 14_000, at(140), LAG_MAX, OWN_EPOCH), [NodeId(2)]);
+        assert_eq!(leader_state.propose_shrink(&all, 14_000, at(140), LAG_MAX, OWN_EPOCH), [NodeId(2)]);
     }
 
     #[test]
     fn metadata_of_the_same_epoch_leaves_a_proposal_open() {
-        let mut leading = Leading::new(Some(0), at(0));
+        let mut leader_state = LeaderState::new(Some(0), at(0));
         let alone = assignment(&[1]);
-        fetch(&mut leading, 2, 100, 100, at(0));
-        assert!(leading.propose_joining(&alone, NodeId(2), 100, OWN_EPOCH));
-        leading.reassigned(&alone);
-        assert_eq!(leading.joining(), Some(NodeId(2)), "the controller may have agreed already");
+        fetch(&mut leader_state, 2, 100, 100, at(0));
+        assert!(leader_state.propose_expand(&alone, NodeId(2), 100, OWN_EPOCH));
+        leader_state.on_reassigned(&alone);
+        assert_eq!(leader_state.joining(), Some(NodeId(2)), "the controller may have agreed already");
     }
 }

@@ -13,8 +13,8 @@
 //! - [`stored`]: decides when a leader must recover from, or wait for, object storage
 //! - [`diskless`]: applies those decisions to the partition
 //! - [`leadership`]: the replica's role and the high watermark
-//! - [`leading`]: follower progress and the ISR
-//! - [`following`]: replication from the leader
+//! - [`leader_state`]: follower progress and the ISR
+//! - [`with_follower_state`]: replication from the leader
 //! - [`future`]: the future log during a move to another directory
 //! - [`flush`]: the flush thread
 //! - [`wal`]: the write-ahead log threads for `ottla.durability=fsync`
@@ -44,27 +44,27 @@ mod wal;
 #[cfg(test)]
 mod wal_tests;
 
-pub use append::{Append, AppendFailure};
+pub use append::{AppendOptions, PartitionAppendError};
 pub use consumers::ReadableFollower;
 pub use counters::{Counters, Counts};
 pub use future::FutureUsage;
-pub use leadership::InSyncDecision;
-pub use leading::InSyncProposal;
-pub use offsets::{Deletion, OffsetQuery, timestamp};
-pub use read::{Fetch, Fetched, PartitionRequest};
+pub use leadership::IsrDecision;
+pub use leading::IsrProposal;
+pub use offsets::{DeleteRecordsOutcome, OffsetQuery, timestamp};
+pub use read::{Fetch, FetchResult, PartitionRequest};
 pub use settings::{SettingsSource, TopicSettings};
-pub use state::{Partition, Usage};
+pub use state::{Partition, LogUsage};
 pub use tiering::Tier;
 pub use traffic::Traffic;
 
 pub(crate) use cleaning::CleaningGuard;
-pub(crate) use diskless::LedLog;
+pub(crate) use diskless::LeaderLogHandle;
 pub(crate) use flush::Flusher;
-pub(crate) use following::{FetchedRecords, FollowFailure, FollowPosition};
-pub(crate) use future::{Copied, CopyFailure, Promoted};
+pub(crate) use following::{FetchedRecords, FollowerError, FollowPosition};
+pub(crate) use future::{CopyOutcome, CopyError, PromoteOutcome};
 pub(crate) use leadership::Assignment;
 pub(crate) use settings::{KnownReplica, SnapshotSettings};
-pub(crate) use state::{Identity, Services};
-pub(crate) use stored::StoreDuty;
+pub(crate) use state::{PartitionIdentity, Services};
+pub(crate) use stored::StorageTaskSpec;
 pub(crate) use tiering::ReplicaLog;
-pub(crate) use wal::Journals;
+pub(crate) use wal::Wals;

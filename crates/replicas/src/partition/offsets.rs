@@ -35,7 +35,7 @@ pub struct OffsetQuery {
 
 /// The outcome of DeleteRecords.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Deletion {
+pub struct DeleteRecordsOutcome {
     pub requested: i64,
     pub low_watermark: i64,
 }
@@ -49,14 +49,14 @@ impl Partition {
     ///   tiered.
     /// - `INVALID_RECORD` if a record exceeds `max.decompressed.message.bytes`.
     pub fn offset_for(&self, query: &OffsetQuery) -> Result<Option<TimestampOffset>, ErrorCode> {
-        self.answer(query, |log| match query.timestamp {
+        self.handle_fetch(query, |log| match query.timestamp {
             timestamp::MAX => log.max_timestamp_offset(),
             timestamp => log.offset_for_timestamp(timestamp),
         })
     }
 
     /// Resolves a query, calling `search` if it requires a search by timestamp.
-    pub(super) fn answer(
+    pub(super) fn handle_fetch(
         &self,
         query: &OffsetQuery,
         search: impl FnOnce(&Log) -> ottla_log::Result<Option<TimestampOffset>>,
@@ -136,7 +136,7 @@ impl Partition {
     /// # Errors
     /// Returns `POLICY_VIOLATION` if the cleanup policy is only `compact`. Can also return
     /// `OFFSET_OUT_OF_RANGE`, a leadership error or `KAFKA_STORAGE_ERROR`.
-    pub fn delete_records(&self, offset: i64) -> Result<Deletion, ErrorCode> {
+    pub fn delete_records(&self, offset: i64) -> Result<DeleteRecordsOutcome, ErrorCode> {
         let mut state = self.state.lock();
         // DeleteRecords is allowed if the cleanup policy is empty (KIP-1161).
         let policy = state.settings.log.cleanup_policy;
@@ -151,18 +151,18 @@ impl Partition {
         match log.increment_log_start_offset(requested) {
             Ok(false) => {}
             Ok(true) => self.wake_follower_fetches(&state),
-            Err(AppendError::Refused(refusal)) => return Err(refusal.code),
-            Err(AppendError::Fault(error)) => {
+            Err(AppendError::Rejected(error)) => return Err(error.code),
+            Err(AppendError::Storage(error)) => {
                 drop(state);
-                self.failed(&error);
+                self.on_failure(&error);
                 return Err(ErrorCode::KafkaStorageError);
             }
         }
-        state.stored.changed(0);
+        state.stored.request_upload(0);
         let low_watermark = self.smallest_log_start(&state);
         drop(state);
         self.waiters.deleted(low_watermark);
-        Ok(Deletion { requested, low_watermark })
+        Ok(DeleteRecordsOutcome { requested, low_watermark })
     }
 
     /// Returns the smallest log start offset among the replicas that are alive or eligible to lead,

@@ -9,7 +9,7 @@ use ottla_wire::ErrorCode;
 use super::Partition;
 use super::counters::Counters;
 use super::leading::FollowerFetch;
-use super::state::State;
+use super::state::PartitionState;
 
 /// A fetcher's request for one partition.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -58,7 +58,7 @@ impl Fetch {
 
 /// The outcome of a fetch in one partition.
 #[derive(Debug)]
-pub struct Fetched {
+pub struct FetchResult {
     /// `None` when the epochs diverge.
     pub slice: Option<FileSlice>,
     pub offsets: Offsets,
@@ -66,7 +66,7 @@ pub struct Fetched {
     pub diverging: Option<EpochEnd>,
 }
 
-impl Fetched {
+impl FetchResult {
     /// Returns the size of the records in bytes.
     #[must_use]
     pub fn len(&self) -> usize {
@@ -87,7 +87,7 @@ impl Partition {
     /// Returns `FENCED_LEADER_EPOCH`, `UNKNOWN_LEADER_EPOCH`, `NOT_LEADER_OR_FOLLOWER`,
     /// `OFFSET_OUT_OF_RANGE` or `KAFKA_STORAGE_ERROR`. An offset that exists only in remote storage
     /// returns `OFFSET_MOVED_TO_TIERED_STORAGE`.
-    pub fn fetch(&self, request: &PartitionRequest, fetch: &Fetch) -> Result<Fetched, ErrorCode> {
+    pub fn fetch(&self, request: &PartitionRequest, fetch: &Fetch) -> Result<FetchResult, ErrorCode> {
         let mut state = self.state.lock();
         state.readable_log(
             request.current_leader_epoch,
@@ -118,7 +118,7 @@ impl Partition {
                 log_end: request.fetch_offset,
                 log_start: request.log_start_offset,
             };
-            self.follower_fetched(&mut state, fetch)?;
+            self.on_follower_fetch(&mut state, fetch)?;
             if !state.leadership.is_in_sync(replica) && self.is_leader_throttled() {
                 fetched.slice = Some(FileSlice::EMPTY);
             }
@@ -127,12 +127,12 @@ impl Partition {
     }
 
     /// Counts bytes that were sent to a follower.
-    pub fn sent_to_follower(&self, bytes: usize) {
+    pub fn record_bytes_replicated(&self, bytes: usize) {
         Counters::add(&self.counters.replication_bytes_out, bytes as u64);
         let topic = self.topic();
         let index = self.index();
         let now = self.cluster.now();
-        self.cluster.throttles.leader.spend(topic, index, bytes, now);
+        self.cluster.throttles.leader.record_bytes(topic, index, bytes, now);
     }
 
     fn is_leader_throttled(&self) -> bool {
@@ -156,7 +156,7 @@ impl Partition {
     }
 }
 
-impl State {
+impl PartitionState {
     /// Checks epoch and leadership, in Kafka's order.
     pub(super) fn readable_log(
         &self,
@@ -167,7 +167,7 @@ impl State {
         let log = self.log()?;
         self.leadership.check_epoch(current_leader_epoch)?;
         let is_elsewhere = only_from_leader && !self.leadership.is_leader(broker_id);
-        if is_elsewhere || self.leadership.is_withheld() {
+        if is_elsewhere || self.leadership.is_serving_blocked() {
             return Err(ErrorCode::NotLeaderOrFollower);
         }
         Ok(log)
@@ -178,7 +178,7 @@ impl State {
         request: &PartitionRequest,
         fetch: &Fetch,
         report: impl Fn(&ottla_log::Error),
-    ) -> Result<Fetched, ErrorCode> {
+    ) -> Result<FetchResult, ErrorCode> {
         let log = self.log()?;
         if let Some(last_epoch) = request.last_fetched_epoch {
             let end = log.end_offset_for_epoch(last_epoch).ok_or(ErrorCode::OffsetOutOfRange)?;
@@ -187,7 +187,7 @@ impl State {
                 return Err(ErrorCode::OffsetOutOfRange);
             }
             if end.leader_epoch < last_epoch || end.end_offset < request.fetch_offset {
-                return Ok(Fetched {
+                return Ok(FetchResult {
                     slice: None,
                     offsets,
                     aborted_transactions: None,
@@ -197,7 +197,7 @@ impl State {
         }
         match log.read(fetch.options(request)) {
             Ok(LogRead { slice, offsets, aborted_transactions }) => {
-                Ok(Fetched { slice: Some(slice), offsets, aborted_transactions, diverging: None })
+                Ok(FetchResult { slice: Some(slice), offsets, aborted_transactions, diverging: None })
             }
             Err(ReadError::OutOfRange { offset, log_start_offset, log_end_offset })
                 if (log_start_offset..log_end_offset).contains(&offset) =>
@@ -205,7 +205,7 @@ impl State {
                 Err(ErrorCode::OffsetMovedToTieredStorage)
             }
             Err(ReadError::OutOfRange { .. }) => Err(ErrorCode::OffsetOutOfRange),
-            Err(ReadError::Fault(error)) => {
+            Err(ReadError::Storage(error)) => {
                 tracing::error!(%error, "cannot read records");
                 report(&error);
                 Err(ErrorCode::KafkaStorageError)

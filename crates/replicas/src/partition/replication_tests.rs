@@ -12,10 +12,10 @@ use ottla_wire::messages::{
 };
 use ottla_wire::{ErrorCode, Uuid};
 
-use super::{InSyncDecision, InSyncProposal, Partition, PartitionRequest};
-use crate::fixture::replication::{FollowerFetch, LeaderResponse, answer, next_fetch, take_in};
+use super::{IsrDecision, IsrProposal, Partition, PartitionRequest};
+use crate::fixture::replication::{FollowerFetch, LeaderResponse, handle_fetch, next_fetch, apply_response};
 use crate::fixture::{BROKER, Fixture, START_MS, append, batch};
-use crate::waiters::{Until, Waiter};
+use crate::waiters::{WakeCondition, Waiter};
 
 const FOLLOWER: i32 = 2;
 
@@ -40,7 +40,7 @@ fn registered(epoch: i64, fenced: bool) -> MetadataRecord {
     MetadataRecord::RegisterBroker(record)
 }
 
-fn in_sync_set(topic_id: Uuid, isr: &[i32]) -> MetadataRecord {
+fn isr_change(topic_id: Uuid, isr: &[i32]) -> MetadataRecord {
     let record = PartitionChangeRecord {
         topic_id,
         partition_id: 0,
@@ -65,7 +65,7 @@ fn fetch_in(partition: &Partition, log: Range<i64>, broker_epoch: i64) -> Leader
         current_leader_epoch: Some(leader_epoch),
         last_fetched_epoch: None,
     };
-    answer(
+    handle_fetch(
         partition,
         &FollowerFetch { leader_epoch, request },
         (NodeId(FOLLOWER), BrokerEpoch(broker_epoch)),
@@ -81,13 +81,13 @@ fn high_watermark(partition: &Partition) -> i64 {
 }
 
 #[tokio::test]
-async fn high_watermark_stands_still_below_min_insync_replicas() {
+async fn high_watermark_does_not_advance_below_min_isr() {
     let mut fixture = Fixture::new();
     let (id, partition) = leader(&mut fixture, "2", &[BROKER]);
     put(&partition, "x");
     fetch(&partition, 1, -1);
     assert_eq!(high_watermark(&partition), 0, "one replica is in sync");
-    fixture.apply([in_sync_set(id, &[BROKER, FOLLOWER])]);
+    fixture.apply([isr_change(id, &[BROKER, FOLLOWER])]);
     assert_eq!(high_watermark(&partition), 1);
 }
 
@@ -96,7 +96,7 @@ async fn records_of_earlier_epochs_commit_without_a_new_one() {
     let mut fixture = Fixture::new();
     let (id, partition) = leader(&mut fixture, "1", &[BROKER, FOLLOWER]);
     put(&partition, "x");
-    fixture.lead_elsewhere(id, BROKER);
+    fixture.move_leadership(id, BROKER);
     assert_eq!(
         (partition.leader(), high_watermark(&partition)),
         ((NodeId(BROKER), LeaderEpoch(1)), 0)
@@ -106,19 +106,19 @@ async fn records_of_earlier_epochs_commit_without_a_new_one() {
 }
 
 #[tokio::test]
-async fn replica_joins_with_the_epoch_of_its_registration_alone() {
+async fn replica_joins_isr_only_with_its_registered_epoch() {
     let mut fixture = Fixture::new();
     let (_, partition) = leader(&mut fixture, "1", &[BROKER]);
     fixture.apply([registered(7, false)]);
     let before = fetch(&partition, 0, 5);
     assert!(
-        matches!(before, LeaderResponse::Refused(ErrorCode::NotLeaderOrFollower)),
+        matches!(before, LeaderResponse::Rejected(ErrorCode::NotLeaderOrFollower)),
         "from the process before, which may have had records that are lost: {before:?}"
     );
     assert!(matches!(fetch(&partition, 0, 9), LeaderResponse::Records { .. }));
-    assert_eq!(partition.in_sync_proposal(), None, "the metadata does not have that process yet");
+    assert_eq!(partition.isr_proposal(), None, "the metadata does not have that process yet");
     fetch(&partition, 0, 7);
-    let proposal = partition.in_sync_proposal().expect("it has everything");
+    let proposal = partition.isr_proposal().expect("it has everything");
     assert_eq!(
         proposal.brokers,
         [(NodeId(BROKER), BrokerEpoch::NONE), (NodeId(FOLLOWER), BrokerEpoch(7))]
@@ -136,7 +136,7 @@ async fn fenced_brokers_copy_and_are_not_in_sync() {
     };
     assert!(!records.is_empty());
     fetch(&partition, 1, 7);
-    assert_eq!(partition.in_sync_proposal(), None);
+    assert_eq!(partition.isr_proposal(), None);
     let unfenced = BrokerRegistrationChangeRecord {
         broker_id: FOLLOWER,
         broker_epoch: 7,
@@ -145,21 +145,21 @@ async fn fenced_brokers_copy_and_are_not_in_sync() {
     };
     fixture.apply([MetadataRecord::BrokerRegistrationChange(unfenced)]);
     fetch(&partition, 1, 7);
-    assert!(partition.in_sync_proposal().is_some());
+    assert!(partition.isr_proposal().is_some());
 }
 
 /// Creates a partition with one record and a pending proposal to add the follower to the ISR.
-fn proposing(fixture: &mut Fixture) -> (Uuid, Arc<Partition>, InSyncProposal) {
+fn proposing(fixture: &mut Fixture) -> (Uuid, Arc<Partition>, IsrProposal) {
     let (id, partition) = leader(fixture, "1", &[BROKER]);
     fixture.apply([registered(7, false)]);
     put(&partition, "x");
     fetch(&partition, 1, 7);
-    let proposal = partition.in_sync_proposal().expect("it has everything");
+    let proposal = partition.isr_proposal().expect("it has everything");
     (id, partition, proposal)
 }
 
-fn accepted(partition_epoch: i32) -> InSyncDecision {
-    InSyncDecision::Current {
+fn accepted(partition_epoch: i32) -> IsrDecision {
+    IsrDecision::Current {
         isr: vec![NodeId(BROKER), NodeId(FOLLOWER)],
         leader_epoch: LeaderEpoch(0),
         partition_epoch: PartitionEpoch(partition_epoch),
@@ -170,9 +170,9 @@ fn accepted(partition_epoch: i32) -> InSyncDecision {
 async fn late_decision_does_not_replace_newer_metadata() {
     let mut fixture = Fixture::new();
     let (id, partition, proposal) = proposing(&mut fixture);
-    fixture.apply([in_sync_set(id, &[BROKER, FOLLOWER])]);
-    fixture.apply([in_sync_set(id, &[BROKER])]);
-    assert!(!partition.in_sync_decided(&proposal, accepted(1)));
+    fixture.apply([isr_change(id, &[BROKER, FOLLOWER])]);
+    fixture.apply([isr_change(id, &[BROKER])]);
+    assert!(!partition.on_isr_decision(&proposal, accepted(1)));
     fixture.clock.advance(LONG);
     put(&partition, "y");
     assert_eq!(high_watermark(&partition), 2, "the follower has left again");
@@ -182,8 +182,8 @@ async fn late_decision_does_not_replace_newer_metadata() {
 async fn late_metadata_does_not_replace_a_newer_decision() {
     let mut fixture = Fixture::new();
     let (id, partition, proposal) = proposing(&mut fixture);
-    assert!(!partition.in_sync_decided(&proposal, accepted(2)));
-    fixture.apply([in_sync_set(id, &[BROKER])]);
+    assert!(!partition.on_isr_decision(&proposal, accepted(2)));
+    fixture.apply([isr_change(id, &[BROKER])]);
     fixture.clock.advance(LONG);
     put(&partition, "y");
     assert_eq!(high_watermark(&partition), 1, "the follower is in sync and lacks the record");
@@ -201,16 +201,16 @@ async fn records_that_were_committed_are_acknowledged_by_a_former_leader() {
     let uncommitted = put();
     fetch(&partition, 1, -1);
     assert_eq!(partition.is_acknowledged(&uncommitted, -1), Ok(false));
-    fixture.lead_elsewhere(topic_id, FOLLOWER);
-    let refused = Err(ErrorCode::NotLeaderOrFollower);
+    fixture.move_leadership(topic_id, FOLLOWER);
+    let rejected = Err(ErrorCode::NotLeaderOrFollower);
     for _ in 0..2 {
         assert_eq!(partition.is_acknowledged(&committed, -1), Ok(true));
-        assert_eq!(partition.is_acknowledged(&uncommitted, -1), refused);
+        assert_eq!(partition.is_acknowledged(&uncommitted, -1), rejected);
         // Another epoch of the same leader changes nothing.
-        fixture.lead_elsewhere(topic_id, FOLLOWER);
+        fixture.move_leadership(topic_id, FOLLOWER);
     }
-    fixture.lead_elsewhere(topic_id, BROKER);
-    assert_eq!(partition.is_acknowledged(&uncommitted, -1), refused);
+    fixture.move_leadership(topic_id, BROKER);
+    assert_eq!(partition.is_acknowledged(&uncommitted, -1), rejected);
 }
 
 /// The new leader has replicated the records, and its followers soon will.
@@ -221,15 +221,15 @@ async fn records_that_the_next_leader_commits_are_acknowledged_by_the_former_one
     let put = || partition.append(batch(&["x"]), append(-1)).expect("a leader");
     let copied = put();
     let lost = put();
-    fixture.lead_elsewhere(topic_id, FOLLOWER);
+    fixture.move_leadership(topic_id, FOLLOWER);
     assert!(partition.may_still_commit(&copied) && partition.may_still_commit(&lost));
     let end = EpochEnd { leader_epoch: LeaderEpoch(0), end_offset: 1 };
     partition.truncate_to_leader(LeaderEpoch(1), end, START_MS).expect("it follows");
     assert!(partition.may_still_commit(&copied) && !partition.may_still_commit(&lost));
     let fetch = next_fetch(&partition, LeaderEpoch(1)).expect("it follows");
-    let answer =
+    let response =
         LeaderResponse::Records { records: Bytes::new(), high_watermark: 1, log_start_offset: 0 };
-    assert!(take_in(&partition, &fetch, answer, START_MS));
+    assert!(apply_response(&partition, &fetch, response, START_MS));
     assert_eq!(partition.is_acknowledged(&copied, -1), Ok(true));
     assert_eq!(partition.is_acknowledged(&lost, -1), Err(ErrorCode::NotLeaderOrFollower));
 }
@@ -247,8 +247,8 @@ async fn deletions_wait_for_every_live_follower_and_for_no_other() {
     let deletion = partition.delete_records(2).expect("it is committed");
     assert_eq!((deletion.requested, deletion.low_watermark), (2, 0));
     let waiter = Waiter::for_commit();
-    let _joined = partition.waiters().join(&waiter, Until::Deleted(2));
-    fixture.apply([registered(7, true), in_sync_set(id, &[BROKER])]);
+    let _registration = partition.waiters().register(&waiter, WakeCondition::Deleted(2));
+    fixture.apply([registered(7, true), isr_change(id, &[BROKER])]);
     waiter.woken().await;
     assert_eq!(partition.low_watermark(), Ok(2), "the follower is down");
     // After a restart, the follower may have lost its log.
@@ -278,7 +278,7 @@ async fn deletions_wait_for_eligible_replicas_that_are_down() {
     fixture.apply([registered(7, true), eligible(&[BROKER], &[FOLLOWER])]);
     assert_eq!(partition.delete_records(1).expect("it is committed").low_watermark, 0);
     let waiter = Waiter::for_commit();
-    let _joined = partition.waiters().join(&waiter, Until::Deleted(1));
+    let _registration = partition.waiters().register(&waiter, WakeCondition::Deleted(1));
     fixture.apply([eligible(&[BROKER], &[])]);
     waiter.woken().await;
     assert_eq!(partition.low_watermark(), Ok(1));
@@ -294,9 +294,9 @@ async fn replica_joins_once_it_lacks_the_deleted_records_too() {
     }
     partition.delete_records(1).expect("it is committed");
     fetch_in(&partition, 0..2, 7);
-    assert_eq!(partition.in_sync_proposal(), None);
+    assert_eq!(partition.isr_proposal(), None);
     fetch_in(&partition, 1..2, 7);
-    assert!(partition.in_sync_proposal().is_some());
+    assert!(partition.isr_proposal().is_some());
 }
 
 /// A stalled disk keeps its partition locked, which must not delay `acks=all` on other partitions.
@@ -310,17 +310,17 @@ async fn lagging_followers_are_found_while_another_partition_is_busy() {
     let busy = fixture.partition("busy", 0);
     let partitions = fixture.partitions();
     std::thread::scope(|scope| {
-        let (begun, begins) = mpsc::channel();
+        let (started_sender, started_receiver) = mpsc::channel();
         let (end, ends) = mpsc::channel();
         scope.spawn(move || {
             busy.with_log(|_| {
-                begun.send(()).expect("the test waits");
+                started_sender.send(()).expect("the test waits");
                 let _ = ends.recv_timeout(LONG);
             })
         });
-        begins.recv().expect("it is locked");
-        partitions.shrink_in_sync_sets();
-        let proposed = partitions.take_in_sync_proposals();
+        started_receiver.recv().expect("it is locked");
+        partitions.maybe_shrink_isrs();
+        let proposed = partitions.take_isr_proposals();
         end.send(()).expect("it is locked until now");
         let proposed = proposed.iter().map(|(partition, _)| &**partition.topic());
         assert_eq!(proposed.collect::<Vec<_>>(), ["a"]);
@@ -331,7 +331,7 @@ async fn lagging_followers_are_found_while_another_partition_is_busy() {
 async fn partition_whose_disk_hangs_does_not_hold_up_changes_of_brokers() {
     let mut fixture = Fixture::new();
     let (_, partition) = leader(&mut fixture, "1", &[BROKER, FOLLOWER]);
-    let _joined = partition.waiters().join(&Waiter::for_commit(), Until::Bytes);
+    let _registration = partition.waiters().register(&Waiter::for_commit(), WakeCondition::Bytes);
     let (hangs, hanging) = mpsc::channel();
     let (end, ended) = mpsc::channel();
     // A write holds its partition's lock.

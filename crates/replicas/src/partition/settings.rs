@@ -6,9 +6,9 @@
 use std::sync::Arc;
 
 use ottla_ids::NodeId;
-use ottla_log::{BrokerCompression, CleanupPolicy, Durability, LogConfig, Tiering, TimestampType};
+use ottla_log::{BrokerCompression, CleanupPolicy, Durability, LogConfig, TieringConfig, TimestampType};
 use ottla_metadata::MetadataImage;
-use ottla_metadata::config::tiering::{gets_snapshots, is_diskless};
+use ottla_metadata::config::tiering::{snapshots_enabled, is_diskless};
 use ottla_metadata::config::{BrokerValues, Layers, Values, broker, resolve, topic};
 use ottla_tiered::METADATA_TOPIC;
 use ottla_wire::{TopicPartition, Uuid};
@@ -35,7 +35,7 @@ impl Default for TopicSettings {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct TopicTiering {
     /// `None` unless the topic is tiered.
-    pub tiering: Option<Tiering>,
+    pub tiering: Option<TieringConfig>,
     /// `remote.log.delete.on.disable`.
     pub deletes_on_disable: bool,
 }
@@ -43,7 +43,7 @@ pub(crate) struct TopicTiering {
 /// A topic's snapshot and diskless settings.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct SnapshotSettings {
-    pub gets_snapshots: bool,
+    pub snapshots_enabled: bool,
     /// `ottla.diskless.enable`.
     pub is_diskless: bool,
 }
@@ -78,18 +78,18 @@ impl SettingsSource {
     /// Returns a topic's effective settings.
     #[must_use]
     pub fn topic(&self, image: &MetadataImage, topic: &str) -> TopicSettings {
-        let own = image.configs.topic(topic).map(Arc::as_ref);
+        let overrides = image.configs.topic(topic).map(Arc::as_ref);
         let values = self.values(image);
-        EffectiveConfig { own, layers: values.layers() }.settings()
+        EffectiveConfig { overrides, layers: values.layers() }.settings()
     }
 
     /// Returns a topic's effective tiered storage settings.
     pub(crate) fn tiering(&self, image: &MetadataImage, topic: &str) -> TopicTiering {
         // Tiering can be enabled only by a topic setting, not by a broker default.
-        let own = image.configs.topic(topic).filter(|_| !NEVER_TIERED.contains(&topic));
-        let Some(own) = own else { return TopicTiering::default() };
+        let overrides = image.configs.topic(topic).filter(|_| !NEVER_TIERED.contains(&topic));
+        let Some(overrides) = overrides else { return TopicTiering::default() };
         let values = self.values(image);
-        EffectiveConfig { own: Some(own.as_ref()), layers: values.layers() }.tiering()
+        EffectiveConfig { overrides: Some(overrides.as_ref()), layers: values.layers() }.tiering()
     }
 
     /// Returns a topic's effective snapshot and diskless settings. `has_store` is true if the
@@ -100,10 +100,10 @@ impl SettingsSource {
         topic: &str,
         has_store: bool,
     ) -> SnapshotSettings {
-        let own = image.configs.topic(topic).map(Arc::as_ref);
+        let overrides = image.configs.topic(topic).map(Arc::as_ref);
         SnapshotSettings {
-            gets_snapshots: has_store && gets_snapshots(topic, own, self.values(image).layers()),
-            is_diskless: own.is_some_and(is_diskless),
+            snapshots_enabled: has_store && snapshots_enabled(topic, overrides, self.values(image).layers()),
+            is_diskless: overrides.is_some_and(is_diskless),
         }
     }
 
@@ -115,13 +115,13 @@ impl SettingsSource {
 }
 
 struct EffectiveConfig<'a> {
-    own: Option<&'a Values>,
+    overrides: Option<&'a Values>,
     layers: Layers<'a>,
 }
 
 impl EffectiveConfig<'_> {
     fn settings(&self) -> TopicSettings {
-        let policy = self.text("cleanup.policy");
+        let policy = self.string("cleanup.policy");
         let has = |item| policy.split(',').any(|entry| entry.trim() == item);
         let log = LogConfig {
             segment_bytes: self.segment_bytes(),
@@ -143,13 +143,13 @@ impl EffectiveConfig<'_> {
             max_decompressed_message_bytes: self.int("max.decompressed.message.bytes"),
             compression: self.compression(),
             preallocate: self.flag("preallocate"),
-            timestamp_type: match self.text("message.timestamp.type").as_str() {
+            timestamp_type: match self.string("message.timestamp.type").as_str() {
                 "LogAppendTime" => TimestampType::LogAppendTime,
                 _ => TimestampType::CreateTime,
             },
             timestamp_before_max_ms: self.number("message.timestamp.before.max.ms"),
             timestamp_after_max_ms: self.number("message.timestamp.after.max.ms"),
-            durability: match self.text("ottla.durability").as_str() {
+            durability: match self.string("ottla.durability").as_str() {
                 "fsync" => Durability::Fsync,
                 _ => Durability::Os,
             },
@@ -160,7 +160,7 @@ impl EffectiveConfig<'_> {
     }
 
     fn tiering(&self) -> TopicTiering {
-        let tiering = self.flag("remote.storage.enable").then(|| Tiering {
+        let tiering = self.flag("remote.storage.enable").then(|| TieringConfig {
             local_retention_ms: self.number("local.retention.ms"),
             local_retention_bytes: self.number("local.retention.bytes"),
             copy_lag_ms: self.number("remote.copy.lag.ms"),
@@ -170,13 +170,13 @@ impl EffectiveConfig<'_> {
         TopicTiering { tiering, deletes_on_disable: self.flag("remote.log.delete.on.disable") }
     }
 
-    fn text(&self, name: &str) -> String {
+    fn string(&self, name: &str) -> String {
         let entry = topic::find(name).expect("the names above are in the table");
-        resolve::topic_value(entry, self.own, self.layers).trim().to_owned()
+        resolve::topic_value(entry, self.overrides, self.layers).trim().to_owned()
     }
 
     fn parsed<Number: std::str::FromStr>(&self, name: &str) -> Number {
-        self.text(name).parse().ok().unwrap_or_else(|| {
+        self.string(name).parse().ok().unwrap_or_else(|| {
             // Values are validated before they are stored, but the metadata log may have been
             // written elsewhere.
             tracing::warn!(key = name, "invalid topic configuration ignored, default used");
@@ -187,7 +187,7 @@ impl EffectiveConfig<'_> {
     }
 
     fn flag(&self, name: &str) -> bool {
-        self.text(name).eq_ignore_ascii_case("true")
+        self.string(name).eq_ignore_ascii_case("true")
     }
 
     fn number(&self, name: &str) -> i64 {
@@ -203,16 +203,16 @@ impl EffectiveConfig<'_> {
     }
 
     fn table_hold_ms(&self) -> i64 {
-        let has_table = self.own.is_some_and(topic::has_table);
+        let has_table = self.overrides.is_some_and(topic::has_table);
         if has_table { self.number("ottla.iceberg.hold.max.ms") } else { 0 }
     }
 
     fn segment_bytes(&self) -> i32 {
-        self.text("internal.segment.bytes").parse().unwrap_or_else(|_| self.int("segment.bytes"))
+        self.string("internal.segment.bytes").parse().unwrap_or_else(|_| self.int("segment.bytes"))
     }
 
     fn compression(&self) -> BrokerCompression {
-        match self.text("compression.type").as_str() {
+        match self.string("compression.type").as_str() {
             "uncompressed" => BrokerCompression::Uncompressed,
             "gzip" => BrokerCompression::Gzip(self.int("compression.gzip.level")),
             "snappy" => BrokerCompression::Snappy,
@@ -241,21 +241,21 @@ mod tests {
         pairs.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect()
     }
 
-    fn settings(own: &[(&str, &str)], file: &[(&str, &str)]) -> TopicSettings {
-        let own = values(own);
+    fn settings(overrides: &[(&str, &str)], file: &[(&str, &str)]) -> TopicSettings {
+        let overrides = values(overrides);
         let file = values(file);
         let layers = Layers { broker: None, cluster: None, file: &file };
-        EffectiveConfig { own: Some(&own), layers }.settings()
+        EffectiveConfig { overrides: Some(&overrides), layers }.settings()
     }
 
     #[test]
-    fn defaults_are_those_of_a_log() {
+    fn defaults_match_the_log_config() {
         assert_eq!(settings(&[], &[]), TopicSettings::default());
     }
 
     #[test]
     fn topic_values_configure_the_log() {
-        let own = [
+        let overrides = [
             ("cleanup.policy", "compact,delete"),
             ("compression.type", "zstd"),
             ("compression.zstd.level", "7"),
@@ -263,7 +263,7 @@ mod tests {
             ("min.insync.replicas", "2"),
             ("retention.ms", "nonsense"),
         ];
-        let found = settings(&own, &[("log.retention.bytes", "99"), ("log.roll.hours", "1")]);
+        let found = settings(&overrides, &[("log.retention.bytes", "99"), ("log.roll.hours", "1")]);
         assert_eq!(found.log.cleanup_policy, CleanupPolicy { delete: true, compact: true });
         assert_eq!(found.log.compression, BrokerCompression::Zstd(7));
         assert_eq!(found.log.timestamp_type, TimestampType::LogAppendTime);
@@ -282,7 +282,7 @@ mod tests {
 
     #[test]
     fn topic_and_broker_values_configure_tiering() {
-        let own = values(&[
+        let overrides = values(&[
             ("remote.storage.enable", "TRUE"),
             ("local.retention.ms", "1"),
             ("remote.copy.lag.bytes", "4"),
@@ -291,7 +291,7 @@ mod tests {
         ]);
         let file = values(&[("log.local.retention.bytes", "2"), ("log.remote.copy.lag.ms", "3")]);
         let layers = Layers { broker: None, cluster: None, file: &file };
-        let tiering = Some(Tiering {
+        let tiering = Some(TieringConfig {
             local_retention_ms: 1,
             local_retention_bytes: 2,
             copy_lag_ms: 3,
@@ -299,8 +299,8 @@ mod tests {
             is_copy_disabled: true,
         });
         let expected = TopicTiering { tiering, deletes_on_disable: true };
-        assert_eq!(EffectiveConfig { own: Some(&own), layers }.tiering(), expected);
-        assert_eq!(EffectiveConfig { own: None, layers }.tiering(), TopicTiering::default());
+        assert_eq!(EffectiveConfig { overrides: Some(&overrides), layers }.tiering(), expected);
+        assert_eq!(EffectiveConfig { overrides: None, layers }.tiering(), TopicTiering::default());
     }
 
     /// Every setting that a partition uses, with a non-default value.
@@ -361,7 +361,7 @@ mod tests {
     ];
 
     #[test]
-    fn every_key_takes_effect_from_every_source() {
+    fn every_setting_takes_effect_from_every_source() {
         let none = Values::new();
         for (name, value) in OTHERS {
             let changed = settings(&[(name, value)], &[]);
@@ -376,7 +376,7 @@ mod tests {
                     Layers { broker: None, cluster: None, file: &set },
                 ];
                 for layers in layers {
-                    let found = EffectiveConfig { own: None, layers }.settings();
+                    let found = EffectiveConfig { overrides: None, layers }.settings();
                     assert_eq!(found, changed, "{}", synonym.name);
                 }
             }

@@ -10,14 +10,14 @@ use ottla_supervision::panics::CriticalMutex;
 use ottla_wire::{ErrorCode, TopicIdPartition, TopicPartition, Uuid};
 use parking_lot::Mutex;
 
-use super::cleaning::{Cleaning, CleaningGuard};
+use super::cleaning::{CleaningLock, CleaningGuard};
 use super::counters::{Counters, Counts};
 use super::flush::{Flusher, QueuedTasks};
-use super::future::Future;
+use super::future::FutureReplica;
 use super::leadership::Leadership;
 use super::settings::TopicSettings;
-use super::stored::Stored;
-use super::traffic::Mark;
+use super::stored::ObjectStorageState;
+use super::traffic::TrafficSample;
 use crate::cluster::Cluster;
 use crate::jobs::LogJobs;
 use crate::replica_manager::DirectorySlot;
@@ -25,7 +25,7 @@ use crate::waiters::Waiters;
 
 /// The identity of a partition, which never changes.
 #[derive(Clone, Debug)]
-pub(crate) struct Identity {
+pub(crate) struct PartitionIdentity {
     pub topic: Arc<str>,
     pub topic_id: Uuid,
     pub index: i32,
@@ -49,27 +49,27 @@ pub(crate) struct Services {
 /// A partition with a replica on this broker.
 #[derive(Debug)]
 pub struct Partition {
-    pub(super) identity: Identity,
-    pub(super) state: CriticalMutex<State>,
+    pub(super) identity: PartitionIdentity,
+    pub(super) state: CriticalMutex<PartitionState>,
     /// A copy of the log's append policy, for validating records without the lock.
     pub(super) policy: ArcSwap<AppendPolicy>,
     pub(super) waiters: Arc<Waiters>,
     pub(super) counters: Counters,
     /// The last two traffic samples, oldest first.
-    pub(super) marks: Mutex<[Mark; 2]>,
+    pub(super) samples: Mutex<[TrafficSample; 2]>,
     pub(super) flusher: Flusher,
     pub(super) jobs: Arc<LogJobs>,
     pub(super) cluster: Arc<Cluster>,
     pub(super) slot: ArcSwap<DirectorySlot>,
-    pub(super) future: Mutex<Option<Future>>,
+    pub(super) future: Mutex<Option<FutureReplica>>,
     pub(super) queued_tasks: QueuedTasks,
-    pub(super) cleaning: Cleaning,
-    /// Mirrors `Leadership::is_withheld`, so that requests can check it without the lock.
-    pub(super) is_withheld: AtomicBool,
+    pub(super) cleaning: CleaningLock,
+    /// Mirrors `Leadership::is_serving_blocked`, so that requests can check it without the lock.
+    pub(super) is_serving_blocked: AtomicBool,
 }
 
 #[derive(Debug)]
-pub(super) struct State {
+pub(super) struct PartitionState {
     /// `None` once the partition is deleted or closed.
     pub(super) log: Option<Log>,
     pub(super) settings: Arc<TopicSettings>,
@@ -83,21 +83,21 @@ pub(super) struct State {
     pub(super) requested_start: Option<i64>,
     /// `remote.log.delete.on.disable`.
     pub(super) deletes_on_disable: bool,
-    pub(super) stored: Stored,
+    pub(super) stored: ObjectStorageState,
 }
 
 impl Partition {
     /// Creates a partition from an open log. It has no leader until [`Partition::assign`] is
     /// called.
     pub(crate) fn new(
-        identity: Identity,
+        identity: PartitionIdentity,
         mut log: Log,
         settings: Arc<TopicSettings>,
         services: Services,
     ) -> Self {
         log.update_config(Arc::clone(&settings.log));
         let policy = ArcSwap::from_pointee(log.append_policy());
-        let state = State {
+        let state = PartitionState {
             checkpointed_start: log.log_start_offset(),
             requested_start: None,
             log: Some(log),
@@ -105,7 +105,7 @@ impl Partition {
             leadership: Leadership::default(),
             lag: 0,
             deletes_on_disable: false,
-            stored: Stored::default(),
+            stored: ObjectStorageState::default(),
         };
         Self {
             identity,
@@ -113,15 +113,15 @@ impl Partition {
             policy,
             waiters: Arc::default(),
             counters: Counters::default(),
-            marks: Mutex::new([Mark::new(services.cluster.now(), &Counts::default()); 2]),
+            samples: Mutex::new([TrafficSample::new(services.cluster.now(), &Counts::default()); 2]),
             flusher: services.flusher,
             jobs: services.jobs,
             cluster: services.cluster,
             slot: ArcSwap::from_pointee(services.slot),
             future: Mutex::default(),
             queued_tasks: QueuedTasks::default(),
-            cleaning: Cleaning::default(),
-            is_withheld: AtomicBool::new(false),
+            cleaning: CleaningLock::default(),
+            is_serving_blocked: AtomicBool::new(false),
         }
     }
 
@@ -148,7 +148,7 @@ impl Partition {
         TopicPartition::new(Arc::clone(&self.identity.topic), self.identity.index)
     }
 
-    /// See [`Identity::generation`].
+    /// See [`PartitionIdentity::generation`].
     pub(crate) fn generation(&self) -> u64 {
         self.identity.generation
     }
@@ -190,10 +190,10 @@ impl Partition {
     /// Returns the log's size and state for metrics and DescribeLogDirs, or `None` if the log is
     /// closed.
     #[must_use]
-    pub fn usage(&self) -> Option<Usage> {
+    pub fn usage(&self) -> Option<LogUsage> {
         let state = self.state.lock();
         let log = state.log.as_ref()?;
-        Some(Usage {
+        Some(LogUsage {
             offsets: log.offsets(),
             bytes: log.size(),
             segments: log.segment_count(),
@@ -218,7 +218,7 @@ impl Partition {
         drop(state);
         if is_relaxed {
             // Pending requests no longer need to wait for the disk.
-            self.durable_end_moved(u64::MAX);
+            self.on_durable_end_moved(u64::MAX);
             self.waiters.changed();
         }
     }
@@ -242,7 +242,7 @@ impl Partition {
     /// Acquires the compaction lock. Returns `None` if it is already held or the log has been
     /// detached.
     pub(crate) fn begin_cleaning(&self) -> Option<CleaningGuard<'_>> {
-        self.cleaning.begin()
+        self.cleaning.try_acquire()
     }
 
     /// Returns true while the log is being compacted.
@@ -253,14 +253,14 @@ impl Partition {
     /// Detaches the log for deletion or shutdown. Stops any running compaction first, and wakes all
     /// waiters.
     pub(crate) fn take_log(&self) -> Option<Log> {
-        self.cleaning.end();
+        self.cleaning.cancel_and_wait();
         let log = {
             let mut state = self.state.lock();
             state.leadership = Leadership::default();
-            self.note_role(&state);
+            self.publish_role(&state);
             state.log.take()
         };
-        self.slot.load().give_up();
+        self.slot.load().release();
         self.waiters.changed();
         log
     }
@@ -273,23 +273,23 @@ impl Partition {
 
     /// Resumes appends if the disk was full and now has space.
     pub(crate) fn resume(&self, now_ms: i64) {
-        let resume = |log: &mut Log| log.is_out_of_room().then(|| log.try_resume(now_ms));
+        let resume = |log: &mut Log| log.is_disk_full().then(|| log.try_resume(now_ms));
         match self.with_log(resume).flatten() {
             Some(Ok(true)) => {
                 self.jobs.flush.succeeded(self.name());
-                self.durable_end_moved(u64::MAX);
+                self.on_durable_end_moved(u64::MAX);
                 self.waiters.changed();
             }
-            Some(Err(error)) => self.failed(&error),
+            Some(Err(error)) => self.on_failure(&error),
             Some(Ok(false)) | None => {}
         }
     }
 
     /// Logs and reports a storage error, and wakes the waiters.
-    pub(super) fn failed(&self, error: &ottla_log::Error) {
+    pub(super) fn on_failure(&self, error: &ottla_log::Error) {
         // The log reports a full disk itself, and resumes writes once there is space.
-        if !error.is_out_of_room() {
-            let Identity { topic, index, .. } = &self.identity;
+        if !error.is_disk_full() {
+            let PartitionIdentity { topic, index, .. } = &self.identity;
             tracing::error!(%topic, partition = index, %error, "taking the partition offline: its log cannot be written");
             // An offline log rejects every later operation. Keep the original error in the status.
             if !self.jobs.flush.has_failed(self.name())
@@ -308,7 +308,7 @@ impl Partition {
     }
 }
 
-impl State {
+impl PartitionState {
     pub(super) fn log(&self) -> Result<&Log, ErrorCode> {
         let log = self.log.as_ref().ok_or(ErrorCode::NotLeaderOrFollower)?;
         if log.is_offline() { Err(ErrorCode::KafkaStorageError) } else { Ok(log) }
@@ -322,7 +322,7 @@ impl State {
 
 /// Size and state of a log.
 #[derive(Clone, Copy, Debug)]
-pub struct Usage {
+pub struct LogUsage {
     pub offsets: Offsets,
     pub bytes: u64,
     pub segments: usize,

@@ -12,7 +12,7 @@
 //!
 //! Second, a new diskless leader recovers from object storage before it serves, unless it also
 //! served the immediately preceding epoch. Another leader may have acknowledged records that this
-//! log does not have. The `lacks_records` flag stays set across elections and setting changes,
+//! log does not have. The `needs_recovery` flag stays set across elections and setting changes,
 //! until recovery completes or another broker becomes the leader.
 //!
 //! Records wait in the local log until they are uploaded. As that backlog grows, producers are
@@ -21,7 +21,7 @@
 use ottla_ids::{LeaderEpoch, NodeId};
 
 use super::settings::SnapshotSettings;
-use crate::object_storage::Uploads;
+use crate::object_storage::UploadHandle;
 
 /// Upload backlog of a partition at which producers must wait before their next request.
 const BACKPRESSURE_BYTES: u64 = 16 << 20;
@@ -30,9 +30,9 @@ const UNJOURNALED_BYTES_MAX: u64 = 128 << 20;
 
 /// A leader's object storage work for one leader epoch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct StoreDuty {
+pub(crate) struct StorageTaskSpec {
     pub leader_epoch: LeaderEpoch,
-    pub gets_snapshots: bool,
+    pub snapshots_enabled: bool,
     pub is_diskless: bool,
 }
 
@@ -49,12 +49,12 @@ pub(super) struct Election {
 
 /// A replica's object storage state.
 #[derive(Debug, Default)]
-pub(super) struct Stored {
-    pub keys: SnapshotSettings,
+pub(super) struct ObjectStorageState {
+    pub settings: SnapshotSettings,
     /// True for a log that this process has created, until the partition has a leader.
     pub is_new: bool,
     /// True while object storage may contain acknowledged records that are missing from the log.
-    pub lacks_records: bool,
+    pub needs_recovery: bool,
     /// True after a failover may have replaced committed records, until the cleaner has seen the
     /// flag.
     pub is_rebuilt: bool,
@@ -66,36 +66,36 @@ pub(super) struct Stored {
     /// snapshot.
     pub led_epoch: Option<LeaderEpoch>,
     /// Set while acknowledgments wait for the journal.
-    pub journaling: Option<Box<Journaling>>,
+    pub journaling: Option<Box<JournalProgress>>,
 }
 
 /// The part of a log that is in object storage.
 #[derive(Debug)]
-pub(super) struct Journaling {
+pub(super) struct JournalProgress {
     pub end: i64,
     pub log_start: i64,
     /// Bytes in the log after `end`, which have not been uploaded yet.
-    pub missing_bytes: u64,
-    pub uploads: Uploads,
+    pub unjournaled_bytes: u64,
+    pub uploads: UploadHandle,
 }
 
-impl Stored {
+impl ObjectStorageState {
     /// Starts a leader epoch. Returns true if the leader must recover from object storage before it
     /// serves.
-    pub fn elected(&mut self, election: Election) -> bool {
+    pub fn on_elected(&mut self, election: Election) -> bool {
         // After an unclean election, a leader with a new log checks object storage even if the
         // topic is not diskless. A leader with an existing log does not: a crash makes every
         // single-replica election unclean, and ordinary topics must not depend on object storage in
         // that case.
         let has_nothing = election.is_unclean && self.is_new;
-        self.lacks_records |= !election.is_reelection && (self.keys.is_diskless || has_nothing);
-        if self.lacks_records || !self.keys.is_diskless {
+        self.needs_recovery |= !election.is_reelection && (self.settings.is_diskless || has_nothing);
+        if self.needs_recovery || !self.settings.is_diskless {
             self.journaling = None;
         }
         self.has_full_snapshot = false;
         self.is_new = false;
         self.led_epoch = Some(election.leader_epoch);
-        self.lacks_records
+        self.needs_recovery
     }
 
     /// Records that `leader` is now another broker, or -1. `has_served` is true only if this
@@ -103,7 +103,7 @@ impl Stored {
     pub fn leadership_ended(&mut self, leader: NodeId, has_served: bool) {
         if leader.is_valid() {
             self.is_new = false;
-            self.lacks_records = false;
+            self.needs_recovery = false;
         }
         if leader.is_valid() || !has_served {
             self.led_epoch = None;
@@ -112,11 +112,11 @@ impl Stored {
     }
 
     /// Returns the work that this replica is currently responsible for.
-    pub fn duty(&self) -> Option<StoreDuty> {
-        let is_diskless = self.keys.is_diskless || self.journaling.is_some();
-        let gets_snapshots = self.keys.gets_snapshots || is_diskless;
-        let leader_epoch = self.led_epoch.filter(|_| gets_snapshots || self.lacks_records)?;
-        Some(StoreDuty { leader_epoch, gets_snapshots, is_diskless })
+    pub fn task_spec(&self) -> Option<StorageTaskSpec> {
+        let is_diskless = self.settings.is_diskless || self.journaling.is_some();
+        let snapshots_enabled = self.settings.snapshots_enabled || is_diskless;
+        let leader_epoch = self.led_epoch.filter(|_| snapshots_enabled || self.needs_recovery)?;
+        Some(StorageTaskSpec { leader_epoch, snapshots_enabled, is_diskless })
     }
 
     /// Returns the offset up to which object storage allows acknowledgments, or `i64::MAX` if they
@@ -132,25 +132,25 @@ impl Stored {
     }
 
     /// Requests an upload after `bytes` bytes were appended or the log start offset changed.
-    pub fn changed(&mut self, bytes: u64) {
+    pub fn request_upload(&mut self, bytes: u64) {
         if let Some(journaling) = &mut self.journaling {
-            journaling.missing_bytes += bytes;
+            journaling.unjournaled_bytes += bytes;
             journaling.uploads.wake();
         }
     }
 
     /// Returns true if producers should wait for the journal before sending more.
-    pub fn is_behind(&self) -> bool {
-        self.missing_bytes() >= BACKPRESSURE_BYTES
+    pub fn is_backlogged(&self) -> bool {
+        self.unjournaled_bytes() >= BACKPRESSURE_BYTES
     }
 
     /// Returns true if the upload backlog is so large that records must be rejected.
     pub fn is_full(&self) -> bool {
-        self.missing_bytes() >= UNJOURNALED_BYTES_MAX
+        self.unjournaled_bytes() >= UNJOURNALED_BYTES_MAX
     }
 
     /// Returns the number of bytes waiting to be uploaded to the journal.
-    pub fn missing_bytes(&self) -> u64 {
-        self.journaling.as_ref().map_or(0, |journaling| journaling.missing_bytes)
+    pub fn unjournaled_bytes(&self) -> u64 {
+        self.journaling.as_ref().map_or(0, |journaling| journaling.unjournaled_bytes)
     }
 }

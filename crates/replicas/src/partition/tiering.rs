@@ -10,8 +10,8 @@ use ottla_tiered::{Error, LockedLog, PartitionId};
 use ottla_wire::ErrorCode;
 
 use super::settings::TopicTiering;
-use super::{Fetch, Fetched, OffsetQuery, Partition, PartitionRequest, timestamp};
-use crate::remote::Duty;
+use super::{Fetch, FetchResult, OffsetQuery, Partition, PartitionRequest, timestamp};
+use crate::remote::TieringTaskSpec;
 
 /// Where the requested records are.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -21,7 +21,7 @@ pub enum Tier {
     Remote,
     /// The records are still being read from remote storage. The partition's waiters are woken when
     /// the fetch should be retried.
-    Awaited,
+    Pending,
 }
 
 impl Partition {
@@ -34,7 +34,7 @@ impl Partition {
         self: &Arc<Self>,
         request: &PartitionRequest,
         fetch: &Fetch,
-    ) -> Result<(Fetched, Tier), ErrorCode> {
+    ) -> Result<(FetchResult, Tier), ErrorCode> {
         match self.fetch(request, fetch) {
             Err(ErrorCode::OffsetMovedToTieredStorage) if fetch.replica.is_none() => {
                 self.fetch_remote(request, fetch)
@@ -47,7 +47,7 @@ impl Partition {
         self: &Arc<Self>,
         request: &PartitionRequest,
         fetch: &Fetch,
-    ) -> Result<(Fetched, Tier), ErrorCode> {
+    ) -> Result<(FetchResult, Tier), ErrorCode> {
         let remote = self.cluster.remote.load_full().ok_or(ErrorCode::KafkaStorageError)?;
         let state = self.state.lock();
         let log = state.log()?;
@@ -55,10 +55,10 @@ impl Partition {
         let replica = ReplicaLog::in_epoch(self, leader_epoch);
         let options = fetch.options(request);
         let part = remote.fetch(replica, &options, log.local_log_start_offset());
-        let tier = if part.is_some() { Tier::Remote } else { Tier::Awaited };
+        let tier = if part.is_some() { Tier::Remote } else { Tier::Pending };
         let part = part.unwrap_or_default();
         let is_committed = fetch.isolation == Isolation::TransactionCommitted;
-        let fetched = Fetched {
+        let fetched = FetchResult {
             slice: Some(log.slice_of(part.records)),
             offsets: log.offsets(),
             aborted_transactions: is_committed.then_some(part.aborted),
@@ -67,7 +67,7 @@ impl Partition {
         Ok((fetched, tier))
     }
 
-    /// Like [`Partition::offset_for`], but also searches remote records. `time_max` defaults to
+    /// Like [`Partition::offset_for`], but also searches remote records. `time_limit` defaults to
     /// `remote.list.offsets.request.timeout.ms`.
     ///
     /// # Errors
@@ -76,7 +76,7 @@ impl Partition {
     pub async fn offset_in_any_tier(
         self: &Arc<Self>,
         query: &OffsetQuery,
-        time_max: Option<Duration>,
+        time_limit: Option<Duration>,
     ) -> Result<Option<TimestampOffset>, ErrorCode> {
         let local = self.offset_for(query);
         let is_search = query.timestamp >= 0 || query.timestamp == timestamp::MAX;
@@ -90,8 +90,8 @@ impl Partition {
         }
         let remote = self.cluster.remote.load_full().ok_or(ErrorCode::KafkaStorageError)?;
         let log = ReplicaLog::in_epoch(self, self.leader().1);
-        let found = Box::pin(remote.search(&log, query.timestamp, time_max)).await?;
-        self.answer(query, |_| Ok(found))
+        let found = Box::pin(remote.search(&log, query.timestamp, time_limit)).await?;
+        self.handle_fetch(query, |_| Ok(found))
     }
 
     /// Applies the topic's settings for tiered storage.
@@ -103,18 +103,18 @@ impl Partition {
         let outcome = changed.map(|log| log.set_tiering(topic.tiering));
         drop(state);
         if let Some(Err(error)) = outcome {
-            self.failed(&error);
+            self.on_failure(&error);
         }
     }
 
     /// Returns the tiered storage work that this replica is currently responsible for.
-    pub(crate) fn remote_duty(&self) -> Option<Duty> {
+    pub(crate) fn tiering_task_spec(&self) -> Option<TieringTaskSpec> {
         let state = self.state.lock();
         let is_tiered = state.log.as_ref()?.tiering().is_some();
         // A leader that is still recovering would mistake remote segments for a diverged history
         // and delete them.
-        let is_due = (is_tiered || state.deletes_on_disable) && !state.leadership.is_withheld();
-        is_due.then(|| Duty {
+        let is_due = (is_tiered || state.deletes_on_disable) && !state.leadership.is_serving_blocked();
+        is_due.then(|| TieringTaskSpec {
             leader_epoch: state.leadership.leader_epoch(),
             is_leader: state.leadership.is_leader(self.identity.broker_id),
             is_tiered,
@@ -127,7 +127,7 @@ impl Partition {
         let state = self.state.lock();
         state.deletes_on_disable
             && state.log.as_ref().is_some_and(|log| log.tiering().is_none())
-            && state.stored.duty().is_some_and(|duty| duty.gets_snapshots)
+            && state.stored.task_spec().is_some_and(|task_spec| task_spec.snapshots_enabled)
             && !state.stored.has_full_snapshot
     }
 
@@ -173,16 +173,16 @@ impl LockedLog for ReplicaLog {
         let mut state = self.partition.state.lock();
         let leadership = &state.leadership;
         let is_current =
-            leadership.leader_epoch() == self.leader_epoch && !leadership.is_withheld();
+            leadership.leader_epoch() == self.leader_epoch && !leadership.is_serving_blocked();
         // Allow access on a full disk, because copying segments is what frees space.
-        let log = state.log.as_mut().filter(|log| !log.is_offline() || log.is_out_of_room())?;
+        let log = state.log.as_mut().filter(|log| !log.is_offline() || log.is_disk_full())?;
         (is_current && self.log_end.is_none_or(|end| end == log.log_end_offset()))
             .then(|| work(log))
     }
 
     fn log_start_raised(&self) {
         let mut state = self.partition.state.lock();
-        state.stored.changed(0);
+        state.stored.request_upload(0);
         self.partition.wake_follower_fetches(&state);
     }
 }

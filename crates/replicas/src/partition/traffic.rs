@@ -26,7 +26,7 @@ pub struct Traffic {
 /// A sample of the counters. The 32-bit fields wrap around, which does not affect their
 /// differences.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Mark {
+pub(super) struct TrafficSample {
     at_ms: u32,
     records_in: u32,
     bytes_in: u64,
@@ -37,32 +37,32 @@ impl Partition {
     /// Returns the rates since the second-to-last sample.
     #[must_use]
     pub fn rates(&self) -> Rates {
-        let (traffic, window) = self.since_older_mark();
-        traffic.over(window)
+        let (traffic, window) = self.since_older_sample();
+        traffic.rates_over(window)
     }
 
     /// Returns the traffic since the second-to-last sample.
     #[must_use]
     pub fn traffic(&self) -> Traffic {
-        self.since_older_mark().0
+        self.since_older_sample().0
     }
 
     /// Takes a sample and discards the oldest.
-    pub fn mark_traffic(&self) {
-        let mut marks = self.marks.lock();
-        *marks = [marks[1], Mark::new(self.cluster.now(), &self.counters.counts())];
+    pub fn sample_traffic(&self) {
+        let mut samples = self.samples.lock();
+        *samples = [samples[1], TrafficSample::new(self.cluster.now(), &self.counters.counts())];
     }
 
-    fn since_older_mark(&self) -> (Traffic, Duration) {
-        let older = self.marks.lock()[0];
-        Mark::new(self.cluster.now(), &self.counters.counts()).since(older)
+    fn since_older_sample(&self) -> (Traffic, Duration) {
+        let older = self.samples.lock()[0];
+        TrafficSample::new(self.cluster.now(), &self.counters.counts()).since(older)
     }
 }
 
 impl Traffic {
     /// Returns the per-second rates over `window`.
     #[must_use]
-    pub fn over(self, window: Duration) -> Rates {
+    pub fn rates_over(self, window: Duration) -> Rates {
         let rate = |count: u64| count as f64 / window.max(WINDOW_MIN).as_secs_f64();
         Rates {
             records_in: rate(self.records_in),
@@ -80,7 +80,7 @@ impl AddAssign for Traffic {
     }
 }
 
-impl Mark {
+impl TrafficSample {
     pub(super) fn new(now: MonotonicTime, counts: &Counts) -> Self {
         Self {
             at_ms: now.0.as_millis() as u32,
@@ -110,10 +110,10 @@ mod tests {
             let edge = u64::from(u32::MAX);
             let counts =
                 Counts { messages_in: edge + more, bytes_in: 10 * more, ..Counts::default() };
-            Mark::new(MonotonicTime(Duration::from_millis(edge + more_ms)), &counts)
+            TrafficSample::new(MonotonicTime(Duration::from_millis(edge + more_ms)), &counts)
         };
         let (traffic, window) = mark(30_000, 60).since(mark(0, 0));
-        assert_eq!(traffic.over(window), Rates { records_in: 2.0, bytes_in: 20.0, bytes_out: 0.0 });
-        assert_eq!(traffic.over(Duration::ZERO), traffic.over(WINDOW_MIN));
+        assert_eq!(traffic.rates_over(window), Rates { records_in: 2.0, bytes_in: 20.0, bytes_out: 0.0 });
+        assert_eq!(traffic.rates_over(Duration::ZERO), traffic.rates_over(WINDOW_MIN));
     }
 }

@@ -10,7 +10,7 @@ use std::sync::{Arc, Weak};
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
-use ottla_log::{Commit, Error, Journal, JournalStats, Log};
+use ottla_log::{CommitOutcome, Error, Wal, WalStats, Log};
 use ottla_wire::TopicIdPartition;
 use ottla_world::Clock;
 use parking_lot::Mutex;
@@ -20,7 +20,7 @@ use crate::replica_manager::DirectoryStates;
 
 /// The WALs of a broker's log directories.
 #[derive(Debug)]
-pub(crate) struct Journals {
+pub(crate) struct Wals {
     members: Arc<Members>,
     /// Indexed by directory. `None` if the directory could not be read.
     committers: Vec<Option<Committer>>,
@@ -29,7 +29,7 @@ pub(crate) struct Journals {
 /// One directory's WAL and its commit thread.
 #[derive(Debug)]
 struct Committer {
-    journal: Arc<Journal>,
+    wal: Arc<Wal>,
     commit_nanos: Arc<AtomicU64>,
     thread: Mutex<Option<JoinHandle<()>>>,
 }
@@ -41,31 +41,31 @@ struct Members(Mutex<HashMap<TopicIdPartition, Weak<Partition>>>);
 /// The state of a commit thread.
 struct CommitThread {
     directory: usize,
-    journal: Arc<Journal>,
+    wal: Arc<Wal>,
     commit_nanos: Arc<AtomicU64>,
     members: Arc<Members>,
     states: Arc<DirectoryStates>,
     clock: Arc<dyn Clock>,
 }
 
-impl Journals {
+impl Wals {
     /// Starts a commit thread for each directory's WAL.
     pub(crate) fn start(
-        journals: impl Iterator<Item = Option<Arc<Journal>>>,
+        wals: impl Iterator<Item = Option<Arc<Wal>>>,
         states: &Arc<DirectoryStates>,
         clock: &Arc<dyn Clock>,
-    ) -> io::Result<Journals> {
+    ) -> io::Result<Wals> {
         let members = Arc::<Members>::default();
         let mut committers = Vec::new();
-        for (directory, journal) in journals.enumerate() {
-            let Some(journal) = journal else {
+        for (directory, wal) in wals.enumerate() {
+            let Some(wal) = wal else {
                 committers.push(None);
                 continue;
             };
             let commit_nanos = Arc::<AtomicU64>::default();
             let work = CommitThread {
                 directory,
-                journal: Arc::clone(&journal),
+                wal: Arc::clone(&wal),
                 commit_nanos: Arc::clone(&commit_nanos),
                 members: Arc::clone(&members),
                 states: Arc::clone(states),
@@ -74,27 +74,27 @@ impl Journals {
             let name = format!("ottla-journal-{directory}");
             let thread = thread::Builder::new().name(name).spawn(move || work.run())?;
             let thread = Mutex::new(Some(thread));
-            committers.push(Some(Committer { journal, commit_nanos, thread }));
+            committers.push(Some(Committer { wal, commit_nanos, thread }));
         }
-        Ok(Journals { members, committers })
+        Ok(Wals { members, committers })
     }
 
     /// Registers a partition to be notified of commits.
-    pub(crate) fn join(&self, partition: &Arc<Partition>) {
+    pub(crate) fn register(&self, partition: &Arc<Partition>) {
         self.members.0.lock().insert(partition.key(), Arc::downgrade(partition));
     }
 
     /// Unregisters a partition.
-    pub(crate) fn leave(&self, partition: &Partition) {
+    pub(crate) fn unregister(&self, partition: &Partition) {
         self.members.0.lock().remove(&partition.key());
     }
 
     /// Returns each directory's WAL statistics and total commit time.
-    pub(crate) fn stats(&self) -> impl Iterator<Item = (usize, JournalStats, Duration)> {
+    pub(crate) fn stats(&self) -> impl Iterator<Item = (usize, WalStats, Duration)> {
         let open = |(directory, committer): (usize, &Option<Committer>)| {
             let committer = committer.as_ref()?;
             let nanos = committer.commit_nanos.load(Ordering::Relaxed);
-            Some((directory, committer.journal.stats(), Duration::from_nanos(nanos)))
+            Some((directory, committer.wal.stats(), Duration::from_nanos(nanos)))
         };
         self.committers.iter().enumerate().filter_map(open)
     }
@@ -104,11 +104,11 @@ impl Journals {
     pub(crate) fn close(&self, directory: usize) -> ottla_log::Result<()> {
         let Some(committer) = &self.committers[directory] else { return Ok(()) };
         committer.stop();
-        Ok(committer.journal.close()?)
+        Ok(committer.wal.close()?)
     }
 }
 
-impl Drop for Journals {
+impl Drop for Wals {
     fn drop(&mut self) {
         self.committers.iter().flatten().for_each(Committer::stop);
     }
@@ -116,7 +116,7 @@ impl Drop for Journals {
 
 impl Committer {
     fn stop(&self) {
-        self.journal.stop();
+        self.wal.stop();
         if let Some(thread) = self.thread.lock().take()
             && thread.join().is_err()
         {
@@ -127,33 +127,33 @@ impl Committer {
 
 impl CommitThread {
     fn run(self) {
-        while self.journal.wait() {
-            let begun = self.clock.monotonic_time();
-            match self.journal.commit() {
+        while self.wal.wait() {
+            let started_at = self.clock.monotonic_time();
+            match self.wal.commit() {
                 Ok(commit) => {
-                    let took = self.clock.monotonic_time().duration_since(begun);
+                    let took = self.clock.monotonic_time().duration_since(started_at);
                     let nanos = u64::try_from(took.as_nanos()).unwrap_or(u64::MAX);
                     self.commit_nanos.fetch_add(nanos, Ordering::Relaxed);
-                    self.tell(&commit);
+                    self.notify_partitions(&commit);
                 }
                 Err(error) => return self.fail(&error.into()),
             }
         }
     }
 
-    fn tell(&self, commit: &Commit) {
+    fn notify_partitions(&self, commit: &CommitOutcome) {
         for (key, committed) in &commit.logs {
             if let Some(partition) = self.member(*key) {
-                partition.journaled(*committed);
+                partition.on_wal_commit(*committed);
             }
         }
-        for key in &commit.refused {
+        for key in &commit.rejected_logs {
             if let Some(partition) = self.member(*key) {
-                partition.with_log(Log::not_journaled);
+                partition.with_log(Log::on_wal_rejected);
                 partition.request_flush();
             }
         }
-        for key in &commit.pressed {
+        for key in &commit.logs_to_flush {
             if let Some(partition) = self.member(*key) {
                 partition.request_flush();
             }
@@ -172,7 +172,7 @@ impl CommitThread {
         let members: Vec<TopicIdPartition> = self.members.0.lock().keys().copied().collect();
         let partitions = members.into_iter().filter_map(|key| self.member(key));
         let relying =
-            partitions.filter(|each| each.with_log(|log| log.is_journaled()) == Some(true));
+            partitions.filter(|each| each.with_log(|log| log.uses_wal()) == Some(true));
         let mut count = 0;
         for partition in relying {
             partition.go_offline();

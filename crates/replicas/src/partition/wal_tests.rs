@@ -13,17 +13,17 @@ use ottla_world::memory::{Faults, MemoryDisk};
 
 use super::Partition;
 use crate::fixture::{Fixture, START_MS, append, batch, config};
-use crate::waiters::{Until, Waiter};
+use crate::waiters::{WakeCondition, Waiter};
 
 const FSYNC: [(&str, &str); 1] = [("ottla.durability", "fsync")];
-const JOURNAL: &str = "/data/ottla-journal-0";
+const WAL: &str = "/data/ottla-journal-0";
 
 /// Waits as a produce request does.
 async fn is_durable(partition: &Partition, end: i64, acks: i16) -> Result<(), ErrorCode> {
     let deadline = tokio::time::Instant::now() + Duration::from_secs(30);
     loop {
         let waiter = Waiter::for_commit();
-        let _joined = partition.waiters().join(&waiter, Until::Committed(end));
+        let _registration = partition.waiters().register(&waiter, WakeCondition::Committed(end));
         if partition.is_durable(end, acks)? {
             return Ok(());
         }
@@ -50,9 +50,9 @@ fn restarted(fixture: Fixture) -> Fixture {
 }
 
 /// Makes every sync of the WAL fail.
-fn break_journal(disk: &MemoryDisk) {
+fn break_wal(disk: &MemoryDisk) {
     let faults = Faults { sync_error_one_in: 1, ..Faults::default() };
-    disk.set_faults_under(Path::new(JOURNAL), faults);
+    disk.set_faults_under(Path::new(WAL), faults);
 }
 
 #[tokio::test]
@@ -84,7 +84,7 @@ async fn acknowledged_records_survive_a_crash() {
 async fn records_that_are_not_durable_cannot_be_read() {
     let (fixture, partition) = with_a_record().await;
     partition.with_log(|log| log.flush(START_MS)).expect("open").expect("a disk that works");
-    break_journal(&fixture.disk);
+    break_wal(&fixture.disk);
     // The partition may or may not have seen the error yet.
     let appended = partition.append(batch(&["y"]), append(1));
     assert_ne!(partition.readable_end(Isolation::HighWatermark), Ok(2));
@@ -92,8 +92,8 @@ async fn records_that_are_not_durable_cannot_be_read() {
         let outcome = is_durable(&partition, 2, 1).await;
         assert_eq!(outcome, Err(ErrorCode::KafkaStorageError));
     }
-    let refused = partition.append(batch(&["z"]), append(1)).expect_err("offline");
-    assert_eq!(refused.code, ErrorCode::KafkaStorageError);
+    let rejected = partition.append(batch(&["z"]), append(1)).expect_err("offline");
+    assert_eq!(rejected.code, ErrorCode::KafkaStorageError);
 }
 
 #[tokio::test]
@@ -103,13 +103,13 @@ async fn durability_of_a_topic_changes_while_it_is_online() {
     let partition = fixture.partition("a", 0);
     partition.append(batch(&["x"]), append(1)).expect("accepted");
     assert_eq!(partition.is_durable(1, 1), Ok(true), "the page cache is enough");
-    assert!(!fixture.disk.exists(Path::new(JOURNAL)).expect("a disk that works"));
+    assert!(!fixture.disk.exists(Path::new(WAL)).expect("a disk that works"));
     fixture.apply([config("a", FSYNC[0].0, Some(FSYNC[0].1))]);
     partition.append(batch(&["y"]), append(1)).expect("accepted");
     is_durable(&partition, 2, 1).await.expect("durable");
     partition.append(batch(&["y"]), append(1)).expect("accepted");
     is_durable(&partition, 3, -1).await.expect("durable");
-    assert!(fixture.disk.exists(Path::new(JOURNAL)).expect("a disk that works"));
+    assert!(fixture.disk.exists(Path::new(WAL)).expect("a disk that works"));
     fixture.apply([config("a", FSYNC[0].0, None)]);
     partition.append(batch(&["z"]), append(1)).expect("accepted");
     assert_eq!(partition.is_durable(4, 1), Ok(true));
@@ -132,18 +132,18 @@ async fn recovered_records_are_readable_once_they_are_on_disk() {
 }
 
 #[tokio::test]
-async fn acknowledgements_wait_for_a_flush_without_room_for_a_journal() {
+async fn acknowledgements_wait_for_a_flush_without_space_for_a_wal() {
     let mut fixture = Fixture::new();
     fixture.create("a", 1, &FSYNC);
     let faults = Faults { capacity_bytes: 1, ..Faults::default() };
-    fixture.disk.set_faults_under(Path::new(JOURNAL), faults);
+    fixture.disk.set_faults_under(Path::new(WAL), faults);
     let partition = fixture.partition("a", 0);
     for end in 1..=3 {
         partition.append(batch(&["x"]), append(1)).expect("accepted");
         is_durable(&partition, end, 1).await.expect("durable");
         assert!(partition.with_log(|log| log.recovery_point()) >= Some(end), "on disk");
     }
-    assert!(!fixture.disk.exists(Path::new(JOURNAL)).expect("a disk that works"));
+    assert!(!fixture.disk.exists(Path::new(WAL)).expect("a disk that works"));
     drop(partition);
     fixture.disk.crash();
     let fixture = restarted(fixture);
@@ -151,7 +151,7 @@ async fn acknowledgements_wait_for_a_flush_without_room_for_a_journal() {
 }
 
 #[tokio::test]
-async fn journal_files_are_reused() {
+async fn wal_files_are_reused() {
     let mut fixture = Fixture::new();
     fixture.create("a", 3, &FSYNC);
     // The fixture's WAL has three files of sixteen blocks.
@@ -164,8 +164,8 @@ async fn journal_files_are_reused() {
         }
     }
     let names = fixture.disk.read_dir(Path::new("/data")).expect("a directory").into_iter();
-    let journals = names.filter(|entry| entry.name.starts_with("ottla-journal-")).count();
-    assert_eq!(journals, 3);
+    let wals = names.filter(|entry| entry.name.starts_with("ottla-journal-")).count();
+    assert_eq!(wals, 3);
     fixture.disk.crash();
     let fixture = restarted(fixture);
     for index in 0..3 {
@@ -190,7 +190,7 @@ async fn a_clean_shutdown_leaves_nothing_to_restore() {
 }
 
 #[tokio::test]
-async fn journal_files_are_reused_after_their_topic_is_deleted() {
+async fn wal_files_are_reused_after_their_topic_is_deleted() {
     let mut fixture = Fixture::new();
     let gone = fixture.create("gone", 1, &FSYNC);
     fixture.create("a", 1, &FSYNC);
@@ -199,10 +199,10 @@ async fn journal_files_are_reused_after_their_topic_is_deleted() {
     fixture.delete(gone);
     drop(partition);
     let partition = fixture.partition("a", 0);
-    let begun = Instant::now();
+    let started_at = Instant::now();
     for number in 1..=120 {
         partition.append(batch(&["x"]), append(1)).expect("accepted");
         is_durable(&partition, number, 1).await.expect("durable");
     }
-    assert!(begun.elapsed() < Duration::from_secs(30));
+    assert!(started_at.elapsed() < Duration::from_secs(30));
 }

@@ -12,7 +12,7 @@ use ottla_log::ReadOptions;
 use ottla_wire::TopicIdPartition;
 use tokio::time::Instant;
 
-use super::chunk::{Chunk, Part};
+use super::chunk::{Chunk, ChunkSlice};
 
 /// Memory limit for all chunks, including reads in progress. An oversized first batch can exceed
 /// its reservation. Read-ahead may use half of the limit.
@@ -20,7 +20,7 @@ const CACHE_BYTES_MAX: usize = 128 << 20;
 /// Size of a read triggered by a cache miss.
 const FIRST_BYTES: usize = 1 << 20;
 /// Maximum size of a read-ahead.
-const AHEAD_BYTES_MAX: usize = 8 << 20;
+const READ_AHEAD_BYTES_MAX: usize = 8 << 20;
 /// Minimum accounted size of a chunk, which bounds the number of chunks.
 const CHUNK_BYTES_MIN: usize = 64 << 10;
 /// How long a chunk is protected from eviction for the fetch that requested it.
@@ -30,7 +30,7 @@ const IDLE_MAX: Duration = Duration::from_secs(60);
 
 /// The origin of a chunk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Source {
+pub(super) struct ChunkSource {
     pub partition: TopicIdPartition,
     /// Part of the cache key because an unclean election can change the record at an offset.
     pub leader_epoch: LeaderEpoch,
@@ -40,8 +40,8 @@ pub(super) struct Source {
 
 /// A read for which the cache has reserved memory. It must be completed with [`Cache::finish`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Read {
-    pub source: Source,
+pub(super) struct PendingRead {
+    pub source: ChunkSource,
     pub offset: i64,
     pub bytes_max: usize,
 }
@@ -58,13 +58,13 @@ pub(super) struct Limits {
 
 /// A chunk's priority for staying cached, from lowest to highest.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum Need {
+enum CachePriority {
     /// The chunk was fetched to its end, but another consumer may still want it.
-    Over,
+    Consumed,
     /// The chunk was read ahead or partly fetched.
-    Likely,
+    Prefetched,
     /// A fetch requested the chunk and has not received any of it.
-    Certain,
+    Requested,
 }
 
 #[derive(Debug)]
@@ -72,7 +72,7 @@ struct Entry {
     /// `None` while the read is in progress.
     chunk: Option<Chunk>,
     bytes_max: usize,
-    need: Need,
+    priority: CachePriority,
     used_at: Instant,
 }
 
@@ -85,7 +85,7 @@ impl Entry {
 /// Chunks by the offset from which they were read.
 #[derive(Debug, Default)]
 pub(super) struct Cache {
-    entries: BTreeMap<(Source, i64), Entry>,
+    entries: BTreeMap<(ChunkSource, i64), Entry>,
     bytes: usize,
     reads: usize,
 }
@@ -95,33 +95,33 @@ impl Cache {
     /// read-ahead.
     pub fn fetch(
         &mut self,
-        source: Source,
+        source: ChunkSource,
         options: &ReadOptions,
         limits: Limits,
         now: Instant,
-    ) -> (Option<Part>, Option<Read>) {
+    ) -> (Option<ChunkSlice>, Option<PendingRead>) {
         let offset = options.start_offset;
-        let Some(Entry { chunk: Some(chunk), bytes_max, need, used_at }) =
-            self.holding(source, offset)
+        let Some(Entry { chunk: Some(chunk), bytes_max, priority, used_at }) =
+            self.entry_containing(source, offset)
         else {
-            let read = Read { source, offset, bytes_max: FIRST_BYTES };
-            return (None, self.begin(read, Need::Certain, limits.reads_max, now));
+            let read = PendingRead { source, offset, bytes_max: FIRST_BYTES };
+            return (None, self.begin(read, CachePriority::Requested, limits.reads_max, now));
         };
         let part = chunk.part(options);
         *used_at = now;
         if !part.records.is_empty() {
-            *need = if part.is_last { Need::Over } else { Need::Likely };
+            *priority = if part.is_last { CachePriority::Consumed } else { CachePriority::Prefetched };
         }
-        let bytes_max = (*bytes_max * 4).min(AHEAD_BYTES_MAX);
-        let next = Read { source, offset: chunk.next_offset(), bytes_max };
-        if next.offset >= limits.local_start || self.holding(source, next.offset).is_some() {
+        let bytes_max = (*bytes_max * 4).min(READ_AHEAD_BYTES_MAX);
+        let next = PendingRead { source, offset: chunk.next_offset(), bytes_max };
+        if next.offset >= limits.local_start || self.entry_containing(source, next.offset).is_some() {
             return (Some(part), None);
         }
-        (Some(part), self.begin(next, Need::Likely, limits.reads_ahead_max, now))
+        (Some(part), self.begin(next, CachePriority::Prefetched, limits.reads_ahead_max, now))
     }
 
     /// Completes a read. If it produced no chunk, the next fetch starts a new read.
-    pub fn finish(&mut self, read: Read, chunk: Option<Chunk>, now: Instant) {
+    pub fn finish(&mut self, read: PendingRead, chunk: Option<Chunk>, now: Instant) {
         let Some(entry) = self.remove((read.source, read.offset)) else { return };
         self.reads -= 1;
         if chunk.is_some() {
@@ -140,43 +140,43 @@ impl Cache {
         self.reads
     }
 
-    fn holding(&mut self, source: Source, offset: i64) -> Option<&mut Entry> {
+    fn entry_containing(&mut self, source: ChunkSource, offset: i64) -> Option<&mut Entry> {
         let before = self.entries.range_mut((source, i64::MIN)..=(source, offset)).rev();
         let mut entries = before.map(|(_, entry)| entry);
         entries.find(|entry| entry.chunk.as_ref().is_some_and(|chunk| offset < chunk.next_offset()))
     }
 
-    fn begin(&mut self, read: Read, need: Need, reads_max: usize, now: Instant) -> Option<Read> {
+    fn begin(&mut self, read: PendingRead, priority: CachePriority, reads_max: usize, now: Instant) -> Option<PendingRead> {
         let may_begin = !self.entries.contains_key(&(read.source, read.offset))
             && self.reads < reads_max
-            && self.make_room(read.bytes_max, need, now);
+            && self.make_room(read.bytes_max, priority, now);
         may_begin.then(|| {
             self.reads += 1;
-            self.insert(read, Entry { chunk: None, bytes_max: read.bytes_max, need, used_at: now });
+            self.insert(read, Entry { chunk: None, bytes_max: read.bytes_max, priority, used_at: now });
             read
         })
     }
 
     /// Evicts lower-priority chunks until `bytes` fit. Returns false if that is not possible.
-    fn make_room(&mut self, bytes: usize, need: Need, now: Instant) -> bool {
-        let bytes_max = if need == Need::Certain { CACHE_BYTES_MAX } else { CACHE_BYTES_MAX / 2 };
+    fn make_room(&mut self, bytes: usize, priority: CachePriority, now: Instant) -> bool {
+        let bytes_max = if priority == CachePriority::Requested { CACHE_BYTES_MAX } else { CACHE_BYTES_MAX / 2 };
         while self.bytes + bytes > bytes_max {
             let evictable = self.entries.iter().filter(|(_, entry)| {
-                entry.chunk.is_some() && (entry.need < need || now - entry.used_at > RESERVED)
+                entry.chunk.is_some() && (entry.priority < priority || now - entry.used_at > RESERVED)
             });
-            let first = evictable.min_by_key(|(_, entry)| (entry.need, entry.used_at));
+            let first = evictable.min_by_key(|(_, entry)| (entry.priority, entry.used_at));
             let Some((&key, _)) = first else { return false };
             self.remove(key);
         }
         true
     }
 
-    fn insert(&mut self, read: Read, entry: Entry) {
+    fn insert(&mut self, read: PendingRead, entry: Entry) {
         self.bytes += entry.bytes();
         self.entries.insert((read.source, read.offset), entry);
     }
 
-    fn remove(&mut self, key: (Source, i64)) -> Option<Entry> {
+    fn remove(&mut self, key: (ChunkSource, i64)) -> Option<Entry> {
         self.entries.remove(&key).inspect(|entry| self.bytes -= entry.bytes())
     }
 }
@@ -198,8 +198,8 @@ mod tests {
         isolation: Isolation::HighWatermark,
     };
 
-    fn source(index: i32) -> Source {
-        Source {
+    fn source(index: i32) -> ChunkSource {
+        ChunkSource {
             partition: TopicIdPartition::new(Uuid::ZERO, index),
             leader_epoch: LeaderEpoch(0),
             has_aborted: false,
@@ -214,14 +214,14 @@ mod tests {
         let read = RemoteRecords { records, aborted_transactions: None };
         let mut unserved: Vec<i32> = (0..500).collect();
         for _ in 0..20 {
-            let mut begun = Vec::new();
+            let mut started = Vec::new();
             unserved.retain(|index| {
                 let (part, read) = cache.fetch(source(*index), &FIRST, LIMITS, now);
-                begun.extend(read);
+                started.extend(read);
                 assert!(cache.bytes <= CACHE_BYTES_MAX && cache.reads <= LIMITS.reads_max);
                 part.is_none()
             });
-            for each in begun {
+            for each in started {
                 cache.finish(each, Chunk::new(read.clone()).filter(|_| each.offset == 0), now);
             }
         }
@@ -235,14 +235,14 @@ mod tests {
         let mut cache = Cache::default();
         let now = Instant::now();
         let source = source(0);
-        let first = Read { source, offset: 0, bytes_max: FIRST_BYTES };
+        let first = PendingRead { source, offset: 0, bytes_max: FIRST_BYTES };
         assert_eq!(cache.fetch(source, &FIRST, LIMITS, now), (None, Some(first)));
         assert_eq!(cache.fetch(source, &FIRST, LIMITS, now), (None, None));
         let read = RemoteRecords { records: batch(&["a", "b"]), aborted_transactions: None };
         cache.finish(first, Chunk::new(read), now);
         let at_the_end = Limits { local_start: 2, ..LIMITS };
         assert!(matches!(cache.fetch(source, &FIRST, at_the_end, now), (Some(_), None)));
-        let ahead = Read { source, offset: 2, bytes_max: 4 * FIRST_BYTES };
+        let ahead = PendingRead { source, offset: 2, bytes_max: 4 * FIRST_BYTES };
         assert_eq!(cache.fetch(source, &FIRST, LIMITS, now).1, Some(ahead));
     }
 }

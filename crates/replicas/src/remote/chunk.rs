@@ -21,7 +21,7 @@ pub(super) struct Chunk {
 
 /// The part of a chunk for one fetch.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub(crate) struct Part {
+pub(crate) struct ChunkSlice {
     pub records: Bytes,
     pub aborted: Vec<AbortedTransaction>,
     /// True when it reaches the end of the chunk.
@@ -62,19 +62,19 @@ impl Chunk {
     }
 
     /// Returns the complete batches that a log read with `options` would return.
-    pub fn part(&self, options: &ReadOptions) -> Part {
+    pub fn part(&self, options: &ReadOptions) -> ChunkSlice {
         let first = self.ends.partition_point(|(offset, _)| *offset <= options.start_offset);
         let start = first.checked_sub(1).map_or(0, |before| self.ends[before].1);
         let ends = &self.ends[first..];
         let fitting = ends.partition_point(|(_, end)| end - start <= options.max_bytes);
         let taken = ends.get(..fitting.max(usize::from(options.min_one_batch)));
-        let Some(&[.., (next_offset, end)]) = taken else { return Part::default() };
+        let Some(&[.., (next_offset, end)]) = taken else { return ChunkSlice::default() };
         // Omit transactions whose marker the consumer has passed, or it would skip the producer's
         // next transaction.
         let aborted = self.aborted.iter().filter(|(aborted, marker)| {
             *marker >= options.start_offset && aborted.first_offset < next_offset
         });
-        Part {
+        ChunkSlice {
             records: self.records.slice(start..end),
             aborted: aborted.map(|(aborted, _)| *aborted).collect(),
             is_last: next_offset == self.next_offset(),

@@ -31,9 +31,9 @@ pub struct RemoteCounts {
     pub delete_errors: u64,
     /// `BuildRemoteLogAuxStateRequestsPerSec`: attempts to initialize a follower from remote
     /// storage.
-    pub start_requests: u64,
+    pub bootstrap_requests: u64,
     /// `BuildRemoteLogAuxStateErrorsPerSec`.
-    pub start_errors: u64,
+    pub bootstrap_errors: u64,
 }
 
 /// Broker-wide and per-topic counters.
@@ -45,13 +45,13 @@ pub(super) struct AllCounts {
 
 /// Accounting of a broker's remote storage usage.
 #[derive(Debug, Default)]
-pub(crate) struct Accounts {
+pub(crate) struct RemoteAccounting {
     pub(super) copy_quota: Quota,
     pub(super) fetch_quota: Quota,
     pub(super) counts: Mutex<AllCounts>,
 }
 
-impl Accounts {
+impl RemoteAccounting {
     /// Updates a topic's counters and the totals.
     pub fn add(&self, topic: &str, add: impl Fn(&mut RemoteCounts)) {
         let mut counts = self.counts.lock();
@@ -60,13 +60,13 @@ impl Accounts {
     }
 
     /// Waits until copies are within their quota.
-    pub async fn copy_turn(&self) {
-        self.copy_quota.take(0).await;
+    pub async fn wait_for_copy_quota(&self) {
+        self.copy_quota.acquire(0).await;
     }
 
     /// Charges bytes that have already been uploaded to the copy quota.
     pub fn count_copied(&self, bytes: u64) {
-        self.copy_quota.settle(0, usize::try_from(bytes).unwrap_or(usize::MAX));
+        self.copy_quota.adjust(0, usize::try_from(bytes).unwrap_or(usize::MAX));
     }
 
     /// Removes the counters of deleted topics. The totals still include them.
@@ -76,17 +76,17 @@ impl Accounts {
 }
 
 #[async_trait]
-impl Observer for Accounts {
+impl Observer for RemoteAccounting {
     async fn before_copy(&self, bytes: u64) {
-        self.copy_quota.take(bytes).await;
+        self.copy_quota.acquire(bytes).await;
     }
 
     fn count(&self, partition: &PartitionId, activity: Activity) {
         self.add(&partition.topic, |counts| match activity {
-            Activity::CopyBegun => counts.copy_requests += 1,
+            Activity::CopyStarted => counts.copy_requests += 1,
             Activity::Copied { bytes } => counts.copy_bytes += bytes,
             Activity::CopyFailed => counts.copy_errors += 1,
-            Activity::DeleteBegun => counts.delete_requests += 1,
+            Activity::DeleteStarted => counts.delete_requests += 1,
             Activity::DeleteFailed => counts.delete_errors += 1,
         });
     }

@@ -13,18 +13,18 @@ use tokio::task::AbortHandle;
 use tokio::time::{sleep, timeout};
 
 use super::RemoteLogManager;
-use super::rounds::{Progress, Rounds};
+use super::rounds::{TieringProgress, TieringTask};
 use crate::{Partition, ReplicaManager};
 
 /// Maximum time between reconciliations.
-const REVIEW_INTERVAL: Duration = Duration::from_secs(10);
+const RECONCILE_INTERVAL_MAX: Duration = Duration::from_secs(10);
 /// Minimum time between reconciliations, because each one scans all partitions and changes come in
 /// bursts.
-const REVIEW_PAUSE: Duration = Duration::from_millis(50);
+const RECONCILE_INTERVAL_MIN: Duration = Duration::from_millis(50);
 
 /// A replica's tiered storage work for one leader epoch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Duty {
+pub(crate) struct TieringTaskSpec {
     pub leader_epoch: LeaderEpoch,
     pub is_leader: bool,
     /// False if tiering was disabled and the remote records must be deleted.
@@ -33,7 +33,7 @@ pub(crate) struct Duty {
 
 /// The per-partition tasks.
 #[derive(Debug, Default)]
-pub(super) struct Duties {
+pub(super) struct PartitionTasks {
     pub changed: Notify,
     pub tasks: Mutex<HashMap<TopicIdPartition, Task>>,
 }
@@ -42,8 +42,8 @@ pub(super) struct Duties {
 #[derive(Debug)]
 pub(super) struct Task {
     pub partition: Weak<Partition>,
-    pub duty: Duty,
-    pub progress: Arc<Mutex<Progress>>,
+    pub task_spec: TieringTaskSpec,
+    pub progress: Arc<Mutex<TieringProgress>>,
     handle: AbortHandle,
 }
 
@@ -60,34 +60,34 @@ impl RemoteLogManager {
             let Some(replicas) = replicas.upgrade() else { return };
             // Acting on stale settings could delete records that should be retained.
             if replicas.is_caught_up() {
-                self.review(&replicas.all());
-                self.accounts.retain(&replicas.cluster.image());
+                self.reconcile(&replicas.all());
+                self.accounting.retain(&replicas.cluster.image());
             }
             drop(replicas);
             self.reads.expire();
             self.expire_read_failures();
-            sleep(REVIEW_PAUSE).await;
-            let _ = timeout(REVIEW_INTERVAL, self.duties.changed.notified()).await;
+            sleep(RECONCILE_INTERVAL_MIN).await;
+            let _ = timeout(RECONCILE_INTERVAL_MAX, self.partition_tasks.changed.notified()).await;
         }
     }
 
-    fn review(self: &Arc<Self>, partitions: &[Arc<Partition>]) {
+    fn reconcile(self: &Arc<Self>, partitions: &[Arc<Partition>]) {
         let due: Vec<_> = (partitions.iter())
             .filter_map(|partition| {
-                let duty = partition.remote_duty()?;
-                Some((partition, duty, partition.with_log(|log| log.highest_remote_offset())?))
+                let task_spec = partition.tiering_task_spec()?;
+                Some((partition, task_spec, partition.with_log(|log| log.highest_remote_offset())?))
             })
             .collect();
         let interval = self.config.load().interval;
-        let mut tasks = self.duties.tasks.lock();
+        let mut tasks = self.partition_tasks.tasks.lock();
         let mut former = std::mem::take(&mut *tasks);
-        for (partition, duty, highest_remote_offset) in due {
+        for (partition, task_spec, highest_remote_offset) in due {
             let id = partition.key();
             let is_same = |task: &Task| {
-                task.duty == duty && task.partition.as_ptr() == Arc::as_ptr(partition)
+                task.task_spec == task_spec && task.partition.as_ptr() == Arc::as_ptr(partition)
             };
             let task =
-                former.remove(&id).filter(is_same).unwrap_or_else(|| self.begin(partition, duty));
+                former.remove(&id).filter(is_same).unwrap_or_else(|| self.begin(partition, task_spec));
             if let Some(time) = task.progress.lock().stalled(highest_remote_offset, interval) {
                 tracing::warn!(
                     topic = %partition.topic(), partition = id.partition, seconds = time.as_secs(),
@@ -100,10 +100,10 @@ impl RemoteLogManager {
         }
     }
 
-    fn begin(self: &Arc<Self>, partition: &Arc<Partition>, duty: Duty) -> Task {
-        let rounds = Rounds::new(Arc::clone(self), partition, duty);
-        let progress = Arc::clone(&rounds.progress);
-        let handle = self.spawn(rounds.run());
-        Task { partition: Arc::downgrade(partition), duty, progress, handle }
+    fn begin(self: &Arc<Self>, partition: &Arc<Partition>, task_spec: TieringTaskSpec) -> Task {
+        let task = TieringTask::new(Arc::clone(self), partition, task_spec);
+        let progress = Arc::clone(&task.progress);
+        let handle = self.spawn(task.run());
+        Task { partition: Arc::downgrade(partition), task_spec, progress, handle }
     }
 }

@@ -8,26 +8,26 @@ use arc_swap::ArcSwap;
 use ottla_metadata::config::BrokerValues;
 use ottla_object_store::ObjectStore;
 use ottla_supervision::{Job, JobMonitor};
-use ottla_tiered::{Catalogue, MetadataLog, Parts, RemoteStorage};
+use ottla_tiered::{Catalog, MetadataLog, TieredStorageParts, RemoteStorage};
 use tokio::runtime::Handle;
 use tokio::sync::watch;
 use tokio::task::AbortHandle;
 
-use super::counts::Accounts;
-use super::duties::Duties;
+use super::counts::RemoteAccounting;
+use super::duties::PartitionTasks;
 use super::pool::Pool;
 use super::reads::{READ, Reads};
 use crate::ReplicaManager;
 
 /// Maximum number of followers that are initialized from remote storage concurrently.
-const STARTS_MAX: usize = 10;
+const BOOTSTRAPS_MAX: usize = 10;
 
 /// A broker's object store and its catalog of remote segments.
 pub struct RemoteStorageParts {
     pub store: Arc<dyn ObjectStore>,
     /// Populated by the caller from `__remote_log_metadata`. Reads and background tasks wait until
     /// it is loaded.
-    pub catalogue: Arc<Catalogue>,
+    pub catalog: Arc<Catalog>,
     pub metadata: Arc<dyn MetadataLog>,
 }
 
@@ -35,13 +35,13 @@ pub struct RemoteStorageParts {
 pub(crate) struct RemoteLogManager {
     pub storage: Arc<RemoteStorage>,
     pub config: ArcSwap<RemoteConfig>,
-    pub accounts: Arc<Accounts>,
+    pub accounting: Arc<RemoteAccounting>,
     pub jobs: JobMonitor,
-    pub starts: Pool,
+    pub bootstraps: Pool,
     pub(super) copiers: Pool,
     pub(super) expirers: Pool,
     pub(super) readers: Pool,
-    pub(super) duties: Duties,
+    pub(super) partition_tasks: PartitionTasks,
     pub(super) reads: Reads,
     pub(super) read_job: Job,
     runtime: Handle,
@@ -57,7 +57,7 @@ pub(crate) struct RemoteConfig {
     /// `remote.fetch.max.wait.ms`.
     pub fetch_wait_max: Duration,
     /// `remote.list.offsets.request.timeout.ms`.
-    pub search_time_max: Duration,
+    pub list_offsets_timeout: Duration,
     /// `remote.log.reader.max.pending.tasks`.
     pub waiting_reads_max: usize,
     /// `follower.fetch.last.tiered.offset.enable`.
@@ -76,12 +76,12 @@ impl ReplicaManager {
         parts: RemoteStorageParts,
         values: &BrokerValues,
     ) -> Arc<RemoteStorage> {
-        let accounts = Arc::<Accounts>::default();
-        let storage = Arc::new(RemoteStorage::new(Parts {
+        let accounting = Arc::<RemoteAccounting>::default();
+        let storage = Arc::new(RemoteStorage::new(TieredStorageParts {
             store: parts.store,
-            catalogue: parts.catalogue,
+            catalog: parts.catalog,
             metadata: parts.metadata,
-            observer: accounts.clone(),
+            observer: accounting.clone(),
             clock: Arc::clone(&self.environment.clock),
             random: Arc::clone(&self.environment.random),
             broker_id: self.broker_id(),
@@ -89,13 +89,13 @@ impl ReplicaManager {
         let remote = Arc::new(RemoteLogManager {
             storage: Arc::clone(&storage),
             config: ArcSwap::default(),
-            accounts,
+            accounting,
             jobs: self.jobs().clone(),
-            starts: Pool::new(STARTS_MAX),
+            bootstraps: Pool::new(BOOTSTRAPS_MAX),
             copiers: Pool::new(0),
             expirers: Pool::new(0),
             readers: Pool::new(0),
-            duties: Duties::default(),
+            partition_tasks: PartitionTasks::default(),
             reads: Reads::default(),
             read_job: self.jobs().job(&READ),
             runtime: Handle::current(),
@@ -124,7 +124,7 @@ impl ReplicaManager {
     }
 
     /// Requests that the tasks be reconciled with the partitions' roles and settings.
-    pub(crate) fn review_remote_duties(&self) {
+    pub(crate) fn reconcile_remote_tasks(&self) {
         self.cluster.reconcile_storage_tasks();
     }
 }
@@ -136,22 +136,22 @@ impl RemoteLogManager {
         self.config.store(Arc::new(RemoteConfig {
             interval: time("remote.log.manager.task.interval.ms"),
             fetch_wait_max: time("remote.fetch.max.wait.ms"),
-            search_time_max: time("remote.list.offsets.request.timeout.ms"),
+            list_offsets_timeout: time("remote.list.offsets.request.timeout.ms"),
             waiting_reads_max: values.size("remote.log.reader.max.pending.tasks"),
             starts_at_last_tiered: values.flag("follower.fetch.last.tiered.offset.enable"),
         }));
         self.copiers.resize(values.size("remote.log.manager.copier.thread.pool.size"));
         self.expirers.resize(values.size("remote.log.manager.expiration.thread.pool.size"));
         self.readers.resize(values.size("remote.log.reader.threads"));
-        self.accounts.copy_quota.configure(values, "remote.log.manager.copy");
-        self.accounts.fetch_quota.configure(values, "remote.log.manager.fetch");
+        self.accounting.copy_quota.configure(values, "remote.log.manager.copy");
+        self.accounting.fetch_quota.configure(values, "remote.log.manager.fetch");
         let index_bytes = values.size("remote.log.index.file.cache.total.size.bytes");
         self.storage.set_index_cache_bytes(index_bytes as u64);
     }
 
     /// Requests that the tasks be reconciled with the partitions' roles and settings.
-    pub fn request_review(&self) {
-        self.duties.changed.notify_one();
+    pub fn request_reconcile(&self) {
+        self.partition_tasks.changed.notify_one();
     }
 
     /// Runs a task until it ends or tiered storage stops.

@@ -32,6 +32,6 @@ pub use counts::RemoteCounts;
 pub use manager::RemoteStorageParts;
 pub use report::{RemotePartitionReport, RemoteReport};
 
-pub(crate) use duties::Duty;
+pub(crate) use duties::TieringTaskSpec;
 pub(crate) use manager::RemoteLogManager;
 pub(crate) use pool::Pool;

@@ -68,12 +68,12 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn pool_that_shrinks_while_busy_runs_fewer_at_once() {
         let pool = Pool::new(2);
-        let begun = Instant::now();
+        let started_at = Instant::now();
         let work = || pool.run(async { sleep(Duration::from_secs(1)).await });
         tokio::join!(work(), work(), work(), work(), async { pool.resize(1) });
-        assert_eq!((begun.elapsed().as_secs(), pool.idle()), (3, 1));
+        assert_eq!((started_at.elapsed().as_secs(), pool.idle()), (3, 1));
         pool.resize(3);
         tokio::join!(work(), work(), work());
-        assert_eq!((begun.elapsed().as_secs(), pool.idle()), (4, 3));
+        assert_eq!((started_at.elapsed().as_secs(), pool.idle()), (4, 3));
     }
 }

@@ -8,12 +8,12 @@ use parking_lot::Mutex;
 use tokio::time::{Instant, sleep};
 
 /// Maximum sleep before the rate is checked again, since the quota may change.
-const PAUSE_MAX: Duration = Duration::from_secs(1);
+const SLEEP_MAX: Duration = Duration::from_secs(1);
 
 /// A byte rate quota.
 #[derive(Debug)]
 pub(super) struct Quota {
-    begun: Instant,
+    started_at: Instant,
     state: Mutex<State>,
 }
 
@@ -27,14 +27,14 @@ struct State {
 
 impl Default for Quota {
     fn default() -> Self {
-        Self { begun: Instant::now(), state: Mutex::default() }
+        Self { started_at: Instant::now(), state: Mutex::default() }
     }
 }
 
 impl Quota {
     /// Applies the settings whose names begin with `prefix`.
     pub fn configure(&self, values: &BrokerValues, prefix: &str) {
-        let number = |name: &str| values.whole(&format!("{prefix}.{name}")).max(1);
+        let number = |name: &str| values.long(&format!("{prefix}.{name}")).max(1);
         let mut state = self.state.lock();
         state.bytes_per_second_max = number("max.bytes.per.second") as f64;
         state.windows = Windows {
@@ -44,14 +44,14 @@ impl Quota {
     }
 
     /// Waits until the rate is within the quota, then charges `bytes`.
-    pub async fn take(&self, bytes: u64) {
-        while let Some(pause) = self.try_take(bytes) {
-            sleep(pause).await;
+    pub async fn acquire(&self, bytes: u64) {
+        while let Some(delay) = self.try_acquire(bytes) {
+            sleep(delay).await;
         }
     }
 
     /// Corrects an earlier charge of `taken` bytes to the `used` amount.
-    pub fn settle(&self, taken: usize, used: usize) {
+    pub fn adjust(&self, taken: usize, used: usize) {
         let State { windows, rate, .. } = &mut *self.state.lock();
         rate.record(used as f64 - taken as f64, *windows, self.now_ms());
     }
@@ -61,20 +61,20 @@ impl Quota {
         self.state.lock().throttled
     }
 
-    fn try_take(&self, bytes: u64) -> Option<Duration> {
+    fn try_acquire(&self, bytes: u64) -> Option<Duration> {
         let State { bytes_per_second_max, windows, rate, throttled } = &mut *self.state.lock();
-        let pause_ms = rate.throttle_time_ms(*bytes_per_second_max, *windows, self.now_ms());
-        if pause_ms <= 0 {
+        let delay_ms = rate.throttle_time_ms(*bytes_per_second_max, *windows, self.now_ms());
+        if delay_ms <= 0 {
             rate.record(bytes as f64, *windows, self.now_ms());
             return None;
         }
-        let pause = Duration::from_millis(pause_ms.unsigned_abs()).min(PAUSE_MAX);
-        *throttled += pause;
-        Some(pause)
+        let delay = Duration::from_millis(delay_ms.unsigned_abs()).min(SLEEP_MAX);
+        *throttled += delay;
+        Some(delay)
     }
 
     fn now_ms(&self) -> i64 {
-        self.begun.elapsed().as_millis() as i64
+        self.started_at.elapsed().as_millis() as i64
     }
 }
 
@@ -88,17 +88,17 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn bytes_keep_to_the_rate_after_a_burst() {
+    async fn bytes_respect_the_rate_after_a_burst() {
         let limit = ("remote.log.manager.copy.max.bytes.per.second".to_owned(), "1000".to_owned());
         let values =
             BrokerValues::new(Arc::new([limit].into()), NodeId(1), &MetadataImage::empty());
         let quota = Quota::default();
-        let begun = Instant::now();
+        let started_at = Instant::now();
         quota.configure(&values, "remote.log.manager.copy");
         for _ in 0..100 {
-            quota.take(1000).await;
+            quota.acquire(1000).await;
         }
-        assert!((80..=100).contains(&begun.elapsed().as_secs()), "{:?}", begun.elapsed());
-        assert_eq!(quota.throttled().as_secs(), begun.elapsed().as_secs());
+        assert!((80..=100).contains(&started_at.elapsed().as_secs()), "{:?}", started_at.elapsed());
+        assert_eq!(quota.throttled().as_secs(), started_at.elapsed().as_secs());
     }
 }

@@ -12,12 +12,12 @@ use parking_lot::Mutex;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::RemoteLogManager;
-use super::cache::{Cache, Limits, Read, Source};
-use super::chunk::{Chunk, Part};
+use super::cache::{Cache, Limits, PendingRead, ChunkSource};
+use super::chunk::{Chunk, ChunkSlice};
 use crate::partition::{ReplicaLog, timestamp};
 
 /// Backoff before retrying a read that returned nothing.
-const RETRY: Duration = Duration::from_millis(500);
+const RETRY_BACKOFF: Duration = Duration::from_millis(500);
 /// Minimum time between warnings, because an outage affects every consumer of old records.
 const WARNING_INTERVAL: Duration = Duration::from_secs(10);
 
@@ -69,8 +69,8 @@ impl RemoteLogManager {
         log: ReplicaLog,
         options: &ReadOptions,
         local_start: i64,
-    ) -> Option<Part> {
-        let source = Source {
+    ) -> Option<ChunkSlice> {
+        let source = ChunkSource {
             partition: log.partition.key(),
             leader_epoch: log.leader_epoch,
             has_aborted: options.isolation == Isolation::TransactionCommitted,
@@ -92,13 +92,13 @@ impl RemoteLogManager {
         self.read_job.retain(|partition| failed_at.contains_key(partition));
     }
 
-    async fn serve(self: Arc<Self>, log: ReplicaLog, read: Read, isolation: Isolation) {
+    async fn serve(self: Arc<Self>, log: ReplicaLog, read: PendingRead, isolation: Isolation) {
         let start_offset = read.offset;
         let max_bytes = read.bytes_max;
         let options = ReadOptions { start_offset, max_bytes, min_one_batch: true, isolation };
         let chunk = self.readers.run(self.read(&log, options)).await;
         if chunk.is_none() {
-            sleep(RETRY).await;
+            sleep(RETRY_BACKOFF).await;
         }
         self.reads.cache.lock().finish(read, chunk, Instant::now());
         log.partition.waiters().changed();
@@ -108,18 +108,18 @@ impl RemoteLogManager {
     /// that are only temporarily unavailable.
     async fn read(&self, log: &ReplicaLog, options: ReadOptions) -> Option<Chunk> {
         let id = log.partition.remote_id();
-        let quota = &self.accounts.fetch_quota;
-        quota.take(options.max_bytes as u64).await;
-        let begun = Instant::now();
+        let quota = &self.accounting.fetch_quota;
+        quota.acquire(options.max_bytes as u64).await;
+        let started_at = Instant::now();
         let read = self.storage.read(&id, log, options).await;
-        *self.reads.time.lock() += begun.elapsed();
+        *self.reads.time.lock() += started_at.elapsed();
         let bytes = read.as_ref().map_or(0, |read| read.records.len());
-        quota.settle(options.max_bytes, bytes);
+        quota.adjust(options.max_bytes, bytes);
         let failure = read
             .as_ref()
             .err()
-            .filter(|error| !matches!(error, Error::Over | Error::OutOfRange { .. }));
-        self.accounts.add(&id.topic, |counts| {
+            .filter(|error| !matches!(error, Error::Cancelled | Error::OutOfRange { .. }));
+        self.accounting.add(&id.topic, |counts| {
             counts.fetch_requests += 1;
             counts.fetch_bytes += bytes as u64;
             counts.fetch_errors += u64::from(failure.is_some());
@@ -139,7 +139,7 @@ impl RemoteLogManager {
         &self,
         log: &ReplicaLog,
         time: i64,
-        time_max: Option<Duration>,
+        time_limit: Option<Duration>,
     ) -> Result<Option<TimestampOffset>, ErrorCode> {
         let id = log.partition.remote_id();
         let search = self.readers.run(async {
@@ -148,10 +148,10 @@ impl RemoteLogManager {
                 _ => self.storage.offset_for_timestamp(&id, log, time).await,
             }
         });
-        let time_max = time_max.unwrap_or(self.config.load().search_time_max);
-        let found = timeout(time_max, search).await.map_err(|_| ErrorCode::RequestTimedOut)?;
+        let time_limit = time_limit.unwrap_or(self.config.load().list_offsets_timeout);
+        let found = timeout(time_limit, search).await.map_err(|_| ErrorCode::RequestTimedOut)?;
         found.map_err(|failure| match failure {
-            Error::Over => ErrorCode::NotLeaderOrFollower,
+            Error::Cancelled => ErrorCode::NotLeaderOrFollower,
             Error::Log(ottla_log::Error::RecordTooLarge { .. }) => ErrorCode::InvalidRecord,
             failure => {
                 log.report(&failure);

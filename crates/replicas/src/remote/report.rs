@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ottla_tiered::Status;
+use ottla_tiered::TieringStatus;
 
 use super::RemoteCounts;
 use super::counts::AllCounts;
@@ -39,7 +39,7 @@ pub struct RemoteReport {
 pub struct RemotePartitionReport {
     pub topic: Arc<str>,
     pub index: i32,
-    pub status: Status,
+    pub status: TieringStatus,
     /// The time that it took to compute `status`.
     pub status_time: Duration,
     /// Time since a round last succeeded or a segment was copied.
@@ -55,13 +55,13 @@ impl ReplicaManager {
     #[must_use]
     pub fn remote_report(&self) -> Option<RemoteReport> {
         let remote = self.cluster.remote.load_full()?;
-        let AllCounts { total, by_topic } = remote.accounts.counts.lock().clone();
-        let of_leader = |task: &Task| {
+        let AllCounts { total, by_topic } = remote.accounting.counts.lock().clone();
+        let leader_status = |task: &Task| {
             let progress = task.progress.lock();
-            let partition = task.partition.upgrade().filter(|_| task.duty.is_leader)?;
-            Some((partition, progress.status, progress.made_at.elapsed()))
+            let partition = task.partition.upgrade().filter(|_| task.task_spec.is_leader)?;
+            Some((partition, progress.status, progress.progressed_at.elapsed()))
         };
-        let led: Vec<_> = remote.duties.tasks.lock().values().filter_map(of_leader).collect();
+        let led: Vec<_> = remote.partition_tasks.tasks.lock().values().filter_map(leader_status).collect();
         let mut partitions: Vec<_> = (led.into_iter())
             .filter_map(|(partition, status, since)| partition_report(&partition, status, since))
             .collect();
@@ -77,15 +77,15 @@ impl ReplicaManager {
             readers_idle: idle(&[&remote.readers]),
             waiting_reads: reads.saturating_sub(remote.readers.size()),
             read_time,
-            fetch_throttled: remote.accounts.fetch_quota.throttled(),
-            copy_throttled: remote.accounts.copy_quota.throttled(),
+            fetch_throttled: remote.accounting.fetch_quota.throttled(),
+            copy_throttled: remote.accounting.copy_quota.throttled(),
         })
     }
 }
 
 fn partition_report(
     partition: &Partition,
-    (status, status_time): (Status, Duration),
+    (status, status_time): (TieringStatus, Duration),
     since_progress: Duration,
 ) -> Option<RemotePartitionReport> {
     let percent = |bytes: u64, limit: i64| {

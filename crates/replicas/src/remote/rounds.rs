@@ -5,16 +5,16 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ottla_supervision::{Job, JobKind};
-use ottla_tiered::{Error, Leader, LockedLog, PartitionId, Status};
+use ottla_tiered::{Error, Leader, LockedLog, PartitionId, TieringStatus};
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep};
 
-use super::{Duty, RemoteLogManager};
+use super::{TieringTaskSpec, RemoteLogManager};
 use crate::partition::{Partition, ReplicaLog};
 
 /// Time without progress, in addition to the task interval, before a warning is logged. The warning
 /// repeats at this interval.
-const STALL: Duration = Duration::from_secs(5 * 60);
+const STALL_THRESHOLD: Duration = Duration::from_secs(5 * 60);
 
 /// Longer than the default interval between two rounds, so that a single failure is not listed.
 const GRACE: Duration = Duration::from_secs(40);
@@ -37,48 +37,48 @@ const DELETE: JobKind = JobKind {
 
 /// The state of a task, for metrics and warnings.
 #[derive(Debug)]
-pub(super) struct Progress {
+pub(super) struct TieringProgress {
     /// The gauges of a leader, and the time that it took to compute them.
-    pub status: (Status, Duration),
+    pub status: (TieringStatus, Duration),
     /// The last time at which a round succeeded or a segment was copied.
-    pub made_at: Instant,
+    pub progressed_at: Instant,
     warned_at: Instant,
     highest_remote_offset: Option<i64>,
 }
 
-impl Progress {
+impl TieringProgress {
     /// Returns the time since the last progress if a warning is due.
     pub fn stalled(&mut self, highest: Option<i64>, interval: Duration) -> Option<Duration> {
         let now = Instant::now();
         if std::mem::replace(&mut self.highest_remote_offset, highest) < highest {
-            self.made_at = now;
+            self.progressed_at = now;
         }
-        let is_due = now - self.made_at.max(self.warned_at) > STALL.saturating_add(interval);
+        let is_due = now - self.progressed_at.max(self.warned_at) > STALL_THRESHOLD.saturating_add(interval);
         is_due.then(|| {
             self.warned_at = now;
-            now - self.made_at
+            now - self.progressed_at
         })
     }
 }
 
 /// One replica's periodic tiering task.
-pub(super) struct Rounds {
+pub(super) struct TieringTask {
     remote: Arc<RemoteLogManager>,
     id: PartitionId,
     log: ReplicaLog,
-    duty: Duty,
-    pub progress: Arc<Mutex<Progress>>,
+    task_spec: TieringTaskSpec,
+    pub progress: Arc<Mutex<TieringProgress>>,
     is_failing: bool,
     copy_job: Job,
     delete_job: Job,
 }
 
-impl Rounds {
-    pub fn new(remote: Arc<RemoteLogManager>, partition: &Arc<Partition>, duty: Duty) -> Self {
+impl TieringTask {
+    pub fn new(remote: Arc<RemoteLogManager>, partition: &Arc<Partition>, task_spec: TieringTaskSpec) -> Self {
         let now = Instant::now();
-        let progress = Progress {
+        let progress = TieringProgress {
             status: Default::default(),
-            made_at: now,
+            progressed_at: now,
             warned_at: now,
             highest_remote_offset: None,
         };
@@ -87,8 +87,8 @@ impl Rounds {
             delete_job: remote.jobs.job(&DELETE),
             remote,
             id: partition.remote_id(),
-            log: ReplicaLog::in_epoch(partition, duty.leader_epoch),
-            duty,
+            log: ReplicaLog::in_epoch(partition, task_spec.leader_epoch),
+            task_spec,
             progress: Arc::new(Mutex::new(progress)),
             is_failing: false,
         }
@@ -97,18 +97,18 @@ impl Rounds {
     /// Runs rounds until the task is aborted.
     pub async fn run(mut self) {
         let storage = Arc::clone(&self.remote.storage);
-        let mut leader = Leader::new(storage, self.id.clone(), self.duty.leader_epoch);
+        let mut leader = Leader::new(storage, self.id.clone(), self.task_spec.leader_epoch);
         loop {
-            let outcome = match self.duty {
-                Duty { is_tiered: false, .. } => {
+            let outcome = match self.task_spec {
+                TieringTaskSpec { is_tiered: false, .. } => {
                     let deleted = self.delete_all(&mut leader).await;
                     self.report(&self.delete_job, deleted).map(|()| false)
                 }
-                Duty { is_leader: true, .. } => self.lead(&mut leader).await,
+                TieringTaskSpec { is_leader: true, .. } => self.lead(&mut leader).await,
                 _ => self.remote.storage.follow(&self.id, &self.log).await.map(|()| false),
             };
             let has_more = matches!(outcome, Ok(true));
-            self.note(outcome.err());
+            self.log_outcome(outcome.err());
             if !has_more {
                 let interval = self.remote.config.load().interval;
                 sleep(interval).await;
@@ -119,7 +119,7 @@ impl Rounds {
     /// Copies and expires segments. Returns true if more segments may be ready.
     async fn lead(&self, leader: &mut Leader) -> Result<bool, Error> {
         // Bypass the pools, because local retention and ListOffsets wait for this step.
-        if let Err(error) = leader.seed(&self.log).await {
+        if let Err(error) = leader.init_remote_offset(&self.log).await {
             return self.report(&self.copy_job, Err(error));
         }
         self.measure(leader);
@@ -137,14 +137,14 @@ impl Rounds {
     async fn delete_all(&self, leader: &mut Leader) -> Result<(), Error> {
         let forgotten =
             self.log.with_log(|log| log.tiering().is_none().then(|| log.forget_remote_records()));
-        forgotten.flatten().ok_or(Error::Over)??;
+        forgotten.flatten().ok_or(Error::Cancelled)??;
         if self.log.partition.awaits_full_snapshot() {
             self.log.partition.request_snapshot();
             return Ok(());
         }
-        let catalogue = self.remote.storage.catalogue();
-        catalogue.loaded(&self.id).await;
-        if self.duty.is_leader && catalogue.segment_count(&self.id) > 0 {
+        let catalog = self.remote.storage.catalog();
+        catalog.loaded(&self.id).await;
+        if self.task_spec.is_leader && catalog.segment_count(&self.id) > 0 {
             self.remote.expirers.run(leader.delete_disabled(&self.log)).await?;
         }
         Ok(())
@@ -152,30 +152,30 @@ impl Rounds {
 
     /// Reports an outcome to the job monitor, and passes it on.
     fn report<T>(&self, job: &Job, outcome: Result<T, Error>) -> Result<T, Error> {
-        if !matches!(outcome, Err(Error::Over)) {
+        if !matches!(outcome, Err(Error::Cancelled)) {
             job.report(&self.id, &outcome);
         }
         outcome
     }
 
     fn measure(&self, leader: &Leader) {
-        let begun = Instant::now();
+        let started_at = Instant::now();
         if let Some(status) = leader.status(&self.log) {
-            self.progress.lock().status = (status, begun.elapsed());
+            self.progress.lock().status = (status, started_at.elapsed());
         }
     }
 
     /// Logs the first of consecutive failures, and the recovery from them.
-    fn note(&mut self, failure: Option<Error>) {
+    fn log_outcome(&mut self, failure: Option<Error>) {
         let partition = &self.id;
         match failure {
             None => {
-                self.progress.lock().made_at = Instant::now();
+                self.progress.lock().progressed_at = Instant::now();
                 if std::mem::take(&mut self.is_failing) {
                     tracing::info!(%partition, "remote storage works again for a partition");
                 }
             }
-            Some(Error::Over) => {}
+            Some(Error::Cancelled) => {}
             Some(failure) => {
                 self.log.report(&failure);
                 let error = &failure as &dyn std::error::Error;
@@ -199,7 +199,7 @@ mod tests {
         let interval = Duration::from_secs(30);
         let status = Default::default();
         let highest_remote_offset = Some(9);
-        let mut progress = Progress { status, made_at: now, warned_at: now, highest_remote_offset };
+        let mut progress = TieringProgress { status, progressed_at: now, warned_at: now, highest_remote_offset };
         let mut warnings = Vec::new();
         for minute in 1..=20 {
             sleep(Duration::from_secs(60)).await;

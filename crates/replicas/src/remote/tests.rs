@@ -16,7 +16,7 @@ use ottla_world::memory::{ManualClock, MemoryDisk};
 use tokio::time::{Instant, sleep};
 
 use super::chunk::Chunk;
-use crate::fixture::remote::{Bucket, TIERED, offload, until};
+use crate::fixture::remote::{Bucket, TIERED, offload, wait_until};
 use crate::fixture::{BROKER, Fixture, START_MS, append, batch, config};
 use crate::{Copiers, Fetch, Partition, PartitionRequest, Tier};
 
@@ -66,7 +66,7 @@ fn fetch(
 /// Asserts that a consumer receives each of `offsets` exactly once.
 async fn consume(partition: &Arc<Partition>, offsets: Range<i64>) {
     let mut seen: Vec<i64> = Vec::new();
-    until(|| {
+    wait_until(|| {
         let next = offsets.start + seen.len() as i64;
         seen.extend(fetch(partition, next, None).expect("no error").0);
         next >= offsets.end
@@ -76,12 +76,12 @@ async fn consume(partition: &Arc<Partition>, offsets: Range<i64>) {
 }
 
 #[tokio::test(start_paused = true)]
-async fn slow_read_outlasts_its_fetch_and_is_not_repeated() {
+async fn slow_read_survives_its_fetch_and_is_not_repeated() {
     let bucket = Bucket::default();
     let (fixture, _, partition) = filled(&bucket, &[]);
     offload(fixture.partitions(), &partition).await;
     bucket.store.set_faults(Faults { delay_max: Duration::from_secs(20), ..Faults::default() });
-    assert_eq!(fetch(&partition, 0, None), Ok((vec![], Tier::Awaited)));
+    assert_eq!(fetch(&partition, 0, None), Ok((vec![], Tier::Pending)));
     consume(&partition, 0..RECORDS).await;
     let counts = fixture.partitions().remote_report().expect("it runs").total;
     assert_eq!(counts.fetch_bytes, counts.copy_bytes);
@@ -95,7 +95,7 @@ async fn followers_are_sent_to_the_store_and_serve_consumers_from_it() {
     let moved = Err(ErrorCode::OffsetMovedToTieredStorage);
     assert_eq!(fetch(&partition, local_start - 1, Some(2)), moved);
     assert!(matches!(fetch(&partition, local_start, Some(2)), Ok((_, Tier::Local))));
-    fixture.lead_elsewhere(id, 2);
+    fixture.move_leadership(id, 2);
     consume(&partition, 0..RECORDS).await;
 }
 
@@ -104,25 +104,25 @@ async fn deposed_leader_copies_no_more() {
     let bucket = Bucket::default();
     let (mut fixture, id, partition) = filled(&bucket, &[]);
     bucket.store.start_outage(Duration::from_secs(10));
-    until(|| bucket.store.requests() > 0).await;
-    fixture.lead_elsewhere(id, 2);
+    wait_until(|| bucket.store.requests() > 0).await;
+    fixture.move_leadership(id, 2);
     sleep(Duration::from_secs(60)).await;
     fixture.partitions().run_retention(START_MS);
     assert_eq!(bucket.store.keys(), [""; 0]);
     assert!(matches!(fetch(&partition, 0, None), Ok((_, Tier::Local))));
-    fixture.lead_elsewhere(id, BROKER);
+    fixture.move_leadership(id, BROKER);
     assert!(offload(fixture.partitions(), &partition).await > 0);
 }
 
 #[tokio::test(start_paused = true)]
-async fn log_start_outlasts_a_restart_below_the_local_one() {
+async fn log_start_survives_a_restart_below_the_local_one() {
     for is_clean in [true, false] {
         let bucket = Bucket::default();
         let (fixture, _, partition) = filled(&bucket, &[]);
         offload(fixture.partitions(), &partition).await;
         let objects = bucket.store.keys().len();
         partition.delete_records(7).expect("below the high watermark");
-        until(|| bucket.store.keys().len() < objects).await;
+        wait_until(|| bucket.store.keys().len() < objects).await;
         fixture.partitions().stop_remote_storage().await;
         if is_clean {
             fixture.partitions().shutdown(BrokerEpoch(1), START_MS);
@@ -168,7 +168,7 @@ async fn tiering_that_is_turned_off_raises_the_log_start_and_empties_the_store()
         config("t", "remote.log.delete.on.disable", Some("true")),
     ]);
     assert_eq!(fetch(&partition, 0, None), Err(ErrorCode::OffsetOutOfRange));
-    until(|| bucket.store.keys().is_empty()).await;
+    wait_until(|| bucket.store.keys().is_empty()).await;
     fixture.apply([config("t", "remote.storage.enable", Some("true"))]);
     assert_eq!(partition.log_offsets().map(|offsets| offsets.log_start), Ok(local_start));
 }
@@ -180,11 +180,11 @@ async fn quotas_slow_copies_and_reads_down() {
         ("remote.log.manager.fetch.max.bytes.per.second", "10"),
     ];
     let (fixture, _, partition) = filled(&Bucket::default(), &limits);
-    let begun = Instant::now();
+    let started_at = Instant::now();
     offload(fixture.partitions(), &partition).await;
-    let copied = begun.elapsed();
+    let copied = started_at.elapsed();
     consume(&partition, 0..RECORDS).await;
-    let times = [copied, begun.elapsed() - copied];
+    let times = [copied, started_at.elapsed() - copied];
     assert!(times.iter().all(|time| time.as_secs() > 50), "{times:?}");
 }
 
@@ -193,7 +193,7 @@ async fn internal_topics_are_not_tiered() {
     let mut fixture = Fixture::new();
     for (topic, is_tiered) in [("__consumer_offsets", false), ("__other", true)] {
         fixture.create(topic, 1, &TIERED);
-        assert_eq!(fixture.partition(topic, 0).remote_duty().is_some(), is_tiered);
+        assert_eq!(fixture.partition(topic, 0).tiering_task_spec().is_some(), is_tiered);
     }
 }
 

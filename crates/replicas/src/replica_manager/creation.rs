@@ -20,14 +20,14 @@ pub(super) const SYNCHRONOUS_CREATIONS_MAX: usize = 64;
 
 /// Whether a new partition's log is created immediately or in the background.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Creating {
-    Now,
-    Soon,
+pub(super) enum CreationMode {
+    Immediate,
+    Background,
 }
 
 /// Logs to be created.
 #[derive(Debug, Default)]
-pub(super) struct Creation {
+pub(super) struct CreationQueue {
     state: Mutex<State>,
 }
 
@@ -39,7 +39,7 @@ struct State {
     is_stopped: bool,
 }
 
-impl Creation {
+impl CreationQueue {
     pub(super) fn plan(&self, topic: Uuid, index: i32) {
         self.state.lock().planned.push_back(TopicIdPartition::new(topic, index));
     }
@@ -95,7 +95,7 @@ impl ReplicaManager {
 
     #[cold]
     fn create_planned_at(&self, topic: &TopicReplicas, index: i32) -> ReplicaState {
-        let _changing = self.changing.lock();
+        let _state_change_guard = self.state_change_lock.lock();
         if !matches!(topic.replica(index), ReplicaState::Planned) || self.creation.is_stopped() {
             return topic.replica(index);
         }
@@ -104,8 +104,8 @@ impl ReplicaManager {
         match known {
             Some((image, known)) => {
                 let now_ms = self.environment.clock.now_ms();
-                let target = Target { image, creating: Creating::Now, now_ms };
-                self.take_over(known, &[index].into(), target);
+                let target = Target { image, creation_mode: CreationMode::Immediate, now_ms };
+                self.reconcile_partitions(known, &[index].into(), target);
             }
             None => topic.set(index, ReplicaState::Absent),
         }
@@ -122,7 +122,7 @@ impl ReplicaManager {
         self.create_all_planned();
         self.creation.state.lock().is_stopped = true;
         // Acquire the lock to wait for any request that is still creating a log.
-        drop(self.changing.lock());
+        drop(self.state_change_lock.lock());
     }
 }
 
@@ -155,8 +155,8 @@ mod tests {
     const MANY: i32 = 100;
 
     fn logs(fixture: &Fixture) -> usize {
-        let folders = fixture.folders("/data").into_iter();
-        folders.filter(|name| !name.ends_with("-delete")).count()
+        let directories = fixture.subdirectories("/data").into_iter();
+        directories.filter(|name| !name.ends_with("-delete")).count()
     }
 
     #[tokio::test]

@@ -15,14 +15,14 @@ use crate::partition::Partition;
 
 /// A log found on disk that has not been matched to a replica in the metadata.
 #[derive(Debug)]
-pub(super) struct Unclaimed {
+pub(super) struct UnclaimedLog {
     pub(super) directory: usize,
     pub(super) log: Log,
 }
 
 /// The files of a deleted partition, to be removed when they are due.
 #[derive(Debug)]
-pub(super) struct Deleted {
+pub(super) struct DeletedLog {
     pub(super) due_ms: i64,
     pub(super) directory: usize,
     pub(super) path: PathBuf,
@@ -32,9 +32,9 @@ impl ReplicaManager {
     /// Deletes a hosted partition: its directory is renamed to end with `-delete`, and removed later.
     pub(super) fn delete(&self, partition: &Partition, now_ms: i64) {
         *self.retired.lock() += partition.counters().counts();
-        self.journals.leave(partition);
+        self.wals.unregister(partition);
         if let Some(fetchers) = self.fetchers.get() {
-            fetchers.leave(partition);
+            fetchers.unfollow(partition);
         }
         let log = partition.take_log();
         self.jobs.forget(&partition.name());
@@ -42,13 +42,13 @@ impl ReplicaManager {
         let copy = partition.take_future(|_| true);
         for (log, directory) in log.map(|log| (log, partition.directory())).into_iter().chain(copy)
         {
-            self.delete_copy(log, directory, now_ms);
+            self.delete_future_log(log, directory, now_ms);
         }
     }
 
     pub(super) fn delete_log(&self, directory: usize, log: Log, due_ms: i64) {
         let partition = log.partition().clone();
-        let unique = self.unique();
+        let unique = self.unique_suffix();
         match self.directories[directory].log_directory.delete_log(log, &unique) {
             Ok(path) => {
                 tracing::info!(%partition, "log deleted");
@@ -65,10 +65,10 @@ impl ReplicaManager {
     /// this broker was down or because metadata was lost. Call this once, after reporting lost
     /// replicas and reconciling with up-to-date metadata.
     pub fn discard_unclaimed(&self) {
-        let _changing = self.changing.lock();
+        let _state_change_guard = self.state_change_lock.lock();
         self.is_caught_up.store(true, Ordering::Release);
         let unclaimed = std::mem::take(&mut *self.unclaimed.lock());
-        for (_, Unclaimed { directory, log }) in unclaimed {
+        for (_, UnclaimedLog { directory, log }) in unclaimed {
             self.discard(directory, log);
         }
         self.discard_unclaimed_failed();
@@ -77,20 +77,20 @@ impl ReplicaManager {
                 open.log_directory.inventory().begin();
             }
         }
-        self.forget_copies(self.environment.clock.now_ms());
-        self.review_remote_duties();
+        self.remove_orphaned_future_logs(self.environment.clock.now_ms());
+        self.reconcile_remote_tasks();
     }
 
     /// Disposes of a log that has no partition. It is deleted if its topic was deleted since
     /// startup or the partition failed over to another broker, and is set aside otherwise.
     pub(super) fn discard(&self, directory: usize, log: Log) {
         let is_deleted = self.take_pending_deletion(log.partition(), log.topic_id());
-        if is_deleted || self.was_taken_over(&log) {
+        if is_deleted || self.has_failed_over(&log) {
             let due_ms =
                 self.environment.clock.now_ms().saturating_add(log.config().file_delete_delay_ms);
             self.delete_log(directory, log, due_ms);
         } else {
-            self.set_aside(directory, log);
+            self.mark_stray(directory, log);
         }
     }
 
@@ -119,7 +119,7 @@ impl ReplicaManager {
 
     /// Returns true if the log's diskless partition has failed over to other brokers. Such logs are
     /// normal after a restart.
-    fn was_taken_over(&self, log: &Log) -> bool {
+    fn has_failed_over(&self, log: &Log) -> bool {
         let image = self.cluster.image();
         let Some(topic) = log.topic_id().and_then(|id| image.topics.by_id(id)) else {
             return false;
@@ -130,10 +130,10 @@ impl ReplicaManager {
     }
 
     /// Renames the log of an unknown topic, and keeps its records.
-    pub(super) fn set_aside(&self, directory: usize, log: Log) {
+    pub(super) fn mark_stray(&self, directory: usize, log: Log) {
         let partition = log.partition().clone();
-        let unique = self.unique();
-        match self.directories[directory].log_directory.set_aside(log, &unique) {
+        let unique = self.unique_suffix();
+        match self.directories[directory].log_directory.mark_stray(log, &unique) {
             Ok(path) => tracing::warn!(
                 %partition, path = %path.display(),
                 "log set aside: its topic is not in the metadata; its records are kept"
@@ -146,23 +146,23 @@ impl ReplicaManager {
     }
 
     /// Deletes a copy of a log that is no longer needed.
-    pub(super) fn delete_copy(&self, log: Log, directory: usize, now_ms: i64) {
+    pub(super) fn delete_future_log(&self, log: Log, directory: usize, now_ms: i64) {
         let delay_ms = log.config().file_delete_delay_ms;
         self.delete_log(directory, log, now_ms.saturating_add(delay_ms));
     }
 
     /// Schedules the removal of files.
     pub(super) fn remove_at(&self, due_ms: i64, directory: usize, path: PathBuf) {
-        self.deleted.lock().push(Deleted { due_ms, directory, path });
+        self.deleted.lock().push(DeletedLog { due_ms, directory, path });
     }
 
-    pub(super) fn unique(&self) -> String {
-        unique(self.environment.random.as_ref())
+    pub(super) fn unique_suffix(&self) -> String {
+        unique_suffix(self.environment.random.as_ref())
     }
 }
 
 /// Returns 32 random hexadecimal digits.
-pub(super) fn unique(random: &dyn Random) -> String {
+pub(super) fn unique_suffix(random: &dyn Random) -> String {
     let mut bytes = [0; 16];
     random.fill(&mut bytes);
     bytes.iter().map(|byte| format!("{byte:02x}")).collect()

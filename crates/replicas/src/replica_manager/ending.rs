@@ -7,21 +7,21 @@ use ottla_metadata::MetadataImage;
 use ottla_wire::TopicPartition;
 use parking_lot::Mutex;
 
-use super::deletion::Unclaimed;
+use super::deletion::UnclaimedLog;
 use super::maintenance::{Checkpoint, own_log_start};
 use super::{ReplicaManager, ReplicaState};
 
 /// A log that is to be closed.
-struct Closing {
+struct ClosingLog {
     log: Log,
     /// True for a future log, which is not checkpointed.
-    is_copy: bool,
+    is_future: bool,
 }
 
 /// The logs of one directory, and the outcome of closing them.
 struct ClosingDirectory {
-    waiting: Mutex<std::vec::IntoIter<Closing>>,
-    ending: Mutex<ShutdownOutcome>,
+    waiting: Mutex<std::vec::IntoIter<ClosingLog>>,
+    outcome: Mutex<ShutdownOutcome>,
 }
 
 struct ShutdownOutcome {
@@ -38,31 +38,31 @@ impl ReplicaManager {
         self.stop_loading();
         self.finish_creating();
         self.checkpointing.lock().is_shutting_down = true;
-        let folders = self.directories_to_close();
+        let directory_states = self.directories_to_close();
         let threads = self.closing_threads();
-        let tasks: Vec<(usize, ClosingDirectory)> = folders
+        let tasks: Vec<(usize, ClosingDirectory)> = directory_states
             .into_iter()
-            .map(|folder| {
-                let logs = folder.waiting.lock().len();
-                (threads.min(logs), folder)
+            .map(|directory_state| {
+                let logs = directory_state.waiting.lock().len();
+                (threads.min(logs), directory_state)
             })
             .collect();
-        on_threads(&tasks, &|folder| folder.close_all(now_ms));
-        let endings: Vec<ShutdownOutcome> =
-            tasks.into_iter().map(|(_, folder)| folder.ending.into_inner()).collect();
+        on_threads(&tasks, &|directory_state| directory_state.close_all(now_ms));
+        let outcomes: Vec<ShutdownOutcome> =
+            tasks.into_iter().map(|(_, directory_state)| directory_state.outcome.into_inner()).collect();
         let all =
             |offsets: fn(&ShutdownOutcome) -> &OffsetsByPartition| -> Vec<OffsetsByPartition> {
-                endings.iter().map(|ending| offsets(ending).clone()).collect()
+                outcomes.iter().map(|outcome| offsets(outcome).clone()).collect()
             };
-        let high_watermarks = all(|ending| &ending.high_watermarks);
+        let high_watermarks = all(|outcome| &outcome.high_watermarks);
         self.write_checkpoints(Checkpoint::HighWatermarks, &high_watermarks);
-        let recovery_points = all(|ending| &ending.recovery_points);
+        let recovery_points = all(|outcome| &outcome.recovery_points);
         self.write_checkpoints(Checkpoint::RecoveryPoints, &recovery_points);
-        let log_starts = all(|ending| &ending.log_starts);
+        let log_starts = all(|outcome| &outcome.log_starts);
         self.write_checkpoints(Checkpoint::LogStarts, &log_starts);
-        let directories = self.directories.iter().enumerate().zip(&endings);
-        for ((directory, open), _) in directories.filter(|(_, ending)| ending.is_clean) {
-            let settled = self.journals.close(directory);
+        let directories = self.directories.iter().enumerate().zip(&outcomes);
+        for ((directory, open), _) in directories.filter(|(_, outcome)| outcome.is_clean) {
+            let settled = self.wals.close(directory);
             let marked =
                 settled.and_then(|()| open.log_directory.mark_clean_shutdown(broker_epoch));
             if let Err(error) = marked {
@@ -73,32 +73,32 @@ impl ReplicaManager {
 
     /// Takes all open logs, grouped by directory. Unopened logs are left untouched.
     fn directories_to_close(&self) -> Vec<ClosingDirectory> {
-        let mut waiting: Vec<Vec<Closing>> = self.directories.iter().map(|_| Vec::new()).collect();
+        let mut waiting: Vec<Vec<ClosingLog>> = self.directories.iter().map(|_| Vec::new()).collect();
         for partition in self.all() {
             if let Some((log, directory)) = partition.take_future(|_| true) {
-                waiting[directory].push(Closing { log, is_copy: true });
+                waiting[directory].push(ClosingLog { log, is_future: true });
             }
             if let Some(log) = partition.take_log() {
-                waiting[partition.directory()].push(Closing { log, is_copy: false });
+                waiting[partition.directory()].push(ClosingLog { log, is_future: false });
             }
         }
-        for Unclaimed { directory, log } in
+        for UnclaimedLog { directory, log } in
             std::mem::take(&mut *self.unclaimed.lock()).into_values()
         {
-            waiting[directory].push(Closing { log, is_copy: false });
+            waiting[directory].push(ClosingLog { log, is_future: false });
         }
         let high_watermarks = self.last_checkpoints(Checkpoint::HighWatermarks);
         let recovery_points = self.last_checkpoints(Checkpoint::RecoveryPoints);
         let log_starts = self.last_checkpoints(Checkpoint::LogStarts);
         let known = high_watermarks.into_iter().zip(recovery_points).zip(log_starts);
-        let folder = |(directory, (waiting, known)): (usize, (Vec<Closing>, _))| {
+        let directory_state = |(directory, (waiting, known)): (usize, (Vec<ClosingLog>, _))| {
             let ((high_watermarks, recovery_points), log_starts) = known;
             let is_clean = !self.states.is_offline(directory)
                 && !self.loading.has_unopened(directory, |name| self.may_need(name))
-                && !self.has_unclean_copy(directory);
+                && !self.has_unclean_future_log(directory);
             ClosingDirectory {
                 waiting: Mutex::new(waiting.into_iter()),
-                ending: Mutex::new(ShutdownOutcome {
+                outcome: Mutex::new(ShutdownOutcome {
                     high_watermarks,
                     recovery_points,
                     log_starts,
@@ -106,7 +106,7 @@ impl ReplicaManager {
                 }),
             }
         };
-        waiting.into_iter().zip(known).enumerate().map(folder).collect()
+        waiting.into_iter().zip(known).enumerate().map(directory_state).collect()
     }
 
     /// Returns true if a log that failed to open may belong to a replica on this broker.
@@ -117,9 +117,9 @@ impl ReplicaManager {
 
     /// Returns true if a directory has a future log that was not closed cleanly and has not been
     /// recovered since.
-    fn has_unclean_copy(&self, directory: usize) -> bool {
+    fn has_unclean_future_log(&self, directory: usize) -> bool {
         let log_directory = &self.directories[directory].log_directory;
-        log_directory.clean_shutdown_broker_epoch().is_none() && self.moves.has_found_in(directory)
+        log_directory.clean_shutdown_broker_epoch().is_none() && self.moves.has_leftover_in(directory)
     }
 
     /// Returns the current value of `num.recovery.threads.per.data.dir`.
@@ -136,22 +136,22 @@ impl ClosingDirectory {
     fn close_all(&self, now_ms: i64) {
         loop {
             let next = self.waiting.lock().next();
-            let Some(Closing { mut log, is_copy }) = next else { return };
+            let Some(ClosingLog { mut log, is_future }) = next else { return };
             let closed = log.close(now_ms);
-            self.ending.lock().note(&log, is_copy, closed);
+            self.outcome.lock().record(&log, is_future, closed);
         }
     }
 }
 
 impl ShutdownOutcome {
-    fn note(&mut self, log: &Log, is_copy: bool, closed: ottla_log::Result<i64>) {
+    fn record(&mut self, log: &Log, is_future: bool, closed: ottla_log::Result<i64>) {
         let partition = log.partition();
         self.is_clean &= closed.is_ok();
         if let Err(error) = &closed {
-            let what = if is_copy { "a copy" } else { "the log" };
+            let what = if is_future { "a copy" } else { "the log" };
             tracing::error!(%partition, %error, "{what} could not be closed cleanly: the next start will recover it");
         }
-        if is_copy {
+        if is_future {
             return;
         }
         self.high_watermarks.insert(partition.clone(), log.high_watermark());

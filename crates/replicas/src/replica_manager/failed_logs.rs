@@ -19,7 +19,7 @@ pub(super) struct FailedLog {
 impl ReplicaManager {
     /// Remembers a log that could not be opened.
     pub(super) fn add_failed(&self, directory: usize, name: &TopicPartition) {
-        let own = self.directories[directory].log_directory.topic_id_of(name).ok().flatten();
+        let own = self.directories[directory].log_directory.read_topic_id(name).ok().flatten();
         let topic_id = own.or_else(|| self.former_topic_id(directory, name));
         self.failed.lock().insert(name.clone(), FailedLog { directory, topic_id });
     }
@@ -81,7 +81,7 @@ impl ReplicaManager {
     ) -> ottla_log::Result<()> {
         let log_directory = &self.directories[directory].log_directory;
         if is_deleted {
-            let path = log_directory.delete_failed(name, &self.unique())?;
+            let path = log_directory.delete_failed(name, &self.unique_suffix())?;
             tracing::info!(partition = %name, "log deleted");
             let delay_ms = LogConfig::default().file_delete_delay_ms;
             self.remove_at(
@@ -90,7 +90,7 @@ impl ReplicaManager {
                 path,
             );
         } else {
-            let path = log_directory.set_aside_failed(name, &self.unique())?;
+            let path = log_directory.mark_failed_stray(name, &self.unique_suffix())?;
             tracing::warn!(
                 partition = %name, path = %path.display(),
                 "log set aside: it cannot be opened, and the metadata assigns no such replica to this broker"

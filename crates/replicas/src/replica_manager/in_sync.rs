@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use super::ReplicaManager;
-use crate::partition::{InSyncProposal, Partition};
+use crate::partition::{IsrProposal, Partition};
 
 /// Total time to wait for locked partitions. Any that remain are checked on the next call.
 const BUSY_TIMEOUT: Duration = Duration::from_millis(100);
@@ -13,39 +13,39 @@ const BUSY_TIMEOUT: Duration = Duration::from_millis(100);
 impl ReplicaManager {
     /// Proposes removing followers that have lagged for more than `replica.lag.time.max.ms`. Call
     /// this at half that interval.
-    pub fn shrink_in_sync_sets(&self) {
+    pub fn maybe_shrink_isrs(&self) {
         let mut partitions = self.all();
         let now = Instant::now();
         // A write to a slow disk keeps its partition locked, which must not delay the other
         // partitions.
         for deadline in [now, now + BUSY_TIMEOUT] {
-            partitions.retain(|partition| !partition.shrink_in_sync_set(deadline));
+            partitions.retain(|partition| !partition.maybe_shrink_isr(deadline));
         }
     }
 
     /// Waits until an ISR change is proposed.
-    pub async fn in_sync_set_proposed(&self) {
+    pub async fn isr_change_proposed(&self) {
         self.cluster.proposed().await;
     }
 
     /// Dequeues the proposed ISR changes.
     #[must_use]
-    pub fn take_in_sync_proposals(&self) -> Vec<(Arc<Partition>, InSyncProposal)> {
-        let proposing = self.cluster.take_proposing().into_iter();
+    pub fn take_isr_proposals(&self) -> Vec<(Arc<Partition>, IsrProposal)> {
+        let proposing = self.cluster.take_pending_isr_changes().into_iter();
         let partitions = proposing.filter_map(|key| {
             let topic = self.topic_by_id(key.topic_id)?;
             self.get(&topic.name, key.partition)
         });
         partitions
-            .filter_map(|partition| Some((partition.clone(), partition.in_sync_proposal()?)))
+            .filter_map(|partition| Some((partition.clone(), partition.isr_proposal()?)))
             .collect()
     }
 
     /// Returns the numbers of replicas that have joined and left the ISRs of partitions that this
     /// broker leads.
     #[must_use]
-    pub fn in_sync_changes(&self) -> (u64, u64) {
-        self.cluster.in_sync_changes()
+    pub fn isr_changes(&self) -> (u64, u64) {
+        self.cluster.isr_changes()
     }
 
     /// Waits until this broker becomes the leader of more partitions. Waiting follower fetches
@@ -69,7 +69,7 @@ impl ReplicaManager {
         let image = self.cluster.image();
         let own_id = self.broker_id();
         self.all().iter().any(|partition| {
-            partition.with_log(|log| log.is_out_of_room()) == Some(true)
+            partition.with_log(|log| log.is_disk_full()) == Some(true)
                 && image.partition(partition.topic_id(), partition.index()).is_some_and(|known| {
                     let mut others = known.isr.iter().filter(|replica| **replica != own_id);
                     others.any(|replica| image.broker(*replica).is_some_and(|it| it.is_active()))
@@ -78,7 +78,7 @@ impl ReplicaManager {
     }
 
     /// Requeues a proposal that the controller has not decided.
-    pub fn propose_again(&self, partition: &Partition) {
+    pub fn requeue_isr_proposal(&self, partition: &Partition) {
         self.cluster.propose(partition.key());
     }
 }

@@ -13,7 +13,7 @@ use std::thread::JoinHandle;
 use std::time::Duration;
 
 use ottla_log::{
-    Error, Listing, Log, LogConfig, LogDirectory, OffsetsByPartition, RecoveryWatch, UnopenedLog,
+    Error, DirectoryListing, Log, LogConfig, LogDirectory, OffsetsByPartition, RecoveryProgress, UnopenedLog,
 };
 use ottla_metadata::MetadataImage;
 use ottla_wire::TopicPartition;
@@ -25,14 +25,14 @@ use super::{LoadError, ReplicaManager};
 const QUICK_BYTES_MAX: u64 = 1024 * 1024;
 
 /// Number of logs opened between progress messages.
-const LINE_EVERY: usize = 1000;
+const PROGRESS_LOG_INTERVAL: usize = 1000;
 
 /// The state of log loading across all directories.
 #[derive(Debug)]
-pub(super) struct Loading {
-    folders: Vec<LoadingDirectory>,
+pub(super) struct LogLoader {
+    directories: Vec<LoadingDirectory>,
     /// Number of logs whose files have not been listed, so that their recovery cost is unknown.
-    unseen: Mutex<usize>,
+    unlisted: Mutex<usize>,
     progress: Condvar,
     threads: Mutex<Vec<JoinHandle<()>>>,
 }
@@ -40,18 +40,18 @@ pub(super) struct Loading {
 /// One log directory.
 #[derive(Debug)]
 struct LoadingDirectory {
-    listing: Listing,
+    listing: DirectoryListing,
     total: usize,
     queues: Mutex<Queues>,
-    unopened: Mutex<Unopened>,
+    unopened: Mutex<UnopenedLogs>,
     /// One for each thread.
-    watches: Vec<RecoveryWatch>,
+    watches: Vec<RecoveryProgress>,
     opened: AtomicUsize,
 }
 
 /// Logs that are still as the previous process left them.
 #[derive(Debug, Default)]
-struct Unopened {
+struct UnopenedLogs {
     /// Logs that are not open yet, including logs being opened.
     waiting: HashSet<TopicPartition>,
     /// Logs that failed to open.
@@ -60,7 +60,7 @@ struct Unopened {
 
 #[derive(Debug, Default)]
 struct Queues {
-    unseen: std::vec::IntoIter<TopicPartition>,
+    unlisted: std::vec::IntoIter<TopicPartition>,
     /// Deferred logs, sorted by the number of bytes to recover.
     large: BTreeMap<(u64, TopicPartition), UnopenedLog>,
 }
@@ -75,32 +75,32 @@ pub struct LoadingProgress<'a> {
     pub remaining_segments: Vec<usize>,
 }
 
-impl Loading {
+impl LogLoader {
     /// Queues the listed logs. Nothing is opened until [`ReplicaManager::start_loading`] is called.
-    pub(super) fn new(listings: Vec<Listing>, threads: usize) -> Self {
-        let folder = |mut listing: Listing| {
+    pub(super) fn new(listings: Vec<DirectoryListing>, threads: usize) -> Self {
+        let directory_state = |mut listing: DirectoryListing| {
             let partitions = std::mem::take(&mut listing.partitions);
             let threads = threads.clamp(1, partitions.len().max(1));
             LoadingDirectory {
                 listing,
                 total: partitions.len(),
-                unopened: Mutex::new(Unopened {
+                unopened: Mutex::new(UnopenedLogs {
                     waiting: partitions.iter().cloned().collect(),
                     failed: HashSet::new(),
                 }),
                 queues: Mutex::new(Queues {
-                    unseen: partitions.into_iter(),
+                    unlisted: partitions.into_iter(),
                     large: BTreeMap::new(),
                 }),
-                watches: (0..threads).map(|_| RecoveryWatch::default()).collect(),
+                watches: (0..threads).map(|_| RecoveryProgress::default()).collect(),
                 opened: AtomicUsize::new(0),
             }
         };
-        let folders: Vec<LoadingDirectory> = listings.into_iter().map(folder).collect();
-        let unseen = folders.iter().map(|folder| folder.total).sum();
+        let directories: Vec<LoadingDirectory> = listings.into_iter().map(directory_state).collect();
+        let unlisted = directories.iter().map(|directory_state| directory_state.total).sum();
         Self {
-            folders,
-            unseen: Mutex::new(unseen),
+            directories,
+            unlisted: Mutex::new(unlisted),
             progress: Condvar::new(),
             threads: Mutex::default(),
         }
@@ -113,28 +113,28 @@ impl Loading {
 
     /// Returns the directory of a log that is not open yet.
     pub(super) fn waiting_in(&self, name: &TopicPartition) -> Option<usize> {
-        self.folders.iter().position(|folder| folder.unopened.lock().waiting.contains(name))
+        self.directories.iter().position(|directory_state| directory_state.unopened.lock().waiting.contains(name))
     }
 
     /// Drops the checkpointed offsets of a log that could not be opened and has left its directory.
     pub(super) fn forget_failed(&self, directory: usize, name: &TopicPartition) {
-        self.folders[directory].unopened.lock().failed.remove(name);
+        self.directories[directory].unopened.lock().failed.remove(name);
     }
 
     /// Returns true once every log has been opened or has failed to open.
     pub(super) fn is_done(&self) -> bool {
-        self.folders.iter().all(|folder| folder.unopened.lock().waiting.is_empty())
+        self.directories.iter().all(|directory_state| directory_state.unopened.lock().waiting.is_empty())
     }
 
     /// Returns the offsets that the previous process checkpointed for logs that are not open.
     pub(super) fn checkpointed<'a>(
         &'a self,
         directory: usize,
-        offsets: impl Fn(&'a Listing) -> &'a OffsetsByPartition,
+        offsets: impl Fn(&'a DirectoryListing) -> &'a OffsetsByPartition,
     ) -> OffsetsByPartition {
-        let Some(folder) = self.folders.get(directory) else { return OffsetsByPartition::new() };
-        let offsets = offsets(&folder.listing);
-        let unopened = folder.unopened.lock();
+        let Some(directory_state) = self.directories.get(directory) else { return OffsetsByPartition::new() };
+        let offsets = offsets(&directory_state.listing);
+        let unopened = directory_state.unopened.lock();
         let known = |name: &TopicPartition| Some((name.clone(), *offsets.get(name)?));
         unopened.waiting.iter().chain(&unopened.failed).filter_map(known).collect()
     }
@@ -146,22 +146,22 @@ impl Loading {
         directory: usize,
         is_needed: impl Fn(&TopicPartition) -> bool,
     ) -> bool {
-        self.folders.get(directory).is_some_and(|folder| {
-            let unopened = folder.unopened.lock();
+        self.directories.get(directory).is_some_and(|directory_state| {
+            let unopened = directory_state.unopened.lock();
             !unopened.waiting.is_empty() || unopened.failed.iter().any(is_needed)
         })
     }
 
     /// Waits up to `wait_max` for the logs that need little recovery to be opened.
     fn wait_for_quick(&self, wait_max: Duration) {
-        let mut unseen = self.unseen.lock();
-        self.progress.wait_while_for(&mut unseen, |unseen| *unseen > 0, wait_max);
+        let mut unlisted = self.unlisted.lock();
+        self.progress.wait_while_for(&mut unlisted, |unlisted| *unlisted > 0, wait_max);
     }
 
     /// Stops loading before the next segment, leaving unopened logs untouched.
     fn stop(&self) {
-        for folder in &self.folders {
-            folder.watches.iter().for_each(RecoveryWatch::stop);
+        for directory_state in &self.directories {
+            directory_state.watches.iter().for_each(RecoveryProgress::stop);
         }
         for thread in std::mem::take(&mut *self.threads.lock()) {
             if thread.join().is_err() {
@@ -171,14 +171,14 @@ impl Loading {
     }
 
     /// Stops opening the logs of a directory; returns those that were not open.
-    pub(super) fn give_up(&self, directory: usize) -> HashSet<TopicPartition> {
-        let Some(folder) = self.folders.get(directory) else { return HashSet::new() };
-        folder.watches.iter().for_each(RecoveryWatch::stop);
-        std::mem::take(&mut folder.unopened.lock().waiting)
+    pub(super) fn abandon_directory(&self, directory: usize) -> HashSet<TopicPartition> {
+        let Some(directory_state) = self.directories.get(directory) else { return HashSet::new() };
+        directory_state.watches.iter().for_each(RecoveryProgress::stop);
+        std::mem::take(&mut directory_state.unopened.lock().waiting)
     }
 
     fn on_log_listed(&self) {
-        *self.unseen.lock() -= 1;
+        *self.unlisted.lock() -= 1;
         self.progress.notify_all();
     }
 }
@@ -206,18 +206,18 @@ impl ReplicaManager {
         opened: impl Fn(&TopicPartition) + Send + Sync + 'static,
     ) -> Result<(), LoadError> {
         let opened = Arc::new(opened);
-        for (directory, folder) in self.loading.folders.iter().enumerate() {
-            if folder.total == 0 {
+        for (directory, directory_state) in self.loading.directories.iter().enumerate() {
+            if directory_state.total == 0 {
                 continue;
             }
             let path = self.path(directory).display();
-            let logs = folder.total;
+            let logs = directory_state.total;
             if self.directories[directory].log_directory.clean_shutdown_broker_epoch().is_some() {
                 tracing::info!(directory = %path, logs, "loading logs after a clean shutdown");
             } else {
                 tracing::info!(directory = %path, logs, "recovering logs: the last shutdown was not clean");
             }
-            for thread in 0..folder.watches.len() {
+            for thread in 0..directory_state.watches.len() {
                 let opener = Opener {
                     partitions: Arc::clone(self),
                     image: Arc::clone(image),
@@ -252,11 +252,11 @@ impl ReplicaManager {
 
     /// Returns the loading progress of each directory.
     pub fn loading_progress(&self) -> impl Iterator<Item = LoadingProgress<'_>> {
-        self.loading.folders.iter().enumerate().map(|(directory, folder)| LoadingProgress {
+        self.loading.directories.iter().enumerate().map(|(directory, directory_state)| LoadingProgress {
             directory: self.path(directory),
-            remaining_logs: folder.unopened.lock().waiting.len(),
-            remaining_segments: (folder.watches.iter())
-                .map(RecoveryWatch::remaining_segments)
+            remaining_logs: directory_state.unopened.lock().waiting.len(),
+            remaining_segments: (directory_state.watches.iter())
+                .map(RecoveryProgress::remaining_segments)
                 .collect(),
         })
     }
@@ -268,33 +268,33 @@ impl ReplicaManager {
     /// Registers an opened log or its failure. It is matched to a replica once metadata is
     /// available.
     fn log_opened(&self, directory: usize, name: &TopicPartition, outcome: ottla_log::Result<Log>) {
-        let _changing = self.changing.lock();
+        let _state_change_guard = self.state_change_lock.lock();
         // The node is shutting down. The next startup resumes recovery.
         if matches!(outcome, Err(Error::Stopped { .. })) {
             return;
         }
-        let folder = &self.loading.folders[directory];
-        if !folder.unopened.lock().waiting.contains(name) {
+        let directory_state = &self.loading.directories[directory];
+        if !directory_state.unopened.lock().waiting.contains(name) {
             // The directory has failed in the meantime, and its logs were abandoned.
             return;
         }
         match outcome {
-            Ok(log) => self.take_in(directory, log),
+            Ok(log) => self.register_log(directory, log),
             Err(error) => {
                 tracing::error!(partition = %name, %error, "cannot open a log: its partition stays offline; hint: check its files and the disk, then restart the node");
                 self.states.report(directory, &error);
                 self.jobs.opening.failed(name, &error);
                 self.add_failed(directory, name);
-                folder.unopened.lock().failed.insert(name.clone());
+                directory_state.unopened.lock().failed.insert(name.clone());
             }
         }
         // Do this last, so that the check for lost replicas always finds the log in at least one
         // collection.
-        folder.unopened.lock().waiting.remove(name);
-        let opened = folder.opened.fetch_add(1, Ordering::Relaxed) + 1;
-        if opened == folder.total || opened.is_multiple_of(LINE_EVERY) {
+        directory_state.unopened.lock().waiting.remove(name);
+        let opened = directory_state.opened.fetch_add(1, Ordering::Relaxed) + 1;
+        if opened == directory_state.total || opened.is_multiple_of(PROGRESS_LOG_INTERVAL) {
             let path = self.path(directory).display();
-            let total = folder.total;
+            let total = directory_state.total;
             tracing::info!(directory = %path, "{opened}/{total} logs are open");
         }
         self.attach_opened_log(name);
@@ -304,46 +304,46 @@ impl ReplicaManager {
 impl<Opened: Fn(&TopicPartition)> Opener<Opened> {
     fn run(mut self) {
         let partitions = Arc::clone(&self.partitions);
-        let folder = &partitions.loading.folders[self.directory];
+        let directory_state = &partitions.loading.directories[self.directory];
         loop {
-            if folder.watches[self.thread].is_stopped() {
+            if directory_state.watches[self.thread].is_stopped() {
                 return;
             }
-            let unseen = folder.queues.lock().unseen.next();
-            if let Some(name) = unseen {
-                self.open_or_defer(folder, &name);
+            let unlisted = directory_state.queues.lock().unlisted.next();
+            if let Some(name) = unlisted {
+                self.open_or_defer(directory_state, &name);
                 partitions.loading.on_log_listed();
                 continue;
             }
-            let large = folder.queues.lock().large.pop_first();
+            let large = directory_state.queues.lock().large.pop_first();
             let Some(((bytes, name), found)) = large else { return };
             tracing::info!(
                 partition = %name, bytes, segments = found.segments_to_recover(), "recovering log"
             );
-            self.open(folder, &name, Ok(found));
+            self.open(directory_state, &name, Ok(found));
         }
     }
 
     /// Opens a log if it needs little recovery, and defers it otherwise.
-    fn open_or_defer(&mut self, folder: &LoadingDirectory, name: &TopicPartition) {
+    fn open_or_defer(&mut self, directory_state: &LoadingDirectory, name: &TopicPartition) {
         let config = self.config(name);
-        let found = self.log_directory().find_log(name, &folder.listing, config, self.now_ms);
+        let found = self.log_directory().find_log(name, &directory_state.listing, config, self.now_ms);
         match found {
             Ok(found) if found.bytes_to_recover() > QUICK_BYTES_MAX => {
                 let sort_key = (found.bytes_to_recover(), name.clone());
-                folder.queues.lock().large.insert(sort_key, found);
+                directory_state.queues.lock().large.insert(sort_key, found);
             }
-            found => self.open(folder, name, found),
+            found => self.open(directory_state, name, found),
         }
     }
 
     fn open(
         &self,
-        folder: &LoadingDirectory,
+        directory_state: &LoadingDirectory,
         name: &TopicPartition,
         found: ottla_log::Result<UnopenedLog>,
     ) {
-        let watch = &folder.watches[self.thread];
+        let watch = &directory_state.watches[self.thread];
         let outcome = found.and_then(|found| self.log_directory().open_log(found, watch));
         self.partitions.log_opened(self.directory, name, outcome);
         (self.opened)(name);

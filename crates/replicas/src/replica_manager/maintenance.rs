@@ -3,7 +3,7 @@
 use ottla_log::{Error, Log, LogDirectory, OffsetsByPartition};
 use parking_lot::MutexGuard;
 
-use super::deletion::Deleted;
+use super::deletion::DeletedLog;
 use super::{OpenDirectory, ReplicaManager};
 
 /// Backoff before retrying the removal of a deleted log.
@@ -11,7 +11,7 @@ const REMOVAL_RETRY_MS: i64 = 60_000;
 
 /// A flag that stops periodic checkpoints before the logs are closed.
 #[derive(Debug, Default)]
-pub(super) struct CheckpointsEnd {
+pub(super) struct CheckpointGate {
     pub(super) is_shutting_down: bool,
 }
 
@@ -53,7 +53,7 @@ impl ReplicaManager {
     pub fn run_retention(&self, now_ms: i64) {
         let mut failures = Vec::new();
         for partition in self.all() {
-            let outcome = partition.with_whole_log(|log| log.delete_old_segments(now_ms));
+            let outcome = partition.with_recovered_log(|log| log.delete_old_segments(now_ms));
             let topic = partition.topic();
             let index = partition.index();
             match outcome {
@@ -101,9 +101,9 @@ impl ReplicaManager {
                 self.jobs.deletion.succeeded(partition.name());
             }
         }
-        let due: Vec<Deleted> =
+        let due: Vec<DeletedLog> =
             self.deleted.lock().extract_if(.., |deleted| deleted.due_ms <= now_ms).collect();
-        for Deleted { directory, path, .. } in due {
+        for DeletedLog { directory, path, .. } in due {
             let Err(error) = self.directories[directory].log_directory.remove(&path) else {
                 self.jobs.deletion.succeeded(path.display());
                 continue;
@@ -119,9 +119,9 @@ impl ReplicaManager {
 
     /// Retries creating the WALs for which the disk had no space.
     pub fn retry_wal_creation(&self) {
-        let journals = self.directories.iter().filter_map(|each| each.log_directory.journal());
-        for journal in journals {
-            if let Err(error) = journal.resume_if_space_available() {
+        let wals = self.directories.iter().filter_map(|each| each.log_directory.wal());
+        for wal in wals {
+            if let Err(error) = wal.resume_if_space_available() {
                 tracing::warn!(%error, "still cannot create the write-ahead log: acknowledgments wait for a flush");
             }
         }
@@ -130,7 +130,7 @@ impl ReplicaManager {
     /// Queues a sync of every log whose `flush.ms` or `flush.messages` is reached.
     pub fn flush_due(&self, now_ms: i64) {
         for partition in self.all() {
-            if partition.with_log(|log| log.flush_is_due(now_ms)) == Some(true) {
+            if partition.with_log(|log| log.is_flush_due(now_ms)) == Some(true) {
                 partition.request_flush();
             }
         }
@@ -163,7 +163,7 @@ impl ReplicaManager {
         let unwritten = self.write_checkpoints(Checkpoint::LogStarts, &by_directory);
         for (partition, start) in written {
             if !unwritten.contains(&partition.directory()) {
-                partition.log_start_is_checkpointed(start);
+                partition.on_log_start_checkpointed(start);
             }
         }
         unwritten
@@ -193,7 +193,7 @@ impl ReplicaManager {
 
     /// Acquires the checkpoint lock. Returns `None` before the logs have been matched to the
     /// metadata and after they are closed, when the checkpoints on disk are more complete.
-    fn begin_checkpoint(&self) -> Option<MutexGuard<'_, CheckpointsEnd>> {
+    fn begin_checkpoint(&self) -> Option<MutexGuard<'_, CheckpointGate>> {
         if !self.is_caught_up() {
             return None;
         }
@@ -215,7 +215,7 @@ impl ReplicaManager {
 
     /// Returns the previous process's checkpoint entries for unopened logs, by directory.
     pub(super) fn last_checkpoints(&self, kind: Checkpoint) -> Vec<OffsetsByPartition> {
-        let of = |(directory, open): (usize, &OpenDirectory)| {
+        let read_offsets = |(directory, open): (usize, &OpenDirectory)| {
             self.loading.checkpointed(directory, |listing| match kind {
                 Checkpoint::HighWatermarks => open.log_directory.high_watermarks(),
                 Checkpoint::RecoveryPoints => &listing.recovery_points,
@@ -223,7 +223,7 @@ impl ReplicaManager {
                 Checkpoint::Cleaned => &listing.cleaned,
             })
         };
-        self.directories.iter().enumerate().map(of).collect()
+        self.directories.iter().enumerate().map(read_offsets).collect()
     }
 
     /// Writes one checkpoint of every directory. Returns the directories in which it cannot be written.

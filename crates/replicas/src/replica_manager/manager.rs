@@ -8,28 +8,28 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use ottla_ids::NodeId;
-use ottla_log::{JournalStats, Listing, LogConfig, LogDirectory};
+use ottla_log::{WalStats, DirectoryListing, LogConfig, LogDirectory};
 use ottla_metadata::MetadataImage;
 use ottla_supervision::JobMonitor;
 use ottla_wire::{ErrorCode, TopicPartition, Uuid};
 use ottla_world::{Clock, Disk, Random};
 use parking_lot::Mutex;
 
-use super::creation::Creation;
-use super::deletion::{Deleted, Unclaimed, unique};
+use super::creation::CreationQueue;
+use super::deletion::{DeletedLog, UnclaimedLog, unique_suffix};
 use super::directories::{
     Assignments, DirectorySettings, DirectoryStates, Placement, RequestedDirectories,
 };
 use super::failed_logs::FailedLog;
-use super::loading::Loading;
-use super::maintenance::CheckpointsEnd;
+use super::loading::LogLoader;
+use super::maintenance::CheckpointGate;
 use super::moves::{self, Moves};
 use super::topic::{ReplicaState, TopicReplicas};
 use super::topics::Topics;
 use crate::cluster::Cluster;
 use crate::fetchers::ReplicaFetchers;
 use crate::jobs::LogJobs;
-use crate::partition::{Counters, Counts, Flusher, Journals, Partition, SettingsSource};
+use crate::partition::{Counters, Counts, Flusher, Wals, Partition, SettingsSource};
 
 /// A log directory of this broker, open and locked, with the id from its `meta.properties`.
 #[derive(Debug)]
@@ -57,7 +57,7 @@ pub struct ReplicaManagerParts {
 pub struct ReplicaManager {
     pub(super) topics: Topics,
     pub(crate) directories: Vec<OpenDirectory>,
-    pub(super) journals: Journals,
+    pub(super) wals: Wals,
     pub(crate) states: Arc<DirectoryStates>,
     pub(super) absent: Vec<PathBuf>,
     /// The directories of this broker's last registration; empty if the metadata has none.
@@ -68,7 +68,7 @@ pub struct ReplicaManager {
     pub(super) moves: Moves,
     pub(super) assignments: Assignments,
     /// Held while the partitions of topics change.
-    pub(super) changing: Mutex<()>,
+    pub(super) state_change_lock: Mutex<()>,
     pub(super) settings: SettingsSource,
     pub(super) flusher: Flusher,
     pub(super) jobs: Arc<LogJobs>,
@@ -78,20 +78,20 @@ pub struct ReplicaManager {
     /// The replica fetchers. Unset on a standalone node.
     pub(crate) fetchers: OnceLock<ReplicaFetchers>,
     /// Logs found on disk that have not been matched to the metadata yet.
-    pub(super) unclaimed: Mutex<HashMap<TopicPartition, Unclaimed>>,
+    pub(super) unclaimed: Mutex<HashMap<TopicPartition, UnclaimedLog>>,
     /// Logs that could not be opened, or whose directory has failed.
     pub(super) failed: Mutex<HashMap<TopicPartition, FailedLog>>,
     /// Logs whose creation failed and will be retried.
     pub(super) missing: Mutex<HashSet<TopicPartition>>,
-    pub(super) deleted: Mutex<Vec<Deleted>>,
+    pub(super) deleted: Mutex<Vec<DeletedLog>>,
     /// Counters of deleted partitions, kept so that the broker's totals never decrease.
     pub(super) retired: Mutex<Counts>,
     /// Counters of requests for partitions that this broker does not host.
     pub(super) unknown_partitions: Counters,
-    pub(super) loading: Loading,
-    pub(super) creation: Creation,
+    pub(super) loading: LogLoader,
+    pub(super) creation: CreationQueue,
     /// Held while a checkpoint is gathered and written, so that an older one never replaces a newer one.
-    pub(super) checkpointing: Mutex<CheckpointsEnd>,
+    pub(super) checkpointing: Mutex<CheckpointGate>,
     /// The most recently reconciled metadata image.
     pub(super) image: Mutex<Option<Arc<MetadataImage>>>,
     /// True once the broker has caught up with the metadata, after which any log not in it is a
@@ -139,32 +139,32 @@ impl ReplicaManager {
         let mut deleted = Vec::new();
         let moves = Moves::default();
         for (directory, open) in parts.directories.iter_mut().enumerate() {
-            let journal =
-                open.log_directory.open_journal(open.id, parts.directory_settings.journal);
-            let mut listing = match journal.and_then(|_| open.log_directory.list()) {
+            let wal =
+                open.log_directory.open_wal(open.id, parts.directory_settings.wal);
+            let mut listing = match wal.and_then(|_| open.log_directory.list()) {
                 Ok(listing) => listing,
                 Err(error) => {
                     states.report(directory, &error);
                     if !states.is_offline(directory) {
                         return Err(error.into());
                     }
-                    Listing::default()
+                    DirectoryListing::default()
                 }
             };
             // These logs were deleted before the last shutdown, so their topic settings are no
             // longer known.
             let due_ms = now_ms.saturating_add(LogConfig::default().file_delete_delay_ms);
             let gone = std::mem::take(&mut listing.deleted).into_iter();
-            deleted.extend(gone.map(|path| Deleted { due_ms, directory, path }));
-            moves.found(directory, std::mem::take(&mut listing.futures));
+            deleted.extend(gone.map(|path| DeletedLog { due_ms, directory, path }));
+            moves.add_leftovers(directory, std::mem::take(&mut listing.futures));
             listings.push(listing);
         }
         let known = |name: &TopicPartition| parts.settings.known_replica(&parts.image, name);
-        let unique = || unique(environment.random.as_ref());
+        let unique = || unique_suffix(environment.random.as_ref());
         moves::settle_duplicate_logs(&parts.directories, &mut listings, known, unique)?;
-        let journals = parts.directories.iter().map(|open| open.log_directory.journal().cloned());
-        let journals =
-            Journals::start(journals, &states, &environment.clock).map_err(LoadError::Thread)?;
+        let wals = parts.directories.iter().map(|open| open.log_directory.wal().cloned());
+        let wals =
+            Wals::start(wals, &states, &environment.clock).map_err(LoadError::Thread)?;
         let values = parts.settings.values(&parts.image);
         let lag_max = values.number("replica.lag.time.max.ms").unwrap_or(0);
         let lag_max = Duration::from_millis(u64::try_from(lag_max).unwrap_or(0));
@@ -175,7 +175,7 @@ impl ReplicaManager {
             topics: Topics::default(),
             states,
             directories: parts.directories,
-            journals,
+            wals,
             absent: parts.absent,
             previous_directories: previous
                 .map(|broker| broker.directories.clone())
@@ -184,7 +184,7 @@ impl ReplicaManager {
             requested_directories: RequestedDirectories::default(),
             moves,
             assignments: Assignments::default(),
-            changing: Mutex::new(()),
+            state_change_lock: Mutex::new(()),
             settings: parts.settings,
             flusher: Flusher::start(Arc::clone(&environment.clock)).map_err(LoadError::Thread)?,
             jobs: Arc::new(LogJobs::new(&environment.jobs)),
@@ -197,8 +197,8 @@ impl ReplicaManager {
             deleted: Mutex::new(deleted),
             retired: Mutex::default(),
             unknown_partitions: Counters::default(),
-            loading: Loading::new(listings, parts.directory_settings.recovery_threads),
-            creation: Creation::default(),
+            loading: LogLoader::new(listings, parts.directory_settings.recovery_threads),
+            creation: CreationQueue::default(),
             checkpointing: Mutex::default(),
             image: Mutex::default(),
             is_caught_up: AtomicBool::new(false),
@@ -323,8 +323,8 @@ impl ReplicaManager {
     }
 
     /// Returns each directory's WAL statistics and total commit time.
-    pub fn journal_stats(&self) -> impl Iterator<Item = (usize, JournalStats, Duration)> {
-        self.journals.stats()
+    pub fn wal_stats(&self) -> impl Iterator<Item = (usize, WalStats, Duration)> {
+        self.wals.stats()
     }
 }
 

@@ -14,18 +14,18 @@ use ottla_metadata::{
 };
 use ottla_wire::{TopicPartition, Uuid};
 
-use super::creation::{Creating, SYNCHRONOUS_CREATIONS_MAX};
-use super::deletion::Unclaimed;
+use super::creation::{CreationMode, SYNCHRONOUS_CREATIONS_MAX};
+use super::deletion::UnclaimedLog;
 use super::{ReplicaManager, ReplicaState, TopicReplicas};
 use crate::partition::{
-    Assignment, Identity, Partition, Services, SnapshotSettings, TopicSettings,
+    Assignment, PartitionIdentity, Partition, Services, SnapshotSettings, TopicSettings,
 };
 
 /// The metadata and options for one reconciliation.
 #[derive(Clone, Copy)]
 pub(super) struct Target<'a> {
     pub(super) image: &'a MetadataImage,
-    pub(super) creating: Creating,
+    pub(super) creation_mode: CreationMode,
     pub(super) now_ms: i64,
 }
 
@@ -37,38 +37,38 @@ impl ReplicaManager {
     }
 
     fn change(&self, changes: &Changes, image: &Arc<MetadataImage>, now_ms: i64) {
-        let _changing = self.changing.lock();
+        let _state_change_guard = self.state_change_lock.lock();
         *self.image.lock() = Some(Arc::clone(image));
         self.cluster.publish(image);
         // A topic may be deleted and created again under its name within one delta.
-        let is_gone = |fate| matches!(fate, TopicChangeKind::Deleted);
-        for (id, _) in changes.topics.iter().filter(|(_, change)| is_gone(change.fate)) {
+        let is_gone = |kind| matches!(kind, TopicChangeKind::Deleted);
+        for (id, _) in changes.topics.iter().filter(|(_, change)| is_gone(change.kind)) {
             self.delete_topic(*id, now_ms);
         }
-        let changed = || changes.topics.iter().filter(|(_, change)| !is_gone(change.fate));
+        let changed = || changes.topics.iter().filter(|(_, change)| !is_gone(change.kind));
         let count: usize = changed().map(|(_, change)| change.partitions.len()).sum();
-        let creating =
-            if count > SYNCHRONOUS_CREATIONS_MAX { Creating::Soon } else { Creating::Now };
+        let creation_mode =
+            if count > SYNCHRONOUS_CREATIONS_MAX { CreationMode::Background } else { CreationMode::Immediate };
         for (id, change) in changed() {
             if let Some(topic) = image.topics.by_id(*id) {
-                self.take_over(topic, &change.partitions, Target { image, creating, now_ms });
+                self.reconcile_partitions(topic, &change.partitions, Target { image, creation_mode, now_ms });
             }
         }
         self.reconfigure(&changes.configs, image);
         if !changes.brokers.is_empty() {
-            self.all().iter().for_each(|partition| partition.brokers_changed());
+            self.all().iter().for_each(|partition| partition.on_brokers_changed());
         }
         if changes.brokers.contains(&self.settings.broker_id) {
             self.compare_leaderless(image);
         }
         self.cluster.handovers.announce(self.cluster.now());
-        self.review_remote_duties();
+        self.reconcile_remote_tasks();
     }
 
     /// Retries creating logs that failed for lack of disk space or file descriptors, and returns
     /// the logs that were created.
     pub fn create_missing(&self, now_ms: i64) -> Vec<TopicPartition> {
-        let _changing = self.changing.lock();
+        let _state_change_guard = self.state_change_lock.lock();
         let missing = self.missing.lock().clone();
         let Some(image) = self.image.lock().clone().filter(|_| !missing.is_empty()) else {
             return Vec::new();
@@ -82,8 +82,8 @@ impl ReplicaManager {
             {
                 hosted.set(name.partition, ReplicaState::Absent);
                 let indices = BTreeSet::from([name.partition]);
-                let target = Target { image: &image, creating: Creating::Now, now_ms };
-                self.take_over(topic, &indices, target);
+                let target = Target { image: &image, creation_mode: CreationMode::Immediate, now_ms };
+                self.reconcile_partitions(topic, &indices, target);
                 match hosted.replica(name.partition) {
                     ReplicaState::Offline => continue,
                     ReplicaState::Online(_) => {
@@ -109,7 +109,7 @@ impl ReplicaManager {
 
     /// Reconciles some of a topic's partitions with the metadata. The caller holds the `changing`
     /// lock.
-    pub(super) fn take_over(
+    pub(super) fn reconcile_partitions(
         &self,
         topic: &TopicImage,
         indices: &BTreeSet<i32>,
@@ -125,7 +125,7 @@ impl ReplicaManager {
             let Some(partition) = topic.partition(*index) else { continue };
             if !partition.replicas.contains(&broker_id) {
                 if let Some(hosted) = &hosted {
-                    self.give_up(hosted, *index, now_ms);
+                    self.stop_replica(hosted, *index, now_ms);
                 }
                 continue;
             }
@@ -157,10 +157,10 @@ impl ReplicaManager {
                 self.assign(&hosted.replica(*index), partition, keys);
             }
         }
-        self.review_remote_duties();
+        self.reconcile_remote_tasks();
     }
 
-    fn give_up(&self, topic: &TopicReplicas, index: i32, now_ms: i64) {
+    fn stop_replica(&self, topic: &TopicReplicas, index: i32, now_ms: i64) {
         let replica = topic.replica(index);
         topic.set(index, ReplicaState::Absent);
         self.delete_replica(topic, index, replica, now_ms);
@@ -189,7 +189,7 @@ impl ReplicaManager {
                 }
             }
         }
-        self.remove_found_copy(&name, now_ms);
+        self.remove_leftover_future_log(&name, now_ms);
     }
 
     /// Attaches a newly opened log to its partition. The caller holds the `changing` lock.
@@ -199,12 +199,12 @@ impl ReplicaManager {
             if let Some(topic) = image.topics.by_name(&name.topic) {
                 let indices = BTreeSet::from([name.partition]);
                 let now_ms = self.environment.clock.now_ms();
-                let target = Target { image: &image, creating: Creating::Now, now_ms };
-                self.take_over(topic, &indices, target);
+                let target = Target { image: &image, creation_mode: CreationMode::Immediate, now_ms };
+                self.reconcile_partitions(topic, &indices, target);
             }
             if self.is_caught_up() && !self.hosts(name) {
                 let unclaimed = self.unclaimed.lock().remove(name);
-                if let Some(Unclaimed { directory, log }) = unclaimed {
+                if let Some(UnclaimedLog { directory, log }) = unclaimed {
                     self.discard(directory, log);
                 }
                 self.discard_failed(name);
@@ -213,8 +213,8 @@ impl ReplicaManager {
     }
 
     /// Registers an opened log from disk.
-    pub(super) fn take_in(&self, directory: usize, log: Log) {
-        self.unclaimed.lock().insert(log.partition().clone(), Unclaimed { directory, log });
+    pub(super) fn register_log(&self, directory: usize, log: Log) {
+        self.unclaimed.lock().insert(log.partition().clone(), UnclaimedLog { directory, log });
     }
 
     /// Hosts a partition, using its loaded log or creating a new log now or in the background.
@@ -235,11 +235,11 @@ impl ReplicaManager {
         }
         let claimed = self.claim(&name, topic.id);
         let is_new = claimed.is_none();
-        if is_new && target.creating == Creating::Soon {
+        if is_new && target.creation_mode == CreationMode::Background {
             self.creation.plan(topic.id, index);
             return ReplicaState::Planned;
         }
-        let Some(Unclaimed { directory, log }) = claimed.or_else(|| {
+        let Some(UnclaimedLog { directory, log }) = claimed.or_else(|| {
             let assigned = image.directory_of(self.settings.broker_id);
             self.create(&name, topic.id, assigned, settings, target.now_ms)
         }) else {
@@ -248,7 +248,7 @@ impl ReplicaManager {
         self.requested_directories.forget(&name);
         let generation =
             if is_new { self.created_logs.fetch_add(1, Ordering::Relaxed) + 1 } else { 0 };
-        let identity = Identity {
+        let identity = PartitionIdentity {
             topic: Arc::clone(&topic.name),
             topic_id: topic.id,
             index,
@@ -263,10 +263,10 @@ impl ReplicaManager {
         };
         let partition = Partition::new(identity, log, Arc::clone(settings), services);
         if is_new {
-            partition.log_is_new();
+            partition.mark_log_new();
         }
         let partition = Arc::new(partition);
-        self.journals.join(&partition);
+        self.wals.register(&partition);
         ReplicaState::Online(partition)
     }
 
@@ -278,28 +278,28 @@ impl ReplicaManager {
         assigned: Option<Uuid>,
         settings: &TopicSettings,
         now_ms: i64,
-    ) -> Option<Unclaimed> {
-        let places = self.places(name, assigned);
+    ) -> Option<UnclaimedLog> {
+        let candidates = self.candidate_directories(name, assigned);
         // Log only the first failure, because creation is retried every few seconds and may fail
         // for days.
         let is_first = !self.missing.lock().contains(name);
-        if places.is_empty() && is_first {
+        if candidates.is_empty() && is_first {
             tracing::error!(partition = %name, "cannot create a log: its directory is offline");
         }
         self.wait_for_checkpoints();
-        for directory in places {
+        for directory in candidates {
             let log_directory = &self.directories[directory].log_directory;
             let config = Arc::clone(&settings.log);
             if Some(self.directories[directory].id) == assigned
                 && let Some(log) =
-                    self.adopt_copy(name, topic_id, directory, Arc::clone(&config), now_ms)
+                    self.adopt_future_log(name, topic_id, directory, Arc::clone(&config), now_ms)
             {
-                return Some(Unclaimed { directory, log });
+                return Some(UnclaimedLog { directory, log });
             }
             match log_directory.create_log(name, Some(topic_id), config, now_ms) {
                 Ok(log) => {
                     self.jobs.creation.succeeded(name);
-                    return Some(Unclaimed { directory, log });
+                    return Some(UnclaimedLog { directory, log });
                 }
                 Err(error) => {
                     if is_first {
@@ -315,8 +315,8 @@ impl ReplicaManager {
     }
 
     /// Takes a partition's loaded log. A log from another topic with the same name is discarded.
-    fn claim(&self, name: &TopicPartition, topic_id: Uuid) -> Option<Unclaimed> {
-        let Unclaimed { directory, mut log } = self.unclaimed.lock().remove(name)?;
+    fn claim(&self, name: &TopicPartition, topic_id: Uuid) -> Option<UnclaimedLog> {
+        let UnclaimedLog { directory, mut log } = self.unclaimed.lock().remove(name)?;
         let owner = log.topic_id().or_else(|| self.former_topic_id(directory, name));
         if owner.is_some_and(|id| id != topic_id) {
             self.discard(directory, log);
@@ -329,12 +329,12 @@ impl ReplicaManager {
         {
             tracing::error!(partition = %name, %error, "cannot use the log of a partition");
         }
-        Some(Unclaimed { directory, log })
+        Some(UnclaimedLog { directory, log })
     }
 
     fn reconfigure(&self, changed: &BTreeSet<ConfigResource>, image: &MetadataImage) {
-        let of_topics = changed.iter().filter(|each| each.kind == ResourceType::Topic);
-        for ConfigResource { name, .. } in of_topics {
+        let topic_resources = changed.iter().filter(|each| each.kind == ResourceType::Topic);
+        for ConfigResource { name, .. } in topic_resources {
             self.cluster.throttles.configure_topic(image, name, self.settings.broker_id);
         }
         let own = self.settings.broker_id.to_string();
@@ -361,10 +361,10 @@ impl ReplicaManager {
         }
     }
 
-    fn assign(&self, replica: &ReplicaState, image: &PartitionImage, keys: SnapshotSettings) {
+    fn assign(&self, replica: &ReplicaState, image: &PartitionImage, snapshot_settings: SnapshotSettings) {
         let ReplicaState::Online(partition) = replica else { return };
         // A leader epoch must start with the settings from the same metadata image.
-        partition.set_snapshot_settings(keys);
+        partition.set_snapshot_settings(snapshot_settings);
         self.compare_assignment(partition, image);
         let assignment = Assignment {
             leader: image.leader,

@@ -24,13 +24,13 @@ impl Topics {
         self.by_id.pin().get(&id).cloned()
     }
 
-    /// Calls `look` on the named topic without incrementing its reference count.
+    /// Calls `inspect` on the named topic without incrementing its reference count.
     pub(super) fn with<Seen>(
         &self,
         name: &str,
-        look: impl FnOnce(&TopicReplicas) -> Seen,
+        inspect: impl FnOnce(&TopicReplicas) -> Seen,
     ) -> Option<Seen> {
-        self.by_name.pin().get(name).map(|topic| look(topic))
+        self.by_name.pin().get(name).map(|topic| inspect(topic))
     }
 
     /// Returns all topics, including any whose name has been reused by a newer topic.

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use super::codes::{Operation, PatternType, Permission, ResourceType};
 use super::entry::Acl;
 use super::filter::AclFilter;
-use super::index::{AclIndex, applying};
+use super::index::{AclIndex, matching};
 use super::{WILDCARD, WILDCARD_PRINCIPAL};
 use crate::principal::{NotAPrincipal, Principal};
 
@@ -100,16 +100,16 @@ impl Authorizer {
         let mut has_acl = false;
         for entries in self.acls.covering(resource, name) {
             has_acl = true;
-            for entry in applying(entries, caller.principal, address) {
+            for entry in matching(entries, caller.principal, address) {
                 match permission_for(&entry.acl, operation) {
-                    Some(Permission::Deny) => return Verdict::by(&entry.acl),
+                    Some(Permission::Deny) => return Verdict::from_acl(&entry.acl),
                     Some(Permission::Allow) => allowing = Some(&entry.acl),
                     None => {}
                 }
             }
         }
         match allowing {
-            Some(acl) => Verdict::by(acl),
+            Some(acl) => Verdict::from_acl(acl),
             None => Verdict::default_of(!has_acl && self.allows_without_acl),
         }
     }
@@ -138,7 +138,7 @@ impl Authorizer {
         };
         let mut allowed = Vec::new();
         let mut denied = BTreeSet::new();
-        for acl in self.acls.of_type(resource).filter(applies) {
+        for acl in self.acls.for_type(resource).filter(applies) {
             match acl.permission {
                 Permission::Deny => drop(denied.insert((acl.pattern, &*acl.name))),
                 Permission::Allow => allowed.push((acl.pattern, &*acl.name)),
@@ -174,17 +174,17 @@ impl Authorizer {
 
 /// Returns an ACL's effect on an operation, if any.
 fn permission_for(acl: &Acl, operation: Operation) -> Option<Permission> {
-    let is_meant = acl.operation == Operation::All
+    let applies = acl.operation == Operation::All
         || match acl.permission {
             Permission::Allow => acl.operation.implies(operation),
             Permission::Deny => acl.operation == operation,
         };
-    is_meant.then_some(acl.permission)
+    applies.then_some(acl.permission)
 }
 
 impl Verdict {
     /// Returns the verdict of a matching ACL.
-    fn by(acl: &Arc<Acl>) -> Self {
+    fn from_acl(acl: &Arc<Acl>) -> Self {
         let is_allowed = acl.permission == Permission::Allow;
         Self { is_allowed, rule: Rule::MatchingAcl(Arc::clone(acl)) }
     }

@@ -143,11 +143,11 @@ impl ResourceType {
 }
 
 impl Operation {
-    /// Returns whether allowing `self` also allows `wanted`. Deny ACLs do not imply other
+    /// Returns whether allowing `self` also allows `requested`. Deny ACLs do not imply other
     /// operations.
     #[must_use]
-    pub const fn implies(self, wanted: Operation) -> bool {
-        match wanted {
+    pub const fn implies(self, requested: Operation) -> bool {
+        match requested {
             Self::Describe => {
                 matches!(
                     self,
@@ -155,7 +155,7 @@ impl Operation {
                 )
             }
             Self::DescribeConfigs => matches!(self, Self::DescribeConfigs | Self::AlterConfigs),
-            _ => self as i8 == wanted as i8,
+            _ => self as i8 == requested as i8,
         }
     }
 }

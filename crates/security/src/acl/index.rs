@@ -17,11 +17,11 @@ use super::host::HostPattern;
 use super::{WILDCARD, WILDCARD_PRINCIPAL};
 
 /// The entries of one pattern, sorted by principal.
-type Entries = Arc<Vec<Entry>>;
+type Entries = Arc<Vec<IndexedAcl>>;
 
 /// An ACL with its parsed host.
 #[derive(Clone, Debug)]
-pub(super) struct Entry {
+pub(super) struct IndexedAcl {
     pub(super) acl: Arc<Acl>,
     host: HostPattern,
 }
@@ -55,7 +55,7 @@ const fn slot(resource: ResourceType) -> usize {
 impl AclIndex {
     pub(super) fn insert(&mut self, acl: Acl) {
         let host = HostPattern::new(&acl.host);
-        let entry = Entry { acl: Arc::new(acl), host };
+        let entry = IndexedAcl { acl: Arc::new(acl), host };
         let patterns = &mut self.by_type[slot(entry.acl.resource)];
         let mut entries = patterns.entries(&entry.acl).cloned().unwrap_or_default();
         let own = Arc::make_mut(&mut entries);
@@ -75,11 +75,11 @@ impl AclIndex {
 
     /// Returns all ACLs.
     pub(super) fn all(&self) -> impl Iterator<Item = &Arc<Acl>> {
-        ResourceType::ALL.iter().flat_map(|resource| self.of_type(*resource))
+        ResourceType::ALL.iter().flat_map(|resource| self.for_type(*resource))
     }
 
     /// Returns all ACLs for a resource type.
-    pub(super) fn of_type(&self, resource: ResourceType) -> impl Iterator<Item = &Arc<Acl>> {
+    pub(super) fn for_type(&self, resource: ResourceType) -> impl Iterator<Item = &Arc<Acl>> {
         let patterns = &self.by_type[slot(resource)];
         let named = patterns.literal.values().chain(patterns.prefixed.values());
         std::iter::once(&patterns.wildcard)
@@ -92,7 +92,7 @@ impl AclIndex {
         &'a self,
         resource: ResourceType,
         name: &'a str,
-    ) -> impl Iterator<Item = &'a [Entry]> {
+    ) -> impl Iterator<Item = &'a [IndexedAcl]> {
         let patterns = &self.by_type[slot(resource)];
         let literal = patterns.literal.get(name).map(|entries| entries.as_slice());
         let wildcard = Some(patterns.wildcard.as_slice()).filter(|entries| !entries.is_empty());
@@ -124,18 +124,18 @@ impl Patterns {
 
 /// Filters one pattern's entries to those that match `address` and either `principal` or the
 /// wildcard principal.
-pub(super) fn applying<'a>(
-    entries: &'a [Entry],
+pub(super) fn matching<'a>(
+    entries: &'a [IndexedAcl],
     principal: &'a str,
     address: IpAddr,
-) -> impl Iterator<Item = &'a Entry> {
+) -> impl Iterator<Item = &'a IndexedAcl> {
     // Within one pattern, entries are sorted by principal first.
-    let of = move |principal: &'a str| {
+    let for_principal = move |principal: &'a str| {
         let start = entries.partition_point(|entry| &*entry.acl.principal < principal);
         entries[start..].iter().take_while(move |entry| &*entry.acl.principal == principal)
     };
-    let for_all = (principal != WILDCARD_PRINCIPAL).then(|| of(WILDCARD_PRINCIPAL));
-    of(principal)
+    let for_all = (principal != WILDCARD_PRINCIPAL).then(|| for_principal(WILDCARD_PRINCIPAL));
+    for_principal(principal)
         .chain(for_all.into_iter().flatten())
         .filter(move |entry| entry.host.covers(address))
 }
@@ -148,25 +148,25 @@ struct Prefixes<'a> {
 }
 
 impl<'a> Iterator for Prefixes<'a> {
-    type Item = &'a [Entry];
+    type Item = &'a [IndexedAcl];
 
-    fn next(&mut self) -> Option<&'a [Entry]> {
+    fn next(&mut self) -> Option<&'a [IndexedAcl]> {
         while let Some(rest) = self.rest.take().filter(|rest| !rest.is_empty()) {
             let (prefix, entries) = self.patterns.get_prev(rest)?;
             let bytes = rest.bytes().zip(prefix.bytes());
             let common = bytes.take_while(|(own, other)| own == other).count();
             if common == prefix.len() {
-                self.rest = Some(beginning(rest, common.saturating_sub(1)));
+                self.rest = Some(truncate(rest, common.saturating_sub(1)));
                 return Some(entries);
             }
             // A longer prefix of the name would sort after `prefix`, so none exists.
-            self.rest = Some(beginning(rest, common));
+            self.rest = Some(truncate(rest, common));
         }
         None
     }
 }
 
 /// Truncates `text` to at most `len` bytes at a character boundary.
-fn beginning(text: &str, len: usize) -> &str {
+fn truncate(text: &str, len: usize) -> &str {
     &text[..text.floor_char_boundary(len)]
 }

@@ -3,7 +3,7 @@
 use core::net::IpAddr;
 use std::collections::BTreeSet;
 
-use ottla_sim::{Dice, Seed, seeds};
+use ottla_sim::{SimRng, SeedGuard, seeds};
 use ottla_wire::Uuid;
 
 use super::filter::FilterCodes;
@@ -74,8 +74,8 @@ fn naive(
         is_host && (&*acl.principal == caller.principal || &*acl.principal == "User:*")
     };
     let operations = |permission| -> BTreeSet<Operation> {
-        let applying = covering.iter().filter(applies);
-        applying.filter(|acl| acl.permission == permission).map(|acl| acl.operation).collect()
+        let matching = covering.iter().filter(applies);
+        matching.filter(|acl| acl.permission == permission).map(|acl| acl.operation).collect()
     };
     let denied = operations(Permission::Deny);
     if denied.contains(&Operation::All) || denied.contains(&operation) {
@@ -89,46 +89,46 @@ fn naive(
         _ => &[],
     };
     let allowed = operations(Permission::Allow);
-    let wanted = [&[Operation::All, operation], allowing].concat();
-    wanted.iter().any(|operation| allowed.contains(operation))
+    let requested = [&[Operation::All, operation], allowing].concat();
+    requested.iter().any(|operation| allowed.contains(operation))
 }
 
 #[test]
-fn decisions_are_those_of_a_walk_over_all_entries() {
+fn decisions_match_a_naive_implementation() {
     for number in seeds(200) {
-        let seed = Seed(number);
-        let dice = Dice::new(seed.0);
-        let allows_without_acl = dice.one_in(2);
+        let seed = SeedGuard(number);
+        let rng = SimRng::new(seed.0);
+        let allows_without_acl = rng.one_in(2);
         let mut authorizer = Authorizer::new("", allows_without_acl).expect("no super users");
         let mut acls: Vec<Acl> = Vec::new();
         for _ in 0..60 {
-            if dice.one_in(4) && !acls.is_empty() {
-                let removed = acls.swap_remove(dice.below(acls.len() as u64) as usize);
+            if rng.one_in(4) && !acls.is_empty() {
+                let removed = acls.swap_remove(rng.below(acls.len() as u64) as usize);
                 authorizer.remove(&removed);
             } else {
-                let pattern = dice.pick(PatternType::ALL);
-                let is_wildcard = dice.one_in(8);
+                let pattern = rng.pick(PatternType::ALL);
+                let is_wildcard = rng.one_in(8);
                 let added = Acl {
-                    resource: dice.pick(&[
+                    resource: rng.pick(&[
                         ResourceType::Topic,
                         ResourceType::Topic,
                         ResourceType::Group,
                     ]),
-                    name: if is_wildcard { "*" } else { dice.pick(&NAMES) }.into(),
+                    name: if is_wildcard { "*" } else { rng.pick(&NAMES) }.into(),
                     pattern,
-                    principal: dice.pick(&PRINCIPALS).into(),
-                    host: dice.pick(&HOSTS).into(),
-                    operation: dice.pick(&Operation::ALL[..10]),
-                    permission: dice.pick(Permission::ALL),
+                    principal: rng.pick(&PRINCIPALS).into(),
+                    host: rng.pick(&HOSTS).into(),
+                    operation: rng.pick(&Operation::ALL[..10]),
+                    permission: rng.pick(Permission::ALL),
                 };
                 authorizer.insert(added.clone());
                 acls.push(added);
             }
-            let principal = dice.pick(&PRINCIPALS[1..]);
-            let address = IpAddr::from([10, 0, 0, dice.below(3) as u8]);
+            let principal = rng.pick(&PRINCIPALS[1..]);
+            let address = IpAddr::from([10, 0, 0, rng.below(3) as u8]);
             let caller = Caller { principal, address };
-            let operation = dice.pick(&Operation::ALL[1..10]);
-            let name = [dice.pick(&NAMES), dice.pick(&["", "b", "*"])].concat();
+            let operation = rng.pick(&Operation::ALL[1..10]);
+            let name = [rng.pick(&NAMES), rng.pick(&["", "b", "*"])].concat();
             let verdict = authorizer.authorize(caller, operation, ResourceType::Topic, &name);
             let expected = naive(&acls, caller, operation, &name, allows_without_acl);
             assert_eq!(verdict.is_allowed, expected, "{caller:?} {operation} {name}: {acls:#?}");
@@ -240,7 +240,7 @@ fn filters_match_patterns_or_what_applies_to_a_resource() {
 }
 
 #[test]
-fn records_bring_entries_back() {
+fn acls_round_trip_through_records() {
     let entry = acl("DENY User:b 10.0.0.1 TWO_PHASE_COMMIT TRANSACTIONAL_ID PREFIXED t");
     let mut record = entry.to_record(Uuid::ONE);
     assert_eq!((record.resource_type, record.pattern_type, record.operation), (5, 4, 15));

@@ -21,12 +21,12 @@ struct Replacement {
     whole: Regex,
     pattern: Regex,
     text: String,
-    letters: Letters,
+    case: CaseConversion,
 }
 
 #[derive(Clone, Copy, Debug)]
-enum Letters {
-    Kept,
+enum CaseConversion {
+    Unchanged,
     Lower,
     Upper,
 }
@@ -67,8 +67,8 @@ impl PrincipalRules {
             } else if let Some(body) = rest.strip_prefix("RULE:") {
                 let (pattern, body) = until_slash(body).ok_or_else(|| invalid(rest))?;
                 let (replacement, after) = until_slash(body).ok_or_else(|| invalid(rest))?;
-                let (letters, after) = letters(after);
-                (Some(Rule::replace(pattern, replacement, letters)?), after)
+                let (case, after) = parse_case(after);
+                (Some(Rule::replace(pattern, replacement, case)?), after)
             } else {
                 // Rules may be empty.
                 (None, rest)
@@ -106,16 +106,16 @@ fn until_slash(text: &str) -> Option<(&str, &str)> {
     None
 }
 
-fn letters(text: &str) -> (Letters, &str) {
+fn parse_case(text: &str) -> (CaseConversion, &str) {
     match text.as_bytes().first() {
-        Some(b'L') => (Letters::Lower, &text[1..]),
-        Some(b'U') => (Letters::Upper, &text[1..]),
-        _ => (Letters::Kept, text),
+        Some(b'L') => (CaseConversion::Lower, &text[1..]),
+        Some(b'U') => (CaseConversion::Upper, &text[1..]),
+        _ => (CaseConversion::Unchanged, text),
     }
 }
 
 impl Rule {
-    fn replace(pattern: &str, replacement: &str, letters: Letters) -> Result<Self, RulesError> {
+    fn replace(pattern: &str, replacement: &str, case: CaseConversion) -> Result<Self, RulesError> {
         let regex = |text: &str| {
             Regex::new(text).map_err(|error| RulesError::Pattern {
                 rule: pattern.to_owned(),
@@ -126,21 +126,21 @@ impl Rule {
         let whole = regex(&format!(r"\A(?:{pattern})\z"))?;
         let pattern = regex(pattern)?;
         let text = replacement.to_owned();
-        Ok(Self::Replace(Box::new(Replacement { whole, pattern, text, letters })))
+        Ok(Self::Replace(Box::new(Replacement { whole, pattern, text, case })))
     }
 
     fn apply(&self, name: &str) -> Option<String> {
         let Self::Replace(replacement) = self else { return Some(name.to_owned()) };
-        let Replacement { whole, pattern, text, letters } = &**replacement;
+        let Replacement { whole, pattern, text, case } = &**replacement;
         // A pattern that exceeds the backtracking limit does not match.
         if !whole.is_match(name).ok()? {
             return None;
         }
         let replaced = replace_all(pattern, name, text)?;
-        Some(match letters {
-            Letters::Kept => replaced,
-            Letters::Lower => replaced.to_lowercase(),
-            Letters::Upper => replaced.to_uppercase(),
+        Some(match case {
+            CaseConversion::Unchanged => replaced,
+            CaseConversion::Lower => replaced.to_lowercase(),
+            CaseConversion::Upper => replaced.to_uppercase(),
         })
     }
 }
@@ -169,12 +169,12 @@ fn replace_all(pattern: &Regex, name: &str, replacement: &str) -> Option<String>
 /// number. If there is no fourth group, `$4` is kept literally.
 fn expand(replacement: &str, groups: &Captures<'_, str>) -> String {
     let mut expanded = String::new();
-    let mut letters = replacement.chars();
-    while let Some(letter) = letters.next() {
+    let mut case = replacement.chars();
+    while let Some(letter) = case.next() {
         match letter {
-            '\\' => expanded.extend(letters.next()),
+            '\\' => expanded.extend(case.next()),
             '$' => {
-                let rest = letters.as_str();
+                let rest = case.as_str();
                 let digits = rest.len()
                     - rest.trim_start_matches(|digit: char| digit.is_ascii_digit()).len();
                 let group = (1..=digits).rev().find_map(|len| {
@@ -184,7 +184,7 @@ fn expand(replacement: &str, groups: &Captures<'_, str>) -> String {
                 match group {
                     Some((len, number)) => {
                         expanded.push_str(groups.get(number).map_or("", |group| group.as_str()));
-                        letters = rest[len..].chars();
+                        case = rest[len..].chars();
                     }
                     None => expanded.push('$'),
                 }
@@ -227,7 +227,7 @@ mod tests {
     }
 
     #[test]
-    fn invalid_rules_are_refused() {
+    fn invalid_rules_are_rejected() {
         for rules in
             ["default", "RULE:a", "RULE:a/b", "RULE:a/b/X", "RULE:a/b/L/", "DEFAULT/L", "RULE:(/a/"]
         {

@@ -35,10 +35,10 @@ fn issuers_and_alternative_names_are_read() {
 }
 
 #[test]
-fn details_tell_what_a_certificate_is_for() {
+fn details_report_certificate_usage() {
     let chain = certificates(include_str!("../../fixtures/chain.pem"));
     let [server, authority, root] =
-        [0, 1, 2].map(|place| Details::read(chain[place].der()).expect("details"));
+        [0, 1, 2].map(|index| Details::read(chain[index].der()).expect("details"));
     assert_eq!(server.authorities_below_max(), None);
     assert_eq!(authority.authorities_below_max(), Some(u32::MAX));
     assert!(root.signs_certificates() && root.is_understood() && root.version == 3);
@@ -65,14 +65,14 @@ fn hosts_are_found_among_alternative_names() {
         (1, "127.0.0.1", "No subject alternative names present"),
         (1, "localhost", "No name matching localhost found"),
     ];
-    for (place, host, expected) in cases {
-        assert_eq!(check(&chain[place], host), Err(expected.to_owned()), "{host}");
+    for (index, host, expected) in cases {
+        assert_eq!(check(&chain[index], host), Err(expected.to_owned()), "{host}");
     }
     assert_eq!(check(&chain[1], "authority"), Ok(()), "the common name alone");
 }
 
 #[test]
-fn damaged_certificates_are_refused() {
+fn damaged_certificates_are_rejected() {
     let der = certificates(include_str!("../../fixtures/root.pem"))[0].der().to_vec();
     for len in 0..der.len() {
         assert_eq!(Certificate::from_der(der[..len].to_vec()), Err(NotACertificate));

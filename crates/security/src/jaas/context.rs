@@ -28,18 +28,18 @@ impl LoginFile {
             let name = first
                 .into_text()
                 .ok_or_else(|| syntax_error(&tokens, "expected [configuration name]"))?;
-            expect_sign(&mut tokens, '{')?;
+            expect_symbol(&mut tokens, '{')?;
             let mut modules = Vec::new();
             loop {
                 match tokens.next() {
-                    Some(Token::Sign('}')) => break,
+                    Some(Token::Symbol('}')) => break,
                     Some(Token::Text(class)) => {
                         modules.push(module(class, &mut tokens)?.checked()?)
                     }
                     _ => return Err(syntax_error(&tokens, "expected [module class name]")),
                 }
             }
-            expect_sign(&mut tokens, ';')?;
+            expect_symbol(&mut tokens, ';')?;
             if contexts.contains_key(&name) {
                 let message =
                     format!("Configuration Error:\n\tSpecified multiple entries for {name}");
@@ -66,19 +66,19 @@ fn module(class: String, tokens: &mut Tokens<'_>) -> Result<LoginModule, JaasErr
     let mut options = BTreeMap::new();
     loop {
         let name = match tokens.next() {
-            Some(Token::Sign(';')) => return Ok(LoginModule { class, options }),
+            Some(Token::Symbol(';')) => return Ok(LoginModule { class, options }),
             Some(Token::Text(name)) => name,
             _ => return Err(syntax_error(tokens, "expected [option key]")),
         };
-        expect_sign(tokens, '=')?;
+        expect_symbol(tokens, '=')?;
         let value = tokens.next().and_then(Token::into_text);
         options.insert(name, value.ok_or_else(|| syntax_error(tokens, "expected [option value]"))?);
     }
 }
 
-fn expect_sign(tokens: &mut Tokens<'_>, sign: char) -> Result<(), JaasError> {
+fn expect_symbol(tokens: &mut Tokens<'_>, sign: char) -> Result<(), JaasError> {
     match tokens.next() {
-        Some(Token::Sign(found)) if found == sign => Ok(()),
+        Some(Token::Symbol(found)) if found == sign => Ok(()),
         _ => Err(syntax_error(tokens, &format!("expected [{sign}]"))),
     }
 }
@@ -102,9 +102,9 @@ pub fn server_modules(
     file: Option<&LoginFile>,
 ) -> Result<Vec<LoginModule>, JaasError> {
     let listener = listener.to_lowercase();
-    let of_mechanism = format!("{}.{CONFIG}", mechanism.name().to_lowercase());
-    let of_listener = format!("listener.name.{listener}.{of_mechanism}");
-    if let Some(value) = value_of(&of_listener).or_else(|| value_of(&of_mechanism)) {
+    let mechanism_key = format!("{}.{CONFIG}", mechanism.name().to_lowercase());
+    let listener_key = format!("listener.name.{listener}.{mechanism_key}");
+    if let Some(value) = value_of(&listener_key).or_else(|| value_of(&mechanism_key)) {
         return LoginModule::parse(&value).map(|module| vec![module]);
     }
     let contexts = [format!("{listener}.KafkaServer"), "KafkaServer".to_owned()];
@@ -112,7 +112,7 @@ pub fn server_modules(
     found.cloned().ok_or_else(|| {
         JaasError::new(format!(
             "Could not find a 'KafkaServer' or '{listener}.KafkaServer' entry in the JAAS configuration. System \
-             property 'java.security.auth.login.config' is {}; hint: set {of_listener}",
+             property 'java.security.auth.login.config' is {}; hint: set {listener_key}",
             if file.is_some() { "set" } else { "not set" }
         ))
     })
@@ -157,15 +157,15 @@ mod tests {
     fn most_specific_configuration_wins() {
         let file = LoginFile::parse(FILE).expect("valid");
         let value = |class: &str| format!("{class} required;");
-        let of_listener = "listener.name.external.plain.sasl.jaas.config";
-        let of_mechanism = "plain.sasl.jaas.config";
+        let listener_key = "listener.name.external.plain.sasl.jaas.config";
+        let mechanism_key = "plain.sasl.jaas.config";
         let modules = |keys: &[&str], listener| {
             let value_of =
                 |key: &str| keys.contains(&key).then(|| value(&format!("k{}", key.len())));
             classes(server_modules(listener, Mechanism::Plain, value_of, Some(&file)))
         };
-        assert_eq!(modules(&[of_mechanism, of_listener], "EXTERNAL"), ["k45"]);
-        assert_eq!(modules(&[of_mechanism, of_listener], "INTERNAL"), ["k22"]);
+        assert_eq!(modules(&[mechanism_key, listener_key], "EXTERNAL"), ["k45"]);
+        assert_eq!(modules(&[mechanism_key, listener_key], "INTERNAL"), ["k22"]);
         assert_eq!(modules(&[], "EXTERNAL"), ["a.Plain"]);
         assert_eq!(modules(&[], "INTERNAL"), ["a.Plain", "b.Scram"]);
         assert_eq!(classes(client_modules(Some("c.D required;"), Some(&file))), ["c.D"]);

@@ -95,11 +95,11 @@ fn parse_module(class: Token, tokens: &mut Tokens<'_>) -> Result<LoginModule, Ja
     loop {
         let name = match tokens.next() {
             None => return Err(JaasError::new("JAAS config entry not terminated by semi-colon")),
-            Some(Token::Sign(';')) => break,
+            Some(Token::Symbol(';')) => break,
             Some(name) => name.into_text().unwrap_or_else(|| "null".to_owned()),
         };
         let value = match tokens.next() {
-            Some(Token::Sign('=')) => tokens.next().and_then(Token::into_text),
+            Some(Token::Symbol('=')) => tokens.next().and_then(Token::into_text),
             _ => None,
         };
         let Some(value) = value else {

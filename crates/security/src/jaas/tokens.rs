@@ -13,14 +13,14 @@ pub(super) enum Token {
     Text(String),
     /// A number, which is not valid anywhere in the grammar.
     Number,
-    Sign(char),
+    Symbol(char),
 }
 
 impl Token {
     pub(super) fn into_text(self) -> Option<String> {
         match self {
             Self::Text(text) => Some(text),
-            Self::Number | Self::Sign(_) => None,
+            Self::Number | Self::Symbol(_) => None,
         }
     }
 }
@@ -118,7 +118,7 @@ impl<'a> Tokens<'a> {
         if first == '-'
             && !self.rest.peek().is_some_and(|next| *next == '.' || next.is_ascii_digit())
         {
-            return Token::Sign('-');
+            return Token::Symbol('-');
         }
         while self.rest.next_if(|next| *next == '.' || next.is_ascii_digit()).is_some() {}
         Token::Number
@@ -148,7 +148,7 @@ impl Iterator for Tokens<'_> {
                 '"' | '\'' => Token::Text(self.quoted(first)),
                 first if is_digit(first) => self.number(first),
                 first if is_letter(first) => Token::Text(self.word(first)),
-                sign => Token::Sign(sign),
+                sign => Token::Symbol(sign),
             });
         }
     }
@@ -162,15 +162,15 @@ mod tests {
     fn tokenization_matches_java() {
         let text = |text: &str| Token::Text(text.to_owned());
         let cases = [
-            ("a.b.C$d required;", vec![text("a.b.C$d"), text("required"), Token::Sign(';')]),
+            ("a.b.C$d required;", vec![text("a.b.C$d"), text("required"), Token::Symbol(';')]),
             (
                 r#"k="v;'w" l='x"y'"#,
                 vec![
                     text("k"),
-                    Token::Sign('='),
+                    Token::Symbol('='),
                     text("v;'w"),
                     text("l"),
-                    Token::Sign('='),
+                    Token::Symbol('='),
                     text("x\"y"),
                 ],
             ),
@@ -179,22 +179,22 @@ mod tests {
                 "a=12.5 b=-3 c=x1",
                 vec![
                     text("a"),
-                    Token::Sign('='),
+                    Token::Symbol('='),
                     Token::Number,
                     text("b"),
-                    Token::Sign('='),
+                    Token::Symbol('='),
                     Token::Number,
                     text("c"),
-                    Token::Sign('='),
+                    Token::Symbol('='),
                     text("x1"),
                 ],
             ),
             ("a /* b\n* */ c // d\ne / f\ng", vec![text("a"), text("c"), text("e"), text("g")]),
             ("\"open\nnext", vec![text("open"), text("next")]),
-            ("- x", vec![Token::Sign('-'), text("x")]),
+            ("- x", vec![Token::Symbol('-'), text("x")]),
         ];
-        for (given, expected) in cases {
-            assert_eq!(Tokens::new(given).collect::<Vec<_>>(), expected, "{given}");
+        for (input, expected) in cases {
+            assert_eq!(Tokens::new(input).collect::<Vec<_>>(), expected, "{input}");
         }
     }
 }

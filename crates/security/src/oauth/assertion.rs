@@ -40,9 +40,9 @@ pub struct AssertionSigner {
     /// Path of a JSON file with additional headers and claims: `{"header": {…}, "payload": {…}}`.
     pub template_file: Option<String>,
     claims: Vec<(&'static str, String)>,
-    life_s: i64,
+    lifetime_s: i64,
     /// Seconds by which `nbf` is backdated to allow for clock skew.
-    early_s: i64,
+    not_before_skew_s: i64,
     has_id: bool,
 }
 
@@ -102,8 +102,8 @@ impl AssertionSource {
             passphrase: value_of(PASSPHRASE),
             template_file: value_of("sasl.oauthbearer.assertion.template.file"),
             claims: claims.collect(),
-            life_s: number("sasl.oauthbearer.assertion.claim.exp.seconds", 300)?,
-            early_s: number("sasl.oauthbearer.assertion.claim.nbf.seconds", 60)?,
+            lifetime_s: number("sasl.oauthbearer.assertion.claim.exp.seconds", 300)?,
+            not_before_skew_s: number("sasl.oauthbearer.assertion.claim.nbf.seconds", 60)?,
             has_id: value_of("sasl.oauthbearer.assertion.claim.jti.include")
                 .is_some_and(|value| value.eq_ignore_ascii_case("true")),
         }))

@@ -85,7 +85,7 @@ impl KeySet {
     /// key.
     pub(super) fn verify(&self, jwt: &Jwt<'_>) -> Result<(), TokenError> {
         let algorithm = jwt.header("alg").unwrap_or_default();
-        let verifier = Verifier::of(algorithm).ok_or_else(|| {
+        let verifier = Verifier::settings_for(algorithm).ok_or_else(|| {
             TokenError::invalid(format!("the token's algorithm '{algorithm}' is not supported"))
         })?;
         let id = jwt.header("kid");
@@ -165,7 +165,7 @@ enum Verifier {
 }
 
 impl Verifier {
-    fn of(algorithm: &str) -> Option<Self> {
+    fn settings_for(algorithm: &str) -> Option<Self> {
         Some(match algorithm {
             "RS256" => Self::Rsa(&RSA_PKCS1_2048_8192_SHA256),
             "RS384" => Self::Rsa(&RSA_PKCS1_2048_8192_SHA384),
@@ -190,7 +190,7 @@ impl Verifier {
                 let key = RsaPublicKeyComponents { n: modulus, e: exponent };
                 key.verify(parameters, signed, &jwt.signature)
             }
-            (Self::Curve(wanted, algorithm), Material::Curve { name, point }) if name == wanted => {
+            (Self::Curve(requested, algorithm), Material::Curve { name, point }) if name == requested => {
                 UnparsedPublicKey::new(*algorithm, point).verify(signed, &jwt.signature)
             }
             (Self::P521, Material::Curve { name, point }) if name == "P-521" => {

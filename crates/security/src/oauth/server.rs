@@ -11,7 +11,7 @@ pub(crate) const ACKNOWLEDGED: [u8; 1] = [1];
 #[derive(Debug, Default)]
 pub(crate) struct OAuthServer {
     /// The error that the client has yet to acknowledge.
-    refusal: Option<String>,
+    pending_error: Option<String>,
 }
 
 impl OAuthServer {
@@ -21,21 +21,21 @@ impl OAuthServer {
         message: &[u8],
         validate: impl FnOnce(&str) -> Result<Token, TokenError>,
     ) -> Result<Step<Token>, LoginError> {
-        if let Some(refusal) = self.refusal.take().filter(|_| message == ACKNOWLEDGED) {
-            return Err(LoginError::refused(refusal));
+        if let Some(rejection) = self.pending_error.take().filter(|_| message == ACKNOWLEDGED) {
+            return Err(LoginError::rejected(rejection));
         }
         let message = ClientMessage::parse(message).map_err(LoginError::invalid)?;
         let token = match validate(&message.token) {
             Ok(token) => token,
             Err(error) => {
-                let refusal = refusal(&error);
-                self.refusal = Some(refusal.clone());
-                return Ok(Step::Continue(refusal.into_bytes()));
+                let rejection = error_challenge(&error);
+                self.pending_error = Some(rejection.clone());
+                return Ok(Step::Continue(rejection.into_bytes()));
             }
         };
         let id = message.authorization_id;
         if !id.is_empty() && id != token.subject {
-            return Err(LoginError::refused(format!(
+            return Err(LoginError::rejected(format!(
                 "Authentication failed: Client requested an authorization id ({id}) that is different from the \
                  token's principal name ({})",
                 token.subject
@@ -46,7 +46,7 @@ impl OAuthServer {
 }
 
 /// Returns the error challenge in Kafka's format, which omits the reason.
-fn refusal(error: &TokenError) -> String {
+fn error_challenge(error: &TokenError) -> String {
     match error {
         TokenError::InsufficientScope(scope) => {
             format!(r#"{{"status":"insufficient_scope", "scope":"{scope}"}}"#)

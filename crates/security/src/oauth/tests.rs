@@ -72,14 +72,14 @@ fn keys_on_unsupported_curves_are_named() {
 }
 
 #[test]
-fn changed_and_unsigned_tokens_are_refused() {
+fn changed_and_unsigned_tokens_are_rejected() {
     let valid = token("RS256");
     let (signed, signature) = valid.rsplit_once('.').expect("three parts");
     let (header, _) = signed.split_once('.').expect("three parts");
     let claims = jwt::encode(r#"{"sub":"admin","aud":"kafka","iat":1,"exp":2000000000}"#);
     let unsigned = jwt::encode(r#"{"alg":"none"}"#);
     let by_secret = jwt::encode(r#"{"alg":"HS256","kid":"rsa"}"#);
-    let refused = [
+    let rejected = [
         format!("{header}.{claims}.{signature}"),
         format!("{unsigned}.{claims}."),
         format!("{by_secret}.{claims}.{signature}"),
@@ -87,7 +87,7 @@ fn changed_and_unsigned_tokens_are_refused() {
         String::new(),
         "a.b.c".to_owned(),
     ];
-    for token in refused {
+    for token in rejected {
         let error = settings().validate(&token, &keys(), NOW).expect_err(&token);
         assert!(matches!(error, TokenError::Invalid(_)), "{error}");
         assert!(!error.to_string().contains(signature), "no part of a token stands in a log");
@@ -97,7 +97,7 @@ fn changed_and_unsigned_tokens_are_refused() {
 }
 
 #[test]
-fn claims_are_checked_as_by_kafka() {
+fn claims_are_checked_as_in_kafka() {
     let valid = token("ES256");
     let check = |settings: TokenSettings, now_ms| settings.validate(&valid, &keys(), now_ms);
     let start = 1_000_000_000_000;
@@ -111,12 +111,12 @@ fn claims_are_checked_as_by_kafka() {
     ] {
         assert_eq!(check(settings(), now_ms).is_ok(), is_valid, "{now_ms}");
     }
-    let of = |audience, issuer| {
+    let settings_for = |audience, issuer| {
         configured(&[("expected.audience", audience), ("expected.issuer", issuer)])
     };
-    assert!(check(of("x", "https://issuer.example"), NOW).is_err());
-    assert!(check(of("x,other", "https://issuer.example"), NOW).is_ok());
-    assert!(check(of("kafka", "https://issuer.example/"), NOW).is_err());
+    assert!(check(settings_for("x", "https://issuer.example"), NOW).is_err());
+    assert!(check(settings_for("x,other", "https://issuer.example"), NOW).is_ok());
+    assert!(check(settings_for("kafka", "https://issuer.example/"), NOW).is_err());
     let any =
         configured(&[("allow.unverified.audience", "true"), ("allow.unverified.issuer", "true")]);
     assert!(check(any, NOW).is_ok());
@@ -201,19 +201,19 @@ fn client_credentials_make_a_request() {
 }
 
 #[test]
-fn assertions_take_the_place_of_a_secret() {
+fn assertions_replace_the_client_secret() {
     let random = SystemRandom::new();
     let curve = &ECDSA_P256_SHA256_FIXED_SIGNING;
     let elliptic = EcdsaKeyPair::generate_pkcs8(curve, &random).expect("a key");
     let base64 = base64::engine::general_purpose::STANDARD.encode(&elliptic);
     let open = format!("-----BEGIN PRIVATE KEY-----\n{base64}\n-----END PRIVATE KEY-----\n");
-    let of_curve = EcdsaKeyPair::from_pkcs8(curve, elliptic.as_ref(), &random).expect("valid");
+    let ec_key_pair = EcdsaKeyPair::from_pkcs8(curve, elliptic.as_ref(), &random).expect("valid");
     let encrypted = include_str!("../../fixtures/key-pbes2.pem");
     let key = crate::stores::private_key(encrypted, Some("secret")).expect("a key");
-    let of_rsa = RsaKeyPair::from_pkcs8(&key.0).expect("valid");
+    let rsa_key_pair = RsaKeyPair::from_pkcs8(&key.0).expect("valid");
     let cases: [(&str, &str, &'static dyn VerificationAlgorithm, &[u8]); 2] = [
-        ("ES256", &open, &ECDSA_P256_SHA256_FIXED, of_curve.public_key().as_ref()),
-        ("rs256", encrypted, &RSA_PKCS1_2048_8192_SHA256, of_rsa.public_key().as_ref()),
+        ("ES256", &open, &ECDSA_P256_SHA256_FIXED, ec_key_pair.public_key().as_ref()),
+        ("rs256", encrypted, &RSA_PKCS1_2048_8192_SHA256, rsa_key_pair.public_key().as_ref()),
     ];
     for (algorithm, key, verification, public) in cases {
         let value_of = |key: &str| {

@@ -37,11 +37,11 @@ impl TokenSettings {
         let expected = |name: &str, claim: &str, value: &str| {
             let key = format!("{PREFIX}expected.{name}");
             let opt_out = format!("allow.unverified.{name}");
-            let given = read(&format!("expected.{name}"));
+            let configured = read(&format!("expected.{name}"));
             let is_unverified =
                 read(&opt_out).is_some_and(|text| text.eq_ignore_ascii_case("true"));
-            if given.is_some() || is_unverified {
-                return Ok(given);
+            if configured.is_some() || is_unverified {
+                return Ok(configured);
             }
             Err(JaasError(format!(
                 "The OAuth validator for the broker requires \"{key}\" to be configured so that the token's {name} \

@@ -120,11 +120,11 @@ impl ClientQuotas {
     /// Records a value and returns the throttle time in milliseconds.
     pub fn record(&mut self, user: &str, client_id: &str, value: f64, now_ms: i64) -> i64 {
         let windows = self.windows;
-        let most = self.throttle_time_max_ms;
+        let max = self.throttle_time_max_ms;
         let Some((limit, counter)) = self.counter(user, client_id, now_ms) else { return 0 };
         counter.rate.record(value, windows, now_ms);
         let delay = counter.rate.throttle_time_ms(limit, windows, now_ms);
-        counter.delay_ms = most.map_or(delay, |most| delay.min(most));
+        counter.delay_ms = max.map_or(delay, |max| delay.min(max));
         counter.delay_ms
     }
 
@@ -150,10 +150,10 @@ impl ClientQuotas {
     #[must_use]
     pub fn report(&mut self, now_ms: i64) -> Vec<ClientReport> {
         let windows = self.windows;
-        let of_user = self.counters.by_user.iter_mut().flat_map(|(user, clients)| {
+        let by_user = self.counters.by_user.iter_mut().flat_map(|(user, clients)| {
             clients.iter_mut().map(move |(client_id, counter)| (user, client_id, counter))
         });
-        let counted = of_user.filter(|(_, _, counter)| !counter.rate.is_idle(windows, now_ms));
+        let counted = by_user.filter(|(_, _, counter)| !counter.rate.is_idle(windows, now_ms));
         let report = counted.map(|(user, client_id, counter)| ClientReport {
             user: user.clone(),
             client_id: client_id.clone(),
@@ -235,10 +235,10 @@ impl MutationQuotas {
     #[must_use]
     pub fn report(&self, now_ms: i64) -> Vec<(String, String, f64)> {
         let windows = self.windows;
-        let of_user = self.buckets.by_user.iter().flat_map(|(user, clients)| {
+        let by_user = self.buckets.by_user.iter().flat_map(|(user, clients)| {
             clients.iter().map(move |(client_id, bucket)| (user, client_id, bucket))
         });
-        let left = of_user.filter_map(|(user, client_id, bucket)| {
+        let left = by_user.filter_map(|(user, client_id, bucket)| {
             let (_, limit) = self.limits.find(user, client_id)?;
             let tokens = bucket.left(limit, windows, now_ms)?;
             Some((user.clone(), client_id.clone(), tokens))
@@ -296,14 +296,14 @@ mod tests {
     }
 
     #[test]
-    fn delays_for_time_are_a_window_at_most() {
+    fn request_time_throttling_is_capped_at_one_window() {
         let mut quotas = ClientQuotas::of_time(Windows::default());
         quotas.set_limits(limits(QuotaKey::RequestPercentage, &[USER], 1.0));
         assert_eq!(quotas.record("u", "a", 1e6, 0), 1000);
     }
 
     #[test]
-    fn mutations_below_zero_are_refused_or_delayed() {
+    fn mutations_below_zero_are_rejected_or_delayed() {
         let mut quotas = MutationQuotas::new(Windows::default());
         quotas.set_limits(limits(QuotaKey::ControllerMutationRate, &[USER], 1.0));
         assert_eq!(

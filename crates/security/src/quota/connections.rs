@@ -25,8 +25,8 @@ pub enum Decision {
 #[derive(Clone, Debug, Default)]
 pub struct ConnectionRates {
     windows: Windows,
-    broker: Limited,
-    listeners: HashMap<String, Limited, FixedState>,
+    broker: RateLimiter,
+    listeners: HashMap<String, RateLimiter, FixedState>,
     address_default: Option<f64>,
     address_limits: HashMap<IpAddr, f64, FixedState>,
     addresses: HashMap<IpAddr, Rate, FixedState>,
@@ -34,12 +34,12 @@ pub struct ConnectionRates {
 }
 
 #[derive(Clone, Debug, Default)]
-struct Limited {
+struct RateLimiter {
     limit: Option<f64>,
     rate: Rate,
 }
 
-impl Limited {
+impl RateLimiter {
     fn record(&mut self, windows: Windows, now_ms: i64) -> i64 {
         let Some(limit) = self.limit else { return 0 };
         self.rate.record(1.0, windows, now_ms);
@@ -92,12 +92,12 @@ impl ConnectionRates {
         now_ms: i64,
     ) -> Decision {
         let windows = self.windows;
-        let of_broker = if is_inter_broker { 0 } else { self.broker.record(windows, now_ms) };
-        let of_listener =
+        let broker_delay = if is_inter_broker { 0 } else { self.broker.record(windows, now_ms) };
+        let listener_delay =
             self.listeners.get_mut(listener).map_or(0, |listener| listener.record(windows, now_ms));
         let after_ms = self.record_address(address.to_canonical(), now_ms);
         if after_ms == 0 {
-            return Decision::Serve { after_ms: of_broker.max(of_listener) };
+            return Decision::Serve { after_ms: broker_delay.max(listener_delay) };
         }
         if !is_inter_broker {
             self.broker.unrecord(windows, now_ms);

@@ -133,14 +133,14 @@ impl Limits {
         let pair = |limit: Option<f64>| {
             limit.filter(|_| has_client).map(|limit| (Scope::UserAndClient, limit))
         };
-        let of_user = |limit: Option<f64>| limit.map(|limit| (Scope::User, limit));
+        let by_user = |limit: Option<f64>| limit.map(|limit| (Scope::User, limit));
         let get = |limits: &ByName<f64>, name: &str| limits.get(name).copied();
         pair(self.pairs.get(user).and_then(|clients| get(clients, client_id)))
             .or_else(|| pair(get(&self.user_with_default_client, user)))
-            .or_else(|| of_user(get(&self.users, user)))
+            .or_else(|| by_user(get(&self.users, user)))
             .or_else(|| pair(get(&self.default_user_with_client, client_id)))
             .or_else(|| pair(self.default_pair))
-            .or_else(|| of_user(self.default_user))
+            .or_else(|| by_user(self.default_user))
             .or_else(|| {
                 let limit = get(&self.clients, client_id).or(self.default_client)?;
                 has_client.then_some((Scope::Client, limit))
@@ -162,7 +162,7 @@ mod tests {
     }
 
     #[test]
-    fn eight_levels_follow_each_other_as_in_kafka() {
+    fn quota_precedence_matches_kafka() {
         let mut quotas: Vec<(Entity, BTreeMap<String, f64>)> = [
             entity(Some(Some("u")), Some(Some("c"))),
             entity(Some(Some("u")), Some(None)),
@@ -196,13 +196,13 @@ mod tests {
 
     #[test]
     fn only_limits_of_users_apply_without_a_client_id() {
-        let of = |entity: Entity| {
+        let limit_for = |entity: Entity| {
             let values = BTreeMap::from([("request_percentage".to_owned(), 5.0)]);
             let quotas = [(&entity, &values)];
             Limits::new(QuotaKey::RequestPercentage, quotas.into_iter()).find("u", "")
         };
-        assert_eq!(of(entity(Some(None), Some(None))), None);
-        assert_eq!(of(entity(None, Some(None))), None);
-        assert_eq!(of(entity(Some(None), None)), Some((Scope::User, 5.0)));
+        assert_eq!(limit_for(entity(Some(None), Some(None))), None);
+        assert_eq!(limit_for(entity(None, Some(None))), None);
+        assert_eq!(limit_for(entity(Some(None), None)), Some((Scope::User, 5.0)));
     }
 }

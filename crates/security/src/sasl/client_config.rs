@@ -127,8 +127,8 @@ fn password(module: &LoginModule) -> Result<Credentials, JaasError> {
             JaasError(format!("the login module {} has no option {name}", module.class))
         })
     };
-    let of_scram = Mechanism::Scram(ScramMechanism::Sha256).login_module();
-    let is_token = module.class == of_scram
+    let scram_module = Mechanism::Scram(ScramMechanism::Sha256).login_module();
+    let is_token = module.class == scram_module
         && module.option("tokenauth").is_some_and(|value| value.eq_ignore_ascii_case("true"));
     let user = required("username")?;
     let password = Hidden(required("password")?);

@@ -28,7 +28,7 @@ impl LoginError {
         "Authentication failed: Client requested an authorization id that is different from username",
     ));
 
-    pub(crate) fn refused(reason: impl Into<Cow<'static, str>>) -> Self {
+    pub(crate) fn rejected(reason: impl Into<Cow<'static, str>>) -> Self {
         Self::Refused(reason.into())
     }
 

@@ -26,23 +26,23 @@ pub(super) fn verify(
     // Four parts are enough to detect that there are too many.
     let parts: Vec<&str> = text.splitn(4, '\0').collect();
     let [authorization_id, user, password] = parts[..] else {
-        return Err(LoginError::refused(format!(
+        return Err(LoginError::rejected(format!(
             "Invalid SASL/PLAIN response: expected 3 tokens, got {}",
             parts.len()
         )));
     };
     if user.is_empty() {
-        return Err(LoginError::refused("Authentication failed: username not specified"));
+        return Err(LoginError::rejected("Authentication failed: username not specified"));
     }
     if password.is_empty() {
-        return Err(LoginError::refused("Authentication failed: password not specified"));
+        return Err(LoginError::rejected("Authentication failed: password not specified"));
     }
     let expected = password_of(user);
     // Compare even for unknown users, so that the failure is indistinguishable from a wrong
     // password.
     let is_equal = password.as_bytes().ct_eq(expected.as_deref().unwrap_or_default().as_bytes());
     if !bool::from(is_equal) || expected.is_none() {
-        return Err(LoginError::refused("Authentication failed: Invalid username or password"));
+        return Err(LoginError::rejected("Authentication failed: Invalid username or password"));
     }
     if !authorization_id.is_empty() && authorization_id != user {
         return Err(LoginError::OTHER_AUTHORIZATION_ID);
@@ -55,7 +55,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn answers_are_those_of_kafka() {
+    fn results_match_kafka() {
         let password_of = |user: &str| match user {
             "alice" => Some("secret".to_owned()),
             "empty" => Some(String::new()),

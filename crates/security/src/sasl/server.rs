@@ -67,7 +67,7 @@ impl SaslServer {
         match &mut self.0 {
             Exchange::Plain => {
                 let user = plain::verify(message, |user| accounts.password(user))?;
-                Ok(Step::Complete(Vec::new(), Login::of_user(&user)))
+                Ok(Step::Complete(Vec::new(), Login::for_user(&user)))
             }
             Exchange::Scram(mechanism, server) => {
                 let step = server.evaluate(message, |name| match name {
@@ -95,7 +95,7 @@ impl SaslServer {
                     Step::Continue(bytes) => Step::Continue(bytes),
                     Step::Complete(bytes, token) => {
                         let expires_at_ms = Some(token.expires_at_ms);
-                        let login = Login { expires_at_ms, ..Login::of_user(&token.subject) };
+                        let login = Login { expires_at_ms, ..Login::for_user(&token.subject) };
                         Step::Complete(bytes, login)
                     }
                 })
@@ -105,7 +105,7 @@ impl SaslServer {
 }
 
 impl Login {
-    fn of_user(name: &str) -> Self {
+    fn for_user(name: &str) -> Self {
         Self { principal: Principal::user(name), is_delegated: false, expires_at_ms: None }
     }
 }

@@ -144,8 +144,8 @@ impl SaslSession {
             mechanisms: names.collect(),
             ..SaslHandshakeResponse::default()
         };
-        let wanted = settings.mechanisms.iter().find(|(own, _)| own.name() == request.mechanism);
-        let Some((mechanism, _)) = wanted.copied() else {
+        let requested = settings.mechanisms.iter().find(|(own, _)| own.name() == request.mechanism);
+        let Some((mechanism, _)) = requested.copied() else {
             self.state = State::Failed;
             response.error_code = ErrorCode::UnsupportedSaslMechanism.code();
             let name: String = request.mechanism.chars().take(64).collect();
@@ -201,8 +201,8 @@ impl SaslSession {
                 session_lifetime_ms,
                 ..SaslAuthenticateResponse::default()
             }),
-            Err(Failure::Protocol(reason)) => Answer::Close(reason),
-            Err(Failure::Login(mechanism, error)) => {
+            Err(SessionError::Protocol(reason)) => Answer::Close(reason),
+            Err(SessionError::Login(mechanism, error)) => {
                 let message = match &error {
                     LoginError::Refused(reason) => reason.to_string(),
                     LoginError::Invalid(_) => format!(
@@ -230,8 +230,8 @@ impl SaslSession {
     ) -> Answer<Vec<u8>> {
         match self.exchange(settings, accounts, token, now_ms) {
             Ok((bytes, _)) => Answer::Respond(bytes),
-            Err(Failure::Protocol(reason)) => Answer::Close(reason),
-            Err(Failure::Login(_, error)) => Answer::Close(error.to_string()),
+            Err(SessionError::Protocol(reason)) => Answer::Close(reason),
+            Err(SessionError::Login(_, error)) => Answer::Close(error.to_string()),
         }
     }
 
@@ -242,15 +242,15 @@ impl SaslSession {
         accounts: &dyn Accounts,
         message: &[u8],
         now_ms: i64,
-    ) -> Result<(Vec<u8>, i64), Failure> {
+    ) -> Result<(Vec<u8>, i64), SessionError> {
         let (mechanism, mut server, has_headers) =
             match std::mem::replace(&mut self.state, State::Failed) {
                 State::Exchange { mechanism, server, has_headers } => {
                     (mechanism, server, has_headers)
                 }
-                State::OtherMechanism(reason) => return Err(Failure::Protocol(reason)),
+                State::OtherMechanism(reason) => return Err(SessionError::Protocol(reason)),
                 State::Idle | State::Failed => {
-                    return Err(Failure::Protocol(
+                    return Err(SessionError::Protocol(
                         "SaslAuthenticate without a handshake".to_owned(),
                     ));
                 }
@@ -260,13 +260,13 @@ impl SaslSession {
             self.claim = Some(Claim { mechanism, user });
         }
         let step = server.evaluate(message, accounts, now_ms);
-        match step.map_err(|error| Failure::Login(mechanism, error))? {
+        match step.map_err(|error| SessionError::Login(mechanism, error))? {
             Step::Continue(bytes) => {
                 self.state = State::Exchange { mechanism, server, has_headers };
                 Ok((bytes, 0))
             }
             Step::Complete(bytes, login) => {
-                self.check_principal(&login).map_err(|error| Failure::Login(mechanism, error))?;
+                self.check_principal(&login).map_err(|error| SessionError::Login(mechanism, error))?;
                 let lifetime_ms = lifetime_ms(settings, mechanism, &login, now_ms);
                 self.expires_at_ms = lifetime_ms.map(|lifetime| now_ms.saturating_add(lifetime));
                 self.login = Some((mechanism, login));
@@ -284,7 +284,7 @@ impl SaslSession {
         if old == new {
             return Ok(());
         }
-        Err(LoginError::refused(format!(
+        Err(LoginError::rejected(format!(
             "Cannot change principals during re-authentication from {}.{}: {}.{}",
             old.kind(),
             old.name(),
@@ -295,7 +295,7 @@ impl SaslSession {
 }
 
 /// An error that closes the connection.
-enum Failure {
+enum SessionError {
     /// A request that is invalid in the current state.
     Protocol(String),
     Login(Mechanism, LoginError),

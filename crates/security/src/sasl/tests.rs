@@ -42,9 +42,9 @@ impl Accounts for Users {
 
     fn delegation_token(&self, mechanism: ScramMechanism, token_id: &str) -> Option<Account> {
         let alice = Principal::user("alice");
-        let wish =
+        let new_token =
             NewToken { owner: &alice, requester: &alice, renewers: &[], lifetime_max_ms: HOUR };
-        let token = tokens().create(wish, "token".to_owned(), NOW).ok()?;
+        let token = tokens().create(new_token, "token".to_owned(), NOW).ok()?;
         (token_id == "token").then(|| tokens().account(&token, mechanism, b"salt"))?
     }
 
@@ -102,17 +102,17 @@ fn run(
             auth_bytes: message.into(),
             ..SaslAuthenticateRequest::default()
         };
-        let answer = session.authenticate(settings, &Users, &request, now_ms);
-        let Answer::Respond(response) = &answer else { return answer };
+        let reply = session.authenticate(settings, &Users, &request, now_ms);
+        let Answer::Respond(response) = &reply else { return reply };
         match client.evaluate(&response.auth_bytes).expect("the server knows the password") {
             Some(next) => message = next,
-            None => return answer,
+            None => return reply,
         }
     }
 }
 
-fn refusal(answer: Answer<SaslAuthenticateResponse>) -> String {
-    let Answer::RespondAndClose(response, _) = answer else { panic!("{answer:?}") };
+fn error_message(reply: Answer<SaslAuthenticateResponse>) -> String {
+    let Answer::RespondAndClose(response, _) = reply else { panic!("{reply:?}") };
     assert_eq!(response.error_code, ErrorCode::SaslAuthenticationFailed.code());
     response.error_message.expect("a message")
 }
@@ -159,7 +159,7 @@ fn failure_responses_match_kafka() {
     ];
     for (login, message) in cases {
         let mut session = SaslSession::default();
-        assert_eq!(refusal(run(&mut session, &settings(0), &login, NOW)), message);
+        assert_eq!(error_message(run(&mut session, &settings(0), &login, NOW)), message);
         assert_eq!(session.login(), None);
     }
     let mut session = SaslSession::default();
@@ -173,14 +173,14 @@ fn failure_responses_match_kafka() {
     let Answer::Respond(response) = send(client.first()) else { panic!("a refusal in JSON") };
     assert_eq!(response.auth_bytes, r#"{"status":"invalid_token"}"#);
     let acknowledged = client.evaluate(&response.auth_bytes).expect("in order").expect("one byte");
-    assert_eq!(refusal(send(&acknowledged)), r#"{"status":"invalid_token"}"#);
+    assert_eq!(error_message(send(&acknowledged)), r#"{"status":"invalid_token"}"#);
 }
 
 #[test]
-fn mechanisms_that_are_off_are_refused_with_those_that_are_on() {
+fn disabled_mechanisms_are_rejected_with_the_enabled_list() {
     let mut session = SaslSession::default();
-    let answer = handshake(&mut session, "GSSAPI", NOW);
-    let Answer::RespondAndClose(response, _) = answer else { panic!("{answer:?}") };
+    let reply = handshake(&mut session, "GSSAPI", NOW);
+    let Answer::RespondAndClose(response, _) = reply else { panic!("{reply:?}") };
     assert_eq!(response.error_code, ErrorCode::UnsupportedSaslMechanism.code());
     assert_eq!(response.mechanisms, ["PLAIN", "OAUTHBEARER", "SCRAM-SHA-256", "SCRAM-SHA-512"]);
     assert!(matches!(handshake(&mut session, "PLAIN", NOW), Answer::Close(_)));
@@ -190,8 +190,8 @@ fn mechanisms_that_are_off_are_refused_with_those_that_are_on() {
 fn a_login_has_one_handshake() {
     let mut session = SaslSession::default();
     assert!(matches!(handshake(&mut session, "PLAIN", NOW), Answer::Respond(_)));
-    let answer = handshake(&mut session, "PLAIN", NOW);
-    let Answer::RespondAndClose(response, _) = answer else { panic!("{answer:?}") };
+    let reply = handshake(&mut session, "PLAIN", NOW);
+    let Answer::RespondAndClose(response, _) = reply else { panic!("{reply:?}") };
     assert_eq!(response.error_code, ErrorCode::IllegalSaslState.code());
     assert_eq!(response.mechanisms, Vec::<String>::new());
 }
@@ -209,7 +209,7 @@ fn logins_are_renewed_by_the_same_principal_and_mechanism() {
     let mut session = begin();
     run(&mut session, &settings(10_000), &alice, NOW + 5000);
     assert_eq!(session.expires_at_ms(), Some(NOW + 15_000));
-    let code = |answer| match answer {
+    let code = |response| match response {
         Answer::Respond(SaslHandshakeResponse { error_code, .. }) => error_code,
         other => panic!("{other:?}"),
     };
@@ -219,23 +219,23 @@ fn logins_are_renewed_by_the_same_principal_and_mechanism() {
     assert_eq!(code(handshake(&mut session, "PLAIN", NOW + 6000)), 0);
     assert!(session.login().is_none(), "other requests wait until it is renewed");
 
-    let changed = refusal(run(&mut begin(), &settings(10_000), &bob, NOW + 5000));
+    let changed = error_message(run(&mut begin(), &settings(10_000), &bob, NOW + 5000));
     let expected = "Cannot change principals during re-authentication from User.alice: User.bob";
     assert_eq!(changed, expected);
     let scram = by_password(Mechanism::Scram(ScramMechanism::Sha256), "alice", "secret", "");
-    let answer = run(&mut begin(), &settings(10_000), &scram, NOW + 5000);
-    assert!(matches!(answer, Answer::Close(_)), "{answer:?}");
+    let response = run(&mut begin(), &settings(10_000), &scram, NOW + 5000);
+    assert!(matches!(response, Answer::Close(_)), "{response:?}");
 }
 
 #[test]
-fn logins_without_an_end_are_not_renewed() {
+fn sessions_without_expiry_are_not_reauthenticated() {
     let mut session = SaslSession::default();
     run(&mut session, &settings(0), &by_password(Mechanism::Plain, "alice", "secret", ""), NOW);
     let Answer::Respond(response) = handshake(&mut session, "PLAIN", NOW + HOUR) else { panic!() };
     assert_eq!(response.error_code, ErrorCode::IllegalSaslState.code());
     let request = SaslAuthenticateRequest::default();
-    let answer = session.authenticate(&settings(0), &Users, &request, NOW);
-    let Answer::Respond(response) = answer else { panic!("{answer:?}") };
+    let reply = session.authenticate(&settings(0), &Users, &request, NOW);
+    let Answer::Respond(response) = reply else { panic!("{reply:?}") };
     assert_eq!(response.error_code, ErrorCode::IllegalSaslState.code());
     assert!(session.login().is_some());
 }
@@ -246,8 +246,8 @@ fn old_clients_send_bare_tokens() {
     let request = SaslHandshakeRequest { mechanism: "PLAIN".to_owned() };
     session.handshake(&settings(0), &request, 0, String::new(), NOW);
     assert!(session.expects_bare_tokens());
-    let answer = session.authenticate_bare(&settings(0), &Users, b"\0alice\0secret", NOW);
-    assert_eq!(answer, Answer::Respond(Vec::new()));
+    let response = session.authenticate_bare(&settings(0), &Users, b"\0alice\0secret", NOW);
+    assert_eq!(response, Answer::Respond(Vec::new()));
     assert!(session.login().is_some() && !session.expects_bare_tokens());
     let without_handshake =
         SaslSession::default().authenticate_bare(&settings(0), &Users, b"\0alice\0secret", NOW);
@@ -266,7 +266,7 @@ fn client_properties_are_checked() {
     let module = format!("{} required username=u;", Mechanism::Plain.login_module());
     let absent = error(&[("sasl.mechanism", "PLAIN"), ("sasl.jaas.config", &module)]);
     assert!(absent.ends_with("has no option password"), "{absent}");
-    let of_token = |url: &str, options: &str| {
+    let token_login = |url: &str, options: &str| {
         let jaas = format!("{} required {options};", Mechanism::OAuthBearer.login_module());
         login(&[
             ("sasl.mechanism", "OAUTHBEARER"),
@@ -274,10 +274,10 @@ fn client_properties_are_checked() {
             ("sasl.oauthbearer.token.endpoint.url", url),
         ])
     };
-    let file = of_token("file:///etc/token", "");
+    let file = token_login("file:///etc/token", "");
     assert!(matches!(file.token_source(), Some(TokenSource::File(path)) if path == "/etc/token"));
     let endpoint =
-        of_token("https://issuer.example/token", "clientId=a clientSecret=b extension_x=y");
+        token_login("https://issuer.example/token", "clientId=a clientSecret=b extension_x=y");
     assert!(
         matches!(endpoint.token_source(), Some(TokenSource::Endpoint { url, .. }) if url.ends_with("/token"))
     );

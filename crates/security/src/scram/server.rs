@@ -112,10 +112,10 @@ impl ScramServer {
             salt: salt.to_vec(),
             iterations: *iterations,
         };
-        let answer = server_first.text().into_bytes();
+        let response = server_first.text().into_bytes();
         let challenge = Challenge { account, client_first_bare: first.bare, server_first };
         self.state = State::Challenged(Box::new(challenge));
-        Ok(Step::Continue(answer))
+        Ok(Step::Continue(response))
     }
 
     fn verify(&self, message: &[u8], challenge: Challenge) -> Result<Step<Account>, LoginError> {
@@ -134,7 +134,7 @@ impl ScramServer {
         if !is_proof {
             return Err(LoginError::invalid("Invalid client credentials"));
         }
-        let answer = server_final(self.mechanism, server_key, &auth_message).into_bytes();
-        Ok(Step::Complete(answer, account))
+        let response = server_final(self.mechanism, server_key, &auth_message).into_bytes();
+        Ok(Step::Complete(response, account))
     }
 }

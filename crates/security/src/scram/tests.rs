@@ -48,11 +48,11 @@ fn messages_of_the_rfc_are_reproduced() {
 /// Runs an exchange and returns the first error from either side.
 fn login(
     mechanism: ScramMechanism,
-    (stored, given): (&str, &str),
+    (stored, input): (&str, &str),
     is_token: bool,
 ) -> Result<(), LoginError> {
     let credential = ScramCredential::from_password(mechanism, stored, b"salt", 4096);
-    let mut client = ScramClient::new(mechanism, "a,b=c", given, is_token, "client");
+    let mut client = ScramClient::new(mechanism, "a,b=c", input, is_token, "client");
     let mut server = ScramServer::new(mechanism, "server".to_owned());
     let find = |name: AccountName<'_>| match name {
         AccountName::User("a,b=c") => (!is_token).then(|| account(credential)),
@@ -76,15 +76,15 @@ fn both_mechanisms_accept_the_password_and_no_other() {
         for is_token in [false, true] {
             assert_eq!(login(mechanism, ("pässword", "pässword"), is_token), Ok(()));
         }
-        let refused = LoginError::invalid("Invalid client credentials");
-        assert_eq!(login(mechanism, ("password", "Password"), false), Err(refused));
+        let rejected = LoginError::invalid("Invalid client credentials");
+        assert_eq!(login(mechanism, ("password", "Password"), false), Err(rejected));
         assert_eq!(ScramMechanism::from_name(mechanism.name()), Some(mechanism));
         assert_eq!(ScramMechanism::from_code(mechanism.code()), Some(mechanism));
     }
 }
 
 #[test]
-fn unknown_users_and_other_authorization_ids_are_refused() {
+fn unknown_users_and_other_authorization_ids_are_rejected() {
     let server = || ScramServer::new(ScramMechanism::Sha512, "s".to_owned());
     let unknown = server().evaluate(b"n,,n=u,r=c", |_| None).expect_err("no account");
     assert_eq!(unknown, LoginError::invalid("Authentication failed: Invalid user credentials"));
@@ -98,7 +98,7 @@ fn unknown_users_and_other_authorization_ids_are_refused() {
 }
 
 #[test]
-fn servers_that_do_not_know_the_password_are_refused() {
+fn servers_that_do_not_know_the_password_are_rejected() {
     let mut client = ScramClient::new(ScramMechanism::Sha256, "u", "p", false, "client");
     for (challenge, reason) in [
         ("r=other,s=c2FsdA==,i=4096", "Invalid server nonce: does not start with client nonce"),
@@ -118,7 +118,7 @@ fn servers_that_do_not_know_the_password_are_refused() {
 }
 
 #[test]
-fn first_messages_are_read_as_by_kafka() {
+fn first_messages_are_read_as_in_kafka() {
     let read = |message: &str| {
         let first = ClientFirst::parse(message.as_bytes())?;
         Some((first.authorization_id, first.user, first.is_token))

@@ -15,9 +15,9 @@ pub(super) fn ordered(mut certificates: Vec<Certificate>) -> Result<Vec<Certific
     let has_issued = |issuer: &Certificate| {
         certificates.iter().any(|other| other != issuer && other.is_issued_by(issuer))
     };
-    let own =
+    let leaf =
         certificates.iter().position(|certificate| !has_issued(certificate)).ok_or_else(broken)?;
-    let mut chain = vec![certificates.swap_remove(own)];
+    let mut chain = vec![certificates.swap_remove(leaf)];
     while let Some(last) = chain.last() {
         let Some(next) = certificates.iter().position(|issuer| last.is_issued_by(issuer)) else {
             break;
@@ -36,8 +36,8 @@ fn broken() -> StoreError {
 }
 
 /// Builds a certificate's chain from the other certificates in a store.
-pub(super) fn built(own: Certificate, others: &[Certificate]) -> Vec<Certificate> {
-    let mut chain = vec![own];
+pub(super) fn build_chain(leaf: Certificate, others: &[Certificate]) -> Vec<Certificate> {
+    let mut chain = vec![leaf];
     while let Some(last) = chain.last().filter(|last| !last.is_self_issued()) {
         let issuer =
             others.iter().find(|issuer| last.is_issued_by(issuer) && !chain.contains(issuer));

@@ -52,7 +52,7 @@ macro_rules! hidden {
 
 hidden! { KeystoreConfig TruststoreConfig }
 
-fn refused<T>(message: &str) -> Result<T, StoreError> {
+fn invalid<T>(message: &str) -> Result<T, StoreError> {
     Err(StoreError::Config(message.to_owned()))
 }
 
@@ -115,20 +115,20 @@ impl KeystoreConfig {
                 let message = format!(
                     "SSL private key can be specified only for PEM, but key store type is {kind}."
                 );
-                return refused(&message);
+                return invalid(&message);
             }
             let Some(chain) = &self.chain else {
-                return refused(
+                return invalid(
                     "SSL private key is specified, but certificate chain is not specified.",
                 );
             };
             if self.location.is_some() {
-                return refused(
+                return invalid(
                     "Both SSL key store location and separate private key are specified.",
                 );
             }
             if self.password.is_some() {
-                return refused(
+                return invalid(
                     "SSL key store password cannot be specified with PEM format, only key password may be specified.",
                 );
             }
@@ -139,23 +139,23 @@ impl KeystoreConfig {
                 .map_err(inline("keystore"));
         }
         if self.chain.is_some() {
-            return refused("SSL certificate chain is specified, but private key is not specified");
+            return invalid("SSL certificate chain is specified, but private key is not specified");
         }
         let Some(location) = &self.location else {
             return match self.password {
                 Some(_) => {
-                    refused("SSL key store is not specified, but key store password is specified.")
+                    invalid("SSL key store is not specified, but key store password is specified.")
                 }
                 None => Ok(None),
             };
         };
         if is_pem && self.password.is_some() {
-            return refused(
+            return invalid(
                 "SSL key store password cannot be specified with PEM format, only key password may be specified",
             );
         }
         if !is_pem && self.password.is_none() {
-            return refused("SSL key store is specified, but key store password is not specified.");
+            return invalid("SSL key store is specified, but key store password is not specified.");
         }
         let file = file.unwrap_or_default();
         let password = self.password.as_deref();
@@ -194,15 +194,15 @@ impl TruststoreConfig {
                 let message = format!(
                     "SSL trust store certs can be specified only for PEM, but trust store type is {kind}."
                 );
-                return refused(&message);
+                return invalid(&message);
             }
             if self.location.is_some() {
-                return refused(
+                return invalid(
                     "Both SSL trust store location and separate trust certificates are specified.",
                 );
             }
             if self.password.is_some() {
-                return refused("SSL trust store password cannot be specified for PEM format.");
+                return invalid("SSL trust store password cannot be specified for PEM format.");
             }
             let contents = pem::truststore(certificates);
             return contents
@@ -212,14 +212,14 @@ impl TruststoreConfig {
         }
         let Some(location) = &self.location else {
             return match self.password {
-                Some(_) => refused(
+                Some(_) => invalid(
                     "SSL trust store is not specified, but trust store password is specified.",
                 ),
                 None => Ok(None),
             };
         };
         if is_pem && self.password.is_some() {
-            return refused("SSL trust store password cannot be specified for PEM format.");
+            return invalid("SSL trust store password cannot be specified for PEM format.");
         }
         let file = file.unwrap_or_default();
         let password = self.password.as_deref();

@@ -184,7 +184,7 @@ fn derive(
 }
 
 /// Checks the MAC of a PKCS 12 file.
-pub(super) fn is_mac(
+pub(super) fn verify_mac(
     algorithm: &str,
     password: &str,
     salt: &[u8],

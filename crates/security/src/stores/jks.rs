@@ -21,7 +21,7 @@ pub(super) fn read(
     key_password: Option<&str>,
 ) -> Result<Contents, StoreError> {
     let (contents, checksum) =
-        file.split_at_checked(file.len().saturating_sub(SHA1_OUTPUT_LEN)).ok_or_else(damaged)?;
+        file.split_at_checked(file.len().saturating_sub(SHA1_OUTPUT_LEN)).ok_or_else(corrupt)?;
     if let Some(password) = password {
         let salted = [&utf16(password)[..], b"Mighty Aphrodite", contents].concat();
         if !bool::from(digest::digest(&SHA1, &salted).as_ref().ct_eq(checksum)) {
@@ -30,30 +30,30 @@ pub(super) fn read(
             ));
         }
     }
-    let mut reader = Reader(contents.get(MAGIC.len()..).ok_or_else(damaged)?);
-    let version = reader.number().ok_or_else(damaged)?;
-    let count = reader.number().ok_or_else(damaged)?;
+    let mut reader = Reader(contents.get(MAGIC.len()..).ok_or_else(corrupt)?);
+    let version = reader.number().ok_or_else(corrupt)?;
+    let count = reader.number().ok_or_else(corrupt)?;
     let mut read = Contents::default();
     for _ in 0..count {
-        let kind = reader.number().ok_or_else(damaged)?;
-        let alias = reader.text().ok_or_else(damaged)?;
-        let _created = reader.take(8).ok_or_else(damaged)?;
+        let kind = reader.number().ok_or_else(corrupt)?;
+        let alias = reader.text().ok_or_else(corrupt)?;
+        let _created = reader.take(8).ok_or_else(corrupt)?;
         match kind {
             PRIVATE_KEY => {
-                let protected = reader.bytes().ok_or_else(damaged)?;
-                let certificates = reader.number().ok_or_else(damaged)?;
+                let protected = reader.bytes().ok_or_else(corrupt)?;
+                let certificates = reader.number().ok_or_else(corrupt)?;
                 let chain = (0..certificates)
                     .map(|_| reader.certificate(version))
                     .collect::<Option<Vec<_>>>()
-                    .ok_or_else(damaged)?;
+                    .ok_or_else(corrupt)?;
                 let key =
                     key_password.map(|password| recover_key(protected, password)).transpose()?;
                 read.push(alias, key.map(PrivateKey), chain);
             }
             TRUSTED_CERTIFICATE => {
-                read.trusted.push(reader.certificate(version).ok_or_else(damaged)?)
+                read.trusted.push(reader.certificate(version).ok_or_else(corrupt)?)
             }
-            _ => return Err(damaged()),
+            _ => return Err(corrupt()),
         }
     }
     Ok(read)
@@ -72,7 +72,7 @@ fn recover_key(protected: &[u8], password: &str) -> Result<Vec<u8>, StoreError> 
             rest.split_at_checked(rest.len().checked_sub(SHA1_OUTPUT_LEN)?)?;
         Some((salt, encrypted, checksum))
     });
-    let (salt, encrypted, checksum) = parts.ok_or_else(damaged)?;
+    let (salt, encrypted, checksum) = parts.ok_or_else(corrupt)?;
     let password = utf16(password);
     let mut hash = digest::digest(&SHA1, &[&password[..], salt].concat());
     let mut key = Vec::with_capacity(encrypted.len());
@@ -92,7 +92,7 @@ fn utf16(password: &str) -> Vec<u8> {
     password.encode_utf16().flat_map(u16::to_be_bytes).collect()
 }
 
-fn damaged() -> StoreError {
+fn corrupt() -> StoreError {
     StoreError::format("the JKS file is damaged")
 }
 

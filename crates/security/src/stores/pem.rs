@@ -21,9 +21,9 @@ struct Section {
 fn sections(text: &str) -> Result<Vec<Section>, StoreError> {
     let mut sections = Vec::new();
     let mut rest = text;
-    while let Some((_, begun)) = rest.split_once("-----BEGIN") {
-        let parts = begun.split_once("-----").and_then(|(label, begun)| {
-            let (body, after) = begun.split_once("-----END")?;
+    while let Some((_, section)) = rest.split_once("-----BEGIN") {
+        let parts = section.split_once("-----").and_then(|(label, section)| {
+            let (body, after) = section.split_once("-----END")?;
             Some((label.trim(), body, after.split_once("-----")?.1))
         });
         let Some((label, body, after)) = parts else { break };

@@ -94,7 +94,7 @@ fn check_mac(mac: &[u8], safe: &[u8], password: &str) -> Result<(), StoreError> 
         Some((algorithm, expected, fields.expect(OCTET_STRING)?, fields.number().unwrap_or(1)))
     };
     let (algorithm, expected, salt, rounds) = parts().ok_or_else(malformed)?;
-    if encryption::is_mac(&algorithm, password, salt, rounds, (safe, expected))? {
+    if encryption::verify_mac(&algorithm, password, salt, rounds, (safe, expected))? {
         Ok(())
     } else {
         Err(StoreError::Password("keystore password was incorrect"))
@@ -132,13 +132,13 @@ impl Bags {
             self.certificates.iter().map(|(_, certificate)| certificate.clone()).collect();
         let mut contents = Contents::default();
         for (number, (attributes, key)) in self.keys.into_iter().enumerate() {
-            let own = self.certificates.iter().find(|(other, _)| {
+            let leaf = self.certificates.iter().find(|(other, _)| {
                 attributes.key_id.is_some() && other.key_id == attributes.key_id
             });
             // Some programs omit the IDs if there is only one key.
-            let Some((_, own)) = own.or_else(|| self.certificates.first()) else { continue };
+            let Some((_, leaf)) = leaf.or_else(|| self.certificates.first()) else { continue };
             let alias = attributes.name.unwrap_or_else(|| (number + 1).to_string());
-            contents.push(alias, key.map(PrivateKey), chain::built(own.clone(), &all));
+            contents.push(alias, key.map(PrivateKey), chain::build_chain(leaf.clone(), &all));
         }
         // OpenSSL does not mark trusted certificates, so trust all certificates in a store without
         // keys.

@@ -98,11 +98,11 @@ impl Keystore {
             )));
         }
         for (old, new) in self.entries.iter().zip(&new.entries) {
-            let (Some(old_own), Some(new_own)) = (old.chain.first(), new.chain.first()) else {
+            let (Some(old_leaf), Some(new_leaf)) = (old.chain.first(), new.chain.first()) else {
                 continue;
             };
-            let old_name = old_own.subject();
-            let new_name = new_own.subject();
+            let old_name = old_leaf.subject();
+            let new_name = new_leaf.subject();
             if !allows_other_names && old_name.to_lowercase() != new_name.to_lowercase() {
                 return Err(StoreError::Config(format!(
                     "Keystore DistinguishedName does not match:  existing={{alias={}, DN={old_name}}}, \
@@ -110,7 +110,7 @@ impl Keystore {
                     old.alias, new.alias
                 )));
             }
-            if !allows_fewer_alternatives && !new_own.has_names_of(old_own) {
+            if !allows_fewer_alternatives && !new_leaf.has_names_of(old_leaf) {
                 return Err(StoreError::Config(format!(
                     "Keystore SubjectAltNames do not match:  the new certificate of {} lacks names of the old one",
                     new.alias

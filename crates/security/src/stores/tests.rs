@@ -87,7 +87,7 @@ fn encrypted_keys_need_their_password() {
 }
 
 #[test]
-fn wrong_passwords_of_stores_are_named_as_by_java() {
+fn wrong_passwords_of_stores_are_named_as_in_java() {
     let load = |kind, file: &[u8], password, key_password| {
         let error = config(kind, Some(password), key_password).load(Some(file)).expect_err("wrong");
         error.to_string()
@@ -126,8 +126,8 @@ fn trust_stores_hold_their_issuers() {
     }
     assert_eq!(load("JKS", jks, None), root, "without a password its integrity is not checked");
     assert!(load("PKCS12", p12, None).is_err(), "its certificates are encrypted");
-    let own = load("JKS", include_bytes!("../../fixtures/keystore.jks"), Some("secret"));
-    assert_eq!(own, Ok(vec![SUBJECTS[0].to_owned()]), "a key's own certificate is trusted");
+    let leaf = load("JKS", include_bytes!("../../fixtures/keystore.jks"), Some("secret"));
+    assert_eq!(leaf, Ok(vec![SUBJECTS[0].to_owned()]), "a key's own certificate is trusted");
 }
 
 #[test]
@@ -193,7 +193,7 @@ fn renewed_stores_keep_their_names() {
 }
 
 #[test]
-fn damaged_stores_are_refused() {
+fn damaged_stores_are_rejected() {
     let files: [&[u8]; 3] = [
         include_bytes!("../../fixtures/keystore.p12"),
         include_bytes!("../../fixtures/keystore.jks"),

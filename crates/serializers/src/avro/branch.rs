@@ -22,7 +22,7 @@ pub(super) fn find<'a>(
     {
         return Some((index, value));
     }
-    let (wanted, value) = match value {
+    let (requested, value) = match value {
         Json::Null => ("null", value),
         Json::Object(members) if members.len() == 1 => {
             let (name, value) = members.first()?;
@@ -30,7 +30,7 @@ pub(super) fn find<'a>(
         }
         _ => return None,
     };
-    let index = branches.iter().position(|id| tag(schema.kind(*id)) == wanted)?;
+    let index = branches.iter().position(|id| tag(schema.kind(*id)) == requested)?;
     Some((index, value))
 }
 

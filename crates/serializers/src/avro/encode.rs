@@ -36,7 +36,7 @@ impl<'a> Encoder<'a> {
             (Kind::Array(items), Json::Array(values)) => {
                 begin_block(values.len(), self.out);
                 for (index, value) in values.iter().enumerate() {
-                    self.below(index.to_string(), *items, value, form)?;
+                    self.nested(index.to_string(), *items, value, form)?;
                 }
                 self.out.push(0);
                 Ok(())
@@ -45,7 +45,7 @@ impl<'a> Encoder<'a> {
                 begin_block(members.len(), self.out);
                 for (name, value) in members {
                     write_sized(name.as_bytes(), self.out);
-                    self.below(name.clone(), *items, value, form)?;
+                    self.nested(name.clone(), *items, value, form)?;
                 }
                 self.out.push(0);
                 Ok(())
@@ -75,14 +75,14 @@ impl<'a> Encoder<'a> {
         let members = value.as_object();
         for field in &record.fields {
             match (members.and_then(|members| members.get(&field.name)), &field.default) {
-                (Some(value), _) => self.below(field.name.clone(), field.schema, value, form)?,
+                (Some(value), _) => self.nested(field.name.clone(), field.schema, value, form)?,
                 // The default value of a union is not tagged.
                 (None, Some(default)) => {
-                    self.below(field.name.clone(), field.schema, default, Form::Plain)?;
+                    self.nested(field.name.clone(), field.schema, default, Form::Plain)?;
                 }
                 (None, None) => {
-                    let place = self.place();
-                    return Err(Error::data(format!("{place}: field {} is missing", field.name)));
+                    let location = self.current_path();
+                    return Err(Error::data(format!("{location}: field {} is missing", field.name)));
                 }
             }
         }
@@ -118,14 +118,14 @@ impl<'a> Encoder<'a> {
                 let word = Kind::Primitive(primitive).word();
                 return Err(Error::data(format!(
                     "{}: {value} is not a valid {word}",
-                    self.place()
+                    self.current_path()
                 )));
             }
         }
         Ok(())
     }
 
-    fn below(&mut self, name: String, id: TypeId, value: &Json, form: Form) -> Result<(), Error> {
+    fn nested(&mut self, name: String, id: TypeId, value: &Json, form: Form) -> Result<(), Error> {
         self.path.push(name);
         self.value(id, value, form)?;
         self.path.pop();
@@ -135,10 +135,10 @@ impl<'a> Encoder<'a> {
     fn mismatch(&self, id: TypeId, value: &Json) -> Error {
         let kind = self.schema.kind(id);
         let name = kind.named().map(|named| format!(" {}", named.name.full())).unwrap_or_default();
-        Error::data(format!("{}: {value} does not fit {}{name}", self.place(), kind.word()))
+        Error::data(format!("{}: {value} does not fit {}{name}", self.current_path(), kind.word()))
     }
 
-    fn place(&self) -> String {
+    fn current_path(&self) -> String {
         format!("/{}", self.path.join("/"))
     }
 }

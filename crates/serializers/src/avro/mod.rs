@@ -38,7 +38,7 @@ mod tests {
     }
 
     /// Encodes `json`, and returns the bytes and the result of decoding them.
-    fn both_ways(schema_text: &str, json: &str, form: Form) -> Result<(String, String), String> {
+    fn round_trip(schema_text: &str, json: &str, form: Form) -> Result<(String, String), String> {
         let schema = schema(schema_text);
         let mut bytes = Vec::new();
         let value = Json::parse(json).expect("JSON");
@@ -48,7 +48,7 @@ mod tests {
     }
 
     #[test]
-    fn bytes_are_those_of_the_specification() {
+    fn bytes_match_the_specification() {
         let record = r#"{"type":"record","name":"test","fields":[{"name":"a","type":"long"},{"name":"b","type":"string"}]}"#;
         let cases = [
             (record, r#"{"a":27,"b":"foo"}"#, "3606666f6f"),
@@ -64,7 +64,7 @@ mod tests {
             ("\"boolean\"", "true", "01"),
         ];
         for (schema, json, bytes) in cases {
-            let found = both_ways(schema, json, Form::Tagged);
+            let found = round_trip(schema, json, Form::Tagged);
             assert_eq!(found, Ok((bytes.to_owned(), json.to_owned())), "{schema}");
         }
     }
@@ -84,7 +84,7 @@ mod tests {
             (r#"{"b":1}"#, "0e0202620200"),
         ];
         for (json, bytes) in cases {
-            let found = both_ways(union, json, Form::Plain);
+            let found = round_trip(union, json, Form::Plain);
             assert_eq!(found, Ok((bytes.to_owned(), json.to_owned())));
         }
     }
@@ -92,18 +92,18 @@ mod tests {
     #[test]
     fn mismatched_values_are_rejected_with_their_path() {
         let record = r#"{"type":"record","name":"R","fields":[{"name":"a","type":{"type":"array","items":"int"}}]}"#;
-        let error = both_ways(record, r#"{"a":[1,"x"]}"#, Form::Tagged).expect_err("a string");
+        let error = round_trip(record, r#"{"a":[1,"x"]}"#, Form::Tagged).expect_err("a string");
         assert!(error.contains("/a/1") && error.contains("int"), "{error}");
-        assert!(both_ways(record, "{}", Form::Tagged).is_err());
-        assert!(both_ways("\"int\"", "3000000000", Form::Tagged).is_err());
-        assert!(both_ways(r#"["null","string"]"#, "\"x\"", Form::Tagged).is_err());
+        assert!(round_trip(record, "{}", Form::Tagged).is_err());
+        assert!(round_trip("\"int\"", "3000000000", Form::Tagged).is_err());
+        assert!(round_trip(r#"["null","string"]"#, "\"x\"", Form::Tagged).is_err());
         let defaulted = r#"{"type":"record","name":"R","fields":[{"name":"a","type":["int","null"],"default":5}]}"#;
-        let filled = both_ways(defaulted, "{}", Form::Plain).map(|(_, json)| json);
+        let filled = round_trip(defaulted, "{}", Form::Plain).map(|(_, json)| json);
         assert_eq!(filled, Ok(r#"{"a":5}"#.to_owned()));
     }
 
     #[test]
-    fn broken_data_is_refused() {
+    fn broken_data_is_rejected() {
         let cases = [
             ("\"string\"", &[0xfe, 0xff, 0xff, 0xff, 0x0f][..]),
             ("\"long\"", &[0x80]),

@@ -9,12 +9,12 @@ use std::path::Path;
 ///
 /// # Panics
 /// Panics if the page is stale.
-pub fn check(file: &str, wanted: &str) {
+pub fn check(file: &str, expected: &str) {
     // Tests run in their crate's directory.
     let path = Path::new("../../docs").join(file);
     if std::env::var_os("OTTLA_WRITE_DOCS").is_some() {
-        std::fs::write(&path, wanted).expect("docs can be written");
+        std::fs::write(&path, expected).expect("docs can be written");
     }
     let found = std::fs::read_to_string(&path).unwrap_or_default();
-    assert!(found == wanted, "docs/{file} is stale: run cargo xtask docs");
+    assert!(found == expected, "docs/{file} is stale: run cargo xtask docs");
 }

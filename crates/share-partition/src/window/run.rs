@@ -4,14 +4,14 @@ use std::sync::Arc;
 
 use ottla_time::MonotonicTime;
 
-use crate::dead_letters::Cause;
+use crate::dead_letters::DeadLetterCause;
 use crate::storage::StoredState;
 
 /// A range of records that ends at `last`. Its first offset is its key in the window.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Run {
     pub last: i64,
-    pub state: State,
+    pub state: RecordState,
     /// The delivery count.
     pub deliveries: i16,
     /// Length of the range in which these records were first delivered or loaded.
@@ -21,7 +21,7 @@ pub(crate) struct Run {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum State {
+pub(crate) enum RecordState {
     /// Can be acquired, either immediately or starting at the time `from`.
     Available {
         from: Option<MonotonicTime>,
@@ -29,20 +29,20 @@ pub(crate) enum State {
     Acquired(Lock),
     Acknowledged,
     /// Waiting for its dead-letter record to be written.
-    Archiving(Cause),
+    Archiving(DeadLetterCause),
     Archived,
 }
 
 /// The outcome of a delivery.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Ending {
+pub(crate) enum DeliveryOutcome {
     Available,
     Acknowledged,
-    Archiving(Cause),
+    Archiving(DeadLetterCause),
     Archived,
 }
 
-impl Ending {
+impl DeliveryOutcome {
     fn stored(self) -> StoredState {
         match self {
             Self::Available => StoredState::Available,
@@ -60,13 +60,13 @@ pub(crate) struct Lock {
     /// The expiration time, or `None` if the lock has ended while an acknowledgment is being
     /// written.
     pub until: Option<MonotonicTime>,
-    pub outcome: Option<Outcome>,
+    pub outcome: Option<PendingAcknowledgement>,
 }
 
 /// An acknowledgment that has not been persisted yet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Outcome {
-    pub ending: Ending,
+pub(crate) struct PendingAcknowledgement {
+    pub ending: DeliveryOutcome,
     /// Number of the write that carries it.
     pub write: u64,
 }
@@ -74,37 +74,37 @@ pub(crate) struct Outcome {
 impl Run {
     /// Creates a run of records that have never been delivered.
     pub fn fresh(last: i64) -> Self {
-        Self { state: State::Available { from: None }, ..Self::gap(last) }
+        Self { state: RecordState::Available { from: None }, ..Self::gap(last) }
     }
 
     /// Creates a run of offsets that contain no records.
     pub fn gap(last: i64) -> Self {
-        Self { last, state: State::Archived, deliveries: 0, range_records: 0, is_unsaved: false }
+        Self { last, state: RecordState::Archived, deliveries: 0, range_records: 0, is_unsaved: false }
     }
 
     /// Returns true if the run is in a terminal state.
     pub fn is_done(&self) -> bool {
-        matches!(self.state, State::Acknowledged | State::Archived)
+        matches!(self.state, RecordState::Acknowledged | RecordState::Archived)
     }
 
     /// Returns true if the run is in a terminal state, or will be once its write succeeds.
     pub fn is_delivered(&self) -> bool {
         let outcome = match &self.state {
-            State::Acquired(lock) => lock.outcome,
+            RecordState::Acquired(lock) => lock.outcome,
             _ => None,
         };
         let ending = outcome.map(|outcome| outcome.ending);
-        self.is_done() || matches!(ending, Some(Ending::Acknowledged | Ending::Archived))
+        self.is_done() || matches!(ending, Some(DeliveryOutcome::Acknowledged | DeliveryOutcome::Archived))
     }
 
     /// Returns the state and delivery count to persist, or `None` if no delivery has ended yet.
     pub fn stored(&self) -> Option<(StoredState, i16)> {
         let stored = match &self.state {
-            State::Available { .. } => (StoredState::Available, self.deliveries),
-            State::Acknowledged => (StoredState::Acknowledged, self.deliveries),
-            State::Archiving(_) => (StoredState::Archiving, self.deliveries),
-            State::Archived => (StoredState::Archived, self.deliveries),
-            State::Acquired(lock) => match lock.outcome {
+            RecordState::Available { .. } => (StoredState::Available, self.deliveries),
+            RecordState::Acknowledged => (StoredState::Acknowledged, self.deliveries),
+            RecordState::Archiving(_) => (StoredState::Archiving, self.deliveries),
+            RecordState::Archived => (StoredState::Archived, self.deliveries),
+            RecordState::Acquired(lock) => match lock.outcome {
                 Some(outcome) => (outcome.ending.stored(), self.deliveries),
                 // A delivery is counted only once it has ended.
                 None => (StoredState::Available, self.deliveries - 1),
@@ -114,7 +114,7 @@ impl Run {
     }
 
     /// Returns true if the runs differ only in their offset range.
-    pub fn equals(&self, other: &Self) -> bool {
+    pub fn has_same_state(&self, other: &Self) -> bool {
         self.deliveries == other.deliveries
             && self.range_records == other.range_records
             && self.is_unsaved == other.is_unsaved

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use ottla_time::MonotonicTime;
 
-use super::run::{Run, State};
+use super::run::{Run, RecordState};
 
 /// The in-flight offsets. Each operation takes O(log n) time per changed run, where n is the number
 /// of runs.
@@ -102,7 +102,7 @@ impl Window {
         assert!(run.last >= self.end, "runs do not overlap");
         let first = self.end;
         self.end = run.last + 1;
-        self.put(first, run);
+        self.insert_merging(first, run);
     }
 
     /// Applies `change` to the records in `first..=last`, which must be within the window.
@@ -116,13 +116,13 @@ impl Window {
             let end = run.last;
             change(&mut run);
             assert_eq!(run.last, end, "a change keeps the range");
-            self.put(next, run);
+            self.insert_merging(next, run);
             next = end + 1;
         }
         // The following run may now be mergeable with the last changed run.
         if next < self.end {
             let run = self.take(next);
-            self.put(next, run);
+            self.insert_merging(next, run);
         }
     }
 
@@ -141,7 +141,7 @@ impl Window {
     }
 
     /// Drops everything before `start`.
-    pub fn cut(&mut self, start: i64) {
+    pub fn truncate_before(&mut self, start: i64) {
         if start < self.end {
             self.split(start);
         }
@@ -163,11 +163,11 @@ impl Window {
     }
 
     /// Inserts a run, merging it with the preceding run if their states are equal.
-    fn put(&mut self, first: i64, run: Run) {
+    fn insert_merging(&mut self, first: i64, run: Run) {
         let mut from = first;
         if let Some((&before, neighbour)) = self.runs.range(..first).next_back()
             && neighbour.last + 1 == first
-            && neighbour.equals(&run)
+            && neighbour.has_same_state(&run)
         {
             self.take(before);
             from = before;
@@ -177,21 +177,21 @@ impl Window {
 
     fn insert(&mut self, first: i64, run: Run) {
         match &run.state {
-            State::Available { from: None } => {
+            RecordState::Available { from: None } => {
                 self.ready.insert(first);
             }
-            State::Available { from: Some(time) } => {
+            RecordState::Available { from: Some(time) } => {
                 self.timers.insert((*time, first));
             }
-            State::Acquired(lock) => {
+            RecordState::Acquired(lock) => {
                 if let Some(until) = lock.until {
                     self.timers.insert((until, first));
                 }
             }
-            State::Archiving(_) => {
+            RecordState::Archiving(_) => {
                 self.archiving.insert(first);
             }
-            State::Acknowledged | State::Archived => {}
+            RecordState::Acknowledged | RecordState::Archived => {}
         }
         if run.is_unsaved {
             self.unsaved.insert(first);
@@ -205,21 +205,21 @@ impl Window {
     fn take(&mut self, first: i64) -> Run {
         let run = self.runs.remove(&first).expect("a run begins there");
         match &run.state {
-            State::Available { from: None } => {
+            RecordState::Available { from: None } => {
                 self.ready.remove(&first);
             }
-            State::Available { from: Some(time) } => {
+            RecordState::Available { from: Some(time) } => {
                 self.timers.remove(&(*time, first));
             }
-            State::Acquired(lock) => {
+            RecordState::Acquired(lock) => {
                 if let Some(until) = lock.until {
                     self.timers.remove(&(until, first));
                 }
             }
-            State::Archiving(_) => {
+            RecordState::Archiving(_) => {
                 self.archiving.remove(&first);
             }
-            State::Acknowledged | State::Archived => {}
+            RecordState::Acknowledged | RecordState::Archived => {}
         }
         if run.is_unsaved {
             self.unsaved.remove(&first);

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use ottla_share_partition::{NO_START, StateBatch, StoredState, StoredWindow, Write};
+use ottla_share_partition::{NO_START_OFFSET, StateBatch, StoredState, StoredWindow, StateWrite};
 
 #[derive(Debug)]
 pub struct Coordinator {
@@ -16,7 +16,7 @@ pub struct Coordinator {
 
 impl Coordinator {
     pub fn new() -> Self {
-        Self { leader_epoch: 0, start_offset: NO_START, delivered: 0, records: BTreeMap::new() }
+        Self { leader_epoch: 0, start_offset: NO_START_OFFSET, delivered: 0, records: BTreeMap::new() }
     }
 
     /// Reads the state for a new leader and fences earlier leaders.
@@ -51,7 +51,7 @@ impl Coordinator {
     }
 
     /// Applies a write. Returns false if the leader is fenced.
-    pub fn write(&mut self, leader_epoch: u32, write: &Write) -> bool {
+    pub fn write(&mut self, leader_epoch: u32, write: &StateWrite) -> bool {
         if leader_epoch != self.leader_epoch {
             return false;
         }

@@ -1,7 +1,7 @@
 //! A simulated partition log, made of record batches and markers.
 
 use ottla_share_partition::{Key, LogBatch};
-use ottla_sim::Dice;
+use ottla_sim::SimRng;
 
 #[derive(Debug, Default)]
 pub struct Log {
@@ -13,24 +13,24 @@ pub struct Log {
 }
 
 impl Log {
-    pub fn append(&mut self, dice: &Dice) {
+    pub fn append(&mut self, rng: &SimRng) {
         let first_offset = self.end;
-        self.end += dice.between(1, 12);
-        self.keys.resize_with(self.end as usize, || dice.below(8).checked_sub(1));
-        let has_records = !dice.one_in(8);
+        self.end += rng.between(1, 12);
+        self.keys.resize_with(self.end as usize, || rng.below(8).checked_sub(1));
+        let has_records = !rng.one_in(8);
         self.batches.push(LogBatch { first_offset, last_offset: self.end - 1, has_records });
     }
 
     /// Removes a batch, as compaction does. The last batch is always kept.
-    pub fn compact(&mut self, dice: &Dice) {
+    pub fn compact(&mut self, rng: &SimRng) {
         if self.batches.len() > 1 {
-            let index = dice.below(self.batches.len() as u64 - 1) as usize;
+            let index = rng.below(self.batches.len() as u64 - 1) as usize;
             self.batches.remove(index);
         }
     }
 
-    pub fn delete_records(&mut self, dice: &Dice) {
-        self.start = dice.between(self.start, self.end + 1);
+    pub fn delete_records(&mut self, rng: &SimRng) {
+        self.start = rng.between(self.start, self.end + 1);
         self.batches.retain(|batch| batch.last_offset >= self.start);
     }
 

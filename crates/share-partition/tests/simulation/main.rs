@@ -16,12 +16,12 @@ mod log;
 mod records;
 
 use group::Group;
-use ottla_sim::{Seed, seeds};
+use ottla_sim::{SeedGuard, seeds};
 
 #[test]
 fn every_record_is_delivered_until_it_is_done() {
     for seed in seeds(100) {
-        let _seed = Seed(seed);
+        let _seed = SeedGuard(seed);
         let mut group = Group::new(seed);
         for _ in 0..600 {
             group.step();

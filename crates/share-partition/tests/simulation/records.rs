@@ -2,19 +2,19 @@
 
 use std::collections::BTreeMap;
 
-use ottla_share_partition::{AcknowledgeType, AcquiredRange, GivenUp, Limits};
+use ottla_share_partition::{AcknowledgeType, AcquiredRange, UndeliverableRange, Limits};
 use ottla_time::MonotonicTime;
 
 use crate::log::Log;
 
 #[derive(Debug, Default)]
-struct Seen {
+struct RecordHistory {
     /// Deliveries by the current leader.
     deliveries: i16,
     /// The highest delivery count that any member has seen.
     count: i16,
     /// Whether a member has accepted or rejected the record, with or without confirmation.
-    is_judged: bool,
+    is_settled: bool,
     /// Whether that acknowledgment was confirmed to the member.
     is_final: bool,
     /// Whether a member has accepted the record.
@@ -26,7 +26,7 @@ struct Seen {
 
 #[derive(Debug, Default)]
 pub struct Records {
-    seen: BTreeMap<i64, Seen>,
+    seen: BTreeMap<i64, RecordHistory>,
     /// All records before this offset are finished.
     start: i64,
 }
@@ -71,24 +71,24 @@ impl Records {
         self.start = start;
     }
 
-    pub fn judged(&mut self, first: i64, last: i64, kind: AcknowledgeType) {
+    pub fn settle(&mut self, first: i64, last: i64, kind: AcknowledgeType) {
         if matches!(kind, AcknowledgeType::Accept | AcknowledgeType::Reject) {
-            self.seen.range_mut(first..=last).for_each(|(_, seen)| seen.is_judged = true);
+            self.seen.range_mut(first..=last).for_each(|(_, seen)| seen.is_settled = true);
         }
         if kind == AcknowledgeType::Accept {
             self.seen.range_mut(first..=last).for_each(|(_, seen)| seen.is_accepted = true);
         }
     }
 
-    pub fn dead_letters(&mut self, given_up: &GivenUp, deliveries_max: i16) {
-        for offset in given_up.first_offset..=given_up.last_offset {
+    pub fn dead_letters(&mut self, undeliverable: &UndeliverableRange, deliveries_max: i16) {
+        for offset in undeliverable.first_offset..=undeliverable.last_offset {
             let seen = self.seen.entry(offset).or_default();
-            assert!(seen.is_judged || seen.count == deliveries_max, "{offset} is given up early");
+            assert!(seen.is_settled || seen.count == deliveries_max, "{offset} is given up early");
             seen.has_dead_letter = true;
         }
     }
 
-    pub fn is_final(&mut self, first: i64, last: i64) {
+    pub fn mark_final(&mut self, first: i64, last: i64) {
         self.seen.range_mut(first..=last).for_each(|(_, seen)| seen.is_final = true);
     }
 
@@ -99,7 +99,7 @@ impl Records {
                 if limits.has_dead_letters {
                     seen.is_accepted || seen.has_dead_letter
                 } else {
-                    seen.is_judged || seen.count == limits.deliveries_max
+                    seen.is_settled || seen.count == limits.deliveries_max
                 }
             });
             assert!(is_done || !log.has_record(offset), "{offset} is lost");

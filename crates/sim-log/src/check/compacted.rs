@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 use crate::batches::{Batch, Record};
-use crate::history::{Cleaning, History, Range, Sent};
+use crate::history::{CleanerRun, History, TransactionRange, SentBatch};
 
 /// Facts about the compactions of a log.
 pub struct Evidence<'a> {
@@ -14,8 +14,8 @@ pub struct Evidence<'a> {
     pub cleaned_to: i64,
     /// The end offset of all segments that the cleaner has read.
     pub seen_to: i64,
-    cleanings: &'a [Cleaning],
-    aborted: Vec<Range>,
+    cleaner_runs: &'a [CleanerRun],
+    aborted: Vec<TransactionRange>,
     /// For each key, the offset of the latest record that the cleaner may have seen.
     last_by_key: BTreeMap<&'a [u8], i64>,
     delete_retention_ms: i64,
@@ -26,22 +26,22 @@ impl<'a> Evidence<'a> {
     pub fn new(history: &'a History, delete_retention_ms: i64) -> Evidence<'a> {
         let cleaned_to = history.cleaned_to();
         let aborted = history.aborted();
-        let seen_to = history.cleanings.iter().map(|cleaning| cleaning.seen_to).max().unwrap_or(0);
+        let seen_to = history.cleaner_runs.iter().map(|cleaning| cleaning.seen_to).max().unwrap_or(0);
         let mut last_by_key = BTreeMap::new();
         let is_data =
             |batch: &Batch| batch.commits.is_none() && !is_in_transactions(batch, &aborted);
-        for Sent { batch, .. } in history.sent.iter().filter(|sent| is_data(&sent.batch)) {
+        for SentBatch { batch, .. } in history.sent.iter().filter(|sent| is_data(&sent.batch)) {
             for record in batch.records.iter().filter(|record| record.offset < seen_to) {
                 last_by_key.insert(record.key.as_deref().unwrap_or_default(), record.offset);
             }
         }
-        let cleanings = &history.cleanings;
-        Evidence { cleaned_to, seen_to, cleanings, aborted, last_by_key, delete_retention_ms }
+        let cleaner_runs = &history.cleaner_runs;
+        Evidence { cleaned_to, seen_to, cleaner_runs, aborted, last_by_key, delete_retention_ms }
     }
 
     /// Compares what remains of a batch, if anything, with the batch that was sent.
-    pub fn check_batch(&self, sent: &Sent, found: Option<&Batch>) -> Result<(), String> {
-        let Sent { batch, gone, .. } = sent;
+    pub fn check_batch(&self, sent: &SentBatch, found: Option<&Batch>) -> Result<(), String> {
+        let SentBatch { batch, removed, .. } = sent;
         let left: &[Record] = found.map_or(&[], |found| &found.records);
         if let Some(found) = found {
             // A marker's type is lost when its record is removed.
@@ -55,12 +55,12 @@ impl<'a> Evidence<'a> {
                 if !originals.any(|original| original == record) {
                     return Err(format!("{record:?} is not among {batch:?}"));
                 }
-                if gone.contains(&record.offset) {
+                if removed.contains(&record.offset) {
                     return Err(format!("{record:?} is back, which the cleaner took"));
                 }
             }
         }
-        let lacks = |record: &&Record| !left.contains(record) && !gone.contains(&record.offset);
+        let lacks = |record: &&Record| !left.contains(record) && !removed.contains(&record.offset);
         for record in batch.records.iter().filter(lacks) {
             if !self.may_be_gone(batch, record) {
                 return Err(format!(
@@ -94,14 +94,14 @@ impl<'a> Evidence<'a> {
     /// `delete.retention.ms` after the first. The first run reads whole segments, so it can set the
     /// horizon beyond the offset that it cleaned to.
     fn horizon_has_passed(&self, offset: i64) -> bool {
-        let Some((first, later)) = self.cleanings.split_first() else { return false };
+        let Some((first, later)) = self.cleaner_runs.split_first() else { return false };
         let horizon = first.now_ms.saturating_add(self.delete_retention_ms);
         later.iter().any(|later| later.to > offset && later.now_ms >= horizon)
     }
 }
 
 /// Returns whether the batch belongs to an aborted transaction.
-pub fn is_in_transactions(batch: &Batch, aborted: &[Range]) -> bool {
+pub fn is_in_transactions(batch: &Batch, aborted: &[TransactionRange]) -> bool {
     let Some(producer) = batch.producer.filter(|_| batch.is_transactional) else { return false };
     aborted.iter().any(|range| {
         range.producer_id == producer.id
@@ -122,7 +122,7 @@ pub fn last_write_per_key(
         .iter()
         .filter(|batch| batch.commits.is_none() && !is_in_transactions(batch, &aborted));
     for batch in data {
-        let cleaned = history.log_start_furthest..cleaned_to;
+        let cleaned = history.log_start_max..cleaned_to;
         for record in batch.records.iter().filter(|record| cleaned.contains(&record.offset)) {
             let key = record.key.as_deref().unwrap_or_default();
             if let Some(earlier) = seen.insert(key, record.offset) {

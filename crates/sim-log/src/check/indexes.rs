@@ -1,6 +1,6 @@
 //! Checks that lookups by offset, timestamp and leader epoch match a linear scan of the batches.
 use ottla_log::{Isolation, Log, ReadOptions};
-use ottla_sim::Dice;
+use ottla_sim::SimRng;
 
 use crate::batches::{Batch, Record, decode_all};
 use crate::history::History;
@@ -8,22 +8,22 @@ use crate::history::History;
 const PROBES: usize = 4;
 
 /// Compares a few random lookups with a scan of `found`.
-pub fn check(log: &Log, history: &History, found: &[Batch], dice: &Dice) -> Result<(), String> {
-    check_offsets(log, found, dice)?;
-    check_times(log, found, dice)?;
-    let known_from = history.log_start_furthest;
+pub fn check(log: &Log, history: &History, found: &[Batch], rng: &SimRng) -> Result<(), String> {
+    check_offsets(log, found, rng)?;
+    check_times(log, found, rng)?;
+    let known_from = history.log_start_max;
     let known = found.iter().position(|batch| batch.last_offset >= known_from);
     check_epochs(log, &found[known.unwrap_or(found.len())..], known_from)
 }
 
-fn check_offsets(log: &Log, found: &[Batch], dice: &Dice) -> Result<(), String> {
+fn check_offsets(log: &Log, found: &[Batch], rng: &SimRng) -> Result<(), String> {
     let start = log.log_start_offset();
     let end = log.log_end_offset();
     if start == end {
         return Ok(());
     }
     for _ in 0..PROBES {
-        let start_offset = dice.between(start, end);
+        let start_offset = rng.between(start, end);
         let options = ReadOptions {
             start_offset,
             max_bytes: 1,
@@ -41,7 +41,7 @@ fn check_offsets(log: &Log, found: &[Batch], dice: &Dice) -> Result<(), String> 
     Ok(())
 }
 
-fn check_times(log: &Log, found: &[Batch], dice: &Dice) -> Result<(), String> {
+fn check_times(log: &Log, found: &[Batch], rng: &SimRng) -> Result<(), String> {
     let start = log.log_start_offset();
     let records: Vec<&Record> = found
         .iter()
@@ -53,16 +53,16 @@ fn check_times(log: &Log, found: &[Batch], dice: &Dice) -> Result<(), String> {
     }
     for _ in 0..PROBES {
         let timestamp =
-            records[dice.below(records.len() as u64) as usize].timestamp + dice.pick(&[-1, 0, 1]);
+            records[rng.below(records.len() as u64) as usize].timestamp + rng.pick(&[-1, 0, 1]);
         let expected = records
             .iter()
             .find(|record| record.timestamp >= timestamp)
             .map(|record| (record.offset, record.timestamp));
-        let answer = log.offset_for_timestamp(timestamp).map_err(|error| error.to_string())?;
-        let answer = answer.map(|answer| (answer.offset, answer.timestamp));
-        if answer != expected {
+        let result = log.offset_for_timestamp(timestamp).map_err(|error| error.to_string())?;
+        let result = result.map(|result| (result.offset, result.timestamp));
+        if result != expected {
             return Err(format!(
-                "for time {timestamp} the index finds {answer:?}, not {expected:?}"
+                "for time {timestamp} the index finds {result:?}, not {expected:?}"
             ));
         }
     }

@@ -11,7 +11,7 @@ mod producers;
 mod survivors;
 
 use ottla_log::Log;
-use ottla_sim::Dice;
+use ottla_sim::SimRng;
 
 use crate::batches::{Batch, read_all};
 use crate::history::History;
@@ -20,13 +20,13 @@ pub use compacted::{Evidence, last_write_per_key};
 
 /// The guarantees that a log must meet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Promise {
+pub struct Guarantees {
     /// The offset up to which all records must be present.
     pub end: i64,
     /// Whether the node has stayed up, in which case the log must match the history exactly.
     pub is_alive: bool,
     /// Whether directory operations become durable in the order in which they were made.
-    pub names_in_order: bool,
+    pub ordered_directory_ops: bool,
     /// Current time.
     pub now_ms: i64,
 }
@@ -36,19 +36,19 @@ pub struct Promise {
 pub fn check(
     log: &Log,
     history: &mut History,
-    promise: Promise,
-    dice: &Dice,
+    guarantees: Guarantees,
+    rng: &SimRng,
 ) -> Result<Vec<Batch>, String> {
-    let found = read_all(log, dice.pick(&[1, 500, 1 << 20]))?;
-    let lost = survivors::check(log, history, &found, promise)?;
+    let found = read_all(log, rng.pick(&[1, 500, 1 << 20]))?;
+    let lost = survivors::check(log, history, &found, guarantees)?;
     history.has_holes |= !lost.is_empty();
     history.sent.retain(|sent| !lost.contains(&sent.batch.base_offset));
-    history.settle(log.log_start_offset(), log.log_end_offset());
-    history.keep_cleaned(&found);
-    if !promise.is_alive {
-        history.doubt_hidden(promise.end);
+    history.adopt_offsets(log.log_start_offset(), log.log_end_offset());
+    history.mark_compacted(&found);
+    if !guarantees.is_alive {
+        history.mark_hidden_as_uncertain(guarantees.end);
     }
-    indexes::check(log, history, &found, dice)?;
-    producers::check(log, history, &found, promise.now_ms)?;
+    indexes::check(log, history, &found, rng)?;
+    producers::check(log, history, &found, guarantees.now_ms)?;
     Ok(found)
 }

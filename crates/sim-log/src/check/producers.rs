@@ -6,7 +6,7 @@ use ottla_log::{Isolation, Log, ReadOptions};
 
 use super::compacted::is_in_transactions;
 use crate::batches::{Batch, decode_all};
-use crate::history::{Client, History, Range};
+use crate::history::{ProducerState, History, TransactionRange};
 
 /// Checks the log's producer state and committed reads against the history.
 pub fn check(log: &Log, history: &History, found: &[Batch], now_ms: i64) -> Result<(), String> {
@@ -17,7 +17,7 @@ pub fn check(log: &Log, history: &History, found: &[Batch], now_ms: i64) -> Resu
 fn check_sequences(log: &Log, history: &History, now_ms: i64) -> Result<(), String> {
     // As in Kafka, state from before this offset was dropped with its records, even if a crash has
     // restored the records.
-    let start = history.log_start_furthest;
+    let start = history.log_start_max;
     let all = history.clients(0);
     let recent = history.clients(start);
     let active = log.active_producers();
@@ -40,7 +40,7 @@ fn check_sequences(log: &Log, history: &History, now_ms: i64) -> Result<(), Stri
     }
     let expiration_ms = log.config().producer_id_expiration_ms;
     let is_alive =
-        |known: &Client| known.last.is_some() && !known.has_expired(now_ms, expiration_ms);
+        |known: &ProducerState| known.last.is_some() && !known.has_expired(now_ms, expiration_ms);
     for (producer_id, known) in recent.iter().filter(|(_, known)| is_alive(known)) {
         if !active.iter().any(|producer| producer.producer_id == *producer_id) {
             return Err(format!("producer {producer_id} is forgotten: {known:?}"));
@@ -60,10 +60,10 @@ fn check_sequences(log: &Log, history: &History, now_ms: i64) -> Result<(), Stri
 
 /// Reads with `read_committed`, filtering as consumers do.
 fn check_committed(log: &Log, history: &History, found: &[Batch]) -> Result<(), String> {
-    let start = history.log_start_furthest;
+    let start = history.log_start_max;
     let bound = log.last_stable_offset();
     let aborted = history.aborted();
-    let forgotten: Vec<Range> =
+    let forgotten: Vec<TransactionRange> =
         history.transactions().into_iter().filter(|range| range.first_offset < start).collect();
     let is_known =
         |batch: &Batch| batch.base_offset >= start && !is_in_transactions(batch, &forgotten);

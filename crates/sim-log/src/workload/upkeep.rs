@@ -2,11 +2,11 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use ottla_log::{CleanerMemory, CleanupPolicy, Durability, FullSpeed, Log, LogConfig};
+use ottla_log::{CleanerMemory, CleanupPolicy, Durability, Unthrottled, Log, LogConfig};
 
 use crate::batches::read_all;
 use crate::check::last_write_per_key;
-use crate::history::Cleaning;
+use crate::history::CleanerRun;
 use crate::simulation::{Interruption, Partition, Simulation};
 
 impl Simulation {
@@ -19,13 +19,13 @@ impl Simulation {
             Ok(None) => return Ok(()),
             Err(error) => return Err(self.fault("preparing a flush", &error)),
         };
-        let between = match self.dice.below(12) {
+        let between = match self.rng.below(12) {
             0 => self.truncate(index),
             1 => self.roll(index),
             2 | 3 => self.produce(index),
             _ => Ok(()),
         };
-        if matches!(between, Err(Interruption::Wrong(_))) {
+        if matches!(between, Err(Interruption::Violation(_))) {
             return between;
         }
         let outcome = prepared.run();
@@ -40,7 +40,7 @@ impl Simulation {
     }
 
     /// Flushes a log without interleaved operations.
-    pub(super) fn flush_alone(&mut self, index: usize) -> Result<(), Interruption> {
+    pub(super) fn flush_uninterrupted(&mut self, index: usize) -> Result<(), Interruption> {
         let now_ms = self.now_ms;
         let (log, history) = self.open(index)?;
         match log.flush(now_ms) {
@@ -57,17 +57,17 @@ impl Simulation {
         let now_ms = self.now_ms;
         let (log, _) = self.open(index)?;
         let config = log.config();
-        if !log.flush_is_due(now_ms)
+        if !log.is_flush_due(now_ms)
             || (config.flush_messages, config.flush_ms) == (i64::MAX, i64::MAX)
         {
             return Ok(());
         }
-        self.flush_alone(index)
+        self.flush_uninterrupted(index)
     }
 
     /// Tries to resume a log that ran out of disk space, sometimes after freeing space.
     pub(super) fn resume(&mut self, index: usize) -> Result<(), Interruption> {
-        if self.dice.one_in(3) {
+        if self.rng.one_in(3) {
             self.free_disk();
         }
         let now_ms = self.now_ms;
@@ -77,8 +77,8 @@ impl Simulation {
                 history.failed.clear();
                 history.became_durable(log);
                 self.report.resumptions += 1;
-                self.tell(|| "  takes writes again".to_owned());
-                self.look(index)
+                self.trace(|| "  takes writes again".to_owned());
+                self.check_open_log(index)
             }
             Ok(false) => Ok(()),
             Err(error) => Err(self.fault("looking for room", &error)),
@@ -94,23 +94,23 @@ impl Simulation {
     /// Truncates the log as a follower would, either partially or fully.
     pub(super) fn truncate(&mut self, index: usize) -> Result<(), Interruption> {
         let now_ms = self.now_ms;
-        let starts_over = self.scenario.names_in_order && self.dice.one_in(12);
+        let is_full_truncation = self.scenario.ordered_directory_ops && self.rng.one_in(12);
         let (log, history) = self.open(index)?;
-        if starts_over {
+        if is_full_truncation {
             let offset = history.end + 5;
-            history.starting_over = Some(offset);
+            history.full_truncation_offset = Some(offset);
             let outcome = log
                 .truncate_fully_and_start_at(offset, now_ms)
                 .map_err(|error| self.fault("starting over", &error));
-            self.cut_is_kept(index, outcome)?;
-            self.partitions[index].history.start_over(offset);
+            self.persist_truncation(index, outcome)?;
+            self.partitions[index].history.truncate_fully(offset);
             return Ok(());
         }
         let mut bases = history.sent.iter().rev().take(4).map(|sent| sent.batch.base_offset);
         let Some(offset) = bases.rfind(|base| *base >= history.committed) else {
             return Ok(());
         };
-        self.tell(|| format!("  truncated to {offset}"));
+        self.trace(|| format!("  truncated to {offset}"));
         let (log, history) = self.open(index)?;
         history.synced = history.synced.min(offset);
         let later = history.sent.iter_mut().filter(|sent| sent.batch.base_offset >= offset);
@@ -119,15 +119,15 @@ impl Simulation {
             .truncate_to(offset, now_ms)
             .map(drop)
             .map_err(|error| self.fault("truncating", &error));
-        self.cut_is_kept(index, outcome)?;
-        self.partitions[index].history.cut(offset);
+        self.persist_truncation(index, outcome)?;
+        self.partitions[index].history.truncate(offset);
         Ok(())
     }
 
     /// Makes a truncation durable. A crash can undo a truncation until it is complete and recorded
     /// in the write-ahead log, which happens before any record that replaces the truncated ones is
     /// acknowledged.
-    fn cut_is_kept(
+    fn persist_truncation(
         &mut self,
         index: usize,
         outcome: Result<(), Interruption>,
@@ -142,7 +142,7 @@ impl Simulation {
     /// Frees space if the disk is full, because a truncation is only synced once there is space.
     fn sync_truncation(&mut self, index: usize) -> Result<(), Interruption> {
         let (log, _) = self.open(index)?;
-        if !log.is_out_of_room() {
+        if !log.is_disk_full() {
             return Ok(());
         }
         self.free_disk();
@@ -162,11 +162,11 @@ impl Simulation {
     /// Advances the log start offset, as DeleteRecords does.
     pub(super) fn delete_records(&mut self, index: usize) -> Result<(), Interruption> {
         let Some(log) = &self.partitions[index].log else { return Err(Interruption::Fault) };
-        if !self.scenario.names_in_order {
+        if !self.scenario.ordered_directory_ops {
             return Ok(());
         }
-        let offset = self.dice.between(log.log_start_offset(), log.high_watermark() + 1);
-        self.tell(|| format!("  deleted to {offset}"));
+        let offset = self.rng.between(log.log_start_offset(), log.high_watermark() + 1);
+        self.trace(|| format!("  deleted to {offset}"));
         let (log, history) = self.open(index)?;
         history.delete_before(offset);
         match log.increment_log_start_offset(offset) {
@@ -176,7 +176,7 @@ impl Simulation {
     }
 
     /// Applies retention, and removes the files of previously deleted segments.
-    pub(super) fn retain(&mut self, index: usize) -> Result<(), Interruption> {
+    pub(super) fn apply_retention(&mut self, index: usize) -> Result<(), Interruption> {
         let now_ms = self.now_ms;
         let (log, history) = self.open(index)?;
         let policy = log.config().cleanup_policy;
@@ -191,9 +191,9 @@ impl Simulation {
         let moved = history.log_start > before;
         let removed = outcome.and_then(|_| log.remove_deleted_files(now_ms));
         removed.map_err(|error| self.fault("retention", &error))?;
-        self.tell(|| format!("  retained, moved: {moved}"));
+        self.trace(|| format!("  retained, moved: {moved}"));
         if moved && !policy.delete {
-            return Err(Interruption::Wrong(format!("retention deletes in spite of {policy:?}")));
+            return Err(Interruption::Violation(format!("retention deletes in spite of {policy:?}")));
         }
         Ok(())
     }
@@ -204,9 +204,9 @@ impl Simulation {
         let name = self.partitions[index].name.clone();
         let cleaned_to = self.cleaned.get(&name).copied();
         let memory = CleanerMemory {
-            dedupe_bytes: self.dice.pick(&[24 * 4, 24 * 100]),
+            dedupe_bytes: self.rng.pick(&[24 * 4, 24 * 100]),
             load_factor: 1.0,
-            io_bytes: self.dice.pick(&[1, 512]),
+            io_bytes: self.rng.pick(&[1, 512]),
         };
         let (log, _) = self.open(index)?;
         let plan = match log.plan_compaction(cleaned_to, now_ms) {
@@ -219,24 +219,24 @@ impl Simulation {
         let (log, history) = self.open(index)?;
         // Any work that the cleaner completes before a crash takes effect.
         let seen_to = log.recovery_point();
-        history.cleanings.push(Cleaning { to: seen_to, seen_to, now_ms });
-        let cleaned = match plan.run(&memory, now_ms, &FullSpeed) {
+        history.cleaner_runs.push(CleanerRun { to: seen_to, seen_to, now_ms });
+        let cleaned = match plan.run(&memory, now_ms, &Unthrottled) {
             Ok(cleaned) => cleaned,
             Err(error) => return Err(self.fault("compacting", &error)),
         };
         let to = cleaned.cleaned_to();
-        self.tell(|| format!("  cleaned to {to}"));
+        self.trace(|| format!("  cleaned to {to}"));
         let (_, history) = self.open(index)?;
-        if let Some(last) = history.cleanings.last_mut() {
+        if let Some(last) = history.cleaner_runs.last_mut() {
             last.to = to;
         }
-        let between = match self.dice.below(12) {
+        let between = match self.rng.below(12) {
             0 => self.truncate(index),
-            1 => self.retain(index),
+            1 => self.apply_retention(index),
             2 | 3 => self.produce(index),
             _ => Ok(()),
         };
-        if matches!(between, Err(Interruption::Wrong(_))) {
+        if matches!(between, Err(Interruption::Violation(_))) {
             return between;
         }
         let (log, _) = self.open(index)?;
@@ -248,7 +248,7 @@ impl Simulation {
     }
 
     fn compacted(&mut self, index: usize, to: i64) -> Result<(), Interruption> {
-        self.report.cleanings += 1;
+        self.report.cleaner_runs += 1;
         let name = self.partitions[index].name.clone();
         self.open(index)?;
         let checked = self.without_faults(|simulation| {
@@ -256,19 +256,19 @@ impl Simulation {
             let Some(log) = log else { return Ok(()) };
             last_write_per_key(history, &read_all(log, 1 << 20)?, to)
         });
-        checked.map_err(|wrong| Interruption::Wrong(format!("{name}: {wrong}")))?;
+        checked.map_err(|violation| Interruption::Violation(format!("{name}: {violation}")))?;
         let Some(directory) = &self.directory else { return Err(Interruption::Fault) };
         let mut cleaned = self.cleaned.clone();
         cleaned.insert(name, to);
         let written = directory.checkpoint_cleaned_offsets(&cleaned);
         written.map_err(|error| self.fault("writing how far is cleaned", &error))?;
         self.cleaned = cleaned;
-        if self.dice.one_in(2) { self.look(index) } else { Ok(()) }
+        if self.rng.one_in(2) { self.check_open_log(index) } else { Ok(()) }
     }
 
     /// Starts a new leader epoch.
     pub(super) fn lead(&mut self, index: usize) -> Result<(), Interruption> {
-        let more = self.dice.between(1, 4) as i32;
+        let more = self.rng.between(1, 4) as i32;
         let (log, history) = self.open(index)?;
         history.leader_epoch.0 += more;
         let assigned = log.assign_epoch_start(history.leader_epoch);
@@ -290,11 +290,11 @@ impl Simulation {
             let logs = self.partitions.iter().filter_map(|partition| partition.log.as_ref());
             logs.filter_map(|log| Some((log.partition().clone(), offset(log)?))).collect()
         };
-        let written = match self.dice.below(4) {
+        let written = match self.rng.below(4) {
             0 => return self.checkpoint_recovery_points(),
             3 => directory
-                .journal()
-                .map_or(Ok(()), |journal| Ok(journal.resume_if_space_available().map(drop)?)),
+                .wal()
+                .map_or(Ok(()), |wal| Ok(wal.resume_if_space_available().map(drop)?)),
             1 => directory.checkpoint_high_watermarks(&offsets(|log| Some(log.high_watermark()))),
             _ => {
                 let starts = offsets(|log| {
@@ -304,8 +304,8 @@ impl Simulation {
                 for partition in &mut self.partitions {
                     // The first segment's base offset is only as durable as the directory entries.
                     let kept = starts.get(&partition.name).copied().unwrap_or(0);
-                    let known = partition.history.log_start_kept;
-                    partition.history.log_start_kept =
+                    let known = partition.history.durable_log_start;
+                    partition.history.durable_log_start =
                         if written.is_ok() { kept } else { known.min(kept) };
                 }
                 written
@@ -327,15 +327,15 @@ impl Simulation {
         let Partition { config, history, name, .. } = &self.partitions[index];
         // The policy does not change between a compaction and its checkpoint.
         let cleaned_to = self.cleaned.get(name).copied().unwrap_or(0);
-        let is_written_down = history.cleaned_to() <= cleaned_to && !history.has_holes;
+        let is_checkpointed = history.cleaned_to() <= cleaned_to && !history.has_holes;
         let mut config = LogConfig::clone(config);
-        config.segment_bytes = self.dice.pick(&[900, 2_000, 9_000]);
-        if self.scenario.names_in_order && is_written_down && self.dice.one_in(3) {
+        config.segment_bytes = self.rng.pick(&[900, 2_000, 9_000]);
+        if self.scenario.ordered_directory_ops && is_checkpointed && self.rng.one_in(3) {
             let CleanupPolicy { delete, compact } = config.cleanup_policy;
             config.cleanup_policy = CleanupPolicy { delete: compact, compact: delete };
         }
-        if self.scenario.durability == Durability::Fsync && self.dice.one_in(3) {
-            config.durability = self.dice.pick(&[Durability::Fsync, Durability::Os]);
+        if self.scenario.durability == Durability::Fsync && self.rng.one_in(3) {
+            config.durability = self.rng.pick(&[Durability::Fsync, Durability::Os]);
         }
         let config = Arc::new(config);
         self.partitions[index].config = Arc::clone(&config);

@@ -9,9 +9,9 @@ use ottla_client::TopicPartition;
 use ottla_http_client::authority;
 use ottla_sql::json::Json;
 
-use super::json;
-use crate::error::{BAD_REQUEST, Refusal};
-use crate::json::{number, object, text, texts};
+use super::json_response;
+use crate::error::{BAD_REQUEST, ApiError};
+use crate::json::{number, object, text, strings};
 use crate::neighbours;
 use crate::server::Server;
 
@@ -55,17 +55,17 @@ pub(crate) async fn host_store_lags(server: &Server) -> Json {
 }
 
 pub(super) async fn status(server: &Arc<Server>) -> Json {
-    let own = server.config.setting("application.server").to_owned();
-    let mut queries = BTreeMap::from([(own.clone(), Vec::new())]);
+    let local_address = server.config.setting("application.server").to_owned();
+    let mut queries = BTreeMap::from([(local_address.clone(), Vec::new())]);
     for running in server.queries() {
         let Some(streams) = running.streams() else { continue };
         // The other servers are unknown until the first assignment.
         for client in streams.metadata_for_all_streams_clients().unwrap_or_default() {
             let address = authority(&client.host_info.host, client.host_info.port);
             let tasks = object([
-                ("activeStores", texts(&client.state_store_names)),
+                ("activeStores", strings(&client.state_store_names)),
                 ("activePartitions", partitions(&client.topic_partitions)),
-                ("standByStores", texts(&client.standby_state_store_names)),
+                ("standByStores", strings(&client.standby_state_store_names)),
                 ("standByPartitions", partitions(&client.standby_topic_partitions)),
             ]);
             queries.entry(address).or_default().push((running.query.id.clone(), tasks));
@@ -74,17 +74,17 @@ pub(super) async fn status(server: &Arc<Server>) -> Json {
     let now = server.admin.cluster().now_ms();
     let mut hosts = Vec::new();
     for (address, queries) in queries {
-        let is_own = address == own;
-        let report = server.neighbours.report(&address);
+        let is_local = address == local_address;
+        let report = server.peers.report(&address);
         let lags = match report.lags {
-            _ if is_own => host_store_lags(server).await,
+            _ if is_local => host_store_lags(server).await,
             Some(lags) => lags,
             None => {
                 object([("stateStoreLags", Json::Object(Vec::new())), ("updateTimeMs", number(0))])
             }
         };
         let seen = match report.heartbeat_ms {
-            _ if is_own || !neighbours::has_heartbeats(server) => now,
+            _ if is_local || !neighbours::has_heartbeats(server) => now,
             seen => seen.unwrap_or_default(),
         };
         let status = object([
@@ -99,9 +99,9 @@ pub(super) async fn status(server: &Arc<Server>) -> Json {
 }
 
 /// Handles a heartbeat or lag report from another server.
-pub(super) fn note(server: &Arc<Server>, path: &str, body: &Json) -> Result<Response, Refusal> {
-    if !server.neighbours.note(path, body, server.admin.cluster().now_ms()) {
-        return Err(Refusal::new(BAD_REQUEST, "The message does not identify a server"));
+pub(super) fn handle_report(server: &Arc<Server>, path: &str, body: &Json) -> Result<Response, ApiError> {
+    if !server.peers.record(path, body, server.admin.cluster().now_ms()) {
+        return Err(ApiError::new(BAD_REQUEST, "The message does not identify a server"));
     }
-    Ok(json(200, &object([("ok", Json::Boolean(true))])))
+    Ok(json_response(200, &object([("ok", Json::Boolean(true))])))
 }

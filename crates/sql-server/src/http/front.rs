@@ -8,10 +8,10 @@ use axum::extract::Request;
 use axum::http::StatusCode;
 use axum::http::header::WWW_AUTHENTICATE;
 use axum::response::Response;
-use ottla_http_server::{Denied, Foreign, Gate};
+use ottla_http_server::{AccessError, CrossSite, Gate};
 
-use super::{App, refused, routes};
-use crate::error::{FORBIDDEN, Refusal, UNAUTHORIZED};
+use super::{App, error_response, routes};
+use crate::error::{FORBIDDEN, ApiError, UNAUTHORIZED};
 
 /// Creates the router for a listener.
 pub(super) fn router(app: Arc<App>, gate: Gate) -> Router {
@@ -19,26 +19,26 @@ pub(super) fn router(app: Arc<App>, gate: Gate) -> Router {
         let app = Arc::clone(&app);
         let gate = gate.clone();
         async move {
-            let is_question = gate.is_question(&request);
-            let answer = |request| respond(app, request, is_question);
-            gate.pass(request, |foreign| refused(&refusal(foreign)), answer).await
+            let is_preflight = gate.is_preflight(&request);
+            let handle = |request| respond(app, request, is_preflight);
+            gate.handle(request, |foreign| error_response(&cross_origin_error(foreign)), handle).await
         }
     };
     Router::new().fallback(handler)
 }
 
-async fn respond(app: Arc<App>, request: Request, is_question: bool) -> Response {
-    if is_question {
+async fn respond(app: Arc<App>, request: Request, is_preflight: bool) -> Response {
+    if is_preflight {
         let mut response = Response::new(Body::empty());
         *response.status_mut() = StatusCode::NO_CONTENT;
         return response;
     }
     let http = &app.config.http;
     match http.authenticate(&request) {
-        Ok(()) => routes::answer(&app, request).await.unwrap_or_else(|refusal| refused(&refusal)),
-        Err(Denied::Forbidden) => refused(&Refusal::new(FORBIDDEN, "Forbidden")),
-        Err(Denied::Unauthorized) => {
-            let mut response = refused(&Refusal::new(UNAUTHORIZED, "Unauthorized"));
+        Ok(()) => routes::route(&app, request).await.unwrap_or_else(|error| error_response(&error)),
+        Err(AccessError::Forbidden) => error_response(&ApiError::new(FORBIDDEN, "Forbidden")),
+        Err(AccessError::Unauthorized) => {
+            let mut response = error_response(&ApiError::new(UNAUTHORIZED, "Unauthorized"));
             let challenge = http.login.as_ref().map(|login| (WWW_AUTHENTICATE, login.challenge()));
             response.headers_mut().extend(challenge);
             response
@@ -47,17 +47,17 @@ async fn respond(app: Arc<App>, request: Request, is_question: bool) -> Response
 }
 
 /// Returns the error for a request that may be cross-origin.
-fn refusal(foreign: Foreign<'_>) -> Refusal {
+fn cross_origin_error(foreign: CrossSite<'_>) -> ApiError {
     let reason = match foreign {
-        Foreign::Unnamed => "Host is missing".to_owned(),
-        Foreign::Host(host) => format!("Host is {host}"),
-        Foreign::Origin(origin) => {
+        CrossSite::MissingHost => "Host is missing".to_owned(),
+        CrossSite::Host(host) => format!("Host is {host}"),
+        CrossSite::Origin(origin) => {
             let reason = format!(
                 "Cross-origin requests from {origin} are rejected: the origin is not listed in \
                  access.control.allow.origin"
             );
-            return Refusal::new(FORBIDDEN, reason);
+            return ApiError::new(FORBIDDEN, reason);
         }
     };
-    Refusal::new(FORBIDDEN, format!("This server accepts only local requests: {reason}"))
+    ApiError::new(FORBIDDEN, format!("This server accepts only local requests: {reason}"))
 }

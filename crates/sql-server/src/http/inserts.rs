@@ -23,18 +23,18 @@ use ottla_text_files::JsonPieces;
 use tokio::time::{Instant, timeout_at};
 
 use super::respond;
-use crate::error::{BAD_REQUEST, Refusal, SERVER_ERROR};
+use crate::error::{BAD_REQUEST, ApiError, SERVER_ERROR};
 use crate::json::{number, text};
-use crate::lines::Lines;
+use crate::lines::LineBuffer;
 use crate::server::Server;
 use crate::statements::Session;
 use crate::statements::insert::{self, InFlight};
 
 /// Reads lines from a streaming request body.
-struct Rows {
+struct LineReader {
     body: BodyDataStream,
     text: JsonPieces,
-    lines: Lines,
+    lines: LineBuffer,
     /// Covers the buffered bytes, and the lines that were returned last.
     charge: BodyCharge,
     /// The time at which the wait for the rest of a partial line began.
@@ -44,12 +44,12 @@ struct Rows {
     has_ended: bool,
 }
 
-impl Rows {
+impl LineReader {
     fn new(body: Body) -> Self {
         Self {
             body: body.into_data_stream(),
             text: JsonPieces::default(),
-            lines: Lines::default(),
+            lines: LineBuffer::default(),
             charge: BodyCharge::default(),
             line_started_at: None,
             deadline: None,
@@ -69,12 +69,12 @@ impl Rows {
             if self.has_ended {
                 return Ok(self.lines.rest().into_iter().collect());
             }
-            match self.next_piece().await.map_err(unreadable)? {
-                Some(piece) => {
-                    let text = self.text.add(&piece);
+            match self.next_chunk().await.map_err(body_error)? {
+                Some(chunk) => {
+                    let text = self.text.add(&chunk);
                     self.charge
                         .set(self.lines.buffered_bytes() + text.len())
-                        .map_err(unreadable)?;
+                        .map_err(body_error)?;
                     self.lines.add(&text)?;
                 }
                 None => {
@@ -86,10 +86,10 @@ impl Rows {
     }
 
     /// Waits for more of the body. A stream may be idle between lines, but a partial line has the time limit of a body.
-    async fn next_piece(&mut self) -> Result<Option<Bytes>, BodyError> {
+    async fn next_chunk(&mut self) -> Result<Option<Bytes>, BodyError> {
         let buffered = self.lines.buffered_bytes();
         self.charge.set(buffered)?;
-        let piece = if buffered == 0 {
+        let chunk = if buffered == 0 {
             self.line_started_at = None;
             self.body.next().await
         } else {
@@ -99,44 +99,44 @@ impl Rows {
             timeout_at(deadline, self.body.next()).await.map_err(|_| BodyError::Stalled)?
         };
         self.deadline = None;
-        piece.transpose().map_err(|_| BodyError::Broken)
+        chunk.transpose().map_err(|_| BodyError::Broken)
     }
 }
 
-fn unreadable(error: BodyError) -> String {
+fn body_error(error: BodyError) -> String {
     format!("The body cannot be read: {error}")
 }
 
-pub(super) async fn run(server: &Arc<Server>, request: Request) -> Result<Response, Refusal> {
-    let mut rows = Rows::new(request.into_body());
-    let refused = |problem: String| Refusal::new(BAD_REQUEST, problem);
-    let first = rows.next(1).await.map_err(refused)?.pop().unwrap_or_default();
+pub(super) async fn run(server: &Arc<Server>, request: Request) -> Result<Response, ApiError> {
+    let mut rows = LineReader::new(request.into_body());
+    let bad_request = |error: String| ApiError::new(BAD_REQUEST, error);
+    let first = rows.next(1).await.map_err(bad_request)?.pop().unwrap_or_default();
     let first =
-        parse_line(&first).map_err(|error| refused(format!("Invalid JSON in request: {error}")))?;
+        parse_line(&first).map_err(|error| bad_request(format!("Invalid JSON in request: {error}")))?;
     let Some(target) = first.get("target").and_then(Json::as_str) else {
-        return Err(refused("The first line has no 'target' field".to_owned()));
+        return Err(bad_request("The first line has no 'target' field".to_owned()));
     };
-    let session = Session::read(&first, "properties", &server.config)?;
-    let target = name(target);
-    let known = server.known();
-    if !known.engine.catalog.sources.contains_key(&target) {
-        return Err(refused(format!("Cannot insert values into an unknown stream: {target}")));
+    let session = Session::from_request(&first, "properties", &server.config)?;
+    let target = normalize_identifier(target);
+    let metastore = server.metastore();
+    if !metastore.engine.catalog.sources.contains_key(&target) {
+        return Err(bad_request(format!("Cannot insert values into an unknown stream: {target}")));
     }
-    let settings = Arc::new(insert::settings_of(&known, &session));
-    let inserts = Inserts {
+    let settings = Arc::new(insert::effective_settings(&metastore, &session));
+    let inserts = InsertStream {
         server: Arc::clone(server),
         target: Arc::new(target),
         settings,
         rows,
-        is_read: false,
+        is_input_finished: false,
         in_flight: InFlight::default(),
-        answered: 0,
+        acked: 0,
     };
-    let answers = unfold(inserts, |mut inserts| async move {
-        let answers = inserts.answers().await?;
-        Some((Ok::<_, Infallible>(Bytes::from(answers)), inserts))
+    let acks = unfold(inserts, |mut inserts| async move {
+        let acks = inserts.next_acks().await?;
+        Some((Ok::<_, Infallible>(Bytes::from(acks)), inserts))
     });
-    Ok(respond(200, "application/vnd.ksqlapi.delimited.v1", Body::from_stream(answers)))
+    Ok(respond(200, "application/vnd.ksqlapi.delimited.v1", Body::from_stream(acks)))
 }
 
 fn parse_line(line: &[u8]) -> Result<Json, String> {
@@ -145,39 +145,39 @@ fn parse_line(line: &[u8]) -> Result<Json, String> {
 }
 
 /// An insert stream, which acknowledges rows in the order in which they arrive.
-struct Inserts {
+struct InsertStream {
     server: Arc<Server>,
     target: Arc<String>,
     settings: Arc<Settings>,
-    rows: Rows,
+    rows: LineReader,
     /// True once the last row was read.
-    is_read: bool,
+    is_input_finished: bool,
     in_flight: InFlight,
-    answered: u64,
+    acked: u64,
 }
 
-impl Inserts {
+impl InsertStream {
     /// Returns the next acknowledgments, or `None` after the last.
-    async fn answers(&mut self) -> Option<String> {
+    async fn next_acks(&mut self) -> Option<String> {
         loop {
-            let room = self.in_flight.room();
+            let capacity = self.in_flight.remaining_capacity();
             tokio::select! {
                 biased;
                 Some(outcome) = self.in_flight.next() => {
-                    let mut answers = self.answer(outcome);
+                    let mut answers = self.encode_ack(outcome);
                     while let Some(Some(outcome)) = self.in_flight.next().now_or_never() {
-                        answers += &self.answer(outcome);
+                        answers += &self.encode_ack(outcome);
                     }
                     return Some(answers);
                 }
-                rows = self.rows.next(room), if !self.is_read && room > 0 => match rows {
+                rows = self.rows.next(capacity), if !self.is_input_finished && capacity > 0 => match rows {
                     Ok(rows) if !rows.is_empty() => self.insert(rows).await,
-                    Ok(_) => self.is_read = true,
+                    Ok(_) => self.is_input_finished = true,
                     Err(problem) => {
                         // Tell the client, because the remaining rows will not be read.
-                        let refusal = Refusal::new(BAD_REQUEST, problem);
+                        let refusal = ApiError::new(BAD_REQUEST, problem);
                         self.in_flight.add(&self.server, Err(refusal)).await;
-                        self.is_read = true;
+                        self.is_input_finished = true;
                     }
                 },
                 else => return None,
@@ -185,40 +185,40 @@ impl Inserts {
         }
     }
 
-    fn answer(&mut self, outcome: Result<(), Refusal>) -> String {
+    fn encode_ack(&mut self, outcome: Result<(), ApiError>) -> String {
         let status = if outcome.is_ok() { "ok" } else { "error" };
-        let mut answer =
-            vec![("status".to_owned(), text(status)), ("seq".to_owned(), number(self.answered))];
-        self.answered += 1;
-        if let Err(refusal) = outcome {
-            answer.push(("error_code".to_owned(), number(refusal.code)));
-            answer.push(("message".to_owned(), text(refusal.message)));
+        let mut ack =
+            vec![("status".to_owned(), text(status)), ("seq".to_owned(), number(self.acked))];
+        self.acked += 1;
+        if let Err(error) = outcome {
+            ack.push(("error_code".to_owned(), number(error.code)));
+            ack.push(("message".to_owned(), text(error.message)));
         }
-        format!("{}\n", Json::Object(answer))
+        format!("{}\n", Json::Object(ack))
     }
 
     /// Starts producing the rows.
     async fn insert(&mut self, rows: Vec<Bytes>) {
-        let known = self.server.known();
+        let metastore = self.server.metastore();
         let settings = Arc::clone(&self.settings);
         let target = Arc::clone(&self.target);
         let count = rows.len();
         // Schema lookups may block.
         let make = move || -> Vec<_> {
-            rows.iter().map(|row| record(&known.engine, &settings, &target, row)).collect()
+            rows.iter().map(|row| record(&metastore.engine, &settings, &target, row)).collect()
         };
-        let made = tokio::task::spawn_blocking(make).await.unwrap_or_else(|error| {
-            let refusal = Refusal::new(SERVER_ERROR, format!("Error while inserting: {error}"));
-            vec![Err(refusal); count]
+        let records = tokio::task::spawn_blocking(make).await.unwrap_or_else(|error| {
+            let rejection = ApiError::new(SERVER_ERROR, format!("Error while inserting: {error}"));
+            vec![Err(rejection); count]
         });
-        for record in made {
+        for record in records {
             self.in_flight.add(&self.server, record).await;
         }
     }
 }
 
 /// Normalizes an identifier as the parser does: to uppercase, unless it is in backticks.
-fn name(written: &str) -> String {
+fn normalize_identifier(written: &str) -> String {
     match written.strip_prefix('`').and_then(|name| name.strip_suffix('`')) {
         Some(exact) => exact.replace("``", "`"),
         None => written.to_uppercase(),
@@ -231,20 +231,20 @@ fn record(
     settings: &Settings,
     target: &str,
     line: &[u8],
-) -> Result<InsertedRecord, Refusal> {
-    let refused = |problem: String| Refusal::new(BAD_REQUEST, problem);
+) -> Result<InsertedRecord, ApiError> {
+    let bad_request = |error: String| ApiError::new(BAD_REQUEST, error);
     let row = parse_line(line)
-        .map_err(|error| refused(format!("Invalid JSON in inserts stream: {error}")))?;
+        .map_err(|error| bad_request(format!("Invalid JSON in inserts stream: {error}")))?;
     let source = engine.catalog.sources.get(target);
     let mut columns = Vec::new();
     let mut values = Vec::new();
     for (column, value) in row.members() {
-        let column = name(column);
-        let known =
-            source.and_then(|source| source.columns.iter().find(|known| known.name == column));
-        let kind = known.map(|known| &known.kind);
+        let column = normalize_identifier(column);
+        let metastore =
+            source.and_then(|source| source.columns.iter().find(|metastore| metastore.name == column));
+        let kind = metastore.map(|metastore| &metastore.kind);
         if let Some(kind) = kind.filter(|kind| !fits(value, kind)) {
-            return Err(refused(format!(
+            return Err(bad_request(format!(
                 "Can't coerce a field of type class {} into type {kind}",
                 java_class(value)
             )));
@@ -252,8 +252,8 @@ fn record(
         values.push(expression(value, kind));
         columns.push(column);
     }
-    let record = engine.inserted(target, &columns, &values, settings);
-    record.map_err(|error| refused(error.message))
+    let record = engine.build_insert_record(target, &columns, &values, settings);
+    record.map_err(|error| bad_request(error.message))
 }
 
 /// Returns true if a JSON value can be converted to the type. Fractional numbers are not valid
@@ -266,7 +266,7 @@ fn fits(value: &Json, kind: &SqlType) -> bool {
         (Json::Number(_), SqlType::Double | SqlType::Decimal(..)) => true,
         (Json::String(text), SqlType::Decimal(..)) => Decimal::parse(text.trim()).is_some(),
         (Json::String(_), kind) => {
-            kind.is_time() || matches!(kind, SqlType::String | SqlType::Bytes)
+            kind.is_temporal() || matches!(kind, SqlType::String | SqlType::Bytes)
         }
         (Json::Array(elements), SqlType::Array(kind)) => {
             elements.iter().all(|element| fits(element, kind))
@@ -275,8 +275,8 @@ fn fits(value: &Json, kind: &SqlType) -> bool {
             members.iter().all(|(_, member)| fits(member, kind))
         }
         (Json::Object(members), SqlType::Struct(fields)) => members.iter().all(|(name, member)| {
-            let known = fields.iter().find(|(field, _)| field.eq_ignore_ascii_case(name));
-            known.is_none_or(|(_, kind)| fits(member, kind))
+            let metastore = fields.iter().find(|(field, _)| field.eq_ignore_ascii_case(name));
+            metastore.is_none_or(|(_, kind)| fits(member, kind))
         }),
         _ => false,
     }
@@ -311,8 +311,8 @@ fn expression(value: &Json, kind: Option<&SqlType>) -> Expr {
         }
         (Json::Boolean(value), _) => literal(Datum::Boolean(*value)),
         (Json::Number(number), _) => {
-            let whole = number.parse::<i64>().ok();
-            match (whole, whole.and_then(|whole| i32::try_from(whole).ok())) {
+            let integer = number.parse::<i64>().ok();
+            match (integer, integer.and_then(|integer| i32::try_from(integer).ok())) {
                 (_, Some(small)) => literal(Datum::Integer(small)),
                 (Some(large), None) => literal(Datum::Bigint(large)),
                 _ => match (number.contains(['e', 'E']), Decimal::parse(number)) {
@@ -323,7 +323,7 @@ fn expression(value: &Json, kind: Option<&SqlType>) -> Expr {
         }
         (Json::Integer(number), _) => literal(Datum::Bigint(*number)),
         (Json::Double(number), _) => literal(Datum::Double(*number)),
-        (Json::String(text), _) => literal(Datum::text(text)),
+        (Json::String(text), _) => literal(Datum::string(text)),
         (Json::Array(elements), kind) => {
             let element = match kind {
                 Some(SqlType::Array(element)) => Some(&**element),
@@ -335,7 +335,7 @@ fn expression(value: &Json, kind: Option<&SqlType>) -> Expr {
             members
                 .iter()
                 .map(|(key, value)| {
-                    (literal(Datum::text(key)), expression(value, Some(value_kind)))
+                    (literal(Datum::string(key)), expression(value, Some(value_kind)))
                 })
                 .collect(),
         ),
@@ -345,9 +345,9 @@ fn expression(value: &Json, kind: Option<&SqlType>) -> Expr {
                 _ => &[],
             };
             let member = |(field, value): &(String, Json)| {
-                let known = fields.iter().find(|(name, _)| name.eq_ignore_ascii_case(field));
-                let name = known.map_or(field, |(name, _)| name);
-                (name.clone(), expression(value, known.map(|(_, kind)| kind)))
+                let metastore = fields.iter().find(|(name, _)| name.eq_ignore_ascii_case(field));
+                let name = metastore.map_or(field, |(name, _)| name);
+                (name.clone(), expression(value, metastore.map(|(_, kind)| kind)))
             };
             Expr::Struct(members.iter().map(member).collect())
         }
@@ -364,9 +364,9 @@ mod tests {
     use super::*;
 
     /// Rows of a client that sends `text` and then stays silent.
-    fn unfinished(text: Bytes) -> Rows {
-        let pieces = stream::iter([Ok::<_, Infallible>(text)]).chain(stream::pending());
-        Rows::new(Body::from_stream(pieces))
+    fn unfinished(text: Bytes) -> LineReader {
+        let chunks = stream::iter([Ok::<_, Infallible>(text)]).chain(stream::pending());
+        LineReader::new(Body::from_stream(chunks))
     }
 
     #[tokio::test(start_paused = true)]
@@ -378,7 +378,7 @@ mod tests {
         let mut partial = unfinished(Bytes::from("{\"a\":1"));
         assert!(timeout(Duration::from_secs(20), partial.next(1)).await.is_err());
         let outcome = timeout(Duration::from_secs(20), partial.next(1)).await;
-        assert_eq!(outcome.ok(), Some(Err(unreadable(BodyError::Stalled))));
+        assert_eq!(outcome.ok(), Some(Err(body_error(BodyError::Stalled))));
     }
 
     #[tokio::test]
@@ -389,6 +389,6 @@ mod tests {
         let mut first = unfinished(text.clone());
         assert_eq!(first.next(1).now_or_never(), None);
         let mut second = unfinished(text);
-        assert_eq!(second.next(1).await, Err(unreadable(BodyError::Busy)));
+        assert_eq!(second.next(1).await, Err(body_error(BodyError::Busy)));
     }
 }

@@ -25,35 +25,35 @@ use axum::body::Body;
 use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::Response;
 use ottla_http_client::authority;
-use ottla_http_server::{Address, HttpListener, HttpServer, Pages};
+use ottla_http_server::{Address, HttpListener, HttpServer, OriginPolicy};
 use ottla_sql::json::Json;
 use ottla_streams::State;
 
 use crate::config::SqlConfig;
-use crate::error::{Refusal, SERVER_ERROR, StartError};
-use crate::persistent::Running;
+use crate::error::{ApiError, SERVER_ERROR, StartError};
+use crate::persistent::QueryHandle;
 use crate::server::Server;
-use crate::start::Start;
+use crate::start::Startup;
 
 const JSON: &str = "application/vnd.ksql.v1+json";
 
 /// State that all requests share.
 pub(crate) struct App {
     config: SqlConfig,
-    start: Arc<Start>,
+    start: Arc<Startup>,
 }
 
-type Boxed<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
+type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 
 impl App {
     async fn load(self: &Arc<Self>) -> Result<&Arc<Server>, StartError> {
         self.start.server(&self.config).await
     }
 
-    async fn server(self: &Arc<Self>) -> Result<&Arc<Server>, Refusal> {
+    async fn server(self: &Arc<Self>) -> Result<&Arc<Server>, ApiError> {
         self.load().await.map_err(|error| {
             tracing::error!("the SQL server cannot start: {error}");
-            Refusal::new(SERVER_ERROR, format!("The server cannot start: {error}"))
+            ApiError::new(SERVER_ERROR, format!("The server cannot start: {error}"))
         })
     }
 }
@@ -75,7 +75,7 @@ impl SqlServer {
     ///
     /// # Errors
     /// Fails if an address cannot be bound.
-    pub fn start(config: SqlConfig) -> Boxed<'static, Result<Self, StartError>> {
+    pub fn start(config: SqlConfig) -> BoxFuture<'static, Result<Self, StartError>> {
         Box::pin(Self::listen(config))
     }
 
@@ -92,9 +92,9 @@ impl SqlServer {
         }
         let addresses = listeners.iter().map(HttpListener::address).collect();
         advertise(&mut config, &listeners);
-        let app = Arc::new(App { config, start: Start::new() });
+        let app = Arc::new(App { config, start: Startup::new() });
         let serve = |listener: HttpListener| {
-            let gate = app.config.http.gate(&listener, Pages::OfThisMachine);
+            let gate = app.config.http.gate(&listener, OriginPolicy::SameHost);
             let app = Arc::clone(&app);
             HttpServer::start(listener, move || front::router(app, gate))
         };
@@ -111,7 +111,7 @@ impl SqlServer {
     ///
     /// # Errors
     /// Fails if the statements cannot be read.
-    pub fn load(&self) -> Boxed<'_, Result<(), StartError>> {
+    pub fn load(&self) -> BoxFuture<'_, Result<(), StartError>> {
         Box::pin(async { self.app.load().await.map(drop) })
     }
 
@@ -132,29 +132,29 @@ impl SqlServer {
     /// # Errors
     /// Fails if the stored statements cannot be read.
     pub async fn engine(&self) -> Result<ottla_sql::Engine, StartError> {
-        Ok(self.app.load().await?.known().engine.clone())
+        Ok(self.app.load().await?.metastore().engine.clone())
     }
 
     /// Returns the input topics of a persistent query.
-    pub fn topics_of(&self, query: &str) -> Vec<String> {
+    pub fn source_topics(&self, query: &str) -> Vec<String> {
         let query = self.app.start.get().and_then(|server| server.query(query));
         query.map(|query| query.query.source_topics.clone()).unwrap_or_default()
     }
 
     /// Returns the number of queries that are currently streaming rows to clients.
-    pub fn client_queries(&self) -> usize {
-        self.app.start.get().map_or(0, |server| server.selections.count())
+    pub fn client_query_count(&self) -> usize {
+        self.app.start.get().map_or(0, |server| server.client_queries.count())
     }
 
     /// Returns true if all of this server's persistent queries are in the running state.
     pub fn is_running(&self) -> bool {
-        let state = |running: &Arc<Running>| running.streams().map(|streams| streams.state());
+        let state = |running: &Arc<QueryHandle>| running.streams().map(|streams| streams.state());
         let Some(server) = self.app.start.get() else { return true };
         server.queries().iter().all(|running| state(running) == Some(State::Running))
     }
 
     /// Closes the listeners, then commits and stops this server's queries.
-    pub fn stop(self) -> Boxed<'static, ()> {
+    pub fn stop(self) -> BoxFuture<'static, ()> {
         Box::pin(async move {
             self.servers.iter().for_each(HttpServer::close);
             self.app.start.stop().await;
@@ -165,11 +165,11 @@ impl SqlServer {
 /// Sets the address to which other servers forward pull queries. Either all servers of a service
 /// use TLS or none does.
 fn advertise(config: &mut SqlConfig, listeners: &[HttpListener]) {
-    let given = config.setting("ksql.advertised.listener").to_owned();
+    let configured = config.setting("ksql.advertised.listener").to_owned();
     let bound = listeners.iter().find(|listener| !listener.address().ip().is_unspecified());
     let own = bound.map(|listener| (listener.is_secure(), listener.address().to_string()));
-    let given = Address::parse(&given).filter(|given| !given.authority.is_empty());
-    match given.map(|given| (given.is_secure, given.authority)).or(own) {
+    let configured = Address::parse(&configured).filter(|configured| !configured.authority.is_empty());
+    match configured.map(|configured| (configured.is_secure, configured.authority)).or(own) {
         Some((is_secure, address)) => {
             // Normalize the address, because it is compared with the addresses that other servers
             // report.
@@ -188,12 +188,12 @@ fn advertise(config: &mut SqlConfig, listeners: &[HttpListener]) {
 }
 
 /// Creates a JSON response.
-fn json(status: u16, body: &Json) -> Response {
+fn json_response(status: u16, body: &Json) -> Response {
     respond(status, JSON, Body::from(body.to_string()))
 }
 
-fn refused(refusal: &Refusal) -> Response {
-    json(refusal.status(), &refusal.json())
+fn error_response(error: &ApiError) -> Response {
+    json_response(error.status(), &error.to_json())
 }
 
 fn respond(status: u16, content: &'static str, body: Body) -> Response {

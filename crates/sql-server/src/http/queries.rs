@@ -10,16 +10,16 @@ use bytes::Bytes;
 use futures_util::stream::unfold;
 
 use super::respond;
-use crate::error::Refusal;
-use crate::select::output::{Encoder, Style};
-use crate::select::{self, Answer, Item, Rows, Selected};
+use crate::error::ApiError;
+use crate::select::output::{Encoder, ResponseFormat};
+use crate::select::{self, QueryResult, ResultItem, RowStream, QueryOutput};
 use crate::server::Server;
 use crate::statements::Session;
 
 /// Maximum size of a pull query result that is buffered and sent in one piece.
-const WHOLE_BYTES_MAX: usize = 64 * 1024;
+const BUFFERED_BYTES_MAX: usize = 64 * 1024;
 /// How long to wait for a pull query to finish before streaming its rows.
-const WHOLE_TIMEOUT: Duration = Duration::from_millis(100);
+const BUFFER_TIMEOUT: Duration = Duration::from_millis(100);
 /// Interval between keep-alive messages while responding to a forwarded query.
 const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -29,14 +29,14 @@ pub(super) async fn run(
     server: &Arc<Server>,
     statement: &str,
     session: Session,
-    style: Style,
+    format: ResponseFormat,
     sends_warnings: bool,
-) -> Result<Response, Refusal> {
+) -> Result<Response, ApiError> {
     match select::run(server, statement, session).await? {
-        Selected::Rows(answer) => {
-            Ok(respond(200, style.content_type(), rows(style, answer, sends_warnings).await))
+        QueryOutput::RowStream(result) => {
+            Ok(respond(200, format.content_type(), rows(format, result, sends_warnings).await))
         }
-        Selected::Printed(printed) => {
+        QueryOutput::Printed(printed) => {
             let lines = unfold(printed.lines, |mut lines| async move {
                 let line = lines.recv().await?;
                 Some((Ok::<_, Infallible>(Bytes::from(line + "\n")), lines))
@@ -47,40 +47,40 @@ pub(super) async fn run(
 }
 
 /// Streams a result as its rows arrive. A short result from a table is sent in one piece.
-async fn rows(style: Style, answer: Answer, sends_warnings: bool) -> Body {
-    let (encoder, begin) = Encoder::begin(style, &answer, sends_warnings);
-    let is_table = matches!(answer.rows, Rows::Table(_)) && style != Style::Stored;
-    let rows = answer.rows;
-    let mut written = Written { encoder, rows, text: begin, has_ended: false, failure: None };
+async fn rows(format: ResponseFormat, result: QueryResult, sends_warnings: bool) -> Body {
+    let (encoder, begin) = Encoder::begin(format, &result, sends_warnings);
+    let is_table = matches!(result.rows, RowStream::Table(_)) && format != ResponseFormat::Internal;
+    let rows = result.rows;
+    let mut buffer = ResponseBuffer { encoder, rows, text: begin, has_ended: false, failure: None };
     if is_table {
-        let whole = async {
-            while !written.has_ended && written.text.len() < WHOLE_BYTES_MAX {
-                written.add().await
+        let buffering = async {
+            while !buffer.has_ended && buffer.text.len() < BUFFERED_BYTES_MAX {
+                buffer.encode_pending().await
             }
         };
         // On timeout, stream the remaining rows.
-        let _ = tokio::time::timeout(WHOLE_TIMEOUT, whole).await;
-        if written.has_ended {
-            return Body::from(written.text);
+        let _ = tokio::time::timeout(BUFFER_TIMEOUT, buffering).await;
+        if buffer.has_ended {
+            return Body::from(buffer.text);
         }
     }
-    Body::from_stream(unfold(written, |mut written| async move {
-        while written.text.is_empty() && !written.has_ended {
-            written.add().await;
+    Body::from_stream(unfold(buffer, |mut buffer| async move {
+        while buffer.text.is_empty() && !buffer.has_ended {
+            buffer.encode_pending().await;
         }
-        if !written.text.is_empty() {
-            let text = std::mem::take(&mut written.text);
-            return Some((Ok(Bytes::from(text)), written));
+        if !buffer.text.is_empty() {
+            let text = std::mem::take(&mut buffer.text);
+            return Some((Ok(Bytes::from(text)), buffer));
         }
-        let failure = written.failure.take()?;
-        Some((Err(std::io::Error::other(failure)), written))
+        let failure = buffer.failure.take()?;
+        Some((Err(std::io::Error::other(failure)), buffer))
     }))
 }
 
 /// Output that has been encoded but not yet sent.
-struct Written {
+struct ResponseBuffer {
     encoder: Encoder,
-    rows: Rows,
+    rows: RowStream,
     text: String,
     has_ended: bool,
     /// An error that aborts the connection, so that the forwarding server does not treat the result
@@ -88,11 +88,11 @@ struct Written {
     failure: Option<String>,
 }
 
-impl Written {
+impl ResponseBuffer {
     /// Encodes the pending items, waiting for at least one item or the end of the result.
-    async fn add(&mut self) {
-        let items = match self.encoder.style() {
-            Style::Stored => {
+    async fn encode_pending(&mut self) {
+        let items = match self.encoder.response_format() {
+            ResponseFormat::Internal => {
                 match tokio::time::timeout(KEEP_ALIVE_INTERVAL, self.rows.next()).await {
                     Ok(items) => items,
                     Err(_) => return self.text.push('\n'),
@@ -101,11 +101,11 @@ impl Written {
             _ => self.rows.next().await,
         };
         for item in items.iter().flatten() {
-            self.text += &self.encoder.item(item);
-            if let (Item::Error(problem), Style::Stored) = (item, self.encoder.style()) {
-                self.failure = Some(problem.clone());
+            self.text += &self.encoder.encode_item(item);
+            if let (ResultItem::Error(error), ResponseFormat::Internal) = (item, self.encoder.response_format()) {
+                self.failure = Some(error.clone());
             }
-            self.has_ended |= matches!(item, Item::Final(_) | Item::Error(_));
+            self.has_ended |= matches!(item, ResultItem::Final(_) | ResultItem::Error(_));
         }
         self.has_ended |= items.is_none();
         if self.has_ended {

@@ -10,16 +10,16 @@ use ottla_http_server::{parameters, read_json};
 use ottla_sql::json::Json;
 use percent_encoding::percent_decode_str;
 
-use super::{App, cluster, inserts, json, queries, respond, status, websocket};
-use crate::error::{BAD_REQUEST, NOT_FOUND, Refusal};
-use crate::select::output::{STORED, Style};
+use super::{App, cluster, inserts, json_response, queries, respond, status, websocket};
+use crate::error::{BAD_REQUEST, NOT_FOUND, ApiError};
+use crate::select::output::{INTERNAL_CONTENT_TYPE, ResponseFormat};
 use crate::server::Server;
 use crate::statements::{self, Session};
 
 /// Maximum request body size, which is ample for handwritten statements.
 const BODY_BYTES_MAX: usize = 16 * 1024 * 1024;
 
-pub(super) async fn answer(app: &Arc<App>, request: Request) -> Result<Response, Refusal> {
+pub(super) async fn route(app: &Arc<App>, request: Request) -> Result<Response, ApiError> {
     let method = request.method().clone();
     let path = request.uri().path().to_owned();
     let parts: Vec<String> = path
@@ -34,9 +34,9 @@ pub(super) async fn answer(app: &Arc<App>, request: Request) -> Result<Response,
             response.headers_mut().insert(header::LOCATION, HeaderValue::from_static("/info"));
             Ok(response)
         }
-        (Method::GET, ["chc", "live"]) => Ok(json(200, &Json::Object(Vec::new()))),
+        (Method::GET, ["chc", "live"]) => Ok(json_response(200, &Json::Object(Vec::new()))),
         (Method::GET, ["is_valid_property", key]) => status::is_valid_property(&app.config, key),
-        (Method::POST, ["ksql"]) => run(app.server().await?, request).await,
+        (Method::POST, ["ksql"]) => run_statements(app.server().await?, request).await,
         (Method::POST, ["ksql", "terminate"]) => {
             let server = app.server().await?;
             status::terminate(server, &body(request).await?).await
@@ -44,72 +44,72 @@ pub(super) async fn answer(app: &Arc<App>, request: Request) -> Result<Response,
         (Method::POST, ["query"]) => {
             let server = app.server().await?;
             let accept = request.headers().get(header::ACCEPT);
-            let style = if accept.is_some_and(|accept| accept == STORED) {
-                Style::Stored
+            let format = if accept.is_some_and(|accept| accept == INTERNAL_CONTENT_TYPE) {
+                ResponseFormat::Internal
             } else {
-                Style::Objects
+                ResponseFormat::Objects
             };
             let sends_warnings = wants_warnings(&request);
             let (headers, body) = headers_and_body(request).await?;
             let statement = statement(&body, "ksql")?;
             let session =
-                Session::read(&body, "streamsProperties", &server.config)?.of_user(&headers);
-            queries::run(server, statement, session, style, sends_warnings).await
+                Session::from_request(&body, "streamsProperties", &server.config)?.with_credentials(&headers);
+            queries::run(server, statement, session, format, sends_warnings).await
         }
         (Method::POST, ["query-stream"]) => {
             let server = app.server().await?;
-            let style = style(&request);
+            let format = negotiate_format(&request);
             let sends_warnings = wants_warnings(&request);
             let (headers, body) = headers_and_body(request).await?;
             let statement = statement(&body, "sql")?;
-            let session = Session::read(&body, "properties", &server.config)?.of_user(&headers);
-            queries::run(server, statement, session, style, sends_warnings).await
+            let session = Session::from_request(&body, "properties", &server.config)?.with_credentials(&headers);
+            queries::run(server, statement, session, format, sends_warnings).await
         }
         (Method::POST, ["inserts-stream"]) => inserts::run(app.server().await?, request).await,
         (Method::POST, ["close-query"]) => {
             let server = app.server().await?;
             let body = body(request).await?;
             let id = body.get("queryId").and_then(Json::as_str).unwrap_or_default();
-            if server.selections.end(id) {
+            if server.client_queries.cancel(id) {
                 Ok(respond(200, "application/json", Body::empty()))
             } else {
-                Err(Refusal::new(BAD_REQUEST, format!("No query with id {id}")))
+                Err(ApiError::new(BAD_REQUEST, format!("No query with id {id}")))
             }
         }
         (Method::GET, ["ws", "query"]) => websocket::run(app.server().await?, request),
         (Method::GET, ["clusterStatus"]) => {
-            Ok(json(200, &cluster::status(app.server().await?).await))
+            Ok(json_response(200, &cluster::status(app.server().await?).await))
         }
-        (Method::GET, path) => status::answer(app.server().await?, path),
+        (Method::GET, path) => status::handle(app.server().await?, path),
         (Method::POST, [path @ ("heartbeat" | "lag")]) => {
             let server = app.server().await?;
-            cluster::note(server, path, &body(request).await?)
+            cluster::handle_report(server, path, &body(request).await?)
         }
-        _ => Err(Refusal::new(NOT_FOUND, format!("Not found: {path}"))),
+        _ => Err(ApiError::new(NOT_FOUND, format!("Not found: {path}"))),
     }
 }
 
 /// Parses a request's body as JSON.
-async fn body(request: Request) -> Result<Json, Refusal> {
+async fn body(request: Request) -> Result<Json, ApiError> {
     headers_and_body(request).await.map(|(_, body)| body)
 }
 
 /// Returns a request's headers and its body parsed as JSON.
-async fn headers_and_body(request: Request) -> Result<(HeaderMap, Json), Refusal> {
+async fn headers_and_body(request: Request) -> Result<(HeaderMap, Json), ApiError> {
     let (parts, body) = request.into_parts();
     let bytes = read_json(body, BODY_BYTES_MAX)
         .await
-        .map_err(|error| Refusal::new(BAD_REQUEST, format!("The body cannot be read: {error}")))?;
+        .map_err(|error| ApiError::new(BAD_REQUEST, format!("The body cannot be read: {error}")))?;
     let body = Json::parse_exact(&bytes);
     body.map(|body| (parts.headers, body))
-        .map_err(|error| Refusal::new(BAD_REQUEST, format!("The body is not valid JSON: {error}")))
+        .map_err(|error| ApiError::new(BAD_REQUEST, format!("The body is not valid JSON: {error}")))
 }
 
 /// Returns a string field of the request body.
-fn statement<'b>(body: &'b Json, member: &str) -> Result<&'b str, Refusal> {
+fn statement<'b>(body: &'b Json, member: &str) -> Result<&'b str, ApiError> {
     let text = body.get(member).and_then(Json::as_str);
     text.ok_or_else(|| {
-        Refusal::new(BAD_REQUEST, format!("The request body has no '{member}' field"))
+        ApiError::new(BAD_REQUEST, format!("The request body has no '{member}' field"))
     })
 }
 
@@ -120,24 +120,24 @@ fn wants_warnings(request: &Request) -> bool {
 }
 
 /// Selects the response format for `/query-stream` from the `Accept` header.
-fn style(request: &Request) -> Style {
+fn negotiate_format(request: &Request) -> ResponseFormat {
     let accept = request
         .headers()
         .get(header::ACCEPT)
         .and_then(|accept| accept.to_str().ok())
         .unwrap_or_default();
     match accept {
-        _ if accept.contains("ksql.v1+protobuf") => Style::Protobuf,
-        _ if accept.contains("ksql.v1+json") => Style::Objects,
-        _ if accept.contains("application/json") => Style::Array,
-        _ => Style::Lines,
+        _ if accept.contains("ksql.v1+protobuf") => ResponseFormat::Protobuf,
+        _ if accept.contains("ksql.v1+json") => ResponseFormat::Objects,
+        _ if accept.contains("application/json") => ResponseFormat::Array,
+        _ => ResponseFormat::Lines,
     }
 }
 
-async fn run(server: &Arc<Server>, request: Request) -> Result<Response, Refusal> {
+async fn run_statements(server: &Arc<Server>, request: Request) -> Result<Response, ApiError> {
     let (headers, body) = headers_and_body(request).await?;
     let statements = statement(&body, "ksql")?;
-    let session = Session::read(&body, "streamsProperties", &server.config)?.of_user(&headers);
-    let answers = statements::run(server, statements, session).await?;
-    Ok(json(200, &Json::Array(answers)))
+    let session = Session::from_request(&body, "streamsProperties", &server.config)?.with_credentials(&headers);
+    let entities = statements::run(server, statements, session).await?;
+    Ok(json_response(200, &Json::Array(entities)))
 }

@@ -3,22 +3,22 @@
 use std::sync::Arc;
 
 use axum::response::Response;
-use ottla_sql::engine::NamedTopics;
+use ottla_sql::engine::TopicFilter;
 use ottla_sql::json::Json;
 use regex::Regex;
 
-use super::json;
+use super::json_response;
 use crate::config::SqlConfig;
-use crate::error::{BAD_REQUEST, NOT_FOUND, Refusal, SERVER_ERROR};
+use crate::error::{BAD_REQUEST, NOT_FOUND, ApiError, SERVER_ERROR};
 use crate::json::{object, text};
-use crate::overrides::Overrides;
+use crate::overrides::OverridePolicy;
 use crate::server::Server;
 use crate::statements::{self, Session};
 
 /// The ksqlDB version whose API this server implements.
 const VERSION: &str = "8.4.0";
 
-pub(super) fn answer(server: &Arc<Server>, path: &[&str]) -> Result<Response, Refusal> {
+pub(super) fn handle(server: &Arc<Server>, path: &[&str]) -> Result<Response, ApiError> {
     let service = || text(server.config.service_id());
     let body = match path {
         ["info"] => object([(
@@ -35,11 +35,11 @@ pub(super) fn answer(server: &Arc<Server>, path: &[&str]) -> Result<Response, Re
             // This endpoint is unauthenticated, and the error messages contain stream and table
             // names.
             let shows_causes = server.config.http.login.is_none();
-            let is_healthy = health.iter().all(|(_, problem)| problem.is_none());
-            let details = health.map(|(part, problem)| {
-                let mut detail = vec![("isHealthy".to_owned(), Json::Boolean(problem.is_none()))];
-                let problem = problem.filter(|_| shows_causes);
-                detail.extend(problem.map(|problem| ("message".to_owned(), text(problem))));
+            let is_healthy = health.iter().all(|(_, error)| error.is_none());
+            let details = health.map(|(part, error)| {
+                let mut detail = vec![("isHealthy".to_owned(), Json::Boolean(error.is_none()))];
+                let error = error.filter(|_| shows_causes);
+                detail.extend(error.map(|error| ("message".to_owned(), text(error))));
                 (part.to_owned(), Json::Object(detail))
             });
             object([
@@ -61,13 +61,13 @@ pub(super) fn answer(server: &Arc<Server>, path: &[&str]) -> Result<Response, Re
                 ("message", text(outcome.message)),
                 ("queryId", Json::text_or_null(outcome.query)),
             ]),
-            None => return Err(Refusal::new(NOT_FOUND, "Command not found")),
+            None => return Err(ApiError::new(NOT_FOUND, "Command not found")),
         },
         ["v1", "metadata"] => object([("version", text(VERSION)), ("clusterId", scope(server))]),
         ["v1", "metadata", "id"] => scope(server),
-        _ => return Err(Refusal::new(NOT_FOUND, format!("Not found: /{}", path.join("/")))),
+        _ => return Err(ApiError::new(NOT_FOUND, format!("Not found: /{}", path.join("/")))),
     };
-    Ok(json(200, &body))
+    Ok(json_response(200, &body))
 }
 
 fn scope(server: &Server) -> Json {
@@ -79,11 +79,11 @@ fn scope(server: &Server) -> Json {
     object([("scope", scope), ("id", text(""))])
 }
 
-pub(super) fn is_valid_property(config: &SqlConfig, key: &str) -> Result<Response, Refusal> {
-    if Overrides::read(&config.settings).is_ok_and(|overrides| overrides.allow(key)) {
-        Ok(json(200, &Json::Boolean(true)))
+pub(super) fn is_valid_property(config: &SqlConfig, key: &str) -> Result<Response, ApiError> {
+    if OverridePolicy::from_settings(&config.settings).is_ok_and(|overrides| overrides.allows(key)) {
+        Ok(json_response(200, &Json::Boolean(true)))
     } else {
-        Err(Refusal::new(
+        Err(ApiError::new(
             BAD_REQUEST,
             format!(
                 "One or more properties overrides set locally are prohibited by the KSQL server (use UNSET to reset their default value): [{key}]"
@@ -93,7 +93,7 @@ pub(super) fn is_valid_property(config: &SqlConfig, key: &str) -> Result<Respons
 }
 
 /// Terminates all queries and drops all streams and tables. The body lists the topics to delete.
-pub(super) async fn terminate(server: &Arc<Server>, body: &Json) -> Result<Response, Refusal> {
+pub(super) async fn terminate(server: &Arc<Server>, body: &Json) -> Result<Response, ApiError> {
     let patterns: Vec<Regex> = body
         .get("deleteTopicList")
         .map_or(&[][..], Json::elements)
@@ -101,27 +101,27 @@ pub(super) async fn terminate(server: &Arc<Server>, body: &Json) -> Result<Respo
         .filter_map(Json::as_str)
         .map(|pattern| {
             Regex::new(&format!("^(?:{pattern})$")).map_err(|error| {
-                Refusal::new(BAD_REQUEST, format!("Invalid pattern: {pattern}: {error}"))
+                ApiError::new(BAD_REQUEST, format!("Invalid pattern: {pattern}: {error}"))
             })
         })
         .collect::<Result<_, _>>()?;
     if !server.queries().is_empty() {
         statements::run(server, "TERMINATE ALL;", Session::default()).await?;
     }
-    let read_only = NamedTopics::read_only(&server.config.settings)
-        .map_err(|error| Refusal::new(SERVER_ERROR, error.message))?;
-    let mut sources: Vec<_> = server.known().engine.catalog.sources.values().cloned().collect();
+    let read_only = TopicFilter::read_only(&server.config.settings)
+        .map_err(|error| ApiError::new(SERVER_ERROR, error.message))?;
+    let mut sources: Vec<_> = server.metastore().engine.catalog.sources.values().cloned().collect();
     while let Some(source) = sources.pop() {
         let topic = &source.format.topic;
         // Delete a topic only with the last stream or table that uses it.
         let is_shared = sources.iter().any(|other| other.format.topic == *topic);
-        let is_wanted = patterns.iter().any(|pattern| pattern.is_match(topic));
+        let is_match = patterns.iter().any(|pattern| pattern.is_match(topic));
         let is_kept = is_shared || source.is_read_only || read_only.contains(topic);
-        let delete = if is_wanted && !is_kept { " DELETE TOPIC" } else { "" };
+        let delete = if is_match && !is_kept { " DELETE TOPIC" } else { "" };
         let name = source.name.replace('`', "``");
         let statement =
             format!("DROP {} IF EXISTS `{name}`{delete};", source.kind.name().to_uppercase());
         statements::run(server, &statement, Session::default()).await?;
     }
-    Ok(json(200, &object([("message", text("Cluster terminated"))])))
+    Ok(json_response(200, &object([("message", text("Cluster terminated"))])))
 }

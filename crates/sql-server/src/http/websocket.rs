@@ -18,10 +18,10 @@ use ottla_sql::json::Json;
 use sha1::{Digest as _, Sha1};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, ReadHalf, WriteHalf};
 
-use crate::error::{BAD_REQUEST, Refusal};
+use crate::error::{BAD_REQUEST, ApiError};
 use crate::json::field;
 use crate::select::output::row;
-use crate::select::{self, Item, Selected};
+use crate::select::{self, ResultItem, QueryOutput};
 use crate::server::Server;
 use crate::statements::Session;
 
@@ -37,17 +37,17 @@ const CLOSE: u8 = 8;
 const PING: u8 = 9;
 const PONG: u8 = 10;
 
-const DONE: u16 = 1000;
-const REFUSED: u16 = 1003;
+const CLOSE_NORMAL: u16 = 1000;
+const CLOSE_REJECTED: u16 = 1003;
 
 type Socket = TokioIo<Upgraded>;
 
-pub(super) fn run(server: &Arc<Server>, mut request: Request) -> Result<Response, Refusal> {
+pub(super) fn run(server: &Arc<Server>, mut request: Request) -> Result<Response, ApiError> {
     let key = request.headers().get("sec-websocket-key").and_then(|key| key.to_str().ok());
     let accept = key.map(|key| STANDARD.encode(Sha1::digest(format!("{key}{HANDSHAKE}"))));
     let upgrade = request.extensions_mut().remove::<OnUpgrade>();
     let (Some(accept), Some(upgrade)) = (accept, upgrade) else {
-        return Err(Refusal::new(BAD_REQUEST, "This endpoint requires a WebSocket connection"));
+        return Err(ApiError::new(BAD_REQUEST, "This endpoint requires a WebSocket connection"));
     };
     let query = request.uri().query().unwrap_or_default().to_owned();
     let headers = request.headers().clone();
@@ -78,8 +78,8 @@ async fn serve(server: &Arc<Server>, query: &str, headers: &HeaderMap, socket: S
         () = read(&mut reader, pings) => Ok(()),
     };
     let (code, reason) = match &outcome {
-        Ok(()) => (DONE, "done"),
-        Err(refusal) => (REFUSED, &refusal.message[..]),
+        Ok(()) => (CLOSE_NORMAL, "done"),
+        Err(error) => (CLOSE_REJECTED, &error.message[..]),
     };
     let mut end = reason.len().min(REASON_BYTES_MAX);
     while !reason.is_char_boundary(end) {
@@ -97,43 +97,43 @@ async fn send(
     headers: &HeaderMap,
     writer: &mut WriteHalf<Socket>,
     pinged: &mut tokio::sync::mpsc::Receiver<Vec<u8>>,
-) -> Result<(), Refusal> {
-    let refused = |problem: &str| Refusal::new(BAD_REQUEST, problem);
+) -> Result<(), ApiError> {
+    let bad_request = |error: &str| ApiError::new(BAD_REQUEST, error);
     let request = parameters(query).into_iter().find(|(name, _)| name == "request");
-    let (_, request) = request.ok_or_else(|| refused("missing request parameter"))?;
+    let (_, request) = request.ok_or_else(|| bad_request("missing request parameter"))?;
     let body = Json::parse_exact(request.as_bytes())
-        .map_err(|error| refused(&format!("invalid request: {error}")))?;
+        .map_err(|error| bad_request(&format!("invalid request: {error}")))?;
     let statement = body
         .get("ksql")
         .or_else(|| body.get("sql"))
         .and_then(Json::as_str)
-        .ok_or_else(|| refused("the request has no 'ksql' field"))?;
-    let session = Session::read(&body, "streamsProperties", &server.config)?.of_user(headers);
-    let gone = |_: std::io::Error| Refusal::new(BAD_REQUEST, "the client has disconnected");
+        .ok_or_else(|| bad_request("the request has no 'ksql' field"))?;
+    let session = Session::from_request(&body, "streamsProperties", &server.config)?.with_credentials(headers);
+    let disconnected = |_: std::io::Error| ApiError::new(BAD_REQUEST, "the client has disconnected");
     match select::run(server, statement, session).await? {
-        Selected::Printed(mut printed) => {
+        QueryOutput::Printed(mut printed) => {
             while let Some(line) = printed.lines.recv().await {
-                writer.write_all(&frame(TEXT, line.as_bytes())).await.map_err(gone)?;
+                writer.write_all(&frame(TEXT, line.as_bytes())).await.map_err(disconnected)?;
             }
         }
-        Selected::Rows(answer) => {
-            let schema = Json::Array(answer.columns.iter().map(field).collect());
-            writer.write_all(&frame(TEXT, schema.to_string().as_bytes())).await.map_err(gone)?;
-            let mut rows = answer.rows;
+        QueryOutput::RowStream(result) => {
+            let schema = Json::Array(result.columns.iter().map(field).collect());
+            writer.write_all(&frame(TEXT, schema.to_string().as_bytes())).await.map_err(disconnected)?;
+            let mut rows = result.rows;
             loop {
                 let bytes = tokio::select! {
                     items = rows.next() => match items {
                         Some(items) => match messages(&items) {
                             (bytes, None) => bytes,
                             (bytes, Some(end)) => {
-                                return writer.write_all(&bytes).await.map_err(gone).and(end);
+                                return writer.write_all(&bytes).await.map_err(disconnected).and(end);
                             }
                         },
                         None => return Ok(()),
                     },
                     Some(content) = pinged.recv() => frame(PONG, &content),
                 };
-                writer.write_all(&bytes).await.map_err(gone)?;
+                writer.write_all(&bytes).await.map_err(disconnected)?;
             }
         }
     }
@@ -142,17 +142,17 @@ async fn send(
 
 /// Encodes result items as frames. Also returns the outcome if the items include the end of the
 /// result.
-fn messages(items: &[Item]) -> (Vec<u8>, Option<Result<(), Refusal>>) {
+fn messages(items: &[ResultItem]) -> (Vec<u8>, Option<Result<(), ApiError>>) {
     let mut bytes = Vec::new();
     for item in items {
         match item {
-            Item::Row(result) => {
+            ResultItem::Row(result) => {
                 bytes.extend(frame(TEXT, row(&result.columns).to_string().as_bytes()));
             }
-            Item::Warning(_) | Item::KeyFound(_) => {}
-            Item::Final(_) => return (bytes, Some(Ok(()))),
-            Item::Error(problem) => {
-                return (bytes, Some(Err(Refusal::new(BAD_REQUEST, problem))));
+            ResultItem::Warning(_) | ResultItem::KeyFound(_) => {}
+            ResultItem::Final(_) => return (bytes, Some(Ok(()))),
+            ResultItem::Error(error) => {
+                return (bytes, Some(Err(ApiError::new(BAD_REQUEST, error))));
             }
         }
     }

@@ -11,18 +11,18 @@ use ottla_http_client::OpenBody;
 use ottla_sql::json::Json;
 use ottla_sql::stored::read_row;
 
-use super::output::STORED;
-use super::problems::{Problems, Warning};
-use super::table::FoundRows;
+use super::output::INTERNAL_CONTENT_TYPE;
+use super::problems::{WarningCollector, Warning};
+use super::table::RowBatch;
 use crate::json::{map, object, text};
-use crate::lines::Lines;
+use crate::lines::LineBuffer;
 use crate::server::Server;
 use crate::statements::{PARTITIONS, SKIPS_FORWARDING, Session};
 
 /// Idle timeout for a response. A server sends blank lines while it has no rows.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(10);
 /// Maximum number of bytes to read from an error response.
-const REFUSAL_BYTES_MAX: usize = 4096;
+const ERROR_BYTES_MAX: usize = 4096;
 
 /// The reason why partitions were not read.
 pub(super) enum ReadError {
@@ -50,7 +50,7 @@ impl ReadError {
 pub(super) struct ForwardedRows {
     host: String,
     body: OpenBody,
-    lines: Lines,
+    lines: LineBuffer,
 }
 
 impl ForwardedRows {
@@ -64,17 +64,17 @@ impl ForwardedRows {
         timeout: Duration,
     ) -> Result<Self, ReadError> {
         let partitions: Vec<_> = partitions.iter().map(ToString::to_string).collect();
-        let own =
+        let request_properties =
             object([(SKIPS_FORWARDING, text("true")), (PARTITIONS, text(partitions.join(",")))]);
         let body = object([
             ("ksql", text(format!("{statement};"))),
             ("streamsProperties", map(&session.properties)),
-            ("requestProperties", own),
+            ("requestProperties", request_properties),
         ]);
         let mut request = Request::builder()
             .method(Method::POST)
-            .uri(format!("{}/query", server.url_of(host)))
-            .header(header::ACCEPT, STORED)
+            .uri(format!("{}/query", server.peer_url(host)))
+            .header(header::ACCEPT, INTERNAL_CONTENT_TYPE)
             .body(Bytes::from(body.to_string()))
             .map_err(|error| error.to_string())?;
         let user = session.authorization.clone().map(|user| (header::AUTHORIZATION, user));
@@ -86,29 +86,29 @@ impl ForwardedRows {
             .map_err(|error| ReadError::Unreachable(error.to_string()))?;
         let (head, mut body) = response.into_parts();
         if !head.status.is_success() {
-            let mut answer = Vec::new();
+            let mut error_body = Vec::new();
             while let (Ok(Ok(Some(bytes))), true) =
-                (tokio::time::timeout(timeout, body.next()).await, answer.len() < REFUSAL_BYTES_MAX)
+                (tokio::time::timeout(timeout, body.next()).await, error_body.len() < ERROR_BYTES_MAX)
             {
-                answer.extend_from_slice(&bytes);
+                error_body.extend_from_slice(&bytes);
             }
-            let answer = String::from_utf8_lossy(&answer).into_owned();
-            let message = Json::parse_exact(&answer)
+            let error_body = String::from_utf8_lossy(&error_body).into_owned();
+            let message = Json::parse_exact(&error_body)
                 .ok()
-                .and_then(|answer| answer.get("message")?.as_str().map(str::to_owned))
-                .unwrap_or(answer);
+                .and_then(|error_body| error_body.get("message")?.as_str().map(str::to_owned))
+                .unwrap_or(error_body);
             return Err(ReadError::Failed(format!("the server {host} responded: {message}")));
         }
-        Ok(Self { host: host.to_owned(), body, lines: Lines::default() })
+        Ok(Self { host: host.to_owned(), body, lines: LineBuffer::default() })
     }
 
     /// Returns the next rows, or `None` at the end. Processing errors from the other server are
-    /// added to `problems`.
-    pub async fn next(&mut self, problems: &Problems) -> Result<Option<FoundRows>, String> {
+    /// added to `warnings`.
+    pub async fn next(&mut self, warnings: &WarningCollector) -> Result<Option<RowBatch>, String> {
         loop {
-            let mut found = FoundRows::default();
+            let mut found = RowBatch::default();
             while let Some(line) = self.lines.next() {
-                decode(line.trim_ascii(), &mut found, problems).ok_or_else(|| {
+                decode(line.trim_ascii(), &mut found, warnings).ok_or_else(|| {
                     format!("cannot decode the response from server {}", self.host)
                 })?;
             }
@@ -127,14 +127,14 @@ impl ForwardedRows {
 }
 
 /// Decodes a line, which is either a row in Base64 or a JSON object about the result.
-fn decode(line: &[u8], found: &mut FoundRows, problems: &Problems) -> Option<()> {
+fn decode(line: &[u8], found: &mut RowBatch, warnings: &WarningCollector) -> Option<()> {
     if !line.starts_with(b"{") {
         found.rows.push(read_row(&STANDARD.decode(line).ok()?.into())?);
         return Some(());
     }
     let json = Json::parse_exact(line).ok()?;
     match json.get("warning") {
-        Some(warning) => problems.add(Warning::from_json(warning)?),
+        Some(warning) => warnings.add(Warning::from_json(warning)?),
         None => found.keys.push(usize::try_from(json.get("keyFound")?.as_i64()?).ok()?),
     }
     Some(())

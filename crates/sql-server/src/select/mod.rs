@@ -30,7 +30,7 @@ use ottla_sql::types::Column;
 use parking_lot::Mutex;
 use tokio::sync::{mpsc, watch};
 
-use crate::error::{BAD_REQUEST, QUERY_ENDPOINT, Refusal, TOO_MANY_QUERIES};
+use crate::error::{BAD_REQUEST, QUERY_ENDPOINT, ApiError, TOO_MANY_QUERIES};
 use crate::keys;
 use crate::server::Server;
 use crate::statements::Session;
@@ -38,13 +38,13 @@ pub(crate) use print::PrintedTopic;
 use problems::Warning;
 
 /// Maximum number of rows queued for a client.
-const WAITING_MAX: usize = 1000;
+const QUEUE_CAPACITY: usize = 1000;
 /// How long to wait for a newly created topic to appear in the metadata.
 const CREATION_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// An item in a result stream.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Item {
+pub(crate) enum ResultItem {
     Row(ottla_sql::engine::ResultRow),
     /// All problems of the query so far. It replaces earlier warnings.
     Warning(Warning),
@@ -57,81 +57,81 @@ pub(crate) enum Item {
 }
 
 /// A stream of result rows.
-pub(crate) enum Rows {
+pub(crate) enum RowStream {
     /// The rows of a pull query on a table.
-    Table(mpsc::Receiver<Vec<Item>>),
+    Table(mpsc::Receiver<Vec<ResultItem>>),
     /// The rows of a running query, which stops when the receiver is dropped.
-    Live(mpsc::Receiver<Item>),
+    Live(mpsc::Receiver<ResultItem>),
 }
 
-impl Rows {
+impl RowStream {
     /// Waits for at least one item and returns the available items, or `None` at the end. This
     /// method is cancel safe.
-    pub async fn next(&mut self) -> Option<Vec<Item>> {
+    pub async fn next(&mut self) -> Option<Vec<ResultItem>> {
         match self {
             Self::Table(items) => items.recv().await,
             Self::Live(items) => {
                 let mut next = Vec::new();
-                (items.recv_many(&mut next, WAITING_MAX).await > 0).then_some(next)
+                (items.recv_many(&mut next, QUEUE_CAPACITY).await > 0).then_some(next)
             }
         }
     }
 }
 
 /// Result of a query.
-pub(crate) struct Answer {
+pub(crate) struct QueryResult {
     pub id: String,
     pub columns: Vec<Column>,
-    pub rows: Rows,
+    pub rows: RowStream,
 }
 
 /// The streaming output of `SELECT` or `PRINT`.
-pub(crate) enum Selected {
-    Rows(Answer),
+pub(crate) enum QueryOutput {
+    RowStream(QueryResult),
     Printed(PrintedTopic),
 }
 
 /// The running client queries, each with its cancellation signal.
 #[derive(Default)]
-pub(crate) struct Selections(Arc<Mutex<BTreeMap<String, watch::Sender<bool>>>>);
+pub(crate) struct ClientQueries(Arc<Mutex<BTreeMap<String, watch::Sender<bool>>>>);
 
 /// A running query's registration, which is removed on drop.
 pub(super) struct Registration {
-    selections: Arc<Mutex<BTreeMap<String, watch::Sender<bool>>>>,
+    client_queries: Arc<Mutex<BTreeMap<String, watch::Sender<bool>>>>,
     id: String,
     /// Becomes true when the query must stop.
-    pub ends: watch::Receiver<bool>,
+    pub cancelled: watch::Receiver<bool>,
 }
 
 impl Drop for Registration {
     fn drop(&mut self) {
-        self.selections.lock().remove(&self.id);
+        self.client_queries.lock().remove(&self.id);
     }
 }
 
-impl Selections {
-    fn register(&self, id: &str, limit: usize) -> Result<Registration, Refusal> {
+impl ClientQueries {
+    fn register(&self, id: &str, limit: usize) -> Result<Registration, ApiError> {
         let mut running = self.0.lock();
         if running.len() >= limit {
-            return Err(Refusal::new(
+            return Err(ApiError::new(
                 TOO_MANY_QUERIES,
                 format!(
                     "Maximum number of push queries exceeded: {limit}. Set ksql.max.push.queries to allow more."
                 ),
             ));
         }
-        let (switch, ends) = watch::channel(false);
-        running.insert(id.to_owned(), switch);
-        Ok(Registration { selections: Arc::clone(&self.0), id: id.to_owned(), ends })
+        let (cancel, cancelled) = watch::channel(false);
+        running.insert(id.to_owned(), cancel);
+        Ok(Registration { client_queries: Arc::clone(&self.0), id: id.to_owned(), cancelled })
     }
 
     /// Stops a query. Returns false if no query has this ID.
-    pub fn end(&self, id: &str) -> bool {
-        let switch = self.0.lock().remove(id);
-        switch.is_some_and(|switch| switch.send(true).is_ok())
+    pub fn cancel(&self, id: &str) -> bool {
+        let cancel = self.0.lock().remove(id);
+        cancel.is_some_and(|cancel| cancel.send(true).is_ok())
     }
 
-    pub fn end_all(&self) {
+    pub fn cancel_all(&self) {
         self.0.lock().clear();
     }
 
@@ -145,16 +145,16 @@ pub(crate) async fn run(
     server: &Arc<Server>,
     statement: &str,
     mut session: Session,
-) -> Result<Selected, Refusal> {
+) -> Result<QueryOutput, ApiError> {
     let mut parsed = session.parse(server, statement)?;
     let last = parsed.pop();
     for before in &parsed {
         match before {
             Parsed::Statement(parsed) if !matches!(parsed.statement, Statement::Select(_)) => {
-                session.note(&parsed.statement)?;
+                session.apply(&parsed.statement)?;
             }
             _ => {
-                return Err(Refusal::new(
+                return Err(ApiError::new(
                     BAD_REQUEST,
                     format!(
                         "Expected exactly one KSQL statement; found {} instead",
@@ -167,30 +167,30 @@ pub(crate) async fn run(
     match last {
         Some(Parsed::Statement(parsed)) => match &parsed.statement {
             Statement::Select(query) => {
-                let refused = |refusal: Refusal| match refusal.statement {
-                    None if refusal.code == BAD_REQUEST => {
-                        Refusal::of_statement(refusal.message, &parsed.text)
+                let with_statement = |error: ApiError| match error.statement {
+                    None if error.code == BAD_REQUEST => {
+                        ApiError::for_statement(error.message, &parsed.text)
                     }
-                    _ => refusal,
+                    _ => error,
                 };
                 select(server, query, &parsed.text, &session)
                     .await
-                    .map(Selected::Rows)
-                    .map_err(refused)
+                    .map(QueryOutput::RowStream)
+                    .map_err(with_statement)
             }
             _ => Err(not_a_query(&parsed.text)),
         },
         Some(Parsed::Request(Request::Print(print), _)) => {
-            print::run(server, &print).await.map(Selected::Printed)
+            print::run(server, &print).await.map(QueryOutput::Printed)
         }
         Some(other) => Err(not_a_query(other.text())),
-        None => Err(Refusal::new(BAD_REQUEST, "The request has no statement")),
+        None => Err(ApiError::new(BAD_REQUEST, "The request has no statement")),
     }
 }
 
-fn not_a_query(text: &str) -> Refusal {
+fn not_a_query(text: &str) -> ApiError {
     let message = "Statement type is not supported by this endpoint: send it to /ksql";
-    Refusal { code: QUERY_ENDPOINT, ..Refusal::of_statement(message, text) }
+    ApiError { code: QUERY_ENDPOINT, ..ApiError::for_statement(message, text) }
 }
 
 async fn select(
@@ -198,14 +198,14 @@ async fn select(
     query: &Query,
     text: &str,
     session: &Session,
-) -> Result<Answer, Refusal> {
-    let known = server.known();
-    let own = session.clone();
-    let asked = query.clone();
-    if query.emit.is_none() && known.engine.reads_table(query) {
-        return pull::run(server, asked, text, own).await;
+) -> Result<QueryResult, ApiError> {
+    let metastore = server.metastore();
+    let owned_session = session.clone();
+    let owned_query = query.clone();
+    if query.emit.is_none() && metastore.engine.reads_table(query) {
+        return pull::run(server, owned_query, text, owned_session).await;
     }
-    push::run(server, asked, own).await
+    push::run(server, owned_query, owned_session).await
 }
 
 /// Returns the partitions of a topic that may have just been created, or an empty list if it does
@@ -214,11 +214,11 @@ async fn partitions_of(
     cluster: &Cluster,
     topic: &str,
 ) -> Result<Vec<TopicPartition>, ottla_client::Error> {
-    let known = cluster.metadata_once_known(&[topic], CREATION_TIMEOUT).await?;
-    Ok(known.partitions_of(topic))
+    let metastore = cluster.metadata_once_known(&[topic], CREATION_TIMEOUT).await?;
+    Ok(metastore.partitions_of(topic))
 }
 
 /// Returns the maximum number of concurrent push queries.
 fn push_queries_max(server: &Server) -> usize {
-    keys::number(&server.known().engine.settings, "ksql.max.push.queries").unwrap_or(0)
+    keys::number(&server.metastore().engine.settings, "ksql.max.push.queries").unwrap_or(0)
 }

@@ -6,20 +6,20 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use ottla_sql::datum::Datum;
 use ottla_sql::formats::codec::{CodecRef, Layout, codec};
-use ottla_sql::formats::protobuf::client_text;
+use ottla_sql::formats::protobuf::client_schema;
 use ottla_sql::formats::{Format, FormatKind};
 use ottla_sql::json::Json;
 use ottla_sql::schemas::MemorySchemas;
 use ottla_sql::stored::write_row;
 use ottla_sql::types::{Column, SqlType, column_list};
 
-use super::{Answer, Item, Rows};
-use crate::error::{Refusal, SERVER_ERROR};
-use crate::json::{datum, number, object, text, texts};
+use super::{QueryResult, ResultItem, RowStream};
+use crate::error::{ApiError, SERVER_ERROR};
+use crate::json::{datum, number, object, text, strings};
 
 /// A response format.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Style {
+pub(crate) enum ResponseFormat {
     /// One array of objects, each with a header, a row or a message: `application/vnd.ksql.v1+json`.
     Objects,
     /// Like `Objects`, with Protobuf rows: `application/vnd.ksql.v1+protobuf`.
@@ -29,28 +29,28 @@ pub(crate) enum Style {
     Lines,
     /// Like `Lines`, but as a single array: `application/json`.
     Array,
-    /// The internal format for forwarded queries: [`STORED`].
-    Stored,
+    /// The internal format for forwarded queries: [`INTERNAL_CONTENT_TYPE`].
+    Internal,
 }
 
 /// Content type of rows for other servers.
-pub(crate) const STORED: &str = "application/vnd.ottla.rows";
+pub(crate) const INTERNAL_CONTENT_TYPE: &str = "application/vnd.ottla.rows";
 
-impl Style {
+impl ResponseFormat {
     pub fn content_type(self) -> &'static str {
         match self {
             Self::Objects => "application/vnd.ksql.v1+json",
             Self::Protobuf => "application/vnd.ksql.v1+protobuf",
             Self::Lines => "application/vnd.ksqlapi.delimited.v1",
             Self::Array => "application/json",
-            Self::Stored => STORED,
+            Self::Internal => INTERNAL_CONTENT_TYPE,
         }
     }
 }
 
 /// Encodes the items of a result.
 pub(crate) struct Encoder {
-    style: Style,
+    response_format: ResponseFormat,
     /// Whether each item is immediately followed by its separator, so that a line-based client need
     /// not wait for the next item.
     is_live: bool,
@@ -62,62 +62,62 @@ pub(crate) struct Encoder {
 
 impl Encoder {
     /// Returns the encoder and the start of the response.
-    pub fn begin(style: Style, answer: &Answer, sends_warnings: bool) -> (Self, String) {
-        let is_live = matches!(answer.rows, Rows::Live(_));
-        let mut encoder = Self { style, is_live, sends_warnings, protobuf: None, has_ended: false };
-        let id = text(&answer.id);
-        let head = match style {
-            Style::Objects => {
-                let schema = text(column_list(&answer.columns));
+    pub fn begin(response_format: ResponseFormat, result: &QueryResult, sends_warnings: bool) -> (Self, String) {
+        let is_live = matches!(result.rows, RowStream::Live(_));
+        let mut encoder = Self { response_format, is_live, sends_warnings, protobuf: None, has_ended: false };
+        let id = text(&result.id);
+        let head = match response_format {
+            ResponseFormat::Objects => {
+                let schema = text(column_list(&result.columns));
                 object([("header", object([("queryId", id), ("schema", schema)]))])
             }
-            Style::Protobuf => {
-                let columns: Vec<(String, SqlType)> = answer
+            ResponseFormat::Protobuf => {
+                let columns: Vec<(String, SqlType)> = result
                     .columns
                     .iter()
                     .map(|column| (column.name.clone(), column.kind.clone()))
                     .collect();
-                let layout = Layout { columns: &columns, is_bare: false, subject: "" };
+                let layout = Layout { columns: &columns, is_unwrapped: false, subject: "" };
                 let format = Format::from(FormatKind::ProtobufNosr);
                 encoder.protobuf =
                     codec(&format, &layout, &(Arc::new(MemorySchemas::default()) as _)).ok();
-                let schema = text(client_text(&columns));
+                let schema = text(client_schema(&columns));
                 object([("header", object([("queryId", id), ("protoSchema", schema)]))])
             }
-            Style::Stored => return (encoder, String::new()),
-            Style::Lines | Style::Array => object([
+            ResponseFormat::Internal => return (encoder, String::new()),
+            ResponseFormat::Lines | ResponseFormat::Array => object([
                 ("queryId", id),
-                ("columnNames", texts(answer.columns.iter().map(|column: &Column| &column.name))),
-                ("columnTypes", texts(answer.columns.iter().map(|column| column.kind.to_string()))),
+                ("columnNames", strings(result.columns.iter().map(|column: &Column| &column.name))),
+                ("columnTypes", strings(result.columns.iter().map(|column| column.kind.to_string()))),
             ]),
         };
-        let begin = match style {
-            Style::Lines => format!("{head}\n"),
-            _ if is_live && style != Style::Array => format!("[{head},\n"),
+        let begin = match response_format {
+            ResponseFormat::Lines => format!("{head}\n"),
+            _ if is_live && response_format != ResponseFormat::Array => format!("[{head},\n"),
             _ => format!("[{head}"),
         };
         (encoder, begin)
     }
 
-    pub fn style(&self) -> Style {
-        self.style
+    pub fn response_format(&self) -> ResponseFormat {
+        self.response_format
     }
 
     /// Encodes one item.
-    pub fn item(&mut self, item: &Item) -> String {
-        if self.style == Style::Stored {
+    pub fn encode_item(&mut self, item: &ResultItem) -> String {
+        if self.response_format == ResponseFormat::Internal {
             return match item {
-                Item::Row(row) => format!("{}\n", STANDARD.encode(write_row(&row.columns))),
-                Item::Warning(warning) => format!("{}\n", object([("warning", warning.to_json())])),
-                Item::KeyFound(index) => format!("{}\n", object([("keyFound", number(index))])),
-                Item::Final(_) | Item::Error(_) => String::new(),
+                ResultItem::Row(row) => format!("{}\n", STANDARD.encode(write_row(&row.columns))),
+                ResultItem::Warning(warning) => format!("{}\n", object([("warning", warning.to_json())])),
+                ResultItem::KeyFound(index) => format!("{}\n", object([("keyFound", number(index))])),
+                ResultItem::Final(_) | ResultItem::Error(_) => String::new(),
             };
         }
-        let json = match (item, self.style) {
-            (Item::Row(row), Style::Lines | Style::Array) => {
+        let json = match (item, self.response_format) {
+            (ResultItem::Row(row), ResponseFormat::Lines | ResponseFormat::Array) => {
                 Json::Array(row.columns.iter().map(datum).collect())
             }
-            (Item::Row(row), _) => {
+            (ResultItem::Row(row), _) => {
                 let content = match &self.protobuf {
                     Some(codec) => {
                         let bytes = codec.write(&row.columns).unwrap_or_default();
@@ -131,30 +131,30 @@ impl Encoder {
                 }
                 object([("row", row_members)])
             }
-            (Item::Final(message), Style::Objects | Style::Protobuf) => {
-                return self.last(&object([("finalMessage", text(*message))]));
+            (ResultItem::Final(message), ResponseFormat::Objects | ResponseFormat::Protobuf) => {
+                return self.encode_final(&object([("finalMessage", text(*message))]));
             }
-            (Item::Warning(warning), _) if self.sends_warnings => {
+            (ResultItem::Warning(warning), _) if self.sends_warnings => {
                 object([("warning", warning.to_json())])
             }
-            (Item::Final(_) | Item::Warning(_) | Item::KeyFound(_), _) => return String::new(),
-            (Item::Error(message), style) => {
-                let error = Refusal::new(SERVER_ERROR, message).json();
-                if matches!(style, Style::Objects | Style::Protobuf) {
-                    return self.last(&object([("errorMessage", error)]));
+            (ResultItem::Final(_) | ResultItem::Warning(_) | ResultItem::KeyFound(_), _) => return String::new(),
+            (ResultItem::Error(message), response_format) => {
+                let error = ApiError::new(SERVER_ERROR, message).to_json();
+                if matches!(response_format, ResponseFormat::Objects | ResponseFormat::Protobuf) {
+                    return self.encode_final(&object([("errorMessage", error)]));
                 }
                 error
             }
         };
-        match self.style {
-            Style::Lines => format!("{json}\n"),
-            _ if self.is_live && self.style != Style::Array => format!("{json},\n"),
+        match self.response_format {
+            ResponseFormat::Lines => format!("{json}\n"),
+            _ if self.is_live && self.response_format != ResponseFormat::Array => format!("{json},\n"),
             _ => format!(",\n{json}"),
         }
     }
 
     /// Encodes the message that ends the result.
-    fn last(&mut self, message: &Json) -> String {
+    fn encode_final(&mut self, message: &Json) -> String {
         self.has_ended = true;
         let separator = if self.is_live { "" } else { ",\n" };
         format!("{separator}{message}]\n")
@@ -162,8 +162,8 @@ impl Encoder {
 
     /// Returns the text that closes the response.
     pub fn end(&self) -> &'static str {
-        match self.style {
-            Style::Lines | Style::Stored => "",
+        match self.response_format {
+            ResponseFormat::Lines | ResponseFormat::Internal => "",
             _ if self.has_ended => "",
             _ => "]\n",
         }
@@ -181,36 +181,36 @@ mod tests {
 
     use super::*;
 
-    fn written(style: Style, rows: Rows, items: &[Item]) -> String {
+    fn encode(response_format: ResponseFormat, rows: RowStream, items: &[ResultItem]) -> String {
         let columns = vec![Column::key("K", SqlType::String), Column::value("N", SqlType::Bigint)];
-        let answer = Answer { id: "q".to_owned(), columns, rows };
-        let (mut encoder, mut text) = Encoder::begin(style, &answer, false);
-        items.iter().for_each(|item| text += &encoder.item(item));
+        let result = QueryResult { id: "q".to_owned(), columns, rows };
+        let (mut encoder, mut text) = Encoder::begin(response_format, &result, false);
+        items.iter().for_each(|item| text += &encoder.encode_item(item));
         text + encoder.end()
     }
 
     #[test]
     fn all_response_formats_are_complete() {
-        let columns = vec![Datum::text("a"), Datum::Bigint(1)];
-        let items = [Item::Row(ResultRow { columns, is_tombstone: false })];
-        let table = || Rows::Table(tokio::sync::mpsc::channel(1).1);
-        let ready = written(Style::Objects, table(), &items);
+        let columns = vec![Datum::string("a"), Datum::Bigint(1)];
+        let items = [ResultItem::Row(ResultRow { columns, is_tombstone: false })];
+        let table = || RowStream::Table(tokio::sync::mpsc::channel(1).1);
+        let ready = encode(ResponseFormat::Objects, table(), &items);
         let header = "[{\"header\":{\"queryId\":\"q\",\"schema\":\"`K` STRING KEY, `N` BIGINT\"}}";
         assert_eq!(ready, format!("{header},\n{{\"row\":{{\"columns\":[\"a\",1]}}}}]\n"));
         let (_sender, receiver) = tokio::sync::mpsc::channel(1);
-        let last = [items[0].clone(), Item::Final("Limit Reached")];
-        let live = written(Style::Objects, Rows::Live(receiver), &last);
+        let last = [items[0].clone(), ResultItem::Final("Limit Reached")];
+        let live = encode(ResponseFormat::Objects, RowStream::Live(receiver), &last);
         assert!(
             live.starts_with(&format!("{header},\n")) && Json::parse_exact(&live).is_ok(),
             "{live}"
         );
-        let failed = [items[0].clone(), Item::Error("gone".to_owned())];
-        for style in [Style::Objects, Style::Protobuf, Style::Array] {
-            let failed = written(style, table(), &failed);
+        let failed = [items[0].clone(), ResultItem::Error("gone".to_owned())];
+        for response_format in [ResponseFormat::Objects, ResponseFormat::Protobuf, ResponseFormat::Array] {
+            let failed = encode(response_format, table(), &failed);
             assert!(Json::parse_exact(&failed).is_ok() && failed.contains("gone"), "{failed}");
         }
-        let lines = written(Style::Lines, table(), &items);
+        let lines = encode(ResponseFormat::Lines, table(), &items);
         assert_eq!(lines.lines().nth(1), Some("[\"a\",1]"));
-        assert!(Json::parse_exact(written(Style::Array, table(), &items)).is_ok());
+        assert!(Json::parse_exact(encode(ResponseFormat::Array, table(), &items)).is_ok());
     }
 }

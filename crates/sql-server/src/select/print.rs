@@ -19,8 +19,8 @@ use ottla_sql::schemas::Schemas;
 use tokio::sync::mpsc;
 
 use super::backlog::Backlog;
-use super::{Registration, WAITING_MAX, partitions_of, push_queries_max};
-use crate::error::{BAD_REQUEST, Refusal};
+use super::{Registration, QUEUE_CAPACITY, partitions_of, push_queries_max};
+use crate::error::{BAD_REQUEST, ApiError};
 use crate::server::Server;
 use format::{Data, Format};
 
@@ -51,16 +51,16 @@ struct Field {
     is_announced: bool,
 }
 
-pub(super) async fn run(server: &Arc<Server>, print: &Print) -> Result<PrintedTopic, Refusal> {
+pub(super) async fn run(server: &Arc<Server>, print: &Print) -> Result<PrintedTopic, ApiError> {
     let topics = server.topics().await?;
     if !topics.contains_key(&print.topic) {
-        let near = nearest(&print.topic, topics.keys().map(String::as_str));
-        let hint = near.map(|near| format!("\nDid you mean {near}?")).unwrap_or_default();
+        let suggestion = nearest(&print.topic, topics.keys().map(String::as_str));
+        let hint = suggestion.map(|suggestion| format!("\nDid you mean {suggestion}?")).unwrap_or_default();
         let message = format!(
             "Could not find topic '{}', or the KSQL user does not have permissions to list the topic. Topic names are case-sensitive.{hint}",
             print.topic
         );
-        return Err(Refusal::new(BAD_REQUEST, message));
+        return Err(ApiError::new(BAD_REQUEST, message));
     }
     let mut consumer = Consumer::new(ConsumerConfig {
         client: server.config.client.clone(),
@@ -82,15 +82,15 @@ pub(super) async fn run(server: &Arc<Server>, print: &Print) -> Result<PrintedTo
     for (partition, offset) in starts {
         consumer.seek(&partition, offset)?;
     }
-    let id = format!("print_{}", server.next_number());
-    let registration = server.selections.register(&id, push_queries_max(server))?;
-    let (sender, lines) = mpsc::channel(WAITING_MAX);
-    let printer = Printer::new(&server.known().engine, &print.topic);
-    tokio::spawn(work(consumer, print.clone(), printer, sender, registration));
+    let id = format!("print_{}", server.next_query_number());
+    let registration = server.client_queries.register(&id, push_queries_max(server))?;
+    let (sender, lines) = mpsc::channel(QUEUE_CAPACITY);
+    let printer = Printer::new(&server.metastore().engine, &print.topic);
+    tokio::spawn(print_records(consumer, print.clone(), printer, sender, registration));
     Ok(PrintedTopic { lines })
 }
 
-async fn work(
+async fn print_records(
     mut consumer: Consumer,
     print: Print,
     mut printer: Printer,
@@ -98,13 +98,13 @@ async fn work(
     mut registration: Registration,
 ) {
     let mut seen = 0;
-    let mut shown = 0;
+    let mut printed = 0;
     let mut backlog = Backlog::default();
-    while print.limit.is_none_or(|limit| shown < limit) {
+    while print.limit.is_none_or(|limit| printed < limit) {
         let records = tokio::select! {
             records = consumer.poll(POLL_TIMEOUT) => records,
             () = sender.closed() => return,
-            _ = registration.ends.changed() => return,
+            _ = registration.cancelled.changed() => return,
         };
         let mut records = match records {
             Ok(records) => records,
@@ -116,10 +116,10 @@ async fn work(
         };
         records.retain(|_| {
             let is_shown =
-                seen % print.interval == 0 && print.limit.is_none_or(|limit| shown < limit);
+                seen % print.interval == 0 && print.limit.is_none_or(|limit| printed < limit);
             seen += 1;
             if is_shown {
-                shown += 1;
+                printed += 1;
             }
             is_shown
         });
@@ -144,7 +144,7 @@ impl Printer {
                 label: "Key",
                 id_header: KEY_HEADER,
                 guess: Format::guess_key,
-                declared: sources().find_map(|source| Format::of_keys(source)),
+                declared: sources().find_map(|source| Format::for_keys(source)),
                 current: None,
                 is_announced: false,
             },
@@ -152,7 +152,7 @@ impl Printer {
                 label: "Value",
                 id_header: VALUE_HEADER,
                 guess: Format::guess_value,
-                declared: sources().find_map(|source| Format::of_values(source)),
+                declared: sources().find_map(|source| Format::for_values(source)),
                 current: None,
                 is_announced: false,
             },
@@ -163,8 +163,8 @@ impl Printer {
     fn lines(&mut self, records: &[ConsumerRecord]) -> Vec<String> {
         let mut lines = Vec::new();
         for record in records {
-            let key = self.key.show(record, record.key.as_deref(), &*self.schemas);
-            let value = self.value.show(record, record.value.as_deref(), &*self.schemas);
+            let key = self.key.format(record, record.key.as_deref(), &*self.schemas);
+            let value = self.value.format(record, record.value.as_deref(), &*self.schemas);
             lines.extend(self.key.announcement());
             lines.extend(self.value.announcement());
             let time = Datum::Timestamp(record.timestamp).to_string();
@@ -179,7 +179,7 @@ impl Printer {
 }
 
 impl Field {
-    fn show(
+    fn format(
         &mut self,
         record: &ConsumerRecord,
         bytes: Option<&[u8]>,
@@ -190,7 +190,7 @@ impl Field {
             record.headers.iter().rfind(|header| *header.key == *self.id_header.as_bytes());
         let id_header = header.and_then(|header| header.value.as_deref());
         let data = Data { bytes, id_header, schemas };
-        let shown = |format: Format| Some((format, format.show(data)?));
+        let shown = |format: Format| Some((format, format.render(data)?));
         let (format, text) = self
             .declared
             .and_then(shown)

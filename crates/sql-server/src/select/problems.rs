@@ -4,7 +4,7 @@ use std::fmt;
 use std::sync::Arc;
 
 use ottla_sql::json::Json;
-use ottla_sql::problems::{Problem, RecordPlace, Reporter, UNKNOWN};
+use ottla_sql::problems::{ProcessingError, RecordLocation, ErrorReporter, UNKNOWN};
 use parking_lot::Mutex;
 
 use crate::json::{number, object, text};
@@ -22,7 +22,7 @@ pub(crate) struct Warning {
 
 /// Collects the problems of one query. Clones share their state.
 #[derive(Clone, Default)]
-pub(super) struct Problems(Arc<Mutex<State>>);
+pub(super) struct WarningCollector(Arc<Mutex<State>>);
 
 #[derive(Default)]
 struct State {
@@ -30,15 +30,15 @@ struct State {
     has_changed: bool,
 }
 
-impl Problems {
+impl WarningCollector {
     /// Returns a reporter that counts each problem and passes it to the processing `log` under the id of the query.
-    pub fn reporter(&self, query_id: &str, log: Option<Reporter>) -> Reporter {
-        let problems = self.clone();
+    pub fn reporter(&self, query_id: &str, log: Option<ErrorReporter>) -> ErrorReporter {
+        let warnings = self.clone();
         let query_id = query_id.to_owned();
-        Arc::new(move |problem| {
-            problems.add(Warning::from(&problem));
+        Arc::new(move |error| {
+            warnings.add(Warning::from(&error));
             if let Some(log) = &log {
-                log(Problem { query: query_id.clone(), ..problem });
+                log(ProcessingError { query: query_id.clone(), ..error });
             }
         })
     }
@@ -64,7 +64,7 @@ impl Problems {
 }
 
 impl Warning {
-    pub fn of_skipped_server(cause: String) -> Self {
+    pub fn for_skipped_server(cause: String) -> Self {
         Self { skipped_servers: 1, first: cause, ..Self::default() }
     }
 
@@ -87,15 +87,15 @@ impl Warning {
     }
 }
 
-impl From<&Problem> for Warning {
-    fn from(problem: &Problem) -> Self {
-        let first = match &problem.place {
-            Some(place) => format!("{}: {}", position(place), problem.message),
-            None => problem.message.clone(),
+impl From<&ProcessingError> for Warning {
+    fn from(error: &ProcessingError) -> Self {
+        let first = match &error.location {
+            Some(location) => format!("{}: {}", position(location), error.message),
+            None => error.message.clone(),
         };
         Self {
-            unreadable_records: i64::from(problem.unreadable.is_some()),
-            failed_values: i64::from(problem.unreadable.is_none()),
+            unreadable_records: i64::from(error.raw_value.is_some()),
+            failed_values: i64::from(error.raw_value.is_none()),
             skipped_servers: 0,
             first,
         }
@@ -124,8 +124,8 @@ impl fmt::Display for Warning {
     }
 }
 
-fn position(place: &RecordPlace) -> String {
-    let RecordPlace { topic, partition, offset } = place;
+fn position(location: &RecordLocation) -> String {
+    let RecordLocation { topic, partition, offset } = location;
     match (topic, *partition) {
         (Some(topic), UNKNOWN) => format!("{topic} offset {offset}"),
         (Some(topic), partition) => format!("{topic}-{partition} offset {offset}"),

@@ -24,17 +24,17 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
 
 use super::forward::{ForwardedRows, ReadError};
-use super::problems::{Problems, Warning};
-use super::table::{FoundRows, StoredRows};
-use super::{Answer, Item, Rows};
-use crate::error::{BAD_REQUEST, Refusal, SERVER_ERROR};
+use super::problems::{WarningCollector, Warning};
+use super::table::{RowBatch, StoreCursor};
+use super::{QueryResult, ResultItem, RowStream};
+use crate::error::{BAD_REQUEST, ApiError, SERVER_ERROR};
 use crate::neighbours::is_alive;
-use crate::persistent::Running;
+use crate::persistent::QueryHandle;
 use crate::server::Server;
 use crate::statements::Session;
 
 /// Maximum number of row batches queued for a client.
-const WAITING_MAX: usize = 2;
+const QUEUE_CAPACITY: usize = 2;
 /// How long to wait for an unavailable partition.
 const RESTORE_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long after a query starts that reads wait for its table to catch up with the existing
@@ -43,48 +43,48 @@ const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(5);
 /// Timeout for a server if a standby replica is available.
 const STANDBY_TIMEOUT: Duration = Duration::from_secs(2);
 /// Timeout for a server that may hold a key written with a different partitioner.
-const STRAY_TIMEOUT: Duration = Duration::from_secs(1);
-const PAUSE: Duration = Duration::from_millis(50);
+const MISPARTITIONED_KEY_TIMEOUT: Duration = Duration::from_secs(1);
+const RETRY_BACKOFF: Duration = Duration::from_millis(50);
 
 pub(super) async fn run(
     server: &Arc<Server>,
     query: Query,
     text: &str,
     session: Session,
-) -> Result<Answer, Refusal> {
-    let known = server.known();
-    let own = session.clone();
-    let id = format!("query_{}", server.next_number());
-    let problems = Problems::default();
-    let reporter = problems.reporter(&id, known.engine.reporter.clone());
+) -> Result<QueryResult, ApiError> {
+    let metastore = server.metastore();
+    let owned_session = session.clone();
+    let id = format!("query_{}", server.next_query_number());
+    let warnings = WarningCollector::default();
+    let reporter = warnings.reporter(&id, metastore.engine.reporter.clone());
     let prepare = move || {
-        let pull = if own.properties.is_empty() {
-            known.engine.pull_query(&query, &reporter)
+        let pull = if owned_session.properties.is_empty() {
+            metastore.engine.pull_query(&query, &reporter)
         } else {
-            let mut engine = known.engine.clone();
-            own.apply_to(&mut engine);
+            let mut engine = metastore.engine.clone();
+            owned_session.apply_to(&mut engine);
             engine.pull_query(&query, &reporter)
         };
         pull.map_err(|error| error.message)
     };
     let prepared = tokio::task::spawn_blocking(prepare)
         .await
-        .map_err(|error| Refusal::new(SERVER_ERROR, format!("Error while reading: {error}")))?;
-    let query = Arc::new(prepared.map_err(|message| Refusal::new(BAD_REQUEST, message))?);
+        .map_err(|error| ApiError::new(SERVER_ERROR, format!("Error while reading: {error}")))?;
+    let query = Arc::new(prepared.map_err(|message| ApiError::new(BAD_REQUEST, message))?);
     let Some(running) = server.query(&query.query) else {
-        return Err(Refusal::new(BAD_REQUEST, format!("Query {} is not running", query.query)));
+        return Err(ApiError::new(BAD_REQUEST, format!("Query {} is not running", query.query)));
     };
-    let (rows, receiver) = mpsc::channel(WAITING_MAX);
-    let (begun, has_begun) = oneshot::channel();
-    let result = ResultRows {
+    let (rows, receiver) = mpsc::channel(QUEUE_CAPACITY);
+    let (started, has_started) = oneshot::channel();
+    let result = ResultSender {
         rows,
-        begun: Some(begun),
+        started: Some(started),
         left: query.limit.unwrap_or(usize::MAX),
         sent: 0,
         found_keys: BTreeSet::new(),
-        problems,
+        warnings,
     };
-    let pull = Pull {
+    let pull = PullExecution {
         server: Arc::clone(server),
         running,
         query: Arc::clone(&query),
@@ -92,32 +92,32 @@ pub(super) async fn run(
         session,
     };
     tokio::spawn(pull.run(result));
-    let outcome = has_begun.await.unwrap_or_else(|_| Err("The reader has failed".to_owned()));
-    outcome.map_err(|problem| Refusal::new(SERVER_ERROR, problem))?;
-    Ok(Answer { id, columns: query.columns.clone(), rows: Rows::Table(receiver) })
+    let outcome = has_started.await.unwrap_or_else(|_| Err("The reader has failed".to_owned()));
+    outcome.map_err(|error| ApiError::new(SERVER_ERROR, error))?;
+    Ok(QueryResult { id, columns: query.columns.clone(), rows: RowStream::Table(receiver) })
 }
 
 /// Sends result rows to the client.
-struct ResultRows {
-    rows: mpsc::Sender<Vec<Item>>,
+struct ResultSender {
+    rows: mpsc::Sender<Vec<ResultItem>>,
     /// Signaled at the first row, at the end of an empty result, or on an earlier failure.
-    begun: Option<oneshot::Sender<Result<(), String>>>,
+    started: Option<oneshot::Sender<Result<(), String>>>,
     /// Number of rows until the `LIMIT` is reached.
     left: usize,
     sent: usize,
     /// Indexes of the query's keys for which rows were found.
     found_keys: BTreeSet<usize>,
-    problems: Problems,
+    warnings: WarningCollector,
 }
 
-impl ResultRows {
+impl ResultSender {
     fn begin(&mut self) {
-        self.begun.take().map(|begun| begun.send(Ok(())));
+        self.started.take().map(|started| started.send(Ok(())));
     }
 
     /// Sends rows to the client. If the client has disconnected, the whole query is canceled.
-    async fn send(&mut self, found: FoundRows) {
-        let FoundRows { mut rows, keys } = found;
+    async fn send(&mut self, found: RowBatch) {
+        let RowBatch { mut rows, keys } = found;
         self.found_keys.extend(&keys);
         if rows.is_empty() {
             return;
@@ -126,74 +126,74 @@ impl ResultRows {
         self.left -= rows.len();
         self.sent += rows.len();
         self.begin();
-        let row = |columns: Row| Item::Row(ResultRow { columns, is_tombstone: false });
-        let items = rows.into_iter().map(row).chain(keys.into_iter().map(Item::KeyFound));
+        let row = |columns: Row| ResultItem::Row(ResultRow { columns, is_tombstone: false });
+        let items = rows.into_iter().map(row).chain(keys.into_iter().map(ResultItem::KeyFound));
         let _ = self.rows.send(items.collect()).await;
     }
 
     async fn end(mut self, outcome: Result<(), String>) {
-        if let Some(warning) = self.problems.take_update() {
+        if let Some(warning) = self.warnings.take_update() {
             // The channel has room if the client is still waiting for the first row.
-            let _ = self.rows.send(vec![Item::Warning(warning)]).await;
+            let _ = self.rows.send(vec![ResultItem::Warning(warning)]).await;
         }
-        match (self.begun.take(), outcome) {
-            (Some(begun), outcome) => drop(begun.send(outcome)),
-            (None, Err(problem)) => drop(self.rows.send(vec![Item::Error(problem)]).await),
+        match (self.started.take(), outcome) {
+            (Some(started), outcome) => drop(started.send(outcome)),
+            (None, Err(error)) => drop(self.rows.send(vec![ResultItem::Error(error)]).await),
             (None, Ok(())) => {}
         }
     }
 }
 
 /// Tracks which partitions have been read.
-struct Progress {
+struct ReadProgress {
     read: BTreeSet<i32>,
     /// Servers whose last request failed.
-    silent: BTreeSet<String>,
+    failed_hosts: BTreeSet<String>,
     deadline: Instant,
     /// Whether a read failed after some of its rows were sent, so that it cannot be retried.
-    is_torn: bool,
+    is_partially_sent: bool,
 }
 
-impl Progress {
+impl ReadProgress {
     fn new() -> Self {
         let read = BTreeSet::new();
-        let silent = BTreeSet::new();
-        Self { read, silent, deadline: Instant::now() + RESTORE_TIMEOUT, is_torn: false }
+        let failed_hosts = BTreeSet::new();
+        Self { read, failed_hosts, deadline: Instant::now() + RESTORE_TIMEOUT, is_partially_sent: false }
     }
 
     /// Selects the server for a partition: the active host, or the next standby if the active host
     /// is unavailable.
-    fn server_of(
+    fn select_host(
         &mut self,
-        place: &KeyQueryMetadata,
-        takes_copies: bool,
+        location: &KeyQueryMetadata,
+        allows_standbys: bool,
         is_alive: impl Fn(&str) -> bool,
     ) -> String {
-        let copies = place.standby_hosts.iter().filter(|_| takes_copies);
-        let all: Vec<_> = std::iter::once(&place.active_host)
-            .chain(copies)
+        let standbys = location.standby_hosts.iter().filter(|_| allows_standbys);
+        let all: Vec<_> = std::iter::once(&location.active_host)
+            .chain(standbys)
             .map(|host| authority(&host.host, host.port))
             .collect();
-        let is_silent = |host: &str| self.silent.contains(host) || !is_alive(host);
-        let next = all.iter().find(|host| !is_silent(host)).cloned();
+        let is_unavailable = |host: &str| self.failed_hosts.contains(host) || !is_alive(host);
+        let next = all.iter().find(|host| !is_unavailable(host)).cloned();
         next.unwrap_or_else(|| {
-            self.silent.retain(|host| !all.contains(host));
+            self.failed_hosts.retain(|host| !all.contains(host));
             all[0].clone()
         })
     }
 }
 
 /// A running pull query.
-struct Pull {
+struct PullExecution {
     server: Arc<Server>,
-    running: Arc<Running>,
+    running: Arc<QueryHandle>,
     query: Arc<PullQuery>,
     text: String,
     session: Session,
 }
 
-impl Pull {
-    async fn run(self, mut result: ResultRows) {
+impl PullExecution {
+    async fn run(self, mut result: ResultSender) {
         let client = result.rows.clone();
         let outcome = tokio::select! {
             outcome = self.read(&mut result) => outcome,
@@ -201,25 +201,25 @@ impl Pull {
         };
         let name = &self.query.source.name;
         let outcome =
-            outcome.map_err(|problem| format!("The table {name} cannot be read now: {problem}"));
+            outcome.map_err(|error| format!("The table {name} cannot be read now: {error}"));
         result.end(outcome).await;
     }
 
-    async fn read(&self, result: &mut ResultRows) -> Result<(), String> {
+    async fn read(&self, result: &mut ResultSender) -> Result<(), String> {
         if result.left == 0 {
             return Ok(());
         }
         if self.session.skips_forwarding {
             // The forwarding server handles retries.
-            return self.read_here(self.session.partitions.as_ref(), result).await;
+            return self.read_local(self.session.partitions.as_ref(), result).await;
         }
-        let mut progress = Progress::new();
-        while let Err(problem) = self.try_read(&mut progress, result).await {
-            let is_final = progress.is_torn || self.running.is_unbuilt();
+        let mut progress = ReadProgress::new();
+        while let Err(error) = self.try_read(&mut progress, result).await {
+            let is_final = progress.is_partially_sent || self.running.is_placeholder();
             if is_final || Instant::now() >= progress.deadline {
-                return Err(problem);
+                return Err(error);
             }
-            tokio::time::sleep(PAUSE).await;
+            tokio::time::sleep(RETRY_BACKOFF).await;
         }
         Ok(())
     }
@@ -227,13 +227,13 @@ impl Pull {
     /// Makes one attempt to read all partitions that the query still needs.
     async fn try_read(
         &self,
-        progress: &mut Progress,
-        result: &mut ResultRows,
+        progress: &mut ReadProgress,
+        result: &mut ResultSender,
     ) -> Result<(), String> {
         self.read_missing(progress, result).await?;
         match &self.query.keys {
             Some(keys) if result.left > 0 && result.found_keys.len() < keys.len() => {
-                self.read_strays(progress, result).await
+                self.read_mispartitioned_keys(progress, result).await
             }
             _ => Ok(()),
         }
@@ -248,7 +248,7 @@ impl Pull {
             return Ok(Arc::clone(streams));
         }
         Err(match (self.running.cause(), streams) {
-            (Some(cause), _) if self.running.is_unbuilt() => {
+            (Some(cause), _) if self.running.is_placeholder() => {
                 format!("its query {id} cannot run. {cause}")
             }
             (Some(cause), Some(streams)) if streams.state() == State::Rebalancing => {
@@ -262,83 +262,83 @@ impl Pull {
 
     /// Returns the hosts of each partition. The list is empty if this server has no advertised
     /// address and therefore runs alone.
-    fn places(&self, streams: &KafkaStreams) -> Result<Vec<KeyQueryMetadata>, String> {
-        let places = streams.query_metadata_for_partitions(&self.query.materialization.store);
-        places.map_err(|error| error.message().to_owned())
+    fn partition_locations(&self, streams: &KafkaStreams) -> Result<Vec<KeyQueryMetadata>, String> {
+        let locations = streams.query_metadata_for_partitions(&self.query.materialization.store);
+        locations.map_err(|error| error.message().to_owned())
     }
 
     /// Returns a setting's value from the session, or else from the server.
     fn setting(&self, key: &str) -> String {
-        let own = self.session.properties.get(key).cloned();
-        own.unwrap_or_else(|| self.server.setting(key))
+        let owned_session = self.session.properties.get(key).cloned();
+        owned_session.unwrap_or_else(|| self.server.setting(key))
     }
 
     fn allows_standby_reads(&self) -> bool {
         self.setting("ksql.query.pull.enable.standby.reads").eq_ignore_ascii_case("true")
     }
 
-    fn is_here(&self, host: &str) -> bool {
+    fn is_local(&self, host: &str) -> bool {
         host == self.server.config.setting("application.server")
     }
 
     /// Reads the remaining partitions, local partitions first.
     async fn read_missing(
         &self,
-        progress: &mut Progress,
-        result: &mut ResultRows,
+        progress: &mut ReadProgress,
+        result: &mut ResultSender,
     ) -> Result<(), String> {
         let streams = self.streams()?;
-        let mut places = self.places(&streams)?;
-        if places.is_empty() {
+        let mut locations = self.partition_locations(&streams)?;
+        if locations.is_empty() {
             let sent = result.sent;
-            let outcome = self.read_here(None, result).await;
-            progress.is_torn = result.sent > sent;
+            let outcome = self.read_local(None, result).await;
+            progress.is_partially_sent = result.sent > sent;
             return outcome;
         }
-        if let Some(wanted) = self.partitions_of_keys(&streams).await? {
-            places.retain(|place| wanted.contains(&place.partition));
+        if let Some(key_partitions) = self.partitions_of_keys(&streams).await? {
+            locations.retain(|location| key_partitions.contains(&location.partition));
         }
-        places.retain(|place| !progress.read.contains(&place.partition));
-        let takes_copies = self.allows_standby_reads();
-        let has_copies = takes_copies && places.iter().any(|place| !place.standby_hosts.is_empty());
-        let mut here = Vec::new();
-        let mut there = BTreeMap::<String, BTreeSet<i32>>::new();
-        for place in &places {
-            let host = progress.server_of(place, takes_copies, |host| is_alive(&self.server, host));
-            if self.is_here(&host) {
-                here.push((host, BTreeSet::from([place.partition])));
+        locations.retain(|location| !progress.read.contains(&location.partition));
+        let allows_standbys = self.allows_standby_reads();
+        let has_standbys = allows_standbys && locations.iter().any(|location| !location.standby_hosts.is_empty());
+        let mut local = Vec::new();
+        let mut remote = BTreeMap::<String, BTreeSet<i32>>::new();
+        for location in &locations {
+            let host = progress.select_host(location, allows_standbys, |host| is_alive(&self.server, host));
+            if self.is_local(&host) {
+                local.push((host, BTreeSet::from([location.partition])));
             } else {
-                there.entry(host).or_default().insert(place.partition);
+                remote.entry(host).or_default().insert(location.partition);
             }
         }
-        let mut problem = None;
-        for (host, partitions) in here.into_iter().chain(there) {
+        let mut message = None;
+        for (host, partitions) in local.into_iter().chain(remote) {
             if result.left == 0 {
                 return Ok(());
             }
             let sent = result.sent;
-            let timeout = if has_copies {
+            let timeout = if has_standbys {
                 STANDBY_TIMEOUT
             } else {
                 progress.deadline.saturating_duration_since(Instant::now())
             };
-            let outcome = self.read_at(&host, &partitions, timeout, result).await;
+            let outcome = self.read_remote(&host, &partitions, timeout, result).await;
             match outcome.map_err(ReadError::into_message) {
                 Ok(()) => {
                     progress.read.extend(partitions);
                     progress.deadline = Instant::now() + RESTORE_TIMEOUT;
                 }
                 Err(error) if result.sent > sent => {
-                    progress.is_torn = true;
+                    progress.is_partially_sent = true;
                     return Err(error);
                 }
                 Err(error) => {
-                    progress.silent.insert(host);
-                    problem = Some(error);
+                    progress.failed_hosts.insert(host);
+                    message = Some(error);
                 }
             }
         }
-        problem.map_or(Ok(()), Err)
+        message.map_or(Ok(()), Err)
     }
 
     /// Returns the partitions of the query's keys, or `None` if all partitions must be read.
@@ -352,7 +352,7 @@ impl Pull {
             let key = Value::new(RowValue::from(key.clone()));
             let store = &self.query.materialization.store;
             match streams.query_metadata_for_input_key(store, &key).await {
-                Ok(Some(place)) => drop(partitions.insert(place.partition)),
+                Ok(Some(location)) => drop(partitions.insert(location.partition)),
                 Ok(None) => return Err("no server currently hosts the key's partition".to_owned()),
                 // The topic's keys contain more than the query specifies, such as a window.
                 Err(_) => return Ok(None),
@@ -364,35 +364,35 @@ impl Pull {
     /// Searches the remaining partitions for missing keys. If the table is not repartitioned, a
     /// producer with a different partitioner may have written the keys there. An unreachable server
     /// is skipped with a warning.
-    async fn read_strays(
+    async fn read_mispartitioned_keys(
         &self,
-        progress: &mut Progress,
-        result: &mut ResultRows,
+        progress: &mut ReadProgress,
+        result: &mut ResultSender,
     ) -> Result<(), String> {
-        let mut places = self.places(&*self.streams()?)?;
+        let mut locations = self.partition_locations(&*self.streams()?)?;
         let topics = &self.running.query.source_topics;
-        places.retain(|place| {
-            topics.contains(&place.topic) && !progress.read.contains(&place.partition)
+        locations.retain(|location| {
+            topics.contains(&location.topic) && !progress.read.contains(&location.partition)
         });
         let mut hosts = BTreeMap::<String, BTreeSet<i32>>::new();
-        for place in places {
-            let host = authority(&place.active_host.host, place.active_host.port);
-            hosts.entry(host).or_default().insert(place.partition);
+        for location in locations {
+            let host = authority(&location.active_host.host, location.active_host.port);
+            hosts.entry(host).or_default().insert(location.partition);
         }
         for (host, partitions) in hosts {
             let sent = result.sent;
             let outcome = if is_alive(&self.server, &host) {
-                self.read_at(&host, &partitions, STRAY_TIMEOUT, result).await
+                self.read_remote(&host, &partitions, MISPARTITIONED_KEY_TIMEOUT, result).await
             } else {
                 Err(ReadError::Unreachable(format!("{host} sends no heartbeats")))
             };
             match outcome {
                 Ok(()) => {}
                 Err(ReadError::Unreachable(cause)) => {
-                    result.problems.add(Warning::of_skipped_server(cause));
+                    result.warnings.add(Warning::for_skipped_server(cause));
                 }
                 Err(ReadError::Failed(error)) => {
-                    progress.is_torn = result.sent > sent;
+                    progress.is_partially_sent = result.sent > sent;
                     return Err(error);
                 }
             }
@@ -401,15 +401,15 @@ impl Pull {
         Ok(())
     }
 
-    async fn read_at(
+    async fn read_remote(
         &self,
         host: &str,
         partitions: &BTreeSet<i32>,
         timeout: Duration,
-        result: &mut ResultRows,
+        result: &mut ResultSender,
     ) -> Result<(), ReadError> {
-        if self.is_here(host) {
-            return Ok(self.read_here(Some(partitions), result).await?);
+        if self.is_local(host) {
+            return Ok(self.read_local(Some(partitions), result).await?);
         }
         let mut rows = ForwardedRows::read(
             &self.server,
@@ -421,28 +421,28 @@ impl Pull {
         )
         .await?;
         while result.left > 0
-            && let Some(rows) = rows.next(&result.problems).await?
+            && let Some(rows) = rows.next(&result.warnings).await?
         {
             result.send(rows).await;
         }
         Ok(())
     }
 
-    async fn read_here(
+    async fn read_local(
         &self,
         partitions: Option<&BTreeSet<i32>>,
-        result: &mut ResultRows,
+        result: &mut ResultSender,
     ) -> Result<(), String> {
         let streams = self.streams()?;
         while streams.catching_up_for().is_some_and(|time| time < CATCH_UP_TIMEOUT) {
-            tokio::time::sleep(PAUSE).await;
+            tokio::time::sleep(RETRY_BACKOFF).await;
         }
         if self.allows_standby_reads() {
             self.check_lag(&streams, partitions).await?;
         }
         let query = Arc::clone(&self.query);
         let partitions = partitions.cloned();
-        let mut stored = StoredRows::new(streams, query, partitions, self.allows_standby_reads());
+        let mut stored = StoreCursor::new(streams, query, partitions, self.allows_standby_reads());
         while result.left > 0
             && let Some((rest, rows)) = stored.next().await?
         {
@@ -471,10 +471,10 @@ impl Pull {
             .all_local_store_partition_lags()
             .await
             .map_err(|error| error.message().to_owned())?;
-        let own = lags.get(&self.query.materialization.store).into_iter().flatten();
-        let mut asked =
-            own.filter(|(partition, _)| partitions.is_none_or(|asked| asked.contains(partition)));
-        match asked.find(|(_, lag)| lag.offset_lag > allowed) {
+        let owned_session = lags.get(&self.query.materialization.store).into_iter().flatten();
+        let mut requested =
+            owned_session.filter(|(partition, _)| partitions.is_none_or(|requested| requested.contains(partition)));
+        match requested.find(|(_, lag)| lag.offset_lag > allowed) {
             Some((partition, lag)) => Err(format!(
                 "partition {partition} lags by {} records on this server, but the limit is \
                  {allowed}",

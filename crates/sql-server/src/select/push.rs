@@ -20,9 +20,9 @@ use parking_lot::Mutex;
 use tokio::sync::mpsc;
 
 use super::backlog::Backlog;
-use super::problems::Problems;
-use super::{Answer, Item, Registration, Rows, WAITING_MAX, push_queries_max};
-use crate::error::{BAD_REQUEST, Refusal, SERVER_ERROR};
+use super::problems::WarningCollector;
+use super::{QueryResult, ResultItem, Registration, RowStream, QUEUE_CAPACITY, push_queries_max};
+use crate::error::{BAD_REQUEST, ApiError, SERVER_ERROR};
 use crate::server::Server;
 use crate::statements::Session;
 use inputs::Inputs;
@@ -31,12 +31,12 @@ use tasks::Tasks;
 /// Rows that the tasks have produced and that have not been sent yet.
 type Output = Arc<Mutex<VecDeque<ResultRow>>>;
 
-struct Push {
+struct PushExecution {
     server: Arc<Server>,
     inputs: Inputs,
     tasks: Tasks,
     output: Output,
-    problems: Problems,
+    warnings: WarningCollector,
     backlog: Backlog,
     /// Number of rows until the `LIMIT` is reached.
     rows_left: Option<usize>,
@@ -47,72 +47,72 @@ pub(super) async fn run(
     server: &Arc<Server>,
     query: Query,
     session: Session,
-) -> Result<Answer, Refusal> {
+) -> Result<QueryResult, ApiError> {
     let is_bounded = query.emit.is_none();
-    let mut engine = server.known().engine.clone();
+    let mut engine = server.metastore().engine.clone();
     session.apply_to(&mut engine);
-    let id = engine.client_query_id(&query, server.next_number());
-    let problems = Problems::default();
-    engine.reporter = Some(problems.reporter(&id, engine.reporter.take()));
+    let id = engine.client_query_id(&query, server.next_query_number());
+    let warnings = WarningCollector::default();
+    engine.reporter = Some(warnings.reporter(&id, engine.reporter.take()));
     let output = Output::default();
     let receiver: RowReceiver = {
         let output = Arc::clone(&output);
         Arc::new(move |row| output.lock().push_back(row))
     };
     let query =
-        prepare(move || engine.client_query(&query, receiver).map_err(|error| error.message))
+        run_blocking(move || engine.client_query(&query, receiver).map_err(|error| error.message))
             .await?;
     let inputs = Inputs::open(server, &query, is_bounded).await?;
     let counts = inputs.partition_counts();
     let now = server.admin.cluster().now_ms();
-    let tasks = prepare(move || {
+    let tasks = run_blocking(move || {
         Tasks::start(query.topology, query.config, &counts, now)
             .map_err(|error| error.message().to_owned())
     })
     .await?;
-    let registration = server.selections.register(&id, push_queries_max(server))?;
-    let push = Push {
+    let registration = server.client_queries.register(&id, push_queries_max(server))?;
+    let push = PushExecution {
         server: Arc::clone(server),
         inputs,
         tasks,
         output,
-        problems,
+        warnings,
         backlog: Backlog::default(),
         rows_left: query.limit,
     };
-    let (sender, receiver) = mpsc::channel(WAITING_MAX);
-    tokio::spawn(push.work(sender, registration));
-    Ok(Answer { id, columns: query.columns, rows: Rows::Live(receiver) })
+    let (sender, receiver) = mpsc::channel(QUEUE_CAPACITY);
+    tokio::spawn(push.run(sender, registration));
+    Ok(QueryResult { id, columns: query.columns, rows: RowStream::Live(receiver) })
 }
 
 /// Runs a step that may block, for example on a request to the schema registry.
-async fn prepare<T: Send + 'static>(
+async fn run_blocking<T: Send + 'static>(
     step: impl FnOnce() -> Result<T, String> + Send + 'static,
-) -> Result<T, Refusal> {
+) -> Result<T, ApiError> {
     tokio::task::spawn_blocking(step)
         .await
-        .map_err(|error| Refusal::new(SERVER_ERROR, format!("Error while preparing: {error}")))?
-        .map_err(|message| Refusal::new(BAD_REQUEST, message))
+        .map_err(|error| ApiError::new(SERVER_ERROR, format!("Error while preparing: {error}")))?
+        .map_err(|message| ApiError::new(BAD_REQUEST, message))
 }
 
-impl Push {
-    async fn work(mut self, sender: mpsc::Sender<Item>, mut registration: Registration) {
+impl PushExecution {
+    async fn run(mut self, sender: mpsc::Sender<ResultItem>, mut registration: Registration) {
         let outcome = tokio::select! {
             outcome = self.read(&sender) => outcome,
             () = sender.closed() => return,
             // The sender is dropped when the server stops.
-            _ = registration.ends.changed() => Ok("Query Terminated"),
+            _ = registration.cancelled.changed() => Ok("Query Terminated"),
         };
         let last = match outcome {
-            Ok(message) => Item::Final(message),
-            Err(message) => Item::Error(message),
+            Ok(message) => ResultItem::Final(message),
+            Err(message) => ResultItem::Error(message),
         };
         // The client may have disconnected.
         let _ = sender.send(last).await;
     }
 
     /// Reads and processes records until the query ends, and returns the reason.
-    async fn read(&mut self, sender: &mpsc::Sender<Item>) -> Result<&'static str, String> {
+    async fn read(&mut self, sender: &mpsc::Sender<ResultItem>) -> Result<&'static str, String> {
         let mut has_more = false;
         while self.rows_left != Some(0) {
             if !has_more {
@@ -125,7 +125,7 @@ impl Push {
             let awaited = self.inputs.awaited();
             let now = self.server.admin.cluster().now_ms();
             let output = &self.output;
-            let is_full = || output.lock().len() >= WAITING_MAX;
+            let is_full = || output.lock().len() >= QUEUE_CAPACITY;
             // Functions may take a long time, and schemas may have to be fetched.
             has_more = tokio::task::block_in_place(|| self.tasks.process(now, &awaited, &is_full))
                 .map_err(|error| format!("{error:?}"))?;
@@ -144,7 +144,7 @@ impl Push {
                 .map_err(|error| error.message().to_owned())?;
         }
         self.inputs
-            .note_buffered(|partition| self.tasks.buffered(partition))
+            .update_buffered(|partition| self.tasks.buffered(partition))
             .map_err(|error| error.to_string())?;
         let records = self.inputs.poll().await.map_err(|error| error.to_string())?;
         self.backlog.add(&records);
@@ -152,14 +152,14 @@ impl Push {
             .map_err(|error| format!("{error:?}"))
     }
 
-    async fn send_output(&mut self, sender: &mpsc::Sender<Item>) -> Result<(), String> {
+    async fn send_output(&mut self, sender: &mpsc::Sender<ResultItem>) -> Result<(), String> {
         let mut rows = std::mem::take(&mut *self.output.lock());
         if let Some(left) = &mut self.rows_left {
             rows.truncate(*left);
             *left -= rows.len();
         }
-        let warning = self.problems.take_update().map(Item::Warning);
-        for item in warning.into_iter().chain(rows.into_iter().map(Item::Row)) {
+        let warning = self.warnings.take_update().map(ResultItem::Warning);
+        for item in warning.into_iter().chain(rows.into_iter().map(ResultItem::Row)) {
             sender.send(item).await.map_err(|_| "the client has disconnected")?;
         }
         Ok(())

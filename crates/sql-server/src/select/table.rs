@@ -17,69 +17,69 @@ use ottla_streams::{
 };
 
 /// A cursor over the matching rows in local state stores.
-pub(super) struct StoredRows {
+pub(super) struct StoreCursor {
     streams: Arc<KafkaStreams>,
     query: Arc<PullQuery>,
     partitions: Option<BTreeSet<i32>>,
-    takes_copies: bool,
+    allows_standbys: bool,
     /// The remaining batches, or `None` until the stores are opened.
     batches: Option<Batches>,
 }
 
 /// Batches of stored rows, each with its key's index if it comes from a key lookup.
-type Batches = Box<dyn Iterator<Item = ottla_streams::Result<(Option<usize>, Vec<Stored>)>> + Send>;
+type Batches = Box<dyn Iterator<Item = ottla_streams::Result<(Option<usize>, Vec<StoreEntry>)>> + Send>;
 
 /// Result rows that were found together.
 #[derive(Default)]
-pub(super) struct FoundRows {
+pub(super) struct RowBatch {
     pub rows: Vec<Row>,
     /// Indexes of the query's keys for which rows were found.
     pub keys: Vec<usize>,
 }
 
 /// The key, window, value and timestamp of a stored row.
-type Stored = (Row, Option<Window>, Row, i64);
+type StoreEntry = (Row, Option<Window>, Row, i64);
 
-impl StoredRows {
-    /// Creates a cursor for `partitions`, or for all local partitions if `None`. `takes_copies`
+impl StoreCursor {
+    /// Creates a cursor for `partitions`, or for all local partitions if `None`. `allows_standbys`
     /// allows reading standby replicas.
     pub fn new(
         streams: Arc<KafkaStreams>,
         query: Arc<PullQuery>,
         partitions: Option<BTreeSet<i32>>,
-        takes_copies: bool,
+        allows_standbys: bool,
     ) -> Self {
-        Self { streams, query, partitions, takes_copies, batches: None }
+        Self { streams, query, partitions, allows_standbys, batches: None }
     }
 
     /// Returns the next rows, or `None` at the end. The list is empty if no row in a batch matches,
     /// and on the first call, which only opens the stores.
-    pub async fn next(self) -> Result<Option<(Self, FoundRows)>, String> {
+    pub async fn next(self) -> Result<Option<(Self, RowBatch)>, String> {
         // Block on the stream thread but never on the client, which could exhaust the thread pool.
-        let read = tokio::task::spawn_blocking(move || self.read().map_err(problem));
+        let read = tokio::task::spawn_blocking(move || self.read().map_err(error_message));
         read.await.map_err(|error| format!("the reader has failed: {error}"))?
     }
 
-    fn read(mut self) -> ottla_streams::Result<Option<(Self, FoundRows)>> {
+    fn read(mut self) -> ottla_streams::Result<Option<(Self, RowBatch)>> {
         let Some(batches) = &mut self.batches else {
             let name = &self.query.materialization.store;
             let stores: Vec<_> =
-                stores(&self.streams, name, self.partitions.as_ref(), self.takes_copies)?
+                stores(&self.streams, name, self.partitions.as_ref(), self.allows_standbys)?
                     .into_iter()
                     .map(|store| batches(store, &self.query))
                     .collect::<Result<_, _>>()?;
             self.batches = Some(Box::new(stores.into_iter().flatten()));
-            return Ok(Some((self, FoundRows::default())));
+            return Ok(Some((self, RowBatch::default())));
         };
         let Some((key_index, batch)) = batches.next().transpose()? else { return Ok(None) };
-        let result = |(key, window, state, time): Stored| {
+        let result = |(key, window, state, time): StoreEntry| {
             let row = self.query.materialization.row(&key, window, &state, time)?;
-            self.query.result(&row)
+            self.query.result_row(&row)
         };
         let rows = batch.into_iter().filter_map(result);
         let rows: Vec<_> = rows.take(self.query.limit.unwrap_or(usize::MAX)).collect();
         let keys = key_index.filter(|_| !rows.is_empty()).into_iter().collect();
-        Ok(Some((self, FoundRows { rows, keys })))
+        Ok(Some((self, RowBatch { rows, keys })))
     }
 }
 
@@ -89,16 +89,16 @@ fn stores(
     streams: &KafkaStreams,
     name: &str,
     partitions: Option<&BTreeSet<i32>>,
-    takes_copies: bool,
+    allows_standbys: bool,
 ) -> ottla_streams::Result<Vec<ReadOnlyStore>> {
     let open = |partition: i32| {
-        let wanted = StoreQueryParameters::from_name(name).with_partition(partition);
-        let active = streams.store_with(wanted.clone())?;
+        let parameters = StoreQueryParameters::from_name(name).with_partition(partition);
+        let active = streams.store_with(parameters.clone())?;
         match active.partitions() {
             Ok(_) => Ok(active),
-            Err(_) if takes_copies => {
-                let copy = streams.store_with(wanted.enable_stale_stores())?;
-                copy.partitions().map(|_| copy)
+            Err(_) if allows_standbys => {
+                let standby = streams.store_with(parameters.enable_stale_stores())?;
+                standby.partitions().map(|_| standby)
             }
             Err(error) => Err(error),
         }
@@ -109,7 +109,7 @@ fn stores(
     }
 }
 
-fn problem(error: Error) -> String {
+fn error_message(error: Error) -> String {
     match error.kind() {
         ErrorKind::InvalidStateStore => "it is being restored".to_owned(),
         _ => error.message().to_owned(),
@@ -133,8 +133,8 @@ fn batches(store: ReadOnlyStore, query: &Arc<PullQuery>) -> ottla_streams::Resul
 
 fn all<T>(
     mut rows: StoreIterator<T>,
-    stored: fn(T) -> Stored,
-) -> impl Iterator<Item = ottla_streams::Result<(Option<usize>, Vec<Stored>)>> {
+    stored: fn(T) -> StoreEntry,
+) -> impl Iterator<Item = ottla_streams::Result<(Option<usize>, Vec<StoreEntry>)>> {
     let batches = std::iter::from_fn(move || rows.next_batch());
     batches.map(move |batch| Ok((None, batch?.into_iter().map(stored).collect())))
 }
@@ -144,7 +144,7 @@ fn look_up(
     store: &ReadOnlyStore,
     key: Row,
     window: Option<KeyWindow>,
-) -> ottla_streams::Result<Vec<Stored>> {
+) -> ottla_streams::Result<Vec<StoreEntry>> {
     let value = Value::new(RowValue::from(key.clone()));
     Ok(match window {
         None => store.get(&value)?.map(|row| plain_row((value, row))).into_iter().collect(),
@@ -163,18 +163,18 @@ fn look_up(
 }
 
 fn row(value: &Value) -> Row {
-    RowValue::of(Some(value)).unwrap_or_default().to_vec()
+    RowValue::columns(Some(value)).unwrap_or_default().to_vec()
 }
 
-fn plain_row((key, stored): (Value, StoredRow)) -> Stored {
+fn plain_row((key, stored): (Value, StoredRow)) -> StoreEntry {
     (row(&key), None, row(&stored.value), stored.timestamp.unwrap_or(0))
 }
 
-fn windowed_row((key, stored): (WindowedKey, StoredRow)) -> Stored {
+fn windowed_row((key, stored): (WindowedKey, StoredRow)) -> StoreEntry {
     let time = stored.timestamp.unwrap_or(key.window.end);
     (row(&key.key), Some(key.window), row(&stored.value), time)
 }
 
-fn session((key, state): (WindowedKey, Value)) -> Stored {
+fn session((key, state): (WindowedKey, Value)) -> StoreEntry {
     (row(&key.key), Some(key.window), row(&state), key.window.end)
 }

@@ -7,26 +7,26 @@ use std::time::Duration;
 
 use ottla_client::{Consumer, ConsumerRecord, Error};
 
-use super::{CommandOutcome, Known, Live, OUTCOMES_MAX, Server, VOID};
+use super::{CommandOutcome, Metastore, ServiceState, OUTCOMES_MAX, Server, VOID};
 use crate::commands::{ALTER_SYSTEM, Command, CommandLog};
-use crate::earlier::{self, Decision, Evidence, Wait};
-use crate::history::{Entry, History, Meaning};
-use crate::persistent::{self, Running};
+use crate::earlier::{self, PlanDecision, Evidence, WaitReason};
+use crate::history::{HistoryEntry, History, RecordEffect};
+use crate::persistent::{self, QueryHandle};
 
-const AFTER_FAILURE: Duration = Duration::from_secs(1);
+const RETRY_BACKOFF: Duration = Duration::from_secs(1);
 /// How long to wait for a command before checking that the cluster is still reachable.
 const COMMAND_POLL_TIMEOUT: Duration = Duration::from_secs(10);
 /// Interval between probes of an unavailable schema registry.
-const REGISTRY_PAUSE: Duration = Duration::from_secs(3);
+const REGISTRY_PROBE_INTERVAL: Duration = Duration::from_secs(3);
 
 impl Server {
-    pub(super) async fn follow_on(self: Arc<Self>, mut consumer: Consumer) {
+    pub(super) async fn follow_with_retries(self: Arc<Self>, mut consumer: Consumer) {
         loop {
             let outcome = self.follow(&mut consumer).await;
             *self.outage.lock() = outcome.as_ref().err().map(ToString::to_string);
             if let Err(error) = outcome {
                 tracing::warn!(%error, "cannot read the command topic, will retry");
-                tokio::time::sleep(AFTER_FAILURE).await;
+                tokio::time::sleep(RETRY_BACKOFF).await;
             }
         }
     }
@@ -37,16 +37,16 @@ impl Server {
         log.check_reader(consumer)?;
         if records.is_empty() {
             // A consumer cannot distinguish an idle topic from an unreachable cluster.
-            log.end().await?;
+            log.end_offset().await?;
         }
         let mut history = self.history.lock().await;
         for record in records {
-            if record.offset >= history.read {
-                self.carry_out(&mut history, &record).await;
+            if record.offset >= history.next_offset {
+                self.apply_record(&mut history, &record).await;
             }
             self.applied.send_if_modified(|applied| {
-                *applied < history.read && {
-                    *applied = history.read;
+                *applied < history.next_offset && {
+                    *applied = history.next_offset;
                     true
                 }
             });
@@ -55,18 +55,18 @@ impl Server {
     }
 
     /// Applies the command in a new record.
-    async fn carry_out(self: &Arc<Self>, history: &mut History, record: &ConsumerRecord) {
+    async fn apply_record(self: &Arc<Self>, history: &mut History, record: &ConsumerRecord) {
         let Some(command) = decode(record) else {
-            history.read = record.offset + 1;
+            history.next_offset = record.offset + 1;
             return;
         };
         let id = command.id.clone();
-        let meaning = history.add(record.offset, command);
-        self.note_later_release(history);
-        match meaning {
-            Meaning::Command => {}
-            Meaning::Decision => return self.end.store(history.end, Ordering::SeqCst),
-            Meaning::Void => {
+        let effect = history.add(record.offset, command);
+        self.check_for_newer_release(history);
+        match effect {
+            RecordEffect::Command => {}
+            RecordEffect::Plan => return self.end.store(history.end, Ordering::SeqCst),
+            RecordEffect::Stale => {
                 let message = "Another server changed something at the same time.".to_owned();
                 let outcome = CommandOutcome { status: VOID, message, query: None };
                 self.outcomes.lock().by_offset.insert(record.offset, (id, outcome));
@@ -75,14 +75,14 @@ impl Server {
         }
         let Some(entry) = history.entries.last().cloned() else { return };
         let server = Arc::clone(self);
-        let hindrance = hindrance(history, &entry);
-        let carried_out = tokio::task::spawn_blocking(move || {
+        let blocked_by = blocker(history, &entry);
+        let executed = tokio::task::spawn_blocking(move || {
             // A command without a plan comes from a server that is still running an earlier
             // release.
-            let decision = decide(&server.known(), &entry, &Evidence::default(), hindrance);
-            server.finish(&server.live, &entry, decision, true);
+            let decision = decide(&server.metastore(), &entry, &Evidence::default(), blocked_by);
+            server.apply_decision(&server.state, &entry, decision, true);
         });
-        if let Err(error) = carried_out.await {
+        if let Err(error) = executed.await {
             tracing::error!(%error, offset = record.offset, "panic while executing a statement");
         }
         self.end.store(history.end, Ordering::SeqCst);
@@ -98,57 +98,57 @@ impl Server {
         history: &mut History,
         consumer: &mut Consumer,
     ) -> Result<bool, Error> {
-        let live = Live::new(self.blank.clone());
-        let waits = self.apply_all(&live, history, consumer).await?;
-        let mut queries = std::mem::take(&mut *live.queries.lock());
+        let state = ServiceState::new(self.initial_metastore.clone());
+        let waits = self.apply_all(&state, history, consumer).await?;
+        let mut queries = std::mem::take(&mut *state.queries.lock());
         self.start_queries(&mut queries);
-        *self.live.known.write() = live.known();
-        *self.live.queries.lock() = queries;
-        let mut ended = std::mem::take(&mut *live.ended.lock());
-        ended.retain(|running| self.query(&running.query.id).is_none());
-        if !ended.is_empty() {
-            let queries = Arc::clone(&self.live.queries);
-            tokio::spawn(persistent::clean_up(self.admin.clone(), queries, ended));
+        *self.state.metastore.write() = state.metastore();
+        *self.state.queries.lock() = queries;
+        let mut terminated = std::mem::take(&mut *state.terminated.lock());
+        terminated.retain(|running| self.query(&running.query.id).is_none());
+        if !terminated.is_empty() {
+            let queries = Arc::clone(&self.state.queries);
+            tokio::spawn(persistent::clean_up(self.admin.clone(), queries, terminated));
         }
-        self.note_later_release(history);
+        self.check_for_newer_release(history);
         self.end.store(history.end, Ordering::SeqCst);
-        self.applied.send_replace(history.read);
+        self.applied.send_replace(history.next_offset);
         Ok(waits)
     }
 
     async fn apply_all(
         self: &Arc<Self>,
-        live: &Arc<Live>,
+        state: &Arc<ServiceState>,
         history: &mut History,
         consumer: &mut Consumer,
     ) -> Result<bool, Error> {
-        let evidence = Arc::new(Evidence::find(&self.admin, &history.entries).await?);
-        let mut place = 0;
+        let evidence = Arc::new(Evidence::load(&self.admin, &history.entries).await?);
+        let mut index = 0;
         let mut waits = false;
-        while let Some(entry) = history.entries.get(place).cloned() {
+        while let Some(entry) = history.entries.get(index).cloned() {
             let server = Arc::clone(self);
-            let live = Arc::clone(live);
+            let state = Arc::clone(state);
             let evidence = Arc::clone(&evidence);
-            let hindrance = hindrance(history, &entry);
-            let writes = history.unread.is_none();
-            let carry_out = move || match decide(&live.known(), &entry, &evidence, hindrance) {
-                Decision::New(plan) if writes => Err(Box::new((entry, plan))),
-                decision => Ok(server.finish(&live, &entry, decision, false)),
+            let blocked_by = blocker(history, &entry);
+            let writes = history.first_unreadable.is_none();
+            let apply = move || match decide(&state.metastore(), &entry, &evidence, blocked_by) {
+                PlanDecision::New(plan) if writes => Err(Box::new((entry, plan))),
+                decision => Ok(server.apply_decision(&state, &entry, decision, false)),
             };
             // Schema lookups may block.
-            match tokio::task::spawn_blocking(carry_out).await {
+            match tokio::task::spawn_blocking(apply).await {
                 Ok(Ok(is_waiting)) => waits |= is_waiting,
                 Ok(Err(new)) => {
                     let (entry, plan) = *new;
                     // If another server wrote a plan first, that plan wins.
-                    self.store_plan(history, consumer, entry.decision(plan, history.end)).await?;
+                    self.store_plan(history, consumer, entry.plan_command(plan, history.end)).await?;
                     continue;
                 }
                 Err(error) => tracing::error!(%error, "panic while executing a statement"),
             }
-            place += 1;
+            index += 1;
         }
-        history.is_kept = waits;
+        history.retains_entries = waits;
         if !waits {
             history.entries = Vec::new();
         }
@@ -164,17 +164,17 @@ impl Server {
     ) -> Result<(), Error> {
         let Some(log) = &self.log else { return Ok(()) };
         let offset = log.append(&decision).await?;
-        if offset == history.read {
+        if offset == history.next_offset {
             history.add(offset, decision);
         }
-        while history.read <= offset {
+        while history.next_offset <= offset {
             read(consumer, log, history).await?;
         }
         Ok(())
     }
 
     /// Rejects all further statements if the topic has commands from a later release.
-    fn note_later_release(&self, history: &History) {
+    fn check_for_newer_release(&self, history: &History) {
         let reason = |(offset, reason): &(i64, String)| {
             format!(
                 "This service has statements from a later release. This release cannot read \
@@ -182,20 +182,20 @@ impl Server {
                  later release again."
             )
         };
-        *self.later_release.lock() = history.unread.as_ref().map(reason);
+        *self.newer_release_error.lock() = history.first_unreadable.as_ref().map(reason);
     }
 
     /// Starts the new queries. A query that is already running is kept instead of its replayed
     /// duplicate.
-    fn start_queries(&self, queries: &mut BTreeMap<String, Arc<Running>>) {
-        let mut before = self.live.queries.lock().clone();
+    fn start_queries(&self, queries: &mut BTreeMap<String, Arc<QueryHandle>>) {
+        let mut before = self.state.queries.lock().clone();
         let mut started = 0;
         for (id, running) in queries {
             match before.remove(id) {
-                Some(old) if !old.is_unbuilt() => *running = old,
+                Some(old) if !old.is_placeholder() => *running = old,
                 old => {
                     old.iter().for_each(|old| old.stop());
-                    running.start(self.admin.clone(), Arc::clone(&self.live.queries), old);
+                    running.start(self.admin.clone(), Arc::clone(&self.state.queries), old);
                     started += 1;
                 }
             }
@@ -207,13 +207,13 @@ impl Server {
     }
 
     /// Waits for the schema registry to become available, then plans the statements that need it.
-    pub(super) async fn settle(self: Arc<Self>) {
+    pub(super) async fn plan_pending(self: Arc<Self>) {
         let mut waits = true;
         while waits {
-            tokio::time::sleep(REGISTRY_PAUSE).await;
-            let schemas = self.blank.engine.schemas.clone();
-            let ask = move || schemas.ask_latest("_").err();
-            if !matches!(tokio::task::spawn_blocking(ask).await, Ok(None)) {
+            tokio::time::sleep(REGISTRY_PROBE_INTERVAL).await;
+            let schemas = self.initial_metastore.engine.schemas.clone();
+            let probe = move || schemas.try_latest("_").err();
+            if !matches!(tokio::task::spawn_blocking(probe).await, Ok(None)) {
                 continue;
             }
             let Some(log) = &self.log else { return };
@@ -223,7 +223,7 @@ impl Server {
                 Err(error) => Err(error),
             };
             match replayed {
-                Ok(still) => waits = still,
+                Ok(is_still_waiting) => waits = is_still_waiting,
                 Err(error) => {
                     tracing::warn!(%error, "cannot execute earlier statements yet, will retry")
                 }
@@ -233,13 +233,13 @@ impl Server {
 
     /// Applies a command and records the outcome. Returns true if the statement is waiting for the
     /// schema registry.
-    fn finish(&self, live: &Live, entry: &Entry, decision: Decision, starts_queries: bool) -> bool {
-        let Entry { offset, command, .. } = entry;
+    fn apply_decision(&self, state: &ServiceState, entry: &HistoryEntry, decision: PlanDecision, starts_queries: bool) -> bool {
+        let HistoryEntry { offset, command, .. } = entry;
         let (plan, waits) = match decision {
-            Decision::Made(plan) | Decision::New(plan) => (plan, None),
-            Decision::Waits(plan, wait) => (plan, Some(wait)),
+            PlanDecision::Existing(plan) | PlanDecision::New(plan) => (plan, None),
+            PlanDecision::Provisional(plan, wait) => (plan, Some(wait)),
         };
-        let applied = self.apply_to(live, command, &plan, waits.clone(), starts_queries);
+        let applied = self.apply_to(state, command, &plan, waits.clone(), starts_queries);
         let outcome = applied.unwrap_or_else(|message| {
             // The previous release accepted passwords in ALTER SYSTEM, so do not log the text.
             let is_setting = command.id == ALTER_SYSTEM;
@@ -261,21 +261,21 @@ impl Server {
     }
 }
 
-/// Determines a command's plan. `hindrance`, if set, is why this server must not start the query.
+/// Determines a command's plan. `blocked_by`, if set, is why this server must not start the query.
 fn decide(
-    known: &Known,
-    entry: &Entry,
+    metastore: &Metastore,
+    entry: &HistoryEntry,
     evidence: &Evidence,
-    hindrance: Option<String>,
-) -> Decision {
+    blocked_by: Option<String>,
+) -> PlanDecision {
     let decision = match entry.plan.clone() {
-        Some(Ok(plan)) => Decision::Made(plan),
-        Some(Err(reason)) => return Decision::Made(Decision::refused(reason)),
-        None => earlier::decide(known, entry, evidence),
+        Some(Ok(plan)) => PlanDecision::Existing(plan),
+        Some(Err(reason)) => return PlanDecision::Existing(PlanDecision::rejected_plan(reason)),
+        None => earlier::plan_command(metastore, entry, evidence),
     };
-    match (decision, hindrance) {
-        (Decision::Made(plan) | Decision::New(plan), Some(cause)) if plan.query.is_some() => {
-            Decision::Waits(plan, Wait { cause, outage: None })
+    match (decision, blocked_by) {
+        (PlanDecision::Existing(plan) | PlanDecision::New(plan), Some(cause)) if plan.query.is_some() => {
+            PlanDecision::Provisional(plan, WaitReason { cause, outage: None })
         }
         (decision, _) => decision,
     }
@@ -283,8 +283,8 @@ fn decide(
 
 /// Returns why a command's query must not start, if it may depend on a command that this release
 /// cannot read.
-fn hindrance(history: &History, entry: &Entry) -> Option<String> {
-    let (first, _) = history.unread.as_ref().filter(|(first, _)| *first < entry.offset)?;
+fn blocker(history: &History, entry: &HistoryEntry) -> Option<String> {
+    let (first, _) = history.first_unreadable.as_ref().filter(|(first, _)| *first < entry.offset)?;
     Some(format!("the preceding statement at offset {first} was written by a later release"))
 }
 
@@ -306,12 +306,12 @@ pub(super) async fn read(
 ) -> Result<(), Error> {
     for record in consumer.poll(Duration::from_millis(100)).await? {
         match decode(&record) {
-            _ if record.offset < history.read => {}
+            _ if record.offset < history.next_offset => {}
             Some(command) => drop(history.add(record.offset, command)),
-            None => history.read = record.offset + 1,
+            None => history.next_offset = record.offset + 1,
         }
     }
     // Some offsets have no records.
-    history.read = history.read.max(consumer.position(log.partition()).await?);
+    history.next_offset = history.next_offset.max(consumer.position(log.partition()).await?);
     Ok(())
 }

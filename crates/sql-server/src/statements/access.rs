@@ -8,30 +8,30 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use ottla_client::admin::{AclOperation, TopicRef};
 use ottla_sql::Engine;
-use ottla_sql::engine::NamedTopics;
+use ottla_sql::engine::TopicFilter;
 use ottla_sql::parser::request::Command as Parsed;
 use ottla_sql::parser::syntax::Statement;
 
-use crate::error::{FORBIDDEN_TOPIC, Refusal};
+use crate::error::{FORBIDDEN_TOPIC, ApiError};
 use crate::server::Server;
 
 /// Maximum number of partitions per response when describing topics.
 const PAGE_SIZE: i32 = 2000;
 
 /// Rejects the deletion of a read-only topic.
-pub(super) fn check_deleted(engine: &Engine, statement: &Statement) -> Result<(), String> {
+pub(super) fn check_deletable(engine: &Engine, statement: &Statement) -> Result<(), String> {
     let Statement::Drop { name, deletes_topic: true, .. } = statement else { return Ok(()) };
     let source = engine.catalog.sources.get(name);
     source.map_or(Ok(()), |source| check(engine, "delete", &source.format.topic))
 }
 
 /// Rejects a query that writes to a read-only topic.
-pub(super) fn check_written(engine: &Engine, topic: &str) -> Result<(), String> {
+pub(super) fn check_writable(engine: &Engine, topic: &str) -> Result<(), String> {
     check(engine, "insert into", topic)
 }
 
 fn check(engine: &Engine, action: &str, topic: &str) -> Result<(), String> {
-    let read_only = NamedTopics::read_only(&engine.settings).map_err(|error| error.message)?;
+    let read_only = TopicFilter::read_only(&engine.settings).map_err(|error| error.message)?;
     if read_only.contains(topic) {
         Err(format!("Cannot {action} read-only topic: {topic}"))
     } else {
@@ -40,15 +40,15 @@ fn check(engine: &Engine, action: &str, topic: &str) -> Result<(), String> {
 }
 
 /// Rejects statements on topics that the server is not authorized to read or write.
-pub(super) async fn check_rights(
+pub(super) async fn check_authorization(
     server: &Server,
     engine: &Engine,
     statements: &[Parsed],
-) -> Result<(), Refusal> {
+) -> Result<(), ApiError> {
     if server.config.setting("ksql.access.validator.enable").eq_ignore_ascii_case("off") {
         return Ok(());
     }
-    let needed = needed(engine, statements);
+    let needed = required_operations(engine, statements);
     if needed.is_empty() {
         return Ok(());
     }
@@ -64,14 +64,14 @@ pub(super) async fn check_rights(
         if is_denied {
             let operation = if operation == AclOperation::Read { "Read" } else { "Write" };
             let message = format!("Authorization denied to {operation} on topic(s): [{topic}]");
-            return Err(Refusal::new(FORBIDDEN_TOPIC, message));
+            return Err(ApiError::new(FORBIDDEN_TOPIC, message));
         }
     }
     Ok(())
 }
 
 /// Returns the topics and ACL operations that the statements require.
-fn needed(engine: &Engine, statements: &[Parsed]) -> BTreeSet<(String, AclOperation)> {
+fn required_operations(engine: &Engine, statements: &[Parsed]) -> BTreeSet<(String, AclOperation)> {
     let mut needed = BTreeSet::new();
     let mut add = |source: &str, operation| {
         if let Some(source) = engine.catalog.sources.get(source) {

@@ -5,51 +5,51 @@ use std::time::Duration;
 
 use ottla_sql::json::Json;
 use ottla_sql::parser::property;
-use ottla_sql::parser::syntax::{AssertedThing, Assertion, Properties};
+use ottla_sql::parser::syntax::{AssertionTarget, Assertion, Properties};
 use tokio::time::Instant;
 
 use super::Session;
-use crate::error::{ASSERTION_FAILED, Refusal, SERVER_ERROR};
+use crate::error::{ASSERTION_FAILED, ApiError, SERVER_ERROR};
 use crate::json::{number, object, text};
 use crate::server::Server;
 
 /// Polling interval.
-const PAUSE: Duration = Duration::from_millis(50);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 pub(super) async fn run(
     server: &Arc<Server>,
     assertion: &Assertion,
     session: &Session,
-) -> Result<Json, Refusal> {
+) -> Result<Json, ApiError> {
     let key = match assertion.subject {
-        AssertedThing::Topic(..) => "ksql.assert.topic.default.timeout.ms",
-        AssertedThing::Schema(..) => "ksql.assert.schema.default.timeout.ms",
+        AssertionTarget::Topic(..) => "ksql.assert.topic.default.timeout.ms",
+        AssertionTarget::Schema(..) => "ksql.assert.schema.default.timeout.ms",
     };
     let default = session.properties.get(key).cloned().unwrap_or_else(|| server.setting(key));
     let default = default.parse().unwrap_or(1000);
     let timeout = assertion.timeout.map_or(default, |timeout| u64::try_from(timeout).unwrap_or(0));
     let deadline = Instant::now() + Duration::from_millis(timeout);
     loop {
-        let problem = match &assertion.subject {
-            AssertedThing::Topic(name, wanted) => {
-                topic(server, name, wanted, assertion.exists).await?
+        let error = match &assertion.subject {
+            AssertionTarget::Topic(name, expected) => {
+                check_topic(server, name, expected, assertion.exists).await?
             }
-            AssertedThing::Schema(subject, id) => {
-                schema(server, subject.as_deref(), *id, assertion.exists).await?
+            AssertionTarget::Schema(subject, id) => {
+                check_schema(server, subject.as_deref(), *id, assertion.exists).await?
             }
         };
-        let Some(problem) = problem else { break };
+        let Some(error) = error else { break };
         if Instant::now() >= deadline {
-            return Err(Refusal::new(ASSERTION_FAILED, problem));
+            return Err(ApiError::new(ASSERTION_FAILED, error));
         }
-        tokio::time::sleep(PAUSE).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
     let exists = Json::Boolean(assertion.exists);
     Ok(match &assertion.subject {
-        AssertedThing::Topic(name, _) => {
+        AssertionTarget::Topic(name, _) => {
             object([("@type", text("assert_topic")), ("topicName", text(name)), ("exists", exists)])
         }
-        AssertedThing::Schema(subject, id) => object([
+        AssertionTarget::Schema(subject, id) => object([
             ("@type", text("assert_schema")),
             ("subject", Json::text_or_null(subject.clone())),
             ("id", id.map_or(Json::Null, number)),
@@ -58,12 +58,12 @@ pub(super) async fn run(
     })
 }
 
-async fn topic(
+async fn check_topic(
     server: &Server,
     name: &str,
-    wanted: &Properties,
+    expected: &Properties,
     exists: bool,
-) -> Result<Option<String>, Refusal> {
+) -> Result<Option<String>, ApiError> {
     let topics = server.topics().await?;
     let Some(size) = topics.get(name) else {
         return Ok(exists.then(|| format!("Topic {name} does not exist")));
@@ -74,39 +74,39 @@ async fn topic(
     for (key, found) in
         [("PARTITIONS", i64::from(size.partitions)), ("REPLICAS", i64::from(size.replicas))]
     {
-        if let Some(wanted) = property(wanted, key).filter(|wanted| wanted.as_i64() != Some(found))
+        if let Some(expected) = property(expected, key).filter(|expected| expected.as_i64() != Some(found))
         {
-            let problem = format!(
-                "Mismatched configuration for topic {name}: For config {}, expected {wanted} got {found}",
+            let error = format!(
+                "Mismatched configuration for topic {name}: For config {}, expected {expected} got {found}",
                 key.to_lowercase()
             );
-            return Ok(Some(problem));
+            return Ok(Some(error));
         }
     }
     Ok(None)
 }
 
-async fn schema(
+async fn check_schema(
     server: &Server,
     subject: Option<&str>,
     id: Option<i64>,
     exists: bool,
-) -> Result<Option<String>, Refusal> {
-    let schemas = server.known().engine.schemas.clone();
+) -> Result<Option<String>, ApiError> {
+    let schemas = server.metastore().engine.schemas.clone();
     let name = subject.map(str::to_owned);
-    let look = move || {
+    let look_up = move || {
         name.as_ref().is_none_or(|name| schemas.latest(name).is_some())
             && id.is_none_or(|id| u32::try_from(id).is_ok_and(|id| schemas.by_id(id).is_some()))
     };
-    let is_there = tokio::task::spawn_blocking(look)
+    let is_registered = tokio::task::spawn_blocking(look_up)
         .await
-        .map_err(|error| Refusal::new(SERVER_ERROR, format!("Error while asserting: {error}")))?;
-    if is_there == exists {
+        .map_err(|error| ApiError::new(SERVER_ERROR, format!("Error while asserting: {error}")))?;
+    if is_registered == exists {
         return Ok(None);
     }
     let words =
         [subject.map(|subject| format!("subject name {subject}")), id.map(|id| format!("id {id}"))];
     let words: Vec<_> = words.into_iter().flatten().collect();
-    let problem = if exists { "does not exist" } else { "exists" };
-    Ok(Some(format!("Schema with {} {problem}", words.join(" and "))))
+    let error = if exists { "does not exist" } else { "exists" };
+    Ok(Some(format!("Schema with {} {error}", words.join(" and "))))
 }

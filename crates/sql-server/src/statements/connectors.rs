@@ -5,33 +5,33 @@ use std::time::Duration;
 use axum::http::{HeaderValue, Method, Request as HttpRequest, header};
 use bytes::Bytes;
 use ottla_http_client::{HttpClient, escaped};
-use ottla_http_server::authorization_of_file;
+use ottla_http_server::authorization_from_file;
 use ottla_settings::without_logins;
 use ottla_sql::json::Json;
 use ottla_sql::parser::request::{ConnectorKind, Request};
 
 use super::{Session, list};
-use crate::error::{BAD_REQUEST, Refusal, SERVER_ERROR};
+use crate::error::{BAD_REQUEST, ApiError, SERVER_ERROR};
 use crate::json::{object, text};
 use crate::server::Server;
 
 const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A client for the Connect worker, with the credentials for one request.
-struct Worker<'a> {
+struct ConnectClient<'a> {
     server: &'a Server,
     authorization: Option<HeaderValue>,
 }
 
-impl<'a> Worker<'a> {
+impl<'a> ConnectClient<'a> {
     /// Uses the credentials in `ksql.connect.basic.auth.credentials.file` if configured, and
     /// otherwise the requesting user's.
-    fn new(server: &'a Server, session: &Session) -> Result<Self, Refusal> {
+    fn new(server: &'a Server, session: &Session) -> Result<Self, ApiError> {
         const SOURCE: &str = "ksql.connect.basic.auth.credentials.source";
         const FILE: &str = "ksql.connect.basic.auth.credentials.file";
         let authorization = if server.config.setting(SOURCE).eq_ignore_ascii_case("FILE") {
-            let read = authorization_of_file(server.config.setting(FILE));
-            Some(read.map_err(|error| Refusal::new(SERVER_ERROR, format!("{FILE}: {error}")))?)
+            let read = authorization_from_file(server.config.setting(FILE));
+            Some(read.map_err(|error| ApiError::new(SERVER_ERROR, format!("{FILE}: {error}")))?)
         } else {
             session.authorization.clone()
         };
@@ -39,12 +39,12 @@ impl<'a> Worker<'a> {
     }
 
     /// Sends a request; returns the status and the body.
-    async fn ask(
+    async fn request(
         &self,
         method: Method,
         path: &str,
         body: Option<Json>,
-    ) -> Result<(u16, Json), Refusal> {
+    ) -> Result<(u16, Json), ApiError> {
         let config = &self.server.config;
         let url = config.connect_url.trim_end_matches('/');
         let protocol = if url.contains("://") { "" } else { "http://" };
@@ -57,13 +57,13 @@ impl<'a> Worker<'a> {
             request = request.header(header::AUTHORIZATION, authorization);
         }
         let body = body.map(|body| Bytes::from(body.to_string())).unwrap_or_default();
-        let broken = |problem: String| Refusal::new(SERVER_ERROR, problem);
+        let server_error = |error: String| ApiError::new(SERVER_ERROR, error);
         let request = request
             .body(body)
-            .map_err(|error| broken(format!("invalid value for ksql.connect.url: {error}")))?;
+            .map_err(|error| server_error(format!("invalid value for ksql.connect.url: {error}")))?;
         let client = HttpClient::new(config.connect_tls.clone());
         let response = client.exchange(request, TIMEOUT).await.map_err(|error| {
-            broken(format!(
+            server_error(format!(
                 "The Connect worker at {} cannot be reached: {error}. Set ksql.connect.url to \
                  the address of a worker.",
                 without_logins(&config.connect_url)
@@ -77,18 +77,18 @@ impl<'a> Worker<'a> {
             _ => Json::parse_exact(body.as_bytes()),
         };
         let json = json
-            .map_err(|error| broken(format!("The worker's response is not valid JSON: {error}")))?;
+            .map_err(|error| server_error(format!("The worker's response is not valid JSON: {error}")))?;
         Ok((response.status().as_u16(), json))
     }
 }
 
 /// Returns the body of a successful response, or the worker's error.
-fn accepted((status, body): (u16, Json), action: &str) -> Result<Json, Refusal> {
+fn check_response((status, body): (u16, Json), action: &str) -> Result<Json, ApiError> {
     if (200..300).contains(&status) {
         return Ok(body);
     }
     let message = body.get("message").and_then(Json::as_str).unwrap_or_default();
-    Err(Refusal::new(BAD_REQUEST, format!("Failed to {action}: {message}")))
+    Err(ApiError::new(BAD_REQUEST, format!("Failed to {action}: {message}")))
 }
 
 fn warning(message: String) -> Json {
@@ -99,33 +99,33 @@ pub(super) async fn run(
     server: &Server,
     request: &Request,
     session: &Session,
-) -> Result<Json, Refusal> {
-    let worker = Worker::new(server, session)?;
+) -> Result<Json, ApiError> {
+    let worker = ConnectClient::new(server, session)?;
     match request {
         Request::CreateConnector { name, if_not_exists, properties, .. } => {
             let config =
                 properties.iter().map(|(key, value)| (key.clone(), text(value.to_string())));
             let body = object([("name", text(name)), ("config", Json::Object(config.collect()))]);
-            let answer = worker.ask(Method::POST, "/connectors", Some(body)).await?;
-            if answer.0 == 409 && *if_not_exists {
+            let response = worker.request(Method::POST, "/connectors", Some(body)).await?;
+            if response.0 == 409 && *if_not_exists {
                 return Ok(warning(format!("Connector {name} already exists")));
             }
-            let info = accepted(answer, &format!("create connector {name}"))?;
+            let info = check_response(response, &format!("create connector {name}"))?;
             Ok(object([("@type", text("connector_info")), ("info", info)]))
         }
         Request::DropConnector { name, if_exists } => {
             let path = format!("/connectors/{}", escaped(name));
-            let answer = worker.ask(Method::DELETE, &path, None).await?;
-            if answer.0 == 404 && *if_exists {
+            let response = worker.request(Method::DELETE, &path, None).await?;
+            if response.0 == 404 && *if_exists {
                 return Ok(warning(format!("Connector '{name}' does not exist.")));
             }
-            accepted(answer, &format!("drop connector {name}"))?;
+            check_response(response, &format!("drop connector {name}"))?;
             Ok(object([("@type", text("drop_connector")), ("connectorName", text(name))]))
         }
         Request::Connectors(kind) => {
             let path = "/connectors?expand=info&expand=status";
-            let all = accepted(worker.ask(Method::GET, path, None).await?, "list connectors")?;
-            let wanted = kind.map(|kind| match kind {
+            let all = check_response(worker.request(Method::GET, path, None).await?, "list connectors")?;
+            let type_filter = kind.map(|kind| match kind {
                 ConnectorKind::Source => "source",
                 ConnectorKind::Sink => "sink",
             });
@@ -133,7 +133,7 @@ pub(super) async fn run(
             for (name, connector) in all.members() {
                 let part = |one: &str, two: &str| connector.get(one)?.get(two).cloned();
                 let kind = part("info", "type").unwrap_or(Json::Null);
-                if wanted.is_some_and(|wanted| kind.as_str() != Some(wanted)) {
+                if type_filter.is_some_and(|type_filter| kind.as_str() != Some(type_filter)) {
                     continue;
                 }
                 let class = part("info", "config")
@@ -152,8 +152,8 @@ pub(super) async fn run(
             Ok(list("connector_list", "connectors", shown))
         }
         Request::ConnectorPlugins => {
-            let answer = worker.ask(Method::GET, "/connector-plugins", None).await?;
-            let plugins = accepted(answer, "list connector plugins")?;
+            let response = worker.request(Method::GET, "/connector-plugins", None).await?;
+            let plugins = check_response(response, "list connector plugins")?;
             let plugin = |plugin: &Json| {
                 let member = |name: &str| plugin.get(name).cloned().unwrap_or(Json::Null);
                 object([
@@ -168,11 +168,11 @@ pub(super) async fn run(
         Request::DescribeConnector(name) => {
             let path = format!("/connectors/{}", escaped(name));
             let action = format!("describe connector {name}");
-            let info = accepted(worker.ask(Method::GET, &path, None).await?, &action)?;
+            let info = check_response(worker.request(Method::GET, &path, None).await?, &action)?;
             let status = format!("{path}/status");
-            let status = accepted(worker.ask(Method::GET, &status, None).await?, &action)?;
+            let status = check_response(worker.request(Method::GET, &status, None).await?, &action)?;
             let topics = format!("{path}/topics");
-            let topics = worker.ask(Method::GET, &topics, None).await?.1;
+            let topics = worker.request(Method::GET, &topics, None).await?.1;
             let topics = topics
                 .get(name)
                 .and_then(|topics| topics.get("topics"))
@@ -188,6 +188,6 @@ pub(super) async fn run(
                 ("topics", topics),
             ]))
         }
-        _ => Err(Refusal::new(BAD_REQUEST, "The statement is not about connectors")),
+        _ => Err(ApiError::new(BAD_REQUEST, "The statement is not about connectors")),
     }
 }

@@ -11,32 +11,32 @@ use ottla_sql::functions::description as description_of;
 use ottla_sql::json::Json;
 use ottla_sql::parser::syntax::{Parsed, SourceKind, Statement};
 use ottla_sql::schemas::DryRunSchemas;
-use ottla_sql::{Engine, Outcome};
+use ottla_sql::{Engine, StatementOutcome};
 
 use super::Session;
-use super::show::running;
-use crate::error::{BAD_REQUEST, Refusal, SERVER_ERROR};
-use crate::json::{field, map, number, object, text, texts};
-use crate::persistent::Running;
+use super::show::query_entry;
+use crate::error::{BAD_REQUEST, ApiError, SERVER_ERROR};
+use crate::json::{field, map, number, object, text, strings};
+use crate::persistent::QueryHandle;
 use crate::server::Server;
 
 pub(super) async fn source(
     server: &Arc<Server>,
     name: &str,
     is_extended: bool,
-) -> Result<Json, Refusal> {
-    let known = server.known();
-    let Some(source) = known.engine.catalog.sources.get(name) else {
-        if let Some(wait) = known.waiting.get(name) {
+) -> Result<Json, ApiError> {
+    let metastore = server.metastore();
+    let Some(source) = metastore.engine.catalog.sources.get(name) else {
+        if let Some(wait) = metastore.waiting.get(name) {
             let message = format!("'{name}' is not known yet: {}", wait.cause);
-            return Err(Refusal::new(BAD_REQUEST, message));
+            return Err(ApiError::new(BAD_REQUEST, message));
         }
-        let names = known.engine.catalog.sources.keys().map(String::as_str);
+        let names = metastore.engine.catalog.sources.keys().map(String::as_str);
         let hint = ottla_java::similar::nearest(name, names)
-            .map(|near| format!("\nDid you mean {near}?"))
+            .map(|suggestion| format!("\nDid you mean {suggestion}?"))
             .unwrap_or_default();
         let message = format!("Could not find STREAM/TABLE '{name}' in the Metastore{hint}");
-        return Err(Refusal::new(BAD_REQUEST, message));
+        return Err(ApiError::new(BAD_REQUEST, message));
     };
     Ok(object([
         ("@type", text("sourceDescription")),
@@ -49,22 +49,22 @@ pub(super) async fn description(
     server: &Arc<Server>,
     source: &Source,
     is_extended: bool,
-) -> Result<Json, Refusal> {
-    let known = server.known();
-    let of = |is_wanted: &dyn Fn(&str) -> bool| {
+) -> Result<Json, ApiError> {
+    let metastore = server.metastore();
+    let queries_matching = |predicate: &dyn Fn(&str) -> bool| {
         let queries = server.queries();
-        let wanted = queries.iter().filter(|query| is_wanted(&query.query.id));
-        Json::Array(wanted.map(|query| running(server, query)).collect())
+        let matching = queries.iter().filter(|query| predicate(&query.query.id));
+        Json::Array(matching.map(|query| query_entry(server, query)).collect())
     };
-    let engine = &known.engine;
+    let engine = &metastore.engine;
     let reads =
-        of(&|id| engine.running.get(id).is_some_and(|query| query.reads.contains(&source.name)));
-    let writes = of(&|id| engine.running.get(id).is_some_and(|query| query.writes == source.name));
+        queries_matching(&|id| engine.running.get(id).is_some_and(|query| query.reads.contains(&source.name)));
+    let writes = queries_matching(&|id| engine.running.get(id).is_some_and(|query| query.writes == source.name));
     let size = server.topics().await?.get(&source.format.topic).copied();
     let summaries = if is_extended { offsets(server, source).await? } else { Vec::new() };
     let kind = if source.kind == SourceKind::Stream { "STREAM" } else { "TABLE" };
     let time = source.timestamp.as_ref().map_or("", |timestamp| &timestamp.name);
-    let makers: Vec<String> = source
+    let creators: Vec<String> = source
         .query
         .as_ref()
         .and_then(|id| engine.running.get(id))
@@ -88,19 +88,19 @@ pub(super) async fn description(
         ("topic", text(&source.format.topic)),
         ("partitions", number(size.map_or(0, |size| size.partitions))),
         ("replication", number(size.map_or(0, |size| size.replicas))),
-        ("statement", text(known.statements.get(&source.name).cloned().unwrap_or_default())),
+        ("statement", text(metastore.statements.get(&source.name).cloned().unwrap_or_default())),
         ("queryOffsetSummaries", Json::Array(summaries)),
-        ("sourceConstraints", texts(makers)),
+        ("sourceConstraints", strings(creators)),
         ("clusterStatistics", Json::Array(Vec::new())),
         ("clusterErrorStats", Json::Array(Vec::new())),
     ]))
 }
 
 /// Returns the offsets of the queries that write to a source, grouped by input topic.
-async fn offsets(server: &Arc<Server>, source: &Source) -> Result<Vec<Json>, Refusal> {
-    let known = server.known();
+async fn offsets(server: &Arc<Server>, source: &Source) -> Result<Vec<Json>, ApiError> {
+    let metastore = server.metastore();
     let writes =
-        |id: &str| known.engine.running.get(id).is_some_and(|query| query.writes == source.name);
+        |id: &str| metastore.engine.running.get(id).is_some_and(|query| query.writes == source.name);
     let mut summaries = Vec::new();
     for query in server.queries().iter().filter(|query| writes(&query.query.id)) {
         let group = query.query.config.application_id().to_owned();
@@ -108,12 +108,12 @@ async fn offsets(server: &Arc<Server>, source: &Source) -> Result<Vec<Json>, Ref
             .admin
             .list_group_offsets(&group, None)
             .await
-            .map_err(|error| unreadable(&group, &error))?;
+            .map_err(|error| read_error(&group, &error))?;
         let mut topics: BTreeMap<String, Vec<Json>> = BTreeMap::new();
         for (partition, committed) in committed {
             let start = log_offset(server, &partition, OffsetSpec::Earliest).await?;
             let end = log_offset(server, &partition, OffsetSpec::Latest).await?;
-            let committed = committed.map_err(|error| unreadable(&group, &error))?;
+            let committed = committed.map_err(|error| read_error(&group, &error))?;
             let committed = committed.map_or(0, |committed| committed.offset);
             topics.entry(partition.topic.to_string()).or_default().push(object([
                 ("partition", number(partition.partition)),
@@ -135,33 +135,33 @@ async fn log_offset(
     server: &Server,
     partition: &TopicPartition,
     spec: OffsetSpec,
-) -> Result<i64, Refusal> {
+) -> Result<i64, ApiError> {
     let query = [(partition.clone(), spec)];
     let listed = server
         .admin
         .list_offsets(&query, IsolationLevel::ReadUncommitted)
         .await
-        .map_err(|error| unreadable(partition, &error))?;
+        .map_err(|error| read_error(partition, &error))?;
     match listed.into_iter().next() {
         Some((_, Ok(found))) => Ok(found.offset),
-        Some((_, Err(error))) => Err(unreadable(partition, &error)),
-        None => Err(unreadable(partition, &"the response has no offset")),
+        Some((_, Err(error))) => Err(read_error(partition, &error)),
+        None => Err(read_error(partition, &"the response has no offset")),
     }
 }
 
-fn unreadable(subject: &impl Display, error: &impl Display) -> Refusal {
+fn read_error(subject: &impl Display, error: &impl Display) -> ApiError {
     let message = format!(
         "Could not read the offsets of {subject}: {error}. DESCRIBE without EXTENDED does not need them."
     );
-    Refusal::new(SERVER_ERROR, message)
+    ApiError::new(SERVER_ERROR, message)
 }
 
 /// Describes a running query.
-pub(super) fn query(server: &Server, running: &Running) -> Json {
-    let known = server.known();
+pub(super) fn query(server: &Server, running: &QueryHandle) -> Json {
+    let metastore = server.metastore();
     let id = &running.query.id;
-    let engine_query = known.engine.running.get(id);
-    let sink = engine_query.and_then(|query| known.engine.catalog.sources.get(&query.writes));
+    let engine_query = metastore.engine.running.get(id);
+    let sink = engine_query.and_then(|query| metastore.engine.catalog.sources.get(&query.writes));
     let error = |error: &crate::persistent::QueryError| {
         object([
             ("timestamp", number(error.time)),
@@ -171,7 +171,7 @@ pub(super) fn query(server: &Server, running: &Running) -> Json {
     };
     let mut errors = running.errors();
     if running.partitioning.failed_topic().is_some() {
-        let time = (known.engine.surroundings.now)();
+        let time = (metastore.engine.function_context.now)();
         let cause = super::repair::cause(server, running);
         errors.splice(..0, cause.map(|message| crate::persistent::QueryError { time, message }));
     }
@@ -196,8 +196,8 @@ pub(super) fn query(server: &Server, running: &Running) -> Json {
                 sink.map(|sink| sink.columns.iter().map(field).collect()).unwrap_or_default(),
             ),
         ),
-        ("sources", texts(engine_query.map(|query| query.reads.clone()).unwrap_or_default())),
-        ("sinks", texts(sink.map(|sink| sink.name.clone()))),
+        ("sources", strings(engine_query.map(|query| query.reads.clone()).unwrap_or_default())),
+        ("sinks", strings(sink.map(|sink| sink.name.clone()))),
         ("topology", text(running.query.topology.describe().to_string())),
         (
             "executionPlan",
@@ -219,13 +219,13 @@ pub(super) async fn explain(
     server: &Arc<Server>,
     parsed: &Parsed,
     session: &Session,
-) -> Result<Json, Refusal> {
+) -> Result<Json, ApiError> {
     if let Statement::ExplainQuery(id) = &parsed.statement {
         let Some(running) = server.query(id) else {
             let message = format!(
                 "Query with id:{id} does not exist, use SHOW QUERIES to view the full set of queries."
             );
-            return Err(Refusal::of_statement(message, &parsed.text));
+            return Err(ApiError::for_statement(message, &parsed.text));
         };
         let description = query(server, &running);
         return Ok(object([
@@ -234,28 +234,28 @@ pub(super) async fn explain(
         ]));
     }
     let Statement::Explain(explained) = &parsed.statement else {
-        return Err(Refusal::of_statement("There is nothing to explain", &parsed.text));
+        return Err(ApiError::for_statement("There is nothing to explain", &parsed.text));
     };
-    let known = server.known();
+    let metastore = server.metastore();
     let explained = explained.clone();
-    let own = session.clone();
+    let owned_session = session.clone();
     let topics = server.topics().await?;
     let stores_plans = server.log.is_some();
     let work = move || {
-        let mut engine = known.engine.clone();
+        let mut engine = metastore.engine.clone();
         engine.topics = topics;
-        own.apply_to(&mut engine);
+        owned_session.apply_to(&mut engine);
         if stores_plans {
             engine.select_window_partitioning(&explained)?;
         }
-        engine.schemas = Arc::new(DryRunSchemas::over(engine.schemas.clone()));
+        engine.schemas = Arc::new(DryRunSchemas::new(engine.schemas.clone()));
         explanation(&mut engine, &explained).map(|explanation| (explained, explanation))
     };
-    let made = tokio::task::spawn_blocking(work)
+    let result = tokio::task::spawn_blocking(work)
         .await
-        .map_err(|error| Refusal::new(SERVER_ERROR, format!("Error while explaining: {error}")))?;
+        .map_err(|error| ApiError::new(SERVER_ERROR, format!("Error while explaining: {error}")))?;
     let (explained, explanation) =
-        made.map_err(|message| Refusal::of_statement(message, &parsed.text))?;
+        result.map_err(|message| ApiError::for_statement(message, &parsed.text))?;
     let Explanation { columns, sources, topology, plan } = explanation;
     Ok(object([
         ("@type", text("queryDescription")),
@@ -266,7 +266,7 @@ pub(super) async fn explain(
                 ("statementText", text(format!("{};", explained.text))),
                 ("windowType", Json::Null),
                 ("fields", columns),
-                ("sources", texts(sources)),
+                ("sources", strings(sources)),
                 ("sinks", Json::Array(Vec::new())),
                 ("topology", text(topology)),
                 ("executionPlan", text(plan)),
@@ -290,17 +290,17 @@ struct Explanation {
 
 fn explanation(engine: &mut Engine, explained: &Parsed) -> Result<Explanation, String> {
     if let Statement::Select(query) = &explained.statement {
-        let nobody = Arc::new(|_| {});
-        let made = engine.client_query(query, nobody).map_err(|error| error.message)?;
+        let discard = Arc::new(|_| {});
+        let result = engine.client_query(query, discard).map_err(|error| error.message)?;
         return Ok(Explanation {
-            columns: Json::Array(made.columns.iter().map(field).collect()),
+            columns: Json::Array(result.columns.iter().map(field).collect()),
             sources: vec![query.from.name.clone()],
-            topology: made.topology.describe().to_string(),
+            topology: result.topology.describe().to_string(),
             plan: format!("{query}"),
         });
     }
     match engine.execute(explained).map_err(|error| error.message)? {
-        Outcome::Query(query) => {
+        StatementOutcome::Query(query) => {
             let running = engine.running.get(&query.id).ok_or("There is no such query")?;
             let sink = engine.catalog.sources.get(&running.writes);
             let columns = sink.map(|sink| sink.columns.iter().map(field).collect());
@@ -315,27 +315,27 @@ fn explanation(engine: &mut Engine, explained: &Parsed) -> Result<Explanation, S
     }
 }
 
-pub(super) fn function(server: &Server, name: &str) -> Result<Json, Refusal> {
-    let known = server.known();
-    let functions = &known.engine.functions;
+pub(super) fn function(server: &Server, name: &str) -> Result<Json, ApiError> {
+    let metastore = server.metastore();
+    let functions = &metastore.engine.functions;
     let name = name.to_uppercase();
     if !functions.is_known(&name) {
-        return Err(Refusal::new(BAD_REQUEST, functions.unknown(&name).message));
+        return Err(ApiError::new(BAD_REQUEST, functions.unknown_function_error(&name).message));
     }
     let kind = match () {
         () if functions.is_aggregate(&name) => "AGGREGATE",
         () if functions.is_table_function(&name) => "TABLE",
         () => "SCALAR",
     };
-    let form =
+    let overload =
         |(signature, result): &(ottla_sql::functions::signature::Signature, Option<String>)| {
             let argument =
-                |(place, param): (usize, &ottla_sql::functions::signature::ParamType)| {
+                |(index, param): (usize, &ottla_sql::functions::signature::ParamType)| {
                     object([
                         ("name", text("")),
                         ("type", text(param.to_string())),
                         ("description", text("")),
-                        ("isVariadic", Json::Boolean(signature.variadic == Some(place))),
+                        ("isVariadic", Json::Boolean(signature.variadic == Some(index))),
                     ])
                 };
             object([
@@ -358,6 +358,6 @@ pub(super) fn function(server: &Server, name: &str) -> Result<Json, Refusal> {
         ("version", text("")),
         ("path", text("internal")),
         ("type", text(kind)),
-        ("functions", Json::Array(functions.forms(&name).iter().map(form).collect())),
+        ("functions", Json::Array(functions.signatures(&name).iter().map(overload).collect())),
     ]))
 }

@@ -19,14 +19,14 @@ use ottla_sql::schemas::DryRunSchemas;
 use tokio::task::JoinError;
 
 use super::Session;
-use crate::commands::{ALTER_SYSTEM, Command, Planned};
-use crate::error::{BAD_STATEMENT, Refusal, SERVER_ERROR};
+use crate::commands::{ALTER_SYSTEM, Command, CommandPlan};
+use crate::error::{BAD_STATEMENT, ApiError, SERVER_ERROR};
 use crate::json::{number, object, text};
 use crate::keys;
 use crate::server::{Server, VOID};
 
 /// Returns a command's ID, which consists of the entity type, its name and the action.
-fn id(command: &Parsed) -> String {
+fn command_id(command: &Parsed) -> String {
     let statement = match command {
         Parsed::Statement(parsed) => &parsed.statement,
         Parsed::Request(Request::Pause(id), _) => {
@@ -51,17 +51,17 @@ fn id(command: &Parsed) -> String {
 }
 
 /// Plans a statement and returns its command. Also creates its topic and registers its schemas.
-pub(super) async fn command_of(
+pub(super) async fn build_command(
     server: &Server,
     command: &Parsed,
     session: &Session,
-    trial: &Engine,
-) -> Result<Command, Refusal> {
+    dry_run_engine: &Engine,
+) -> Result<Command, ApiError> {
     // Read the offset before the catalog, so that a command applied in between makes the plan void
     // instead of wrong.
-    let after = server.end();
-    let mut engine = server.known().engine.clone();
-    engine.topics = trial.topics.clone();
+    let after = server.end_offset();
+    let mut engine = server.metastore().engine.clone();
+    engine.topics = dry_run_engine.topics.clone();
     if server.log.is_some() {
         engine.number_queries_from(usize::try_from(after).unwrap_or(usize::MAX));
     }
@@ -83,42 +83,42 @@ pub(super) async fn command_of(
         let selected = tokio::task::spawn_blocking(select_rules).await;
         engine = selected.map_err(|error| planning_failed(&error))?.map_err(|reason| {
             let message = format!("Could not read the versions of the key schema: {reason}");
-            Refusal::of_statement(message, &parsed.text)
+            ApiError::for_statement(message, &parsed.text)
         })?;
-        let mut rehearsal = engine.clone();
-        rehearsal.schemas = Arc::new(DryRunSchemas::over(engine.schemas.clone()));
-        plan = planned(rehearsal, parsed).await?;
+        let mut dry_run = engine.clone();
+        dry_run.schemas = Arc::new(DryRunSchemas::new(engine.schemas.clone()));
+        plan = plan_statement(dry_run, parsed).await?;
         if let (Some(source), Some(properties)) = (&plan.source, properties(&parsed.statement)) {
-            topics = prepare(server, parsed, source, properties).await?;
+            topics = ensure_topic(server, parsed, source, properties).await?;
             // As in ksqlDB, create the topic before registering its schemas, because topic creation
             // can be rejected.
             let format = &source.format;
-            if format.key.kind.has_registry() || format.value.kind.has_registry() {
+            if format.key.kind.uses_registry() || format.value.kind.uses_registry() {
                 engine.topics.extend(topics.clone());
-                plan = planned(engine, parsed).await?;
+                plan = plan_statement(engine, parsed).await?;
             }
         }
     }
     Ok(Command {
-        id: id(command),
+        id: command_id(command),
         statement: format!("{};", command.text()),
         properties: session.properties.clone(),
         topics,
-        planned: Some(Planned { plan: Ok(plan), after, decides: None }),
+        planned: Some(CommandPlan { plan: Ok(plan), read_offset: after, target_offset: None }),
     })
 }
 
-async fn planned(mut engine: Engine, parsed: &ParsedStatement) -> Result<StatementPlan, Refusal> {
+async fn plan_statement(mut engine: Engine, parsed: &ParsedStatement) -> Result<StatementPlan, ApiError> {
     let statement = parsed.clone();
     // Schema lookups may block.
     let planned = tokio::task::spawn_blocking(move || engine.plan(&statement))
         .await
         .map_err(|error| planning_failed(&error))?;
-    planned.map_err(|refused| Refusal::of_statement(refused.error.message, &parsed.text))
+    planned.map_err(|error| ApiError::for_statement(error.error.message, &parsed.text))
 }
 
-fn planning_failed(error: &JoinError) -> Refusal {
-    Refusal::new(SERVER_ERROR, format!("Error while planning: {error}"))
+fn planning_failed(error: &JoinError) -> ApiError {
+    ApiError::new(SERVER_ERROR, format!("Error while planning: {error}"))
 }
 
 /// Writes a command and waits until this server has applied it.
@@ -126,25 +126,25 @@ pub(super) async fn run(
     server: &Arc<Server>,
     command: &Parsed,
     session: &Session,
-    trial: &Engine,
-) -> Result<Json, Refusal> {
+    dry_run_engine: &Engine,
+) -> Result<Json, ApiError> {
     let Some(log) = &server.log else {
-        return Err(Refusal::of_statement(
+        return Err(ApiError::for_statement(
             "This server runs statements from a file: requests cannot change anything",
             command.text(),
         ));
     };
     let timeout =
-        keys::millis(&server.known().engine.settings, "ksql.server.command.response.timeout.ms");
+        keys::millis(&server.metastore().engine.settings, "ksql.server.command.response.timeout.ms");
     let (mut before, mut written, mut offset, mut outcome);
     loop {
-        if let Some(reason) = server.later_release() {
-            return Err(Refusal::of_statement(reason, command.text()));
+        if let Some(reason) = server.newer_release_error() {
+            return Err(ApiError::for_statement(reason, command.text()));
         }
-        before = server.known();
-        written = command_of(server, command, session, trial).await?;
+        before = server.metastore();
+        written = build_command(server, command, session, dry_run_engine).await?;
         offset = log.append(&written).await?;
-        outcome = server.applied(offset, timeout).await;
+        outcome = server.wait_until_applied(offset, timeout).await;
         match &outcome {
             // Another server wrote a command first, so plan again with its change.
             Some(outcome) if outcome.status == VOID => {}
@@ -157,21 +157,21 @@ pub(super) async fn run(
             Arc::clone(server),
             command.clone(),
             session.clone(),
-            trial.clone(),
+            dry_run_engine.clone(),
             offset,
             dropped.clone(),
         ));
     }
     let (status, message, query) = match outcome {
         Some(outcome) if outcome.status == "ERROR" => {
-            return Err(Refusal::of_statement(outcome.message, command.text()));
+            return Err(ApiError::for_statement(outcome.message, command.text()));
         }
         Some(outcome) => {
             if let Some(source) = dropped {
                 // Use a separate task so that the deletion continues if the client disconnects.
-                let deleting = tokio::spawn(delete(Arc::clone(server), source));
+                let deleting = tokio::spawn(delete_topic(Arc::clone(server), source));
                 let ended =
-                    |error| Refusal::new(SERVER_ERROR, format!("Topic not deleted: {error}"));
+                    |error| ApiError::new(SERVER_ERROR, format!("Topic not deleted: {error}"));
                 deleting.await.map_err(ended)??;
             }
             (outcome.status, outcome.message, outcome.query)
@@ -208,20 +208,20 @@ fn finish_later(
     server: Arc<Server>,
     command: Parsed,
     session: Session,
-    trial: Engine,
+    dry_run_engine: Engine,
     offset: i64,
     dropped: Option<Arc<Source>>,
 ) -> Pin<Box<dyn Future<Output = ()> + Send>> {
     Box::pin(async move {
-        let Some(outcome) = server.applied(offset, Duration::MAX).await else { return };
+        let Some(outcome) = server.wait_until_applied(offset, Duration::MAX).await else { return };
         let finished = match (outcome.status, dropped) {
-            (VOID, _) => run(&server, &command, &session, &trial).await.map(drop),
+            (VOID, _) => run(&server, &command, &session, &dry_run_engine).await.map(drop),
             ("ERROR", _) | (_, None) => Ok(()),
-            (_, Some(source)) => delete(server, source).await,
+            (_, Some(source)) => delete_topic(server, source).await,
         };
-        if let Err(refusal) = finished {
+        if let Err(error) = finished {
             let statement = command.text();
-            tracing::warn!(statement, message = refusal.message, "a queued statement was rejected");
+            tracing::warn!(statement, message = error.message, "a queued statement was rejected");
         }
     })
 }
@@ -235,20 +235,20 @@ fn properties(statement: &Statement) -> Option<&Properties> {
 }
 
 /// Creates a statement's topic unless it exists, and returns the topic's size.
-async fn prepare(
+async fn ensure_topic(
     server: &Server,
     parsed: &ParsedStatement,
     source: &Source,
     properties: &Properties,
-) -> Result<BTreeMap<String, TopicSize>, Refusal> {
+) -> Result<BTreeMap<String, TopicSize>, ApiError> {
     let existing = server.topics().await?;
     let topic = &source.format.topic;
     let size = match existing.get(topic) {
         Some(size) => *size,
         None => {
-            create(server, source, properties).await.map_err(|refusal| Refusal {
+            create_topic(server, source, properties).await.map_err(|error| ApiError {
                 code: BAD_STATEMENT,
-                ..Refusal::of_statement(refusal.message, &parsed.text)
+                ..ApiError::for_statement(error.message, &parsed.text)
             })?;
             TopicSize { partitions: source.partitions, replicas: source.replicas }
         }
@@ -256,7 +256,7 @@ async fn prepare(
     Ok([(topic.clone(), size)].into())
 }
 
-async fn create(server: &Server, source: &Source, properties: &Properties) -> Result<(), Refusal> {
+async fn create_topic(server: &Server, source: &Source, properties: &Properties) -> Result<(), ApiError> {
     let policy = match (source.kind, source.format.window) {
         (SourceKind::Stream, _) => "delete",
         (SourceKind::Table, None) => "compact",
@@ -278,7 +278,7 @@ async fn create(server: &Server, source: &Source, properties: &Properties) -> Re
         match outcome {
             Err(error) if error.code != ErrorCode::TopicAlreadyExists => {
                 let message = format!("Could not create topic {name}: {error}");
-                return Err(Refusal::new(BAD_STATEMENT, message));
+                return Err(ApiError::new(BAD_STATEMENT, message));
             }
             _ => tracing::info!(topic = name, source = source.name, "topic created"),
         }
@@ -288,7 +288,7 @@ async fn create(server: &Server, source: &Source, properties: &Properties) -> Re
 
 /// Deletes a dropped source's topic and schema registry subjects. Waits for its queries first,
 /// because they flush their output when they stop.
-async fn delete(server: Arc<Server>, source: Arc<Source>) -> Result<(), Refusal> {
+async fn delete_topic(server: Arc<Server>, source: Arc<Source>) -> Result<(), ApiError> {
     server.wait_for_writers(&source.format.topic).await;
     let topic = TopicRef::Name(source.format.topic.clone());
     for (_, outcome) in server.admin.delete_topics(&[topic]).await? {
@@ -297,15 +297,15 @@ async fn delete(server: Arc<Server>, source: Arc<Source>) -> Result<(), Refusal>
                 "{} was dropped, but its topic {} could not be deleted: {error}",
                 source.name, source.format.topic
             );
-            return Err(Refusal::new(BAD_STATEMENT, message));
+            return Err(ApiError::new(BAD_STATEMENT, message));
         }
     }
     let format = &source.format;
     for (part, kind) in [("key", format.key.kind), ("value", format.value.kind)] {
-        if !kind.has_registry() {
+        if !kind.uses_registry() {
             continue;
         }
-        let schemas = server.known().engine.schemas.clone();
+        let schemas = server.metastore().engine.schemas.clone();
         let subject = format!("{}-{part}", format.topic);
         let deleted = tokio::task::spawn_blocking(move || schemas.delete(&subject)).await;
         if let Err(reason) = deleted.unwrap_or_else(|error| Err(error.to_string())) {
@@ -313,7 +313,7 @@ async fn delete(server: Arc<Server>, source: Arc<Source>) -> Result<(), Refusal>
                 "{} was dropped with its topic. Could not clean up the schema registry for topic: {}: {reason}",
                 source.name, format.topic
             );
-            return Err(Refusal::new(BAD_STATEMENT, message));
+            return Err(ApiError::new(BAD_STATEMENT, message));
         }
     }
     Ok(())

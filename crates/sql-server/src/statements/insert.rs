@@ -10,9 +10,9 @@ use ottla_sql::expression::Settings;
 use ottla_sql::parser::request::Command as Parsed;
 use ottla_sql::parser::syntax::Statement;
 
-use super::{Session, is_for_the_session};
-use crate::error::{Refusal, SERVER_ERROR};
-use crate::server::{Known, Server};
+use super::{Session, is_session_statement};
+use crate::error::{ApiError, SERVER_ERROR};
+use crate::server::{Metastore, Server};
 
 /// Maximum number of unacknowledged records.
 const IN_FLIGHT_MAX: usize = 500;
@@ -22,55 +22,55 @@ const DISABLED: &str = "The server has disabled INSERT INTO ... VALUES functiona
 
 /// Unacknowledged records, oldest first.
 #[derive(Default)]
-pub(crate) struct InFlight(VecDeque<Result<Delivery, Refusal>>);
+pub(crate) struct InFlight(VecDeque<Result<Delivery, ApiError>>);
 
 impl InFlight {
     /// Returns how many more records can be added.
-    pub fn room(&self) -> usize {
+    pub fn remaining_capacity(&self) -> usize {
         IN_FLIGHT_MAX.saturating_sub(self.0.len())
     }
 
     /// Starts producing a record. An error is queued too, so that outcomes stay in order.
-    pub async fn add(&mut self, server: &Server, record: Result<InsertedRecord, Refusal>) {
+    pub async fn add(&mut self, server: &Server, record: Result<InsertedRecord, ApiError>) {
         let sent = match record {
             Ok(InsertedRecord { topic, key, value, timestamp }) => {
                 let timestamp = Some(timestamp);
                 let record =
                     ProducerRecord { topic, key, value, timestamp, ..ProducerRecord::default() };
-                server.producer.send(record).await.map_err(Refusal::from)
+                server.producer.send(record).await.map_err(ApiError::from)
             }
-            Err(refusal) => Err(refusal),
+            Err(error) => Err(error),
         };
         self.0.push_back(sent);
     }
 
     /// Waits for the oldest record's outcome, or returns `None` if the queue is empty. This method
     /// is cancel safe.
-    pub async fn next(&mut self) -> Option<Result<(), Refusal>> {
+    pub async fn next(&mut self) -> Option<Result<(), ApiError>> {
         if let Ok(delivery) = self.0.front_mut()? {
             let written = delivery.await;
             self.0.pop_front();
-            return Some(written.map(drop).map_err(Refusal::from));
+            return Some(written.map(drop).map_err(ApiError::from));
         }
-        self.0.pop_front().map(|refused| refused.map(drop))
+        self.0.pop_front().map(|error| error.map(drop))
     }
 }
 
 /// Returns true if a request contains only `INSERT … VALUES` and session statements.
-pub(super) fn are_all(parsed: &[Parsed]) -> bool {
+pub(super) fn has_only_inserts(parsed: &[Parsed]) -> bool {
     let is_insert = |statement: &Statement| matches!(statement, Statement::InsertValues { .. });
     let mut statements = parsed.iter().map(|command| match command {
         Parsed::Statement(parsed) => {
-            is_insert(&parsed.statement) || is_for_the_session(&parsed.statement)
+            is_insert(&parsed.statement) || is_session_statement(&parsed.statement)
         }
         _ => false,
     });
-    statements.all(|is_one| is_one)
+    statements.all(|is_match| is_match)
 }
 
 /// Returns the engine's settings with the session's overrides applied.
-pub(crate) fn settings_of(known: &Known, session: &Session) -> Settings {
-    let mut settings = known.engine.settings.clone();
+pub(crate) fn effective_settings(metastore: &Metastore, session: &Session) -> Settings {
+    let mut settings = metastore.engine.settings.clone();
     settings.extend(session.properties.clone());
     settings
 }
@@ -80,39 +80,39 @@ pub(super) async fn run(
     server: &Arc<Server>,
     parsed: Vec<Parsed>,
     mut session: Session,
-) -> Result<(), Refusal> {
-    let own = Arc::clone(server);
+) -> Result<(), ApiError> {
+    let owned_server = Arc::clone(server);
     let make = move || {
-        let known = own.known();
-        let mut settings = settings_of(&known, &session);
-        let mut made = Vec::new();
+        let metastore = owned_server.metastore();
+        let mut settings = effective_settings(&metastore, &session);
+        let mut records = Vec::new();
         let mut is_disabled = None;
         for command in &parsed {
             let Parsed::Statement(parsed) = command else { continue };
             let Statement::InsertValues { target, columns, values } = &parsed.statement else {
-                session.note(&parsed.statement)?;
-                settings = settings_of(&known, &session);
+                session.apply(&parsed.statement)?;
+                settings = effective_settings(&metastore, &session);
                 continue;
             };
-            let refused = |message: &str| Refusal::of_statement(message, &parsed.text);
-            let record = known.engine.inserted(target, columns, values, &settings);
-            made.push((record.map_err(|error| refused(&error.message))?, parsed.text.clone()));
-            if !session.is_on(&own, "ksql.insert.into.values.enabled") {
-                is_disabled = is_disabled.or_else(|| Some(refused(DISABLED)));
+            let rejection = |message: &str| ApiError::for_statement(message, &parsed.text);
+            let record = metastore.engine.build_insert_record(target, columns, values, &settings);
+            records.push((record.map_err(|error| rejection(&error.message))?, parsed.text.clone()));
+            if !session.is_enabled(&owned_server, "ksql.insert.into.values.enabled") {
+                is_disabled = is_disabled.or_else(|| Some(rejection(DISABLED)));
             }
         }
-        is_disabled.map_or(Ok(made), Err)
+        is_disabled.map_or(Ok(records), Err)
     };
     // Schema lookups may block.
-    let made = tokio::task::spawn_blocking(make)
+    let records = tokio::task::spawn_blocking(make)
         .await
-        .map_err(|error| Refusal::new(SERVER_ERROR, format!("Error while inserting: {error}")))?;
+        .map_err(|error| ApiError::new(SERVER_ERROR, format!("Error while inserting: {error}")))?;
     let mut in_flight = InFlight::default();
     let mut texts = VecDeque::new();
-    let mut made = made?.into_iter();
+    let mut records = records?.into_iter();
     loop {
-        if in_flight.room() > 0
-            && let Some((record, text)) = made.next()
+        if in_flight.remaining_capacity() > 0
+            && let Some((record, text)) = records.next()
         {
             in_flight.add(server, Ok(record)).await;
             texts.push_back(text);
@@ -120,6 +120,6 @@ pub(super) async fn run(
         }
         let Some(outcome) = in_flight.next().await else { return Ok(()) };
         let text = texts.pop_front().unwrap_or_default();
-        outcome.map_err(|refusal| Refusal::of_statement(refusal.message, &text))?;
+        outcome.map_err(|error| ApiError::for_statement(error.message, &text))?;
     }
 }

@@ -7,20 +7,20 @@ use ottla_settings::is_secret;
 use ottla_sql::Engine;
 use ottla_sql::parser::request::Command as Parsed;
 use ottla_sql::parser::syntax::{CreateAs, JoinType, Query, SourceKind, Statement};
-use ottla_sql::parser::{quoted, script_as_written};
+use ottla_sql::parser::{quoted, parse_script_verbatim};
 use ottla_sql::plan::TABLE_FIRST;
 
 use crate::overrides;
-use crate::persistent::Running;
+use crate::persistent::QueryHandle;
 use crate::server::Server;
 
 const OFFSET_RESET: &str = "auto.offset.reset";
 
 /// Returns the reason why a query needs attention. If it must be repaired, the first line ends with the statements to run.
-pub(super) fn cause(server: &Server, running: &Running) -> Option<String> {
+pub(super) fn cause(server: &Server, running: &QueryHandle) -> Option<String> {
     let Some(topic) = running.partitioning.failed_topic() else { return running.cause() };
     let repair = match server.log {
-        Some(_) => repair(&server.known().engine, running, topic),
+        Some(_) => repair(&server.metastore().engine, running, topic),
         None => None,
     };
     let repair = repair.unwrap_or_else(|| {
@@ -38,8 +38,8 @@ pub(super) fn cause(server: &Server, running: &Running) -> Option<String> {
 }
 
 /// Describes the repair of a query: its effect, and then its statements.
-fn repair(engine: &Engine, running: &Running, failed_topic: &str) -> Option<String> {
-    let parsed = script_as_written(&running.statement, &mut engine.catalog.types.clone()).ok()?;
+fn repair(engine: &Engine, running: &QueryHandle, failed_topic: &str) -> Option<String> {
+    let parsed = parse_script_verbatim(&running.statement, &mut engine.catalog.types.clone()).ok()?;
     let Some(Parsed::Statement(parsed)) = parsed.into_iter().next() else { return None };
     let topic = &running.query.sink_topic;
     let mut end = format!("TERMINATE {};", quoted(&running.query.id));
@@ -61,7 +61,7 @@ fn repair(engine: &Engine, running: &Running, failed_topic: &str) -> Option<Stri
             }
         }
     }
-    let kept = overrides::of_stored(&running.partitioning.properties)
+    let kept = overrides::filter_stored(&running.partitioning.properties)
         .filter(|(key, _)| key != OFFSET_RESET && !is_secret(key));
     let table_first =
         repartitions_table(engine, running).then(|| (TABLE_FIRST.to_owned(), "true".to_owned()));
@@ -96,16 +96,16 @@ fn has_windows(query: &Query) -> bool {
 
 fn has_registry_keys(engine: &Engine, topic: &str) -> bool {
     let mut sources = engine.catalog.sources.values();
-    sources.any(|source| source.format.topic == topic && source.format.key.kind.has_registry())
+    sources.any(|source| source.format.topic == topic && source.format.key.kind.uses_registry())
 }
 
 /// Returns true if the repaired query joins a stream with a table that it repartitions because of its key format.
-fn repartitions_table(engine: &Engine, running: &Running) -> bool {
+fn repartitions_table(engine: &Engine, running: &QueryHandle) -> bool {
     let reads = engine.running.get(&running.query.id).into_iter().flat_map(|query| &query.reads);
     let mut sources = reads.filter_map(|name| engine.catalog.sources.get(name));
     sources.next().is_some_and(|first| first.kind == SourceKind::Stream)
         && sources
-            .any(|other| other.kind == SourceKind::Table && other.format.key.kind.has_registry())
+            .any(|other| other.kind == SourceKind::Table && other.format.key.kind.uses_registry())
 }
 
 /// Returns true if the repaired query writes every key that the wrong one wrote. An outer join fills a missed match with
@@ -118,7 +118,7 @@ fn overwrites_all_rows(create: &CreateAs) -> bool {
 }
 
 /// Returns true if no other query and no other source uses the topic of a query's result.
-fn owns_topic(engine: &Engine, running: &Running, create: &CreateAs) -> bool {
+fn owns_topic(engine: &Engine, running: &QueryHandle, create: &CreateAs) -> bool {
     let mut others = engine.running.iter().filter(|(id, _)| **id != running.query.id);
     let mut sources = engine.catalog.sources.values().filter(|source| source.name != create.name);
     !others.any(|(_, other)| other.writes == create.name || other.reads.contains(&create.name))

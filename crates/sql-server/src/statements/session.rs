@@ -5,14 +5,14 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use axum::http::header::AUTHORIZATION;
 use axum::http::{HeaderMap, HeaderValue};
 use ottla_sql::Engine;
-use ottla_sql::expression::{Settings, is_on};
+use ottla_sql::expression::{Settings, is_enabled};
 use ottla_sql::json::Json;
 use ottla_sql::parser::request::{Command as Parsed, Request};
 use ottla_sql::parser::syntax::Statement;
-use ottla_sql::parser::{check_size, script, script_as_written};
+use ottla_sql::parser::{check_size, parse_script, parse_script_verbatim};
 
-use crate::config::{SqlConfig, plain_key};
-use crate::error::{BAD_REQUEST, BAD_STATEMENT, Refusal};
+use crate::config::{SqlConfig, strip_streams_prefix};
+use crate::error::{BAD_REQUEST, BAD_STATEMENT, ApiError};
 use crate::overrides;
 use crate::server::Server;
 
@@ -29,7 +29,7 @@ pub(crate) struct Session {
     /// Values to substitute for `${name}`.
     pub variables: HashMap<String, String>,
     /// Offset of a command that must be applied before the request runs.
-    pub command: Option<i64>,
+    pub command_offset: Option<i64>,
     /// Whether a pull query reads only from this server.
     pub skips_forwarding: bool,
     /// Partitions that a forwarded pull query reads, or `None` for all.
@@ -39,9 +39,9 @@ pub(crate) struct Session {
 }
 
 /// Rejects a setting that requests may not override.
-fn check(config: &SqlConfig, key: &str, value: &str) -> Result<(), Refusal> {
+fn check(config: &SqlConfig, key: &str, value: &str) -> Result<(), ApiError> {
     overrides::check(&config.settings, key, value)
-        .map_err(|problem| Refusal::new(BAD_REQUEST, problem))
+        .map_err(|error| ApiError::new(BAD_REQUEST, error))
 }
 
 fn text(value: &Json) -> String {
@@ -51,7 +51,7 @@ fn text(value: &Json) -> String {
 impl Session {
     /// Reads a session from a request body. `properties` is the field that holds the settings,
     /// which are validated against `config`.
-    pub fn read(body: &Json, properties: &str, config: &SqlConfig) -> Result<Self, Refusal> {
+    pub fn from_request(body: &Json, properties: &str, config: &SqlConfig) -> Result<Self, ApiError> {
         let mut session = Self::default();
         for (key, value) in body.get(properties).map_or(&[][..], Json::members) {
             if *value != Json::Null {
@@ -62,32 +62,32 @@ impl Session {
         }
         let variables = body.get("sessionVariables").map_or(&[][..], Json::members).iter();
         session.variables = variables.map(|(name, value)| (name.clone(), text(value))).collect();
-        session.command = body.get("commandSequenceNumber").and_then(Json::as_i64);
-        let own = |key: &str| body.get("requestProperties")?.get(key).map(text);
-        session.skips_forwarding = own(SKIPS_FORWARDING).is_some_and(|value| value == "true");
-        session.partitions = own(PARTITIONS)
+        session.command_offset = body.get("commandSequenceNumber").and_then(Json::as_i64);
+        let request_property = |key: &str| body.get("requestProperties")?.get(key).map(text);
+        session.skips_forwarding = request_property(SKIPS_FORWARDING).is_some_and(|value| value == "true");
+        session.partitions = request_property(PARTITIONS)
             .map(|list| list.split(',').map(|number| number.trim().parse()).collect())
             .transpose()
             .map_err(|_| {
-                Refusal::new(BAD_REQUEST, format!("{PARTITIONS} is not a list of numbers"))
+                ApiError::new(BAD_REQUEST, format!("{PARTITIONS} is not a list of numbers"))
             })?;
         Ok(session)
     }
 
     /// Adds the request's credentials to the session.
-    pub fn of_user(self, headers: &HeaderMap) -> Self {
+    pub fn with_credentials(self, headers: &HeaderMap) -> Self {
         Self { authorization: headers.get(AUTHORIZATION).cloned(), ..self }
     }
 
     fn set(&mut self, key: &str, value: &str) {
-        self.properties.insert(plain_key(key).to_owned(), value.to_owned());
+        self.properties.insert(strip_streams_prefix(key).to_owned(), value.to_owned());
     }
 
     /// Applies a `SET`, `UNSET`, `DEFINE` or `UNDEFINE` statement.
-    pub fn note(&mut self, statement: &Statement) -> Result<(), Refusal> {
+    pub fn apply(&mut self, statement: &Statement) -> Result<(), ApiError> {
         match statement {
             Statement::Set(key, value) => self.set(key, value),
-            Statement::Unset(key) => drop(self.properties.remove(plain_key(key))),
+            Statement::Unset(key) => drop(self.properties.remove(strip_streams_prefix(key))),
             Statement::Define(name, value) => {
                 self.variables.insert(name.clone(), value.clone());
             }
@@ -99,29 +99,29 @@ impl Session {
 
     /// Applies the session's settings to an engine and returns the engine's previous settings.
     pub fn apply_to(&self, engine: &mut Engine) -> Settings {
-        let own = engine.settings.clone();
+        let request_property = engine.settings.clone();
         engine.settings.extend(self.properties.clone());
-        own
+        request_property
     }
 
     /// Returns true unless the session or the server sets the setting to `false`. Requests cannot
     /// enable what the server's configuration disables.
-    pub fn is_on(&self, server: &Server, key: &str) -> bool {
-        let of_server = [&server.config.settings, &server.known().engine.settings];
-        is_on(&self.properties, key) && of_server.iter().all(|settings| is_on(settings, key))
+    pub fn is_enabled(&self, server: &Server, key: &str) -> bool {
+        let server_settings = [&server.config.settings, &server.metastore().engine.settings];
+        is_enabled(&self.properties, key) && server_settings.iter().all(|settings| is_enabled(settings, key))
     }
 
     /// Parses statements with the current variables and custom types, and rejects overrides that
     /// the server does not allow.
-    pub fn parse(&self, server: &Server, statements: &str) -> Result<Vec<Parsed>, Refusal> {
-        let known = server.known();
-        let mut types = known.engine.catalog.types.clone();
-        let parsed = if self.is_on(server, "ksql.variable.substitution.enable") {
-            script(statements, &self.variables, &mut types)
+    pub fn parse(&self, server: &Server, statements: &str) -> Result<Vec<Parsed>, ApiError> {
+        let metastore = server.metastore();
+        let mut types = metastore.engine.catalog.types.clone();
+        let parsed = if self.is_enabled(server, "ksql.variable.substitution.enable") {
+            parse_script(statements, &self.variables, &mut types)
         } else {
-            check_size(statements).and_then(|()| script_as_written(statements, &mut types))
+            check_size(statements).and_then(|()| parse_script_verbatim(statements, &mut types))
         };
-        let parsed = parsed.map_err(|error| Refusal {
+        let parsed = parsed.map_err(|error| ApiError {
             code: BAD_STATEMENT,
             message: error.message,
             statement: Some((statements.to_owned(), Vec::new())),

@@ -4,27 +4,27 @@ use std::sync::Arc;
 
 use ottla_settings::{is_secret, without_logins};
 use ottla_sql::catalog::Source;
-use ottla_sql::engine::NamedTopics;
+use ottla_sql::engine::TopicFilter;
 use ottla_sql::json::Json;
 use ottla_sql::parser::request::Request;
 use ottla_sql::parser::syntax::SourceKind;
 
 use super::{Session, describe, list, repair};
-use crate::error::{BAD_REQUEST, Refusal, SERVER_ERROR};
-use crate::json::{number, object, schema, text, texts};
-use crate::overrides::Overrides;
-use crate::persistent::Running;
+use crate::error::{BAD_REQUEST, ApiError, SERVER_ERROR};
+use crate::json::{number, object, schema, text, strings};
+use crate::overrides::OverridePolicy;
+use crate::persistent::QueryHandle;
 use crate::server::Server;
 
 pub(super) async fn run(
     server: &Arc<Server>,
     request: &Request,
     session: &Session,
-) -> Result<Json, Refusal> {
-    let known = server.known();
+) -> Result<Json, ApiError> {
+    let metastore = server.metastore();
     Ok(match request {
         Request::Sources { kind, is_described, is_extended } => {
-            let all = known.engine.catalog.sources.values().filter(|source| source.kind == *kind);
+            let all = metastore.engine.catalog.sources.values().filter(|source| source.kind == *kind);
             if *is_described || *is_extended {
                 let mut described = Vec::new();
                 for source in all {
@@ -33,11 +33,11 @@ pub(super) async fn run(
                 return Ok(list("source_descriptions", "sourceDescriptions", described));
             }
             let name = if *kind == SourceKind::Stream { "streams" } else { "tables" };
-            list(name, name, all.map(|source| listed(source)).collect())
+            list(name, name, all.map(|source| source_entry(source)).collect())
         }
         Request::Queries { is_extended: false } => {
             let queries = server.queries();
-            list("queries", "queries", queries.iter().map(|query| running(server, query)).collect())
+            list("queries", "queries", queries.iter().map(|query| query_entry(server, query)).collect())
         }
         Request::Queries { is_extended: true } => {
             let queries = server.queries();
@@ -46,8 +46,8 @@ pub(super) async fn run(
         }
         Request::Topics { shows_internal, is_extended } => {
             let topics = server.topics().await?;
-            let hidden = NamedTopics::hidden(&server.config.settings)
-                .map_err(|error| Refusal::new(SERVER_ERROR, error.message))?;
+            let hidden = TopicFilter::hidden(&server.config.settings)
+                .map_err(|error| ApiError::new(SERVER_ERROR, error.message))?;
             let is_shown = |name: &str| *shows_internal || !hidden.contains(name);
             let groups = if *is_extended { consumers(server).await? } else { Vec::new() };
             let topic = |(name, size): (&String, &ottla_sql::engine::TopicSize)| {
@@ -59,8 +59,8 @@ pub(super) async fn run(
                 if *is_extended {
                     let reading: Vec<_> =
                         groups.iter().filter(|(topic, _)| topic == name).collect();
-                    let members_of: usize = reading.iter().map(|(_, members)| members).sum();
-                    members.push(("consumerCount".to_owned(), number(members_of)));
+                    let member_count: usize = reading.iter().map(|(_, members)| members).sum();
+                    members.push(("consumerCount".to_owned(), number(member_count)));
                     members.push(("consumerGroupCount".to_owned(), number(reading.len())));
                 }
                 Json::Object(members)
@@ -70,7 +70,7 @@ pub(super) async fn run(
             list(kind, "topics", shown)
         }
         Request::Functions => {
-            let functions = &known.engine.functions;
+            let functions = &metastore.engine.functions;
             let mut names: Vec<_> = functions.names().collect();
             names.sort_unstable();
             names.dedup();
@@ -86,7 +86,7 @@ pub(super) async fn run(
         }
         Request::Properties => properties(server, session),
         Request::Types => {
-            let mut types: Vec<_> = known.engine.catalog.types.iter().collect();
+            let mut types: Vec<_> = metastore.engine.catalog.types.iter().collect();
             types.sort_by_key(|(name, _)| *name);
             let types = types.into_iter().map(|(name, kind)| (name.clone(), schema(kind)));
             object([("@type", text("type_list")), ("types", Json::Object(types.collect()))])
@@ -99,11 +99,11 @@ pub(super) async fn run(
             };
             list("variables", "variables", variables.into_iter().map(variable).collect())
         }
-        _ => return Err(Refusal::new(BAD_REQUEST, "The statement is not supported")),
+        _ => return Err(ApiError::new(BAD_REQUEST, "The statement is not supported")),
     })
 }
 
-fn listed(source: &Source) -> Json {
+fn source_entry(source: &Source) -> Json {
     let kind = if source.kind == SourceKind::Stream { "STREAM" } else { "TABLE" };
     object([
         ("type", text(kind)),
@@ -116,17 +116,17 @@ fn listed(source: &Source) -> Json {
 }
 
 /// Returns a query's entry in a query listing.
-pub(super) fn running(server: &Server, running: &Running) -> Json {
-    let known = server.known();
+pub(super) fn query_entry(server: &Server, running: &QueryHandle) -> Json {
+    let metastore = server.metastore();
     let id = &running.query.id;
-    let sink = known.engine.running.get(id).map(|query| query.writes.clone());
+    let sink = metastore.engine.running.get(id).map(|query| query.writes.clone());
     let state = running.state();
     let topic = &running.query.sink_topic;
     let topics = Some(topic).filter(|topic| !topic.is_empty());
     let mut shown = object([
         ("queryString", text(&running.statement)),
-        ("sinks", texts(sink.filter(|_| topics.is_some()))),
-        ("sinkKafkaTopics", texts(topics)),
+        ("sinks", strings(sink.filter(|_| topics.is_some()))),
+        ("sinkKafkaTopics", strings(topics)),
         ("id", text(id)),
         ("statusCount", object([(state, number(1))])),
         ("queryType", text("PERSISTENT")),
@@ -140,7 +140,7 @@ pub(super) fn running(server: &Server, running: &Running) -> Json {
 
 /// Returns an entry for each topic that each group has offsets for. The member count is always
 /// reported as 1.
-async fn consumers(server: &Server) -> Result<Vec<(String, usize)>, Refusal> {
+async fn consumers(server: &Server) -> Result<Vec<(String, usize)>, ApiError> {
     let (groups, _) = server.admin.list_groups(&Default::default()).await?;
     let mut reading = Vec::new();
     for group in groups {
@@ -158,8 +158,8 @@ async fn consumers(server: &Server) -> Result<Vec<(String, usize)>, Refusal> {
 }
 
 fn properties(server: &Server, session: &Session) -> Json {
-    let overrides = Overrides::read(&server.config.settings);
-    let is_editable = |key: &str| overrides.as_ref().is_ok_and(|overrides| overrides.allow(key));
+    let overrides = OverridePolicy::from_settings(&server.config.settings);
+    let is_editable = |key: &str| overrides.as_ref().is_ok_and(|overrides| overrides.allows(key));
     let property = |key: &String, value: &str| {
         let scope = if key.starts_with("ksql.") { "KSQL" } else { "KAFKA" };
         let value = (!is_secret(key)).then(|| without_logins(value));
@@ -171,13 +171,13 @@ fn properties(server: &Server, session: &Session) -> Json {
             ("level", text("SERVER")),
         ])
     };
-    let mut all = server.known().engine.settings.clone();
+    let mut all = server.metastore().engine.settings.clone();
     all.extend(session.properties.clone());
     let shown = all.iter().map(|(key, value)| property(key, value)).collect();
     object([
         ("@type", text("properties")),
         ("properties", Json::Array(shown)),
-        ("overwrittenProperties", texts(session.properties.keys())),
+        ("overwrittenProperties", strings(session.properties.keys())),
         ("defaultProperties", Json::Array(Vec::new())),
     ])
 }

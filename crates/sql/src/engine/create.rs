@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use super::properties::With;
-use super::{Engine, Outcome, PlanVersion, TopicSize};
+use super::properties::WithClause;
+use super::{Engine, StatementOutcome, PlanVersion, TopicSize};
 use crate::catalog::{Source, TimestampColumn, TopicFormat, is_reserved};
 use crate::error::{Result, refuse};
 use crate::formats::codec::Layout;
@@ -28,14 +28,14 @@ fn role(constraint: &Constraint) -> ColumnRole {
 impl Engine {
     /// Rejects a name that is already in use. Returns true if `IF NOT EXISTS` makes the statement a
     /// no-op.
-    pub(super) fn is_there(
+    pub(super) fn check_existing(
         &self,
         kind: SourceKind,
         name: &str,
         or_replace: bool,
         if_not_exists: bool,
     ) -> Result<bool> {
-        let Some(known) = self.catalog.sources.get(name) else {
+        let Some(existing) = self.catalog.sources.get(name) else {
             let mut queries = self.running.iter().filter(|_| !self.is_replaying);
             if let Some((id, _)) = queries.find(|(_, query)| query.writes == name) {
                 refuse!(
@@ -53,26 +53,26 @@ impl Engine {
             refuse!(
                 "Cannot add {} '{name}': A {} with the same name already exists",
                 kind.name(),
-                known.kind.name()
+                existing.kind.name()
             );
         }
-        if known.is_read_only {
+        if existing.is_read_only {
             refuse!(
                 "Cannot add {0} '{name}': CREATE OR REPLACE is not supported on source {0}s.",
                 kind.name()
             );
         }
-        if known.kind != kind {
+        if existing.kind != kind {
             refuse!(
                 "Cannot add {} '{name}': A {} with the same name already exists",
                 kind.name(),
-                known.kind.name()
+                existing.kind.name()
             );
         }
         Ok(false)
     }
 
-    pub(super) fn create(&mut self, create: &CreateSource) -> Result<Outcome> {
+    pub(super) fn create(&mut self, create: &CreateSource) -> Result<StatementOutcome> {
         let kind = create.kind;
         let name = &create.name;
         if create.or_replace && create.is_source {
@@ -81,39 +81,39 @@ impl Engine {
                 kind.name()
             );
         }
-        if self.is_there(kind, name, create.or_replace, create.if_not_exists)? {
-            return Ok(Outcome::Done);
+        if self.check_existing(kind, name, create.or_replace, create.if_not_exists)? {
+            return Ok(StatementOutcome::Done);
         }
-        let mut source = self.source_of(create)?;
-        if let Some(known) = self.catalog.sources.get(name).filter(|_| !self.is_replaying)
-            && let Err(error) = check_replaced(known, &source)
+        let mut source = self.declared_source(create)?;
+        if let Some(existing) = self.catalog.sources.get(name).filter(|_| !self.is_replaying)
+            && let Err(error) = check_replacement(existing, &source)
         {
             // A source whose columns were inferred by the earlier rules keeps those columns.
-            source = self.source_with(create, PlanVersion::V1).map_err(|_| error.clone())?;
-            check_replaced(known, &source).map_err(|_| error)?;
+            source = self.declared_source_for_version(create, PlanVersion::V1).map_err(|_| error.clone())?;
+            check_replacement(existing, &source).map_err(|_| error)?;
         }
-        match self.register(&source) {
+        match self.register_schemas(&source) {
             // A replayed statement does not need the registry, because its schemas are already
             // registered.
             Err(error) if self.is_replaying && error.message.starts_with(OUTAGE) => {}
             registered => registered?,
         }
         self.catalog.sources.insert(name.clone(), Arc::new(source));
-        Ok(Outcome::Done)
+        Ok(StatementOutcome::Done)
     }
 
     /// Returns the stream or table that a statement declares.
-    pub fn source_of(&self, create: &CreateSource) -> Result<Source> {
-        self.source_with(create, self.version)
+    pub fn declared_source(&self, create: &CreateSource) -> Result<Source> {
+        self.declared_source_for_version(create, self.version)
     }
 
-    fn source_with(&self, create: &CreateSource, version: PlanVersion) -> Result<Source> {
-        let with = With::new(&create.properties, true)?;
-        let Some(topic) = with.text("KAFKA_TOPIC") else {
+    fn declared_source_for_version(&self, create: &CreateSource, version: PlanVersion) -> Result<Source> {
+        let with_clause = WithClause::new(&create.properties, true)?;
+        let Some(topic) = with_clause.string("KAFKA_TOPIC") else {
             refuse!("Missing required property \"KAFKA_TOPIC\" which has no default value.");
         };
-        let (key, value) = self.formats(&with)?;
-        let wrap = with.truth("WRAP_SINGLE_VALUE")?;
+        let (key, value) = self.formats(&with_clause)?;
+        let wrap = with_clause.boolean("WRAP_SINGLE_VALUE")?;
         let columns = self.columns(create, &topic, &key, &value, wrap == Some(false), version)?;
         let is_key = |column: &&Column| column.role == ColumnRole::Key;
         let keys = columns.iter().filter(is_key).count();
@@ -125,35 +125,35 @@ impl Engine {
                 create.name
             );
         }
-        let window = with.window()?;
+        let window = with_clause.window()?;
         if window.is_some() && keys == 0 {
             refuse!("Windowed sources require a key column.");
         }
         let values = columns.iter().filter(|column| column.role == ColumnRole::Value).count();
-        let has_bare_value = self.is_bare(&value, values, wrap)?;
-        let known = self.size_of(&topic);
-        let size = known.unwrap_or(DEFAULT_SIZE);
-        let partitions = with.number("PARTITIONS")?.and_then(|number| i32::try_from(number).ok());
-        let replicas = with.number("REPLICAS")?.and_then(|number| i16::try_from(number).ok());
-        if known.is_none() && partitions.is_none() {
+        let is_value_unwrapped = self.is_value_unwrapped(&value, values, wrap)?;
+        let existing = self.topic_size(&topic);
+        let size = existing.unwrap_or(DEFAULT_SIZE);
+        let partitions = with_clause.integer("PARTITIONS")?.and_then(|number| i32::try_from(number).ok());
+        let replicas = with_clause.integer("REPLICAS")?.and_then(|number| i16::try_from(number).ok());
+        if existing.is_none() && partitions.is_none() {
             refuse!(
                 "Topic '{topic}' does not exist. If you want to create a new topic for the {} please re-run the statement \
                  providing the required 'PARTITIONS' configuration in the WITH clause (and optionally 'REPLICAS'). For \
                  example: CREATE {} {} (...) WITH (KAFKA_TOPIC='{topic}', PARTITIONS=1);",
                 create.kind.name(),
-                super::upper(create.kind),
+                super::uppercase_name(create.kind),
                 create.name
             );
         }
         let format = TopicFormat {
             topic,
-            has_bare_key: is_bare_key(&key),
+            is_key_unwrapped: is_key_unwrapped(&key),
             key,
             value,
-            has_bare_value,
+            is_value_unwrapped,
             window,
         };
-        let timestamp = with.timestamp();
+        let timestamp = with_clause.timestamp();
         self.check_source(&columns, &format, timestamp.as_ref())?;
         Ok(Source {
             name: create.name.clone(),
@@ -170,32 +170,32 @@ impl Engine {
 
     /// Returns the size of a topic that exists or that was just created for another stream or
     /// table.
-    fn size_of(&self, topic: &str) -> Option<TopicSize> {
-        let made = || {
-            let made = self.catalog.sources.values().find(|source| source.format.topic == topic)?;
-            Some(TopicSize { partitions: made.partitions, replicas: made.replicas })
+    fn topic_size(&self, topic: &str) -> Option<TopicSize> {
+        let created = || {
+            let created = self.catalog.sources.values().find(|source| source.format.topic == topic)?;
+            Some(TopicSize { partitions: created.partitions, replicas: created.replicas })
         };
-        self.topics.get(topic).copied().or_else(made)
+        self.topics.get(topic).copied().or_else(created)
     }
 
-    fn formats(&self, with: &With<'_>) -> Result<(Format, Format)> {
+    fn formats(&self, with_clause: &WithClause<'_>) -> Result<(Format, Format)> {
         let default = |part: &str| {
             let name = self.setting(&format!("ksql.persistence.default.format.{part}"));
-            name.map(FormatKind::named).transpose()
+            name.map(FormatKind::from_name).transpose()
         };
-        let key = match with.format("KEY")? {
+        let key = match with_clause.format("KEY")? {
             Some(key) => key,
             None => default("key")?.unwrap_or(FormatKind::Kafka),
         };
         let Some(value) =
-            with.format("VALUE")?.map_or_else(|| default("value"), |value| Ok(Some(value)))?
+            with_clause.format("VALUE")?.map_or_else(|| default("value"), |value| Ok(Some(value)))?
         else {
             refuse!(
                 "Statement is missing the 'VALUE_FORMAT' property from the WITH clause. Either provide one or set a \
                  default via the 'ksql.persistence.default.format.value' config."
             );
         };
-        Ok((with.with_properties("KEY", key, None)?, with.with_properties("VALUE", value, None)?))
+        Ok((with_clause.with_properties("KEY", key, None)?, with_clause.with_properties("VALUE", value, None)?))
     }
 
     /// Returns the declared columns and the columns inferred from the schema registry.
@@ -205,7 +205,7 @@ impl Engine {
         topic: &str,
         key: &Format,
         value: &Format,
-        has_bare_value: bool,
+        is_value_unwrapped: bool,
         version: PlanVersion,
     ) -> Result<Vec<Column>> {
         let mut columns = Vec::new();
@@ -224,31 +224,31 @@ impl Engine {
             let kind = element.kind.clone();
             columns.push(Column { name, kind, role: role(&element.constraint) });
         }
-        for (part, format, wanted) in
+        for (part, format, expected_role) in
             [("KEY", key, ColumnRole::Key), ("VALUE", value, ColumnRole::Value)]
         {
-            let has_columns = columns.iter().any(|column| column.role == wanted);
+            let has_columns = columns.iter().any(|column| column.role == expected_role);
             let id = format.property(SCHEMA_ID).or(create_property(create, part));
             if id.is_some() && has_columns {
                 refuse!(
                     "Table elements and {part}_SCHEMA_ID cannot both exist for create statement."
                 );
             }
-            if has_columns || !format.kind.has_registry() {
+            if has_columns || !format.kind.uses_registry() {
                 continue;
             }
-            let inferred = self.inferred(
+            let inferred = self.infer_columns(
                 &format!("{topic}-{}", part.to_lowercase()),
                 format,
                 part,
                 id.is_some(),
-                has_bare_value,
+                is_value_unwrapped,
                 version,
             )?;
             let inferred = inferred.into_iter().map(|(name, kind)| Column {
                 name,
                 kind,
-                role: wanted.clone(),
+                role: expected_role.clone(),
             });
             columns.extend(inferred);
         }
@@ -259,16 +259,16 @@ impl Engine {
         Ok(columns)
     }
 
-    fn inferred(
+    fn infer_columns(
         &self,
         subject: &str,
         format: &Format,
         part: &str,
         has_id: bool,
-        has_bare_value: bool,
+        is_value_unwrapped: bool,
         version: PlanVersion,
     ) -> Result<Vec<(String, SqlType)>> {
-        let Some(schema) = registered::writer(format, subject, &*self.schemas)? else {
+        let Some(schema) = registered::writer_schema(format, subject, &*self.schemas)? else {
             if part == "KEY" && !has_id {
                 return Ok(Vec::new());
             }
@@ -278,7 +278,7 @@ impl Engine {
                 subject.rsplit_once('-').map_or(subject, |(topic, _)| topic)
             );
         };
-        let columns = registered::infer(format, &schema, part == "KEY", has_bare_value, version)?;
+        let columns = registered::infer(format, &schema, part == "KEY", is_value_unwrapped, version)?;
         if has_id {
             return Ok(columns);
         }
@@ -287,12 +287,12 @@ impl Engine {
         }
         Ok(columns
             .into_iter()
-            .map(|(name, kind)| (name.to_uppercase(), registered::upper(kind)))
+            .map(|(name, kind)| (name.to_uppercase(), registered::uppercase_fields(kind)))
             .collect())
     }
 
     /// Returns true if a single value column is serialized unwrapped.
-    pub(super) fn is_bare(
+    pub(super) fn is_value_unwrapped(
         &self,
         format: &Format,
         values: usize,
@@ -304,7 +304,7 @@ impl Engine {
             }
             let is_supported = match format.kind {
                 FormatKind::Kafka | FormatKind::Delimited => !wrap,
-                kind if wrap => !kind.is_always_bare(),
+                kind if wrap => !kind.is_always_unwrapped(),
                 kind => kind.can_unwrap(),
             };
             if !is_supported {
@@ -322,19 +322,19 @@ impl Engine {
     }
 
     /// Registers a source's key and value schemas if their formats use the schema registry.
-    pub fn register(&self, source: &Source) -> Result<()> {
+    pub fn register_schemas(&self, source: &Source) -> Result<()> {
         let format = &source.format;
         let pair = |column: &Column| (column.name.clone(), column.kind.clone());
         let parts = [
-            ("key", &format.key, format.has_bare_key, source.key().map(pair).collect::<Vec<_>>()),
-            ("value", &format.value, format.has_bare_value, source.value().map(pair).collect()),
+            ("key", &format.key, format.is_key_unwrapped, source.key().map(pair).collect::<Vec<_>>()),
+            ("value", &format.value, format.is_value_unwrapped, source.value().map(pair).collect()),
         ];
-        for (part, kind, is_bare, columns) in parts {
+        for (part, kind, is_unwrapped, columns) in parts {
             let subject = format!("{}-{part}", format.topic);
-            if kind.kind.has_registry() && !columns.is_empty() {
-                let layout = Layout { columns: &columns, is_bare, subject: &subject };
+            if kind.kind.uses_registry() && !columns.is_empty() {
+                let layout = Layout { columns: &columns, is_unwrapped, subject: &subject };
                 let record = record_name(&source.name, part == "key");
-                registered::ensure(kind, &layout, &record, &*self.schemas, source.query.is_some())?;
+                registered::ensure_registered(kind, &layout, &record, &*self.schemas, source.query.is_some())?;
             }
         }
         Ok(())
@@ -345,7 +345,7 @@ impl Engine {
         kind: SourceKind,
         name: &str,
         added: &[(String, SqlType)],
-    ) -> Result<Outcome> {
+    ) -> Result<StatementOutcome> {
         let Some(source) = self.catalog.sources.get(name) else {
             refuse!("Source {name} does not exist.")
         };
@@ -358,8 +358,8 @@ impl Engine {
         if source.kind != kind {
             refuse!(
                 "Incompatible data source type is {}, but statement was ALTER {}",
-                super::upper(source.kind),
-                super::upper(kind)
+                super::uppercase_name(source.kind),
+                super::uppercase_name(kind)
             );
         }
         if source.query.is_some() {
@@ -367,7 +367,7 @@ impl Engine {
         }
         let mut changed = Source::clone(source);
         for (column, kind) in added {
-            if changed.columns.iter().any(|known| known.name == *column) {
+            if changed.columns.iter().any(|existing| existing.name == *column) {
                 refuse!(
                     "Cannot add column `{column}` to schema. A column with the same name already exists."
                 );
@@ -375,7 +375,7 @@ impl Engine {
             changed.columns.push(Column::value(column, kind.clone()));
         }
         self.catalog.sources.insert(name.to_owned(), Arc::new(changed));
-        Ok(Outcome::Done)
+        Ok(StatementOutcome::Done)
     }
 
     /// Rejects columns that the formats do not support, and invalid timestamp columns.
@@ -385,11 +385,11 @@ impl Engine {
         format: &TopicFormat,
         timestamp: Option<&TimestampColumn>,
     ) -> Result<()> {
-        let of = |role: ColumnRole| {
+        let with_role = |role: ColumnRole| {
             columns.iter().filter(|column| column.role == role).collect::<Vec<_>>()
         };
-        support::check(&format.key, &of(ColumnRole::Key), false)?;
-        support::check(&format.value, &of(ColumnRole::Value), format.has_bare_value)?;
+        support::check(&format.key, &with_role(ColumnRole::Key), false)?;
+        support::check(&format.value, &with_role(ColumnRole::Value), format.is_value_unwrapped)?;
         let Some(timestamp) = timestamp else { return Ok(()) };
         let Some(column) = columns.iter().find(|column| column.name == timestamp.name) else {
             refuse!(
@@ -420,11 +420,11 @@ fn record_name(source: &str, is_key: bool) -> String {
     if !is_key {
         return avro::VALUE_RECORD.to_owned();
     }
-    let words = source.split('_').filter(|word| !word.is_empty()).map(|word| {
+    let text = source.split('_').filter(|word| !word.is_empty()).map(|word| {
         let (first, rest) = word.split_at(word.chars().next().map_or(0, char::len_utf8));
         first.to_uppercase() + &rest.to_lowercase()
     });
-    format!("io.confluent.ksql.avro_schemas.{}Key", words.collect::<String>())
+    format!("io.confluent.ksql.avro_schemas.{}Key", text.collect::<String>())
 }
 
 fn create_property<'c>(create: &'c CreateSource, part: &str) -> Option<&'c str> {
@@ -433,7 +433,7 @@ fn create_property<'c>(create: &'c CreateSource, part: &str) -> Option<&'c str> 
 }
 
 /// Returns true if the format serializes a single key column unwrapped.
-pub(super) fn is_bare_key(format: &Format) -> bool {
+pub(super) fn is_key_unwrapped(format: &Format) -> bool {
     !matches!(format.kind, FormatKind::Protobuf | FormatKind::ProtobufNosr)
 }
 
@@ -457,7 +457,7 @@ fn check_header(constraint: &Constraint, kind: &SqlType) -> Result<()> {
 
 /// Rejects a replacement that would break the source's readers: one that changes the key, the topic
 /// or the timestamp column, or that removes, changes or reorders columns.
-pub(super) fn check_replaced(known: &Source, new: &Source) -> Result<()> {
+pub(super) fn check_replacement(existing: &Source, new: &Source) -> Result<()> {
     let format = |format: &Format| {
         if format.properties.is_empty() {
             format.kind.to_string()
@@ -480,21 +480,21 @@ pub(super) fn check_replaced(known: &Source, new: &Source) -> Result<()> {
         })
     };
     let mut issues = Vec::new();
-    let mut add = |property: &str, (one, two): (String, String), more: &str| {
+    let mut add = |property: &str, (left, right): (String, String), more: &str| {
         issues.push(format!(
-            "DataSource '`{}`' has {property} = {one} which is not upgradeable to {two}{more}",
-            known.name
+            "DataSource '`{}`' has {property} = {left} which is not upgradeable to {right}{more}",
+            existing.name
         ));
     };
-    if known.format != new.format {
-        add("topic", (topic(known), topic(new)), "");
+    if existing.format != new.format {
+        add("topic", (topic(existing), topic(new)), "");
     }
-    if known.timestamp != new.timestamp {
-        add("timestampColumn", (time(known), time(new)), "");
+    if existing.timestamp != new.timestamp {
+        add("timestampColumn", (time(existing), time(new)), "");
     }
-    if let Some(problem) = changed_columns(known, new) {
-        let schemas = (column_list(&known.columns), column_list(&new.columns));
-        add("schema", schemas, &format!(". ({problem})"));
+    if let Some(error) = changed_columns(existing, new) {
+        let schemas = (column_list(&existing.columns), column_list(&new.columns));
+        add("schema", schemas, &format!(". ({error})"));
     }
     match &issues[..] {
         [] => Ok(()),
@@ -504,17 +504,17 @@ pub(super) fn check_replaced(known: &Source, new: &Source) -> Result<()> {
 
 /// Describes an incompatible column change, if there is one. Key columns must be identical, and
 /// other columns may only be appended.
-fn changed_columns(known: &Source, new: &Source) -> Option<String> {
+fn changed_columns(existing: &Source, new: &Source) -> Option<String> {
     let different = |old: Vec<&Column>, new: Vec<&Column>| -> Vec<Column> {
-        let places = old.into_iter().enumerate();
-        let changed = places.filter(|(index, column)| new.get(*index) != Some(column));
+        let indexed = old.into_iter().enumerate();
+        let changed = indexed.filter(|(index, column)| new.get(*index) != Some(column));
         changed.map(|(_, column)| column.clone()).collect()
     };
     let list = |columns: Vec<Column>, kind: &str| {
         let list = column_list(&columns);
         format!("The following {kind}columns are changed, missing or reordered: [{list}]")
     };
-    let old_keys: Vec<_> = known.key().collect();
+    let old_keys: Vec<_> = existing.key().collect();
     let new_keys: Vec<_> = new.key().collect();
     if old_keys != new_keys {
         let mut changed = different(old_keys.clone(), new_keys.clone());
@@ -526,7 +526,7 @@ fn changed_columns(known: &Source, new: &Source) -> Option<String> {
     let others = |source: &'_ Source| -> Vec<Column> {
         source.columns.iter().filter(|column| column.role != ColumnRole::Key).cloned().collect()
     };
-    let old = others(known);
+    let old = others(existing);
     let new = others(new);
     let changed = different(old.iter().collect(), new.iter().collect());
     (!changed.is_empty()).then(|| list(changed, ""))

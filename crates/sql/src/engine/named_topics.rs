@@ -15,27 +15,27 @@ const DEFAULT: &str = "_confluent.*,__confluent.*,_schemas,__consumer_offsets,__
      connect-configs,connect-offsets,connect-status,connect-statuses";
 
 /// Prefix of the SQL server's internal topics, which are always read-only and hidden.
-const OF_THE_SERVER: &str = "_confluent-ksql-";
+const INTERNAL_TOPIC_PREFIX: &str = "_confluent-ksql-";
 
 /// The topics that one setting lists.
-pub struct NamedTopics {
-    entries: Vec<Entry>,
+pub struct TopicFilter {
+    entries: Vec<TopicMatcher>,
 }
 
-enum Entry {
+enum TopicMatcher {
     Name(String),
-    Start(String),
+    Prefix(String),
     Pattern(Regex),
 }
 
-impl NamedTopics {
+impl TopicFilter {
     /// Returns the read-only topics defined by the server's settings.
     ///
     /// # Errors
     /// Fails if a pattern is not a valid regular expression.
     pub fn read_only(settings: &Settings) -> Result<Self> {
-        let mut topics = Self::read(settings, READ_ONLY)?;
-        topics.entries.push(Entry::Name(processing_log_topic(settings)));
+        let mut topics = Self::from_setting(settings, READ_ONLY)?;
+        topics.entries.push(TopicMatcher::Name(processing_log_topic(settings)));
         Ok(topics)
     }
 
@@ -44,49 +44,49 @@ impl NamedTopics {
     /// # Errors
     /// Fails if a pattern is not a valid regular expression.
     pub fn hidden(settings: &Settings) -> Result<Self> {
-        Self::read(settings, HIDDEN)
+        Self::from_setting(settings, HIDDEN)
     }
 
-    fn read(settings: &Settings, key: &str) -> Result<Self> {
+    fn from_setting(settings: &Settings, key: &str) -> Result<Self> {
         let named = settings
             .get(key)
             .map_or(DEFAULT, String::as_str)
             .split(',')
             .map(str::trim)
             .filter(|text| !text.is_empty())
-            .map(|text| entry(key, text));
+            .map(|text| parse_matcher(key, text));
         let mut entries = named.collect::<Result<Vec<_>>>()?;
-        entries.push(Entry::Start(OF_THE_SERVER.to_owned()));
+        entries.push(TopicMatcher::Prefix(INTERNAL_TOPIC_PREFIX.to_owned()));
         Ok(Self { entries })
     }
 
     /// Returns true if `topic` matches an entry.
     pub fn contains(&self, topic: &str) -> bool {
         self.entries.iter().any(|entry| match entry {
-            Entry::Name(name) => name == topic,
-            Entry::Start(start) => topic.starts_with(start),
-            Entry::Pattern(pattern) => pattern.is_match(topic).unwrap_or(true),
+            TopicMatcher::Name(name) => name == topic,
+            TopicMatcher::Prefix(start) => topic.starts_with(start),
+            TopicMatcher::Pattern(pattern) => pattern.is_match(topic).unwrap_or(true),
         })
     }
 }
 
 /// Parses an entry. Most entries are names or prefixes, which are cheaper than a regular
 /// expression.
-fn entry(key: &str, text: &str) -> Result<Entry> {
+fn parse_matcher(key: &str, text: &str) -> Result<TopicMatcher> {
     let is_literal =
         |text: &str| text.chars().all(|char| char.is_ascii_alphanumeric() || "_-".contains(char));
     if is_literal(text) {
-        return Ok(Entry::Name(text.to_owned()));
+        return Ok(TopicMatcher::Name(text.to_owned()));
     }
     if let Some(start) = text.strip_suffix(".*").filter(|start| is_literal(start)) {
-        return Ok(Entry::Start(start.to_owned()));
+        return Ok(TopicMatcher::Prefix(start.to_owned()));
     }
     let pattern = Regex::new(&format!("\\A(?:{text})\\z")).map_err(|error| {
         Error::new(format!(
             "Invalid value {text} for configuration {key}: not a valid regular expression: {error}"
         ))
     })?;
-    Ok(Entry::Pattern(pattern))
+    Ok(TopicMatcher::Pattern(pattern))
 }
 
 /// Returns the name of the processing log topic, where queries report the records that they skip.
@@ -102,9 +102,9 @@ pub fn processing_log_topic(settings: &Settings) -> String {
 mod tests {
     use super::*;
 
-    fn found(settings: &[(&str, &str)], topics: &[&str]) -> Vec<bool> {
+    fn are_read_only(settings: &[(&str, &str)], topics: &[&str]) -> Vec<bool> {
         let pairs = settings.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned()));
-        let read_only = NamedTopics::read_only(&pairs.collect()).expect("valid");
+        let read_only = TopicFilter::read_only(&pairs.collect()).expect("valid");
         topics.iter().map(|topic| read_only.contains(topic)).collect()
     }
 
@@ -119,11 +119,11 @@ mod tests {
             "_schemas2",
             "orders",
         ];
-        assert_eq!(found(&[service], &topics), [true, true, true, true, false, false]);
+        assert_eq!(are_read_only(&[service], &topics), [true, true, true, true, false, false]);
         let own =
             [service, (READ_ONLY, "ord.rs, .*2"), ("ksql.logging.processing.topic.name", "log")];
-        assert_eq!(found(&own, &topics), [true, false, false, false, true, true]);
-        assert!(NamedTopics::read_only(&[(READ_ONLY.to_owned(), "(".to_owned())].into()).is_err());
+        assert_eq!(are_read_only(&own, &topics), [true, false, false, false, true, true]);
+        assert!(TopicFilter::read_only(&[(READ_ONLY.to_owned(), "(".to_owned())].into()).is_err());
     }
 
     #[test]
@@ -134,7 +134,7 @@ mod tests {
             (vec![(HIDDEN.to_owned(), "secret.*".to_owned())], [true, false, true, false]),
             (vec![(HIDDEN.to_owned(), String::new())], [true, false, false, false]),
         ] {
-            let hidden = NamedTopics::hidden(&settings.into_iter().collect()).expect("valid");
+            let hidden = TopicFilter::hidden(&settings.into_iter().collect()).expect("valid");
             assert_eq!(topics.map(|topic| hidden.contains(topic)), expected);
         }
     }

@@ -13,7 +13,7 @@ impl Engine {
     /// Returns the source topics of a query's joins whose sides are not co-partitioned. Only a plan of version 1 has any.
     /// The query misses matches if one of these topics has more than one partition.
     pub fn mispartitioned_topics(&self, id: &str) -> &[String] {
-        self.built.get(id).map_or(&[], |built| &built.mispartitioned_topics)
+        self.layouts.get(id).map_or(&[], |layout| &layout.mispartitioned_topics)
     }
 
     /// Rejects a query that joins topics with different partition counts.
@@ -21,13 +21,13 @@ impl Engine {
     /// This check is separate from [`execute`](Self::execute), because an accepted statement must
     /// stay valid when partitions are added to a topic.
     pub fn check_partitions(&self, query: &PersistentQuery) -> Result<()> {
-        let refused = |error: ottla_streams_core::Error| Error::new(error.message().to_owned());
+        let to_error = |error: ottla_streams_core::Error| Error::new(error.message().to_owned());
         let counts: PartitionCounts = self
             .topics
             .iter()
             .map(|(name, size)| (Arc::from(&name[..]), size.partitions))
             .collect();
-        let topics = query.topology.topics(&query.config).map_err(refused)?;
+        let topics = query.topology.topics(&query.config).map_err(to_error)?;
         let Err(error) = TaskPlan::new(&topics, &counts) else { return Ok(()) };
         if error.kind() != ErrorKind::Topology {
             return Ok(());
@@ -43,12 +43,12 @@ impl Engine {
             Some((first, joined.find(|(_, partitions)| *partitions != first.1)?))
         };
         let mut groups = topics.iter().flat_map(|topics| &topics.copartitioned);
-        let Some(((one, own), (other, others))) = groups.find_map(mismatch) else {
-            return Err(refused(error));
+        let Some(((first, first_count), (second, second_count))) = groups.find_map(mismatch) else {
+            return Err(to_error(error));
         };
         refuse!(
-            "Can't join `{one}` with `{other}` since the number of partitions don't match. `{one}` partitions = {own}; \
-             `{other}` partitions = {others}. Please repartition either one so that the number of partitions match."
+            "Can't join `{first}` with `{second}` since the number of partitions don't match. `{first}` partitions = {first_count}; \
+             `{second}` partitions = {second_count}. Please repartition either one so that the number of partitions match."
         )
     }
 }

@@ -7,12 +7,12 @@ use std::sync::Arc;
 use ottla_streams_core::{StreamsConfig, Topology};
 
 use super::statement_plan::{PlannedRegistry, QueryPlan, RecordingRegistry, StatementPlan};
-use super::{Engine, Outcome, PersistentQuery, PlanVersion, RunningQuery};
+use super::{Engine, StatementOutcome, PersistentQuery, PlanVersion, RunningQuery};
 use crate::catalog::Source;
 use crate::error::{Error, Result, refuse};
-use crate::expression::is_on;
+use crate::expression::is_enabled;
 use crate::parser::syntax::{CreateAs, Parsed, Query, SourceKind, Statement};
-use crate::plan::{Planned, TABLE_FIRST};
+use crate::plan::{PlannedQuery, TABLE_FIRST};
 use crate::time::UTC;
 use crate::types::{ColumnRole, column_list};
 
@@ -38,36 +38,36 @@ pub struct PlanError {
 #[non_exhaustive]
 pub struct ExecutedPlan {
     /// Work that is left to do.
-    pub outcome: Outcome,
+    pub outcome: StatementOutcome,
     /// Why the outcome's query cannot run. Such a query keeps its ID but has an empty topology.
-    pub problem: Option<Error>,
+    pub error: Option<Error>,
 }
 
 impl Engine {
     /// Sets the number in the next query's ID. By default, queries are numbered consecutively.
     pub fn number_queries_from(&mut self, number: usize) {
-        self.queries = number;
+        self.next_query_number = number;
     }
 
     /// Executes a statement and returns the decisions that planning made.
     ///
     /// This registers schemas. The queries that it builds are not meant to be run; use
-    /// [`carry_out`](Self::carry_out) to get a runnable query.
+    /// [`execute_plan`](Self::execute_plan) to get a runnable query.
     ///
     /// # Errors
     /// Fails if the statement is rejected.
     pub fn plan(&mut self, parsed: &Parsed) -> std::result::Result<StatementPlan, PlanError> {
-        let asked = Arc::new(RecordingRegistry::over(self.schemas.clone()));
-        let real = std::mem::replace(&mut self.schemas, asked.clone());
-        let made = parsed.statement.source();
-        let known = |engine: &Self| made.and_then(|name| engine.catalog.sources.get(name).cloned());
+        let recording = Arc::new(RecordingRegistry::new(self.schemas.clone()));
+        let inner = std::mem::replace(&mut self.schemas, recording.clone());
+        let source_name = parsed.statement.source();
+        let known = |engine: &Self| source_name.and_then(|name| engine.catalog.sources.get(name).cloned());
         let before = known(self);
         let outcome = self.execute(parsed).and_then(|outcome| match &parsed.statement {
             Statement::Create(create) => self.materialize(&create.name),
             _ => Ok(outcome),
         });
-        self.schemas = real;
-        let outcome = outcome.map_err(|error| PlanError { error, outage: asked.outage() })?;
+        self.schemas = inner;
+        let outcome = outcome.map_err(|error| PlanError { error, outage: recording.outage() })?;
         let mut plan = StatementPlan {
             version: self.version,
             zone: self.zone.clone(),
@@ -77,16 +77,16 @@ impl Engine {
             before.as_ref().is_none_or(|before| !Arc::ptr_eq(before, source))
         };
         plan.source = known(self).filter(is_changed).map(|source| Source::clone(&source));
-        if let Outcome::Query(query) = outcome {
+        if let StatementOutcome::Query(query) = outcome {
             let running = self.running.get(&query.id);
             let (reads, writes) = running
                 .map(|running| (running.reads.clone(), running.writes.clone()))
                 .unwrap_or_default();
-            let built = self.built.get(&query.id);
-            let numbers = built.map(|built| built.numbers.clone()).unwrap_or_default();
-            plan.version = built.map_or(self.version, |built| built.version);
-            plan.query = Some(QueryPlan { id: query.id, reads, writes, numbers });
-            plan.schemas = asked.schemas();
+            let layout = self.layouts.get(&query.id);
+            let numbers = layout.map(|layout| layout.node_numbers.clone()).unwrap_or_default();
+            plan.version = layout.map_or(self.version, |layout| layout.version);
+            plan.query = Some(QueryPlan { id: query.id, reads, writes, node_numbers: numbers });
+            plan.schemas = recording.schemas();
         }
         Ok(plan)
     }
@@ -96,7 +96,7 @@ impl Engine {
     ///
     /// # Errors
     /// Fails if the statement is rejected.
-    pub fn plan_again(&mut self, parsed: &Parsed) -> std::result::Result<StatementPlan, PlanError> {
+    pub fn plan_legacy(&mut self, parsed: &Parsed) -> std::result::Result<StatementPlan, PlanError> {
         self.is_replaying = true;
         self.version = PlanVersion::V1;
         let plan = self.in_zone(UTC, |engine| engine.plan(parsed));
@@ -111,21 +111,21 @@ impl Engine {
         let reads = |query: &Query| query.sources().map(str::to_owned).collect::<Vec<_>>();
         let query = match &parsed.statement {
             Statement::CreateAs(create) => {
-                let is_there = self.running.values().any(|query| query.writes == create.name)
+                let exists = self.running.values().any(|query| query.writes == create.name)
                     || self.catalog.sources.contains_key(&create.name);
-                (!is_there || !create.if_not_exists)
-                    .then(|| (self.id_of(create), reads(&create.query), create.name.clone()))
+                (!exists || !create.if_not_exists)
+                    .then(|| (self.query_id_for(create), reads(&create.query), create.name.clone()))
             }
             Statement::InsertSelect { target, properties, query, .. } => {
-                Some((self.id_of_insert(properties), reads(query), target.clone()))
+                Some((self.insert_query_id(properties), reads(query), target.clone()))
             }
             Statement::Create(create)
                 if create.is_source
                     && create.kind == SourceKind::Table
-                    && is_on(&self.settings, "ksql.source.table.materialization.enabled") =>
+                    && is_enabled(&self.settings, "ksql.source.table.materialization.enabled") =>
             {
                 let name = create.name.clone();
-                Some((self.id_of_table(&name), vec![name.clone()], name))
+                Some((self.materialization_query_id(&name), vec![name.clone()], name))
             }
             _ => None,
         };
@@ -133,7 +133,7 @@ impl Engine {
             id,
             reads,
             writes,
-            numbers: BTreeMap::new(),
+            node_numbers: BTreeMap::new(),
         });
         StatementPlan { query, ..StatementPlan::with_settings(&self.settings) }
     }
@@ -146,25 +146,25 @@ impl Engine {
     /// # Errors
     /// Fails if the statement was rejected when it was planned, or if it refers to something that
     /// does not exist.
-    pub fn carry_out(&mut self, parsed: &Parsed, plan: &StatementPlan) -> Result<ExecutedPlan> {
-        if let Some(refusal) = &plan.refusal {
-            return Err(Error::new(refusal));
+    pub fn execute_plan(&mut self, parsed: &Parsed, plan: &StatementPlan) -> Result<ExecutedPlan> {
+        if let Some(error) = &plan.rejection {
+            return Err(Error::new(error));
         }
-        let real = self.schemas.clone();
-        let planned = PlannedRegistry { planned: plan.schemas.clone(), real: real.clone() };
+        let inner = self.schemas.clone();
+        let planned = PlannedRegistry { planned: plan.schemas.clone(), inner: inner.clone() };
         self.schemas = Arc::new(planned);
         let settings = self.settings.clone();
         plan.apply_settings(&mut self.settings);
-        self.numbers = plan.query.as_ref().map(|query| query.numbers.clone()).unwrap_or_default();
+        self.node_numbers = plan.query.as_ref().map(|query| query.node_numbers.clone()).unwrap_or_default();
         self.is_replaying = true;
         self.version = plan.version;
-        let done = self.execute_planned(parsed, plan);
+        let executed = self.execute_planned(parsed, plan);
         self.version = PlanVersion::LATEST;
         self.is_replaying = false;
-        self.numbers.clear();
-        self.schemas = real;
+        self.node_numbers.clear();
+        self.schemas = inner;
         self.settings = settings;
-        done
+        executed
     }
 
     /// Registers the stream or table and the query ID of a statement that this release can no
@@ -172,14 +172,14 @@ impl Engine {
     pub fn execute_unparsed(
         &mut self,
         plan: &StatementPlan,
-        problem: &Error,
+        error: &Error,
     ) -> Option<PersistentQuery> {
-        self.keep(plan.source.clone().map(Arc::new));
-        plan.query.as_ref().map(|query| self.unbuilt(query, problem))
+        self.add_source(plan.source.clone().map(Arc::new));
+        plan.query.as_ref().map(|query| self.register_placeholder(query, error))
     }
 
     fn execute_planned(&mut self, parsed: &Parsed, plan: &StatementPlan) -> Result<ExecutedPlan> {
-        let done = |outcome| Ok(ExecutedPlan { outcome, problem: None });
+        let executed = |outcome| Ok(ExecutedPlan { outcome, error: None });
         let source = plan.source.clone().map(Arc::new);
         let Some(query) = &plan.query else {
             return match (&parsed.statement, source) {
@@ -187,46 +187,46 @@ impl Engine {
                     Statement::Create(_) | Statement::CreateAs(_) | Statement::Alter { .. },
                     source,
                 ) => {
-                    self.keep(source);
-                    done(Outcome::Done)
+                    self.add_source(source);
+                    executed(StatementOutcome::Done)
                 }
-                _ => self.execute(parsed).and_then(done),
+                _ => self.execute(parsed).and_then(executed),
             };
         };
-        self.count_from(query);
+        self.continue_numbering(query);
         let build = |engine: &mut Self| engine.build(parsed, query, source.as_deref());
-        let built = self.in_zone(&plan.zone, build).flatten();
-        self.keep(source);
-        match built {
-            Ok(built) => done(Outcome::Query(Box::new(built))),
-            Err(problem) => {
-                let outcome = Outcome::Query(Box::new(self.unbuilt(query, &problem)));
-                Ok(ExecutedPlan { outcome, problem: Some(problem) })
+        let layout = self.in_zone(&plan.zone, build).flatten();
+        self.add_source(source);
+        match layout {
+            Ok(layout) => executed(StatementOutcome::Query(Box::new(layout))),
+            Err(error) => {
+                let outcome = StatementOutcome::Query(Box::new(self.register_placeholder(query, &error)));
+                Ok(ExecutedPlan { outcome, error: Some(error) })
             }
         }
     }
 
-    /// Runs `work` with a different default time zone.
-    fn in_zone<T>(&mut self, name: &str, work: impl FnOnce(&mut Self) -> T) -> Result<T> {
-        let own = self.zone.clone();
+    /// Runs `operation` with a different default time zone.
+    fn in_zone<T>(&mut self, name: &str, operation: impl FnOnce(&mut Self) -> T) -> Result<T> {
+        let previous = self.zone.clone();
         self.set_zone(name)?;
-        let done = work(self);
-        self.set_zone(&own).map(|()| done)
+        let executed = operation(self);
+        self.set_zone(&previous).map(|()| executed)
     }
 
     /// Continues query numbering from the number in a new query's ID.
-    fn count_from(&mut self, query: &QueryPlan) {
-        let made = self.catalog.sources.get(&query.writes);
-        let is_known = made.is_some_and(|made| made.query.as_ref() == Some(&query.id))
+    fn continue_numbering(&mut self, query: &QueryPlan) {
+        let source = self.catalog.sources.get(&query.writes);
+        let is_known = source.is_some_and(|source| source.query.as_ref() == Some(&query.id))
             || self.running.contains_key(&query.id);
         let number = ["CSAS", "CTAS", "CST"].iter().find_map(|kind| {
             let number = query.id.strip_prefix(&format!("{kind}_{}_", query.writes))?;
             number.parse().ok().filter(|_| !is_known)
         });
-        self.queries = number.unwrap_or(self.queries);
+        self.next_query_number = number.unwrap_or(self.next_query_number);
     }
 
-    fn keep(&mut self, source: Option<Arc<Source>>) {
+    fn add_source(&mut self, source: Option<Arc<Source>>) {
         if let Some(source) = source {
             self.catalog.sources.insert(source.name.clone(), source);
         }
@@ -242,7 +242,7 @@ impl Engine {
         let id = plan.id.clone();
         let (query, sink) = match (&parsed.statement, source) {
             (Statement::Create(_), Some(source)) => {
-                return self.hold(&Source { query: None, ..source.clone() }, id);
+                return self.build_materialization(&Source { query: None, ..source.clone() }, id);
             }
             (Statement::CreateAs(create), Some(source)) => (&create.query, source.clone()),
             (Statement::InsertSelect { target, query, .. }, _) => {
@@ -255,9 +255,9 @@ impl Engine {
         };
         let is_insert = matches!(parsed.statement, Statement::InsertSelect { .. });
         let time = sink.timestamp.as_ref().filter(|_| !is_insert).map(|time| &time.name[..]);
-        let mut planned = self.planned(&id, query, &sink.name, time)?;
-        convert(&mut planned, &sink)?;
-        let mut query = self.run(id, query, &planned, &sink)?;
+        let mut planned = self.plan_query(&id, query, &sink.name, time)?;
+        convert_to_sink_types(&mut planned, &sink)?;
+        let mut query = self.build_query(id, query, &planned, &sink)?;
         if self.version > PlanVersion::V1
             && planned.rows.looks_up_repartitioned_table()
             // Every record of a table with priority would restart the wait, and none would end it.
@@ -275,19 +275,19 @@ impl Engine {
     }
 
     /// Registers a query with an empty topology, so that other statements still see the query.
-    fn unbuilt(&mut self, plan: &QueryPlan, problem: &Error) -> PersistentQuery {
+    fn register_placeholder(&mut self, plan: &QueryPlan, error: &Error) -> PersistentQuery {
         let running = RunningQuery {
             reads: plan.reads.clone(),
             writes: plan.writes.clone(),
-            explanation: format!("The query cannot run: {problem}"),
+            explanation: format!("The query cannot run: {error}"),
             materialization: None,
         };
         self.running.insert(plan.id.clone(), running);
-        self.queries += 1;
+        self.next_query_number += 1;
         let topic = |name: &String| {
             self.catalog.sources.get(name).map(|source| source.format.topic.clone())
         };
-        let config = self.application(&plan.id).map(|(_, config)| config);
+        let config = self.new_application(&plan.id).map(|(_, config)| config);
         let name = self.application_id(&plan.id);
         PersistentQuery {
             id: plan.id.clone(),
@@ -302,7 +302,7 @@ impl Engine {
 impl Engine {
     /// Returns the ID of the query that populates a stream or table. A replacement keeps its
     /// predecessor's ID.
-    pub(super) fn id_of(&self, create: &CreateAs) -> String {
+    pub(super) fn query_id_for(&self, create: &CreateAs) -> String {
         let prefix = if create.kind == SourceKind::Stream { "CSAS" } else { "CTAS" };
         let start = format!("{prefix}_{}_", create.name);
         let known = self.catalog.sources.get(&create.name).and_then(|known| known.query.clone());
@@ -312,26 +312,26 @@ impl Engine {
         // Until the columns are known, the query exists without its stream or table.
         let waiting = || {
             let mut running = self.running.iter();
-            let own = running.find(|(id, query)| {
-                query.writes == create.name && id.starts_with(&start) && !self.has(&create.name)
+            let previous = running.find(|(id, query)| {
+                query.writes == create.name && id.starts_with(&start) && !self.has_source(&create.name)
             });
-            own.map(|(id, _)| id.clone())
+            previous.map(|(id, _)| id.clone())
         };
-        known.or_else(waiting).unwrap_or_else(|| format!("{start}{}", self.queries))
+        known.or_else(waiting).unwrap_or_else(|| format!("{start}{}", self.next_query_number))
     }
 
-    fn has(&self, name: &str) -> bool {
+    fn has_source(&self, name: &str) -> bool {
         self.catalog.sources.contains_key(name)
     }
 }
 
 /// Converts the result values to the sink's column types. A different release may infer different
 /// types for the same expressions.
-pub(super) fn convert(planned: &mut Planned, sink: &Source) -> Result<()> {
+pub(super) fn convert_to_sink_types(planned: &mut PlannedQuery, sink: &Source) -> Result<()> {
     let fits = planned.columns.len() == sink.columns.len()
-        && planned.columns.iter().zip(&sink.columns).all(|(one, two)| {
-            let is_value = one.role == ColumnRole::Value;
-            one.name == two.name && one.role == two.role && (is_value || one.kind == two.kind)
+        && planned.columns.iter().zip(&sink.columns).all(|(left, right)| {
+            let is_value = left.role == ColumnRole::Value;
+            left.name == right.name && left.role == right.role && (is_value || left.kind == right.kind)
         });
     if !fits {
         refuse!(
@@ -340,12 +340,12 @@ pub(super) fn convert(planned: &mut Planned, sink: &Source) -> Result<()> {
             column_list(&sink.columns)
         );
     }
-    let wanted = sink.value().map(|column| column.kind.clone());
-    let values = std::mem::take(&mut planned.values).into_iter().zip(wanted);
+    let sink_types = sink.value().map(|column| column.kind.clone());
+    let values = std::mem::take(&mut planned.values).into_iter().zip(sink_types);
     let converted =
         values.map(
             |(value, kind)| {
-                if value.kind.as_ref() == Some(&kind) { value } else { value.converted(kind) }
+                if value.kind.as_ref() == Some(&kind) { value } else { value.cast_to(kind) }
             },
         );
     planned.values = converted.collect();

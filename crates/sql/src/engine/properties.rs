@@ -7,7 +7,7 @@ use ottla_java::similar::nearest;
 use crate::catalog::{KeyWindow, TimestampColumn};
 use crate::datum::Datum;
 use crate::error::{Result, refuse};
-use crate::expression::cast::truth;
+use crate::expression::cast::parse_boolean;
 use crate::formats::{DELIMITER, FULL_SCHEMA_NAME, Format, FormatKind, NULLABLE, SCHEMA_ID};
 use crate::parser::property;
 use crate::parser::query::parse_duration;
@@ -44,9 +44,9 @@ pub fn property_names() -> impl Iterator<Item = &'static str> {
 }
 
 /// The validated properties of a statement.
-pub(super) struct With<'p>(&'p Properties);
+pub(super) struct WithClause<'p>(&'p Properties);
 
-impl<'p> With<'p> {
+impl<'p> WithClause<'p> {
     /// Rejects unknown and conflicting properties.
     pub fn new(properties: &'p Properties, is_source: bool) -> Result<Self> {
         let known =
@@ -59,7 +59,7 @@ impl<'p> With<'p> {
             }
             if !known.clone().any(|known| known == name) {
                 let hint = nearest(name, known.clone().copied())
-                    .map(|near| format!("\nDid you mean {near}?"));
+                    .map(|suggestion| format!("\nDid you mean {suggestion}?"));
                 refuse!(
                     "Invalid config variable(s) in the WITH clause: {name}{}",
                     hint.unwrap_or_default()
@@ -79,13 +79,13 @@ impl<'p> With<'p> {
     }
 
     /// Returns a property as a string.
-    pub fn text(&self, name: &str) -> Option<String> {
+    pub fn string(&self, name: &str) -> Option<String> {
         property(self.0, name).map(Datum::to_string)
     }
 
     /// Returns a property as an integer.
-    pub fn number(&self, name: &str) -> Result<Option<i64>> {
-        let Some(text) = self.text(name) else { return Ok(None) };
+    pub fn integer(&self, name: &str) -> Result<Option<i64>> {
+        let Some(text) = self.string(name) else { return Ok(None) };
         match text.parse() {
             Ok(number) => Ok(Some(number)),
             Err(_) => refuse!("Invalid value {text} for property {name}: not a number"),
@@ -93,9 +93,9 @@ impl<'p> With<'p> {
     }
 
     /// Returns a property as a boolean.
-    pub fn truth(&self, name: &str) -> Result<Option<bool>> {
-        let Some(text) = self.text(name) else { return Ok(None) };
-        match truth(&text) {
+    pub fn boolean(&self, name: &str) -> Result<Option<bool>> {
+        let Some(text) = self.string(name) else { return Ok(None) };
+        match parse_boolean(&text) {
             Some(value) => Ok(Some(value)),
             None => refuse!("Invalid value {text} for property {name}: expected true or false"),
         }
@@ -103,8 +103,8 @@ impl<'p> With<'p> {
 
     /// Returns the key or value format, or `None` if it is not specified.
     pub fn format(&self, part: &str) -> Result<Option<FormatKind>> {
-        let name = self.text(&format!("{part}_FORMAT")).or_else(|| self.text("FORMAT"));
-        name.map(|name| FormatKind::named(&name)).transpose()
+        let name = self.string(&format!("{part}_FORMAT")).or_else(|| self.string("FORMAT"));
+        name.map(|name| FormatKind::from_name(&name)).transpose()
     }
 
     /// Returns a format with the properties that the clause sets for it.
@@ -120,7 +120,7 @@ impl<'p> With<'p> {
         };
         properties.remove(SCHEMA_ID);
         let mut add = |property: &str, name: &str| {
-            if let Some(text) = self.text(&format!("{part}_{name}")) {
+            if let Some(text) = self.string(&format!("{part}_{name}")) {
                 properties.insert(
                     property.to_owned(),
                     if property == DELIMITER { text } else { text.trim().to_owned() },
@@ -132,7 +132,7 @@ impl<'p> With<'p> {
         add(FULL_SCHEMA_NAME, "AVRO_SCHEMA_FULL_NAME");
         add(FULL_SCHEMA_NAME, "SCHEMA_FULL_NAME");
         add(NULLABLE, "PROTOBUF_NULLABLE_REPRESENTATION");
-        if properties.contains_key(SCHEMA_ID) && !kind.has_registry() {
+        if properties.contains_key(SCHEMA_ID) && !kind.uses_registry() {
             refuse!(
                 "{part}_FORMAT should support schema inference when {part}_SCHEMA_ID is provided. Current format is {kind}."
             );
@@ -144,8 +144,8 @@ impl<'p> With<'p> {
 
     /// Returns the window type of the keys, if specified.
     pub fn window(&self) -> Result<Option<KeyWindow>> {
-        let Some(kind) = self.text("WINDOW_TYPE") else { return Ok(None) };
-        let size = self.text("WINDOW_SIZE").map(|size| parse_duration(&size)).transpose()?;
+        let Some(kind) = self.string("WINDOW_TYPE") else { return Ok(None) };
+        let size = self.string("WINDOW_SIZE").map(|size| parse_duration(&size)).transpose()?;
         match (&kind.to_uppercase()[..], size) {
             ("SESSION", None) => Ok(Some(KeyWindow::Session)),
             ("SESSION", Some(_)) => refuse!("WINDOW_SIZE should not be set for SESSION windows."),
@@ -162,11 +162,11 @@ impl<'p> With<'p> {
 
     /// Returns the timestamp column, if specified.
     pub fn timestamp(&self) -> Option<TimestampColumn> {
-        let name = self.text("TIMESTAMP")?;
+        let name = self.string("TIMESTAMP")?;
         let name = match name.strip_prefix('`').and_then(|name| name.strip_suffix('`')) {
             Some(exact) => exact.to_owned(),
             None => name.to_uppercase(),
         };
-        Some(TimestampColumn { name, format: self.text("TIMESTAMP_FORMAT") })
+        Some(TimestampColumn { name, format: self.string("TIMESTAMP_FORMAT") })
     }
 }

@@ -4,15 +4,15 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::select::PULL_HINT;
-use super::{Engine, Materialization, Outcome, PersistentQuery, RunningQuery};
+use super::{Engine, Materialization, StatementOutcome, PersistentQuery, RunningQuery};
 use crate::catalog::{Source, WINDOW_COLUMNS};
 use crate::datum::{Datum, Row};
 use crate::error::{Error, Result, refuse};
-use crate::expression::{Compiler, Typed, is_on};
+use crate::expression::{Compiler, TypedExpr, is_enabled};
 use crate::parser::syntax::{Comparison, Expr, Query, SourceKind};
-use crate::plan::{Planner, Step, value_or_null};
-use crate::problems::{Reporter, reported};
-use crate::topology::Builder;
+use crate::plan::{Planner, Step, evaluate_or_null};
+use crate::problems::{ErrorReporter, with_error_reporting};
+use crate::topology::TopologyBuilder;
 use crate::types::{Column, ColumnRole, SqlType};
 
 /// Maximum number of key lookups. A query with more keys scans the table instead.
@@ -34,27 +34,27 @@ pub struct PullQuery {
     pub keys: Option<Vec<Row>>,
     /// Maximum number of rows to return.
     pub limit: Option<usize>,
-    filter: Option<Typed>,
-    values: Vec<Typed>,
+    filter: Option<TypedExpr>,
+    values: Vec<TypedExpr>,
 }
 
 impl PullQuery {
     /// Returns the result row for a table row, or `None` if the row does not match the `WHERE`
     /// clause.
-    pub fn result(&self, row: &Row) -> Option<Row> {
+    pub fn result_row(&self, row: &Row) -> Option<Row> {
         let passes =
-            |test: &Typed| test.value(row).is_ok_and(|value| value == Datum::Boolean(true));
+            |condition: &TypedExpr| condition.evaluate(row).is_ok_and(|value| value == Datum::Boolean(true));
         self.filter
             .as_ref()
             .is_none_or(passes)
-            .then(|| self.values.iter().map(|value| value_or_null(value, row)).collect())
+            .then(|| self.values.iter().map(|value| evaluate_or_null(value, row)).collect())
     }
 }
 
 impl Engine {
     /// Plans a pull query on a table. Expression errors are passed to `reporter` without a query
     /// ID.
-    pub fn pull_query(&self, query: &Query, reporter: &Reporter) -> Result<PullQuery> {
+    pub fn pull_query(&self, query: &Query, reporter: &ErrorReporter) -> Result<PullQuery> {
         self.check_pull_clauses(query)?;
         let planner = Planner {
             catalog: &self.catalog,
@@ -68,29 +68,29 @@ impl Engine {
             planner.plan_for_client(query).map_err(|error| with_statement(error, query))?;
         let source = planned.first.clone();
         let running = source.query.as_ref().and_then(|id| self.running.get_key_value(id));
-        let held = running.and_then(|(id, running)| Some((id, running.materialization.as_ref()?)));
-        let Some((id, materialization)) = held else {
+        let materialized = running.and_then(|(id, running)| Some((id, running.materialization.as_ref()?)));
+        let Some((id, materialization)) = materialized else {
             refuse!(
                 "The `{0}` table isn't queryable. To derive a queryable table, you can do 'CREATE TABLE QUERYABLE_{0} AS \
                  SELECT * FROM {0}'. {PULL_HINT}",
                 source.name
             );
         };
-        let filter = query.filter.as_ref().map(without_source);
+        let filter = query.filter.as_ref().map(unqualified);
         let keys = match &filter {
-            Some(filter) => self.lookups(&source, filter)?,
+            Some(filter) => self.lookup_keys(&source, filter)?,
             None => None,
         };
-        if !is_on(&self.settings, "ksql.query.pull.table.scan.enabled") {
+        if !is_enabled(&self.settings, "ksql.query.pull.table.scan.enabled") {
             self.check_keyed(&source, filter.as_ref())?;
         }
         let mut columns = planned.columns;
         for (column, index) in columns.iter_mut().zip(&planned.key_indexes) {
             column.role = if index.is_some() { ColumnRole::Key } else { ColumnRole::Value };
         }
-        let with_reports = |typed: &Typed| reported(typed, &planned.rows.columns, "", reporter);
+        let with_reports = |typed: &TypedExpr| with_error_reporting(typed, &planned.rows.columns, "", reporter);
         let filter = match &*planned.rows.step {
-            Step::Filter(_, test) => Some(with_reports(test)),
+            Step::Filter(_, condition) => Some(with_reports(condition)),
             _ => None,
         };
         Ok(PullQuery {
@@ -106,39 +106,39 @@ impl Engine {
     }
 
     /// Creates and registers the query that materializes a source table for pull queries.
-    pub fn materialize(&mut self, name: &str) -> Result<Outcome> {
+    pub fn materialize(&mut self, name: &str) -> Result<StatementOutcome> {
         let source = self.catalog.sources.get(name).cloned();
-        let is_wanted = is_on(&self.settings, "ksql.source.table.materialization.enabled");
+        let should_materialize = is_enabled(&self.settings, "ksql.source.table.materialization.enabled");
         let Some(source) = source.filter(|source| {
-            is_wanted
+            should_materialize
                 && source.kind == SourceKind::Table
                 && source.is_read_only
                 && source.query.is_none()
         }) else {
-            return Ok(Outcome::Done);
+            return Ok(StatementOutcome::Done);
         };
-        let id = self.id_of_table(name);
-        let query = self.hold(&source, id.clone())?;
-        let held = Source { query: Some(id), ..Source::clone(&source) };
-        self.catalog.sources.insert(name.to_owned(), Arc::new(held));
-        Ok(Outcome::Query(Box::new(query)))
+        let id = self.materialization_query_id(name);
+        let query = self.build_materialization(&source, id.clone())?;
+        let materialized = Source { query: Some(id), ..Source::clone(&source) };
+        self.catalog.sources.insert(name.to_owned(), Arc::new(materialized));
+        Ok(StatementOutcome::Query(Box::new(query)))
     }
 
     /// Returns the ID of the query that materializes a source table.
-    pub(super) fn id_of_table(&self, name: &str) -> String {
-        format!("CST_{name}_{}", self.queries)
+    pub(super) fn materialization_query_id(&self, name: &str) -> String {
+        format!("CST_{name}_{}", self.next_query_number)
     }
 
     /// Builds the query that materializes a source table.
-    pub(super) fn hold(&mut self, source: &Source, id: String) -> Result<PersistentQuery> {
+    pub(super) fn build_materialization(&mut self, source: &Source, id: String) -> Result<PersistentQuery> {
         let name = &source.name;
-        let (streams, mut config) = self.application(&id)?;
-        let refused = |error: ottla_streams_core::Error| Error::new(error.message().to_owned());
+        let (streams, mut config) = self.new_application(&id)?;
+        let to_error = |error: ottla_streams_core::Error| Error::new(error.message().to_owned());
         let table = Arc::new(source.clone());
-        let builder: Builder<'_> = self.builder(&streams, &id, vec![Arc::clone(&table)])?;
-        builder.materialize(&table).map_err(refused)?;
-        let topology = streams.build().map_err(refused)?;
-        builder.guard(&topology, &mut config).map_err(refused)?;
+        let builder: TopologyBuilder<'_> = self.builder(&streams, &id, vec![Arc::clone(&table)])?;
+        builder.materialize(&table).map_err(to_error)?;
+        let topology = streams.build().map_err(to_error)?;
+        builder.install_gates(&topology, &mut config).map_err(to_error)?;
         let running = RunningQuery {
             reads: vec![name.clone()],
             writes: name.clone(),
@@ -147,10 +147,10 @@ impl Engine {
                 source.format.topic,
                 topology.describe()
             ),
-            materialization: Some(Materialization::of_source(source)),
+            materialization: Some(Materialization::for_source(source)),
         };
         self.running.insert(id.clone(), running);
-        self.queries += 1;
+        self.next_query_number += 1;
         let source_topics = vec![source.format.topic.clone()];
         Ok(PersistentQuery { id, source_topics, sink_topic: String::new(), topology, config })
     }
@@ -160,10 +160,10 @@ impl Engine {
         let columns = source.row_columns();
         let kind = |expression: &Expr| {
             let mut compiler = Compiler::new(&columns, &self.functions, &self.settings);
-            compiler.compile(&without_source(expression)).ok().and_then(|typed| typed.kind)
+            compiler.compile(&unqualified(expression)).ok().and_then(|typed| typed.kind)
         };
-        let mut problem = None;
-        let scans = is_on(&self.settings, "ksql.query.pull.table.scan.enabled");
+        let mut message = None;
+        let scans = is_enabled(&self.settings, "ksql.query.pull.table.scan.enabled");
         let Some(filter) = filter else { return Ok(()) };
         filter.visit(&mut |part| {
             let found = match part {
@@ -180,20 +180,20 @@ impl Engine {
                     }),
                 Expr::Between(..) => {
                     let mut compiler = Compiler::new(&columns, &self.functions, &self.settings);
-                    let refused = compiler.compile(&without_source(part)).err();
-                    refused
+                    let to_error = compiler.compile(&unqualified(part)).err();
+                    to_error
                         .filter(|error| error.message.starts_with("Cannot compare"))
                         .map(|error| format!("Invalid expression: {error}"))
                 }
                 _ => None,
             };
-            problem = problem.take().or(found);
+            message = message.take().or(found);
         });
-        problem.map_or(Ok(()), |problem| Err(Error::new(problem)))
+        message.map_or(Ok(()), |message| Err(Error::new(message)))
     }
 
     /// Evaluates a constant expression and converts the result to the column's type.
-    fn constant(&self, expression: &Expr, column: &Column) -> Result<Option<Datum>> {
+    fn evaluate_constant(&self, expression: &Expr, column: &Column) -> Result<Option<Datum>> {
         if has_column(expression) {
             return Ok(None);
         }
@@ -201,11 +201,11 @@ impl Engine {
         Ok(compiler
             .compile_as(expression, &column.kind)
             .ok()
-            .and_then(|typed| typed.value(&[]).ok()))
+            .and_then(|typed| typed.evaluate(&[]).ok()))
     }
 
     /// Returns the complete keys that a condition selects, or `None` if other rows may also match.
-    fn lookups(&self, source: &Source, filter: &Expr) -> Result<Option<Vec<Row>>> {
+    fn lookup_keys(&self, source: &Source, filter: &Expr) -> Result<Option<Vec<Row>>> {
         let keys: Vec<_> = source.key().cloned().collect();
         let Some(found) = self.constraints(&keys, filter)? else { return Ok(None) };
         let whole =
@@ -230,33 +230,33 @@ impl Engine {
             _ => None,
         };
         Ok(match filter {
-            Expr::And(one, two) => {
-                match (self.constraints(keys, one)?, self.constraints(keys, two)?) {
-                    (Some(ones), Some(twos)) if ones.len() * twos.len() <= LOOKUPS_MAX => {
-                        let merge = |one: &Constraint| {
-                            twos.iter().filter_map(|two| merged(one, two)).collect::<Vec<_>>()
+            Expr::And(left, right) => {
+                match (self.constraints(keys, left)?, self.constraints(keys, right)?) {
+                    (Some(left_items), Some(right_items)) if left_items.len() * right_items.len() <= LOOKUPS_MAX => {
+                        let merge = |left: &Constraint| {
+                            right_items.iter().filter_map(|right| merge_constraints(left, right)).collect::<Vec<_>>()
                         };
-                        Some(ones.iter().flat_map(merge).collect())
+                        Some(left_items.iter().flat_map(merge).collect())
                     }
-                    (one, two) => one.or(two),
+                    (left, right) => left.or(right),
                 }
             }
-            Expr::Or(one, two) => {
-                let sides = (self.constraints(keys, one)?, self.constraints(keys, two)?);
+            Expr::Or(left, right) => {
+                let sides = (self.constraints(keys, left)?, self.constraints(keys, right)?);
                 match sides {
-                    (Some(one), Some(two)) if one.len() + two.len() <= LOOKUPS_MAX => {
-                        Some([one, two].concat())
+                    (Some(left), Some(right)) if left.len() + right.len() <= LOOKUPS_MAX => {
+                        Some([left, right].concat())
                     }
                     _ => None,
                 }
             }
-            Expr::Compare(Comparison::Equal, one, two) => {
-                let (index, value) = match (index(one), index(two)) {
-                    (Some(index), None) => (index, two),
-                    (None, Some(index)) => (index, one),
+            Expr::Compare(Comparison::Equal, left, right) => {
+                let (index, value) = match (index(left), index(right)) {
+                    (Some(index), None) => (index, right),
+                    (None, Some(index)) => (index, left),
                     _ => return Ok(None),
                 };
-                let value = self.constant(value, &keys[index])?;
+                let value = self.evaluate_constant(value, &keys[index])?;
                 value.map(|value| vec![Constraint::from([(index, value)])])
             }
             Expr::In(column, items) => {
@@ -264,7 +264,7 @@ impl Engine {
                 let mut found = Vec::new();
                 for item in items {
                     check_item(&keys[index], item)?;
-                    match self.constant(item, &keys[index])? {
+                    match self.evaluate_constant(item, &keys[index])? {
                         Some(value) => found.push(Constraint::from([(index, value)])),
                         None => return Ok(None),
                     }
@@ -277,31 +277,31 @@ impl Engine {
 
     /// Rejects conditions that require a table scan.
     fn check_keyed(&self, source: &Source, filter: Option<&Expr>) -> Result<()> {
-        let refused = |problem: String| Err(Error::new(format!("{problem}. {PULL_HINT}")));
-        let Some(filter) = filter else { return refused("Missing WHERE clause".to_owned()) };
+        let to_error = |error: String| Err(Error::new(format!("{error}. {PULL_HINT}")));
+        let Some(filter) = filter else { return to_error("Missing WHERE clause".to_owned()) };
         let keys: Vec<_> = source.key().collect();
         let alternatives = disjuncts(filter);
         if alternatives.len() > DISJUNCTS_MAX {
-            return refused("The WHERE clause has too many alternatives".to_owned());
+            return to_error("The WHERE clause has too many alternatives".to_owned());
         }
         let can_scan_range = alternatives.len() == 1 && self.can_scan_range(source);
         let mut has_range = false;
         for conjuncts in alternatives {
             let mut seen: Vec<&str> = Vec::new();
             for conjunct in &conjuncts {
-                let Expr::Compare(operator, one, two) = conjunct else { continue };
-                let (column, other) = match (&**one, &**two) {
+                let Expr::Compare(operator, left, right) = conjunct else { continue };
+                let (column, other) = match (&**left, &**right) {
                     (Expr::Column(_, name, _), other) | (other, Expr::Column(_, name, _)) => {
                         (name, other)
                     }
                     _ => {
-                        return refused(
+                        return to_error(
                             "A comparison must directly reference a key column".to_owned(),
                         );
                     }
                 };
                 if has_column(other) {
-                    return refused(
+                    return to_error(
                         "A comparison must be between a key column and a resolvable expression"
                             .to_owned(),
                     );
@@ -311,7 +311,7 @@ impl Engine {
                     continue;
                 };
                 if seen.contains(&&key.name[..]) {
-                    return refused(
+                    return to_error(
                         "A comparison condition on the key column cannot be combined with other comparisons such as an \
                          IN predicate"
                             .to_owned(),
@@ -327,7 +327,7 @@ impl Engine {
                 has_range |= is_range;
                 if *operator != Comparison::Equal && !is_range {
                     let keys: Vec<_> = keys.iter().map(|key| key.to_string()).collect();
-                    return refused(format!(
+                    return to_error(format!(
                         "Bound on key columns '[{}]' must currently be '='",
                         keys.join(", ")
                     ));
@@ -336,13 +336,13 @@ impl Engine {
             }
             if seen.is_empty() {
                 let whole =
-                    conjuncts.into_iter().reduce(|one, two| Expr::And(one.into(), two.into()));
+                    conjuncts.into_iter().reduce(|left, right| Expr::And(left.into(), right.into()));
                 let shown = whole.map(|whole| whole.to_string()).unwrap_or_default();
-                return refused(format!("WHERE clause missing key column for disjunct: {shown}"));
+                return to_error(format!("WHERE clause missing key column for disjunct: {shown}"));
             }
             if seen.len() < keys.len() {
                 let names: Vec<_> = keys.iter().map(|key| &key.name[..]).collect();
-                return refused(format!(
+                return to_error(format!(
                     "Multi-column sources must specify every key in the WHERE clause. Specified: [{}] Expected: [{}]",
                     seen.join(", "),
                     names.join(", ")
@@ -364,30 +364,30 @@ impl Engine {
         let keys: Vec<_> = source.key().map(|key| &key.kind).collect();
         matches!(keys[..], [SqlType::String | SqlType::Bytes])
             && source.format.window.is_none()
-            && is_on(&self.settings, "ksql.query.pull.range.scan.enabled")
+            && is_enabled(&self.settings, "ksql.query.pull.range.scan.enabled")
     }
 }
 
 /// Required values of some key columns, by column index.
 type Constraint = BTreeMap<usize, Datum>;
 
-fn merged(one: &Constraint, two: &Constraint) -> Option<Constraint> {
-    let is_free = |(index, value): (&usize, &Datum)| one.get(index).is_none_or(|own| own == value);
-    two.iter()
-        .all(is_free)
-        .then(|| one.iter().chain(two).map(|(index, value)| (*index, value.clone())).collect())
+fn merge_constraints(left: &Constraint, right: &Constraint) -> Option<Constraint> {
+    let is_compatible = |(index, value): (&usize, &Datum)| left.get(index).is_none_or(|own| own == value);
+    right.iter()
+        .all(is_compatible)
+        .then(|| left.iter().chain(right).map(|(index, value)| (*index, value.clone())).collect())
 }
 
 fn has_column(expression: &Expr) -> bool {
-    expression.has(&|part| matches!(part, Expr::Column(..)))
+    expression.any(&|part| matches!(part, Expr::Column(..)))
 }
 
 /// Removes the source qualifiers from column references. A pull query has only one source.
-fn without_source(expression: &Expr) -> Expr {
+fn unqualified(expression: &Expr) -> Expr {
     let replaced: std::result::Result<_, std::convert::Infallible> =
         expression.replace(&mut |part| {
             Ok(match part {
-                Expr::Column(Some(_), name, at) => Some(Expr::Column(None, name.clone(), *at)),
+                Expr::Column(Some(_), name, location) => Some(Expr::Column(None, name.clone(), *location)),
                 _ => None,
             })
         });
@@ -402,7 +402,7 @@ fn check_item(key: &Column, item: &Expr) -> Result<()> {
         Expr::Literal(Datum::Null) => {
             refuse!("Primary key columns can not be NULL: ({} = null)", key.name)
         }
-        Expr::Literal(Datum::String(_)) if key.kind.is_number() || key.kind == SqlType::Boolean => {
+        Expr::Literal(Datum::String(_)) if key.kind.is_numeric() || key.kind == SqlType::Boolean => {
             refuse!(
                 "{item} can not be converted to the type of the key column: {} {} KEY",
                 key.name,
@@ -416,18 +416,18 @@ fn check_item(key: &Column, item: &Expr) -> Result<()> {
 /// Converts a condition to disjunctive normal form.
 fn disjuncts(expression: &Expr) -> Vec<Vec<Expr>> {
     match expression {
-        Expr::Or(one, two) => {
-            let mut all = disjuncts(one);
+        Expr::Or(left, right) => {
+            let mut all = disjuncts(left);
             if all.len() <= DISJUNCTS_MAX {
-                all.extend(disjuncts(two));
+                all.extend(disjuncts(right));
             }
             all
         }
-        Expr::And(one, two) => {
-            let ones = disjuncts(one);
-            let twos = disjuncts(two);
-            let pairs = ones.iter().flat_map(|one| twos.iter().map(move |two| (one, two)));
-            pairs.take(DISJUNCTS_MAX + 1).map(|(one, two)| [&one[..], two].concat()).collect()
+        Expr::And(left, right) => {
+            let left_items = disjuncts(left);
+            let right_items = disjuncts(right);
+            let pairs = left_items.iter().flat_map(|left| right_items.iter().map(move |right| (left, right)));
+            pairs.take(DISJUNCTS_MAX + 1).map(|(left, right)| [&left[..], right].concat()).collect()
         }
         Expr::In(value, items) => {
             let equal = |item: &Expr| {
@@ -444,7 +444,7 @@ fn with_statement(mut error: Error, query: &Query) -> Error {
     if let Some(filter) =
         query.filter.as_ref().filter(|_| error.message.starts_with("Error in WHERE"))
     {
-        error.message = format!("{}\nStatement: {}", error.message, without_source(filter));
+        error.message = format!("{}\nStatement: {}", error.message, unqualified(filter));
     }
     error
 }

@@ -2,21 +2,21 @@
 
 use std::sync::Arc;
 
-use super::{Engine, Outcome, upper};
+use super::{Engine, StatementOutcome, uppercase_name};
 use crate::catalog::Source;
 use crate::error::{Result, refuse};
 use crate::parser::syntax::{Parsed, SourceKind};
 use crate::schemas::DryRunSchemas;
 
 impl Engine {
-    pub(super) fn terminate(&mut self, query: Option<&str>) -> Result<Outcome> {
+    pub(super) fn terminate(&mut self, query: Option<&str>) -> Result<StatementOutcome> {
         let ids = match query {
             Some(id) if self.running.contains_key(id) => vec![id.to_owned()],
             Some(id) => refuse!("Unknown queryId: {id}"),
             None => self.running.keys().cloned().collect(),
         };
         ids.iter().for_each(|id| drop(self.running.remove(id)));
-        Ok(Outcome::Terminate(ids))
+        Ok(StatementOutcome::Terminate(ids))
     }
 
     pub(super) fn drop(
@@ -25,7 +25,7 @@ impl Engine {
         name: &str,
         if_exists: bool,
         deletes_topic: bool,
-    ) -> Result<Outcome> {
+    ) -> Result<StatementOutcome> {
         let Some(source) = self.catalog.sources.get(name).cloned() else {
             // The source's query may already be registered even though its columns are not known
             // yet.
@@ -33,10 +33,10 @@ impl Engine {
             if let Some((id, _)) = queries.find(|(_, query)| query.writes == name) {
                 let id = id.clone();
                 self.running.remove(&id);
-                return Ok(Outcome::Terminate(vec![id]));
+                return Ok(StatementOutcome::Terminate(vec![id]));
             }
             if if_exists {
-                return Ok(Outcome::Done);
+                return Ok(StatementOutcome::Done);
             }
             refuse!(
                 "{} {name} does not exist.",
@@ -46,8 +46,8 @@ impl Engine {
         if source.kind != kind {
             refuse!(
                 "Incompatible data source type is {}, but statement was DROP {}",
-                upper(source.kind),
-                upper(kind)
+                uppercase_name(source.kind),
+                uppercase_name(kind)
             );
         }
         if deletes_topic && source.is_read_only {
@@ -55,18 +55,18 @@ impl Engine {
         }
         self.check_unused(name, source.query.as_deref())?;
         if deletes_topic && !self.is_replaying {
-            self.check_topic(&source)?;
+            self.check_topic_unshared(&source)?;
         }
         self.catalog.sources.remove(name);
         if deletes_topic {
             self.topics.remove(&source.format.topic);
         }
-        let own = source.query.clone().filter(|id| self.running.remove(id).is_some());
-        Ok(own.map_or(Outcome::Done, |id| Outcome::Terminate(vec![id])))
+        let own_query = source.query.clone().filter(|id| self.running.remove(id).is_some());
+        Ok(own_query.map_or(StatementOutcome::Done, |id| StatementOutcome::Terminate(vec![id])))
     }
 
     /// Rejects the deletion of a topic that other streams or tables also use.
-    fn check_topic(&self, source: &Source) -> Result<()> {
+    fn check_topic_unshared(&self, source: &Source) -> Result<()> {
         let topic = &source.format.topic;
         let all = self.catalog.sources.values();
         let others = all.filter(|other| other.format.topic == *topic && other.name != source.name);
@@ -80,22 +80,22 @@ impl Engine {
         )
     }
 
-    /// Fails if any query other than `own` reads from or writes to the source.
-    fn check_unused(&self, name: &str, own: Option<&str>) -> Result<()> {
-        let others = || self.running.iter().filter(|(id, _)| Some(&id[..]) != own);
+    /// Fails if any query other than `own_query` reads from or writes to the source.
+    fn check_unused(&self, name: &str, own_query: Option<&str>) -> Result<()> {
+        let others = || self.running.iter().filter(|(id, _)| Some(&id[..]) != own_query);
         let reads: Vec<_> =
             others().filter(|(_, query)| query.reads.iter().any(|read| read == name)).collect();
-        let is_made = |id: &str, writes: &str| {
-            self.catalog.sources.get(writes).is_some_and(|made| made.query.as_deref() == Some(id))
+        let is_creator = |id: &str, writes: &str| {
+            self.catalog.sources.get(writes).is_some_and(|sink| sink.query.as_deref() == Some(id))
         };
-        let (makers, inserts): (Vec<_>, Vec<_>) =
-            reads.into_iter().partition(|(id, query)| is_made(id, &query.writes));
-        if !makers.is_empty() {
-            let made: Vec<_> = makers.iter().map(|(_, query)| &query.writes[..]).collect();
+        let (creators, inserts): (Vec<_>, Vec<_>) =
+            reads.into_iter().partition(|(id, query)| is_creator(id, &query.writes));
+        if !creators.is_empty() {
+            let sink: Vec<_> = creators.iter().map(|(_, query)| &query.writes[..]).collect();
             refuse!(
                 "Cannot drop {name}.\nThe following streams and/or tables read from this source: [{}].\nYou need to \
                  drop them before dropping {name}.",
-                made.join(", ")
+                sink.join(", ")
             );
         }
         let writes = others().filter(|(_, query)| query.writes == name);
@@ -112,10 +112,10 @@ impl Engine {
 
     /// Explains a statement that would start a query. Nothing is created.
     pub(super) fn explain(&self, explained: &Parsed) -> Result<String> {
-        let schemas = Arc::new(DryRunSchemas::over(self.schemas.clone()));
-        let mut trial = Self { schemas, ..self.clone() };
-        match trial.execute(explained)? {
-            Outcome::Query(query) => Ok(trial
+        let schemas = Arc::new(DryRunSchemas::new(self.schemas.clone()));
+        let mut dry_run = Self { schemas, ..self.clone() };
+        match dry_run.execute(explained)? {
+            StatementOutcome::Query(query) => Ok(dry_run
                 .running
                 .remove(&query.id)
                 .map_or_else(String::new, |query| query.explanation)),

@@ -9,12 +9,12 @@ use ottla_streams_core::{StreamsConfig, Topology};
 use super::Engine;
 use crate::catalog::Source;
 use crate::error::{Error, Result, refuse};
-use crate::expression::is_on;
+use crate::expression::is_enabled;
 use crate::limits::QueryLimits;
 use crate::parser::syntax::{Emit, Expr, Query, SelectItem, SourceKind};
 use crate::plan::{Planner, Relation, Step, TABLE_FIRST};
-use crate::problems::{HANDLER, ReportUnreadable};
-use crate::topology::{Builder, Numbers, Resets, RowReceiver};
+use crate::problems::{HANDLER, ReportingHandler};
+use crate::topology::{TopologyBuilder, NodeNumbers, ResetPolicies, RowReceiver};
 use crate::types::Column;
 
 /// Suffix of error messages about pull queries.
@@ -23,7 +23,7 @@ pub(super) const PULL_HINT: &str = "See https://cnfl.io/queries for more info.\n
 
 /// An input topic of a client's query.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct ReadTopic {
+pub struct InputTopic {
     /// Topic name.
     pub name: String,
     /// Whether to start at the earliest offset instead of the latest.
@@ -37,7 +37,7 @@ pub struct ClientQuery {
     /// Result columns.
     pub columns: Vec<Column>,
     /// Input topics.
-    pub topics: Vec<ReadTopic>,
+    pub topics: Vec<InputTopic>,
     /// Topology, which passes the result rows to the receiver.
     pub topology: Topology,
     /// Kafka Streams configuration.
@@ -55,7 +55,7 @@ impl Engine {
     /// Returns the ID for a push query or a pull query on a stream. `number` must be unique.
     pub fn client_query_id(&self, query: &Query, number: u64) -> String {
         let source = self.catalog.sources.get(&query.from.name);
-        let resets = Resets::new(&self.settings).ok();
+        let resets = ResetPolicies::new(&self.settings).ok();
         let prefix = match (source, resets) {
             (Some(source), Some(resets)) if self.is_scalable(query, source, resets) => {
                 "SCALABLE_PUSH_QUERY"
@@ -79,29 +79,29 @@ impl Engine {
             settings: &self.settings,
         };
         let planned = planner.plan_for_client(query)?;
-        let refused = |error: ottla_streams_core::Error| Error::new(error.message().to_owned());
+        let to_error = |error: ottla_streams_core::Error| Error::new(error.message().to_owned());
         let handler = ("default.deserialization.exception.handler", HANDLER);
         let mut config = StreamsConfig::new([("application.id", "push"), handler]);
         for (key, value) in self.application_settings() {
             config.set(key, value);
         }
         let reporter = self.reporter.clone().unwrap_or_else(|| Arc::new(|_| {}));
-        let handler = ReportUnreadable { query: String::new(), reporter };
+        let handler = ReportingHandler { query: String::new(), reporter };
         config.register_handler(HANDLER, Arc::new(handler));
-        let streams = StreamsBuilder::new(config.clone()).map_err(refused)?;
-        let mut builder = self.builder(&streams, "", self.sources_of(query))?;
+        let streams = StreamsBuilder::new(config.clone()).map_err(to_error)?;
+        let mut builder = self.builder(&streams, "", self.query_sources(query))?;
         // The query writes to no topic, so no topic's limits apply.
         builder.limits = None;
-        builder.deliver(&planned, receiver).map_err(refused)?;
-        let topology = streams.build().map_err(refused)?;
-        let resets = Resets::new(&self.settings)?;
-        let sources = self.sources_of(query);
+        builder.deliver(&planned, receiver).map_err(to_error)?;
+        let topology = streams.build().map_err(to_error)?;
+        let resets = ResetPolicies::new(&self.settings)?;
+        let sources = self.query_sources(query);
         // A stream that starts at the latest offset has only records that are written after the tables' existing records.
         let has_newer_stream = !resets.is_earliest(SourceKind::Stream)
             && sources.iter().any(|source| source.kind == SourceKind::Stream);
         let reads_tables_first =
             self.setting(TABLE_FIRST).is_some_and(|on| on.eq_ignore_ascii_case("true"));
-        let topics = sources.iter().map(|source| ReadTopic {
+        let topics = sources.iter().map(|source| InputTopic {
             name: source.format.topic.clone(),
             is_from_beginning: !is_push || resets.is_earliest(source.kind),
             is_read_first: source.kind == SourceKind::Table && has_newer_stream
@@ -119,23 +119,23 @@ impl Engine {
     }
 
     /// Returns true if the query qualifies as a scalable push query.
-    fn is_scalable(&self, query: &Query, source: &Source, resets: Resets) -> bool {
-        let is_wanted = self.setting("ksql.query.push.v2.enabled") == Some("true");
+    fn is_scalable(&self, query: &Query, source: &Source, resets: ResetPolicies) -> bool {
+        let is_enabled = self.setting("ksql.query.push.v2.enabled") == Some("true");
         let is_plain = query.joins.is_empty()
             && query.window.is_none()
             && query.group_by.is_none()
             && query.partition_by.is_none()
             && query.having.is_none()
             && query.emit == Some(Emit::Changes);
-        let is_place = |part: &Expr| matches!(part, Expr::Column(_, name, _) if name == "ROWPARTITION" || name == "ROWOFFSET");
-        let has_place = query.items.iter().any(|item| match item {
+        let is_location_column = |part: &Expr| matches!(part, Expr::Column(_, name, _) if name == "ROWPARTITION" || name == "ROWOFFSET");
+        let selects_location = query.items.iter().any(|item| match item {
             SelectItem::Expression(expression, _) | SelectItem::Fields(expression) => {
-                expression.has(&is_place)
+                expression.any(&is_location_column)
             }
             SelectItem::Star(..) => false,
         });
         let writers = self.running.values().filter(|running| running.writes == source.name).count();
-        is_wanted && is_plain && !has_place && writers == 1 && !resets.is_earliest(source.kind)
+        is_enabled && is_plain && !selects_location && writers == 1 && !resets.is_earliest(source.kind)
     }
 
     /// Rejects clauses that pull queries do not support.
@@ -152,13 +152,13 @@ impl Engine {
         if !clause.is_empty() {
             refuse!("Pull queries don't support {clause} {PULL_HINT}");
         }
-        if query.limit.is_some() && !is_on(&self.settings, "ksql.query.pull.limit.clause.enabled") {
+        if query.limit.is_some() && !is_enabled(&self.settings, "ksql.query.pull.limit.clause.enabled") {
             refuse!(
                 "LIMIT clause in pull queries is currently disabled. You can enable them by setting \
                  ksql.query.pull.limit.clause.enabled=true. {PULL_HINT}"
             );
         }
-        if !is_on(&self.settings, "ksql.pull.queries.enable") {
+        if !is_enabled(&self.settings, "ksql.pull.queries.enable") {
             refuse!(
                 "Pull queries are disabled. {PULL_HINT}\nPlease set ksql.pull.queries.enable=true to enable this feature."
             );
@@ -168,7 +168,7 @@ impl Engine {
 
     fn check_stream_pull(&self, query: &Query) -> Result<()> {
         self.check_pull_clauses(query)?;
-        if !is_on(&self.settings, "ksql.query.pull.stream.enabled") {
+        if !is_enabled(&self.settings, "ksql.query.pull.stream.enabled") {
             refuse!(
                 "Pull queries on streams are disabled. To create a push query on the stream, add EMIT CHANGES to the end. \
                  To enable pull queries on streams, set the ksql.query.pull.stream.enabled config to 'true'."
@@ -184,7 +184,7 @@ impl Engine {
     }
 
     /// Returns the sources that a query reads, in the order of its `FROM` clause.
-    pub(super) fn sources_of(&self, query: &Query) -> Vec<Arc<Source>> {
+    pub(super) fn query_sources(&self, query: &Query) -> Vec<Arc<Source>> {
         query.sources().filter_map(|name| self.catalog.sources.get(name)).cloned().collect()
     }
 
@@ -194,22 +194,22 @@ impl Engine {
         streams: &'b StreamsBuilder,
         id: &str,
         sources: Vec<Arc<Source>>,
-    ) -> Result<Builder<'b>> {
+    ) -> Result<TopologyBuilder<'b>> {
         let throws = self.setting("ksql.timestamp.throw.on.invalid");
         let reporter = self.reporter.clone();
         let has_extractor = |(key, _): (&str, &str)| key == "default.timestamp.extractor";
-        Ok(Builder {
+        Ok(TopologyBuilder {
             streams,
-            application: self.application_id(id),
+            application_id: self.application_id(id),
             schemas: self.schemas.clone(),
             sources,
             fails_on_invalid_time: throws.is_some_and(|throws| throws.eq_ignore_ascii_case("true")),
             zone: self.functions.zone.clone(),
-            resets: Resets::new(&self.settings)?,
-            checks_times: reporter.is_some() && !self.application_settings().any(has_extractor),
+            resets: ResetPolicies::new(&self.settings)?,
+            checks_timestamps: reporter.is_some() && !self.application_settings().any(has_extractor),
             limits: self.limits.clone().map(QueryLimits::new),
-            reports: reporter.map(|own| (id.to_owned(), own)),
-            numbers: RefCell::new(Numbers::new(self.numbers.clone())),
+            reporting: reporter.map(|own| (id.to_owned(), own)),
+            numbers: RefCell::new(NodeNumbers::new(self.node_numbers.clone())),
         })
     }
 }
@@ -229,10 +229,10 @@ fn is_repartitioned_for_lookups(relation: &Relation, table: &Source) -> bool {
         }
         Step::Filter(input, _)
         | Step::Rekey(input, _)
-        | Step::Rows(input, _)
+        | Step::TableFunctions(input, _)
         | Step::Repartition { input, .. } => input,
         Step::Aggregate(step) => &step.input,
-        Step::Source(_) | Step::ForeignJoin { .. } => return false,
+        Step::Source(_) | Step::ForeignKeyJoin { .. } => return false,
     };
     is_repartitioned_for_lookups(input, table)
 }

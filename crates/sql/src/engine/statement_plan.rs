@@ -49,7 +49,7 @@ pub struct StatementPlan {
     /// Schemas that the query needs, as of planning time.
     pub schemas: PlannedSchemas,
     /// Why the statement was rejected. A rejected statement has no effect.
-    pub refusal: Option<String>,
+    pub rejection: Option<String>,
 }
 
 /// The planning decisions for a query.
@@ -63,7 +63,7 @@ pub struct QueryPlan {
     /// Stream or table that the query writes to.
     pub writes: String,
     /// Numbers in the names of state stores and internal topics, by plan step.
-    pub numbers: BTreeMap<String, u32>,
+    pub node_numbers: BTreeMap<String, u32>,
 }
 
 /// Schemas of a plan.
@@ -84,7 +84,7 @@ impl Default for StatementPlan {
             source: None,
             query: None,
             schemas: PlannedSchemas::default(),
-            refusal: None,
+            rejection: None,
         }
     }
 }
@@ -96,21 +96,21 @@ impl PlannedSchemas {
     }
 }
 
-fn decides(key: &str) -> bool {
+fn affects_planning(key: &str) -> bool {
     PLANNING_SETTINGS.iter().any(|start| key.starts_with(start))
 }
 
 impl StatementPlan {
     /// Creates a plan that contains only the settings that affect a statement's meaning.
     pub fn with_settings(settings: &Settings) -> Self {
-        let deciding = settings.iter().filter(|(key, _)| decides(key));
-        let settings = deciding.map(|(key, value)| (key.clone(), value.clone())).collect();
+        let relevant = settings.iter().filter(|(key, _)| affects_planning(key));
+        let settings = relevant.map(|(key, value)| (key.clone(), value.clone())).collect();
         Self { settings, ..Self::default() }
     }
 
     /// Replaces the current values of the plan's settings with the planned values.
     pub fn apply_settings(&self, settings: &mut Settings) {
-        settings.retain(|key, _| !decides(key));
+        settings.retain(|key, _| !affects_planning(key));
         settings.extend(self.settings.clone());
     }
 }

@@ -1,6 +1,6 @@
 //! `INSERT INTO … VALUES`.
 
-use super::{Engine, InsertedRecord, NamedTopics};
+use super::{Engine, InsertedRecord, TopicFilter};
 use crate::catalog::Source;
 use crate::datum::{Datum, Row};
 use crate::error::{Error, Result, refuse};
@@ -10,7 +10,7 @@ use crate::parser::syntax::{Expr, SourceKind};
 use crate::types::{ColumnRole, SqlType};
 
 impl Engine {
-    fn target(&self, name: &str) -> Result<&Source> {
+    fn insert_target(&self, name: &str) -> Result<&Source> {
         if let Some(source) = self.catalog.sources.get(name) {
             return Ok(source);
         }
@@ -33,16 +33,16 @@ impl Engine {
     ///
     /// # Errors
     /// Fails if the values cannot be inserted into the source.
-    pub fn inserted(
+    pub fn build_insert_record(
         &self,
         name: &str,
         columns: &[String],
         values: &[Expr],
         settings: &Settings,
     ) -> Result<InsertedRecord> {
-        let source = self.target(name)?;
+        let source = self.insert_target(name)?;
         let topic = &source.format.topic;
-        if NamedTopics::read_only(&self.settings)?.contains(topic) {
+        if TopicFilter::read_only(&self.settings)?.contains(topic) {
             refuse!("Cannot insert values into read-only topic: {topic}");
         }
         if source.is_read_only {
@@ -71,7 +71,7 @@ impl Engine {
                 values.len()
             );
         }
-        let mut timestamp = (self.surroundings.now)();
+        let mut timestamp = (self.function_context.now)();
         let mut row: Vec<(String, Datum)> = Vec::new();
         for (column, value) in names.iter().zip(values) {
             let kind = match all.clone().find(|known| known.name == *column) {
@@ -82,13 +82,13 @@ impl Engine {
                 }
                 None => refuse!("Column name {column} does not exist."),
             };
-            if let Some(source) = named_source(value) {
+            if let Some(source) = first_qualifier(value) {
                 refuse!(
                     "Failed to prepare statement: '{source}' is not a valid stream/table name or alias."
                 );
             }
             let mut compiler = Compiler::new(&[], &self.functions, settings);
-            let value = compiler.inserted(value, column, &kind).map_err(|error| {
+            let value = compiler.evaluate_for_insert(value, column, &kind).map_err(|error| {
                 Error::new(format!("Failed to insert values into '{name}'. {}", error.message))
             })?;
             match (column == "ROWTIME", value.as_i64()) {
@@ -120,15 +120,15 @@ impl Engine {
         let format = &source.format;
         let write = |part: &str,
                      format: &crate::formats::Format,
-                     is_bare,
+                     is_unwrapped,
                      columns: &[(String, SqlType)],
                      row: &Row| {
-            if row.iter().all(Datum::is_null) && (part == "key" || is_bare && row.len() == 1) {
+            if row.iter().all(Datum::is_null) && (part == "key" || is_unwrapped && row.len() == 1) {
                 return Ok(None);
             }
             let subject = format!("{}-{part}", source.format.topic);
             let codec =
-                codec(format, &Layout { columns, is_bare, subject: &subject }, &self.schemas)?;
+                codec(format, &Layout { columns, is_unwrapped, subject: &subject }, &self.schemas)?;
             codec.write(row).map(Some).map_err(|error| {
                 Error::new(format!(
                     "Failed to insert values into '{name}'. Could not serialize {part}: {error}"
@@ -137,15 +137,15 @@ impl Engine {
         };
         Ok(InsertedRecord {
             topic: format.topic.clone(),
-            key: write("key", &format.key, format.has_bare_key, &key_columns, &key)?,
-            value: write("value", &format.value, format.has_bare_value, &value_columns, &value)?,
+            key: write("key", &format.key, format.is_key_unwrapped, &key_columns, &key)?,
+            value: write("value", &format.value, format.is_value_unwrapped, &value_columns, &value)?,
             timestamp,
         })
     }
 }
 
 /// Returns the first source qualifier in an expression. Inserted values cannot refer to a source.
-fn named_source(value: &Expr) -> Option<String> {
+fn first_qualifier(value: &Expr) -> Option<String> {
     let mut found = None;
     value.visit(&mut |part| {
         if let Expr::Column(Some(source), ..) = part {

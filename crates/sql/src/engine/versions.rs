@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use super::{Engine, Outcome, PlanVersion};
+use super::{Engine, StatementOutcome, PlanVersion};
 use crate::parser::syntax::{Parsed, Query};
 use crate::plan::REPARTITION_WINDOWS;
 use crate::schemas::DryRunSchemas;
@@ -11,8 +11,8 @@ use crate::schemas::DryRunSchemas;
 impl Engine {
     /// Returns the version for the query with this id. A replacement takes over the state of the running query, and
     /// therefore its version.
-    pub(super) fn version_of(&self, id: &str) -> PlanVersion {
-        let replaced = self.built.get(id).filter(|_| self.running.contains_key(id));
+    pub(super) fn plan_version(&self, id: &str) -> PlanVersion {
+        let replaced = self.layouts.get(id).filter(|_| self.running.contains_key(id));
         match replaced {
             Some(replaced) if !self.is_replaying => replaced.version,
             _ => self.version,
@@ -26,7 +26,7 @@ impl Engine {
     /// accepts it, so that its columns and formats do not change with an upgrade.
     pub fn select_version_by_topics(&mut self, parsed: &Parsed) {
         if parsed.statement.query().is_none_or(is_stateless) {
-            let is_accepted = self.rehearse(parsed, PlanVersion::V1).is_some();
+            let is_accepted = self.dry_run(parsed, PlanVersion::V1).is_some();
             self.version = if is_accepted { PlanVersion::V1 } else { PlanVersion::LATEST };
             return;
         }
@@ -53,7 +53,7 @@ impl Engine {
         };
         let source = query.sources().next().and_then(|name| self.catalog.sources.get(name));
         if let Some(source) = source
-            && source.format.key.kind.has_registry()
+            && source.format.key.kind.uses_registry()
             && !self.settings.contains_key(REPARTITION_WINDOWS)
             && self.schemas.has_several_versions(&format!("{}-key", source.format.topic))?
         {
@@ -64,15 +64,15 @@ impl Engine {
 
     /// Returns the changelog and repartition topics of a statement's query, if it has a query under that version.
     fn internal_topics(&self, parsed: &Parsed, version: PlanVersion) -> Option<BTreeSet<Arc<str>>> {
-        let Outcome::Query(query) = self.rehearse(parsed, version)? else { return None };
+        let StatementOutcome::Query(query) = self.dry_run(parsed, version)? else { return None };
         Some(query.topology.internal_topic_configs(&query.config).ok()?.into_keys().collect())
     }
 
     /// Executes a statement on a copy of the engine. Returns `None` if that version rejects it.
-    fn rehearse(&self, parsed: &Parsed, version: PlanVersion) -> Option<Outcome> {
-        let schemas = Arc::new(DryRunSchemas::over(self.schemas.clone()));
-        let mut trial = Self { schemas, version, ..self.clone() };
-        trial.execute(parsed).ok()
+    fn dry_run(&self, parsed: &Parsed, version: PlanVersion) -> Option<StatementOutcome> {
+        let schemas = Arc::new(DryRunSchemas::new(self.schemas.clone()));
+        let mut dry_run = Self { schemas, version, ..self.clone() };
+        dry_run.execute(parsed).ok()
     }
 }
 

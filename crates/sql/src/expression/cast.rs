@@ -29,19 +29,19 @@ pub fn is_supported(from: &SqlType, to: &SqlType) -> bool {
                 .find(|(other, _)| other == name)
                 .is_none_or(|(_, from)| is_supported(from, to))
         }),
-        _ => from.is_number() && to.is_number(),
+        _ => from.is_numeric() && to.is_numeric(),
     }
 }
 
 /// Parses `true`, `yes`, `false`, `no` or a prefix of these words, ignoring case. Returns `None`
 /// for any other string.
-pub fn truth(text: &str) -> Option<bool> {
+pub fn parse_boolean(text: &str) -> Option<bool> {
     let text = text.to_lowercase();
-    let begins = |word: &str| !text.is_empty() && word.starts_with(&text);
-    if begins("true") || begins("yes") {
+    let is_prefix_of = |word: &str| !text.is_empty() && word.starts_with(&text);
+    if is_prefix_of("true") || is_prefix_of("yes") {
         return Some(true);
     }
-    (begins("false") || begins("no")).then_some(false)
+    (is_prefix_of("false") || is_prefix_of("no")).then_some(false)
 }
 
 /// Converts a value to another type. The error message is intended for the processing log.
@@ -49,7 +49,7 @@ pub fn convert(value: &Datum, to: &SqlType) -> CallResult {
     if value.is_null() {
         return Ok(Datum::Null);
     }
-    let unreadable = || format!("Cannot convert '{value}' to {to}");
+    let conversion_error = || format!("Cannot convert '{value}' to {to}");
     let converted = match (to, value) {
         (SqlType::Boolean, Datum::Boolean(_))
         | (SqlType::Integer, Datum::Integer(_))
@@ -60,8 +60,8 @@ pub fn convert(value: &Datum, to: &SqlType) -> CallResult {
         | (SqlType::Date, Datum::Date(_))
         | (SqlType::Time, Datum::Time(_))
         | (SqlType::Timestamp, Datum::Timestamp(_)) => Some(value.clone()),
-        (SqlType::String, other) => Some(Datum::text(other.to_string())),
-        (_, Datum::String(text)) => from_text(text.trim(), to),
+        (SqlType::String, other) => Some(Datum::string(other.to_string())),
+        (_, Datum::String(text)) => parse_string(text.trim(), to),
         (SqlType::Date, Datum::Timestamp(instant)) => {
             i32::try_from(instant.div_euclid(DAY)).ok().map(Datum::Date)
         }
@@ -80,37 +80,37 @@ pub fn convert(value: &Datum, to: &SqlType) -> CallResult {
             };
             Some(Datum::Map(Arc::new(entries.iter().map(entry).collect::<Result<_, _>>()?)))
         }
-        (SqlType::Struct(wanted), Datum::Struct(fields)) => {
+        (SqlType::Struct(target_fields), Datum::Struct(fields)) => {
             let field = |(name, kind): &(String, SqlType)| {
                 let found = fields.iter().find(|(other, _)| **other == **name);
                 let value = found.map_or(Ok(Datum::Null), |(_, value)| convert(value, kind))?;
                 Ok::<_, String>((Arc::from(&name[..]), value))
             };
-            Some(Datum::Struct(wanted.iter().map(field).collect::<Result<_, _>>()?))
+            Some(Datum::Struct(target_fields.iter().map(field).collect::<Result<_, _>>()?))
         }
-        _ => number(value, to)?,
+        _ => convert_number(value, to)?,
     };
-    converted.ok_or_else(unreadable)
+    converted.ok_or_else(conversion_error)
 }
 
 #[expect(clippy::cast_possible_truncation, reason = "numbers are truncated as in Java")]
-fn number(value: &Datum, to: &SqlType) -> Result<Option<Datum>, String> {
+fn convert_number(value: &Datum, to: &SqlType) -> Result<Option<Datum>, String> {
     Ok(match (to, value) {
         (SqlType::Integer, Datum::Double(number)) => Some(Datum::Integer(*number as i32)),
         (SqlType::Bigint, Datum::Double(number)) => Some(Datum::Bigint(*number as i64)),
         (SqlType::Integer | SqlType::Bigint, Datum::Decimal(number)) => {
-            let whole = number.to_bigint();
+            let integer = number.to_bigint();
             Some(if *to == SqlType::Bigint {
-                Datum::Bigint(whole)
+                Datum::Bigint(integer)
             } else {
-                Datum::Integer(whole as i32)
+                Datum::Integer(integer as i32)
             })
         }
         (SqlType::Integer, _) => value.as_i64().map(|number| Datum::Integer(number as i32)),
         (SqlType::Bigint, _) => value.as_i64().map(Datum::Bigint),
         (SqlType::Double, _) => value.as_f64().map(Datum::Double),
         (SqlType::Decimal(precision, scale), _) => match value.as_decimal() {
-            Some(number) => Some(fit(&number, *precision, *scale)?),
+            Some(number) => Some(fit_decimal(&number, *precision, *scale)?),
             None => None,
         },
         _ => None,
@@ -118,7 +118,7 @@ fn number(value: &Datum, to: &SqlType) -> Result<Option<Datum>, String> {
 }
 
 /// Rounds a number to a decimal type. Fails on overflow.
-pub fn fit(number: &Decimal, precision: u32, scale: u32) -> CallResult {
+pub fn fit_decimal(number: &Decimal, precision: u32, scale: u32) -> CallResult {
     number.fit(precision, scale).map(Datum::Decimal).ok_or_else(|| {
         let limit = precision - scale;
         format!(
@@ -129,16 +129,16 @@ pub fn fit(number: &Decimal, precision: u32, scale: u32) -> CallResult {
     })
 }
 
-fn from_text(text: &str, to: &SqlType) -> Option<Datum> {
+fn parse_string(text: &str, to: &SqlType) -> Option<Datum> {
     Some(match to {
-        SqlType::Boolean => Datum::Boolean(truth(text).unwrap_or(false)),
+        SqlType::Boolean => Datum::Boolean(parse_boolean(text).unwrap_or(false)),
         SqlType::Integer => match text.parse() {
             Ok(number) => Datum::Integer(number),
-            Err(_) => Datum::Integer(i32::try_from(whole(text)?).ok()?),
+            Err(_) => Datum::Integer(i32::try_from(parse_integer(text)?).ok()?),
         },
         SqlType::Bigint => match text.parse() {
             Ok(number) => Datum::Bigint(number),
-            Err(_) => Datum::Bigint(whole(text)?),
+            Err(_) => Datum::Bigint(parse_integer(text)?),
         },
         SqlType::Double => Datum::Double(match text {
             "NaN" => f64::NAN,
@@ -158,13 +158,13 @@ fn from_text(text: &str, to: &SqlType) -> Option<Datum> {
 }
 
 /// Parses a number and returns its integer part, if that fits in 64 bits.
-fn whole(text: &str) -> Option<i64> {
+fn parse_integer(text: &str) -> Option<i64> {
     Decimal::parse(text.trim())?.with_scale(0, Rounding::Down).to_string().parse().ok()
 }
 
 #[cfg(test)]
 mod tests {
-    use super::{convert, truth};
+    use super::{convert, parse_boolean};
     use crate::datum::Datum;
     use crate::types::SqlType;
 
@@ -173,8 +173,8 @@ mod tests {
         let cast = |value, to| convert(&value, &to).map(|value| value.to_string());
         assert_eq!(cast(Datum::Bigint(1 << 31), SqlType::Integer).as_deref(), Ok("-2147483648"));
         assert_eq!(cast(Datum::Double(-1.9), SqlType::Bigint).as_deref(), Ok("-1"));
-        assert_eq!(cast(Datum::text("0.99"), SqlType::Decimal(2, 1)).as_deref(), Ok("1.0"));
+        assert_eq!(cast(Datum::string("0.99"), SqlType::Decimal(2, 1)).as_deref(), Ok("1.0"));
         assert!(cast(Datum::Integer(10), SqlType::Decimal(2, 1)).is_err());
-        assert_eq!([truth("Tr"), truth("n"), truth("x")], [Some(true), Some(false), None]);
+        assert_eq!([parse_boolean("Tr"), parse_boolean("n"), parse_boolean("x")], [Some(true), Some(false), None]);
     }
 }

@@ -4,13 +4,13 @@ use std::sync::Arc;
 
 use super::coerce::decimal_type;
 use super::like::Pattern;
-use super::operators::{arithmetic, compare, converted, holds};
-use super::{Compiler, Scope, Typed, cast, is_on};
+use super::operators::{arithmetic, compare, cast_to, evaluate_comparison};
+use super::{Compiler, Scope, TypedExpr, cast, is_enabled};
 use crate::datum::Datum;
 use crate::error::{Error, Result, refuse};
-use crate::functions::{CallResult, WITH_LAMBDAS};
+use crate::functions::{CallResult, HIGHER_ORDER_FUNCTIONS};
 use crate::parser::syntax::{Comparison, Expr};
-use crate::stack::with_room;
+use crate::stack::ensure_stack;
 use crate::time;
 use crate::types::SqlType;
 
@@ -36,7 +36,7 @@ fn literal_type(value: &Datum) -> Option<SqlType> {
     })
 }
 
-fn truth_of(value: CallResult) -> std::result::Result<bool, String> {
+fn to_boolean(value: CallResult) -> std::result::Result<bool, String> {
     match value? {
         Datum::Boolean(value) => Ok(value),
         _ => Err("a condition is null".to_owned()),
@@ -52,98 +52,98 @@ fn is_time_column(expression: &Expr) -> bool {
 }
 
 impl Compiler<'_> {
-    pub(super) fn any(&mut self, expression: &Expr) -> Result<Typed> {
+    pub(super) fn compile_expression(&mut self, expression: &Expr) -> Result<TypedExpr> {
         self.depth += 1;
         let is_deep = self.depth.is_multiple_of(STACK_CHECK_INTERVAL);
-        let typed = with_room(|| self.one(expression));
+        let typed = ensure_stack(|| self.compile_node(expression));
         self.depth -= 1;
-        Ok(if is_deep { typed?.with_room() } else { typed? })
+        Ok(if is_deep { typed?.with_stack_growth() } else { typed? })
     }
 
-    fn one(&mut self, expression: &Expr) -> Result<Typed> {
+    fn compile_node(&mut self, expression: &Expr) -> Result<TypedExpr> {
         match expression {
             Expr::Literal(value) => {
                 let kind = literal_type(value);
                 let value = value.clone();
-                Ok(Typed::new(kind, move |_| Ok(value.clone())))
+                Ok(TypedExpr::new(kind, move |_| Ok(value.clone())))
             }
             Expr::Unit(unit) => {
-                let unit = Datum::text(unit);
-                Ok(Typed::new(None, move |_| Ok(unit.clone())))
+                let unit = Datum::string(unit);
+                Ok(TypedExpr::new(None, move |_| Ok(unit.clone())))
             }
             Expr::Column(_, name, _) => {
-                let Some(place) = self.columns.iter().position(|(column, _)| column == name) else {
+                let Some(index) = self.columns.iter().position(|(column, _)| column == name) else {
                     refuse!("Unknown column {name}.");
                 };
-                let kind = self.columns[place].1.clone();
-                Ok(Typed::column(kind, place))
+                let kind = self.columns[index].1.clone();
+                Ok(TypedExpr::column(kind, index))
             }
             Expr::Variable(name) => {
-                let Some(place) = self.variables.iter().rposition(|(variable, _)| variable == name)
+                let Some(index) = self.variables.iter().rposition(|(variable, _)| variable == name)
                 else {
                     refuse!("Unknown variable {name}.");
                 };
-                let kind = self.variables[place].1.clone();
-                Ok(Typed::new(kind, move |scope| {
-                    Ok(scope.variables.get(place).cloned().unwrap_or_default())
+                let kind = self.variables[index].1.clone();
+                Ok(TypedExpr::new(kind, move |scope| {
+                    Ok(scope.variables.get(index).cloned().unwrap_or_default())
                 }))
             }
             Expr::Field(inner, name) => self.field(inner, name),
             Expr::Subscript(inner, index) => self.subscript(inner, index),
-            Expr::Call(name, arguments) if WITH_LAMBDAS.contains(&&name[..]) => {
+            Expr::Call(name, arguments) if HIGHER_ORDER_FUNCTIONS.contains(&&name[..]) => {
                 self.higher_order(name, arguments)
             }
             Expr::Call(name, arguments) => self.call(name, arguments),
             Expr::Lambda(..) => refuse!("A lambda must be an argument of a function: {expression}"),
-            Expr::Negate(inner) => self.negated(expression, inner),
-            Expr::Plus(inner) => self.any(inner),
-            Expr::Arithmetic(operator, one, two) => {
-                let one = self.any(one)?;
-                let two = self.any(two)?;
-                arithmetic(expression, *operator, one, two)
+            Expr::Negate(inner) => self.negation(expression, inner),
+            Expr::Plus(inner) => self.compile_expression(inner),
+            Expr::Arithmetic(operator, left, right) => {
+                let left = self.compile_expression(left)?;
+                let right = self.compile_expression(right)?;
+                arithmetic(expression, *operator, left, right)
             }
-            Expr::Compare(operator, one, two) => self.comparison(*operator, one, two),
+            Expr::Compare(operator, left, right) => self.comparison(*operator, left, right),
             Expr::Between(value, low, high) => {
                 let low = self.comparison(Comparison::GreaterOrEqual, value, low)?;
                 let high = self.comparison(Comparison::LessOrEqual, value, high)?;
-                Ok(both(low, high))
+                Ok(and(low, high))
             }
-            Expr::And(one, two) => {
-                let one = self.condition(one)?;
-                let two = self.condition(two)?;
-                Ok(both(one, two))
+            Expr::And(left, right) => {
+                let left = self.condition(left)?;
+                let right = self.condition(right)?;
+                Ok(and(left, right))
             }
-            Expr::Or(one, two) => {
-                let one = self.condition(one)?;
-                let two = self.condition(two)?;
-                Ok(Typed::new(SqlType::Boolean, move |scope| {
-                    let holds = truth_of((one.eval)(scope))? || truth_of((two.eval)(scope))?;
+            Expr::Or(left, right) => {
+                let left = self.condition(left)?;
+                let right = self.condition(right)?;
+                Ok(TypedExpr::new(SqlType::Boolean, move |scope| {
+                    let holds = to_boolean((left.eval)(scope))? || to_boolean((right.eval)(scope))?;
                     Ok(Datum::Boolean(holds))
                 }))
             }
             Expr::Not(inner) => {
                 let inner = self.condition(inner)?;
-                Ok(Typed::new(SqlType::Boolean, move |scope| {
-                    Ok(Datum::Boolean(!truth_of((inner.eval)(scope))?))
+                Ok(TypedExpr::new(SqlType::Boolean, move |scope| {
+                    Ok(Datum::Boolean(!to_boolean((inner.eval)(scope))?))
                 }))
             }
-            Expr::In(value, items) => self.membership(value, items),
+            Expr::In(value, items) => self.in_list(value, items),
             Expr::Like(value, pattern, escape)
                 if let Expr::Literal(Datum::String(pattern)) = &**pattern =>
             {
-                let value = self.any(value)?;
+                let value = self.compile_expression(value)?;
                 let pattern = Pattern::new(pattern, *escape);
                 let matches = move |value: &Datum| match value.as_str() {
                     Some(text) => Ok(Datum::Boolean(pattern.matches(text))),
                     None => Err(NO_TEXT.to_owned()),
                 };
-                Ok(Typed::new(SqlType::Boolean, move |scope| value.with(scope, &matches)?))
+                Ok(TypedExpr::new(SqlType::Boolean, move |scope| value.with_value(scope, &matches)?))
             }
             Expr::Like(value, pattern, escape) => {
-                let value = self.any(value)?;
-                let pattern = self.any(pattern)?;
+                let value = self.compile_expression(value)?;
+                let pattern = self.compile_expression(pattern)?;
                 let escape = *escape;
-                Ok(Typed::new(SqlType::Boolean, move |scope| {
+                Ok(TypedExpr::new(SqlType::Boolean, move |scope| {
                     let value = (value.eval)(scope)?;
                     let pattern = (pattern.eval)(scope)?;
                     match (value.as_str(), pattern.as_str()) {
@@ -155,10 +155,10 @@ impl Compiler<'_> {
                 }))
             }
             Expr::IsNull(inner) | Expr::IsNotNull(inner) => {
-                let wanted = matches!(expression, Expr::IsNull(_));
-                let inner = self.any(inner)?;
-                Ok(Typed::new(SqlType::Boolean, move |scope| {
-                    inner.with(scope, |value| Datum::Boolean(value.is_null() == wanted))
+                let expected = matches!(expression, Expr::IsNull(_));
+                let inner = self.compile_expression(inner)?;
+                Ok(TypedExpr::new(SqlType::Boolean, move |scope| {
+                    inner.with_value(scope, |value| Datum::Boolean(value.is_null() == expected))
                 }))
             }
             Expr::Case(whens, otherwise) => self.case(whens, otherwise.as_deref()),
@@ -172,13 +172,13 @@ impl Compiler<'_> {
                 self.case(&whens, otherwise.as_deref())
             }
             Expr::Cast(inner, kind) => {
-                let inner = self.any(inner)?;
+                let inner = self.compile_expression(inner)?;
                 if let Some(from) =
                     inner.kind.as_ref().filter(|from| !cast::is_supported(from, kind))
                 {
                     refuse!("Cast of {from} to {kind} is not supported");
                 }
-                Ok(null_on_error(converted(inner, kind.clone())))
+                Ok(null_on_error(cast_to(inner, kind.clone())))
             }
             Expr::Array(items) => self.array(items),
             Expr::Map(entries) => self.map(entries),
@@ -186,15 +186,15 @@ impl Compiler<'_> {
         }
     }
 
-    fn condition(&mut self, expression: &Expr) -> Result<Typed> {
-        let typed = self.any(expression)?;
+    fn condition(&mut self, expression: &Expr) -> Result<TypedExpr> {
+        let typed = self.compile_expression(expression)?;
         match &typed.kind {
             Some(SqlType::Boolean) | None => Ok(typed),
             Some(kind) => refuse!("Expected a condition, but {expression} is of type {kind}"),
         }
     }
 
-    fn comparison(&mut self, operator: Comparison, one: &Expr, two: &Expr) -> Result<Typed> {
+    fn comparison(&mut self, operator: Comparison, left: &Expr, right: &Expr) -> Result<TypedExpr> {
         let instant = |column: &Expr, text: &Expr| match text {
             Expr::Literal(Datum::String(text)) if is_time_column(column) => {
                 let instant = time::parse_timestamp(text);
@@ -206,61 +206,61 @@ impl Compiler<'_> {
             }
             _ => Ok(None),
         };
-        let new_two = instant(one, two)?;
-        let new_one = instant(two, one)?;
-        let one = new_one.as_ref().unwrap_or(one);
-        let two = new_two.as_ref().unwrap_or(two);
-        let typed = (self.any(one)?, self.any(two)?);
-        compare(operator, one, typed.0, two, typed.1)
+        let new_right = instant(left, right)?;
+        let new_left = instant(right, left)?;
+        let left = new_left.as_ref().unwrap_or(left);
+        let right = new_right.as_ref().unwrap_or(right);
+        let typed = (self.compile_expression(left)?, self.compile_expression(right)?);
+        compare(operator, left, typed.0, right, typed.1)
     }
 
-    fn field(&mut self, inner: &Expr, name: &str) -> Result<Typed> {
-        let typed = self.any(inner)?;
+    fn field(&mut self, inner: &Expr, name: &str) -> Result<TypedExpr> {
+        let typed = self.compile_expression(inner)?;
         let Some(SqlType::Struct(fields)) = &typed.kind else {
             refuse!(
                 "Expected STRUCT type, got: {}",
                 typed.kind.map_or("null".to_owned(), |kind| kind.to_string())
             );
         };
-        let Some(place) = fields.iter().position(|(field, _)| field == name) else {
+        let Some(index) = fields.iter().position(|(field, _)| field == name) else {
             let known = fields.iter().map(|(field, _)| &field[..]);
             let hint = ottla_java::similar::nearest(name, known)
-                .map(|near| format!(" Did you mean {near}?"));
+                .map(|suggestion| format!(" Did you mean {suggestion}?"));
             refuse!("Could not find field '{name}' in '{inner}'.{}", hint.unwrap_or_default());
         };
-        let kind = fields[place].1.clone();
-        Ok(Typed::new(kind, move |scope| match (typed.eval)(scope)? {
+        let kind = fields[index].1.clone();
+        Ok(TypedExpr::new(kind, move |scope| match (typed.eval)(scope)? {
             Datum::Struct(fields) => {
-                Ok(fields.get(place).map(|(_, value)| value.clone()).unwrap_or_default())
+                Ok(fields.get(index).map(|(_, value)| value.clone()).unwrap_or_default())
             }
             _ => Ok(Datum::Null),
         }))
     }
 
-    fn subscript(&mut self, inner: &Expr, index: &Expr) -> Result<Typed> {
-        let typed = self.any(inner)?;
-        let index = self.any(index)?;
+    fn subscript(&mut self, inner: &Expr, index: &Expr) -> Result<TypedExpr> {
+        let typed = self.compile_expression(inner)?;
+        let index = self.compile_expression(index)?;
         match &typed.kind {
             Some(SqlType::Array(element)) => {
                 let element = (**element).clone();
-                Ok(Typed::new(element, move |scope| {
+                Ok(TypedExpr::new(element, move |scope| {
                     let Datum::Array(elements) = (typed.eval)(scope)? else {
                         return Ok(Datum::Null);
                     };
                     let index = (index.eval)(scope)?.as_i64().ok_or("an index is null")?;
                     let count = i64::try_from(elements.len()).unwrap_or(i64::MAX);
-                    let place = if index < 0 { count + index } else { index - 1 };
-                    let place = usize::try_from(place).ok();
-                    Ok(place.and_then(|place| elements.get(place)).cloned().unwrap_or_default())
+                    let position = if index < 0 { count + index } else { index - 1 };
+                    let position = usize::try_from(position).ok();
+                    Ok(position.and_then(|position| elements.get(position)).cloned().unwrap_or_default())
                 }))
             }
             Some(SqlType::Map(key, value)) => {
                 let key = (**key).clone();
                 let value = (**value).clone();
-                Ok(Typed::new(value, move |scope| {
+                Ok(TypedExpr::new(value, move |scope| {
                     let Datum::Map(entries) = (typed.eval)(scope)? else { return Ok(Datum::Null) };
-                    let wanted = cast::convert(&(index.eval)(scope)?, &key)?;
-                    Ok(entries.get(&wanted).cloned().unwrap_or_default())
+                    let expected = cast::convert(&(index.eval)(scope)?, &key)?;
+                    Ok(entries.get(&expected).cloned().unwrap_or_default())
                 }))
             }
             kind => {
@@ -270,16 +270,16 @@ impl Compiler<'_> {
         }
     }
 
-    fn negated(&mut self, expression: &Expr, inner: &Expr) -> Result<Typed> {
-        let inner = self.any(inner)?;
-        if !inner.kind.as_ref().is_some_and(SqlType::is_number) {
-            let kind = inner.kind.map_or("NULL", |kind| kind.base());
+    fn negation(&mut self, expression: &Expr, inner: &Expr) -> Result<TypedExpr> {
+        let inner = self.compile_expression(inner)?;
+        if !inner.kind.as_ref().is_some_and(SqlType::is_numeric) {
+            let kind = inner.kind.map_or("NULL", |kind| kind.base_type_name());
             refuse!(
                 "Error processing expression: {expression}. Unsupported arithmetic types. {kind}"
             );
         }
         let kind = inner.kind.clone();
-        Ok(Typed::new(kind, move |scope| {
+        Ok(TypedExpr::new(kind, move |scope| {
             Ok(match (inner.eval)(scope)? {
                 Datum::Integer(number) => Datum::Integer(number.wrapping_neg()),
                 Datum::Bigint(number) => Datum::Bigint(number.wrapping_neg()),
@@ -290,9 +290,9 @@ impl Compiler<'_> {
         }))
     }
 
-    fn call(&mut self, name: &str, arguments: &[Expr]) -> Result<Typed> {
+    fn call(&mut self, name: &str, arguments: &[Expr]) -> Result<TypedExpr> {
         let typed =
-            arguments.iter().map(|argument| self.any(argument)).collect::<Result<Vec<_>>>()?;
+            arguments.iter().map(|argument| self.compile_expression(argument)).collect::<Result<Vec<_>>>()?;
         let kinds: Vec<_> = typed.iter().map(|argument| argument.kind.clone()).collect();
         if self.functions.is_aggregate(name) || self.functions.is_table_function(name) {
             refuse!("Function {name} cannot be used here.");
@@ -302,15 +302,15 @@ impl Compiler<'_> {
             .into_iter()
             .zip(function.arguments)
             .map(|(argument, kind)| match kind {
-                Some(kind) if argument.kind.is_some() => converted(argument, kind),
+                Some(kind) if argument.kind.is_some() => cast_to(argument, kind),
                 _ => argument,
             })
             .collect();
         let is_strict = function.is_strict;
         let body = function.body;
-        Ok(Typed::new(function.result, move |scope| {
+        Ok(TypedExpr::new(function.result, move |scope| {
             if let [argument] = &arguments[..] {
-                return argument.with(scope, |value| {
+                return argument.with_value(scope, |value| {
                     if is_strict && value.is_null() {
                         Datum::Null
                     } else {
@@ -332,14 +332,14 @@ impl Compiler<'_> {
         }))
     }
 
-    fn membership(&mut self, value: &Expr, items: &[Expr]) -> Result<Typed> {
+    fn in_list(&mut self, value: &Expr, items: &[Expr]) -> Result<TypedExpr> {
         let all: Vec<_> = std::iter::once(value).chain(items).collect();
-        let mut typed = self.common(&all)?.1;
+        let mut typed = self.coerce_to_common_type(&all)?.1;
         let value = typed.remove(0);
-        Ok(Typed::new(SqlType::Boolean, move |scope| {
-            let wanted = (value.eval)(scope)?;
+        Ok(TypedExpr::new(SqlType::Boolean, move |scope| {
+            let expected = (value.eval)(scope)?;
             for item in &typed {
-                if holds(Comparison::Equal, &wanted, &(item.eval)(scope)?) {
+                if evaluate_comparison(Comparison::Equal, &expected, &(item.eval)(scope)?) {
                     return Ok(Datum::Boolean(true));
                 }
             }
@@ -347,16 +347,16 @@ impl Compiler<'_> {
         }))
     }
 
-    fn case(&mut self, whens: &[(Expr, Expr)], otherwise: Option<&Expr>) -> Result<Typed> {
+    fn case(&mut self, whens: &[(Expr, Expr)], otherwise: Option<&Expr>) -> Result<TypedExpr> {
         let mut branches = Vec::new();
         let mut kind: Option<SqlType> = None;
         for (when, then) in whens {
-            let condition = self.any(when)?;
+            let condition = self.compile_expression(when)?;
             if condition.kind != Some(SqlType::Boolean) {
                 let found = condition.kind.map_or("null".to_owned(), |kind| kind.to_string());
                 refuse!("WHEN operand type should be boolean.\nType for '{when}' is {found}");
             }
-            let result = self.any(then)?;
+            let result = self.compile_expression(then)?;
             match (&kind, &result.kind) {
                 (Some(kind), Some(found)) if kind != found => refuse!(
                     "Invalid Case expression. Type for all 'THEN' clauses should be the same.\nTHEN expression \
@@ -367,7 +367,7 @@ impl Compiler<'_> {
             }
             branches.push((condition, result));
         }
-        let otherwise = otherwise.map(|otherwise| self.any(otherwise)).transpose()?;
+        let otherwise = otherwise.map(|otherwise| self.compile_expression(otherwise)).transpose()?;
         if let Some(found) = otherwise.as_ref().and_then(|otherwise| otherwise.kind.as_ref()) {
             match &kind {
                 Some(kind) if kind != found => refuse!(
@@ -380,9 +380,9 @@ impl Compiler<'_> {
         let Some(kind) = kind else {
             refuse!("Invalid Case expression. All case branches have a NULL type");
         };
-        Ok(Typed::new(kind, move |scope| {
+        Ok(TypedExpr::new(kind, move |scope| {
             for (condition, then) in &branches {
-                if truth_of((condition.eval)(scope))? {
+                if to_boolean((condition.eval)(scope))? {
                     return (then.eval)(scope);
                 }
             }
@@ -390,14 +390,14 @@ impl Compiler<'_> {
         }))
     }
 
-    fn array(&mut self, items: &[Expr]) -> Result<Typed> {
+    fn array(&mut self, items: &[Expr]) -> Result<TypedExpr> {
         if items.is_empty() {
             refuse!(
                 "Array constructor cannot be empty. Please supply at least one element (see \
                  https://github.com/confluentinc/ksql/issues/4239)."
             );
         }
-        let (kind, typed) = self.common(&items.iter().collect::<Vec<_>>())?;
+        let (kind, typed) = self.coerce_to_common_type(&items.iter().collect::<Vec<_>>())?;
         let Some(kind) = kind else {
             refuse!(
                 "Cannot construct an array with all NULL elements (see \
@@ -405,46 +405,46 @@ impl Compiler<'_> {
                  desired type."
             );
         };
-        Ok(self.array_of(SqlType::array(kind), typed))
+        Ok(self.build_array(SqlType::array(kind), typed))
     }
 
     /// Wraps an element of an array, map or struct so that, by default, an error sets only that
     /// element to null.
-    fn part(&self, part: Typed) -> Typed {
-        if is_on(self.settings, "ksql.nested.error.set.null") { null_on_error(part) } else { part }
+    fn element(&self, part: TypedExpr) -> TypedExpr {
+        if is_enabled(self.settings, "ksql.nested.error.set.null") { null_on_error(part) } else { part }
     }
 
-    pub(super) fn array_of(&self, kind: SqlType, items: Vec<Typed>) -> Typed {
-        let items: Vec<_> = items.into_iter().map(|item| self.part(item)).collect();
-        Typed::new(kind, move |scope| {
+    pub(super) fn build_array(&self, kind: SqlType, items: Vec<TypedExpr>) -> TypedExpr {
+        let items: Vec<_> = items.into_iter().map(|item| self.element(item)).collect();
+        TypedExpr::new(kind, move |scope| {
             let values = items.iter().map(|item| (item.eval)(scope));
             Ok(Datum::Array(values.collect::<std::result::Result<Arc<[Datum]>, _>>()?))
         })
     }
 
-    fn map(&mut self, entries: &[(Expr, Expr)]) -> Result<Typed> {
+    fn map(&mut self, entries: &[(Expr, Expr)]) -> Result<TypedExpr> {
         if entries.is_empty() {
             refuse!(
                 "Map constructor cannot be empty. Please supply at least one key value pair (see \
                  https://github.com/confluentinc/ksql/issues/4239)."
             );
         }
-        let (key, keys) = self.common(&entries.iter().map(|(key, _)| key).collect::<Vec<_>>())?;
+        let (key, keys) = self.coerce_to_common_type(&entries.iter().map(|(key, _)| key).collect::<Vec<_>>())?;
         let (value, values) =
-            self.common(&entries.iter().map(|(_, value)| value).collect::<Vec<_>>())?;
+            self.coerce_to_common_type(&entries.iter().map(|(_, value)| value).collect::<Vec<_>>())?;
         let (Some(key), Some(value)) = (key, value) else {
             refuse!(
                 "Cannot construct a map with all NULL values (see https://github.com/confluentinc/ksql/issues/4239). As \
                  a workaround, you may cast a NULL value to the desired type."
             );
         };
-        Ok(self.map_of(SqlType::map(key, value), keys.into_iter().zip(values).collect()))
+        Ok(self.build_map(SqlType::map(key, value), keys.into_iter().zip(values).collect()))
     }
 
-    pub(super) fn map_of(&self, kind: SqlType, entries: Vec<(Typed, Typed)>) -> Typed {
+    pub(super) fn build_map(&self, kind: SqlType, entries: Vec<(TypedExpr, TypedExpr)>) -> TypedExpr {
         let entries: Vec<_> =
-            entries.into_iter().map(|(key, value)| (self.part(key), self.part(value))).collect();
-        Typed::new(kind, move |scope: Scope<'_>| {
+            entries.into_iter().map(|(key, value)| (self.element(key), self.element(value))).collect();
+        TypedExpr::new(kind, move |scope: Scope<'_>| {
             let mut values = Vec::with_capacity(entries.len());
             for (key, value) in &entries {
                 values.push(((key.eval)(scope)?, (value.eval)(scope)?));
@@ -453,14 +453,14 @@ impl Compiler<'_> {
         })
     }
 
-    fn structure(&mut self, fields: &[(String, Expr)]) -> Result<Typed> {
-        let mut parts: Vec<(String, Typed)> = Vec::new();
+    fn structure(&mut self, fields: &[(String, Expr)]) -> Result<TypedExpr> {
+        let mut parts: Vec<(String, TypedExpr)> = Vec::new();
         let mut kinds = Vec::new();
         for (name, value) in fields {
             if parts.iter().any(|(other, _)| other == name) {
                 refuse!("Duplicate field names found in STRUCT: '{value} AS {name}'");
             }
-            let typed = self.any(value)?;
+            let typed = self.compile_expression(value)?;
             let Some(kind) = &typed.kind else {
                 refuse!(
                     "The field {name} of a STRUCT has no type. As a workaround, you may cast a NULL value to the desired type."
@@ -469,13 +469,13 @@ impl Compiler<'_> {
             kinds.push((name.clone(), kind.clone()));
             parts.push((name.clone(), typed));
         }
-        Ok(self.struct_of(SqlType::Struct(kinds), parts))
+        Ok(self.build_struct(SqlType::Struct(kinds), parts))
     }
 
-    pub(super) fn struct_of(&self, kind: SqlType, fields: Vec<(String, Typed)>) -> Typed {
-        let fields: Vec<(Arc<str>, Typed)> =
-            fields.into_iter().map(|(name, value)| (name.into(), self.part(value))).collect();
-        Typed::new(kind, move |scope| {
+    pub(super) fn build_struct(&self, kind: SqlType, fields: Vec<(String, TypedExpr)>) -> TypedExpr {
+        let fields: Vec<(Arc<str>, TypedExpr)> =
+            fields.into_iter().map(|(name, value)| (name.into(), self.element(value))).collect();
+        TypedExpr::new(kind, move |scope| {
             let values =
                 fields.iter().map(|(name, value)| Ok((name.clone(), (value.eval)(scope)?)));
             Ok(Datum::Struct(values.collect::<std::result::Result<Arc<[_]>, String>>()?))
@@ -483,17 +483,17 @@ impl Compiler<'_> {
     }
 }
 
-fn both(one: Typed, two: Typed) -> Typed {
-    Typed::new(SqlType::Boolean, move |scope| {
-        Ok(Datum::Boolean(truth_of((one.eval)(scope))? && truth_of((two.eval)(scope))?))
+fn and(left: TypedExpr, right: TypedExpr) -> TypedExpr {
+    TypedExpr::new(SqlType::Boolean, move |scope| {
+        Ok(Datum::Boolean(to_boolean((left.eval)(scope))? && to_boolean((right.eval)(scope))?))
     })
 }
 
-fn null_on_error(inner: Typed) -> Typed {
+fn null_on_error(inner: TypedExpr) -> TypedExpr {
     let kind = inner.kind.clone();
-    Typed::new(kind, move |scope| {
-        Ok((inner.eval)(scope).unwrap_or_else(|problem| {
-            scope.problems.inspect(|report| report(&problem));
+    TypedExpr::new(kind, move |scope| {
+        Ok((inner.eval)(scope).unwrap_or_else(|error| {
+            scope.on_error.inspect(|report| report(&error));
             Datum::Null
         }))
     })

@@ -12,11 +12,11 @@ use crate::types::SqlType;
 
 impl Compiler<'_> {
     /// Evaluates an expression for insertion into a column.
-    pub fn inserted(&mut self, item: &Expr, column: &str, kind: &SqlType) -> Result<Datum> {
-        if let Some(value) = self.fitted(item, kind)? {
+    pub fn evaluate_for_insert(&mut self, item: &Expr, column: &str, kind: &SqlType) -> Result<Datum> {
+        if let Some(value) = self.evaluate_as(item, kind)? {
             return Ok(value);
         }
-        let value = self.constant(item)?;
+        let value = self.evaluate_constant(item)?;
         let hint = match (&value, kind) {
             (Datum::String(_), SqlType::Timestamp) => {
                 ". Timestamp format must be yyyy-mm-ddThh:mm:ss[.S]"
@@ -25,27 +25,27 @@ impl Compiler<'_> {
             (Datum::String(_), SqlType::Date) => ". Date format must be yyyy-mm-dd",
             _ => "",
         };
-        refuse!("Expected type {kind} for field `{column}` but got {}({value}){hint}", value.base())
+        refuse!("Expected type {kind} for field `{column}` but got {}({value}){hint}", value.base_type_name())
     }
 
-    fn constant(&mut self, item: &Expr) -> Result<Datum> {
-        self.any(item)?.value(&[]).map_err(Error::new)
+    fn evaluate_constant(&mut self, item: &Expr) -> Result<Datum> {
+        self.compile_expression(item)?.evaluate(&[]).map_err(Error::new)
     }
 
     /// Evaluates an item as type `kind`, or returns `None` if it does not fit. Nested elements are
     /// converted individually, because the literals need not have a common type that matches the
     /// column.
-    fn fitted(&mut self, item: &Expr, kind: &SqlType) -> Result<Option<Datum>> {
+    fn evaluate_as(&mut self, item: &Expr, kind: &SqlType) -> Result<Option<Datum>> {
         Ok(match (item, kind) {
             (Expr::Array(items), SqlType::Array(element)) => {
-                let items = items.iter().map(|item| self.fitted(item, element));
+                let items = items.iter().map(|item| self.evaluate_as(item, element));
                 items.collect::<Result<Option<Vec<_>>>>()?.map(Datum::array)
             }
             (Expr::Map(entries), SqlType::Map(key_kind, value_kind)) => {
                 let mut fitted = std::collections::BTreeMap::new();
                 for (key, value) in entries {
-                    let key = self.fitted(key, key_kind)?;
-                    let value = self.fitted(value, value_kind)?;
+                    let key = self.evaluate_as(key, key_kind)?;
+                    let value = self.evaluate_as(value, value_kind)?;
                     let Some((key, value)) = key.zip(value) else { return Ok(None) };
                     fitted.insert(key, value);
                 }
@@ -56,7 +56,7 @@ impl Compiler<'_> {
                 for (name, kind) in fields {
                     let found = items.iter().find(|(item, _)| item == name);
                     let value = match found {
-                        Some((_, item)) => self.fitted(item, kind)?,
+                        Some((_, item)) => self.evaluate_as(item, kind)?,
                         None => Some(Datum::Null),
                     };
                     let Some(value) = value else { return Ok(None) };
@@ -64,22 +64,22 @@ impl Compiler<'_> {
                 }
                 Some(Datum::Struct(fitted.into()))
             }
-            _ => widened(self.constant(item)?, kind),
+            _ => widen(self.evaluate_constant(item)?, kind),
         })
     }
 }
 
 /// Converts a value to `kind` if that does not truncate it.
-fn widened(value: Datum, kind: &SqlType) -> Option<Datum> {
+fn widen(value: Datum, kind: &SqlType) -> Option<Datum> {
     match (kind, &value) {
         (_, Datum::Null) => Some(value),
         (SqlType::Array(element), Datum::Array(items)) => {
-            let items = items.iter().map(|item| widened(item.clone(), element));
+            let items = items.iter().map(|item| widen(item.clone(), element));
             items.collect::<Option<Vec<_>>>().map(Datum::array)
         }
         (SqlType::Map(key_kind, value_kind), Datum::Map(entries)) => {
             let entry = |(key, value): (&Datum, &Datum)| {
-                widened(key.clone(), key_kind).zip(widened(value.clone(), value_kind))
+                widen(key.clone(), key_kind).zip(widen(value.clone(), value_kind))
             };
             let entries = entries.iter().map(entry).collect::<Option<_>>()?;
             Some(Datum::Map(Arc::new(entries)))
@@ -88,7 +88,7 @@ fn widened(value: Datum, kind: &SqlType) -> Option<Datum> {
             let field = |(name, kind): &(String, SqlType)| {
                 let found = items.iter().find(|(item, _)| **item == **name);
                 let value = found.map_or(Datum::Null, |(_, value)| value.clone());
-                Some((Arc::from(&name[..]), widened(value, kind)?))
+                Some((Arc::from(&name[..]), widen(value, kind)?))
             };
             Some(Datum::Struct(fields.iter().map(field).collect::<Option<_>>()?))
         }
@@ -110,7 +110,7 @@ fn widened(value: Datum, kind: &SqlType) -> Option<Datum> {
                 }
                 _ => false,
             };
-            let fits = is_wider || value.base() == kind.base();
+            let fits = is_wider || value.base_type_name() == kind.base_type_name();
             fits.then(|| convert(&value, kind).ok()).flatten()
         }
     }

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use super::{Compiler, Eval, Scope, Typed};
+use super::{Compiler, Eval, Scope, TypedExpr};
 use crate::datum::Datum;
 use crate::error::{Result, refuse};
 use crate::functions::CallResult;
@@ -24,7 +24,7 @@ impl Compiler<'_> {
         function: &str,
         lambda: &Expr,
         kinds: &[Option<SqlType>],
-    ) -> Result<Typed> {
+    ) -> Result<TypedExpr> {
         let Expr::Lambda(names, body) = lambda else {
             refuse!(
                 "Function '{function}' does not accept parameters: expected a lambda, but was {lambda}"
@@ -39,31 +39,31 @@ impl Compiler<'_> {
         }
         let outer = self.variables.len();
         self.variables.extend(names.iter().cloned().zip(kinds.iter().cloned()));
-        let typed = self.any(body);
+        let typed = self.compile_expression(body);
         self.variables.truncate(outer);
         typed
     }
 
     /// Compiles a call to `FILTER`, `TRANSFORM` or `REDUCE`.
-    pub(super) fn higher_order(&mut self, name: &str, arguments: &[Expr]) -> Result<Typed> {
+    pub(super) fn higher_order(&mut self, name: &str, arguments: &[Expr]) -> Result<TypedExpr> {
         let function = name.to_lowercase();
         let Some(first) = arguments.first() else {
             refuse!("Function '{function}' does not accept parameters ().");
         };
-        let collection = self.any(first)?;
+        let collection = self.compile_expression(first)?;
         match (name, &collection.kind, arguments) {
-            ("FILTER", Some(SqlType::Array(element)), [_, test]) => {
-                let test = self.lambda(&function, test, &[Some((**element).clone())])?;
-                Ok(filter_array(collection, test))
+            ("FILTER", Some(SqlType::Array(element)), [_, condition]) => {
+                let condition = self.lambda(&function, condition, &[Some((**element).clone())])?;
+                Ok(filter_array(collection, condition))
             }
-            ("FILTER", Some(SqlType::Map(key, value)), [_, test]) => {
+            ("FILTER", Some(SqlType::Map(key, value)), [_, condition]) => {
                 let kinds = [Some((**key).clone()), Some((**value).clone())];
-                let test = self.lambda(&function, test, &kinds)?;
-                Ok(filter_map(collection, test))
+                let condition = self.lambda(&function, condition, &kinds)?;
+                Ok(filter_map(collection, condition))
             }
-            ("TRANSFORM", Some(SqlType::Array(element)), [_, change]) => {
-                let change = self.lambda(&function, change, &[Some((**element).clone())])?;
-                Ok(transform_array(collection, change))
+            ("TRANSFORM", Some(SqlType::Array(element)), [_, mapper]) => {
+                let mapper = self.lambda(&function, mapper, &[Some((**element).clone())])?;
+                Ok(transform_array(collection, mapper))
             }
             ("TRANSFORM", Some(SqlType::Map(key, value)), [_, new_key, new_value]) => {
                 let kinds = [Some((**key).clone()), Some((**value).clone())];
@@ -72,13 +72,13 @@ impl Compiler<'_> {
                 Ok(transform_map(collection, new_key, new_value))
             }
             ("REDUCE", Some(SqlType::Array(element)), [_, start, step]) => {
-                let start = self.any(start)?;
+                let start = self.compile_expression(start)?;
                 let step =
                     self.lambda(&function, step, &[start.kind.clone(), Some((**element).clone())])?;
                 Ok(reduce(collection, start, step))
             }
             ("REDUCE", Some(SqlType::Map(key, value)), [_, start, step]) => {
-                let start = self.any(start)?;
+                let start = self.compile_expression(start)?;
                 let kinds = [start.kind.clone(), Some((**key).clone()), Some((**value).clone())];
                 let step = self.lambda(&function, step, &kinds)?;
                 Ok(reduce(collection, start, step))
@@ -92,13 +92,13 @@ impl Compiler<'_> {
     }
 }
 
-fn filter_array(collection: Typed, test: Typed) -> Typed {
+fn filter_array(collection: TypedExpr, condition: TypedExpr) -> TypedExpr {
     let kind = collection.kind.clone();
-    Typed::new(kind, move |scope| {
+    TypedExpr::new(kind, move |scope| {
         let Datum::Array(elements) = (collection.eval)(scope)? else { return Ok(Datum::Null) };
         let mut kept = Vec::new();
         for element in elements.iter() {
-            if apply(&test.eval, scope, &[element])? == Datum::Boolean(true) {
+            if apply(&condition.eval, scope, &[element])? == Datum::Boolean(true) {
                 kept.push(element.clone());
             }
         }
@@ -106,13 +106,13 @@ fn filter_array(collection: Typed, test: Typed) -> Typed {
     })
 }
 
-fn filter_map(collection: Typed, test: Typed) -> Typed {
+fn filter_map(collection: TypedExpr, condition: TypedExpr) -> TypedExpr {
     let kind = collection.kind.clone();
-    Typed::new(kind, move |scope| {
+    TypedExpr::new(kind, move |scope| {
         let Datum::Map(entries) = (collection.eval)(scope)? else { return Ok(Datum::Null) };
         let mut kept = Vec::new();
         for (key, value) in entries.iter() {
-            if apply(&test.eval, scope, &[key, value])? == Datum::Boolean(true) {
+            if apply(&condition.eval, scope, &[key, value])? == Datum::Boolean(true) {
                 kept.push((key.clone(), value.clone()));
             }
         }
@@ -120,39 +120,39 @@ fn filter_map(collection: Typed, test: Typed) -> Typed {
     })
 }
 
-fn transform_array(collection: Typed, change: Typed) -> Typed {
-    let kind = change.kind.clone().map(SqlType::array);
-    Typed::new(kind, move |scope| {
+fn transform_array(collection: TypedExpr, mapper: TypedExpr) -> TypedExpr {
+    let kind = mapper.kind.clone().map(SqlType::array);
+    TypedExpr::new(kind, move |scope| {
         let Datum::Array(elements) = (collection.eval)(scope)? else { return Ok(Datum::Null) };
-        let changed = elements.iter().map(|element| apply(&change.eval, scope, &[element]));
-        Ok(Datum::Array(changed.collect::<std::result::Result<Arc<[Datum]>, _>>()?))
+        let mapped = elements.iter().map(|element| apply(&mapper.eval, scope, &[element]));
+        Ok(Datum::Array(mapped.collect::<std::result::Result<Arc<[Datum]>, _>>()?))
     })
 }
 
-fn transform_map(collection: Typed, new_key: Typed, new_value: Typed) -> Typed {
+fn transform_map(collection: TypedExpr, new_key: TypedExpr, new_value: TypedExpr) -> TypedExpr {
     let kind = new_key
         .kind
         .clone()
         .zip(new_value.kind.clone())
         .map(|(key, value)| SqlType::map(key, value));
-    Typed::new(kind, move |scope| {
+    TypedExpr::new(kind, move |scope| {
         let Datum::Map(entries) = (collection.eval)(scope)? else { return Ok(Datum::Null) };
-        let mut changed = Vec::new();
+        let mut mapped = Vec::new();
         for (key, value) in entries.iter() {
             let new = apply(&new_key.eval, scope, &[key, value])?;
-            changed.push((new, apply(&new_value.eval, scope, &[key, value])?));
+            mapped.push((new, apply(&new_value.eval, scope, &[key, value])?));
         }
-        let changed = Datum::map(changed);
-        if matches!(&changed, Datum::Map(distinct) if distinct.len() < entries.len()) {
+        let mapped = Datum::map(mapped);
+        if matches!(&mapped, Datum::Map(distinct) if distinct.len() < entries.len()) {
             return Err("TRANSFORM produced a duplicate key".to_owned());
         }
-        Ok(changed)
+        Ok(mapped)
     })
 }
 
-fn reduce(collection: Typed, start: Typed, step: Typed) -> Typed {
+fn reduce(collection: TypedExpr, start: TypedExpr, step: TypedExpr) -> TypedExpr {
     let kind = start.kind.clone();
-    Typed::new(kind, move |scope| {
+    TypedExpr::new(kind, move |scope| {
         let mut state = (start.eval)(scope)?;
         if state.is_null() {
             return Ok(state);

@@ -3,90 +3,90 @@
 /// A pattern that is parsed once and matched against many strings.
 pub(super) struct Pattern {
     /// The pieces between `%` wildcards. A pattern without `%` has a single piece.
-    pieces: Vec<Piece>,
+    segments: Vec<Segment>,
 }
 
 /// A part of a pattern that contains no `%` wildcard.
-enum Piece {
-    Exactly(String),
+enum Segment {
+    Literal(String),
     /// Characters to match, where `None` matches any character.
     Characters(Vec<Option<char>>),
 }
 
-impl Piece {
+impl Segment {
     fn new(characters: Vec<Option<char>>) -> Self {
         match characters.iter().copied().collect() {
-            Some(text) => Self::Exactly(text),
+            Some(text) => Self::Literal(text),
             None => Self::Characters(characters),
         }
     }
 
     /// Returns the rest of `text` if it starts with this piece.
-    fn after<'t>(&self, text: &'t str) -> Option<&'t str> {
+    fn strip_prefix<'t>(&self, text: &'t str) -> Option<&'t str> {
         match self {
-            Self::Exactly(piece) => text.strip_prefix(&piece[..]),
-            Self::Characters(wanted) => {
+            Self::Literal(segment) => text.strip_prefix(&segment[..]),
+            Self::Characters(expected) => {
                 let mut rest = text.chars();
-                let fits = |wanted: &Option<char>| is_like(rest.next(), *wanted);
-                wanted.iter().all(fits).then_some(rest.as_str())
+                let fits = |expected: &Option<char>| matches_character(rest.next(), *expected);
+                expected.iter().all(fits).then_some(rest.as_str())
             }
         }
     }
 
-    fn ends(&self, text: &str) -> bool {
+    fn is_suffix_of(&self, text: &str) -> bool {
         match self {
-            Self::Exactly(piece) => text.ends_with(&piece[..]),
-            Self::Characters(wanted) => {
+            Self::Literal(segment) => text.ends_with(&segment[..]),
+            Self::Characters(expected) => {
                 let mut rest = text.chars().rev();
-                wanted.iter().rev().all(|wanted| is_like(rest.next(), *wanted))
+                expected.iter().rev().all(|expected| matches_character(rest.next(), *expected))
             }
         }
     }
 
     /// Returns the rest of `text` after the first match of this piece.
-    fn first_after<'t>(&self, text: &'t str) -> Option<&'t str> {
+    fn skip_first_match<'t>(&self, text: &'t str) -> Option<&'t str> {
         match self {
-            Self::Exactly(piece) => text.find(&piece[..]).map(|at| &text[at + piece.len()..]),
-            Self::Characters(_) => text.char_indices().find_map(|(at, _)| self.after(&text[at..])),
+            Self::Literal(segment) => text.find(&segment[..]).map(|at| &text[at + segment.len()..]),
+            Self::Characters(_) => text.char_indices().find_map(|(at, _)| self.strip_prefix(&text[at..])),
         }
     }
 }
 
-fn is_like(found: Option<char>, wanted: Option<char>) -> bool {
-    found.is_some() && (wanted.is_none() || wanted == found)
+fn matches_character(found: Option<char>, expected: Option<char>) -> bool {
+    found.is_some() && (expected.is_none() || expected == found)
 }
 
 impl Pattern {
     /// Parses a pattern. A character that follows `escape` is matched literally.
     pub fn new(pattern: &str, escape: Option<char>) -> Self {
-        let mut pieces = Vec::new();
-        let mut piece = Vec::new();
+        let mut segments = Vec::new();
+        let mut segment = Vec::new();
         let mut characters = pattern.chars();
         while let Some(character) = characters.next() {
             match character {
                 _ if Some(character) == escape => {
-                    piece.push(Some(characters.next().unwrap_or(character)));
+                    segment.push(Some(characters.next().unwrap_or(character)));
                 }
-                '%' => pieces.push(Piece::new(std::mem::take(&mut piece))),
-                '_' => piece.push(None),
-                _ => piece.push(Some(character)),
+                '%' => segments.push(Segment::new(std::mem::take(&mut segment))),
+                '_' => segment.push(None),
+                _ => segment.push(Some(character)),
             }
         }
-        pieces.push(Piece::new(piece));
-        Self { pieces }
+        segments.push(Segment::new(segment));
+        Self { segments }
     }
 
     pub fn matches(&self, text: &str) -> bool {
-        let Some((first, others)) = self.pieces.split_first() else { return text.is_empty() };
-        let Some(mut rest) = first.after(text) else { return false };
+        let Some((first, others)) = self.segments.split_first() else { return text.is_empty() };
+        let Some(mut rest) = first.strip_prefix(text) else { return false };
         let Some((last, between)) = others.split_last() else { return rest.is_empty() };
-        for piece in between {
-            match piece.first_after(rest) {
+        for segment in between {
+            match segment.skip_first_match(rest) {
                 Some(remainder) => rest = remainder,
                 None => return false,
             }
         }
-        last.ends(rest)
+        last.is_suffix_of(rest)
     }
 }
 

@@ -22,15 +22,15 @@ use std::sync::Arc;
 
 use crate::datum::Datum;
 use crate::error::Result;
-use crate::functions::{CallResult, Functions};
+use crate::functions::{CallResult, FunctionRegistry};
 use crate::parser::syntax::Expr;
-use crate::problems::RecordPlace;
+use crate::problems::RecordLocation;
 use crate::row::RowRef;
-use crate::stack::with_room;
+use crate::stack::ensure_stack;
 use crate::types::SqlType;
 
 /// An optional callback that locates the source record of a row.
-pub type RecordLocator<'a> = Option<&'a dyn Fn() -> Option<RecordPlace>>;
+pub type RecordLocator<'a> = Option<&'a dyn Fn() -> Option<RecordLocation>>;
 
 /// The evaluation context: a row and the variables of the enclosing lambdas.
 #[derive(Clone, Copy)]
@@ -41,9 +41,9 @@ pub struct Scope<'a> {
     pub variables: &'a [Datum],
     /// Locates the row's source record. If `None`, only the row's own columns can identify the
     /// record.
-    pub place: RecordLocator<'a>,
+    pub locator: RecordLocator<'a>,
     /// Callback for a subexpression that failed and evaluated to null.
-    pub problems: Option<&'a dyn Fn(&str)>,
+    pub on_error: Option<&'a dyn Fn(&str)>,
 }
 
 /// An expression as a function of a row.
@@ -51,29 +51,29 @@ pub type Eval = Arc<dyn Fn(Scope<'_>) -> CallResult + Send + Sync>;
 
 /// A compiled expression and its type, which is `None` for an untyped null.
 #[derive(Clone)]
-pub struct Typed {
+pub struct TypedExpr {
     pub kind: Option<SqlType>,
     pub eval: Eval,
     /// Indexes of the columns that the expression reads.
-    pub reads: Arc<[usize]>,
+    pub used_columns: Arc<[usize]>,
     column: Option<usize>,
 }
 
 /// Value of a column that is missing from the row.
 static NULL: Datum = Datum::Null;
 
-impl Typed {
+impl TypedExpr {
     fn new(
         kind: impl Into<Option<SqlType>>,
         eval: impl Fn(Scope<'_>) -> CallResult + Send + Sync + 'static,
     ) -> Self {
-        Self { kind: kind.into(), eval: Arc::new(eval), reads: Arc::default(), column: None }
+        Self { kind: kind.into(), eval: Arc::new(eval), used_columns: Arc::default(), column: None }
     }
 
     /// Creates an expression that reads a column.
-    fn column(kind: SqlType, place: usize) -> Self {
-        let read = move |scope: Scope<'_>| Ok(scope.row.get(place).cloned().unwrap_or_default());
-        Self { column: Some(place), ..Self::new(kind, read) }
+    fn column(kind: SqlType, index: usize) -> Self {
+        let read = move |scope: Scope<'_>| Ok(scope.row.get(index).cloned().unwrap_or_default());
+        Self { column: Some(index), ..Self::new(kind, read) }
     }
 
     /// Returns a copy of the expression with a different evaluation function.
@@ -81,7 +81,7 @@ impl Typed {
         &self,
         eval: impl Fn(Scope<'_>) -> CallResult + Send + Sync + 'static,
     ) -> Self {
-        Self { reads: self.reads.clone(), ..Self::new(self.kind.clone(), eval) }
+        Self { used_columns: self.used_columns.clone(), ..Self::new(self.kind.clone(), eval) }
     }
 
     /// Returns the column index if the expression is a plain column reference, which cannot fail.
@@ -91,38 +91,38 @@ impl Typed {
 
     /// Wraps the expression in a conversion to another type.
     #[must_use]
-    pub fn converted(self, kind: SqlType) -> Self {
-        let reads = self.reads.clone();
-        Self { reads, ..operators::converted(self, kind) }
+    pub fn cast_to(self, kind: SqlType) -> Self {
+        let used_columns = self.used_columns.clone();
+        Self { used_columns, ..operators::cast_to(self, kind) }
     }
 
-    /// Evaluates the expression and passes the value to `work`. A column's value is borrowed
+    /// Evaluates the expression and passes the value to `operation`. A column's value is borrowed
     /// instead of copied.
-    fn with<T>(
+    fn with_value<T>(
         &self,
         scope: Scope<'_>,
-        work: impl FnOnce(&Datum) -> T,
+        operation: impl FnOnce(&Datum) -> T,
     ) -> std::result::Result<T, String> {
         match self.column {
-            Some(place) => Ok(work(scope.row.get(place).unwrap_or(&NULL))),
-            None => (self.eval)(scope).map(|value| work(&value)),
+            Some(index) => Ok(operation(scope.row.get(index).unwrap_or(&NULL))),
+            None => (self.eval)(scope).map(|value| operation(&value)),
         }
     }
 
     /// Wraps a deeply nested expression so that its evaluation grows the stack if necessary.
-    fn with_room(self) -> Self {
+    fn with_stack_growth(self) -> Self {
         let eval = self.eval.clone();
-        self.with_eval(move |scope| with_room(|| eval(scope)))
+        self.with_eval(move |scope| ensure_stack(|| eval(scope)))
     }
 
     /// Evaluates the expression for a row.
-    pub fn value(&self, row: &[Datum]) -> CallResult {
-        self.value_in(row.into(), None)
+    pub fn evaluate(&self, row: &[Datum]) -> CallResult {
+        self.evaluate_in(row.into(), None)
     }
 
     /// Evaluates the expression for a row that may be split across two slices.
-    pub(crate) fn value_in(&self, row: RowRef<'_>, place: RecordLocator<'_>) -> CallResult {
-        (self.eval)(Scope { row, variables: &[], place, problems: None })
+    pub(crate) fn evaluate_in(&self, row: RowRef<'_>, locator: RecordLocator<'_>) -> CallResult {
+        (self.eval)(Scope { row, variables: &[], locator, on_error: None })
     }
 }
 
@@ -130,7 +130,7 @@ impl Typed {
 pub type Settings = BTreeMap<String, String>;
 
 /// Returns true unless the setting is `false`.
-pub fn is_on(settings: &Settings, key: &str) -> bool {
+pub fn is_enabled(settings: &Settings, key: &str) -> bool {
     settings.get(key).is_none_or(|value| !value.eq_ignore_ascii_case("false"))
 }
 
@@ -139,7 +139,7 @@ pub struct Compiler<'c> {
     /// Names and types of the columns.
     pub columns: &'c [(String, SqlType)],
     /// Functions that may be called.
-    pub functions: &'c Functions,
+    pub functions: &'c FunctionRegistry,
     /// Session settings.
     pub settings: &'c Settings,
     /// Variables of the enclosing lambdas.
@@ -152,31 +152,31 @@ impl<'c> Compiler<'c> {
     /// Creates a compiler for expressions over `columns`.
     pub fn new(
         columns: &'c [(String, SqlType)],
-        functions: &'c Functions,
+        functions: &'c FunctionRegistry,
         settings: &'c Settings,
     ) -> Self {
         Self { columns, functions, settings, variables: Vec::new(), depth: 0 }
     }
 
     /// Type-checks and compiles an expression.
-    pub fn compile(&mut self, expression: &Expr) -> Result<Typed> {
-        let typed = self.any(expression)?;
-        Ok(Typed { reads: self.reads(expression), ..typed })
+    pub fn compile(&mut self, expression: &Expr) -> Result<TypedExpr> {
+        let typed = self.compile_expression(expression)?;
+        Ok(TypedExpr { used_columns: self.used_columns(expression), ..typed })
     }
 
     /// Compiles an expression and coerces it to `kind`.
-    pub fn compile_as(&mut self, expression: &Expr, kind: &SqlType) -> Result<Typed> {
-        let typed = self.coerced(expression, kind)?;
-        Ok(Typed { reads: self.reads(expression), ..typed })
+    pub fn compile_as(&mut self, expression: &Expr, kind: &SqlType) -> Result<TypedExpr> {
+        let typed = self.coerce(expression, kind)?;
+        Ok(TypedExpr { used_columns: self.used_columns(expression), ..typed })
     }
 
-    fn reads(&self, expression: &Expr) -> Arc<[usize]> {
-        let mut places = BTreeSet::new();
+    fn used_columns(&self, expression: &Expr) -> Arc<[usize]> {
+        let mut indexes = BTreeSet::new();
         expression.visit(&mut |part| {
             if let Expr::Column(_, name, _) = part {
-                places.extend(self.columns.iter().position(|(column, _)| column == name));
+                indexes.extend(self.columns.iter().position(|(column, _)| column == name));
             }
         });
-        places.into_iter().collect()
+        indexes.into_iter().collect()
     }
 }

@@ -4,8 +4,8 @@ use std::cmp::Ordering;
 
 use ottla_java::decimal::{Decimal, Rounding};
 
-use super::cast::fit;
-use super::{Scope, Typed};
+use super::cast::fit_decimal;
+use super::{Scope, TypedExpr};
 use crate::datum::Datum;
 use crate::error::{Result, refuse};
 use crate::functions::CallResult;
@@ -13,8 +13,8 @@ use crate::functions::signature::widens;
 use crate::parser::syntax::{Arithmetic, Comparison, Expr};
 use crate::types::SqlType;
 
-fn shown(kind: Option<&SqlType>) -> &'static str {
-    kind.map_or("NULL", SqlType::base)
+fn type_name(kind: Option<&SqlType>) -> &'static str {
+    kind.map_or("NULL", SqlType::base_type_name)
 }
 
 fn name_or_null(kind: &Option<SqlType>) -> String {
@@ -23,22 +23,22 @@ fn name_or_null(kind: &Option<SqlType>) -> String {
 
 /// Returns the result type of an arithmetic operation, or `None` if the operand types are not
 /// supported.
-fn arithmetic_type(operator: Arithmetic, one: &SqlType, two: &SqlType) -> Option<SqlType> {
-    if operator == Arithmetic::Add && *one == SqlType::String && *two == SqlType::String {
+fn arithmetic_type(operator: Arithmetic, left: &SqlType, right: &SqlType) -> Option<SqlType> {
+    if operator == Arithmetic::Add && *left == SqlType::String && *right == SqlType::String {
         return Some(SqlType::String);
     }
-    if !one.is_number() || !two.is_number() {
+    if !left.is_numeric() || !right.is_numeric() {
         return None;
     }
-    if *one == SqlType::Double || *two == SqlType::Double {
+    if *left == SqlType::Double || *right == SqlType::Double {
         return Some(SqlType::Double);
     }
-    if !matches!(one, SqlType::Decimal(..)) && !matches!(two, SqlType::Decimal(..)) {
-        let is_wide = *one == SqlType::Bigint || *two == SqlType::Bigint;
+    if !matches!(left, SqlType::Decimal(..)) && !matches!(right, SqlType::Decimal(..)) {
+        let is_wide = *left == SqlType::Bigint || *right == SqlType::Bigint;
         return Some(if is_wide { SqlType::Bigint } else { SqlType::Integer });
     }
-    let (p1, s1) = one.digits()?;
-    let (p2, s2) = two.digits()?;
+    let (p1, s1) = left.precision_and_scale()?;
+    let (p2, s2) = right.precision_and_scale()?;
     let scale = s1.max(s2);
     let (precision, scale) = match operator {
         Arithmetic::Add | Arithmetic::Subtract => (scale + (p1 - s1).max(p2 - s2) + 1, scale),
@@ -56,36 +56,36 @@ fn arithmetic_type(operator: Arithmetic, one: &SqlType, two: &SqlType) -> Option
 pub(super) fn arithmetic(
     expression: &Expr,
     operator: Arithmetic,
-    one: Typed,
-    two: Typed,
-) -> Result<Typed> {
-    let (Some(a), Some(b)) = (&one.kind, &two.kind) else {
+    left: TypedExpr,
+    right: TypedExpr,
+) -> Result<TypedExpr> {
+    let (Some(a), Some(b)) = (&left.kind, &right.kind) else {
         refuse!(
             "Error processing expression: {expression}. Arithmetic on types {} and {} are not supported.",
-            name_or_null(&one.kind),
-            name_or_null(&two.kind)
+            name_or_null(&left.kind),
+            name_or_null(&right.kind)
         );
     };
     let kind = arithmetic_type(operator, a, b);
     let Some(kind) = kind else {
         refuse!(
             "Error processing expression: {expression}. Unsupported arithmetic types. {} {}",
-            shown(one.kind.as_ref()),
-            shown(two.kind.as_ref())
+            type_name(left.kind.as_ref()),
+            type_name(right.kind.as_ref())
         );
     };
     let result = kind.clone();
     let eval = move |scope: Scope<'_>| {
-        let of = |a: &Datum, b: &Datum| {
+        let apply = |a: &Datum, b: &Datum| {
             if a.is_null() || b.is_null() {
                 Err("an operand is null".to_owned())
             } else {
                 calculate(operator, a, b, &result)
             }
         };
-        one.with(scope, |a| two.with(scope, |b| of(a, b))?)?
+        left.with_value(scope, |a| right.with_value(scope, |b| apply(a, b))?)?
     };
-    Ok(Typed::new(kind, eval))
+    Ok(TypedExpr::new(kind, eval))
 }
 
 fn calculate(operator: Arithmetic, a: &Datum, b: &Datum, kind: &SqlType) -> CallResult {
@@ -93,7 +93,7 @@ fn calculate(operator: Arithmetic, a: &Datum, b: &Datum, kind: &SqlType) -> Call
     match kind {
         SqlType::String => {
             let texts = [a, b].map(|operand| operand.as_str().unwrap_or_default());
-            Ok(Datum::text(texts.concat()))
+            Ok(Datum::string(texts.concat()))
         }
         SqlType::Double => {
             let a = a.as_f64().unwrap_or(f64::NAN);
@@ -110,7 +110,7 @@ fn calculate(operator: Arithmetic, a: &Datum, b: &Datum, kind: &SqlType) -> Call
             let (Some(a), Some(b)) = (a.as_decimal(), b.as_decimal()) else {
                 return Err("an operand is not a number".to_owned());
             };
-            decimal(operator, &a, &b, *precision, *scale)
+            calculate_decimal(operator, &a, &b, *precision, *scale)
         }
         _ => {
             let a = a.as_i64().unwrap_or_default();
@@ -134,7 +134,7 @@ fn calculate(operator: Arithmetic, a: &Datum, b: &Datum, kind: &SqlType) -> Call
     }
 }
 
-fn decimal(
+fn calculate_decimal(
     operator: Arithmetic,
     a: &Decimal,
     b: &Decimal,
@@ -150,23 +150,23 @@ fn decimal(
         Arithmetic::Divide => a.divided_by(b, digits).ok_or_else(by_zero)?,
         Arithmetic::Modulo => a.remainder(b).ok_or_else(by_zero)?,
     };
-    fit(&result.with_scale(digits, Rounding::HalfUp), precision, scale)
+    fit_decimal(&result.with_scale(digits, Rounding::HalfUp), precision, scale)
 }
 
 /// Returns true if the operator can compare values of the two types.
-fn is_comparable(operator: Comparison, one: &SqlType, two: &SqlType) -> bool {
+fn is_comparable(operator: Comparison, left: &SqlType, right: &SqlType) -> bool {
     let is_equality = matches!(
         operator,
         Comparison::Equal | Comparison::NotEqual | Comparison::Distinct | Comparison::NotDistinct
     );
-    match (one, two) {
+    match (left, right) {
         (SqlType::Boolean, SqlType::Boolean) => is_equality,
         (SqlType::Array(_), SqlType::Array(_))
         | (SqlType::Map(..), SqlType::Map(..))
-        | (SqlType::Struct(_), SqlType::Struct(_)) => is_equality && one == two,
+        | (SqlType::Struct(_), SqlType::Struct(_)) => is_equality && left == right,
         (SqlType::Date, SqlType::Timestamp) | (SqlType::Timestamp, SqlType::Date) => true,
-        (SqlType::String, other) | (other, SqlType::String) if other.is_time() => true,
-        _ => one == two || one.is_number() && two.is_number(),
+        (SqlType::String, other) | (other, SqlType::String) if other.is_temporal() => true,
+        _ => left == right || left.is_numeric() && right.is_numeric(),
     }
 }
 
@@ -174,11 +174,11 @@ fn is_comparable(operator: Comparison, one: &SqlType, two: &SqlType) -> bool {
 pub(super) fn compare(
     operator: Comparison,
     left: &Expr,
-    one: Typed,
+    first: TypedExpr,
     right: &Expr,
-    two: Typed,
-) -> Result<Typed> {
-    match (&one.kind, &two.kind) {
+    second: TypedExpr,
+) -> Result<TypedExpr> {
+    match (&first.kind, &second.kind) {
         (Some(a), Some(b)) if !is_comparable(operator, a, b) => {
             refuse!("Cannot compare {left} ({a}) to {right} ({b}) with {}.", operator.name());
         }
@@ -186,62 +186,62 @@ pub(super) fn compare(
         _ if matches!(operator, Comparison::Distinct | Comparison::NotDistinct) => {}
         (a, b) => refuse!(
             "Comparison with NULL not supported: {} {operator} {}\nUse 'IS NULL' or 'IS NOT NULL' instead.",
-            shown(a.as_ref()),
-            shown(b.as_ref())
+            type_name(a.as_ref()),
+            type_name(b.as_ref())
         ),
     }
-    let (one, two) = aligned(one, two);
+    let (first, second) = coerce_temporal(first, second);
     let eval = move |scope: Scope<'_>| {
-        one.with(scope, |a| two.with(scope, |b| Datum::Boolean(holds(operator, a, b))))?
+        first.with_value(scope, |a| second.with_value(scope, |b| Datum::Boolean(evaluate_comparison(operator, a, b))))?
     };
-    Ok(Typed::new(SqlType::Boolean, eval))
+    Ok(TypedExpr::new(SqlType::Boolean, eval))
 }
 
 /// Converts a string operand to the other operand's temporal type, and a date to a timestamp where
 /// necessary.
-fn aligned(one: Typed, two: Typed) -> (Typed, Typed) {
-    let (Some(a), Some(b)) = (&one.kind, &two.kind) else { return (one, two) };
+fn coerce_temporal(left: TypedExpr, right: TypedExpr) -> (TypedExpr, TypedExpr) {
+    let (Some(a), Some(b)) = (&left.kind, &right.kind) else { return (left, right) };
     let as_date =
         |kind: &SqlType| if *kind == SqlType::Date { SqlType::Timestamp } else { kind.clone() };
     if widens(a, b) && *a == SqlType::String || (a, b) == (&SqlType::Date, &SqlType::Timestamp) {
         let kind = as_date(b);
         let from = kind.clone();
         let to = b.clone();
-        let two = if from == to { two } else { converted(two, from.clone()) };
-        return (converted(one, kind), two);
+        let right = if from == to { right } else { cast_to(right, from.clone()) };
+        return (cast_to(left, kind), right);
     }
     if widens(b, a) && *b == SqlType::String || (a, b) == (&SqlType::Timestamp, &SqlType::Date) {
-        let (two, one) = aligned(two, one);
-        return (one, two);
+        let (right, left) = coerce_temporal(right, left);
+        return (left, right);
     }
-    (one, two)
+    (left, right)
 }
 
 /// Wraps an expression in a conversion to `kind`.
-pub(super) fn converted(inner: Typed, kind: SqlType) -> Typed {
+pub(super) fn cast_to(inner: TypedExpr, kind: SqlType) -> TypedExpr {
     let to = kind.clone();
-    Typed::new(kind, move |scope| super::cast::convert(&(inner.eval)(scope)?, &to))
+    TypedExpr::new(kind, move |scope| super::cast::convert(&(inner.eval)(scope)?, &to))
 }
 
 /// Compares two values. Returns `None` if either is NaN.
-fn order(a: &Datum, b: &Datum) -> Option<Ordering> {
+fn compare_values(a: &Datum, b: &Datum) -> Option<Ordering> {
     match (a, b) {
         (Datum::Double(_), _) | (_, Datum::Double(_)) => a.as_f64()?.partial_cmp(&b.as_f64()?),
         _ => Some(a.cmp(b)),
     }
 }
 
-pub(super) fn holds(operator: Comparison, a: &Datum, b: &Datum) -> bool {
-    let are_equal = || order(a, b) == Some(Ordering::Equal);
+pub(super) fn evaluate_comparison(operator: Comparison, a: &Datum, b: &Datum) -> bool {
+    let are_equal = || compare_values(a, b) == Some(Ordering::Equal);
     match operator {
         Comparison::Distinct => a.is_null() != b.is_null() || !a.is_null() && !are_equal(),
         Comparison::NotDistinct => a.is_null() == b.is_null() && (a.is_null() || are_equal()),
         _ if a.is_null() || b.is_null() => false,
         Comparison::Equal => are_equal(),
         Comparison::NotEqual => !are_equal(),
-        Comparison::Less => order(a, b).is_some_and(Ordering::is_lt),
-        Comparison::LessOrEqual => order(a, b).is_some_and(Ordering::is_le),
-        Comparison::Greater => order(a, b).is_some_and(Ordering::is_gt),
-        Comparison::GreaterOrEqual => order(a, b).is_some_and(Ordering::is_ge),
+        Comparison::Less => compare_values(a, b).is_some_and(Ordering::is_lt),
+        Comparison::LessOrEqual => compare_values(a, b).is_some_and(Ordering::is_le),
+        Comparison::Greater => compare_values(a, b).is_some_and(Ordering::is_gt),
+        Comparison::GreaterOrEqual => compare_values(a, b).is_some_and(Ordering::is_ge),
     }
 }

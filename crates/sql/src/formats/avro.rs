@@ -12,8 +12,8 @@ use ottla_registry::framing::{Framed, SchemaId};
 use ottla_registry::schema::avro::AvroSchema;
 
 use super::Format;
-use super::codec::{Codec, Layout, framed, unframed};
-use super::registered::{content, row, writer};
+use super::codec::{Codec, Layout, add_framing, parse_framing};
+use super::registered::{row_to_datum, datum_to_row, writer_schema};
 use crate::datum::{Datum, Row};
 use crate::error::{Error, Result};
 use crate::json::{self, Json};
@@ -30,9 +30,9 @@ pub(super) fn parse(schema: &RegisteredSchema) -> std::result::Result<AvroSchema
 }
 
 /// Generates the Avro schema for the columns.
-pub fn text(layout: &Layout<'_>, record: &str) -> String {
+pub fn generate_schema(layout: &Layout<'_>, record: &str) -> String {
     match layout.columns {
-        [(_, kind)] if layout.is_bare => type_json(kind, record).to_string(),
+        [(_, kind)] if layout.is_unwrapped => type_json(kind, record).to_string(),
         columns => record_json(columns, record).to_string(),
     }
 }
@@ -124,10 +124,10 @@ struct ReaderSchema {
 /// Codec for the `AVRO` format.
 pub struct AvroCodec {
     columns: Vec<(String, SqlType)>,
-    is_bare: bool,
+    is_unwrapped: bool,
     writer: Option<(u32, AvroSchema)>,
     /// Why the writer schema cannot be used for writing, if it cannot.
-    refusal: Option<String>,
+    write_error: Option<String>,
     schemas: Arc<dyn Schemas>,
     readers: Mutex<HashMap<SchemaId, Arc<ReaderSchema>>>,
 }
@@ -135,16 +135,16 @@ pub struct AvroCodec {
 impl AvroCodec {
     /// Creates a codec for the given columns.
     pub fn new(layout: &Layout<'_>, format: &Format, schemas: &Arc<dyn Schemas>) -> Result<Self> {
-        let writer = writer(format, layout.subject, &**schemas)?;
-        let refusal = writer.as_ref().and_then(|schema| schema.refusals.writes.clone());
+        let writer = writer_schema(format, layout.subject, &**schemas)?;
+        let write_error = writer.as_ref().and_then(|schema| schema.restrictions.writes.clone());
         let writer = writer
             .map(|schema| Ok((schema.id, parse(&schema).map_err(Error::new)?)))
             .transpose()?;
         Ok(Self {
             columns: layout.columns.to_vec(),
-            is_bare: layout.is_bare && layout.columns.len() == 1,
+            is_unwrapped: layout.is_unwrapped && layout.columns.len() == 1,
             writer,
-            refusal,
+            write_error,
             schemas: schemas.clone(),
             readers: Mutex::default(),
         })
@@ -156,7 +156,7 @@ impl AvroCodec {
             return Ok(reader.clone());
         }
         let schema = parse(&find(&*self.schemas, id)?)?;
-        let resolution = unions::resolve(&schema, &self.columns, self.is_bare);
+        let resolution = unions::resolve(&schema, &self.columns, self.is_unwrapped);
         let reader = Arc::new(ReaderSchema { schema, resolution });
         readers.insert(id, reader.clone());
         Ok(reader)
@@ -166,10 +166,10 @@ impl AvroCodec {
 impl Codec for AvroCodec {
     fn write(&self, row: &[Datum]) -> std::result::Result<Bytes, String> {
         let (id, schema) = self.writer.as_ref().ok_or(NO_SCHEMA)?;
-        self.refusal.clone().map_or(Ok(()), Err)?;
+        self.write_error.clone().map_or(Ok(()), Err)?;
         let mut body = Vec::new();
-        encode(schema, schema.root(), &content(row, &self.columns, self.is_bare), &mut body)?;
-        Ok(framed(*id, &body))
+        encode(schema, schema.root(), &row_to_datum(row, &self.columns, self.is_unwrapped), &mut body)?;
+        Ok(add_framing(*id, &body))
     }
 
     fn read(&self, bytes: &Bytes) -> std::result::Result<Row, String> {
@@ -177,10 +177,10 @@ impl Codec for AvroCodec {
     }
 
     fn read_with_id(&self, id: Option<&[u8]>, bytes: &Bytes) -> std::result::Result<Row, String> {
-        let framed = unframed(id, bytes)?;
+        let framed = parse_framing(id, bytes)?;
         let reader = self.reader(framed.id)?;
         let value = decode(&reader.schema, reader.resolution.as_deref(), framed.data())?;
-        row(value, &self.columns, self.is_bare, &mut Budget::for_input(bytes.len()))
+        datum_to_row(value, &self.columns, self.is_unwrapped, &mut Budget::for_input(bytes.len()))
     }
 }
 

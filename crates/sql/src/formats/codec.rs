@@ -28,7 +28,7 @@ pub trait Codec: Send + Sync {
 
     /// Deserializes the value of a single-column row. Returns `None` if the caller must use
     /// [`read`](Self::read) instead.
-    fn read_only_column(&self, _bytes: &Bytes) -> Option<std::result::Result<Datum, String>> {
+    fn read_single_column(&self, _bytes: &Bytes) -> Option<std::result::Result<Datum, String>> {
         None
     }
 
@@ -66,7 +66,7 @@ pub struct Layout<'a> {
     /// Names and types in order.
     pub columns: &'a [(String, SqlType)],
     /// Whether a single column is serialized unwrapped.
-    pub is_bare: bool,
+    pub is_unwrapped: bool,
     /// Subject of the schema in the registry.
     pub subject: &'a str,
 }
@@ -74,12 +74,12 @@ pub struct Layout<'a> {
 /// Creates the codec for a key's or a value's columns.
 pub fn codec(format: &Format, layout: &Layout<'_>, schemas: &Arc<dyn Schemas>) -> Result<CodecRef> {
     let columns = layout.columns.to_vec();
-    let is_bare = layout.is_bare;
+    let is_unwrapped = layout.is_unwrapped;
     Ok(match format.kind {
-        FormatKind::None => Arc::new(plain::Nothing),
-        FormatKind::Kafka => Arc::new(plain::Kafka::new(columns)),
-        FormatKind::Delimited => Arc::new(delimited::Delimited::new(columns, format)?),
-        FormatKind::Json => Arc::new(json_text::JsonText::new(columns, is_bare)),
+        FormatKind::None => Arc::new(plain::NoneCodec),
+        FormatKind::Kafka => Arc::new(plain::KafkaCodec::new(columns)),
+        FormatKind::Delimited => Arc::new(delimited::DelimitedCodec::new(columns, format)?),
+        FormatKind::Json => Arc::new(json_text::JsonCodec::new(columns, is_unwrapped)),
         FormatKind::JsonSr => Arc::new(json_schema::JsonSchemaCodec::new(layout, format, schemas)?),
         FormatKind::Avro => Arc::new(avro::AvroCodec::new(layout, format, schemas)?),
         FormatKind::Protobuf | FormatKind::ProtobufNosr => {
@@ -89,13 +89,13 @@ pub fn codec(format: &Format, layout: &Layout<'_>, schemas: &Arc<dyn Schemas>) -
 }
 
 /// Adds Confluent's framing, which prefixes the body with a zero byte and the schema ID.
-pub fn framed(id: u32, body: &[u8]) -> Bytes {
+pub fn add_framing(id: u32, body: &[u8]) -> Bytes {
     [&[0][..], &id.to_be_bytes(), body].concat().into()
 }
 
 /// Extracts the body and its schema ID. The ID is either in a record header or in a prefix of the
 /// body.
-pub fn unframed<'a>(
+pub fn parse_framing<'a>(
     header: Option<&'a [u8]>,
     bytes: &'a [u8],
 ) -> std::result::Result<Framed<'a>, String> {

@@ -34,12 +34,12 @@ pub fn delimiter(format: &Format) -> Result<char> {
 }
 
 /// Codec for the `DELIMITED` format.
-pub struct Delimited {
+pub struct DelimitedCodec {
     columns: Vec<(String, SqlType)>,
     delimiter: char,
 }
 
-impl Delimited {
+impl DelimitedCodec {
     /// Creates a codec for the given columns.
     pub fn new(columns: Vec<(String, SqlType)>, format: &Format) -> Result<Self> {
         Ok(Self { columns, delimiter: delimiter(format)? })
@@ -54,10 +54,10 @@ impl Delimited {
     ) -> std::result::Result<Row, String> {
         let is_used = |index: usize| used.is_none_or(|used| used[index]);
         let has_columns = used.is_none_or(|used| used.contains(&true));
-        let room = if has_columns { self.columns.len() + ADDED_COLUMNS } else { 0 };
-        let mut row = Row::with_capacity(room);
+        let capacity = if has_columns { self.columns.len() + ADDED_COLUMNS } else { 0 };
+        let mut row = Row::with_capacity(capacity);
         let mut count = 0;
-        let mut wrong = None;
+        let mut invalid = None;
         for text in values {
             if let Some((name, kind)) = self.columns.get(count) {
                 // A string column accepts any value, so it needs no validation.
@@ -68,7 +68,7 @@ impl Delimited {
                     parse(text, kind)
                 };
                 if value.is_none() {
-                    wrong.get_or_insert_with(|| format!("Column {name} is not a valid {kind}"));
+                    invalid.get_or_insert_with(|| format!("Column {name} is not a valid {kind}"));
                 }
                 if has_columns {
                     row.push(value.filter(|_| is_used(count)).unwrap_or_default());
@@ -82,7 +82,7 @@ impl Delimited {
                 "Unexpected field count, csvFields:{count} schemaFields:{expected}"
             ));
         }
-        wrong.map_or(Ok(row), Err)
+        invalid.map_or(Ok(row), Err)
     }
 
     fn needs_quotes(&self, text: &str, is_first: bool) -> bool {
@@ -90,7 +90,7 @@ impl Delimited {
             return is_first;
         };
         let delimiter = u8::try_from(self.delimiter).ok().filter(u8::is_ascii);
-        has_quotes_or_ends(text.as_bytes(), delimiter)
+        has_quotes_or_line_breaks(text.as_bytes(), delimiter)
             || delimiter.is_none() && text.contains(self.delimiter)
             || first <= '#'
             || last <= ' '
@@ -99,18 +99,18 @@ impl Delimited {
 }
 
 /// Reads lines of CSV as Apache Commons CSV does in its default format.
-struct Lines<'t> {
+struct CsvReader<'t> {
     characters: Peekable<Chars<'t>>,
     delimiter: char,
 }
 
-impl Lines<'_> {
+impl CsvReader<'_> {
     /// Returns the fields of the first non-empty line. Also fails if a later line is malformed.
     fn first(text: &str, delimiter: char) -> std::result::Result<Vec<String>, String> {
-        let mut lines = Lines { characters: text.chars().peekable(), delimiter };
+        let mut lines = CsvReader { characters: text.chars().peekable(), delimiter };
         let mut first = None;
         loop {
-            while lines.characters.next_if(|next| is_end(*next)).is_some() {}
+            while lines.characters.next_if(|next| is_line_break(*next)).is_some() {}
             if lines.characters.peek().is_none() {
                 return first.ok_or_else(|| "No fields in record".to_owned());
             }
@@ -124,7 +124,7 @@ impl Lines<'_> {
         loop {
             let value = match self.characters.next_if_eq(&'"') {
                 Some(_) => self.quoted()?,
-                None => self.bare(),
+                None => self.unquoted(),
             };
             values.push(value);
             // The value is followed by a delimiter, a line break or the end of the input.
@@ -134,9 +134,9 @@ impl Lines<'_> {
         }
     }
 
-    fn bare(&mut self) -> String {
+    fn unquoted(&mut self) -> String {
         let delimiter = self.delimiter;
-        let next = || self.characters.next_if(|next| *next != delimiter && !is_end(*next));
+        let next = || self.characters.next_if(|next| *next != delimiter && !is_line_break(*next));
         std::iter::from_fn(next).collect()
     }
 
@@ -152,10 +152,10 @@ impl Lines<'_> {
             }
         }
         let delimiter = self.delimiter;
-        let is_skipped = |next: &char| *next != delimiter && !is_end(*next) && is_blank(*next);
+        let is_skipped = |next: &char| *next != delimiter && !is_line_break(*next) && is_blank(*next);
         while self.characters.next_if(is_skipped).is_some() {}
         match self.characters.peek() {
-            Some(next) if *next != delimiter && !is_end(*next) => {
+            Some(next) if *next != delimiter && !is_line_break(*next) => {
                 Err(format!("the quoted value \"{value}\" is followed by other text"))
             }
             _ => Ok(value),
@@ -163,7 +163,7 @@ impl Lines<'_> {
     }
 }
 
-fn is_end(character: char) -> bool {
+fn is_line_break(character: char) -> bool {
     matches!(character, '\r' | '\n')
 }
 
@@ -188,7 +188,7 @@ fn parse(text: &str, kind: &SqlType) -> Option<Datum> {
             let fitted = number.fit(*precision, *scale).filter(|fitted| *fitted == number)?;
             Datum::Decimal(fitted)
         }
-        SqlType::String => Datum::text(text),
+        SqlType::String => Datum::string(text),
         SqlType::Bytes => Datum::Bytes(STANDARD.decode(text).ok()?.into()),
         SqlType::Date => Datum::Date(text.parse().ok()?),
         SqlType::Time => Datum::Time(text.parse().ok()?),
@@ -197,7 +197,7 @@ fn parse(text: &str, kind: &SqlType) -> Option<Datum> {
     })
 }
 
-fn text_of(value: &Datum) -> String {
+fn format_value(value: &Datum) -> String {
     match value {
         Datum::Null => String::new(),
         Datum::Date(number) | Datum::Time(number) => number.to_string(),
@@ -206,24 +206,24 @@ fn text_of(value: &Datum) -> String {
     }
 }
 
-impl Delimited {
+impl DelimitedCodec {
     fn read_line(&self, bytes: &Bytes, used: Option<&[bool]>) -> std::result::Result<Row, String> {
         let line = match std::str::from_utf8(bytes) {
             Ok(line) => Cow::Borrowed(line),
             Err(_) => String::from_utf8_lossy(bytes),
         };
         // Most lines have no quotes.
-        if !line.is_empty() && !has_quotes_or_ends(line.as_bytes(), None) {
+        if !line.is_empty() && !has_quotes_or_line_breaks(line.as_bytes(), None) {
             return self.row(line.split(self.delimiter), used);
         }
-        let values = Lines::first(&line, self.delimiter)?;
+        let values = CsvReader::first(&line, self.delimiter)?;
         self.row(values.iter().map(String::as_str), used)
     }
 
     /// Returns true if the line consists of a single unquoted value.
     fn has_one_value(&self, line: &[u8]) -> bool {
         let delimiter = u8::try_from(self.delimiter).ok().filter(u8::is_ascii);
-        let is_plain = |delimiter| !has_quotes_or_ends(line, Some(delimiter));
+        let is_plain = |delimiter| !has_quotes_or_line_breaks(line, Some(delimiter));
         !line.is_empty() && delimiter.is_some_and(is_plain)
     }
 
@@ -240,15 +240,15 @@ impl Delimited {
 }
 
 /// Returns true if the line contains a quote, a line break or the byte `other`.
-fn has_quotes_or_ends(line: &[u8], other: Option<u8>) -> bool {
+fn has_quotes_or_line_breaks(line: &[u8], other: Option<u8>) -> bool {
     let other = other.unwrap_or(b'"');
     let is_found = |byte: &u8| matches!(byte, b'"' | b'\r' | b'\n') | (*byte == other);
     // Chunks of this size let the compiler vectorize the comparison.
-    let mut pieces = line.chunks(32);
-    pieces.any(|piece| piece.iter().fold(0, |found, byte| found | u8::from(is_found(byte))) > 0)
+    let mut chunks = line.chunks(32);
+    chunks.any(|chunk| chunk.iter().fold(0, |found, byte| found | u8::from(is_found(byte))) > 0)
 }
 
-impl Codec for Delimited {
+impl Codec for DelimitedCodec {
     fn write(&self, row: &[Datum]) -> std::result::Result<Bytes, String> {
         let mut line = BytesMut::new();
         self.write_into(row, &mut line)?;
@@ -263,16 +263,16 @@ impl Codec for Delimited {
             match value {
                 Datum::Null => {}
                 Datum::String(text) => self.write_text(text, number == 0, line),
-                Datum::Bigint(whole) if *whole >= 0 && !self.delimiter.is_ascii_digit() => {
-                    write!(line, "{whole}").map_err(|error| error.to_string())?;
+                Datum::Bigint(integer) if *integer >= 0 && !self.delimiter.is_ascii_digit() => {
+                    write!(line, "{integer}").map_err(|error| error.to_string())?;
                 }
-                other => self.write_text(&text_of(other), number == 0, line),
+                other => self.write_text(&format_value(other), number == 0, line),
             }
         }
         Ok(true)
     }
 
-    fn read_only_column(&self, bytes: &Bytes) -> Option<std::result::Result<Datum, String>> {
+    fn read_single_column(&self, bytes: &Bytes) -> Option<std::result::Result<Datum, String>> {
         let ([(_, kind)], Ok(line)) = (&self.columns[..], std::str::from_utf8(bytes)) else {
             return None;
         };
@@ -307,7 +307,7 @@ mod tests {
 
     use super::super::codec::Codec;
     use super::super::{Format, FormatKind};
-    use super::{Delimited, Lines};
+    use super::{DelimitedCodec, CsvReader};
     use crate::datum::Datum;
     use crate::types::SqlType;
 
@@ -315,13 +315,13 @@ mod tests {
     fn values_are_quoted_only_where_it_is_needed() {
         let columns = [SqlType::Integer, SqlType::String, SqlType::Integer];
         let columns = columns.into_iter().map(|kind| ("A".to_owned(), kind)).collect();
-        let codec = Delimited::new(columns, &Format::from(FormatKind::Delimited)).expect("a codec");
+        let codec = DelimitedCodec::new(columns, &Format::from(FormatKind::Delimited)).expect("a codec");
         for (row, line) in [
             (
-                vec![Datum::Integer(-10), Datum::text("a,\"b\""), Datum::Integer(-10)],
+                vec![Datum::Integer(-10), Datum::string("a,\"b\""), Datum::Integer(-10)],
                 r#""-10","a,""b""",-10"#,
             ),
-            (vec![Datum::Null, Datum::text("x y"), Datum::Null], ",x y,"),
+            (vec![Datum::Null, Datum::string("x y"), Datum::Null], ",x y,"),
         ] {
             assert_eq!(codec.write(&row), Ok(Bytes::from(line)));
             assert_eq!(codec.read(&Bytes::from(line)), Ok(row));
@@ -331,7 +331,7 @@ mod tests {
 
     #[test]
     fn lines_are_read_as_apache_commons_csv_reads_them() {
-        let read = |line: &str, delimiter: char| Lines::first(line, delimiter).ok();
+        let read = |line: &str, delimiter: char| CsvReader::first(line, delimiter).ok();
         for (line, delimiter, expected) in [
             ("\"b\" ,2", ',', Some(vec!["b", "2"])),
             ("\"b\"\t \r\n", ',', Some(vec!["b"])),

@@ -27,12 +27,12 @@ const DEFAULT_PRECISION: u32 = 64;
 
 /// Returns the type of a schema's values, or `None` if SQL has no type for them.
 pub fn root_type(model: &Model, version: PlanVersion) -> Result<Option<SqlType>> {
-    let mut mapper = Mapper { model, version, around: Vec::new(), types: 0 };
+    let mut mapper = Mapper { model, version, ancestors: Vec::new(), type_count: 0 };
     let (root, _) = model.unwrap_nullable(model.root());
     match model.kind(root) {
         // The fields of a message are columns even if the message is a logical type.
         Kind::Record(record) if model.format() == SchemaType::Protobuf => {
-            mapper.around.push(root);
+            mapper.ancestors.push(root);
             mapper.fields(record).map(|fields| Some(SqlType::Struct(fields)))
         }
         Kind::Any => Ok(None),
@@ -44,20 +44,20 @@ struct Mapper<'a> {
     model: &'a Model,
     version: PlanVersion,
     /// The types that enclose the current type.
-    around: Vec<TypeId>,
+    ancestors: Vec<TypeId>,
     /// The number of types so far.
-    types: usize,
+    type_count: usize,
 }
 
 impl Mapper<'_> {
     /// Returns the fallback type for a value whose structure SQL cannot represent.
-    fn text(&self) -> Option<SqlType> {
+    fn fallback_type(&self) -> Option<SqlType> {
         (self.version > PlanVersion::V1).then_some(SqlType::String)
     }
 
     fn sql_type(&mut self, id: TypeId) -> Result<Option<SqlType>> {
-        self.types += 1;
-        if self.types > TYPES_MAX {
+        self.type_count += 1;
+        if self.type_count > TYPES_MAX {
             refuse!(
                 "The schema has more than {TYPES_MAX} fields, including nested ones. Declare the columns that you need."
             );
@@ -69,20 +69,20 @@ impl Mapper<'_> {
         }
         Ok(Some(match model.kind(id) {
             Kind::Null => return Ok(None),
-            Kind::Any => return Ok(self.text()),
+            Kind::Any => return Ok(self.fallback_type()),
             Kind::Boolean => SqlType::Boolean,
             Kind::Int8 | Kind::Int16 | Kind::Int32 => SqlType::Integer,
             Kind::Int64 | Kind::UInt32 | Kind::UInt64 => SqlType::Bigint,
             Kind::Float32 | Kind::Float64 | Kind::ExactNumber => SqlType::Double,
             Kind::String | Kind::Enum(_) => SqlType::String,
             Kind::Bytes | Kind::Fixed(_) => SqlType::Bytes,
-            _ if self.around.contains(&model.origin(id)) || self.around.len() >= DEPTH_MAX => {
-                return Ok(self.text());
+            _ if self.ancestors.contains(&model.origin(id)) || self.ancestors.len() >= DEPTH_MAX => {
+                return Ok(self.fallback_type());
             }
             _ => {
-                self.around.push(model.origin(id));
+                self.ancestors.push(model.origin(id));
                 let container = self.container(id);
-                self.around.pop();
+                self.ancestors.pop();
                 return container;
             }
         }))
@@ -137,7 +137,7 @@ impl Mapper<'_> {
                 pair.map(|(key, value)| SqlType::map(key, value))
             }
             // A struct would drop the members that the schema does not declare.
-            Kind::Record(_) if declared.is_loose && self.around.len() > 1 => self.text(),
+            Kind::Record(_) if declared.is_loose && self.ancestors.len() > 1 => self.fallback_type(),
             Kind::Record(record) => match self.collection(declared, record) {
                 Some(content) => self.sql_type(content)?,
                 None => Some(SqlType::Struct(self.fields(record)?)),

@@ -13,25 +13,25 @@ use ottla_registry::model::{Kind, Model};
 use ottla_registry::schema::json_schema::JsonSchema;
 
 use self::values::{base64_scale, find_decimals, unwrap_unions};
-use super::codec::{Codec, Layout, framed, unframed};
-use super::json_text::{JsonText, Scales};
-use super::registered::writer;
+use super::codec::{Codec, Layout, add_framing, parse_framing};
+use super::json_text::{JsonCodec, Scales};
+use super::registered::writer_schema;
 use super::{Format, SCHEMA_ID, infer};
 use crate::datum::{Datum, Row};
 use crate::error::{Error, Result};
 use crate::json::{self, Json};
 use crate::plan::PlanVersion;
-use crate::schemas::{NO_SCHEMA, RegisteredSchema, Schemas, find, missing};
+use crate::schemas::{NO_SCHEMA, RegisteredSchema, Schemas, find, missing_schema_error};
 use crate::types::SqlType;
 
 /// Codec for the `JSON_SR` format.
 pub struct JsonSchemaCodec {
-    json: JsonText,
+    json: JsonCodec,
     writer: Option<u32>,
     /// Why the writer schema cannot be used for writing, if it cannot.
-    refusal: Option<String>,
+    write_error: Option<String>,
     /// Schema properties that have no corresponding column.
-    others: Vec<String>,
+    extra_properties: Vec<String>,
     schemas: Arc<dyn Schemas>,
     /// The model of the schema to write with, if it has unions of several types.
     unions: Option<Model>,
@@ -42,9 +42,9 @@ pub struct JsonSchemaCodec {
 impl JsonSchemaCodec {
     /// Creates a codec for the given columns.
     pub fn new(layout: &Layout<'_>, format: &Format, schemas: &Arc<dyn Schemas>) -> Result<Self> {
-        let writer = writer(format, layout.subject, &**schemas)?;
+        let writer = writer_schema(format, layout.subject, &**schemas)?;
         let known = match &writer {
-            Some(schema) if format.property(SCHEMA_ID).is_some() && !layout.is_bare => {
+            Some(schema) if format.property(SCHEMA_ID).is_some() && !layout.is_unwrapped => {
                 // Members that only later versions infer are omitted, because their schemas may not allow null.
                 match earlier::root_type(&schema.text)? {
                     Some(SqlType::Struct(fields)) => fields,
@@ -54,15 +54,15 @@ impl JsonSchemaCodec {
             _ => Vec::new(),
         };
         let is_other = |name: &String| !layout.columns.iter().any(|(column, _)| column == name);
-        let others = known.into_iter().map(|(name, _)| name).filter(is_other).collect();
-        let refusal = writer.as_ref().and_then(|schema| schema.refusals.writes.clone());
-        let model = writer.as_ref().and_then(|schema| model_of(schema).ok());
+        let extra_properties = known.into_iter().map(|(name, _)| name).filter(is_other).collect();
+        let write_error = writer.as_ref().and_then(|schema| schema.restrictions.writes.clone());
+        let model = writer.as_ref().and_then(|schema| parse_model(schema).ok());
         Ok(Self {
             unions: model.filter(has_unions),
-            json: JsonText::new(layout.columns.to_vec(), layout.is_bare),
+            json: JsonCodec::new(layout.columns.to_vec(), layout.is_unwrapped),
             writer: writer.map(|schema| schema.id),
-            refusal,
-            others,
+            write_error,
+            extra_properties,
             schemas: schemas.clone(),
             readers: Mutex::default(),
         })
@@ -77,8 +77,8 @@ impl JsonSchemaCodec {
         }
         // JSON whose schema is missing or invalid is read without it.
         let model = match find(&*self.schemas, id) {
-            Err(error) if error == missing(id) => None,
-            found => model_of(&found?).ok(),
+            Err(error) if error == missing_schema_error(id) => None,
+            found => parse_model(&found?).ok(),
         };
         let has_decimals = |model: &Model| model.types().any(|one| base64_scale(one).is_some());
         let model = model.filter(has_decimals).map(Arc::new);
@@ -99,15 +99,15 @@ fn has_unions(model: &Model) -> bool {
 impl Codec for JsonSchemaCodec {
     fn write(&self, row: &[Datum]) -> std::result::Result<Bytes, String> {
         let id = self.writer.ok_or(NO_SCHEMA)?;
-        self.refusal.clone().map_or(Ok(()), Err)?;
+        self.write_error.clone().map_or(Ok(()), Err)?;
         let mut json = self.json.to_json(row);
         if let Json::Object(members) = &mut json {
-            members.extend(self.others.iter().map(|name| (name.clone(), Json::Null)));
+            members.extend(self.extra_properties.iter().map(|name| (name.clone(), Json::Null)));
         }
         if let Some(model) = &self.unions {
             unwrap_unions(model, model.root(), &mut json);
         }
-        Ok(framed(id, format!("{json:#}").as_bytes()))
+        Ok(add_framing(id, format!("{json:#}").as_bytes()))
     }
 
     fn read(&self, bytes: &Bytes) -> std::result::Result<Row, String> {
@@ -115,20 +115,20 @@ impl Codec for JsonSchemaCodec {
     }
 
     fn read_with_id(&self, id: Option<&[u8]>, bytes: &Bytes) -> std::result::Result<Row, String> {
-        let framed = unframed(id, bytes)?;
-        let Some(model) = self.reader(framed.id)? else { return self.json.row(framed.data()) };
+        let framed = parse_framing(id, bytes)?;
+        let Some(model) = self.reader(framed.id)? else { return self.json.parse_row(framed.data()) };
         let mut budget = Budget::for_json(framed.data())?;
         let document = Json::parse_exact(framed.data())?;
         let mut scales = Scales::new();
         find_decimals(&model, model.root(), &document, &mut scales, &mut budget)?;
-        self.json.row_of(&document, &scales, budget)
+        self.json.document_to_row(&document, &scales, budget)
     }
 }
 
 /// Generates the JSON Schema for the columns.
-pub fn text(layout: &Layout<'_>) -> String {
+pub fn generate_schema(layout: &Layout<'_>) -> String {
     match layout.columns {
-        [(_, kind)] if layout.is_bare => nullable(kind, None).to_string(),
+        [(_, kind)] if layout.is_unwrapped => nullable(kind, None).to_string(),
         columns => properties(columns).to_string(),
     }
 }
@@ -148,7 +148,7 @@ fn nullable(kind: &SqlType, index: Option<usize>) -> Json {
     }
     members.push((
         "oneOf",
-        Json::Array(vec![Json::object([("type", json::text("null"))]), schema_of(kind)]),
+        Json::Array(vec![Json::object([("type", json::text("null"))]), type_schema(kind)]),
     ));
     Json::object(members)
 }
@@ -162,7 +162,7 @@ fn logical(kind: &str, connect: &str, title: &str) -> Json {
     ])
 }
 
-fn schema_of(kind: &SqlType) -> Json {
+fn type_schema(kind: &SqlType) -> Json {
     let simple = |kind: &str, connect: &str| {
         Json::object([("type", json::text(kind)), ("connect.type", json::text(connect))])
     };
@@ -204,10 +204,10 @@ pub fn root_type(schema: &RegisteredSchema, version: PlanVersion) -> Result<Opti
     if version == PlanVersion::V1 {
         return earlier::root_type(&schema.text);
     }
-    infer::root_type(&model_of(schema).map_err(Error::new)?, version)
+    infer::root_type(&parse_model(schema).map_err(Error::new)?, version)
 }
 
-fn model_of(schema: &RegisteredSchema) -> std::result::Result<Model, String> {
+fn parse_model(schema: &RegisteredSchema) -> std::result::Result<Model, String> {
     let parsed = JsonSchema::parse(&schema.text, &schema.dependencies);
     parsed.and_then(|parsed| parsed.model().cloned()).map_err(|error| error.to_string())
 }

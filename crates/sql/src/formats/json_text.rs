@@ -22,21 +22,21 @@ use crate::types::SqlType;
 pub(super) type Scales = BTreeMap<*const Json, i32>;
 
 /// Codec for the `JSON` format.
-pub struct JsonText {
+pub struct JsonCodec {
     columns: Vec<(String, SqlType)>,
-    is_bare: bool,
+    is_unwrapped: bool,
 }
 
-impl JsonText {
+impl JsonCodec {
     /// Creates a codec for the given columns.
-    pub fn new(columns: Vec<(String, SqlType)>, is_bare: bool) -> Self {
-        let is_bare = is_bare && columns.len() == 1;
-        Self { columns, is_bare }
+    pub fn new(columns: Vec<(String, SqlType)>, is_unwrapped: bool) -> Self {
+        let is_unwrapped = is_unwrapped && columns.len() == 1;
+        Self { columns, is_unwrapped }
     }
 
     /// Converts a row to JSON.
     pub fn to_json(&self, row: &[Datum]) -> Json {
-        if self.is_bare {
+        if self.is_unwrapped {
             return row.first().map_or(Json::Null, write);
         }
         Json::Object(
@@ -49,12 +49,12 @@ impl JsonText {
     }
 
     /// Parses a JSON document into a row.
-    pub fn row(&self, text: &[u8]) -> Result<Row, String> {
-        self.row_with(text, &|_| true)
+    pub fn parse_row(&self, text: &[u8]) -> Result<Row, String> {
+        self.parse_used_columns(text, &|_| true)
     }
 
     /// Returns the row of a parsed document that has decimals in Base64.
-    pub(super) fn row_of(
+    pub(super) fn document_to_row(
         &self,
         document: &Json,
         scales: &Scales,
@@ -64,7 +64,7 @@ impl JsonText {
     }
 
     /// Parses a JSON document into a row and sets unused columns to null.
-    fn row_with(&self, text: &[u8], is_used: &dyn Fn(usize) -> bool) -> Result<Row, String> {
+    fn parse_used_columns(&self, text: &[u8], is_used: &dyn Fn(usize) -> bool) -> Result<Row, String> {
         let reader = Reader { scales: &Scales::new(), budget: Budget::for_json(text)? };
         self.read_columns(&Json::parse_exact(text)?, reader, is_used)
     }
@@ -75,7 +75,7 @@ impl JsonText {
         mut reader: Reader<'_>,
         is_used: &dyn Fn(usize) -> bool,
     ) -> Result<Row, String> {
-        if self.is_bare {
+        if self.is_unwrapped {
             return Ok(vec![reader.read(document, &self.columns[0].1)?]);
         }
         let members = match document {
@@ -98,17 +98,17 @@ impl JsonText {
     }
 }
 
-impl Codec for JsonText {
+impl Codec for JsonCodec {
     fn write(&self, row: &[Datum]) -> Result<Bytes, String> {
         Ok(format!("{:#}", self.to_json(row)).into())
     }
 
     fn read(&self, bytes: &Bytes) -> Result<Row, String> {
-        self.row(bytes)
+        self.parse_row(bytes)
     }
 
     fn read_used(&self, _: Option<&[u8]>, bytes: &Bytes, used: &[bool]) -> Result<Row, String> {
-        let row = self.row_with(bytes, &|place| used[place])?;
+        let row = self.parse_used_columns(bytes, &|index| used[index])?;
         Ok(if used.contains(&true) { row } else { Row::new() })
     }
 }
@@ -140,11 +140,11 @@ fn write(value: &Datum) -> Json {
 }
 
 /// Converts a value for a string column. Arrays are formatted as lists, and objects as JSON.
-fn text_of(value: &Json) -> String {
+fn coerce_to_string(value: &Json) -> String {
     match value {
         Json::String(text) => text.clone(),
         Json::Array(elements) => {
-            format!("[{}]", elements.iter().map(text_of).collect::<Vec<_>>().join(", "))
+            format!("[{}]", elements.iter().map(coerce_to_string).collect::<Vec<_>>().join(", "))
         }
         other => format!("{other:#}"),
     }
@@ -170,9 +170,9 @@ impl Reader<'_> {
         Ok(match (kind, value) {
             (_, Json::Null) => Datum::Null,
             (SqlType::String, _) => {
-                let text = text_of(value);
+                let text = coerce_to_string(value);
                 self.budget.spend(text.len())?;
-                Datum::text(text)
+                Datum::string(text)
             }
             (SqlType::Array(element), Json::Array(elements)) => {
                 let elements = elements.iter().map(|value| self.read(value, element));
@@ -181,7 +181,7 @@ impl Reader<'_> {
             (SqlType::Map(_, value_type), Json::Object(members)) => {
                 let entry = |(key, value): &(String, Json)| {
                     self.budget.spend(key.len())?;
-                    Ok::<_, String>((Datum::text(key), self.read(value, value_type)?))
+                    Ok::<_, String>((Datum::string(key), self.read(value, value_type)?))
                 };
                 Datum::Map(Arc::new(members.iter().map(entry).collect::<Result<_, _>>()?))
             }

@@ -65,11 +65,11 @@ impl FormatKind {
     }
 
     /// Looks up a format by name, ignoring case.
-    pub fn named(name: &str) -> Result<Self> {
-        let wanted = name.to_uppercase();
-        match FORMATS.iter().find(|(format, _)| *format == wanted) {
+    pub fn from_name(name: &str) -> Result<Self> {
+        let uppercase = name.to_uppercase();
+        match FORMATS.iter().find(|(format, _)| *format == uppercase) {
             Some((_, format)) => Ok(*format),
-            None => refuse!("Unknown format: {wanted}"),
+            None => refuse!("Unknown format: {uppercase}"),
         }
     }
 
@@ -79,7 +79,7 @@ impl FormatKind {
     }
 
     /// Returns true if the format uses a schema registry.
-    pub fn has_registry(self) -> bool {
+    pub fn uses_registry(self) -> bool {
         matches!(self, Self::JsonSr | Self::Avro | Self::Protobuf)
     }
 
@@ -89,7 +89,7 @@ impl FormatKind {
     }
 
     /// Returns true if a single column is always serialized unwrapped.
-    pub fn is_always_bare(self) -> bool {
+    pub fn is_always_unwrapped(self) -> bool {
         matches!(self, Self::Kafka | Self::Delimited | Self::None)
     }
 }

@@ -7,9 +7,9 @@ use crate::datum::{Datum, Row};
 use crate::types::SqlType;
 
 /// Codec for the `NONE` format.
-pub(super) struct Nothing;
+pub(super) struct NoneCodec;
 
-impl Codec for Nothing {
+impl Codec for NoneCodec {
     fn write(&self, _row: &[Datum]) -> Result<Bytes, String> {
         Ok(Bytes::new())
     }
@@ -20,17 +20,17 @@ impl Codec for Nothing {
 }
 
 /// Codec for the `KAFKA` format, which matches Kafka's built-in serdes.
-pub(super) struct Kafka {
+pub(super) struct KafkaCodec {
     kind: Option<SqlType>,
 }
 
-impl Kafka {
+impl KafkaCodec {
     pub fn new(columns: Vec<(String, SqlType)>) -> Self {
         Self { kind: columns.into_iter().next().map(|(_, kind)| kind) }
     }
 }
 
-impl Codec for Kafka {
+impl Codec for KafkaCodec {
     fn write(&self, row: &[Datum]) -> Result<Bytes, String> {
         Ok(match row.first() {
             Some(Datum::Integer(number)) => Bytes::copy_from_slice(&number.to_be_bytes()),
@@ -51,12 +51,12 @@ impl Codec for Kafka {
         Ok(true)
     }
 
-    fn read_only_column(&self, bytes: &Bytes) -> Option<Result<Datum, String>> {
+    fn read_single_column(&self, bytes: &Bytes) -> Option<Result<Datum, String>> {
         self.kind.as_ref().map(|kind| column(kind, bytes))
     }
 
     fn read(&self, bytes: &Bytes) -> Result<Row, String> {
-        let Some(column) = self.read_only_column(bytes) else { return Ok(Row::new()) };
+        let Some(column) = self.read_single_column(bytes) else { return Ok(Row::new()) };
         let mut row = Row::with_capacity(1 + ADDED_COLUMNS);
         row.push(column?);
         Ok(row)
@@ -73,17 +73,17 @@ impl Codec for Kafka {
 }
 
 fn column(kind: &SqlType, bytes: &Bytes) -> Result<Datum, String> {
-    let wrong = |_| format!("Size of data received is not that of {kind}");
+    let invalid = |_| format!("Size of data received is not that of {kind}");
     Ok(match kind {
         SqlType::Integer => {
-            Datum::Integer(i32::from_be_bytes(bytes[..].try_into().map_err(wrong)?))
+            Datum::Integer(i32::from_be_bytes(bytes[..].try_into().map_err(invalid)?))
         }
-        SqlType::Bigint => Datum::Bigint(i64::from_be_bytes(bytes[..].try_into().map_err(wrong)?)),
-        SqlType::Double => Datum::Double(f64::from_be_bytes(bytes[..].try_into().map_err(wrong)?)),
+        SqlType::Bigint => Datum::Bigint(i64::from_be_bytes(bytes[..].try_into().map_err(invalid)?)),
+        SqlType::Double => Datum::Double(f64::from_be_bytes(bytes[..].try_into().map_err(invalid)?)),
         SqlType::Bytes => Datum::Bytes(bytes.clone()),
         _ => match std::str::from_utf8(bytes) {
-            Ok(text) => Datum::text(text),
-            Err(_) => Datum::text(String::from_utf8_lossy(bytes)),
+            Ok(text) => Datum::string(text),
+            Err(_) => Datum::string(String::from_utf8_lossy(bytes)),
         },
     })
 }

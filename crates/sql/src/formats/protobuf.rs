@@ -16,21 +16,21 @@ use ottla_registry::schema::protobuf::ProtobufSchema;
 use protox::prost_reflect::MessageDescriptor;
 use protox::prost_reflect::prost::Message as _;
 
-use super::codec::{Codec, Layout, framed, unframed};
+use super::codec::{Codec, Layout, add_framing, parse_framing};
 use super::infer::root_type;
-use super::registered::{content, row, writer};
+use super::registered::{row_to_datum, datum_to_row, writer_schema};
 use super::{FULL_SCHEMA_NAME, Format, FormatKind};
 use crate::datum::{Datum, Row};
 use crate::error::{Error, Result, refuse};
 use crate::plan::{Columns, PlanVersion};
 use crate::schemas::{self, NO_SCHEMA, RegisteredSchema, Schemas};
 use crate::types::SqlType;
-pub use describe::text;
+pub use describe::generate_schema;
 use oneof::StructNames;
-pub use shown::client_text;
+pub use shown::client_schema;
 use values::{decode, encode};
 
-type Outcome<T> = std::result::Result<T, String>;
+type CodecResult<T> = std::result::Result<T, String>;
 
 const UNKNOWN_INDEX: &str = "the message has an unknown index";
 /// Name prefix of the messages that wrap a list or map nested in another list or map.
@@ -39,7 +39,7 @@ pub(super) const COLLECTION: &str = "Collection";
 pub(super) const LIST_VALUE: &str = "google.protobuf.ListValue";
 
 /// Returns the message with this name, or the first message if no name is given.
-fn find(schema: &ProtobufSchema, name: Option<&str>) -> Outcome<MessageDescriptor> {
+fn find_message(schema: &ProtobufSchema, name: Option<&str>) -> CodecResult<MessageDescriptor> {
     let mut messages = schema.file().messages();
     let found = match name {
         Some(name) => {
@@ -50,7 +50,7 @@ fn find(schema: &ProtobufSchema, name: Option<&str>) -> Outcome<MessageDescripto
     found.ok_or_else(|| format!("the schema has no message {}", name.unwrap_or_default()))
 }
 
-fn parse(schema: &RegisteredSchema) -> Outcome<ProtobufSchema> {
+fn parse(schema: &RegisteredSchema) -> CodecResult<ProtobufSchema> {
     ProtobufSchema::parse(&schema.text, &schema.dependencies).map_err(|error| error.to_string())
 }
 
@@ -61,7 +61,7 @@ pub fn infer(
     version: PlanVersion,
 ) -> Result<Columns> {
     let parsed = parse(schema).map_err(Error::new)?;
-    let message = find(&parsed, name).map_err(Error::new)?;
+    let message = find_message(&parsed, name).map_err(Error::new)?;
     match root_type(&Model::from_protobuf(&message, Some(&parsed)), version)? {
         Some(SqlType::Struct(fields)) if !fields.is_empty() || message.fields().len() == 0 => {
             Ok(fields)
@@ -80,7 +80,7 @@ pub struct ProtobufCodec {
     name: Option<String>,
     writer: Option<(Option<u32>, MessageDescriptor)>,
     /// Why the writer schema cannot be used for writing, if it cannot.
-    refusal: Option<String>,
+    write_error: Option<String>,
     schemas: Arc<dyn Schemas>,
     readers: Mutex<HashMap<SchemaId, Arc<ProtobufSchema>>>,
 }
@@ -89,18 +89,18 @@ impl ProtobufCodec {
     /// Creates a codec for the given columns.
     pub fn new(layout: &Layout<'_>, format: &Format, schemas: &Arc<dyn Schemas>) -> Result<Self> {
         let name = format.property(FULL_SCHEMA_NAME);
-        let mut refusal = None;
+        let mut write_error = None;
         let writer = match format.kind {
             FormatKind::ProtobufNosr => {
-                let schema = ProtobufSchema::parse(&text(layout, format), &[])
+                let schema = ProtobufSchema::parse(&generate_schema(layout, format), &[])
                     .map_err(|error| Error::new(error.to_string()))?;
-                Some((None, find(&schema, name).map_err(Error::new)?))
+                Some((None, find_message(&schema, name).map_err(Error::new)?))
             }
-            _ => match writer(format, layout.subject, &**schemas)? {
+            _ => match writer_schema(format, layout.subject, &**schemas)? {
                 Some(schema) => {
-                    refusal.clone_from(&schema.refusals.writes);
+                    write_error.clone_from(&schema.restrictions.writes);
                     let parsed = parse(&schema).map_err(Error::new)?;
-                    Some((Some(schema.id), find(&parsed, name).map_err(Error::new)?))
+                    Some((Some(schema.id), find_message(&parsed, name).map_err(Error::new)?))
                 }
                 None => None,
             },
@@ -110,13 +110,13 @@ impl ProtobufCodec {
             structs: StructNames::new(layout.columns, writer.as_ref().map(|(_, message)| message)),
             name: name.map(str::to_owned),
             writer,
-            refusal,
+            write_error,
             schemas: schemas.clone(),
             readers: Mutex::default(),
         })
     }
 
-    fn reader(&self, id: SchemaId) -> Outcome<Arc<ProtobufSchema>> {
+    fn reader(&self, id: SchemaId) -> CodecResult<Arc<ProtobufSchema>> {
         let mut readers = self.readers.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(reader) = readers.get(&id) {
             return Ok(reader.clone());
@@ -129,36 +129,36 @@ impl ProtobufCodec {
 }
 
 impl Codec for ProtobufCodec {
-    fn write(&self, row: &[Datum]) -> Outcome<Bytes> {
+    fn write(&self, row: &[Datum]) -> CodecResult<Bytes> {
         let (id, message) = self.writer.as_ref().ok_or(NO_SCHEMA)?;
-        self.refusal.clone().map_or(Ok(()), Err)?;
-        let body = encode(message, &content(row, &self.columns, false))?.encode_to_vec();
+        self.write_error.clone().map_or(Ok(()), Err)?;
+        let body = encode(message, &row_to_datum(row, &self.columns, false))?.encode_to_vec();
         Ok(match id {
-            Some(id) => framed(*id, &[&index_of(message)[..], &body].concat()),
+            Some(id) => add_framing(*id, &[&encode_message_index(message)[..], &body].concat()),
             None => body.into(),
         })
     }
 
-    fn read(&self, bytes: &Bytes) -> Outcome<Row> {
+    fn read(&self, bytes: &Bytes) -> CodecResult<Row> {
         self.read_with_id(None, bytes)
     }
 
-    fn read_with_id(&self, id: Option<&[u8]>, bytes: &Bytes) -> Outcome<Row> {
+    fn read_with_id(&self, id: Option<&[u8]>, bytes: &Bytes) -> CodecResult<Row> {
         let (message, body) = match &self.writer {
             Some((None, message)) => (message.clone(), &bytes[..]),
             _ => {
-                let framed = unframed(id, bytes)?;
+                let framed = parse_framing(id, bytes)?;
                 let schema = self.reader(framed.id)?;
                 let (indexes, body) = framed.message().ok_or(UNKNOWN_INDEX)?;
                 let message = match &self.name {
-                    Some(name) => find(&schema, Some(name))?,
+                    Some(name) => find_message(&schema, Some(name))?,
                     None => schema.message_at(&indexes).ok_or("an unknown message")?,
                 };
                 (message, body)
             }
         };
         let value = decode(&decode_message(message, body)?, &self.structs);
-        row(value, &self.columns, false, &mut Budget::for_input(bytes.len()))
+        datum_to_row(value, &self.columns, false, &mut Budget::for_input(bytes.len()))
     }
 }
 
@@ -167,14 +167,14 @@ pub fn encode_with(
     schema: &RegisteredSchema,
     name: Option<&str>,
     value: &Datum,
-) -> Outcome<Vec<u8>> {
+) -> CodecResult<Vec<u8>> {
     let parsed = parse(schema)?;
-    let message = find(&parsed, name)?;
-    Ok([index_of(&message), encode(&message, value)?.encode_to_vec()].concat())
+    let message = find_message(&parsed, name)?;
+    Ok([encode_message_index(&message), encode(&message, value)?.encode_to_vec()].concat())
 }
 
 /// Deserializes a record's data, keeping the types and names of its writer schema.
-pub fn decode_with(schemas: &dyn Schemas, framed: Framed<'_>) -> Outcome<Datum> {
+pub fn decode_with(schemas: &dyn Schemas, framed: Framed<'_>) -> CodecResult<Datum> {
     let schema = schemas::find(schemas, framed.id)?;
     let (indexes, body) = framed.message().ok_or(UNKNOWN_INDEX)?;
     let message = parse(&schema)?.message_at(&indexes).ok_or("an unknown message")?;
@@ -183,10 +183,10 @@ pub fn decode_with(schemas: &dyn Schemas, framed: Framed<'_>) -> Outcome<Datum> 
 
 /// Encodes a message's index in its file: 0 for the first message, and otherwise the index count
 /// followed by the index.
-fn index_of(message: &MessageDescriptor) -> Vec<u8> {
-    let place = message.parent_file().messages().position(|other| other == *message).unwrap_or(0);
+fn encode_message_index(message: &MessageDescriptor) -> Vec<u8> {
+    let index = message.parent_file().messages().position(|other| other == *message).unwrap_or(0);
     let mut path = Vec::new();
-    write_indexes(&[place], &mut path);
+    write_indexes(&[index], &mut path);
     path
 }
 
@@ -198,7 +198,7 @@ mod tests {
     fn index_of_a_late_message_takes_two_bytes() {
         let text: String = (0..71).map(|number| format!("message M{number} {{}} ")).collect();
         let schema = ProtobufSchema::parse(&text, &[]).expect("valid");
-        let message = find(&schema, Some("M70")).expect("the message exists");
-        assert_eq!(index_of(&message), [2, 0x8c, 1]);
+        let message = find_message(&schema, Some("M70")).expect("the message exists");
+        assert_eq!(encode_message_index(&message), [2, 0x8c, 1]);
     }
 }

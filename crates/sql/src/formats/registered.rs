@@ -27,13 +27,13 @@ const SCALE_MAX: u32 = 20_000;
 /// scientific notation instead.
 pub(super) fn decimal(unscaled: BigInt, scale: i32) -> Datum {
     if scale.unsigned_abs() > SCALE_MAX {
-        return Datum::text(format!("{unscaled}E{}", -i64::from(scale)));
+        return Datum::string(format!("{unscaled}E{}", -i64::from(scale)));
     }
     Datum::Decimal(Decimal::new(unscaled, scale))
 }
 
 /// Returns the name of a column that holds an entire key or value.
-pub(super) fn bare_name(is_key: bool) -> String {
+pub(super) fn unwrapped_column_name(is_key: bool) -> String {
     if is_key { "ROWKEY" } else { "ROWVAL" }.to_owned()
 }
 
@@ -43,7 +43,7 @@ pub fn infer(
     format: &Format,
     schema: &RegisteredSchema,
     is_key: bool,
-    is_bare_value: bool,
+    is_value_unwrapped: bool,
     version: PlanVersion,
 ) -> Result<Vec<(String, SqlType)>> {
     let root = match format.kind {
@@ -54,8 +54,8 @@ pub fn infer(
         _ => return protobuf::infer(schema, format.property(FULL_SCHEMA_NAME), version),
     };
     match root {
-        Some(SqlType::Struct(fields)) if !is_key && !is_bare_value => Ok(fields),
-        Some(kind) => Ok(vec![(bare_name(is_key), kind)]),
+        Some(SqlType::Struct(fields)) if !is_key && !is_value_unwrapped => Ok(fields),
+        Some(kind) => Ok(vec![(unwrapped_column_name(is_key), kind)]),
         None => refuse!("Unsupported type in the schema: {}", schema.text),
     }
 }
@@ -82,24 +82,24 @@ pub fn check_distinct(fields: &[(String, SqlType)]) -> Result<()> {
 }
 
 /// Converts all field names in a type to uppercase.
-pub fn upper(kind: SqlType) -> SqlType {
+pub fn uppercase_fields(kind: SqlType) -> SqlType {
     match kind {
-        SqlType::Array(element) => SqlType::array(upper(*element)),
-        SqlType::Map(key, value) => SqlType::map(*key, upper(*value)),
+        SqlType::Array(element) => SqlType::array(uppercase_fields(*element)),
+        SqlType::Map(key, value) => SqlType::map(*key, uppercase_fields(*value)),
         SqlType::Struct(fields) => SqlType::Struct(
-            fields.into_iter().map(|(name, kind)| (name.to_uppercase(), upper(kind))).collect(),
+            fields.into_iter().map(|(name, kind)| (name.to_uppercase(), uppercase_fields(kind))).collect(),
         ),
         simple => simple,
     }
 }
 
 /// Generates the schema for the columns. `record` is the name of the top-level record.
-fn text(format: &Format, layout: &Layout<'_>, record: &str) -> (SchemaType, String) {
+fn generate_schema(format: &Format, layout: &Layout<'_>, record: &str) -> (SchemaType, String) {
     let record = format.property(FULL_SCHEMA_NAME).unwrap_or(record);
     match format.kind {
-        FormatKind::Avro => (SchemaType::Avro, avro::text(layout, record)),
-        FormatKind::JsonSr => (SchemaType::Json, json_schema::text(layout)),
-        _ => (SchemaType::Protobuf, protobuf::text(layout, format)),
+        FormatKind::Avro => (SchemaType::Avro, avro::generate_schema(layout, record)),
+        FormatKind::JsonSr => (SchemaType::Json, json_schema::generate_schema(layout)),
+        _ => (SchemaType::Protobuf, protobuf::generate_schema(layout, format)),
     }
 }
 
@@ -107,7 +107,7 @@ fn text(format: &Format, layout: &Layout<'_>, record: &str) -> (SchemaType, Stri
 /// result.
 ///
 /// If the format specifies a schema ID, that schema must match the columns.
-pub fn ensure(
+pub fn ensure_registered(
     format: &Format,
     layout: &Layout<'_>,
     record: &str,
@@ -116,47 +116,47 @@ pub fn ensure(
 ) -> Result<()> {
     let is_key = layout.subject.ends_with("-key");
     if let Some(id) = format.property(SCHEMA_ID) {
-        let Some(schema) = writer(format, layout.subject, schemas)? else {
+        let Some(schema) = writer_schema(format, layout.subject, schemas)? else {
             refuse!("Schema with id {id} does not exist in the Schema Registry.")
         };
         if !is_result {
             return Ok(());
         }
-        if schema.refusals.writes.is_some() {
-            return Err(refused(layout.subject, &schema));
+        if schema.restrictions.writes.is_some() {
+            return Err(unsupported_rule_error(layout.subject, &schema));
         }
         let check_as = |version| {
-            check(layout, &infer(format, &schema, is_key, layout.is_bare, version)?, is_key)
+            check(layout, &infer(format, &schema, is_key, layout.is_unwrapped, version)?, is_key)
         };
         return check_as(PlanVersion::V1).or_else(|_| check_as(PlanVersion::LATEST));
     }
-    if !is_result && writer(format, layout.subject, schemas)?.is_some() {
+    if !is_result && writer_schema(format, layout.subject, schemas)?.is_some() {
         return Ok(());
     }
-    let (kind, text) = text(format, layout, record);
+    let (kind, text) = generate_schema(format, layout, record);
     let id = schemas.register(layout.subject, kind, &text).map_err(|error| {
         Error::new(format!("Could not register schema for subject {}: {error}", layout.subject))
     })?;
     // Rules may come from the subject's earlier schema or from its settings.
-    match schemas.ask_by_id(id) {
-        Ok(Some(schema)) if is_result && schema.refusals.writes.is_some() => {
-            Err(refused(layout.subject, &schema))
+    match schemas.try_by_id(id) {
+        Ok(Some(schema)) if is_result && schema.restrictions.writes.is_some() => {
+            Err(unsupported_rule_error(layout.subject, &schema))
         }
         _ => Ok(()),
     }
 }
 
 /// Returns the error for a query whose output schema requires a rule to be executed.
-fn refused(subject: &str, schema: &RegisteredSchema) -> Error {
-    let reason = schema.refusals.writes.as_deref().unwrap_or_default();
+fn unsupported_rule_error(subject: &str, schema: &RegisteredSchema) -> Error {
+    let reason = schema.restrictions.writes.as_deref().unwrap_or_default();
     Error::new(format!("Nothing can be written with the schema of subject {subject}: {reason}"))
 }
 
 /// Rejects an output schema whose rules must be executed on write.
 pub fn check_writer(format: &Format, subject: &str, schemas: &dyn Schemas) -> Result<()> {
-    let schema = if format.kind.has_registry() { writer(format, subject, schemas)? } else { None };
-    match schema.filter(|schema| schema.refusals.writes.is_some()) {
-        Some(schema) => Err(refused(subject, &schema)),
+    let schema = if format.kind.uses_registry() { writer_schema(format, subject, schemas)? } else { None };
+    match schema.filter(|schema| schema.restrictions.writes.is_some()) {
+        Some(schema) => Err(unsupported_rule_error(subject, &schema)),
         None => Ok(()),
     }
 }
@@ -166,33 +166,33 @@ fn check(layout: &Layout<'_>, known: &[(String, SqlType)], is_key: bool) -> Resu
     let fits = |(number, (name, kind)): (usize, &(String, SqlType))| {
         known.get(number).is_some_and(|(known_name, known_kind)| {
             known_kind == kind
-                && (known_name == name || layout.is_bare || known_name.to_uppercase() == *name)
+                && (known_name == name || layout.is_unwrapped || known_name.to_uppercase() == *name)
         })
     };
-    let wrong: Vec<_> = layout.columns.iter().enumerate().filter(|column| !fits(*column)).collect();
-    if wrong.is_empty() {
+    let invalid: Vec<_> = layout.columns.iter().enumerate().filter(|column| !fits(*column)).collect();
+    if invalid.is_empty() {
         return Ok(());
     }
     let column = |(name, kind): &(String, SqlType)| Column::value(name, kind.clone());
     let part = if is_key { "key" } else { "value" };
     refuse!(
         "The following {part} columns are changed, missing or reordered: [{}]. Schema from schema registry is [{}]",
-        column_list(&wrong.into_iter().map(|(_, pair)| column(pair)).collect::<Vec<_>>()),
+        column_list(&invalid.into_iter().map(|(_, pair)| column(pair)).collect::<Vec<_>>()),
         column_list(&known.iter().map(column).collect::<Vec<_>>())
     )
 }
 
 /// Returns the writer schema: the schema that the format specifies by ID, or else the subject's
 /// latest schema.
-pub(crate) fn writer(
+pub(crate) fn writer_schema(
     format: &Format,
     subject: &str,
     schemas: &dyn Schemas,
 ) -> Result<Option<RegisteredSchema>> {
     let found = match format.property(SCHEMA_ID).map(str::parse) {
-        Some(Ok(id)) => schemas.ask_by_id(id),
+        Some(Ok(id)) => schemas.try_by_id(id),
         Some(Err(_)) => Ok(None),
-        None => schemas.ask_latest(subject),
+        None => schemas.try_latest(subject),
     };
     found.map_err(|reason| Error::new(format!("{OUTAGE}: {reason}")))
 }
@@ -202,18 +202,18 @@ pub(crate) fn writer(
 fn adapt(value: Datum, kind: &SqlType, budget: &mut Budget) -> std::result::Result<Datum, String> {
     Ok(match (value, kind) {
         (Datum::Null, _) => Datum::Null,
-        (Datum::Struct(fields), SqlType::Struct(wanted)) => {
+        (Datum::Struct(fields), SqlType::Struct(target_fields)) => {
             let field = |(name, kind): &(String, SqlType)| {
                 budget.spend_values(1)?;
                 budget.spend(name.len())?;
                 let value = member(&fields, name).cloned().unwrap_or_default();
                 Ok::<_, String>((Arc::from(&name[..]), adapt(value, kind, budget)?))
             };
-            Datum::Struct(wanted.iter().map(field).collect::<std::result::Result<_, _>>()?)
+            Datum::Struct(target_fields.iter().map(field).collect::<std::result::Result<_, _>>()?)
         }
         (Datum::Struct(fields), SqlType::Map(_, value_type)) => {
             let entry = |(name, value): &(Arc<str>, Datum)| {
-                Ok::<_, String>((Datum::text(name), adapt(value.clone(), value_type, budget)?))
+                Ok::<_, String>((Datum::string(name), adapt(value.clone(), value_type, budget)?))
             };
             Datum::Map(Arc::new(fields.iter().map(entry).collect::<std::result::Result<_, _>>()?))
         }
@@ -254,14 +254,14 @@ pub(super) fn member<'f>(fields: &'f [(Arc<str>, Datum)], name: &str) -> Option<
 }
 
 /// Converts a deserialized value to a row.
-pub(super) fn row(
+pub(super) fn datum_to_row(
     value: Datum,
     columns: &[(String, SqlType)],
-    is_bare: bool,
+    is_unwrapped: bool,
     budget: &mut Budget,
 ) -> std::result::Result<Vec<Datum>, String> {
     match value {
-        Datum::Struct(fields) if !is_bare => columns
+        Datum::Struct(fields) if !is_unwrapped => columns
             .iter()
             .map(|(name, kind)| {
                 adapt(member(&fields, name).cloned().unwrap_or_default(), kind, budget)
@@ -273,8 +273,8 @@ pub(super) fn row(
 }
 
 /// Converts a row to a single unwrapped value or to a struct of all columns.
-pub(super) fn content(row: &[Datum], columns: &[(String, SqlType)], is_bare: bool) -> Datum {
-    if is_bare && row.len() == 1 {
+pub(super) fn row_to_datum(row: &[Datum], columns: &[(String, SqlType)], is_unwrapped: bool) -> Datum {
+    if is_unwrapped && row.len() == 1 {
         return row[0].clone();
     }
     let fields =

@@ -33,14 +33,14 @@ fn check_columns(format: &Format, columns: &[&Column]) -> Result<()> {
                 )
             };
             if let Some(column) = columns.iter().find(|column| !is_supported(&column.kind)) {
-                refuse!("The 'KAFKA' format does not support type '{}'", column.kind.base());
+                refuse!("The 'KAFKA' format does not support type '{}'", column.kind.base_type_name());
             }
         }
         FormatKind::Delimited => {
             if let Some(column) = columns.iter().find(|column| column.kind.is_nested()) {
                 refuse!(
                     "The 'DELIMITED' format does not support type '{}', column: `{}`",
-                    column.kind.base(),
+                    column.kind.base_type_name(),
                     column.name
                 );
             }

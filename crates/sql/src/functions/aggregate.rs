@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::signature::{ParamType, Signature};
-use super::{CallResult, Functions, choose};
+use super::{CallResult, FunctionRegistry, choose_overload};
 use crate::datum::Datum;
 use crate::error::{Error, Result};
 use crate::types::SqlType;
@@ -24,7 +24,7 @@ pub trait Fold: Send + Sync {
     }
 
     /// Merges two states, as when session windows merge.
-    fn merge(&self, one: Datum, two: Datum) -> CallResult;
+    fn merge(&self, left: Datum, right: Datum) -> CallResult;
 
     /// Returns the result for a state.
     fn result(&self, state: &Datum) -> Datum {
@@ -32,14 +32,14 @@ pub trait Fold: Send + Sync {
     }
 
     /// Returns the error if the state has no valid result.
-    fn problem(&self, _state: &Datum) -> Option<String> {
+    fn error(&self, _state: &Datum) -> Option<String> {
         None
     }
 }
 
 /// An aggregate function instantiated for specific types.
 #[derive(Clone)]
-pub struct Made {
+pub struct AggregateInstance {
     /// Type of the result.
     pub result: SqlType,
     /// Whether the state has a non-primitive type.
@@ -59,7 +59,7 @@ pub struct AggregateInputs<'a> {
 
 /// Instantiates an aggregate function for specific types.
 pub type AggregateFactory =
-    Arc<dyn Fn(&AggregateInputs<'_>) -> std::result::Result<Made, String> + Send + Sync>;
+    Arc<dyn Fn(&AggregateInputs<'_>) -> std::result::Result<AggregateInstance, String> + Send + Sync>;
 
 /// One overload of an aggregate function.
 #[derive(Clone)]
@@ -68,7 +68,7 @@ pub struct AggregateFunction {
     /// Whether the function can undo rows, which table aggregations require.
     pub supports_tables: bool,
     /// Instantiates the function.
-    pub make: AggregateFactory,
+    pub factory: AggregateFactory,
 }
 
 impl AggregateFunction {
@@ -76,9 +76,9 @@ impl AggregateFunction {
     pub fn new(
         params: &str,
         supports_tables: bool,
-        make: impl Fn(&AggregateInputs<'_>) -> std::result::Result<Made, String> + Send + Sync + 'static,
+        factory: impl Fn(&AggregateInputs<'_>) -> std::result::Result<AggregateInstance, String> + Send + Sync + 'static,
     ) -> Self {
-        Self { signature: Signature::new(params), supports_tables, make: Arc::new(make) }
+        Self { signature: Signature::new(params), supports_tables, factory: Arc::new(factory) }
     }
 }
 
@@ -103,15 +103,15 @@ impl AggregateFunction {
             }
         }
         let settings = &BTreeMap::new();
-        let making = AggregateInputs { arguments: &arguments, constants: &constants, settings };
-        (self.make)(&making).ok().map(|made| made.result.to_string())
+        let inputs = AggregateInputs { arguments: &arguments, constants: &constants, settings };
+        (self.factory)(&inputs).ok().map(|instance| instance.result.to_string())
     }
 }
 
 /// A resolved aggregate function.
 pub struct ResolvedAggregate {
     /// The instantiated function.
-    pub made: Made,
+    pub instance: AggregateInstance,
     /// Number of non-constant arguments.
     pub columns: usize,
     /// Type that each non-constant argument is converted to, or `None` if it needs no conversion.
@@ -120,7 +120,7 @@ pub struct ResolvedAggregate {
     pub supports_tables: bool,
 }
 
-impl Functions {
+impl FunctionRegistry {
     /// Resolves an aggregate function for the given argument types. `constants` holds the values of
     /// the literal arguments.
     pub fn resolve_aggregate(
@@ -131,20 +131,20 @@ impl Functions {
         texts: &[String],
         settings: &BTreeMap<String, String>,
     ) -> Result<ResolvedAggregate> {
-        let forms = self.aggregates(name)?;
-        let signatures: Vec<_> = forms.iter().map(|form| &form.signature).collect();
-        let (number, bindings) = choose(name, &signatures, arguments)?;
-        let form = &forms[number];
-        let params = form.signature.expand(arguments.len()).unwrap_or_default();
+        let overloads = self.aggregates(name)?;
+        let signatures: Vec<_> = overloads.iter().map(|overload| &overload.signature).collect();
+        let (number, bindings) = choose_overload(name, &signatures, arguments)?;
+        let overload = &overloads[number];
+        let params = overload.signature.expand(arguments.len()).unwrap_or_default();
         let mut values = Vec::new();
         let mut kinds = Vec::new();
         let mut conversions = Vec::new();
         for (index, param) in params.iter().enumerate() {
-            if !form.signature.constant[*param] {
-                let wanted = form.signature.params[*param].resolve(&bindings);
-                let kind = wanted.clone().or_else(|| arguments[index].clone());
+            if !overload.signature.constant[*param] {
+                let target_type = overload.signature.params[*param].resolve(&bindings);
+                let kind = target_type.clone().or_else(|| arguments[index].clone());
                 kinds.push(kind.unwrap_or(SqlType::String));
-                conversions.push(wanted.filter(|wanted| Some(wanted) != arguments[index].as_ref()));
+                conversions.push(target_type.filter(|target_type| Some(target_type) != arguments[index].as_ref()));
                 continue;
             }
             let Some(value) = &constants[index] else {
@@ -156,13 +156,13 @@ impl Functions {
             };
             values.push(value.clone());
         }
-        let making = AggregateInputs { arguments: &kinds, constants: &values, settings };
-        let made = (form.make)(&making).map_err(Error::new)?;
+        let inputs = AggregateInputs { arguments: &kinds, constants: &values, settings };
+        let instance = (overload.factory)(&inputs).map_err(Error::new)?;
         Ok(ResolvedAggregate {
-            made,
+            instance,
             columns: kinds.len(),
             conversions,
-            supports_tables: form.supports_tables,
+            supports_tables: overload.supports_tables,
         })
     }
 }

@@ -5,43 +5,43 @@ use std::sync::Arc;
 
 use ottla_java::decimal::{Decimal, Rounding};
 
-use super::aggregate::{AggregateFunction, AggregateInputs, Fold, Made};
+use super::aggregate::{AggregateFunction, AggregateInputs, Fold, AggregateInstance};
 use super::distinct::CountDistinct;
-use super::moments::{Correlation, Measure, Moments};
-use super::{CallResult, Functions, elements_of};
+use super::moments::{Correlation, Statistic, Moments};
+use super::{CallResult, FunctionRegistry, array_arg};
 use crate::datum::Datum;
 use crate::types::SqlType;
 
 /// All numeric parameter types.
 const NUMBERS: [&str; 4] = ["INTEGER", "BIGINT", "DOUBLE", "DECIMAL"];
 
-pub(super) fn register(functions: &mut Functions) {
+pub(super) fn register(functions: &mut FunctionRegistry) {
     let mut add =
-        |name: &str, params: &str, serves_tables: bool, made: fn(&AggregateInputs<'_>) -> Made| {
-            let form =
-                AggregateFunction::new(params, serves_tables, move |making| Ok(made(making)));
-            functions.add_aggregate(name, form);
+        |name: &str, params: &str, supports_tables: bool, instantiate: fn(&AggregateInputs<'_>) -> AggregateInstance| {
+            let overload =
+                AggregateFunction::new(params, supports_tables, move |inputs| Ok(instantiate(inputs)));
+            functions.add_aggregate(name, overload);
         };
     for params in ["", "ANY"] {
         add("COUNT", params, true, |_| simple(SqlType::Bigint, Count));
     }
     add("COUNT_DISTINCT", "ANY", false, |_| nested(SqlType::Bigint, CountDistinct));
     for kind in NUMBERS {
-        add("SUM", kind, true, |making| {
-            let kind = making.arguments[0].clone();
+        add("SUM", kind, true, |inputs| {
+            let kind = inputs.arguments[0].clone();
             simple(kind.clone(), Sum { kind, is_list: false })
         });
-        add("SUM_LIST", &format!("ARRAY<{kind}>"), true, |making| {
-            let SqlType::Array(kind) = &making.arguments[0] else {
+        add("SUM_LIST", &format!("ARRAY<{kind}>"), true, |inputs| {
+            let SqlType::Array(kind) = &inputs.arguments[0] else {
                 return simple(SqlType::Bigint, Count);
             };
             simple((**kind).clone(), Sum { kind: (**kind).clone(), is_list: true })
         });
     }
     for kind in ["INTEGER", "BIGINT", "DOUBLE"] {
-        add("AVG", kind, true, |_| nested(SqlType::Double, Moments(Measure::Mean)));
-        add("STDDEV_SAMP", kind, true, |_| nested(SqlType::Double, Moments(Measure::Variance)));
-        add("STDDEV_SAMPLE", kind, true, |_| nested(SqlType::Double, Moments(Measure::Deviation)));
+        add("AVG", kind, true, |_| nested(SqlType::Double, Moments(Statistic::Mean)));
+        add("STDDEV_SAMP", kind, true, |_| nested(SqlType::Double, Moments(Statistic::Variance)));
+        add("STDDEV_SAMPLE", kind, true, |_| nested(SqlType::Double, Moments(Statistic::Deviation)));
         add("CORRELATION", &format!("{kind}, {kind}"), true, |_| {
             nested(SqlType::Double, Correlation)
         });
@@ -49,39 +49,39 @@ pub(super) fn register(functions: &mut Functions) {
     for kind in
         ["INTEGER", "BIGINT", "DOUBLE", "DECIMAL", "STRING", "BYTES", "DATE", "TIME", "TIMESTAMP"]
     {
-        add("MAX", kind, false, |making| {
-            simple(making.arguments[0].clone(), Extreme { is_max: true })
+        add("MAX", kind, false, |inputs| {
+            simple(inputs.arguments[0].clone(), MinMax { is_max: true })
         });
-        add("MIN", kind, false, |making| {
-            simple(making.arguments[0].clone(), Extreme { is_max: false })
+        add("MIN", kind, false, |inputs| {
+            simple(inputs.arguments[0].clone(), MinMax { is_max: false })
         });
     }
-    add("COLLECT_LIST", "T", true, |making| {
-        let limit = limit(making, "collect_list");
-        nested(SqlType::array(making.arguments[0].clone()), Collect { limit, is_set: false })
+    add("COLLECT_LIST", "T", true, |inputs| {
+        let limit = limit(inputs, "collect_list");
+        nested(SqlType::array(inputs.arguments[0].clone()), Collect { limit, is_set: false })
     });
-    add("COLLECT_SET", "T", false, |making| {
-        let limit = limit(making, "collect_set");
-        nested(SqlType::array(making.arguments[0].clone()), Collect { limit, is_set: true })
+    add("COLLECT_SET", "T", false, |inputs| {
+        let limit = limit(inputs, "collect_set");
+        nested(SqlType::array(inputs.arguments[0].clone()), Collect { limit, is_set: true })
     });
     add("HISTOGRAM", "STRING", true, |_| {
         nested(SqlType::map(SqlType::String, SqlType::Bigint), Histogram)
     });
-    add("ATTR", "T", true, |making| nested(making.arguments[0].clone(), Attribute));
+    add("ATTR", "T", true, |inputs| nested(inputs.arguments[0].clone(), Attribute));
 }
 
-fn simple(result: SqlType, fold: impl Fold + 'static) -> Made {
-    Made { result, has_nested_state: false, fold: Arc::new(fold) }
+fn simple(result: SqlType, fold: impl Fold + 'static) -> AggregateInstance {
+    AggregateInstance { result, has_nested_state: false, fold: Arc::new(fold) }
 }
 
-pub(super) fn nested(result: SqlType, fold: impl Fold + 'static) -> Made {
-    Made { result, has_nested_state: true, fold: Arc::new(fold) }
+pub(super) fn nested(result: SqlType, fold: impl Fold + 'static) -> AggregateInstance {
+    AggregateInstance { result, has_nested_state: true, fold: Arc::new(fold) }
 }
 
 /// Returns the configured maximum number of elements to collect.
-fn limit(making: &AggregateInputs<'_>, name: &str) -> usize {
+fn limit(inputs: &AggregateInputs<'_>, name: &str) -> usize {
     let key = format!("ksql.functions.{name}.limit");
-    let limit = making.settings.get(&key).and_then(|limit| limit.parse().ok());
+    let limit = inputs.settings.get(&key).and_then(|limit| limit.parse().ok());
     limit.unwrap_or(i32::MAX as usize)
 }
 
@@ -102,8 +102,8 @@ impl Fold for Count {
         Ok(Datum::Bigint(state.as_i64().unwrap_or(0) - i64::from(is_counted)))
     }
 
-    fn merge(&self, one: Datum, two: Datum) -> CallResult {
-        Ok(Datum::Bigint(one.as_i64().unwrap_or(0) + two.as_i64().unwrap_or(0)))
+    fn merge(&self, left: Datum, right: Datum) -> CallResult {
+        Ok(Datum::Bigint(left.as_i64().unwrap_or(0) + right.as_i64().unwrap_or(0)))
     }
 }
 
@@ -115,32 +115,32 @@ struct Sum {
 }
 
 impl Sum {
-    fn plus(&self, one: &Datum, two: &Datum, sign: i32) -> CallResult {
-        Ok(match (one, two) {
-            (_, Datum::Null) => one.clone(),
-            (Datum::Integer(one), Datum::Integer(two)) => {
-                Datum::Integer(one.wrapping_add(two.wrapping_mul(sign)))
+    fn plus(&self, left: &Datum, right: &Datum, sign: i32) -> CallResult {
+        Ok(match (left, right) {
+            (_, Datum::Null) => left.clone(),
+            (Datum::Integer(left), Datum::Integer(right)) => {
+                Datum::Integer(left.wrapping_add(right.wrapping_mul(sign)))
             }
-            (Datum::Double(one), _) => {
-                Datum::Double(one + two.as_f64().unwrap_or(0.0) * f64::from(sign))
+            (Datum::Double(left), _) => {
+                Datum::Double(left + right.as_f64().unwrap_or(0.0) * f64::from(sign))
             }
-            (Datum::Decimal(one), _) => {
-                let two = two.as_decimal().unwrap_or(Decimal::new(0, 0));
-                let sum = if sign < 0 { one.minus(&two) } else { one.plus(&two) };
-                let scale = self.kind.digits().map_or(0, |(_, scale)| scale);
+            (Datum::Decimal(left), _) => {
+                let right = right.as_decimal().unwrap_or(Decimal::new(0, 0));
+                let sum = if sign < 0 { left.minus(&right) } else { left.plus(&right) };
+                let scale = self.kind.precision_and_scale().map_or(0, |(_, scale)| scale);
                 let scale = i32::try_from(scale).unwrap_or(i32::MAX);
                 Datum::Decimal(sum.with_scale(scale, Rounding::HalfUp))
             }
             _ => {
-                let one = one.as_i64().unwrap_or(0);
-                let two = two.as_i64().unwrap_or(0);
-                Datum::Bigint(one.wrapping_add(two.wrapping_mul(i64::from(sign))))
+                let left = left.as_i64().unwrap_or(0);
+                let right = right.as_i64().unwrap_or(0);
+                Datum::Bigint(left.wrapping_add(right.wrapping_mul(i64::from(sign))))
             }
         })
     }
 
     fn fits(&self, state: &Datum) -> bool {
-        match (state, self.kind.digits()) {
+        match (state, self.kind.precision_and_scale()) {
             (Datum::Decimal(sum), Some((precision, scale))) => sum.fit(precision, scale).is_some(),
             _ => true,
         }
@@ -150,7 +150,7 @@ impl Sum {
         if !self.is_list {
             return self.plus(&state, &arguments[0], sign);
         }
-        elements_of(arguments, 0)
+        array_arg(arguments, 0)
             .iter()
             .try_fold(state, |state, element| self.plus(&state, element, sign))
     }
@@ -176,24 +176,24 @@ impl Fold for Sum {
         self.change(state, arguments, -1)
     }
 
-    fn merge(&self, one: Datum, two: Datum) -> CallResult {
-        self.plus(&one, &two, 1)
+    fn merge(&self, left: Datum, right: Datum) -> CallResult {
+        self.plus(&left, &right, 1)
     }
 
     fn result(&self, state: &Datum) -> Datum {
         if self.fits(state) { state.clone() } else { Datum::Null }
     }
 
-    fn problem(&self, state: &Datum) -> Option<String> {
+    fn error(&self, state: &Datum) -> Option<String> {
         (!self.fits(state)).then(|| format!("Numeric field overflow: {state}"))
     }
 }
 
-struct Extreme {
+struct MinMax {
     is_max: bool,
 }
 
-impl Fold for Extreme {
+impl Fold for MinMax {
     fn initial(&self) -> Datum {
         Datum::Null
     }
@@ -202,12 +202,12 @@ impl Fold for Extreme {
         self.merge(state, arguments[0].clone())
     }
 
-    fn merge(&self, one: Datum, two: Datum) -> CallResult {
-        Ok(match (&one, &two) {
-            (Datum::Null, _) => two,
-            (_, Datum::Null) => one,
-            _ if self.is_max => one.max(two),
-            _ => one.min(two),
+    fn merge(&self, left: Datum, right: Datum) -> CallResult {
+        Ok(match (&left, &right) {
+            (Datum::Null, _) => right,
+            (_, Datum::Null) => left,
+            _ if self.is_max => left.max(right),
+            _ => left.min(right),
         })
     }
 }
@@ -219,7 +219,7 @@ struct Collect {
 
 impl Collect {
     fn extend(&self, state: &Datum, values: &[Datum]) -> Datum {
-        let mut elements = elements_of(std::slice::from_ref(state), 0).to_vec();
+        let mut elements = array_arg(std::slice::from_ref(state), 0).to_vec();
         for value in values {
             if elements.len() < self.limit && !(self.is_set && elements.contains(value)) {
                 elements.push(value.clone());
@@ -239,15 +239,15 @@ impl Fold for Collect {
     }
 
     fn undo(&self, state: Datum, arguments: &[Datum]) -> CallResult {
-        let mut elements = elements_of(&[state], 0).to_vec();
+        let mut elements = array_arg(&[state], 0).to_vec();
         if let Some(index) = elements.iter().position(|element| *element == arguments[0]) {
             elements.remove(index);
         }
         Ok(Datum::array(elements))
     }
 
-    fn merge(&self, one: Datum, two: Datum) -> CallResult {
-        Ok(self.extend(&one, elements_of(&[two], 0)))
+    fn merge(&self, left: Datum, right: Datum) -> CallResult {
+        Ok(self.extend(&left, array_arg(&[right], 0)))
     }
 }
 
@@ -292,9 +292,9 @@ impl Fold for Histogram {
         Ok(Datum::Map(Arc::new(counts)))
     }
 
-    fn merge(&self, one: Datum, two: Datum) -> CallResult {
-        let mut merged = counts(one);
-        for (value, number) in counts(two) {
+    fn merge(&self, left: Datum, right: Datum) -> CallResult {
+        let mut merged = counts(left);
+        for (value, number) in counts(right) {
             if merged.len() < HISTOGRAM_MAX || merged.contains_key(&value) {
                 count(&mut merged, &value, number.as_i64().unwrap_or(0));
             }
@@ -323,9 +323,9 @@ impl Fold for Attribute {
         Ok(Datum::Map(Arc::new(counts)))
     }
 
-    fn merge(&self, one: Datum, two: Datum) -> CallResult {
-        let mut merged = counts(one);
-        for (value, number) in counts(two) {
+    fn merge(&self, left: Datum, right: Datum) -> CallResult {
+        let mut merged = counts(left);
+        for (value, number) in counts(right) {
             count(&mut merged, &value, number.as_i64().unwrap_or(0));
         }
         Ok(Datum::Map(Arc::new(merged)))

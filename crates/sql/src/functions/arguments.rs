@@ -3,23 +3,23 @@
 use crate::datum::Datum;
 
 /// Returns a string argument, or an empty string for any other type.
-pub(crate) fn text_of(arguments: &[Datum], number: usize) -> &str {
-    arguments.get(number).and_then(Datum::as_str).unwrap_or_default()
+pub(crate) fn string_arg(arguments: &[Datum], index: usize) -> &str {
+    arguments.get(index).and_then(Datum::as_str).unwrap_or_default()
 }
 
 /// Returns an integer argument, or 0 for any other type.
-pub(crate) fn integer_of(arguments: &[Datum], number: usize) -> i64 {
-    arguments.get(number).and_then(Datum::as_i64).unwrap_or_default()
+pub(crate) fn integer_arg(arguments: &[Datum], index: usize) -> i64 {
+    arguments.get(index).and_then(Datum::as_i64).unwrap_or_default()
 }
 
 /// Returns a numeric argument as a double, or NaN for any other type.
-pub(crate) fn double_of(arguments: &[Datum], number: usize) -> f64 {
-    arguments.get(number).and_then(Datum::as_f64).unwrap_or(f64::NAN)
+pub(crate) fn double_arg(arguments: &[Datum], index: usize) -> f64 {
+    arguments.get(index).and_then(Datum::as_f64).unwrap_or(f64::NAN)
 }
 
 /// Returns the elements of an array argument, or an empty slice for any other type.
-pub(crate) fn elements_of(arguments: &[Datum], number: usize) -> &[Datum] {
-    match arguments.get(number) {
+pub(crate) fn array_arg(arguments: &[Datum], index: usize) -> &[Datum] {
+    match arguments.get(index) {
         Some(Datum::Array(elements)) => elements,
         _ => &[],
     }

@@ -1,7 +1,7 @@
 //! Overload resolution.
 
-use super::signature::{Bindings, Fit, Signature};
-use super::{Overload, Resolved, ResultType};
+use super::signature::{Bindings, ArgumentMatch, Signature};
+use super::{Overload, ResolvedFunction, ResultType};
 use crate::error::{Error, Result};
 use crate::types::SqlType;
 
@@ -10,52 +10,52 @@ pub(super) fn resolve(
     name: &str,
     overloads: &[Overload],
     arguments: &[Option<SqlType>],
-) -> Result<Resolved> {
+) -> Result<ResolvedFunction> {
     let signatures: Vec<_> = overloads.iter().map(|overload| &overload.signature).collect();
-    let (number, bindings) = choose(&name.to_lowercase(), &signatures, arguments)?;
-    let overload = &overloads[number];
+    let (index, bindings) = choose_overload(&name.to_lowercase(), &signatures, arguments)?;
+    let overload = &overloads[index];
     let params = overload.signature.expand(arguments.len()).unwrap_or_default();
     let converted = params
         .into_iter()
         .zip(arguments)
         .map(|(param, argument)| {
-            let wanted = overload.signature.params[param].resolve(&bindings)?;
+            let target_type = overload.signature.params[param].resolve(&bindings)?;
             let are_decimals =
-                matches!((&wanted, argument), (SqlType::Decimal(..), Some(SqlType::Decimal(..))));
-            (Some(&wanted) != argument.as_ref() && !are_decimals).then_some(wanted)
+                matches!((&target_type, argument), (SqlType::Decimal(..), Some(SqlType::Decimal(..))));
+            (Some(&target_type) != argument.as_ref() && !are_decimals).then_some(target_type)
         })
         .collect();
     let result = match &overload.result {
-        ResultType::Written(kind) => kind.resolve(&bindings),
+        ResultType::Declared(kind) => kind.resolve(&bindings),
         ResultType::Computed(rule) => rule(arguments),
     };
     let is_strict = overload.is_strict;
     let body = overload.body.clone();
-    Ok(Resolved { arguments: converted, result, is_strict, body })
+    Ok(ResolvedFunction { arguments: converted, result, is_strict, body })
 }
 
 /// Returns the index of the best-matching signature, preferring a signature that needs no
 /// conversions.
-pub(crate) fn choose(
+pub(crate) fn choose_overload(
     name: &str,
     signatures: &[&Signature],
     arguments: &[Option<SqlType>],
 ) -> Result<(usize, Bindings)> {
     let mut candidates = Vec::new();
-    for (number, signature) in signatures.iter().enumerate() {
+    for (index, signature) in signatures.iter().enumerate() {
         let Some(params) = signature.expand(arguments.len()) else { continue };
         let mut bindings = Bindings::new();
         let fits: Option<Vec<_>> = params
             .iter()
             .zip(arguments)
             .map(|(param, argument)| {
-                signature.params[*param].fits(argument.as_ref(), &mut bindings)
+                signature.params[*param].match_argument(argument.as_ref(), &mut bindings)
             })
             .collect();
         let Some(fits) = fits else { continue };
-        let is_widened = fits.contains(&Fit::Widened);
-        let rank = (is_widened, signature.variadic.is_some(), signature.openness());
-        candidates.push((rank, number, bindings));
+        let is_widened = fits.contains(&ArgumentMatch::Widened);
+        let rank = (is_widened, signature.variadic.is_some(), signature.generic_count());
+        candidates.push((rank, index, bindings));
     }
     let list = || {
         let names: Vec<_> = arguments
@@ -65,9 +65,9 @@ pub(crate) fn choose(
         names.join(", ")
     };
     let alternatives = || {
-        let forms: Vec<_> =
+        let overloads: Vec<_> =
             signatures.iter().map(|signature| format!("{name}({signature})")).collect();
-        forms.join("\n")
+        overloads.join("\n")
     };
     let Some(best) = candidates.iter().map(|(rank, ..)| *rank).min() else {
         return Err(Error::new(format!(
@@ -85,6 +85,6 @@ pub(crate) fn choose(
             alternatives()
         )));
     }
-    let (_, number, bindings) = candidates.remove(0);
-    Ok((number, bindings))
+    let (_, index, bindings) = candidates.remove(0);
+    Ok((index, bindings))
 }

@@ -6,26 +6,26 @@ use std::sync::Arc;
 
 use ottla_java::order::sort_as_copied_hash_map;
 
-use super::{CallResult, Functions, elements_of, integer_of};
+use super::{CallResult, FunctionRegistry, array_arg, integer_arg};
 use crate::datum::Datum;
 use crate::types::SqlType;
 
-pub(super) fn register(functions: &mut Functions) {
-    choices(functions);
-    sets(functions);
-    arrays(functions);
-    series(functions);
-    maps(functions);
-    tables(functions);
+pub(super) fn register(functions: &mut FunctionRegistry) {
+    register_conditionals(functions);
+    register_sets(functions);
+    register_arrays(functions);
+    register_series(functions);
+    register_maps(functions);
+    register_table_functions(functions);
 }
 
-fn choices(functions: &mut Functions) {
-    functions.lenient("AS_VALUE", "T", "T", |a| Ok(a[0].clone()));
-    functions.lenient("COALESCE", "T, T...", "T", |a| {
+fn register_conditionals(functions: &mut FunctionRegistry) {
+    functions.add_lenient("AS_VALUE", "T", "T", |a| Ok(a[0].clone()));
+    functions.add_lenient("COALESCE", "T, T...", "T", |a| {
         Ok(a.iter().find(|value| !value.is_null()).cloned().unwrap_or_default())
     });
-    functions.lenient("IFNULL", "T, T", "T", |a| Ok(a[usize::from(a[0].is_null())].clone()));
-    functions.lenient("NULLIF", "T, T", "T", |a| {
+    functions.add_lenient("IFNULL", "T, T", "T", |a| Ok(a[usize::from(a[0].is_null())].clone()));
+    functions.add_lenient("NULLIF", "T, T", "T", |a| {
         Ok(if a[0] == a[1] { Datum::Null } else { a[0].clone() })
     });
 }
@@ -36,48 +36,48 @@ fn distinct<'a>(values: impl IntoIterator<Item = &'a Datum>) -> Datum {
     Datum::array(values.into_iter().filter(|value| seen.insert((*value).clone())).cloned())
 }
 
-fn sets(functions: &mut Functions) {
-    functions.lenient("ARRAY_CONTAINS", "ARRAY<T>, T", "BOOLEAN", |a| {
-        Ok(Datum::Boolean(elements_of(a, 0).contains(&a[1])))
+fn register_sets(functions: &mut FunctionRegistry) {
+    functions.add_lenient("ARRAY_CONTAINS", "ARRAY<T>, T", "BOOLEAN", |a| {
+        Ok(Datum::Boolean(array_arg(a, 0).contains(&a[1])))
     });
-    functions.lenient("ARRAY_CONCAT", "ARRAY<T>, ARRAY<T>", "ARRAY<T>", |a| {
+    functions.add_lenient("ARRAY_CONCAT", "ARRAY<T>, ARRAY<T>", "ARRAY<T>", |a| {
         if a[0].is_null() && a[1].is_null() {
             return Ok(Datum::Null);
         }
-        Ok(Datum::array(elements_of(a, 0).iter().chain(elements_of(a, 1)).cloned()))
+        Ok(Datum::array(array_arg(a, 0).iter().chain(array_arg(a, 1)).cloned()))
     });
-    functions.strict("ARRAY_DISTINCT", "ARRAY<T>", "ARRAY<T>", |a| Ok(distinct(elements_of(a, 0))));
-    functions.strict("ARRAY_EXCEPT", "ARRAY<T>, ARRAY<T>", "ARRAY<T>", |a| {
-        let others = elements_of(a, 1);
-        Ok(distinct(elements_of(a, 0).iter().filter(|value| !others.contains(value))))
+    functions.add_strict("ARRAY_DISTINCT", "ARRAY<T>", "ARRAY<T>", |a| Ok(distinct(array_arg(a, 0))));
+    functions.add_strict("ARRAY_EXCEPT", "ARRAY<T>, ARRAY<T>", "ARRAY<T>", |a| {
+        let others = array_arg(a, 1);
+        Ok(distinct(array_arg(a, 0).iter().filter(|value| !others.contains(value))))
     });
-    functions.strict("ARRAY_INTERSECT", "ARRAY<T>, ARRAY<T>", "ARRAY<T>", |a| {
-        let others = elements_of(a, 1);
-        Ok(distinct(elements_of(a, 0).iter().filter(|value| others.contains(value))))
+    functions.add_strict("ARRAY_INTERSECT", "ARRAY<T>, ARRAY<T>", "ARRAY<T>", |a| {
+        let others = array_arg(a, 1);
+        Ok(distinct(array_arg(a, 0).iter().filter(|value| others.contains(value))))
     });
-    functions.strict("ARRAY_UNION", "ARRAY<T>, ARRAY<T>", "ARRAY<T>", |a| {
-        Ok(distinct(elements_of(a, 0).iter().chain(elements_of(a, 1))))
+    functions.add_strict("ARRAY_UNION", "ARRAY<T>, ARRAY<T>", "ARRAY<T>", |a| {
+        Ok(distinct(array_arg(a, 0).iter().chain(array_arg(a, 1))))
     });
-    functions.lenient("ARRAY_REMOVE", "ARRAY<T>, T", "ARRAY<T>", |a| {
+    functions.add_lenient("ARRAY_REMOVE", "ARRAY<T>, T", "ARRAY<T>", |a| {
         if a[0].is_null() {
             return Ok(Datum::Null);
         }
-        Ok(Datum::array(elements_of(a, 0).iter().filter(|value| **value != a[1]).cloned()))
+        Ok(Datum::array(array_arg(a, 0).iter().filter(|value| **value != a[1]).cloned()))
     });
 }
 
-fn arrays(functions: &mut Functions) {
-    fn present(arguments: &[Datum]) -> impl Iterator<Item = &Datum> {
-        elements_of(arguments, 0).iter().filter(|value| !value.is_null())
+fn register_arrays(functions: &mut FunctionRegistry) {
+    fn non_null(arguments: &[Datum]) -> impl Iterator<Item = &Datum> {
+        array_arg(arguments, 0).iter().filter(|value| !value.is_null())
     }
-    functions.strict("ARRAY_LENGTH", "ARRAY<T>", "INTEGER", |a| {
-        Ok(Datum::Integer(i32::try_from(elements_of(a, 0).len()).unwrap_or(i32::MAX)))
+    functions.add_strict("ARRAY_LENGTH", "ARRAY<T>", "INTEGER", |a| {
+        Ok(Datum::Integer(i32::try_from(array_arg(a, 0).len()).unwrap_or(i32::MAX)))
     });
-    functions.strict("ARRAY_MAX", "ARRAY<T>", "T", |a| {
-        Ok(present(a).max().cloned().unwrap_or_default())
+    functions.add_strict("ARRAY_MAX", "ARRAY<T>", "T", |a| {
+        Ok(non_null(a).max().cloned().unwrap_or_default())
     });
-    functions.strict("ARRAY_MIN", "ARRAY<T>", "T", |a| {
-        Ok(present(a).min().cloned().unwrap_or_default())
+    functions.add_strict("ARRAY_MIN", "ARRAY<T>", "T", |a| {
+        Ok(non_null(a).min().cloned().unwrap_or_default())
     });
     let join = |a: &[Datum]| -> CallResult {
         if a[0].is_null() {
@@ -87,7 +87,7 @@ fn arrays(functions: &mut Functions) {
             None => ",",
             Some(separator) => separator.as_str().unwrap_or_default(),
         };
-        if elements_of(a, 0)
+        if array_arg(a, 0)
             .iter()
             .any(|value| matches!(value, Datum::Array(_) | Datum::Map(_) | Datum::Struct(_)))
         {
@@ -95,16 +95,16 @@ fn arrays(functions: &mut Functions) {
                 "hit element of type which is currently not supported by ARRAY_JOIN".to_owned()
             );
         }
-        let texts: Vec<_> = elements_of(a, 0).iter().map(Datum::to_string).collect();
-        Ok(Datum::text(texts.join(separator)))
+        let texts: Vec<_> = array_arg(a, 0).iter().map(Datum::to_string).collect();
+        Ok(Datum::string(texts.join(separator)))
     };
-    functions.lenient("ARRAY_JOIN", "ARRAY<T>", "STRING", join);
-    functions.lenient("ARRAY_JOIN", "ARRAY<T>, STRING", "STRING", join);
+    functions.add_lenient("ARRAY_JOIN", "ARRAY<T>", "STRING", join);
+    functions.add_lenient("ARRAY_JOIN", "ARRAY<T>, STRING", "STRING", join);
     let sort = |a: &[Datum]| -> CallResult {
-        let mut elements: Vec<_> = elements_of(a, 0).to_vec();
+        let mut elements: Vec<_> = array_arg(a, 0).to_vec();
         match a.get(1).and_then(Datum::as_str).unwrap_or("ASC").to_uppercase().as_str() {
             "ASC" | "ASCENDING" => {
-                elements.sort_by(|one, two| (one.is_null(), one).cmp(&(two.is_null(), two)));
+                elements.sort_by(|left, right| (left.is_null(), left).cmp(&(right.is_null(), right)));
             }
             "DESC" | "DESCENDING" => {
                 elements.sort_by_key(|value| (value.is_null(), Reverse(value.clone())))
@@ -113,19 +113,19 @@ fn arrays(functions: &mut Functions) {
         }
         Ok(Datum::array(elements))
     };
-    functions.strict("ARRAY_SORT", "ARRAY<T>", "ARRAY<T>", sort);
-    functions.strict("ARRAY_SORT", "ARRAY<T>, STRING", "ARRAY<T>", sort);
-    functions.lenient("SLICE", "ARRAY<T>, INTEGER, INTEGER", "ARRAY<T>", |a| {
+    functions.add_strict("ARRAY_SORT", "ARRAY<T>", "ARRAY<T>", sort);
+    functions.add_strict("ARRAY_SORT", "ARRAY<T>, STRING", "ARRAY<T>", sort);
+    functions.add_lenient("SLICE", "ARRAY<T>, INTEGER, INTEGER", "ARRAY<T>", |a| {
         if a[0].is_null() {
             return Ok(Datum::Null);
         }
-        let elements = elements_of(a, 0);
-        let from = if a[1].is_null() { 1 } else { integer_of(a, 1) };
+        let elements = array_arg(a, 0);
+        let from = if a[1].is_null() { 1 } else { integer_arg(a, 1) };
         let from = usize::try_from(from - 1).unwrap_or(usize::MAX);
         let to = if a[2].is_null() {
             elements.len()
         } else {
-            usize::try_from(integer_of(a, 2)).unwrap_or(0)
+            usize::try_from(integer_arg(a, 2)).unwrap_or(0)
         };
         Ok(elements.get(from..to).map_or(Datum::Null, |part| Datum::array(part.iter().cloned())))
     });
@@ -134,13 +134,13 @@ fn arrays(functions: &mut Functions) {
 /// Maximum number of elements in a series.
 const SERIES_MAX: usize = 10_000_000;
 
-fn series(functions: &mut Functions) {
+fn register_series(functions: &mut FunctionRegistry) {
     for kind in ["INTEGER", "BIGINT"] {
         let body = |a: &[Datum]| -> CallResult {
-            let from = integer_of(a, 0);
-            let to = integer_of(a, 1);
+            let from = integer_arg(a, 0);
+            let to = integer_arg(a, 1);
             let step = if a.len() > 2 {
-                integer_of(a, 2)
+                integer_arg(a, 2)
             } else if to < from {
                 -1
             } else {
@@ -165,8 +165,8 @@ fn series(functions: &mut Functions) {
             })))
         };
         let result = format!("ARRAY<{kind}>");
-        functions.strict("GENERATE_SERIES", &format!("{kind}, {kind}"), &result, body);
-        functions.strict("GENERATE_SERIES", &format!("{kind}, {kind}, INTEGER"), &result, body);
+        functions.add_strict("GENERATE_SERIES", &format!("{kind}, {kind}"), &result, body);
+        functions.add_strict("GENERATE_SERIES", &format!("{kind}, {kind}, INTEGER"), &result, body);
     }
 }
 
@@ -178,15 +178,15 @@ pub(crate) fn in_hash_order(entries: &BTreeMap<Datum, Datum>) -> Vec<(&Datum, &D
     ordered
 }
 
-fn entries_of(arguments: &[Datum], number: usize) -> Arc<BTreeMap<Datum, Datum>> {
+fn map_arg(arguments: &[Datum], number: usize) -> Arc<BTreeMap<Datum, Datum>> {
     match arguments.get(number) {
         Some(Datum::Map(entries)) => entries.clone(),
         _ => Arc::default(),
     }
 }
 
-fn maps(functions: &mut Functions) {
-    functions.ruled(
+fn register_maps(functions: &mut FunctionRegistry) {
+    functions.add_with_result_rule(
         "ENTRIES",
         "MAP<STRING, V>, BOOLEAN",
         |kinds| {
@@ -196,7 +196,7 @@ fn maps(functions: &mut Functions) {
             Some(SqlType::array(SqlType::Struct(fields)))
         },
         |a| {
-            let entries = entries_of(a, 0);
+            let entries = map_arg(a, 0);
             let fields = |(key, value): (&Datum, &Datum)| {
                 Datum::Struct([("K".into(), key.clone()), ("V".into(), value.clone())].into())
             };
@@ -206,60 +206,60 @@ fn maps(functions: &mut Functions) {
             Ok(Datum::array(ordered.into_iter().map(fields)))
         },
     );
-    functions.strict("AS_MAP", "ARRAY<STRING>, ARRAY<V>", "MAP<STRING, V>", |a| {
-        let values = elements_of(a, 1).iter().cloned().chain(std::iter::repeat(Datum::Null));
-        Ok(Datum::map(elements_of(a, 0).iter().cloned().zip(values)))
+    functions.add_strict("AS_MAP", "ARRAY<STRING>, ARRAY<V>", "MAP<STRING, V>", |a| {
+        let values = array_arg(a, 1).iter().cloned().chain(std::iter::repeat(Datum::Null));
+        Ok(Datum::map(array_arg(a, 0).iter().cloned().zip(values)))
     });
-    functions.strict("MAP_KEYS", "MAP<K, V>", "ARRAY<K>", |a| {
-        Ok(Datum::array(in_hash_order(&entries_of(a, 0)).into_iter().map(|(key, _)| key.clone())))
+    functions.add_strict("MAP_KEYS", "MAP<K, V>", "ARRAY<K>", |a| {
+        Ok(Datum::array(in_hash_order(&map_arg(a, 0)).into_iter().map(|(key, _)| key.clone())))
     });
-    functions.strict("MAP_VALUES", "MAP<K, V>", "ARRAY<V>", |a| {
+    functions.add_strict("MAP_VALUES", "MAP<K, V>", "ARRAY<V>", |a| {
         Ok(Datum::array(
-            in_hash_order(&entries_of(a, 0)).into_iter().map(|(_, value)| value.clone()),
+            in_hash_order(&map_arg(a, 0)).into_iter().map(|(_, value)| value.clone()),
         ))
     });
-    functions.lenient("MAP_UNION", "MAP<K, V>, MAP<K, V>", "MAP<K, V>", |a| {
+    functions.add_lenient("MAP_UNION", "MAP<K, V>, MAP<K, V>", "MAP<K, V>", |a| {
         if a[0].is_null() && a[1].is_null() {
             return Ok(Datum::Null);
         }
-        let mut entries = (*entries_of(a, 0)).clone();
-        entries.extend(entries_of(a, 1).iter().map(|(key, value)| (key.clone(), value.clone())));
+        let mut entries = (*map_arg(a, 0)).clone();
+        entries.extend(map_arg(a, 1).iter().map(|(key, value)| (key.clone(), value.clone())));
         Ok(Datum::Map(Arc::new(entries)))
     });
 }
 
-fn tables(functions: &mut Functions) {
-    functions.rows("EXPLODE", "ARRAY<T>", "T", |a| Ok(a[0].clone()));
-    functions.rows("CUBE_EXPLODE", "ARRAY<T>", "ARRAY<T>", |a| {
-        let elements = elements_of(a, 0);
+fn register_table_functions(functions: &mut FunctionRegistry) {
+    functions.add_table_function("EXPLODE", "ARRAY<T>", "T", |a| Ok(a[0].clone()));
+    functions.add_table_function("CUBE_EXPLODE", "ARRAY<T>", "ARRAY<T>", |a| {
+        let elements = array_arg(a, 0);
         if elements.len() > 20 {
             return Err("CUBE_EXPLODE takes at most 20 elements".to_owned());
         }
         // Elements that are already null produce no additional combinations.
-        let present: Vec<_> =
+        let non_null: Vec<_> =
             (0..elements.len()).filter(|index| !elements[*index].is_null()).collect();
         let combination = |bits: usize| {
             let mut row = vec![Datum::Null; elements.len()];
-            for (number, index) in present.iter().rev().enumerate() {
+            for (number, index) in non_null.iter().rev().enumerate() {
                 if bits >> number & 1 == 1 {
                     row[*index] = elements[*index].clone();
                 }
             }
             Datum::array(row)
         };
-        Ok(Datum::array((0..1 << present.len()).map(combination)))
+        Ok(Datum::array((0..1 << non_null.len()).map(combination)))
     });
 }
 
 #[cfg(test)]
 mod tests {
-    use super::super::{Functions, Surroundings};
+    use super::super::{FunctionRegistry, FunctionContext};
     use crate::datum::Datum;
     use crate::types::SqlType;
 
     #[test]
     fn series_with_extreme_bounds_does_not_overflow() {
-        let functions = Functions::new(&Surroundings::default());
+        let functions = FunctionRegistry::new(&FunctionContext::default());
         let kinds = [Some(SqlType::Bigint), Some(SqlType::Bigint)];
         let resolved = functions.resolve("GENERATE_SERIES", &kinds).expect("a function");
         let series = |from, to| (resolved.body)(&[Datum::Bigint(from), Datum::Bigint(to)]);

@@ -239,12 +239,12 @@ pub fn description(name: &str) -> &'static str {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::functions::{Functions, Surroundings};
+    use crate::functions::{FunctionRegistry, FunctionContext};
 
     #[test]
     fn each_function_is_described() {
         assert!(DESCRIPTIONS.is_sorted_by_key(|(name, _)| *name));
-        let functions = Functions::new(&Surroundings::default());
+        let functions = FunctionRegistry::new(&FunctionContext::default());
         let mut names: Vec<&str> = functions.names().collect();
         names.sort_unstable();
         names.dedup();

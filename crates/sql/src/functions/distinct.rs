@@ -18,7 +18,7 @@ const REGISTERS: usize = 1 << REGISTER_BITS;
 
 /// Hashes a value with FNV-1a and a final bit mix. The hash is stored in the state, so it must not
 /// change between releases.
-fn hash_of(value: &Datum) -> u64 {
+fn hash_value(value: &Datum) -> u64 {
     let bytes = write_row(std::slice::from_ref(value));
     let step = |hash: u64, byte: &u8| (hash ^ u64::from(*byte)).wrapping_mul(0x0100_0000_01b3);
     let hash = bytes.iter().fold(0xcbf2_9ce4_8422_2325, step);
@@ -27,7 +27,7 @@ fn hash_of(value: &Datum) -> u64 {
     hash ^ (hash >> 33)
 }
 
-fn note(registers: &mut [u8], hash: u64) {
+fn update_registers(registers: &mut [u8], hash: u64) {
     let register = usize::try_from(hash >> (64 - REGISTER_BITS)).unwrap_or(0);
     let zeros = (hash << REGISTER_BITS | 1 << (REGISTER_BITS - 1)).leading_zeros() + 1;
     registers[register] = registers[register].max(u8::try_from(zeros).unwrap_or(u8::MAX));
@@ -40,7 +40,7 @@ fn registers(state: &[u8]) -> Vec<u8> {
     }
     let mut registers = vec![0; REGISTERS];
     let (hashes, _) = state.as_chunks::<8>();
-    hashes.iter().for_each(|hash| note(&mut registers, u64::from_be_bytes(*hash)));
+    hashes.iter().for_each(|hash| update_registers(&mut registers, u64::from_be_bytes(*hash)));
     registers
 }
 
@@ -53,13 +53,13 @@ fn with_hash(state: &[u8], hash: u64) -> Vec<u8> {
     };
     if state.len() + 8 >= REGISTERS {
         let mut registers = registers(state);
-        note(&mut registers, hash);
+        update_registers(&mut registers, hash);
         return registers;
     }
     [&state[..index], &hash.to_be_bytes(), &state[index..]].concat()
 }
 
-fn bytes_of(state: &Datum) -> &[u8] {
+fn state_bytes(state: &Datum) -> &[u8] {
     match state {
         Datum::Bytes(bytes) => bytes,
         _ => &[],
@@ -75,25 +75,25 @@ impl Fold for CountDistinct {
         if arguments[0].is_null() {
             return Ok(state);
         }
-        let bytes = bytes_of(&state);
-        let hash = hash_of(&arguments[0]);
+        let bytes = state_bytes(&state);
+        let hash = hash_value(&arguments[0]);
         if bytes.len() != REGISTERS {
             return Ok(Datum::Bytes(with_hash(bytes, hash).into()));
         }
         let mut registers = bytes.to_vec();
-        note(&mut registers, hash);
+        update_registers(&mut registers, hash);
         Ok(Datum::Bytes(registers.into()))
     }
 
-    fn merge(&self, one: Datum, two: Datum) -> CallResult {
-        let one = bytes_of(&one);
-        let two = bytes_of(&two);
-        if one.len() != REGISTERS && two.len() != REGISTERS {
-            let (hashes, _) = two.as_chunks::<8>();
-            let merged = hashes.iter().fold(one.to_vec(), |state, hash| {
+    fn merge(&self, left: Datum, right: Datum) -> CallResult {
+        let left = state_bytes(&left);
+        let right = state_bytes(&right);
+        if left.len() != REGISTERS && right.len() != REGISTERS {
+            let (hashes, _) = right.as_chunks::<8>();
+            let merged = hashes.iter().fold(left.to_vec(), |state, hash| {
                 if state.len() == REGISTERS {
                     let mut registers = state;
-                    note(&mut registers, u64::from_be_bytes(*hash));
+                    update_registers(&mut registers, u64::from_be_bytes(*hash));
                     registers
                 } else {
                     with_hash(&state, u64::from_be_bytes(*hash))
@@ -101,7 +101,7 @@ impl Fold for CountDistinct {
             });
             return Ok(Datum::Bytes(merged.into()));
         }
-        let both = registers(one).into_iter().zip(registers(two)).map(|(one, two)| one.max(two));
+        let both = registers(left).into_iter().zip(registers(right)).map(|(left, right)| left.max(right));
         Ok(Datum::Bytes(both.collect()))
     }
 

@@ -2,35 +2,35 @@
 
 use ottla_registry::decoding::Budget;
 
-use super::{Functions, text_of};
+use super::{FunctionRegistry, string_arg};
 use crate::datum::Datum;
 use crate::json::Json;
 
-pub(super) fn register(functions: &mut Functions) {
+pub(super) fn register(functions: &mut FunctionRegistry) {
     fn read(arguments: &[Datum]) -> Option<Json> {
-        parse_document(text_of(arguments, 0))
+        parse_document(string_arg(arguments, 0))
     }
-    functions.strict("EXTRACTJSONFIELD", "STRING, STRING", "STRING", |a| {
-        let steps = path(text_of(a, 1))?;
+    functions.add_strict("EXTRACTJSONFIELD", "STRING, STRING", "STRING", |a| {
+        let steps = parse_path(string_arg(a, 1))?;
         let document = read(a);
         let mut found = document.as_ref();
         for step in &steps {
             found = found.and_then(|value| match step {
-                Step::Member(name) => value.get(name),
-                Step::Element(index) => value.elements().get(*index),
+                PathSegment::Member(name) => value.get(name),
+                PathSegment::Element(index) => value.elements().get(*index),
             });
         }
         Ok(found.map_or(Datum::Null, text))
     });
-    functions.lenient("IS_JSON_STRING", "STRING", "BOOLEAN", |a| {
+    functions.add_lenient("IS_JSON_STRING", "STRING", "BOOLEAN", |a| {
         Ok(Datum::Boolean(!a[0].is_null() && read(a).is_some()))
     });
-    functions.lenient("JSON_ARRAY_CONTAINS", "STRING, ANY", "BOOLEAN", |a| {
+    functions.add_lenient("JSON_ARRAY_CONTAINS", "STRING, ANY", "BOOLEAN", |a| {
         let document = if a[0].is_null() { None } else { read(a) };
         let elements = document.as_ref().map_or(&[][..], Json::elements);
         Ok(Datum::Boolean(elements.iter().any(|element| is_same(element, &a[1]))))
     });
-    functions.strict("JSON_ARRAY_LENGTH", "STRING", "INTEGER", |a| {
+    functions.add_strict("JSON_ARRAY_LENGTH", "STRING", "INTEGER", |a| {
         Ok(match read(a).ok_or("the text is not JSON")? {
             Json::Array(elements) => {
                 Datum::Integer(i32::try_from(elements.len()).unwrap_or(i32::MAX))
@@ -38,38 +38,38 @@ pub(super) fn register(functions: &mut Functions) {
             _ => Datum::Null,
         })
     });
-    functions.strict("JSON_KEYS", "STRING", "ARRAY<STRING>", |a| {
+    functions.add_strict("JSON_KEYS", "STRING", "ARRAY<STRING>", |a| {
         Ok(match read(a).ok_or("the text is not JSON")? {
             Json::Object(members) => {
-                Datum::array(members.iter().map(|(name, _)| Datum::text(name)))
+                Datum::array(members.iter().map(|(name, _)| Datum::string(name)))
             }
             _ => Datum::Null,
         })
     });
-    functions.strict("JSON_RECORDS", "STRING", "MAP<STRING, STRING>", |a| {
+    functions.add_strict("JSON_RECORDS", "STRING", "MAP<STRING, STRING>", |a| {
         Ok(match read(a).ok_or("the text is not JSON")? {
             Json::Object(members) => {
-                Datum::map(members.iter().map(|(name, value)| (Datum::text(name), text(value))))
+                Datum::map(members.iter().map(|(name, value)| (Datum::string(name), text(value))))
             }
             _ => Datum::Null,
         })
     });
-    functions.strict("JSON_ITEMS", "STRING", "ARRAY<STRING>", |a| {
+    functions.add_strict("JSON_ITEMS", "STRING", "ARRAY<STRING>", |a| {
         Ok(match read(a).ok_or("the text is not JSON")? {
             Json::Array(elements) => {
-                Datum::array(elements.iter().map(|value| Datum::text(format!("{value:#}"))))
+                Datum::array(elements.iter().map(|value| Datum::string(format!("{value:#}"))))
             }
             _ => Datum::Null,
         })
     });
-    functions.strict("JSON_CONCAT", "STRING...", "STRING", |a| {
+    functions.add_strict("JSON_CONCAT", "STRING...", "STRING", |a| {
         let documents: Option<Vec<_>> =
             a.iter().map(|text| parse_document(text.as_str().unwrap_or_default())).collect();
         let Some(documents) = documents else { return Ok(Datum::Null) };
-        Ok(Datum::text(format!("{:#}", concat(documents))))
+        Ok(Datum::string(format!("{:#}", concat(documents))))
     });
-    functions.lenient("TO_JSON_STRING", "ANY", "STRING", |a| {
-        Ok(Datum::text(format!("{:#}", to_json(&a[0]))))
+    functions.add_lenient("TO_JSON_STRING", "ANY", "STRING", |a| {
+        Ok(Datum::string(format!("{:#}", to_json(&a[0]))))
     });
 }
 
@@ -79,13 +79,13 @@ fn parse_document(text: &str) -> Option<Json> {
     Json::parse_exact(text).ok()
 }
 
-enum Step {
+enum PathSegment {
     Member(String),
     Element(usize),
 }
 
 /// Parses a path such as `$.a.b[0]` or `$['a b']`.
-fn path(text: &str) -> Result<Vec<Step>, String> {
+fn parse_path(text: &str) -> Result<Vec<PathSegment>, String> {
     let invalid = || format!("Invalid JSON path: {text}");
     let mut rest = text.strip_prefix('$').ok_or_else(invalid)?;
     let mut steps = Vec::new();
@@ -95,7 +95,7 @@ fn path(text: &str) -> Result<Vec<Step>, String> {
             if end == 0 {
                 return Err(invalid());
             }
-            steps.push(Step::Member(member[..end].to_owned()));
+            steps.push(PathSegment::Member(member[..end].to_owned()));
             rest = &member[end..];
             continue;
         }
@@ -105,8 +105,8 @@ fn path(text: &str) -> Result<Vec<Step>, String> {
         let quoted =
             ['\'', '"'].iter().find_map(|quote| step.strip_prefix(*quote)?.strip_suffix(*quote));
         steps.push(match quoted {
-            Some(name) => Step::Member(name.to_owned()),
-            None => Step::Element(step.parse().map_err(|_| invalid())?),
+            Some(name) => PathSegment::Member(name.to_owned()),
+            None => PathSegment::Element(step.parse().map_err(|_| invalid())?),
         });
         rest = &inner[end + 1..];
     }
@@ -118,8 +118,8 @@ fn path(text: &str) -> Result<Vec<Step>, String> {
 fn text(value: &Json) -> Datum {
     match value {
         Json::Null => Datum::Null,
-        Json::String(text) => Datum::text(text),
-        other => Datum::text(format!("{other:#}")),
+        Json::String(text) => Datum::string(text),
+        other => Datum::string(format!("{other:#}")),
     }
 }
 
@@ -127,12 +127,12 @@ fn text(value: &Json) -> Datum {
 fn is_same(value: &Json, datum: &Datum) -> bool {
     match (value, datum) {
         (Json::Null, Datum::Null) => true,
-        (Json::Boolean(one), Datum::Boolean(two)) => one == two,
-        (Json::String(one), Datum::String(two)) => **one == **two,
-        (Json::Number(one), two) => {
-            let is_whole = !one.contains(['.', 'e', 'E']);
-            let is_wanted_whole = matches!(two, Datum::Integer(_) | Datum::Bigint(_));
-            is_whole == is_wanted_whole && one.parse().ok() == two.as_f64()
+        (Json::Boolean(left), Datum::Boolean(right)) => left == right,
+        (Json::String(left), Datum::String(right)) => **left == **right,
+        (Json::Number(left), right) => {
+            let is_integer = !left.contains(['.', 'e', 'E']);
+            let expects_integer = matches!(right, Datum::Integer(_) | Datum::Bigint(_));
+            is_integer == expects_integer && left.parse().ok() == right.as_f64()
         }
         _ => false,
     }
@@ -170,7 +170,7 @@ fn to_json(value: &Datum) -> Json {
         Datum::Struct(fields) => {
             let mut fields: Vec<_> =
                 fields.iter().map(|(name, value)| (name.to_string(), to_json(value))).collect();
-            fields.sort_by(|one, two| one.0.cmp(&two.0));
+            fields.sort_by(|left, right| left.0.cmp(&right.0));
             Json::Object(fields)
         }
         text => Json::String(text.to_string()),

@@ -1,6 +1,6 @@
 //! Functions that mask the characters of a string.
 
-use super::{Functions, integer_of, text_of};
+use super::{FunctionRegistry, integer_arg, string_arg};
 use crate::datum::Datum;
 
 /// Mask characters for uppercase letters, lowercase letters, digits and all other characters.
@@ -9,7 +9,7 @@ type Masks = [Option<char>; 4];
 
 const DEFAULT: Masks = [Some('X'), Some('x'), Some('n'), Some('-')];
 
-fn masks_of(arguments: &[Datum]) -> Masks {
+fn mask_args(arguments: &[Datum]) -> Masks {
     let mask = |number: usize| arguments.get(number).and_then(Datum::as_str)?.chars().next();
     if arguments.is_empty() { DEFAULT } else { std::array::from_fn(mask) }
 }
@@ -24,43 +24,43 @@ fn mask(masks: &Masks, character: char) -> char {
     masks[class].unwrap_or(character)
 }
 
-/// Masks the characters whose index satisfies `is_hidden`.
-fn masked(text: &str, masks: &Masks, is_hidden: impl Fn(usize) -> bool) -> Datum {
+/// Masks the characters whose index satisfies `is_masked`.
+fn masked(text: &str, masks: &Masks, is_masked: impl Fn(usize) -> bool) -> Datum {
     let characters = text.chars().enumerate();
     let hide =
-        |(index, character)| if is_hidden(index) { mask(masks, character) } else { character };
-    Datum::text(characters.map(hide).collect::<String>())
+        |(index, character)| if is_masked(index) { mask(masks, character) } else { character };
+    Datum::string(characters.map(hide).collect::<String>())
 }
 
 /// Decides whether to mask a character, given its index, the string's length and the requested
 /// count.
-type Hides = fn(usize, usize, usize) -> bool;
+type MaskPredicate = fn(usize, usize, usize) -> bool;
 
-pub(super) fn register(functions: &mut Functions) {
+pub(super) fn register(functions: &mut FunctionRegistry) {
     for params in ["STRING", "STRING, STRING, STRING, STRING, STRING"] {
-        functions.lenient("MASK", params, "STRING", |a| match a[0].as_str() {
-            Some(text) => Ok(masked(text, &masks_of(&a[1..]), |_| true)),
+        functions.add_lenient("MASK", params, "STRING", |a| match a[0].as_str() {
+            Some(text) => Ok(masked(text, &mask_args(&a[1..]), |_| true)),
             None => Ok(Datum::Null),
         });
     }
-    let parts: [(&str, Hides); 4] = [
+    let parts: [(&str, MaskPredicate); 4] = [
         ("MASK_LEFT", |index, _, count| index < count),
         ("MASK_RIGHT", |index, all, count| index + count >= all),
         ("MASK_KEEP_LEFT", |index, _, count| index >= count),
         ("MASK_KEEP_RIGHT", |index, all, count| index + count < all),
     ];
-    for (name, hides) in parts {
+    for (name, should_mask) in parts {
         for params in ["STRING, INTEGER", "STRING, INTEGER, STRING, STRING, STRING, STRING"] {
-            functions.lenient(name, params, "STRING", move |a| {
+            functions.add_lenient(name, params, "STRING", move |a| {
                 if a[0].is_null() {
                     return Ok(Datum::Null);
                 }
-                let count = usize::try_from(integer_of(a, 1)).map_err(|_| {
+                let count = usize::try_from(integer_arg(a, 1)).map_err(|_| {
                     format!("function {name} requires a non-negative number of characters to mask or skip")
                 })?;
-                let text = text_of(a, 0);
+                let text = string_arg(a, 0);
                 let all = text.chars().count();
-                Ok(masked(text, &masks_of(&a[2..]), |index| hides(index, all, count)))
+                Ok(masked(text, &mask_args(&a[2..]), |index| should_mask(index, all, count)))
             });
         }
     }

@@ -5,27 +5,27 @@ use super::aggregate::Fold;
 use crate::datum::Datum;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Measure {
+pub(super) enum Statistic {
     Mean,
     Variance,
     Deviation,
 }
 
 /// Statistics computed from the count, the sum, and the sum of squared deviations from the mean.
-pub(super) struct Moments(pub Measure);
+pub(super) struct Moments(pub Statistic);
 
 fn numbers<const N: usize>(state: &Datum) -> [f64; N] {
     let Datum::Array(numbers) = state else { return [0.0; N] };
     std::array::from_fn(|number| numbers.get(number).and_then(Datum::as_f64).unwrap_or(0.0))
 }
 
-fn state_of<const N: usize>(numbers: [f64; N]) -> Datum {
+fn to_state<const N: usize>(numbers: [f64; N]) -> Datum {
     Datum::array(numbers.map(Datum::Double))
 }
 
-fn combine<const N: usize>(one: &Datum, two: [f64; N], sign: f64) -> Datum {
-    let one = numbers::<N>(one);
-    state_of(std::array::from_fn::<f64, N, _>(|number| one[number] + sign * two[number]))
+fn combine<const N: usize>(left: &Datum, right: [f64; N], sign: f64) -> Datum {
+    let left = numbers::<N>(left);
+    to_state(std::array::from_fn::<f64, N, _>(|number| left[number] + sign * right[number]))
 }
 
 /// Returns how much `value` adds to the sum of squared deviations. `count` and `sum` already
@@ -36,7 +36,7 @@ fn distance(value: f64, count: f64, sum: f64) -> f64 {
 
 impl Fold for Moments {
     fn initial(&self) -> Datum {
-        state_of([0.0; 3])
+        to_state([0.0; 3])
     }
 
     fn add(&self, state: Datum, arguments: &[Datum], _: i64) -> CallResult {
@@ -44,35 +44,35 @@ impl Fold for Moments {
         let [count, sum, squares] = numbers(&state);
         let count = count + 1.0;
         let sum = sum + value;
-        Ok(state_of([count, sum, squares + distance(value, count, sum)]))
+        Ok(to_state([count, sum, squares + distance(value, count, sum)]))
     }
 
     fn undo(&self, state: Datum, arguments: &[Datum]) -> CallResult {
         let Some(value) = arguments[0].as_f64() else { return Ok(state) };
         let [count, sum, squares] = numbers(&state);
-        Ok(state_of([count - 1.0, sum - value, squares - distance(value, count, sum)]))
+        Ok(to_state([count - 1.0, sum - value, squares - distance(value, count, sum)]))
     }
 
-    fn merge(&self, one: Datum, two: Datum) -> CallResult {
-        let [count, sum, squares] = numbers(&one);
-        let [others, other_sum, other_squares] = numbers(&two);
+    fn merge(&self, left: Datum, right: Datum) -> CallResult {
+        let [count, sum, squares] = numbers(&left);
+        let [others, other_sum, other_squares] = numbers(&right);
         let between = if count == 0.0 || others == 0.0 {
             0.0
         } else {
             let distance = sum / count - other_sum / others;
             distance * distance * count * others / (count + others)
         };
-        Ok(state_of([count + others, sum + other_sum, squares + other_squares + between]))
+        Ok(to_state([count + others, sum + other_sum, squares + other_squares + between]))
     }
 
     fn result(&self, state: &Datum) -> Datum {
         let [count, sum, squares] = numbers(state);
         let variance = if count < 2.0 { 0.0 } else { squares / (count - 1.0) };
         Datum::Double(match self.0 {
-            Measure::Mean if count == 0.0 => 0.0,
-            Measure::Mean => sum / count,
-            Measure::Variance => variance,
-            Measure::Deviation => variance.sqrt(),
+            Statistic::Mean if count == 0.0 => 0.0,
+            Statistic::Mean => sum / count,
+            Statistic::Variance => variance,
+            Statistic::Deviation => variance.sqrt(),
         })
     }
 }
@@ -89,7 +89,7 @@ fn products(arguments: &[Datum]) -> [f64; 6] {
 
 impl Fold for Correlation {
     fn initial(&self) -> Datum {
-        state_of([0.0; 6])
+        to_state([0.0; 6])
     }
 
     fn add(&self, state: Datum, arguments: &[Datum], _: i64) -> CallResult {
@@ -100,8 +100,8 @@ impl Fold for Correlation {
         Ok(combine(&state, products(arguments), -1.0))
     }
 
-    fn merge(&self, one: Datum, two: Datum) -> CallResult {
-        Ok(combine(&one, numbers::<6>(&two), 1.0))
+    fn merge(&self, left: Datum, right: Datum) -> CallResult {
+        Ok(combine(&left, numbers::<6>(&right), 1.0))
     }
 
     fn result(&self, state: &Datum) -> Datum {

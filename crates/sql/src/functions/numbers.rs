@@ -2,24 +2,24 @@
 
 use ottla_java::decimal::{Decimal, Rounding};
 
-use super::{CallResult, Functions, Surroundings, double_of, integer_of};
+use super::{CallResult, FunctionRegistry, FunctionContext, double_arg, integer_arg};
 use crate::datum::Datum;
 use crate::types::SqlType;
 
-pub(super) fn register(functions: &mut Functions, surroundings: &Surroundings) {
-    real(functions);
-    signs(functions);
-    rounding(functions);
-    extremes(functions);
-    let random = surroundings.random.clone();
-    functions.lenient("RANDOM", "", "DOUBLE", move |_| {
+pub(super) fn register(functions: &mut FunctionRegistry, function_context: &FunctionContext) {
+    register_floating_point(functions);
+    register_signs(functions);
+    register_rounding(functions);
+    register_extremes(functions);
+    let random = function_context.random.clone();
+    functions.add_lenient("RANDOM", "", "DOUBLE", move |_| {
         #[expect(clippy::cast_precision_loss, reason = "53 bits fit")]
         let fraction = (random() >> 11) as f64 / (1_u64 << 53) as f64;
         Ok(Datum::Double(fraction))
     });
-    functions.lenient("PI", "", "DOUBLE", |_| Ok(Datum::Double(std::f64::consts::PI)));
+    functions.add_lenient("PI", "", "DOUBLE", |_| Ok(Datum::Double(std::f64::consts::PI)));
     for params in ["DOUBLE, DOUBLE, DOUBLE, DOUBLE", "DOUBLE, DOUBLE, DOUBLE, DOUBLE, STRING"] {
-        functions.lenient("GEO_DISTANCE", params, "DOUBLE", |a| {
+        functions.add_lenient("GEO_DISTANCE", params, "DOUBLE", |a| {
             if a.iter().take(4).any(Datum::is_null) {
                 return Ok(Datum::Null);
             }
@@ -29,7 +29,7 @@ pub(super) fn register(functions: &mut Functions, surroundings: &Surroundings) {
                 "MI" | "MILE" | "MILES" => 3959.0,
                 _ => return Err(format!("The unit of GEO_DISTANCE must be MI or KM, got {unit}")),
             };
-            geo_distance([0, 1, 2, 3].map(|number| double_of(a, number)), radius)
+            geo_distance([0, 1, 2, 3].map(|number| double_arg(a, number)), radius)
         });
     }
 }
@@ -47,8 +47,8 @@ fn geo_distance([lat1, lon1, lat2, lon2]: [f64; 4], radius: f64) -> CallResult {
     Ok(Datum::Double(radius * (2.0 * a.sqrt().asin())))
 }
 
-fn real(functions: &mut Functions) {
-    let one: [(&str, fn(f64) -> f64); 17] = [
+fn register_floating_point(functions: &mut FunctionRegistry) {
+    let unary: [(&str, fn(f64) -> f64); 17] = [
         ("ACOS", f64::acos),
         ("ASIN", f64::asin),
         ("ATAN", f64::atan),
@@ -67,19 +67,19 @@ fn real(functions: &mut Functions) {
         ("TAN", f64::tan),
         ("TANH", f64::tanh),
     ];
-    for (name, function) in one {
-        functions.strict(name, "DOUBLE", "DOUBLE", move |a| {
-            Ok(Datum::Double(function(double_of(a, 0))))
+    for (name, function) in unary {
+        functions.add_strict(name, "DOUBLE", "DOUBLE", move |a| {
+            Ok(Datum::Double(function(double_arg(a, 0))))
         });
     }
-    let two: [(&str, fn(f64, f64) -> f64); 3] = [
+    let binary: [(&str, fn(f64, f64) -> f64); 3] = [
         ("ATAN2", f64::atan2),
         ("POWER", f64::powf),
         ("LOG", |base, x| if base <= 0.0 || base == 1.0 { f64::NAN } else { x.ln() / base.ln() }),
     ];
-    for (name, function) in two {
-        functions.strict(name, "DOUBLE, DOUBLE", "DOUBLE", move |a| {
-            Ok(Datum::Double(function(double_of(a, 0), double_of(a, 1))))
+    for (name, function) in binary {
+        functions.add_strict(name, "DOUBLE, DOUBLE", "DOUBLE", move |a| {
+            Ok(Datum::Double(function(double_arg(a, 0), double_arg(a, 1))))
         });
     }
 }
@@ -87,9 +87,9 @@ fn real(functions: &mut Functions) {
 /// All numeric parameter types.
 const NUMBERS: [&str; 4] = ["INTEGER", "BIGINT", "DOUBLE", "DECIMAL"];
 
-fn signs(functions: &mut Functions) {
+fn register_signs(functions: &mut FunctionRegistry) {
     for kind in NUMBERS {
-        functions.strict("ABS", kind, kind, |a| {
+        functions.add_strict("ABS", kind, kind, |a| {
             Ok(match &a[0] {
                 Datum::Integer(number) => Datum::Integer(number.wrapping_abs()),
                 Datum::Bigint(number) => Datum::Bigint(number.wrapping_abs()),
@@ -98,13 +98,13 @@ fn signs(functions: &mut Functions) {
                 other => other.clone(),
             })
         });
-        functions.strict("SIGN", kind, "INTEGER", |a| {
-            let number = double_of(a, 0);
+        functions.add_strict("SIGN", kind, "INTEGER", |a| {
+            let number = double_arg(a, 0);
             Ok(Datum::Integer(i32::from(number > 0.0) - i32::from(number < 0.0)))
         });
         let directions = [("CEIL", Rounding::Ceiling), ("FLOOR", Rounding::Floor)];
         for (name, rounding) in directions {
-            functions.strict(name, kind, kind, move |a| {
+            functions.add_strict(name, kind, kind, move |a| {
                 Ok(match &a[0] {
                     Datum::Double(number) if rounding == Rounding::Floor => {
                         Datum::Double(number.floor())
@@ -120,79 +120,79 @@ fn signs(functions: &mut Functions) {
     }
 }
 
-/// Rounds half up to `digits` decimal places, or truncates toward zero if `is_cut` is set.
-fn rounded(number: &Decimal, digits: i32, is_cut: bool) -> Decimal {
-    if is_cut {
+/// Rounds half up to `digits` decimal places, or truncates toward zero if `truncates` is set.
+fn rounded(number: &Decimal, digits: i32, truncates: bool) -> Decimal {
+    if truncates {
         return number.with_scale(digits, Rounding::Down);
     }
     let half = Decimal::new(5, digits.saturating_add(1));
     number.plus(&half).with_scale(digits, Rounding::Floor)
 }
 
-fn rounding(functions: &mut Functions) {
-    for (name, is_cut) in [("ROUND", false), ("TRUNC", true)] {
+fn register_rounding(functions: &mut FunctionRegistry) {
+    for (name, truncates) in [("ROUND", false), ("TRUNC", true)] {
         for kind in ["INTEGER", "BIGINT"] {
-            functions.strict(name, kind, kind, |a| Ok(a[0].clone()));
-            functions.strict(name, &format!("{kind}, INTEGER"), kind, |a| Ok(a[0].clone()));
+            functions.add_strict(name, kind, kind, |a| Ok(a[0].clone()));
+            functions.add_strict(name, &format!("{kind}, INTEGER"), kind, |a| Ok(a[0].clone()));
         }
-        functions.strict(name, "DOUBLE", "BIGINT", move |a| {
-            let number = double_of(a, 0);
-            let whole = if is_cut { number.trunc() } else { (number + 0.5).floor() };
+        functions.add_strict(name, "DOUBLE", "BIGINT", move |a| {
+            let number = double_arg(a, 0);
+            let integer = if truncates { number.trunc() } else { (number + 0.5).floor() };
             #[expect(clippy::cast_possible_truncation, reason = "saturates as in Java")]
-            let whole = whole as i64;
-            Ok(Datum::Bigint(whole))
+            let integer = integer as i64;
+            Ok(Datum::Bigint(integer))
         });
-        functions.strict(name, "DOUBLE, INTEGER", "DOUBLE", move |a| {
-            let number = double_of(a, 0);
-            let digits = digits_of(a)?;
+        functions.add_strict(name, "DOUBLE, INTEGER", "DOUBLE", move |a| {
+            let number = double_arg(a, 0);
+            let digits = decimal_places_arg(a)?;
             Ok(Datum::Double(match Decimal::from_double(number) {
-                Some(exact) => rounded(&exact, digits, is_cut).to_double() + 0.0,
+                Some(exact) => rounded(&exact, digits, truncates).to_double() + 0.0,
                 None => number,
             }))
         });
-        functions.ruled(
+        functions.add_with_result_rule(
             name,
             "DECIMAL",
             |kinds| {
-                let (precision, scale) = kinds.first()?.as_ref()?.digits()?;
+                let (precision, scale) = kinds.first()?.as_ref()?.precision_and_scale()?;
                 Some(SqlType::Decimal((precision - scale).max(1), 0))
             },
             move |a| {
                 Ok(a[0]
                     .as_decimal()
-                    .map_or(Datum::Null, |number| Datum::Decimal(rounded(&number, 0, is_cut))))
+                    .map_or(Datum::Null, |number| Datum::Decimal(rounded(&number, 0, truncates))))
             },
         );
-        functions.strict(name, "DECIMAL, INTEGER", "DECIMAL", move |a| {
+        functions.add_strict(name, "DECIMAL, INTEGER", "DECIMAL", move |a| {
             let Some(number) = a[0].as_decimal() else { return Ok(Datum::Null) };
-            let digits = digits_of(a)?;
+            let digits = decimal_places_arg(a)?;
             if digits >= number.scale {
                 return Ok(Datum::Decimal(number));
             }
-            let rounded = rounded(&number, digits, is_cut);
+            let rounded = rounded(&number, digits, truncates);
             Ok(Datum::Decimal(rounded.with_scale(number.scale, Rounding::Down)))
         });
     }
 }
 
 /// Returns the number of decimal places, which is the second argument.
-fn digits_of(arguments: &[Datum]) -> Result<i32, String> {
-    let digits = i32::try_from(integer_of(arguments, 1)).unwrap_or(i32::MAX);
+fn decimal_places_arg(arguments: &[Datum]) -> Result<i32, String> {
+    let digits = i32::try_from(integer_arg(arguments, 1)).unwrap_or(i32::MAX);
     if digits.unsigned_abs() > 1000 {
         return Err(format!("Cannot round to {digits} digits"));
     }
     Ok(digits)
 }
 
-fn extremes(functions: &mut Functions) {
+fn register_extremes(functions: &mut FunctionRegistry) {
     let kinds =
         ["INTEGER", "BIGINT", "DOUBLE", "DECIMAL", "STRING", "BYTES", "DATE", "TIME", "TIMESTAMP"];
     for kind in kinds {
         let params = format!("{kind}, {kind}...");
-        functions.lenient("GREATEST", &params, kind, |a| {
+        functions.add_lenient("GREATEST", &params, kind, |a| {
             Ok(a.iter().filter(|value| !value.is_null()).max().cloned().unwrap_or_default())
         });
-        functions.lenient("LEAST", &params, kind, |a| {
+        functions.add_lenient("LEAST", &params, kind, |a| {
             Ok(a.iter().filter(|value| !value.is_null()).min().cloned().unwrap_or_default())
         });
     }

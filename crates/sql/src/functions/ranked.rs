@@ -2,39 +2,39 @@
 
 use std::sync::Arc;
 
-use super::aggregate::{AggregateFunction, AggregateInputs, Fold, Made};
+use super::aggregate::{AggregateFunction, AggregateInputs, Fold, AggregateInstance};
 use super::aggregates::nested;
-use super::{CallResult, Functions, elements_of};
+use super::{CallResult, FunctionRegistry, array_arg};
 use crate::datum::Datum;
 use crate::types::SqlType;
 
-pub(super) fn register(functions: &mut Functions) {
+pub(super) fn register(functions: &mut FunctionRegistry) {
     for kind in
         ["INTEGER", "BIGINT", "DOUBLE", "DECIMAL", "STRING", "BYTES", "DATE", "TIME", "TIMESTAMP"]
     {
-        let plain = AggregateFunction::new(&format!("{kind}, !INTEGER"), false, |making| {
-            top(making, false)
+        let plain = AggregateFunction::new(&format!("{kind}, !INTEGER"), false, |inputs| {
+            top(inputs, false)
         });
         functions.add_aggregate("TOPK", plain);
         let params = format!("{kind}, ANY, ANY..., !INTEGER");
         let with_columns = AggregateFunction::new(&params, false, top_with_columns);
         functions.add_aggregate("TOPK", with_columns);
         let distinct =
-            AggregateFunction::new(&format!("{kind}, !INTEGER"), false, |making| top(making, true));
+            AggregateFunction::new(&format!("{kind}, !INTEGER"), false, |inputs| top(inputs, true));
         functions.add_aggregate("TOPKDISTINCT", distinct);
     }
     for (name, is_latest) in [("EARLIEST_BY_OFFSET", false), ("LATEST_BY_OFFSET", true)] {
         for params in ["T", "T, !BOOLEAN", "T, !INTEGER", "T, !INTEGER, !BOOLEAN"] {
-            let form =
-                AggregateFunction::new(params, false, move |making| by_offset(making, is_latest));
-            functions.add_aggregate(name, form);
+            let overload =
+                AggregateFunction::new(params, false, move |inputs| by_offset(inputs, is_latest));
+            functions.add_aggregate(name, overload);
         }
     }
 }
 
 /// Returns the integer constant argument, if any. Fails unless it is positive.
-fn number(making: &AggregateInputs<'_>) -> Result<Option<usize>, String> {
-    let number = making.constants.iter().find_map(Datum::as_i64);
+fn count_arg(inputs: &AggregateInputs<'_>) -> Result<Option<usize>, String> {
+    let number = inputs.constants.iter().find_map(Datum::as_i64);
     let checked = |number: i64| usize::try_from(number).ok().filter(|number| *number > 0);
     number
         .map(|number| checked(number).ok_or("the number of values must be positive".to_owned()))
@@ -42,24 +42,24 @@ fn number(making: &AggregateInputs<'_>) -> Result<Option<usize>, String> {
 }
 
 /// Keeps the greatest values in descending order.
-struct Top {
+struct TopK {
     count: usize,
     is_distinct: bool,
     /// Struct field names, if additional columns are kept with each value.
     fields: Option<Vec<Arc<str>>>,
 }
 
-fn top(making: &AggregateInputs<'_>, is_distinct: bool) -> Result<Made, String> {
-    let count = number(making)?.unwrap_or(1);
-    let result = SqlType::array(making.arguments[0].clone());
-    Ok(nested(result, Top { count, is_distinct, fields: None }))
+fn top(inputs: &AggregateInputs<'_>, is_distinct: bool) -> Result<AggregateInstance, String> {
+    let count = count_arg(inputs)?.unwrap_or(1);
+    let result = SqlType::array(inputs.arguments[0].clone());
+    Ok(nested(result, TopK { count, is_distinct, fields: None }))
 }
 
-fn top_with_columns(making: &AggregateInputs<'_>) -> Result<Made, String> {
-    let count = number(making)?.unwrap_or(1);
+fn top_with_columns(inputs: &AggregateInputs<'_>) -> Result<AggregateInstance, String> {
+    let count = count_arg(inputs)?.unwrap_or(1);
     let name =
         |index: usize| if index == 0 { "sort_col".to_owned() } else { format!("col{}", index - 1) };
-    let fields: Vec<_> = making
+    let fields: Vec<_> = inputs
         .arguments
         .iter()
         .enumerate()
@@ -67,24 +67,24 @@ fn top_with_columns(making: &AggregateInputs<'_>) -> Result<Made, String> {
         .collect();
     let names = fields.iter().map(|(name, _)| Arc::from(&name[..])).collect();
     let result = SqlType::array(SqlType::Struct(fields));
-    Ok(nested(result, Top { count, is_distinct: false, fields: Some(names) }))
+    Ok(nested(result, TopK { count, is_distinct: false, fields: Some(names) }))
 }
 
-fn sorted_by(value: &Datum) -> &Datum {
+fn sort_key(value: &Datum) -> &Datum {
     match value {
         Datum::Struct(fields) => fields.first().map_or(value, |(_, first)| first),
         _ => value,
     }
 }
 
-impl Top {
+impl TopK {
     fn extend(&self, state: &Datum, values: impl IntoIterator<Item = Datum>) -> Datum {
-        let mut kept = elements_of(std::slice::from_ref(state), 0).to_vec();
+        let mut kept = array_arg(std::slice::from_ref(state), 0).to_vec();
         for value in values {
             if self.is_distinct && kept.contains(&value) {
                 continue;
             }
-            let index = kept.iter().position(|other| sorted_by(other) < sorted_by(&value));
+            let index = kept.iter().position(|other| sort_key(other) < sort_key(&value));
             kept.insert(index.unwrap_or(kept.len()), value);
             kept.truncate(self.count);
         }
@@ -92,7 +92,7 @@ impl Top {
     }
 }
 
-impl Fold for Top {
+impl Fold for TopK {
     fn initial(&self) -> Datum {
         Datum::array([])
     }
@@ -110,8 +110,8 @@ impl Fold for Top {
         Ok(self.extend(&state, [value]))
     }
 
-    fn merge(&self, one: Datum, two: Datum) -> CallResult {
-        Ok(self.extend(&one, elements_of(&[two], 0).iter().cloned()))
+    fn merge(&self, left: Datum, right: Datum) -> CallResult {
+        Ok(self.extend(&left, array_arg(&[right], 0).iter().cloned()))
     }
 }
 
@@ -124,21 +124,21 @@ struct ByOffset {
     count: Option<usize>,
 }
 
-fn by_offset(making: &AggregateInputs<'_>, is_latest: bool) -> Result<Made, String> {
-    let count = number(making)?;
-    let ignores_nulls = !making.constants.contains(&Datum::Boolean(false));
-    let kind = making.arguments[0].clone();
+fn by_offset(inputs: &AggregateInputs<'_>, is_latest: bool) -> Result<AggregateInstance, String> {
+    let count = count_arg(inputs)?;
+    let ignores_nulls = !inputs.constants.contains(&Datum::Boolean(false));
+    let kind = inputs.arguments[0].clone();
     let result = if count.is_some() { SqlType::array(kind) } else { kind };
     Ok(nested(result, ByOffset { is_latest, ignores_nulls, count }))
 }
 
-fn order_of(row: &Datum) -> Option<i64> {
-    elements_of(std::slice::from_ref(row), 0).first().and_then(Datum::as_i64)
+fn sequence_number(row: &Datum) -> Option<i64> {
+    array_arg(std::slice::from_ref(row), 0).first().and_then(Datum::as_i64)
 }
 
 impl ByOffset {
-    fn cut(&self, mut rows: Vec<Datum>) -> Datum {
-        rows.sort_by_key(order_of);
+    fn truncate(&self, mut rows: Vec<Datum>) -> Datum {
+        rows.sort_by_key(sequence_number);
         let count = self.count.unwrap_or(1);
         if self.is_latest {
             drop(rows.drain(..rows.len().saturating_sub(count)))
@@ -158,24 +158,24 @@ impl Fold for ByOffset {
         if self.ignores_nulls && arguments[0].is_null() {
             return Ok(state);
         }
-        let mut rows = elements_of(&[state], 0).to_vec();
+        let mut rows = array_arg(&[state], 0).to_vec();
         // The previous value may have been added by a server whose clock is ahead.
-        let order = rows.last().and_then(order_of).map_or(order, |last| order.max(last + 1));
+        let order = rows.last().and_then(sequence_number).map_or(order, |last| order.max(last + 1));
         rows.push(Datum::array([Datum::Bigint(order), arguments[0].clone()]));
-        Ok(self.cut(rows))
+        Ok(self.truncate(rows))
     }
 
-    fn merge(&self, one: Datum, two: Datum) -> CallResult {
-        let one = [one];
-        let two = [two];
-        Ok(self.cut(elements_of(&one, 0).iter().chain(elements_of(&two, 0)).cloned().collect()))
+    fn merge(&self, left: Datum, right: Datum) -> CallResult {
+        let left = [left];
+        let right = [right];
+        Ok(self.truncate(array_arg(&left, 0).iter().chain(array_arg(&right, 0)).cloned().collect()))
     }
 
     fn result(&self, state: &Datum) -> Datum {
         let value = |row: &Datum| {
-            elements_of(std::slice::from_ref(row), 0).get(1).cloned().unwrap_or_default()
+            array_arg(std::slice::from_ref(row), 0).get(1).cloned().unwrap_or_default()
         };
-        let mut values = elements_of(std::slice::from_ref(state), 0).iter().map(value);
+        let mut values = array_arg(std::slice::from_ref(state), 0).iter().map(value);
         match self.count {
             Some(_) => Datum::array(values),
             None => values.next().unwrap_or_default(),

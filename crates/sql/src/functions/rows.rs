@@ -4,43 +4,43 @@
 //! conditional expression, it would therefore also produce rows for records that do not meet the
 //! condition.
 
-use super::{Functions, WITH_LAMBDAS};
+use super::{FunctionRegistry, HIGHER_ORDER_FUNCTIONS};
 use crate::error::{Result, refuse};
 use crate::parser::syntax::Expr;
 
 /// Functions that use some arguments conditionally, with the index of the first such argument.
 const CONDITIONAL_FUNCTIONS: [(&str, usize); 3] = [("COALESCE", 1), ("ELT", 1), ("IFNULL", 1)];
 
-impl Functions {
+impl FunctionRegistry {
     /// Rejects table functions that are nested or evaluated conditionally.
-    pub fn check_rows(&self, expression: &Expr) -> Result<()> {
-        let makes_rows = |part: &Expr| {
-            part.has(&|part| matches!(part, Expr::Call(name, _) if self.is_table_function(name)))
+    pub fn check_table_functions(&self, expression: &Expr) -> Result<()> {
+        let is_table_function = |part: &Expr| {
+            part.any(&|part| matches!(part, Expr::Call(name, _) if self.is_table_function(name)))
         };
-        let mut refused = None;
+        let mut error = None;
         expression.visit(&mut |part| {
-            let (place, is_wrong) = match part {
-                Expr::Case(..) | Expr::SimpleCase(..) => ("used in CASE", makes_rows(part)),
+            let (context, is_invalid) = match part {
+                Expr::Case(..) | Expr::SimpleCase(..) => ("used in CASE", is_table_function(part)),
                 Expr::Call(name, arguments) if self.is_table_function(name) => {
-                    ("nested", arguments.iter().any(makes_rows))
+                    ("nested", arguments.iter().any(is_table_function))
                 }
-                Expr::Call(name, arguments) if WITH_LAMBDAS.contains(&&name[..]) => {
+                Expr::Call(name, arguments) if HIGHER_ORDER_FUNCTIONS.contains(&&name[..]) => {
                     let is_lambda = |argument: &&Expr| matches!(argument, Expr::Lambda(..));
-                    ("used in lambdas", arguments.iter().filter(is_lambda).any(makes_rows))
+                    ("used in lambdas", arguments.iter().filter(is_lambda).any(is_table_function))
                 }
                 Expr::Call(name, arguments) => {
-                    let first = CONDITIONAL_FUNCTIONS.iter().find(|(choosing, _)| choosing == name);
+                    let first = CONDITIONAL_FUNCTIONS.iter().find(|(conditional, _)| conditional == name);
                     let first = first.map_or(usize::MAX, |(_, first)| *first);
-                    ("used in conditional arguments", arguments.iter().skip(first).any(makes_rows))
+                    ("used in conditional arguments", arguments.iter().skip(first).any(is_table_function))
                 }
                 _ => return,
             };
-            if is_wrong && refused.is_none() {
-                refused = Some((place, part));
+            if is_invalid && error.is_none() {
+                error = Some((context, part));
             }
         });
-        match refused {
-            Some((place, part)) => refuse!("Table functions cannot be {place}: {part}"),
+        match error {
+            Some((context, part)) => refuse!("Table functions cannot be {context}: {part}"),
             None => Ok(()),
         }
     }

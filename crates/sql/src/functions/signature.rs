@@ -29,7 +29,7 @@ pub type Bindings = BTreeMap<char, SqlType>;
 
 /// How well an argument matches a parameter.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Fit {
+pub enum ArgumentMatch {
     /// The argument has exactly the parameter's type, or is null.
     Exact,
     /// The argument needs a widening conversion.
@@ -81,11 +81,11 @@ impl Signature {
     }
 
     /// Returns the number of generic parameters. Overload resolution prefers signatures with fewer.
-    pub fn openness(&self) -> usize {
-        let is_open = |param: &&ParamType| {
+    pub fn generic_count(&self) -> usize {
+        let is_generic = |param: &&ParamType| {
             !matches!(param, ParamType::Exact(_) | ParamType::AnyDecimal | ParamType::Unit)
         };
-        self.params.iter().filter(is_open).count()
+        self.params.iter().filter(is_generic).count()
     }
 }
 
@@ -177,45 +177,45 @@ impl ParamType {
 
     /// Returns how well an argument matches, or `None` if it does not. Null matches every
     /// parameter.
-    pub fn fits(&self, argument: Option<&SqlType>, bindings: &mut Bindings) -> Option<Fit> {
-        let Some(argument) = argument else { return Some(Fit::Exact) };
+    pub fn match_argument(&self, argument: Option<&SqlType>, bindings: &mut Bindings) -> Option<ArgumentMatch> {
+        let Some(argument) = argument else { return Some(ArgumentMatch::Exact) };
         match (self, argument) {
-            (Self::Exact(wanted), found) if wanted == found => Some(Fit::Exact),
-            (Self::Exact(wanted), found) if widens(found, wanted) => Some(Fit::Widened),
+            (Self::Exact(expected), found) if expected == found => Some(ArgumentMatch::Exact),
+            (Self::Exact(expected), found) if widens(found, expected) => Some(ArgumentMatch::Widened),
             (Self::AnyDecimal, SqlType::Decimal(..)) => {
-                let found = match (bindings.get(&'#').and_then(SqlType::digits), argument.digits())
+                let found = match (bindings.get(&'#').and_then(SqlType::precision_and_scale), argument.precision_and_scale())
                 {
-                    (Some(one), Some(two)) => SqlType::widest_decimal(one, two),
+                    (Some(left), Some(right)) => SqlType::widest_decimal(left, right),
                     _ => argument.clone(),
                 };
                 bindings.insert('#', found);
-                Some(Fit::Exact)
+                Some(ArgumentMatch::Exact)
             }
             (Self::AnyDecimal, SqlType::Integer | SqlType::Bigint) => {
-                let (precision, scale) = argument.digits()?;
-                let one =
-                    bindings.get(&'#').and_then(SqlType::digits).unwrap_or((precision, scale));
-                bindings.insert('#', SqlType::widest_decimal(one, (precision, scale)));
-                Some(Fit::Widened)
+                let (precision, scale) = argument.precision_and_scale()?;
+                let left =
+                    bindings.get(&'#').and_then(SqlType::precision_and_scale).unwrap_or((precision, scale));
+                bindings.insert('#', SqlType::widest_decimal(left, (precision, scale)));
+                Some(ArgumentMatch::Widened)
             }
-            (Self::Any, _) => Some(Fit::Exact),
+            (Self::Any, _) => Some(ArgumentMatch::Exact),
             (Self::Generic(name), _) => match bindings.get(name) {
-                Some(bound) if bound == argument => Some(Fit::Exact),
+                Some(bound) if bound == argument => Some(ArgumentMatch::Exact),
                 Some(bound) => {
                     let common = wider(bound, argument)?;
                     bindings.insert(*name, common);
-                    Some(Fit::Widened)
+                    Some(ArgumentMatch::Widened)
                 }
                 None => {
                     bindings.insert(*name, argument.clone());
-                    Some(Fit::Exact)
+                    Some(ArgumentMatch::Exact)
                 }
             },
-            (Self::Array(wanted), SqlType::Array(found)) => wanted.fits(Some(found), bindings),
+            (Self::Array(expected), SqlType::Array(found)) => expected.match_argument(Some(found), bindings),
             (Self::Map(key, value), SqlType::Map(found_key, found_value)) => {
-                let key = key.fits(Some(found_key), bindings)?;
-                let value = value.fits(Some(found_value), bindings)?;
-                Some(if key == Fit::Exact { value } else { key })
+                let key = key.match_argument(Some(found_key), bindings)?;
+                let value = value.match_argument(Some(found_value), bindings)?;
+                Some(if key == ArgumentMatch::Exact { value } else { key })
             }
             _ => None,
         }
@@ -223,16 +223,16 @@ impl ParamType {
 }
 
 /// Returns a type that both types widen to, if there is one.
-pub fn wider(one: &SqlType, two: &SqlType) -> Option<SqlType> {
-    if let (Some(a), Some(b)) = (one.digits(), two.digits())
-        && (matches!(one, SqlType::Decimal(..)) || matches!(two, SqlType::Decimal(..)))
+pub fn wider(left: &SqlType, right: &SqlType) -> Option<SqlType> {
+    if let (Some(a), Some(b)) = (left.precision_and_scale(), right.precision_and_scale())
+        && (matches!(left, SqlType::Decimal(..)) || matches!(right, SqlType::Decimal(..)))
     {
         return Some(SqlType::widest_decimal(a, b));
     }
-    if one == two || widens(two, one) {
-        return Some(one.clone());
+    if left == right || widens(right, left) {
+        return Some(left.clone());
     }
-    widens(one, two).then(|| two.clone())
+    widens(left, right).then(|| right.clone())
 }
 
 /// Returns true if `from` converts implicitly to `to`.
@@ -244,7 +244,7 @@ pub fn widens(from: &SqlType, to: &SqlType) -> bool {
             true
         }
         (SqlType::Integer | SqlType::Bigint | SqlType::Decimal(..), SqlType::Decimal(p, s)) => {
-            let (precision, scale) = from.digits().unwrap_or_default();
+            let (precision, scale) = from.precision_and_scale().unwrap_or_default();
             precision - scale <= p - s && scale <= *s
         }
         _ => false,

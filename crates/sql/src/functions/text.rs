@@ -8,19 +8,19 @@ use bytes::Bytes;
 use fancy_regex::Regex;
 use md5::{Digest, Md5};
 
-use super::{CallResult, Functions, Surroundings, integer_of, text_of};
+use super::{CallResult, FunctionRegistry, FunctionContext, integer_arg, string_arg};
 use crate::datum::Datum;
 
-pub(super) fn register(functions: &mut Functions, surroundings: &Surroundings) {
-    cases(functions);
-    joined(functions);
-    parts(functions);
-    patterns(functions);
-    encodings(functions);
-    let random = surroundings.random.clone();
-    functions.lenient("UUID", "", "STRING", move |_| Ok(uuid(random(), random(), true)));
-    functions.strict("UUID", "BYTES", "STRING", |arguments| {
-        let bytes: Option<[u8; 16]> = bytes_of(arguments, 0).try_into().ok();
+pub(super) fn register(functions: &mut FunctionRegistry, function_context: &FunctionContext) {
+    register_case_conversions(functions);
+    register_concatenation(functions);
+    register_substrings(functions);
+    register_regexes(functions);
+    register_encodings(functions);
+    let random = function_context.random.clone();
+    functions.add_lenient("UUID", "", "STRING", move |_| Ok(uuid(random(), random(), true)));
+    functions.add_strict("UUID", "BYTES", "STRING", |arguments| {
+        let bytes: Option<[u8; 16]> = bytes_arg(arguments, 0).try_into().ok();
         Ok(bytes.map_or(Datum::Null, |bytes| {
             let bits = u128::from_be_bytes(bytes);
             uuid(u64::try_from(bits >> 64).unwrap_or_default(), bits as u64, false)
@@ -33,10 +33,10 @@ fn uuid(high: u64, low: u64, is_random: bool) -> Datum {
         if is_random { (high & !0xf000 | 0x4000, low & !(3 << 62) | 1 << 63) } else { (high, low) };
     let text = format!("{high:016x}{low:016x}");
     let parts = [&text[..8], &text[8..12], &text[12..16], &text[16..20], &text[20..]];
-    Datum::text(parts.join("-"))
+    Datum::string(parts.join("-"))
 }
 
-fn bytes_of(arguments: &[Datum], number: usize) -> &[u8] {
+fn bytes_arg(arguments: &[Datum], number: usize) -> &[u8] {
     match arguments.get(number) {
         Some(Datum::Bytes(bytes)) => bytes,
         _ => &[],
@@ -44,42 +44,42 @@ fn bytes_of(arguments: &[Datum], number: usize) -> &[u8] {
 }
 
 /// Returns a string's UTF-16 code units, which Java uses for lengths and positions.
-fn units(text: &str) -> Vec<u16> {
+fn utf16_units(text: &str) -> Vec<u16> {
     text.encode_utf16().collect()
 }
 
-fn from_units(units: &[u16]) -> Datum {
-    Datum::text(String::from_utf16_lossy(units))
+fn from_utf16(units: &[u16]) -> Datum {
+    Datum::string(String::from_utf16_lossy(units))
 }
 
-fn whole(number: usize) -> Datum {
+fn integer(number: usize) -> Datum {
     Datum::Integer(i32::try_from(number).unwrap_or(i32::MAX))
 }
 
 /// Converts the case of a string, in place if the string is ASCII.
-fn changed(text: &str, in_place: fn(&mut str), change: fn(&str) -> String) -> Datum {
+fn convert_case(text: &str, in_place: fn(&mut str), change: fn(&str) -> String) -> Datum {
     if !text.is_ascii() {
-        return Datum::text(change(text));
+        return Datum::string(change(text));
     }
     let mut text: Arc<str> = text.into();
     Arc::get_mut(&mut text).into_iter().for_each(in_place);
     Datum::String(text)
 }
 
-fn cases(functions: &mut Functions) {
-    functions.strict("LCASE", "STRING", "STRING", |a| {
-        Ok(changed(text_of(a, 0), str::make_ascii_lowercase, str::to_lowercase))
+fn register_case_conversions(functions: &mut FunctionRegistry) {
+    functions.add_strict("LCASE", "STRING", "STRING", |a| {
+        Ok(convert_case(string_arg(a, 0), str::make_ascii_lowercase, str::to_lowercase))
     });
-    functions.strict("UCASE", "STRING", "STRING", |a| {
-        Ok(changed(text_of(a, 0), str::make_ascii_uppercase, str::to_uppercase))
+    functions.add_strict("UCASE", "STRING", "STRING", |a| {
+        Ok(convert_case(string_arg(a, 0), str::make_ascii_uppercase, str::to_uppercase))
     });
-    functions.strict("TRIM", "STRING", "STRING", |a| {
-        Ok(Datum::text(text_of(a, 0).trim_matches(|c: char| c <= ' ')))
+    functions.add_strict("TRIM", "STRING", "STRING", |a| {
+        Ok(Datum::string(string_arg(a, 0).trim_matches(|c: char| c <= ' ')))
     });
-    functions.strict("INITCAP", "STRING", "STRING", |a| {
+    functions.add_strict("INITCAP", "STRING", "STRING", |a| {
         let mut is_first = true;
         let mut text = String::new();
-        for character in text_of(a, 0).chars() {
+        for character in string_arg(a, 0).chars() {
             if is_first {
                 text.extend(character.to_uppercase())
             } else {
@@ -87,16 +87,16 @@ fn cases(functions: &mut Functions) {
             }
             is_first = character.is_whitespace();
         }
-        Ok(Datum::text(text))
+        Ok(Datum::string(text))
     });
-    functions.strict("CHR", "INTEGER", "STRING", |a| {
-        let character = u32::try_from(integer_of(a, 0)).ok().and_then(char::from_u32);
-        Ok(character.map_or(Datum::Null, |character| Datum::text(character.to_string())))
+    functions.add_strict("CHR", "INTEGER", "STRING", |a| {
+        let character = u32::try_from(integer_arg(a, 0)).ok().and_then(char::from_u32);
+        Ok(character.map_or(Datum::Null, |character| Datum::string(character.to_string())))
     });
-    functions.strict("CHR", "STRING", "STRING", |a| Ok(unescape(text_of(a, 0))));
-    functions.strict("MD5", "STRING", "STRING", |a| {
-        let hash = Md5::digest(text_of(a, 0).as_bytes());
-        Ok(Datum::text(hash.iter().map(|byte| format!("{byte:02x}")).collect::<String>()))
+    functions.add_strict("CHR", "STRING", "STRING", |a| Ok(unescape(string_arg(a, 0))));
+    functions.add_strict("MD5", "STRING", "STRING", |a| {
+        let hash = Md5::digest(string_arg(a, 0).as_bytes());
+        Ok(Datum::string(hash.iter().map(|byte| format!("{byte:02x}")).collect::<String>()))
     });
 }
 
@@ -110,17 +110,17 @@ fn unescape(text: &str) -> Datum {
         }
     }
     match String::from_utf16(&units) {
-        Ok(decoded) if !decoded.is_empty() && text.starts_with("\\u") => Datum::text(decoded),
+        Ok(decoded) if !decoded.is_empty() && text.starts_with("\\u") => Datum::string(decoded),
         _ => Datum::Null,
     }
 }
 
-fn joined(functions: &mut Functions) {
-    fn present(arguments: &[Datum]) -> impl Iterator<Item = &Datum> {
+fn register_concatenation(functions: &mut FunctionRegistry) {
+    fn non_null(arguments: &[Datum]) -> impl Iterator<Item = &Datum> {
         arguments.iter().filter(|argument| !argument.is_null())
     }
-    fn joined_bytes(arguments: &[Datum], separator: &[u8]) -> Datum {
-        let parts: Vec<&[u8]> = present(arguments)
+    fn join_bytes(arguments: &[Datum], separator: &[u8]) -> Datum {
+        let parts: Vec<&[u8]> = non_null(arguments)
             .map(|argument| match argument {
                 Datum::Bytes(bytes) => &bytes[..],
                 _ => &[],
@@ -128,81 +128,81 @@ fn joined(functions: &mut Functions) {
             .collect();
         Datum::Bytes(parts.join(separator).into())
     }
-    functions.lenient("CONCAT", "STRING...", "STRING", |a| {
-        Ok(Datum::text(present(a).map(Datum::to_string).collect::<String>()))
+    functions.add_lenient("CONCAT", "STRING...", "STRING", |a| {
+        Ok(Datum::string(non_null(a).map(Datum::to_string).collect::<String>()))
     });
-    functions.lenient("CONCAT", "BYTES...", "BYTES", |a| Ok(joined_bytes(a, &[])));
-    functions.lenient("CONCAT_WS", "STRING, STRING...", "STRING", |a| {
+    functions.add_lenient("CONCAT", "BYTES...", "BYTES", |a| Ok(join_bytes(a, &[])));
+    functions.add_lenient("CONCAT_WS", "STRING, STRING...", "STRING", |a| {
         let Some(separator) = a[0].as_str() else { return Ok(Datum::Null) };
-        let parts: Vec<_> = present(&a[1..]).map(Datum::to_string).collect();
-        Ok(Datum::text(parts.join(separator)))
+        let parts: Vec<_> = non_null(&a[1..]).map(Datum::to_string).collect();
+        Ok(Datum::string(parts.join(separator)))
     });
-    functions.lenient("CONCAT_WS", "BYTES, BYTES...", "BYTES", |a| match &a[0] {
-        Datum::Bytes(separator) => Ok(joined_bytes(&a[1..], separator)),
+    functions.add_lenient("CONCAT_WS", "BYTES, BYTES...", "BYTES", |a| match &a[0] {
+        Datum::Bytes(separator) => Ok(join_bytes(&a[1..], separator)),
         _ => Ok(Datum::Null),
     });
-    functions.lenient("ELT", "INTEGER, STRING...", "STRING", |a| {
-        let index = usize::try_from(integer_of(a, 0)).unwrap_or(0);
+    functions.add_lenient("ELT", "INTEGER, STRING...", "STRING", |a| {
+        let index = usize::try_from(integer_arg(a, 0)).unwrap_or(0);
         Ok(a.get(index).filter(|_| index > 0).cloned().unwrap_or_default())
     });
-    functions.lenient("FIELD", "STRING, STRING...", "INTEGER", |a| {
+    functions.add_lenient("FIELD", "STRING, STRING...", "INTEGER", |a| {
         let found = a[1..].iter().position(|text| !text.is_null() && *text == a[0]);
-        Ok(whole(found.map_or(0, |index| index + 1)))
+        Ok(integer(found.map_or(0, |index| index + 1)))
     });
 }
 
-fn parts(functions: &mut Functions) {
+fn register_substrings(functions: &mut FunctionRegistry) {
     functions
-        .strict("LEN", "STRING", "INTEGER", |a| Ok(whole(text_of(a, 0).encode_utf16().count())));
-    functions.strict("LEN", "BYTES", "INTEGER", |a| Ok(whole(bytes_of(a, 0).len())));
+        .add_strict("LEN", "STRING", "INTEGER", |a| Ok(integer(string_arg(a, 0).encode_utf16().count())));
+    functions.add_strict("LEN", "BYTES", "INTEGER", |a| Ok(integer(bytes_arg(a, 0).len())));
     for (name, is_left) in [("LPAD", true), ("RPAD", false)] {
-        functions.strict(name, "STRING, INTEGER, STRING", "STRING", move |a| {
+        functions.add_strict(name, "STRING, INTEGER, STRING", "STRING", move |a| {
             let padded =
-                pad(&units(text_of(a, 0)), integer_of(a, 1), &units(text_of(a, 2)), is_left);
-            Ok(padded.map_or(Datum::Null, |units| from_units(&units)))
+                pad(&utf16_units(string_arg(a, 0)), integer_arg(a, 1), &utf16_units(string_arg(a, 2)), is_left);
+            Ok(padded.map_or(Datum::Null, |units| from_utf16(&units)))
         });
-        functions.strict(name, "BYTES, INTEGER, BYTES", "BYTES", move |a| {
-            let padded = pad(bytes_of(a, 0), integer_of(a, 1), bytes_of(a, 2), is_left);
+        functions.add_strict(name, "BYTES, INTEGER, BYTES", "BYTES", move |a| {
+            let padded = pad(bytes_arg(a, 0), integer_arg(a, 1), bytes_arg(a, 2), is_left);
             Ok(padded.map_or(Datum::Null, |bytes| Datum::Bytes(bytes.into())))
         });
     }
-    functions.strict("SUBSTRING", "STRING, INTEGER", "STRING", |a| {
-        Ok(from_units(part(&units(text_of(a, 0)), integer_of(a, 1), i64::MAX)))
+    functions.add_strict("SUBSTRING", "STRING, INTEGER", "STRING", |a| {
+        Ok(from_utf16(substring(&utf16_units(string_arg(a, 0)), integer_arg(a, 1), i64::MAX)))
     });
-    functions.strict("SUBSTRING", "STRING, INTEGER, INTEGER", "STRING", |a| {
-        Ok(from_units(part(&units(text_of(a, 0)), integer_of(a, 1), integer_of(a, 2))))
+    functions.add_strict("SUBSTRING", "STRING, INTEGER, INTEGER", "STRING", |a| {
+        Ok(from_utf16(substring(&utf16_units(string_arg(a, 0)), integer_arg(a, 1), integer_arg(a, 2))))
     });
     let bytes = |a: &[Datum], length| {
-        Datum::Bytes(Bytes::copy_from_slice(part(bytes_of(a, 0), integer_of(a, 1), length)))
+        Datum::Bytes(Bytes::copy_from_slice(substring(bytes_arg(a, 0), integer_arg(a, 1), length)))
     };
-    functions.strict("SUBSTRING", "BYTES, INTEGER", "BYTES", move |a| Ok(bytes(a, i64::MAX)));
-    functions.strict("SUBSTRING", "BYTES, INTEGER, INTEGER", "BYTES", move |a| {
-        Ok(bytes(a, integer_of(a, 2)))
+    functions.add_strict("SUBSTRING", "BYTES, INTEGER", "BYTES", move |a| Ok(bytes(a, i64::MAX)));
+    functions.add_strict("SUBSTRING", "BYTES, INTEGER, INTEGER", "BYTES", move |a| {
+        Ok(bytes(a, integer_arg(a, 2)))
     });
-    functions.lenient("INSTR", "STRING, STRING", "INTEGER", |a| Ok(whole(place_of(a, 1, 1))));
-    functions.lenient("INSTR", "STRING, STRING, INTEGER", "INTEGER", |a| {
-        Ok(whole(place_of(a, integer_of(a, 2), 1)))
+    functions.add_lenient("INSTR", "STRING, STRING", "INTEGER", |a| Ok(integer(find_nth(a, 1, 1))));
+    functions.add_lenient("INSTR", "STRING, STRING, INTEGER", "INTEGER", |a| {
+        Ok(integer(find_nth(a, integer_arg(a, 2), 1)))
     });
-    functions.lenient("INSTR", "STRING, STRING, INTEGER, INTEGER", "INTEGER", |a| {
-        Ok(whole(place_of(a, integer_of(a, 2), integer_of(a, 3))))
+    functions.add_lenient("INSTR", "STRING, STRING, INTEGER, INTEGER", "INTEGER", |a| {
+        Ok(integer(find_nth(a, integer_arg(a, 2), integer_arg(a, 3))))
     });
-    functions.strict("REPLACE", "STRING, STRING, STRING", "STRING", |a| {
-        Ok(Datum::text(text_of(a, 0).replace(text_of(a, 1), text_of(a, 2))))
+    functions.add_strict("REPLACE", "STRING, STRING, STRING", "STRING", |a| {
+        Ok(Datum::string(string_arg(a, 0).replace(string_arg(a, 1), string_arg(a, 2))))
     });
-    functions.strict("SPLIT", "STRING, STRING", "ARRAY<STRING>", |a| {
-        let text = text_of(a, 0);
-        let delimiter = text_of(a, 1);
+    functions.add_strict("SPLIT", "STRING, STRING", "ARRAY<STRING>", |a| {
+        let text = string_arg(a, 0);
+        let delimiter = string_arg(a, 1);
         if text.is_empty() {
-            return Ok(Datum::array([Datum::text("")]));
+            return Ok(Datum::array([Datum::string("")]));
         }
         if delimiter.is_empty() {
-            return Ok(Datum::array(text.chars().map(|c| Datum::text(c.to_string()))));
+            return Ok(Datum::array(text.chars().map(|c| Datum::string(c.to_string()))));
         }
-        Ok(Datum::array(text.split(delimiter).map(Datum::text)))
+        Ok(Datum::array(text.split(delimiter).map(Datum::string)))
     });
-    functions.strict("SPLIT", "BYTES, BYTES", "ARRAY<BYTES>", |a| {
-        let mut rest = bytes_of(a, 0);
-        let delimiter = bytes_of(a, 1);
+    functions.add_strict("SPLIT", "BYTES, BYTES", "ARRAY<BYTES>", |a| {
+        let mut rest = bytes_arg(a, 0);
+        let delimiter = bytes_arg(a, 1);
         let mut parts = Vec::new();
         if rest.is_empty() {
             return Ok(Datum::array([Datum::Bytes(Bytes::new())]));
@@ -218,36 +218,36 @@ fn parts(functions: &mut Functions) {
         parts.push(Datum::Bytes(Bytes::copy_from_slice(rest)));
         Ok(Datum::array(parts))
     });
-    functions.strict("SPLIT_TO_MAP", "STRING, STRING, STRING", "MAP<STRING, STRING>", |a| {
-        let entry = text_of(a, 1);
-        let pair = text_of(a, 2);
+    functions.add_strict("SPLIT_TO_MAP", "STRING, STRING, STRING", "MAP<STRING, STRING>", |a| {
+        let entry = string_arg(a, 1);
+        let pair = string_arg(a, 2);
         if entry.is_empty() || pair.is_empty() || entry == pair {
             return Ok(Datum::Null);
         }
-        let entries = text_of(a, 0).split(entry).filter_map(|text| text.split_once(pair));
-        let value = |value: &str| Datum::text(value.split(pair).next().unwrap_or_default());
-        Ok(Datum::map(entries.map(|(key, rest)| (Datum::text(key), value(rest)))))
+        let entries = string_arg(a, 0).split(entry).filter_map(|text| text.split_once(pair));
+        let value = |value: &str| Datum::string(value.split(pair).next().unwrap_or_default());
+        Ok(Datum::map(entries.map(|(key, rest)| (Datum::string(key), value(rest)))))
     });
 }
 
 /// Pads or truncates a value to `length`.
-fn pad<T: Copy>(value: &[T], length: i64, filling: &[T], is_left: bool) -> Option<Vec<T>> {
-    let length = usize::try_from(length).ok().filter(|_| !filling.is_empty())?;
+fn pad<T: Copy>(value: &[T], length: i64, padding: &[T], is_left: bool) -> Option<Vec<T>> {
+    let length = usize::try_from(length).ok().filter(|_| !padding.is_empty())?;
     if length > 1 << 28 {
         return None;
     }
     let kept = &value[..value.len().min(length)];
-    let filling = filling.iter().copied().cycle().take(length - kept.len());
+    let padding = padding.iter().copied().cycle().take(length - kept.len());
     Some(if is_left {
-        filling.chain(kept.iter().copied()).collect()
+        padding.chain(kept.iter().copied()).collect()
     } else {
-        kept.iter().copied().chain(filling).collect()
+        kept.iter().copied().chain(padding).collect()
     })
 }
 
 /// Returns the slice that starts at the 1-based position `from`. A negative position counts from
 /// the end.
-fn part<T>(value: &[T], from: i64, length: i64) -> &[T] {
+fn substring<T>(value: &[T], from: i64, length: i64) -> &[T] {
     let total = i64::try_from(value.len()).unwrap_or(i64::MAX);
     let start = if from < 0 { (total + from).max(0) } else { (from - 1).clamp(0, total) };
     let end = start.saturating_add(length.max(0)).min(total);
@@ -257,21 +257,21 @@ fn part<T>(value: &[T], from: i64, length: i64) -> &[T] {
 
 /// Returns the 1-based position of the nth occurrence of a substring, or 0 if not found. A negative
 /// `from` searches backward.
-fn place_of(arguments: &[Datum], from: i64, nth: i64) -> usize {
+fn find_nth(arguments: &[Datum], from: i64, nth: i64) -> usize {
     if arguments.iter().any(Datum::is_null) || nth < 1 || from == 0 {
         return 0;
     }
-    let text = units(text_of(arguments, 0));
-    let wanted = units(text_of(arguments, 1));
-    let Some(last) = text.len().checked_sub(wanted.len()) else { return 0 };
-    let is_there = |index: &usize| text[*index..].starts_with(&wanted);
+    let text = utf16_units(string_arg(arguments, 0));
+    let needle = utf16_units(string_arg(arguments, 1));
+    let Some(last) = text.len().checked_sub(needle.len()) else { return 0 };
+    let matches_at = |index: &usize| text[*index..].starts_with(&needle);
     let skipped = usize::try_from(from.unsigned_abs() - 1).unwrap_or(usize::MAX);
     let nth = usize::try_from(nth - 1).unwrap_or(usize::MAX);
     let found = if from > 0 {
-        (skipped..=last).filter(is_there).nth(nth)
+        (skipped..=last).filter(matches_at).nth(nth)
     } else {
         let start = text.len().checked_sub(skipped + 1).map(|start| start.min(last));
-        start.and_then(|start| (0..=start).rev().filter(is_there).nth(nth))
+        start.and_then(|start| (0..=start).rev().filter(matches_at).nth(nth))
     };
     found.map_or(0, |index| index + 1)
 }
@@ -282,51 +282,51 @@ fn regex(pattern: &str) -> Result<Regex, String> {
         .map_err(|error| format!("Invalid regular expression pattern: {pattern} ({error})"))
 }
 
-fn patterns(functions: &mut Functions) {
+fn register_regexes(functions: &mut FunctionRegistry) {
     fn extract(arguments: &[Datum], group: i64) -> CallResult {
-        let captures = regex(text_of(arguments, 0))?
-            .captures(text_of(arguments, 1))
+        let captures = regex(string_arg(arguments, 0))?
+            .captures(string_arg(arguments, 1))
             .map_err(|error| error.to_string())?;
         let group = usize::try_from(group).ok();
         let found = captures.and_then(|captures| Some(captures.get(group?)?.as_str().to_owned()));
-        Ok(found.map_or(Datum::Null, Datum::text))
+        Ok(found.map_or(Datum::Null, Datum::string))
     }
     fn extract_all(arguments: &[Datum], group: i64) -> CallResult {
-        let pattern = regex(text_of(arguments, 0))?;
+        let pattern = regex(string_arg(arguments, 0))?;
         let group = usize::try_from(group).unwrap_or(usize::MAX);
         if group >= pattern.captures_len() {
             return Ok(Datum::Null);
         }
         let mut found = Vec::new();
-        for captures in pattern.captures_iter(text_of(arguments, 1)) {
+        for captures in pattern.captures_iter(string_arg(arguments, 1)) {
             let captures = captures.map_err(|error| error.to_string())?;
-            let text = captures.get(group).map(|part| Datum::text(part.as_str()));
+            let text = captures.get(group).map(|part| Datum::string(part.as_str()));
             found.push(text.unwrap_or_default());
         }
         Ok(Datum::array(found))
     }
-    functions.strict("REGEXP_EXTRACT", "STRING, STRING", "STRING", |a| extract(a, 0));
-    functions.strict("REGEXP_EXTRACT", "STRING, STRING, INTEGER", "STRING", |a| {
-        extract(a, integer_of(a, 2))
+    functions.add_strict("REGEXP_EXTRACT", "STRING, STRING", "STRING", |a| extract(a, 0));
+    functions.add_strict("REGEXP_EXTRACT", "STRING, STRING, INTEGER", "STRING", |a| {
+        extract(a, integer_arg(a, 2))
     });
     functions
-        .strict("REGEXP_EXTRACT_ALL", "STRING, STRING", "ARRAY<STRING>", |a| extract_all(a, 0));
-    functions.strict("REGEXP_EXTRACT_ALL", "STRING, STRING, INTEGER", "ARRAY<STRING>", |a| {
-        extract_all(a, integer_of(a, 2))
+        .add_strict("REGEXP_EXTRACT_ALL", "STRING, STRING", "ARRAY<STRING>", |a| extract_all(a, 0));
+    functions.add_strict("REGEXP_EXTRACT_ALL", "STRING, STRING, INTEGER", "ARRAY<STRING>", |a| {
+        extract_all(a, integer_arg(a, 2))
     });
-    functions.strict("REGEXP_REPLACE", "STRING, STRING, STRING", "STRING", |a| {
+    functions.add_strict("REGEXP_REPLACE", "STRING, STRING, STRING", "STRING", |a| {
         // In Java, `$1a` is group 1 followed by `a`, but here it would be a group named `1a`.
         let new = Regex::new(r"\$(\d)").map_err(|error| error.to_string())?;
-        let new = new.replace_all(text_of(a, 2), "$${${1}}").into_owned();
-        let replaced = regex(text_of(a, 1))?
-            .try_replacen(text_of(a, 0), 0, &new[..])
+        let new = new.replace_all(string_arg(a, 2), "$${${1}}").into_owned();
+        let replaced = regex(string_arg(a, 1))?
+            .try_replacen(string_arg(a, 0), 0, &new[..])
             .map_err(|error| error.to_string())?
             .into_owned();
-        Ok(Datum::text(replaced))
+        Ok(Datum::string(replaced))
     });
-    functions.strict("REGEXP_SPLIT_TO_ARRAY", "STRING, STRING", "ARRAY<STRING>", |a| {
-        let text = text_of(a, 0);
-        let pattern = regex(text_of(a, 1))?;
+    functions.add_strict("REGEXP_SPLIT_TO_ARRAY", "STRING, STRING", "ARRAY<STRING>", |a| {
+        let text = string_arg(a, 0);
+        let pattern = regex(string_arg(a, 1))?;
         let mut start = 0;
         let mut parts = Vec::new();
         for found in pattern.find_iter(text) {
@@ -334,10 +334,10 @@ fn patterns(functions: &mut Functions) {
             if found.end() == 0 || found.start() == found.end() && found.start() == text.len() {
                 continue;
             }
-            parts.push(Datum::text(&text[start..found.start()]));
+            parts.push(Datum::string(&text[start..found.start()]));
             start = found.end();
         }
-        parts.push(Datum::text(&text[start..]));
+        parts.push(Datum::string(&text[start..]));
         Ok(Datum::array(parts))
     });
 }
@@ -389,42 +389,42 @@ fn unknown_encoding(encoding: &str) -> String {
     )
 }
 
-fn encodings(functions: &mut Functions) {
-    functions.strict("ENCODE", "STRING, STRING, STRING", "STRING", |a| {
-        let bytes = decode(text_of(a, 0), text_of(a, 1))?;
-        encode(&bytes, text_of(a, 2)).map(Datum::text)
+fn register_encodings(functions: &mut FunctionRegistry) {
+    functions.add_strict("ENCODE", "STRING, STRING, STRING", "STRING", |a| {
+        let bytes = decode(string_arg(a, 0), string_arg(a, 1))?;
+        encode(&bytes, string_arg(a, 2)).map(Datum::string)
     });
-    functions.strict("TO_BYTES", "STRING, STRING", "BYTES", |a| {
-        decode(text_of(a, 0), text_of(a, 1)).map(|bytes| Datum::Bytes(bytes.into()))
+    functions.add_strict("TO_BYTES", "STRING, STRING", "BYTES", |a| {
+        decode(string_arg(a, 0), string_arg(a, 1)).map(|bytes| Datum::Bytes(bytes.into()))
     });
-    functions.strict("FROM_BYTES", "BYTES, STRING", "STRING", |a| {
-        let text = encode(bytes_of(a, 0), text_of(a, 1))?;
-        let is_hex = text_of(a, 1).eq_ignore_ascii_case("hex");
-        Ok(Datum::text(if is_hex { text.to_uppercase() } else { text }))
+    functions.add_strict("FROM_BYTES", "BYTES, STRING", "STRING", |a| {
+        let text = encode(bytes_arg(a, 0), string_arg(a, 1))?;
+        let is_hex = string_arg(a, 1).eq_ignore_ascii_case("hex");
+        Ok(Datum::string(if is_hex { text.to_uppercase() } else { text }))
     });
-    number_of_bytes(functions, "INT_FROM_BYTES", "INTEGER", |bytes: [u8; 4]| {
+    register_from_bytes(functions, "INT_FROM_BYTES", "INTEGER", |bytes: [u8; 4]| {
         Datum::Integer(i32::from_be_bytes(bytes))
     });
-    number_of_bytes(functions, "BIGINT_FROM_BYTES", "BIGINT", |bytes: [u8; 8]| {
+    register_from_bytes(functions, "BIGINT_FROM_BYTES", "BIGINT", |bytes: [u8; 8]| {
         Datum::Bigint(i64::from_be_bytes(bytes))
     });
-    number_of_bytes(functions, "DOUBLE_FROM_BYTES", "DOUBLE", |bytes: [u8; 8]| {
+    register_from_bytes(functions, "DOUBLE_FROM_BYTES", "DOUBLE", |bytes: [u8; 8]| {
         Datum::Double(f64::from_be_bytes(bytes))
     });
 }
 
-fn number_of_bytes<const N: usize>(
-    functions: &mut Functions,
+fn register_from_bytes<const N: usize>(
+    functions: &mut FunctionRegistry,
     name: &str,
     result: &str,
     read: fn([u8; N]) -> Datum,
 ) {
     let body = move |a: &[Datum]| {
         let order = a.get(1).and_then(Datum::as_str).unwrap_or("BIG_ENDIAN");
-        let Ok(mut bytes) = <[u8; N]>::try_from(bytes_of(a, 0)) else {
+        let Ok(mut bytes) = <[u8; N]>::try_from(bytes_arg(a, 0)) else {
             return Err(format!(
                 "Number of bytes must be equal to {N}, but found {}",
-                bytes_of(a, 0).len()
+                bytes_arg(a, 0).len()
             ));
         };
         match order {
@@ -438,13 +438,13 @@ fn number_of_bytes<const N: usize>(
         }
         Ok(read(bytes))
     };
-    functions.strict(name, "BYTES", result, body);
-    functions.strict(name, "BYTES, STRING", result, body);
+    functions.add_strict(name, "BYTES", result, body);
+    functions.add_strict(name, "BYTES, STRING", result, body);
 }
 
 #[cfg(test)]
 mod tests {
-    use super::super::{Functions, Surroundings};
+    use super::super::{FunctionRegistry, FunctionContext};
     use crate::datum::Datum;
 
     fn call(name: &str, arguments: &[Datum]) -> Datum {
@@ -455,7 +455,7 @@ mod tests {
                 _ => Some(crate::types::SqlType::String),
             })
             .collect();
-        let functions = Functions::new(&Surroundings::default());
+        let functions = FunctionRegistry::new(&FunctionContext::default());
         let resolved = functions.resolve(name, &kinds).expect(name);
         (resolved.body)(arguments).expect(name)
     }
@@ -464,8 +464,8 @@ mod tests {
     fn searches_run_in_both_directions() {
         let index = |from, nth| {
             let arguments = [
-                Datum::text("corporate floor"),
-                Datum::text("or"),
+                Datum::string("corporate floor"),
+                Datum::string("or"),
                 Datum::Integer(from),
                 Datum::Integer(nth),
             ];
@@ -477,25 +477,25 @@ mod tests {
     }
 
     #[test]
-    fn parts_count_from_both_ends() {
-        let part = |from| call("SUBSTRING", &[Datum::text("stream"), Datum::Integer(from)]);
+    fn substring_positions_count_from_both_ends() {
+        let part = |from| call("SUBSTRING", &[Datum::string("stream"), Datum::Integer(from)]);
         assert_eq!(
             [part(0), part(5), part(-2), part(9)].map(|text| text.to_string()),
             ["stream", "am", "am", ""]
         );
         assert_eq!(
-            call("REGEXP_REPLACE", &["ab", "(a)", "$1x"].map(Datum::text)),
-            Datum::text("axb")
+            call("REGEXP_REPLACE", &["ab", "(a)", "$1x"].map(Datum::string)),
+            Datum::string("axb")
         );
     }
 
     #[test]
     fn regexp_replace_returns_an_error_at_the_backtrack_limit() {
-        let functions = Functions::new(&Surroundings::default());
+        let functions = FunctionRegistry::new(&FunctionContext::default());
         let kinds = vec![Some(crate::types::SqlType::String); 3];
         let resolved = functions.resolve("REGEXP_REPLACE", &kinds).expect("a function");
         let text = "ab".repeat(40);
-        let arguments = [text.as_str(), r"(a|b|ab)*\1(?=c)", "x"].map(Datum::text);
+        let arguments = [text.as_str(), r"(a|b|ab)*\1(?=c)", "x"].map(Datum::string);
         assert!((resolved.body)(&arguments).is_err());
     }
 }

@@ -2,7 +2,7 @@
 
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
 
-use super::{CallResult, Functions, text_of};
+use super::{CallResult, FunctionRegistry, string_arg};
 use crate::datum::Datum;
 
 /// The characters that form encoding percent-encodes.
@@ -60,24 +60,24 @@ fn split(text: &str, separator: char) -> (&str, Option<&str>) {
 }
 
 fn decoded(text: Option<&str>) -> Datum {
-    text.map_or(Datum::Null, |text| Datum::text(percent_decode_str(text).decode_utf8_lossy()))
+    text.map_or(Datum::Null, |text| Datum::string(percent_decode_str(text).decode_utf8_lossy()))
 }
 
 fn decode_param(text: &str) -> CallResult {
-    let is_broken = text.split('%').skip(1).any(|part| {
+    let is_malformed = text.split('%').skip(1).any(|part| {
         part.get(..2).is_none_or(|digits| !digits.bytes().all(|digit| digit.is_ascii_hexdigit()))
     });
-    if is_broken {
+    if is_malformed {
         return Err(format!("URL param '{text}' could not be decoded"));
     }
     Ok(decoded(Some(&text.replace('+', " "))))
 }
 
-pub(super) fn register(functions: &mut Functions) {
-    functions.strict("URL_DECODE_PARAM", "STRING", "STRING", |a| decode_param(text_of(a, 0)));
-    functions.strict("URL_ENCODE_PARAM", "STRING", "STRING", |a| {
-        let encoded = utf8_percent_encode(text_of(a, 0), FORM).to_string();
-        Ok(Datum::text(encoded.replace(' ', "+")))
+pub(super) fn register(functions: &mut FunctionRegistry) {
+    functions.add_strict("URL_DECODE_PARAM", "STRING", "STRING", |a| decode_param(string_arg(a, 0)));
+    functions.add_strict("URL_ENCODE_PARAM", "STRING", "STRING", |a| {
+        let encoded = utf8_percent_encode(string_arg(a, 0), FORM).to_string();
+        Ok(Datum::string(encoded.replace(' ', "+")))
     });
     let parts: [(&str, fn(&Url<'_>) -> Datum); 5] = [
         ("URL_EXTRACT_FRAGMENT", |url| decoded(url.fragment)),
@@ -87,16 +87,16 @@ pub(super) fn register(functions: &mut Functions) {
         ("URL_EXTRACT_QUERY", |url| decoded(url.query)),
     ];
     for (name, part) in parts {
-        functions.strict(name, "STRING", "STRING", move |a| Ok(part(&parse(text_of(a, 0))?)));
+        functions.add_strict(name, "STRING", "STRING", move |a| Ok(part(&parse(string_arg(a, 0))?)));
     }
-    functions.strict("URL_EXTRACT_PORT", "STRING", "INTEGER", |a| {
-        Ok(parse(text_of(a, 0))?.port.map_or(Datum::Null, Datum::Integer))
+    functions.add_strict("URL_EXTRACT_PORT", "STRING", "INTEGER", |a| {
+        Ok(parse(string_arg(a, 0))?.port.map_or(Datum::Null, Datum::Integer))
     });
-    functions.strict("URL_EXTRACT_PARAMETER", "STRING, STRING", "STRING", |a| {
-        let query = parse(text_of(a, 0))?.query.unwrap_or_default();
+    functions.add_strict("URL_EXTRACT_PARAMETER", "STRING, STRING", "STRING", |a| {
+        let query = parse(string_arg(a, 0))?.query.unwrap_or_default();
         let pairs = query.split('&').map(|pair| pair.split_once('=').unwrap_or((pair, "")));
-        let is_wanted = |name: &str| decode_param(name).is_ok_and(|name| name == a[1]);
-        let found = pairs.into_iter().find(|(name, _)| is_wanted(name));
+        let is_match = |name: &str| decode_param(name).is_ok_and(|name| name == a[1]);
+        let found = pairs.into_iter().find(|(name, _)| is_match(name));
         found.map_or(Ok(Datum::Null), |(_, value)| decode_param(value))
     });
 }

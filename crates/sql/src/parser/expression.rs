@@ -27,7 +27,7 @@ impl Parser<'_> {
         let siblings = std::mem::take(&mut self.height);
         let parsed = self.nested(|parser| {
             let mut left = parser.conjunction()?;
-            while parser.takes("OR") {
+            while parser.eat_keyword("OR") {
                 left = Expr::Or(Box::new(left), Box::new(parser.operand(Self::conjunction)?));
             }
             Ok(left)
@@ -38,14 +38,14 @@ impl Parser<'_> {
 
     fn conjunction(&mut self) -> Result<Expr> {
         let mut left = self.negation()?;
-        while self.takes("AND") {
+        while self.eat_keyword("AND") {
             left = Expr::And(Box::new(left), Box::new(self.operand(Self::negation)?));
         }
         Ok(left)
     }
 
     fn negation(&mut self) -> Result<Expr> {
-        if self.takes("NOT") {
+        if self.eat_keyword("NOT") {
             return self.nested(|parser| Ok(Expr::Not(Box::new(parser.negation()?))));
         }
         self.predicate()
@@ -63,7 +63,7 @@ impl Parser<'_> {
                 TokenKind::Symbol(">=") => Comparison::GreaterOrEqual,
                 _ => match self.word_predicate(left)? {
                     (parsed, true) => {
-                        self.grow()?;
+                        self.increase_height()?;
                         left = parsed;
                         continue;
                     }
@@ -79,36 +79,36 @@ impl Parser<'_> {
     /// Parses a predicate that starts with a keyword. The flag is false if there is no such
     /// predicate.
     fn word_predicate(&mut self, left: Expr) -> Result<(Expr, bool)> {
-        if self.takes("IS") {
-            let is_negated = self.takes("NOT");
-            if self.takes("NULL") {
+        if self.eat_keyword("IS") {
+            let is_negated = self.eat_keyword("NOT");
+            if self.eat_keyword("NULL") {
                 let left = Box::new(left);
                 return Ok((
                     if is_negated { Expr::IsNotNull(left) } else { Expr::IsNull(left) },
                     true,
                 ));
             }
-            self.expect("DISTINCT")?;
-            self.expect("FROM")?;
+            self.expect_keyword("DISTINCT")?;
+            self.expect_keyword("FROM")?;
             let comparison =
                 if is_negated { Comparison::NotDistinct } else { Comparison::Distinct };
             let right = self.value_expression()?;
             return Ok((Expr::Compare(comparison, Box::new(left), Box::new(right)), true));
         }
-        let is_negated = self.is_word(0, "NOT")
-            && ["BETWEEN", "IN", "LIKE"].iter().any(|word| self.is_word(1, word));
+        let is_negated = self.is_keyword(0, "NOT")
+            && ["BETWEEN", "IN", "LIKE"].iter().any(|word| self.is_keyword(1, word));
         if is_negated {
             self.next();
         }
-        if !["BETWEEN", "IN", "LIKE"].iter().any(|word| self.is_word(0, word)) {
+        if !["BETWEEN", "IN", "LIKE"].iter().any(|word| self.is_keyword(0, word)) {
             return Ok((left, false));
         }
         let value = Box::new(left);
-        let parsed = if self.takes("BETWEEN") {
+        let parsed = if self.eat_keyword("BETWEEN") {
             let low = self.value_expression()?;
-            self.expect("AND")?;
+            self.expect_keyword("AND")?;
             Expr::Between(value, Box::new(low), Box::new(self.value_expression()?))
-        } else if self.takes("IN") {
+        } else if self.eat_keyword("IN") {
             self.expect_symbol("(")?;
             if self.is_symbol(0, ")") {
                 return Err(self.unexpected());
@@ -117,23 +117,23 @@ impl Parser<'_> {
             self.expect_symbol(")")?;
             Expr::In(value, items)
         } else {
-            self.expect("LIKE")?;
+            self.expect_keyword("LIKE")?;
             let pattern = Box::new(self.value_expression()?);
-            let escape = if self.takes("ESCAPE") { Some(self.escape()?) } else { None };
+            let escape = if self.eat_keyword("ESCAPE") { Some(self.escape()?) } else { None };
             Expr::Like(value, pattern, escape)
         };
         Ok((if is_negated { Expr::Not(Box::new(parsed)) } else { parsed }, true))
     }
 
     fn escape(&mut self) -> Result<char> {
-        let at = self.peek().at;
-        let text = self.text()?;
+        let location = self.peek().location;
+        let text = self.string_literal()?;
         let mut characters = text.chars();
         match (characters.next(), characters.next()) {
             (Some(escape), None) => Ok(escape),
             _ => {
                 Err(self
-                    .error_at(at, &format!("ESCAPE must be a single character, but was {text}")))
+                    .error_at(location, &format!("ESCAPE must be a single character, but was {text}")))
             }
         }
     }
@@ -160,7 +160,7 @@ impl Parser<'_> {
     }
 
     fn product(&mut self) -> Result<Expr> {
-        let mut left = self.signed()?;
+        let mut left = self.unary()?;
         loop {
             let operator = match self.peek().kind {
                 TokenKind::Symbol("*") => Arithmetic::Multiply,
@@ -170,25 +170,25 @@ impl Parser<'_> {
             };
             self.next();
             left =
-                Expr::Arithmetic(operator, Box::new(left), Box::new(self.operand(Self::signed)?));
+                Expr::Arithmetic(operator, Box::new(left), Box::new(self.operand(Self::unary)?));
         }
     }
 
-    fn signed(&mut self) -> Result<Expr> {
+    fn unary(&mut self) -> Result<Expr> {
         if self.is_symbol(0, "-") {
             let is_number = matches!(
-                self.ahead(1).kind,
-                TokenKind::Whole | TokenKind::Exact | TokenKind::Floating
+                self.peek_nth(1).kind,
+                TokenKind::Integer | TokenKind::Decimal | TokenKind::Float
             );
             self.next();
             if is_number {
                 let number = self.number(true)?;
                 return self.suffixes(number);
             }
-            return self.nested(|parser| Ok(Expr::Negate(Box::new(parser.signed()?))));
+            return self.nested(|parser| Ok(Expr::Negate(Box::new(parser.unary()?))));
         }
-        if self.takes_symbol("+") {
-            return self.nested(|parser| Ok(Expr::Plus(Box::new(parser.signed()?))));
+        if self.eat_symbol("+") {
+            return self.nested(|parser| Ok(Expr::Plus(Box::new(parser.unary()?))));
         }
         let primary = self.primary()?;
         self.suffixes(primary)
@@ -196,14 +196,14 @@ impl Parser<'_> {
 
     fn suffixes(&mut self, mut inner: Expr) -> Result<Expr> {
         loop {
-            if self.takes_symbol("[") {
+            if self.eat_symbol("[") {
                 let index = self.operand(Self::value_expression)?;
                 self.expect_symbol("]")?;
                 inner = Expr::Subscript(Box::new(inner), Box::new(index));
             } else if self.is_symbol(0, "->") && !self.is_symbol(1, "*") {
                 self.next();
-                self.grow()?;
-                inner = Expr::Field(Box::new(inner), self.name()?);
+                self.increase_height()?;
+                inner = Expr::Field(Box::new(inner), self.identifier()?);
             } else {
                 return Ok(inner);
             }
@@ -214,19 +214,19 @@ impl Parser<'_> {
         let token = self.next();
         let text = if is_negative { format!("-{}", token.text) } else { token.text };
         let too_large = |_| {
-            let Location { line, column } = token.at;
+            let Location { line, column } = token.location;
             Error::parse(format!("Line: {line}, Col: {column}: Invalid numeric literal: {text}"))
         };
         let value = match token.kind {
-            TokenKind::Whole => match text.parse::<i32>() {
+            TokenKind::Integer => match text.parse::<i32>() {
                 Ok(number) => Datum::Integer(number),
                 Err(_) => Datum::Bigint(text.parse::<i64>().map_err(|_| too_large(()))?),
             },
-            TokenKind::Exact => Datum::Decimal(Decimal::parse(&text).ok_or_else(|| too_large(()))?),
+            TokenKind::Decimal => Datum::Decimal(Decimal::parse(&text).ok_or_else(|| too_large(()))?),
             _ => {
                 let number = text.parse::<f64>().ok().filter(|number| number.is_finite());
                 Datum::Double(number.ok_or_else(|| {
-                    let Location { line, column } = token.at;
+                    let Location { line, column } = token.location;
                     Error::parse(format!(
                         "Line: {line}, Col: {column}: Number overflows DOUBLE: {text}"
                     ))
@@ -239,10 +239,10 @@ impl Parser<'_> {
     fn primary(&mut self) -> Result<Expr> {
         let token = self.peek().clone();
         match &token.kind {
-            TokenKind::Whole | TokenKind::Exact | TokenKind::Floating => self.number(false),
+            TokenKind::Integer | TokenKind::Decimal | TokenKind::Float => self.number(false),
             TokenKind::Text(text) => {
                 self.next();
-                Ok(Expr::Literal(Datum::text(text)))
+                Ok(Expr::Literal(Datum::string(text)))
             }
             TokenKind::Symbol("(") => {
                 if let Some(lambda) = self.lambda()? {
@@ -251,7 +251,7 @@ impl Parser<'_> {
                 self.next();
                 let inner = self.expression()?;
                 if self.is_symbol(0, ",") {
-                    return Err(self.error_at(self.peek().at, "Syntax Error\nmissing ')' at ','"));
+                    return Err(self.error_at(self.peek().location, "Syntax Error\nmissing ')' at ','"));
                 }
                 self.expect_symbol(")")?;
                 Ok(inner)
@@ -277,33 +277,33 @@ impl Parser<'_> {
                 self.next();
                 self.expect_symbol("(")?;
                 let inner = Box::new(self.expression()?);
-                self.expect("AS")?;
+                self.expect_keyword("AS")?;
                 let kind = self.sql_type()?;
                 self.expect_symbol(")")?;
                 Ok(Expr::Cast(inner, kind))
             }
-            "DATE" | "TIME" | "TIMESTAMP" if matches!(self.ahead(1).kind, TokenKind::Text(_)) => {
+            "DATE" | "TIME" | "TIMESTAMP" if matches!(self.peek_nth(1).kind, TokenKind::Text(_)) => {
                 self.next();
-                let at = self.peek().at;
-                let text = self.text()?;
+                let location = self.peek().location;
+                let text = self.string_literal()?;
                 let value = match word {
                     "DATE" => time::parse_date(&text).map(Datum::Date),
                     "TIME" => time::parse_time(&text).map(Datum::Time),
                     _ => time::parse_timestamp(&text).map(Datum::Timestamp),
                 };
                 value.map(Expr::Literal).ok_or_else(|| {
-                    self.error_at(at, &format!("invalid input syntax for type {word}: \"{text}\""))
+                    self.error_at(location, &format!("invalid input syntax for type {word}: \"{text}\""))
                 })
             }
             "ARRAY" if self.is_symbol(1, "[") => {
-                self.at += 2;
+                self.position += 2;
                 let items =
                     if self.is_symbol(0, "]") { Vec::new() } else { self.list(Self::expression)? };
                 self.expect_symbol("]")?;
                 Ok(Expr::Array(items))
             }
             "MAP" if self.is_symbol(1, "(") => {
-                self.at += 2;
+                self.position += 2;
                 let entry = |parser: &mut Self| {
                     let key = parser.expression()?;
                     parser.expect_symbol(":=")?;
@@ -314,9 +314,9 @@ impl Parser<'_> {
                 Ok(Expr::Map(entries))
             }
             "STRUCT" if self.is_symbol(1, "(") => {
-                self.at += 2;
+                self.position += 2;
                 let field = |parser: &mut Self| {
-                    let name = parser.name()?;
+                    let name = parser.identifier()?;
                     parser.expect_symbol(":=")?;
                     Ok((name, parser.expression()?))
                 };
@@ -331,15 +331,15 @@ impl Parser<'_> {
     fn case(&mut self) -> Result<Expr> {
         self.next();
         let operand =
-            if self.is_word(0, "WHEN") { None } else { Some(Box::new(self.expression()?)) };
+            if self.is_keyword(0, "WHEN") { None } else { Some(Box::new(self.expression()?)) };
         let mut whens = Vec::new();
-        while self.takes("WHEN") {
+        while self.eat_keyword("WHEN") {
             let when = self.expression()?;
-            self.expect("THEN")?;
+            self.expect_keyword("THEN")?;
             whens.push((when, self.expression()?));
         }
-        let otherwise = if self.takes("ELSE") { Some(Box::new(self.expression()?)) } else { None };
-        self.expect("END")?;
+        let otherwise = if self.eat_keyword("ELSE") { Some(Box::new(self.expression()?)) } else { None };
+        self.expect_keyword("END")?;
         if whens.is_empty() {
             return Err(self.unexpected());
         }
@@ -355,7 +355,7 @@ impl Parser<'_> {
         {
             return Ok(lambda);
         }
-        let at = self.peek().at;
+        let location = self.peek().location;
         // Some reserved words are allowed as function names.
         let is_call = self.is_symbol(1, "(");
         let name = match &self.peek().kind {
@@ -366,32 +366,32 @@ impl Parser<'_> {
                 self.next();
                 word
             }
-            _ => self.name()?,
+            _ => self.identifier()?,
         };
         if is_call {
             self.next();
             let arguments = self.arguments(&name)?;
             return Ok(Expr::Call(name.to_uppercase(), arguments));
         }
-        if self.is_symbol(0, ".") && self.is_name(1) {
+        if self.is_symbol(0, ".") && self.is_identifier(1) {
             self.next();
-            return Ok(Expr::Column(Some(name), self.name()?, at));
+            return Ok(Expr::Column(Some(name), self.identifier()?, location));
         }
-        if self.lambda.contains(&name) {
+        if self.lambda_variables.contains(&name) {
             return Ok(Expr::Variable(name));
         }
-        Ok(Expr::Column(None, name, at))
+        Ok(Expr::Column(None, name, location))
     }
 
     fn arguments(&mut self, function: &str) -> Result<Vec<Expr>> {
-        if self.takes_symbol(")") {
+        if self.eat_symbol(")") {
             return Ok(Vec::new());
         }
         if self.is_symbol(0, "*") && self.is_symbol(1, ")") {
-            self.at += 2;
+            self.position += 2;
             // Only COUNT counts rows.
-            let counts = function.eq_ignore_ascii_case("COUNT");
-            return Ok(if counts { vec![Expr::column("*")] } else { Vec::new() });
+            let is_count = function.eq_ignore_ascii_case("COUNT");
+            return Ok(if is_count { vec![Expr::column("*")] } else { Vec::new() });
         }
         let takes_unit =
             ["DATEADD", "DATESUB", "TIMEADD", "TIMESUB", "TIMESTAMPADD", "TIMESTAMPSUB"]
@@ -412,33 +412,33 @@ impl Parser<'_> {
 
     /// Parses a lambda, `x => …` or `(x, y) => …`, if one comes next.
     fn lambda(&mut self) -> Result<Option<Expr>> {
-        let mut ahead = 0;
+        let mut lookahead = 0;
         let mut names = Vec::new();
         let has_brackets = self.is_symbol(0, "(");
-        ahead += usize::from(has_brackets);
+        lookahead += usize::from(has_brackets);
         loop {
-            match &self.ahead(ahead).kind {
+            match &self.peek_nth(lookahead).kind {
                 TokenKind::Word(name) | TokenKind::Quoted(name) => names.push(name.clone()),
                 _ => return Ok(None),
             }
-            ahead += 1;
-            if !has_brackets || !self.is_symbol(ahead, ",") {
+            lookahead += 1;
+            if !has_brackets || !self.is_symbol(lookahead, ",") {
                 break;
             }
-            ahead += 1;
+            lookahead += 1;
         }
-        if has_brackets && !self.is_symbol(ahead, ")") {
+        if has_brackets && !self.is_symbol(lookahead, ")") {
             return Ok(None);
         }
-        ahead += usize::from(has_brackets);
-        if !self.is_symbol(ahead, "=>") {
+        lookahead += usize::from(has_brackets);
+        if !self.is_symbol(lookahead, "=>") {
             return Ok(None);
         }
-        self.at += ahead + 1;
-        let outer = self.lambda.len();
-        self.lambda.extend(names.iter().cloned());
+        self.position += lookahead + 1;
+        let outer = self.lambda_variables.len();
+        self.lambda_variables.extend(names.iter().cloned());
         let body = self.expression();
-        self.lambda.truncate(outer);
+        self.lambda_variables.truncate(outer);
         Ok(Some(Expr::Lambda(names, Box::new(body?))))
     }
 }

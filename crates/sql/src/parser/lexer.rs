@@ -13,11 +13,11 @@ pub(super) enum TokenKind {
     /// A string literal in single quotes.
     Text(String),
     /// An integer literal.
-    Whole,
+    Integer,
     /// A number with a decimal point.
-    Exact,
+    Decimal,
     /// A number with an exponent.
-    Floating,
+    Float,
     /// An operator or a bracket.
     Symbol(&'static str),
     /// End of the text.
@@ -30,7 +30,7 @@ pub(super) struct Token {
     pub kind: TokenKind,
     /// The token's source text.
     pub text: String,
-    pub at: Location,
+    pub location: Location,
     /// Start (inclusive) and end (exclusive) byte offsets.
     pub bytes: (usize, usize),
 }
@@ -41,8 +41,8 @@ const SYMBOLS: [&str; 28] = [
 ];
 
 /// Splits the input into tokens.
-pub(super) fn tokens(text: &str) -> Result<Vec<Token>> {
-    let mut lexer = Lexer { text, at: 0, line: 1, column: 1 };
+pub(super) fn tokenize(text: &str) -> Result<Vec<Token>> {
+    let mut lexer = Lexer { text, position: 0, line: 1, column: 1 };
     let mut tokens = Vec::new();
     loop {
         lexer.skip_space()?;
@@ -57,7 +57,7 @@ pub(super) fn tokens(text: &str) -> Result<Vec<Token>> {
 
 /// Yields tokens lazily until the end of the input or the first error.
 pub(super) fn scan(text: &str) -> impl Iterator<Item = Token> {
-    let mut lexer = Lexer { text, at: 0, line: 1, column: 1 };
+    let mut lexer = Lexer { text, position: 0, line: 1, column: 1 };
     std::iter::from_fn(move || {
         lexer.skip_space().ok()?;
         lexer.next().ok().filter(|token| token.kind != TokenKind::End)
@@ -66,14 +66,14 @@ pub(super) fn scan(text: &str) -> impl Iterator<Item = Token> {
 
 struct Lexer<'t> {
     text: &'t str,
-    at: usize,
+    position: usize,
     line: usize,
     column: usize,
 }
 
 impl Lexer<'_> {
     fn rest(&self) -> &str {
-        &self.text[self.at..]
+        &self.text[self.position..]
     }
 
     fn location(&self) -> Location {
@@ -82,13 +82,13 @@ impl Lexer<'_> {
 
     /// Advances by `bytes` and updates the line and column.
     fn advance(&mut self, bytes: usize) {
-        let passed = &self.text[self.at..self.at + bytes];
-        self.line += passed.matches('\n').count();
-        self.column = match passed.rfind('\n') {
-            Some(newline) => passed[newline..].chars().count(),
-            None => self.column + passed.chars().count(),
+        let consumed = &self.text[self.position..self.position + bytes];
+        self.line += consumed.matches('\n').count();
+        self.column = match consumed.rfind('\n') {
+            Some(newline) => consumed[newline..].chars().count(),
+            None => self.column + consumed.chars().count(),
         };
-        self.at += bytes;
+        self.position += bytes;
     }
 
     fn skip_space(&mut self) -> Result<()> {
@@ -100,7 +100,7 @@ impl Lexer<'_> {
             } else if rest.starts_with("--") {
                 rest.find('\n').unwrap_or(rest.len())
             } else if rest.starts_with("/*") {
-                let end = rest.find("*/").ok_or_else(|| self.unfinished("comment"))?;
+                let end = rest.find("*/").ok_or_else(|| self.unterminated_error("comment"))?;
                 end + 2
             } else {
                 return Ok(());
@@ -109,14 +109,14 @@ impl Lexer<'_> {
         }
     }
 
-    fn unfinished(&self, what: &str) -> Error {
+    fn unterminated_error(&self, what: &str) -> Error {
         let Location { line, column } = self.location();
         Error::parse(format!("line {line}:{column}: Syntax Error\nThe {what} is not terminated"))
     }
 
     fn next(&mut self) -> Result<Token> {
-        let at = self.location();
-        let start = self.at;
+        let location = self.location();
+        let start = self.position;
         let rest = self.rest();
         let kind = match rest.chars().next() {
             None => TokenKind::End,
@@ -141,7 +141,7 @@ impl Lexer<'_> {
             Some(first) => {
                 let symbol =
                     SYMBOLS.iter().find(|symbol| rest.starts_with(**symbol)).ok_or_else(|| {
-                        let Location { line, column } = at;
+                        let Location { line, column } = location;
                         Error::parse(format!(
                             "line {line}:{column}: Syntax Error\nUnexpected character '{first}'"
                         ))
@@ -150,8 +150,8 @@ impl Lexer<'_> {
                 TokenKind::Symbol(symbol)
             }
         };
-        let text = self.text[start..self.at].to_owned();
-        Ok(Token { kind, text, at, bytes: (start, self.at) })
+        let text = self.text[start..self.position].to_owned();
+        Ok(Token { kind, text, location, bytes: (start, self.position) })
     }
 
     /// Returns the unescaped content of a quoted token and the token's length in bytes. A quote is
@@ -169,7 +169,7 @@ impl Lexer<'_> {
                 return Ok((content, index + 1));
             }
         }
-        Err(self.unfinished(if quote == '\'' { "text" } else { "name" }))
+        Err(self.unterminated_error(if quote == '\'' { "text" } else { "name" }))
     }
 }
 
@@ -177,7 +177,7 @@ impl Lexer<'_> {
 /// characters.
 fn word_or_number(text: &str) -> (TokenKind, usize) {
     let digits = |text: &str| text.bytes().take_while(u8::is_ascii_digit).count();
-    let whole = digits(text);
+    let integer_digits = digits(text);
     let is_word = |c: char| c.is_alphanumeric() || c == '_' || c == '@';
     let exponent = |text: &str| {
         let mut rest = text.strip_prefix(['e', 'E'])?;
@@ -185,44 +185,44 @@ fn word_or_number(text: &str) -> (TokenKind, usize) {
         let count = digits(rest);
         (count > 0 && !rest[count..].starts_with(is_word)).then(|| text.len() - rest.len() + count)
     };
-    if text[whole..].starts_with('.') {
-        let fraction = digits(&text[whole + 1..]);
-        let length = whole + 1 + fraction;
+    if text[integer_digits..].starts_with('.') {
+        let fraction = digits(&text[integer_digits + 1..]);
+        let length = integer_digits + 1 + fraction;
         if let Some(exponent) = exponent(&text[length..]) {
-            return (TokenKind::Floating, length + exponent);
+            return (TokenKind::Float, length + exponent);
         }
-        if whole + fraction > 0 {
-            return (TokenKind::Exact, length);
+        if integer_digits + fraction > 0 {
+            return (TokenKind::Decimal, length);
         }
     }
-    if let Some(exponent) = exponent(&text[whole..]).filter(|_| whole > 0) {
-        return (TokenKind::Floating, whole + exponent);
+    if let Some(exponent) = exponent(&text[integer_digits..]).filter(|_| integer_digits > 0) {
+        return (TokenKind::Float, integer_digits + exponent);
     }
     let length = text.find(|c| !is_word(c)).unwrap_or(text.len());
-    if length == whole {
-        return (TokenKind::Whole, whole);
+    if length == integer_digits {
+        return (TokenKind::Integer, integer_digits);
     }
     (TokenKind::Word(text[..length].to_uppercase()), length)
 }
 
 #[cfg(test)]
 mod tests {
-    use super::{TokenKind, tokens};
+    use super::{TokenKind, tokenize};
 
     #[test]
     fn names_may_begin_with_digits_and_numbers_may_not_end_with_letters() {
         let kinds = |text| -> Vec<_> {
-            tokens(text).expect(text).into_iter().map(|token| token.kind).collect()
+            tokenize(text).expect(text).into_iter().map(|token| token.kind).collect()
         };
         let word = |word: &str| TokenKind::Word(word.to_owned());
         assert_eq!(
             kinds("1e3 1x 1.5 .5e-2 7"),
             [
-                TokenKind::Floating,
+                TokenKind::Float,
                 word("1X"),
-                TokenKind::Exact,
-                TokenKind::Floating,
-                TokenKind::Whole,
+                TokenKind::Decimal,
+                TokenKind::Float,
+                TokenKind::Integer,
                 TokenKind::End
             ]
         );
@@ -234,8 +234,8 @@ mod tests {
 
     #[test]
     fn locations_count_characters_from_one() {
-        let tokens = tokens("ä b\n /* x\n */ c").expect("words");
-        let places: Vec<_> = tokens.iter().map(|token| (token.at.line, token.at.column)).collect();
-        assert_eq!(places, [(1, 1), (1, 3), (3, 5), (3, 6)]);
+        let tokens = tokenize("ä b\n /* x\n */ c").expect("words");
+        let locations: Vec<_> = tokens.iter().map(|token| (token.location.line, token.location.column)).collect();
+        assert_eq!(locations, [(1, 1), (1, 3), (3, 5), (3, 6)]);
     }
 }

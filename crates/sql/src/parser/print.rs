@@ -8,7 +8,7 @@ use super::syntax::{
     WindowKind,
 };
 use crate::datum::Datum;
-use crate::stack::with_room;
+use crate::stack::ensure_stack;
 
 /// Returns an identifier, quoted with backticks if necessary.
 pub fn quoted(name: &str) -> String {
@@ -64,7 +64,7 @@ impl Comparison {
 
 impl fmt::Display for Expr {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        with_room(|| self.print(f))
+        ensure_stack(|| self.print(f))
     }
 }
 
@@ -98,10 +98,10 @@ impl Expr {
             Self::Lambda(names, body) => write!(f, "({}) => {body}", names.join(", ")),
             Self::Negate(inner) => write!(f, "-{inner}"),
             Self::Plus(inner) => write!(f, "+{inner}"),
-            Self::Arithmetic(operator, one, two) => write!(f, "({one} {operator} {two})"),
-            Self::Compare(operator, one, two) => write!(f, "({one} {operator} {two})"),
-            Self::And(one, two) => write!(f, "({one} AND {two})"),
-            Self::Or(one, two) => write!(f, "({one} OR {two})"),
+            Self::Arithmetic(operator, left, right) => write!(f, "({left} {operator} {right})"),
+            Self::Compare(operator, left, right) => write!(f, "({left} {operator} {right})"),
+            Self::And(left, right) => write!(f, "({left} AND {right})"),
+            Self::Or(left, right) => write!(f, "({left} OR {right})"),
             Self::Not(inner) => write!(f, "(NOT {inner})"),
             Self::Between(value, low, high) => write!(f, "({value} BETWEEN {low} AND {high})"),
             Self::In(value, items) => write!(f, "({value} IN ({}))", list(items)),
@@ -151,7 +151,7 @@ impl fmt::Display for SelectItem {
 
 impl JoinType {
     /// Returns the SQL keywords for the join type.
-    pub fn words(self) -> &'static str {
+    pub fn keywords(self) -> &'static str {
         match self {
             Self::Inner => "INNER JOIN",
             Self::Left => "LEFT OUTER JOIN",
@@ -172,7 +172,7 @@ impl fmt::Display for Query {
         write!(f, "{}\nFROM {}", items.join(","), source(&self.from.name, &self.from.alias))?;
         for join in &self.joins {
             let source = source(&join.source.name, &join.source.alias);
-            write!(f, "\n{} {source}", join.kind.words())?;
+            write!(f, "\n{} {source}", join.kind.keywords())?;
             if let Some(within) = join.within {
                 write!(f, " WITHIN {} MILLISECONDS", within.before)?;
             }

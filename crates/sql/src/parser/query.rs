@@ -9,31 +9,31 @@ use crate::error::{Error, Result};
 
 impl Parser<'_> {
     pub(super) fn query(&mut self) -> Result<Query> {
-        self.expect("SELECT")?;
+        self.expect_keyword("SELECT")?;
         let items = self.list(Self::select_item)?;
-        self.expect("FROM")?;
+        self.expect_keyword("FROM")?;
         let from = self.source()?;
         let mut joins = Vec::new();
         while let Some(kind) = self.join_type()? {
             joins.push(self.join(kind)?);
         }
-        let window = if self.takes("WINDOW") { Some(self.window()?) } else { None };
-        let filter = if self.takes("WHERE") { Some(self.expression()?) } else { None };
+        let window = if self.eat_keyword("WINDOW") { Some(self.window()?) } else { None };
+        let filter = if self.eat_keyword("WHERE") { Some(self.expression()?) } else { None };
         let group_by =
-            if self.takes_all(&["GROUP", "BY"]) { Some(self.expressions()?) } else { None };
+            if self.eat_keywords(&["GROUP", "BY"]) { Some(self.expressions()?) } else { None };
         let partition_by =
-            if self.takes_all(&["PARTITION", "BY"]) { Some(self.expressions()?) } else { None };
-        let having = if self.takes("HAVING") { Some(self.expression()?) } else { None };
-        let emit = if !self.takes("EMIT") {
+            if self.eat_keywords(&["PARTITION", "BY"]) { Some(self.expressions()?) } else { None };
+        let having = if self.eat_keyword("HAVING") { Some(self.expression()?) } else { None };
+        let emit = if !self.eat_keyword("EMIT") {
             None
-        } else if self.takes("CHANGES") {
+        } else if self.eat_keyword("CHANGES") {
             Some(Emit::Changes)
-        } else if self.takes("FINAL") {
+        } else if self.eat_keyword("FINAL") {
             Some(Emit::Final)
         } else {
-            return Err(self.expecting("{'CHANGES', 'FINAL'}"));
+            return Err(self.expected_error("{'CHANGES', 'FINAL'}"));
         };
-        let limit = if self.takes("LIMIT") { Some(self.limit()?) } else { None };
+        let limit = if self.eat_keyword("LIMIT") { Some(self.limit()?) } else { None };
         Ok(Query {
             items,
             from,
@@ -51,76 +51,76 @@ impl Parser<'_> {
     /// Parses the number after `LIMIT`. A negative number is rejected later, because the message
     /// depends on the statement.
     fn limit(&mut self) -> Result<i64> {
-        let is_negative = self.takes_symbol("-");
-        if matches!(self.peek().kind, TokenKind::Exact | TokenKind::Floating) {
+        let is_negative = self.eat_symbol("-");
+        if matches!(self.peek().kind, TokenKind::Decimal | TokenKind::Float) {
             return Err(Error::new(
                 "Failed to prepare statement: Value must be integer for command: LIMIT",
             ));
         }
-        self.whole().map(|number| if is_negative { -number } else { number })
+        self.integer_literal().map(|number| if is_negative { -number } else { number })
     }
 
     fn select_item(&mut self) -> Result<SelectItem> {
-        let at = self.peek().at;
-        if self.takes_symbol("*") {
-            return Ok(SelectItem::Star(None, at));
+        let location = self.peek().location;
+        if self.eat_symbol("*") {
+            return Ok(SelectItem::Star(None, location));
         }
-        if self.is_name(0) && self.is_symbol(1, ".") && self.is_symbol(2, "*") {
-            let source = self.name()?;
-            self.at += 2;
-            return Ok(SelectItem::Star(Some(source), at));
+        if self.is_identifier(0) && self.is_symbol(1, ".") && self.is_symbol(2, "*") {
+            let source = self.identifier()?;
+            self.position += 2;
+            return Ok(SelectItem::Star(Some(source), location));
         }
         let expression = self.expression()?;
         if self.is_symbol(0, "->") && self.is_symbol(1, "*") {
-            self.at += 2;
+            self.position += 2;
             return Ok(SelectItem::Fields(expression));
         }
-        let alias = if self.takes("AS") || self.is_alias() { Some(self.name()?) } else { None };
+        let alias = if self.eat_keyword("AS") || self.is_alias() { Some(self.identifier()?) } else { None };
         Ok(SelectItem::Expression(expression, alias))
     }
 
     /// Returns true if the next token is an alias without `AS`.
     fn is_alias(&self) -> bool {
         let clauses = ["EMIT", "PARTITION", "GRACE"];
-        self.is_name(0) && !clauses.iter().any(|word| self.is_word(0, word))
+        self.is_identifier(0) && !clauses.iter().any(|word| self.is_keyword(0, word))
     }
 
     fn source(&mut self) -> Result<FromSource> {
-        let at = self.peek().at;
-        let name = self.name()?;
+        let location = self.peek().location;
+        let name = self.identifier()?;
         if self.is_symbol(0, "(") {
             return Err(self.unexpected());
         }
-        let alias = if self.takes("AS") || self.is_alias() { self.name()? } else { name.clone() };
-        Ok(FromSource { name, alias, at })
+        let alias = if self.eat_keyword("AS") || self.is_alias() { self.identifier()? } else { name.clone() };
+        Ok(FromSource { name, alias, location })
     }
 
     fn join_type(&mut self) -> Result<Option<JoinType>> {
         let kind = match () {
-            () if self.takes("JOIN") => return Ok(Some(JoinType::Inner)),
-            () if self.takes("INNER") => JoinType::Inner,
-            () if self.takes("LEFT") => JoinType::Left,
-            () if self.takes("RIGHT") => JoinType::Right,
-            () if self.takes("FULL") => JoinType::Full,
+            () if self.eat_keyword("JOIN") => return Ok(Some(JoinType::Inner)),
+            () if self.eat_keyword("INNER") => JoinType::Inner,
+            () if self.eat_keyword("LEFT") => JoinType::Left,
+            () if self.eat_keyword("RIGHT") => JoinType::Right,
+            () if self.eat_keyword("FULL") => JoinType::Full,
             () => return Ok(None),
         };
         if kind != JoinType::Inner {
-            self.takes("OUTER");
+            self.eat_keyword("OUTER");
         }
-        self.expect("JOIN")?;
+        self.expect_keyword("JOIN")?;
         Ok(Some(kind))
     }
 
     fn join(&mut self, kind: JoinType) -> Result<JoinClause> {
         let source = self.source()?;
-        let within = if self.takes("WITHIN") { Some(self.within()?) } else { None };
-        self.expect("ON")?;
+        let within = if self.eat_keyword("WITHIN") { Some(self.within()?) } else { None };
+        self.expect_keyword("ON")?;
         let on = self.expression()?;
         Ok(JoinClause { source, kind, within, on })
     }
 
     fn within(&mut self) -> Result<Within> {
-        let (before, after) = if self.takes_symbol("(") {
+        let (before, after) = if self.eat_symbol("(") {
             let before = self.duration()?;
             self.expect_symbol(",")?;
             let after = self.duration()?;
@@ -131,60 +131,60 @@ impl Parser<'_> {
             (size, size)
         };
         let grace =
-            if self.takes_all(&["GRACE", "PERIOD"]) { Some(self.duration()?) } else { None };
+            if self.eat_keywords(&["GRACE", "PERIOD"]) { Some(self.duration()?) } else { None };
         Ok(Within { before, after, grace })
     }
 
     /// Parses a duration and returns it in milliseconds.
     pub(super) fn duration(&mut self) -> Result<i64> {
-        let number = self.whole()?;
-        let at = self.peek().at;
-        let unit = self.name()?;
+        let number = self.integer_literal()?;
+        let location = self.peek().location;
+        let unit = self.identifier()?;
         let milliseconds = unit_milliseconds(&unit).ok_or_else(|| {
-            self.error_at(at, &format!("Syntax Error\nUnknown unit of time '{unit}'"))
+            self.error_at(location, &format!("Syntax Error\nUnknown unit of time '{unit}'"))
         })?;
         number
             .checked_mul(milliseconds)
-            .ok_or_else(|| self.error_at(at, "The duration is too long"))
+            .ok_or_else(|| self.error_at(location, "The duration is too long"))
     }
 
     fn window(&mut self) -> Result<WindowClause> {
         // A window may have a name, which is ignored.
         let kinds = ["TUMBLING", "HOPPING", "SESSION"];
-        if !kinds.iter().any(|kind| self.is_word(0, kind) && self.is_symbol(1, "(")) {
-            self.name()?;
+        if !kinds.iter().any(|kind| self.is_keyword(0, kind) && self.is_symbol(1, "(")) {
+            self.identifier()?;
         }
-        let at = self.peek().at;
-        let name = self.name()?;
+        let location = self.peek().location;
+        let name = self.identifier()?;
         self.expect_symbol("(")?;
         let kind = match &name[..] {
             "SESSION" => WindowKind::Session(self.duration()?),
             "TUMBLING" => {
-                self.expect("SIZE")?;
+                self.expect_keyword("SIZE")?;
                 WindowKind::Tumbling(self.duration()?)
             }
             "HOPPING" => {
-                self.expect("SIZE")?;
+                self.expect_keyword("SIZE")?;
                 let size = self.duration()?;
                 self.expect_symbol(",")?;
-                self.expect("ADVANCE")?;
-                self.expect("BY")?;
+                self.expect_keyword("ADVANCE")?;
+                self.expect_keyword("BY")?;
                 WindowKind::Hopping(size, self.duration()?)
             }
             _ => {
                 return Err(
-                    self.error_at(at, "Syntax Error\nExpecting {'TUMBLING', 'HOPPING', 'SESSION'}")
+                    self.error_at(location, "Syntax Error\nExpecting {'TUMBLING', 'HOPPING', 'SESSION'}")
                 );
             }
         };
         let mut window = WindowClause { kind, retention: None, grace: None };
-        while self.takes_symbol(",") {
-            if self.takes("RETENTION") {
+        while self.eat_symbol(",") {
+            if self.eat_keyword("RETENTION") {
                 window.retention = Some(self.duration()?);
-            } else if self.takes_all(&["GRACE", "PERIOD"]) {
+            } else if self.eat_keywords(&["GRACE", "PERIOD"]) {
                 window.grace = Some(self.duration()?);
             } else {
-                return Err(self.expecting("{'RETENTION', 'GRACE'}"));
+                return Err(self.expected_error("{'RETENTION', 'GRACE'}"));
             }
         }
         self.expect_symbol(")")?;
@@ -193,23 +193,23 @@ impl Parser<'_> {
 
     /// Parses the optionally parenthesized expression list after `GROUP BY` or `PARTITION BY`.
     fn expressions(&mut self) -> Result<Vec<Expr>> {
-        let start = self.at;
-        if self.takes_symbol("(") {
-            if self.takes_symbol(")") {
+        let start = self.position;
+        if self.eat_symbol("(") {
+            if self.eat_symbol(")") {
                 return Ok(Vec::new());
             }
             let items = self.list(Self::key_expression);
             if items.is_ok()
-                && self.takes_symbol(")")
+                && self.eat_symbol(")")
                 && !self.is_symbol(0, ",")
                 && self.ends_clause()
             {
                 return items;
             }
-            self.at = start;
+            self.position = start;
         }
         let items = self.list(Self::key_expression)?;
-        if self.is_word(0, "AND") || self.is_word(0, "OR") {
+        if self.is_keyword(0, "AND") || self.is_keyword(0, "OR") {
             return Err(self.unexpected());
         }
         Ok(items)
@@ -224,7 +224,7 @@ impl Parser<'_> {
 
     fn ends_clause(&self) -> bool {
         let words = ["PARTITION", "HAVING", "EMIT", "LIMIT"];
-        self.is_symbol(0, ";") || words.iter().any(|word| self.is_word(0, word))
+        self.is_symbol(0, ";") || words.iter().any(|word| self.is_keyword(0, word))
     }
 }
 

@@ -124,7 +124,7 @@ impl Command {
 }
 
 /// Formats `CREATE CONNECTOR` as ksqlDB does, masking every value except the connector class.
-fn connector_without_values(words: &[Token]) -> String {
+fn masked_connector_text(words: &[Token]) -> String {
     let is_symbol = |token: &Token, symbol| token.kind == TokenKind::Symbol(symbol);
     let open = words.iter().position(|token| is_symbol(token, "(")).unwrap_or(words.len());
     let word = |(index, token): (usize, &Token)| match &token.kind {
@@ -146,7 +146,7 @@ fn connector_without_values(words: &[Token]) -> String {
 impl Parser<'_> {
     /// Parses a statement of any kind, including its semicolon.
     pub(super) fn command(&mut self) -> Result<Command> {
-        let first = self.at;
+        let first = self.position;
         let start = self.peek().bytes.0;
         let Some(request) = self.request()? else {
             return self.statement().map(Command::Statement);
@@ -154,13 +154,13 @@ impl Parser<'_> {
         let end = self.peek().bytes.0;
         if !self.is_symbol(0, ";") {
             return Err(match self.peek().kind {
-                TokenKind::End => self.expecting("';'"),
+                TokenKind::End => self.expected_error("';'"),
                 _ => self.unexpected(),
             });
         }
         let text = match &request {
             Request::CreateConnector { .. } => {
-                connector_without_values(&self.tokens[first..self.at])
+                masked_connector_text(&self.tokens[first..self.position])
             }
             _ => self.text[start..end].trim_end().to_owned(),
         };
@@ -171,7 +171,7 @@ impl Parser<'_> {
     fn request(&mut self) -> Result<Option<Request>> {
         let TokenKind::Word(word) = self.peek().kind.clone() else { return Ok(None) };
         let is_connector =
-            self.is_word(2, "CONNECTOR") && (self.is_word(1, "SOURCE") || self.is_word(1, "SINK"));
+            self.is_keyword(2, "CONNECTOR") && (self.is_keyword(1, "SOURCE") || self.is_keyword(1, "SINK"));
         Ok(Some(match &word[..] {
             "SHOW" | "LIST" => self.show()?,
             "DESCRIBE" => self.describe()?,
@@ -184,82 +184,82 @@ impl Parser<'_> {
                 self.next();
                 Request::Resume(self.query_id()?)
             }
-            "ALTER" if self.is_word(1, "SYSTEM") => {
-                self.at += 2;
-                let key = self.text()?;
+            "ALTER" if self.is_keyword(1, "SYSTEM") => {
+                self.position += 2;
+                let key = self.string_literal()?;
                 self.expect_symbol("=")?;
-                Request::AlterSystem(key, self.text()?)
+                Request::AlterSystem(key, self.string_literal()?)
             }
             "CREATE" if is_connector => {
-                let kind = if self.is_word(1, "SOURCE") {
+                let kind = if self.is_keyword(1, "SOURCE") {
                     ConnectorKind::Source
                 } else {
                     ConnectorKind::Sink
                 };
-                self.at += 3;
-                let if_not_exists = self.takes_all(&["IF", "NOT", "EXISTS"]);
-                let name = self.exact_name()?;
-                let properties = self.exact_properties()?;
+                self.position += 3;
+                let if_not_exists = self.eat_keywords(&["IF", "NOT", "EXISTS"]);
+                let name = self.case_sensitive_name()?;
+                let properties = self.case_sensitive_properties()?;
                 Request::CreateConnector { kind, name, if_not_exists, properties }
             }
-            "DROP" if self.is_word(1, "CONNECTOR") => {
-                self.at += 2;
-                let if_exists = self.takes_all(&["IF", "EXISTS"]);
-                Request::DropConnector { name: self.exact_name()?, if_exists }
+            "DROP" if self.is_keyword(1, "CONNECTOR") => {
+                self.position += 2;
+                let if_exists = self.eat_keywords(&["IF", "EXISTS"]);
+                Request::DropConnector { name: self.case_sensitive_name()?, if_exists }
             }
             _ => return Ok(None),
         }))
     }
 
     fn query_id(&mut self) -> Result<Option<String>> {
-        if self.takes("ALL") { Ok(None) } else { self.name().map(Some) }
+        if self.eat_keyword("ALL") { Ok(None) } else { self.identifier().map(Some) }
     }
 
     /// Parses a quoted or unquoted name, preserving its case.
-    fn exact_name(&mut self) -> Result<String> {
+    fn case_sensitive_name(&mut self) -> Result<String> {
         match &self.peek().kind {
-            TokenKind::Text(_) => self.text(),
+            TokenKind::Text(_) => self.string_literal(),
             TokenKind::Word(_) => {
                 let name = self.peek().text.clone();
                 self.next();
                 Ok(name)
             }
-            _ => self.name(),
+            _ => self.identifier(),
         }
     }
 
     fn show(&mut self) -> Result<Request> {
         self.next();
-        let is_extended = |parser: &mut Self| parser.takes("EXTENDED");
+        let is_extended = |parser: &mut Self| parser.eat_keyword("EXTENDED");
         let sources = |parser: &mut Self, kind| Request::Sources {
             kind,
             is_described: false,
             is_extended: is_extended(parser),
         };
         Ok(match () {
-            () if self.takes("STREAMS") => sources(self, SourceKind::Stream),
-            () if self.takes("TABLES") => sources(self, SourceKind::Table),
-            () if self.takes("QUERIES") => Request::Queries { is_extended: is_extended(self) },
-            () if self.takes_all(&["ALL", "TOPICS"]) => {
+            () if self.eat_keyword("STREAMS") => sources(self, SourceKind::Stream),
+            () if self.eat_keyword("TABLES") => sources(self, SourceKind::Table),
+            () if self.eat_keyword("QUERIES") => Request::Queries { is_extended: is_extended(self) },
+            () if self.eat_keywords(&["ALL", "TOPICS"]) => {
                 Request::Topics { shows_internal: true, is_extended: is_extended(self) }
             }
-            () if self.takes("TOPICS") => {
+            () if self.eat_keyword("TOPICS") => {
                 Request::Topics { shows_internal: false, is_extended: is_extended(self) }
             }
-            () if self.takes("FUNCTIONS") => Request::Functions,
-            () if self.takes("PROPERTIES") => Request::Properties,
-            () if self.takes("TYPES") => Request::Types,
-            () if self.takes("VARIABLES") => Request::Variables,
-            () if self.takes("CONNECTORS") => Request::Connectors(None),
-            () if self.takes_all(&["SOURCE", "CONNECTORS"]) => {
+            () if self.eat_keyword("FUNCTIONS") => Request::Functions,
+            () if self.eat_keyword("PROPERTIES") => Request::Properties,
+            () if self.eat_keyword("TYPES") => Request::Types,
+            () if self.eat_keyword("VARIABLES") => Request::Variables,
+            () if self.eat_keyword("CONNECTORS") => Request::Connectors(None),
+            () if self.eat_keywords(&["SOURCE", "CONNECTORS"]) => {
                 Request::Connectors(Some(ConnectorKind::Source))
             }
-            () if self.takes_all(&["SINK", "CONNECTORS"]) => {
+            () if self.eat_keywords(&["SINK", "CONNECTORS"]) => {
                 Request::Connectors(Some(ConnectorKind::Sink))
             }
-            () if self.takes_all(&["CONNECTOR", "PLUGINS"]) => Request::ConnectorPlugins,
+            () if self.eat_keywords(&["CONNECTOR", "PLUGINS"]) => Request::ConnectorPlugins,
             () => {
-                return Err(self.expecting(
+                return Err(self.expected_error(
                     "{'STREAMS', 'TABLES', 'QUERIES', 'TOPICS', 'FUNCTIONS', 'PROPERTIES', 'TYPES', 'VARIABLES', \
                      'CONNECTORS'}",
                 ));
@@ -270,39 +270,39 @@ impl Parser<'_> {
     fn describe(&mut self) -> Result<Request> {
         self.next();
         for (word, kind) in [("STREAMS", SourceKind::Stream), ("TABLES", SourceKind::Table)] {
-            if self.takes(word) {
-                let is_extended = self.takes("EXTENDED");
+            if self.eat_keyword(word) {
+                let is_extended = self.eat_keyword("EXTENDED");
                 return Ok(Request::Sources { kind, is_described: true, is_extended });
             }
         }
-        if self.is_word(0, "FUNCTION") && !self.is_symbol(1, ";") {
+        if self.is_keyword(0, "FUNCTION") && !self.is_symbol(1, ";") {
             self.next();
-            return self.name().map(Request::DescribeFunction);
+            return self.identifier().map(Request::DescribeFunction);
         }
-        if self.is_word(0, "CONNECTOR") && !self.is_symbol(1, ";") {
+        if self.is_keyword(0, "CONNECTOR") && !self.is_symbol(1, ";") {
             self.next();
-            return self.exact_name().map(Request::DescribeConnector);
+            return self.case_sensitive_name().map(Request::DescribeConnector);
         }
-        let name = self.name()?;
-        Ok(Request::Describe { name, is_extended: self.takes("EXTENDED") })
+        let name = self.identifier()?;
+        Ok(Request::Describe { name, is_extended: self.eat_keyword("EXTENDED") })
     }
 
     fn print(&mut self) -> Result<Request> {
         self.next();
         let topic = self.resource()?;
-        let is_from_beginning = self.takes_all(&["FROM", "BEGINNING"]);
+        let is_from_beginning = self.eat_keywords(&["FROM", "BEGINNING"]);
         let count = |parser: &mut Self| {
-            parser.whole().map(|number| usize::try_from(number).unwrap_or(usize::MAX))
+            parser.integer_literal().map(|number| usize::try_from(number).unwrap_or(usize::MAX))
         };
         let interval =
-            if self.takes("INTERVAL") || self.takes("SAMPLE") { count(self)?.max(1) } else { 1 };
-        let limit = if self.takes("LIMIT") { Some(count(self)?) } else { None };
+            if self.eat_keyword("INTERVAL") || self.eat_keyword("SAMPLE") { count(self)?.max(1) } else { 1 };
+        let limit = if self.eat_keyword("LIMIT") { Some(count(self)?) } else { None };
         Ok(Request::Print(Print { topic, is_from_beginning, interval, limit }))
     }
 
     /// Parses the name of an external resource such as a topic, preserving its case.
     pub(super) fn resource(&mut self) -> Result<String> {
-        let mut name = self.exact_name()?;
+        let mut name = self.case_sensitive_name()?;
         // These names often contain dots and hyphens, which are separate tokens.
         while (self.is_symbol(0, "-") || self.is_symbol(0, ".")) && self.is_adjacent() {
             name += &self.next().text;
@@ -315,23 +315,23 @@ impl Parser<'_> {
 
     /// Returns true if the next token directly follows the previous token.
     fn is_adjacent(&self) -> bool {
-        self.at > 0
-            && self.tokens[self.at - 1].bytes.1 == self.peek().bytes.0
+        self.position > 0
+            && self.tokens[self.position - 1].bytes.1 == self.peek().bytes.0
             && !self.is_symbol(0, ";")
             && self.peek().kind != TokenKind::End
     }
 
     /// Parses a `WITH` clause, preserving the case of property names.
-    fn exact_properties(&mut self) -> Result<Properties> {
-        self.expect("WITH")?;
+    fn case_sensitive_properties(&mut self) -> Result<Properties> {
+        self.expect_keyword("WITH")?;
         self.expect_symbol("(")?;
         let properties = self.list(|parser| {
-            let name = parser.exact_name()?;
+            let name = parser.case_sensitive_name()?;
             parser.expect_symbol("=")?;
-            let at = parser.peek().at;
+            let location = parser.peek().location;
             match parser.value_expression()? {
                 super::syntax::Expr::Literal(value) => Ok((name, value)),
-                _ => Err(parser.error_at(at, "Syntax Error\nExpecting a constant")),
+                _ => Err(parser.error_at(location, "Syntax Error\nExpecting a constant")),
             }
         })?;
         self.expect_symbol(")")?;
@@ -341,13 +341,13 @@ impl Parser<'_> {
 
 #[cfg(test)]
 mod tests {
-    use crate::parser::script;
+    use crate::parser::parse_script;
 
     #[test]
     fn connector_statement_text_masks_passwords() {
         let text = "create source connector if not exists Jdbc with (\"connector.class\" = 'PostgresSource',
                     'connection.password'='a, (b) = c', 'tasks.max' = 1); SHOW CONNECTORS;";
-        let parsed = script(text, &Default::default(), &mut Default::default()).expect("valid");
+        let parsed = parse_script(text, &Default::default(), &mut Default::default()).expect("valid");
         let texts: Vec<_> = parsed.iter().map(|command| command.text()).collect();
         let masked = "CREATE SOURCE CONNECTOR IF NOT EXISTS Jdbc WITH (\"connector.class\"='PostgresSource', \
                       'connection.password'='[string]', 'tasks.max'='[string]')";

@@ -5,7 +5,7 @@ use std::collections::HashMap;
 use super::lexer::scan;
 use super::request::Command;
 use super::syntax::Statement;
-use super::{NamedTypes, Parser, TokenKind, substitute_within};
+use super::{CustomTypes, Parser, TokenKind, substitute_within};
 use crate::error::{Error, Result};
 
 /// Maximum number of tokens in a request. A parsed token takes more than 100 bytes.
@@ -25,7 +25,7 @@ pub fn check_size(text: &str) -> Result<()> {
 /// literal or symbol, so passwords and data are never included.
 pub fn statement_heads(text: &str) -> impl Iterator<Item = String> {
     const WORDS_MAX: usize = 8;
-    let heads = statements(text).into_iter().map(|(start, end)| {
+    let heads = statement_ranges(text).into_iter().map(|(start, end)| {
         let words = scan(&text[start..end])
             .take_while(|token| matches!(token.kind, TokenKind::Word(_) | TokenKind::Quoted(_)));
         words.take(WORDS_MAX).map(|token| token.text).collect::<Vec<_>>().join(" ")
@@ -35,26 +35,26 @@ pub fn statement_heads(text: &str) -> impl Iterator<Item = String> {
 
 /// Parses statements of any kind. Each `${name}` is replaced with the value of a variable, which
 /// may be defined earlier in the script. Each `CREATE TYPE` adds to `types`.
-pub fn script(
+pub fn parse_script(
     text: &str,
     variables: &HashMap<String, String>,
-    types: &mut NamedTypes,
+    types: &mut CustomTypes,
 ) -> Result<Vec<Command>> {
     check_size(text)?;
     if !text.contains("${") {
-        return script_as_written(text, types);
+        return parse_script_verbatim(text, types);
     }
     let mut variables = variables.clone();
     let mut parsed = Vec::new();
     let mut substituted_bytes = 0;
-    for (start, end) in statements(text) {
+    for (start, end) in statement_ranges(text) {
         // Pad the statement so that error locations are relative to the whole script.
         let before = &text[..start];
         let column = before.chars().rev().take_while(|character| *character != '\n').count();
         let mut padded = "\n".repeat(before.matches('\n').count()) + &" ".repeat(column);
         padded += &substitute_within(&text[start..end], &variables, &mut substituted_bytes)?;
         check_size(&padded)?;
-        for command in script_as_written(&padded, types)? {
+        for command in parse_script_verbatim(&padded, types)? {
             match &command {
                 Command::Statement(parsed) => match &parsed.statement {
                     Statement::Define(name, value) => {
@@ -72,7 +72,7 @@ pub fn script(
 }
 
 /// Parses statements of any kind without substituting variables, as required for stored statements.
-pub fn script_as_written(text: &str, types: &mut NamedTypes) -> Result<Vec<Command>> {
+pub fn parse_script_verbatim(text: &str, types: &mut CustomTypes) -> Result<Vec<Command>> {
     let mut parser = Parser::new(text, types)?;
     let mut commands = Vec::new();
     while parser.peek().kind != TokenKind::End {
@@ -83,20 +83,20 @@ pub fn script_as_written(text: &str, types: &mut NamedTypes) -> Result<Vec<Comma
 
 /// Returns the byte range of each statement, including its semicolon. The last statement may have
 /// no semicolon.
-pub fn statements(text: &str) -> Vec<(usize, usize)> {
+pub fn statement_ranges(text: &str) -> Vec<(usize, usize)> {
     let mut start = 0;
-    let mut at = 0;
+    let mut position = 0;
     let mut found = Vec::new();
-    while let Some(index) = text[at..].find([';', '\'', '"', '`', '-', '/']) {
-        at += index;
-        let rest = &text[at..];
+    while let Some(index) = text[position..].find([';', '\'', '"', '`', '-', '/']) {
+        position += index;
+        let rest = &text[position..];
         let end_of = |end: &str, first: usize| {
             rest[first..].find(end).map_or(rest.len(), |index| first + index + end.len())
         };
-        at += match rest.as_bytes()[0] {
+        position += match rest.as_bytes()[0] {
             b';' => {
-                found.push((start, at + 1));
-                start = at + 1;
+                found.push((start, position + 1));
+                start = position + 1;
                 1
             }
             quote @ (b'\'' | b'"' | b'`') => end_of(char::from(quote).encode_utf8(&mut [0]), 1),
@@ -115,14 +115,14 @@ pub fn statements(text: &str) -> Vec<(usize, usize)> {
 mod tests {
     use std::collections::HashMap;
 
-    use super::{Command, TOKENS_MAX, script, statement_heads, statements};
+    use super::{Command, TOKENS_MAX, parse_script, statement_heads, statement_ranges};
     use crate::parser::request::{Print, Request};
 
     #[test]
     fn statements_end_at_semicolons_outside_of_quotes_and_comments() {
         let text = "SELECT ';' FROM a; -- no; end\n/* ; */ SHOW `a;b`; rest";
         let parts: Vec<_> =
-            statements(text).into_iter().map(|(start, end)| text[start..end].trim()).collect();
+            statement_ranges(text).into_iter().map(|(start, end)| text[start..end].trim()).collect();
         assert_eq!(parts, ["SELECT ';' FROM a;", "-- no; end\n/* ; */ SHOW `a;b`;", "rest"]);
     }
 
@@ -136,7 +136,7 @@ mod tests {
     #[test]
     fn requests_that_grow_when_parsed_are_rejected() {
         let error = |text: &str| {
-            script(text, &HashMap::new(), &mut HashMap::new())
+            parse_script(text, &HashMap::new(), &mut HashMap::new())
                 .map(drop)
                 .expect_err("too large")
                 .message
@@ -150,20 +150,20 @@ mod tests {
     #[test]
     fn script_variables_apply_to_later_statements() {
         let text = "DEFINE t = 'a-b.c';\nPRINT ${t} FROM BEGINNING LIMIT 3;";
-        let parsed = script(text, &HashMap::new(), &mut HashMap::new()).expect("valid");
+        let parsed = parse_script(text, &HashMap::new(), &mut HashMap::new()).expect("valid");
         let Some(Command::Request(Request::Print(print), text)) = parsed.last() else {
             panic!("{parsed:?}")
         };
         assert_eq!(text, "PRINT a-b.c FROM BEGINNING LIMIT 3");
-        let wanted = Print {
+        let expected = Print {
             topic: "a-b.c".to_owned(),
             is_from_beginning: true,
             interval: 1,
             limit: Some(3),
         };
-        assert_eq!(*print, wanted);
-        let refused = script("DEFINE a = 'b';\n  SHOW ${a};", &HashMap::new(), &mut HashMap::new());
-        let message = refused.expect_err("a syntax error").message;
+        assert_eq!(*print, expected);
+        let error = parse_script("DEFINE a = 'b';\n  SHOW ${a};", &HashMap::new(), &mut HashMap::new());
+        let message = error.expect_err("a syntax error").message;
         assert!(message.starts_with("line 2:8: Syntax Error\nExpecting"), "{message}");
     }
 }

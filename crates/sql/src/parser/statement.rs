@@ -3,7 +3,7 @@
 use ottla_java::similar::nearest;
 
 use super::syntax::{
-    AssertedThing, Assertion, ColumnElement, Constraint, CreateAs, CreateSource, Expr, Location,
+    AssertionTarget, Assertion, ColumnDefinition, Constraint, CreateAs, CreateSource, Expr, Location,
     Parsed, Properties, SourceKind, Statement,
 };
 
@@ -40,7 +40,7 @@ impl Parser<'_> {
         let end = self.peek().bytes.0;
         if !self.is_symbol(0, ";") {
             return Err(match self.peek().kind {
-                TokenKind::End => self.expecting("';'"),
+                TokenKind::End => self.expected_error("';'"),
                 _ => self.unexpected(),
             });
         }
@@ -59,19 +59,19 @@ impl Parser<'_> {
             "ASSERT" => self.assert(),
             "SET" => {
                 self.next();
-                let key = self.text()?;
+                let key = self.string_literal()?;
                 self.expect_symbol("=")?;
-                Ok(Statement::Set(key, self.text()?))
+                Ok(Statement::Set(key, self.string_literal()?))
             }
             "UNSET" => {
                 self.next();
-                Ok(Statement::Unset(self.text()?))
+                Ok(Statement::Unset(self.string_literal()?))
             }
             "DEFINE" => {
                 self.next();
                 let name = self.variable()?;
                 self.expect_symbol("=")?;
-                Ok(Statement::Define(name, self.text()?))
+                Ok(Statement::Define(name, self.string_literal()?))
             }
             "UNDEFINE" => {
                 self.next();
@@ -79,16 +79,16 @@ impl Parser<'_> {
             }
             "TERMINATE" => {
                 self.next();
-                let query = if self.takes("ALL") { None } else { Some(self.name()?) };
+                let query = if self.eat_keyword("ALL") { None } else { Some(self.identifier()?) };
                 Ok(Statement::Terminate(query))
             }
             "EXPLAIN" => {
                 self.next();
                 if self.is_symbol(1, ";") {
-                    return Ok(Statement::ExplainQuery(self.name()?));
+                    return Ok(Statement::ExplainQuery(self.identifier()?));
                 }
                 // Each level would recurse, and keep its own copy of the text.
-                if self.is_word(0, "EXPLAIN") {
+                if self.is_keyword(0, "EXPLAIN") {
                     return Err(self.unexpected());
                 }
                 let start = self.peek().bytes.0;
@@ -98,53 +98,53 @@ impl Parser<'_> {
             }
             _ => {
                 let known = STATEMENTS.iter().copied();
-                let hint = nearest(&word, known).map(|near| format!("\nDid you mean '{near}'?"));
-                let problem = format!(
+                let hint = nearest(&word, known).map(|suggestion| format!("\nDid you mean '{suggestion}'?"));
+                let error = format!(
                     "Syntax Error\nUnknown statement '{}'{}",
                     self.peek().text,
                     hint.unwrap_or_default()
                 );
-                Err(self.error_at(self.peek().at, &problem))
+                Err(self.error_at(self.peek().location, &error))
             }
         }
     }
 
     fn source_kind(&mut self) -> Result<SourceKind> {
-        if self.takes("STREAM") {
+        if self.eat_keyword("STREAM") {
             return Ok(SourceKind::Stream);
         }
-        if self.takes("TABLE") {
+        if self.eat_keyword("TABLE") {
             return Ok(SourceKind::Table);
         }
-        Err(self.expecting("{'STREAM', 'TABLE'}"))
+        Err(self.expected_error("{'STREAM', 'TABLE'}"))
     }
 
     fn create(&mut self) -> Result<Statement> {
         self.next();
-        let or_replace = self.takes_all(&["OR", "REPLACE"]);
-        if self.takes("TYPE") {
-            let if_not_exists = self.takes_all(&["IF", "NOT", "EXISTS"]);
-            let name = self.name()?;
-            self.expect("AS")?;
+        let or_replace = self.eat_keywords(&["OR", "REPLACE"]);
+        if self.eat_keyword("TYPE") {
+            let if_not_exists = self.eat_keywords(&["IF", "NOT", "EXISTS"]);
+            let name = self.identifier()?;
+            self.expect_keyword("AS")?;
             let kind = self.sql_type()?;
             self.types.entry(name.clone()).or_insert_with(|| kind.clone());
             return Ok(Statement::CreateType { name, if_not_exists, kind });
         }
-        let is_source = self.takes("SOURCE");
+        let is_source = self.eat_keyword("SOURCE");
         let kind = self.source_kind()?;
-        let if_not_exists = self.takes_all(&["IF", "NOT", "EXISTS"]);
-        let name = self.name()?;
-        let elements = if self.takes_symbol("(") {
+        let if_not_exists = self.eat_keywords(&["IF", "NOT", "EXISTS"]);
+        let name = self.identifier()?;
+        let elements = if self.eat_symbol("(") {
             let elements = self.list(|parser| parser.column(kind))?;
-            if !self.takes_symbol(")") {
-                return Err(self.expecting("{',', ')'}"));
+            if !self.eat_symbol(")") {
+                return Err(self.expected_error("{',', ')'}"));
             }
             elements
         } else {
             Vec::new()
         };
         let properties = self.properties()?;
-        if elements.is_empty() && !is_source && self.takes("AS") {
+        if elements.is_empty() && !is_source && self.eat_keyword("AS") {
             let query = self.query()?;
             let create = CreateAs { kind, name, or_replace, if_not_exists, properties, query };
             return Ok(Statement::CreateAs(Box::new(create)));
@@ -160,37 +160,37 @@ impl Parser<'_> {
         }))
     }
 
-    fn column(&mut self, source: SourceKind) -> Result<ColumnElement> {
-        let at = self.peek().at;
-        let name = self.name()?;
+    fn column(&mut self, source: SourceKind) -> Result<ColumnDefinition> {
+        let location = self.peek().location;
+        let name = self.identifier()?;
         let kind = self.sql_type()?;
         let constraint = match () {
-            () if self.takes_all(&["PRIMARY", "KEY"]) => Constraint::PrimaryKey,
-            () if self.takes("KEY") => Constraint::Key,
-            () if self.takes("HEADERS") => Constraint::Headers,
-            () if self.takes("HEADER") => {
+            () if self.eat_keywords(&["PRIMARY", "KEY"]) => Constraint::PrimaryKey,
+            () if self.eat_keyword("KEY") => Constraint::Key,
+            () if self.eat_keyword("HEADERS") => Constraint::Headers,
+            () if self.eat_keyword("HEADER") => {
                 self.expect_symbol("(")?;
-                let key = self.text()?;
+                let key = self.string_literal()?;
                 self.expect_symbol(")")?;
                 Constraint::Header(key)
             }
             () => Constraint::None,
         };
-        let Location { line, column } = at;
-        let (found, wanted) = match (source, &constraint) {
+        let Location { line, column } = location;
+        let (found, expected) = match (source, &constraint) {
             (SourceKind::Table, Constraint::Key) => ("KEY", "PRIMARY KEY"),
             (SourceKind::Stream, Constraint::PrimaryKey) => ("PRIMARY KEY", "KEY"),
-            _ => return Ok(ColumnElement { name, kind, constraint, at }),
+            _ => return Ok(ColumnDefinition { name, kind, constraint, location }),
         };
         Err(Error::parse(format!(
-            "Line: {line}, Col: {column}: Column `{name}` is a '{found}' column: please use '{wanted}' for {}s.",
+            "Line: {line}, Col: {column}: Column `{name}` is a '{found}' column: please use '{expected}' for {}s.",
             source.name()
         )))
     }
 
     /// Parses an optional `WITH` clause.
     fn properties(&mut self) -> Result<Properties> {
-        if !self.takes("WITH") {
+        if !self.eat_keyword("WITH") {
             return Ok(Vec::new());
         }
         self.expect_symbol("(")?;
@@ -199,14 +199,14 @@ impl Parser<'_> {
         } else {
             self.list(|parser| {
                 let name = match &parser.peek().kind {
-                    TokenKind::Text(_) => parser.text()?,
-                    _ => parser.name()?,
+                    TokenKind::Text(_) => parser.string_literal()?,
+                    _ => parser.identifier()?,
                 };
                 parser.expect_symbol("=")?;
-                let at = parser.peek().at;
+                let location = parser.peek().location;
                 match parser.value_expression()? {
                     Expr::Literal(value) => Ok((name.to_uppercase(), value)),
-                    _ => Err(parser.error_at(at, "Syntax Error\nExpecting a constant")),
+                    _ => Err(parser.error_at(location, "Syntax Error\nExpecting a constant")),
                 }
             })?
         };
@@ -216,22 +216,22 @@ impl Parser<'_> {
 
     fn insert(&mut self) -> Result<Statement> {
         self.next();
-        self.expect("INTO")?;
-        let at = self.peek().at;
-        let target = self.name()?;
+        self.expect_keyword("INTO")?;
+        let location = self.peek().location;
+        let target = self.identifier()?;
         let properties = self.properties()?;
-        if self.is_word(0, "SELECT") {
+        if self.is_keyword(0, "SELECT") {
             let query = Box::new(self.query()?);
-            return Ok(Statement::InsertSelect { target, at, properties, query });
+            return Ok(Statement::InsertSelect { target, at: location, properties, query });
         }
-        let columns = if self.takes_symbol("(") {
-            let columns = self.list(Self::name)?;
+        let columns = if self.eat_symbol("(") {
+            let columns = self.list(Self::identifier)?;
             self.expect_symbol(")")?;
             columns
         } else {
             Vec::new()
         };
-        self.expect("VALUES")?;
+        self.expect_keyword("VALUES")?;
         self.expect_symbol("(")?;
         let values = self.list(Self::value_expression)?;
         self.expect_symbol(")")?;
@@ -240,43 +240,43 @@ impl Parser<'_> {
 
     fn drop(&mut self) -> Result<Statement> {
         self.next();
-        if self.takes("TYPE") {
-            let if_exists = self.takes_all(&["IF", "EXISTS"]);
-            return Ok(Statement::DropType { if_exists, name: self.name()? });
+        if self.eat_keyword("TYPE") {
+            let if_exists = self.eat_keywords(&["IF", "EXISTS"]);
+            return Ok(Statement::DropType { if_exists, name: self.identifier()? });
         }
         let kind = self.source_kind()?;
-        let if_exists = self.takes_all(&["IF", "EXISTS"]);
-        let name = self.name()?;
-        let deletes_topic = self.takes_all(&["DELETE", "TOPIC"]);
+        let if_exists = self.eat_keywords(&["IF", "EXISTS"]);
+        let name = self.identifier()?;
+        let deletes_topic = self.eat_keywords(&["DELETE", "TOPIC"]);
         Ok(Statement::Drop { kind, name, if_exists, deletes_topic })
     }
 
     fn alter(&mut self) -> Result<Statement> {
         self.next();
         let kind = self.source_kind()?;
-        let name = self.name()?;
+        let name = self.identifier()?;
         let columns = self.list(|parser| {
-            parser.expect("ADD")?;
-            parser.takes("COLUMN");
-            Ok((parser.name()?, parser.sql_type()?))
+            parser.expect_keyword("ADD")?;
+            parser.eat_keyword("COLUMN");
+            Ok((parser.identifier()?, parser.sql_type()?))
         })?;
         Ok(Statement::Alter { kind, name, columns })
     }
 
     fn assert(&mut self) -> Result<Statement> {
         self.next();
-        let exists = !self.takes_all(&["NOT", "EXISTS"]);
-        let subject = if self.takes("TOPIC") {
+        let exists = !self.eat_keywords(&["NOT", "EXISTS"]);
+        let subject = if self.eat_keyword("TOPIC") {
             let name = self.resource()?;
-            AssertedThing::Topic(name, self.properties()?)
-        } else if self.takes("SCHEMA") {
-            let subject = if self.takes("SUBJECT") { Some(self.resource()?) } else { None };
-            let id = if self.takes("ID") { Some(self.whole()?) } else { None };
-            AssertedThing::Schema(subject, id)
+            AssertionTarget::Topic(name, self.properties()?)
+        } else if self.eat_keyword("SCHEMA") {
+            let subject = if self.eat_keyword("SUBJECT") { Some(self.resource()?) } else { None };
+            let id = if self.eat_keyword("ID") { Some(self.integer_literal()?) } else { None };
+            AssertionTarget::Schema(subject, id)
         } else {
             return Err(self.unexpected());
         };
-        let timeout = if self.takes("TIMEOUT") { Some(self.duration()?) } else { None };
+        let timeout = if self.eat_keyword("TIMEOUT") { Some(self.duration()?) } else { None };
         Ok(Statement::Assert(Assertion { exists, subject, timeout }))
     }
 }

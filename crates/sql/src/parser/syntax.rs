@@ -1,7 +1,7 @@
 //! The abstract syntax tree for statements and expressions.
 
 use crate::datum::Datum;
-use crate::stack::with_room;
+use crate::stack::ensure_stack;
 use crate::types::SqlType;
 
 /// The 1-based line and column of a token. All locations compare equal, so that expressions are
@@ -120,10 +120,10 @@ impl Expr {
     /// Calls `visitor` for the expression and every subexpression, outermost first.
     pub fn visit<'e>(&'e self, visitor: &mut dyn FnMut(&'e Expr)) {
         visitor(self);
-        with_room(|| self.visit_parts(visitor));
+        ensure_stack(|| self.visit_children(visitor));
     }
 
-    fn visit_parts<'e>(&'e self, visitor: &mut dyn FnMut(&'e Expr)) {
+    fn visit_children<'e>(&'e self, visitor: &mut dyn FnMut(&'e Expr)) {
         match self {
             Self::Literal(_) | Self::Column(..) | Self::Variable(_) | Self::Unit(_) => {}
             Self::Field(inner, _)
@@ -134,14 +134,14 @@ impl Expr {
             | Self::IsNull(inner)
             | Self::IsNotNull(inner)
             | Self::Cast(inner, _) => inner.visit(visitor),
-            Self::Subscript(one, two)
-            | Self::Arithmetic(_, one, two)
-            | Self::Compare(_, one, two)
-            | Self::And(one, two)
-            | Self::Or(one, two)
-            | Self::Like(one, two, _) => {
-                one.visit(visitor);
-                two.visit(visitor);
+            Self::Subscript(left, right)
+            | Self::Arithmetic(_, left, right)
+            | Self::Compare(_, left, right)
+            | Self::And(left, right)
+            | Self::Or(left, right)
+            | Self::Like(left, right, _) => {
+                left.visit(visitor);
+                right.visit(visitor);
             }
             Self::Between(value, low, high) => {
                 [value, low, high].into_iter().for_each(|part| part.visit(visitor));
@@ -176,7 +176,7 @@ impl Expr {
         if let Some(replaced) = replacer(self)? {
             return Ok(replaced);
         }
-        let mut one = |part: &Expr| with_room(|| part.replace(replacer));
+        let mut one = |part: &Expr| ensure_stack(|| part.replace(replacer));
         let pairs = |pairs: &[(Expr, Expr)], one: &mut dyn FnMut(&Expr) -> Result<Expr, E>| {
             pairs.iter().map(|(a, b)| Ok((one(a)?, one(b)?))).collect::<Result<Vec<_>, E>>()
         };
@@ -228,18 +228,18 @@ impl Expr {
         })
     }
 
-    /// Returns true if the expression or any subexpression satisfies `test`.
-    pub fn has(&self, test: &dyn Fn(&Expr) -> bool) -> bool {
+    /// Returns true if the expression or any subexpression satisfies `condition`.
+    pub fn any(&self, condition: &dyn Fn(&Expr) -> bool) -> bool {
         let mut found = false;
-        self.visit(&mut |part| found |= test(part));
+        self.visit(&mut |part| found |= condition(part));
         found
     }
 }
 
 fn visit_pairs<'e>(pairs: &'e [(Expr, Expr)], visitor: &mut dyn FnMut(&'e Expr)) {
-    for (one, two) in pairs {
-        one.visit(visitor);
-        two.visit(visitor);
+    for (left, right) in pairs {
+        left.visit(visitor);
+        right.visit(visitor);
     }
 }
 
@@ -286,7 +286,7 @@ pub struct FromSource {
     /// Alias, which defaults to the source's name.
     pub alias: String,
     /// Location of the name.
-    pub at: Location,
+    pub location: Location,
 }
 
 /// A `JOIN` clause, which joins a source to the preceding sources.
@@ -398,13 +398,13 @@ pub enum Constraint {
 
 /// A declared column.
 #[derive(Clone, Debug, PartialEq)]
-pub struct ColumnElement {
+pub struct ColumnDefinition {
     pub name: String,
     pub kind: SqlType,
     /// Whether the column is in the key, the value or the headers.
     pub constraint: Constraint,
     /// Location of the name.
-    pub at: Location,
+    pub location: Location,
 }
 
 /// The properties of a `WITH` clause, as uppercase names with literal values.
@@ -423,7 +423,7 @@ pub struct CreateSource {
     /// `SOURCE`: read only.
     pub is_source: bool,
     /// Declared columns. If empty, the columns are inferred from the schema registry.
-    pub elements: Vec<ColumnElement>,
+    pub elements: Vec<ColumnDefinition>,
     pub properties: Properties,
 }
 
@@ -452,7 +452,7 @@ pub enum Statement {
     InsertSelect {
         target: String,
         /// Location of the target's name.
-        at: Location,
+        location: Location,
         properties: Properties,
         query: Box<Query>,
     },
@@ -545,14 +545,14 @@ pub struct Assertion {
     /// False for `ASSERT NOT EXISTS`.
     pub exists: bool,
     /// The topic or schema to check.
-    pub subject: AssertedThing,
+    pub subject: AssertionTarget,
     /// Milliseconds to wait.
     pub timeout: Option<i64>,
 }
 
 /// The resource that an `ASSERT` checks.
 #[derive(Clone, Debug, PartialEq)]
-pub enum AssertedThing {
+pub enum AssertionTarget {
     /// Topic with properties.
     Topic(String, Properties),
     /// Schema by subject or id.

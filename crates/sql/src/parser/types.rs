@@ -13,12 +13,12 @@ use crate::types::SqlType;
 const COPIED_TYPE_BYTES_MAX: usize = 4 << 20;
 
 /// Returns the approximate memory size of a type.
-fn bytes(kind: &SqlType) -> usize {
+fn memory_size(kind: &SqlType) -> usize {
     let parts = match kind {
-        SqlType::Array(element) => bytes(element),
-        SqlType::Map(key, value) => bytes(key) + bytes(value),
+        SqlType::Array(element) => memory_size(element),
+        SqlType::Map(key, value) => memory_size(key) + memory_size(value),
         SqlType::Struct(fields) => {
-            fields.iter().map(|(name, field)| size_of_val(name) + name.len() + bytes(field)).sum()
+            fields.iter().map(|(name, field)| size_of_val(name) + name.len() + memory_size(field)).sum()
         }
         _ => 0,
     };
@@ -39,7 +39,7 @@ impl Parser<'_> {
     /// Parses a type such as `MAP<STRING, ARRAY<INTEGER>>`.
     pub(super) fn sql_type(&mut self) -> Result<SqlType> {
         let mut kind = self.nested(Self::plain_type)?;
-        while self.takes("ARRAY") {
+        while self.eat_keyword("ARRAY") {
             self.check_depth(depth(&kind))?;
             kind = SqlType::array(kind);
         }
@@ -47,8 +47,8 @@ impl Parser<'_> {
     }
 
     fn plain_type(&mut self) -> Result<SqlType> {
-        let start = self.at;
-        let name = self.name()?;
+        let start = self.position;
+        let name = self.identifier()?;
         let is_quoted = matches!(self.tokens[start].kind, TokenKind::Quoted(_));
         match &name[..] {
             _ if is_quoted => {}
@@ -75,7 +75,7 @@ impl Parser<'_> {
                 let fields = if self.is_symbol(0, ">") {
                     Vec::new()
                 } else {
-                    self.list(|parser| Ok((parser.name()?, parser.sql_type()?)))?
+                    self.list(|parser| Ok((parser.identifier()?, parser.sql_type()?)))?
                 };
                 self.close_type()?;
                 return Ok(SqlType::Struct(fields));
@@ -98,30 +98,30 @@ impl Parser<'_> {
         };
         if let Some(simple) = simple {
             // Any primitive type may be followed by a length, which is ignored.
-            if self.takes_symbol("(") {
-                if !self.takes("STRING") && self.whole().is_err() {
-                    return Err(self.expecting("{'STRING', INTEGER_VALUE}"));
+            if self.eat_symbol("(") {
+                if !self.eat_keyword("STRING") && self.integer_literal().is_err() {
+                    return Err(self.expected_error("{'STRING', INTEGER_VALUE}"));
                 }
                 self.expect_symbol(")")?;
             }
             return Ok(simple);
         }
-        self.named_type(&name, start)
+        self.custom_type(&name, start)
     }
 
     /// Returns a copy of the custom type `name`. `start` is the index of the name's token.
-    fn named_type(&mut self, name: &str, start: usize) -> Result<SqlType> {
+    fn custom_type(&mut self, name: &str, start: usize) -> Result<SqlType> {
         if let Some(kind) = self.types.get(name) {
             self.check_depth(self.depth + depth(kind) - 2)?;
-            self.copied_type_bytes += bytes(kind);
+            self.copied_type_bytes += memory_size(kind);
             if self.copied_type_bytes > COPIED_TYPE_BYTES_MAX {
-                let problem = "The custom types in this request are too large when they are expanded\n\
+                let error = "The custom types in this request are too large when they are expanded\n\
                                Use smaller types, or send fewer statements at once";
-                return Err(self.error_at(self.tokens[start].at, problem));
+                return Err(self.error_at(self.tokens[start].location, error));
             }
         }
         self.types.get(name).cloned().ok_or_else(|| {
-            let Location { line, column } = self.tokens[start].at;
+            let Location { line, column } = self.tokens[start].location;
             let known = [
                 "BIGINT",
                 "BOOLEAN",
@@ -134,7 +134,7 @@ impl Parser<'_> {
                 "TIMESTAMP",
             ];
             let known = known.into_iter().chain(self.types.keys().map(String::as_str));
-            let hint = nearest(name, known).map(|near| format!("\nDid you mean {near}?"));
+            let hint = nearest(name, known).map(|suggestion| format!("\nDid you mean {suggestion}?"));
             Error::parse(format!(
                 "Line: {line}, Col: {column}: Cannot resolve unknown type: {name}{}",
                 hint.unwrap_or_default()
@@ -144,11 +144,11 @@ impl Parser<'_> {
 
     fn decimal(&mut self, start: usize) -> Result<SqlType> {
         self.expect_symbol("(")?;
-        let precision = self.whole()?;
-        let scale = if self.takes_symbol(",") { self.whole()? } else { 0 };
+        let precision = self.integer_literal()?;
+        let scale = if self.eat_symbol(",") { self.integer_literal()? } else { 0 };
         self.expect_symbol(")")?;
-        let at = self.tokens[start].at;
-        let problem = match (precision, scale) {
+        let location = self.tokens[start].location;
+        let error = match (precision, scale) {
             (..=0, _) => format!("DECIMAL precision must be >= 1: DECIMAL({precision},{scale})"),
             _ if scale > precision => {
                 format!("DECIMAL precision must be >= scale: DECIMAL({precision},{scale})")
@@ -161,7 +161,7 @@ impl Parser<'_> {
                 return Ok(SqlType::Decimal(number(precision), number(scale)));
             }
         };
-        Err(self.error_at(at, &problem))
+        Err(self.error_at(location, &error))
     }
 
     /// Consumes a type's closing angle bracket.

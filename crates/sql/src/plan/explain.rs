@@ -44,10 +44,10 @@ impl Step {
             Self::Filter(..) => "filter".to_owned(),
             Self::Rekey(..) => "new key".to_owned(),
             Self::Repartition { name, .. } => format!("repartition through {name}"),
-            Self::Rows(..) => "table functions".to_owned(),
-            Self::Join { kind, .. } => kind.words().to_lowercase(),
-            Self::ForeignJoin { is_left: true, .. } => "left outer join by foreign key".to_owned(),
-            Self::ForeignJoin { .. } => "inner join by foreign key".to_owned(),
+            Self::TableFunctions(..) => "table functions".to_owned(),
+            Self::Join { kind, .. } => kind.keywords().to_lowercase(),
+            Self::ForeignKeyJoin { is_left: true, .. } => "left outer join by foreign key".to_owned(),
+            Self::ForeignKeyJoin { .. } => "inner join by foreign key".to_owned(),
             Self::Aggregate(step) => {
                 let windows = match step.window.map(|window| window.kind) {
                     None => String::new(),

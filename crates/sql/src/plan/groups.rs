@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use super::items::Item;
-use super::names::Names;
+use super::items::ResultColumn;
+use super::names::NameResolver;
 use super::query::{Planner, counts_rows};
 use super::result::Keys;
 use super::{
@@ -11,30 +11,30 @@ use super::{
 };
 use crate::catalog::{KeyWindow, ROW_COLUMNS, WINDOW_COLUMNS};
 use crate::error::{Result, refuse};
-use crate::expression::Typed;
+use crate::expression::TypedExpr;
 use crate::parser::syntax::{Emit, Expr, Query, SourceKind, WindowKind};
 use crate::types::SqlType;
 
 /// An aggregation, with the `SELECT` and `HAVING` clauses rewritten to refer to its output.
-pub(super) struct Grouped {
+pub(super) struct PlannedAggregation {
     pub relation: Relation,
     pub keys: Keys,
-    pub items: Vec<Item>,
+    pub items: Vec<ResultColumn>,
     pub having: Option<Expr>,
     pub has_nested_state: bool,
     /// Internal column names and their original SQL text, for error messages.
-    pub shown: Vec<(String, String)>,
+    pub display_names: Vec<(String, String)>,
 }
 
-fn group_name(number: usize) -> String {
-    format!("KSQL_GROUP_{number}")
+fn group_name(index: usize) -> String {
+    format!("KSQL_GROUP_{index}")
 }
 
-fn aggregate_name(number: usize) -> String {
-    format!("KSQL_AGG_{number}")
+fn aggregate_name(index: usize) -> String {
+    format!("KSQL_AGG_{index}")
 }
 
-fn refuse_window(expression: &Expr) -> Result<()> {
+fn reject_window_bounds(expression: &Expr) -> Result<()> {
     let mut found = None;
     expression.visit(&mut |part| {
         if let Expr::Column(None, name, _) = part
@@ -57,18 +57,18 @@ fn refuse_window(expression: &Expr) -> Result<()> {
 impl Planner<'_> {
     pub(super) fn is_aggregate(&self, expression: &Expr) -> bool {
         expression
-            .has(&|part| matches!(part, Expr::Call(name, _) if self.functions.is_aggregate(name)))
+            .any(&|part| matches!(part, Expr::Call(name, _) if self.functions.is_aggregate(name)))
     }
 
     fn check_groups(
         &self,
-        names: &Names,
+        names: &NameResolver,
         query: &Query,
         groups: &[Expr],
-        items: &[Item],
+        items: &[ResultColumn],
     ) -> Result<()> {
-        for (number, group) in groups.iter().enumerate() {
-            if groups[..number].contains(group) {
+        for (index, group) in groups.iter().enumerate() {
+            if groups[..index].contains(group) {
                 refuse!("Duplicate GROUP BY expression: {group}");
             }
             let mut aggregate = None;
@@ -84,12 +84,12 @@ impl Planner<'_> {
                     "GROUP BY does not support aggregate functions: {name} is an aggregate function."
                 );
             }
-            refuse_window(group)?;
+            reject_window_bounds(group)?;
         }
         let having =
             query.having.as_ref().map(|having| names.qualify(having, "HAVING")).transpose()?;
         if let Some(having) = &having {
-            refuse_window(having)?;
+            reject_window_bounds(having)?;
         }
         let all = items.iter().map(|item| &item.expression).chain(&having);
         if !all.into_iter().any(|expression| self.is_aggregate(expression)) {
@@ -102,48 +102,48 @@ impl Planner<'_> {
     }
 
     /// Plans the aggregation and replaces aggregate calls with references to its output columns.
-    pub(super) fn group(
+    pub(super) fn plan_aggregation(
         &self,
-        names: &Names,
+        names: &NameResolver,
         relation: Relation,
         keys: Keys,
         query: &Query,
         groups: Vec<Expr>,
-        items: Vec<Item>,
-    ) -> Result<Grouped> {
+        items: Vec<ResultColumn>,
+    ) -> Result<PlannedAggregation> {
         self.check_groups(names, query, &groups, &items)?;
         let mut calls: Vec<Expr> = Vec::new();
         let mut rewrite = |expression: &Expr| -> Result<Expr> {
             expression.replace(&mut |part| {
-                if let Some(number) = groups.iter().position(|group| group == part) {
-                    return Ok(Some(Expr::column(group_name(number))));
+                if let Some(index) = groups.iter().position(|group| group == part) {
+                    return Ok(Some(Expr::column(group_name(index))));
                 }
                 let Expr::Call(name, arguments) = part else { return Ok(None) };
                 if !self.functions.is_aggregate(name) {
                     return Ok(None);
                 }
                 if arguments.iter().any(|argument| self.is_aggregate(argument)) {
-                    refuse!("Aggregate functions can not be nested: {}", names.inside(part));
+                    refuse!("Aggregate functions can not be nested: {}", names.to_internal(part));
                 }
-                arguments.iter().try_for_each(refuse_window)?;
+                arguments.iter().try_for_each(reject_window_bounds)?;
                 let is_same = |call: &Expr| {
                     call == part && is_count_star(names, call) == is_count_star(names, part)
                 };
-                let number = calls.iter().position(is_same).unwrap_or_else(|| {
+                let index = calls.iter().position(is_same).unwrap_or_else(|| {
                     calls.push(part.clone());
                     calls.len() - 1
                 });
-                Ok(Some(Expr::column(aggregate_name(number))))
+                Ok(Some(Expr::column(aggregate_name(index))))
             })
         };
         let mut rewritten = Vec::new();
         let mut others = Vec::new();
         for item in &items {
             let expression = rewrite(&item.expression)?;
-            if expression.has(&|part| matches!(part, Expr::Column(Some(_), ..))) {
-                others.push(names.inside(&item.expression).to_string());
+            if expression.any(&|part| matches!(part, Expr::Column(Some(_), ..))) {
+                others.push(names.to_internal(&item.expression).to_string());
             }
-            rewritten.push(Item { expression, name: item.name.clone() });
+            rewritten.push(ResultColumn { expression, name: item.name.clone() });
         }
         if !others.is_empty() {
             refuse!(
@@ -159,38 +159,38 @@ impl Planner<'_> {
             refuse!("Non-aggregate HAVING expression not part of GROUP BY: {column}");
         }
         let (relation, keys, has_nested_state) =
-            self.grouped(names, relation, keys, query, &groups, &calls)?;
-        let words = |expression: &Expr| names.inside(expression).to_string();
+            self.aggregate_relation(names, relation, keys, query, &groups, &calls)?;
+        let text = |expression: &Expr| names.to_internal(expression).to_string();
         let groups =
-            groups.iter().enumerate().map(|(number, group)| (group_name(number), words(group)));
+            groups.iter().enumerate().map(|(index, group)| (group_name(index), text(group)));
         let calls =
-            calls.iter().enumerate().map(|(number, call)| (aggregate_name(number), words(call)));
-        let shown = groups.chain(calls).collect();
-        Ok(Grouped { relation, keys, items: rewritten, having, has_nested_state, shown })
+            calls.iter().enumerate().map(|(index, call)| (aggregate_name(index), text(call)));
+        let display_names = groups.chain(calls).collect();
+        Ok(PlannedAggregation { relation, keys, items: rewritten, having, has_nested_state, display_names })
     }
 
-    fn grouped(
+    fn aggregate_relation(
         &self,
-        names: &Names,
+        names: &NameResolver,
         input: Relation,
         keys: Keys,
         query: &Query,
         groups: &[Expr],
         calls: &[Expr],
     ) -> Result<(Relation, Keys, bool)> {
-        let compiled = |expression: &Expr| self.compile(&input.columns, &names.inside(expression));
+        let compiled = |expression: &Expr| self.compile(&input.columns, &names.to_internal(expression));
         let typed = groups.iter().map(compiled).collect::<Result<Vec<_>>>()?;
         let mut columns = Vec::new();
-        let mut made = Vec::new();
-        for (number, (group, typed)) in groups.iter().zip(&typed).enumerate() {
+        let mut derived_keys = Vec::new();
+        for (index, (group, typed)) in groups.iter().zip(&typed).enumerate() {
             let kind = typed.kind.clone().unwrap_or(SqlType::String);
-            columns.push((group_name(number), kind.clone()));
-            made.push((group_name(number), names.inside(group).to_string(), kind));
+            columns.push((group_name(index), kind.clone()));
+            derived_keys.push((group_name(index), names.to_internal(group).to_string(), kind));
         }
         let mut aggregates = Vec::new();
         let mut has_nested_state = false;
         let mut streams_only = Vec::new();
-        for (number, call) in calls.iter().enumerate() {
+        for (index, call) in calls.iter().enumerate() {
             let (aggregate, kind, is_nested, supports_tables) =
                 self.aggregate_call(names, &input, call)?;
             if let (Expr::Call(name, _), false) = (call, supports_tables) {
@@ -198,10 +198,10 @@ impl Planner<'_> {
             }
             has_nested_state |= is_nested;
             aggregates.push(aggregate);
-            columns.push((aggregate_name(number), kind));
+            columns.push((aggregate_name(index), kind));
         }
         if input.kind == SourceKind::Table && !streams_only.is_empty() {
-            refuse_for_tables(streams_only)?;
+            reject_for_tables(streams_only)?;
         }
         let windows = query.window.as_ref();
         if windows.is_some() {
@@ -216,7 +216,7 @@ impl Planner<'_> {
             Some(WindowKind::Session(_)) => Some(KeyWindow::Session),
             None => None,
         };
-        let key_columns: Vec<_> = groups.iter().map(|group| names.inside(group)).collect();
+        let key_columns: Vec<_> = groups.iter().map(|group| names.to_internal(group)).collect();
         // A push query runs all its tasks in one thread, which keeps the timestamp order.
         let repartitions_windows = names.is_for_client
             || self
@@ -226,12 +226,12 @@ impl Planner<'_> {
         let stays_for_windows = query.window.is_some()
             && matches!(input.partitioning, Partitioning::Unknown(_))
             && !repartitions_windows;
-        let are_groups_together = (input.partitioning.is_known() || stays_for_windows)
+        let are_groups_colocated = (input.partitioning.is_known() || stays_for_windows)
             && !key_columns.iter().any(|column| keys.is_nullable(column));
         let keeps_key = input.kind == SourceKind::Stream
             && input.window.is_none()
-            && keys.are_all(&key_columns)
-            && (are_groups_together || names.version == PlanVersion::V1);
+            && keys.matches_exactly(&key_columns)
+            && (are_groups_colocated || names.version == PlanVersion::V1);
         let partitioning =
             if keeps_key { input.partitioning.clone() } else { Partitioning::Internal };
         let key_format = input.key_format.clone();
@@ -252,12 +252,12 @@ impl Planner<'_> {
             key_format,
             partitioning,
         };
-        Ok((relation, Keys::made(made, true), has_nested_state))
+        Ok((relation, Keys::derived(derived_keys, true), has_nested_state))
     }
 
     fn aggregate_call(
         &self,
-        names: &Names,
+        names: &NameResolver,
         input: &Relation,
         call: &Expr,
     ) -> Result<(AggregateCall, SqlType, bool, bool)> {
@@ -265,20 +265,20 @@ impl Planner<'_> {
             refuse!("{call} is not an aggregate function")
         };
         let is_count_star = is_count_star(names, call);
-        let inside: Vec<_> = arguments.iter().map(|argument| names.inside(argument)).collect();
-        let typed = inside
+        let internal: Vec<_> = arguments.iter().map(|argument| names.to_internal(argument)).collect();
+        let typed = internal
             .iter()
             .map(|argument| self.compile(&input.columns, argument))
-            .collect::<Result<Vec<Typed>>>()?;
+            .collect::<Result<Vec<TypedExpr>>>()?;
         let kinds: Vec<_> = typed.iter().map(|argument| argument.kind.clone()).collect();
-        let constants: Vec<_> = inside
+        let constants: Vec<_> = internal
             .iter()
             .map(|argument| match argument {
                 Expr::Literal(value) => Some(value.clone()),
                 _ => None,
             })
             .collect();
-        let texts: Vec<_> = inside.iter().map(Expr::to_string).collect();
+        let texts: Vec<_> = internal.iter().map(Expr::to_string).collect();
         let chosen =
             self.functions.resolve_aggregate(name, &kinds, &constants, &texts, self.settings)?;
         let arguments = typed
@@ -286,40 +286,40 @@ impl Planner<'_> {
             .take(chosen.columns)
             .zip(chosen.conversions)
             .map(|(argument, kind)| match kind {
-                Some(kind) if argument.kind.is_some() => argument.converted(kind),
+                Some(kind) if argument.kind.is_some() => argument.cast_to(kind),
                 _ => argument,
             })
             .collect();
         // Every row has a timestamp, so the argument does not need to be evaluated.
         let counts_rows =
-            is_count_star || name == "COUNT" && inside == [Expr::column(ROW_COLUMNS[0].0)];
+            is_count_star || name == "COUNT" && internal == [Expr::column(ROW_COLUMNS[0].0)];
         let arguments = if counts_rows { Vec::new() } else { arguments };
-        let aggregate = AggregateCall { fold: chosen.made.fold, arguments };
-        Ok((aggregate, chosen.made.result, chosen.made.has_nested_state, chosen.supports_tables))
+        let aggregate = AggregateCall { fold: chosen.instance.fold, arguments };
+        Ok((aggregate, chosen.instance.result, chosen.instance.has_nested_state, chosen.supports_tables))
     }
 }
 
 /// True for `COUNT(*)` over a join. It stands for a count of the first source's `ROWTIME`, but must also count the rows in
 /// which an outer join has made that column null. Plans of version 1 do not, and their state depends on it.
-fn is_count_star(names: &Names, call: &Expr) -> bool {
+fn is_count_star(names: &NameResolver, call: &Expr) -> bool {
     names.version > PlanVersion::V1
         && names.sources.len() > 1
         && matches!(call, Expr::Call(name, arguments) if name == "COUNT" && counts_rows(arguments))
 }
 
-fn first_column(names: &Names, expression: &Expr) -> Option<String> {
+fn first_column(names: &NameResolver, expression: &Expr) -> Option<String> {
     let mut found = None;
     expression.visit(&mut |part| {
         if let Expr::Column(Some(_), ..) = part
             && found.is_none()
         {
-            found = Some(names.inside(part).to_string());
+            found = Some(names.to_internal(part).to_string());
         }
     });
     found
 }
 
-fn refuse_for_tables(called: Vec<String>) -> Result<()> {
+fn reject_for_tables(called: Vec<String>) -> Result<()> {
     let mut functions: Vec<String> = Vec::new();
     for name in called {
         if !functions.contains(&name) {

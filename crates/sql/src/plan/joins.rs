@@ -2,14 +2,14 @@
 
 use std::sync::Arc;
 
-use super::names::{Named, Names};
+use super::names::{AliasedSource, NameResolver};
 use super::partitioning::Copartitioned;
 use super::query::Planner;
 use super::result::Keys;
 use super::{Partitioning, PlanVersion, Relation, Step, TABLE_FIRST};
 use crate::catalog::{KeyWindow, Source};
 use crate::error::{Result, refuse};
-use crate::expression::Typed;
+use crate::expression::TypedExpr;
 use crate::formats::FormatKind;
 use crate::formats::support::check_key;
 use crate::parser::syntax::{Comparison, Expr, JoinClause, JoinType, SourceKind};
@@ -19,33 +19,33 @@ use crate::types::{Column, SqlType};
 const EARLIER_SYNTHETIC: &str = "KSQL_EARLIER_ROWKEY";
 
 /// A join condition, with one expression for each side.
-struct Condition {
-    left: (Expr, Typed),
-    right: (Expr, Typed),
+struct JoinCondition {
+    left: (Expr, TypedExpr),
+    right: (Expr, TypedExpr),
 }
 
-impl Condition {
-    fn shown(&self) -> String {
+impl JoinCondition {
+    fn display_text(&self) -> String {
         format!("{} = {}", self.left.0, self.right.0)
     }
 }
 
 /// Returns a name for a synthetic key column, numbered after any existing `ROWKEY` columns.
-pub(super) fn synthetic_name(names: &Names) -> String {
-    let columns = names.sources.iter().flat_map(|named| &named.columns);
+pub(super) fn synthetic_name(names: &NameResolver) -> String {
+    let columns = names.sources.iter().flat_map(|aliased| &aliased.columns);
     let numbers = columns.filter_map(|(name, _)| match name.strip_prefix("ROWKEY")? {
         "" => Some(0),
-        number => number.strip_prefix('_')?.parse::<u32>().ok(),
+        join_number => join_number.strip_prefix('_')?.parse::<u32>().ok(),
     });
     match numbers.max() {
-        Some(number) => format!("ROWKEY_{}", number + 1),
+        Some(join_number) => format!("ROWKEY_{}", join_number + 1),
         None => "ROWKEY".to_owned(),
     }
 }
 
 /// Rejects sources on one topic that define its key or its timestamp differently, because a record has only one of each.
-pub(super) fn check_shared_topics(names: &Names) -> Result<()> {
-    let sources: Vec<&Source> = names.sources.iter().map(|named| &*named.source).collect();
+pub(super) fn check_shared_topics(names: &NameResolver) -> Result<()> {
+    let sources: Vec<&Source> = names.sources.iter().map(|aliased| &*aliased.source).collect();
     for (index, one) in sources.iter().enumerate() {
         let topic = &one.format.topic;
         for other in sources[index + 1..].iter().filter(|other| other.format.topic == *topic) {
@@ -69,14 +69,14 @@ pub(super) fn check_shared_topics(names: &Names) -> Result<()> {
 
 /// Returns true if both sources decode a key to the same values.
 fn have_same_key(one: &Source, other: &Source) -> bool {
-    let has_names = !one.format.has_bare_key && one.format.key.kind != FormatKind::Kafka;
+    let has_names = !one.format.is_key_unwrapped && one.format.key.kind != FormatKind::Kafka;
     let columns = |source: &Source| -> Vec<_> {
         let describe =
             |column: &Column| (has_names.then(|| column.name.clone()), column.kind.clone());
         source.key().map(describe).collect()
     };
     one.format.key == other.format.key
-        && one.format.has_bare_key == other.format.has_bare_key
+        && one.format.is_key_unwrapped == other.format.is_key_unwrapped
         && one.format.window == other.format.window
         && columns(one) == columns(other)
 }
@@ -93,64 +93,64 @@ fn describe(kind: JoinType) -> &'static str {
 impl Planner<'_> {
     /// Returns the relation for a source. In a join, its column names are prefixed with the
     /// source's alias.
-    pub(super) fn source(&self, names: &Names, named: &Named) -> Relation {
-        let columns = named
+    pub(super) fn source(&self, names: &NameResolver, aliased: &AliasedSource) -> Relation {
+        let columns = aliased
             .columns
             .iter()
-            .map(|(name, kind)| (names.inner(&named.alias, name), kind.clone()))
+            .map(|(name, kind)| (names.internal_name(&aliased.alias, name), kind.clone()))
             .collect();
         Relation {
-            kind: named.source.kind,
-            step: Arc::new(Step::Source(named.source.clone())),
+            kind: aliased.source.kind,
+            step: Arc::new(Step::Source(aliased.source.clone())),
             columns,
-            window: named.source.format.window,
-            key_format: named.source.format.key.clone(),
-            partitioning: Partitioning::of_source(&named.source),
+            window: aliased.source.format.window,
+            key_format: aliased.source.format.key.clone(),
+            partitioning: Partitioning::for_source(&aliased.source),
         }
     }
 
     /// Joins the relation built so far with the next source.
     pub(super) fn join(
         &self,
-        names: &mut Names,
+        names: &mut NameResolver,
         left: Relation,
         keys: Keys,
         join: &JoinClause,
-        number: usize,
+        join_number: usize,
     ) -> Result<(Relation, Keys)> {
-        let named = names.sources[number].clone();
-        let right = self.source(names, &named);
-        let condition = self.join_condition(names, &left, &right, join, number)?;
-        check_windows(names, number, &left, &right)?;
-        let left_name = &names.sources[number - 1].alias.clone();
-        check_kinds(&left, &right, join, left_name, &named.alias)?;
+        let aliased = names.sources[join_number].clone();
+        let right = self.source(names, &aliased);
+        let condition = self.join_condition(names, &left, &right, join, join_number)?;
+        check_windows(names, join_number, &left, &right)?;
+        let left_name = &names.sources[join_number - 1].alias.clone();
+        check_kinds(&left, &right, join, left_name, &aliased.alias)?;
         self.check_types(&condition)?;
-        let right_keys = Keys::of_source(names, &named);
-        let column = |expression: &Expr| match names.inside(expression) {
+        let right_keys = Keys::for_source(names, &aliased);
+        let column = |expression: &Expr| match names.to_internal(expression) {
             Expr::Column(None, name, _) => Some(name),
             _ => None,
         };
         let left_column = column(&condition.left.0);
         let right_column = column(&condition.right.0);
         let is_key = |keys: &Keys, column: &Option<String>| {
-            column.as_ref().is_some_and(|column| keys.is_only(column))
+            column.as_ref().is_some_and(|column| keys.is_entire_key(column))
         };
         let is_left_keyed = is_key(&keys, &left_column);
         let is_right_keyed = is_key(&right_keys, &right_column);
         if right.kind == SourceKind::Table && !is_right_keyed {
-            let shown = condition.shown();
+            let display_text = condition.display_text();
             match left.kind {
                 SourceKind::Stream => refuse!(
-                    "Invalid join condition: stream-table joins require to join on the table's primary key. Got {shown}."
+                    "Invalid join condition: stream-table joins require to join on the table's primary key. Got {display_text}."
                 ),
                 SourceKind::Table => refuse!(
                     "Invalid join condition: table-table joins require to join on the primary key of the right input \
-                     table. Got {shown}."
+                     table. Got {display_text}."
                 ),
             }
         }
         if left.kind == SourceKind::Table && !is_left_keyed {
-            return self.foreign_join(names, left, keys, right, join, condition);
+            return self.foreign_key_join(names, left, keys, right, join, condition);
         }
         let key_format = match (&left.key_format, is_left_keyed) {
             (format, false) if format.kind == FormatKind::None => right.key_format.clone(),
@@ -159,7 +159,7 @@ impl Planner<'_> {
         let left = self.keyed(left, is_left_keyed, &condition.left.1)?;
         let right = self.keyed(right, is_right_keyed, &condition.right.1)?;
         check_window_sizes(&left, &right)?;
-        let sides = Copartitioned::new(left, right, number, names.version);
+        let sides = Copartitioned::new(left, right, join_number, names.version);
         let partitioning = sides.partitioning();
         let Copartitioned { left, mut right, by } = sides;
         if (left.kind, right.kind) == (SourceKind::Stream, SourceKind::Table)
@@ -185,8 +185,8 @@ impl Planner<'_> {
             names.synthetic = Some(name.clone());
             Keys::synthetic(name, kind)
         } else {
-            let shown = [&condition.left.0, &condition.right.0].map(Expr::to_string);
-            let keys = keys.joined(columns.into_iter().zip(shown), is_left_keyed, kind);
+            let display_text = [&condition.left.0, &condition.right.0].map(Expr::to_string);
+            let keys = keys.joined(columns.into_iter().zip(display_text), is_left_keyed, kind);
             match join.kind {
                 JoinType::Left => keys.with_nullable(&right.columns),
                 JoinType::Right => keys.with_nullable(&left.columns),
@@ -211,7 +211,7 @@ impl Planner<'_> {
         Ok((relation, keys))
     }
 
-    fn keyed(&self, relation: Relation, is_keyed: bool, key: &Typed) -> Result<Relation> {
+    fn keyed(&self, relation: Relation, is_keyed: bool, key: &TypedExpr) -> Result<Relation> {
         if is_keyed {
             return Ok(relation);
         }
@@ -226,14 +226,14 @@ impl Planner<'_> {
 
     fn join_condition(
         &self,
-        names: &Names,
+        names: &NameResolver,
         left: &Relation,
         right: &Relation,
         join: &JoinClause,
-        number: usize,
-    ) -> Result<Condition> {
+        join_number: usize,
+    ) -> Result<JoinCondition> {
         let on = names.qualify(&join.on, "JOIN ON")?;
-        let Expr::Compare(Comparison::Equal, one, two) = &on else {
+        let Expr::Compare(Comparison::Equal, first, second) = &on else {
             if matches!(on, Expr::And(..) | Expr::Or(..)) {
                 refuse!(
                     "Invalid join condition: joins on multiple conditions are not yet supported. Got {on}."
@@ -241,10 +241,10 @@ impl Planner<'_> {
             }
             refuse!("Invalid join condition: only equality join criteria is supported. Got {on}.");
         };
-        let alias = &names.sources[number].alias;
+        let alias = &names.sources[join_number].alias;
         let side = |expression: &Expr| -> Result<bool> {
-            match &names.used(expression)[..] {
-                [one] if one == alias => Ok(true),
+            match &names.referenced_aliases(expression)[..] {
+                [first] if first == alias => Ok(true),
                 [_] => Ok(false),
                 _ => refuse!(
                     "Invalid comparison expression '{expression}' in join '{on}'. Each side of the join comparision \
@@ -252,59 +252,59 @@ impl Planner<'_> {
                 ),
             }
         };
-        let one_is_right = side(one)?;
-        let two_is_right = side(two)?;
-        let (one, two) = match (one_is_right, two_is_right) {
-            (false, true) => (one, two),
-            (true, false) => (two, one),
+        let first_is_right = side(first)?;
+        let second_is_right = side(second)?;
+        let (first, second) = match (first_is_right, second_is_right) {
+            (false, true) => (first, second),
+            (true, false) => (second, first),
             _ => refuse!(
                 "Each side of the join must reference exactly one source and not the same source. Left side references \
                  `{}` and right references `{}`",
-                names.used(one).join(""),
-                names.used(two).join("")
+                names.referenced_aliases(first).join(""),
+                names.referenced_aliases(second).join("")
             ),
         };
         let typed = |relation: &Relation, expression: &Expr| {
-            self.compile(&relation.columns, &names.inside(expression))
+            self.compile(&relation.columns, &names.to_internal(expression))
         };
-        Ok(Condition {
-            left: ((**one).clone(), typed(left, one)?),
-            right: ((**two).clone(), typed(right, two)?),
+        Ok(JoinCondition {
+            left: ((**first).clone(), typed(left, first)?),
+            right: ((**second).clone(), typed(right, second)?),
         })
     }
 
-    fn check_types(&self, condition: &Condition) -> Result<()> {
-        let (left, one) = &condition.left;
-        let (right, two) = &condition.right;
-        if one.kind == two.kind {
+    fn check_types(&self, condition: &JoinCondition) -> Result<()> {
+        let (left, first) = &condition.left;
+        let (right, second) = &condition.right;
+        if first.kind == second.kind {
             return Ok(());
         }
         let name =
-            |typed: &Typed| typed.kind.as_ref().map_or("null".to_owned(), SqlType::to_string);
+            |typed: &TypedExpr| typed.kind.as_ref().map_or("null".to_owned(), SqlType::to_string);
         refuse!(
             "Invalid join condition: types don't match. Got {left}{{{}}} = {right}{{{}}}.",
-            name(one),
-            name(two)
+            name(first),
+            name(second)
         )
     }
 
-    fn foreign_join(
+    fn foreign_key_join(
         &self,
-        names: &Names,
+        names: &NameResolver,
         left: Relation,
         keys: Keys,
         right: Relation,
         join: &JoinClause,
-        condition: Condition,
+        condition: JoinCondition,
     ) -> Result<(Relation, Keys)> {
         if left.source().is_none() {
             refuse!(
                 "Invalid join condition: foreign-key table-table joins are not supported as part of n-way joins. Got {}.",
-                condition.shown()
+                condition.display_text()
             );
         }
         if !matches!(join.kind, JoinType::Inner | JoinType::Left) {
-            refuse!("{} on a foreign key is not supported", join.kind.words());
+            refuse!("{} on a foreign key is not supported", join.kind.keywords());
         }
         if right.window.is_some() {
             refuse!("Foreign-key table-table joins are not supported on windowed tables.");
@@ -320,8 +320,8 @@ impl Planner<'_> {
         let relation = Relation { columns, ..left.clone() };
         let is_left = join.kind == JoinType::Left;
         let key = condition.left.1;
-        let step = Step::ForeignJoin { left, right, key, is_left, subscriptions, name };
-        Ok((relation.then(step), keys.of_foreign_join(&names.sources[0].alias)))
+        let step = Step::ForeignKeyJoin { left, right, key, is_left, subscriptions, name };
+        Ok((relation.with_step(step), keys.for_foreign_key_join(&names.sources[0].alias)))
     }
 }
 
@@ -346,43 +346,43 @@ fn check_join_key(columns: &[Option<String>; 2], kind: Option<&SqlType>) -> Resu
 
 impl Relation {
     /// Returns a relation with the same columns that is produced by `step`.
-    pub(super) fn then(self, step: Step) -> Self {
+    pub(super) fn with_step(self, step: Step) -> Self {
         Self { step: Arc::new(step), ..self }
     }
 
     /// Adds a step that changes the key.
-    pub(super) fn rekeyed(self, keys: Vec<Typed>) -> Self {
+    pub(super) fn rekeyed(self, keys: Vec<TypedExpr>) -> Self {
         let rekeyed = Self { partitioning: Partitioning::Rekeyed, ..self.clone() };
-        rekeyed.then(Step::Rekey(self, keys))
+        rekeyed.with_step(Step::Rekey(self, keys))
     }
 }
 
-fn check_windows(names: &Names, number: usize, left: &Relation, right: &Relation) -> Result<()> {
-    let left_name = &names.sources[number - 1].source.name;
-    let right_name = &names.sources[number].source.name;
-    let (one, two) = match (left.window, right.window) {
+fn check_windows(names: &NameResolver, join_number: usize, left: &Relation, right: &Relation) -> Result<()> {
+    let left_name = &names.sources[join_number - 1].source.name;
+    let right_name = &names.sources[join_number].source.name;
+    let (first, second) = match (left.window, right.window) {
         (None, None) => return Ok(()),
-        (Some(one), Some(two)) => (one, two),
-        (one, two) => {
-            let shown = |name: &str, window: Option<KeyWindow>| match window {
+        (Some(first), Some(second)) => (first, second),
+        (first, second) => {
+            let display_text = |name: &str, window: Option<KeyWindow>| match window {
                 Some(window) => format!("`{name}` is {} windowed", window.name()),
                 None => format!("`{name}` is not windowed"),
             };
             refuse!(
                 "Can not join windowed source to non-windowed source.\n{}\n{}",
-                shown(left_name, one),
-                shown(right_name, two)
+                display_text(left_name, first),
+                display_text(right_name, second)
             )
         }
     };
-    if (one == KeyWindow::Session) != (two == KeyWindow::Session) {
+    if (first == KeyWindow::Session) != (second == KeyWindow::Session) {
         refuse!(
             "Incompatible windowed sources.\nLeft source: {}\nRight source: {}\nSession windowed sources can only be \
              joined to other session windowed sources, and may still not result in expected behaviour as session bounds \
              must be an exact match for the join to work\nHopping and tumbling windowed sources can only be joined to \
              other hopping and tumbling windowed sources",
-            one.name(),
-            two.name()
+            first.name(),
+            second.name()
         );
     }
     Ok(())
@@ -424,12 +424,12 @@ fn check_kinds(
 }
 
 /// Rejects sources with the `KAFKA` value format, which cannot be joined or grouped.
-pub(super) fn check_formats(names: &Names, clause: &str) -> Result<()> {
+pub(super) fn check_formats(names: &NameResolver, clause: &str) -> Result<()> {
     let kafka: Vec<_> = names
         .sources
         .iter()
-        .filter(|named| named.source.format.value.kind == FormatKind::Kafka)
-        .map(|named| &named.source.name[..])
+        .filter(|aliased| aliased.source.format.value.kind == FormatKind::Kafka)
+        .map(|aliased| &aliased.source.name[..])
         .collect();
     if kafka.is_empty() {
         return Ok(());

@@ -28,9 +28,9 @@ use std::sync::atomic::AtomicI64;
 
 use crate::catalog::{KeyWindow, Source};
 use crate::datum::Datum;
-use crate::expression::Typed;
+use crate::expression::TypedExpr;
 use crate::formats::Format;
-use crate::functions::Body;
+use crate::functions::FunctionBody;
 use crate::functions::aggregate::Fold;
 use crate::parser::syntax::{JoinType, Query, SourceKind, WindowClause, Within};
 use crate::types::{Column, SqlType};
@@ -80,14 +80,14 @@ pub struct Relation {
 #[derive(Clone)]
 pub struct AggregateCall {
     pub fold: Arc<dyn Fold>,
-    pub arguments: Vec<Typed>,
+    pub arguments: Vec<TypedExpr>,
 }
 
 /// A call to a table function.
 #[derive(Clone)]
-pub struct RowsCall {
-    pub arguments: Vec<Typed>,
-    pub body: Body,
+pub struct TableFunctionCall {
+    pub arguments: Vec<TypedExpr>,
+    pub body: FunctionBody,
 }
 
 /// A step of a query.
@@ -95,9 +95,9 @@ pub enum Step {
     /// Reads a source.
     Source(Arc<Source>),
     /// Keeps the rows that satisfy a condition.
-    Filter(Relation, Typed),
+    Filter(Relation, TypedExpr),
     /// Changes the key. An empty list removes the key.
-    Rekey(Relation, Vec<Typed>),
+    Rekey(Relation, Vec<TypedExpr>),
     /// Passes rows through a repartition topic, which gives them the relation's partitioning.
     Repartition {
         /// Input rows.
@@ -108,7 +108,7 @@ pub enum Step {
         has_priority: bool,
     },
     /// Evaluates table functions and appends their output columns.
-    Rows(Relation, Vec<RowsCall>),
+    TableFunctions(Relation, Vec<TableFunctionCall>),
     /// Joins rows with equal keys. A synthetic key is appended as the last column.
     Join {
         /// Left side.
@@ -124,13 +124,13 @@ pub enum Step {
         by: Partitioning,
     },
     /// Joins two tables on a foreign key.
-    ForeignJoin {
+    ForeignKeyJoin {
         /// Left side.
         left: Relation,
         /// Right side.
         right: Relation,
         /// Foreign key expression, evaluated on the left side.
-        key: Typed,
+        key: TypedExpr,
         /// Whether unmatched left rows are kept.
         is_left: bool,
         /// The partitioning of the topic through which left rows subscribe to right rows.
@@ -149,10 +149,10 @@ impl Step {
             Self::Source(_) => Vec::new(),
             Self::Filter(input, _)
             | Self::Rekey(input, _)
-            | Self::Rows(input, _)
+            | Self::TableFunctions(input, _)
             | Self::Repartition { input, .. } => vec![input],
             Self::Aggregate(step) => vec![&step.input],
-            Self::Join { left, right, .. } | Self::ForeignJoin { left, right, .. } => {
+            Self::Join { left, right, .. } | Self::ForeignKeyJoin { left, right, .. } => {
                 vec![left, right]
             }
         }
@@ -164,7 +164,7 @@ pub struct AggregateStep {
     /// Input rows.
     pub input: Relation,
     /// Grouping expressions.
-    pub groups: Vec<Typed>,
+    pub groups: Vec<TypedExpr>,
     /// Whether the query groups by the existing key, so that no repartitioning is needed.
     pub keeps_key: bool,
     /// Aggregate function calls.
@@ -177,18 +177,18 @@ pub struct AggregateStep {
 }
 
 /// A planned query.
-pub struct Planned {
+pub struct PlannedQuery {
     /// Input of the final projection.
     pub rows: Relation,
     /// Result columns, key columns first.
     pub columns: Vec<Column>,
     /// Expressions for the value columns, in column order.
-    pub values: Vec<Typed>,
+    pub values: Vec<TypedExpr>,
     /// Whether an aggregate has non-primitive state. Formats that cannot hold such state are
     /// rejected.
     pub has_nested_state: bool,
     /// The query with all columns expanded and qualified, for messages.
-    pub shown: Query,
+    pub expanded_query: Query,
     /// The first source, whose formats the result inherits.
     pub first: Arc<Source>,
     /// For each value, its index in the key if it is a key column. Empty unless the result goes to
@@ -197,6 +197,6 @@ pub struct Planned {
 }
 
 /// Evaluates an expression, returning null if it fails.
-pub(crate) fn value_or_null(typed: &Typed, row: &[Datum]) -> Datum {
-    typed.value(row).unwrap_or_default()
+pub(crate) fn evaluate_or_null(typed: &TypedExpr, row: &[Datum]) -> Datum {
+    typed.evaluate(row).unwrap_or_default()
 }

@@ -11,7 +11,7 @@ use crate::parser::syntax::{Expr, Location};
 
 /// A query's source and its alias.
 #[derive(Clone)]
-pub(super) struct Named {
+pub(super) struct AliasedSource {
     pub alias: String,
     pub source: Arc<Source>,
     /// Columns of the source's rows.
@@ -19,8 +19,8 @@ pub(super) struct Named {
 }
 
 /// Sources of a query.
-pub(super) struct Names {
-    pub sources: Vec<Named>,
+pub(super) struct NameResolver {
+    pub sources: Vec<AliasedSource>,
     /// Whether the query is windowed, so that result rows have window bounds.
     pub has_windows: bool,
     /// Name of the join's synthetic key column, if any.
@@ -34,57 +34,57 @@ pub(super) struct Names {
     pub is_for_client: bool,
 }
 
-impl Names {
+impl NameResolver {
     /// Returns a column's internal name. In a join, the name is prefixed with the source's alias.
-    pub fn inner(&self, alias: &str, column: &str) -> String {
+    pub fn internal_name(&self, alias: &str, column: &str) -> String {
         if self.sources.len() > 1 { format!("{alias}_{column}") } else { column.to_owned() }
     }
 
-    fn unresolved(&self, shown: &str, at: Location, clause: &str) -> Error {
-        let names = self.sources.iter().flat_map(|named| &named.columns).map(|(name, _)| &name[..]);
-        let column = shown.rsplit('.').next().unwrap_or(shown);
-        let hint = nearest(column, names).map(|near| format!("\nDid you mean {near}?"));
+    fn unresolved_error(&self, display_text: &str, location: Location, clause: &str) -> Error {
+        let names = self.sources.iter().flat_map(|aliased| &aliased.columns).map(|(name, _)| &name[..]);
+        let column = display_text.rsplit('.').next().unwrap_or(display_text);
+        let hint = nearest(column, names).map(|suggestion| format!("\nDid you mean {suggestion}?"));
         Error::new(format!(
-            "Line: {}, Col: {}: {clause} column '{shown}' cannot be resolved.{}",
-            at.line,
-            at.column,
+            "Line: {}, Col: {}: {clause} column '{display_text}' cannot be resolved.{}",
+            location.line,
+            location.column,
             hint.unwrap_or_default()
         ))
     }
 
-    fn find(&self, source: Option<&str>, name: &str, at: Location, clause: &str) -> Result<Expr> {
-        let qualified = |alias: &str| Expr::Column(Some(alias.to_owned()), name.to_owned(), at);
+    fn resolve_column(&self, source: Option<&str>, name: &str, location: Location, clause: &str) -> Result<Expr> {
+        let qualified = |alias: &str| Expr::Column(Some(alias.to_owned()), name.to_owned(), location);
         if self.has_windows && WINDOW_COLUMNS.contains(&name) {
-            let is_known = |source: &str| self.sources.iter().any(|named| named.alias == source);
+            let is_known = |source: &str| self.sources.iter().any(|aliased| aliased.alias == source);
             if source.is_none_or(is_known) {
-                return Ok(Expr::Column(None, name.to_owned(), at));
+                return Ok(Expr::Column(None, name.to_owned(), location));
             }
         }
         if let Some(alias) = source {
-            let is_there = |named: &Named| {
-                named.alias == alias && named.columns.iter().any(|(column, _)| column == name)
+            let exists = |aliased: &AliasedSource| {
+                aliased.alias == alias && aliased.columns.iter().any(|(column, _)| column == name)
             };
-            return if self.sources.iter().any(is_there) {
+            return if self.sources.iter().any(exists) {
                 Ok(qualified(alias))
             } else {
-                Err(self.unresolved(&format!("{alias}.{name}"), at, clause))
+                Err(self.unresolved_error(&format!("{alias}.{name}"), location, clause))
             };
         }
-        let has_it = |named: &&Named| named.columns.iter().any(|(column, _)| column == name);
-        let found: Vec<_> = self.sources.iter().filter(has_it).collect();
+        let has_column = |aliased: &&AliasedSource| aliased.columns.iter().any(|(column, _)| column == name);
+        let found: Vec<_> = self.sources.iter().filter(has_column).collect();
         match found[..] {
             [one] => Ok(qualified(&one.alias)),
             [] if self.synthetic.as_deref() == Some(name) => {
-                Ok(Expr::Column(None, name.to_owned(), at))
+                Ok(Expr::Column(None, name.to_owned(), location))
             }
-            [] => Err(self.unresolved(name, at, clause)),
+            [] => Err(self.unresolved_error(name, location, clause)),
             _ => {
                 let names: Vec<_> =
-                    found.iter().map(|named| format!("{}.{name}", named.alias)).collect();
+                    found.iter().map(|aliased| format!("{}.{name}", aliased.alias)).collect();
                 Err(Error::new(format!(
                     "Exception while preparing statement: Line: {}, Col: {}: Column '{name}' is ambiguous. Could be {}.",
-                    at.line,
-                    at.column,
+                    location.line,
+                    location.column,
                     names.join(" or ")
                 )))
             }
@@ -96,7 +96,7 @@ impl Names {
         let mut unknown = None;
         expression.visit(&mut |part| {
             if let Expr::Column(Some(alias), ..) = part
-                && !self.sources.iter().any(|named| named.alias == *alias)
+                && !self.sources.iter().any(|aliased| aliased.alias == *alias)
             {
                 unknown = Some(alias.clone());
             }
@@ -109,23 +109,23 @@ impl Names {
         expression.replace(&mut |part| match part {
             Expr::Column(None, name, _) if name == "*" => {
                 // COUNT(*) counts rows.
-                let alias = self.sources.first().map(|named| named.alias.clone());
+                let alias = self.sources.first().map(|aliased| aliased.alias.clone());
                 Ok(Some(Expr::Column(alias, ROW_COLUMNS[0].0.to_owned(), Location::default())))
             }
-            Expr::Column(source, name, at) => {
-                self.find(source.as_deref(), name, *at, clause).map(Some)
+            Expr::Column(source, name, location) => {
+                self.resolve_column(source.as_deref(), name, *location, clause).map(Some)
             }
             _ => Ok(None),
         })
     }
 
     /// Rewrites a qualified expression to use internal column names.
-    pub fn inside(&self, expression: &Expr) -> Expr {
+    pub fn to_internal(&self, expression: &Expr) -> Expr {
         let replaced: std::result::Result<_, std::convert::Infallible> =
             expression.replace(&mut |part| {
                 Ok(match part {
-                    Expr::Column(Some(alias), name, at) => {
-                        Some(Expr::Column(None, self.inner(alias, name), *at))
+                    Expr::Column(Some(alias), name, location) => {
+                        Some(Expr::Column(None, self.internal_name(alias, name), *location))
                     }
                     _ => None,
                 })
@@ -136,13 +136,13 @@ impl Names {
     }
 
     /// Returns the number of sources that have this column.
-    pub fn count(&self, column: &str) -> usize {
-        let has_it = |named: &&Named| named.columns.iter().any(|(name, _)| name == column);
-        self.sources.iter().filter(has_it).count()
+    pub fn source_count(&self, column: &str) -> usize {
+        let has_column = |aliased: &&AliasedSource| aliased.columns.iter().any(|(name, _)| name == column);
+        self.sources.iter().filter(has_column).count()
     }
 
     /// Returns the aliases of the sources that an expression refers to.
-    pub fn used(&self, expression: &Expr) -> Vec<String> {
+    pub fn referenced_aliases(&self, expression: &Expr) -> Vec<String> {
         let mut used: Vec<String> = Vec::new();
         expression.visit(&mut |part| {
             if let Expr::Column(Some(alias), ..) = part

@@ -39,8 +39,8 @@ pub enum Partitioning {
 
 impl Partitioning {
     /// Returns the partitioning of a source's topic.
-    pub(super) fn of_source(source: &Arc<Source>) -> Self {
-        if source.format.key.kind.has_registry() {
+    pub(super) fn for_source(source: &Arc<Source>) -> Self {
+        if source.format.key.kind.uses_registry() {
             Self::Unknown(Arc::clone(source))
         } else {
             Self::Format(Arc::clone(source))
@@ -78,10 +78,10 @@ pub(super) struct Copartitioned {
 }
 
 impl Copartitioned {
-    /// Repartitions the sides of a query's `number`th join where necessary.
-    pub fn new(left: Relation, right: Relation, number: usize, version: PlanVersion) -> Self {
-        let left_topic = topic_name(&left, &right, "Left", number);
-        let right_topic = topic_name(&right, &right, "Right", number);
+    /// Repartitions the sides of a query's `join_number`th join where necessary.
+    pub fn new(left: Relation, right: Relation, join_number: usize, version: PlanVersion) -> Self {
+        let left_topic = topic_name(&left, &right, "Left", join_number);
+        let right_topic = topic_name(&right, &right, "Right", join_number);
         let by = common_partitioning(&left, &right);
         let are_sources = left.source().is_some() && right.source().is_some();
         if version == PlanVersion::V1 && !are_sources {
@@ -132,12 +132,12 @@ fn common_partitioning(left: &Relation, right: &Relation) -> Partitioning {
 }
 
 /// Returns the prefix of the repartition topic for one side of a join.
-fn topic_name(relation: &Relation, right: &Relation, side: &str, number: usize) -> String {
-    let join = if number > 1 { format!("Join{number}") } else { "Join".to_owned() };
+fn topic_name(relation: &Relation, right: &Relation, side: &str, join_number: usize) -> String {
+    let join = if join_number > 1 { format!("Join{join_number}") } else { "Join".to_owned() };
     match relation.kind {
         SourceKind::Stream if right.kind == SourceKind::Table => join,
         SourceKind::Stream => format!("{join}-{}", side.to_lowercase()),
-        SourceKind::Table if number > 1 => format!("{join}-{side}SourceKeyed-SelectKey"),
+        SourceKind::Table if join_number > 1 => format!("{join}-{side}SourceKeyed-SelectKey"),
         SourceKind::Table => format!("{side}SourceKeyed-SelectKey"),
     }
 }
@@ -197,7 +197,7 @@ impl Relation {
             // The records of a table need no store before they are repartitioned.
             input.kind = SourceKind::Stream;
         }
-        Self { partitioning: by.clone(), ..self }.then(Step::Repartition {
+        Self { partitioning: by.clone(), ..self }.with_step(Step::Repartition {
             input,
             name,
             has_priority: false,
@@ -209,7 +209,7 @@ impl Relation {
         let Step::Repartition { input, name, .. } = &*self.step else { return self };
         let step =
             Step::Repartition { input: input.clone(), name: name.clone(), has_priority: true };
-        self.then(step)
+        self.with_step(step)
     }
 
     fn partitioning_in_join<'a>(&'a self, by: &'a Partitioning) -> &'a Partitioning {
@@ -228,7 +228,7 @@ impl Relation {
             Step::Join { left, right, by, .. } => {
                 [left.partitioning_in_join(by), right.partitioning_in_join(by)]
             }
-            Step::ForeignJoin { right, subscriptions, .. } => [subscriptions, &right.partitioning],
+            Step::ForeignKeyJoin { right, subscriptions, .. } => [subscriptions, &right.partitioning],
             _ => return topics,
         };
         if !one.matches(other) {

@@ -2,18 +2,18 @@
 
 use ottla_java::similar::nearest;
 
-use super::groups::Grouped;
-use super::items::{Item, expand};
+use super::groups::PlannedAggregation;
+use super::items::{ResultColumn, expand};
 use super::joins::{check_formats, check_shared_topics};
-use super::names::{Named, Names};
+use super::names::{AliasedSource, NameResolver};
 use super::result::{Keys, check_names};
-use super::{Columns, PlanVersion, Planned, Relation, RowsCall, Step};
+use super::{Columns, PlanVersion, PlannedQuery, Relation, TableFunctionCall, Step};
 use crate::catalog::{Catalog, is_reserved};
 use crate::datum::Datum;
 use crate::error::{Error, Result, refuse};
-use crate::expression::{Compiler, Settings, Typed};
+use crate::expression::{Compiler, Settings, TypedExpr};
 use crate::formats::FormatKind;
-use crate::functions::Functions;
+use crate::functions::FunctionRegistry;
 use crate::parser::syntax::{Emit, Expr, FromSource, Query, SelectItem, SourceKind};
 use crate::types::{Column, ColumnRole, SqlType};
 
@@ -22,7 +22,7 @@ pub struct Planner<'p> {
     /// Streams and tables.
     pub catalog: &'p Catalog,
     /// Function registry.
-    pub functions: &'p Functions,
+    pub functions: &'p FunctionRegistry,
     /// Session settings.
     pub settings: &'p Settings,
 }
@@ -32,14 +32,14 @@ pub struct Planner<'p> {
 pub(crate) struct Target<'t> {
     pub name: &'t str,
     /// The column that holds the timestamp of a result.
-    pub time: Option<&'t str>,
+    pub timestamp_column: Option<&'t str>,
     pub version: PlanVersion,
     /// Whether the statement was accepted before, possibly by a release with fewer checks.
     pub is_stored: bool,
 }
 
 /// Returns the query with qualified column references and an alias for every result column.
-fn shown(query: &Query, groups: &[Expr], items: &[Item]) -> Query {
+fn expand_query(query: &Query, groups: &[Expr], items: &[ResultColumn]) -> Query {
     let written = |expression: &Expr| -> Expr {
         let replaced: std::result::Result<_, std::convert::Infallible> =
             expression.replace(&mut |part| {
@@ -55,7 +55,7 @@ fn shown(query: &Query, groups: &[Expr], items: &[Item]) -> Query {
         }
     };
     let item =
-        |item: &Item| SelectItem::Expression(written(&item.expression), Some(item.name.clone()));
+        |item: &ResultColumn| SelectItem::Expression(written(&item.expression), Some(item.name.clone()));
     Query {
         items: items.iter().map(item).collect(),
         group_by: query.group_by.as_ref().map(|_| groups.to_vec()),
@@ -82,41 +82,41 @@ pub(super) fn counts_rows(arguments: &[Expr]) -> bool {
     matches!(arguments, [Expr::Column(_, name, at)] if name == "ROWTIME" && at.line == 0)
 }
 
-fn rows_name(number: usize) -> String {
-    format!("KSQL_ROWS_{number}")
+fn table_function_column(index: usize) -> String {
+    format!("KSQL_ROWS_{index}")
 }
 
-fn key_name(number: usize) -> String {
-    format!("KSQL_KEY_{number}")
+fn key_name(index: usize) -> String {
+    format!("KSQL_KEY_{index}")
 }
 
 impl Planner<'_> {
-    pub(super) fn compile(&self, columns: &Columns, expression: &Expr) -> Result<Typed> {
+    pub(super) fn compile(&self, columns: &Columns, expression: &Expr) -> Result<TypedExpr> {
         Compiler::new(columns, self.functions, self.settings).compile(expression)
     }
 
-    fn named(&self, from: &FromSource) -> Result<Named> {
+    fn resolve_source(&self, from: &FromSource) -> Result<AliasedSource> {
         let Some(source) = self.catalog.sources.get(&from.name) else {
             let names = self.catalog.sources.keys().map(String::as_str);
-            let hint = nearest(&from.name, names).map(|near| format!("\nDid you mean {near}?"));
+            let hint = nearest(&from.name, names).map(|suggestion| format!("\nDid you mean {suggestion}?"));
             refuse!("{} does not exist.{}", from.name, hint.unwrap_or_default());
         };
         let columns = source.row_columns();
-        Ok(Named { alias: from.alias.clone(), source: source.clone(), columns })
+        Ok(AliasedSource { alias: from.alias.clone(), source: source.clone(), columns })
     }
 
-    fn names(&self, query: &Query, version: PlanVersion) -> Result<Names> {
-        let mut sources = vec![self.named(&query.from)?];
+    fn name_resolver(&self, query: &Query, version: PlanVersion) -> Result<NameResolver> {
+        let mut sources = vec![self.resolve_source(&query.from)?];
         for join in &query.joins {
-            let named = self.named(&join.source)?;
-            if let Some(same) = sources.iter().find(|other| other.source.name == named.source.name)
+            let aliased = self.resolve_source(&join.source)?;
+            if let Some(same) = sources.iter().find(|other| other.source.name == aliased.source.name)
             {
                 let name = &same.source.name;
                 refuse!("Can not join '{name}' to '{name}': self joins are not yet supported.");
             }
-            sources.push(named);
+            sources.push(aliased);
         }
-        Ok(Names {
+        Ok(NameResolver {
             sources,
             has_windows: query.window.is_some() && query.joins.is_empty(),
             synthetic: None,
@@ -127,11 +127,11 @@ impl Planner<'_> {
     }
 
     /// Rejects table functions in an aggregation.
-    fn check_rows(&self, query: &Query) -> Result<()> {
-        let has = |is_wanted: &dyn Fn(&str) -> bool| {
+    fn check_no_table_functions(&self, query: &Query) -> Result<()> {
+        let has = |predicate: &dyn Fn(&str) -> bool| {
             query.items.iter().any(|item| {
                 matches!(item, SelectItem::Expression(expression, _) | SelectItem::Fields(expression)
-                    if expression.has(&|part| matches!(part, Expr::Call(name, _) if is_wanted(name))))
+                    if expression.any(&|part| matches!(part, Expr::Call(name, _) if predicate(name))))
             })
         };
         let is_grouped = query.group_by.is_some() || has(&|name| self.functions.is_aggregate(name));
@@ -145,7 +145,7 @@ impl Planner<'_> {
     fn check_table_function_use(&self, query: &Query) -> Result<()> {
         query.items.iter().try_for_each(|item| match item {
             SelectItem::Expression(expression, _) | SelectItem::Fields(expression) => {
-                self.functions.check_rows(expression)
+                self.functions.check_table_functions(expression)
             }
             SelectItem::Star(..) => Ok(()),
         })
@@ -170,12 +170,12 @@ impl Planner<'_> {
                 }
             });
         }
-        unknown.map_or(Ok(()), |name| Err(self.functions.unknown(&name)))
+        unknown.map_or(Ok(()), |name| Err(self.functions.unknown_function_error(&name)))
     }
 
     /// Plans a persistent query.
-    pub(crate) fn plan(&self, query: &Query, target: Target<'_>) -> Result<Planned> {
-        let planned = self.steps(query, Some(target))?;
+    pub(crate) fn plan(&self, query: &Query, target: Target<'_>) -> Result<PlannedQuery> {
+        let planned = self.plan_steps(query, Some(target))?;
         assert!(
             target.version == PlanVersion::V1 || planned.rows.mispartitioned_topics().is_empty(),
             "the sides of every join are co-partitioned"
@@ -185,21 +185,21 @@ impl Planner<'_> {
 
     /// Plans a query whose result goes to a client. All result columns are value columns, in
     /// `SELECT` order.
-    pub fn plan_for_client(&self, query: &Query) -> Result<Planned> {
-        self.steps(query, None)
+    pub fn plan_for_client(&self, query: &Query) -> Result<PlannedQuery> {
+        self.plan_steps(query, None)
     }
 
-    fn steps(&self, query: &Query, target: Option<Target<'_>>) -> Result<Planned> {
+    fn plan_steps(&self, query: &Query, target: Option<Target<'_>>) -> Result<PlannedQuery> {
         let sink = target.map(|target| target.name);
-        let time = target.and_then(|target| target.time);
+        let time = target.and_then(|target| target.timestamp_column);
         let version = target.map_or(PlanVersion::LATEST, |target| target.version);
         self.check_functions(query)?;
-        self.check_rows(query)?;
+        self.check_no_table_functions(query)?;
         let is_new = target.is_none_or(|target| !target.is_stored);
         if is_new {
             self.check_table_function_use(query)?;
         }
-        let mut names = self.names(query, version)?;
+        let mut names = self.name_resolver(query, version)?;
         if is_new {
             check_shared_topics(&names)?;
         }
@@ -207,8 +207,8 @@ impl Planner<'_> {
         if names.sources.len() > 1 {
             check_formats(&names, "JOIN")?;
         }
-        let is_windowed_table = |named: &Named| {
-            named.source.kind == SourceKind::Table && named.source.format.window.is_some()
+        let is_windowed_table = |aliased: &AliasedSource| {
+            aliased.source.kind == SourceKind::Table && aliased.source.format.window.is_some()
         };
         if sink.is_some() && names.sources.iter().any(is_windowed_table) {
             refuse!("KSQL does not support persistent queries on windowed tables.");
@@ -221,9 +221,9 @@ impl Planner<'_> {
         }
         let first = names.sources[0].clone();
         let mut relation = self.source(&names, &first);
-        let mut keys = Keys::of_source(&names, &first);
-        for (number, join) in query.joins.iter().enumerate() {
-            (relation, keys) = self.join(&mut names, relation, keys, join, number + 1)?;
+        let mut keys = Keys::for_source(&names, &first);
+        for (index, join) in query.joins.iter().enumerate() {
+            (relation, keys) = self.join(&mut names, relation, keys, join, index + 1)?;
         }
         names.selects_synthetic |= self.keeps_earlier_synthetic(&names, sink);
         if relation.kind == SourceKind::Table
@@ -234,9 +234,9 @@ impl Planner<'_> {
             relation = relation.with_known_partitioning("SourceKeyed-SelectKey", version);
         }
         if let Some(filter) = &query.filter {
-            let inside = names.inside(&names.qualify(filter, "WHERE")?);
-            let test = self.condition(&relation, &inside, "WHERE", &[])?;
-            relation = relation.clone().then(Step::Filter(relation, test));
+            let internal = names.to_internal(&names.qualify(filter, "WHERE")?);
+            let condition = self.condition(&relation, &internal, "WHERE", &[])?;
+            relation = relation.clone().with_step(Step::Filter(relation, condition));
         }
         let groups = match query.group_by.as_ref().or(query.partition_by.as_ref()) {
             Some(groups) => {
@@ -250,41 +250,41 @@ impl Planner<'_> {
         };
         let columns = relation.columns.clone();
         let items = expand(&names, &query.items, &groups, &mut |expression| {
-            Ok(self.compile(&columns, &names.inside(expression))?.kind)
+            Ok(self.compile(&columns, &names.to_internal(expression))?.kind)
         })?;
         if let Some(time) = time.filter(|time| !items.iter().any(|item| item.name == *time)) {
             refuse!(
                 "The TIMESTAMP column set in the WITH clause does not exist in the schema: '{time}'"
             );
         }
-        let shown = shown(query, &groups, &items);
+        let expanded_query = expand_query(query, &groups, &items);
         if query.group_by.is_some() {
             check_formats(&names, "GROUP BY")?;
-            let grouped = self.group(&names, relation, keys, query, groups, items)?;
+            let grouped = self.plan_aggregation(&names, relation, keys, query, groups, items)?;
             let mut relation = grouped.relation;
             if let Some(having) = &grouped.having {
-                let test = self.condition(&relation, having, "HAVING", &grouped.shown)?;
-                relation = relation.clone().then(Step::Filter(relation, test));
+                let condition = self.condition(&relation, having, "HAVING", &grouped.display_names)?;
+                relation = relation.clone().with_step(Step::Filter(relation, condition));
             }
-            let Grouped { keys, items, has_nested_state, .. } = grouped;
+            let PlannedAggregation { keys, items, has_nested_state, .. } = grouped;
             let planned = match sink {
                 Some(sink) => self.finish(&names, relation, keys, items, query, sink)?,
                 None => self.finish_for_client(&names, relation, keys, items, query)?,
             };
-            return Ok(Planned { has_nested_state, shown, ..planned });
+            return Ok(PlannedQuery { has_nested_state, expanded_query, ..planned });
         }
         self.check_ungrouped(&names, query, &items)?;
-        let (relation, items) = self.rows(&names, relation, items)?;
+        let (relation, items) = self.plan_table_functions(&names, relation, items)?;
         let Some(sink) = sink else {
-            return Ok(Planned {
-                shown,
+            return Ok(PlannedQuery {
+                expanded_query,
                 ..self.finish_for_client(&names, relation, keys, items, query)?
             });
         };
         let (relation, keys, items) =
             match (&query.partition_by, self.selected_keys(&names, &relation, &items)) {
-                (Some(_), _) => self.partition(&names, relation, groups, items)?,
-                (None, Some(selected)) => self.partition(&names, relation, selected, items)?,
+                (Some(_), _) => self.plan_partition_by(&names, relation, groups, items)?,
+                (None, Some(selected)) => self.plan_partition_by(&names, relation, selected, items)?,
                 (None, None) => (relation, keys, items),
             };
         let mut planned = self.finish(&names, relation, keys, items, query, sink)?;
@@ -294,11 +294,11 @@ impl Planner<'_> {
             let existing = self.catalog.sources.get(sink).map(|sink| sink.format.key.clone());
             planned.rows.key_format = existing.unwrap_or_else(|| FormatKind::None.into());
         }
-        Ok(Planned { shown, ..planned })
+        Ok(PlannedQuery { expanded_query, ..planned })
     }
 
     /// Returns true if `*` includes the synthetic key of a join that is not the last one, because the result has that column.
-    fn keeps_earlier_synthetic(&self, names: &Names, sink: Option<&str>) -> bool {
+    fn keeps_earlier_synthetic(&self, names: &NameResolver, sink: Option<&str>) -> bool {
         let is_synthetic = |column: &Column| names.synthetic.as_ref() == Some(&column.name);
         let existing = sink.and_then(|sink| self.catalog.sources.get(sink));
         names.version == PlanVersion::V1
@@ -309,19 +309,19 @@ impl Planner<'_> {
     /// new key.
     fn selected_keys(
         &self,
-        names: &Names,
+        names: &NameResolver,
         relation: &Relation,
-        items: &[Item],
+        items: &[ResultColumn],
     ) -> Option<Vec<Expr>> {
-        let is_free = self
+        let is_enabled = self
             .settings
             .get("ksql.new.query.planner.enabled")
             .is_some_and(|value| value == "true");
-        let [named] = &names.sources[..] else { return None };
-        if !is_free || relation.kind == SourceKind::Table || relation.window.is_some() {
+        let [aliased] = &names.sources[..] else { return None };
+        if !is_enabled || relation.kind == SourceKind::Table || relation.window.is_some() {
             return None;
         }
-        let keys: Vec<_> = named.source.key().map(|column| &column.name).collect();
+        let keys: Vec<_> = aliased.source.key().map(|column| &column.name).collect();
         let mut selected: Vec<Expr> = Vec::new();
         for item in items {
             if let Expr::Column(Some(_), name, _) = &item.expression
@@ -335,31 +335,31 @@ impl Planner<'_> {
             && selected
                 .iter()
                 .zip(&keys)
-                .all(|(one, two)| matches!(one, Expr::Column(_, name, _) if name == *two));
+                .all(|(left, right)| matches!(left, Expr::Column(_, name, _) if name == *right));
         (!is_same).then_some(selected)
     }
 
-    fn check_ungrouped(&self, names: &Names, query: &Query, items: &[Item]) -> Result<()> {
+    fn check_ungrouped(&self, names: &NameResolver, query: &Query, items: &[ResultColumn]) -> Result<()> {
         let (aggregates, others): (Vec<_>, Vec<_>) = items
             .iter()
             .map(|item| &item.expression)
             .partition(|expression| self.is_aggregate(expression));
-        let shown = |expressions: &[&Expr]| {
+        let display_text = |expressions: &[&Expr]| {
             let texts: Vec<_> =
-                expressions.iter().map(|part| names.inside(part).to_string()).collect();
+                expressions.iter().map(|part| names.to_internal(part).to_string()).collect();
             texts.join(", ")
         };
         if !aggregates.is_empty() && !others.is_empty() {
             refuse!(
                 "Non-aggregate SELECT expression(s) not part of GROUP BY: {}\nEither add the column(s) to the GROUP BY or \
                  remove them from the SELECT.",
-                shown(&others)
+                display_text(&others)
             );
         }
         if !aggregates.is_empty() {
             refuse!(
                 "CREATE TABLE AS SELECT statement does not support aggregate function [{}] without a GROUP BY clause.",
-                shown(&aggregates)
+                display_text(&aggregates)
             );
         }
         if query.window.is_some() {
@@ -371,31 +371,31 @@ impl Planner<'_> {
         Ok(())
     }
 
-    /// Compiles a condition. `shown` maps internal column names to the text used in error messages.
+    /// Compiles a condition. `display_names` maps internal column names to the text used in error messages.
     fn condition(
         &self,
         relation: &Relation,
         expression: &Expr,
         clause: &str,
-        shown: &[(String, String)],
-    ) -> Result<Typed> {
+        display_names: &[(String, String)],
+    ) -> Result<TypedExpr> {
         let readable = |message: String| {
-            shown
+            display_names
                 .iter()
                 .rev()
-                .fold(message, |message, (column, words)| message.replace(column, words))
+                .fold(message, |message, (column, text)| message.replace(column, text))
         };
         let typed = self.compile(&relation.columns, expression).map_err(|error| {
             let is_about_types =
                 ["Cannot compare", "Comparison with", "Error processing", "Unknown column"]
                     .iter()
                     .any(|start| error.message.starts_with(start));
-            let words = if is_about_types {
+            let text = if is_about_types {
                 format!("Error in {clause} expression: ")
             } else {
                 "Invalid Predicate: ".to_owned()
             };
-            Error::new(readable(error.message)).context(&words)
+            Error::new(readable(error.message)).context(&text)
         })?;
         if typed.kind != Some(SqlType::Boolean) {
             let kind = typed.kind.as_ref().map_or("null".to_owned(), SqlType::to_string);
@@ -408,23 +408,23 @@ impl Planner<'_> {
     }
 
     /// Adds a step for the table functions and replaces their calls with column references.
-    fn rows(
+    fn plan_table_functions(
         &self,
-        names: &Names,
+        names: &NameResolver,
         relation: Relation,
-        items: Vec<Item>,
-    ) -> Result<(Relation, Vec<Item>)> {
+        items: Vec<ResultColumn>,
+    ) -> Result<(Relation, Vec<ResultColumn>)> {
         let mut calls: Vec<Expr> = Vec::new();
         let mut replaced = Vec::new();
         for item in items {
             let expression = item.expression.replace(&mut |part| match part {
                 Expr::Call(name, _) if self.functions.is_table_function(name) => {
                     calls.push(part.clone());
-                    Ok::<_, Error>(Some(Expr::column(rows_name(calls.len() - 1))))
+                    Ok::<_, Error>(Some(Expr::column(table_function_column(calls.len() - 1))))
                 }
                 _ => Ok(None),
             })?;
-            replaced.push(Item { expression, ..item });
+            replaced.push(ResultColumn { expression, ..item });
         }
         if calls.is_empty() {
             return Ok((relation, replaced));
@@ -434,36 +434,36 @@ impl Planner<'_> {
         }
         let mut columns = relation.columns.clone();
         let mut compiled = Vec::new();
-        for (number, call) in calls.iter().enumerate() {
+        for (index, call) in calls.iter().enumerate() {
             let Expr::Call(name, arguments) = call else { continue };
             let typed = arguments
                 .iter()
-                .map(|argument| self.compile(&relation.columns, &names.inside(argument)))
+                .map(|argument| self.compile(&relation.columns, &names.to_internal(argument)))
                 .collect::<Result<Vec<_>>>()?;
             let kinds: Vec<_> = typed.iter().map(|argument| argument.kind.clone()).collect();
-            let function = self.functions.resolve_rows(name, &kinds)?;
+            let function = self.functions.resolve_table_function(name, &kinds)?;
             let arguments = typed
                 .into_iter()
                 .zip(function.arguments)
                 .map(|(argument, kind)| match kind {
-                    Some(kind) if argument.kind.is_some() => argument.converted(kind),
+                    Some(kind) if argument.kind.is_some() => argument.cast_to(kind),
                     _ => argument,
                 })
                 .collect();
-            columns.push((rows_name(number), function.result.unwrap_or(SqlType::String)));
-            compiled.push(RowsCall { arguments, body: function.body });
+            columns.push((table_function_column(index), function.result.unwrap_or(SqlType::String)));
+            compiled.push(TableFunctionCall { arguments, body: function.body });
         }
         let rows = Relation { columns, ..relation.clone() };
-        Ok((rows.then(Step::Rows(relation, compiled)), replaced))
+        Ok((rows.with_step(Step::TableFunctions(relation, compiled)), replaced))
     }
 
-    fn partition(
+    fn plan_partition_by(
         &self,
-        names: &Names,
+        names: &NameResolver,
         relation: Relation,
         keys: Vec<Expr>,
-        items: Vec<Item>,
-    ) -> Result<(Relation, Keys, Vec<Item>)> {
+        items: Vec<ResultColumn>,
+    ) -> Result<(Relation, Keys, Vec<ResultColumn>)> {
         if relation.kind == SourceKind::Table {
             refuse!("PARTITION BY is not supported for tables. Please use GROUP BY.");
         }
@@ -476,56 +476,56 @@ impl Planner<'_> {
         let keys: Vec<_> =
             keys.into_iter().filter(|key| *key != Expr::Literal(Datum::Null)).collect();
         let mut typed = Vec::new();
-        let mut made = Vec::new();
-        for (number, key) in keys.iter().enumerate() {
-            let inside = names.inside(key);
-            let compiled = self.compile(&relation.columns, &inside)?;
-            made.push((
-                key_name(number),
-                inside.to_string(),
+        let mut key_columns = Vec::new();
+        for (index, key) in keys.iter().enumerate() {
+            let internal = names.to_internal(key);
+            let compiled = self.compile(&relation.columns, &internal)?;
+            key_columns.push((
+                key_name(index),
+                internal.to_string(),
                 compiled.kind.clone().unwrap_or(SqlType::String),
             ));
             typed.push(compiled);
         }
-        let place = |item: Item| match keys.iter().position(|key| *key == item.expression) {
-            Some(number) => Item { expression: Expr::column(key_name(number)), ..item },
+        let rewrite = |item: ResultColumn| match keys.iter().position(|key| *key == item.expression) {
+            Some(index) => ResultColumn { expression: Expr::column(key_name(index)), ..item },
             None => item,
         };
-        let items = items.into_iter().map(place).collect();
-        Ok((relation.rekeyed(typed), Keys::made(made, false), items))
+        let items = items.into_iter().map(rewrite).collect();
+        Ok((relation.rekeyed(typed), Keys::derived(key_columns, false), items))
     }
 
     fn finish(
         &self,
-        names: &Names,
+        names: &NameResolver,
         rows: Relation,
         keys: Keys,
-        items: Vec<Item>,
+        items: Vec<ResultColumn>,
         query: &Query,
         sink: &str,
-    ) -> Result<Planned> {
+    ) -> Result<PlannedQuery> {
         // Report invalid expressions before missing keys.
         for item in &items {
-            let inside = names.inside(&item.expression);
-            if !matches!(&inside, Expr::Column(None, name, _) if name.starts_with("KSQL_KEY_")) {
-                self.compile(&rows.columns, &inside)
+            let internal = names.to_internal(&item.expression);
+            if !matches!(&internal, Expr::Column(None, name, _) if name.starts_with("KSQL_KEY_")) {
+                self.compile(&rows.columns, &internal)
                     .map_err(|error| error.context("Invalid Select: "))?;
             }
         }
-        let parted = keys.part(sink, items, &|expression| names.inside(expression))?;
+        let split = keys.split_items(sink, items, &|expression| names.to_internal(expression))?;
         let mut values = Vec::new();
-        for item in &parted.values {
-            let typed = self.compile(&rows.columns, &names.inside(&item.expression));
+        for item in &split.values {
+            let typed = self.compile(&rows.columns, &names.to_internal(&item.expression));
             values.push(typed.map_err(|error| error.context("Invalid Select: "))?);
         }
         let kinds: Vec<_> = values.iter().map(|typed| typed.kind.clone()).collect();
-        check_names(&parted, &kinds)?;
+        check_names(&split, &kinds)?;
         if values.is_empty() {
             refuse!("The projection contains no value columns.");
         }
         let mut columns: Vec<_> =
-            parted.keys.into_iter().map(|(name, kind)| Column::key(name, kind)).collect();
-        for (item, kind) in parted.values.iter().zip(kinds) {
+            split.keys.into_iter().map(|(name, kind)| Column::key(name, kind)).collect();
+        for (item, kind) in split.values.iter().zip(kinds) {
             let Some(kind) = kind else {
                 refuse!(
                     "Invalid Select: the column {} is null and has no type. As a workaround, you may cast a NULL value to \
@@ -536,12 +536,12 @@ impl Planner<'_> {
             columns.push(Column::value(&item.name, kind));
         }
         let first = names.sources[0].source.clone();
-        Ok(Planned {
+        Ok(PlannedQuery {
             rows,
             columns,
             values,
             has_nested_state: false,
-            shown: query.clone(),
+            expanded_query: query.clone(),
             first,
             key_indexes: Vec::new(),
         })
@@ -549,18 +549,18 @@ impl Planner<'_> {
 
     fn finish_for_client(
         &self,
-        names: &Names,
+        names: &NameResolver,
         rows: Relation,
         keys: Keys,
-        items: Vec<Item>,
+        items: Vec<ResultColumn>,
         query: &Query,
-    ) -> Result<Planned> {
+    ) -> Result<PlannedQuery> {
         let mut columns = Vec::new();
         let mut values = Vec::new();
         let mut key_indexes = Vec::new();
         for item in &items {
-            let inside = names.inside(&item.expression);
-            let typed = self.compile(&rows.columns, &inside)?;
+            let internal = names.to_internal(&item.expression);
+            let typed = self.compile(&rows.columns, &internal)?;
             let Some(kind) = typed.kind.clone() else {
                 refuse!(
                     "Invalid Select: the column {} is null and has no type. As a workaround, you may cast a NULL value to \
@@ -571,12 +571,12 @@ impl Planner<'_> {
             if columns.iter().any(|column: &Column| column.name == item.name) {
                 refuse!("Duplicate value columns found in schema: `{}` {kind}", item.name);
             }
-            key_indexes.push(keys.place(&inside));
+            key_indexes.push(keys.key_index(&internal));
             columns.push(Column::value(&item.name, kind));
             values.push(typed);
         }
         let first = names.sources[0].source.clone();
-        let shown = query.clone();
-        Ok(Planned { rows, columns, values, has_nested_state: false, shown, first, key_indexes })
+        let display_text = query.clone();
+        Ok(PlannedQuery { rows, columns, values, has_nested_state: false, expanded_query: display_text, first, key_indexes })
     }
 }

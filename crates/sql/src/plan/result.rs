@@ -1,8 +1,8 @@
 //! Splits a query's result into key and value columns.
 
 use super::Columns;
-use super::items::Item;
-use super::names::{Named, Names};
+use super::items::ResultColumn;
+use super::names::{AliasedSource, NameResolver};
 use crate::catalog::WINDOW_COLUMNS;
 use crate::error::{Error, Result, refuse};
 use crate::parser::syntax::Expr;
@@ -24,7 +24,7 @@ enum KeyOrigin {
 #[derive(Clone, Debug)]
 struct KeyColumn {
     /// Internal name and display name of each row column.
-    holders: Vec<(String, String)>,
+    aliases: Vec<(String, String)>,
     kind: SqlType,
 }
 
@@ -40,10 +40,10 @@ pub(super) struct Keys {
 /// The result's items, split into keys and values.
 pub(super) struct SplitItems {
     pub keys: Vec<(String, SqlType)>,
-    pub values: Vec<Item>,
+    pub values: Vec<ResultColumn>,
 }
 
-fn and(names: &[String], word: &str) -> String {
+fn join_names(names: &[String], word: &str) -> String {
     match names {
         [] => String::new(),
         [one] => one.clone(),
@@ -56,49 +56,49 @@ impl Keys {
         Self { columns, origin, nullable: Vec::new() }
     }
 
-    pub fn of_source(names: &Names, named: &Named) -> Self {
+    pub fn for_source(names: &NameResolver, aliased: &AliasedSource) -> Self {
         let column = |column: &crate::types::Column| KeyColumn {
-            holders: vec![(names.inner(&named.alias, &column.name), column.name.clone())],
+            aliases: vec![(names.internal_name(&aliased.alias, &column.name), column.name.clone())],
             kind: column.kind.clone(),
         };
-        Self::new(named.source.key().map(column).collect(), KeyOrigin::Source)
+        Self::new(aliased.source.key().map(column).collect(), KeyOrigin::Source)
     }
 
     pub fn synthetic(name: String, kind: SqlType) -> Self {
-        let columns = vec![KeyColumn { holders: vec![(name.clone(), name)], kind }];
+        let columns = vec![KeyColumn { aliases: vec![(name.clone(), name)], kind }];
         Self::new(columns, KeyOrigin::Synthetic)
     }
 
     /// Creates the key for `GROUP BY` or `PARTITION BY` from each column's internal name, SQL text
     /// and type.
-    pub fn made(columns: Vec<(String, String, SqlType)>, is_group: bool) -> Self {
-        let column = |(name, shown, kind)| KeyColumn { holders: vec![(name, shown)], kind };
+    pub fn derived(columns: Vec<(String, String, SqlType)>, is_group: bool) -> Self {
+        let column = |(name, display_text, kind)| KeyColumn { aliases: vec![(name, display_text)], kind };
         let origin = if is_group { KeyOrigin::Group } else { KeyOrigin::Partition };
         Self::new(columns.into_iter().map(column).collect(), origin)
     }
 
     /// Returns true if the column holds the entire key.
-    pub fn is_only(&self, name: &str) -> bool {
-        matches!(&self.columns[..], [one] if one.holders.iter().any(|(holder, _)| holder == name))
+    pub fn is_entire_key(&self, name: &str) -> bool {
+        matches!(&self.columns[..], [one] if one.aliases.iter().any(|(holder, _)| holder == name))
     }
 
     /// Returns the index of the key column that an expression refers to. The window bounds follow
     /// the key columns.
-    pub fn place(&self, inside: &Expr) -> Option<usize> {
-        let Expr::Column(None, name, _) = inside else { return None };
+    pub fn key_index(&self, internal: &Expr) -> Option<usize> {
+        let Expr::Column(None, name, _) = internal else { return None };
         if let Some(end) = WINDOW_COLUMNS.iter().position(|column| column == name) {
             return Some(self.columns.len() + end);
         }
-        self.columns.iter().position(|column| column.holders.iter().any(|(held, _)| held == name))
+        self.columns.iter().position(|column| column.aliases.iter().any(|(alias, _)| alias == name))
     }
 
     /// Returns true if the expressions are exactly the key columns, in order.
-    pub fn are_all(&self, expressions: &[Expr]) -> bool {
-        let is_held = |(column, expression): (&KeyColumn, &Expr)| match expression {
-            Expr::Column(None, name, _) => column.holders.iter().any(|(holder, _)| holder == name),
+    pub fn matches_exactly(&self, expressions: &[Expr]) -> bool {
+        let is_alias = |(column, expression): (&KeyColumn, &Expr)| match expression {
+            Expr::Column(None, name, _) => column.aliases.iter().any(|(alias, _)| alias == name),
             _ => false,
         };
-        self.columns.len() == expressions.len() && self.columns.iter().zip(expressions).all(is_held)
+        self.columns.len() == expressions.len() && self.columns.iter().zip(expressions).all(is_alias)
     }
 
     /// Returns the key of a join, given the join column of each side.
@@ -108,18 +108,18 @@ impl Keys {
         keeps_key: bool,
         kind: SqlType,
     ) -> Self {
-        let mut holders = match self.columns.into_iter().next() {
-            Some(column) if keeps_key && self.origin == KeyOrigin::Join => column.holders,
+        let mut aliases = match self.columns.into_iter().next() {
+            Some(column) if keeps_key && self.origin == KeyOrigin::Join => column.aliases,
             _ => Vec::new(),
         };
-        for (name, shown) in columns {
+        for (name, display_text) in columns {
             if let Some(name) = name
-                && !holders.iter().any(|(holder, _)| *holder == name)
+                && !aliases.iter().any(|(alias, _)| *alias == name)
             {
-                holders.push((name, shown));
+                aliases.push((name, display_text));
             }
         }
-        let columns = vec![KeyColumn { holders, kind }];
+        let columns = vec![KeyColumn { aliases, kind }];
         Self { columns, origin: KeyOrigin::Join, nullable: self.nullable }
     }
 
@@ -134,20 +134,20 @@ impl Keys {
         matches!(expression, Expr::Column(None, name, _) if self.nullable.contains(name))
     }
 
-    pub fn of_foreign_join(mut self, left: &str) -> Self {
+    pub fn for_foreign_key_join(mut self, left: &str) -> Self {
         self.origin = KeyOrigin::Foreign(left.to_owned());
         self
     }
 
-    /// Splits the result's items into keys and values. `inside` rewrites an expression to use
+    /// Splits the result's items into keys and values. `to_internal` rewrites an expression to use
     /// internal column names.
-    pub fn part(
+    pub fn split_items(
         &self,
         sink: &str,
-        items: Vec<Item>,
-        inside: &dyn Fn(&Expr) -> Expr,
+        items: Vec<ResultColumn>,
+        to_internal: &dyn Fn(&Expr) -> Expr,
     ) -> Result<SplitItems> {
-        let column = |item: &Item| match inside(&item.expression) {
+        let column = |item: &ResultColumn| match to_internal(&item.expression) {
             Expr::Column(None, name, _) => Some(name),
             _ => None,
         };
@@ -156,53 +156,53 @@ impl Keys {
         let mut missing = Vec::new();
         let mut taken = Vec::new();
         for key in &self.columns {
-            let places = |holder: &String| -> Vec<usize> {
-                let is_held = |place: &usize| columns[*place].as_ref() == Some(holder);
-                (0..items.len()).filter(is_held).collect()
+            let indexes = |alias: &String| -> Vec<usize> {
+                let is_alias = |index: &usize| columns[*index].as_ref() == Some(alias);
+                (0..items.len()).filter(is_alias).collect()
             };
-            let found = key.holders.iter().map(|(holder, _)| (holder, places(holder)));
-            let Some((holder, places)) = found.into_iter().find(|(_, places)| !places.is_empty())
+            let found = key.aliases.iter().map(|(alias, _)| (alias, indexes(alias)));
+            let Some((alias, indexes)) = found.into_iter().find(|(_, indexes)| !indexes.is_empty())
             else {
                 missing.push(key);
                 continue;
             };
-            if places.len() > 1 {
-                return Err(self.repeated(
-                    holder,
-                    places.iter().map(|place| &items[*place].name[..]).collect(),
+            if indexes.len() > 1 {
+                return Err(self.duplicate_key_error(
+                    alias,
+                    indexes.iter().map(|index| &items[*index].name[..]).collect(),
                 ));
             }
-            keys.push((items[places[0]].name.clone(), key.kind.clone()));
-            taken.push(places[0]);
+            keys.push((items[indexes[0]].name.clone(), key.kind.clone()));
+            taken.push(indexes[0]);
         }
         if !missing.is_empty() {
-            return Err(self.missing(sink, &missing));
+            return Err(self.missing_key_error(sink, &missing));
         }
-        let places = items.into_iter().enumerate();
+        let indexes = items.into_iter().enumerate();
         let values =
-            places.filter(|(place, _)| !taken.contains(place)).map(|(_, item)| item).collect();
+            indexes.filter(|(index, _)| !taken.contains(index)).map(|(_, item)| item).collect();
         Ok(SplitItems { keys, values })
     }
 
-    fn repeated(&self, holder: &str, mut names: Vec<&str>) -> Error {
+    fn duplicate_key_error(&self, alias: &str, mut names: Vec<&str>) -> Error {
         names.sort_unstable();
         if matches!(self.origin, KeyOrigin::Group | KeyOrigin::Partition) {
             let names: Vec<_> = names.iter().map(|name| format!("`{name}`")).collect();
             return Error::new(format!(
                 "The projection contains a key column more than once: {}.",
-                and(&names, "and")
+                join_names(&names, "and")
             ));
         }
         let names: Vec<_> = names.into_iter().map(str::to_owned).collect();
         Error::new(format!(
-            "The projection contains a key column (`{holder}`) more than once, aliased as: {}.",
-            and(&names, "and")
+            "The projection contains a key column (`{alias}`) more than once, aliased as: {}.",
+            join_names(&names, "and")
         ))
     }
 
-    fn missing(&self, sink: &str, missing: &[&KeyColumn]) -> Error {
+    fn missing_key_error(&self, sink: &str, missing: &[&KeyColumn]) -> Error {
         let first = |column: &&KeyColumn| {
-            column.holders.first().map(|(_, shown)| shown.clone()).unwrap_or_default()
+            column.aliases.first().map(|(_, display_text)| display_text.clone()).unwrap_or_default()
         };
         if let KeyOrigin::Foreign(left) = &self.origin {
             let names: Vec<_> =
@@ -223,14 +223,14 @@ impl Keys {
         let all: Vec<_> = self.columns.iter().map(|column| first(&column)).collect();
         let (names, example, is_many) = match (&self.origin, missing) {
             (KeyOrigin::Join, [column]) => {
-                let names: Vec<_> = column.holders.iter().map(|(_, shown)| shown.clone()).collect();
-                (and(&names, "or"), names[0].clone(), names.len() > 1)
+                let names: Vec<_> = column.aliases.iter().map(|(_, display_text)| display_text.clone()).collect();
+                (join_names(&names, "or"), names[0].clone(), names.len() > 1)
             }
             (KeyOrigin::Group | KeyOrigin::Partition, _) => {
                 let names: Vec<_> = missing.iter().map(first).collect();
-                (and(&names, "and"), names.join(", "), names.len() > 1)
+                (join_names(&names, "and"), names.join(", "), names.len() > 1)
             }
-            _ => (and(&all, "and"), all.join(", "), all.len() > 1),
+            _ => (join_names(&all, "and"), all.join(", "), all.len() > 1),
         };
         let plural = if is_many { "s" } else { "" };
         let note = match self.origin {
@@ -248,12 +248,12 @@ impl Keys {
 }
 
 /// Rejects duplicate column names.
-pub(super) fn check_names(parted: &SplitItems, kinds: &[Option<SqlType>]) -> Result<()> {
-    for (number, item) in parted.values.iter().enumerate() {
-        let is_repeated = parted.values[..number].iter().any(|other| other.name == item.name)
-            || parted.keys.iter().any(|(name, _)| *name == item.name);
+pub(super) fn check_names(split: &SplitItems, kinds: &[Option<SqlType>]) -> Result<()> {
+    for (index, item) in split.values.iter().enumerate() {
+        let is_repeated = split.values[..index].iter().any(|other| other.name == item.name)
+            || split.keys.iter().any(|(name, _)| *name == item.name);
         if is_repeated {
-            let kind = kinds[number].as_ref().map_or("null".to_owned(), SqlType::to_string);
+            let kind = kinds[index].as_ref().map_or("null".to_owned(), SqlType::to_string);
             refuse!("Duplicate value columns found in schema: `{}` {kind}", item.name);
         }
     }

@@ -4,10 +4,10 @@
 //! rules and error messages are ksqlDB's. Columns and filters may change, but stateful steps may
 //! not, and most stateful steps prevent replacement altogether.
 
-use super::{AggregateStep, Planned, Relation, Step};
+use super::{AggregateStep, PlannedQuery, Relation, Step};
 use crate::catalog::{ROW_COLUMNS, Source};
 use crate::error::{Result, refuse};
-use crate::functions::Functions;
+use crate::functions::FunctionRegistry;
 use crate::parser::syntax::{Expr, Query, SelectItem, SourceKind};
 
 /// The steps that a query's state depends on, last step first.
@@ -23,7 +23,7 @@ struct StepShape {
 }
 
 impl StepShape {
-    fn barring(name: &'static str) -> Self {
+    fn irreplaceable(name: &'static str) -> Self {
         Self { name, properties: None }
     }
 
@@ -36,18 +36,18 @@ impl StepShape {
 }
 
 impl QueryShape {
-    pub fn of(planned: &Planned, functions: &Functions) -> Self {
+    pub fn new(planned: &PlannedQuery, functions: &FunctionRegistry) -> Self {
         let mut steps = Vec::new();
-        add(&planned.rows, &Texts { query: &planned.shown, functions }, &mut steps);
+        add_steps(&planned.rows, &QueryFormatter { query: &planned.expanded_query, functions }, &mut steps);
         Self(steps)
     }
 
     /// Rejects a replacement that would misinterpret this query's state.
-    pub fn check_replaced(&self, new: &Self) -> Result<()> {
-        let mut news = new.0.iter();
+    pub fn check_replacement(&self, new: &Self) -> Result<()> {
+        let mut new_steps = new.0.iter();
         for old in &self.0 {
             let properties = old.check()?;
-            let Some(new) = news.next() else { break };
+            let Some(new) = new_steps.next() else { break };
             let others = new.check()?;
             if old.name != new.name {
                 if old.name.ends_with("Source") {
@@ -62,11 +62,11 @@ impl QueryShape {
                     new.name
                 );
             }
-            let different = properties.iter().zip(others).find(|(one, two)| one != two);
-            if let Some(((property, one), (_, two))) = different {
+            let different = properties.iter().zip(others).find(|(left, right)| left != right);
+            if let Some(((property, left), (_, right))) = different {
                 refuse!(
-                    "Query is not upgradeable. Plan step of type {} must have matching {property}. Values differ: {one} \
-                     vs. {two}",
+                    "Query is not upgradeable. Plan step of type {} must have matching {property}. Values differ: {left} \
+                     vs. {right}",
                     old.name
                 );
             }
@@ -76,29 +76,29 @@ impl QueryShape {
 }
 
 /// Adds a relation's steps, from the last step back to the sources.
-fn add(relation: &Relation, texts: &Texts<'_>, steps: &mut Vec<StepShape>) {
+fn add_steps(relation: &Relation, formatter: &QueryFormatter<'_>, steps: &mut Vec<StepShape>) {
     match &*relation.step {
         Step::Source(source) => steps.push(source_shape(source)),
-        Step::Filter(input, _) => add(input, texts, steps),
-        Step::Repartition { input, .. } => add(input, texts, steps),
+        Step::Filter(input, _) => add_steps(input, formatter, steps),
+        Step::Repartition { input, .. } => add_steps(input, formatter, steps),
         Step::Rekey(input, _) => {
-            let keys = texts.list(texts.query.partition_by.iter().flatten());
+            let keys = formatter.list(formatter.query.partition_by.iter().flatten());
             let properties = Some(vec![("keyExpressions", keys)]);
             steps.push(StepShape { name: "StreamSelectKey", properties });
-            add(input, texts, steps);
+            add_steps(input, formatter, steps);
         }
-        Step::Rows(..) => steps.push(StepShape::barring("StreamFlatMap")),
+        Step::TableFunctions(..) => steps.push(StepShape::irreplaceable("StreamFlatMap")),
         Step::Join { left, right, .. } => {
-            steps.push(StepShape::barring(match (left.kind, right.kind) {
+            steps.push(StepShape::irreplaceable(match (left.kind, right.kind) {
                 (SourceKind::Stream, SourceKind::Stream) => "StreamStreamJoin",
                 (SourceKind::Stream, SourceKind::Table) => "StreamTableJoin",
                 _ => "TableTableJoin",
             }));
         }
-        Step::ForeignJoin { .. } => steps.push(StepShape::barring("ForeignKeyTableTableJoin")),
+        Step::ForeignKeyJoin { .. } => steps.push(StepShape::irreplaceable("ForeignKeyTableTableJoin")),
         Step::Aggregate(step) => {
-            steps.extend(aggregate_shape(step, texts));
-            add(&step.input, texts, steps);
+            steps.extend(aggregate_shape(step, formatter));
+            add_steps(&step.input, formatter, steps);
         }
     }
 }
@@ -119,21 +119,21 @@ fn source_shape(source: &Source) -> StepShape {
     StepShape { name, properties: Some(properties) }
 }
 
-fn aggregate_shape(step: &AggregateStep, texts: &Texts<'_>) -> Vec<StepShape> {
+fn aggregate_shape(step: &AggregateStep, formatter: &QueryFormatter<'_>) -> Vec<StepShape> {
     if step.window.is_some() {
-        return vec![StepShape::barring("StreamWindowedAggregate")];
+        return vec![StepShape::irreplaceable("StreamWindowedAggregate")];
     }
     if step.input.kind == SourceKind::Table {
-        return vec![StepShape::barring("TableAggregate")];
+        return vec![StepShape::irreplaceable("TableAggregate")];
     }
     let aggregate = vec![
-        ("columns not part of aggregate", texts.columns()),
-        ("aggregate functions", texts.aggregates()),
+        ("columns not part of aggregate", formatter.columns()),
+        ("aggregate functions", formatter.aggregates()),
     ];
     let group = if step.keeps_key {
         StepShape { name: "StreamGroupByKey", properties: Some(Vec::new()) }
     } else {
-        let groups = texts.list(texts.query.group_by.iter().flatten());
+        let groups = formatter.list(formatter.query.group_by.iter().flatten());
         let properties = Some(vec![("group by clause", groups)]);
         StepShape { name: "StreamGroupBy", properties }
     };
@@ -141,12 +141,12 @@ fn aggregate_shape(step: &AggregateStep, texts: &Texts<'_>) -> Vec<StepShape> {
 }
 
 /// Formats parts of a query without source qualifiers.
-struct Texts<'q> {
+struct QueryFormatter<'q> {
     query: &'q Query,
-    functions: &'q Functions,
+    functions: &'q FunctionRegistry,
 }
 
-impl Texts<'_> {
+impl QueryFormatter<'_> {
     fn expressions(&self) -> impl Iterator<Item = &Expr> {
         let items = self.query.items.iter().filter_map(|item| match item {
             SelectItem::Expression(expression, _) | SelectItem::Fields(expression) => {
@@ -158,7 +158,7 @@ impl Texts<'_> {
     }
 
     fn list<'e>(&self, expressions: impl Iterator<Item = &'e Expr>) -> String {
-        format!("[{}]", expressions.map(plain).collect::<Vec<_>>().join(", "))
+        format!("[{}]", expressions.map(unqualified_text).collect::<Vec<_>>().join(", "))
     }
 
     /// Lists the columns that the aggregation reads, in order of appearance.
@@ -185,7 +185,7 @@ impl Texts<'_> {
                 if let Expr::Call(name, _) = part
                     && self.functions.is_aggregate(name)
                 {
-                    let call = plain(part);
+                    let call = unqualified_text(part);
                     if !calls.contains(&call) {
                         calls.push(call);
                     }
@@ -197,14 +197,14 @@ impl Texts<'_> {
 }
 
 /// Formats an expression without source qualifiers.
-fn plain(expression: &Expr) -> String {
+fn unqualified_text(expression: &Expr) -> String {
     let replaced: std::result::Result<_, std::convert::Infallible> =
         expression.replace(&mut |part| {
             Ok(match part {
-                Expr::Column(None, name, at) if name == "*" => {
-                    Some(Expr::Column(None, ROW_COLUMNS[0].0.to_owned(), *at))
+                Expr::Column(None, name, location) if name == "*" => {
+                    Some(Expr::Column(None, ROW_COLUMNS[0].0.to_owned(), *location))
                 }
-                Expr::Column(Some(_), name, at) => Some(Expr::Column(None, name.clone(), *at)),
+                Expr::Column(Some(_), name, location) => Some(Expr::Column(None, name.clone(), *location)),
                 _ => None,
             })
         });

@@ -14,15 +14,15 @@ use ottla_streams_core::value::Value;
 use ottla_streams_core::windows::{EmitStrategy, SessionWindows, TimeWindows, Window};
 
 use super::state::StateSerde;
-use super::used::Used;
-use super::{Builder, Rows, key_of, row_mapper};
+use super::used::UsedColumns;
+use super::{TopologyBuilder, StreamOrTable, split_key, row_mapper};
 use crate::catalog::WINDOW_COLUMNS;
 use crate::datum::{Datum, Row};
-use crate::expression::Typed;
+use crate::expression::TypedExpr;
 use crate::limits::TopicLimits;
 use crate::parser::syntax::{WindowClause, WindowKind};
-use crate::plan::{AggregateCall, AggregateStep, Relation, Step, value_or_null};
-use crate::problems::{LocationColumns, Problem, Reporter};
+use crate::plan::{AggregateCall, AggregateStep, Relation, Step, evaluate_or_null};
+use crate::problems::{LocationColumns, ProcessingError, ErrorReporter};
 use crate::row::RowValue;
 use crate::stored::{RowSerde, SourceRowSerde, value_len};
 
@@ -34,19 +34,19 @@ pub(super) const STORE: &str = "Aggregate-Materialize";
 
 /// The grouping expressions and aggregate calls, shared by the nodes of an aggregation.
 #[derive(Clone)]
-pub(super) struct Groups {
-    groups: Arc<[Typed]>,
+pub(super) struct Aggregation {
+    groups: Arc<[TypedExpr]>,
     calls: Arc<[AggregateCall]>,
     last_row: Arc<AtomicI64>,
     /// If `None`, a processing error fails the query.
-    problems: Option<Problems>,
+    error_context: Option<ErrorContext>,
 }
 
 /// Context for reporting rows that cannot be fully aggregated.
 #[derive(Clone)]
-struct Problems {
-    reports: (String, Reporter),
-    places: LocationColumns,
+struct ErrorContext {
+    reporting: (String, ErrorReporter),
+    location_columns: LocationColumns,
     /// Limits of the changelog.
     limits: Arc<TopicLimits>,
 }
@@ -56,58 +56,58 @@ const NUMBER_BYTES: usize = 9;
 /// Overhead of a changelog record in addition to its key columns and states, in bytes.
 const CHANGELOG_OVERHEAD_BYTES: usize = 32;
 
-impl Groups {
+impl Aggregation {
     pub fn new(step: &AggregateStep) -> Self {
         Self {
             groups: step.groups.clone().into(),
             calls: step.calls.clone().into(),
             last_row: Arc::clone(&step.last_row),
-            problems: None,
+            error_context: None,
         }
     }
 
     /// Returns the output row: the grouping values, the aggregate results and the window bounds.
-    pub fn results(&self, group: &[Datum], window: Option<Window>, states: &[Datum]) -> RowValue {
-        let ends = if window.is_some() { WINDOW_COLUMNS.len() } else { 0 };
-        let places = 0..group.len() + self.calls.len() + ends;
-        places.map(|place| self.result(group, window, states, place)).collect()
+    pub fn output_row(&self, group: &[Datum], window: Option<Window>, states: &[Datum]) -> RowValue {
+        let bounds = if window.is_some() { WINDOW_COLUMNS.len() } else { 0 };
+        let indexes = 0..group.len() + self.calls.len() + bounds;
+        indexes.map(|index| self.output_column(group, window, states, index)).collect()
     }
 
     /// Returns one column of the output row.
-    fn result(
+    fn output_column(
         &self,
         group: &[Datum],
         window: Option<Window>,
         states: &[Datum],
-        place: usize,
+        index: usize,
     ) -> Datum {
-        if let Some(column) = group.get(place) {
+        if let Some(column) = group.get(index) {
             return column.clone();
         }
-        let place = place - group.len();
-        if let Some(call) = self.calls.get(place) {
-            return states.get(place).map(|state| call.fold.result(state)).unwrap_or_default();
+        let index = index - group.len();
+        if let Some(call) = self.calls.get(index) {
+            return states.get(index).map(|state| call.fold.result(state)).unwrap_or_default();
         }
-        let ends = window.map(|window| [window.start, window.end]);
-        let end = ends.and_then(|ends| ends.get(place - self.calls.len()).copied());
+        let bounds = window.map(|window| [window.start, window.end]);
+        let end = bounds.and_then(|bounds| bounds.get(index - self.calls.len()).copied());
         end.map_or(Datum::Null, Datum::Bigint)
     }
 
     /// Evaluates expressions on the output row. Plain column references do not require building the
     /// whole row.
-    pub fn projected(
+    pub fn project(
         &self,
-        values: &[Typed],
+        values: &[TypedExpr],
         group: &[Datum],
         window: Option<Window>,
         states: &[Datum],
     ) -> RowValue {
         let mut results = None;
-        let value = |value: &Typed| match value.as_column() {
-            Some(place) => self.result(group, window, states, place),
+        let value = |value: &TypedExpr| match value.as_column() {
+            Some(index) => self.output_column(group, window, states, index),
             None => {
-                let results = results.get_or_insert_with(|| self.results(group, window, states));
-                value_or_null(value, results)
+                let results = results.get_or_insert_with(|| self.output_row(group, window, states));
+                evaluate_or_null(value, results)
             }
         };
         values.iter().map(value).collect()
@@ -115,7 +115,7 @@ impl Groups {
 
     /// Returns a row's grouping key, or `None` if any part of the key is null.
     fn key(&self, row: &[Datum]) -> Option<Value> {
-        let columns: RowValue = self.groups.iter().map(|group| value_or_null(group, row)).collect();
+        let columns: RowValue = self.groups.iter().map(|group| evaluate_or_null(group, row)).collect();
         (!columns.iter().any(Datum::is_null)).then(|| Value::new(columns))
     }
 
@@ -124,7 +124,7 @@ impl Groups {
     }
 
     /// Adds a row to the states or removes it. An aggregate that fails keeps its previous state.
-    fn change(
+    fn update(
         &self,
         group: Nullable<'_>,
         row: &[Datum],
@@ -146,83 +146,83 @@ impl Groups {
                     call.fold.undo(std::mem::take(state), arguments)
                 }
             });
-            let problem = match changed {
+            let error = match changed {
                 Ok(changed) => {
                     *state = changed;
-                    call.fold.problem(state)
+                    call.fold.error(state)
                 }
-                Err(problem) => {
+                Err(error) => {
                     *state = last(number);
-                    Some(problem)
+                    Some(error)
                 }
             };
-            problem.map_or(Ok(()), |problem| self.report(Some(row), problem))?;
+            error.map_or(Ok(()), |error| self.report(Some(row), error))?;
         }
-        self.limit(group, Some(row), &mut states, last)?;
+        self.enforce_size_limit(group, Some(row), &mut states, last)?;
         Ok(states)
     }
 
     fn report(&self, row: Option<&[Datum]>, message: String) -> Result<()> {
-        let Some(Problems { reports: (query, reporter), places, .. }) = &self.problems else {
+        let Some(ErrorContext { reporting: (query, reporter), location_columns, .. }) = &self.error_context else {
             return Err(Error::new(ErrorKind::Streams, message));
         };
-        let place = row.and_then(|row| places.read(row));
-        reporter(Problem { query: query.clone(), message, place, unreadable: None });
+        let index = row.and_then(|row| location_columns.read(row));
+        reporter(ProcessingError { query: query.clone(), message, location: index, raw_value: None });
         Ok(())
     }
 
     /// If the group's record is too large for the changelog, replaces the states that grew with the
-    /// fallback from `instead`.
-    fn limit(
+    /// fallback from `fallback`.
+    fn enforce_size_limit(
         &self,
         group: Nullable<'_>,
         row: Option<&[Datum]>,
         states: &mut [Datum],
-        instead: impl Fn(usize) -> Datum,
+        fallback: impl Fn(usize) -> Datum,
     ) -> Result<()> {
-        let Some(problems) = &self.problems else { return Ok(()) };
+        let Some(error_context) = &self.error_context else { return Ok(()) };
         // The store's gate handles a key that is too large by itself.
         if states.iter().all(|state| value_len(state) <= NUMBER_BYTES) {
             return Ok(());
         }
         let len =
             |row: &[Datum]| row.iter().map(value_len).sum::<usize>() + CHANGELOG_OVERHEAD_BYTES;
-        let refusal =
-            problems.limits.refusal_of_size(Some(len(key_of(group).0)), Some(len(states)));
-        let Some(refusal) = refusal else { return Ok(()) };
+        let error =
+            error_context.limits.size_error(Some(len(split_key(group).0)), Some(len(states)));
+        let Some(error) = error else { return Ok(()) };
         for (number, state) in states.iter_mut().enumerate() {
-            let instead = instead(number);
+            let fallback = fallback(number);
             // Numbers grow by a byte at most.
-            if value_len(&instead) + 1 < value_len(state) {
-                *state = instead;
+            if value_len(&fallback) + 1 < value_len(state) {
+                *state = fallback;
             }
         }
-        self.report(row, format!("A group has reached its size limit: {refusal}"))
+        self.report(row, format!("A group has reached its size limit: {error}"))
     }
 
     /// Merges the states of two sessions.
-    fn merge(&self, group: Nullable<'_>, ones: &[Datum], twos: &[Datum]) -> Result<RowValue> {
+    fn merge(&self, group: Nullable<'_>, left_items: &[Datum], right_items: &[Datum]) -> Result<RowValue> {
         let mut merged: RowValue = self
             .calls
             .iter()
-            .zip(ones.iter().zip(twos))
-            .map(|(call, (one, two))| {
-                call.fold.merge(one.clone(), two.clone()).unwrap_or_else(|_| one.clone())
+            .zip(left_items.iter().zip(right_items))
+            .map(|(call, (left, right))| {
+                call.fold.merge(left.clone(), right.clone()).unwrap_or_else(|_| left.clone())
             })
             .collect();
         let longer = |number: usize| {
-            let both = [ones, twos].into_iter().filter_map(|states| states.get(number));
+            let both = [left_items, right_items].into_iter().filter_map(|states| states.get(number));
             both.max_by_key(|state| value_len(state)).cloned().unwrap_or_default()
         };
-        self.limit(group, None, &mut merged, longer)?;
+        self.enforce_size_limit(group, None, &mut merged, longer)?;
         Ok(merged)
     }
 
     fn combiner(&self, is_added: bool) -> Combiner {
         let groups = self.clone();
         Arc::new(move |group, value, state| {
-            Ok(match RowValue::of(value) {
-                Some(row) => Some(Value::new(groups.change(group, row, state, is_added)?)),
+            Ok(match RowValue::columns(value) {
+                Some(row) => Some(Value::new(groups.update(group, row, state, is_added)?)),
                 None => state.cloned(),
             })
         })
@@ -230,12 +230,12 @@ impl Groups {
 }
 
 impl AggregateCall {
-    /// Evaluates the call's arguments for a row and passes them to `work`.
-    fn with_arguments<T>(&self, row: &[Datum], work: impl FnOnce(&[Datum]) -> T) -> T {
+    /// Evaluates the call's arguments for a row and passes them to `operation`.
+    fn with_arguments<T>(&self, row: &[Datum], operation: impl FnOnce(&[Datum]) -> T) -> T {
         match &self.arguments[..] {
-            [] => work(&[]),
-            [one] => work(&[value_or_null(one, row)]),
-            many => work(&many.iter().map(|one| value_or_null(one, row)).collect::<Row>()),
+            [] => operation(&[]),
+            [one] => operation(&[evaluate_or_null(one, row)]),
+            many => operation(&many.iter().map(|one| evaluate_or_null(one, row)).collect::<Row>()),
         }
     }
 }
@@ -285,55 +285,55 @@ fn rows_serde(rows: &Relation) -> SerdeRef {
     }
 }
 
-impl Builder<'_> {
-    fn problems(&self, step: &AggregateStep) -> Option<Problems> {
-        let (query, reporter) = self.reports.clone()?;
-        let changelog = format!("{}-{STORE}-changelog", self.application);
-        let limits = self.limits.as_ref().map(|limits| limits.of(&changelog)).unwrap_or_default();
-        let places = LocationColumns::of(&step.input.columns);
-        Some(Problems { reports: (query, reporter), places, limits })
+impl TopologyBuilder<'_> {
+    fn error_context(&self, step: &AggregateStep) -> Option<ErrorContext> {
+        let (query, reporter) = self.reporting.clone()?;
+        let changelog = format!("{}-{STORE}-changelog", self.application_id);
+        let limits = self.limits.as_ref().map(|limits| limits.for_topic(&changelog)).unwrap_or_default();
+        let indexes = LocationColumns::new(&step.input.columns);
+        Some(ErrorContext { reporting: (query, reporter), location_columns: indexes, limits })
     }
 
     /// Returns the grouping expressions and aggregate calls, with error reporting.
-    pub(super) fn groups(&self, step: &AggregateStep) -> Groups {
+    pub(super) fn aggregation(&self, step: &AggregateStep) -> Aggregation {
         let columns = &step.input.columns;
         let reported = |call: &AggregateCall| AggregateCall {
             fold: Arc::clone(&call.fold),
-            arguments: self.all_reported(&call.arguments, columns),
+            arguments: self.all_with_error_reporting(&call.arguments, columns),
         };
-        Groups {
-            groups: self.all_reported(&step.groups, columns).into(),
+        Aggregation {
+            groups: self.all_with_error_reporting(&step.groups, columns).into(),
             calls: step.calls.iter().map(reported).collect(),
             last_row: Arc::clone(&step.last_row),
-            problems: self.problems(step),
+            error_context: self.error_context(step),
         }
     }
 
     /// Builds the table of aggregate results.
     pub(super) fn aggregate(&self, step: &AggregateStep) -> Result<Table> {
-        let groups = Groups::new(step);
+        let groups = Aggregation::new(step);
         let results = row_mapper(move |key, states| {
-            let (group, window) = key_of(key);
-            groups.results(group, window, states)
+            let (group, window) = split_key(key);
+            groups.output_row(group, window, states)
         });
         self.states(step)?.map_values(results, None, None)
     }
 
     /// Builds the table of aggregate states.
     pub(super) fn states(&self, step: &AggregateStep) -> Result<Table> {
-        let groups = self.groups(step);
+        let groups = self.aggregation(step);
         let first = groups.clone();
         let initializer: Initializer = Arc::new(move || Ok(Some(Value::new(first.initial()))));
         let arguments = step.calls.iter().flat_map(|call| &call.arguments);
-        let mut used = Used::by(arguments);
+        let mut used = UsedColumns::from_expressions(arguments);
         if !used.is_empty() {
-            used = used.and(LocationColumns::of(&step.input.columns).places());
+            used = used.union(LocationColumns::new(&step.input.columns).indexes());
         }
         if !step.keeps_key {
-            used = used.and(Used::by(&step.groups).places());
+            used = used.union(UsedColumns::from_expressions(&step.groups).indexes());
         }
-        Ok(match self.rows(&step.input, &used)? {
-            Rows::Stream(mut flow) => {
+        Ok(match self.build_relation(&step.input, &used)? {
+            StreamOrTable::Stream(mut flow) => {
                 // Evaluate the grouping expressions only once, because they may be
                 // nondeterministic.
                 flow.steps.group_by((!step.keeps_key).then(|| groups.groups.to_vec()));
@@ -350,12 +350,12 @@ impl Builder<'_> {
                             EmitStrategy::OnWindowUpdate
                         };
                         let merging = groups.clone();
-                        let merger: Combiner = Arc::new(move |group, one, two| {
-                            Ok(match (RowValue::of(one), RowValue::of(two)) {
-                                (Some(one), Some(two)) => {
-                                    Some(Value::new(merging.merge(group, one, two)?))
+                        let merger: Combiner = Arc::new(move |group, left, right| {
+                            Ok(match (RowValue::columns(left), RowValue::columns(right)) {
+                                (Some(left), Some(right)) => {
+                                    Some(Value::new(merging.merge(group, left, right)?))
                                 }
-                                _ => one.or(two).cloned(),
+                                _ => left.or(right).cloned(),
                             })
                         });
                         let windowed = stream.windowed_by(windows(clause, step.is_final)?);
@@ -364,10 +364,10 @@ impl Builder<'_> {
                     }
                 }
             }
-            Rows::Table(table) => {
+            StreamOrTable::Table(table) => {
                 let by = groups.clone();
                 let selector: PairMapper = Arc::new(move |_, value| {
-                    Ok((RowValue::of(value).and_then(|row| by.key(row)), value.cloned()))
+                    Ok((RowValue::columns(value).and_then(|row| by.key(row)), value.cloned()))
                 });
                 let table = table.group_by(selector, Some(grouped(step)))?;
                 let functions = (groups.combiner(true), groups.combiner(false));

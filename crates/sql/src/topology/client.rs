@@ -6,9 +6,9 @@ use ottla_streams_core::error::Result;
 use ottla_streams_core::functions::Nullable;
 
 use super::flow::Projection;
-use super::{Builder, Rows, key_of};
+use super::{TopologyBuilder, StreamOrTable, split_key};
 use crate::datum::{Datum, Row};
-use crate::plan::{Planned, value_or_null};
+use crate::plan::{PlannedQuery, evaluate_or_null};
 use crate::row::RowValue;
 
 /// A row of the result of a push query.
@@ -23,36 +23,36 @@ pub struct ResultRow {
 /// Callback that receives each row of a push query.
 pub type RowReceiver = Arc<dyn Fn(ResultRow) + Send + Sync>;
 
-impl Builder<'_> {
+impl TopologyBuilder<'_> {
     /// Builds the nodes of a query that passes its rows to `receiver`.
-    pub fn deliver(&self, planned: &Planned, receiver: RowReceiver) -> Result<()> {
+    pub fn deliver(&self, planned: &PlannedQuery, receiver: RowReceiver) -> Result<()> {
         let columns = &planned.rows.columns;
         let values: Vec<_> =
-            planned.values.iter().map(|value| self.reported(value, columns)).collect();
+            planned.values.iter().map(|value| self.with_error_reporting(value, columns)).collect();
         let key_indexes = planned.key_indexes.clone();
         let used = self.used_by(&planned.rows, &values);
-        let (stream, is_table) = match self.rows(&planned.rows, &used)? {
-            Rows::Stream(mut flow) => {
+        let (stream, is_table) = match self.build_relation(&planned.rows, &used)? {
+            StreamOrTable::Stream(mut flow) => {
                 let values = values.clone();
-                flow.steps.shorten();
+                flow.steps.trim_unused_columns();
                 flow.steps.projection =
                     Some(Projection { values, groups: None, can_be_null: false });
                 (flow.stream()?, false)
             }
-            Rows::Table(table) => (table.to_stream(None)?, true),
+            StreamOrTable::Table(table) => (table.to_stream(None)?, true),
         };
         let deliver = Arc::new(move |key: Nullable<'_>, value: Nullable<'_>| {
-            match RowValue::of(value) {
+            match RowValue::columns(value) {
                 Some(row) => receiver(ResultRow {
                     columns: if is_table {
-                        values.iter().map(|value| value_or_null(value, row)).collect()
+                        values.iter().map(|value| evaluate_or_null(value, row)).collect()
                     } else {
                         row.to_vec()
                     },
                     is_tombstone: false,
                 }),
                 None if is_table => {
-                    let (key, window) = key_of(key);
+                    let (key, window) = split_key(key);
                     let ends = window.map(|window| [window.start, window.end].map(Datum::Bigint));
                     let key: Row = key.iter().cloned().chain(ends.into_iter().flatten()).collect();
                     let column = |index: &Option<usize>| {

@@ -11,13 +11,13 @@ use ottla_streams_core::record::{Headers, Record};
 use ottla_streams_core::task::{FixedKeyProcessor, FixedKeyRecord, Processor, ProcessorContext};
 use ottla_streams_core::value::Value;
 
-use super::aggregate::Groups;
-use super::source::{Clock, ToRow};
-use super::{key_of, key_value};
+use super::aggregate::Aggregation;
+use super::source::{TimestampReader, RowConverter};
+use super::{split_key, key_value};
 use crate::datum::{Datum, Row};
-use crate::expression::{RecordLocator, Typed};
-use crate::plan::value_or_null;
-use crate::problems::RecordPlace;
+use crate::expression::{RecordLocator, TypedExpr};
+use crate::plan::evaluate_or_null;
+use crate::problems::RecordLocation;
 use crate::row::{RowRef, RowValue};
 
 /// A stream with pending stateless steps that are not yet part of the topology.
@@ -31,30 +31,30 @@ pub(super) struct Flow {
 #[derive(Clone, Default)]
 pub(super) struct Steps {
     /// Converts a record read from a source topic to a row.
-    to_row: Option<ToRow>,
+    to_row: Option<RowConverter>,
     /// Filter conditions.
-    pub tests: Vec<Typed>,
+    pub conditions: Vec<TypedExpr>,
     /// Expressions for a new key.
-    pub keys: Option<Vec<Typed>>,
+    pub keys: Option<Vec<TypedExpr>>,
     /// Whether to drop records that cannot be grouped because their value or a key column is null.
     is_grouped: bool,
     pub projection: Option<Projection>,
     /// Timestamp extractor for the result.
-    pub clock: Option<Clock>,
+    pub clock: Option<TimestampReader>,
 }
 
 /// The expressions that compute a result's value columns.
 #[derive(Clone)]
 pub(super) struct Projection {
-    pub values: Vec<Typed>,
+    pub values: Vec<TypedExpr>,
     /// The aggregation, if the input rows are aggregate states.
-    pub groups: Option<Groups>,
+    pub groups: Option<Aggregation>,
     /// True if a null in the only column makes the whole value null.
     pub can_be_null: bool,
 }
 
 /// A record after all steps have been applied.
-struct Outcome {
+struct ProcessedRecord {
     /// New key, if the steps change the key.
     key: Option<Value>,
     value: Option<Value>,
@@ -63,12 +63,12 @@ struct Outcome {
 
 impl Flow {
     /// Creates a flow from a stream of rows.
-    pub fn of(stream: Stream) -> Self {
+    pub fn new(stream: Stream) -> Self {
         Self { stream, steps: Box::default() }
     }
 
     /// Creates a flow from a source topic's records.
-    pub fn of_records(stream: Stream, to_row: ToRow) -> Self {
+    pub fn from_records(stream: Stream, to_row: RowConverter) -> Self {
         let steps = Steps { to_row: Some(to_row), ..Steps::default() };
         Self { stream, steps: Box::new(steps) }
     }
@@ -94,19 +94,19 @@ impl Flow {
 
 impl Projection {
     /// Projects a row with the given key. Returns `None` for a null value.
-    pub fn of(&self, key: Nullable<'_>, row: &[Datum]) -> Option<Value> {
+    pub fn project(&self, key: Nullable<'_>, row: &[Datum]) -> Option<Value> {
         match &self.groups {
-            None => self.of_row(row.into(), None),
+            None => self.project_row(row.into(), None),
             Some(groups) => {
-                let (group, window) = key_of(key);
-                self.value(groups.projected(&self.values, group, window, row))
+                let (group, window) = split_key(key);
+                self.value(groups.project(&self.values, group, window, row))
             }
         }
     }
 
     /// Projects a row. Returns `None` for a null value.
-    pub fn of_row(&self, row: RowRef<'_>, place: RecordLocator<'_>) -> Option<Value> {
-        let column = |value: &Typed| value.value_in(row, place).unwrap_or_default();
+    pub fn project_row(&self, row: RowRef<'_>, locator: RecordLocator<'_>) -> Option<Value> {
+        let column = |value: &TypedExpr| value.evaluate_in(row, locator).unwrap_or_default();
         self.value(self.values.iter().map(column).collect())
     }
 
@@ -117,9 +117,9 @@ impl Projection {
 
 impl Steps {
     /// Groups the records by `keys`, or by their existing key if `keys` is `None`.
-    pub fn group_by(&mut self, keys: Option<Vec<Typed>>) {
+    pub fn group_by(&mut self, keys: Option<Vec<TypedExpr>>) {
         if keys.is_none() {
-            self.shorten();
+            self.trim_unused_columns();
         }
         self.keys = keys;
         self.is_grouped = true;
@@ -127,16 +127,16 @@ impl Steps {
 
     /// Truncates rows after the last used column. Such rows must not be written to a store or
     /// topic.
-    pub fn shorten(&mut self) {
+    pub fn trim_unused_columns(&mut self) {
         if let Some(to_row) = &mut self.to_row {
-            to_row.shorten();
+            to_row.trim_unused_columns();
         }
     }
 
     fn is_empty(&self) -> bool {
-        let Self { to_row, tests, keys, is_grouped, projection, clock } = self;
+        let Self { to_row, conditions, keys, is_grouped, projection, clock } = self;
         to_row.is_none()
-            && tests.is_empty()
+            && conditions.is_empty()
             && keys.is_none()
             && !is_grouped
             && projection.is_none()
@@ -144,52 +144,52 @@ impl Steps {
     }
 
     /// Applies the steps to a record. Returns `None` if the record is dropped.
-    fn take(
+    fn apply(
         &self,
         context: &ProcessorContext<'_>,
         key: Nullable<'_>,
         value: Option<Value>,
         timestamp: i64,
         headers: &Headers,
-    ) -> Result<Option<Outcome>> {
+    ) -> Result<Option<ProcessedRecord>> {
         let Some(mut value) = value else { return Ok(self.without_value(key, timestamp)) };
-        let mut key_place = None;
+        let mut key_index = None;
         if let Some(to_row) = &self.to_row {
-            key_place = to_row.key_only_index().filter(|_| self.projection.is_some());
-            if key_place.is_none() {
+            key_index = to_row.key_only_index().filter(|_| self.projection.is_some());
+            if key_index.is_none() {
                 value = to_row.fill(context, value, key, timestamp, headers)?;
             }
             // Results have their own schema IDs but keep all other headers.
             headers.remove_all(&[KEY_HEADER, VALUE_HEADER]);
         }
         let columns: &[Datum] = value.cast::<RowValue>()?;
-        let row = match key_place {
-            Some(place) => RowRef::joined(columns, place, key_of(key).0),
+        let row = match key_index {
+            Some(location) => RowRef::joined(columns, location, split_key(key).0),
             None => columns.into(),
         };
-        let found = || context.record_metadata().map(|found| RecordPlace::within_topic(&found));
-        let place: RecordLocator<'_> = if self.to_row.is_some() { Some(&found) } else { None };
-        let passes = |test: &Typed| matches!(test.value_in(row, place), Ok(Datum::Boolean(true)));
-        if !self.tests.iter().all(passes) {
+        let found = || context.record_metadata().map(|found| RecordLocation::without_topic(&found));
+        let location: RecordLocator<'_> = if self.to_row.is_some() { Some(&found) } else { None };
+        let passes = |condition: &TypedExpr| matches!(condition.evaluate_in(row, location), Ok(Datum::Boolean(true)));
+        if !self.conditions.iter().all(passes) {
             return Ok(None);
         }
-        let new_key = self.new_key(row, place);
+        let new_key = self.new_key(row, location);
         let key = if self.keys.is_some() { new_key.as_ref() } else { key };
         if self.is_grouped && !has_group(key) {
             return Ok(None);
         }
         let value = match &self.projection {
-            Some(projection) if projection.groups.is_some() => projection.of(key, columns),
-            Some(projection) => projection.of_row(row, place),
+            Some(projection) if projection.groups.is_some() => projection.project(key, columns),
+            Some(projection) => projection.project_row(row, location),
             None => Some(value),
         };
-        let mut outcome = Outcome { value, timestamp, key: None };
+        let mut outcome = ProcessedRecord { value, timestamp, key: None };
         if let (Some(clock), Some(value)) = (&self.clock, &outcome.value) {
-            match clock.read(value.cast::<RowValue>()?, key_of(key).0) {
+            match clock.read(value.cast::<RowValue>()?, split_key(key).0) {
                 Ok(time) => outcome.timestamp = time,
                 Err(error) => {
-                    let place = context.record_metadata().as_ref().map(RecordPlace::of);
-                    return clock.drop_row(&error, place).map(|()| None);
+                    let location = context.record_metadata().as_ref().map(RecordLocation::from_metadata);
+                    return clock.drop_row(&error, location).map(|()| None);
                 }
             }
         }
@@ -199,43 +199,43 @@ impl Steps {
 
     /// Handles a record with a null value. A new key can use only the old key, so expressions on
     /// other columns evaluate to null.
-    fn without_value(&self, key: Nullable<'_>, timestamp: i64) -> Option<Outcome> {
-        if !self.tests.is_empty() || self.is_grouped {
+    fn without_value(&self, key: Nullable<'_>, timestamp: i64) -> Option<ProcessedRecord> {
+        if !self.conditions.is_empty() || self.is_grouped {
             return None;
         }
         let key = self.keys.as_ref().and_then(|keys| {
             let to_row = self.to_row.as_ref();
-            let row = to_row.map_or_else(Row::new, |to_row| to_row.of_key(key));
+            let row = to_row.map_or_else(Row::new, |to_row| to_row.key_only_row(key));
             let is_key = |index: &usize| to_row.is_some_and(|to_row| to_row.is_key(*index));
-            let column = |expression: &Typed| {
-                if expression.reads.iter().all(is_key) {
-                    value_or_null(expression, &row)
+            let column = |expression: &TypedExpr| {
+                if expression.used_columns.iter().all(is_key) {
+                    evaluate_or_null(expression, &row)
                 } else {
                     Datum::Null
                 }
             };
             key_value(keys.iter().map(column).collect())
         });
-        Some(Outcome { key, value: None, timestamp })
+        Some(ProcessedRecord { key, value: None, timestamp })
     }
 
-    fn new_key(&self, row: RowRef<'_>, place: RecordLocator<'_>) -> Option<Value> {
-        let column = |key: &Typed| key.value_in(row, place).unwrap_or_default();
+    fn new_key(&self, row: RowRef<'_>, locator: RecordLocator<'_>) -> Option<Value> {
+        let column = |key: &TypedExpr| key.evaluate_in(row, locator).unwrap_or_default();
         key_value(self.keys.as_ref()?.iter().map(column).collect())
     }
 }
 
 /// Returns true if the key has at least one column and no null columns.
 fn has_group(key: Nullable<'_>) -> bool {
-    let columns = key_of(key).0;
+    let columns = split_key(key).0;
     !columns.is_empty() && !columns.iter().any(Datum::is_null)
 }
 
 impl Processor for Steps {
     fn process(&mut self, context: &mut ProcessorContext<'_>, record: Record) -> Result<()> {
         let Record { key, value, timestamp, headers } = record;
-        match self.take(context, key.as_ref(), value, timestamp, &headers)? {
-            Some(Outcome { key, value, timestamp }) => {
+        match self.apply(context, key.as_ref(), value, timestamp, &headers)? {
+            Some(ProcessedRecord { key, value, timestamp }) => {
                 context.forward(Record { key, value, timestamp, headers })
             }
             None => Ok(()),
@@ -250,8 +250,8 @@ impl FixedKeyProcessor for Steps {
         mut record: FixedKeyRecord,
     ) -> Result<()> {
         let value = record.value.take();
-        match self.take(context, record.key(), value, record.timestamp, &record.headers)? {
-            Some(Outcome { value, timestamp, .. }) => {
+        match self.apply(context, record.key(), value, record.timestamp, &record.headers)? {
+            Some(ProcessedRecord { value, timestamp, .. }) => {
                 record.value = value;
                 record.timestamp = timestamp;
                 record.forward(context)

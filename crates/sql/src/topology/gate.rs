@@ -7,22 +7,22 @@ use ottla_streams_core::gate::{Gate, LeavingRecord};
 use ottla_streams_core::record::RecordMetadata;
 use ottla_streams_core::{StreamsConfig, Topology};
 
-use super::Builder;
+use super::TopologyBuilder;
 use crate::limits::TopicLimits;
-use crate::problems::{Problem, RecordPlace, Reporter};
+use crate::problems::{ProcessingError, RecordLocation, ErrorReporter};
 
 struct TopicGate {
     topic: String,
     limits: Arc<TopicLimits>,
     /// Query ID and the callback for processing errors.
-    reports: (String, Reporter),
+    reporting: (String, ErrorReporter),
 }
 
-impl Builder<'_> {
+impl TopologyBuilder<'_> {
     /// Installs a gate for every topic that the query writes to. A query without a reporter gets no
     /// gates and fails instead.
-    pub fn guard(&self, topology: &Topology, config: &mut StreamsConfig) -> Result<()> {
-        let Some(reports) = self.reports.clone() else { return Ok(()) };
+    pub fn install_gates(&self, topology: &Topology, config: &mut StreamsConfig) -> Result<()> {
+        let Some(reporting) = self.reporting.clone() else { return Ok(()) };
         let limits = self.limits.clone();
         if let Some(limits) = &limits {
             let parts = topology.topics(config)?;
@@ -34,8 +34,8 @@ impl Builder<'_> {
             );
         }
         config.guard_topics(Arc::new(move |topic| {
-            let limits = limits.as_ref().map(|limits| limits.of(topic)).unwrap_or_default();
-            Arc::new(TopicGate { topic: topic.to_owned(), limits, reports: reports.clone() })
+            let limits = limits.as_ref().map(|limits| limits.for_topic(topic)).unwrap_or_default();
+            Arc::new(TopicGate { topic: topic.to_owned(), limits, reporting: reporting.clone() })
         }));
         Ok(())
     }
@@ -43,20 +43,20 @@ impl Builder<'_> {
 
 impl TopicGate {
     fn report(&self, source: Option<&RecordMetadata>, reason: &str) {
-        let (query, reporter) = &self.reports;
-        let place = source.map(RecordPlace::of);
-        let at = place.as_ref().map_or_else(String::new, RecordPlace::shown);
+        let (query, reporter) = &self.reporting;
+        let location = source.map(RecordLocation::from_metadata);
+        let at = location.as_ref().map_or_else(String::new, RecordLocation::describe);
         let message = format!("Result of the row{at} not written to {}: {reason}", self.topic);
-        reporter(Problem { query: query.clone(), message, place, unreadable: None });
+        reporter(ProcessingError { query: query.clone(), message, location, raw_value: None });
     }
 }
 
 impl Gate for TopicGate {
     fn takes(&self, record: &LeavingRecord<'_>) -> bool {
-        let refusal = self.limits.refusal_of_time(record.timestamp, record.now);
-        let by_size = || self.limits.refusal_of_size(record.key_bytes, record.value_bytes);
-        let refusal = refusal.or_else(by_size);
-        refusal.inspect(|reason| self.report(record.source, reason)).is_none()
+        let error = self.limits.timestamp_error(record.timestamp, record.now);
+        let by_size = || self.limits.size_error(record.key_bytes, record.value_bytes);
+        let error = error.or_else(by_size);
+        error.inspect(|reason| self.report(record.source, reason)).is_none()
     }
 
     fn leaves_out(&self, error: &Error, source: Option<&RecordMetadata>) -> bool {

@@ -12,13 +12,13 @@ use ottla_streams_core::windows::JoinWindows;
 
 use super::flow::{Flow, Projection};
 use super::serdes::windowed;
-use super::used::Used;
-use super::{Builder, Rows, TableUse, key_of, key_value};
+use super::used::UsedColumns;
+use super::{TopologyBuilder, StreamOrTable, TableUse, split_key, key_value};
 use crate::catalog::KeyWindow;
 use crate::datum::Datum;
-use crate::expression::Typed;
+use crate::expression::TypedExpr;
 use crate::parser::syntax::{JoinType, SourceKind, Within};
-use crate::plan::{Partitioning, Relation, value_or_null};
+use crate::plan::{Partitioning, Relation, evaluate_or_null};
 use crate::row::{RowRef, RowValue};
 use crate::stored::RowSerde;
 
@@ -33,9 +33,9 @@ enum Side {
 
 /// Gives records the earliest timestamp, since a task processes its inputs in timestamp order. `ROWTIME` is a column of the row
 /// and keeps its value.
-struct Earliest;
+struct EarliestTimestamp;
 
-impl FixedKeyProcessor for Earliest {
+impl FixedKeyProcessor for EarliestTimestamp {
     fn process(
         &mut self,
         context: &mut ProcessorContext<'_>,
@@ -54,17 +54,17 @@ fn combiner(
     is_synthetic: bool,
     is_swapped: bool,
 ) -> Combiner {
-    Arc::new(move |key, one, two| {
-        let (one, two) = if is_swapped { (two, one) } else { (one, two) };
+    Arc::new(move |key, left, right| {
+        let (left, right) = if is_swapped { (right, left) } else { (left, right) };
         let mut row = Vec::with_capacity(left_width + right_width + 1);
-        for (side, width) in [(one, left_width), (two, right_width)] {
-            match RowValue::of(side) {
+        for (side, width) in [(left, left_width), (right, right_width)] {
+            match RowValue::columns(side) {
                 Some(columns) => row.extend_from_slice(columns),
                 None => row.extend(std::iter::repeat_n(Datum::Null, width)),
             }
         }
         if is_synthetic {
-            row.push(key_of(key).0.first().cloned().unwrap_or_default());
+            row.push(split_key(key).0.first().cloned().unwrap_or_default());
         }
         Ok(Some(Value::new(RowValue::from(row))))
     })
@@ -76,7 +76,7 @@ pub(super) fn mismatch() -> ottla_streams_core::Error {
 }
 
 /// Builds a stream-table join.
-fn with_table(
+fn join_stream_table(
     stream: &Stream,
     table: &Table,
     kind: JoinType,
@@ -89,7 +89,7 @@ fn with_table(
         other_value_serde: Some(RowSerde::shared()),
         ..Joined::default()
     };
-    Ok(Flow::of(match kind {
+    Ok(Flow::new(match kind {
         JoinType::Inner => stream.join_table(table, joiner, options)?,
         _ => stream.left_join_table(table, joiner, options)?,
     }))
@@ -104,17 +104,17 @@ fn windows(within: Within, is_swapped: bool) -> Result<JoinWindows> {
     Ok(if within.grace.is_none() { windows.with_early_results() } else { windows })
 }
 
-impl Builder<'_> {
+impl TopologyBuilder<'_> {
     pub(super) fn join(
         &self,
         left: &Relation,
         right: &Relation,
-        used: &Used,
+        used: &UsedColumns,
         kind: JoinType,
         within: Option<Within>,
         is_synthetic: bool,
         by: &Partitioning,
-    ) -> Result<Rows> {
+    ) -> Result<StreamOrTable> {
         // A right join is a left join with the sides swapped.
         let is_swapped = kind == JoinType::Right;
         let joiner = combiner(left.columns.len(), right.columns.len(), is_synthetic, is_swapped);
@@ -123,9 +123,9 @@ impl Builder<'_> {
             if left.kind == SourceKind::Table { TableUse::Join } else { TableUse::Rows };
         let sides =
             (self.side(left, &left_used, table_use)?, self.side(right, &right_used, table_use)?);
-        self.number("join");
+        self.number_step("join");
         match sides {
-            (Side::Stream(one), Side::Stream(two)) => {
+            (Side::Stream(first), Side::Stream(second)) => {
                 let key = self.partitioning_serde(by, left.window)?;
                 let options = StreamJoined {
                     key_serde: Some(key),
@@ -135,23 +135,23 @@ impl Builder<'_> {
                 };
                 let within = within.unwrap_or(Within { before: 0, after: 0, grace: None });
                 let windows = windows(within, is_swapped)?;
-                let (one, two) = if is_swapped { (two, one) } else { (one, two) };
-                Ok(Rows::Stream(Flow::of(match kind {
-                    JoinType::Inner => one.join(&two, joiner, windows, options)?,
-                    JoinType::Full => one.outer_join(&two, joiner, windows, options)?,
-                    _ => one.left_join(&two, joiner, windows, options)?,
+                let (first, second) = if is_swapped { (second, first) } else { (first, second) };
+                Ok(StreamOrTable::Stream(Flow::new(match kind {
+                    JoinType::Inner => first.join(&second, joiner, windows, options)?,
+                    JoinType::Full => first.outer_join(&second, joiner, windows, options)?,
+                    _ => first.left_join(&second, joiner, windows, options)?,
                 })))
             }
             (Side::Stream(stream), Side::Table(table)) => {
                 let key = self.partitioning_serde(by, left.window)?;
-                with_table(&stream, &table, kind, joiner, key).map(Rows::Stream)
+                join_stream_table(&stream, &table, kind, joiner, key).map(StreamOrTable::Stream)
             }
-            (Side::Table(one), Side::Table(two)) => {
-                let (one, two) = if is_swapped { (two, one) } else { (one, two) };
-                Ok(Rows::Table(match kind {
-                    JoinType::Inner => one.join(&two, joiner, None, None)?,
-                    JoinType::Full => one.outer_join(&two, joiner, None, None)?,
-                    _ => one.left_join(&two, joiner, None, None)?,
+            (Side::Table(first), Side::Table(second)) => {
+                let (first, second) = if is_swapped { (second, first) } else { (first, second) };
+                Ok(StreamOrTable::Table(match kind {
+                    JoinType::Inner => first.join(&second, joiner, None, None)?,
+                    JoinType::Full => first.outer_join(&second, joiner, None, None)?,
+                    _ => first.left_join(&second, joiner, None, None)?,
                 }))
             }
             (Side::Table(_), Side::Stream(_)) => Err(mismatch()),
@@ -160,31 +160,31 @@ impl Builder<'_> {
 
     /// Builds a stream-table join that projects its result directly, without an intermediate joined
     /// row.
-    pub(super) fn joined_results(
+    pub(super) fn join_and_project(
         &self,
         left: &Relation,
         right: &Relation,
-        used: &Used,
+        used: &UsedColumns,
         kind: JoinType,
         by: &Partitioning,
         projection: Projection,
     ) -> Result<Flow> {
         let width = left.columns.len();
         let (left_used, right_used) = used.split(width);
-        let Rows::Stream(mut flow) = self.rows(left, &left_used)? else { return Err(mismatch()) };
-        flow.steps.shorten();
+        let StreamOrTable::Stream(mut flow) = self.build_relation(left, &left_used)? else { return Err(mismatch()) };
+        flow.steps.trim_unused_columns();
         let stream = flow.stream()?;
         let table = self.table(right, &right_used, TableUse::Rows)?;
-        self.number("join");
-        let joiner: Combiner = Arc::new(move |_, one, two| {
-            let [one, two] = [one, two].map(|side| RowValue::of(side).unwrap_or_default());
-            Ok(projection.of_row(RowRef::joined(one, width, two), None))
+        self.number_step("join");
+        let joiner: Combiner = Arc::new(move |_, first, second| {
+            let [first, second] = [first, second].map(|side| RowValue::columns(side).unwrap_or_default());
+            Ok(projection.project_row(RowRef::joined(first, width, second), None))
         });
-        with_table(&stream, &table, kind, joiner, self.partitioning_serde(by, left.window)?)
+        join_stream_table(&stream, &table, kind, joiner, self.partitioning_serde(by, left.window)?)
     }
 
     /// Builds one side of a join, including all pending steps.
-    fn side(&self, relation: &Relation, used: &Used, table_use: TableUse<'_>) -> Result<Side> {
+    fn side(&self, relation: &Relation, used: &UsedColumns, table_use: TableUse<'_>) -> Result<Side> {
         match relation.kind {
             SourceKind::Stream => self.stream(relation, used).map(Side::Stream),
             SourceKind::Table => self.table(relation, used, table_use).map(Side::Table),
@@ -192,10 +192,10 @@ impl Builder<'_> {
     }
 
     /// Passes rows through a repartition topic.
-    pub(super) fn reshuffled(
+    pub(super) fn repartition(
         &self,
         input: &Relation,
-        used: &Used,
+        used: &UsedColumns,
         name: &str,
         by: &Partitioning,
         has_priority: bool,
@@ -205,7 +205,7 @@ impl Builder<'_> {
             Side::Table(table) => table.to_stream(None)?,
         };
         if has_priority {
-            stream = stream.process_values(Arc::new(|| Box::new(Earliest)), &[], None)?;
+            stream = stream.process_values(Arc::new(|| Box::new(EarliestTimestamp)), &[], None)?;
         }
         stream.repartition(Repartitioned {
             name: Some(name.to_owned()),
@@ -226,28 +226,28 @@ impl Builder<'_> {
         }
     }
 
-    pub(super) fn foreign_join(
+    pub(super) fn foreign_key_join(
         &self,
         left: &Relation,
         right: &Relation,
-        used: &Used,
-        key: &Typed,
+        used: &UsedColumns,
+        key: &TypedExpr,
         is_left: bool,
         subscriptions: &Partitioning,
         name: Option<&str>,
     ) -> Result<Table> {
         let joiner = combiner(left.columns.len(), right.columns.len(), false, false);
-        let key_reads: Vec<_> = Used::by([key]).places().collect();
-        let key = self.reported(key, &left.columns);
+        let key_reads: Vec<_> = UsedColumns::from_expressions([key]).indexes().collect();
+        let key = self.with_error_reporting(key, &left.columns);
         let foreign = Arc::new(move |_: Nullable<'_>, value: Nullable<'_>| {
-            let key = RowValue::of(value).map(|row| RowValue::one(value_or_null(&key, row)));
+            let key = RowValue::columns(value).map(|row| RowValue::single(evaluate_or_null(&key, row)));
             Ok(key.and_then(key_value))
         });
         let (left_used, right_used) = used.split(left.columns.len());
-        let left_used = left_used.and(key_reads);
+        let left_used = left_used.union(key_reads);
         let left = self.table(left, &left_used, TableUse::Join)?;
         let right = self.table(right, &right_used, TableUse::Subscribed(subscriptions))?;
-        self.number("join");
+        self.number_step("join");
         // The result has a store only if a join or an aggregation follows.
         let store = Some(Materialized {
             value_serde: Some(RowSerde::shared()),

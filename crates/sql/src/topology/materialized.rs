@@ -6,16 +6,16 @@ use std::sync::Arc;
 use ottla_streams_core::error::Result;
 use ottla_streams_core::windows::Window;
 
-use super::aggregate::Groups;
+use super::aggregate::Aggregation;
 use super::source::store_name;
-use super::used::Used;
-use super::{Builder, TableUse};
+use super::used::UsedColumns;
+use super::{TopologyBuilder, TableUse};
 use crate::catalog::{KeyWindow, Source};
 use crate::datum::{Datum, Row};
-use crate::expression::Typed;
+use crate::expression::TypedExpr;
 use crate::formats::FormatKind;
 use crate::formats::codec::{CodecRef, Layout, codec};
-use crate::plan::{Planned, Relation, Step, value_or_null};
+use crate::plan::{PlannedQuery, Relation, Step, evaluate_or_null};
 use crate::schemas::Schemas;
 use crate::types::SqlType;
 
@@ -35,7 +35,7 @@ pub struct Materialization {
     pub window: Option<KeyWindow>,
     values: ToValues,
     /// Whether the stored rows already have all the columns that queries expect.
-    is_whole: bool,
+    has_all_columns: bool,
 }
 
 impl fmt::Debug for Materialization {
@@ -47,7 +47,7 @@ impl fmt::Debug for Materialization {
 impl Materialization {
     /// Converts a stored row to a table row with the columns of [`Source::row_columns`].
     pub fn row(&self, key: &Row, window: Option<Window>, stored: &Row, time: i64) -> Option<Row> {
-        if self.is_whole {
+        if self.has_all_columns {
             return Some(stored.clone());
         }
         let mut row = (self.values)(key, window, stored)?;
@@ -58,45 +58,45 @@ impl Materialization {
     }
 
     /// Returns the materialization of a source table.
-    pub(crate) fn of_source(source: &Source) -> Self {
+    pub(crate) fn for_source(source: &Source) -> Self {
         Self {
             store: store_name(source),
             window: source.format.window,
             values: Arc::new(|_, _, row| Some(row.clone())),
-            is_whole: true,
+            has_all_columns: true,
         }
     }
 
     /// Returns the materialization of a query's result.
-    pub(crate) fn of_result(
-        planned: &Planned,
+    pub(crate) fn for_result(
+        planned: &PlannedQuery,
         sink: &Source,
         schemas: &Arc<dyn Schemas>,
     ) -> crate::error::Result<Self> {
-        let written = written_like(sink, schemas)?;
-        let Some((tests, step)) = aggregate_below(&planned.rows) else {
+        let round_trip = round_trip_converter(sink, schemas)?;
+        let Some((conditions, step)) = aggregate_below(&planned.rows) else {
             return Ok(Self {
                 store: RESULT_STORE.to_owned(),
                 window: None,
-                values: Arc::new(move |_, _, row| Some(written(row.clone()))),
-                is_whole: false,
+                values: Arc::new(move |_, _, row| Some(round_trip(row.clone()))),
+                has_all_columns: false,
             });
         };
-        let groups = Groups::new(step);
+        let groups = Aggregation::new(step);
         let projection = planned.values.clone();
         let values = move |group: &Row, window: Option<Window>, states: &Row| {
-            let row = groups.results(group, window, states);
-            let passes = |test: &Typed| value_or_null(test, &row) == Datum::Boolean(true);
-            let is_there = tests.iter().all(passes);
-            is_there.then(|| {
-                written(projection.iter().map(|value| value_or_null(value, &row)).collect())
+            let row = groups.output_row(group, window, states);
+            let passes = |condition: &TypedExpr| evaluate_or_null(condition, &row) == Datum::Boolean(true);
+            let is_match = conditions.iter().all(passes);
+            is_match.then(|| {
+                round_trip(projection.iter().map(|value| evaluate_or_null(value, &row)).collect())
             })
         };
         Ok(Self {
             store: super::aggregate::STORE.to_owned(),
             window: planned.rows.window,
             values: Arc::new(values),
-            is_whole: false,
+            has_all_columns: false,
         })
     }
 }
@@ -104,13 +104,13 @@ impl Materialization {
 /// Returns the aggregation that produces a relation's rows, and the filters applied to its output.
 pub(super) fn aggregate_below(
     relation: &Relation,
-) -> Option<(Vec<Typed>, &crate::plan::AggregateStep)> {
+) -> Option<(Vec<TypedExpr>, &crate::plan::AggregateStep)> {
     match &*relation.step {
         Step::Aggregate(step) => Some((Vec::new(), step)),
-        Step::Filter(input, test) => {
-            let (mut tests, step) = aggregate_below(input)?;
-            tests.push(test.clone());
-            Some((tests, step))
+        Step::Filter(input, condition) => {
+            let (mut conditions, step) = aggregate_below(input)?;
+            conditions.push(condition.clone());
+            Some((conditions, step))
         }
         _ => None,
     }
@@ -118,29 +118,29 @@ pub(super) fn aggregate_below(
 
 /// Returns a function that converts values to what a consumer of the topic would read. Protobuf has
 /// no nulls by default.
-fn written_like(
+fn round_trip_converter(
     sink: &Source,
     schemas: &Arc<dyn Schemas>,
 ) -> crate::error::Result<impl Fn(Row) -> Row + Send + Sync + 'static> {
     let format = &sink.format.value;
-    let mut through: Option<CodecRef> = None;
+    let mut sink_codec: Option<CodecRef> = None;
     if matches!(format.kind, FormatKind::Protobuf | FormatKind::ProtobufNosr) {
         let columns: Vec<(String, SqlType)> =
             sink.value().map(|column| (column.name.clone(), column.kind.clone())).collect();
         let subject = format!("{}-value", sink.format.topic);
         let layout =
-            Layout { columns: &columns, is_bare: sink.format.has_bare_value, subject: &subject };
-        through = Some(codec(format, &layout, schemas)?);
+            Layout { columns: &columns, is_unwrapped: sink.format.is_value_unwrapped, subject: &subject };
+        sink_codec = Some(codec(format, &layout, schemas)?);
     }
-    Ok(move |row: Row| match &through {
+    Ok(move |row: Row| match &sink_codec {
         Some(codec) => codec.write(&row).and_then(|bytes| codec.read(&bytes)).unwrap_or(row),
         None => row,
     })
 }
 
-impl Builder<'_> {
+impl TopologyBuilder<'_> {
     /// Builds the nodes that materialize a source table for pull queries.
     pub fn materialize(&self, source: &Arc<Source>) -> Result<()> {
-        self.source(source, &Used::all(source.row_columns().len()), TableUse::Rows).map(drop)
+        self.source(source, &UsedColumns::all(source.row_columns().len()), TableUse::Rows).map(drop)
     }
 }

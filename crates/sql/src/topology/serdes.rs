@@ -28,7 +28,7 @@ pub(super) struct CodecSerde {
 }
 
 impl CodecSerde {
-    pub fn of_keys(codec: CodecRef) -> SerdeRef {
+    pub fn for_keys(codec: CodecRef) -> SerdeRef {
         Arc::new(Self {
             codec,
             id_header: KEY_HEADER,
@@ -37,7 +37,7 @@ impl CodecSerde {
         })
     }
 
-    pub fn of_values(codec: CodecRef) -> SerdeRef {
+    pub fn for_values(codec: CodecRef) -> SerdeRef {
         Arc::new(Self {
             codec,
             id_header: VALUE_HEADER,
@@ -47,7 +47,7 @@ impl CodecSerde {
     }
 
     /// Creates a value serde that populates only the used columns.
-    pub fn of_used(codec: CodecRef, used: Vec<bool>) -> SerdeRef {
+    pub fn for_used_columns(codec: CodecRef, used: Vec<bool>) -> SerdeRef {
         let used = Some(used);
         let empty = Value::new(RowValue::from(Row::new()));
         Arc::new(Self { codec, id_header: VALUE_HEADER, used, empty })
@@ -56,12 +56,12 @@ impl CodecSerde {
 
 impl Serde for CodecSerde {
     fn serialize(&self, topic: &str, value: &Value) -> Result<Bytes> {
-        self.codec.write(value.cast::<RowValue>()?).map_err(|error| unwritable(topic, &error))
+        self.codec.write(value.cast::<RowValue>()?).map_err(|error| serialization_error(topic, &error))
     }
 
     fn serialize_into(&self, topic: &str, value: &Value, out: &mut BytesMut) -> Result<bool> {
         let written = self.codec.write_into(value.cast::<RowValue>()?, out);
-        written.map_err(|error| unwritable(topic, &error))
+        written.map_err(|error| serialization_error(topic, &error))
     }
 
     fn deserialize(&self, topic: &str, bytes: &Bytes) -> Result<Value> {
@@ -77,11 +77,11 @@ impl Serde for CodecSerde {
         let id = headers.iter().rev().find(|(name, _)| name == self.id_header);
         let id = id.and_then(|(_, id)| id.as_deref());
         let only = match self.used.as_deref() {
-            None | Some([true]) => self.codec.read_only_column(bytes),
+            None | Some([true]) => self.codec.read_single_column(bytes),
             Some(_) => None,
         };
         let row = match (only, &self.used) {
-            (Some(column), _) => column.map(RowValue::one),
+            (Some(column), _) => column.map(RowValue::single),
             (None, None) => self.codec.read_with_id(id, bytes).map(RowValue::from),
             (None, Some(used)) => self.codec.read_used(id, bytes, used).map(RowValue::from),
         };
@@ -99,7 +99,7 @@ impl Serde for CodecSerde {
     }
 }
 
-fn unwritable(topic: &str, error: &str) -> Error {
+fn serialization_error(topic: &str, error: &str) -> Error {
     let message = format!("Error serializing message to topic: {topic}. {error}");
     let kind = match error {
         NO_SCHEMA => ErrorKind::IllegalState,

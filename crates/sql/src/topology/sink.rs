@@ -7,37 +7,37 @@ use ottla_streams_core::error::Result;
 use ottla_streams_core::functions::Nullable;
 use ottla_streams_core::serde::SerdeRef;
 
-use super::aggregate::Groups;
+use super::aggregate::Aggregation;
 use super::flow::{Flow, Projection};
 use super::materialized::{RESULT_STORE, aggregate_below};
 use super::serdes::{CodecSerde, windowed};
-use super::source::broken;
-use super::used::Used;
-use super::{Builder, Rows};
+use super::source::topology_error;
+use super::used::UsedColumns;
+use super::{TopologyBuilder, StreamOrTable};
 use crate::catalog::Source;
 use crate::formats::FormatKind;
 use crate::formats::codec::{Layout, codec};
 use crate::parser::syntax::SourceKind;
-use crate::plan::{Planned, Relation, Step};
+use crate::plan::{PlannedQuery, Relation, Step};
 use crate::row::RowValue;
 use crate::stored::{RowSerde, SourceRowSerde};
 
 /// Target of a query.
 pub(crate) struct Sink<'s> {
     pub source: &'s Source,
-    pub planned: &'s Planned,
+    pub planned: &'s PlannedQuery,
 }
 
-impl Builder<'_> {
+impl TopologyBuilder<'_> {
     /// Returns the serde for a source's keys.
     pub(super) fn key_serde(&self, source: &Source) -> Result<SerdeRef> {
         let format = &source.format;
         let columns: Vec<_> =
             source.key().map(|column| (column.name.clone(), column.kind.clone())).collect();
         let subject = format!("{}-key", format.topic);
-        let layout = Layout { columns: &columns, is_bare: format.has_bare_key, subject: &subject };
-        let codec = codec(&format.key, &layout, &self.schemas).map_err(|error| broken(&error))?;
-        Ok(windowed(CodecSerde::of_keys(codec), format.window))
+        let layout = Layout { columns: &columns, is_unwrapped: format.is_key_unwrapped, subject: &subject };
+        let codec = codec(&format.key, &layout, &self.schemas).map_err(|error| topology_error(&error))?;
+        Ok(windowed(CodecSerde::for_keys(codec), format.window))
     }
 
     /// Builds a query's nodes, including its sink.
@@ -48,9 +48,9 @@ impl Builder<'_> {
         let value = self.value_codec(sink.source)?;
         let rows = &sink.planned.rows.columns;
         let values: Vec<_> =
-            sink.planned.values.iter().map(|value| self.reported(value, rows)).collect();
+            sink.planned.values.iter().map(|value| self.with_error_reporting(value, rows)).collect();
         let can_be_null = columns.len() == 1
-            && (format.has_bare_value && format.value.kind.can_unwrap()
+            && (format.is_value_unwrapped && format.value.kind.can_unwrap()
                 || format.value.kind == FormatKind::Kafka);
         let projection = Projection { values, can_be_null, groups: None };
         let mut flow = self.projected(&sink.planned.rows, projection)?;
@@ -59,11 +59,11 @@ impl Builder<'_> {
             let mut names = columns.iter().map(|(name, _)| name).chain(keys);
             let index = names.position(|name| *name == timestamp.name).unwrap_or(usize::MAX);
             let format = timestamp.format.as_deref();
-            flow.steps.clock = Some(self.clock(Some(index), columns.len(), format));
+            flow.steps.clock = Some(self.timestamp_reader(Some(index), columns.len(), format));
         }
         let options = Produced {
             key_serde: Some(self.key_serde(sink.source)?),
-            value_serde: Some(CodecSerde::of_values(value)),
+            value_serde: Some(CodecSerde::for_values(value)),
             ..Produced::default()
         };
         flow.stream()?.to(&format.topic[..], options)
@@ -72,34 +72,34 @@ impl Builder<'_> {
     /// Builds a relation and applies the final projection.
     fn projected(&self, rows: &Relation, projection: Projection) -> Result<Flow> {
         let used = if is_replaceable(rows) {
-            Used::all(rows.columns.len())
+            UsedColumns::all(rows.columns.len())
         } else {
             self.used_by(rows, &projection.values)
         };
         let mut flow = match &*rows.step {
             Step::Aggregate(step) => {
-                let groups = Some(Groups::new(step));
-                let mut flow = Flow::of(self.states(step)?.to_stream(None)?);
+                let groups = Some(Aggregation::new(step));
+                let mut flow = Flow::new(self.states(step)?.to_stream(None)?);
                 flow.steps.projection = Some(Projection { groups, ..projection });
                 return Ok(flow);
             }
             Step::Rekey(input, keys) => {
-                let mut flow = self.flow(input, &used.and(Used::by(keys).places()))?;
-                flow.steps.keys = Some(self.all_reported(keys, &input.columns));
+                let mut flow = self.flow(input, &used.union(UsedColumns::from_expressions(keys).indexes()))?;
+                flow.steps.keys = Some(self.all_with_error_reporting(keys, &input.columns));
                 flow
             }
             // Fuse the projection into a stream-table join.
             Step::Join { left, right, kind, is_synthetic: false, by, .. }
                 if (left.kind, right.kind) == (SourceKind::Stream, SourceKind::Table) =>
             {
-                return self.joined_results(left, right, &used, *kind, by, projection);
+                return self.join_and_project(left, right, &used, *kind, by, projection);
             }
-            _ => match self.rows(rows, &used)? {
-                Rows::Stream(flow) => flow,
-                Rows::Table(table) => return self.projected_table(rows, &table, projection),
+            _ => match self.build_relation(rows, &used)? {
+                StreamOrTable::Stream(flow) => flow,
+                StreamOrTable::Table(table) => return self.projected_table(rows, &table, projection),
             },
         };
-        flow.steps.shorten();
+        flow.steps.trim_unused_columns();
         flow.steps.projection = Some(projection);
         Ok(flow)
     }
@@ -114,7 +114,7 @@ impl Builder<'_> {
     ) -> Result<Flow> {
         let width = projection.values.len();
         let project = Arc::new(move |key: Nullable<'_>, value: Nullable<'_>| {
-            Ok(RowValue::of(value).and_then(|row| projection.of(key, row)))
+            Ok(RowValue::columns(value).and_then(|row| projection.project(key, row)))
         });
         let is_stored = aggregate_below(rows).is_some();
         let store = (!is_stored).then(|| Materialized {
@@ -122,7 +122,7 @@ impl Builder<'_> {
             value_serde: Some(SourceRowSerde::shared(width, width)),
             ..Materialized::named(RESULT_STORE)
         });
-        table.map_values(project, store, None)?.to_stream(None).map(Flow::of)
+        table.map_values(project, store, None)?.to_stream(None).map(Flow::new)
     }
 }
 

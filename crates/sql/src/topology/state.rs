@@ -50,7 +50,7 @@ impl StateSerde {
         let first = if rest.is_empty() { None } else { Some(read_state(&mut rest)?) };
         let mut states: RowValue = first.into_iter().collect();
         while !rest.is_empty() {
-            states.list().push(read_state(&mut rest)?);
+            states.to_mut().push(read_state(&mut rest)?);
         }
         Some(states)
     }
@@ -70,15 +70,15 @@ impl Serde for StateSerde {
     }
 
     fn exact_size(&self, value: &Value) -> Option<usize> {
-        let states = RowValue::of(Some(value))?.iter();
+        let states = RowValue::columns(Some(value))?.iter();
         let lengths = states.map(|state| exact_len(state).map(|_| state_len(state)));
         lengths.sum::<Option<usize>>().map(|length| 1 + length)
     }
 
     fn deserialize(&self, _topic: &str, bytes: &Bytes) -> Result<Value> {
-        let broken =
+        let malformed =
             || Error::new(ErrorKind::Serialization, "the data is not a valid aggregate state");
-        self.read(bytes).map(Value::new).ok_or_else(broken)
+        self.read(bytes).map(Value::new).ok_or_else(malformed)
     }
 }
 
@@ -152,27 +152,27 @@ mod tests {
     #[test]
     fn states_round_trip() {
         let numbers = [0, 1, -1, 63, 64, -65, i64::MAX, i64::MIN].map(Datum::Bigint);
-        let others = [Datum::Null, Datum::text("a"), Datum::array([Datum::Bigint(7)])];
+        let others = [Datum::Null, Datum::string("a"), Datum::array([Datum::Bigint(7)])];
         let states: Row = numbers.into_iter().chain(others).collect();
         let value = |states: &Row| Value::new(RowValue::from(states.clone()));
         let bytes = SERDE.serialize("", &value(&states)).expect("bytes");
         let read = SERDE.deserialize("", &bytes).expect("states");
-        assert_eq!(RowValue::of(Some(&read)), Some(&states[..]));
+        assert_eq!(RowValue::columns(Some(&read)), Some(&states[..]));
         assert_eq!(bytes.len(), 1 + states.iter().map(state_len).sum::<usize>());
         let small = SERDE.serialize("", &value(&vec![Datum::Bigint(30)])).expect("bytes");
         assert_eq!(small[..], [FORMAT, VARINT_TAG, 60]);
-        for wrong in
+        for invalid in
             [&[][..], &[2], &[FORMAT, VARINT_TAG], &[FORMAT, VARINT_TAG, 0x80], &[FORMAT, 7, 0]]
         {
-            assert!(SERDE.deserialize("", &Bytes::copy_from_slice(wrong)).is_err(), "{wrong:?}");
+            assert!(SERDE.deserialize("", &Bytes::copy_from_slice(invalid)).is_err(), "{invalid:?}");
         }
     }
 
     #[test]
     fn states_with_the_columns_of_their_key_are_read() {
-        let row = [Datum::text("a"), Datum::Integer(1), Datum::Bigint(5), Datum::Null];
+        let row = [Datum::string("a"), Datum::Integer(1), Datum::Bigint(5), Datum::Null];
         let read = SERDE.deserialize("", &write_row(&row).into()).expect("states");
-        assert_eq!(RowValue::of(Some(&read)), Some(&[Datum::Bigint(5), Datum::Null][..]));
+        assert_eq!(RowValue::columns(Some(&read)), Some(&[Datum::Bigint(5), Datum::Null][..]));
         assert!(SERDE.deserialize("", &write_row(&row[..1]).into()).is_err());
     }
 }

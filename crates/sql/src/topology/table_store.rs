@@ -4,7 +4,7 @@ use ottla_streams_core::dsl::Materialized;
 use ottla_streams_core::error::Result;
 use ottla_streams_core::serde::SerdeRef;
 
-use super::Builder;
+use super::TopologyBuilder;
 use super::serdes::{PartitionedKeySerde, windowed};
 use crate::catalog::KeyWindow;
 use crate::plan::Partitioning;
@@ -22,7 +22,7 @@ pub(super) enum TableUse<'a> {
     Subscribed(&'a Partitioning),
 }
 
-impl Builder<'_> {
+impl TopologyBuilder<'_> {
     pub(super) fn table_store(
         &self,
         name: String,

@@ -2,31 +2,31 @@
 
 use std::collections::BTreeSet;
 
-use crate::expression::Typed;
+use crate::expression::TypedExpr;
 
 /// A set of column indexes.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Used(BTreeSet<usize>);
+pub(super) struct UsedColumns(BTreeSet<usize>);
 
-impl Used {
+impl UsedColumns {
     /// Returns all columns of a row.
     pub fn all(width: usize) -> Self {
         Self((0..width).collect())
     }
 
     /// Returns the columns that the expressions read.
-    pub fn by<'t>(expressions: impl IntoIterator<Item = &'t Typed>) -> Self {
-        let reads = expressions.into_iter().flat_map(|expression| expression.reads.iter());
+    pub fn from_expressions<'t>(expressions: impl IntoIterator<Item = &'t TypedExpr>) -> Self {
+        let reads = expressions.into_iter().flat_map(|expression| expression.used_columns.iter());
         Self(reads.copied().collect())
     }
 
     /// Returns the union with `others`.
     #[must_use]
-    pub fn and(&self, others: impl IntoIterator<Item = usize>) -> Self {
+    pub fn union(&self, others: impl IntoIterator<Item = usize>) -> Self {
         Self(self.0.iter().copied().chain(others).collect())
     }
 
-    pub fn places(&self) -> impl Iterator<Item = usize> {
+    pub fn indexes(&self) -> impl Iterator<Item = usize> {
         self.0.iter().copied()
     }
 
@@ -41,7 +41,7 @@ impl Used {
     /// Splits a joined row's columns into its two sides. The left side has `width` columns.
     pub fn split(&self, width: usize) -> (Self, Self) {
         let (left, right): (BTreeSet<_>, BTreeSet<_>) =
-            self.places().partition(|index| *index < width);
+            self.indexes().partition(|index| *index < width);
         (Self(left), Self(right.into_iter().map(|index| index - width).collect()))
     }
 }

@@ -24,9 +24,9 @@ pub struct Case {
 fn without_comments(text: &str) -> String {
     let mut clean = String::with_capacity(text.len());
     let mut rest = text;
-    while let Some(place) = rest.find(['"', '/']) {
-        clean.push_str(&rest[..place]);
-        rest = &rest[place..];
+    while let Some(position) = rest.find(['"', '/']) {
+        clean.push_str(&rest[..position]);
+        rest = &rest[position..];
         let length = if rest.starts_with("//") {
             rest.find('\n').unwrap_or(rest.len())
         } else if rest.starts_with("/*") {
@@ -46,11 +46,11 @@ fn without_comments(text: &str) -> String {
 
 fn string_length(text: &str) -> usize {
     let mut is_escaped = false;
-    for (place, byte) in text.bytes().enumerate().skip(1) {
+    for (position, byte) in text.bytes().enumerate().skip(1) {
         match byte {
             _ if is_escaped => is_escaped = false,
             b'\\' => is_escaped = true,
-            b'"' => return place + 1,
+            b'"' => return position + 1,
             _ => {}
         }
     }
@@ -63,8 +63,8 @@ fn text(value: &Json) -> String {
 }
 
 /// Reads all cases in a directory, in file order.
-pub fn read_all(folder: &Path) -> Vec<Case> {
-    let mut files: Vec<_> = std::fs::read_dir(folder)
+pub fn read_all(directory: &Path) -> Vec<Case> {
+    let mut files: Vec<_> = std::fs::read_dir(directory)
         .expect("the case directory")
         .flatten()
         .map(|entry| entry.path())
@@ -110,11 +110,11 @@ fn expand(file: &str, case: &Json, cases: &mut Vec<Case>) {
                 }
                 properties.push((name.clone(), value));
             }
-            let placed = |statement: &Json| {
+            let substitute = |statement: &Json| {
                 text(statement).replace("{FORMAT}", format.as_deref().unwrap_or_default())
             };
             let statements: Vec<_> =
-                case.get("statements").map_or(&[][..], Json::elements).iter().map(placed).collect();
+                case.get("statements").map_or(&[][..], Json::elements).iter().map(substitute).collect();
             let step = steps::step(file, case, &statements, &properties);
             cases.push(Case { id, step, json: case.clone(), statements, properties });
         }

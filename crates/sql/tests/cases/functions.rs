@@ -4,19 +4,19 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use ottla_sql::datum::Datum;
-use ottla_sql::functions::aggregate::{AggregateFunction, Fold, Made};
-use ottla_sql::functions::{CallResult, Functions};
+use ottla_sql::functions::aggregate::{AggregateFunction, Fold, AggregateInstance};
+use ottla_sql::functions::{CallResult, FunctionRegistry};
 use ottla_sql::types::SqlType;
 
 fn structure(text: &str) -> Datum {
-    Datum::Struct([("A".into(), Datum::text(text))].into())
+    Datum::Struct([("A".into(), Datum::string(text))].into())
 }
 
 fn is_true(value: &Datum) -> bool {
     *value == Datum::Boolean(true)
 }
 
-pub fn register(functions: &mut Functions) {
+pub fn register(functions: &mut FunctionRegistry) {
     let texts = [
         ("INTEGER, STRING", "doStuffIntString"),
         ("BIGINT, STRING", "doStuffLongString"),
@@ -24,29 +24,29 @@ pub fn register(functions: &mut Functions) {
         ("BIGINT...", "doStuffLongVarargs"),
     ];
     for (params, text) in texts {
-        functions.lenient("TEST_UDF", params, "STRING", move |_| Ok(Datum::text(text)));
+        functions.add_lenient("TEST_UDF", params, "STRING", move |_| Ok(Datum::string(text)));
     }
-    functions.lenient("TEST_UDF", "STRUCT<A STRING>", "STRING", |a| match &a[0] {
+    functions.add_lenient("TEST_UDF", "STRUCT<A STRING>", "STRING", |a| match &a[0] {
         Datum::Struct(fields) => Ok(fields[0].1.clone()),
         _ => Ok(Datum::Null),
     });
-    functions.lenient("TEST_UDF", "", "STRUCT<A STRING>", |_| Ok(structure("foo")));
-    functions.lenient("TOSTRUCT", "STRING", "STRUCT<A STRING>", |a| {
+    functions.add_lenient("TEST_UDF", "", "STRUCT<A STRING>", |_| Ok(structure("foo")));
+    functions.add_lenient("TOSTRUCT", "STRING", "STRUCT<A STRING>", |a| {
         Ok(Datum::Struct([("A".into(), a[0].clone())].into()))
     });
-    functions.lenient("BAD_UDF", "INTEGER", "INTEGER", |_| Err("boom!".to_owned()));
-    functions.lenient("BAD_UDF", "BOOLEAN", "INTEGER", |a| {
+    functions.add_lenient("BAD_UDF", "INTEGER", "INTEGER", |_| Err("boom!".to_owned()));
+    functions.add_lenient("BAD_UDF", "BOOLEAN", "INTEGER", |a| {
         if is_true(&a[0]) { Err("boom!".to_owned()) } else { Ok(Datum::Integer(0)) }
     });
     let gives = AtomicBool::new(true);
-    functions.lenient("BAD_UDF", "STRING", "STRING", move |a| {
+    functions.add_lenient("BAD_UDF", "STRING", "STRING", move |a| {
         Ok(if gives.fetch_xor(true, Ordering::Relaxed) { Datum::Null } else { a[0].clone() })
     });
     for (name, params, result) in [
         ("WHENCONDITION", "BOOLEAN, BOOLEAN", "BOOLEAN"),
         ("WHENRESULT", "INTEGER, BOOLEAN", "INTEGER"),
     ] {
-        functions.lenient(name, params, result, |a| {
+        functions.add_lenient(name, params, result, |a| {
             if is_true(&a[1]) { Ok(a[0].clone()) } else { Err("evaluated too early".to_owned()) }
         });
     }
@@ -63,7 +63,7 @@ fn first(value: &Datum) -> Datum {
     }
 }
 
-fn rows(functions: &mut Functions) {
+fn rows(functions: &mut FunctionRegistry) {
     let kinds = ["INTEGER", "BIGINT", "DOUBLE", "BOOLEAN", "STRING", "DECIMAL", "STRUCT<A STRING>"];
     let all = |wrap: &dyn Fn(&str) -> String| kinds.map(wrap).join(", ");
     let forms = [
@@ -72,15 +72,15 @@ fn rows(functions: &mut Functions) {
         all(&|kind| format!("MAP<STRING, {kind}>")),
     ];
     for params in forms {
-        functions.rows("TEST_UDTF", &params, "STRING", |a| {
-            Ok(Datum::array(a.iter().map(|value| Datum::text(first(value).to_string()))))
+        functions.add_table_function("TEST_UDTF", &params, "STRING", |a| {
+            Ok(Datum::array(a.iter().map(|value| Datum::string(first(value).to_string()))))
         });
     }
     for kind in kinds {
         let row = if kind == "DECIMAL" { "DECIMAL(30, 10)" } else { kind };
-        functions.rows("TEST_UDTF", kind, row, |a| Ok(Datum::array([a[0].clone()])));
+        functions.add_table_function("TEST_UDTF", kind, row, |a| Ok(Datum::array([a[0].clone()])));
     }
-    functions.rows("THROWING_UDTF", "BOOLEAN", "BOOLEAN", |a| {
+    functions.add_table_function("THROWING_UDTF", "BOOLEAN", "BOOLEAN", |a| {
         if is_true(&a[0]) {
             Err("You asked me to throw...".to_owned())
         } else {
@@ -116,8 +116,8 @@ impl Fold for Lengths {
         Ok(Datum::Bigint(length(&state) - arguments.iter().map(length).sum::<i64>()))
     }
 
-    fn merge(&self, one: Datum, two: Datum) -> CallResult {
-        Ok(Datum::Bigint(length(&one) + length(&two)))
+    fn merge(&self, left: Datum, right: Datum) -> CallResult {
+        Ok(Datum::Bigint(length(&left) + length(&right)))
     }
 
     fn result(&self, state: &Datum) -> Datum {
@@ -137,8 +137,8 @@ impl Fold for Doubles {
         self.merge(state, arguments[0].clone())
     }
 
-    fn merge(&self, one: Datum, two: Datum) -> CallResult {
-        Ok(Datum::Double(one.as_f64().unwrap_or(0.0) + two.as_f64().unwrap_or(0.0)))
+    fn merge(&self, left: Datum, right: Datum) -> CallResult {
+        Ok(Datum::Double(left.as_f64().unwrap_or(0.0) + right.as_f64().unwrap_or(0.0)))
     }
 }
 
@@ -154,10 +154,10 @@ impl Fold for Fields {
         self.merge(state, arguments[0].clone())
     }
 
-    fn merge(&self, one: Datum, two: Datum) -> CallResult {
-        let (Datum::Struct(a), Datum::Struct(b)) = (&one, &two) else { return Ok(one) };
-        let sum = |((name, one), (_, two)): (&(Arc<str>, Datum), &(Arc<str>, Datum))| {
-            let sum = length(one) + length(two);
+    fn merge(&self, left: Datum, right: Datum) -> CallResult {
+        let (Datum::Struct(a), Datum::Struct(b)) = (&left, &right) else { return Ok(left) };
+        let sum = |((name, left), (_, right)): (&(Arc<str>, Datum), &(Arc<str>, Datum))| {
+            let sum = length(left) + length(right);
             (name.clone(), Datum::Integer(i32::try_from(sum).unwrap_or(0)))
         };
         Ok(Datum::Struct(a.iter().zip(b.iter()).map(sum).collect()))
@@ -179,26 +179,26 @@ impl Fold for Firsts {
         self.merge(state, Datum::array([arguments[0].clone()]))
     }
 
-    fn merge(&self, one: Datum, two: Datum) -> CallResult {
-        match (&one, &two) {
+    fn merge(&self, left: Datum, right: Datum) -> CallResult {
+        match (&left, &right) {
             (Datum::Array(a), Datum::Array(b)) => {
                 Ok(Datum::array(a.iter().chain(b.iter()).cloned()))
             }
-            _ => Ok(one),
+            _ => Ok(left),
         }
     }
 }
 
-fn made(result: SqlType, fold: impl Fold + 'static) -> Result<Made, String> {
-    Ok(Made { result, has_nested_state: false, fold: Arc::new(fold) })
+fn instance(result: SqlType, fold: impl Fold + 'static) -> Result<AggregateInstance, String> {
+    Ok(AggregateInstance { result, has_nested_state: false, fold: Arc::new(fold) })
 }
 
-fn aggregates(functions: &mut Functions) {
+fn aggregates(functions: &mut FunctionRegistry) {
     let mut lengths = |name: &str, params: &str, is_start: bool| {
-        let form = AggregateFunction::new(params, true, move |making| {
-            let constants = making.constants.iter().map(length).sum();
+        let form = AggregateFunction::new(params, true, move |inputs| {
+            let constants = inputs.constants.iter().map(length).sum();
             let (start, added) = if is_start { (constants, 0) } else { (0, constants) };
-            made(SqlType::Bigint, Lengths { start, added })
+            instance(SqlType::Bigint, Lengths { start, added })
         });
         functions.add_aggregate(name, form);
     };
@@ -210,15 +210,15 @@ fn aggregates(functions: &mut Functions) {
     lengths("MULTI_ARG", "BIGINT, STRING, !INTEGER, !STRING...", true);
     lengths("FOUR_ARG", "BIGINT, STRING, STRING, STRING, !INTEGER, !STRING...", true);
     lengths("FIVE_ARG", "BIGINT, STRING, STRING, STRING, INTEGER, !INTEGER, !STRING...", true);
-    let doubles = AggregateFunction::new("DOUBLE", false, |_| made(SqlType::Double, Doubles));
+    let doubles = AggregateFunction::new("DOUBLE", false, |_| instance(SqlType::Double, Doubles));
     functions.add_aggregate("TEST_UDAF", doubles);
-    let fields = AggregateFunction::new("STRUCT<A INTEGER, B INTEGER>", false, |making| {
-        made(making.arguments[0].clone(), Fields)
+    let fields = AggregateFunction::new("STRUCT<A INTEGER, B INTEGER>", false, |inputs| {
+        instance(inputs.arguments[0].clone(), Fields)
     });
     functions.add_aggregate("TEST_UDAF", fields);
     for (name, params) in [("GENERIC_VAR_ARG", "A, B, C..."), ("OBJ_COL_ARG", "INTEGER, ANY...")] {
-        let form = AggregateFunction::new(params, false, |making| {
-            made(SqlType::array(making.arguments[0].clone()), Firsts)
+        let form = AggregateFunction::new(params, false, |inputs| {
+            instance(SqlType::array(inputs.arguments[0].clone()), Firsts)
         });
         functions.add_aggregate(name, form);
     }

@@ -23,30 +23,30 @@ use std::sync::{Mutex, PoisonError};
 
 use case::Case;
 
-const DEFAULT_FOLDER: &str = "../shared/sql-cases";
+const DEFAULT_DIRECTORY: &str = "../shared/sql-cases";
 /// Minimum pass counts, which may only increase.
 const PASSED: &str = include_str!("passed.txt");
 const THREADS: usize = 2;
 
 fn main() -> ExitCode {
-    let folder = std::env::var("SQL_CASES").unwrap_or_else(|_| DEFAULT_FOLDER.to_owned());
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..").join(folder);
-    if !folder.is_dir() {
-        println!("skipped: there are no cases in {}", folder.display());
+    let directory = std::env::var("SQL_CASES").unwrap_or_else(|_| DEFAULT_DIRECTORY.to_owned());
+    let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..").join(directory);
+    if !directory.is_dir() {
+        println!("skipped: there are no cases in {}", directory.display());
         return ExitCode::SUCCESS;
     }
-    let wanted = std::env::args().skip(1).find(|argument| !argument.starts_with('-'));
-    let mut cases = case::read_all(&folder.join("query"));
-    cases.retain(|case| wanted.as_ref().is_none_or(|wanted| case.id.contains(wanted)));
+    let filter = std::env::args().skip(1).find(|argument| !argument.starts_with('-'));
+    let mut cases = case::read_all(&directory.join("query"));
+    cases.retain(|case| filter.as_ref().is_none_or(|filter| case.id.contains(filter)));
     let results = run_all(&cases);
     let mut passed = [0; steps::COUNT];
     let mut failed = [0; steps::COUNT];
-    for (case, problem) in cases.iter().zip(results) {
-        match problem {
+    for (case, error) in cases.iter().zip(results) {
+        match error {
             None => passed[case.step - 1] += 1,
-            Some(problem) => {
+            Some(error) => {
                 failed[case.step - 1] += 1;
-                println!("{} {}: {problem}", case.step, case.id);
+                println!("{} {}: {error}", case.step, case.id);
             }
         }
     }
@@ -56,26 +56,26 @@ fn main() -> ExitCode {
     println!(
         "four partitions: {} queries compared, {} left out",
         partitions::COMPARED.load(Ordering::Relaxed),
-        partitions::LEFT_OUT.load(Ordering::Relaxed)
+        partitions::SKIPPED.load(Ordering::Relaxed)
     );
-    let (of_server, failed_of_server) = through_server(&folder, wanted.as_deref());
-    println!("server: {of_server} passed, {failed_of_server} failed");
-    let all = passed.iter().sum::<usize>() + of_server;
-    println!("{all} passed, {} failed", failed.iter().sum::<usize>() + failed_of_server);
-    let passed: Vec<usize> = passed.into_iter().chain([of_server]).collect();
-    let is_worse = wanted.is_none() && has_fewer(&passed);
-    if is_worse { ExitCode::FAILURE } else { ExitCode::SUCCESS }
+    let (rest_passed, rest_failed) = run_rest_cases(&directory, filter.as_deref());
+    println!("server: {rest_passed} passed, {rest_failed} failed");
+    let all = passed.iter().sum::<usize>() + rest_passed;
+    println!("{all} passed, {} failed", failed.iter().sum::<usize>() + rest_failed);
+    let passed: Vec<usize> = passed.into_iter().chain([rest_passed]).collect();
+    let has_regressed = filter.is_none() && is_below_baseline(&passed);
+    if has_regressed { ExitCode::FAILURE } else { ExitCode::SUCCESS }
 }
 
 /// Runs the REST API cases and returns how many passed and failed.
-fn through_server(folder: &Path, wanted: Option<&str>) -> (usize, usize) {
-    let folder = folder.join("rest");
-    let mut cases = if folder.is_dir() { case::read_all(&folder) } else { Vec::new() };
-    cases.retain(|case| wanted.is_none_or(|wanted| case.id.contains(wanted)));
+fn run_rest_cases(directory: &Path, filter: Option<&str>) -> (usize, usize) {
+    let directory = directory.join("rest");
+    let mut cases = if directory.is_dir() { case::read_all(&directory) } else { Vec::new() };
+    cases.retain(|case| filter.is_none_or(|filter| case.id.contains(filter)));
     let problems = rest::run_all(&cases);
-    for (case, problem) in cases.iter().zip(&problems) {
-        if let Some(problem) = problem {
-            println!("server {}: {problem}", case.id);
+    for (case, error) in cases.iter().zip(&problems) {
+        if let Some(error) = error {
+            println!("server {}: {error}", case.id);
         }
     }
     let failed = problems.iter().flatten().count();
@@ -91,8 +91,8 @@ fn run_all(cases: &[Case]) -> Vec<Option<String>> {
             let worker = || {
                 while let Some((number, case)) = take(cases, &next) {
                     let outcome = catch_unwind(AssertUnwindSafe(|| run::run(case).err()));
-                    let problem = outcome.unwrap_or_else(|_| Some("panicked".to_owned()));
-                    results.lock().unwrap_or_else(PoisonError::into_inner)[number] = problem;
+                    let error = outcome.unwrap_or_else(|_| Some("panicked".to_owned()));
+                    results.lock().unwrap_or_else(PoisonError::into_inner)[number] = error;
                 }
             };
             // Expressions may be nested deeply.
@@ -110,15 +110,15 @@ fn take<'c>(cases: &'c [Case], next: &AtomicUsize) -> Option<(usize, &'c Case)> 
     cases.get(number).map(|case| (number, case))
 }
 
-fn has_fewer(passed: &[usize]) -> bool {
-    let mut is_worse = false;
+fn is_below_baseline(passed: &[usize]) -> bool {
+    let mut has_regressed = false;
     for (number, line) in PASSED.lines().filter(|line| !line.starts_with('#')).enumerate() {
         let least: usize =
             line.split_whitespace().nth(1).and_then(|least| least.parse().ok()).expect("a number");
         if passed[number] < least {
             println!("{line}: only {} pass", passed[number]);
-            is_worse = true;
+            has_regressed = true;
         }
     }
-    is_worse
+    has_regressed
 }

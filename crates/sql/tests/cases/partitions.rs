@@ -18,7 +18,7 @@ use crate::records::{Part, Record, source_of};
 /// The number of queries that were compared.
 pub static COMPARED: AtomicUsize = AtomicUsize::new(0);
 /// The number of join or aggregation queries that were skipped.
-pub static LEFT_OUT: AtomicUsize = AtomicUsize::new(0);
+pub static SKIPPED: AtomicUsize = AtomicUsize::new(0);
 
 /// Compares the results of a query over its input records.
 pub fn compare(
@@ -32,7 +32,7 @@ pub fn compare(
         return Ok(());
     }
     if depends_on_partitions(&sql, records) {
-        LEFT_OUT.fetch_add(1, Ordering::Relaxed);
+        SKIPPED.fetch_add(1, Ordering::Relaxed);
         return Ok(());
     }
     COMPARED.fetch_add(1, Ordering::Relaxed);
@@ -71,7 +71,7 @@ fn input(engine: &Engine, topic: &str, record: &Record) -> ProducerRecord {
     };
     let key = record.key.as_ref().map(|key| key.slice(..key.len().saturating_sub(window_bytes)));
     // A query must not rely on the partition of a key with a schema id, so each such topic has its own hash.
-    let has_schema_id = format.is_some_and(|format| format.key.kind.has_registry());
+    let has_schema_id = format.is_some_and(|format| format.key.kind.uses_registry());
     let salted =
         key.as_ref().filter(|_| has_schema_id).map(|key| [topic.as_bytes(), &key[..]].concat());
     ProducerRecord {

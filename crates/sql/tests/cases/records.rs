@@ -9,8 +9,8 @@ use ottla_java::decimal::Decimal;
 use ottla_sql::Engine;
 use ottla_sql::catalog::Source;
 use ottla_sql::datum::Datum;
-use ottla_sql::formats::codec::{Layout, codec, framed};
-use ottla_sql::formats::json_text::JsonText;
+use ottla_sql::formats::codec::{Layout, codec, add_framing};
+use ottla_sql::formats::json_text::JsonCodec;
 use ottla_sql::formats::{FULL_SCHEMA_NAME, Format, FormatKind, avro, protobuf};
 use ottla_sql::json::Json;
 use ottla_sql::types::SqlType;
@@ -33,7 +33,7 @@ pub fn source_of<'e>(engine: &'e Engine, topic: &str) -> Option<&'e Arc<Source>>
 pub struct Part<'s> {
     pub format: &'s Format,
     pub columns: Vec<(String, SqlType)>,
-    pub is_bare: bool,
+    pub is_unwrapped: bool,
     pub subject: String,
 }
 
@@ -45,7 +45,7 @@ impl<'s> Part<'s> {
                 .key()
                 .map(|column| (column.name.clone(), column.kind.clone()))
                 .collect(),
-            is_bare: source.format.has_bare_key,
+            is_unwrapped: source.format.is_key_unwrapped,
             subject: format!("{}-key", source.format.topic),
         }
     }
@@ -57,13 +57,13 @@ impl<'s> Part<'s> {
                 .value()
                 .map(|column| (column.name.clone(), column.kind.clone()))
                 .collect(),
-            is_bare: source.format.has_bare_value,
+            is_unwrapped: source.format.is_value_unwrapped,
             subject: format!("{}-value", source.format.topic),
         }
     }
 
     pub fn layout(&self) -> Layout<'_> {
-        Layout { columns: &self.columns, is_bare: self.is_bare, subject: &self.subject }
+        Layout { columns: &self.columns, is_unwrapped: self.is_unwrapped, subject: &self.subject }
     }
 }
 
@@ -72,7 +72,7 @@ fn datum(json: &Json) -> Datum {
     match json {
         Json::Null => Datum::Null,
         Json::Boolean(value) => Datum::Boolean(*value),
-        Json::String(text) => Datum::text(text),
+        Json::String(text) => Datum::string(text),
         Json::Array(elements) => Datum::array(elements.iter().map(datum)),
         Json::Object(members) => Datum::Struct(
             members.iter().map(|(name, value)| (name[..].into(), datum(value))).collect(),
@@ -116,17 +116,17 @@ pub fn encode(engine: &Engine, part: &Part<'_>, json: &Json) -> Result<Option<By
         },
         FormatKind::Avro => {
             let schema = schema()?;
-            framed(schema.id, &avro::encode_with(&schema, &datum(json))?)
+            add_framing(schema.id, &avro::encode_with(&schema, &datum(json))?)
         }
-        FormatKind::JsonSr => framed(schema()?.id, json.to_string().as_bytes()),
+        FormatKind::JsonSr => add_framing(schema()?.id, json.to_string().as_bytes()),
         FormatKind::Protobuf => {
             let schema = schema()?;
             let name = part.format.property(FULL_SCHEMA_NAME);
-            framed(schema.id, &protobuf::encode_with(&schema, name, &datum(json))?)
+            add_framing(schema.id, &protobuf::encode_with(&schema, name, &datum(json))?)
         }
         FormatKind::ProtobufNosr => {
-            let json_text = JsonText::new(part.columns.clone(), !matches!(json, Json::Object(_)));
-            let row = json_text.row(json.to_string().as_bytes())?;
+            let json_text = JsonCodec::new(part.columns.clone(), !matches!(json, Json::Object(_)));
+            let row = json_text.parse_row(json.to_string().as_bytes())?;
             let codec = codec(part.format, &part.layout(), &engine.schemas)
                 .map_err(|error| error.message)?;
             codec.write(&row)?

@@ -7,12 +7,12 @@ use fancy_regex::Regex;
 use ottla_registry::schema::{Dependency, SchemaType};
 use ottla_sql::catalog::KeyWindow;
 use ottla_sql::engine::{PersistentQuery, TopicSize};
-use ottla_sql::functions::Surroundings;
+use ottla_sql::functions::FunctionContext;
 use ottla_sql::json::Json;
-use ottla_sql::parser::syntax::{ColumnElement, Constraint, SourceKind, Statement};
+use ottla_sql::parser::syntax::{ColumnDefinition, Constraint, SourceKind, Statement};
 use ottla_sql::schemas::MemorySchemas;
 use ottla_sql::types::Column;
-use ottla_sql::{Engine, Error, ErrorKind, Outcome};
+use ottla_sql::{Engine, Error, ErrorKind, StatementOutcome};
 use ottla_streams_core::TopologyTestDriver;
 
 use crate::case::Case;
@@ -26,7 +26,7 @@ fn list<'j>(json: &'j Json, name: &str) -> &'j [Json] {
     json.get(name).map_or(&[], Json::elements)
 }
 
-fn word<'j>(json: &'j Json, name: &str) -> &'j str {
+fn string_member<'j>(json: &'j Json, name: &str) -> &'j str {
     json.get(name).and_then(Json::as_str).unwrap_or_default()
 }
 
@@ -50,28 +50,28 @@ fn register(schemas: &MemorySchemas, topic: &Json, part: &str) -> Result<(), Str
     let Some(schema) = topic.get(&format!("{part}Schema")) else { return Ok(()) };
     let mut dependencies = Vec::new();
     for reference in list(topic, &format!("{part}SchemaReferences")) {
-        let kind = schema_type(word(reference, "format"));
+        let kind = schema_type(string_member(reference, "format"));
         let schema =
             reference.get("schema").map(|schema| schema_text(schema, kind)).unwrap_or_default();
-        let name = word(reference, "name").to_owned();
+        let name = string_member(reference, "name").to_owned();
         schemas.add(&name, kind, &schema, dependencies.clone(), None)?;
         dependencies.push(Dependency { name, schema });
     }
-    let kind = schema_type(word(topic, &format!("{part}Format")));
+    let kind = schema_type(string_member(topic, &format!("{part}Format")));
     let id = topic
         .get(&format!("{part}SchemaId"))
         .and_then(Json::as_i64)
         .and_then(|id| u32::try_from(id).ok());
-    let subject = format!("{}-{part}", word(topic, "name"));
+    let subject = format!("{}-{part}", string_member(topic, "name"));
     schemas.add(&subject, kind, &schema_text(schema, kind), dependencies, id).map(|_| ())
 }
 
 /// Creates an engine with a case's topics and schemas.
 fn engine(case: &Case) -> Result<Engine, String> {
     let schemas = Arc::new(MemorySchemas::default());
-    let surroundings =
-        Surroundings { now: Arc::new(|| 1_600_000_000_000), ..Surroundings::default() };
-    let mut engine = Engine::new(schemas.clone(), surroundings);
+    let function_context =
+        FunctionContext { now: Arc::new(|| 1_600_000_000_000), ..FunctionContext::default() };
+    let mut engine = Engine::new(schemas.clone(), function_context);
     functions::register(&mut engine.functions);
     let settings = [
         ("ksql.service.id", "some.ksql.service.id"),
@@ -85,12 +85,12 @@ fn engine(case: &Case) -> Result<Engine, String> {
         let number = |name: &str| topic.get(name).and_then(Json::as_i64).unwrap_or(1);
         let partitions = i32::try_from(number("partitions")).unwrap_or(1);
         let replicas = i16::try_from(number("replicas")).unwrap_or(1);
-        engine.topics.insert(word(topic, "name").to_owned(), TopicSize { partitions, replicas });
+        engine.topics.insert(string_member(topic, "name").to_owned(), TopicSize { partitions, replicas });
     }
     let size = TopicSize { partitions: 4, replicas: 1 };
     let named = list(&case.json, "inputs").iter().chain(list(&case.json, "outputs"));
     for record in named {
-        engine.topics.entry(word(record, "topic").to_owned()).or_insert(size);
+        engine.topics.entry(string_member(record, "topic").to_owned()).or_insert(size);
     }
     for parsed in engine.parse(&case.statements.join("\n")).unwrap_or_default() {
         let Statement::Create(create) = &parsed.statement else { continue };
@@ -103,15 +103,15 @@ fn engine(case: &Case) -> Result<Engine, String> {
         // Schemas for declared columns are registered before the schemas of the other topics.
         let has_schema = |part: &str| {
             known.iter().any(|known| {
-                word(known, "name") == topic && known.get(&format!("{part}Schema")).is_some()
+                string_member(known, "name") == topic && known.get(&format!("{part}Schema")).is_some()
             })
         };
         if !create.elements.is_empty()
             && !has_schema("key")
             && !has_schema("value")
-            && let Ok(source) = engine.source_of(create)
+            && let Ok(source) = engine.declared_source(create)
         {
-            let _ = engine.register(&source);
+            let _ = engine.register_schemas(&source);
         }
     }
     for topic in known {
@@ -132,7 +132,7 @@ pub fn run(case: &Case) -> Result<(), String> {
         (Ok(queries), None) => queries,
         (Ok(queries), Some(_)) if has_inputs => queries,
         (Ok(_), Some(expected)) => {
-            return Err(format!("not refused: {}", word(expected, "message")));
+            return Err(format!("not refused: {}", string_member(expected, "message")));
         }
         (Err((error, _)), None) => return Err(format!("refused: {error}")),
         (Err((error, is_last)), Some(expected)) => return check_error(&error, is_last, expected),
@@ -141,15 +141,15 @@ pub fn run(case: &Case) -> Result<(), String> {
     let internal = match (processed, expected) {
         (Ok(internal), None) => internal,
         (Ok(_), Some(expected)) => {
-            return Err(format!("does not fail: {}", word(expected, "message")));
+            return Err(format!("does not fail: {}", string_member(expected, "message")));
         }
-        (Err(problem), None) => return Err(problem),
-        (Err(problem), Some(expected)) => {
-            let wanted = word(expected, "message");
-            return if problem.contains(wanted) {
+        (Err(error), None) => return Err(error),
+        (Err(error), Some(expected)) => {
+            let target = string_member(expected, "message");
+            return if error.contains(target) {
                 Ok(())
             } else {
-                Err(format!("{problem} instead of {wanted}"))
+                Err(format!("{error} instead of {target}"))
             };
         }
     };
@@ -167,36 +167,36 @@ fn execute(
     for (number, parsed) in statements.iter().enumerate() {
         let is_last = number + 1 == statements.len();
         match engine.execute(parsed).map_err(|error| (error, is_last))? {
-            Outcome::Query(query) => {
+            StatementOutcome::Query(query) => {
                 engine.check_partitions(&query).map_err(|error| (error, is_last))?;
                 queries.push(*query);
             }
-            Outcome::Insert(inserted) => topics.entry(inserted.topic).or_default().push(Record {
+            StatementOutcome::Insert(inserted) => topics.entry(inserted.topic).or_default().push(Record {
                 key: inserted.key,
                 value: inserted.value,
                 timestamp: inserted.timestamp,
                 headers: Vec::new(),
             }),
-            Outcome::Terminate(ids) => {
+            StatementOutcome::Terminate(ids) => {
                 queries.retain(|query: &PersistentQuery| !ids.contains(&query.id))
             }
-            Outcome::Explained(_) | Outcome::Done => {}
+            StatementOutcome::Explained(_) | StatementOutcome::Done => {}
         }
     }
     Ok(queries)
 }
 
 fn check_error(error: &Error, is_last: bool, expected: &Json) -> Result<(), String> {
-    let wanted = word(expected, "message");
+    let target = string_member(expected, "message");
     if !is_last {
         return Err(format!("refused too early: {error}"));
     }
-    if word(expected, "type").ends_with("ParseFailedException") != (error.kind == ErrorKind::Parse)
+    if string_member(expected, "type").ends_with("ParseFailedException") != (error.kind == ErrorKind::Parse)
     {
         return Err(format!("refused at another stage: {error}"));
     }
-    if !error.message.contains(wanted) {
-        return Err(format!("refused with other words: {error}\n    instead of: {wanted}"));
+    if !error.message.contains(target) {
+        return Err(format!("refused with other words: {error}\n    instead of: {target}"));
     }
     Ok(())
 }
@@ -211,9 +211,9 @@ fn process(
     let mut inputs = Vec::new();
     for input in list(&case.json, "inputs") {
         let record =
-            record(engine, input).map_err(|problem| format!("input {input}: {problem}"))?;
-        topics.entry(word(input, "topic").to_owned()).or_default().push(record.clone());
-        inputs.push((word(input, "topic").to_owned(), record));
+            record(engine, input).map_err(|error| format!("input {input}: {error}"))?;
+        topics.entry(string_member(input, "topic").to_owned()).or_default().push(record.clone());
+        inputs.push((string_member(input, "topic").to_owned(), record));
     }
     let mut internal = Vec::new();
     for query in queries {
@@ -221,15 +221,15 @@ fn process(
         let mut driver =
             TopologyTestDriver::new(&query.topology, &query.config, 0).map_err(failed)?;
         let is_read = |topic: &str| query.source_topics.iter().any(|source| source == topic);
-        let given: Vec<_> = inputs.iter().filter(|(topic, _)| is_read(topic)).cloned().collect();
-        let records: Vec<_> = if given.is_empty() {
+        let query_inputs: Vec<_> = inputs.iter().filter(|(topic, _)| is_read(topic)).cloned().collect();
+        let records: Vec<_> = if query_inputs.is_empty() {
             let left = query.source_topics.iter().filter_map(|topic| topics.get_key_value(topic));
             left.flat_map(|(topic, records)| {
                 records.iter().map(|record| (topic.clone(), record.clone()))
             })
             .collect()
         } else {
-            given
+            query_inputs
         };
         for (topic, record) in records.iter().cloned() {
             let content = (record.key, record.value);
@@ -272,7 +272,7 @@ fn check_outputs(
     }
     let mut expected: BTreeMap<&str, Vec<&Json>> = BTreeMap::new();
     for output in outputs {
-        expected.entry(word(output, "topic")).or_default().push(output);
+        expected.entry(string_member(output, "topic")).or_default().push(output);
     }
     let is_exact = !case
         .properties
@@ -280,15 +280,15 @@ fn check_outputs(
         .any(|(name, value)| name == "use.exact.numeric.comparison" && value == "false");
     let has_inputs = !list(&case.json, "inputs").is_empty();
     for (topic, expected) in expected {
-        let found = topics.get(topic).unwrap_or(&nothing);
-        for (number, (found, expected)) in found.iter().zip(&expected).enumerate() {
-            check_record(engine, topic, found, expected, is_exact, has_inputs)
-                .map_err(|problem| format!("record {} of {topic}: {problem}", number + 1))?;
+        let actual = topics.get(topic).unwrap_or(&nothing);
+        for (number, (actual, expected)) in actual.iter().zip(&expected).enumerate() {
+            check_record(engine, topic, actual, expected, is_exact, has_inputs)
+                .map_err(|error| format!("record {} of {topic}: {error}", number + 1))?;
         }
-        if found.len() != expected.len() {
+        if actual.len() != expected.len() {
             return Err(format!(
                 "{} records in {topic} instead of {}",
-                found.len(),
+                actual.len(),
                 expected.len()
             ));
         }
@@ -305,7 +305,7 @@ fn columns(engine: &Engine, schema: &str) -> Result<Vec<Column>, String> {
     let Statement::Create(create) = &parsed[0].statement else {
         return Err("no columns".to_owned());
     };
-    let column = |element: &ColumnElement| match element.constraint {
+    let column = |element: &ColumnDefinition| match element.constraint {
         Constraint::None => Column::value(&element.name, element.kind.clone()),
         _ => Column::key(&element.name, element.kind.clone()),
     };
@@ -315,19 +315,19 @@ fn columns(engine: &Engine, schema: &str) -> Result<Vec<Column>, String> {
 fn check_post(engine: &Engine, case: &Case, internal: &[String]) -> Result<(), String> {
     let Some(post) = case.json.get("post") else { return Ok(()) };
     for expected in list(post, "sources") {
-        let name = word(expected, "name");
+        let name = string_member(expected, "name");
         let source =
             engine.catalog.sources.get(name).ok_or_else(|| format!("there is no {name}"))?;
-        let is_stream = word(expected, "type").eq_ignore_ascii_case("stream");
+        let is_stream = string_member(expected, "type").eq_ignore_ascii_case("stream");
         if is_stream != (source.kind == SourceKind::Stream) {
             return Err(format!("{name} is a {}", source.kind.name()));
         }
         if let Some(schema) = expected.get("schema").and_then(Json::as_str) {
-            let wanted =
-                columns(engine, schema).map_err(|problem| format!("schema {schema}: {problem}"))?;
-            if wanted != source.columns {
-                let found = ottla_sql::types::column_list(&source.columns);
-                return Err(format!("{name} has columns {found} instead of {schema}"));
+            let target =
+                columns(engine, schema).map_err(|error| format!("schema {schema}: {error}"))?;
+            if target != source.columns {
+                let actual = ottla_sql::types::column_list(&source.columns);
+                return Err(format!("{name} has columns {actual} instead of {schema}"));
             }
         }
         if let Some(key) = expected.get("keyFormat") {
@@ -338,12 +338,12 @@ fn check_post(engine: &Engine, case: &Case, internal: &[String]) -> Result<(), S
                     (window.name(), Some(size))
                 }
             };
-            let wanted = (
-                word(key, "format"),
-                word(key, "windowType"),
+            let target = (
+                string_member(key, "format"),
+                string_member(key, "windowType"),
                 key.get("windowSize").and_then(Json::as_i64),
             );
-            if wanted != (source.format.key.kind.name(), kind, size) {
+            if target != (source.format.key.kind.name(), kind, size) {
                 return Err(format!(
                     "{name} has key format {} {kind} {size:?} instead of {key}",
                     source.format.key.kind
@@ -352,7 +352,7 @@ fn check_post(engine: &Engine, case: &Case, internal: &[String]) -> Result<(), S
         }
         let value = expected
             .get("valueFormat")
-            .map(|value| value.as_str().unwrap_or(word(value, "format")));
+            .map(|value| value.as_str().unwrap_or(string_member(value, "format")));
         if let Some(value) = value.filter(|value| *value != source.format.value.kind.name()) {
             return Err(format!(
                 "{name} has value format {} instead of {value}",
@@ -373,7 +373,7 @@ fn check_post(engine: &Engine, case: &Case, internal: &[String]) -> Result<(), S
         }
     }
     for expected in list(topics, "topics") {
-        let name = word(expected, "name");
+        let name = string_member(expected, "name");
         if !name.contains("query_")
             && crate::records::source_of(engine, name).is_none()
             && !engine.topics.contains_key(name)

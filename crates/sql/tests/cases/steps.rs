@@ -32,7 +32,7 @@ fn has(pattern: &str, text: &str) -> bool {
     compiled(pattern).is_match(text).expect("a response")
 }
 
-fn found(pattern: &str, text: &str) -> Vec<String> {
+fn captures_of(pattern: &str, text: &str) -> Vec<String> {
     let pattern = compiled(pattern);
     let captures = pattern.captures_iter(text).map(|captures| captures.expect("a response"));
     captures.filter_map(|captures| Some(captures.get(1)?.as_str().to_owned())).collect()
@@ -51,7 +51,7 @@ pub fn step(
 ) -> usize {
     let sql = statements.join("\n").to_uppercase();
     let plain = replaced("'[^']*'", &sql, "''");
-    let mut formats: HashSet<String> = found(r"FORMAT\s*=\s*'(\w+)'", &sql).into_iter().collect();
+    let mut formats: HashSet<String> = captures_of(r"FORMAT\s*=\s*'(\w+)'", &sql).into_iter().collect();
     formats.extend(
         properties
             .iter()
@@ -65,11 +65,11 @@ pub fn step(
         " ",
     );
     let mut called: HashSet<String> =
-        found("(?<![\\w`\".])([A-Z_]\\w*)\\s*\\(", &body).into_iter().collect();
+        captures_of("(?<![\\w`\".])([A-Z_]\\w*)\\s*\\(", &body).into_iter().collect();
     called.retain(|name| !NOT_FUNCTIONS.split_whitespace().any(|other| other == name));
     let calls = |names: &str| names.split_whitespace().any(|name| called.contains(name));
     let joins =
-        plain.split(';').map(|statement| found(r"\b(JOIN)\b", statement).len()).max().unwrap_or(0);
+        plain.split(';').map(|statement| captures_of(r"\b(JOIN)\b", statement).len()).max().unwrap_or(0);
     let topics = case.get("topics").map_or(&[][..], Json::elements).iter().flat_map(Json::members);
     let has_ids = topics
         .into_iter()

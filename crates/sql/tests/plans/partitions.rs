@@ -79,7 +79,7 @@ impl Setup {
                 for id in 0..KEYS {
                     let insert =
                         format!("INSERT INTO {name} VALUES ({id}, {});", (id + round) % KEYS);
-                    let Ok(Outcome::Insert(record)) = engine.execute(&parse(&engine, &insert))
+                    let Ok(StatementOutcome::Insert(record)) = engine.execute(&parse(&engine, &insert))
                     else {
                         panic!("{insert}");
                     };
@@ -99,10 +99,10 @@ impl Setup {
     }
 
     /// Chooses the partitions of the records whose keys contain a schema id.
-    fn place_registry_keys(&mut self, partition: impl Fn(usize, &[u8]) -> i32) {
+    fn partition_registry_keys(&mut self, partition: impl Fn(usize, &[u8]) -> i32) {
         for (index, input) in self.inputs.iter_mut().enumerate() {
             let source = &self.engine.catalog.sources[&input.topic.to_uppercase()];
-            if source.format.key.kind.has_registry() {
+            if source.format.key.kind.uses_registry() {
                 input.partition = input.key.as_ref().map(|key| partition(index, key));
             }
         }
@@ -118,10 +118,10 @@ impl Setup {
         let parsed = self.statement(select);
         let mut planner = self.engine.clone();
         let plan = match version {
-            PlanVersion::V1 => planner.plan_again(&parsed),
+            PlanVersion::V1 => planner.plan_legacy(&parsed),
             PlanVersion::V2 => planner.plan(&parsed),
         };
-        query(self.engine.carry_out(&parsed, &plan.expect(select)).expect(select))
+        query(self.engine.execute_plan(&parsed, &plan.expect(select)).expect(select))
     }
 
     fn compare(&self, query: &PersistentQuery) -> Result<Vec<ProducerRecord>, String> {
@@ -147,7 +147,7 @@ fn results_do_not_depend_on_the_number_of_partitions() {
         for formats in combinations(kinds.len()) {
             let mut setup = Setup::new(kinds, &formats);
             // After a change of the key schema, even equal keys are in different partitions.
-            setup.place_registry_keys(|index, _| (index / 5) as i32);
+            setup.partition_registry_keys(|index, _| (index / 5) as i32);
             if kinds.starts_with('t') && select.contains("ON a.f") {
                 // The left table of a foreign-key join stays where it is.
                 let left = setup.inputs.iter_mut().filter(|input| &*input.topic == "a");
@@ -169,7 +169,7 @@ fn plans_of_version_1_are_flagged_exactly_if_they_miss_matches() {
         for formats in combinations(kinds.len()) {
             let mut setup = Setup::new(kinds, &formats);
             // The producer used a different schema ID than the query.
-            setup.place_registry_keys(|_, key| partition_for_key(&key[5..], 4));
+            setup.partition_registry_keys(|_, key| partition_for_key(&key[5..], 4));
             let query = setup.query(select, PlanVersion::V1);
             let is_flagged = !setup.engine.mispartitioned_topics(&query.id).is_empty();
             let difference = setup.compare(&query).err();
@@ -197,7 +197,7 @@ fn statements_without_a_stored_plan_continue_with_the_topics_that_they_have() {
                 let mut planner = after.engine.clone();
                 planner.select_version_by_topics(&parsed);
                 let plan = planner.plan(&parsed).expect(select);
-                let runs = query(after.engine.carry_out(&parsed, &plan).expect(select));
+                let runs = query(after.engine.execute_plan(&parsed, &plan).expect(select));
                 let state = |setup: &Setup, query: &PersistentQuery| {
                     (internal_topics(query), setup.engine.mispartitioned_topics(&query.id).to_vec())
                 };
@@ -246,8 +246,8 @@ fn replacement_of_a_running_aggregation_keeps_its_layout() {
     let old = setup.query("SELECT id, COUNT(*) AS n FROM a GROUP BY id", PlanVersion::V1);
     let replace =
         "CREATE OR REPLACE TABLE r AS SELECT id, COUNT(*) AS n FROM a WHERE id > 0 GROUP BY id;";
-    let kept = plan(&mut setup.engine.clone(), &[replace]);
-    let new = query(carry_out(&mut setup.engine, &kept[0]));
+    let stored = plan(&mut setup.engine.clone(), &[replace]);
+    let new = query(execute_plan(&mut setup.engine, &stored[0]));
     assert_eq!((&new.id, internal_topics(&new)), (&old.id, internal_topics(&old)));
 }
 

@@ -8,12 +8,12 @@ fn new_stored_and_replaced(engine: &Engine, statement: &str) -> [Engine; 3] {
     plan(&mut new, &[statement]);
     let mut stored = engine.clone();
     let parsed = parse(engine, statement);
-    let kept = engine.clone().plan_again(&parsed).expect(statement).to_json().to_string();
-    assert_eq!(carry_out(&mut stored, &(statement.to_owned(), kept)).problem, None);
+    let stored_plan = engine.clone().plan_legacy(&parsed).expect(statement).to_json().to_string();
+    assert_eq!(execute_plan(&mut stored, &(statement.to_owned(), stored_plan)).error, None);
     let mut replaced = stored.clone();
     let replace = statement.replacen("CREATE", "CREATE OR REPLACE", 1);
-    for kept in plan(&mut stored.clone(), &["TERMINATE ALL;", &replace]) {
-        assert_eq!(carry_out(&mut replaced, &kept).problem, None);
+    for stored_plan in plan(&mut stored.clone(), &["TERMINATE ALL;", &replace]) {
+        assert_eq!(execute_plan(&mut replaced, &stored_plan).error, None);
     }
     [new, stored, replaced]
 }
@@ -67,14 +67,14 @@ fn oneof_is_one_column_in_new_streams_and_both_forms_are_read_and_written() {
         (stored, "INSERT INTO r (customer) VALUES ('c');", "customer"),
     ];
     for (mut engine, insert, column) in forms {
-        let Ok(Outcome::Insert(record)) = engine.execute(&parse(&engine, insert)) else {
+        let Ok(StatementOutcome::Insert(record)) = engine.execute(&parse(&engine, insert)) else {
             panic!("{insert}")
         };
         assert_eq!(record.value.as_deref(), Some(&b"\0\0\0\0\x01\0\x12\x01c"[..]));
         let select =
             format!("CREATE STREAM s WITH (VALUE_FORMAT='JSON') AS SELECT {column} AS who FROM r;");
-        let kept = plan(&mut engine.clone(), &[&select]);
-        let query = query(carry_out(&mut engine, &kept[0]));
+        let stored_plan = plan(&mut engine.clone(), &[&select]);
+        let query = query(execute_plan(&mut engine, &stored_plan[0]));
         let mut driver = TopologyTestDriver::new(&query.topology, &query.config, 0).expect("valid");
         driver.pipe_input("clicks", (None, record.value), 0, Vec::new()).expect("a record");
         assert_eq!(driver.read_output("S")[0].value, Some(r#"{"WHO":"c"}"#.into()));

@@ -173,9 +173,9 @@ fn failed_expressions_are_reported_in_every_clause() {
         "CREATE TABLE t AS SELECT 1 / user_id AS k, COUNT(*) FROM clicks GROUP BY 1 / user_id;",
         "CREATE TABLE t AS SELECT page, SUM(1 / user_id) FROM clicks GROUP BY page;",
     ] {
-        let (mut engine, reported) = reporting();
+        let (mut engine, reported) = reporting_engine();
         let query = run(&mut engine, statement).expect("a query");
-        output(&query, [sent(&("clicks", b"p", r#"{"user_id":0}"#, 0))]);
+        output(&query, [test_record(&("clicks", b"p", r#"{"user_id":0}"#, 0))]);
         assert_eq!(reported.lock().expect("not poisoned").len(), 1, "{statement}");
     }
 }

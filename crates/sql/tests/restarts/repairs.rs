@@ -15,15 +15,15 @@ const SOURCES: [(&str, &str, &str, i32); 6] = [
 ];
 
 /// Waits until a stream or table has a number of rows.
-fn wait_for_rows(sql: &Sql<'_>, source: &str, wanted: usize) {
+fn wait_for_rows(sql: &TestServer<'_>, source: &str, expected: usize) {
     let start = Instant::now();
     loop {
-        let answer = sql.ask("/query", &body(&format!("SELECT * FROM {source};"))).1.to_string();
-        if answer.matches(r#""columns""#).count() == wanted {
+        let response = sql.request("/query", &body(&format!("SELECT * FROM {source};"))).1.to_string();
+        if response.matches(r#""columns""#).count() == expected {
             return;
         }
-        assert!(start.elapsed() < WAIT_TIMEOUT, "{source}: {answer} instead of {wanted} rows");
-        std::thread::park_timeout(PAUSE);
+        assert!(start.elapsed() < WAIT_TIMEOUT, "{source}: {response} instead of {expected} rows");
+        std::thread::park_timeout(POLL_INTERVAL);
     }
 }
 
@@ -47,7 +47,7 @@ fn write_earlier_statements(cluster: &Cluster) {
              WITH (KAFKA_TOPIC='{name}', KEY_FORMAT='{format}', VALUE_FORMAT='JSON', PARTITIONS={partitions});"
         )
     });
-    write_earlier(cluster, SERVICE, &sources.each_ref().map(String::as_str));
+    write_legacy_commands(cluster, SERVICE, &sources.each_ref().map(String::as_str));
     let queries = [
         "CREATE TABLE IF NOT EXISTS foreign_key AS -- a comment
          SELECT o.id, c.c, 'two  spaces' AS s FROM orders o JOIN customers c ON o.c = c.id;",
@@ -57,7 +57,7 @@ fn write_earlier_statements(cluster: &Cluster) {
         "CREATE TABLE one_partition AS SELECT o.id, r.c FROM orders o JOIN regions r ON o.c = r.id;",
         "CREATE STREAM registry AS SELECT a.id, v.id FROM visits v JOIN accounts a ON v.c = a.id;",
     ];
-    write_earlier(cluster, SERVICE, &queries);
+    write_legacy_commands(cluster, SERVICE, &queries);
 }
 
 #[test]
@@ -68,7 +68,7 @@ fn joins_that_miss_matches_are_flagged_with_statements_that_repair_them() {
     let url = format!("http://{}", registry.addresses[0]);
     let mut config = cluster.config(SERVICE, &url, "repair");
     config.settings.insert("processing.guarantee".to_owned(), "at_least_once".to_owned());
-    let mut sql = Sql::new(&cluster, config);
+    let mut sql = TestServer::new(&cluster, config);
     // The tables get rows both before and after the first records of the streams.
     for ids in [1..=12, 13..=24] {
         for (name, ..) in SOURCES {
@@ -81,7 +81,7 @@ fn joins_that_miss_matches_are_flagged_with_statements_that_repair_them() {
     let flagged = || sql.queries().into_iter().filter_map(|(_, cause)| cause);
     while flagged().filter(|cause| cause.contains("misses matches")).count() < 3 {
         assert!(start.elapsed() < WAIT_TIMEOUT, "{:?}", sql.queries());
-        std::thread::park_timeout(PAUSE);
+        std::thread::park_timeout(POLL_INTERVAL);
     }
     assert_eq!(sql.run("SHOW QUERIES;").to_string().matches(r#""state":"ERROR""#).count(), 3);
     for advice in ["dropped as late", "No repair is needed if the key schema of accounts"] {

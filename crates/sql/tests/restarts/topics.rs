@@ -39,19 +39,19 @@ fn write(cluster: &Cluster, topic: &str, partition: i32, rows: usize) {
 }
 
 /// Starts a server whose queries start at the latest offset and detect topic changes immediately.
-fn latest<'c>(cluster: &'c Cluster, service: &str) -> Sql<'c> {
+fn latest<'c>(cluster: &'c Cluster, service: &str) -> TestServer<'c> {
     let mut config = cluster.config(service, "http://127.0.0.1:9", service);
     for (key, value) in [("auto.offset.reset", "latest"), ("metadata.max.age.ms", "200")] {
         config.settings.insert(key.to_owned(), value.to_owned());
     }
-    Sql::new(cluster, config)
+    TestServer::new(cluster, config)
 }
 
-fn wait_until(is_so: impl Fn() -> bool, what: &str) {
+fn wait_until(condition: impl Fn() -> bool, what: &str) {
     let start = Instant::now();
-    while !is_so() {
+    while !condition() {
         assert!(start.elapsed() < WAIT_TIMEOUT, "{what}");
-        std::thread::park_timeout(PAUSE);
+        std::thread::park_timeout(POLL_INTERVAL);
     }
 }
 
@@ -91,7 +91,7 @@ fn recreated_topics_and_new_partitions_are_read_in_full() {
     write(&cluster, "grown", 2, 4);
     wait_until(
         || {
-            let (_, rows) = sql.ask("/query", &body("SELECT v FROM d;"));
+            let (_, rows) = sql.request("/query", &body("SELECT v FROM d;"));
             rows.to_string().matches(r#""columns":[1]"#).count() == 4
         },
         "rows of the new partition are missing",
@@ -103,7 +103,7 @@ fn recreated_topics_and_new_partitions_are_read_in_full() {
 #[test]
 fn paused_queries_stay_paused_and_queryable_after_a_restart() {
     let cluster = Cluster::start();
-    let mut sql = Sql::new(&cluster, cluster.config("paused_", "http://127.0.0.1:9", "paused"));
+    let mut sql = TestServer::new(&cluster, cluster.config("paused_", "http://127.0.0.1:9", "paused"));
     sql.run(
         "CREATE STREAM a (x INT KEY, v INT) WITH (KAFKA_TOPIC='paused', VALUE_FORMAT='JSON', PARTITIONS=1);
          CREATE TABLE c AS SELECT x, COUNT(*) AS n FROM a GROUP BY x;
@@ -117,10 +117,10 @@ fn paused_queries_stay_paused_and_queryable_after_a_restart() {
     let state = sql.config.settings["state.dir"].clone();
     sql.stop();
     // One table has lost its files, and the other has corrupt files.
-    let folder =
+    let directory =
         |query: &str| Path::new(&state).join(format!("_confluent-ksql-paused_query_{query}"));
-    std::fs::remove_dir_all(folder("CTAS_C_1")).expect("stores");
-    assert!(break_files(&folder("CTAS_D_2")) > 0);
+    std::fs::remove_dir_all(directory("CTAS_C_1")).expect("stores");
+    assert!(corrupt_files(&directory("CTAS_D_2")) > 0);
     sql.start();
     write(&cluster, "paused", 0, 1);
     sql.wait_for("SELECT total FROM d WHERE x = 1;", "[2]");
@@ -135,13 +135,13 @@ fn paused_queries_stay_paused_and_queryable_after_a_restart() {
 
 /// Overwrites state store files with garbage, as a power failure might. Returns the number of
 /// files.
-fn break_files(folder: &Path) -> usize {
+fn corrupt_files(directory: &Path) -> usize {
     let mut broken = 0;
-    for entry in std::fs::read_dir(folder).expect("a temporary directory").flatten() {
+    for entry in std::fs::read_dir(directory).expect("a temporary directory").flatten() {
         let path = entry.path();
         if path.is_dir() {
-            broken += break_files(&path);
-        } else if folder.ends_with("fjall") && !path.ends_with("lock") {
+            broken += corrupt_files(&path);
+        } else if directory.ends_with("fjall") && !path.ends_with("lock") {
             std::fs::write(path, "nonsense").expect("written");
             broken += 1;
         }
@@ -159,7 +159,7 @@ fn existing_command_topic_gets_unlimited_retention() {
         &cluster,
         NewTopic { name: name.clone(), partitions: Some(1), configs, ..NewTopic::default() },
     );
-    let mut sql = Sql::new(&cluster, cluster.config("kept_", "http://127.0.0.1:9", "kept"));
+    let mut sql = TestServer::new(&cluster, cluster.config("kept_", "http://127.0.0.1:9", "kept"));
     let resource = ConfigResource { kind: ConfigResourceKind::Topic, name };
     let options = DescribeConfigsOptions::default();
     let described = cluster.admin.describe_configs(std::slice::from_ref(&resource), &options);
@@ -177,14 +177,14 @@ fn existing_command_topic_gets_unlimited_retention() {
             "{start} STREAM a (x INT, {value}) WITH (KAFKA_TOPIC='kept', VALUE_FORMAT='JSON', PARTITIONS=1);"
         );
         let text = ottla_sql::json::text(statement);
-        let (status, answer) = sql.ask("/ksql", &format!(r#"{{"ksql":{text},{properties}}}"#));
-        assert_eq!(status, 200, "{answer}");
+        let (status, response) = sql.request("/ksql", &format!(r#"{{"ksql":{text},{properties}}}"#));
+        assert_eq!(status, 200, "{response}");
     };
     create("CREATE", "`${v}` INT");
     create("CREATE OR REPLACE", "`${v}` INT, w INT");
-    let described = |sql: &Sql<'_>| {
-        let answer = sql.run("DESCRIBE a;").elements()[0].to_string();
-        assert!(answer.contains("${v}") && answer.contains("CREATE OR REPLACE"), "{answer}");
+    let described = |sql: &TestServer<'_>| {
+        let response = sql.run("DESCRIBE a;").elements()[0].to_string();
+        assert!(response.contains("${v}") && response.contains("CREATE OR REPLACE"), "{response}");
     };
     described(&sql);
     sql.stop();

@@ -7,7 +7,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::client::{Client, ClientState, Role};
+use super::client::{Client, ClientState, ReplicaRole};
 use super::racks::Racks;
 use super::threads::{self, ThreadTasks};
 use super::version::LATEST_VERSION;
@@ -120,19 +120,19 @@ pub fn assign_with(
         previous_owners::assign(&mut assigned, &stateful, &stateless, standbys);
         !config.is_sticky
     };
-    let distribution = Distribution {
+    let context = AssignmentContext {
         tasks,
         stateful: &stateful,
-        owned: states.iter().flat_map(|state| owned(state)).map(|(key, _)| key).collect(),
+        owned: states.iter().flat_map(|state| owned_partitions(state)).map(|(key, _)| key).collect(),
         common: AssignmentInfo {
-            partitions_by_host: partitions_by_host(&states, &assigned, Role::Active, tasks),
+            partitions_by_host: partitions_by_host(&states, &assigned, ReplicaRole::Active, tasks),
             standby_partitions_by_host: partitions_by_host(
                 &states,
                 &assigned,
-                Role::Standby,
+                ReplicaRole::Standby,
                 tasks,
             ),
-            ..versions(clients)
+            ..negotiate_versions(clients)
         },
     };
     let mut assignment = Assignment { needs_rebalance: is_probing, ..Assignment::default() };
@@ -140,24 +140,24 @@ pub fn assign_with(
         let probing_ms = config.now_ms.saturating_add(config.probing_rebalance_interval_ms);
         let probing = (is_probing && state.process_id == config.leader).then_some(probing_ms);
         let threads = threads::assign(state, client, &stateful);
-        distribution.add_client(state, threads, probing, &mut assignment);
+        context.add_client(state, threads, probing, &mut assignment);
     }
     Ok(assignment)
 }
 
 /// Returns an assignment that gives every member `error_code` and no tasks.
 pub fn refuse(clients: &[ClientState], error_code: i32) -> Assignment {
-    let info = AssignmentInfo { error_code, ..versions(clients) };
+    let info = AssignmentInfo { error_code, ..negotiate_versions(clients) };
     let members = clients.iter().flat_map(|client| &client.members);
-    let refused = MemberAssignment { info, ..MemberAssignment::default() };
+    let assignment = MemberAssignment { info, ..MemberAssignment::default() };
     Assignment {
-        members: members.map(|member| (member.id.clone(), refused.clone())).collect(),
+        members: members.map(|member| (member.id.clone(), assignment.clone())).collect(),
         needs_rebalance: false,
     }
 }
 
 /// Data shared by all member assignments.
-struct Distribution<'a> {
+struct AssignmentContext<'a> {
     tasks: &'a GroupedTasks,
     stateful: &'a BTreeSet<TaskId>,
     /// Partitions that some member owns.
@@ -165,7 +165,7 @@ struct Distribution<'a> {
     common: AssignmentInfo,
 }
 
-impl Distribution<'_> {
+impl AssignmentContext<'_> {
     /// Adds the assignments of a client's members. One member is scheduled to trigger a rebalance
     /// at `probing`, unless an immediate rebalance is already scheduled.
     fn add_client(
@@ -175,7 +175,7 @@ impl Distribution<'_> {
         mut probing: Option<i64>,
         assignment: &mut Assignment,
     ) {
-        let owners: BTreeMap<&Partition, &str> = owned(state).collect();
+        let owners: BTreeMap<&Partition, &str> = owned_partitions(state).collect();
         for (member, thread) in state.members.iter().zip(threads) {
             let (mut assigned, withheld) = self.member(&member.id, &thread, &owners);
             if withheld {
@@ -217,13 +217,13 @@ impl Distribution<'_> {
 }
 
 /// Returns the partitions that a client's members own, with the owner's member ID.
-fn owned(state: &ClientState) -> impl Iterator<Item = (&Partition, &str)> {
+fn owned_partitions(state: &ClientState) -> impl Iterator<Item = (&Partition, &str)> {
     let members = state.members.iter();
     members.flat_map(|member| member.owned.iter().map(|key| (key, member.id.as_str())))
 }
 
 /// Returns an empty assignment with the highest versions that all members support.
-fn versions(clients: &[ClientState]) -> AssignmentInfo {
+fn negotiate_versions(clients: &[ClientState]) -> AssignmentInfo {
     let members = || clients.iter().flat_map(|client| &client.members);
     let used = members().map(|member| member.subscription.version).min();
     let supported = members().map(|member| member.subscription.latest_supported_version).min();
@@ -238,7 +238,7 @@ fn versions(clients: &[ClientState]) -> AssignmentInfo {
 fn partitions_by_host(
     states: &[&ClientState],
     clients: &[Client],
-    role: Role,
+    role: ReplicaRole,
     tasks: &GroupedTasks,
 ) -> BTreeMap<HostInfo, Vec<Partition>> {
     let mut hosts = BTreeMap::new();

@@ -43,7 +43,7 @@ impl ClientState {
 
 /// The role of a task replica.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Role {
+pub(super) enum ReplicaRole {
     Active,
     Standby,
 }
@@ -96,22 +96,22 @@ impl Client {
         }
     }
 
-    pub fn tasks(&self, role: Role) -> &BTreeSet<TaskId> {
+    pub fn tasks(&self, role: ReplicaRole) -> &BTreeSet<TaskId> {
         match role {
-            Role::Active => &self.active,
-            Role::Standby => &self.standby,
+            ReplicaRole::Active => &self.active,
+            ReplicaRole::Standby => &self.standby,
         }
     }
 
-    pub fn tasks_mut(&mut self, role: Role) -> &mut BTreeSet<TaskId> {
+    pub fn tasks_mut(&mut self, role: ReplicaRole) -> &mut BTreeSet<TaskId> {
         match role {
-            Role::Active => &mut self.active,
-            Role::Standby => &mut self.standby,
+            ReplicaRole::Active => &mut self.active,
+            ReplicaRole::Standby => &mut self.standby,
         }
     }
 
     /// Returns true if the task is assigned here as active or standby.
-    pub fn has(&self, task: TaskId) -> bool {
+    pub fn has_task(&self, task: TaskId) -> bool {
         self.active.contains(&task) || self.standby.contains(&task)
     }
 

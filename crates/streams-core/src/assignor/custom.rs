@@ -76,34 +76,34 @@ pub(super) fn assign(
     for chosen in assignor.assign(&ApplicationState { tasks, processes })? {
         let index = states.iter().position(|state| state.process_id == chosen.process_id);
         let Some(index) = index else {
-            return Err(refused(format!("there is no process {}", chosen.process_id)));
+            return Err(assignment_error(format!("there is no process {}", chosen.process_id)));
         };
         for task in chosen.active_tasks.iter().chain(&chosen.standby_tasks) {
             if !tasks.tasks.contains_key(task) {
-                return Err(refused(format!("there is no task {task}")));
+                return Err(assignment_error(format!("there is no task {task}")));
             }
         }
         if let Some(task) = chosen.active_tasks.iter().find(|task| !active.insert(**task)) {
-            return Err(refused(format!("task {task} is active in two processes")));
+            return Err(assignment_error(format!("task {task} is active in two processes")));
         }
         if let Some(task) =
             chosen.standby_tasks.iter().find(|task| !tasks.tasks[task].is_stateful())
         {
-            return Err(refused(format!("task {task} is stateless and cannot have a standby")));
+            return Err(assignment_error(format!("task {task} is stateless and cannot have a standby")));
         }
         clients[index].active.extend(chosen.active_tasks);
         clients[index].standby.extend(chosen.standby_tasks);
     }
     match tasks.tasks.keys().find(|task| !active.contains(task)) {
-        Some(task) => Err(refused(format!("task {task} is not assigned to any process"))),
+        Some(task) => Err(assignment_error(format!("task {task} is not assigned to any process"))),
         None => Ok(()),
     }
 }
 
-fn refused(why: String) -> Error {
+fn assignment_error(reason: String) -> Error {
     Error::new(
         ErrorKind::TaskAssignment,
-        format!("the task assignor returned an invalid assignment: {why}"),
+        format!("the task assignor returned an invalid assignment: {reason}"),
     )
 }
 
@@ -115,18 +115,18 @@ mod tests {
     };
 
     /// Assigns all tasks except the listed ones to the last process.
-    struct ToTheLast(Vec<TaskId>);
+    struct LastProcessAssignor(Vec<TaskId>);
 
-    impl TaskAssignor for ToTheLast {
+    impl TaskAssignor for LastProcessAssignor {
         fn assign(&self, state: &ApplicationState<'_>) -> Result<Vec<ProcessAssignment>> {
             let process_id = *state.processes.keys().last().expect("a process");
-            let wanted = |task: &&TaskId| !self.0.contains(task);
-            let active_tasks = state.tasks.tasks.keys().filter(wanted).copied().collect();
+            let is_included = |task: &&TaskId| !self.0.contains(task);
+            let active_tasks = state.tasks.tasks.keys().filter(is_included).copied().collect();
             Ok(vec![ProcessAssignment { process_id, active_tasks, ..ProcessAssignment::default() }])
         }
     }
 
-    fn assigned(left_out: Vec<TaskId>) -> Result<Assignment> {
+    fn assigned(excluded: Vec<TaskId>) -> Result<Assignment> {
         let mut tasks = GroupedTasks::default();
         for partition in 0..3 {
             let partitions = vec![("in".into(), partition)];
@@ -139,12 +139,12 @@ mod tests {
             subscription: SubscriptionInfo::new(ProcessId([id; 16])),
         });
         let clients = ClientState::of_members(members.into());
-        let assignor: TaskAssignorRef = Arc::new(ToTheLast(left_out));
+        let assignor: TaskAssignorRef = Arc::new(LastProcessAssignor(excluded));
         assign_with(&tasks, &clients, &AssignmentConfig::default(), Some(&*assignor))
     }
 
     #[test]
-    fn assignors_of_the_application_choose_the_processes() {
+    fn custom_assignor_chooses_the_processes() {
         let assignment = assigned(Vec::new()).expect("valid");
         assert!(assignment.members["1"].partitions.is_empty());
         assert_eq!(assignment.members["2"].partitions.len(), 3);

@@ -7,7 +7,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::client::{Candidates, Client, Role};
+use super::client::{Candidates, Client, ReplicaRole};
 use super::racks::Racks;
 use super::{AssignmentConfig, RUNNING, movement, standby};
 use crate::task::TaskId;
@@ -27,13 +27,13 @@ pub(super) fn assign(
     for (task, client) in stateful.iter().zip((0..clients.len()).cycle()) {
         clients[client].active.insert(*task);
     }
-    balance(clients, Role::Active, |_, _| true);
+    balance(clients, ReplicaRole::Active, |_, _| true);
     if let Some(racks) = racks {
         racks.move_active(clients, stateful, true);
     }
     if config.num_standby_replicas > 0 {
         standby::assign(clients, stateful, config);
-        balance(clients, Role::Standby, |from, to| standby::may_move(from, to, config));
+        balance(clients, ReplicaRole::Standby, |from, to| standby::may_move(from, to, config));
         if let Some(racks) = racks {
             racks.move_standby(clients);
         }
@@ -55,7 +55,7 @@ pub(super) fn assign(
 }
 
 /// Moves tasks to less loaded clients until no move makes the load more even.
-fn balance(clients: &mut [Client], role: Role, may_move: impl Fn(&Client, &Client) -> bool) {
+fn balance(clients: &mut [Client], role: ReplicaRole, may_move: impl Fn(&Client, &Client) -> bool) {
     loop {
         let mut has_moved = false;
         for from in 0..clients.len() {
@@ -64,7 +64,7 @@ fn balance(clients: &mut [Client], role: Role, may_move: impl Fn(&Client, &Clien
                     if !evens_load(&clients[from], &clients[to]) {
                         break;
                     }
-                    if clients[to].has(task) || !may_move(&clients[from], &clients[to]) {
+                    if clients[to].has_task(task) || !may_move(&clients[from], &clients[to]) {
                         continue;
                     }
                     clients[from].tasks_mut(role).remove(&task);
@@ -95,10 +95,10 @@ fn caught_up(clients: &[Client], stateful: &BTreeSet<TaskId>, acceptable_lag: i6
         let lag = client.lag(task);
         lag == RUNNING || acceptable_lag == i64::MAX || (0..=acceptable_lag).contains(&lag)
     };
-    let of_task = |task: &TaskId| {
+    let for_task = |task: &TaskId| {
         let all = clients.iter().enumerate();
         let caught_up = all.filter(|(_, client)| is_caught_up(client, *task));
         (*task, caught_up.map(|(number, _)| number).collect())
     };
-    stateful.iter().map(of_task).collect()
+    stateful.iter().map(for_task).collect()
 }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::client::{Candidates, Client, Role};
+use super::client::{Candidates, Client, ReplicaRole};
 use super::high_availability::CaughtUp;
 use crate::task::TaskId;
 
@@ -37,20 +37,20 @@ pub(super) fn keep_where_caught_up(
         warmups_left: warmups_max,
         warmups: BTreeSet::new(),
     };
-    let active = movements.active();
+    let active = movements.move_active();
     movements.candidates = Candidates::new(movements.clients, Client::load);
-    let standby = movements.standby();
+    let standby = movements.move_standby();
     active + standby > 0
 }
 
 impl Movements<'_> {
-    fn active(&mut self) -> usize {
-        let due = self.due(Role::Active);
+    fn move_active(&mut self) -> usize {
+        let due = self.pending_movements(ReplicaRole::Active);
         for Movement { task, client } in &due {
             let complete = &self.caught_up[task];
-            let caught_up = |one: usize| complete.contains(&one);
-            let has_standby = |one: usize| self.clients[one].standby.contains(task);
-            let with_standby = |one: usize| caught_up(one) && has_standby(one);
+            let caught_up = |candidate: usize| complete.contains(&candidate);
+            let has_standby = |candidate: usize| self.clients[candidate].standby.contains(task);
+            let with_standby = |candidate: usize| caught_up(candidate) && has_standby(candidate);
             let best = self
                 .candidates
                 .take(self.clients, with_standby)
@@ -61,7 +61,7 @@ impl Movements<'_> {
             self.clients[*client].active.remove(task);
             if self.clients[best].standby.remove(task) {
                 self.clients[*client].standby.insert(*task);
-            } else if self.takes_warmup() {
+            } else if self.try_take_warmup() {
                 self.clients[*client].standby.insert(*task);
                 self.warmups.insert((*client, *task));
             }
@@ -72,19 +72,19 @@ impl Movements<'_> {
         due.len()
     }
 
-    fn standby(&mut self) -> usize {
+    fn move_standby(&mut self) -> usize {
         let mut moved = 0;
-        for Movement { task, client } in self.due(Role::Standby) {
+        for Movement { task, client } in self.pending_movements(ReplicaRole::Standby) {
             let complete = &self.caught_up[&task];
-            let caught_up = |one: usize| complete.contains(&one);
-            let is_free = |one: usize| !self.clients[one].has(task);
+            let caught_up = |candidate: usize| complete.contains(&candidate);
+            let is_free = |candidate: usize| !self.clients[candidate].has_task(task);
             let best = self
                 .candidates
-                .take(self.clients, |one| caught_up(one) && is_free(one))
+                .take(self.clients, |candidate| caught_up(candidate) && is_free(candidate))
                 .or_else(|| self.most_caught_up(task, client, is_free));
             let Some(best) = best else { continue };
             self.clients[best].standby.insert(task);
-            if !self.takes_warmup() {
+            if !self.try_take_warmup() {
                 self.clients[client].standby.remove(&task);
             }
             self.candidates.put(best);
@@ -96,7 +96,7 @@ impl Movements<'_> {
 
     /// Returns the replicas that lag behind another client, starting with the tasks that have the
     /// fewest caught-up clients.
-    fn due(&self, role: Role) -> Vec<Movement> {
+    fn pending_movements(&self, role: ReplicaRole) -> Vec<Movement> {
         let mut due = Vec::new();
         for (client, state) in self.clients.iter().enumerate() {
             let tasks = state
@@ -106,7 +106,7 @@ impl Movements<'_> {
                 .filter(|task| !self.warmups.contains(&(client, *task)));
             due.extend(
                 tasks
-                    .filter(|task| self.is_behind(*task, client))
+                    .filter(|task| self.is_lagging(*task, client))
                     .map(|task| Movement { task, client }),
             );
         }
@@ -114,8 +114,8 @@ impl Movements<'_> {
         due
     }
 
-    fn is_behind(&self, task: TaskId, client: usize) -> bool {
-        let least = self.clients.iter().map(|one| one.lag(task)).min();
+    fn is_lagging(&self, task: TaskId, client: usize) -> bool {
+        let least = self.clients.iter().map(|candidate| candidate.lag(task)).min();
         !self.caught_up[&task].contains(&client) && least < Some(self.clients[client].lag(task))
     }
 
@@ -126,12 +126,12 @@ impl Movements<'_> {
         client: usize,
         fits: impl Fn(usize) -> bool,
     ) -> Option<usize> {
-        let rank = |one: usize| (self.clients[one].lag(task), one);
-        let better = (0..self.clients.len()).filter(|one| rank(*one) < rank(client) && fits(*one));
-        better.min_by_key(|one| rank(*one))
+        let rank = |candidate: usize| (self.clients[candidate].lag(task), candidate);
+        let better = (0..self.clients.len()).filter(|candidate| rank(*candidate) < rank(client) && fits(*candidate));
+        better.min_by_key(|candidate| rank(*candidate))
     }
 
-    fn takes_warmup(&mut self) -> bool {
+    fn try_take_warmup(&mut self) -> bool {
         let is_left = self.warmups_left > 0;
         self.warmups_left = self.warmups_left.saturating_sub(1);
         is_left

@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use super::RUNNING;
-use super::client::{Candidates, Client, Role};
+use super::client::{Candidates, Client, ReplicaRole};
 use crate::task::TaskId;
 
 /// Assigns tasks to their previous owners, and the remaining tasks to the least loaded clients.
@@ -15,11 +15,11 @@ pub(super) fn assign(
     num_standby_replicas: usize,
 ) {
     for task in stateful.iter().chain(stateless) {
-        give(clients, Role::Active, *task, |client| client.previous_active.contains(task));
+        assign_task(clients, ReplicaRole::Active, *task, |client| client.previous_active.contains(task));
     }
     for task in stateful {
         for _ in 0..num_standby_replicas {
-            give(clients, Role::Standby, *task, |client| {
+            assign_task(clients, ReplicaRole::Standby, *task, |client| {
                 client.known_tasks.contains(task) && client.lag(*task) != RUNNING
             });
         }
@@ -27,11 +27,11 @@ pub(super) fn assign(
 }
 
 /// Assigns a task to its least loaded previous owner, or else to the least loaded client.
-fn give(clients: &mut [Client], role: Role, task: TaskId, had_it: impl Fn(&Client) -> bool) {
+fn assign_task(clients: &mut [Client], role: ReplicaRole, task: TaskId, was_owner: impl Fn(&Client) -> bool) {
     let mut candidates = Candidates::new(clients, Client::load);
     let chosen = candidates
-        .take(clients, |one| !clients[one].has(task) && had_it(&clients[one]))
-        .or_else(|| candidates.take(clients, |one| !clients[one].has(task)));
+        .take(clients, |candidate| !clients[candidate].has_task(task) && was_owner(&clients[candidate]))
+        .or_else(|| candidates.take(clients, |candidate| !clients[candidate].has_task(task)));
     if let Some(client) = chosen {
         clients[client].tasks_mut(role).insert(task);
     }

@@ -3,8 +3,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::client::{Client, Role};
-use super::flow::Problem;
+use super::client::{Client, ReplicaRole};
+use super::flow::AssignmentProblem;
 use super::{AssignmentConfig, GroupedTasks, Partition, ProcessId, standby};
 use crate::task::TaskId;
 
@@ -74,14 +74,14 @@ impl<'a> Racks<'a> {
     }
 
     /// Returns the cross-rack traffic cost of running a task on a client.
-    fn cost(&self, task: TaskId, role: Role, client: usize, traffic: i64) -> i64 {
+    fn cost(&self, task: TaskId, role: ReplicaRole, client: usize, traffic: i64) -> i64 {
         let task = &self.tasks.tasks[&task];
         let is_remote = |partition: &&Partition| {
             !self.config.racks.of_partitions[*partition].contains(self.clients[client])
         };
         let remote = match role {
-            Role::Active => task.partitions.iter().filter(is_remote).count(),
-            Role::Standby => task.changelogs.iter().filter(is_remote).count(),
+            ReplicaRole::Active => task.partitions.iter().filter(is_remote).count(),
+            ReplicaRole::Standby => task.changelogs.iter().filter(is_remote).count(),
         };
         remote as i64 * traffic
     }
@@ -104,18 +104,18 @@ impl<'a> Racks<'a> {
             |client: &Client| tasks.iter().filter(|task| client.active.contains(task)).count();
         let capacities: Vec<i64> = clients.iter().map(|client| own(client) as i64).collect();
         let all = tasks.len().max(1) as i64;
-        let problem = Problem {
+        let error = AssignmentProblem {
             groups: &groups,
             capacities: &capacities,
             // A client's share of each group is proportional to its share of all tasks, rounded up.
             group_capacity: &|client, size| (capacities[client] * size + all - 1) / all,
             cost: &|task, client| {
                 let moves = !clients[client].active.contains(&tasks[task]);
-                let cost = self.cost(tasks[task], Role::Active, client, traffic);
+                let cost = self.cost(tasks[task], ReplicaRole::Active, client, traffic);
                 cost + i64::from(moves) * move_cost
             },
         };
-        let Some(found) = problem.solve() else { return };
+        let Some(found) = error.solve() else { return };
         let moved: BTreeSet<TaskId> = tasks.iter().copied().collect();
         clients.iter_mut().for_each(|client| client.active.retain(|task| !moved.contains(task)));
         for (task, client) in tasks.into_iter().zip(found) {
@@ -145,7 +145,7 @@ impl<'a> Racks<'a> {
         let movable = |from: usize, to: usize| -> Vec<TaskId> {
             let from = &clients[from];
             let to = &clients[to];
-            let own = from.standby.iter().filter(|task| !to.has(**task));
+            let own = from.standby.iter().filter(|task| !to.has_task(**task));
             own.filter(|_| standby::may_move(from, to, self.config)).copied().collect()
         };
         let [own, others] = [movable(pair[0], pair[1]), movable(pair[1], pair[0])];
@@ -156,7 +156,7 @@ impl<'a> Racks<'a> {
         let mut tasks = [own, others].concat();
         tasks.sort_unstable();
         let (traffic, move_cost) = self.stateful_costs();
-        let problem = Problem {
+        let error = AssignmentProblem {
             groups: &vec![0; tasks.len()],
             capacities: &capacities,
             group_capacity: &|client, _| capacities[client],
@@ -164,11 +164,11 @@ impl<'a> Racks<'a> {
                 let task = tasks[task];
                 let client = pair[side];
                 let moves = !clients[client].standby.contains(&task);
-                let cost = self.cost(task, Role::Standby, client, traffic);
+                let cost = self.cost(task, ReplicaRole::Standby, client, traffic);
                 cost + i64::from(moves) * move_cost
             },
         };
-        let Some(found) = problem.solve() else { return false };
+        let Some(found) = error.solve() else { return false };
         let mut has_moved = false;
         for (task, side) in tasks.into_iter().zip(found) {
             if clients[pair[side]].standby.insert(task) {
@@ -211,8 +211,8 @@ mod tests {
         }
         let all: BTreeSet<TaskId> = tasks.tasks.keys().copied().collect();
         let mut clients = vec![Client::default(), Client::default()];
-        all.iter().enumerate().for_each(|(at, task)| {
-            clients[at % 2].active.insert(*task);
+        all.iter().enumerate().for_each(|(index, task)| {
+            clients[index % 2].active.insert(*task);
         });
         let racks = Racks::new(&config, &tasks, &processes).expect("all racks are known");
         racks.move_active(&mut clients, &all, true);
@@ -228,7 +228,7 @@ mod tests {
     }
 
     #[test]
-    fn subtopologies_stay_spread_if_the_strategy_says_so() {
+    fn balance_strategy_keeps_subtopologies_spread() {
         let rack = |task: TaskId| if task.subtopology == 0 { "a" } else { "b" };
         let count = |clients: &[Client]| {
             clients[0].active.iter().filter(|task| task.subtopology == 0).count()

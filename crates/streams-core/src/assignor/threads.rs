@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use super::ClientState;
-use super::client::{Client, Role};
+use super::client::{Client, ReplicaRole};
 use crate::task::TaskId;
 
 /// Tasks of a thread.
@@ -33,10 +33,10 @@ pub(super) fn assign(
         })
         .collect();
     let mut threads = Threads { tasks: vec![ThreadTasks::default(); state.members.len()] };
-    threads.spread(Role::Active, client.active.intersection(stateful).copied(), &previous);
-    threads.spread(Role::Standby, client.standby.iter().copied(), &previous);
+    threads.spread(ReplicaRole::Active, client.active.intersection(stateful).copied(), &previous);
+    threads.spread(ReplicaRole::Standby, client.standby.iter().copied(), &previous);
     let none = vec![Vec::new(); previous.len()];
-    threads.spread(Role::Active, client.active.difference(stateful).copied(), &none);
+    threads.spread(ReplicaRole::Active, client.active.difference(stateful).copied(), &none);
     threads.tasks
 }
 
@@ -54,62 +54,62 @@ impl Threads {
         threads.min_by_key(|thread| self.load(*thread)).expect("every process has a thread")
     }
 
-    fn give(&mut self, role: Role, thread: usize, task: TaskId) {
+    fn assign(&mut self, role: ReplicaRole, thread: usize, task: TaskId) {
         match role {
-            Role::Active => self.tasks[thread].active.insert(task),
-            Role::Standby => self.tasks[thread].standby.insert(task),
+            ReplicaRole::Active => self.tasks[thread].active.insert(task),
+            ReplicaRole::Standby => self.tasks[thread].standby.insert(task),
         };
     }
 
     /// Adds tasks so that thread loads differ by at most one, as far as earlier assignments allow.
     fn spread(
         &mut self,
-        role: Role,
+        role: ReplicaRole,
         tasks: impl Iterator<Item = TaskId>,
         previous: &[Vec<TaskId>],
     ) {
-        let mut open: BTreeSet<TaskId> = tasks.collect();
+        let mut unassigned: BTreeSet<TaskId> = tasks.collect();
         let threads = 0..self.tasks.len();
-        let total = open.len() + threads.clone().map(|thread| self.load(thread)).sum::<usize>();
-        let share = total / self.tasks.len();
+        let total = unassigned.len() + threads.clone().map(|thread| self.load(thread)).sum::<usize>();
+        let quota = total / self.tasks.len();
         // Tasks stay with their thread until it has its share.
         let mut skipped: BTreeMap<TaskId, usize> = BTreeMap::new();
         let mut unfilled = VecDeque::new();
         for thread in threads.clone() {
             for task in &previous[thread] {
-                if self.load(thread) >= share {
-                    if open.contains(task) {
+                if self.load(thread) >= quota {
+                    if unassigned.contains(task) {
                         skipped.insert(*task, thread);
                     }
-                } else if open.remove(task) {
-                    self.give(role, thread, *task);
+                } else if unassigned.remove(task) {
+                    self.assign(role, thread, *task);
                 }
             }
-            if self.load(thread) < share {
+            if self.load(thread) < quota {
                 unfilled.push_back(thread);
             }
         }
         while let Some(thread) = unfilled.pop_front()
-            && let Some(task) = open.pop_first()
+            && let Some(task) = unassigned.pop_first()
         {
-            self.give(role, thread, task);
-            if self.load(thread) < share {
+            self.assign(role, thread, task);
+            if self.load(thread) < quota {
                 unfilled.push_back(thread);
             }
         }
         // The remainder gives some threads one extra task each, preferring the task's previous
         // thread.
-        let mut at_share: BTreeSet<usize> =
-            threads.filter(|thread| self.load(*thread) == share).collect();
+        let mut at_quota: BTreeSet<usize> =
+            threads.filter(|thread| self.load(*thread) == quota).collect();
         for (task, thread) in skipped {
-            if open.contains(&task) && at_share.remove(&thread) {
-                open.remove(&task);
-                self.give(role, thread, task);
+            if unassigned.contains(&task) && at_quota.remove(&thread) {
+                unassigned.remove(&task);
+                self.assign(role, thread, task);
             }
         }
-        for task in open {
-            let thread = at_share.pop_first().unwrap_or_else(|| self.least_loaded());
-            self.give(role, thread, task);
+        for task in unassigned {
+            let thread = at_quota.pop_first().unwrap_or_else(|| self.least_loaded());
+            self.assign(role, thread, task);
         }
     }
 }

@@ -180,7 +180,7 @@ pub(super) fn is_known(key: &str) -> bool {
 pub(super) fn check(config: &StreamsConfig) -> Result<()> {
     for key in KEYS.iter().chain(CLIENT_KEYS) {
         let checked = config.get(key.name).map_or(Ok(()), |value| key.validate(value));
-        checked.map_err(|refused| Error::config(refused.to_string()))?;
+        checked.map_err(|error| Error::config(error.to_string()))?;
     }
     check_tags(config)?;
     check_transaction_timeout(config)
@@ -205,8 +205,8 @@ fn check_tag_count(_: &str, value: &Value) -> std::result::Result<(), String> {
 }
 
 /// Returns the error for an invalid setting value.
-pub(super) fn invalid(key: &str, value: &str, problem: &str) -> Error {
-    Error::config(format!("Invalid value {value} for configuration {key}: {problem}"))
+pub(super) fn invalid(key: &str, value: &str, error: &str) -> Error {
+    Error::config(format!("Invalid value {value} for configuration {key}: {error}"))
 }
 
 /// Checks that client tags have a valid key and value, and that every rack-aware assignment tag is
@@ -221,17 +221,17 @@ fn check_tags(config: &StreamsConfig) -> Result<()> {
         )));
     }
     let key = "rack.aware.assignment.tags";
-    let wanted: Vec<_> = list_items(config.get(key).unwrap_or_default()).collect();
-    for tag in &wanted {
+    let required: Vec<_> = list_items(config.get(key).unwrap_or_default()).collect();
+    for tag in &required {
         if !tags.contains_key(tag) {
-            let problem = format!(
+            let error = format!(
                 "Contains invalid value [{tag}] which doesn't have corresponding tag set via [{CLIENT_TAG}] prefix."
             );
-            return Err(invalid(key, &format!("[{}]", wanted.join(", ")), &problem));
+            return Err(invalid(key, &format!("[{}]", required.join(", ")), &error));
         }
     }
     for (tag, value) in tags {
-        let problem = match (tag.trim(), value.trim()) {
+        let error = match (tag.trim(), value.trim()) {
             ("", _) => {
                 let message = "Invalid config `client.tag.` (missing client tag key).";
                 return Err(Error::config(message));
@@ -245,7 +245,7 @@ fn check_tags(config: &StreamsConfig) -> Result<()> {
             }
             _ => continue,
         };
-        return Err(invalid(&format!("{CLIENT_TAG}{tag}"), value, &problem));
+        return Err(invalid(&format!("{CLIENT_TAG}{tag}"), value, &error));
     }
     Ok(())
 }
@@ -294,14 +294,14 @@ configures internal topics, and `client.tag.` sets the tags of an instance.
     }
 
     #[test]
-    fn keys_are_in_order() {
+    fn settings_are_sorted() {
         assert!(KEYS.is_sorted_by(|one, next| one.name < next.name));
     }
 
     #[test]
     fn values_are_checked_as_kafka_does() {
         let check = |pairs: &[(&str, &str)]| check(&StreamsConfig::new(pairs.iter().copied()));
-        let refusals = [
+        let cases = [
             ("poll.ms", "soon", "Not a number of type LONG"),
             ("num.stream.threads", "4000000000", "Not a number of type INT"),
             ("max.warmup.replicas", "0", "Value must be at least 1"),
@@ -312,10 +312,10 @@ configures internal topics, and `client.tag.` sets the tags of an instance.
             ("rack.aware.assignment.tags", "zone", "doesn't have corresponding tag"),
             ("client.tag.zone", "", "Tag value cannot be empty."),
         ];
-        for (key, value, problem) in refusals {
+        for (key, value, message) in cases {
             let error = check(&[(key, value)]).expect_err(key);
             assert_eq!(error.kind(), ErrorKind::Config);
-            assert!(error.message().contains(key) && error.message().contains(problem), "{error}");
+            assert!(error.message().contains(key) && error.message().contains(message), "{error}");
         }
         check(&[
             ("dsl.store.format", "headers"),

@@ -12,7 +12,7 @@ use crate::error::{Error, ErrorKind, Result};
 use crate::extractor::{self, TimestampExtractorRef};
 use crate::gate::{GateRef, Gates};
 use crate::handlers::{self, ErrorHandlerRef};
-use crate::serde::{self, Part, SerdeChoice, SerdeRef};
+use crate::serde::{self, RecordPart, SerdeChoice, SerdeRef};
 use crate::wrapper::ProcessorWrapperRef;
 
 /// The built-in values of `dsl.store.suppliers.class`.
@@ -35,13 +35,13 @@ pub struct StreamsConfig {
 }
 
 /// Values of `topology.optimization`.
-const OPTIMISATIONS: &str = "Acceptable values are: \"none\", \"all\" or a comma separated list of \
+const OPTIMIZATIONS: &str = "Acceptable values are: \"none\", \"all\" or a comma separated list of \
                              \"reuse.ktable.source.topics\", \"merge.repartition.topics\" and \
                              \"single.store.self.join\".";
 
 /// The optimizations enabled by `topology.optimization`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Optimisations {
+pub(crate) struct Optimizations {
     pub reuse_source_topics: bool,
     pub merge_repartitions: bool,
     pub single_store_self_join: bool,
@@ -122,7 +122,7 @@ impl StreamsConfig {
     pub fn task_assignor(&self) -> Result<Option<TaskAssignorRef>> {
         let key = "task.assignor.class";
         let Some(class) = self.get(key).filter(|_| !self.is_sticky()) else { return Ok(None) };
-        let found = self.assignors.get(class).cloned().ok_or_else(|| no_class(key, class))?;
+        let found = self.assignors.get(class).cloned().ok_or_else(|| class_not_found(key, class))?;
         Ok(Some(found))
     }
 
@@ -138,17 +138,17 @@ impl StreamsConfig {
         self.handler("processing.exception.handler")?;
         self.handler("production.exception.handler")?;
         self.default_extractor()?;
-        for part in [Part::Key, Part::Value] {
+        for part in [RecordPart::Key, RecordPart::Value] {
             if self.get(&format!("default.{}.serde", part.name())).is_some() {
                 self.default_serde(part)?;
             }
         }
         let key = "dsl.store.suppliers.class";
         if let Some(class) = self.get(key).filter(|class| !STORE_SUPPLIERS.contains(class)) {
-            return Err(no_class(key, class));
+            return Err(class_not_found(key, class));
         }
         self.processor_wrapper()?;
-        self.optimisations()?;
+        self.optimizations()?;
         Ok(())
     }
 
@@ -195,7 +195,7 @@ impl StreamsConfig {
     }
 
     /// Returns `max.task.idle.ms`.
-    pub(crate) fn idle(&self) -> Result<i64> {
+    pub(crate) fn max_task_idle_ms(&self) -> Result<i64> {
         self.number_or_default("max.task.idle.ms")
     }
 
@@ -203,8 +203,8 @@ impl StreamsConfig {
     /// integer.
     pub fn number(&self, key: &str) -> Result<Option<i64>> {
         let number = |text: &str| {
-            let problem = |_| keys::invalid(key, text, "Not a number of type LONG");
-            text.trim().parse().map_err(problem)
+            let error = |_| keys::invalid(key, text, "Not a number of type LONG");
+            text.trim().parse().map_err(error)
         };
         self.get(key).map(number).transpose()
     }
@@ -215,21 +215,21 @@ impl StreamsConfig {
         Ok(self.number(key)?.or_else(default).unwrap_or_default())
     }
 
-    pub(crate) fn optimisations(&self) -> Result<Optimisations> {
-        let mut chosen = Optimisations::default();
+    pub(crate) fn optimizations(&self) -> Result<Optimizations> {
+        let mut chosen = Optimizations::default();
         let text = self.get("topology.optimization").unwrap_or("none").trim();
         let words: Vec<_> = text.trim_end_matches(',').split(',').map(str::trim).collect();
-        let is_alone = |word: &str| word == "none" || word == "all";
-        if words.len() > 1 && words.iter().any(|word| is_alone(word)) {
+        let is_exclusive = |word: &str| word == "none" || word == "all";
+        if words.len() > 1 && words.iter().any(|word| is_exclusive(word)) {
             return Err(Error::config(format!(
-                "\"{text}\" is not a valid optimization config. {OPTIMISATIONS}"
+                "\"{text}\" is not a valid optimization config. {OPTIMIZATIONS}"
             )));
         }
         for word in words {
             match word {
                 "none" => {}
                 "all" => {
-                    chosen = Optimisations {
+                    chosen = Optimizations {
                         reuse_source_topics: true,
                         merge_repartitions: true,
                         single_store_self_join: true,
@@ -238,7 +238,7 @@ impl StreamsConfig {
                 "reuse.ktable.source.topics" => chosen.reuse_source_topics = true,
                 "merge.repartition.topics" => chosen.merge_repartitions = true,
                 "single.store.self.join" => chosen.single_store_self_join = true,
-                _ => return Err(Error::config(format!("Unrecognized config. {OPTIMISATIONS}"))),
+                _ => return Err(Error::config(format!("Unrecognized config. {OPTIMIZATIONS}"))),
             }
         }
         Ok(chosen)
@@ -249,7 +249,7 @@ impl StreamsConfig {
             return Ok(Arc::new(handlers::LogAndFail));
         };
         let found = self.handlers.get(class).cloned().or_else(|| handlers::builtin(class));
-        found.ok_or_else(|| no_class(key, class))
+        found.ok_or_else(|| class_not_found(key, class))
     }
 
     pub(crate) fn processor_wrapper(&self) -> Result<Option<ProcessorWrapperRef>> {
@@ -258,7 +258,7 @@ impl StreamsConfig {
         else {
             return Ok(None);
         };
-        let found = self.wrappers.get(class).cloned().ok_or_else(|| no_class(key, class))?;
+        let found = self.wrappers.get(class).cloned().ok_or_else(|| class_not_found(key, class))?;
         Ok(Some(found))
     }
 
@@ -268,12 +268,12 @@ impl StreamsConfig {
             return Ok(Arc::new(extractor::FailOnInvalidTimestamp));
         };
         let found = self.extractors.get(class).cloned().or_else(|| extractor::builtin(class));
-        found.ok_or_else(|| no_class(key, class))
+        found.ok_or_else(|| class_not_found(key, class))
     }
 
     /// Resolves a serde choice. `owner`, such as `store counts`, is used in the error message.
     pub(crate) fn serde(&self, choice: &SerdeChoice, owner: &str) -> Result<SerdeRef> {
-        let inner = match &choice.named {
+        let inner = match &choice.explicit {
             Some(serde) => serde.clone(),
             None => self.default_serde(choice.part).map_err(|error| {
                 let part = choice.part.name();
@@ -287,7 +287,7 @@ impl StreamsConfig {
         Ok(choice.wrap.map_or_else(|| inner.clone(), |wrap| wrap(inner.clone())))
     }
 
-    pub(crate) fn default_serde(&self, part: Part) -> Result<SerdeRef> {
+    pub(crate) fn default_serde(&self, part: RecordPart) -> Result<SerdeRef> {
         let key = format!("default.{}.serde", part.name());
         let Some(class) = self.get(&key) else {
             return Err(Error::config(format!(
@@ -297,11 +297,11 @@ impl StreamsConfig {
             )));
         };
         let found = self.serdes.get(class).cloned().or_else(|| serde::builtin(class));
-        found.ok_or_else(|| no_class(&key, class))
+        found.ok_or_else(|| class_not_found(&key, class))
     }
 }
 
-fn no_class(key: &str, class: &str) -> Error {
+fn class_not_found(key: &str, class: &str) -> Error {
     Error::config(format!(
         "Invalid value {class} for configuration {key}: Class {class} could not be found."
     ))

@@ -9,12 +9,12 @@ use super::table::{GlobalTable, Table, TableParts};
 use super::{Consumed, Materialized, PlanRef, TopicSelection};
 use crate::config::StreamsConfig;
 use crate::error::{Error, Result};
-use crate::operators::{Getter, TableSource, TableStore, supply};
+use crate::operators::{ValueGetter, TableSource, TableStore, supply};
 use crate::plan::{GraphNode, Plan, ROOT, SourceTable, Step, TableOrigin};
 use crate::serde::SerdeChoice;
 use crate::store::StoreBuilder;
 use crate::task::StoreRef;
-use crate::topology::{ProcessorSupplier, SourceSpec, Topology, global_source, operator_of};
+use crate::topology::{ProcessorSupplier, SourceSpec, Topology, global_source, operator_supplier};
 
 /// Builds a topology from streams and tables.
 pub struct StreamsBuilder {
@@ -29,7 +29,7 @@ impl StreamsBuilder {
     }
 
     /// Like `new`, but defers configuration errors to `build`.
-    pub(crate) fn with_late_errors(config: StreamsConfig) -> Self {
+    pub(crate) fn with_deferred_errors(config: StreamsConfig) -> Self {
         let checked = config.check();
         let plan = PlanRef::new(Plan::new(config));
         if let Err(error) = checked {
@@ -64,12 +64,12 @@ impl StreamsBuilder {
     ) -> Result<Table> {
         let mut plan = self.plan.get();
         let materialized = with_serdes_of(&consumed, materialized);
-        let stored = plan.materialize(materialized, &format!("{topic}-"))?;
+        let store_options = plan.materialize(materialized, &format!("{topic}-"))?;
         let (source, name) = table_names(&mut plan, &consumed)?;
-        let table = SourceTable::new(&stored.name, stored.is_queryable);
+        let table = SourceTable::new(&store_options.name, store_options.is_queryable);
         let key = consumed.key_serde.clone();
         let value = consumed.value_serde.clone();
-        let store = stored.row_store();
+        let store = store_options.row_store();
         let mut node = GraphNode::new(
             &name,
             Step::TableSource {
@@ -79,7 +79,7 @@ impl StreamsBuilder {
                 store,
             },
         );
-        node.is_versioned = Some(stored.is_versioned());
+        node.is_versioned = Some(store_options.is_versioned());
         let node = plan.add(&[ROOT], node);
         drop(plan);
         Ok(Table::new(
@@ -91,7 +91,7 @@ impl StreamsBuilder {
                 sources: HashSet::from([source]),
                 node,
                 origin: Rc::new(TableOrigin::Source(table)),
-                store_name: stored.queryable_name(),
+                store_name: store_options.queryable_name(),
             },
         ))
     }
@@ -105,14 +105,14 @@ impl StreamsBuilder {
     ) -> Result<GlobalTable> {
         let mut plan = self.plan.get();
         let materialized = with_serdes_of(&consumed, materialized);
-        let mut stored = plan.materialize(materialized, &format!("{topic}-"))?;
-        if stored.is_versioned() {
+        let mut store_options = plan.materialize(materialized, &format!("{topic}-"))?;
+        if store_options.is_versioned() {
             return Err(Error::topology("GlobalTables cannot be versioned."));
         }
-        stored.options.logging_disabled = true;
+        store_options.options.logging_disabled = true;
         let (source, name) = table_names(&mut plan, &consumed)?;
-        let store = stored.row_store();
-        let store_name = stored.name.clone();
+        let store = store_options.row_store();
+        let store_name = store_options.name.clone();
         let supplier = supply(move || TableSource(Some(TableStore::new(&store_name, false))));
         let step = Step::GlobalStore {
             source: (source, global_source(topic, consumed)),
@@ -121,8 +121,8 @@ impl StreamsBuilder {
         };
         plan.add(&[ROOT], GraphNode::new(&name, step));
         Ok(GlobalTable {
-            getter: Getter::Rows(StoreRef::new(&stored.name)),
-            store_name: stored.queryable_name(),
+            getter: ValueGetter::Rows(StoreRef::new(&store_options.name)),
+            store_name: store_options.queryable_name(),
         })
     }
 
@@ -155,7 +155,7 @@ impl StreamsBuilder {
         let (source, name) = table_names(&mut plan, &consumed)?;
         let step = Step::GlobalStore {
             source: (source, global_source(topic, consumed)),
-            processor: (name.clone(), operator_of(supplier)),
+            processor: (name.clone(), operator_supplier(supplier)),
             store,
         };
         plan.add(&[ROOT], GraphNode::new(&name, step));
@@ -176,7 +176,7 @@ impl StreamsBuilder {
     /// Builds the topology, or returns the first error that the typed API deferred.
     pub fn build(&self) -> Result<Topology> {
         let mut plan = self.plan.get();
-        match &plan.failed {
+        match &plan.deferred_error {
             Some(error) => Err(error.clone()),
             None => plan.build(),
         }

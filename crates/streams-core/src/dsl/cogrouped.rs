@@ -5,14 +5,14 @@ use std::collections::HashSet;
 use std::rc::Rc;
 
 use super::grouped::GroupedStream;
-use super::stored::Stored;
+use super::stored::NamedStore;
 use super::table::{Table, TableParts};
 use super::windowed::{AnyWindows, merger_of};
 use super::{Materialized, PlanRef};
 use crate::error::Result;
 use crate::functions::{Combiner, Initializer};
 use crate::operators::{Aggregate, Fold, PassThrough, TableStore, supply};
-use crate::plan::{AggregateStore, GraphNode, NodeId, Step, Switch, TableOrigin};
+use crate::plan::{AggregateStore, GraphNode, NodeId, Step, SharedFlag, TableOrigin};
 use crate::serde::SerdeRef;
 use crate::topology::OperatorSupplier;
 use crate::windows::EmitStrategy;
@@ -41,7 +41,7 @@ struct Cogroup<'a> {
     key: Option<SerdeRef>,
     grace: Option<i64>,
     /// Creates the operator for one input stream.
-    supplier: &'a dyn Fn(Combiner, &Switch) -> OperatorSupplier,
+    supplier: &'a dyn Fn(Combiner, &SharedFlag) -> OperatorSupplier,
     spec: crate::store::StoreSpec,
 }
 
@@ -81,9 +81,9 @@ impl CogroupedStream {
         name: Option<&str>,
     ) -> Result<Table> {
         let options = materialized.unwrap_or_default();
-        let stored = self.plan.get().materialize(options, "COGROUPKSTREAM-AGGREGATE-")?;
-        let store = stored.name.clone();
-        let supplier = |adder: Combiner, sends_old: &Switch| {
+        let store_options = self.plan.get().materialize(options, "COGROUPKSTREAM-AGGREGATE-")?;
+        let store = store_options.name.clone();
+        let supplier = |adder: Combiner, sends_old: &SharedFlag| {
             let fold = Fold::Aggregate { initializer: initializer.clone(), adder };
             let store = store.clone();
             let sends_old = sends_old.clone();
@@ -95,52 +95,52 @@ impl CogroupedStream {
         let cogroup = Cogroup {
             name,
             kind: AggregateStore::Rows,
-            key: stored.options.key_serde.clone(),
+            key: store_options.options.key_serde.clone(),
             grace: None,
             supplier: &supplier,
-            spec: stored.row_store(),
+            spec: store_options.row_store(),
         };
-        self.build(&stored, cogroup)
+        self.build(&store_options, cogroup)
     }
 
-    fn build(&self, stored: &Stored, cogroup: Cogroup<'_>) -> Result<Table> {
+    fn build(&self, store_options: &NamedStore, cogroup: Cogroup<'_>) -> Result<Table> {
         let streams = self.streams.borrow().clone();
-        let parents = self.parents(&streams, &stored.name);
+        let parents = self.parents(&streams, &store_options.name);
         let mut plan = self.plan.get();
         let mut nodes = Vec::new();
-        let mut switches = Vec::new();
-        for (number, ((_, adder), parent)) in streams.into_iter().zip(parents).enumerate() {
-            let suffix = format!("-cogroup-agg-{number}");
+        let mut flags = Vec::new();
+        for (index, ((_, adder), parent)) in streams.into_iter().zip(parents).enumerate() {
+            let suffix = format!("-cogroup-agg-{index}");
             let name = plan.suffixed_or(cogroup.name, &suffix, "COGROUPKSTREAM-AGGREGATE-")?;
-            let sends_old = Switch::default();
+            let sends_old = SharedFlag::default();
             let supplier = (cogroup.supplier)(adder, &sends_old);
-            let (stores, own) = match number {
+            let (stores, own_store) = match index {
                 0 => (Vec::new(), Some(cogroup.spec.clone())),
-                _ => (vec![stored.name.clone()], None),
+                _ => (vec![store_options.name.clone()], None),
             };
-            let mut node = GraphNode::new(&name, Step::Processor { supplier, stores, own });
-            node.is_versioned = Some(stored.is_versioned());
+            let mut node = GraphNode::new(&name, Step::Processor { supplier, stores, own: own_store });
+            node.is_versioned = Some(store_options.is_versioned());
             node.grace = cogroup.grace;
             nodes.push(plan.add(&[parent], node));
-            switches.push(sends_old);
+            flags.push(sends_old);
         }
         let name = plan.suffixed_or(cogroup.name, "-cogroup-merge", "COGROUPKSTREAM-MERGE-")?;
         let step =
             Step::Processor { supplier: supply(|| PassThrough), stores: Vec::new(), own: None };
         let node = plan.add(&nodes, GraphNode::new(&name, step));
         drop(plan);
-        let store = stored.name.clone();
+        let store = store_options.name.clone();
         let kind = cogroup.kind;
         Ok(Table::new(
             &self.plan,
             TableParts {
                 name: name.clone(),
                 key: cogroup.key,
-                value: stored.options.value_serde.clone(),
+                value: store_options.options.value_serde.clone(),
                 sources: HashSet::from([name]),
                 node,
-                origin: Rc::new(TableOrigin::Aggregate { store, kind, sends_old: switches }),
-                store_name: stored.queryable_name(),
+                origin: Rc::new(TableOrigin::Aggregate { store, kind, sends_old: flags }),
+                store_name: store_options.queryable_name(),
             },
         ))
     }
@@ -150,8 +150,8 @@ impl CogroupedStream {
     fn parents(&self, streams: &[(GroupedStream, Combiner)], store: &str) -> Vec<NodeId> {
         let mut plan = self.plan.get();
         let mut shared = self.parents.borrow_mut();
-        let parent = |(number, (stream, _)): (usize, &(GroupedStream, Combiner))| {
-            stream.repartition_through(shared.get(number).copied(), &mut plan, store).0
+        let parent = |(index, (stream, _)): (usize, &(GroupedStream, Combiner))| {
+            stream.repartition_through(shared.get(index).copied(), &mut plan, store).0
         };
         let parents: Vec<_> = streams.iter().enumerate().map(parent).collect();
         shared.clone_from(&parents);
@@ -173,20 +173,20 @@ impl WindowedCogroupedStream {
     ) -> Result<Table> {
         let merger = merger_of(&self.windows, merger)?;
         let options = materialized.unwrap_or_default();
-        let stored = self.streams.plan.get().materialize(options, "COGROUPKSTREAM-AGGREGATE-")?;
+        let store_options = self.streams.plan.get().materialize(options, "COGROUPKSTREAM-AGGREGATE-")?;
         let emit = EmitStrategy::OnWindowUpdate;
-        let supplier = |adder: Combiner, sends_old: &Switch| {
+        let supplier = |adder: Combiner, sends_old: &SharedFlag| {
             let fold = Fold::Aggregate { initializer: initializer.clone(), adder };
-            self.windows.supplier(fold, merger.clone(), &stored.name, emit, sends_old)
+            self.windows.supplier(fold, merger.clone(), &store_options.name, emit, sends_old)
         };
         let cogroup = Cogroup {
             name,
             kind: self.windows.store_kind(),
-            key: self.windows.key_serde(stored.options.key_serde.as_ref()),
+            key: self.windows.key_serde(store_options.options.key_serde.as_ref()),
             grace: Some(self.windows.grace()),
             supplier: &supplier,
-            spec: self.windows.store(&stored, emit)?,
+            spec: self.windows.store(&store_options, emit)?,
         };
-        self.streams.build(&stored, cogroup)
+        self.streams.build(&store_options, cogroup)
     }
 }

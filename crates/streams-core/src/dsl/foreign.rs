@@ -10,9 +10,9 @@ use super::table::{Table, TableParts};
 use super::{Materialized, TopicChoice, TopicSelection};
 use crate::error::{Error, Result};
 use crate::functions::{Combiner, Mapper};
-use crate::operators::{ForeignJoin, ForeignRow, Notify, Receive, Resolve, Send, supply};
-use crate::plan::{GraphNode, NodeId, Plan, ROOT, SourceTable, Step, Switch, TableOrigin};
-use crate::serde::{Basic, LateSerde, SerdeChoice, response_serde, subscription_serde};
+use crate::operators::{SubscriptionJoin, SubscriptionStore, SubscriberNotifier, SubscriptionReceiver, ResponseResolver, SubscriptionSender, supply};
+use crate::plan::{GraphNode, NodeId, Plan, ROOT, SourceTable, Step, SharedFlag, TableOrigin};
+use crate::serde::{Basic, LazySerde, SerdeChoice, response_serde, subscription_serde};
 use crate::store::{StoreSpec, Stores};
 use crate::task::{StoreRef, StreamPartitioner};
 use crate::topology::{OperatorSupplier, SinkSpec, SourceSpec};
@@ -81,43 +81,43 @@ impl Join<'_> {
         left.origin.send_old_values(true);
         let mut plan = left.plan.get();
         let plan = &mut *plan;
-        let topic = self.named(plan, "-subscription-registration", REGISTRATION)? + "-topic";
+        let topic = self.node_name(plan, "-subscription-registration", REGISTRATION)? + "-topic";
         plan.topology.add_internal_topic(&topic, None);
-        let sender = self.named(plan, "-subscription-registration-processor", REGISTRATION)?;
-        let send = self.send(plan, &sender, foreign_key.clone());
+        let sender = self.node_name(plan, "-subscription-registration-processor", REGISTRATION)?;
+        let send = self.add_sender(plan, &sender, foreign_key.clone());
         let subscriptions = Channel {
             topic,
             partitioner: right.partitioner.as_ref().map(by_key),
-            sink: self.named(plan, "-subscription-registration-sink", "KTABLE-SINK-")?,
-            source: self.named(plan, "-subscription-registration-source", "KTABLE-SOURCE-")?,
+            sink: self.node_name(plan, "-subscription-registration-sink", "KTABLE-SINK-")?,
+            source: self.node_name(plan, "-subscription-registration-source", "KTABLE-SOURCE-")?,
             key: SerdeChoice::key(right.key.clone()),
             value: SerdeChoice::key(left.key.clone()).wrapped(subscription_serde),
         };
         let value = subscriptions.value.clone();
-        let received = self.channel(plan, &[send], subscriptions, &right.sources);
-        let answers = self.answer(plan, received, value)?;
-        let topic = self.named(plan, "-subscription-response", RESPONSE)? + "-topic";
+        let received = self.add_channel(plan, &[send], subscriptions, &right.sources);
+        let responders = self.add_responders(plan, received, value)?;
+        let topic = self.node_name(plan, "-subscription-response", RESPONSE)? + "-topic";
         plan.topology.add_internal_topic(&topic, None);
         let responses = Channel {
             topic,
             partitioner: left.partitioner.as_ref().map(by_key),
-            sink: self.named(plan, "-subscription-response-sink", "KTABLE-SINK-")?,
-            source: self.named(plan, "-subscription-response-source", "KTABLE-SOURCE-")?,
+            sink: self.node_name(plan, "-subscription-response-sink", "KTABLE-SINK-")?,
+            source: self.node_name(plan, "-subscription-response-source", "KTABLE-SOURCE-")?,
             key: SerdeChoice::key(left.key.clone()),
             value: SerdeChoice::value(right.value.clone()).wrapped(response_serde),
         };
         let mut sources = left.sources.clone();
         sources.insert(responses.source.clone());
-        let response = self.channel(plan, &answers, responses, &left.sources);
-        let resolver = self.resolve(plan, response, sender.into(), foreign_key, joiner)?;
-        self.result(plan, resolver, materialized, sources)
+        let response = self.add_channel(plan, &responders, responses, &left.sources);
+        let resolver = self.add_resolver(plan, response, sender.into(), foreign_key, joiner)?;
+        self.add_result(plan, resolver, materialized, sources)
     }
 
-    fn named(&self, plan: &mut Plan, suffix: &str, prefix: &str) -> Result<String> {
+    fn node_name(&self, plan: &mut Plan, suffix: &str, prefix: &str) -> Result<String> {
         plan.suffixed_or(self.name, suffix, prefix)
     }
 
-    fn step(
+    fn add_step(
         plan: &mut Plan,
         parent: NodeId,
         name: &str,
@@ -128,29 +128,29 @@ impl Join<'_> {
     }
 
     /// Adds the node that sends subscriptions for the left table's rows.
-    fn send(&self, plan: &mut Plan, name: &str, foreign_key: Mapper) -> NodeId {
-        let has_history = Switch::default();
+    fn add_sender(&self, plan: &mut Plan, name: &str, foreign_key: Mapper) -> NodeId {
+        let has_history = SharedFlag::default();
         let history = has_history.clone();
         let is_left = self.is_left;
-        let value = LateSerde::new(SerdeChoice::value(self.left.value.clone()));
-        let supplier = supply(move || Send {
+        let value = LazySerde::new(SerdeChoice::value(self.left.value.clone()));
+        let supplier = supply(move || SubscriptionSender {
             foreign_key: foreign_key.clone(),
             value: value.clone(),
             is_left,
             has_history: history.clone(),
         });
-        let node = Self::step(plan, self.left.node, name, supplier, Vec::new());
-        plan.node_mut(node).history_switches.push((None, has_history));
+        let node = Self::add_step(plan, self.left.node, name, supplier, Vec::new());
+        plan.node_mut(node).versioned_flags.push((None, has_history));
         node
     }
 
-    /// Adds the sink and source of a topic that is copartitioned with the sources in `like`.
-    fn channel(
+    /// Adds the sink and source of a topic that is copartitioned with the sources in `copartitioned_with`.
+    fn add_channel(
         &self,
         plan: &mut Plan,
         parents: &[NodeId],
         channel: Channel,
-        like: &HashSet<String>,
+        copartitioned_with: &HashSet<String>,
     ) -> NodeId {
         let Channel { topic, partitioner, sink, source, key, value } = channel;
         let step = Step::Sink(SinkSpec {
@@ -160,7 +160,7 @@ impl Join<'_> {
             partitioner,
         });
         let sink = plan.add(parents, GraphNode::new(sink, step));
-        let mut group = like.clone();
+        let mut group = copartitioned_with.clone();
         group.insert(source.clone());
         plan.copartition(group);
         let topics = TopicSelection::from(&topic[..]);
@@ -169,38 +169,38 @@ impl Join<'_> {
     }
 
     /// Adds the nodes that send responses, both to new subscriptions and when a right row changes.
-    fn answer(&self, plan: &mut Plan, received: NodeId, value: SerdeChoice) -> Result<[NodeId; 2]> {
-        let store = self.named(plan, "-subscription-store", STORE)?;
+    fn add_responders(&self, plan: &mut Plan, received: NodeId, value: SerdeChoice) -> Result<[NodeId; 2]> {
+        let store = self.node_name(plan, "-subscription-store", STORE)?;
         let supplier = Stores::persistent_timestamped_key_value_store(&store);
         let mut spec = StoreSpec::new(supplier, Some(Bytes::serde()), None);
         spec.value = value;
         spec.is_timestamped = true;
         plan.add(&[ROOT], GraphNode::new(&store, Step::Store(spec)));
-        let rows = ForeignRow {
+        let rows = SubscriptionStore {
             store: StoreRef::new(&store),
-            foreign: LateSerde::new(SerdeChoice::key(self.right.key.clone())),
-            primary: LateSerde::new(SerdeChoice::key(self.left.key.clone())),
+            foreign: LazySerde::new(SerdeChoice::key(self.right.key.clone())),
+            primary: LazySerde::new(SerdeChoice::key(self.left.key.clone())),
         };
-        let name = self.named(plan, "-subscription-receive", PROCESSOR)?;
+        let name = self.node_name(plan, "-subscription-receive", PROCESSOR)?;
         let kept = rows.clone();
-        let supplier = supply(move || Receive(kept.clone()));
-        let receive = Self::step(plan, received, &name, supplier, vec![store.clone()]);
+        let supplier = supply(move || SubscriptionReceiver(kept.clone()));
+        let receive = Self::add_step(plan, received, &name, supplier, vec![store.clone()]);
         let getter = self.right.origin.getter();
-        let name = self.named(plan, "-subscription-join-foreign", PROCESSOR)?;
+        let name = self.node_name(plan, "-subscription-join-foreign", PROCESSOR)?;
         let stores = getter.store_names();
-        let supplier = supply(move || ForeignJoin(getter.clone()));
-        let joined = Self::step(plan, receive, &name, supplier, stores);
-        let name = self.named(plan, "-foreign-join-subscription", PROCESSOR)?;
-        let has_history = Switch::default();
+        let supplier = supply(move || SubscriptionJoin(getter.clone()));
+        let joined = Self::add_step(plan, receive, &name, supplier, stores);
+        let name = self.node_name(plan, "-foreign-join-subscription", PROCESSOR)?;
+        let has_history = SharedFlag::default();
         let history = has_history.clone();
-        let supplier = supply(move || Notify { rows: rows.clone(), has_history: history.clone() });
-        let notify = Self::step(plan, self.right.node, &name, supplier, vec![store]);
-        plan.node_mut(notify).history_switches.push((None, has_history));
+        let supplier = supply(move || SubscriberNotifier { rows: rows.clone(), has_history: history.clone() });
+        let notify = Self::add_step(plan, self.right.node, &name, supplier, vec![store]);
+        plan.node_mut(notify).versioned_flags.push((None, has_history));
         Ok([joined, notify])
     }
 
     /// Adds the node that joins responses with the left rows.
-    fn resolve(
+    fn add_resolver(
         &self,
         plan: &mut Plan,
         response: NodeId,
@@ -210,10 +210,10 @@ impl Join<'_> {
     ) -> Result<NodeId> {
         let getter = self.left.origin.getter();
         let stores = getter.store_names();
-        let name = self.named(plan, "-subscription-response-resolver", RESOLVER)?;
-        let value = LateSerde::new(SerdeChoice::value(self.left.value.clone()));
+        let name = self.node_name(plan, "-subscription-response-resolver", RESOLVER)?;
+        let value = LazySerde::new(SerdeChoice::value(self.left.value.clone()));
         let is_left = self.is_left;
-        let supplier = supply(move || Resolve {
+        let supplier = supply(move || ResponseResolver {
             table: getter.clone(),
             value: value.clone(),
             joiner: joiner.clone(),
@@ -221,35 +221,35 @@ impl Join<'_> {
             sender: Arc::clone(&sender),
             is_left,
         });
-        Ok(Self::step(plan, response, &name, supplier, stores))
+        Ok(Self::add_step(plan, response, &name, supplier, stores))
     }
 
     /// Adds the result table.
-    fn result(
+    fn add_result(
         &self,
         plan: &mut Plan,
         resolver: NodeId,
         materialized: Materialized,
         sources: HashSet<String>,
     ) -> Result<Table> {
-        let name = self.named(plan, "-result", OUTPUT)?;
-        let mut stored = plan.materialize(materialized, OUTPUT)?;
-        stored.inherit(self.left.key.as_ref(), None);
-        let table = SourceTable::new(&stored.name, stored.is_queryable);
-        let step = Step::ToTable { table: table.clone(), store: stored.row_store() };
+        let name = self.node_name(plan, "-result", OUTPUT)?;
+        let mut store_options = plan.materialize(materialized, OUTPUT)?;
+        store_options.inherit(self.left.key.as_ref(), None);
+        let table = SourceTable::new(&store_options.name, store_options.is_queryable);
+        let step = Step::ToTable { table: table.clone(), store: store_options.row_store() };
         let mut node = GraphNode::new(&name, step);
-        node.is_versioned = Some(stored.is_versioned());
+        node.is_versioned = Some(store_options.is_versioned());
         let node = plan.add(&[resolver], node);
         Ok(Table::new(
             &self.left.plan,
             TableParts {
                 name,
                 key: self.left.key.clone(),
-                value: stored.options.value_serde.clone(),
+                value: store_options.options.value_serde.clone(),
                 sources,
                 node,
                 origin: Rc::new(TableOrigin::Source(table)),
-                store_name: stored.queryable_name(),
+                store_name: store_options.queryable_name(),
             },
         ))
     }

@@ -5,14 +5,14 @@ use std::collections::HashSet;
 use std::rc::Rc;
 
 use super::repartition::repartition;
-use super::stored::Stored;
+use super::stored::NamedStore;
 use super::stream::Stream;
 use super::table::{Table, TableParts};
 use super::{Grouped, Materialized};
 use crate::error::Result;
 use crate::functions::{Combiner, Initializer};
 use crate::operators::{Aggregate, Fold, TableStore, supply};
-use crate::plan::{AggregateStore, GraphNode, NodeId, Plan, Step, Switch, TableOrigin};
+use crate::plan::{AggregateStore, GraphNode, NodeId, Plan, Step, SharedFlag, TableOrigin};
 use crate::serde::{Basic, SerdeRef};
 use crate::store::StoreSpec;
 use crate::topology::OperatorSupplier;
@@ -31,7 +31,7 @@ pub(super) struct AggregateParts {
     pub name: String,
     pub supplier: OperatorSupplier,
     pub kind: AggregateStore,
-    pub sends_old: Switch,
+    pub sends_old: SharedFlag,
     pub spec: StoreSpec,
     /// Serde of the table's keys.
     pub key: Option<SerdeRef>,
@@ -81,13 +81,13 @@ impl GroupedStream {
         prefix: &str,
     ) -> Result<Table> {
         let mut plan = self.stream.plan.get();
-        let stored = self.stored(&mut plan, &fold, materialized, prefix)?;
+        let store_options = self.store_options(&mut plan, &fold, materialized, prefix)?;
         let name = plan.name_or(name, prefix)?;
-        let sends_old = Switch::default();
-        let store = stored.name.clone();
-        let switch = sends_old.clone();
+        let sends_old = SharedFlag::default();
+        let store = store_options.name.clone();
+        let flag = sends_old.clone();
         let supplier = supply(move || Aggregate {
-            store: TableStore::new(&store, switch.is_set()),
+            store: TableStore::new(&store, flag.is_set()),
             fold: fold.clone(),
         });
         let parts = AggregateParts {
@@ -95,57 +95,57 @@ impl GroupedStream {
             supplier,
             kind: AggregateStore::Rows,
             sends_old,
-            spec: stored.row_store(),
-            key: stored.options.key_serde.clone(),
+            spec: store_options.row_store(),
+            key: store_options.options.key_serde.clone(),
             grace: None,
         };
         drop(plan);
-        self.build(&stored, parts)
+        self.build(&store_options, parts)
     }
 
     /// Creates an aggregation's store. It inherits the key serde, and also the value serde if the
     /// value type is unchanged.
-    pub(super) fn stored(
+    pub(super) fn store_options(
         &self,
         plan: &mut Plan,
         fold: &Fold,
         materialized: Option<Materialized>,
         prefix: &str,
-    ) -> Result<Stored> {
-        let mut stored = plan.materialize(materialized.unwrap_or_default(), prefix)?;
+    ) -> Result<NamedStore> {
+        let mut store_options = plan.materialize(materialized.unwrap_or_default(), prefix)?;
         let value = match fold {
             Fold::Count => Some(i64::serde()),
             Fold::Reduce(_) => self.options.value_serde.clone(),
             Fold::Aggregate { .. } => None,
         };
-        stored.inherit(self.options.key_serde.as_ref(), value.as_ref());
-        Ok(stored)
+        store_options.inherit(self.options.key_serde.as_ref(), value.as_ref());
+        Ok(store_options)
     }
 
     /// Adds an aggregation to the plan, preceded by a repartition topic if the key has changed.
-    pub(super) fn build(&self, stored: &Stored, parts: AggregateParts) -> Result<Table> {
+    pub(super) fn build(&self, store_options: &NamedStore, parts: AggregateParts) -> Result<Table> {
         let mut plan = self.stream.plan.get();
-        let (parent, source) = self.repartition(&mut plan, &stored.name);
+        let (parent, source) = self.repartition(&mut plan, &store_options.name);
         let step =
             Step::Processor { supplier: parts.supplier, stores: Vec::new(), own: Some(parts.spec) };
         let mut node = GraphNode::new(&parts.name, step);
-        node.is_versioned = Some(stored.is_versioned());
+        node.is_versioned = Some(store_options.is_versioned());
         node.grace = parts.grace;
         let node = plan.add(&[parent], node);
         drop(plan);
-        let store = stored.name.clone();
+        let store = store_options.name.clone();
         let sends_old = vec![parts.sends_old];
         Ok(Table::new(
             &self.stream.plan,
             TableParts {
                 name: parts.name,
                 key: parts.key,
-                value: stored.options.value_serde.clone(),
+                value: store_options.options.value_serde.clone(),
                 sources: source
                     .map_or_else(|| self.stream.sources.clone(), |name| HashSet::from([name])),
                 node,
                 origin: Rc::new(TableOrigin::Aggregate { store, kind: parts.kind, sends_old }),
-                store_name: stored.queryable_name(),
+                store_name: store_options.queryable_name(),
             },
         ))
     }

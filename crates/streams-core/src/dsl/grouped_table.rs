@@ -8,8 +8,8 @@ use super::table::{Table, TableParts};
 use super::{Grouped, Materialized, PlanRef};
 use crate::error::Result;
 use crate::functions::{Combiner, Initializer};
-use crate::operators::{Reaggregate, Refold, TableStore, supply};
-use crate::plan::{AggregateStore, GraphNode, NodeId, Repartition, Step, Switch, TableOrigin};
+use crate::operators::{TableAggregate, TableFold, TableStore, supply};
+use crate::plan::{AggregateStore, GraphNode, NodeId, Repartition, Step, SharedFlag, TableOrigin};
 use crate::serde::{Basic, SerdeChoice, change_serde};
 
 /// A table whose rows are grouped by a new key.
@@ -25,7 +25,7 @@ pub struct GroupedTable {
 impl GroupedTable {
     /// Counts the rows in each group.
     pub fn count(&self, materialized: Option<Materialized>, name: Option<&str>) -> Result<Table> {
-        self.aggregate_by(Refold::Count, materialized, name, "KTABLE-AGGREGATE-")
+        self.aggregate_by(TableFold::Count, materialized, name, "KTABLE-AGGREGATE-")
     }
 
     /// Reduces each group to one value of the same type. The subtractor removes a row's old value.
@@ -36,7 +36,7 @@ impl GroupedTable {
         materialized: Option<Materialized>,
         name: Option<&str>,
     ) -> Result<Table> {
-        let refold = Refold::Reduce { adder, subtractor };
+        let refold = TableFold::Reduce { adder, subtractor };
         self.aggregate_by(refold, materialized, name, "KTABLE-REDUCE-")
     }
 
@@ -48,29 +48,29 @@ impl GroupedTable {
         materialized: Option<Materialized>,
         name: Option<&str>,
     ) -> Result<Table> {
-        let refold = Refold::Aggregate { initializer, adder, subtractor };
+        let refold = TableFold::Aggregate { initializer, adder, subtractor };
         self.aggregate_by(refold, materialized, name, "KTABLE-AGGREGATE-")
     }
 
     fn aggregate_by(
         &self,
-        refold: Refold,
+        refold: TableFold,
         materialized: Option<Materialized>,
         name: Option<&str>,
         prefix: &str,
     ) -> Result<Table> {
         let mut plan = self.plan.get();
-        let mut stored = plan.materialize(materialized.unwrap_or_default(), "KTABLE-AGGREGATE-")?;
+        let mut store_options = plan.materialize(materialized.unwrap_or_default(), "KTABLE-AGGREGATE-")?;
         let value = match &refold {
-            Refold::Count => Some(i64::serde()),
-            Refold::Reduce { .. } => self.options.value_serde.clone(),
-            Refold::Aggregate { .. } => None,
+            TableFold::Count => Some(i64::serde()),
+            TableFold::Reduce { .. } => self.options.value_serde.clone(),
+            TableFold::Aggregate { .. } => None,
         };
-        stored.inherit(self.options.key_serde.as_ref(), value.as_ref());
+        store_options.inherit(self.options.key_serde.as_ref(), value.as_ref());
         let sink = plan.suffixed_or(name, "-sink", "KSTREAM-SINK-")?;
         let source = plan.suffixed_or(name, "-source", "KSTREAM-SOURCE-")?;
         let name = plan.name_or(name, prefix)?;
-        let topic = self.options.name.as_deref().unwrap_or(&stored.name);
+        let topic = self.options.name.as_deref().unwrap_or(&store_options.name);
         let step = self.repartition(format!("{topic}-repartition"), sink, source.clone());
         let parent = match self.repartitioned.get().filter(|_| self.options.name.is_some()) {
             Some(node) => node,
@@ -78,30 +78,30 @@ impl GroupedTable {
         };
         self.repartitioned.set(Some(parent));
         plan.attach(self.node, parent);
-        let sends_old = Switch::default();
-        let store = stored.name.clone();
-        let switch = sends_old.clone();
-        let supplier = supply(move || Reaggregate {
-            store: TableStore::new(&store, switch.is_set()),
-            refold: refold.clone(),
+        let sends_old = SharedFlag::default();
+        let store = store_options.name.clone();
+        let flag = sends_old.clone();
+        let supplier = supply(move || TableAggregate {
+            store: TableStore::new(&store, flag.is_set()),
+            fold: refold.clone(),
         });
-        let own = Some(stored.row_store());
-        let mut node = GraphNode::new(&name, Step::Processor { supplier, stores: Vec::new(), own });
-        node.is_versioned = Some(stored.is_versioned());
+        let own_store = Some(store_options.row_store());
+        let mut node = GraphNode::new(&name, Step::Processor { supplier, stores: Vec::new(), own: own_store });
+        node.is_versioned = Some(store_options.is_versioned());
         let node = plan.add(&[parent], node);
         drop(plan);
-        let store = stored.name.clone();
+        let store = store_options.name.clone();
         let kind = AggregateStore::Rows;
         Ok(Table::new(
             &self.plan,
             TableParts {
                 name,
-                key: stored.options.key_serde.clone(),
-                value: stored.options.value_serde.clone(),
+                key: store_options.options.key_serde.clone(),
+                value: store_options.options.value_serde.clone(),
                 sources: HashSet::from([source]),
                 node,
                 origin: Rc::new(TableOrigin::Aggregate { store, kind, sends_old: vec![sends_old] }),
-                store_name: stored.queryable_name(),
+                store_name: store_options.queryable_name(),
             },
         ))
     }

@@ -11,7 +11,7 @@ use crate::functions::{Combiner, Mapper};
 use crate::operators::{StreamTableJoin, supply};
 use crate::plan::{GraphNode, ROOT, Step};
 use crate::serde::SerdeRef;
-use crate::store::{Shape, StoreSpec, StoreSupplier};
+use crate::store::{StoreShape, StoreSpec, StoreSupplier};
 use crate::task::StoreRef;
 
 impl Stream {
@@ -57,9 +57,9 @@ impl Stream {
                 ));
             }
             if options.name.is_none() {
-                plan.note_unnamed("store", &buffer);
+                plan.record_unnamed("store", &buffer);
             }
-            let supplier = StoreSupplier::new(&buffer, Shape::Held { grace });
+            let supplier = StoreSupplier::new(&buffer, StoreShape::JoinBuffer { grace });
             let key = options.key_serde.clone().or_else(|| stream.key.clone());
             let value = options.value_serde.clone().or_else(|| stream.value.clone());
             let store = StoreSpec::new(supplier, key, value);
@@ -131,7 +131,7 @@ impl Stream {
         let mut node = GraphNode::new(&name, step);
         node.accepts_null_keys = is_left;
         let node = plan.add(&[self.node], node);
-        let mut joined = self.after(name, node);
+        let mut joined = self.child(name, node);
         joined.value = None;
         Ok(joined)
     }

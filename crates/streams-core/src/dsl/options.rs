@@ -10,7 +10,7 @@ use crate::store::StoreSupplier;
 use crate::task::TopicNameExtractor;
 use crate::windows::Milliseconds;
 
-const LONGEST_NAME: usize = 249;
+const NAME_LENGTH_MAX: usize = 249;
 
 /// Where a source starts reading if there is no committed offset.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -313,16 +313,16 @@ impl Suppressed {
 /// Rejects a name that is not valid in a topic name.
 pub(crate) fn check_name(name: &str) -> Result<()> {
     let is_allowed = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '_' | '-');
-    let problem = match name {
+    let error = match name {
         "" => "it can't be empty".to_owned(),
         "." | ".." => "it cannot be \".\" or \"..\"".to_owned(),
-        _ if name.len() > LONGEST_NAME => {
-            format!("it can't be longer than {LONGEST_NAME} characters, name: {name}")
+        _ if name.len() > NAME_LENGTH_MAX => {
+            format!("it can't be longer than {NAME_LENGTH_MAX} characters, name: {name}")
         }
         _ if !name.chars().all(is_allowed) => format!(
             "\"{name}\" contains a character other than ASCII alphanumerics, '.', '_' and '-'"
         ),
         _ => return Ok(()),
     };
-    Err(Error::topology(format!("Name is illegal, {problem}")))
+    Err(Error::topology(format!("Name is illegal, {error}")))
 }

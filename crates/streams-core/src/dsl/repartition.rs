@@ -17,7 +17,7 @@ pub(crate) fn repartition(
     let topic =
         if prefix.ends_with(SUFFIX) { prefix.to_owned() } else { format!("{prefix}{SUFFIX}") };
     if is_numbered(prefix) {
-        plan.note_unnamed("repartition topic", &topic);
+        plan.record_unnamed("repartition topic", &topic);
     }
     let numbered =
         ["KSTREAM-SINK-", "KSTREAM-FILTER-", "KSTREAM-SOURCE-"].map(|kind| plan.new_name(kind));

@@ -37,13 +37,13 @@ impl Stream {
 }
 
 impl BranchedStream {
-    /// Adds a branch for records that match `test` and no earlier branch. `name` is appended to the
+    /// Adds a branch for records that match `predicate` and no earlier branch. `name` is appended to the
     /// name of the split.
-    pub fn branch(&mut self, test: Predicate, name: Option<&str>) -> Result<Stream> {
-        let number = self.branches.lock().unwrap_or_else(PoisonError::into_inner).0.len() + 1;
-        let stream = self.add(number, name)?;
+    pub fn branch(&mut self, predicate: Predicate, name: Option<&str>) -> Result<Stream> {
+        let index = self.branches.lock().unwrap_or_else(PoisonError::into_inner).0.len() + 1;
+        let stream = self.add(index, name)?;
         let mut branches = self.branches.lock().unwrap_or_else(PoisonError::into_inner);
-        branches.0.push((test, stream.name.clone()));
+        branches.0.push((predicate, stream.name.clone()));
         Ok(stream)
     }
 
@@ -55,16 +55,16 @@ impl BranchedStream {
         Ok(stream)
     }
 
-    fn add(&self, number: usize, name: Option<&str>) -> Result<Stream> {
+    fn add(&self, index: usize, name: Option<&str>) -> Result<Stream> {
         let mut plan = self.source.plan.get();
         let name = match name {
             Some(name) => format!("{}{name}", self.name),
-            None => format!("{}{number}", self.name),
+            None => format!("{}{index}", self.name),
         };
         plan.new_name(&name);
         let step =
             Step::Processor { supplier: supply(|| PassThrough), stores: Vec::new(), own: None };
         let node = plan.add(&[self.node], GraphNode::new(&name, step));
-        Ok(self.source.after(name, node))
+        Ok(self.source.child(name, node))
     }
 }

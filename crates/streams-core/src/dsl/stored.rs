@@ -4,11 +4,11 @@ use super::{Materialized, StoreType, check_name};
 use crate::error::{Error, Result};
 use crate::plan::Plan;
 use crate::serde::SerdeRef;
-use crate::store::{Layout, Shape, StoreSpec, StoreSupplier, Stores, segment_of};
+use crate::store::{KeyLayout, StoreShape, StoreSpec, StoreSupplier, Stores, segment_interval};
 use crate::windows::{EmitStrategy, FixedWindows, SessionWindows, SlidingWindows};
 
 /// Store options with an explicit or generated name.
-pub(crate) struct Stored {
+pub(crate) struct NamedStore {
     pub name: String,
     pub is_queryable: bool,
     pub options: Materialized,
@@ -18,17 +18,17 @@ pub(crate) struct Stored {
 
 impl Plan {
     /// Resolves a store's name. Generating a name consumes an index.
-    pub fn materialize(&mut self, options: Materialized, prefix: &str) -> Result<Stored> {
-        let given = options.name().map(str::to_owned);
-        let is_queryable = given.is_some();
-        let name = match given {
+    pub fn materialize(&mut self, options: Materialized, prefix: &str) -> Result<NamedStore> {
+        let explicit_name = options.name().map(str::to_owned);
+        let is_queryable = explicit_name.is_some();
+        let name = match explicit_name {
             Some(name) => {
                 check_name(&name)?;
                 name
             }
             None => {
                 let name = self.new_store_name(prefix);
-                self.note_unnamed("store", &name);
+                self.record_unnamed("store", &name);
                 name
             }
         };
@@ -36,7 +36,7 @@ impl Plan {
             Some(store_type) => store_type == StoreType::InMemory,
             None => self.config.stores_in_memory(),
         };
-        Ok(Stored { name, is_queryable, options, in_memory })
+        Ok(NamedStore { name, is_queryable, options, in_memory })
     }
 
     /// Consumes a name index if `options` is present but has no name, to match Kafka's numbering.
@@ -47,10 +47,10 @@ impl Plan {
     }
 }
 
-impl Stored {
+impl NamedStore {
     pub fn is_versioned(&self) -> bool {
         let supplier = self.options.store_supplier.as_ref();
-        supplier.is_some_and(|supplier| matches!(supplier.shape, Shape::Versioned { .. }))
+        supplier.is_some_and(|supplier| matches!(supplier.shape, StoreShape::Versioned { .. }))
     }
 
     pub fn queryable_name(&self) -> Option<String> {
@@ -66,8 +66,8 @@ impl Stored {
 
     fn spec(&self, supplier: StoreSupplier, is_cached: bool) -> StoreSpec {
         let supplier = self.options.store_supplier.clone().unwrap_or(supplier);
-        let is_versioned = matches!(supplier.shape, Shape::Versioned { .. });
-        let is_session = matches!(supplier.shape, Shape::Session { .. });
+        let is_versioned = matches!(supplier.shape, StoreShape::Versioned { .. });
+        let is_session = matches!(supplier.shape, StoreShape::Session { .. });
         let serdes = (self.options.key_serde.clone(), self.options.value_serde.clone());
         StoreSpec {
             is_timestamped: !is_versioned && !is_session,
@@ -131,12 +131,12 @@ impl Stored {
 
     /// Chooses the key layout. Emitting on window close scans by time, so it needs time-ordered
     /// keys.
-    fn layout(&self, retention: i64, emit: EmitStrategy) -> Layout {
-        let segment = segment_of(retention);
+    fn layout(&self, retention: i64, emit: EmitStrategy) -> KeyLayout {
+        let segment = segment_interval(retention);
         match emit {
-            _ if self.in_memory => Layout::Memory,
-            EmitStrategy::OnWindowClose => Layout::TimeFirst { segment },
-            EmitStrategy::OnWindowUpdate => Layout::KeyFirst { segment },
+            _ if self.in_memory => KeyLayout::Memory,
+            EmitStrategy::OnWindowClose => KeyLayout::TimeFirst { segment },
+            EmitStrategy::OnWindowUpdate => KeyLayout::KeyFirst { segment },
         }
     }
 }

@@ -18,7 +18,7 @@ use crate::plan::{GraphNode, NodeId, ROOT, SourceTable, Step, TableOrigin};
 use crate::serde::{SerdeChoice, SerdeRef};
 use crate::store::StoreBuilder;
 use crate::task::{FixedKeyProcessor, StreamPartitioner, UserFixedKeyProcessor};
-use crate::topology::{OperatorSupplier, ProcessorSupplier, SinkSpec, operator_of};
+use crate::topology::{OperatorSupplier, ProcessorSupplier, SinkSpec, operator_supplier};
 
 /// A stream of records.
 #[derive(Clone)]
@@ -66,7 +66,7 @@ impl Stream {
     }
 
     /// Returns the stream that a child node produces, with the same serdes.
-    pub(super) fn after(&self, name: String, node: NodeId) -> Self {
+    pub(super) fn child(&self, name: String, node: NodeId) -> Self {
         let mut next = self.clone();
         next.name = name;
         next.node = node;
@@ -96,7 +96,7 @@ impl Stream {
         let mut node = GraphNode::new(&name, step);
         change(&mut node);
         let node = plan.add(&[self.node], node);
-        Ok(self.after(name, node))
+        Ok(self.child(name, node))
     }
 
     /// Returns the name of the node that produces the stream.
@@ -105,7 +105,7 @@ impl Stream {
     }
 
     /// Fills in the serdes that the stream does not have yet.
-    pub(crate) fn or_serdes(mut self, key: SerdeRef, value: SerdeRef) -> Self {
+    pub(crate) fn with_default_serdes(mut self, key: SerdeRef, value: SerdeRef) -> Self {
         self.key.get_or_insert(key);
         self.value.get_or_insert(value);
         self
@@ -122,15 +122,15 @@ impl Stream {
         self
     }
 
-    /// Keeps the records that match `test`.
-    pub fn filter(&self, test: Predicate, name: Option<&str>) -> Result<Self> {
-        let supplier = supply(move || Filter { test: test.clone(), wanted: true });
+    /// Keeps the records that match `predicate`.
+    pub fn filter(&self, predicate: Predicate, name: Option<&str>) -> Result<Self> {
+        let supplier = supply(move || Filter { predicate: predicate.clone(), expected: true });
         self.step(name, "KSTREAM-FILTER-", supplier, |_| {})
     }
 
-    /// Drops the records that match `test`.
-    pub fn filter_not(&self, test: Predicate, name: Option<&str>) -> Result<Self> {
-        let supplier = supply(move || Filter { test: test.clone(), wanted: false });
+    /// Drops the records that match `predicate`.
+    pub fn filter_not(&self, predicate: Predicate, name: Option<&str>) -> Result<Self> {
+        let supplier = supply(move || Filter { predicate: predicate.clone(), expected: false });
         self.step(name, "KSTREAM-FILTER-", supplier, |_| {})
     }
 
@@ -174,19 +174,19 @@ impl Stream {
 
     /// Calls `action` on each record and forwards the record unchanged.
     pub fn peek(&self, action: Action, name: Option<&str>) -> Result<Self> {
-        let supplier = supply(move || ForEach { action: action.clone(), passes_on: true });
+        let supplier = supply(move || ForEach { action: action.clone(), forwards: true });
         self.step(name, "KSTREAM-PEEK-", supplier, |_| {})
     }
 
     /// Calls `action` on each record. This is a terminal operation.
     pub fn for_each(&self, action: Action, name: Option<&str>) -> Result<()> {
-        let supplier = supply(move || ForEach { action: action.clone(), passes_on: false });
+        let supplier = supply(move || ForEach { action: action.clone(), forwards: false });
         self.step(name, "KSTREAM-FOREACH-", supplier, |_| {}).map(|_| ())
     }
 
     /// Calls `action` to print each record. This is a terminal operation.
     pub fn print(&self, action: Action, name: Option<&str>) -> Result<()> {
-        let supplier = supply(move || ForEach { action: action.clone(), passes_on: false });
+        let supplier = supply(move || ForEach { action: action.clone(), forwards: false });
         self.step(name, "KSTREAM-PRINTER-", supplier, |_| {}).map(|_| ())
     }
 
@@ -199,7 +199,7 @@ impl Stream {
         let mut node = GraphNode::new(&name, step);
         node.is_merge = true;
         let node = plan.add(&[self.node, other.node], node);
-        let mut merged = self.after(name, node);
+        let mut merged = self.child(name, node);
         merged.key = None;
         merged.value = None;
         merged.sources.extend(other.sources.iter().cloned());
@@ -255,9 +255,9 @@ impl Stream {
             value_serde: self.value.clone(),
             ..Materialized::default()
         });
-        let stored = plan.materialize(materialized, "KSTREAM-TOTABLE-")?;
-        let key = stored.options.key_serde.clone().or_else(|| self.key.clone());
-        let value = stored.options.value_serde.clone().or_else(|| self.value.clone());
+        let store_options = plan.materialize(materialized, "KSTREAM-TOTABLE-")?;
+        let key = store_options.options.key_serde.clone().or_else(|| self.key.clone());
+        let value = store_options.options.value_serde.clone().or_else(|| self.value.clone());
         let (parent, sources) = if self.is_rekeyed {
             let step = repartition(&mut plan, key.clone(), value.clone(), &name);
             let source = step.source.clone();
@@ -266,14 +266,14 @@ impl Stream {
         } else {
             (self.node, self.sources.clone())
         };
-        let table = SourceTable::new(&stored.name, stored.is_queryable);
-        let step = Step::ToTable { table: table.clone(), store: stored.row_store() };
+        let table = SourceTable::new(&store_options.name, store_options.is_queryable);
+        let step = Step::ToTable { table: table.clone(), store: store_options.row_store() };
         let mut node = GraphNode::new(&name, step);
-        node.is_versioned = Some(stored.is_versioned());
+        node.is_versioned = Some(store_options.is_versioned());
         let node = plan.add(&[parent], node);
         drop(plan);
         let origin = Rc::new(TableOrigin::Source(table));
-        let store_name = stored.queryable_name();
+        let store_name = store_options.queryable_name();
         Ok(Table::new(
             &self.plan,
             TableParts { name, key, value, sources, node, origin, store_name },
@@ -305,7 +305,7 @@ impl Stream {
         stores: &[&str],
         name: Option<&str>,
     ) -> Result<Self> {
-        let stream = self.processor(name, "KSTREAM-PROCESSOR-", operator_of(supplier), stores)?;
+        let stream = self.processor(name, "KSTREAM-PROCESSOR-", operator_supplier(supplier), stores)?;
         Ok(stream.rekeyed().without_value_serde())
     }
 
@@ -346,6 +346,6 @@ impl Stream {
         let stores = stores.iter().map(|store| (*store).to_owned()).collect();
         let node = GraphNode::new(&name, Step::Processor { supplier, stores, own: None });
         let node = plan.add(&[self.node], node);
-        Ok(self.after(name, node))
+        Ok(self.child(name, node))
     }
 }

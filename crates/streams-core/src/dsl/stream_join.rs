@@ -7,12 +7,12 @@ use super::stream::Stream;
 use crate::error::{Error, Result};
 use crate::functions::Combiner;
 use crate::operators::{
-    JoinKind, JoinSide, JoinWindow, OuterStore, PassThrough, SelfJoin, SharedTime, StreamJoin,
+    JoinKind, JoinSide, JoinWindow, OuterStore, PassThrough, SelfJoin, TimeTracker, StreamJoin,
     supply,
 };
 use crate::plan::{GraphNode, JoinedStreams, Plan, Step};
-use crate::serde::{LateSerde, SerdeChoice, SerdeRef};
-use crate::store::{Layout, Shape, Side, StoreSpec, StoreSupplier, Stores, segment_of};
+use crate::serde::{LazySerde, SerdeChoice, SerdeRef};
+use crate::store::{KeyLayout, StoreShape, Side, StoreSpec, StoreSupplier, Stores, segment_interval};
 use crate::task::StoreRef;
 use crate::topology::OperatorSupplier;
 use crate::windows::JoinWindows;
@@ -79,16 +79,16 @@ impl Stream {
         let outer = waits.then(|| join.outer_store(&names));
         if options.store_name.is_none() {
             let stores = stores.iter().chain(&outer);
-            stores.for_each(|store| plan.note_unnamed("store", &store.name));
+            stores.for_each(|store| plan.record_unnamed("store", &store.name));
         }
-        let keeps = |store: &StoreSpec| {
+        let window_supplier = |store: &StoreSpec| {
             let store = store.name.clone();
             supply(move || JoinWindow(StoreRef::new(&store)))
         };
-        for (number, stream) in [&this, &other].into_iter().enumerate() {
-            let supplier = keeps(&stores[number]);
+        for (index, stream) in [&this, &other].into_iter().enumerate() {
+            let supplier = window_supplier(&stores[index]);
             let step = Step::Processor { supplier, stores: Vec::new(), own: None };
-            plan.add(&[stream.node], GraphNode::new(&names.windows[number], step));
+            plan.add(&[stream.node], GraphNode::new(&names.windows[index], step));
         }
         let (left, right) = join.sides(&stores, outer.as_ref());
         let joined = JoinedStreams {
@@ -134,9 +134,9 @@ impl JoinNames {
         };
         let numbered = [plan.new_name(this), plan.new_name(other)];
         let suffixes = [this_suffix, other_suffix];
-        let side = |number: usize| match name {
-            Some(name) => format!("{name}{}", suffixes[number]),
-            None => numbered[number].clone(),
+        let side = |index: usize| match name {
+            Some(name) => format!("{name}{}", suffixes[index]),
+            None => numbered[index].clone(),
         };
         let sides = [side(0), side(1)];
         let merge = plan.suffixed_or(name, "-merge", "KSTREAM-MERGE-")?;
@@ -159,8 +159,8 @@ impl Join<'_> {
 
     /// Returns the window stores of both sides.
     fn stores(&self, names: &JoinNames, in_memory: bool) -> Result<[StoreSpec; 2]> {
-        let given = [&self.options.this_store_supplier, &self.options.other_store_supplier];
-        if let [Some(this), Some(other)] = given
+        let suppliers = [&self.options.this_store_supplier, &self.options.other_store_supplier];
+        if let [Some(this), Some(other)] = suppliers
             && this.name == other.name
         {
             return Err(Error::streams(
@@ -168,25 +168,25 @@ impl Join<'_> {
             ));
         }
         let values = [&self.options.value_serde, &self.options.other_value_serde];
-        let store = |number: usize| -> Result<StoreSpec> {
-            let supplier = match given[number] {
-                Some(supplier) => self.checked(supplier)?.clone(),
+        let store = |index: usize| -> Result<StoreSpec> {
+            let supplier = match suppliers[index] {
+                Some(supplier) => self.check_supplier(supplier)?.clone(),
                 None => {
                     let name = match &self.options.store_name {
-                        Some(name) => format!("{name}{}-store", names.suffixes[number]),
-                        None => format!("{}-store", names.numbered[number]),
+                        Some(name) => format!("{name}{}-store", names.suffixes[index]),
+                        None => format!("{}-store", names.numbered[index]),
                     };
                     let retention = self.retention();
                     let layout = if in_memory {
-                        Layout::Memory
+                        KeyLayout::Memory
                     } else {
-                        Layout::KeyFirst { segment: segment_of(retention) }
+                        KeyLayout::KeyFirst { segment: segment_interval(retention) }
                     };
                     Stores::window_store(name, retention, self.windows.size(), true, layout)?
                 }
             };
             let key = self.options.key_serde.clone();
-            let value = values[number].clone();
+            let value = values[index].clone();
             Ok(self.logged(StoreSpec::new(supplier, key, value)))
         };
         Ok([store(0)?, store(1)?])
@@ -194,12 +194,12 @@ impl Join<'_> {
 
     /// Checks that a custom store retains duplicates and matches the join's window size and
     /// retention.
-    fn checked<'s>(&self, supplier: &'s StoreSupplier) -> Result<&'s StoreSupplier> {
+    fn check_supplier<'s>(&self, supplier: &'s StoreSupplier) -> Result<&'s StoreSupplier> {
         match supplier.shape {
-            Shape::Window { duplicates: false, .. } => Err(Error::streams(
+            StoreShape::Window { duplicates: false, .. } => Err(Error::streams(
                 "The StoreSupplier must set retainDuplicates=true, found retainDuplicates=false",
             )),
-            Shape::Window { retention, size, .. }
+            StoreShape::Window { retention, size, .. }
                 if retention == self.retention() && size == self.windows.size() =>
             {
                 Ok(supplier)
@@ -218,15 +218,15 @@ impl Join<'_> {
             JoinKind::Outer => "-outer-shared-join",
             _ => "-left-shared-join",
         };
-        let given = self.options.this_store_supplier.as_ref().map(|supplier| &supplier.name);
-        let name = match given.or(self.options.store_name.as_ref()) {
+        let suppliers = self.options.this_store_supplier.as_ref().map(|supplier| &supplier.name);
+        let name = match suppliers.or(self.options.store_name.as_ref()) {
             Some(name) => format!("{name}{suffix}-store"),
             None => {
-                let number = names.numbered[0].rsplit('-').next().unwrap_or_default();
-                format!("KSTREAM-OUTERSHARED-{number}-store")
+                let index = names.numbered[0].rsplit('-').next().unwrap_or_default();
+                format!("KSTREAM-OUTERSHARED-{index}-store")
             }
         };
-        let supplier = StoreSupplier::new(name, Shape::Outer);
+        let supplier = StoreSupplier::new(name, StoreShape::Outer);
         // The store holds values from both sides, so the operator serializes them itself.
         let bytes = <bytes::Bytes as crate::serde::Basic>::serde();
         self.logged(StoreSpec::new(supplier, self.options.key_serde.clone(), Some(bytes)))
@@ -243,7 +243,7 @@ impl Join<'_> {
         stores: &[StoreSpec; 2],
         outer: Option<&StoreSpec>,
     ) -> (OperatorSupplier, OperatorSupplier) {
-        let value = |serde: &Option<SerdeRef>| LateSerde::new(SerdeChoice::value(serde.clone()));
+        let value = |serde: &Option<SerdeRef>| LazySerde::new(SerdeChoice::value(serde.clone()));
         let serdes = [value(&self.options.other_value_serde), value(&self.options.value_serde)];
         let outer = outer.map(|store| OuterStore { store: StoreRef::new(&store.name), serdes });
         let side = |side: Side| {
@@ -269,7 +269,7 @@ impl Join<'_> {
             windows,
             joiner: joiner.clone(),
             store: StoreRef::new(&store),
-            stream_time: SharedTime::default(),
+            stream_time: TimeTracker::default(),
         })
     }
 }

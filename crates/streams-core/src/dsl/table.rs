@@ -4,17 +4,17 @@ use std::collections::HashSet;
 use std::rc::Rc;
 
 use super::grouped_table::GroupedTable;
-use super::stored::Stored;
+use super::stored::NamedStore;
 use super::stream::Stream;
 use super::{Grouped, Materialized, PlanRef, Suppressed};
 use crate::error::{Error, Result};
 use crate::functions::{Mapper, PairMapper, Predicate, RowMapper};
 use crate::operators::{
-    Getter, Regroup, RowStep, Suppress, TableRows, TableStore, ToStream, supply,
+    ValueGetter, Regroup, RowStep, Suppress, TableRows, TableStore, ToStream, supply,
 };
-use crate::plan::{GraphNode, NodeId, Step, Switch, TableOrigin};
+use crate::plan::{GraphNode, NodeId, Step, SharedFlag, TableOrigin};
 use crate::serde::SerdeRef;
-use crate::store::{Shape, StoreSpec, StoreSupplier};
+use crate::store::{StoreShape, StoreSpec, StoreSupplier};
 use crate::task::StreamPartitioner;
 
 /// A table that is continuously updated by a stream of changes.
@@ -47,7 +47,7 @@ pub(super) struct TableParts {
 /// A table that is fully replicated to every instance.
 #[derive(Clone)]
 pub struct GlobalTable {
-    pub(super) getter: Getter,
+    pub(super) getter: ValueGetter,
     pub(super) store_name: Option<String>,
 }
 
@@ -75,7 +75,7 @@ impl Table {
     }
 
     /// Fills in the serdes that the table does not have yet.
-    pub(crate) fn or_serdes(mut self, key: SerdeRef, value: SerdeRef) -> Self {
+    pub(crate) fn with_default_serdes(mut self, key: SerdeRef, value: SerdeRef) -> Self {
         self.key.get_or_insert(key);
         self.value.get_or_insert(value);
         self
@@ -86,24 +86,24 @@ impl Table {
         self.store_name.as_deref()
     }
 
-    /// Keeps the rows that match `test`.
+    /// Keeps the rows that match `predicate`.
     pub fn filter(
         &self,
-        test: Predicate,
+        predicate: Predicate,
         materialized: Option<Materialized>,
         name: Option<&str>,
     ) -> Result<Self> {
-        self.derive(RowStep::Filter(test, true), materialized, name, "KTABLE-FILTER-")
+        self.derive(RowStep::Filter(predicate, true), materialized, name, "KTABLE-FILTER-")
     }
 
-    /// Drops the rows that match `test`.
+    /// Drops the rows that match `predicate`.
     pub fn filter_not(
         &self,
-        test: Predicate,
+        predicate: Predicate,
         materialized: Option<Materialized>,
         name: Option<&str>,
     ) -> Result<Self> {
-        self.derive(RowStep::Filter(test, false), materialized, name, "KTABLE-FILTER-")
+        self.derive(RowStep::Filter(predicate, false), materialized, name, "KTABLE-FILTER-")
     }
 
     /// Maps each row to a new value.
@@ -140,37 +140,37 @@ impl Table {
     ) -> Result<Self> {
         let mut plan = self.plan.get();
         let is_filter = matches!(step, RowStep::Filter(..));
-        let stored = materialized.map(|options| plan.materialize(options, prefix)).transpose()?;
-        let options = stored.as_ref().map(|stored| stored.options.clone()).unwrap_or_default();
-        let is_versioned = stored.as_ref().map(Stored::is_versioned);
-        let stored = stored.filter(|stored| stored.is_queryable);
+        let store_options = materialized.map(|options| plan.materialize(options, prefix)).transpose()?;
+        let options = store_options.as_ref().map(|store_options| store_options.options.clone()).unwrap_or_default();
+        let is_versioned = store_options.as_ref().map(NamedStore::is_versioned);
+        let store_options = store_options.filter(|store_options| store_options.is_queryable);
         let name = plan.name_or(name, prefix)?;
         // A filter uses old values if they are available, to avoid tombstones for rows that it
         // never emitted.
-        let sends_old = Switch::default();
+        let sends_old = SharedFlag::default();
         if is_filter && self.origin.send_old_values(false) {
             sends_old.set();
         }
-        let store = stored.as_ref().map(|stored| stored.name.clone());
-        let has_history = Switch::default();
-        let switches = (sends_old.clone(), has_history.clone());
+        let store = store_options.as_ref().map(|store_options| store_options.name.clone());
+        let has_history = SharedFlag::default();
+        let flags = (sends_old.clone(), has_history.clone());
         let row_step = step.clone();
         let store_name = store.clone();
         let supplier = supply(move || TableRows {
             step: row_step.clone(),
-            store: store_name.as_ref().map(|store| TableStore::new(store, switches.0.is_set())),
-            sends_old: switches.0.is_set(),
-            has_history: switches.1.is_set(),
+            store: store_name.as_ref().map(|store| TableStore::new(store, flags.0.is_set())),
+            sends_old: flags.0.is_set(),
+            has_history: flags.1.is_set(),
         });
-        let own = stored.map(|stored| stored.row_store());
+        let own_store = store_options.map(|store_options| store_options.row_store());
         let stores = match &step {
             RowStep::Transform { stores, .. } => stores.clone(),
             _ => Vec::new(),
         };
-        let mut node = GraphNode::new(&name, Step::Processor { supplier, stores, own });
+        let mut node = GraphNode::new(&name, Step::Processor { supplier, stores, own: own_store });
         node.is_versioned = is_versioned;
         if is_filter {
-            node.history_switches.push((None, has_history));
+            node.versioned_flags.push((None, has_history));
         }
         let node = plan.add(&[self.node], node);
         let parent = self.origin.clone();
@@ -214,13 +214,13 @@ impl Table {
         let options = grouped.unwrap_or_default();
         let mut plan = self.plan.get();
         let name = plan.name_or(options.name.as_deref(), "KTABLE-SELECT-")?;
-        let has_history = Switch::default();
-        let switch = has_history.clone();
+        let has_history = SharedFlag::default();
+        let flag = has_history.clone();
         let supplier =
-            supply(move || Regroup { selector: selector.clone(), has_history: switch.clone() });
+            supply(move || Regroup { selector: selector.clone(), has_history: flag.clone() });
         let step = Step::Processor { supplier, stores: Vec::new(), own: None };
         let mut node = GraphNode::new(&name, step);
-        node.history_switches.push((None, has_history));
+        node.versioned_flags.push((None, has_history));
         let node = plan.add(&[self.node], node);
         self.origin.send_old_values(true);
         Ok(GroupedTable { plan: self.plan.clone(), options, node, repartitioned: Rc::default() })
@@ -237,20 +237,20 @@ impl Table {
             None => {
                 let name = plan.new_name("KTABLE-SUPPRESS-");
                 let store = plan.new_store_name("KTABLE-SUPPRESS-");
-                plan.note_unnamed("store", &store);
+                plan.record_unnamed("store", &store);
                 (name, store)
             }
         };
         let (wait, is_final) = match suppressed.time {
             Some(time) => (time, false),
-            None => (plan.grace_above(self.node)?, true),
+            None => (plan.upstream_grace(self.node)?, true),
         };
         let buffer = store.clone();
         let limits = suppressed.buffer;
         let supplier = supply(move || Suppress::new(&buffer, wait, is_final, limits));
-        let shape = StoreSupplier::new(&store, Shape::Suppress);
-        let own = Some(StoreSpec::new(shape, self.key.clone(), self.value.clone()));
-        let mut node = GraphNode::new(&name, Step::Processor { supplier, stores: Vec::new(), own });
+        let shape = StoreSupplier::new(&store, StoreShape::Suppress);
+        let own_store = Some(StoreSpec::new(shape, self.key.clone(), self.value.clone()));
+        let mut node = GraphNode::new(&name, Step::Processor { supplier, stores: Vec::new(), own: own_store });
         node.is_versioned = Some(false);
         node.is_suppress = true;
         let node = plan.add(&[self.node], node);

@@ -7,7 +7,7 @@ use super::table::{Table, TableParts};
 use crate::error::Result;
 use crate::functions::Combiner;
 use crate::operators::{JoinKind, MergeJoin, TableJoin, TableStore, supply};
-use crate::plan::{GraphNode, JoinedTables, Step, Switch, TableOrigin};
+use crate::plan::{GraphNode, JoinedTables, Step, SharedFlag, TableOrigin};
 use crate::topology::OperatorSupplier;
 
 impl Table {
@@ -53,7 +53,7 @@ impl Table {
         name: Option<&str>,
     ) -> Result<Self> {
         let mut plan = self.plan.get();
-        let stored =
+        let store_options =
             materialized.map(|options| plan.materialize(options, "KTABLE-MERGE-")).transpose()?;
         let merge_name = plan.name_or(name, "KTABLE-MERGE-")?;
         let sources: std::collections::HashSet<_> =
@@ -67,37 +67,37 @@ impl Table {
         }
         let this_name = plan.suffixed_or(name, "-join-this", "KTABLE-JOINTHIS-")?;
         let other_name = plan.suffixed_or(name, "-join-other", "KTABLE-JOINOTHER-")?;
-        let sends_old = Switch::default();
-        let histories = [Switch::default(), Switch::default()];
+        let sends_old = SharedFlag::default();
+        let histories = [SharedFlag::default(), SharedFlag::default()];
         let side = |is_left_side: bool| {
             let reads = if is_left_side { other } else { self };
             let history = histories[usize::from(!is_left_side)].clone();
             join_side(kind, is_left_side, reads, &joiner, &sends_old, history)
         };
-        let stored = stored.map(|mut stored| {
-            stored.inherit(self.key.as_ref(), None);
-            stored
+        let store_options = store_options.map(|mut store_options| {
+            store_options.inherit(self.key.as_ref(), None);
+            store_options
         });
-        let store = stored.as_ref().map(|stored| stored.name.clone());
+        let store = store_options.as_ref().map(|store_options| store_options.name.clone());
         let merge_store = store.clone();
-        let switch = sends_old.clone();
+        let flag = sends_old.clone();
         let join = JoinedTables {
             parents: [self.name.clone(), other.name.clone()],
             sides: [(this_name, side(true)), (other_name, side(false))],
             stores: [other.origin.getter().store_names(), self.origin.getter().store_names()],
             merge: supply(move || MergeJoin {
-                store: merge_store.as_ref().map(|store| TableStore::new(store, switch.is_set())),
-                sends_old: switch.is_set(),
+                store: merge_store.as_ref().map(|store| TableStore::new(store, flag.is_set())),
+                sends_old: flag.is_set(),
             }),
-            own: stored.as_ref().map(|stored| stored.row_store()),
+            own_store: store_options.as_ref().map(|store_options| store_options.row_store()),
         };
         let mut node = GraphNode::new(&merge_name, Step::TableJoin(Box::new(join)));
-        node.is_versioned = Some(stored.as_ref().is_some_and(|stored| stored.is_versioned()));
+        node.is_versioned = Some(store_options.as_ref().is_some_and(|store_options| store_options.is_versioned()));
         let parents = [self, other].map(|table| Some(plan.node(table.node).name.clone()));
-        node.history_switches.extend(parents.into_iter().zip(histories));
+        node.versioned_flags.extend(parents.into_iter().zip(histories));
         let node = plan.add(&[self.node, other.node], node);
         drop(plan);
-        let options = stored.map(|stored| stored.options).unwrap_or_default();
+        let options = store_options.map(|store_options| store_options.options).unwrap_or_default();
         let left = self.origin.clone();
         let right = other.origin.clone();
         let origin =
@@ -122,8 +122,8 @@ fn join_side(
     is_left_side: bool,
     other: &Table,
     joiner: &Combiner,
-    sends_old: &Switch,
-    has_history: Switch,
+    sends_old: &SharedFlag,
+    has_history: SharedFlag,
 ) -> OperatorSupplier {
     let getter = other.origin.getter();
     let joiner = joiner.clone();

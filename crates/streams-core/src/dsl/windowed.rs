@@ -4,14 +4,14 @@ use std::sync::Arc;
 
 use super::Materialized;
 use super::grouped::{AggregateParts, GroupedStream};
-use super::stored::Stored;
+use super::stored::NamedStore;
 use super::table::Table;
 use crate::error::{Error, ErrorKind, Result};
 use crate::functions::{Combiner, Initializer};
 use crate::operators::{
     Emitter, Fold, SessionAggregate, SlidingAggregate, WindowAggregate, supply,
 };
-use crate::plan::{AggregateStore, Switch};
+use crate::plan::{AggregateStore, SharedFlag};
 use crate::serde::{SerdeRef, SessionWindowedSerde, TimeWindowedSerde};
 use crate::store::StoreSpec;
 use crate::topology::OperatorSupplier;
@@ -89,8 +89,8 @@ impl WindowedStream {
             let mut plan = self.grouped.stream.plan.get();
             plan.skip_store_name(materialized.as_ref(), "KSTREAM-AGGREGATE-");
         }
-        let merger: Combiner = Arc::new(|_, one, two| match (one, two) {
-            (Some(one), Some(two)) => Ok(Some(Value::new(one.cast::<i64>()? + two.cast::<i64>()?))),
+        let merger: Combiner = Arc::new(|_, left, right| match (left, right) {
+            (Some(left), Some(right)) => Ok(Some(Value::new(left.cast::<i64>()? + right.cast::<i64>()?))),
             _ => Err(Error::new(ErrorKind::NullPointer, "there is no count to add to")),
         });
         self.aggregate_by(Fold::Count, merger, materialized, name, "KSTREAM-AGGREGATE-")
@@ -105,7 +105,7 @@ impl WindowedStream {
     ) -> Result<Table> {
         let fold = Fold::Reduce(reducer);
         let merge = fold.clone();
-        let merger: Combiner = Arc::new(move |key, one, two| merge.add(key, two, one));
+        let merger: Combiner = Arc::new(move |key, left, right| merge.add(key, right, left));
         self.aggregate_by(fold, merger, materialized, name, "KSTREAM-REDUCE-")
     }
 
@@ -133,20 +133,20 @@ impl WindowedStream {
         prefix: &str,
     ) -> Result<Table> {
         let mut plan = self.grouped.stream.plan.get();
-        let stored = self.grouped.stored(&mut plan, &fold, materialized, prefix)?;
+        let store_options = self.grouped.store_options(&mut plan, &fold, materialized, prefix)?;
         let name = plan.name_or(name, prefix)?;
         drop(plan);
-        let sends_old = Switch::default();
+        let sends_old = SharedFlag::default();
         let parts = AggregateParts {
             name,
-            supplier: self.windows.supplier(fold, merger, &stored.name, self.emit, &sends_old),
+            supplier: self.windows.supplier(fold, merger, &store_options.name, self.emit, &sends_old),
             kind: self.windows.store_kind(),
             sends_old,
-            spec: self.windows.store(&stored, self.emit)?,
-            key: self.windows.key_serde(stored.options.key_serde.as_ref()),
+            spec: self.windows.store(&store_options, self.emit)?,
+            key: self.windows.key_serde(store_options.options.key_serde.as_ref()),
             grace: Some(self.windows.grace()),
         };
-        self.grouped.build(&stored, parts)
+        self.grouped.build(&store_options, parts)
     }
 }
 
@@ -169,7 +169,7 @@ impl AnyWindows {
         merger: Combiner,
         store: &str,
         emit: EmitStrategy,
-        sends_old: &Switch,
+        sends_old: &SharedFlag,
     ) -> OperatorSupplier {
         let store = store.to_owned();
         let sends_old = sends_old.clone();
@@ -194,11 +194,11 @@ impl AnyWindows {
         }
     }
 
-    pub(super) fn store(&self, stored: &Stored, emit: EmitStrategy) -> Result<StoreSpec> {
+    pub(super) fn store(&self, store_options: &NamedStore, emit: EmitStrategy) -> Result<StoreSpec> {
         match self {
-            Self::Fixed(windows) => stored.window_store(windows, emit),
-            Self::Sliding(windows) => stored.sliding_store(windows, emit),
-            Self::Session(windows) => stored.session_store(windows, emit),
+            Self::Fixed(windows) => store_options.window_store(windows, emit),
+            Self::Sliding(windows) => store_options.sliding_store(windows, emit),
+            Self::Session(windows) => store_options.session_store(windows, emit),
         }
     }
 

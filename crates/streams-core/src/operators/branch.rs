@@ -13,8 +13,8 @@ pub(crate) struct Branch {
 
 impl Operator for Branch {
     fn process(&self, context: &mut ProcessorContext<'_>, record: Record) -> Result<()> {
-        for (test, child) in &self.branches {
-            if test(record.key.as_ref(), record.value.as_ref())? {
+        for (predicate, child) in &self.branches {
+            if predicate(record.key.as_ref(), record.value.as_ref())? {
                 return context.forward_to(record, child);
             }
         }

@@ -19,27 +19,27 @@
 use std::sync::Arc;
 
 use super::drop_record;
-use super::getter::Getter;
+use super::getter::ValueGetter;
 use crate::error::{Error, Result};
 use crate::functions::{Combiner, Mapper};
 use crate::hash::murmur3;
-use crate::plan::Switch;
+use crate::plan::SharedFlag;
 use crate::record::Record;
-use crate::serde::{Instruction, LateSerde, Response, Subscription};
+use crate::serde::{Instruction, LazySerde, Response, Subscription};
 use crate::task::{Operator, ProcessorContext, StoreRef};
 use crate::value::{Change, Row, Value};
 use bytes::Bytes;
 
 /// Sends the subscriptions of the left table's rows.
-pub(crate) struct Send {
+pub(crate) struct SubscriptionSender {
     pub foreign_key: Mapper,
     /// Serde of the left values, for their hashes.
-    pub value: LateSerde,
+    pub value: LazySerde,
     pub is_left: bool,
-    pub has_history: Switch,
+    pub has_history: SharedFlag,
 }
 
-impl Send {
+impl SubscriptionSender {
     fn subscribe(
         &self,
         context: &mut ProcessorContext<'_>,
@@ -71,8 +71,8 @@ impl Send {
             (None, None) => Vec::new(),
             (old, None) => vec![(old, Instruction::DeleteAndPropagate)],
             (Some(old), Some(new)) if old != new => {
-                let leave = (Some(old), Instruction::Delete);
-                vec![leave, (Some(new), Instruction::PropagateAlways)]
+                let unsubscribe = (Some(old), Instruction::Delete);
+                vec![unsubscribe, (Some(new), Instruction::PropagateAlways)]
             }
             (_, new) => vec![(new, Instruction::PropagateIfFound)],
         })
@@ -80,19 +80,19 @@ impl Send {
 
     /// Returns the subscriptions for a left join update.
     fn left(&self, old: Option<Value>, new: Option<Value>) -> Vec<(Option<Value>, Instruction)> {
-        let leave =
+        let unsubscribe =
             old.filter(|old| new.as_ref() != Some(old)).map(|old| (Some(old), Instruction::Delete));
-        leave.into_iter().chain([(new, Instruction::PropagateAlways)]).collect()
+        unsubscribe.into_iter().chain([(new, Instruction::PropagateAlways)]).collect()
     }
 }
 
-impl Operator for Send {
+impl Operator for SubscriptionSender {
     fn init(&self, context: &mut ProcessorContext<'_>) -> Result<()> {
         self.value.get(context).map(|_| ())
     }
 
     fn process(&self, context: &mut ProcessorContext<'_>, record: Record) -> Result<()> {
-        let change = Change::of(record.value.as_ref())?;
+        let change = Change::from_value(record.value.as_ref())?;
         if self.has_history.is_set() && !change.is_latest {
             return drop_record(context);
         }
@@ -120,7 +120,7 @@ impl Operator for Send {
 
 fn hash_of(
     context: &ProcessorContext<'_>,
-    serde: &LateSerde,
+    serde: &LazySerde,
     value: Option<&Value>,
 ) -> Result<Option<[i64; 2]>> {
     let Some(value) = value else { return Ok(None) };
@@ -130,13 +130,13 @@ fn hash_of(
 /// Access to the subscription store, whose keys are the length-prefixed foreign key followed by the
 /// left row's key.
 #[derive(Clone)]
-pub(crate) struct ForeignRow {
+pub(crate) struct SubscriptionStore {
     pub store: StoreRef,
-    pub foreign: LateSerde,
-    pub primary: LateSerde,
+    pub foreign: LazySerde,
+    pub primary: LazySerde,
 }
 
-impl ForeignRow {
+impl SubscriptionStore {
     fn prefix(&self, context: &ProcessorContext<'_>, foreign: &Value) -> Result<Bytes> {
         let key = self.foreign.get(context)?.serialize("", foreign)?;
         let length = i32::try_from(key.len()).unwrap_or(i32::MAX);
@@ -144,10 +144,10 @@ impl ForeignRow {
     }
 }
 
-/// Updates the subscription store and forwards each subscription to `ForeignJoin`.
-pub(crate) struct Receive(pub ForeignRow);
+/// Updates the subscription store and forwards each subscription to `SubscriptionJoin`.
+pub(crate) struct SubscriptionReceiver(pub SubscriptionStore);
 
-impl Operator for Receive {
+impl Operator for SubscriptionReceiver {
     fn process(&self, context: &mut ProcessorContext<'_>, record: Record) -> Result<()> {
         let Some(subscription) =
             record.value.as_ref().map(Value::cast::<Subscription>).transpose()?
@@ -175,9 +175,9 @@ impl Operator for Receive {
 }
 
 /// Responds to a subscription with the current row of the right table.
-pub(crate) struct ForeignJoin(pub Getter);
+pub(crate) struct SubscriptionJoin(pub ValueGetter);
 
-impl Operator for ForeignJoin {
+impl Operator for SubscriptionJoin {
     fn process(&self, context: &mut ProcessorContext<'_>, record: Record) -> Result<()> {
         let Some(value) = &record.value else { return Ok(()) };
         let Subscription { hash, instruction, key, partition } =
@@ -201,15 +201,15 @@ impl Operator for ForeignJoin {
 }
 
 /// Sends each update of a right row to all its subscribers.
-pub(crate) struct Notify {
-    pub rows: ForeignRow,
-    pub has_history: Switch,
+pub(crate) struct SubscriberNotifier {
+    pub rows: SubscriptionStore,
+    pub has_history: SharedFlag,
 }
 
-impl Operator for Notify {
+impl Operator for SubscriberNotifier {
     fn process(&self, context: &mut ProcessorContext<'_>, record: Record) -> Result<()> {
         let Some(foreign) = &record.key else { return drop_record(context) };
-        let change = Change::of(record.value.as_ref())?;
+        let change = Change::from_value(record.value.as_ref())?;
         if self.has_history.is_set() && !change.is_latest {
             return drop_record(context);
         }
@@ -225,9 +225,9 @@ impl Operator for Notify {
 }
 
 /// Joins responses with the left rows that subscribed.
-pub(crate) struct Resolve {
-    pub table: Getter,
-    pub value: LateSerde,
+pub(crate) struct ResponseResolver {
+    pub table: ValueGetter,
+    pub value: LazySerde,
     pub joiner: Combiner,
     pub is_left: bool,
     pub foreign_key: Mapper,
@@ -235,7 +235,7 @@ pub(crate) struct Resolve {
     pub sender: Arc<str>,
 }
 
-impl Resolve {
+impl ResponseResolver {
     /// Handles a stale no-match response. Deletes the result if the current row has no foreign key,
     /// and otherwise subscribes again.
     fn resolve_again(
@@ -263,7 +263,7 @@ impl Resolve {
     }
 }
 
-impl Operator for Resolve {
+impl Operator for ResponseResolver {
     fn process(&self, context: &mut ProcessorContext<'_>, record: Record) -> Result<()> {
         let (Some(key), Some(value)) = (&record.key, &record.value) else {
             return Err(Error::streams("a subscription response has no key or value"));

@@ -2,7 +2,7 @@
 
 use crate::error::{Error, Result};
 use crate::functions::{Combiner, Mapper, Predicate, RowMapper};
-use crate::store::Shape;
+use crate::store::StoreShape;
 use crate::task::{ProcessorContext, StoreRef};
 use crate::value::{Stamped, Value};
 use crate::windows::WindowedKey;
@@ -30,13 +30,13 @@ pub(crate) enum JoinKind {
 
 /// How to look up a row of a table.
 #[derive(Clone)]
-pub(crate) enum Getter {
+pub(crate) enum ValueGetter {
     Rows(StoreRef),
     Windows(StoreRef),
     Sessions(StoreRef),
-    Derived { parent: Box<Getter>, step: RowStep },
-    Joined { sides: Box<(Getter, Getter)>, kind: JoinKind, joiner: Combiner },
-    Suppressed { buffer: StoreRef, parent: Box<Getter> },
+    Derived { parent: Box<ValueGetter>, step: RowStep },
+    Joined { sides: Box<(ValueGetter, ValueGetter)>, kind: JoinKind, joiner: Combiner },
+    Suppressed { buffer: StoreRef, parent: Box<ValueGetter> },
 }
 
 impl RowStep {
@@ -51,15 +51,15 @@ impl RowStep {
         match (self, value) {
             (Self::Transform { mapper, .. }, _) => mapper(context, key, value),
             (_, None) => Ok(None),
-            (Self::Filter(test, wanted), Some(value)) => {
-                Ok((test(key, Some(value))? == *wanted).then(|| value.clone()))
+            (Self::Filter(predicate, expected), Some(value)) => {
+                Ok((predicate(key, Some(value))? == *expected).then(|| value.clone()))
             }
             (Self::Map(mapper), _) => mapper(key, value),
         }
     }
 }
 
-impl Getter {
+impl ValueGetter {
     /// Returns the names of the stores that the getter reads.
     pub fn store_names(&self) -> Vec<String> {
         match self {
@@ -93,7 +93,7 @@ impl Getter {
         match self {
             Self::Rows(store) => {
                 let id = store.id(context)?;
-                Ok(matches!(context.slot(id).shape, Shape::Versioned { .. }))
+                Ok(matches!(context.slot(id).shape, StoreShape::Versioned { .. }))
             }
             Self::Derived { parent, .. } => parent.is_versioned(context),
             _ => Ok(false),
@@ -124,7 +124,7 @@ impl Getter {
             }
             Self::Derived { parent, step } => {
                 let row = parent.get(context, key)?;
-                step.of_row(context, key, row)
+                step.apply_to_row(context, key, row)
             }
             Self::Joined { sides, kind, joiner } => {
                 let left = sides.0.get(context, key)?;
@@ -136,7 +136,7 @@ impl Getter {
             }
             Self::Suppressed { buffer, parent } => {
                 let id = buffer.id(context)?;
-                match context.prior_of_buffered(id, key)? {
+                match context.prior_value(id, key)? {
                     Some(prior) => Ok(prior.map(|value| Stamped { value, timestamp: -1 })),
                     None => parent.get(context, key),
                 }
@@ -159,7 +159,7 @@ impl Getter {
             }
             Self::Derived { parent, step } => {
                 let row = parent.get_as_of(context, key, time)?;
-                step.of_row(context, key, row)
+                step.apply_to_row(context, key, row)
             }
             _ => Err(Error::unsupported(
                 "get(key, timestamp) is only supported for versioned stores",
@@ -169,7 +169,7 @@ impl Getter {
 }
 
 impl RowStep {
-    fn of_row(
+    fn apply_to_row(
         &self,
         context: &mut ProcessorContext<'_>,
         key: &Value,
@@ -188,7 +188,7 @@ pub(super) fn current_row(
     id: usize,
     key: &Value,
 ) -> Result<Option<Stamped>> {
-    if matches!(context.slot(id).shape, Shape::Versioned { .. }) {
+    if matches!(context.slot(id).shape, StoreShape::Versioned { .. }) {
         let found = context.versions(id).get(key)?;
         return Ok(found.map(|found| Stamped { value: found.value, timestamp: found.timestamp }));
     }

@@ -18,15 +18,15 @@ mod windowed;
 
 pub(crate) use aggregate::{Aggregate, Fold};
 pub(crate) use branch::Branch;
-pub(crate) use foreign::{ForeignJoin, ForeignRow, Notify, Receive, Resolve, Send};
-pub(crate) use getter::{Getter, JoinKind, RowStep};
-pub(crate) use reaggregate::{Reaggregate, Refold, Regroup};
+pub(crate) use foreign::{SubscriptionJoin, SubscriptionStore, SubscriberNotifier, SubscriptionReceiver, ResponseResolver, SubscriptionSender};
+pub(crate) use getter::{ValueGetter, JoinKind, RowStep};
+pub(crate) use reaggregate::{TableAggregate, TableFold, Regroup};
 pub(crate) use session::SessionAggregate;
 pub(crate) use sliding::SlidingAggregate;
 pub(crate) use stateless::{
     Filter, FlatMap, FlatMapValues, ForEach, Map, MapValues, PassThrough, ToStream,
 };
-pub(crate) use stream_join::{JoinSide, JoinWindow, OuterStore, SelfJoin, SharedTime, StreamJoin};
+pub(crate) use stream_join::{JoinSide, JoinWindow, OuterStore, SelfJoin, TimeTracker, StreamJoin};
 pub(crate) use suppress::Suppress;
 pub(crate) use table_join::{MergeJoin, StreamTableJoin, TableJoin};
 pub(crate) use table_rows::TableRows;

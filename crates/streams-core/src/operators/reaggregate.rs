@@ -4,20 +4,20 @@ use super::aggregate::add_counts;
 use super::table_store::TableStore;
 use crate::error::{Error, Result};
 use crate::functions::{Combiner, Initializer, Nullable, PairMapper};
-use crate::plan::Switch;
+use crate::plan::SharedFlag;
 use crate::record::Record;
 use crate::task::{Operator, ProcessorContext};
 use crate::value::{Change, Value};
 
 /// How values are added to and subtracted from an aggregate.
 #[derive(Clone)]
-pub(crate) enum Refold {
+pub(crate) enum TableFold {
     Count,
     Reduce { adder: Combiner, subtractor: Combiner },
     Aggregate { initializer: Initializer, adder: Combiner, subtractor: Combiner },
 }
 
-impl Refold {
+impl TableFold {
     fn add(
         &self,
         key: Nullable<'_>,
@@ -53,12 +53,12 @@ impl Refold {
 }
 
 /// Maintains one aggregate per group.
-pub(crate) struct Reaggregate {
+pub(crate) struct TableAggregate {
     pub store: TableStore,
-    pub refold: Refold,
+    pub fold: TableFold,
 }
 
-impl Operator for Reaggregate {
+impl Operator for TableAggregate {
     fn init(&self, context: &mut ProcessorContext<'_>) -> Result<()> {
         self.store.init(context)
     }
@@ -69,7 +69,7 @@ impl Operator for Reaggregate {
                 "Record key for KTable aggregate operator should not be null.",
             ));
         };
-        let change = Change::of(record.value.as_ref())?;
+        let change = Change::from_value(record.value.as_ref())?;
         let stored = self.store.get(context, key)?;
         let latest =
             stored.as_ref().map_or(record.timestamp, |row| row.timestamp.max(record.timestamp));
@@ -77,12 +77,12 @@ impl Operator for Reaggregate {
         let mut timestamp = record.timestamp;
         let mut aggregate = old.clone();
         if let (Some(removed), Some(old)) = (&change.old, &old) {
-            aggregate = self.refold.subtract(Some(key), removed, old)?;
+            aggregate = self.fold.subtract(Some(key), removed, old)?;
             timestamp = latest;
         }
         if let Some(added) = &change.new {
-            let keeps_time = aggregate.is_none() && matches!(self.refold, Refold::Reduce { .. });
-            aggregate = self.refold.add(Some(key), added, aggregate)?;
+            let keeps_time = aggregate.is_none() && matches!(self.fold, TableFold::Reduce { .. });
+            aggregate = self.fold.add(Some(key), added, aggregate)?;
             timestamp = if keeps_time { timestamp } else { latest };
         }
         self.store.put(context, record.with_timestamp(timestamp), aggregate, old)
@@ -93,7 +93,7 @@ impl Operator for Reaggregate {
 pub(crate) struct Regroup {
     pub selector: PairMapper,
     /// Set if the table is versioned, in which case out-of-order updates are dropped.
-    pub has_history: Switch,
+    pub has_history: SharedFlag,
 }
 
 impl Operator for Regroup {
@@ -101,7 +101,7 @@ impl Operator for Regroup {
         if record.key.is_none() {
             return Err(Error::streams("Record key for the grouping KTable should not be null."));
         }
-        let Change { new, old, is_latest } = Change::of(record.value.as_ref())?;
+        let Change { new, old, is_latest } = Change::from_value(record.value.as_ref())?;
         if self.has_history.is_set() && !is_latest {
             return Ok(());
         }

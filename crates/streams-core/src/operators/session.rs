@@ -2,7 +2,7 @@
 
 use super::aggregate::Fold;
 use super::drop_record;
-use super::windowed::{Emitter, Moment};
+use super::windowed::{Emitter, TimeCell};
 use crate::error::Result;
 use crate::functions::Combiner;
 use crate::record::{Headers, Record};
@@ -18,12 +18,12 @@ pub(crate) struct SessionAggregate {
     /// Combines the aggregates of two sessions.
     pub merger: Combiner,
     pub emitter: Emitter,
-    observed: Moment,
+    observed_time: TimeCell,
 }
 
 impl SessionAggregate {
     pub fn new(windows: SessionWindows, fold: Fold, merger: Combiner, emitter: Emitter) -> Self {
-        Self { windows, fold, merger, emitter, observed: Moment::new(-1) }
+        Self { windows, fold, merger, emitter, observed_time: TimeCell::new(-1) }
     }
 
     fn update(
@@ -43,10 +43,10 @@ impl SessionAggregate {
         &self,
         context: &mut ProcessorContext<'_>,
         record: &Record,
-        close: i64,
+        close_time: i64,
     ) -> Result<()> {
-        match self.emitter.is_due(context, close) {
-            Some(last) => self.emit_since(context, record, last, close),
+        match self.emitter.last_close_if_due(context, close_time) {
+            Some(last) => self.emit_since(context, record, last, close_time),
             None => Ok(()),
         }
     }
@@ -56,10 +56,10 @@ impl SessionAggregate {
         context: &mut ProcessorContext<'_>,
         record: &Record,
         last: i64,
-        close: i64,
+        close_time: i64,
     ) -> Result<()> {
         let from = last.max(0);
-        let to = close - 1;
+        let to = close_time - 1;
         if to < from {
             return Ok(());
         }
@@ -68,7 +68,7 @@ impl SessionAggregate {
             let end = key.window.end;
             self.emitter.emit(context, record, key, end, value)?;
         }
-        self.emitter.closed(context, close);
+        self.emitter.mark_emitted(context, close_time);
         Ok(())
     }
 }
@@ -82,12 +82,12 @@ impl Operator for SessionAggregate {
         let Some(key) = record.key.clone() else { return drop_record(context) };
         let time = record.timestamp;
         let gap = self.windows.gap;
-        let close = self.observed.advance(time) - self.windows.grace - gap;
+        let close_time = self.observed_time.advance(time) - self.windows.grace - gap;
         let last = self.emitter.last_close();
-        if last < close && self.emitter.must_hurry(context, last.max(0), time)? {
+        if last < close_time && self.emitter.must_emit_early(context, last.max(0), time)? {
             // Emit now, because storing this record would expire the segments that hold these
             // sessions.
-            self.emit_since(context, &record, last, close)?;
+            self.emit_since(context, &record, last, close_time)?;
         }
         let id = self.emitter.store(context)?;
         let own = Window { start: time, end: time };
@@ -99,7 +99,7 @@ impl Operator for SessionAggregate {
             window.start = window.start.min(session.window.start);
             window.end = window.end.max(session.window.end);
         }
-        if window.end < close {
+        if window.end < close_time {
             drop_record(context)?;
         } else {
             if window != own {
@@ -112,6 +112,6 @@ impl Operator for SessionAggregate {
             context.sessions(id).put(&key, window, aggregate.as_ref())?;
             self.update(context, WindowedKey { key, window }, aggregate, None)?;
         }
-        self.emit_closed(context, &record, close)
+        self.emit_closed(context, &record, close_time)
     }
 }

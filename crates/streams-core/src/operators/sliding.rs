@@ -6,7 +6,7 @@
 
 use super::aggregate::Fold;
 use super::drop_record;
-use super::windowed::{Emitter, Moment, put_window};
+use super::windowed::{Emitter, TimeCell, put_window};
 use crate::error::{Error, Result};
 use crate::record::Record;
 use crate::task::{Operator, ProcessorContext};
@@ -18,19 +18,19 @@ pub(crate) struct SlidingAggregate {
     windows: SlidingWindows,
     fold: Fold,
     emitter: Emitter,
-    observed: Moment,
+    observed_time: TimeCell,
 }
 
 /// An incoming record and the current window close time.
-struct Arrival<'r> {
+struct IncomingRecord<'r> {
     record: &'r Record,
     key: &'r Value,
-    close: i64,
+    close_time: i64,
 }
 
 /// Windows that were found around a record.
 #[derive(Default)]
-struct Found {
+struct NearbyWindows {
     starts: Vec<i64>,
     /// Aggregate of the records before this one.
     left: Option<Stamped>,
@@ -44,24 +44,24 @@ struct Found {
 
 impl SlidingAggregate {
     pub fn new(windows: SlidingWindows, fold: Fold, emitter: Emitter) -> Self {
-        Self { windows, fold, emitter, observed: Moment::new(-1) }
+        Self { windows, fold, emitter, observed_time: TimeCell::new(-1) }
     }
 
     fn window(&self, start: i64) -> Result<Window> {
-        Window { start, end: start + self.windows.difference }.of_time()
+        Window { start, end: start + self.windows.difference }.validate_time_window()
     }
 
     /// Returns the stored windows that the record can affect, with their aggregates, ordered by
     /// start time.
-    fn stored(
+    fn stored_windows(
         &self,
         context: &mut ProcessorContext<'_>,
-        arrival: &Arrival<'_>,
+        incoming: &IncomingRecord<'_>,
         from: i64,
     ) -> Result<Vec<(i64, Stamped)>> {
         let id = self.emitter.store(context)?;
-        let to = arrival.record.timestamp + 1;
-        let found = context.windows(id).fetch_range(arrival.key, from, to)?;
+        let to = incoming.record.timestamp + 1;
+        let found = context.windows(id).fetch_range(incoming.key, from, to)?;
         let stamped = |(start, row): (i64, crate::value::Row)| {
             (start, Stamped { value: row.value, timestamp: row.timestamp.unwrap_or(-1) })
         };
@@ -72,24 +72,24 @@ impl SlidingAggregate {
     fn update(
         &self,
         context: &mut ProcessorContext<'_>,
-        arrival: &Arrival<'_>,
+        incoming: &IncomingRecord<'_>,
         window: Window,
         old: Option<Value>,
         time: i64,
     ) -> Result<()> {
-        if window.end < arrival.close {
+        if window.end < incoming.close_time {
             return drop_record(context);
         }
-        let Arrival { record, key, .. } = arrival;
+        let IncomingRecord { record, key, .. } = incoming;
         let new = self.fold.add(Some(key), record.value.as_ref(), old.as_ref())?;
         let timestamp = if old.is_none() { record.timestamp } else { record.timestamp.max(time) };
-        self.set(context, arrival, window, new, old, timestamp)
+        self.set(context, incoming, window, new, old, timestamp)
     }
 
     fn set(
         &self,
         context: &mut ProcessorContext<'_>,
-        Arrival { record, key, .. }: &Arrival<'_>,
+        IncomingRecord { record, key, .. }: &IncomingRecord<'_>,
         window: Window,
         new: Option<Value>,
         old: Option<Value>,
@@ -108,17 +108,17 @@ impl SlidingAggregate {
     fn process_early(
         &self,
         context: &mut ProcessorContext<'_>,
-        arrival: &Arrival<'_>,
+        incoming: &IncomingRecord<'_>,
     ) -> Result<()> {
-        let time = arrival.record.timestamp;
+        let time = incoming.record.timestamp;
         if time < 0 {
             return Err(Error::argument(
                 "Early record for sliding windows must not be of a negative time",
             ));
         }
-        let mut found = Found::default();
+        let mut found = NearbyWindows::default();
         let mut combined = None;
-        for (start, stored) in self.stored(context, arrival, 0)? {
+        for (start, stored) in self.stored_windows(context, incoming, 0)? {
             found.starts.push(start);
             if start == 0 {
                 found.previous = Some(stored.timestamp).filter(|last| *last < time);
@@ -127,7 +127,7 @@ impl SlidingAggregate {
                 let old = Some(stored.value.clone());
                 let old_time = stored.timestamp;
                 found.right = Some(stored);
-                self.update(context, arrival, self.window(start)?, old, old_time)?;
+                self.update(context, incoming, self.window(start)?, old, old_time)?;
             } else {
                 found.has_right = true;
             }
@@ -135,28 +135,28 @@ impl SlidingAggregate {
         if found.right.is_none() {
             found.right = combined.clone().filter(|combined: &Stamped| combined.timestamp > time);
         }
-        self.create_right(context, arrival, &found)?;
+        self.create_right(context, incoming, &found)?;
         if let Some(previous) = found.previous.filter(|time| !found.starts.contains(&(time + 1))) {
-            self.update(context, arrival, self.window(previous + 1)?, self.fold.initial()?, time)?;
+            self.update(context, incoming, self.window(previous + 1)?, self.fold.initial()?, time)?;
         }
         let (old, old_time) = match combined {
             Some(combined) => (Some(combined.value), combined.timestamp),
             None => (self.fold.initial()?, time),
         };
-        self.update(context, arrival, self.window(0)?, old, old_time)
+        self.update(context, incoming, self.window(0)?, old, old_time)
     }
 
     /// Updates the windows that contain the record's timestamp, latest first, and creates any
     /// missing windows.
-    fn process_late(
+    fn process_in_reverse(
         &self,
         context: &mut ProcessorContext<'_>,
-        arrival: &Arrival<'_>,
+        incoming: &IncomingRecord<'_>,
     ) -> Result<()> {
-        let time = arrival.record.timestamp;
+        let time = incoming.record.timestamp;
         let from = (time - 2 * self.windows.difference).max(0);
-        let mut found = Found::default();
-        for (start, stored) in self.stored(context, arrival, from)?.into_iter().rev() {
+        let mut found = NearbyWindows::default();
+        for (start, stored) in self.stored_windows(context, incoming, from)?.into_iter().rev() {
             found.starts.push(start);
             let window = self.window(start)?;
             let old = Some(stored.value.clone());
@@ -165,10 +165,10 @@ impl SlidingAggregate {
                 found.has_right = true;
             } else if window.end > time {
                 found.right.get_or_insert(stored);
-                self.update(context, arrival, window, old, old_time)?;
+                self.update(context, incoming, window, old, old_time)?;
             } else if window.end == time {
                 found.has_left = true;
-                self.update(context, arrival, window, old, old_time)?;
+                self.update(context, incoming, window, old, old_time)?;
                 if stored.timestamp >= time {
                     return Ok(());
                 }
@@ -179,22 +179,22 @@ impl SlidingAggregate {
                 break;
             }
         }
-        self.create_windows(context, arrival, &found)
+        self.create_windows(context, incoming, &found)
     }
 
     fn create_windows(
         &self,
         context: &mut ProcessorContext<'_>,
-        arrival: &Arrival<'_>,
-        found: &Found,
+        incoming: &IncomingRecord<'_>,
+        found: &NearbyWindows,
     ) -> Result<()> {
-        let time = arrival.record.timestamp;
+        let time = incoming.record.timestamp;
         let difference = self.windows.difference;
         if let Some(start) = found.previous.map(|previous| previous + 1)
             && !found.starts.contains(&start)
             && start + difference >= time
         {
-            self.update(context, arrival, self.window(start)?, self.fold.initial()?, time)?;
+            self.update(context, incoming, self.window(start)?, self.fold.initial()?, time)?;
         }
         if !found.has_left {
             let has_previous = found.previous.is_some_and(|previous| time - difference <= previous);
@@ -202,23 +202,23 @@ impl SlidingAggregate {
                 Some(left) if has_previous => Some(left.value.clone()),
                 _ => self.fold.initial()?,
             };
-            self.update(context, arrival, self.window(time - difference)?, old, time)?;
+            self.update(context, incoming, self.window(time - difference)?, old, time)?;
         }
-        self.create_right(context, arrival, found)
+        self.create_right(context, incoming, found)
     }
 
     /// Creates the record's right window if it would contain later records.
     fn create_right(
         &self,
         context: &mut ProcessorContext<'_>,
-        arrival: &Arrival<'_>,
-        found: &Found,
+        incoming: &IncomingRecord<'_>,
+        found: &NearbyWindows,
     ) -> Result<()> {
-        let time = arrival.record.timestamp;
+        let time = incoming.record.timestamp;
         match &found.right {
             Some(right) if !found.has_right && right.timestamp > time => self.set(
                 context,
-                arrival,
+                incoming,
                 self.window(time + 1)?,
                 Some(right.value.clone()),
                 None,
@@ -232,17 +232,17 @@ impl SlidingAggregate {
         &self,
         context: &mut ProcessorContext<'_>,
         record: &Record,
-        close: i64,
+        close_time: i64,
     ) -> Result<()> {
-        match self.emitter.is_due(context, close) {
-            Some(last) => self.emit_since(context, record, last, close),
+        match self.emitter.last_close_if_due(context, close_time) {
+            Some(last) => self.emit_since(context, record, last, close_time),
             None => Ok(()),
         }
     }
 
-    /// Returns the start of the first window that is still open at close time `close`.
-    fn first_open(&self, close: i64) -> i64 {
-        if close == -1 { 0 } else { (close - self.windows.difference).max(0) }
+    /// Returns the start of the first window that is still open at close time `close_time`.
+    fn first_open(&self, close_time: i64) -> i64 {
+        if close_time == -1 { 0 } else { (close_time - self.windows.difference).max(0) }
     }
 
     fn emit_since(
@@ -250,14 +250,14 @@ impl SlidingAggregate {
         context: &mut ProcessorContext<'_>,
         record: &Record,
         last: i64,
-        close: i64,
+        close_time: i64,
     ) -> Result<()> {
         let from = self.first_open(last);
-        let to = close - self.windows.difference - 1;
+        let to = close_time - self.windows.difference - 1;
         if to < 0 {
             return Ok(());
         }
-        self.emitter.emit_windows(context, record, from, to, close)
+        self.emitter.emit_windows(context, record, from, to, close_time)
     }
 
     /// Emits results that storing the record would expire, regardless of the emit interval. As in
@@ -267,14 +267,14 @@ impl SlidingAggregate {
         context: &mut ProcessorContext<'_>,
         record: &Record,
         before: i64,
-        close: i64,
+        close_time: i64,
     ) -> Result<()> {
         let last = self.emitter.last_close();
-        let close = if before == -1 { close } else { before - self.windows.grace };
+        let close_time = if before == -1 { close_time } else { before - self.windows.grace };
         let is_urgent = record.timestamp > before
-            && last < close
-            && self.emitter.must_hurry(context, self.first_open(last), record.timestamp)?;
-        if is_urgent { self.emit_since(context, record, last, close) } else { Ok(()) }
+            && last < close_time
+            && self.emitter.must_emit_early(context, self.first_open(last), record.timestamp)?;
+        if is_urgent { self.emit_since(context, record, last, close_time) } else { Ok(()) }
     }
 }
 
@@ -287,17 +287,17 @@ impl Operator for SlidingAggregate {
         let (Some(key), Some(_)) = (&record.key, &record.value) else {
             return drop_record(context);
         };
-        let before = self.observed.get();
-        let close = self.observed.advance(record.timestamp) - self.windows.grace;
-        self.emit_expiring(context, &record, before, close)?;
-        if record.timestamp + self.windows.difference < close {
+        let before = self.observed_time.get();
+        let close_time = self.observed_time.advance(record.timestamp) - self.windows.grace;
+        self.emit_expiring(context, &record, before, close_time)?;
+        if record.timestamp + self.windows.difference < close_time {
             return drop_record(context);
         }
-        let arrival = Arrival { record: &record, key, close };
+        let incoming = IncomingRecord { record: &record, key, close_time };
         if record.timestamp < self.windows.difference {
-            return self.process_early(context, &arrival);
+            return self.process_early(context, &incoming);
         }
-        self.process_late(context, &arrival)?;
-        self.emit_closed(context, &record, close)
+        self.process_in_reverse(context, &incoming)?;
+        self.emit_closed(context, &record, close_time)
     }
 }

@@ -6,15 +6,15 @@ use crate::record::Record;
 use crate::task::{Operator, ProcessorContext};
 use crate::value::Change;
 
-/// Forwards the records for which `test` returns `wanted`.
+/// Forwards the records for which `predicate` returns `expected`.
 pub(crate) struct Filter {
-    pub test: Predicate,
-    pub wanted: bool,
+    pub predicate: Predicate,
+    pub expected: bool,
 }
 
 impl Operator for Filter {
     fn process(&self, context: &mut ProcessorContext<'_>, record: Record) -> Result<()> {
-        if (self.test)(record.key.as_ref(), record.value.as_ref())? == self.wanted {
+        if (self.predicate)(record.key.as_ref(), record.value.as_ref())? == self.expected {
             return context.forward(record);
         }
         Ok(())
@@ -68,13 +68,13 @@ impl Operator for FlatMapValues {
 /// Calls an action on each record and optionally forwards the record.
 pub(crate) struct ForEach {
     pub action: Action,
-    pub passes_on: bool,
+    pub forwards: bool,
 }
 
 impl Operator for ForEach {
     fn process(&self, context: &mut ProcessorContext<'_>, record: Record) -> Result<()> {
         (self.action)(record.key.as_ref(), record.value.as_ref())?;
-        if self.passes_on { context.forward(record) } else { Ok(()) }
+        if self.forwards { context.forward(record) } else { Ok(()) }
     }
 }
 
@@ -92,7 +92,7 @@ pub(crate) struct ToStream;
 
 impl Operator for ToStream {
     fn process(&self, context: &mut ProcessorContext<'_>, record: Record) -> Result<()> {
-        let new = Change::of(record.value.as_ref())?.new;
+        let new = Change::from_value(record.value.as_ref())?.new;
         context.forward(record.with_value(new))
     }
 }

@@ -7,11 +7,11 @@
 use std::sync::{Arc, OnceLock};
 
 use super::drop_record;
-use super::windowed::Moment;
+use super::windowed::TimeCell;
 use crate::error::Result;
 use crate::functions::{Combiner, Nullable};
 use crate::record::Record;
-use crate::serde::LateSerde;
+use crate::serde::LazySerde;
 use crate::store::{OuterEntry, Side};
 use crate::task::{Operator, ProcessorContext, StoreRef};
 use crate::value::Value;
@@ -31,19 +31,19 @@ impl Operator for JoinWindow {
 }
 
 /// Time tracking shared by both sides of a join.
-pub(crate) struct SharedTime {
-    stream_time: Moment,
+pub(crate) struct TimeTracker {
+    stream_time: TimeCell,
     /// Timestamp of the oldest unmatched record.
-    oldest: Moment,
-    next_check: Moment,
+    oldest: TimeCell,
+    next_check: TimeCell,
 }
 
-impl Default for SharedTime {
+impl Default for TimeTracker {
     fn default() -> Self {
         Self {
-            stream_time: Moment::new(-1),
-            oldest: Moment::new(i64::MAX),
-            next_check: Moment::new(0),
+            stream_time: TimeCell::new(-1),
+            oldest: TimeCell::new(i64::MAX),
+            next_check: TimeCell::new(0),
         }
     }
 }
@@ -52,7 +52,7 @@ impl Default for SharedTime {
 #[derive(Clone)]
 pub(crate) struct OuterStore {
     pub store: StoreRef,
-    pub serdes: [LateSerde; 2],
+    pub serdes: [LazySerde; 2],
 }
 
 /// The parameters of one side of a join.
@@ -66,7 +66,7 @@ pub(crate) struct JoinSide {
 
 impl JoinSide {
     /// Returns how far before and after a record its matches may be, in milliseconds.
-    fn reach(&self) -> (i64, i64) {
+    fn match_range(&self) -> (i64, i64) {
         match self.side {
             Side::Left => (self.windows.before, self.windows.after),
             Side::Right => (self.windows.after, self.windows.before),
@@ -101,9 +101,9 @@ pub(crate) struct StreamJoin {
     pub joiner: Combiner,
     pub other: StoreRef,
     pub outer: Option<OuterStore>,
-    /// The name under which both sides find their `SharedTime`.
+    /// The name under which both sides find their `TimeTracker`.
     pub join: String,
-    time: OnceLock<Arc<SharedTime>>,
+    time: OnceLock<Arc<TimeTracker>>,
 }
 
 impl StreamJoin {
@@ -118,7 +118,7 @@ impl StreamJoin {
         Self { side, joiner, other, outer, join: join.to_owned(), time: OnceLock::new() }
     }
 
-    fn time(&self) -> &SharedTime {
+    fn time(&self) -> &TimeTracker {
         self.time.get_or_init(Arc::default)
     }
 
@@ -130,7 +130,7 @@ impl StreamJoin {
     }
 
     /// Emits the unmatched records whose window has closed.
-    fn release(
+    fn emit_unmatched(
         &self,
         context: &mut ProcessorContext<'_>,
         outer: &OuterStore,
@@ -139,7 +139,7 @@ impl StreamJoin {
         let JoinWindows { before, after, grace, .. } = self.side.windows;
         let stream_time = self.time().stream_time.get();
         let now = context.current_system_time_ms();
-        let reach = self.side.reach().1;
+        let reach = self.side.match_range().1;
         let oldest = self.time().oldest.get();
         if oldest.wrapping_add(reach + grace) >= stream_time || now < self.time().next_check.get() {
             return Ok(());
@@ -148,20 +148,20 @@ impl StreamJoin {
         self.time().oldest.set(i64::MAX);
         let store = outer.store.id(context)?;
         let mut is_open = [false; 2];
-        let mut place = None;
-        while let Some(entry) = context.outer_next(store, place.as_ref(), &outer.serdes)? {
+        let mut store_key = None;
+        while let Some(entry) = context.outer_next(store, store_key.as_ref(), &outer.serdes)? {
             self.time().oldest.set(entry.timestamp);
             if is_open == [true; 2] {
                 break;
             }
-            place = Some(entry.place.clone());
+            store_key = Some(entry.store_key.clone());
             let wait = if entry.side == Side::Left { after } else { before };
             if entry.timestamp + wait + grace >= stream_time {
                 is_open[entry.side as usize] = true;
                 continue;
             }
             self.forward_unmatched(context, &entry, record)?;
-            context.outer_remove(store, &entry.place)?;
+            context.outer_remove(store, &entry.store_key)?;
         }
         Ok(())
     }
@@ -193,8 +193,8 @@ impl StreamJoin {
     ) -> Result<()> {
         if let (Some(outer), Some(key)) = (&self.outer, &record.key) {
             let store = outer.store.id(context)?;
-            let place = context.outer_key(store, time, self.side.opposite(), key)?;
-            context.outer_remove(store, &place)?;
+            let store_key = context.outer_key(store, time, self.side.opposite(), key)?;
+            context.outer_remove(store, &store_key)?;
         }
         let key = record.key.as_ref();
         let value = record.value.as_ref();
@@ -221,15 +221,15 @@ impl Operator for StreamJoin {
             return drop_record(context);
         };
         if let Some(outer) = self.outer.as_ref().filter(|_| time == stream_time) {
-            self.release(context, outer, &record)?;
+            self.emit_unmatched(context, outer, &record)?;
         }
-        let (before, after) = self.side.reach();
+        let (before, after) = self.side.match_range();
         let from = (time - before).max(0);
         let to = (time + after).max(0);
         let other = self.other.id(context)?;
-        let partners = context.windows(other).fetch_range(key, from, to)?;
-        let is_unmatched = partners.is_empty();
-        for (time, row) in partners {
+        let matches = context.windows(other).fetch_range(key, from, to)?;
+        let is_unmatched = matches.is_empty();
+        for (time, row) in matches {
             self.forward_joined(context, &record, time, row.value)?;
         }
         if !is_unmatched || !self.side.is_outer {
@@ -239,8 +239,8 @@ impl Operator for StreamJoin {
             Some(outer) if to >= stream_time => {
                 self.time().oldest.set(self.time().oldest.get().min(time));
                 let store = outer.store.id(context)?;
-                let place = context.outer_key(store, time, self.side.side, key)?;
-                context.outer_add(store, &place, value, &outer.serdes[self.side.side as usize])
+                let store_key = context.outer_key(store, time, self.side.side, key)?;
+                context.outer_add(store, &store_key, value, &outer.serdes[self.side.side as usize])
             }
             _ => self.forward_with_null(context, record),
         }
@@ -252,7 +252,7 @@ pub(crate) struct SelfJoin {
     pub windows: JoinWindows,
     pub joiner: Combiner,
     pub store: StoreRef,
-    pub stream_time: SharedTime,
+    pub stream_time: TimeTracker,
 }
 
 impl SelfJoin {
@@ -278,9 +278,9 @@ impl Operator for SelfJoin {
         let JoinWindows { before, after, grace, .. } = self.windows;
         let time = record.timestamp;
         let stream_time = self.stream_time.stream_time.advance(time);
-        let joined = |left: &Value, right: &Value, at: i64| -> Result<Record> {
+        let joined = |left: &Value, right: &Value, timestamp: i64| -> Result<Record> {
             let joined = (self.joiner)(Some(key), Some(left), Some(right))?;
-            Ok(record.clone().with_value(joined).with_timestamp(at))
+            Ok(record.clone().with_value(joined).with_timestamp(timestamp))
         };
         // A record that is too late for its own window is not joined with itself.
         let mut own = if time > stream_time - (before + after + grace) + 1 {
@@ -288,16 +288,16 @@ impl Operator for SelfJoin {
         } else {
             None
         };
-        for (at, other) in self.matching_records(context, key, time - before, time + after)? {
-            context.forward(joined(value, &other, at.max(time))?)?;
+        for (timestamp, other) in self.matching_records(context, key, time - before, time + after)? {
+            context.forward(joined(value, &other, timestamp.max(time))?)?;
         }
-        for (at, other) in self.matching_records(context, key, time - after, time + before)? {
-            if at > time
+        for (timestamp, other) in self.matching_records(context, key, time - after, time + before)? {
+            if timestamp > time
                 && let Some(own) = own.take()
             {
                 context.forward(own)?;
             }
-            context.forward(joined(&other, value, at.max(time))?)?;
+            context.forward(joined(&other, value, timestamp.max(time))?)?;
         }
         own.map_or(Ok(()), |own| context.forward(own))
     }

@@ -1,7 +1,7 @@
 //! The suppress operator, which buffers table updates until a time limit expires or a window
 //! closes.
 
-use super::windowed::Moment;
+use super::windowed::TimeCell;
 use crate::error::{Error, Result};
 use crate::record::Record;
 use crate::store::Buffered;
@@ -17,33 +17,33 @@ pub(crate) struct Suppress {
     /// True if `wait` is measured from the end of the window. Tombstones are then dropped.
     pub is_final: bool,
     pub limits: crate::dsl::BufferConfig,
-    observed: Moment,
+    observed_time: TimeCell,
 }
 
 impl Suppress {
     pub fn new(store: &str, wait: i64, is_final: bool, limits: crate::dsl::BufferConfig) -> Self {
-        Self { buffer: StoreRef::new(store), wait, is_final, limits, observed: Moment::new(-1) }
+        Self { buffer: StoreRef::new(store), wait, is_final, limits, observed_time: TimeCell::new(-1) }
     }
 
     fn emit(&self, context: &mut ProcessorContext<'_>, buffered: Buffered) -> Result<()> {
         if self.is_final && buffered.change.new.is_none() {
             return Ok(());
         }
-        let Buffered { key, change, context: held } = buffered;
+        let Buffered { key, change, context: record_context } = buffered;
         let record = Record {
             key: Some(key),
             value: change.into_value(),
-            timestamp: held.timestamp,
-            headers: held.headers.clone(),
+            timestamp: record_context.timestamp,
+            headers: record_context.headers.clone(),
         };
-        let current = context.state.record.replace(held);
+        let current = context.state.record.replace(record_context);
         let outcome = context.forward(record);
         context.state.record = current;
         outcome
     }
 
     fn is_full(&self, context: &mut ProcessorContext<'_>, store: usize) -> bool {
-        let (records, bytes) = context.buffered(store);
+        let (records, bytes) = context.buffer_size(store);
         records > self.limits.records || bytes > self.limits.bytes
     }
 }
@@ -54,19 +54,19 @@ impl Operator for Suppress {
         let Some(key) = &record.key else {
             return Err(Error::streams("a table's record has no key"));
         };
-        let change = Change::of(record.value.as_ref())?;
+        let change = Change::from_value(record.value.as_ref())?;
         let time =
             if self.is_final { key.cast::<WindowedKey>()?.window.end } else { record.timestamp };
-        let expired = self.observed.advance(record.timestamp).saturating_sub(self.wait);
+        let expired = self.observed_time.advance(record.timestamp).saturating_sub(self.wait);
         context.buffer(store, time, key, &change)?;
         while context.buffered_since(store).is_some_and(|time| time <= expired) {
             let Some(buffered) = context.next_buffered(store)? else { break };
             self.emit(context, buffered)?;
-            context.forget_buffered(store);
+            context.remove_oldest_buffered(store);
         }
         while self.is_full(context, store) {
             if !self.limits.emits_early {
-                let (records, bytes) = context.buffered(store);
+                let (records, bytes) = context.buffer_size(store);
                 return Err(Error::streams(format!(
                     "The buffer exceeded its max capacity. Currently [{records}/{}] records and [{bytes}/{}] bytes.",
                     self.limits.records, self.limits.bytes
@@ -74,7 +74,7 @@ impl Operator for Suppress {
             }
             let Some(buffered) = context.next_buffered(store)? else { break };
             self.emit(context, buffered)?;
-            context.forget_buffered(store);
+            context.remove_oldest_buffered(store);
         }
         Ok(())
     }

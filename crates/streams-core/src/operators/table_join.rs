@@ -1,18 +1,18 @@
 //! The operators of stream-table and table-table joins.
 
 use super::drop_record;
-use super::getter::{Getter, JoinKind};
+use super::getter::{ValueGetter, JoinKind};
 use super::table_store::TableStore;
 use crate::error::{Error, Result};
 use crate::functions::{Combiner, Mapper};
-use crate::plan::Switch;
+use crate::plan::SharedFlag;
 use crate::record::Record;
 use crate::task::{Operator, ProcessorContext, StoreRef};
 use crate::value::{Change, Value};
 
 /// Joins each stream record with a table row, looked up by the record's key or by a derived key.
 pub(crate) struct StreamTableJoin {
-    pub table: Getter,
+    pub table: ValueGetter,
     pub joiner: Combiner,
     pub is_left: bool,
     /// Derives the lookup key. `None` uses the record's key.
@@ -63,11 +63,11 @@ impl Operator for StreamTableJoin {
         }
         let Some(buffer) = &self.buffer else { return self.join(context, record) };
         let buffer = buffer.id(context)?;
-        if !context.hold(buffer, &record)? {
+        if !context.buffer_for_join(buffer, &record)? {
             return self.join(context, record);
         }
-        while let Some((record, held)) = context.release(buffer) {
-            let current = context.state.record.replace(held);
+        while let Some((record, record_context)) = context.take_due_record(buffer) {
+            let current = context.state.record.replace(record_context);
             let outcome = self.join(context, record);
             context.state.record = current;
             outcome?;
@@ -78,14 +78,14 @@ impl Operator for StreamTableJoin {
 
 /// One side of a table-table join. Joins this side's updates with the other side's current row.
 pub(crate) struct TableJoin {
-    pub other: Getter,
+    pub other: ValueGetter,
     pub joiner: Combiner,
     pub kind: JoinKind,
     /// True if the updates come from the left table.
     pub is_left_side: bool,
     pub sends_old: bool,
     /// Set if the table is versioned, in which case out-of-order updates are dropped.
-    pub has_history: Switch,
+    pub has_history: SharedFlag,
 }
 
 impl TableJoin {
@@ -117,7 +117,7 @@ impl TableJoin {
 impl Operator for TableJoin {
     fn process(&self, context: &mut ProcessorContext<'_>, record: Record) -> Result<()> {
         let Some(key) = &record.key else { return drop_record(context) };
-        let change = Change::of(record.value.as_ref())?;
+        let change = Change::from_value(record.value.as_ref())?;
         if self.has_history.is_set() && !change.is_latest {
             return drop_record(context);
         }
@@ -152,7 +152,7 @@ impl Operator for MergeJoin {
     }
 
     fn process(&self, context: &mut ProcessorContext<'_>, record: Record) -> Result<()> {
-        let mut change = Change::of(record.value.as_ref())?;
+        let mut change = Change::from_value(record.value.as_ref())?;
         if let Some(store) = &self.store {
             return store.put(context, record, change.new, change.old);
         }

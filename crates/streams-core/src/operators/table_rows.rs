@@ -22,7 +22,7 @@ impl Operator for TableRows {
     }
 
     fn process(&self, context: &mut ProcessorContext<'_>, record: Record) -> Result<()> {
-        let change = Change::of(record.value.as_ref())?;
+        let change = Change::from_value(record.value.as_ref())?;
         let key = record.key.as_ref();
         let new = self.step.apply(context, key, change.new.as_ref())?;
         let old = match (&self.store, key) {

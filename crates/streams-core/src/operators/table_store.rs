@@ -4,7 +4,7 @@
 use super::getter::current_row;
 use crate::error::Result;
 use crate::record::Record;
-use crate::store::{Listener, NOT_PUT, Shape, VALID_TO_UNDEFINED};
+use crate::store::{FlushListener, NOT_PUT, StoreShape, VALID_TO_UNDEFINED};
 use crate::task::{ProcessorContext, StoreRef};
 use crate::value::{Change, Stamped, Value};
 
@@ -26,8 +26,8 @@ impl TableStore {
     /// Registers the current node as the listener for cache flushes.
     pub fn init(&self, context: &mut ProcessorContext<'_>) -> Result<()> {
         let id = self.id(context)?;
-        let listener = Listener { node: context.node, sends_old: self.sends_old };
-        context.slot(id).listen(listener);
+        let listener = FlushListener { node: context.node, sends_old: self.sends_old };
+        context.slot(id).set_listener(listener);
         Ok(())
     }
 
@@ -48,7 +48,7 @@ impl TableStore {
     ) -> Result<()> {
         let Some(key) = &record.key else { return Ok(()) };
         let id = self.id(context)?;
-        let is_latest = if matches!(context.slot(id).shape, Shape::Versioned { .. }) {
+        let is_latest = if matches!(context.slot(id).shape, StoreShape::Versioned { .. }) {
             match context.versions(id).put(key, new.as_ref(), record.timestamp)? {
                 NOT_PUT => return Ok(()),
                 valid_to => valid_to == VALID_TO_UNDEFINED,

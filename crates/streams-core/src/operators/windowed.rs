@@ -6,15 +6,15 @@ use super::aggregate::Fold;
 use super::drop_record;
 use crate::error::Result;
 use crate::record::Record;
-use crate::store::Listener;
+use crate::store::FlushListener;
 use crate::task::{Operator, ProcessorContext, StoreRef};
 use crate::value::{Change, Stamped, Value};
 use crate::windows::{EmitStrategy, FixedWindows, Window, WindowedKey};
 
 /// A mutable timestamp that only its own task updates.
-pub(super) struct Moment(AtomicI64);
+pub(super) struct TimeCell(AtomicI64);
 
-impl Moment {
+impl TimeCell {
     pub fn new(time: i64) -> Self {
         Self(AtomicI64::new(time))
     }
@@ -38,14 +38,14 @@ pub(crate) struct Emitter {
     pub strategy: EmitStrategy,
     pub sends_old: bool,
     store: StoreRef,
-    next: Moment,
-    last_close: Moment,
+    next: TimeCell,
+    last_close: TimeCell,
 }
 
 impl Emitter {
     pub fn new(store: &str, strategy: EmitStrategy, sends_old: bool) -> Self {
-        let next = Moment::new(0);
-        let last_close = Moment::new(-1);
+        let next = TimeCell::new(0);
+        let last_close = TimeCell::new(-1);
         Self { strategy, sends_old, store: StoreRef::new(store), next, last_close }
     }
 
@@ -58,8 +58,8 @@ impl Emitter {
     pub fn init(&self, context: &mut ProcessorContext<'_>, wait: i64) -> Result<()> {
         let id = self.store(context)?;
         if self.strategy == EmitStrategy::OnWindowUpdate {
-            let listener = Listener { node: context.node, sends_old: self.sends_old };
-            context.slot(id).listen(listener);
+            let listener = FlushListener { node: context.node, sends_old: self.sends_old };
+            context.slot(id).set_listener(listener);
             return Ok(());
         }
         if let Some(time) = context.state.processor_metadata.get(self.store.name()) {
@@ -74,7 +74,7 @@ impl Emitter {
             -1 => None,
             _ => context.slot(id).latest_record()?,
         };
-        self.closed(context, latest.map_or(-1, |latest| (latest - wait - interval).max(-1)));
+        self.mark_emitted(context, latest.map_or(-1, |latest| (latest - wait - interval).max(-1)));
         Ok(())
     }
 
@@ -107,7 +107,7 @@ impl Emitter {
 
     /// Returns true if storing an entry at `time` would expire results that have not been emitted.
     /// `unsent` is the earliest time of such a result.
-    pub fn must_hurry(
+    pub fn must_emit_early(
         &self,
         context: &mut ProcessorContext<'_>,
         unsent: i64,
@@ -117,17 +117,17 @@ impl Emitter {
             return Ok(false);
         }
         let id = self.store(context)?;
-        Ok(unsent < context.slot(id).found_from(time))
+        Ok(unsent < context.slot(id).retained_from(time))
     }
 
     /// If a check for closed windows is due, returns the close time of the last emit.
-    pub fn is_due(&self, context: &ProcessorContext<'_>, close: i64) -> Option<i64> {
+    pub fn last_close_if_due(&self, context: &ProcessorContext<'_>, close_time: i64) -> Option<i64> {
         let now = context.current_system_time_ms();
         if self.strategy == EmitStrategy::OnWindowUpdate || now < self.next.get() {
             return None;
         }
         self.next.set(now + context.state.settings.emit_interval);
-        Some(self.last_close.get()).filter(|last| *last == -1 || *last < close)
+        Some(self.last_close.get()).filter(|last| *last == -1 || *last < close_time)
     }
 
     /// Emits the final results of the windows that start in `from..=to`.
@@ -137,14 +137,14 @@ impl Emitter {
         record: &Record,
         from: i64,
         to: i64,
-        close: i64,
+        close_time: i64,
     ) -> Result<()> {
         let id = self.store(context)?;
         for (key, row) in context.windows(id).fetch_all(from, to)? {
             let timestamp = row.timestamp.unwrap_or(-1);
             self.emit(context, record, key, timestamp, row.value)?;
         }
-        self.closed(context, close);
+        self.mark_emitted(context, close_time);
         Ok(())
     }
 
@@ -165,10 +165,10 @@ impl Emitter {
         context.forward(record)
     }
 
-    /// Records that all windows closed by `close` have been emitted.
-    pub fn closed(&self, context: &mut ProcessorContext<'_>, close: i64) {
-        self.last_close.set(close);
-        context.state.processor_metadata.insert(self.store.name().to_owned(), close);
+    /// Records that all windows closed by `close_time` have been emitted.
+    pub fn mark_emitted(&self, context: &mut ProcessorContext<'_>, close_time: i64) {
+        self.last_close.set(close_time);
+        context.state.processor_metadata.insert(self.store.name().to_owned(), close_time);
     }
 }
 
@@ -177,12 +177,12 @@ pub(crate) struct WindowAggregate {
     pub windows: FixedWindows,
     pub fold: Fold,
     pub emitter: Emitter,
-    observed: Moment,
+    observed_time: TimeCell,
 }
 
 impl WindowAggregate {
     pub fn new(windows: FixedWindows, fold: Fold, emitter: Emitter) -> Self {
-        Self { windows, fold, emitter, observed: Moment::new(-1) }
+        Self { windows, fold, emitter, observed_time: TimeCell::new(-1) }
     }
 
     fn update(
@@ -193,15 +193,15 @@ impl WindowAggregate {
         window: Window,
     ) -> Result<()> {
         let id = self.emitter.store(context)?;
-        let place = context.windows(id).place(key, window.start)?;
-        let stored = context.windows(id).fetch_at(&place)?;
+        let store_key = context.windows(id).encode_key(key, window.start)?;
+        let stored = context.windows(id).fetch_at(&store_key)?;
         let (old, timestamp) = match stored {
             Some(row) => (Some(row.value), record.timestamp.max(row.timestamp.unwrap_or(-1))),
             None => (self.fold.initial()?, record.timestamp),
         };
         let new = self.fold.add(Some(key), record.value.as_ref(), old.as_ref())?;
         let timestamp_kept = if new.is_some() { timestamp } else { -1 };
-        context.windows(id).put_at(key, place, new.as_ref(), timestamp_kept)?;
+        context.windows(id).put_at(key, store_key, new.as_ref(), timestamp_kept)?;
         if !self.emitter.is_direct(context)? {
             return Ok(());
         }
@@ -215,17 +215,17 @@ impl WindowAggregate {
         &self,
         context: &mut ProcessorContext<'_>,
         record: &Record,
-        close: i64,
+        close_time: i64,
     ) -> Result<()> {
-        match self.emitter.is_due(context, close) {
-            Some(last) => self.emit_since(context, record, last, close),
+        match self.emitter.last_close_if_due(context, close_time) {
+            Some(last) => self.emit_since(context, record, last, close_time),
             None => Ok(()),
         }
     }
 
-    /// Returns the start of the first window that is still open at close time `close`.
-    fn first_open(&self, close: i64) -> i64 {
-        if close == -1 { 0 } else { (close - self.windows.size() + 1).max(0) }
+    /// Returns the start of the first window that is still open at close time `close_time`.
+    fn first_open(&self, close_time: i64) -> i64 {
+        if close_time == -1 { 0 } else { (close_time - self.windows.size() + 1).max(0) }
     }
 
     fn emit_since(
@@ -233,14 +233,14 @@ impl WindowAggregate {
         context: &mut ProcessorContext<'_>,
         record: &Record,
         last: i64,
-        close: i64,
+        close_time: i64,
     ) -> Result<()> {
         let from = self.first_open(last);
-        let to = close - self.windows.size();
+        let to = close_time - self.windows.size();
         let is_new =
             last == -1 || !self.windows.windows_for(to).eq(self.windows.windows_for(from - 1));
         if to >= 0 && is_new {
-            self.emitter.emit_windows(context, record, from, to, close)?;
+            self.emitter.emit_windows(context, record, from, to, close_time)?;
         }
         Ok(())
     }
@@ -250,12 +250,12 @@ impl WindowAggregate {
     /// Kafka Streams checks for closed windows after the write, so it loses a window that the
     /// record both closes and expires unless the window is cached. This method matches that
     /// behavior.
-    fn emit_hidden(
+    fn emit_expiring(
         &self,
         context: &mut ProcessorContext<'_>,
         record: &Record,
         before: i64,
-        close: i64,
+        close_time: i64,
     ) -> Result<()> {
         if record.timestamp <= before || self.emitter.strategy == EmitStrategy::OnWindowUpdate {
             return Ok(());
@@ -264,13 +264,13 @@ impl WindowAggregate {
         let advance = self.windows.advance();
         let unsent = (self.first_open(last) + advance - 1) / advance * advance;
         let newest = record.timestamp / advance * advance;
-        if !self.emitter.must_hurry(context, unsent, newest)? {
+        if !self.emitter.must_emit_early(context, unsent, newest)? {
             return Ok(());
         }
         let id = self.emitter.store(context)?;
         let is_held = before == -1 || context.slot(id).cache.is_some();
-        let close = if is_held { close } else { before - self.windows.grace() };
-        if last < close { self.emit_since(context, record, last, close) } else { Ok(()) }
+        let close_time = if is_held { close_time } else { before - self.windows.grace() };
+        if last < close_time { self.emit_since(context, record, last, close_time) } else { Ok(()) }
     }
 }
 
@@ -281,17 +281,17 @@ impl Operator for WindowAggregate {
 
     fn process(&self, context: &mut ProcessorContext<'_>, record: Record) -> Result<()> {
         let Some(key) = record.key.clone() else { return drop_record(context) };
-        let before = self.observed.get();
-        let close = self.observed.advance(record.timestamp) - self.windows.grace();
-        self.emit_hidden(context, &record, before, close)?;
+        let before = self.observed_time.get();
+        let close_time = self.observed_time.advance(record.timestamp) - self.windows.grace();
+        self.emit_expiring(context, &record, before, close_time)?;
         for window in self.windows.windows_for(record.timestamp) {
-            if window.end > close {
+            if window.end > close_time {
                 self.update(context, &record, &key, window)?;
             } else {
                 drop_record(context)?;
             }
         }
-        self.emit_closed(context, &record, close)
+        self.emit_closed(context, &record, close_time)
     }
 }
 

@@ -1,7 +1,7 @@
 //! Nodes of the plan and the edges between them.
 
 use super::write::{Repartition, Step};
-use super::{Plan, Switch};
+use super::{Plan, SharedFlag};
 use crate::error::{Error, Result};
 
 /// Index of a node in the plan.
@@ -27,7 +27,7 @@ pub(crate) struct GraphNode {
     /// The grace period of a windowed aggregation, in milliseconds.
     pub grace: Option<i64>,
     /// Flags to set if a parent is versioned: the named parent, or any parent for `None`.
-    pub history_switches: Vec<(Option<String>, Switch)>,
+    pub versioned_flags: Vec<(Option<String>, SharedFlag)>,
     pub priority: u32,
     pub is_written: bool,
 }
@@ -46,7 +46,7 @@ impl GraphNode {
             accepts_null_keys: false,
             is_versioned: None,
             grace: None,
-            history_switches: Vec::new(),
+            versioned_flags: Vec::new(),
             priority: 0,
             is_written: false,
         }
@@ -91,7 +91,7 @@ impl Plan {
             self.nodes[child].step,
             Step::Repartition(Repartition { is_optional: true, .. })
         ) {
-            let changer = self.key_changer_above(child);
+            let changer = self.upstream_key_changer(child);
             let found = self.key_changers.iter_mut().find(|(id, _)| Some(*id) == changer);
             if let Some((_, repartitions)) = found.filter(|(_, known)| !known.contains(&child)) {
                 repartitions.push(child);
@@ -115,36 +115,36 @@ impl Plan {
 
     /// Returns the key-changing operation upstream of a repartition node, unless a value-changing
     /// operation is in between.
-    fn key_changer_above(&self, repartition: NodeId) -> Option<NodeId> {
+    fn upstream_key_changer(&self, repartition: NodeId) -> Option<NodeId> {
         let changes =
             |plan: &Self, id: NodeId| plan.nodes[id].changes_key || plan.nodes[id].changes_value;
-        let either = self.find_above(repartition, &changes);
-        let changer = self.find_above(repartition, &|plan, id| plan.nodes[id].changes_key);
+        let either = self.find_upstream(repartition, &changes);
+        let changer = self.find_upstream(repartition, &|plan, id| plan.nodes[id].changes_key);
         changer.filter(|changer| either == Some(*changer))
     }
 
-    /// Returns `start` or an ancestor that satisfies `test`. If no direct parent matches, the
+    /// Returns `start` or an ancestor that satisfies `predicate`. If no direct parent matches, the
     /// search through the last parent wins.
-    pub fn find_above(
+    pub fn find_upstream(
         &self,
         start: NodeId,
-        test: &dyn Fn(&Self, NodeId) -> bool,
+        predicate: &dyn Fn(&Self, NodeId) -> bool,
     ) -> Option<NodeId> {
-        if test(self, start) {
+        if predicate(self, start) {
             return Some(start);
         }
         let mut found = None;
         for parent in &self.nodes[start].parents {
-            if test(self, *parent) {
+            if predicate(self, *parent) {
                 return Some(*parent);
             }
-            found = self.find_above(*parent, test);
+            found = self.find_upstream(*parent, predicate);
         }
         found
     }
 
     /// Returns the longest grace period of the windowed aggregations upstream of a node.
-    pub fn grace_above(&self, id: NodeId) -> Result<i64> {
+    pub fn upstream_grace(&self, id: NodeId) -> Result<i64> {
         let node = &self.nodes[id];
         if let Some(grace) = node.grace {
             return Ok(grace);
@@ -152,7 +152,7 @@ impl Plan {
         let graces = node
             .parents
             .iter()
-            .map(|parent| self.grace_above(*parent))
+            .map(|parent| self.upstream_grace(*parent))
             .collect::<Result<Vec<_>>>()?;
         graces.into_iter().max().ok_or_else(|| {
             Error::topology(format!(

@@ -7,7 +7,7 @@ mod table;
 mod write;
 
 pub(crate) use graph::{GraphNode, NodeId, ROOT};
-pub(crate) use table::{AggregateStore, SourceTable, Switch, TableOrigin};
+pub(crate) use table::{AggregateStore, SourceTable, SharedFlag, TableOrigin};
 pub(crate) use write::{JoinedStreams, JoinedTables, Repartition, Step};
 
 use std::collections::HashSet;
@@ -29,7 +29,7 @@ pub(crate) struct Plan {
     /// Topics and stores with generated names.
     unnamed: Vec<String>,
     /// The first error deferred by a step that cannot return errors.
-    pub failed: Option<Error>,
+    pub deferred_error: Option<Error>,
 }
 
 impl Plan {
@@ -43,13 +43,13 @@ impl Plan {
             topology: Topology::new(),
             config,
             unnamed: Vec::new(),
-            failed: None,
+            deferred_error: None,
         }
     }
 
     /// Records a deferred error, keeping only the first.
     pub fn fail(&mut self, error: Error) {
-        self.failed.get_or_insert(error);
+        self.deferred_error.get_or_insert(error);
     }
 
     /// Generates the next name with this prefix.
@@ -89,7 +89,7 @@ impl Plan {
     }
 
     /// Records that a topic or store has a generated name.
-    pub fn note_unnamed(&mut self, what: &str, name: &str) {
+    pub fn record_unnamed(&mut self, what: &str, name: &str) {
         self.unnamed.push(format!("{what} {name}"));
     }
 

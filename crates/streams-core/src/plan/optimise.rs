@@ -8,8 +8,8 @@ use crate::error::{Error, Result};
 
 impl Plan {
     /// Applies the optimizations enabled by `topology.optimization`.
-    pub(super) fn optimise(&mut self) -> Result<()> {
-        let chosen = self.config.optimisations()?;
+    pub(super) fn optimize(&mut self) -> Result<()> {
+        let chosen = self.config.optimizations()?;
         if chosen.merge_repartitions {
             self.merge_repartitions()?;
         }
@@ -39,7 +39,7 @@ impl Plan {
             let serdes = |plan: &Self, is_key: bool| {
                 let mut named = merged.iter().filter_map(|id| plan.repartition_at(*id));
                 named.find_map(|found| {
-                    if is_key { found.key.named.clone() } else { found.value.named.clone() }
+                    if is_key { found.key.explicit.clone() } else { found.value.explicit.clone() }
                 })
             };
             let key = serdes(self, true);
@@ -63,7 +63,7 @@ impl Plan {
     /// Removes the repartition node `replaced` and reattaches its branch to `single`.
     fn replace(&mut self, changer: NodeId, replaced: NodeId, single: NodeId) -> Result<()> {
         let is_below = |plan: &Self, id: NodeId| plan.node(id).parents.contains(&changer);
-        let Some(branch) = self.find_above(replaced, &is_below) else {
+        let Some(branch) = self.find_upstream(replaced, &is_below) else {
             return Err(Error::streams("Found a null keyChangingChild node"));
         };
         self.link(single, branch);
@@ -89,8 +89,8 @@ impl Plan {
             let mut repartitions: Vec<NodeId> = Vec::new();
             for (changer, below) in &self.key_changers {
                 let all_below_merge =
-                    below.iter().all(|id| self.find_above(*id, &is_below(merge)).is_some());
-                if all_below_merge && self.find_above(merge, &is_below(*changer)).is_some() {
+                    below.iter().all(|id| self.find_upstream(*id, &is_below(merge)).is_some());
+                if all_below_merge && self.find_upstream(merge, &is_below(*changer)).is_some() {
                     replaced.insert(*changer);
                     let new: Vec<_> =
                         below.iter().filter(|id| !repartitions.contains(id)).copied().collect();
@@ -157,17 +157,17 @@ impl Plan {
 
     /// Enables versioned semantics, which ignore out-of-order updates, downstream of versioned
     /// tables.
-    pub(super) fn inherit_history(&self) -> Result<()> {
+    pub(super) fn propagate_versioning(&self) -> Result<()> {
         for id in self.ids() {
             let node = self.node(id);
             for parent in node.parents.iter().filter(|parent| self.has_history(**parent)) {
                 let parent = &self.node(*parent).name;
-                let switches = node.history_switches.iter();
-                let meant =
-                    switches.filter(|(name, _)| name.as_ref().is_none_or(|name| name == parent));
-                meant.for_each(|(_, switch)| switch.set());
+                let flags = node.versioned_flags.iter();
+                let matching =
+                    flags.filter(|(name, _)| name.as_ref().is_none_or(|name| name == parent));
+                matching.for_each(|(_, flag)| flag.set());
             }
-            if node.is_suppress && self.is_below_history(id) {
+            if node.is_suppress && self.has_versioned_upstream(id) {
                 return Err(Error::topology(
                     "suppress() is only supported for non-versioned KTables \
                      (note that version semantics might be inherited from upstream)",
@@ -177,12 +177,12 @@ impl Plan {
         Ok(())
     }
 
-    fn is_below_history(&self, id: NodeId) -> bool {
+    fn has_versioned_upstream(&self, id: NodeId) -> bool {
         id != ROOT && self.node(id).parents.iter().all(|parent| self.has_history(*parent))
     }
 
     fn has_history(&self, id: NodeId) -> bool {
-        self.node(id).is_versioned.unwrap_or_else(|| self.is_below_history(id))
+        self.node(id).is_versioned.unwrap_or_else(|| self.has_versioned_upstream(id))
     }
 
     /// Rejects generated topic and store names if the configuration requires explicit names.

@@ -6,14 +6,14 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use crate::functions::Combiner;
-use crate::operators::{Getter, JoinKind, RowStep};
+use crate::operators::{ValueGetter, JoinKind, RowStep};
 use crate::task::StoreRef;
 
 /// A shared flag that a later step can set on an earlier step before the topology is built.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Switch(Arc<AtomicBool>);
+pub(crate) struct SharedFlag(Arc<AtomicBool>);
 
-impl Switch {
+impl SharedFlag {
     pub fn set(&self) {
         self.0.store(true, Ordering::Relaxed);
     }
@@ -28,16 +28,16 @@ impl Switch {
 #[derive(Clone)]
 pub(crate) struct SourceTable {
     pub store: String,
-    pub is_stored: Switch,
-    pub sends_old: Switch,
+    pub is_stored: SharedFlag,
+    pub sends_old: SharedFlag,
 }
 
 impl SourceTable {
     pub fn new(store: impl Into<String>, is_queryable: bool) -> Self {
         let table = Self {
             store: store.into(),
-            is_stored: Switch::default(),
-            sends_old: Switch::default(),
+            is_stored: SharedFlag::default(),
+            sends_old: SharedFlag::default(),
         };
         if is_queryable {
             table.is_stored.set();
@@ -60,14 +60,14 @@ pub(crate) enum TableOrigin {
     Aggregate {
         store: String,
         kind: AggregateStore,
-        sends_old: Vec<Switch>,
+        sends_old: Vec<SharedFlag>,
     },
     /// A filtered or mapped view of another table.
     Derived {
         parent: Rc<TableOrigin>,
         step: RowStep,
         store: Option<String>,
-        sends_old: Switch,
+        sends_old: SharedFlag,
     },
     Joined {
         left: Rc<TableOrigin>,
@@ -75,7 +75,7 @@ pub(crate) enum TableOrigin {
         kind: JoinKind,
         joiner: Combiner,
         store: Option<String>,
-        sends_old: Switch,
+        sends_old: SharedFlag,
     },
     Suppressed {
         parent: Rc<TableOrigin>,
@@ -97,7 +97,7 @@ impl TableOrigin {
                 true
             }
             Self::Aggregate { sends_old, .. } => {
-                sends_old.iter().for_each(Switch::set);
+                sends_old.iter().for_each(SharedFlag::set);
                 true
             }
             Self::Derived { parent, store, sends_old, .. } => {
@@ -117,32 +117,32 @@ impl TableOrigin {
     }
 
     /// Returns a getter for the table's rows, materializing source tables as needed.
-    pub fn getter(&self) -> Getter {
+    pub fn getter(&self) -> ValueGetter {
         match self {
             Self::Source(table) => {
                 table.is_stored.set();
-                Getter::Rows(StoreRef::new(&table.store))
+                ValueGetter::Rows(StoreRef::new(&table.store))
             }
             Self::Aggregate { store, kind, .. } => {
                 let store = StoreRef::new(store);
                 match kind {
-                    AggregateStore::Rows => Getter::Rows(store),
-                    AggregateStore::Windows => Getter::Windows(store),
-                    AggregateStore::Sessions => Getter::Sessions(store),
+                    AggregateStore::Rows => ValueGetter::Rows(store),
+                    AggregateStore::Windows => ValueGetter::Windows(store),
+                    AggregateStore::Sessions => ValueGetter::Sessions(store),
                 }
             }
             Self::Derived { store: Some(store), .. } | Self::Joined { store: Some(store), .. } => {
-                Getter::Rows(StoreRef::new(store))
+                ValueGetter::Rows(StoreRef::new(store))
             }
             Self::Derived { parent, step, .. } => {
-                Getter::Derived { parent: Box::new(parent.getter()), step: step.clone() }
+                ValueGetter::Derived { parent: Box::new(parent.getter()), step: step.clone() }
             }
-            Self::Joined { left, right, kind, joiner, .. } => Getter::Joined {
+            Self::Joined { left, right, kind, joiner, .. } => ValueGetter::Joined {
                 sides: Box::new((left.getter(), right.getter())),
                 kind: *kind,
                 joiner: joiner.clone(),
             },
-            Self::Suppressed { parent, store } => Getter::Suppressed {
+            Self::Suppressed { parent, store } => ValueGetter::Suppressed {
                 buffer: StoreRef::new(store),
                 parent: Box::new(parent.getter()),
             },

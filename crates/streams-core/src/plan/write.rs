@@ -9,7 +9,7 @@ use crate::error::{Error, Result};
 use crate::extractor::FailOnInvalidTimestamp;
 use crate::operators::{Filter, TableSource, TableStore, supply};
 use crate::serde::SerdeChoice;
-use crate::store::{Shape, StoreSpec};
+use crate::store::{StoreShape, StoreSpec};
 use crate::task::StreamPartitioner;
 use crate::topology::{OperatorSupplier, SinkSpec, SourceSpec, Topology};
 
@@ -37,7 +37,7 @@ pub(crate) enum Step {
     Processor {
         supplier: OperatorSupplier,
         stores: Vec<String>,
-        own: Option<StoreSpec>,
+        own_store: Option<StoreSpec>,
     },
     /// Converts a stream to a table.
     ToTable {
@@ -96,18 +96,18 @@ pub(crate) struct JoinedTables {
     /// The stores that each side reads to look up the other side's rows.
     pub stores: [Vec<String>; 2],
     pub merge: OperatorSupplier,
-    pub own: Option<StoreSpec>,
+    pub own_store: Option<StoreSpec>,
 }
 
 impl Plan {
     /// Optimizes the plan as configured and builds the topology.
     pub fn build(&mut self) -> Result<Topology> {
         self.merge_sources()?;
-        self.optimise()?;
-        self.inherit_history()?;
+        self.optimize()?;
+        self.propagate_versioning()?;
         self.check_names()?;
-        let mut waiting = BTreeSet::from([(0, ROOT)]);
-        while let Some((_, id)) = waiting.pop_first() {
+        let mut queue = BTreeSet::from([(0, ROOT)]);
+        while let Some((_, id)) = queue.pop_first() {
             let node = self.node(id);
             let is_ready = node.parents.iter().all(|parent| self.node(*parent).is_written);
             if is_ready && !node.is_written {
@@ -115,7 +115,7 @@ impl Plan {
                 self.node_mut(id).is_written = true;
             }
             let children = self.node(id).children.iter();
-            waiting.extend(children.map(|child| (self.node(*child).priority + 1, *child)));
+            queue.extend(children.map(|child| (self.node(*child).priority + 1, *child)));
         }
         self.topology.check_copartitioned()?;
         Ok(self.topology.clone())
@@ -140,10 +140,10 @@ impl Plan {
             Step::Store(store) => {
                 topology.store(store, &[])?;
             }
-            Step::Processor { supplier, stores, own } => {
+            Step::Processor { supplier, stores, own_store } => {
                 topology.processor(&name, supplier, &parents)?;
-                if let Some(own) = own {
-                    topology.store(own, &[&name])?;
+                if let Some(own_store) = own_store {
+                    topology.store(own_store, &[&name])?;
                 }
                 connect(topology, &name, &stores)?;
             }
@@ -151,7 +151,7 @@ impl Plan {
                 write_table(topology, &name, &parents, &table, store)?
             }
             Step::TableSource { source, processor, table, store } => {
-                let reuses = self.config.optimisations()?.reuse_source_topics;
+                let reuses = self.config.optimizations()?.reuse_source_topics;
                 let TopicSelection::Topics(topics) = source.1.topics.clone() else { return Ok(()) };
                 topology.source(&source.0, source.1)?;
                 let store_name = store.name.clone();
@@ -214,10 +214,10 @@ fn write_table(
 fn check_history(topology: &Topology, stores: &[String], grace: i64) -> Result<()> {
     for store in stores {
         match topology.store_spec(store).map(|store| store.shape) {
-            Some(Shape::Versioned { retention }) if grace > retention => {
+            Some(StoreShape::Versioned { retention }) if grace > retention => {
                 return Err(Error::argument("History retention must be at least grace period."));
             }
-            Some(Shape::Versioned { .. }) => {}
+            Some(StoreShape::Versioned { .. }) => {}
             _ => {
                 return Err(Error::argument(
                     "KTable must be versioned to use a grace period in a stream table join.",
@@ -255,8 +255,8 @@ fn write_table_join(topology: &mut Topology, name: &str, join: JoinedTables) -> 
     topology.processor(name, join.merge, &[&this, &other])?;
     connect(topology, &this, &join.stores[0])?;
     connect(topology, &other, &join.stores[1])?;
-    if let Some(own) = join.own {
-        topology.store(own, &[name])?;
+    if let Some(own_store) = join.own_store {
+        topology.store(own_store, &[name])?;
     }
     Ok(())
 }
@@ -273,8 +273,8 @@ fn write_repartition(topology: &mut Topology, parents: &[&str], step: Repartitio
         Some(filter) => {
             let keeps_null_keys = step.keeps_null_keys;
             let supplier = supply(move || Filter {
-                test: Arc::new(move |key, _| Ok(keeps_null_keys || key.is_some())),
-                wanted: true,
+                predicate: Arc::new(move |key, _| Ok(keeps_null_keys || key.is_some())),
+                expected: true,
             });
             topology.processor(filter, supplier, parents)?;
             topology.sink(&step.sink, sink, &[filter])?;

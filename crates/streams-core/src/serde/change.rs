@@ -52,20 +52,20 @@ impl Serde for ChangeSerde {
     }
 
     fn deserialize(&self, topic: &str, bytes: &Bytes) -> Result<Value> {
-        let wrong = || Error::new(ErrorKind::Serialization, "invalid encoding of a table update");
-        let (kind, rest) = bytes.split_last().ok_or_else(wrong)?;
+        let invalid = || Error::new(ErrorKind::Serialization, "invalid encoding of a table update");
+        let (kind, rest) = bytes.split_last().ok_or_else(invalid)?;
         let rest = bytes.slice(..rest.len());
         let read = |bytes: Bytes| self.0.deserialize(topic, &bytes).map(Some);
         let (new, old) = match *kind {
             OLD_ONLY => (None, read(rest)?),
             NEW_ONLY => (read(rest)?, None),
             BOTH => {
-                let (length, at) = get_varint(&rest).ok_or_else(wrong)?;
+                let (length, index) = get_varint(&rest).ok_or_else(invalid)?;
                 let end =
-                    at.checked_add(length).filter(|end| *end <= rest.len()).ok_or_else(wrong)?;
-                (read(rest.slice(at..end))?, read(rest.slice(end..))?)
+                    index.checked_add(length).filter(|end| *end <= rest.len()).ok_or_else(invalid)?;
+                (read(rest.slice(index..end))?, read(rest.slice(end..))?)
             }
-            _ => return Err(wrong()),
+            _ => return Err(invalid()),
         };
         Ok(Value::new(Change::latest(new, old)))
     }
@@ -84,10 +84,10 @@ fn put_varint(bytes: &mut BytesMut, length: usize) {
 /// Reads a zigzag varint length. Returns the length and the number of bytes consumed.
 fn get_varint(bytes: &[u8]) -> Option<(usize, usize)> {
     let mut number = 0_usize;
-    for (at, byte) in bytes.iter().enumerate().take(5) {
-        number |= usize::from(byte & 0x7f) << (7 * at);
+    for (index, byte) in bytes.iter().enumerate().take(5) {
+        number |= usize::from(byte & 0x7f) << (7 * index);
         if byte & 0x80 == 0 {
-            return Some((number >> 1, at + 1));
+            return Some((number >> 1, index + 1));
         }
     }
     None

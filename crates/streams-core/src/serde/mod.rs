@@ -66,12 +66,12 @@ pub type SerdeRef = Arc<dyn Serde>;
 
 /// Whether a serde is for keys or values, which determines the default serde.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Part {
+pub(crate) enum RecordPart {
     Key,
     Value,
 }
 
-impl Part {
+impl RecordPart {
     pub fn name(self) -> &'static str {
         match self {
             Self::Key => "key",
@@ -83,19 +83,19 @@ impl Part {
 /// An unresolved serde: explicit or default, and optionally wrapped.
 #[derive(Clone)]
 pub(crate) struct SerdeChoice {
-    pub part: Part,
-    pub named: Option<SerdeRef>,
+    pub part: RecordPart,
+    pub explicit: Option<SerdeRef>,
     /// Wraps the explicit or default serde to produce the effective serde.
     pub wrap: Option<fn(SerdeRef) -> SerdeRef>,
 }
 
 impl SerdeChoice {
-    pub fn key(named: Option<SerdeRef>) -> Self {
-        Self { part: Part::Key, named, wrap: None }
+    pub fn key(explicit: Option<SerdeRef>) -> Self {
+        Self { part: RecordPart::Key, explicit, wrap: None }
     }
 
-    pub fn value(named: Option<SerdeRef>) -> Self {
-        Self { part: Part::Value, named, wrap: None }
+    pub fn value(explicit: Option<SerdeRef>) -> Self {
+        Self { part: RecordPart::Value, explicit, wrap: None }
     }
 
     pub fn wrapped(self, wrap: fn(SerdeRef) -> SerdeRef) -> Self {
@@ -104,26 +104,26 @@ impl SerdeChoice {
 }
 
 /// A serde that an operator uses directly. It is resolved on first use.
-pub(crate) struct LateSerde {
+pub(crate) struct LazySerde {
     choice: SerdeChoice,
-    found: OnceLock<SerdeRef>,
+    resolved: OnceLock<SerdeRef>,
 }
 
-impl LateSerde {
+impl LazySerde {
     pub fn new(choice: SerdeChoice) -> Self {
-        Self { choice, found: OnceLock::new() }
+        Self { choice, resolved: OnceLock::new() }
     }
 
     pub fn get(&self, context: &ProcessorContext<'_>) -> Result<&SerdeRef> {
-        if let Some(serde) = self.found.get() {
+        if let Some(serde) = self.resolved.get() {
             return Ok(serde);
         }
         let serde = context.state.settings.config.serde(&self.choice, "a join")?;
-        Ok(self.found.get_or_init(|| serde))
+        Ok(self.resolved.get_or_init(|| serde))
     }
 }
 
-impl Clone for LateSerde {
+impl Clone for LazySerde {
     fn clone(&self) -> Self {
         Self::new(self.choice.clone())
     }

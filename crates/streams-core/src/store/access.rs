@@ -4,50 +4,50 @@ use std::ops::Bound;
 
 use bytes::{BufMut, Bytes, BytesMut};
 
-use super::builder::Shape;
-use super::cache::{Dirty, Write};
-use super::layout::{EntryKey, EntryRef, Layout};
+use super::builder::StoreShape;
+use super::cache::{DirtyRow, PendingWrite};
+use super::layout::{EntryKey, EntryRef, KeyLayout};
 use super::row_value::{RowValue, Stamped};
 use super::rows::{Bounds, is_empty, overlay};
-use super::slot::{Listener, Slot};
+use super::slot::{FlushListener, StoreInstance};
 use crate::error::Result;
-use crate::gate::{LeavingRecord, left_out};
+use crate::gate::{LeavingRecord, dropped_record_error};
 use crate::record::{Headers, Record, RecordContext, check_timestamp};
 use crate::task::{Operation, ProcessorContext, ProducerRecord};
 use crate::value::{Change, Value};
 use crate::windows::{Window, WindowedKey};
 
 impl ProcessorContext<'_> {
-    pub(crate) fn slot(&mut self, store: usize) -> &mut Slot {
+    pub(crate) fn slot(&mut self, store: usize) -> &mut StoreInstance {
         &mut self.state.stores[store]
     }
 
     /// Takes the empty scratch buffer for a serialized key. The caller returns it to `state.place`
     /// for reuse.
     pub(super) fn take_key_buffer(&mut self) -> BytesMut {
-        let mut place = std::mem::take(&mut self.state.place);
-        place.clear();
-        place
+        let mut store_key = std::mem::take(&mut self.state.key_buffer);
+        store_key.clear();
+        store_key
     }
 
     /// Reads a row, checking the cache first. Includes the timestamp if the store is timestamped.
     pub(super) fn read(&mut self, store: usize, key: &[u8]) -> Result<Option<Stamped>> {
-        let begun = self.begin();
+        let started_at = self.start_timer();
         let found = self.read_row(store, key);
         let operation = match self.slot(store).windows() {
             Some(_) => Operation::Fetch,
             None => Operation::Get,
         };
-        self.end(store, operation, begun);
+        self.record_latency(store, operation, started_at);
         found
     }
 
     fn read_row(&mut self, store: usize, key: &[u8]) -> Result<Option<Stamped>> {
         if let Some(cache) = &mut self.slot(store).cache {
             let found = cache.get(key);
-            self.looked_up(store, found.is_some());
+            self.record_cache_lookup(store, found.is_some());
             if let Some(found) = found {
-                return found.map(|row| self.slot(store).stamped_of(&row)).transpose();
+                return found.map(|row| self.slot(store).decode_row(&row)).transpose();
             }
         }
         // Queries do not populate the cache. Standby updates bypass the cache, so the entries would
@@ -57,7 +57,7 @@ impl ProcessorContext<'_> {
         let Some(bytes) = slot.stored(&Bytes::copy_from_slice(key))? else { return Ok(None) };
         let stamped = slot.read_value(&bytes)?;
         let cache = slot.cache.as_mut().filter(|_| is_processing);
-        if let (Some(cache), Shape::KeyValue { .. }) = (cache, slot.shape) {
+        if let (Some(cache), StoreShape::KeyValue { .. }) = (cache, slot.shape) {
             let (value, timestamp) = &stamped;
             let row = match slot.value.exact_size(value) {
                 Some(_) => RowValue::Value {
@@ -68,27 +68,27 @@ impl ProcessorContext<'_> {
                 None => RowValue::Bytes(bytes),
             };
             cache.put(key, Some(row), None);
-            self.make_room(store)?;
+            self.evict_to_limit(store)?;
         }
         Ok(Some(stamped))
     }
 
-    /// Writes a row to the cache, or directly to an uncached store. `place` is the encoded `key`.
+    /// Writes a row to the cache, or directly to an uncached store. `store_key` is the encoded `key`.
     pub(super) fn write(
         &mut self,
         store: usize,
         key: &Value,
-        place: &[u8],
+        store_key: &[u8],
         value: Option<RowValue>,
     ) -> Result<()> {
-        let begun = self.begin();
+        let started_at = self.start_timer();
         let operation = match (&value, self.slot(store).shape) {
-            (None, Shape::KeyValue { .. }) => Operation::Delete,
-            (None, Shape::Session { .. }) => Operation::Remove,
+            (None, StoreShape::KeyValue { .. }) => Operation::Delete,
+            (None, StoreShape::Session { .. }) => Operation::Remove,
             _ => Operation::Put,
         };
-        let written = self.write_row(store, key, place, value);
-        self.end(store, operation, begun);
+        let written = self.write_row(store, key, store_key, value);
+        self.record_latency(store, operation, started_at);
         written
     }
 
@@ -97,39 +97,39 @@ impl ProcessorContext<'_> {
         let slot = &self.state.stores[store];
         let record = self.state.record.as_ref();
         let (Some(gate), Some(topic)) = (&slot.gate, &slot.changelog) else { return Ok(()) };
-        let takes = gate.takes(&LeavingRecord {
+        let is_accepted = gate.takes(&LeavingRecord {
             key_bytes: Some(key.len()),
             value_bytes: Some(value.len()),
             timestamp: match value {
                 _ if !slot.is_timestamped => record.map_or(0, |record| record.timestamp),
-                RowValue::Bytes(bytes) => split_stamp(bytes).0,
+                RowValue::Bytes(bytes) => split_timestamp(bytes).0,
                 RowValue::Value { timestamp, .. } => *timestamp,
             },
             now: self.state.wall_clock,
             source: record.map(|record| &record.metadata),
         });
-        if takes { Ok(()) } else { Err(left_out(topic)) }
+        if is_accepted { Ok(()) } else { Err(dropped_record_error(topic)) }
     }
 
     fn write_row(
         &mut self,
         store: usize,
         key: &Value,
-        place: &[u8],
+        store_key: &[u8],
         value: Option<RowValue>,
     ) -> Result<()> {
         if let Some(value) = &value {
-            self.check_row(store, place, value)?;
+            self.check_row(store, store_key, value)?;
         }
         let slot = &mut self.state.stores[store];
         let record = &self.state.record;
         if let Some(context) = record {
-            slot.move_on(&context.metadata);
+            slot.advance_position(&context.metadata);
         }
         match &mut slot.cache {
             Some(cache) => {
                 let context = match record {
-                    None => RecordContext::of_punctuation(0),
+                    None => RecordContext::for_punctuation(0),
                     Some(context) if self.state.settings.keeps_source => {
                         context.clone().for_cache()
                     }
@@ -139,13 +139,13 @@ impl ProcessorContext<'_> {
                 let key = is_needed.then(|| key.clone());
                 // An extended session is deleted and then put under a new key. Skip eviction so
                 // that both are flushed together.
-                let is_growing = value.is_none() && matches!(slot.shape, Shape::Session { .. });
-                cache.put(place, value, Some(Write { context, key }));
-                if is_growing { Ok(()) } else { self.make_room(store) }
+                let is_growing = value.is_none() && matches!(slot.shape, StoreShape::Session { .. });
+                cache.put(store_key, value, Some(PendingWrite { context, key }));
+                if is_growing { Ok(()) } else { self.evict_to_limit(store) }
             }
             None => {
                 let value = value.map(|value| self.row_bytes(store, value)).transpose()?;
-                self.write_through(store, &Bytes::copy_from_slice(place), value)
+                self.write_through(store, &Bytes::copy_from_slice(store_key), value)
             }
         }
     }
@@ -161,18 +161,18 @@ impl ProcessorContext<'_> {
             // In-memory rows are long-lived, so each gets its own allocation.
             return slot.value_bytes(&value, timestamp);
         }
-        let written = slot.write_value(&value, timestamp, self.state.flushed.memory());
-        let bytes = self.state.flushed.take();
+        let written = slot.write_value(&value, timestamp, self.state.flush_arena.buffer());
+        let bytes = self.state.flush_arena.take();
         written.map(|()| bytes)
     }
 
     /// Writes a row to the underlying store and the changelog.
     fn write_through(&mut self, store: usize, key: &Bytes, value: Option<Bytes>) -> Result<()> {
         self.store_row(store, key, value.clone());
-        if let Shape::KeyValue { capacity: Some(capacity), .. } = self.slot(store).shape
-            && let Some(eldest) = self.slot(store).rows.touch(key, capacity)
+        if let StoreShape::KeyValue { capacity: Some(capacity), .. } = self.slot(store).shape
+            && let Some(oldest) = self.slot(store).rows.touch(key, capacity)
         {
-            self.log_row(store, &eldest, None)?;
+            self.log_row(store, &oldest, None)?;
         }
         self.log_row(store, key, value)
     }
@@ -199,22 +199,22 @@ impl ProcessorContext<'_> {
         let now = self.state.record.as_ref().map_or(0, |context| context.timestamp);
         let (value, timestamp) = match value {
             Some(value) if slot.is_timestamped => {
-                let (timestamp, value) = split_stamp(&value);
+                let (timestamp, value) = split_timestamp(&value);
                 (Some(value), timestamp)
             }
             value => (value, now),
         };
         let key = match slot.shape {
-            Shape::Window { layout, .. } => {
+            StoreShape::Window { layout, .. } => {
                 let EntryRef { key, time, second } = layout.read(key);
-                let memory = self.state.written.memory();
+                let memory = self.state.output_arena.buffer();
                 memory.put_slice(key);
                 memory.put_i64(time);
                 memory.put_i32(i32::try_from(second).unwrap_or(i32::MAX));
-                self.state.written.take()
+                self.state.output_arena.take()
             }
-            Shape::Session { layout, .. } => {
-                let (key, window) = session_of(layout, key);
+            StoreShape::Session { layout, .. } => {
+                let (key, window) = decode_session(layout, key);
                 [&key[..], &window.end.to_be_bytes(), &window.start.to_be_bytes()].concat().into()
             }
             _ => key.clone(),
@@ -260,7 +260,7 @@ impl ProcessorContext<'_> {
     }
 
     /// Evicts from a store's cache until the task's caches fit within their combined limit.
-    fn make_room(&mut self, store: usize) -> Result<()> {
+    fn evict_to_limit(&mut self, store: usize) -> Result<()> {
         while self.state.cached_bytes() > self.state.settings.cache_size {
             let Some(cache) = &mut self.slot(store).cache else { return Ok(()) };
             if cache.is_next_dirty() {
@@ -277,15 +277,15 @@ impl ProcessorContext<'_> {
 
     /// Flushes the dirty entries of a store's cache.
     pub(crate) fn flush_cache(&mut self, store: usize) -> Result<()> {
-        let begun = self.begin();
+        let started_at = self.start_timer();
         let Some(cache) = &mut self.slot(store).cache else { return Ok(()) };
         let rows = cache.take_dirty();
         let flushed = self.flush_rows(store, rows);
-        self.end(store, Operation::Flush, begun);
+        self.record_latency(store, Operation::Flush, started_at);
         flushed
     }
 
-    fn flush_rows(&mut self, store: usize, rows: Vec<Dirty>) -> Result<()> {
+    fn flush_rows(&mut self, store: usize, rows: Vec<DirtyRow>) -> Result<()> {
         let deleted: Vec<_> =
             rows.iter().filter(|row| row.value.is_none()).map(|row| row.key.clone()).collect();
         for mut row in rows {
@@ -302,9 +302,9 @@ impl ProcessorContext<'_> {
     }
 
     /// Writes a flushed row and forwards it. `key` is the deserialized key, if available.
-    fn flush_row(&mut self, store: usize, row: Dirty, key: Option<Value>) -> Result<()> {
-        if let Shape::Window { layout, size, .. } = self.slot(store).shape {
-            Window::of_size(layout.read(&row.key).time, size).of_time()?;
+    fn flush_row(&mut self, store: usize, row: DirtyRow, key: Option<Value>) -> Result<()> {
+        if let StoreShape::Window { layout, size, .. } = self.slot(store).shape {
+            Window::of_size(layout.read(&row.key).time, size).validate_time_window()?;
         }
         let bytes = row.value.clone().map(|value| self.row_bytes(store, value)).transpose()?;
         let Some(listener) = self.slot(store).listener else {
@@ -325,7 +325,7 @@ impl ProcessorContext<'_> {
     fn flushed_record(
         &mut self,
         store: usize,
-        place: &Bytes,
+        store_key: &Bytes,
         key: Option<Value>,
         new: Option<RowValue>,
         old: Option<RowValue>,
@@ -337,11 +337,11 @@ impl ProcessorContext<'_> {
         let slot = self.slot(store);
         let mut window_end = None;
         let window = match slot.shape {
-            Shape::Window { layout, size, .. } => {
-                Some(Window::of_size(layout.read(place).time, size))
+            StoreShape::Window { layout, size, .. } => {
+                Some(Window::of_size(layout.read(store_key).time, size))
             }
-            Shape::Session { layout, .. } => {
-                let (_, window) = session_of(layout, place);
+            StoreShape::Session { layout, .. } => {
+                let (_, window) = decode_session(layout, store_key);
                 window_end = Some(window.end);
                 if stores_headers {
                     headers = Headers::default();
@@ -350,13 +350,13 @@ impl ProcessorContext<'_> {
             }
             _ => None,
         };
-        let key = key.map_or_else(|| slot.key_at(place), Ok)?;
+        let key = key.map_or_else(|| slot.decode_key(store_key), Ok)?;
         let key = match window {
             Some(window) => Value::new(WindowedKey { key, window }),
             None => key,
         };
-        let new = new.map(|row| slot.stamped_of(&row)).transpose()?;
-        let old = old.map(|row| slot.stamped_of(&row)).transpose()?;
+        let new = new.map(|row| slot.decode_row(&row)).transpose()?;
+        let old = old.map(|row| slot.decode_row(&row)).transpose()?;
         if let Some((_, Some(stamp))) = &new {
             timestamp = *stamp;
         }
@@ -376,19 +376,19 @@ impl ProcessorContext<'_> {
         &mut self,
         store: usize,
         bounds: &Bounds,
-        oldest: Option<(Layout, i64)>,
+        oldest: Option<(KeyLayout, i64)>,
     ) -> Result<Vec<(Bytes, RowValue)>> {
         if is_empty(bounds) {
             return Ok(Vec::new());
         }
-        let begun = self.begin();
+        let started_at = self.start_timer();
         let found = self.scan_rows(store, bounds, oldest);
         let operation = match (self.slot(store).windows(), bounds) {
             (Some(_), _) => Operation::Fetch,
             (None, (Bound::Unbounded, Bound::Unbounded)) => Operation::All,
             (None, _) => Operation::Range,
         };
-        self.end(store, operation, begun);
+        self.record_latency(store, operation, started_at);
         found
     }
 
@@ -396,7 +396,7 @@ impl ProcessorContext<'_> {
         &mut self,
         store: usize,
         bounds: &Bounds,
-        oldest: Option<(Layout, i64)>,
+        oldest: Option<(KeyLayout, i64)>,
     ) -> Result<Vec<(Bytes, RowValue)>> {
         let slot = self.slot(store);
         let is_live =
@@ -416,34 +416,34 @@ impl ProcessorContext<'_> {
     }
 }
 
-impl Slot {
+impl StoreInstance {
     pub(crate) fn key_bytes(&self, key: &Value) -> Result<Bytes> {
         self.key.serialize(&self.serde_topic, key)
     }
 
-    pub(super) fn key_of(&self, bytes: &Bytes) -> Result<Value> {
+    pub(super) fn deserialize_key(&self, bytes: &Bytes) -> Result<Value> {
         self.key.deserialize(&self.serde_topic, bytes)
     }
 
     /// Deserializes the record key from an encoded store key.
-    fn key_at(&self, place: &Bytes) -> Result<Value> {
+    fn decode_key(&self, store_key: &Bytes) -> Result<Value> {
         match self.windows() {
-            Some((layout, _)) => self.key_of(&layout.decode(place).key),
-            None => self.key_of(place),
+            Some((layout, _)) => self.deserialize_key(&layout.decode(store_key).key),
+            None => self.deserialize_key(store_key),
         }
     }
 
     /// Deserializes a stored value, with its timestamp if the store is timestamped.
     pub(super) fn read_value(&self, bytes: &Bytes) -> Result<Stamped> {
         if self.is_timestamped {
-            let (timestamp, value) = split_stamp(bytes);
+            let (timestamp, value) = split_timestamp(bytes);
             let value = self.value.deserialize(&self.serde_topic, &value)?;
             return Ok((value, Some(timestamp)));
         }
         Ok((self.value.deserialize(&self.serde_topic, bytes)?, None))
     }
 
-    pub(crate) fn listen(&mut self, listener: Listener) -> bool {
+    pub(crate) fn set_listener(&mut self, listener: FlushListener) -> bool {
         self.listener = self.cache.is_some().then_some(listener);
         self.cache.is_some()
     }
@@ -451,13 +451,13 @@ impl Slot {
 
 /// Decodes the key and window of a session entry. In-memory stores invert the start so that later
 /// starts sort first.
-pub(super) fn session_of(layout: Layout, key: &Bytes) -> (Bytes, Window) {
+pub(super) fn decode_session(layout: KeyLayout, key: &Bytes) -> (Bytes, Window) {
     let EntryKey { key, time: end, second } = layout.decode(key);
-    let start = if layout == Layout::Memory { i64::MAX.wrapping_sub(second) } else { second };
+    let start = if layout == KeyLayout::Memory { i64::MAX.wrapping_sub(second) } else { second };
     (key, Window { start, end })
 }
 
-pub(super) fn split_stamp(bytes: &Bytes) -> (i64, Bytes) {
+pub(super) fn split_timestamp(bytes: &Bytes) -> (i64, Bytes) {
     let mut stamp = [0; 8];
     stamp.copy_from_slice(&bytes[..8]);
     (i64::from_be_bytes(stamp), bytes.slice(8..))

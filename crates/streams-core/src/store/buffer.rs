@@ -39,7 +39,7 @@ impl SuppressBuffer {
         self.updates.insert((time, key), update);
     }
 
-    fn changed(&mut self, key: Bytes) {
+    fn mark_dirty(&mut self, key: Bytes) {
         if self.is_dirty.insert(key.clone()) {
             self.dirty.push(key);
         }
@@ -135,7 +135,7 @@ impl ProcessorContext<'_> {
         buffer.size += update.size(&key);
         buffer.updates.insert(buffer_key, update);
         if is_logged {
-            buffer.changed(key);
+            buffer.mark_dirty(key);
         }
         Ok(())
     }
@@ -146,7 +146,7 @@ impl ProcessorContext<'_> {
         oldest.map(|((time, _), _)| *time)
     }
 
-    /// Returns the oldest buffered update. It remains buffered until `forget_buffered` is called.
+    /// Returns the oldest buffered update. It remains buffered until `remove_oldest_buffered` is called.
     pub(crate) fn next_buffered(&mut self, store: usize) -> Result<Option<Buffered>> {
         let slot = self.slot(store);
         let Some(((_, key), update)) = slot.buffer.updates.first_key_value() else {
@@ -156,12 +156,12 @@ impl ProcessorContext<'_> {
             value.as_ref().map(|value| slot.value.deserialize(&slot.serde_topic, value)).transpose()
         };
         let change = Change::latest(read(&update.new)?, read(&update.old)?);
-        let key = slot.key_of(key)?;
+        let key = slot.deserialize_key(key)?;
         Ok(Some(Buffered { key, change, context: update.context.clone() }))
     }
 
     /// Removes the oldest update.
-    pub(crate) fn forget_buffered(&mut self, store: usize) {
+    pub(crate) fn remove_oldest_buffered(&mut self, store: usize) {
         let slot = self.slot(store);
         let is_logged = slot.changelog.is_some();
         let buffer = &mut slot.buffer;
@@ -169,18 +169,18 @@ impl ProcessorContext<'_> {
         buffer.times.remove(&key);
         buffer.size -= update.size(&key);
         if is_logged {
-            buffer.changed(key);
+            buffer.mark_dirty(key);
         }
     }
 
     /// Returns the number of buffered updates and their size in bytes.
-    pub(crate) fn buffered(&mut self, store: usize) -> (usize, usize) {
+    pub(crate) fn buffer_size(&mut self, store: usize) -> (usize, usize) {
         let buffer = &self.slot(store).buffer;
         (buffer.updates.len(), buffer.size)
     }
 
     /// Returns the value that a key had before it was buffered, or `None` if it is not buffered.
-    pub(crate) fn prior_of_buffered(
+    pub(crate) fn prior_value(
         &mut self,
         store: usize,
         key: &Value,

@@ -3,32 +3,32 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use super::layout::Layout;
+use super::layout::KeyLayout;
 use crate::error::{Error, Result};
 use crate::serde::{SerdeChoice, SerdeRef};
 
-const SMALLEST_SEGMENT: i64 = 60_000;
+const SEGMENT_INTERVAL_MIN: i64 = 60_000;
 
 /// The kind of a store and its parameters.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Shape {
+pub(crate) enum StoreShape {
     /// A key-value store. With a `capacity`, it is an LRU map.
     KeyValue { capacity: Option<usize>, in_memory: bool },
     /// A versioned key-value store.
     Versioned { retention: i64 },
     /// Values by key and the start of their window.
-    Window { retention: i64, size: i64, duplicates: bool, layout: Layout },
+    Window { retention: i64, size: i64, duplicates: bool, layout: KeyLayout },
     /// Aggregates by key, start and end of their session.
-    Session { retention: i64, layout: Layout },
+    Session { retention: i64, layout: KeyLayout },
     /// A suppression buffer.
     Suppress,
     /// The grace period buffer of a stream-table join.
-    Held { grace: i64 },
+    JoinBuffer { grace: i64 },
     /// The unmatched records of a left or outer stream-stream join.
     Outer,
 }
 
-impl Shape {
+impl StoreShape {
     /// Returns the name of the query interface that the store supports.
     pub fn kind(self) -> &'static str {
         match self {
@@ -43,9 +43,9 @@ impl Shape {
     pub fn is_on_disk(self) -> bool {
         match self {
             Self::KeyValue { in_memory, .. } => !in_memory,
-            Self::Window { layout, .. } | Self::Session { layout, .. } => layout != Layout::Memory,
+            Self::Window { layout, .. } | Self::Session { layout, .. } => layout != KeyLayout::Memory,
             Self::Versioned { .. } | Self::Outer => true,
-            Self::Suppress | Self::Held { .. } => false,
+            Self::Suppress | Self::JoinBuffer { .. } => false,
         }
     }
 }
@@ -54,14 +54,14 @@ impl Shape {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StoreSupplier {
     pub(crate) name: String,
-    pub(crate) shape: Shape,
+    pub(crate) shape: StoreShape,
     /// True for persistent stores without timestamps. As in Kafka Streams, they discard a table's
     /// timestamps.
     pub(crate) is_plain: bool,
 }
 
 impl StoreSupplier {
-    pub(crate) fn new(name: impl Into<String>, shape: Shape) -> Self {
+    pub(crate) fn new(name: impl Into<String>, shape: StoreShape) -> Self {
         Self { name: name.into(), shape, is_plain: false }
     }
 
@@ -85,17 +85,17 @@ impl Stores {
 
     /// Creates a persistent key-value store with timestamps.
     pub fn persistent_timestamped_key_value_store(name: impl Into<String>) -> StoreSupplier {
-        StoreSupplier::new(name, Shape::KeyValue { capacity: None, in_memory: false })
+        StoreSupplier::new(name, StoreShape::KeyValue { capacity: None, in_memory: false })
     }
 
     /// Creates an in-memory key-value store.
     pub fn in_memory_key_value_store(name: impl Into<String>) -> StoreSupplier {
-        StoreSupplier::new(name, Shape::KeyValue { capacity: None, in_memory: true })
+        StoreSupplier::new(name, StoreShape::KeyValue { capacity: None, in_memory: true })
     }
 
     /// Creates an in-memory store that keeps the `capacity` most recently used rows.
     pub fn lru_map(name: impl Into<String>, capacity: usize) -> StoreSupplier {
-        StoreSupplier::new(name, Shape::KeyValue { capacity: Some(capacity), in_memory: true })
+        StoreSupplier::new(name, StoreShape::KeyValue { capacity: Some(capacity), in_memory: true })
     }
 
     /// Creates a persistent store that keeps old versions for `retention` milliseconds.
@@ -103,8 +103,8 @@ impl Stores {
         name: impl Into<String>,
         retention: i64,
     ) -> Result<StoreSupplier> {
-        not_negative(retention, "historyRetention")?;
-        Ok(StoreSupplier::new(name, Shape::Versioned { retention }))
+        check_non_negative(retention, "historyRetention")?;
+        Ok(StoreSupplier::new(name, StoreShape::Versioned { retention }))
     }
 
     /// Like `persistent_versioned_key_value_store`, with Kafka's segment interval. `segment` must
@@ -139,7 +139,7 @@ impl Stores {
         size: i64,
         duplicates: bool,
     ) -> Result<StoreSupplier> {
-        let layout = Layout::KeyFirst { segment: segment_of(retention) };
+        let layout = KeyLayout::KeyFirst { segment: segment_interval(retention) };
         Self::window_store(name.into(), retention, size, duplicates, layout)
     }
 
@@ -150,7 +150,7 @@ impl Stores {
         size: i64,
         duplicates: bool,
     ) -> Result<StoreSupplier> {
-        Self::window_store(name.into(), retention, size, duplicates, Layout::Memory)
+        Self::window_store(name.into(), retention, size, duplicates, KeyLayout::Memory)
     }
 
     pub(crate) fn window_store(
@@ -158,17 +158,17 @@ impl Stores {
         retention: i64,
         size: i64,
         duplicates: bool,
-        layout: Layout,
+        layout: KeyLayout,
     ) -> Result<StoreSupplier> {
-        not_negative(retention, "retentionPeriod")?;
-        not_negative(size, "windowSize")?;
+        check_non_negative(retention, "retentionPeriod")?;
+        check_non_negative(size, "windowSize")?;
         if size > retention {
             return Err(Error::argument(format!(
                 "The retention period of the window store {name} must be no smaller than its window size. \
                  Got size=[{size}], retention=[{retention}]"
             )));
         }
-        Ok(StoreSupplier::new(name, Shape::Window { retention, size, duplicates, layout }))
+        Ok(StoreSupplier::new(name, StoreShape::Window { retention, size, duplicates, layout }))
     }
 
     /// Creates a persistent session store.
@@ -176,7 +176,7 @@ impl Stores {
         name: impl Into<String>,
         retention: i64,
     ) -> Result<StoreSupplier> {
-        let layout = Layout::KeyFirst { segment: segment_of(retention) };
+        let layout = KeyLayout::KeyFirst { segment: segment_interval(retention) };
         Self::session_store(name.into(), retention, layout)
     }
 
@@ -185,16 +185,16 @@ impl Stores {
         name: impl Into<String>,
         retention: i64,
     ) -> Result<StoreSupplier> {
-        Self::session_store(name.into(), retention, Layout::Memory)
+        Self::session_store(name.into(), retention, KeyLayout::Memory)
     }
 
     pub(crate) fn session_store(
         name: String,
         retention: i64,
-        layout: Layout,
+        layout: KeyLayout,
     ) -> Result<StoreSupplier> {
-        not_negative(retention, "retentionPeriod")?;
-        Ok(StoreSupplier::new(name, Shape::Session { retention, layout }))
+        check_non_negative(retention, "retentionPeriod")?;
+        Ok(StoreSupplier::new(name, StoreShape::Session { retention, layout }))
     }
 
     /// Returns a builder for a store of plain values. A `None` serde uses the configured default.
@@ -214,7 +214,7 @@ impl Stores {
         value: Option<SerdeRef>,
     ) -> StoreBuilder {
         let is_timestamped =
-            !matches!(supplier.shape, Shape::Versioned { .. } | Shape::Session { .. });
+            !matches!(supplier.shape, StoreShape::Versioned { .. } | StoreShape::Session { .. });
         StoreBuilder(StoreSpec { is_timestamped, ..StoreSpec::new(supplier, key, value) })
     }
 }
@@ -268,12 +268,12 @@ impl StoreBuilder {
 #[derive(Clone)]
 pub(crate) struct StoreSpec {
     pub name: String,
-    pub shape: Shape,
+    pub shape: StoreShape,
     pub key: SerdeChoice,
     pub value: SerdeChoice,
     pub is_timestamped: bool,
     /// True if the underlying store discards timestamps.
-    pub forgets_times: bool,
+    pub discards_timestamps: bool,
     pub is_cached: bool,
     pub is_logged: bool,
     /// Changelog topic configuration, which overrides the `topic.` settings.
@@ -292,22 +292,22 @@ impl StoreSpec {
             key: SerdeChoice::key(key),
             value: SerdeChoice::value(value),
             is_timestamped: false,
-            forgets_times: supplier.is_plain,
+            discards_timestamps: supplier.is_plain,
             is_cached: false,
             is_logged: true,
             changelog_configs: BTreeMap::new(),
-            is_uncompacted: matches!(supplier.shape, Shape::Window { duplicates: true, .. }),
+            is_uncompacted: matches!(supplier.shape, StoreShape::Window { duplicates: true, .. }),
             identity: Arc::default(),
         }
     }
 }
 
 /// Returns the segment interval for a store that retains windows for `retention` milliseconds.
-pub(crate) fn segment_of(retention: i64) -> i64 {
-    (retention / 2).max(SMALLEST_SEGMENT)
+pub(crate) fn segment_interval(retention: i64) -> i64 {
+    (retention / 2).max(SEGMENT_INTERVAL_MIN)
 }
 
-fn not_negative(milliseconds: i64, what: &str) -> Result<()> {
+fn check_non_negative(milliseconds: i64, what: &str) -> Result<()> {
     if milliseconds < 0 {
         return Err(Error::argument(format!("{what} cannot be negative")));
     }

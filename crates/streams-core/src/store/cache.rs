@@ -20,7 +20,7 @@ use crate::record::RecordContext;
 use crate::value::Value;
 
 /// Per-entry overhead in bytes that Kafka charges for list pointers.
-const LINKS: usize = 24;
+const LINK_BYTES: usize = 24;
 /// Sentinel index that marks the end of a list.
 const NIL: usize = usize::MAX;
 /// The probation segment gets `1 / PROBATION_PART` of a full cache. A smaller segment would evict
@@ -28,14 +28,14 @@ const NIL: usize = usize::MAX;
 const PROBATION_PART: usize = 8;
 
 /// Number of slots per set in `EvictionHistory`.
-const SET: usize = 8;
+const SET_SLOTS: usize = 8;
 
 /// Recently read or written rows. A written row is dirty until it is flushed.
 #[derive(Default)]
 pub(crate) struct Cache {
     hasher: RandomState,
     /// Hash table from key to index in `entries`.
-    places: HashTable<usize>,
+    indexes: HashTable<usize>,
     /// The same indexes in key order. Built on the first range scan, since many stores never need
     /// it.
     ordered: OnceLock<BTreeMap<Bytes, usize>>,
@@ -43,17 +43,17 @@ pub(crate) struct Cache {
     entries: Vec<Entry>,
     free: Vec<usize>,
     /// LRU lists of the settled and the probation segment.
-    settled: List,
+    protected: List,
     probation: List,
     /// Dirty entries, ordered by last write.
     dirty: List,
     size: usize,
-    settled_size: usize,
+    protected_size: usize,
     /// Logical clock that advances on each access.
     clock: u64,
     /// The most recently used entry. Reading a row and writing it back counts as one access.
     latest: Option<usize>,
-    departed: EvictionHistory,
+    evicted: EvictionHistory,
 }
 
 #[derive(Default)]
@@ -62,11 +62,11 @@ struct Entry {
     hash: u64,
     value: Option<RowValue>,
     /// The pending write. `None` if the entry is clean.
-    write: Option<Write>,
+    write: Option<PendingWrite>,
     size: usize,
     /// Logical time of the last access.
-    used: u64,
-    is_settled: bool,
+    last_used: u64,
+    is_protected: bool,
     /// Links in the LRU list and in the dirty list.
     links: [Link; 2],
 }
@@ -74,13 +74,13 @@ struct Entry {
 /// The previous and next entry in a list.
 #[derive(Clone, Copy)]
 struct Link {
-    before: usize,
-    after: usize,
+    previous: usize,
+    next: usize,
 }
 
 impl Default for Link {
     fn default() -> Self {
-        Self { before: NIL, after: NIL }
+        Self { previous: NIL, next: NIL }
     }
 }
 
@@ -98,29 +98,29 @@ impl Default for List {
 }
 
 /// Indexes into `Entry::links`.
-const USE: usize = 0;
+const LRU: usize = 0;
 const DIRTY: usize = 1;
 
 impl List {
     /// Adds an entry at the end.
-    fn push(&mut self, entries: &mut [Entry], list: usize, place: usize) {
-        entries[place].links[list] = Link { before: self.last, after: NIL };
+    fn push(&mut self, entries: &mut [Entry], list: usize, index: usize) {
+        entries[index].links[list] = Link { previous: self.last, next: NIL };
         match entries.get_mut(self.last) {
-            Some(last) => last.links[list].after = place,
-            None => self.first = place,
+            Some(last) => last.links[list].next = index,
+            None => self.first = index,
         }
-        self.last = place;
+        self.last = index;
     }
 
-    fn remove(&mut self, entries: &mut [Entry], list: usize, place: usize) {
-        let Link { before, after } = std::mem::take(&mut entries[place].links[list]);
-        match entries.get_mut(before) {
-            Some(before) => before.links[list].after = after,
-            None => self.first = after,
+    fn remove(&mut self, entries: &mut [Entry], list: usize, index: usize) {
+        let Link { previous, next } = std::mem::take(&mut entries[index].links[list]);
+        match entries.get_mut(previous) {
+            Some(previous) => previous.links[list].next = next,
+            None => self.first = next,
         }
-        match entries.get_mut(after) {
-            Some(after) => after.links[list].before = before,
-            None => self.last = before,
+        match entries.get_mut(next) {
+            Some(next) => next.links[list].previous = previous,
+            None => self.last = previous,
         }
     }
 }
@@ -129,27 +129,27 @@ impl List {
 /// settled immediately. The table is set-associative: each set is the size of a CPU cache line and
 /// replaces its oldest slot first.
 #[derive(Default)]
-struct EvictionHistory(Vec<[(u32, u32); SET]>);
+struct EvictionHistory(Vec<[(u32, u32); SET_SLOTS]>);
 
 impl EvictionHistory {
     /// Returns the set index and fingerprint for a hash.
-    fn place(&self, hash: u64) -> (usize, u32) {
+    fn locate(&self, hash: u64) -> (usize, u32) {
         (hash as usize & (self.0.len() - 1), (hash >> 32) as u32)
     }
 
     /// Records an evicted entry. Grows the table to at least twice `rows`, the number of cached
     /// entries.
-    fn note(&mut self, entry: &Entry, rows: usize, clock: u64) {
-        let sets = (2 * rows).div_ceil(SET).next_power_of_two();
+    fn record(&mut self, entry: &Entry, rows: usize, clock: u64) {
+        let sets = (2 * rows).div_ceil(SET_SLOTS).next_power_of_two();
         if self.0.len() < sets {
-            self.0 = vec![[(0, 0); SET]; sets];
+            self.0 = vec![[(0, 0); SET_SLOTS]; sets];
         }
-        let (set, fingerprint) = self.place(entry.hash);
+        let (set, fingerprint) = self.locate(entry.hash);
         let set = &mut self.0[set];
         let age = |(_, used): &(u32, u32)| (clock as u32).wrapping_sub(*used);
         let known = set.iter().position(|(known, _)| *known == fingerprint);
-        let eldest = (0..SET).max_by_key(|place| age(&set[*place]));
-        set[known.or(eldest).unwrap_or_default()] = (fingerprint, entry.used as u32);
+        let oldest = (0..SET_SLOTS).max_by_key(|index| age(&set[*index]));
+        set[known.or(oldest).unwrap_or_default()] = (fingerprint, entry.last_used as u32);
     }
 
     /// Returns the number of accesses since an evicted key was last used, or `None` if it is not
@@ -158,14 +158,14 @@ impl EvictionHistory {
         if self.0.is_empty() {
             return None;
         }
-        let (set, fingerprint) = self.place(hash);
+        let (set, fingerprint) = self.locate(hash);
         let (_, used) = self.0[set].iter().find(|(known, _)| *known == fingerprint)?;
         Some(u64::from((clock as u32).wrapping_sub(*used)))
     }
 }
 
 /// A pending write.
-pub(crate) struct Write {
+pub(crate) struct PendingWrite {
     /// Context of the record that caused the write.
     pub context: RecordContext,
     /// The deserialized key, if it was kept to avoid deserializing it on flush.
@@ -173,10 +173,10 @@ pub(crate) struct Write {
 }
 
 /// A dirty row to be written to the underlying store.
-pub(crate) struct Dirty {
+pub(crate) struct DirtyRow {
     pub key: Bytes,
     pub value: Option<RowValue>,
-    pub write: Option<Write>,
+    pub write: Option<PendingWrite>,
 }
 
 impl Cache {
@@ -185,197 +185,197 @@ impl Cache {
     }
 
     fn find(&self, hash: u64, key: &[u8]) -> Option<usize> {
-        self.places.find(hash, |place| self.entries[*place].key[..] == *key).copied()
+        self.indexes.find(hash, |index| self.entries[*index].key[..] == *key).copied()
     }
 
     /// Looks up a row. Returns `None` on a miss and `Some(None)` for a cached tombstone.
     pub fn get(&mut self, key: &[u8]) -> Option<Option<RowValue>> {
-        let place = self.find(self.hasher.hash_one(key), key)?;
-        self.touch(place);
-        Some(self.entries[place].value.clone())
+        let index = self.find(self.hasher.hash_one(key), key)?;
+        self.touch(index);
+        Some(self.entries[index].value.clone())
     }
 
     /// Caches a row. The entry is dirty if `write` is set, and clean otherwise.
-    pub fn put(&mut self, key: &[u8], value: Option<RowValue>, write: Option<Write>) {
+    pub fn put(&mut self, key: &[u8], value: Option<RowValue>, write: Option<PendingWrite>) {
         let context_size = write.as_ref().map_or(20, |write| write.context.size());
-        let size = key.len() + LINKS + 1 + value.as_ref().map_or(0, RowValue::len) + context_size;
+        let size = key.len() + LINK_BYTES + 1 + value.as_ref().map_or(0, RowValue::len) + context_size;
         let hash = self.hasher.hash_one(key);
-        let place = match self.find(hash, key) {
-            Some(place) => {
-                self.touch(place);
-                self.clean(place);
-                place
+        let index = match self.find(hash, key) {
+            Some(index) => {
+                self.touch(index);
+                self.mark_clean(index);
+                index
             }
             None => self.add(key, hash),
         };
-        let entry = &mut self.entries[place];
+        let entry = &mut self.entries[index];
         let last = std::mem::replace(&mut entry.size, size);
         self.size = self.size - last + size;
-        if entry.is_settled {
-            self.settled_size = self.settled_size - last + size;
+        if entry.is_protected {
+            self.protected_size = self.protected_size - last + size;
         }
         let is_dirty = write.is_some();
         entry.value = value;
         entry.write = write;
         if is_dirty {
-            self.dirty.push(&mut self.entries, DIRTY, place);
+            self.dirty.push(&mut self.entries, DIRTY, index);
         }
     }
 
     /// Adds an entry without a value.
     fn add(&mut self, key: &[u8], hash: u64) -> usize {
         let key = Bytes::copy_from_slice(key);
-        let place = self.free.pop().unwrap_or_else(|| {
+        let index = self.free.pop().unwrap_or_else(|| {
             self.entries.push(Entry::default());
             self.entries.len() - 1
         });
         self.clock += 1;
-        self.latest = Some(place);
-        let entry = &mut self.entries[place];
+        self.latest = Some(index);
+        let entry = &mut self.entries[index];
         entry.key = key.clone();
         entry.hash = hash;
-        entry.used = self.clock;
+        entry.last_used = self.clock;
         if let Some(ordered) = self.ordered.get_mut() {
-            ordered.insert(key, place);
+            ordered.insert(key, index);
         }
-        self.places.insert_unique(hash, place, |place| self.entries[*place].hash);
+        self.indexes.insert_unique(hash, index, |index| self.entries[*index].hash);
         // Unknown keys get a finite age, so they can displace settled entries that have gone cold,
         // for example when a new window starts.
-        let age = self.departed.age(hash, self.clock);
-        self.enter(place, age.unwrap_or(2 * self.places.len() as u64));
-        place
+        let age = self.evicted.age(hash, self.clock);
+        self.admit(index, age.unwrap_or(2 * self.indexes.len() as u64));
+        index
     }
 
     /// Records an access to an entry.
-    fn touch(&mut self, place: usize) {
-        if self.latest.replace(place) == Some(place) {
+    fn touch(&mut self, index: usize) {
+        if self.latest.replace(index) == Some(index) {
             return;
         }
         self.clock += 1;
-        self.leave(place);
-        let last = std::mem::replace(&mut self.entries[place].used, self.clock);
-        if self.entries[place].is_settled {
-            self.settle(place);
+        self.unlink(index);
+        let last = std::mem::replace(&mut self.entries[index].last_used, self.clock);
+        if self.entries[index].is_protected {
+            self.protect(index);
         } else {
-            self.enter(place, self.clock - last);
+            self.admit(index, self.clock - last);
         }
     }
 
     /// Places an entry whose previous access was `age` accesses ago. It is settled if there is room
     /// or the oldest settled entry has been idle for longer. Otherwise it goes on probation.
-    fn enter(&mut self, place: usize, age: u64) {
-        let eldest = self.entries.get(self.settled.first);
-        let is_younger = eldest.is_some_and(|eldest| age < self.clock - eldest.used);
-        if !is_younger && self.is_settled_full() {
-            self.put_on_probation(place);
+    fn admit(&mut self, index: usize, age: u64) {
+        let oldest = self.entries.get(self.protected.first);
+        let is_younger = oldest.is_some_and(|oldest| age < self.clock - oldest.last_used);
+        if !is_younger && self.is_protected_full() {
+            self.put_on_probation(index);
             return;
         }
-        self.settle(place);
-        while self.settled.first != place && self.is_settled_full() {
-            let eldest = self.settled.first;
-            self.leave(eldest);
-            self.put_on_probation(eldest);
+        self.protect(index);
+        while self.protected.first != index && self.is_protected_full() {
+            let oldest = self.protected.first;
+            self.unlink(oldest);
+            self.put_on_probation(oldest);
         }
     }
 
     /// Returns true if the settled segment exceeds its share of the cache.
-    fn is_settled_full(&self) -> bool {
-        self.settled_size * PROBATION_PART > self.size * (PROBATION_PART - 1)
+    fn is_protected_full(&self) -> bool {
+        self.protected_size * PROBATION_PART > self.size * (PROBATION_PART - 1)
     }
 
-    fn settle(&mut self, place: usize) {
-        self.entries[place].is_settled = true;
-        self.settled_size += self.entries[place].size;
-        self.settled.push(&mut self.entries, USE, place);
+    fn protect(&mut self, index: usize) {
+        self.entries[index].is_protected = true;
+        self.protected_size += self.entries[index].size;
+        self.protected.push(&mut self.entries, LRU, index);
     }
 
     /// Puts an entry on probation.
-    fn put_on_probation(&mut self, place: usize) {
-        self.entries[place].is_settled = false;
-        self.probation.push(&mut self.entries, USE, place);
+    fn put_on_probation(&mut self, index: usize) {
+        self.entries[index].is_protected = false;
+        self.probation.push(&mut self.entries, LRU, index);
     }
 
     /// Unlinks an entry from its LRU list.
-    fn leave(&mut self, place: usize) {
-        if self.entries[place].is_settled {
-            self.settled_size -= self.entries[place].size;
-            self.settled.remove(&mut self.entries, USE, place);
+    fn unlink(&mut self, index: usize) {
+        if self.entries[index].is_protected {
+            self.protected_size -= self.entries[index].size;
+            self.protected.remove(&mut self.entries, LRU, index);
         } else {
-            self.probation.remove(&mut self.entries, USE, place);
+            self.probation.remove(&mut self.entries, LRU, index);
         }
     }
 
     /// Marks an entry clean and returns its pending write.
-    fn clean(&mut self, place: usize) -> Option<Write> {
-        let write = self.entries[place].write.take()?;
-        self.dirty.remove(&mut self.entries, DIRTY, place);
+    fn mark_clean(&mut self, index: usize) -> Option<PendingWrite> {
+        let write = self.entries[index].write.take()?;
+        self.dirty.remove(&mut self.entries, DIRTY, index);
         Some(write)
     }
 
     /// Removes a row.
     pub fn delete(&mut self, key: &[u8]) {
-        if let Some(place) = self.find(self.hasher.hash_one(key), key) {
-            self.remove(place);
+        if let Some(index) = self.find(self.hasher.hash_one(key), key) {
+            self.remove(index);
         }
     }
 
-    fn remove(&mut self, place: usize) {
-        self.clean(place);
-        self.leave(place);
-        self.latest = self.latest.filter(|latest| *latest != place);
-        let Entry { key, hash, size, .. } = std::mem::take(&mut self.entries[place]);
+    fn remove(&mut self, index: usize) {
+        self.mark_clean(index);
+        self.unlink(index);
+        self.latest = self.latest.filter(|latest| *latest != index);
+        let Entry { key, hash, size, .. } = std::mem::take(&mut self.entries[index]);
         if let Some(ordered) = self.ordered.get_mut() {
             ordered.remove(&key);
         }
-        if let Ok(found) = self.places.find_entry(hash, |found| *found == place) {
+        if let Ok(found) = self.indexes.find_entry(hash, |found| *found == index) {
             found.remove();
         }
         self.size -= size;
-        self.free.push(place);
+        self.free.push(index);
     }
 
     /// Returns the dirty rows in write order and marks them clean. They remain cached.
-    pub fn take_dirty(&mut self) -> Vec<Dirty> {
+    pub fn take_dirty(&mut self) -> Vec<DirtyRow> {
         let mut rows = Vec::new();
         while self.dirty.first != NIL {
-            let place = self.dirty.first;
-            let write = self.clean(place);
-            let Entry { key, value, .. } = &self.entries[place];
-            rows.push(Dirty { key: key.clone(), value: value.clone(), write });
+            let index = self.dirty.first;
+            let write = self.mark_clean(index);
+            let Entry { key, value, .. } = &self.entries[index];
+            rows.push(DirtyRow { key: key.clone(), value: value.clone(), write });
         }
         rows
     }
 
     /// Returns the index of the next entry to evict, sparing a just-used probation entry if there
     /// are settled entries.
-    fn next(&self) -> usize {
+    fn next_victim(&self) -> usize {
         let first = self.probation.first;
-        let eldest = self.settled.first;
+        let oldest = self.protected.first;
         let is_candidate = first != NIL && self.latest != Some(first);
-        if is_candidate || eldest == NIL { first } else { eldest }
+        if is_candidate || oldest == NIL { first } else { oldest }
     }
 
     /// Returns true if the next entry to evict is dirty. The caller then flushes before evicting,
     /// because forwarding one row may trigger a lookup of another row that is not in the underlying
     /// store yet.
     pub fn is_next_dirty(&self) -> bool {
-        self.entries.get(self.next()).is_some_and(|entry| entry.write.is_some())
+        self.entries.get(self.next_victim()).is_some_and(|entry| entry.write.is_some())
     }
 
     /// Evicts one entry and returns the rows to write, or `None` if the cache is empty. Evicting a
     /// dirty entry flushes all dirty entries, so that an extended session's tombstone never reaches
     /// the changelog without its replacement.
-    pub fn evict(&mut self) -> Option<Vec<Dirty>> {
-        let place = self.next();
-        self.entries.get(place)?;
+    pub fn evict(&mut self) -> Option<Vec<DirtyRow>> {
+        let index = self.next_victim();
+        self.entries.get(index)?;
         let mut rows = Vec::new();
-        if let Some(write) = self.clean(place) {
-            let Entry { key, value, .. } = &self.entries[place];
-            rows.push(Dirty { key: key.clone(), value: value.clone(), write: Some(write) });
+        if let Some(write) = self.mark_clean(index) {
+            let Entry { key, value, .. } = &self.entries[index];
+            rows.push(DirtyRow { key: key.clone(), value: value.clone(), write: Some(write) });
             rows.append(&mut self.take_dirty());
         }
-        self.departed.note(&self.entries[place], self.places.len(), self.clock);
-        self.remove(place);
+        self.evicted.record(&self.entries[index], self.indexes.len(), self.clock);
+        self.remove(index);
         Some(rows)
     }
 
@@ -385,9 +385,9 @@ impl Cache {
         range: impl RangeBounds<Bytes>,
     ) -> impl DoubleEndedIterator<Item = (&Bytes, Option<&RowValue>)> {
         let copied =
-            || self.places.iter().map(|place| (self.entries[*place].key.clone(), *place)).collect();
+            || self.indexes.iter().map(|index| (self.entries[*index].key.clone(), *index)).collect();
         let rows = self.ordered.get_or_init(copied).range(range);
-        rows.map(|(key, place)| (key, self.entries[*place].value.as_ref()))
+        rows.map(|(key, index)| (key, self.entries[*index].value.as_ref()))
     }
 }
 
@@ -408,29 +408,29 @@ mod tests {
     }
 
     fn write(cache: &mut Cache, number: u32) {
-        let write = Write { context: RecordContext::of_punctuation(0), key: None };
+        let write = PendingWrite { context: RecordContext::for_punctuation(0), key: None };
         cache.put(&key(number), value(number), Some(write));
     }
 
-    fn numbers(rows: &[Dirty]) -> Vec<u32> {
+    fn numbers(rows: &[DirtyRow]) -> Vec<u32> {
         rows.iter().map(|row| number(&row.key)).collect()
     }
 
     /// Reads a row and inserts it on a miss, keeping at most `rows_max` rows. Returns true on a
     /// hit.
     fn visit(cache: &mut Cache, number: u32, rows_max: usize) -> bool {
-        let is_there = cache.get(&key(number)).is_some();
-        if !is_there {
+        let is_hit = cache.get(&key(number)).is_some();
+        if !is_hit {
             cache.put(&key(number), value(number), None);
         }
-        while cache.places.len() > rows_max {
+        while cache.indexes.len() > rows_max {
             cache.evict();
         }
-        is_there
+        is_hit
     }
 
     #[test]
-    fn rows_are_written_by_their_last_write() {
+    fn rows_are_flushed_in_write_order() {
         let mut cache = Cache::default();
         (1..=4).for_each(|number| write(&mut cache, number));
         write(&mut cache, 2);
@@ -445,11 +445,11 @@ mod tests {
         let left: Vec<_> = cache.range(key(0)..).map(|(key, _)| number(key)).collect();
         assert_eq!(left, [1, 2, 3, 6]);
         while cache.evict().is_some() {}
-        assert_eq!((cache.size(), cache.settled_size), (0, 0));
+        assert_eq!((cache.size(), cache.protected_size), (0, 0));
     }
 
     #[test]
-    fn circles_that_hardly_fit_find_most_rows() {
+    fn cyclic_scans_near_capacity_mostly_hit() {
         for (rows, least) in [(1_000, 1_000), (1_020, 850), (1_200, 850), (1_600, 850)] {
             let mut cache = Cache::default();
             (0..5 * rows).for_each(|visited| {
@@ -461,7 +461,7 @@ mod tests {
     }
 
     #[test]
-    fn new_rows_take_the_place_of_those_that_are_left_alone() {
+    fn new_rows_evict_idle_rows() {
         let mut cache = Cache::default();
         for first in [0, 10_000, 20_000] {
             let mut found = 0;
@@ -473,14 +473,14 @@ mod tests {
     }
 
     #[test]
-    fn each_write_leaves_once_and_in_order() {
+    fn each_write_is_flushed_once_in_order() {
         for seed in 1..100_u64 {
-            let mut chance = seed.wrapping_mul(0x9E37_79B9_7F4A_7C15) | 1;
+            let mut random_state = seed.wrapping_mul(0x9E37_79B9_7F4A_7C15) | 1;
             let mut next = |bound: u64| {
-                chance ^= chance << 13;
-                chance ^= chance >> 7;
-                chance ^= chance << 17;
-                (chance % bound) as u32
+                random_state ^= random_state << 13;
+                random_state ^= random_state >> 7;
+                random_state ^= random_state << 17;
+                (random_state % bound) as u32
             };
             let mut cache = Cache::default();
             let mut written = Vec::new();

@@ -19,14 +19,14 @@ use crate::value::Value;
 use crate::{Consumed, Materialized, Result, StreamsBuilder, StreamsConfig};
 
 /// Serde that counts its serializations.
-struct Counting {
+struct CountingSerde {
     inner: SerdeRef,
     /// True if the cache may keep values unserialized.
     is_exact: bool,
     written: Arc<AtomicUsize>,
 }
 
-impl Serde for Counting {
+impl Serde for CountingSerde {
     fn serialize(&self, topic: &str, value: &Value) -> Result<Bytes> {
         self.written.fetch_add(1, Ordering::Relaxed);
         self.inner.serialize(topic, value)
@@ -56,13 +56,13 @@ fn process(task: &mut Task, offset: i64, key: &str, value: Option<Bytes>) {
 }
 
 #[test]
-fn values_are_written_once_a_commit() {
+fn values_are_serialized_once_per_commit() {
     for (cache, is_exact, expected) in [("1000000", true, 1), ("1000000", false, 9), ("0", true, 9)]
     {
         let config = config(cache);
         let builder = StreamsBuilder::new(&config);
         let written = Arc::new(AtomicUsize::new(0));
-        let serde = Counting { inner: i64::serde(), is_exact, written: Arc::clone(&written) };
+        let serde = CountingSerde { inner: i64::serde(), is_exact, written: Arc::clone(&written) };
         let options =
             Materialized { value_serde: Some(Arc::new(serde)), ..Materialized::named("sums") };
         let input = builder.stream::<String, i64>("in");
@@ -119,9 +119,9 @@ fn rows_of(task: &mut Task) -> Rows {
 
 /// Gate that accepts values of up to 20 bytes and records the sizes and timestamps that it checks.
 #[derive(Default)]
-struct Narrow(Mutex<Vec<(Option<usize>, i64)>>);
+struct SizeLimitGate(Mutex<Vec<(Option<usize>, i64)>>);
 
-impl Gate for Narrow {
+impl Gate for SizeLimitGate {
     fn takes(&self, record: &LeavingRecord<'_>) -> bool {
         self.0.lock().expect("not poisoned").push((record.value_bytes, record.timestamp));
         record.value_bytes.is_none_or(|bytes| bytes <= 20)
@@ -133,16 +133,16 @@ impl Gate for Narrow {
 }
 
 #[test]
-fn gates_judge_values_by_the_bytes_that_they_will_have() {
+fn gates_see_the_serialized_size() {
     let run = |is_exact: bool, expected: usize| {
         let mut config = config("1000000");
-        let gate = Arc::new(Narrow::default());
+        let gate = Arc::new(SizeLimitGate::default());
         let shared: GateRef = gate.clone();
         config.guard_topics(Arc::new(move |_| Arc::clone(&shared)));
         let builder = StreamsBuilder::new(&config);
         let inner = String::serde();
         let written = Arc::new(AtomicUsize::new(0));
-        let serde: SerdeRef = Arc::new(Counting { inner, is_exact, written: written.clone() });
+        let serde: SerdeRef = Arc::new(CountingSerde { inner, is_exact, written: written.clone() });
         let consumed = Consumed { value_serde: Some(serde), ..Consumed::default() };
         builder.table_with::<String, String>("in", consumed, Materialized::named("rows"));
         let topology = builder.build().expect("a topology");
@@ -163,19 +163,19 @@ fn gates_judge_values_by_the_bytes_that_they_will_have() {
 #[test]
 fn rows_are_the_last_ones_written_whatever_the_cache_holds() {
     for seed in 1..100_u64 {
-        let mut chance = seed.wrapping_mul(0x9E37_79B9_7F4A_7C15) | 1;
+        let mut random_state = seed.wrapping_mul(0x9E37_79B9_7F4A_7C15) | 1;
         let mut next = |bound: u64| {
-            chance ^= chance << 13;
-            chance ^= chance >> 7;
-            chance ^= chance << 17;
-            chance % bound
+            random_state ^= random_state << 13;
+            random_state ^= random_state >> 7;
+            random_state ^= random_state << 17;
+            random_state % bound
         };
         let config = config(["300", "900", "100000"][seed as usize % 3]);
         let builder = StreamsBuilder::new(&config);
         let inner = String::serde();
         let is_exact = seed % 2 == 0;
         let written = Arc::default();
-        let serde: SerdeRef = Arc::new(Counting { inner, is_exact, written });
+        let serde: SerdeRef = Arc::new(CountingSerde { inner, is_exact, written });
         let consumed = Consumed { value_serde: Some(serde), ..Consumed::default() };
         let table =
             builder.table_with::<String, String>("in", consumed, Materialized::named("rows"));

@@ -16,7 +16,7 @@ pub(super) struct Changes {
     hasher: RandomState,
     rows: Vec<RowChange>,
     /// Hash table from key to index in `rows`.
-    places: HashTable<usize>,
+    indexes: HashTable<usize>,
     /// The same indexes in key order. Built on the first range scan, since many stores never need
     /// it.
     ordered: OnceLock<BTreeMap<Bytes, usize>>,
@@ -30,7 +30,7 @@ impl Changes {
     /// Returns the buffered change of a key, if any. An inner `None` is a deletion.
     pub fn get(&self, key: &[u8]) -> Option<&Option<Bytes>> {
         let is_same = |index: &usize| self.rows[*index].0[..] == *key;
-        let index = self.places.find(self.hasher.hash_one(key), is_same)?;
+        let index = self.indexes.find(self.hasher.hash_one(key), is_same)?;
         Some(&self.rows[*index].1)
     }
 
@@ -38,7 +38,7 @@ impl Changes {
     pub fn set(&mut self, key: &Bytes, value: Option<Bytes>) -> Option<Option<Bytes>> {
         let hash = self.hasher.hash_one(&key[..]);
         let is_same = |index: &usize| self.rows[*index].0 == *key;
-        if let Some(index) = self.places.find(hash, is_same) {
+        if let Some(index) = self.indexes.find(hash, is_same) {
             return Some(std::mem::replace(&mut self.rows[*index].1, value));
         }
         let index = self.rows.len();
@@ -47,7 +47,7 @@ impl Changes {
             ordered.insert(key.clone(), index);
         }
         self.rows.push((key.clone(), value));
-        self.places.insert_unique(hash, index, |index| hasher.hash_one(&self.rows[*index].0[..]));
+        self.indexes.insert_unique(hash, index, |index| hasher.hash_one(&self.rows[*index].0[..]));
         None
     }
 
@@ -81,7 +81,7 @@ impl Changes {
         // The next batch is likely to be of similar size.
         let next = Vec::with_capacity(self.rows.len());
         let mut rows = std::mem::replace(&mut self.rows, next);
-        self.places.clear();
+        self.indexes.clear();
         self.ordered.take();
         rows.sort_unstable_by(|(one, _), (other, _)| one.cmp(other));
         rows

@@ -5,10 +5,10 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use super::builder::{Shape, StoreSpec};
+use super::builder::{StoreShape, StoreSpec};
 use super::layout::EntryKey;
 use super::rows::StoredRows as _;
-use super::slot::Slot;
+use super::slot::StoreInstance;
 use super::test_disk::Disk;
 use super::{StoreSupplier, Stores};
 use crate::serde::Basic;
@@ -17,64 +17,64 @@ use crate::serde::Basic;
 const ROWS: i64 = 20_000;
 
 /// Opens a store with nothing in memory, as after a restart.
-fn open(supplier: &StoreSupplier, disk: &Disk) -> Slot {
+fn open(supplier: &StoreSupplier, disk: &Disk) -> StoreInstance {
     let serde = <Bytes as Basic>::serde();
     let spec = StoreSpec::new(supplier.clone(), None, None);
-    let mut slot = Slot::new(&spec, Arc::clone(&serde), serde, "t".into());
-    slot.rows.keep_on(Box::new(disk.clone()));
+    let mut slot = StoreInstance::new(&spec, Arc::clone(&serde), serde, "t".into());
+    slot.rows.attach_disk(Box::new(disk.clone()));
     slot
 }
 
 /// Writes one row per millisecond for 100 commits, restarting along the way. Returns the peak
 /// number of rows on disk.
-fn most_rows(supplier: &StoreSupplier, put: impl Fn(&mut Slot, i64)) -> usize {
+fn peak_rows(supplier: &StoreSupplier, put: impl Fn(&mut StoreInstance, i64)) -> usize {
     let disk = Disk::default();
     let mut slot = open(supplier, &disk);
-    let mut most = 0;
+    let mut peak = 0;
     for commit in 0..100 {
         if commit == 50 {
             slot = open(supplier, &disk);
         }
         (commit * ROWS..(commit + 1) * ROWS).for_each(|time| put(&mut slot, time));
         disk.write(slot.take_changes().expect("readable"));
-        most = most.max(disk.approximate_len());
+        peak = peak.max(disk.approximate_len());
     }
-    most
+    peak
 }
 
 #[test]
-fn expired_windows_leave_the_disk_at_any_rate() {
+fn expired_windows_are_deleted_at_any_write_rate() {
     // With 60-second retention and 60-second segments, 6 commits' worth of rows are live and 3
     // commits' worth expire at once.
-    let put = |slot: &mut Slot, time: i64| {
+    let put = |slot: &mut StoreInstance, time: i64| {
         let (layout, _) = slot.windows().expect("windows");
         let key = Bytes::copy_from_slice(&(time % 1000).to_be_bytes());
         let key = layout.encode(&EntryKey { key, time, second: 0 });
         assert!(slot.store(&key, Some(Bytes::from_static(b"v"))));
     };
     let windows = Stores::persistent_window_store("w", 60_000, 60_000, false).expect("valid");
-    let most = most_rows(&windows, put);
-    assert!(most < 12 * ROWS as usize, "{most} rows on disk");
+    let peak = peak_rows(&windows, put);
+    assert!(peak < 12 * ROWS as usize, "{peak} rows on disk");
 }
 
 #[test]
-fn versions_of_keys_without_new_ones_leave_the_disk() {
+fn expired_versions_of_idle_keys_are_deleted() {
     let supplier = Stores::persistent_versioned_key_value_store("v", 60_000).expect("valid");
-    let Shape::Versioned { retention } = supplier.shape else { panic!("{supplier:?}") };
+    let StoreShape::Versioned { retention } = supplier.shape else { panic!("{supplier:?}") };
     // Every 20 milliseconds a key gets a value, and is deleted a second later.
-    let most = most_rows(&supplier, |slot, time| {
-        slot.rows.observed = time;
+    let peak = peak_rows(&supplier, |slot, time| {
+        slot.rows.observed_time = time;
         if time % 20 != 0 {
             return;
         }
         for (time, value) in [(time, Some(Bytes::from_static(b"v"))), (time - 1000, None)] {
             let key = Bytes::copy_from_slice(&time.to_be_bytes());
-            let at = slot.rows.observed;
-            slot.rows.put_version(&key, value, at, at - retention).expect("written");
+            let observed_time = slot.rows.observed_time;
+            slot.rows.put_version(&key, value, observed_time, observed_time - retention).expect("written");
         }
     });
     // The values and tombstones of 3 commits are live.
-    assert!(most < 14 * ROWS as usize / 20, "{most} versions on disk");
+    assert!(peak < 14 * ROWS as usize / 20, "{peak} versions on disk");
 }
 
 #[test]
@@ -97,7 +97,7 @@ fn expiry_sweep_keeps_queryable_versions() {
     for (key, time, value) in puts {
         slot.rows.put_version(&keys[key], value, time, time - 100).expect("written");
     }
-    slot.rows.observed = 1000;
+    slot.rows.observed_time = 1000;
     disk.write(slot.take_changes().expect("readable"));
     for _ in 0..4 {
         // Writes to other keys advance the sweep.
@@ -113,7 +113,7 @@ fn expiry_sweep_keeps_queryable_versions() {
         .collect();
     let versions = keys.map(|key| {
         let key = String::from_utf8_lossy(&key).into_owned();
-        rows.iter().filter(|place| place.contains(&key)).count()
+        rows.iter().filter(|store_key| store_key.contains(&key)).count()
     });
     assert_eq!(versions, [1, 2, 0, 2]);
 }

@@ -6,13 +6,13 @@ use std::ops::Bound;
 use bytes::{Bytes, BytesMut};
 
 use super::buffer::{put_nullable, write_context};
-use super::builder::Shape;
+use super::builder::StoreShape;
 use crate::error::{Error, ErrorKind, Result};
 use crate::record::{Record, RecordContext};
 use crate::task::ProcessorContext;
 
 /// A buffered record with its original context.
-pub(crate) struct HeldRecord {
+pub(crate) struct BufferedRecord {
     pub(super) record: Record,
     pub(super) context: RecordContext,
 }
@@ -28,18 +28,18 @@ fn time_prefix(timestamp: i64) -> [u8; 9] {
 impl ProcessorContext<'_> {
     /// Buffers a record. Returns false if its grace period has already elapsed. As in Kafka
     /// Streams, a null key is an error, even in a left join.
-    pub(crate) fn hold(&mut self, store: usize, record: &Record) -> Result<bool> {
+    pub(crate) fn buffer_for_join(&mut self, store: usize, record: &Record) -> Result<bool> {
         let (Some(key), Some(value)) = (&record.key, &record.value) else {
             let part = if record.key.is_none() { "key" } else { "value" };
             return Err(Error::new(ErrorKind::NullPointer, format!("{part} cannot be null")));
         };
         let context = self.record_context().for_cache();
         let slot = self.slot(store);
-        let Shape::Held { grace } = slot.shape else { return Ok(false) };
-        if slot.rows.observed - grace > record.timestamp {
+        let StoreShape::JoinBuffer { grace } = slot.shape else { return Ok(false) };
+        if slot.rows.observed_time - grace > record.timestamp {
             return Ok(false);
         }
-        slot.rows.observed = slot.rows.observed.max(record.timestamp);
+        slot.rows.observed_time = slot.rows.observed_time.max(record.timestamp);
         slot.rows.sequence += 1;
         let key = slot.key_bytes(key)?;
         let value = slot.value.serialize(&slot.serde_topic, value)?;
@@ -53,21 +53,21 @@ impl ProcessorContext<'_> {
             [&time_prefix(record.timestamp)[..], &key[..], &number.to_be_bytes()].concat();
         let store_key = Bytes::from(store_key);
         slot.rows.set(&store_key, Some(value));
-        let held = HeldRecord { record: record.clone(), context };
-        slot.held.insert(store_key.clone(), held);
+        let held = BufferedRecord { record: record.clone(), context };
+        slot.join_buffer.insert(store_key.clone(), held);
         self.log(store, store_key, Some(entry.freeze()), None);
         Ok(true)
     }
 
     /// Removes and returns the oldest record whose grace period has elapsed, with its context.
-    pub(crate) fn release(&mut self, store: usize) -> Option<(Record, RecordContext)> {
+    pub(crate) fn take_due_record(&mut self, store: usize) -> Option<(Record, RecordContext)> {
         let slot = self.slot(store);
-        let Shape::Held { grace } = slot.shape else { return None };
-        let end = Bytes::copy_from_slice(&time_prefix((slot.rows.observed - grace + 1).max(0)));
-        let due = slot.held.range::<Bytes, _>((Bound::Unbounded, Bound::Excluded(&end)));
+        let StoreShape::JoinBuffer { grace } = slot.shape else { return None };
+        let end = Bytes::copy_from_slice(&time_prefix((slot.rows.observed_time - grace + 1).max(0)));
+        let due = slot.join_buffer.range::<Bytes, _>((Bound::Unbounded, Bound::Excluded(&end)));
         let store_key = due.map(|(store_key, _)| store_key.clone()).next()?;
         slot.rows.set(&store_key, None);
-        let HeldRecord { record, context } = slot.held.remove(&store_key)?;
+        let BufferedRecord { record, context } = slot.join_buffer.remove(&store_key)?;
         self.log(store, store_key, None, None);
         Some((record, context))
     }

@@ -21,9 +21,9 @@ pub struct KeyValueStore<'c, 'a> {
 impl KeyValueStore<'_, '_> {
     /// Returns the row of `key`, or `None` if it is absent.
     pub fn get(&mut self, key: &Value) -> Result<Option<Row>> {
-        let place = self.place(key)?;
-        let found = self.context.read(self.id, &place)?;
-        self.context.state.place = place;
+        let store_key = self.encode_key(key)?;
+        let found = self.context.read(self.id, &store_key)?;
+        self.context.state.key_buffer = store_key;
         Ok(found.map(|(value, timestamp)| Row { value, timestamp }))
     }
 
@@ -40,19 +40,19 @@ impl KeyValueStore<'_, '_> {
     /// timestamped.
     pub fn put(&mut self, key: &Value, value: Option<&Value>, timestamp: i64) -> Result<()> {
         self.check_writable()?;
-        let place = self.place(key)?;
+        let store_key = self.encode_key(key)?;
         let slot = self.context.slot(self.id);
         let value = value.map(|value| slot.row_value(value, timestamp)).transpose()?;
-        self.context.write(self.id, key, &place, value)?;
-        self.context.state.place = place;
+        self.context.write(self.id, key, &store_key, value)?;
+        self.context.state.key_buffer = store_key;
         Ok(())
     }
 
     /// Serializes a key into the task's scratch buffer, which the caller must return.
-    fn place(&mut self, key: &Value) -> Result<BytesMut> {
-        let mut place = self.context.take_key_buffer();
-        self.context.slot(self.id).write_key(key, &mut place)?;
-        Ok(place)
+    fn encode_key(&mut self, key: &Value) -> Result<BytesMut> {
+        let mut store_key = self.context.take_key_buffer();
+        self.context.slot(self.id).write_key(key, &mut store_key)?;
+        Ok(store_key)
     }
 
     /// Sets the row of `key` only if it is absent. Returns the existing row, if any.
@@ -108,7 +108,7 @@ impl KeyValueStore<'_, '_> {
 
     /// Returns the rows whose serialized key starts with `prefix`.
     pub fn prefix_scan(&mut self, prefix: &Bytes) -> Result<Vec<(Value, Row)>> {
-        let end = after_prefix(prefix).map_or(Bound::Unbounded, Bound::Excluded);
+        let end = prefix_upper_bound(prefix).map_or(Bound::Unbounded, Bound::Excluded);
         self.rows(&(Bound::Included(prefix.clone()), end))
     }
 
@@ -131,8 +131,8 @@ impl KeyValueStore<'_, '_> {
     fn decoded(&mut self, rows: Vec<(Bytes, RowValue)>) -> Result<Vec<(Value, Row)>> {
         let slot = self.context.slot(self.id);
         let row = |(key, value): (Bytes, RowValue)| {
-            let (value, timestamp) = slot.stamped_of(&value)?;
-            Ok((slot.key_of(&key)?, Row { value, timestamp }))
+            let (value, timestamp) = slot.decode_row(&value)?;
+            Ok((slot.deserialize_key(&key)?, Row { value, timestamp }))
         };
         rows.into_iter().map(row).collect()
     }
@@ -156,7 +156,7 @@ pub(super) fn reversed<T>(mut rows: Vec<T>) -> Vec<T> {
 
 /// Returns the exclusive upper bound of all keys that start with `prefix`, or `None` if there is no
 /// such bound.
-pub(crate) fn after_prefix(prefix: &Bytes) -> Option<Bytes> {
+pub(crate) fn prefix_upper_bound(prefix: &Bytes) -> Option<Bytes> {
     let end = prefix.iter().rposition(|byte| *byte != u8::MAX)?;
     let mut next = prefix[..=end].to_vec();
     next[end] += 1;

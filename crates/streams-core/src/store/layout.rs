@@ -9,7 +9,7 @@ use crate::error::Result;
 
 /// Order of a windowed store's entries.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Layout {
+pub(crate) enum KeyLayout {
     /// By segment, then by key. The default for persistent stores.
     KeyFirst { segment: i64 },
     /// By segment, then by time. For persistent stores that emit on window close.
@@ -30,8 +30,8 @@ pub(crate) struct EntryKey {
 impl EntryKey {
     /// Creates the key of a session entry. In-memory stores invert the start so that later starts
     /// sort first.
-    pub fn of_session(layout: Layout, key: Bytes, start: i64, end: i64) -> Self {
-        let second = if layout == Layout::Memory { i64::MAX.wrapping_sub(start) } else { start };
+    pub fn for_session(layout: KeyLayout, key: Bytes, start: i64, end: i64) -> Self {
+        let second = if layout == KeyLayout::Memory { i64::MAX.wrapping_sub(start) } else { start };
         Self { key, time: end, second }
     }
 }
@@ -43,7 +43,7 @@ pub(crate) struct EntryRef<'a> {
     pub second: i64,
 }
 
-impl Layout {
+impl KeyLayout {
     pub fn segment(self, time: i64) -> i64 {
         match self {
             Self::KeyFirst { segment } | Self::TimeFirst { segment } => time / segment,
@@ -94,9 +94,9 @@ impl Layout {
 
     /// Decodes an entry key, borrowing from `bytes`.
     pub fn read(self, bytes: &[u8]) -> EntryRef<'_> {
-        let number = |at: usize| {
+        let number = |index: usize| {
             let mut number = [0; 8];
-            number.copy_from_slice(&bytes[at..at + 8]);
+            number.copy_from_slice(&bytes[index..index + 8]);
             i64::from_be_bytes(number)
         };
         let end = bytes.len() - 8;
@@ -108,7 +108,7 @@ impl Layout {
     }
 
     /// Returns a lower bound for the keys of entries at or after `time`.
-    pub fn first_of(self, time: i64) -> Bytes {
+    pub fn lower_bound(self, time: i64) -> Bytes {
         let time = time.max(0);
         let mut bytes = BytesMut::with_capacity(16);
         bytes.put_i64(self.segment(time));
@@ -139,9 +139,9 @@ mod tests {
     #[test]
     fn keys_survive_every_layout() {
         for layout in [
-            Layout::KeyFirst { segment: 60_000 },
-            Layout::TimeFirst { segment: 60_000 },
-            Layout::Memory,
+            KeyLayout::KeyFirst { segment: 60_000 },
+            KeyLayout::TimeFirst { segment: 60_000 },
+            KeyLayout::Memory,
         ] {
             let entry = EntryKey { key: Bytes::from_static(b"abc"), time: 123_456, second: 7 };
             assert_eq!(layout.decode(&layout.encode(&entry)), entry);

@@ -27,15 +27,15 @@ mod window;
 
 pub use batch::Cursor;
 pub(crate) use buffer::Buffered;
-pub(crate) use builder::{Shape, StoreSpec, segment_of};
+pub(crate) use builder::{StoreShape, StoreSpec, segment_interval};
 pub use builder::{StoreBuilder, StoreSupplier, Stores};
 pub use key_value::KeyValueStore;
-pub(crate) use layout::Layout;
+pub(crate) use layout::KeyLayout;
 pub(crate) use outer::{OuterEntry, Side};
 pub use rows::{Bounds, RowChange, StoredRange, StoredRows};
 pub use session::SessionStore;
 pub use slot::Position;
-pub(crate) use slot::{Listener, Slot};
+pub(crate) use slot::{FlushListener, StoreInstance};
 pub(crate) use versioned::{NOT_PUT, VALID_TO_UNDEFINED};
 pub use versioned::{VersionedRecord, VersionedStore};
 pub use window::WindowStore;

@@ -6,7 +6,7 @@ use bytes::{Buf, BufMut, Bytes, BytesMut};
 
 use super::row_value::RowValue;
 use crate::error::Result;
-use crate::serde::LateSerde;
+use crate::serde::LazySerde;
 use crate::task::ProcessorContext;
 use crate::value::Value;
 
@@ -19,7 +19,7 @@ pub(crate) enum Side {
 
 /// Values of one key, time and side.
 pub(crate) struct OuterEntry {
-    pub place: Bytes,
+    pub store_key: Bytes,
     pub timestamp: i64,
     pub side: Side,
     pub key: Value,
@@ -43,34 +43,34 @@ impl ProcessorContext<'_> {
     pub(crate) fn outer_add(
         &mut self,
         store: usize,
-        place: &Bytes,
+        store_key: &Bytes,
         value: &Value,
-        serde: &LateSerde,
+        serde: &LazySerde,
     ) -> Result<()> {
         let value = serde.get(self)?.serialize(&self.slot(store).serde_topic, value)?;
         let slot = self.slot(store);
         // The first byte identifies the value's side.
-        let value = [&place[8..9], &value[..]].concat();
-        let mut values = slot.rows.get(place)?.as_ref().map(read_list).unwrap_or_default();
+        let value = [&store_key[8..9], &value[..]].concat();
+        let mut values = slot.rows.get(store_key)?.as_ref().map(read_list).unwrap_or_default();
         values.push(value.into());
         let values = write_list(&values);
-        self.check_row(store, place, &RowValue::Bytes(values.clone()))?;
-        self.outer_set(store, place, Some(values));
+        self.check_row(store, store_key, &RowValue::Bytes(values.clone()))?;
+        self.outer_set(store, store_key, Some(values));
         Ok(())
     }
 
     /// Removes all values under a store key, if there are any.
-    pub(crate) fn outer_remove(&mut self, store: usize, place: &Bytes) -> Result<()> {
-        if self.slot(store).rows.get(place)?.is_some() {
-            self.outer_set(store, place, None);
+    pub(crate) fn outer_remove(&mut self, store: usize, store_key: &Bytes) -> Result<()> {
+        if self.slot(store).rows.get(store_key)?.is_some() {
+            self.outer_set(store, store_key, None);
         }
         Ok(())
     }
 
-    fn outer_set(&mut self, store: usize, place: &Bytes, values: Option<Bytes>) {
+    fn outer_set(&mut self, store: usize, store_key: &Bytes, values: Option<Bytes>) {
         let timestamp = self.record_context().timestamp;
-        self.slot(store).rows.set(place, values.clone());
-        self.log(store, place.clone(), values, Some(timestamp));
+        self.slot(store).rows.set(store_key, values.clone());
+        self.log(store, store_key.clone(), values, Some(timestamp));
     }
 
     /// Returns the first entry after the store key `after`, or the very first entry for `None`.
@@ -78,21 +78,21 @@ impl ProcessorContext<'_> {
         &mut self,
         store: usize,
         after: Option<&Bytes>,
-        serdes: &[LateSerde; 2],
+        serdes: &[LazySerde; 2],
     ) -> Result<Option<OuterEntry>> {
         let serdes = [serdes[0].get(self)?, serdes[1].get(self)?];
         let slot = self.slot(store);
         let from = after.map_or(Bound::Unbounded, |after| Bound::Excluded(after.clone()));
-        let Some((place, values)) = slot.rows.first((from, Bound::Unbounded))? else {
+        let Some((store_key, values)) = slot.rows.first((from, Bound::Unbounded))? else {
             return Ok(None);
         };
-        let timestamp = (&place[..8]).get_i64();
-        let side = if place[8] == Side::Left as u8 { Side::Left } else { Side::Right };
-        let key = slot.key_of(&place.slice(9..))?;
+        let timestamp = (&store_key[..8]).get_i64();
+        let side = if store_key[8] == Side::Left as u8 { Side::Left } else { Side::Right };
+        let key = slot.deserialize_key(&store_key.slice(9..))?;
         let read =
             |value: Bytes| serdes[side as usize].deserialize(&slot.serde_topic, &value.slice(1..));
         let values = read_list(&values).into_iter().map(read).collect::<Result<_>>()?;
-        Ok(Some(OuterEntry { place, timestamp, side, key, values }))
+        Ok(Some(OuterEntry { store_key, timestamp, side, key, values }))
     }
 }
 

@@ -3,15 +3,15 @@
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 
 use super::buffer::{Update, VERSION};
-use super::builder::Shape;
-use super::held::HeldRecord;
+use super::builder::StoreShape;
+use super::held::BufferedRecord;
 use super::layout::EntryKey;
-use super::slot::Slot;
+use super::slot::StoreInstance;
 use crate::error::{Error, ErrorKind, Result};
 use crate::record::{Header, Headers, Record, RecordContext, RecordMetadata};
 use crate::task::InputRecord;
 
-impl Slot {
+impl StoreInstance {
     /// Applies a record of the changelog.
     pub(crate) fn restore(&mut self, record: &InputRecord) -> Result<()> {
         let Some(key) = &record.key else { return Ok(()) };
@@ -25,14 +25,14 @@ impl Slot {
             }
         });
         match self.shape {
-            Shape::KeyValue { capacity, .. } => {
-                let value = value.map(|value| self.kept(value));
+            StoreShape::KeyValue { capacity, .. } => {
+                let value = value.map(|value| self.to_stored(value));
                 self.rows.set(key, value);
                 if let Some(capacity) = capacity {
                     self.rows.touch(key, capacity);
                 }
             }
-            Shape::Window { layout, duplicates, .. } => {
+            StoreShape::Window { layout, duplicates, .. } => {
                 let (key, mut rest) = split_end(key, 12).ok_or_else(|| self.unreadable())?;
                 let time = rest.get_i64();
                 let second = i64::from(rest.get_i32());
@@ -41,22 +41,22 @@ impl Slot {
                 }
                 self.store(&layout.encode(&EntryKey { key, time, second }), value);
             }
-            Shape::Session { layout, .. } => {
+            StoreShape::Session { layout, .. } => {
                 let (key, mut rest) = split_end(key, 16).ok_or_else(|| self.unreadable())?;
                 let end = rest.get_i64();
                 let start = rest.get_i64();
-                self.store(&layout.encode(&EntryKey::of_session(layout, key, start, end)), value);
+                self.store(&layout.encode(&EntryKey::for_session(layout, key, start, end)), value);
             }
-            Shape::Versioned { retention } => {
-                self.rows.observed = self.rows.observed.max(record.timestamp);
-                let oldest = self.rows.observed - retention;
+            StoreShape::Versioned { retention } => {
+                self.rows.observed_time = self.rows.observed_time.max(record.timestamp);
+                let oldest = self.rows.observed_time - retention;
                 if record.timestamp >= oldest {
                     self.rows.put_version(key, value, record.timestamp, oldest)?;
                 }
             }
-            Shape::Outer => self.rows.set(key, value),
-            Shape::Suppress => self.restore_update(key, value, &record.headers)?,
-            Shape::Held { .. } => self.restore_held(key, value)?,
+            StoreShape::Outer => self.rows.set(key, value),
+            StoreShape::Suppress => self.restore_update(key, value, &record.headers)?,
+            StoreShape::JoinBuffer { .. } => self.restore_held(key, value)?,
         }
         Ok(())
     }
@@ -82,7 +82,7 @@ impl Slot {
     fn restore_held(&mut self, store_key: &Bytes, value: Option<Bytes>) -> Result<()> {
         let Some(mut bytes) = value else {
             self.rows.set(store_key, None);
-            self.held.remove(store_key);
+            self.join_buffer.remove(store_key);
             return Ok(());
         };
         let update = Update::read(&mut bytes).ok_or_else(|| self.unreadable())?;
@@ -92,14 +92,14 @@ impl Slot {
         }
         let timestamp = (&key[1..9]).get_i64();
         self.rows.sequence = self.rows.sequence.max(i64::from(number.get_i32()));
-        self.rows.observed = self.rows.observed.max(timestamp);
+        self.rows.observed_time = self.rows.observed_time.max(timestamp);
         let value = update.new.as_ref();
         let value =
             value.map(|value| self.value.deserialize(&self.serde_topic, value)).transpose()?;
         let headers = update.context.headers.clone();
-        let record = Record { key: Some(self.key_of(&key.slice(9..))?), value, timestamp, headers };
+        let record = Record { key: Some(self.deserialize_key(&key.slice(9..))?), value, timestamp, headers };
         self.rows.set(store_key, update.new);
-        self.held.insert(store_key.clone(), HeldRecord { record, context: update.context });
+        self.join_buffer.insert(store_key.clone(), BufferedRecord { record, context: update.context });
         Ok(())
     }
 
@@ -119,8 +119,8 @@ fn stamped(timestamp: i64, value: &Bytes) -> Bytes {
 
 /// Splits off the last `length` bytes.
 fn split_end(bytes: &Bytes, length: usize) -> Option<(Bytes, Bytes)> {
-    let at = bytes.len().checked_sub(length)?;
-    Some((bytes.slice(..at), bytes.slice(at..)))
+    let index = bytes.len().checked_sub(length)?;
+    Some((bytes.slice(..index), bytes.slice(index..)))
 }
 
 /// Reads length-prefixed bytes. Returns `Some(None)` for null and `None` if the input is truncated.

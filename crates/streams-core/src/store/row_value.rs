@@ -2,7 +2,7 @@
 
 use bytes::{BufMut, Bytes, BytesMut};
 
-use super::slot::Slot;
+use super::slot::StoreInstance;
 use crate::error::Result;
 use crate::serde::Serde;
 use crate::value::Value;
@@ -11,7 +11,7 @@ use crate::value::Value;
 pub(super) type Stamped = (Value, Option<i64>);
 
 /// Size of the timestamp prefix of a value.
-pub(super) const STAMP: usize = 8;
+pub(super) const TIMESTAMP_BYTES: usize = 8;
 
 /// Row value.
 #[derive(Clone, Debug, PartialEq)]
@@ -33,12 +33,12 @@ impl RowValue {
     }
 }
 
-impl Slot {
+impl StoreInstance {
     /// Prepares a value for writing, deferring serialization if possible.
     pub fn row_value(&self, value: &Value, timestamp: i64) -> Result<RowValue> {
         match self.value.exact_size(value).filter(|_| self.cache.is_some()) {
             Some(size) => {
-                let size = size + if self.is_timestamped { STAMP } else { 0 };
+                let size = size + if self.is_timestamped { TIMESTAMP_BYTES } else { 0 };
                 Ok(RowValue::Value { value: value.clone(), timestamp, size })
             }
             None => self.value_bytes(value, timestamp).map(RowValue::Bytes),
@@ -46,7 +46,7 @@ impl Slot {
     }
 
     /// Returns a row's value, with its timestamp if the store is timestamped.
-    pub fn stamped_of(&self, row: &RowValue) -> Result<Stamped> {
+    pub fn decode_row(&self, row: &RowValue) -> Result<Stamped> {
         match row {
             RowValue::Bytes(bytes) => self.read_value(bytes),
             RowValue::Value { value, timestamp, .. } => {
@@ -60,7 +60,7 @@ impl Slot {
         match (self.is_timestamped, self.value.exact_size(value)) {
             (false, _) => self.value.serialize(&self.serde_topic, value),
             (true, Some(size)) => {
-                let mut bytes = BytesMut::with_capacity(STAMP + size);
+                let mut bytes = BytesMut::with_capacity(TIMESTAMP_BYTES + size);
                 self.write_value(value, timestamp, &mut bytes)?;
                 Ok(bytes.freeze())
             }

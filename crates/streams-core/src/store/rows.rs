@@ -7,7 +7,7 @@ use std::ops::Bound;
 use bytes::Bytes;
 
 use super::changes::Changes;
-use super::versioned::Swept;
+use super::versioned::SweepCursor;
 use crate::error::Result;
 
 /// Bounds of a range of keys.
@@ -49,9 +49,9 @@ pub(crate) struct Rows {
     /// tombstones.
     deleted: Option<Bytes>,
     /// Progress of a versioned store's sweep for expired versions.
-    pub(super) swept: Option<Swept>,
+    pub(super) sweep_cursor: Option<SweepCursor>,
     /// Highest entry time seen so far, or -1.
-    pub observed: i64,
+    pub observed_time: i64,
     /// The last sequence number used, in stores that retain duplicates.
     pub sequence: i64,
     /// Keys ordered by last access, in LRU stores.
@@ -62,11 +62,11 @@ pub(crate) struct Rows {
 
 impl Rows {
     pub fn new() -> Self {
-        Self { observed: -1, ..Self::default() }
+        Self { observed_time: -1, ..Self::default() }
     }
 
     /// Attaches on-disk storage. Rows already in memory become buffered changes.
-    pub fn keep_on(&mut self, disk: Box<dyn StoredRows>) {
+    pub fn attach_disk(&mut self, disk: Box<dyn StoredRows>) {
         self.disk = Some(disk);
         for (key, value) in std::mem::take(&mut self.memory) {
             self.set(&key, Some(value));
@@ -156,7 +156,7 @@ impl Rows {
 
     /// Returns an arbitrary changed key. The choice varies as the observed time advances.
     pub fn some_changed_key(&self) -> Option<&Bytes> {
-        let number = usize::try_from(self.observed).unwrap_or_default();
+        let number = usize::try_from(self.observed_time).unwrap_or_default();
         match &self.disk {
             Some(_) => self.changed.some_key(number),
             None => self.memory.keys().nth(number % self.memory.len().max(1)),
@@ -207,10 +207,10 @@ impl Rows {
         if self.memory.len() <= capacity {
             return None;
         }
-        let (_, eldest) = self.recent.pop_first()?;
-        self.used.remove(&eldest);
-        self.set(&eldest, None);
-        Some(eldest)
+        let (_, oldest) = self.recent.pop_first()?;
+        self.used.remove(&oldest);
+        self.set(&oldest, None);
+        Some(oldest)
     }
 }
 
@@ -270,17 +270,17 @@ mod tests {
     #[test]
     fn rows_on_disk_read_like_rows_in_memory() {
         for seed in 0..200_u64 {
-            let mut chance = seed.wrapping_mul(0x9E37_79B9_7F4A_7C15) | 1;
+            let mut random_state = seed.wrapping_mul(0x9E37_79B9_7F4A_7C15) | 1;
             let mut next = |bound: u64| {
-                chance ^= chance << 13;
-                chance ^= chance >> 7;
-                chance ^= chance << 17;
-                chance % bound
+                random_state ^= random_state << 13;
+                random_state ^= random_state >> 7;
+                random_state ^= random_state << 17;
+                random_state % bound
             };
             let mut model = BTreeMap::new();
             let mut rows = Rows::new();
             let disk = Disk::default();
-            rows.keep_on(Box::new(disk.clone()));
+            rows.attach_disk(Box::new(disk.clone()));
             let mut first = 0;
             for step in 0..100 {
                 let key = bytes(first + next(20));

@@ -2,11 +2,11 @@
 
 use bytes::Bytes;
 
-use super::access::session_of;
+use super::access::decode_session;
 use super::batch::Cursor;
-use super::builder::Shape;
+use super::builder::StoreShape;
 use super::key_value::{check_writable, reversed};
-use super::layout::{EntryKey, Layout};
+use super::layout::{EntryKey, KeyLayout};
 use super::row_value::RowValue;
 use crate::error::{Error, Result};
 use crate::task::ProcessorContext;
@@ -21,9 +21,9 @@ pub struct SessionStore<'c, 'a> {
 }
 
 impl SessionStore<'_, '_> {
-    fn layout(&mut self) -> Result<Layout> {
+    fn layout(&mut self) -> Result<KeyLayout> {
         match self.context.slot(self.id).shape {
-            Shape::Session { layout, .. } => Ok(layout),
+            StoreShape::Session { layout, .. } => Ok(layout),
             _ => Err(Error::unsupported("the store is not a session store")),
         }
     }
@@ -31,13 +31,13 @@ impl SessionStore<'_, '_> {
     fn entry(&mut self, key: &Value, window: Window) -> Result<Bytes> {
         let layout = self.layout()?;
         let key = self.context.slot(self.id).key_bytes(key)?;
-        Ok(layout.encode(&EntryKey::of_session(layout, key, window.start, window.end)))
+        Ok(layout.encode(&EntryKey::for_session(layout, key, window.start, window.end)))
     }
 
     /// Sets the aggregate of a session. `None` deletes it.
     pub fn put(&mut self, key: &Value, window: Window, aggregate: Option<&Value>) -> Result<()> {
         check_writable(self.is_read_only)?;
-        let entry = self.entry(key, window.of_session()?)?;
+        let entry = self.entry(key, window.validate_session()?)?;
         let slot = self.context.slot(self.id);
         let value = aggregate.map(|value| slot.row_value(value, 0)).transpose()?;
         self.context.write(self.id, key, &entry, value)
@@ -90,7 +90,7 @@ impl SessionStore<'_, '_> {
         latest_end: i64,
     ) -> Result<Vec<(WindowedKey, Value)>> {
         let layout = self.layout()?;
-        if matches!(layout, Layout::KeyFirst { .. }) {
+        if matches!(layout, KeyLayout::KeyFirst { .. }) {
             return Err(Error::unsupported(
                 "This API is not supported by this implementation of SessionStore.",
             ));
@@ -119,16 +119,16 @@ impl SessionStore<'_, '_> {
     fn sessions(
         &mut self,
         entries: Vec<(Bytes, RowValue)>,
-        is_wanted: impl Fn(Window) -> bool,
+        predicate: impl Fn(Window) -> bool,
     ) -> Result<Vec<(WindowedKey, Value)>> {
         let layout = self.layout()?;
         let slot = self.context.slot(self.id);
         let mut sessions = Vec::new();
         for (bytes, value) in entries {
-            let (key, window) = session_of(layout, &bytes);
-            if is_wanted(window) {
-                let key = WindowedKey { key: slot.key_of(&key)?, window };
-                sessions.push((key, slot.stamped_of(&value)?.0));
+            let (key, window) = decode_session(layout, &bytes);
+            if predicate(window) {
+                let key = WindowedKey { key: slot.deserialize_key(&key)?, window };
+                sessions.push((key, slot.decode_row(&value)?.0));
             }
         }
         Ok(sessions)

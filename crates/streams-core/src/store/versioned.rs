@@ -4,7 +4,7 @@ use std::ops::Bound;
 
 use bytes::{Buf, Bytes};
 
-use super::builder::Shape;
+use super::builder::StoreShape;
 use super::key_value::check_writable;
 use super::rows::Rows;
 use crate::error::{Error, Result};
@@ -35,8 +35,8 @@ struct StoredVersion {
 }
 
 /// The row at which the last sweep for expired versions stopped.
-pub(super) struct Swept {
-    place: Bytes,
+pub(super) struct SweepCursor {
+    store_key: Bytes,
     /// True if the remaining, older versions of the same key have expired.
     is_covered: bool,
 }
@@ -52,12 +52,12 @@ fn version_key(key: &Bytes, timestamp: i64) -> Bytes {
 }
 
 /// Returns the store key prefix that all versions of a key share.
-fn key_part(place: &Bytes) -> &[u8] {
-    &place[..place.len().saturating_sub(8)]
+fn key_part(store_key: &Bytes) -> &[u8] {
+    &store_key[..store_key.len().saturating_sub(8)]
 }
 
-fn time_of(place: &Bytes) -> i64 {
-    i64::MAX.wrapping_sub((&place[place.len() - 8..]).get_i64())
+fn version_timestamp(store_key: &Bytes) -> i64 {
+    i64::MAX.wrapping_sub((&store_key[store_key.len() - 8..]).get_i64())
 }
 
 /// Each version is a separate row. Its first byte is 1 for a value and 0 for a tombstone.
@@ -70,23 +70,23 @@ impl Rows {
         timestamp: i64,
         oldest: i64,
     ) -> Result<i64> {
-        let place = version_key(key, timestamp);
+        let store_key = version_key(key, timestamp);
         let value = value.map_or_else(|| vec![0], |value| [&[1], &value[..]].concat());
-        self.set(&place, Some(value.into()));
+        self.set(&store_key, Some(value.into()));
         // Keep the version that is valid at `oldest`, and delete all earlier versions.
         let old =
             (Bound::Included(version_key(key, oldest)), Bound::Included(version_key(key, FIRST)));
         let obsolete = self.range(old).skip(1).map(|row| Ok(row?.0)).collect::<Result<Vec<_>>>()?;
-        obsolete.iter().for_each(|place| self.set(place, None));
-        Ok(self.next_version(key, &place)?.unwrap_or(VALID_TO_UNDEFINED))
+        obsolete.iter().for_each(|store_key| self.set(store_key, None));
+        Ok(self.next_version(key, &store_key)?.unwrap_or(VALID_TO_UNDEFINED))
     }
 
     /// Deletes versions that were superseded by `oldest`, and tombstones that are at least that
     /// old. A put cleans up its own key, so this sweep is for keys that are no longer written. Each
     /// call examines up to `rows_max` rows, and the next call resumes after them.
     pub(super) fn sweep_versions(&mut self, oldest: i64, rows_max: usize) -> Result<()> {
-        let (from, mut is_covered) = match self.swept.take() {
-            Some(Swept { place, is_covered }) => (Some(place), is_covered),
+        let (from, mut is_covered) = match self.sweep_cursor.take() {
+            Some(SweepCursor { store_key, is_covered }) => (Some(store_key), is_covered),
             // Start at an arbitrary key, or an application that restarts often would never sweep
             // the last keys.
             None => (self.some_changed_key().cloned(), false),
@@ -98,45 +98,45 @@ impl Rows {
         let rows = self.range((Bound::Excluded(last.clone()), Bound::Unbounded));
         let mut rows_left = rows_max;
         for row in rows.take(rows_max) {
-            let (place, value) = row?;
+            let (store_key, value) = row?;
             rows_left -= 1;
-            if key_part(&place) != key_part(&last) {
+            if key_part(&store_key) != key_part(&last) {
                 is_covered = false;
                 obsolete.extend(tombstone.take());
             }
             if is_covered {
-                obsolete.push(place.clone());
-            } else if time_of(&place) <= oldest {
+                obsolete.push(store_key.clone());
+            } else if version_timestamp(&store_key) <= oldest {
                 is_covered = true;
-                tombstone = Some(place.clone()).filter(|_| value[0] == 0);
+                tombstone = Some(store_key.clone()).filter(|_| value[0] == 0);
             }
-            last = place;
+            last = store_key;
         }
         if rows_left == 0 {
-            self.swept = Some(Swept { place: last, is_covered });
+            self.sweep_cursor = Some(SweepCursor { store_key: last, is_covered });
         } else {
             obsolete.extend(tombstone);
-            self.swept = Some(Swept { place: Bytes::new(), is_covered: false });
+            self.sweep_cursor = Some(SweepCursor { store_key: Bytes::new(), is_covered: false });
         }
-        obsolete.iter().for_each(|place| self.set(place, None));
+        obsolete.iter().for_each(|store_key| self.set(store_key, None));
         Ok(())
     }
 
     /// Returns the timestamp of the version that supersedes the version at a store key.
-    fn next_version(&self, key: &Bytes, place: &Bytes) -> Result<Option<i64>> {
-        let newer = (Bound::Included(version_key(key, i64::MAX)), Bound::Excluded(place.clone()));
+    fn next_version(&self, key: &Bytes, store_key: &Bytes) -> Result<Option<i64>> {
+        let newer = (Bound::Included(version_key(key, i64::MAX)), Bound::Excluded(store_key.clone()));
         let last = self.range(newer).last().transpose()?;
-        Ok(last.map(|(place, _)| time_of(&place)))
+        Ok(last.map(|(store_key, _)| version_timestamp(&store_key)))
     }
 
     /// Returns the version that was valid at `time`.
     fn version_at(&self, key: &Bytes, time: i64) -> Result<Option<StoredVersion>> {
         let older =
             (Bound::Included(version_key(key, time)), Bound::Included(version_key(key, FIRST)));
-        let Some((place, value)) = self.first(older)? else { return Ok(None) };
-        let valid_to = self.next_version(key, &place)?;
+        let Some((store_key, value)) = self.first(older)? else { return Ok(None) };
+        let valid_to = self.next_version(key, &store_key)?;
         let value = (value[0] == 1).then(|| value.slice(1..));
-        Ok(Some(StoredVersion { value, timestamp: time_of(&place), valid_to }))
+        Ok(Some(StoredVersion { value, timestamp: version_timestamp(&store_key), valid_to }))
     }
 }
 
@@ -150,7 +150,7 @@ pub struct VersionedStore<'c, 'a> {
 impl VersionedStore<'_, '_> {
     fn retention(&mut self) -> Result<i64> {
         match self.context.slot(self.id).shape {
-            Shape::Versioned { retention } => Ok(retention),
+            StoreShape::Versioned { retention } => Ok(retention),
             _ => Err(Error::unsupported("the store is not a versioned store")),
         }
     }
@@ -163,15 +163,15 @@ impl VersionedStore<'_, '_> {
         let retention = self.retention()?;
         let record = self.context.record_context().metadata;
         let slot = self.context.slot(self.id);
-        slot.move_on(&record);
+        slot.advance_position(&record);
         let key = slot.key_bytes(key)?;
         let value = value.map(|value| slot.value_bytes(value, timestamp)).transpose()?;
-        let valid_to = if timestamp < slot.rows.observed - retention {
+        let valid_to = if timestamp < slot.rows.observed_time - retention {
             self.context.state.dropped += 1;
             NOT_PUT
         } else {
-            slot.rows.observed = slot.rows.observed.max(timestamp);
-            let oldest = slot.rows.observed - retention;
+            slot.rows.observed_time = slot.rows.observed_time.max(timestamp);
+            let oldest = slot.rows.observed_time - retention;
             slot.rows.put_version(&key, value.clone(), timestamp, oldest)?
         };
         self.context.log_at(self.id, key, value, timestamp)?;
@@ -181,7 +181,7 @@ impl VersionedStore<'_, '_> {
     /// Deletes `key` as of `timestamp` and returns the version that was valid then, if any.
     pub fn delete(&mut self, key: &Value, timestamp: i64) -> Result<Option<VersionedRecord>> {
         let retention = self.retention()?;
-        let is_late = timestamp < self.context.slot(self.id).rows.observed - retention;
+        let is_late = timestamp < self.context.slot(self.id).rows.observed_time - retention;
         let existing = if is_late { None } else { self.get_as_of(key, timestamp)? };
         self.put(key, None, timestamp)?;
         Ok(existing)
@@ -214,7 +214,7 @@ impl VersionedStore<'_, '_> {
             let Some(found) = slot.rows.version_at(&key, time)? else { break };
             let StoredVersion { value, timestamp, valid_to } = found;
             let is_over = valid_to.is_some_and(|valid_to| valid_to <= from);
-            let is_beyond = valid_to.is_some_and(|to| to <= slot.rows.observed - retention);
+            let is_beyond = valid_to.is_some_and(|to| to <= slot.rows.observed_time - retention);
             if is_over || is_beyond {
                 break;
             }
@@ -233,7 +233,7 @@ impl VersionedStore<'_, '_> {
         let retention = self.retention()?;
         let slot = self.context.slot(self.id);
         let key = slot.key_bytes(key)?;
-        let is_beyond = time < slot.rows.observed - retention;
+        let is_beyond = time < slot.rows.observed_time - retention;
         let found = slot
             .rows
             .version_at(&key, time)?

@@ -5,9 +5,9 @@ use std::ops::Bound;
 use bytes::{Bytes, BytesMut};
 
 use super::batch::Cursor;
-use super::builder::Shape;
+use super::builder::StoreShape;
 use super::key_value::{check_writable, reversed};
-use super::layout::{EntryKey, Layout};
+use super::layout::{EntryKey, KeyLayout};
 use super::row_value::RowValue;
 use super::rows::Bounds;
 use crate::error::{Error, Result};
@@ -26,13 +26,13 @@ pub struct WindowStore<'c, 'a> {
 struct WindowShape {
     size: i64,
     duplicates: bool,
-    layout: Layout,
+    layout: KeyLayout,
 }
 
 impl WindowStore<'_, '_> {
     fn shape(&mut self) -> Result<WindowShape> {
         match self.context.slot(self.id).shape {
-            Shape::Window { size, duplicates, layout, .. } => {
+            StoreShape::Window { size, duplicates, layout, .. } => {
                 Ok(WindowShape { size, duplicates, layout })
             }
             _ => Err(Error::unsupported("the store is not a window store")),
@@ -48,34 +48,34 @@ impl WindowStore<'_, '_> {
         window_start: i64,
     ) -> Result<()> {
         check_writable(self.is_read_only)?;
-        let place = self.place(key, window_start)?;
-        self.put_at(key, place, value, timestamp)
+        let store_key = self.encode_key(key, window_start)?;
+        self.put_at(key, store_key, value, timestamp)
     }
 
     /// Returns the row of `key` in the window that starts at `window_start`, if any.
     pub fn fetch(&mut self, key: &Value, window_start: i64) -> Result<Option<Row>> {
-        let place = self.place(key, window_start)?;
-        let found = self.fetch_at(&place)?;
-        self.context.state.place = place;
+        let store_key = self.encode_key(key, window_start)?;
+        let found = self.fetch_at(&store_key)?;
+        self.context.state.key_buffer = store_key;
         Ok(found)
     }
 
     /// Encodes a window's store key into the task's scratch buffer. An operator that reads and then
     /// writes the same window only has to encode it once.
-    pub(crate) fn place(&mut self, key: &Value, window_start: i64) -> Result<BytesMut> {
+    pub(crate) fn encode_key(&mut self, key: &Value, window_start: i64) -> Result<BytesMut> {
         let layout = self.shape()?.layout;
-        let mut place = self.context.take_key_buffer();
+        let mut store_key = self.context.take_key_buffer();
         let slot = self.context.slot(self.id);
         layout
-            .write(&mut place, window_start, slot.rows.sequence, |out| slot.write_key(key, out))?;
-        Ok(place)
+            .write(&mut store_key, window_start, slot.rows.sequence, |out| slot.write_key(key, out))?;
+        Ok(store_key)
     }
 
     /// Like `put`, with an already encoded store key.
     pub(crate) fn put_at(
         &mut self,
         key: &Value,
-        mut place: BytesMut,
+        mut store_key: BytesMut,
         value: Option<&Value>,
         timestamp: i64,
     ) -> Result<()> {
@@ -85,29 +85,29 @@ impl WindowStore<'_, '_> {
         if shape.duplicates {
             // Each entry's store key ends with a unique sequence number.
             slot.rows.sequence = (slot.rows.sequence + 1) & 0x7FFF_FFFF;
-            let end = place.len() - size_of::<i64>();
-            place[end..].copy_from_slice(&slot.rows.sequence.to_be_bytes());
+            let end = store_key.len() - size_of::<i64>();
+            store_key[end..].copy_from_slice(&slot.rows.sequence.to_be_bytes());
             if value.is_none() {
                 // There is nothing to delete, but an in-memory store still advances its time, and
                 // the tombstone is still logged.
-                let place = place.freeze();
-                if shape.layout == Layout::Memory {
-                    self.context.store_row(self.id, &place, None);
+                let store_key = store_key.freeze();
+                if shape.layout == KeyLayout::Memory {
+                    self.context.store_row(self.id, &store_key, None);
                 }
-                return self.context.log_row(self.id, &place, None);
+                return self.context.log_row(self.id, &store_key, None);
             }
         }
-        self.context.write(self.id, key, &place, value)?;
-        self.context.state.place = place;
+        self.context.write(self.id, key, &store_key, value)?;
+        self.context.state.key_buffer = store_key;
         Ok(())
     }
 
-    pub(crate) fn fetch_at(&mut self, place: &[u8]) -> Result<Option<Row>> {
+    pub(crate) fn fetch_at(&mut self, store_key: &[u8]) -> Result<Option<Row>> {
         let shape = self.shape()?;
-        if shape.duplicates && shape.layout == Layout::Memory {
+        if shape.duplicates && shape.layout == KeyLayout::Memory {
             return Ok(None);
         }
-        let found = self.context.read(self.id, place)?;
+        let found = self.context.read(self.id, store_key)?;
         Ok(found.map(|(value, timestamp)| Row { value, timestamp }))
     }
 
@@ -119,7 +119,7 @@ impl WindowStore<'_, '_> {
         let entries = self.context.fetch_key(self.id, layout, &key, from.max(0), to)?;
         let slot = self.context.slot(self.id);
         let row = |(entry, value): (EntryKey, RowValue)| {
-            let (value, timestamp) = slot.stamped_of(&value)?;
+            let (value, timestamp) = slot.decode_row(&value)?;
             Ok((entry.time, Row { value, timestamp }))
         };
         entries.into_iter().map(row).collect()
@@ -163,9 +163,9 @@ impl WindowStore<'_, '_> {
             if entry.time < from || entry.time > to {
                 continue;
             }
-            let window = Window::of_size(entry.time, shape.size).of_time()?;
-            let (value, timestamp) = slot.stamped_of(&value)?;
-            let key = WindowedKey { key: slot.key_of(&entry.key)?, window };
+            let window = Window::of_size(entry.time, shape.size).validate_time_window()?;
+            let (value, timestamp) = slot.decode_row(&value)?;
+            let key = WindowedKey { key: slot.deserialize_key(&entry.key)?, window };
             windows.push((key, Row { value, timestamp }));
         }
         Ok(windows)
@@ -182,11 +182,11 @@ impl WindowStore<'_, '_> {
     }
 }
 
-impl Layout {
+impl KeyLayout {
     /// Returns key bounds that cover all entries with a time in `from..=to`.
     pub(super) fn span(self, from: i64, to: i64) -> Bounds {
         let end = Self::after_segment(self.segment(to)).map_or(Bound::Unbounded, Bound::Excluded);
-        (Bound::Included(self.first_of(from)), end)
+        (Bound::Included(self.lower_bound(from)), end)
     }
 }
 
@@ -195,7 +195,7 @@ impl ProcessorContext<'_> {
     pub(super) fn fetch_key(
         &mut self,
         store: usize,
-        layout: Layout,
+        layout: KeyLayout,
         key: &Bytes,
         from: i64,
         to: i64,
@@ -203,35 +203,35 @@ impl ProcessorContext<'_> {
         if from > to {
             return Ok(Vec::new());
         }
-        let is_wanted =
+        let is_match =
             |entry: &EntryKey| entry.key == *key && entry.time >= from && entry.time <= to;
         let mut found = Vec::new();
-        for bounds in self.ranges_of(store, layout, key, from, to)? {
+        for bounds in self.key_ranges(store, layout, key, from, to)? {
             let entries = self
                 .scan(store, &bounds)?
                 .into_iter()
                 .map(|(bytes, value)| (layout.decode(&bytes), value));
-            found.extend(entries.filter(|(entry, _)| is_wanted(entry)));
+            found.extend(entries.filter(|(entry, _)| is_match(entry)));
         }
         Ok(found)
     }
 
     /// Returns the key ranges to scan for one key and time range. A key-first layout needs one
     /// range per non-empty segment.
-    fn ranges_of(
+    fn key_ranges(
         &mut self,
         store: usize,
-        layout: Layout,
+        layout: KeyLayout,
         key: &Bytes,
         from: i64,
         to: i64,
     ) -> Result<Vec<Bounds>> {
-        if !matches!(layout, Layout::KeyFirst { .. }) {
+        if !matches!(layout, KeyLayout::KeyFirst { .. }) {
             return Ok(vec![layout.span(from, to)]);
         }
         let last = layout.segment(to);
         let mut ranges = Vec::new();
-        let mut next = Some(layout.first_of(from));
+        let mut next = Some(layout.lower_bound(from));
         while let Some(start) = next {
             let Some(segment) =
                 self.slot(store).segment_from(start)?.filter(|found| *found <= last)
@@ -242,7 +242,7 @@ impl ProcessorContext<'_> {
             let low = [&prefix[..], &from.to_be_bytes()].concat();
             let high = [&prefix[..], &to.to_be_bytes(), &[u8::MAX; 8]].concat();
             ranges.push((Bound::Included(low.into()), Bound::Included(high.into())));
-            next = Layout::after_segment(segment);
+            next = KeyLayout::after_segment(segment);
         }
         Ok(ranges)
     }

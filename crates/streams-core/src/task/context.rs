@@ -2,7 +2,7 @@
 
 use std::sync::{Arc, Mutex, OnceLock};
 
-use super::node::{Node, Role};
+use super::node::{Node, NodeRole};
 use super::punctuation::{Cancellable, PunctuationType, Punctuator, Schedule};
 use super::state::TaskState;
 use crate::error::{Error, ErrorKind, Result};
@@ -35,7 +35,7 @@ impl ProcessorContext<'_> {
 
     fn check_key(&self, _record: &Record) -> Result<()> {
         match self.nodes.get(self.node).map(|node| &node.role) {
-            Some(Role::Processor(operator)) if operator.keeps_key() => Err(Error::unsupported(
+            Some(NodeRole::Processor(operator)) if operator.keeps_key() => Err(Error::unsupported(
                 "a fixed-key processor can only forward the records that it receives",
             )),
             _ => Ok(()),
@@ -102,12 +102,12 @@ impl ProcessorContext<'_> {
         let nodes = self.nodes;
         if nodes[child].children.is_empty() {
             let now = self.state.wall_clock;
-            self.state.meters.reached(child, record.timestamp, now);
+            self.state.meters.record_end_to_end_latency(child, record.timestamp, now);
         }
         let parent = std::mem::replace(&mut self.node, child);
         let outcome = match &nodes[child].role {
-            Role::Sink(sink) => sink.send(self, &record),
-            Role::Processor(operator) => {
+            NodeRole::Sink(sink) => sink.send(self, &record),
+            NodeRole::Processor(operator) => {
                 let outcome = match &self.state.settings.wrapper {
                     None => operator.process(self, record),
                     Some(wrapper) => {
@@ -118,16 +118,16 @@ impl ProcessorContext<'_> {
                         wrapper.process(&nodes[child].name, self, record, &mut next)
                     }
                 };
-                outcome.or_else(|error| self.failed(error))
+                outcome.or_else(|error| self.handle_error(error))
             }
-            Role::Source(_) => Err(Error::streams("a source node cannot have parents")),
+            NodeRole::Source(_) => Err(Error::streams("a source node cannot have parents")),
         };
         self.node = parent;
         outcome
     }
 
     /// Passes an error from the current node to the processing exception handler.
-    fn failed(&mut self, error: Error) -> Result<()> {
+    fn handle_error(&mut self, error: Error) -> Result<()> {
         match error.kind() {
             // These errors bypass the handler. The record will be reprocessed.
             ErrorKind::FailedProcessing | ErrorKind::TaskCorrupted => Err(error),
@@ -149,7 +149,7 @@ impl ProcessorContext<'_> {
             }
             _ => {
                 let handler = self.state.settings.processing.clone();
-                if self.ask(&*handler, &error)? {
+                if self.call_handler(&*handler, &error)? {
                     self.state.dropped += 1;
                     return Ok(());
                 }
@@ -173,7 +173,7 @@ impl ProcessorContext<'_> {
 
     /// Calls an exception handler and queues its dead-letter records. Returns true to resume. Fails
     /// if a dead-letter record has an invalid timestamp.
-    pub(crate) fn ask(&mut self, handler: &dyn ErrorHandler, error: &Error) -> Result<bool> {
+    pub(crate) fn call_handler(&mut self, handler: &dyn ErrorHandler, error: &Error) -> Result<bool> {
         let context = self.record_context();
         let raw = context.raw.as_deref().cloned().unwrap_or_default();
         let response = handler.handle(&Failure {
@@ -186,7 +186,7 @@ impl ProcessorContext<'_> {
             raw_value: raw.value,
             dead_letter_topic: self.state.settings.dead_letter_topic.clone(),
         });
-        let mut times = response.dead_letters.iter().filter_map(|letter| letter.timestamp);
+        let mut times = response.dead_letters.iter().filter_map(|dead_letter| dead_letter.timestamp);
         times.try_for_each(check_timestamp)?;
         // Global store updates never produce records.
         if !self.state.is_global {
@@ -201,7 +201,7 @@ impl ProcessorContext<'_> {
 
     /// Returns the context of the current record, or an empty context.
     pub(crate) fn record_context(&self) -> RecordContext {
-        self.state.record.clone().unwrap_or_else(|| RecordContext::of_punctuation(0))
+        self.state.record.clone().unwrap_or_else(|| RecordContext::for_punctuation(0))
     }
 
     /// Returns the topic, partition and offset of the current record, or `None` outside of
@@ -305,8 +305,8 @@ impl ProcessorContext<'_> {
                 self.node_name()
             )));
         };
-        let is_own = self.nodes.get(self.node).is_none_or(|node| node.stores.contains(&id));
-        Ok((id, !is_own))
+        let is_connected = self.nodes.get(self.node).is_none_or(|node| node.stores.contains(&id));
+        Ok((id, !is_connected))
     }
 }
 

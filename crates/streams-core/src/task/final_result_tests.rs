@@ -79,7 +79,7 @@ impl Run {
         Self { topology, config, interval, disk, store, task, sent: Vec::new() }
     }
 
-    fn give(&mut self, time: i64) {
+    fn feed(&mut self, time: i64) {
         let key = Some(Bytes::from_static(b"k"));
         let value = Some(Bytes::from_static(b"v"));
         let topic = "lines".into();
@@ -124,7 +124,7 @@ fn results_come_once_while_an_hour_passes_in_an_instant() {
         for commits_every in [1, 50, 1000] {
             let mut run = Run::new(Kind::Windows, cache);
             for step in 0..720 {
-                run.give(step * 5 * SECOND);
+                run.feed(step * 5 * SECOND);
                 if step % commits_every == 0 {
                     run.commit();
                 }
@@ -134,7 +134,7 @@ fn results_come_once_while_an_hour_passes_in_an_instant() {
                 }
             }
             run.task.set_time(SECOND);
-            run.give(MINUTE * 60);
+            run.feed(MINUTE * 60);
             run.commit();
             let expected: Vec<_> = (0..360).map(|window| window * 10).collect();
             assert_eq!(run.sent, expected, "cache {cache}, commit every {commits_every}");
@@ -147,7 +147,7 @@ fn results_outlast_a_leap_in_time() {
     for (kind, cache) in [(Kind::Windows, "10000000"), (Kind::Sessions, "0")] {
         let mut run = Run::new(kind, cache);
         for time in [0, 15 * SECOND, 100 * SECOND, 10 * MINUTE, 100 * MINUTE] {
-            run.give(time);
+            run.feed(time);
         }
         run.commit();
         let expected = if kind == Kind::Windows { [0, 10, 100, 600] } else { [0, 15, 100, 600] };
@@ -156,9 +156,9 @@ fn results_outlast_a_leap_in_time() {
 }
 
 #[test]
-fn sliding_results_do_not_wait_until_they_are_hidden() {
+fn sliding_results_are_emitted_before_they_expire() {
     let mut run = Run::new(Kind::Sliding, "0");
-    (0..100).for_each(|second| run.give(second * SECOND));
+    (0..100).for_each(|second| run.feed(second * SECOND));
     run.commit();
     let windows = run.sent.iter().filter(|start| **start > 0).count();
     assert!(windows > 80, "{:?}", run.sent);
@@ -169,7 +169,7 @@ fn results_come_again_after_a_start_without_a_commit() {
     let mut run = Run::new(Kind::Windows, "10000000");
     for _ in 0..2 {
         for second in [0, 10, 20] {
-            run.give(second * SECOND);
+            run.feed(second * SECOND);
         }
         run.commit();
         run.restart(Committed::Nothing);
@@ -186,7 +186,7 @@ fn results_of_earlier_versions_are_not_repeated() {
                 let mut run = Run::new(kind, cache);
                 for second in seconds(0, 95).chain([107, 119]).chain(seconds(125, 200)) {
                     run.task.set_time(second * SECOND);
-                    run.give(second * SECOND);
+                    run.feed(second * SECOND);
                     run.commit();
                     if is_upgrade && second == 119 {
                         run.restart(Committed::RecordTime);

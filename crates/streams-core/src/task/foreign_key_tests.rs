@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use ottla_sim::Dice;
+use ottla_sim::SimRng;
 
 use super::{InputRecord, Task};
 use crate::StreamsConfig;
@@ -58,7 +58,7 @@ impl Join {
     }
 
     /// Delivers the next record of one of the internal topics. Returns false if there is none.
-    fn deliver(&mut self, dice: &Dice) -> bool {
+    fn deliver(&mut self, dice: &SimRng) -> bool {
         self.in_flight.retain(|_, queue| !queue.is_empty());
         let topics: Vec<_> = self.in_flight.keys().cloned().collect();
         if topics.is_empty() {
@@ -80,9 +80,9 @@ fn update(table: &mut Table, key: String, value: Option<String>) {
 }
 
 #[test]
-fn inner_join_ends_with_the_rows_of_its_tables_however_late_the_answers_are() {
+fn inner_join_converges_despite_delayed_responses() {
     for seed in ottla_sim::seeds(300) {
-        let dice = &Dice::new(seed);
+        let dice = &SimRng::new(seed);
         let mut join = Join::new();
         let mut left = Table::new();
         let mut right = Table::new();

@@ -12,14 +12,14 @@ impl<T> TimeHeap<T> {
 
     pub fn push(&mut self, time: i64, element: T) {
         self.0.push((time, element));
-        let mut at = self.0.len() - 1;
-        while at > 0 {
-            let parent = (at - 1) / 2;
-            if self.0[at].0 >= self.0[parent].0 {
+        let mut index = self.0.len() - 1;
+        while index > 0 {
+            let parent = (index - 1) / 2;
+            if self.0[index].0 >= self.0[parent].0 {
                 break;
             }
-            self.0.swap(at, parent);
-            at = parent;
+            self.0.swap(index, parent);
+            index = parent;
         }
     }
 
@@ -32,20 +32,20 @@ impl<T> TimeHeap<T> {
             return None;
         }
         let top = self.0.swap_remove(0);
-        let mut at = 0;
+        let mut index = 0;
         loop {
-            let mut child = 2 * at + 1;
+            let mut child = 2 * index + 1;
             if child >= self.0.len() {
                 break;
             }
             if child + 1 < self.0.len() && self.0[child].0 > self.0[child + 1].0 {
                 child += 1;
             }
-            if self.0[at].0 <= self.0[child].0 {
+            if self.0[index].0 <= self.0[child].0 {
                 break;
             }
-            self.0.swap(at, child);
-            at = child;
+            self.0.swap(index, child);
+            index = child;
         }
         Some(top)
     }
@@ -60,7 +60,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn elements_leave_by_time() {
+    fn elements_are_popped_in_time_order() {
         let mut heap = TimeHeap::new();
         for time in [5, 1, 4, 1, 3] {
             heap.push(time, ());

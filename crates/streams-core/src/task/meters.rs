@@ -6,11 +6,11 @@ use std::time::Duration;
 use bytes::Bytes;
 
 use super::context::ProcessorContext;
-use super::node::{Node, Role};
+use super::node::{Node, NodeRole};
 use super::sink::ProducerRecord;
 use crate::metrics::{Meter, Metric, number};
 use crate::record::RecordContext;
-use crate::store::{Layout, Shape, Slot};
+use crate::store::{KeyLayout, StoreShape, StoreInstance};
 
 /// A monotonic clock for measuring latency.
 pub type Stopwatch = Arc<dyn Fn() -> Duration + Send + Sync>;
@@ -99,7 +99,7 @@ impl TaskMeters {
     }
 
     /// Updates the dropped records meter from the running total.
-    pub fn dropped(&mut self, total: u64, now: i64) {
+    pub fn record_dropped(&mut self, total: u64, now: i64) {
         let new = total - self.seen_dropped;
         if new > 0 {
             self.dropped.record_many(new, 0.0, now);
@@ -108,12 +108,12 @@ impl TaskMeters {
     }
 
     /// Updates the meters for a record that a source consumed at `stream_time`.
-    pub fn consumed(&mut self, node: usize, record: &RecordContext, stream_time: i64, now: i64) {
+    pub fn record_consumed(&mut self, node: usize, record: &RecordContext, stream_time: i64, now: i64) {
         if self.stopwatch.is_some() {
             self.lateness.record(signed((stream_time - record.timestamp).max(0)), now);
             self.nodes[node].processed.record(0.0, now);
         }
-        self.reached(node, record.timestamp, now);
+        self.record_end_to_end_latency(node, record.timestamp, now);
         if let (Some(topic), Some(raw)) = (&record.metadata.topic, &record.raw) {
             let bytes = length(&raw.key) + length(&raw.value) + record.size();
             self.nodes[node].add_bytes(topic, bytes, now);
@@ -121,7 +121,7 @@ impl TaskMeters {
     }
 
     /// Updates the meters for a record that a sink produced.
-    pub fn produced(&mut self, node: usize, record: &ProducerRecord, now: i64) {
+    pub fn record_produced(&mut self, node: usize, record: &ProducerRecord, now: i64) {
         let headers = record.headers.iter().map(|(key, value)| key.len() + length(value));
         let fields = record.topic.len() + TIME_AND_PARTITION + headers.sum::<usize>();
         let bytes = length(&record.key) + length(&record.value) + fields;
@@ -129,7 +129,7 @@ impl TaskMeters {
     }
 
     /// Records the end-to-end latency at a source or terminal node.
-    pub fn reached(&mut self, node: usize, time: i64, now: i64) {
+    pub fn record_end_to_end_latency(&mut self, node: usize, time: i64, now: i64) {
         self.nodes[node].latency.record(signed(now - time), now);
     }
 }
@@ -147,20 +147,20 @@ impl NodeMeters {
 
 impl ProcessorContext<'_> {
     /// Starts a latency measurement. Returns `None` if debug metrics are disabled.
-    pub(crate) fn begin(&self) -> Option<Duration> {
+    pub(crate) fn start_timer(&self) -> Option<Duration> {
         self.state.meters.stopwatch.as_ref().map(|stopwatch| stopwatch())
     }
 
-    /// Records the latency of a store operation that was started with [`begin`](Self::begin).
-    pub(crate) fn end(&mut self, store: usize, operation: Operation, begun: Option<Duration>) {
-        let (Some(begun), Some(now)) = (begun, self.begin()) else { return };
-        let taken = (now - begun).as_secs_f64() * 1e9;
+    /// Records the latency of a store operation that was started with [`start_timer`](Self::start_timer).
+    pub(crate) fn record_latency(&mut self, store: usize, operation: Operation, started_at: Option<Duration>) {
+        let (Some(started_at), Some(now)) = (started_at, self.start_timer()) else { return };
+        let elapsed = (now - started_at).as_secs_f64() * 1e9;
         let time = self.state.wall_clock;
-        self.state.meters.stores[store].calls[operation as usize].record(taken, time);
+        self.state.meters.stores[store].calls[operation as usize].record(elapsed, time);
     }
 
     /// Records a cache hit or miss.
-    pub(crate) fn looked_up(&mut self, store: usize, is_cached: bool) {
+    pub(crate) fn record_cache_lookup(&mut self, store: usize, is_cached: bool) {
         if self.state.meters.stopwatch.is_some() {
             let now = self.state.wall_clock;
             self.state.meters.stores[store].hits.record(f64::from(u8::from(is_cached)), now);
@@ -169,15 +169,15 @@ impl ProcessorContext<'_> {
 }
 
 /// Converts a task's meters to metrics. `tags` identifies the thread and task.
-pub(super) struct Reader<'a> {
+pub(super) struct MetricsReader<'a> {
     pub tags: Vec<(&'static str, String)>,
     pub nodes: &'a [Node],
-    pub stores: &'a [Slot],
+    pub stores: &'a [StoreInstance],
     pub now: i64,
     pub metrics: Vec<Metric>,
 }
 
-impl Reader<'_> {
+impl MetricsReader<'_> {
     pub fn read(mut self, meters: &mut TaskMeters) -> Vec<Metric> {
         let tags = self.tags.clone();
         let is_debug = meters.stopwatch.is_some();
@@ -204,7 +204,7 @@ impl Reader<'_> {
     fn node(&mut self, node: &Node, meters: &mut NodeMeters, is_debug: bool) {
         let mut tags = self.tags.clone();
         tags.push(("processor-node-id", node.name.to_string()));
-        let is_source = matches!(node.role, Role::Source(_));
+        let is_source = matches!(node.role, NodeRole::Source(_));
         if is_source && is_debug {
             self.count(NODE, "process", &tags, &mut meters.processed);
         }
@@ -223,7 +223,7 @@ impl Reader<'_> {
         }
     }
 
-    fn store(&mut self, store: &Slot, meters: &mut StoreMeters) {
+    fn store(&mut self, store: &StoreInstance, meters: &mut StoreMeters) {
         let mut tags = self.tags.clone();
         tags.push((scope(store.shape), store.name.to_string()));
         for ((_, name), calls) in OPERATIONS.iter().zip(&mut meters.calls) {
@@ -260,10 +260,10 @@ impl Reader<'_> {
         name: &str,
         tags: &[(&'static str, String)],
         meter: &mut Meter,
-        has_least: bool,
+        has_min: bool,
     ) {
         for (kind, value) in ["avg", "min", "max"].into_iter().zip(meter.sizes(self.now)) {
-            if kind != "min" || has_least {
+            if kind != "min" || has_min {
                 self.metrics.push(Metric::number(group, format!("{name}-{kind}"), tags, value));
             }
         }
@@ -271,16 +271,16 @@ impl Reader<'_> {
 }
 
 /// Returns the metric tag that Kafka Streams uses for this kind of store.
-fn scope(shape: Shape) -> &'static str {
+fn scope(shape: StoreShape) -> &'static str {
     match shape {
-        Shape::KeyValue { capacity: Some(_), .. } => "in-memory-lru-state-id",
-        Shape::KeyValue { in_memory: true, .. } => "in-memory-state-id",
-        Shape::Window { layout: Layout::Memory, .. } => "in-memory-window-state-id",
-        Shape::Session { layout: Layout::Memory, .. } => "in-memory-session-state-id",
-        Shape::Window { .. } => "rocksdb-window-state-id",
-        Shape::Session { .. } => "rocksdb-session-state-id",
-        Shape::Suppress => "in-memory-suppression-state-id",
-        Shape::KeyValue { .. } | Shape::Versioned { .. } | Shape::Held { .. } | Shape::Outer => {
+        StoreShape::KeyValue { capacity: Some(_), .. } => "in-memory-lru-state-id",
+        StoreShape::KeyValue { in_memory: true, .. } => "in-memory-state-id",
+        StoreShape::Window { layout: KeyLayout::Memory, .. } => "in-memory-window-state-id",
+        StoreShape::Session { layout: KeyLayout::Memory, .. } => "in-memory-session-state-id",
+        StoreShape::Window { .. } => "rocksdb-window-state-id",
+        StoreShape::Session { .. } => "rocksdb-session-state-id",
+        StoreShape::Suppress => "in-memory-suppression-state-id",
+        StoreShape::KeyValue { .. } | StoreShape::Versioned { .. } | StoreShape::JoinBuffer { .. } | StoreShape::Outer => {
             "rocksdb-state-id"
         }
     }

@@ -136,13 +136,13 @@ impl Operator for UserFixedKeyProcessor {
 /// A node of a task.
 pub(crate) struct Node {
     pub name: Arc<str>,
-    pub role: Role,
+    pub role: NodeRole,
     pub children: Vec<usize>,
     /// Stores that the node may use.
     pub stores: Vec<usize>,
 }
 
-pub(crate) enum Role {
+pub(crate) enum NodeRole {
     Source(SourceNode),
     Processor(Box<dyn Operator>),
     Sink(SinkNode),
@@ -150,7 +150,7 @@ pub(crate) enum Role {
 
 /// Reads records from topics.
 pub(crate) struct SourceNode {
-    pub topics: Topics,
+    pub topics: SourceTopics,
     pub key: SerdeRef,
     pub value: SerdeRef,
     pub extractor: TimestampExtractorRef,
@@ -159,7 +159,7 @@ pub(crate) struct SourceNode {
 
 /// Topics of a source.
 #[derive(Clone, Debug)]
-pub(crate) enum Topics {
+pub(crate) enum SourceTopics {
     Named(Vec<Arc<str>>),
     Pattern(regex::Regex),
 }

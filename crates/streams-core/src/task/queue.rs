@@ -32,14 +32,14 @@ pub struct InputRecord {
 }
 
 /// A deserialized record with its extracted timestamp.
-pub(super) struct ReadRecord {
+pub(super) struct DecodedRecord {
     pub record: Record,
     pub context: RecordContext,
 }
 
 /// The head of a queue: a record to process, or a corrupt record that only advances the offset.
 pub(super) enum Head {
-    Readable(ReadRecord),
+    Readable(DecodedRecord),
     Unreadable(RecordMetadata),
 }
 
@@ -53,14 +53,14 @@ impl Head {
 }
 
 /// Queue of one topic.
-pub(super) struct Queue {
+pub(super) struct RecordQueue {
     /// Source that reads the topic.
     pub node: usize,
     pub topic: Arc<str>,
     /// The partition that this queue is restricted to, if the task merges several partitions of the
     /// topic.
     pub partition: Option<i32>,
-    pub waiting: VecDeque<InputRecord>,
+    pub buffered: VecDeque<InputRecord>,
     pub head: Option<Head>,
     pub partition_time: i64,
     /// Number of records not fetched yet, or `None` if unknown.
@@ -72,13 +72,13 @@ pub(super) struct Queue {
     pub deadline: Option<i64>,
 }
 
-impl Queue {
+impl RecordQueue {
     pub fn new(node: usize, topic: Arc<str>) -> Self {
         Self {
             node,
             topic,
             partition: None,
-            waiting: VecDeque::new(),
+            buffered: VecDeque::new(),
             head: None,
             partition_time: -1,
             lag: Some(0),
@@ -89,11 +89,11 @@ impl Queue {
 
     /// Returns the number of buffered records.
     pub fn len(&self) -> usize {
-        self.waiting.len() + usize::from(self.head.is_some())
+        self.buffered.len() + usize::from(self.head.is_some())
     }
 
     /// True if the records of a partition belong in this queue.
-    pub fn takes(&self, topic: &str, partition: i32) -> bool {
+    pub fn accepts(&self, topic: &str, partition: i32) -> bool {
         self.partition.is_none_or(|own| own == partition) && *self.topic == *topic
     }
 
@@ -105,11 +105,11 @@ impl Queue {
     ) -> Result<()> {
         let mut unreadable = None;
         while self.head.is_none() {
-            let Some(input) = self.waiting.pop_front() else { break };
+            let Some(input) = self.buffered.pop_front() else { break };
             match read(context, source, input, self.partition_time)? {
-                Outcome::Read(read) => self.head = Some(Head::Readable(read)),
-                Outcome::Unreadable(metadata) => unreadable = Some(Head::Unreadable(metadata)),
-                Outcome::InvalidTimestamp => {}
+                ReadOutcome::Read(read) => self.head = Some(Head::Readable(read)),
+                ReadOutcome::Unreadable(metadata) => unreadable = Some(Head::Unreadable(metadata)),
+                ReadOutcome::InvalidTimestamp => {}
             }
         }
         if self.head.is_none() {
@@ -119,8 +119,8 @@ impl Queue {
     }
 }
 
-pub(super) enum Outcome {
-    Read(ReadRecord),
+pub(super) enum ReadOutcome {
+    Read(DecodedRecord),
     /// The record failed to deserialize.
     Unreadable(RecordMetadata),
     /// The extractor returned a negative timestamp.
@@ -133,7 +133,7 @@ pub(super) fn read(
     source: &SourceNode,
     input: InputRecord,
     partition_time: i64,
-) -> Result<Outcome> {
+) -> Result<ReadOutcome> {
     let InputRecord { topic, partition, offset, timestamp, key, value, headers } = input;
     let content = |serde: &SerdeRef, bytes: &Option<Bytes>| {
         let read = |bytes| serde.deserialize_with_headers(&topic, &headers, bytes);
@@ -151,8 +151,8 @@ pub(super) fn read(
         Ok(pair) => pair,
         Err(error) => {
             let metadata = record.metadata.clone();
-            refuse(context, record, error)?;
-            return Ok(Outcome::Unreadable(metadata));
+            handle_corrupt_record(context, record, error)?;
+            return Ok(ReadOutcome::Unreadable(metadata));
         }
     };
     let wall_clock = context.state.wall_clock;
@@ -171,22 +171,22 @@ pub(super) fn read(
     })?;
     if timestamp < 0 && !source.is_global {
         context.state.dropped += 1;
-        return Ok(Outcome::InvalidTimestamp);
+        return Ok(ReadOutcome::InvalidTimestamp);
     }
     let ConsumedRecord { key, value, .. } = consumed;
     let headers = record.headers.clone();
     let context = RecordContext { timestamp, ..record };
-    Ok(Outcome::Read(ReadRecord { record: Record { key, value, timestamp, headers }, context }))
+    Ok(ReadOutcome::Read(DecodedRecord { record: Record { key, value, timestamp, headers }, context }))
 }
 
 /// Passes a corrupt record to the deserialization exception handler.
-fn refuse(context: &mut ProcessorContext<'_>, record: RecordContext, error: Error) -> Result<()> {
+fn handle_corrupt_record(context: &mut ProcessorContext<'_>, record: RecordContext, error: Error) -> Result<()> {
     let last = context.state.record.replace(record);
     let handler = context.state.settings.deserialization.clone();
-    let resumes = context.ask(&*handler, &error);
+    let resumes = context.call_handler(&*handler, &error);
     context.state.record = last;
-    let resumes = resumes.map_err(|refused| {
-        Error::streams("Fatal user code error in deserialization error callback").caused_by(refused)
+    let resumes = resumes.map_err(|rejection| {
+        Error::streams("Fatal user code error in deserialization error callback").caused_by(rejection)
     });
     if resumes? {
         context.state.dropped += 1;

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use ottla_sim::{Dice, Seed};
+use ottla_sim::{SimRng, SeedGuard};
 
 use super::{InputRecord, ProducerRecord, PunctuationType, Task};
 use crate::topology::TaskOptions;
@@ -33,7 +33,7 @@ impl<'a> Run<'a> {
         Self { topology, config, task, now: 0, changelogs, output }
     }
 
-    fn give(&mut self, topic: &str, key: &str, time: i64) {
+    fn feed(&mut self, topic: &str, key: &str, time: i64) {
         self.now += 2000;
         self.task.set_time(self.now);
         self.task.add_record(input(topic, key, time)).expect("accepted");
@@ -95,23 +95,23 @@ fn input(topic: &str, key: &str, timestamp: i64) -> InputRecord {
     }
 }
 
-fn built(steps: impl Fn(&KStream<String, String>, &KStream<String, String>)) -> Topology {
+fn build_topology(steps: impl Fn(&KStream<String, String>, &KStream<String, String>)) -> Topology {
     let builder = StreamsBuilder::new(&StreamsConfig::default());
     steps(&builder.stream("left"), &builder.stream("right"));
     builder.build().expect("a topology")
 }
 
 #[test]
-fn unmatched_rows_of_a_join_leave_with_the_next_record_after_a_restart() {
-    let topology = built(|left, right| {
+fn unmatched_join_rows_are_emitted_after_a_restart() {
+    let topology = build_topology(|left, right| {
         let windows = JoinWindows::of_time_difference_with_no_grace(5_i64).expect("valid");
         left.outer_join(right, |l, r| format!("{l:?}{r:?}"), windows).to("out");
     });
     let mut run = Run::new(&topology);
-    run.give("left", "a", 0);
+    run.feed("left", "a", 0);
     run.restart();
     assert!(run.output.is_empty());
-    run.give("right", "b", 100);
+    run.feed("right", "b", 100);
     let keys: Vec<_> = run.output.iter().map(|record| record.key.clone()).collect();
     assert_eq!(keys, [Some(Bytes::from_static(b"a"))]);
 }
@@ -129,13 +129,13 @@ fn sorted(run: &Run<'_>) -> Vec<(Option<Bytes>, Option<Bytes>, Option<i64>)> {
 #[test]
 fn outer_joins_lose_and_repeat_nothing_in_a_restart() {
     for grace in [0_i64, 10] {
-        let topology = built(|left, right| {
+        let topology = build_topology(|left, right| {
             let windows = JoinWindows::of_time_difference_and_grace(5_i64, grace).expect("valid");
             left.outer_join(right, |l, r| format!("{l:?}{r:?}"), windows).to("out");
         });
         for seed in 0..60 {
-            let _shown = Seed(seed);
-            let dice = Dice::new(seed);
+            let _shown = SeedGuard(seed);
+            let dice = SimRng::new(seed);
             let mut steady = Run::new(&topology);
             let mut restarted = Run::new(&topology);
             let mut time = 0;
@@ -143,15 +143,15 @@ fn outer_joins_lose_and_repeat_nothing_in_a_restart() {
                 time += dice.between(0, 6);
                 let topic = dice.pick(&["left", "right"]);
                 let key = dice.pick(&["a", "b", "c"]);
-                steady.give(topic, key, time);
+                steady.feed(topic, key, time);
                 if dice.one_in(4) {
                     restarted.restart();
                 }
-                restarted.give(topic, key, time);
+                restarted.feed(topic, key, time);
             }
             // By then all windows have closed.
-            steady.give("left", "last", time + 1000);
-            restarted.give("left", "last", time + 1000);
+            steady.feed("left", "last", time + 1000);
+            restarted.feed("left", "last", time + 1000);
             assert_eq!(sorted(&steady), sorted(&restarted), "grace {grace}, seed {seed}");
         }
     }
@@ -159,12 +159,12 @@ fn outer_joins_lose_and_repeat_nothing_in_a_restart() {
 
 #[test]
 fn results_of_aggregates_do_not_depend_on_restarts() {
-    let sessions = built(|left, right| {
+    let sessions = build_topology(|left, right| {
         let windows = SessionWindows::of_inactivity_gap_and_grace(5_i64, 20_i64).expect("valid");
         let count = left.merge(right).group_by_key().windowed_by(windows).count();
         count.to_stream_with_key(|key, _| key.key.to_owned()).to("out");
     });
-    let suppressed = built(|left, right| {
+    let suppressed = build_topology(|left, right| {
         let windows = TimeWindows::of_size_and_grace(10_i64, 5_i64).expect("valid");
         let count = left.merge(right).group_by_key().windowed_by(windows).count();
         let last = Suppressed::until_window_closes(BufferConfig::unbounded()).expect("valid");
@@ -172,7 +172,7 @@ fn results_of_aggregates_do_not_depend_on_restarts() {
     });
     // Time, sliding and session windows that emit only final results.
     let [windows, sliding, gaps] = [0, 1, 2].map(|kind| {
-        built(|left, right| {
+        build_topology(|left, right| {
             let grouped = left.merge(right).group_by_key();
             let final_count = match kind {
                 0 => {
@@ -193,7 +193,7 @@ fn results_of_aggregates_do_not_depend_on_restarts() {
             final_count.to_stream_with_key(|key, _| key.key.to_owned()).to("out");
         })
     });
-    let tables = built(|left, right| {
+    let tables = build_topology(|left, right| {
         let right: KTable<String, String> = right.to_table_with(Materialized::named("right"));
         left.to_table().outer_join(&right, |l, r| format!("{l:?}{r:?}")).to_stream().to("out");
     });
@@ -207,8 +207,8 @@ fn results_of_aggregates_do_not_depend_on_restarts() {
     ];
     for (name, topology) in topologies {
         for seed in 0..60 {
-            let _shown = Seed(seed);
-            let dice = Dice::new(seed);
+            let _shown = SeedGuard(seed);
+            let dice = SimRng::new(seed);
             let mut steady = Run::new(&topology);
             let mut restarted = Run::new(&topology);
             let mut time = 0;
@@ -216,11 +216,11 @@ fn results_of_aggregates_do_not_depend_on_restarts() {
                 time += dice.between(0, 6);
                 let topic = dice.pick(&["left", "right"]);
                 let key = dice.pick(&["a", "b", "c"]);
-                steady.give(topic, key, time);
+                steady.feed(topic, key, time);
                 if dice.one_in(4) {
                     restarted.restart();
                 }
-                restarted.give(topic, key, time);
+                restarted.feed(topic, key, time);
                 assert_eq!(steady.output, restarted.output, "{name}, seed {seed}, time {time}");
             }
         }

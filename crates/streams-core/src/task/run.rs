@@ -6,16 +6,16 @@ use std::sync::Arc;
 
 use super::context::{NO_NODE, ProcessorContext};
 use super::heap::TimeHeap;
-use super::meters::{Reader, Stopwatch};
-use super::node::{Node, Role, SourceNode, Topics};
+use super::meters::{MetricsReader, Stopwatch};
+use super::node::{Node, NodeRole, SourceNode, SourceTopics};
 use super::punctuation::PunctuationType;
-use super::queue::{self, Head, InputRecord, Outcome, Queue, ReadRecord};
+use super::queue::{self, Head, InputRecord, ReadOutcome, RecordQueue, DecodedRecord};
 use super::sink::{PartitionCount, ProducerRecord};
 use super::state::TaskState;
 use crate::error::{Error, ErrorKind, Result};
 use crate::metrics::Metric;
 use crate::record::{RecordContext, RecordMetadata};
-use crate::store::{RowChange, Shape, StoredRows};
+use crate::store::{RowChange, StoreShape, StoredRows};
 
 /// Offsets to commit, by topic and partition. Each is the offset of the next record to process.
 pub type Offsets = BTreeMap<(Arc<str>, i32), i64>;
@@ -28,7 +28,7 @@ pub type Offsets = BTreeMap<(Arc<str>, i32), i64>;
 pub struct Task {
     nodes: Vec<Node>,
     state: TaskState,
-    queues: Vec<Queue>,
+    queues: Vec<RecordQueue>,
     /// The non-empty queues, ordered by the timestamp of their head record.
     next: TimeHeap<usize>,
     offsets: Offsets,
@@ -45,11 +45,11 @@ impl Task {
             .iter()
             .enumerate()
             .flat_map(|(id, node)| match &node.role {
-                Role::Source(SourceNode {
-                    topics: Topics::Named(topics),
+                NodeRole::Source(SourceNode {
+                    topics: SourceTopics::Named(topics),
                     is_global: false,
                     ..
-                }) => topics.iter().map(|topic| Queue::new(id, topic.clone())).collect(),
+                }) => topics.iter().map(|topic| RecordQueue::new(id, topic.clone())).collect(),
                 _ => Vec::new(),
             })
             .collect();
@@ -64,7 +64,7 @@ impl Task {
         for id in 0..self.nodes.len() {
             let mut context = self.context();
             context.node = id;
-            if let Role::Processor(operator) = &context.nodes[id].role {
+            if let NodeRole::Processor(operator) = &context.nodes[id].role {
                 operator.init(&mut context).map_err(|error| {
                     let message = format!("failed to initialize processor {}", context.node_name());
                     Error::streams(message).caused_by(error)
@@ -108,11 +108,11 @@ impl Task {
     pub fn keep_on_disk(&mut self, store: &str, rows: Box<dyn StoredRows>) {
         let now = self.state.wall_clock;
         if let Some(slot) = self.state.stores.iter_mut().find(|slot| *slot.name == *store) {
-            slot.rows.keep_on(rows);
+            slot.rows.attach_disk(rows);
             if slot.is_global {
                 slot.cache = None;
             }
-            if matches!(slot.shape, Shape::Window { duplicates: true, .. }) {
+            if matches!(slot.shape, StoreShape::Window { duplicates: true, .. }) {
                 // Seed from the clock to avoid reusing sequence numbers from before a restart.
                 slot.rows.sequence = now & 0x7FFF_FFFF;
             }
@@ -135,12 +135,12 @@ impl Task {
 
     /// Returns the number of buffered records of a topic.
     pub fn waiting_records(&self, topic: &str) -> usize {
-        self.queues.iter().filter(|queue| *queue.topic == *topic).map(Queue::len).sum()
+        self.queues.iter().filter(|queue| *queue.topic == *topic).map(RecordQueue::len).sum()
     }
 
     /// Returns the number of buffered records in the queue that serves a partition.
     pub fn waiting_records_of(&self, topic: &str, partition: i32) -> usize {
-        self.queues.iter().find(|queue| queue.takes(topic, partition)).map_or(0, Queue::len)
+        self.queues.iter().find(|queue| queue.accepts(topic, partition)).map_or(0, RecordQueue::len)
     }
 
     /// Gives each of the `count` partitions of a topic its own queue, so that the task merges them by timestamp.
@@ -149,18 +149,18 @@ impl Task {
     /// If records have been added to the task.
     pub fn merge_partitions(&mut self, topic: &str, count: i32) {
         assert!(self.last_topic.is_none(), "partitions must be merged before adding records");
-        let Some(index) = self.queue_of(topic) else { return };
+        let Some(index) = self.find_queue(topic) else { return };
         let whole = self.queues.remove(index);
-        self.queues.extend((0..count).map(|partition| Queue {
+        self.queues.extend((0..count).map(|partition| RecordQueue {
             partition: Some(partition),
-            ..Queue::new(whole.node, Arc::clone(&whole.topic))
+            ..RecordQueue::new(whole.node, Arc::clone(&whole.topic))
         }));
     }
 
     /// Sets the number of unfetched records of a topic, or `None` if it is unknown. The task waits
     /// for them before it processes later records from its other topics.
     pub fn set_lag(&mut self, topic: &str, lag: Option<i64>) {
-        if let Some(queue) = self.queue_of(topic) {
+        if let Some(queue) = self.find_queue(topic) {
             self.queues[queue].lag = lag;
         }
     }
@@ -168,19 +168,19 @@ impl Task {
     /// Sets the lowest timestamp that other tasks have yet to write to a topic. While that topic's
     /// queue is empty, the task does not process later records from its other topics.
     pub fn set_watermark(&mut self, topic: &str, watermark: Option<i64>) {
-        if let Some(queue) = self.queue_of(topic) {
+        if let Some(queue) = self.find_queue(topic) {
             self.queues[queue].watermark = watermark;
         }
     }
 
     /// Returns the highest timestamp processed from a topic, or -1.
     pub fn partition_time(&self, topic: &str) -> i64 {
-        self.queue_of(topic).map_or(-1, |queue| self.queues[queue].partition_time)
+        self.find_queue(topic).map_or(-1, |queue| self.queues[queue].partition_time)
     }
 
     /// Restores a topic's partition time from the last commit.
     pub fn set_partition_time(&mut self, topic: &str, time: i64) {
-        if let Some(queue) = self.queue_of(topic) {
+        if let Some(queue) = self.find_queue(topic) {
             self.queues[queue].partition_time = time;
             self.state.stream_time = self.state.stream_time.max(time);
         }
@@ -206,7 +206,7 @@ impl Task {
     pub fn set_position(&mut self, topic: &Arc<str>, partition: i32, next: i64) {
         let metadata = RecordMetadata { topic: Some(topic.clone()), partition, offset: next - 1 };
         if next > 0 {
-            self.state.stores.iter_mut().for_each(|store| store.move_on(&metadata));
+            self.state.stores.iter_mut().for_each(|store| store.advance_position(&metadata));
         }
     }
 
@@ -228,7 +228,7 @@ impl Task {
 
     /// True if a source reads this topic.
     pub fn reads(&self, topic: &str) -> bool {
-        self.source_of(topic, false).is_some()
+        self.find_source(topic, false).is_some()
     }
 
     /// Replaces the set of input topics, which changes when a new topic matches a pattern or a
@@ -247,39 +247,39 @@ impl Task {
             self.last_topic = None;
         }
         for topic in topics {
-            self.queue_for(topic);
+            self.find_or_create_queue(topic);
         }
     }
 
     /// Returns true if the topic populates a global store.
     pub fn reads_globally(&self, topic: &str) -> bool {
-        self.source_of(topic, true).is_some()
+        self.find_source(topic, true).is_some()
     }
 
     fn sources(&self) -> impl Iterator<Item = (usize, &SourceNode)> {
         self.nodes.iter().enumerate().filter_map(|(id, node)| match &node.role {
-            Role::Source(source) => Some((id, source)),
+            NodeRole::Source(source) => Some((id, source)),
             _ => None,
         })
     }
 
     /// Returns the global or regular source node that reads a topic.
-    fn source_of(&self, topic: &str, is_global: bool) -> Option<usize> {
+    fn find_source(&self, topic: &str, is_global: bool) -> Option<usize> {
         let mut sources = self.sources().filter(|(_, source)| source.is_global == is_global);
-        sources.find(|(_, source)| source.topics.contain(topic)).map(|(id, _)| id)
+        sources.find(|(_, source)| source.topics.contains(topic)).map(|(id, _)| id)
     }
 
-    fn queue_of(&self, topic: &str) -> Option<usize> {
+    fn find_queue(&self, topic: &str) -> Option<usize> {
         self.queues.iter().position(|queue| *queue.topic == *topic)
     }
 
     /// Returns a topic's queue, creating it if a source reads the topic.
-    fn queue_for(&mut self, topic: &Arc<str>) -> Option<usize> {
-        if let Some(queue) = self.queue_of(topic) {
+    fn find_or_create_queue(&mut self, topic: &Arc<str>) -> Option<usize> {
+        if let Some(queue) = self.find_queue(topic) {
             return Some(queue);
         }
-        let source = self.source_of(topic, false)?;
-        self.queues.push(Queue::new(source, topic.clone()));
+        let source = self.find_source(topic, false)?;
+        self.queues.push(RecordQueue::new(source, topic.clone()));
         Some(self.queues.len() - 1)
     }
 
@@ -289,7 +289,7 @@ impl Task {
         let queue = match last {
             Some((_, queue)) => *queue,
             None => {
-                let Some(queue) = self.queue_for(&record.topic) else {
+                let Some(queue) = self.find_or_create_queue(&record.topic) else {
                     return Err(Error::argument(format!("Unknown topic: {}", record.topic)));
                 };
                 self.last_topic = Some((record.topic.clone(), queue));
@@ -301,14 +301,14 @@ impl Task {
             Some(_) => self
                 .queues
                 .iter()
-                .position(|queue| queue.takes(&record.topic, record.partition))
+                .position(|queue| queue.accepts(&record.topic, record.partition))
                 .ok_or_else(|| {
                     let InputRecord { topic, partition, .. } = &record;
                     Error::argument(format!("Unknown partition: {topic}-{partition}"))
                 })?,
         };
         let was_empty = self.queues[queue].head.is_none();
-        self.queues[queue].waiting.push_back(record);
+        self.queues[queue].buffered.push_back(record);
         self.read_head(queue)?;
         if let (true, Some(head)) = (was_empty, &self.queues[queue].head) {
             self.next.push(head.timestamp(), queue);
@@ -321,7 +321,7 @@ impl Task {
         let mut context =
             ProcessorContext { nodes: &self.nodes, state: &mut self.state, node: queue.node };
         match &self.nodes[queue.node].role {
-            Role::Source(source) => queue.read_head(&mut context, source),
+            NodeRole::Source(source) => queue.read_head(&mut context, source),
             _ => Ok(()),
         }
     }
@@ -341,7 +341,7 @@ impl Task {
     /// expected records. Returns `i64::MIN` if there may be unfetched records, and `None` if
     /// nothing is buffered or expected.
     pub fn earliest_timestamp(&self) -> Option<i64> {
-        let may_wait = self.state.settings.idle >= 0;
+        let may_wait = self.state.settings.max_idle_ms >= 0;
         let empty = self.queues.iter().filter(|queue| may_wait && queue.head.is_none());
         let expected =
             empty.filter_map(
@@ -352,7 +352,7 @@ impl Task {
 
     /// Returns false if the task must wait for records on an input whose queue is empty.
     pub fn is_ready(&mut self) -> bool {
-        let idle = self.state.settings.idle;
+        let idle = self.state.settings.max_idle_ms;
         let now = self.state.wall_clock;
         let next_timestamp = self.next_timestamp();
         let mut is_ready = true;
@@ -375,9 +375,9 @@ impl Task {
         if !self.has_records() || !self.is_ready() {
             return Ok(false);
         }
-        let begun = self.context().begin();
+        let started_at = self.context().start_timer();
         let now = self.state.wall_clock;
-        if self.state.settings.idle >= 0 && self.queues.iter().any(|queue| queue.head.is_none()) {
+        if self.state.settings.max_idle_ms >= 0 && self.queues.iter().any(|queue| queue.head.is_none()) {
             self.state.meters.enforced.record(0.0, now);
         }
         let Some((_, id)) = self.next.pop() else { return Ok(false) };
@@ -395,36 +395,36 @@ impl Task {
             Head::Unreadable(metadata) => metadata,
             Head::Readable(read) => {
                 let metadata = read.context.metadata.clone();
-                self.state.meters.consumed(node, &read.context, stream_time, now);
+                self.state.meters.record_consumed(node, &read.context, stream_time, now);
                 self.process_record(node, read)?;
                 metadata
             }
         };
         if let Some(topic) = metadata.topic {
-            self.processed(topic, metadata.partition, metadata.offset + 1);
+            self.mark_processed(topic, metadata.partition, metadata.offset + 1);
         }
-        if let (Some(begun), Some(ended)) = (begun, self.context().begin()) {
-            let taken = (ended - begun).as_secs_f64() * 1000.0;
-            self.state.meters.process.record(taken, now);
+        if let (Some(started_at), Some(ended_at)) = (started_at, self.context().start_timer()) {
+            let elapsed = (ended_at - started_at).as_secs_f64() * 1000.0;
+            self.state.meters.process.record(elapsed, now);
         }
         Ok(true)
     }
 
     /// Records a partition's next offset, with a fast path for consecutive records from the same
     /// partition.
-    fn processed(&mut self, topic: Arc<str>, partition: i32, next: i64) {
+    fn mark_processed(&mut self, topic: Arc<str>, partition: i32, next: i64) {
         match &mut self.last_offset {
-            Some((last, of, offset)) if Arc::ptr_eq(last, &topic) && *of == partition => {
+            Some((last, last_partition, offset)) if Arc::ptr_eq(last, &topic) && *last_partition == partition => {
                 *offset = next;
             }
             last => {
                 let last = last.replace((topic, partition, next));
-                self.offsets.extend(last.map(|(topic, of, offset)| ((topic, of), offset)));
+                self.offsets.extend(last.map(|(topic, last_partition, offset)| ((topic, last_partition), offset)));
             }
         }
     }
 
-    fn process_record(&mut self, node: usize, read: ReadRecord) -> Result<()> {
+    fn process_record(&mut self, node: usize, read: DecodedRecord) -> Result<()> {
         self.state.record = Some(read.context);
         let mut context = self.context();
         context.node = node;
@@ -449,9 +449,9 @@ impl Task {
             return Ok(());
         }
         while let Some((due, schedule)) = self.state.punctuations(time).take_due(now) {
-            self.state.record = Some(RecordContext::of_punctuation(now));
+            self.state.record = Some(RecordContext::for_punctuation(now));
             let mut context = self.context();
-            let begun = context.begin();
+            let started_at = context.start_timer();
             context.node = schedule.node;
             let outcome = match schedule.punctuator.lock() {
                 Ok(mut punctuator) => punctuator(&mut context, now),
@@ -460,12 +460,12 @@ impl Task {
             let outcome = outcome.or_else(|error| context.punctuation_failed(error));
             self.state.record = None;
             outcome?;
-            let taken = match (begun, self.context().begin()) {
-                (Some(begun), Some(ended)) => (ended - begun).as_secs_f64() * 1000.0,
+            let elapsed = match (started_at, self.context().start_timer()) {
+                (Some(started_at), Some(ended_at)) => (ended_at - started_at).as_secs_f64() * 1000.0,
                 _ => 0.0,
             };
             let clock = self.state.wall_clock;
-            self.state.meters.punctuate.record(taken, clock);
+            self.state.meters.punctuate.record(elapsed, clock);
             self.state.punctuations(time).repeat(due, now, schedule);
         }
         Ok(())
@@ -478,7 +478,7 @@ impl Task {
         let mut context = self.context();
         for store in 0..context.state.stores.len() {
             match context.slot(store).shape {
-                Shape::Suppress => context.log_buffer(store),
+                StoreShape::Suppress => context.log_buffer(store),
                 _ => context
                     .flush_cache(store)
                     .map_err(|error| context.flush_failed(store, error))?,
@@ -525,10 +525,10 @@ impl Task {
     pub fn metrics(&mut self, mut tags: Vec<(&'static str, String)>) -> Vec<Metric> {
         tags.push(("task-id", self.state.settings.task_id.clone()));
         let now = self.state.wall_clock;
-        self.state.meters.dropped(self.state.dropped, now);
+        self.state.meters.record_dropped(self.state.dropped, now);
         let nodes = &self.nodes;
         let stores = &self.state.stores;
-        let reader = Reader { tags, nodes, stores, now, metrics: Vec::new() };
+        let reader = MetricsReader { tags, nodes, stores, now, metrics: Vec::new() };
         reader.read(&mut self.state.meters)
     }
 
@@ -546,12 +546,12 @@ impl Task {
     }
 
     fn update_global_store(&mut self, record: InputRecord) -> Result<()> {
-        let Some(node) = self.source_of(&record.topic, true) else {
+        let Some(node) = self.find_source(&record.topic, true) else {
             return Err(Error::argument(format!("Unknown topic: {}", record.topic)));
         };
         let mut context = ProcessorContext { nodes: &self.nodes, state: &mut self.state, node };
-        let Role::Source(source) = &self.nodes[node].role else { return Ok(()) };
-        if let Outcome::Read(read) = queue::read(&mut context, source, record, -1)? {
+        let NodeRole::Source(source) = &self.nodes[node].role else { return Ok(()) };
+        if let ReadOutcome::Read(read) = queue::read(&mut context, source, record, -1)? {
             self.process_record(node, read)?;
         }
         let mut context = self.context();
@@ -566,15 +566,15 @@ impl Task {
     /// Closes all processors.
     pub fn close(&mut self) {
         for node in &self.nodes {
-            if let Role::Processor(operator) = &node.role {
+            if let NodeRole::Processor(operator) = &node.role {
                 operator.close();
             }
         }
     }
 }
 
-impl Topics {
-    fn contain(&self, topic: &str) -> bool {
+impl SourceTopics {
+    fn contains(&self, topic: &str) -> bool {
         match self {
             Self::Named(topics) => topics.iter().any(|name| **name == *topic),
             Self::Pattern(pattern) => pattern.is_match(topic),
@@ -583,7 +583,7 @@ impl Topics {
 }
 
 /// Converts an unhandled processing error to the fatal error that the application sees.
-fn final_error(error: Error, where_it_failed: String) -> Error {
+fn final_error(error: Error, location: String) -> Error {
     match error.kind() {
         ErrorKind::FailedProcessing => {
             let failed = Error::streams(error.message());
@@ -593,7 +593,7 @@ fn final_error(error: Error, where_it_failed: String) -> Error {
             }
         }
         _ if error.is_streams() => error,
-        _ => Error::streams(where_it_failed).caused_by(error),
+        _ => Error::streams(location).caused_by(error),
     }
 }
 
@@ -605,7 +605,7 @@ impl ProcessorContext<'_> {
             ErrorKind::TaskCorrupted => return Err(error),
             _ => {
                 let handler = self.state.settings.processing.clone();
-                if self.ask(&*handler, &error)? {
+                if self.call_handler(&*handler, &error)? {
                     self.state.dropped += 1;
                     return Ok(());
                 }

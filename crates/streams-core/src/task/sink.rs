@@ -11,7 +11,7 @@ use crate::error::{Error, ErrorKind, Result};
 use crate::functions::Nullable;
 use crate::gate::LeavingRecord;
 use crate::record::{Header, Record, RecordMetadata};
-use crate::serde::{Part, Response, Serde, SerdeRef};
+use crate::serde::{RecordPart, Response, Serde, SerdeRef};
 use crate::value::Value;
 
 /// A record to write to a topic.
@@ -61,7 +61,7 @@ pub type PartitionCount = Arc<dyn Fn(&str) -> Result<i32> + Send + Sync>;
 #[derive(Clone)]
 pub(crate) enum Destination {
     Topic(Arc<str>),
-    Chosen(TopicNameExtractor),
+    Dynamic(TopicNameExtractor),
 }
 
 impl SinkNode {
@@ -70,7 +70,7 @@ impl SinkNode {
         let value = record.value.as_ref();
         let topic = match &self.destination {
             Destination::Topic(topic) => topic.clone(),
-            Destination::Chosen(chosen) => {
+            Destination::Dynamic(chosen) => {
                 (chosen.extract)(key, value, &context.record_context().metadata)?.into()
             }
         };
@@ -79,10 +79,10 @@ impl SinkNode {
             context.state.dropped += 1;
             return Ok(());
         }
-        let Some(key) = self.write(context, &topic, record, Part::Key, key, &self.key)? else {
+        let Some(key) = self.write(context, &topic, record, RecordPart::Key, key, &self.key)? else {
             return Ok(());
         };
-        let Some(value) = self.write(context, &topic, record, Part::Value, value, &self.value)?
+        let Some(value) = self.write(context, &topic, record, RecordPart::Value, value, &self.value)?
         else {
             return Ok(());
         };
@@ -102,13 +102,13 @@ impl SinkNode {
             timestamp: Some(record.timestamp),
             headers: record.headers.to_vec(),
         };
-        if !self.takes(context, &written) {
+        if !self.accepts(context, &written) {
             context.state.dropped += 1;
             return Ok(());
         }
         let node = context.node;
         let now = context.state.wall_clock;
-        context.state.meters.produced(node, &written, now);
+        context.state.meters.record_produced(node, &written, now);
         match partitions {
             None => context.state.produced.push(written),
             Some(partitions) => {
@@ -121,7 +121,7 @@ impl SinkNode {
     }
 
     /// Returns true unless the topic's gate rejects the record.
-    fn takes(&self, context: &ProcessorContext<'_>, record: &ProducerRecord) -> bool {
+    fn accepts(&self, context: &ProcessorContext<'_>, record: &ProducerRecord) -> bool {
         let Some(gate) = &self.gate else { return true };
         gate.takes(&LeavingRecord {
             key_bytes: record.key.as_ref().map(Bytes::len),
@@ -150,12 +150,12 @@ impl SinkNode {
         context: &mut ProcessorContext<'_>,
         topic: &str,
         record: &Record,
-        part: Part,
+        part: RecordPart,
         content: Nullable<'_>,
         serde: &SerdeRef,
     ) -> Result<Option<Option<Bytes>>> {
         let Some(content) = content else { return Ok(Some(None)) };
-        let error = match context.state.written.write(topic, content, &**serde) {
+        let error = match context.state.output_arena.write(topic, content, &**serde) {
             Ok(bytes) => return Ok(Some(Some(bytes))),
             Err(error) => error,
         };
@@ -169,9 +169,9 @@ impl SinkNode {
             return Err(Error::streams(message).caused_by(error));
         }
         let source = context.state.record.as_ref().map(|record| &record.metadata);
-        let is_left_out = self.gate.as_ref().is_some_and(|gate| gate.leaves_out(&error, source));
+        let is_dropped = self.gate.as_ref().is_some_and(|gate| gate.leaves_out(&error, source));
         let handler = context.state.settings.production.clone();
-        if is_left_out || context.ask(&*handler, &error)? {
+        if is_dropped || context.call_handler(&*handler, &error)? {
             context.state.dropped += 1;
             return Ok(None);
         }
@@ -187,25 +187,25 @@ impl SinkNode {
 
 /// An arena that the serialized keys and values of many records share.
 #[derive(Default)]
-pub(crate) struct Written(BytesMut);
+pub(crate) struct Arena(BytesMut);
 
-impl Written {
+impl Arena {
     /// Bytes to allocate at a time.
-    const BLOCK: usize = 16 * 1024;
+    const BLOCK_BYTES: usize = 16 * 1024;
     /// A new block is allocated when less than this remains. A value that does not fit gets its own
     /// allocation.
-    const ROOM: usize = 1024;
+    const FREE_BYTES_MIN: usize = 1024;
 
     fn write(&mut self, topic: &str, content: &Value, serde: &dyn Serde) -> Result<Bytes> {
-        let is_written = serde.serialize_into(topic, content, self.memory());
+        let is_written = serde.serialize_into(topic, content, self.buffer());
         let bytes = self.take();
         if is_written? { Ok(bytes) } else { serde.serialize(topic, content) }
     }
 
     /// Returns an empty buffer to write to.
-    pub fn memory(&mut self) -> &mut BytesMut {
-        if self.0.capacity() < Self::ROOM {
-            self.0 = BytesMut::with_capacity(Self::BLOCK);
+    pub fn buffer(&mut self) -> &mut BytesMut {
+        if self.0.capacity() < Self::FREE_BYTES_MIN {
+            self.0 = BytesMut::with_capacity(Self::BLOCK_BYTES);
         }
         &mut self.0
     }

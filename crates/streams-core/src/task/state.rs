@@ -7,12 +7,12 @@ use bytes::BytesMut;
 
 use super::meters::TaskMeters;
 use super::punctuation::{PunctuationType, Punctuations};
-use super::sink::{PartitionCount, ProducerRecord, Written};
+use super::sink::{PartitionCount, ProducerRecord, Arena};
 use crate::config::StreamsConfig;
 use crate::handlers::ErrorHandlerRef;
-use crate::operators::SharedTime;
+use crate::operators::TimeTracker;
 use crate::record::{Record, RecordContext};
-use crate::store::Slot;
+use crate::store::StoreInstance;
 use crate::wrapper::ProcessorWrapperRef;
 
 /// Settings that a task needs while it runs.
@@ -24,7 +24,7 @@ pub(crate) struct TaskSettings {
     /// Combined size limit of the task's caches, in bytes.
     pub cache_size: usize,
     /// `max.task.idle.ms`. -1 disables idling.
-    pub idle: i64,
+    pub max_idle_ms: i64,
     /// Minimum interval between checks for closed windows, in milliseconds.
     pub emit_interval: i64,
     pub deserialization: ErrorHandlerRef,
@@ -41,7 +41,7 @@ pub(crate) struct TaskSettings {
 
 pub(crate) struct TaskState {
     pub settings: TaskSettings,
-    pub stores: Vec<Slot>,
+    pub stores: Vec<StoreInstance>,
     /// Context of the record that is being processed.
     pub record: Option<RecordContext>,
     pub stream_time: i64,
@@ -50,11 +50,11 @@ pub(crate) struct TaskState {
     by_wall_clock: Punctuations,
     pub produced: Vec<ProducerRecord>,
     /// Arena for the keys and values in `produced`.
-    pub written: Written,
+    pub output_arena: Arena,
     /// Arena for flushed rows that are waiting to be written to disk.
-    pub flushed: Written,
+    pub flush_arena: Arena,
     /// Scratch buffer for encoding store keys.
-    pub place: BytesMut,
+    pub key_buffer: BytesMut,
     pub dropped: u64,
     pub wants_commit: bool,
     /// True while a record of a global store is being processed.
@@ -65,11 +65,11 @@ pub(crate) struct TaskState {
     /// Processor times that are committed with the offsets, by store name.
     pub processor_metadata: BTreeMap<String, i64>,
     /// Times that the two sides of a stream join share, by the join's name.
-    pub join_times: HashMap<String, Arc<SharedTime>>,
+    pub join_times: HashMap<String, Arc<TimeTracker>>,
 }
 
 impl TaskState {
-    pub fn new(settings: TaskSettings, stores: Vec<Slot>, nodes: usize, wall_clock: i64) -> Self {
+    pub fn new(settings: TaskSettings, stores: Vec<StoreInstance>, nodes: usize, wall_clock: i64) -> Self {
         let meters = TaskMeters::new(nodes, stores.len(), wall_clock);
         Self {
             meters,
@@ -81,9 +81,9 @@ impl TaskState {
             by_stream_time: Punctuations::new(),
             by_wall_clock: Punctuations::new(),
             produced: Vec::new(),
-            written: Written::default(),
-            flushed: Written::default(),
-            place: BytesMut::new(),
+            output_arena: Arena::default(),
+            flush_arena: Arena::default(),
+            key_buffer: BytesMut::new(),
             dropped: 0,
             wants_commit: false,
             is_global: false,

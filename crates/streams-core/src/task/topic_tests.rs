@@ -26,7 +26,7 @@ fn topics(names: &[&str]) -> BTreeSet<Arc<str>> {
     names.iter().map(|name| Arc::from(*name)).collect()
 }
 
-fn give(task: &mut Task, topic: &str, offset: i64, timestamp: i64) {
+fn feed(task: &mut Task, topic: &str, offset: i64, timestamp: i64) {
     let value = Some(Bytes::from(format!("{topic}@{timestamp}")));
     let topic = topic.into();
     let key = None;
@@ -47,10 +47,10 @@ fn output(task: &mut Task) -> Vec<String> {
 fn records_of_all_topics_of_a_pattern_are_processed_by_their_time() {
     let mut task = task();
     task.read_topics(&topics(&["also", "in-a"]));
-    give(&mut task, "in-a", 0, 30);
-    give(&mut task, "also", 0, 20);
+    feed(&mut task, "in-a", 0, 30);
+    feed(&mut task, "also", 0, 20);
     task.read_topics(&topics(&["also", "in-a", "in-b"]));
-    give(&mut task, "in-b", 0, 10);
+    feed(&mut task, "in-b", 0, 10);
     assert_eq!(output(&mut task), ["in-b@10", "also@20", "in-a@30"]);
     assert_eq!(task.partition_time("in-a"), 30);
     assert_eq!(task.partition_time("in-b"), 10);
@@ -60,10 +60,10 @@ fn records_of_all_topics_of_a_pattern_are_processed_by_their_time() {
 fn waiting_records_of_topics_that_are_gone_are_dropped() {
     let mut task = task();
     task.read_topics(&topics(&["also", "in-a", "in-b"]));
-    give(&mut task, "in-a", 0, 10);
-    give(&mut task, "also", 0, 20);
-    give(&mut task, "in-b", 0, 30);
-    give(&mut task, "in-b", 1, 40);
+    feed(&mut task, "in-a", 0, 10);
+    feed(&mut task, "also", 0, 20);
+    feed(&mut task, "in-b", 0, 30);
+    feed(&mut task, "in-b", 1, 40);
     task.read_topics(&topics(&["also", "in-b"]));
     assert_eq!(output(&mut task), ["also@20", "in-b@30", "in-b@40"]);
     let offsets = task.commit().expect("committed");
@@ -77,7 +77,7 @@ fn task_waits_for_an_empty_topic_only_with_records_after_its_watermark() {
     task.set_watermark("in-a", Some(20));
     assert_eq!(task.earliest_timestamp(), Some(20));
     for (offset, timestamp) in (0..).zip([10, 20, 30]) {
-        give(&mut task, "also", offset, timestamp);
+        feed(&mut task, "also", offset, timestamp);
     }
     assert_eq!(output(&mut task), ["also@10", "also@20"]);
     assert_eq!(task.earliest_timestamp(), Some(20));

@@ -16,7 +16,7 @@ use crate::task::{ProcessorContext, ProducerRecord};
 use crate::topology::Topology;
 use crate::typed::{Data, StateStore};
 use crate::windows::Milliseconds;
-use run::Run;
+use run::DriverState;
 
 pub use topics::{TestInputTopic, TestOutputTopic, TestRecord};
 
@@ -24,12 +24,12 @@ pub use topics::{TestInputTopic, TestOutputTopic, TestRecord};
 ///
 /// Each input record is processed synchronously, and output to a topic that the topology reads is
 /// fed back in. Caches are flushed after every record, as on a commit.
-pub struct TopologyTestDriver(Rc<RefCell<Run>>);
+pub struct TopologyTestDriver(Rc<RefCell<DriverState>>);
 
 impl TopologyTestDriver {
     /// Creates a driver whose wall clock starts at `now`, in milliseconds since the Unix epoch.
     pub fn new(topology: &Topology, config: &StreamsConfig, now: i64) -> Result<Self> {
-        Run::new(topology, config, now).map(|run| Self(Rc::new(RefCell::new(run))))
+        DriverState::new(topology, config, now).map(|run| Self(Rc::new(RefCell::new(run))))
     }
 
     /// Returns a handle for writing to a topic. Its default record timestamp starts at the driver's
@@ -102,7 +102,7 @@ impl TopologyTestDriver {
 
 /// The stores of a topology under test. Drop this handle before using the driver again, or the
 /// driver panics.
-pub struct TestStores<'d>(RefMut<'d, Run>);
+pub struct TestStores<'d>(RefMut<'d, DriverState>);
 
 impl TestStores<'_> {
     /// Returns a typed store, such as `KeyValueStore<String, i64>`.

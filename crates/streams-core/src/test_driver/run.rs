@@ -15,7 +15,7 @@ use crate::topology::{TaskOptions, Topology};
 pub(super) type RawPair = (Option<Bytes>, Option<Bytes>);
 
 /// The task with its topics.
-pub(super) struct Run {
+pub(super) struct DriverState {
     pub task: Task,
     pub now: i64,
     offsets: BTreeMap<Arc<str>, i64>,
@@ -23,7 +23,7 @@ pub(super) struct Run {
     pub output: BTreeMap<Arc<str>, VecDeque<ProducerRecord>>,
 }
 
-impl Run {
+impl DriverState {
     pub fn new(topology: &Topology, config: &StreamsConfig, now: i64) -> Result<Self> {
         let options = TaskOptions { wall_clock: now, ..TaskOptions::default() };
         let task = topology.start(config, &options)?;

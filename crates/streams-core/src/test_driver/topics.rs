@@ -7,7 +7,7 @@ use std::rc::Rc;
 
 use bytes::Bytes;
 
-use super::run::Run;
+use super::run::DriverState;
 use crate::error::{Error, ErrorKind, Result};
 use crate::record::Header;
 use crate::serde::SerdeRef;
@@ -17,7 +17,7 @@ use crate::windows::Milliseconds;
 
 /// A topic that a test writes to.
 pub struct TestInputTopic<K, V> {
-    run: Rc<RefCell<Run>>,
+    run: Rc<RefCell<DriverState>>,
     topic: String,
     key: SerdeRef,
     value: SerdeRef,
@@ -28,7 +28,7 @@ pub struct TestInputTopic<K, V> {
 
 /// A topic that a test reads, record by record.
 pub struct TestOutputTopic<K, V> {
-    run: Rc<RefCell<Run>>,
+    run: Rc<RefCell<DriverState>>,
     topic: String,
     key: SerdeRef,
     value: SerdeRef,
@@ -56,7 +56,7 @@ impl<K, V> TestRecord<K, V> {
 }
 
 impl<K: Data, V: Data> TestInputTopic<K, V> {
-    pub(super) fn new(run: Rc<RefCell<Run>>, topic: &str, key: SerdeRef, value: SerdeRef) -> Self {
+    pub(super) fn new(run: Rc<RefCell<DriverState>>, topic: &str, key: SerdeRef, value: SerdeRef) -> Self {
         let time = Cell::new(run.borrow().now);
         Self { run, topic: topic.to_owned(), key, value, time, types: PhantomData }
     }
@@ -88,7 +88,7 @@ impl<K: Data, V: Data> TestInputTopic<K, V> {
 }
 
 impl<K: Data, V: Data> TestOutputTopic<K, V> {
-    pub(super) fn new(run: Rc<RefCell<Run>>, topic: &str, key: SerdeRef, value: SerdeRef) -> Self {
+    pub(super) fn new(run: Rc<RefCell<DriverState>>, topic: &str, key: SerdeRef, value: SerdeRef) -> Self {
         Self { run, topic: topic.to_owned(), key, value, types: PhantomData }
     }
 

@@ -32,7 +32,7 @@ impl Topology {
             }
             _ => &[],
         });
-        topics.map(|topic| self.decorated(topic, config)).collect()
+        topics.map(|topic| self.full_topic_name(topic, config)).collect()
     }
 }
 
@@ -42,17 +42,17 @@ fn merged(joins: impl Iterator<Item = Vec<Arc<str>>>) -> Vec<Vec<Arc<str>>> {
     let mut groups: Vec<Vec<Arc<str>>> = Vec::new();
     // Topics in the order of their first join, and the latest group of each.
     let mut topics: Vec<Arc<str>> = Vec::new();
-    let mut places: BTreeMap<Arc<str>, usize> = BTreeMap::new();
+    let mut indexes: BTreeMap<Arc<str>, usize> = BTreeMap::new();
     for join in joins {
         let mut joined = Vec::new();
         add(&mut joined, join);
         let index =
-            joined.iter().find_map(|topic| places.get(topic).copied()).unwrap_or_else(|| {
+            joined.iter().find_map(|topic| indexes.get(topic).copied()).unwrap_or_else(|| {
                 groups.push(Vec::new());
                 groups.len() - 1
             });
         for topic in &joined {
-            if places.insert(Arc::clone(topic), index).is_none() {
+            if indexes.insert(Arc::clone(topic), index).is_none() {
                 topics.push(Arc::clone(topic));
             }
         }
@@ -60,7 +60,7 @@ fn merged(joins: impl Iterator<Item = Vec<Arc<str>>>) -> Vec<Vec<Arc<str>>> {
     }
     let mut distinct: Vec<(i32, Vec<Arc<str>>)> = Vec::new();
     for topic in &topics {
-        let group = std::mem::take(&mut groups[places[topic]]);
+        let group = std::mem::take(&mut groups[indexes[topic]]);
         // A Java set's hash code is the sum of its elements' hash codes.
         let hash = group.iter().fold(0, |sum: i32, topic| sum.wrapping_add(topic.hash_code()));
         distinct.extend((!group.is_empty()).then_some((hash, group)));

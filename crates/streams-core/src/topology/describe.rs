@@ -4,7 +4,7 @@ use std::fmt::Write;
 
 use ottla_java::order::sort_as_copied_hash_set;
 
-use super::neighbours::Neighbours;
+use super::neighbours::Neighbors;
 use super::{NodeKind, NodeSpec, Topology};
 use crate::dsl::TopicSelection;
 use crate::task::Destination;
@@ -17,7 +17,7 @@ impl Topology {
             let is_global = nodes.iter().any(|node| self.is_global_source(node));
             let note = if is_global { " for global store (will not generate tasks)" } else { "" };
             let _ = writeln!(text, "  Sub-topology: {id}{note}");
-            for (node, parents, children) in Neighbours::new(nodes).in_order() {
+            for (node, parents, children) in Neighbors::new(nodes).in_order() {
                 let _ = writeln!(text, "    {}", describe_node(node, &parents, &children));
             }
             if !is_global {
@@ -66,7 +66,7 @@ fn describe_node(node: &NodeSpec, parents: &str, children: &str) -> String {
         NodeKind::Sink { destination, .. } => {
             let topic = match destination {
                 Destination::Topic(topic) => format!("topic: {topic}"),
-                Destination::Chosen(chosen) => format!("extractor class: {}", chosen.name),
+                Destination::Dynamic(chosen) => format!("extractor class: {}", chosen.name),
             };
             format!("Sink: {name} ({topic})\n      <-- {parents}")
         }

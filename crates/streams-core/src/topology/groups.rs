@@ -4,11 +4,11 @@ use std::collections::HashMap;
 
 /// A union-find structure over node names.
 #[derive(Clone, Default)]
-pub(super) struct Groups {
+pub(super) struct NodeGroups {
     parents: HashMap<String, String>,
 }
 
-impl Groups {
+impl NodeGroups {
     pub fn add(&mut self, name: &str) {
         self.parents.insert(name.to_owned(), name.to_owned());
     }
@@ -21,10 +21,10 @@ impl Groups {
 
     /// Returns the representative of a name's group.
     pub fn root<'a>(&'a self, name: &'a str) -> &'a str {
-        let mut at = name;
-        while let Some(parent) = self.parents.get(at).filter(|parent| *parent != at) {
-            at = parent;
+        let mut current = name;
+        while let Some(parent) = self.parents.get(current).filter(|parent| *parent != current) {
+            current = parent;
         }
-        at
+        current
     }
 }

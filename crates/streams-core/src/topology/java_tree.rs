@@ -48,16 +48,16 @@ impl TreeSet {
 
     /// Restores the red-black invariants after an insertion.
     fn balance(&mut self, mut index: usize) {
-        while let Some(mut parent) = self.entries[index].parent.filter(|at| self.is_red(*at)) {
-            let Some(above) = self.entries[parent].parent else { break };
-            let side = self.side_of(above, parent);
+        while let Some(mut parent) = self.entries[index].parent.filter(|node| self.is_red(*node)) {
+            let Some(grandparent) = self.entries[parent].parent else { break };
+            let side = self.side_of(grandparent, parent);
             if let Some(uncle) =
-                self.entries[above].children[1 - side].filter(|at| self.is_red(*at))
+                self.entries[grandparent].children[1 - side].filter(|node| self.is_red(*node))
             {
                 self.entries[parent].is_red = false;
                 self.entries[uncle].is_red = false;
-                self.entries[above].is_red = true;
-                index = above;
+                self.entries[grandparent].is_red = true;
+                index = grandparent;
                 continue;
             }
             if self.side_of(parent, index) != side {
@@ -65,8 +65,8 @@ impl TreeSet {
                 std::mem::swap(&mut index, &mut parent);
             }
             self.entries[parent].is_red = false;
-            self.entries[above].is_red = true;
-            self.rotate(above, 1 - side);
+            self.entries[grandparent].is_red = true;
+            self.rotate(grandparent, 1 - side);
         }
         if let Some(root) = self.root {
             self.entries[root].is_red = false;
@@ -83,36 +83,36 @@ impl TreeSet {
 
     /// Rotates an entry down toward `side`. Its child on the other side replaces it.
     fn rotate(&mut self, index: usize, side: usize) {
-        let Some(risen) = self.entries[index].children[1 - side] else { return };
-        let between = self.entries[risen].children[side];
+        let Some(pivot) = self.entries[index].children[1 - side] else { return };
+        let between = self.entries[pivot].children[side];
         self.entries[index].children[1 - side] = between;
         if let Some(between) = between {
             self.entries[between].parent = Some(index);
         }
-        let above = self.entries[index].parent;
-        match above {
-            Some(above) => {
-                let at = self.side_of(above, index);
-                self.entries[above].children[at] = Some(risen);
+        let grandparent = self.entries[index].parent;
+        match grandparent {
+            Some(grandparent) => {
+                let node = self.side_of(grandparent, index);
+                self.entries[grandparent].children[node] = Some(pivot);
             }
-            None => self.root = Some(risen),
+            None => self.root = Some(pivot),
         }
-        self.entries[risen].parent = above;
-        self.entries[risen].children[side] = Some(index);
-        self.entries[index].parent = Some(risen);
+        self.entries[pivot].parent = grandparent;
+        self.entries[pivot].children[side] = Some(index);
+        self.entries[index].parent = Some(pivot);
     }
 
     /// Returns the values by in-order traversal.
     pub fn values(&self) -> Vec<usize> {
         let mut found = Vec::new();
-        let mut above = Vec::new();
+        let mut grandparent = Vec::new();
         let mut next = self.root;
         loop {
             while let Some(index) = next {
-                above.push(index);
+                grandparent.push(index);
                 next = self.entries[index].children[0];
             }
-            let Some(index) = above.pop() else { return found };
+            let Some(index) = grandparent.pop() else { return found };
             found.push(self.entries[index].value);
             next = self.entries[index].children[1];
         }

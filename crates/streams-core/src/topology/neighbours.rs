@@ -13,7 +13,7 @@ use super::java_tree::TreeSet;
 ///
 /// A node's size counts the node and its descendants, once per path. Neighbors are sorted by their
 /// sizes at the time they were connected, so the order of the connections matters too.
-pub(super) struct Neighbours<'a> {
+pub(super) struct Neighbors<'a> {
     nodes: &'a [&'a NodeSpec],
     /// The children connected to each node so far.
     below: Vec<Vec<usize>>,
@@ -21,7 +21,7 @@ pub(super) struct Neighbours<'a> {
     children: Vec<TreeSet>,
 }
 
-impl<'a> Neighbours<'a> {
+impl<'a> Neighbors<'a> {
     pub fn new(nodes: &'a [&'a NodeSpec]) -> Self {
         let none = vec![TreeSet::default(); nodes.len()];
         let below = vec![Vec::new(); nodes.len()];
@@ -30,10 +30,10 @@ impl<'a> Neighbours<'a> {
         let mut connected = Self { nodes, below, parents, children };
         let mut named: Vec<(&str, usize)> =
             nodes.iter().map(|node| &node.name[..]).zip(0..).collect();
-        let places: HashMap<&str, usize> = named.iter().copied().collect();
+        let indexes: HashMap<&str, usize> = named.iter().copied().collect();
         sort_as_hash_map(&mut named, |(name, _)| name);
         for (_, node) in named {
-            for parent in nodes[node].parents.iter().filter_map(|name| places.get(&name[..])) {
+            for parent in nodes[node].parents.iter().filter_map(|name| indexes.get(&name[..])) {
                 connected.connect(*parent, node);
             }
         }

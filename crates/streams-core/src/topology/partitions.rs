@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use super::{SubtopologyTopics, compiled};
+use super::{SubtopologyTopics, compile_pattern};
 use crate::error::{Error, ErrorKind, Result};
 use crate::task::TaskId;
 
@@ -44,7 +44,7 @@ impl TaskPlan {
     /// is missing or copartitioned topics have different counts.
     pub fn new(subtopologies: &[SubtopologyTopics], existing: &PartitionCounts) -> Result<Self> {
         let subtopologies = with_patterns(subtopologies, existing)?;
-        let counts = settle(&subtopologies, existing)?;
+        let counts = resolve_partition_counts(&subtopologies, existing)?;
         let mut plan = Self::default();
         for subtopology in &subtopologies {
             let partitions = |topic| counts.get(topic).copied().unwrap_or(0);
@@ -81,7 +81,7 @@ impl TaskPlan {
     /// Returns the task that reads a partition, if any.
     pub fn task_of(&self, topic: &str, partition: i32) -> Option<TaskId> {
         let reads = |task: &TaskPartitions| {
-            task.sources.iter().any(|(read, at)| **read == *topic && *at == partition)
+            task.sources.iter().any(|(read, index)| **read == *topic && *index == partition)
         };
         self.tasks.iter().find(|(_, task)| reads(task)).map(|(id, _)| *id)
     }
@@ -106,7 +106,7 @@ fn with_patterns(
     let mut found = subtopologies.to_vec();
     for subtopology in &mut found {
         for pattern in &subtopology.patterns {
-            let pattern = compiled(pattern)?;
+            let pattern = compile_pattern(pattern)?;
             let topics = existing.keys().filter(|topic| pattern.is_match(topic));
             subtopology.sources.extend(topics.cloned());
         }
@@ -116,7 +116,7 @@ fn with_patterns(
 
 /// Returns the partition counts of all source topics. Repartition topics derive their counts from
 /// upstream topics.
-fn settle(
+fn resolve_partition_counts(
     subtopologies: &[SubtopologyTopics],
     existing: &PartitionCounts,
 ) -> Result<PartitionCounts> {
@@ -126,7 +126,7 @@ fn settle(
     let mut missing = BTreeSet::new();
     for topic in subtopologies.iter().flat_map(|subtopology| &subtopology.sources) {
         let partitions = match repartitions.get(topic) {
-            Some(given) => *given,
+            Some(explicit) => *explicit,
             None => {
                 let partitions = existing.get(topic).copied();
                 missing.extend(partitions.is_none().then(|| topic.clone()));
@@ -141,18 +141,18 @@ fn settle(
         return Err(Error::new(ErrorKind::MissingSourceTopic, message));
     }
     let topics = subtopologies.iter().flat_map(|subtopology| subtopology.repartitions.keys());
-    let mut waiting: Vec<_> =
+    let mut unresolved: Vec<_> =
         topics.filter(|topic| !counts.contains_key(*topic)).cloned().collect();
-    while !waiting.is_empty() {
-        let before = waiting.len();
-        waiting.retain(|topic| match upstream_partition_count(topic, subtopologies, &counts) {
+    while !unresolved.is_empty() {
+        let before = unresolved.len();
+        unresolved.retain(|topic| match upstream_partition_count(topic, subtopologies, &counts) {
             Some(partitions) => {
                 counts.insert(topic.clone(), partitions);
                 false
             }
             None => true,
         });
-        if waiting.len() == before {
+        if unresolved.len() == before {
             return Err(Error::new(
                 ErrorKind::TaskAssignment,
                 "Failed to compute number of partitions for all repartition topics, make sure all user input topics \
@@ -197,14 +197,14 @@ fn copartition(
     repartitions: &BTreeMap<Arc<str>, Option<i32>>,
     counts: &mut PartitionCounts,
 ) -> Result<()> {
-    let counted = |is_wanted: &dyn Fn(&Arc<str>) -> bool| -> BTreeMap<Arc<str>, i32> {
-        let topics = group.iter().filter(|topic| is_wanted(topic));
+    let counted = |predicate: &dyn Fn(&Arc<str>) -> bool| -> BTreeMap<Arc<str>, i32> {
+        let topics = group.iter().filter(|topic| predicate(topic));
         topics.filter_map(|topic| Some((topic.clone(), *counts.get(topic)?))).collect()
     };
-    let given = |topic: &Arc<str>| repartitions.get(topic).copied().flatten().is_some();
+    let explicit = |topic: &Arc<str>| repartitions.get(topic).copied().flatten().is_some();
     let mut deciding = counted(&|topic| !repartitions.contains_key(topic));
     if deciding.is_empty() {
-        deciding = counted(&given);
+        deciding = counted(&explicit);
     }
     let partitions = match deciding.values().next() {
         Some(first) if deciding.values().any(|partitions| partitions != first) => {
@@ -222,7 +222,7 @@ fn copartition(
     };
     for topic in group.iter().filter(|topic| repartitions.contains_key(*topic)) {
         if let (true, Some(own)) =
-            (given(topic), counts.get(topic).filter(|own| **own != partitions))
+            (explicit(topic), counts.get(topic).filter(|own| **own != partitions))
         {
             return Err(Error::topology(format!(
                 "Number of partitions [{own}] of repartition topic [{topic}] doesn't match number of partitions \
@@ -313,13 +313,13 @@ mod tests {
             sinks: names(&[sink]),
             ..SubtopologyTopics::default()
         };
-        let asking = reading(0, &["answers", "in"], "asked");
-        let answering = reading(1, &["asked"], "answers");
-        let join = [asking, answering.clone()];
+        let requester = reading(0, &["answers", "in"], "asked");
+        let responder = reading(1, &["asked"], "answers");
+        let join = [requester, responder.clone()];
         let plan = TaskPlan::new(&join, &counts(&[("in", 4)])).expect("planned");
         assert!(plan.internal_topics.iter().all(|topic| topic.partitions == 4), "{plan:?}");
-        let circle = [reading(0, &["answers"], "asked"), answering];
-        let unknown = TaskPlan::new(&circle, &counts(&[])).expect_err("a cycle");
+        let cycle = [reading(0, &["answers"], "asked"), responder];
+        let unknown = TaskPlan::new(&cycle, &counts(&[])).expect_err("a cycle");
         assert_eq!(unknown.kind(), ErrorKind::TaskAssignment);
     }
 }

@@ -10,9 +10,9 @@ use crate::config::StreamsConfig;
 use crate::dsl::TopicSelection;
 use crate::error::{Error, Result};
 use crate::serde::SerdeChoice;
-use crate::store::Slot;
+use crate::store::StoreInstance;
 use crate::task::{
-    Destination, Node, Role, SinkNode, SourceNode, Task, TaskId, TaskSettings, TaskState, Topics,
+    Destination, Node, NodeRole, SinkNode, SourceNode, Task, TaskId, TaskSettings, TaskState, SourceTopics,
 };
 use crate::value::Value;
 
@@ -44,7 +44,7 @@ impl Topology {
             task_id: options.id.to_string(),
             partition: options.id.partition,
             cache_size: usize::try_from(config.cache_size()?).unwrap_or(0),
-            idle: config.idle()?,
+            max_idle_ms: config.max_task_idle_ms()?,
             emit_interval: options.emit_interval,
             deserialization: config.handler("deserialization.exception.handler")?,
             processing: config.handler("processing.exception.handler")?,
@@ -57,7 +57,7 @@ impl Topology {
             wrapper: config.processor_wrapper()?,
         };
         let used = self.used_stores();
-        let slot = |store: &&StoreEntry| self.slot(store, config, settings.cache_size > 0);
+        let slot = |store: &&StoreEntry| self.create_store(store, config, settings.cache_size > 0);
         let slots = used.iter().map(slot).collect::<Result<_>>()?;
         let stores: HashMap<_, _> =
             used.iter().enumerate().map(|(id, store)| (&store.spec.name[..], id)).collect();
@@ -72,7 +72,7 @@ impl Topology {
         let Some(store) = self.stores.iter().find(|entry| entry.spec.name == store) else {
             return Err(Error::argument(format!("Unknown store: {store}")));
         };
-        self.slot(store, config, false)?.key_bytes(key)
+        self.create_store(store, config, false)?.key_bytes(key)
     }
 
     /// Serializes a key with a source topic's key serde. Fails if the topology does not read the
@@ -85,10 +85,10 @@ impl Topology {
     ) -> Result<Bytes> {
         let reads = |source: &&SourceSpec| match &source.topics {
             TopicSelection::Topics(topics) => {
-                topics.iter().any(|read| *self.decorated(read, config) == *topic)
+                topics.iter().any(|read| *self.full_topic_name(read, config) == *topic)
             }
             TopicSelection::Pattern(pattern) => {
-                super::compiled(pattern).is_ok_and(|pattern| pattern.is_match(topic))
+                super::compile_pattern(pattern).is_ok_and(|pattern| pattern.is_match(topic))
             }
         };
         let Some(source) = self.sources().find(reads) else {
@@ -112,7 +112,7 @@ impl Topology {
         used
     }
 
-    fn slot(&self, store: &StoreEntry, config: &StreamsConfig, has_cache: bool) -> Result<Slot> {
+    fn create_store(&self, store: &StoreEntry, config: &StreamsConfig, has_cache: bool) -> Result<StoreInstance> {
         let spec = &store.spec;
         let owner = format!("store {}", spec.name);
         let serde = |choice: &SerdeChoice| config.serde(choice, &owner);
@@ -120,7 +120,7 @@ impl Topology {
             format!("{}-{}-changelog", config.application_id(), spec.name).into();
         let serde_topic =
             store.source_topic.as_deref().map_or_else(|| changelog.clone(), Arc::from);
-        let mut slot = Slot::new(spec, serde(&spec.key)?, serde(&spec.value)?, serde_topic);
+        let mut slot = StoreInstance::new(spec, serde(&spec.key)?, serde(&spec.value)?, serde_topic);
         slot.is_global = store.is_global;
         slot.gate = config.gate(&changelog).filter(|_| spec.is_logged);
         slot.changelog = spec.is_logged.then_some(changelog);
@@ -141,12 +141,12 @@ impl Topology {
         };
         let mut used = Vec::new();
         let role = match &node.kind {
-            NodeKind::Source(source) => Role::Source(SourceNode {
+            NodeKind::Source(source) => NodeRole::Source(SourceNode {
                 topics: match &source.topics {
-                    TopicSelection::Topics(topics) => Topics::Named(
-                        topics.iter().map(|topic| self.decorated(topic, config)).collect(),
+                    TopicSelection::Topics(topics) => SourceTopics::Named(
+                        topics.iter().map(|topic| self.full_topic_name(topic, config)).collect(),
                     ),
-                    TopicSelection::Pattern(pattern) => Topics::Pattern(super::compiled(pattern)?),
+                    TopicSelection::Pattern(pattern) => SourceTopics::Pattern(super::compile_pattern(pattern)?),
                 },
                 key: serde(&source.key, "source")?,
                 value: serde(&source.value, "source")?,
@@ -158,17 +158,17 @@ impl Topology {
             }),
             NodeKind::Processor { supplier, stores: names } => {
                 used.extend(names.iter().filter_map(|name| stores.get(&name[..]).copied()));
-                Role::Processor(supplier())
+                NodeRole::Processor(supplier())
             }
             NodeKind::Sink { destination, key, value, partitioner } => {
                 let destination = match destination {
-                    Destination::Topic(topic) => Destination::Topic(self.decorated(topic, config)),
-                    chosen @ Destination::Chosen(_) => chosen.clone(),
+                    Destination::Topic(topic) => Destination::Topic(self.full_topic_name(topic, config)),
+                    chosen @ Destination::Dynamic(_) => chosen.clone(),
                 };
-                Role::Sink(SinkNode {
+                NodeRole::Sink(SinkNode {
                     gate: match &destination {
                         Destination::Topic(topic) => config.gate(topic),
-                        Destination::Chosen(_) => None,
+                        Destination::Dynamic(_) => None,
                     },
                     destination,
                     key: serde(key, "sink")?,
@@ -189,7 +189,7 @@ impl Topology {
     }
 
     /// Returns a topic's full name. Internal topics are prefixed with the application ID.
-    pub(super) fn decorated(&self, topic: &str, config: &StreamsConfig) -> Arc<str> {
+    pub(super) fn full_topic_name(&self, topic: &str, config: &StreamsConfig) -> Arc<str> {
         if self.internal_topics.contains_key(topic) {
             return format!("{}-{topic}", config.application_id()).into();
         }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use super::{
-    NodeKind, OperatorSupplier, ProcessorSupplier, SourceSpec, StoreEntry, Topology, operator_of,
+    NodeKind, OperatorSupplier, ProcessorSupplier, SourceSpec, StoreEntry, Topology, operator_supplier,
 };
 use crate::dsl::{Consumed, TopicSelection};
 use crate::error::{Error, Result};
@@ -68,14 +68,14 @@ impl Topology {
                  explicitly passed."
             )));
         }
-        let Some(place) = self.indexes.get(processor) else {
+        let Some(index) = self.indexes.get(processor) else {
             return Err(Error::topology(format!("Processor {processor} is not added yet.")));
         };
         if let Some(user) = store.users.first() {
             self.groups.unite(user, processor);
         }
         store.users.push(processor.to_owned());
-        match &mut self.nodes[*place].kind {
+        match &mut self.nodes[*index].kind {
             NodeKind::Processor { stores, .. } => {
                 if !stores.iter().any(|connected| connected == name) {
                     stores.push(name.to_owned());
@@ -99,7 +99,7 @@ impl Topology {
         supplier: ProcessorSupplier,
     ) -> Result<&mut Self> {
         let source_spec = global_source(topic, consumed);
-        self.global_store(store.0.clone(), source, source_spec, processor, operator_of(supplier))
+        self.global_store(store.0.clone(), source, source_spec, processor, operator_supplier(supplier))
     }
 
     pub(crate) fn global_store(

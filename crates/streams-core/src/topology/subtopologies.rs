@@ -35,7 +35,7 @@ impl Topology {
     fn with_nodes(&self, nodes: &[&NodeSpec]) -> Topology {
         let nodes: Vec<NodeSpec> = nodes.iter().map(|node| (*node).clone()).collect();
         let indexes =
-            nodes.iter().enumerate().map(|(place, node)| (node.name.clone(), place)).collect();
+            nodes.iter().enumerate().map(|(index, node)| (node.name.clone(), index)).collect();
         Topology { nodes, indexes, ..self.clone() }
     }
 }

@@ -7,11 +7,11 @@ use std::time::Duration;
 use regex::Regex;
 
 use super::partitions::repartition_configs;
-use super::{NodeKind, NodeSpec, SourceSpec, StoreEntry, Topology, compiled};
+use super::{NodeKind, NodeSpec, SourceSpec, StoreEntry, Topology, compile_pattern};
 use crate::config::StreamsConfig;
 use crate::dsl::{AutoOffsetReset, TopicSelection};
 use crate::error::Result;
-use crate::store::{Shape, StoreSpec};
+use crate::store::{StoreShape, StoreSpec};
 use crate::task::Destination;
 
 const DAY_MS: i64 = 24 * 60 * 60 * 1000;
@@ -93,7 +93,7 @@ impl Topology {
         for topic in self.internal_topics.keys() {
             let mut configs = repartition_configs();
             configs.extend(topic_settings(config));
-            found.insert(self.decorated(topic, config), configs);
+            found.insert(self.full_topic_name(topic, config), configs);
         }
         for store in self.stores.iter().filter(|store| !store.is_global) {
             let Some(Changelog { topic, configs, .. }) = changelog(store, config)? else {
@@ -114,7 +114,7 @@ impl Topology {
             let Some(reset) = source.reset else { continue };
             let is_read = match &source.topics {
                 TopicSelection::Topics(topics) => topics.iter().any(|read| read == topic),
-                TopicSelection::Pattern(pattern) => compiled(pattern)?.is_match(topic),
+                TopicSelection::Pattern(pattern) => compile_pattern(pattern)?.is_match(topic),
             };
             if is_read {
                 return Ok(Some(FirstOffset::Policy(reset)));
@@ -126,7 +126,7 @@ impl Topology {
     /// Returns the source patterns, anchored to match whole topic names.
     pub fn source_patterns(&self) -> Result<Vec<Regex>> {
         let patterns = self.sources().filter_map(|source| match &source.topics {
-            TopicSelection::Pattern(pattern) => Some(compiled(pattern)),
+            TopicSelection::Pattern(pattern) => Some(compile_pattern(pattern)),
             TopicSelection::Topics(_) => None,
         });
         patterns.collect()
@@ -155,7 +155,7 @@ impl Topology {
             match &node.kind {
                 NodeKind::Source(source) => self.add_source_topics(&mut found, source, config),
                 NodeKind::Sink { destination: Destination::Topic(topic), .. } => {
-                    found.sinks.insert(self.decorated(topic, config));
+                    found.sinks.insert(self.full_topic_name(topic, config));
                 }
                 NodeKind::Sink { .. } => {}
                 NodeKind::Processor { stores: used, .. } => stores.extend(used.iter().cloned()),
@@ -181,7 +181,7 @@ impl Topology {
                     }) => &topics[..],
                     _ => &[],
                 })
-                .map(|topic| self.decorated(topic, config))
+                .map(|topic| self.full_topic_name(topic, config))
                 .collect();
             if topics.len() > 1 {
                 found.copartitioned.push(topics);
@@ -204,7 +204,7 @@ impl Topology {
             }
         };
         for topic in topics {
-            let name = self.decorated(topic, config);
+            let name = self.full_topic_name(topic, config);
             if let Some(partitions) = self.internal_topics.get(topic) {
                 found.repartitions.insert(name.clone(), *partitions);
             } else if let Some(reset) = source.reset {
@@ -244,7 +244,7 @@ fn topic_settings(config: &StreamsConfig) -> impl Iterator<Item = (String, Strin
 /// Returns a changelog's configuration before store-specific overrides.
 fn default_configs(spec: &StoreSpec, config: &StreamsConfig) -> Result<BTreeMap<String, String>> {
     let policy = match spec.shape {
-        Shape::Window { .. } | Shape::Session { .. } => "compact,delete",
+        StoreShape::Window { .. } | StoreShape::Session { .. } => "compact,delete",
         _ => "compact",
     };
     let mut configs = BTreeMap::from([
@@ -254,12 +254,12 @@ fn default_configs(spec: &StoreSpec, config: &StreamsConfig) -> Result<BTreeMap<
     configs.extend(topic_settings(config));
     // Retention is derived from the store. Only the store's own configuration can override it.
     match spec.shape {
-        Shape::Window { retention, .. } | Shape::Session { retention, .. } => {
+        StoreShape::Window { retention, .. } | StoreShape::Session { retention, .. } => {
             let key = "windowstore.changelog.additional.retention.ms";
             let kept = retention.saturating_add(config.number_or_default(key)?);
             configs.insert("retention.ms".to_owned(), kept.to_string());
         }
-        Shape::Versioned { retention } => {
+        StoreShape::Versioned { retention } => {
             let lag = retention.saturating_add(DAY_MS);
             configs.insert("min.compaction.lag.ms".to_owned(), lag.to_string());
         }

@@ -49,15 +49,15 @@ impl<K: Data, V: Data> BranchedKStream<K, V> {
         self
     }
 
-    /// Adds a branch for records that match `test` and no earlier branch.
+    /// Adds a branch for records that match `condition` and no earlier branch.
     pub fn branch(
         &mut self,
-        test: impl Fn(K::Ref<'_>, V::Ref<'_>) -> bool + Send + Sync + 'static,
+        condition: impl Fn(K::Ref<'_>, V::Ref<'_>) -> bool + Send + Sync + 'static,
     ) -> KStream<K, V> {
         let name = self.name.take();
         let Some(split) = &mut self.split else { return KStream::new(self.source.clone()) };
         KStream::new(
-            self.source.then(|_, _| split.branch(predicate::<K, V>(test), name.as_deref())),
+            self.source.then(|_, _| split.branch(predicate::<K, V>(condition), name.as_deref())),
         )
     }
 

@@ -19,7 +19,7 @@ pub struct StreamsBuilder(dsl::StreamsBuilder);
 impl StreamsBuilder {
     /// Creates a builder with the given configuration.
     pub fn new(config: &StreamsConfig) -> Self {
-        Self(dsl::StreamsBuilder::with_late_errors(config.clone()))
+        Self(dsl::StreamsBuilder::with_deferred_errors(config.clone()))
     }
 
     /// Returns the underlying untyped builder, which adds to the same topology.

@@ -4,7 +4,7 @@ use std::marker::PhantomData;
 
 use super::draft::Draft;
 use super::functions::{aggregator, initializer, merger};
-use super::options::stored;
+use super::options::with_default_serdes;
 use super::{Data, KGroupedStream, KTable, SeparateWindows, Windowed};
 use crate::dsl::{AnyWindows, CogroupedStream, Materialized, WindowedCogroupedStream};
 use crate::serde::SerdeRef;
@@ -35,7 +35,7 @@ impl<K: Data, V: Data> KGroupedStream<K, V> {
     ) -> CogroupedKStream<K, A> {
         let adder = aggregator::<K, V, A>(adder);
         let key = self.draft.get().and_then(|grouped| grouped.options.key_serde.clone());
-        let draft = self.draft.reshaped(|grouped| Ok(grouped.cogroup(adder)));
+        let draft = self.draft.map(|grouped| Ok(grouped.cogroup(adder)));
         CogroupedKStream { draft, key, types: PhantomData }
     }
 }
@@ -64,7 +64,7 @@ impl<K: Data, A: Data> CogroupedKStream<K, A> {
         &self,
         windows: W,
     ) -> WindowedCogroupedKStream<K, A, W> {
-        let draft = self.draft.reshaped(|cogrouped| Ok(cogrouped.windowed_by(windows)));
+        let draft = self.draft.map(|cogrouped| Ok(cogrouped.windowed_by(windows)));
         WindowedCogroupedKStream { draft, key: self.key.clone(), types: PhantomData }
     }
 
@@ -79,12 +79,12 @@ impl<K: Data, A: Data> CogroupedKStream<K, A> {
     /// Like `aggregate`, with store options.
     pub fn aggregate_with(
         &self,
-        first: impl Fn() -> A + Send + Sync + 'static,
+        initial: impl Fn() -> A + Send + Sync + 'static,
         options: Materialized,
     ) -> KTable<K, A::NonNull> {
-        let first = initializer(first);
-        let options = stored(options, self.key.as_ref(), Some(&A::serde()));
-        KTable::new(self.draft.then(|cogrouped, name| cogrouped.aggregate(first, options, name)))
+        let initial = initializer(initial);
+        let options = with_default_serdes(options, self.key.as_ref(), Some(&A::serde()));
+        KTable::new(self.draft.then(|cogrouped, name| cogrouped.aggregate(initial, options, name)))
     }
 }
 
@@ -109,13 +109,13 @@ impl<K: Data, A: Data, W: SeparateWindows> WindowedCogroupedKStream<K, A, W> {
     /// Like `aggregate`, with store options.
     pub fn aggregate_with(
         &self,
-        first: impl Fn() -> A + Send + Sync + 'static,
+        initial: impl Fn() -> A + Send + Sync + 'static,
         options: Materialized,
     ) -> KTable<Windowed<K>, A::NonNull> {
-        let first = initializer(first);
-        let options = stored(options, self.key.as_ref(), Some(&A::serde()));
+        let initial = initializer(initial);
+        let options = with_default_serdes(options, self.key.as_ref(), Some(&A::serde()));
         KTable::new(
-            self.draft.then(|cogrouped, name| cogrouped.aggregate(first, None, options, name)),
+            self.draft.then(|cogrouped, name| cogrouped.aggregate(initial, None, options, name)),
         )
     }
 }
@@ -134,15 +134,15 @@ impl<K: Data, A: Data> WindowedCogroupedKStream<K, A, SessionWindows> {
     /// Like `aggregate`, with store options.
     pub fn aggregate_with(
         &self,
-        first: impl Fn() -> A + Send + Sync + 'static,
+        initial: impl Fn() -> A + Send + Sync + 'static,
         merge: impl Fn(K::Ref<'_>, A::Ref<'_>, A::Ref<'_>) -> A + Send + Sync + 'static,
         options: Materialized,
     ) -> KTable<Windowed<K>, A::NonNull> {
-        let first = initializer(first);
+        let initial = initializer(initial);
         let merger = Some(merger::<K, A>(merge));
-        let options = stored(options, self.key.as_ref(), Some(&A::serde()));
+        let options = with_default_serdes(options, self.key.as_ref(), Some(&A::serde()));
         KTable::new(
-            self.draft.then(|cogrouped, name| cogrouped.aggregate(first, merger, options, name)),
+            self.draft.then(|cogrouped, name| cogrouped.aggregate(initial, merger, options, name)),
         )
     }
 }

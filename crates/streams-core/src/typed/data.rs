@@ -128,7 +128,7 @@ impl<T: Serializable> Data for T {
     }
 
     fn from_value(value: Option<Value>) -> Result<Self> {
-        taken(value)
+        take_content(value)
     }
 }
 
@@ -139,7 +139,7 @@ pub(super) fn content<T: Any>(value: Option<&Value>) -> Result<&T> {
 }
 
 /// Takes the content of a value, cloning it only if it is shared. Fails if it is null.
-pub(super) fn taken<T: Any + Clone + Send + Sync>(value: Option<Value>) -> Result<T> {
+pub(super) fn take_content<T: Any + Clone + Send + Sync>(value: Option<Value>) -> Result<T> {
     value.ok_or_else(null::<T>)?.take()
 }
 
@@ -213,7 +213,7 @@ macro_rules! borrowed {
             }
 
             fn from_value(value: Option<Value>) -> Result<Self> {
-                taken(value)
+                take_content(value)
             }
         }
     )*};

@@ -33,7 +33,7 @@ impl<T> Draft<T> {
     }
 
     /// Converts the result without consuming the pending name.
-    pub fn reshaped<U>(&self, next: impl FnOnce(&T) -> Result<U>) -> Draft<U> {
+    pub fn map<U>(&self, next: impl FnOnce(&T) -> Result<U>) -> Draft<U> {
         Draft { name: self.name.clone(), ..self.then(|step, _| next(step)) }
     }
 

@@ -9,9 +9,9 @@ use crate::functions::{
 };
 
 pub(super) fn predicate<K: Data, V: Data>(
-    test: impl Fn(K::Ref<'_>, V::Ref<'_>) -> bool + Send + Sync + 'static,
+    predicate: impl Fn(K::Ref<'_>, V::Ref<'_>) -> bool + Send + Sync + 'static,
 ) -> Predicate {
-    Arc::new(move |key, value| Ok(test(K::view(key)?, V::view(value)?)))
+    Arc::new(move |key, value| Ok(predicate(K::view(key)?, V::view(value)?)))
 }
 
 pub(super) fn action<K: Data, V: Data>(

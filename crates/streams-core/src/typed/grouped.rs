@@ -4,7 +4,7 @@ use std::marker::PhantomData;
 
 use super::draft::Draft;
 use super::functions::{aggregator, initializer, joiner};
-use super::options::stored;
+use super::options::with_default_serdes;
 use super::{Data, KTable};
 use crate::dsl::{GroupedStream, GroupedTable, Materialized};
 
@@ -67,14 +67,14 @@ impl<K: Data, V: Data> KGroupedStream<K, V> {
     /// Like `aggregate`, with store options.
     pub fn aggregate_with<A: Data>(
         &self,
-        first: impl Fn() -> A + Send + Sync + 'static,
+        initial: impl Fn() -> A + Send + Sync + 'static,
         adder: impl Fn(K::Ref<'_>, V::Ref<'_>, A) -> A + Send + Sync + 'static,
         options: Materialized,
     ) -> KTable<K, A::NonNull> {
-        let first = initializer(first);
+        let initial = initializer(initial);
         let adder = aggregator::<K, V, A>(adder);
-        let options = stored(options, None, Some(&A::serde()));
-        KTable::new(self.draft.then(|grouped, name| grouped.aggregate(first, adder, options, name)))
+        let options = with_default_serdes(options, None, Some(&A::serde()));
+        KTable::new(self.draft.then(|grouped, name| grouped.aggregate(initial, adder, options, name)))
     }
 }
 
@@ -143,16 +143,16 @@ impl<K: Data, V: Data> KGroupedTable<K, V> {
     /// Like `aggregate`, with store options.
     pub fn aggregate_with<A: Data>(
         &self,
-        first: impl Fn() -> A + Send + Sync + 'static,
+        initial: impl Fn() -> A + Send + Sync + 'static,
         adder: impl Fn(K::Ref<'_>, V::Ref<'_>, A) -> A + Send + Sync + 'static,
         subtractor: impl Fn(K::Ref<'_>, V::Ref<'_>, A) -> A + Send + Sync + 'static,
         options: Materialized,
     ) -> KTable<K, A::NonNull> {
         let functions = (aggregator::<K, V, A>(adder), aggregator::<K, V, A>(subtractor));
-        let first = initializer(first);
-        let options = stored(options, None, Some(&A::serde()));
+        let initial = initializer(initial);
+        let options = with_default_serdes(options, None, Some(&A::serde()));
         KTable::new(
-            self.draft.then(|grouped, name| grouped.aggregate(first, functions, options, name)),
+            self.draft.then(|grouped, name| grouped.aggregate(initial, functions, options, name)),
         )
     }
 }

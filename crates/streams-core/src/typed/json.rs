@@ -8,7 +8,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::Data;
-use super::data::{content, taken};
+use super::data::{content, take_content};
 use crate::error::{Error, Result};
 use crate::serde::{Serde, SerdeRef};
 use crate::value::Value;
@@ -84,6 +84,6 @@ where
     }
 
     fn from_value(value: Option<Value>) -> Result<Self> {
-        taken(value)
+        take_content(value)
     }
 }

@@ -54,10 +54,10 @@ impl<T: Data> Serde for ListSerde<T> {
     fn deserialize(&self, topic: &str, bytes: &Bytes) -> Result<Value> {
         let mut rest = bytes.clone();
         let mut nulls = Vec::new();
-        match rest.try_get_u8().map_err(cut_off)? {
+        match rest.try_get_u8().map_err(truncated)? {
             CONSTANT_SIZE => {
-                for _ in 0..rest.try_get_i32().map_err(cut_off)? {
-                    nulls.push(rest.try_get_i32().map_err(cut_off)?);
+                for _ in 0..rest.try_get_i32().map_err(truncated)? {
+                    nulls.push(rest.try_get_i32().map_err(truncated)?);
                 }
             }
             VARIABLE_SIZE => {}
@@ -69,14 +69,14 @@ impl<T: Data> Serde for ListSerde<T> {
         }
         let is_constant = bytes[0] == CONSTANT_SIZE;
         let mut entries = Vec::new();
-        for index in 0..rest.try_get_i32().map_err(cut_off)? {
+        for index in 0..rest.try_get_i32().map_err(truncated)? {
             let size = match T::SIZE.filter(|_| is_constant) {
                 Some(_) if nulls.contains(&index) => None,
                 Some(size) => Some(size),
-                None => usize::try_from(rest.try_get_i32().map_err(cut_off)?).ok(),
+                None => usize::try_from(rest.try_get_i32().map_err(truncated)?).ok(),
             };
             let entry = match size {
-                Some(size) if size > rest.len() => return Err(cut_off(())),
+                Some(size) if size > rest.len() => return Err(truncated(())),
                 Some(size) => Some(self.inner.deserialize(topic, &rest.split_to(size))?),
                 None => None,
             };
@@ -90,6 +90,6 @@ fn length(length: usize) -> Result<i32> {
     i32::try_from(length).map_err(|_| Error::serialization("the list is too long"))
 }
 
-fn cut_off<E>(_: E) -> Error {
+fn truncated<E>(_: E) -> Error {
     Error::serialization("the list is truncated")
 }

@@ -76,18 +76,18 @@ impl<K: Data, V: Data> MockProcessorContext<K, V> {
 
     /// Returns the context to pass to a [`Processor`](super::Processor).
     pub fn context(&mut self) -> ProcessorContext<'_, K, V> {
-        Context::of(self.untyped())
+        Context::from_untyped(self.untyped())
     }
 
     /// Returns the context to pass to a [`FixedKeyProcessor`](super::FixedKeyProcessor).
     pub fn fixed_key_context(&mut self) -> FixedKeyProcessorContext<'_, K, V> {
-        Context::of(self.untyped())
+        Context::from_untyped(self.untyped())
     }
 
     /// Sets the topic, partition and offset that the context reports for the next record.
     pub fn set_record_metadata(&mut self, topic: &str, partition: i32, offset: i64) {
         let metadata = RecordMetadata { topic: Some(topic.into()), partition, offset };
-        let context = RecordContext { metadata, ..RecordContext::of_punctuation(0) };
+        let context = RecordContext { metadata, ..RecordContext::for_punctuation(0) };
         self.untyped().state.record = Some(context);
     }
 

@@ -47,7 +47,7 @@ where
 }
 
 /// Fills in the serdes that the store options do not specify.
-pub(super) fn stored(
+pub(super) fn with_default_serdes(
     options: Materialized,
     key: Option<&SerdeRef>,
     value: Option<&SerdeRef>,

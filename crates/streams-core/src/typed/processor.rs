@@ -224,10 +224,10 @@ impl Forwarded for NoRecord {
 
 impl<'a, R: Forwarded> Context<'a, R> {
     pub(super) fn new(context: &'a mut task::ProcessorContext<'_>) -> Self {
-        Self::of(reborrowed(context))
+        Self::from_untyped(reborrowed(context))
     }
 
-    pub(super) fn of(untyped: task::ProcessorContext<'a>) -> Self {
+    pub(super) fn from_untyped(untyped: task::ProcessorContext<'a>) -> Self {
         Self { untyped, records: PhantomData }
     }
 
@@ -309,9 +309,9 @@ fn punctuator<R: Forwarded>(
 }
 
 /// Adapts a typed processor to the untyped traits.
-struct Typed<P, T>(P, PhantomData<fn() -> T>);
+struct ProcessorAdapter<P, T>(P, PhantomData<fn() -> T>);
 
-impl<KIn, VIn, KOut, VOut, P> task::Processor for Typed<P, (KIn, VIn, KOut, VOut)>
+impl<KIn, VIn, KOut, VOut, P> task::Processor for ProcessorAdapter<P, (KIn, VIn, KOut, VOut)>
 where
     KIn: Data,
     VIn: Data,
@@ -336,7 +336,7 @@ where
     }
 }
 
-impl<K, VIn, VOut, P> task::FixedKeyProcessor for Typed<P, (K, VIn, VOut)>
+impl<K, VIn, VOut, P> task::FixedKeyProcessor for ProcessorAdapter<P, (K, VIn, VOut)>
 where
     K: Data,
     VIn: Data,
@@ -374,7 +374,7 @@ where
     VOut: Data,
     P: Processor<KIn, VIn, KOut, VOut> + 'static,
 {
-    Arc::new(move || Box::new(Typed(processor(), PhantomData::<fn() -> (KIn, VIn, KOut, VOut)>)))
+    Arc::new(move || Box::new(ProcessorAdapter(processor(), PhantomData::<fn() -> (KIn, VIn, KOut, VOut)>)))
 }
 
 impl<K: Data, V: Data> KStream<K, V> {
@@ -426,7 +426,7 @@ impl<K: Data, V: Data> KStream<K, V> {
         stores: &[&str],
     ) -> KStream<K, W> {
         let supplier: FixedKeyProcessorSupplier =
-            Arc::new(move || Box::new(Typed(processor(), PhantomData::<fn() -> (K, V, W)>)));
+            Arc::new(move || Box::new(ProcessorAdapter(processor(), PhantomData::<fn() -> (K, V, W)>)));
         KStream::new(self.draft.then(|stream, name| stream.process_values(supplier, stores, name)))
     }
 }

@@ -10,7 +10,7 @@ use super::functions::{
     action, flat_mapper, flat_value_mapper, flat_value_mapper_with_key, mapper, pair_mapper,
     predicate, value_mapper,
 };
-use super::options::{name_of, stored};
+use super::options::{name_of, with_default_serdes};
 use super::{Data, KGroupedStream, KTable, Outcome, Printed};
 use crate::dsl::{Grouped, Materialized, Produced, Repartitioned, Stream, TopicChoice};
 use crate::functions::Action;
@@ -30,7 +30,7 @@ pub struct KStream<K, V> {
 
 impl<K: Data, V: Data> KStream<K, V> {
     pub(super) fn new(draft: Draft<Stream>) -> Self {
-        let draft = draft.reshaped(|stream| Ok(stream.clone().or_serdes(K::serde(), V::serde())));
+        let draft = draft.map(|stream| Ok(stream.clone().with_default_serdes(K::serde(), V::serde())));
         Self { draft, types: PhantomData }
     }
 
@@ -50,20 +50,20 @@ impl<K: Data, V: Data> KStream<K, V> {
         Self::new(self.draft.named(name))
     }
 
-    /// Keeps the records that match `test`.
+    /// Keeps the records that match `condition`.
     pub fn filter(
         &self,
-        test: impl Fn(K::Ref<'_>, V::Ref<'_>) -> bool + Send + Sync + 'static,
+        condition: impl Fn(K::Ref<'_>, V::Ref<'_>) -> bool + Send + Sync + 'static,
     ) -> Self {
-        Self::new(self.draft.then(|stream, name| stream.filter(predicate::<K, V>(test), name)))
+        Self::new(self.draft.then(|stream, name| stream.filter(predicate::<K, V>(condition), name)))
     }
 
-    /// Drops the records that match `test`.
+    /// Drops the records that match `condition`.
     pub fn filter_not(
         &self,
-        test: impl Fn(K::Ref<'_>, V::Ref<'_>) -> bool + Send + Sync + 'static,
+        condition: impl Fn(K::Ref<'_>, V::Ref<'_>) -> bool + Send + Sync + 'static,
     ) -> Self {
-        Self::new(self.draft.then(|stream, name| stream.filter_not(predicate::<K, V>(test), name)))
+        Self::new(self.draft.then(|stream, name| stream.filter_not(predicate::<K, V>(condition), name)))
     }
 
     /// Maps each record to a new key and value.
@@ -162,7 +162,7 @@ impl<K: Data, V: Data> KStream<K, V> {
         Self::new(self.draft.with(&other.draft, |(stream, other), name| {
             let merged = stream.merge(other, name)?;
             Ok(match (stream.key.clone(), stream.value.clone()) {
-                (Some(key), Some(value)) => merged.or_serdes(key, value),
+                (Some(key), Some(value)) => merged.with_default_serdes(key, value),
                 _ => merged,
             })
         }))
@@ -209,7 +209,7 @@ impl<K: Data, V: Data> KStream<K, V> {
         let partitioner: StreamPartitioner = Arc::new(move |topic, key, value, partitions| {
             Ok(partitioner(topic, K::view(key)?, V::view(value)?, partitions))
         });
-        Self::new(self.draft.reshaped(|stream| Ok(stream.partitioned_by(partitioner))))
+        Self::new(self.draft.map(|stream| Ok(stream.partitioned_by(partitioner))))
     }
 
     /// Writes the records to a topic.
@@ -244,7 +244,7 @@ impl<K: Data, V: Data> KStream<K, V> {
     /// Like `to_table`, with store options.
     pub fn to_table_with(&self, options: Materialized) -> KTable<K::NonNull, V::NonNull> {
         KTable::new(self.draft.then(|stream, name| {
-            stream.to_table(stored(options, stream.key.as_ref(), stream.value.as_ref()), name)
+            stream.to_table(with_default_serdes(options, stream.key.as_ref(), stream.value.as_ref()), name)
         }))
     }
 
@@ -293,7 +293,7 @@ impl<K: Data, V: Data> KStream<K, V> {
 impl<K: Data, V: Data> KStream<K, Option<V>> {
     /// Drops records with a null value and removes the `Option` from the value type.
     pub fn filter_non_null(&self) -> KStream<K, V> {
-        let test = Arc::new(|_: Option<&_>, value: Option<&_>| Ok(value.is_some()));
-        KStream::new(self.draft.then(|stream, name| stream.filter(test, name)))
+        let predicate = Arc::new(|_: Option<&_>, value: Option<&_>| Ok(value.is_some()));
+        KStream::new(self.draft.then(|stream, name| stream.filter(predicate, name)))
     }
 }

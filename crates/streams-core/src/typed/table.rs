@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use super::draft::Draft;
 use super::functions::{mapper, pair_mapper, predicate, row_mapper, value_mapper};
-use super::options::{name_of, stored};
+use super::options::{name_of, with_default_serdes};
 use super::{Data, KGroupedTable, KStream, Outcome, StoreContext};
 use crate::dsl::{GlobalTable, Grouped, Materialized, Suppressed, Table};
 use crate::task::StreamPartitioner;
@@ -39,7 +39,7 @@ impl<K: Data, V: Data> GlobalKTable<K, V> {
 
 impl<K: Data, V: Data> KTable<K, V> {
     pub(super) fn new(draft: Draft<Table>) -> Self {
-        let draft = draft.reshaped(|table| Ok(table.clone().or_serdes(K::serde(), V::serde())));
+        let draft = draft.map(|table| Ok(table.clone().with_default_serdes(K::serde(), V::serde())));
         Self { draft, types: PhantomData }
     }
 
@@ -87,48 +87,48 @@ impl<K: Data, V: Data> KTable<K, V> {
         let partitioner: StreamPartitioner = Arc::new(move |topic, key, _, partitions| {
             Ok(partitioner(topic, K::view(key)?, partitions))
         });
-        Self::new(self.draft.reshaped(|table| Ok(table.partitioned_by(partitioner))))
+        Self::new(self.draft.map(|table| Ok(table.partitioned_by(partitioner))))
     }
 
-    /// Keeps the rows that match `test`.
+    /// Keeps the rows that match `condition`.
     pub fn filter(
         &self,
-        test: impl Fn(K::Ref<'_>, V::Ref<'_>) -> bool + Send + Sync + 'static,
+        condition: impl Fn(K::Ref<'_>, V::Ref<'_>) -> bool + Send + Sync + 'static,
     ) -> Self {
-        let test = predicate::<K, V>(test);
-        Self::new(self.draft.then(|table, name| table.filter(test, None, name)))
+        let condition = predicate::<K, V>(condition);
+        Self::new(self.draft.then(|table, name| table.filter(condition, None, name)))
     }
 
     /// Like `filter`, but materializes the result if `options` names a store.
     pub fn filter_with(
         &self,
-        test: impl Fn(K::Ref<'_>, V::Ref<'_>) -> bool + Send + Sync + 'static,
+        condition: impl Fn(K::Ref<'_>, V::Ref<'_>) -> bool + Send + Sync + 'static,
         options: Materialized,
     ) -> Self {
-        let test = predicate::<K, V>(test);
+        let condition = predicate::<K, V>(condition);
         Self::new(self.draft.then(|table, name| {
-            table.filter(test, stored(options, table.key.as_ref(), table.value.as_ref()), name)
+            table.filter(condition, with_default_serdes(options, table.key.as_ref(), table.value.as_ref()), name)
         }))
     }
 
-    /// Drops the rows that match `test`.
+    /// Drops the rows that match `condition`.
     pub fn filter_not(
         &self,
-        test: impl Fn(K::Ref<'_>, V::Ref<'_>) -> bool + Send + Sync + 'static,
+        condition: impl Fn(K::Ref<'_>, V::Ref<'_>) -> bool + Send + Sync + 'static,
     ) -> Self {
-        let test = predicate::<K, V>(test);
-        Self::new(self.draft.then(|table, name| table.filter_not(test, None, name)))
+        let condition = predicate::<K, V>(condition);
+        Self::new(self.draft.then(|table, name| table.filter_not(condition, None, name)))
     }
 
     /// Like `filter_not`, but materializes the result if `options` names a store.
     pub fn filter_not_with(
         &self,
-        test: impl Fn(K::Ref<'_>, V::Ref<'_>) -> bool + Send + Sync + 'static,
+        condition: impl Fn(K::Ref<'_>, V::Ref<'_>) -> bool + Send + Sync + 'static,
         options: Materialized,
     ) -> Self {
-        let test = predicate::<K, V>(test);
+        let condition = predicate::<K, V>(condition);
         Self::new(self.draft.then(|table, name| {
-            table.filter_not(test, stored(options, table.key.as_ref(), table.value.as_ref()), name)
+            table.filter_not(condition, with_default_serdes(options, table.key.as_ref(), table.value.as_ref()), name)
         }))
     }
 
@@ -150,7 +150,7 @@ impl<K: Data, V: Data> KTable<K, V> {
         let mapper = value_mapper::<V, R>(mapper);
         let value = R::Value::serde();
         KTable::new(self.draft.then(|table, name| {
-            table.map_values(mapper, stored(options, table.key.as_ref(), Some(&value)), name)
+            table.map_values(mapper, with_default_serdes(options, table.key.as_ref(), Some(&value)), name)
         }))
     }
 
@@ -192,7 +192,7 @@ impl<K: Data, V: Data> KTable<K, V> {
         let mapper = row_mapper::<K, V, R>(function);
         let value = R::Value::serde();
         KTable::new(self.draft.then(|table, name| {
-            let options = stored(options, table.key.as_ref(), Some(&value));
+            let options = with_default_serdes(options, table.key.as_ref(), Some(&value));
             table.transform_values(mapper, stores, options, name)
         }))
     }

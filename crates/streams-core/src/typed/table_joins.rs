@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use super::functions::joiner;
-use super::options::stored;
+use super::options::with_default_serdes;
 use super::{Data, KTable};
 use crate::dsl::{Materialized, Table};
 use crate::functions::Mapper;
@@ -32,7 +32,7 @@ impl<K: Data, V: Data> KTable<K, V> {
     ) -> KTable<K, W::NonNull> {
         let joiner = joiner::<V, T, W>(function);
         KTable::new(self.draft.with(&other.draft, |(table, other), name| {
-            table.join(other, joiner, of::<W>(options, table), name)
+            table.join(other, joiner, join_store_options::<W>(options, table), name)
         }))
     }
 
@@ -59,7 +59,7 @@ impl<K: Data, V: Data> KTable<K, V> {
     ) -> KTable<K, W::NonNull> {
         let joiner = joiner::<V, Option<T>, W>(function);
         KTable::new(self.draft.with(&other.draft, |(table, other), name| {
-            table.left_join(other, joiner, of::<W>(options, table), name)
+            table.left_join(other, joiner, join_store_options::<W>(options, table), name)
         }))
     }
 
@@ -86,7 +86,7 @@ impl<K: Data, V: Data> KTable<K, V> {
     ) -> KTable<K, W::NonNull> {
         let joiner = joiner::<Option<V>, Option<T>, W>(function);
         KTable::new(self.draft.with(&other.draft, |(table, other), name| {
-            table.outer_join(other, joiner, of::<W>(options, table), name)
+            table.outer_join(other, joiner, join_store_options::<W>(options, table), name)
         }))
     }
 }
@@ -113,7 +113,7 @@ impl<K: Data, V: Data> KTable<K, V> {
     ) -> KTable<K, W::NonNull> {
         let functions = (selector::<V, L, F>(foreign_key), joiner::<V, T, W>(function));
         KTable::new(self.draft.with(&other.draft, |(table, other), name| {
-            table.join_foreign(other, functions, of::<W>(options, table), name)
+            table.join_foreign(other, functions, join_store_options::<W>(options, table), name)
         }))
     }
 
@@ -137,7 +137,7 @@ impl<K: Data, V: Data> KTable<K, V> {
     ) -> KTable<K, W::NonNull> {
         let functions = (selector::<V, L, F>(foreign_key), joiner::<V, Option<T>, W>(function));
         KTable::new(self.draft.with(&other.draft, |(table, other), name| {
-            table.left_join_foreign(other, functions, of::<W>(options, table), name)
+            table.left_join_foreign(other, functions, join_store_options::<W>(options, table), name)
         }))
     }
 }
@@ -153,6 +153,6 @@ fn selector<V: Data, L: Data, F: Into<Option<L>>>(
 
 /// Defaults a join store's serdes to the left table's key serde and the serde of the joiner's
 /// result.
-fn of<W: Data>(options: Materialized, table: &Table) -> Option<Materialized> {
-    stored(options, table.key.as_ref(), Some(&W::serde()))
+fn join_store_options<W: Data>(options: Materialized, table: &Table) -> Option<Materialized> {
+    with_default_serdes(options, table.key.as_ref(), Some(&W::serde()))
 }

@@ -4,7 +4,7 @@ use std::marker::PhantomData;
 
 use super::draft::Draft;
 use super::functions::{aggregator, initializer, joiner, merger};
-use super::options::stored;
+use super::options::with_default_serdes;
 use super::{Data, KGroupedStream, KTable, Windowed};
 use crate::dsl::{AnyWindows, Materialized, WindowedStream};
 use crate::windows::{EmitStrategy, SessionWindows, SlidingWindows, TimeWindows, UnlimitedWindows};
@@ -33,7 +33,7 @@ impl<K: Data, V: Data> KGroupedStream<K, V> {
     /// Divides the groups into windows: [`TimeWindows`], [`SlidingWindows`], [`SessionWindows`] or
     /// [`UnlimitedWindows`].
     pub fn windowed_by<W: Into<AnyWindows>>(&self, windows: W) -> WindowedKStream<K, V, W> {
-        WindowedKStream::new(self.draft.reshaped(|grouped| Ok(grouped.windowed_by(windows))))
+        WindowedKStream::new(self.draft.map(|grouped| Ok(grouped.windowed_by(windows))))
     }
 }
 
@@ -49,7 +49,7 @@ impl<K: Data, V: Data, W> WindowedKStream<K, V, W> {
 
     /// Sets whether results are emitted on every update or once when the window closes.
     pub fn emit_strategy(&self, emit: EmitStrategy) -> Self {
-        Self::new(self.draft.reshaped(|windowed| windowed.emit_strategy(emit)))
+        Self::new(self.draft.map(|windowed| windowed.emit_strategy(emit)))
     }
 
     /// Counts the records of each key and window.
@@ -96,15 +96,15 @@ impl<K: Data, V: Data, W: SeparateWindows> WindowedKStream<K, V, W> {
     /// Like `aggregate`, with store options.
     pub fn aggregate_with<A: Data>(
         &self,
-        first: impl Fn() -> A + Send + Sync + 'static,
+        initial: impl Fn() -> A + Send + Sync + 'static,
         adder: impl Fn(K::Ref<'_>, V::Ref<'_>, A) -> A + Send + Sync + 'static,
         options: Materialized,
     ) -> KTable<Windowed<K>, A::NonNull> {
-        let first = initializer(first);
+        let initial = initializer(initial);
         let adder = aggregator::<K, V, A>(adder);
-        let options = stored(options, None, Some(&A::serde()));
+        let options = with_default_serdes(options, None, Some(&A::serde()));
         KTable::new(
-            self.draft.then(|windowed, name| windowed.aggregate(first, adder, None, options, name)),
+            self.draft.then(|windowed, name| windowed.aggregate(initial, adder, None, options, name)),
         )
     }
 }
@@ -124,18 +124,18 @@ impl<K: Data, V: Data> SessionWindowedKStream<K, V> {
     /// Like `aggregate`, with store options.
     pub fn aggregate_with<A: Data>(
         &self,
-        first: impl Fn() -> A + Send + Sync + 'static,
+        initial: impl Fn() -> A + Send + Sync + 'static,
         adder: impl Fn(K::Ref<'_>, V::Ref<'_>, A) -> A + Send + Sync + 'static,
         merge: impl Fn(K::Ref<'_>, A::Ref<'_>, A::Ref<'_>) -> A + Send + Sync + 'static,
         options: Materialized,
     ) -> KTable<Windowed<K>, A::NonNull> {
-        let first = initializer(first);
+        let initial = initializer(initial);
         let adder = aggregator::<K, V, A>(adder);
         let merger = Some(merger::<K, A>(merge));
-        let options = stored(options, None, Some(&A::serde()));
+        let options = with_default_serdes(options, None, Some(&A::serde()));
         KTable::new(
             self.draft
-                .then(|windowed, name| windowed.aggregate(first, adder, merger, options, name)),
+                .then(|windowed, name| windowed.aggregate(initial, adder, merger, options, name)),
         )
     }
 }

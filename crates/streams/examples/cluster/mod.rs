@@ -13,7 +13,7 @@ use ottla_streams::serde::SerdeRef;
 use ottla_streams::{Data, StreamsConfig};
 
 /// Result of an operation on the cluster.
-pub type Outcome<T = ()> = Result<T, Box<dyn Error>>;
+pub type ExampleResult<T = ()> = Result<T, Box<dyn Error>>;
 
 /// The cluster to connect to, and the application settings from the command line.
 pub struct Cluster {
@@ -44,7 +44,7 @@ impl Cluster {
     }
 
     /// Creates the topics that do not exist yet.
-    pub async fn create_topics(&self, names: &[&str]) -> Outcome {
+    pub async fn create_topics(&self, names: &[&str]) -> ExampleResult {
         let admin = Admin::new(ottla_client::Cluster::new(ClientConfig::new(&self.address))?);
         let topic = |name: &&str| NewTopic {
             name: (*name).to_owned(),
@@ -54,8 +54,8 @@ impl Cluster {
         let topics: Vec<_> = names.iter().map(topic).collect();
         for (_, created) in admin.create_topics(&topics, CreateTopicsOptions::default()).await? {
             match created {
-                Err(refusal) if refusal.code != ErrorCode::TopicAlreadyExists => {
-                    return Err(refusal.into());
+                Err(error) if error.code != ErrorCode::TopicAlreadyExists => {
+                    return Err(error.into());
                 }
                 _ => {}
             }
@@ -65,7 +65,7 @@ impl Cluster {
 
     /// True if a topic has no records.
     #[allow(dead_code, reason = "most examples always write their own sample records")]
-    pub async fn is_empty(&self, topic: &str) -> Outcome<bool> {
+    pub async fn is_empty(&self, topic: &str) -> ExampleResult<bool> {
         let settings = [("bootstrap.servers", &self.address[..])];
         let mut consumer = Consumer::new(ConsumerConfig::from_pairs(settings)?)?;
         let partitions = consumer.partitions_for(topic).await?;
@@ -74,11 +74,11 @@ impl Cluster {
     }
 
     /// Writes records to a topic.
-    pub async fn write<K: Data, V: Data>(&self, topic: &str, records: Vec<(K, V)>) -> Outcome {
+    pub async fn write<K: Data, V: Data>(&self, topic: &str, records: Vec<(K, V)>) -> ExampleResult {
         let producer = Producer::new(ProducerConfig::new(&self.address))?;
         for (key, value) in records {
-            let key = bytes_of(topic, key)?;
-            let value = bytes_of(topic, value)?;
+            let key = serialize(topic, key)?;
+            let value = serialize(topic, value)?;
             let topic = topic.to_owned();
             let record = ProducerRecord { topic, key, value, ..ProducerRecord::default() };
             producer.send(record).await?.await?;
@@ -88,7 +88,7 @@ impl Cluster {
 
     /// Prints the records of the topics from the beginning, until Ctrl-C.
     #[allow(dead_code, reason = "an example uses this or `print_with`")]
-    pub async fn print<K: Data + Debug, V: Data + Debug>(&self, topics: &[&str]) -> Outcome {
+    pub async fn print<K: Data + Debug, V: Data + Debug>(&self, topics: &[&str]) -> ExampleResult {
         self.print_with::<K, V>(topics, K::serde()).await
     }
 
@@ -97,7 +97,7 @@ impl Cluster {
         &self,
         topics: &[&str],
         key_serde: SerdeRef,
-    ) -> Outcome {
+    ) -> ExampleResult {
         let settings =
             [("bootstrap.servers", &self.address[..]), ("auto.offset.reset", "earliest")];
         let mut consumer = Consumer::new(ConsumerConfig::from_pairs(settings)?)?;
@@ -111,8 +111,8 @@ impl Cluster {
             tokio::select! {
                 record = consumer.recv() => {
                     let record = record?;
-                    let key: K = value_of(&key_serde, &record.topic, record.key)?;
-                    let value: V = value_of(&V::serde(), &record.topic, record.value)?;
+                    let key: K = deserialize(&key_serde, &record.topic, record.key)?;
+                    let value: V = deserialize(&V::serde(), &record.topic, record.value)?;
                     println!("{}: {key:?} {value:?}", record.topic);
                 }
                 stopped = tokio::signal::ctrl_c() => return Ok(stopped?),
@@ -121,11 +121,11 @@ impl Cluster {
     }
 }
 
-fn bytes_of<T: Data>(topic: &str, value: T) -> ottla_streams::Result<Option<Bytes>> {
+fn serialize<T: Data>(topic: &str, value: T) -> ottla_streams::Result<Option<Bytes>> {
     value.into_value().map(|value| T::serde().serialize(topic, &value)).transpose()
 }
 
-fn value_of<T: Data>(
+fn deserialize<T: Data>(
     serde: &SerdeRef,
     topic: &str,
     bytes: Option<Bytes>,

@@ -34,9 +34,9 @@ impl<'a> Settings<'a> {
 }
 
 /// Seeded pseudorandom number generator.
-struct Draw(u64);
+struct Random(u64);
 
-impl Draw {
+impl Random {
     fn below(&mut self, limit: i64) -> i64 {
         self.0 ^= self.0 << 13;
         self.0 ^= self.0 >> 7;
@@ -64,17 +64,17 @@ impl Writer {
         topic: &str,
         key: String,
         value: String,
-        at: i64,
+        timestamp: i64,
     ) -> Result<(), Error> {
-        let record = ProducerRecord::new(topic, value).with_key(key).with_timestamp(at);
+        let record = ProducerRecord::new(topic, value).with_key(key).with_timestamp(timestamp);
         self.deliveries.push_back(self.producer.send(record).await?);
         while self.deliveries.len() > IN_FLIGHT_MAX {
-            self.settle().await?;
+            self.await_oldest().await?;
         }
         Ok(())
     }
 
-    async fn settle(&mut self) -> Result<(), Error> {
+    async fn await_oldest(&mut self) -> Result<(), Error> {
         match self.deliveries.pop_front() {
             Some(delivery) => delivery.await.map(|_| ()),
             None => Ok(()),
@@ -84,7 +84,7 @@ impl Writer {
     async fn close(mut self) -> Result<(), Error> {
         self.producer.flush().await;
         while !self.deliveries.is_empty() {
-            self.settle().await?;
+            self.await_oldest().await?;
         }
         self.producer.close(Duration::from_secs(30)).await
     }
@@ -93,28 +93,28 @@ impl Writer {
 /// Writes the input of the `judged` topology. The total of `records` is split into `parts`, and
 /// this call writes number `part`. `base` is the timestamp of the first stream record. The tables
 /// are written with the first part.
-pub async fn judged(settings: &Settings<'_>) -> Result<(), Error> {
+pub async fn write_reference_input(settings: &Settings<'_>) -> Result<(), Error> {
     let number = |name| settings.number(name);
     let records = number("records");
     let part = number("part");
     let parts = number("parts");
     let seed = number("seed").wrapping_mul(31).wrapping_add(part);
-    let mut draw = Draw(seed.cast_unsigned().wrapping_mul(0x9e37_79b9_7f4a_7c15) | 1);
+    let mut random = Random(seed.cast_unsigned().wrapping_mul(0x9e37_79b9_7f4a_7c15) | 1);
     let customers = (records / 200).max(10);
     let mut writer = Writer::new(settings)?;
     if part == 0 {
         for (topic, share) in TABLES {
             for row in 0..records * share / 100 {
-                let at = number("base") - HOUR_MS + draw.below(2 * DISORDER_MS);
-                let customer = draw.below(customers);
+                let timestamp = number("base") - HOUR_MS + random.below(2 * DISORDER_MS);
+                let customer = random.below(customers);
                 let (key, value) = match topic {
                     "orders" => (
-                        format!("order-{}", draw.below(customers * 5)),
+                        format!("order-{}", random.below(customers * 5)),
                         format!("customer-{customer}:{row}"),
                     ),
                     _ => (format!("customer-{customer}"), format!("{topic}-{row}")),
                 };
-                writer.write(topic, key, value, at).await?;
+                writer.write(topic, key, value, timestamp).await?;
             }
         }
     }
@@ -124,16 +124,16 @@ pub async fn judged(settings: &Settings<'_>) -> Result<(), Error> {
         let time = number("base") + step * SPAN_MS / (steps * parts);
         for (topic, share) in STREAMS {
             for index in 0..share {
-                let at = time + draw.below(2 * DISORDER_MS) - DISORDER_MS;
-                let key = format!("customer-{}", draw.below(customers));
+                let timestamp = time + random.below(2 * DISORDER_MS) - DISORDER_MS;
+                let key = format!("customer-{}", random.below(customers));
                 let value = match topic {
                     "lines" => {
-                        let words = [(); 4].map(|()| format!("word-{}", draw.below(500)));
+                        let words = [(); 4].map(|()| format!("word-{}", random.below(500)));
                         words.join(" ")
                     }
                     _ => format!("{topic}-{step}-{index}"),
                 };
-                writer.write(topic, key, value, at).await?;
+                writer.write(topic, key, value, timestamp).await?;
             }
         }
     }
@@ -142,7 +142,7 @@ pub async fn judged(settings: &Settings<'_>) -> Result<(), Error> {
 
 /// Writes `records` records with `keys` distinct keys and 100-byte values to a topic, in timestamp
 /// order.
-pub async fn plain(topic: &str, settings: &Settings<'_>) -> Result<(), Error> {
+pub async fn write_plain_input(topic: &str, settings: &Settings<'_>) -> Result<(), Error> {
     let records = settings.number("records");
     let keys = settings.number("keys");
     let base = settings.number("base");

@@ -88,7 +88,7 @@ fn joins(builder: &StreamsBuilder, output: &impl Fn(&str) -> String) -> Result<(
     let customers: KTable<String, String> = builder.table("customers");
     let profiles: KTable<String, String> = builder.table("profiles");
     let orders: KTable<String, String> = builder.table("orders");
-    let pair = |one: &str, two: &str| format!("{one}+{two}");
+    let pair = |left: &str, right: &str| format!("{left}+{right}");
     clicks
         .join(&searches, pair, JoinWindows::of_time_difference_and_grace(2 * SECOND, GRACE)?)
         .to(&output("pairs"));

@@ -11,7 +11,7 @@ use super::*;
 
 /// More than ten subtopologies, many groups of copartitioned topics in one of them, and a join between two groups.
 fn many_joins(builder: &StreamsBuilder) -> Result<()> {
-    let pair = |one: &str, two: &str| format!("{one}+{two}");
+    let pair = |left: &str, right: &str| format!("{left}+{right}");
     let mut merged: KStream<String, String> = builder.stream("first");
     for number in 0..24 {
         let topics = [format!("a-{number}"), format!("left{}", number * number)];
@@ -37,13 +37,13 @@ fn lines(topology: &GroupTopology) -> Vec<String> {
         format!("  {kind} {name} {partitions} {replication_factor}{}", configs.collect::<String>())
     };
     let mut lines = Vec::new();
-    for part in &topology.subtopologies {
-        let sources = part.source_topics.join(", ");
-        let sinks = part.repartition_sink_topics.join(", ");
-        lines.push(format!("{} reads [{sources}] writes [{sinks}]", part.subtopology_id));
-        lines.extend(part.repartition_source_topics.iter().map(|one| topic("repartition", one)));
-        lines.extend(part.state_changelog_topics.iter().map(|one| topic("changelog", one)));
-        lines.extend(part.copartition_groups.iter().map(|group| {
+    for subtopology in &topology.subtopologies {
+        let sources = subtopology.source_topics.join(", ");
+        let sinks = subtopology.repartition_sink_topics.join(", ");
+        lines.push(format!("{} reads [{sources}] writes [{sinks}]", subtopology.subtopology_id));
+        lines.extend(subtopology.repartition_source_topics.iter().map(|one| topic("repartition", one)));
+        lines.extend(subtopology.state_changelog_topics.iter().map(|one| topic("changelog", one)));
+        lines.extend(subtopology.copartition_groups.iter().map(|group| {
             format!(
                 "  copartitioned {:?} {:?}",
                 group.source_topics, group.repartition_source_topics
@@ -81,8 +81,8 @@ fn topologies_are_described_as_by_kafka_streams() {
 }
 
 #[test]
-fn patterns_and_impossible_ports_are_refused() {
-    let refusal = |server: &str, has_pattern: bool| {
+fn patterns_and_impossible_ports_are_rejected() {
+    let error = |server: &str, has_pattern: bool| {
         let config = StreamsConfig::new([
             ("application.id", "app"),
             ("bootstrap.servers", "a:1"),
@@ -95,7 +95,7 @@ fn patterns_and_impossible_ports_are_refused() {
         let settings = Settings::read(&config).expect("valid");
         check(&builder.build().expect("a topology"), &settings).err().map(|error| error.kind())
     };
-    assert_eq!(refusal("here:65535", false), None);
-    assert_eq!(refusal("here:65536", false), Some(ErrorKind::Config));
-    assert_eq!(refusal("", true), Some(ErrorKind::UnsupportedOperation));
+    assert_eq!(error("here:65535", false), None);
+    assert_eq!(error("here:65536", false), Some(ErrorKind::Config));
+    assert_eq!(error("", true), Some(ErrorKind::UnsupportedOperation));
 }

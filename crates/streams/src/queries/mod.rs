@@ -19,7 +19,7 @@ pub use query::{
     KeyQuery, MultiVersionedKeyQuery, Query, RangeQuery, TimestampedKeyQuery,
     TimestampedRangeQuery, VersionedKeyQuery, WindowKeyQuery, WindowRangeQuery,
 };
-pub(crate) use request::answer;
+pub(crate) use request::execute;
 pub use request::{FailureReason, QueryFailure, StateQueryRequest, StateQueryResult};
 pub use typed::{
     QueryableStore, ReadOnlyKeyValueStore, ReadOnlySessionStore, ReadOnlyVersionedStore,

@@ -201,7 +201,7 @@ impl<K: Data, V: Data> Query for WindowKeyQuery<K, V> {
 /// store.
 #[derive(Clone, Debug)]
 pub struct WindowRangeQuery<K, V> {
-    wanted: Windows<K>,
+    selection: Windows<K>,
     value: PhantomData<fn() -> V>,
 }
 
@@ -214,12 +214,12 @@ enum Windows<K> {
 impl<K: Data, V: Data> WindowRangeQuery<K, V> {
     /// Queries the windows that start in `from..=to`, in milliseconds since the Unix epoch.
     pub fn with_window_start_range(from: i64, to: i64) -> Self {
-        Self { wanted: Windows::Within(from, to), value: PhantomData }
+        Self { selection: Windows::Within(from, to), value: PhantomData }
     }
 
     /// Queries the sessions of `key`.
     pub fn with_key(key: impl Into<K>) -> Self {
-        Self { wanted: Windows::Sessions(Key::new(key)), value: PhantomData }
+        Self { selection: Windows::Sessions(Key::new(key)), value: PhantomData }
     }
 }
 
@@ -227,7 +227,7 @@ impl<K: Data, V: Data> Query for WindowRangeQuery<K, V> {
     type Answer = Vec<(Windowed<K>, V)>;
 
     fn ask(&self, context: ProcessorContext<'_>, store: &str) -> Result<Self::Answer> {
-        match &self.wanted {
+        match &self.selection {
             Windows::Within(from, to) => {
                 WindowStore::<K, V>::open(context, store)?.fetch_all(*from, *to)
             }

@@ -8,7 +8,7 @@ use ottla_streams_core::{Error, ErrorKind, Result};
 use super::position::{Position, PositionBound};
 use super::query::Query;
 use crate::application::Application;
-use crate::thread::{Role, StoreCopy};
+use crate::thread::{TaskRole, StoreReplica};
 
 /// A query with its target store and partitions, like Kafka's class of the same name.
 #[derive(Clone, Debug)]
@@ -87,7 +87,7 @@ impl<A> StateQueryResult<A> {
     pub fn only_partition_result(self) -> Result<A> {
         let mut found = self.partition_results.into_values();
         match (found.next(), found.next()) {
-            (Some(Ok(answer)), None) => Ok(answer),
+            (Some(Ok(partition_result)), None) => Ok(partition_result),
             (Some(Err(failure)), None) => {
                 Err(Error::new(ErrorKind::InvalidStateStore, failure.message))
             }
@@ -104,30 +104,30 @@ fn failure<A>(reason: FailureReason, message: String) -> std::result::Result<A, 
 }
 
 /// Runs a request against the stores of this instance.
-pub(crate) fn answer<Q: Query>(
+pub(crate) fn execute<Q: Query>(
     application: &Arc<Application>,
     request: &StateQueryRequest<Q>,
 ) -> Result<StateQueryResult<Q::Answer>> {
     super::untyped::check(application, &request.store)?;
     let mut result =
         StateQueryResult { partition_results: BTreeMap::new(), position: Position::empty() };
-    if application.global.has(&request.store) {
+    if application.global.contains(&request.store) {
         let message = "Global stores do not support queries by partition. Use get_store instead.";
         result
             .partition_results
             .insert(-1, failure(FailureReason::UnknownQueryType, message.to_owned()));
         return Ok(result);
     }
-    let is_wanted = |partition: i32| {
-        request.partitions.as_ref().is_none_or(|wanted| wanted.contains(&partition))
+    let is_match = |partition: i32| {
+        request.partitions.as_ref().is_none_or(|requested| requested.contains(&partition))
     };
     let threads = application.threads.lock().clone();
     for thread in threads {
-        thread.tasks.lock().each_copy(&request.store, |copy| {
-            if is_wanted(copy.id.partition) {
+        thread.tasks.lock().for_each_replica(&request.store, |copy| {
+            if is_match(copy.id.partition) {
                 let partition = copy.id.partition;
-                let answer = ask(request, copy, &mut result.position);
-                result.partition_results.insert(partition, answer);
+                let partition_result = query_partition(request, copy, &mut result.position);
+                result.partition_results.insert(partition, partition_result);
             }
         });
     }
@@ -141,13 +141,13 @@ pub(crate) fn answer<Q: Query>(
 }
 
 /// Runs a request against one partition and merges its position into `total`.
-fn ask<Q: Query>(
+fn query_partition<Q: Query>(
     request: &StateQueryRequest<Q>,
-    copy: StoreCopy<'_>,
+    copy: StoreReplica<'_>,
     total: &mut Position,
 ) -> std::result::Result<Q::Answer, QueryFailure> {
     let partition = copy.id.partition;
-    if request.requires_active && copy.role != Role::Running {
+    if request.requires_active && copy.role != TaskRole::Running {
         let message = format!(
             "Query requires a running active task, but task {} is {:?}.",
             copy.id, copy.role
@@ -163,9 +163,9 @@ fn ask<Q: Query>(
         );
         return failure(FailureReason::NotUpToBound, message);
     }
-    let answer = request.query.ask(context, &request.store);
+    let partition_result = request.query.ask(context, &request.store);
     *total = std::mem::take(total).merge(&position);
-    answer.or_else(|error| {
+    partition_result.or_else(|error| {
         let reason = match error.kind() {
             ErrorKind::ClassCast => FailureReason::UnknownQueryType,
             _ => FailureReason::StoreException,

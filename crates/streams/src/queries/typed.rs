@@ -64,14 +64,14 @@ impl<K: Data, V: Data> ReadOnlyKeyValueStore<K, V> {
     /// Returns the value of `key` with its timestamp, or `None` if it is absent.
     pub fn get_with_timestamp(&self, key: impl Into<K>) -> Result<Option<ValueAndTimestamp<V>>> {
         let key = key.into().into_value();
-        store!(self, first, KeyValueStore, |store| store.get_with_timestamp(K::view(key.as_ref())?))
+        store!(self, find_first, KeyValueStore, |store| store.get_with_timestamp(K::view(key.as_ref())?))
     }
 
     /// Returns the rows in an inclusive key range, ordered by serialized key within each partition.
     /// `None` means unbounded.
     pub fn range(&self, from: Option<K>, to: Option<K>) -> Result<Vec<(K, V)>> {
         let [from, to] = [from, to].map(|key| key.and_then(K::into_value));
-        store!(self, all_of, KeyValueStore, |store| {
+        store!(self, collect_all, KeyValueStore, |store| {
             let view = |key| K::view(Some(key));
             store.range(from.as_ref().map(view).transpose()?, to.as_ref().map(view).transpose()?)
         })
@@ -95,7 +95,7 @@ impl<K: Data, V: Data> ReadOnlyKeyValueStore<K, V> {
     /// Returns the rows whose serialized key starts with `prefix`.
     pub fn prefix_scan(&self, prefix: impl AsRef<[u8]>) -> Result<Vec<(K, V)>> {
         let prefix = bytes::Bytes::copy_from_slice(prefix.as_ref());
-        store!(self, all_of, KeyValueStore, |store| store.prefix_scan(&prefix))
+        store!(self, collect_all, KeyValueStore, |store| store.prefix_scan(&prefix))
     }
 
     /// Returns the approximate number of rows.
@@ -113,13 +113,13 @@ impl<K: Data, V: Data> ReadOnlyWindowStore<K, V> {
     /// Returns the value of `key` in the window that starts at `window_start`, if any.
     pub fn fetch(&self, key: impl Into<K>, window_start: i64) -> Result<Option<V>> {
         let key = key.into().into_value();
-        store!(self, first, WindowStore, |store| store.fetch(K::view(key.as_ref())?, window_start))
+        store!(self, find_first, WindowStore, |store| store.fetch(K::view(key.as_ref())?, window_start))
     }
 
     /// Returns the windows of `key` that start in `from..=to`, ordered by start time.
     pub fn fetch_range(&self, key: impl Into<K>, from: i64, to: i64) -> Result<Vec<(i64, V)>> {
         let key = key.into().into_value();
-        store!(self, all_of, WindowStore, |store| store.fetch_range(
+        store!(self, collect_all, WindowStore, |store| store.fetch_range(
             K::view(key.as_ref())?,
             from,
             to
@@ -138,7 +138,7 @@ impl<K: Data, V: Data> ReadOnlyWindowStore<K, V> {
 
     /// Returns the windows that start in `from..=to`, for all keys.
     pub fn fetch_all(&self, from: i64, to: i64) -> Result<Vec<(Windowed<K>, V)>> {
-        store!(self, all_of, WindowStore, |store| store.fetch_all(from, to))
+        store!(self, collect_all, WindowStore, |store| store.fetch_all(from, to))
     }
 
     /// Returns all windows.
@@ -162,7 +162,7 @@ impl<K: Data, V: Data> ReadOnlySessionStore<K, V> {
         latest_start: i64,
     ) -> Result<Vec<(Windowed<K>, V)>> {
         let key = key.into().into_value();
-        store!(self, all_of, SessionStore, |store| {
+        store!(self, collect_all, SessionStore, |store| {
             store.find_sessions(K::view(key.as_ref())?, earliest_end, latest_start)
         })
     }
@@ -172,14 +172,14 @@ impl<K: Data, V: Data> ReadOnlyVersionedStore<K, V> {
     /// Returns the latest version of `key`, if any.
     pub fn get(&self, key: impl Into<K>) -> Result<Option<VersionedRecord<V>>> {
         let key = key.into().into_value();
-        store!(self, first, VersionedKeyValueStore, |store| store.get(K::view(key.as_ref())?))
+        store!(self, find_first, VersionedKeyValueStore, |store| store.get(K::view(key.as_ref())?))
     }
 
     /// Returns the version of `key` that was valid at `time` (milliseconds since the Unix epoch),
     /// if any.
     pub fn get_as_of(&self, key: impl Into<K>, time: i64) -> Result<Option<VersionedRecord<V>>> {
         let key = key.into().into_value();
-        store!(self, first, VersionedKeyValueStore, |store| {
+        store!(self, find_first, VersionedKeyValueStore, |store| {
             store.get_as_of(K::view(key.as_ref())?, time)
         })
     }

@@ -11,7 +11,7 @@ use ottla_streams_core::{Error, ErrorKind, Result};
 
 use super::parameters::StoreQueryParameters;
 use crate::application::Application;
-use crate::thread::{Role, StoreCopy};
+use crate::thread::{TaskRole, StoreReplica};
 
 /// A read-only view of a store across all active tasks of this instance, including cached writes.
 ///
@@ -37,8 +37,8 @@ pub(super) fn check(application: &Application, name: &str) -> Result<()> {
     Ok(())
 }
 
-fn unavailable(name: &str, why: impl std::fmt::Display) -> Error {
-    Error::new(ErrorKind::InvalidStateStore, format!("Cannot get state store {name} {why}"))
+fn unavailable(name: &str, reason: impl std::fmt::Display) -> Error {
+    Error::new(ErrorKind::InvalidStateStore, format!("Cannot get state store {name} {reason}"))
 }
 
 /// Reads the next batch of a store's rows.
@@ -76,7 +76,7 @@ impl<T> StoreIterator<T> {
             self.store.parameters.partition = Some(*partition);
             let read = self.read;
             let cursor = &mut self.cursor;
-            let rows = self.store.all_of(|context, name| read(context, name, cursor));
+            let rows = self.store.collect_all(|context, name| read(context, name, cursor));
             if self.cursor.has_ended() {
                 self.partitions.pop();
                 self.cursor = Cursor::default();
@@ -120,7 +120,7 @@ impl ReadOnlyStore {
     /// Returns the partitions that this view currently covers.
     pub fn partitions(&self) -> Result<BTreeSet<i32>> {
         let mut partitions = BTreeSet::new();
-        self.each_task(|task, _, _| {
+        self.for_each_task(|task, _, _| {
             partitions.insert(task.partition);
             Ok(())
         })?;
@@ -151,39 +151,39 @@ impl ReadOnlyStore {
     }
 
     /// Calls a function with the context of each task that has the store, and the store's name.
-    fn each(&self, mut read: impl FnMut(ProcessorContext<'_>, &str) -> Result<()>) -> Result<()> {
-        self.each_task(|_, context, name| read(context, name))
+    fn for_each_store(&self, mut read: impl FnMut(ProcessorContext<'_>, &str) -> Result<()>) -> Result<()> {
+        self.for_each_task(|_, context, name| read(context, name))
     }
 
-    fn each_task(
+    fn for_each_task(
         &self,
         mut read: impl FnMut(TaskId, ProcessorContext<'_>, &str) -> Result<()>,
     ) -> Result<()> {
         let StoreQueryParameters { name, partition, allows_stale } = &self.parameters;
         let threads = self.application.threads.lock().clone();
-        let is_global = self.application.global.has(name);
+        let is_global = self.application.global.contains(name);
         let mut copies = 0;
         let mut outcome = Ok(());
-        let mut visit = |copy: StoreCopy<'_>| {
+        let mut visit = |copy: StoreReplica<'_>| {
             // All tasks share the rows of a global store.
             let is_read = if is_global {
                 copies == 0
             } else {
                 partition.is_none_or(|partition| partition == copy.id.partition)
-                    && (*allows_stale || copy.role != Role::Standby)
+                    && (*allows_stale || copy.role != TaskRole::Standby)
             };
             if !is_read || outcome.is_err() {
                 return;
             }
             copies += 1;
             outcome = match copy.role {
-                Role::Restoring if !allows_stale && !is_global => {
+                TaskRole::Restoring if !allows_stale && !is_global => {
                     Err(unavailable(name, format!("because task {} is not running yet.", copy.id)))
                 }
                 _ => read(copy.id, copy.task.context(), name),
             };
         };
-        threads.iter().for_each(|thread| thread.tasks.lock().each_copy(name, &mut visit));
+        threads.iter().for_each(|thread| thread.tasks.lock().for_each_replica(name, &mut visit));
         outcome?;
         match (copies, partition) {
             (0, Some(partition)) => Err(unavailable(
@@ -198,12 +198,12 @@ impl ReadOnlyStore {
         }
     }
 
-    pub(super) fn first<T>(
+    pub(super) fn find_first<T>(
         &self,
         mut read: impl FnMut(ProcessorContext<'_>, &str) -> Result<Option<T>>,
     ) -> Result<Option<T>> {
         let mut found = None;
-        self.each(|context, name| {
+        self.for_each_store(|context, name| {
             if found.is_none() {
                 found = read(context, name)?;
             }
@@ -212,12 +212,12 @@ impl ReadOnlyStore {
         Ok(found)
     }
 
-    pub(super) fn all_of<T>(
+    pub(super) fn collect_all<T>(
         &self,
         mut read: impl FnMut(ProcessorContext<'_>, &str) -> Result<Vec<T>>,
     ) -> Result<Vec<T>> {
         let mut found = Vec::new();
-        self.each(|context, name| {
+        self.for_each_store(|context, name| {
             found.append(&mut read(context, name)?);
             Ok(())
         })?;
@@ -226,13 +226,13 @@ impl ReadOnlyStore {
 
     /// Returns the row of `key` in a key-value store, or `None` if it is absent.
     pub fn get(&self, key: &Value) -> Result<Option<Row>> {
-        self.first(|mut context, name| context.key_value_store(name)?.get(key))
+        self.find_first(|mut context, name| context.key_value_store(name)?.get(key))
     }
 
     /// Returns the rows of a key-value store in an inclusive key range, ordered within each task.
     /// `None` means unbounded.
     pub fn range(&self, from: Option<&Value>, to: Option<&Value>) -> Result<Vec<(Value, Row)>> {
-        self.all_of(|mut context, name| context.key_value_store(name)?.range(from, to))
+        self.collect_all(|mut context, name| context.key_value_store(name)?.range(from, to))
     }
 
     /// Returns all rows of a key-value store.
@@ -243,7 +243,7 @@ impl ReadOnlyStore {
     /// Returns the approximate number of rows in a key-value store.
     pub fn approximate_num_entries(&self) -> Result<usize> {
         let mut entries = 0;
-        self.each(|mut context, name| {
+        self.for_each_store(|mut context, name| {
             entries += context.key_value_store(name)?.approximate_num_entries();
             Ok(())
         })?;
@@ -252,34 +252,34 @@ impl ReadOnlyStore {
 
     /// Returns the version of `key` that was valid at `time` in a versioned store, if any.
     pub fn get_as_of(&self, key: &Value, time: i64) -> Result<Option<VersionedRecord>> {
-        self.first(|mut context, name| context.versioned_store(name)?.get_as_of(key, time))
+        self.find_first(|mut context, name| context.versioned_store(name)?.get_as_of(key, time))
     }
 
     /// Returns the windows of `key` that start in `from..=to` (milliseconds since the Unix epoch).
     pub fn fetch(&self, key: &Value, from: i64, to: i64) -> Result<Vec<(i64, Row)>> {
-        self.all_of(|mut context, name| context.window_store(name)?.fetch_range(key, from, to))
+        self.collect_all(|mut context, name| context.window_store(name)?.fetch_range(key, from, to))
     }
 
     /// Returns the windows that start in `from..=to` (milliseconds since the Unix epoch), for all
     /// keys.
     pub fn fetch_all(&self, from: i64, to: i64) -> Result<Vec<(WindowedKey, Row)>> {
-        self.all_of(|mut context, name| context.window_store(name)?.fetch_all(from, to))
+        self.collect_all(|mut context, name| context.window_store(name)?.fetch_all(from, to))
     }
 
     /// Returns the sessions of `key` in a session store.
     pub fn fetch_sessions(&self, key: &Value) -> Result<Vec<(WindowedKey, Value)>> {
-        self.all_of(|mut context, name| {
+        self.collect_all(|mut context, name| {
             context.session_store(name)?.find_sessions(key, 0, i64::MAX)
         })
     }
 
     /// Returns the sessions of all keys in a session store.
     pub fn all_sessions(&self) -> Result<Vec<(WindowedKey, Value)>> {
-        self.all_of(|mut context, name| context.session_store(name)?.all())
+        self.collect_all(|mut context, name| context.session_store(name)?.all())
     }
 
     /// Returns the aggregate of a session, or `None` if there is no such session.
     pub fn fetch_session(&self, key: &Value, window: Window) -> Result<Option<Value>> {
-        self.first(|mut context, name| context.session_store(name)?.fetch_session(key, window))
+        self.find_first(|mut context, name| context.session_store(name)?.fetch_session(key, window))
     }
 }

@@ -30,7 +30,7 @@ impl StateDirectory {
     pub fn open(state_dir: &Path, application: &str, new_id: Uuid) -> Result<Self> {
         let path = state_dir.join(application);
         fs::create_dir_all(&path).map_err(|error| {
-            failed(
+            io_error(
                 format!(
                     "state directory [{}] doesn't exist and couldn't be created",
                     path.display()
@@ -46,7 +46,7 @@ impl StateDirectory {
             .truncate(false)
             .open(process_file_path);
         let mut file = opened
-            .map_err(|error| failed("Unable to read/write process file".to_owned(), &error))?;
+            .map_err(|error| io_error("Unable to read/write process file".to_owned(), &error))?;
         match file.try_lock() {
             Ok(()) => {}
             Err(TryLockError::WouldBlock) => {
@@ -60,36 +60,36 @@ impl StateDirectory {
                 ));
             }
             Err(TryLockError::Error(error)) => {
-                return Err(failed("Unable to lock the state directory".to_owned(), &error));
+                return Err(io_error("Unable to lock the state directory".to_owned(), &error));
             }
         }
         let process_id = process_id(&mut file, new_id)
-            .map_err(|error| failed("Unable to read/write process file".to_owned(), &error))?;
+            .map_err(|error| io_error("Unable to read/write process file".to_owned(), &error))?;
         Ok(Self { path, _process_file: file, process_id })
     }
 
     /// Denies access to other OS users. The owning group can read, and can write if
     /// `is_group_writable` is set.
-    pub fn restrict(&self, lets_group_write: bool) {
+    pub fn restrict_permissions(&self, is_group_writable: bool) {
         #[cfg(unix)]
         {
             use std::os::unix::fs::PermissionsExt as _;
-            let mode = if lets_group_write { 0o770 } else { 0o750 };
+            let mode = if is_group_writable { 0o770 } else { 0o750 };
             if let Err(error) = fs::set_permissions(&self.path, fs::Permissions::from_mode(mode)) {
                 tracing::warn!(path = %self.path.display(), %error, "permissions of the state directory cannot be set");
             }
         }
         #[cfg(not(unix))]
-        let _ = lets_group_write;
+        let _ = is_group_writable;
     }
 
     /// Returns the path of a task's directory.
-    pub fn of_task(&self, task: TaskId) -> PathBuf {
-        self.folder(&task.to_string())
+    pub fn task_path(&self, task: TaskId) -> PathBuf {
+        self.subdirectory(&task.to_string())
     }
 
     /// Returns the path of the subdirectory `name`.
-    pub fn folder(&self, name: &str) -> PathBuf {
+    pub fn subdirectory(&self, name: &str) -> PathBuf {
         self.path.join(name)
     }
 
@@ -100,7 +100,7 @@ impl StateDirectory {
 
     /// Returns the sum of the changelog offsets in a task's local state. The value may be stale.
     pub fn offset_sum(&self, task: TaskId) -> Option<i64> {
-        TaskState::offset_sum(&self.of_task(task))
+        TaskState::offset_sum(&self.task_path(task))
     }
 
     /// Deletes the task directories that are not in use and have not been modified for `age`.
@@ -108,7 +108,7 @@ impl StateDirectory {
         for name in self.names() {
             if name.ends_with(DELETED) {
                 // Left behind by a process that exited in the middle of a deletion.
-                self.log(&name, fs::remove_dir_all(self.folder(&name)));
+                self.log(&name, fs::remove_dir_all(self.subdirectory(&name)));
             }
         }
         for task in self.tasks() {
@@ -121,19 +121,19 @@ impl StateDirectory {
     /// Deletes a subdirectory if it is not in use and has not been modified for `age`. Returns true
     /// if it was deleted.
     pub fn delete(&self, name: &str, age: Duration) -> bool {
-        let folder = self.folder(name);
-        if !folder.exists() {
+        let directory = self.subdirectory(name);
+        if !directory.exists() {
             return false;
         }
         // A task that is reassigned here meanwhile waits for the lock, so files are never deleted
         // from under an open database.
-        let Some(lock) = TaskState::lock(&folder) else { return false };
-        let changed_at = changed_at(&folder);
-        let passed = changed_at.and_then(|time| SystemTime::now().duration_since(time).ok());
-        if !age.is_zero() && passed.is_none_or(|passed| passed < age) {
+        let Some(lock) = TaskState::lock(&directory) else { return false };
+        let modified_at = last_modified(&directory);
+        let elapsed = modified_at.and_then(|time| SystemTime::now().duration_since(time).ok());
+        if !age.is_zero() && elapsed.is_none_or(|elapsed| elapsed < age) {
             return false;
         }
-        let deleted = self.folder(&format!("{name}{DELETED}"));
+        let deleted = self.subdirectory(&format!("{name}{DELETED}"));
         if deleted.exists() {
             // Left behind by a process that exited in the middle of a deletion.
             self.log(name, fs::remove_dir_all(&deleted));
@@ -143,15 +143,15 @@ impl StateDirectory {
             // reason, releasing the lock is safe: the rename fails if a task has opened its state in the meantime.
             drop(lock);
         }
-        let outcome = fs::rename(&folder, &deleted).and_then(|()| fs::remove_dir_all(&deleted));
+        let outcome = fs::rename(&directory, &deleted).and_then(|()| fs::remove_dir_all(&deleted));
         self.log(name, outcome)
     }
 
     /// Logs a failed deletion. Returns true if the deletion succeeded.
     fn log(&self, name: &str, outcome: io::Result<()>) -> bool {
         if let Err(error) = &outcome {
-            let folder = self.folder(name);
-            tracing::warn!(folder = %folder.display(), %error, "local state cannot be deleted");
+            let directory = self.subdirectory(name);
+            tracing::warn!(folder = %directory.display(), %error, "local state cannot be deleted");
         }
         outcome.is_ok()
     }
@@ -166,7 +166,7 @@ impl StateDirectory {
 fn process_id(file: &mut File, new_id: Uuid) -> io::Result<Uuid> {
     let mut text = String::new();
     file.read_to_string(&mut text)?;
-    let written = text.split('"').find_map(uuid_of);
+    let written = text.split('"').find_map(parse_uuid);
     if let Some(id) = written {
         return Ok(id);
     }
@@ -176,7 +176,7 @@ fn process_id(file: &mut File, new_id: Uuid) -> io::Result<Uuid> {
     Ok(new_id)
 }
 
-fn uuid_of(text: &str) -> Option<Uuid> {
+fn parse_uuid(text: &str) -> Option<Uuid> {
     let hex = text.replace('-', "");
     if text.len() != 36 || hex.len() != 32 || !hex.is_ascii() {
         return None;
@@ -189,13 +189,13 @@ fn uuid_of(text: &str) -> Option<Uuid> {
 }
 
 /// Returns the latest modification time of a directory and its direct children.
-fn changed_at(folder: &Path) -> Option<SystemTime> {
-    let entries = fs::read_dir(folder).into_iter().flatten().flatten();
+fn last_modified(directory: &Path) -> Option<SystemTime> {
+    let entries = fs::read_dir(directory).into_iter().flatten().flatten();
     let files = entries.filter_map(|entry| entry.metadata().ok()?.modified().ok());
-    files.chain(fs::metadata(folder).and_then(|folder| folder.modified())).max()
+    files.chain(fs::metadata(directory).and_then(|directory| directory.modified())).max()
 }
 
-fn failed(message: String, error: &io::Error) -> Error {
+fn io_error(message: String, error: &io::Error) -> Error {
     Error::new(ErrorKind::ProcessorState, message)
         .caused_by(Error::new(ErrorKind::Streams, error.to_string()))
 }
@@ -205,38 +205,38 @@ mod tests {
     use super::*;
 
     #[test]
-    fn instances_that_start_again_keep_their_process_id() {
-        let folder = tempfile::tempdir().expect("a temporary directory");
+    fn restarted_instances_keep_their_process_id() {
+        let dir = tempfile::tempdir().expect("a temporary directory");
         let first = Uuid::from_bytes([7; 16]);
         let second = Uuid::from_bytes([9; 16]);
-        let directory = StateDirectory::open(folder.path(), "app", first).expect("opened");
+        let directory = StateDirectory::open(dir.path(), "app", first).expect("opened");
         assert_eq!(directory.process_id, first);
-        let refused = StateDirectory::open(folder.path(), "app", second).err().expect("locked");
-        assert!(refused.message().contains("multiple instances"), "{refused}");
+        let error = StateDirectory::open(dir.path(), "app", second).err().expect("locked");
+        assert!(error.message().contains("multiple instances"), "{error}");
         drop(directory);
-        let again = StateDirectory::open(folder.path(), "app", second).expect("unlocked");
+        let again = StateDirectory::open(dir.path(), "app", second).expect("unlocked");
         assert_eq!(again.process_id, first);
     }
 
     #[test]
-    fn only_old_folders_of_free_tasks_are_deleted() {
-        let folder = tempfile::tempdir().expect("a temporary directory");
+    fn only_old_directories_of_unused_tasks_are_deleted() {
+        let dir = tempfile::tempdir().expect("a temporary directory");
         let directory =
-            StateDirectory::open(folder.path(), "app", Uuid::from_bytes([1; 16])).expect("opened");
+            StateDirectory::open(dir.path(), "app", Uuid::from_bytes([1; 16])).expect("opened");
         let used = TaskId::new(0, 1);
         let left = TaskId::new(0, 2);
-        let state = TaskState::open(&directory.of_task(used), &["counts".into()]).expect("opened");
-        drop(TaskState::open(&directory.of_task(left), &["counts".into()]).expect("opened"));
+        let state = TaskState::open(&directory.task_path(used), &["counts".into()]).expect("opened");
+        drop(TaskState::open(&directory.task_path(left), &["counts".into()]).expect("opened"));
         directory.clean(Duration::from_secs(3600));
         assert_eq!(directory.tasks().len(), 2);
         // An interrupted deletion.
-        let half = folder.path().join("app/0_7.deleted");
+        let half = dir.path().join("app/0_7.deleted");
         fs::create_dir(&half).expect("created");
         directory.clean(Duration::ZERO);
         assert_eq!(directory.tasks(), [used]);
         assert!(!half.exists());
         drop(state);
-        fs::create_dir_all(folder.path().join("app/0_1.deleted/rows")).expect("created");
+        fs::create_dir_all(dir.path().join("app/0_1.deleted/rows")).expect("created");
         assert!(directory.delete("0_1", Duration::ZERO));
         assert!(directory.tasks().is_empty());
     }

@@ -23,7 +23,7 @@ use ottla_streams_core::{Error, ErrorKind, Result};
 use parking_lot::Mutex;
 
 /// Subdirectory of the task directory, which may also contain state from Kafka Streams for the JVM.
-const FOLDER: &str = "fjall";
+const DIRECTORY: &str = "fjall";
 /// Keyspace for the positions. It is not a valid store name, so it cannot collide with a store.
 const POSITIONS: &str = "#positions";
 /// File with the sum of the positions, which can be read while the database is closed.
@@ -43,7 +43,7 @@ pub(crate) type TopicIds = BTreeMap<Arc<str>, Uuid>;
 const TOPIC_ID_PARTITION: i32 = -1;
 
 pub(crate) struct TaskState {
-    folder: PathBuf,
+    directory: PathBuf,
     /// Sum of the positions, and when it was last written to the `OFFSET_SUM` file.
     offset_sum: Mutex<(i64, Instant)>,
     database: Database,
@@ -60,16 +60,16 @@ pub(crate) enum OpenError {
     Locked,
     /// Files are missing or corrupt, for example after a power failure. The state can be deleted
     /// and restored.
-    Damaged(Error),
+    Corrupt(Error),
     Failed(Error),
 }
 
 impl TaskState {
     /// Opens the state in a task directory, creating the directory if needed.
-    pub fn open(folder: &Path, stores: &[Arc<str>]) -> std::result::Result<Self, OpenError> {
+    pub fn open(directory: &Path, stores: &[Arc<str>]) -> std::result::Result<Self, OpenError> {
         let open = || -> fjall::Result<Self> {
-            std::fs::create_dir_all(folder)?;
-            let builder = Database::builder(folder.join(FOLDER));
+            std::fs::create_dir_all(directory)?;
+            let builder = Database::builder(directory.join(DIRECTORY));
             let builder = builder.worker_threads(1).cache_size(CACHE_BYTES);
             let database = builder.max_journaling_size(JOURNAL_BYTES).open()?;
             let keyspace = |name: &str| {
@@ -84,21 +84,21 @@ impl TaskState {
                 .iter()
                 .map(|store| Ok((Arc::clone(store), keyspace(store)?)))
                 .collect::<fjall::Result<_>>()?;
-            let folder = folder.to_owned();
+            let directory = directory.to_owned();
             let offset_sum = Mutex::new((0, Instant::now()));
-            Ok(Self { folder, offset_sum, database, stores, new_stores, positions })
+            Ok(Self { directory, offset_sum, database, stores, new_stores, positions })
         };
         open().map_err(|error| match error {
             fjall::Error::Locked => OpenError::Locked,
-            error if is_damage(&error) => OpenError::Damaged(failed(&error)),
-            error => OpenError::Failed(failed(&error)),
+            error if is_corruption(&error) => OpenError::Corrupt(store_error(&error)),
+            error => OpenError::Failed(store_error(&error)),
         })
     }
 
     /// Prevents the state from being opened until the returned lock is dropped. Returns `None` if
     /// it is already open.
-    pub fn lock(folder: &Path) -> Option<StateLock> {
-        let lock = File::open(folder.join(FOLDER).join("lock")).ok();
+    pub fn lock(directory: &Path) -> Option<StateLock> {
+        let lock = File::open(directory.join(DIRECTORY).join("lock")).ok();
         let is_free = lock.as_ref().is_none_or(|lock| lock.try_lock().is_ok());
         is_free.then_some(StateLock(lock))
     }
@@ -117,21 +117,21 @@ impl TaskState {
     pub fn positions(&self) -> Result<Positions> {
         let mut positions = Positions::new();
         for row in self.positions.iter() {
-            let (key, offset) = row.into_inner().map_err(|error| failed(&error))?;
+            let (key, offset) = row.into_inner().map_err(|error| store_error(&error))?;
             let offset = <[u8; 8]>::try_from(&offset[..]).ok().map(i64::from_be_bytes);
-            if let (Some(partition), Some(offset)) = (partition_of(&key), offset) {
+            if let (Some(partition), Some(offset)) = (decode_position_key(&key), offset) {
                 positions.insert(partition, offset);
             }
         }
         Ok(positions)
     }
 
-    /// Returns the positions for which `counts` is true and deletes the rest. Earlier releases also
+    /// Returns the positions for which `predicate` is true and deletes the rest. Earlier releases also
     /// saved positions for in-memory stores, whose rows do not survive a restart.
-    pub fn positions_where(&self, counts: impl Fn(&TopicPartition) -> bool) -> Result<Positions> {
+    pub fn positions_where(&self, predicate: impl Fn(&TopicPartition) -> bool) -> Result<Positions> {
         let mut positions = self.positions()?;
         let others: Vec<_> = positions
-            .extract_if(.., |partition, _| !counts(partition))
+            .extract_if(.., |partition, _| !predicate(partition))
             .map(|(key, _)| key)
             .collect();
         let mut batch = self.database.batch();
@@ -139,7 +139,7 @@ impl TaskState {
             batch.remove(&self.positions, position_key(&partition));
         }
         if !batch.is_empty() {
-            batch.commit().map_err(|error| failed(&error))?;
+            batch.commit().map_err(|error| store_error(&error))?;
         }
         self.offset_sum.lock().0 = positions.values().sum();
         Ok(positions)
@@ -147,10 +147,10 @@ impl TaskState {
 
     /// Returns false if any of the topics was recreated after the stores were built from it. A
     /// topic with no stored ID matches, because earlier releases did not save IDs.
-    pub fn is_of(&self, topics: &TopicIds) -> Result<bool> {
+    pub fn matches_topic_ids(&self, topics: &TopicIds) -> Result<bool> {
         for (topic, id) in topics {
-            let noted = self.positions.get(topic_key(topic)).map_err(|error| failed(&error))?;
-            if noted.is_some_and(|noted| noted[..] != id.as_bytes()[..]) {
+            let saved = self.positions.get(topic_key(topic)).map_err(|error| store_error(&error))?;
+            if saved.is_some_and(|saved| saved[..] != id.as_bytes()[..]) {
                 return Ok(false);
             }
         }
@@ -158,12 +158,12 @@ impl TaskState {
     }
 
     /// Saves the IDs of the topics that the stores are built from.
-    pub fn note_topics(&self, topics: &TopicIds) -> Result<()> {
+    pub fn save_topic_ids(&self, topics: &TopicIds) -> Result<()> {
         let mut batch = self.database.batch();
         for (topic, id) in topics {
             batch.insert(&self.positions, topic_key(topic), &id.as_bytes()[..]);
         }
-        if batch.is_empty() { Ok(()) } else { batch.commit().map_err(|error| failed(&error)) }
+        if batch.is_empty() { Ok(()) } else { batch.commit().map_err(|error| store_error(&error)) }
     }
 
     /// Atomically writes changes and the resulting positions.
@@ -188,32 +188,32 @@ impl TaskState {
         if batch.is_empty() {
             return Ok(());
         }
-        batch.commit().map_err(|error| failed(&error))?;
-        let mut noted = self.offset_sum.lock();
-        noted.0 = positions.values().sum();
-        if noted.1.elapsed() >= OFFSET_SUM_INTERVAL {
-            noted.1 = Instant::now();
-            note(&self.folder, noted.0);
+        batch.commit().map_err(|error| store_error(&error))?;
+        let mut saved = self.offset_sum.lock();
+        saved.0 = positions.values().sum();
+        if saved.1.elapsed() >= OFFSET_SUM_INTERVAL {
+            saved.1 = Instant::now();
+            save_offset_sum(&self.directory, saved.0);
         }
         Ok(())
     }
 
     /// Reads the offset sum that was last saved in a task directory.
-    pub fn offset_sum(folder: &Path) -> Option<i64> {
-        std::fs::read_to_string(folder.join(OFFSET_SUM)).ok()?.trim().parse().ok()
+    pub fn offset_sum(directory: &Path) -> Option<i64> {
+        std::fs::read_to_string(directory.join(OFFSET_SUM)).ok()?.trim().parse().ok()
     }
 }
 
 impl Drop for TaskState {
     fn drop(&mut self) {
-        note(&self.folder, self.offset_sum.lock().0);
+        save_offset_sum(&self.directory, self.offset_sum.lock().0);
     }
 }
 
 /// Saves a task's offset sum, which the group leader uses to find the most caught-up instance.
-fn note(folder: &Path, offset_sum: i64) {
-    if let Err(error) = std::fs::write(folder.join(OFFSET_SUM), offset_sum.to_string()) {
-        tracing::warn!(folder = %folder.display(), %error, "cannot write the offset sum of a task");
+fn save_offset_sum(directory: &Path, offset_sum: i64) {
+    if let Err(error) = std::fs::write(directory.join(OFFSET_SUM), offset_sum.to_string()) {
+        tracing::warn!(folder = %directory.display(), %error, "cannot write the offset sum of a task");
     }
 }
 
@@ -229,7 +229,7 @@ fn topic_key(topic: &Arc<str>) -> Vec<u8> {
 }
 
 /// Decodes a position key: the partition number followed by the topic name.
-fn partition_of(key: &[u8]) -> Option<TopicPartition> {
+fn decode_position_key(key: &[u8]) -> Option<TopicPartition> {
     let (index, topic) = key.split_first_chunk()?;
     Some(TopicPartition::new(std::str::from_utf8(topic).ok()?, i32::from_be_bytes(*index)))
 }
@@ -239,13 +239,13 @@ struct StoreRows(Keyspace);
 
 impl StoredRows for StoreRows {
     fn get(&self, key: &Bytes) -> Result<Option<Bytes>> {
-        let found = self.0.get(key).map_err(|error| failed(&error))?;
+        let found = self.0.get(key).map_err(|error| store_error(&error))?;
         Ok(found.map(|value| Bytes::copy_from_slice(&value)))
     }
 
     fn range(&self, bounds: Bounds) -> StoredRange<'_> {
         Box::new(self.0.range(bounds).map(|row| {
-            let (key, value) = row.into_inner().map_err(|error| failed(&error))?;
+            let (key, value) = row.into_inner().map_err(|error| store_error(&error))?;
             Ok((Bytes::copy_from_slice(&key), Bytes::copy_from_slice(&value)))
         }))
     }
@@ -256,11 +256,11 @@ impl StoredRows for StoreRows {
 }
 
 /// Returns true if the error indicates corrupt files rather than a disk or permission problem.
-fn is_damage(error: &fjall::Error) -> bool {
+fn is_corruption(error: &fjall::Error) -> bool {
     let causes =
         std::iter::successors(Some(error as &(dyn StdError + 'static)), |&error| error.source());
-    let of_disk = causes.filter_map(|cause| cause.downcast_ref::<io::Error>()).last();
-    match (error, of_disk) {
+    let io_errors = causes.filter_map(|cause| cause.downcast_ref::<io::Error>()).last();
+    match (error, io_errors) {
         (_, Some(cause)) => matches!(
             cause.kind(),
             io::ErrorKind::NotFound | io::ErrorKind::UnexpectedEof | io::ErrorKind::InvalidData
@@ -271,7 +271,7 @@ fn is_damage(error: &fjall::Error) -> bool {
     }
 }
 
-fn failed(error: &fjall::Error) -> Error {
+fn store_error(error: &fjall::Error) -> Error {
     Error::new(ErrorKind::ProcessorState, format!("local state cannot be used: {error}"))
 }
 
@@ -282,10 +282,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn rows_and_positions_survive_a_start() {
-        let folder = tempfile::tempdir().expect("a temporary directory");
+    fn rows_and_positions_survive_a_restart() {
+        let directory = tempfile::tempdir().expect("a temporary directory");
         let stores: [Arc<str>; 2] = ["counts".into(), "names".into()];
-        let state = TaskState::open(folder.path(), &stores).expect("opened");
+        let state = TaskState::open(directory.path(), &stores).expect("opened");
         let row = |key: &'static str, value: Option<&'static str>| {
             (
                 Bytes::from_static(key.as_bytes()),
@@ -298,13 +298,13 @@ mod tests {
         state
             .write(vec![(stores[0].clone(), vec![row("a", None)])], &Positions::new())
             .expect("written");
-        assert!(matches!(TaskState::open(folder.path(), &stores), Err(OpenError::Locked)));
-        assert!(TaskState::lock(folder.path()).is_none());
+        assert!(matches!(TaskState::open(directory.path(), &stores), Err(OpenError::Locked)));
+        assert!(TaskState::lock(directory.path()).is_none());
         drop(state);
-        let lock = TaskState::lock(folder.path()).expect("unlocked");
-        assert!(matches!(TaskState::open(folder.path(), &stores), Err(OpenError::Locked)));
+        let lock = TaskState::lock(directory.path()).expect("unlocked");
+        assert!(matches!(TaskState::open(directory.path(), &stores), Err(OpenError::Locked)));
         drop(lock);
-        let state = TaskState::open(folder.path(), &stores).expect("opened");
+        let state = TaskState::open(directory.path(), &stores).expect("opened");
         assert_eq!(state.positions().expect("readable"), positions);
         let rows = state.rows("counts").expect("a store");
         let found: Result<Vec<_>> = rows.range((Bound::Unbounded, Bound::Unbounded)).collect();
@@ -319,46 +319,46 @@ mod tests {
     }
 
     #[test]
-    fn topics_that_were_created_again_are_told_apart() {
-        let folder = tempfile::tempdir().expect("a temporary directory");
+    fn recreated_topics_are_detected() {
+        let directory = tempfile::tempdir().expect("a temporary directory");
         let ids = |id: u8| TopicIds::from([("counts".into(), Uuid::from_bytes([id; 16]))]);
-        let state = TaskState::open(folder.path(), &["counts".into()]).expect("opened");
+        let state = TaskState::open(directory.path(), &["counts".into()]).expect("opened");
         let positions = Positions::from([(TopicPartition::new("counts", 0), 7)]);
         state.write(Vec::new(), &positions).expect("written");
-        assert!(state.is_of(&ids(1)).expect("readable"), "earlier versions noted no ids");
-        state.note_topics(&ids(1)).expect("written");
-        assert!(state.is_of(&ids(1)).expect("readable"));
-        assert!(!state.is_of(&ids(2)).expect("readable"));
+        assert!(state.matches_topic_ids(&ids(1)).expect("readable"), "earlier versions noted no ids");
+        state.save_topic_ids(&ids(1)).expect("written");
+        assert!(state.matches_topic_ids(&ids(1)).expect("readable"));
+        assert!(!state.matches_topic_ids(&ids(2)).expect("readable"));
         assert_eq!(state.positions().expect("readable"), positions);
     }
 
     #[test]
-    fn damaged_files_are_told_from_those_in_use() {
-        let files = |folder: &Path| -> Vec<PathBuf> {
+    fn corrupt_state_is_distinguished_from_locked_state() {
+        let files = |directory: &Path| -> Vec<PathBuf> {
             let entries =
-                std::fs::read_dir(folder.join(FOLDER)).expect("a temporary directory").flatten();
+                std::fs::read_dir(directory.join(DIRECTORY)).expect("a temporary directory").flatten();
             let files = entries.map(|entry| entry.path()).filter(|path| path.is_file());
             files.filter(|path| !path.ends_with("lock")).collect()
         };
         let written = || {
-            let folder = tempfile::tempdir().expect("a temporary directory");
-            let state = TaskState::open(folder.path(), &["counts".into()]).expect("opened");
+            let directory = tempfile::tempdir().expect("a temporary directory");
+            let state = TaskState::open(directory.path(), &["counts".into()]).expect("opened");
             let row = (Bytes::from_static(b"a"), Some(Bytes::from_static(b"1")));
             state.write(vec![("counts".into(), vec![row])], &Positions::new()).expect("written");
             drop(state);
-            folder
+            directory
         };
         let count = files(written().path()).len();
         assert!(count > 0);
         let mut damaged = 0;
         for number in 0..count {
-            let folder = written();
-            let mut files = files(folder.path());
+            let directory = written();
+            let mut files = files(directory.path());
             files.sort();
             std::fs::write(&files[number], "nonsense").expect("written");
-            match TaskState::open(folder.path(), &["counts".into()]) {
+            match TaskState::open(directory.path(), &["counts".into()]) {
                 Ok(_) => {}
-                Err(OpenError::Damaged(_)) => damaged += 1,
+                Err(OpenError::Corrupt(_)) => damaged += 1,
                 Err(other) => panic!("{}: {other:?}", files[number].display()),
             }
         }
@@ -368,24 +368,24 @@ mod tests {
     /// Starts from state written by an earlier release, which has a changelog position for the
     /// in-memory store `names`.
     #[test]
-    fn positions_count_only_for_stores_whose_rows_were_there() {
-        let folder = tempfile::tempdir().expect("a temporary directory");
+    fn positions_apply_only_to_existing_stores() {
+        let directory = tempfile::tempdir().expect("a temporary directory");
         let changelogs = ["counts", "names"].map(|store| TopicPartition::new(store, 0));
-        let state = TaskState::open(folder.path(), &["counts".into()]).expect("opened");
+        let state = TaskState::open(directory.path(), &["counts".into()]).expect("opened");
         let both = changelogs.each_ref().map(|changelog| (changelog.clone(), 7));
         state.write(Vec::new(), &both.into()).expect("written");
         drop(state);
 
         // The store is now persistent, but has no rows on disk yet.
         let stores: [Arc<str>; 2] = ["counts".into(), "names".into()];
-        let state = TaskState::open(folder.path(), &stores).expect("opened");
+        let state = TaskState::open(directory.path(), &stores).expect("opened");
         let positions = state.positions_where(|changelog| state.had_store(&changelog.topic));
         assert_eq!(positions.expect("readable"), [(changelogs[0].clone(), 7)].into());
         drop(state);
-        assert_eq!(TaskState::offset_sum(folder.path()), Some(7));
+        assert_eq!(TaskState::offset_sum(directory.path()), Some(7));
 
         // The stale position does not reappear once the store's keyspace exists.
-        let state = TaskState::open(folder.path(), &stores).expect("opened");
+        let state = TaskState::open(directory.path(), &stores).expect("opened");
         assert!(state.had_store("names"));
         assert_eq!(state.positions().expect("readable").len(), 1);
     }

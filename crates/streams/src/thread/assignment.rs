@@ -12,25 +12,25 @@ use ottla_streams_core::topology::TaskOptions;
 use ottla_streams_core::{Error, ErrorKind, Result};
 
 use super::restore::Changelog;
-use super::tasks::{LocalTask, Role};
+use super::tasks::{LocalTask, TaskRole};
 use super::worker::Worker;
 use crate::application::Application;
-use crate::errors::{failed, streams};
+use crate::errors::{client_error, streams_error};
 use crate::state::ThreadState;
 use crate::state_dir::{OpenError, Positions, TaskState, TopicIds};
 use crate::task_assignor::ReceivedAssignment;
 
 /// A task's on-disk state, and what remains to be restored.
-struct FoundState {
+struct LocalState {
     state: Option<TaskState>,
     changelogs: Vec<Changelog>,
 }
 
 impl Worker<'_> {
     /// Creates and closes tasks to match the latest assignment.
-    pub async fn take_assignment(&mut self) -> Result<()> {
+    pub async fn apply_assignment(&mut self) -> Result<()> {
         let ReceivedAssignment { partitions, info } = self.handle.assignment();
-        self.check(info.error_code)?;
+        self.check_assignment_error(info.error_code)?;
         self.next_rebalance_ms = info.next_rebalance_ms;
         let active = info.tasks(&partitions)?;
         let standby = info.standby_tasks;
@@ -46,10 +46,10 @@ impl Worker<'_> {
         };
         self.restorer.retain(&present.keys().copied().collect()).await?;
         self.is_assigned = true;
-        self.application.joined();
-        self.refused_since = None;
+        self.application.mark_joined();
+        self.rejected_since = None;
         self.waits_for_state = false;
-        let mut begun = Vec::new();
+        let mut uncommitted = Vec::new();
         for (id, partitions) in active {
             let partitions = partitions
                 .into_iter()
@@ -57,44 +57,44 @@ impl Worker<'_> {
                 .collect();
             match present.get(&id) {
                 None => {
-                    let created = self.create(id, partitions, Role::Restoring).await?;
+                    let created = self.create_task(id, partitions, TaskRole::Restoring).await?;
                     self.waits_for_state |= created.is_none();
-                    begun.extend(created.into_iter().flatten());
+                    uncommitted.extend(created.into_iter().flatten());
                 }
-                Some(Role::Standby) if self.reads_changelog(id) => {
+                Some(TaskRole::Standby) if self.reads_changelog(id) => {
                     self.shared.tasks.lock().remove(id);
-                    let created = self.create(id, partitions, Role::Restoring).await?;
+                    let created = self.create_task(id, partitions, TaskRole::Restoring).await?;
                     self.waits_for_state |= created.is_none();
-                    begun.extend(created.into_iter().flatten());
+                    uncommitted.extend(created.into_iter().flatten());
                 }
                 Some(role) => {
                     // A new topic may match a source pattern, or a topic may have been deleted.
                     let added = self.shared.tasks.lock().assign(id, partitions);
-                    let committed = self.committed(added.clone()).await?;
-                    begun.extend(without_offset(added, &committed));
+                    let committed = self.committed_offsets(added.clone()).await?;
+                    uncommitted.extend(without_offset(added, &committed));
                     if let Some(task) = self.shared.tasks.lock().get_mut(id) {
-                        task.go_on_from(&committed);
-                        if *role == Role::Standby {
-                            task.role = Role::Restoring;
+                        task.resume_from(&committed);
+                        if *role == TaskRole::Standby {
+                            task.role = TaskRole::Restoring;
                         }
                     }
-                    if *role == Role::Standby {
-                        self.restorer.finish(id).await?;
+                    if *role == TaskRole::Standby {
+                        self.restorer.promote(id).await?;
                     }
                 }
             }
         }
         for id in standby.keys().filter(|id| !present.contains_key(id)) {
-            let created = self.create(*id, BTreeSet::new(), Role::Standby).await?;
+            let created = self.create_task(*id, BTreeSet::new(), TaskRole::Standby).await?;
             self.waits_for_state |= created.is_none();
         }
         let image = self.consumer.cluster().metadata();
         let known = self.application.sources.lock().clone();
-        self.commit_beginnings(begun, |partition| known.is_new(partition, &image)).await?;
+        self.commit_start_offsets(uncommitted, |partition| known.is_new(partition, &image)).await?;
         let has_patterns = !self.application.topology.source_patterns()?.is_empty();
-        self.application.sources.lock().note(&image, has_patterns);
-        self.seen = None;
-        let is_new = |id: &TaskId| present.get(id).is_none_or(|role| *role == Role::Standby);
+        self.application.sources.lock().record(&image, has_patterns);
+        self.checked_image = None;
+        let is_new = |id: &TaskId| present.get(id).is_none_or(|role| *role == TaskRole::Standby);
         let new = self.shared.tasks.lock().partitions_of(is_new);
         self.add_backlog(&new).await;
         let threads = self.application.threads.lock().len().max(1);
@@ -103,8 +103,8 @@ impl Worker<'_> {
     }
 
     /// Handles the error code that the group leader sent with the assignment.
-    fn check(&self, code: i32) -> Result<()> {
-        let refused = match code {
+    fn check_assignment_error(&self, code: i32) -> Result<()> {
+        let error = match code {
             error_code::NONE => return Ok(()),
             error_code::INCOMPLETE_SOURCE_TOPIC_METADATA => Error::new(
                 ErrorKind::MissingSourceTopic,
@@ -115,18 +115,18 @@ impl Worker<'_> {
                     thread = self.handle.name(),
                     "shutdown of the application requested by another instance"
                 );
-                Application::end_with_all(self.application);
+                Application::on_shutdown_requested(self.application);
                 return Ok(());
             }
-            _ => streams("Hit an unexpected exception during task assignment phase of rebalance"),
+            _ => streams_error("Hit an unexpected exception during task assignment phase of rebalance"),
         };
         // Only the group leader knows the cause. For other instances, it is in the leader's log.
         Err(match self.application.assignment_error.lock().clone() {
             Some(reason) => {
-                let message = format!("{}: {}", refused.message(), reason.message());
-                Error::new(refused.kind(), message).caused_by(reason)
+                let message = format!("{}: {}", error.message(), reason.message());
+                Error::new(error.kind(), message).caused_by(reason)
             }
-            None => refused,
+            None => error,
         })
     }
 
@@ -138,13 +138,13 @@ impl Worker<'_> {
     }
 
     fn reads(&self, partition: &TopicPartition) -> bool {
-        self.subtopologies.iter().any(|part| part.sources.contains(&partition.topic))
+        self.subtopologies.iter().any(|subtopology| subtopology.sources.contains(&partition.topic))
     }
 
     /// Returns a task's changelog partitions by store name.
     fn changelogs(&self, id: TaskId) -> BTreeMap<Arc<str>, TopicPartition> {
-        let own = self.subtopologies.iter().filter(|part| part.id == id.subtopology);
-        let changelogs = own.flat_map(|part| &part.changelogs).map(|changelog| {
+        let own = self.subtopologies.iter().filter(|subtopology| subtopology.id == id.subtopology);
+        let changelogs = own.flat_map(|subtopology| &subtopology.changelogs).map(|changelog| {
             let partition = TopicPartition::new(Arc::clone(&changelog.topic), id.partition);
             (Arc::clone(&changelog.store), partition)
         });
@@ -154,7 +154,7 @@ impl Worker<'_> {
     /// Commits the starting positions of partitions that have no committed offset. This resolves
     /// `latest` only once, so records written from now on are processed even if this thread
     /// crashes. New partitions are read from the beginning.
-    pub async fn commit_beginnings(
+    pub async fn commit_start_offsets(
         &mut self,
         partitions: Vec<TopicPartition>,
         is_new: impl Fn(&TopicPartition) -> bool,
@@ -165,7 +165,7 @@ impl Worker<'_> {
             .filter(|partition| assigned.contains(partition) && is_new(partition))
             .cloned()
             .collect();
-        self.consumer.seek_to_beginning(&new).map_err(|error| failed(&error))?;
+        self.consumer.seek_to_beginning(&new).map_err(|error| client_error(&error))?;
         let mut offsets = Vec::new();
         for partition in partitions {
             // A leaderless partition cannot receive writes, and should not hold up the others.
@@ -173,22 +173,22 @@ impl Worker<'_> {
                 continue;
             }
             match self.consumer.position(&partition).await {
-                Ok(begins) => offsets.push((partition, begins)),
+                Ok(start_offset) => offsets.push((partition, start_offset)),
                 // The partition was revoked, or its topic newly matches a pattern and the next
                 // rebalance will assign it.
                 Err(_) if !self.consumer.assignment().contains(&partition) => {}
-                Err(error) => return Err(failed(&error)),
+                Err(error) => return Err(client_error(&error)),
             }
         }
-        let to_commit = self.shared.tasks.lock().begin_at(offsets);
+        let to_commit = self.shared.tasks.lock().set_start_offsets(offsets);
         if to_commit.is_empty() {
             return Ok(());
         }
         match self.consumer.commit_existing(&to_commit).await {
             Ok(()) => {}
             Err(error) if error.code() == Some(ErrorCode::RebalanceInProgress) => {}
-            Err(error) if failed(&error).kind() == ErrorKind::TaskMigrated => {
-                return Err(failed(&error));
+            Err(error) if client_error(&error).kind() == ErrorKind::TaskMigrated => {
+                return Err(client_error(&error));
             }
             Err(error) => tracing::warn!(
                 thread = self.handle.name(), %error,
@@ -200,11 +200,11 @@ impl Worker<'_> {
 
     /// Creates a task and starts restoring its stores. Returns its partitions that have no
     /// committed offset, or `None` if another thread still has its state open.
-    async fn create(
+    async fn create_task(
         &mut self,
         id: TaskId,
         partitions: BTreeSet<TopicPartition>,
-        role: Role,
+        role: TaskRole,
     ) -> Result<Option<Vec<TopicPartition>>> {
         let subtopology = usize::try_from(id.subtopology).unwrap_or_default();
         let Some(topology) = self.application.topology.subtopology(subtopology) else {
@@ -217,32 +217,32 @@ impl Worker<'_> {
         };
         let mut task = topology.task(&self.application.config, &options)?;
         let changelogs = self.changelogs(id);
-        self.application.global.lend_to(&mut task);
+        self.application.global.attach_to(&mut task);
         task.count_partitions_by(self.application.partition_count());
-        if self.application.settings.measures_all {
-            let begun = Instant::now();
-            task.measure_by(Arc::new(move || begun.elapsed()));
+        if self.application.settings.records_debug_metrics {
+            let uncommitted = Instant::now();
+            task.measure_by(Arc::new(move || uncommitted.elapsed()));
         }
-        let committed = self.committed(partitions.iter().cloned().collect()).await?;
-        let begun = without_offset(partitions.iter().cloned().collect(), &committed);
-        let Some(found) = self.find_state(id, &task, &changelogs).await? else { return Ok(None) };
+        let committed = self.committed_offsets(partitions.iter().cloned().collect()).await?;
+        let uncommitted = without_offset(partitions.iter().cloned().collect(), &committed);
+        let Some(found) = self.open_state(id, &task, &changelogs).await? else { return Ok(None) };
         if let Some(state) = &found.state {
             for store in task.stores_on_disk() {
                 state.rows(&store).into_iter().for_each(|rows| task.keep_on_disk(&store, rows));
             }
         }
         let positions = found.changelogs.iter().map(Changelog::first_position).collect();
-        self.restorer.begin(id, found.changelogs, role).await?;
+        self.restorer.register(id, found.changelogs, role).await?;
         let mut task = LocalTask::new(task, partitions, role, changelogs, found.state, positions);
-        task.go_on_from(&committed);
+        task.resume_from(&committed);
         self.shared.tasks.lock().add(id, task);
         self.handle.meters.task_created.record(1, 0, Duration::ZERO, self.now());
-        Ok(Some(begun))
+        Ok(Some(uncommitted))
     }
 
     /// Returns the committed offsets of the partitions that have one. Waits for pending
     /// transactional offset commits.
-    async fn committed(
+    async fn committed_offsets(
         &mut self,
         partitions: Vec<TopicPartition>,
     ) -> Result<Vec<(TopicPartition, CommittedOffset)>> {
@@ -250,47 +250,47 @@ impl Worker<'_> {
             return Ok(Vec::new());
         }
         let committed =
-            self.consumer.committed(&partitions).await.map_err(|error| failed(&error))?.into_iter();
+            self.consumer.committed(&partitions).await.map_err(|error| client_error(&error))?.into_iter();
         Ok(committed.filter_map(|(partition, offset)| Some((partition, offset?))).collect())
     }
 
     /// Returns the committed offsets of changelogs that are also source topics, defaulting to 0.
-    async fn limits(
+    async fn restore_limits(
         &mut self,
         changelogs: &BTreeMap<Arc<str>, TopicPartition>,
     ) -> Result<Positions> {
         let read: Vec<_> =
             changelogs.values().filter(|partition| self.reads(partition)).cloned().collect();
         let mut limits: Positions = read.iter().map(|partition| (partition.clone(), 0)).collect();
-        let committed = self.committed(read).await?.into_iter();
+        let committed = self.committed_offsets(read).await?.into_iter();
         limits.extend(committed.map(|(partition, committed)| (partition, committed.offset)));
         Ok(limits)
     }
 
     /// Opens a task's local state and determines the changelog ranges to restore. Returns `None`
     /// while another thread has the state open.
-    async fn find_state(
+    async fn open_state(
         &mut self,
         id: TaskId,
         task: &Task,
         changelogs: &BTreeMap<Arc<str>, TopicPartition>,
-    ) -> Result<Option<FoundState>> {
-        let limits = self.limits(changelogs).await?;
+    ) -> Result<Option<LocalState>> {
+        let limits = self.restore_limits(changelogs).await?;
         let stores = task.stores_on_disk();
         let directory = self.application.directory.lock().clone();
         let (false, Some(directory)) = (stores.is_empty(), directory) else {
-            let changelogs = self.restorer.find(changelogs, &Positions::new(), &limits).await?;
-            return Ok(Some(FoundState {
+            let changelogs = self.restorer.find_ranges(changelogs, &Positions::new(), &limits).await?;
+            return Ok(Some(LocalState {
                 state: None,
                 changelogs: changelogs.unwrap_or_default(),
             }));
         };
-        let folder = directory.of_task(id);
+        let dir = directory.task_path(id);
         let delete = || {
             let is_deleted = directory.delete(&id.to_string(), Duration::ZERO);
             // If the state is locked, another thread has opened it in the meantime.
-            if !is_deleted && TaskState::lock(&folder).is_some() {
-                Err(streams(format!("the local state of task {id} cannot be deleted")))
+            if !is_deleted && TaskState::lock(&dir).is_some() {
+                Err(streams_error(format!("the local state of task {id} cannot be deleted")))
             } else {
                 Ok(())
             }
@@ -298,10 +298,10 @@ impl Worker<'_> {
         let can_be_restored = stores.iter().all(|store| changelogs.contains_key(store));
         let topics = self.topic_ids(changelogs, &stores).await?;
         loop {
-            let state = match TaskState::open(&folder, &stores) {
+            let state = match TaskState::open(&dir, &stores) {
                 Ok(state) => state,
                 Err(OpenError::Locked) => return Ok(None),
-                Err(OpenError::Damaged(error)) if can_be_restored => {
+                Err(OpenError::Corrupt(error)) if can_be_restored => {
                     tracing::warn!(
                         thread = self.handle.name(), task = %id, %error,
                         "local state is damaged; deleting and restoring it"
@@ -309,18 +309,18 @@ impl Worker<'_> {
                     delete()?;
                     continue;
                 }
-                Err(OpenError::Damaged(error) | OpenError::Failed(error)) => return Err(error),
+                Err(OpenError::Corrupt(error) | OpenError::Failed(error)) => return Err(error),
             };
             let positions = state.positions_where(|partition| {
                 let mut stores = changelogs.iter().filter(|(_, changelog)| *changelog == partition);
                 stores.any(|(store, _)| state.had_store(store))
             })?;
-            if state.is_of(&topics)?
+            if state.matches_topic_ids(&topics)?
                 && let Some(changelogs) =
-                    self.restorer.find(changelogs, &positions, &limits).await?
+                    self.restorer.find_ranges(changelogs, &positions, &limits).await?
             {
-                state.note_topics(&topics)?;
-                return Ok(Some(FoundState { state: Some(state), changelogs }));
+                state.save_topic_ids(&topics)?;
+                return Ok(Some(LocalState { state: Some(state), changelogs }));
             }
             tracing::warn!(
                 thread = self.handle.name(), task = %id,
@@ -352,7 +352,7 @@ impl Worker<'_> {
             .cluster()
             .metadata_of(&topics)
             .await
-            .map_err(|error| failed(&error))?;
+            .map_err(|error| client_error(&error))?;
         let known = topics.iter().filter_map(|topic| image.topic(topic));
         let ids = known.map(|topic| (Arc::clone(&topic.name), topic.topic_id));
         Ok(ids.filter(|(_, id)| *id != Uuid::ZERO).collect())
@@ -362,12 +362,12 @@ impl Worker<'_> {
     pub async fn restore(&mut self) -> Result<()> {
         if !self.restorer.is_idle() {
             let meters = &self.handle.meters;
-            let activity = if self.restorer.is_urgent() { &meters.restore } else { &meters.update };
-            let begun = Instant::now();
+            let activity = if self.restorer.is_restoring_active() { &meters.restore } else { &meters.update };
+            let uncommitted = Instant::now();
             let records = self.restorer.step(&self.shared.tasks).await?;
             let saving = self.restorer.take_saving_time();
             let now = self.now();
-            activity.record(1, records, begun.elapsed().saturating_sub(saving), now);
+            activity.record(1, records, uncommitted.elapsed().saturating_sub(saving), now);
             if records > 0 {
                 self.task_timeout.clear();
             }
@@ -376,26 +376,26 @@ impl Worker<'_> {
         let all_run = {
             let mut tasks = self.shared.tasks.lock();
             for (id, role) in tasks.roles() {
-                if role != Role::Restoring || self.restorer.is_restoring(id) {
+                if role != TaskRole::Restoring || self.restorer.is_restoring(id) {
                     continue;
                 }
                 if let Some(task) = tasks.get_mut(id) {
                     task.task.init()?;
-                    task.role = Role::Running;
+                    task.role = TaskRole::Running;
                     tracing::info!(thread = self.handle.name(), task = %id, "task running");
                 }
             }
-            tasks.all_run()
+            tasks.are_all_running()
         };
         let is_running = self.is_assigned && !self.waits_for_state && all_run;
         let state = if is_running { ThreadState::Running } else { ThreadState::Starting };
         if self.handle.set_state(state) {
             if is_running {
                 self.task_timeout.clear();
-                self.application.hinder(None);
-                self.handle.note_behind(self.handle.behind_since().is_some());
+                self.application.set_retriable_error(None);
+                self.handle.set_lagging(self.handle.lagging_since().is_some());
             }
-            self.application.thread_changed();
+            self.application.on_thread_state_change();
         }
         Ok(())
     }

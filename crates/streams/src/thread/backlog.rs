@@ -10,15 +10,15 @@ use tokio::time::Instant;
 use super::worker::Worker;
 
 /// Idle time after which all records are assumed to have passed through the repartition topics.
-const QUIET: Duration = Duration::from_millis(300);
+const IDLE_PERIOD: Duration = Duration::from_millis(300);
 
 /// Records that a thread has to process before it is up to date.
 #[derive(Default)]
 pub(super) struct Backlog {
     /// The end offset of each partition at the time its task was assigned.
-    ends: Vec<(TopicPartition, i64)>,
+    end_offsets: Vec<(TopicPartition, i64)>,
     /// When the thread became idle.
-    quiet_since: Option<Instant>,
+    idle_since: Option<Instant>,
 }
 
 impl Worker<'_> {
@@ -34,30 +34,30 @@ impl Worker<'_> {
             return;
         }
         // Backlog tracking is best effort. The tasks do not depend on it.
-        let Ok(ends) = self.consumer.end_offsets(&partitions).await else { return };
-        self.backlog.ends.extend(ends);
-        self.handle.note_behind(true);
+        let Ok(end_offsets) = self.consumer.end_offsets(&partitions).await else { return };
+        self.backlog.end_offsets.extend(end_offsets);
+        self.handle.set_lagging(true);
     }
 
     /// Checks whether the thread has caught up.
-    pub fn watch_backlog(&mut self) {
-        if self.handle.behind_since().is_none() {
+    pub fn check_backlog(&mut self) {
+        if self.handle.lagging_since().is_none() {
             return;
         }
         let is_idle = self.shared.tasks.lock().are_idle();
-        let Backlog { mut ends, quiet_since } = std::mem::take(&mut self.backlog);
-        ends.retain(|(partition, end)| match self.consumer.position(partition).now_or_never() {
+        let Backlog { mut end_offsets, idle_since } = std::mem::take(&mut self.backlog);
+        end_offsets.retain(|(partition, end)| match self.consumer.position(partition).now_or_never() {
             Some(Ok(position)) => position < *end,
             // The partition has been reassigned.
             Some(Err(_)) => false,
             None => true,
         });
-        let quiet_since = Some(quiet_since.unwrap_or_else(Instant::now)).filter(|_| is_idle);
-        let has_own_topics = self.subtopologies.iter().any(|part| !part.repartitions.is_empty());
-        let is_quiet = quiet_since.is_some_and(|since| !has_own_topics || since.elapsed() >= QUIET);
-        if ends.is_empty() && is_quiet {
-            self.handle.note_behind(false);
+        let idle_since = Some(idle_since.unwrap_or_else(Instant::now)).filter(|_| is_idle);
+        let has_repartition_topics = self.subtopologies.iter().any(|subtopology| !subtopology.repartitions.is_empty());
+        let is_quiet = idle_since.is_some_and(|since| !has_repartition_topics || since.elapsed() >= IDLE_PERIOD);
+        if end_offsets.is_empty() && is_quiet {
+            self.handle.set_lagging(false);
         }
-        self.backlog = Backlog { ends, quiet_since };
+        self.backlog = Backlog { end_offsets, idle_since };
     }
 }

@@ -28,7 +28,7 @@ mod streams_group;
 mod tasks;
 mod worker;
 
-pub(crate) use tasks::{Role, StoreCopy, Tasks, input};
+pub(crate) use tasks::{TaskRole, StoreReplica, TaskManager, to_input_record};
 
 use std::any::Any;
 use std::panic::{self, AssertUnwindSafe};
@@ -43,7 +43,7 @@ use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
 
 use crate::application::Application;
-use crate::errors::streams;
+use crate::errors::streams_error;
 use crate::meters::ThreadMeters;
 use crate::state::ThreadState;
 use crate::task_assignor::ReceivedAssignment;
@@ -54,16 +54,16 @@ pub(crate) struct ThreadHandle {
     /// Number in the thread's name.
     index: usize,
     state: Mutex<ThreadState>,
-    pub tasks: Arc<Mutex<Tasks>>,
+    pub tasks: Arc<Mutex<TaskManager>>,
     pub meters: ThreadMeters,
     /// Last assignment, with the membership that it belongs to.
     assignment: Mutex<(ReceivedAssignment, Option<GroupMetadata>)>,
     joins: AtomicU8,
     /// When the thread started catching up. `None` if it is up to date.
-    behind_since: Mutex<Option<Instant>>,
+    lagging_since: Mutex<Option<Instant>>,
     is_stopping: AtomicBool,
     stop: Notify,
-    has_ended: watch::Sender<bool>,
+    has_exited: watch::Sender<bool>,
 }
 
 impl ThreadHandle {
@@ -76,10 +76,10 @@ impl ThreadHandle {
             meters: ThreadMeters::new(now),
             assignment: Mutex::default(),
             joins: AtomicU8::new(0),
-            behind_since: Mutex::default(),
+            lagging_since: Mutex::default(),
             is_stopping: AtomicBool::new(false),
             stop: Notify::new(),
-            has_ended: watch::Sender::new(false),
+            has_exited: watch::Sender::new(false),
         }
     }
 
@@ -97,17 +97,17 @@ impl ThreadHandle {
         let run = move || {
             Scope::Service.adopt_thread();
             let work = || application.runtime.block_on(worker::run(&application, &running));
-            let outcome = panic::catch_unwind(AssertUnwindSafe(work)).unwrap_or_else(panicked);
-            *running.tasks.lock() = Tasks::default();
+            let outcome = panic::catch_unwind(AssertUnwindSafe(work)).unwrap_or_else(panic_to_error);
+            *running.tasks.lock() = TaskManager::default();
             if let Err(error) = outcome {
-                Application::thread_failed(&application, &running, &error);
+                Application::on_thread_failure(&application, &running, &error);
             }
             running.set_state(ThreadState::Dead);
-            running.has_ended.send_replace(true);
-            application.thread_changed();
+            running.has_exited.send_replace(true);
+            application.on_thread_state_change();
         };
         let spawned = std::thread::Builder::new().name(thread.name.clone()).spawn(run);
-        spawned.map_err(|error| streams(format!("cannot start a stream thread: {error}")))?;
+        spawned.map_err(|error| streams_error(format!("cannot start a stream thread: {error}")))?;
         Ok(thread)
     }
 
@@ -122,14 +122,14 @@ impl ThreadHandle {
     }
 
     /// Stores a new assignment.
-    pub fn received(&self, assignment: ReceivedAssignment, group: &GroupMetadata) {
+    pub fn set_assignment(&self, assignment: ReceivedAssignment, group: &GroupMetadata) {
         *self.assignment.lock() = (assignment, Some(group.clone()));
     }
 
     /// Returns the group metadata under which the tasks were assigned.
     fn group(&self) -> Result<GroupMetadata> {
         let group = self.assignment.lock().1.clone();
-        group.ok_or_else(|| streams("the thread has not joined the group yet"))
+        group.ok_or_else(|| streams_error("the thread has not joined the group yet"))
     }
 
     /// Returns the latest assignment.
@@ -145,13 +145,13 @@ impl ThreadHandle {
         std::mem::replace(&mut *self.state.lock(), state) != state
     }
 
-    fn note_behind(&self, is_behind: bool) {
-        *self.behind_since.lock() = is_behind.then(Instant::now);
+    fn set_lagging(&self, is_lagging: bool) {
+        *self.lagging_since.lock() = is_lagging.then(Instant::now);
     }
 
     /// Returns when the thread started catching up on its backlog, or `None` if it is up to date.
-    pub fn behind_since(&self) -> Option<Instant> {
-        *self.behind_since.lock()
+    pub fn lagging_since(&self) -> Option<Instant> {
+        *self.lagging_since.lock()
     }
 
     pub fn is_alive(&self) -> bool {
@@ -169,18 +169,18 @@ impl ThreadHandle {
     }
 
     /// Waits until the thread has exited.
-    pub async fn ended(&self) {
+    pub async fn wait_for_exit(&self) {
         // The sender lives as long as `self`.
-        let _ = self.has_ended.subscribe().wait_for(|has_ended| *has_ended).await;
+        let _ = self.has_exited.subscribe().wait_for(|has_exited| *has_exited).await;
     }
 }
 
 /// Converts a panic in user code to an error.
-fn panicked(panic: Box<dyn Any + Send>) -> Result<()> {
+fn panic_to_error(panic: Box<dyn Any + Send>) -> Result<()> {
     let text = panic
         .downcast_ref::<&str>()
         .map(|text| (*text).to_owned())
         .or_else(|| panic.downcast_ref::<String>().cloned())
         .unwrap_or_default();
-    Err(streams(format!("a stream thread has panicked: {text}")))
+    Err(streams_error(format!("a stream thread has panicked: {text}")))
 }

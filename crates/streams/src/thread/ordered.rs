@@ -23,16 +23,16 @@ use ottla_streams_core::task::{ProducerRecord, Task};
 use ottla_streams_core::topology::SubtopologyTopics;
 use parking_lot::Mutex;
 
-use super::output::Output;
+use super::output::RecordCollector;
 use super::stages::{Stage, stages};
-use super::tasks::{RECORDS_PER_TURN, Role, Tasks, Turn};
+use super::tasks::{RECORDS_PER_TURN, TaskRole, TaskManager, Turn};
 use crate::state_dir::Positions;
 
 /// For each repartition topic, the smallest timestamp that its writers have yet to process.
 type Watermarks = BTreeMap<Arc<str>, i64>;
 
 /// Scheduling state of a thread that preserves timestamp order.
-pub(super) struct Ordered {
+pub(super) struct OrderedScheduler {
     stages: Vec<Stage>,
     /// Repartition topics whose last record had the timestamp 0, which gives it priority over all other input of its reader.
     with_priority: BTreeSet<Arc<str>>,
@@ -44,13 +44,13 @@ pub(super) struct Ordered {
 }
 
 /// The clients and tasks of a thread, for one turn.
-pub(super) struct TurnParts<'a> {
-    pub tasks: &'a Mutex<Tasks>,
+pub(super) struct TurnContext<'a> {
+    pub tasks: &'a Mutex<TaskManager>,
     pub consumer: &'a mut Consumer,
-    pub output: &'a mut Output,
+    pub output: &'a mut RecordCollector,
 }
 
-impl Ordered {
+impl OrderedScheduler {
     /// Returns `None` for a topology without repartition topics.
     pub fn new(subtopologies: &[SubtopologyTopics]) -> Option<Self> {
         let stages = stages(subtopologies);
@@ -63,13 +63,13 @@ impl Ordered {
     }
 
     /// Forgets the written offsets, because the records were aborted or their topic was deleted.
-    pub fn forget_written(&mut self) {
+    pub fn clear_in_flight(&mut self) {
         self.in_flight.clear();
     }
 
     /// Gives each sub-topology its turn, and sends the records that it produces.
-    pub async fn process(&mut self, parts: TurnParts<'_>, now: i64) -> Result<Turn> {
-        let TurnParts { tasks, consumer, output } = parts;
+    pub async fn process(&mut self, context: TurnContext<'_>, now: i64) -> Result<Turn> {
+        let TurnContext { tasks, consumer, output } = context;
         let mut turn = Turn::default();
         let mut watermarks = Watermarks::new();
         for stage in &self.stages {
@@ -125,7 +125,7 @@ fn is_before(consumer: &mut Consumer, partition: &TopicPartition, offset: i64) -
 
 /// Runs one turn of a stage's tasks. Returns the lowest timestamp of their remaining input.
 fn process_stage(
-    tasks: &mut Tasks,
+    tasks: &mut TaskManager,
     stage: &Stage,
     prepare: impl Fn(&mut Task, &TopicPartition),
     turn: &mut Turn,
@@ -133,9 +133,9 @@ fn process_stage(
 ) -> Result<Option<i64>> {
     let mut running = Vec::new();
     let mut is_restoring = false;
-    for local in tasks.of_subtopology(stage.subtopology) {
-        is_restoring |= local.role == Role::Restoring;
-        if local.role == Role::Running {
+    for local in tasks.in_subtopology(stage.subtopology) {
+        is_restoring |= local.role == TaskRole::Restoring;
+        if local.role == TaskRole::Running {
             for partition in &local.partitions {
                 prepare(&mut local.task, partition);
             }

@@ -13,7 +13,7 @@ use ottla_client::{Error as ClientError, GroupMetadata, Producer, ProducerConfig
 use ottla_streams_core::handlers::refused_record;
 use ottla_streams_core::{ErrorKind, Result, StreamsConfig, task};
 
-use crate::errors::{failed, failed_records};
+use crate::errors::{client_error, record_error};
 use crate::state_dir::Positions;
 
 /// Maximum number of pending deliveries. At this limit, the thread waits for the oldest.
@@ -27,7 +27,7 @@ pub(super) type CommitOffsets = Vec<(TopicPartition, OffsetAndMetadata)>;
 const OPEN_BATCHES: usize = 16;
 
 /// A pending send of one record, or of several records in the same batch.
-struct Sent {
+struct PendingSend {
     delivery: Delivery,
     /// True if the record has an explicit partition, as changelog records do.
     has_explicit_partition: bool,
@@ -37,12 +37,12 @@ struct Sent {
     is_dead_letter: bool,
 }
 
-pub(super) struct Output {
+pub(super) struct RecordCollector {
     producer: Producer,
     is_transactional: bool,
-    is_used: bool,
+    is_initialized: bool,
     in_transaction: bool,
-    deliveries: VecDeque<Sent>,
+    deliveries: VecDeque<PendingSend>,
     /// The configuration that provides the production exception handler. `None` if no handler
     /// applies.
     handler: Option<StreamsConfig>,
@@ -56,17 +56,17 @@ pub(super) struct Output {
     repartitioned: Option<Positions>,
 }
 
-impl Output {
+impl RecordCollector {
     pub fn new(config: ProducerConfig, streams: &StreamsConfig) -> Result<Self> {
         let is_transactional = config.transactional_id.is_some();
         // A transaction cannot be committed once a record has failed.
         let has_handler =
             !is_transactional && streams.get("production.exception.handler").is_some();
-        let producer = Producer::new(config).map_err(|error| failed(&error))?;
+        let producer = Producer::new(config).map_err(|error| client_error(&error))?;
         Ok(Self {
             producer,
             is_transactional,
-            is_used: false,
+            is_initialized: false,
             in_transaction: false,
             deliveries: VecDeque::new(),
             handler: has_handler.then(|| streams.clone()),
@@ -78,16 +78,16 @@ impl Output {
 
     /// Initializes the producer. Aborts any transaction left open under the same transactional ID.
     pub async fn init(&mut self) -> Result<()> {
-        self.is_used = true;
+        self.is_initialized = true;
         if self.is_transactional {
-            self.producer.init_transactions().await.map_err(|error| failed(&error))?;
+            self.producer.init_transactions().await.map_err(|error| client_error(&error))?;
         }
         Ok(())
     }
 
     /// True once [`init`](Self::init) was called: a new membership needs a new producer.
-    pub fn is_used(&self) -> bool {
-        self.is_used
+    pub fn is_initialized(&self) -> bool {
+        self.is_initialized
     }
 
     /// Sends the records in order, draining `records`.
@@ -98,7 +98,7 @@ impl Output {
         self.begin()?;
         for record in records.drain(..) {
             if let Err(error) = self.send_record(&record, false).await {
-                self.refused(&error, Some(&record), false)?;
+                self.handle_send_error(&error, Some(&record), false)?;
             }
         }
         self.send_dead_letters().await?;
@@ -106,9 +106,9 @@ impl Output {
     }
 
     async fn send_dead_letters(&mut self) -> Result<()> {
-        for letter in std::mem::take(&mut self.dead_letters) {
-            if let Err(error) = self.send_record(&letter, true).await {
-                self.refused(&error, Some(&letter), true)?;
+        for dead_letter in std::mem::take(&mut self.dead_letters) {
+            if let Err(error) = self.send_record(&dead_letter, true).await {
+                self.handle_send_error(&error, Some(&dead_letter), true)?;
             }
         }
         Ok(())
@@ -116,7 +116,7 @@ impl Output {
 
     fn begin(&mut self) -> Result<()> {
         if self.is_transactional && !self.in_transaction {
-            self.producer.begin_transaction().map_err(|error| failed(&error))?;
+            self.producer.begin_transaction().map_err(|error| client_error(&error))?;
             self.in_transaction = true;
         }
         Ok(())
@@ -151,20 +151,20 @@ impl Output {
         let has_explicit_partition = record.partition.is_some();
         if self.handler.is_some() {
             let record = Some(Box::new(record.clone()));
-            self.deliveries.push_back(Sent {
+            self.deliveries.push_back(PendingSend {
                 delivery,
                 has_explicit_partition,
                 record,
                 is_dead_letter,
             });
         } else {
-            self.note(delivery, has_explicit_partition);
+            self.track(delivery, has_explicit_partition);
         }
         Ok(())
     }
 
     /// Tracks a delivery, merging it into a pending delivery of the same batch if possible.
-    fn note(&mut self, mut delivery: Delivery, has_explicit_partition: bool) {
+    fn track(&mut self, mut delivery: Delivery, has_explicit_partition: bool) {
         for sent in self.deliveries.iter_mut().rev().take(OPEN_BATCHES) {
             match sent.delivery.absorb(delivery) {
                 None => {
@@ -176,7 +176,7 @@ impl Output {
         }
         let record = None;
         let is_dead_letter = false;
-        self.deliveries.push_back(Sent {
+        self.deliveries.push_back(PendingSend {
             delivery,
             has_explicit_partition,
             record,
@@ -186,51 +186,51 @@ impl Output {
 
     /// Handles completed deliveries, and waits for the oldest if too many are pending.
     async fn check_deliveries(&mut self) -> Result<()> {
-        while let Some(Sent { delivery, .. }) = self.deliveries.front_mut() {
+        while let Some(PendingSend { delivery, .. }) = self.deliveries.front_mut() {
             let outcome = match delivery.now_or_never() {
                 Some(outcome) => outcome,
                 None if self.deliveries.len() < DELIVERIES_MAX => return Ok(()),
                 None => match self.deliveries.front_mut() {
-                    Some(Sent { delivery, .. }) => delivery.await,
+                    Some(PendingSend { delivery, .. }) => delivery.await,
                     None => return Ok(()),
                 },
             };
             let Some(sent) = self.deliveries.pop_front() else { return Ok(()) };
-            self.delivered(outcome, &sent)?;
+            self.on_delivery(outcome, &sent)?;
         }
         Ok(())
     }
 
-    fn delivered(
+    fn on_delivery(
         &mut self,
         outcome: std::result::Result<ottla_client::RecordMetadata, ClientError>,
-        sent: &Sent,
+        sent: &PendingSend,
     ) -> Result<()> {
         match outcome {
             Ok(written) => {
-                if let Some(ends) = &mut self.repartitioned {
-                    ends.insert(written.partition.clone(), written.offset + 1);
+                if let Some(end_offsets) = &mut self.repartitioned {
+                    end_offsets.insert(written.partition.clone(), written.offset + 1);
                 }
                 if sent.has_explicit_partition {
                     self.written.insert(written.partition, written.offset + 1);
                 }
                 Ok(())
             }
-            Err(error) => self.refused(&error, sent.record.as_deref(), sent.is_dead_letter),
+            Err(error) => self.handle_send_error(&error, sent.record.as_deref(), sent.is_dead_letter),
         }
     }
 
     /// Passes a failed send to the production exception handler. Unless the handler resumes, a
     /// retriable error (such as an outage) rolls the tasks back to their last commit, and any other
     /// error terminates the thread.
-    fn refused(
+    fn handle_send_error(
         &mut self,
         error: &ClientError,
         record: Option<&task::ProducerRecord>,
         is_dead_letter: bool,
     ) -> Result<()> {
         let topic = record.map(|record| format!(" to topic {}", record.topic)).unwrap_or_default();
-        let error = failed_records(format!("Error encountered sending record{topic}"), error);
+        let error = record_error(format!("Error encountered sending record{topic}"), error);
         let (Some(config), Some(record)) = (&self.handler, record) else { return Err(error) };
         if error.kind() == ErrorKind::TaskMigrated {
             return Err(error);
@@ -258,7 +258,7 @@ impl Output {
             self.producer.flush().await;
             while let Some(mut sent) = self.deliveries.pop_front() {
                 let outcome = (&mut sent.delivery).await;
-                self.delivered(outcome, &sent)?;
+                self.on_delivery(outcome, &sent)?;
             }
             if self.dead_letters.is_empty() {
                 return Ok(());
@@ -277,7 +277,7 @@ impl Output {
             self.producer.send_offsets_to_transaction(offsets, group).await?;
             self.producer.commit_transaction().await
         };
-        committed.await.map_err(|error| failed(&error))?;
+        committed.await.map_err(|error| client_error(&error))?;
         self.in_transaction = false;
         self.flush().await
     }

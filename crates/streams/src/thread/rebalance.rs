@@ -10,14 +10,14 @@ use parking_lot::Mutex;
 use tokio::sync::Notify;
 
 use super::ThreadHandle;
-use super::output::{CommitOffsets, Output};
-use super::tasks::Tasks;
+use super::output::{CommitOffsets, RecordCollector};
+use super::tasks::TaskManager;
 use crate::application::Application;
 
 /// State shared between a thread and its rebalance listener.
 pub(super) struct Shared {
-    pub tasks: Arc<Mutex<Tasks>>,
-    pub output: tokio::sync::Mutex<Output>,
+    pub tasks: Arc<Mutex<TaskManager>>,
+    pub output: tokio::sync::Mutex<RecordCollector>,
     pub exactly_once: bool,
     pub thread: Arc<ThreadHandle>,
     /// Notified when the assignment has changed.
@@ -51,7 +51,7 @@ impl Shared {
         output.commit(&offsets, &self.thread.group()?).await?;
         let mut tasks = self.tasks.lock();
         tasks.save(&output.take_written())?;
-        tasks.committed();
+        tasks.mark_committed();
         Ok(Vec::new())
     }
 
@@ -61,7 +61,7 @@ impl Shared {
         self.tasks.lock().save(&written)
     }
 
-    fn note(&self, error: Error) {
+    fn record_error(&self, error: Error) {
         self.error.lock().get_or_insert(error);
     }
 }
@@ -75,7 +75,7 @@ pub(super) struct Listener {
 impl Listener {
     /// Blocks on a future. This needs a helper thread, because the callback runs in the runtime's
     /// context, where `block_on` is not allowed.
-    fn wait<T: Send>(&self, future: impl Future<Output = Result<T>> + Send) -> Result<T> {
+    fn block_on<T: Send>(&self, future: impl Future<Output = Result<T>> + Send) -> Result<T> {
         std::thread::scope(|scope| {
             let waiting = scope.spawn(|| self.application.runtime.block_on(future));
             waiting.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))
@@ -93,7 +93,7 @@ impl RebalanceListener for Listener {
         &mut self,
         partitions: &[TopicPartition],
     ) -> Vec<(TopicPartition, OffsetAndMetadata)> {
-        let committed = self.wait(async {
+        let committed = self.block_on(async {
             let offsets = self.shared.commit().await?;
             // The state on disk may get ahead of the committed offsets. At-least-once allows this:
             // records are reprocessed after a failure.
@@ -102,20 +102,20 @@ impl RebalanceListener for Listener {
             }
             Ok(offsets)
         });
-        self.shared.tasks.lock().take_away(partitions);
+        self.shared.tasks.lock().revoke(partitions);
         // The output of retained tasks was flushed too, so their offsets are included. This commit
         // may fail, so the thread's next commit includes those offsets again.
         committed.unwrap_or_else(|error| {
-            self.shared.note(error);
+            self.shared.record_error(error);
             Vec::new()
         })
     }
 
     fn lost(&mut self, partitions: &[TopicPartition]) {
-        self.shared.tasks.lock().take_away(partitions);
+        self.shared.tasks.lock().revoke(partitions);
         // The open transaction and the producer's records belong to the membership that has ended.
         let message = "the thread was removed from the group";
-        self.shared.note(Error::new(ErrorKind::TaskMigrated, message));
+        self.shared.record_error(Error::new(ErrorKind::TaskMigrated, message));
     }
 }
 
@@ -138,7 +138,7 @@ mod tests {
                 transactional_id: exactly_once.then(|| "thread".to_owned()),
                 ..ProducerConfig::new(&address)
             };
-            let output = Output::new(config, &StreamsConfig::new([("application.id", "app")]));
+            let output = RecordCollector::new(config, &StreamsConfig::new([("application.id", "app")]));
             let thread = Arc::new(ThreadHandle::new("thread".to_owned(), 1, 0));
             let shared = Shared {
                 tasks: Arc::clone(&thread.tasks),

@@ -12,9 +12,9 @@ use ottla_streams_core::Result;
 use ottla_streams_core::task::TaskId;
 use tokio::time::Instant;
 
-use super::tasks::{Role, Tasks, input};
+use super::tasks::{TaskRole, TaskManager, to_input_record};
 use crate::application::Application;
-use crate::errors::failed;
+use crate::errors::client_error;
 use crate::listeners::SuspendReason;
 use crate::state_dir::Positions;
 use crate::topics;
@@ -51,17 +51,17 @@ pub(super) struct Restorer {
     changelogs: BTreeMap<TopicPartition, (TaskId, Changelog)>,
     saved_at: Instant,
     /// Time spent on disk writes since the last `take_saving_time`.
-    saving: Duration,
+    saving_time: Duration,
     application: Arc<Application>,
 }
 
 impl Restorer {
     pub fn new(config: ConsumerConfig, application: Arc<Application>) -> Result<Self> {
-        let consumer = Consumer::new(config).map_err(|error| failed(&error))?;
+        let consumer = Consumer::new(config).map_err(|error| client_error(&error))?;
         let changelogs = BTreeMap::new();
         let saved_at = Instant::now();
-        let saving = Duration::ZERO;
-        Ok(Self { consumer, changelogs, saved_at, saving, application })
+        let saving_time = Duration::ZERO;
+        Ok(Self { consumer, changelogs, saved_at, saving_time, application })
     }
 
     /// Returns the changelog ranges to restore for stores at `positions`. Returns `None` if a
@@ -69,7 +69,7 @@ impl Restorer {
     ///
     /// `limits` holds the committed offsets of changelogs that are also source topics. Restoration
     /// stops there, because the task has yet to process the later records.
-    pub async fn find(
+    pub async fn find_ranges(
         &mut self,
         changelogs: &BTreeMap<Arc<str>, TopicPartition>,
         positions: &Positions,
@@ -80,12 +80,12 @@ impl Restorer {
             return Ok(Some(Vec::new()));
         }
         self.find_leaders(&keys).await?;
-        let starts = self.offsets(&keys, OffsetSpec::Earliest).await?;
-        let ends = self.offsets(&keys, OffsetSpec::Latest).await?;
+        let start_offsets = self.offsets(&keys, OffsetSpec::Earliest).await?;
+        let end_offsets = self.offsets(&keys, OffsetSpec::Latest).await?;
         let mut found = Vec::new();
         for (store, partition) in changelogs {
-            let first = starts.get(partition).copied().unwrap_or(0);
-            let end = ends.get(partition).copied().unwrap_or(0);
+            let first = start_offsets.get(partition).copied().unwrap_or(0);
+            let end = end_offsets.get(partition).copied().unwrap_or(0);
             let start = positions.get(partition).copied().unwrap_or(first);
             if start < first || start > end {
                 return Ok(None);
@@ -111,77 +111,77 @@ impl Restorer {
             own.metadata_from_several(&topics),
             reader.metadata_from_several(&topics),
         );
-        found.await.map(drop).map_err(|error| failed(&error))
+        found.await.map(drop).map_err(|error| client_error(&error))
     }
 
     /// Lists changelog offsets. The end offset includes open transactions regardless of the
     /// consumer's isolation level. The previous owner's last transaction may still be waiting for
     /// its markers, and reading to this end offset makes the consumer wait for them.
-    async fn offsets(&self, changelogs: &[TopicPartition], at: OffsetSpec) -> Result<Positions> {
-        let queries: Vec<_> = changelogs.iter().map(|changelog| (changelog.clone(), at)).collect();
+    async fn offsets(&self, changelogs: &[TopicPartition], spec: OffsetSpec) -> Result<Positions> {
+        let queries: Vec<_> = changelogs.iter().map(|changelog| (changelog.clone(), spec)).collect();
         Ok(topics::offsets(&self.application.admin, &queries).await?.into_iter().collect())
     }
 
     /// Starts reading the changelogs of a task.
-    pub async fn begin(
+    pub async fn register(
         &mut self,
         task: TaskId,
         changelogs: Vec<Changelog>,
-        role: Role,
+        role: TaskRole,
     ) -> Result<()> {
-        let mut starts = Vec::new();
-        for mut part in changelogs {
+        let mut start_offsets = Vec::new();
+        for mut changelog in changelogs {
             match role {
-                Role::Standby if part.is_source => continue,
-                Role::Standby => part.end = None,
+                TaskRole::Standby if changelog.is_source => continue,
+                TaskRole::Standby => changelog.end = None,
                 _ => {}
             }
-            self.notify_start(&part);
-            if part.end == Some(part.start) {
-                self.notify_end(&part);
+            self.notify_start(&changelog);
+            if changelog.end == Some(changelog.start) {
+                self.notify_end(&changelog);
                 continue;
             }
-            tracing::info!(%task, ?role, changelog = %part.partition, start = part.start, end = part.end, "restoring a store");
-            starts.push((part.partition.clone(), part.start));
-            self.changelogs.insert(part.partition.clone(), (task, part));
+            tracing::info!(%task, ?role, changelog = %changelog.partition, start = changelog.start, end = changelog.end, "restoring a store");
+            start_offsets.push((changelog.partition.clone(), changelog.start));
+            self.changelogs.insert(changelog.partition.clone(), (task, changelog));
         }
-        if starts.is_empty() {
+        if start_offsets.is_empty() {
             return Ok(());
         }
         self.assign().await?;
-        for (partition, start) in starts {
-            self.consumer.seek(&partition, start).map_err(|error| failed(&error))?;
+        for (partition, start) in start_offsets {
+            self.consumer.seek(&partition, start).map_err(|error| client_error(&error))?;
         }
         Ok(())
     }
 
     /// Promotes a standby task to active by bounding its changelogs at their current end offsets.
-    pub async fn finish(&mut self, task: TaskId) -> Result<()> {
+    pub async fn promote(&mut self, task: TaskId) -> Result<()> {
         let own: Vec<_> = self
             .changelogs
             .values()
             .filter(|(owner, _)| *owner == task)
-            .map(|(_, part)| part.partition.clone())
+            .map(|(_, changelog)| changelog.partition.clone())
             .collect();
         if own.is_empty() {
             return Ok(());
         }
         self.find_leaders(&own).await?;
         for (partition, end) in self.offsets(&own, OffsetSpec::Latest).await? {
-            let Some((_, part)) = self.changelogs.get_mut(&partition) else { continue };
-            part.end = Some(end);
-            part.records = 0;
-            let part = part.clone();
+            let Some((_, changelog)) = self.changelogs.get_mut(&partition) else { continue };
+            changelog.end = Some(end);
+            changelog.records = 0;
+            let changelog = changelog.clone();
             self.application.listeners.standby(|listener| {
-                listener.on_update_suspended(&partition, &part.store, SuspendReason::Promoted);
+                listener.on_update_suspended(&partition, &changelog.store, SuspendReason::Promoted);
             });
-            self.notify_start(&part);
+            self.notify_start(&changelog);
         }
         Ok(())
     }
 
-    fn notify_start(&self, part: &Changelog) {
-        let Changelog { partition, store, start, end, .. } = part;
+    fn notify_start(&self, changelog: &Changelog) {
+        let Changelog { partition, store, start, end, .. } = changelog;
         let listeners = &self.application.listeners;
         match end {
             Some(end) => listeners
@@ -192,16 +192,16 @@ impl Restorer {
         }
     }
 
-    fn notify_end(&self, part: &Changelog) {
-        let Changelog { partition, store, records, .. } = part;
+    fn notify_end(&self, changelog: &Changelog) {
+        let Changelog { partition, store, records, .. } = changelog;
         self.application
             .listeners
             .restore(|listener| listener.on_restore_end(partition, store, *records));
     }
 
     /// Notifies the listeners that a changelog is no longer being read.
-    fn notify_suspended(&self, part: &Changelog) {
-        let Changelog { partition, store, end, records, .. } = part;
+    fn notify_suspended(&self, changelog: &Changelog) {
+        let Changelog { partition, store, end, records, .. } = changelog;
         let listeners = &self.application.listeners;
         match end {
             Some(_) => listeners
@@ -214,15 +214,15 @@ impl Restorer {
 
     /// Stops restoring all tasks that are not in `tasks`.
     pub async fn retain(&mut self, tasks: &BTreeSet<TaskId>) -> Result<()> {
-        let is_gone = |_: &TopicPartition, part: &mut (TaskId, Changelog)| !tasks.contains(&part.0);
+        let is_gone = |_: &TopicPartition, changelog: &mut (TaskId, Changelog)| !tasks.contains(&changelog.0);
         let gone: Vec<_> = self.changelogs.extract_if(.., is_gone).collect();
-        gone.iter().for_each(|(_, (_, part))| self.notify_suspended(part));
+        gone.iter().for_each(|(_, (_, changelog))| self.notify_suspended(changelog));
         if gone.is_empty() { Ok(()) } else { self.assign().await }
     }
 
     async fn assign(&mut self) -> Result<()> {
         let partitions: Vec<_> = self.changelogs.keys().cloned().collect();
-        self.consumer.assign(&partitions).await.map_err(|error| failed(&error))
+        self.consumer.assign(&partitions).await.map_err(|error| client_error(&error))
     }
 
     /// Returns true while any changelog of the task is being read.
@@ -239,8 +239,8 @@ impl Restorer {
     }
 
     /// Returns true while an active task is restoring.
-    pub fn is_urgent(&self) -> bool {
-        self.changelogs.values().any(|(_, part)| part.end.is_some())
+    pub fn is_restoring_active(&self) -> bool {
+        self.changelogs.values().any(|(_, changelog)| changelog.end.is_some())
     }
 
     /// True if there is nothing to read.
@@ -250,24 +250,24 @@ impl Restorer {
 
     /// Returns the time spent on disk writes since the last call.
     pub fn take_saving_time(&mut self) -> Duration {
-        std::mem::take(&mut self.saving)
+        std::mem::take(&mut self.saving_time)
     }
 
     /// Polls the changelogs once and applies the records. Returns the number of records.
-    pub async fn step(&mut self, tasks: &parking_lot::Mutex<Tasks>) -> Result<u64> {
+    pub async fn step(&mut self, tasks: &parking_lot::Mutex<TaskManager>) -> Result<u64> {
         if self.is_idle() {
             return Ok(0);
         }
-        let timeout = if self.is_urgent() { Duration::from_millis(10) } else { Duration::ZERO };
-        let records = self.consumer.poll(timeout).await.map_err(|error| failed(&error))?;
+        let timeout = if self.is_restoring_active() { Duration::from_millis(10) } else { Duration::ZERO };
+        let records = self.consumer.poll(timeout).await.map_err(|error| client_error(&error))?;
         let mut positions = Positions::new();
         for partition in self.changelogs.keys() {
             let position =
-                self.consumer.position(partition).await.map_err(|error| failed(&error))?;
+                self.consumer.position(partition).await.map_err(|error| client_error(&error))?;
             positions.insert(partition.clone(), position);
         }
         let read = records.len() as u64;
-        self.take(records, &mut positions, &mut tasks.lock())?;
+        self.apply_records(records, &mut positions, &mut tasks.lock())?;
         if self.changelogs.len() != positions.len() {
             self.assign().await?;
         }
@@ -275,13 +275,13 @@ impl Restorer {
     }
 
     /// Applies changelog records to the stores.
-    fn take(
+    fn apply_records(
         &mut self,
         records: Vec<ConsumerRecord>,
         positions: &mut Positions,
-        tasks: &mut Tasks,
+        tasks: &mut TaskManager,
     ) -> Result<()> {
-        let mut taken: Vec<(TopicPartition, u64)> = Vec::new();
+        let mut applied: Vec<(TopicPartition, u64)> = Vec::new();
         let mut records = records.into_iter().peekable();
         // The records of a partition are contiguous.
         while let Some(partition) = records.peek().map(ConsumerRecord::topic_partition) {
@@ -292,25 +292,25 @@ impl Restorer {
             let mut task = found.and_then(|(owner, _)| tasks.get_mut(*owner));
             let mut count = 0;
             while let Some(record) = records.next_if(is_next) {
-                let Some((_, part)) = found else { continue };
-                if part.end.is_some_and(|end| record.offset >= end) {
+                let Some((_, changelog)) = found else { continue };
+                if changelog.end.is_some_and(|end| record.offset >= end) {
                     continue;
                 }
                 count += 1;
                 if let Some(task) = &mut task {
-                    task.task.restore(&part.store, &input(record))?;
+                    task.task.restore(&changelog.store, &to_input_record(record))?;
                 }
             }
             if count > 0 {
-                taken.push((partition, count));
+                applied.push((partition, count));
             }
         }
         for (partition, position) in &mut *positions {
             // Records at or after the end offset were skipped.
-            let end = self.changelogs.get(partition).and_then(|(_, part)| part.end);
+            let end = self.changelogs.get(partition).and_then(|(_, changelog)| changelog.end);
             *position = end.map_or(*position, |end| end.min(*position));
         }
-        for (partition, records) in taken {
+        for (partition, records) in applied {
             let next = positions.get(&partition).copied().unwrap_or_default();
             self.notify_batch(&partition, next, records);
         }
@@ -319,11 +319,11 @@ impl Restorer {
 
     /// Notifies the listeners of a restored batch.
     fn notify_batch(&mut self, partition: &TopicPartition, next: i64, records: u64) {
-        let Some((_, part)) = self.changelogs.get_mut(partition) else { return };
-        part.records += records;
-        let store = &part.store;
+        let Some((_, changelog)) = self.changelogs.get_mut(partition) else { return };
+        changelog.records += records;
+        let store = &changelog.store;
         let listeners = &self.application.listeners;
-        match part.end {
+        match changelog.end {
             Some(_) => listeners
                 .restore(|listener| listener.on_batch_restored(partition, store, next, records)),
             None => listeners
@@ -333,13 +333,13 @@ impl Restorer {
 
     /// Finishes fully restored changelogs. Writes a task's buffered rows to disk if it is done or a
     /// size or age limit is reached.
-    fn save(&mut self, tasks: &mut Tasks, positions: &Positions) -> Result<()> {
+    fn save(&mut self, tasks: &mut TaskManager, positions: &Positions) -> Result<()> {
         let owners: BTreeSet<_> = self.changelogs.values().map(|(owner, _)| *owner).collect();
-        let is_done = |partition: &TopicPartition, (_, part): &mut (TaskId, Changelog)| {
-            part.end.is_some_and(|end| positions[partition] >= end)
+        let is_done = |partition: &TopicPartition, (_, changelog): &mut (TaskId, Changelog)| {
+            changelog.end.is_some_and(|end| positions[partition] >= end)
         };
         let done: Vec<_> = self.changelogs.extract_if(.., is_done).collect();
-        done.iter().for_each(|(_, (_, part))| self.notify_end(part));
+        done.iter().for_each(|(_, (_, changelog))| self.notify_end(changelog));
         let is_due = self.saved_at.elapsed() >= UNWRITTEN_AGE;
         if is_due {
             self.saved_at = Instant::now();
@@ -347,13 +347,13 @@ impl Restorer {
         for owner in owners {
             let is_restored = !self.is_restoring(owner);
             let Some(task) = tasks.get_mut(owner) else { continue };
-            let own = self.changelogs.values().filter(|(of, _)| *of == owner);
-            let left = own.filter_map(|(_, part)| Some(part.end? - positions[&part.partition]));
-            task.unrestored = left.sum();
+            let own = self.changelogs.values().filter(|(id, _)| *id == owner);
+            let left = own.filter_map(|(_, changelog)| Some(changelog.end? - positions[&changelog.partition]));
+            task.records_to_restore = left.sum();
             if is_due || is_restored || task.task.unwritten_bytes() > UNWRITTEN_MAX {
-                let begun = Instant::now();
+                let started_at = Instant::now();
                 task.save(positions)?;
-                self.saving += begun.elapsed();
+                self.saving_time += started_at.elapsed();
             } else {
                 task.advance(positions);
             }

@@ -16,15 +16,15 @@ pub(super) struct Stage {
 /// join, is entered at its first sub-topology.
 pub(super) fn stages(subtopologies: &[SubtopologyTopics]) -> Vec<Stage> {
     let is_repartition_topic =
-        |topic: &&Arc<str>| subtopologies.iter().any(|part| part.repartitions.contains_key(*topic));
+        |topic: &&Arc<str>| subtopologies.iter().any(|subtopology| subtopology.repartitions.contains_key(*topic));
     let mut remaining: Vec<&SubtopologyTopics> = subtopologies.iter().collect();
     let mut stages = Vec::new();
     while !remaining.is_empty() {
         let is_written = |topic| remaining.iter().any(|writer| writer.sinks.contains(topic));
-        let next = remaining.iter().position(|part| !part.repartitions.keys().any(is_written));
-        let part = remaining.remove(next.unwrap_or(0));
-        let outputs = part.sinks.iter().filter(is_repartition_topic).cloned().collect();
-        stages.push(Stage { subtopology: part.id, outputs });
+        let next = remaining.iter().position(|subtopology| !subtopology.repartitions.keys().any(is_written));
+        let subtopology = remaining.remove(next.unwrap_or(0));
+        let outputs = subtopology.sinks.iter().filter(is_repartition_topic).cloned().collect();
+        stages.push(Stage { subtopology: subtopology.id, outputs });
     }
     stages
 }
@@ -48,21 +48,21 @@ mod tests {
 
     #[test]
     fn writers_come_before_their_reader() {
-        let parts = [
+        let subtopologies = [
             subtopology(0, &["left", "right"], &["results"]),
             subtopology(1, &[], &["left"]),
             subtopology(2, &[], &["right"]),
         ];
-        assert_eq!(order(&parts), [1, 2, 0]);
-        assert!(stages(&parts)[2].outputs.is_empty(), "a result topic is no repartition topic");
+        assert_eq!(order(&subtopologies), [1, 2, 0]);
+        assert!(stages(&subtopologies)[2].outputs.is_empty(), "a result topic is no repartition topic");
     }
 
     #[test]
     fn cycle_is_entered_at_its_first_subtopology() {
-        let parts = [
+        let subtopologies = [
             subtopology(0, &["responses"], &["subscriptions"]),
             subtopology(1, &["subscriptions"], &["responses"]),
         ];
-        assert_eq!(order(&parts), [0, 1]);
+        assert_eq!(order(&subtopologies), [0, 1]);
     }
 }

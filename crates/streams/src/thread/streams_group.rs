@@ -22,7 +22,7 @@ use tokio::time::Instant;
 
 use super::worker::Worker;
 use crate::application::Application;
-use crate::errors::{failed, streams};
+use crate::errors::{client_error, streams_error};
 use crate::group_member;
 use crate::task_assignor::ReceivedAssignment;
 use crate::topics::TOPIC_PROPAGATION_TIMEOUT;
@@ -37,12 +37,12 @@ pub(super) const SAME_INSTANCE_ID: &str =
 /// Membership of a thread in a streams group.
 pub(super) struct StreamsGroup {
     pub member: StreamsMember,
-    progress: Progress,
+    progress: MembershipState,
 }
 
 /// State that is reset each time the thread joins the group.
 #[derive(Default)]
-struct Progress {
+struct MembershipState {
     /// The last assignment applied. `None` before the first assignment.
     tasks: Option<AssignedTasks>,
     statuses: Vec<(StreamsStatus, String)>,
@@ -60,9 +60,9 @@ struct AssignedTasks {
 }
 
 impl StreamsGroup {
-    pub fn of(consumer: &Consumer) -> Result<Self> {
-        let member = StreamsMember::of(consumer).map_err(|error| failed(&error))?;
-        Ok(Self { member, progress: Progress::default() })
+    pub fn new(consumer: &Consumer) -> Result<Self> {
+        let member = StreamsMember::new(consumer).map_err(|error| client_error(&error))?;
+        Ok(Self { member, progress: MembershipState::default() })
     }
 
     /// True if the thread's consumer has partitions to read.
@@ -83,7 +83,7 @@ pub(super) async fn heartbeat(
     application: &Arc<Application>,
 ) -> Result<Box<StreamsGroupView>> {
     let Some(group) = group else { return std::future::pending().await };
-    let refusal = match group.member.poll().await {
+    let error = match group.member.poll().await {
         Ok(StreamsEvent::Heartbeat(view)) => return Ok(view),
         Ok(_) => {
             return Err(Error::new(
@@ -91,25 +91,25 @@ pub(super) async fn heartbeat(
                 "the thread was removed from the group",
             ));
         }
-        Err(refusal) => refusal,
+        Err(error) => error,
     };
-    if application.ends_all() {
+    if application.shuts_down_all() {
         // The group would also reject the next thread started to request the shutdown.
-        Application::end_with_all(application);
+        Application::on_shutdown_requested(application);
     }
-    Err(match refusal.code() {
-        Some(ErrorCode::GroupIdNotFound) => streams(OTHER_PROTOCOL).caused_by(failed(&refusal)),
+    Err(match error.code() {
+        Some(ErrorCode::GroupIdNotFound) => streams_error(OTHER_PROTOCOL).caused_by(client_error(&error)),
         Some(ErrorCode::UnreleasedInstanceId) => {
-            streams(SAME_INSTANCE_ID).caused_by(failed(&refusal))
+            streams_error(SAME_INSTANCE_ID).caused_by(client_error(&error))
         }
-        Some(ErrorCode::InvalidRequest) if refusal.to_string().contains("Topology updates") => {
-            streams(format!(
-                "The group rejected this instance: {refusal} A streams group keeps its first \
+        Some(ErrorCode::InvalidRequest) if error.to_string().contains("Topology updates") => {
+            streams_error(format!(
+                "The group rejected this instance: {error} A streams group keeps its first \
                  topology, including the settings of its internal topics, until the group is \
                  deleted."
             ))
         }
-        _ => failed(&refusal),
+        _ => client_error(&error),
     })
 }
 
@@ -119,31 +119,31 @@ impl Worker<'_> {
         let config = group_member::config(self.application)?;
         let offsets = self.task_offsets();
         let group = self.group();
-        group.progress = Progress::default();
+        group.progress = MembershipState::default();
         group.member.join(config, offsets);
         Ok(())
     }
 
     /// Applies the statuses and task assignment in a heartbeat response.
-    pub async fn follow_streams_group(&mut self, view: &StreamsGroupView) -> Result<()> {
-        self.refused_since = None;
+    pub async fn apply_heartbeat(&mut self, view: &StreamsGroupView) -> Result<()> {
+        self.rejected_since = None;
         if let Some(detail) = view.status(StreamsStatus::ShutdownApplication) {
             tracing::error!(
                 thread = self.handle.name(),
                 detail,
                 "shutdown of the application requested"
             );
-            Application::end_with_all(self.application);
+            Application::on_shutdown_requested(self.application);
             return Ok(());
         }
         let (tasks, is_complete) = self.assigned_tasks(view).await?;
-        self.handle.received(received(&tasks, view), &view.metadata);
+        self.handle.set_assignment(to_classic_assignment(&tasks, view), &view.metadata);
         // A running instance keeps processing while the next assignment is delayed.
         let is_delayed =
             !self.is_assigned && view.status(StreamsStatus::AssignmentDelayed).is_some();
         let is_new = self.group().progress.tasks.as_ref() != Some(&tasks);
         if is_new {
-            self.take_over(tasks).await?;
+            self.reconcile(tasks).await?;
         }
         // Checked after applying the tasks, so that tasks revoked because of a topic problem are
         // committed first.
@@ -170,15 +170,15 @@ impl Worker<'_> {
     async fn assigned_tasks(&self, view: &StreamsGroupView) -> Result<(AssignedTasks, bool)> {
         let find = |task| find_task(&self.subtopologies, task);
         let active: Vec<_> = view.tasks.active.iter().map(find).collect::<Result<_>>()?;
-        let copies = view.tasks.standby.iter().chain(&view.tasks.warmup);
-        let standby = copies.map(|task| Ok(find(task)?.0)).collect::<Result<_>>()?;
+        let replicas = view.tasks.standby.iter().chain(&view.tasks.warmup);
+        let standby = replicas.map(|task| Ok(find(task)?.0)).collect::<Result<_>>()?;
         let cluster = self.consumer.cluster();
         let image = cluster.metadata();
-        let has_all = |(id, part): &(TaskId, &SubtopologyTopics)| {
-            partitions_of(*id, part, &image).len() == part.sources.len()
+        let has_all = |(id, subtopology): &(TaskId, &SubtopologyTopics)| {
+            partitions_of(*id, subtopology, &image).len() == subtopology.sources.len()
         };
         if !active.iter().all(has_all) {
-            let sources = self.subtopologies.iter().flat_map(|part| &part.sources);
+            let sources = self.subtopologies.iter().flat_map(|subtopology| &subtopology.sources);
             let names: Vec<&str> = sources.map(|topic| &**topic).collect();
             let topics = Topics::Named { names: &names, create: false };
             if let Err(error) = cluster.refresh_once(topics).await {
@@ -188,7 +188,7 @@ impl Worker<'_> {
         let image = cluster.metadata();
         let known: BTreeMap<_, _> = active
             .iter()
-            .map(|(id, part)| (*id, partitions_of(*id, part, &image)))
+            .map(|(id, subtopology)| (*id, partitions_of(*id, subtopology, &image)))
             .filter(|(_, read)| !read.is_empty())
             .collect();
         let is_complete = known.len() == active.len();
@@ -196,7 +196,7 @@ impl Worker<'_> {
     }
 
     /// Commits and closes the revoked active tasks, then creates the new tasks.
-    async fn take_over(&mut self, tasks: AssignedTasks) -> Result<()> {
+    async fn reconcile(&mut self, tasks: AssignedTasks) -> Result<()> {
         tracing::info!(
             thread = self.handle.name(),
             active = %names(tasks.active.keys()),
@@ -216,12 +216,12 @@ impl Worker<'_> {
             // Under at-least-once, the offset commit may time out. The next owner then reprocesses
             // those records.
             self.commit().await?;
-            self.shared.tasks.lock().take_away(&revoked);
+            self.shared.tasks.lock().revoke(&revoked);
         }
         let partitions: Vec<_> = partitions.into_iter().collect();
-        self.consumer.assign(&partitions).await.map_err(|error| failed(&error))?;
+        self.consumer.assign(&partitions).await.map_err(|error| client_error(&error))?;
         self.group().progress.tasks = Some(tasks);
-        self.take_assignment().await
+        self.apply_assignment().await
     }
 
     /// Logs new statuses and fails on unrecoverable ones. Returns true if all topics exist.
@@ -252,14 +252,14 @@ impl Worker<'_> {
                 );
                 return Err(Error::new(ErrorKind::MissingSourceTopic, message));
             }
-            application.hinder(Some(&Error::new(ErrorKind::MissingSourceTopic, detail)));
+            application.set_retriable_error(Some(&Error::new(ErrorKind::MissingSourceTopic, detail)));
             return Ok(false);
         }
         progress.sources_missing_since = None;
         let Some(detail) = view.status(StreamsStatus::MissingInternalTopics) else {
             return Ok(true);
         };
-        application.hinder(Some(&streams(detail)));
+        application.set_retriable_error(Some(&streams_error(detail)));
         Ok(false)
     }
 
@@ -268,9 +268,9 @@ impl Worker<'_> {
     fn task_offsets(&self) -> TaskOffsets {
         let mut offsets = TaskOffsets::default();
         for (id, sum) in self.application.offset_sums(self.handle) {
-            let mut parts = self.subtopologies.iter();
+            let mut subtopologies = self.subtopologies.iter();
             let has_state =
-                parts.any(|part| part.id == id.subtopology && !part.changelogs.is_empty());
+                subtopologies.any(|subtopology| subtopology.id == id.subtopology && !subtopology.changelogs.is_empty());
             // A negative sum marks a running task or unknown positions.
             if has_state && sum >= 0 {
                 let task = (id.subtopology.to_string(), id.partition);
@@ -287,8 +287,8 @@ fn find_task<'a>(
     subtopologies: &'a [SubtopologyTopics],
     (subtopology, partition): &StreamsTask,
 ) -> Result<(TaskId, &'a SubtopologyTopics)> {
-    match subtopologies.iter().find(|part| subtopology.parse() == Ok(part.id)) {
-        Some(part) => Ok((TaskId::new(part.id, *partition), part)),
+    match subtopologies.iter().find(|subtopology_topics| subtopology.parse() == Ok(subtopology_topics.id)) {
+        Some(subtopology_topics) => Ok((TaskId::new(subtopology_topics.id, *partition), subtopology_topics)),
         None => Err(Error::new(
             ErrorKind::TaskAssignment,
             format!(
@@ -300,16 +300,16 @@ fn find_task<'a>(
 
 /// Returns a task's input partitions, or an empty list while any source topic is unknown. Topics
 /// with too few partitions to include this task are skipped.
-fn partitions_of(id: TaskId, part: &SubtopologyTopics, image: &MetadataImage) -> Vec<Partition> {
-    if part.sources.iter().any(|topic| image.partition(topic, 0).is_none()) {
+fn partitions_of(id: TaskId, subtopology: &SubtopologyTopics, image: &MetadataImage) -> Vec<Partition> {
+    if subtopology.sources.iter().any(|topic| image.partition(topic, 0).is_none()) {
         return Vec::new();
     }
-    let topics = part.sources.iter().filter(|topic| image.partition(topic, id.partition).is_some());
+    let topics = subtopology.sources.iter().filter(|topic| image.partition(topic, id.partition).is_some());
     topics.map(|topic| (Arc::clone(topic), id.partition)).collect()
 }
 
 /// Converts tasks and endpoints to the classic protocol's assignment format.
-fn received(tasks: &AssignedTasks, view: &StreamsGroupView) -> ReceivedAssignment {
+fn to_classic_assignment(tasks: &AssignedTasks, view: &StreamsGroupView) -> ReceivedAssignment {
     let mut partitions = Vec::new();
     let mut info = AssignmentInfo::default();
     for (id, read) in &tasks.active {

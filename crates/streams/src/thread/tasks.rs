@@ -21,7 +21,7 @@ pub(super) const RECORDS_PER_TURN: usize = 250;
 
 /// The role in which a thread holds a task.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Role {
+pub(crate) enum TaskRole {
     /// Keeps the stores up to date for failover.
     Standby,
     /// Active, but still restoring its stores.
@@ -55,22 +55,22 @@ impl Turn {
     /// Calls the punctuations of a task that are due.
     pub fn punctuate(&mut self, task: &mut Task) -> Result<()> {
         let before = task.punctuations();
-        let begun = Instant::now();
+        let started_at = Instant::now();
         task.punctuate(PunctuationType::StreamTime)?;
         task.punctuate(PunctuationType::WallClockTime)?;
         let punctuated = task.punctuations() - before;
         if punctuated > 0 {
             self.punctuated += punctuated;
-            self.punctuation_time += begun.elapsed();
+            self.punctuation_time += started_at.elapsed();
         }
         Ok(())
     }
 }
 
 /// A task that hosts a replica of a queried store.
-pub(crate) struct StoreCopy<'a> {
+pub(crate) struct StoreReplica<'a> {
     pub id: TaskId,
-    pub role: Role,
+    pub role: TaskRole,
     pub task: &'a mut Task,
 }
 
@@ -78,7 +78,7 @@ pub(crate) struct StoreCopy<'a> {
 pub(crate) struct LocalTask {
     pub task: Task,
     pub partitions: BTreeSet<TopicPartition>,
-    pub role: Role,
+    pub role: TaskRole,
     /// Every topic ID seen for each partition, used to detect recreated topics.
     topic_ids: BTreeMap<TopicPartition, Vec<Uuid>>,
     /// Offsets of processed records that are not committed.
@@ -94,14 +94,14 @@ pub(crate) struct LocalTask {
     /// Stores on disk, if the task has any.
     state: Option<TaskState>,
     /// Number of changelog records left to restore.
-    pub unrestored: i64,
+    pub records_to_restore: i64,
 }
 
 impl LocalTask {
     pub fn new(
         task: Task,
         partitions: BTreeSet<TopicPartition>,
-        role: Role,
+        role: TaskRole,
         changelogs: BTreeMap<Arc<str>, TopicPartition>,
         state: Option<TaskState>,
         positions: Positions,
@@ -117,14 +117,14 @@ impl LocalTask {
             changelogs,
             positions,
             state,
-            unrestored: 0,
+            records_to_restore: 0,
         };
-        local.read(partitions);
+        local.set_partitions(partitions);
         local
     }
 
     /// Replaces the task's input partitions.
-    fn read(&mut self, partitions: BTreeSet<TopicPartition>) {
+    fn set_partitions(&mut self, partitions: BTreeSet<TopicPartition>) {
         let topics = partitions.iter().map(|partition| Arc::clone(&partition.topic)).collect();
         self.task.read_topics(&topics);
         self.topic_ids.retain(|partition, _| partitions.contains(partition));
@@ -136,8 +136,8 @@ impl LocalTask {
     }
 
     /// Discards the records, offsets and times of recreated topics. Returns their partitions.
-    fn forget_deleted(&mut self, image: &MetadataImage) -> Vec<TopicPartition> {
-        let mut renewed = Vec::new();
+    fn reset_recreated_topics(&mut self, image: &MetadataImage) -> Vec<TopicPartition> {
+        let mut recreated = Vec::new();
         for partition in &self.partitions {
             let id = image.topic(&partition.topic).map_or(Uuid::ZERO, |topic| topic.topic_id);
             // Older brokers do not report topic IDs. A leaderless partition cannot be read yet.
@@ -151,21 +151,21 @@ impl LocalTask {
             }
             ids.push(id);
             if ids.len() > 1 {
-                renewed.push(partition.clone());
+                recreated.push(partition.clone());
             }
         }
-        if !renewed.is_empty() {
+        if !recreated.is_empty() {
             let all = self.partitions.clone();
             let ids = self.topic_ids.clone();
-            self.read(all.iter().filter(|one| !renewed.contains(one)).cloned().collect());
-            self.read(all);
+            self.set_partitions(all.iter().filter(|one| !recreated.contains(one)).cloned().collect());
+            self.set_partitions(all);
             self.topic_ids = ids;
         }
-        renewed
+        recreated
     }
 
     /// Resumes from the offsets and times of the last commit.
-    pub fn go_on_from(&mut self, committed: &[(TopicPartition, CommittedOffset)]) {
+    pub fn resume_from(&mut self, committed: &[(TopicPartition, CommittedOffset)]) {
         for (partition, committed) in committed {
             let metadata = OffsetMetadata::decode(&committed.metadata);
             self.task.set_partition_time(&partition.topic, metadata.partition_time);
@@ -176,7 +176,7 @@ impl LocalTask {
     }
 
     /// Sets a partition's starting offset and marks it as needing a commit.
-    fn begin_at(&mut self, partition: TopicPartition, offset: i64) {
+    fn set_start_offset(&mut self, partition: TopicPartition, offset: i64) {
         self.task.set_position(&partition.topic, partition.partition, offset);
         self.offsets.insert(partition, offset);
     }
@@ -233,14 +233,14 @@ impl LocalTask {
 
 /// A thread's tasks, indexed by task ID and by input partition.
 #[derive(Default)]
-pub(crate) struct Tasks {
+pub(crate) struct TaskManager {
     tasks: BTreeMap<TaskId, LocalTask>,
     owners: HashMap<TopicPartition, TaskId>,
     /// Offsets committed since the last `take_committed`.
     committed: BTreeMap<TopicPartition, i64>,
 }
 
-impl Tasks {
+impl TaskManager {
     pub fn add(&mut self, id: TaskId, task: LocalTask) {
         self.owners.extend(task.partitions.iter().map(|partition| (partition.clone(), id)));
         self.tasks.insert(id, task);
@@ -249,7 +249,7 @@ impl Tasks {
     /// Closes a task.
     pub fn remove(&mut self, id: TaskId) {
         if let Some(mut removed) = self.tasks.remove(&id) {
-            if removed.role == Role::Running {
+            if removed.role == TaskRole::Running {
                 removed.task.close();
             }
             self.owners.retain(|_, owner| *owner != id);
@@ -266,7 +266,7 @@ impl Tasks {
         self.tasks.keys().copied().collect()
     }
 
-    pub fn roles(&self) -> BTreeMap<TaskId, Role> {
+    pub fn roles(&self) -> BTreeMap<TaskId, TaskRole> {
         self.tasks.iter().map(|(id, task)| (*id, task.role)).collect()
     }
 
@@ -280,18 +280,18 @@ impl Tasks {
     }
 
     fn running(&mut self) -> impl Iterator<Item = &mut LocalTask> {
-        self.tasks.values_mut().filter(|task| task.role == Role::Running)
+        self.tasks.values_mut().filter(|task| task.role == TaskRole::Running)
     }
 
     /// Returns the tasks of a subtopology, in any role.
-    pub fn of_subtopology(&mut self, subtopology: i32) -> impl Iterator<Item = &mut LocalTask> {
+    pub fn in_subtopology(&mut self, subtopology: i32) -> impl Iterator<Item = &mut LocalTask> {
         let ids = TaskId::new(subtopology, 0)..=TaskId::new(subtopology, i32::MAX);
         self.tasks.range_mut(ids).map(|(_, task)| task)
     }
 
     /// Returns true if no active task is restoring.
-    pub fn all_run(&self) -> bool {
-        self.tasks.values().all(|task| task.role != Role::Restoring)
+    pub fn are_all_running(&self) -> bool {
+        self.tasks.values().all(|task| task.role != TaskRole::Restoring)
     }
 
     /// Sets a task's input partitions. Returns the partitions that were added.
@@ -307,24 +307,24 @@ impl Tasks {
         self.owners.retain(|_, owner| *owner != id);
         self.owners.extend(partitions.iter().map(|partition| (partition.clone(), id)));
         let added = partitions.difference(&task.partitions).cloned().collect();
-        task.read(partitions);
+        task.set_partitions(partitions);
         added
     }
 
     /// Resets the active tasks' progress in recreated topics. Returns the affected partitions.
-    pub fn forget_deleted(&mut self, image: &MetadataImage) -> Vec<TopicPartition> {
-        let active = self.tasks.values_mut().filter(|task| task.role != Role::Standby);
-        active.flat_map(|task| task.forget_deleted(image)).collect()
+    pub fn reset_recreated_topics(&mut self, image: &MetadataImage) -> Vec<TopicPartition> {
+        let active = self.tasks.values_mut().filter(|task| task.role != TaskRole::Standby);
+        active.flat_map(|task| task.reset_recreated_topics(image)).collect()
     }
 
     /// Sets the starting offsets of partitions that the application has not read before. Returns
     /// the offsets to commit.
-    pub fn begin_at(&mut self, offsets: Vec<(TopicPartition, i64)>) -> CommitOffsets {
+    pub fn set_start_offsets(&mut self, offsets: Vec<(TopicPartition, i64)>) -> CommitOffsets {
         let new: Vec<_> = offsets.iter().map(|(partition, _)| partition.clone()).collect();
         for (partition, offset) in offsets {
             let owner = self.owners.get(&partition).and_then(|owner| self.tasks.get_mut(owner));
             if let Some(task) = owner {
-                task.begin_at(partition, offset);
+                task.set_start_offset(partition, offset);
             }
         }
         let owners = self.owners_of(&new);
@@ -333,7 +333,7 @@ impl Tasks {
     }
 
     /// Removes partitions from their tasks, and closes any task that has no partitions left.
-    pub fn take_away(&mut self, partitions: &[TopicPartition]) {
+    pub fn revoke(&mut self, partitions: &[TopicPartition]) {
         for id in self.owners_of(partitions) {
             let own = self.tasks.get(&id).map(|task| task.partitions.clone()).unwrap_or_default();
             let left: BTreeSet<_> =
@@ -372,22 +372,22 @@ impl Tasks {
             }
             let owner = last.as_ref().and_then(|(_, owner)| *owner);
             if let Some(task) = owner.and_then(|owner| self.tasks.get_mut(&owner)) {
-                task.task.add_record(input(record))?;
+                task.task.add_record(to_input_record(record))?;
             }
         }
         Ok(unread)
     }
 
     /// Returns the input partitions of the active tasks that match a predicate.
-    pub fn partitions_of(&self, is_wanted: impl Fn(&TaskId) -> bool) -> Vec<TopicPartition> {
+    pub fn partitions_of(&self, predicate: impl Fn(&TaskId) -> bool) -> Vec<TopicPartition> {
         let tasks =
-            self.tasks.iter().filter(|(id, task)| task.role != Role::Standby && is_wanted(id));
+            self.tasks.iter().filter(|(id, task)| task.role != TaskRole::Standby && predicate(id));
         tasks.flat_map(|(_, task)| task.partitions.iter().cloned()).collect()
     }
 
     /// Returns true if no task is restoring or has buffered records.
     pub fn are_idle(&self) -> bool {
-        self.all_run() && self.tasks.values().all(|task| !task.task.has_records())
+        self.are_all_running() && self.tasks.values().all(|task| !task.task.has_records())
     }
 
     /// Returns true if any task is ready to process a record.
@@ -397,7 +397,7 @@ impl Tasks {
 
     /// Returns the IDs of the active tasks and of the standby tasks.
     pub fn by_role(&self) -> (BTreeSet<TaskId>, BTreeSet<TaskId>) {
-        self.tasks.keys().partition(|id| self.tasks[id].role != Role::Standby)
+        self.tasks.keys().partition(|id| self.tasks[id].role != TaskRole::Standby)
     }
 
     /// Returns each store with its changelog and position. The position is `None` for running
@@ -407,7 +407,7 @@ impl Tasks {
         for task in self.tasks.values() {
             for (store, changelog) in &task.changelogs {
                 let position = task.positions.get(changelog).copied().unwrap_or(0);
-                let position = (task.role != Role::Running).then_some(position);
+                let position = (task.role != TaskRole::Running).then_some(position);
                 positions.push((Arc::clone(store), changelog.clone(), position));
             }
         }
@@ -418,7 +418,7 @@ impl Tasks {
     /// caught up.
     pub fn offset_sums(&self) -> Vec<(TaskId, Option<i64>)> {
         let sum =
-            |task: &LocalTask| (task.role != Role::Running).then(|| task.positions.values().sum());
+            |task: &LocalTask| (task.role != TaskRole::Running).then(|| task.positions.values().sum());
         self.tasks.iter().map(|(id, task)| (*id, sum(task))).collect()
     }
 
@@ -427,10 +427,10 @@ impl Tasks {
         let mut metrics = Vec::new();
         for (id, task) in &mut self.tasks {
             metrics.append(&mut task.task.metrics(thread.to_vec()));
-            if task.role != Role::Standby {
+            if task.role != TaskRole::Standby {
                 let tags = [thread, &[("task-id", id.to_string())]].concat();
                 let name = "restore-remaining-records-total";
-                let left = number(u64::try_from(task.unrestored).unwrap_or_default());
+                let left = number(u64::try_from(task.records_to_restore).unwrap_or_default());
                 metrics.push(Metric::number("stream-task-metrics", name, &tags, left));
             }
         }
@@ -452,17 +452,17 @@ impl Tasks {
     }
 
     /// Calls `visit` for each task that hosts `store`.
-    pub fn each_copy(&mut self, store: &str, mut visit: impl FnMut(StoreCopy<'_>)) {
+    pub fn for_each_replica(&mut self, store: &str, mut visit: impl FnMut(StoreReplica<'_>)) {
         for (id, LocalTask { task, role, .. }) in &mut self.tasks {
             if task.has_store(store) {
-                visit(StoreCopy { id: *id, role: *role, task });
+                visit(StoreReplica { id: *id, role: *role, task });
             }
         }
     }
 
     /// Returns true if a processor requested a commit or unwritten changes exceed `unwritten_max`
     /// bytes.
-    pub fn want_commit(&mut self, unwritten_max: usize) -> bool {
+    pub fn needs_commit(&mut self, unwritten_max: usize) -> bool {
         let mut unwritten = 0;
         for task in self.running() {
             if task.task.wants_commit() {
@@ -475,7 +475,7 @@ impl Tasks {
 
     /// Returns the IDs of the running tasks, the only tasks that commit.
     pub fn running_ids(&self) -> Vec<TaskId> {
-        let running = self.tasks.iter().filter(|(_, task)| task.role == Role::Running);
+        let running = self.tasks.iter().filter(|(_, task)| task.role == TaskRole::Running);
         running.map(|(id, _)| *id).collect()
     }
 
@@ -496,8 +496,8 @@ impl Tasks {
     }
 
     /// Marks the pending offsets as committed.
-    pub fn committed(&mut self) {
-        for task in self.tasks.values_mut().filter(|task| task.role == Role::Running) {
+    pub fn mark_committed(&mut self) {
+        for task in self.tasks.values_mut().filter(|task| task.role == TaskRole::Running) {
             task.committed.extend(task.offsets.iter().map(|(key, offset)| (key.clone(), *offset)));
             task.committed_times.clone_from(task.task.processor_metadata());
             self.committed.append(&mut task.offsets);
@@ -524,7 +524,7 @@ impl Tasks {
         let mut full = BTreeSet::new();
         for task in self.tasks.values() {
             let is_full = |partition: &&TopicPartition| {
-                task.role != Role::Running || task.task.waiting_records(&partition.topic) >= limit
+                task.role != TaskRole::Running || task.task.waiting_records(&partition.topic) >= limit
             };
             full.extend(task.partitions.iter().filter(is_full).cloned());
         }
@@ -533,7 +533,7 @@ impl Tasks {
 }
 
 /// Converts a consumer record to a task's input record.
-pub(crate) fn input(record: ConsumerRecord) -> InputRecord {
+pub(crate) fn to_input_record(record: ConsumerRecord) -> InputRecord {
     let headers = record.headers.into_iter();
     InputRecord {
         topic: Arc::clone(&record.topic),

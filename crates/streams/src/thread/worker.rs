@@ -23,14 +23,14 @@ use tokio::time::Instant;
 
 use super::ThreadHandle;
 use super::backlog::Backlog;
-use super::ordered::{Ordered, TurnParts};
-use super::output::Output;
+use super::ordered::{OrderedScheduler, TurnContext};
+use super::output::RecordCollector;
 use super::rebalance::{Listener, Shared};
 use super::restore::Restorer;
 use super::streams_group::{self, StreamsGroup};
 use super::tasks::Turn;
 use crate::application::Application;
-use crate::errors::failed;
+use crate::errors::client_error;
 use crate::meters::Activity;
 use crate::state::ThreadState;
 use crate::task_assignor::TaskAssignor;
@@ -43,7 +43,7 @@ const REJECTED_JOIN_BACKOFF: Duration = Duration::from_millis(500);
 /// Backoff before a thread rejoins after a failure.
 const JOIN_BACKOFF: Duration = Duration::from_millis(100);
 /// Extra time beyond the session timeout that the coordinator may need to expire stopped members.
-const REFUSED_MARGIN: Duration = Duration::from_secs(3);
+const SESSION_EXPIRY_MARGIN: Duration = Duration::from_secs(3);
 
 pub(super) struct Worker<'a> {
     pub application: &'a Arc<Application>,
@@ -56,9 +56,9 @@ pub(super) struct Worker<'a> {
     pub backlog: Backlog,
     pub subtopologies: Vec<SubtopologyTopics>,
     /// Set if the thread keeps the timestamp order across repartition topics.
-    ordered: Option<Ordered>,
+    ordered: Option<OrderedScheduler>,
     /// The metadata image that was last checked for recreated topics.
-    pub seen: Option<Arc<MetadataImage>>,
+    pub checked_image: Option<Arc<MetadataImage>>,
     /// Wall-clock time at which this member triggers a follow-up rebalance.
     pub next_rebalance_ms: Option<i64>,
     /// True once the thread has its assignment.
@@ -74,15 +74,15 @@ pub(super) struct Worker<'a> {
     summarized: [u64; 3],
     pub task_timeout: TaskTimeout,
     /// When incompatible members first prevented this thread from joining.
-    pub refused_since: Option<Instant>,
+    pub rejected_since: Option<Instant>,
     /// True at startup and after a failure that requires rejoining the group.
     must_join: bool,
     /// Output buffers to reuse in the next turn.
-    spare: Vec<Vec<ProducerRecord>>,
+    spare_buffers: Vec<Vec<ProducerRecord>>,
 }
 
 /// The result of the poll at the start of a loop iteration.
-enum Polled {
+enum PollEvent {
     Records(Vec<ConsumerRecord>),
     /// A classic group has assigned tasks.
     Assignment,
@@ -92,20 +92,20 @@ enum Polled {
 
 /// The outcome of an offset commit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Committed {
+pub(super) enum CommitOutcome {
     /// The offsets were committed.
     Done,
     /// The commit was rejected because the group is rebalancing.
     Rebalancing,
     /// The commit timed out.
-    Unanswered,
+    TimedOut,
 }
 
 /// Runs a thread until it is stopped or fails.
 pub(super) async fn run(application: &Arc<Application>, handle: &Arc<ThreadHandle>) -> Result<()> {
     let mut worker = Worker::new(application, handle)?;
-    let outcome = worker.work().await;
-    worker.end(outcome).await
+    let outcome = worker.run_loop().await;
+    worker.shut_down(outcome).await
 }
 
 impl<'a> Worker<'a> {
@@ -113,7 +113,7 @@ impl<'a> Worker<'a> {
         let settings = &application.settings;
         let shared = Arc::new(Shared {
             tasks: Arc::clone(&handle.tasks),
-            output: tokio::sync::Mutex::new(output_of(application, handle)?),
+            output: tokio::sync::Mutex::new(create_record_collector(application, handle)?),
             exactly_once: settings.exactly_once,
             thread: Arc::clone(handle),
             assigned: Notify::new(),
@@ -126,19 +126,19 @@ impl<'a> Worker<'a> {
         config.group_instance_id = static_id.map(|id| format!("{id}-{}", handle.index));
         let mut restore = settings.restore_consumer.clone();
         restore.client.client_id = format!("{}-restore-consumer", handle.name);
-        let mut consumer = Consumer::new(config).map_err(|error| failed(&error))?;
+        let mut consumer = Consumer::new(config).map_err(|error| client_error(&error))?;
         let mut streams_group = None;
         if settings.has_streams_group {
-            streams_group = Some(StreamsGroup::of(&consumer)?);
+            streams_group = Some(StreamsGroup::new(&consumer)?);
         } else {
             let assignor = Arc::new(TaskAssignor {
                 application: Arc::clone(application),
                 thread: Arc::clone(handle),
             });
-            consumer = consumer.assigned_by(assignor).map_err(|error| failed(&error))?;
+            consumer = consumer.assigned_by(assignor).map_err(|error| client_error(&error))?;
         }
         let subtopologies = application.topology.topics(&application.config)?;
-        consumer.begin_by(offset_reset_overrides(application, &subtopologies));
+        consumer.set_offset_reset_policy(offset_reset_overrides(application, &subtopologies));
         Ok(Self {
             application,
             handle,
@@ -147,9 +147,9 @@ impl<'a> Worker<'a> {
             streams_group,
             restorer: Restorer::new(restore, Arc::clone(application))?,
             backlog: Backlog::default(),
-            ordered: settings.keeps_order.then(|| Ordered::new(&subtopologies)).flatten(),
+            ordered: settings.keeps_order.then(|| OrderedScheduler::new(&subtopologies)).flatten(),
             subtopologies,
-            seen: None,
+            checked_image: None,
             next_rebalance_ms: None,
             is_assigned: false,
             waits_for_state: false,
@@ -159,9 +159,9 @@ impl<'a> Worker<'a> {
             summarized_at: Instant::now(),
             summarized: [0; 3],
             task_timeout: TaskTimeout::default(),
-            refused_since: None,
+            rejected_since: None,
             must_join: true,
-            spare: Vec::new(),
+            spare_buffers: Vec::new(),
         })
     }
 
@@ -170,19 +170,19 @@ impl<'a> Worker<'a> {
     async fn join(&mut self) -> Result<()> {
         self.shared.tasks.lock().clear();
         self.backlog = Backlog::default();
-        self.forget_written();
+        self.clear_in_flight();
         self.is_assigned = false;
         self.waits_for_state = false;
         if self.handle.set_state(ThreadState::Starting) {
-            self.application.thread_changed();
+            self.application.on_thread_state_change();
         }
         {
             // Discard the producer before leaving the group, which triggers a commit. The open
             // transaction's input offsets were dropped with the tasks.
             let mut output = self.shared.output.lock().await;
-            if output.is_used() {
+            if output.is_initialized() {
                 output.close(Duration::ZERO).await;
-                *output = output_of(self.application, self.handle)?;
+                *output = create_record_collector(self.application, self.handle)?;
             }
         }
         self.restorer.retain(&BTreeSet::new()).await?;
@@ -204,7 +204,7 @@ impl<'a> Worker<'a> {
     }
 
     async fn subscribe(&mut self) -> Result<()> {
-        let sources = self.subtopologies.iter().flat_map(|part| &part.sources);
+        let sources = self.subtopologies.iter().flat_map(|subtopology| &subtopology.sources);
         let topics: BTreeSet<String> = sources.map(|topic| topic.to_string()).collect();
         let listener = Listener {
             shared: Arc::clone(&self.shared),
@@ -218,12 +218,12 @@ impl<'a> Worker<'a> {
                 topics.contains(topic) || patterns.iter().any(|pattern| pattern.is_match(topic))
             };
             let subscribed = self.consumer.subscribe_matching(matches);
-            subscribed.and_then(|()| self.consumer.listen(listener))
+            subscribed.and_then(|()| self.consumer.set_rebalance_listener(listener))
         };
-        subscribed.map_err(|error| failed(&error))
+        subscribed.map_err(|error| client_error(&error))
     }
 
-    async fn work(&mut self) -> Result<()> {
+    async fn run_loop(&mut self) -> Result<()> {
         while !self.handle.is_stopping() {
             let outcome = if self.must_join {
                 tokio::select! {
@@ -234,9 +234,9 @@ impl<'a> Worker<'a> {
                 self.run_once().await
             };
             let Err(error) = outcome else { continue };
-            self.application.hinder(Some(&error));
+            self.application.set_retriable_error(Some(&error));
             if let Some(others) = conflicting_members(&error)
-                && self.waits_for_the_group(others).await
+                && self.wait_for_conflicting_members(others).await
             {
                 // A subscribed consumer retries the join on its own.
                 self.must_join |= self.streams_group.is_some();
@@ -261,33 +261,33 @@ impl<'a> Worker<'a> {
                 }
             }
             self.must_join = true;
-            self.pause(JOIN_BACKOFF).await;
+            self.sleep(JOIN_BACKOFF).await;
         }
         Ok(())
     }
 
-    /// Sleeps for `pause`, returning early if the thread is stopped.
-    async fn pause(&self, pause: Duration) {
-        let _ = tokio::time::timeout(pause, self.handle.stop.notified()).await;
+    /// Sleeps for `duration`, returning early if the thread is stopped.
+    async fn sleep(&self, duration: Duration) {
+        let _ = tokio::time::timeout(duration, self.handle.stop.notified()).await;
     }
 
     /// Backs off before retrying a join that the members described by `others` prevent. Returns
     /// false once they have outlasted the session timeout. Until then they may be stopped
     /// instances, because Kafka Streams does not leave the group on shutdown.
-    async fn waits_for_the_group(&mut self, others: &str) -> bool {
+    async fn wait_for_conflicting_members(&mut self, others: &str) -> bool {
         let session = self.application.settings.consumer.session_timeout;
-        if self.refused_since.is_none() {
+        if self.rejected_since.is_none() {
             tracing::warn!(
                 thread = self.handle.name(),
                 session_timeout_ms = session.as_millis(),
                 "the group has {others}; waiting for the sessions of stopped members to expire"
             );
         }
-        let since = *self.refused_since.get_or_insert_with(Instant::now);
-        if since.elapsed() > session + REFUSED_MARGIN {
+        let since = *self.rejected_since.get_or_insert_with(Instant::now);
+        if since.elapsed() > session + SESSION_EXPIRY_MARGIN {
             return false;
         }
-        self.pause(REJECTED_JOIN_BACKOFF).await;
+        self.sleep(REJECTED_JOIN_BACKOFF).await;
         true
     }
 
@@ -296,37 +296,37 @@ impl<'a> Worker<'a> {
         let is_blocked =
             is_paused || self.ordered.as_ref().is_some_and(|each| !each.has_progressed);
         let has_work =
-            self.restorer.is_urgent() || !is_blocked && self.shared.tasks.lock().have_work();
-        let timeout = if has_work { Duration::ZERO } else { self.application.settings.poll };
-        let begun = Instant::now();
+            self.restorer.is_restoring_active() || !is_blocked && self.shared.tasks.lock().have_work();
+        let timeout = if has_work { Duration::ZERO } else { self.application.settings.poll_timeout };
+        let started_at = Instant::now();
         let Some(polled) = self.poll(timeout).await? else { return Ok(()) };
-        let records = if let Polled::Records(records) = &polled { records.len() as u64 } else { 0 };
-        self.handle.meters.poll.record(1, records, begun.elapsed(), self.now());
+        let records = if let PollEvent::Records(records) = &polled { records.len() as u64 } else { 0 };
+        self.handle.meters.poll.record(1, records, started_at.elapsed(), self.now());
         if let Some(error) = self.shared.error.lock().take() {
             return Err(error);
         }
-        let renewed = self.recreated_partitions();
+        let recreated = self.recreated_partitions();
         match polled {
-            Polled::Records(mut records) => {
-                if !renewed.is_empty() {
+            PollEvent::Records(mut records) => {
+                if !recreated.is_empty() {
                     // These records were fetched from an offset that belonged to the old topic.
-                    records.retain(|record| !renewed.contains(&record.topic_partition()));
+                    records.retain(|record| !recreated.contains(&record.topic_partition()));
                 }
                 self.add_records(records)?;
             }
-            Polled::Assignment => self.take_assignment().await?,
-            Polled::Heartbeat(view) => self.follow_streams_group(&view).await?,
+            PollEvent::Assignment => self.apply_assignment().await?,
+            PollEvent::Heartbeat(view) => self.apply_heartbeat(&view).await?,
         }
-        if !renewed.is_empty() {
-            self.forget_written();
-            self.commit_beginnings(renewed, |_| true).await?;
+        if !recreated.is_empty() {
+            self.clear_in_flight();
+            self.commit_start_offsets(recreated, |_| true).await?;
         }
         if self.waits_for_state {
-            self.take_assignment().await?;
+            self.apply_assignment().await?;
         }
         if self.next_rebalance_ms.is_some_and(|time| time <= self.now()) {
             self.next_rebalance_ms = None;
-            self.consumer.enforce_rebalance().map_err(|error| failed(&error))?;
+            self.consumer.enforce_rebalance().map_err(|error| client_error(&error))?;
         }
         self.restore().await?;
         // A paused instance keeps polling to stay in the group, and fetches until its buffers are
@@ -334,9 +334,9 @@ impl<'a> Worker<'a> {
         self.pause_full_partitions()?;
         if !is_paused {
             self.process().await?;
-            self.watch_backlog();
+            self.check_backlog();
         }
-        self.summarize();
+        self.log_summary();
         if self.must_commit() {
             self.commit().await?;
         }
@@ -344,13 +344,13 @@ impl<'a> Worker<'a> {
     }
 
     /// Waits for records or a group event. Returns `None` if the thread is stopped.
-    async fn poll(&mut self, timeout: Duration) -> Result<Option<Polled>> {
+    async fn poll(&mut self, timeout: Duration) -> Result<Option<PollEvent>> {
         // Polling fails if the consumer has neither a subscription nor assigned partitions.
         let can_poll = self.streams_group.as_ref().is_none_or(StreamsGroup::has_partitions);
         let consumer = &mut self.consumer;
         let records = async {
             if can_poll {
-                return consumer.poll(timeout).await.map_err(|error| failed(&error));
+                return consumer.poll(timeout).await.map_err(|error| client_error(&error));
             }
             tokio::time::sleep(timeout).await;
             Ok(Vec::new())
@@ -358,11 +358,11 @@ impl<'a> Worker<'a> {
         Ok(tokio::select! {
             biased;
             () = self.handle.stop.notified() => None,
-            () = self.shared.assigned.notified() => Some(Polled::Assignment),
+            () = self.shared.assigned.notified() => Some(PollEvent::Assignment),
             view = streams_group::heartbeat(&mut self.streams_group, self.application) => {
-                Some(Polled::Heartbeat(view?))
+                Some(PollEvent::Heartbeat(view?))
             }
-            records = records => Some(Polled::Records(records?)),
+            records = records => Some(PollEvent::Records(records?)),
         })
     }
 
@@ -370,18 +370,18 @@ impl<'a> Worker<'a> {
     /// them in their tasks.
     fn recreated_partitions(&mut self) -> Vec<TopicPartition> {
         let image = self.consumer.cluster().metadata();
-        if self.seen.as_ref().is_some_and(|seen| Arc::ptr_eq(seen, &image)) {
+        if self.checked_image.as_ref().is_some_and(|seen| Arc::ptr_eq(seen, &image)) {
             return Vec::new();
         }
-        let renewed = self.shared.tasks.lock().forget_deleted(&image);
-        for partition in &renewed {
+        let recreated = self.shared.tasks.lock().reset_recreated_topics(&image);
+        for partition in &recreated {
             tracing::warn!(
                 thread = self.handle.name(), %partition,
                 "the topic was deleted and created again; reading it from the beginning"
             );
         }
-        self.seen = Some(image);
-        renewed
+        self.checked_image = Some(image);
+        recreated
     }
 
     /// Returns true if a commit is due.
@@ -393,7 +393,7 @@ impl<'a> Worker<'a> {
     /// offset commits are accepted until the very end of a rebalance.
     fn must_commit(&mut self) -> bool {
         let settings = &self.application.settings;
-        let is_full = self.shared.tasks.lock().want_commit(settings.unwritten_bytes);
+        let is_full = self.shared.tasks.lock().needs_commit(settings.unwritten_bytes);
         if !self.consumer.is_rebalancing() {
             self.rebalancing_since = None;
             return is_full || self.committed_at.elapsed() >= settings.commit_interval;
@@ -407,7 +407,7 @@ impl<'a> Worker<'a> {
     }
 
     /// Logs a summary of the thread's work if the summary interval has elapsed.
-    fn summarize(&mut self) {
+    fn log_summary(&mut self) {
         let interval = self.application.settings.summary_interval;
         if interval.is_none_or(|interval| self.summarized_at.elapsed() < interval) {
             return;
@@ -429,22 +429,22 @@ impl<'a> Worker<'a> {
     /// Runs one turn of each task and sends the output to the producer.
     async fn process(&mut self) -> Result<()> {
         let now = self.now();
-        let begun = Instant::now();
+        let started_at = Instant::now();
         let turn = if let Some(ordered) = &mut self.ordered {
             let output = &mut *self.shared.output.lock().await;
-            let parts =
-                TurnParts { tasks: &self.shared.tasks, consumer: &mut self.consumer, output };
-            ordered.process(parts, now).await?
+            let context =
+                TurnContext { tasks: &self.shared.tasks, consumer: &mut self.consumer, output };
+            ordered.process(context, now).await?
         } else {
             let mut tasks = self.shared.tasks.lock();
             tasks.set_lags(|partition| self.consumer.lag(partition));
-            tasks.process(now, &mut self.spare)?
+            tasks.process(now, &mut self.spare_buffers)?
         };
         let Turn { processed, punctuated, punctuation_time, produced } = turn;
         let meters = &self.handle.meters;
         if processed > 0 {
-            let taken = begun.elapsed().saturating_sub(punctuation_time);
-            meters.process.record(processed, processed, taken, now);
+            let elapsed = started_at.elapsed().saturating_sub(punctuation_time);
+            meters.process.record(processed, processed, elapsed, now);
             self.task_timeout.clear();
         }
         if punctuated > 0 {
@@ -453,14 +453,14 @@ impl<'a> Worker<'a> {
         let mut output = self.shared.output.lock().await;
         for mut records in produced {
             output.send(&mut records).await?;
-            self.spare.push(records);
+            self.spare_buffers.push(records);
         }
         Ok(())
     }
 
-    fn forget_written(&mut self) {
+    fn clear_in_flight(&mut self) {
         if let Some(ordered) = &mut self.ordered {
-            ordered.forget_written();
+            ordered.clear_in_flight();
         }
     }
 
@@ -475,7 +475,7 @@ impl<'a> Worker<'a> {
         let unread = self.shared.tasks.lock().add_records(records)?;
         for (partition, offset) in unread {
             // The next assignment creates the task, which must start at this offset.
-            self.consumer.seek(&partition, offset).map_err(|error| failed(&error))?;
+            self.consumer.seek(&partition, offset).map_err(|error| client_error(&error))?;
         }
         Ok(())
     }
@@ -486,18 +486,18 @@ impl<'a> Worker<'a> {
         let full = self.shared.tasks.lock().full_partitions(limit);
         let paused: BTreeSet<_> = self.consumer.paused().into_iter().collect();
         let assigned: BTreeSet<_> = self.consumer.assignment().into_iter().collect();
-        let pause: Vec<_> =
+        let to_pause: Vec<_> =
             full.difference(&paused).filter(|key| assigned.contains(key)).cloned().collect();
-        let resume: Vec<_> = paused.difference(&full).cloned().collect();
-        self.consumer.pause(&pause).map_err(|error| failed(&error))?;
-        self.consumer.resume(&resume).map_err(|error| failed(&error))
+        let to_resume: Vec<_> = paused.difference(&full).cloned().collect();
+        self.consumer.pause(&to_pause).map_err(|error| client_error(&error))?;
+        self.consumer.resume(&to_resume).map_err(|error| client_error(&error))
     }
 
     /// Commits everything the tasks have processed. Offsets that fail to commit are included in the
     /// next commit.
-    pub async fn commit(&mut self) -> Result<Committed> {
-        let begun = Instant::now();
-        self.committed_at = begun;
+    pub async fn commit(&mut self) -> Result<CommitOutcome> {
+        let started_at = Instant::now();
+        self.committed_at = started_at;
         let offsets = self.shared.commit().await?;
         if !offsets.is_empty() {
             match self.consumer.commit_existing(&offsets).await {
@@ -509,44 +509,44 @@ impl<'a> Worker<'a> {
                          commit"
                     );
                     self.shared.save().await?;
-                    return Ok(Committed::Rebalancing);
+                    return Ok(CommitOutcome::Rebalancing);
                 }
                 Err(error) => {
                     // A topic may have been deleted, in which case the next poll revokes its
                     // partitions.
-                    self.consumer.cluster().metadata_is_stale();
-                    self.task_timeout.check(failed(&error), self.application).await?;
+                    self.consumer.cluster().invalidate_metadata();
+                    self.task_timeout.check(client_error(&error), self.application).await?;
                     tracing::warn!(
                         thread = self.handle.name(), %error,
                         "the offsets could not be committed; they will be included in the next \
                          commit"
                     );
-                    return Ok(Committed::Unanswered);
+                    return Ok(CommitOutcome::TimedOut);
                 }
             }
         }
         if !self.shared.exactly_once {
             self.shared.save().await?;
-            self.shared.tasks.lock().committed();
+            self.shared.tasks.lock().mark_committed();
         }
-        self.handle.meters.commit.record(1, 0, begun.elapsed(), self.now());
+        self.handle.meters.commit.record(1, 0, started_at.elapsed(), self.now());
         self.purge();
-        Ok(Committed::Done)
+        Ok(CommitOutcome::Done)
     }
 
     /// Makes the final commit before shutdown. Waits for any rebalance to finish, since commits are
     /// rejected until then.
-    async fn commit_finally(&mut self) -> Result<()> {
-        let begun = Instant::now();
+    async fn commit_on_shutdown(&mut self) -> Result<()> {
+        let started_at = Instant::now();
         while !self.shared.tasks.lock().running_ids().is_empty() {
-            let is_late = begun.elapsed() >= CLOSE_TIMEOUT;
+            let is_late = started_at.elapsed() >= CLOSE_TIMEOUT;
             let is_possible = is_late || !self.consumer.is_rebalancing();
-            if is_possible && (self.commit().await? != Committed::Rebalancing || is_late) {
+            if is_possible && (self.commit().await? != CommitOutcome::Rebalancing || is_late) {
                 break;
             }
             // Records are left to the next owner of the tasks.
-            let polled = self.consumer.poll(self.application.settings.poll).await;
-            polled.map_err(|error| failed(&error))?;
+            let polled = self.consumer.poll(self.application.settings.poll_timeout).await;
+            polled.map_err(|error| client_error(&error))?;
         }
         Ok(())
     }
@@ -558,10 +558,10 @@ impl<'a> Worker<'a> {
         }
         self.purged_at = Instant::now();
         let mut processed = self.shared.tasks.lock().take_committed();
-        let is_own = |topic: &Arc<str>| {
-            self.subtopologies.iter().any(|part| part.repartitions.contains_key(topic))
+        let is_repartition_topic = |topic: &Arc<str>| {
+            self.subtopologies.iter().any(|subtopology| subtopology.repartitions.contains_key(topic))
         };
-        processed.retain(|partition, _| is_own(&partition.topic));
+        processed.retain(|partition, _| is_repartition_topic(&partition.topic));
         if processed.is_empty() {
             return;
         }
@@ -575,9 +575,9 @@ impl<'a> Worker<'a> {
     }
 
     /// Commits unless the thread has failed, and closes its clients.
-    async fn end(mut self, outcome: Result<()>) -> Result<()> {
+    async fn shut_down(mut self, outcome: Result<()>) -> Result<()> {
         let outcome = match outcome {
-            Ok(()) => match self.commit_finally().await {
+            Ok(()) => match self.commit_on_shutdown().await {
                 Err(error) if is_transient(&error) => {
                     tracing::warn!(thread = self.handle.name(), %error, "last commit before closing the thread failed");
                     Ok(())
@@ -611,11 +611,11 @@ fn offset_reset_overrides(
     application: &Application,
     subtopologies: &[SubtopologyTopics],
 ) -> impl Fn(&str) -> Option<OffsetReset> + Send + Sync + 'static {
-    let own: BTreeSet<Arc<str>> =
-        subtopologies.iter().flat_map(|part| part.repartitions.keys().cloned()).collect();
+    let repartition_topics: BTreeSet<Arc<str>> =
+        subtopologies.iter().flat_map(|subtopology| subtopology.repartitions.keys().cloned()).collect();
     let topology = application.topology.clone();
     move |topic| match topology.first_offset(topic) {
-        _ if own.contains(topic) => Some(OffsetReset::Earliest),
+        _ if repartition_topics.contains(topic) => Some(OffsetReset::Earliest),
         Ok(Some(FirstOffset::Age(age))) => Some(OffsetReset::ByDuration(age)),
         Ok(Some(FirstOffset::Policy(policy))) => Some(match policy {
             AutoOffsetReset::Earliest => OffsetReset::Earliest,
@@ -645,7 +645,7 @@ fn is_transient(error: &Error) -> bool {
 
 /// Creates a thread's producer. Under exactly-once it reuses the transactional ID of the thread's
 /// previous producer, and so fences it.
-fn output_of(application: &Application, handle: &ThreadHandle) -> Result<Output> {
+fn create_record_collector(application: &Application, handle: &ThreadHandle) -> Result<RecordCollector> {
     let settings = &application.settings;
     let mut config = settings.producer.clone();
     config.client.client_id = format!("{}-producer", handle.name);
@@ -654,5 +654,5 @@ fn output_of(application: &Application, handle: &ThreadHandle) -> Result<Output>
         let application = &settings.application_id;
         config.transactional_id = Some(format!("{application}-{process}-{}", handle.index));
     }
-    Output::new(config, &application.config)
+    RecordCollector::new(config, &application.config)
 }

@@ -24,15 +24,15 @@ impl ErrorHandler for ContinueOnProductionError {
 pub fn run(case: &Json) -> Json {
     let mut recorded = Map::new();
     let mut driver = None;
-    let mut at = "build".to_owned();
-    if let Err(error) = attempt(case, &mut recorded, &mut driver, &mut at) {
+    let mut stage = "build".to_owned();
+    if let Err(error) = attempt(case, &mut recorded, &mut driver, &mut stage) {
         let mut causes = Vec::new();
         let mut cause = Some(&error);
         while let Some(error) = cause {
             causes.push(json!({"class": error.kind().class(), "message": error.message()}));
             cause = error.cause();
         }
-        recorded.insert("error".to_owned(), json!({"at": at, "causes": causes}));
+        recorded.insert("error".to_owned(), json!({"at": stage, "causes": causes}));
         if let Some(driver) = &mut driver {
             outputs(&case["topics"], driver, &mut recorded);
         }
@@ -44,7 +44,7 @@ fn attempt(
     case: &Json,
     recorded: &mut Map<String, Json>,
     slot: &mut Option<TopologyTestDriver>,
-    at: &mut String,
+    stage: &mut String,
 ) -> Result<()> {
     let topics = &case["topics"];
     let config = config(case);
@@ -52,14 +52,14 @@ fn attempt(
     let topology = steps.build(&case["steps"])?;
     let described = topology.describe().to_string();
     recorded.insert("topology".to_owned(), described.lines().collect());
-    "start".clone_into(at);
+    "start".clone_into(stage);
     let now = case["wall_clock"].as_i64().unwrap_or_default();
     let driver = slot.insert(TopologyTestDriver::new(&topology, &config, now)?);
     for (index, input) in case["input"].as_array().into_iter().flatten().enumerate() {
-        *at = format!("input {index}");
-        give(driver, topics, input)?;
+        *stage = format!("input {index}");
+        pipe_input(driver, topics, input)?;
     }
-    "end".clone_into(at);
+    "end".clone_into(stage);
     outputs(topics, driver, recorded);
     let mut stores = Map::new();
     for name in &steps.stores {
@@ -104,7 +104,7 @@ fn config(case: &Json) -> StreamsConfig {
     config
 }
 
-fn give(driver: &mut TopologyTestDriver, topics: &Json, input: &Json) -> Result<()> {
+fn pipe_input(driver: &mut TopologyTestDriver, topics: &Json, input: &Json) -> Result<()> {
     if let Some(time) = input["advance"].as_i64() {
         return driver.advance_wall_clock_time(time);
     }
@@ -145,7 +145,7 @@ fn outputs(topics: &Json, driver: &mut TopologyTestDriver, recorded: &mut Map<St
         match topics.get(&topic) {
             Some(serdes) => {
                 let records = driver.read_output(&topic);
-                let records = records.iter().map(|record| shown(serdes, record)).collect();
+                let records = records.iter().map(|record| record_json(serdes, record)).collect();
                 output.insert(topic, records);
             }
             None => internal.push(topic),
@@ -156,7 +156,7 @@ fn outputs(topics: &Json, driver: &mut TopologyTestDriver, recorded: &mut Map<St
     recorded.insert("dropped".to_owned(), driver.dropped_records().into());
 }
 
-fn shown(serdes: &Json, record: &ProducerRecord) -> Json {
+fn record_json(serdes: &Json, record: &ProducerRecord) -> Json {
     let mut node = Map::new();
     for (part, bytes) in [("key", &record.key), ("value", &record.value)] {
         let serde = types::serde(text(serdes, part).expect("a serde"));

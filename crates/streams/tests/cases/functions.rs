@@ -38,11 +38,11 @@ fn parse(expression: &str) -> Vec<Call<'_>> {
 
 pub fn evaluate(expression: &str, scope: &Scope) -> Result<Option<Value>> {
     let calls = parse(expression);
-    let mut it = subject(calls[0], scope);
+    let mut current = subject(calls[0], scope);
     for call in &calls[1..] {
-        it = apply(*call, it, scope)?;
+        current = apply(*call, current, scope)?;
     }
-    Ok(it)
+    Ok(current)
 }
 
 pub fn test(expression: &str, scope: &Scope) -> Result<bool> {
@@ -69,8 +69,8 @@ fn long(number: i64) -> Option<Value> {
     Some(Value::new(number))
 }
 
-fn truth(truth: bool) -> Option<Value> {
-    Some(Value::new(truth))
+fn boolean(boolean: bool) -> Option<Value> {
+    Some(Value::new(boolean))
 }
 
 fn parse_long(text: &str) -> Result<i64> {
@@ -80,73 +80,73 @@ fn parse_long(text: &str) -> Result<i64> {
 }
 
 /// Formats a value as Java's `toString` does.
-pub fn text(it: Option<&Value>) -> String {
-    let Some(it) = it else { return "null".to_owned() };
-    if let Some(text) = it.get::<String>() {
+pub fn text(current: Option<&Value>) -> String {
+    let Some(current) = current else { return "null".to_owned() };
+    if let Some(text) = current.get::<String>() {
         text.clone()
-    } else if let Some(number) = it.get::<i64>() {
+    } else if let Some(number) = current.get::<i64>() {
         number.to_string()
-    } else if let Some(number) = it.get::<i32>() {
+    } else if let Some(number) = current.get::<i32>() {
         number.to_string()
-    } else if let Some(number) = it.get::<f64>() {
+    } else if let Some(number) = current.get::<f64>() {
         format!("{number:?}")
-    } else if let Some(truth) = it.get::<bool>() {
-        truth.to_string()
-    } else if let Some(windowed) = it.get::<WindowedKey>() {
+    } else if let Some(boolean) = current.get::<bool>() {
+        boolean.to_string()
+    } else if let Some(windowed) = current.get::<WindowedKey>() {
         let window = windowed.window;
         format!("{}@{}/{}", text(Some(&windowed.key)), window.start, window.end)
     } else {
-        format!("{it:?}")
+        format!("{current:?}")
     }
 }
 
-fn number(it: Option<&Value>) -> Result<i64> {
-    let Some(it) = it else { return Ok(0) };
-    if let Some(number) = it.get::<i64>() {
+fn number(current: Option<&Value>) -> Result<i64> {
+    let Some(current) = current else { return Ok(0) };
+    if let Some(number) = current.get::<i64>() {
         return Ok(*number);
     }
-    if let Some(number) = it.get::<i32>() {
+    if let Some(number) = current.get::<i32>() {
         return Ok(i64::from(*number));
     }
-    if let Some(number) = it.get::<f64>() {
+    if let Some(number) = current.get::<f64>() {
         return Ok(*number as i64);
     }
-    parse_long(&text(Some(it)))
+    parse_long(&text(Some(current)))
 }
 
 /// Parses an integer of at most 18 digits.
-fn whole(text: &str) -> Option<i64> {
+fn parse_integer(text: &str) -> Option<i64> {
     let digits = text.strip_prefix('-').unwrap_or(text);
     let fits = (1..=18).contains(&digits.len()) && digits.bytes().all(|byte| byte.is_ascii_digit());
     if fits { text.parse().ok() } else { None }
 }
 
-fn apply((name, argument): Call<'_>, it: Option<Value>, scope: &Scope) -> Result<Option<Value>> {
+fn apply((name, argument): Call<'_>, current: Option<Value>, scope: &Scope) -> Result<Option<Value>> {
     let argument = argument.unwrap_or_default();
     let named = || scope.get(argument).and_then(Option::as_ref);
-    let own = it.as_ref();
+    let own = current.as_ref();
     Ok(match name {
-        "is_null" => truth(it.is_none()),
-        "not_null" => truth(it.is_some()),
-        "not" => truth(!*own.expect("a boolean").cast::<bool>()?),
-        "or" => it.or_else(|| string(argument)),
-        "or_number" => it.or(long(parse_long(argument)?)),
+        "is_null" => boolean(current.is_none()),
+        "not_null" => boolean(current.is_some()),
+        "not" => boolean(!*own.expect("a boolean").cast::<bool>()?),
+        "or" => current.or_else(|| string(argument)),
+        "or_number" => current.or(long(parse_long(argument)?)),
         "concat" => string(text(own) + &text(named())),
         "plus" => long(number(own)? + number(named())?),
-        "is" => truth(it.is_some() && text(own) == argument),
-        "contains" => truth(it.is_some() && text(own).contains(argument)),
-        "gt" => truth(it.is_some() && number(own)? > parse_long(argument)?),
-        "lt" => truth(it.is_some() && number(own)? < parse_long(argument)?),
-        _ => match it {
-            Some(it) => apply_to_value(name, argument, &it)?,
+        "is" => boolean(current.is_some() && text(own) == argument),
+        "contains" => boolean(current.is_some() && text(own).contains(argument)),
+        "gt" => boolean(current.is_some() && number(own)? > parse_long(argument)?),
+        "lt" => boolean(current.is_some() && number(own)? < parse_long(argument)?),
+        _ => match current {
+            Some(current) => apply_to_value(name, argument, &current)?,
             None => None,
         },
     })
 }
 
-fn apply_to_value(name: &str, argument: &str, it: &Value) -> Result<Option<Value>> {
-    let words = text(Some(it));
-    let window = || it.cast::<WindowedKey>();
+fn apply_to_value(name: &str, argument: &str, current: &Value) -> Result<Option<Value>> {
+    let words = text(Some(current));
+    let window = || current.cast::<WindowedKey>();
     Ok(match name {
         "upper" => string(words.to_uppercase()),
         "lower" => string(words.to_lowercase()),
@@ -162,15 +162,15 @@ fn apply_to_value(name: &str, argument: &str, it: &Value) -> Result<Option<Value
         }
         "length" => long(words.encode_utf16().count() as i64),
         "text" => string(words),
-        "long" => whole(&words).and_then(long),
-        "integer" => whole(&words).map(|number| Value::new(number as i32)),
-        "double" => whole(&words).map(|number| Value::new(number as f64)),
-        "add" => long(number(Some(it))? + parse_long(argument)?),
-        "times" => long(number(Some(it))? * parse_long(argument)?),
-        "mod" => long(number(Some(it))? % parse_long(argument)?),
-        "null_if" => (words != argument).then(|| it.clone()),
+        "long" => parse_integer(&words).and_then(long),
+        "integer" => parse_integer(&words).map(|number| Value::new(number as i32)),
+        "double" => parse_integer(&words).map(|number| Value::new(number as f64)),
+        "add" => long(number(Some(current))? + parse_long(argument)?),
+        "times" => long(number(Some(current))? * parse_long(argument)?),
+        "mod" => long(number(Some(current))? % parse_long(argument)?),
+        "null_if" => (words != argument).then(|| current.clone()),
         "fail_if" if words == argument => return Err(failed(format!("failed on {argument}"))),
-        "fail_if" => Some(it.clone()),
+        "fail_if" => Some(current.clone()),
         "window_key" => Some(window()?.key.clone()),
         "window_start" => long(window()?.window.start),
         "window_end" => long(window()?.window.end),

@@ -18,25 +18,25 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
-const DEFAULT_FOLDER: &str = "../shared/streams-cases";
+const DEFAULT_DIRECTORY: &str = "../shared/streams-cases";
 
 fn main() -> ExitCode {
-    let folder = std::env::var("STREAMS_CASES").unwrap_or_else(|_| DEFAULT_FOLDER.to_owned());
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..").join(folder);
-    if !folder.is_dir() {
-        println!("skipped: there are no cases in {}", folder.display());
+    let directory = std::env::var("STREAMS_CASES").unwrap_or_else(|_| DEFAULT_DIRECTORY.to_owned());
+    let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..").join(directory);
+    if !directory.is_dir() {
+        println!("skipped: there are no cases in {}", directory.display());
         return ExitCode::SUCCESS;
     }
-    let wanted = std::env::args().skip(1).find(|argument| !argument.starts_with('-'));
+    let filter = std::env::args().skip(1).find(|argument| !argument.starts_with('-'));
     let mut files = Vec::new();
-    find(&folder, &mut files);
+    find(&directory, &mut files);
     files.sort();
     let mut passed = 0;
     let mut failed = 0;
     let mut compared = 0;
     for file in files {
-        let name = file.strip_prefix(&folder).unwrap_or(&file).display().to_string();
-        if wanted.as_ref().is_some_and(|wanted| !name.contains(wanted)) {
+        let name = file.strip_prefix(&directory).unwrap_or(&file).display().to_string();
+        if filter.as_ref().is_some_and(|filter| !name.contains(filter)) {
             continue;
         }
         let text = std::fs::read_to_string(&file).expect("a case");
@@ -55,8 +55,8 @@ fn main() -> ExitCode {
     if failed == 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
 
-fn find(folder: &Path, files: &mut Vec<PathBuf>) {
-    for entry in std::fs::read_dir(folder).expect("a temporary directory").flatten() {
+fn find(directory: &Path, files: &mut Vec<PathBuf>) {
+    for entry in std::fs::read_dir(directory).expect("a temporary directory").flatten() {
         let path = entry.path();
         if path.is_dir() {
             find(&path, files);

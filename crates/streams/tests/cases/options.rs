@@ -189,29 +189,29 @@ fn supplier(store: &Json) -> Result<StoreSupplier> {
 
 pub fn windows(step: &Json) -> Result<AnyWindows> {
     let windows = &step["windows"];
-    let of = |field: &str| millis(windows, field).unwrap_or_default();
+    let duration = |field: &str| millis(windows, field).unwrap_or_default();
     Ok(match text(windows, "type") {
         Some("TimeWindows") => {
-            let time = TimeWindows::of_size_and_grace(of("size"), of("grace"))?;
+            let time = TimeWindows::of_size_and_grace(duration("size"), duration("grace"))?;
             match millis(windows, "advance") {
                 Some(advance) => time.advance_by(advance)?.into(),
                 None => time.into(),
             }
         }
         Some("SlidingWindows") => {
-            SlidingWindows::of_time_difference_and_grace(of("difference"), of("grace"))?.into()
+            SlidingWindows::of_time_difference_and_grace(duration("difference"), duration("grace"))?.into()
         }
         Some("SessionWindows") => {
-            SessionWindows::of_inactivity_gap_and_grace(of("gap"), of("grace"))?.into()
+            SessionWindows::of_inactivity_gap_and_grace(duration("gap"), duration("grace"))?.into()
         }
-        _ => UnlimitedWindows::of().start_on(of("start"))?.into(),
+        _ => UnlimitedWindows::of().start_on(duration("start"))?.into(),
     })
 }
 
 pub fn join_windows(step: &Json) -> Result<JoinWindows> {
     let windows = &step["windows"];
-    let of = |field: &str| millis(windows, field).unwrap_or_default();
-    let mut join = JoinWindows::of_time_difference_and_grace(of("difference"), of("grace"))?;
+    let duration = |field: &str| millis(windows, field).unwrap_or_default();
+    let mut join = JoinWindows::of_time_difference_and_grace(duration("difference"), duration("grace"))?;
     if let Some(before) = millis(windows, "before") {
         join = join.before(before)?;
     }
@@ -222,14 +222,14 @@ pub fn join_windows(step: &Json) -> Result<JoinWindows> {
 }
 
 pub fn suppressed(step: &Json) -> Result<Suppressed> {
-    let given = &step["buffer"];
-    let limit = |field: &str| millis(given, field).map(|limit| limit as usize);
+    let buffer_json = &step["buffer"];
+    let limit = |field: &str| millis(buffer_json, field).map(|limit| limit as usize);
     let mut buffer = match (limit("records"), limit("bytes")) {
         (Some(records), _) => BufferConfig::max_records(records),
         (_, Some(bytes)) => BufferConfig::max_bytes(bytes),
         _ => BufferConfig::unbounded(),
     };
-    match text(given, "full") {
+    match text(buffer_json, "full") {
         Some("emitEarlyWhenFull") => buffer = buffer.emit_early_when_full(),
         Some(_) => buffer = buffer.shut_down_when_full(),
         None => {}
@@ -249,14 +249,14 @@ fn extractor(name: &str) -> TimestampExtractorRef {
         "FailOnInvalidTimestamp" => Arc::new(FailOnInvalidTimestamp),
         "LogAndSkipOnInvalidTimestamp" => Arc::new(LogAndSkipOnInvalidTimestamp),
         "UsePartitionTimeOnInvalidTimestamp" => Arc::new(UsePartitionTimeOnInvalidTimestamp),
-        expression => Arc::new(Computed(expression.to_owned())),
+        expression => Arc::new(ExpressionExtractor(expression.to_owned())),
     }
 }
 
 /// Timestamp extractor that evaluates an expression.
-struct Computed(String);
+struct ExpressionExtractor(String);
 
-impl TimestampExtractor for Computed {
+impl TimestampExtractor for ExpressionExtractor {
     fn extract(&self, record: &ConsumedRecord, partition_time: i64) -> Result<i64> {
         let mut scope = scope(record.key.as_ref(), record.value.as_ref());
         scope.insert("timestamp".to_owned(), Some(Value::new(record.timestamp)));

@@ -20,7 +20,7 @@ use crate::functions::{self, Scope, evaluate, scope, text};
 type Schedules = Arc<Mutex<BTreeMap<String, Cancellable>>>;
 
 /// The result of a store operation: a value and its timestamp.
-type Answer = (Option<Value>, Option<i64>);
+type StoreResult = (Option<Value>, Option<i64>);
 
 #[derive(Clone)]
 pub struct Script {
@@ -88,10 +88,10 @@ impl Script {
             "schedule" => self.schedule(context, action)?,
             "cancel" => self.schedules.lock().expect("a lock")[&named("name")].cancel(),
             "scan" => self.scan(context, action, scope, headers)?,
-            verb => {
-                let answer = store(context, action, verb, scope)?;
+            operation => {
+                let result = store(context, action, operation, scope)?;
                 if action.get("as").is_some() {
-                    bind(&named("as"), answer, scope);
+                    bind(&named("as"), result, scope);
                 }
             }
         }
@@ -153,10 +153,10 @@ impl Script {
         scope: &Scope,
         headers: &Headers,
     ) -> Result<()> {
-        for (key, answer) in entries(context, action, scope)? {
+        for (key, result) in entries(context, action, scope)? {
             let mut inner = scope.clone();
             bind("entry_key", (Some(key), None), &mut inner);
-            bind("entry", answer, &mut inner);
+            bind("entry", result, &mut inner);
             self.run(context, &action["each"], &mut inner, headers)?;
         }
         Ok(())
@@ -209,82 +209,82 @@ fn time(value: Option<Value>) -> Result<i64> {
 }
 
 /// Binds a store result to `NAME` and its timestamp to `NAME_timestamp`.
-fn bind(name: &str, (value, timestamp): Answer, scope: &mut Scope) {
+fn bind(name: &str, (value, timestamp): StoreResult, scope: &mut Scope) {
     scope.insert(name.to_owned(), value);
     scope.insert(format!("{name}_timestamp"), timestamp.map(Value::new));
 }
 
-fn of_row(row: Option<Row>) -> Answer {
+fn row_result(row: Option<Row>) -> StoreResult {
     row.map_or((None, None), |row| (Some(row.value), row.timestamp))
 }
 
-fn of_version(version: Option<VersionedRecord>) -> Answer {
+fn version_result(version: Option<VersionedRecord>) -> StoreResult {
     version.map_or((None, None), |version| (Some(version.value), Some(version.timestamp)))
 }
 
 /// Kind of a store, which decides what an action means.
-enum Kind {
+enum StoreKind {
     Rows,
     Versions,
     Windows,
     Sessions,
 }
 
-fn kind(context: &mut ProcessorContext<'_>, name: &str) -> Result<Kind> {
+fn kind(context: &mut ProcessorContext<'_>, name: &str) -> Result<StoreKind> {
     Ok(match context.store_kind(name)? {
-        "versioned" => Kind::Versions,
-        "window" => Kind::Windows,
-        "session" => Kind::Sessions,
-        _ => Kind::Rows,
+        "versioned" => StoreKind::Versions,
+        "window" => StoreKind::Windows,
+        "session" => StoreKind::Sessions,
+        _ => StoreKind::Rows,
     })
 }
 
 fn store(
     context: &mut ProcessorContext<'_>,
     action: &Json,
-    verb: &str,
+    operation: &str,
     scope: &Scope,
-) -> Result<Answer> {
+) -> Result<StoreResult> {
     let name = action["store"].as_str().expect("a store");
     let kind = kind(context, name)?;
     let key = value(action, "key", scope)?;
     let content = value(action, "value", scope)?;
     let at = time(value(action, "timestamp", scope)?)?;
-    if verb == "size" {
+    if operation == "size" {
         let size = context.key_value_store(name)?.approximate_num_entries();
         return Ok((Some(Value::new(size as i64)), None));
     }
     let key = key.ok_or_else(|| null("key"))?;
     let content = content.as_ref();
-    Ok(match (kind, verb) {
-        (Kind::Rows, "get") => of_row(context.key_value_store(name)?.get(&key)?),
-        (Kind::Rows, "delete") => of_row(context.key_value_store(name)?.delete(&key)?),
-        (Kind::Rows, "putIfAbsent") => {
-            of_row(context.key_value_store(name)?.put_if_absent(&key, content, at)?)
+    Ok(match (kind, operation) {
+        (StoreKind::Rows, "get") => row_result(context.key_value_store(name)?.get(&key)?),
+        (StoreKind::Rows, "delete") => row_result(context.key_value_store(name)?.delete(&key)?),
+        (StoreKind::Rows, "putIfAbsent") => {
+            row_result(context.key_value_store(name)?.put_if_absent(&key, content, at)?)
         }
-        (Kind::Rows, _) => {
+        (StoreKind::Rows, _) => {
             context.key_value_store(name)?.put(&key, content, at)?;
             (None, None)
         }
-        (Kind::Versions, "put") => {
+        (StoreKind::Versions, "put") => {
             let valid_to = context.versioned_store(name)?.put(&key, content, at)?;
             (Some(Value::new(valid_to)), None)
         }
-        (Kind::Versions, "delete") => of_version(context.versioned_store(name)?.delete(&key, at)?),
-        (Kind::Versions, _) if action.get("timestamp").is_some() => {
-            of_version(context.versioned_store(name)?.get_as_of(&key, at)?)
+        (StoreKind::Versions, "delete") => version_result(context.versioned_store(name)?.delete(&key, at)?),
+        (StoreKind::Versions, _) if action.get("timestamp").is_some() => {
+            version_result(context.versioned_store(name)?.get_as_of(&key, at)?)
         }
-        (Kind::Versions, _) => of_version(context.versioned_store(name)?.get(&key)?),
-        (Kind::Windows, "put") => {
+        (StoreKind::Versions, _) => version_result(context.versioned_store(name)?.get(&key)?),
+        (StoreKind::Windows, "put") => {
             context.window_store(name)?.put(&key, content, at, at)?;
             (None, None)
         }
-        (Kind::Windows, _) => of_row(context.window_store(name)?.fetch(&key, at)?),
-        (Kind::Sessions, verb) => {
+        (StoreKind::Windows, _) => row_result(context.window_store(name)?.fetch(&key, at)?),
+        (StoreKind::Sessions, operation) => {
             let start = time(value(action, "start", scope)?)?;
             let window = Window { start, end: time(value(action, "end", scope)?)? };
             let mut store = context.session_store(name)?;
-            match verb {
+            match operation {
                 "put" => store.put(&key, window, content)?,
                 "delete" => store.remove(&key, window)?,
                 _ => return Ok((store.fetch_session(&key, window)?, None)),
@@ -298,7 +298,7 @@ fn entries(
     context: &mut ProcessorContext<'_>,
     action: &Json,
     scope: &Scope,
-) -> Result<Vec<(Value, Answer)>> {
+) -> Result<Vec<(Value, StoreResult)>> {
     let name = action["store"].as_str().expect("a store");
     let by = action["by"].as_str().expect("a method");
     let key = value(action, "key", scope)?;
@@ -309,12 +309,12 @@ fn entries(
     let from = bound("from")?;
     let to = bound("to")?;
     let key_of = || key.clone().ok_or_else(|| null("key"));
-    let row = |(key, row): (Value, Row)| (key, of_row(Some(row)));
-    let windowed = |(key, row): (WindowedKey, Row)| (Value::new(key), of_row(Some(row)));
+    let row = |(key, row): (Value, Row)| (key, row_result(Some(row)));
+    let windowed = |(key, row): (WindowedKey, Row)| (Value::new(key), row_result(Some(row)));
     let session = |(key, value): (WindowedKey, Value)| (Value::new(key), (Some(value), None));
-    let timed = |(start, row): (i64, Row)| (Value::new(start), of_row(Some(row)));
+    let timed = |(start, row): (i64, Row)| (Value::new(start), row_result(Some(row)));
     Ok(match kind(context, name)? {
-        Kind::Windows => {
+        StoreKind::Windows => {
             let mut store = context.window_store(name)?;
             match by {
                 "all" => store.all()?.into_iter().map(windowed).collect(),
@@ -334,7 +334,7 @@ fn entries(
                 }
             }
         }
-        Kind::Sessions => {
+        StoreKind::Sessions => {
             let key = key_of()?;
             let mut store = context.session_store(name)?;
             let (from, to) = match by {
@@ -347,7 +347,7 @@ fn entries(
             };
             found.into_iter().map(session).collect()
         }
-        Kind::Rows | Kind::Versions => {
+        StoreKind::Rows | StoreKind::Versions => {
             let mut store = context.key_value_store(name)?;
             let found = match by {
                 "all" => store.all()?,

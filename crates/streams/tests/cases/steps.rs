@@ -36,7 +36,7 @@ const TOPOLOGY: [&str; 5] = [
 
 /// Result of a step.
 #[derive(Clone)]
-enum Built {
+enum StepOutput {
     Nothing,
     Stream(Stream),
     Table(Table),
@@ -51,7 +51,7 @@ enum Built {
 pub struct Steps<'a> {
     topics: &'a Json,
     builder: StreamsBuilder,
-    results: HashMap<&'a str, Built>,
+    results: HashMap<&'a str, StepOutput>,
     topology: Option<Topology>,
     /// The stores that the case names explicitly.
     pub stores: Vec<String>,
@@ -72,7 +72,7 @@ impl<'a> Steps<'a> {
     }
 
     pub fn build(&mut self, steps: &'a Json) -> Result<Topology> {
-        let mut last = Built::Nothing;
+        let mut last = StepOutput::Nothing;
         for step in steps.as_array().expect("a list of steps") {
             let op = text(step, "op").expect("an operation");
             if let Some(name) = step.get("store").and_then(|store| text(store, "name")) {
@@ -81,7 +81,7 @@ impl<'a> Steps<'a> {
             let from = text(step, "from").map_or(last, |from| self.results[from].clone());
             last = if self.topology.is_some() || TOPOLOGY.contains(&op) {
                 self.topology_call(step, op)?;
-                Built::Nothing
+                StepOutput::Nothing
             } else {
                 self.step(step, op, from)?
             };
@@ -99,32 +99,32 @@ impl<'a> Steps<'a> {
         Ok(self.topology.as_mut().expect("it was just built"))
     }
 
-    fn step(&mut self, step: &'a Json, op: &str, on: Built) -> Result<Built> {
+    fn step(&mut self, step: &'a Json, op: &str, on: StepOutput) -> Result<StepOutput> {
         match on {
             _ if ["stream", "table", "globalTable", "addStateStore", "addGlobalStore"]
                 .contains(&op) =>
             {
                 self.start(step, op)
             }
-            Built::Stream(stream) => self.stream_step(step, op, &stream),
-            Built::Table(table) => self.table_step(step, op, &table),
-            Built::Grouped(grouped) => grouped_step(self, step, op, &grouped),
-            Built::GroupedTable(grouped) => grouped_table_step(step, op, &grouped),
-            Built::Windowed(windowed) => windowed_step(step, op, &windowed),
-            Built::Cogrouped(cogrouped) => cogrouped_step(self, step, op, &cogrouped),
-            Built::WindowedCogrouped(cogrouped) => cogrouped
+            StepOutput::Stream(stream) => self.stream_step(step, op, &stream),
+            StepOutput::Table(table) => self.table_step(step, op, &table),
+            StepOutput::Grouped(grouped) => grouped_step(self, step, op, &grouped),
+            StepOutput::GroupedTable(grouped) => grouped_table_step(step, op, &grouped),
+            StepOutput::Windowed(windowed) => windowed_step(step, op, &windowed),
+            StepOutput::Cogrouped(cogrouped) => cogrouped_step(self, step, op, &cogrouped),
+            StepOutput::WindowedCogrouped(cogrouped) => cogrouped
                 .aggregate(
                     initializer(step),
                     merger(step),
                     aggregate_store(step)?,
                     text(step, "name"),
                 )
-                .map(Built::Table),
-            Built::Nothing | Built::GlobalTable(_) => panic!("no such step: {op}"),
+                .map(StepOutput::Table),
+            StepOutput::Nothing | StepOutput::GlobalTable(_) => panic!("no such step: {op}"),
         }
     }
 
-    fn start(&mut self, step: &Json, op: &str) -> Result<Built> {
+    fn start(&mut self, step: &Json, op: &str) -> Result<StepOutput> {
         let builder = &self.builder;
         let consumed = consumed(self.topics, step);
         let topic = text(step, "topic").unwrap_or_default();
@@ -137,27 +137,27 @@ impl<'a> Steps<'a> {
                     ),
                     None => topic.into(),
                 };
-                Built::Stream(builder.stream(topics, consumed)?)
+                StepOutput::Stream(builder.stream(topics, consumed)?)
             }
-            "table" => Built::Table(builder.table(topic, consumed, materialized(step)?)?),
+            "table" => StepOutput::Table(builder.table(topic, consumed, materialized(step)?)?),
             "globalTable" => {
-                Built::GlobalTable(builder.global_table(topic, consumed, materialized(step)?)?)
+                StepOutput::GlobalTable(builder.global_table(topic, consumed, materialized(step)?)?)
             }
             "addStateStore" => {
                 builder.add_state_store(&store_builder(&step["store"])?)?;
-                Built::Nothing
+                StepOutput::Nothing
             }
             _ => {
                 let store = store_builder(&step["store"])?;
                 builder.add_global_store(&store, topic, consumed, processor(step))?;
-                Built::Nothing
+                StepOutput::Nothing
             }
         })
     }
 
-    fn stream_step(&mut self, step: &'a Json, op: &str, stream: &Stream) -> Result<Built> {
+    fn stream_step(&mut self, step: &'a Json, op: &str, stream: &Stream) -> Result<StepOutput> {
         let name = text(step, "name");
-        Ok(Built::Stream(match op {
+        Ok(StepOutput::Stream(match op {
             "filter" => stream.filter(predicate(step), name)?,
             "filterNot" => stream.filter_not(predicate(step), name)?,
             "selectKey" => stream.select_key(mapper(step, "key"), name)?,
@@ -182,15 +182,15 @@ impl<'a> Steps<'a> {
             "peek" => stream.peek(self.log(step), name)?,
             "foreach" => {
                 stream.for_each(self.log(step), name)?;
-                return Ok(Built::Nothing);
+                return Ok(StepOutput::Nothing);
             }
             "merge" => {
-                let Built::Stream(other) = self.with(step) else { panic!("merge takes a stream") };
+                let StepOutput::Stream(other) = self.with(step) else { panic!("merge takes a stream") };
                 stream.merge(&other, name)?
             }
             "split" => {
                 self.split(step, stream.split(name)?)?;
-                return Ok(Built::Nothing);
+                return Ok(StepOutput::Nothing);
             }
             "repartition" => stream.repartition(repartitioned(step))?,
             "process" => stream.process(processor(step), &names(step, "stores"), name)?,
@@ -199,12 +199,12 @@ impl<'a> Steps<'a> {
             }
             "to" => {
                 stream.to(topic(step), produced(self.topics, step))?;
-                return Ok(Built::Nothing);
+                return Ok(StepOutput::Nothing);
             }
-            "toTable" => return stream.to_table(materialized(step)?, name).map(Built::Table),
-            "groupByKey" => return Ok(Built::Grouped(stream.group_by_key(grouped(step)))),
+            "toTable" => return stream.to_table(materialized(step)?, name).map(StepOutput::Table),
+            "groupByKey" => return Ok(StepOutput::Grouped(stream.group_by_key(grouped(step)))),
             "groupBy" => {
-                return stream.group_by(mapper(step, "key"), grouped(step)).map(Built::Grouped);
+                return stream.group_by(mapper(step, "key"), grouped(step)).map(StepOutput::Grouped);
             }
             _ => self.join(step, op, stream)?,
         }))
@@ -213,11 +213,11 @@ impl<'a> Steps<'a> {
     fn split(&mut self, step: &'a Json, mut split: BranchedStream) -> Result<()> {
         for branch in step["branches"].as_array().into_iter().flatten() {
             let stream = split.branch(predicate(branch), text(branch, "name"))?;
-            self.results.insert(text(branch, "as").unwrap_or_default(), Built::Stream(stream));
+            self.results.insert(text(branch, "as").unwrap_or_default(), StepOutput::Stream(stream));
         }
         if let Some(branch) = step.get("default") {
             let stream = split.default_branch(text(branch, "name"))?;
-            self.results.insert(text(branch, "as").unwrap_or_default(), Built::Stream(stream));
+            self.results.insert(text(branch, "as").unwrap_or_default(), StepOutput::Stream(stream));
         }
         Ok(())
     }
@@ -225,16 +225,16 @@ impl<'a> Steps<'a> {
     fn join(&self, step: &Json, op: &str, stream: &Stream) -> Result<Stream> {
         let joiner = joiner(step, true);
         match (self.with(step), op) {
-            (Built::GlobalTable(table), "join") => {
+            (StepOutput::GlobalTable(table), "join") => {
                 stream.join_global_table(&table, mapper(step, "key"), joiner, text(step, "name"))
             }
-            (Built::GlobalTable(table), _) => {
+            (StepOutput::GlobalTable(table), _) => {
                 let name = text(step, "name");
                 stream.left_join_global_table(&table, mapper(step, "key"), joiner, name)
             }
-            (Built::Table(table), "join") => stream.join_table(&table, joiner, joined(step)),
-            (Built::Table(table), _) => stream.left_join_table(&table, joiner, joined(step)),
-            (Built::Stream(other), op) => {
+            (StepOutput::Table(table), "join") => stream.join_table(&table, joiner, joined(step)),
+            (StepOutput::Table(table), _) => stream.left_join_table(&table, joiner, joined(step)),
+            (StepOutput::Stream(other), op) => {
                 let windows = join_windows(step)?;
                 let options = stream_joined(step)?;
                 match op {
@@ -247,21 +247,21 @@ impl<'a> Steps<'a> {
         }
     }
 
-    fn table_step(&mut self, step: &'a Json, op: &str, table: &Table) -> Result<Built> {
+    fn table_step(&mut self, step: &'a Json, op: &str, table: &Table) -> Result<StepOutput> {
         let name = text(step, "name");
         let store = materialized(step)?;
-        Ok(Built::Table(match op {
+        Ok(StepOutput::Table(match op {
             "filter" => table.filter(predicate(step), store, name)?,
             "filterNot" => table.filter_not(predicate(step), store, name)?,
             "mapValues" => table.map_values(mapper(step, "value"), store, name)?,
             "toStream" if step.get("key").is_some() => {
-                return table.to_stream_with_key(mapper(step, "key"), name).map(Built::Stream);
+                return table.to_stream_with_key(mapper(step, "key"), name).map(StepOutput::Stream);
             }
-            "toStream" => return table.to_stream(name).map(Built::Stream),
+            "toStream" => return table.to_stream(name).map(StepOutput::Stream),
             "suppress" => table.suppress(suppressed(step)?)?,
-            "groupBy" => return table.group_by(pair(step), grouped(step)).map(Built::GroupedTable),
+            "groupBy" => return table.group_by(pair(step), grouped(step)).map(StepOutput::GroupedTable),
             _ => {
-                let Built::Table(other) = self.with(step) else { panic!("a table joins a table") };
+                let StepOutput::Table(other) = self.with(step) else { panic!("a table joins a table") };
                 let joiner = joiner(step, false);
                 match (step.get("foreign_key"), op) {
                     (Some(_), "join") => {
@@ -280,7 +280,7 @@ impl<'a> Steps<'a> {
         }))
     }
 
-    fn with(&self, step: &Json) -> Built {
+    fn with(&self, step: &Json) -> StepOutput {
         self.results[text(step, "with").expect("the other side")].clone()
     }
 
@@ -341,11 +341,11 @@ fn grouped_step(
     step: &Json,
     op: &str,
     grouped: &GroupedStream,
-) -> Result<Built> {
+) -> Result<StepOutput> {
     let name = text(step, "name");
-    Ok(Built::Table(match op {
-        "windowedBy" => return Ok(Built::Windowed(grouped.windowed_by(windows(step)?))),
-        "cogroup" => return Ok(Built::Cogrouped(grouped.cogroup(aggregator(step, "adder")))),
+    Ok(StepOutput::Table(match op {
+        "windowedBy" => return Ok(StepOutput::Windowed(grouped.windowed_by(windows(step)?))),
+        "cogroup" => return Ok(StepOutput::Cogrouped(grouped.cogroup(aggregator(step, "adder")))),
         "count" => grouped.count(materialized(step)?, name)?,
         "reduce" => grouped.reduce(joiner_of(step, "adder"), aggregate_store(step)?, name)?,
         "aggregate" => {
@@ -361,22 +361,22 @@ fn cogrouped_step(
     step: &Json,
     op: &str,
     cogrouped: &CogroupedStream,
-) -> Result<Built> {
+) -> Result<StepOutput> {
     Ok(match op {
         "cogroup" => {
-            let Built::Grouped(other) = steps.with(step) else { panic!("cogroup takes groups") };
-            Built::Cogrouped(cogrouped.cogroup(&other, aggregator(step, "adder")))
+            let StepOutput::Grouped(other) = steps.with(step) else { panic!("cogroup takes groups") };
+            StepOutput::Cogrouped(cogrouped.cogroup(&other, aggregator(step, "adder")))
         }
-        "windowedBy" => Built::WindowedCogrouped(cogrouped.windowed_by(windows(step)?)),
+        "windowedBy" => StepOutput::WindowedCogrouped(cogrouped.windowed_by(windows(step)?)),
         _ => {
             let store = aggregate_store(step)?;
             let name = text(step, "name");
-            Built::Table(cogrouped.aggregate(initializer(step), store, name)?)
+            StepOutput::Table(cogrouped.aggregate(initializer(step), store, name)?)
         }
     })
 }
 
-fn grouped_table_step(step: &Json, op: &str, grouped: &GroupedTable) -> Result<Built> {
+fn grouped_table_step(step: &Json, op: &str, grouped: &GroupedTable) -> Result<StepOutput> {
     let name = text(step, "name");
     let table = match op {
         "count" => grouped.count(materialized(step)?, name),
@@ -393,10 +393,10 @@ fn grouped_table_step(step: &Json, op: &str, grouped: &GroupedTable) -> Result<B
             name,
         ),
     };
-    table.map(Built::Table)
+    table.map(StepOutput::Table)
 }
 
-fn windowed_step(step: &Json, op: &str, windowed: &WindowedStream) -> Result<Built> {
+fn windowed_step(step: &Json, op: &str, windowed: &WindowedStream) -> Result<StepOutput> {
     let name = text(step, "name");
     let table = match op {
         "emitStrategy" => {
@@ -404,7 +404,7 @@ fn windowed_step(step: &Json, op: &str, windowed: &WindowedStream) -> Result<Bui
                 Some("onWindowClose") => EmitStrategy::OnWindowClose,
                 _ => EmitStrategy::OnWindowUpdate,
             };
-            return windowed.emit_strategy(emit).map(Built::Windowed);
+            return windowed.emit_strategy(emit).map(StepOutput::Windowed);
         }
         "count" => windowed.count(materialized(step)?, name),
         "reduce" => windowed.reduce(joiner_of(step, "adder"), aggregate_store(step)?, name),
@@ -414,7 +414,7 @@ fn windowed_step(step: &Json, op: &str, windowed: &WindowedStream) -> Result<Bui
             windowed.aggregate(initializer(step), adder, merger(step), store, name)
         }
     };
-    table.map(Built::Table)
+    table.map(StepOutput::Table)
 }
 
 // Functions of the case.
@@ -475,7 +475,7 @@ fn aggregator(step: &Json, field: &str) -> Combiner {
 
 fn merger(step: &Json) -> Option<Combiner> {
     let name = text(step, "merger")?.to_owned();
-    Some(Arc::new(move |key, one, two| combine(&name, key, one, two)))
+    Some(Arc::new(move |key, left, right| combine(&name, key, left, right)))
 }
 
 fn initializer(step: &Json) -> Initializer {

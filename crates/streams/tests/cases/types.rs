@@ -23,7 +23,7 @@ pub fn serde(name: &str) -> SerdeRef {
         "double" => f64::serde(),
         "boolean" => bool::serde(),
         "bytes" => Bytes::serde(),
-        "picky" => Arc::new(Picky(String::serde())),
+        "picky" => Arc::new(FailingSerde(String::serde())),
         _ => panic!("no such serde: {name}"),
     }
 }
@@ -38,7 +38,7 @@ fn session_windowed(name: &str) -> Option<&str> {
 }
 
 /// String serde that fails, in both directions, on strings that start with an exclamation mark.
-struct Picky(SerdeRef);
+struct FailingSerde(SerdeRef);
 
 fn checked(value: &Value) -> Result<()> {
     let text = value.cast::<String>()?;
@@ -48,7 +48,7 @@ fn checked(value: &Value) -> Result<()> {
     Ok(())
 }
 
-impl Serde for Picky {
+impl Serde for FailingSerde {
     fn serialize(&self, topic: &str, value: &Value) -> Result<Bytes> {
         checked(value)?;
         self.0.serialize(topic, value)

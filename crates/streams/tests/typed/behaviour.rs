@@ -24,7 +24,7 @@ fn driver(
 }
 
 #[test]
-fn first_error_of_a_step_comes_out_of_build() {
+fn build_returns_the_first_step_error() {
     let builder = StreamsBuilder::new(&config());
     let stream: KStream<String, String> = builder.stream("in");
     stream
@@ -40,14 +40,14 @@ fn first_error_of_a_step_comes_out_of_build() {
 }
 
 #[test]
-fn refused_settings_come_out_of_build() {
+fn rejected_settings_come_out_of_build() {
     let config = StreamsConfig::new([("application.id", "a"), ("topology.optimization", "most")]);
     let error = StreamsBuilder::new(&config).build().err().expect("an unknown optimization");
     assert_eq!(error.kind(), ErrorKind::Config);
 }
 
 #[test]
-fn null_keys_fail_where_a_function_is_given_them() -> Result<()> {
+fn null_keys_fail_when_passed_to_a_typed_function() -> Result<()> {
     let driver = driver(&config(), |builder| {
         let stream: KStream<String, String> = builder.stream("in");
         stream.map_values(str::to_uppercase).to("values");
@@ -129,8 +129,8 @@ fn joins_by_foreign_key_follow_the_partitioners_of_their_tables() -> Result<()> 
         driver.create_output_topic::<String, String>("out").read_values_to_list()
     };
     assert_eq!(outcome(&[0])?, ["ann+Ann"]);
-    let refused = outcome(&[0, 1]).expect_err("a subscription has one partition");
-    assert!(format!("{refused:?}").contains("should be a singleton set"), "{refused:?}");
+    let error = outcome(&[0, 1]).expect_err("a subscription has one partition");
+    assert!(format!("{error:?}").contains("should be a singleton set"), "{error:?}");
     Ok(())
 }
 
@@ -191,13 +191,13 @@ fn processors_use_stores_and_the_clock() -> Result<()> {
 }
 
 #[test]
-fn null_keys_end_where_records_are_grouped() -> Result<()> {
+fn grouping_drops_null_keys() -> Result<()> {
     let driver = driver(&config(), |builder| {
         let stream: KStream<Option<String>, i64> = builder.stream("in");
         stream
             .group_by_key()
             .windowed_by(SessionWindows::of_inactivity_gap_with_no_grace(10)?)
-            .reduce_with(|one, two| one + two, Materialized::named("sums"));
+            .reduce_with(|left, right| left + right, Materialized::named("sums"));
         Ok(())
     })?;
     let input = driver.create_input_topic::<Option<String>, i64>("in");

@@ -71,8 +71,8 @@ fn run(steps: fn(&StreamsBuilder) -> Result<()>, topics: &[&str]) -> Result<Stri
     }
     for topic in driver.produced_topic_names().iter().filter(|topic| topic.starts_with("out")) {
         for record in driver.read_output(topic) {
-            let key = shown(record.key.as_ref());
-            let value = shown(record.value.as_ref());
+            let key = escape(record.key.as_ref());
+            let value = escape(record.value.as_ref());
             let timestamp = record.timestamp.expect("sink records have timestamps");
             writeln!(text, "{topic} {key} {value} {timestamp}")
                 .expect("writing to a string cannot fail");
@@ -82,7 +82,7 @@ fn run(steps: fn(&StreamsBuilder) -> Result<()>, topics: &[&str]) -> Result<Stri
 }
 
 /// Formats printable ASCII as is and other bytes in hexadecimal.
-fn shown(bytes: Option<&Bytes>) -> String {
+fn escape(bytes: Option<&Bytes>) -> String {
     let Some(bytes) = bytes else { return "null".to_owned() };
     let letter = |byte: &u8| match byte {
         b'!'..=b'~' => char::from(*byte).to_string(),
@@ -92,11 +92,11 @@ fn shown(bytes: Option<&Bytes>) -> String {
 }
 
 /// Serializes a value and checks that it round-trips.
-fn written<T: Data + std::fmt::Debug>(value: T) -> String {
-    written_by(&T::serde(), value)
+fn round_trip<T: Data + std::fmt::Debug>(value: T) -> String {
+    round_trip_with(&T::serde(), value)
 }
 
-fn written_by<T: Data + std::fmt::Debug>(
+fn round_trip_with<T: Data + std::fmt::Debug>(
     serde: &ottla_streams::serde::SerdeRef,
     value: T,
 ) -> String {
@@ -104,23 +104,23 @@ fn written_by<T: Data + std::fmt::Debug>(
         serde.serialize("topic", &value.clone().into_value().expect("a value")).expect("bytes");
     let read = serde.deserialize("topic", &bytes).expect("a value");
     assert_eq!(T::from_value(Some(read)).expect("the type"), value);
-    shown(Some(&bytes))
+    escape(Some(&bytes))
 }
 
 #[test]
-fn serdes_write_the_bytes_of_kafkas_own() {
+fn serdes_match_kafkas_bytes() {
     let texts = ["a", "", "bc"].map(|text| Some(text.to_owned()).filter(|text| !text.is_empty()));
     let uuid: Uuid = "00112233-4455-6677-8899-aabbccddeeff".parse().expect("a UUID");
     let window = |start, end| Windowed { key: "a".to_owned(), window: Window { start, end } };
     let session = SessionWindowedSerde::of(String::serde());
     let ours = [
-        ("long", written(-2_i64)),
-        ("double", written(1.5_f64)),
-        ("uuid", written(uuid)),
-        ("longs", written(vec![Some(1_i64), None, Some(3)])),
-        ("texts", written(texts.to_vec())),
-        ("time window", written(window(10, i64::MAX))),
-        ("session", written_by(&session, window(10, 12))),
+        ("long", round_trip(-2_i64)),
+        ("double", round_trip(1.5_f64)),
+        ("uuid", round_trip(uuid)),
+        ("longs", round_trip(vec![Some(1_i64), None, Some(3)])),
+        ("texts", round_trip(texts.to_vec())),
+        ("time window", round_trip(window(10, i64::MAX))),
+        ("session", round_trip_with(&session, window(10, 12))),
     ];
     let ours: Vec<_> = ours.iter().map(|(name, bytes)| format!("{name} {bytes}")).collect();
     assert_eq!(section(include_str!("golden.txt"), "serdes").lines().collect::<Vec<_>>(), ours);

@@ -34,13 +34,13 @@ fn number(text: &str) -> i64 {
 }
 
 /// Joins two strings with a plus sign.
-fn pair(one: &str, two: &str) -> String {
-    format!("{one}+{two}")
+fn pair(left: &str, right: &str) -> String {
+    format!("{left}+{right}")
 }
 
 /// Like `pair`, but writes a missing side as `null`, as Java does.
-fn pair_or_null(one: Option<&str>, two: Option<&str>) -> String {
-    pair(one.unwrap_or("null"), two.unwrap_or("null"))
+fn pair_or_null(left: Option<&str>, right: Option<&str>) -> String {
+    pair(left.unwrap_or("null"), right.unwrap_or("null"))
 }
 
 fn word_count(builder: &StreamsBuilder) -> Result<()> {
@@ -97,7 +97,7 @@ fn windows(builder: &StreamsBuilder) -> Result<()> {
         .to("out-tumbling");
     grouped
         .windowed_by(TimeWindows::of_size_with_no_grace(4 * SECOND)?.advance_by(SECOND)?)
-        .reduce(|one, two| one + two)
+        .reduce(|left, right| left + right)
         .to_stream()
         .to("out-hopping");
     grouped
@@ -107,7 +107,7 @@ fn windows(builder: &StreamsBuilder) -> Result<()> {
         .to("out-sliding");
     grouped
         .windowed_by(SessionWindows::of_inactivity_gap_and_grace(SECOND, SECOND)?)
-        .aggregate(|| 0_i64, |_, value, sum| sum + value, |_, one, two| one + two)
+        .aggregate(|| 0_i64, |_, value, sum| sum + value, |_, left, right| left + right)
         .to_stream()
         .to("out-sessions");
     grouped
@@ -129,25 +129,25 @@ fn stream_joins(builder: &StreamsBuilder) -> Result<()> {
     let left: KStream<String, String> = builder.stream("left");
     let right: KStream<String, String> = builder.stream("right");
     let windows = JoinWindows::of_time_difference_and_grace(SECOND, 2 * SECOND)?;
-    left.join_with_key(&right, |key, one, two| format!("{key}{one}{two}"), windows).to("out-inner");
-    left.left_join(&right, |one, two| pair_or_null(Some(one), two), windows).to("out-left");
+    left.join_with_key(&right, |key, first, second| format!("{key}{first}{second}"), windows).to("out-inner");
+    left.left_join(&right, |first, second| pair_or_null(Some(first), second), windows).to("out-left");
     left.outer_join_with(&right, pair_or_null, windows.before(0)?, StreamJoined::named("both"))
         .to("out-outer");
     Ok(())
 }
 
 fn table_joins(builder: &StreamsBuilder) -> Result<()> {
-    let one: KTable<String, String> = builder.table("table-1");
-    let two: KTable<String, String> =
+    let first: KTable<String, String> = builder.table("table-1");
+    let second: KTable<String, String> =
         builder.table_with("table-2", Consumed::default(), Materialized::named("two"));
-    let left = |one: &str, two: Option<&str>| pair_or_null(Some(one), two);
-    one.join(&two, pair).to_stream().to("out-inner");
-    one.left_join_with(&two, left, Materialized::named("joined")).to_stream().to("out-left");
-    one.outer_join(&two, pair_or_null).to_stream().to("out-outer");
-    one.join_foreign_key(&two, |value| format!("k{}", number(value) % 4), pair)
+    let left = |first: &str, second: Option<&str>| pair_or_null(Some(first), second);
+    first.join(&second, pair).to_stream().to("out-inner");
+    first.left_join_with(&second, left, Materialized::named("joined")).to_stream().to("out-left");
+    first.outer_join(&second, pair_or_null).to_stream().to("out-outer");
+    first.join_foreign_key(&second, |value| format!("k{}", number(value) % 4), pair)
         .to_stream()
         .to("out-foreign");
-    one.left_join_foreign_key(&two, |value| (value != "7").then(|| format!("k{value}")), left)
+    first.left_join_foreign_key(&second, |value| (value != "7").then(|| format!("k{value}")), left)
         .to_stream()
         .to("out-foreign-left");
     Ok(())
@@ -206,23 +206,23 @@ fn enriched(builder: &StreamsBuilder) -> Result<()> {
     let versioned: KTable<String, String> =
         builder.table_with("table-2", Consumed::default(), versioned);
     let global: GlobalKTable<String, String> = builder.global_table("global");
-    let left = |one: &str, two: Option<&str>| pair_or_null(Some(one), two);
+    let left = |first: &str, second: Option<&str>| pair_or_null(Some(first), second);
     stream.join_table(&table, pair).to("out-inner");
     stream.left_join_table(&table, left).to("out-left");
     stream.select_key(|_, value| format!("k{value}")).join_table(&table, pair).to("out-rekeyed");
-    let patient = Joined { grace_period: Some(2000), ..Joined::named("patient") };
-    stream.join_table_with(&versioned, pair, patient).to("out-versioned");
+    let with_grace = Joined { grace_period: Some(2000), ..Joined::named("patient") };
+    stream.join_table_with(&versioned, pair, with_grace).to("out-versioned");
     stream.left_join_global_table(&global, |_, value| value.to_owned(), left).to("out-global");
     stream.to_table_with(Materialized::named("newest")).to_stream().to("out-newest");
     Ok(())
 }
 
 fn cogrouped(builder: &StreamsBuilder) -> Result<()> {
-    let one = builder.stream::<String, String>("in-1").group_by_key();
-    let two = builder.stream::<String, String>("in-2").group_by(|key, _| key.to_owned());
-    let both = one
+    let first = builder.stream::<String, String>("in-1").group_by_key();
+    let second = builder.stream::<String, String>("in-2").group_by(|key, _| key.to_owned());
+    let both = first
         .cogroup(|_, value, all: String| format!("{all}+{value}"))
-        .cogroup(&two, |_, value, all| format!("{all}*{value}"));
+        .cogroup(&second, |_, value, all| format!("{all}*{value}"));
     both.aggregate(String::new).to_stream().to("out-all");
     both.windowed_by(TimeWindows::of_size_with_no_grace(5 * SECOND)?)
         .aggregate(String::new)
@@ -300,7 +300,7 @@ fn names(builder: &StreamsBuilder) -> Result<()> {
     let join = |value: &str, row: &str| format!("{value}{row}");
     short.join_table_with(&table, join, Joined::named("enriched")).to("out-joined");
     long.named("merged").merge(&stream).to("out-merged");
-    let asked = table.named("asked").map_values(|value| format!("{value}?"));
-    table.named("twice").join(&asked, join).named("twice-updates").to_stream().to("out-twice");
+    let queried = table.named("asked").map_values(|value| format!("{value}?"));
+    table.named("twice").join(&queried, join).named("twice-updates").to_stream().to("out-twice");
     Ok(())
 }

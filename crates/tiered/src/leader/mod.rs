@@ -8,4 +8,4 @@ mod decisions;
 mod rounds;
 mod upload;
 
-pub use rounds::{Copied, Leader, Status};
+pub use rounds::{CopyOutcome, Leader, TieringStatus};

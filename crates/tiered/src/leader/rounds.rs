@@ -8,8 +8,8 @@ use super::decisions::{is_due, retained_from};
 use super::upload::SegmentCopy;
 use crate::deletion::Deleter;
 use crate::error::{Error, Result};
-use crate::lineage::{Lineage, Piece};
-use crate::metadata::{Entry, METADATA_TOPIC, PartitionId, SegmentIndex, SegmentState};
+use crate::lineage::{Lineage, SegmentRange};
+use crate::metadata::{SegmentEntry, METADATA_TOPIC, PartitionId, SegmentIndex, SegmentState};
 use crate::seams::LockedLog;
 use crate::storage::{RemoteStorage, with_tiered};
 
@@ -30,7 +30,7 @@ pub struct Leader {
     /// unknown outcome.
     is_caught_up: bool,
     /// Whether the last copy failed with an object storage error.
-    is_store_in_doubt: bool,
+    should_probe_store: bool,
     /// Whether the bucket was searched for unlisted segments. Once is enough, because the in-memory
     /// catalog never loses events.
     has_searched: bool,
@@ -40,7 +40,7 @@ pub struct Leader {
 
 /// Outcome of [`Leader::copy`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Copied {
+pub struct CopyOutcome {
     pub segments: usize,
     /// Whether more segments may be due, in which case the next round should start immediately.
     pub has_more: bool,
@@ -48,7 +48,7 @@ pub struct Copied {
 
 /// Gauges of a partition.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Status {
+pub struct TieringStatus {
     /// `RemoteCopyLagSegments`: closed segments that have not been copied.
     pub copy_lag_segments: u64,
     /// `RemoteCopyLagBytes`.
@@ -79,7 +79,7 @@ impl Leader {
             leader_epoch,
             deleter,
             is_caught_up: false,
-            is_store_in_doubt: false,
+            should_probe_store: false,
             has_searched: false,
             has_confirmed_copies: false,
         }
@@ -90,12 +90,12 @@ impl Leader {
     /// `__remote_log_metadata`. Both `copy` and `expire` start by calling this.
     ///
     /// # Errors
-    /// Returns [`Error::Over`] if this replica no longer leads a tiered log. Also fails if the
+    /// Returns [`Error::Cancelled`] if this replica no longer leads a tiered log. Also fails if the
     /// metadata topic, object storage or the local log fails.
-    pub async fn seed(&mut self, log: &impl LockedLog) -> Result<()> {
+    pub async fn init_remote_offset(&mut self, log: &impl LockedLog) -> Result<()> {
         self.catch_up().await?;
         self.storage.restore_epochs(&self.partition, log).await?;
-        let lineage = with_tiered(log, |log| Ok(Lineage::of(log)))?;
+        let lineage = with_tiered(log, |log| Ok(Lineage::from_log(log)))?;
         self.drop_vanished(&lineage).await?;
         self.recover_unlisted(&lineage).await?;
         let first = self.with_index(|index| lineage.first_readable(index));
@@ -103,94 +103,94 @@ impl Leader {
             tracing::info!(partition = %self.partition, log_start_offset = lineage.log_start, first, "remote storage has no records at the log start");
             raise_log_start(log, first)?;
         }
-        self.storage.seed(&self.partition, log)
+        self.storage.init_remote_offset(&self.partition, log)
     }
 
     /// Copies the closed segments below the last stable offset that are due, oldest first.
     ///
     /// # Errors
-    /// See [`Leader::seed`]. [`Leader::expire`] cleans up after a failed copy.
-    pub async fn copy(&mut self, log: &impl LockedLog) -> Result<Copied> {
-        self.seed(log).await?;
+    /// See [`Leader::init_remote_offset`]. [`Leader::expire`] cleans up after a failed copy.
+    pub async fn copy(&mut self, log: &impl LockedLog) -> Result<CopyOutcome> {
+        self.init_remote_offset(log).await?;
         for segments in 0..ROUND_SEGMENTS_MAX {
             let now_ms = self.storage.now_ms();
             let Some(closed) = with_tiered(log, |log| next_to_copy(log, now_ms))? else {
-                return Ok(Copied { segments, has_more: false });
+                return Ok(CopyOutcome { segments, has_more: false });
             };
             let copy = SegmentCopy::new(&self.storage, &self.partition, self.leader_epoch, closed);
-            let copied = copy.run(log, self.is_store_in_doubt).await;
-            self.is_store_in_doubt = matches!(copied, Err(Error::Store(_)));
-            self.note(copied)?;
-            self.storage.seed(&self.partition, log)?;
+            let copied = copy.run(log, self.should_probe_store).await;
+            self.should_probe_store = matches!(copied, Err(Error::Store(_)));
+            self.track_append_result(copied)?;
+            self.storage.init_remote_offset(&self.partition, log)?;
         }
-        Ok(Copied { segments: ROUND_SEGMENTS_MAX, has_more: true })
+        Ok(CopyOutcome { segments: ROUND_SEGMENTS_MAX, has_more: true })
     }
 
     /// Advances the log start offset according to `retention.ms` and `retention.bytes`. Then
     /// deletes the segments before it, and any unfinished copies left by this or an earlier leader.
     ///
     /// # Errors
-    /// See [`Leader::seed`].
+    /// See [`Leader::init_remote_offset`].
     pub async fn expire(&mut self, log: &impl LockedLog) -> Result<()> {
-        self.seed(log).await?;
+        self.init_remote_offset(log).await?;
         let (lineage, config) =
-            with_tiered(log, |log| Ok((Lineage::of(log), Arc::clone(log.config()))))?;
-        let pieces: Vec<Piece> =
-            self.with_index(|index| lineage.pieces(index, lineage.log_start).collect());
-        if let Some(last) = pieces.last() {
+            with_tiered(log, |log| Ok((Lineage::from_log(log), Arc::clone(log.config()))))?;
+        let segment_ranges: Vec<SegmentRange> =
+            self.with_index(|index| lineage.segment_ranges(index, lineage.log_start).collect());
+        if let Some(last) = segment_ranges.last() {
             let (local_bytes, hold) =
                 with_tiered(log, |log| Ok((log.bytes_from(last.offsets.end)?, log.table_hold())))?;
             let now_ms = self.storage.now_ms();
             let start = self.with_index(|index| {
-                retained_from(index, &pieces, local_bytes, &config, hold, now_ms)
+                retained_from(index, &segment_ranges, local_bytes, &config, hold, now_ms)
             });
             if let Some(start) = start {
                 log.with_log(|log| log.warn_if_table_is_overtaken("retention", start));
                 raise_log_start(log, start)?;
             }
         }
-        let lineage = with_tiered(log, |log| Ok(Lineage::of(log)))?;
-        for entry in self.deleter.select(|entry| is_to_delete(entry, &lineage)) {
+        let lineage = with_tiered(log, |log| Ok(Lineage::from_log(log)))?;
+        for entry in self.deleter.select(|entry| should_delete(entry, &lineage)) {
             with_tiered(log, |_| Ok(()))?;
             let deleted = self.deleter.delete(&entry, !lineage.has_passed(&entry.segment)).await;
-            self.note(deleted)?;
+            self.track_append_result(deleted)?;
         }
         Ok(())
     }
 
     /// Runs a round for a topic whose tiering was disabled with `remote.log.delete.on.disable=true`
     /// (KIP-950). It drops the log's remote records and deletes all remote segments. Call it until
-    /// [`crate::Catalogue::segment_count`] is 0.
+    /// [`crate::Catalog::segment_count`] is 0.
     ///
     /// # Errors
-    /// Returns [`Error::Over`] if this replica is no longer the leader or tiering was re-enabled.
+    /// Returns [`Error::Cancelled`] if this replica is no longer the leader or tiering was re-enabled.
     /// Also fails if the metadata topic, object storage or the local log fails.
     pub async fn delete_disabled(&mut self, log: &impl LockedLog) -> Result<()> {
         let forget = || -> Result<()> {
             let forgotten =
                 log.with_log(|log| log.tiering().is_none().then(|| log.forget_remote_records()));
-            Ok(forgotten.flatten().ok_or(Error::Over)??)
+            Ok(forgotten.flatten().ok_or(Error::Cancelled)??)
         };
         self.catch_up().await?;
         forget()?;
         for entry in self.deleter.select(|_| true) {
             forget()?;
             let deleted = self.deleter.delete(&entry, false).await;
-            self.note(deleted)?;
+            self.track_append_result(deleted)?;
         }
         Ok(())
     }
 
     /// Computes the gauges, or returns `None` if this replica no longer leads a tiered log. This
     /// scans all segments, so call it only once per round.
-    pub fn status(&self, log: &impl LockedLog) -> Option<Status> {
-        let mut status = Status::default();
+    pub fn status(&self, log: &impl LockedLog) -> Option<TieringStatus> {
+        let mut status = TieringStatus::default();
         let lineage = with_tiered(log, |log| {
             for segment in log.closed_segments(first_uncopied(log)) {
                 status.copy_lag_segments += 1;
                 status.copy_lag_bytes += segment.bytes;
             }
-            Ok(Lineage::of(log))
+            Ok(Lineage::from_log(log))
         });
         let lineage = lineage.ok()?;
         self.with_index(|index| {
@@ -199,7 +199,7 @@ impl Leader {
                 if entry.state == SegmentState::CopyFinished {
                     status.remote_bytes += entry.segment.bytes;
                 }
-                if is_to_delete(entry, &lineage) {
+                if should_delete(entry, &lineage) {
                     status.delete_lag_segments += 1;
                     status.delete_lag_bytes += entry.segment.bytes;
                 }
@@ -225,7 +225,7 @@ impl Leader {
         // leader repeat the search.
         for entry in vanished.iter().rev() {
             let deleted = self.deleter.delete(entry, false).await;
-            self.note(deleted)?;
+            self.track_append_result(deleted)?;
         }
         self.has_confirmed_copies = true;
         Ok(())
@@ -242,16 +242,16 @@ impl Leader {
             return Ok(());
         }
         let found = self.storage.find_unlisted(&self.partition, lineage, &gaps).await?;
-        if !found.whole.is_empty() {
+        if !found.complete.is_empty() {
             tracing::warn!(
-                partition = %self.partition, segments = found.whole.len(),
+                partition = %self.partition, segments = found.complete.len(),
                 "{METADATA_TOPIC} lacks segments that are in remote storage: adding them again"
             );
         }
-        for found in found.whole {
+        for found in found.complete {
             let listed =
-                self.storage.list_again(&self.partition, found.segment, self.leader_epoch).await;
-            self.note(listed)?;
+                self.storage.relist(&self.partition, found.segment, self.leader_epoch).await;
+            self.track_append_result(listed)?;
         }
         // The log start offset must not pass a damaged segment, which an operator may still repair.
         let lacks_start =
@@ -269,26 +269,26 @@ impl Leader {
             self.is_caught_up = true;
         }
         if self.with_index(SegmentIndex::leader_epoch) > self.leader_epoch {
-            Err(Error::Over)
+            Err(Error::Cancelled)
         } else {
             Ok(())
         }
     }
 
     /// Forces another catch-up if an append failed with an unknown outcome.
-    fn note(&mut self, outcome: Result<()>) -> Result<()> {
+    fn track_append_result(&mut self, outcome: Result<()>) -> Result<()> {
         self.is_caught_up &= !matches!(outcome, Err(Error::Metadata(_)));
         outcome
     }
 
     fn with_index<T>(&self, work: impl FnOnce(&SegmentIndex) -> T) -> T {
-        self.storage.catalogue().with_index(&self.partition, work)
+        self.storage.catalog().with_index(&self.partition, work)
     }
 }
 
 /// Returns true if a segment should be deleted. A leader never copies and deletes concurrently, so
 /// an unfinished copy is abandoned.
-fn is_to_delete(entry: &Entry, lineage: &Lineage) -> bool {
+fn should_delete(entry: &SegmentEntry, lineage: &Lineage) -> bool {
     entry.state != SegmentState::CopyFinished || lineage.has_passed(&entry.segment)
 }
 
@@ -320,8 +320,8 @@ fn raise_log_start(log: &impl LockedLog, offset: i64) -> Result<()> {
     let is_raised = with_tiered(log, |log| {
         match log.increment_log_start_offset(offset.min(log.high_watermark())) {
             Ok(is_raised) => Ok(is_raised),
-            Err(AppendError::Refused(_)) => Ok(false),
-            Err(AppendError::Fault(error)) => Err(error.into()),
+            Err(AppendError::Rejected(_)) => Ok(false),
+            Err(AppendError::Storage(error)) => Err(error.into()),
         }
     })?;
     if is_raised {

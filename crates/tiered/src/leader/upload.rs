@@ -8,10 +8,10 @@ use ottla_object_store::{StoreError, Upload};
 use ottla_wire::Uuid;
 use tokio::time::timeout;
 
-use crate::deletion::COPY_TIME_MAX;
+use crate::deletion::COPY_TIMEOUT;
 use crate::error::{Error, Result};
-use crate::metadata::{Change, PartitionId, RemoteSegment, SegmentState, Writer};
-use crate::objects::{Keys, pack};
+use crate::metadata::{SegmentChange, PartitionId, RemoteSegment, SegmentState, Writer};
+use crate::objects::{SegmentKeys, pack};
 use crate::seams::{Activity, LockedLog};
 use crate::storage::{RemoteStorage, with_tiered};
 
@@ -22,7 +22,7 @@ pub(super) struct SegmentCopy<'a> {
     writer: Writer,
     closed: Arc<ClosedSegment>,
     segment: RemoteSegment,
-    keys: Keys,
+    keys: SegmentKeys,
 }
 
 impl<'a> SegmentCopy<'a> {
@@ -44,43 +44,43 @@ impl<'a> SegmentCopy<'a> {
             bytes: summary.bytes,
             is_transaction_index_empty: !closed.has_aborted(),
         };
-        let keys = Keys::of(partition, &segment);
-        let writer = Writer { leader_epoch, spares_finished: false };
+        let keys = SegmentKeys::new(partition, &segment);
+        let writer = Writer { leader_epoch, skip_if_finished: false };
         Self { storage, partition, writer, closed: Arc::new(closed), segment, keys }
     }
 
     /// Copies the segment. If object storage failed last time, probes it first, so that an outage
     /// does not fill `__remote_log_metadata` with failed attempts.
-    pub(super) async fn run(&self, log: &impl LockedLog, is_store_in_doubt: bool) -> Result<()> {
+    pub(super) async fn run(&self, log: &impl LockedLog, should_probe_store: bool) -> Result<()> {
         let observer = &self.storage.parts.observer;
-        observer.count(self.partition, Activity::CopyBegun);
-        let copied = self.copy_in_time(log, is_store_in_doubt).await;
+        observer.count(self.partition, Activity::CopyStarted);
+        let copied = self.copy_with_timeout(log, should_probe_store).await;
         let RemoteSegment { id, start_offset, end_offset, bytes, .. } = self.segment;
         match &copied {
             Ok(()) => {
                 observer.count(self.partition, Activity::Copied { bytes });
                 tracing::info!(partition = %self.partition, start_offset, end_offset, bytes, segment = %id, "segment copied to remote storage");
             }
-            Err(Error::Over) => {}
+            Err(Error::Cancelled) => {}
             Err(_) => observer.count(self.partition, Activity::CopyFailed),
         }
         copied
     }
 
-    async fn copy_in_time(&self, log: &impl LockedLog, is_store_in_doubt: bool) -> Result<()> {
+    async fn copy_with_timeout(&self, log: &impl LockedLog, should_probe_store: bool) -> Result<()> {
         let storage = self.storage;
         let key = &self.keys.manifest;
         if self.segment.leader_epochs.is_empty() {
             return Err(self.not_copied("its records have no leader epoch"));
         }
-        if is_store_in_doubt {
-            let asked = storage.request(key, storage.parts.store.size(key)).await;
-            if let Err(error @ Error::Store(StoreError::Failed { .. })) = asked {
+        if should_probe_store {
+            let probe = storage.request(key, storage.parts.store.size(key)).await;
+            if let Err(error @ Error::Store(StoreError::Failed { .. })) = probe {
                 return Err(error);
             }
         }
         storage.parts.observer.before_copy(self.segment.bytes).await;
-        let copied = timeout(COPY_TIME_MAX, self.copy(log)).await;
+        let copied = timeout(COPY_TIMEOUT, self.copy(log)).await;
         copied.unwrap_or_else(|_| Err(self.not_copied("it took more than an hour")))
     }
 
@@ -98,7 +98,7 @@ impl<'a> SegmentCopy<'a> {
             storage.parts.broker_id,
             storage.now_ms(),
         );
-        storage.append(self.partition, Change::Added(self.segment.clone()), self.writer).await?;
+        storage.append(self.partition, SegmentChange::Added(self.segment.clone()), self.writer).await?;
         self.upload_records(log).await?;
         storage.request(&keys.indexes, store.put(&keys.indexes, indexes)).await?;
         // A leader never truncates its log, so if this replica is still the leader, it read the
@@ -108,7 +108,7 @@ impl<'a> SegmentCopy<'a> {
         storage.request(&keys.manifest, store.put(&keys.manifest, manifest)).await?;
         self.require(log, SegmentState::CopyStarted)?;
         let finished =
-            Change::Updated { segment_id: self.segment.id, state: SegmentState::CopyFinished };
+            SegmentChange::Updated { segment_id: self.segment.id, state: SegmentState::CopyFinished };
         storage.append(self.partition, finished, self.writer).await?;
         self.require(log, SegmentState::CopyFinished)
     }
@@ -133,7 +133,7 @@ impl<'a> SegmentCopy<'a> {
     /// the copy.
     fn require(&self, log: &impl LockedLog, state: SegmentState) -> Result<()> {
         with_tiered(log, |_| Ok(()))?;
-        let found = (self.storage.catalogue()).with_index(self.partition, |index| {
+        let found = (self.storage.catalog()).with_index(self.partition, |index| {
             index.get(self.segment.id).map(|entry| entry.state)
         });
         if found == Some(state) {

@@ -5,7 +5,7 @@ use ottla_ids::LeaderEpoch;
 use parking_lot::RwLock;
 use tokio::sync::watch;
 
-use super::{Event, PartitionId, RemoteSegment, SegmentIndex, SegmentState};
+use super::{SegmentEvent, PartitionId, RemoteSegment, SegmentIndex, SegmentState};
 
 /// The leader epoch used when deleting a deleted topic's segments. No leader can have a higher
 /// epoch.
@@ -14,28 +14,28 @@ pub(crate) const LAST_EPOCH: LeaderEpoch = LeaderEpoch(i32::MAX);
 /// The materialized state of `__remote_log_metadata`. A single consumer of all its partitions
 /// updates it, and rounds and reads share it.
 #[derive(Debug, Default)]
-pub struct Catalogue {
+pub struct Catalog {
     indexes: RwLock<BTreeMap<PartitionId, SegmentIndex>>,
-    loaded: watch::Sender<Loaded>,
+    loaded: watch::Sender<LoadedPartitions>,
 }
 
 /// The partitions of the topic that have completed their initial catch-up.
 #[derive(Debug, Default)]
-struct Loaded {
-    are_all: bool,
+struct LoadedPartitions {
+    all_loaded: bool,
     partition_count: i32,
     partitions: BTreeSet<i32>,
 }
 
-impl Loaded {
+impl LoadedPartitions {
     fn has(&self, partition: &PartitionId) -> bool {
-        self.are_all
+        self.all_loaded
             || (self.partition_count > 0
                 && self.partitions.contains(&partition.metadata_partition(self.partition_count)))
     }
 }
 
-impl Catalogue {
+impl Catalog {
     /// Creates an empty catalog with no partitions loaded.
     #[must_use]
     pub fn new() -> Self {
@@ -44,7 +44,7 @@ impl Catalogue {
 
     /// Applies the next committed event from a partition of the topic. Each event must be applied
     /// once. Invalid state transitions are ignored consistently on every node.
-    pub fn apply(&self, event: &Event) {
+    pub fn apply(&self, event: &SegmentEvent) {
         let mut indexes = self.indexes.write();
         let index = indexes.entry(event.partition.clone()).or_default();
         if let Err(reason) = index.apply(event) {
@@ -66,7 +66,7 @@ impl Catalogue {
 
     /// Records that all partitions are loaded, or that the topic does not exist.
     pub fn mark_all_loaded(&self) {
-        self.loaded.send_if_modified(|loaded| !std::mem::replace(&mut loaded.are_all, true));
+        self.loaded.send_if_modified(|loaded| !std::mem::replace(&mut loaded.all_loaded, true));
     }
 
     /// Returns true once the segments of `partition` are known.
@@ -75,7 +75,7 @@ impl Catalogue {
         self.loaded.borrow().has(partition)
     }
 
-    /// Waits until [`Catalogue::is_loaded`] returns true.
+    /// Waits until [`Catalog::is_loaded`] returns true.
     pub async fn loaded(&self, partition: &PartitionId) {
         let mut changes = self.loaded.subscribe();
         // `self` owns the sender, so the channel cannot close.
@@ -109,7 +109,7 @@ impl Catalogue {
 
     /// Returns events that rebuild this catalog from scratch, for a snapshot.
     #[must_use]
-    pub fn events(&self) -> Vec<Event> {
+    pub fn events(&self) -> Vec<SegmentEvent> {
         let indexes = self.indexes.read();
         indexes.iter().flat_map(|(id, index)| super::replay::events_of(id, index)).collect()
     }

@@ -24,18 +24,18 @@ const WRITER_TAG: u32 = 0x4f74;
 
 /// A change to one remote segment.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Event {
+pub struct SegmentEvent {
     pub partition: PartitionId,
     pub broker_id: NodeId,
     pub timestamp_ms: i64,
-    pub change: Change,
+    pub change: SegmentChange,
     /// `None` in records written by Apache Kafka.
     pub writer: Option<Writer>,
 }
 
 /// The change that an event describes.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Change {
+pub enum SegmentChange {
     /// A copy starts.
     Added(RemoteSegment),
     /// A segment has a new state.
@@ -47,18 +47,18 @@ pub enum Change {
 pub struct Writer {
     pub leader_epoch: LeaderEpoch,
     /// If set, the deletion is ignored when the copy has finished in the meantime.
-    pub spares_finished: bool,
+    pub skip_if_finished: bool,
 }
 
-impl Event {
+impl SegmentEvent {
     /// Encodes the event as a record value.
     ///
     /// # Errors
     /// Fails if the topic name exceeds the protocol's string length limit.
     pub fn encode(&self) -> Result<Bytes, EncodeError> {
         let record: RemoteLogMetadataRecord = match &self.change {
-            Change::Added(segment) => self.added_record(segment).into(),
-            Change::Updated { segment_id, state } => {
+            SegmentChange::Added(segment) => self.added_record(segment).into(),
+            SegmentChange::Updated { segment_id, state } => {
                 self.updated_record(*segment_id, *state).into()
             }
         };
@@ -69,7 +69,7 @@ impl Event {
     ///
     /// # Errors
     /// Returns the reason if the record is invalid.
-    pub fn decode(value: &Bytes) -> Result<Option<Event>, String> {
+    pub fn decode(value: &Bytes) -> Result<Option<SegmentEvent>, String> {
         use RemoteLogMetadataRecord as Record;
         match Record::decode(value).map_err(|error| error.to_string())?.0 {
             Record::RemoteLogSegmentMetadataRecord(record) => Self::from_added(record).map(Some),
@@ -103,7 +103,7 @@ impl Event {
             custom_metadata: None,
             remote_log_segment_state: SegmentState::CopyStarted as i8,
             txn_index_empty: segment.is_transaction_index_empty,
-            unknown_tagged_fields: self.writer.iter().map(Writer::field).collect(),
+            unknown_tagged_fields: self.writer.iter().map(Writer::to_field).collect(),
         }
     }
 
@@ -122,11 +122,11 @@ impl Event {
             event_timestamp_ms: self.timestamp_ms,
             custom_metadata: None,
             remote_log_segment_state: state as i8,
-            unknown_tagged_fields: self.writer.iter().map(Writer::field).collect(),
+            unknown_tagged_fields: self.writer.iter().map(Writer::to_field).collect(),
         }
     }
 
-    fn from_added(record: RemoteLogSegmentMetadataRecord) -> Result<Event, String> {
+    fn from_added(record: RemoteLogSegmentMetadataRecord) -> Result<SegmentEvent, String> {
         let start_offset = record.start_offset;
         let end_offset = record.end_offset;
         if record.remote_log_segment_state != SegmentState::CopyStarted as i8 {
@@ -146,7 +146,7 @@ impl Event {
             .collect();
         leader_epochs.sort_by_key(|epoch| epoch.leader_epoch);
         let topic = record.remote_log_segment_id.topic_id_partition;
-        Ok(Event {
+        Ok(SegmentEvent {
             partition: PartitionId {
                 topic_id: topic.id,
                 partition: topic.partition,
@@ -154,7 +154,7 @@ impl Event {
             },
             broker_id: NodeId(record.broker_id),
             timestamp_ms: record.event_timestamp_ms,
-            change: Change::Added(RemoteSegment {
+            change: SegmentChange::Added(RemoteSegment {
                 id: record.remote_log_segment_id.id,
                 start_offset,
                 end_offset,
@@ -163,16 +163,16 @@ impl Event {
                 bytes: u64::try_from(record.segment_size_in_bytes).unwrap_or(0),
                 is_transaction_index_empty: record.txn_index_empty,
             }),
-            writer: Writer::among(&record.unknown_tagged_fields),
+            writer: Writer::from_fields(&record.unknown_tagged_fields),
         })
     }
 
-    fn from_updated(record: RemoteLogSegmentMetadataUpdateRecord) -> Result<Event, String> {
+    fn from_updated(record: RemoteLogSegmentMetadataUpdateRecord) -> Result<SegmentEvent, String> {
         let id = record.remote_log_segment_state;
         let state = SegmentState::from_id(id)
             .ok_or_else(|| format!("{id} is not a valid segment state"))?;
         let topic = record.remote_log_segment_id.topic_id_partition;
-        Ok(Event {
+        Ok(SegmentEvent {
             partition: PartitionId {
                 topic_id: topic.id,
                 partition: topic.partition,
@@ -180,26 +180,26 @@ impl Event {
             },
             broker_id: NodeId(record.broker_id),
             timestamp_ms: record.event_timestamp_ms,
-            change: Change::Updated { segment_id: record.remote_log_segment_id.id, state },
-            writer: Writer::among(&record.unknown_tagged_fields),
+            change: SegmentChange::Updated { segment_id: record.remote_log_segment_id.id, state },
+            writer: Writer::from_fields(&record.unknown_tagged_fields),
         })
     }
 }
 
 impl Writer {
-    fn field(&self) -> RawTaggedField {
+    fn to_field(&self) -> RawTaggedField {
         let mut data = Vec::new();
         data.put_i32(self.leader_epoch.0);
-        data.put_u8(u8::from(self.spares_finished));
+        data.put_u8(u8::from(self.skip_if_finished));
         RawTaggedField { tag: WRITER_TAG, data: data.into() }
     }
 
-    fn among(fields: &[RawTaggedField]) -> Option<Writer> {
+    fn from_fields(fields: &[RawTaggedField]) -> Option<Writer> {
         let field = fields.iter().find(|field| field.tag == WRITER_TAG)?;
         let (epoch, rest) = field.data.split_first_chunk()?;
         Some(Writer {
             leader_epoch: LeaderEpoch(i32::from_be_bytes(*epoch)),
-            spares_finished: *rest.first()? != 0,
+            skip_if_finished: *rest.first()? != 0,
         })
     }
 }

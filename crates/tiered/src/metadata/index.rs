@@ -5,13 +5,13 @@ use std::sync::Arc;
 use ottla_ids::LeaderEpoch;
 use ottla_wire::Uuid;
 
-use super::{Change, Event, RemoteSegment, SegmentState};
+use super::{SegmentChange, SegmentEvent, RemoteSegment, SegmentState};
 
 const LAST_ID: Uuid = Uuid::from_bytes([u8::MAX; 16]);
 
 /// A segment that has not been fully deleted.
 #[derive(Clone, Debug)]
-pub(crate) struct Entry {
+pub(crate) struct SegmentEntry {
     pub(crate) segment: Arc<RemoteSegment>,
     pub(crate) state: SegmentState,
     /// Time of the event that started the copy.
@@ -24,7 +24,7 @@ pub(crate) struct Entry {
 /// offsets.
 #[derive(Debug, Default)]
 pub(crate) struct SegmentIndex {
-    entries: BTreeMap<(i64, Uuid), Entry>,
+    entries: BTreeMap<(i64, Uuid), SegmentEntry>,
     start_offsets: HashMap<Uuid, i64>,
     /// Largest distance between the first and the last offset of a segment.
     span_max: i64,
@@ -34,16 +34,16 @@ pub(crate) struct SegmentIndex {
 
 impl SegmentIndex {
     /// Applies an event, or returns the reason for ignoring it.
-    pub(crate) fn apply(&mut self, event: &Event) -> Result<(), &'static str> {
+    pub(crate) fn apply(&mut self, event: &SegmentEvent) -> Result<(), &'static str> {
         if let Some(writer) = event.writer {
             self.leader_epoch = self.leader_epoch.max(writer.leader_epoch);
         }
         match &event.change {
-            Change::Added(segment) => {
+            SegmentChange::Added(segment) => {
                 self.add(segment, event.timestamp_ms);
                 Ok(())
             }
-            Change::Updated { segment_id, state } => self.update(*segment_id, *state, event),
+            SegmentChange::Updated { segment_id, state } => self.update(*segment_id, *state, event),
         }
     }
 
@@ -56,10 +56,10 @@ impl SegmentIndex {
         let key = (segment.start_offset, segment.id);
         let segment = Arc::new(segment.clone());
         let state = SegmentState::CopyStarted;
-        self.entries.insert(key, Entry { segment, state, started_ms, finished_ms: None });
+        self.entries.insert(key, SegmentEntry { segment, state, started_ms, finished_ms: None });
     }
 
-    fn update(&mut self, id: Uuid, state: SegmentState, event: &Event) -> Result<(), &'static str> {
+    fn update(&mut self, id: Uuid, state: SegmentState, event: &SegmentEvent) -> Result<(), &'static str> {
         let key = (*self.start_offsets.get(&id).ok_or("the segment is unknown")?, id);
         let entry = self.entries.get_mut(&key).expect("both maps have the same segments");
         if !entry.state.may_become(state) {
@@ -69,7 +69,7 @@ impl SegmentIndex {
             if writer.leader_epoch < self.leader_epoch {
                 return Err("fenced by a newer leader");
             }
-            if writer.spares_finished && entry.state == SegmentState::CopyFinished {
+            if writer.skip_if_finished && entry.state == SegmentState::CopyFinished {
                 return Err("the copy has already finished");
             }
         }
@@ -93,12 +93,12 @@ impl SegmentIndex {
         self.entries.len()
     }
 
-    pub(crate) fn get(&self, id: Uuid) -> Option<&Entry> {
+    pub(crate) fn get(&self, id: Uuid) -> Option<&SegmentEntry> {
         self.entries.get(&(*self.start_offsets.get(&id)?, id))
     }
 
     /// Returns all segments, sorted by start offset.
-    pub(crate) fn entries(&self) -> impl Iterator<Item = &Entry> {
+    pub(crate) fn entries(&self) -> impl Iterator<Item = &SegmentEntry> {
         self.entries.values()
     }
 
@@ -125,6 +125,6 @@ impl SegmentIndex {
     }
 }
 
-fn finished<'a>((_, entry): (&'a (i64, Uuid), &'a Entry)) -> Option<&'a Arc<RemoteSegment>> {
+fn finished<'a>((_, entry): (&'a (i64, Uuid), &'a SegmentEntry)) -> Option<&'a Arc<RemoteSegment>> {
     (entry.state == SegmentState::CopyFinished).then_some(&entry.segment)
 }

@@ -12,8 +12,8 @@ mod index;
 mod replay;
 mod segment;
 
-pub use catalogue::Catalogue;
+pub use catalogue::Catalog;
 pub(crate) use catalogue::LAST_EPOCH;
-pub use event::{Change, Event, METADATA_TOPIC, Writer};
-pub(crate) use index::{Entry, SegmentIndex};
+pub use event::{SegmentChange, SegmentEvent, METADATA_TOPIC, Writer};
+pub(crate) use index::{SegmentEntry, SegmentIndex};
 pub use segment::{PartitionId, RemoteSegment, SegmentState};

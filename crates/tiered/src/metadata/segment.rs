@@ -27,9 +27,9 @@ impl PartitionId {
     #[must_use]
     pub fn metadata_partition(&self, partition_count: i32) -> i32 {
         let id = u128::from_be_bytes(*self.topic_id.as_bytes());
-        let of_long = |half: u64| (half ^ (half >> 32)) as i32;
+        let long_hash = |half: u64| (half ^ (half >> 32)) as i32;
         // Java's `Objects.hash`.
-        let parts = [of_long(id as u64), of_long((id >> 64) as u64), self.partition];
+        let parts = [long_hash(id as u64), long_hash((id >> 64) as u64), self.partition];
         let hash = parts.iter().fold(1_i32, |hash, part| hash.wrapping_mul(31).wrapping_add(*part));
         partition_for_key(&hash.to_be_bytes(), partition_count)
     }

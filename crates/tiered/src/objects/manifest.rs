@@ -105,7 +105,7 @@ pub(crate) fn pack(
 }
 
 /// Parses the segment metadata in a manifest. `id` comes from the object key.
-pub(crate) fn described(manifest: &[u8], id: Uuid) -> Result<RemoteSegment, String> {
+pub(crate) fn parse_segment_metadata(manifest: &[u8], id: Uuid) -> Result<RemoteSegment, String> {
     let manifest = Json::parse(manifest)?;
     let segment = member(&manifest, "remoteLogSegmentMetadata")?;
     let long = |name| member(segment, name)?.as_i64().ok_or(format!("its {name} is not a number"));

@@ -13,5 +13,5 @@ mod keys;
 mod manifest;
 
 pub(crate) use chunks::Chunks;
-pub(crate) use keys::Keys;
-pub(crate) use manifest::{Manifest, described, pack};
+pub(crate) use keys::SegmentKeys;
+pub(crate) use manifest::{Manifest, parse_segment_metadata, pack};

@@ -6,7 +6,7 @@ use ottla_wire::Uuid;
 
 use crate::error::Result;
 use crate::metadata::RemoteSegment;
-use crate::objects::{Chunks, Keys, Manifest};
+use crate::objects::{Chunks, SegmentKeys, Manifest};
 use crate::storage::RemoteStorage;
 
 /// Maximum memory for cached indexes, enough for about 25 segments of 1 GiB. Kafka's larger default
@@ -84,7 +84,7 @@ impl RemoteStorage {
     pub(super) async fn manifest(
         &self,
         segment: &RemoteSegment,
-        keys: &Keys,
+        keys: &SegmentKeys,
     ) -> Result<Arc<Manifest>> {
         let cached = self.cache.lock().get(segment.id);
         if let Some(manifest) = cached {
@@ -95,7 +95,7 @@ impl RemoteStorage {
         Ok(manifest)
     }
 
-    pub(crate) async fn download(&self, keys: &Keys) -> Result<Manifest> {
+    pub(crate) async fn download(&self, keys: &SegmentKeys) -> Result<Manifest> {
         let store = &self.parts.store;
         let (manifest, indexes) = tokio::try_join!(
             self.request(&keys.manifest, store.get(&keys.manifest)),

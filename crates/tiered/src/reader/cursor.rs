@@ -6,19 +6,19 @@ use bytes::{Buf, Bytes};
 use ottla_wire::records::{BatchHeader, HEADER_BYTES};
 
 use crate::error::{Error, Result};
-use crate::lineage::Piece;
+use crate::lineage::SegmentRange;
 use crate::metadata::PartitionId;
-use crate::objects::{Keys, Manifest};
+use crate::objects::{SegmentKeys, Manifest};
 use crate::storage::RemoteStorage;
 
 /// Extra bytes read to cover the distance from an index entry to the target batch. This is four
 /// times the default `index.interval.bytes`.
-const APPROACH_BYTES: usize = 16 << 10;
+const SEEK_SLACK_BYTES: usize = 16 << 10;
 
 /// A cursor over the batches of a piece.
 pub(super) struct Cursor<'a> {
     storage: &'a RemoteStorage,
-    keys: Keys,
+    keys: SegmentKeys,
     manifest: Arc<Manifest>,
     base_offset: i64,
     segment_bytes: u64,
@@ -31,25 +31,25 @@ pub(super) struct Cursor<'a> {
 }
 
 impl<'a> Cursor<'a> {
-    /// Creates a cursor before the first batch of a piece. `wanted_bytes` is roughly how much the
+    /// Creates a cursor before the first batch of a piece. `expected_bytes` is roughly how much the
     /// caller will read.
     pub(super) async fn new(
         storage: &'a RemoteStorage,
         partition: &PartitionId,
-        piece: &Piece,
-        wanted_bytes: usize,
+        segment_range: &SegmentRange,
+        expected_bytes: usize,
     ) -> Result<Self> {
-        let keys = Keys::of(partition, &piece.segment);
+        let keys = SegmentKeys::new(partition, &segment_range.segment);
         Ok(Self {
             storage,
-            manifest: storage.manifest(&piece.segment, &keys).await?,
+            manifest: storage.manifest(&segment_range.segment, &keys).await?,
             keys,
-            base_offset: piece.segment.start_offset,
-            segment_bytes: piece.segment.bytes,
-            offsets: piece.offsets.clone(),
+            base_offset: segment_range.segment.start_offset,
+            segment_bytes: segment_range.segment.bytes,
+            offsets: segment_range.offsets.clone(),
             position: 0,
             buffer: Bytes::new(),
-            request_bytes: wanted_bytes.saturating_add(APPROACH_BYTES),
+            request_bytes: expected_bytes.saturating_add(SEEK_SLACK_BYTES),
         })
     }
 
@@ -89,12 +89,12 @@ impl<'a> Cursor<'a> {
 
     /// Returns at least `bytes` bytes from the cursor, unless the segment ends first.
     pub(super) async fn peek(&mut self, bytes: usize) -> Result<Bytes> {
-        let wanted_end = self.segment_bytes.min(self.position.saturating_add(bytes as u64));
+        let target_end = self.segment_bytes.min(self.position.saturating_add(bytes as u64));
         let mut end = self.position + self.buffer.len() as u64;
         let mut ranges = vec![self.buffer.clone()];
-        while end < wanted_end {
+        while end < target_end {
             let range = self
-                .read(end..wanted_end.max(end.saturating_add(self.request_bytes as u64)))
+                .read(end..target_end.max(end.saturating_add(self.request_bytes as u64)))
                 .await?;
             end += range.len() as u64;
             ranges.push(range);

@@ -4,11 +4,11 @@ use ottla_log::{AbortedTransaction, Isolation, Log, ReadError, ReadOptions};
 use ottla_wire::records::{BatchHeader, BatchViews};
 
 use super::cursor::Cursor;
-use super::search::Next;
+use super::search::SearchStep;
 use crate::error::{Error, Result};
-use crate::lineage::{Lineage, Piece};
+use crate::lineage::{Lineage, SegmentRange};
 use crate::metadata::PartitionId;
-use crate::objects::Keys;
+use crate::objects::SegmentKeys;
 use crate::seams::LockedLog;
 use crate::storage::{RemoteStorage, with_tiered};
 
@@ -54,21 +54,21 @@ impl RemoteStorage {
         let mut offset = options.start_offset;
         loop {
             let (lineage, bound) =
-                with_tiered(log, |log| Ok((Lineage::of(log), bound(log, options.isolation))))?;
+                with_tiered(log, |log| Ok((Lineage::from_log(log), bound(log, options.isolation))))?;
             if offset < lineage.log_start {
                 return Err(Error::OutOfRange { offset });
             }
             if offset >= lineage.local_start {
                 return self.read_local(log, ReadOptions { start_offset: offset, ..options }).await;
             }
-            let Some(mut piece) = self.piece_at(partition, &lineage, offset) else {
+            let Some(mut segment_range) = self.range_at(partition, &lineage, offset) else {
                 offset = self.end_of_gap(partition, &lineage, offset).await?;
                 continue;
             };
             // Compaction may have emptied the end of a segment before the topic was tiered.
-            offset = piece.offsets.end;
-            piece.offsets.end = piece.offsets.end.min(bound);
-            let records = match self.read_piece(partition, &piece, options).await? {
+            offset = segment_range.offsets.end;
+            segment_range.offsets.end = segment_range.offsets.end.min(bound);
+            let records = match self.read_range(partition, &segment_range, options).await? {
                 Some(records) => records,
                 None if offset < bound => continue,
                 None => Bytes::new(),
@@ -83,10 +83,10 @@ impl RemoteStorage {
         }
     }
 
-    fn piece_at(&self, partition: &PartitionId, lineage: &Lineage, offset: i64) -> Option<Piece> {
-        let piece =
-            self.catalogue().with_index(partition, |index| lineage.piece_from(index, offset));
-        piece.filter(|piece| piece.offsets.start == offset)
+    fn range_at(&self, partition: &PartitionId, lineage: &Lineage, offset: i64) -> Option<SegmentRange> {
+        let segment_range =
+            self.catalog().with_index(partition, |index| lineage.range_from(index, offset));
+        segment_range.filter(|segment_range| segment_range.offsets.start == offset)
     }
 
     /// Returns the next readable offset after an offset that no known segment contains. A gap at
@@ -99,18 +99,18 @@ impl RemoteStorage {
         offset: i64,
     ) -> Result<i64> {
         self.catch_up(partition).await?;
-        let (first, next) = (self.catalogue()).with_index(partition, |index| {
-            (lineage.first_readable(index), lineage.piece_from(index, offset))
+        let (first, next) = (self.catalog()).with_index(partition, |index| {
+            (lineage.first_readable(index), lineage.range_from(index, offset))
         });
         if offset < first {
             return Err(Error::OutOfRange { offset });
         }
         let next =
-            next.map_or(lineage.local_start, |piece| piece.offsets.start.min(lineage.local_start));
+            next.map_or(lineage.local_start, |segment_range| segment_range.offsets.start.min(lineage.local_start));
         if next > offset {
             let gap = offset..next;
             let found = self.find_unlisted(partition, lineage, std::slice::from_ref(&gap)).await?;
-            if !found.whole.is_empty() {
+            if !found.complete.is_empty() {
                 // The leader will re-register these segments, so the consumer must wait instead of
                 // skipping them.
                 return Err(Error::OutOfRange { offset });
@@ -121,16 +121,16 @@ impl RemoteStorage {
     }
 
     /// Reads complete batches from the start of a piece. Returns `None` if it has no batches.
-    async fn read_piece(
+    async fn read_range(
         &self,
         partition: &PartitionId,
-        piece: &Piece,
+        segment_range: &SegmentRange,
         options: ReadOptions,
     ) -> Result<Option<Bytes>> {
-        if piece.offsets.is_empty() {
+        if segment_range.offsets.is_empty() {
             return Ok(None);
         }
-        let mut cursor = Cursor::new(self, partition, piece, options.max_bytes).await?;
+        let mut cursor = Cursor::new(self, partition, segment_range, options.max_bytes).await?;
         cursor.seek().await?;
         let Some(first) = cursor.header().await? else { return Ok(None) };
         let bytes_max = options.max_bytes.max(if options.min_one_batch { first.size() } else { 0 });
@@ -138,7 +138,7 @@ impl RemoteStorage {
         // of sending another request.
         let bytes = cursor.peek(first.size().max(bytes_max / 2).min(bytes_max)).await?;
         let bytes = bytes.slice(..bytes.len().min(bytes_max));
-        let within = headers(&bytes).take_while(|header| header.base_offset < piece.offsets.end);
+        let within = headers(&bytes).take_while(|header| header.base_offset < segment_range.offsets.end);
         Ok(Some(bytes.slice(..within.map(|header| header.size()).sum::<usize>())))
     }
 
@@ -150,7 +150,7 @@ impl RemoteStorage {
         let read = with_tiered(log, |log| {
             log.read(options).map_err(|error| match error {
                 ReadError::OutOfRange { offset, .. } => Error::OutOfRange { offset },
-                ReadError::Fault(error) => error.into(),
+                ReadError::Storage(error) => error.into(),
             })
         })?;
         let slice = read.slice;
@@ -176,15 +176,15 @@ impl RemoteStorage {
         let mut offset = first.base_offset;
         let bound = last.next_offset();
         loop {
-            let may_have = |piece: &Piece| !piece.segment.is_transaction_index_empty;
+            let may_have = |segment_range: &SegmentRange| !segment_range.segment.is_transaction_index_empty;
             let local = |log: &Log| log.aborted_transactions(offset, bound);
-            let Piece { segment, offsets } =
+            let SegmentRange { segment, offsets } =
                 match self.search(partition, log, offset, may_have, local)? {
-                    Next::Remote(piece) => piece,
-                    Next::Local(local) => return Ok([aborted, local].concat()),
+                    SearchStep::Remote(segment_range) => segment_range,
+                    SearchStep::Local(local) => return Ok([aborted, local].concat()),
                 };
             offset = offsets.end;
-            let keys = Keys::of(partition, &segment);
+            let keys = SegmentKeys::new(partition, &segment);
             let collected = self.manifest(&segment, &keys).await?.indexes.collect_aborted(
                 offsets,
                 bound,

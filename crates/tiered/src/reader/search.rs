@@ -2,14 +2,14 @@
 use ottla_log::Log;
 
 use crate::error::Result;
-use crate::lineage::{Lineage, Piece};
+use crate::lineage::{Lineage, SegmentRange};
 use crate::metadata::PartitionId;
 use crate::seams::LockedLog;
 use crate::storage::{RemoteStorage, with_tiered};
 
 /// The next step of a search.
-pub(super) enum Next<T> {
-    Remote(Piece),
+pub(super) enum SearchStep<T> {
+    Remote(SegmentRange),
     /// The result from the local log, when no remote piece is left.
     Local(T),
 }
@@ -22,28 +22,28 @@ impl RemoteStorage {
         partition: &PartitionId,
         log: &impl LockedLog,
         offset: i64,
-        may_have: impl Fn(&Piece) -> bool,
+        may_have: impl Fn(&SegmentRange) -> bool,
         local: impl Fn(&Log) -> ottla_log::Result<T>,
-    ) -> Result<Next<T>> {
+    ) -> Result<SearchStep<T>> {
         loop {
             // The scan can be long, so it runs outside the log's lock to avoid blocking appends.
-            let lineage = with_tiered(log, |log| Ok(Lineage::of(log)))?;
-            let piece = self.catalogue().with_index(partition, |index| {
-                (lineage.pieces(index, offset.max(lineage.log_start)))
-                    .take_while(|piece| piece.offsets.start < lineage.local_start)
+            let lineage = with_tiered(log, |log| Ok(Lineage::from_log(log)))?;
+            let segment_range = self.catalog().with_index(partition, |index| {
+                (lineage.segment_ranges(index, offset.max(lineage.log_start)))
+                    .take_while(|segment_range| segment_range.offsets.start < lineage.local_start)
                     .find(&may_have)
             });
-            if let Some(piece) = piece {
-                return Ok(Next::Remote(piece));
+            if let Some(segment_range) = segment_range {
+                return Ok(SearchStep::Remote(segment_range));
             }
             // Retry if local retention has since deleted a segment that the remote scan did not
             // cover.
-            let answer = with_tiered(log, |log| {
+            let result = with_tiered(log, |log| {
                 let is_same = log.local_log_start_offset() == lineage.local_start;
                 Ok(is_same.then(|| local(log)).transpose()?)
             })?;
-            if let Some(answer) = answer {
-                return Ok(Next::Local(answer));
+            if let Some(result) = result {
+                return Ok(SearchStep::Local(result));
             }
         }
     }

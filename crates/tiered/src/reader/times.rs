@@ -4,9 +4,9 @@ use ottla_log::{Log, TimestampOffset};
 use ottla_wire::records::BatchView;
 
 use super::cursor::Cursor;
-use super::search::Next;
+use super::search::SearchStep;
 use crate::error::Result;
-use crate::lineage::{Lineage, Piece};
+use crate::lineage::{Lineage, SegmentRange};
 use crate::metadata::PartitionId;
 use crate::seams::LockedLog;
 use crate::storage::{RemoteStorage, with_tiered};
@@ -30,16 +30,16 @@ impl RemoteStorage {
         self.loaded(partition).await?;
         let mut offset = 0;
         loop {
-            let may_have = |piece: &Piece| piece.segment.max_timestamp_ms >= timestamp;
+            let may_have = |segment_range: &SegmentRange| segment_range.segment.max_timestamp_ms >= timestamp;
             let local = |log: &Log| log.offset_for_timestamp(timestamp);
-            let piece = match self.search(partition, log, offset, may_have, local)? {
-                Next::Local(found) => return Ok(found),
-                Next::Remote(piece) => piece,
+            let segment_range = match self.search(partition, log, offset, may_have, local)? {
+                SearchStep::Local(found) => return Ok(found),
+                SearchStep::Remote(segment_range) => segment_range,
             };
-            if let Some(found) = self.find(partition, log, &piece, timestamp).await? {
+            if let Some(found) = self.find(partition, log, &segment_range, timestamp).await? {
                 return Ok(Some(found));
             }
-            offset = piece.offsets.end;
+            offset = segment_range.offsets.end;
         }
     }
 
@@ -55,21 +55,21 @@ impl RemoteStorage {
     ) -> Result<Option<TimestampOffset>> {
         self.loaded(partition).await?;
         let (lineage, mut best) =
-            with_tiered(log, |log| Ok((Lineage::of(log), log.max_timestamp_offset()?)))?;
-        let mut pieces: Vec<Piece> = self.catalogue().with_index(partition, |index| {
-            let pieces = lineage.pieces(index, lineage.log_start);
-            pieces.take_while(|piece| piece.offsets.start < lineage.local_start).collect()
+            with_tiered(log, |log| Ok((Lineage::from_log(log), log.max_timestamp_offset()?)))?;
+        let mut segment_ranges: Vec<SegmentRange> = self.catalog().with_index(partition, |index| {
+            let segment_ranges = lineage.segment_ranges(index, lineage.log_start);
+            segment_ranges.take_while(|segment_range| segment_range.offsets.start < lineage.local_start).collect()
         });
-        pieces.sort_by_key(|piece| std::cmp::Reverse(piece.segment.max_timestamp_ms));
+        segment_ranges.sort_by_key(|segment_range| std::cmp::Reverse(segment_range.segment.max_timestamp_ms));
         let rank = |found: &TimestampOffset| (found.timestamp, -found.offset);
-        for piece in pieces {
-            let at_best = (piece.segment.max_timestamp_ms, -piece.offsets.start);
+        for segment_range in segment_ranges {
+            let at_best = (segment_range.segment.max_timestamp_ms, -segment_range.offsets.start);
             if best.as_ref().is_some_and(|best| rank(best) >= at_best) {
                 break;
             }
             best = best
                 .into_iter()
-                .chain(self.largest_in(partition, log, &piece).await?)
+                .chain(self.largest_in(partition, log, &segment_range).await?)
                 .max_by_key(rank);
         }
         Ok(best)
@@ -81,13 +81,13 @@ impl RemoteStorage {
         &self,
         partition: &PartitionId,
         log: &impl LockedLog,
-        piece: &Piece,
+        segment_range: &SegmentRange,
     ) -> Result<Option<TimestampOffset>> {
-        let found = self.find(partition, log, piece, piece.segment.max_timestamp_ms).await?;
+        let found = self.find(partition, log, segment_range, segment_range.segment.max_timestamp_ms).await?;
         if found.is_some() {
             return Ok(found);
         }
-        let mut cursor = Cursor::new(self, partition, piece, SEARCH_BYTES).await?;
+        let mut cursor = Cursor::new(self, partition, segment_range, SEARCH_BYTES).await?;
         cursor.seek().await?;
         let mut largest = None::<TimestampOffset>;
         let record_bytes_max = record_bytes_max(log)?;
@@ -99,7 +99,7 @@ impl RemoteStorage {
                 let bytes = cursor.peek(header.size()).await?;
                 let leader_epoch = LeaderEpoch(header.partition_leader_epoch);
                 let note = |offset, timestamp| {
-                    if offset >= piece.offsets.start && is_larger(largest, timestamp) {
+                    if offset >= segment_range.offsets.start && is_larger(largest, timestamp) {
                         largest = Some(TimestampOffset { timestamp, offset, leader_epoch });
                     }
                     false
@@ -118,19 +118,19 @@ impl RemoteStorage {
         &self,
         partition: &PartitionId,
         log: &impl LockedLog,
-        piece: &Piece,
+        segment_range: &SegmentRange,
         timestamp: i64,
     ) -> Result<Option<TimestampOffset>> {
         let record_bytes_max = record_bytes_max(log)?;
-        let mut cursor = Cursor::new(self, partition, piece, SEARCH_BYTES).await?;
+        let mut cursor = Cursor::new(self, partition, segment_range, SEARCH_BYTES).await?;
         cursor.skip_to_time(timestamp);
         cursor.seek().await?;
         while let Some(header) = cursor.header().await? {
             if header.max_timestamp >= timestamp {
                 let bytes = cursor.peek(header.size()).await?;
-                let is_wanted = |offset, found| offset >= piece.offsets.start && found >= timestamp;
+                let is_match = |offset, found| offset >= segment_range.offsets.start && found >= timestamp;
                 let found = BatchView::first(&bytes)
-                    .and_then(|batch| batch.find_record(record_bytes_max, is_wanted));
+                    .and_then(|batch| batch.find_record(record_bytes_max, is_match));
                 if let Some((offset, timestamp)) = found.map_err(|error| cursor.damaged(error))? {
                     return Ok(Some(TimestampOffset {
                         timestamp,

@@ -5,7 +5,7 @@ use bytes::{BufMut, Bytes};
 use ottla_ids::{LeaderEpoch, NodeId};
 use ottla_log::{EpochStart, Isolation};
 use ottla_object_store::ObjectStore;
-use ottla_tiered::{Change, Event, PartitionId, RemoteSegment, SegmentState, Writer};
+use ottla_tiered::{SegmentChange, SegmentEvent, PartitionId, RemoteSegment, SegmentState, Writer};
 use ottla_wire::Uuid;
 
 use crate::node::{Node, World, config, partition};
@@ -40,10 +40,10 @@ fn events_have_kafkas_bytes() {
         bytes: 4096,
         is_transaction_index_empty: true,
     };
-    let finished = Change::Updated { segment_id: segment.id, state: SegmentState::CopyFinished };
+    let finished = SegmentChange::Updated { segment_id: segment.id, state: SegmentState::CopyFinished };
     for (change, expected) in [
         (
-            Change::Added(segment),
+            SegmentChange::Added(segment),
             "0100000274959eafbe66a34d62830544d5e92400b50000002a0000000000000000010000000000000002000000\
              000000000064000000000000012b00000003000000000000000500000000000000090300000000000000000000\
              0064000000000200000000000000c80000001000000001000101",
@@ -54,7 +54,7 @@ fn events_have_kafkas_bytes() {
              00030000000000000009000100",
         ),
     ] {
-        let mut event = Event {
+        let mut event = SegmentEvent {
             partition: topic(),
             broker_id: NodeId(3),
             timestamp_ms: 9,
@@ -62,11 +62,11 @@ fn events_have_kafkas_bytes() {
             writer: None,
         };
         assert_eq!(hexadecimal(&event.encode().unwrap()), expected);
-        for writer in [None, Some(Writer { leader_epoch: LeaderEpoch(7), spares_finished: true })] {
+        for writer in [None, Some(Writer { leader_epoch: LeaderEpoch(7), skip_if_finished: true })] {
             event.writer = writer;
             let bytes = event.encode().unwrap();
-            assert_eq!(Event::decode(&bytes), Ok(Some(event.clone())));
-            assert!((0..bytes.len()).all(|end| Event::decode(&bytes.slice(..end)).is_err()));
+            assert_eq!(SegmentEvent::decode(&bytes), Ok(Some(event.clone())));
+            assert!((0..bytes.len()).all(|end| SegmentEvent::decode(&bytes.slice(..end)).is_err()));
         }
     }
 }
@@ -83,7 +83,7 @@ fn events_go_to_kafkas_partition() {
 async fn copied(world: &World) -> (Node, String) {
     let (node, mut leader) = leader_with(world, config(400), nothing_local());
     round(&node, &mut leader).await;
-    let id = node.feed.catalogue.segments(&partition())[0].0.id;
+    let id = node.feed.catalog.segments(&partition())[0].0.id;
     (node, format!("topic-AAAAAAAAAAcAAAAAAAAACA/0/00000000000000000000-{id}"))
 }
 
@@ -157,7 +157,7 @@ async fn compressed_chunks_are_read() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn encrypted_segment_is_refused_with_its_reason() {
+async fn encrypted_segment_is_rejected_with_its_reason() {
     let world = World::new(1);
     let (node, stem) = copied(&world).await;
     let key = format!("{stem}.rsm-manifest");

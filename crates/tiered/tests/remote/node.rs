@@ -7,12 +7,12 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use ottla_ids::{LeaderEpoch, NodeId};
 use ottla_log::{
-    AppendError, AppendOrigin, Isolation, LeaderAppend, Log, LogConfig, OpenLog, ReadOptions,
-    Tiering, Verification,
+    AppendError, AppendOrigin, Isolation, LeaderAppendOptions, Log, LogConfig, OpenLogOptions, ReadOptions,
+    TieringConfig, Verification,
 };
 use ottla_object_store::MemoryStore;
 use ottla_tiered::{
-    Activity, Catalogue, Leader, LockedLog, Observer, PartitionId, Parts, RemoteRecords,
+    Activity, Catalog, Leader, LockedLog, Observer, PartitionId, TieredStorageParts, RemoteRecords,
     RemoteStorage,
 };
 use ottla_wire::Uuid;
@@ -24,7 +24,7 @@ use tokio::time::Instant;
 
 use crate::topic::{Feed, Topic};
 
-pub const BEGUN_MS: i64 = 1_700_000_000_000;
+pub const START_MS: i64 = 1_700_000_000_000;
 pub const DIRECTORY: &str = "/data/topic-0";
 
 pub fn partition() -> PartitionId {
@@ -57,29 +57,29 @@ pub struct World {
     pub store: Arc<MemoryStore>,
     pub topic: Arc<Topic>,
     random: Arc<SeededRandom>,
-    begun: Instant,
+    started_at: Instant,
 }
 
 impl World {
     pub fn new(seed: u64) -> Self {
-        let store = MemoryStore::new(seed, BEGUN_MS);
+        let store = MemoryStore::new(seed, START_MS);
         let topic = Topic::new(!seed);
         Self {
             store,
             topic,
             random: Arc::new(SeededRandom::new(seed ^ 0xabc)),
-            begun: Instant::now(),
+            started_at: Instant::now(),
         }
     }
 }
 
 impl Clock for World {
     fn now_ms(&self) -> i64 {
-        BEGUN_MS + self.monotonic().as_millis() as i64
+        START_MS + self.monotonic().as_millis() as i64
     }
 
     fn monotonic(&self) -> Duration {
-        self.begun.elapsed()
+        self.started_at.elapsed()
     }
 }
 
@@ -97,11 +97,11 @@ pub struct Replica {
     /// The latest leader epoch known to this replica.
     pub epoch: LeaderEpoch,
     /// The log start offsets that rounds have set.
-    pub raised: Vec<Raised>,
+    pub raised: Vec<RaisedLogStart>,
 }
 
 /// The state of a log right after a round advanced its log start offset.
-pub struct Raised {
+pub struct RaisedLogStart {
     pub offsets: ottla_log::Offsets,
     pub latest_epoch: Option<LeaderEpoch>,
 }
@@ -122,7 +122,7 @@ impl LockedLog for Handle {
         let before = log.log_start_offset();
         let outcome = work(log);
         if log.log_start_offset() > before {
-            raised.push(Raised { offsets: log.offsets(), latest_epoch: log.latest_epoch() });
+            raised.push(RaisedLogStart { offsets: log.offsets(), latest_epoch: log.latest_epoch() });
         }
         Some(outcome)
     }
@@ -143,11 +143,11 @@ pub struct Node {
     pub storage: Arc<RemoteStorage>,
     pub feed: Arc<Feed>,
     pub checkpoint: Checkpoint,
-    pub tiering: Tiering,
+    pub tiering: TieringConfig,
 }
 
 impl Node {
-    pub fn new(world: &World, seed: u64, config: LogConfig, tiering: Tiering) -> Self {
+    pub fn new(world: &World, seed: u64, config: LogConfig, tiering: TieringConfig) -> Self {
         let disk = MemoryDisk::new(seed);
         disk.create_dir_all(Path::new("/data")).unwrap();
         disk.sync_dir(Path::new("/")).unwrap();
@@ -171,22 +171,22 @@ impl Node {
         world: World,
         disk: MemoryDisk,
         config: Arc<LogConfig>,
-        tiering: Tiering,
+        tiering: TieringConfig,
         checkpoint: Checkpoint,
     ) -> Self {
-        let mut options = OpenLog::new(DIRECTORY, config, world.now_ms());
+        let mut options = OpenLogOptions::new(DIRECTORY, config, world.now_ms());
         options.recovery_point = checkpoint.recovery_point;
         options.log_start_offset = checkpoint.log_start;
         let mut log = Log::open(Arc::new(disk.clone()), options).unwrap();
         log.update_high_watermark(checkpoint.high_watermark).unwrap();
         log.set_tiering(Some(tiering)).unwrap();
         let topic = Arc::clone(&world.topic);
-        let catalogue = Arc::new(Catalogue::new());
+        let catalog = Arc::new(Catalog::new());
         let feed =
-            Arc::new(Feed { topic, catalogue: Arc::clone(&catalogue), applied: Mutex::new(0) });
-        let parts = Parts {
+            Arc::new(Feed { topic, catalog: Arc::clone(&catalog), applied: Mutex::new(0) });
+        let parts = TieredStorageParts {
             store: world.store.clone(),
-            catalogue,
+            catalog,
             metadata: feed.clone(),
             observer: Arc::new(Unlimited),
             clock: Arc::new(world.clone()),
@@ -215,7 +215,7 @@ impl Node {
 
     /// Appends as the leader, and returns the base offset.
     pub fn append(&self, records: Bytes, origin: AppendOrigin) -> Result<i64, AppendError> {
-        let options = LeaderAppend {
+        let options = LeaderAppendOptions {
             leader_epoch: self.replica.lock().epoch,
             now_ms: self.world.now_ms(),
             transaction_version: 0,

@@ -3,25 +3,25 @@ use std::path::Path;
 use std::time::Duration;
 
 use ottla_ids::{LeaderEpoch, NodeId};
-use ottla_log::{AppendOrigin, Isolation, LogConfig, TablePosition, Tiering};
+use ottla_log::{AppendOrigin, Isolation, LogConfig, TablePosition, TieringConfig};
 use ottla_object_store::{Faults, ObjectStore};
-use ottla_tiered::{Change, Error, Event, Leader, SegmentState, Writer};
+use ottla_tiered::{SegmentChange, Error, SegmentEvent, Leader, SegmentState, Writer};
 use ottla_wire::records::{BatchOptions, BatchViews};
 use ottla_world::{Clock, Disk};
 
-use crate::node::{BEGUN_MS, DIRECTORY, Node, World, batch, config, partition};
-use crate::topic::pass;
+use crate::node::{START_MS, DIRECTORY, Node, World, batch, config, partition};
+use crate::topic::advance_time;
 
 const HOUR: Duration = Duration::from_secs(3600);
 /// Size of each batch written by [`produce`]. A segment holds four batches.
 const BATCH_BYTES: i64 = 100;
 
-pub fn nothing_local() -> Tiering {
-    Tiering { local_retention_bytes: 0, ..Tiering::default() }
+pub fn nothing_local() -> TieringConfig {
+    TieringConfig { local_retention_bytes: 0, ..TieringConfig::default() }
 }
 
 /// Returns a leader in epoch 0 with offsets 0 to 13 in three closed segments and an active segment.
-pub fn leader_with(world: &World, config: LogConfig, tiering: Tiering) -> (Node, Leader) {
+pub fn leader_with(world: &World, config: LogConfig, tiering: TieringConfig) -> (Node, Leader) {
     let node = Node::new(world, 1, config, tiering);
     let leader = node.lead(LeaderEpoch(0));
     produce(&node, 14);
@@ -62,13 +62,13 @@ pub async fn offsets_from(node: &Node, mut offset: i64) -> Vec<i64> {
 
 fn states(node: &Node) -> Vec<SegmentState> {
     node.feed.read_to_end();
-    node.feed.catalogue.segments(&partition()).into_iter().map(|(_, state)| state).collect()
+    node.feed.catalog.segments(&partition()).into_iter().map(|(_, state)| state).collect()
 }
 
 #[tokio::test(start_paused = true)]
 async fn size_retention_counts_records_once_that_are_remote_and_local() {
     let config = LogConfig { retention_bytes: 9 * BATCH_BYTES, ..config(400) };
-    let tiering = Tiering { local_retention_bytes: -1, ..Tiering::default() };
+    let tiering = TieringConfig { local_retention_bytes: -1, ..TieringConfig::default() };
     let (mut node, mut leader) = leader_with(&World::new(1), config, tiering);
     assert_eq!(round(&node, &mut leader).await, (4, 4));
     node.disk.kill();
@@ -83,23 +83,23 @@ async fn size_retention_counts_records_once_that_are_remote_and_local() {
 #[tokio::test(start_paused = true)]
 async fn remote_retention_waits_for_the_table_and_local_retention_does_not() {
     let config = LogConfig { retention_bytes: 0, table_hold_ms: 60_000, ..config(400) };
-    let tiering = Tiering { local_retention_bytes: 2 * BATCH_BYTES, ..Tiering::default() };
+    let tiering = TieringConfig { local_retention_bytes: 2 * BATCH_BYTES, ..TieringConfig::default() };
     let (node, mut leader) = leader_with(&World::new(1), config, tiering);
     assert_eq!(round(&node, &mut leader).await, (0, 12));
     node.log(|log| log.set_table_position(TablePosition { next_offset: 7, last_record: None }));
     assert_eq!(round(&node, &mut leader).await, (4, 12));
-    pass(Duration::from_secs(60)).await;
+    advance_time(Duration::from_secs(60)).await;
     assert_eq!(round(&node, &mut leader).await, (12, 12));
 }
 
 #[tokio::test(start_paused = true)]
 async fn segment_waits_for_its_copy_lag_in_time_or_bytes() {
     let tiering =
-        Tiering { copy_lag_ms: 60_000, copy_lag_bytes: 6 * BATCH_BYTES, ..Tiering::default() };
+        TieringConfig { copy_lag_ms: 60_000, copy_lag_bytes: 6 * BATCH_BYTES, ..TieringConfig::default() };
     let (node, mut leader) = leader_with(&World::new(1), config(400), tiering);
     assert_eq!(leader.copy(&node.handle()).await.unwrap().segments, 2);
     assert_eq!(leader.status(&node.handle()).unwrap().copy_lag_bytes, 400);
-    pass(Duration::from_secs(60)).await;
+    advance_time(Duration::from_secs(60)).await;
     assert_eq!(leader.copy(&node.handle()).await.unwrap().segments, 1);
 }
 
@@ -113,7 +113,7 @@ async fn segment_of_an_open_transaction_is_not_copied() {
         is_transactional: true,
         ..BatchOptions::default()
     };
-    node.append(batch(options, &[BEGUN_MS], b""), AppendOrigin::Client).unwrap();
+    node.append(batch(options, &[START_MS], b""), AppendOrigin::Client).unwrap();
     produce(&node, 10);
     assert_eq!(round(&node, &mut leader).await, (0, 12));
 }
@@ -127,7 +127,7 @@ async fn outage_of_hours_adds_one_try_to_the_topic_and_keeps_the_disk() {
         assert!(matches!(leader.copy(&node.handle()).await, Err(Error::Store(_))));
         assert!(matches!(leader.expire(&node.handle()).await, Err(Error::Store(_))));
         assert_eq!(node.log(|log| log.delete_old_segments(world.now_ms())).unwrap(), 0);
-        pass(HOUR / 2).await;
+        advance_time(HOUR / 2).await;
     }
     assert_eq!(world.topic.records.lock().len(), 2);
     assert_eq!(round(&node, &mut leader).await, (0, 12));
@@ -138,14 +138,14 @@ async fn outage_of_hours_adds_one_try_to_the_topic_and_keeps_the_disk() {
 #[tokio::test(start_paused = true)]
 async fn write_that_arrives_after_its_deletion_is_deleted_too() {
     let world = World::new(1);
-    let (node, mut leader) = leader_with(&world, config(250), Tiering::default());
+    let (node, mut leader) = leader_with(&world, config(250), TieringConfig::default());
     world.store.set_faults(Faults { late: 1, late_max: HOUR / 4, ..Faults::default() });
     leader.copy(&node.handle()).await.unwrap_err();
     world.store.set_faults(Faults::default());
     leader.expire(&node.handle()).await.unwrap();
-    pass(HOUR).await;
+    advance_time(HOUR).await;
     assert_eq!((world.store.keys().len(), states(&node)), (1, vec![SegmentState::DeleteStarted]));
-    pass(HOUR).await;
+    advance_time(HOUR).await;
     leader.expire(&node.handle()).await.unwrap();
     assert_eq!((world.store.keys(), states(&node)), (vec![], vec![]));
 }
@@ -153,22 +153,22 @@ async fn write_that_arrives_after_its_deletion_is_deleted_too() {
 #[tokio::test(start_paused = true)]
 async fn deletion_is_ignored_from_a_deposed_leader_and_for_a_copy_that_has_finished() {
     let world = World::new(1);
-    let (node, mut deposed) = leader_with(&world, config(400), Tiering::default());
-    deposed.seed(&node.handle()).await.unwrap();
+    let (node, mut deposed) = leader_with(&world, config(400), TieringConfig::default());
+    deposed.init_remote_offset(&node.handle()).await.unwrap();
     round(&node, &mut node.lead(LeaderEpoch(1))).await;
-    assert!(matches!(deposed.expire(&node.handle()).await, Err(Error::Over)));
-    let segment_id = node.feed.catalogue.segments(&partition())[0].0.id;
-    for (leader_epoch, spares_finished, expected) in [
+    assert!(matches!(deposed.expire(&node.handle()).await, Err(Error::Cancelled)));
+    let segment_id = node.feed.catalog.segments(&partition())[0].0.id;
+    for (leader_epoch, skip_if_finished, expected) in [
         (0, false, SegmentState::CopyFinished),
         (1, true, SegmentState::CopyFinished),
         (1, false, SegmentState::DeleteStarted),
     ] {
-        let change = Change::Updated { segment_id, state: SegmentState::DeleteStarted };
-        let writer = Some(Writer { leader_epoch: LeaderEpoch(leader_epoch), spares_finished });
-        let event = Event {
+        let change = SegmentChange::Updated { segment_id, state: SegmentState::DeleteStarted };
+        let writer = Some(Writer { leader_epoch: LeaderEpoch(leader_epoch), skip_if_finished });
+        let event = SegmentEvent {
             partition: partition(),
             broker_id: NodeId(2),
-            timestamp_ms: BEGUN_MS,
+            timestamp_ms: START_MS,
             change,
             writer,
         };
@@ -182,12 +182,12 @@ async fn topic_without_copying_is_read_and_without_tiering_is_deleted() {
     let world = World::new(1);
     let (node, mut leader) = leader_with(&world, config(400), nothing_local());
     assert_eq!(round(&node, &mut leader).await, (0, 12));
-    let read_only = Tiering { is_copy_disabled: true, ..Tiering::default() };
+    let read_only = TieringConfig { is_copy_disabled: true, ..TieringConfig::default() };
     node.log(|log| log.set_tiering(Some(read_only))).unwrap();
     produce(&node, 10);
     assert_eq!(round(&node, &mut leader).await, (0, 12));
     assert_eq!(offsets_from(&node, 0).await, Vec::from_iter(0..24));
-    assert!(matches!(leader.delete_disabled(&node.handle()).await, Err(Error::Over)));
+    assert!(matches!(leader.delete_disabled(&node.handle()).await, Err(Error::Cancelled)));
     assert_eq!(world.store.keys().len(), 9);
 
     node.log(|log| log.set_tiering(None)).unwrap();
@@ -228,14 +228,14 @@ async fn records_that_a_lost_checkpoint_brings_back_are_copied() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn read_after_a_start_waits_for_the_topic() {
+async fn read_after_restart_waits_for_the_metadata_topic() {
     let world = World::new(1);
     let (mut node, mut leader) = leader_with(&world, config(400), nothing_local());
     round(&node, &mut leader).await;
     node.disk.kill();
     node.restart();
     let load = async {
-        pass(Duration::from_secs(60)).await;
+        advance_time(Duration::from_secs(60)).await;
         node.feed.read_to_end();
     };
     let (read, ()) = tokio::join!(node.read(1, 1, Isolation::HighWatermark), load);
@@ -243,7 +243,7 @@ async fn read_after_a_start_waits_for_the_topic() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn indexes_are_downloaded_once_while_the_cache_has_room() {
+async fn indexes_are_downloaded_once_while_the_cache_has_space() {
     let world = World::new(1);
     let (node, mut leader) = leader_with(&world, config(400), nothing_local());
     round(&node, &mut leader).await;
@@ -318,11 +318,11 @@ async fn read_does_not_skip_a_segment_that_is_only_unlisted() {
 async fn log_start_does_not_pass_an_unlisted_segment_that_is_damaged() {
     let (mut node, mut leader) = leader_with(&World::new(1), config(400), nothing_local());
     round(&node, &mut leader).await;
-    let (first, _) = node.feed.catalogue.segments(&partition()).remove(0);
+    let (first, _) = node.feed.catalog.segments(&partition()).remove(0);
     let [_, indexes, _] = partition().object_keys(&first);
     node.world.store.delete(&indexes).await.unwrap();
     let mut leader = lose_events(&mut node, 0..6);
-    let outcome = leader.seed(&node.handle()).await;
+    let outcome = leader.init_remote_offset(&node.handle()).await;
     assert!(matches!(outcome, Err(Error::Unreadable { .. })), "{outcome:?}");
     assert_eq!(node.log(|log| log.log_start_offset()), 0);
 }
@@ -331,7 +331,7 @@ async fn log_start_does_not_pass_an_unlisted_segment_that_is_damaged() {
 async fn local_segments_whose_listed_copies_are_gone_are_copied_again() {
     let (mut node, mut leader) = leader_with(&World::new(1), config(400), nothing_local());
     leader.copy(&node.handle()).await.unwrap();
-    for (segment, _) in node.feed.catalogue.segments(&partition()) {
+    for (segment, _) in node.feed.catalog.segments(&partition()) {
         for key in partition().object_keys(&segment) {
             node.world.store.delete(&key).await.unwrap();
         }
@@ -348,12 +348,12 @@ async fn segments_of_a_discarded_history_are_not_listed_again() {
     produce(&discarded, 8);
     round(&discarded, &mut leader).await;
     world.topic.records.lock().clear();
-    pass(HOUR).await;
+    advance_time(HOUR).await;
 
     let (mut node, mut leader) = leader_with(&world, config(400), nothing_local());
     assert_eq!(round(&node, &mut leader).await, (0, 12));
-    let current = node.feed.catalogue.segments(&partition());
+    let current = node.feed.catalog.segments(&partition());
     let mut leader = lose_events(&mut node, 0..6);
-    leader.seed(&node.handle()).await.unwrap();
-    assert_eq!(node.feed.catalogue.segments(&partition()), current);
+    leader.init_remote_offset(&node.handle()).await.unwrap();
+    assert_eq!(node.feed.catalog.segments(&partition()), current);
 }

@@ -10,7 +10,7 @@
 mod read;
 mod values;
 
-use super::stop::Stop;
+use super::stop::EarlyExit;
 use crate::mode::Mode;
 
 pub use self::values::Arguments;
@@ -184,12 +184,12 @@ pub struct Command {
     pub(super) groups: Vec<Group>,
     pub(super) subcommands: Vec<Command>,
     /// The heading of the subcommand list in the help, and its placeholder in the usage line.
-    pub(super) subcommands_titled: Option<(&'static str, &'static str)>,
+    pub(super) subcommands_title: Option<(&'static str, &'static str)>,
     pub(super) shows_defaults: bool,
     /// The title and description of each additional help section.
     pub(super) sections: Vec<(&'static str, &'static str)>,
     help_code: u8,
-    refusal: Option<fn(&str) -> Stop>,
+    error_formatter: Option<fn(&str) -> EarlyExit>,
     pub(super) mode: Mode,
 }
 
@@ -205,11 +205,11 @@ impl Command {
             arguments: vec![help],
             groups: Vec::new(),
             subcommands: Vec::new(),
-            subcommands_titled: None,
+            subcommands_title: None,
             shows_defaults: false,
             sections: Vec::new(),
             help_code: 0,
-            refusal: None,
+            error_formatter: None,
             mode: Mode::current(),
         }
     }
@@ -240,8 +240,8 @@ impl Command {
 
     /// Sets a custom formatter for usage errors. By default, the message is printed below the usage
     /// line.
-    pub fn refusal(mut self, format: fn(&str) -> Stop) -> Self {
-        self.refusal = Some(format);
+    pub fn error_formatter(mut self, format: fn(&str) -> EarlyExit) -> Self {
+        self.error_formatter = Some(format);
         self
     }
 
@@ -280,8 +280,8 @@ impl Command {
 
     /// Lists the subcommands under `title` at the end of the help. `placeholder` represents them in
     /// the usage line.
-    pub fn titled(mut self, title: &'static str, placeholder: &'static str) -> Self {
-        self.subcommands_titled = Some((title, placeholder));
+    pub fn with_subcommands_title(mut self, title: &'static str, placeholder: &'static str) -> Self {
+        self.subcommands_title = Some((title, placeholder));
         self
     }
 

@@ -133,7 +133,7 @@ pub(super) fn pieces(text: &str) -> Vec<&str> {
 fn longest(text: &str) -> usize {
     let mut states = WORD_START;
     let mut end = text.chars().next().map_or(0, char::len_utf8);
-    for (at, character) in text.char_indices() {
+    for (index, character) in text.char_indices() {
         let class = class(character);
         let live = STATES.iter().filter(|state| states & **state != 0);
         states = live.fold(0, |next, state| next | step(*state, class));
@@ -141,7 +141,7 @@ fn longest(text: &str) -> usize {
             break;
         }
         if states & ACCEPTING != 0 {
-            end = at + character.len_utf8();
+            end = index + character.len_utf8();
         }
     }
     end
@@ -152,7 +152,7 @@ mod tests {
     use super::pieces;
 
     #[test]
-    fn pieces_equal_javas() {
+    fn line_breaks_match_java() {
         for (text, expected) in [
             ("a b  c", &["a ", "b  ", "c"][..]),
             ("\tleader.replication", &["\t", "leader.", "replication"]),

@@ -31,9 +31,9 @@ mod tests {
     use super::default_server;
 
     #[test]
-    fn settings_come_before_localhost() {
-        let folder = tempfile::tempdir().expect("a folder");
-        let path = folder.path().join("client.properties");
+    fn settings_override_the_localhost_default() {
+        let directory = tempfile::tempdir().expect("a folder");
+        let path = directory.path().join("client.properties");
         std::fs::write(&path, "bootstrap.servers=file:1\n").expect("written");
         let path = path.display();
         for (line, server) in [

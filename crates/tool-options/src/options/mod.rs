@@ -28,4 +28,4 @@ pub use default_server::default_server;
 pub use parsed::Options;
 pub use parser::Parser;
 pub use similar::most_similar;
-pub use stop::{KAFKA_VERSION, Stop, end};
+pub use stop::{KAFKA_VERSION, EarlyExit, finish};

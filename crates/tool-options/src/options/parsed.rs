@@ -2,8 +2,8 @@
 
 use std::str::FromStr;
 
-use super::parser::{OptionSpec, Parser, Takes};
-use super::stop::Stop;
+use super::parser::{OptionSpec, Parser, Arity};
+use super::stop::EarlyExit;
 use crate::mode::Mode;
 
 /// The parsed options of a command line. Looking up a name that the parser did not declare is a bug
@@ -12,11 +12,11 @@ use crate::mode::Mode;
 pub struct Options<'a> {
     parser: &'a Parser,
     /// The values of each declared option, or `None` if the option was not given.
-    given: Vec<Option<Vec<String>>>,
+    values: Vec<Option<Vec<String>>>,
     /// Options in the order given, each with its value.
     sequence: Vec<(usize, Option<String>)>,
     /// Non-option arguments.
-    pub others: Vec<String>,
+    pub positional: Vec<String>,
     /// Whether the command line has no arguments.
     pub is_empty: bool,
 }
@@ -25,23 +25,23 @@ impl<'a> Options<'a> {
     pub(super) fn new(parser: &'a Parser, is_empty: bool) -> Self {
         Self {
             parser,
-            given: vec![None; parser.specs.len()],
+            values: vec![None; parser.specs.len()],
             sequence: Vec::new(),
-            others: Vec::new(),
+            positional: Vec::new(),
             is_empty,
         }
     }
 
-    pub(super) fn add(&mut self, at: usize, value: Option<&str>) {
-        self.sequence.push((at, value.map(str::to_owned)));
-        let separator = self.parser.specs[at].separator;
-        let values = self.given[at].get_or_insert_default();
+    pub(super) fn add(&mut self, index: usize, value: Option<&str>) {
+        self.sequence.push((index, value.map(str::to_owned)));
+        let separator = self.parser.specs[index].separator;
+        let values = self.values[index].get_or_insert_default();
         match (value, separator) {
             (None, _) => {}
             (Some(value), None) => values.push(value.to_owned()),
             (Some(value), Some(separator)) => {
                 values.extend(
-                    value.split(separator).filter(|one| !one.is_empty()).map(str::to_owned),
+                    value.split(separator).filter(|item| !item.is_empty()).map(str::to_owned),
                 );
             }
         }
@@ -54,26 +54,26 @@ impl<'a> Options<'a> {
     }
 
     /// Checks required options and options that depend on another option.
-    pub(super) fn check(&self) -> Result<(), Stop> {
+    pub(super) fn check(&self) -> Result<(), EarlyExit> {
         if self.has("help") || self.has("version") {
             return Ok(());
         }
-        let specs = || self.parser.specs.iter().zip(&self.given);
+        let specs = || self.parser.specs.iter().zip(&self.values);
         let missing: Vec<&str> = specs()
-            .filter(|(spec, given)| spec.is_required && given.is_none())
+            .filter(|(spec, specified)| spec.is_required && specified.is_none())
             .map(|(spec, _)| spec.name)
             .collect();
         if !missing.is_empty() {
             let missing = missing.join(", ");
-            return Err(self.parser.refusal(&format!("Missing required option(s) [{missing}]")));
+            return Err(self.parser.error_without_help(&format!("Missing required option(s) [{missing}]")));
         }
-        let unavailable = specs().find(|(spec, given)| {
+        let unavailable = specs().find(|(spec, specified)| {
             let needs = &spec.available_with;
-            given.is_some() && !needs.is_empty() && !needs.iter().any(|name| self.has(name))
+            specified.is_some() && !needs.is_empty() && !needs.iter().any(|name| self.has(name))
         });
         match unavailable {
             None => Ok(()),
-            Some((spec, _)) => Err(self.parser.refusal(&format!(
+            Some((spec, _)) => Err(self.parser.error_without_help(&format!(
                 "Option(s) {} are unavailable given other options on the command line",
                 spec.in_brackets()
             ))),
@@ -91,28 +91,28 @@ impl<'a> Options<'a> {
 
     /// Returns true if the option was given.
     pub fn has(&self, name: &str) -> bool {
-        self.given[self.index(name)].is_some()
+        self.values[self.index(name)].is_some()
     }
 
     /// Returns every occurrence of the options in `names` with its value, in command-line order.
     pub fn in_order(&self, names: &[&str]) -> Vec<(&'static str, Option<&str>)> {
-        let wanted: Vec<usize> = names.iter().map(|name| self.index(name)).collect();
-        let given = self.sequence.iter().filter(|(at, _)| wanted.contains(at));
-        given.map(|(at, value)| (self.parser.specs[*at].name, value.as_deref())).collect()
+        let requested: Vec<usize> = names.iter().map(|name| self.index(name)).collect();
+        let specified = self.sequence.iter().filter(|(index, _)| requested.contains(index));
+        specified.map(|(index, value)| (self.parser.specs[*index].name, value.as_deref())).collect()
     }
 
     /// Returns all values of an option in order, or its defaults if it was not given.
-    pub fn texts(&self, name: &str) -> &[String] {
-        let at = self.index(name);
-        self.given[at].as_deref().unwrap_or(&self.parser.specs[at].defaults)
+    pub fn values(&self, name: &str) -> &[String] {
+        let index = self.index(name);
+        self.values[index].as_deref().unwrap_or(&self.parser.specs[index].defaults)
     }
 
     /// Returns the value of an option, or its default. Fails if there are multiple values.
-    pub fn text(&self, name: &str) -> Result<Option<&str>, Stop> {
-        match self.texts(name) {
+    pub fn value(&self, name: &str) -> Result<Option<&str>, EarlyExit> {
+        match self.values(name) {
             [] => Ok(None),
             [value] => Ok(Some(value)),
-            _ => Err(Stop::refused(format!(
+            _ => Err(EarlyExit::error(format!(
                 "Found multiple arguments for option {}, but you asked for only one",
                 self.spec(name).name
             ))),
@@ -120,19 +120,19 @@ impl<'a> Options<'a> {
     }
 
     /// Returns the value of an option, or its default, as a number.
-    pub fn number<T: FromStr>(&self, name: &str) -> Result<Option<T>, Stop> {
-        let Some(text) = self.text(name)? else { return Ok(None) };
+    pub fn number<T: FromStr>(&self, name: &str) -> Result<Option<T>, EarlyExit> {
+        let Some(text) = self.value(name)? else { return Ok(None) };
         let parsed = text.strip_prefix('+').unwrap_or(text).parse();
         parsed.map(Some).map_err(|_| {
             let option = self.spec(name).name;
-            Stop::refused(format!("Cannot parse argument '{text}' of option {option}"))
+            EarlyExit::error(format!("Cannot parse argument '{text}' of option {option}"))
         })
     }
 
     /// Rejects the command line with a message and the help.
-    pub fn usage(&self, message: &str) -> Stop {
+    pub fn usage(&self, message: &str) -> EarlyExit {
         let is_option = |word: &&String| self.parser.specs.iter().any(|spec| spec.name == *word);
-        match self.others.iter().find(is_option).filter(|_| self.parser.mode == Mode::Ottla) {
+        match self.positional.iter().find(is_option).filter(|_| self.parser.mode == Mode::Ottla) {
             Some(word) => {
                 self.parser.usage(&format!("{word} is not an option, did you mean --{word}?"))
             }
@@ -141,19 +141,19 @@ impl<'a> Options<'a> {
     }
 
     /// Stops the tool on `--help`, `--version` or an empty command line.
-    pub fn help_or_version(&self, description: &str) -> Result<(), Stop> {
+    pub fn help_or_version(&self, description: &str) -> Result<(), EarlyExit> {
         if self.has("help") {
-            return Err(self.parser.help_asked_for(description));
+            return Err(self.parser.help_output(description));
         }
         if self.is_empty {
             let is_apache = self.parser.mode == Mode::Apache;
             return Err(self.usage(if is_apache { description } else { "no options were given" }));
         }
-        if self.has("version") { Err(Stop::version()) } else { Ok(()) }
+        if self.has("version") { Err(EarlyExit::version()) } else { Ok(()) }
     }
 
     /// Fails unless all of these options were given.
-    pub fn require(&self, names: &[&str]) -> Result<(), Stop> {
+    pub fn require(&self, names: &[&str]) -> Result<(), EarlyExit> {
         match names.iter().find(|name| !self.has(name)) {
             None => Ok(()),
             Some(missing) => {
@@ -163,8 +163,8 @@ impl<'a> Options<'a> {
         }
     }
 
-    /// Fails if `used` was given together with any of `others`.
-    pub fn forbid_with(&self, used: &str, others: &[&str]) -> Result<(), Stop> {
+    /// Fails if `used` was given together with any of `positional`.
+    pub fn forbid_with(&self, used: &str, others: &[&str]) -> Result<(), EarlyExit> {
         if !self.has(used) {
             return Ok(());
         }
@@ -180,8 +180,8 @@ impl<'a> Options<'a> {
 
     /// Returns true if an option whose value is optional was given with a value.
     pub fn has_value(&self, name: &str) -> bool {
-        let at = self.index(name);
-        self.parser.specs[at].takes != Takes::Nothing
-            && self.given[at].as_ref().is_some_and(|values| !values.is_empty())
+        let index = self.index(name);
+        self.parser.specs[index].arity != Arity::NoValue
+            && self.values[index].as_ref().is_some_and(|values| !values.is_empty())
     }
 }

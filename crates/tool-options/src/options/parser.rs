@@ -8,14 +8,14 @@
 use super::default_server::default_server;
 use super::parsed::Options;
 use super::similar::most_similar;
-use super::stop::Stop;
+use super::stop::EarlyExit;
 use super::table;
 use crate::mode::Mode;
 
 /// Number of values that an option takes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Takes {
-    Nothing,
+pub(super) enum Arity {
+    NoValue,
     Value,
     /// An optional value, taken from the next argument unless that looks like an option.
     OptionalValue,
@@ -26,7 +26,7 @@ pub(super) enum Takes {
 pub struct OptionSpec {
     pub(super) name: &'static str,
     pub(super) description: String,
-    pub(super) takes: Takes,
+    pub(super) arity: Arity,
     pub(super) value_type: &'static str,
     pub(super) value_description: &'static str,
     pub(super) defaults: Vec<String>,
@@ -43,7 +43,7 @@ impl OptionSpec {
     }
 
     /// Sets the Java type shown in the help, such as `Integer` or `Long`. The default is `String`.
-    pub fn of_type(&mut self, name: &'static str) -> &mut Self {
+    pub fn value_type(&mut self, name: &'static str) -> &mut Self {
         self.value_type = name;
         self
     }
@@ -73,7 +73,7 @@ impl OptionSpec {
     }
 
     /// Returns true if `argument` should be consumed as this option's optional value.
-    fn takes_optionally(&self, argument: &str) -> bool {
+    fn accepts_optional_value(&self, argument: &str) -> bool {
         match self.value_type {
             "Integer" | "Long" => argument.parse::<i64>().is_ok(),
             _ => argument.len() < 2 || !argument.starts_with('-'),
@@ -124,34 +124,34 @@ impl Parser {
 
     /// Declares an option without a value.
     pub fn flag(&mut self, name: &'static str, description: impl Into<String>) -> &mut OptionSpec {
-        self.declare(name, description.into(), Takes::Nothing)
+        self.declare(name, description.into(), Arity::NoValue)
     }
 
     /// Declares an option with a value.
     pub fn value(&mut self, name: &'static str, description: impl Into<String>) -> &mut OptionSpec {
-        self.declare(name, description.into(), Takes::Value)
+        self.declare(name, description.into(), Arity::Value)
     }
 
     /// Declares an option whose value may be left out.
-    pub fn perhaps_value(
+    pub fn optional_value(
         &mut self,
         name: &'static str,
         description: impl Into<String>,
     ) -> &mut OptionSpec {
-        self.declare(name, description.into(), Takes::OptionalValue)
+        self.declare(name, description.into(), Arity::OptionalValue)
     }
 
     fn declare(
         &mut self,
         name: &'static str,
         description: String,
-        takes: Takes,
+        arity: Arity,
     ) -> &mut OptionSpec {
-        let at = self.specs.len();
+        let index = self.specs.len();
         self.specs.push(OptionSpec {
             name,
             description,
-            takes,
+            arity,
             value_type: "String",
             value_description: "",
             defaults: Vec::new(),
@@ -159,7 +159,7 @@ impl Parser {
             is_required: false,
             available_with: Vec::new(),
         });
-        &mut self.specs[at]
+        &mut self.specs[index]
     }
 
     /// Returns the help as joptsimple prints it.
@@ -169,19 +169,19 @@ impl Parser {
 
     /// Returns a usage error with exit code 1. Standard error gets the message and either the help
     /// or a pointer to `--help`.
-    pub fn usage(&self, message: &str) -> Stop {
+    pub fn usage(&self, message: &str) -> EarlyExit {
         match self.mode {
             Mode::Apache => {
-                Stop { out: String::new(), err: format!("{message}\n{}", self.help()), code: 1 }
+                EarlyExit { out: String::new(), err: format!("{message}\n{}", self.help()), code: 1 }
             }
-            Mode::Ottla => Stop::misused(self.with_dashes(message)),
+            Mode::Ottla => EarlyExit::usage_error(self.with_dashes(message)),
             Mode::Complete => self.completions(),
         }
     }
 
     /// Returns a usage error for which joptsimple prints no help.
-    pub(super) fn refusal(&self, message: &str) -> Stop {
-        if self.mode == Mode::Ottla { self.usage(message) } else { Stop::refused(message) }
+    pub(super) fn error_without_help(&self, message: &str) -> EarlyExit {
+        if self.mode == Mode::Ottla { self.usage(message) } else { EarlyExit::error(message) }
     }
 
     /// Replaces joptsimple's `"[topic]"` with `--topic` in a message.
@@ -198,22 +198,22 @@ impl Parser {
     }
 
     /// Returns the output and exit code for `--help`.
-    pub(super) fn help_asked_for(&self, description: &str) -> Stop {
+    pub(super) fn help_output(&self, description: &str) -> EarlyExit {
         match self.mode {
-            Mode::Ottla => Stop::printed(format!("{description}\n{}", self.help())),
+            Mode::Ottla => EarlyExit::with_output(format!("{description}\n{}", self.help())),
             _ => self.usage(description),
         }
     }
 
     /// Lists the names of all options, one per line.
-    fn completions(&self) -> Stop {
-        Stop::printed(
+    fn completions(&self) -> EarlyExit {
+        EarlyExit::with_output(
             self.specs.iter().map(|spec| format!("--{}\n", spec.name)).collect::<String>(),
         )
     }
 
     /// Parses a command line.
-    pub fn parse(&self, arguments: &[String]) -> Result<Options<'_>, Stop> {
+    pub fn parse(&self, arguments: &[String]) -> Result<Options<'_>, EarlyExit> {
         if self.mode == Mode::Complete {
             // Every tool exits on `--help`, regardless of the other arguments.
             return self.parse_as_help();
@@ -222,21 +222,21 @@ impl Parser {
         let mut rest = arguments.iter();
         while let Some(argument) = rest.next() {
             if argument == "--" {
-                options.others.extend(rest.by_ref().cloned());
+                options.positional.extend(rest.by_ref().cloned());
             } else if let Some(token) = argument.strip_prefix("--") {
                 let (name, value) = split(token);
-                let at = self.find(name).ok_or_else(|| self.unrecognized(name))?;
-                self.take(at, value, &mut rest, &mut options)?;
+                let index = self.find(name).ok_or_else(|| self.unrecognized(name))?;
+                self.take(index, value, &mut rest, &mut options)?;
             } else if argument.len() > 1
                 && let Some(token) = argument.strip_prefix('-')
             {
                 let (name, value) = split(token);
                 match self.find(name) {
-                    Some(at) => self.take(at, value, &mut rest, &mut options)?,
-                    None => self.cluster(token, &mut rest, &mut options)?,
+                    Some(index) => self.take(index, value, &mut rest, &mut options)?,
+                    None => self.parse_short_options(token, &mut rest, &mut options)?,
                 }
             } else {
-                options.others.push(argument.clone());
+                options.positional.push(argument.clone());
             }
         }
         if self.mode == Mode::Ottla && self.lacks_server(&options) {
@@ -246,7 +246,7 @@ impl Parser {
         Ok(options)
     }
 
-    fn parse_as_help(&self) -> Result<Options<'_>, Stop> {
+    fn parse_as_help(&self) -> Result<Options<'_>, EarlyExit> {
         let mut options = Options::new(self, false);
         options.add_default("help", "");
         Ok(options)
@@ -260,76 +260,76 @@ impl Parser {
 
     /// Returns true if the tool connects to brokers but none were given.
     fn lacks_server(&self, options: &Options<'_>) -> bool {
-        let is_given = |name: &str| self.find(name).is_some() && options.has(name);
+        let is_specified = |name: &str| self.find(name).is_some() && options.has(name);
         self.find("bootstrap-server").is_some()
             && !["bootstrap-server", "bootstrap-controller", "help", "version"]
                 .into_iter()
-                .any(is_given)
+                .any(is_specified)
     }
 
-    fn unrecognized(&self, name: &str) -> Stop {
+    fn unrecognized(&self, name: &str) -> EarlyExit {
         if self.mode != Mode::Ottla {
-            return Stop::refused(format!("{name} is not a recognized option"));
+            return EarlyExit::error(format!("{name} is not a recognized option"));
         }
-        let meant = most_similar(name, self.specs.iter().map(|spec| spec.name));
-        let meant = meant.map(|meant| format!(", did you mean --{meant}?")).unwrap_or_default();
+        let suggested = most_similar(name, self.specs.iter().map(|spec| spec.name));
+        let suggested = suggested.map(|suggested| format!(", did you mean --{suggested}?")).unwrap_or_default();
         let dashes = if name.chars().count() > 1 { "--" } else { "-" };
-        Stop::misused(format!("{dashes}{name} is not a recognized option{meant}"))
+        EarlyExit::usage_error(format!("{dashes}{name} is not a recognized option{suggested}"))
     }
 
     fn take(
         &self,
-        at: usize,
+        index: usize,
         value: &str,
         rest: &mut std::slice::Iter<'_, String>,
         options: &mut Options<'_>,
-    ) -> Result<(), Stop> {
-        let spec = &self.specs[at];
-        match spec.takes {
-            Takes::Nothing => options.add(at, None),
-            _ if !value.is_empty() => options.add(at, Some(value)),
-            Takes::Value => match rest.next() {
-                Some(value) => options.add(at, Some(value)),
+    ) -> Result<(), EarlyExit> {
+        let spec = &self.specs[index];
+        match spec.arity {
+            Arity::NoValue => options.add(index, None),
+            _ if !value.is_empty() => options.add(index, Some(value)),
+            Arity::Value => match rest.next() {
+                Some(value) => options.add(index, Some(value)),
                 None => {
                     let name = spec.name;
-                    return Err(self.refusal(&format!("Option {name} requires an argument")));
+                    return Err(self.error_without_help(&format!("Option {name} requires an argument")));
                 }
             },
-            Takes::OptionalValue => match rest.as_slice().first() {
-                Some(next) if spec.takes_optionally(next) => {
+            Arity::OptionalValue => match rest.as_slice().first() {
+                Some(next) if spec.accepts_optional_value(next) => {
                     rest.next();
-                    options.add(at, Some(next));
+                    options.add(index, Some(next));
                 }
-                _ => options.add(at, None),
+                _ => options.add(index, None),
             },
         }
         Ok(())
     }
 
     /// Parses single-letter options that share a dash, such as `-ab` or `-afile`.
-    fn cluster(
+    fn parse_short_options(
         &self,
         letters: &str,
         rest: &mut std::slice::Iter<'_, String>,
         options: &mut Options<'_>,
-    ) -> Result<(), Stop> {
+    ) -> Result<(), EarlyExit> {
         let found: Vec<(usize, usize)> = letters
             .char_indices()
             .map(|(offset, letter)| {
                 let name = &letters[offset..offset + letter.len_utf8()];
-                self.find(name).map(|at| (offset, at)).ok_or_else(|| self.unrecognized(name))
+                self.find(name).map(|index| (offset, index)).ok_or_else(|| self.unrecognized(name))
             })
             .scan(false, |ended, outcome| {
                 // The first letter that takes a value takes the rest as that value.
                 let take = !*ended;
                 *ended |=
-                    matches!(&outcome, Ok((_, at)) if self.specs[*at].takes != Takes::Nothing);
+                    matches!(&outcome, Ok((_, index)) if self.specs[*index].arity != Arity::NoValue);
                 take.then_some(outcome)
             })
-            .collect::<Result<_, Stop>>()?;
-        for (offset, at) in found {
-            let behind = if offset == 0 { letters.get(1..).unwrap_or_default() } else { "" };
-            self.take(at, behind, rest, options)?;
+            .collect::<Result<_, EarlyExit>>()?;
+        for (offset, index) in found {
+            let following = if offset == 0 { letters.get(1..).unwrap_or_default() } else { "" };
+            self.take(index, following, rest, options)?;
         }
         Ok(())
     }
@@ -351,16 +351,16 @@ mod tests {
         parser
     }
 
-    fn parse(mode: Mode, line: &str) -> Result<Option<String>, Stop> {
+    fn parse(mode: Mode, line: &str) -> Result<Option<String>, EarlyExit> {
         let parser = parser(mode);
         let arguments: Vec<String> = line.split_whitespace().map(str::to_owned).collect();
         let options = parser.parse(&arguments)?;
         options.help_or_version("About.")?;
-        Ok(options.text("bootstrap-server")?.map(str::to_owned))
+        Ok(options.value("bootstrap-server")?.map(str::to_owned))
     }
 
     #[test]
-    fn brokers_default_to_localhost_except_as_in_apaches_tools() {
+    fn brokers_default_to_localhost_except_in_apache_mode() {
         assert_eq!(parse(Mode::Apache, "--list"), Ok(None));
         assert_eq!(parse(Mode::Ottla, "--list"), Ok(Some("localhost:9092".to_owned())));
         assert_eq!(parse(Mode::Ottla, ""), Ok(Some("localhost:9092".to_owned())));
@@ -368,24 +368,24 @@ mod tests {
     }
 
     #[test]
-    fn help_that_was_asked_for_is_no_failure_except_as_in_apaches_tools() {
+    fn help_succeeds_except_in_apache_mode() {
         let help = parse(Mode::Apache, "--help").expect_err("ends the tool");
         assert!(help.err.starts_with("About.\nOption ") && help.code == 1, "{help:?}");
         for line in ["--help", "-h"] {
             let help = parse(Mode::Ottla, line).expect_err("ends the tool");
             assert!(help.out.starts_with("About.\nOption ") && help.code == 0, "{help:?}");
         }
-        assert_eq!(parse(Mode::Apache, "-h"), Err(Stop::refused("h is not a recognized option")));
+        assert_eq!(parse(Mode::Apache, "-h"), Err(EarlyExit::error("h is not a recognized option")));
     }
 
     #[test]
-    fn refusals_begin_with_the_reason_and_name_similar_options() {
-        let refusal = parser(Mode::Ottla).usage("No \"[topic]\".");
-        assert_eq!(refusal.err, "No --topic.\n  hint: `ottla VERB --help` lists the options\n");
+    fn errors_start_with_the_reason_and_suggest_similar_options() {
+        let error = parser(Mode::Ottla).usage("No \"[topic]\".");
+        assert_eq!(error.err, "No --topic.\n  hint: `ottla VERB --help` lists the options\n");
         assert!(parser(Mode::Apache).usage("No topic.").err.starts_with("No topic.\nOption "));
-        for (typed, meant) in [("lst", "list"), ("bootstrap-servr", "bootstrap-server")] {
-            let refusal = parse(Mode::Ottla, &format!("--{typed}")).expect_err("unknown");
-            assert!(refusal.err.contains(&format!("did you mean --{meant}?\n")), "{refusal:?}");
+        for (typed, suggested) in [("lst", "list"), ("bootstrap-servr", "bootstrap-server")] {
+            let error = parse(Mode::Ottla, &format!("--{typed}")).expect_err("unknown");
+            assert!(error.err.contains(&format!("did you mean --{suggested}?\n")), "{error:?}");
         }
     }
 

@@ -6,7 +6,7 @@ const SWAP: usize = 0;
 const SUBSTITUTION: usize = 2;
 const ADDITION: usize = 1;
 const DELETION: usize = 4;
-const UNLIKE: usize = 7;
+const DISTANCE_LIMIT: usize = 7;
 
 /// Returns `Did you mean:` followed by the names most similar to `word`, or an empty string if none
 /// is similar.
@@ -30,15 +30,15 @@ fn similar<'a>(word: &str, names: impl Iterator<Item = &'a str>) -> Vec<&'a str>
     let bare = |name: &'a str| name.trim_start_matches('-');
     let mut known: Vec<(usize, &str)> = names
         .filter(|name| bare(name).len() > 1)
-        .map(|name| (apart(word, bare(name)), name))
+        .map(|name| (edit_distance(word, bare(name)), name))
         .collect();
     known.sort_unstable();
-    let least = known.first().map_or(UNLIKE, |(least, _)| *least);
-    let is_least = |(apart, _): &(usize, &str)| *apart == least && least < UNLIKE;
-    known.into_iter().take_while(is_least).map(|(_, name)| name).collect()
+    let min = known.first().map_or(DISTANCE_LIMIT, |(min, _)| *min);
+    let is_closest = |(distance, _): &(usize, &str)| *distance == min && min < DISTANCE_LIMIT;
+    known.into_iter().take_while(is_closest).map(|(_, name)| name).collect()
 }
 
-fn apart(word: &str, name: &str) -> usize {
+fn edit_distance(word: &str, name: &str) -> usize {
     if name.starts_with(word) {
         return 0;
     }

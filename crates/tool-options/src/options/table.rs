@@ -6,7 +6,7 @@
 //! to the full width.
 
 use super::breaks::pieces;
-use super::parser::{OptionSpec, Takes};
+use super::parser::{OptionSpec, Arity};
 
 const WIDTH: usize = 80;
 const GAP: usize = 2;
@@ -24,11 +24,11 @@ pub(super) fn render(specs: &[OptionSpec]) -> String {
     rows.extend(sorted.iter().map(|spec| (left(spec), right(spec))));
 
     let (left_width, right_width) = widths(&rows);
-    let fitted: Vec<(String, String)> = rows
+    let wrapped: Vec<(String, String)> = rows
         .iter()
         .flat_map(|(left, right)| {
-            let mut left = fit(left, left_width);
-            let mut right = fit(right, right_width);
+            let mut left = wrap(left, left_width);
+            let mut right = wrap(right, right_width);
             let height = left.len().max(right.len());
             left.resize(height, String::new());
             right.resize(height, String::new());
@@ -36,9 +36,9 @@ pub(super) fn render(specs: &[OptionSpec]) -> String {
         })
         .collect();
 
-    let (left_width, right_width) = widths(&fitted);
+    let (left_width, right_width) = widths(&wrapped);
     let mut text = String::new();
-    for (left, right) in fitted {
+    for (left, right) in wrapped {
         text.push_str(&format!("{left:left_width$}{:GAP$}{right:right_width$}\n", ""));
     }
     text
@@ -56,10 +56,10 @@ fn left(spec: &OptionSpec) -> String {
     let mark = if spec.is_required { "* " } else { "" };
     let dashes = if spec.name.len() > 1 { "--" } else { "-" };
     let mut text = format!("{mark}{dashes}{}", spec.name);
-    let (open, close) = match spec.takes {
-        Takes::Nothing => return text,
-        Takes::Value => ('<', '>'),
-        Takes::OptionalValue => ('[', ']'),
+    let (open, close) = match spec.arity {
+        Arity::NoValue => return text,
+        Arity::Value => ('<', '>'),
+        Arity::OptionalValue => ('[', ']'),
     };
     let colon = if spec.value_description.is_empty() { "" } else { ": " };
     text.push_str(&format!(" {open}{}{colon}{}{close}", spec.value_type, spec.value_description));
@@ -76,7 +76,7 @@ fn right(spec: &OptionSpec) -> String {
 }
 
 /// Wraps `text` to lines of the given width.
-fn fit(text: &str, width: usize) -> Vec<String> {
+fn wrap(text: &str, width: usize) -> Vec<String> {
     let mut lines = Vec::new();
     // As with Java's `trim` and `split`, surrounding whitespace and trailing empty lines are
     // dropped.

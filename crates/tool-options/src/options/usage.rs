@@ -8,15 +8,15 @@ use crate::mode::{self, Mode};
 
 const WIDTH: usize = 75;
 /// Column at which the description of a flag begins.
-const HELP_AT: usize = 25;
+const HELP_COLUMN: usize = 25;
 /// After a longer program name, the arguments start on a new line.
 const PROGRAM_WIDTH_MAX: usize = 30;
 
-/// Returns the usage line of a command. `above` holds its parent commands.
-pub(super) fn usage(above: &[&Command], command: &Command) -> String {
+/// Returns the usage line of a command. `parents` holds its parent commands.
+pub(super) fn usage(parents: &[&Command], command: &Command) -> String {
     let program = match command.mode {
         Mode::Ottla => mode::command(),
-        _ => above.first().copied().unwrap_or(command).name.to_owned(),
+        _ => parents.first().copied().unwrap_or(command).name.to_owned(),
     };
     let mut text = format!("usage: {program}");
     let indent = if text.len() > PROGRAM_WIDTH_MAX {
@@ -26,15 +26,15 @@ pub(super) fn usage(above: &[&Command], command: &Command) -> String {
         text.len()
     };
     let mut parts: Vec<String> = Vec::new();
-    for (depth, upper) in above.iter().enumerate() {
+    for (depth, parent) in parents.iter().enumerate() {
         if depth > 0 {
-            parts.push(upper.name.to_owned());
+            parts.push(parent.name.to_owned());
         }
-        let required = upper.arguments.iter().filter(|known| known.is_required);
+        let required = parent.arguments.iter().filter(|known| known.is_required);
         parts.extend(required.filter(|known| known.group.is_none()).map(short));
-        parts.extend(groups(upper, true));
+        parts.extend(groups(parent, true));
     }
-    if !above.is_empty() {
+    if !parents.is_empty() {
         parts.push(command.name.to_owned());
     }
     parts.extend(command.arguments.iter().filter(|known| known.group.is_none()).map(short));
@@ -45,8 +45,8 @@ pub(super) fn usage(above: &[&Command], command: &Command) -> String {
     }
     // After a long program name argparse4j counts the line break as a column.
     let mut width = indent + usize::from(text.contains('\n'));
-    for (at, part) in parts.iter().enumerate() {
-        if at > 0 && width + part.len() + 1 > WIDTH {
+    for (index, part) in parts.iter().enumerate() {
+        if index > 0 && width + part.len() + 1 > WIDTH {
             text.push('\n');
             text.push_str(&" ".repeat(indent));
             width = indent;
@@ -60,41 +60,41 @@ pub(super) fn usage(above: &[&Command], command: &Command) -> String {
 }
 
 /// Returns the full help: usage line, description and arguments.
-pub(super) fn help(above: &[&Command], command: &Command) -> String {
-    let mut text = usage(above, command);
+pub(super) fn help(parents: &[&Command], command: &Command) -> String {
+    let mut text = usage(parents, command);
     if !command.description.is_empty() {
         text.push_str(&format!("\n{}\n", wrap(&command.description, 0, 0, command.mode)));
     }
-    if command.subcommands_titled.is_none() {
+    if command.subcommands_title.is_none() {
         text.push_str(&subcommands(command, "positional arguments"));
     }
     text.push_str("\noptional arguments:\n");
     let apart = |argument: &&Argument| {
         argument.section.is_some()
-            || argument.group.is_some_and(|at| !command.groups[at].description.is_empty())
+            || argument.group.is_some_and(|index| !command.groups[index].description.is_empty())
     };
     for argument in command.arguments.iter().filter(|argument| !apart(argument)) {
-        text.push_str(&described(command, argument));
+        text.push_str(&argument_help(command, argument));
     }
-    for (at, group) in command.groups.iter().enumerate() {
+    for (index, group) in command.groups.iter().enumerate() {
         if group.description.is_empty() {
             continue;
         }
         text.push_str(&format!("\n  {}\n\n", wrap(group.description, 2, 2, command.mode)));
-        for argument in command.arguments.iter().filter(|argument| argument.group == Some(at)) {
-            text.push_str(&described(command, argument));
+        for argument in command.arguments.iter().filter(|argument| argument.group == Some(index)) {
+            text.push_str(&argument_help(command, argument));
         }
     }
-    for (at, (title, description)) in command.sections.iter().enumerate() {
+    for (index, (title, description)) in command.sections.iter().enumerate() {
         text.push_str(&format!("\n{title}:\n"));
         if !description.is_empty() {
             text.push_str(&format!("  {}\n\n", wrap(description, 2, 2, command.mode)));
         }
-        for argument in command.arguments.iter().filter(|argument| argument.section == Some(at)) {
-            text.push_str(&described(command, argument));
+        for argument in command.arguments.iter().filter(|argument| argument.section == Some(index)) {
+            text.push_str(&argument_help(command, argument));
         }
     }
-    if let Some((title, _)) = command.subcommands_titled {
+    if let Some((title, _)) = command.subcommands_title {
         text.push_str(&subcommands(command, title));
     }
     text
@@ -111,7 +111,7 @@ fn subcommands(command: &Command, title: &str) -> String {
     text
 }
 
-fn described(command: &Command, argument: &Argument) -> String {
+fn argument_help(command: &Command, argument: &Argument) -> String {
     let value = value(argument);
     let titles: Vec<String> = argument
         .flags
@@ -131,22 +131,22 @@ fn entry(title: &str, help: &str, mode: Mode) -> String {
     if help.is_empty() {
         return format!("  {title}\n");
     }
-    let lead = if title.len() <= HELP_AT - 4 {
-        " ".repeat(HELP_AT - 2 - title.len())
+    let lead = if title.len() <= HELP_COLUMN - 4 {
+        " ".repeat(HELP_COLUMN - 2 - title.len())
     } else {
-        format!("\n{}", " ".repeat(HELP_AT))
+        format!("\n{}", " ".repeat(HELP_COLUMN))
     };
-    format!("  {title}{lead}{}\n", wrap(help, HELP_AT, HELP_AT, mode))
+    format!("  {title}{lead}{}\n", wrap(help, HELP_COLUMN, HELP_COLUMN, mode))
 }
 
 fn groups(command: &Command, only_required: bool) -> Vec<String> {
     let mut parts = Vec::new();
-    for (at, group) in command.groups.iter().enumerate() {
+    for (index, group) in command.groups.iter().enumerate() {
         if only_required && !group.is_required {
             continue;
         }
         let members: Vec<&Argument> =
-            command.arguments.iter().filter(|argument| argument.group == Some(at)).collect();
+            command.arguments.iter().filter(|argument| argument.group == Some(index)).collect();
         let (open, close) = if group.is_required { ("(", ")") } else { ("[", "]") };
         let last = members.len() - 1;
         for (nth, member) in members.iter().enumerate() {
@@ -183,7 +183,7 @@ fn value(argument: &Argument) -> String {
 }
 
 fn choice(command: &Command) -> String {
-    if let Some((_, placeholder)) = command.subcommands_titled {
+    if let Some((_, placeholder)) = command.subcommands_title {
         return placeholder.to_owned();
     }
     let names: Vec<&str> = command.subcommands.iter().map(|command| command.name).collect();
@@ -199,7 +199,7 @@ pub(super) fn wrap(text: &str, offset: usize, indent: usize, mode: Mode) -> Stri
     let mut width = offset;
     for piece in pieces(text) {
         if width + piece.chars().count() > WIDTH {
-            wrapped.push_str(&stretch(&line, goal, width));
+            wrapped.push_str(&justify(&line, goal, width));
             wrapped.push('\n');
             wrapped.push_str(&indent);
             line.clear();
@@ -220,7 +220,7 @@ pub(super) fn wrap(text: &str, offset: usize, indent: usize, mode: Mode) -> Stri
 
 /// Widens the gaps between words until the line ends at column `goal`. Leftover spaces go to the
 /// middle gaps.
-fn stretch(line: &str, goal: usize, width: usize) -> String {
+fn justify(line: &str, goal: usize, width: usize) -> String {
     let trimmed = line.trim_matches(' ');
     let width = width - (line.chars().count() - trimmed.chars().count());
     let gaps = trimmed.split(' ').filter(|word| !word.is_empty()).count().saturating_sub(1);
@@ -231,17 +231,17 @@ fn stretch(line: &str, goal: usize, width: usize) -> String {
     let each = missing / gaps;
     let left = missing % gaps;
     let from = (gaps - left).div_ceil(2);
-    let mut stretched = String::new();
+    let mut justified = String::new();
     let mut gap = 0;
     let mut in_gap = false;
     for character in trimmed.chars() {
         if character == ' ' && !in_gap {
             let more = usize::from((from..from + left).contains(&gap));
-            stretched.push_str(&" ".repeat(each + more));
+            justified.push_str(&" ".repeat(each + more));
             gap += 1;
         }
         in_gap = character == ' ';
-        stretched.push(character);
+        justified.push(character);
     }
-    stretched
+    justified
 }

@@ -1,15 +1,15 @@
 //! The options of `kafka-acls.sh` and their valid combinations.
 
 use ottla_client::admin::AclOperation;
-use ottla_cluster_view::permissions::title;
-use ottla_tool_options::options::{Options, Parser, Stop};
+use ottla_cluster_view::permissions::operation_name;
+use ottla_tool_options::options::{Options, Parser, EarlyExit};
 
 const ABOUT: &str = "This tool helps to manage acls on kafka.";
 
 /// Declares all options.
 pub(super) fn parser() -> Parser {
     let mut parser = Parser::new();
-    connection(&mut parser);
+    declare_connection_options(&mut parser);
     parser.flag("add", "Indicates you are trying to add ACLs.");
     parser.flag("remove", "Indicates you are trying to remove ACLs.");
     parser.flag(
@@ -18,27 +18,27 @@ pub(super) fn parser() -> Parser {
          a resource.",
     );
     parser.flag("force", "Assume Yes to all queries and do not prompt.");
-    resources(&mut parser);
-    entries(&mut parser);
-    shortcuts(&mut parser);
+    declare_resource_options(&mut parser);
+    declare_entry_options(&mut parser);
+    declare_role_options(&mut parser);
     parser
 }
 
-fn connection(parser: &mut Parser) {
+fn declare_connection_options(parser: &mut Parser) {
     let servers = "A list of host/port pairs to use for establishing the connection to the Kafka cluster. This \
                    list should be in the form host1:port1,host2:port2,... This config is required for acl \
                    management using admin client API.";
     parser.value("bootstrap-server", servers).described_as("server to connect to");
     parser.value("bootstrap-controller", servers).described_as("controller to connect to");
     parser
-        .perhaps_value(
+        .optional_value(
             "command-config",
             "A property file containing configs to be passed to Admin Client.",
         )
         .described_as("command-config");
 }
 
-fn resources(parser: &mut Parser) {
+fn declare_resource_options(parser: &mut Parser) {
     parser
         .value(
             "topic",
@@ -86,12 +86,12 @@ fn resources(parser: &mut Parser) {
              the supplied resource(s). WARNING: 'match', when used in combination with the '--remove' switch, \
              should be used with care.",
         )
-        .of_type("ANY|MATCH|LITERAL|PREFIXED")
+        .value_type("ANY|MATCH|LITERAL|PREFIXED")
         .defaults_to("LITERAL");
 }
 
-fn entries(parser: &mut Parser) {
-    let mut operations: Vec<String> = AclOperation::ALL.iter().copied().map(title).collect();
+fn declare_entry_options(parser: &mut Parser) {
+    let mut operations: Vec<String> = AclOperation::ALL.iter().copied().map(operation_name).collect();
     operations.sort();
     parser
         .value(
@@ -121,17 +121,17 @@ fn entries(parser: &mut Parser) {
         )
         .described_as("deny-principal");
     parser
-        .perhaps_value(
+        .optional_value(
             "principal",
             "List ACLs for the specified principal. principal is in principalType:name format. Note that \
              principalType must be supported by the Authorizer being used. Multiple --principal option can be \
              passed.",
         )
         .described_as("principal");
-    hosts(parser);
+    declare_host_options(parser);
 }
 
-fn hosts(parser: &mut Parser) {
+fn declare_host_options(parser: &mut Parser) {
     for (name, listed, effect) in [
         ("allow-host", "--allow-principal will have access", "allows"),
         ("deny-host", "--deny-principal will be denied access", "denies"),
@@ -145,7 +145,7 @@ fn hosts(parser: &mut Parser) {
     }
 }
 
-fn shortcuts(parser: &mut Parser) {
+fn declare_role_options(parser: &mut Parser) {
     parser.flag(
         "producer",
         "Convenience option to add/remove ACLs for producer role. This will generate ACLs that allows \
@@ -165,23 +165,23 @@ fn shortcuts(parser: &mut Parser) {
 }
 
 /// Rejects invalid combinations of options.
-pub(super) fn check(options: &Options<'_>) -> Result<(), Stop> {
+pub(super) fn check(options: &Options<'_>) -> Result<(), EarlyExit> {
     options.help_or_version(ABOUT)?;
     let has = |name| options.has(name);
-    let refuse = |message: &str| Err(options.usage(message));
+    let reject = |message: &str| Err(options.usage(message));
     match (has("bootstrap-server"), has("bootstrap-controller")) {
         (true, true) => {
-            return refuse(
+            return reject(
                 "Only one of --bootstrap-server or --bootstrap-controller must be specified",
             );
         }
         (false, false) => {
-            return refuse("One of --bootstrap-server or --bootstrap-controller must be specified");
+            return reject("One of --bootstrap-server or --bootstrap-controller must be specified");
         }
         _ => {}
     }
     if ["add", "remove", "list"].into_iter().filter(|action| has(action)).count() != 1 {
-        return refuse("Command must include exactly one action: --list, --add, --remove. ");
+        return reject("Command must include exactly one action: --list, --add, --remove. ");
     }
     let changes =
         ["producer", "consumer", "allow-host", "allow-principal", "deny-host", "deny-principal"];
@@ -190,17 +190,17 @@ pub(super) fn check(options: &Options<'_>) -> Result<(), Stop> {
         options.forbid_with(shortcut, &["operation", "deny-principal", "deny-host"])?;
     }
     if has("principal") && !has("list") {
-        return refuse("The --principal option is only available if --list is set");
+        return reject("The --principal option is only available if --list is set");
     }
     if has("producer") && !has("topic") {
-        return refuse("With --producer you must specify a --topic");
+        return reject("With --producer you must specify a --topic");
     }
     if has("idempotent") && !has("producer") {
-        return refuse("The --idempotent option is only available if --producer is set");
+        return reject("The --idempotent option is only available if --producer is set");
     }
-    let is_foreign = !has("producer") && (has("cluster") || has("transactional-id"));
-    if has("consumer") && (!has("topic") || !has("group") || is_foreign) {
-        return refuse(
+    let has_producer_resource = !has("producer") && (has("cluster") || has("transactional-id"));
+    if has("consumer") && (!has("topic") || !has("group") || has_producer_resource) {
+        return reject(
             "With --consumer you must specify a --topic and a --group and no --cluster or --transactional-id \
              option should be specified.",
         );

@@ -14,7 +14,7 @@ pub(super) struct Resource {
 
 impl Resource {
     /// Returns the resource of an ACL.
-    pub(super) fn of(acl: &Acl) -> Self {
+    pub(super) fn from_acl(acl: &Acl) -> Self {
         let pattern = PatternFilter::Exactly(acl.pattern);
         Self { kind: acl.resource, name: acl.name.to_string(), pattern }
     }
@@ -53,7 +53,7 @@ pub(super) fn pattern_name(pattern: PatternFilter) -> &'static str {
 }
 
 /// Formats an ACL without its resource.
-pub(super) fn entry(acl: &Acl) -> String {
+pub(super) fn format_entry(acl: &Acl) -> String {
     let Acl { principal, host, operation, permission, .. } = acl;
     format!(
         "(principal={principal}, host={host}, operation={operation}, permissionType={permission})"
@@ -61,17 +61,17 @@ pub(super) fn entry(acl: &Acl) -> String {
 }
 
 /// Formats ACLs without their resource, one per line, sorted alphabetically.
-pub(super) fn entries<'a>(acls: impl IntoIterator<Item = &'a Acl>) -> String {
-    let mut lines: Vec<String> = acls.into_iter().map(|acl| format!("\t{}", entry(acl))).collect();
+pub(super) fn format_entries<'a>(acls: impl IntoIterator<Item = &'a Acl>) -> String {
+    let mut lines: Vec<String> = acls.into_iter().map(|acl| format!("\t{}", format_entry(acl))).collect();
     lines.sort();
     lines.join("\n")
 }
 
 /// Groups ACLs by resource, in order of each resource's first appearance.
-pub(super) fn by_resource(acls: Vec<Acl>) -> Vec<(Resource, Vec<Acl>)> {
+pub(super) fn group_by_resource(acls: Vec<Acl>) -> Vec<(Resource, Vec<Acl>)> {
     let mut grouped: Vec<(Resource, Vec<Acl>)> = Vec::new();
     for acl in acls {
-        let resource = Resource::of(&acl);
+        let resource = Resource::from_acl(&acl);
         match grouped.iter_mut().find(|(known, _)| *known == resource) {
             Some((_, acls)) if acls.contains(&acl) => {}
             Some((_, acls)) => acls.push(acl),

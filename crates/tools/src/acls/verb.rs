@@ -6,79 +6,79 @@ use std::process::ExitCode;
 use ottla_client::admin::{Acl, AclFilter, Admin};
 use ottla_client::{ApiError, Error};
 use ottla_tool_options::connect;
-use ottla_tool_options::failure::Failure;
-use ottla_tool_options::options::{Options, Stop, end};
+use ottla_tool_options::failure::ToolError;
+use ottla_tool_options::options::{Options, EarlyExit, finish};
 use ottla_tool_options::{old_options, output};
 
 use super::declared;
-use super::named::{self, Mistake};
-use super::shown::{Resource, by_resource, entries, entry};
+use super::named::{self, ArgumentError};
+use super::shown::{Resource, group_by_resource, format_entries, format_entry};
 
 /// Runs the subcommand.
 pub fn run(arguments: &[String]) -> ExitCode {
-    end(acls(&old_options::translate(arguments)))
+    finish(acls(&old_options::translate(arguments)))
 }
 
 /// The reason an action stopped early.
-enum Trouble {
+enum AclCommandError {
     /// A runtime error, with Java's message.
     Failed(String),
     /// A usage error, or standard output was closed.
-    Stopped(Stop),
+    Stopped(EarlyExit),
 }
 
-impl From<Stop> for Trouble {
-    fn from(stop: Stop) -> Self {
-        Self::Stopped(stop)
+impl From<EarlyExit> for AclCommandError {
+    fn from(exit: EarlyExit) -> Self {
+        Self::Stopped(exit)
     }
 }
 
-impl From<Error> for Trouble {
+impl From<Error> for AclCommandError {
     fn from(error: Error) -> Self {
-        Self::Failed(Failure::from(error).exception)
+        Self::Failed(ToolError::from(error).exception)
     }
 }
 
-impl From<ApiError> for Trouble {
+impl From<ApiError> for AclCommandError {
     fn from(error: ApiError) -> Self {
-        Self::Failed(Failure::from(error).exception)
+        Self::Failed(ToolError::from(error).exception)
     }
 }
 
-fn acls(arguments: &[String]) -> Result<(), Stop> {
+fn acls(arguments: &[String]) -> Result<(), EarlyExit> {
     let parser = declared::parser();
-    let options = parser.parse(arguments).map_err(|stop| parser.usage(stop.err.trim_end()))?;
+    let options = parser.parse(arguments).map_err(|exit| parser.usage(exit.err.trim_end()))?;
     declared::check(&options)?;
     connect::block_on(async {
-        act(&options).await.map_err(|trouble| match trouble {
-            Trouble::Stopped(stop) => stop,
-            Trouble::Failed(message) => {
+        run_action(&options).await.map_err(|error| match error {
+            AclCommandError::Stopped(exit) => exit,
+            AclCommandError::Failed(message) => {
                 let out = format!("Error while executing ACL command: {message}\n");
-                Stop { out, err: String::new(), code: 1 }
+                EarlyExit { out, err: String::new(), code: 1 }
             }
         })
     })
 }
 
-async fn act(options: &Options<'_>) -> Result<(), Trouble> {
-    let failed = |stop: Stop| Trouble::Failed(stop.err.trim_end().to_owned());
+async fn run_action(options: &Options<'_>) -> Result<(), AclCommandError> {
+    let failed = |exit: EarlyExit| AclCommandError::Failed(exit.err.trim_end().to_owned());
     let mut properties =
-        connect::command_config(options.text("command-config")?).map_err(failed)?;
-    let servers = (options.text("bootstrap-server")?, options.text("bootstrap-controller")?);
-    connect::name_servers(&mut properties, servers.0, servers.1);
+        connect::command_config(options.value("command-config")?).map_err(failed)?;
+    let servers = (options.value("bootstrap-server")?, options.value("bootstrap-controller")?);
+    connect::set_bootstrap_servers(&mut properties, servers.0, servers.1);
     let admin = connect::admin(None, properties).map_err(failed)?;
-    let told = |mistake| match mistake {
-        Mistake::Usage(message) => Trouble::Stopped(options.usage(&message)),
-        Mistake::Work(message) => Trouble::Failed(message),
+    let convert_error = |error| match error {
+        ArgumentError::Usage(message) => AclCommandError::Stopped(options.usage(&message)),
+        ArgumentError::Runtime(message) => AclCommandError::Failed(message),
     };
     if options.has("add") {
-        add(&admin, named::to_add(options).map_err(told)?).await
+        add(&admin, named::acls_to_add(options).map_err(convert_error)?).await
     } else if options.has("remove") {
-        remove(&admin, named::to_remove(options).map_err(told)?, options.has("force")).await
+        remove(&admin, named::acls_to_remove(options).map_err(convert_error)?, options.has("force")).await
     } else {
-        let resources = named::resources(options).map_err(told)?;
-        let principals = named::parsed(options, "principal").map_err(told)?;
-        let found = by_resource(find(&admin, &resources).await?);
+        let resources = named::resources(options).map_err(convert_error)?;
+        let principals = named::parse_principals(options, "principal").map_err(convert_error)?;
+        let found = group_by_resource(find(&admin, &resources).await?);
         if principals.is_empty() {
             return print(&found, |_| true);
         }
@@ -90,22 +90,22 @@ async fn act(options: &Options<'_>) -> Result<(), Trouble> {
     }
 }
 
-async fn add(admin: &Admin, named: Vec<(Resource, Vec<Acl>)>) -> Result<(), Trouble> {
-    for (resource, acls) in named {
-        let present = admin.describe_acls(&resource.filter()).await?;
+async fn add(admin: &Admin, resource_acls: Vec<(Resource, Vec<Acl>)>) -> Result<(), AclCommandError> {
+    for (resource, acls) in resource_acls {
+        let current = admin.describe_acls(&resource.filter()).await?;
         let (old, new): (Vec<Acl>, Vec<Acl>) =
-            acls.into_iter().partition(|acl| present.contains(acl));
+            acls.into_iter().partition(|acl| current.contains(acl));
         for acl in &old {
-            let entry = entry(acl);
+            let entry = format_entry(acl);
             output::line(format_args!("Acl (pattern={resource}, entry={entry}) already exists."))?;
         }
         if new.is_empty() {
             continue;
         }
-        let listed = entries(&new);
+        let listed = format_entries(&new);
         output::line(format_args!("Adding ACLs for resource `{resource}`: \n {listed}\n"))?;
-        for (_, outcome) in admin.create_acls(&new).await? {
-            outcome?;
+        for (_, result) in admin.create_acls(&new).await? {
+            result?;
         }
     }
     Ok(())
@@ -113,21 +113,21 @@ async fn add(admin: &Admin, named: Vec<(Resource, Vec<Acl>)>) -> Result<(), Trou
 
 async fn remove(
     admin: &Admin,
-    named: Vec<(Resource, Vec<Acl>)>,
+    resource_acls: Vec<(Resource, Vec<Acl>)>,
     is_forced: bool,
-) -> Result<(), Trouble> {
-    for (resource, acls) in named {
+) -> Result<(), AclCommandError> {
+    for (resource, acls) in resource_acls {
         let question = match acls.as_slice() {
             [] => format!("delete all ACLs for resource filter `{resource}`? (y/n)"),
             acls => {
-                let listed = entries(acls);
+                let listed = format_entries(acls);
                 format!("remove ACLs: \n {listed}\n from resource filter `{resource}`? (y/n)")
             }
         };
         if !is_forced && !is_confirmed(&format!("Are you sure you want to {question}"))? {
             continue;
         }
-        let of_entry = |acl: &Acl| AclFilter {
+        let entry_filter = |acl: &Acl| AclFilter {
             principal: Some(acl.principal.to_string()),
             host: Some(acl.host.to_string()),
             operation: Some(acl.operation),
@@ -136,16 +136,16 @@ async fn remove(
         };
         let filters = match acls.as_slice() {
             [] => vec![resource.filter()],
-            acls => acls.iter().map(of_entry).collect(),
+            acls => acls.iter().map(entry_filter).collect(),
         };
-        for outcome in admin.delete_acls(&filters).await? {
-            outcome?;
+        for result in admin.delete_acls(&filters).await? {
+            result?;
         }
     }
     Ok(())
 }
 
-fn is_confirmed(question: &str) -> Result<bool, Stop> {
+fn is_confirmed(question: &str) -> Result<bool, EarlyExit> {
     output::line(question)?;
     let mut answer = String::new();
     Ok(io::stdin().read_line(&mut answer).is_ok() && answer.trim_end().eq_ignore_ascii_case("y"))
@@ -163,11 +163,11 @@ async fn find(admin: &Admin, resources: &[Resource]) -> Result<Vec<Acl>, Error> 
     Ok(found)
 }
 
-fn print(found: &[(Resource, Vec<Acl>)], is_wanted: impl Fn(&Acl) -> bool) -> Result<(), Trouble> {
+fn print(found: &[(Resource, Vec<Acl>)], is_selected: impl Fn(&Acl) -> bool) -> Result<(), AclCommandError> {
     for (resource, acls) in found {
-        let wanted: Vec<&Acl> = acls.iter().filter(|acl| is_wanted(acl)).collect();
-        if !wanted.is_empty() {
-            let listed = entries(wanted);
+        let selected: Vec<&Acl> = acls.iter().filter(|acl| is_selected(acl)).collect();
+        if !selected.is_empty() {
+            let listed = format_entries(selected);
             output::line(format_args!("Current ACLs for resource `{resource}`:\n{listed}\n"))?;
         }
     }

@@ -8,8 +8,8 @@ use ottla_client::admin::{Admin, ApiVersionRange, BrokerApiVersions};
 use ottla_client::cluster::Node;
 use ottla_client::{Error, ErrorKind};
 use ottla_tool_options::connect;
-use ottla_tool_options::failure::Failure;
-use ottla_tool_options::options::{Parser, Stop, end};
+use ottla_tool_options::failure::ToolError;
+use ottla_tool_options::options::{Parser, EarlyExit, finish};
 use ottla_tool_options::output;
 use ottla_wire::ApiKey;
 use ottla_wire::api::ListenerScope;
@@ -19,10 +19,10 @@ const LAST_EXPECTED_API: i16 = 94;
 
 /// Runs the subcommand.
 pub fn run(arguments: &[String]) -> ExitCode {
-    end(broker_api_versions(arguments))
+    finish(broker_api_versions(arguments))
 }
 
-fn broker_api_versions(arguments: &[String]) -> Result<(), Stop> {
+fn broker_api_versions(arguments: &[String]) -> Result<(), EarlyExit> {
     let mut parser = Parser::new();
     parser
         .value("command-config", "A property file containing configs to be passed to Admin Client.")
@@ -33,31 +33,31 @@ fn broker_api_versions(arguments: &[String]) -> Result<(), Stop> {
     let options = parser.parse(arguments)?;
     options.help_or_version("This tool helps to retrieve broker version information.")?;
     options.require(&["bootstrap-server"])?;
-    let mut properties = connect::command_config(options.text("command-config")?)?;
+    let mut properties = connect::command_config(options.value("command-config")?)?;
     // This tool has shorter default timeouts than other clients.
     for timeout in ["request.timeout.ms", "default.api.timeout.ms"] {
         properties.entry(timeout.to_owned()).or_insert_with(|| "5000".to_owned());
     }
-    let servers = options.text("bootstrap-server")?;
+    let servers = options.value("bootstrap-server")?;
     connect::block_on(async {
         let admin = connect::admin(servers, properties)?;
         print(&admin, servers.unwrap_or_default()).await
     })
 }
 
-async fn print(admin: &Admin, servers: &str) -> Result<(), Stop> {
+async fn print(admin: &Admin, servers: &str) -> Result<(), EarlyExit> {
     let brokers = admin.api_versions().await.map_err(|error| {
         if error.kind() == ErrorKind::Authentication {
-            return Stop::refused(connect::message(&error));
+            return EarlyExit::error(connect::message(&error));
         }
-        let asked: Vec<String> = servers
+        let nodes: Vec<String> = servers
             .split(',')
             .enumerate()
-            .map(|(at, server)| {
-                format!("{} (id: -{} rack: null isFenced: false)", server.trim(), at + 1)
+            .map(|(index, server)| {
+                format!("{} (id: -{} rack: null isFenced: false)", server.trim(), index + 1)
             })
             .collect();
-        Stop::refused(format!("Request METADATA failed on brokers [{}]", asked.join(", ")))
+        EarlyExit::error(format!("Request METADATA failed on brokers [{}]", nodes.join(", ")))
     })?;
     print_versions(brokers)
 }
@@ -65,14 +65,14 @@ async fn print(admin: &Admin, servers: &str) -> Result<(), Stop> {
 /// Prints each broker's API versions, or the error for that broker.
 pub(super) fn print_versions(
     brokers: Vec<(Node, Result<BrokerApiVersions, Error>)>,
-) -> Result<(), Stop> {
+) -> Result<(), EarlyExit> {
     for (node, versions) in brokers {
         let rack = node.rack.as_deref().unwrap_or("null");
         let broker = format!("{} (id: {} rack: {rack} isFenced: false)", node.address(), node.id);
         match versions {
             Ok(versions) => output::line(format!("{broker} -> {}", table(&versions.versions)))?,
             Err(error) => {
-                output::line(format!("{broker} -> ERROR: {}", Failure::from(error).message))?;
+                output::line(format!("{broker} -> ERROR: {}", ToolError::from(error).message))?;
             }
         }
     }

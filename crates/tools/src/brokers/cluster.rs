@@ -10,33 +10,33 @@ use std::process::ExitCode;
 use ottla_client::admin::{Admin, ClusterNode, DescribeClusterOptions};
 use ottla_client::{Error, ErrorKind};
 use ottla_tool_options::connect;
-use ottla_tool_options::failure::Failure;
+use ottla_tool_options::failure::ToolError;
 use ottla_tool_options::mode::Mode;
-use ottla_tool_options::options::{Argument, Arguments, Command, Stop, end};
+use ottla_tool_options::options::{Argument, Arguments, Command, EarlyExit, finish};
 use ottla_tool_options::output;
 
 use super::broker_api_versions;
 
 /// Runs the subcommand.
 pub fn run(arguments: &[String]) -> ExitCode {
-    end(cluster(arguments))
+    finish(cluster(arguments))
 }
 
-fn cluster(arguments: &[String]) -> Result<(), Stop> {
+fn cluster(arguments: &[String]) -> Result<(), EarlyExit> {
     let command = command();
     let arguments = command.parse(arguments)?;
     let mut properties = properties(&arguments)?;
-    let servers = (arguments.text("bootstrap-server"), arguments.text("bootstrap-controller"));
+    let servers = (arguments.value("bootstrap-server"), arguments.value("bootstrap-controller"));
     let includes_fenced = arguments.has("include-fenced-brokers");
     if includes_fenced && servers.1.is_some() {
-        return Err(Stop::refused(
+        return Err(EarlyExit::error(
             "The option --include-fenced-brokers is only supported with --bootstrap-server option",
         ));
     }
-    connect::name_servers(&mut properties, servers.0, servers.1);
+    connect::set_bootstrap_servers(&mut properties, servers.0, servers.1);
     connect::block_on(async {
         let admin = connect::admin(None, properties)?;
-        let outcome = match arguments.subcommand {
+        let result = match arguments.subcommand {
             Some("drain") => return drain::drain(&admin, &arguments).await,
             Some("unregister") => unregister(&admin, &arguments).await,
             Some("unregister-controller") => {
@@ -46,7 +46,7 @@ fn cluster(arguments: &[String]) -> Result<(), Stop> {
             Some("list-endpoints") => list_endpoints(&admin, includes_fenced).await,
             _ => cluster_id(&admin).await,
         };
-        outcome.map_err(|failure| Stop::refused(failure.exception))
+        result.map_err(|failure| EarlyExit::error(failure.exception))
     })
 }
 
@@ -62,9 +62,9 @@ fn command() -> Command {
         .show_defaults()
         .help_code(1)
         .description("The Kafka cluster tool.");
-    let own =
+    let ottla_subcommands =
         (Mode::current() != Mode::Apache).then_some(("drain", "Move all replicas off a broker."));
-    for (name, help) in subcommands.into_iter().chain(own) {
+    for (name, help) in subcommands.into_iter().chain(ottla_subcommands) {
         let mut subcommand = Command::new(name)
             .help_code(1)
             .help(help)
@@ -109,10 +109,10 @@ fn command() -> Command {
     command
 }
 
-fn properties(arguments: &Arguments) -> Result<connect::Properties, Stop> {
-    let path = match (arguments.text("config"), arguments.text("command-config")) {
+fn properties(arguments: &Arguments) -> Result<connect::Properties, EarlyExit> {
+    let path = match (arguments.value("config"), arguments.value("command-config")) {
         (Some(_), Some(_)) => {
-            return Err(Stop::refused(
+            return Err(EarlyExit::error(
                 "--config and --command-config cannot be specified together.",
             ));
         }
@@ -127,22 +127,22 @@ fn properties(arguments: &Arguments) -> Result<connect::Properties, Stop> {
     connect::command_config(path)
 }
 
-async fn cluster_id(admin: &Admin) -> Result<(), Failure> {
+async fn cluster_id(admin: &Admin) -> Result<(), ToolError> {
     let cluster = admin.describe_cluster(DescribeClusterOptions::default()).await?;
-    let told = match cluster.cluster_id.as_str() {
+    let message = match cluster.cluster_id.as_str() {
         "" => "No cluster ID found. The Kafka version is probably too old.".to_owned(),
         id => format!("Cluster ID: {id}"),
     };
-    Ok(output::line(told)?)
+    Ok(output::line(message)?)
 }
 
-async fn unregister(admin: &Admin, arguments: &Arguments) -> Result<(), Failure> {
+async fn unregister(admin: &Admin, arguments: &Arguments) -> Result<(), ToolError> {
     let id = arguments.number("id").unwrap_or(-1);
     match admin.unregister_broker(id).await {
         Ok(()) => {
             output::line(format!("Broker {id} is no longer registered."))?;
             if Mode::current() == Mode::Ottla {
-                drain::warn_of_replicas(admin, arguments, id).await;
+                drain::warn_about_remaining_replicas(admin, arguments, id).await;
             }
             Ok(())
         }
@@ -150,13 +150,13 @@ async fn unregister(admin: &Admin, arguments: &Arguments) -> Result<(), Failure>
             if matches!(error, Error::UnsupportedVersion { .. }) {
                 output::line("The target cluster does not support the broker unregistration API.")?;
             }
-            log_refusal(&format!("Unregister broker request for broker ID {id}"), &error);
+            log_api_error(&format!("Unregister broker request for broker ID {id}"), &error);
             Err(error.into())
         }
     }
 }
 
-async fn unregister_controller(admin: &Admin, id: i32) -> Result<(), Failure> {
+async fn unregister_controller(admin: &Admin, id: i32) -> Result<(), ToolError> {
     match admin.unregister_controller(id).await {
         Ok(()) => Ok(output::line(format!("Controller {id} is no longer registered."))?),
         Err(error) => {
@@ -165,18 +165,18 @@ async fn unregister_controller(admin: &Admin, id: i32) -> Result<(), Failure> {
                     "The target cluster does not support the controller unregistration API.",
                 )?;
             }
-            log_refusal(&format!("Unregister controller request for controller ID {id}"), &error);
+            log_api_error(&format!("Unregister controller request for controller ID {id}"), &error);
             Err(error.into())
         }
     }
 }
 
 /// Logs a rejected request as Kafka's admin client does.
-fn log_refusal(request: &str, error: &Error) {
-    if let Error::Api(refusal) = error
+fn log_api_error(request: &str, error: &Error) {
+    if let Error::Api(api_error) = error
         && error.kind() != ErrorKind::Authentication
     {
-        let reason = refusal.message.as_deref().unwrap_or_default();
+        let reason = api_error.message.as_deref().unwrap_or_default();
         output::log_error(
             format!("[AdminClient clientId=adminclient-1] {request} failed: {reason}"),
             "org.apache.kafka.clients.admin.KafkaAdminClient",
@@ -184,12 +184,12 @@ fn log_refusal(request: &str, error: &Error) {
     }
 }
 
-async fn api_versions(admin: &Admin) -> Result<(), Failure> {
+async fn api_versions(admin: &Admin) -> Result<(), ToolError> {
     let brokers = admin.api_versions().await?;
     Ok(broker_api_versions::print_versions(brokers)?)
 }
 
-async fn list_endpoints(admin: &Admin, include_fenced_brokers: bool) -> Result<(), Failure> {
+async fn list_endpoints(admin: &Admin, include_fenced_brokers: bool) -> Result<(), ToolError> {
     let options = DescribeClusterOptions { include_fenced_brokers };
     let cluster = admin.describe_cluster(options).await?;
     let are_controllers = admin.cluster().config().asks_controllers();
@@ -198,7 +198,7 @@ async fn list_endpoints(admin: &Admin, include_fenced_brokers: bool) -> Result<(
 
 fn endpoints(nodes: &[ClusterNode], are_controllers: bool) -> String {
     let widest =
-        |lengths: &mut dyn Iterator<Item = usize>, none: usize| lengths.max().unwrap_or(none);
+        |lengths: &mut dyn Iterator<Item = usize>, default: usize| lengths.max().unwrap_or(default);
     let host_width = widest(&mut nodes.iter().map(|known| known.node.host.chars().count()), 100);
     let racks = nodes.iter().filter_map(|known| known.node.rack.as_deref());
     let rack_width = widest(&mut racks.map(|rack| rack.chars().count()), 10);
@@ -227,7 +227,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn columns_are_as_wide_as_what_they_hold() {
+    fn column_widths_fit_their_contents() {
         let node = |id, host: &str, rack: Option<&str>| Node {
             id,
             host: host.to_owned(),

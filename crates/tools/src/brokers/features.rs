@@ -9,40 +9,40 @@ use ottla_client::admin::{Admin, BrokerApiVersions, FeatureUpdate, FeatureUpgrad
 use ottla_metadata::MetadataVersion;
 use ottla_metadata::version::{METADATA_VERSION, SHARE_VERSION, STREAMS_VERSION};
 use ottla_tool_options::connect;
-use ottla_tool_options::options::{Argument, Arguments, Command, Stop, end};
+use ottla_tool_options::options::{Argument, Arguments, Command, EarlyExit, finish};
 use ottla_tool_options::output;
 
-use levels::{levels_of_release, print_dependencies, print_mapping};
+use levels::{release_levels, print_dependencies, print_mapping};
 
 /// Runs the subcommand.
 pub fn run(arguments: &[String]) -> ExitCode {
-    end(features(arguments))
+    finish(features(arguments))
 }
 
-fn command_line_error(message: &str) -> Stop {
-    Stop::refused(format!("Command line error: {message}. Type --help for help."))
+fn command_line_error(message: &str) -> EarlyExit {
+    EarlyExit::error(format!("Command line error: {message}. Type --help for help."))
 }
 
-fn features(arguments: &[String]) -> Result<(), Stop> {
-    let arguments = command().refusal(command_line_error).parse(arguments)?;
+fn features(arguments: &[String]) -> Result<(), EarlyExit> {
+    let arguments = command().error_formatter(command_line_error).parse(arguments)?;
     match arguments.subcommand {
-        Some("version-mapping") => return print_mapping(arguments.text("release-version")),
+        Some("version-mapping") => return print_mapping(arguments.value("release-version")),
         Some("feature-dependencies") => {
-            let wanted = arguments.texts("feature");
-            for setting in wanted {
-                name_and_level(setting)?;
+            let requested = arguments.values("feature");
+            for setting in requested {
+                parse_feature_level(setting)?;
             }
-            return print_dependencies(wanted);
+            return print_dependencies(requested);
         }
         _ => {}
     }
-    let servers = (arguments.text("bootstrap-server"), arguments.text("bootstrap-controller"));
+    let servers = (arguments.value("bootstrap-server"), arguments.value("bootstrap-controller"));
     if servers == (None, None) {
         let message = "You must specify either --bootstrap-controller or --bootstrap-server.";
         return Err(command_line_error(message));
     }
-    let mut properties = connect::command_config(arguments.text("command-config"))?;
-    connect::name_servers(&mut properties, servers.0, servers.1);
+    let mut properties = connect::command_config(arguments.value("command-config"))?;
+    connect::set_bootstrap_servers(&mut properties, servers.0, servers.1);
     connect::block_on(async {
         let admin = connect::admin(None, properties)?;
         match arguments.subcommand {
@@ -151,47 +151,47 @@ fn connection() -> Command {
 }
 
 /// Formats a feature level. Levels of `metadata.version` are shown by name.
-fn shown(feature: &str, level: i16) -> String {
+fn format_level(feature: &str, level: i16) -> String {
     if feature != METADATA_VERSION {
         return level.to_string();
     }
     MetadataVersion(level).name().map_or_else(|| format!("UNKNOWN {level}"), str::to_owned)
 }
 
-async fn describe(admin: &Admin, arguments: &Arguments) -> Result<(), Stop> {
+async fn describe(admin: &Admin, arguments: &Arguments) -> Result<(), EarlyExit> {
     let node: Option<i32> = arguments.number("node-id");
     if let Some(node) = node.filter(|node| *node < 0) {
-        return Err(Stop::refused(format!("Invalid node id {node}: must be non-negative.")));
+        return Err(EarlyExit::error(format!("Invalid node id {node}: must be non-negative.")));
     }
-    let told = admin
+    let metadata = admin
         .describe_features(node)
         .await
-        .map_err(|error| Stop::refused(connect::exception(&error)))?;
-    let epoch = told.finalized_epoch.map_or_else(|| "-".to_owned(), |epoch| epoch.to_string());
-    for (feature, range) in &told.supported {
-        let finalized = told.finalized.iter().find(|(name, _)| name == feature);
+        .map_err(|error| EarlyExit::error(connect::exception(&error)))?;
+    let epoch = metadata.finalized_epoch.map_or_else(|| "-".to_owned(), |epoch| epoch.to_string());
+    for (feature, range) in &metadata.supported {
+        let finalized = metadata.finalized.iter().find(|(name, _)| name == feature);
         let level = finalized.map_or(0, |(_, range)| range.max);
         output::line(format!(
             "Feature: {feature:<40}  SupportedMinVersion: {:<15}  SupportedMaxVersion: {:<15}  FinalizedVersionLevel: {:<15}  Epoch: {epoch}",
-            shown(feature, range.min),
-            shown(feature, range.max),
-            shown(feature, level),
+            format_level(feature, range.min),
+            format_level(feature, range.max),
+            format_level(feature, level),
         ))?;
     }
     Ok(())
 }
 
 /// Returns the levels requested on the command line, sorted by feature name.
-fn wanted(operation: &str, arguments: &Arguments) -> Result<Vec<(String, i16)>, Stop> {
-    let metadata = arguments.text("metadata");
-    let given = arguments.texts("feature");
+fn requested_levels(operation: &str, arguments: &Arguments) -> Result<Vec<(String, i16)>, EarlyExit> {
+    let metadata = arguments.value("metadata");
+    let specified = arguments.values("feature");
     let mut levels: Vec<(String, i16)> = Vec::new();
-    if let Some(release) = arguments.text("release-version") {
-        if metadata.is_some() || !given.is_empty() {
+    if let Some(release) = arguments.value("release-version") {
+        if metadata.is_some() || !specified.is_empty() {
             let message = "Can not specify `release-version` with other feature flags.";
-            return Err(Stop::refused(message));
+            return Err(EarlyExit::error(message));
         }
-        let all = levels_of_release(release)?.into_iter();
+        let all = release_levels(release)?.into_iter();
         let moved = all.filter(|(_, level)| operation != "upgrade" || *level > 0);
         levels.extend(moved.map(|(feature, level)| (feature.to_owned(), level)));
     }
@@ -199,17 +199,17 @@ fn wanted(operation: &str, arguments: &Arguments) -> Result<Vec<(String, i16)>, 
         output::deprecation(
             " `metadata` flag is deprecated and may be removed in a future release.",
         )?;
-        let level = levels_of_release(release)?.into_iter().next();
+        let level = release_levels(release)?.into_iter().next();
         levels.extend(level.map(|(feature, level)| (feature.to_owned(), level)));
     }
-    for setting in given {
+    for setting in specified {
         let (name, level) = match operation {
             "disable" => (setting.as_str(), 0),
-            _ => name_and_level(setting)?,
+            _ => parse_feature_level(setting)?,
         };
         if levels.iter().any(|(known, _)| known == name) {
             let message = format!("Feature {name} was specified more than once.");
-            return Err(Stop::refused(message));
+            return Err(EarlyExit::error(message));
         }
         levels.push((name.to_owned(), level));
     }
@@ -217,15 +217,15 @@ fn wanted(operation: &str, arguments: &Arguments) -> Result<Vec<(String, i16)>, 
     Ok(levels)
 }
 
-fn name_and_level(setting: &str) -> Result<(&str, i16), Stop> {
-    let cannot = format!("Can't parse feature=level string {setting}");
+fn parse_feature_level(setting: &str) -> Result<(&str, i16), EarlyExit> {
+    let prefix = format!("Can't parse feature=level string {setting}");
     let Some((name, level)) = setting.split_once('=') else {
-        return Err(Stop::refused(format!("{cannot}: equals sign not found.")));
+        return Err(EarlyExit::error(format!("{prefix}: equals sign not found.")));
     };
     let name = name.trim();
     let level = level.trim();
-    let wrong = |_| Stop::refused(format!("{cannot}: unable to parse {level} as a short."));
-    Ok((name, level.parse().map_err(wrong)?))
+    let invalid = |_| EarlyExit::error(format!("{prefix}: unable to parse {level} as a short."));
+    Ok((name, level.parse().map_err(invalid)?))
 }
 
 /// Features that some clusters advertise but do not implement, each with the API key that indicates
@@ -234,8 +234,8 @@ const OPTIONAL_FEATURES: [(&str, i16); 2] = [(SHARE_VERSION, 76), (STREAMS_VERSI
 
 /// Returns true if `--release-version` changes a feature. An unimplemented feature is changed only
 /// if it was enabled explicitly.
-fn is_moved(operation: &str, is_served: bool, current: i16, target: i16) -> bool {
-    is_served
+fn should_update(operation: &str, is_supported: bool, current: i16, target: i16) -> bool {
+    is_supported
         || match operation {
             "upgrade" => current > 0,
             _ => current > target,
@@ -243,29 +243,29 @@ fn is_moved(operation: &str, is_served: bool, current: i16, target: i16) -> bool
 }
 
 /// Removes the features that `--release-version` must not change.
-async fn retain_moved(
+async fn retain_updatable(
     admin: &Admin,
     operation: &str,
     levels: &mut Vec<(String, i16)>,
-) -> Result<(), Stop> {
-    let told = admin
+) -> Result<(), EarlyExit> {
+    let metadata = admin
         .describe_features(None)
         .await
-        .map_err(|error| Stop::refused(connect::exception(&error)))?;
+        .map_err(|error| EarlyExit::error(connect::exception(&error)))?;
     let brokers = admin.api_versions().await.unwrap_or_default();
-    let answers: Vec<&BrokerApiVersions> =
+    let api_versions: Vec<&BrokerApiVersions> =
         brokers.iter().filter_map(|(_, versions)| versions.as_ref().ok()).collect();
     for (feature, target) in std::mem::take(levels) {
-        let finalized = told.finalized.iter().find(|(name, _)| *name == feature);
+        let finalized = metadata.finalized.iter().find(|(name, _)| *name == feature);
         let current = finalized.map_or(0, |(_, range)| range.max);
         let optional = OPTIONAL_FEATURES.iter().find(|(name, _)| *name == feature);
-        let is_served = optional.is_none_or(|(_, api)| {
-            let serves = |broker: &&BrokerApiVersions| {
+        let is_supported = optional.is_none_or(|(_, api)| {
+            let supports = |broker: &&BrokerApiVersions| {
                 broker.versions.iter().any(|versions| versions.key == *api)
             };
-            !answers.is_empty() && answers.iter().all(serves)
+            !api_versions.is_empty() && api_versions.iter().all(supports)
         });
-        if is_moved(operation, is_served, current, target) {
+        if should_update(operation, is_supported, current, target) {
             levels.push((feature, target));
         } else if current != target {
             output::line(format!(
@@ -277,14 +277,14 @@ async fn retain_moved(
     Ok(())
 }
 
-async fn update(admin: &Admin, operation: &str, arguments: &Arguments) -> Result<(), Stop> {
-    let mut levels = wanted(operation, arguments)?;
-    if arguments.text("release-version").is_some() {
-        retain_moved(admin, operation, &mut levels).await?;
+async fn update(admin: &Admin, operation: &str, arguments: &Arguments) -> Result<(), EarlyExit> {
+    let mut levels = requested_levels(operation, arguments)?;
+    if arguments.value("release-version").is_some() {
+        retain_updatable(admin, operation, &mut levels).await?;
     }
     if levels.is_empty() {
         let message = format!("You must specify at least one feature to {operation}");
-        return Err(Stop::refused(message));
+        return Err(EarlyExit::error(message));
     }
     let upgrade = match (operation, arguments.has("unsafe")) {
         ("upgrade", _) => FeatureUpgrade::Upgrade,
@@ -295,8 +295,8 @@ async fn update(admin: &Admin, operation: &str, arguments: &Arguments) -> Result
         .into_iter()
         .map(|(feature, level)| FeatureUpdate { feature, level, upgrade })
         .collect();
-    let is_dry = arguments.has("dry-run");
-    let results: Vec<Result<(), Error>> = match admin.update_features(&updates, is_dry).await {
+    let is_dry_run = arguments.has("dry-run");
+    let results: Vec<Result<(), Error>> = match admin.update_features(&updates, is_dry_run).await {
         Ok(results) => results.into_iter().map(|(_, result)| result.map_err(Error::Api)).collect(),
         Err(error) => vec![Err(error); updates.len()],
     };
@@ -309,20 +309,20 @@ async fn update(admin: &Admin, operation: &str, arguments: &Arguments) -> Result
         };
         output::line(match result {
             Ok(()) => {
-                let verb = if is_dry { "can be" } else { "was" };
+                let verb = if is_dry_run { "can be" } else { "was" };
                 let done = operation.strip_suffix('e').unwrap_or(operation);
                 format!("{feature} {verb} {done}ed{target}.")
             }
             Err(error) => {
                 failures += 1;
-                let verb = if is_dry { "Can" } else { "Could" };
+                let verb = if is_dry_run { "Can" } else { "Could" };
                 format!("{verb} not {operation} {feature}{target}. {}", connect::message(&error))
             }
         })?;
     }
     if failures > 0 {
         let all = updates.len();
-        return Err(Stop::refused(format!("{failures} out of {all} operation(s) failed.")));
+        return Err(EarlyExit::error(format!("{failures} out of {all} operation(s) failed.")));
     }
     Ok(())
 }
@@ -332,8 +332,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn releases_move_unserved_features_only_where_they_are_in_use() {
-        for (operation, is_served, (current, target), expected) in [
+    fn release_version_updates_unsupported_features_only_if_enabled() {
+        for (operation, is_supported, (current, target), expected) in [
             ("upgrade", true, (0, 1), true),
             ("upgrade", false, (0, 2), false),
             ("upgrade", false, (1, 2), true),
@@ -342,7 +342,7 @@ mod tests {
             ("downgrade", true, (1, 0), true),
         ] {
             assert_eq!(
-                is_moved(operation, is_served, current, target),
+                should_update(operation, is_supported, current, target),
                 expected,
                 "{operation} from {current} to {target}"
             );
@@ -350,16 +350,16 @@ mod tests {
     }
 
     #[test]
-    fn levels_are_read_and_shown_as_kafka_has_them() {
-        assert_eq!(name_and_level("metadata.version = 5"), Ok(("metadata.version", 5)));
-        for (setting, wrong) in [
+    fn levels_are_parsed_and_formatted_like_kafka() {
+        assert_eq!(parse_feature_level("metadata.version = 5"), Ok(("metadata.version", 5)));
+        for (setting, invalid) in [
             ("x", "Can't parse feature=level string x: equals sign not found.\n"),
             ("x=y", "Can't parse feature=level string x=y: unable to parse y as a short.\n"),
         ] {
-            assert_eq!(name_and_level(setting).map_err(|stop| stop.err), Err(wrong.to_owned()));
+            assert_eq!(parse_feature_level(setting).map_err(|stop| stop.err), Err(invalid.to_owned()));
         }
-        assert_eq!(shown(METADATA_VERSION, 30), "4.3-IV0");
-        assert_eq!(shown(METADATA_VERSION, 99), "UNKNOWN 99");
-        assert_eq!(shown("group.version", 1), "1");
+        assert_eq!(format_level(METADATA_VERSION, 30), "4.3-IV0");
+        assert_eq!(format_level(METADATA_VERSION, 99), "UNKNOWN 99");
+        assert_eq!(format_level("group.version", 1), "1");
     }
 }

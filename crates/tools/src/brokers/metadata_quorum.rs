@@ -10,9 +10,9 @@ use ottla_client::admin::{
     Admin, DescribeClusterOptions, QuorumEndpoint, QuorumInfo, QuorumReplica,
 };
 use ottla_tool_options::connect::{self, Properties};
-use ottla_tool_options::failure::Failure;
+use ottla_tool_options::failure::ToolError;
 use ottla_tool_options::files;
-use ottla_tool_options::options::{Argument, Arguments, Command, Stop, end};
+use ottla_tool_options::options::{Argument, Arguments, Command, EarlyExit, finish};
 use ottla_tool_options::output;
 use ottla_wire::{ErrorCode, Uuid};
 
@@ -20,29 +20,29 @@ use crate::table::table;
 
 /// Runs the subcommand.
 pub fn run(arguments: &[String]) -> ExitCode {
-    end(metadata_quorum(arguments))
+    finish(metadata_quorum(arguments))
 }
 
-fn metadata_quorum(arguments: &[String]) -> Result<(), Stop> {
+fn metadata_quorum(arguments: &[String]) -> Result<(), EarlyExit> {
     let arguments = command().parse(arguments)?;
-    let properties = match arguments.text("command-config") {
+    let properties = match arguments.value("command-config") {
         None => Properties::new(),
         Some(path) if !Path::new(path).exists() => {
-            return Err(Stop::refused(format!("Properties file {path} does not exist.")));
+            return Err(EarlyExit::error(format!("Properties file {path} does not exist.")));
         }
         Some(path) => connect::properties_file(path)?,
     };
     connect::block_on(async {
-        let mut of_client = properties.clone();
+        let mut client_properties = properties.clone();
         if arguments.subcommand == Some("add-controller") {
             // The file is the controller's own configuration, so only its connection settings apply
             // to the client.
-            of_client.retain(|key, _| is_shared_with_clients(key));
+            client_properties.retain(|key, _| is_shared_with_clients(key));
         }
         let brokers = "bootstrap-server";
         let controllers = "bootstrap-controller";
-        connect::name_servers(&mut of_client, arguments.text(brokers), arguments.text(controllers));
-        let admin = connect::admin(None, of_client)?;
+        connect::set_bootstrap_servers(&mut client_properties, arguments.value(brokers), arguments.value(controllers));
+        let admin = connect::admin(None, client_properties)?;
         match arguments.subcommand {
             Some("add-controller") => add(&admin, &arguments, &properties).await,
             Some("remove-controller") => remove(&admin, &arguments).await,
@@ -53,7 +53,7 @@ fn metadata_quorum(arguments: &[String]) -> Result<(), Stop> {
 
 /// Returns true for TLS and SASL settings that have the same meaning for clients and controllers.
 fn is_shared_with_clients(key: &str) -> bool {
-    const OF_SERVERS: [&str; 9] = [
+    const SERVER_ONLY_PREFIXES: [&str; 9] = [
         "ssl.client.auth",
         "ssl.principal.mapping.rules",
         "ssl.allow.",
@@ -66,7 +66,7 @@ fn is_shared_with_clients(key: &str) -> bool {
     ];
     let is_shared =
         key == "security.protocol" || key.starts_with("ssl.") || key.starts_with("sasl.");
-    is_shared && !OF_SERVERS.iter().any(|own| key.starts_with(own))
+    is_shared && !SERVER_ONLY_PREFIXES.iter().any(|own| key.starts_with(own))
 }
 
 fn command() -> Command {
@@ -117,12 +117,12 @@ fn command() -> Command {
             "Property file containing configs to be passed to Admin Client. For add-controller, the file is \
              used to specify the controller properties as well.",
         ))
-        .subcommand(described())
+        .subcommand(describe_command())
         .subcommand(add)
         .subcommand(remove)
 }
 
-fn described() -> Command {
+fn describe_command() -> Command {
     let status = "A short summary of the quorum status and the other provides detailed information about \
                   the status of replication.";
     Command::new("describe")
@@ -142,36 +142,36 @@ fn described() -> Command {
         )
 }
 
-async fn describe(admin: &Admin, arguments: &Arguments) -> Result<(), Stop> {
-    let is_human = arguments.has("human-readable");
+async fn describe(admin: &Admin, arguments: &Arguments) -> Result<(), EarlyExit> {
+    let is_human_readable = arguments.has("human-readable");
     match (arguments.has("status"), arguments.has("replication")) {
-        (true, true) => Err(Stop::refused(
+        (true, true) => Err(EarlyExit::error(
             "Only one of --status or --replication should be specified with describe sub-command",
         )),
-        (false, false) => Err(Stop::refused(
+        (false, false) => Err(EarlyExit::error(
             "One of --status or --replication must be specified with describe sub-command",
         )),
-        (true, false) if is_human => Err(Stop::refused(
+        (true, false) if is_human_readable => Err(EarlyExit::error(
             "The option --human-readable is only supported along with --replication",
         )),
         (true, false) => {
             let cluster = admin.describe_cluster(DescribeClusterOptions::default()).await;
-            let cluster_id = cluster.map_err(told)?.cluster_id;
-            let quorum = admin.describe_metadata_quorum().await.map_err(told)?;
-            output::line(status(&cluster_id, &quorum).map_err(Stop::refused)?)
+            let cluster_id = cluster.map_err(client_error)?.cluster_id;
+            let quorum = admin.describe_metadata_quorum().await.map_err(client_error)?;
+            output::line(status(&cluster_id, &quorum).map_err(EarlyExit::error)?)
         }
         (false, true) => {
-            let quorum = admin.describe_metadata_quorum().await.map_err(told)?;
+            let quorum = admin.describe_metadata_quorum().await.map_err(client_error)?;
             let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_millis();
             let now_ms = i64::try_from(now).unwrap_or(i64::MAX);
-            let now_ms = is_human.then_some(now_ms);
-            output::line(replication(&quorum, now_ms).map_err(Stop::refused)?)
+            let now_ms = is_human_readable.then_some(now_ms);
+            output::line(replication(&quorum, now_ms).map_err(EarlyExit::error)?)
         }
     }
 }
 
-fn told(error: ottla_client::Error) -> Stop {
-    Stop::refused(Failure::from(error).exception)
+fn client_error(error: ottla_client::Error) -> EarlyExit {
+    EarlyExit::error(ToolError::from(error).exception)
 }
 
 fn leader(quorum: &QuorumInfo) -> Result<&QuorumReplica, String> {
@@ -188,8 +188,8 @@ fn status(cluster_id: &str, quorum: &QuorumInfo) -> Result<String, String> {
         _ => -1,
     };
     let listed = |replicas: &[QuorumReplica]| {
-        let shown: Vec<String> = replicas.iter().map(|one| node(one, quorum)).collect();
-        format!("[{}]", shown.join(", "))
+        let formatted: Vec<String> = replicas.iter().map(|item| node(item, quorum)).collect();
+        format!("[{}]", formatted.join(", "))
     };
     Ok([
         format!("ClusterId:              {cluster_id}"),
@@ -233,13 +233,13 @@ fn address(endpoint: &QuorumEndpoint) -> String {
 /// Formats the replication table. Timestamps are shown relative to `now_ms` if it is given.
 fn replication(quorum: &QuorumInfo, now_ms: Option<i64>) -> Result<String, String> {
     let leader = leader(quorum)?;
-    let time = |at: Option<i64>, what: &str| match (at, now_ms) {
+    let time = |timestamp_ms: Option<i64>, what: &str| match (timestamp_ms, now_ms) {
         (None, _) => Ok("-1".to_owned()),
-        (Some(at), None) => Ok(at.to_string()),
-        (Some(at), Some(now)) if at > 0 && at <= now => Ok(format!("{} ms ago", now - at)),
-        (Some(at), Some(now)) => Err(format!(
+        (Some(timestamp_ms), None) => Ok(timestamp_ms.to_string()),
+        (Some(timestamp_ms), Some(now)) if timestamp_ms > 0 && timestamp_ms <= now => Ok(format!("{} ms ago", now - timestamp_ms)),
+        (Some(timestamp_ms), Some(now)) => Err(format!(
             "Error while computing relative time, possible drift in system clock.\n\
-             Current timestamp is {now}, {what} timestamp is {at}"
+             Current timestamp is {now}, {what} timestamp is {timestamp_ms}"
         )),
     };
     let row = |replica: &QuorumReplica, status: &str| {
@@ -261,7 +261,7 @@ fn replication(quorum: &QuorumInfo, now_ms: Option<i64>) -> Result<String, Strin
     for observer in &quorum.observers {
         rows.push(row(observer, "Observer")?);
     }
-    let titles = [
+    let headers = [
         "NodeId",
         "DirectoryId",
         "LogEndOffset",
@@ -270,27 +270,27 @@ fn replication(quorum: &QuorumInfo, now_ms: Option<i64>) -> Result<String, Strin
         "LastCaughtUpTimestamp",
         "Status",
     ];
-    Ok(table(titles, &rows))
+    Ok(table(headers, &rows))
 }
 
-async fn add(admin: &Admin, arguments: &Arguments, file: &Properties) -> Result<(), Stop> {
+async fn add(admin: &Admin, arguments: &Arguments, file: &Properties) -> Result<(), EarlyExit> {
     if !arguments.has("command-config") {
-        return Err(Stop::refused(
+        return Err(EarlyExit::error(
             "You must supply the configuration file of the controller you are adding when using add-controller.",
         ));
     }
-    let id = controller_id(file).map_err(Stop::refused)?;
-    let directory_id = directory_id(file).map_err(Stop::refused)?;
-    let endpoints = endpoints(file).map_err(Stop::refused)?;
-    let is_dry = arguments.has("dry-run");
-    if !is_dry {
-        admin.add_raft_voter(id, directory_id, &endpoints).await.map_err(told)?;
+    let id = controller_id(file).map_err(EarlyExit::error)?;
+    let directory_id = directory_id(file).map_err(EarlyExit::error)?;
+    let endpoints = endpoints(file).map_err(EarlyExit::error)?;
+    let is_dry_run = arguments.has("dry-run");
+    if !is_dry_run {
+        admin.add_raft_voter(id, directory_id, &endpoints).await.map_err(client_error)?;
     }
-    let shown: Vec<String> = endpoints.iter().map(address).collect();
+    let formatted: Vec<String> = endpoints.iter().map(address).collect();
     output::line(format_args!(
         "{} controller {id} with directory id {directory_id} and endpoints: {}",
-        if is_dry { "DRY RUN of adding" } else { "Added" },
-        shown.join(", ")
+        if is_dry_run { "DRY RUN of adding" } else { "Added" },
+        formatted.join(", ")
     ))
 }
 
@@ -338,8 +338,8 @@ fn endpoints(file: &Properties) -> Result<Vec<QuorumEndpoint>, String> {
             let (host, port) = address.rsplit_once(':')?;
             let host = host.trim_start_matches('[').trim_end_matches(']');
             let host = if host.is_empty() { "localhost" } else { host };
-            let is_it = known.eq_ignore_ascii_case(name);
-            is_it.then(|| Some((host.to_owned(), port.parse().ok()?)))?
+            let is_match = known.eq_ignore_ascii_case(name);
+            is_match.then(|| Some((host.to_owned(), port.parse().ok()?)))?
         })
     };
     let endpoint = |name: &str| {
@@ -351,34 +351,34 @@ fn endpoints(file: &Properties) -> Result<Vec<QuorumEndpoint>, String> {
     names.split(',').map(endpoint).collect()
 }
 
-async fn remove(admin: &Admin, arguments: &Arguments) -> Result<(), Stop> {
+async fn remove(admin: &Admin, arguments: &Arguments) -> Result<(), EarlyExit> {
     let id: i32 = arguments.number("controller-id").unwrap_or_default();
     if id < 0 {
-        return Err(Stop::refused(format!("Invalid negative --controller-id: {id}")));
+        return Err(EarlyExit::error(format!("Invalid negative --controller-id: {id}")));
     }
-    let given = arguments.text("controller-directory-id").unwrap_or_default();
-    let directory_id: Uuid = given.parse().map_err(|_| {
-        Stop::refused(format!("Failed to parse --controller-directory-id: {}", no_uuid(given)))
+    let specified = arguments.value("controller-directory-id").unwrap_or_default();
+    let directory_id: Uuid = specified.parse().map_err(|_| {
+        EarlyExit::error(format!("Failed to parse --controller-directory-id: {}", invalid_uuid_message(specified)))
     })?;
-    let is_dry = arguments.has("dry-run");
-    let is_unregistered = arguments.has("unregister");
-    if !is_dry {
-        remove_voter(admin, id, directory_id, is_unregistered).await?;
+    let is_dry_run = arguments.has("dry-run");
+    let should_unregister = arguments.has("unregister");
+    if !is_dry_run {
+        remove_voter(admin, id, directory_id, should_unregister).await?;
     }
     output::line(format_args!(
         "{}KRaft controller {id} with directory id {directory_id}",
-        if is_dry { "DRY RUN of removing " } else { "Removed " }
+        if is_dry_run { "DRY RUN of removing " } else { "Removed " }
     ))?;
-    if !is_unregistered {
+    if !should_unregister {
         return Ok(());
     }
-    if !is_dry {
-        let outcome = admin.unregister_controller(id).await;
-        outcome.map_err(|error| {
-            left_registered(id, &format!("Failed to unregister controller {id}"), error)
+    if !is_dry_run {
+        let result = admin.unregister_controller(id).await;
+        result.map_err(|error| {
+            still_registered_error(id, &format!("Failed to unregister controller {id}"), error)
         })?;
     }
-    let done = if is_dry { "DRY RUN of unregistering " } else { "Unregistered " };
+    let done = if is_dry_run { "DRY RUN of unregistering " } else { "Unregistered " };
     output::line(format_args!("{done}KRaft controller {id}"))
 }
 
@@ -386,31 +386,31 @@ async fn remove_voter(
     admin: &Admin,
     id: i32,
     directory_id: Uuid,
-    is_unregistered: bool,
-) -> Result<(), Stop> {
+    should_unregister: bool,
+) -> Result<(), EarlyExit> {
     let Err(error) = admin.remove_raft_voter(id, directory_id).await else { return Ok(()) };
     // A controller that is not a voter may still be registered.
-    let is_no_voter = matches!(error, Error::UnsupportedVersion { .. })
+    let is_not_voter = matches!(error, Error::UnsupportedVersion { .. })
         || matches!(error.code(), Some(ErrorCode::UnsupportedVersion | ErrorCode::VoterNotFound));
-    Err(if is_unregistered && is_no_voter {
-        left_registered(id, &format!("Failed to remove KRaft voter {id}"), error)
+    Err(if should_unregister && is_not_voter {
+        still_registered_error(id, &format!("Failed to remove KRaft voter {id}"), error)
     } else {
-        told(error)
+        client_error(error)
     })
 }
 
 /// Returns the error for a controller that remains registered, including the command to unregister
 /// it.
-fn left_registered(id: i32, failed: &str, error: Error) -> Stop {
-    let reason = Failure::from(error).message;
-    Stop::refused(format!(
+fn still_registered_error(id: i32, failed: &str, error: Error) -> EarlyExit {
+    let reason = ToolError::from(error).message;
+    EarlyExit::error(format!(
         "{failed}: {reason}. To unregister the controller from the cluster, run `kafka-cluster.sh \
          unregister-controller --id {id}`."
     ))
 }
 
 /// Returns Java's error message for an invalid UUID.
-fn no_uuid(text: &str) -> String {
+fn invalid_uuid_message(text: &str) -> String {
     let prefix: String = text.chars().take(24).collect();
     match text.len() {
         1 => "Input byte[] should at least have 2 bytes for base64 bytes".to_owned(),
@@ -432,11 +432,11 @@ mod tests {
     use super::*;
 
     fn quorum() -> QuorumInfo {
-        let replica = |id, log_end_offset, at| QuorumReplica {
+        let replica = |id, log_end_offset, timestamp_ms| QuorumReplica {
             id,
             log_end_offset,
-            last_fetch_ms: at,
-            last_caught_up_ms: at,
+            last_fetch_ms: timestamp_ms,
+            last_caught_up_ms: timestamp_ms,
             ..QuorumReplica::default()
         };
         let host = |host: &str| QuorumEndpoint {
@@ -461,7 +461,7 @@ mod tests {
     }
 
     #[test]
-    fn logins_and_trust_are_shared_with_clients() {
+    fn sasl_and_truststore_settings_are_shared_with_clients() {
         for (key, is_shared) in [
             ("security.protocol", true),
             ("ssl.truststore.location", true),
@@ -475,7 +475,7 @@ mod tests {
     }
 
     #[test]
-    fn the_status_is_kafkas() {
+    fn status_output_matches_kafka() {
         let expected = "ClusterId:              C\nLeaderId:               2\n\
             LeaderEpoch:            7\nHighWatermark:          95\nMaxFollowerLag:         10\n\
             MaxFollowerLagTimeMs:   100\n\
@@ -489,15 +489,15 @@ mod tests {
 
     #[test]
     fn the_leader_comes_first_and_times_are_absolute_or_relative() {
-        let shown = replication(&quorum(), None).expect("a leader");
+        let formatted = replication(&quorum(), None).expect("a leader");
         let rows: Vec<Vec<&str>> =
-            shown.lines().map(|line| line.split('\t').map(str::trim).collect()).collect();
+            formatted.lines().map(|line| line.split('\t').map(str::trim).collect()).collect();
         let expected = ["2", "AQEBAQEBAQEBAQEBAQEBAQ", "100", "0", "1000", "1000", "Leader", ""];
         assert_eq!(rows[1], expected);
         assert_eq!(rows[2][3..7], ["10", "900", "900", "Follower"]);
         assert_eq!(rows[3][3..7], ["20", "-1", "-1", "Observer"]);
-        let shown = replication(&quorum(), Some(1500)).expect("a leader");
-        assert!(shown.contains("500 ms ago") && shown.contains("600 ms ago"), "{shown}");
+        let formatted = replication(&quorum(), Some(1500)).expect("a leader");
+        assert!(formatted.contains("500 ms ago") && formatted.contains("600 ms ago"), "{formatted}");
         assert!(replication(&quorum(), Some(950)).is_err(), "the clocks differ");
     }
 }

@@ -9,8 +9,8 @@ use ottla_tool_options::output;
 use ottla_wire::ErrorCode;
 
 use super::describe::entries;
-use super::entity::Kind;
-use super::trouble::Trouble;
+use super::entity::EntityType;
+use super::trouble::ConfigCommandError;
 
 /// The group setting that names the dead-letter topic.
 pub(super) const TOPIC_NAME: &str = "errors.deadletterqueue.topic.name";
@@ -36,7 +36,7 @@ pub(super) async fn warn_if_unusable(admin: &Admin, group: &str, topic: &str) {
     }
 }
 
-async fn problem(admin: &Admin, topic: &str) -> Result<Option<String>, Trouble> {
+async fn problem(admin: &Admin, topic: &str) -> Result<Option<String>, ConfigCommandError> {
     let features = admin.describe_features(None).await?.finalized;
     if !features.iter().any(|(name, levels)| name == SHARE_VERSION && levels.max >= LEVEL) {
         return Ok(Some(format!(
@@ -46,7 +46,7 @@ async fn problem(admin: &Admin, topic: &str) -> Result<Option<String>, Trouble> 
     // A new topic does not reach all brokers at the same time.
     let image = admin.cluster().metadata_once_known(&[topic], CREATION_TIMEOUT).await?;
     let Some(broker_id) = image.nodes.keys().next() else { return Ok(None) };
-    let broker = entries(admin, Kind::Brokers, &broker_id.to_string(), true).await?;
+    let broker = entries(admin, EntityType::Brokers, &broker_id.to_string(), true).await?;
     if let Some(prefix) = value(&broker, PREFIX).filter(|prefix| !topic.starts_with(prefix)) {
         return Ok(Some(format!("its name does not begin with \"{prefix}\" ({PREFIX})")));
     }
@@ -58,7 +58,7 @@ async fn problem(admin: &Admin, topic: &str) -> Result<Option<String>, Trouble> 
             format!("it does not exist\nhint: ottla topics --create --topic {topic} --config {ENABLE}=true")
         }));
     }
-    let configs = entries(admin, Kind::Topics, topic, true).await?;
+    let configs = entries(admin, EntityType::Topics, topic, true).await?;
     Ok((!is_true(&configs, ENABLE)).then(|| {
         format!(
             "it does not have {ENABLE}=true\nhint: ottla configs --alter --topic {topic} --add-config {ENABLE}=true"

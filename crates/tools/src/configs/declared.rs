@@ -27,12 +27,12 @@ pub(super) fn parser() -> Parser {
         "all",
         "List all configs for the given entity, including static configs if available.",
     );
-    changes(&mut parser);
-    entities(&mut parser);
+    declare_alter_options(&mut parser);
+    declare_entity_options(&mut parser);
     parser
 }
 
-fn changes(parser: &mut Parser) {
+fn declare_alter_options(parser: &mut Parser) {
     parser.value("add-config", keys());
     parser.value(
         "add-config-file",
@@ -42,7 +42,7 @@ fn changes(parser: &mut Parser) {
     parser.value("delete-config", "config keys to remove 'k1,k2'").separated_by(',');
 }
 
-fn entities(parser: &mut Parser) {
+fn declare_entity_options(parser: &mut Parser) {
     parser.value(
         "entity-type",
         "Type of entity (topics/clients/users/brokers/broker-loggers/ips/client-metrics/groups)",

@@ -6,24 +6,24 @@ use ottla_client::admin::{
 };
 use ottla_tool_options::output;
 
-use super::entity::{Entities, Kind};
+use super::entity::{Entities, EntityType};
 use super::quotas;
-use super::trouble::Trouble;
+use super::trouble::ConfigCommandError;
 
 /// Runs `--describe`.
-pub(super) async fn describe(admin: &Admin, entities: &Entities, all: bool) -> Result<(), Trouble> {
+pub(super) async fn describe(admin: &Admin, entities: &Entities, all: bool) -> Result<(), ConfigCommandError> {
     let kind = entities.kinds[0];
     if kind.resource().is_none() {
         return quotas::describe(admin, entities).await;
     }
     let names = match entities.names.first() {
-        None => all_of(admin, kind).await?,
+        None => entity_names(admin, kind).await?,
         Some(name) if all || exists(admin, kind, name).await? => vec![name.clone()],
         Some(name) => {
             let what = kind.singular();
-            let told =
+            let message =
                 format!("The {what} '{name}' doesn't exist and doesn't have dynamic config.");
-            return Ok(output::line(told)?);
+            return Ok(output::line(message)?);
         }
     };
     for name in names {
@@ -44,10 +44,10 @@ pub(super) async fn describe(admin: &Admin, entities: &Entities, all: bool) -> R
 /// overrides are included.
 pub(super) async fn entries(
     admin: &Admin,
-    kind: Kind,
+    kind: EntityType,
     name: &str,
     all: bool,
-) -> Result<Vec<ConfigEntry>, Trouble> {
+) -> Result<Vec<ConfigEntry>, ConfigCommandError> {
     let Some((resource, source)) = kind.resource() else { return Ok(Vec::new()) };
     let source = match source {
         Some(ConfigSource::DynamicBroker) if name.is_empty() => {
@@ -58,8 +58,8 @@ pub(super) async fn entries(
     let resource = ConfigResource { kind: resource, name: name.to_owned() };
     let options = DescribeConfigsOptions { include_synonyms: true, ..Default::default() };
     let mut entries = Vec::new();
-    for (_, outcome) in admin.describe_configs(&[resource], &options).await? {
-        entries.extend(outcome?);
+    for (_, result) in admin.describe_configs(&[resource], &options).await? {
+        entries.extend(result?);
     }
     entries.retain(|entry| all || source.is_none_or(|source| entry.source == source));
     entries.sort_by(|left, right| left.name.cmp(&right.name));
@@ -84,28 +84,28 @@ fn line(entry: &ConfigEntry) -> String {
     )
 }
 
-async fn exists(admin: &Admin, kind: Kind, name: &str) -> Result<bool, Trouble> {
-    let is_default = name.is_empty() && matches!(kind, Kind::Brokers | Kind::BrokerLoggers);
-    Ok(is_default || all_of(admin, kind).await?.iter().any(|known| known == name))
+async fn exists(admin: &Admin, kind: EntityType, name: &str) -> Result<bool, ConfigCommandError> {
+    let is_default = name.is_empty() && matches!(kind, EntityType::Brokers | EntityType::BrokerLoggers);
+    Ok(is_default || entity_names(admin, kind).await?.iter().any(|known| known == name))
 }
 
 /// Returns the names of all entities of a type. For brokers, the list ends with an empty name that
 /// represents the cluster-wide defaults.
-async fn all_of(admin: &Admin, kind: Kind) -> Result<Vec<String>, Trouble> {
+async fn entity_names(admin: &Admin, kind: EntityType) -> Result<Vec<String>, ConfigCommandError> {
     let names = match kind {
-        Kind::Topics => {
+        EntityType::Topics => {
             let listings = admin.list_topics(true).await?;
             listings.into_iter().map(|listing| listing.name).collect()
         }
-        Kind::Brokers | Kind::BrokerLoggers => {
+        EntityType::Brokers | EntityType::BrokerLoggers => {
             let cluster = admin.describe_cluster(DescribeClusterOptions::default()).await?;
             let mut names: Vec<String> =
                 cluster.nodes.iter().map(|known| known.node.id.to_string()).collect();
             names.push(String::new());
             names
         }
-        Kind::ClientMetrics => configured(admin, ConfigResourceKind::ClientMetrics).await?,
-        Kind::Groups => {
+        EntityType::ClientMetrics => configured(admin, ConfigResourceKind::ClientMetrics).await?,
+        EntityType::Groups => {
             let (listings, errors) = admin.list_groups(&GroupsFilter::default()).await?;
             if let Some(error) = errors.into_iter().next() {
                 return Err(error.into());
@@ -115,20 +115,20 @@ async fn all_of(admin: &Admin, kind: Kind) -> Result<Vec<String>, Trouble> {
             match configured(admin, ConfigResourceKind::Group).await {
                 Ok(configured) => names.extend(configured),
                 // Brokers older than Kafka 4.1 cannot list group config resources.
-                Err(Trouble::Refusal(failure))
+                Err(ConfigCommandError::Cluster(failure))
                     if failure.exception.contains("UnsupportedVersion") => {}
-                Err(trouble) => return Err(trouble),
+                Err(error) => return Err(error),
             }
             names.sort();
             names.dedup();
             names
         }
-        Kind::Users | Kind::Clients | Kind::Ips => Vec::new(),
+        EntityType::Users | EntityType::Clients | EntityType::Ips => Vec::new(),
     };
     Ok(names)
 }
 
-async fn configured(admin: &Admin, kind: ConfigResourceKind) -> Result<Vec<String>, Trouble> {
+async fn configured(admin: &Admin, kind: ConfigResourceKind) -> Result<Vec<String>, ConfigCommandError> {
     let resources = admin.list_config_resources(&[kind]).await?;
     Ok(resources.into_iter().map(|resource| resource.name).collect())
 }

@@ -3,31 +3,31 @@
 use std::net::ToSocketAddrs as _;
 
 use ottla_client::admin::{ConfigResourceKind, ConfigSource};
-use ottla_tool_options::options::{Options, Stop};
+use ottla_tool_options::options::{Options, EarlyExit};
 
 /// Options that select both a type and an entity.
-const NAMED: [(&str, Kind); 8] = [
-    ("topic", Kind::Topics),
-    ("client", Kind::Clients),
-    ("user", Kind::Users),
-    ("broker", Kind::Brokers),
-    ("broker-logger", Kind::BrokerLoggers),
-    ("ip", Kind::Ips),
-    ("client-metrics", Kind::ClientMetrics),
-    ("group", Kind::Groups),
+const NAMED: [(&str, EntityType); 8] = [
+    ("topic", EntityType::Topics),
+    ("client", EntityType::Clients),
+    ("user", EntityType::Users),
+    ("broker", EntityType::Brokers),
+    ("broker-logger", EntityType::BrokerLoggers),
+    ("ip", EntityType::Ips),
+    ("client-metrics", EntityType::ClientMetrics),
+    ("group", EntityType::Groups),
 ];
 
 /// Options that select the default entity of a type.
-const DEFAULTS: [(&str, Kind); 4] = [
-    ("client-defaults", Kind::Clients),
-    ("user-defaults", Kind::Users),
-    ("broker-defaults", Kind::Brokers),
-    ("ip-defaults", Kind::Ips),
+const DEFAULTS: [(&str, EntityType); 4] = [
+    ("client-defaults", EntityType::Clients),
+    ("user-defaults", EntityType::Users),
+    ("broker-defaults", EntityType::Brokers),
+    ("ip-defaults", EntityType::Ips),
 ];
 
 /// The type of an entity.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Kind {
+pub(super) enum EntityType {
     Topics,
     Clients,
     Users,
@@ -38,7 +38,7 @@ pub(super) enum Kind {
     BrokerLoggers,
 }
 
-impl Kind {
+impl EntityType {
     const ALL: [Self; 8] = [
         Self::Topics,
         Self::Clients,
@@ -94,13 +94,13 @@ impl Kind {
 /// The entities selected on the command line. An empty name means the default entity of the type.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Entities {
-    pub(super) kinds: Vec<Kind>,
+    pub(super) kinds: Vec<EntityType>,
     pub(super) names: Vec<String>,
 }
 
 impl Entities {
     /// Reads and validates the entities.
-    pub(super) fn of(options: &Options<'_>) -> Result<Self, Stop> {
+    pub(super) fn from_options(options: &Options<'_>) -> Result<Self, EarlyExit> {
         if options.has("alter") == options.has("describe") {
             let message = "Command must include exactly one action: --describe, --alter";
             return Err(options.usage(message));
@@ -109,24 +109,24 @@ impl Entities {
         let servers = options.has("bootstrap-server");
         let controllers = options.has("bootstrap-controller");
         let types = types(options)?;
-        let repeated = repeated(&types);
-        if !repeated.is_empty() {
-            let message = format!("Duplicate entity type(s) specified: {}", repeated.join(","));
-            return Err(Stop::refused(message));
+        let duplicates = find_duplicates(&types);
+        if !duplicates.is_empty() {
+            let message = format!("Duplicate entity type(s) specified: {}", duplicates.join(","));
+            return Err(EarlyExit::error(message));
         }
         if !servers && !controllers {
-            return Err(Stop::refused(
+            return Err(EarlyExit::error(
                 "Either --bootstrap-server or --bootstrap-controller must be specified.",
             ));
         }
-        let kinds = types.iter().map(|name| kind(name)).collect::<Result<Vec<Kind>, Stop>>()?;
-        let both = [Kind::Users, Kind::Clients];
+        let kinds = types.iter().map(|name| kind(name)).collect::<Result<Vec<EntityType>, EarlyExit>>()?;
+        let both = [EntityType::Users, EntityType::Clients];
         match kinds.as_slice() {
-            [] => return Err(Stop::refused("At least one entity type must be specified")),
+            [] => return Err(EarlyExit::error("At least one entity type must be specified")),
             [_] => {}
             [first, second] if both.contains(first) && both.contains(second) => {}
             _ => {
-                return Err(Stop::refused(
+                return Err(EarlyExit::error(
                     "Only 'users' and 'clients' entity types may be specified together",
                 ));
             }
@@ -135,12 +135,12 @@ impl Entities {
             ["entity-name", "entity-type", "entity-default"].iter().any(|name| options.has(name));
         let by_flag = NAMED.iter().chain(&DEFAULTS).any(|(name, _)| options.has(name));
         if by_type && by_flag {
-            return Err(Stop::refused(
+            return Err(EarlyExit::error(
                 "--entity-{type,name,default} should not be used in conjunction with specific entity flags",
             ));
         }
         if servers && controllers {
-            return Err(Stop::refused(
+            return Err(EarlyExit::error(
                 "Only one of --bootstrap-server or --bootstrap-controller can be specified",
             ));
         }
@@ -153,7 +153,7 @@ impl Entities {
     }
 
     /// Lists the entity types for an error message.
-    fn listed(&self) -> String {
+    fn format_types(&self) -> String {
         let names: Vec<&str> = self.kinds.iter().map(|kind| kind.name()).collect();
         names.join(",")
     }
@@ -162,71 +162,71 @@ impl Entities {
         self.names.iter().any(|name| !name.is_empty())
     }
 
-    fn check_names(&self, options: &Options<'_>) -> Result<(), Stop> {
+    fn check_names(&self, options: &Options<'_>) -> Result<(), EarlyExit> {
         let first = self.kinds[0];
-        if matches!(first, Kind::Brokers | Kind::BrokerLoggers) {
+        if matches!(first, EntityType::Brokers | EntityType::BrokerLoggers) {
             let mut named = self.names.iter().filter(|name| !name.is_empty());
-            if let Some(wrong) = named.find(|name| name.parse::<i32>().is_err()) {
-                return Err(Stop::refused(format!(
-                    "The entity name for {} must be a valid integer broker id, but it is: {wrong}",
+            if let Some(invalid) = named.find(|name| name.parse::<i32>().is_err()) {
+                return Err(EarlyExit::error(format!(
+                    "The entity name for {} must be a valid integer broker id, but it is: {invalid}",
                     first.name()
                 )));
             }
         }
-        if first == Kind::Ips
-            && let Some(wrong) = self.names.iter().find(|name| !name.is_empty() && !resolves(name))
+        if first == EntityType::Ips
+            && let Some(invalid) = self.names.iter().find(|name| !name.is_empty() && !resolves(name))
         {
-            return Err(Stop::refused(format!(
-                "The entity name for ips must be a valid IP or resolvable host, but it is: {wrong}"
+            return Err(EarlyExit::error(format!(
+                "The entity name for ips must be a valid IP or resolvable host, but it is: {invalid}"
             )));
         }
         if options.has("alter") {
             return Ok(());
         }
         if options.has("entity-default") && !self.kinds.iter().any(|kind| kind.has_defaults()) {
-            return Err(Stop::refused(format!(
+            return Err(EarlyExit::error(format!(
                 "--entity-default must not be specified with --describe of {}",
-                self.listed()
+                self.format_types()
             )));
         }
-        if first == Kind::BrokerLoggers && !self.has_name() {
-            return Err(Stop::refused(format!(
+        if first == EntityType::BrokerLoggers && !self.has_name() {
+            return Err(EarlyExit::error(format!(
                 "An entity name must be specified with --describe of {}",
-                self.listed()
+                self.format_types()
             )));
         }
         Ok(())
     }
 
-    fn check_alter(&self, options: &Options<'_>) -> Result<(), Stop> {
+    fn check_alter(&self, options: &Options<'_>) -> Result<(), EarlyExit> {
         if self.kinds.iter().any(|kind| kind.has_defaults()) {
             if self.names.is_empty() {
-                return Err(Stop::refused(
+                return Err(EarlyExit::error(
                     "An entity-name or default entity must be specified with --alter of users, clients, \
                      brokers or ips",
                 ));
             }
         } else if !self.has_name() {
-            return Err(Stop::refused(format!(
+            return Err(EarlyExit::error(format!(
                 "An entity name must be specified with --alter of {}",
-                self.listed()
+                self.format_types()
             )));
         }
         let added = options.has("add-config");
         let file = options.has("add-config-file");
         if added && file {
-            return Err(Stop::refused(
+            return Err(EarlyExit::error(
                 "Only one of --add-config or --add-config-file must be specified",
             ));
         }
         if !added && !file && !options.has("delete-config") {
-            return Err(Stop::refused(
+            return Err(EarlyExit::error(
                 "At least one of --add-config, --add-config-file, or --delete-config must be specified \
                  with --alter",
             ));
         }
         if self.kinds.len() != self.names.len() {
-            return Err(Stop::refused("An entity name must be specified for every entity type"));
+            return Err(EarlyExit::error("An entity name must be specified for every entity type"));
         }
         Ok(())
     }
@@ -237,8 +237,8 @@ fn resolves(host: &str) -> bool {
     (host, 0).to_socket_addrs().is_ok_and(|mut addresses| addresses.next().is_some())
 }
 
-fn types(options: &Options<'_>) -> Result<Vec<String>, Stop> {
-    let mut types = options.texts("entity-type").to_vec();
+fn types(options: &Options<'_>) -> Result<Vec<String>, EarlyExit> {
+    let mut types = options.values("entity-type").to_vec();
     let flags = NAMED.iter().chain(&DEFAULTS);
     types.extend(
         flags.filter(|(name, _)| options.has(name)).map(|(_, kind)| kind.name().to_owned()),
@@ -246,33 +246,33 @@ fn types(options: &Options<'_>) -> Result<Vec<String>, Stop> {
     Ok(types)
 }
 
-fn names(options: &Options<'_>) -> Result<Vec<String>, Stop> {
-    let given = options.in_order(&["entity-name", "entity-default"]);
+fn names(options: &Options<'_>) -> Result<Vec<String>, EarlyExit> {
+    let specified = options.in_order(&["entity-name", "entity-default"]);
     let mut names: Vec<String> =
-        given.into_iter().map(|(_, name)| name.unwrap_or_default().to_owned()).collect();
+        specified.into_iter().map(|(_, name)| name.unwrap_or_default().to_owned()).collect();
     for (name, _) in NAMED.iter().filter(|(name, _)| options.has(name)) {
-        names.extend(options.text(name)?.map(str::to_owned));
+        names.extend(options.value(name)?.map(str::to_owned));
     }
     names.extend(DEFAULTS.iter().filter(|(name, _)| options.has(name)).map(|_| String::new()));
     Ok(names)
 }
 
-fn repeated(types: &[String]) -> Vec<&str> {
-    let mut repeated: Vec<&str> = Vec::new();
-    for (at, name) in types.iter().enumerate() {
-        if types[..at].contains(name) && !repeated.contains(&name.as_str()) {
-            repeated.push(name);
+fn find_duplicates(types: &[String]) -> Vec<&str> {
+    let mut duplicates: Vec<&str> = Vec::new();
+    for (index, name) in types.iter().enumerate() {
+        if types[..index].contains(name) && !duplicates.contains(&name.as_str()) {
+            duplicates.push(name);
         }
     }
-    repeated
+    duplicates
 }
 
-fn kind(name: &str) -> Result<Kind, Stop> {
-    Kind::ALL.into_iter().find(|kind| kind.name() == name).ok_or_else(|| {
+fn kind(name: &str) -> Result<EntityType, EarlyExit> {
+    EntityType::ALL.into_iter().find(|kind| kind.name() == name).ok_or_else(|| {
         // Match Kafka's order, which comes from a Java hash table.
-        let mut known: Vec<&str> = Kind::ALL.iter().map(|kind| kind.name()).collect();
+        let mut known: Vec<&str> = EntityType::ALL.iter().map(|kind| kind.name()).collect();
         known.rotate_right(1);
-        Stop::refused(format!(
+        EarlyExit::error(format!(
             "Invalid entity type {name}, the entity type must be one of {} with a --bootstrap-server or \
              --bootstrap-controller argument",
             known.join(", ")

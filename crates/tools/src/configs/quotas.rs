@@ -9,13 +9,13 @@ use ottla_java::number::double_text;
 use ottla_java::order::{sort_as_hash_map, sort_as_sized_hash_map};
 use ottla_tool_options::output;
 
-use super::entity::{Entities, Kind};
+use super::entity::{Entities, EntityType};
 use super::quota_names::{CLIENT, IP};
 use super::scram;
-use super::trouble::Trouble;
+use super::trouble::ConfigCommandError;
 
 /// Runs `--describe` for users, clients or IP addresses.
-pub(super) async fn describe(admin: &Admin, entities: &Entities) -> Result<(), Trouble> {
+pub(super) async fn describe(admin: &Admin, entities: &Entities) -> Result<(), ConfigCommandError> {
     for mut quotas in quotas(admin, entities).await? {
         // In Kafka, the values pass through a hash map in the broker and then another in the
         // client.
@@ -28,47 +28,47 @@ pub(super) async fn describe(admin: &Admin, entities: &Entities) -> Result<(), T
             .map(|(key, value)| format!("{key}={}", double_text(*value)))
             .collect::<Vec<String>>()
             .join(", ");
-        let shown = shown(&quotas.entity);
-        output::line(format_args!("Quota configs for {shown} are {values}"))?;
+        let formatted = format_entity(&quotas.entity);
+        output::line(format_args!("Quota configs for {formatted} are {values}"))?;
     }
-    let about_users = entities.kinds == [Kind::Users];
-    if about_users && !entities.names.iter().any(String::is_empty) {
+    let is_for_users = entities.kinds == [EntityType::Users];
+    if is_for_users && !entities.names.iter().any(String::is_empty) {
         scram::describe(admin, &entities.names).await?;
     }
     Ok(())
 }
 
-async fn quotas(admin: &Admin, entities: &Entities) -> Result<Vec<ClientQuotas>, Trouble> {
+async fn quotas(admin: &Admin, entities: &Entities) -> Result<Vec<ClientQuotas>, ConfigCommandError> {
     if entities.names.len() > entities.kinds.len() {
-        return Err(Trouble::Mistake("More entity names specified than entity types".to_owned()));
+        return Err(ConfigCommandError::Usage("More entity names specified than entity types".to_owned()));
     }
-    let component = |(at, kind): (usize, &Kind)| {
-        let wanted = match entities.names.get(at) {
+    let component = |(index, kind): (usize, &EntityType)| {
+        let requested = match entities.names.get(index) {
             None => QuotaMatch::Any,
             Some(name) if name.is_empty() => QuotaMatch::Default,
             Some(name) => QuotaMatch::Name(name.clone()),
         };
-        (entity_type(*kind).to_owned(), wanted)
+        (entity_type(*kind).to_owned(), requested)
     };
     let components = entities.kinds.iter().enumerate().map(component).collect();
     Ok(admin.describe_client_quotas(&QuotaFilter { components, is_strict: true }).await?)
 }
 
-fn entity_type(kind: Kind) -> &'static str {
+fn entity_type(kind: EntityType) -> &'static str {
     match kind {
-        Kind::Users => "user",
-        Kind::Clients => "client-id",
+        EntityType::Users => "user",
+        EntityType::Clients => "client-id",
         _ => "ip",
     }
 }
 
-fn shown(entity: &QuotaEntity) -> String {
+fn format_entity(entity: &QuotaEntity) -> String {
     let parts = [("user", "user-principal"), ("client-id", "client-id"), ("ip", "ip")];
-    let named = parts.iter().filter_map(|(kind, shown)| {
+    let named = parts.iter().filter_map(|(kind, formatted)| {
         let (_, name) = entity.iter().find(|(known, _)| known == kind)?;
         Some(match name.as_deref() {
-            None | Some("") => format!("the default {shown}"),
-            Some(name) => format!("{shown} '{name}'"),
+            None | Some("") => format!("the default {formatted}"),
+            Some(name) => format!("{formatted} '{name}'"),
         })
     });
     named.collect::<Vec<String>>().join(", ")
@@ -80,27 +80,27 @@ pub(super) async fn alter(
     entities: &Entities,
     added: &BTreeMap<String, String>,
     deleted: &[String],
-) -> Result<(), Trouble> {
-    let is_about_quotas = check_keys(entities, added, deleted).map_err(Trouble::Mistake)?;
-    if !is_about_quotas {
+) -> Result<(), ConfigCommandError> {
+    let is_quota_change = check_keys(entities, added, deleted).map_err(ConfigCommandError::Usage)?;
+    if !is_quota_change {
         return scram::alter(admin, &entities.names[0], added, deleted).await;
     }
-    let present: Vec<String> = quotas(admin, entities)
+    let current: Vec<String> = quotas(admin, entities)
         .await?
         .into_iter()
         .next()
         .map(|quotas| quotas.values.into_iter().map(|(key, _)| key).collect())
         .unwrap_or_default();
     let absent: Vec<&str> =
-        deleted.iter().filter(|key| !present.contains(key)).map(String::as_str).collect();
+        deleted.iter().filter(|key| !current.contains(key)).map(String::as_str).collect();
     if !absent.is_empty() {
-        return Err(Trouble::Mistake(format!("Invalid config(s): {}", absent.join(","))));
+        return Err(ConfigCommandError::Usage(format!("Invalid config(s): {}", absent.join(","))));
     }
     let mut changes = Vec::new();
     for (key, value) in added {
         let parsed = value.trim().parse().map_err(|_| {
             let what = "Cannot parse quota configuration value for";
-            Trouble::Mistake(format!("{what} {key}: {value}"))
+            ConfigCommandError::Usage(format!("{what} {key}: {value}"))
         })?;
         changes.push((key.clone(), Some(parsed)));
     }
@@ -109,8 +109,8 @@ pub(super) async fn alter(
         (entity_type(*kind).to_owned(), (!name.is_empty()).then(|| name.clone()))
     });
     let alteration = QuotaAlteration { entity: parts.collect(), changes };
-    for (_, outcome) in admin.alter_client_quotas(&[alteration], false).await? {
-        outcome?;
+    for (_, result) in admin.alter_client_quotas(&[alteration], false).await? {
+        result?;
     }
     Ok(())
 }
@@ -122,22 +122,22 @@ fn check_keys(
     added: &BTreeMap<String, String>,
     deleted: &[String],
 ) -> Result<bool, String> {
-    let about_users = entities.kinds == [Kind::Users];
-    let about_addresses = entities.kinds == [Kind::Ips];
+    let is_for_users = entities.kinds == [EntityType::Users];
+    let is_for_ips = entities.kinds == [EntityType::Ips];
     let is_credential = |key: &&String| ScramMechanism::from_name(key).is_some();
     let is_known = |key: &&String| {
-        if about_addresses {
+        if is_for_ips {
             IP.contains(&key.as_str())
         } else {
-            CLIENT.contains(&key.as_str()) || (about_users && is_credential(key))
+            CLIENT.contains(&key.as_str()) || (is_for_users && is_credential(key))
         }
     };
-    let (what, kind) = match (about_users, about_addresses) {
+    let (what, kind) = match (is_for_users, is_for_ips) {
         (true, _) => ("quota and SCRAM credential", "users"),
         (_, true) => ("connection quota", "ips"),
         _ => ("quota", "clients"),
     };
-    let keys: [(&str, Vec<&String>); 2] = if about_addresses {
+    let keys: [(&str, Vec<&String>); 2] = if is_for_ips {
         [("added", added.keys().chain(deleted).collect()), ("deleted", Vec::new())]
     } else {
         [("added", added.keys().collect()), ("deleted", deleted.iter().collect())]
@@ -154,7 +154,7 @@ fn check_keys(
         }
     }
     let all = || added.keys().chain(deleted);
-    if !about_users || !all().any(|key| is_credential(&key)) {
+    if !is_for_users || !all().any(|key| is_credential(&key)) {
         return Ok(true);
     }
     if entities.names.iter().any(String::is_empty) {

@@ -8,20 +8,20 @@ use ottla_java::order::sort_as_hash_map;
 use ottla_security::scram::{ITERATIONS_DEFAULT, ITERATIONS_MIN};
 use ottla_tool_options::output;
 
-use super::trouble::Trouble;
+use super::trouble::ConfigCommandError;
 
 /// Prints each user's SCRAM mechanisms and iteration counts.
-pub(super) async fn describe(admin: &Admin, users: &[String]) -> Result<(), Trouble> {
+pub(super) async fn describe(admin: &Admin, users: &[String]) -> Result<(), ConfigCommandError> {
     let mut results = admin.describe_user_scram_credentials(users).await?;
     sort_as_hash_map(&mut results, |(user, _)| user);
-    for (user, outcome) in results {
-        let told = match outcome {
+    for (user, result) in results {
+        let message = match result {
             // Skip users without SCRAM credentials.
-            Err(refusal) if refusal.code == ErrorCode::ResourceNotFound => continue,
-            Err(refusal) => {
-                let class = refusal.code.simple_exception_name();
+            Err(error) if error.code == ErrorCode::ResourceNotFound => continue,
+            Err(error) => {
+                let class = error.code.simple_exception_name();
                 format!(
-                    "Error retrieving SCRAM credential configs for user-principal '{user}': {class}: {refusal}"
+                    "Error retrieving SCRAM credential configs for user-principal '{user}': {class}: {error}"
                 )
             }
             Ok(infos) => {
@@ -33,7 +33,7 @@ pub(super) async fn describe(admin: &Admin, users: &[String]) -> Result<(), Trou
                 format!("SCRAM credential configs for user-principal '{user}' are {listed}")
             }
         };
-        output::line(told)?;
+        output::line(message)?;
     }
     Ok(())
 }
@@ -45,7 +45,7 @@ pub(super) async fn alter(
     user: &str,
     added: &BTreeMap<String, String>,
     deleted: &[String],
-) -> Result<(), Trouble> {
+) -> Result<(), ConfigCommandError> {
     let alteration = |mechanism, iterations, password| ScramAlteration {
         user: user.to_owned(),
         mechanism,
@@ -59,11 +59,11 @@ pub(super) async fn alter(
         .collect();
     for (name, text) in added {
         let Some(mechanism) = ScramMechanism::from_name(name) else { continue };
-        let (iterations, password) = credential(mechanism, text).map_err(Trouble::Mistake)?;
+        let (iterations, password) = credential(mechanism, text).map_err(ConfigCommandError::Usage)?;
         alterations.push(alteration(mechanism, iterations, Some(password.to_owned())));
     }
-    for (_, outcome) in admin.alter_user_scram_credentials(&alterations).await? {
-        outcome?;
+    for (_, result) in admin.alter_user_scram_credentials(&alterations).await? {
+        result?;
     }
     Ok(())
 }
@@ -106,11 +106,11 @@ mod tests {
         assert_eq!(read("password=a,b=c"), Ok((4096, "a,b=c")));
         assert_eq!(read("iterations=8192,password="), Ok((8192, "")));
         assert_eq!(read("iterations=-1,password=x"), Ok((4096, "x")));
-        for wrong in
+        for invalid in
             ["secret", "iterations=5000", "iterations=5000,secret", "iterations=,password=secret"]
         {
-            let refusal = read(wrong).expect_err(wrong);
-            assert!(!refusal.contains("secret"), "{refusal}");
+            let error = read(invalid).expect_err(invalid);
+            assert!(!error.contains("secret"), "{error}");
         }
         assert!(read("iterations=100,password=x").is_err());
     }

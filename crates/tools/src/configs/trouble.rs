@@ -1,33 +1,33 @@
 //! The error type of `ottla configs`.
 
 use ottla_client::{ApiError, Error};
-use ottla_tool_options::failure::Failure;
-use ottla_tool_options::options::Stop;
+use ottla_tool_options::failure::ToolError;
+use ottla_tool_options::options::EarlyExit;
 
 /// A one-line usage error, or an error returned by the cluster.
-pub(super) enum Trouble {
-    Mistake(String),
-    Refusal(Failure),
+pub(super) enum ConfigCommandError {
+    Usage(String),
+    Cluster(ToolError),
     /// The class and message of an exception raised by the tool itself.
-    Fault(String),
+    Exception(String),
     /// Standard output is closed.
-    Stop(Stop),
+    Stop(EarlyExit),
 }
 
-impl From<Stop> for Trouble {
-    fn from(stop: Stop) -> Self {
-        Self::Stop(stop)
+impl From<EarlyExit> for ConfigCommandError {
+    fn from(exit: EarlyExit) -> Self {
+        Self::Stop(exit)
     }
 }
 
-impl From<Error> for Trouble {
+impl From<Error> for ConfigCommandError {
     fn from(error: Error) -> Self {
-        Self::Refusal(error.into())
+        Self::Cluster(error.into())
     }
 }
 
-impl From<ApiError> for Trouble {
+impl From<ApiError> for ConfigCommandError {
     fn from(error: ApiError) -> Self {
-        Self::Refusal(error.into())
+        Self::Cluster(error.into())
     }
 }

@@ -2,55 +2,55 @@
 
 use std::process::ExitCode;
 
-use ottla_tool_options::options::{Stop, end};
+use ottla_tool_options::options::{EarlyExit, finish};
 use ottla_tool_options::{connect, old_options};
 use regex::Regex;
 
 use super::entity::Entities;
-use super::trouble::Trouble;
+use super::trouble::ConfigCommandError;
 use super::{change, declared, describe};
 
 /// Runs the subcommand.
 pub fn run(arguments: &[String]) -> ExitCode {
-    end(execute(&old_options::translate(arguments)))
+    finish(execute(&old_options::translate(arguments)))
 }
 
-fn execute(arguments: &[String]) -> Result<(), Stop> {
+fn execute(arguments: &[String]) -> Result<(), EarlyExit> {
     let parser = declared::parser();
     let options = parser.parse(arguments)?;
     options.help_or_version(
         "This tool helps to manipulate and describe entity config for a topic, client, user, broker, ip, \
          client-metrics or group",
     )?;
-    let entities = Entities::of(&options)?;
-    let told = |exception: &str| {
-        let shown: Vec<String> =
-            arguments.iter().map(|argument| without_secrets(argument)).collect();
-        let line = shown.join(" ");
-        Stop::refused(format!(
+    let entities = Entities::from_options(&options)?;
+    let report_error = |exception: &str| {
+        let formatted: Vec<String> =
+            arguments.iter().map(|argument| redact_secrets(argument)).collect();
+        let line = formatted.join(" ");
+        EarlyExit::error(format!(
             "Error while executing config command with args '{line}'\n{exception}"
         ))
     };
     let unreadable =
-        |stop: Stop| told(&format!("java.nio.file.NoSuchFileException: {}", stop.err.trim_end()));
+        |exit: EarlyExit| report_error(&format!("java.nio.file.NoSuchFileException: {}", exit.err.trim_end()));
     let mut properties =
-        connect::command_config(options.text("command-config")?).map_err(unreadable)?;
-    let servers = (options.text("bootstrap-server")?, options.text("bootstrap-controller")?);
-    connect::name_servers(&mut properties, servers.0, servers.1);
+        connect::command_config(options.value("command-config")?).map_err(unreadable)?;
+    let servers = (options.value("bootstrap-server")?, options.value("bootstrap-controller")?);
+    connect::set_bootstrap_servers(&mut properties, servers.0, servers.1);
     connect::block_on(async {
         let admin = connect::admin(None, properties)?;
-        let outcome = if options.has("alter") {
+        let result = if options.has("alter") {
             change::alter(&admin, &options, &entities).await
         } else {
             describe::describe(&admin, &entities, options.has("all")).await
         };
-        outcome.map_err(|trouble| match trouble {
-            Trouble::Mistake(message) => Stop::refused(message),
-            Trouble::Stop(stop) => stop,
-            Trouble::Fault(exception) => told(&exception),
-            Trouble::Refusal(failure) => {
+        result.map_err(|error| match error {
+            ConfigCommandError::Usage(message) => EarlyExit::error(message),
+            ConfigCommandError::Stop(exit) => exit,
+            ConfigCommandError::Exception(exception) => report_error(&exception),
+            ConfigCommandError::Cluster(failure) => {
                 let exception = failure.exception;
-                told(&format!(
+                report_error(&format!(
                     "java.util.concurrent.ExecutionException: {exception}\nCaused by: {exception}"
                 ))
             }
@@ -60,7 +60,7 @@ fn execute(arguments: &[String]) -> Result<(), Stop> {
 
 /// Redacts passwords and secret keys in an argument. Their values may contain spaces and, inside
 /// brackets, commas.
-fn without_secrets(argument: &str) -> String {
+fn redact_secrets(argument: &str) -> String {
     let credentials = r"(\[(?:iterations=[^,\]]*,)?password=)[^\]]*";
     let settings =
         r"((?:jaas\.config|password|ssl\.keystore\.key|secret\.key)=)(?:\[[^\]]*\]|[^,]+)";
@@ -70,11 +70,11 @@ fn without_secrets(argument: &str) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::without_secrets;
+    use super::redact_secrets;
 
     #[test]
     fn secrets_are_hidden() {
-        for (line, shown) in [
+        for (line, formatted) in [
             (
                 "--user a --add-config SCRAM-SHA-256=[iterations=5000,password=b]",
                 "--user a --add-config SCRAM-SHA-256=[iterations=5000,password=[hidden]]",
@@ -91,7 +91,7 @@ mod tests {
             ("ssl.keystore.key=-----BEGIN PRIVATE KEY----- b,e=1", "ssl.keystore.key=[hidden],e=1"),
             ("--alter --topic password", "--alter --topic password"),
         ] {
-            assert_eq!(without_secrets(line), shown);
+            assert_eq!(redact_secrets(line), formatted);
         }
     }
 }

@@ -49,19 +49,19 @@ pub(super) fn read(text: &str, single_group: bool) -> Result<Vec<Line>, Mistake>
     let rows: Vec<Row<'_>> = text
         .split('\n')
         .enumerate()
-        .map(|(at, text)| Row { number: at + 1, text })
+        .map(|(index, text)| Row { number: index + 1, text })
         .filter(|row| !row.text.trim_matches([',', ' ', '\t']).is_empty())
         .collect();
     let Some(first) = rows.first() else {
-        return Err(Row { number: 1, text: "" }.mistake("", "the file has no offsets"));
+        return Err(Row { number: 1, text: "" }.error_at("", "the file has no offsets"));
     };
-    let names_group = !(single_group && first.fields().is_ok_and(|fields| fields.len() == 3));
-    let lines: Result<Vec<Line>, Mistake> = rows.iter().map(|row| line(row, names_group)).collect();
-    lines.map_err(|mistake| {
-        if first.is_title() && mistake.line == first.number {
-            first.mistake(first.text, "remove the header row")
+    let has_group_column = !(single_group && first.fields().is_ok_and(|fields| fields.len() == 3));
+    let lines: Result<Vec<Line>, Mistake> = rows.iter().map(|row| parse_line(row, has_group_column)).collect();
+    lines.map_err(|error| {
+        if first.is_header() && error.line == first.number {
+            first.error_at(first.text, "remove the header row")
         } else {
-            mistake
+            error
         }
     })
 }
@@ -75,13 +75,13 @@ struct Row<'a> {
 
 impl<'a> Row<'a> {
     /// Creates an error located at the start of `rest`, which is a suffix of the line.
-    fn mistake(&self, rest: &str, cause: impl Into<String>) -> Mistake {
+    fn error_at(&self, rest: &str, cause: impl Into<String>) -> Mistake {
         let before = &self.text[..self.text.len() - rest.len()];
         Mistake { line: self.number, column: before.chars().count() + 1, cause: cause.into() }
     }
 
     /// Returns true if the line looks like a header, meaning that no field is a number.
-    fn is_title(&self) -> bool {
+    fn is_header(&self) -> bool {
         let mut fields = self.text.split([',', ';', '\t']);
         !fields.any(|field| is_number(field.trim_matches([' ', '"'])))
     }
@@ -93,7 +93,7 @@ impl<'a> Row<'a> {
         loop {
             let (field, after) = match rest.strip_prefix('"') {
                 Some(inside) => quoted_field(inside)
-                    .ok_or_else(|| self.mistake(rest, "the quote is not closed"))?,
+                    .ok_or_else(|| self.error_at(rest, "the quote is not closed"))?,
                 None => {
                     let end = rest.find(',').unwrap_or(rest.len());
                     (rest[..end].to_owned(), &rest[end..])
@@ -103,7 +103,7 @@ impl<'a> Row<'a> {
             match after.strip_prefix(',') {
                 Some(next) => rest = next,
                 None if after.is_empty() => return Ok(fields),
-                None => return Err(self.mistake(after, "expected a comma")),
+                None => return Err(self.error_at(after, "expected a comma")),
             }
         }
     }
@@ -114,23 +114,23 @@ fn is_number(text: &str) -> bool {
     text.parse::<f64>().is_ok_and(f64::is_finite)
 }
 
-fn line(row: &Row<'_>, names_group: bool) -> Result<Line, Mistake> {
+fn parse_line(row: &Row<'_>, has_group_column: bool) -> Result<Line, Mistake> {
     let fields = row.fields()?;
-    let (group, rest) = match (names_group, fields.as_slice()) {
+    let (group, rest) = match (has_group_column, fields.as_slice()) {
         (true, [(group, _), rest @ ..]) => (Some(group.clone()), rest),
         (_, rest) => (None, rest),
     };
     let [(topic, _), partition, offset] = rest else {
-        return Err(row.mistake(row.text, columns_expected(row.text, names_group)));
+        return Err(row.error_at(row.text, columns_expected(row.text, has_group_column)));
     };
-    let number = |(text, at): &(String, &str), what: &str| {
+    let number = |(text, suffix): &(String, &str), what: &str| {
         let number = text.trim().parse::<i64>();
         let hint =
             if is_number(text.trim()) { "; write a whole number, with digits only" } else { "" };
-        number.map_err(|_| row.mistake(at, format!("\"{text}\" is not {what}{hint}")))
+        number.map_err(|_| row.error_at(suffix, format!("\"{text}\" is not {what}{hint}")))
     };
     let number_of_partition = i32::try_from(number(partition, "a partition")?)
-        .map_err(|_| row.mistake(partition.1, format!("{} is not a partition", partition.0)))?;
+        .map_err(|_| row.error_at(partition.1, format!("{} is not a partition", partition.0)))?;
     Ok(Line {
         group,
         partition: TopicPartition::new(topic.trim(), number_of_partition),
@@ -138,9 +138,9 @@ fn line(row: &Row<'_>, names_group: bool) -> Result<Line, Mistake> {
     })
 }
 
-fn columns_expected(row: &str, names_group: bool) -> String {
+fn columns_expected(row: &str, has_group_column: bool) -> String {
     let expected =
-        if names_group { "group,topic,partition,offset" } else { "topic,partition,offset" };
+        if has_group_column { "group,topic,partition,offset" } else { "topic,partition,offset" };
     let separator = [(';', "semicolons"), ('\t', "tabs")];
     match separator.iter().find(|(separator, _)| !row.contains(',') && row.contains(*separator)) {
         Some((_, name)) => format!("{name} separate the columns; save the file with commas"),
@@ -199,7 +199,7 @@ mod tests {
     }
 
     #[test]
-    fn the_group_may_be_left_out_for_a_single_group() {
+    fn group_column_is_optional_for_a_single_group() {
         let old = "alpha,0,3\nbeta,1,5\n";
         let lines = vec![entry(None, "alpha", 0, 3), entry(None, "beta", 1, 5)];
         assert_eq!(read(old, true), Ok(lines));
@@ -216,8 +216,8 @@ mod tests {
     }
 
     #[test]
-    fn malformed_lines_are_refused_with_position_and_cause() {
-        for (text, wrong) in [
+    fn malformed_lines_are_rejected_with_position_and_cause() {
+        for (text, expected) in [
             (
                 "alpha,0,3\n\nbeta,0",
                 "line 3, column 1: expected topic,partition,offset, found beta,0",
@@ -245,8 +245,8 @@ mod tests {
                 "line 1, column 1: tabs separate the columns; save the file with commas",
             ),
         ] {
-            let mistake = read(text, true).expect_err("malformed").to_string();
-            assert_eq!(mistake, wrong, "{text}");
+            let error = read(text, true).expect_err("malformed").to_string();
+            assert_eq!(error, expected, "{text}");
         }
     }
 }

@@ -9,27 +9,27 @@ use ottla_tool_options::options::Options;
 use ottla_tool_options::output;
 use ottla_wire::ErrorCode;
 
-use super::failure::{Failure, named, report_undeleted, tell};
+use super::failure::{GroupCommandError, format_api_error, report_undeleted, print_error};
 use super::{list, partitions};
 
 /// The maximum number of partitions per describe response.
-const PAGE: i32 = 2_000;
+const PAGE_SIZE: i32 = 2_000;
 
 /// Deletes groups.
-pub(super) async fn delete_groups(admin: &Admin, options: &Options<'_>) -> Result<(), Failure> {
-    let mut chosen = list::chosen(admin, options).await?;
-    sort_as_hash_map(&mut chosen, |group| group);
+pub(super) async fn delete_groups(admin: &Admin, options: &Options<'_>) -> Result<(), GroupCommandError> {
+    let mut selected = list::selected_groups(admin, options).await?;
+    sort_as_hash_map(&mut selected, |group| group);
     let mut deleted = Vec::new();
     let mut failed = Vec::new();
-    for group in chosen {
-        let outcome = match admin.delete_groups(std::slice::from_ref(&group)).await {
+    for group in selected {
+        let result = match admin.delete_groups(std::slice::from_ref(&group)).await {
             Ok(results) => {
-                let refusal = results.into_iter().find_map(|(_, result)| result.err());
-                refusal.map_or(Ok(()), |refusal| Err(Error::Api(refusal)))
+                let error = results.into_iter().find_map(|(_, result)| result.err());
+                error.map_or(Ok(()), |error| Err(Error::Api(error)))
             }
             Err(error) => Err(error),
         };
-        match outcome {
+        match result {
             Ok(()) => deleted.push(format!("'{group}'")),
             Err(error) => failed.push((group, connect::exception(&error))),
         }
@@ -52,37 +52,37 @@ pub(super) async fn delete_groups(admin: &Admin, options: &Options<'_>) -> Resul
 pub(crate) type Results = Vec<(TopicPartition, Result<(), ApiError>)>;
 
 /// Deletes offsets of a group.
-pub(super) async fn delete_offsets(admin: &Admin, options: &Options<'_>) -> Result<(), Failure> {
-    let group = options.text("group")?.unwrap_or_default().to_owned();
-    let (keys, unknown) = named_partitions(admin, options.texts("topic")).await?;
-    delete_offsets_of(admin, &group, keys, unknown).await
+pub(super) async fn delete_offsets(admin: &Admin, options: &Options<'_>) -> Result<(), GroupCommandError> {
+    let group = options.value("group")?.unwrap_or_default().to_owned();
+    let (keys, unknown) = named_partitions(admin, options.values("topic")).await?;
+    delete_partition_offsets(admin, &group, keys, unknown).await
 }
 
 /// Deletes offsets and prints the result for each partition. `results` holds the errors for unknown
 /// partitions.
-pub(crate) async fn delete_offsets_of(
+pub(crate) async fn delete_partition_offsets(
     admin: &Admin,
     group: &str,
     keys: Vec<TopicPartition>,
     mut results: Results,
-) -> Result<(), Failure> {
+) -> Result<(), GroupCommandError> {
     let deleted = match admin.delete_group_offsets(group, &keys).await {
         // The coordinator lookup or authentication failed.
-        Err(Error::Api(refusal)) => Err(refusal),
-        outcome => outcome.map_err(Failure::wrapped)?,
+        Err(Error::Api(error)) => Err(error),
+        result => result.map_err(GroupCommandError::wrapped)?,
     };
-    let refusal = match deleted {
+    let error = match deleted {
         Ok(single) => {
-            let refusal = single.iter().find_map(|(_, result)| result.clone().err());
+            let error = single.iter().find_map(|(_, result)| result.clone().err());
             results.extend(single);
-            refusal
+            error
         }
-        Err(refusal) => {
-            results.extend(keys.into_iter().map(|key| (key, Err(refusal.clone()))));
-            Some(refusal)
+        Err(error) => {
+            results.extend(keys.into_iter().map(|key| (key, Err(error.clone()))));
+            Some(error)
         }
     };
-    report_outcome(group, refusal.map(|refusal| refusal.code))?;
+    report_outcome(group, error.map(|error| error.code))?;
     results.sort_by_key(|(key, _)| format!("{}{}", key.topic, key.partition));
     output::line(table(&results))?;
     Ok(())
@@ -92,7 +92,7 @@ pub(crate) async fn delete_offsets_of(
 pub(crate) async fn named_partitions(
     admin: &Admin,
     arguments: &[String],
-) -> Result<(Vec<TopicPartition>, Results), Failure> {
+) -> Result<(Vec<TopicPartition>, Results), GroupCommandError> {
     let mut keys = Vec::new();
     let mut unknown = Results::new();
     let mut topics = Vec::new();
@@ -107,11 +107,11 @@ pub(crate) async fn named_partitions(
     topics.dedup();
     let described = match topics.as_slice() {
         [] => Vec::new(),
-        topics => match admin.describe_topics(topics, PAGE).await {
-            Err(Error::Api(refusal)) => {
-                topics.iter().map(|topic| (topic.clone(), Err(refusal.clone()))).collect()
+        topics => match admin.describe_topics(topics, PAGE_SIZE).await {
+            Err(Error::Api(error)) => {
+                topics.iter().map(|topic| (topic.clone(), Err(error.clone()))).collect()
             }
-            outcome => outcome.map_err(Failure::wrapped)?,
+            result => result.map_err(GroupCommandError::wrapped)?,
         },
     };
     for (topic, description) in described {
@@ -121,7 +121,7 @@ pub(crate) async fn named_partitions(
                 let indexes = description.partitions.into_iter().map(|found| found.partition);
                 keys.extend(indexes.map(|index| TopicPartition::new(name.as_str(), index)));
             }
-            Err(refusal) => unknown.push((TopicPartition::new(name, -1), Err(refusal))),
+            Err(error) => unknown.push((TopicPartition::new(name, -1), Err(error))),
         }
     }
     keys.sort();
@@ -129,8 +129,8 @@ pub(crate) async fn named_partitions(
     Ok((keys, unknown))
 }
 
-fn report_outcome(group: &str, refusal: Option<ErrorCode>) -> Result<(), Failure> {
-    match refusal {
+fn report_outcome(group: &str, error: Option<ErrorCode>) -> Result<(), GroupCommandError> {
+    match error {
         None => {
             output::line(format!("Request succeeded for deleting offsets from group {group}."))?;
         }
@@ -139,13 +139,13 @@ fn report_outcome(group: &str, refusal: Option<ErrorCode>) -> Result<(), Failure
             | ErrorCode::GroupIdNotFound
             | ErrorCode::GroupAuthorizationFailed
             | ErrorCode::NonEmptyGroup),
-        ) => tell(code.message())?,
+        ) => print_error(code.message())?,
         Some(
             ErrorCode::GroupSubscribedToTopic
             | ErrorCode::TopicAuthorizationFailed
             | ErrorCode::UnknownTopicOrPartition,
-        ) => tell("Encountered some partition-level error, see the follow-up details.")?,
-        Some(code) => tell(&format!("Encountered some unknown error: {}", code.name()))?,
+        ) => print_error("Encountered some partition-level error, see the follow-up details.")?,
+        Some(code) => print_error(&format!("Encountered some unknown error: {}", code.name()))?,
     }
     Ok(())
 }
@@ -160,7 +160,7 @@ fn table(results: &Results) -> String {
         };
         let status = match result {
             Ok(()) => "Successful".to_owned(),
-            Err(refusal) => format!("Error: {}", named(refusal)),
+            Err(error) => format!("Error: {}", format_api_error(error)),
         };
         text.push_str(&format!("\n{:<width$} {partition:<10} {status:<15}", key.topic));
     }

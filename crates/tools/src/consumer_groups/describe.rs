@@ -5,29 +5,29 @@ use std::io::Write as _;
 
 use ottla_client::TopicPartition;
 use ottla_client::admin::{Admin, CommittedOffset, GroupDescription, GroupMember, OffsetSpec};
-use ottla_tool_options::options::{Options, Stop};
+use ottla_tool_options::options::{Options, EarlyExit};
 
-use super::failure::{Failure, tell};
+use super::failure::{GroupCommandError, print_error};
 use super::tables::{self, Columns, MemberRow, OffsetRow, StateRow};
 use super::{explained, list, partitions};
 
 /// Runs the action.
-pub(super) async fn describe(admin: &Admin, options: &Options<'_>) -> Result<(), Failure> {
-    let chosen = list::chosen(admin, options).await?;
+pub(super) async fn describe(admin: &Admin, options: &Options<'_>) -> Result<(), GroupCommandError> {
+    let selected = list::selected_groups(admin, options).await?;
     let mut groups = Vec::new();
-    let explains = ["rebalances", "expiry", "rates"].iter().any(|option| options.has(option));
-    let described = if explains {
-        admin.explain_groups(&chosen).await
+    let needs_explanation = ["rebalances", "expiry", "rates"].iter().any(|option| options.has(option));
+    let described = if needs_explanation {
+        admin.explain_groups(&selected).await
     } else {
-        admin.describe_groups(&chosen).await
+        admin.describe_groups(&selected).await
     };
-    for (_, group) in described.map_err(Failure::named)? {
-        groups.push(group.map_err(Failure::named)?);
+    for (_, group) in described.map_err(GroupCommandError::with_class)? {
+        groups.push(group.map_err(GroupCommandError::with_class)?);
     }
     groups.sort_by(|left, right| left.group_id.cmp(&right.group_id));
-    if explains {
+    if needs_explanation {
         for group in groups.iter().filter(|group| group.explanation.is_none()) {
-            tell(&explained::untold(&group.group_id))?;
+            print_error(&explained::unsupported_message(&group.group_id))?;
         }
     }
     let verbose = options.has("verbose");
@@ -42,8 +42,8 @@ pub(super) async fn describe(admin: &Admin, options: &Options<'_>) -> Result<(),
             let rows: Vec<MemberRow> =
                 group.members.iter().map(|member| member_row(group, member)).collect();
             let shows = report_state(group, rows.len())?;
-            let shown = if shows { rows } else { Vec::new() };
-            print(&tables::members(&group.group_id, &shown, verbose))?;
+            let visible_rows = if shows { rows } else { Vec::new() };
+            print(&tables::members(&group.group_id, &visible_rows, verbose))?;
         }
     } else if options.has("state") {
         for group in &groups {
@@ -61,39 +61,39 @@ pub(super) async fn describe(admin: &Admin, options: &Options<'_>) -> Result<(),
         }
         for (group, rows) in groups.iter().zip(found) {
             if report_state(group, rows.len())? {
-                let is_told = group.explanation.is_some();
-                let shown = Columns {
+                let has_explanation = group.explanation.is_some();
+                let visible_rows = Columns {
                     leader_epoch: verbose,
-                    rate: is_told && options.has("rates"),
-                    expiry: is_told && options.has("expiry"),
+                    rate: has_explanation && options.has("rates"),
+                    expiry: has_explanation && options.has("expiry"),
                 };
-                print(&tables::offsets(&group.group_id, &rows, shown))?;
+                print(&tables::offsets(&group.group_id, &rows, visible_rows))?;
             }
         }
     }
     Ok(())
 }
 
-fn print(table: &str) -> Result<(), Stop> {
+fn print(table: &str) -> Result<(), EarlyExit> {
     Ok(std::io::stdout().lock().write_all(table.as_bytes())?)
 }
 
 /// Prints a notice if the group is not stable. Returns true if the table should be printed.
-fn report_state(group: &GroupDescription, rows: usize) -> Result<bool, Failure> {
+fn report_state(group: &GroupDescription, rows: usize) -> Result<bool, GroupCommandError> {
     let id = &group.group_id;
     let warn = |text: String| {
         // A closed standard error can't be reported anywhere.
         let _ = writeln!(std::io::stderr().lock(), "\n{text}");
     };
     match group.state.as_str() {
-        "Dead" => tell(&format!("Consumer group '{id}' does not exist."))?,
+        "Dead" => print_error(&format!("Consumer group '{id}' does not exist."))?,
         "Empty" => warn(format!("Consumer group '{id}' has no active members.")),
         "PreparingRebalance" | "CompletingRebalance" | "Assigning" | "Reconciling" => {
             warn(format!("Warning: Consumer group '{id}' is rebalancing."));
         }
         "Stable" => {}
         other => {
-            return Err(Failure::Work(format!(
+            return Err(GroupCommandError::Runtime(format!(
                 "Expected a valid consumer group state, but found '{other}'."
             )));
         }
@@ -131,7 +131,7 @@ fn state_row(group: &GroupDescription) -> StateRow {
 
 /// Returns the rows for assigned partitions, starting with the member that has the most, followed
 /// by unassigned partitions.
-async fn offset_rows(admin: &Admin, group: &GroupDescription) -> Result<Vec<OffsetRow>, Failure> {
+async fn offset_rows(admin: &Admin, group: &GroupDescription) -> Result<Vec<OffsetRow>, GroupCommandError> {
     let committed = partitions::committed(admin, &group.group_id).await?;
     let mut readers: Vec<&GroupMember> =
         group.members.iter().filter(|member| !member.assignment.partitions.is_empty()).collect();
@@ -144,14 +144,14 @@ async fn offset_rows(admin: &Admin, group: &GroupDescription) -> Result<Vec<Offs
         keys.extend(assigned.into_iter().map(|key| (key, Some(who.clone()))));
     }
     let assigned: HashSet<&TopicPartition> = keys.iter().map(|(key, _)| key).collect();
-    let mut unread: Vec<TopicPartition> =
+    let mut unassigned: Vec<TopicPartition> =
         committed.keys().filter(|key| !assigned.contains(key)).cloned().collect();
-    unread.sort();
-    keys.extend(unread.into_iter().map(|key| (key, None)));
-    let ends = ends(admin, keys.iter().map(|(key, _)| key)).await?;
-    let told = group.explanation.as_ref().map(explained::offsets).unwrap_or_default();
+    unassigned.sort();
+    keys.extend(unassigned.into_iter().map(|key| (key, None)));
+    let ends = log_end_offsets(admin, keys.iter().map(|(key, _)| key)).await?;
+    let details = group.explanation.as_ref().map(explained::offsets).unwrap_or_default();
     let row = |(key, member): (TopicPartition, _)| {
-        let known = told.get(&key);
+        let known = details.get(&key);
         let offset: Option<&CommittedOffset> = committed.get(&key);
         OffsetRow {
             leader_epoch: offset.and_then(|offset| offset.leader_epoch),
@@ -167,12 +167,12 @@ async fn offset_rows(admin: &Admin, group: &GroupDescription) -> Result<Vec<Offs
 }
 
 /// Returns log end offsets, omitting partitions without a leader.
-async fn ends(
+async fn log_end_offsets(
     admin: &Admin,
     keys: impl Iterator<Item = &TopicPartition> + Clone,
-) -> Result<HashMap<TopicPartition, i64>, Failure> {
+) -> Result<HashMap<TopicPartition, i64>, GroupCommandError> {
     let topics = keys.clone().map(|key| &*key.topic);
-    let described = partitions::describe(admin, topics, Failure::wrapped).await?;
+    let described = partitions::describe(admin, topics, GroupCommandError::wrapped).await?;
     let mut leaderless = HashSet::new();
     for (topic, partitions) in described {
         let without = partitions.into_iter().filter(|partition| partition.leader.is_none());

@@ -8,11 +8,11 @@ use ottla_client::TopicPartition;
 use ottla_wire::GroupExplanation;
 use ottla_wire::group_explanation::{Cause, ExplainedOffset, Rebalance};
 
-use super::tables::{NOTHING, width};
-use crate::moment::datetime;
+use super::tables::{EMPTY_CELL, width};
+use crate::moment::format_datetime;
 
 /// Returns the message for a group whose coordinator does not support the extension.
-pub(super) fn untold(group: &str) -> String {
+pub(super) fn unsupported_message(group: &str) -> String {
     format!(
         "The coordinator of consumer group '{group}' does not report rebalance causes, offset \
          expiry or consumption rates. These are not part of the Kafka protocol, and only Ottla \
@@ -40,7 +40,7 @@ pub(super) fn rate(millis: i64) -> String {
 pub(super) fn expiry(offset: &ExplainedOffset) -> String {
     match offset.expires_at_ms {
         ..0 => "in use".to_owned(),
-        at => datetime(at),
+        expires_at_ms => format_datetime(expires_at_ms),
     }
 }
 
@@ -55,26 +55,26 @@ pub(super) fn totals(explanation: &GroupExplanation) -> (String, String) {
 
 /// Formats a group's rebalance history, with one line per cause.
 pub(super) fn rebalances(group: &str, explanation: &GroupExplanation) -> String {
-    let since = datetime(explanation.known_since_ms);
+    let since = format_datetime(explanation.known_since_ms);
     if explanation.rebalances.is_empty() {
         return format!(
             "\nConsumer group '{group}' has not rebalanced since {since}, when its coordinator was loaded.\n"
         );
     }
     let rows: Vec<[String; 10]> =
-        explanation.rebalances.iter().flat_map(|one| lines(group, one)).collect();
-    let titles = TITLES.map(str::to_owned);
+        explanation.rebalances.iter().flat_map(|item| lines(group, item)).collect();
+    let headers = HEADERS.map(str::to_owned);
     let widest = |column: usize| {
-        let texts = std::iter::once(&titles).chain(&rows).map(|row| row[column].as_str());
-        width(LEAST[column], texts)
+        let texts = std::iter::once(&headers).chain(&rows).map(|row| row[column].as_str());
+        width(MIN_WIDTHS[column], texts)
     };
-    let widths: Vec<usize> = (0..TITLES.len()).map(widest).collect();
+    let widths: Vec<usize> = (0..HEADERS.len()).map(widest).collect();
     let mut table = format!(
         "\n\
          Rebalances of consumer group '{group}' since {since}, when its coordinator was \
          loaded, oldest first:\n"
     );
-    for row in std::iter::once(&titles).chain(&rows) {
+    for row in std::iter::once(&headers).chain(&rows) {
         let mut line = String::new();
         for (text, width) in row.iter().zip(&widths) {
             // Writing to a string can't fail.
@@ -86,7 +86,7 @@ pub(super) fn rebalances(group: &str, explanation: &GroupExplanation) -> String 
     table
 }
 
-const TITLES: [&str; 10] = [
+const HEADERS: [&str; 10] = [
     "GROUP",
     "GENERATION",
     "BEGAN",
@@ -98,36 +98,36 @@ const TITLES: [&str; 10] = [
     "CLIENT",
     "REASON",
 ];
-const LEAST: [usize; 10] = [15, 10, 24, 10, 10, 10, 15, 15, 15, 6];
+const MIN_WIDTHS: [usize; 10] = [15, 10, 24, 10, 10, 10, 15, 15, 15, 6];
 
 fn lines(group: &str, rebalance: &Rebalance) -> Vec<[String; 10]> {
-    let (state, is_over) = match (rebalance.is_superseded, rebalance.took_ms) {
+    let (state, is_complete) = match (rebalance.is_superseded, rebalance.took_ms) {
         (true, _) => ("superseded", false),
         (false, ..0) => ("under way", false),
         (false, _) => ("completed", true),
     };
-    let or_nothing = |is_known: bool, value: &dyn ToString| {
-        if is_known { value.to_string() } else { NOTHING.to_owned() }
+    let or_dash = |is_known: bool, value: &dyn ToString| {
+        if is_known { value.to_string() } else { EMPTY_CELL.to_owned() }
     };
     let line = |[cause, member, client, reason]: [String; 4]| {
         [
             group.to_owned(),
-            or_nothing(rebalance.generation >= 0, &rebalance.generation),
-            datetime(rebalance.began_at_ms),
-            or_nothing(rebalance.took_ms >= 0, &rebalance.took_ms),
+            or_dash(rebalance.generation >= 0, &rebalance.generation),
+            format_datetime(rebalance.began_at_ms),
+            or_dash(rebalance.took_ms >= 0, &rebalance.took_ms),
             state.to_owned(),
-            or_nothing(is_over, &rebalance.members),
+            or_dash(is_complete, &rebalance.members),
             cause,
             member,
             client,
             reason,
         ]
     };
-    let nothing = || NOTHING.to_owned();
-    let mut lines: Vec<_> = rebalance.causes.iter().map(|cause| line(told(cause))).collect();
-    let told = i32::try_from(lines.len()).unwrap_or(i32::MAX);
-    if rebalance.cause_count > told {
-        let more = format!("{} more", rebalance.cause_count - told);
+    let nothing = || EMPTY_CELL.to_owned();
+    let mut lines: Vec<_> = rebalance.causes.iter().map(|cause| line(cause_columns(cause))).collect();
+    let listed_count = i32::try_from(lines.len()).unwrap_or(i32::MAX);
+    if rebalance.cause_count > listed_count {
+        let more = format!("{} more", rebalance.cause_count - listed_count);
         lines.push(line([more, nothing(), nothing(), String::new()]));
     } else if lines.is_empty() {
         lines.push(line([nothing(), nothing(), nothing(), String::new()]));
@@ -137,17 +137,17 @@ fn lines(group: &str, rebalance: &Rebalance) -> Vec<[String; 10]> {
 
 /// Returns the cause, member, client and reason columns. Clients control this text, so control
 /// characters are replaced before it reaches the terminal.
-fn told(cause: &Cause) -> [String; 4] {
-    let shown = |text: &str| {
+fn cause_columns(cause: &Cause) -> [String; 4] {
+    let sanitize = |text: &str| {
         let clean: String =
-            text.chars().map(|letter| if letter.is_control() { ' ' } else { letter }).collect();
-        if clean.is_empty() { NOTHING.to_owned() } else { clean }
+            text.chars().map(|character| if character.is_control() { ' ' } else { character }).collect();
+        if clean.is_empty() { EMPTY_CELL.to_owned() } else { clean }
     };
     let client = match (cause.client_id.is_empty(), cause.host.is_empty()) {
-        (true, true) => NOTHING.to_owned(),
-        _ => shown(&format!("{}{}", cause.client_id, cause.host)),
+        (true, true) => EMPTY_CELL.to_owned(),
+        _ => sanitize(&format!("{}{}", cause.client_id, cause.host)),
     };
-    [shown(&cause.kind), shown(&cause.member_id), client, shown(&cause.reason)]
+    [sanitize(&cause.kind), sanitize(&cause.member_id), client, sanitize(&cause.reason)]
 }
 
 #[cfg(test)]
@@ -169,7 +169,7 @@ mod tests {
 
     #[test]
     fn rebalances_have_one_line_per_cause() {
-        let begun = Rebalance {
+        let started = Rebalance {
             began_at_ms: 1_700_000_000_000,
             took_ms: -1,
             generation: -1,
@@ -180,11 +180,11 @@ mod tests {
             ],
             ..Rebalance::default()
         };
-        let over = Rebalance { took_ms: 250, generation: 3, members: 2, ..begun.clone() };
-        let over = Rebalance { causes: Vec::new(), cause_count: 0, ..over };
+        let completed = Rebalance { took_ms: 250, generation: 3, members: 2, ..started.clone() };
+        let completed = Rebalance { causes: Vec::new(), cause_count: 0, ..completed };
         let explanation = GroupExplanation {
             known_since_ms: 1_700_000_000_000,
-            rebalances: vec![over, begun],
+            rebalances: vec![completed, started],
             topics: Vec::new(),
         };
         assert_eq!(
@@ -202,7 +202,7 @@ mod tests {
     }
 
     #[test]
-    fn totals_leave_out_what_is_not_known() {
+    fn totals_ignore_unknown_values() {
         let offset = |lag, rate_millis, expires_at_ms| ExplainedOffset {
             lag,
             rate_millis,

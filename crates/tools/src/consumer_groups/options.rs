@@ -1,6 +1,6 @@
 //! The options of `consumer-groups` and their valid combinations.
 
-use ottla_tool_options::options::{Options, Parser, Stop};
+use ottla_tool_options::options::{Options, Parser, EarlyExit};
 
 const ABOUT: &str =
     "This tool helps to list, describe, delete and manage the offsets of consumer groups.";
@@ -54,7 +54,7 @@ pub(super) fn parser() -> Parser {
             "The timeout that can be set for some use cases. For example, it can be used when describing the group to specify the maximum amount of time in milliseconds to wait before the group stabilizes (when the group is just created, or is going through some changes).",
         )
         .described_as("timeout (ms)")
-        .of_type("Long")
+        .value_type("Long")
         .defaults_to(30_000);
     parser
         .value(
@@ -99,7 +99,7 @@ fn reset_options(parser: &mut Parser) {
     parser
         .value("to-offset", "Reset offsets to a specific offset.")
         .described_as("offset")
-        .of_type("Long");
+        .value_type("Long");
     parser
         .value("from-file", "Reset offsets to values defined in CSV file.")
         .described_as("path to CSV file");
@@ -124,7 +124,7 @@ fn reset_options(parser: &mut Parser) {
             "Reset offsets shifting current offset by 'n', where 'n' can be positive or negative.",
         )
         .described_as("number-of-offsets")
-        .of_type("Long");
+        .value_type("Long");
 }
 
 fn describe_options(parser: &mut Parser) {
@@ -176,7 +176,7 @@ fn describe_options(parser: &mut Parser) {
         )
         .available_if(&["describe"]);
     parser
-        .perhaps_value(
+        .optional_value(
             "state",
             "When specified with --describe, it displays the state of the group.\n\
              Example: --bootstrap-server localhost:9092 --describe --group group1 --state\n\
@@ -186,7 +186,7 @@ fn describe_options(parser: &mut Parser) {
         )
         .available_if(&["describe", "list"]);
     parser
-        .perhaps_value(
+        .optional_value(
             "type",
             "When specified with --list, it displays the types of the groups. It can also be used to list groups with specific types.\n\
              Example: --bootstrap-server localhost:9092 --list --type classic,consumer\n\
@@ -196,7 +196,7 @@ fn describe_options(parser: &mut Parser) {
 }
 
 /// Rejects invalid combinations of options.
-pub(super) fn check(options: &Options<'_>) -> Result<(), Stop> {
+pub(super) fn check(options: &Options<'_>) -> Result<(), EarlyExit> {
     options.help_or_version(ABOUT)?;
     if !options.has("validate-regex") {
         options.require(&["bootstrap-server"])?;
@@ -261,7 +261,7 @@ pub(super) fn check(options: &Options<'_>) -> Result<(), Stop> {
     Ok(())
 }
 
-fn check_reset(options: &Options<'_>) -> Result<(), Stop> {
+fn check_reset(options: &Options<'_>) -> Result<(), EarlyExit> {
     match (options.has("dry-run"), options.has("execute")) {
         (true, true) => {
             Err(options.usage("Option [reset-offsets] only accepts one of [execute] and [dry-run]"))
@@ -277,7 +277,7 @@ fn check_reset(options: &Options<'_>) -> Result<(), Stop> {
 }
 
 /// Returns the error for `--reset-offsets` without a reset scenario.
-pub(super) fn lacks_scenario(options: &Options<'_>) -> Stop {
+pub(super) fn missing_scenario_error(options: &Options<'_>) -> EarlyExit {
     let scenarios = SCENARIOS.map(|name| format!("[{name}]")).join(", ");
     options.usage(&format!(
         "Option '[reset-offsets]' requires one of the following scenarios: [{scenarios}]"

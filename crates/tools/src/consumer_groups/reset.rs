@@ -13,37 +13,37 @@ use ottla_tool_options::output;
 use ottla_wire::ErrorCode;
 
 use super::csv::{self, Line};
-use super::failure::{Failure, tell};
+use super::failure::{GroupCommandError, print_error};
 use super::{list, options as rules, partitions};
 use crate::moment;
 
 /// New offsets of one group.
-pub(crate) type Plan = Vec<(TopicPartition, i64)>;
+pub(crate) type ResetPlan = Vec<(TopicPartition, i64)>;
 
 /// Runs the action.
-pub(super) async fn reset(admin: &Admin, options: &Options<'_>) -> Result<(), Failure> {
-    let mut chosen = list::chosen(admin, options).await?;
-    sort_as_hash_map(&mut chosen, |group| group);
+pub(super) async fn reset(admin: &Admin, options: &Options<'_>) -> Result<(), GroupCommandError> {
+    let mut selected = list::selected_groups(admin, options).await?;
+    sort_as_hash_map(&mut selected, |group| group);
     let mut plans = Vec::new();
-    for (group, described) in admin.describe_groups(&chosen).await.map_err(Failure::wrapped)? {
+    for (group, described) in admin.describe_groups(&selected).await.map_err(GroupCommandError::wrapped)? {
         let state = match described {
             Ok(description) => description.state,
             // Offsets can be set before a group has ever had a member.
-            Err(refusal) if refusal.code == ErrorCode::GroupIdNotFound => "Dead".to_owned(),
-            Err(refusal) => return Err(Failure::wrapped(refusal)),
+            Err(error) if error.code == ErrorCode::GroupIdNotFound => "Dead".to_owned(),
+            Err(error) => return Err(GroupCommandError::wrapped(error)),
         };
         let plan = if matches!(state.as_str(), "Empty" | "Dead") {
             reset_inactive(admin, options, &group).await?
         } else {
-            tell(&format!(
+            print_error(&format!(
                 "Assignments can only be reset if the group '{group}' is inactive, but the current state is {state}."
             ))?;
-            Plan::new()
+            ResetPlan::new()
         };
         plans.push((group, plan));
     }
     if options.has("export") {
-        return Ok(output::line(exported(&plans, options.texts("group").len() == 1))?);
+        return Ok(output::line(format_csv(&plans, options.values("group").len() == 1))?);
     }
     Ok(output::line(table(&plans))?)
 }
@@ -52,7 +52,7 @@ async fn reset_inactive(
     admin: &Admin,
     options: &Options<'_>,
     group: &str,
-) -> Result<Plan, Failure> {
+) -> Result<ResetPlan, GroupCommandError> {
     let scope = scope(admin, options, group).await?;
     plan_and_commit(admin, options, group, scope).await
 }
@@ -63,7 +63,7 @@ pub(crate) async fn plan_and_commit(
     options: &Options<'_>,
     group: &str,
     scope: Vec<TopicPartition>,
-) -> Result<Plan, Failure> {
+) -> Result<ResetPlan, GroupCommandError> {
     check(admin, &scope).await?;
     let mut plan = plan(admin, options, group, scope).await?;
     sort_as_hash_map(&mut plan, |(key, _)| key);
@@ -75,9 +75,9 @@ pub(crate) async fn plan_and_commit(
                 (key.clone(), commit)
             })
             .collect();
-        let results = admin.alter_group_offsets(group, &commits).await.map_err(Failure::plain)?;
+        let results = admin.alter_group_offsets(group, &commits).await.map_err(GroupCommandError::plain)?;
         for (_, result) in results {
-            result.map_err(Failure::plain)?;
+            result.map_err(GroupCommandError::plain)?;
         }
     }
     Ok(plan)
@@ -88,7 +88,7 @@ async fn scope(
     admin: &Admin,
     options: &Options<'_>,
     group: &str,
-) -> Result<Vec<TopicPartition>, Failure> {
+) -> Result<Vec<TopicPartition>, GroupCommandError> {
     if options.has("all-topics") {
         let committed = partitions::committed(admin, group).await?;
         let mut keys: Vec<TopicPartition> = committed.into_keys().collect();
@@ -97,17 +97,17 @@ async fn scope(
     }
     if !options.has("topic") {
         let message = "One of the reset scopes should be defined: --all-topics, --topic.";
-        let is_enough = options.has("from-file");
-        return if is_enough { Ok(Vec::new()) } else { Err(Failure::Usage(message.to_owned())) };
+        let is_from_file = options.has("from-file");
+        return if is_from_file { Ok(Vec::new()) } else { Err(GroupCommandError::Usage(message.to_owned())) };
     }
-    named(admin, options.texts("topic")).await
+    expand_topic_arguments(admin, options.values("topic")).await
 }
 
 /// Expands `topic` and `topic:0,1` arguments to partitions, without duplicates.
-pub(crate) async fn named(
+pub(crate) async fn expand_topic_arguments(
     admin: &Admin,
     arguments: &[String],
-) -> Result<Vec<TopicPartition>, Failure> {
+) -> Result<Vec<TopicPartition>, GroupCommandError> {
     let mut keys = BTreeSet::new();
     let (listed, whole): (Vec<&String>, Vec<&String>) =
         arguments.iter().partition(|argument| argument.contains(':'));
@@ -122,10 +122,10 @@ pub(crate) async fn named(
 pub(crate) async fn whole_topics(
     admin: &Admin,
     topics: &[&String],
-) -> Result<Vec<TopicPartition>, Failure> {
+) -> Result<Vec<TopicPartition>, GroupCommandError> {
     let mut keys = Vec::new();
     let topics = topics.iter().map(|topic| topic.as_str());
-    for (topic, partitions) in partitions::describe(admin, topics, Failure::plain).await? {
+    for (topic, partitions) in partitions::describe(admin, topics, GroupCommandError::plain).await? {
         let indexes = partitions.into_iter().map(|partition| partition.partition);
         keys.extend(indexes.map(|index| TopicPartition::new(topic.as_str(), index)));
     }
@@ -133,10 +133,10 @@ pub(crate) async fn whole_topics(
 }
 
 /// Checks that the partitions exist and have a leader.
-pub(crate) async fn check(admin: &Admin, scope: &[TopicPartition]) -> Result<(), Failure> {
+pub(crate) async fn check(admin: &Admin, scope: &[TopicPartition]) -> Result<(), GroupCommandError> {
     let topics = scope.iter().map(|key| &*key.topic);
     let mut known = HashMap::new();
-    for (topic, partitions) in partitions::describe(admin, topics, Failure::wrapped).await? {
+    for (topic, partitions) in partitions::describe(admin, topics, GroupCommandError::wrapped).await? {
         for partition in partitions {
             let key = TopicPartition::new(topic.as_str(), partition.partition);
             known.insert(key, partition.leader.is_some());
@@ -149,10 +149,10 @@ pub(crate) async fn check(admin: &Admin, scope: &[TopicPartition]) -> Result<(),
     let missing = names(None);
     let leaderless = names(Some(false));
     if !missing.is_empty() {
-        return Err(Failure::Work(format!("The partitions \"{missing}\" do not exist")));
+        return Err(GroupCommandError::Runtime(format!("The partitions \"{missing}\" do not exist")));
     }
     if !leaderless.is_empty() {
-        return Err(Failure::Work(format!("The partitions \"{leaderless}\" have no leader")));
+        return Err(GroupCommandError::Runtime(format!("The partitions \"{leaderless}\" have no leader")));
     }
     Ok(())
 }
@@ -163,11 +163,11 @@ async fn plan(
     options: &Options<'_>,
     group: &str,
     scope: Vec<TopicPartition>,
-) -> Result<Plan, Failure> {
-    let number = |name| options.number::<i64>(name).map_err(|stop| Failure::Work(stop.err));
+) -> Result<ResetPlan, GroupCommandError> {
+    let number = |name| options.number::<i64>(name).map_err(|exit| GroupCommandError::Runtime(exit.err));
     if let Some(offset) = number("to-offset")? {
-        let wanted = scope.into_iter().map(|key| (key, offset)).collect();
-        return in_range(admin, wanted).await;
+        let requested = scope.into_iter().map(|key| (key, offset)).collect();
+        return clamp_to_log(admin, requested).await;
     }
     for (name, spec) in [("to-earliest", OffsetSpec::Earliest), ("to-latest", OffsetSpec::Latest)] {
         if options.has(name) {
@@ -176,41 +176,41 @@ async fn plan(
     }
     if let Some(shift) = number("shift-by")? {
         let committed = partitions::committed(admin, group).await?;
-        return in_range(admin, shifted(scope, &committed, shift)?).await;
+        return clamp_to_log(admin, shifted(scope, &committed, shift)?).await;
     }
-    if let Some(text) = options.text("to-datetime")? {
+    if let Some(text) = options.value("to-datetime")? {
         let timestamp = moment::parse_datetime(text)
-            .map_err(|wrong| Failure::Work(format!("java.text.ParseException: {wrong}")))?;
+            .map_err(|error| GroupCommandError::Runtime(format!("java.text.ParseException: {error}")))?;
         return at_timestamp(admin, scope, timestamp).await;
     }
-    if let Some(text) = options.text("by-duration")? {
-        let duration = parse_duration(text).map_err(Failure::Work)?;
+    if let Some(text) = options.value("by-duration")? {
+        let duration = parse_duration(text).map_err(GroupCommandError::Runtime)?;
         let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
         let now = i64::try_from(since.as_millis()).unwrap_or(i64::MAX);
         return at_timestamp(admin, scope, now.saturating_sub(duration)).await;
     }
-    if let Some(path) = options.text("from-file")? {
-        let is_single = options.texts("group").len() == 1;
+    if let Some(path) = options.value("from-file")? {
+        let is_single = options.values("group").len() == 1;
         return from_file(admin, path, group, is_single).await;
     }
     if options.has("to-current") {
         let committed = partitions::committed(admin, group).await?;
         return current(admin, scope, &committed).await;
     }
-    Err(rules::lacks_scenario(options).into())
+    Err(rules::missing_scenario_error(options).into())
 }
 
 fn shifted(
     scope: Vec<TopicPartition>,
     committed: &HashMap<TopicPartition, CommittedOffset>,
     shift: i64,
-) -> Result<Plan, Failure> {
+) -> Result<ResetPlan, GroupCommandError> {
     let shifted = scope.into_iter().map(|key| match committed.get(&key) {
         Some(current) => {
             let offset = current.offset.saturating_add(shift);
             Ok((key, offset))
         }
-        None => Err(Failure::Usage(format!(
+        None => Err(GroupCommandError::Usage(format!(
             "Cannot shift offset for partition {key} since there is no current committed offset"
         ))),
     });
@@ -219,38 +219,38 @@ fn shifted(
 
 /// Clamps offsets to the range from the log start offset to the log end offset, and warns about
 /// each change.
-pub(crate) async fn in_range(admin: &Admin, wanted: Plan) -> Result<Plan, Failure> {
-    let keys: Vec<TopicPartition> = wanted.iter().map(|(key, _)| key.clone()).collect();
+pub(crate) async fn clamp_to_log(admin: &Admin, requested: ResetPlan) -> Result<ResetPlan, GroupCommandError> {
+    let keys: Vec<TopicPartition> = requested.iter().map(|(key, _)| key.clone()).collect();
     let starts = partitions::offsets(admin, &keys, OffsetSpec::Earliest).await?;
     let ends = partitions::offsets(admin, &keys, OffsetSpec::Latest).await?;
-    let fitted = wanted.into_iter().map(|(key, offset)| {
+    let clamped = requested.into_iter().map(|(key, offset)| {
         let fits = match (starts.get(&key), ends.get(&key)) {
             (_, Some(end)) if offset > *end => ("higher than latest", *end),
             (Some(start), _) if offset < *start => ("lower than earliest", *start),
             _ => return (key, offset),
         };
         let (relation, limit) = fits;
-        let told = format!(
+        let message = format!(
             "New offset ({offset}) is {relation} offset for topic partition {key}. Value will be set to {limit}."
         );
-        output::log_warn(told, "org.apache.kafka.tools.GroupOffsetsResetter");
+        output::log_warn(message, "org.apache.kafka.tools.GroupOffsetsResetter");
         (key, limit)
     });
-    Ok(fitted.collect())
+    Ok(clamped.collect())
 }
 
 pub(crate) async fn at_timestamp(
     admin: &Admin,
     scope: Vec<TopicPartition>,
     timestamp: i64,
-) -> Result<Plan, Failure> {
-    let mut found: Plan = partitions::offsets(admin, &scope, OffsetSpec::Timestamp(timestamp))
+) -> Result<ResetPlan, GroupCommandError> {
+    let mut found: ResetPlan = partitions::offsets(admin, &scope, OffsetSpec::Timestamp(timestamp))
         .await?
         .into_iter()
         .collect();
     found.sort();
     sort_as_hash_map(&mut found, |(key, _)| key);
-    let (mut plan, missing): (Plan, Plan) = found.into_iter().partition(|(_, offset)| *offset >= 0);
+    let (mut plan, missing): (ResetPlan, ResetPlan) = found.into_iter().partition(|(_, offset)| *offset >= 0);
     for (key, _) in &missing {
         output::line(format!(
             "\nWarn: Partition {} from topic {} is empty. Falling back to latest known offset.",
@@ -266,11 +266,11 @@ async fn current(
     admin: &Admin,
     scope: Vec<TopicPartition>,
     committed: &HashMap<TopicPartition, CommittedOffset>,
-) -> Result<Plan, Failure> {
+) -> Result<ResetPlan, GroupCommandError> {
     let (known, unknown): (Vec<TopicPartition>, Vec<TopicPartition>) =
         scope.into_iter().partition(|key| committed.contains_key(key));
     let offset = |key: TopicPartition| committed.get(&key).map(|current| (key, current.offset));
-    let mut plan: Plan = known.into_iter().filter_map(offset).collect();
+    let mut plan: ResetPlan = known.into_iter().filter_map(offset).collect();
     plan.extend(partitions::offsets(admin, &unknown, OffsetSpec::Latest).await?);
     Ok(plan)
 }
@@ -280,27 +280,27 @@ pub(crate) async fn from_file(
     path: &str,
     group: &str,
     is_single: bool,
-) -> Result<Plan, Failure> {
+) -> Result<ResetPlan, GroupCommandError> {
     let text = files::text(path).map_err(|error| {
-        let apache = format!("java.io.IOException: Unable to read file {path}");
-        Failure::Work(error.message(&apache))
+        let apache_message = format!("java.io.IOException: Unable to read file {path}");
+        GroupCommandError::Runtime(error.message(&apache_message))
     })?;
     let lines = csv::read(&text, is_single)
-        .map_err(|mistake| Failure::Work(format!("{path}, {mistake}")))?;
-    let is_mine = |line: &Line| line.group.as_deref().is_none_or(|named| named == group);
-    let mut wanted: HashMap<TopicPartition, i64> = HashMap::new();
+        .map_err(|error| GroupCommandError::Runtime(format!("{path}, {error}")))?;
+    let is_for_group = |line: &Line| line.group.as_deref().is_none_or(|named| named == group);
+    let mut requested: HashMap<TopicPartition, i64> = HashMap::new();
     // The last line for a partition wins.
-    wanted.extend(lines.into_iter().filter(is_mine).map(|line| (line.partition, line.offset)));
-    if wanted.is_empty() {
-        tell(&format!("No reset plan for group {group} found"))?;
-        return Ok(Plan::new());
+    requested.extend(lines.into_iter().filter(is_for_group).map(|line| (line.partition, line.offset)));
+    if requested.is_empty() {
+        print_error(&format!("No reset plan for group {group} found"))?;
+        return Ok(ResetPlan::new());
     }
-    let mut wanted: Plan = wanted.into_iter().collect();
-    wanted.sort();
-    in_range(admin, wanted).await
+    let mut requested: ResetPlan = requested.into_iter().collect();
+    requested.sort();
+    clamp_to_log(admin, requested).await
 }
 
-pub(crate) fn exported(plans: &[(String, Plan)], is_single: bool) -> String {
+pub(crate) fn format_csv(plans: &[(String, ResetPlan)], is_single: bool) -> String {
     let mut text = String::new();
     for (group, plan) in plans {
         for (partition, offset) in plan {
@@ -311,7 +311,7 @@ pub(crate) fn exported(plans: &[(String, Plan)], is_single: bool) -> String {
     text
 }
 
-pub(crate) fn table(plans: &[(String, Plan)]) -> String {
+pub(crate) fn table(plans: &[(String, ResetPlan)]) -> String {
     if plans.is_empty() {
         return String::new();
     }
@@ -338,7 +338,7 @@ pub(crate) fn table(plans: &[(String, Plan)]) -> String {
 mod tests {
     use super::*;
 
-    fn plans() -> Vec<(String, Plan)> {
+    fn plans() -> Vec<(String, ResetPlan)> {
         let key = TopicPartition::new;
         vec![
             ("another-quite-long-group-name".to_owned(), vec![(key("beta", 0), 0)]),
@@ -359,20 +359,20 @@ mod tests {
         assert_eq!(table(&[]), "");
         assert_eq!(table(&plans()[2..]), "\nGROUP           TOPIC           PARTITION  NEW-OFFSET");
         assert_eq!(
-            exported(&plans(), false),
+            format_csv(&plans(), false),
             "\"another-quite-long-group-name\",beta,0,0\nempty-group,a.rather.long.topic.name,1,12\n"
         );
-        assert_eq!(exported(&plans()[1..], true), "a.rather.long.topic.name,1,12\n");
+        assert_eq!(format_csv(&plans()[1..], true), "a.rather.long.topic.name,1,12\n");
     }
 
     #[test]
-    fn offsets_shift_from_what_was_committed() {
+    fn shift_is_relative_to_the_committed_offset() {
         let key = TopicPartition::new;
         let current = CommittedOffset { offset: 5, leader_epoch: None, metadata: String::new() };
         let committed = HashMap::from([(key("alpha", 0), current)]);
         let plan = shifted(vec![key("alpha", 0)], &committed, -7).expect("committed");
         assert_eq!(plan, [(key("alpha", 0), -2)]);
-        let refused = shifted(vec![key("alpha", 1)], &committed, 1);
-        assert!(matches!(refused, Err(Failure::Usage(message)) if message.contains("alpha-1")));
+        let error = shifted(vec![key("alpha", 1)], &committed, 1);
+        assert!(matches!(error, Err(GroupCommandError::Usage(message)) if message.contains("alpha-1")));
     }
 }

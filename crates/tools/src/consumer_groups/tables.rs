@@ -5,7 +5,7 @@ use std::fmt::Write as _;
 use ottla_client::TopicPartition;
 
 /// Text of an empty cell.
-pub(super) const NOTHING: &str = "-";
+pub(super) const EMPTY_CELL: &str = "-";
 
 /// A partition and the member that consumes it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -62,20 +62,20 @@ pub(super) struct StateRow {
     pub totals: Option<(String, String)>,
 }
 
-fn or_nothing(value: Option<impl ToString>) -> String {
-    value.map_or_else(|| NOTHING.to_owned(), |value| value.to_string())
+fn or_dash(value: Option<impl ToString>) -> String {
+    value.map_or_else(|| EMPTY_CELL.to_owned(), |value| value.to_string())
 }
 
-pub(super) fn width<'a>(least: usize, texts: impl Iterator<Item = &'a str>) -> usize {
-    texts.map(|text| text.chars().count()).fold(least, usize::max)
+pub(super) fn width<'a>(min: usize, texts: impl Iterator<Item = &'a str>) -> usize {
+    texts.map(|text| text.chars().count()).fold(min, usize::max)
 }
 
 /// Formats the offsets of a group. As in the Apache tool, each row starts with a newline.
 pub(super) fn offsets(group: &str, rows: &[OffsetRow], shown: Columns) -> String {
-    let topic = |row: &OffsetRow| or_nothing(row.partition.as_ref().map(|key| key.topic.clone()));
+    let topic = |row: &OffsetRow| or_dash(row.partition.as_ref().map(|key| key.topic.clone()));
     let member = |row: &OffsetRow| match &row.member {
         Some(member) => member.clone(),
-        None => (NOTHING.to_owned(), NOTHING.to_owned(), NOTHING.to_owned()),
+        None => (EMPTY_CELL.to_owned(), EMPTY_CELL.to_owned(), EMPTY_CELL.to_owned()),
     };
     let topics: Vec<String> = rows.iter().map(topic).collect();
     let members: Vec<_> = rows.iter().map(member).collect();
@@ -117,13 +117,13 @@ pub(super) fn offsets(group: &str, rows: &[OffsetRow], shown: Columns) -> String
         print([
             group,
             topic,
-            &or_nothing(row.partition.as_ref().map(|key| key.partition)),
-            &or_nothing(row.leader_epoch),
-            &or_nothing(row.offset),
-            &or_nothing(row.end),
-            &or_nothing(row.lag()),
-            row.rate.as_deref().unwrap_or(NOTHING),
-            row.expiry.as_deref().unwrap_or(NOTHING),
+            &or_dash(row.partition.as_ref().map(|key| key.partition)),
+            &or_dash(row.leader_epoch),
+            &or_dash(row.offset),
+            &or_dash(row.end),
+            &or_dash(row.lag()),
+            row.rate.as_deref().unwrap_or(EMPTY_CELL),
+            row.expiry.as_deref().unwrap_or(EMPTY_CELL),
             id,
             host,
             client,
@@ -136,7 +136,7 @@ pub(super) fn offsets(group: &str, rows: &[OffsetRow], shown: Columns) -> String
 /// Formats partitions as `alpha:0,1;beta:0`.
 fn assignment(partitions: &[TopicPartition]) -> String {
     if partitions.is_empty() {
-        return NOTHING.to_owned();
+        return EMPTY_CELL.to_owned();
     }
     let mut sorted = partitions.to_vec();
     sorted.sort();
@@ -152,7 +152,7 @@ fn assignment(partitions: &[TopicPartition]) -> String {
     topics.join(";")
 }
 
-const MEMBER_TITLES: [&str; 10] = [
+const MEMBER_HEADERS: [&str; 10] = [
     "CONSUMER-ID",
     "GROUP-INSTANCE-ID",
     "HOST",
@@ -168,8 +168,8 @@ const MEMBER_TITLES: [&str; 10] = [
 /// Formats the members of a group.
 pub(super) fn members(group: &str, rows: &[MemberRow], verbose: bool) -> String {
     let has_instances = rows.iter().any(|row| !row.instance_id.is_empty());
-    let speaks = |upgraded| rows.iter().any(|row| row.is_upgraded == Some(upgraded));
-    let migrates = speaks(true) && speaks(false);
+    let uses_protocol = |upgraded| rows.iter().any(|row| row.is_upgraded == Some(upgraded));
+    let is_migrating = uses_protocol(true) && uses_protocol(false);
     let assignments: Vec<(String, String)> =
         rows.iter().map(|row| (assignment(&row.assignment), assignment(&row.target))).collect();
     let shown = if rows.is_empty() { "" } else { group };
@@ -195,13 +195,13 @@ pub(super) fn members(group: &str, rows: &[MemberRow], verbose: bool) -> String 
                 table,
                 "{epoch:<15} {current:<current_width$} {target_epoch:<15} {target:<target_width$}"
             );
-            if migrates {
+            if is_migrating {
                 let _ = write!(table, " {upgraded}");
             }
         }
         table.push('\n');
     };
-    print("GROUP", MEMBER_TITLES);
+    print("GROUP", MEMBER_HEADERS);
     for (row, (current, target)) in rows.iter().zip(&assignments) {
         print(
             group,
@@ -211,11 +211,11 @@ pub(super) fn members(group: &str, rows: &[MemberRow], verbose: bool) -> String 
                 &row.host,
                 &row.client_id,
                 &row.assignment.len().to_string(),
-                &or_nothing(row.epoch),
+                &or_dash(row.epoch),
                 current,
-                &or_nothing(row.target_epoch),
+                &or_dash(row.target_epoch),
                 target,
-                &or_nothing(row.is_upgraded),
+                &or_dash(row.is_upgraded),
             ],
         );
     }
@@ -226,7 +226,7 @@ pub(super) fn members(group: &str, rows: &[MemberRow], verbose: bool) -> String 
 pub(super) fn state(group: &str, row: &StateRow, verbose: bool) -> String {
     let group_width = width(15, [group].into_iter());
     let coordinator_width = width(25, [row.coordinator.as_str()].into_iter());
-    let assignor = if row.assignor.is_empty() { NOTHING } else { &row.assignor };
+    let assignor = if row.assignor.is_empty() { EMPTY_CELL } else { &row.assignor };
     let line = |columns: [&str; 9]| {
         let [group, coordinator, assignor, state, epoch, assignment_epoch, lag, rate, members] =
             columns;
@@ -257,8 +257,8 @@ pub(super) fn state(group: &str, row: &StateRow, verbose: bool) -> String {
         &row.coordinator,
         assignor,
         &row.state,
-        &or_nothing(row.epoch),
-        &or_nothing(row.assignment_epoch),
+        &or_dash(row.epoch),
+        &or_dash(row.assignment_epoch),
         &lag,
         &rate,
         &row.members.to_string(),
@@ -275,7 +275,7 @@ mod tests {
     }
 
     #[test]
-    fn offsets_stand_under_their_titles() {
+    fn offset_columns_align_with_their_headers() {
         let row = |topic: &str, partition, offset, end, member: Option<&str>| OffsetRow {
             partition: Some(TopicPartition::new(topic, partition)),
             leader_epoch: (partition == 0).then_some(0),
@@ -328,7 +328,7 @@ mod tests {
     }
 
     #[test]
-    fn members_show_instances_and_protocols_where_there_are_any() {
+    fn instance_and_protocol_columns_appear_only_when_needed() {
         let mut rows = vec![MemberRow {
             member_id: "l6ITLN2QS4eiR_vB_P8C_w".to_owned(),
             host: "/127.0.0.1".to_owned(),

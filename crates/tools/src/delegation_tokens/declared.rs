@@ -1,6 +1,6 @@
 //! The options of `kafka-delegation-tokens.sh` and their valid combinations.
 
-use ottla_tool_options::options::{Options, Parser, Stop};
+use ottla_tool_options::options::{Options, Parser, EarlyExit};
 
 const ABOUT: &str = "This tool helps to create, renew, expire, or describe delegation tokens.";
 const ACTIONS: [&str; 4] = ["create", "renew", "expire", "describe"];
@@ -34,14 +34,14 @@ pub(super) fn parser() -> Parser {
     );
     for (name, who) in [("owner-principal", "owner"), ("renewer-principal", "renewer")] {
         let form = "is a Kafka principal. They should be in principalType:name format.";
-        parser.perhaps_value(name, format!("{who} {form}"));
+        parser.optional_value(name, format!("{who} {form}"));
     }
-    periods(&mut parser);
-    parser.perhaps_value("hmac", "HMAC of the delegation token");
+    declare_period_options(&mut parser);
+    parser.optional_value("hmac", "HMAC of the delegation token");
     parser
 }
 
-fn periods(parser: &mut Parser) {
+fn declare_period_options(parser: &mut Parser) {
     for (name, description) in [
         (
             "max-life-time-period",
@@ -59,22 +59,22 @@ fn periods(parser: &mut Parser) {
              immediately.",
         ),
     ] {
-        parser.perhaps_value(name, description).of_type("Long");
+        parser.optional_value(name, description).value_type("Long");
     }
 }
 
 /// Returns the requested action, after checking its required and forbidden options.
-pub(super) fn action(options: &Options<'_>) -> Result<&'static str, Stop> {
+pub(super) fn action(options: &Options<'_>) -> Result<&'static str, EarlyExit> {
     options.help_or_version(ABOUT)?;
-    let asked: Vec<&'static str> =
+    let actions: Vec<&'static str> =
         ACTIONS.into_iter().filter(|action| options.has(action)).collect();
-    let [action] = asked[..] else {
+    let [action] = actions[..] else {
         return Err(options.usage(
             "Command must include exactly one action: --create, --renew, --expire or --describe",
         ));
     };
     options.require(&["bootstrap-server", "command-config"])?;
-    let (needed, foreign): (&[&str], &[&str]) = match action {
+    let (required, forbidden): (&[&str], &[&str]) = match action {
         "create" => {
             (&["max-life-time-period"], &["hmac", "renew-time-period", "expiry-time-period"])
         }
@@ -88,7 +88,7 @@ pub(super) fn action(options: &Options<'_>) -> Result<&'static str, Stop> {
         ),
         _ => (&[], &["renew-time-period", "max-life-time-period", "hmac", "expiry-time-period"]),
     };
-    options.require(needed)?;
-    options.forbid_with(action, foreign)?;
+    options.require(required)?;
+    options.forbid_with(action, forbidden)?;
     Ok(action)
 }

@@ -6,9 +6,9 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use ottla_client::admin::{Admin, DelegationToken, NewDelegationToken, Principal};
 use ottla_tool_options::connect;
-use ottla_tool_options::failure::Failure;
+use ottla_tool_options::failure::ToolError;
 use ottla_tool_options::mode::Mode;
-use ottla_tool_options::options::{Options, Stop, end};
+use ottla_tool_options::options::{Options, EarlyExit, finish};
 use ottla_tool_options::output;
 
 use super::declared;
@@ -16,31 +16,31 @@ use crate::local_time::date;
 
 /// Runs the subcommand.
 pub fn run(arguments: &[String]) -> ExitCode {
-    end(delegation_tokens(arguments))
+    finish(delegation_tokens(arguments))
 }
 
-fn delegation_tokens(arguments: &[String]) -> Result<(), Stop> {
+fn delegation_tokens(arguments: &[String]) -> Result<(), EarlyExit> {
     let parser = declared::parser();
     let options = parser.parse(arguments)?;
     let action = declared::action(&options)?;
-    let path = options.text("command-config")?.unwrap_or_default();
+    let path = options.value("command-config")?.unwrap_or_default();
     let properties = connect::properties_file(path)?;
     connect::block_on(async {
-        let admin = connect::admin(options.text("bootstrap-server")?, properties)?;
-        let outcome = match action {
+        let admin = connect::admin(options.value("bootstrap-server")?, properties)?;
+        let result = match action {
             "create" => create(&admin, &options).await,
             "describe" => describe(&admin, &options).await,
             "renew" => renew(&admin, &options).await,
             _ => expire(&admin, &options).await,
         };
-        outcome.map_err(|failure| Stop::refused(failure.exception))
+        result.map_err(|failure| EarlyExit::error(failure.exception))
     })
 }
 
-async fn create(admin: &Admin, options: &Options<'_>) -> Result<(), Failure> {
+async fn create(admin: &Admin, options: &Options<'_>) -> Result<(), ToolError> {
     let renewers = principals(options, "renewer-principal")?;
     let lifetime_max_ms = period(options, "max-life-time-period")?;
-    let listed = listed(&renewers);
+    let listed = format_principals(&renewers);
     output::line(format_args!(
         "Calling create token operation with renewers :{listed} , max-life-time-period :{lifetime_max_ms}"
     ))?;
@@ -51,11 +51,11 @@ async fn create(admin: &Admin, options: &Options<'_>) -> Result<(), Failure> {
     Ok(output::text(table(&[token]))?)
 }
 
-async fn describe(admin: &Admin, options: &Options<'_>) -> Result<(), Failure> {
+async fn describe(admin: &Admin, options: &Options<'_>) -> Result<(), ToolError> {
     let owners = principals(options, "owner-principal")?;
     output::line(match owners.as_slice() {
         [] => "Calling describe token operation for current user.".to_owned(),
-        owners => format!("Calling describe token operation for owners: {}", listed(owners)),
+        owners => format!("Calling describe token operation for owners: {}", format_principals(owners)),
     })?;
     // Without owners, the Apache tool sends an empty owner list and therefore never shows any
     // tokens.
@@ -65,67 +65,67 @@ async fn describe(admin: &Admin, options: &Options<'_>) -> Result<(), Failure> {
     Ok(output::text(table(&tokens))?)
 }
 
-async fn renew(admin: &Admin, options: &Options<'_>) -> Result<(), Failure> {
-    let hmac = options.text("hmac")?;
+async fn renew(admin: &Admin, options: &Options<'_>) -> Result<(), ToolError> {
+    let hmac = options.value("hmac")?;
     let period_ms = period(options, "renew-time-period")?;
     let hmac = hmac.unwrap_or_default();
     output::line(format_args!(
         "Calling renew token operation with hmac :{hmac} , renew-time-period :{period_ms}"
     ))?;
-    let ends_ms = admin.renew_delegation_token(&decoded(hmac)?, period_ms).await?;
-    completed("renew", ends_ms)
+    let expiry_ms = admin.renew_delegation_token(&decode_hmac(hmac)?, period_ms).await?;
+    print_completed("renew", expiry_ms)
 }
 
-async fn expire(admin: &Admin, options: &Options<'_>) -> Result<(), Failure> {
-    let hmac = options.text("hmac")?;
+async fn expire(admin: &Admin, options: &Options<'_>) -> Result<(), ToolError> {
+    let hmac = options.value("hmac")?;
     let period_ms = period(options, "expiry-time-period")?;
     let hmac = hmac.unwrap_or_default();
     output::line(format_args!(
         "Calling expire token operation with hmac :{hmac} , expire-time-period :{period_ms}"
     ))?;
-    let ends_ms = admin.expire_delegation_token(&decoded(hmac)?, period_ms).await?;
-    completed("expire", ends_ms)
+    let expiry_ms = admin.expire_delegation_token(&decode_hmac(hmac)?, period_ms).await?;
+    print_completed("expire", expiry_ms)
 }
 
-fn completed(operation: &str, ends_ms: i64) -> Result<(), Failure> {
+fn print_completed(operation: &str, expiry_ms: i64) -> Result<(), ToolError> {
     // The Apache tool prints no trailing newline.
     let end = if Mode::current() == Mode::Apache { "" } else { "\n" };
-    let date = date(ends_ms);
+    let date = date(expiry_ms);
     Ok(output::text(format_args!(
         "Completed {operation} operation. New expiry date : {date}{end}"
     ))?)
 }
 
-fn principals(options: &Options<'_>, name: &str) -> Result<Vec<Principal>, Failure> {
-    let parsed = options.texts(name).iter().map(|text| text.trim().parse());
-    parsed.collect::<Result<_, _>>().map_err(|error: ottla_security::NotAPrincipal| plain(error))
+fn principals(options: &Options<'_>, name: &str) -> Result<Vec<Principal>, ToolError> {
+    let parsed = options.values(name).iter().map(|text| text.trim().parse());
+    parsed.collect::<Result<_, _>>().map_err(|error: ottla_security::NotAPrincipal| plain_error(error))
 }
 
-fn period(options: &Options<'_>, name: &str) -> Result<i64, Failure> {
-    let period = options.number(name).map_err(|stop| plain(stop.err.trim_end()))?;
-    period.ok_or_else(|| plain(format_args!("Option {name} requires a number of milliseconds")))
+fn period(options: &Options<'_>, name: &str) -> Result<i64, ToolError> {
+    let period = options.number(name).map_err(|exit| plain_error(exit.err.trim_end()))?;
+    period.ok_or_else(|| plain_error(format_args!("Option {name} requires a number of milliseconds")))
 }
 
 /// Decodes a base64 string, with Java's error messages.
-fn decoded(hmac: &str) -> Result<Vec<u8>, Failure> {
+fn decode_hmac(hmac: &str) -> Result<Vec<u8>, ToolError> {
     if hmac.len() == 1 {
-        return Err(plain("Input byte[] should at least have 2 bytes for base64 bytes"));
+        return Err(plain_error("Input byte[] should at least have 2 bytes for base64 bytes"));
     }
     BASE64.decode(hmac).map_err(|error| match error {
         base64::DecodeError::InvalidByte(_, byte) => {
-            plain(format_args!("Illegal base64 character {byte:x}"))
+            plain_error(format_args!("Illegal base64 character {byte:x}"))
         }
-        error => plain(error),
+        error => plain_error(error),
     })
 }
 
 /// Creates a failure that is printed without an exception class.
-fn plain(message: impl std::fmt::Display) -> Failure {
+fn plain_error(message: impl std::fmt::Display) -> ToolError {
     let message = message.to_string();
-    Failure { exception: message.clone(), message }
+    ToolError { exception: message.clone(), message }
 }
 
-fn listed(principals: &[Principal]) -> String {
+fn format_principals(principals: &[Principal]) -> String {
     let names: Vec<&str> = principals.iter().map(Principal::as_str).collect();
     format!("[{}]", names.join(", "))
 }
@@ -153,7 +153,7 @@ fn table(tokens: &[DelegationToken]) -> String {
             &BASE64.encode(&token.hmac),
             token.owner.as_str(),
             token.requester.as_str(),
-            &listed(&token.renewers),
+            &format_principals(&token.renewers),
             &date(token.issued_ms),
             &date(token.expires_ms),
             &date(token.max_ms),
@@ -164,7 +164,7 @@ fn table(tokens: &[DelegationToken]) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::decoded;
+    use super::decode_hmac;
 
     #[test]
     fn malformed_secrets_return_javas_error_message() {
@@ -173,7 +173,7 @@ mod tests {
             ("!", Err("Input byte[] should at least have 2 bytes for base64 bytes")),
             ("AA!A", Err("Illegal base64 character 21")),
         ] {
-            let found = decoded(text).map(|bytes| bytes.len()).map_err(|failure| failure.message);
+            let found = decode_hmac(text).map(|bytes| bytes.len()).map_err(|failure| failure.message);
             assert_eq!(found, expected.map_err(str::to_owned), "{text}");
         }
     }

@@ -43,7 +43,7 @@ type Decoded = (Option<String>, Option<String>);
 
 impl PlainDecoder {
     /// Returns the decoder for a Java class name.
-    pub(super) fn of_class(class: &str) -> Option<Self> {
+    pub(super) fn from_class_name(class: &str) -> Option<Self> {
         Some(match class.strip_prefix("org.apache.kafka.tools.api.")? {
             "StringDecoder" => Self::Text,
             "IntegerDecoder" => Self::Integer,
@@ -176,7 +176,7 @@ fn group_record(key: &Bytes, value: Option<&Bytes>) -> Result<Decoded, DecodeErr
     let value = value.map(|(value, version)| {
         let mut tree = value.tree(version);
         if matches!(value, GroupRecordValue::GroupMetadata(_)) {
-            open_protocol(&mut tree);
+            decode_member_metadata(&mut tree);
         }
         (tree, version)
     });
@@ -213,7 +213,7 @@ fn coordinator_record(record_type: i16, key: Tree, value: Option<(Tree, i16)>) -
 }
 
 /// Replaces the raw bytes of each consumer's subscription and assignment with their decoded form.
-fn open_protocol(group: &mut Tree) {
+fn decode_member_metadata(group: &mut Tree) {
     let Tree::Struct(fields) = group else { return };
     let is_consumer = fields.iter().any(|(name, value)| {
         *name == "protocolType" && matches!(value, Tree::Text(text) if text == "consumer")
@@ -227,13 +227,13 @@ fn open_protocol(group: &mut Tree) {
             let Tree::Struct(member) = member else { continue };
             for (name, value) in member {
                 let Tree::Bytes(bytes) = value else { continue };
-                let opened = match *name {
-                    "subscription" => opened::<ConsumerProtocolSubscription>(bytes),
-                    "assignment" => opened::<ConsumerProtocolAssignment>(bytes),
+                let decoded = match *name {
+                    "subscription" => decode_versioned::<ConsumerProtocolSubscription>(bytes),
+                    "assignment" => decode_versioned::<ConsumerProtocolAssignment>(bytes),
                     _ => None,
                 };
-                if let Some(opened) = opened {
-                    *value = opened;
+                if let Some(decoded) = decoded {
+                    *value = decoded;
                 }
             }
         }
@@ -241,7 +241,7 @@ fn open_protocol(group: &mut Tree) {
 }
 
 /// Decodes a version-prefixed message, or returns `None` if the bytes are not a valid message.
-fn opened<M: Message>(bytes: &Bytes) -> Option<Tree> {
+fn decode_versioned<M: Message>(bytes: &Bytes) -> Option<Tree> {
     let mut reader = Reader::new(bytes);
     let version = reader.i16().ok()?;
     let message = M::decode(&mut reader, version).ok()?;

@@ -6,7 +6,7 @@ use std::path::Path;
 use anyhow::{Context as _, Result, bail};
 
 use super::batches::{Batches, records};
-use super::{Findings, Settings, absolute, base_offset, beside};
+use super::{Findings, Settings, absolute, base_offset, sibling_path};
 
 const OFFSET_ENTRY_BYTES: usize = 8;
 const TIME_ENTRY_BYTES: usize = 12;
@@ -14,12 +14,12 @@ const TIME_ENTRY_BYTES: usize = 12;
 const WARM_ENTRIES: usize = 8192 / OFFSET_ENTRY_BYTES;
 
 /// An index file as a list of entries. A trailing partial entry is ignored.
-struct Entries<const N: usize> {
+struct IndexEntries<const N: usize> {
     bytes: Vec<u8>,
     base_offset: i64,
 }
 
-impl<const N: usize> Entries<N> {
+impl<const N: usize> IndexEntries<N> {
     fn open(path: &Path) -> Result<Self> {
         let bytes =
             std::fs::read(path).with_context(|| format!("cannot read {}", path.display()))?;
@@ -45,7 +45,7 @@ fn number(bytes: &[u8]) -> i32 {
     i32::from_be_bytes(*bytes.first_chunk().expect("an entry holds its numbers"))
 }
 
-impl Entries<OFFSET_ENTRY_BYTES> {
+impl IndexEntries<OFFSET_ENTRY_BYTES> {
     fn offset_and_position(&self, index: usize) -> (i64, i32) {
         let entry = self.entry(index);
         (self.base_offset + i64::from(number(entry)), number(&entry[4..]))
@@ -99,7 +99,7 @@ impl Entries<OFFSET_ENTRY_BYTES> {
     }
 }
 
-impl Entries<TIME_ENTRY_BYTES> {
+impl IndexEntries<TIME_ENTRY_BYTES> {
     fn timestamp_and_offset(&self, index: usize) -> (i64, i64) {
         let entry = self.entry(index);
         let timestamp = i64::from_be_bytes(*entry.first_chunk().expect("twelve bytes"));
@@ -143,21 +143,21 @@ pub(super) fn dump_offsets(
     settings: &Settings,
     findings: &mut Findings,
 ) -> Result<()> {
-    let mut batches = Batches::open(&beside(path, "log"), 0, u64::MAX)?;
-    let index = Entries::<OFFSET_ENTRY_BYTES>::open(path)?;
+    let mut batches = Batches::open(&sibling_path(path, "log"), 0, u64::MAX)?;
+    let index = IndexEntries::<OFFSET_ENTRY_BYTES>::open(path)?;
     if index.len() == 0 {
         writeln!(out, "{} is empty.", path.display())?;
         return Ok(());
     }
-    if settings.only_sanity {
+    if settings.sanity_check_only {
         index.check(path)?;
         writeln!(out, "{} passed sanity check.", path.display())?;
         return Ok(());
     }
-    for at in 0..index.len() {
-        let (offset, position) = index.offset_and_position(at);
+    for start in 0..index.len() {
+        let (offset, position) = index.offset_and_position(start);
         // The file of an active segment ends in zeros.
-        if offset == index.base_offset && at > 0 {
+        if offset == index.base_offset && start > 0 {
             return Ok(());
         }
         batches.seek(u64::try_from(position).unwrap_or(u64::MAX));
@@ -174,7 +174,7 @@ pub(super) fn dump_offsets(
         if found != offset {
             findings.index_mismatches.entry(absolute(path)).or_default().insert(offset, found);
         }
-        if !settings.only_verify {
+        if !settings.verify_only {
             writeln!(out, "offset: {offset} position: {position}")?;
         }
     }
@@ -188,23 +188,23 @@ pub(super) fn dump_times(
     settings: &Settings,
     findings: &mut Findings,
 ) -> Result<()> {
-    let mut batches = Batches::open(&beside(path, "log"), 0, u64::MAX)?;
-    let index = Entries::<OFFSET_ENTRY_BYTES>::open(&beside(path, "index"))?;
-    let times = Entries::<TIME_ENTRY_BYTES>::open(path)?;
-    if settings.only_sanity {
+    let mut batches = Batches::open(&sibling_path(path, "log"), 0, u64::MAX)?;
+    let index = IndexEntries::<OFFSET_ENTRY_BYTES>::open(&sibling_path(path, "index"))?;
+    let times = IndexEntries::<TIME_ENTRY_BYTES>::open(path)?;
+    if settings.sanity_check_only {
         times.check(path)?;
         writeln!(out, "{} passed sanity check.", path.display())?;
         return Ok(());
     }
     let mut previous = -1;
-    for at in 0..times.len() {
-        let (timestamp, offset) = times.timestamp_and_offset(at);
-        if offset == times.base_offset && at > 0 {
+    for position in 0..times.len() {
+        let (timestamp, offset) = times.timestamp_and_offset(position);
+        if offset == times.base_offset && position > 0 {
             return Ok(());
         }
         batches.seek(u64::try_from(index.lookup(offset)).unwrap_or(u64::MAX));
         compare(&mut batches, timestamp, offset, previous, path, findings)?;
-        if !settings.only_verify {
+        if !settings.verify_only {
             writeln!(out, "timestamp: {timestamp} offset: {offset}")?;
         }
         previous = timestamp;

@@ -19,5 +19,5 @@ mod state_files;
 mod tests;
 mod verb;
 
-use report::{Findings, Settings, absolute, base_offset, beside, file_name, optional_long};
+use report::{Findings, Settings, absolute, base_offset, sibling_path, file_name, optional_long};
 pub use verb::run;

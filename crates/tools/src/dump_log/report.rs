@@ -24,9 +24,9 @@ pub(super) struct Settings {
     /// The largest batch an index may point at.
     pub message_bytes_max: u32,
     /// Whether to verify indexes against their segment without printing them.
-    pub only_verify: bool,
+    pub verify_only: bool,
     /// Whether to run only the check that a broker uses to decide if an index needs rebuilding.
-    pub only_sanity: bool,
+    pub sanity_check_only: bool,
 }
 
 impl Settings {
@@ -56,7 +56,7 @@ pub(super) struct Findings {
 
 impl Findings {
     /// Prints all findings.
-    pub(super) fn tell(&self, out: &mut dyn Write) -> io::Result<()> {
+    pub(super) fn print(&self, out: &mut dyn Write) -> io::Result<()> {
         for (file, mismatches) in &self.index_mismatches {
             writeln!(out, "Mismatches in :{file}")?;
             for (index, log) in mismatches.iter().rev() {
@@ -112,7 +112,7 @@ pub(super) fn base_offset(path: &Path) -> Result<i64> {
 }
 
 /// Returns the path of the same segment's file with a different suffix.
-pub(super) fn beside(path: &Path, suffix: &str) -> PathBuf {
+pub(super) fn sibling_path(path: &Path, suffix: &str) -> PathBuf {
     let name = file_name(path);
     let digits = name.split('.').next().unwrap_or_default();
     path.with_file_name(format!("{digits}.{suffix}"))

@@ -102,7 +102,7 @@ struct Gaps<'a> {
 }
 
 impl Gaps<'_> {
-    fn see(&mut self, offset: i64) {
+    fn observe(&mut self, offset: i64) {
         if offset != self.previous.wrapping_add(1) {
             let gaps: &mut BTreeMap<i64, i64> =
                 self.findings.gaps.entry(absolute(self.path)).or_default();
@@ -119,7 +119,7 @@ fn print_records(
     gaps: &mut Gaps<'_>,
 ) -> Result<()> {
     for record in records(batch)? {
-        gaps.see(record.offset);
+        gaps.observe(record.offset);
         if !settings.skips_record_metadata {
             print_metadata(out, batch, &record)?;
         }

@@ -13,7 +13,7 @@ use super::optional_long;
 
 const SNAPSHOT_VERSION: i16 = 1;
 /// The position where the checksummed bytes start, after the version and the checksum itself.
-const CHECKED_FROM: usize = 6;
+const CHECKSUM_START: usize = 6;
 const ABORTED_BYTES: usize = 34;
 
 fn read(path: &Path) -> Result<Bytes> {
@@ -21,16 +21,16 @@ fn read(path: &Path) -> Result<Bytes> {
     Ok(bytes.into())
 }
 
-/// Prints a producer snapshot. Corruption is reported to `complaints` and does not stop the tool.
+/// Prints a producer snapshot. Corruption is reported to `stderr` and does not stop the tool.
 pub(super) fn dump_producers(
     out: &mut dyn Write,
-    complaints: &mut dyn Write,
+    stderr: &mut dyn Write,
     path: &Path,
 ) -> Result<()> {
     let snapshot = match producers(&read(path)?) {
         Ok(snapshot) => snapshot,
         Err(error) => {
-            writeln!(complaints, "{error}")?;
+            writeln!(stderr, "{error}")?;
             return Ok(());
         }
     };
@@ -73,7 +73,7 @@ fn producers(bytes: &Bytes) -> Result<ProducerSnapshot> {
         Ok(snapshot) => snapshot,
         Err(error) => bail!("{invalid}{error}"),
     };
-    let computed = crc32c(&bytes[CHECKED_FROM..]);
+    let computed = crc32c(&bytes[CHECKSUM_START..]);
     if snapshot.crc != computed {
         bail!(
             "Snapshot is corrupt (CRC is no longer valid). Stored crc: {}. Computed crc: {computed}",
@@ -86,8 +86,8 @@ fn producers(bytes: &Bytes) -> Result<ProducerSnapshot> {
 /// Prints a transaction index.
 pub(super) fn dump_aborted(out: &mut dyn Write, path: &Path) -> Result<()> {
     let bytes = read(path)?;
-    let whole = bytes.len() / ABORTED_BYTES;
-    for index in 0..whole {
+    let entry_count = bytes.len() / ABORTED_BYTES;
+    for index in 0..entry_count {
         let entry = bytes.slice(index * ABORTED_BYTES..(index + 1) * ABORTED_BYTES);
         let mut reader = Reader::new(&entry);
         let version = reader.i16()?;

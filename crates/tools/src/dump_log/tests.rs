@@ -12,17 +12,17 @@ fn golden() -> PathBuf {
 /// with shortened paths.
 fn printed(files: &Path, arguments: &[String]) -> String {
     let mut out = Vec::new();
-    let mut complaints = Vec::new();
-    if let Err(stop) = dump_log(arguments, &mut out, &mut complaints) {
-        complaints.extend_from_slice(stop.err.as_bytes());
+    let mut stderr = Vec::new();
+    if let Err(exit) = dump_log(arguments, &mut out, &mut stderr) {
+        stderr.extend_from_slice(exit.err.as_bytes());
     }
-    let text = [out, b"--- standard error\n".to_vec(), complaints].concat();
+    let text = [out, b"--- standard error\n".to_vec(), stderr].concat();
     let root = format!("{}/", files.display());
     String::from_utf8(text).expect("text").replace(&root, "")
 }
 
 #[test]
-fn files_of_kafka_are_printed_as_kafka_prints_them() {
+fn output_matches_kafka_for_golden_files() {
     let files = golden().join("files");
     let cases = std::fs::read_to_string(golden().join("cases.txt")).expect("cases");
     let mut seen = 0;
@@ -37,8 +37,8 @@ fn files_of_kafka_are_printed_as_kafka_prints_them() {
         let expected = golden().join("expected").join(format!("{name}.txt"));
         let expected = std::fs::read_to_string(expected).expect("what Kafka printed");
         let actual = printed(&files, &arguments);
-        for (at, (ours, theirs)) in actual.lines().zip(expected.lines()).enumerate() {
-            assert_eq!(ours, theirs, "line {} of {name}", at + 1);
+        for (index, (ours, theirs)) in actual.lines().zip(expected.lines()).enumerate() {
+            assert_eq!(ours, theirs, "line {} of {name}", index + 1);
         }
         assert_eq!(actual, expected, "{name}");
         seen += 1;
@@ -47,26 +47,26 @@ fn files_of_kafka_are_printed_as_kafka_prints_them() {
 }
 
 #[test]
-fn unreadable_files_end_the_tool() {
+fn unreadable_files_stop_the_tool() {
     let directory = tempfile::tempdir().expect("a directory");
     let file = |name: &str, bytes: &[u8]| {
         let path = directory.path().join(name);
         std::fs::write(&path, bytes).expect("written");
         path.display().to_string()
     };
-    let batch_of_nothing = [0; 64];
-    for (path, told) in [
+    let zeroed_batch = [0; 64];
+    for (path, message) in [
         (directory.path().join("00.log").display().to_string(), "cannot open"),
         (file("x.log", b""), "x.log does not begin with an offset"),
         (
-            file("05.log", &batch_of_nothing),
+            file("05.log", &zeroed_batch),
             "Found record size 0 smaller than minimum record overhead",
         ),
         (file("06.txnindex", &[7; 34]), "Unexpected aborted transaction version 1799"),
         (file("snapshot.checkpoint", b""), "is not the name of a snapshot"),
     ] {
-        let stop = dump_log(&["--files".to_owned(), path], &mut Vec::new(), &mut Vec::new())
+        let exit = dump_log(&["--files".to_owned(), path], &mut Vec::new(), &mut Vec::new())
             .expect_err("unreadable");
-        assert!(stop.code == 1 && stop.err.contains(told), "{}", stop.err);
+        assert!(exit.code == 1 && exit.err.contains(message), "{}", exit.err);
     }
 }

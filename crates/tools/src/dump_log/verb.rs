@@ -5,7 +5,7 @@ use std::path::Path;
 use std::process::ExitCode;
 
 use anyhow::Result;
-use ottla_tool_options::options::{Options, Parser, Stop, end};
+use ottla_tool_options::options::{Options, Parser, EarlyExit, finish};
 
 use super::decode::{Decoder, PlainDecoder};
 use super::{Findings, Settings, file_name, index_files, segment, state_files};
@@ -15,18 +15,18 @@ const TEXT_DECODER: &str = "org.apache.kafka.tools.api.StringDecoder";
 /// Runs the tool.
 pub fn run(arguments: &[String]) -> ExitCode {
     let mut out = BufWriter::new(io::stdout().lock());
-    let outcome = dump_log(arguments, &mut out, &mut io::stderr().lock());
+    let result = dump_log(arguments, &mut out, &mut io::stderr().lock());
     let flushed = out.flush();
     drop(out);
-    end(outcome.and_then(|()| Ok(flushed?)))
+    finish(result.and_then(|()| Ok(flushed?)))
 }
 
 /// Parses the arguments and prints the requested files.
 pub(super) fn dump_log(
     arguments: &[String],
     out: &mut dyn Write,
-    complaints: &mut dyn Write,
-) -> Result<(), Stop> {
+    stderr: &mut dyn Write,
+) -> Result<(), EarlyExit> {
     let parser = parser();
     let options = parser.parse(arguments)?;
     options.help_or_version(
@@ -34,9 +34,9 @@ pub(super) fn dump_log(
     )?;
     options.require(&["files"])?;
     let settings = settings(&options)?;
-    let files = options.text("files")?.unwrap_or_default();
-    dump(files.split(','), &settings, out, complaints)
-        .map_err(|error| Stop::refused(format!("error: {error:#}")))
+    let files = options.value("files")?.unwrap_or_default();
+    dump(files.split(','), &settings, out, stderr)
+        .map_err(|error| EarlyExit::error(format!("error: {error:#}")))
 }
 
 fn parser() -> Parser {
@@ -62,7 +62,7 @@ fn parser() -> Parser {
     parser
         .value("max-message-size", "Size of largest message.")
         .described_as("size")
-        .of_type("Integer")
+        .value_type("Integer")
         .defaults_to(5 * 1024 * 1024);
     parser
         .value(
@@ -70,7 +70,7 @@ fn parser() -> Parser {
             "Limit the amount of total batches read in bytes avoiding reading the whole .log file(s).",
         )
         .described_as("size")
-        .of_type("Integer")
+        .value_type("Integer")
         .defaults_to(i32::MAX);
     parser.flag(
         "deep-iteration",
@@ -80,7 +80,7 @@ fn parser() -> Parser {
         let description = format!(
             "If set, used to deserialize the {what}. This class should implement org.apache.kafka.tools.api.Decoder trait. Custom jar should be available in kafka/libs directory."
         );
-        parser.perhaps_value(name, description).defaults_to(TEXT_DECODER);
+        parser.optional_value(name, description).defaults_to(TEXT_DECODER);
     }
     for (name, what) in [
         ("offsets-decoder", "offset data from the __consumer_offsets topic."),
@@ -101,7 +101,7 @@ fn parser() -> Parser {
     parser
 }
 
-fn settings(options: &Options<'_>) -> Result<Settings, Stop> {
+fn settings(options: &Options<'_>) -> Result<Settings, EarlyExit> {
     let decodes = [
         "print-data-log",
         "offsets-decoder",
@@ -112,9 +112,9 @@ fn settings(options: &Options<'_>) -> Result<Settings, Stop> {
         "key-decoder-class",
         "share-group-state-decoder",
     ];
-    let size = |name| -> Result<u32, Stop> {
+    let size = |name| -> Result<u32, EarlyExit> {
         let size: i32 = options.number(name)?.unwrap_or(i32::MAX);
-        u32::try_from(size).map_err(|_| Stop::refused(format!("error: {name} is negative: {size}")))
+        u32::try_from(size).map_err(|_| EarlyExit::error(format!("error: {name} is negative: {size}")))
     };
     Ok(Settings {
         lists_records: options.has("deep-iteration"),
@@ -123,12 +123,12 @@ fn settings(options: &Options<'_>) -> Result<Settings, Stop> {
         decoder: decoder(options)?,
         bytes_max: size("max-bytes")?,
         message_bytes_max: size("max-message-size")?,
-        only_verify: options.has("verify-index-only"),
-        only_sanity: options.has("index-sanity-check"),
+        verify_only: options.has("verify-index-only"),
+        sanity_check_only: options.has("index-sanity-check"),
     })
 }
 
-fn decoder(options: &Options<'_>) -> Result<Decoder, Stop> {
+fn decoder(options: &Options<'_>) -> Result<Decoder, EarlyExit> {
     let internal = [
         ("offsets-decoder", Decoder::Offsets),
         ("transaction-log-decoder", Decoder::TransactionLog),
@@ -139,10 +139,10 @@ fn decoder(options: &Options<'_>) -> Result<Decoder, Stop> {
     if let Some((_, decoder)) = internal.iter().find(|(name, _)| options.has(name)) {
         return Ok(*decoder);
     }
-    let plain = |name| -> Result<PlainDecoder, Stop> {
-        let class = options.text(name)?.unwrap_or(TEXT_DECODER);
-        PlainDecoder::of_class(class).ok_or_else(|| {
-            Stop::refused(format!(
+    let plain = |name| -> Result<PlainDecoder, EarlyExit> {
+        let class = options.value(name)?.unwrap_or(TEXT_DECODER);
+        PlainDecoder::from_class_name(class).ok_or_else(|| {
+            EarlyExit::error(format!(
                 "error: Failed to load decoder class {class}\n  hint: Java classes can't be loaded here; \
                  StringDecoder, IntegerDecoder, LongDecoder and DefaultDecoder of org.apache.kafka.tools.api are built in"
             ))
@@ -156,7 +156,7 @@ fn dump<'a>(
     files: impl Iterator<Item = &'a str>,
     settings: &Settings,
     out: &mut dyn Write,
-    complaints: &mut dyn Write,
+    stderr: &mut dyn Write,
 ) -> Result<()> {
     let mut findings = Findings::default();
     for file in files {
@@ -167,11 +167,11 @@ fn dump<'a>(
             Some("log" | "checkpoint") => segment::dump(out, path, settings, &mut findings)?,
             Some("index") => index_files::dump_offsets(out, path, settings, &mut findings)?,
             Some("timeindex") => index_files::dump_times(out, path, settings, &mut findings)?,
-            Some("snapshot") => state_files::dump_producers(out, complaints, path)?,
+            Some("snapshot") => state_files::dump_producers(out, stderr, path)?,
             Some("txnindex") => state_files::dump_aborted(out, path)?,
-            _ => writeln!(complaints, "Ignoring unknown file {file}")?,
+            _ => writeln!(stderr, "Ignoring unknown file {file}")?,
         }
     }
-    findings.tell(complaints)?;
+    findings.print(stderr)?;
     Ok(())
 }

@@ -6,9 +6,9 @@ use ottla_client::TopicPartition;
 use ottla_client::admin::{Admin, ElectionKind};
 use ottla_java::order::sort_as_hash_map;
 use ottla_tool_options::connect::{self, Properties};
-use ottla_tool_options::failure::Failure;
+use ottla_tool_options::failure::ToolError;
 use ottla_tool_options::files;
-use ottla_tool_options::options::{Options, Parser, Stop, end};
+use ottla_tool_options::options::{Options, Parser, EarlyExit, finish};
 use ottla_tool_options::output;
 use ottla_wire::ErrorCode;
 use serde_json::Value;
@@ -19,10 +19,10 @@ const EXCEPTION: &str = "com.fasterxml.jackson.databind.JsonMappingException";
 
 /// Runs the subcommand.
 pub fn run(arguments: &[String]) -> ExitCode {
-    end(leader_election(arguments))
+    finish(leader_election(arguments))
 }
 
-fn leader_election(arguments: &[String]) -> Result<(), Stop> {
+fn leader_election(arguments: &[String]) -> Result<(), EarlyExit> {
     let parser = parser();
     let options = parser.parse(arguments)?;
     options.help_or_version(
@@ -30,17 +30,17 @@ fn leader_election(arguments: &[String]) -> Result<(), Stop> {
          supported are preferred replicas and unclean replicas.",
     )?;
     validate(&options)?;
-    let kind = election_kind(options.text("election-type")?.unwrap_or_default())?;
-    let partitions = match options.text("path-to-json-file")? {
-        Some(path) => Some(partitions_of_file(path)?),
-        None => match (options.text("topic")?, options.number::<i32>("partition")?) {
+    let kind = election_kind(options.value("election-type")?.unwrap_or_default())?;
+    let partitions = match options.value("path-to-json-file")? {
+        Some(path) => Some(read_partitions_file(path)?),
+        None => match (options.value("topic")?, options.number::<i32>("partition")?) {
             (Some(topic), Some(partition)) => Some(vec![TopicPartition::new(topic, partition)]),
             _ => None,
         },
     };
     let properties = properties(&options)?;
     connect::block_on(async {
-        let admin = connect::admin(options.text("bootstrap-server")?, properties)?;
+        let admin = connect::admin(options.value("bootstrap-server")?, properties)?;
         elect(&admin, kind, partitions.as_deref()).await
     })
 }
@@ -86,7 +86,7 @@ fn parser() -> Parser {
             "Partition id for which to perform an election. REQUIRED if --topic is specified.",
         )
         .described_as("partition id")
-        .of_type("Integer");
+        .value_type("Integer");
     parser.flag(
         "all-topic-partitions",
         "Perform election on all of the eligible topic partitions based on the type of election (see the \
@@ -102,43 +102,43 @@ fn parser() -> Parser {
              topic partition. REQUIRED.",
         )
         .described_as("election type")
-        .of_type("[PREFERRED,UNCLEAN]");
+        .value_type("[PREFERRED,UNCLEAN]");
     parser
 }
 
-fn validate(options: &Options<'_>) -> Result<(), Stop> {
+fn validate(options: &Options<'_>) -> Result<(), EarlyExit> {
     let missing: Vec<&str> = ["bootstrap-server", "election-type"]
         .into_iter()
         .filter(|name| !options.has(name))
         .collect();
     if !missing.is_empty() {
-        return Err(Stop::refused(format!("Missing required option(s): {}", missing.join(", "))));
+        return Err(EarlyExit::error(format!("Missing required option(s): {}", missing.join(", "))));
     }
     options.forbid_with("admin.config", &["command-config"])?;
     let which = ["topic", "all-topic-partitions", "path-to-json-file"];
     if which.iter().filter(|name| options.has(name)).count() != 1 {
-        return Err(Stop::refused(format!(
+        return Err(EarlyExit::error(format!(
             "One and only one of the following options is required: {}",
             which.join(", ")
         )));
     }
     match (options.has("topic"), options.has("partition")) {
-        (true, false) => Err(Stop::refused("Missing required option(s): partition")),
-        (false, true) => Err(Stop::refused("Option partition is only allowed if topic is used")),
+        (true, false) => Err(EarlyExit::error("Missing required option(s): partition")),
+        (false, true) => Err(EarlyExit::error("Option partition is only allowed if topic is used")),
         _ => Ok(()),
     }
 }
 
-fn election_kind(given: &str) -> Result<ElectionKind, Stop> {
-    match given.to_ascii_lowercase().as_str() {
+fn election_kind(specified: &str) -> Result<ElectionKind, EarlyExit> {
+    match specified.to_ascii_lowercase().as_str() {
         "preferred" => Ok(ElectionKind::Preferred),
         "unclean" => Ok(ElectionKind::Unclean),
-        _ => Err(Stop::refused(format!("Cannot parse argument '{given}' of option election-type"))),
+        _ => Err(EarlyExit::error(format!("Cannot parse argument '{specified}' of option election-type"))),
     }
 }
 
-fn properties(options: &Options<'_>) -> Result<Properties, Stop> {
-    let path = match options.text("admin.config")? {
+fn properties(options: &Options<'_>) -> Result<Properties, EarlyExit> {
+    let path = match options.value("admin.config")? {
         Some(path) => {
             output::deprecation(
                 "Option --admin.config has been deprecated and will be removed in a future version. Use \
@@ -146,7 +146,7 @@ fn properties(options: &Options<'_>) -> Result<Properties, Stop> {
             )?;
             Some(path)
         }
-        None => options.text("command-config")?,
+        None => options.value("command-config")?,
     };
     let mut properties = connect::command_config(path)?;
     for (key, value) in [("default.api.timeout.ms", "30000"), ("request.timeout.ms", "15000")] {
@@ -155,45 +155,45 @@ fn properties(options: &Options<'_>) -> Result<Properties, Stop> {
     Ok(properties)
 }
 
-fn partitions_of_file(path: &str) -> Result<Vec<TopicPartition>, Stop> {
+fn read_partitions_file(path: &str) -> Result<Vec<TopicPartition>, EarlyExit> {
     let text = files::json::<ElectionFile>(path).map_err(|error| {
-        let apache = format!("java.io.IOException: Unable to read file {path}");
-        Stop::refused(error.message(&apache))
+        let apache_message = format!("java.io.IOException: Unable to read file {path}");
+        EarlyExit::error(error.message(&apache_message))
     })?;
     let file: Value =
-        serde_json::from_str(&text).map_err(|_| Stop::refused("Replica election data is empty"))?;
-    partitions(&file).map_err(Stop::refused)
+        serde_json::from_str(&text).map_err(|_| EarlyExit::error("Replica election data is empty"))?;
+    partitions(&file).map_err(EarlyExit::error)
 }
 
 /// Returns the partitions in the file, in the same order as the Apache tool.
 fn partitions(file: &Value) -> Result<Vec<TopicPartition>, String> {
-    let mapping = |why: String| format!("{EXCEPTION}: {why}");
+    let mapping = |reason: String| format!("{EXCEPTION}: {reason}");
     let listed = object(file)
         .map_err(mapping)?
         .get("partitions")
         .ok_or("Replica election data is missing \"partitions\" field")?;
     let mut partitions: Vec<TopicPartition> = Vec::new();
-    let mut repeated: Vec<TopicPartition> = Vec::new();
+    let mut duplicates: Vec<TopicPartition> = Vec::new();
     for entry in array(listed).map_err(mapping)? {
         let entry = object(entry).map_err(mapping)?;
         let topic = field(entry, "topic").and_then(text).map_err(mapping)?;
         let partition = field(entry, "partition").and_then(integer).map_err(mapping)?;
         let key = TopicPartition::new(topic, partition);
         let is_known = partitions.contains(&key);
-        let list = if is_known { &mut repeated } else { &mut partitions };
+        let list = if is_known { &mut duplicates } else { &mut partitions };
         if !list.contains(&key) {
             list.push(key);
         }
     }
     sort_as_hash_map(&mut partitions, |key| key);
-    sort_as_hash_map(&mut repeated, |key| key);
-    if repeated.is_empty() {
+    sort_as_hash_map(&mut duplicates, |key| key);
+    if duplicates.is_empty() {
         return Ok(partitions);
     }
-    Err(format!("Replica election data contains duplicate partitions: [{}]", joined(&repeated)))
+    Err(format!("Replica election data contains duplicate partitions: [{}]", join(&duplicates)))
 }
 
-fn joined(keys: &[TopicPartition]) -> String {
+fn join(keys: &[TopicPartition]) -> String {
     keys.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ")
 }
 
@@ -201,47 +201,47 @@ async fn elect(
     admin: &Admin,
     kind: ElectionKind,
     partitions: Option<&[TopicPartition]>,
-) -> Result<(), Stop> {
-    let outcomes = match admin.elect_leaders(kind, partitions).await {
-        Ok(outcomes) => outcomes,
+) -> Result<(), EarlyExit> {
+    let results = match admin.elect_leaders(kind, partitions).await {
+        Ok(results) => results,
         Err(error) => {
-            let told = match &error {
+            let message = match &error {
                 ottla_client::Error::Timeout { .. } => "Timeout waiting for election results",
                 error if error.code() == Some(ErrorCode::ClusterAuthorizationFailed) => {
                     "Not authorized to perform leader election"
                 }
                 _ => {
-                    let exception = Failure::from(error.clone()).exception;
+                    let exception = ToolError::from(error.clone()).exception;
                     let class = "java.util.concurrent.ExecutionException";
-                    return Err(Stop::refused(format!("{class}: {exception}")));
+                    return Err(EarlyExit::error(format!("{class}: {exception}")));
                 }
             };
-            output::announce_error(told)?;
-            return Err(Stop::refused(told));
+            output::announce_error(message)?;
+            return Err(EarlyExit::error(message));
         }
     };
     let name = if kind == ElectionKind::Preferred { "PREFERRED" } else { "UNCLEAN" };
     let mut elected = Vec::new();
     let mut unneeded = Vec::new();
     let mut failed = Vec::new();
-    for (key, outcome) in outcomes {
-        match outcome {
+    for (key, result) in results {
+        match result {
             Ok(()) => elected.push(key),
-            Err(refusal) if refusal.code == ErrorCode::ElectionNotNeeded => unneeded.push(key),
-            Err(refusal) => failed.push((key, Failure::from(refusal).exception)),
+            Err(error) if error.code == ErrorCode::ElectionNotNeeded => unneeded.push(key),
+            Err(error) => failed.push((key, ToolError::from(error).exception)),
         }
     }
     sort_as_hash_map(&mut elected, |key| key);
     sort_as_hash_map(&mut unneeded, |key| key);
     sort_as_hash_map(&mut failed, |(key, _)| key);
     if !elected.is_empty() {
-        let elected = joined(&elected);
+        let elected = join(&elected);
         output::line(format_args!(
             "Successfully completed leader election ({name}) for partitions {elected}"
         ))?;
     }
     if !unneeded.is_empty() {
-        let unneeded = joined(&unneeded);
+        let unneeded = join(&unneeded);
         output::line(format_args!("Valid replica already elected for partitions {unneeded}"))?;
     }
     for (key, exception) in &failed {
@@ -251,7 +251,7 @@ async fn elect(
     }
     match failed.len() {
         0 => Ok(()),
-        count => Err(Stop::refused(format!("{count} replica(s) could not be elected"))),
+        count => Err(EarlyExit::error(format!("{count} replica(s) could not be elected"))),
     }
 }
 
@@ -262,17 +262,17 @@ mod tests {
     #[test]
     fn files_are_read_as_kafka_reads_them() {
         let read = |text: &str| partitions(&serde_json::from_str(text).expect("JSON"));
-        let one = r#"{"topic":"a","partition":1}"#;
-        let good = read(&format!(r#"{{"partitions":[{one},{{"topic":"a","partition":0}}]}}"#));
+        let item = r#"{"topic":"a","partition":1}"#;
+        let good = read(&format!(r#"{{"partitions":[{item},{{"topic":"a","partition":0}}]}}"#));
         assert_eq!(good.expect("valid").len(), 2);
-        for (text, wrong) in [
+        for (text, expected) in [
             ("{}".to_owned(), "missing \"partitions\" field"),
             (r#"{"partitions":[{"topic":"a"}]}"#.to_owned(), "No such field exists: `partition`"),
-            (format!(r#"{{"partitions":[{one},{one}]}}"#), "duplicate partitions: [a-1]"),
+            (format!(r#"{{"partitions":[{item},{item}]}}"#), "duplicate partitions: [a-1]"),
             ("[]".to_owned(), "Expected JSON object"),
         ] {
-            let refused = read(&text).expect_err("wrong");
-            assert!(refused.contains(wrong), "{text}: {refused}");
+            let error = read(&text).expect_err("wrong");
+            assert!(error.contains(expected), "{text}: {error}");
         }
     }
 }

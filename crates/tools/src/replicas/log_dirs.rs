@@ -7,37 +7,37 @@ use ottla_client::ApiError;
 use ottla_client::admin::{Admin, DescribeClusterOptions, LogDirDescription, ReplicaLog};
 use ottla_java::order::sort_as_hash_map;
 use ottla_tool_options::connect;
-use ottla_tool_options::failure::Failure;
+use ottla_tool_options::failure::ToolError;
 use ottla_tool_options::message_json::json_string;
-use ottla_tool_options::options::{Options, Parser, Stop, end};
+use ottla_tool_options::options::{Options, Parser, EarlyExit, finish};
 use ottla_tool_options::output;
 
 /// Runs the subcommand.
 pub fn run(arguments: &[String]) -> ExitCode {
-    end(log_dirs(arguments))
+    finish(log_dirs(arguments))
 }
 
-fn log_dirs(arguments: &[String]) -> Result<(), Stop> {
+fn log_dirs(arguments: &[String]) -> Result<(), EarlyExit> {
     let parser = parser();
     let options = parser.parse(arguments)?;
     options.help_or_version(
         "This tool helps to query log directory usage on the specified brokers.",
     )?;
     options.require(&["bootstrap-server", "describe"])?;
-    let mut properties = connect::command_config(options.text("command-config")?)?;
+    let mut properties = connect::command_config(options.value("command-config")?)?;
     properties.entry("client.id".to_owned()).or_insert_with(|| "log-dirs-tool".to_owned());
     let topics = listed(&options, "topic-list")?;
     let mut brokers = Vec::new();
     for id in listed(&options, "broker-list")? {
-        let wrong = |_| Stop::refused(format!("For input string: \"{id}\""));
-        brokers.push(id.parse::<i32>().map_err(wrong)?);
+        let invalid = |_| EarlyExit::error(format!("For input string: \"{id}\""));
+        brokers.push(id.parse::<i32>().map_err(invalid)?);
     }
-    let servers = options.text("bootstrap-server")?;
+    let servers = options.value("bootstrap-server")?;
     connect::block_on(async {
         let admin = connect::admin(servers, properties)?;
         describe(&admin, &brokers, &topics)
             .await
-            .map_err(|failure| Stop::refused(failure.exception))
+            .map_err(|failure| EarlyExit::error(failure.exception))
     })
 }
 
@@ -67,27 +67,27 @@ fn parser() -> Parser {
     parser
 }
 
-fn listed(options: &Options<'_>, name: &str) -> Result<Vec<String>, Stop> {
-    let text = options.text(name)?.unwrap_or_default();
+fn listed(options: &Options<'_>, name: &str) -> Result<Vec<String>, EarlyExit> {
+    let text = options.value(name)?.unwrap_or_default();
     Ok(text.split(',').filter(|part| !part.is_empty()).map(str::to_owned).collect())
 }
 
-async fn describe(admin: &Admin, wanted: &[i32], topics: &[String]) -> Result<(), Failure> {
+async fn describe(admin: &Admin, requested: &[i32], topics: &[String]) -> Result<(), ToolError> {
     let cluster = admin.describe_cluster(DescribeClusterOptions::default()).await?;
     let known: Vec<i32> = cluster.nodes.iter().map(|known| known.node.id).collect();
-    let mut unknown: Vec<i32> = wanted.iter().filter(|id| !known.contains(id)).copied().collect();
+    let mut unknown: Vec<i32> = requested.iter().filter(|id| !known.contains(id)).copied().collect();
     let joined = |ids: &[i32]| ids.iter().map(i32::to_string).collect::<Vec<_>>().join(",");
     if !unknown.is_empty() {
         unknown.dedup();
         sort_as_hash_map(&mut unknown, |id| id);
-        let told = format!(
+        let message = format!(
             "ERROR: The given brokers do not exist from --broker-list: {}. Current existent brokers: {}",
             joined(&unknown),
             joined(&known)
         );
-        return Err(Failure { message: told.clone(), exception: told });
+        return Err(ToolError { message: message.clone(), exception: message });
     }
-    let mut brokers = if wanted.is_empty() { known } else { wanted.to_vec() };
+    let mut brokers = if requested.is_empty() { known } else { requested.to_vec() };
     brokers.sort_unstable();
     brokers.dedup();
     sort_as_hash_map(&mut brokers, |id| id);
@@ -103,7 +103,7 @@ async fn describe(admin: &Admin, wanted: &[i32], topics: &[String]) -> Result<()
         .map(|(broker, directories)| {
             let directories: Vec<String> = directories
                 .into_iter()
-                .map(|(path, outcome)| directory(&path, outcome, topics))
+                .map(|(path, result)| directory(&path, result, topics))
                 .collect();
             format!("{{\"broker\":{broker},\"logDirs\":[{}]}}", directories.join(","))
         })
@@ -113,17 +113,17 @@ async fn describe(admin: &Admin, wanted: &[i32], topics: &[String]) -> Result<()
 
 fn directory(
     path: &str,
-    outcome: Result<LogDirDescription, ApiError>,
+    result: Result<LogDirDescription, ApiError>,
     topics: &[String],
 ) -> String {
-    let (replicas, error) = match outcome {
+    let (replicas, error) = match result {
         Ok(description) => (description.replicas, "null".to_owned()),
-        Err(refusal) => (Vec::new(), json_string(&refusal.code.exception_name())),
+        Err(error) => (Vec::new(), json_string(&error.code.exception_name())),
     };
-    let is_wanted = |replica: &ReplicaLog| {
+    let is_selected = |replica: &ReplicaLog| {
         topics.is_empty() || topics.iter().any(|topic| **topic == *replica.partition.topic)
     };
-    let mut replicas: Vec<ReplicaLog> = replicas.into_iter().filter(is_wanted).collect();
+    let mut replicas: Vec<ReplicaLog> = replicas.into_iter().filter(is_selected).collect();
     sort_as_hash_map(&mut replicas, |replica| &replica.partition);
     let replicas: Vec<String> = replicas
         .iter()

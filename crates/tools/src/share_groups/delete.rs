@@ -7,28 +7,28 @@ use ottla_tool_options::options::Options;
 use ottla_tool_options::output;
 
 use super::list;
-use crate::consumer_groups::failure::{Failure, report_undeleted, tell};
+use crate::consumer_groups::failure::{GroupCommandError, report_undeleted, print_error};
 
 /// The package of the Java exceptions that the tool prints.
-const ERRORS: &str = "org.apache.kafka.common.errors";
+const ERRORS_PACKAGE: &str = "org.apache.kafka.common.errors";
 
 /// Deletes groups without members.
-pub(super) async fn delete_groups(admin: &Admin, options: &Options<'_>) -> Result<(), Failure> {
+pub(super) async fn delete_groups(admin: &Admin, options: &Options<'_>) -> Result<(), GroupCommandError> {
     let known = list::groups(admin, Vec::new()).await?;
     let mut deleted = Vec::new();
     let mut failed = Vec::new();
-    for group in list::chosen(admin, options).await? {
+    for group in list::selected_groups(admin, options).await? {
         let state = known.iter().find(|known| known.group_id == group).map(|known| &*known.state);
-        let outcome = match state {
+        let result = match state {
             None => Err(format!(
-                "{ERRORS}.GroupIdNotFoundException: Group '{group}' is not a share group."
+                "{ERRORS_PACKAGE}.GroupIdNotFoundException: Group '{group}' is not a share group."
             )),
             Some("Empty") => delete(admin, &group).await,
             Some(_) => {
-                Err(format!("{ERRORS}.GroupNotEmptyException: Share group '{group}' is not EMPTY."))
+                Err(format!("{ERRORS_PACKAGE}.GroupNotEmptyException: Share group '{group}' is not EMPTY."))
             }
         };
-        match outcome {
+        match result {
             Ok(()) => deleted.push(format!("'{group}'")),
             Err(reason) => failed.push((group, reason)),
         }
@@ -48,28 +48,28 @@ pub(super) async fn delete_groups(admin: &Admin, options: &Options<'_>) -> Resul
 
 async fn delete(admin: &Admin, group: &str) -> Result<(), String> {
     let result = admin.delete_groups(&[group.to_owned()]).await;
-    let outcome = result.and_then(|results| {
-        let refusal = results.into_iter().find_map(|(_, result)| result.err());
-        refusal.map_or(Ok(()), |refusal| Err(Error::Api(refusal)))
+    let action_result = result.and_then(|results| {
+        let error = results.into_iter().find_map(|(_, result)| result.err());
+        error.map_or(Ok(()), |error| Err(Error::Api(error)))
     });
-    outcome.map_err(|error| connect::exception(&error))
+    action_result.map_err(|error| connect::exception(&error))
 }
 
 /// Deletes a group's offsets for the given topics.
-pub(super) async fn delete_offsets(admin: &Admin, options: &Options<'_>) -> Result<(), Failure> {
-    let group = options.text("group")?.unwrap_or_default();
-    let mut topics = options.texts("topic").to_vec();
+pub(super) async fn delete_offsets(admin: &Admin, options: &Options<'_>) -> Result<(), GroupCommandError> {
+    let group = options.value("group")?.unwrap_or_default();
+    let mut topics = options.values("topic").to_vec();
     topics.sort();
     topics.dedup();
     let deleted = match admin.delete_share_group_offsets(group, &topics).await {
-        Err(Error::Api(refusal)) => Err(refusal),
-        outcome => outcome.map_err(Failure::wrapped)?,
+        Err(Error::Api(error)) => Err(error),
+        result => result.map_err(GroupCommandError::wrapped)?,
     };
     let results = match deleted {
         Ok(results) => results,
-        Err(refusal) => {
-            tell(&connect::message(&Error::Api(refusal.clone())))?;
-            topics.into_iter().map(|topic| (topic, Err(refusal.clone()))).collect()
+        Err(error) => {
+            print_error(&connect::message(&Error::Api(error.clone())))?;
+            topics.into_iter().map(|topic| (topic, Err(error.clone()))).collect()
         }
     };
     let width = results.iter().map(|(topic, _)| topic.chars().count()).fold(15, usize::max);
@@ -77,7 +77,7 @@ pub(super) async fn delete_offsets(admin: &Admin, options: &Options<'_>) -> Resu
     for (topic, result) in results {
         let status = match result {
             Ok(()) => "Successful".to_owned(),
-            Err(refusal) => format!("Error: {}", connect::message(&Error::Api(refusal))),
+            Err(error) => format!("Error: {}", connect::message(&Error::Api(error))),
         };
         output::line(format!("{topic:<width$} {status}"))?;
     }

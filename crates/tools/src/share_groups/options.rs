@@ -1,6 +1,6 @@
 //! The options of `share-groups` and their valid combinations.
 
-use ottla_tool_options::options::{Options, Parser, Stop};
+use ottla_tool_options::options::{Options, Parser, EarlyExit};
 
 const ABOUT: &str =
     "This tool helps to list, describe, delete and manage the offsets of share groups.";
@@ -38,7 +38,7 @@ pub(super) fn parser() -> Parser {
             "The timeout that can be set for some use cases. For example, it can be used when describing the group to specify the maximum amount of time in milliseconds to wait before the group stabilizes.",
         )
         .described_as("timeout (ms)")
-        .of_type("Long")
+        .value_type("Long")
         .defaults_to(30_000);
     parser
         .value("command-config", "Property file containing configs to be passed to Admin Client.")
@@ -81,7 +81,7 @@ fn reset_options(parser: &mut Parser) {
     parser
         .value("to-offset", "Reset offsets to a specific offset.")
         .described_as("offset")
-        .of_type("Long");
+        .value_type("Long");
     parser
         .value("from-file", "Reset offsets to values defined in CSV file.")
         .described_as("path to CSV file");
@@ -110,7 +110,7 @@ fn describe_options(parser: &mut Parser) {
         )
         .available_if(&["describe"]);
     parser
-        .perhaps_value(
+        .optional_value(
             "state",
             "When specified with --describe, it displays the state of the group.\n\
              When specified with --list, it displays the state of all groups. It can also be used to list groups with specific states. Valid values are Empty, Stable and Dead.",
@@ -125,7 +125,7 @@ fn describe_options(parser: &mut Parser) {
 }
 
 /// Rejects invalid combinations of options.
-pub(super) fn check(options: &Options<'_>) -> Result<(), Stop> {
+pub(super) fn check(options: &Options<'_>) -> Result<(), EarlyExit> {
     options.help_or_version(ABOUT)?;
     options.require(&["bootstrap-server"])?;
     if options.has("redrive") {
@@ -139,7 +139,7 @@ pub(super) fn check(options: &Options<'_>) -> Result<(), Stop> {
         check_describe(options, has_group)?;
     }
     if options.has("delete") {
-        let refusal = if !has_group {
+        let message = if !has_group {
             Some("Option [delete] takes the options [group] or [all-groups].")
         } else if options.has("group") && options.has("all-groups") {
             Some("Option [delete] takes either [group] or [all-groups], not both.")
@@ -148,8 +148,8 @@ pub(super) fn check(options: &Options<'_>) -> Result<(), Stop> {
         } else {
             None
         };
-        if let Some(refusal) = refusal {
-            return Err(options.usage(refusal));
+        if let Some(message) = message {
+            return Err(options.usage(message));
         }
     }
     if options.has("delete-offsets") && !(options.has("group") && options.has("topic")) {
@@ -168,7 +168,7 @@ pub(super) fn check(options: &Options<'_>) -> Result<(), Stop> {
     Ok(())
 }
 
-fn check_describe(options: &Options<'_>, has_group: bool) -> Result<(), Stop> {
+fn check_describe(options: &Options<'_>, has_group: bool) -> Result<(), EarlyExit> {
     if !has_group {
         let message = "Option [describe] takes one of these options: [all-groups], [group]";
         return Err(options.usage(message));
@@ -184,21 +184,21 @@ fn check_describe(options: &Options<'_>, has_group: bool) -> Result<(), Stop> {
     Ok(())
 }
 
-fn check_reset(options: &Options<'_>) -> Result<(), Stop> {
-    let refused = |message: &str| Err(options.usage(&format!("Option [reset-offsets] {message}")));
+fn check_reset(options: &Options<'_>) -> Result<(), EarlyExit> {
+    let reject = |message: &str| Err(options.usage(&format!("Option [reset-offsets] {message}")));
     match (options.has("dry-run"), options.has("execute")) {
-        (true, true) => return refused("only accepts one of [execute] and [dry-run]"),
-        (false, false) => return refused("takes the option: [execute] or [dry-run]"),
+        (true, true) => return reject("only accepts one of [execute] and [dry-run]"),
+        (false, false) => return reject("takes the option: [execute] or [dry-run]"),
         _ => {}
     }
     if !options.has("group") {
-        return refused("takes the option: [group]");
+        return reject("takes the option: [group]");
     }
     for names in [&SCOPES[..], &SCENARIOS[..]] {
         if !names.iter().any(|name| options.has(name)) {
             let mut names: Vec<String> = names.iter().map(|name| format!("[{name}]")).collect();
             names.sort();
-            return refused(&format!("takes one of these options: {}", names.join(", ")));
+            return reject(&format!("takes one of these options: {}", names.join(", ")));
         }
         for name in names {
             let others: Vec<&str> = names.iter().filter(|other| *other != name).copied().collect();

@@ -7,7 +7,7 @@ use ottla_client::TopicPartition;
 use ottla_client::admin::{GroupDescription, GroupMember, SharePartitionOffset};
 
 /// Text of an empty cell.
-const NOTHING: &str = "-";
+const EMPTY_CELL: &str = "-";
 
 /// Formats the start offset and lag of each partition.
 pub(super) fn offsets(
@@ -27,7 +27,7 @@ pub(super) fn offsets(
             let _ = writeln!(table, "{offset:<13} {lag}");
         };
     line("GROUP", "TOPIC", "PARTITION", "LEADER-EPOCH", "START-OFFSET", "LAG");
-    let text = |number: Option<i64>| number.map_or(NOTHING.to_owned(), |number| number.to_string());
+    let text = |number: Option<i64>| number.map_or(EMPTY_CELL.to_owned(), |number| number.to_string());
     for (key, offset) in rows {
         let epoch = offset.as_ref().and_then(|offset| offset.leader_epoch);
         let start = offset.as_ref().map(|offset| offset.start_offset);
@@ -58,11 +58,11 @@ pub(super) fn members(group: &str, members: &[GroupMember], is_verbose: bool) ->
         }
         let _ = writeln!(table, "{assignment}");
     };
-    let titles = ["GROUP", "CONSUMER-ID", "HOST", "CLIENT-ID"];
-    line(titles, "#PARTITIONS", "MEMBER-EPOCH", "ASSIGNMENT");
+    let headers = ["GROUP", "CONSUMER-ID", "HOST", "CLIENT-ID"];
+    line(headers, "#PARTITIONS", "MEMBER-EPOCH", "ASSIGNMENT");
     for member in members {
         let count = member.assignment.partitions.len().to_string();
-        let epoch = member.member_epoch.map_or(NOTHING.to_owned(), |epoch| epoch.to_string());
+        let epoch = member.member_epoch.map_or(EMPTY_CELL.to_owned(), |epoch| epoch.to_string());
         let assignment = assignment(&member.assignment.partitions);
         let cells = [group, &member.member_id, &member.host, &member.client_id];
         line(cells, &count, &epoch, &assignment);
@@ -77,7 +77,7 @@ fn assignment(partitions: &[TopicPartition]) -> String {
         topics.entry(&key.topic).or_default().push(key.partition.to_string());
     }
     if topics.is_empty() {
-        return NOTHING.to_owned();
+        return EMPTY_CELL.to_owned();
     }
     let topics =
         topics.into_iter().map(|(topic, indexes)| format!("{topic}:{}", indexes.join(",")));
@@ -100,7 +100,7 @@ pub(super) fn state(group: &GroupDescription, is_verbose: bool) -> String {
         let _ = writeln!(table, "{members}");
     };
     line(["GROUP", "COORDINATOR (ID)", "STATE", "GROUP-EPOCH", "ASSIGNMENT-EPOCH", "#MEMBERS"]);
-    let text = |epoch: Option<i32>| epoch.map_or(NOTHING.to_owned(), |epoch| epoch.to_string());
+    let text = |epoch: Option<i32>| epoch.map_or(EMPTY_CELL.to_owned(), |epoch| epoch.to_string());
     let epoch = text(group.group_epoch);
     let assignment_epoch = text(group.assignment_epoch);
     let members = group.members.len().to_string();

@@ -1,14 +1,14 @@
 //! Formats the cluster status as JSON. Performs no I/O.
 
 use ottla_client::Error;
-use ottla_cluster_view::figures::moment;
+use ottla_cluster_view::figures::format_timestamp;
 use ottla_cluster_view::health::{Facts, Finding, Gap, Health, NodeFacts};
 use serde_json::{Value, json};
 
 /// Builds the JSON output. `status` is `well`, `needs-person` or `no-answer`, corresponding to exit
 /// codes 0, 1 and 2.
-pub(super) fn json(looked: &Result<Health, Error>) -> Value {
-    let health = match looked {
+pub(super) fn json(health_result: &Result<Health, Error>) -> Value {
+    let health = match health_result {
         Ok(health) => health,
         Err(error) => return json!({ "status": "no-answer", "error": error.to_string() }),
     };
@@ -18,7 +18,7 @@ pub(super) fn json(looked: &Result<Health, Error>) -> Value {
     let status = if health.needs_attention() { "needs-person" } else { "well" };
     json!({
         "status": status,
-        "time": moment(facts.now_ms),
+        "time": format_timestamp(facts.now_ms),
         "cluster_id": facts.image.cluster_id,
         "summary": facts.summary().join(", "),
         "findings": health.findings.iter().map(finding).collect::<Vec<_>>(),
@@ -40,7 +40,7 @@ fn finding(finding: &Finding) -> Value {
         "name": finding.subject.name(),
         "summary": format!("{} {}", finding.subject, finding.summary),
         "cause": finding.cause,
-        "at_stake": finding.stake,
+        "at_stake": finding.impact,
         "next_step": finding.next_step,
         "record": record,
     })
@@ -52,8 +52,8 @@ fn node(facts: &Facts, id: i32, node: &NodeFacts) -> Value {
         "id": id,
         "address": node.address,
         "role": facts.role(id),
-        "leads": facts.led_by(id),
-        "free_bytes": node.room().map(|(free, _)| free),
+        "leads": facts.leader_count(id),
+        "free_bytes": node.disk_space().map(|(free, _)| free),
         "bytes_in_per_second": now.map(|now| now.rates.bytes_in),
         "bytes_out_per_second": now.map(|now| now.rates.bytes_out),
         "slow_write_ms": now.map(|now| now.slow_write_ms),

@@ -5,7 +5,7 @@ use ottla_cluster_view::health::{Facts, Finding, Health, NodeFacts, Urgency};
 use ottla_cluster_view::text::visible;
 
 /// The number of findings per rule that are shown in full. The rest are listed by name only.
-const WHOLE_MAX: usize = 2;
+const DETAILED_MAX: usize = 2;
 const NAMES_MAX: usize = 6;
 /// The maximum number of nodes shown. Nodes that are down take priority.
 const NODES_MAX: usize = 12;
@@ -17,39 +17,39 @@ pub(super) fn screen(brokers: &str, health: &Health) -> String {
     if !health.needs_attention() {
         lines.push(format!("{}.", health.verdict()));
     }
-    lines.extend(health.by_rule().flat_map(of_rule));
+    lines.extend(health.by_rule().flat_map(rule_lines));
     for gap in &health.facts.gaps {
-        lines.push(labelled("not checked", &format!("{}: {}", gap.part, gap.reason)));
+        lines.push(labeled("not checked", &format!("{}: {}", gap.part, gap.reason)));
     }
     lines.push(String::new());
     lines.extend(nodes(&health.facts));
     lines.join("\n")
 }
 
-fn of_rule(findings: &[Finding]) -> Vec<String> {
-    let can_wait = findings.iter().all(|finding| finding.urgency == Urgency::Look);
-    let (whole, others) =
-        findings.split_at(findings.len().min(if can_wait { 1 } else { WHOLE_MAX }));
+fn rule_lines(findings: &[Finding]) -> Vec<String> {
+    let can_wait = findings.iter().all(|finding| finding.urgency == Urgency::Info);
+    let (detailed, others) =
+        findings.split_at(findings.len().min(if can_wait { 1 } else { DETAILED_MAX }));
     let mut lines = Vec::new();
-    for finding in whole {
-        lines.push(labelled(
+    for finding in detailed {
+        lines.push(labeled(
             finding.label(),
             &format!("{} {}: {}", finding.subject, finding.summary, finding.cause),
         ));
         if !can_wait {
-            let place = |(key, offset): &(ottla_client::TopicPartition, i64)| {
+            let location = |(key, offset): &(ottla_client::TopicPartition, i64)| {
                 format!("at {} {}, offset {offset}; ", key.topic, key.partition)
             };
-            let place = finding.record.as_ref().map(place).unwrap_or_default();
-            lines.push(labelled("", &format!("{place}{}", finding.stake)));
-            lines.push(labelled("", &format!("next: {}", finding.next_step)));
+            let location = finding.record.as_ref().map(location).unwrap_or_default();
+            lines.push(labeled("", &format!("{location}{}", finding.impact)));
+            lines.push(labeled("", &format!("next: {}", finding.next_step)));
         }
     }
     if !others.is_empty() {
         let names: Vec<String> =
             others.iter().take(NAMES_MAX).map(|finding| finding.subject.name()).collect();
         let rest = if others.len() > NAMES_MAX { ", … (--json lists all)" } else { "" };
-        lines.push(labelled(
+        lines.push(labeled(
             "",
             &format!("and {} more like it: {}{rest}", count(others.len()), names.join(", ")),
         ));
@@ -57,7 +57,7 @@ fn of_rule(findings: &[Finding]) -> Vec<String> {
     lines
 }
 
-fn labelled(label: &str, text: &str) -> String {
+fn labeled(label: &str, text: &str) -> String {
     format!("{:<8} {}", label.to_uppercase(), visible(text))
 }
 
@@ -92,8 +92,8 @@ fn row(facts: &Facts, id: i32, node: &NodeFacts) -> [String; 7] {
     let cells = [
         Some(format!("{id} {}", visible(node.address.as_deref().unwrap_or_default()))),
         Some(facts.role(id)),
-        node.address.as_ref().map(|_| count(facts.led_by(id))),
-        node.room().map(|(free, _)| bytes(free)),
+        node.address.as_ref().map(|_| count(facts.leader_count(id))),
+        node.disk_space().map(|(free, _)| bytes(free)),
         now.map(|now| bytes(now.rates.bytes_in as i64)),
         now.map(|now| bytes(now.rates.bytes_out as i64)),
         now.filter(|now| now.slow_write_ms > 0.0).map(|now| format!("{:.1} ms", now.slow_write_ms)),
@@ -108,18 +108,18 @@ mod tests {
     use super::*;
 
     #[test]
-    fn many_findings_of_a_rule_are_folded_and_cannot_steer_the_terminal() {
+    fn findings_are_collapsed_and_control_characters_escaped() {
         let finding = |number| Finding {
             urgency: Urgency::Now,
             rule: "connector-failed",
             subject: Subject::Connector(format!("c{number}")),
             summary: "has failed".to_owned(),
             cause: "bad\x1b[2J".to_owned(),
-            stake: "records wait".to_owned(),
+            impact: "records wait".to_owned(),
             next_step: "restart it".to_owned(),
             record: None,
         };
-        let lines = of_rule(&(0..1000).map(finding).collect::<Vec<_>>());
+        let lines = rule_lines(&(0..1000).map(finding).collect::<Vec<_>>());
         assert_eq!(lines[0], "FAILED   connector c0 has failed: bad␛[2J");
         assert_eq!(
             lines[6..],

@@ -1,13 +1,13 @@
 //! The application's internal topics: repartition, changelog and foreign-key join topics.
 
 use ottla_client::admin::{Admin, TopicRef};
-use ottla_tool_options::failure::Failure;
+use ottla_tool_options::failure::ToolError;
 use ottla_tool_options::options::Options;
 use ottla_tool_options::output;
 
-use super::trouble::Trouble;
+use super::trouble::ResetError;
 
-const ENDINGS: [&str; 4] = [
+const SUFFIXES: [&str; 4] = [
     "-changelog",
     "-repartition",
     "-subscription-registration-topic",
@@ -23,41 +23,41 @@ pub(super) async fn delete(
     application: &str,
     options: &Options<'_>,
     existing: &[String],
-) -> Result<(), Trouble> {
+) -> Result<(), ResetError> {
     let is_named = |topic: &String| {
         ["input-topics", "intermediate-topics"]
             .iter()
-            .any(|name| options.texts(name).contains(topic))
+            .any(|name| options.values(name).contains(topic))
     };
     let found: Vec<String> = existing
         .iter()
         .filter(|topic| is_internal(application, topic) && !is_named(topic))
         .cloned()
         .collect();
-    let chosen = options.texts("internal-topics");
-    let (kind, topics) = match chosen {
+    let selected = options.values("internal-topics");
+    let (kind, topics) = match selected {
         [] => ("inferred", &found[..]),
-        chosen => ("specified", chosen),
+        selected => ("specified", selected),
     };
     if !topics.iter().all(|topic| found.contains(topic)) {
         let message = "Invalid topic specified in the --internal-topics option. Ensure that the topics specified are \
                        all internal topics. Do a dry run without the --internal-topics option to see the list of all \
                        internal topics that can be deleted.";
-        return Err(Trouble::new("java.lang.IllegalArgumentException", message));
+        return Err(ResetError::new("java.lang.IllegalArgumentException", message));
     }
     output::line(format!("Deleting {kind} internal topics [{}]", topics.join(", ")))?;
     if !options.has("dry-run") && !topics.is_empty() {
         let topics: Vec<TopicRef> = topics.iter().cloned().map(TopicRef::Name).collect();
-        let mut are_deleted = true;
-        for (topic, deleted) in admin.delete_topics(&topics).await.map_err(Trouble::wrapped)? {
-            let (TopicRef::Name(name), Err(refusal)) = (&topic, deleted) else { continue };
-            let exception = Failure::from(refusal).exception;
+        let mut all_deleted = true;
+        for (topic, deleted) in admin.delete_topics(&topics).await.map_err(ResetError::wrapped)? {
+            let (TopicRef::Name(name), Err(error)) = (&topic, deleted) else { continue };
+            let exception = ToolError::from(error).exception;
             output::error(format!("ERROR: deleting topic {name}\n{exception}"));
-            are_deleted = false;
+            all_deleted = false;
         }
-        if !are_deleted {
+        if !all_deleted {
             let message = "Encountered an error deleting one or more topics";
-            return Err(Trouble::new("java.lang.RuntimeException", message));
+            return Err(ResetError::new("java.lang.RuntimeException", message));
         }
     }
     Ok(output::line("Done.")?)
@@ -65,7 +65,7 @@ pub(super) async fn delete(
 
 /// Returns true if the name matches Kafka Streams' naming of this application's internal topics.
 fn is_internal(application: &str, topic: &str) -> bool {
-    let is_its_own = topic.strip_prefix(application).is_some_and(|rest| rest.starts_with('-'));
+    let has_prefix = topic.strip_prefix(application).is_some_and(|rest| rest.starts_with('-'));
     let has_number = |infix: &&str| {
         let number = topic.strip_suffix("-topic").and_then(|topic| topic.rsplit_once(*infix));
         number.is_some_and(|(before, number)| {
@@ -74,8 +74,8 @@ fn is_internal(application: &str, topic: &str) -> bool {
                 && number.bytes().all(|byte| byte.is_ascii_digit())
         })
     };
-    is_its_own
-        && (ENDINGS.iter().any(|ending| topic.ends_with(ending))
+    has_prefix
+        && (SUFFIXES.iter().any(|suffix| topic.ends_with(suffix))
             || FOREIGN_KEY_JOINS.iter().any(has_number))
 }
 
@@ -84,7 +84,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn internal_topics_are_known_by_their_names() {
+    fn internal_topics_are_recognized_by_name() {
         for (topic, expected) in [
             ("app-counts-changelog", true),
             ("app-counts-repartition", true),

@@ -6,50 +6,50 @@ use ottla_java::order::sort_as_hash_map;
 use ottla_tool_options::options::Options;
 use ottla_tool_options::output;
 
-use super::trouble::Trouble;
+use super::trouble::ResetError;
 
 /// Removes all members if `--force` is given, and otherwise fails if the group has members.
 pub(super) async fn remove(
     admin: &Admin,
     group: &str,
     options: &Options<'_>,
-) -> Result<(), Trouble> {
-    let described = admin.describe_groups(&[group.to_owned()]).await.map_err(Trouble::wrapped)?;
+) -> Result<(), ResetError> {
+    let described = admin.describe_groups(&[group.to_owned()]).await.map_err(ResetError::wrapped)?;
     let mut members = Vec::new();
     for (_, description) in described {
         match description {
             Ok(description) => members.extend(description.members),
             // An application that never ran can be reset as well.
-            Err(refusal) if refusal.code == ErrorCode::GroupIdNotFound => {}
-            Err(refusal) => return Err(Trouble::wrapped(refusal)),
+            Err(error) if error.code == ErrorCode::GroupIdNotFound => {}
+            Err(error) => return Err(ResetError::wrapped(error)),
         }
     }
     if members.is_empty() {
         return Ok(());
     }
     if !options.has("force") {
-        let members: Vec<String> = members.iter().map(shown).collect();
+        let members: Vec<String> = members.iter().map(format_member).collect();
         let message = format!(
             "Consumer group '{group}' is still active and has following members: [{}]. Make sure to stop all running \
              application instances before running the reset tool. You can use option '--force' to remove active \
              members from the group.",
             members.join(", ")
         );
-        return Err(Trouble::new("java.lang.IllegalStateException", message));
+        return Err(ResetError::new("java.lang.IllegalStateException", message));
     }
     output::line(format!("Force deleting all active members in the group: {group}"))?;
     if options.has("dry-run") {
         return Ok(());
     }
-    let removed = admin.remove_group_members(group, &[], None).await.map_err(Trouble::wrapped)?;
-    for (_, outcome) in removed {
-        outcome.map_err(Trouble::wrapped)?;
+    let removed = admin.remove_group_members(group, &[], None).await.map_err(ResetError::wrapped)?;
+    for (_, result) in removed {
+        result.map_err(ResetError::wrapped)?;
     }
     Ok(())
 }
 
 /// Formats a member as Java's `toString()` does.
-fn shown(member: &GroupMember) -> String {
+fn format_member(member: &GroupMember) -> String {
     let or_null = |text: Option<String>| text.unwrap_or_else(|| "null".to_owned());
     let assigned = |partitions: &MemberPartitions| {
         let mut keys = partitions.partitions.clone();

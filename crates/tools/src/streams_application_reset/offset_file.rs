@@ -6,7 +6,7 @@ use ottla_client::TopicPartition;
 
 /// A parse error, with the Apache tool's message.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum Mistake {
+pub(super) enum ParseError {
     /// The file is empty, or a line has the wrong number of fields.
     Format(&'static str),
     /// A field is not a valid number.
@@ -14,16 +14,16 @@ pub(super) enum Mistake {
 }
 
 /// Parses a file. The last line for a partition wins.
-pub(super) fn read(text: &str) -> Result<Vec<(TopicPartition, i64)>, Mistake> {
+pub(super) fn read(text: &str) -> Result<Vec<(TopicPartition, i64)>, ParseError> {
     if text.is_empty() {
-        return Err(Mistake::Format("Error parsing reset plan CSV file. It is empty,"));
+        return Err(ParseError::Format("Error parsing reset plan CSV file. It is empty,"));
     }
     let mut offsets: Vec<(TopicPartition, i64)> = Vec::new();
     // Java drops trailing empty lines.
     for line in text.trim_end_matches('\n').split('\n') {
         let fields: Vec<&str> = line.trim_end_matches(',').split(',').collect();
         let [topic, partition, offset] = fields[..] else {
-            return Err(Mistake::Format(
+            return Err(ParseError::Format(
                 "Reset plan CSV file is not following the format `TOPIC,PARTITION,OFFSET`.",
             ));
         };
@@ -37,8 +37,8 @@ pub(super) fn read(text: &str) -> Result<Vec<(TopicPartition, i64)>, Mistake> {
     Ok(offsets)
 }
 
-fn number<T: FromStr>(text: &str) -> Result<T, Mistake> {
-    text.parse().map_err(|_| Mistake::Number(format!("For input string: \"{text}\"")))
+fn number<T: FromStr>(text: &str) -> Result<T, ParseError> {
+    text.parse().map_err(|_| ParseError::Number(format!("For input string: \"{text}\"")))
 }
 
 #[cfg(test)]
@@ -51,9 +51,9 @@ mod tests {
         let offsets = read("clicks,0,1\nclicks,1,2\nclicks,0,3\n\n");
         assert_eq!(offsets, Ok(vec![(key("clicks", 0), 3), (key("clicks", 1), 2)]));
         for text in ["", "clicks,0", "clicks,0,1\n\nclicks,1,1"] {
-            assert!(matches!(read(text), Err(Mistake::Format(_))), "{text}");
+            assert!(matches!(read(text), Err(ParseError::Format(_))), "{text}");
         }
-        let mistake = Mistake::Number("For input string: \"x\"".to_owned());
-        assert_eq!(read("clicks,x,1"), Err(mistake));
+        let error = ParseError::Number("For input string: \"x\"".to_owned());
+        assert_eq!(read("clicks,x,1"), Err(error));
     }
 }

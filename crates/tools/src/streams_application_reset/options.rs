@@ -1,9 +1,9 @@
 //! The options of `streams-application-reset` and their valid combinations.
 
-use ottla_tool_options::failure::Failure;
-use ottla_tool_options::options::{Options, Parser, Stop};
+use ottla_tool_options::failure::ToolError;
+use ottla_tool_options::options::{Options, Parser, EarlyExit};
 
-use super::trouble::Trouble;
+use super::trouble::ResetError;
 
 const ABOUT: &str = "This tool helps to quickly reset an application in order to reprocess its data from scratch.\n\
     * This tool resets offsets of input topics to the earliest available offset (by default), or to a specific defined position\
@@ -92,7 +92,7 @@ fn topic_options(parser: &mut Parser) {
 }
 
 fn position_options(parser: &mut Parser) {
-    parser.value("to-offset", "Reset offsets to a specific offset.").of_type("Long");
+    parser.value("to-offset", "Reset offsets to a specific offset.").value_type("Long");
     parser.value(
         "to-datetime",
         "Reset offsets to offset from datetime. Format: 'YYYY-MM-DDThh:mm:ss.sss'",
@@ -110,12 +110,12 @@ fn position_options(parser: &mut Parser) {
             "Reset offsets shifting current offset by 'n', where 'n' can be positive or negative",
         )
         .described_as("number-of-offsets")
-        .of_type("Long");
+        .value_type("Long");
 }
 
 /// Parses a command line. Errors are printed together with the help.
-pub(super) fn parse<'a>(parser: &'a Parser, arguments: &[String]) -> Result<Options<'a>, Stop> {
-    let options = parser.parse(arguments).map_err(|stop| parser.usage(stop.err.trim_end()))?;
+pub(super) fn parse<'a>(parser: &'a Parser, arguments: &[String]) -> Result<Options<'a>, EarlyExit> {
+    let options = parser.parse(arguments).map_err(|exit| parser.usage(exit.err.trim_end()))?;
     options.help_or_version(ABOUT)?;
     for position in POSITIONS {
         let others: Vec<&str> = POSITIONS.into_iter().filter(|other| *other != position).collect();
@@ -125,11 +125,11 @@ pub(super) fn parse<'a>(parser: &'a Parser, arguments: &[String]) -> Result<Opti
 }
 
 /// Returns the value of an option that may be given at most once.
-pub(super) fn text<'a>(options: &'a Options<'_>, name: &str) -> Result<Option<&'a str>, Trouble> {
-    options.text(name).map_err(|stop| Trouble::Failed(Failure::from(stop)))
+pub(super) fn text<'a>(options: &'a Options<'_>, name: &str) -> Result<Option<&'a str>, ResetError> {
+    options.value(name).map_err(|exit| ResetError::Failed(ToolError::from(exit)))
 }
 
 /// Returns the value of an option as a number.
-pub(super) fn number(options: &Options<'_>, name: &str) -> Result<Option<i64>, Trouble> {
-    options.number(name).map_err(|stop| Trouble::Failed(Failure::from(stop)))
+pub(super) fn number(options: &Options<'_>, name: &str) -> Result<Option<i64>, ResetError> {
+    options.number(name).map_err(|exit| ResetError::Failed(ToolError::from(exit)))
 }

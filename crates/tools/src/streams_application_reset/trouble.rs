@@ -1,53 +1,53 @@
 //! The error type of `ottla streams-application-reset`.
 
 use ottla_client::{ApiError, Error};
-use ottla_tool_options::failure::Failure;
-use ottla_tool_options::options::Stop;
+use ottla_tool_options::failure::ToolError;
+use ottla_tool_options::options::EarlyExit;
 
 /// The reason the tool stopped.
 #[derive(Debug)]
-pub(super) enum Trouble {
+pub(super) enum ResetError {
     /// A runtime error.
-    Failed(Failure),
+    Failed(ToolError),
     /// A usage error, or standard output was closed.
-    Stopped(Stop),
+    Stopped(EarlyExit),
 }
 
-impl Trouble {
+impl ResetError {
     /// Creates a failure for which the Apache tool throws an exception of type `class`.
     pub(super) fn new(class: &str, message: impl Into<String>) -> Self {
-        Self::Failed(Failure::new(class, message))
+        Self::Failed(ToolError::new(class, message))
     }
 
     /// Wraps an admin client error in an `ExecutionException`, as Java's futures do.
-    pub(super) fn wrapped(failure: impl Into<Failure>) -> Self {
+    pub(super) fn wrapped(failure: impl Into<ToolError>) -> Self {
         Self::new("java.util.concurrent.ExecutionException", failure.into().exception)
     }
 
-    pub(super) fn into_stop(self) -> Stop {
+    pub(super) fn into_stop(self) -> EarlyExit {
         match self {
-            Self::Failed(failure) => Stop::refused(format!("ERROR: {}", failure.exception)),
-            Self::Stopped(stop) => stop,
+            Self::Failed(failure) => EarlyExit::error(format!("ERROR: {}", failure.exception)),
+            Self::Stopped(exit) => exit,
         }
     }
 }
 
 /// Converts a consumer error.
-impl From<Error> for Trouble {
+impl From<Error> for ResetError {
     fn from(error: Error) -> Self {
         Self::Failed(error.into())
     }
 }
 
-impl From<ApiError> for Trouble {
+impl From<ApiError> for ResetError {
     fn from(error: ApiError) -> Self {
         Self::Failed(error.into())
     }
 }
 
 /// Standard output is closed.
-impl From<Stop> for Trouble {
-    fn from(stop: Stop) -> Self {
-        Self::Stopped(stop)
+impl From<EarlyExit> for ResetError {
+    fn from(exit: EarlyExit) -> Self {
+        Self::Stopped(exit)
     }
 }

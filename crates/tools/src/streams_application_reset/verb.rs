@@ -9,31 +9,31 @@ use ottla_java::order::sort_as_hash_map;
 use ottla_tool_options::connect;
 use ottla_tool_options::files::{self, FileError};
 use ottla_tool_options::mode::Mode;
-use ottla_tool_options::options::{Options, Stop, end};
+use ottla_tool_options::options::{Options, EarlyExit, finish};
 use ottla_tool_options::output;
 
-use super::trouble::Trouble;
+use super::trouble::ResetError;
 use super::{internal_topics, members, options, positions};
 
 /// Runs the subcommand.
 pub fn run(arguments: &[String]) -> ExitCode {
-    end(reset(arguments))
+    finish(reset(arguments))
 }
 
-fn reset(arguments: &[String]) -> Result<(), Stop> {
+fn reset(arguments: &[String]) -> Result<(), EarlyExit> {
     let parser = options::parser();
     let options = options::parse(&parser, arguments)?;
     connect::block_on(async {
-        if work(&options).await.map_err(Trouble::into_stop)? {
+        if reset_application(&options).await.map_err(ResetError::into_stop)? {
             Ok(())
         } else {
-            Err(Stop { out: String::new(), err: String::new(), code: 1 })
+            Err(EarlyExit { out: String::new(), err: String::new(), code: 1 })
         }
     })
 }
 
 /// Resets the application. Returns false if any of the topics does not exist.
-async fn work(options: &Options<'_>) -> Result<bool, Trouble> {
+async fn reset_application(options: &Options<'_>) -> Result<bool, ResetError> {
     let application = options::text(options, "application-id")?.unwrap_or_default();
     let properties = properties(options)?;
     let servers = options::text(options, "bootstrap-server")?.unwrap_or("localhost:9092");
@@ -42,7 +42,7 @@ async fn work(options: &Options<'_>) -> Result<bool, Trouble> {
     let mut topics: Vec<String> = admin
         .list_topics(false)
         .await
-        .map_err(Trouble::wrapped)?
+        .map_err(ResetError::wrapped)?
         .into_iter()
         .map(|topic| topic.name)
         .collect();
@@ -53,13 +53,13 @@ async fn work(options: &Options<'_>) -> Result<bool, Trouble> {
         )?;
     }
     let consumer = consumer(&admin, application, servers, properties)?;
-    let are_found = positions::reset(consumer, application, options, &topics).await?;
+    let all_found = positions::reset(consumer, application, options, &topics).await?;
     internal_topics::delete(&admin, application, options, &topics).await?;
-    Ok(are_found)
+    Ok(all_found)
 }
 
 /// Reads the client settings.
-fn properties(options: &Options<'_>) -> Result<connect::Properties, Trouble> {
+fn properties(options: &Options<'_>) -> Result<connect::Properties, ResetError> {
     let path = match options::text(options, "config-file")? {
         Some(old) => {
             output::deprecation(
@@ -77,12 +77,12 @@ fn properties(options: &Options<'_>) -> Result<connect::Properties, Trouble> {
 
 /// Reports an unusable input file. `class` and `message` describe the exception that the Apache
 /// tool throws for a missing file.
-pub(super) fn unreadable(error: &FileError, class: &str, message: &str) -> Trouble {
+pub(super) fn unreadable(error: &FileError, class: &str, message: &str) -> ResetError {
     match error {
         FileError::Unreadable { .. } if Mode::current() == Mode::Apache => {
-            Trouble::new(class, message)
+            ResetError::new(class, message)
         }
-        _ => Stop::refused(format!("ERROR: {error}")).into(),
+        _ => EarlyExit::error(format!("ERROR: {error}")).into(),
     }
 }
 
@@ -92,7 +92,7 @@ fn consumer(
     application: &str,
     servers: &str,
     mut properties: connect::Properties,
-) -> Result<Consumer, Trouble> {
+) -> Result<Consumer, ResetError> {
     let protocol = properties.remove("group.protocol");
     if protocol.is_some_and(|protocol| !protocol.eq_ignore_ascii_case("classic")) {
         output::line(
@@ -105,6 +105,6 @@ fn consumer(
         properties.insert(key.to_owned(), value.to_owned());
     }
     let configured = ConsumerConfig::from_properties(&properties)
-        .map_err(|error| Stop::refused(format!("ERROR: {error}")))?;
-    Ok(Consumer::over(admin.cluster().clone(), configured.config))
+        .map_err(|error| EarlyExit::error(format!("ERROR: {error}")))?;
+    Ok(Consumer::with_cluster(admin.cluster().clone(), configured.config))
 }

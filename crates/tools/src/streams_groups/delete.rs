@@ -10,38 +10,38 @@ use ottla_tool_options::options::Options;
 use ottla_tool_options::output;
 
 use super::{describe, internal_topics, list};
-use crate::consumer_groups::delete::{delete_offsets_of, named_partitions};
-use crate::consumer_groups::failure::{Failure, report_undeleted};
+use crate::consumer_groups::delete::{delete_partition_offsets, named_partitions};
+use crate::consumer_groups::failure::{GroupCommandError, report_undeleted};
 use crate::consumer_groups::partitions;
 
 /// Deletes empty groups and, if requested, their internal topics.
-pub(super) async fn delete_groups(admin: &Admin, options: &Options<'_>) -> Result<(), Failure> {
-    let mut chosen = list::chosen(admin, options).await?;
-    sort_as_hash_map(&mut chosen, |group| group);
-    chosen.dedup();
+pub(super) async fn delete_groups(admin: &Admin, options: &Options<'_>) -> Result<(), GroupCommandError> {
+    let mut selected = list::selected_groups(admin, options).await?;
+    sort_as_hash_map(&mut selected, |group| group);
+    selected.dedup();
     let known = list::groups(admin, Vec::new()).await?;
     let states: BTreeMap<&str, &str> =
         known.iter().map(|group| (group.group_id.as_str(), group.state.as_str())).collect();
     let mut deleted = Vec::new();
     let mut failed = Vec::new();
     let mut topics = BTreeMap::new();
-    for group in chosen {
-        if let Some(reason) = refusal(&group, states.get(group.as_str()).copied()) {
+    for group in selected {
+        if let Some(reason) = deletion_error(&group, states.get(group.as_str()).copied()) {
             failed.push((group, reason));
             continue;
         }
         if options.has("delete-all-internal-topics") {
             let description = describe::description(admin, &group, false).await?;
-            topics.insert(group.clone(), internal_topics::of_group(&description)?);
+            topics.insert(group.clone(), internal_topics::deletable_topics(&description)?);
         }
-        let outcome = match admin.delete_groups(std::slice::from_ref(&group)).await {
+        let result = match admin.delete_groups(std::slice::from_ref(&group)).await {
             Ok(results) => {
-                let refusal = results.into_iter().find_map(|(_, result)| result.err());
-                refusal.map_or(Ok(()), |refusal| Err(Error::Api(refusal)))
+                let error = results.into_iter().find_map(|(_, result)| result.err());
+                error.map_or(Ok(()), |error| Err(Error::Api(error)))
             }
             Err(error) => Err(error),
         };
-        match outcome {
+        match result {
             Ok(()) => deleted.push(group),
             Err(error) => failed.push((group, connect::exception(&error))),
         }
@@ -52,7 +52,7 @@ pub(super) async fn delete_groups(admin: &Admin, options: &Options<'_>) -> Resul
 }
 
 /// Returns the Apache tool's error message if the group cannot be deleted.
-fn refusal(group: &str, state: Option<&str>) -> Option<String> {
+fn deletion_error(group: &str, state: Option<&str>) -> Option<String> {
     match state.map(str::to_lowercase).as_deref() {
         Some("empty") => None,
         Some(_) => Some(format!(
@@ -68,7 +68,7 @@ fn quoted<'a>(groups: impl Iterator<Item = &'a String>) -> String {
     groups.map(|group| format!("'{group}'")).collect::<Vec<_>>().join(", ")
 }
 
-fn report_groups(deleted: &[String], failed: &[(String, String)]) -> Result<(), Failure> {
+fn report_groups(deleted: &[String], failed: &[(String, String)]) -> Result<(), GroupCommandError> {
     let names = quoted(deleted.iter());
     if failed.is_empty() {
         return Ok(output::line(format!(
@@ -85,14 +85,14 @@ fn report_groups(deleted: &[String], failed: &[(String, String)]) -> Result<(), 
 async fn delete_topics(
     admin: &Admin,
     topics: BTreeMap<String, Vec<String>>,
-) -> Result<(), Failure> {
+) -> Result<(), GroupCommandError> {
     let mut failures = Vec::new();
     for (group, topics) in &topics {
         let failed = internal_topics::delete(admin, topics).await?;
         for (topic, _) in &failed {
             output::announce_error(format!("Failed to delete internal topic: {topic}"))?;
         }
-        failures.extend(failed.into_iter().next().map(|(_, refusal)| (group, refusal)));
+        failures.extend(failed.into_iter().next().map(|(_, error)| (group, error)));
     }
     if topics.is_empty() {
         return Ok(());
@@ -104,8 +104,8 @@ async fn delete_topics(
         ))?);
     }
     output::announce_error("Deletion of some associated internal topics failed:")?;
-    for (group, refusal) in failures {
-        let reason = connect::exception(&Error::Api(refusal));
+    for (group, error) in failures {
+        let reason = connect::exception(&Error::Api(error));
         output::error_line(format!(
             "* Internal topics of the streams group '{group}' could not be deleted due to: {reason}"
         ))?;
@@ -114,11 +114,11 @@ async fn delete_topics(
 }
 
 /// Deletes offsets of a group.
-pub(super) async fn delete_offsets(admin: &Admin, options: &Options<'_>) -> Result<(), Failure> {
-    let group = options.text("group")?.unwrap_or_default().to_owned();
+pub(super) async fn delete_offsets(admin: &Admin, options: &Options<'_>) -> Result<(), GroupCommandError> {
+    let group = options.value("group")?.unwrap_or_default().to_owned();
     if !options.has("all-input-topics") {
-        let (keys, unknown) = named_partitions(admin, options.texts("input-topic")).await?;
-        return delete_offsets_of(admin, &group, keys, unknown).await;
+        let (keys, unknown) = named_partitions(admin, options.values("input-topic")).await?;
+        return delete_partition_offsets(admin, &group, keys, unknown).await;
     }
     let description = describe::description(admin, &group, false).await?;
     let inputs = internal_topics::input_topics(&description);
@@ -126,5 +126,5 @@ pub(super) async fn delete_offsets(admin: &Admin, options: &Options<'_>) -> Resu
     let mut keys: Vec<_> =
         committed.into_keys().filter(|key| inputs.contains(&*key.topic)).collect();
     keys.sort();
-    delete_offsets_of(admin, &group, keys, Vec::new()).await
+    delete_partition_offsets(admin, &group, keys, Vec::new()).await
 }

@@ -6,11 +6,11 @@ use std::io::Write as _;
 use ottla_client::TopicPartition;
 use ottla_client::admin::{Admin, OffsetSpec, StreamsGroupDescription};
 use ottla_java::order::sort_as_hash_map;
-use ottla_tool_options::options::{Options, Stop};
+use ottla_tool_options::options::{Options, EarlyExit};
 
 use super::tables::{self, OffsetRow};
 use super::{list, topology};
-use crate::consumer_groups::failure::{Failure, remark, tell};
+use crate::consumer_groups::failure::{GroupCommandError, print_notice, print_error};
 use crate::consumer_groups::partitions;
 
 /// Topology description statuses: stored by the plugin, not stored, or unreadable.
@@ -19,14 +19,14 @@ const NOT_STORED: i8 = 1;
 const FAILED: i8 = 2;
 
 /// Runs the action.
-pub(super) async fn describe(admin: &Admin, options: &Options<'_>) -> Result<(), Failure> {
+pub(super) async fn describe(admin: &Admin, options: &Options<'_>) -> Result<(), GroupCommandError> {
     let with_topology = options.has("topology");
     let verbose = options.has("verbose");
-    let mut are_all_told = true;
-    for group in list::chosen(admin, options).await? {
+    let mut all_described = true;
+    for group in list::selected_groups(admin, options).await? {
         let description = description(admin, &group, with_topology).await?;
         let text = if with_topology {
-            are_all_told &= print_topology(&description)?;
+            all_described &= print_topology(&description)?;
             continue;
         } else if options.has("members") {
             if description.group.members.is_empty() {
@@ -35,7 +35,7 @@ pub(super) async fn describe(admin: &Admin, options: &Options<'_>) -> Result<(),
             tables::members(&description.group, verbose)
         } else if options.has("state") {
             if description.group.group_state == "Empty" {
-                remark(&format!("Streams group '{group}' has no active members."))?;
+                print_notice(&format!("Streams group '{group}' has no active members."))?;
             }
             tables::state(&description, verbose)
         } else {
@@ -45,12 +45,12 @@ pub(super) async fn describe(admin: &Admin, options: &Options<'_>) -> Result<(),
             }
             tables::offsets(&group, &rows, verbose)
         };
-        std::io::stdout().write_all(text.as_bytes()).map_err(Stop::from)?;
+        std::io::stdout().write_all(text.as_bytes()).map_err(EarlyExit::from)?;
     }
-    if are_all_told {
+    if all_described {
         Ok(())
     } else {
-        Err(Failure::Stop(Stop { out: String::new(), err: String::new(), code: 1 }))
+        Err(GroupCommandError::Stop(EarlyExit { out: String::new(), err: String::new(), code: 1 }))
     }
 }
 
@@ -59,15 +59,15 @@ pub(super) async fn description(
     admin: &Admin,
     group: &str,
     with_topology: bool,
-) -> Result<StreamsGroupDescription, Failure> {
+) -> Result<StreamsGroupDescription, GroupCommandError> {
     let groups = [group.to_owned()];
     let described = admin.describe_streams_groups(&groups, with_topology).await;
-    let (_, outcome) = described.map_err(Failure::named)?.remove(0);
-    outcome.map_err(Failure::named)
+    let (_, result) = described.map_err(GroupCommandError::with_class)?.remove(0);
+    result.map_err(GroupCommandError::with_class)
 }
 
 /// Prints a stored description. Returns false if there is none.
-fn print_topology(description: &StreamsGroupDescription) -> Result<bool, Failure> {
+fn print_topology(description: &StreamsGroupDescription) -> Result<bool, GroupCommandError> {
     let group = &description.group;
     let id = &group.group_id;
     let reason = match (group.topology_description_status, &group.topology_description) {
@@ -84,7 +84,7 @@ fn print_topology(description: &StreamsGroupDescription) -> Result<bool, Failure
             "No topology description is available for streams group '{id}' (status: NOT_REQUESTED)."
         ),
     };
-    tell(&reason)?;
+    print_error(&reason)?;
     Ok(false)
 }
 
@@ -92,8 +92,8 @@ fn print_topology(description: &StreamsGroupDescription) -> Result<bool, Failure
 async fn offset_rows(
     admin: &Admin,
     description: &StreamsGroupDescription,
-) -> Result<Vec<OffsetRow>, Failure> {
-    let mut keys: Vec<TopicPartition> = partitions_of(description).into_iter().collect();
+) -> Result<Vec<OffsetRow>, GroupCommandError> {
+    let mut keys: Vec<TopicPartition> = assigned_partitions(description).into_iter().collect();
     sort_as_hash_map(&mut keys, |key| key);
     let starts = partitions::offsets(admin, &keys, OffsetSpec::Earliest).await?;
     let ends = partitions::offsets(admin, &keys, OffsetSpec::Latest).await?;
@@ -113,15 +113,15 @@ async fn offset_rows(
     Ok(keys.into_iter().map(row).collect())
 }
 
-fn partitions_of(description: &StreamsGroupDescription) -> BTreeSet<TopicPartition> {
+fn assigned_partitions(description: &StreamsGroupDescription) -> BTreeSet<TopicPartition> {
     let subtopologies =
         description.group.topology.iter().flat_map(|topology| &topology.subtopologies);
     let topics: BTreeMap<&str, Vec<&str>> = subtopologies
         .flatten()
-        .map(|own| {
-            let repartitioned = own.repartition_source_topics.iter().map(|topic| &topic.name);
-            let topics = own.source_topics.iter().chain(repartitioned).map(String::as_str);
-            (own.subtopology_id.as_str(), topics.collect())
+        .map(|subtopology| {
+            let repartitioned = subtopology.repartition_source_topics.iter().map(|topic| &topic.name);
+            let topics = subtopology.source_topics.iter().chain(repartitioned).map(String::as_str);
+            (subtopology.subtopology_id.as_str(), topics.collect())
         })
         .collect();
     let tasks = description.group.members.iter().flat_map(|member| &member.assignment.active_tasks);

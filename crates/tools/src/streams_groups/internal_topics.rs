@@ -7,31 +7,31 @@ use ottla_client::ApiError;
 use ottla_client::admin::{Admin, StreamsGroupDescription, TopicRef};
 use ottla_wire::ErrorCode;
 
-use crate::consumer_groups::failure::{Failure, named, remark, tell};
+use crate::consumer_groups::failure::{GroupCommandError, format_api_error, print_notice, print_error};
 
 /// Returns the names of the application's input topics.
 pub(super) fn input_topics(description: &StreamsGroupDescription) -> BTreeSet<&str> {
     let subtopologies =
         description.group.topology.iter().flat_map(|topology| &topology.subtopologies);
-    subtopologies.flatten().flat_map(|own| own.source_topics.iter().map(String::as_str)).collect()
+    subtopologies.flatten().flat_map(|subtopology| subtopology.source_topics.iter().map(String::as_str)).collect()
 }
 
 /// Returns the internal topics that may be deleted together with the group.
-pub(super) fn of_group(description: &StreamsGroupDescription) -> Result<Vec<String>, Failure> {
+pub(super) fn deletable_topics(description: &StreamsGroupDescription) -> Result<Vec<String>, GroupCommandError> {
     let inputs = input_topics(description);
     let group = &description.group.group_id;
     let subtopologies =
         description.group.topology.iter().flat_map(|topology| &topology.subtopologies);
     let internal = subtopologies
         .flatten()
-        .flat_map(|own| own.repartition_source_topics.iter().chain(&own.state_changelog_topics));
+        .flat_map(|subtopology| subtopology.repartition_source_topics.iter().chain(&subtopology.state_changelog_topics));
     let mut topics = Vec::new();
     for topic in internal.map(|topic| &topic.name).filter(|topic| !inputs.contains(topic.as_str()))
     {
         if is_inferred(topic, group) {
             topics.push(topic.clone());
         } else {
-            remark(&format!(
+            print_notice(&format!(
                 "The internal topic '{topic}' is not inferred as internal and thus will not be deleted with the group \
                  '{group}'."
             ))?;
@@ -44,24 +44,24 @@ pub(super) fn of_group(description: &StreamsGroupDescription) -> Result<Vec<Stri
 pub(super) async fn delete(
     admin: &Admin,
     topics: &[String],
-) -> Result<Vec<(String, ApiError)>, Failure> {
+) -> Result<Vec<(String, ApiError)>, GroupCommandError> {
     let topics: Vec<TopicRef> = topics.iter().cloned().map(TopicRef::Name).collect();
-    let deleted = admin.delete_topics(&topics).await.map_err(Failure::named)?;
-    let failed = deleted.into_iter().filter_map(|(topic, outcome)| match topic {
-        TopicRef::Name(name) => Some((name, outcome.err()?)),
+    let deleted = admin.delete_topics(&topics).await.map_err(GroupCommandError::with_class)?;
+    let failed = deleted.into_iter().filter_map(|(topic, result)| match topic {
+        TopicRef::Name(name) => Some((name, result.err()?)),
         TopicRef::Id(_) => None,
     });
     Ok(failed.collect())
 }
 
 /// Reports internal topics that could not be deleted during an offset reset.
-pub(super) fn report_failures(group: &str, failed: &[(String, ApiError)]) -> Result<(), Failure> {
-    let Some((_, refusal)) = failed.first() else { return Ok(()) };
-    let reason = match refusal.code {
+pub(super) fn report_failures(group: &str, failed: &[(String, ApiError)]) -> Result<(), GroupCommandError> {
+    let Some((_, error)) = failed.first() else { return Ok(()) };
+    let reason = match error.code {
         ErrorCode::UnknownTopicOrPartition => "failed because the topics do not exist.".to_owned(),
-        _ => format!("failed due to {}", named(refusal)),
+        _ => format!("failed due to {}", format_api_error(error)),
     };
-    Ok(tell(&format!("Deleting internal topics for group '{group}' {reason}"))?)
+    Ok(print_error(&format!("Deleting internal topics for group '{group}' {reason}"))?)
 }
 
 /// Returns true if the topic's name indicates that Kafka Streams created it for this application.
@@ -96,7 +96,7 @@ mod tests {
     use super::is_inferred;
 
     #[test]
-    fn internal_topics_are_known_by_their_names() {
+    fn internal_topics_are_recognized_by_name() {
         for topic in [
             "app-store-changelog",
             "app-KSTREAM-KEY-SELECT-0000000003-repartition",

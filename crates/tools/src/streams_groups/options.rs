@@ -1,6 +1,6 @@
 //! The options of `streams-groups` and their valid combinations.
 
-use ottla_tool_options::options::{Options, Parser, Stop};
+use ottla_tool_options::options::{Options, Parser, EarlyExit};
 
 const ABOUT: &str =
     "This tool helps to list, describe, delete and manage the offsets of streams groups.";
@@ -54,7 +54,7 @@ pub(super) fn parser() -> Parser {
             "The timeout that can be set for some use cases. For example, it can be used when describing the group to specify the maximum amount of time in milliseconds to wait before the group stabilizes.",
         )
         .described_as("timeout (ms)")
-        .of_type("Long")
+        .value_type("Long")
         .defaults_to(30_000);
     parser
         .value("command-config", "Property file containing configs to be passed to Admin Client.")
@@ -66,7 +66,7 @@ pub(super) fn parser() -> Parser {
 
 fn describe_options(parser: &mut Parser) {
     parser
-        .perhaps_value(
+        .optional_value(
             "state",
             "When specified with --list, it displays the state of all groups. It can also be used to list groups with specific states. Valid values are Empty, NotReady, Stable, Assigning, Reconciling, and Dead.",
         )
@@ -113,7 +113,7 @@ fn reset_options(parser: &mut Parser) {
     parser
         .value("to-offset", "Reset offsets to a specific offset.")
         .described_as("offset")
-        .of_type("Long");
+        .value_type("Long");
     parser
         .value("from-file", "Reset offsets to values defined in CSV file.")
         .described_as("path to CSV file");
@@ -138,7 +138,7 @@ fn reset_options(parser: &mut Parser) {
             "Reset offsets shifting current offset by 'n', where 'n' can be positive or negative.",
         )
         .described_as("number-of-offsets")
-        .of_type("Long");
+        .value_type("Long");
     parser.value(
         "delete-internal-topic",
         "Delete specified internal topic of the streams group. Supported operation: reset-offsets.This option is applicable only when --execute is used.",
@@ -160,7 +160,7 @@ fn reset_options(parser: &mut Parser) {
 }
 
 /// Rejects invalid combinations of options, checking in the same order as the Apache tool.
-pub(super) fn check(options: &Options<'_>) -> Result<(), Stop> {
+pub(super) fn check(options: &Options<'_>) -> Result<(), EarlyExit> {
     options.help_or_version(ABOUT)?;
     options.require(&["bootstrap-server"])?;
     let lacks_group = !options.has("group") && !options.has("all-groups");
@@ -172,8 +172,8 @@ pub(super) fn check(options: &Options<'_>) -> Result<(), Stop> {
         if lacks_group {
             return Err(needs_group("describe"));
         }
-        let shown = ["members", "offsets", "state", "topology"];
-        if shown.iter().filter(|name| options.has(name)).count() > 1 {
+        let views = ["members", "offsets", "state", "topology"];
+        if views.iter().filter(|name| options.has(name)).count() > 1 {
             return Err(options.usage(
                 "Option [describe] takes at most one of these options: [members], [offsets], [state], [topology]",
             ));
@@ -222,14 +222,14 @@ pub(super) fn check(options: &Options<'_>) -> Result<(), Stop> {
     Ok(())
 }
 
-fn check_delete_offsets(options: &Options<'_>) -> Result<(), Stop> {
+fn check_delete_offsets(options: &Options<'_>) -> Result<(), EarlyExit> {
     let names_topics = options.has("input-topic") || options.has("all-input-topics");
     if !names_topics || !options.has("group") {
         return Err(options.usage(
             "Option [delete-offsets] takes the [group] and one of these options: [all-input-topics], [input-topic]",
         ));
     }
-    let groups = options.texts("group");
+    let groups = options.values("group");
     if groups.len() > 1 {
         return Err(options.usage(&format!(
             "Option [delete-offsets] supports only one [group] at a time, but found: [{}]",
@@ -239,7 +239,7 @@ fn check_delete_offsets(options: &Options<'_>) -> Result<(), Stop> {
     Ok(())
 }
 
-fn check_reset(options: &Options<'_>) -> Result<(), Stop> {
+fn check_reset(options: &Options<'_>) -> Result<(), EarlyExit> {
     match (options.has("dry-run"), options.has("execute")) {
         (true, true) => {
             Err(options.usage("Option [reset-offsets] only accepts one of [execute] and [dry-run]"))
@@ -251,7 +251,7 @@ fn check_reset(options: &Options<'_>) -> Result<(), Stop> {
     }
 }
 
-fn check_internal_topics(options: &Options<'_>) -> Result<(), Stop> {
+fn check_internal_topics(options: &Options<'_>) -> Result<(), EarlyExit> {
     let resets = options.has("reset-offsets");
     let executes = options.has("execute");
     if options.has("delete-all-internal-topics") {

@@ -10,37 +10,37 @@ use ottla_tool_options::output;
 use ottla_wire::ErrorCode;
 
 use super::{internal_topics, list};
-use crate::consumer_groups::failure::{Failure, tell};
+use crate::consumer_groups::failure::{GroupCommandError, print_error};
 use crate::consumer_groups::partitions;
-use crate::consumer_groups::reset::{Plan, exported, plan_and_commit, whole_topics};
+use crate::consumer_groups::reset::{ResetPlan, format_csv, plan_and_commit, whole_topics};
 
 /// Runs the action.
-pub(super) async fn reset(admin: &Admin, options: &Options<'_>) -> Result<(), Failure> {
-    let mut chosen = list::chosen(admin, options).await?;
-    sort_as_hash_map(&mut chosen, |group| group);
+pub(super) async fn reset(admin: &Admin, options: &Options<'_>) -> Result<(), GroupCommandError> {
+    let mut selected = list::selected_groups(admin, options).await?;
+    sort_as_hash_map(&mut selected, |group| group);
     let mut plans = Vec::new();
     let takes_inputs = options.has("all-input-topics");
-    let described = admin.describe_streams_groups(&chosen, false).await;
-    for (group, outcome) in described.map_err(Failure::wrapped)? {
-        let description = match outcome {
+    let described = admin.describe_streams_groups(&selected, false).await;
+    for (group, result) in described.map_err(GroupCommandError::wrapped)? {
+        let description = match result {
             Ok(description) => Some(description),
             // Offsets of explicitly listed topics can be set before a group has ever had a member.
-            Err(refusal) if refusal.code == ErrorCode::GroupIdNotFound && !takes_inputs => None,
-            Err(refusal) => return Err(Failure::wrapped(refusal)),
+            Err(error) if error.code == ErrorCode::GroupIdNotFound && !takes_inputs => None,
+            Err(error) => return Err(GroupCommandError::wrapped(error)),
         };
         let state = description.as_ref().map_or("Dead", |known| &known.group.group_state);
         let plan = if matches!(state, "Empty" | "Dead") {
             reset_inactive(admin, options, &group, description.as_ref()).await?
         } else {
-            tell(&format!(
+            print_error(&format!(
                 "Assignments can only be reset if the group '{group}' is inactive, but the current state is {state}."
             ))?;
-            Plan::new()
+            ResetPlan::new()
         };
         plans.push((group, plan));
     }
     if options.has("export") {
-        return Ok(output::line(exported(&plans, options.texts("group").len() == 1))?);
+        return Ok(output::line(format_csv(&plans, options.values("group").len() == 1))?);
     }
     Ok(output::line(table(&plans))?)
 }
@@ -50,15 +50,15 @@ async fn reset_inactive(
     options: &Options<'_>,
     group: &str,
     description: Option<&StreamsGroupDescription>,
-) -> Result<Plan, Failure> {
+) -> Result<ResetPlan, GroupCommandError> {
     let scope = scope(admin, options, group, description).await?;
     let plan = plan_and_commit(admin, options, group, scope).await?;
     if options.has("execute") {
         let topics = match description {
             Some(known) if options.has("delete-all-internal-topics") => {
-                internal_topics::of_group(known)?
+                internal_topics::deletable_topics(known)?
             }
-            _ => options.texts("delete-internal-topic").to_vec(),
+            _ => options.values("delete-internal-topic").to_vec(),
         };
         if !topics.is_empty() {
             let failed = internal_topics::delete(admin, &topics).await?;
@@ -74,7 +74,7 @@ async fn scope(
     options: &Options<'_>,
     group: &str,
     description: Option<&StreamsGroupDescription>,
-) -> Result<Vec<TopicPartition>, Failure> {
+) -> Result<Vec<TopicPartition>, GroupCommandError> {
     let committed = partitions::committed(admin, group).await?;
     if options.has("all-input-topics") {
         let inputs = description.map(internal_topics::input_topics).unwrap_or_default();
@@ -86,26 +86,26 @@ async fn scope(
     if !options.has("input-topic") {
         let message =
             "One of the reset scopes should be defined: --all-input-topics, --input-topic.";
-        let is_enough = options.has("from-file");
-        return if is_enough { Ok(Vec::new()) } else { Err(Failure::Usage(message.to_owned())) };
+        let is_from_file = options.has("from-file");
+        return if is_from_file { Ok(Vec::new()) } else { Err(GroupCommandError::Usage(message.to_owned())) };
     }
     // A partition that is listed twice is reset only once.
     let mut keys = BTreeSet::new();
     let (listed, whole): (Vec<&String>, Vec<&String>) =
-        options.texts("input-topic").iter().partition(|argument| argument.contains(':'));
+        options.values("input-topic").iter().partition(|argument| argument.contains(':'));
     for argument in listed {
         keys.extend(partitions::parse(argument)?);
     }
     keys.extend(whole_topics(admin, &whole).await?);
     if keys.iter().any(|key| !committed.contains_key(key)) {
-        tell(&format!("One or more topics are not part of the group '{group}'."))?;
+        print_error(&format!("One or more topics are not part of the group '{group}'."))?;
         return Ok(Vec::new());
     }
     Ok(keys.into_iter().collect())
 }
 
 /// Formats the plans in fixed-width columns.
-fn table(plans: &[(String, Plan)]) -> String {
+fn table(plans: &[(String, ResetPlan)]) -> String {
     let mut text =
         format!("\n{:<30} {:<30} {:<10} {:<15}", "GROUP", "TOPIC", "PARTITION", "NEW-OFFSET");
     for (group, plan) in plans {

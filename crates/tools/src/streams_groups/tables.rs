@@ -9,7 +9,7 @@ use ottla_wire::messages::streams_group_describe_response::{
 };
 
 /// Text of an empty cell.
-const NOTHING: &str = "-";
+const EMPTY_CELL: &str = "-";
 /// The minimum width of variable-width columns.
 const WIDTH_MIN: usize = 15;
 
@@ -27,8 +27,8 @@ fn width<'a>(texts: impl Iterator<Item = &'a str>) -> usize {
     texts.map(|text| text.chars().count()).fold(WIDTH_MIN, usize::max)
 }
 
-fn or_nothing(value: Option<impl ToString>) -> String {
-    value.map_or_else(|| NOTHING.to_owned(), |value| value.to_string())
+fn or_dash(value: Option<impl ToString>) -> String {
+    value.map_or_else(|| EMPTY_CELL.to_owned(), |value| value.to_string())
 }
 
 /// Formats the offsets of the partitions that tasks consume.
@@ -46,11 +46,11 @@ pub(super) fn offsets(group: &str, rows: &[OffsetRow], verbose: bool) -> String 
             writeln!(text, "{lag}")
         };
     };
-    let titles = ["CURRENT-OFFSET", "LEADER-EPOCH", "LOG-END-OFFSET", "OFFSET-LAG"];
-    line("GROUP", "TOPIC", "PARTITION", titles);
+    let headers = ["CURRENT-OFFSET", "LEADER-EPOCH", "LOG-END-OFFSET", "OFFSET-LAG"];
+    line("GROUP", "TOPIC", "PARTITION", headers);
     for row in rows {
-        let offset = or_nothing(row.offset);
-        let epoch = or_nothing(row.leader_epoch);
+        let offset = or_dash(row.offset);
+        let epoch = or_dash(row.leader_epoch);
         let end = row.end.to_string();
         let lag = row.lag.to_string();
         let partition = row.partition.partition.to_string();
@@ -119,7 +119,7 @@ fn tasks(member: &Member, verbose: bool) -> String {
         ] {
             if !tasks.is_empty() {
                 let _ = write!(text, "{prefix}{role}: ");
-                tasks.iter().for_each(|ids| text.push_str(&listed(ids)));
+                tasks.iter().for_each(|ids| text.push_str(&format_task_ids(ids)));
             }
         }
     };
@@ -130,7 +130,7 @@ fn tasks(member: &Member, verbose: bool) -> String {
     text
 }
 
-fn listed(ids: &TaskIds) -> String {
+fn format_task_ids(ids: &TaskIds) -> String {
     let partitions: Vec<String> = ids.partitions.iter().map(ToString::to_string).collect();
     format!("{}:[{}]; ", ids.subtopology_id, partitions.join(","))
 }
@@ -157,8 +157,8 @@ pub(super) fn state(description: &StreamsGroupDescription, verbose: bool) -> Str
             writeln!(text, "{members}")
         };
     };
-    let titles = ["STATE", "GROUP-EPOCH", "TARGET-ASSIGNMENT-EPOCH", "#MEMBERS"];
-    line("GROUP", "COORDINATOR (ID)", "ASSIGNOR", titles);
+    let headers = ["STATE", "GROUP-EPOCH", "TARGET-ASSIGNMENT-EPOCH", "#MEMBERS"];
+    line("GROUP", "COORDINATOR (ID)", "ASSIGNOR", headers);
     let epoch = group.group_epoch.to_string();
     let target = group.assignment_epoch.to_string();
     let members = group.members.len().to_string();

@@ -21,8 +21,8 @@ pub(super) fn text(topology: &TopologyDescription) -> String {
         }
         text.push('\n');
     }
-    for (at, store) in topology.global_stores.iter().enumerate() {
-        let id = topology.subtopologies.len() + at;
+    for (index, store) in topology.global_stores.iter().enumerate() {
+        let id = topology.subtopologies.len() + index;
         let nodes = [store.source.clone(), store.processor.clone()];
         let _ = writeln!(text, "   Sub-topology: {id} for global store (will not generate tasks)");
         for node in &nodes {
@@ -81,7 +81,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn nodes_name_their_neighbours() {
+    fn nodes_list_predecessors_and_successors() {
         let node = |name: &str, node_type, successors: &[&str]| Node {
             name: name.to_owned(),
             node_type,

@@ -3,26 +3,26 @@
 use std::process::ExitCode;
 
 use ottla_tool_options::connect;
-use ottla_tool_options::options::{Options, Stop, end};
+use ottla_tool_options::options::{Options, EarlyExit, finish};
 
 use super::{delete, describe, list, options, reset};
-use crate::consumer_groups::failure::Failure;
+use crate::consumer_groups::failure::GroupCommandError;
 
 /// Runs the tool.
 pub fn run(arguments: &[String]) -> ExitCode {
-    end(streams_groups(arguments))
+    finish(streams_groups(arguments))
 }
 
-fn streams_groups(arguments: &[String]) -> Result<(), Stop> {
+fn streams_groups(arguments: &[String]) -> Result<(), EarlyExit> {
     let parser = options::parser();
     let options = parser.parse(arguments)?;
     options::check(&options)?;
     connect::block_on(async {
-        match act(&options).await {
+        match run_action(&options).await {
             Ok(()) => Ok(()),
-            Err(Failure::Stop(stop)) => Err(stop),
-            Err(Failure::Usage(message)) => Err(options.usage(&message)),
-            Err(Failure::Work(message)) => Err(Stop {
+            Err(GroupCommandError::Stop(exit)) => Err(exit),
+            Err(GroupCommandError::Usage(message)) => Err(options.usage(&message)),
+            Err(GroupCommandError::Runtime(message)) => Err(EarlyExit {
                 out: format!(
                     "\nError: Executing streams group command failed due to {}\n",
                     message.trim_end()
@@ -34,14 +34,14 @@ fn streams_groups(arguments: &[String]) -> Result<(), Stop> {
     })
 }
 
-async fn act(options: &Options<'_>) -> Result<(), Failure> {
-    let mut properties = connect::command_config(options.text("command-config")?)?;
+async fn run_action(options: &Options<'_>) -> Result<(), GroupCommandError> {
+    let mut properties = connect::command_config(options.value("command-config")?)?;
     if let Some(timeout_ms) = options.number::<i64>("timeout")? {
         let timeout_ms = timeout_ms.clamp(0, i32::MAX.into()).to_string();
         properties.insert("default.api.timeout.ms".to_owned(), timeout_ms);
     }
-    let admin = connect::admin(options.text("bootstrap-server")?, properties)
-        .map_err(|stop| Failure::Work(stop.err))?;
+    let admin = connect::admin(options.value("bootstrap-server")?, properties)
+        .map_err(|exit| GroupCommandError::Runtime(exit.err))?;
     if options.has("list") {
         list::list(&admin, options).await
     } else if options.has("describe") {

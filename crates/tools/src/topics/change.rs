@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use ottla_client::admin::{Admin, CreateTopicsOptions, NewPartitions, NewTopic, TopicRef};
 use ottla_metadata::config::topic;
-use ottla_tool_options::failure::Failure;
+use ottla_tool_options::failure::ToolError;
 use ottla_tool_options::options::Options;
 use ottla_tool_options::output;
 use ottla_wire::ErrorCode;
@@ -15,8 +15,8 @@ use super::select::{ensure_found, matching};
 const PAGE_SIZE: i32 = 2000;
 
 /// Runs `--create`.
-pub(super) async fn create(admin: &Admin, options: &Options<'_>) -> Result<(), Failure> {
-    let name = options.text("topic")?.unwrap_or_default();
+pub(super) async fn create(admin: &Admin, options: &Options<'_>) -> Result<(), ToolError> {
+    let name = options.value("topic")?.unwrap_or_default();
     let topic = NewTopic {
         name: name.to_owned(),
         partitions: options.number("partitions")?,
@@ -35,36 +35,36 @@ pub(super) async fn create(admin: &Admin, options: &Options<'_>) -> Result<(), F
         None => None,
         Some(Ok(factor)) if factor >= 1 => Some(factor),
         Some(_) => {
-            let most = i16::MAX;
-            return Err(Failure::illegal(format!(
-                "The replication factor must be between 1 and {most} inclusive"
+            let max = i16::MAX;
+            return Err(ToolError::illegal_argument(format!(
+                "The replication factor must be between 1 and {max} inclusive"
             )));
         }
     };
     if topic.partitions.is_some_and(|partitions| partitions < 1) {
-        return Err(Failure::illegal("The partitions must be greater than 0"));
+        return Err(ToolError::illegal_argument("The partitions must be greater than 0"));
     }
     if name.is_empty() {
         let class = "org.apache.kafka.common.errors.InvalidTopicException";
         let message = "The given topic name '' cannot be represented in a request.";
-        return Err(Failure::new(class, message));
+        return Err(ToolError::new(class, message));
     }
     let topic = NewTopic { replication_factor, ..topic };
     let results = admin.create_topics(&[topic], CreateTopicsOptions::default()).await?;
-    for (name, outcome) in results {
-        match outcome {
+    for (name, result) in results {
+        match result {
             Ok(_) => output::line(format_args!("Created topic {name}."))?,
-            Err(refusal)
-                if refusal.code == ErrorCode::TopicAlreadyExists
+            Err(error)
+                if error.code == ErrorCode::TopicAlreadyExists
                     && options.has("if-not-exists") => {}
-            Err(refusal) => return Err(refusal.into()),
+            Err(error) => return Err(error.into()),
         }
     }
     Ok(())
 }
 
 /// Runs `--alter`, which adds partitions.
-pub(super) async fn alter(admin: &Admin, options: &Options<'_>) -> Result<(), Failure> {
+pub(super) async fn alter(admin: &Admin, options: &Options<'_>) -> Result<(), ToolError> {
     let assignment = assignment(options)?;
     configs(options)?;
     let total: i32 = options.number("partitions")?.unwrap_or_default();
@@ -75,55 +75,55 @@ pub(super) async fn alter(admin: &Admin, options: &Options<'_>) -> Result<(), Fa
         let assignments = if assignment.is_empty() {
             None
         } else {
-            let wanted = [TopicRef::Name(topic.clone())];
-            let described = admin.describe_topics(&wanted, PAGE_SIZE).await?;
-            let mut present = 0;
+            let requested = [TopicRef::Name(topic.clone())];
+            let described = admin.describe_topics(&requested, PAGE_SIZE).await?;
+            let mut current = 0;
             for (_, description) in described {
-                present += description?.partitions.len();
+                current += description?.partitions.len();
             }
-            Some(assignment.iter().skip(present).cloned().collect())
+            Some(assignment.iter().skip(current).cloned().collect())
         };
         additions.push(NewPartitions { topic, total, assignments });
     }
     if additions.is_empty() {
         return Ok(());
     }
-    first_refusal(admin.create_partitions(&additions, false).await?)
+    first_error(admin.create_partitions(&additions, false).await?)
 }
 
 /// Runs `--delete`.
-pub(super) async fn delete(admin: &Admin, options: &Options<'_>) -> Result<(), Failure> {
+pub(super) async fn delete(admin: &Admin, options: &Options<'_>) -> Result<(), ToolError> {
     let names = matching(admin, options).await?;
     ensure_found(&names, options)?;
     if names.is_empty() {
         return Ok(());
     }
     let topics: Vec<TopicRef> = names.into_iter().map(TopicRef::Name).collect();
-    first_refusal(admin.delete_topics(&topics).await?)
+    first_error(admin.delete_topics(&topics).await?)
 }
 
-fn first_refusal<K>(results: ottla_client::PerItem<K, ()>) -> Result<(), Failure> {
-    results.into_iter().try_for_each(|(_, outcome)| outcome.map_err(Failure::from))
+fn first_error<K>(results: ottla_client::PerItem<K, ()>) -> Result<(), ToolError> {
+    results.into_iter().try_for_each(|(_, result)| result.map_err(ToolError::from))
 }
 
 /// Parses `--replica-assignment` into a list of brokers for each partition.
-fn assignment(options: &Options<'_>) -> Result<Vec<Vec<i32>>, Failure> {
-    let text = options.text("replica-assignment")?.unwrap_or_default();
+fn assignment(options: &Options<'_>) -> Result<Vec<Vec<i32>>, ToolError> {
+    let text = options.value("replica-assignment")?.unwrap_or_default();
     let mut partitions: Vec<Vec<i32>> = Vec::new();
-    for (at, part) in text.split(',').enumerate().take_while(|_| !text.is_empty()) {
-        let brokers = part.split(':').map(broker).collect::<Result<Vec<i32>, Failure>>()?;
+    for (index, part) in text.split(',').enumerate().take_while(|_| !text.is_empty()) {
+        let brokers = part.split(':').map(broker).collect::<Result<Vec<i32>, ToolError>>()?;
         let duplicates = duplicates(&brokers);
         if !duplicates.is_empty() {
-            return Err(Failure::new(
+            return Err(ToolError::new(
                 "org.apache.kafka.tools.AdminCommandFailedException",
                 format!("Partition replica lists may not contain duplicate entries: {duplicates}"),
             ));
         }
         if partitions.first().is_some_and(|first| first.len() != brokers.len()) {
             let listed: Vec<String> = brokers.iter().map(i32::to_string).collect();
-            return Err(Failure::new(
+            return Err(ToolError::new(
                 "org.apache.kafka.tools.AdminOperationException",
-                format!("Partition {at} has different replication factor: [{}]", listed.join(", ")),
+                format!("Partition {index} has different replication factor: [{}]", listed.join(", ")),
             ));
         }
         partitions.push(brokers);
@@ -131,37 +131,37 @@ fn assignment(options: &Options<'_>) -> Result<Vec<Vec<i32>>, Failure> {
     Ok(partitions)
 }
 
-fn broker(text: &str) -> Result<i32, Failure> {
+fn broker(text: &str) -> Result<i32, ToolError> {
     let text = text.trim();
     text.strip_prefix('+').unwrap_or(text).parse().map_err(|_| {
         let message = format!("For input string: \"{text}\"");
-        Failure::new("java.lang.NumberFormatException", message)
+        ToolError::new("java.lang.NumberFormatException", message)
     })
 }
 
 fn duplicates(brokers: &[i32]) -> String {
-    let mut twice: Vec<i32> = brokers
+    let mut duplicates: Vec<i32> = brokers
         .iter()
         .enumerate()
-        .filter(|(at, broker)| brokers[..*at].contains(broker))
+        .filter(|(index, broker)| brokers[..*index].contains(broker))
         .map(|(_, broker)| *broker)
         .collect();
-    twice.sort_unstable();
-    twice.dedup();
-    twice.iter().map(i32::to_string).collect::<Vec<String>>().join(",")
+    duplicates.sort_unstable();
+    duplicates.dedup();
+    duplicates.iter().map(i32::to_string).collect::<Vec<String>>().join(",")
 }
 
 /// Parses the `--config` settings, and validates them as far as is possible without a broker.
-fn configs(options: &Options<'_>) -> Result<BTreeMap<String, String>, Failure> {
+fn configs(options: &Options<'_>) -> Result<BTreeMap<String, String>, ToolError> {
     let mut configs = BTreeMap::new();
-    for pair in options.texts("config") {
+    for pair in options.values("config") {
         // As in Java, trailing empty parts are dropped.
         let mut parts: Vec<&str> = pair.split('=').map(str::trim).collect();
         while parts.last().is_some_and(|part| part.is_empty()) {
             parts.pop();
         }
         let [key, value] = parts.as_slice() else {
-            return Err(Failure::illegal(
+            return Err(ToolError::illegal_argument(
                 "requirement failed: Invalid topic config: all configs to be added must be in the \
                  format \"key=val\".",
             ));
@@ -170,13 +170,13 @@ fn configs(options: &Options<'_>) -> Result<BTreeMap<String, String>, Failure> {
     }
     for (key, value) in &configs {
         let known = topic::find(key).ok_or_else(|| {
-            Failure::new(
+            ToolError::new(
                 "org.apache.kafka.common.errors.InvalidConfigurationException",
                 format!("Unknown topic config name: {key}"),
             )
         })?;
         known.key.validate(value).map_err(|invalid| {
-            Failure::new("org.apache.kafka.common.config.ConfigException", invalid.to_string())
+            ToolError::new("org.apache.kafka.common.config.ConfigException", invalid.to_string())
         })?;
     }
     Ok(configs)

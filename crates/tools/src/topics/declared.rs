@@ -1,14 +1,14 @@
 //! The options of `kafka-topics.sh` and their valid combinations.
 
 use ottla_metadata::config::topic;
-use ottla_tool_options::options::{Options, Parser, Stop};
+use ottla_tool_options::options::{Options, Parser, EarlyExit};
 use ottla_tool_options::output;
 
-const CONFIGS_ARE_ELSEWHERE: &str =
+const USE_CONFIGS_TOOL_HINT: &str =
     " (To alter topic configurations, the kafka-configs tool can be used.)";
 
 /// Options that show only unhealthy partitions.
-const REPORTS: [&str; 4] = [
+const FILTER_OPTIONS: [&str; 4] = [
     "under-replicated-partitions",
     "under-min-isr-partitions",
     "at-min-isr-partitions",
@@ -30,7 +30,7 @@ pub(super) fn parser() -> Parser {
     parser.flag("delete", "Delete a topic.");
     parser.flag(
         "alter",
-        format!("Alter the number of partitions and replica assignment.{CONFIGS_ARE_ELSEWHERE}"),
+        format!("Alter the number of partitions and replica assignment.{USE_CONFIGS_TOOL_HINT}"),
     );
     parser.flag("describe", "List details for the given topics.");
     parser
@@ -41,12 +41,12 @@ pub(super) fn parser() -> Parser {
         )
         .described_as("topic");
     parser.value("topic-id", "The topic-id to describe.").described_as("topic-id");
-    settings(&mut parser);
-    filters(&mut parser);
+    declare_topic_options(&mut parser);
+    declare_filter_options(&mut parser);
     parser
 }
 
-fn settings(parser: &mut Parser) {
+fn declare_topic_options(parser: &mut Parser) {
     let keys: Vec<String> = topic::kafka_names().map(|name| format!("\t{name}")).collect();
     parser
         .value(
@@ -55,7 +55,7 @@ fn settings(parser: &mut Parser) {
                 "A topic configuration override for the topic being created. The following is a list \
                  of valid configurations: \n{}\nSee the Kafka documentation for full details on the \
                  topic configs. It is supported only in combination with --create.\
-                 {CONFIGS_ARE_ELSEWHERE}",
+                 {USE_CONFIGS_TOOL_HINT}",
                 keys.join("\n")
             ),
         )
@@ -74,7 +74,7 @@ fn settings(parser: &mut Parser) {
              topic that has a key, the partition logic or ordering of the messages will be affected).",
         )
         .described_as("# of partitions")
-        .of_type("Integer");
+        .value_type("Integer");
     parser
         .value(
             "replication-factor",
@@ -82,7 +82,7 @@ fn settings(parser: &mut Parser) {
              topic uses the cluster default.",
         )
         .described_as("replication factor")
-        .of_type("Integer");
+        .value_type("Integer");
     parser
         .value(
             "replica-assignment",
@@ -94,7 +94,7 @@ fn settings(parser: &mut Parser) {
         );
 }
 
-fn filters(parser: &mut Parser) {
+fn declare_filter_options(parser: &mut Parser) {
     for (name, shows) in [
         ("under-replicated-partitions", "under-replicated partitions."),
         ("unavailable-partitions", "partitions whose leader is not available."),
@@ -128,11 +128,11 @@ fn filters(parser: &mut Parser) {
             "The maximum partition size to be included in one DescribeTopicPartitions response.",
         )
         .described_as("maximum number of partitions per response")
-        .of_type("Integer");
+        .value_type("Integer");
 }
 
 /// Rejects invalid combinations of options.
-pub(super) fn check(options: &Options<'_>) -> Result<(), Stop> {
+pub(super) fn check(options: &Options<'_>) -> Result<(), EarlyExit> {
     if options.is_empty {
         return Err(options.usage("Create, delete, describe, or change a topic."));
     }
@@ -152,9 +152,9 @@ pub(super) fn check(options: &Options<'_>) -> Result<(), Stop> {
     check_forbidden(options)
 }
 
-fn check_required(options: &Options<'_>) -> Result<(), Stop> {
+fn check_required(options: &Options<'_>) -> Result<(), EarlyExit> {
     if !options.has("bootstrap-server") {
-        return Err(Stop::refused("--bootstrap-server must be specified"));
+        return Err(EarlyExit::error("--bootstrap-server must be specified"));
     }
     if options.has("describe") && options.has("if-exists") {
         match (options.has("topic"), options.has("topic-id")) {
@@ -175,7 +175,7 @@ fn check_required(options: &Options<'_>) -> Result<(), Stop> {
         if options.has("config") {
             return Err(options.usage(&format!(
                 "Option combination \"[[config], [bootstrap-server]]\" can't be used with option \
-                 \"[alter]\"{CONFIGS_ARE_ELSEWHERE}"
+                 \"[alter]\"{USE_CONFIGS_TOOL_HINT}"
             )));
         }
         options.require(&["partitions"])?;
@@ -183,7 +183,7 @@ fn check_required(options: &Options<'_>) -> Result<(), Stop> {
     Ok(())
 }
 
-fn check_forbidden(options: &Options<'_>) -> Result<(), Stop> {
+fn check_forbidden(options: &Options<'_>) -> Result<(), EarlyExit> {
     let other_than = |allowed: &[&str]| -> Vec<&str> {
         ACTIONS.into_iter().filter(|action| !allowed.contains(action)).collect()
     };
@@ -198,7 +198,7 @@ fn check_forbidden(options: &Options<'_>) -> Result<(), Stop> {
     if options.has("create") {
         options.forbid_with("replica-assignment", &["partitions", "replication-factor"])?;
     }
-    for report in REPORTS {
+    for report in FILTER_OPTIONS {
         options.forbid_with(report, &other_than(&["describe"]))?;
         options.forbid_with(report, &["topics-with-overrides"])?;
     }

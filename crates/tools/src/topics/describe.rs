@@ -8,7 +8,7 @@ use ottla_client::admin::{
 };
 use ottla_client::cluster::Node;
 use ottla_java::order::{sort_as_hash_map, sort_as_sized_hash_map};
-use ottla_tool_options::failure::Failure;
+use ottla_tool_options::failure::ToolError;
 use ottla_tool_options::options::Options;
 use ottla_tool_options::output;
 use ottla_wire::Uuid;
@@ -19,12 +19,12 @@ use super::select::{ensure_found, matching};
 const PAGE_SIZE: i32 = 2000;
 
 /// Runs `--describe`.
-pub(super) async fn describe(admin: &Admin, options: &Options<'_>) -> Result<(), Failure> {
-    let topics = wanted(admin, options).await?;
+pub(super) async fn describe(admin: &Admin, options: &Options<'_>) -> Result<(), ToolError> {
+    let topics = selected_topics(admin, options).await?;
     let page_size = options.number("partition-size-limit-per-response")?.unwrap_or(PAGE_SIZE);
     let mut described = Vec::new();
-    for (_, outcome) in admin.describe_topics(&topics, page_size).await? {
-        described.push(outcome?);
+    for (_, result) in admin.describe_topics(&topics, page_size).await? {
+        described.push(result?);
     }
     let capacity = described.len();
     sort_as_sized_hash_map(&mut described, capacity, |topic: &TopicDescription| &topic.name);
@@ -37,11 +37,11 @@ pub(super) async fn describe(admin: &Admin, options: &Options<'_>) -> Result<(),
     Ok(())
 }
 
-async fn wanted(admin: &Admin, options: &Options<'_>) -> Result<Vec<TopicRef>, Failure> {
-    let id = match options.text("topic-id")? {
+async fn selected_topics(admin: &Admin, options: &Options<'_>) -> Result<Vec<TopicRef>, ToolError> {
+    let id = match options.value("topic-id")? {
         None => None,
         Some(text) => {
-            let id = text.parse::<Uuid>().map_err(|error| Failure::illegal(error.to_string()))?;
+            let id = text.parse::<Uuid>().map_err(|error| ToolError::illegal_argument(error.to_string()))?;
             (!id.is_zero()).then_some(id)
         }
     };
@@ -57,15 +57,15 @@ async fn wanted(admin: &Admin, options: &Options<'_>) -> Result<Vec<TopicRef>, F
     if options.has("if-exists") {
         return Ok(Vec::new());
     }
-    Err(Failure::illegal(format!("TopicId '{id}' does not exist as expected")))
+    Err(ToolError::illegal_argument(format!("TopicId '{id}' does not exist as expected")))
 }
 
-async fn configs(admin: &Admin, topic: &str) -> Result<Vec<ConfigEntry>, Failure> {
+async fn configs(admin: &Admin, topic: &str) -> Result<Vec<ConfigEntry>, ToolError> {
     let resource = ConfigResource { kind: ConfigResourceKind::Topic, name: topic.to_owned() };
     let results = admin.describe_configs(&[resource], &DescribeConfigsOptions::default()).await?;
     let mut entries = Vec::new();
-    for (_, outcome) in results {
-        entries.extend(outcome?);
+    for (_, result) in results {
+        entries.extend(result?);
     }
     sort_as_hash_map(&mut entries, |entry: &ConfigEntry| &entry.name);
     Ok(entries)
@@ -76,22 +76,22 @@ fn print(
     configs: &[ConfigEntry],
     live: &BTreeSet<i32>,
     options: &Options<'_>,
-) -> Result<(), Failure> {
-    let reports = Reports::of(options);
+) -> Result<(), ToolError> {
+    let filters = PartitionFilters::from_options(options);
     let overridden: Vec<String> = configs
         .iter()
         .filter(|entry| entry.source != ConfigSource::Default)
         .map(|entry| format!("{}={}", entry.name, entry.value.as_deref().unwrap_or("null")))
         .collect();
     let only_overridden = options.has("topics-with-overrides");
-    if reports.is_none() && !(only_overridden && overridden.is_empty()) {
+    if filters.is_empty() && !(only_overridden && overridden.is_empty()) {
         let id = match topic.topic_id {
             Uuid::ZERO => String::new(),
             id => format!("\tTopicId: {id}"),
         };
-        let factor = topic.partitions.first().map_or(0, |first| first.replicas.len());
+        let replication_factor = topic.partitions.first().map_or(0, |first| first.replicas.len());
         output::line(format_args!(
-            "Topic: {}{id}\tPartitionCount: {}\tReplicationFactor: {factor}\tConfigs: {}",
+            "Topic: {}{id}\tPartitionCount: {}\tReplicationFactor: {replication_factor}\tConfigs: {}",
             topic.name,
             topic.partitions.len(),
             overridden.join(",")
@@ -105,7 +105,7 @@ fn print(
         .find(|entry| entry.name == "min.insync.replicas")
         .and_then(|entry| entry.value.as_deref()?.parse().ok());
     for partition in &topic.partitions {
-        if reports.is_none() || reports.show(partition, live, min_in_sync.unwrap_or(1)) {
+        if filters.is_empty() || filters.matches(partition, live, min_in_sync.unwrap_or(1)) {
             output::line(line(&topic.name, partition))?;
         }
     }
@@ -113,15 +113,15 @@ fn print(
 }
 
 /// Filters for the partitions to show. Without any filter, all partitions are shown.
-struct Reports {
+struct PartitionFilters {
     under_replicated: bool,
     unavailable: bool,
     under_min_in_sync: bool,
     at_min_in_sync: bool,
 }
 
-impl Reports {
-    fn of(options: &Options<'_>) -> Self {
+impl PartitionFilters {
+    fn from_options(options: &Options<'_>) -> Self {
         Self {
             under_replicated: options.has("under-replicated-partitions"),
             unavailable: options.has("unavailable-partitions"),
@@ -130,14 +130,14 @@ impl Reports {
         }
     }
 
-    fn is_none(&self) -> bool {
+    fn is_empty(&self) -> bool {
         !(self.under_replicated
             || self.unavailable
             || self.under_min_in_sync
             || self.at_min_in_sync)
     }
 
-    fn show(
+    fn matches(
         &self,
         partition: &PartitionDescription,
         live: &BTreeSet<i32>,
@@ -155,19 +155,19 @@ impl Reports {
 fn line(topic: &str, partition: &PartitionDescription) -> String {
     let leader =
         partition.leader.as_ref().map_or_else(|| "none".to_owned(), |node| node.id.to_string());
-    let told = |nodes: &Option<Vec<Node>>| {
-        nodes.as_ref().map_or_else(|| "N/A".to_owned(), |nodes| listed(nodes))
+    let format_optional = |nodes: &Option<Vec<Node>>| {
+        nodes.as_ref().map_or_else(|| "N/A".to_owned(), |nodes| format_node_ids(nodes))
     };
     format!(
         "\tTopic: {topic}\tPartition: {}\tLeader: {leader}\tReplicas: {}\tIsr: {}\tElr: {}\tLastKnownElr: {}",
         partition.partition,
-        listed(&partition.replicas),
-        listed(&partition.in_sync),
-        told(&partition.eligible_leaders),
-        told(&partition.last_known_eligible_leaders),
+        format_node_ids(&partition.replicas),
+        format_node_ids(&partition.in_sync),
+        format_optional(&partition.eligible_leaders),
+        format_optional(&partition.last_known_eligible_leaders),
     )
 }
 
-fn listed(nodes: &[Node]) -> String {
+fn format_node_ids(nodes: &[Node]) -> String {
     nodes.iter().map(|node| node.id.to_string()).collect::<Vec<String>>().join(",")
 }

@@ -2,25 +2,25 @@
 
 use std::process::ExitCode;
 
-use ottla_tool_options::options::{Stop, end};
+use ottla_tool_options::options::{EarlyExit, finish};
 use ottla_tool_options::{connect, old_options};
 
 use super::{change, declared, describe, select};
 
 /// Runs the subcommand.
 pub fn run(arguments: &[String]) -> ExitCode {
-    end(execute(&old_options::translate(arguments)))
+    finish(execute(&old_options::translate(arguments)))
 }
 
-fn execute(arguments: &[String]) -> Result<(), Stop> {
+fn execute(arguments: &[String]) -> Result<(), EarlyExit> {
     let parser = declared::parser();
     let options = parser.parse(arguments)?;
     declared::check(&options)?;
-    let properties = connect::command_config(options.text("command-config")?)?;
-    let servers = options.text("bootstrap-server")?;
+    let properties = connect::command_config(options.value("command-config")?)?;
+    let servers = options.value("bootstrap-server")?;
     connect::block_on(async {
         let admin = connect::admin(servers, properties)?;
-        let outcome = if options.has("create") {
+        let result = if options.has("create") {
             change::create(&admin, &options).await
         } else if options.has("alter") {
             change::alter(&admin, &options).await
@@ -31,7 +31,7 @@ fn execute(arguments: &[String]) -> Result<(), Stop> {
         } else {
             change::delete(&admin, &options).await
         };
-        outcome
-            .or_else(|failure| failure.end_command("topic", "org.apache.kafka.tools.TopicCommand"))
+        result
+            .or_else(|failure| failure.report_command_failure("topic", "org.apache.kafka.tools.TopicCommand"))
     })
 }

@@ -13,4 +13,4 @@ mod show;
 mod verb;
 
 pub use verb::run;
-use verb::{because, failed, now_ms};
+use verb::{failure_context, failed, now_ms};

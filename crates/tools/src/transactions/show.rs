@@ -3,22 +3,22 @@
 use ottla_client::TopicPartition;
 use ottla_client::admin::{Admin, TransactionsFilter};
 use ottla_java::order::sort_as_hash_map;
-use ottla_tool_options::options::{Arguments, Stop};
+use ottla_tool_options::options::{Arguments, EarlyExit};
 use ottla_tool_options::output;
 use ottla_wire::ErrorCode;
 
-use super::{because, failed, now_ms};
+use super::{failure_context, failed, now_ms};
 use crate::table::table;
 
 /// Lists transactions.
-pub(super) async fn list(admin: &Admin, arguments: &Arguments) -> Result<(), Stop> {
+pub(super) async fn list(admin: &Admin, arguments: &Arguments) -> Result<(), EarlyExit> {
     let filter = TransactionsFilter {
         running_longer_than_ms: arguments.number("duration-filter"),
-        transactional_id_pattern: arguments.text("transactional-id-pattern").map(str::to_owned),
+        transactional_id_pattern: arguments.value("transactional-id-pattern").map(str::to_owned),
         ..TransactionsFilter::default()
     };
     let mut brokers =
-        admin.list_transactions(&filter).await.map_err(because("Failed to list transactions"))?;
+        admin.list_transactions(&filter).await.map_err(failure_context("Failed to list transactions"))?;
     sort_as_hash_map(&mut brokers, |(broker, _)| broker);
     let mut rows = Vec::new();
     for (broker, listings) in brokers {
@@ -28,13 +28,13 @@ pub(super) async fn list(admin: &Admin, arguments: &Arguments) -> Result<(), Sto
             [listing.transactional_id, broker, producer, listing.state]
         }));
     }
-    let titles = ["TransactionalId", "Coordinator", "ProducerId", "TransactionState"];
-    output::line(table(titles, &rows))
+    let headers = ["TransactionalId", "Coordinator", "ProducerId", "TransactionState"];
+    output::line(table(headers, &rows))
 }
 
 /// Describes one transactional id.
-pub(super) async fn describe(admin: &Admin, arguments: &Arguments) -> Result<(), Stop> {
-    let id = arguments.text("transactional-id").unwrap_or_default().to_owned();
+pub(super) async fn describe(admin: &Admin, arguments: &Arguments) -> Result<(), EarlyExit> {
+    let id = arguments.value("transactional-id").unwrap_or_default().to_owned();
     let what = format!("Failed to describe transaction state of transactional-id `{id}`");
     let described =
         admin.describe_transactions(std::slice::from_ref(&id)).await.and_then(|results| {
@@ -48,7 +48,7 @@ pub(super) async fn describe(admin: &Admin, arguments: &Arguments) -> Result<(),
                 "DescribeTransactions request for transactionalId `{id}` failed because the ID could not be found"
             ),
         ),
-        _ => because(what.as_str())(error),
+        _ => failure_context(what.as_str())(error),
     })?;
     let none = || "None".to_owned();
     let start = found.start_time_ms.map_or_else(none, |start| start.to_string());
@@ -57,7 +57,7 @@ pub(super) async fn describe(admin: &Admin, arguments: &Arguments) -> Result<(),
     partitions.sort();
     sort_as_hash_map(&mut partitions, |key| key);
     let partitions: Vec<String> = partitions.iter().map(ToString::to_string).collect();
-    let titles = [
+    let headers = [
         "CoordinatorId",
         "TransactionalId",
         "ProducerId",
@@ -79,26 +79,26 @@ pub(super) async fn describe(admin: &Admin, arguments: &Arguments) -> Result<(),
         duration,
         partitions.join(","),
     ];
-    output::line(table(titles, &[row]))
+    output::line(table(headers, &[row]))
 }
 
 /// Returns the partition given by `--topic` and `--partition`.
 pub(super) fn named_partition(arguments: &Arguments) -> TopicPartition {
-    let topic = arguments.text("topic").unwrap_or_default();
+    let topic = arguments.value("topic").unwrap_or_default();
     TopicPartition::new(topic, arguments.number("partition").unwrap_or_default())
 }
 
 /// Describes the active producers of a partition.
-pub(super) async fn describe_producers(admin: &Admin, arguments: &Arguments) -> Result<(), Stop> {
+pub(super) async fn describe_producers(admin: &Admin, arguments: &Arguments) -> Result<(), EarlyExit> {
     let key = named_partition(arguments);
     let broker: Option<i32> = arguments.number("broker-id");
-    let asked = broker.map_or_else(|| "leader".to_owned(), |id| format!("broker {id}"));
-    let what = format!("Failed to describe producers for partition {key} on {asked}");
+    let target = broker.map_or_else(|| "leader".to_owned(), |id| format!("broker {id}"));
+    let what = format!("Failed to describe producers for partition {key} on {target}");
     let described =
         admin.describe_producers(std::slice::from_ref(&key), broker).await.and_then(|results| {
             results.into_iter().map(|(_, result)| Ok(result?)).collect::<Result<Vec<_>, _>>()
         });
-    let producers = described.map_err(because(what))?.into_iter().flatten();
+    let producers = described.map_err(failure_context(what))?.into_iter().flatten();
     let rows: Vec<[String; 6]> = producers
         .map(|producer| {
             let start = producer.transaction_start_offset;
@@ -112,7 +112,7 @@ pub(super) async fn describe_producers(admin: &Admin, arguments: &Arguments) -> 
             ]
         })
         .collect();
-    let titles = [
+    let headers = [
         "ProducerId",
         "ProducerEpoch",
         "LatestCoordinatorEpoch",
@@ -120,5 +120,5 @@ pub(super) async fn describe_producers(admin: &Admin, arguments: &Arguments) -> 
         "LastTimestamp",
         "CurrentTransactionStartOffset",
     ];
-    output::line(table(titles, &rows))
+    output::line(table(headers, &rows))
 }

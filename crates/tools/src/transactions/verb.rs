@@ -4,22 +4,22 @@ use std::process::ExitCode;
 
 use ottla_client::Error;
 use ottla_tool_options::connect;
-use ottla_tool_options::options::{Stop, end};
+use ottla_tool_options::options::{EarlyExit, finish};
 
 use super::{declared, hanging, show};
 
 /// Runs the subcommand.
 pub fn run(arguments: &[String]) -> ExitCode {
-    end(transactions(arguments))
+    finish(transactions(arguments))
 }
 
-fn transactions(arguments: &[String]) -> Result<(), Stop> {
+fn transactions(arguments: &[String]) -> Result<(), EarlyExit> {
     let command = declared::command();
     let arguments = command.parse(arguments)?;
-    let properties = connect::command_config(arguments.text("command-config"))
-        .map_err(|stop| failed("Failed to load admin client properties", stop.err.trim_end()))?;
+    let properties = connect::command_config(arguments.value("command-config"))
+        .map_err(|exit| failed("Failed to load admin client properties", exit.err.trim_end()))?;
     connect::block_on(async {
-        let admin = connect::admin(arguments.text("bootstrap-server"), properties)?;
+        let admin = connect::admin(arguments.value("bootstrap-server"), properties)?;
         match arguments.subcommand {
             Some("list") => show::list(&admin, &arguments).await,
             Some("describe") => show::describe(&admin, &arguments).await,
@@ -32,12 +32,12 @@ fn transactions(arguments: &[String]) -> Result<(), Stop> {
 }
 
 /// Reports a failed action, worded as in the Apache tool.
-pub(super) fn failed(what: &str, why: &str) -> Stop {
-    Stop::refused(format!("{what}: {why}. Enable debug logging for additional detail."))
+pub(super) fn failed(what: &str, reason: &str) -> EarlyExit {
+    EarlyExit::error(format!("{what}: {reason}. Enable debug logging for additional detail."))
 }
 
 /// Returns a function that reports a client error as a failure of `what`.
-pub(super) fn because(what: impl Into<String>) -> impl FnOnce(Error) -> Stop {
+pub(super) fn failure_context(what: impl Into<String>) -> impl FnOnce(Error) -> EarlyExit {
     let what = what.into();
     move |error| failed(&what, &connect::message(&error))
 }

@@ -5,16 +5,16 @@ use ottla_client::ErrorCode;
 use ottla_client::admin::ResourceType;
 use ottla_client::cluster::Topics;
 use ottla_cluster_view::activity::{
-    Activity, Event, EventKind, activity, allowing_arguments, missing_permission,
+    Activity, Event, EventKind, activity, allow_acl_arguments, missing_permission,
 };
 use ottla_cluster_view::figures::count;
 use ottla_cluster_view::text::visible;
 use ottla_cluster_view::traffic::ReportError;
 
-use crate::parts::layout::{later, tabs};
+use crate::parts::layout::{deferred_fragment, tabs};
 use crate::parts::table::{LIST, table};
 use crate::parts::values::time;
-use crate::visit::{Answer, Visit};
+use crate::visit::{PageResult, RequestContext};
 
 /// Each tab's label, parameter value and event kind.
 const KINDS: [(&str, &str, Option<EventKind>); 4] = [
@@ -24,44 +24,44 @@ const KINDS: [(&str, &str, Option<EventKind>); 4] = [
     ("Failed logins", "logins", Some(EventKind::RefusedLogin)),
 ];
 
-pub(super) async fn show(visit: &Visit) -> Answer {
-    let image = visit.admin().cluster().refresh(Topics::None).await?;
-    let asked = KINDS.into_iter().find(|(_, value, _)| *value == visit.text("kind"));
-    let (current, _, kind) = asked.unwrap_or(KINDS[0]);
+pub(super) async fn show(context: &RequestContext) -> PageResult {
+    let image = context.admin().cluster().refresh(Topics::None).await?;
+    let selected_tab = KINDS.into_iter().find(|(_, value, _)| *value == context.text("kind"));
+    let (current, _, kind) = selected_tab.unwrap_or(KINDS[0]);
     let links =
-        KINDS.map(|(name, value, _)| (name, visit.here().without("page").with("kind", value)));
-    let reported = visit.in_time(activity(visit.admin(), &image)).await;
-    visit.page(
+        KINDS.map(|(name, value, _)| (name, context.current_url().without("page").with("kind", value)));
+    let reported = context.with_deadline(activity(context.admin(), &image)).await;
+    context.page(
         "Activity",
         html! {
             (tabs("Kinds of activity", &links, current))
-            div.bar { (visit.filter_box("Filter activity", &["kind"])) }
-            (later(visit, LIST, "the brokers", reported.map(|reported| Ok(list(visit, &reported, kind)))))
+            div.bar { (context.filter_box("Filter activity", &["kind"])) }
+            (deferred_fragment(context, LIST, "the brokers", reported.map(|reported| Ok(list(context, &reported, kind)))))
         },
     )
 }
 
-fn list(visit: &Visit, reported: &Activity, kind: Option<EventKind>) -> Markup {
-    let Some(complete_since_ms) = reported.complete_since_ms else { return untold(reported) };
+fn list(context: &RequestContext, reported: &Activity, kind: Option<EventKind>) -> Markup {
+    let Some(complete_since_ms) = reported.complete_since_ms else { return broker_warnings(reported) };
     let is_shown = |event: &Event| {
         let Event { principal, address, .. } = event;
         kind.is_none_or(|kind| kind == event.kind)
-            && visit.passes_filter(&format!(
+            && context.passes_filter(&format!(
                 "{principal} {address} {} {}",
                 resource(event),
-                words(event)
+                describe(event)
             ))
     };
     let events: Vec<&(i32, Event)> =
         reported.events.iter().filter(|(_, event)| is_shown(event)).collect();
-    let (shown, pager) = visit.paged(&events);
+    let (shown, pager) = context.paged(&events);
     let head = html! {
         th { "Time" } th { "User" } th { "Event" } th.wide { "Address" } th.number.wide { "Broker" }
     };
     let rows =
-        html! { @for (broker, event) in shown.iter().copied() { (row(visit, *broker, event)) } };
+        html! { @for (broker, event) in shown.iter().copied() { (row(context, *broker, event)) } };
     html! {
-        (untold(reported))
+        (broker_warnings(reported))
         @if shown.is_empty() { p.empty { "No matching events." } }
         @else { (table("Activity", head, rows)) (pager) }
         p.soft {
@@ -73,23 +73,23 @@ fn list(visit: &Visit, reported: &Activity, kind: Option<EventKind>) -> Markup {
 
 /// Renders a warning for each broker that returned no events, or a single message that covers all
 /// brokers.
-fn untold(reported: &Activity) -> Markup {
-    let have = |wanted: &ReportError| reported.untold.iter().any(|(_, untold)| untold == wanted);
+fn broker_warnings(reported: &Activity) -> Markup {
+    let have = |requested: &ReportError| reported.failed_brokers.iter().any(|(_, untold)| untold == requested);
     html! {
         @if have(&ReportError::Forbidden) { p.empty { "Viewing activity requires Describe on the cluster." } }
         @else if reported.complete_since_ms.is_none() && have(&ReportError::NotSupported) {
             p.empty { "Not available: only Ottla brokers record activity." }
         } @else {
-            @for (broker, untold) in &reported.untold {
-                p.warn { "The events of broker " (broker) " are missing: " (visible(&untold.to_string())) "." }
+            @for (broker, broker_warnings) in &reported.failed_brokers {
+                p.warn { "The events of broker " (broker) " are missing: " (visible(&broker_warnings.to_string())) "." }
             }
         }
     }
 }
 
-fn row(visit: &Visit, broker: i32, event: &Event) -> Markup {
-    let command = allowing_arguments(event).map(|arguments| {
-        visit.command("acls", &arguments.iter().map(String::as_str).collect::<Vec<_>>())
+fn row(context: &RequestContext, broker: i32, event: &Event) -> Markup {
+    let command = allow_acl_arguments(event).map(|arguments| {
+        context.command("acls", &arguments.iter().map(String::as_str).collect::<Vec<_>>())
     });
     html! {
         tr {
@@ -97,7 +97,7 @@ fn row(visit: &Visit, broker: i32, event: &Event) -> Markup {
             td.name { @if event.principal.is_empty() { "–" } @else { (visible(&event.principal)) } }
             td.name.event {
                 @if event.kind != EventKind::RefusedLogin { b { (visible(&resource(event))) } " " }
-                span.bad[event.kind != EventKind::Change] { (visible(&words(event))) }
+                span.bad[event.kind != EventKind::Change] { (visible(&describe(event))) }
                 @if event.count > 1 {
                     " " span.soft { "(" (count(event.count)) " times since " (time(event.first_ms)) ")" }
                 }
@@ -124,7 +124,7 @@ fn resource(event: &Event) -> String {
 }
 
 /// Describes an event, omitting its resource.
-fn words(event: &Event) -> String {
+fn describe(event: &Event) -> String {
     let Event { request, detail, .. } = event;
     let tried = if detail.is_empty() { request } else { detail };
     match (event.kind, missing_permission(event)) {

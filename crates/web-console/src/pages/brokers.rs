@@ -16,37 +16,37 @@ mod under_way;
 
 use maud::{Markup, html};
 use ottla_cluster_view::moves::{Broker, BrokerState};
-use ottla_cluster_view::rights::Rights;
+use ottla_cluster_view::rights::AuthorizedOperations;
 
 use crate::parts::settings;
-use crate::refusal::Refusal;
-use crate::visit::{Answer, Visit};
+use crate::refusal::PageError;
+use crate::visit::{PageResult, RequestContext};
 
-pub(super) async fn show(visit: &Visit) -> Answer {
-    let rights = Rights::on_cluster(visit.admin()).await?;
-    match (visit.number("id", "Broker")?, visit.given("topic")) {
-        (Some(id), _) => broker::show(visit, id, rights).await,
-        (None, Some(topic)) => plans::show_topic(visit, topic, rights).await,
-        (None, None) => list::show(visit, rights).await,
+pub(super) async fn show(context: &RequestContext) -> PageResult {
+    let authorized = AuthorizedOperations::for_cluster(context.admin()).await?;
+    match (context.number("id", "Broker")?, context.parameter("topic")) {
+        (Some(id), _) => broker::show(context, id, authorized).await,
+        (None, Some(topic)) => plans::show_topic(context, topic, authorized).await,
+        (None, None) => list::show(context, authorized).await,
     }
 }
 
-pub(super) async fn change(visit: &Visit) -> Answer {
-    match (visit.action(), visit.number("id", "Broker")?) {
-        (settings::SAVE, Some(id)) => broker::save(visit, id).await,
-        (broker::CORDON, Some(id)) => broker::cordon(visit, id, true).await,
-        (broker::UNCORDON, Some(id)) => broker::cordon(visit, id, false).await,
-        (plans::DRAIN, Some(id)) => plans::drain(visit, id).await,
-        (plans::MOVE, None) => plans::move_topic(visit, visit.text("topic")).await,
-        (under_way::CANCEL, None) => under_way::cancel(visit).await,
-        (under_way::UNTHROTTLE, None) => under_way::remove_throttle(visit).await,
-        _ => Err(Refusal::no_action()),
+pub(super) async fn submit(context: &RequestContext) -> PageResult {
+    match (context.action(), context.number("id", "Broker")?) {
+        (settings::SAVE, Some(id)) => broker::save(context, id).await,
+        (broker::CORDON, Some(id)) => broker::cordon(context, id, true).await,
+        (broker::UNCORDON, Some(id)) => broker::cordon(context, id, false).await,
+        (plans::DRAIN, Some(id)) => plans::drain(context, id).await,
+        (plans::MOVE, None) => plans::move_topic(context, context.text("topic")).await,
+        (under_way::CANCEL, None) => under_way::cancel(context).await,
+        (under_way::UNTHROTTLE, None) => under_way::remove_throttle(context).await,
+        _ => Err(PageError::unknown_action()),
     }
 }
 
 /// Renders a broker's state as a short label.
 fn state(broker: &Broker) -> Markup {
-    let is_silent = broker.silence.as_ref().is_some_and(|error| error.code().is_none());
+    let is_silent = broker.request_error.as_ref().is_some_and(|error| error.code().is_none());
     html! {
         @match broker.state {
             BrokerState::Fenced => { span.bad { "fenced" } }

@@ -8,19 +8,19 @@ mod configuration;
 mod connector;
 
 use maud::{Markup, html};
-use ottla_cluster_view::figures::{count, counted};
+use ottla_cluster_view::figures::{count, pluralize};
 use ottla_cluster_view::services::connect::{
-    self, Connector, FAILED, Order, PAUSED, RUNNING, STOPPED,
+    self, Connector, FAILED, ConnectorAction, PAUSED, RUNNING, STOPPED,
 };
 use ottla_cluster_view::services::{Service, ServiceKind};
 use ottla_cluster_view::text::visible;
 
-use crate::parts::form::settle;
+use crate::parts::form::wait_until_visible;
 use crate::parts::services::{curl, lags, state};
 use crate::parts::table::{LIST, table};
 use crate::parts::values::{link, or_dash};
-use crate::refusal::Refusal;
-use crate::visit::{Answer, Visit};
+use crate::refusal::PageError;
+use crate::visit::{PageResult, RequestContext};
 
 /// Form actions.
 const RESTART: &str = "restart";
@@ -35,61 +35,61 @@ const WATCH: &str = "watch";
 /// The normal refresh interval.
 const REFRESH_SECONDS: u8 = 5;
 
-pub(super) async fn show(visit: &Visit) -> Answer {
-    let service = &visit.service(ServiceKind::Connect).await?;
-    if let Some(name) = visit.given("name") {
-        return connector::show(visit, service, name).await;
+pub(super) async fn show(context: &RequestContext) -> PageResult {
+    let service = &context.service(ServiceKind::Connect).await?;
+    if let Some(name) = context.parameter("name") {
+        return connector::show(context, service, name).await;
     }
-    if let Some(class) = visit.given("new") {
-        return configuration::show_new(visit, service, class).await;
+    if let Some(class) = context.parameter("new") {
+        return configuration::show_new(context, service, class).await;
     }
     let connectors = connect::connectors(service).await?;
-    let list = list(visit, &connectors).await;
-    visit.page(
+    let list = list(context, &connectors).await;
+    context.page(
         "Connectors",
         html! {
             p.facts { span { "workers at " (service.urls()) } }
             div.bar {
-                (visit.filter_box("Filter connectors", &[]))
-                a.button href=(visit.to().page(&["connectors"]).with("new", "")) { "New connector" }
+                (context.filter_box("Filter connectors", &[]))
+                a.button href=(context.urls().page(&["connectors"]).with("new", "")) { "New connector" }
             }
             (list)
         },
     )
 }
 
-pub(super) async fn change(visit: &Visit) -> Answer {
-    let service = &visit.service(ServiceKind::Connect).await?;
-    let name = visit.text("name");
-    let page = visit.to().connector(name);
-    let (order, awaited, next, result) = match visit.action() {
-        configuration::CREATE => return configuration::create(visit, service).await,
-        configuration::SAVE => return configuration::save(visit, service, name).await,
+pub(super) async fn submit(context: &RequestContext) -> PageResult {
+    let service = &context.service(ServiceKind::Connect).await?;
+    let name = context.text("name");
+    let page = context.urls().connector(name);
+    let (action, expected_state, next, result) = match context.action() {
+        configuration::CREATE => return configuration::create(context, service).await,
+        configuration::SAVE => return configuration::save(context, service, name).await,
         RESTART => (
-            Order::Restart,
+            ConnectorAction::Restart,
             Some(RUNNING),
             page.with(WATCH, ""),
             "Restarted the tasks and the connector",
         ),
-        RESUME => (Order::Resume, Some(RUNNING), page.with(WATCH, ""), "Resumed the connector"),
-        PAUSE => (Order::Pause, Some(PAUSED), page, "Paused the connector"),
-        STOP => (Order::Stop, Some(STOPPED), page, "Stopped the connector"),
+        RESUME => (ConnectorAction::Resume, Some(RUNNING), page.with(WATCH, ""), "Resumed the connector"),
+        PAUSE => (ConnectorAction::Pause, Some(PAUSED), page, "Paused the connector"),
+        STOP => (ConnectorAction::Stop, Some(STOPPED), page, "Stopped the connector"),
         RESET => (
-            Order::ResetOffsets,
+            ConnectorAction::ResetOffsets,
             Some(STOPPED),
-            visit.here(),
+            context.current_url(),
             "Removed the offsets of the connector",
         ),
-        DELETE => (Order::Delete, None, visit.to().page(&["connectors"]), "Deleted the connector"),
-        _ => return Err(Refusal::no_action()),
+        DELETE => (ConnectorAction::Delete, None, context.urls().page(&["connectors"]), "Deleted the connector"),
+        _ => return Err(PageError::unknown_action()),
     };
-    if matches!(order, Order::ResetOffsets | Order::Delete) {
-        visit.confirmed(name)?;
+    if matches!(action, ConnectorAction::ResetOffsets | ConnectorAction::Delete) {
+        context.check_confirmation(name)?;
     }
-    connect::order(service, name, order).await?;
-    settle(|| has_state(service, name, awaited)).await;
-    let (method, path) = order.request(name);
-    visit.done(&next, format!("{result} {name}."), Some(curl(service, &method, &path, None)))
+    connect::perform(service, name, action).await?;
+    wait_until_visible(|| has_state(service, name, expected_state)).await;
+    let (method, path) = action.request(name);
+    context.redirect_with_notice(&next, format!("{result} {name}."), Some(curl(service, &method, &path, None)))
 }
 
 /// Returns whether the connector is in `state` or, if `state` is `None`, whether it is gone.
@@ -97,12 +97,12 @@ async fn has_state(service: &Service, name: &str, state: Option<&str>) -> bool {
     connect::connector(service, name).await.ok().as_ref().map(Connector::state) == state
 }
 
-async fn list(visit: &Visit, all: &[Connector]) -> Markup {
-    let mut connectors: Vec<_> = all.iter().filter(|one| visit.passes_filter(&one.name)).collect();
+async fn list(context: &RequestContext, all: &[Connector]) -> Markup {
+    let mut connectors: Vec<_> = all.iter().filter(|item| context.passes_filter(&item.name)).collect();
     connectors.sort_by_key(|connector| connector.state() != FAILED);
-    let (shown, pager) = visit.paged(&connectors);
+    let (shown, pager) = context.paged(&connectors);
     let lags = if shown.iter().any(|connector| connector.group.is_some()) {
-        visit.in_time(lags(visit.admin())).await
+        context.with_deadline(lags(context.admin())).await
     } else {
         Some(Default::default())
     };
@@ -115,7 +115,7 @@ async fn list(visit: &Visit, all: &[Connector]) -> Markup {
             @let running = connector.tasks.iter().filter(|task| task.status.state == RUNNING).count();
             @let lag = connector.group.as_ref().and_then(|group| lags.as_ref()?.get(group).copied());
             tr {
-                td.name { (link(&visit.to().connector(&connector.name), &connector.name)) }
+                td.name { (link(&context.urls().connector(&connector.name), &connector.name)) }
                 td.name {
                     (state(connector.state()))
                     @if let Some((_, failure)) = connector.failures().next() { " " (visible(&failure.cause)) }
@@ -130,7 +130,7 @@ async fn list(visit: &Visit, all: &[Connector]) -> Markup {
     html! {
         div id=(LIST) data-late[lags.is_none()] data-refresh=(REFRESH_SECONDS) {
             @if all.is_empty() { p.empty { "No connectors yet." } }
-            @else if shown.is_empty() { p.empty { "None of " (counted(all.len(), "connector")) " matches the filter." } }
+            @else if shown.is_empty() { p.empty { "None of " (pluralize(all.len(), "connector")) " matches the filter." } }
             @else { (table("Connectors", head, rows)) (pager) }
         }
     }

@@ -7,86 +7,86 @@ mod rebalances;
 use std::cmp::Reverse;
 
 use maud::{Markup, html};
-use ottla_cluster_view::figures::{count, counted, rate};
+use ottla_cluster_view::figures::{count, pluralize, rate};
 use ottla_cluster_view::groups::{self, Group, Groups, Trend};
 use ottla_cluster_view::text::visible;
 
-use crate::parts::layout::later;
+use crate::parts::layout::deferred_fragment;
 use crate::parts::table::{LIST, table};
 use crate::parts::values::{link, or_dash};
-use crate::refusal::Refusal;
-use crate::visit::{Answer, Visit};
+use crate::refusal::PageError;
+use crate::visit::{PageResult, RequestContext};
 
 /// Refresh interval while the page is visible.
 const REFRESH_SECONDS: u32 = 10;
 
-pub(super) async fn show(visit: &Visit) -> Answer {
-    match visit.given("id") {
-        Some(id) => group::page(visit, &find(visit, id).await?, None).await,
-        None => visit.page("Groups", list(visit, None).await),
+pub(super) async fn show(context: &RequestContext) -> PageResult {
+    match context.parameter("id") {
+        Some(id) => group::page(context, &find(context, id).await?, None).await,
+        None => context.page("Groups", list(context, None).await),
     }
 }
 
-pub(super) async fn change(visit: &Visit) -> Answer {
-    changes::change(visit, &find(visit, visit.text("id")).await?).await
+pub(super) async fn submit(context: &RequestContext) -> PageResult {
+    changes::submit(context, &find(context, context.text("id")).await?).await
 }
 
-async fn find(visit: &Visit, id: &str) -> Result<Group, Refusal> {
+async fn find(context: &RequestContext, id: &str) -> Result<Group, PageError> {
     let unknown =
-        || Refusal::not_found(format!("There is no group {} that you may describe.", visible(id)));
-    groups::one(visit.admin(), id).await?.ok_or_else(unknown)
+        || PageError::not_found(format!("There is no group {} that you may describe.", visible(id)));
+    groups::find(context.admin(), id).await?.ok_or_else(unknown)
 }
 
 /// Renders all groups, or only the groups that consume `topic`, with their lag in that topic.
-pub(super) async fn list(visit: &Visit, topic: Option<&str>) -> Markup {
+pub(super) async fn list(context: &RequestContext, topic: Option<&str>) -> Markup {
     let part = async {
         let found = match topic {
-            Some(topic) => groups::of_topic(visit.admin(), topic).await?,
-            None => groups::all(visit.admin()).await?,
+            Some(topic) => groups::for_topic(context.admin(), topic).await?,
+            None => groups::all(context.admin()).await?,
         };
-        Ok::<_, Refusal>(listed(visit, &found, topic))
+        Ok::<_, PageError>(listed(context, &found, topic))
     };
-    let part = later(visit, LIST, "the groups", visit.in_time(part).await);
+    let part = deferred_fragment(context, LIST, "the groups", context.with_deadline(part).await);
     html! {
-        div.bar { (visit.filter_box("Filter groups", &["sort"])) }
+        div.bar { (context.filter_box("Filter groups", &["sort"])) }
         div #groups data-refresh=(REFRESH_SECONDS) { (part) }
     }
 }
 
-fn listed(visit: &Visit, found: &Groups, topic: Option<&str>) -> Markup {
+fn listed(context: &RequestContext, found: &Groups, topic: Option<&str>) -> Markup {
     let mut groups: Vec<&Group> =
-        found.groups.iter().filter(|group| visit.passes_filter(&group.id)).collect();
-    if visit.text("sort") == "lag" {
+        found.groups.iter().filter(|group| context.passes_filter(&group.id)).collect();
+    if context.text("sort") == "lag" {
         groups.sort_by_cached_key(|group| Reverse(group.lag()));
     }
-    let (shown, pager) = visit.paged(&groups);
+    let (shown, pager) = context.paged(&groups);
     let head = html! {
-        (visit.sorting_head("Group", "", ""))
+        (context.sortable_header("Group", "", ""))
         th { "State" } th.number.wide { "Members" }
-        (visit.sorting_head("Lag", "lag", "number"))
+        (context.sortable_header("Lag", "lag", "number"))
         th.wide { "Trend" } th.number.wide { "Reads/s" } th.wide { "Type" }
     };
-    let rows = html! { @for group in shown { (row(visit, group)) } };
+    let rows = html! { @for group in shown { (row(context, group)) } };
     html! {
-        @for (broker, error) in &found.silent {
-            (Refusal::from(error.clone()).hint(format!("The groups of broker {broker} are missing here.")))
+        @for (broker, error) in &found.failed_brokers {
+            (PageError::from(error.clone()).hint(format!("The groups of broker {broker} are missing here.")))
         }
         @if !shown.is_empty() { (table("Groups", head, rows)) (pager) }
         @else if !found.groups.is_empty() { p.empty { "No group matches the filter." } }
-        @else if found.silent.is_empty() {
+        @else if found.failed_brokers.is_empty() {
             p.empty {
                 @if topic.is_some() { "No group reads this topic." } @else { "No groups yet." }
                 " Start a consumer with a group.id to create one: "
-                code { (visit.command("console-consumer", &["--topic", topic.unwrap_or("TOPIC"), "--group", "mine"])) }
+                code { (context.command("console-consumer", &["--topic", topic.unwrap_or("TOPIC"), "--group", "mine"])) }
             }
         }
     }
 }
 
-fn row(visit: &Visit, group: &Group) -> Markup {
+fn row(context: &RequestContext, group: &Group) -> Markup {
     html! {
         tr {
-            td.name { (link(&visit.to().group(&group.id), &group.id)) }
+            td.name { (link(&context.urls().group(&group.id), &group.id)) }
             td { (visible(&group.state)) }
             td.number.wide { (count(group.members.len())) }
             td.number { (lag(group)) }
@@ -103,7 +103,7 @@ fn lag(group: &Group) -> Markup {
     html! {
         @match group.lag() {
             Some(lag) if unknown > 0 => {
-                span title={ "Excluding " (counted(unknown, "partition")) } { "at least " (count(lag)) }
+                span title={ "Excluding " (pluralize(unknown, "partition")) } { "at least " (count(lag)) }
             }
             lag => { (or_dash(lag.map(count))) }
         }

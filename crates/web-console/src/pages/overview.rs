@@ -9,44 +9,44 @@ use ottla_cluster_view::services::{Service, ServiceKind};
 use ottla_cluster_view::timeouts::WAIT_TIMEOUT;
 use tokio::time::timeout;
 
-use crate::parts::layout::later;
-use crate::refusal::Refusal;
-use crate::visit::{Answer, Visit};
+use crate::parts::layout::deferred_fragment;
+use crate::refusal::PageError;
+use crate::visit::{PageResult, RequestContext};
 
 /// The default of `ottla.console.connect.url`. It is not an error if no worker is running there.
-const USUAL_WORKER: &str = "http://localhost:8083";
+const DEFAULT_WORKER_URL: &str = "http://localhost:8083";
 /// Refresh interval while the page is visible.
 const REFRESH_SECONDS: u32 = 15;
 
-pub(super) async fn show(visit: &Visit) -> Answer {
-    let part = later(visit, "health", "the brokers", visit.in_time(overview(visit)).await);
-    visit.page("Overview", html! { div #overview data-refresh=(REFRESH_SECONDS) { (part) } })
+pub(super) async fn show(context: &RequestContext) -> PageResult {
+    let part = deferred_fragment(context, "health", "the brokers", context.with_deadline(overview(context)).await);
+    context.page("Overview", html! { div #overview data-refresh=(REFRESH_SECONDS) { (part) } })
 }
 
-async fn overview(visit: &Visit) -> Result<Markup, Refusal> {
-    let health = look(visit).await?;
-    let growth = traffic::growth(visit, &health.facts).await;
+async fn overview(context: &RequestContext) -> Result<Markup, PageError> {
+    let health = check_health(context).await?;
+    let growth = traffic::growth(context, &health.facts).await;
     Ok(html! {
         p.facts { @for phrase in health.facts.summary() { span { (phrase) } } }
-        (findings::findings(visit, &health))
+        (findings::findings(context, &health))
         (traffic::charts(&health.facts))
-        (traffic::nodes(visit, &health.facts))
+        (traffic::nodes(context, &health.facts))
         (growth)
     })
 }
 
-async fn look(visit: &Visit) -> Result<Health, Refusal> {
-    let known = |kind| visit.config().services.get(kind).map(Service::urls);
-    let is_usual = known(ServiceKind::Connect).is_some_and(|urls| urls == USUAL_WORKER);
-    let optional = if is_usual { vec![ServiceKind::Connect] } else { Vec::new() };
-    let services = timeout(WAIT_TIMEOUT, visit.services()).await.unwrap_or_default();
+async fn check_health(context: &RequestContext) -> Result<Health, PageError> {
+    let known = |kind| context.config().services.get(kind).map(Service::urls);
+    let is_default = known(ServiceKind::Connect).is_some_and(|urls| urls == DEFAULT_WORKER_URL);
+    let optional = if is_default { vec![ServiceKind::Connect] } else { Vec::new() };
+    let services = timeout(WAIT_TIMEOUT, context.services()).await.unwrap_or_default();
     let sources = Sources {
-        client: visit.client(),
+        client: context.client(),
         services: &services,
         optional: &optional,
-        has_logins: false,
+        has_credentials: false,
     };
-    let mut health = Health::look(visit.admin(), &sources).await?;
+    let mut health = Health::check(context.admin(), &sources).await?;
     for (kind, part) in [(ServiceKind::Connect, "connectors"), (ServiceKind::Sql, "queries")] {
         if known(kind).is_some() && services.get(kind).is_none() && !optional.contains(&kind) {
             health.facts.gaps.push(Gap::limit(

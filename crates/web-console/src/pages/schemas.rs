@@ -9,62 +9,62 @@ mod subject;
 
 use futures_util::{StreamExt as _, stream};
 use maud::{Markup, html};
-use ottla_cluster_view::figures::counted;
+use ottla_cluster_view::figures::pluralize;
 use ottla_cluster_view::services::registry::{self, Schema};
 use ottla_cluster_view::services::{Service, ServiceKind};
 
 pub(super) use self::subject::text;
 use crate::parts::table::{LIST, table};
 use crate::parts::values::{link, or_dash};
-use crate::refusal::Refusal;
-use crate::visit::{Answer, Visit};
+use crate::refusal::PageError;
+use crate::visit::{PageResult, RequestContext};
 
 /// Query parameter that selects a subject.
 const SUBJECT: &str = "subject";
 /// Maximum number of concurrent requests to the registry.
 const REQUESTS_MAX: usize = 8;
 
-pub(super) async fn show(visit: &Visit) -> Answer {
-    page(visit, &visit.service(ServiceKind::Registry).await?, html! {}).await
+pub(super) async fn show(context: &RequestContext) -> PageResult {
+    page(context, &context.service(ServiceKind::Registry).await?, html! {}).await
 }
 
-pub(super) async fn change(visit: &Visit) -> Answer {
-    let service = &visit.service(ServiceKind::Registry).await?;
-    match visit.action() {
-        registration::REGISTER => registration::register(visit, service).await,
-        subject::LEVEL => subject::set_level(visit, service).await,
-        subject::DELETE => subject::delete(visit, service).await,
-        _ => Err(Refusal::no_action()),
+pub(super) async fn submit(context: &RequestContext) -> PageResult {
+    let service = &context.service(ServiceKind::Registry).await?;
+    match context.action() {
+        registration::REGISTER => registration::register(context, service).await,
+        subject::LEVEL => subject::set_level(context, service).await,
+        subject::DELETE => subject::delete(context, service).await,
+        _ => Err(PageError::unknown_action()),
     }
 }
 
 /// Renders the list or one subject, below the `result` of a compatibility check.
-async fn page(visit: &Visit, service: &Service, result: Markup) -> Answer {
-    if let Some(subject) = visit.given(SUBJECT) {
-        return subject::show(visit, service, subject, result).await;
+async fn page(context: &RequestContext, service: &Service, result: Markup) -> PageResult {
+    if let Some(subject) = context.parameter(SUBJECT) {
+        return subject::show(context, service, subject, result).await;
     }
     let subjects = registry::subjects(service).await?;
-    let list = list(visit, service, &subjects).await;
-    visit.page("Schemas", html! {
-        p.facts { span { (counted(subjects.len(), "subject")) } span { "registry at " (service.urls()) } }
+    let list = list(context, service, &subjects).await;
+    context.page("Schemas", html! {
+        p.facts { span { (pluralize(subjects.len(), "subject")) } span { "registry at " (service.urls()) } }
         (result)
         div.bar {
-            (visit.filter_box("Filter subjects", &[]))
-            (registration::form(visit, "New subject", &Schema::default()))
+            (context.filter_box("Filter subjects", &[]))
+            (registration::form(context, "New subject", &Schema::default()))
         }
         (list)
     })
 }
 
-async fn list(visit: &Visit, service: &Service, all: &[String]) -> Markup {
-    let subjects: Vec<_> = all.iter().filter(|subject| visit.passes_filter(subject)).collect();
-    let (shown, pager) = visit.paged(&subjects);
-    let mut asking = Vec::new();
+async fn list(context: &RequestContext, service: &Service, all: &[String]) -> Markup {
+    let subjects: Vec<_> = all.iter().filter(|subject| context.passes_filter(subject)).collect();
+    let (shown, pager) = context.paged(&subjects);
+    let mut requests = Vec::new();
     for subject in shown {
-        asking.push(latest(service, subject));
+        requests.push(latest(service, subject));
     }
     let latest: Option<Vec<Option<[String; 3]>>> =
-        visit.in_time(stream::iter(asking).buffered(REQUESTS_MAX).collect()).await;
+        context.with_deadline(stream::iter(requests).buffered(REQUESTS_MAX).collect()).await;
     let head =
         html! { th { "Subject" } th { "Type" } th.number { "Version" } th.number.wide { "Id" } };
     let rows = html! {
@@ -72,7 +72,7 @@ async fn list(visit: &Visit, service: &Service, all: &[String]) -> Markup {
             @let told = latest.as_ref().and_then(|all| all[index].as_ref());
             @let cell = |column: usize| or_dash(told.map(|cells| cells[column].clone()));
             tr {
-                td.name { (link(&visit.to().subject(subject), subject)) }
+                td.name { (link(&context.urls().subject(subject), subject)) }
                 td { (cell(0)) } td.number { (cell(1)) } td.number.wide { (cell(2)) }
             }
         }

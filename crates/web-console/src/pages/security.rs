@@ -15,24 +15,24 @@ use futures_util::future::join3;
 use maud::{Markup, html};
 use ottla_client::admin::{AclFilter, AclOperation};
 use ottla_cluster_view::figures::count;
-use ottla_cluster_view::rights::Rights;
+use ottla_cluster_view::rights::AuthorizedOperations;
 
-use crate::parts::layout::later;
+use crate::parts::layout::deferred_fragment;
 use crate::parts::table::LIST;
-use crate::visit::{Answer, Visit};
+use crate::visit::{PageResult, RequestContext};
 
 /// Maximum number of users and of quotas shown. Only ACLs are paginated, so the remaining rows are
 /// reached through the filter.
 const ROWS_MAX: usize = 100;
 const AUTHORIZER: &str = "org.apache.kafka.metadata.authorizer.StandardAuthorizer";
 
-pub(super) async fn show(visit: &Visit) -> Answer {
-    let rights = Rights::on_cluster(visit.admin()).await?;
-    if let Some(user) = visit.given(users::DELETED) {
-        return users::deletion(visit, user, rights);
+pub(super) async fn show(context: &RequestContext) -> PageResult {
+    let authorized = AuthorizedOperations::for_cluster(context.admin()).await?;
+    if let Some(user) = context.parameter(users::DELETED) {
+        return users::deletion_form(context, user, authorized);
     }
-    if !rights.offers(AclOperation::Describe) && !rights.offers(AclOperation::DescribeConfigs) {
-        return visit.page(
+    if !authorized.may_allow(AclOperation::Describe) && !authorized.may_allow(AclOperation::DescribeConfigs) {
+        return context.page(
             "Security",
             html! {
                 p.empty {
@@ -44,25 +44,25 @@ pub(super) async fn show(visit: &Visit) -> Answer {
         );
     }
     let (users, acls, quotas) = join3(
-        users::show(visit, rights),
-        acls::read(visit, &AclFilter::ANY),
-        quotas::show(visit, rights),
+        users::show(context, authorized),
+        acls::read(context, &AclFilter::ANY),
+        quotas::show(context, authorized),
     )
     .await;
-    let question = match &acls {
-        Ok(Some(acls)) => Some(visit.in_time(question::show(visit, acls, None)).await),
+    let access_check = match &acls {
+        Ok(Some(acls)) => Some(context.with_deadline(question::show(context, acls, None)).await),
         _ => None,
     };
-    visit.page("Security", html! {
-        (openness(visit, matches!(acls, Ok(None))))
-        @if let Some(question) = question { (later(visit, "question", "the brokers' settings", question)) }
-        div.bar.spaced { (visit.filter_box("Filter by user or resource", &[])) }
+    context.page("Security", html! {
+        (security_warnings(context, matches!(acls, Ok(None))))
+        @if let Some(access_check) = access_check { (deferred_fragment(context, "question", "the brokers' settings", access_check)) }
+        div.bar.spaced { (context.filter_box("Filter by user or resource", &[])) }
         div id=(LIST) {
             h2 { "Users" }
             @match users { Ok(users) => { (users) } Err(refusal) => { (refusal) } }
             h2 { "ACLs" }
             @match acls {
-                Ok(Some(acls)) => { (acls::show(visit, acls, None, rights)) }
+                Ok(Some(acls)) => { (acls::show(context, acls, None, authorized)) }
                 Ok(None) => { p.soft { "The brokers have no authorizer, so there are none." } }
                 Err(refusal) => { (refusal) }
             }
@@ -72,30 +72,30 @@ pub(super) async fn show(visit: &Visit) -> Answer {
     })
 }
 
-pub(super) async fn change(visit: &Visit) -> Answer {
-    match visit.action() {
-        users::SET => users::set(visit).await,
-        users::DELETE => users::delete(visit).await,
-        quotas::SET => quotas::set(visit).await,
-        quotas::REMOVE => quotas::remove(visit).await,
-        _ => acls::change(visit, None).await,
+pub(super) async fn submit(context: &RequestContext) -> PageResult {
+    match context.action() {
+        users::SET => users::set(context).await,
+        users::DELETE => users::delete(context).await,
+        quotas::SET => quotas::set(context).await,
+        quotas::REMOVE => quotas::remove(context).await,
+        _ => acls::submit(context, None).await,
     }
 }
 
 /// Renders the remaining steps to secure a cluster that lacks authentication or an authorizer.
-fn openness(visit: &Visit, lacks_authorizer: bool) -> Markup {
-    let protocol = visit.client().get("security.protocol").map_or("PLAINTEXT", String::as_str);
-    let lacks_logins = protocol.eq_ignore_ascii_case("PLAINTEXT");
+fn security_warnings(context: &RequestContext, lacks_authorizer: bool) -> Markup {
+    let protocol = context.client().get("security.protocol").map_or("PLAINTEXT", String::as_str);
+    let lacks_authentication = protocol.eq_ignore_ascii_case("PLAINTEXT");
     html! {
-        @if lacks_logins || lacks_authorizer {
+        @if lacks_authentication || lacks_authorizer {
             section.open-cluster aria-label="How to secure this cluster" {
                 p { b {
-                    @if !lacks_logins { "This cluster checks no permissions: every user can do anything." }
+                    @if !lacks_authentication { "This cluster checks no permissions: every user can do anything." }
                     @else if lacks_authorizer { "This cluster is open: any client that can reach it can do anything." }
                     @else { "This listener requires no authentication: its clients are User:ANONYMOUS." }
                 } }
                 ol {
-                    @if lacks_logins {
+                    @if lacks_authentication {
                         li { "Add a user " code { "admin" } " below, while that is still possible without logging in." }
                         li {
                             "Give each node a certificate and a " code { "SASL_SSL" } " listener with "
@@ -110,7 +110,7 @@ fn openness(visit: &Visit, lacks_authorizer: bool) -> Markup {
                         }
                     }
                     li { "Give each application a user and its ACLs." }
-                    @if lacks_logins { li { "Close the open listener." } }
+                    @if lacks_authentication { li { "Close the open listener." } }
                 }
                 p.soft { code { "docs/security.md" } " has all settings under \"Secure a node that has records\"." }
             }

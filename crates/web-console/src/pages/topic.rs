@@ -16,14 +16,14 @@ use maud::{Markup, html};
 use ottla_client::admin::TopicRef;
 use ottla_client::cluster::{PartitionMetadata, TopicMetadata, Topics};
 use ottla_client::{ApiError, ErrorCode};
-use ottla_cluster_view::figures::{count, counted};
-use ottla_cluster_view::rights::Rights;
-use ottla_cluster_view::topics::{led_partitions, offsets};
+use ottla_cluster_view::figures::{count, pluralize};
+use ottla_cluster_view::rights::AuthorizedOperations;
+use ottla_cluster_view::topics::{online_partitions, offsets};
 use tokio::time::timeout;
 
 use crate::parts::layout::tabs;
-use crate::refusal::Refusal;
-use crate::visit::{Answer, Visit};
+use crate::refusal::PageError;
+use crate::visit::{PageResult, RequestContext};
 
 /// Each tab's label and the last segment of its URL.
 const TABS: [(&str, &str); 7] = [
@@ -43,82 +43,82 @@ const COUNT_TIMEOUT: Duration = Duration::from_millis(150);
 pub(super) struct Topic {
     pub(super) name: Arc<str>,
     pub(super) metadata: TopicMetadata,
-    pub(super) rights: Rights,
+    pub(super) authorized: AuthorizedOperations,
     /// Total number of offsets in all partitions, or `None` if the leaders did not respond in time.
     records: Option<i64>,
 }
 
-pub(super) async fn show(visit: &Visit, name: &str, page: &str) -> Answer {
-    let topic = &Topic::find(visit, name).await?;
+pub(super) async fn show(context: &RequestContext, name: &str, page: &str) -> PageResult {
+    let topic = &Topic::find(context, name).await?;
     let shown = match page {
-        "partitions" => partitions::show(visit, topic).boxed(),
-        "groups" => groups::show(visit, topic).boxed(),
-        "schema" => schema::show(visit, topic).boxed(),
-        "config" => configuration::show(visit, topic).boxed(),
-        "permissions" => permissions::show(visit, topic).boxed(),
-        "flow" => flow::show(visit, topic).boxed(),
-        page => messages::show(visit, topic, page).boxed(),
+        "partitions" => partitions::show(context, topic).boxed(),
+        "groups" => groups::show(context, topic).boxed(),
+        "schema" => schema::show(context, topic).boxed(),
+        "config" => configuration::show(context, topic).boxed(),
+        "permissions" => permissions::show(context, topic).boxed(),
+        "flow" => flow::show(context, topic).boxed(),
+        page => messages::show(context, topic, page).boxed(),
     };
     // Render the error inside the topic layout, so that the other tabs remain reachable.
-    shown.await.or_else(|refusal| {
-        if refusal.login.is_some() {
-            return Err(refusal);
+    shown.await.or_else(|error| {
+        if error.login.is_some() {
+            return Err(error);
         }
-        let mut response = topic.page(visit, html! { (refusal) })?;
-        *response.status_mut() = refusal.status;
+        let mut response = topic.page(context, html! { (error) })?;
+        *response.status_mut() = error.status;
         Ok(response)
     })
 }
 
-pub(super) async fn change(visit: &Visit, name: &str, page: &str) -> Answer {
-    let topic = &Topic::find(visit, name).await?;
+pub(super) async fn submit(context: &RequestContext, name: &str, page: &str) -> PageResult {
+    let topic = &Topic::find(context, name).await?;
     match page {
-        "partitions" => partitions::change(visit, topic).boxed().await,
-        "config" => configuration::change(visit, topic).boxed().await,
-        "permissions" => permissions::change(visit, topic).boxed().await,
-        page => messages::change(visit, topic, page).boxed().await,
+        "partitions" => partitions::submit(context, topic).boxed().await,
+        "config" => configuration::submit(context, topic).boxed().await,
+        "permissions" => permissions::submit(context, topic).boxed().await,
+        page => messages::submit(context, topic, page).boxed().await,
     }
 }
 
 impl Topic {
-    async fn find(visit: &Visit, name: &str) -> Result<Self, Refusal> {
-        const PARTITIONS_A_RESPONSE: i32 = 2000;
+    async fn find(context: &RequestContext, name: &str) -> Result<Self, PageError> {
+        const PARTITIONS_PER_RESPONSE: i32 = 2000;
         let topics = [TopicRef::Name(name.to_owned())];
-        let described = visit.admin().describe_topics(&topics, PARTITIONS_A_RESPONSE).await?;
-        let unknown = || Refusal::from(ApiError::new(ErrorCode::UnknownTopicOrPartition));
+        let described = context.admin().describe_topics(&topics, PARTITIONS_PER_RESPONSE).await?;
+        let unknown = || PageError::from(ApiError::new(ErrorCode::UnknownTopicOrPartition));
         let described = described.into_iter().next().ok_or_else(unknown)?.1?;
-        let image = visit
+        let image = context
             .admin()
             .cluster()
             .refresh(Topics::Named { names: &[name], create: false })
             .await?;
         let metadata = image.topic(name).ok_or_else(unknown)?.clone();
-        let partitions: Vec<_> = led_partitions(&metadata).collect();
-        let ranges = timeout(COUNT_TIMEOUT, offsets(visit.admin(), &partitions))
+        let partitions: Vec<_> = online_partitions(&metadata).collect();
+        let ranges = timeout(COUNT_TIMEOUT, offsets(context.admin(), &partitions))
             .await
             .ok()
             .and_then(Result::ok);
         let ranges = ranges.filter(|ranges| ranges.len() == metadata.partitions.len());
         let records =
             ranges.map(|ranges| ranges.values().map(|range| range.end - range.start).sum());
-        let rights = Rights(described.authorized_operations);
-        Ok(Self { name: name.into(), metadata, rights, records })
+        let authorized = AuthorizedOperations(described.authorized_operations);
+        Ok(Self { name: name.into(), metadata, authorized, records })
     }
 
     /// Renders `content` below the topic's summary and tabs.
-    pub(super) fn page(&self, visit: &Visit, content: Markup) -> Answer {
-        let step = visit.asked.path.get(2).map_or("", String::as_str);
-        let (current, _) = TABS.into_iter().find(|(_, known)| *known == step).unwrap_or(TABS[0]);
-        let links = TABS.map(|(name, step)| match step {
-            "" => (name, visit.to().topic(&self.name)),
-            step => (name, visit.to().page(&["topics", &self.name, step])),
+    pub(super) fn page(&self, context: &RequestContext, content: Markup) -> PageResult {
+        let segment = context.request.path.get(2).map_or("", String::as_str);
+        let (current, _) = TABS.into_iter().find(|(_, known)| *known == segment).unwrap_or(TABS[0]);
+        let links = TABS.map(|(name, segment)| match segment {
+            "" => (name, context.urls().topic(&self.name)),
+            segment => (name, context.urls().page(&["topics", &self.name, segment])),
         });
-        visit.page(
+        context.page(
             &self.name,
             html! {
                 p.facts {
-                    @if let Some(records) = self.records { span { (counted(records, "record")) } }
-                    span { (counted(self.metadata.partitions.len(), "partition")) }
+                    @if let Some(records) = self.records { span { (pluralize(records, "record")) } }
+                    span { (pluralize(self.metadata.partitions.len(), "partition")) }
                     span { "replicas: " (replication(&self.metadata)) }
                 }
                 (tabs("Topic", &links, current))
@@ -129,24 +129,24 @@ impl Topic {
 }
 
 /// Returns whether the responding broker knows the topic.
-pub(super) async fn exists(visit: &Visit, name: &str) -> bool {
+pub(super) async fn exists(context: &RequestContext, name: &str) -> bool {
     let image =
-        visit.admin().cluster().refresh(Topics::Named { names: &[name], create: false }).await;
+        context.admin().cluster().refresh(Topics::Named { names: &[name], create: false }).await;
     image.is_ok_and(|image| image.topic(name).is_some())
 }
 
 /// Renders the replication factor and the worst replica status.
 pub(super) fn replication(topic: &TopicMetadata) -> Markup {
-    let having = |fault: fn(&PartitionMetadata) -> bool| {
-        topic.partitions.iter().filter(|one| fault(one)).count()
+    let count_where = |predicate: fn(&PartitionMetadata) -> bool| {
+        topic.partitions.iter().filter(|item| predicate(item)).count()
     };
-    let offline = having(|partition| partition.leader.is_none());
-    let behind = having(|partition| partition.in_sync.len() < partition.replicas.len());
+    let offline = count_where(|partition| partition.leader.is_none());
+    let under_replicated = count_where(|partition| partition.in_sync.len() < partition.replicas.len());
     let replicas = topic.partitions.first().map_or(0, |partition| partition.replicas.len());
     html! {
         (count(replicas))
-        @if offline > 0 { ", " span.bad { (counted(offline, "partition")) " without a leader" } }
-        @else if behind > 0 { ", " span.warn { (counted(behind, "partition")) " not in sync" } }
+        @if offline > 0 { ", " span.bad { (pluralize(offline, "partition")) " without a leader" } }
+        @else if under_replicated > 0 { ", " span.warn { (pluralize(under_replicated, "partition")) " not in sync" } }
         @else if replicas > 1 { ", " span.good { "in sync" } }
     }
 }

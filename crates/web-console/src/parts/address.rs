@@ -8,25 +8,25 @@ use std::fmt::{self, Display};
 use maud::{Markup, Render, html};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 
-use crate::visit::Asked;
+use crate::visit::PageRequest;
 
 /// Characters that are percent-encoded in path segments, parameters and forms.
 pub(crate) const RESERVED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.');
 
 /// The URL builder of one console.
 #[derive(Clone, Debug)]
-pub(crate) struct Addresses {
+pub(crate) struct UrlBuilder {
     prefix: String,
 }
 
 /// A path with parameters.
 #[derive(Clone, Debug)]
-pub(crate) struct Address {
+pub(crate) struct PageUrl {
     path: String,
     parameters: Vec<(String, String)>,
 }
 
-impl Addresses {
+impl UrlBuilder {
     pub(crate) fn new(prefix: String) -> Self {
         Self { prefix }
     }
@@ -37,44 +37,44 @@ impl Addresses {
     }
 
     /// Returns the URL with these path segments. No segments means the overview.
-    pub(crate) fn page(&self, steps: &[&str]) -> Address {
-        let steps: Vec<_> =
-            steps.iter().map(|step| utf8_percent_encode(step, RESERVED).to_string()).collect();
-        Address { path: format!("{}/{}", self.prefix, steps.join("/")), parameters: Vec::new() }
+    pub(crate) fn page(&self, segments: &[&str]) -> PageUrl {
+        let segments: Vec<_> =
+            segments.iter().map(|segment| utf8_percent_encode(segment, RESERVED).to_string()).collect();
+        PageUrl { path: format!("{}/{}", self.prefix, segments.join("/")), parameters: Vec::new() }
     }
 
-    pub(crate) fn topic(&self, name: &str) -> Address {
+    pub(crate) fn topic(&self, name: &str) -> PageUrl {
         self.page(&["topics", name])
     }
 
-    pub(crate) fn record(&self, topic: &str, partition: i32, offset: i64) -> Address {
+    pub(crate) fn record(&self, topic: &str, partition: i32, offset: i64) -> PageUrl {
         self.page(&["topics", topic, "record"]).with("partition", partition).with("offset", offset)
     }
 
-    pub(crate) fn group(&self, id: &str) -> Address {
+    pub(crate) fn group(&self, id: &str) -> PageUrl {
         self.page(&["groups"]).with("id", id)
     }
 
-    pub(crate) fn subject(&self, subject: &str) -> Address {
+    pub(crate) fn subject(&self, subject: &str) -> PageUrl {
         self.page(&["schemas"]).with("subject", subject)
     }
 
-    pub(crate) fn connector(&self, name: &str) -> Address {
+    pub(crate) fn connector(&self, name: &str) -> PageUrl {
         self.page(&["connectors"]).with("name", name)
     }
 
-    pub(crate) fn query(&self, id: &str) -> Address {
+    pub(crate) fn query(&self, id: &str) -> PageUrl {
         self.page(&["queries"]).with("id", id)
     }
 
-    pub(crate) fn broker(&self, id: i32) -> Address {
+    pub(crate) fn broker(&self, id: i32) -> PageUrl {
         self.page(&["brokers"]).with("id", id)
     }
 
     /// Returns the URL of the current request.
-    pub(crate) fn of_request(&self, asked: &Asked) -> Address {
-        let steps: Vec<&str> = asked.path.iter().map(String::as_str).collect();
-        Address { parameters: asked.query.clone(), ..self.page(&steps) }
+    pub(crate) fn for_request(&self, request: &PageRequest) -> PageUrl {
+        let segments: Vec<&str> = request.path.iter().map(String::as_str).collect();
+        PageUrl { parameters: request.query.clone(), ..self.page(&segments) }
     }
 
     /// Strips the path prefix if present. Some proxies remove it and others do not.
@@ -84,7 +84,7 @@ impl Addresses {
     }
 }
 
-impl Address {
+impl PageUrl {
     /// Sets a parameter, replacing any existing values.
     pub(crate) fn with(self, name: &str, value: impl Display) -> Self {
         let mut address = self.without(name);
@@ -98,7 +98,7 @@ impl Address {
     }
 }
 
-impl Display for Address {
+impl Display for PageUrl {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         formatter.write_str(&self.path)?;
         for (index, (name, value)) in self.parameters.iter().enumerate() {
@@ -109,7 +109,7 @@ impl Display for Address {
     }
 }
 
-impl Render for Address {
+impl Render for PageUrl {
     fn render(&self) -> Markup {
         html! { (self.to_string()) }
     }
@@ -121,7 +121,7 @@ mod tests {
 
     #[test]
     fn ids_stay_query_parameters_under_a_path_prefix() {
-        let to = Addresses::new("/kafka".to_owned());
+        let to = UrlBuilder::new("/kafka".to_owned());
         assert_eq!(to.page(&[]).to_string(), "/kafka/");
         let group = to.group("../<a>&b").with("page", 1).with("page", 2);
         assert_eq!(group.to_string(), "/kafka/groups?id=..%2F%3Ca%3E%26b&page=2");

@@ -37,7 +37,7 @@ pub(crate) fn chart(chart: &Chart<'_>) -> Markup {
             }
             div.axis aria-hidden="true" { span { @if top > 0.0 { ((chart.text)(top)) } } }
             svg viewBox={ "0 0 " (WIDTH) " " (HEIGHT) } preserveAspectRatio="none"
-                role="img" aria-label=(sentence(chart)) {
+                role="img" aria-label=(accessible_description(chart)) {
                 path.yesterday d=(line(chart.yesterday, top)) {}
                 path d=(line(chart.values, top)) {}
                 path.now d=(line(&now, top)) {}
@@ -52,7 +52,7 @@ pub(crate) fn chart(chart: &Chart<'_>) -> Markup {
 }
 
 /// Describes the chart for screen readers.
-fn sentence(chart: &Chart<'_>) -> String {
+fn accessible_description(chart: &Chart<'_>) -> String {
     let range = |values: &[Option<f64>]| {
         let lowest = values.iter().flatten().copied().reduce(f64::min)?;
         Some(format!("between {} and {}", (chart.text)(lowest), (chart.text)(highest(values))))
@@ -75,9 +75,9 @@ fn line(values: &[Option<f64>], top: f64) -> String {
         let value = value.filter(|value| value.is_finite());
         if let Some(value) = value {
             let share = if top > 0.0 { (value / top).clamp(0.0, 1.0) } else { 0.0 };
-            let place = format!("{:.1},{:.1}", index as f64 * step, HEIGHT * (1.0 - share));
+            let point = format!("{:.1},{:.1}", index as f64 * step, HEIGHT * (1.0 - share));
             // The zero-length segment makes an isolated value appear as a dot.
-            path += &if is_drawing { format!("L{place}") } else { format!("M{place}h0") };
+            path += &if is_drawing { format!("L{point}") } else { format!("M{point}h0") };
         }
         is_drawing = value.is_some();
     }
@@ -97,7 +97,7 @@ mod tests {
     }
 
     #[test]
-    fn charts_say_their_range_in_words() {
+    fn charts_describe_their_range_for_screen_readers() {
         let values = &[Some(3.0), None, Some(1.0)];
         let yesterday = &[Some(7.0)];
         let text = |value: f64| format!("{value}/s");

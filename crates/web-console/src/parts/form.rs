@@ -7,9 +7,9 @@ use maud::{Markup, html};
 use ottla_cluster_view::text::visible;
 use tokio::time::{sleep, timeout};
 
-use super::address::Address;
-use crate::refusal::Refusal;
-use crate::visit::Visit;
+use super::address::PageUrl;
+use crate::refusal::PageError;
+use crate::visit::RequestContext;
 
 /// Field that identifies the form's action.
 const ACTION: &str = "action";
@@ -17,40 +17,40 @@ const ACTION: &str = "action";
 const CONFIRMATION: &str = "confirmation";
 
 /// Timeout and poll interval when waiting for a change to become visible.
-const SETTLING_MAX: Duration = Duration::from_secs(2);
-const LOOK_INTERVAL: Duration = Duration::from_millis(50);
+const VISIBILITY_TIMEOUT: Duration = Duration::from_secs(2);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-impl Visit {
+impl RequestContext {
     /// Returns the submitted form action, or an empty string for a page view.
     pub(crate) fn action(&self) -> &str {
-        if self.asked.is_change { self.text(ACTION) } else { "" }
+        if self.request.is_post { self.text(ACTION) } else { "" }
     }
 
     /// Renders a form that posts `action` to the page at `to`.
-    pub(crate) fn form(&self, to: &Address, action: &str, fields: Markup) -> Markup {
-        post(to, &self.console.sessions.token(&self.asked.browser_id), action, fields)
+    pub(crate) fn form(&self, to: &PageUrl, action: &str, fields: Markup) -> Markup {
+        post(to, &self.console.sessions.token(&self.request.browser_id), action, fields)
     }
 
     /// Renders a form that is collapsed under `summary`, unless its submission just failed.
-    pub(crate) fn folded_form(&self, summary: &str, action: &str, fields: Markup) -> Markup {
+    pub(crate) fn collapsed_form(&self, summary: &str, action: &str, fields: Markup) -> Markup {
         html! {
             details.action open[self.action() == action] {
                 summary { (summary) }
-                (self.form(&self.here(), action, fields))
+                (self.form(&self.current_url(), action, fields))
             }
         }
     }
 
     /// Renders a text input with the submitted value, or `value` by default.
     pub(crate) fn field(&self, label: &str, name: &str, value: &str) -> Markup {
-        let value = self.given(name).unwrap_or(value);
+        let value = self.parameter(name).unwrap_or(value);
         html! { label.field { span { (label) } input name=(name) value=(value) autocomplete="off" spellcheck="false"; } }
     }
 
     /// Renders a multi-line input. Browsers submit its line breaks as CRLF.
     pub(crate) fn text_area(&self, label: &str, name: &str, value: &str, rows: u8) -> Markup {
         let id = format!("field-{name}");
-        let value = self.given(name).unwrap_or(value);
+        let value = self.parameter(name).unwrap_or(value);
         html! {
             div.field.full {
                 label for=(id) { (label) }
@@ -89,18 +89,18 @@ impl Visit {
     }
 
     /// Rejects a deletion unless the user typed `name` to confirm it.
-    pub(crate) fn confirmed(&self, name: &str) -> Result<(), Refusal> {
-        let typed = self.text(CONFIRMATION);
-        if typed == name || typed.trim() == visible(name) {
+    pub(crate) fn check_confirmation(&self, name: &str) -> Result<(), PageError> {
+        let submitted = self.text(CONFIRMATION);
+        if submitted == name || submitted.trim() == visible(name) {
             Ok(())
         } else {
-            Err(Refusal::mistake(format!("Nothing was deleted: type {name} to confirm.")))
+            Err(PageError::invalid_input(format!("Nothing was deleted: type {name} to confirm.")))
         }
     }
 }
 
 /// Renders a POST form with the browser's CSRF token.
-pub(crate) fn post(to: &Address, token: &str, action: &str, fields: Markup) -> Markup {
+pub(crate) fn post(to: &PageUrl, token: &str, action: &str, fields: Markup) -> Markup {
     html! {
         form method="post" action=(to) {
             input type="hidden" name="token" value=(token);
@@ -110,14 +110,14 @@ pub(crate) fn post(to: &Address, token: &str, action: &str, fields: Markup) -> M
     }
 }
 
-/// Waits briefly until `shows` reports that a change is visible. Brokers learn of a change after
+/// Waits briefly until `is_visible` reports that a change is visible. Brokers learn of a change after
 /// the controller has responded, and the next page should reflect it.
-pub(crate) async fn settle<F: Future<Output = bool>>(shows: impl Fn() -> F) {
-    let looking = async {
-        while !shows().await {
-            sleep(LOOK_INTERVAL).await;
+pub(crate) async fn wait_until_visible<F: Future<Output = bool>>(is_visible: impl Fn() -> F) {
+    let polling = async {
+        while !is_visible().await {
+            sleep(POLL_INTERVAL).await;
         }
     };
     // A timeout is harmless, because the change has been made either way.
-    let _ = timeout(SETTLING_MAX, looking).await;
+    let _ = timeout(VISIBILITY_TIMEOUT, polling).await;
 }

@@ -6,10 +6,10 @@ use axum::response::{Html, IntoResponse as _, Response};
 use maud::{DOCTYPE, Markup, html};
 use ottla_cluster_view::text::visible;
 
-use super::address::{Address, Addresses};
-use crate::refusal::Refusal;
+use super::address::{PageUrl, UrlBuilder};
+use crate::refusal::PageError;
 use crate::streams::ALERTS;
-use crate::visit::{Answer, Visit, WHOLE};
+use crate::visit::{PageResult, RequestContext, WAIT_FOR_ALL};
 
 /// Navigation links: label, path, and the shortcut key that follows `g`.
 const SECTIONS: [(&str, &str, &str); 10] = [
@@ -32,22 +32,22 @@ pub(crate) struct Notice {
     pub(crate) command: Option<String>,
 }
 
-impl Visit {
+impl RequestContext {
     /// Renders a complete page with `title` as its only `h1`.
-    pub(crate) fn page(&self, title: &str, content: Markup) -> Answer {
-        Ok(self.framed(title, content))
+    pub(crate) fn page(&self, title: &str, content: Markup) -> PageResult {
+        Ok(self.with_layout(title, content))
     }
 
-    pub(crate) fn framed(&self, title: &str, content: Markup) -> Response {
+    pub(crate) fn with_layout(&self, title: &str, content: Markup) -> Response {
         // The script's background requests must not consume the notice.
         let notice =
-            self.given(WHOLE).is_none().then(|| self.session.notice.lock().take()).flatten();
+            self.parameter(WAIT_FOR_ALL).is_none().then(|| self.session.notice.lock().take()).flatten();
         let body = html! {
             a.skip href="#main" { "Skip to content" }
             (self.navigation())
             main #main {
                 h1 { (visible(title)) }
-                div id=(ALERTS) { @if let Some(refusal) = &self.refusal { (refusal) } }
+                div id=(ALERTS) { @if let Some(refusal) = &self.error { (refusal) } }
                 @if let Some(Notice { result, command }) = notice {
                     div.notice role="status" {
                         p { (visible(&result)) }
@@ -56,25 +56,25 @@ impl Visit {
                 }
                 (content)
             }
-            (keys())
+            (shortcut_help())
         };
-        document(self.to(), title, body)
+        document(self.urls(), title, body)
     }
 
     fn navigation(&self) -> Markup {
-        let current = self.asked.path.first().map_or("", String::as_str);
+        let current = self.request.path.first().map_or("", String::as_str);
         html! {
             nav.rail aria-label="Main" {
                 b.brand { "ottla" }
                 ul {
                     @for (name, path, key) in SECTIONS {
-                        li { a href=(self.to().page(&[path])) data-go=(key) aria-current=[(path == current).then_some("page")] { (name) } }
+                        li { a href=(self.urls().page(&[path])) data-go=(key) aria-current=[(path == current).then_some("page")] { (name) } }
                     }
                 }
                 div.foot {
                     @if let Some(user) = &self.session.user {
                         span { (visible(user)) }
-                        (self.form(&self.to().page(&["login"]), "out", html! { button { "Log out" } }))
+                        (self.form(&self.urls().page(&["login"]), "out", html! { button { "Log out" } }))
                     }
                     button.wide type="button" popovertarget="keys" { "Shortcuts" }
                 }
@@ -90,25 +90,25 @@ pub(crate) fn section(path: &[String]) -> Option<&'static str> {
 }
 
 /// Renders a page without navigation.
-pub(crate) fn plain(to: &Addresses, status: StatusCode, title: &str, content: Markup) -> Response {
+pub(crate) fn plain(to: &UrlBuilder, status: StatusCode, title: &str, content: Markup) -> Response {
     let body = html! { main.alone #main { b.brand { "ottla" } h1 { (title) } (content) } };
     (status, document(to, title, body)).into_response()
 }
 
 /// Renders a page that only redirects. A browser withholds its cookie on a cross-site navigation,
 /// but sends it with this follow-up request.
-pub(crate) fn redirect_page(to: &Addresses, title: &str, next: &Address) -> Response {
+pub(crate) fn redirect_page(to: &UrlBuilder, title: &str, next: &PageUrl) -> Response {
     let page = plain(to, StatusCode::OK, title, html! { p { a href=(next) { "Continue" } } });
     ([(REFRESH, format!("0; url={next}"))], page).into_response()
 }
 
 /// Renders the error page for a request that is rejected before it has a session.
-pub(crate) fn refused(to: &Addresses, refusal: &Refusal) -> Response {
-    plain(to, refusal.status, "Refused", html! { (refusal) })
+pub(crate) fn error_page(to: &UrlBuilder, error: &PageError) -> Response {
+    plain(to, error.status, "Refused", html! { (error) })
 }
 
 /// Renders a tab bar.
-pub(crate) fn tabs(label: &str, tabs: &[(&str, Address)], current: &str) -> Markup {
+pub(crate) fn tabs(label: &str, tabs: &[(&str, PageUrl)], current: &str) -> Markup {
     html! {
         nav.tabs aria-label=(label) {
             @for (name, address) in tabs {
@@ -118,27 +118,27 @@ pub(crate) fn tabs(label: &str, tabs: &[(&str, Address)], current: &str) -> Mark
     }
 }
 
-/// Renders a page fragment returned by [`Visit::in_time`]. If the fragment is late, renders a
+/// Renders a page fragment returned by [`RequestContext::with_deadline`]. If the fragment is late, renders a
 /// placeholder that names what is `awaited`. The script then requests the complete page and swaps
 /// in the element with this `id`.
-pub(crate) fn later(
-    visit: &Visit,
+pub(crate) fn deferred_fragment(
+    context: &RequestContext,
     id: &str,
     awaited: &str,
-    part: Option<Result<Markup, Refusal>>,
+    part: Option<Result<Markup, PageError>>,
 ) -> Markup {
     html! {
         div id=(id) data-late[part.is_none()] {
             @match part {
                 Some(Ok(part)) => (part),
                 Some(Err(refusal)) => (refusal),
-                None => p.soft { "Waiting for " (awaited) ". " noscript { a href=(visit.here().with(WHOLE, "")) { "Show" } } },
+                None => p.soft { "Waiting for " (awaited) ". " noscript { a href=(context.current_url().with(WAIT_FOR_ALL, "")) { "Show" } } },
             }
         }
     }
 }
 
-fn document(to: &Addresses, title: &str, body: Markup) -> Response {
+fn document(to: &UrlBuilder, title: &str, body: Markup) -> Response {
     let asset = |name| to.page(&["assets", name]);
     let document = html! {
         (DOCTYPE)
@@ -157,7 +157,7 @@ fn document(to: &Addresses, title: &str, body: Markup) -> Response {
     Html(document.into_string()).into_response()
 }
 
-fn keys() -> Markup {
+fn shortcut_help() -> Markup {
     html! {
         section #keys popover aria-label="Shortcuts" {
             dl {

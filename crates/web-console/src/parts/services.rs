@@ -7,13 +7,13 @@ use ottla_client::{Admin, Error};
 use ottla_cluster_view::figures::count;
 use ottla_cluster_view::groups::{self, Position};
 use ottla_cluster_view::services::Service;
-use ottla_cluster_view::text::{shell_word, visible};
+use ottla_cluster_view::text::{shell_quote, visible};
 use ottla_http_client::Method;
 
 use super::table::table;
 use super::values::{link, or_dash};
-use crate::refusal::Refusal;
-use crate::visit::Visit;
+use crate::refusal::PageError;
+use crate::visit::RequestContext;
 
 /// Maximum number of topics in one list of links.
 const TOPICS_MAX: usize = 10;
@@ -31,10 +31,10 @@ pub(crate) fn state(word: &str) -> Markup {
 
 /// Renders comma-separated topic links. `step` selects the subpage, or the Messages tab if it is
 /// empty.
-pub(crate) fn topic_links(visit: &Visit, topics: &[String], step: &str) -> Markup {
+pub(crate) fn topic_links(context: &RequestContext, topics: &[String], step: &str) -> Markup {
     let address = |topic: &str| match step {
-        "" => visit.to().topic(topic),
-        step => visit.to().page(&["topics", topic, step]),
+        "" => context.urls().topic(topic),
+        step => context.urls().page(&["topics", topic, step]),
     };
     html! {
         @for (index, topic) in topics.iter().take(TOPICS_MAX).enumerate() {
@@ -52,8 +52,8 @@ pub(crate) fn curl(service: &Service, method: &Method, path: &str, data: Option<
     let path = path.replace("%2D", "-").replace("%5F", "_");
     let url = format!("{}{path}", urls.split(',').next().unwrap_or_default());
     let data = data
-        .map(|data| format!(" -H 'Content-Type: application/json' --data {}", shell_word(data)));
-    format!("curl -X {method} {}{}", shell_word(&url), data.unwrap_or_default())
+        .map(|data| format!(" -H 'Content-Type: application/json' --data {}", shell_quote(data)));
+    format!("curl -X {method} {}{}", shell_quote(&url), data.unwrap_or_default())
 }
 
 /// Returns the lag of each group whose lag is known.
@@ -65,28 +65,28 @@ pub(crate) async fn lags(admin: &Admin) -> HashMap<String, i64> {
 /// Renders the per-partition lag of a sink or query, with a link to the first unread record.
 /// `positions` is `None` while it is still loading.
 pub(crate) fn backlog(
-    visit: &Visit,
+    context: &RequestContext,
     group: &str,
     positions: Option<Result<Vec<Position>, Error>>,
     lag: fn(&Position) -> Option<i64>,
 ) -> Markup {
     let positions = match positions {
         Some(Ok(positions)) => positions,
-        Some(Err(error)) => return html! { h2 { "Lag" } (Refusal::from(error)) },
+        Some(Err(error)) => return html! { h2 { "Lag" } (PageError::from(error)) },
         None => return html! { h2 { "Lag" } p.soft { "Waiting for the brokers." } },
     };
-    let (shown, pager) = visit.paged(&positions);
+    let (shown, pager) = context.paged(&positions);
     let head = html! { th { "Topic" } th.number { "Partition" } th.number { "Next offset" } th.number { "Lag" } };
     let rows = html! {
         @for position in shown {
             @let (topic, partition) = (&*position.partition.topic, position.partition.partition);
             tr {
-                td.name { (link(&visit.to().topic(topic), topic)) }
+                td.name { (link(&context.urls().topic(topic), topic)) }
                 td.number { (partition) }
                 td.number {
                     @match position.committed {
                         Some(offset) if position.lag() > Some(0) && position.missed() == 0 => {
-                            a href=(visit.to().record(topic, partition, offset)) { (offset) }
+                            a href=(context.urls().record(topic, partition, offset)) { (offset) }
                         },
                         offset => (or_dash(offset.map(|offset| offset.to_string()))),
                     }
@@ -99,7 +99,7 @@ pub(crate) fn backlog(
     html! {
         h2 { "Lag" @if let Some(total) = total { ": " (count(total)) } }
         @if positions.iter().any(|position| position.committed.is_some()) {
-            p.soft { "Based on the last commit of the group " a href=(visit.to().group(group)) { (visible(group)) } "." }
+            p.soft { "Based on the last commit of the group " a href=(context.urls().group(group)) { (visible(group)) } "." }
         } @else {
             p.soft { "Its group " (visible(group)) " has committed no offset that you may see." }
         }

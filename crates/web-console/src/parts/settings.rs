@@ -9,31 +9,31 @@ use ottla_client::admin::{
 use ottla_cluster_view::figures::{bytes, duration};
 use ottla_cluster_view::text::visible;
 
-use super::form::settle;
+use super::form::wait_until_visible;
 use super::table::table;
-use crate::refusal::Refusal;
-use crate::visit::{Answer, Visit};
+use crate::refusal::PageError;
+use crate::visit::{PageResult, RequestContext};
 
 /// The action of the form.
 pub(crate) const SAVE: &str = "save";
 /// Field name prefixes for the submitted value and for the value that the form originally showed.
-const TYPED: &str = "value.";
-const SHOWN: &str = "shown.";
+const SUBMITTED_PREFIX: &str = "value.";
+const ORIGINAL_PREFIX: &str = "shown.";
 
 /// Renders a resource's settings, overrides first. If `is_editable`, each writable setting gets an
 /// input.
 pub(crate) async fn show(
-    visit: &Visit,
+    context: &RequestContext,
     resource: &ConfigResource,
     is_editable: bool,
-) -> Result<Markup, Refusal> {
-    let mut entries = describe(visit, resource).await?;
+) -> Result<Markup, PageError> {
+    let mut entries = describe(context, resource).await?;
     entries.sort_by_key(|entry| {
-        (!is_own(entry.source), entry.source == ConfigSource::Default, entry.name.clone())
+        (!is_override(entry.source), entry.source == ConfigSource::Default, entry.name.clone())
     });
     let head =
         html! { th { "Setting" } th { "Value" } th.wide { "Source" } th.wide { "Overrides" } };
-    let rows = html! { @for entry in &entries { (row(visit, entry, is_editable)) } };
+    let rows = html! { @for entry in &entries { (row(context, entry, is_editable)) } };
     let entries = html! { div.settings { (table("Configuration", head, rows)) } };
     if !is_editable {
         return Ok(entries);
@@ -45,18 +45,18 @@ pub(crate) async fn show(
         }
         (entries)
     };
-    Ok(html! { div.block-form { (visit.form(&visit.here(), SAVE, fields)) } })
+    Ok(html! { div.block-form { (context.form(&context.current_url(), SAVE, fields)) } })
 }
 
 /// Applies the changed fields and reports the new values.
-pub(crate) async fn save(visit: &Visit, resource: ConfigResource) -> Answer {
-    let changes = changes(&visit.asked.form);
+pub(crate) async fn save(context: &RequestContext, resource: ConfigResource) -> PageResult {
+    let changes = changes(&context.request.form);
     if changes.is_empty() {
-        return visit.done(&visit.here(), "Nothing was changed.", None);
+        return context.redirect_with_notice(&context.current_url(), "Nothing was changed.", None);
     }
-    let before = describe(visit, &resource).await?;
+    let before = describe(context, &resource).await?;
     let alteration = ConfigAlteration { resource: resource.clone(), changes: changes.clone() };
-    for (_, outcome) in visit.admin().alter_configs(&[alteration], false).await? {
+    for (_, outcome) in context.admin().alter_configs(&[alteration], false).await? {
         outcome?;
     }
     let entry = |key: &str| before.iter().find(|entry| entry.name == key);
@@ -65,20 +65,20 @@ pub(crate) async fn save(visit: &Visit, resource: ConfigResource) -> Answer {
     let mut added = Vec::new();
     let mut deleted = Vec::new();
     for (key, change) in &changes {
-        let was = entry(key)
+        let previous = entry(key)
             .and_then(|entry| entry.value.as_ref())
             .map(|value| format!(" (was {value})"))
             .unwrap_or_default();
         if let AlterConfigOp::Set(value) = change {
             let value = if is_secret(key) { "…" } else { value };
-            summaries.push(format!("{key} is {value}{was}"));
+            summaries.push(format!("{key} is {value}{previous}"));
             added.push(if value.contains(',') {
                 format!("{key}=[{value}]")
             } else {
                 format!("{key}={value}")
             });
         } else {
-            summaries.push(format!("{key} is reset to its default{was}"));
+            summaries.push(format!("{key} is reset to its default{previous}"));
             deleted.push(key.clone());
         }
     }
@@ -92,16 +92,16 @@ pub(crate) async fn save(visit: &Visit, resource: ConfigResource) -> Answer {
     for (option, list) in lists.iter().filter(|(_, list)| !list.is_empty()) {
         arguments.extend([*option, list]);
     }
-    settle(|| async { describe(visit, &resource).await.is_ok_and(|now| now != before) }).await;
-    let command = visit.command("configs", &arguments);
-    visit.done(&visit.here(), format!("Saved: {}.", summaries.join(", ")), Some(command))
+    wait_until_visible(|| async { describe(context, &resource).await.is_ok_and(|now| now != before) }).await;
+    let command = context.command("configs", &arguments);
+    context.redirect_with_notice(&context.current_url(), format!("Saved: {}.", summaries.join(", ")), Some(command))
 }
 
-async fn describe(visit: &Visit, resource: &ConfigResource) -> Result<Vec<ConfigEntry>, Refusal> {
+async fn describe(context: &RequestContext, resource: &ConfigResource) -> Result<Vec<ConfigEntry>, PageError> {
     let options =
         DescribeConfigsOptions { include_synonyms: true, include_documentation: true, keys: None };
     let described =
-        visit.admin().describe_configs(std::slice::from_ref(resource), &options).await?;
+        context.admin().describe_configs(std::slice::from_ref(resource), &options).await?;
     Ok(described.into_iter().next().map(|(_, entries)| entries).transpose()?.unwrap_or_default())
 }
 
@@ -109,12 +109,12 @@ async fn describe(visit: &Visit, resource: &ConfigResource) -> Result<Vec<Config
 /// changes to other settings.
 fn changes(form: &[(String, String)]) -> Vec<(String, AlterConfigOp)> {
     let shown = |key: &str| {
-        let field = form.iter().find(|(name, _)| name.strip_prefix(SHOWN) == Some(key));
+        let field = form.iter().find(|(name, _)| name.strip_prefix(ORIGINAL_PREFIX) == Some(key));
         field.map_or("", |(_, value)| value)
     };
-    let typed =
-        form.iter().filter_map(|(name, value)| Some((name.strip_prefix(TYPED)?, value.trim())));
-    let changed = typed.filter(|(key, value)| *value != shown(key).trim());
+    let submitted =
+        form.iter().filter_map(|(name, value)| Some((name.strip_prefix(SUBMITTED_PREFIX)?, value.trim())));
+    let changed = submitted.filter(|(key, value)| *value != shown(key).trim());
     let change = |value: &str| match value {
         "" => AlterConfigOp::Delete,
         value => AlterConfigOp::Set(value.to_owned()),
@@ -122,43 +122,43 @@ fn changes(form: &[(String, String)]) -> Vec<(String, AlterConfigOp)> {
     changed.map(|(key, value)| (key.to_owned(), change(value))).collect()
 }
 
-fn row(visit: &Visit, entry: &ConfigEntry, is_editable: bool) -> Markup {
+fn row(context: &RequestContext, entry: &ConfigEntry, is_editable: bool) -> Markup {
     let key = &entry.name;
     let value = entry.value.as_deref().unwrap_or_default();
-    let typed = format!("{TYPED}{key}");
-    let shown = format!("{SHOWN}{key}");
+    let submitted = format!("{SUBMITTED_PREFIX}{key}");
+    let shown = format!("{ORIGINAL_PREFIX}{key}");
     // A single-line input would drop the line breaks, making the value look edited.
     let has_field = is_editable && !entry.is_read_only && !value.contains(['\n', '\r']);
     let fallback = entry
         .synonyms
         .iter()
-        .find(|synonym| !is_own(synonym.source))
-        .filter(|_| is_own(entry.source))
+        .find(|synonym| !is_override(synonym.source))
+        .filter(|_| is_override(entry.source))
         .and_then(|synonym| synonym.value.as_ref());
     html! {
-        tr.own[is_own(entry.source)] {
+        tr.own[is_override(entry.source)] {
             th.mono scope="row" title=[&entry.documentation] { (visible(key)) }
             td {
                 @if has_field && entry.is_sensitive {
-                    input type="password" name=(typed) aria-label=(key) autocomplete="new-password" placeholder="hidden";
+                    input type="password" name=(submitted) aria-label=(key) autocomplete="new-password" placeholder="hidden";
                 } @else if has_field {
-                    input.mono name=(typed) aria-label=(key) value=(visit.given(&typed).unwrap_or(value)) autocomplete="off" spellcheck="false";
-                    input type="hidden" name=(shown) value=(visit.given(&shown).unwrap_or(value));
+                    input.mono name=(submitted) aria-label=(key) value=(context.parameter(&submitted).unwrap_or(value)) autocomplete="off" spellcheck="false";
+                    input type="hidden" name=(shown) value=(context.parameter(&shown).unwrap_or(value));
                 } @else if entry.is_sensitive {
                     span.soft { "hidden" }
                 } @else {
                     span.mono { (visible(value)) }
                 }
-                @if let Some(meaning) = meaning(key, value) { " " span.soft { (meaning) } }
+                @if let Some(meaning) = human_readable(key, value) { " " span.soft { (meaning) } }
             }
-            td.wide.soft[!is_own(entry.source)] { (source(entry.source)) }
+            td.wide.soft[!is_override(entry.source)] { (source(entry.source)) }
             td.wide.mono.soft { @if let Some(fallback) = fallback { (visible(fallback)) } }
         }
     }
 }
 
 /// Returns whether a value was set on the resource itself.
-fn is_own(source: ConfigSource) -> bool {
+fn is_override(source: ConfigSource) -> bool {
     use ConfigSource::{DynamicBroker, DynamicTopic};
     matches!(source, DynamicTopic | DynamicBroker)
 }
@@ -175,7 +175,7 @@ fn source(source: ConfigSource) -> &'static str {
 }
 
 /// Formats a large millisecond or byte value in readable units.
-fn meaning(key: &str, value: &str) -> Option<String> {
+fn human_readable(key: &str, value: &str) -> Option<String> {
     match (value.parse::<i64>().ok()?, key.rsplit('.').next()?) {
         (i64::MAX, _) => Some("no limit".to_owned()),
         (-1, _) if key.contains("retention.") => Some("no limit".to_owned()),

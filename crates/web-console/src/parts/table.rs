@@ -3,7 +3,7 @@
 use maud::{Markup, html};
 use ottla_cluster_view::figures::count;
 
-use crate::visit::Visit;
+use crate::visit::RequestContext;
 
 /// Maximum rows per page.
 const ROWS_MAX: usize = 100;
@@ -20,7 +20,7 @@ pub(crate) fn table(label: &str, head: Markup, rows: Markup) -> Markup {
     }
 }
 
-impl Visit {
+impl RequestContext {
     /// Renders a list's search box. The list must be in an element with the ID [`LIST`]. Parameters
     /// named in `kept` are preserved.
     pub(crate) fn filter_box(&self, label: &str, kept: &[&str]) -> Markup {
@@ -29,7 +29,7 @@ impl Visit {
                 input type="search" name="filter" value=(self.text("filter")) aria-label=(label) placeholder=(label)
                     data-filters=(LIST) autocomplete="off" spellcheck="false";
                 @for name in kept {
-                    @if let Some(value) = self.given(name) { input type="hidden" name=(name) value=(value); }
+                    @if let Some(value) = self.parameter(name) { input type="hidden" name=(name) value=(value); }
                 }
             }
         }
@@ -43,11 +43,11 @@ impl Visit {
 
     /// Renders a sortable column header. The first column, which is the default order, has an empty
     /// `key`.
-    pub(crate) fn sorting_head(&self, name: &str, key: &str, class: &str) -> Markup {
+    pub(crate) fn sortable_header(&self, name: &str, key: &str, class: &str) -> Markup {
         let order = if key.is_empty() { "ascending" } else { "descending" };
         html! {
             th class=(class) aria-sort=[(self.text("sort") == key).then_some(order)] {
-                a href=(self.here().without("page").with("sort", key)) { (name) }
+                a href=(self.current_url().without("page").with("sort", key)) { (name) }
             }
         }
     }
@@ -61,8 +61,8 @@ impl Visit {
             @if pages > 1 {
                 p.pager {
                     span { (count(shown.start + 1)) " to " (count(shown.end)) " of " (count(rows.len())) }
-                    @if page > 1 { a.button href=(self.here().with("page", page - 1)) { "Previous" } }
-                    @if page < pages { a.button href=(self.here().with("page", page + 1)) { "Next" } }
+                    @if page > 1 { a.button href=(self.current_url().with("page", page - 1)) { "Previous" } }
+                    @if page < pages { a.button href=(self.current_url().with("page", page + 1)) { "Next" } }
                 }
             }
         };

@@ -1,10 +1,10 @@
 //! Rendering of individual values.
 
 use maud::{Markup, html};
-use ottla_cluster_view::figures::moment;
+use ottla_cluster_view::figures::format_timestamp;
 use ottla_cluster_view::text::visible;
 
-use super::address::Address;
+use super::address::PageUrl;
 
 /// Renders a timestamp with second precision. It is in UTC until the script converts it to local
 /// time.
@@ -18,7 +18,7 @@ pub(crate) fn exact_time(epoch_ms: i64) -> Markup {
 }
 
 /// Renders a link whose text is a user-supplied name.
-pub(crate) fn link(to: &Address, name: &str) -> Markup {
+pub(crate) fn link(to: &PageUrl, name: &str) -> Markup {
     html! { a href=(to) { @if name.is_empty() { i { "empty name" } } @else { (visible(name)) } } }
 }
 
@@ -28,7 +28,7 @@ pub(crate) fn or_dash(value: Option<String>) -> String {
 }
 
 fn time_element(epoch_ms: i64, is_exact: bool) -> Markup {
-    let Some(moment) = moment(epoch_ms).filter(|_| epoch_ms >= 0) else {
+    let Some(moment) = format_timestamp(epoch_ms).filter(|_| epoch_ms >= 0) else {
         return html! { (epoch_ms) };
     };
     let end = moment.len() - if is_exact { "Z".len() } else { ".000Z".len() };

@@ -19,7 +19,7 @@ use crate::server::Console;
 /// Upper bound on a token's lifetime.
 const LIFETIME_MAX: Duration = Duration::from_hours(24 * 365);
 /// Minimum interval between refresh requests.
-const RENEWAL_PAUSE_MIN: Duration = Duration::from_secs(1);
+const RENEWAL_INTERVAL_MIN: Duration = Duration::from_secs(1);
 
 /// The data needed to refresh a session's token.
 pub(crate) struct Renewal {
@@ -43,7 +43,7 @@ pub(crate) async fn log_in(
     let mut session = Session::new(Some(user), bearer_settings(&console.config.client, token))?;
     let by_claim = time_left(&claims, session.admin.cluster().now_ms());
     let left = by_claim.into_iter().chain(lifetime).min();
-    session.ends_at = left.map(|left| Instant::now() + left.min(LIFETIME_MAX));
+    session.expires_at = left.map(|left| Instant::now() + left.min(LIFETIME_MAX));
     let is_valid =
         left != Some(Duration::ZERO) && can_authenticate(session.admin.cluster()).await?;
     Ok(is_valid.then_some(session))
@@ -58,10 +58,10 @@ pub(crate) async fn renew(
     mut renewal: Renewal,
 ) {
     let Some(provider) = &console.config.provider else { return };
-    while let Some(ends_at) = session.ends_at {
-        let pause = ends_at.saturating_duration_since(Instant::now()) / 2;
+    while let Some(expires_at) = session.expires_at {
+        let delay = expires_at.saturating_duration_since(Instant::now()) / 2;
         tokio::select! {
-            () = sleep(pause.max(RENEWAL_PAUSE_MIN)) => {}
+            () = sleep(delay.max(RENEWAL_INTERVAL_MIN)) => {}
             () = session.ended() => return,
         }
         let user = visible(session.user.as_deref().unwrap_or_default()).into_owned();
@@ -71,7 +71,7 @@ pub(crate) async fn renew(
             Err(error) => {
                 tracing::info!("{failed}: {} {error}", provider.issuer.host);
                 match error {
-                    ProviderError::Refused { .. } => return,
+                    ProviderError::Rejected { .. } => return,
                     ProviderError::Failed(_) => continue,
                 }
             }

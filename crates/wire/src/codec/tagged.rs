@@ -89,7 +89,7 @@ impl Writer {
             while let Some(raw) = unknown.next_if(|raw| raw.tag <= field.tag) {
                 self.raw_tagged_field(raw, &mut previous)?;
             }
-            ascend(&mut previous, field.tag)?;
+            check_ascending(&mut previous, field.tag)?;
             self.unsigned_varint(field.tag);
             // Compute the size first, so that the content can be written in place without being
             // moved.
@@ -122,7 +122,7 @@ impl Writer {
         raw: &RawTaggedField,
         previous: &mut Option<u32>,
     ) -> Result<(), EncodeError> {
-        ascend(previous, raw.tag)?;
+        check_ascending(previous, raw.tag)?;
         self.unsigned_varint(raw.tag);
         self.unsigned_varint(raw.data.len() as u32);
         self.raw(&raw.data);
@@ -130,7 +130,7 @@ impl Writer {
     }
 }
 
-fn ascend(previous: &mut Option<u32>, tag: u32) -> Result<(), EncodeError> {
+fn check_ascending(previous: &mut Option<u32>, tag: u32) -> Result<(), EncodeError> {
     if previous.is_some_and(|previous| previous >= tag) {
         return Err(EncodeError::TagOrder { tag });
     }

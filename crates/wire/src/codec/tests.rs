@@ -33,8 +33,8 @@ fn unsigned_varints() {
     // Overlong encodings are accepted, up to five bytes.
     assert_eq!(read(&[0x80, 0], Reader::unsigned_varint), Ok(0));
     for too_long in [&[0xff, 0xff, 0xff, 0xff, 0x1f][..], &[0x80, 0x80, 0x80, 0x80, 0x80, 0]] {
-        let refused = Err(DecodeError::VarintTooLong { offset: 0 });
-        assert_eq!(read(too_long, Reader::unsigned_varint), refused);
+        let rejected = Err(DecodeError::VarintTooLong { offset: 0 });
+        assert_eq!(read(too_long, Reader::unsigned_varint), rejected);
     }
     let cut = Err(DecodeError::Truncated { offset: 1, needed: 1, remaining: 0 });
     assert_eq!(read(&[0x80], Reader::unsigned_varint), cut);
@@ -59,7 +59,7 @@ fn zigzag_varints() {
 }
 
 #[test]
-fn invalid_strings_are_refused() {
+fn invalid_strings_are_rejected() {
     let string = |bytes: &[u8], flexible| read(bytes, |reader| reader.nullable_string(flexible));
     assert_eq!(string(&[0, 2, b'o', b'k'], false), Ok(Some("ok".to_owned())));
     assert_eq!(string(&[3, b'o', b'k'], true), Ok(Some("ok".to_owned())));
@@ -68,17 +68,17 @@ fn invalid_strings_are_refused() {
     // As in Java, any negative length is null, and invalid UTF-8 is replaced.
     assert_eq!(string(&[0xff, 0xfe], false), Ok(None));
     assert_eq!(string(&[3, b'a', 0xff], true), Ok(Some("a\u{fffd}".to_owned())));
-    for (bytes, flexible, refused) in [
+    for (bytes, flexible, rejected) in [
         (&[0, 3, 0][..], false, DecodeError::Truncated { offset: 2, needed: 3, remaining: 1 }),
         (&[0x81, 0x80, 2], true, DecodeError::StringTooLong { offset: 3, length: 32768 }),
     ] {
-        assert_eq!(string(bytes, flexible), Err(refused));
+        assert_eq!(string(bytes, flexible), Err(rejected));
     }
     let null = read(&[0], |reader| reader.string(true));
     assert_eq!(null, Err(DecodeError::Null { offset: 0 }));
     let long = "x".repeat(32768);
-    let refused = Writer::counting().string(true, &long);
-    assert_eq!(refused, Err(EncodeError::StringTooLong { length: 32768 }));
+    let rejected = Writer::counting().string(true, &long);
+    assert_eq!(rejected, Err(EncodeError::StringTooLong { length: 32768 }));
     assert_eq!(Writer::counting().string(false, &long[1..]), Ok(()));
 }
 
@@ -87,8 +87,8 @@ fn array_counts_are_checked_before_allocation() {
     let array = |bytes: &[u8]| read(bytes, |reader| reader.nullable_array(false, 4, Reader::i32));
     assert_eq!(array(&[0, 0, 0, 1, 0, 0, 0, 7]), Ok(Some(vec![7])));
     assert_eq!(array(&[0xff; 4]), Ok(None));
-    let refused = DecodeError::CountTooLarge { offset: 0, count: 2, remaining: 7 };
-    assert_eq!(array(&[0, 0, 0, 2, 0, 0, 0, 7, 0, 0, 0]), Err(refused));
+    let rejected = DecodeError::CountTooLarge { offset: 0, count: 2, remaining: 7 };
+    assert_eq!(array(&[0, 0, 0, 2, 0, 0, 0, 7, 0, 0, 0]), Err(rejected));
     assert_eq!(array(&[0x80, 0, 0, 0]), Ok(None));
 }
 
@@ -110,16 +110,16 @@ fn tags_have_to_ascend() {
     let field = |tag, data: &'static [u8]| RawTaggedField { tag, data: Bytes::from_static(data) };
     assert_eq!(unknown(&[2, 1, 1, 9, 3, 0]), Ok(vec![field(1, &[9]), field(3, &[])]));
     for (second, first) in [(3, 3), (2, 3)] {
-        let refused = DecodeError::TagOrder { offset: 3, tag: second, previous: first };
-        assert_eq!(unknown(&[2, first as u8, 0, second as u8, 0]), Err(refused));
+        let rejected = DecodeError::TagOrder { offset: 3, tag: second, previous: first };
+        assert_eq!(unknown(&[2, first as u8, 0, second as u8, 0]), Err(rejected));
         let fields = [field(first, &[]), field(second, &[])];
-        let refused = EncodeError::TagOrder { tag: second };
-        assert_eq!(Writer::counting().tagged_fields(&fields, &[]), Err(refused));
+        let rejected = EncodeError::TagOrder { tag: second };
+        assert_eq!(Writer::counting().tagged_fields(&fields, &[]), Err(rejected));
     }
-    let refused = DecodeError::CountTooLarge { offset: 0, count: 2, remaining: 3 };
-    assert_eq!(unknown(&[2, 1, 1, 9]), Err(refused));
-    let refused = DecodeError::Truncated { offset: 3, needed: 5, remaining: 1 };
-    assert_eq!(unknown(&[1, 1, 5, 9]), Err(refused));
+    let rejected = DecodeError::CountTooLarge { offset: 0, count: 2, remaining: 3 };
+    assert_eq!(unknown(&[2, 1, 1, 9]), Err(rejected));
+    let rejected = DecodeError::Truncated { offset: 3, needed: 5, remaining: 1 };
+    assert_eq!(unknown(&[1, 1, 5, 9]), Err(rejected));
 }
 
 #[test]
@@ -132,24 +132,24 @@ fn known_and_unknown_tags_are_written_in_order() {
     let known = |tag| KnownTaggedField { tag, present: true, encode: &content };
     let bytes = written(|writer| writer.tagged_fields(&unknown, &[known(0), known(2)]).unwrap());
     assert_eq!(bytes, [4, 0, 2, 0, 7, 1, 0, 2, 2, 0, 7, 4, 0]);
-    let refused = Writer::counting().tagged_fields(&unknown, &[known(4)]);
-    assert_eq!(refused, Err(EncodeError::TagOrder { tag: 4 }));
+    let rejected = Writer::counting().tagged_fields(&unknown, &[known(4)]);
+    assert_eq!(rejected, Err(EncodeError::TagOrder { tag: 4 }));
 }
 
 #[test]
 fn a_known_tag_is_read_within_its_size() {
     let bytes = [2, 0, 3, 0, 7, 9, 5, 0];
-    let outcome = read(&bytes, |reader| {
+    let result = read(&bytes, |reader| {
         reader.tagged_fields(&mut |tag, content| match tag {
             0 => content.i16().map(|_| true),
             _ => Ok(false),
         })
     });
-    assert_eq!(outcome, Err(DecodeError::TaggedFieldSize { offset: 5, tag: 0, unread: 1 }));
-    let outcome = read(&[1, 0, 1, 0, 7], |reader| {
+    assert_eq!(result, Err(DecodeError::TaggedFieldSize { offset: 5, tag: 0, unread: 1 }));
+    let result = read(&[1, 0, 1, 0, 7], |reader| {
         reader.tagged_fields(&mut |_, content| content.i16().map(|_| true))
     });
-    assert_eq!(outcome, Err(DecodeError::Truncated { offset: 3, needed: 2, remaining: 1 }));
+    assert_eq!(result, Err(DecodeError::Truncated { offset: 3, needed: 2, remaining: 1 }));
 }
 
 #[test]
@@ -194,8 +194,8 @@ fn large_bytes_and_slots_are_chunks_of_their_own() {
     assert_eq!(body.as_ptr(), large.as_ptr());
     assert_eq!((&length[..], &tail[..]), (&[0xad, 2][..], &b"\x06small"[..]));
     assert_eq!(*slot, Chunk::Slot { index: 3, len: 300 });
-    let refused = Writer::contiguous(0).records(true, &Records::Slot { index: 0, len: 1 });
-    assert_eq!(refused, Err(EncodeError::SlotNotAllowed));
+    let rejected = Writer::contiguous(0).records(true, &Records::Slot { index: 0, len: 1 });
+    assert_eq!(rejected, Err(EncodeError::SlotNotAllowed));
 }
 
 #[test]

@@ -88,7 +88,7 @@ impl<'a> BatchView<'a> {
         RecordReader::new(&self.header, Bytes::copy_from_slice(self.body()))
     }
 
-    /// Returns the offset and timestamp of the first record that satisfies `is_wanted`, if any. A
+    /// Returns the offset and timestamp of the first record that satisfies `predicate`, if any. A
     /// compressed batch is streamed only as far as that record, and the search fails if it reaches
     /// a record larger than `record_bytes_max` bytes.
     ///
@@ -97,12 +97,12 @@ impl<'a> BatchView<'a> {
     pub fn find_record(
         &self,
         record_bytes_max: usize,
-        mut is_wanted: impl FnMut(i64, i64) -> bool,
+        mut predicate: impl FnMut(i64, i64) -> bool,
     ) -> Result<Option<(i64, i64)>, BatchError> {
-        let walked = walk_batch(self, record_bytes_max, |_, shape| {
-            let offset = self.base_offset.wrapping_add(i64::from(shape.offset_delta));
-            let timestamp = self.timestamp_of(shape.timestamp_delta);
-            if is_wanted(offset, timestamp) {
+        let walked = walk_batch(self, record_bytes_max, |_, layout| {
+            let offset = self.base_offset.wrapping_add(i64::from(layout.offset_delta));
+            let timestamp = self.timestamp_of(layout.timestamp_delta);
+            if predicate(offset, timestamp) {
                 ControlFlow::Break((offset, timestamp))
             } else {
                 ControlFlow::Continue(())

@@ -46,15 +46,15 @@ impl<'a> Iterator for RecordViews<'a> {
             return self.fail(BatchError::BytesAfterLastRecord { count: self.header.count });
         }
         let mut source = SliceSource::new(self.bytes, self.position);
-        let shape = match walk(&mut source, usize::MAX) {
-            Ok(shape) => shape,
+        let layout = match walk(&mut source, usize::MAX) {
+            Ok(layout) => layout,
             Err(error) => return self.fail(error.into()),
         };
         self.position = source.position();
         self.left -= 1;
-        let offset = self.header.base_offset.wrapping_add(i64::from(shape.offset_delta));
-        let timestamp = self.header.timestamp_of(shape.timestamp_delta);
-        Some(Ok(RecordView::new(self.bytes, &shape, offset, timestamp)))
+        let offset = self.header.base_offset.wrapping_add(i64::from(layout.offset_delta));
+        let timestamp = self.header.timestamp_of(layout.timestamp_delta);
+        Some(Ok(RecordView::new(self.bytes, &layout, offset, timestamp)))
     }
 }
 

@@ -8,7 +8,7 @@ use std::io::{self, Read as _};
 use bytes::Bytes;
 
 use super::compression::Codec;
-use super::walk::{Shape, SliceSource, Source as _, read_varint, read_varlong, walk};
+use super::walk::{RecordLayout, SliceSource, Source as _, read_varint, read_varlong, walk};
 use super::{
     BatchError, BatchHeader, CompressionError, CompressionType, Record, RecordError, RecordView,
 };
@@ -109,23 +109,23 @@ impl RecordReader {
 
     /// Borrows the next record. Unlike [`Iterator::next`], it allocates nothing for headers.
     pub fn next_view(&mut self) -> Option<Result<RecordView<'_>, BatchError>> {
-        let shape = self.next_shape()?;
-        Some(shape.map(|shape| self.view(&shape)))
+        let layout = self.next_layout()?;
+        Some(layout.map(|layout| self.view(&layout)))
     }
 
-    fn view(&self, shape: &Shape) -> RecordView<'_> {
-        let timestamp = self.header.timestamp_of(shape.timestamp_delta);
-        RecordView::new(&self.chunk, shape, self.offset_of(shape.offset_delta), timestamp)
+    fn view(&self, layout: &RecordLayout) -> RecordView<'_> {
+        let timestamp = self.header.timestamp_of(layout.timestamp_delta);
+        RecordView::new(&self.chunk, layout, self.offset_of(layout.offset_delta), timestamp)
     }
 
     fn offset_of(&self, offset_delta: i32) -> i64 {
         self.header.base_offset.wrapping_add(i64::from(offset_delta))
     }
 
-    fn next_shape(&mut self) -> Option<Result<Shape, BatchError>> {
+    fn next_layout(&mut self) -> Option<Result<RecordLayout, BatchError>> {
         while self.records_left > 0 {
             match self.advance() {
-                Ok(Some(shape)) => return Some(Ok(shape)),
+                Ok(Some(layout)) => return Some(Ok(layout)),
                 Ok(None) => {}
                 Err(error) => {
                     self.records_left = 0;
@@ -137,11 +137,11 @@ impl RecordReader {
     }
 
     /// Moves past one record. Returns `None` if it is before the first offset.
-    fn advance(&mut self) -> Result<Option<Shape>, BatchError> {
-        let mut shape = None;
+    fn advance(&mut self) -> Result<Option<RecordLayout>, BatchError> {
+        let mut layout = None;
         if !self.is_compressed || self.load_record()? {
             let mut source = SliceSource::new(&self.chunk, self.position);
-            shape = Some(walk(&mut source, usize::MAX)?);
+            layout = Some(walk(&mut source, usize::MAX)?);
             self.position = source.position();
         }
         self.records_left -= 1;
@@ -150,7 +150,7 @@ impl RecordReader {
         if self.records_left == 0 {
             self.check_end()?;
         }
-        Ok(shape.filter(|shape| self.offset_of(shape.offset_delta) >= self.first_offset))
+        Ok(layout.filter(|layout| self.offset_of(layout.offset_delta) >= self.first_offset))
     }
 
     /// Decompresses the next record into the chunk. Returns false if the record was discarded instead.
@@ -184,14 +184,14 @@ impl RecordReader {
             return Ok(());
         };
         let allowed = (self.batch_bytes_max - self.decompressed_bytes).saturating_add(1);
-        let wanted = (length - rest.len()).max(CHUNK_BYTES).min(allowed);
+        let needed = (length - rest.len()).max(CHUNK_BYTES).min(allowed);
         // The size that a record claims is not trusted, so the buffer grows with the bytes that really arrive.
         let expected = self.header.size().saturating_mul(4).max(self.decompressed_bytes);
         let mut chunk = Vec::with_capacity(rest.len() + expected.min(CHUNK_BYTES));
         chunk.extend_from_slice(rest);
         let read =
-            codec.take(wanted as u64).read_to_end(&mut chunk).map_err(CompressionError::from_io)?;
-        if read < wanted {
+            codec.take(needed as u64).read_to_end(&mut chunk).map_err(CompressionError::from_io)?;
+        if read < needed {
             self.codec = None;
         }
         self.chunk = chunk.into();
@@ -240,7 +240,7 @@ impl Iterator for RecordReader {
     type Item = Result<Record, BatchError>;
 
     fn next(&mut self) -> Option<Self::Item> {
-        let shape = self.next_shape()?;
-        Some(shape.map(|shape| Record::slice(&self.chunk, &self.view(&shape))))
+        let layout = self.next_layout()?;
+        Some(layout.map(|layout| Record::slice(&self.chunk, &self.view(&layout))))
     }
 }

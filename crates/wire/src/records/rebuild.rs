@@ -122,16 +122,16 @@ impl Writer {
         batch: &BatchView<'_>,
         delete_horizon_ms: Option<i64>,
     ) -> Result<Self, BatchError> {
-        let compression = Compression::of(batch.attributes.compression()?);
-        let given = options_of(batch);
-        let delete_horizon_ms = delete_horizon_ms.or(given.delete_horizon_ms);
+        let compression = Compression::new(batch.attributes.compression()?);
+        let original = options_of(batch);
+        let delete_horizon_ms = delete_horizon_ms.or(original.delete_horizon_ms);
         // The output has no limit. A batch that was left uncompacted would keep values whose tombstones are removed later.
-        Ok(Self::new(BatchOptions { compression, delete_horizon_ms, ..given }, usize::MAX))
+        Ok(Self::new(BatchOptions { compression, delete_horizon_ms, ..original }, usize::MAX))
     }
 
     fn append(&mut self, offset: i64, record: &RecordView<'_>) -> Result<(), BatchError> {
         if self.builder.uncompressed_bytes() >= BUFFER_BYTES {
-            let size = self.builder.flush(&mut self.encoder).map_err(refused)?;
+            let size = self.builder.flush(&mut self.encoder).map_err(build_error)?;
             if size > self.bytes_max {
                 return Err(BatchError::TooLarge { size, maximum: self.bytes_max });
             }
@@ -139,13 +139,13 @@ impl Writer {
         let headers: Vec<HeaderView<'_>> = record.headers().collect();
         self.builder
             .append_at(offset, record.timestamp, record.key, record.value, &headers)
-            .map_err(refused)
+            .map_err(build_error)
     }
 
     fn finish(self) -> Result<BytesMut, BatchError> {
         match self.encoder {
-            Some(encoder) => self.builder.build_from(encoder).map_err(refused),
-            None => self.builder.build().map_err(refused),
+            Some(encoder) => self.builder.build_from(encoder).map_err(build_error),
+            None => self.builder.build().map_err(build_error),
         }
     }
 }
@@ -170,7 +170,7 @@ fn options_of(batch: &BatchView<'_>) -> BatchOptions {
     }
 }
 
-fn refused(error: BuildError) -> BatchError {
+fn build_error(error: BuildError) -> BatchError {
     match error {
         BuildError::Compression(error) => BatchError::Compression(error),
         BuildError::Timestamp { timestamp } => BatchError::Timestamp { timestamp },

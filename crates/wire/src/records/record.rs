@@ -3,7 +3,7 @@ use std::borrow::Cow;
 
 use bytes::Bytes;
 
-use super::walk::{Shape, SliceSource, Source, Span, read_span, read_varint};
+use super::walk::{RecordLayout, SliceSource, Source, Span, read_span, read_varint};
 
 /// A borrowed record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -22,15 +22,15 @@ pub struct RecordView<'a> {
 }
 
 impl<'a> RecordView<'a> {
-    pub(super) fn new(bytes: &'a [u8], shape: &Shape, offset: i64, timestamp: i64) -> Self {
+    pub(super) fn new(bytes: &'a [u8], layout: &RecordLayout, offset: i64, timestamp: i64) -> Self {
         let slice = |span: Span| &bytes[span.start..span.start + span.length];
         RecordView {
             offset,
             timestamp,
-            offset_delta: shape.offset_delta,
-            key: shape.key.map(slice),
-            value: shape.value.map(slice),
-            headers: Headers { bytes: slice(shape.headers), left: shape.header_count as usize },
+            offset_delta: layout.offset_delta,
+            key: layout.key.map(slice),
+            value: layout.value.map(slice),
+            headers: Headers { bytes: slice(layout.headers), left: layout.header_count as usize },
         }
     }
 

@@ -7,7 +7,7 @@
 use std::ops::ControlFlow;
 
 use super::compression::has_snappy_block_above;
-use super::walk::{Shape, walk_batch};
+use super::walk::{RecordLayout, walk_batch};
 use super::{
     BatchError, BatchHeader, BatchView, BatchViews, CompressionType, NO_TIMESTAMP, RecordError,
     TimestampType,
@@ -147,7 +147,7 @@ const FAULTS_MAX: usize = 1 << 16;
 impl RecordFault {
     /// Returns the error code for a batch with these record errors.
     pub fn error_code(faults: &[RecordFault]) -> ErrorCode {
-        if faults.iter().any(RecordFault::is_about_time) {
+        if faults.iter().any(RecordFault::is_timestamp_error) {
             ErrorCode::InvalidTimestamp
         } else {
             ErrorCode::InvalidRecord
@@ -157,7 +157,7 @@ impl RecordFault {
     /// Returns Kafka's message for a batch with these record errors. `partition` has the form
     /// `topic-0`.
     pub fn summary(faults: &[RecordFault], partition: &str) -> String {
-        if faults.iter().any(RecordFault::is_about_time) {
+        if faults.iter().any(RecordFault::is_timestamp_error) {
             return "One or more records have been rejected due to invalid timestamp".to_string();
         }
         let first: Vec<String> = faults
@@ -181,7 +181,7 @@ impl RecordFault {
         self.kind.message(partition)
     }
 
-    fn is_about_time(&self) -> bool {
+    fn is_timestamp_error(&self) -> bool {
         !matches!(self.kind, RecordFaultKind::NoKey)
     }
 }
@@ -285,10 +285,10 @@ pub fn check_new_records(
     {
         return Err(BatchError::DecompressedTooLarge { maximum: limits.batch_bytes_max });
     }
-    let mut check = Check::new(batch, rules, kind);
-    let walked = walk_batch(batch, limits.record_bytes_max, |index, shape| {
-        check.record(index, shape);
-        if kind == CompressionType::None { ControlFlow::Continue(()) } else { limits.check(shape) }
+    let mut check = RecordValidator::new(batch, rules, kind);
+    let walked = walk_batch(batch, limits.record_bytes_max, |index, layout| {
+        check.record(index, layout);
+        if kind == CompressionType::None { ControlFlow::Continue(()) } else { limits.check(layout) }
     })?;
     let records_bytes = match walked {
         ControlFlow::Continue(bytes) => bytes,
@@ -318,14 +318,14 @@ pub fn validate_produce<'a>(
 
 impl DecompressionLimits {
     #[inline]
-    fn check(&self, shape: &Shape) -> ControlFlow<BatchError> {
-        let count = shape.header_count as usize;
+    fn check(&self, layout: &RecordLayout) -> ControlFlow<BatchError> {
+        let count = layout.header_count as usize;
         if count > self.headers_max {
             let error = RecordError::TooManyHeaders { count, maximum: self.headers_max };
             return ControlFlow::Break(error.into());
         }
         // The headers are the last field of a record.
-        if shape.headers.start + shape.headers.length > self.batch_bytes_max {
+        if layout.headers.start + layout.headers.length > self.batch_bytes_max {
             return ControlFlow::Break(BatchError::DecompressedTooLarge {
                 maximum: self.batch_bytes_max,
             });
@@ -334,16 +334,16 @@ impl DecompressionLimits {
     }
 }
 
-struct Check<'a> {
+struct RecordValidator<'a> {
     header: &'a BatchHeader,
     rules: &'a RecordRules,
     summary: Summary,
     faults: Vec<RecordFault>,
 }
 
-impl<'a> Check<'a> {
+impl<'a> RecordValidator<'a> {
     fn new(batch: &'a BatchView<'_>, rules: &'a RecordRules, kind: CompressionType) -> Self {
-        Check {
+        RecordValidator {
             header: batch.header(),
             rules,
             summary: Summary {
@@ -359,9 +359,9 @@ impl<'a> Check<'a> {
     }
 
     #[inline]
-    fn record(&mut self, index: i32, shape: &Shape) {
-        let timestamp = self.header.timestamp_of(shape.timestamp_delta);
-        if let Some(kind) = self.fault(shape, timestamp)
+    fn record(&mut self, index: i32, layout: &RecordLayout) {
+        let timestamp = self.header.timestamp_of(layout.timestamp_delta);
+        if let Some(kind) = self.fault(layout, timestamp)
             && self.faults.len() < FAULTS_MAX
         {
             self.faults.push(RecordFault { index, kind });
@@ -370,25 +370,25 @@ impl<'a> Check<'a> {
             self.summary.max_timestamp = timestamp;
             self.summary.max_timestamp_index = index;
         }
-        if shape.offset_delta != index {
+        if layout.offset_delta != index {
             self.summary.has_consecutive_offsets = false;
         }
         self.summary.count += 1;
     }
 
     #[inline]
-    fn fault(&self, shape: &Shape, timestamp: i64) -> Option<RecordFaultKind> {
-        if self.rules.needs_key && shape.key.is_none() {
+    fn fault(&self, layout: &RecordLayout, timestamp: i64) -> Option<RecordFaultKind> {
+        if self.rules.needs_key && layout.key.is_none() {
             return Some(RecordFaultKind::NoKey);
         }
-        let offset = self.header.base_offset.wrapping_add(i64::from(shape.offset_delta));
+        let offset = self.header.base_offset.wrapping_add(i64::from(layout.offset_delta));
         let rules = self.rules;
         // Kafka checks the batch's timestamp type only when it does not check the timestamp itself.
         if rules.timestamp_type == TimestampType::CreateTime && timestamp != NO_TIMESTAMP {
             // Wrap on overflow as Java does, because the limits default to i64::MAX.
             let age = rules.now_ms.wrapping_sub(timestamp);
-            let is_off = age > rules.before_max_ms || age.wrapping_neg() > rules.after_max_ms;
-            return is_off.then_some(RecordFaultKind::Timestamp {
+            let is_out_of_range = age > rules.before_max_ms || age.wrapping_neg() > rules.after_max_ms;
+            return is_out_of_range.then_some(RecordFaultKind::Timestamp {
                 offset,
                 timestamp,
                 earliest: rules.now_ms.wrapping_sub(rules.before_max_ms),
@@ -399,8 +399,8 @@ impl<'a> Check<'a> {
             RecordFaultKind::TimestampType {
                 offset,
                 timestamp,
-                key_bytes: shape.key.map(|span| span.length),
-                value_bytes: shape.value.map(|span| span.length),
+                key_bytes: layout.key.map(|span| span.length),
+                value_bytes: layout.value.map(|span| span.length),
                 is_compressed: self.summary.compression != CompressionType::None,
             },
         )

@@ -31,7 +31,7 @@ pub(super) struct Span {
 
 /// The layout of a parsed record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Shape {
+pub(super) struct RecordLayout {
     pub attributes: i8,
     pub timestamp_delta: i64,
     pub offset_delta: i32,
@@ -41,23 +41,23 @@ pub(super) struct Shape {
     pub headers: Span,
 }
 
-/// Calls `look` for each record until it breaks. If it never does, returns the total size of the
+/// Calls `visit` for each record until it breaks. If it never does, returns the total size of the
 /// records. A compressed batch is streamed through a small buffer and fails on a record larger than
 /// `record_bytes_max` bytes.
 pub(super) fn walk_batch<T>(
     batch: &BatchView<'_>,
     record_bytes_max: usize,
-    look: impl FnMut(i32, &Shape) -> ControlFlow<T>,
+    visit: impl FnMut(i32, &RecordLayout) -> ControlFlow<T>,
 ) -> Result<ControlFlow<T, usize>, BatchError> {
     let kind = batch.attributes.compression()?;
     if batch.count < 0 {
         return Err(BatchError::Count { count: batch.count });
     }
     if kind == CompressionType::None {
-        return walk_all(&mut SliceSource::new(batch.body(), 0), batch.count, usize::MAX, look);
+        return walk_all(&mut SliceSource::new(batch.body(), 0), batch.count, usize::MAX, visit);
     }
     let mut source = StreamSource::new(compression::decoder(kind, batch.body())?);
-    match walk_all(&mut source, batch.count, record_bytes_max, look) {
+    match walk_all(&mut source, batch.count, record_bytes_max, visit) {
         Err(BatchError::Record(RecordError::Stream)) => Err(match source.into_failure() {
             Some(failure) => failure.into(),
             None => RecordError::Stream.into(),
@@ -70,11 +70,11 @@ fn walk_all<S: Source, T>(
     source: &mut S,
     count: i32,
     bytes_max: usize,
-    mut look: impl FnMut(i32, &Shape) -> ControlFlow<T>,
+    mut visit: impl FnMut(i32, &RecordLayout) -> ControlFlow<T>,
 ) -> Result<ControlFlow<T, usize>, BatchError> {
     for index in 0..count {
-        let shape = walk(source, bytes_max)?;
-        if let ControlFlow::Break(found) = look(index, &shape) {
+        let layout = walk(source, bytes_max)?;
+        if let ControlFlow::Break(found) = visit(index, &layout) {
             return Ok(ControlFlow::Break(found));
         }
     }
@@ -86,7 +86,7 @@ fn walk_all<S: Source, T>(
 
 /// Parses one record of at most `bytes_max` bytes and returns its layout.
 #[inline]
-pub(super) fn walk<S: Source>(source: &mut S, bytes_max: usize) -> Result<Shape, RecordError> {
+pub(super) fn walk<S: Source>(source: &mut S, bytes_max: usize) -> Result<RecordLayout, RecordError> {
     let size = read_varint(source)?;
     let remaining = source.remaining().unwrap_or(usize::MAX);
     let body = usize::try_from(size)
@@ -122,7 +122,7 @@ pub(super) fn walk<S: Source>(source: &mut S, bytes_max: usize) -> Result<Shape,
     if read != body {
         return Err(RecordError::Unread { expected: body, read });
     }
-    Ok(Shape {
+    Ok(RecordLayout {
         attributes,
         timestamp_delta,
         offset_delta,

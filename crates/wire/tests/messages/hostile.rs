@@ -18,9 +18,9 @@ fn every_truncation_is_an_error() {
             let bytes = Bytes::from(value::encode(schema, &value, version).expect("fits"));
             let step = 1 + bytes.len() / 500;
             for end in (0..bytes.len()).step_by(step) {
-                let outcome = (probe.decode)(&bytes.slice(..end), version);
-                let place = format!("{} v{version} cut at {end}, seed {seed}", schema.name);
-                assert!(outcome.is_err(), "{place}");
+                let result = (probe.decode)(&bytes.slice(..end), version);
+                let context = format!("{} v{version} cut at {end}, seed {seed}", schema.name);
+                assert!(result.is_err(), "{context}");
             }
         }
     }
@@ -38,8 +38,8 @@ fn changed_and_random_bytes_never_panic() {
             let mut bytes = value::encode(schema, &value, version).expect("fits");
             for _ in 0..50 {
                 if !bytes.is_empty() {
-                    let place = random.below(bytes.len());
-                    bytes[place] = [0, 1, 0x7f, 0x80, 0xff, random.next() as u8][random.below(6)];
+                    let context = random.below(bytes.len());
+                    bytes[context] = [0, 1, 0x7f, 0x80, 0xff, random.next() as u8][random.below(6)];
                 }
                 let _ = (probe.decode)(&Bytes::from(bytes.clone()), version);
             }
@@ -50,7 +50,7 @@ fn changed_and_random_bytes_never_panic() {
 }
 
 #[test]
-fn wrong_counts_are_refused_before_allocation() {
+fn wrong_counts_are_rejected_before_allocation() {
     for (name, version, bytes) in [
         ("MetadataRequest", 1, &[0x7f, 0xff, 0xff, 0xff][..]),
         ("MetadataRequest", 9, &[0xff, 0xff, 0xff, 0xff, 0x0f]),
@@ -58,11 +58,11 @@ fn wrong_counts_are_refused_before_allocation() {
         ("ListGroupsRequest", 4, &[0xff, 0xff, 0xff, 0xff, 0x07, 0]),
         ("ApiVersionsRequest", 3, &[1, 1, 0xff, 0xff, 0xff, 0xff, 0x0f]),
     ] {
-        let outcome =
+        let result =
             (probe(name).expect("a message").decode)(&Bytes::copy_from_slice(bytes), version);
-        let error = outcome.err().unwrap_or_else(|| panic!("{name} v{version} was read"));
-        let refused = matches!(error, DecodeError::CountTooLarge { .. });
-        assert!(refused, "{name} v{version}: {error}");
+        let error = result.err().unwrap_or_else(|| panic!("{name} v{version} was read"));
+        let rejected = matches!(error, DecodeError::CountTooLarge { .. });
+        assert!(rejected, "{name} v{version}: {error}");
     }
 }
 

@@ -9,7 +9,7 @@ use kafka_protocol::messages::{ApiKey, RequestKind, ResponseKind};
 use std::collections::BTreeSet;
 
 /// Versions that the crate lists as supported but fails to decode.
-const REFUSED_BY_PEER: [(&str, i16); 3] =
+const REJECTED_BY_PEER: [(&str, i16); 3] =
     [("InitProducerIdRequest", 6), ("OffsetCommitRequest", 10), ("OffsetFetchRequest", 10)];
 
 /// Returns the crate's API key if it supports this API and version. It supports fewer than Ottla
@@ -17,7 +17,7 @@ const REFUSED_BY_PEER: [(&str, i16); 3] =
 fn peer_key(schema: &Schema, version: i16) -> Option<ApiKey> {
     let key = ApiKey::try_from(schema.api_key?).ok()?;
     let versions = key.valid_versions();
-    if REFUSED_BY_PEER.contains(&(&schema.name, version)) {
+    if REJECTED_BY_PEER.contains(&(&schema.name, version)) {
         return None;
     }
     (versions.min <= version && version <= versions.max).then_some(key)
@@ -62,15 +62,15 @@ fn another_implementation_reads_and_writes_the_same() {
             let Some(key) = peer_key(schema, version) else { continue };
             let mut random = Random(seed);
             for _ in 0..5 {
-                let place = format!("{} v{version}", schema.name);
+                let context = format!("{} v{version}", schema.name);
                 let value = random::message(schema, version, &mut random);
                 let bytes = value::encode(schema, &value, version).expect("fits its version");
-                let decoded = (probe.decode)(&Bytes::from(bytes), version).expect(&place);
-                let ours = (decoded.encode)(version).expect(&place);
+                let decoded = (probe.decode)(&Bytes::from(bytes), version).expect(&context);
+                let ours = (decoded.encode)(version).expect(&context);
                 match through_peer(schema, key, version, &ours) {
                     Ok(theirs) if theirs == ours => compared += 1,
-                    Ok(_) => drop(differences.insert(format!("{place}: other bytes"))),
-                    Err(error) => drop(differences.insert(format!("{place}: {error}"))),
+                    Ok(_) => drop(differences.insert(format!("{context}: other bytes"))),
+                    Err(error) => drop(differences.insert(format!("{context}: {error}"))),
                 }
             }
         }

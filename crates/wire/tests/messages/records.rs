@@ -83,8 +83,8 @@ fn metadata_records() {
             Err(DecodeError::TrailingBytes { remaining: 1, .. })
         ));
     }
-    for refused in [&[][..], &[0, 2, 0], &[2, 2, 0], &[1, 0x7f, 0], &[1, 2, 0x7f], &[1, 2]] {
-        assert!(MetadataRecord::decode(&Bytes::copy_from_slice(refused)).is_err(), "{refused:?}");
+    for rejected in [&[][..], &[0, 2, 0], &[2, 2, 0], &[1, 0x7f, 0], &[1, 2, 0x7f], &[1, 2]] {
+        assert!(MetadataRecord::decode(&Bytes::copy_from_slice(rejected)).is_err(), "{rejected:?}");
     }
 }
 

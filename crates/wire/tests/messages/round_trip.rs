@@ -3,7 +3,7 @@
 use crate::random::{self, Random};
 use crate::schema::{SCHEMAS, Schema};
 use crate::table::probe;
-use crate::value::{self, Refusal};
+use crate::value::{self, EncodingError};
 use bytes::Bytes;
 use ottla_wire::EncodeError;
 
@@ -15,8 +15,8 @@ fn for_each_version(check: impl Fn(&Schema, i16, &mut Random, &str)) {
         for version in schema.first..=schema.last {
             let mut random = Random(seed);
             for _ in 0..ROUNDS {
-                let place = format!("{} v{version}, OTTLA_TEST_SEED={seed}", schema.name);
-                check(schema, version, &mut random, &place);
+                let context = format!("{} v{version}, OTTLA_TEST_SEED={seed}", schema.name);
+                check(schema, version, &mut random, &context);
             }
         }
     }
@@ -37,42 +37,42 @@ fn every_definition_has_its_message_and_versions() {
 }
 
 #[test]
-fn bytes_survive_and_values_are_where_they_belong() {
-    for_each_version(|schema, version, random, place| {
+fn messages_round_trip_with_the_expected_fields() {
+    for_each_version(|schema, version, random, context| {
         let value = random::message(schema, version, random);
         let expected = value::encode(schema, &value, version);
-        let bytes = Bytes::from(expected.unwrap_or_else(|error| panic!("{place}: {error:?}")));
+        let bytes = Bytes::from(expected.unwrap_or_else(|error| panic!("{context}: {error:?}")));
         let probe = probe(&schema.name).expect("checked by another test");
-        let decoded = (probe.decode)(&bytes, version).unwrap_or_else(|e| panic!("{place}: {e}"));
-        assert_eq!(decoded.remaining, 0, "{place}");
-        assert_eq!(decoded.tree, value::tree(schema, &value, version), "{place}");
-        assert_eq!((decoded.encode)(version), Ok(bytes), "{place}");
+        let decoded = (probe.decode)(&bytes, version).unwrap_or_else(|e| panic!("{context}: {e}"));
+        assert_eq!(decoded.remaining, 0, "{context}");
+        assert_eq!(decoded.tree, value::tree(schema, &value, version), "{context}");
+        assert_eq!((decoded.encode)(version), Ok(bytes), "{context}");
     });
 }
 
 #[test]
-fn other_versions_carry_or_refuse_as_kafka_does() {
-    for_each_version(|schema, version, random, place| {
+fn cross_version_encoding_matches_kafka() {
+    for_each_version(|schema, version, random, context| {
         let value = random::message(schema, version, random);
         let bytes = Bytes::from(value::encode(schema, &value, version).expect("fits its version"));
         let probe = probe(&schema.name).expect("checked by another test");
-        let decoded = (probe.decode)(&bytes, version).unwrap_or_else(|e| panic!("{place}: {e}"));
+        let decoded = (probe.decode)(&bytes, version).unwrap_or_else(|e| panic!("{context}: {e}"));
         for other in schema.first..=schema.last {
             let expected = value::encode(schema, &value, other);
             match ((decoded.encode)(other), expected) {
-                (Ok(written), Ok(expected)) => assert_eq!(written, expected, "{place} as v{other}"),
-                (Err(EncodeError::UnsupportedField { .. }), Err(Refusal::UnsupportedField)) => {}
-                (Err(EncodeError::Null { .. }), Err(Refusal::Null)) => {}
-                (Err(EncodeError::TaggedFieldsNotSupported { .. }), Err(Refusal::TaggedFields)) => {
+                (Ok(written), Ok(expected)) => assert_eq!(written, expected, "{context} as v{other}"),
+                (Err(EncodeError::UnsupportedField { .. }), Err(EncodingError::UnsupportedField)) => {}
+                (Err(EncodeError::Null { .. }), Err(EncodingError::Null)) => {}
+                (Err(EncodeError::TaggedFieldsNotSupported { .. }), Err(EncodingError::TaggedFields)) => {
                 }
-                (written, expected) => panic!("{place} as v{other}: {written:?} {expected:?}"),
+                (written, expected) => panic!("{context} as v{other}: {written:?} {expected:?}"),
             }
         }
     });
 }
 
 #[test]
-fn defaults_are_those_of_the_definitions() {
+fn defaults_match_the_definitions() {
     for schema in SCHEMAS.iter() {
         let probe = probe(&schema.name).expect("checked by another test");
         let value = value::default_structure(schema, &schema.fields);
@@ -85,7 +85,7 @@ fn defaults_are_those_of_the_definitions() {
 }
 
 #[test]
-fn versions_outside_the_range_are_refused() {
+fn versions_outside_the_range_are_rejected() {
     for schema in SCHEMAS.iter() {
         let probe = probe(&schema.name).expect("checked by another test");
         for version in [i16::MIN, -1, schema.first - 1, schema.last + 1, i16::MAX] {

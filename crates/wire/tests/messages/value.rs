@@ -28,7 +28,7 @@ pub struct Structure {
 
 /// The reason why Kafka would fail to encode a value.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub enum Refusal {
+pub enum EncodingError {
     UnsupportedField,
     Null,
     TaggedFields,
@@ -64,7 +64,7 @@ pub fn default_structure(schema: &Schema, fields: &[Field]) -> Value {
 }
 
 /// Encodes a message.
-pub fn encode(schema: &Schema, value: &Value, version: i16) -> Result<Vec<u8>, Refusal> {
+pub fn encode(schema: &Schema, value: &Value, version: i16) -> Result<Vec<u8>, EncodingError> {
     let mut bytes = Vec::new();
     structure(schema, &schema.fields, value, version, &mut bytes)?;
     Ok(bytes)
@@ -76,7 +76,7 @@ fn structure(
     value: &Value,
     version: i16,
     out: &mut Vec<u8>,
-) -> Result<(), Refusal> {
+) -> Result<(), EncodingError> {
     let Value::Structure(Structure { values, unknown }) = value else { panic!("no structure") };
     let flexible = schema.flexible.has(version);
     let mut tagged = unknown.clone();
@@ -84,7 +84,7 @@ fn structure(
         let differs = *value != default(schema, field);
         if !field.versions.has(version) {
             if differs && !field.ignorable {
-                return Err(Refusal::UnsupportedField);
+                return Err(EncodingError::UnsupportedField);
             }
         } else if let Some(tag) = field.tag {
             if differs {
@@ -97,7 +97,7 @@ fn structure(
         }
     }
     if !flexible {
-        return if tagged.is_empty() { Ok(()) } else { Err(Refusal::TaggedFields) };
+        return if tagged.is_empty() { Ok(()) } else { Err(EncodingError::TaggedFields) };
     }
     tagged.sort();
     varint(tagged.len() as u64, out);
@@ -115,11 +115,11 @@ fn one(
     value: &Value,
     version: i16,
     out: &mut Vec<u8>,
-) -> Result<(), Refusal> {
+) -> Result<(), EncodingError> {
     let flexible = schema.flexible.has(version) && !field.never_flexible;
     let nullable = field.nullable.has(version);
     if *value == Value::Null && !nullable {
-        return Err(Refusal::Null);
+        return Err(EncodingError::Null);
     }
     if let Kind::Structure(_) = field.kind
         && nullable
@@ -136,7 +136,7 @@ fn plain(
     value: &Value,
     (version, flexible): (i16, bool),
     out: &mut Vec<u8>,
-) -> Result<(), Refusal> {
+) -> Result<(), EncodingError> {
     match (kind, value) {
         (Kind::Structure(_), Value::Null) => {}
         (_, Value::Null) => length(kind, None, flexible, out),

@@ -27,12 +27,12 @@ pub(super) enum ContentChange {
 
 /// Which of the unsynced changes reach the disk.
 #[derive(Clone, Copy)]
-enum Fate {
+enum WritebackMode {
     Nothing,
     Everything,
     /// Each block of this size independently keeps its contents from some point since the last
     /// sync.
-    Pieces(usize),
+    Blocks(usize),
 }
 
 impl Contents {
@@ -77,32 +77,32 @@ impl Contents {
         if changes.is_empty() {
             return;
         }
-        let fate = match random.below(4) {
-            0 => Fate::Nothing,
-            1 => Fate::Everything,
-            2 => Fate::Pieces(PAGE_BYTES),
-            _ => Fate::Pieces(SECTOR_BYTES),
+        let mode = match random.below(4) {
+            0 => WritebackMode::Nothing,
+            1 => WritebackMode::Everything,
+            2 => WritebackMode::Blocks(PAGE_BYTES),
+            _ => WritebackMode::Blocks(SECTOR_BYTES),
         };
-        match fate {
-            Fate::Nothing => {}
-            Fate::Everything => {
+        match mode {
+            WritebackMode::Nothing => {}
+            WritebackMode::Everything => {
                 changes.iter().for_each(|change| change.apply(&mut self.durable));
             }
-            Fate::Pieces(piece_bytes) => self.write_pieces(&changes, piece_bytes, random),
+            WritebackMode::Blocks(block_bytes) => self.write_blocks(&changes, block_bytes, random),
         }
     }
 
-    fn write_pieces(
+    fn write_blocks(
         &mut self,
         changes: &[ContentChange],
-        piece_bytes: usize,
+        block_bytes: usize,
         random: &SeededRandom,
     ) {
         let moments = changes.len() as u64 + 1;
         let sizes_kept = random.below(moments) as usize;
         let salt = random.next_u64();
-        let piece_is_kept = |piece: usize, index: usize| {
-            SeededRandom::new(salt ^ (piece as u64).wrapping_mul(0x2545_f491_4f6c_dd1d))
+        let is_block_kept = |block: usize, index: usize| {
+            SeededRandom::new(salt ^ (block as u64).wrapping_mul(0x2545_f491_4f6c_dd1d))
                 .below(moments) as usize
                 > index
         };
@@ -117,14 +117,14 @@ impl Contents {
                     size = *len;
                 }
                 ContentChange::Resize(len) => {
-                    freed_from = freed_from.min(len.next_multiple_of(piece_bytes));
+                    freed_from = freed_from.min(len.next_multiple_of(block_bytes));
                 }
                 ContentChange::Write { offset, bytes } => {
                     if size_is_kept {
                         size = size.max(offset + bytes.len());
                     }
-                    for (start, part) in pieces(*offset, bytes, piece_bytes) {
-                        if start < freed_from && piece_is_kept(start / piece_bytes, index) {
+                    for (start, part) in split_into_blocks(*offset, bytes, block_bytes) {
+                        if start < freed_from && is_block_kept(start / block_bytes, index) {
                             put(&mut self.durable, start, part);
                         }
                     }
@@ -153,10 +153,10 @@ fn put(bytes: &mut Vec<u8>, offset: usize, written: &[u8]) {
 }
 
 /// Splits a write at block boundaries.
-fn pieces(
+fn split_into_blocks(
     offset: usize,
     written: &[u8],
-    piece_bytes: usize,
+    block_bytes: usize,
 ) -> impl Iterator<Item = (usize, &[u8])> {
     let mut rest = written;
     let mut position = offset;
@@ -164,7 +164,7 @@ fn pieces(
         if rest.is_empty() {
             return None;
         }
-        let room = piece_bytes - position % piece_bytes;
+        let room = block_bytes - position % block_bytes;
         let (part, later) = rest.split_at(room.min(rest.len()));
         let start = position;
         rest = later;

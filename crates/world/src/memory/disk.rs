@@ -14,9 +14,9 @@ use parking_lot::{Mutex, MutexGuard};
 use super::SeededRandom;
 use super::contents::{ContentChange, Contents};
 use super::faults::{Countdown, FaultMap, Faults, Step, fail, fail_sync, happens, stopped};
-use super::names::{NameChange, Names, Node};
+use super::names::{NamespaceChange, Namespace, Node};
 use crate::Random;
-use crate::disk::{Disk, Entry, File, Lock, Metadata, OpenMode, Space};
+use crate::disk::{Disk, DirEntry, File, Lock, Metadata, OpenMode, Space};
 
 /// An in-memory disk. Clones share the same state.
 #[derive(Clone, Debug)]
@@ -24,7 +24,7 @@ pub struct MemoryDisk(Arc<Mutex<State>>);
 
 #[derive(Debug)]
 struct State {
-    names: Names,
+    names: Namespace,
     files: BTreeMap<u64, Contents>,
     next_file: u64,
     /// Number of restarts so far. A restart invalidates all earlier handles.
@@ -41,7 +41,7 @@ impl MemoryDisk {
     /// Creates an empty disk whose faults and crashes are determined by `seed`.
     pub fn new(seed: u64) -> MemoryDisk {
         MemoryDisk(Arc::new(Mutex::new(State {
-            names: Names::new(),
+            names: Namespace::new(),
             files: BTreeMap::new(),
             next_file: 0,
             starts: 0,
@@ -56,7 +56,7 @@ impl MemoryDisk {
     /// Persists directory changes in order, so that a crash loses only the most recent changes.
     /// This models file systems with metadata journaling, such as ext4 and XFS.
     #[must_use]
-    pub fn with_names_in_order(self) -> MemoryDisk {
+    pub fn with_ordered_directory_ops(self) -> MemoryDisk {
         self.state().names.keep_order();
         self
     }
@@ -122,13 +122,13 @@ impl MemoryDisk {
         self.state().run(change)
     }
 
-    fn change_names<T>(
+    fn change_namespace<T>(
         &self,
         path: &Path,
         change: impl FnOnce(&mut State) -> io::Result<T>,
     ) -> io::Result<T> {
         self.change(|state, _| {
-            fail(&state.random, state.faults.at(path).name_error_one_in)?;
+            fail(&state.random, state.faults.at(path).directory_error_one_in)?;
             change(state)
         })
     }
@@ -137,7 +137,7 @@ impl MemoryDisk {
 impl State {
     fn run<T>(&mut self, change: impl FnOnce(&mut State, Step) -> io::Result<T>) -> io::Result<T> {
         let step = self.countdown.step()?;
-        if step == Step::Whole {
+        if step == Step::Complete {
             return change(self, step);
         }
         if self.random.below(2) == 0 {
@@ -154,11 +154,11 @@ impl State {
         self.faults.set(Faults::default());
         self.countdown.restart();
         self.files.values_mut().for_each(|contents| contents.handles = 0);
-        self.forget_unnamed();
+        self.drop_unlinked();
     }
 
     /// Drops files that are unlinked and have no open handle.
-    fn forget_unnamed(&mut self) {
+    fn drop_unlinked(&mut self) {
         let named = self.names.files();
         self.files.retain(|id, contents| contents.handles > 0 || named.contains(id));
     }
@@ -179,15 +179,15 @@ impl State {
         self.files.values().map(|contents| contents.bytes.len() as u64).sum()
     }
 
-    /// Returns the size that the file can grow to, up to `wanted`.
-    fn room_for(&self, id: u64, wanted: usize, faults: &Faults) -> io::Result<usize> {
+    /// Returns the size that the file can grow to, up to `requested`.
+    fn allowed_size(&self, id: u64, requested: usize, faults: &Faults) -> io::Result<usize> {
         let len = self.files[&id].bytes.len();
-        if faults.capacity_bytes == 0 || wanted <= len {
-            return Ok(wanted);
+        if faults.capacity_bytes == 0 || requested <= len {
+            return Ok(requested);
         }
         let free = faults.capacity_bytes.saturating_sub(self.used_bytes());
-        let most = len.saturating_add(usize::try_from(free).unwrap_or(usize::MAX));
-        Ok(wanted.min(most))
+        let limit = len.saturating_add(usize::try_from(free).unwrap_or(usize::MAX));
+        Ok(requested.min(limit))
     }
 
     fn open(&mut self, path: &Path, mode: OpenMode) -> io::Result<u64> {
@@ -208,7 +208,7 @@ impl State {
                 let id = self.next_file;
                 self.next_file += 1;
                 self.files.insert(id, Contents::default());
-                self.names.change(NameChange::Add(path.to_owned(), Node::File(id)));
+                self.names.change(NamespaceChange::Add(path.to_owned(), Node::File(id)));
                 id
             }
         };
@@ -228,7 +228,7 @@ impl State {
             }
             _ => {}
         }
-        self.names.change(NameChange::Rename(from.to_owned(), to.to_owned()));
+        self.names.change(NamespaceChange::Rename(from.to_owned(), to.to_owned()));
         Ok(())
     }
 }
@@ -241,7 +241,7 @@ impl Disk for MemoryDisk {
             state.countdown.require_running()?;
             state.open(path, mode)?
         } else {
-            self.change_names(path, |state| state.open(path, mode))?
+            self.change_namespace(path, |state| state.open(path, mode))?
         };
         let state = &mut *self.state();
         state.contents(id).handles += 1;
@@ -284,8 +284,8 @@ impl Disk for MemoryDisk {
             match found {
                 Some(Node::Directory) => {}
                 Some(Node::File(_)) => return Err(ErrorKind::NotADirectory.into()),
-                None => self.change_names(ancestor, |state| {
-                    state.names.change(NameChange::Add(ancestor.to_owned(), Node::Directory));
+                None => self.change_namespace(ancestor, |state| {
+                    state.names.change(NamespaceChange::Add(ancestor.to_owned(), Node::Directory));
                     Ok(())
                 })?,
             }
@@ -293,7 +293,7 @@ impl Disk for MemoryDisk {
         self.state().countdown.require_running()
     }
 
-    fn read_dir(&self, path: &Path) -> io::Result<Vec<Entry>> {
+    fn read_dir(&self, path: &Path) -> io::Result<Vec<DirEntry>> {
         let state = self.state();
         state.countdown.require_running()?;
         fail(&state.random, state.faults.at(path).read_error_one_in)?;
@@ -303,7 +303,7 @@ impl Disk for MemoryDisk {
         let mut entries = Vec::new();
         for (child, node) in state.names.children(path) {
             if let Some(name) = child.file_name().and_then(|name| name.to_str()) {
-                entries.push(Entry { name: name.to_owned(), is_dir: node == Node::Directory });
+                entries.push(DirEntry { name: name.to_owned(), is_dir: node == Node::Directory });
             }
         }
         entries.sort();
@@ -311,23 +311,23 @@ impl Disk for MemoryDisk {
     }
 
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
-        self.change_names(from, |state| state.rename(from, to))
+        self.change_namespace(from, |state| state.rename(from, to))
     }
 
     fn remove_file(&self, path: &Path) -> io::Result<()> {
-        self.change_names(path, |state| match state.names.node(path)? {
+        self.change_namespace(path, |state| match state.names.node(path)? {
             Node::Directory => Err(ErrorKind::IsADirectory.into()),
             Node::File(_) => {
-                state.names.change(NameChange::Remove(path.to_owned()));
+                state.names.change(NamespaceChange::Remove(path.to_owned()));
                 Ok(())
             }
         })
     }
 
     fn remove_dir_all(&self, path: &Path) -> io::Result<()> {
-        self.change_names(path, |state| {
+        self.change_namespace(path, |state| {
             state.names.node(path)?;
-            state.names.change(NameChange::Remove(path.to_owned()));
+            state.names.change(NamespaceChange::Remove(path.to_owned()));
             Ok(())
         })
     }
@@ -337,7 +337,7 @@ impl Disk for MemoryDisk {
             state.names.node(path)?;
             fail_sync(&state.random, &state.faults.at(path))?;
             state.names.sync(path);
-            state.forget_unnamed();
+            state.drop_unlinked();
             Ok(())
         })
     }
@@ -448,7 +448,7 @@ impl File for MemoryFile {
                 bytes.truncate(state.random.below(bytes.len() as u64 + 1) as usize);
             }
             bytes.truncate(state.part_of(bytes.len(), &faults));
-            let end = state.room_for(self.id, offset + bytes.len(), &faults)?;
+            let end = state.allowed_size(self.id, offset + bytes.len(), &faults)?;
             if end <= offset && !bytes.is_empty() {
                 return Err(ErrorKind::StorageFull.into());
             }
@@ -474,7 +474,7 @@ impl File for MemoryFile {
     fn allocate(&self, len: u64) -> io::Result<()> {
         let len = usize::try_from(len).map_err(|_| ErrorKind::FileTooLarge)?;
         self.change(|state, faults, _| {
-            if state.room_for(self.id, len, &faults)? < len {
+            if state.allowed_size(self.id, len, &faults)? < len {
                 return Err(ErrorKind::StorageFull.into());
             }
             if state.files[&self.id].bytes.len() < len {

@@ -16,7 +16,7 @@ pub struct Faults {
     /// and the rest are dropped, so the next sync succeeds without writing them.
     pub sync_error_one_in: u64,
     /// One in this many creations, renames and removals fails with an IO error (0: none).
-    pub name_error_one_in: u64,
+    pub directory_error_one_in: u64,
     /// One in this many reads and writes is short (0: none).
     pub short_one_in: u64,
     /// Capacity for file data (0: unlimited). A write that crosses the limit is short, and a write
@@ -24,7 +24,7 @@ pub struct Faults {
     /// disk.
     pub capacity_bytes: u64,
     /// Failed syncs return `StorageFull` instead of an IO error.
-    pub sync_says_full: bool,
+    pub sync_reports_full: bool,
     /// The machine halts when a file sync fails, so the caller never sees the sync error.
     pub sync_error_stops: bool,
 }
@@ -66,7 +66,7 @@ pub(super) struct Countdown {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Step {
     /// The operation completes normally.
-    Whole,
+    Complete,
     /// The machine halts during the operation. It may take partial or full effect, and its result
     /// is lost.
     Last,
@@ -103,9 +103,9 @@ impl Countdown {
             }
             Some(left) => {
                 *left -= 1;
-                Ok(Step::Whole)
+                Ok(Step::Complete)
             }
-            None => Ok(Step::Whole),
+            None => Ok(Step::Complete),
         }
     }
 }
@@ -118,7 +118,7 @@ pub(super) fn stopped() -> io::Error {
 /// Fails a sync with the configured probability.
 pub(super) fn fail_sync(random: &SeededRandom, faults: &Faults) -> io::Result<()> {
     match fail(random, faults.sync_error_one_in) {
-        Err(_) if faults.sync_says_full => Err(io::ErrorKind::StorageFull.into()),
+        Err(_) if faults.sync_reports_full => Err(io::ErrorKind::StorageFull.into()),
         outcome => outcome,
     }
 }

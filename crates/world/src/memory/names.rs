@@ -14,7 +14,7 @@ pub(super) enum Node {
 }
 
 #[derive(Clone, Debug)]
-pub(super) enum NameChange {
+pub(super) enum NamespaceChange {
     Add(PathBuf, Node),
     Remove(PathBuf),
     Rename(PathBuf, PathBuf),
@@ -22,19 +22,19 @@ pub(super) enum NameChange {
 
 /// All directory entries on the disk.
 #[derive(Debug)]
-pub(super) struct Names {
+pub(super) struct Namespace {
     current: BTreeMap<PathBuf, Node>,
     durable: BTreeMap<PathBuf, Node>,
     /// Changes that no directory sync has made durable, in the order in which they happened.
-    pending: Vec<NameChange>,
+    pending: Vec<NamespaceChange>,
     /// If set, losing one change also loses all later changes.
     in_order: bool,
 }
 
-impl Names {
-    pub(super) fn new() -> Names {
+impl Namespace {
+    pub(super) fn new() -> Namespace {
         let root = BTreeMap::from([(PathBuf::from("/"), Node::Directory)]);
-        Names { durable: root.clone(), current: root, pending: Vec::new(), in_order: false }
+        Namespace { durable: root.clone(), current: root, pending: Vec::new(), in_order: false }
     }
 
     pub(super) fn keep_order(&mut self) {
@@ -66,7 +66,7 @@ impl Names {
             .collect()
     }
 
-    pub(super) fn change(&mut self, change: NameChange) {
+    pub(super) fn change(&mut self, change: NamespaceChange) {
         change.apply(&mut self.current);
         self.pending.push(change);
     }
@@ -86,7 +86,7 @@ impl Names {
     /// changes to the same paths. Renames are atomic.
     pub(super) fn crash(&mut self, random: &SeededRandom) {
         let kept_of_eight = [0, 4, 7, 8][random.below(4) as usize];
-        let mut lost: Vec<NameChange> = Vec::new();
+        let mut lost: Vec<NamespaceChange> = Vec::new();
         for change in std::mem::take(&mut self.pending) {
             let depends = lost.iter().any(|earlier| self.in_order || earlier.touches(&change));
             if depends || random.below(8) >= kept_of_eight {
@@ -102,7 +102,7 @@ impl Names {
     /// Returns the files that are linked now or could be linked again after a crash.
     pub(super) fn files(&self) -> BTreeSet<u64> {
         let added = self.pending.iter().filter_map(|change| match change {
-            NameChange::Add(_, node) => Some(node),
+            NamespaceChange::Add(_, node) => Some(node),
             _ => None,
         });
         let nodes = self.current.values().chain(self.durable.values()).chain(added);
@@ -115,14 +115,14 @@ impl Names {
     }
 }
 
-impl NameChange {
+impl NamespaceChange {
     fn apply(&self, names: &mut BTreeMap<PathBuf, Node>) {
         match self {
-            NameChange::Add(path, node) => {
+            NamespaceChange::Add(path, node) => {
                 names.insert(path.clone(), *node);
             }
-            NameChange::Remove(path) => names.retain(|name, _| !name.starts_with(path)),
-            NameChange::Rename(from, to) => {
+            NamespaceChange::Remove(path) => names.retain(|name, _| !name.starts_with(path)),
+            NamespaceChange::Rename(from, to) => {
                 let moved: Vec<(PathBuf, Node)> = (names.iter())
                     .filter(|(name, _)| name.starts_with(from))
                     .map(|(name, node)| (name.clone(), *node))
@@ -140,8 +140,8 @@ impl NameChange {
 
     fn paths(&self) -> impl Iterator<Item = &Path> {
         let (one, other) = match self {
-            NameChange::Add(path, _) | NameChange::Remove(path) => (path, None),
-            NameChange::Rename(from, to) => (from, Some(to)),
+            NamespaceChange::Add(path, _) | NamespaceChange::Remove(path) => (path, None),
+            NamespaceChange::Rename(from, to) => (from, Some(to)),
         };
         std::iter::once(one.as_path()).chain(other.map(PathBuf::as_path))
     }
@@ -151,7 +151,7 @@ impl NameChange {
     }
 
     /// Returns true if both changes affect the same path, or a path and its descendant.
-    fn touches(&self, other: &NameChange) -> bool {
+    fn touches(&self, other: &NamespaceChange) -> bool {
         let related = |one: &Path, other: &Path| one.starts_with(other) || other.starts_with(one);
         self.paths().any(|one| other.paths().any(|other| related(one, other)))
     }

@@ -85,14 +85,14 @@ fn handles_and_locks_end_with_a_crash() {
 }
 
 #[test]
-fn full_disk_refuses_writes_that_do_not_fit() {
+fn full_disk_rejects_writes_that_do_not_fit() {
     let disk = MemoryDisk::new(1);
     disk.set_faults(Faults { capacity_bytes: 10, ..Faults::default() });
     let file = disk.open(Path::new("/file"), OpenMode::Create).unwrap();
     file.write_at(&[IoSlice::new(&[1; 10])], 0).unwrap();
     assert_eq!(file.write_at(&[IoSlice::new(&[1; 10])], 5).unwrap(), 5, "what fits is written");
-    let refused = file.write_at(&[IoSlice::new(&[1; 10])], 10).unwrap_err();
-    assert_eq!(refused.kind(), ErrorKind::StorageFull);
+    let rejected = file.write_at(&[IoSlice::new(&[1; 10])], 10).unwrap_err();
+    assert_eq!(rejected.kind(), ErrorKind::StorageFull);
     assert_eq!(disk.space(Path::new("/")).unwrap().free_bytes, 0);
 }
 
@@ -173,7 +173,7 @@ fn one_directory_of_several_fails() {
         write_error_one_in: 1,
         read_error_one_in: 1,
         sync_error_one_in: 1,
-        name_error_one_in: 1,
+        directory_error_one_in: 1,
         ..Faults::default()
     };
     disk.set_faults_under(Path::new("/two"), all);
@@ -206,7 +206,7 @@ fn names_are_lost_in_any_order() {
 fn ordered_disk_loses_latest_names_first() {
     let mut seen = std::collections::BTreeSet::new();
     for seed in 0..300 {
-        let disk = MemoryDisk::new(seed).with_names_in_order();
+        let disk = MemoryDisk::new(seed).with_ordered_directory_ops();
         for name in ["/a", "/b", "/c"] {
             write(&disk, name, b"", true);
         }
@@ -242,9 +242,9 @@ fn crash_keeps_sizes_and_pages_independently() {
 /// The in-memory disk and the real disk behave the same.
 #[test]
 fn memory_and_real_agree() {
-    let folder = tempfile::tempdir().unwrap();
+    let directory = tempfile::tempdir().unwrap();
     let memory = MemoryDisk::new(3);
-    for (disk, root) in [(&RealDisk as &dyn Disk, folder.path()), (&memory, Path::new("/"))] {
+    for (disk, root) in [(&RealDisk as &dyn Disk, directory.path()), (&memory, Path::new("/"))] {
         let dir = root.join("a/b");
         disk.create_dir_all(&dir).unwrap();
         disk.create_dir_all(&dir).unwrap();

@@ -11,7 +11,7 @@ use rustix::fs::FallocateFlags;
 use rustix::io::Errno;
 
 use super::lock::RealLock;
-use crate::disk::{Disk, Entry, File, Lock, Metadata, OpenMode, Space};
+use crate::disk::{Disk, DirEntry, File, Lock, Metadata, OpenMode, Space};
 use crate::platform::uses_portable_io;
 
 /// The real file system.
@@ -69,7 +69,7 @@ impl File for RealFile {
         if uses_portable_io() {
             return true;
         }
-        let is_there = |position| {
+        let is_cached = |position| {
             let read = rustix::io::preadv2(
                 &self.0,
                 &mut [io::IoSliceMut::new(&mut [0])],
@@ -80,7 +80,7 @@ impl File for RealFile {
             // `RWF_NOWAIT` return other errors.
             !matches!(read, Err(Errno::AGAIN))
         };
-        range.is_empty() || (is_there(range.start) && is_there(range.end - 1))
+        range.is_empty() || (is_cached(range.start) && is_cached(range.end - 1))
     }
 
     fn as_fd(&self) -> Option<BorrowedFd<'_>> {
@@ -144,7 +144,7 @@ impl Disk for RealDisk {
         fs::create_dir_all(path)
     }
 
-    fn read_dir(&self, path: &Path) -> io::Result<Vec<Entry>> {
+    fn read_dir(&self, path: &Path) -> io::Result<Vec<DirEntry>> {
         let mut entries = Vec::new();
         for entry in fs::read_dir(path)? {
             let entry = entry?;
@@ -158,7 +158,7 @@ impl Disk for RealDisk {
                     Err(error) if error.kind() == ErrorKind::NotFound => continue,
                     Err(error) => return Err(error),
                 };
-                entries.push(Entry { name, is_dir });
+                entries.push(DirEntry { name, is_dir });
             }
         }
         entries.sort();
@@ -190,7 +190,7 @@ impl Disk for RealDisk {
     }
 
     fn lock(&self, path: &Path) -> io::Result<Box<dyn Lock>> {
-        Ok(Box::new(RealLock::take(path)?))
+        Ok(Box::new(RealLock::acquire(path)?))
     }
 }
 

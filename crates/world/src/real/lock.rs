@@ -34,7 +34,7 @@ pub(super) struct RealLock {
 
 impl RealLock {
     /// Takes the lock. Returns `WouldBlock` if this or another process holds it.
-    pub(super) fn take(path: &Path) -> io::Result<RealLock> {
+    pub(super) fn acquire(path: &Path) -> io::Result<RealLock> {
         let mut locked = LOCKED.lock();
         // Check before opening the file, because closing a second descriptor would release the
         // existing lock.
@@ -85,29 +85,29 @@ mod tests {
     /// On NFS and SMB, `flock` fails because it conflicts with the process's own record lock. The
     /// test simulates this by holding the `flock` on another descriptor.
     #[test]
-    fn lock_succeeds_where_flock_is_refused() {
+    fn lock_succeeds_where_flock_is_rejected() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join(".lock");
         let other = fs::File::create(&path).unwrap();
         rustix::fs::flock(&other, FlockOperation::NonBlockingLockExclusive).unwrap();
         let again = fs::File::open(&path).unwrap();
-        let refused = rustix::fs::flock(&again, FlockOperation::NonBlockingLockExclusive);
-        assert_eq!(refused, Err(Errno::WOULDBLOCK));
+        let rejected = rustix::fs::flock(&again, FlockOperation::NonBlockingLockExclusive);
+        assert_eq!(rejected, Err(Errno::WOULDBLOCK));
 
-        let lock = RealLock::take(&path).unwrap();
+        let lock = RealLock::acquire(&path).unwrap();
         assert!(has_record_lock(&path));
         drop(lock);
     }
 
     #[test]
-    fn second_attempt_of_a_process_is_refused_and_leaves_the_lock() {
+    fn second_attempt_of_a_process_is_rejected_and_leaves_the_lock() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join(".lock");
-        let lock = RealLock::take(&path).unwrap();
-        assert_eq!(RealLock::take(&path).unwrap_err().kind(), ErrorKind::WouldBlock);
+        let lock = RealLock::acquire(&path).unwrap();
+        assert_eq!(RealLock::acquire(&path).unwrap_err().kind(), ErrorKind::WouldBlock);
         assert!(has_record_lock(&path));
         drop(lock);
         assert!(!has_record_lock(&path));
-        RealLock::take(&path).unwrap();
+        RealLock::acquire(&path).unwrap();
     }
 }

@@ -11,7 +11,7 @@ mod samples;
 use std::io::Write as _;
 use std::path::Path;
 
-use ottla_sim::{Dice, Seed, seeds};
+use ottla_sim::{SimRng, SeedGuard, seeds};
 
 /// Inputs for each seed.
 const INPUTS: usize = 50;
@@ -52,10 +52,10 @@ fn run(name: &str, target: fn(&[u8]) -> bool, samples: &[Vec<u8>], usual_seeds: 
     writeln!(std::io::stderr(), "{name}: seeds {seeds:?}").expect("written");
     let mut accepted = 0;
     for seed in seeds.clone() {
-        let _seed = Seed(seed);
-        let dice = Dice::new(seed);
+        let _seed = SeedGuard(seed);
+        let rng = SimRng::new(seed);
         accepted += (0..INPUTS)
-            .filter(|_| bounded_by(fixed_bytes, target, &mutator::mutated(samples, &dice)))
+            .filter(|_| bounded_by(fixed_bytes, target, &mutator::mutated(samples, &rng)))
             .count();
     }
     assert!(accepted > 0 || seeds != (0..usual_seeds), "no mutation got past the first checks");

@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use ottla_sim::Dice;
+use ottla_sim::SimRng;
 
 /// The size of a long run of repeated bytes.
 const RUN_BYTES: usize = 8 << 10;
@@ -30,31 +30,31 @@ const EXTREMES: [&[u8]; 18] = [
 ];
 
 /// Returns one of the samples with one to three mutations.
-pub fn mutated(samples: &[Vec<u8>], dice: &Dice) -> Vec<u8> {
-    let sample = || &samples[below(dice, samples.len())];
+pub fn mutated(samples: &[Vec<u8>], rng: &SimRng) -> Vec<u8> {
+    let sample = || &samples[below(rng, samples.len())];
     let mut bytes = sample().clone();
-    for _ in 0..=dice.below(3) {
-        let span = span(dice, bytes.len());
-        match dice.below(8) {
-            0 if !span.is_empty() => bytes[span.start] ^= 1 << dice.below(8),
-            1 if !span.is_empty() => bytes[span.start] = dice.below(256) as u8,
+    for _ in 0..=rng.below(3) {
+        let span = span(rng, bytes.len());
+        match rng.below(8) {
+            0 if !span.is_empty() => bytes[span.start] ^= 1 << rng.below(8),
+            1 if !span.is_empty() => bytes[span.start] = rng.below(256) as u8,
             2 | 3 => {
-                let extreme = dice.pick(&EXTREMES);
-                let replaced = if dice.one_in(2) { extreme.len() } else { 1 };
+                let extreme = rng.pick(&EXTREMES);
+                let replaced = if rng.one_in(2) { extreme.len() } else { 1 };
                 let end = bytes.len().min(span.start + replaced);
                 bytes.splice(span.start..end, extreme.iter().copied());
             }
-            4 if dice.one_in(4) => bytes.truncate(span.start),
+            4 if rng.one_in(4) => bytes.truncate(span.start),
             4 => drop(bytes.drain(span)),
             // Many copies of an opening token nest deeply.
             5 => {
-                let count = if dice.one_in(8) { RUN_BYTES / span.len().max(1) } else { 2 };
+                let count = if rng.one_in(8) { RUN_BYTES / span.len().max(1) } else { 2 };
                 let copies = bytes[span.clone()].repeat(count);
                 bytes.splice(span, copies);
             }
             _ => {
                 let other = sample();
-                bytes.splice(span, other[self::span(dice, other.len())].iter().copied());
+                bytes.splice(span, other[self::span(rng, other.len())].iter().copied());
             }
         }
     }
@@ -62,11 +62,11 @@ pub fn mutated(samples: &[Vec<u8>], dice: &Dice) -> Vec<u8> {
 }
 
 /// Returns a short range within `length` bytes.
-fn span(dice: &Dice, length: usize) -> Range<usize> {
-    let start = below(dice, length.max(1));
-    start..length.min(start + 1 + below(dice, 12))
+fn span(rng: &SimRng, length: usize) -> Range<usize> {
+    let start = below(rng, length.max(1));
+    start..length.min(start + 1 + below(rng, 12))
 }
 
-fn below(dice: &Dice, bound: usize) -> usize {
-    dice.below(bound as u64) as usize
+fn below(rng: &SimRng, bound: usize) -> usize {
+    rng.below(bound as u64) as usize
 }

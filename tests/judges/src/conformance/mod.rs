@@ -11,9 +11,9 @@ use std::path::Path;
 use std::time::Instant;
 
 use anyhow::{Result, ensure};
-use tooling::{Clients, Entry, Report, cache_folder, free_port};
+use tooling::{Clients, ReportEntry, Report, cache_directory, free_port};
 
-pub use server::{Against, Server};
+pub use server::{Target, Server};
 use suites::{Outcome, Suite};
 
 /// Options for a JVM that runs too briefly to gain from the optimizing compiler or a concurrent collector.
@@ -24,7 +24,7 @@ const QUICK_JVM: [&str; 2] = ["-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1"];
 pub struct Options {
     /// Server under test: `ottla`, `kafka`, or the host:port of a running cluster
     #[arg(long, default_value = "ottla")]
-    against: Against,
+    against: Target,
     /// Durability of acknowledged writes: sets `ottla.durability` for Ottla, or `flush.messages=1`
     /// for Apache Kafka
     #[arg(long, default_value = "os")]
@@ -81,10 +81,10 @@ pub enum Durability {
 
 impl Durability {
     /// Returns the configuration line that selects this durability.
-    fn setting(self, against: &Against) -> &'static str {
+    fn setting(self, against: &Target) -> &'static str {
         match (self, against) {
             (Durability::Os, _) => "",
-            (Durability::Fsync, Against::Kafka) => "log.flush.interval.messages=1\n",
+            (Durability::Fsync, Target::Kafka) => "log.flush.interval.messages=1\n",
             (Durability::Fsync, _) => "ottla.durability=fsync\n",
         }
     }
@@ -93,7 +93,7 @@ impl Durability {
 /// Runs each suite against a fresh server, and returns an error if any suite fails.
 pub fn run(root: &Path, options: &Options) -> Result<()> {
     let suites = match &options.suites[..] {
-        [] => &Suite::UNLESS_NAMED,
+        [] => &Suite::DEFAULT,
         suites => suites,
     };
     ensure!(
@@ -105,28 +105,28 @@ pub fn run(root: &Path, options: &Options) -> Result<()> {
         (None, Some(part)) => Choice::Part(part),
         (None, None) => Choice::All,
     };
-    let clients = Clients { root: root.to_owned(), cache: cache_folder()? };
-    let begun = Instant::now();
+    let clients = Clients { root: root.to_owned(), cache: cache_directory()? };
+    let started_at = Instant::now();
     let mut report = Report::default();
     for suite in suites {
-        report.add(judge(&clients, options, *suite, choice)?);
+        report.add(verify(&clients, options, *suite, choice)?);
     }
-    report.close(options.strict, begun.elapsed())
+    report.finish(options.strict, started_at.elapsed())
 }
 
 /// Runs one suite against a dedicated server.
-fn judge(clients: &Clients, options: &Options, suite: Suite, choice: Choice<'_>) -> Result<Entry> {
-    let begun = Instant::now();
+fn verify(clients: &Clients, options: &Options, suite: Suite, choice: Choice<'_>) -> Result<ReportEntry> {
+    let started_at = Instant::now();
     let against = &options.against;
     let mut settings = options.durability.setting(against).to_owned();
-    if suite == Suite::Java && *against == Against::Ottla {
+    if suite == Suite::Java && *against == Target::Ottla {
         // The suite's clients look for their own metrics on this listener.
         settings.push_str(&format!("ottla.http.listener=127.0.0.1:{}\n", free_port()?));
     }
     let server = Server::start(against, clients, &settings)?;
     println!("conformance: {suite} against {against} at {}", server.bootstrap());
     let mut outcome = suite.run(clients, against, server.bootstrap(), choice, options.minutes);
-    if !server.alive() {
+    if !server.is_alive() {
         outcome.failed += 1;
         outcome.log.push_str(&format!("\nthe server ended while this suite ran\n{}", server.log()));
     }
@@ -137,5 +137,5 @@ fn judge(clients: &Clients, options: &Options, suite: Suite, choice: Choice<'_>)
     let Outcome { suite: name, passed, failed, skipped, .. } = outcome;
     let passed = u64::from(passed);
     let failed = u64::from(failed);
-    Ok(Entry { name, passed, failed, skipped, took: begun.elapsed() })
+    Ok(ReportEntry { name, passed, failed, skipped, elapsed: started_at.elapsed() })
 }

@@ -10,7 +10,7 @@ use std::process::{Child, Command, Stdio};
 use std::str::FromStr;
 use std::thread;
 use std::time::{Duration, Instant};
-use tooling::{CLUSTER_ID, Clients, free_port, last_lines, ottla_binary, single_kafka};
+use tooling::{CLUSTER_ID, Clients, free_port, last_lines, ottla_binary, single_node_kafka_settings};
 
 const START_SECONDS: u64 = 180;
 const STOP_SECONDS: u64 = 30;
@@ -19,7 +19,7 @@ const LOG_LINES: usize = 60;
 
 /// Server under test.
 #[derive(Clone, Debug, PartialEq)]
-pub enum Against {
+pub enum Target {
     /// The release build of this work tree.
     Ottla,
     /// Apache Kafka from its published artifacts.
@@ -28,25 +28,25 @@ pub enum Against {
     Running(String),
 }
 
-impl FromStr for Against {
+impl FromStr for Target {
     type Err = String;
 
-    fn from_str(text: &str) -> Result<Against, String> {
+    fn from_str(text: &str) -> Result<Target, String> {
         match text {
-            "ottla" => Ok(Against::Ottla),
-            "kafka" => Ok(Against::Kafka),
-            address if address.contains(':') => Ok(Against::Running(address.to_owned())),
+            "ottla" => Ok(Target::Ottla),
+            "kafka" => Ok(Target::Kafka),
+            address if address.contains(':') => Ok(Target::Running(address.to_owned())),
             _ => Err(format!("{text} is neither ottla, kafka nor host:port")),
         }
     }
 }
 
-impl fmt::Display for Against {
+impl fmt::Display for Target {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Against::Ottla => formatter.write_str("ottla"),
-            Against::Kafka => formatter.write_str("kafka"),
-            Against::Running(address) => formatter.write_str(address),
+            Target::Ottla => formatter.write_str("ottla"),
+            Target::Kafka => formatter.write_str("kafka"),
+            Target::Running(address) => formatter.write_str(address),
         }
     }
 }
@@ -55,7 +55,7 @@ impl fmt::Display for Against {
 pub struct Server {
     bootstrap: String,
     controller: String,
-    folder: PathBuf,
+    directory: PathBuf,
     process: Option<Process>,
 }
 
@@ -66,47 +66,47 @@ struct Process {
 }
 
 impl Server {
-    /// Starts a server with the extra settings in `more`, and waits until it accepts connections.
-    pub fn start(against: &Against, clients: &Clients, more: &str) -> Result<Server> {
-        if let Against::Running(address) = against {
+    /// Starts a server with the extra settings in `extra`, and waits until it accepts connections.
+    pub fn start(against: &Target, clients: &Clients, extra: &str) -> Result<Server> {
+        if let Target::Running(address) = against {
             return Ok(Server {
                 bootstrap: address.clone(),
                 controller: String::new(),
-                folder: PathBuf::new(),
+                directory: PathBuf::new(),
                 process: None,
             });
         }
-        let place = Place::new()?;
+        let layout = ServerLayout::new()?;
         let command = match against {
-            Against::Ottla => {
+            Target::Ottla => {
                 let binary = ottla_binary(&clients.root);
-                ottla(&binary, &place, &format!("{}{more}", place.few_settings()))?
+                ottla(&binary, &layout, &format!("{}{extra}", layout.minimal_settings()))?
             }
-            _ => kafka(clients, &place, &format!("{}{more}", place.settings()))?,
+            _ => kafka(clients, &layout, &format!("{}{extra}", layout.settings()))?,
         };
-        Server::spawn(command, place)
+        Server::spawn(command, layout)
     }
 
     /// Starts Apache Kafka and Ottla in parallel with identical settings, including those in
-    /// `more`.
-    pub fn pair(clients: &Clients, binary: &Path, more: &str) -> Result<(Server, Server)> {
-        let place = Place::new()?;
-        let settings = format!("{}{more}", place.settings());
-        let ottla = Server::spawn(ottla(binary, &place, &settings)?, place)?;
-        let place = Place::new()?;
-        let settings = format!("{}{more}", place.settings());
-        let kafka = Server::spawn(kafka(clients, &place, &settings)?, place)?;
+    /// `extra`.
+    pub fn pair(clients: &Clients, binary: &Path, extra: &str) -> Result<(Server, Server)> {
+        let layout = ServerLayout::new()?;
+        let settings = format!("{}{extra}", layout.settings());
+        let ottla = Server::spawn(ottla(binary, &layout, &settings)?, layout)?;
+        let layout = ServerLayout::new()?;
+        let settings = format!("{}{extra}", layout.settings());
+        let kafka = Server::spawn(kafka(clients, &layout, &settings)?, layout)?;
         Ok((kafka, ottla))
     }
 
-    fn spawn(mut command: Command, place: Place) -> Result<Server> {
-        let Place { folder, port, controller_port } = place;
-        let log = File::create(folder.join("server.log"))?;
+    fn spawn(mut command: Command, layout: ServerLayout) -> Result<Server> {
+        let ServerLayout { directory, port, controller_port } = layout;
+        let log = File::create(directory.join("server.log"))?;
         command.stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log);
         let server = Server {
             bootstrap: format!("127.0.0.1:{port}"),
             controller: format!("127.0.0.1:{controller_port}"),
-            folder,
+            directory,
             process: Some(Process::start(command)?),
         };
         server.await_start()?;
@@ -116,7 +116,7 @@ impl Server {
     fn await_start(&self) -> Result<()> {
         let deadline = Instant::now() + Duration::from_secs(START_SECONDS);
         while TcpStream::connect(&self.bootstrap).is_err() {
-            if !self.alive() || Instant::now() > deadline {
+            if !self.is_alive() || Instant::now() > deadline {
                 bail!("the server did not start:\n{}", self.log());
             }
             thread::sleep(Duration::from_millis(10));
@@ -144,27 +144,27 @@ impl Server {
     }
 
     /// Returns the server's directory.
-    pub fn folder(&self) -> &Path {
-        &self.folder
+    pub fn directory(&self) -> &Path {
+        &self.directory
     }
 
     /// Returns whether the process is still running. An external cluster is always considered
     /// alive.
-    pub fn alive(&self) -> bool {
+    pub fn is_alive(&self) -> bool {
         let runs = |process: &Process| matches!(process.child.borrow_mut().try_wait(), Ok(None));
         self.process.as_ref().is_none_or(runs)
     }
 
     /// Returns the last lines of the server's output.
     pub fn log(&self) -> String {
-        last_lines(&self.folder.join("server.log"), LOG_LINES)
+        last_lines(&self.directory.join("server.log"), LOG_LINES)
     }
 
     /// Shuts the server down cleanly and removes its directory.
     pub fn stop(self) -> Result<()> {
         if self.process.is_some() {
             self.end()?;
-            fs::remove_dir_all(&self.folder)?;
+            fs::remove_dir_all(&self.directory)?;
         }
         Ok(())
     }
@@ -174,7 +174,7 @@ impl Server {
         let pid = process.child.borrow().id().to_string();
         Command::new("kill").arg(&pid).status()?;
         let deadline = Instant::now() + Duration::from_secs(STOP_SECONDS);
-        while self.alive() {
+        while self.is_alive() {
             if Instant::now() > deadline {
                 bail!("the server did not end within {STOP_SECONDS} s of SIGTERM:\n{}", self.log());
             }
@@ -203,54 +203,54 @@ impl Drop for Server {
 }
 
 /// The ports and directory of a server.
-struct Place {
-    folder: PathBuf,
+struct ServerLayout {
+    directory: PathBuf,
     port: u16,
     controller_port: u16,
 }
 
-impl Place {
-    fn new() -> Result<Place> {
+impl ServerLayout {
+    fn new() -> Result<ServerLayout> {
         let port = free_port()?;
         let controller_port = free_port()?;
-        let folder =
+        let directory =
             std::env::temp_dir().join(format!("ottla-judged-{}-{port}", std::process::id()));
-        fs::create_dir_all(&folder)?;
-        Ok(Place { folder, port, controller_port })
+        fs::create_dir_all(&directory)?;
+        Ok(ServerLayout { directory, port, controller_port })
     }
 
     /// Returns the minimal settings that Ottla needs.
-    fn few_settings(&self) -> String {
+    fn minimal_settings(&self) -> String {
         format!(
             "listeners=PLAINTEXT://127.0.0.1:{}\nlog.dirs={}\n\
              group.initial.rebalance.delay.ms=0\n",
             self.port,
-            self.folder.join("data").display()
+            self.directory.join("data").display()
         )
     }
 
     /// Returns the settings for a single-node Apache Kafka cluster.
     fn settings(&self) -> String {
-        let kafka = single_kafka(&self.folder, self.port, self.controller_port);
+        let kafka = single_node_kafka_settings(&self.directory, self.port, self.controller_port);
         kafka + "group.initial.rebalance.delay.ms=0\n"
     }
 }
 
-fn ottla(binary: &Path, place: &Place, settings: &str) -> Result<Command> {
+fn ottla(binary: &Path, layout: &ServerLayout, settings: &str) -> Result<Command> {
     if !binary.exists() {
         bail!("{} is missing\nhint: run `cargo build --release`", binary.display());
     }
-    let properties = place.folder.join("server.properties");
+    let properties = layout.directory.join("server.properties");
     fs::write(&properties, settings)?;
     let mut command = Command::new(fs::canonicalize(binary)?);
-    command.arg("start").arg(properties).current_dir(&place.folder);
+    command.arg("start").arg(properties).current_dir(&layout.directory);
     Ok(command)
 }
 
-fn kafka(clients: &Clients, place: &Place, settings: &str) -> Result<Command> {
+fn kafka(clients: &Clients, layout: &ServerLayout, settings: &str) -> Result<Command> {
     let has_reporter = settings.contains("metric.reporters=");
     let jars = if has_reporter { clients.classes(&["reporter"])? } else { clients.jars()? };
-    let properties = place.folder.join("server.properties");
+    let properties = layout.directory.join("server.properties");
     fs::write(&properties, settings)?;
     let formatted = java(&jars)
         .args(["kafka.tools.StorageTool", "format", "--cluster-id", CLUSTER_ID, "--config"])

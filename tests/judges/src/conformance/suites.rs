@@ -1,11 +1,11 @@
 //! Runs each conformance suite and parses the test counts from its output.
 
-use super::{Against, Choice, Part, QUICK_JVM};
+use super::{Target, Choice, Part, QUICK_JVM};
 use anyhow::{Context, Result, bail};
 use std::fs;
 use std::path::Path;
 use std::process::{Command, Stdio};
-use tooling::{Clients, log_folder, ottla_binary};
+use tooling::{Clients, log_directory, ottla_binary};
 
 /// One client's tests.
 #[derive(Clone, Copy, Debug, PartialEq, clap::ValueEnum)]
@@ -83,7 +83,7 @@ impl std::fmt::Display for Suite {
 
 impl Suite {
     /// Suites that run when none is named. Apache Kafka's own tests and `change-data` take too long for that.
-    pub const UNLESS_NAMED: [Suite; 20] = [
+    pub const DEFAULT: [Suite; 20] = [
         Suite::Kcat,
         Suite::ConfluentKafka,
         Suite::KafkaPython,
@@ -110,7 +110,7 @@ impl Suite {
     pub fn run(
         self,
         clients: &Clients,
-        against: &Against,
+        against: &Target,
         bootstrap: &str,
         choice: Choice<'_>,
         minutes: Option<f64>,
@@ -145,7 +145,7 @@ impl Suite {
     fn command(
         self,
         clients: &Clients,
-        against: &Against,
+        against: &Target,
         choice: Choice<'_>,
         minutes: Option<f64>,
     ) -> Result<Command> {
@@ -158,7 +158,7 @@ impl Suite {
                 Ok(command)
             }
             Suite::RegistryPython => {
-                let mut command = pytest_of(&clients.registry_python()?, "", choice);
+                let mut command = pytest_file(&clients.registry_python()?, "", choice);
                 command.env("OTTLA_BINARY", ottla_binary(&clients.root));
                 command.current_dir(clients.sources("registry"));
                 Ok(command)
@@ -226,12 +226,12 @@ impl Suite {
 /// This suite starts its own servers.
 fn kafka_tests(
     clients: &Clients,
-    against: &Against,
+    against: &Target,
     choice: Choice<'_>,
     classpath: &str,
     main: &str,
 ) -> Result<Command> {
-    if *against != Against::Ottla {
+    if *against != Target::Ottla {
         bail!("they judge Ottla alone");
     }
     let mut command = Command::new("java");
@@ -242,11 +242,11 @@ fn kafka_tests(
 }
 
 /// This suite generates certificates and starts its own server.
-fn security(clients: &Clients, against: &Against, choice: Choice<'_>) -> Result<Command> {
-    if let Against::Running(address) = against {
+fn security(clients: &Clients, against: &Target, choice: Choice<'_>) -> Result<Command> {
+    if let Target::Running(address) = against {
         bail!("it needs a node with its certificates, not {address}");
     }
-    let mut command = pytest_of(&clients.python()?, "", choice);
+    let mut command = pytest_file(&clients.python()?, "", choice);
     command.current_dir(clients.sources("security"));
     command.env("OTTLA_SECURITY_CLASSPATH", clients.classes(&["security", "java"])?);
     command.env("OTTLA_KAFKA_CLASSPATH", clients.jars()?);
@@ -257,11 +257,11 @@ fn security(clients: &Clients, against: &Against, choice: Choice<'_>) -> Result<
 }
 
 /// This suite starts its own nodes, following the manual.
-fn manual(clients: &Clients, against: &Against, choice: Choice<'_>) -> Result<Command> {
-    if *against != Against::Ottla {
+fn manual(clients: &Clients, against: &Target, choice: Choice<'_>) -> Result<Command> {
+    if *against != Target::Ottla {
         bail!("it judges Ottla alone");
     }
-    let mut command = pytest_of(&clients.registry_python()?, "", choice);
+    let mut command = pytest_file(&clients.registry_python()?, "", choice);
     command.current_dir(clients.sources("manual"));
     command.env("OTTLA_KAFKA_CLASSPATH", clients.jars()?);
     command.env("OTTLA_KAFKAJS", clients.kafkajs()?);
@@ -271,16 +271,16 @@ fn manual(clients: &Clients, against: &Against, choice: Choice<'_>) -> Result<Co
 }
 
 /// This suite starts its own nodes and object storage.
-fn iceberg(clients: &Clients, against: &Against, choice: Choice<'_>) -> Result<Command> {
-    if *against != Against::Ottla {
+fn iceberg(clients: &Clients, against: &Target, choice: Choice<'_>) -> Result<Command> {
+    if *against != Target::Ottla {
         bail!("it judges Ottla alone");
     }
     let lists = ["OTTLA_TEST_SERVERS", "PATH"].map(std::env::var_os);
-    let mut folders = lists.iter().flatten().flat_map(std::env::split_paths);
-    if !folders.any(|folder| folder.join("minio").is_file()) {
+    let mut directories = lists.iter().flatten().flat_map(std::env::split_paths);
+    if !directories.any(|directory| directory.join("minio").is_file()) {
         bail!("minio is not installed (minio-server of conda-forge)");
     }
-    let mut command = pytest_of(&clients.iceberg_python()?, "", choice);
+    let mut command = pytest_file(&clients.iceberg_python()?, "", choice);
     command.current_dir(clients.sources("iceberg"));
     command.env("OTTLA_ICEBERG_CLASSPATH", clients.iceberg_jars()?);
     command.env("OTTLA_BINARY", ottla_binary(&clients.root));
@@ -290,14 +290,14 @@ fn iceberg(clients: &Clients, against: &Against, choice: Choice<'_>) -> Result<C
 /// The suite starts its own databases, nodes and workers. A test fails if its database is not installed.
 fn change_data(
     clients: &Clients,
-    against: &Against,
+    against: &Target,
     choice: Choice<'_>,
     minutes: Option<f64>,
 ) -> Result<Command> {
-    if *against != Against::Ottla {
+    if *against != Target::Ottla {
         bail!("it tests only Ottla");
     }
-    let mut command = pytest_of(&clients.iceberg_python()?, "", choice);
+    let mut command = pytest_file(&clients.iceberg_python()?, "", choice);
     command.args(minutes.map(|minutes| format!("--minutes={minutes}")));
     command.current_dir(clients.sources("change-data"));
     command.env("OTTLA_SPARK_CLASSPATH", clients.spark_jars()?);
@@ -306,8 +306,8 @@ fn change_data(
 }
 
 /// This suite starts its own Kafka and Ottla servers.
-fn exchange(clients: &Clients, against: &Against, choice: Choice<'_>) -> Result<Command> {
-    if let Against::Running(address) = against {
+fn exchange(clients: &Clients, against: &Target, choice: Choice<'_>) -> Result<Command> {
+    if let Target::Running(address) = against {
         bail!("it needs the directory of a server, not {address}");
     }
     let classpath = clients.classes(&["exchange", "java"])?;
@@ -318,7 +318,7 @@ fn exchange(clients: &Clients, against: &Against, choice: Choice<'_>) -> Result<
     command.env("OTTLA_BINARY", ottla_binary(&clients.root));
     command.env("OTTLA_JUDGED", against.to_string());
     if !matches!(choice, Choice::Part(Part::Short)) {
-        command.env("OTTLA_PLUG_IN_CLASSPATH", clients.plug_in_jars()?);
+        command.env("OTTLA_PLUG_IN_CLASSPATH", clients.tiered_plugin_jars()?);
     }
     match choice {
         Choice::Part(Part::Short) => drop(command.env("OTTLA_PART", "short")),
@@ -331,11 +331,11 @@ fn exchange(clients: &Clients, against: &Against, choice: Choice<'_>) -> Result<
 /// This suite starts its own Kafka and Ottla servers. Its tests depend on each other.
 fn cluster(
     clients: &Clients,
-    against: &Against,
+    against: &Target,
     choice: Choice<'_>,
     main: &str,
 ) -> Result<Command> {
-    if let Against::Running(address) = against {
+    if let Target::Running(address) = against {
         bail!("it needs nodes that it can kill, not {address}");
     }
     let classpath = clients.cluster()?;
@@ -349,23 +349,23 @@ fn cluster(
 }
 
 /// Returns a command that runs a test file with Node.js.
-fn node_test(folder: &Path, file: &str, choice: Choice<'_>) -> Command {
+fn node_test(directory: &Path, file: &str, choice: Choice<'_>) -> Command {
     let mut command = Command::new("node");
     command.args(["--test", "--test-concurrency=1", "--test-reporter=tap"]);
     command.args(choice.named().map(|text| format!("--test-name-pattern={text}")));
-    command.arg(file).current_dir(folder);
+    command.arg(file).current_dir(directory);
     command
 }
 
 fn pytest(clients: &Clients, file: &str, choice: Choice<'_>) -> Result<Command> {
-    let mut command = pytest_of(&clients.python()?, file, choice);
+    let mut command = pytest_file(&clients.python()?, file, choice);
     command.current_dir(clients.sources("python"));
     Ok(command)
 }
 
 /// Returns a command that runs a test file with pytest in the clients' Python environment. An empty
 /// name selects all files in the directory.
-fn pytest_of(python: &Path, file: &str, choice: Choice<'_>) -> Command {
+fn pytest_file(python: &Path, file: &str, choice: Choice<'_>) -> Command {
     let mut command = Command::new(python);
     command.args(["-m", "pytest", "--quiet", "--durations=5"]);
     command.args(Some(file).filter(|file| !file.is_empty()));
@@ -393,9 +393,9 @@ fn finish(
         .with_context(|| format!("cannot start {command:?}"))?;
     let mut log = String::from_utf8_lossy(&done.stdout).into_owned();
     log.push_str(&String::from_utf8_lossy(&done.stderr));
-    let folder = log_folder(&clients.root);
-    fs::create_dir_all(&folder)?;
-    fs::write(folder.join(format!("{suite}.log")), &log)?;
+    let directory = log_directory(&clients.root);
+    fs::create_dir_all(&directory)?;
+    fs::write(directory.join(format!("{suite}.log")), &log)?;
     Ok((log, done.status.success()))
 }
 
@@ -424,10 +424,10 @@ fn counts(log: &str) -> (u32, u32) {
 fn tally(line: &str) -> Option<(u32, u32)> {
     let words: Vec<&str> = line.split_whitespace().collect();
     words.first()?.parse::<u32>().ok()?;
-    let before = |wanted: &[&str]| {
+    let before = |expected: &[&str]| {
         words
             .windows(2)
-            .filter(|pair| wanted.contains(&pair[1].trim_end_matches(',')))
+            .filter(|pair| expected.contains(&pair[1].trim_end_matches(',')))
             .filter_map(|pair| pair[0].parse::<u32>().ok())
             .sum()
     };
@@ -454,8 +454,8 @@ mod tests {
             ),
             ("Traceback: the runner itself died\n", (0, 0)),
         ];
-        for (log, wanted) in cases {
-            assert_eq!(counts(log), wanted, "{log}");
+        for (log, expected) in cases {
+            assert_eq!(counts(log), expected, "{log}");
         }
     }
 }

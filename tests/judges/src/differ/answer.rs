@@ -69,7 +69,7 @@ fn body(frame: &Bytes, api: ApiKey, version: i16, sent: i32) -> Result<Tree, Str
     if reader.remaining() > 0 {
         return Err(format!("{} bytes after the response", reader.remaining()));
     }
-    Ok(batches::unfold(response.tree(version)))
+    Ok(batches::decode_records(response.tree(version)))
 }
 
 /// KIP-511: the response to an unsupported ApiVersions version is encoded in version 0.

@@ -17,14 +17,14 @@ const RECORDS_BYTES_MAX: usize = 16 << 20;
 pub const WRITTEN: &str = "written";
 
 /// Key and value of a record.
-type Opened = (Tree, Tree);
+type DecodedRecord = (Tree, Tree);
 
 /// Replaces every records field with a tree of its batches.
-pub fn unfold(tree: Tree) -> Tree {
-    unfold_field("", "", tree)
+pub fn decode_records(tree: Tree) -> Tree {
+    decode_records_field("", "", tree)
 }
 
-fn unfold_field(topic: &str, name: &str, tree: Tree) -> Tree {
+fn decode_records_field(topic: &str, name: &str, tree: Tree) -> Tree {
     match tree {
         Tree::Struct(fields) => {
             let named = fields.iter().find_map(|(name, field)| match field {
@@ -33,15 +33,15 @@ fn unfold_field(topic: &str, name: &str, tree: Tree) -> Tree {
             });
             let topic = named.as_deref().unwrap_or(topic);
             let unfolded = |(name, field)| match field {
-                Tree::Bytes(bytes) if name == "records" && is_of_coordinators(topic) => {
+                Tree::Bytes(bytes) if name == "records" && is_coordinator_topic(topic) => {
                     (WRITTEN, written(topic, bytes))
                 }
-                field => (name, unfold_field(topic, name, field)),
+                field => (name, decode_records_field(topic, name, field)),
             };
             Tree::Struct(fields.into_iter().map(unfolded).collect())
         }
         Tree::List(elements) => {
-            let unfolded = |element| unfold_field(topic, name, element);
+            let unfolded = |element| decode_records_field(topic, name, element);
             Tree::List(elements.into_iter().map(unfolded).collect())
         }
         Tree::Bytes(bytes) if name == "records" => batches(bytes),
@@ -49,7 +49,7 @@ fn unfold_field(topic: &str, name: &str, tree: Tree) -> Tree {
     }
 }
 
-fn is_of_coordinators(topic: &str) -> bool {
+fn is_coordinator_topic(topic: &str) -> bool {
     matches!(topic, "__consumer_offsets" | "__transaction_state")
 }
 
@@ -62,7 +62,7 @@ fn written(topic: &str, bytes: Bytes) -> Tree {
         let is_control = header.attributes.is_control();
         let Ok(records) = batch.records(RECORDS_BYTES_MAX) else { continue };
         for record in records.iter().filter_map(Result::ok) {
-            let (key, value) = opened(topic, is_control, &record);
+            let (key, value) = decode_key_and_value(topic, is_control, &record);
             found.push(Tree::Struct(vec![
                 ("key", key),
                 ("value", value),
@@ -123,7 +123,7 @@ fn batches(bytes: Bytes) -> Tree {
 
 /// Decodes a record's key and value in its topic's format, or leaves them as bytes if the format is
 /// unknown.
-fn opened(topic: &str, is_control: bool, record: &Record) -> Opened {
+fn decode_key_and_value(topic: &str, is_control: bool, record: &Record) -> DecodedRecord {
     let found = match topic {
         _ if is_control => None,
         "__consumer_offsets" => group_record(record),
@@ -133,7 +133,7 @@ fn opened(topic: &str, is_control: bool, record: &Record) -> Opened {
     found.and_then(Result::ok).unwrap_or_else(|| (bytes(&record.key), bytes(&record.value)))
 }
 
-fn group_record(record: &Record) -> Option<Result<Opened, DecodeError>> {
+fn group_record(record: &Record) -> Option<Result<DecodedRecord, DecodeError>> {
     let open = |key| {
         let key = GroupRecordKey::decode(key)?;
         let decode = |value| GroupRecordValue::decode(key.record_type(), value);
@@ -144,7 +144,7 @@ fn group_record(record: &Record) -> Option<Result<Opened, DecodeError>> {
     record.key.as_ref().map(open)
 }
 
-fn transaction_record(record: &Record) -> Option<Result<Opened, DecodeError>> {
+fn transaction_record(record: &Record) -> Option<Result<DecodedRecord, DecodeError>> {
     let open = |key| {
         let key = TransactionRecordKey::decode(key)?;
         let decode = |value| TransactionRecordValue::decode(key.record_type(), value);

@@ -1,6 +1,6 @@
 //! The builder API for test cases. A case is a list of steps, and a step is a request.
 
-use super::known::Known;
+use super::known::Variables;
 use bytes::{BufMut, Bytes, BytesMut};
 use ottla_wire::api::Request;
 use ottla_wire::codec::{EncodeError, Writer};
@@ -15,7 +15,7 @@ pub const CLIENT_ID: &str = "differ";
 
 /// Encodes a request frame without its length prefix, using values from that server's earlier
 /// responses.
-type Frame = Box<dyn Fn(&Known, i32) -> Result<Bytes, EncodeError>>;
+type Frame = Box<dyn Fn(&Variables, i32) -> Result<Bytes, EncodeError>>;
 
 /// Requests that build on each other, in order.
 pub struct Case {
@@ -30,7 +30,7 @@ pub struct Case {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Mode {
     /// Sends the request and waits for the response.
-    Ask,
+    Request,
     /// Sends the request. A later [`Mode::Finish`] waits for the response.
     Begin,
     /// Sends the request followed by a second request, to detect whether the first gets no
@@ -71,36 +71,36 @@ pub struct Step {
 impl Case {
     /// Creates a case without steps.
     pub fn new(name: &str) -> Case {
-        Case::under("", name)
+        Case::with_settings("", name)
     }
 
     /// Creates a case that needs custom server settings.
-    pub fn under(settings: &'static str, name: &str) -> Case {
+    pub fn with_settings(settings: &'static str, name: &str) -> Case {
         Case { name: name.to_owned(), settings, steps: Vec::new() }
     }
 
     /// Adds a request in one version.
-    pub fn ask<R: Request>(
+    pub fn request<R: Request>(
         &mut self,
         version: i16,
         name: &str,
-        request: impl Fn(&Known) -> R + 'static,
+        request: impl Fn(&Variables) -> R + 'static,
     ) -> &mut Step {
-        self.ask_as(CLIENT_ID, version, name, request)
+        self.request_as(CLIENT_ID, version, name, request)
     }
 
     /// Adds a request with a custom client ID.
-    pub fn ask_as<R: Request>(
+    pub fn request_as<R: Request>(
         &mut self,
         client_id: &'static str,
         version: i16,
         name: &str,
-        request: impl Fn(&Known) -> R + 'static,
+        request: impl Fn(&Variables) -> R + 'static,
     ) -> &mut Step {
-        let frame = move |known: &Known, correlation_id: i32| {
+        let frame = move |variables: &Variables, correlation_id: i32| {
             let mut writer = Writer::contiguous(256);
             start(&mut writer, R::API_KEY, version, correlation_id, client_id)?;
-            request(known).encode(&mut writer, version)?;
+            request(variables).encode(&mut writer, version)?;
             Ok(writer.into_bytes())
         };
         self.step(R::API_KEY, version, name, Box::new(frame))
@@ -110,17 +110,17 @@ impl Case {
     pub fn versions<R: Request>(
         &mut self,
         name: &str,
-        request: impl Fn(&Known, i16) -> R + Clone + 'static,
+        request: impl Fn(&Variables, i16) -> R + Clone + 'static,
     ) {
         for version in R::API_KEY.stable_versions() {
             let request = request.clone();
-            self.ask(version, name, move |known| request(known, version)).may_not_fit = true;
+            self.request(version, name, move |variables| request(variables, version)).may_not_fit = true;
         }
     }
 
     /// Adds a request with a raw, possibly malformed body. `bytes` follows the header.
     pub fn raw(&mut self, api: ApiKey, version: i16, name: &str, bytes: Vec<u8>) -> &mut Step {
-        let frame = move |_: &Known, correlation_id: i32| {
+        let frame = move |_: &Variables, correlation_id: i32| {
             let mut writer = Writer::contiguous(256);
             start(&mut writer, api, version, correlation_id, CLIENT_ID)?;
             let mut frame = BytesMut::from(writer.into_bytes());
@@ -151,7 +151,7 @@ impl Case {
 
     /// Restarts both servers with their existing data.
     pub fn restart(&mut self) {
-        let frame = |_: &Known, _| Ok(Bytes::new());
+        let frame = |_: &Variables, _| Ok(Bytes::new());
         self.step(ApiKey::ApiVersions, 0, "the servers start again", Box::new(frame)).mode =
             Mode::Restart;
     }
@@ -167,7 +167,7 @@ impl Case {
                 ..Default::default()
             })
             .collect();
-        self.ask(7, "set up the topic", move |_| CreateTopicsRequest {
+        self.request(7, "set up the topic", move |_| CreateTopicsRequest {
             topics: vec![CreatableTopic {
                 name: name.to_owned(),
                 num_partitions: partitions,
@@ -180,7 +180,7 @@ impl Case {
         })
         .learn(name, "topics[0].topicId")
         .is_setup = true;
-        let served = self.ask(7, "every partition is served", move |_| ListOffsetsRequest {
+        let served = self.request(7, "every partition is served", move |_| ListOffsetsRequest {
             replica_id: -1,
             topics: vec![ListOffsetsTopic {
                 name: name.to_owned(),
@@ -200,7 +200,7 @@ impl Case {
 
     /// Converts the case to run as `user` on servers that require authentication. The super user
     /// still creates the topics.
-    pub fn by(mut self, user: &str, settings: &'static str) -> Case {
+    pub fn run_as(mut self, user: &str, settings: &'static str) -> Case {
         self.name = format!("{}, by {user}", self.name);
         self.settings = settings;
         for step in self.steps.iter_mut().filter(|step| !step.is_setup) {
@@ -219,7 +219,7 @@ impl Case {
             api,
             version,
             connection: "main".to_owned(),
-            mode: Mode::Ask,
+            mode: Mode::Request,
             frame,
             learn: Vec::new(),
             any_version: false,

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 /// Fields that identify a list element. An element may have several.
-const NAMING: [&str; 33] = [
+const KEY_FIELDS: [&str; 33] = [
     "index",
     "name",
     "topic",
@@ -143,8 +143,8 @@ fn walk(path: &str, name: &str, kafka: &Tree, ottla: &Tree, found: &mut Vec<Diff
         (left, right) if left == right => {}
         (left, right) => found.push(Difference {
             path: path.to_owned(),
-            kafka: shown(name, left),
-            ottla: shown(name, right),
+            kafka: format_value(name, left),
+            ottla: format_value(name, right),
         }),
     }
 }
@@ -153,12 +153,12 @@ fn walk(path: &str, name: &str, kafka: &Tree, ottla: &Tree, found: &mut Vec<Diff
 fn structures(path: &str, kafka: &Fields, ottla: &Fields, found: &mut Vec<Difference>) {
     let separator = if path.is_empty() { "" } else { "." };
     for (name, left) in kafka {
-        let place = format!("{path}{separator}{name}");
+        let index = format!("{path}{separator}{name}");
         match field_of(ottla, name) {
-            Some(right) => walk(&place, name, left, right, found),
+            Some(right) => walk(&index, name, left, right, found),
             None => found.push(Difference {
-                path: place,
-                kafka: shown(name, left),
+                path: index,
+                kafka: format_value(name, left),
                 ottla: "absent".to_owned(),
             }),
         }
@@ -167,13 +167,13 @@ fn structures(path: &str, kafka: &Fields, ottla: &Fields, found: &mut Vec<Differ
         found.push(Difference {
             path: format!("{path}{separator}{name}"),
             kafka: "absent".to_owned(),
-            ottla: shown(name, right),
+            ottla: format_value(name, right),
         });
     }
 }
 
 fn field_of<'t>(fields: &'t Fields, name: &str) -> Option<&'t Tree> {
-    fields.iter().find(|(known, _)| *known == name).map(|(_, tree)| tree)
+    fields.iter().find(|(variables, _)| *variables == name).map(|(_, tree)| tree)
 }
 
 fn lists(path: &str, name: &str, kafka: &[Tree], ottla: &[Tree], found: &mut Vec<Difference>) {
@@ -183,29 +183,29 @@ fn lists(path: &str, name: &str, kafka: &[Tree], ottla: &[Tree], found: &mut Vec
         right.iter().map(|(name, tree)| (name.as_str(), *tree)).collect();
     let mut shared = Vec::new();
     for (key, element) in &left {
-        let place = format!("{path}[{key}]");
+        let index = format!("{path}[{key}]");
         match by_name.get(key.as_str()) {
             Some(other) => {
                 shared.push(key.as_str());
-                walk(&place, name, element, other, found);
+                walk(&index, name, element, other, found);
             }
             None => found.push(Difference {
-                path: place,
-                kafka: shown(name, element),
+                path: index,
+                kafka: format_value(name, element),
                 ottla: "absent".to_owned(),
             }),
         }
     }
     let mut order = Vec::new();
-    let known: BTreeSet<&str> = shared.iter().copied().collect();
+    let variables: BTreeSet<&str> = shared.iter().copied().collect();
     for (key, element) in &right {
-        if known.contains(key.as_str()) {
+        if variables.contains(key.as_str()) {
             order.push(key.as_str());
         } else {
             found.push(Difference {
                 path: format!("{path}[{key}]"),
                 kafka: "absent".to_owned(),
-                ottla: shown(name, element),
+                ottla: format_value(name, element),
             });
         }
     }
@@ -239,23 +239,23 @@ fn naming(list: &str, element: &Tree) -> Option<String> {
         // Batches and records are matched by position.
         _ if list == "records" => return None,
         Tree::Struct(fields) if list == WRITTEN => {
-            return field_of(fields, "key").map(|key| shown("", key));
+            return field_of(fields, "key").map(|key| format_value("", key));
         }
         // A quota is identified by all components of its entity.
         Tree::Struct(fields) => {
             if let Some(Tree::List(parts)) = field_of(fields, "entity") {
-                let mut parts: Vec<String> = parts.iter().map(|part| shown("", part)).collect();
+                let mut parts: Vec<String> = parts.iter().map(|part| format_value("", part)).collect();
                 parts.sort_unstable();
                 return Some(parts.join(" "));
             }
             fields
         }
         Tree::List(_) | Tree::Null => return None,
-        leaf => return Some(shown("", leaf)),
+        leaf => return Some(format_value("", leaf)),
     };
     let parts: Vec<String> = fields
         .iter()
-        .filter(|(name, _)| NAMING.contains(name))
+        .filter(|(name, _)| KEY_FIELDS.contains(name))
         .filter_map(|(name, field)| match field {
             Tree::Integer(number) => Some(number.to_string()),
             Tree::Text(_) if *name == "topicId" && has_name(fields) => None,
@@ -273,7 +273,7 @@ fn has_name(fields: &[(&'static str, Tree)]) -> bool {
 }
 
 /// Formats a value for display, with error codes as names and structs on one line.
-pub fn shown(name: &str, tree: &Tree) -> String {
+pub fn format_value(name: &str, tree: &Tree) -> String {
     match tree {
         Tree::Null => "null".to_owned(),
         Tree::Bool(value) => value.to_string(),
@@ -289,13 +289,13 @@ pub fn shown(name: &str, tree: &Tree) -> String {
         Tree::Uuid(id) => id.to_string(),
         Tree::List(elements) => {
             let elements: Vec<String> =
-                elements.iter().map(|element| shown(name, element)).collect();
+                elements.iter().map(|element| format_value(name, element)).collect();
             format!("[{}]", elements.join(", "))
         }
         Tree::Struct(fields) => {
             let fields: Vec<String> = fields
                 .iter()
-                .map(|(name, field)| format!("{name}: {}", shown(name, field)))
+                .map(|(name, field)| format!("{name}: {}", format_value(name, field)))
                 .collect();
             format!("{{{}}}", fields.join(", "))
         }
@@ -310,12 +310,12 @@ mod tests {
         Tree::Struct(vec![("name", Tree::from(&name.to_owned())), ("errorCode", Tree::from(code))])
     }
 
-    fn answer(topics: Vec<Tree>) -> Tree {
+    fn response(topics: Vec<Tree>) -> Tree {
         Tree::Struct(vec![("topics", Tree::List(topics))])
     }
 
     #[test]
-    fn elements_meet_by_name() {
+    fn elements_are_matched_by_name() {
         let cases = [
             (vec![topic("a", 0)], vec![topic("a", 0)], vec![]),
             (
@@ -336,13 +336,13 @@ mod tests {
                 ],
             ),
         ];
-        for (kafka, ottla, wanted) in cases {
+        for (kafka, ottla, expected) in cases {
             let found: Vec<String> =
-                differences(ApiKey::CreateTopics, &answer(kafka), &answer(ottla))
+                differences(ApiKey::CreateTopics, &response(kafka), &response(ottla))
                     .iter()
                     .map(ToString::to_string)
                     .collect();
-            assert_eq!(found, wanted);
+            assert_eq!(found, expected);
         }
     }
 }

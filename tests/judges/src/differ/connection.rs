@@ -10,7 +10,7 @@ use std::io::{ErrorKind, Read as _, Write as _};
 use std::net::TcpStream;
 use std::time::Duration;
 
-const ANSWER_SECONDS: u64 = 15;
+const RESPONSE_TIMEOUT_SECONDS: u64 = 15;
 const FRAME_BYTES_MAX: usize = 64 << 20;
 
 /// The result of reading from a socket.
@@ -46,7 +46,7 @@ impl Connection {
                 let mut stream = TcpStream::connect(&self.address)
                     .with_context(|| format!("cannot connect to {}", self.address))?;
                 stream.set_nodelay(true)?;
-                stream.set_read_timeout(Some(Duration::from_secs(ANSWER_SECONDS)))?;
+                stream.set_read_timeout(Some(Duration::from_secs(RESPONSE_TIMEOUT_SECONDS)))?;
                 if let Some(user) = &self.user {
                     log_in(&mut stream, user).with_context(|| format!("{user} cannot log in"))?;
                 }
@@ -102,9 +102,9 @@ fn exchange<R: Request>(stream: &mut TcpStream, request: &R, version: i16) -> Re
     stream.write_all(&writer.into_bytes())?;
     let mut length = [0; 4];
     stream.read_exact(&mut length)?;
-    let mut answer = vec![0; u32::from_be_bytes(length) as usize];
-    stream.read_exact(&mut answer)?;
-    ensure!(answer.get(4..6) == Some(&[0, 0]), "it is refused: {answer:?}");
+    let mut response = vec![0; u32::from_be_bytes(length) as usize];
+    stream.read_exact(&mut response)?;
+    ensure!(response.get(4..6) == Some(&[0, 0]), "it is refused: {response:?}");
     Ok(())
 }
 

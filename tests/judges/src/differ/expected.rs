@@ -21,7 +21,7 @@ const EXPECTED: &[(&str, &str, &str, &str)] = &[
     ("DescribeConfigs", "*", "*[min.insync.replicas].synonyms[*", FEATURES),
     ("DescribeConfigs", "*", "*[4 ].configs[min.insync.replicas]: kafka *", FEATURES),
     ("IncrementalAlterConfigs", "*min.insync.replicas*", "responses[4 1].error*", FEATURES),
-    ("*", "*, by *", "*rrorMessage: kafka \"Request Request(* permission.\" *", REQUEST_IN_REFUSAL),
+    ("*", "*, by *", "*rrorMessage: kafka \"Request Request(* permission.\" *", REQUEST_IN_ERROR),
     ("DescribeConfigs", "*", "*.documentation: kafka *", DOCUMENTATION),
     ("DescribeConfigs", "*", "results[4 1].configs[*]: kafka {* | ottla absent", ABSENT_KEYS),
     ("DescribeConfigs", "*", "*.configs[ottla.*]: kafka absent *", OWN_KEYS),
@@ -103,7 +103,7 @@ const LEADERLESS: &str = "`downgrade-leader`";
 const LISTENERS: &str = "`listener-keys`";
 const OLD_EPOCH: &str = "`fenced-log-start`";
 const OWN_KEYS: &str = "`own-keys`";
-const REQUEST_IN_REFUSAL: &str = "`refusal-message`";
+const REQUEST_IN_ERROR: &str = "`refusal-message`";
 const SOONER: &str = "`sooner-heartbeats`";
 const TO_REJOIN: &str = "`downgrade-assignment`";
 const TRANSACTION_TWICE: &str = "`transaction-twice`";
@@ -188,8 +188,8 @@ mod tests {
             ("topics[*].errorCode", "topics[a b].errorCode", true),
             ("topics[*].errorCode", "topics[a].name", false),
         ];
-        for (pattern, text, wanted) in cases {
-            assert_eq!(matches(pattern, text), wanted, "{pattern} {text}");
+        for (pattern, text, expected) in cases {
+            assert_eq!(matches(pattern, text), expected, "{pattern} {text}");
         }
     }
 

@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 /// Values from one side's earlier responses. Lookups of unknown names are recorded, because they
 /// indicate a bug in the case or a wrong response.
 #[derive(Debug, Default)]
-pub struct Known {
+pub struct Variables {
     values: BTreeMap<String, Learned>,
     missing: RefCell<Vec<String>>,
 }
@@ -20,7 +20,7 @@ struct Learned {
     value: Tree,
 }
 
-impl Known {
+impl Variables {
     /// Remembers the value of a field by a name.
     pub fn learn(&mut self, name: &str, field: &str, value: Tree) {
         self.values.insert(name.to_owned(), Learned { field: field.to_owned(), value });
@@ -63,8 +63,8 @@ impl Known {
 
     /// Returns the name under which a field's value is remembered, if any.
     pub fn name_of(&self, field: &str, value: &Tree) -> Option<&str> {
-        let is_it = |known: &Learned| known.field == field && known.value == *value;
-        self.values.iter().find(|(_, known)| is_it(known)).map(|(name, _)| name.as_str())
+        let is_it = |variables: &Learned| variables.field == field && variables.value == *value;
+        self.values.iter().find(|(_, variables)| is_it(variables)).map(|(name, _)| name.as_str())
     }
 
     /// Returns the unknown names that were looked up since the last call.
@@ -73,7 +73,7 @@ impl Known {
     }
 
     fn value(&self, name: &str) -> Option<&Tree> {
-        self.values.get(name).map(|known| &known.value)
+        self.values.get(name).map(|variables| &variables.value)
     }
 
     fn miss<T: Default>(&self, name: &str) -> T {

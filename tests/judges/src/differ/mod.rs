@@ -46,29 +46,29 @@ pub struct Options {
 
 /// Runs the cases and returns an error if there is an unexplained difference.
 pub fn run(root: &Path, options: &Options) -> Result<()> {
-    let mut play = play::Play::new(expected::read(root)?, options.verbose);
+    let mut runner = play::Runner::new(expected::read(root)?, options.verbose);
     let mut cases = if options.short { cases::short() } else { cases::all() };
     if !options.only.is_empty() {
         cases.extend(cases::when_named());
     }
-    let is_wanted = |name: &str| options.only.iter().any(|text| name.contains(text));
-    cases.retain(|case| options.only.is_empty() || is_wanted(&case.name));
+    let is_selected = |name: &str| options.only.iter().any(|text| name.contains(text));
+    cases.retain(|case| options.only.is_empty() || is_selected(&case.name));
     for alike in cases.chunk_by(|one, next| one.settings == next.settings) {
         let settings = alike.first().map_or("", |case| case.settings);
         let start = || side::Pair::start(root, options.binary.as_deref(), settings);
         let mut pair = start()?;
-        let open: Result<Vec<_>> = alike.iter().map(|case| play.case(&mut pair, case)).collect();
+        let open: Result<Vec<_>> = alike.iter().map(|case| runner.case(&mut pair, case)).collect();
         let mut open = open?;
         pair.stop()?;
         // A case sees the topics and groups of earlier cases, so those are rerun too.
         if let Some(last) = open.iter().rposition(|steps| !steps.is_empty()) {
             let mut pair = start()?;
             for (case, open) in alike[..=last].iter().zip(&mut open) {
-                play.ask_kafka_again(&mut pair, case, open)?;
+                runner.retry_on_kafka(&mut pair, case, open)?;
             }
             pair.stop()?;
         }
-        alike.iter().zip(&open).for_each(|(case, open)| play.fail(case, open));
+        alike.iter().zip(&open).for_each(|(case, open)| runner.fail(case, open));
     }
-    play.close(options.only.is_empty() && !options.short).close("exchanges differ")
+    runner.close(options.only.is_empty() && !options.short).finish("exchanges differ")
 }

@@ -10,7 +10,7 @@ use ottla_wire::codec::Tree;
 use std::collections::BTreeMap;
 use std::thread;
 use std::time::{Duration, Instant};
-use tooling::Outcome;
+use tooling::TestCounts;
 
 /// How long a read-only request is retried until both sides agree. Kafka's broker learns about a
 /// change shortly after the controller has responded.
@@ -33,7 +33,7 @@ const LOADING: i16 = 14;
 const COORDINATOR_BUSY_ERRORS: [i16; 4] = [LOADING, 51, 15, 16];
 
 /// Read-only requests.
-const READING: [ApiKey; 22] = [
+const READ_ONLY_APIS: [ApiKey; 22] = [
     ApiKey::ListOffsets,
     ApiKey::Metadata,
     ApiKey::OffsetFetch,
@@ -76,17 +76,17 @@ pub struct Disagreement {
 }
 
 /// A run over cases.
-pub struct Play {
+pub struct Runner {
     expected: Vec<Expected>,
     verbose: bool,
     /// Exchanges without an unexplained difference pass. Other exchanges and unused expected
     /// differences fail.
-    outcome: Outcome,
+    outcome: TestCounts,
 }
 
-impl Play {
-    pub fn new(expected: Vec<Expected>, verbose: bool) -> Play {
-        Play { expected, verbose, outcome: Outcome::default() }
+impl Runner {
+    pub fn new(expected: Vec<Expected>, verbose: bool) -> Runner {
+        Runner { expected, verbose, outcome: TestCounts::default() }
     }
 
     /// Runs every step of a case, even after a mismatch. Returns the mismatches, which are not
@@ -95,7 +95,7 @@ impl Play {
         let mut open = Vec::new();
         for (position, exchange) in self.exchanges(pair, case)? {
             let step = &case.steps[position];
-            let differences = self.judge(case, step, &exchange.differences);
+            let differences = self.verify(case, step, &exchange.differences);
             if differences.is_empty() {
                 self.outcome.passed += 1;
             } else {
@@ -107,7 +107,7 @@ impl Play {
 
     /// Reruns a case, and resolves the steps where Kafka's new response matches Ottla's first
     /// response. Kafka is not deterministic on a busy machine. Ottla gets no second try.
-    pub fn ask_kafka_again(
+    pub fn retry_on_kafka(
         &mut self,
         pair: &mut Pair,
         case: &Case,
@@ -119,10 +119,10 @@ impl Play {
             let is_settled =
                 again.get(&first.step).is_some_and(|second| {
                     let found = differences(step.api, &second.kafka, &first.ottla);
-                    self.judge(case, step, &found).is_empty()
+                    self.verify(case, step, &found).is_empty()
                 }) && first.differences.iter().all(|found| found.path != case_error_path("ottla"));
             if is_settled {
-                println!("Kafka differs from itself in {}", place(case, step));
+                println!("Kafka differs from itself in {}", location(case, step));
                 self.outcome.passed += 1;
             }
             !is_settled
@@ -134,7 +134,7 @@ impl Play {
     pub fn fail(&mut self, case: &Case, open: &[Disagreement]) {
         for Disagreement { step, differences, .. } in open {
             self.outcome.failed += 1;
-            println!("DIFF {}", place(case, &case.steps[*step]));
+            println!("DIFF {}", location(case, &case.steps[*step]));
             differences.iter().for_each(|difference| println!("     {difference}"));
         }
     }
@@ -148,12 +148,12 @@ impl Play {
         for (position, step) in case.steps.iter().enumerate() {
             let Some(exchange) = self.step(pair, case, step)? else { continue };
             if self.verbose {
-                println!("asked {}", place(case, step));
+                println!("asked {}", location(case, step));
             }
             exchanges.insert(position, exchange);
         }
         for (name, side) in [("kafka", &pair.kafka), ("ottla", &pair.ottla)] {
-            if !side.alive() {
+            if !side.is_alive() {
                 bail!("{name} ended in case {}:\n{}", case.name, side.log());
             }
         }
@@ -161,7 +161,7 @@ impl Play {
     }
 
     /// Returns the outcome. If all cases ran, unused expected differences count as failures.
-    pub fn close(mut self, everything: bool) -> Outcome {
+    pub fn close(mut self, everything: bool) -> TestCounts {
         for expected in self.expected.iter().filter(|expected| everything && !expected.used) {
             println!("UNUSED {expected}: nothing differs like this any more");
             self.outcome.failed += 1;
@@ -190,7 +190,7 @@ impl Play {
             attempts += 1;
             let symbols = (pair.kafka.symbols.clone(), pair.ottla.symbols.clone());
             let Some(found) = self.once(pair, step)? else { return Ok(None) };
-            let may_settle = step.mode == Mode::Ask && READING.contains(&step.api);
+            let may_settle = step.mode == Mode::Request && READ_ONLY_APIS.contains(&step.api);
             let settled = !may_settle
                 || (Instant::now() > deadline && attempts >= SETTLE_ATTEMPTS_MIN)
                 || self.unexplained(case, step, &found.differences).next().is_none();
@@ -213,26 +213,26 @@ impl Play {
         if step.mode == Mode::Begin {
             return Ok(None);
         }
-        let mut mistakes = Vec::new();
+        let mut errors = Vec::new();
         for (index, (name, side)) in [("kafka", kafka), ("ottla", ottla)].into_iter().enumerate() {
             let tree = await_response(side, step)?;
             let learned = side.learn(step, &tree);
             let missing =
-                side.known.take_missing().into_iter().map(|name| format!("unknown {name}"));
+                side.variables.take_missing().into_iter().map(|name| format!("unknown {name}"));
             let wrong = missing.chain(learned.err()).filter(|_| !step.may_learn_nothing);
-            mistakes.extend(wrong.map(|reason| Difference {
+            errors.extend(wrong.map(|reason| Difference {
                 path: case_error_path(name),
                 kafka: reason,
                 ottla: String::new(),
             }));
-            trees[index] = side.symbols.apply(&side.known, &tree);
+            trees[index] = side.symbols.apply(&side.variables, &tree);
         }
         let [kafka, ottla] = trees;
         if self.verbose {
-            println!("     {}", super::compare::shown("", &kafka));
+            println!("     {}", super::compare::format_value("", &kafka));
         }
-        mistakes.extend(differences(step.api, &kafka, &ottla));
-        Ok(Some(Exchange { kafka, ottla, differences: mistakes }))
+        errors.extend(differences(step.api, &kafka, &ottla));
+        Ok(Some(Exchange { kafka, ottla, differences: errors }))
     }
 
     fn unexplained<'d>(
@@ -247,7 +247,7 @@ impl Play {
     }
 
     /// Returns the unexplained differences, and marks the matching expected differences as used.
-    fn judge(&mut self, case: &Case, step: &Step, found: &[Difference]) -> Vec<Difference> {
+    fn verify(&mut self, case: &Case, step: &Step, found: &[Difference]) -> Vec<Difference> {
         let mut unexplained = Vec::new();
         for difference in found {
             let explanation =
@@ -266,7 +266,7 @@ impl Play {
     }
 }
 
-fn place(case: &Case, step: &Step) -> String {
+fn location(case: &Case, step: &Step) -> String {
     format!("{} / {} ({} v{})", case.name, step.name, step.api, step.version)
 }
 
@@ -277,11 +277,11 @@ fn case_error_path(side: &str) -> String {
 
 /// Returns a side's response, retrying until the step's wait condition is met.
 fn await_response(side: &mut Side, step: &Step) -> Result<Tree> {
-    let begun = Instant::now();
+    let started_at = Instant::now();
     loop {
         let tree = side.receive(step)?.into_tree();
         let timeout = if has_code(&tree, &[LOADING]) { LOADING_TIMEOUT } else { WAIT_TIMEOUT };
-        if begun.elapsed() > timeout || !is_early(step, &tree) {
+        if started_at.elapsed() > timeout || !is_early(step, &tree) {
             return Ok(tree);
         }
         thread::sleep(SETTLE_PAUSE);
@@ -294,11 +294,11 @@ fn is_early(step: &Step, tree: &Tree) -> bool {
     let leaves = tree.leaves();
     let awaited: &[i16] = match (step.retry_while_busy, step.mode) {
         (true, _) => &COORDINATOR_BUSY_ERRORS,
-        (false, Mode::Ask) => &[LOADING],
+        (false, Mode::Request) => &[LOADING],
         (false, _) => &[],
     };
     let missing = step.until.as_ref().is_some_and(|(path, text)| {
-        !leaves.iter().any(|(place, value)| place == path && reads(value, text))
+        !leaves.iter().any(|(index, value)| index == path && reads(value, text))
     });
     missing || has_code(tree, awaited)
 }

@@ -3,7 +3,7 @@
 use super::answer::{ResponseOutcome, correlation_id};
 use super::book::{Mode, Step};
 use super::connection::{Connection, Received};
-use super::known::Known;
+use super::known::Variables;
 use super::symbols::Symbols;
 use crate::conformance::Server;
 use anyhow::{Context, Result, anyhow};
@@ -14,7 +14,7 @@ use ottla_wire::{ApiKey, Message, Writer};
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::RangeInclusive;
 use std::path::Path;
-use tooling::{Clients, cache_folder, ottla_binary};
+use tooling::{Clients, cache_directory, ottla_binary};
 
 /// The test records have old timestamps, and retention must not delete them before they are
 /// compared.
@@ -36,32 +36,32 @@ pub struct Side {
     server: Server,
     connections: BTreeMap<String, Connection>,
     /// Correlation IDs of the pending requests on each connection.
-    begun: BTreeMap<String, VecDeque<i32>>,
+    pending: BTreeMap<String, VecDeque<i32>>,
     correlation_id: i32,
     /// Whether clients must authenticate.
-    asks_for_login: bool,
-    pub known: Known,
+    requires_authentication: bool,
+    pub variables: Variables,
     pub symbols: Symbols,
     /// The API versions that the server advertises.
     pub versions: BTreeMap<i16, RangeInclusive<i16>>,
 }
 
 impl Pair {
-    /// Starts both servers with identical settings, including those in `more`.
-    pub fn start(root: &Path, binary: Option<&Path>, more: &str) -> Result<Pair> {
-        let clients = Clients { root: root.to_owned(), cache: cache_folder()? };
+    /// Starts both servers with identical settings, including those in `extra`.
+    pub fn start(root: &Path, binary: Option<&Path>, extra: &str) -> Result<Pair> {
+        let clients = Clients { root: root.to_owned(), cache: cache_directory()? };
         let built = ottla_binary(root);
         let (kafka, ottla) =
-            Server::pair(&clients, binary.unwrap_or(&built), &format!("{SETTINGS}{more}"))?;
-        let asks_for_login = more.contains("SASL_PLAINTEXT");
-        let side = |server| Side::new(server, asks_for_login);
+            Server::pair(&clients, binary.unwrap_or(&built), &format!("{SETTINGS}{extra}"))?;
+        let requires_authentication = extra.contains("SASL_PLAINTEXT");
+        let side = |server| Side::new(server, requires_authentication);
         Ok(Pair { kafka: side(kafka)?, ottla: side(ottla)? })
     }
 
     pub fn restart(&mut self) -> Result<()> {
         for side in [&mut self.kafka, &mut self.ottla] {
             side.connections.clear();
-            side.begun.clear();
+            side.pending.clear();
             side.server.restart()?;
         }
         Ok(())
@@ -74,17 +74,17 @@ impl Pair {
 }
 
 impl Side {
-    fn new(server: Server, asks_for_login: bool) -> Result<Side> {
+    fn new(server: Server, requires_authentication: bool) -> Result<Side> {
         let address = server.bootstrap().to_owned();
         let port: u16 =
             address.rsplit(':').next().and_then(|port| port.parse().ok()).context("no port")?;
         let mut side = Side {
             server,
             connections: BTreeMap::new(),
-            begun: BTreeMap::new(),
+            pending: BTreeMap::new(),
             correlation_id: 0,
-            asks_for_login,
-            known: Known::default(),
+            requires_authentication,
+            variables: Variables::default(),
             symbols: Symbols::default(),
             versions: BTreeMap::new(),
         };
@@ -97,7 +97,7 @@ impl Side {
             port,
             vec![
                 (address.clone(), "<address>"),
-                (side.server.folder().display().to_string(), "<folder>"),
+                (side.server.directory().display().to_string(), "<folder>"),
                 (side.server.controller().to_owned(), "<controller>"),
                 (cluster.cluster_id, "<cluster>"),
             ],
@@ -112,13 +112,13 @@ impl Side {
         }
         self.correlation_id += 1;
         let id = self.correlation_id;
-        let frame = match (step.frame)(&self.known, id) {
+        let frame = match (step.frame)(&self.variables, id) {
             Ok(frame) => frame,
             Err(_) if step.may_not_fit => return Ok(None),
             Err(error) => return Err(anyhow!("{}: {error}", step.name)),
         };
         self.connection(&step.connection).send(&frame)?;
-        self.begun.entry(step.connection.clone()).or_default().push_back(id);
+        self.pending.entry(step.connection.clone()).or_default().push_back(id);
         if step.mode == Mode::Probe {
             self.correlation_id += 1;
             let probe = request(ApiKey::ApiVersions, 0, self.correlation_id, &[])?;
@@ -129,8 +129,8 @@ impl Side {
 
     /// Waits for a step's response.
     pub fn receive(&mut self, step: &Step) -> Result<ResponseOutcome> {
-        let begun = self.begun.entry(step.connection.clone()).or_default();
-        let id = begun.pop_front().context("nothing was begun on this connection")?;
+        let started_at = self.pending.entry(step.connection.clone()).or_default();
+        let id = started_at.pop_front().context("nothing was begun on this connection")?;
         let received = self.connection(&step.connection).receive()?;
         if let (Mode::Probe, Received::Frame(frame)) = (step.mode, &received) {
             if correlation_id(frame) == Some(id + 1) {
@@ -139,20 +139,20 @@ impl Side {
             self.connection(&step.connection).receive()?;
         }
         if received == Received::Closed {
-            self.begun.remove(&step.connection);
+            self.pending.remove(&step.connection);
         }
-        let mut answer = ResponseOutcome::read(
+        let mut response = ResponseOutcome::read(
             received,
             step.api,
             step.version,
             step.correlation_id.unwrap_or(id),
         );
-        if let ResponseOutcome::Body(Tree::Struct(fields)) = &mut answer
+        if let ResponseOutcome::Body(Tree::Struct(fields)) = &mut response
             && step.learn.is_empty()
         {
             without_instance_hash(fields);
         }
-        Ok(answer)
+        Ok(response)
     }
 
     /// Remembers the values that the step asks for, topic IDs by topic name, and producer IDs by
@@ -160,39 +160,39 @@ impl Side {
     pub fn learn(&mut self, step: &Step, tree: &Tree) -> Result<(), String> {
         let leaves = tree.leaves();
         for (name, path) in &step.learn {
-            let Some((_, value)) = leaves.iter().find(|(place, _)| place == path) else {
+            let Some((_, value)) = leaves.iter().find(|(index, _)| index == path) else {
                 return Err(format!("there is no {path} to learn {name} from"));
             };
             let field = path.rsplit('.').next().unwrap_or(path);
             // If the topic already exists, its ID was remembered earlier.
             if !matches!(value, Tree::Uuid(id) if id.is_zero()) {
-                self.known.learn(name, field, (*value).clone());
+                self.variables.learn(name, field, (*value).clone());
             }
         }
         for (path, value) in &leaves {
             let named = |field: &str, names: &[&str]| {
                 let start = path.strip_suffix(field)?;
                 let is_name =
-                    |place: &str| names.iter().any(|name| place == format!("{start}{name}"));
-                leaves.iter().find(|(place, _)| is_name(place))
+                    |index: &str| names.iter().any(|name| index == format!("{start}{name}"));
+                leaves.iter().find(|(index, _)| is_name(index))
             };
             let topic = named("topicId", &["name", "topic", "topicName"]);
             if let (Tree::Uuid(id), Some((_, Tree::Text(name)))) = (value, topic)
                 && !id.is_zero()
             {
-                self.known.learn(name, "topicId", (*value).clone());
+                self.variables.learn(name, "topicId", (*value).clone());
             }
             let transaction = named("producerId", &["transactionalId"]);
             if let (Tree::Integer(0..), Some((_, Tree::Text(name)))) = (value, transaction) {
-                self.known.learn(&format!("{name}.id"), "producerId", (*value).clone());
+                self.variables.learn(&format!("{name}.id"), "producerId", (*value).clone());
             }
         }
         Ok(())
     }
 
     /// Returns whether the process is still running.
-    pub fn alive(&self) -> bool {
-        self.server.alive()
+    pub fn is_alive(&self) -> bool {
+        self.server.is_alive()
     }
 
     /// Returns the last lines of the server's log.
@@ -205,7 +205,7 @@ impl Side {
     fn connection(&mut self, name: &str) -> &mut Connection {
         let address = self.server.bootstrap();
         let user = name.split_once('@').map_or(SUPER_USER, |(user, _)| user);
-        let user = Some(user).filter(|user| self.asks_for_login && *user != STRANGER);
+        let user = Some(user).filter(|user| self.requires_authentication && *user != STRANGER);
         self.connections.entry(name.to_owned()).or_insert_with(|| Connection::new(address, user))
     }
 

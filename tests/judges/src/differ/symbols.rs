@@ -1,7 +1,7 @@
 //! Replaces values that inherently differ between the servers with symbols. Corresponding values
 //! get the same symbol on both sides.
 
-use super::known::Known;
+use super::known::Variables;
 use ottla_wire::Uuid;
 use ottla_wire::codec::Tree;
 use std::collections::BTreeMap;
@@ -29,45 +29,45 @@ const HOUR_MS: i64 = 60 * 60 * 1_000;
 #[derive(Clone, Debug, Default)]
 pub struct Symbols {
     /// Server-specific strings and their symbols: the address, the directory and the cluster ID.
-    places: Vec<(String, &'static str)>,
+    substitutions: Vec<(String, &'static str)>,
     port: i64,
-    given: BTreeMap<(&'static str, String), usize>,
+    assigned: BTreeMap<(&'static str, String), usize>,
     counts: BTreeMap<&'static str, usize>,
 }
 
 impl Symbols {
     /// Creates the symbol table for a server with this port and these server-specific strings.
-    pub fn new(port: u16, places: Vec<(String, &'static str)>) -> Symbols {
-        Symbols { places, port: i64::from(port), ..Symbols::default() }
+    pub fn new(port: u16, substitutions: Vec<(String, &'static str)>) -> Symbols {
+        Symbols { substitutions, port: i64::from(port), ..Symbols::default() }
     }
 
     /// Resets the symbol numbering.
     pub fn forget(&mut self) {
-        self.given.clear();
+        self.assigned.clear();
         self.counts.clear();
     }
 
     /// Returns the tree with symbols substituted.
-    pub fn apply(&mut self, known: &Known, tree: &Tree) -> Tree {
-        self.field(known, "", tree)
+    pub fn apply(&mut self, variables: &Variables, tree: &Tree) -> Tree {
+        self.field(variables, "", tree)
     }
 
-    fn field(&mut self, known: &Known, name: &'static str, tree: &Tree) -> Tree {
+    fn field(&mut self, variables: &Variables, name: &'static str, tree: &Tree) -> Tree {
         match tree {
             Tree::Struct(fields) => Tree::Struct(
                 fields
                     .iter()
-                    .map(|(name, field)| (*name, self.field(known, name, field)))
+                    .map(|(name, field)| (*name, self.field(variables, name, field)))
                     .collect(),
             ),
             Tree::List(elements) => Tree::List(
-                elements.iter().map(|element| self.field(known, name, element)).collect(),
+                elements.iter().map(|element| self.field(variables, name, element)).collect(),
             ),
-            Tree::Uuid(id) if !id.is_zero() => match known.name_of("topicId", tree) {
+            Tree::Uuid(id) if !id.is_zero() => match variables.name_of("topicId", tree) {
                 Some(name) => Tree::Text(format!("<id of {name}>")),
                 None => self.symbol("id", id.to_string()),
             },
-            Tree::Integer(number) => self.number(known, name, *number),
+            Tree::Integer(number) => self.number(variables, name, *number),
             // A random member id of the consumer protocol.
             Tree::Text(text)
                 if matches!(name, "memberId" | "leader") && Uuid::from_str(text).is_ok() =>
@@ -85,7 +85,7 @@ impl Symbols {
         }
     }
 
-    fn number(&mut self, known: &Known, name: &'static str, number: i64) -> Tree {
+    fn number(&mut self, variables: &Variables, name: &'static str, number: i64) -> Tree {
         if name == "port" && number == self.port {
             return Tree::Text("<port>".to_owned());
         }
@@ -101,7 +101,7 @@ impl Symbols {
             && number >= *first
         {
             let value = Tree::Integer(number);
-            return match known.name_of(field, &value) {
+            return match variables.name_of(field, &value) {
                 Some(name) => Tree::Text(format!("<{field} {name}>")),
                 None => self.symbol(field, number.to_string()),
             };
@@ -118,8 +118,8 @@ impl Symbols {
 
     fn text(&mut self, text: &str) -> String {
         let mut text = text.to_owned();
-        for (place, symbol) in &self.places {
-            text = text.replace(place, symbol);
+        for (index, symbol) in &self.substitutions {
+            text = text.replace(index, symbol);
         }
         text = without_times(&text);
         while let Some(at) = find_guid(&text) {
@@ -140,7 +140,7 @@ impl Symbols {
 
     fn number_of(&mut self, kind: &'static str, value: String) -> usize {
         let count = self.counts.entry(kind).or_default();
-        *self.given.entry((kind, value)).or_insert_with(|| {
+        *self.assigned.entry((kind, value)).or_insert_with(|| {
             *count += 1;
             *count
         })
@@ -151,7 +151,7 @@ impl Symbols {
 fn random_members(message: &str) -> Vec<String> {
     let is_message = message.contains(' ');
     let words =
-        message.split(|letter: char| !letter.is_ascii_alphanumeric() && !"-_".contains(letter));
+        message.split(|dead_letter: char| !dead_letter.is_ascii_alphanumeric() && !"-_".contains(dead_letter));
     let is_id = |word: &&str| is_message && Uuid::from_str(word).is_ok();
     words.filter(is_id).map(str::to_owned).collect()
 }
@@ -216,14 +216,14 @@ mod tests {
 
     #[test]
     fn the_same_value_has_the_same_symbol() {
-        let mut known = Known::default();
-        known.learn("t", "topicId", Tree::Uuid(Uuid::from_bytes([1; 16])));
+        let mut variables = Variables::default();
+        variables.learn("t", "topicId", Tree::Uuid(Uuid::from_bytes([1; 16])));
         let mut symbols = Symbols::new(9092, vec![("localhost:9092".to_owned(), "<address>")]);
         let tree = |fields| Tree::Struct(fields);
         let other = Uuid::from_bytes([2; 16]);
         let member = "c-0a1b2c3d-0a1b-0a1b-0a1b-0123456789ab";
         let found = symbols.apply(
-            &known,
+            &variables,
             &tree(vec![
                 ("topicId", Tree::Uuid(Uuid::from_bytes([1; 16]))),
                 ("other", Tree::Uuid(other)),
@@ -241,7 +241,7 @@ mod tests {
             ]),
         );
         let text = |text: &str| Tree::Text(text.to_owned());
-        let wanted = tree(vec![
+        let expected = tree(vec![
             ("topicId", text("<id of t>")),
             ("other", text("<id 1>")),
             ("again", text("<id 1>")),
@@ -256,6 +256,6 @@ mod tests {
             ("timestamp", text("<now>")),
             ("offset", Tree::Integer(12)),
         ]);
-        assert_eq!(found, wanted);
+        assert_eq!(found, expected);
     }
 }

@@ -10,26 +10,26 @@ use rustix::process::{Pid, WaitId, WaitIdOptions, waitid};
 
 /// Signals when a watched process exits.
 pub struct ExitWatcher {
-    ringer: Sender<()>,
-    rung: Receiver<()>,
+    sender: Sender<()>,
+    receiver: Receiver<()>,
 }
 
 impl ExitWatcher {
     pub fn new() -> ExitWatcher {
-        let (ringer, rung) = channel();
-        ExitWatcher { ringer, rung }
+        let (sender, receiver) = channel();
+        ExitWatcher { sender, receiver }
     }
 
     /// Watches a process without reaping it, so its owner can still read the exit status.
     pub fn watch(&self, child: &Child) {
         let process = Pid::from_child(child);
-        let ringer = self.ringer.clone();
+        let sender = self.sender.clone();
         thread::spawn(move || {
             let ends = WaitIdOptions::EXITED | WaitIdOptions::NOWAIT;
             // Any other error means that the process has already exited and been reaped.
             while waitid(WaitId::Pid(process), ends).err() == Some(Errno::INTR) {}
             // The receiver is dropped when the crash test ends.
-            let _ = ringer.send(());
+            let _ = sender.send(());
         });
     }
 
@@ -37,7 +37,7 @@ impl ExitWatcher {
     pub fn wait(&self, deadline: Instant) {
         let left = deadline.saturating_duration_since(Instant::now());
         // The caller rechecks its condition either way.
-        let _ = self.rung.recv_timeout(left);
+        let _ = self.receiver.recv_timeout(left);
     }
 }
 
@@ -49,17 +49,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_end_is_heard_at_once_and_its_status_stays() {
-        let bell = ExitWatcher::new();
+    fn exit_is_detected_without_reaping() {
+        let exit_watcher = ExitWatcher::new();
         let mut child =
             Command::new("cat").stdin(Stdio::piped()).spawn().expect("cat can be started");
-        bell.watch(&child);
-        bell.wait(Instant::now());
+        exit_watcher.watch(&child);
+        exit_watcher.wait(Instant::now());
         assert!(child.try_wait().expect("a child").is_none());
         drop(child.stdin.take());
-        let begun = Instant::now();
-        bell.wait(begun + Duration::from_secs(60));
-        assert!(begun.elapsed() < Duration::from_secs(30));
+        let started_at = Instant::now();
+        exit_watcher.wait(started_at + Duration::from_secs(60));
+        assert!(started_at.elapsed() < Duration::from_secs(30));
         let status = child.try_wait().expect("a child").expect("it has ended");
         assert!(status.success());
     }

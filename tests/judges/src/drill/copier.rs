@@ -85,14 +85,14 @@ impl Worker {
         bootstrap: &str,
         number: usize,
     ) -> Result<Worker> {
-        let log = ground.folder.join(format!("copier-{number}.log"));
+        let log = ground.directory.join(format!("copier-{number}.log"));
         let child = spawn_logged(&mut copier.command(ground, bootstrap, number), &log)?;
-        ground.bell.watch(&child);
+        ground.exit_watcher.watch(&child);
         Ok(Worker { copier, number, log, child, failures: 0, ends: 0 })
     }
 
     /// If the process has exited, counts the exit and restarts it.
-    pub fn tend(&mut self, ground: &TestEnvironment, bootstrap: &str) -> Result<()> {
+    pub fn restart_if_exited(&mut self, ground: &TestEnvironment, bootstrap: &str) -> Result<()> {
         let Some(status) = self.ended()? else { return Ok(()) };
         if status.success() {
             self.ends += 1;
@@ -116,7 +116,7 @@ impl Worker {
     fn restart(&mut self, ground: &TestEnvironment, bootstrap: &str) -> Result<()> {
         let mut command = self.copier.command(ground, bootstrap, self.number);
         self.child = spawn_logged(&mut command, &self.log)?;
-        ground.bell.watch(&self.child);
+        ground.exit_watcher.watch(&self.child);
         Ok(())
     }
 

@@ -1,11 +1,11 @@
 //! Seeded random numbers.
 
 /// A deterministic xorshift generator.
-pub struct Draw(u64);
+pub struct Rng(u64);
 
-impl Draw {
-    pub fn new(seed: u64) -> Draw {
-        Draw(seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) | 1)
+impl Rng {
+    pub fn new(seed: u64) -> Rng {
+        Rng(seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) | 1)
     }
 
     /// Returns a number in `low..=high`.
@@ -17,7 +17,7 @@ impl Draw {
     }
 
     /// Returns true with probability `1 / times`.
-    pub fn once_in(&mut self, times: u64) -> bool {
+    pub fn one_in(&mut self, times: u64) -> bool {
         self.between(1, times) == 1
     }
 }

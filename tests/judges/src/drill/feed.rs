@@ -16,22 +16,22 @@ use super::round::{INPUT, TestEnvironment};
 const FLUSH_TIMEOUT: Duration = Duration::from_secs(130);
 
 /// Position of a record: partition and offset.
-pub type Place = (i32, i64);
+pub type RecordPosition = (i32, i64);
 
 /// A running producer, which is killed on drop.
-pub struct Feed {
+pub struct InputProducer {
     child: Child,
-    told: PathBuf,
+    output_path: PathBuf,
 }
 
-impl Feed {
-    pub fn start(ground: &TestEnvironment, bootstrap: &str, rate: u64) -> Result<Feed> {
-        let settings = ground.folder.join("feed.properties");
+impl InputProducer {
+    pub fn start(ground: &TestEnvironment, bootstrap: &str, rate: u64) -> Result<InputProducer> {
+        let settings = ground.directory.join("feed.properties");
         // The tool disables retries by default, which would also disable idempotence.
         let lines = "enable.idempotence=true\nretries=2147483647\ndelivery.timeout.ms=120000\n\
                      reconnect.backoff.max.ms=200\n";
         fs::write(&settings, lines)?;
-        let told = ground.folder.join("feed.out");
+        let output_path = ground.directory.join("feed.out");
         let child = ground
             .java("org.apache.kafka.tools.VerifiableProducer")
             .args(["--bootstrap-server", bootstrap, "--topic", INPUT, "--acks", "-1"])
@@ -39,31 +39,31 @@ impl Feed {
             .arg("--command-config")
             .arg(settings)
             .stdin(Stdio::null())
-            .stdout(File::create(&told)?)
-            .stderr(File::create(ground.folder.join("feed.err"))?)
+            .stdout(File::create(&output_path)?)
+            .stderr(File::create(ground.directory.join("feed.err"))?)
             .spawn()
             .context("cannot start VerifiableProducer")?;
-        ground.bell.watch(&child);
-        Ok(Feed { child, told })
+        ground.exit_watcher.watch(&child);
+        Ok(InputProducer { child, output_path })
     }
 
     /// Stops the producer with SIGTERM. Returns the acknowledged values by partition and offset.
-    pub fn end(mut self, bell: &ExitWatcher) -> Result<HashMap<Place, String>> {
+    pub fn end(mut self, exit_watcher: &ExitWatcher) -> Result<HashMap<RecordPosition, String>> {
         let pid = self.child.id().to_string();
         ensure!(Command::new("kill").arg(pid).status()?.success(), "cannot end the producer");
         let deadline = Instant::now() + FLUSH_TIMEOUT;
         while self.child.try_wait()?.is_none() {
             ensure!(Instant::now() < deadline, "the producer did not end");
-            bell.wait(deadline);
+            exit_watcher.wait(deadline);
         }
-        let text = fs::read_to_string(&self.told)?;
-        let acked: HashMap<Place, String> = text.lines().filter_map(acknowledged).collect();
+        let text = fs::read_to_string(&self.output_path)?;
+        let acked: HashMap<RecordPosition, String> = text.lines().filter_map(acknowledged).collect();
         ensure!(!acked.is_empty(), "nothing was acknowledged:\n{text}");
         Ok(acked)
     }
 }
 
-impl Drop for Feed {
+impl Drop for InputProducer {
     fn drop(&mut self) {
         // Both calls fail only if the process has already exited.
         let _ = self.child.kill();
@@ -72,13 +72,13 @@ impl Drop for Feed {
 }
 
 /// Parses an output line that reports an acknowledgment.
-fn acknowledged(line: &str) -> Option<(Place, String)> {
-    let told: Value = serde_json::from_str(line).ok()?;
-    if told["name"] != "producer_send_success" {
+fn acknowledged(line: &str) -> Option<(RecordPosition, String)> {
+    let output_path: Value = serde_json::from_str(line).ok()?;
+    if output_path["name"] != "producer_send_success" {
         return None;
     }
-    let partition = i32::try_from(told["partition"].as_i64()?).ok()?;
-    Some(((partition, told["offset"].as_i64()?), told["value"].as_str()?.to_owned()))
+    let partition = i32::try_from(output_path["partition"].as_i64()?).ok()?;
+    Some(((partition, output_path["offset"].as_i64()?), output_path["value"].as_str()?.to_owned()))
 }
 
 #[cfg(test)]

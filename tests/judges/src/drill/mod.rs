@@ -16,7 +16,7 @@ mod verdict;
 use anyhow::Result;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
-use tooling::{Clients, Outcome, cache_folder};
+use tooling::{Clients, TestCounts, cache_directory};
 
 use copier::Copier;
 use round::{Plan, TestEnvironment};
@@ -54,7 +54,7 @@ pub struct Options {
 
 /// Runs the selected crash tests, and returns an error if any of them fails.
 pub fn run(root: &Path, options: &Options) -> Result<()> {
-    let clients = Clients { root: root.to_owned(), cache: cache_folder()? };
+    let clients = Clients { root: root.to_owned(), cache: cache_directory()? };
     let copiers = if options.only.is_empty() { &Copier::ALL[..] } else { &options.only };
     let ground =
         TestEnvironment::prepare(&clients, options.binary.as_deref(), copiers, options.keep)?;
@@ -64,24 +64,24 @@ pub fn run(root: &Path, options: &Options) -> Result<()> {
         copiers.iter().map(|copier| Plan {
             copier: *copier,
             transaction_version: *version,
-            lasting: Duration::from_secs_f64(options.minutes * 60.0),
+            duration: Duration::from_secs_f64(options.minutes * 60.0),
             rate: options.rate,
             seed: options.seed,
         })
     });
-    let outcome = carry_out(&ground, plans);
+    let outcome = run_all(&ground, plans);
     // Print the counts last, after the path of a kept directory.
     drop(ground);
-    outcome.close("drills failed")
+    outcome.finish("drills failed")
 }
 
-fn carry_out(ground: &TestEnvironment, plans: impl Iterator<Item = Plan>) -> Outcome {
-    let mut outcome = Outcome::default();
+fn run_all(ground: &TestEnvironment, plans: impl Iterator<Item = Plan>) -> TestCounts {
+    let mut outcome = TestCounts::default();
     for plan in plans {
         match round::run(ground, &plan) {
-            Ok(told) => {
+            Ok(output_path) => {
                 outcome.passed += 1;
-                println!("ok      {plan}: {told}");
+                println!("ok      {plan}: {output_path}");
             }
             Err(error) => {
                 outcome.failed += 1;

@@ -14,21 +14,21 @@ use super::round::TestEnvironment;
 
 const STARTUP_TIMEOUT: Duration = Duration::from_secs(60);
 /// Polling interval while waiting for the node to listen, since there is no event for that.
-const CONNECT_AGAIN: Duration = Duration::from_millis(10);
+const CONNECT_INTERVAL: Duration = Duration::from_millis(10);
 
 /// A running server and its directory. The server is killed on drop.
 pub struct Node {
     binary: PathBuf,
-    folder: PathBuf,
+    directory: PathBuf,
     address: String,
     child: Child,
 }
 
 impl Node {
-    /// Formats a directory in `folder` with this level of transaction.version, and starts a node on it.
+    /// Formats a directory in `directory` with this level of transaction.version, and starts a node on it.
     pub fn start(ground: &TestEnvironment, transaction_version: u8) -> Result<Node> {
         let binary = &ground.binary;
-        let folder = &ground.folder;
+        let directory = &ground.directory;
         let address = address();
         let settings = format!(
             "process.roles=broker,controller\nnode.id=1\ncontroller.listener.names=CONTROLLER\n\
@@ -38,9 +38,9 @@ impl Node {
              offsets.topic.replication.factor=1\ntransaction.state.log.num.partitions=5\n\
              transaction.state.log.replication.factor=1\ntransaction.state.log.min.isr=1\n",
             host = address.trim_end_matches(":9092"),
-            data = folder.join("data").display(),
+            data = directory.join("data").display(),
         );
-        let properties = folder.join("server.properties");
+        let properties = directory.join("server.properties");
         fs::write(&properties, settings)?;
         let formatted = Command::new(binary)
             .args(["storage", "format", "--standalone", "--cluster-id", CLUSTER_ID])
@@ -49,13 +49,13 @@ impl Node {
             .arg(&properties)
             .output()
             .with_context(|| format!("cannot run {}", binary.display()))?;
-        let said = String::from_utf8_lossy(&formatted.stderr);
-        ensure!(formatted.status.success(), "cannot format: {said}");
-        let child = spawn(binary, folder)?;
-        ground.bell.watch(&child);
+        let output = String::from_utf8_lossy(&formatted.stderr);
+        ensure!(formatted.status.success(), "cannot format: {output}");
+        let child = spawn(binary, directory)?;
+        ground.exit_watcher.watch(&child);
         let mut node =
-            Node { binary: binary.to_owned(), folder: folder.to_owned(), address, child };
-        node.wait(&ground.bell)?;
+            Node { binary: binary.to_owned(), directory: directory.to_owned(), address, child };
+        node.wait(&ground.exit_watcher)?;
         Ok(node)
     }
 
@@ -65,14 +65,14 @@ impl Node {
     }
 
     /// Kills the node with SIGKILL and restarts it immediately.
-    pub fn kill_and_start(&mut self, bell: &ExitWatcher) -> Result<()> {
+    pub fn kill_and_start(&mut self, exit_watcher: &ExitWatcher) -> Result<()> {
         if let Some(status) = self.child.try_wait()? {
             bail!("the node had ended by itself, {status}:\n{}", self.log());
         }
         self.child.kill()?;
         self.child.wait()?;
-        self.child = spawn(&self.binary, &self.folder)?;
-        bell.watch(&self.child);
+        self.child = spawn(&self.binary, &self.directory)?;
+        exit_watcher.watch(&self.child);
         Ok(())
     }
 
@@ -85,18 +85,18 @@ impl Node {
     }
 
     /// Waits until the node accepts connections.
-    pub fn wait(&mut self, bell: &ExitWatcher) -> Result<()> {
+    pub fn wait(&mut self, exit_watcher: &ExitWatcher) -> Result<()> {
         let deadline = Instant::now() + STARTUP_TIMEOUT;
         while TcpStream::connect(&self.address).is_err() {
             self.check()?;
             ensure!(Instant::now() < deadline, "the node did not start:\n{}", self.log());
-            bell.wait(Instant::now() + CONNECT_AGAIN);
+            exit_watcher.wait(Instant::now() + CONNECT_INTERVAL);
         }
         Ok(())
     }
 
     fn log(&self) -> String {
-        last_lines(&self.folder.join("node.log"), LOG_LINES)
+        last_lines(&self.directory.join("node.log"), LOG_LINES)
     }
 }
 
@@ -108,10 +108,10 @@ impl Drop for Node {
     }
 }
 
-fn spawn(binary: &Path, folder: &Path) -> Result<Child> {
+fn spawn(binary: &Path, directory: &Path) -> Result<Child> {
     let mut command = Command::new(binary);
-    command.arg("start").arg(folder.join("server.properties")).current_dir(folder);
-    spawn_logged(&mut command, &folder.join("node.log"))
+    command.arg("start").arg(directory.join("server.properties")).current_dir(directory);
+    spawn_logged(&mut command, &directory.join("node.log"))
 }
 
 /// Returns a loopback address unique to this run, so that the port stays free while the node is

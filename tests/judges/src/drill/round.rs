@@ -11,8 +11,8 @@ use tooling::{Clients, example, ottla_binary};
 
 use super::bell::ExitWatcher;
 use super::copier::{Copier, Worker};
-use super::draw::Draw;
-use super::feed::Feed;
+use super::draw::Rng;
+use super::feed::InputProducer;
 use super::node::Node;
 use super::verdict::{self, Verdict};
 
@@ -30,7 +30,7 @@ const FINISH_TIMEOUT: Duration = Duration::from_secs(240);
 
 /// Paths and addresses of the run.
 pub struct TestEnvironment {
-    pub folder: PathBuf,
+    pub directory: PathBuf,
     pub binary: PathBuf,
     pub python: PathBuf,
     /// The copiers in Python.
@@ -38,7 +38,7 @@ pub struct TestEnvironment {
     /// The copier in Rust.
     pub rust_copier: PathBuf,
     /// Signals when one of the test's processes exits.
-    pub bell: ExitWatcher,
+    pub exit_watcher: ExitWatcher,
     jars: String,
     keep: bool,
 }
@@ -47,7 +47,7 @@ pub struct TestEnvironment {
 pub struct Plan {
     pub copier: Copier,
     pub transaction_version: u8,
-    pub lasting: Duration,
+    pub duration: Duration,
     pub rate: u64,
     pub seed: u64,
 }
@@ -72,20 +72,20 @@ impl TestEnvironment {
         clients.kcat()?;
         let jars = clients.jars()?;
         let python = clients.python()?;
-        let folder = std::env::temp_dir().join(format!("ottla-drill-{}", std::process::id()));
-        fs::create_dir_all(&folder)?;
+        let directory = std::env::temp_dir().join(format!("ottla-drill-{}", std::process::id()));
+        fs::create_dir_all(&directory)?;
         let built = ottla_binary(&clients.root);
         let from = binary.unwrap_or(&built);
-        let binary = folder.join("ottla");
+        let binary = directory.join("ottla");
         fs::copy(from, &binary)
             .with_context(|| format!("{}\nhint: run `cargo build --release`", from.display()))?;
         let programs = clients.sources("drills");
-        let rust_copier = folder.join("copy-with-ottla");
+        let rust_copier = directory.join("copy-with-ottla");
         if copiers.contains(&Copier::Ottla) {
             fs::copy(example(from, "copy-with-ottla")?, &rust_copier)?;
         }
-        let bell = ExitWatcher::new();
-        Ok(TestEnvironment { folder, binary, python, programs, rust_copier, bell, jars, keep })
+        let exit_watcher = ExitWatcher::new();
+        Ok(TestEnvironment { directory, binary, python, programs, rust_copier, exit_watcher, jars, keep })
     }
 
     /// Returns a command that runs a Kafka class in a small JVM.
@@ -99,8 +99,8 @@ impl TestEnvironment {
     /// Runs an Ottla command-line tool.
     fn tool(&self, arguments: &[&str]) -> Result<()> {
         let done = Command::new(&self.binary).args(arguments).output()?;
-        let said = String::from_utf8_lossy(&done.stderr);
-        ensure!(done.status.success(), "{arguments:?}: {said}");
+        let output = String::from_utf8_lossy(&done.stderr);
+        ensure!(done.status.success(), "{arguments:?}: {output}");
         Ok(())
     }
 }
@@ -108,17 +108,17 @@ impl TestEnvironment {
 impl Drop for TestEnvironment {
     fn drop(&mut self) {
         if self.keep {
-            println!("kept: {}", self.folder.display());
+            println!("kept: {}", self.directory.display());
         } else {
             // Errors are ignored because the files are in a temporary directory.
-            let _ = fs::remove_dir_all(&self.folder);
+            let _ = fs::remove_dir_all(&self.directory);
         }
     }
 }
 
 /// Runs one crash test and returns its statistics.
 pub fn run(ground: &TestEnvironment, plan: &Plan) -> Result<Verdict> {
-    for leftover in fs::read_dir(&ground.folder)?.flatten() {
+    for leftover in fs::read_dir(&ground.directory)?.flatten() {
         let path = leftover.path();
         if path.is_dir() {
             fs::remove_dir_all(path)?;
@@ -133,50 +133,50 @@ pub fn run(ground: &TestEnvironment, plan: &Plan) -> Result<Verdict> {
         let create = ["topics", "--bootstrap-server", &address, "--create", "--topic", topic];
         ground.tool(&[&create[..], &["--partitions", &partitions]].concat())?;
     }
-    let feed = Feed::start(ground, &address, plan.rate)?;
+    let feed = InputProducer::start(ground, &address, plan.rate)?;
     let mut workers = Vec::new();
     for number in 0..COPIERS {
         workers.push(Worker::start(plan.copier, ground, &address, number)?);
     }
-    let kills = harass(ground, plan, &mut node, &mut workers)?;
-    let acked = feed.end(&ground.bell).context("VerifiableProducer")?;
+    let kills = inject_crashes(ground, plan, &mut node, &mut workers)?;
+    let acked = feed.end(&ground.exit_watcher).context("VerifiableProducer")?;
     finish(ground, &mut node, &mut workers)?;
     let failures = workers.iter().map(|worker| worker.failures).sum();
     drop(workers);
-    let mut verdict = verdict::reach(ground, &address, plan.copier, &acked)?;
+    let mut verdict = verdict::verify(ground, &address, plan.copier, &acked)?;
     verdict.kills = kills;
     verdict.failures = failures;
     Ok(verdict)
 }
 
 /// Kills the node every few seconds, and now and then a copier, until the time is up.
-fn harass(
+fn inject_crashes(
     ground: &TestEnvironment,
     plan: &Plan,
     node: &mut Node,
     workers: &mut [Worker],
 ) -> Result<u64> {
-    let mut draw = Draw::new(plan.seed);
-    let end = Instant::now() + plan.lasting;
+    let mut rng = Rng::new(plan.seed);
+    let end = Instant::now() + plan.duration;
     let mut kills = 0;
     let mut next = Instant::now() + Duration::from_secs(5);
     while Instant::now() < end {
         node.check()?;
         for worker in workers.iter_mut() {
-            worker.tend(ground, node.address())?;
+            worker.restart_if_exited(ground, node.address())?;
         }
         if Instant::now() >= next {
-            node.kill_and_start(&ground.bell)?;
+            node.kill_and_start(&ground.exit_watcher)?;
             kills += 1;
-            if draw.once_in(COPIER_ONCE_IN) {
-                let unlucky = usize::try_from(draw.between(0, workers.len() as u64 - 1))?;
+            if rng.one_in(COPIER_ONCE_IN) {
+                let unlucky = usize::try_from(rng.between(0, workers.len() as u64 - 1))?;
                 workers[unlucky].kill_and_start(ground, node.address())?;
             }
-            next = Instant::now() + Duration::from_millis(draw.between(KILL_MS.0, KILL_MS.1));
+            next = Instant::now() + Duration::from_millis(rng.between(KILL_MS.0, KILL_MS.1));
         }
-        ground.bell.wait(next.min(end));
+        ground.exit_watcher.wait(next.min(end));
     }
-    node.wait(&ground.bell)?;
+    node.wait(&ground.exit_watcher)?;
     Ok(kills)
 }
 
@@ -189,11 +189,11 @@ fn finish(ground: &TestEnvironment, node: &mut Node, workers: &mut [Worker]) -> 
     while !workers.iter().all(is_done) {
         node.check()?;
         for worker in workers.iter_mut() {
-            worker.tend(ground, node.address())?;
+            worker.restart_if_exited(ground, node.address())?;
         }
-        let told = || workers.iter().map(Worker::tail).collect::<Vec<_>>().join("\n--\n");
-        ensure!(Instant::now() < deadline, "the rest is not copied in time:\n{}", told());
-        ground.bell.wait(deadline);
+        let output_path = || workers.iter().map(Worker::tail).collect::<Vec<_>>().join("\n--\n");
+        ensure!(Instant::now() < deadline, "the rest is not copied in time:\n{}", output_path());
+        ground.exit_watcher.wait(deadline);
     }
     Ok(())
 }

@@ -7,12 +7,12 @@ use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
 use super::copier::Copier;
-use super::feed::Place;
+use super::feed::RecordPosition;
 use super::round::{INPUT, OUTPUT, TestEnvironment};
 
 /// Markers are written after the commit response, so the last output records may become visible
 /// slightly later.
-const LATE: Duration = Duration::from_secs(10);
+const MARKER_TIMEOUT: Duration = Duration::from_secs(10);
 const SHOWN: usize = 8;
 
 /// The statistics of a successful crash test.
@@ -39,29 +39,29 @@ impl fmt::Display for Verdict {
 
 /// A record as it was read.
 #[derive(Clone, Debug, PartialEq, Eq)]
-struct Read {
+struct ReadRecord {
     offset: i64,
     key: String,
     value: String,
 }
 
-type Topic = BTreeMap<i32, Vec<Read>>;
+type Topic = BTreeMap<i32, Vec<ReadRecord>>;
 
 /// Returns an error if a record is missing, duplicated, reordered or changed.
-pub fn reach(
+pub fn verify(
     ground: &TestEnvironment,
     address: &str,
     copier: Copier,
-    acked: &HashMap<Place, String>,
+    acked: &HashMap<RecordPosition, String>,
 ) -> Result<Verdict> {
     let input = read(address, INPUT, "read_uncommitted")?;
-    kept(&input, acked)?;
+    check_acknowledged(&input, acked)?;
     let records = count(&input);
     await_records(ground, address, records)?;
     let output = read(address, OUTPUT, "read_committed")?;
-    for (partition, wanted) in &input {
+    for (partition, expected) in &input {
         let found = output.get(partition).map_or(&[][..], Vec::as_slice);
-        same(copier, *partition, wanted, found)?;
+        check_equal(copier, *partition, expected, found)?;
     }
     ensure!(count(&output) == records, "{} records in, {} out", records, count(&output));
     let everything = read(address, OUTPUT, "read_uncommitted")?;
@@ -72,7 +72,7 @@ pub fn reach(
 /// Waits until `records` records are readable in the output. The later comparison reports any that
 /// are still missing.
 fn await_records(ground: &TestEnvironment, address: &str, records: usize) -> Result<()> {
-    let deadline = Instant::now() + LATE;
+    let deadline = Instant::now() + MARKER_TIMEOUT;
     let mut reader = Command::new("kcat")
         .args(["-C", "-b", address, "-t", OUTPUT, "-o", "beginning", "-q"])
         .args(["-c", &records.to_string(), "-X", "isolation.level=read_committed"])
@@ -80,9 +80,9 @@ fn await_records(ground: &TestEnvironment, address: &str, records: usize) -> Res
         .stderr(Stdio::null())
         .spawn()
         .context("cannot run kcat")?;
-    ground.bell.watch(&reader);
+    ground.exit_watcher.watch(&reader);
     while reader.try_wait()?.is_none() && Instant::now() < deadline {
-        ground.bell.wait(deadline);
+        ground.exit_watcher.wait(deadline);
     }
     // This fails only if the process has already exited.
     let _ = reader.kill();
@@ -95,18 +95,18 @@ fn count(topic: &Topic) -> usize {
 }
 
 /// Checks that each acknowledged record is at its offset, and that no record is duplicated.
-fn kept(input: &Topic, acked: &HashMap<Place, String>) -> Result<()> {
-    let mut places: HashMap<Place, &str> = HashMap::new();
+fn check_acknowledged(input: &Topic, acked: &HashMap<RecordPosition, String>) -> Result<()> {
+    let mut positions: HashMap<RecordPosition, &str> = HashMap::new();
     let mut values = HashSet::new();
     for (partition, records) in input {
         for record in records {
-            places.insert((*partition, record.offset), &record.value);
+            positions.insert((*partition, record.offset), &record.value);
             ensure!(values.insert(&record.value), "the input holds {} twice", record.value);
         }
     }
     let lost: Vec<_> = acked
         .iter()
-        .filter(|(place, value)| places.get(place).copied() != Some(value.as_str()))
+        .filter(|(position, value)| positions.get(position).copied() != Some(value.as_str()))
         .take(SHOWN)
         .collect();
     ensure!(lost.is_empty(), "acknowledged and not there: {lost:?}");
@@ -114,26 +114,26 @@ fn kept(input: &Topic, acked: &HashMap<Place, String>) -> Result<()> {
 }
 
 /// Checks that a partition's output matches its input, in order.
-fn same(copier: Copier, partition: i32, input: &[Read], output: &[Read]) -> Result<()> {
-    let wanted: Vec<(String, String)> = input
+fn check_equal(copier: Copier, partition: i32, input: &[ReadRecord], output: &[ReadRecord]) -> Result<()> {
+    let expected: Vec<(String, String)> = input
         .iter()
         .map(|record| (record.key.clone(), copier.transformed(&record.value)))
         .collect();
     let found: Vec<(String, String)> =
         output.iter().map(|record| (record.key.clone(), record.value.clone())).collect();
-    if wanted == found {
+    if expected == found {
         return Ok(());
     }
     let known: HashSet<&(String, String)> = found.iter().collect();
     let lost: Vec<&(String, String)> =
-        wanted.iter().filter(|record| !known.contains(record)).collect();
+        expected.iter().filter(|record| !known.contains(record)).collect();
     let mut seen = HashSet::new();
-    let double: Vec<(&Read, _)> =
+    let double: Vec<(&ReadRecord, _)> =
         output.iter().zip(&found).filter(|(_, record)| !seen.insert(*record)).collect();
-    let moved = wanted.iter().zip(&found).position(|(one, other)| one != other);
+    let moved = expected.iter().zip(&found).position(|(one, other)| one != other);
     bail!(
         "partition {partition}: {} in, {} out; {} lost: {:?}; {} double: {:?}; they part at {moved:?}",
-        wanted.len(),
+        expected.len(),
         found.len(),
         lost.len(),
         lost.iter().take(SHOWN).collect::<Vec<_>>(),
@@ -148,8 +148,8 @@ fn read(address: &str, topic: &str, isolation: &str) -> Result<Topic> {
         .args(["-X", &format!("isolation.level={isolation}"), "-f", "%p\t%o\t%k\t%s\n"])
         .output()
         .context("cannot run kcat")?;
-    let said = String::from_utf8_lossy(&done.stderr);
-    ensure!(done.status.success(), "kcat cannot read {topic}: {said}");
+    let output = String::from_utf8_lossy(&done.stderr);
+    ensure!(done.status.success(), "kcat cannot read {topic}: {output}");
     parse(&String::from_utf8(done.stdout)?)
 }
 
@@ -160,7 +160,7 @@ fn parse(text: &str) -> Result<Topic> {
         let [partition, offset, key, value] = fields[..] else { bail!("kcat printed {line}") };
         let key = key.to_owned();
         let value = value.to_owned();
-        let record = Read { offset: offset.parse()?, key, value };
+        let record = ReadRecord { offset: offset.parse()?, key, value };
         topic.entry(partition.parse()?).or_default().push(record);
     }
     Ok(topic)
@@ -170,7 +170,7 @@ fn parse(text: &str) -> Result<Topic> {
 mod tests {
     use super::*;
 
-    fn records(text: &str) -> Vec<Read> {
+    fn records(text: &str) -> Vec<ReadRecord> {
         let lines: String = text
             .split_whitespace()
             .enumerate()
@@ -190,20 +190,20 @@ mod tests {
             ("12 13 14", "", false),
         ];
         for (input, output, is_same) in cases {
-            let found = same(Copier::Java, 0, &records(input), &records(output));
+            let found = check_equal(Copier::Java, 0, &records(input), &records(output));
             assert_eq!(found.is_ok(), is_same, "{input} and {output}: {found:?}");
         }
-        assert!(same(Copier::Aiokafka, 0, &records("12 13"), &records("21 31")).is_ok());
+        assert!(check_equal(Copier::Aiokafka, 0, &records("12 13"), &records("21 31")).is_ok());
     }
 
     #[test]
     fn acknowledged_records_are_looked_for_at_their_offsets() {
         let input = Topic::from([(0, records("a b c"))]);
         let acked = |offset, value: &str| HashMap::from([((0, offset), value.to_owned())]);
-        assert!(kept(&input, &acked(1, "b")).is_ok());
-        assert!(kept(&input, &acked(2, "b")).is_err());
-        assert!(kept(&input, &acked(3, "d")).is_err());
+        assert!(check_acknowledged(&input, &acked(1, "b")).is_ok());
+        assert!(check_acknowledged(&input, &acked(2, "b")).is_err());
+        assert!(check_acknowledged(&input, &acked(3, "d")).is_err());
         let double = Topic::from([(0, records("a b a"))]);
-        assert!(kept(&double, &HashMap::new()).is_err());
+        assert!(check_acknowledged(&double, &HashMap::new()).is_err());
     }
 }

@@ -10,7 +10,7 @@ use anyhow::{Result, bail, ensure};
 use tooling::{last_lines, spawn_logged};
 
 use super::results::OUTPUTS;
-use super::stage::Stage;
+use super::stage::Environment;
 
 /// Interval between progress checks.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
@@ -38,34 +38,34 @@ pub enum Library {
 
 /// A running application.
 pub struct Application<'a> {
-    stage: &'a Stage,
+    environment: &'a Environment,
     id: &'a str,
     instances: Vec<Instance>,
 }
 
 impl<'a> Application<'a> {
     /// Creates any missing output topics, and starts the instances with the extra settings in
-    /// `more`.
+    /// `extra`.
     pub fn start(
-        stage: &'a Stage,
+        environment: &'a Environment,
         library: Library,
         id: &'a str,
         instances: u8,
-        more: &[&str],
+        extra: &[&str],
     ) -> Result<Application<'a>> {
-        let existing = stage.ends()?;
+        let existing = environment.ends()?;
         for (output, _) in OUTPUTS {
             let topic = format!("{id}.{output}");
             if !existing.contains(&format!("{topic}:")) {
-                stage.create(&topic)?;
+                environment.create(&topic)?;
             }
         }
         let instances = (1..=instances)
             .map(|number| {
-                Instance::start(stage, library, id, &format!("{library:?}-{number}"), more)
+                Instance::start(environment, library, id, &format!("{library:?}-{number}"), extra)
             })
             .collect::<Result<_>>()?;
-        Ok(Application { stage, id, instances })
+        Ok(Application { environment, id, instances })
     }
 
     /// Kills each instance once with SIGKILL during processing, and restarts it immediately.
@@ -78,7 +78,7 @@ impl<'a> Application<'a> {
             let due = 100 * (i64::try_from(at)? + 1) / parts;
             let done = loop {
                 self.check()?;
-                let (committed, records) = self.stage.progress(self.id)?;
+                let (committed, records) = self.environment.progress(self.id)?;
                 let done = 100 * committed / records.max(1);
                 if done >= due {
                     break done;
@@ -103,7 +103,7 @@ impl<'a> Application<'a> {
         let deadline = Instant::now() + SHUTDOWN_TIMEOUT;
         loop {
             self.check()?;
-            let members = self.stage.members(self.id);
+            let members = self.environment.members(self.id);
             let has_tasks = |client: &&str| {
                 let client = format!(" {client}-StreamThread");
                 members.lines().any(|line| line.contains(&client) && line.contains("ACTIVE"))
@@ -127,11 +127,11 @@ impl<'a> Application<'a> {
         let mut since = Instant::now();
         loop {
             self.check()?;
-            let (committed, records) = self.stage.progress(self.id)?;
-            let now = self.stage.ends()?;
+            let (committed, records) = self.environment.progress(self.id)?;
+            let now = self.environment.ends()?;
             let is_done = committed >= records
                 && self.instances.iter().all(Instance::is_running)
-                && !self.stage.has_open_transactions()?;
+                && !self.environment.has_open_transactions()?;
             if now != ends || !is_done {
                 ends = now;
                 since = Instant::now();
@@ -191,20 +191,20 @@ pub struct Instance {
 
 impl Instance {
     pub fn start(
-        stage: &Stage,
+        environment: &Environment,
         library: Library,
         id: &str,
         name: &str,
-        more: &[&str],
+        extra: &[&str],
     ) -> Result<Instance> {
-        let folder = stage.folder.join(format!("{id}-{name}"));
-        fs::create_dir_all(&folder)?;
-        let mut command = stage.program(library);
+        let directory = environment.directory.join(format!("{id}-{name}"));
+        fs::create_dir_all(&directory)?;
+        let mut command = environment.program(library);
         command.args(["judged", &format!("application.id={id}")]);
-        command.arg(format!("bootstrap.servers={}", stage.bootstrap()));
-        command.arg(format!("state.dir={}", folder.join("state").display()));
-        command.args(SETTINGS).args(more);
-        let log = folder.join("log");
+        command.arg(format!("bootstrap.servers={}", environment.bootstrap()));
+        command.arg(format!("state.dir={}", directory.join("state").display()));
+        command.args(SETTINGS).args(extra);
+        let log = directory.join("log");
         let child = spawn_logged(&mut command, &log)?;
         Ok(Instance { command, log, child })
     }

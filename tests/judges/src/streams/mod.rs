@@ -23,11 +23,11 @@ use std::path::Path;
 use std::time::Instant;
 
 use anyhow::{Result, bail, ensure};
-use tooling::Outcome;
+use tooling::TestCounts;
 
-use crate::conformance::Against;
+use crate::conformance::Target;
 use application::{Application, Library};
-use stage::Stage;
+use stage::Environment;
 
 /// Options of `cargo xtask streams`.
 #[derive(Debug, clap::Args)]
@@ -40,7 +40,7 @@ pub struct Options {
     instances: u8,
     /// The cluster to run on: `ottla` or `kafka`
     #[arg(long, default_value = "ottla")]
-    against: Against,
+    against: Target,
     /// Only these parts
     #[arg(long, value_enum, value_delimiter = ',')]
     only: Vec<Part>,
@@ -68,29 +68,29 @@ enum Part {
 }
 
 /// Runs a part and returns a summary.
-type Judge = fn(&Stage, &Options) -> Result<String>;
+type Check = fn(&Environment, &Options) -> Result<String>;
 
 /// Runs the selected parts, and returns an error if any of them fails.
 pub fn run(root: &Path, options: &Options) -> Result<()> {
-    let mut counts = Outcome::default();
-    let parts: [(Part, Judge); 5] = [
+    let mut counts = TestCounts::default();
+    let parts: [(Part, Check); 5] = [
         (Part::Describe, describe),
         (Part::Results, compare),
-        (Part::Takeover, takeover::judge),
+        (Part::Takeover, takeover::verify),
         (Part::Groups, groups),
-        (Part::Shared, shared::judge),
+        (Part::Shared, shared::verify),
     ];
     for (part, judge) in parts {
         if !options.only.is_empty() && !options.only.contains(&part) {
             continue;
         }
-        let begun = Instant::now();
-        let outcome = Stage::prepare(root, options).and_then(|stage| judge(&stage, options));
-        let seconds = begun.elapsed().as_secs();
+        let started_at = Instant::now();
+        let outcome = Environment::prepare(root, options).and_then(|environment| judge(&environment, options));
+        let seconds = started_at.elapsed().as_secs();
         match outcome {
-            Ok(told) => {
+            Ok(output) => {
                 counts.passed += 1;
-                println!("ok      {part:?}, {seconds} s: {told}");
+                println!("ok      {part:?}, {seconds} s: {output}");
             }
             Err(error) => {
                 counts.failed += 1;
@@ -98,71 +98,71 @@ pub fn run(root: &Path, options: &Options) -> Result<()> {
             }
         }
     }
-    counts.close("parts failed")
+    counts.finish("parts failed")
 }
 
-fn describe(stage: &Stage, _: &Options) -> Result<String> {
-    let of_jvm = stage.description(Library::Jvm)?;
-    let ours = stage.description(Library::Ottla)?;
+fn describe(environment: &Environment, _: &Options) -> Result<String> {
+    let jvm = environment.description(Library::Jvm)?;
+    let ours = environment.description(Library::Ottla)?;
     let lines =
         |text: &str| text.lines().map(|line| line.trim_end().to_owned()).collect::<Vec<_>>();
-    let of_jvm = lines(of_jvm.trim_end());
+    let jvm = lines(jvm.trim_end());
     let ours = lines(ours.trim_end());
-    let differing = of_jvm.iter().zip(&ours).find(|(one, other)| one != other);
+    let differing = jvm.iter().zip(&ours).find(|(one, other)| one != other);
     if let Some((one, other)) = differing {
         bail!("the JVM says\n{one}\nand ours\n{other}");
     }
-    ensure!(of_jvm.len() == ours.len(), "{} lines, and ours has {}", of_jvm.len(), ours.len());
+    ensure!(jvm.len() == ours.len(), "{} lines, and ours has {}", jvm.len(), ours.len());
     Ok(format!("{} lines", ours.len()))
 }
 
 /// Compares two JVM runs, which must agree, with an Ottla run whose instances are killed. The JVM
 /// instances are not killed, because Kafka Streams 4.4 then loses records, even on Apache Kafka
 /// brokers, and its runs differ.
-fn compare(stage: &Stage, options: &Options) -> Result<String> {
-    stage.feed(options, 0, 1)?;
-    let mut told = Vec::new();
+fn compare(environment: &Environment, options: &Options) -> Result<String> {
+    environment.feed(options, 0, 1)?;
+    let mut output = Vec::new();
     let mut first = None;
     for (id, library) in
         [("jvm-1", Library::Jvm), ("jvm-2", Library::Jvm), ("ottla", Library::Ottla)]
     {
-        let begun = Instant::now();
-        let mut application = Application::start(stage, library, id, options.instances, &[])?;
+        let started_at = Instant::now();
+        let mut application = Application::start(environment, library, id, options.instances, &[])?;
         let kills = match library {
             Library::Jvm => Vec::new(),
             Library::Ottla => application.kill_in_turn()?,
         };
         application.settle()?;
         application.stop()?;
-        let seconds = begun.elapsed().as_secs();
-        let results = results::read(stage, id)?;
+        let seconds = started_at.elapsed().as_secs();
+        let results = results::read(environment, id)?;
         println!(
             "{id}: {seconds} s, killed at {kills:?} % of the input, {}",
             results::sizes(&results)
         );
-        told.push(format!("{id} {seconds} s"));
+        output.push(format!("{id} {seconds} s"));
         match &first {
             None => first = Some(results),
-            Some(expected) => results::same(expected, &results)
+            Some(expected) => results::check_equal(expected, &results)
                 .map_err(|error| error.context(format!("jvm-1 and {id} differ")))?,
         }
     }
-    Ok(told.join(", "))
+    Ok(output.join(", "))
 }
 
 /// Runs the JVM application with both group protocols.
-fn groups(stage: &Stage, options: &Options) -> Result<String> {
-    stage.feed(options, 0, 1)?;
+fn groups(environment: &Environment, options: &Options) -> Result<String> {
+    environment.feed(options, 0, 1)?;
     let run = |protocol: &str| {
         let setting = format!("group.protocol={protocol}");
         let mut application =
-            Application::start(stage, Library::Jvm, protocol, options.instances, &[&setting])?;
+            Application::start(environment, Library::Jvm, protocol, options.instances, &[&setting])?;
         application.settle()?;
         application.stop()?;
-        results::read(stage, protocol)
+        results::read(environment, protocol)
     };
     let by_members = run("classic")?;
     let by_brokers = run("streams")?;
-    results::same(&by_members, &by_brokers)?;
+    results::check_equal(&by_members, &by_brokers)?;
     Ok(results::sizes(&by_brokers))
 }

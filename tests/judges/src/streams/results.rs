@@ -5,13 +5,13 @@ use std::process::Command;
 
 use anyhow::{Result, bail, ensure};
 
-use super::stage::{Stage, run};
+use super::stage::{Environment, run};
 
 const SHOWN: usize = 5;
 
 /// Part of an output topic that must be the same in each run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Compared {
+pub enum Comparison {
     /// The last value of each key. Earlier updates depend on caching.
     Last,
     /// Every record, in any order.
@@ -19,25 +19,25 @@ pub enum Compared {
 }
 
 /// The output topics, without the application ID prefix.
-pub const OUTPUTS: [(&str, Compared); 7] = [
-    ("words", Compared::Last),
-    ("windows", Compared::Last),
-    ("sessions", Compared::Last),
-    ("profiles", Compared::Last),
-    ("orders", Compared::Last),
-    ("pairs", Compared::All),
-    ("enriched", Compared::All),
+pub const OUTPUTS: [(&str, Comparison); 7] = [
+    ("words", Comparison::Last),
+    ("windows", Comparison::Last),
+    ("sessions", Comparison::Last),
+    ("profiles", Comparison::Last),
+    ("orders", Comparison::Last),
+    ("pairs", Comparison::All),
+    ("enriched", Comparison::All),
 ];
 
 /// Keys and values, sorted, by output.
 pub type Results = BTreeMap<&'static str, Vec<(String, String)>>;
 
 /// Reads what an application has committed.
-pub fn read(stage: &Stage, id: &str) -> Result<Results> {
+pub fn read(environment: &Environment, id: &str) -> Result<Results> {
     let mut results = Results::new();
     for (output, compared) in OUTPUTS {
-        let mut records = records(stage, &format!("{id}.{output}"))?;
-        if compared == Compared::Last {
+        let mut records = records(environment, &format!("{id}.{output}"))?;
+        if compared == Comparison::Last {
             let last: BTreeMap<String, String> = records.into_iter().collect();
             // A deleted row is equivalent to a missing row.
             records = last.into_iter().filter(|(_, value)| value != "NULL").collect();
@@ -50,9 +50,9 @@ pub fn read(stage: &Stage, id: &str) -> Result<Results> {
 }
 
 /// Reads a topic's records, preserving the order within each partition.
-pub fn records(stage: &Stage, topic: &str) -> Result<Vec<(String, String)>> {
+pub fn records(environment: &Environment, topic: &str) -> Result<Vec<(String, String)>> {
     let mut kcat = Command::new("kcat");
-    kcat.args(["-C", "-b", stage.bootstrap(), "-t", topic, "-o", "beginning", "-e", "-q", "-Z"]);
+    kcat.args(["-C", "-b", environment.bootstrap(), "-t", topic, "-o", "beginning", "-e", "-q", "-Z"]);
     kcat.args(["-X", "isolation.level=read_committed", "-f", "%k\t%s\n"]);
     let text = run(&mut kcat)?;
     let pairs = text.lines().filter_map(|line| line.split_once('\t'));
@@ -66,14 +66,14 @@ pub fn sizes(results: &Results) -> String {
 }
 
 /// Returns an error if the two outputs differ.
-pub fn same(expected: &Results, found: &Results) -> Result<()> {
-    let mut told = Vec::new();
+pub fn check_equal(expected: &Results, found: &Results) -> Result<()> {
+    let mut message = Vec::new();
     for (output, expected) in expected {
         let found = found.get(output).map_or(&[][..], Vec::as_slice);
         let missing = without(expected, found);
         let surplus = without(found, expected);
         if !missing.is_empty() || !surplus.is_empty() {
-            told.push(format!(
+            message.push(format!(
                 "{output}: {} missing of {}: {:?}; {} others: {:?}",
                 missing.len(),
                 expected.len(),
@@ -83,7 +83,7 @@ pub fn same(expected: &Results, found: &Results) -> Result<()> {
             ));
         }
     }
-    if told.is_empty() { Ok(()) } else { bail!("{}", told.join("\n")) }
+    if message.is_empty() { Ok(()) } else { bail!("{}", message.join("\n")) }
 }
 
 /// Returns the multiset difference of two sorted lists.
@@ -117,7 +117,7 @@ mod tests {
             ("a", "", false),
         ] {
             let results = |words| Results::from([("pairs", records(words))]);
-            let outcome = same(&results(expected), &results(found));
+            let outcome = check_equal(&results(expected), &results(found));
             assert_eq!(outcome.is_ok(), is_same, "{expected} and {found}: {outcome:?}");
         }
     }

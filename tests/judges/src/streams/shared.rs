@@ -6,7 +6,7 @@
 use anyhow::{Context, Result};
 
 use super::application::{Application, Library};
-use super::stage::Stage;
+use super::stage::Environment;
 use super::{Options, takeover};
 
 const SHARED: &str = "shared";
@@ -25,18 +25,18 @@ const TURNS: [Library; 3] = [Library::Jvm, Library::Ottla, Library::Jvm];
 
 /// Returns an error if an instance is rejected or gets no tasks, or if the results differ from
 /// those of one uninterrupted instance.
-pub fn judge(stage: &Stage, options: &Options) -> Result<String> {
+pub fn verify(environment: &Environment, options: &Options) -> Result<String> {
     let parts = 2 * u32::try_from(TURNS.len())? - 1;
     let mut fed = 0;
     let mut feed = || {
         fed += 1;
-        stage.feed(options, fed - 1, parts)
+        environment.feed(options, fed - 1, parts)
     };
     let mut earlier: Option<Application<'_>> = None;
     for (turn, library) in TURNS.into_iter().enumerate() {
         let context = || format!("turn {turn}, {library:?}");
         feed()?;
-        let mut application = start(stage, library, SHARED, &[])?;
+        let mut application = start(environment, library, SHARED, &[])?;
         if let Some(earlier) = earlier.take() {
             application.await_tasks(&["Jvm", "Ottla"]).with_context(context)?;
             // Both instances are processing this part when the earlier instance stops.
@@ -48,34 +48,34 @@ pub fn judge(stage: &Stage, options: &Options) -> Result<String> {
         earlier = Some(application);
     }
     earlier.map_or(Ok(()), Application::stop)?;
-    let told = takeover::check(stage, SHARED)?;
-    join_ours(stage).context("with other settings of the internal topics")?;
-    Ok(told)
+    let output = takeover::check(environment, SHARED)?;
+    join_ours(environment).context("with other settings of the internal topics")?;
+    Ok(output)
 }
 
 /// Joins a JVM instance to a group whose topology came from `ottla-streams`.
-fn join_ours(stage: &Stage) -> Result<()> {
-    let mut ours = start(stage, Library::Ottla, "optimised", &OTHER_TOPICS)?;
+fn join_ours(environment: &Environment) -> Result<()> {
+    let mut ours = start(environment, Library::Ottla, "optimised", &OTHER_TOPICS)?;
     ours.await_tasks(&["Ottla"])?;
-    let mut of_jvm = start(stage, Library::Jvm, "optimised", &OTHER_TOPICS)?;
-    of_jvm.await_tasks(&["Jvm", "Ottla"])?;
-    of_jvm.stop()?;
+    let mut jvm = start(environment, Library::Jvm, "optimised", &OTHER_TOPICS)?;
+    jvm.await_tasks(&["Jvm", "Ottla"])?;
+    jvm.stop()?;
     ours.stop()
 }
 
 /// Starts one instance, with the library's name as its client ID.
 fn start<'a>(
-    stage: &'a Stage,
+    environment: &'a Environment,
     library: Library,
     id: &'a str,
-    more: &[&str],
+    extra: &[&str],
 ) -> Result<Application<'a>> {
     let client_id = format!("client.id={library:?}");
     Application::start(
-        stage,
+        environment,
         library,
         id,
         1,
-        &[&SETTINGS[..], &[client_id.as_str()], more].concat(),
+        &[&SETTINGS[..], &[client_id.as_str()], extra].concat(),
     )
 }

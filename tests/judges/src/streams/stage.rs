@@ -7,7 +7,7 @@ use std::process::Command;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use anyhow::{Context, Result, ensure};
-use tooling::{Clients, cache_folder, example, ottla_binary};
+use tooling::{Clients, cache_directory, example, ottla_binary};
 
 use super::Options;
 use super::application::Library;
@@ -23,8 +23,8 @@ const CLUSTER: &str = "group.min.session.timeout.ms=1000\noffsets.topic.num.part
                        group.streams.heartbeat.interval.ms=500\n";
 
 /// A cluster with the input topics, and a working directory.
-pub struct Stage {
-    pub folder: PathBuf,
+pub struct Environment {
+    pub directory: PathBuf,
     server: Server,
     binary: PathBuf,
     instance: PathBuf,
@@ -35,27 +35,27 @@ pub struct Stage {
     keep: bool,
 }
 
-impl Stage {
-    pub fn prepare(root: &Path, options: &Options) -> Result<Stage> {
-        let clients = Clients { root: root.to_owned(), cache: cache_folder()? };
+impl Environment {
+    pub fn prepare(root: &Path, options: &Options) -> Result<Environment> {
+        let clients = Clients { root: root.to_owned(), cache: cache_directory()? };
         clients.kcat()?;
         let binary = ottla_binary(root).canonicalize().context("no node is built")?;
         let instance = example(&binary, "streams-instance")?;
         let classpath = clients.streams()?;
         let server = Server::start(&options.against, &clients, CLUSTER)?;
-        let folder = std::env::temp_dir().join(format!(
+        let directory = std::env::temp_dir().join(format!(
             "ottla-streams-{}-{}",
             std::process::id(),
             server.bootstrap().replace(':', "-")
         ));
-        fs::create_dir_all(&folder)?;
+        fs::create_dir_all(&directory)?;
         let base_ms = SystemTime::now().duration_since(UNIX_EPOCH)?.as_millis() - 7_200_000;
         let keep = options.keep;
-        let stage = Stage { folder, server, binary, instance, classpath, base_ms, keep };
+        let environment = Environment { directory, server, binary, instance, classpath, base_ms, keep };
         for topic in INPUTS {
-            stage.create(topic)?;
+            environment.create(topic)?;
         }
-        Ok(stage)
+        Ok(environment)
     }
 
     pub fn bootstrap(&self) -> &str {
@@ -118,12 +118,12 @@ impl Stage {
             }
         }
         let ends = self.ends()?;
-        let of_input = ends.lines().filter_map(|line| {
+        let input_ends = ends.lines().filter_map(|line| {
             let mut fields = line.split(':');
             let topic = fields.next().filter(|topic| INPUTS.contains(topic));
             topic.and(fields.nth(1))?.parse::<i64>().ok()
         });
-        Ok((committed, of_input.sum()))
+        Ok((committed, input_ends.sum()))
     }
 
     /// Returns the members of a streams group with their tasks, one per line.
@@ -155,14 +155,14 @@ impl Stage {
     }
 }
 
-impl Drop for Stage {
+impl Drop for Environment {
     fn drop(&mut self) {
         if self.keep {
-            println!("kept: {}", self.folder.display());
+            println!("kept: {}", self.directory.display());
         } else {
             // Errors are ignored because the files are in a temporary directory.
-            let _ = fs::remove_dir_all(&self.folder);
-            let _ = fs::remove_dir_all(self.server.folder());
+            let _ = fs::remove_dir_all(&self.directory);
+            let _ = fs::remove_dir_all(self.server.directory());
         }
     }
 }

@@ -7,7 +7,7 @@ use anyhow::{Context, Result, ensure};
 use super::Options;
 use super::application::{Application, Instance, Library};
 use super::results;
-use super::stage::Stage;
+use super::stage::Environment;
 
 const MOVED: &str = "moved";
 const UNMOVED: &str = "unmoved";
@@ -18,45 +18,45 @@ const TURNS: [Library; 4] = [Library::Jvm, Library::Ottla, Library::Jvm, Library
 
 /// Returns an error if the results differ from those of an application that never migrates, or if a
 /// count is skipped or repeated.
-pub fn judge(stage: &Stage, options: &Options) -> Result<String> {
+pub fn verify(environment: &Environment, options: &Options) -> Result<String> {
     let parts = u32::try_from(TURNS.len())?;
     for (part, library) in (0..parts).zip(TURNS) {
         let turn = || format!("turn {part}, {library:?}");
-        stage.feed(options, part, parts)?;
+        environment.feed(options, part, parts)?;
         let mut application =
-            Application::start(stage, library, MOVED, 1, &SETTINGS).with_context(turn)?;
+            Application::start(environment, library, MOVED, 1, &SETTINGS).with_context(turn)?;
         application.settle().with_context(turn)?;
         if part == 0 {
-            refused(stage)?;
+            check_rejected(environment)?;
             application.settle().context("after ours was refused")?;
         }
         application.stop().with_context(turn)?;
         println!("{}: done", turn());
     }
-    check(stage, MOVED)
+    check(environment, MOVED)
 }
 
 /// Compares the results of an application without caches with those of one JVM instance that
 /// processes the whole input.
-pub fn check(stage: &Stage, id: &str) -> Result<String> {
-    let counts = gapless(&results::records(stage, &format!("{id}.words"))?)?;
-    let mut application = Application::start(stage, Library::Jvm, UNMOVED, 1, &[])?;
+pub fn check(environment: &Environment, id: &str) -> Result<String> {
+    let counts = check_no_gaps(&results::records(environment, &format!("{id}.words"))?)?;
+    let mut application = Application::start(environment, Library::Jvm, UNMOVED, 1, &[])?;
     application.settle()?;
     application.stop()?;
-    results::same(&results::read(stage, UNMOVED)?, &results::read(stage, id)?)?;
+    results::check_equal(&results::read(environment, UNMOVED)?, &results::read(environment, id)?)?;
     Ok(format!("{counts} counts without a gap"))
 }
 
 /// Checks that an Ottla instance cannot join the JVM instances' group, and that it reports why.
-fn refused(stage: &Stage) -> Result<()> {
-    let instance = Instance::start(stage, Library::Ottla, MOVED, "refused", &SETTINGS)?;
-    let told = instance.failure()?.context("ours joined a group of the JVM")?;
-    ensure!(told.contains("JVM"), "ours was refused without a reason:\n{told}");
+fn check_rejected(environment: &Environment) -> Result<()> {
+    let instance = Instance::start(environment, Library::Ottla, MOVED, "refused", &SETTINGS)?;
+    let output = instance.failure()?.context("ours joined a group of the JVM")?;
+    ensure!(output.contains("JVM"), "ours was refused without a reason:\n{output}");
     Ok(())
 }
 
 /// Checks that each word's counts start at 1 and increase by one. Returns the number of counts.
-fn gapless(records: &[(String, String)]) -> Result<usize> {
+fn check_no_gaps(records: &[(String, String)]) -> Result<usize> {
     let mut last: BTreeMap<&str, u64> = BTreeMap::new();
     for (word, count) in records {
         let before = last.entry(word).or_default();
@@ -77,9 +77,9 @@ mod tests {
             let pairs = text.split_whitespace().filter_map(|pair| pair.split_once('='));
             pairs.map(|(word, count)| (word.to_owned(), count.to_owned())).collect()
         };
-        assert_eq!(gapless(&records("a=1 b=1 a=2 a=3 b=2")).expect("without a gap"), 5);
+        assert_eq!(check_no_gaps(&records("a=1 b=1 a=2 a=3 b=2")).expect("without a gap"), 5);
         for text in ["a=2", "a=1 a=3", "a=1 a=1", "a=1 a=NULL"] {
-            assert!(gapless(&records(text)).is_err(), "{text}");
+            assert!(check_no_gaps(&records(text)).is_err(), "{text}");
         }
     }
 }

@@ -71,7 +71,7 @@ impl Nodes {
     /// Writes the configuration files, with this name for the listener of the brokers.
     pub fn configure(&self, listener: &str) {
         for id in self.shape.node_ids() {
-            let path = self.folder(id).join("server.properties");
+            let path = self.directory(id).join("server.properties");
             fs::write(path, self.configuration(id, listener)).expect("a writable directory");
         }
     }
@@ -135,12 +135,12 @@ impl Nodes {
     }
 
     /// Returns the directory that holds a node's configuration and log directories.
-    pub fn folder(&self, id: i32) -> &Path {
-        self.setup(id).folder()
+    pub fn directory(&self, id: i32) -> &Path {
+        self.setup(id).directory()
     }
 
     pub fn log_directory(&self, id: i32, index: usize) -> PathBuf {
-        self.folder(id).join(format!("data-{index}"))
+        self.directory(id).join(format!("data-{index}"))
     }
 
     /// Starts processes without waiting until they are ready.

@@ -113,10 +113,10 @@ pub fn check(client: &ClusterClient<'_>, model: &Model) -> Attempt<()> {
     let partitions: Vec<PartitionId> = model.partitions.keys().copied().collect();
     for group in [PLAIN_GROUP, TRANSACTIONAL_GROUP] {
         let coordinator = client.coordinator(Coordinator::Group, group)?;
-        for of_topic in partitions.chunk_by(|left, right| left.topic == right.topic) {
+        for topic_partitions in partitions.chunk_by(|left, right| left.topic == right.topic) {
             let topic = OffsetFetchRequestTopic {
-                name: of_topic[0].topic.to_owned(),
-                partition_indexes: of_topic.iter().map(|partition| partition.index).collect(),
+                name: topic_partitions[0].topic.to_owned(),
+                partition_indexes: topic_partitions.iter().map(|partition| partition.index).collect(),
                 ..Default::default()
             };
             let request = OffsetFetchRequest {
@@ -127,9 +127,9 @@ pub fn check(client: &ClusterClient<'_>, model: &Model) -> Attempt<()> {
             let response = client.call(coordinator, &request, 7)?;
             check_code(response.error_code, &[]).map_err(|problem| problem.about("OffsetFetch"))?;
             let results = &response.topics[0].partitions;
-            assert_eq!(results.len(), of_topic.len(), "OffsetFetch omits partitions");
+            assert_eq!(results.len(), topic_partitions.len(), "OffsetFetch omits partitions");
             for result in results {
-                let partition = of_topic[result.partition_index as usize];
+                let partition = topic_partitions[result.partition_index as usize];
                 check_code(result.error_code, &[]).map_err(|problem| problem.about(partition))?;
                 let possible = model.possible_offsets(partition, group);
                 eventually!(

@@ -75,9 +75,9 @@ fn fetch(
         ..Default::default()
     };
     let topics =
-        partitions.chunk_by(|left, right| left.topic == right.topic).map(|of_topic| FetchTopic {
-            topic_id: of_topic[0].topic_id,
-            partitions: of_topic.iter().map(fetched).collect(),
+        partitions.chunk_by(|left, right| left.topic == right.topic).map(|topic_partitions| FetchTopic {
+            topic_id: topic_partitions[0].topic_id,
+            partitions: topic_partitions.iter().map(fetched).collect(),
             ..Default::default()
         });
     let request = FetchRequest {
@@ -115,9 +115,9 @@ fn collect(
     // The last batch of a response may be incomplete.
     for batch in Batches::new(bytes).map_while(Result::ok) {
         always!(batch.check_crc().is_ok(), "the batch at offset {} is corrupt", batch.base_offset);
-        let begun =
+        let started =
             aborted.extract_if(.., |transaction| transaction.first_offset <= batch.last_offset());
-        aborting_producers.extend(begun.map(|transaction| transaction.producer_id));
+        aborting_producers.extend(started.map(|transaction| transaction.producer_id));
         if batch.is_control() {
             aborting_producers.remove(&batch.producer_id);
         } else if !(batch.is_transactional() && aborting_producers.contains(&batch.producer_id)) {

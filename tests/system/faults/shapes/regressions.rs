@@ -5,7 +5,7 @@ use super::operation::{ClientOperation, Operation, TopicName};
 use super::report::Report;
 use super::shape::Shape;
 use crate::harness::cluster::Voters;
-use crate::harness::node::own_host;
+use crate::harness::node::unique_host;
 
 #[test]
 fn partitions_are_placed_on_a_broker_that_was_shut_down_cleanly() {
@@ -75,7 +75,7 @@ fn check(name: &str, replication_factor: usize, operations: &[Operation]) {
     };
     let operations =
         [&[start(&[1, 2, 3]), Operation::Verify], operations, &[Operation::Verify]].concat();
-    assert!(execute(Report::new(name, &shape), &shape, &operations, own_host()));
+    assert!(execute(Report::new(name, &shape), &shape, &operations, unique_host()));
 }
 
 fn start(nodes: &[i32]) -> Operation {

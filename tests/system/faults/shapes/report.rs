@@ -97,7 +97,7 @@ fn keep_nodes(directory: &Path, nodes: &Nodes) {
             .expect("OTTLA_TEST_LOGS is writable");
         // The node may delete files during the copy, so an incomplete copy is accepted.
         let mut copy = Command::new("cp");
-        copy.arg("-a").arg(nodes.folder(id)).arg(directory.join(format!("node-{id}")));
+        copy.arg("-a").arg(nodes.directory(id)).arg(directory.join(format!("node-{id}")));
         copy.output().expect("cp can be started");
     }
 }

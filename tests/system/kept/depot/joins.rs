@@ -87,7 +87,7 @@ pub fn begin(depot: &mut Depot) -> String {
     }
     let customer = |id| record("customers", id, -1, format!(r#"{{"name":"c{id}"}}"#));
     depot.write((1..=12).map(customer).collect());
-    depot.write((101..=112).map(|id| of_customer("accounts", id)).collect());
+    depot.write((101..=112).map(|id| customer_record("accounts", id)).collect());
     BEFORE.write(depot);
     for (sink, statement) in CORRECT.into_iter().chain(MISPARTITIONED) {
         run(statement);
@@ -160,8 +160,8 @@ fn results(depot: &Depot, sink: &str) -> Vec<String> {
 impl Input {
     fn write(self, depot: &Depot) {
         let tiers = self.tiers.map(|id| record("tiers", id, 0, format!(r#"{{"tier":{id}}}"#)));
-        let orders = self.orders.map(|id| of_customer("orders", id));
-        let payments = self.payments.map(|id| of_customer("payments", id));
+        let orders = self.orders.map(|id| customer_record("orders", id));
+        let payments = self.payments.map(|id| customer_record("payments", id));
         depot.write(tiers.chain(orders).chain(payments).collect());
     }
 
@@ -203,7 +203,7 @@ fn customer_of(id: i32) -> i32 {
     (id - 101) % 12 + 1
 }
 
-fn of_customer(topic: &str, id: i32) -> ProducerRecord {
+fn customer_record(topic: &str, id: i32) -> ProducerRecord {
     record(topic, id, id.into(), format!(r#"{{"customer":{}}}"#, customer_of(id)))
 }
 

@@ -9,10 +9,10 @@ use tokio::runtime::Runtime;
 
 use crate::harness::client::Client;
 use crate::harness::node::{Node, Setup};
-use crate::harness::part::Part;
+use crate::harness::part::Service;
 use crate::harness::records::{self, Settings};
 use crate::kept::shop::run;
-use crate::restore::stage::OFTEN;
+use crate::restore::stage::FREQUENT_SNAPSHOTS;
 use crate::tiered::stage::node_with;
 
 /// The directory `store` in the node's working directory. An Iceberg table stores absolute locations, so the URL has to be
@@ -27,7 +27,7 @@ const SETTINGS: &str = "log.retention.ms=-1\noffsets.retention.minutes=214748364
 
 pub struct Depot {
     /// Started by the steps that need it.
-    pub sql: Part,
+    pub sql: Service,
     pub node: Node,
     pub setup: Setup,
     pub runtime: Runtime,
@@ -35,21 +35,21 @@ pub struct Depot {
 
 /// A node without data.
 pub fn setup() -> Setup {
-    let setup = node_with(&format!("{OFTEN}{SETTINGS}"));
+    let setup = node_with(&format!("{FREQUENT_SNAPSHOTS}{SETTINGS}"));
     let catalog = format!("{}:8181", setup.address().ip());
     setup.set("ottla.remote.storage.url", STORE_URL).set("ottla.iceberg.listener", catalog)
 }
 
 pub fn unpack(archive: &Path) -> Setup {
     let setup = setup();
-    run(Command::new("tar").arg("-xzf").arg(archive).arg("-C").arg(setup.folder()));
+    run(Command::new("tar").arg("-xzf").arg(archive).arg("-C").arg(setup.directory()));
     setup
 }
 
 pub fn pack(setup: &Setup, archive: &Path) {
     let mut tar = Command::new("tar");
     tar.args(["--sparse", "--exclude=.uploads", "--owner=0", "--group=0", "-C"])
-        .arg(setup.folder());
+        .arg(setup.directory());
     run(tar.env("GZIP", "-9").arg("-czf").arg(archive).args(["data", "store", "sql/state"]));
 }
 
@@ -63,12 +63,12 @@ impl Depot {
             setup.address()
         );
         let address = SocketAddrV4::new(*setup.address().ip(), 8088);
-        let sql = Part::sql(&setup.folder().join("sql"), address, &settings);
+        let sql = Service::sql(&setup.directory().join("sql"), address, &settings);
         Depot { sql, node, setup, runtime: Runtime::new().expect("the runtime starts") }
     }
 
     pub fn client(&self) -> Client {
-        Client::to(self.node.address)
+        Client::connect(self.node.address)
     }
 
     pub fn client_settings(&self) -> Settings {

@@ -8,8 +8,8 @@ use serde_json::Value;
 use super::node::Depot;
 use crate::harness::client::Client;
 use crate::harness::wait::until;
-use crate::restore::stage::{DISKLESS, SNAPSHOTS, append, folder, values};
-use crate::tiered::stage::{EARLIEST, TIERED, TOPIC, offloaded, offset_at, read, write};
+use crate::restore::stage::{DISKLESS, SNAPSHOTS, append, store_directory, values};
+use crate::tiered::stage::{EARLIEST, TIERED, TOPIC, wait_until_offloaded, offset_at, read, write};
 
 pub const DISKLESS_TOPIC: &str = "ledger";
 const TABLE_TOPIC: &str = "events";
@@ -18,7 +18,7 @@ pub fn begin(depot: &Depot) {
     let mut client = depot.client();
     client.create_topic(TOPIC, 1, &TIERED);
     write(&mut client, 0..125);
-    offloaded(&mut client, 125);
+    wait_until_offloaded(&mut client, 125);
     client.create_topic(DISKLESS_TOPIC, 1, &[DISKLESS]);
     append(&mut client, DISKLESS_TOPIC, &["in a snapshot"]);
     let table =
@@ -29,13 +29,13 @@ pub fn begin(depot: &Depot) {
 }
 
 pub fn append_to_journal(address: SocketAddr) {
-    append(&mut Client::to(address), DISKLESS_TOPIC, &["in the journal"]);
+    append(&mut Client::connect(address), DISKLESS_TOPIC, &["in the journal"]);
 }
 
 pub fn continue_topics(depot: &Depot) {
     let mut client = depot.client();
     write(&mut client, 125..225);
-    offloaded(&mut client, 225);
+    wait_until_offloaded(&mut client, 225);
     assert_eq!(offset_at(&mut client, EARLIEST), 0);
     read(&mut client, 0..225);
     append(&mut client, DISKLESS_TOPIC, &["new"]);
@@ -55,7 +55,7 @@ pub fn continue_table(depot: &Depot) {
 /// Waits until the current version of the table has `rows` rows, and returns its metadata.
 #[track_caller]
 fn table_with_rows(depot: &Depot, rows: usize) -> Value {
-    let directory = folder(&depot.setup).join(format!("iceberg/topics/{TABLE_TOPIC}/metadata"));
+    let directory = store_directory(&depot.setup).join(format!("iceberg/topics/{TABLE_TOPIC}/metadata"));
     let expected = rows.to_string();
     until(&format!("a table with {rows} rows"), || {
         let version = fs::read_to_string(directory.join("version-hint.text")).ok()?;

@@ -23,8 +23,8 @@ pub fn add_partitions(company: &mut Company, random: &mut Random) {
     let topic = ["clicks", "named", "lines"][random.below(3)];
     let known = |partition| company.cluster.partition(topic, partition);
     let new = (0..).find(|partition| known(*partition).is_none()).expect("the process exits");
-    let wanted = (new + 1).to_string();
-    company.cluster.tool("topics", &["--alter", "--topic", topic, "--partitions", &wanted]);
+    let expected = (new + 1).to_string();
+    company.cluster.tool("topics", &["--alter", "--topic", topic, "--partitions", &expected]);
     until("the partition has a leader", || (known(new)?.leader_id > 0).then_some(()));
 }
 
@@ -35,7 +35,7 @@ pub fn change_certificates(company: &mut Company) {
         _ => logins::FIRST_CERTIFICATE,
     };
     for id in 1..=3 {
-        logins::place_certificate(company.cluster.setup(id).folder(), company.certificate);
+        logins::install_certificate(company.cluster.setup(id).directory(), company.certificate);
     }
     let is_other = company.certificate == logins::OTHER_CERTIFICATE;
     for id in 1..=3 {

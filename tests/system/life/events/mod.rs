@@ -102,7 +102,7 @@ impl Event {
 
     /// Injects the event.
     #[track_caller]
-    pub fn happen(self, company: &mut Company, random: &mut Random) {
+    pub fn inject(self, company: &mut Company, random: &mut Random) {
         match self {
             Self::NodeKilled => nodes::kill(company, random),
             Self::NodeRestarted => nodes::restart(company, random),
@@ -160,11 +160,11 @@ pub fn upgrade(company: &mut Company, program: &Path) {
 /// Returns the events that this system can inject, in a seeded order. `only` restricts them to the
 /// given name prefixes.
 pub fn shuffled(company: &Company, random: &mut Random, only: Option<&str>) -> Vec<Event> {
-    let is_wanted = |event: &Event| {
+    let is_selected = |event: &Event| {
         let name = format!("{event:?}");
         only.is_none_or(|only| only.split(',').any(|start| name.starts_with(start)))
     };
-    let mut events: Vec<Event> = ALL.into_iter().filter(is_wanted).collect();
+    let mut events: Vec<Event> = ALL.into_iter().filter(is_selected).collect();
     assert!(!events.is_empty(), "the events are {ALL:?}");
     events.retain(|event| event.is_possible(company));
     assert!(

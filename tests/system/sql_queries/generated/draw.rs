@@ -9,7 +9,7 @@
 //! - Closing records, one for each key, reach every task that holds an open window. Each join of streams has a longer grace
 //!   period than the one before it, so that it still accepts the rows that the earlier join emits when its windows close.
 
-use ottla_sim::Dice;
+use ottla_sim::SimRng;
 
 use super::case::{
     Aggregate, Case, Columns, Join, JoinKind, Output, Record, Source, Term, Window, Within,
@@ -24,9 +24,9 @@ const HOUR_MS: i64 = 3600 * SECOND_MS;
 const PHASE_MS: i64 = 60 * SECOND_MS;
 
 pub fn case(seed: u64) -> Case {
-    let dice = &Dice::new(seed);
+    let rng = &SimRng::new(seed);
     let name = format!("Q{seed}");
-    let key_type = dice.pick(&[
+    let key_type = rng.pick(&[
         KeyType::Int,
         KeyType::Int,
         KeyType::Bigint,
@@ -37,72 +37,72 @@ pub fn case(seed: u64) -> Case {
         KeyType::Struct,
     ]);
     let mut case = Case {
-        sources: sources(dice, &name, key_type),
+        sources: sources(rng, &name, key_type),
         name,
         key_type,
         joins: Vec::new(),
-        has_filter: dice.one_in(4),
+        has_filter: rng.one_in(4),
         output: Output::Rows,
         is_backlog: false,
         closings: Vec::new(),
-        sink_partitions: partitions(dice),
-        settings: settings(dice),
+        sink_partitions: partitions(rng),
+        settings: settings(rng),
     };
-    let prefers_keys = dice.one_in(3);
+    let prefers_keys = rng.one_in(3);
     for _ in 1..case.sources.len() {
-        let join = join(dice, &case, prefers_keys);
+        let join = join(rng, &case, prefers_keys);
         case.joins.push(join);
     }
-    if case.is_foreign_key_join() && dice.one_in(2) {
-        case.sources[1].partitions = partitions(dice);
+    if case.is_foreign_key_join() && rng.one_in(2) {
+        case.sources[1].partitions = partitions(rng);
     }
-    case.output = output(dice, &case);
+    case.output = output(rng, &case);
     let streams = case.sources.iter().filter(|source| !source.is_table).count();
     // A table that follows an outer join of streams would be read at the time at which the window closes.
     let is_late_lookup = streams > 1 && streams < case.sources.len();
-    case.is_backlog = !is_late_lookup && !dice.one_in(3);
+    case.is_backlog = !is_late_lookup && !rng.one_in(3);
     let is_ordered = case.is_backlog && streams < 3;
-    add_windows(dice, &mut case, is_ordered);
-    let has_nulls = dice.one_in(3);
+    add_windows(rng, &mut case, is_ordered);
+    let has_nulls = rng.one_in(3);
     for source in &mut case.sources {
         // A join of streams multiplies the number of rows.
         let count = if streams > 1 && !is_ordered { 14 } else { 24 };
-        source.records = records(dice, source, count, has_nulls);
+        source.records = records(rng, source, count, has_nulls);
     }
     case
 }
 
-fn partitions(dice: &Dice) -> i32 {
-    dice.pick(&[1, 2, 2, 3, 3, 4, 4, 5])
+fn partitions(rng: &SimRng) -> i32 {
+    rng.pick(&[1, 2, 2, 3, 3, 4, 4, 5])
 }
 
-fn settings(dice: &Dice) -> String {
+fn settings(rng: &SimRng) -> String {
     let mut settings = String::new();
-    if dice.one_in(3) {
+    if rng.one_in(3) {
         settings += "SET 'cache.max.bytes.buffering' = '0';\n";
     }
-    if !dice.one_in(4) {
+    if !rng.one_in(4) {
         settings += "SET 'default.dsl.store' = 'in_memory';\n";
     }
     settings
 }
 
-fn sources(dice: &Dice, prefix: &str, key_type: KeyType) -> Vec<Source> {
-    let count = dice.pick(&[1, 1, 2, 2, 2, 3, 3]);
-    let are_tables = dice.one_in(3);
-    let partitions = partitions(dice);
-    let shared_format = dice.one_in(2).then(|| dice.pick(key_type.formats()));
+fn sources(rng: &SimRng, prefix: &str, key_type: KeyType) -> Vec<Source> {
+    let count = rng.pick(&[1, 1, 2, 2, 2, 3, 3]);
+    let are_tables = rng.one_in(3);
+    let partitions = partitions(rng);
+    let shared_format = rng.one_in(2).then(|| rng.pick(key_type.formats()));
     let source = |index: usize| {
-        let format = shared_format.unwrap_or_else(|| dice.pick(key_type.formats()));
+        let format = shared_format.unwrap_or_else(|| rng.pick(key_type.formats()));
         // A join may assume Java's partitioner, unless the bytes of a key depend on its schema id.
         let may_differ = count == 1 || format.uses_registry();
         Source {
             name: format!("{prefix}_{index}"),
-            is_table: are_tables || index > 0 && dice.one_in(2),
+            is_table: are_tables || index > 0 && rng.one_in(2),
             format,
             partitions,
-            schema_versions: if format.uses_registry() { dice.pick(&[1, 2, 3]) } else { 0 },
-            has_other_partitioner: may_differ && dice.one_in(2),
+            schema_versions: if format.uses_registry() { rng.pick(&[1, 2, 3]) } else { 0 },
+            has_other_partitioner: may_differ && rng.one_in(2),
             records: Vec::new(),
         }
     };
@@ -110,22 +110,22 @@ fn sources(dice: &Dice, prefix: &str, key_type: KeyType) -> Vec<Source> {
 }
 
 /// The join that adds the next source.
-fn join(dice: &Dice, case: &Case, prefers_keys: bool) -> Join {
+fn join(rng: &SimRng, case: &Case, prefers_keys: bool) -> Join {
     use JoinKind::{Full, Inner, Left, Right};
     let index = case.joins.len() + 1;
     let key = Term::Key(index);
     if case.reads_tables_only() {
-        if case.sources.len() == 2 && !prefers_keys && !dice.one_in(3) {
-            let left = dice.pick(&[Term::Reference(0), Term::NextKey(0)]);
-            return Join { kind: dice.pick(&[Inner, Left]), left, right: key, within: None };
+        if case.sources.len() == 2 && !prefers_keys && !rng.one_in(3) {
+            let left = rng.pick(&[Term::Reference(0), Term::NextKey(0)]);
+            return Join { kind: rng.pick(&[Inner, Left]), left, right: key, within: None };
         }
         // After a full join no column holds the key, and a table cannot be rekeyed.
         let is_last = index + 1 == case.sources.len();
         let kinds: &[_] =
             if is_last { &[Inner, Left, Right, Full] } else { &[Inner, Inner, Left, Right] };
         let candidates: Vec<_> = (0..index).filter(|source| !is_nullable(case, *source)).collect();
-        let left = Term::Key(dice.pick(&candidates));
-        return Join { kind: dice.pick(kinds), left, right: key, within: None };
+        let left = Term::Key(rng.pick(&candidates));
+        return Join { kind: rng.pick(kinds), left, right: key, within: None };
     }
     let mut terms = key_terms(case);
     if prefers_keys && terms.iter().any(|term| matches!(term, Term::Key(_))) {
@@ -133,18 +133,18 @@ fn join(dice: &Dice, case: &Case, prefers_keys: bool) -> Join {
     }
     let left = match case.joins.last() {
         // Joining on the same key again needs no further repartitioning.
-        Some(last) if terms.contains(&last.left) && dice.one_in(2) => last.left,
-        _ => dice.pick(&terms),
+        Some(last) if terms.contains(&last.left) && rng.one_in(2) => last.left,
+        _ => rng.pick(&terms),
     };
     if case.sources[index].is_table {
-        return Join { kind: dice.pick(&[Inner, Left]), left, right: key, within: None };
+        return Join { kind: rng.pick(&[Inner, Left]), left, right: key, within: None };
     }
     let right = if prefers_keys {
         key
     } else {
-        dice.pick(&[key, Term::Reference(index), Term::NextKey(index)])
+        rng.pick(&[key, Term::Reference(index), Term::NextKey(index)])
     };
-    Join { kind: dice.pick(&[Inner, Inner, Left, Left, Right, Full]), left, right, within: None }
+    Join { kind: rng.pick(&[Inner, Inner, Left, Left, Right, Full]), left, right, within: None }
 }
 
 /// True if one of the joins so far may fill the columns of a source with nulls.
@@ -174,17 +174,17 @@ fn key_terms(case: &Case) -> Vec<Term> {
     terms
 }
 
-fn output(dice: &Dice, case: &Case) -> Output {
+fn output(rng: &SimRng, case: &Case) -> Output {
     let is_join = !case.joins.is_empty();
-    if dice.below(10) < if is_join { 6 } else { 1 } {
+    if rng.below(10) < if is_join { 6 } else { 1 } {
         return Output::Rows;
     }
     let mut terms = key_terms(case);
     terms.push(Term::Remainder(case.joins.len()));
-    let first = if !is_join && dice.one_in(3) { Term::Key(0) } else { dice.pick(&terms) };
-    let second = dice.pick(&terms);
-    let keys = if second != first && dice.one_in(4) { vec![first, second] } else { vec![first] };
-    if !case.reads_tables_only() && dice.one_in(5) {
+    let first = if !is_join && rng.one_in(3) { Term::Key(0) } else { rng.pick(&terms) };
+    let second = rng.pick(&terms);
+    let keys = if second != first && rng.one_in(4) { vec![first, second] } else { vec![first] };
+    if !case.reads_tables_only() && rng.one_in(5) {
         return Output::PartitionBy(keys);
     }
     Output::Aggregate(Aggregate {
@@ -192,12 +192,12 @@ fn output(dice: &Dice, case: &Case) -> Output {
         window: None,
         grace_ms: HOUR_MS,
         is_final: false,
-        has_having: dice.one_in(5),
+        has_having: rng.one_in(5),
     })
 }
 
 /// Adds the windows of joins and of an aggregation, and the records that close them.
-fn add_windows(dice: &Dice, case: &mut Case, is_ordered: bool) {
+fn add_windows(rng: &SimRng, case: &mut Case, is_ordered: bool) {
     if case.reads_tables_only() {
         return;
     }
@@ -211,9 +211,9 @@ fn add_windows(dice: &Dice, case: &mut Case, is_ordered: bool) {
         let is_outer = join.kind != JoinKind::Inner;
         // An outer join emits a row at once if stream time has passed its window, though the match may still be on its way.
         let reach =
-            || SECOND_MS * if is_outer && !is_ordered { 300 } else { dice.pick(&[5, 10, 20, 40]) };
+            || SECOND_MS * if is_outer && !is_ordered { 300 } else { rng.pick(&[5, 10, 20, 40]) };
         let grace_ms = if is_ordered { SECOND_MS } else { long_grace_ms };
-        let grace_ms = (is_outer || !dice.one_in(4)).then_some(grace_ms);
+        let grace_ms = (is_outer || !rng.one_in(4)).then_some(grace_ms);
         join.within = Some(Within { before_ms: reach(), after_ms: reach(), grace_ms });
         needs_closing |= is_outer;
         closings.push(START_MS + 2 * long_grace_ms);
@@ -222,9 +222,9 @@ fn add_windows(dice: &Dice, case: &mut Case, is_ordered: bool) {
     // A query with a join cannot select the bounds of its windows.
     if let Output::Aggregate(aggregate) = &mut case.output
         && case.joins.is_empty()
-        && !dice.one_in(4)
+        && !rng.one_in(4)
     {
-        aggregate.window = Some(dice.pick(&[
+        aggregate.window = Some(rng.pick(&[
             Window::Tumbling { size_ms: 20 * SECOND_MS },
             Window::Hopping { size_ms: 30 * SECOND_MS, advance_ms: 10 * SECOND_MS },
             Window::Session { gap_ms: 15 * SECOND_MS },
@@ -233,7 +233,7 @@ fn add_windows(dice: &Dice, case: &mut Case, is_ordered: bool) {
             aggregate.grace_ms = 0;
         }
         // The closing records cover every value of one column, but not every pair.
-        aggregate.is_final = aggregate.groups.len() == 1 && dice.one_in(3);
+        aggregate.is_final = aggregate.groups.len() == 1 && rng.one_in(3);
         needs_closing = aggregate.is_final;
         closings.push(START_MS + 2 * HOUR_MS);
     }
@@ -243,28 +243,28 @@ fn add_windows(dice: &Dice, case: &mut Case, is_ordered: bool) {
 }
 
 /// `count` records for each phase.
-fn records(dice: &Dice, source: &Source, count: usize, has_nulls: bool) -> Vec<Record> {
+fn records(rng: &SimRng, source: &Source, count: usize, has_nulls: bool) -> Vec<Record> {
     // Each source lacks some keys, so that outer joins have rows without a match.
-    let numbers: Vec<u8> = (1..=KEYS).filter(|number| *number == 1 || !dice.one_in(5)).collect();
-    let nullable = || Some(dice.pick(&numbers)).filter(|_| !has_nulls || !dice.one_in(8));
+    let numbers: Vec<u8> = (1..=KEYS).filter(|number| *number == 1 || !rng.one_in(5)).collect();
+    let nullable = || Some(rng.pick(&numbers)).filter(|_| !has_nulls || !rng.one_in(8));
     let versions = source.schema_versions.max(1);
     let mut records = Vec::new();
     for phase in 0..PHASES {
         let start = START_MS + phase as i64 * PHASE_MS;
         let mut offsets: Vec<i64> = (0..count as i64)
-            .map(|index| if source.is_table { index } else { SECOND_MS * dice.between(1, 58) })
+            .map(|index| if source.is_table { index } else { SECOND_MS * rng.between(1, 58) })
             .collect();
         offsets.sort_unstable();
         for offset in offsets {
-            let key = if source.is_table { Some(dice.pick(&numbers)) } else { nullable() };
+            let key = if source.is_table { Some(rng.pick(&numbers)) } else { nullable() };
             // The changes of a table's row have an order only if they are in the same partition.
             let version = match key {
                 Some(key) if source.is_table => usize::from(key),
-                _ => dice.below(versions as u64) as usize,
+                _ => rng.below(versions as u64) as usize,
             };
             let v = records.len() as i64 + 1;
-            let columns = Columns { r: nullable(), n: dice.pick(&numbers), v };
-            let is_deleted = source.is_table && dice.one_in(6);
+            let columns = Columns { r: nullable(), n: rng.pick(&numbers), v };
+            let is_deleted = source.is_table && rng.one_in(6);
             records.push(Record {
                 phase,
                 timestamp: start + offset,

@@ -27,11 +27,11 @@ pub fn test_package(mut machine: Machine, debian: &Path) -> Result<()> {
         "ottla/monitoring/grafana-dashboard.json",
         "bash-completion/completions/ottla",
     ];
-    has_files(&machine.inside("/usr/share"), &files)?;
-    machine.adapt_file(&machine.inside(SETTINGS))?;
+    has_files(&machine.resolve("/usr/share"), &files)?;
+    machine.adapt_file(&machine.resolve(SETTINGS))?;
     start_service(&mut machine)?;
     machine.follow_readme()?;
-    machine.console_shows("greetings")
+    machine.check_console_lists("greetings")
 }
 
 /// Verifies the systemd unit against this machine's units, with `ExecStart` pointing into the
@@ -43,10 +43,10 @@ pub fn test_unit(root: &Path) -> Result<()> {
     fs::write(&path, unit.replace("ExecStart=/usr/bin/ottla", &program))?;
     let mut verify = Command::new("cannot run systemd-analyze");
     verify.args(["--man=no", "verify"]).arg(path);
-    let done = verify.output().context("systemd-analyze")?;
-    let complaints = String::from_utf8_lossy(&done.stderr).into_owned();
-    let complaints: Vec<&str> = complaints.lines().filter(|line| line.contains("ottla")).collect();
-    ensure!(complaints.is_empty(), "{}", complaints.join("\n"));
+    let output = verify.output().context("systemd-analyze")?;
+    let stderr = String::from_utf8_lossy(&output.stderr).into_owned();
+    let stderr: Vec<&str> = stderr.lines().filter(|line| line.contains("ottla")).collect();
+    ensure!(stderr.is_empty(), "{}", stderr.join("\n"));
     Ok(())
 }
 
@@ -54,20 +54,20 @@ pub fn test_unit(root: &Path) -> Result<()> {
 /// file and dynamic settings.
 pub fn test_upgrade(mut machine: Machine, earlier: &Path, debian: &Path) -> Result<()> {
     install(&mut machine, earlier)?;
-    let path = machine.inside(SETTINGS);
+    let path = machine.resolve(SETTINGS);
     let changed = machine.adapt(&fs::read_to_string(&path)?) + "message.max.bytes=7654321\n";
     fs::write(&path, &changed)?;
     start_service(&mut machine)?;
-    let at = "--bootstrap-server localhost:9092 --topic orders";
+    let topic_options = "--bootstrap-server localhost:9092 --topic orders";
     machine.run(&format!(
-        "kafka-topics {at} --create --config retention.ms=987654321
-         seq 1 500 | kafka-console-producer {at}
-         kafka-console-consumer {at} --group shop --from-beginning --max-messages 100"
+        "kafka-topics {topic_options} --create --config retention.ms=987654321
+         seq 1 500 | kafka-console-producer {topic_options}
+         kafka-console-consumer {topic_options} --group shop --from-beginning --max-messages 100"
     ))?;
 
     install(&mut machine, debian)?;
     ensure!(fs::read_to_string(&path)? == changed, "the upgrade changed {SETTINGS}");
-    machine.run(&format!("seq 501 1000 | kafka-console-producer {at}"))?;
+    machine.run(&format!("seq 501 1000 | kafka-console-producer {topic_options}"))?;
     machine.stop()?;
     // The upgrade keeps an edited configuration file, so the operator has to enable the console
     // manually.
@@ -75,28 +75,28 @@ pub fn test_upgrade(mut machine: Machine, earlier: &Path, debian: &Path) -> Resu
     start_service(&mut machine)?;
 
     for (options, first) in [("--from-beginning", 1), ("--group shop", 101)] {
-        let wanted: Vec<String> = (first..=1000).map(|number| number.to_string()).collect();
-        let count = wanted.len();
+        let expected: Vec<String> = (first..=1000).map(|number| number.to_string()).collect();
+        let count = expected.len();
         let read = machine
-            .run(&format!("kafka-console-consumer {at} {options} --max-messages {count}"))?;
+            .run(&format!("kafka-console-consumer {topic_options} {options} --max-messages {count}"))?;
         ensure!(
-            read == wanted.join("\n"),
+            read == expected.join("\n"),
             "the consumer with {options} did not read records {first} to 1000"
         );
     }
-    let settings = machine.run(&format!("kafka-configs {at} --describe --all"))?;
+    let settings = machine.run(&format!("kafka-configs {topic_options} --describe --all"))?;
     for setting in ["retention.ms=987654321", "max.message.bytes=7654321"] {
         ensure!(settings.contains(setting), "{setting} was lost in the upgrade:\n{settings}");
     }
     machine.follow_readme()?;
-    machine.console_shows("orders")
+    machine.check_console_lists("orders")
 }
 
 /// Installs a package as `docs/install.md` does, and returns what dpkg prints.
 fn install(machine: &mut Machine, debian: &Path) -> Result<String> {
     let root = &machine.root;
-    for folder in ["var/lib/dpkg/updates", "var/lib/dpkg/info", "etc"] {
-        fs::create_dir_all(root.join(folder))?;
+    for directory in ["var/lib/dpkg/updates", "var/lib/dpkg/info", "etc"] {
+        fs::create_dir_all(root.join(directory))?;
     }
     for file in ["var/lib/dpkg/status", "etc/passwd", "etc/group", "etc/shadow"] {
         fs::File::options().create(true).append(true).open(root.join(file))?;
@@ -105,13 +105,13 @@ fn install(machine: &mut Machine, debian: &Path) -> Result<String> {
     dpkg.arg(format!("--root={}", root.display()));
     dpkg.arg(format!("--log={}", root.join("dpkg.log").display()));
     dpkg.args(["--force-script-chrootless", "--force-depends", "--force-confold", "--install"]);
-    machine.programs = machine.inside("/usr/bin");
+    machine.programs = machine.resolve("/usr/bin");
     stdout_of(dpkg.arg(debian))
 }
 
 /// Runs the unit's `ExecStart` command as the user that the package created.
 fn start_service(machine: &mut Machine) -> Result<()> {
-    let users = fs::read_to_string(machine.inside("/etc/passwd"))?;
+    let users = fs::read_to_string(machine.resolve("/etc/passwd"))?;
     let user = users
         .lines()
         .find(|line| line.starts_with("ottla:"))
@@ -121,6 +121,6 @@ fn start_service(machine: &mut Machine) -> Result<()> {
     let unit = fs::read_to_string(machine.root.join(UNIT))?;
     let value =
         |key: &'static str| unit.lines().find_map(|line| line.strip_prefix(key)).context(key);
-    let home = machine.inside(value("WorkingDirectory=")?);
+    let home = machine.resolve(value("WorkingDirectory=")?);
     machine.start_as(user, group, &home, value("ExecStart=")?.split_whitespace())
 }

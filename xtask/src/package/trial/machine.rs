@@ -41,7 +41,7 @@ impl Machine {
     }
 
     /// Maps an absolute path into the scratch root.
-    pub fn inside(&self, path: &str) -> PathBuf {
+    pub fn resolve(&self, path: &str) -> PathBuf {
         self.root.join(path.trim_start_matches('/'))
     }
 
@@ -62,24 +62,24 @@ impl Machine {
         // Otherwise the console would contact a Connect worker on the real localhost.
         command.args(["--override", "ottla.console.connect.url="]);
         let mut node = Process::spawn(command, self.root.join("node.log"))?;
-        node.prints("  stop with ")?;
+        node.wait_for_output("  stop with ")?;
         self.node = Some(node);
         Ok(())
     }
 
-    /// Starts the node as the given user and group, in `home`. Absolute paths in `words` are mapped
+    /// Starts the node as the given user and group, in `home`. Absolute paths in `args` are mapped
     /// into the scratch root.
     pub fn start_as<'w>(
         &mut self,
         user: u32,
         group: u32,
         home: &Path,
-        words: impl Iterator<Item = &'w str>,
+        args: impl Iterator<Item = &'w str>,
     ) -> Result<()> {
-        let mut words =
-            words.map(|word| if word.starts_with('/') { self.inside(word) } else { word.into() });
-        let mut command = Command::new(words.next().context("the command is empty")?);
-        command.args(words).current_dir(home).uid(user).gid(group);
+        let mut args =
+            args.map(|word| if word.starts_with('/') { self.resolve(word) } else { word.into() });
+        let mut command = Command::new(args.next().context("the command is empty")?);
+        command.args(args).current_dir(home).uid(user).gid(group);
         self.start(&mut command)
     }
 
@@ -120,18 +120,18 @@ impl Machine {
             .lines()
             .skip(1)
             .filter(|line| line.contains("greetings"))
-            .map(|line| self.typed(line))
+            .map(|line| self.adapt_command(line))
             .collect();
         let last = format!("exec {}", lines.pop().context("the README's code block is empty")?);
         self.run(&lines.join("\n"))?;
         let mut reader = self.command("sh");
         reader.args(["-c", &self.adapt(&last)]);
-        Process::spawn(&mut reader, self.root.join("reader.log"))?.prints("hello")
+        Process::spawn(&mut reader, self.root.join("reader.log"))?.wait_for_output("hello")
     }
 
     /// Adapts a README command to this package's command names, and adds `--bootstrap-server` if it
     /// is missing.
-    fn typed(&self, line: &str) -> String {
+    fn adapt_command(&self, line: &str) -> String {
         let mut line = line.split(" #").next().unwrap_or_default().replace("bin/", "");
         if !self.programs.join("kafka-topics.sh").exists() {
             line = line.replace(".sh ", " ");
@@ -143,7 +143,7 @@ impl Machine {
     }
 
     /// Fails unless the console lists this topic.
-    pub fn console_shows(&self, topic: &str) -> Result<()> {
+    pub fn check_console_lists(&self, topic: &str) -> Result<()> {
         let page = self.run("curl --silent --show-error --fail http://localhost:9021/topics")?;
         ensure!(page.contains(topic), "the console does not show {topic}:\n{page}");
         Ok(())
@@ -159,12 +159,12 @@ impl Process {
     }
 
     /// Waits until the process has printed `text`.
-    fn prints(&mut self, text: &str) -> Result<()> {
+    fn wait_for_output(&mut self, text: &str) -> Result<()> {
         let seen = wait_until(text, || {
-            let has_ended = self.child.try_wait()?.is_some();
-            let is_there = fs::read_to_string(&self.output)?.contains(text);
-            ensure!(is_there || !has_ended, "the process exited");
-            Ok(is_there.then_some(()))
+            let has_exited = self.child.try_wait()?.is_some();
+            let exists = fs::read_to_string(&self.output)?.contains(text);
+            ensure!(exists || !has_exited, "the process exited");
+            Ok(exists.then_some(()))
         });
         seen.with_context(|| last_lines(&self.output, 20))
     }

@@ -44,14 +44,14 @@ pub fn find(workspace: &Workspace, source: &Path, text: &str) -> Vec<Reference> 
     }
     let owners = workspace.targets_containing(source);
     let packages = workspace.packages.iter().filter(|package| {
-        source.starts_with(&package.folder)
+        source.starts_with(&package.directory)
             || owners.iter().any(|owner| workspace.targets[*owner].package == package.name)
     });
-    let folders = packages.map(|package| package.folder.as_path()).chain(source.parent());
+    let directories = packages.map(|package| package.directory.as_path()).chain(source.parent());
     let mut references = Vec::new();
-    for folder in folders {
+    for directory in directories {
         for literal in &literals {
-            let path = normalize(&folder.join(literal));
+            let path = normalize(&directory.join(literal));
             references.push(Reference { source: source.to_owned(), path });
         }
     }

@@ -111,10 +111,10 @@ impl Selector<'_> {
     /// Returns true for a file that, by the project's conventions, is not part of a library or a program.
     fn is_test_input(&self, file: &Path) -> bool {
         let package = self.workspace.package_containing(file);
-        let folder = package.map_or(Path::new(""), |package| &package.folder);
-        let path = file.strip_prefix(folder).unwrap_or(file);
+        let directory = package.map_or(Path::new(""), |package| &package.directory);
+        let path = file.strip_prefix(directory).unwrap_or(file);
         let name = path.file_name().unwrap_or_default().to_string_lossy();
-        ["docs", "examples", "benches"].iter().any(|folder| path.starts_with(folder))
+        ["docs", "examples", "benches"].iter().any(|directory| path.starts_with(directory))
             || path.iter().any(|part| part == "tests" || part == "tests.rs")
             || name.ends_with("_tests.rs")
     }

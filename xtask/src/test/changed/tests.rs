@@ -7,7 +7,7 @@ use super::*;
 fn workspace() -> Workspace {
     let package = |name: &str, dependencies: &str, dev_dependencies: &str| Package {
         name: name.to_owned(),
-        folder: Path::new("crates").join(name),
+        directory: Path::new("crates").join(name),
         dependencies: dependencies.split_whitespace().map(str::to_owned).collect(),
         dev_dependencies: dev_dependencies.split_whitespace().map(str::to_owned).collect(),
     };

@@ -16,7 +16,7 @@ pub struct Workspace {
 #[derive(Debug)]
 pub struct Package {
     pub name: String,
-    pub folder: PathBuf,
+    pub directory: PathBuf,
     /// Normal and build dependencies.
     pub dependencies: Vec<String>,
     pub dev_dependencies: Vec<String>,
@@ -82,20 +82,20 @@ impl Workspace {
                 .map(|dependency| dependency.name.clone())
                 .collect()
         };
-        let folder = package.manifest_path.parent().unwrap_or(root).strip_prefix(root)?.to_owned();
+        let directory = package.manifest_path.parent().unwrap_or(root).strip_prefix(root)?.to_owned();
         self.packages.push(Package {
             dependencies: names(false),
             dev_dependencies: names(true),
             name: package.name,
-            folder,
+            directory,
         });
         Ok(())
     }
 
     /// Returns the package whose directory contains the file.
     pub fn package_containing(&self, file: &Path) -> Option<&Package> {
-        let packages = self.packages.iter().filter(|package| file.starts_with(&package.folder));
-        packages.max_by_key(|package| package.folder.components().count())
+        let packages = self.packages.iter().filter(|package| file.starts_with(&package.directory));
+        packages.max_by_key(|package| package.directory.components().count())
     }
 
     /// Returns the indexes of the targets that match.
@@ -119,9 +119,9 @@ impl Workspace {
 impl Target {
     fn contains(&self, file: &Path) -> bool {
         let source = normalize(&self.source);
-        let owns_folder = source.ends_with("main.rs") || source.ends_with("lib.rs");
+        let owns_directory = source.ends_with("main.rs") || source.ends_with("lib.rs");
         let modules =
-            if owns_folder { source.with_file_name("") } else { source.with_extension("") };
+            if owns_directory { source.with_file_name("") } else { source.with_extension("") };
         file == source || file.starts_with(modules)
     }
 }

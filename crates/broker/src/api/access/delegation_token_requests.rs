@@ -19,23 +19,23 @@ use crate::request::RequestContext;
 const FIRST_VERSION_WITH_REQUESTER: i16 = 3;
 
 /// The timestamp that Kafka returns when there is no token.
-const NO_TIME: i64 = -1;
+const NO_TIMESTAMP: i64 = -1;
 
 /// Returns true if the client authenticated with SASL or a client certificate, but not with a
 /// token.
-pub(super) fn may_have_tokens(context: &RequestContext) -> bool {
+pub(super) fn allows_token_requests(context: &RequestContext) -> bool {
     let connection = &context.connection;
     !connection.is_delegated && connection.principal != Principal::anonymous()
 }
 
 /// Returns an error response if the broker rejects the request without forwarding it.
-pub(in crate::api) fn refused(
+pub(in crate::api) fn reject_locally(
     broker: &Broker,
     context: &RequestContext,
     request: &RequestBody,
 ) -> Option<ResponseBody> {
     let code = match request {
-        _ if !may_have_tokens(context) => ErrorCode::DelegationTokenRequestNotAllowed,
+        _ if !allows_token_requests(context) => ErrorCode::DelegationTokenRequestNotAllowed,
         RequestBody::CreateDelegationToken(request)
             if !may_create_for(broker, context, &owner(context, request)) =>
         {
@@ -49,11 +49,11 @@ pub(in crate::api) fn refused(
         _ => return None,
     };
     let error_code = code.code();
-    let expiry_timestamp_ms = NO_TIME;
+    let expiry_timestamp_ms = NO_TIMESTAMP;
     Some(match request {
         RequestBody::CreateDelegationToken(request) => {
             let owner = owner(context, request);
-            not_created(context.version, code, &owner, &context.connection.principal)
+            create_error_response(context.version, code, &owner, &context.connection.principal)
         }
         RequestBody::RenewDelegationToken(_) => {
             RenewDelegationTokenResponse { error_code, expiry_timestamp_ms, ..Default::default() }
@@ -86,13 +86,13 @@ fn owner(context: &RequestContext, request: &CreateDelegationTokenRequest) -> Pr
 }
 
 /// Builds a CreateDelegationToken error response.
-pub(in crate::api) fn not_created(
+pub(in crate::api) fn create_error_response(
     version: i16,
     code: ErrorCode,
     owner: &Principal,
     requester: &Principal,
 ) -> ResponseBody {
-    let of_requester = |text: &str| match version {
+    let requester_field = |text: &str| match version {
         FIRST_VERSION_WITH_REQUESTER.. => text.to_owned(),
         _ => String::new(),
     };
@@ -100,11 +100,11 @@ pub(in crate::api) fn not_created(
         error_code: code.code(),
         principal_type: owner.kind().to_owned(),
         principal_name: owner.name().to_owned(),
-        token_requester_principal_type: of_requester(requester.kind()),
-        token_requester_principal_name: of_requester(requester.name()),
-        issue_timestamp_ms: NO_TIME,
-        expiry_timestamp_ms: NO_TIME,
-        max_timestamp_ms: NO_TIME,
+        token_requester_principal_type: requester_field(requester.kind()),
+        token_requester_principal_name: requester_field(requester.name()),
+        issue_timestamp_ms: NO_TIMESTAMP,
+        expiry_timestamp_ms: NO_TIMESTAMP,
+        max_timestamp_ms: NO_TIMESTAMP,
         ..CreateDelegationTokenResponse::default()
     }
     .into()

@@ -25,7 +25,7 @@ enum Match {
 }
 
 /// The error code and message for an invalid filter.
-type Refused = (ErrorCode, String);
+type FilterError = (ErrorCode, String);
 
 /// Describes the quotas that the request's filter matches.
 pub(crate) fn describe_client_quotas(
@@ -34,7 +34,7 @@ pub(crate) fn describe_client_quotas(
     request: &DescribeClientQuotasRequest,
 ) -> DescribeClientQuotasResponse {
     let filter = if context.is_allowed_on_cluster(broker, Operation::DescribeConfigs) {
-        read_filter(&request.components)
+        parse_filter(&request.components)
     } else {
         let code = ErrorCode::ClusterAuthorizationFailed;
         Err((code, code.message().to_owned()))
@@ -53,7 +53,7 @@ pub(crate) fn describe_client_quotas(
     let image = broker.image();
     let quotas = image.security.client_quotas.iter();
     let matching = quotas.filter(|(entity, _)| matches(entity, &filter, request.strict));
-    let entries = matching.map(|(entity, limits)| described(entity, limits)).collect();
+    let entries = matching.map(|(entity, limits)| describe_entity(entity, limits)).collect();
     DescribeClientQuotasResponse {
         // Kafka sends an empty message on success.
         error_message: Some(String::new()),
@@ -62,7 +62,7 @@ pub(crate) fn describe_client_quotas(
     }
 }
 
-fn read_filter(components: &[ComponentData]) -> Result<BTreeMap<&str, Match>, Refused> {
+fn parse_filter(components: &[ComponentData]) -> Result<BTreeMap<&str, Match>, FilterError> {
     let invalid = |message: String| Err((ErrorCode::InvalidRequest, message));
     let mut filter = BTreeMap::new();
     for ComponentData { entity_type, match_type, r#match, .. } in components {
@@ -111,12 +111,12 @@ fn matches(entity: &QuotaEntity, filter: &BTreeMap<&str, Match>, is_strict: bool
     let accepts = |(kind, accepted): (&&str, &Match)| match (entity.get(*kind), accepted) {
         (None, _) => false,
         (Some(_), Match::Any) => true,
-        (Some(name), Match::Exact(wanted)) => name == wanted,
+        (Some(name), Match::Exact(requested)) => name == requested,
     };
     (!is_strict || entity.len() == filter.len()) && filter.iter().all(accepts)
 }
 
-fn described(entity: &QuotaEntity, limits: &BTreeMap<String, f64>) -> EntryData {
+fn describe_entity(entity: &QuotaEntity, limits: &BTreeMap<String, f64>) -> EntryData {
     let entity = entity.iter().map(|(entity_type, entity_name)| EntityData {
         entity_type: entity_type.clone(),
         entity_name: entity_name.clone(),

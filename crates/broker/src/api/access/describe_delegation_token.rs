@@ -14,7 +14,7 @@ use ottla_wire::messages::{
     DelegationTokenRecord, DescribeDelegationTokenRequest, DescribeDelegationTokenResponse,
 };
 
-use super::delegation_token_requests::may_have_tokens;
+use super::delegation_token_requests::allows_token_requests;
 use crate::broker::Broker;
 use crate::request::RequestContext;
 
@@ -24,28 +24,28 @@ pub(crate) fn describe_delegation_token(
     context: &RequestContext,
     request: &DescribeDelegationTokenRequest,
 ) -> DescribeDelegationTokenResponse {
-    let refused = |code: ErrorCode| DescribeDelegationTokenResponse {
+    let error_response = |code: ErrorCode| DescribeDelegationTokenResponse {
         error_code: code.code(),
         ..DescribeDelegationTokenResponse::default()
     };
-    if !may_have_tokens(context) {
-        return refused(ErrorCode::DelegationTokenRequestNotAllowed);
+    if !allows_token_requests(context) {
+        return error_response(ErrorCode::DelegationTokenRequestNotAllowed);
     }
     let settings = broker.settings();
     let Some(tokens) = &settings.delegation_tokens else {
-        return refused(ErrorCode::DelegationTokenAuthDisabled);
+        return error_response(ErrorCode::DelegationTokenAuthDisabled);
     };
     let owners = request.owners.as_ref().map(|owners| owners.iter().map(principal).collect());
     let owners: Option<Vec<Principal>> = owners;
     let image = broker.image();
-    let is_wanted = |token: &DelegationTokenRecord| {
-        let is_named = |owner: &Principal| is_among(token, owner);
+    let is_requested = |token: &DelegationTokenRecord| {
+        let is_named = |owner: &Principal| is_owner_or_renewer(token, owner);
         owners.as_ref().is_none_or(|owners| owners.iter().any(is_named))
     };
     let all = image.security.delegation_tokens.values().map(AsRef::as_ref);
-    let visible = all.filter(|token| is_wanted(token) && may_see(broker, context, token));
+    let visible = all.filter(|token| is_requested(token) && may_describe(broker, context, token));
     DescribeDelegationTokenResponse {
-        tokens: visible.map(|token| described(tokens, token, context.version)).collect(),
+        tokens: visible.map(|token| describe_token(tokens, token, context.version)).collect(),
         ..DescribeDelegationTokenResponse::default()
     }
 }
@@ -55,7 +55,7 @@ fn principal(owner: &DescribeDelegationTokenOwner) -> Principal {
 }
 
 /// Returns true if the principal is the token's owner, requester or one of its renewers.
-fn is_among(token: &DelegationTokenRecord, principal: &Principal) -> bool {
+fn is_owner_or_renewer(token: &DelegationTokenRecord, principal: &Principal) -> bool {
     let principal = principal.as_str();
     let mut renewers = token.renewers.iter();
     token.owner == principal
@@ -63,14 +63,14 @@ fn is_among(token: &DelegationTokenRecord, principal: &Principal) -> bool {
         || renewers.any(|renewer| renewer == principal)
 }
 
-fn may_see(broker: &Broker, context: &RequestContext, token: &DelegationTokenRecord) -> bool {
-    let may = |operation, resource, name: &str| context.may(broker, operation, resource, name);
-    is_among(token, &context.connection.principal)
+fn may_describe(broker: &Broker, context: &RequestContext, token: &DelegationTokenRecord) -> bool {
+    let may = |operation, resource, name: &str| context.is_allowed_quietly(broker, operation, resource, name);
+    is_owner_or_renewer(token, &context.connection.principal)
         || may(Operation::Describe, ResourceType::DelegationToken, &token.token_id)
         || may(Operation::DescribeTokens, ResourceType::User, &token.owner)
 }
 
-fn described(
+fn describe_token(
     tokens: &DelegationTokens,
     token: &DelegationTokenRecord,
     version: i16,

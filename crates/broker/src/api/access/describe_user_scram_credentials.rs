@@ -32,16 +32,16 @@ pub(crate) fn describe_user_scram_credentials(
         };
     }
     let image = broker.image();
-    let mut wanted: BTreeMap<&str, usize> = BTreeMap::new();
+    let mut requested: BTreeMap<&str, usize> = BTreeMap::new();
     for user in request.users.iter().flatten() {
-        *wanted.entry(&user.name).or_default() += 1;
+        *requested.entry(&user.name).or_default() += 1;
     }
-    if wanted.is_empty() {
-        wanted = image.security.scram.keys().map(|(_, user)| (user.as_str(), 1)).collect();
+    if requested.is_empty() {
+        requested = image.security.scram.keys().map(|(_, user)| (user.as_str(), 1)).collect();
     }
-    let results = wanted.into_iter().map(|(user, count)| match count {
-        1 => described(&image, user),
-        _ => refused(
+    let results = requested.into_iter().map(|(user, count)| match count {
+        1 => describe_user(&image, user),
+        _ => error_result(
             user,
             ErrorCode::DuplicateResource,
             "Cannot describe SCRAM credentials for the same user twice in a single request: ",
@@ -55,7 +55,7 @@ pub(crate) fn describe_user_scram_credentials(
     }
 }
 
-fn described(image: &MetadataImage, user: &str) -> DescribeUserScramCredentialsResult {
+fn describe_user(image: &MetadataImage, user: &str) -> DescribeUserScramCredentialsResult {
     let info = |mechanism: ScramMechanism| {
         let record = image.security.scram.get(&(mechanism.code(), user.to_owned()))?;
         let mechanism = mechanism.code();
@@ -65,7 +65,7 @@ fn described(image: &MetadataImage, user: &str) -> DescribeUserScramCredentialsR
     let credential_infos: Vec<_> = ScramMechanism::ALL.into_iter().filter_map(info).collect();
     if credential_infos.is_empty() {
         let message = "Attempt to describe a user credential that does not exist: ";
-        return refused(user, ErrorCode::ResourceNotFound, message);
+        return error_result(user, ErrorCode::ResourceNotFound, message);
     }
     DescribeUserScramCredentialsResult {
         user: user.to_owned(),
@@ -76,7 +76,7 @@ fn described(image: &MetadataImage, user: &str) -> DescribeUserScramCredentialsR
 }
 
 /// Builds an error result, appending the user name to `message`.
-fn refused(user: &str, code: ErrorCode, message: &str) -> DescribeUserScramCredentialsResult {
+fn error_result(user: &str, code: ErrorCode, message: &str) -> DescribeUserScramCredentialsResult {
     DescribeUserScramCredentialsResult {
         user: user.to_owned(),
         error_code: code.code(),

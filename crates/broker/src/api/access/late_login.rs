@@ -4,14 +4,14 @@
 use ottla_wire::ErrorCode;
 use ottla_wire::messages::{SaslAuthenticateResponse, SaslHandshakeResponse};
 
-pub(crate) fn late_handshake() -> SaslHandshakeResponse {
+pub(crate) fn unexpected_handshake() -> SaslHandshakeResponse {
     SaslHandshakeResponse {
         error_code: ErrorCode::IllegalSaslState.code(),
         ..SaslHandshakeResponse::default()
     }
 }
 
-pub(crate) fn late_authentication() -> SaslAuthenticateResponse {
+pub(crate) fn unexpected_authentication() -> SaslAuthenticateResponse {
     SaslAuthenticateResponse {
         error_code: ErrorCode::IllegalSaslState.code(),
         error_message: Some(

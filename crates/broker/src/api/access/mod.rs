@@ -15,4 +15,4 @@ mod tests;
 pub(crate) use describe_client_quotas::describe_client_quotas;
 pub(crate) use describe_delegation_token::describe_delegation_token;
 pub(crate) use describe_user_scram_credentials::describe_user_scram_credentials;
-pub(crate) use late_login::{late_authentication, late_handshake};
+pub(crate) use late_login::{unexpected_authentication, unexpected_handshake};

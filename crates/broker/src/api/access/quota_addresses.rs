@@ -13,21 +13,21 @@ use ottla_wire::messages::{AlterClientQuotasRequest, alter_client_quotas_respons
 pub(in crate::api) async fn take_unresolvable(
     request: &mut AlterClientQuotasRequest,
 ) -> Vec<(usize, response::EntryData)> {
-    let mut refused = Vec::new();
+    let mut rejected = Vec::new();
     for (index, entry) in request.entries.iter().enumerate() {
         if let Some(host) = host(entry)
             && !is_resolvable(host).await
         {
-            refused.push((index, answer(entry, host)));
+            rejected.push((index, unresolvable_result(entry, host)));
         }
     }
     let mut index = 0;
     request.entries.retain(|_| {
-        let is_refused = refused.iter().any(|(refused, _)| *refused == index);
+        let is_rejected = rejected.iter().any(|(rejected, _)| *rejected == index);
         index += 1;
-        !is_refused
+        !is_rejected
     });
-    refused
+    rejected
 }
 
 /// Returns the host if the entity consists only of an IP component.
@@ -48,7 +48,7 @@ async fn is_resolvable(host: &str) -> bool {
     found.is_ok_and(|mut addresses| addresses.next().is_some())
 }
 
-fn answer(entry: &EntryData, host: &str) -> response::EntryData {
+fn unresolvable_result(entry: &EntryData, host: &str) -> response::EntryData {
     let entity = entry.entity.iter().map(|part| response::EntityData {
         entity_type: part.entity_type.clone(),
         entity_name: part.entity_name.clone(),

@@ -25,12 +25,12 @@ use ottla_wire::messages::{
 use ottla_world::memory::{ManualClock, MemoryDisk};
 
 use super::{describe_client_quotas, describe_delegation_token, describe_user_scram_credentials};
-use crate::api::forwarded::forwarded;
+use crate::api::forwarded::forward;
 use crate::fixture::{Fixture, START_MS, context};
 use crate::request::{Connection, Mute, RequestContext};
 
 /// Returns the context of an authenticated client.
-fn logged_in(user: &str, version: i16, is_delegated: bool) -> RequestContext {
+fn authenticated(user: &str, version: i16, is_delegated: bool) -> RequestContext {
     let connection = Connection {
         id: 2,
         peer: std::net::Ipv4Addr::LOCALHOST.into(),
@@ -171,7 +171,7 @@ fn with_secret_key() -> MetadataRecord {
 }
 
 #[tokio::test]
-async fn tokens_are_for_those_who_have_to_do_with_them() {
+async fn tokens_are_visible_only_to_related_principals() {
     let mut fixture = Fixture::new();
     let describe = |fixture: &Fixture, context: &RequestContext, owners: Option<&[&str]>| {
         let owner = |name: &&str| DescribeDelegationTokenOwner {
@@ -185,20 +185,20 @@ async fn tokens_are_for_those_who_have_to_do_with_them() {
         let ids = response.tokens.into_iter().map(|token| token.token_id).collect::<String>();
         (response.error_code, ids)
     };
-    let alice = logged_in("alice", 3, false);
-    let bob = logged_in("bob", 3, false);
+    let alice = authenticated("alice", 3, false);
+    let bob = authenticated("bob", 3, false);
     assert_eq!(describe(&fixture, &alice, None), (61, String::new()), "there is no secret key");
     let tokens = || {
         let first = token("1", "alice", &["bob"], START_MS + 5000);
         [with_secret_key(), first, token("2", "bob", &[], START_MS - 1)]
     };
     fixture.apply(tokens());
-    let carol = logged_in("carol", 3, false);
+    let carol = authenticated("carol", 3, false);
     assert_eq!(describe(&fixture, &carol, None), (0, "12".to_owned()), "nobody checks permissions");
     assert_eq!(describe(&fixture, &bob, Some(&["alice"])), (0, "1".to_owned()));
     assert_eq!(describe(&fixture, &bob, Some(&[])), (0, String::new()));
     assert_eq!(describe(&fixture, &context(3), None), (64, String::new()));
-    assert_eq!(describe(&fixture, &logged_in("alice", 3, true), None), (64, String::new()));
+    assert_eq!(describe(&fixture, &authenticated("alice", 3, true), None), (64, String::new()));
 
     let accounts = fixture.broker.accounts();
     let account = accounts.delegation_token(ScramMechanism::Sha256, "1").expect("an account");
@@ -212,7 +212,7 @@ async fn tokens_are_for_those_who_have_to_do_with_them() {
     assert_eq!(describe(&fixture, &alice, None), (0, "1".to_owned()));
     assert_eq!(describe(&fixture, &bob, None), (0, "12".to_owned()));
     assert_eq!(describe(&fixture, &carol, None), (0, "1".to_owned()), "by her permission");
-    assert_eq!(describe(&fixture, &logged_in("dan", 3, false), None), (0, String::new()));
+    assert_eq!(describe(&fixture, &authenticated("dan", 3, false), None), (0, String::new()));
 }
 
 /// Returns a broker whose only ACL allows `User:carol` one operation.
@@ -233,12 +233,12 @@ fn with_authorizer(operation: Operation, resource: ResourceType, name: &str) -> 
 }
 
 #[tokio::test]
-async fn hmacs_are_those_of_the_secret_key() {
+async fn hmacs_derive_from_the_secret_key() {
     let mut fixture = Fixture::new();
     fixture.apply([with_secret_key(), token("1", "alice", &[], START_MS + 5000)]);
     let request = DescribeDelegationTokenRequest { owners: None, ..Default::default() };
     for (version, requester) in [(2, ""), (3, "alice")] {
-        let context = logged_in("alice", version, false);
+        let context = authenticated("alice", version, false);
         let tokens = describe_delegation_token(&fixture.broker, &context, &request).tokens;
         assert_eq!(tokens[0].hmac, DelegationTokens::new("key", 1, 1).hmac("1"));
         assert_eq!(tokens[0].token_requester_principal_name, requester);
@@ -249,8 +249,8 @@ async fn hmacs_are_those_of_the_secret_key() {
 /// requests.
 async fn code(context: &RequestContext, request: impl Into<RequestBody>) -> i16 {
     let fixture = Fixture::new();
-    let answer = forwarded(&fixture.broker, context, request.into()).await;
-    match answer.expect("an answer") {
+    let result = forward(&fixture.broker, context, request.into()).await;
+    match result.expect("an answer") {
         ResponseBody::CreateDelegationToken(response) => response.error_code,
         ResponseBody::RenewDelegationToken(response) => response.error_code,
         ResponseBody::ExpireDelegationToken(response) => response.error_code,
@@ -261,9 +261,9 @@ async fn code(context: &RequestContext, request: impl Into<RequestBody>) -> i16 
 }
 
 #[tokio::test]
-async fn tokens_need_a_login_of_another_kind() {
-    let alice = logged_in("alice", 3, false);
-    let delegated = logged_in("alice", 3, true);
+async fn token_requests_require_non_token_authentication() {
+    let alice = authenticated("alice", 3, false);
+    let delegated = authenticated("alice", 3, true);
     let forwarded = 41;
     for (context, expected) in [(&context(3), 64), (&delegated, 64), (&alice, forwarded)] {
         assert_eq!(code(context, CreateDelegationTokenRequest::default()).await, expected);
@@ -277,7 +277,7 @@ async fn tokens_need_a_login_of_another_kind() {
 }
 
 #[tokio::test]
-async fn quotas_are_for_addresses_that_exist() {
+async fn ip_quotas_require_resolvable_addresses() {
     let request = |host: &str| {
         let part = EntityData {
             entity_type: "ip".to_owned(),

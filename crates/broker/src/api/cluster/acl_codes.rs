@@ -43,7 +43,7 @@ mod tests {
     use super::check_known;
 
     #[test]
-    fn unknown_codes_are_refused() {
+    fn unknown_codes_are_rejected() {
         for (codes, expected) in [
             ([2, 3, 3, 3], true),
             ([99, -1, 1, 1], true),

@@ -23,23 +23,23 @@ pub(crate) async fn alter_replica_log_dirs(
     request: AlterReplicaLogDirsRequest,
 ) -> AlterReplicaLogDirsResponse {
     if !context.is_allowed_on_cluster(broker, Operation::Alter) {
-        return refused(&request);
+        return unauthorized_response(&request);
     }
     // If a partition is listed twice, the last directory wins.
-    let mut wanted: HashMap<TopicPartition, &str> = HashMap::new();
+    let mut requested: HashMap<TopicPartition, &str> = HashMap::new();
     for directory in &request.dirs {
         for topic in &directory.topics {
             for index in &topic.partitions {
-                wanted.insert(TopicPartition::new(&*topic.name, *index), &directory.path);
+                requested.insert(TopicPartition::new(&*topic.name, *index), &directory.path);
             }
         }
     }
     let mut topics: BTreeMap<String, Vec<AlterReplicaLogDirPartitionResult>> = BTreeMap::new();
     let image = broker.image();
     let now_ms = broker.clock.now_ms();
-    let mut wanted: Vec<_> = wanted.into_iter().collect();
-    wanted.sort();
-    for (name, path) in wanted {
+    let mut requested: Vec<_> = requested.into_iter().collect();
+    requested.sort();
+    for (name, path) in requested {
         let outcome = broker.replicas.move_to(&name, path, &image, now_ms);
         if let Err(code) = outcome {
             tracing::warn!(partition = %name, path, code = code.name(), "cannot move a log to another directory");
@@ -61,7 +61,7 @@ pub(crate) async fn alter_replica_log_dirs(
 }
 
 /// Builds a response with an authorization error for every requested partition.
-fn refused(request: &AlterReplicaLogDirsRequest) -> AlterReplicaLogDirsResponse {
+fn unauthorized_response(request: &AlterReplicaLogDirsRequest) -> AlterReplicaLogDirsResponse {
     let partition = |index: &i32| AlterReplicaLogDirPartitionResult {
         partition_index: *index,
         error_code: ErrorCode::ClusterAuthorizationFailed.code(),

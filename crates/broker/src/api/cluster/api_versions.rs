@@ -17,7 +17,7 @@ use ottla_wire::messages::api_versions_response::{
 use ottla_wire::messages::{ApiVersionsRequest, ApiVersionsResponse};
 use ottla_wire::{ApiKey, ErrorCode};
 
-use crate::api::{FORWARDED, SERVED, SERVED_BY_CONTROLLER, is_served};
+use crate::api::{FORWARDED_APIS, BROKER_APIS, CONTROLLER_APIS, is_api_enabled};
 use crate::broker::Broker;
 use crate::request::{ClientSoftware, RequestContext};
 
@@ -29,32 +29,32 @@ pub(crate) fn api_versions(
     context: &RequestContext,
     request: &ApiVersionsRequest,
 ) -> ApiVersionsResponse {
-    if context.version >= 3 && !is_valid_software(request) || !names_node_with_cluster(request) {
-        return refusal(ErrorCode::InvalidRequest);
+    if context.version >= 3 && !is_valid_software(request) || !has_both_ids_or_neither(request) {
+        return error_response(ErrorCode::InvalidRequest);
     }
     if is_misrouted(broker, request) {
-        return refusal(ErrorCode::RebootstrapRequired);
+        return error_response(ErrorCode::RebootstrapRequired);
     }
     if context.version >= 3 && broker.client_metrics.has_exporter() {
         let name = &request.client_software_name;
         let version = &request.client_software_version;
         context.connection.software.get_or_init(|| ClientSoftware::new(name, version));
     }
-    let apis: Vec<ApiKey> = SERVED.iter().copied().filter(|api| is_served(broker, *api)).collect();
-    let mut served = served(&apis, |api| versions(broker, api));
+    let apis: Vec<ApiKey> = BROKER_APIS.iter().copied().filter(|api| is_api_enabled(broker, *api)).collect();
+    let mut ranges = api_ranges(&apis, |api| versions(broker, api));
     if let Some(controller) = broker.controller.remote_versions() {
-        served.retain_mut(|api| keep_common(api, &controller.api_keys));
+        ranges.retain_mut(|api| intersect_versions(api, &controller.api_keys));
     }
-    described(&broker.image(), context.version, served)
+    build_response(&broker.image(), context.version, ranges)
 }
 
 /// Intersects the version range of a forwarded API with the controller's range. Returns false if
 /// the ranges do not overlap.
-fn keep_common(api: &mut ApiVersion, of_controller: &[ApiVersion]) -> bool {
-    if !FORWARDED.iter().any(|forwarded| forwarded.number() == api.api_key) {
+fn intersect_versions(api: &mut ApiVersion, controller_versions: &[ApiVersion]) -> bool {
+    if !FORWARDED_APIS.iter().any(|forwarded| forwarded.number() == api.api_key) {
         return true;
     }
-    let Some(known) = of_controller.iter().find(|known| known.api_key == api.api_key) else {
+    let Some(known) = controller_versions.iter().find(|known| known.api_key == api.api_key) else {
         return false;
     };
     api.min_version = api.min_version.max(known.min_version);
@@ -71,10 +71,10 @@ pub fn controller_api_versions(
     has_unstable: bool,
 ) -> ApiVersionsResponse {
     let versions = |api: ApiKey| if has_unstable { api.versions() } else { api.stable_versions() };
-    described(image, version, served(SERVED_BY_CONTROLLER, versions))
+    build_response(image, version, api_ranges(CONTROLLER_APIS, versions))
 }
 
-fn described(
+fn build_response(
     image: &MetadataImage,
     version: i16,
     api_keys: Vec<ApiVersion>,
@@ -92,7 +92,7 @@ fn described(
         .chain([(KRAFT_VERSION, image.kraft_version)]);
     ApiVersionsResponse {
         api_keys,
-        supported_features: supported(version),
+        supported_features: supported_features(version),
         finalized_features_epoch: image.provenance.offset,
         finalized_features: levels.filter(|(_, level)| *level > 0).map(finalized).collect(),
         ..ApiVersionsResponse::default()
@@ -103,12 +103,12 @@ fn described(
 pub(crate) fn unsupported() -> ApiVersionsResponse {
     ApiVersionsResponse {
         error_code: ErrorCode::UnsupportedVersion.code(),
-        api_keys: served(&[ApiKey::ApiVersions], ApiKey::stable_versions),
+        api_keys: api_ranges(&[ApiKey::ApiVersions], ApiKey::stable_versions),
         ..ApiVersionsResponse::default()
     }
 }
 
-fn refusal(code: ErrorCode) -> ApiVersionsResponse {
+fn error_response(code: ErrorCode) -> ApiVersionsResponse {
     ApiVersionsResponse { error_code: code.code(), ..ApiVersionsResponse::default() }
 }
 
@@ -118,7 +118,7 @@ pub(crate) fn versions(broker: &Broker, api: ApiKey) -> RangeInclusive<i16> {
     if broker.settings().unstable_versions { api.versions() } else { api.stable_versions() }
 }
 
-fn served(apis: &[ApiKey], versions: impl Fn(ApiKey) -> RangeInclusive<i16>) -> Vec<ApiVersion> {
+fn api_ranges(apis: &[ApiKey], versions: impl Fn(ApiKey) -> RangeInclusive<i16>) -> Vec<ApiVersion> {
     apis.iter()
         .map(|api| {
             let versions = advertised(*api, versions(*api));
@@ -140,7 +140,7 @@ fn advertised(api: ApiKey, versions: RangeInclusive<i16>) -> RangeInclusive<i16>
 
 /// Returns the supported features. Before version 4, clients cannot parse a range that starts at 0
 /// (KAFKA-17011).
-fn supported(version: i16) -> Vec<SupportedFeatureKey> {
+fn supported_features(version: i16) -> Vec<SupportedFeatureKey> {
     SUPPORTED_FEATURES
         .iter()
         .filter(|(_, range)| version >= 4 || range.min > 0)
@@ -165,7 +165,7 @@ fn is_valid_software(request: &ApiVersionsRequest) -> bool {
 }
 
 /// Checks that the client specified both a cluster ID and a node ID, or neither (KIP-1242).
-fn names_node_with_cluster(request: &ApiVersionsRequest) -> bool {
+fn has_both_ids_or_neither(request: &ApiVersionsRequest) -> bool {
     request.cluster_id.is_some() == (request.node_id != NO_NODE)
 }
 
@@ -183,7 +183,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn forwarded_apis_have_the_versions_of_both() {
+    fn forwarded_apis_advertise_the_common_versions() {
         let range = |api: ApiKey, min_version, max_version| ApiVersion {
             api_key: api.number(),
             min_version,
@@ -197,7 +197,7 @@ mod tests {
             range(ApiKey::DeleteTopics, 1, 6),
             range(ApiKey::UnregisterController, 0, 0),
         ];
-        own.retain_mut(|api| keep_common(api, &controller));
+        own.retain_mut(|api| intersect_versions(api, &controller));
         assert_eq!(own, [range(ApiKey::Fetch, 4, 18), range(ApiKey::CreateTopics, 2, 5)]);
     }
 

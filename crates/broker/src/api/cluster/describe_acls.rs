@@ -24,18 +24,18 @@ pub(crate) fn describe_acls(
     check_known([resource, pattern, request.operation, request.permission_type])?;
     if !context.is_allowed_on_cluster(broker, Operation::Describe) {
         let code = ErrorCode::ClusterAuthorizationFailed;
-        return Ok(refused(code, code.message()));
+        return Ok(error_response(code, code.message()));
     }
-    Ok(described_acls(broker.permissions.authorizer().as_ref(), request))
+    Ok(matching_acls_response(broker.permissions.authorizer().as_ref(), request))
 }
 
 /// Builds the response for an authorized client.
-pub(crate) fn described_acls(
+pub(crate) fn matching_acls_response(
     authorizer: Option<&Authorizer>,
     request: &DescribeAclsRequest,
 ) -> DescribeAclsResponse {
     let Some(authorizer) = authorizer else {
-        return refused(ErrorCode::SecurityDisabled, "No Authorizer is configured on the broker");
+        return error_response(ErrorCode::SecurityDisabled, "No Authorizer is configured on the broker");
     };
     let mut resources: BTreeMap<_, DescribeAclsResource> = BTreeMap::new();
     // A filter with an unrecognized code matches nothing.
@@ -47,7 +47,7 @@ pub(crate) fn described_acls(
             pattern_type: acl.pattern.code(),
             ..DescribeAclsResource::default()
         });
-        resource.acls.push(described(acl));
+        resource.acls.push(describe_acl(acl));
     }
     let resources = resources.into_values().collect();
     DescribeAclsResponse { resources, ..DescribeAclsResponse::default() }
@@ -68,7 +68,7 @@ fn filter(request: &DescribeAclsRequest) -> Option<AclFilter> {
     })
 }
 
-fn described(acl: &Acl) -> AclDescription {
+fn describe_acl(acl: &Acl) -> AclDescription {
     AclDescription {
         principal: acl.principal.to_string(),
         host: acl.host.to_string(),
@@ -78,7 +78,7 @@ fn described(acl: &Acl) -> AclDescription {
     }
 }
 
-fn refused(code: ErrorCode, message: &str) -> DescribeAclsResponse {
+fn error_response(code: ErrorCode, message: &str) -> DescribeAclsResponse {
     DescribeAclsResponse {
         error_code: code.code(),
         error_message: Some(message.to_owned()),

@@ -12,7 +12,7 @@ use ottla_wire::additions::{Addition as _, JobFailures, NodeActivity, NodeReport
 use ottla_wire::messages::describe_cluster_response::DescribeClusterBroker;
 use ottla_wire::messages::{DescribeClusterRequest, DescribeClusterResponse};
 
-use super::metadata::{any_active, listener};
+use super::metadata::{random_active_broker, listener};
 use crate::broker::Broker;
 use crate::request::RequestContext;
 
@@ -26,7 +26,7 @@ pub(crate) fn describe_cluster(
     request: &DescribeClusterRequest,
 ) -> DescribeClusterResponse {
     if request.endpoint_type != BROKERS {
-        return refused(request.endpoint_type);
+        return endpoint_type_error(request.endpoint_type);
     }
     let image = broker.image();
     let brokers = image
@@ -47,37 +47,37 @@ pub(crate) fn describe_cluster(
     let mut response = DescribeClusterResponse {
         endpoint_type: BROKERS,
         cluster_id: broker.cluster_id.clone(),
-        controller_id: any_active(broker, &image).0,
+        controller_id: random_active_broker(broker, &image).0,
         brokers: brokers.collect(),
         ..DescribeClusterResponse::default()
     };
     if request.include_cluster_authorized_operations {
         response.cluster_authorized_operations = context.operations_on_cluster(broker);
     }
-    let asked = &request.unknown_tagged_fields;
-    if !asked.is_empty() && context.may_on_cluster(broker, Operation::Describe) {
+    let tagged_fields = &request.unknown_tagged_fields;
+    if !tagged_fields.is_empty() && context.is_allowed_on_cluster_quietly(broker, Operation::Describe) {
         // The fields must be in tag order. Their strings are short, so encoding cannot fail.
-        if NodeReport::is_asked_for(asked) {
+        if NodeReport::is_asked_for(tagged_fields) {
             response.unknown_tagged_fields.extend(broker.node_report().field().ok());
         }
-        if NodeActivity::is_asked_for(asked) {
+        if NodeActivity::is_asked_for(tagged_fields) {
             response.unknown_tagged_fields.extend(broker.activity.report().field().ok());
         }
-        if JobFailures::is_asked_for(asked) {
+        if JobFailures::is_asked_for(tagged_fields) {
             response.unknown_tagged_fields.extend(broker.job_failures().field().ok());
         }
     }
     response
 }
 
-fn refused(asked: i8) -> DescribeClusterResponse {
-    let (code, message) = match asked {
+fn endpoint_type_error(tagged_fields: i8) -> DescribeClusterResponse {
+    let (code, message) = match tagged_fields {
         CONTROLLERS => (
             ErrorCode::MismatchedEndpointType,
             "The request was sent to an endpoint of type BROKER, but we wanted an endpoint of type CONTROLLER"
                 .to_owned(),
         ),
-        _ => (ErrorCode::UnsupportedEndpointType, format!("Unsupported endpoint type {asked}")),
+        _ => (ErrorCode::UnsupportedEndpointType, format!("Unsupported endpoint type {tagged_fields}")),
     };
     DescribeClusterResponse {
         error_code: code.code(),

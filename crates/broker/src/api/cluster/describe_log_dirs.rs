@@ -18,7 +18,7 @@ use crate::broker::Broker;
 use crate::request::RequestContext;
 
 /// Partitions of one directory, by topic.
-type Sizes = BTreeMap<String, Vec<DescribeLogDirsPartition>>;
+type PartitionsByTopic = BTreeMap<String, Vec<DescribeLogDirsPartition>>;
 
 /// Describes the log directories.
 pub(crate) async fn describe_log_dirs(
@@ -30,14 +30,14 @@ pub(crate) async fn describe_log_dirs(
         let error_code = ErrorCode::ClusterAuthorizationFailed.code();
         return DescribeLogDirsResponse { error_code, ..DescribeLogDirsResponse::default() };
     }
-    let wanted: Option<HashSet<TopicPartition>> = request.topics.map(|topics| {
+    let requested: Option<HashSet<TopicPartition>> = request.topics.map(|topics| {
         let name = |topic: &str, partition| TopicPartition::new(topic, partition);
         topics
             .iter()
             .flat_map(|topic| topic.partitions.iter().map(|index| name(&topic.topic, *index)))
             .collect()
     });
-    let mut sizes: Vec<Sizes> = broker.replicas.directory_paths().map(|_| Sizes::new()).collect();
+    let mut sizes: Vec<PartitionsByTopic> = broker.replicas.directory_paths().map(|_| PartitionsByTopic::new()).collect();
     let absent: Vec<_> = broker
         .replicas
         .absent_directories()
@@ -46,7 +46,7 @@ pub(crate) async fn describe_log_dirs(
         .collect();
     for partition in broker.replicas.all() {
         let name = TopicPartition::new(Arc::clone(partition.topic()), partition.index());
-        if wanted.as_ref().is_some_and(|wanted| !wanted.contains(&name)) {
+        if requested.as_ref().is_some_and(|requested| !requested.contains(&name)) {
             continue;
         }
         let Some(usage) = partition.usage() else { continue };
@@ -79,7 +79,7 @@ fn offline(log_dir: String) -> DescribeLogDirsResult {
     DescribeLogDirsResult { log_dir, error_code, ..DescribeLogDirsResult::default() }
 }
 
-fn describe(broker: &Broker, directory: usize, sizes: Sizes) -> DescribeLogDirsResult {
+fn describe(broker: &Broker, directory: usize, sizes: PartitionsByTopic) -> DescribeLogDirsResult {
     let log_dir = broker.replicas.path(directory).display().to_string();
     if broker.replicas.is_offline(directory) {
         return offline(log_dir);

@@ -13,7 +13,7 @@ use ottla_wire::messages::describe_topic_partitions_response::{
 };
 use ottla_wire::messages::{DescribeTopicPartitionsRequest, DescribeTopicPartitionsResponse};
 
-use super::metadata::{listener, offline};
+use super::metadata::{listener, offline_replicas};
 use crate::broker::Broker;
 use crate::internal_topics::is_internal;
 use crate::request::RequestContext;
@@ -25,10 +25,10 @@ pub(crate) fn describe_topic_partitions(
 ) -> DescribeTopicPartitionsResponse {
     let start = request.cursor.as_ref();
     if let Some(cursor) = start {
-        let asked = request.topics.is_empty()
+        let is_requested = request.topics.is_empty()
             || request.topics.iter().any(|topic| topic.name == cursor.topic_name);
-        if cursor.partition_index < 0 || !asked {
-            return invalid(request);
+        if cursor.partition_index < 0 || !is_requested {
+            return invalid_cursor_response(request);
         }
     }
     let image = broker.image();
@@ -42,19 +42,19 @@ pub(crate) fn describe_topic_partitions(
     if let Some(cursor) = start {
         names.retain(|name| *name >= cursor.topic_name);
     }
-    let most = broker.settings().request_partitions_max;
-    let mut left = usize::try_from(request.response_partition_limit.min(most)).unwrap_or(0).max(1);
+    let partitions_max = broker.settings().request_partitions_max;
+    let mut left = usize::try_from(request.response_partition_limit.min(partitions_max)).unwrap_or(0).max(1);
     let mut response = DescribeTopicPartitionsResponse::default();
-    let mut refused = Vec::new();
+    let mut denied = Vec::new();
     let may_describe = |name: &String| {
         let operation = Operation::Describe;
         let resource = ResourceType::Topic;
         if request.topics.is_empty() {
-            return context.may(broker, operation, resource, name);
+            return context.is_allowed_quietly(broker, operation, resource, name);
         }
         let is_allowed = context.is_allowed(broker, operation, resource, name);
         if !is_allowed {
-            refused.push(unauthorized(name));
+            denied.push(unauthorized(name));
         }
         is_allowed
     };
@@ -79,7 +79,7 @@ pub(crate) fn describe_topic_partitions(
             .collect();
         left -= partitions.len();
         let next = partitions.last().map_or(first, |last| last.partition_index + 1);
-        response.topics.push(found(topic, partitions));
+        response.topics.push(topic_result(topic, partitions));
         if left == 0 && topic.partitions.contains_key(&next) {
             response.next_cursor = Some(cursor(&name, next));
             break;
@@ -90,7 +90,7 @@ pub(crate) fn describe_topic_partitions(
         topic.topic_authorized_operations =
             context.authorized_operations(broker, ResourceType::Topic, name);
     }
-    response.topics.append(&mut refused);
+    response.topics.append(&mut denied);
     response
 }
 
@@ -109,7 +109,7 @@ fn unauthorized(name: &str) -> DescribeTopicPartitionsResponseTopic {
 }
 
 /// Builds the response to an invalid cursor, with an error for every topic.
-fn invalid(request: &DescribeTopicPartitionsRequest) -> DescribeTopicPartitionsResponse {
+fn invalid_cursor_response(request: &DescribeTopicPartitionsRequest) -> DescribeTopicPartitionsResponse {
     let topic = |topic: &TopicRequest| DescribeTopicPartitionsResponseTopic {
         error_code: ErrorCode::InvalidRequest.code(),
         name: Some(topic.name.clone()),
@@ -133,7 +133,7 @@ fn unknown(name: &str) -> DescribeTopicPartitionsResponseTopic {
     }
 }
 
-fn found(
+fn topic_result(
     topic: &TopicImage,
     partitions: Vec<DescribeTopicPartitionsResponsePartition>,
 ) -> DescribeTopicPartitionsResponseTopic {
@@ -168,7 +168,7 @@ fn describe(
         isr_nodes: NodeId::to_wire(&partition.isr),
         eligible_leader_replicas: Some(NodeId::to_wire(&partition.elr)),
         last_known_elr: Some(NodeId::to_wire(&partition.last_known_elr)),
-        offline_replicas: offline(image, partition),
+        offline_replicas: offline_replicas(image, partition),
         ..DescribeTopicPartitionsResponsePartition::default()
     }
 }

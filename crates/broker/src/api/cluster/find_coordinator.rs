@@ -45,11 +45,11 @@ pub(crate) async fn find_coordinator(
         };
     }
     let has_type = [GROUP, TRANSACTION, SHARE].contains(&request.key_type);
-    let fails_whole = ErrorCode::ClusterAuthorizationFailed.code();
+    let request_level_error = ErrorCode::ClusterAuthorizationFailed.code();
     let mut coordinators = Vec::with_capacity(request.coordinator_keys.len());
     for key in &request.coordinator_keys {
         let mut found = find(broker, context, request.key_type, key).await;
-        if has_type && found.error_code != fails_whole {
+        if has_type && found.error_code != request_level_error {
             found.error_message = Some(String::new());
         }
         coordinators.push(found);
@@ -60,44 +60,44 @@ pub(crate) async fn find_coordinator(
 async fn find(broker: &Broker, context: &RequestContext, key_type: i8, key: &str) -> Coordinator {
     let may_describe = |resource| context.is_allowed(broker, Operation::Describe, resource, key);
     // A topic ID has several valid spellings, so share keys are normalized.
-    let mut coordinated = Cow::Borrowed(key);
+    let mut coordinator_key = Cow::Borrowed(key);
     let name = match key_type {
         GROUP if !may_describe(ResourceType::Group) => {
-            return refused(key, ErrorCode::GroupAuthorizationFailed);
+            return error_result(key, ErrorCode::GroupAuthorizationFailed);
         }
         TRANSACTION if !may_describe(ResourceType::TransactionalId) => {
-            return refused(key, ErrorCode::TransactionalIdAuthorizationFailed);
+            return error_result(key, ErrorCode::TransactionalIdAuthorizationFailed);
         }
         GROUP => OFFSETS_TOPIC,
         TRANSACTION => TRANSACTIONS_TOPIC,
-        SHARE if context.version < 6 => return refused(key, ErrorCode::InvalidRequest),
+        SHARE if context.version < 6 => return error_result(key, ErrorCode::InvalidRequest),
         SHARE if !context.is_allowed_on_cluster(broker, Operation::ClusterAction) => {
-            return refused(key, ErrorCode::ClusterAuthorizationFailed);
+            return error_result(key, ErrorCode::ClusterAuthorizationFailed);
         }
         SHARE => {
-            let Some(partition) = share_partition(key) else {
-                return refused(key, ErrorCode::InvalidRequest);
+            let Some(partition) = parse_share_key(key) else {
+                return error_result(key, ErrorCode::InvalidRequest);
             };
-            coordinated = Cow::Owned(partition.to_string());
+            coordinator_key = Cow::Owned(partition.to_string());
             SHARE_STATE_TOPIC
         }
-        _ => return refused(key, ErrorCode::InvalidRequest),
+        _ => return error_result(key, ErrorCode::InvalidRequest),
     };
     broker.topics.create_missing(name, Requester::BROKER).await;
     let image = broker.image();
     let Some(topic) = image.topics.by_name(name) else {
-        return refused(key, ErrorCode::CoordinatorNotAvailable);
+        return error_result(key, ErrorCode::CoordinatorNotAvailable);
     };
     let count = i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX);
     let endpoint = topic
-        .partition(partition_for(&coordinated, count))
+        .partition(partition_for(&coordinator_key, count))
         .and_then(|partition| image.broker(partition.leader))
         .filter(|leader| leader.is_active())
         // Recovery can outlast startup, and the coordinator does not exist until its log is open.
-        .filter(|leader| leader.id != broker.node_id || is_here(broker, key_type, &coordinated))
+        .filter(|leader| leader.id != broker.node_id || is_local(broker, key_type, &coordinator_key))
         .and_then(|leader| Some((leader.id, listener(leader, context)?)));
     match endpoint {
-        None => refused(key, ErrorCode::CoordinatorNotAvailable),
+        None => error_result(key, ErrorCode::CoordinatorNotAvailable),
         Some((node_id, endpoint)) => Coordinator {
             key: key.to_owned(),
             node_id: node_id.0,
@@ -109,16 +109,16 @@ async fn find(broker: &Broker, context: &RequestContext, key_type: i8, key: &str
     }
 }
 
-fn is_here(broker: &Broker, key_type: i8, key: &str) -> bool {
+fn is_local(broker: &Broker, key_type: i8, key: &str) -> bool {
     match key_type {
-        GROUP => broker.groups.has(key),
-        TRANSACTION => broker.transactions.has(key),
-        _ => broker.shares.has(key),
+        GROUP => broker.groups.is_coordinator_for(key),
+        TRANSACTION => broker.transactions.is_coordinator_for(key),
+        _ => broker.shares.is_coordinator_for(key),
     }
 }
 
 /// Parses a key of the form `group:topic_id:partition`.
-fn share_partition(key: &str) -> Option<PartitionKey> {
+fn parse_share_key(key: &str) -> Option<PartitionKey> {
     let mut parts = key.rsplitn(3, ':');
     let partition = parts.next()?.parse().ok()?;
     let topic_id = parts.next()?.parse::<Uuid>().ok()?;
@@ -126,7 +126,7 @@ fn share_partition(key: &str) -> Option<PartitionKey> {
     Some(PartitionKey { topic_id, group_id, partition })
 }
 
-fn refused(key: &str, code: ErrorCode) -> Coordinator {
+fn error_result(key: &str, code: ErrorCode) -> Coordinator {
     Coordinator {
         key: key.to_owned(),
         node_id: -1,
@@ -183,7 +183,7 @@ mod tests {
         let topic =
             fixture.create_replicated(SHARE_STATE_TOPIC, 1, &[], &[BROKER, 2], &[BROKER, 2]);
         assert_eq!(share_coordinator(&fixture).await, (BROKER, ErrorCode::None));
-        fixture.lead_elsewhere(topic, 2);
+        fixture.move_leadership(topic, 2);
         assert_eq!(share_coordinator(&fixture).await, (2, ErrorCode::None));
     }
 }

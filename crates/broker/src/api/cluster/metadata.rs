@@ -35,8 +35,8 @@ pub(crate) async fn metadata(
     context: &RequestContext,
     request: MetadataRequest,
 ) -> MetadataResponse {
-    if let Some(refused) = misused(&request, context.version) {
-        return refused;
+    if let Some(rejected) = reject_invalid(&request, context.version) {
+        return rejected;
     }
     let topics = match &request.topics {
         Some(topics) if context.version >= 12 && topics.iter().any(has_id) => {
@@ -45,7 +45,7 @@ pub(crate) async fn metadata(
             topics
                 .iter()
                 .filter(|topic| has_id(topic) && seen.insert(topic.topic_id))
-                .map(|topic| identified(broker, &image, context, topic))
+                .map(|topic| describe_by_id(broker, &image, context, topic))
                 .collect()
         }
         Some(topics) if !(topics.is_empty() && context.version == 0) => {
@@ -54,28 +54,28 @@ pub(crate) async fn metadata(
             topics.retain(|topic| seen.insert(topic.name.clone()));
             let image = Arc::clone(&broker.image());
             let names = topics.iter().filter_map(|topic| topic.name.as_deref());
-            let (visible, hidden): (Vec<&str>, Vec<&str>) =
+            let (visible, denied): (Vec<&str>, Vec<&str>) =
                 names.partition(|name| may_describe(broker, context, name));
-            let hidden: BTreeSet<&str> = hidden.into_iter().collect();
+            let denied: BTreeSet<&str> = denied.into_iter().collect();
             let uncreatable: BTreeSet<&str> = if request.allow_auto_topic_creation {
                 create_missing(broker, context, &visible).await.into_iter().collect()
             } else {
                 BTreeSet::new()
             };
-            let answer = |topic: &MetadataRequestTopic| match topic.name.as_deref() {
-                Some(name) if hidden.contains(name) => unauthorized(Some(name), Uuid::ZERO),
+            let describe_topic = |topic: &MetadataRequestTopic| match topic.name.as_deref() {
+                Some(name) if denied.contains(name) => unauthorized(Some(name), Uuid::ZERO),
                 Some(name) if uncreatable.contains(name) => MetadataResponseTopic {
                     is_internal: is_internal(name),
                     ..unauthorized(Some(name), Uuid::ZERO)
                 },
-                _ => named(broker, &image, context, topic),
+                _ => describe_by_name(broker, &image, context, topic),
             };
-            topics.iter().map(answer).collect()
+            topics.iter().map(describe_topic).collect()
         }
         _ => {
             let image = broker.image();
             let visible = image.topics.iter().filter(|topic| {
-                context.may(broker, Operation::Describe, ResourceType::Topic, &topic.name)
+                context.is_allowed_quietly(broker, Operation::Describe, ResourceType::Topic, &topic.name)
             });
             visible.map(|topic| describe(&image, context, topic)).collect()
         }
@@ -84,13 +84,13 @@ pub(crate) async fn metadata(
     let mut response = MetadataResponse {
         brokers: brokers(broker.node_id, &image, context),
         cluster_id: Some(broker.cluster_id.clone()),
-        controller_id: any_active(broker, &image).0,
+        controller_id: random_active_broker(broker, &image).0,
         topics,
         ..MetadataResponse::default()
     };
     if request.include_topic_authorized_operations {
-        let refused = ErrorCode::TopicAuthorizationFailed.code();
-        for topic in response.topics.iter_mut().filter(|topic| topic.error_code != refused) {
+        let rejected = ErrorCode::TopicAuthorizationFailed.code();
+        for topic in response.topics.iter_mut().filter(|topic| topic.error_code != rejected) {
             if let Some(name) = &topic.name {
                 topic.topic_authorized_operations =
                     context.authorized_operations(broker, ResourceType::Topic, name);
@@ -104,18 +104,18 @@ pub(crate) async fn metadata(
 }
 
 /// Rejects the whole request if it uses null names or topic IDs before version 12.
-fn misused(request: &MetadataRequest, version: i16) -> Option<MetadataResponse> {
+fn reject_invalid(request: &MetadataRequest, version: i16) -> Option<MetadataResponse> {
     let topics = request.topics.as_deref().unwrap_or_default();
-    let wrong = version < 12
+    let is_invalid = version < 12
         && topics.iter().any(|topic| topic.name.is_none() || !topic.topic_id.is_zero());
-    let refused = |topic: &MetadataRequestTopic| MetadataResponseTopic {
+    let rejected = |topic: &MetadataRequestTopic| MetadataResponseTopic {
         error_code: ErrorCode::InvalidRequest.code(),
         name: Some(topic.name.clone().unwrap_or_default()),
         topic_id: topic.topic_id,
         ..MetadataResponseTopic::default()
     };
-    wrong.then(|| MetadataResponse {
-        topics: topics.iter().map(refused).collect(),
+    is_invalid.then(|| MetadataResponse {
+        topics: topics.iter().map(rejected).collect(),
         controller_id: -1,
         ..MetadataResponse::default()
     })
@@ -141,15 +141,15 @@ async fn create_missing<'a>(
     if missing.is_empty() {
         return missing;
     }
-    let may_create_all = context.may_on_cluster(broker, Operation::Create);
-    let (created, refused): (Vec<&str>, Vec<&str>) = missing.into_iter().partition(|name| {
+    let may_create_all = context.is_allowed_on_cluster_quietly(broker, Operation::Create);
+    let (created, rejected): (Vec<&str>, Vec<&str>) = missing.into_iter().partition(|name| {
         may_create_all || context.is_allowed(broker, Operation::Create, ResourceType::Topic, name)
     });
     if !created.is_empty() {
         let names: Vec<String> = created.into_iter().map(str::to_owned).collect();
         broker.topics.create(&names, context.requester()).await;
     }
-    refused
+    rejected
 }
 
 /// Returns true if the topic is requested by ID. If any topic is, all names are ignored, because
@@ -168,52 +168,52 @@ fn unauthorized(name: Option<&str>, topic_id: Uuid) -> MetadataResponseTopic {
     }
 }
 
-fn identified(
+fn describe_by_id(
     broker: &Broker,
     image: &MetadataImage,
     context: &RequestContext,
-    wanted: &MetadataRequestTopic,
+    requested: &MetadataRequestTopic,
 ) -> MetadataResponseTopic {
-    match image.topics.by_id(wanted.topic_id) {
+    match image.topics.by_id(requested.topic_id) {
         Some(topic) if !may_describe(broker, context, &topic.name) => {
-            unauthorized(None, wanted.topic_id)
+            unauthorized(None, requested.topic_id)
         }
         Some(topic) => describe(image, context, topic),
         None => MetadataResponseTopic {
             error_code: ErrorCode::UnknownTopicId.code(),
             name: None,
-            topic_id: wanted.topic_id,
+            topic_id: requested.topic_id,
             ..MetadataResponseTopic::default()
         },
     }
 }
 
-fn named(
+fn describe_by_name(
     broker: &Broker,
     image: &MetadataImage,
     context: &RequestContext,
-    wanted: &MetadataRequestTopic,
+    requested: &MetadataRequestTopic,
 ) -> MetadataResponseTopic {
-    let found = match &wanted.name {
+    let found = match &requested.name {
         Some(name) => image.topics.by_name(name),
-        None => image.topics.by_id(wanted.topic_id),
+        None => image.topics.by_id(requested.topic_id),
     };
     if let Some(topic) = found {
         return describe(image, context, topic);
     }
-    let code = match &wanted.name {
+    let code = match &requested.name {
         None => ErrorCode::UnknownTopicId,
         Some(name) if ottla_metadata::topic_name::check(name).is_err() => {
             ErrorCode::InvalidTopicException
         }
         Some(_) => ErrorCode::UnknownTopicOrPartition,
     };
-    tracing::debug!(node = broker.node_id.0, topic = ?wanted.name, ?code, "metadata requested for an unknown topic");
+    tracing::debug!(node = broker.node_id.0, topic = ?requested.name, ?code, "metadata requested for an unknown topic");
     MetadataResponseTopic {
         error_code: code.code(),
-        name: wanted.name.clone(),
-        topic_id: if wanted.name.is_none() { wanted.topic_id } else { Uuid::ZERO },
-        is_internal: wanted.name.as_deref().is_some_and(is_internal),
+        name: requested.name.clone(),
+        topic_id: if requested.name.is_none() { requested.topic_id } else { Uuid::ZERO },
+        is_internal: requested.name.as_deref().is_some_and(is_internal),
         ..MetadataResponseTopic::default()
     }
 }
@@ -239,7 +239,7 @@ fn describe(
             leader_epoch: partition.leader_epoch.0,
             replica_nodes: NodeId::to_wire(&partition.replicas),
             isr_nodes: NodeId::to_wire(&partition.isr),
-            offline_replicas: offline(image, partition),
+            offline_replicas: offline_replicas(image, partition),
             ..MetadataResponsePartition::default()
         }
     };
@@ -253,7 +253,7 @@ fn describe(
 }
 
 /// Returns the replicas that are on fenced or unknown brokers, or in an offline directory.
-pub(in crate::api) fn offline(image: &MetadataImage, partition: &PartitionImage) -> Vec<i32> {
+pub(in crate::api) fn offline_replicas(image: &MetadataImage, partition: &PartitionImage) -> Vec<i32> {
     let is_offline = |id: &NodeId| match image.broker(*id) {
         None => true,
         Some(broker) if broker.fenced => true,
@@ -300,7 +300,7 @@ fn brokers(
 
 /// Picks a random active broker to report as the controller. Any broker can forward controller
 /// requests (KIP-590).
-pub(in crate::api) fn any_active(broker: &Broker, image: &MetadataImage) -> NodeId {
+pub(in crate::api) fn random_active_broker(broker: &Broker, image: &MetadataImage) -> NodeId {
     let active: Vec<NodeId> = image
         .brokers
         .values()

@@ -17,7 +17,7 @@ pub(crate) use acl_codes::check_acl_codes;
 pub(crate) use alter_replica_log_dirs::alter_replica_log_dirs;
 pub(crate) use api_versions::api_versions;
 pub use api_versions::controller_api_versions;
-pub(crate) use describe_acls::{describe_acls, described_acls};
+pub(crate) use describe_acls::{describe_acls, matching_acls_response};
 pub(crate) use describe_cluster::describe_cluster;
 pub(crate) use describe_log_dirs::describe_log_dirs;
 pub(crate) use describe_topic_partitions::describe_topic_partitions;

@@ -48,7 +48,7 @@ async fn unknown_topics_have_authorized_operations() {
 }
 
 #[tokio::test]
-async fn topic_ids_are_refused_before_version_12() {
+async fn topic_ids_are_rejected_before_version_12() {
     let mut fixture = Fixture::new();
     let topic_id = fixture.create("a", 1, &[]);
     let mut request = named(&["a"]);
@@ -60,10 +60,10 @@ async fn topic_ids_are_refused_before_version_12() {
 }
 
 #[tokio::test]
-async fn invalid_cursors_refuse_every_topic() {
+async fn invalid_cursors_reject_every_topic() {
     let mut fixture = Fixture::new();
     fixture.create("a", 2, &[]);
-    let ask = |topic_name: &str, partition_index| {
+    let describe = |topic_name: &str, partition_index| {
         let topics = ["a", "b"]
             .map(|name| TopicRequest { name: name.to_owned(), ..TopicRequest::default() });
         let request = DescribeTopicPartitionsRequest {
@@ -79,9 +79,9 @@ async fn invalid_cursors_refuse_every_topic() {
         response.topics.iter().map(|topic| topic.error_code).collect::<Vec<_>>()
     };
     let invalid = ErrorCode::InvalidRequest.code();
-    assert_eq!(ask("a", -1), [invalid, invalid]);
-    assert_eq!(ask("aa", 0), [invalid, invalid]);
-    assert_eq!(ask("b", 0), [ErrorCode::UnknownTopicOrPartition.code()]);
+    assert_eq!(describe("a", -1), [invalid, invalid]);
+    assert_eq!(describe("aa", 0), [invalid, invalid]);
+    assert_eq!(describe("b", 0), [ErrorCode::UnknownTopicOrPartition.code()]);
 }
 
 #[tokio::test]
@@ -125,12 +125,12 @@ async fn offsets_of_unknown_partitions_are_not_deleted() {
     };
     let unknown = take_unknown(&fixture.broker.image(), &mut request, |_| true);
     assert_eq!(request.topics, [topic("a", &[0])]);
-    let answers: Vec<_> = unknown
+    let results: Vec<_> = unknown
         .iter()
         .flat_map(|topic| {
-            topic.partitions.iter().map(|each| (topic.name.as_str(), each.error_code))
+            topic.partitions.iter().map(|entry| (topic.name.as_str(), entry.error_code))
         })
         .collect();
     let code = ErrorCode::UnknownTopicOrPartition.code();
-    assert_eq!(answers, [("a", code), ("b", code)]);
+    assert_eq!(results, [("a", code), ("b", code)]);
 }

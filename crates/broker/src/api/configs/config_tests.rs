@@ -17,7 +17,7 @@ use ottla_wire::messages::{
 use parking_lot::Mutex;
 
 use super::describe_configs::describe_configs;
-use crate::api::forwarded::forwarded;
+use crate::api::forwarded::forward;
 use crate::fixture::{Fixture, context};
 use crate::log_levels::LogLevels;
 
@@ -50,7 +50,7 @@ fn lines(result: &DescribeConfigsResult) -> Vec<String> {
         let synonyms: Vec<String> = config
             .synonyms
             .iter()
-            .map(|each| format!("{}={}:{}", each.name, each.value.as_deref().unwrap_or("-"), each.source))
+            .map(|entry| format!("{}={}:{}", entry.name, entry.value.as_deref().unwrap_or("-"), entry.source))
             .collect();
         let value = config.value.as_deref().unwrap_or("-");
         format!("{}|{value}|{}|{}", config.name, config.config_source, synonyms.join(","))
@@ -128,7 +128,7 @@ async fn secrets_of_brokers_are_described_without_their_values() {
 }
 
 #[tokio::test]
-async fn broker_keys_have_no_value_of_synonyms_in_other_units() {
+async fn broker_settings_ignore_synonyms_in_other_units() {
     let mut fixture = Fixture::new();
     fixture.apply([
         set(ResourceType::Broker.code(), "", "log.retention.hours", "48"),
@@ -147,7 +147,7 @@ async fn broker_keys_have_no_value_of_synonyms_in_other_units() {
 }
 
 #[tokio::test]
-async fn values_are_described_in_one_form() {
+async fn described_values_are_normalized() {
     let mut fixture = Fixture::new();
     let broker = ResourceType::Broker.code();
     fixture.apply([
@@ -178,9 +178,9 @@ async fn values_are_described_in_one_form() {
 
 /// Log levels in a map.
 #[derive(Default)]
-struct Noted(Mutex<BTreeMap<String, String>>);
+struct FakeLogLevels(Mutex<BTreeMap<String, String>>);
 
-impl LogLevels for Noted {
+impl LogLevels for FakeLogLevels {
     fn all(&self) -> BTreeMap<String, String> {
         self.0.lock().clone()
     }
@@ -215,19 +215,19 @@ async fn alter(fixture: &Fixture, name: &str, value: &str, operation: i8) -> (i1
         IncrementalAlterConfigsRequest { resources: vec![resource], ..Default::default() };
     let body = RequestBody::IncrementalAlterConfigs(Box::new(request));
     let Some(ResponseBody::IncrementalAlterConfigs(mut response)) =
-        forwarded(&fixture.broker, &context(1), body).await
+        forward(&fixture.broker, &context(1), body).await
     else {
         panic!("the broker answers itself");
     };
-    let answer = response.responses.remove(0);
-    (answer.error_code, answer.error_message.unwrap_or_default())
+    let result = response.responses.remove(0);
+    (result.error_code, result.error_message.unwrap_or_default())
 }
 
 #[tokio::test]
 async fn log_levels_are_altered_on_this_broker() {
     let fixture = Fixture::new();
     assert_eq!(describe(&fixture, LOGGER, "1").configs, []);
-    fixture.broker.log_levels.begin(Arc::new(Noted::default()));
+    fixture.broker.log_levels.install(Arc::new(FakeLogLevels::default()));
     assert_eq!(alter(&fixture, "root", "WARN", 0).await, (0, String::new()));
     assert_eq!(alter(&fixture, "ottla_log", "TRACE", 0).await.0, 0);
     let shown = lines(&describe(&fixture, LOGGER, "1"));
@@ -256,8 +256,8 @@ async fn log_levels_are_altered_on_this_broker() {
             "APPEND operation is not allowed for the BROKER_LOGGER resource",
         ),
     ] {
-        let answer = alter(&fixture, name, value, operation).await;
-        assert_eq!(answer, (code, message.to_owned()));
+        let response = alter(&fixture, name, value, operation).await;
+        assert_eq!(response, (code, message.to_owned()));
     }
     assert_eq!(lines(&describe(&fixture, LOGGER, "1")), ["root|WARN|6|"]);
 }
@@ -266,10 +266,10 @@ async fn log_levels_are_altered_on_this_broker() {
 async fn responses_for_missing_resources_are_bounded() {
     let mut fixture = Fixture::new();
     fixture.create("t", 1, &[]);
-    let ask = |kind: ResourceType, name: &dyn Fn(usize) -> String, count: usize| {
-        let resource = |at| DescribeConfigsResource {
+    let describe_many = |kind: ResourceType, name: &dyn Fn(usize) -> String, count: usize| {
+        let resource = |index| DescribeConfigsResource {
             resource_type: kind.code(),
-            resource_name: name(at),
+            resource_name: name(index),
             ..DescribeConfigsResource::default()
         };
         let request = DescribeConfigsRequest {
@@ -279,12 +279,12 @@ async fn responses_for_missing_resources_are_bounded() {
         describe_configs(&fixture.broker, &context(4), &request)
             .map(|response| response.results.len())
     };
-    let group = |at: usize| format!("g{at}");
-    assert_eq!(ask(ResourceType::Group, &group, 1_000), Ok(1_000));
-    assert!(ask(ResourceType::Group, &group, 40_000).is_err());
+    let group = |index: usize| format!("g{index}");
+    assert_eq!(describe_many(ResourceType::Group, &group, 1_000), Ok(1_000));
+    assert!(describe_many(ResourceType::Group, &group, 40_000).is_err());
     let topic = |_: usize| "t".to_owned();
-    assert_eq!(ask(ResourceType::Topic, &topic, 100), Ok(100));
-    assert!(ask(ResourceType::Topic, &topic, 40_000).is_err());
-    let broker = |at: usize| "0".repeat(at % 1_000) + "1";
-    assert!(ask(ResourceType::Broker, &broker, 10_000).is_err());
+    assert_eq!(describe_many(ResourceType::Topic, &topic, 100), Ok(100));
+    assert!(describe_many(ResourceType::Topic, &topic, 40_000).is_err());
+    let broker = |index: usize| "0".repeat(index % 1_000) + "1";
+    assert!(describe_many(ResourceType::Broker, &broker, 10_000).is_err());
 }

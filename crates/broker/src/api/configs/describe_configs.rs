@@ -10,7 +10,7 @@ use ottla_ids::NodeId;
 use ottla_metadata::config::group::{self, CLIENT_METRICS_KEYS, GroupKey};
 use ottla_metadata::config::resolve::{self, Layer, Values};
 use ottla_metadata::config::topic::{self, TopicKey, Unit};
-use ottla_metadata::config::{BrokerValues, Key, Kind, Update, broker as broker_keys, listener};
+use ottla_metadata::config::{BrokerValues, Key, Kind, UpdateMode, broker as broker_keys, listener};
 use ottla_metadata::{ConfigResource, MetadataImage, ResourceType, topic_name};
 use ottla_security::acl::Operation;
 use ottla_wire::ErrorCode;
@@ -33,10 +33,10 @@ pub(crate) fn describe_configs(
     context: &RequestContext,
     request: &DescribeConfigsRequest,
 ) -> Result<DescribeConfigsResponse, String> {
-    if request.resources.iter().any(|one| ResourceType::from_code(one.resource_type).is_none()) {
+    if request.resources.iter().any(|resource| ResourceType::from_code(resource.resource_type).is_none()) {
         return Ok(unknown_type_response(request));
     }
-    let form = OptionalParts {
+    let include = OptionalParts {
         synonyms: request.include_synonyms,
         documentation: request.include_documentation,
     };
@@ -48,16 +48,16 @@ pub(crate) fn describe_configs(
             error_message: Some(String::new()),
             ..DescribeConfigsResult::default()
         };
-        let configs = match refusal(broker, context, resource) {
+        let configs = match authorization_error(broker, context, resource) {
             Some(code) => Err((code, code.message().to_owned())),
-            None => configs(broker, resource, form),
+            None => configs(broker, resource, include),
         };
         match configs {
             Ok(mut configs) => {
                 // Like null, an empty list selects all settings.
-                let wanted = resource.configuration_keys.as_ref();
-                if let Some(wanted) = wanted.filter(|wanted| !wanted.is_empty()) {
-                    configs.retain(|config| wanted.contains(&config.name));
+                let requested = resource.configuration_keys.as_ref();
+                if let Some(requested) = requested.filter(|requested| !requested.is_empty()) {
+                    configs.retain(|config| requested.contains(&config.name));
                 }
                 result.configs = configs;
             }
@@ -75,8 +75,8 @@ pub(crate) fn describe_configs(
         let result = result(resource);
         // Any string is a valid group name and a broker ID has many spellings, so these resources
         // always count against the budget.
-        if !is_kept(resource) || !seen.insert((resource.resource_type, &resource.resource_name)) {
-            budget.take(result.configs.iter().map(weight).sum())?;
+        if !must_exist(resource) || !seen.insert((resource.resource_type, &resource.resource_name)) {
+            budget.take(result.configs.iter().map(estimated_size).sum())?;
         }
         results.push(result);
     }
@@ -84,7 +84,7 @@ pub(crate) fn describe_configs(
 }
 
 /// Returns an authorization error if the client may not describe the resource's configuration.
-fn refusal(
+fn authorization_error(
     broker: &Broker,
     context: &RequestContext,
     resource: &DescribeConfigsResource,
@@ -108,12 +108,12 @@ fn unknown_type_response(request: &DescribeConfigsRequest) -> DescribeConfigsRes
 }
 
 /// Returns true for resource types whose valid names are limited to what exists in the cluster.
-fn is_kept(resource: &DescribeConfigsResource) -> bool {
+fn must_exist(resource: &DescribeConfigsResource) -> bool {
     ResourceType::from_code(resource.resource_type) == Some(ResourceType::Topic)
 }
 
 /// Estimates the memory used by one entry, in bytes.
-fn weight(config: &DescribeConfigsResourceResult) -> usize {
+fn estimated_size(config: &DescribeConfigsResourceResult) -> usize {
     let text = |text: &Option<String>| text.as_ref().map_or(0, String::len);
     let synonyms = config.synonyms.iter().map(|synonym| {
         size_of::<DescribeConfigsSynonym>() + synonym.name.len() + text(&synonym.value)
@@ -137,24 +137,24 @@ type ResourceError = (ErrorCode, String);
 fn configs(
     broker: &Broker,
     resource: &DescribeConfigsResource,
-    form: OptionalParts,
+    include: OptionalParts,
 ) -> Result<Vec<DescribeConfigsResourceResult>, ResourceError> {
     let name = resource.resource_name.as_str();
     match ResourceType::from_code(resource.resource_type) {
-        Some(ResourceType::Topic) => topic_configs(broker, name, form),
-        Some(ResourceType::Broker) if name.is_empty() => Ok(cluster_configs(broker, form)),
+        Some(ResourceType::Topic) => topic_configs(broker, name, include),
+        Some(ResourceType::Broker) if name.is_empty() => Ok(cluster_configs(broker, include)),
         Some(ResourceType::Broker) => {
-            own_id(broker, name)?;
-            Ok(broker_configs(broker, form))
+            check_broker_id(broker, name)?;
+            Ok(broker_configs(broker, include))
         }
-        Some(ResourceType::Group) => group_configs(broker, name, form),
-        Some(ResourceType::ClientMetrics) => client_metrics_configs(broker, name, form),
+        Some(ResourceType::Group) => group_configs(broker, name, include),
+        Some(ResourceType::ClientMetrics) => client_metrics_configs(broker, name, include),
         Some(ResourceType::BrokerLogger) => logger_configs(broker, name),
         None => Err((ErrorCode::InvalidRequest, ErrorCode::InvalidRequest.message().to_owned())),
     }
 }
 
-fn own_id(broker: &Broker, name: &str) -> Result<(), ResourceError> {
+fn check_broker_id(broker: &Broker, name: &str) -> Result<(), ResourceError> {
     let Ok(id) = name.parse::<NodeId>() else {
         let message = format!("Broker id must be an integer, but it is: {name}");
         return Err((ErrorCode::InvalidRequest, message));
@@ -172,7 +172,7 @@ fn own_id(broker: &Broker, name: &str) -> Result<(), ResourceError> {
 fn topic_configs(
     broker: &Broker,
     name: &str,
-    form: OptionalParts,
+    include: OptionalParts,
 ) -> Result<Vec<DescribeConfigsResourceResult>, ResourceError> {
     if let Err(reason) = topic_name::check(name) {
         return Err((ErrorCode::InvalidTopicException, reason));
@@ -183,59 +183,59 @@ fn topic_configs(
         return Err((code, String::new()));
     }
     let settings = broker.settings();
-    let own: Option<&Values> = image.configs.topic(name).map(AsRef::as_ref);
+    let overrides: Option<&Values> = image.configs.topic(name).map(AsRef::as_ref);
     let entry = |entry: &TopicKey| {
-        let layers = resolve::described_topic_layers(entry, own, settings.values.layers());
+        let layers = resolve::described_topic_layers(entry, overrides, settings.values.layers());
         DescribeConfigsResourceResult {
-            value: Some(resolve::topic_value(entry, own, settings.values.layers())),
-            ..describe(&entry.key, layers, false, form)
+            value: Some(resolve::topic_value(entry, overrides, settings.values.layers())),
+            ..describe(&entry.key, layers, false, include)
         }
     };
-    Ok(topic::described_keys(own).map(entry).collect())
+    Ok(topic::described_keys(overrides).map(entry).collect())
 }
 
 /// Describes a group's settings. The group does not have to exist yet.
 fn group_configs(
     broker: &Broker,
     name: &str,
-    form: OptionalParts,
+    include: OptionalParts,
 ) -> Result<Vec<DescribeConfigsResourceResult>, ResourceError> {
     if name.is_empty() {
         return Err((ErrorCode::InvalidRequest, "Group name must not be empty".to_owned()));
     }
     let image = broker.image();
     let settings = broker.settings();
-    let own = own_values(&image, ResourceType::Group, name);
+    let overrides = overrides_for(&image, ResourceType::Group, name);
     let entry = |entry: &GroupKey| {
-        let layers = resolve::group(entry, own, settings.values.layers());
-        describe(&entry.key, layers, false, form)
+        let layers = resolve::group(entry, overrides, settings.values.layers());
+        describe(&entry.key, layers, false, include)
     };
-    Ok(group::described(own).map(entry).collect())
+    Ok(group::described(overrides).map(entry).collect())
 }
 
 /// Describes the settings of a client metrics subscription. Default values have no synonyms.
 fn client_metrics_configs(
     broker: &Broker,
     name: &str,
-    form: OptionalParts,
+    include: OptionalParts,
 ) -> Result<Vec<DescribeConfigsResourceResult>, ResourceError> {
     if name.is_empty() {
         let message = "Client metrics subscription name must not be empty".to_owned();
         return Err((ErrorCode::InvalidRequest, message));
     }
     let image = broker.image();
-    let own = own_values(&image, ResourceType::ClientMetrics, name);
-    let entry = |key: &Key| match resolve::client_metrics(key, own) {
-        Some(layer) => describe(key, vec![layer], false, form),
+    let overrides = overrides_for(&image, ResourceType::ClientMetrics, name);
+    let entry = |key: &Key| match resolve::client_metrics(key, overrides) {
+        Some(layer) => describe(key, vec![layer], false, include),
         None => DescribeConfigsResourceResult {
             value: key.default.map(str::to_owned),
-            ..describe(key, Vec::new(), false, form)
+            ..describe(key, Vec::new(), false, include)
         },
     };
     Ok(CLIENT_METRICS_KEYS.iter().map(entry).collect())
 }
 
-fn own_values<'a>(image: &'a MetadataImage, kind: ResourceType, name: &str) -> Option<&'a Values> {
+fn overrides_for<'a>(image: &'a MetadataImage, kind: ResourceType, name: &str) -> Option<&'a Values> {
     let resource = ConfigResource { kind, name: name.to_owned() };
     image.configs.get(&resource).map(AsRef::as_ref)
 }
@@ -245,20 +245,20 @@ fn logger_configs(
     broker: &Broker,
     name: &str,
 ) -> Result<Vec<DescribeConfigsResourceResult>, ResourceError> {
-    log_levels::require_own(broker.node_id, name)?;
+    log_levels::require_this_broker(broker.node_id, name)?;
     let entry = |(target, level): (String, String)| DescribeConfigsResourceResult {
         name: target,
         value: Some(level),
-        config_source: resolve::Source::BrokerLogger.code(),
+        config_source: resolve::ConfigSource::BrokerLogger.code(),
         ..DescribeConfigsResourceResult::default()
     };
     Ok(broker.log_levels.all().into_iter().map(entry).collect())
 }
 
-fn broker_configs(broker: &Broker, form: OptionalParts) -> Vec<DescribeConfigsResourceResult> {
+fn broker_configs(broker: &Broker, include: OptionalParts) -> Vec<DescribeConfigsResourceResult> {
     let settings = broker.settings();
-    let of_table = broker_keys::all()
-        .filter(|entry| !broker_keys::is_of_plug_in(entry.key.name))
+    let known_configs = broker_keys::all()
+        .filter(|entry| !broker_keys::is_plugin_setting(entry.key.name))
         .filter(|entry| {
             !is_listed_only_when_set(entry) || settings.values.is_dynamic(entry.key.name)
         })
@@ -266,11 +266,11 @@ fn broker_configs(broker: &Broker, form: OptionalParts) -> Vec<DescribeConfigsRe
             let synonyms = broker_keys::synonyms(entry.key.name);
             let layers = resolve::broker(&entry.key, synonyms, settings.values.layers());
             let value = own_value(&entry.key, &layers);
-            let read_only = entry.update == Update::ReadOnly;
-            DescribeConfigsResourceResult { value, ..describe(&entry.key, layers, read_only, form) }
+            let read_only = entry.update == UpdateMode::ReadOnly;
+            DescribeConfigsResourceResult { value, ..describe(&entry.key, layers, read_only, include) }
         });
     let names = settings.values.names().into_iter();
-    of_table.chain(names.filter_map(|name| other_config(name, &settings.values, form))).collect()
+    known_configs.chain(names.filter_map(|name| other_config(name, &settings.values, include))).collect()
 }
 
 /// Placeholder definition for an unknown setting.
@@ -281,19 +281,19 @@ const UNKNOWN: Key = Key::new("", Kind::Password, "");
 fn other_config(
     name: &str,
     values: &BrokerValues,
-    form: OptionalParts,
+    include: OptionalParts,
 ) -> Option<DescribeConfigsResourceResult> {
-    let is_of_plug_in = broker_keys::is_of_plug_in(name);
-    if (broker_keys::find(name).is_some() && !is_of_plug_in) || broker_keys::absent::contains(name)
+    let is_plugin_setting = broker_keys::is_plugin_setting(name);
+    if (broker_keys::find(name).is_some() && !is_plugin_setting) || broker_keys::absent::contains(name)
     {
         return None;
     }
-    let key = listener::key_of(name).filter(|_| !is_of_plug_in).map(|entry| &entry.key);
-    let mut layers = values.layers().of(name, Unit::Same);
+    let key = listener::key_of(name).filter(|_| !is_plugin_setting).map(|entry| &entry.key);
+    let mut layers = values.layers().for_setting(name, Unit::Same);
     if let Some(key) = key {
         layers.extend(resolve::broker(key, &[], values.layers()));
     }
-    let described = describe(key.unwrap_or(&UNKNOWN), layers, true, form);
+    let described = describe(key.unwrap_or(&UNKNOWN), layers, true, include);
     let config_type = if key.is_some() { described.config_type } else { 0 };
     Some(DescribeConfigsResourceResult { name: name.to_owned(), config_type, ..described })
 }
@@ -301,8 +301,8 @@ fn other_config(
 /// Returns the value set under the setting's own name. Synonyms are ignored because their units can
 /// differ, as with `log.retention.hours` and `log.retention.ms`.
 fn own_value(key: &Key, layers: &[Layer]) -> Option<String> {
-    let own = layers.iter().position(|layer| layer.name == key.name)?;
-    resolve::in_force(key, &layers[own..]).filter(|_| !key.is_secret())
+    let overrides = layers.iter().position(|layer| layer.name == key.name)?;
+    resolve::effective_value(key, &layers[overrides..]).filter(|_| !key.is_secret())
 }
 
 /// Returns true for Kafka's broker quota settings, which are dynamic-only and are listed only when
@@ -312,16 +312,16 @@ fn is_listed_only_when_set(entry: &broker_keys::BrokerKey) -> bool {
 }
 
 /// Describes the cluster-wide dynamic broker settings that have been set explicitly.
-fn cluster_configs(broker: &Broker, form: OptionalParts) -> Vec<DescribeConfigsResourceResult> {
+fn cluster_configs(broker: &Broker, include: OptionalParts) -> Vec<DescribeConfigsResourceResult> {
     let settings = broker.settings();
     let set = settings.values.cluster().iter().filter_map(|(name, value)| {
         let entry = listener::key_of(name)?;
         let layer = Layer {
             name: name.clone(),
             value: Some(value.clone()),
-            source: resolve::Source::DynamicDefaultBroker,
+            source: resolve::ConfigSource::DynamicDefaultBroker,
         };
-        let described = describe(&entry.key, vec![layer], entry.update == Update::ReadOnly, form);
+        let described = describe(&entry.key, vec![layer], entry.update == UpdateMode::ReadOnly, include);
         Some(DescribeConfigsResourceResult { name: name.clone(), ..described })
     });
     set.collect()
@@ -331,13 +331,13 @@ fn describe(
     key: &Key,
     layers: Vec<Layer>,
     read_only: bool,
-    form: OptionalParts,
+    include: OptionalParts,
 ) -> DescribeConfigsResourceResult {
     let shown = |value: Option<String>| value.filter(|_| !key.is_secret());
-    let value = resolve::in_force(key, &layers);
-    let source = layers.first().map_or(resolve::Source::Default, |layer| layer.source);
+    let value = resolve::effective_value(key, &layers);
+    let source = layers.first().map_or(resolve::ConfigSource::Default, |layer| layer.source);
     let mut synonyms = Vec::new();
-    if form.synonyms {
+    if include.synonyms {
         // A null default is not listed as a synonym.
         synonyms = layers
             .into_iter()
@@ -358,7 +358,7 @@ fn describe(
         is_sensitive: key.is_secret(),
         synonyms,
         config_type: key.kind.code(),
-        documentation: form.documentation.then(|| key.doc.to_owned()),
+        documentation: include.documentation.then(|| key.doc.to_owned()),
         ..DescribeConfigsResourceResult::default()
     }
 }

@@ -37,12 +37,12 @@ pub(crate) fn list_config_resources(
         ResourceType::Group,
     ];
     let known: Vec<i8> = stored.iter().map(|kind| kind.code()).chain([BROKER_LOGGER]).collect();
-    let wanted: BTreeSet<i8> = match (context.version, request.resource_types.is_empty()) {
+    let requested: BTreeSet<i8> = match (context.version, request.resource_types.is_empty()) {
         (0, _) => [ResourceType::ClientMetrics.code()].into(),
         (_, true) => known.iter().copied().collect(),
         (_, false) => request.resource_types.iter().copied().collect(),
     };
-    if wanted.iter().any(|kind| !known.contains(kind)) {
+    if requested.iter().any(|kind| !known.contains(kind)) {
         return ListConfigResourcesResponse {
             error_code: ErrorCode::UnsupportedVersion.code(),
             ..ListConfigResourcesResponse::default()
@@ -63,7 +63,7 @@ pub(crate) fn list_config_resources(
     }
     let config_resources = found
         .into_iter()
-        .filter(|(kind, _)| wanted.contains(kind))
+        .filter(|(kind, _)| requested.contains(kind))
         .map(|(resource_type, resource_name)| ConfigResource {
             resource_name,
             resource_type,

@@ -30,9 +30,9 @@ pub(in crate::api) fn alter(
     if !request.resources.iter().any(is_logger) {
         return Vec::new();
     }
-    let mut answers = Vec::new();
+    let mut results = Vec::new();
     let mut others = Vec::new();
-    for (at, resource) in std::mem::take(&mut request.resources).into_iter().enumerate() {
+    for (index, resource) in std::mem::take(&mut request.resources).into_iter().enumerate() {
         if !is_logger(&resource) {
             others.push(resource);
             continue;
@@ -47,41 +47,41 @@ pub(in crate::api) fn alter(
             Ok(()) => (ErrorCode::None, None),
             Err((code, message)) => (code, Some(message)),
         };
-        let answer = AlterConfigsResourceResponse {
+        let response = AlterConfigsResourceResponse {
             error_code: code.code(),
             error_message: message,
             resource_type: resource.resource_type,
             resource_name: resource.resource_name,
             ..AlterConfigsResourceResponse::default()
         };
-        answers.push((at, answer));
+        results.push((index, response));
     }
     request.resources = others;
-    answers
+    results
 }
 
 /// Checks that the resource is this broker.
-pub(in crate::api) fn require_own(node_id: NodeId, name: &str) -> Result<(), ResourceError> {
-    let refuse = |message: String| Err((ErrorCode::InvalidRequest, message));
+pub(in crate::api) fn require_this_broker(node_id: NodeId, name: &str) -> Result<(), ResourceError> {
+    let reject = |message: String| Err((ErrorCode::InvalidRequest, message));
     if name.is_empty() {
-        return refuse("Broker id must not be empty".to_owned());
+        return reject("Broker id must not be empty".to_owned());
     }
     match name.parse::<NodeId>() {
-        Err(_) => refuse(format!("Broker id must be an integer, but it is: {name}")),
+        Err(_) => reject(format!("Broker id must be an integer, but it is: {name}")),
         Ok(id) if id != node_id => {
-            refuse(format!("Unexpected broker id, expected {node_id} but received {name}"))
+            reject(format!("Unexpected broker id, expected {node_id} but received {name}"))
         }
         Ok(_) => Ok(()),
     }
 }
 
-/// Like [`require_own`], but with the messages that Kafka uses for alter requests.
-fn require_own_to_alter(node_id: NodeId, name: &str) -> Result<(), ResourceError> {
-    let refuse = |message: String| Err((ErrorCode::InvalidRequest, message));
+/// Like [`require_this_broker`], but with the messages that Kafka uses for alter requests.
+fn require_this_broker_to_alter(node_id: NodeId, name: &str) -> Result<(), ResourceError> {
+    let reject = |message: String| Err((ErrorCode::InvalidRequest, message));
     match name.parse::<NodeId>() {
-        Err(_) => refuse(format!("Node id must be an integer, but it is: {name}")),
+        Err(_) => reject(format!("Node id must be an integer, but it is: {name}")),
         Ok(id) if id != node_id => {
-            refuse(format!("Unexpected node id. Expected {node_id}, but received {name}"))
+            reject(format!("Unexpected node id. Expected {node_id}, but received {name}"))
         }
         Ok(_) => Ok(()),
     }
@@ -93,11 +93,11 @@ fn alter_one(
     resource: &AlterConfigsResource,
     validate_only: bool,
 ) -> Result<(), ResourceError> {
-    require_own_to_alter(broker.node_id, &resource.resource_name)?;
+    require_this_broker_to_alter(broker.node_id, &resource.resource_name)?;
     let changes: Vec<LevelChange<'_>> = resource
         .configs
         .iter()
-        .map(|config| change_of(&broker.log_levels, config))
+        .map(|config| parse_change(&broker.log_levels, config))
         .collect::<Result<_, _>>()?;
     if !validate_only {
         for LevelChange { target, level } in changes {
@@ -112,7 +112,7 @@ struct LevelChange<'a> {
     level: Option<&'a str>,
 }
 
-fn change_of<'a>(
+fn parse_change<'a>(
     levels: &Logging,
     config: &'a AlterableConfig,
 ) -> Result<LevelChange<'a>, ResourceError> {

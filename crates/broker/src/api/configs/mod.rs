@@ -14,4 +14,4 @@ pub(super) mod own_values;
 
 pub(crate) use describe_configs::describe_configs;
 pub(crate) use list_config_resources::list_config_resources;
-pub use own_values::ValuesCheck;
+pub use own_values::ConfigValidator;

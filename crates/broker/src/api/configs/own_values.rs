@@ -13,7 +13,7 @@ use crate::broker::Broker;
 use crate::request::RequestContext;
 
 /// Validates a proposed broker configuration. The error explains why it is invalid.
-pub type ValuesCheck = Box<dyn Fn(&BrokerValues) -> Result<(), String> + Send + Sync>;
+pub type ConfigValidator = Box<dyn Fn(&BrokerValues) -> Result<(), String> + Send + Sync>;
 
 /// The `AlterConfigOp.OpType` codes for setting a value and for appending to a list.
 const SET: i8 = 0;
@@ -25,41 +25,41 @@ const CORDONED: &str = "cordoned.log.dirs";
 /// Removes the resources that fail local validation from a request. Returns each error with its
 /// index in the request. Unauthorized requests are not validated, because the controller rejects
 /// them.
-pub(in crate::api) fn take_refused(
+pub(in crate::api) fn take_invalid(
     broker: &Broker,
     context: &RequestContext,
     request: &mut IncrementalAlterConfigsRequest,
 ) -> Vec<(usize, AlterConfigsResourceResponse)> {
     let own_id = broker.node_id.to_string();
-    let concerns = |resource: &AlterConfigsResource| {
+    let needs_validation = |resource: &AlterConfigsResource| {
         resource.resource_type == ResourceType::Broker.code()
             && resource.resource_name == own_id
             && resource.configs.iter().any(|config| is_validated_locally(&config.name))
     };
-    if !request.resources.iter().any(concerns)
-        || !context.may_on_cluster(broker, Operation::AlterConfigs)
+    if !request.resources.iter().any(needs_validation)
+        || !context.is_allowed_on_cluster_quietly(broker, Operation::AlterConfigs)
     {
         return Vec::new();
     }
-    let mut answers = Vec::new();
+    let mut results = Vec::new();
     let mut others = Vec::new();
-    for (at, resource) in std::mem::take(&mut request.resources).into_iter().enumerate() {
-        let refusal = if concerns(&resource) { refusal(broker, &resource) } else { None };
-        let Some(reason) = refusal else {
+    for (index, resource) in std::mem::take(&mut request.resources).into_iter().enumerate() {
+        let error = if needs_validation(&resource) { validation_error(broker, &resource) } else { None };
+        let Some(reason) = error else {
             others.push(resource);
             continue;
         };
-        let answer = AlterConfigsResourceResponse {
+        let response = AlterConfigsResourceResponse {
             error_code: ErrorCode::InvalidRequest.code(),
             error_message: Some(reason),
             resource_type: resource.resource_type,
             resource_name: resource.resource_name,
             ..AlterConfigsResourceResponse::default()
         };
-        answers.push((at, answer));
+        results.push((index, response));
     }
     request.resources = others;
-    answers
+    results
 }
 
 fn is_validated_locally(name: &str) -> bool {
@@ -67,10 +67,10 @@ fn is_validated_locally(name: &str) -> bool {
 }
 
 /// Returns the reason if a change to this broker's configuration is invalid.
-fn refusal(broker: &Broker, resource: &AlterConfigsResource) -> Option<String> {
+fn validation_error(broker: &Broker, resource: &AlterConfigsResource) -> Option<String> {
     let values = &broker.settings().values;
-    let check = broker.values_check.get();
-    if let Some(reason) = check.and_then(|check| check(&changed(values, resource)).err()) {
+    let check = broker.config_validator.get();
+    if let Some(reason) = check.and_then(|check| check(&apply_changes(values, resource)).err()) {
         return Some(format!(
             "Invalid value org.apache.kafka.common.config.ConfigException: {reason} for configuration Invalid \
              dynamic configuration"
@@ -81,15 +81,15 @@ fn refusal(broker: &Broker, resource: &AlterConfigsResource) -> Option<String> {
     })?;
     let list = |text: &str| list_items(text).map(str::to_owned).collect::<Vec<_>>();
     let log_dirs = list(&values.text("log.dirs").unwrap_or_default());
-    let reason = cordoned::refusal(&list(cordoned.value.as_deref()?), &log_dirs)?;
+    let reason = cordoned::validation_error(&list(cordoned.value.as_deref()?), &log_dirs)?;
     Some(format!("requirement failed: {reason}"))
 }
 
 /// Returns the configuration that would result from a change.
-fn changed(values: &BrokerValues, resource: &AlterConfigsResource) -> BrokerValues {
+fn apply_changes(values: &BrokerValues, resource: &AlterConfigsResource) -> BrokerValues {
     let changes = resource.configs.iter().map(|config| {
         let value = config.value.clone().filter(|_| config.config_operation == SET);
         (config.name.clone(), value)
     });
-    values.with_own(changes)
+    values.with_overrides(changes)
 }

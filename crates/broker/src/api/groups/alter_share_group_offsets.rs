@@ -13,7 +13,7 @@ use ottla_wire::messages::{
     InitializeShareGroupStateResponse,
 };
 
-use super::share_group_state::{initialize, is_in_use};
+use super::share_group_state::{initialize, is_enabled};
 use crate::activity::Changes;
 use crate::broker::Broker;
 use crate::request::RequestContext;
@@ -23,22 +23,22 @@ pub(crate) async fn alter_share_group_offsets(
     context: &RequestContext,
     mut request: AlterShareGroupOffsetsRequest,
 ) -> AlterShareGroupOffsetsResponse {
-    if !is_in_use(broker) {
-        return refused(ErrorCode::UnsupportedVersion);
+    if !is_enabled(broker) {
+        return error_response(ErrorCode::UnsupportedVersion);
     }
     if !context.is_allowed_on_group(broker, Operation::Read, &request.group_id) {
-        return refused(ErrorCode::GroupAuthorizationFailed);
+        return error_response(ErrorCode::GroupAuthorizationFailed);
     }
-    let hidden = take_hidden(broker, context, &mut request);
+    let unauthorized = take_unauthorized(broker, context, &mut request);
     if request.group_id.is_empty() {
-        return refused(ErrorCode::InvalidGroupId);
+        return error_response(ErrorCode::InvalidGroupId);
     }
     let group_id = request.group_id.clone();
     let body = Body::AlterShareGroupOffsets(request);
-    let (mut response, state) = match context.ask_group(broker, &group_id, body).await {
+    let (mut response, state) = match context.call_group(broker, &group_id, body).await {
         Ok(Response::AlterShareGroupOffsets(response, state)) => (response, state),
         Ok(other) => unreachable!("unexpected coordinator response: {other:?}"),
-        Err(code) => return refused(code),
+        Err(code) => return error_response(code),
     };
     if response.error_code != ErrorCode::None.code() {
         return response;
@@ -47,12 +47,12 @@ pub(crate) async fn alter_share_group_offsets(
         let results = initialize(&broker.persister, &broker.groups, state).await;
         add_failures(&mut response, &results);
     }
-    response.responses.extend(hidden);
-    broker.activity.changed(context.requester(), Changes::of_reset_shares(&group_id, &response));
+    response.responses.extend(unauthorized);
+    broker.activity.record_changes(context.requester(), Changes::for_reset_share_offsets(&group_id, &response));
     response
 }
 
-fn refused(code: ErrorCode) -> AlterShareGroupOffsetsResponse {
+fn error_response(code: ErrorCode) -> AlterShareGroupOffsetsResponse {
     AlterShareGroupOffsetsResponse {
         error_code: code.code(),
         error_message: Some(code.message().to_owned()),
@@ -62,7 +62,7 @@ fn refused(code: ErrorCode) -> AlterShareGroupOffsetsResponse {
 
 /// Removes the topics that the client may not read from the request, and returns their error
 /// results.
-fn take_hidden(
+fn take_unauthorized(
     broker: &Broker,
     context: &RequestContext,
     request: &mut AlterShareGroupOffsetsRequest,
@@ -70,11 +70,11 @@ fn take_hidden(
     let may_read =
         |topic: &str| context.is_allowed(broker, Operation::Read, ResourceType::Topic, topic);
     let topics = std::mem::take(&mut request.topics);
-    let (readable, hidden): (Vec<_>, Vec<_>) =
+    let (readable, unauthorized): (Vec<_>, Vec<_>) =
         topics.into_iter().partition(|topic| may_read(&topic.topic_name));
     request.topics = readable;
     let code = ErrorCode::TopicAuthorizationFailed;
-    let refused = hidden.into_iter().map(|topic| AlterShareGroupOffsetsResponseTopic {
+    let rejected = unauthorized.into_iter().map(|topic| AlterShareGroupOffsetsResponseTopic {
         partitions: topic
             .partitions
             .iter()
@@ -88,7 +88,7 @@ fn take_hidden(
         topic_name: topic.topic_name,
         ..AlterShareGroupOffsetsResponseTopic::default()
     });
-    refused.collect()
+    rejected.collect()
 }
 
 /// Copies the share coordinators' errors into the response.

@@ -10,13 +10,13 @@ use ottla_wire::ErrorCode;
 use ottla_wire::messages::consumer_group_describe_response::DescribedGroup;
 use ottla_wire::messages::{ConsumerGroupDescribeRequest, ConsumerGroupDescribeResponse};
 
-use super::consumer_group_heartbeat::is_in_use;
+use super::consumer_group_heartbeat::is_enabled;
 use super::explanations::Explanations;
 use crate::broker::Broker;
 use crate::request::RequestContext;
 
 /// Kafka's error message for a group that uses a topic that the client may not describe.
-pub(super) const HIDDEN_TOPIC: &str =
+pub(super) const UNAUTHORIZED_TOPIC_MESSAGE: &str =
     "The group has described topic(s) that the client is not authorized to describe.";
 
 pub(crate) async fn consumer_group_describe(
@@ -24,41 +24,41 @@ pub(crate) async fn consumer_group_describe(
     context: &RequestContext,
     request: ConsumerGroupDescribeRequest,
 ) -> ConsumerGroupDescribeResponse {
-    let refused = |group_id: String, code: ErrorCode| DescribedGroup {
+    let error_result = |group_id: String, code: ErrorCode| DescribedGroup {
         error_code: code.code(),
         group_id,
         ..DescribedGroup::default()
     };
     let mut response = ConsumerGroupDescribeResponse::default();
-    let is_in_use = is_in_use(broker);
-    let mut explanations = Explanations::of(&request.unknown_tagged_fields);
+    let enabled = is_enabled(broker);
+    let mut explanations = Explanations::from_tagged_fields(&request.unknown_tagged_fields);
     for group_id in request.group_ids {
-        if !is_in_use {
-            response.groups.push(refused(group_id, ErrorCode::UnsupportedVersion));
+        if !enabled {
+            response.groups.push(error_result(group_id, ErrorCode::UnsupportedVersion));
             continue;
         }
         if !context.is_allowed_on_group(broker, Operation::Describe, &group_id) {
-            response.groups.push(refused(group_id, ErrorCode::GroupAuthorizationFailed));
+            response.groups.push(error_result(group_id, ErrorCode::GroupAuthorizationFailed));
             continue;
         }
         if group_id.is_empty() {
-            response.groups.push(refused(group_id, ErrorCode::InvalidGroupId));
+            response.groups.push(error_result(group_id, ErrorCode::InvalidGroupId));
             continue;
         }
-        let explained = explanations.of_group(broker, context, &group_id).await;
-        let one = ConsumerGroupDescribeRequest {
+        let explained = explanations.explain(broker, context, &group_id).await;
+        let single_request = ConsumerGroupDescribeRequest {
             group_ids: vec![group_id.clone()],
             ..ConsumerGroupDescribeRequest::default()
         };
-        match context.ask_group(broker, &group_id, Body::ConsumerGroupDescribe(one)).await {
-            Ok(Response::ConsumerGroupDescribe(mut part)) => {
-                part.groups
+        match context.call_group(broker, &group_id, Body::ConsumerGroupDescribe(single_request)).await {
+            Ok(Response::ConsumerGroupDescribe(mut partial)) => {
+                partial.groups
                     .iter_mut()
                     .for_each(|group| explained.add_to(&mut group.unknown_tagged_fields));
-                response.groups.extend(part.groups);
+                response.groups.extend(partial.groups);
             }
             Ok(other) => unreachable!("unexpected coordinator response: {other:?}"),
-            Err(code) => response.groups.push(refused(group_id, code)),
+            Err(code) => response.groups.push(error_result(group_id, code)),
         }
     }
     if request.include_authorized_operations {
@@ -68,10 +68,10 @@ pub(crate) async fn consumer_group_describe(
         }
     }
     for group in &mut response.groups {
-        if broker.permissions.are_checked() && has_hidden_topic(broker, context, group) {
+        if broker.permissions.has_authorizer() && has_unauthorized_topic(broker, context, group) {
             *group = DescribedGroup {
-                error_message: Some(HIDDEN_TOPIC.to_owned()),
-                ..refused(std::mem::take(&mut group.group_id), ErrorCode::TopicAuthorizationFailed)
+                error_message: Some(UNAUTHORIZED_TOPIC_MESSAGE.to_owned()),
+                ..error_result(std::mem::take(&mut group.group_id), ErrorCode::TopicAuthorizationFailed)
             };
         }
     }
@@ -80,14 +80,14 @@ pub(crate) async fn consumer_group_describe(
 
 /// Returns true if any member's current or target assignment includes a topic that the client may
 /// not describe.
-fn has_hidden_topic(broker: &Broker, context: &RequestContext, group: &DescribedGroup) -> bool {
+fn has_unauthorized_topic(broker: &Broker, context: &RequestContext, group: &DescribedGroup) -> bool {
     let assignments =
         group.members.iter().flat_map(|member| [&member.assignment, &member.target_assignment]);
     let topics: BTreeSet<&str> = assignments
         .flat_map(|assignment| &assignment.topic_partitions)
         .map(|topic| topic.topic_name.as_str())
         .collect();
-    let is_hidden =
+    let is_unauthorized =
         |topic: &&str| !context.is_allowed(broker, Operation::Describe, ResourceType::Topic, topic);
-    topics.iter().any(is_hidden)
+    topics.iter().any(is_unauthorized)
 }

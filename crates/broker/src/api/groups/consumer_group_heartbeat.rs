@@ -18,24 +18,24 @@ pub(crate) async fn consumer_group_heartbeat(
     context: &RequestContext,
     request: ConsumerGroupHeartbeatRequest,
 ) -> ConsumerGroupHeartbeatResponse {
-    let refused = |code: ErrorCode| ConsumerGroupHeartbeatResponse {
+    let error_response = |code: ErrorCode| ConsumerGroupHeartbeatResponse {
         error_code: code.code(),
         ..ConsumerGroupHeartbeatResponse::default()
     };
-    if !is_in_use(broker) {
-        return refused(ErrorCode::UnsupportedVersion);
+    if !is_enabled(broker) {
+        return error_response(ErrorCode::UnsupportedVersion);
     }
     if !context.is_allowed_on_group(broker, Operation::Read, &request.group_id) {
-        return refused(ErrorCode::GroupAuthorizationFailed);
+        return error_response(ErrorCode::GroupAuthorizationFailed);
     }
     if !may_describe_topics(broker, context, &request) {
-        return refused(ErrorCode::TopicAuthorizationFailed);
+        return error_response(ErrorCode::TopicAuthorizationFailed);
     }
     let group_id = request.group_id.clone();
-    match context.ask_group(broker, &group_id, Body::ConsumerGroupHeartbeat(request)).await {
+    match context.call_group(broker, &group_id, Body::ConsumerGroupHeartbeat(request)).await {
         Ok(Response::ConsumerGroupHeartbeat(response)) => response,
         Ok(other) => unreachable!("unexpected coordinator response: {other:?}"),
-        Err(code) => refused(code),
+        Err(code) => error_response(code),
     }
 }
 
@@ -46,13 +46,13 @@ fn may_describe_topics(
     request: &ConsumerGroupHeartbeatRequest,
 ) -> bool {
     let names = request.subscribed_topic_names.iter().flatten();
-    let refused = names
+    let error_response = names
         .filter(|name| !context.is_allowed(broker, Operation::Describe, ResourceType::Topic, name));
     // Check every topic, so that the audit log records all denials and not just the first.
-    refused.count() == 0
+    error_response.count() == 0
 }
 
 /// Returns true if the consumer rebalance protocol is enabled.
-pub(super) fn is_in_use(broker: &Broker) -> bool {
+pub(super) fn is_enabled(broker: &Broker) -> bool {
     broker.settings().consumer_protocol && broker.image().feature_level(GROUP_VERSION) > 0
 }

@@ -54,7 +54,7 @@ fn batches(fixture: &Fixture) -> Vec<i32> {
 }
 
 #[tokio::test]
-async fn commits_that_the_offsets_topic_refuses_lose_no_offsets() {
+async fn commits_that_the_offsets_topic_rejects_lose_no_offsets() {
     let mut fixture = Fixture::new();
     fixture.create("t", 100, &[]);
     fixture.create(OFFSETS_TOPIC, 1, &[("max.message.bytes", "400")]);
@@ -82,7 +82,7 @@ async fn topics_deleted_without_a_coordinator_lose_their_offsets() {
     let deleted = fixture.create("t", 2, &[]);
     fixture.create(OFFSETS_TOPIC, 1, &[]);
     assert_eq!(commit(&fixture, 0..2).await, 0);
-    fixture.broker.stop_coordinating();
+    fixture.broker.stop_coordinators();
     fixture.partitions().shutdown(BrokerEpoch(1), START_MS);
     let Fixture { disk, clock, image, broker } = fixture;
     drop(broker);
@@ -90,9 +90,9 @@ async fn topics_deleted_without_a_coordinator_lose_their_offsets() {
     let removal = RemoveTopicRecord { topic_id: deleted, ..RemoveTopicRecord::default() };
     image.apply(&MetadataRecord::RemoveTopic(removal)).expect("a topic");
     let fixture = Fixture::on(disk, clock, &["/data"], image);
-    let begun = std::time::Instant::now();
+    let started_at = std::time::Instant::now();
     while batches(&fixture) != [2, 2] {
-        assert!(begun.elapsed() < Duration::from_secs(20), "{:?}", batches(&fixture));
+        assert!(started_at.elapsed() < Duration::from_secs(20), "{:?}", batches(&fixture));
         tokio::task::yield_now().await;
     }
 }
@@ -104,7 +104,7 @@ async fn commits_time_out() {
     fixture.create_replicated(OFFSETS_TOPIC, 1, &[], &[BROKER, 2], &[BROKER, 2]);
     let clock = fixture.clock.clone();
     let committing = commit(&fixture, 0..1);
-    let passing = async {
+    let advance_clock = async {
         loop {
             tokio::task::yield_now().await;
             clock.advance(Duration::from_millis(1));
@@ -112,7 +112,7 @@ async fn commits_time_out() {
     };
     let code = tokio::select! {
         code = committing => code,
-        () = passing => unreachable!("time does not end"),
+        () = advance_clock => unreachable!("time does not end"),
     };
     assert_eq!(code, ErrorCode::CoordinatorNotAvailable.code());
     assert_eq!(batches(&fixture), [1], "it may be committed yet");
@@ -138,6 +138,6 @@ async fn coordinators_are_unavailable_until_their_log_is_open() {
         find_coordinator(&fixture.broker, &context(3), request).await.error_code
     };
     assert_eq!(find().await, 0);
-    fixture.broker.stop_coordinating();
+    fixture.broker.stop_coordinators();
     assert_eq!(find().await, ErrorCode::CoordinatorNotAvailable.code());
 }

@@ -36,7 +36,7 @@ pub(crate) async fn delete_groups(
             }),
         }
     }
-    broker.activity.changed(context.requester(), Changes::of_deleted_groups(&response));
+    broker.activity.record_changes(context.requester(), Changes::for_deleted_groups(&response));
     response
 }
 
@@ -48,18 +48,18 @@ async fn delete_group(
     if !context.is_allowed_on_group(broker, Operation::Delete, group_id) {
         return Err(ErrorCode::GroupAuthorizationFailed);
     }
-    let one = DeleteGroupsRequest { groups_names: vec![group_id.to_owned()], ..Default::default() };
-    let mut answer = context.ask_group(broker, group_id, Body::DeleteGroups(one.clone())).await?;
-    if let Response::DeleteShareGroupState(state) = answer {
+    let single_request = DeleteGroupsRequest { groups_names: vec![group_id.to_owned()], ..Default::default() };
+    let mut reply = context.call_group(broker, group_id, Body::DeleteGroups(single_request.clone())).await?;
+    if let Response::DeleteShareGroupState(state) = reply {
         let deleted = delete(&broker.persister, &broker.groups, state).await;
         let results = deleted.results.iter().flat_map(|topic| &topic.partitions);
         let mut codes = results.map(|result| ErrorCode::from_code(result.error_code));
         if let Some(code) = codes.find(|code| *code != ErrorCode::None) {
             return Err(code);
         }
-        answer = context.ask_group(broker, group_id, Body::DeleteGroups(one)).await?;
+        reply = context.call_group(broker, group_id, Body::DeleteGroups(single_request)).await?;
     }
-    match answer {
+    match reply {
         Response::DeleteGroups(response) => Ok(response.results),
         // Offsets were set while the group was being deleted.
         Response::DeleteShareGroupState(_) => Err(ErrorCode::NonEmptyGroup),

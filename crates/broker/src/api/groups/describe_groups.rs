@@ -20,23 +20,23 @@ pub(crate) async fn describe_groups(
     request: DescribeGroupsRequest,
 ) -> DescribeGroupsResponse {
     let mut response = DescribeGroupsResponse::default();
-    let mut explanations = Explanations::of(&request.unknown_tagged_fields);
+    let mut explanations = Explanations::from_tagged_fields(&request.unknown_tagged_fields);
     for group_id in request.groups {
         if !context.is_allowed_on_group(broker, Operation::Describe, &group_id) {
-            response.groups.push(refused(group_id, ErrorCode::GroupAuthorizationFailed));
+            response.groups.push(error_result(group_id, ErrorCode::GroupAuthorizationFailed));
             continue;
         }
-        let explained = explanations.of_group(broker, context, &group_id).await;
-        let one = DescribeGroupsRequest { groups: vec![group_id.clone()], ..Default::default() };
-        match context.ask_group(broker, &group_id, Body::DescribeGroups(one)).await {
-            Ok(Response::DescribeGroups(mut part)) => {
-                part.groups
+        let explained = explanations.explain(broker, context, &group_id).await;
+        let single_request = DescribeGroupsRequest { groups: vec![group_id.clone()], ..Default::default() };
+        match context.call_group(broker, &group_id, Body::DescribeGroups(single_request)).await {
+            Ok(Response::DescribeGroups(mut partial)) => {
+                partial.groups
                     .iter_mut()
                     .for_each(|group| explained.add_to(&mut group.unknown_tagged_fields));
-                response.groups.extend(part.groups);
+                response.groups.extend(partial.groups);
             }
             Ok(other) => unreachable!("unexpected coordinator response: {other:?}"),
-            Err(code) => response.groups.push(refused(group_id, code)),
+            Err(code) => response.groups.push(error_result(group_id, code)),
         }
     }
     if request.include_authorized_operations {
@@ -48,6 +48,6 @@ pub(crate) async fn describe_groups(
     response
 }
 
-fn refused(group_id: String, code: ErrorCode) -> DescribedGroup {
+fn error_result(group_id: String, code: ErrorCode) -> DescribedGroup {
     DescribedGroup { error_code: code.code(), group_id, ..DescribedGroup::default() }
 }

@@ -25,7 +25,7 @@ use ottla_wire::messages::{
 use ottla_wire::{ErrorCode, TopicPartition, Uuid};
 
 use super::end_offsets::end_offsets;
-use super::share_group_state::is_in_use;
+use super::share_group_state::is_enabled;
 use crate::broker::Broker;
 use crate::request::RequestContext;
 
@@ -41,7 +41,7 @@ pub(crate) async fn describe_share_group_offsets(
     for group in request.groups {
         let group_id = group.group_id.clone();
         // Only errors from the coordinator include a message.
-        let (topics, has_message) = if !is_in_use(broker) {
+        let (topics, has_message) = if !is_enabled(broker) {
             (Err(ErrorCode::UnsupportedVersion), false)
         } else if !context.is_allowed_on_group(broker, Operation::Describe, &group_id) {
             (Err(ErrorCode::GroupAuthorizationFailed), false)
@@ -67,60 +67,60 @@ async fn describe(
     context: &RequestContext,
     group: DescribeShareGroupOffsetsRequestGroup,
 ) -> Result<Vec<DescribeShareGroupOffsetsResponseTopic>, ErrorCode> {
-    let mut refused = Vec::new();
-    let wanted = match group.topics {
-        Some(topics) => named(broker, context, topics, &mut refused),
-        None => all(broker, context, &group.group_id).await?,
+    let mut rejected = Vec::new();
+    let requested = match group.topics {
+        Some(topics) => resolve_partitions(broker, context, topics, &mut rejected),
+        None => all_partitions(broker, context, &group.group_id).await?,
     };
-    let mut topics = summary(broker, group.group_id, wanted).await;
-    topics.extend(refused);
+    let mut topics = summary(broker, group.group_id, requested).await;
+    topics.extend(rejected);
     Ok(topics)
 }
 
 /// The topic name and partition indexes for each topic ID.
-type Wanted = BTreeMap<Uuid, (String, Vec<i32>)>;
+type RequestedPartitions = BTreeMap<Uuid, (String, Vec<i32>)>;
 
 /// Resolves the requested partitions. Results for unauthorized and nonexistent topics are added to
-/// `refused`.
-fn named(
+/// `rejected`.
+fn resolve_partitions(
     broker: &Broker,
     context: &RequestContext,
     topics: Vec<DescribeShareGroupOffsetsRequestTopic>,
-    refused: &mut Vec<DescribeShareGroupOffsetsResponseTopic>,
-) -> Wanted {
+    rejected: &mut Vec<DescribeShareGroupOffsetsResponseTopic>,
+) -> RequestedPartitions {
     let image = broker.image();
-    let mut wanted = Wanted::new();
+    let mut requested = RequestedPartitions::new();
     for topic in topics {
         let name = topic.topic_name;
         let may_describe =
             context.is_allowed(broker, Operation::Describe, ResourceType::Topic, &name);
         let code = match (may_describe, image.topics.id_of(&name)) {
             (true, Some(id)) => {
-                wanted.insert(id, (name, topic.partitions));
+                requested.insert(id, (name, topic.partitions));
                 continue;
             }
             (true, None) => ErrorCode::None,
             (false, _) => ErrorCode::TopicAuthorizationFailed,
         };
-        let partitions = topic.partitions.iter().map(|index| failed(*index, code));
-        refused.push(DescribeShareGroupOffsetsResponseTopic {
+        let partitions = topic.partitions.iter().map(|index| error_result(*index, code));
+        rejected.push(DescribeShareGroupOffsetsResponseTopic {
             partitions: partitions.collect(),
             topic_name: name,
             ..DescribeShareGroupOffsetsResponseTopic::default()
         });
     }
-    wanted
+    requested
 }
 
 /// Returns all of the group's initialized partitions, omitting topics that the client may not
 /// describe.
-async fn all(
+async fn all_partitions(
     broker: &Broker,
     context: &RequestContext,
     group_id: &str,
-) -> Result<Wanted, ErrorCode> {
+) -> Result<RequestedPartitions, ErrorCode> {
     let body = Body::SharePartitions(group_id.to_owned());
-    let partitions = match context.ask_group(broker, group_id, body).await? {
+    let partitions = match context.call_group(broker, group_id, body).await? {
         Response::SharePartitions(partitions) => partitions,
         other => unreachable!("unexpected coordinator response: {other:?}"),
     };
@@ -128,7 +128,7 @@ async fn all(
     let topics = partitions.into_iter().filter_map(|(id, partitions)| {
         let name = image.topics.by_id(id)?.name.to_string();
         context
-            .may(broker, Operation::Describe, ResourceType::Topic, &name)
+            .is_allowed_quietly(broker, Operation::Describe, ResourceType::Topic, &name)
             .then(|| (id, (name, partitions.into_iter().collect())))
     });
     Ok(topics.collect())
@@ -137,12 +137,12 @@ async fn all(
 async fn summary(
     broker: &Broker,
     group_id: String,
-    mut wanted: Wanted,
+    mut requested: RequestedPartitions,
 ) -> Vec<DescribeShareGroupOffsetsResponseTopic> {
-    if wanted.is_empty() {
+    if requested.is_empty() {
         return Vec::new();
     }
-    let topics = wanted.iter().map(|(topic_id, (_, partitions))| ReadStateSummaryData {
+    let topics = requested.iter().map(|(topic_id, (_, partitions))| ReadStateSummaryData {
         topic_id: *topic_id,
         partitions: partitions
             .iter()
@@ -157,16 +157,16 @@ async fn summary(
     };
     let results = broker.persister.read_summary(request).await.results;
     let started = results.iter().flat_map(|topic| {
-        let name = wanted.get(&topic.topic_id).map_or("", |(name, _)| name.as_str());
+        let name = requested.get(&topic.topic_id).map_or("", |(name, _)| name.as_str());
         let started = topic.partitions.iter().filter(|result| has_lag(result));
         started.map(move |result| TopicPartition::new(name, result.partition))
     });
     let ends = end_offsets(broker, started.collect()).await;
     let topics = results.into_iter().map(|topic| {
-        let (topic_name, _) = wanted.remove(&topic.topic_id).unwrap_or_default();
+        let (topic_name, _) = requested.remove(&topic.topic_id).unwrap_or_default();
         let partitions = topic.partitions.into_iter();
         DescribeShareGroupOffsetsResponseTopic {
-            partitions: partitions.map(|result| described(&topic_name, &result, &ends)).collect(),
+            partitions: partitions.map(|result| describe_partition(&topic_name, &result, &ends)).collect(),
             topic_name,
             topic_id: topic.topic_id,
             ..DescribeShareGroupOffsetsResponseTopic::default()
@@ -183,7 +183,7 @@ fn has_lag(result: &PartitionResult) -> bool {
         && result.delivery_complete_count != -1
 }
 
-fn described(
+fn describe_partition(
     topic: &str,
     result: &PartitionResult,
     ends: &HashMap<TopicPartition, Result<i64, ErrorCode>>,
@@ -192,15 +192,15 @@ fn described(
         ErrorCode::None => {}
         // A partition that does not exist has no start offset.
         ErrorCode::UnknownTopicOrPartition | ErrorCode::InvalidRequest => {
-            return failed(result.partition, ErrorCode::None);
+            return error_result(result.partition, ErrorCode::None);
         }
         // Kafka reports "no start offset" here too, which a client cannot distinguish from a group
         // that has not started consuming.
-        _ => return failed(result.partition, ErrorCode::CoordinatorNotAvailable),
+        _ => return error_result(result.partition, ErrorCode::CoordinatorNotAvailable),
     }
     let lag = match ends.get(&TopicPartition::new(topic, result.partition)) {
         Some(Ok(end)) => end - result.start_offset - i64::from(result.delivery_complete_count),
-        Some(Err(code)) => return failed(result.partition, *code),
+        Some(Err(code)) => return error_result(result.partition, *code),
         None => UNKNOWN,
     };
     DescribeShareGroupOffsetsResponsePartition {
@@ -212,7 +212,7 @@ fn described(
     }
 }
 
-fn failed(partition_index: i32, code: ErrorCode) -> DescribeShareGroupOffsetsResponsePartition {
+fn error_result(partition_index: i32, code: ErrorCode) -> DescribeShareGroupOffsetsResponsePartition {
     DescribeShareGroupOffsetsResponsePartition {
         partition_index,
         start_offset: UNKNOWN,

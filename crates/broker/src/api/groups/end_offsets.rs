@@ -15,14 +15,14 @@ use crate::broker::Broker;
 /// Timeout for a request to another broker.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);
 /// The replica ID that identifies an ordinary client.
-const CLIENT: i32 = -1;
+const CONSUMER_REPLICA_ID: i32 = -1;
 
-type Ends = HashMap<TopicPartition, Result<i64, ErrorCode>>;
+type EndOffsets = HashMap<TopicPartition, Result<i64, ErrorCode>>;
 
 /// Returns the high watermark of each partition.
-pub(super) async fn end_offsets(broker: &Broker, partitions: Vec<TopicPartition>) -> Ends {
-    let mut ends = Ends::new();
-    let mut elsewhere: BTreeMap<NodeId, Vec<TopicPartition>> = BTreeMap::new();
+pub(super) async fn end_offsets(broker: &Broker, partitions: Vec<TopicPartition>) -> EndOffsets {
+    let mut ends = EndOffsets::new();
+    let mut remote: BTreeMap<NodeId, Vec<TopicPartition>> = BTreeMap::new();
     for partition in partitions {
         let leader = {
             let image = broker.image();
@@ -35,18 +35,18 @@ pub(super) async fn end_offsets(broker: &Broker, partitions: Vec<TopicPartition>
         let end = match leader {
             None => Err(ErrorCode::UnknownTopicOrPartition),
             Some(leader) if leader == broker.node_id => {
-                own_end(broker, &partition.topic, partition.partition)
+                local_end_offset(broker, &partition.topic, partition.partition)
             }
             Some(leader) if !leader.is_valid() => Err(ErrorCode::LeaderNotAvailable),
             Some(leader) => {
-                elsewhere.entry(leader).or_default().push(partition);
+                remote.entry(leader).or_default().push(partition);
                 continue;
             }
         };
         ends.insert(partition, end);
     }
-    for (leader, partitions) in elsewhere {
-        let found = ask(broker, leader, &partitions).await.unwrap_or_default();
+    for (leader, partitions) in remote {
+        let found = list_remote_offsets(broker, leader, &partitions).await.unwrap_or_default();
         for partition in partitions {
             let end = found.get(&partition).copied();
             ends.insert(partition, end.unwrap_or(Err(ErrorCode::NetworkException)));
@@ -55,7 +55,7 @@ pub(super) async fn end_offsets(broker: &Broker, partitions: Vec<TopicPartition>
     ends
 }
 
-fn own_end(broker: &Broker, topic: &str, index: i32) -> Result<i64, ErrorCode> {
+fn local_end_offset(broker: &Broker, topic: &str, index: i32) -> Result<i64, ErrorCode> {
     let partition = broker.replicas.get(topic, index).ok_or(ErrorCode::NotLeaderOrFollower)?;
     let query = OffsetQuery {
         timestamp: timestamp::LATEST,
@@ -68,7 +68,7 @@ fn own_end(broker: &Broker, topic: &str, index: i32) -> Result<i64, ErrorCode> {
 }
 
 /// Sends ListOffsets to the partitions' leader. Returns `None` if there is no response.
-async fn ask(broker: &Broker, leader: NodeId, partitions: &[TopicPartition]) -> Option<Ends> {
+async fn list_remote_offsets(broker: &Broker, leader: NodeId, partitions: &[TopicPartition]) -> Option<EndOffsets> {
     let mut topics: BTreeMap<&str, Vec<ListOffsetsPartition>> = BTreeMap::new();
     for partition in partitions {
         topics.entry(&partition.topic).or_default().push(ListOffsetsPartition {
@@ -83,7 +83,7 @@ async fn ask(broker: &Broker, leader: NodeId, partitions: &[TopicPartition]) -> 
         ..ListOffsetsTopic::default()
     });
     let request = ListOffsetsRequest {
-        replica_id: CLIENT,
+        replica_id: CONSUMER_REPLICA_ID,
         topics: topics.collect(),
         ..ListOffsetsRequest::default()
     };

@@ -16,15 +16,15 @@ pub(crate) async fn heartbeat(
     request: HeartbeatRequest,
 ) -> HeartbeatResponse {
     let group_id = request.group_id.clone();
-    answer(
+    build_response(
         context
-            .ask_group_if_allowed(broker, Operation::Read, &group_id, Body::Heartbeat(request))
+            .call_group_if_allowed(broker, Operation::Read, &group_id, Body::Heartbeat(request))
             .await,
     )
 }
 
-fn answer(answered: Result<Response, ErrorCode>) -> HeartbeatResponse {
-    match answered {
+fn build_response(result: Result<Response, ErrorCode>) -> HeartbeatResponse {
+    match result {
         Ok(Response::Heartbeat(response)) => response,
         Ok(other) => unreachable!("unexpected coordinator response: {other:?}"),
         // Members stay in the group while it is loading. Their session timeouts restart once it has
@@ -44,7 +44,7 @@ mod tests {
             (ErrorCode::CoordinatorLoadInProgress, ErrorCode::None),
             (ErrorCode::NotCoordinator, ErrorCode::NotCoordinator),
         ] {
-            assert_eq!(answer(Err(code)).error_code, expected.code());
+            assert_eq!(build_response(Err(code)).error_code, expected.code());
         }
     }
 }

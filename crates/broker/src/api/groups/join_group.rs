@@ -20,7 +20,7 @@ pub(crate) async fn join_group(
 ) -> JoinGroupResponse {
     let group_id = request.group_id.clone();
     match context
-        .ask_group_if_allowed(broker, Operation::Read, &group_id, Body::JoinGroup(request))
+        .call_group_if_allowed(broker, Operation::Read, &group_id, Body::JoinGroup(request))
         .await
     {
         Ok(Response::JoinGroup(response)) => response,

@@ -17,7 +17,7 @@ pub(crate) async fn leave_group(
 ) -> LeaveGroupResponse {
     let group_id = request.group_id.clone();
     match context
-        .ask_group_if_allowed(broker, Operation::Read, &group_id, Body::LeaveGroup(request))
+        .call_group_if_allowed(broker, Operation::Read, &group_id, Body::LeaveGroup(request))
         .await
     {
         Ok(Response::LeaveGroup(response)) => response,

@@ -19,11 +19,11 @@ pub(crate) async fn list_groups(
     request: ListGroupsRequest,
 ) -> ListGroupsResponse {
     let filter = GroupFilter::from(request);
-    let ask = || context.group_request(broker, Body::ListGroups(filter.clone()));
+    let make_request = || context.group_request(broker, Body::ListGroups(filter.clone()));
     let mut response = ListGroupsResponse::default();
-    for answer in broker.groups.ask_all(ask).await {
-        match answer {
-            Ok(Response::ListGroups(part)) => response.groups.extend(part.groups),
+    for result in broker.groups.call_all(make_request).await {
+        match result {
+            Ok(Response::ListGroups(partial)) => response.groups.extend(partial.groups),
             Ok(other) => unreachable!("unexpected coordinator response: {other:?}"),
             // Ignore coordinators that have moved. Report any other error, such as a coordinator
             // that is still loading, because the list is then incomplete.
@@ -31,9 +31,9 @@ pub(crate) async fn list_groups(
             Err(code) => response.error_code = code.code(),
         }
     }
-    if !context.may_on_cluster(broker, Operation::Describe) {
+    if !context.is_allowed_on_cluster_quietly(broker, Operation::Describe) {
         response.groups.retain(|group| {
-            context.may(broker, Operation::Describe, ResourceType::Group, &group.group_id)
+            context.is_allowed_quietly(broker, Operation::Describe, ResourceType::Group, &group.group_id)
         });
     }
     response

@@ -29,55 +29,55 @@ pub(crate) async fn offset_commit(
     mut request: OffsetCommitRequest,
 ) -> OffsetCommitResponse {
     if !context.is_allowed_on_group(broker, Operation::Read, &request.group_id) {
-        let refused = |topic| refused(topic, ErrorCode::GroupAuthorizationFailed);
-        let topics = request.topics.iter().map(refused).collect();
+        let unauthorized = |topic| error_result(topic, ErrorCode::GroupAuthorizationFailed);
+        let topics = request.topics.iter().map(unauthorized).collect();
         return OffsetCommitResponse { topics, ..OffsetCommitResponse::default() };
     }
     let by_id = context.version >= 10;
     let may_read =
         |topic: &str| context.is_allowed(broker, Operation::Read, ResourceType::Topic, topic);
-    let mut topics = Topics::default();
+    let mut topics = ValidatedTopics::default();
     {
         let image = broker.image();
         for topic in std::mem::take(&mut request.topics) {
-            topics.sort(&image, topic, by_id, may_read);
+            topics.validate(&image, topic, by_id, may_read);
         }
     }
-    let Topics { accepted, mut answered } = topics;
+    let ValidatedTopics { accepted, mut results } = topics;
     if !accepted.is_empty() {
         request.topics = accepted;
         let group_id = request.group_id.clone();
-        let wanted = request.topics.clone();
-        match context.ask_group(broker, &group_id, Body::OffsetCommit(request)).await {
+        let requested = request.topics.clone();
+        match context.call_group(broker, &group_id, Body::OffsetCommit(request)).await {
             // Nothing was rejected locally, so keep the topics as the request listed them.
-            Ok(Response::OffsetCommit(response)) if answered.topics.is_empty() => {
-                answered.topics = response.topics;
+            Ok(Response::OffsetCommit(response)) if results.topics.is_empty() => {
+                results.topics = response.topics;
             }
             Ok(Response::OffsetCommit(response)) => {
                 for topic in response.topics {
-                    answered.add(topic);
+                    results.add(topic);
                 }
             }
             Ok(other) => unreachable!("unexpected coordinator response: {other:?}"),
             Err(code) => {
-                for topic in wanted {
-                    answered.add(refused(&topic, code));
+                for topic in requested {
+                    results.add(error_result(&topic, code));
                 }
             }
         }
     }
-    OffsetCommitResponse { topics: answered.topics, ..OffsetCommitResponse::default() }
+    OffsetCommitResponse { topics: results.topics, ..OffsetCommitResponse::default() }
 }
 
 /// A request's topics, split into valid topics for the coordinator and error results for the rest.
 #[derive(Default)]
-struct Topics {
+struct ValidatedTopics {
     accepted: Vec<OffsetCommitRequestTopic>,
-    answered: ResponseTopics,
+    results: ResponseTopics,
 }
 
-impl Topics {
-    fn sort(
+impl ValidatedTopics {
+    fn validate(
         &mut self,
         image: &MetadataImage,
         mut topic: OffsetCommitRequestTopic,
@@ -92,13 +92,13 @@ impl Topics {
         let name = found.map_or(topic.name.as_str(), |found| &*found.name);
         // An unknown topic ID has no name to authorize.
         if (!by_id || found.is_some()) && !may_read(name) {
-            self.answered.add(refused(&topic, ErrorCode::TopicAuthorizationFailed));
+            self.results.add(error_result(&topic, ErrorCode::TopicAuthorizationFailed));
             return;
         }
         let Some(found) = found else {
             let code =
                 if by_id { ErrorCode::UnknownTopicId } else { ErrorCode::UnknownTopicOrPartition };
-            self.answered.add(refused(&topic, code));
+            self.results.add(error_result(&topic, code));
             return;
         };
         topic.name = found.name.to_string();
@@ -110,7 +110,7 @@ impl Topics {
             .partition(|partition| found.partition(partition.partition_index).is_some());
         if !unknown.is_empty() {
             topic.partitions = unknown;
-            self.answered.add(refused(&topic, ErrorCode::UnknownTopicOrPartition));
+            self.results.add(error_result(&topic, ErrorCode::UnknownTopicOrPartition));
         }
         if !known.is_empty() {
             topic.partitions = known;
@@ -119,7 +119,7 @@ impl Topics {
     }
 }
 
-fn refused(topic: &OffsetCommitRequestTopic, code: ErrorCode) -> OffsetCommitResponseTopic {
+fn error_result(topic: &OffsetCommitRequestTopic, code: ErrorCode) -> OffsetCommitResponseTopic {
     let partition = |index| OffsetCommitResponsePartition {
         partition_index: index,
         error_code: code.code(),
@@ -138,13 +138,13 @@ fn refused(topic: &OffsetCommitRequestTopic, code: ErrorCode) -> OffsetCommitRes
 struct ResponseTopics {
     topics: Vec<OffsetCommitResponseTopic>,
     /// Index into `topics`, keyed by topic name, or by ID if the name is empty.
-    places: HashMap<(String, Option<Uuid>), usize>,
+    indexes: HashMap<(String, Option<Uuid>), usize>,
 }
 
 impl ResponseTopics {
     fn add(&mut self, topic: OffsetCommitResponseTopic) {
         let id = topic.name.is_empty().then_some(topic.topic_id);
-        let position = self.places.entry((topic.name.clone(), id)).or_insert(self.topics.len());
+        let position = self.indexes.entry((topic.name.clone(), id)).or_insert(self.topics.len());
         match self.topics.get_mut(*position) {
             Some(known) => known.partitions.extend(topic.partitions),
             None => self.topics.push(topic),

@@ -30,13 +30,13 @@ pub(crate) async fn offset_delete(
         |topic: &str| context.is_allowed(broker, Operation::Read, ResourceType::Topic, topic);
     let unknown = take_unknown(&broker.image(), &mut request, may_read);
     let group_id = request.group_id.clone();
-    match context.ask_group(broker, &group_id, Body::OffsetDelete(request)).await {
+    match context.call_group(broker, &group_id, Body::OffsetDelete(request)).await {
         Ok(Response::OffsetDelete(mut response)) => {
             if response.error_code == ErrorCode::None.code() {
                 merge(&mut response, unknown);
             }
-            let changes = Changes::of_deleted_offsets(&group_id, &response);
-            broker.activity.changed(context.requester(), changes);
+            let changes = Changes::for_deleted_offsets(&group_id, &response);
+            broker.activity.record_changes(context.requester(), changes);
             response
         }
         Ok(other) => unreachable!("unexpected coordinator response: {other:?}"),
@@ -60,8 +60,8 @@ pub(in crate::api) fn take_unknown(
             (None, ErrorCode::TopicAuthorizationFailed)
         };
         let mut partitions = Vec::new();
-        topic.partitions.retain(|asked| {
-            let index = asked.partition_index;
+        topic.partitions.retain(|requested| {
+            let index = requested.partition_index;
             let exists = known.is_some_and(|known| known.partition(index).is_some());
             if !exists {
                 partitions.push(OffsetDeleteResponsePartition {
@@ -84,12 +84,12 @@ pub(in crate::api) fn take_unknown(
 fn merge(response: &mut OffsetDeleteResponse, unknown: Vec<OffsetDeleteResponseTopic>) {
     let known = std::mem::replace(&mut response.topics, unknown);
     let mut unknown_topics: HashMap<String, usize> = HashMap::new();
-    for (at, topic) in response.topics.iter().enumerate() {
-        unknown_topics.entry(topic.name.clone()).or_insert(at);
+    for (index, topic) in response.topics.iter().enumerate() {
+        unknown_topics.entry(topic.name.clone()).or_insert(index);
     }
     for topic in known {
         match unknown_topics.get(&topic.name) {
-            Some(at) => response.topics[*at].partitions.extend(topic.partitions),
+            Some(index) => response.topics[*index].partitions.extend(topic.partitions),
             None => response.topics.push(topic),
         }
     }

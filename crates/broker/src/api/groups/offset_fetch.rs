@@ -53,12 +53,12 @@ pub(crate) async fn offset_fetch(
     if context.version >= 8 {
         let mut response = OffsetFetchResponse::default();
         for group in request.groups {
-            let answer = fetch_group(broker, context, group, request.require_stable).await;
-            response.groups.push(answer);
+            let result = fetch_group(broker, context, group, request.require_stable).await;
+            response.groups.push(result);
         }
         return response;
     }
-    single(broker, context, request).await
+    fetch_single_group(broker, context, request).await
 }
 
 /// Fetches the offsets of one group in version 8 or later.
@@ -78,15 +78,15 @@ async fn fetch_group(
     if !context.is_allowed_on_group(broker, Operation::Describe, &group_id) {
         return failed(ErrorCode::GroupAuthorizationFailed);
     }
-    let mut refused = Vec::new();
+    let mut rejected = Vec::new();
     if let Some(topics) = &mut group.topics {
         if by_id {
-            refused = resolve(&broker.image(), topics);
+            rejected = resolve(&broker.image(), topics);
         }
         topics.retain(|topic| {
             let is_visible = may_describe(broker, context, &topic.name);
             if !is_visible {
-                refused.push(refused_topic(topic, ErrorCode::TopicAuthorizationFailed, by_id));
+                rejected.push(topic_error(topic, ErrorCode::TopicAuthorizationFailed, by_id));
             }
             is_visible
         });
@@ -94,18 +94,18 @@ async fn fetch_group(
     let wants_all = group.topics.is_none();
     let request =
         OffsetFetchRequest { groups: vec![group], require_stable, ..OffsetFetchRequest::default() };
-    let mut answer = match context.ask_group(broker, &group_id, Body::OffsetFetch(request)).await {
+    let mut response = match context.call_group(broker, &group_id, Body::OffsetFetch(request)).await {
         Ok(Response::OffsetFetch(mut response)) => response.groups.pop().unwrap_or_default(),
         Ok(other) => unreachable!("unexpected coordinator response: {other:?}"),
         Err(code) => failed(code),
     };
     if wants_all {
-        answer.topics.retain(|topic| is_visible(broker, context, &topic.name));
+        response.topics.retain(|topic| is_visible(broker, context, &topic.name));
     }
     if by_id {
         let image = broker.image();
         // Drop topics that have since been deleted, because they have no ID.
-        answer.topics.retain_mut(|topic| match image.topics.id_of(&topic.name) {
+        response.topics.retain_mut(|topic| match image.topics.id_of(&topic.name) {
             Some(id) => {
                 topic.topic_id = id;
                 true
@@ -113,10 +113,10 @@ async fn fetch_group(
             None => false,
         });
     }
-    if answer.error_code == 0 {
-        answer.topics.extend(refused);
+    if response.error_code == 0 {
+        response.topics.extend(rejected);
     }
-    answer
+    response
 }
 
 fn may_describe(broker: &Broker, context: &RequestContext, topic: &str) -> bool {
@@ -125,7 +125,7 @@ fn may_describe(broker: &Broker, context: &RequestContext, topic: &str) -> bool 
 
 /// Like [`may_describe`], but for a topic that the client did not request explicitly.
 fn is_visible(broker: &Broker, context: &RequestContext, topic: &str) -> bool {
-    context.may(broker, Operation::Describe, ResourceType::Topic, topic)
+    context.is_allowed_quietly(broker, Operation::Describe, ResourceType::Topic, topic)
 }
 
 /// Resolves topic IDs to names. Removes unknown IDs and returns their error results.
@@ -140,7 +140,7 @@ fn resolve(
             true
         }
         None => {
-            unknown.push(refused_topic(topic, ErrorCode::UnknownTopicId, true));
+            unknown.push(topic_error(topic, ErrorCode::UnknownTopicId, true));
             false
         }
     });
@@ -148,7 +148,7 @@ fn resolve(
 }
 
 /// Builds the error result for a topic, identified by name or ID to match the request.
-fn refused_topic(
+fn topic_error(
     topic: &OffsetFetchRequestTopics,
     code: ErrorCode,
     by_id: bool,
@@ -170,7 +170,7 @@ fn refused_topic(
 }
 
 /// Handles versions before 8, which have a single group.
-async fn single(
+async fn fetch_single_group(
     broker: &Broker,
     context: &RequestContext,
     mut request: OffsetFetchRequest,
@@ -180,7 +180,7 @@ async fn single(
         // Version 1 has only per-partition error codes.
         let topics = topics.into_iter().flatten().filter(|_| context.version < 2);
         OffsetFetchResponse {
-            topics: topics.map(|topic| refused_old_topic(&topic, code)).collect(),
+            topics: topics.map(|topic| legacy_topic_error(&topic, code)).collect(),
             error_code: code.code(),
             ..OffsetFetchResponse::default()
         }
@@ -188,33 +188,33 @@ async fn single(
     if !context.is_allowed_on_group(broker, Operation::Describe, &group_id) {
         return failed(request.topics, ErrorCode::GroupAuthorizationFailed);
     }
-    let wanted = request.topics.clone();
-    let mut refused = Vec::new();
+    let requested = request.topics.clone();
+    let mut rejected = Vec::new();
     if let Some(topics) = &mut request.topics {
         topics.retain(|topic| {
             let is_visible = may_describe(broker, context, &topic.name);
             if !is_visible {
-                refused.push(refused_old_topic(topic, ErrorCode::TopicAuthorizationFailed));
+                rejected.push(legacy_topic_error(topic, ErrorCode::TopicAuthorizationFailed));
             }
             is_visible
         });
     }
-    match context.ask_group(broker, &group_id, Body::OffsetFetch(request)).await {
+    match context.call_group(broker, &group_id, Body::OffsetFetch(request)).await {
         Ok(Response::OffsetFetch(mut response)) => {
-            if wanted.is_none() {
+            if requested.is_none() {
                 response.topics.retain(|topic| is_visible(broker, context, &topic.name));
             }
             if response.error_code == 0 {
-                response.topics.extend(refused);
+                response.topics.extend(rejected);
             }
             response
         }
         Ok(other) => unreachable!("unexpected coordinator response: {other:?}"),
-        Err(code) => failed(wanted, code),
+        Err(code) => failed(requested, code),
     }
 }
 
-fn refused_old_topic(topic: &OffsetFetchRequestTopic, code: ErrorCode) -> OffsetFetchResponseTopic {
+fn legacy_topic_error(topic: &OffsetFetchRequestTopic, code: ErrorCode) -> OffsetFetchResponseTopic {
     let partition = |index: &i32| OffsetFetchResponsePartition {
         partition_index: *index,
         committed_offset: -1,

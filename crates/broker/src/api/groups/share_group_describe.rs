@@ -8,8 +8,8 @@ use ottla_wire::ErrorCode;
 use ottla_wire::messages::share_group_describe_response::DescribedGroup;
 use ottla_wire::messages::{ShareGroupDescribeRequest, ShareGroupDescribeResponse};
 
-use super::consumer_group_describe::HIDDEN_TOPIC;
-use super::share_group_state::is_in_use;
+use super::consumer_group_describe::UNAUTHORIZED_TOPIC_MESSAGE;
+use super::share_group_state::is_enabled;
 use crate::broker::Broker;
 use crate::request::RequestContext;
 
@@ -19,12 +19,12 @@ pub(crate) async fn share_group_describe(
     request: ShareGroupDescribeRequest,
 ) -> ShareGroupDescribeResponse {
     let mut response = ShareGroupDescribeResponse::default();
-    let is_in_use = is_in_use(broker);
+    let enabled = is_enabled(broker);
     for group_id in request.group_ids {
-        let group = if is_in_use {
+        let group = if enabled {
             describe(broker, context, group_id).await
         } else {
-            refused(group_id, ErrorCode::UnsupportedVersion)
+            error_result(group_id, ErrorCode::UnsupportedVersion)
         };
         response.groups.push(group);
     }
@@ -35,10 +35,10 @@ pub(crate) async fn share_group_describe(
         }
     }
     for group in &mut response.groups {
-        if broker.permissions.are_checked() && has_hidden_topic(broker, context, group) {
+        if broker.permissions.has_authorizer() && has_unauthorized_topic(broker, context, group) {
             *group = DescribedGroup {
-                error_message: Some(HIDDEN_TOPIC.to_owned()),
-                ..refused(std::mem::take(&mut group.group_id), ErrorCode::TopicAuthorizationFailed)
+                error_message: Some(UNAUTHORIZED_TOPIC_MESSAGE.to_owned()),
+                ..error_result(std::mem::take(&mut group.group_id), ErrorCode::TopicAuthorizationFailed)
             };
         }
     }
@@ -47,37 +47,37 @@ pub(crate) async fn share_group_describe(
 
 async fn describe(broker: &Broker, context: &RequestContext, group_id: String) -> DescribedGroup {
     if !context.is_allowed_on_group(broker, Operation::Describe, &group_id) {
-        return refused(group_id, ErrorCode::GroupAuthorizationFailed);
+        return error_result(group_id, ErrorCode::GroupAuthorizationFailed);
     }
     if group_id.is_empty() {
-        return refused(group_id, ErrorCode::InvalidGroupId);
+        return error_result(group_id, ErrorCode::InvalidGroupId);
     }
-    let one = ShareGroupDescribeRequest {
+    let single_request = ShareGroupDescribeRequest {
         group_ids: vec![group_id.clone()],
         ..ShareGroupDescribeRequest::default()
     };
-    match context.ask_group(broker, &group_id, Body::ShareGroupDescribe(one)).await {
-        Ok(Response::ShareGroupDescribe(mut part)) => {
-            part.groups.pop().expect("an answer for the group that was asked for")
+    match context.call_group(broker, &group_id, Body::ShareGroupDescribe(single_request)).await {
+        Ok(Response::ShareGroupDescribe(mut partial)) => {
+            partial.groups.pop().expect("an answer for the group that was asked for")
         }
         Ok(other) => unreachable!("unexpected coordinator response: {other:?}"),
-        Err(code) => refused(group_id, code),
+        Err(code) => error_result(group_id, code),
     }
 }
 
-fn refused(group_id: String, code: ErrorCode) -> DescribedGroup {
+fn error_result(group_id: String, code: ErrorCode) -> DescribedGroup {
     DescribedGroup { error_code: code.code(), group_id, ..DescribedGroup::default() }
 }
 
 /// Returns true if any member is assigned a topic that the client may not describe.
-fn has_hidden_topic(broker: &Broker, context: &RequestContext, group: &DescribedGroup) -> bool {
+fn has_unauthorized_topic(broker: &Broker, context: &RequestContext, group: &DescribedGroup) -> bool {
     let topics: BTreeSet<&str> = group
         .members
         .iter()
         .flat_map(|member| &member.assignment.topic_partitions)
         .map(|topic| topic.topic_name.as_str())
         .collect();
-    let is_hidden =
+    let is_unauthorized =
         |topic: &&str| !context.is_allowed(broker, Operation::Describe, ResourceType::Topic, topic);
-    topics.iter().any(is_hidden)
+    topics.iter().any(is_unauthorized)
 }

@@ -10,7 +10,7 @@ use ottla_security::acl::{Operation, ResourceType};
 use ottla_wire::ErrorCode;
 use ottla_wire::messages::{ShareGroupHeartbeatRequest, ShareGroupHeartbeatResponse};
 
-use super::share_group_state::{initialize, is_in_use};
+use super::share_group_state::{initialize, is_enabled};
 use crate::broker::Broker;
 use crate::request::RequestContext;
 
@@ -22,29 +22,29 @@ pub(crate) async fn share_group_heartbeat(
     context: &RequestContext,
     request: ShareGroupHeartbeatRequest,
 ) -> ShareGroupHeartbeatResponse {
-    let refused = |code: ErrorCode| ShareGroupHeartbeatResponse {
+    let error_response = |code: ErrorCode| ShareGroupHeartbeatResponse {
         error_code: code.code(),
         ..ShareGroupHeartbeatResponse::default()
     };
-    if !is_in_use(broker) {
-        return refused(ErrorCode::UnsupportedVersion);
+    if !is_enabled(broker) {
+        return error_response(ErrorCode::UnsupportedVersion);
     }
     if !context.is_allowed_on_group(broker, Operation::Read, &request.group_id) {
-        return refused(ErrorCode::GroupAuthorizationFailed);
+        return error_response(ErrorCode::GroupAuthorizationFailed);
     }
     let member_id = &request.member_id;
     if member_id.is_empty() || member_id.encode_utf16().count() > MEMBER_ID_MAX {
-        return refused(ErrorCode::InvalidRequest);
+        return error_response(ErrorCode::InvalidRequest);
     }
     let names = request.subscribed_topic_names.iter().flatten();
-    let hidden = names
+    let unauthorized = names
         .filter(|name| !context.is_allowed(broker, Operation::Describe, ResourceType::Topic, name));
     // Check every topic, so that the audit log records all denials and not just the first.
-    if hidden.count() > 0 {
-        return refused(ErrorCode::TopicAuthorizationFailed);
+    if unauthorized.count() > 0 {
+        return error_response(ErrorCode::TopicAuthorizationFailed);
     }
     let group_id = request.group_id.clone();
-    match context.ask_group(broker, &group_id, Body::ShareGroupHeartbeat(request)).await {
+    match context.call_group(broker, &group_id, Body::ShareGroupHeartbeat(request)).await {
         Ok(Response::ShareGroupHeartbeat(response, state)) => {
             if let Some(state) = state {
                 // Only one attempt runs at a time per group and topic. The next attempt starts
@@ -56,6 +56,6 @@ pub(crate) async fn share_group_heartbeat(
             response
         }
         Ok(other) => unreachable!("unexpected coordinator response: {other:?}"),
-        Err(code) => refused(code),
+        Err(code) => error_response(code),
     }
 }

@@ -14,7 +14,7 @@ use crate::broker::Broker;
 use crate::shares::Persister;
 
 /// Returns true if share groups are enabled.
-pub(super) fn is_in_use(broker: &Broker) -> bool {
+pub(super) fn is_enabled(broker: &Broker) -> bool {
     broker.image().feature_level(SHARE_VERSION) > 0
 }
 
@@ -48,12 +48,12 @@ pub(super) async fn delete(
 ) -> DeleteShareGroupStateResponse {
     let group_id = request.group_id.clone();
     let response = persister.delete(request).await;
-    let has_gone =
+    let is_deleted =
         |topic: &&ottla_wire::messages::delete_share_group_state_response::DeleteStateResult| {
             topic.partitions.iter().all(|partition| partition.error_code == ErrorCode::None.code())
         };
     let topics: Vec<Uuid> =
-        response.results.iter().filter(has_gone).map(|topic| topic.topic_id).collect();
+        response.results.iter().filter(is_deleted).map(|topic| topic.topic_id).collect();
     if !topics.is_empty() {
         let body = Body::ShareStateDeleted { group_id: group_id.clone(), topics };
         // The state is gone either way, and the deletion can be retried.
@@ -66,7 +66,7 @@ pub(super) async fn delete(
 /// reissues the request.
 async fn report(groups: &GroupCoordinators, group_id: &str, body: Body) -> Result<(), ErrorCode> {
     let request = Request { caller: Caller::default(), body };
-    groups.ask(group_id, request).await.map(drop).inspect_err(|code| {
+    groups.call(group_id, request).await.map(drop).inspect_err(|code| {
         tracing::warn!(group = group_id, %code, "cannot record share partition state with the group coordinator");
     })
 }

@@ -36,12 +36,12 @@ async fn heartbeat(fixture: &Fixture, member_id: &str, epoch: i32) -> ShareGroup
 }
 
 #[tokio::test]
-async fn share_groups_are_served_once_their_feature_is() {
+async fn share_groups_require_their_feature() {
     let mut fixture = Fixture::new();
     fixture.create("t", 1, &[]);
     fixture.create(OFFSETS_TOPIC, 1, &[]);
-    let refused = heartbeat(&fixture, "m", 0).await;
-    assert_eq!(refused.error_code, ErrorCode::UnsupportedVersion.code());
+    let rejected = heartbeat(&fixture, "m", 0).await;
+    assert_eq!(rejected.error_code, ErrorCode::UnsupportedVersion.code());
     fixture.apply([MetadataRecord::FeatureLevel(FeatureLevelRecord {
         name: SHARE_VERSION.to_owned(),
         feature_level: 1,

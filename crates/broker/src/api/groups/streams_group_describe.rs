@@ -9,12 +9,12 @@ use ottla_wire::ErrorCode;
 use ottla_wire::messages::streams_group_describe_response::DescribedGroup;
 use ottla_wire::messages::{StreamsGroupDescribeRequest, StreamsGroupDescribeResponse};
 
-use super::streams_group_heartbeat::is_in_use;
+use super::streams_group_heartbeat::is_enabled;
 use crate::broker::Broker;
 use crate::request::RequestContext;
 
 /// Kafka's error message for a group that uses a topic that the client may not describe.
-const HIDDEN_TOPIC: &str =
+const UNAUTHORIZED_TOPIC_MESSAGE: &str =
     "The described group uses topics that the client is not authorized to describe.";
 
 pub(crate) async fn streams_group_describe(
@@ -23,12 +23,12 @@ pub(crate) async fn streams_group_describe(
     request: StreamsGroupDescribeRequest,
 ) -> StreamsGroupDescribeResponse {
     let mut response = StreamsGroupDescribeResponse::default();
-    let is_in_use = is_in_use(broker);
+    let enabled = is_enabled(broker);
     for group_id in &request.group_ids {
-        let described = if is_in_use {
+        let described = if enabled {
             describe(broker, context, group_id, &request).await
         } else {
-            refused(group_id, ErrorCode::UnsupportedVersion)
+            error_result(group_id, ErrorCode::UnsupportedVersion)
         };
         response.groups.push(described);
     }
@@ -42,36 +42,36 @@ async fn describe(
     request: &StreamsGroupDescribeRequest,
 ) -> DescribedGroup {
     if !context.is_allowed_on_group(broker, Operation::Describe, group_id) {
-        return refused(group_id, ErrorCode::GroupAuthorizationFailed);
+        return error_result(group_id, ErrorCode::GroupAuthorizationFailed);
     }
     if group_id.is_empty() {
-        return refused(group_id, ErrorCode::InvalidGroupId);
+        return error_result(group_id, ErrorCode::InvalidGroupId);
     }
-    let one =
+    let single_request =
         StreamsGroupDescribeRequest { group_ids: vec![group_id.to_owned()], ..request.clone() };
-    let answer = context.ask_group(broker, group_id, Body::StreamsGroupDescribe(one)).await;
-    let mut group = match answer {
-        Ok(Response::StreamsGroupDescribe(mut part)) => match part.groups.pop() {
+    let response = context.call_group(broker, group_id, Body::StreamsGroupDescribe(single_request)).await;
+    let mut group = match response {
+        Ok(Response::StreamsGroupDescribe(mut partial)) => match partial.groups.pop() {
             Some(group) => group,
-            None => refused(group_id, ErrorCode::GroupIdNotFound),
+            None => error_result(group_id, ErrorCode::GroupIdNotFound),
         },
         Ok(other) => unreachable!("unexpected coordinator response: {other:?}"),
-        Err(code) => refused(group_id, code),
+        Err(code) => error_result(group_id, code),
     };
     if request.include_authorized_operations && group.error_code == 0 {
         group.authorized_operations =
             context.authorized_operations(broker, ResourceType::Group, group_id);
     }
-    if broker.permissions.are_checked() && has_hidden_topic(broker, context, &group) {
+    if broker.permissions.has_authorizer() && has_unauthorized_topic(broker, context, &group) {
         return DescribedGroup {
-            error_message: Some(HIDDEN_TOPIC.to_owned()),
-            ..refused(group_id, ErrorCode::TopicAuthorizationFailed)
+            error_message: Some(UNAUTHORIZED_TOPIC_MESSAGE.to_owned()),
+            ..error_result(group_id, ErrorCode::TopicAuthorizationFailed)
         };
     }
     group
 }
 
-fn refused(group_id: &str, code: ErrorCode) -> DescribedGroup {
+fn error_result(group_id: &str, code: ErrorCode) -> DescribedGroup {
     DescribedGroup {
         error_code: code.code(),
         group_id: group_id.to_owned(),
@@ -80,7 +80,7 @@ fn refused(group_id: &str, code: ErrorCode) -> DescribedGroup {
 }
 
 /// Returns true if the topology uses a topic that the client may not describe.
-fn has_hidden_topic(broker: &Broker, context: &RequestContext, group: &DescribedGroup) -> bool {
+fn has_unauthorized_topic(broker: &Broker, context: &RequestContext, group: &DescribedGroup) -> bool {
     let subtopologies = group.topology.iter().flat_map(|topology| &topology.subtopologies);
     let mut topics = subtopologies.flatten().flat_map(|subtopology| {
         let plain = subtopology.source_topics.iter().chain(&subtopology.repartition_sink_topics);

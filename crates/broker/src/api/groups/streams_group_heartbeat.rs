@@ -22,7 +22,7 @@ use crate::request::RequestContext;
 /// Status code that reports missing internal topics to a member.
 const MISSING_INTERNAL_TOPICS: i8 = 3;
 /// Maximum number of failures listed in a status.
-const NAMED_FAILURES_MAX: usize = 3;
+const LISTED_FAILURES_MAX: usize = 3;
 /// How long a creation failure is reported, in heartbeat intervals.
 const FAILURE_REPORT_HEARTBEATS: i64 = 2;
 
@@ -31,33 +31,33 @@ pub(crate) async fn streams_group_heartbeat(
     context: &RequestContext,
     request: StreamsGroupHeartbeatRequest,
 ) -> StreamsGroupHeartbeatResponse {
-    if !is_in_use(broker) {
-        return refused(ErrorCode::UnsupportedVersion, None);
+    if !is_enabled(broker) {
+        return error_response(ErrorCode::UnsupportedVersion, None);
     }
     if !context.is_allowed_on_group(broker, Operation::Read, &request.group_id) {
-        return refused(ErrorCode::GroupAuthorizationFailed, None);
+        return error_response(ErrorCode::GroupAuthorizationFailed, None);
     }
     if let Some(topology) = &request.topology
-        && let Err(refusal) = check_topics(broker, context, topology)
+        && let Err(error) = check_topics(broker, context, topology)
     {
-        return *refusal;
+        return *error;
     }
     let group_id = request.group_id.clone();
-    match context.ask_group(broker, &group_id, Body::StreamsGroupHeartbeat(request)).await {
+    match context.call_group(broker, &group_id, Body::StreamsGroupHeartbeat(request)).await {
         Ok(Response::StreamsGroupHeartbeat(heartbeat)) => {
             create_topics(broker, context, *heartbeat)
         }
         Ok(other) => unreachable!("unexpected coordinator response: {other:?}"),
-        Err(code) => refused(code, None),
+        Err(code) => error_response(code, None),
     }
 }
 
 /// Returns true if streams groups are enabled.
-pub(super) fn is_in_use(broker: &Broker) -> bool {
+pub(super) fn is_enabled(broker: &Broker) -> bool {
     broker.settings().streams_protocol && broker.image().feature_level(STREAMS_VERSION) > 0
 }
 
-fn refused(code: ErrorCode, message: Option<String>) -> StreamsGroupHeartbeatResponse {
+fn error_response(code: ErrorCode, message: Option<String>) -> StreamsGroupHeartbeatResponse {
     StreamsGroupHeartbeatResponse {
         error_code: code.code(),
         error_message: message,
@@ -73,7 +73,7 @@ fn check_topics(
     topology: &Topology,
 ) -> Result<(), Box<StreamsGroupHeartbeatResponse>> {
     let invalid =
-        |message| Err(Box::new(refused(ErrorCode::StreamsInvalidTopology, Some(message))));
+        |message| Err(Box::new(error_response(ErrorCode::StreamsInvalidTopology, Some(message))));
     let topics = topics_of(topology);
     let listed = |is_listed: fn(&str) -> bool| {
         let listed: Vec<&str> = topics.iter().copied().filter(|topic| is_listed(topic)).collect();
@@ -87,12 +87,12 @@ fn check_topics(
     if let Some(topics) = listed(|topic| topic_name::check(topic).is_err()) {
         return invalid(format!("Topic names {topics} are not valid topic names."));
     }
-    let is_hidden = |topic: &&&str| {
+    let is_unauthorized = |topic: &&&str| {
         !context.is_allowed(broker, Operation::Describe, ResourceType::Topic, topic)
     };
     // Check every topic, so that the audit log records all denials and not just the first.
-    if topics.iter().filter(is_hidden).count() > 0 {
-        return Err(Box::new(refused(ErrorCode::TopicAuthorizationFailed, None)));
+    if topics.iter().filter(is_unauthorized).count() > 0 {
+        return Err(Box::new(error_response(ErrorCode::TopicAuthorizationFailed, None)));
     }
     Ok(())
 }
@@ -120,29 +120,29 @@ fn create_topics(
     if missing_topics.is_empty() {
         return response;
     }
-    let may_create_all = context.may_on_cluster(broker, Operation::Create);
+    let may_create_all = context.is_allowed_on_cluster_quietly(broker, Operation::Create);
     let may_create = |topic: &str| {
         may_create_all || context.is_allowed(broker, Operation::Create, ResourceType::Topic, topic)
     };
     let names: Vec<String> = missing_topics.iter().map(|topic| topic.name.clone()).collect();
-    let refused: Vec<&str> =
+    let rejected: Vec<&str> =
         names.iter().map(String::as_str).filter(|topic| !may_create(topic)).collect();
-    if !refused.is_empty() {
-        let detail = format!("Unauthorized to CREATE on topics {}.", refused.join(", "));
+    if !rejected.is_empty() {
+        let detail = format!("Unauthorized to CREATE on topics {}.", rejected.join(", "));
         add_detail(&mut response, &detail);
         return response;
     }
-    let kept_ms = i64::from(response.heartbeat_interval_ms) * FAILURE_REPORT_HEARTBEATS;
+    let retention_ms = i64::from(response.heartbeat_interval_ms) * FAILURE_REPORT_HEARTBEATS;
     let failures =
         broker.streams_topics.failures(names.iter().map(String::as_str), broker.clock.now_ms());
-    broker.streams_topics.create(broker, context, missing_topics, kept_ms);
+    broker.streams_topics.create(broker, context, missing_topics, retention_ms);
     if !failures.is_empty() {
         let named: Vec<String> = failures
             .iter()
-            .take(NAMED_FAILURES_MAX)
+            .take(LISTED_FAILURES_MAX)
             .map(|(topic, reason)| format!("{topic} ({reason})"))
             .collect();
-        let more = match failures.len().saturating_sub(NAMED_FAILURES_MAX) {
+        let more = match failures.len().saturating_sub(LISTED_FAILURES_MAX) {
             0 => String::new(),
             more => format!(" and {more} more"),
         };

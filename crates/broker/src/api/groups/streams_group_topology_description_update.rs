@@ -9,7 +9,7 @@ use ottla_wire::messages::{
     StreamsGroupTopologyDescriptionUpdateRequest, StreamsGroupTopologyDescriptionUpdateResponse,
 };
 
-use super::streams_group_heartbeat::is_in_use;
+use super::streams_group_heartbeat::is_enabled;
 use crate::broker::Broker;
 use crate::request::RequestContext;
 
@@ -18,18 +18,18 @@ pub(crate) fn streams_group_topology_description_update(
     context: &RequestContext,
     request: &StreamsGroupTopologyDescriptionUpdateRequest,
 ) -> StreamsGroupTopologyDescriptionUpdateResponse {
-    let refused =
+    let error_response =
         |code: ErrorCode, message: Option<&str>| StreamsGroupTopologyDescriptionUpdateResponse {
             error_code: code.code(),
             error_message: message.map(str::to_owned),
             ..StreamsGroupTopologyDescriptionUpdateResponse::default()
         };
-    if !is_in_use(broker) {
-        refused(ErrorCode::UnsupportedVersion, None)
+    if !is_enabled(broker) {
+        error_response(ErrorCode::UnsupportedVersion, None)
     } else if !context.is_allowed_on_group(broker, Operation::Read, &request.group_id) {
-        refused(ErrorCode::GroupAuthorizationFailed, None)
+        error_response(ErrorCode::GroupAuthorizationFailed, None)
     } else {
         let message = "The broker has no streams group topology description plugin configured.";
-        refused(ErrorCode::UnsupportedVersion, Some(message))
+        error_response(ErrorCode::UnsupportedVersion, Some(message))
     }
 }

@@ -18,19 +18,19 @@ pub(crate) async fn sync_group(
     context: &RequestContext,
     request: SyncGroupRequest,
 ) -> SyncGroupResponse {
-    let refused = |code: ErrorCode| SyncGroupResponse {
+    let error_response = |code: ErrorCode| SyncGroupResponse {
         error_code: code.code(),
         ..SyncGroupResponse::default()
     };
-    let names_protocol = request.protocol_type.is_some() && request.protocol_name.is_some();
-    if context.version >= FIRST_VERSION_WITH_PROTOCOL && !names_protocol {
-        return refused(ErrorCode::InconsistentGroupProtocol);
+    let has_protocol = request.protocol_type.is_some() && request.protocol_name.is_some();
+    if context.version >= FIRST_VERSION_WITH_PROTOCOL && !has_protocol {
+        return error_response(ErrorCode::InconsistentGroupProtocol);
     }
     let group_id = request.group_id.clone();
     let body = Body::SyncGroup(request);
-    match context.ask_group_if_allowed(broker, Operation::Read, &group_id, body).await {
+    match context.call_group_if_allowed(broker, Operation::Read, &group_id, body).await {
         Ok(Response::SyncGroup(response)) => response,
         Ok(other) => unreachable!("unexpected coordinator response: {other:?}"),
-        Err(code) => refused(code),
+        Err(code) => error_response(code),
     }
 }

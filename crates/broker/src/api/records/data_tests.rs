@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use ottla_ids::LeaderEpoch;
-use ottla_replicas::fixture::replication::{LeaderResponse, next_fetch, take_in};
+use ottla_replicas::fixture::replication::{LeaderResponse, next_fetch, apply_response};
 use ottla_wire::messages::fetch_request::{FetchPartition, FetchTopic, ForgottenTopic};
 use ottla_wire::messages::fetch_response::PartitionData;
 use ottla_wire::messages::produce_request::{PartitionProduceData, TopicProduceData};
@@ -45,30 +45,30 @@ pub(super) async fn produce(
 ) -> ProduceOutcome {
     let context = context(version);
     let mut appended = append(&fixture.broker, &context, request).await;
-    appended.settled().await;
-    appended.answer(&fixture.broker, &context.connection.listener)
+    appended.completed().await;
+    appended.take_outcome(&fixture.broker, &context.connection.listener)
 }
 
-pub(super) fn response(answer: ProduceOutcome) -> ProduceResponse {
-    match answer {
+pub(super) fn response(output: ProduceOutcome) -> ProduceResponse {
+    match output {
         ProduceOutcome::Response(response) => response,
         other => panic!("a response is due, not {other:?}"),
     }
 }
 
-pub(super) fn only(response: &ProduceResponse) -> &PartitionProduceResponse {
+pub(super) fn only_partition(response: &ProduceResponse) -> &PartitionProduceResponse {
     let [topic] = &response.responses[..] else { panic!("one topic, not {response:?}") };
     let [partition] = &topic.partition_responses[..] else { panic!("one partition") };
     partition
 }
 
 /// Appends values and asserts success.
-async fn put(fixture: &Fixture, topic: &str, values: &[&str]) -> i64 {
+async fn append_records(fixture: &Fixture, topic: &str, values: &[&str]) -> i64 {
     let request = produce_request(topic, 0, -1, Some(batch(values)));
     let response = response(produce(fixture, 12, request).await);
-    let answer = only(&response);
-    assert_eq!(answer.error_code, 0, "{answer:?}");
-    answer.base_offset
+    let output = only_partition(&response);
+    assert_eq!(output.error_code, 0, "{output:?}");
+    output.base_offset
 }
 
 /// Builds a sessionless fetch for partition 0 of each topic.
@@ -91,14 +91,14 @@ pub(super) fn fetch_request(topics: &[(&str, i64)]) -> FetchRequest {
 }
 
 /// Returns every partition in the response with its topic and records.
-pub(super) fn parts(answer: &FetchOutput) -> Vec<(String, PartitionData, Bytes)> {
+pub(super) fn fetched_partitions(output: &FetchOutput) -> Vec<(String, PartitionData, Bytes)> {
     let mut parts = Vec::new();
-    for topic in &answer.response.responses {
+    for topic in &output.response.responses {
         for partition in &topic.partitions {
             let records = match partition.records.as_ref().expect("records are never null") {
                 Records::Bytes(bytes) => bytes.clone(),
                 Records::Slot { index, len } => {
-                    let slice = &answer.slices[usize::try_from(*index).expect("small")];
+                    let slice = &output.slices[usize::try_from(*index).expect("small")];
                     assert_eq!(slice.len(), usize::try_from(*len).expect("small"));
                     slice.read().expect("a readable slice")
                 }
@@ -118,18 +118,18 @@ pub(super) fn offsets(records: &[u8]) -> Vec<(i64, i64)> {
 async fn produced_records_are_fetched() {
     let mut fixture = Fixture::new();
     let id = fixture.create("a", 1, &[]);
-    assert_eq!(put(&fixture, "a", &["x", "y"]).await, 0);
+    assert_eq!(append_records(&fixture, "a", &["x", "y"]).await, 0);
     let compressed =
-        BatchOptions { compression: Compression::of(CompressionType::Lz4), ..Default::default() };
+        BatchOptions { compression: Compression::new(CompressionType::Lz4), ..Default::default() };
     let request = produce_request("a", 0, 1, Some(batch_with(compressed, &["z"])));
-    let answer = response(produce(&fixture, 9, request).await);
-    assert_eq!((only(&answer).base_offset, only(&answer).log_append_time_ms), (2, -1));
+    let output = response(produce(&fixture, 9, request).await);
+    assert_eq!((only_partition(&output).base_offset, only_partition(&output).log_append_time_ms), (2, -1));
     let mut by_id = produce_request("", 0, 1, Some(batch(&["w"])));
     by_id.topic_data[0].topic_id = id;
-    let answer = response(produce(&fixture, 13, by_id).await);
-    assert_eq!((only(&answer).error_code, only(&answer).base_offset), (0, 3));
-    let answer = fetch(&fixture.broker, &context(12), fetch_request(&[("a", 1)])).await;
-    let parts = parts(&answer);
+    let output = response(produce(&fixture, 13, by_id).await);
+    assert_eq!((only_partition(&output).error_code, only_partition(&output).base_offset), (0, 3));
+    let output = fetch(&fixture.broker, &context(12), fetch_request(&[("a", 1)])).await;
+    let parts = fetched_partitions(&output);
     let [(topic, data, records)] = &parts[..] else { panic!("one partition, not {parts:?}") };
     assert_eq!((topic.as_str(), data.error_code), ("a", 0));
     assert_eq!((data.high_watermark, data.last_stable_offset, data.log_start_offset), (4, 4, 0));
@@ -144,13 +144,13 @@ async fn acks_decide_the_response() {
     fixture.create("a", 1, &[]);
     let records = || Some(batch(&["x"]));
     let silent = produce(&fixture, 9, produce_request("a", 0, 0, records())).await;
-    assert!(matches!(silent, ProduceOutcome::Silent), "{silent:?}");
+    assert!(matches!(silent, ProduceOutcome::NoResponse), "{silent:?}");
     let closed = produce(&fixture, 9, produce_request("missing", 0, 0, records())).await;
     assert!(matches!(&closed, ProduceOutcome::Close(reason) if reason.contains("UNKNOWN_TOPIC")));
     for acks in [2, -2, i16::MAX] {
-        let answer = response(produce(&fixture, 9, produce_request("a", 0, acks, records())).await);
+        let output = response(produce(&fixture, 9, produce_request("a", 0, acks, records())).await);
         let expected = (ErrorCode::InvalidRequiredAcks.code(), -1, -1);
-        let only = only(&answer);
+        let only = only_partition(&output);
         assert_eq!((only.error_code, only.base_offset, only.log_start_offset), expected);
     }
     assert_eq!(fixture.partition("a", 0).log_offsets().expect("online").log_end, 1);
@@ -163,14 +163,14 @@ async fn invalid_produce_requests_get_kafkas_error_codes() {
     fixture.create("keyed", 1, &[("cleanup.policy", "compact")]);
     fixture.create("__consumer_offsets", 1, &[]);
     let good = batch(&["x"]);
-    let patched = |at: usize, byte: u8| {
+    let patched = |index: usize, byte: u8| {
         let mut bytes = good.to_vec();
-        bytes[at] = byte;
+        bytes[index] = byte;
         Some(Bytes::from(bytes))
     };
     let twice = Some(Bytes::from([&good[..], &good[..]].concat()));
     let zstd =
-        BatchOptions { compression: Compression::of(CompressionType::Zstd), ..Default::default() };
+        BatchOptions { compression: Compression::new(CompressionType::Zstd), ..Default::default() };
     let short = Some(good.slice(..good.len() - 1));
     let long = "x".repeat(300);
     let transactional = BatchOptions {
@@ -223,16 +223,16 @@ async fn invalid_produce_requests_get_kafkas_error_codes() {
             ErrorCode::TransactionalIdAuthorizationFailed,
         ),
     ];
-    for (what, version, topic, index, records, expected) in cases {
+    for (label, version, topic, index, records, expected) in cases {
         let request = produce_request(topic, index, 1, records);
-        let answer = response(produce(&fixture, version, request).await);
-        let only = only(&answer);
-        assert_eq!(ErrorCode::try_from_code(only.error_code), Some(expected), "{what}: {only:?}");
+        let output = response(produce(&fixture, version, request).await);
+        let only = only_partition(&output);
+        assert_eq!(ErrorCode::try_from_code(only.error_code), Some(expected), "{label}: {only:?}");
         if expected != ErrorCode::None {
-            assert_eq!((only.base_offset, only.log_append_time_ms), (-1, -1), "{what}");
+            assert_eq!((only.base_offset, only.log_append_time_ms), (-1, -1), "{label}");
         }
-        let has_record_errors = what == "no key";
-        assert_eq!(!only.record_errors.is_empty(), has_record_errors, "{what}: {only:?}");
+        let has_record_errors = label == "no key";
+        assert_eq!(!only.record_errors.is_empty(), has_record_errors, "{label}: {only:?}");
         if has_record_errors {
             assert!(only.error_message.is_some(), "{only:?}");
         }
@@ -249,11 +249,11 @@ async fn repeated_partitions_are_appended_once() {
     request.topic_data.push(second);
     let response = response(produce(&fixture, 9, request).await);
     assert_eq!(fixture.partition("a", 0).log_offsets().expect("online").log_end, 2);
-    assert_eq!(only(&response).error_code, 0, "and its topic is answered once");
+    assert_eq!(only_partition(&response).error_code, 0, "and its topic is answered once");
 }
 
 #[tokio::test]
-async fn out_of_order_sequences_are_refused() {
+async fn out_of_order_sequences_are_rejected() {
     let mut fixture = Fixture::new();
     fixture.create("a", 1, &[]);
     let sequence = |producer_epoch, base_sequence| BatchOptions {
@@ -270,35 +270,35 @@ async fn out_of_order_sequences_are_refused() {
         ("an old epoch", 0, 2, ErrorCode::InvalidProducerEpoch, -1),
         ("a new epoch", 2, 0, ErrorCode::None, 2),
     ];
-    for (what, epoch, base_sequence, expected, offset) in cases {
+    for (label, epoch, base_sequence, expected, offset) in cases {
         let records = batch_with(sequence(epoch, base_sequence), &["x"]);
         let request = produce_request("a", 0, -1, Some(records));
-        let answer = response(produce(&fixture, 9, request).await);
-        let only = only(&answer);
-        assert_eq!(ErrorCode::try_from_code(only.error_code), Some(expected), "{what}: {only:?}");
-        assert_eq!(only.base_offset, offset, "{what}");
+        let output = response(produce(&fixture, 9, request).await);
+        let only = only_partition(&output);
+        assert_eq!(ErrorCode::try_from_code(only.error_code), Some(expected), "{label}: {only:?}");
+        assert_eq!(only.base_offset, offset, "{label}");
     }
 }
 
 #[tokio::test(start_paused = true)]
-async fn acks_all_waits_for_replicas_until_the_time_out() {
+async fn acks_all_waits_for_replicas_until_the_timeout() {
     let mut fixture = Fixture::new();
     fixture.create_replicated("a", 1, &[], &[BROKER, 2], &[BROKER, 2]);
     let request = produce_request("a", 0, -1, Some(batch(&["x"])));
-    let answer = response(produce(&fixture, 9, request).await);
-    assert_eq!(only(&answer).error_code, ErrorCode::RequestTimedOut.code());
-    assert_eq!(only(&answer).base_offset, 0);
+    let output = response(produce(&fixture, 9, request).await);
+    assert_eq!(only_partition(&output).error_code, ErrorCode::RequestTimedOut.code());
+    assert_eq!(only_partition(&output).base_offset, 0);
     // By fetching the next offset, the follower confirms all earlier records, which commits them.
     let request = produce_request("a", 0, -1, Some(batch(&["y"])));
     let context_12 = context(12);
     let mut appended = append(&fixture.broker, &context_12, request).await;
     let follower = FetchRequest { replica_id: 2, ..fetch_request(&[("a", 2)]) };
-    tokio::join!(appended.settled(), fetch(&fixture.broker, &context_12, follower));
-    let answer = appended.answer(&fixture.broker, &context_12.connection.listener);
-    assert_eq!(only(&response(answer)).error_code, 0);
+    tokio::join!(appended.completed(), fetch(&fixture.broker, &context_12, follower));
+    let output = appended.take_outcome(&fixture.broker, &context_12.connection.listener);
+    assert_eq!(only_partition(&response(output)).error_code, 0);
     let other_broker = FetchRequest { replica_id: 3, ..fetch_request(&[("a", 0)]) };
-    let answer = fetch(&fixture.broker, &context_12, other_broker).await;
-    assert_eq!(parts(&answer)[0].1.error_code, ErrorCode::NotLeaderOrFollower.code());
+    let output = fetch(&fixture.broker, &context_12, other_broker).await;
+    assert_eq!(fetched_partitions(&output)[0].1.error_code, ErrorCode::NotLeaderOrFollower.code());
 }
 
 /// A non-idempotent producer would write duplicates if it were told to retry.
@@ -311,26 +311,26 @@ async fn former_leader_waits_a_moment_for_the_next_one_to_commit() {
         let mut request = produce_request("a", 0, -1, Some(batch(&["x"])));
         request.timeout_ms = 60_000;
         let mut appended = append(&fixture.broker, &context, request).await;
-        fixture.lead_elsewhere(id, 2);
+        fixture.move_leadership(id, 2);
         let partition = fixture.partition("a", 0);
         let follows = async {
             tokio::task::yield_now().await;
             let fetch = next_fetch(&partition, LeaderEpoch(1)).expect("it follows");
             let records = Bytes::new();
             let log_start_offset = 0;
-            let answer = LeaderResponse::Records { records, high_watermark, log_start_offset };
-            assert!(take_in(&partition, &fetch, answer, START_MS));
+            let output = LeaderResponse::Records { records, high_watermark, log_start_offset };
+            assert!(apply_response(&partition, &fetch, output, START_MS));
         };
-        let begun = tokio::time::Instant::now();
-        tokio::join!(appended.settled(), follows);
-        assert!(begun.elapsed() < Duration::from_secs(5), "{:?}", begun.elapsed());
-        let answer = response(appended.answer(&fixture.broker, &context.connection.listener));
-        assert_eq!(only(&answer).error_code, expected.code());
+        let started_at = tokio::time::Instant::now();
+        tokio::join!(appended.completed(), follows);
+        assert!(started_at.elapsed() < Duration::from_secs(5), "{:?}", started_at.elapsed());
+        let output = response(appended.take_outcome(&fixture.broker, &context.connection.listener));
+        assert_eq!(only_partition(&output).error_code, expected.code());
     }
 }
 
 #[tokio::test]
-async fn too_few_replicas_in_sync_refuse_acks_all_only() {
+async fn too_few_replicas_in_sync_reject_acks_all_only() {
     let mut fixture = Fixture::new();
     let configs = [("min.insync.replicas", "2")];
     fixture.create_replicated("a", 1, &configs, &[BROKER, 2], &[BROKER]);
@@ -342,8 +342,8 @@ async fn too_few_replicas_in_sync_refuse_acks_all_only() {
         ("alone", -1, ErrorCode::None),
     ] {
         let request = produce_request(topic, 0, acks, Some(batch(&["x"])));
-        let answer = response(produce(&fixture, 9, request).await);
-        assert_eq!(only(&answer).error_code, expected.code(), "{topic} acks={acks}");
+        let output = response(produce(&fixture, 9, request).await);
+        assert_eq!(only_partition(&output).error_code, expected.code(), "{topic} acks={acks}");
     }
 }
 
@@ -351,7 +351,7 @@ async fn too_few_replicas_in_sync_refuse_acks_all_only() {
 async fn flush_messages_acknowledges_records_on_disk() {
     let mut fixture = Fixture::new();
     fixture.create("a", 1, &[("flush.messages", "1")]);
-    put(&fixture, "a", &["x"]).await;
+    append_records(&fixture, "a", &["x"]).await;
     let partition = fixture.partition("a", 0);
     assert_eq!(partition.with_log(|log| log.recovery_point()), Some(1));
 }
@@ -362,27 +362,27 @@ async fn responses_hold_the_log_append_time() {
     fixture.create("a", 1, &[("message.timestamp.type", "LogAppendTime")]);
     fixture.clock.advance(Duration::from_secs(5));
     let request = produce_request("a", 0, 1, Some(batch(&["x"])));
-    let answer = response(produce(&fixture, 9, request).await);
-    assert_eq!(only(&answer).log_append_time_ms, START_MS + 5000);
+    let output = response(produce(&fixture, 9, request).await);
+    assert_eq!(only_partition(&output).log_append_time_ms, START_MS + 5000);
 }
 
 #[tokio::test]
 async fn other_leaders_are_named_in_the_response() {
     let mut fixture = Fixture::new();
     let id = fixture.create("a", 1, &[]);
-    fixture.lead_elsewhere(id, 2);
+    fixture.move_leadership(id, 2);
     let request = produce_request("a", 0, 1, Some(batch(&["x"])));
-    let answer = response(produce(&fixture, 10, request).await);
-    assert_eq!(only(&answer).error_code, ErrorCode::NotLeaderOrFollower.code());
+    let output = response(produce(&fixture, 10, request).await);
+    assert_eq!(only_partition(&output).error_code, ErrorCode::NotLeaderOrFollower.code());
     assert_eq!(
-        (only(&answer).current_leader.leader_id, only(&answer).current_leader.leader_epoch),
+        (only_partition(&output).current_leader.leader_id, only_partition(&output).current_leader.leader_epoch),
         (2, 1)
     );
     let mut request = fetch_request(&[("", 0)]);
     request.topics[0].topic_id = id;
     request.topics[0].partitions[0].current_leader_epoch = 0;
-    let answer = fetch(&fixture.broker, &context(16), request).await;
-    let data = &parts(&answer)[0].1;
+    let output = fetch(&fixture.broker, &context(16), request).await;
+    let data = &fetched_partitions(&output)[0].1;
     assert_eq!(data.error_code, ErrorCode::FencedLeaderEpoch.code());
     assert_eq!((data.current_leader.leader_id, data.current_leader.leader_epoch), (2, 1));
 }
@@ -391,7 +391,7 @@ async fn other_leaders_are_named_in_the_response() {
 async fn invalid_fetch_requests_get_kafkas_error_codes() {
     let mut fixture = Fixture::new();
     let id = fixture.create("a", 1, &[]);
-    put(&fixture, "a", &["x", "y"]).await;
+    append_records(&fixture, "a", &["x", "y"]).await;
     let with = |offset, current, last: i32| {
         let mut request = fetch_request(&[("a", offset)]);
         request.topics[0].partitions[0].current_leader_epoch = current;
@@ -418,10 +418,10 @@ async fn invalid_fetch_requests_get_kafkas_error_codes() {
         ("the leader follows itself", 12, own, ErrorCode::NotLeaderOrFollower),
         ("no such isolation", 12, isolated, ErrorCode::UnknownServerError),
     ];
-    for (what, version, request, expected) in cases {
-        let answer = fetch(&fixture.broker, &context(version), request).await;
-        let found = ErrorCode::try_from_code(parts(&answer)[0].1.error_code);
-        assert_eq!(found, Some(expected), "{what}");
+    for (label, version, request, expected) in cases {
+        let output = fetch(&fixture.broker, &context(version), request).await;
+        let found = ErrorCode::try_from_code(fetched_partitions(&output)[0].1.error_code);
+        assert_eq!(found, Some(expected), "{label}");
     }
 }
 
@@ -432,7 +432,7 @@ async fn fetches_exceed_limits_only_for_the_first_batch() {
     fixture.create("b", 1, &[]);
     for topic in ["a", "b"] {
         for _ in 0..3 {
-            put(&fixture, topic, &["0123456789"]).await;
+            append_records(&fixture, topic, &["0123456789"]).await;
         }
     }
     let bytes = batch(&["0123456789"]).len();
@@ -454,38 +454,38 @@ async fn fetches_exceed_limits_only_for_the_first_batch() {
                 i32::try_from(partition_bytes).expect("small");
         }
         request.max_bytes = i32::try_from(max_bytes).expect("small");
-        let answer = fetch(&fixture.broker, &context(12), request).await;
-        let counts: Vec<_> = parts(&answer).iter().map(|(_, _, records)| count(records)).collect();
+        let output = fetch(&fixture.broker, &context(12), request).await;
+        let counts: Vec<_> = fetched_partitions(&output).iter().map(|(_, _, records)| count(records)).collect();
         assert_eq!(counts, expected, "{partition_bytes} {max_bytes}");
     }
 }
 
 #[tokio::test(start_paused = true)]
-async fn long_polls_end_by_time_or_with_enough_bytes() {
+async fn long_polls_end_on_timeout_or_min_bytes() {
     let mut fixture = Fixture::new();
     fixture.create("a", 1, &[]);
     let wait = FetchRequest { max_wait_ms: 500, min_bytes: 1, ..fetch_request(&[("a", 0)]) };
-    let begun = tokio::time::Instant::now();
-    let answer = fetch(&fixture.broker, &context(12), wait.clone()).await;
-    assert_eq!(begun.elapsed(), Duration::from_millis(500));
-    assert!(answer.slices.is_empty());
+    let started_at = tokio::time::Instant::now();
+    let output = fetch(&fixture.broker, &context(12), wait.clone()).await;
+    assert_eq!(started_at.elapsed(), Duration::from_millis(500));
+    assert!(output.slices.is_empty());
     // One append satisfies a minimum of one byte. A minimum larger than one batch needs two
     // appends.
     let bytes = i32::try_from(batch(&["x"]).len()).expect("small");
     for (min_bytes, appends) in [(1, 1), (bytes + 1, 2)] {
         let offset = fixture.partition("a", 0).log_offsets().expect("online").log_end;
         let wait = FetchRequest { max_wait_ms: 500, min_bytes, ..fetch_request(&[("a", offset)]) };
-        let begun = tokio::time::Instant::now();
+        let started_at = tokio::time::Instant::now();
         let append = async {
             for _ in 0..appends {
                 tokio::time::advance(Duration::from_millis(100)).await;
-                put(&fixture, "a", &["x"]).await;
+                append_records(&fixture, "a", &["x"]).await;
             }
         };
         let context = context(12);
-        let (answer, ()) = tokio::join!(fetch(&fixture.broker, &context, wait), append);
-        assert_eq!(begun.elapsed(), Duration::from_millis(100 * appends));
-        let count = offsets(&parts(&answer)[0].2).len();
+        let (output, ()) = tokio::join!(fetch(&fixture.broker, &context, wait), append);
+        assert_eq!(started_at.elapsed(), Duration::from_millis(100 * appends));
+        let count = offsets(&fetched_partitions(&output)[0].2).len();
         assert_eq!(u64::try_from(count).expect("small"), appends);
     }
     assert!(fixture.partition("a", 0).waiters().is_empty());
@@ -505,8 +505,8 @@ async fn long_polls_end_when_the_topic_is_deleted() {
         tokio::task::yield_now().await;
     }
     fixture.delete(id);
-    let answer = polling.await.expect("no panic");
-    let error = parts(&answer)[0].1.error_code;
+    let output = polling.await.expect("no panic");
+    let error = fetched_partitions(&output)[0].1.error_code;
     let expected = [ErrorCode::UnknownTopicOrPartition, ErrorCode::NotLeaderOrFollower];
     assert!(expected.iter().any(|code| code.code() == error), "{error}");
 }
@@ -516,24 +516,24 @@ async fn incremental_fetches_return_only_changes() {
     let mut fixture = Fixture::new();
     fixture.create("a", 1, &[]);
     fixture.create("b", 1, &[]);
-    put(&fixture, "a", &["x"]).await;
+    append_records(&fixture, "a", &["x"]).await;
     let full = FetchRequest { session_epoch: 0, ..fetch_request(&[("a", 0), ("b", 0)]) };
-    let answer = fetch(&fixture.broker, &context(12), full).await;
-    let session_id = answer.response.session_id;
+    let output = fetch(&fixture.broker, &context(12), full).await;
+    let session_id = output.response.session_id;
     assert_ne!(session_id, 0);
-    assert_eq!(parts(&answer).len(), 2);
-    put(&fixture, "b", &["y"]).await;
+    assert_eq!(fetched_partitions(&output).len(), 2);
+    append_records(&fixture, "b", &["y"]).await;
     let mut next = fetch_request(&[("a", 1)]);
     next.session_id = session_id;
     next.session_epoch = 1;
-    let answer = fetch(&fixture.broker, &context(12), next).await;
+    let output = fetch(&fixture.broker, &context(12), next).await;
     let partitions: Vec<_> =
-        parts(&answer).into_iter().map(|(topic, _, records)| (topic, records.len())).collect();
+        fetched_partitions(&output).into_iter().map(|(topic, _, records)| (topic, records.len())).collect();
     assert_eq!(partitions, [("b".to_owned(), batch(&["y"]).len())]);
     let wrong = FetchRequest { session_id, session_epoch: 7, ..FetchRequest::default() };
-    let answer = fetch(&fixture.broker, &context(12), wrong).await;
-    assert_eq!(answer.response.error_code, ErrorCode::InvalidFetchSessionEpoch.code());
-    assert_eq!(answer.response.session_id, 0);
+    let output = fetch(&fixture.broker, &context(12), wrong).await;
+    assert_eq!(output.response.error_code, ErrorCode::InvalidFetchSessionEpoch.code());
+    assert_eq!(output.response.session_id, 0);
     let forget = FetchRequest {
         session_id,
         session_epoch: 2,
@@ -545,8 +545,8 @@ async fn incremental_fetches_return_only_changes() {
         }],
         ..FetchRequest::default()
     };
-    let answer = fetch(&fixture.broker, &context(12), forget).await;
-    assert_eq!((answer.response.error_code, parts(&answer).len()), (0, 0));
+    let output = fetch(&fixture.broker, &context(12), forget).await;
+    assert_eq!((output.response.error_code, fetched_partitions(&output).len()), (0, 0));
 }
 
 #[tokio::test]
@@ -555,28 +555,28 @@ async fn sessions_detect_a_recreated_topic() {
     let id = fixture.create("a", 1, &[]);
     let mut full = FetchRequest { session_epoch: 0, ..fetch_request(&[("", 0)]) };
     full.topics[0].topic_id = id;
-    let answer = fetch(&fixture.broker, &context(13), full).await;
+    let output = fetch(&fixture.broker, &context(13), full).await;
     let next = |session_epoch| FetchRequest {
-        session_id: answer.response.session_id,
+        session_id: output.response.session_id,
         session_epoch,
         min_bytes: 1,
         ..FetchRequest::default()
     };
     fixture.delete(id);
     let gone = fetch(&fixture.broker, &context(13), next(1)).await;
-    assert_eq!(parts(&gone)[0].1.error_code, ErrorCode::UnknownTopicOrPartition.code());
+    assert_eq!(fetched_partitions(&gone)[0].1.error_code, ErrorCode::UnknownTopicOrPartition.code());
     fixture.create("a", 1, &[]);
     let other = fetch(&fixture.broker, &context(13), next(2)).await;
-    assert_eq!(parts(&other)[0].1.error_code, ErrorCode::InconsistentTopicId.code());
+    assert_eq!(fetched_partitions(&other)[0].1.error_code, ErrorCode::InconsistentTopicId.code());
 }
 
 #[tokio::test]
 async fn counters_count_records_and_requests() {
     let mut fixture = Fixture::new();
     fixture.create("a", 1, &[]);
-    put(&fixture, "a", &["x", "y"]).await;
-    let answer = fetch(&fixture.broker, &context(12), fetch_request(&[("a", 0)])).await;
-    let bytes = parts(&answer)[0].2.len() as u64;
+    append_records(&fixture, "a", &["x", "y"]).await;
+    let output = fetch(&fixture.broker, &context(12), fetch_request(&[("a", 0)])).await;
+    let bytes = fetched_partitions(&output)[0].2.len() as u64;
     let counts = fixture.partition("a", 0).counters().counts();
     assert_eq!((counts.messages_in, counts.bytes_in, counts.bytes_out), (2, bytes, bytes));
     assert_eq!((counts.produce_requests, counts.fetch_requests), (1, 1));

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
 
-use ottla_replicas::{Partition, Registration, Until, Waiter};
+use ottla_replicas::{Partition, Registration, WakeCondition, Waiter};
 use ottla_security::acl::{Operation, ResourceType};
 use ottla_wire::ErrorCode;
 use ottla_wire::messages::delete_records_request::{DeleteRecordsPartition, DeleteRecordsTopic};
@@ -23,7 +23,7 @@ use crate::request::RequestContext;
 
 /// A partition whose replicas have not all advanced their log start offset yet.
 struct IncompleteDeletion {
-    place: (usize, usize),
+    response_index: (usize, usize),
     partition: Arc<Partition>,
     requested: i64,
 }
@@ -36,36 +36,36 @@ pub(crate) async fn delete_records(
 ) -> DeleteRecordsResponse {
     let mut response = DeleteRecordsResponse::default();
     let mut pending = Vec::new();
-    let mut promised = Vec::new();
-    for (topic_at, topic) in merged(request.topics).into_iter().enumerate() {
+    let mut to_checkpoint = Vec::new();
+    for (topic_position, topic) in merge_duplicates(request.topics).into_iter().enumerate() {
         let is_allowed =
             context.is_allowed(broker, Operation::Delete, ResourceType::Topic, &topic.name);
         let mut partitions = Vec::with_capacity(topic.partitions.len());
-        for (partition_at, asked) in topic.partitions.into_iter().enumerate() {
-            let index = asked.partition_index;
-            let mut answer = DeleteRecordsPartitionResult {
+        for (partition_position, entry) in topic.partitions.into_iter().enumerate() {
+            let index = entry.partition_index;
+            let mut result = DeleteRecordsPartitionResult {
                 partition_index: index,
                 low_watermark: -1,
                 ..DeleteRecordsPartitionResult::default()
             };
             let deletion = if is_allowed {
-                delete(broker, &topic.name, index, asked.offset)
+                delete(broker, &topic.name, index, entry.offset)
             } else {
                 Err(ErrorCode::TopicAuthorizationFailed)
             };
             match deletion {
                 Ok((partition, requested, low_watermark)) => {
-                    answer.low_watermark = low_watermark;
-                    let place = (topic_at, partition_at);
-                    promised.push((place, partition.directory()));
+                    result.low_watermark = low_watermark;
+                    let response_index = (topic_position, partition_position);
+                    to_checkpoint.push((response_index, partition.directory()));
                     if low_watermark < requested {
-                        answer.error_code = ErrorCode::RequestTimedOut.code();
-                        pending.push(IncompleteDeletion { place, partition, requested });
+                        result.error_code = ErrorCode::RequestTimedOut.code();
+                        pending.push(IncompleteDeletion { response_index, partition, requested });
                     }
                 }
-                Err(code) => answer.error_code = code.code(),
+                Err(code) => result.error_code = code.code(),
             }
-            partitions.push(answer);
+            partitions.push(result);
         }
         let name = topic.name;
         response.topics.push(DeleteRecordsTopicResult { name, partitions, ..Default::default() });
@@ -73,49 +73,49 @@ pub(crate) async fn delete_records(
     if !pending.is_empty() {
         let timeout = Duration::from_millis(u64::try_from(request.timeout_ms).unwrap_or(0));
         // Partitions that are still incomplete keep their `REQUEST_TIMED_OUT` error.
-        let _ = tokio::time::timeout(timeout, follow(pending, &mut response)).await;
+        let _ = tokio::time::timeout(timeout, wait_for_replicas(pending, &mut response)).await;
     }
-    if !promised.is_empty() {
-        keep(broker, &promised, &mut response).await;
+    if !to_checkpoint.is_empty() {
+        checkpoint(broker, &to_checkpoint, &mut response).await;
     }
-    broker.activity.changed(context.requester(), Changes::of_deleted_records(&response));
+    broker.activity.record_changes(context.requester(), Changes::for_deleted_records(&response));
     response
 }
 
 /// Checkpoints the log start offsets. If a directory's checkpoint fails, its partitions get an
 /// error.
-async fn keep(
+async fn checkpoint(
     broker: &Broker,
-    promised: &[((usize, usize), usize)],
+    to_checkpoint: &[((usize, usize), usize)],
     response: &mut DeleteRecordsResponse,
 ) {
     let partitions = Arc::clone(&broker.replicas);
     let written = tokio::task::spawn_blocking(move || partitions.checkpoint_log_starts()).await;
-    for ((topic, partition), directory) in promised {
-        let is_kept = written.as_ref().is_ok_and(|unwritten| !unwritten.contains(directory));
-        if !is_kept {
-            let answer = &mut response.topics[*topic].partitions[*partition];
-            answer.low_watermark = -1;
-            answer.error_code = ErrorCode::KafkaStorageError.code();
+    for ((topic, partition), directory) in to_checkpoint {
+        let is_persisted = written.as_ref().is_ok_and(|unwritten| !unwritten.contains(directory));
+        if !is_persisted {
+            let result = &mut response.topics[*topic].partitions[*partition];
+            result.low_watermark = -1;
+            result.error_code = ErrorCode::KafkaStorageError.code();
         }
     }
 }
 
 /// Merges duplicate topics and partitions. The last offset in the request wins.
-fn merged(topics: Vec<DeleteRecordsTopic>) -> Vec<DeleteRecordsTopic> {
+fn merge_duplicates(topics: Vec<DeleteRecordsTopic>) -> Vec<DeleteRecordsTopic> {
     let mut merged: Vec<DeleteRecordsTopic> = Vec::with_capacity(topics.len());
-    let mut places: HashMap<String, usize> = HashMap::new();
+    let mut indexes: HashMap<String, usize> = HashMap::new();
     for topic in topics {
-        let place = *places.entry(topic.name.clone()).or_insert(merged.len());
-        if place == merged.len() {
+        let position = *indexes.entry(topic.name.clone()).or_insert(merged.len());
+        if position == merged.len() {
             merged.push(DeleteRecordsTopic { name: topic.name, ..Default::default() });
         }
         let mut offsets: BTreeMap<i32, DeleteRecordsPartition> = BTreeMap::new();
-        let known = std::mem::take(&mut merged[place].partitions);
+        let known = std::mem::take(&mut merged[position].partitions);
         for partition in known.into_iter().chain(topic.partitions) {
             offsets.insert(partition.partition_index, partition);
         }
-        merged[place].partitions = offsets.into_values().collect();
+        merged[position].partitions = offsets.into_values().collect();
     }
     merged
 }
@@ -140,26 +140,26 @@ fn delete(
 }
 
 /// Waits until every replica has advanced its log start offset.
-async fn follow(mut pending: Vec<IncompleteDeletion>, response: &mut DeleteRecordsResponse) {
+async fn wait_for_replicas(mut pending: Vec<IncompleteDeletion>, response: &mut DeleteRecordsResponse) {
     loop {
         let waiter = Waiter::for_commit();
-        let join = |each: &IncompleteDeletion| {
-            each.partition.waiters().join(&waiter, Until::Deleted(each.requested))
+        let join = |deletion: &IncompleteDeletion| {
+            deletion.partition.waiters().register(&waiter, WakeCondition::Deleted(deletion.requested))
         };
-        let _joined: Vec<Registration> = pending.iter().map(join).collect();
-        pending.retain(|each| {
-            let (topic, partition) = each.place;
-            let answer = &mut response.topics[topic].partitions[partition];
-            match each.partition.low_watermark() {
-                Ok(low_watermark) if low_watermark < each.requested => true,
+        let _registrations: Vec<Registration> = pending.iter().map(join).collect();
+        pending.retain(|deletion| {
+            let (topic, partition) = deletion.response_index;
+            let result = &mut response.topics[topic].partitions[partition];
+            match deletion.partition.low_watermark() {
+                Ok(low_watermark) if low_watermark < deletion.requested => true,
                 Ok(low_watermark) => {
-                    answer.low_watermark = low_watermark;
-                    answer.error_code = ErrorCode::None.code();
+                    result.low_watermark = low_watermark;
+                    result.error_code = ErrorCode::None.code();
                     false
                 }
                 Err(code) => {
-                    answer.low_watermark = -1;
-                    answer.error_code = code.code();
+                    result.low_watermark = -1;
+                    result.error_code = code.code();
                     false
                 }
             }

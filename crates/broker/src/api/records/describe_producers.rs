@@ -30,11 +30,11 @@ pub(crate) async fn describe_producers(
             Some(_) => None,
             None => Some(ErrorCode::UnknownTopicOrPartition),
         };
-        let refusal = code.map(|code| (code, message(code, name)));
+        let error = code.map(|code| (code, message(code, name)));
         let partitions = topic
             .partition_indexes
             .iter()
-            .map(|index| match &refusal {
+            .map(|index| match &error {
                 None => producers(broker, &topic.name, *index),
                 Some((code, message)) => PartitionResponse {
                     error_message: Some(message.clone()),

@@ -3,10 +3,10 @@
 
 use std::time::Duration;
 
-use ottla_replicas::fixture::remote::{Bucket, until};
+use ottla_replicas::fixture::remote::{Bucket, wait_until};
 use ottla_wire::ErrorCode;
 
-use super::data_tests::{only, produce, produce_request, response};
+use super::data_tests::{only_partition, produce, produce_request, response};
 use crate::fixture::{Fixture, batch, metrics};
 
 const OUTAGE: Duration = Duration::from_secs(60);
@@ -21,14 +21,14 @@ fn diskless(bucket: &Bucket) -> Fixture {
 
 async fn produced(fixture: &Fixture, acks: i16) -> ErrorCode {
     let request = produce_request("a", 0, acks, Some(batch(&["x"])));
-    ErrorCode::from_code(only(&response(produce(fixture, 12, request).await)).error_code)
+    ErrorCode::from_code(only_partition(&response(produce(fixture, 12, request).await)).error_code)
 }
 
 #[tokio::test(start_paused = true)]
-async fn first_records_wait_for_the_take_over_and_all_for_the_store() {
+async fn produce_waits_for_failover_and_object_storage() {
     let bucket = Bucket::default();
     let fixture = diskless(&bucket);
-    assert!(fixture.partition("a", 0).is_withheld());
+    assert!(fixture.partition("a", 0).is_serving_blocked());
     assert_eq!(produced(&fixture, 1).await, ErrorCode::None);
     let page = metrics(&fixture).await;
     for line in
@@ -43,11 +43,11 @@ async fn first_records_wait_for_the_take_over_and_all_for_the_store() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn take_over_that_waits_for_the_store_refuses_producers() {
+async fn failover_blocked_on_object_storage_rejects_produce() {
     let bucket = Bucket::default();
     bucket.store.start_outage(OUTAGE);
     let fixture = diskless(&bucket);
     assert_eq!(produced(&fixture, 1).await, ErrorCode::NotLeaderOrFollower);
-    until(|| !fixture.partition("a", 0).is_withheld()).await;
+    wait_until(|| !fixture.partition("a", 0).is_serving_blocked()).await;
     assert_eq!(produced(&fixture, 1).await, ErrorCode::None);
 }

@@ -24,7 +24,7 @@ pub(super) struct IncomingTopic {
     pub name: String,
     pub topic_id: Uuid,
     /// The topic in the cluster's metadata, if the client may write to it.
-    pub known: Result<Arc<TopicImage>, ErrorCode>,
+    pub metadata: Result<Arc<TopicImage>, ErrorCode>,
     pub batches: Vec<IncomingBatch>,
 }
 
@@ -42,20 +42,20 @@ pub(super) struct IncomingBatch {
 }
 
 /// Parses the batch headers of a request and looks up its topics and partitions.
-pub(super) fn incoming(
+pub(super) fn parse_topics(
     broker: &Broker,
     context: &RequestContext,
     topics: Vec<TopicProduceData>,
 ) -> Vec<IncomingTopic> {
     let image = broker.image();
     let topic = |topic: TopicProduceData| {
-        let known = writable(broker, context, &image, &topic);
+        let metadata = writable_topic(broker, context, &image, &topic);
         let data = topic.partition_data.into_iter();
-        let known_topic: Option<&TopicImage> = known.as_ref().ok().map(AsRef::as_ref);
+        let known_topic: Option<&TopicImage> = metadata.as_ref().ok().map(AsRef::as_ref);
         let batches = data.map(|data| IncomingBatch::new(broker, &image, known_topic, data));
         IncomingTopic {
             batches: batches.collect(),
-            known,
+            metadata,
             name: topic.name,
             topic_id: topic.topic_id,
         }
@@ -64,24 +64,24 @@ pub(super) fn incoming(
 }
 
 /// Looks up a requested topic and checks that the client may write to it.
-fn writable(
+fn writable_topic(
     broker: &Broker,
     context: &RequestContext,
     image: &MetadataImage,
     topic: &TopicProduceData,
 ) -> Result<Arc<TopicImage>, ErrorCode> {
-    let (known, name, missing) = if context.version >= FIRST_VERSION_WITH_TOPIC_IDS {
-        let known = image.topics.by_id(topic.topic_id).ok_or(ErrorCode::UnknownTopicId)?;
-        (Some(known), &*known.name, ErrorCode::UnknownTopicId)
+    let (metadata, name, missing) = if context.version >= FIRST_VERSION_WITH_TOPIC_IDS {
+        let metadata = image.topics.by_id(topic.topic_id).ok_or(ErrorCode::UnknownTopicId)?;
+        (Some(metadata), &*metadata.name, ErrorCode::UnknownTopicId)
     } else {
-        let known = image.topics.by_name(&topic.name);
-        (known, topic.name.as_str(), ErrorCode::UnknownTopicOrPartition)
+        let metadata = image.topics.by_name(&topic.name);
+        (metadata, topic.name.as_str(), ErrorCode::UnknownTopicOrPartition)
     };
     let count = topic.partition_data.len();
     if !context.is_allowed_on_topic(broker, Operation::Write, name, count) {
         return Err(ErrorCode::TopicAuthorizationFailed);
     }
-    known.cloned().ok_or(missing)
+    metadata.cloned().ok_or(missing)
 }
 
 impl IncomingBatch {
@@ -99,12 +99,12 @@ impl IncomingBatch {
         };
         let header = bytes.as_deref().map_or(Ok(None), first_header);
         let is_transactional = matches!(header, Ok(Some(header)) if header.is_transactional);
-        let known = topic.filter(|topic| topic.partition(index).is_some());
+        let metadata = topic.filter(|topic| topic.partition(index).is_some());
         Self {
             index,
             bytes,
             header,
-            partition: match known {
+            partition: match metadata {
                 Some(topic) => broker.replicas.find(&topic.name, index, image),
                 None => Err(ErrorCode::UnknownTopicOrPartition),
             },

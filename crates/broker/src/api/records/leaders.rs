@@ -17,14 +17,14 @@ pub(super) struct Node {
 }
 
 /// Collects the leaders that a response refers to.
-pub(super) struct Leaders<'a> {
+pub(super) struct LeaderHints<'a> {
     partitions: &'a ReplicaManager,
     image: &'a MetadataImage,
     listener: &'a str,
     nodes: BTreeMap<NodeId, Node>,
 }
 
-impl<'a> Leaders<'a> {
+impl<'a> LeaderHints<'a> {
     pub(super) fn new(
         partitions: &'a ReplicaManager,
         image: &'a MetadataImage,
@@ -61,7 +61,7 @@ impl<'a> Leaders<'a> {
     }
 
     /// Looks up a partition's leader by topic ID if `code` is an error that redirects the client.
-    pub(super) fn named(
+    pub(super) fn leader_for_error(
         &mut self,
         code: ErrorCode,
         id: TopicIdPartition,

@@ -34,9 +34,9 @@ use crate::broker::Broker;
 use crate::request::RequestContext;
 
 /// The replica ID that identifies a consumer.
-const CONSUMER: i32 = -1;
+const CONSUMER_REPLICA_ID: i32 = -1;
 /// The replica ID that identifies a debugging tool, which may query any replica.
-const DEBUGGER: i32 = -2;
+const DEBUGGING_REPLICA_ID: i32 = -2;
 
 /// The parameters that all partitions of the request share.
 struct LookupParams {
@@ -45,7 +45,7 @@ struct LookupParams {
     only_from_leader: bool,
     includes_rates: bool,
     /// The request's timeout for remote storage lookups.
-    time_max: Option<Duration>,
+    timeout: Option<Duration>,
 }
 
 /// Looks up offsets by timestamp.
@@ -61,16 +61,16 @@ pub(crate) async fn list_offsets(
     };
     let params = isolation.map(|isolation| LookupParams {
         version: context.version,
-        isolation: (request.replica_id == CONSUMER).then_some(isolation),
-        only_from_leader: request.replica_id != DEBUGGER,
+        isolation: (request.replica_id == CONSUMER_REPLICA_ID).then_some(isolation),
+        only_from_leader: request.replica_id != DEBUGGING_REPLICA_ID,
         includes_rates: Rates::is_asked_for(&request.unknown_tagged_fields),
-        time_max: (request.timeout_ms > 0)
+        timeout: (request.timeout_ms > 0)
             .then(|| Duration::from_millis(request.timeout_ms.unsigned_abs().into())),
     });
-    let mut named: HashMap<(&str, i32), usize> = HashMap::new();
+    let mut occurrences: HashMap<(&str, i32), usize> = HashMap::new();
     for topic in &request.topics {
         for partition in &topic.partitions {
-            *named.entry((&topic.name, partition.partition_index)).or_default() += 1;
+            *occurrences.entry((&topic.name, partition.partition_index)).or_default() += 1;
         }
     }
     let mut topics = Vec::with_capacity(request.topics.len());
@@ -81,7 +81,7 @@ pub(crate) async fn list_offsets(
         let mut partitions = Vec::with_capacity(topic.partitions.len());
         for partition in &topic.partitions {
             let index = partition.partition_index;
-            let params = match (&params, named.get_mut(&(topic.name.as_str(), index))) {
+            let params = match (&params, occurrences.get_mut(&(topic.name.as_str(), index))) {
                 _ if !may_describe => Err(ErrorCode::TopicAuthorizationFailed),
                 (None, _) => Err(ErrorCode::UnknownServerError),
                 // A duplicate partition gets only one result.
@@ -92,14 +92,14 @@ pub(crate) async fn list_offsets(
                 }
                 (Some(params), Some(_)) => Ok(params),
             };
-            let answer = answer(broker, &topic.name, partition, params);
+            let response = partition_response(broker, &topic.name, partition, params);
             // Only these lookups can have to wait.
             if partition.timestamp >= 0 || partition.timestamp == timestamp::MAX {
-                let at = (topics.len(), partitions.len());
-                searches.push(async move { (at, answer.await) });
+                let position = (topics.len(), partitions.len());
+                searches.push(async move { (position, response.await) });
                 partitions.push(ListOffsetsPartitionResponse::default());
             } else {
-                partitions.push(answer.await);
+                partitions.push(response.await);
             }
         }
         if !partitions.is_empty() || topic.partitions.is_empty() {
@@ -108,13 +108,13 @@ pub(crate) async fn list_offsets(
         }
     }
     // KIP-1075: remote storage lookups run concurrently.
-    for ((topic, partition), answer) in join_all(searches).await {
-        topics[topic].partitions[partition] = answer;
+    for ((topic, partition), response) in join_all(searches).await {
+        topics[topic].partitions[partition] = response;
     }
     ListOffsetsResponse { topics, ..ListOffsetsResponse::default() }
 }
 
-async fn answer(
+async fn partition_response(
     broker: &Broker,
     topic: &str,
     partition: &ListOffsetsPartition,
@@ -152,27 +152,27 @@ async fn look_up(
         only_from_leader: params.only_from_leader,
     };
     let found =
-        hosted.offset_in_any_tier(&query, params.time_max).await.map_err(|code| match code {
+        hosted.offset_in_any_tier(&query, params.timeout).await.map_err(|code| match code {
             ErrorCode::OffsetNotAvailable if params.version < 5 => ErrorCode::LeaderNotAvailable,
             code => code,
         })?;
-    let mut answer = ListOffsetsPartitionResponse {
+    let mut response = ListOffsetsPartitionResponse {
         partition_index: index,
         timestamp: -1,
         offset: -1,
         ..ListOffsetsPartitionResponse::default()
     };
     if let Some(found) = found {
-        answer.timestamp = found.timestamp;
-        answer.offset = found.offset;
+        response.timestamp = found.timestamp;
+        response.offset = found.offset;
         if params.version >= 4 {
-            answer.leader_epoch = found.leader_epoch.0;
+            response.leader_epoch = found.leader_epoch.0;
         }
     }
     if params.includes_rates {
-        answer.unknown_tagged_fields.extend(hosted.rates().field().ok());
+        response.unknown_tagged_fields.extend(hosted.rates().field().ok());
     }
-    Ok(answer)
+    Ok(response)
 }
 
 /// Returns the first version that supports a special timestamp.

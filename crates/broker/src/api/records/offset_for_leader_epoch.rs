@@ -22,7 +22,7 @@ pub(crate) async fn offset_for_leader_epoch(
     request: OffsetForLeaderEpochRequest,
 ) -> OffsetForLeaderEpochResponse {
     // Both followers and consumers send this request.
-    let is_node = context.may_on_cluster(broker, Operation::ClusterAction);
+    let is_node = context.is_allowed_on_cluster_quietly(broker, Operation::ClusterAction);
     let may_describe = |topic: &str| {
         is_node || context.is_allowed(broker, Operation::Describe, ResourceType::Topic, topic)
     };
@@ -45,14 +45,14 @@ pub(crate) async fn offset_for_leader_epoch(
     OffsetForLeaderEpochResponse { topics: topics.collect(), ..Default::default() }
 }
 
-fn epoch_end(broker: &Broker, topic: &str, asked: &OffsetForLeaderPartition) -> EpochEndOffset {
+fn epoch_end(broker: &Broker, topic: &str, requested: &OffsetForLeaderPartition) -> EpochEndOffset {
     let current =
-        (asked.current_leader_epoch != -1).then_some(LeaderEpoch(asked.current_leader_epoch));
-    let partition = asked.partition;
+        (requested.current_leader_epoch != -1).then_some(LeaderEpoch(requested.current_leader_epoch));
+    let partition = requested.partition;
     let found = broker
         .replicas
         .find(topic, partition, &broker.image())
-        .and_then(|hosted| hosted.epoch_end(current, LeaderEpoch(asked.leader_epoch)));
+        .and_then(|hosted| hosted.epoch_end(current, LeaderEpoch(requested.leader_epoch)));
     let (error, leader_epoch, end_offset) = match found {
         Ok(Some(end)) => (ErrorCode::None, end.leader_epoch, end.end_offset),
         Ok(None) => (ErrorCode::None, LeaderEpoch::NONE, -1),

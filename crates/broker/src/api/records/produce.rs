@@ -15,8 +15,8 @@ use std::collections::hash_map::Entry::{Occupied, Vacant};
 use std::sync::Arc;
 use std::time::Duration;
 
-use ottla_log::{AppendOrigin, Appended, Refusal};
-use ottla_replicas::{Append, AppendFailure, Counters, Partition};
+use ottla_log::{AppendOrigin, AppendInfo, AppendRejection};
+use ottla_replicas::{AppendOptions, PartitionAppendError, Counters, Partition};
 use ottla_security::acl::{Operation, ResourceType};
 use ottla_wire::messages::produce_response::{PartitionProduceResponse, TopicProduceResponse};
 use ottla_wire::messages::{ProduceRequest, ProduceResponse};
@@ -24,8 +24,8 @@ use ottla_wire::records::CompressionType;
 use ottla_wire::{ErrorCode, TopicIdPartition, Uuid};
 use tokio::time::{Instant, timeout_at};
 
-use super::incoming_batch::{IncomingBatch, IncomingTopic, incoming};
-use super::produce_appended::{PendingProduce, ResponseIndex, failed, is_expected};
+use super::incoming_batch::{IncomingBatch, IncomingTopic, parse_topics};
+use super::produce_appended::{PendingProduce, ResponseIndex, error_result, is_expected};
 use super::produce_batch::first_header;
 use super::produce_verify::{verification_failure, verify_batches};
 use crate::broker::Broker;
@@ -42,21 +42,21 @@ pub(crate) async fn produce(
 ) -> PendingProduce {
     let ProduceRequest { transactional_id, acks, timeout_ms, topic_data, .. } = request;
     let appended = PendingProduce::new(acks, context.version, timeout_ms);
-    let mut topics = incoming(broker, context, topic_data);
-    let mut checked = check_whole(&topics, || {
+    let mut topics = parse_topics(broker, context, topic_data);
+    let mut checked = check_request(&topics, || {
         let operation = Operation::Write;
         let resource = ResourceType::TransactionalId;
         let id = transactional_id.as_ref();
         id.is_some_and(|id| context.is_allowed(broker, operation, resource, id))
     });
-    if checked.is_ok() && withheld(&topics).next().is_some() {
+    if checked.is_ok() && withheld_partitions(&topics).next().is_some() {
         Box::pin(wait_for_failovers(&topics, timeout_ms)).await;
     }
     if let (Ok(()), Some(id)) = (&checked, &transactional_id) {
         checked = verify_batches(broker, context.version, id, &mut topics).await;
     }
-    if let Err(refusal) = checked {
-        return appended.answered_with(refused(&topics, &refusal));
+    if let Err(error) = checked {
+        return appended.with_response(error_response(&topics, &error));
     }
     append_all(broker, context, acks, topics, appended)
 }
@@ -64,19 +64,19 @@ pub(crate) async fn produce(
 /// Runs the request-level checks that Kafka performs before it looks at individual partitions.
 /// `may_use_id` returns whether the client is authorized to write with the request's transactional
 /// ID.
-fn check_whole(topics: &[IncomingTopic], may_use_id: impl Fn() -> bool) -> Result<(), Refusal> {
-    let refusal = |code, message| Refusal { code, message, record_errors: Vec::new() };
+fn check_request(topics: &[IncomingTopic], may_use_id: impl Fn() -> bool) -> Result<(), AppendRejection> {
+    let error = |code, message| AppendRejection { code, message, record_errors: Vec::new() };
     let mut has_null = false;
     for batch in topics.iter().flat_map(|topic| &topic.batches) {
         has_null |= batch.bytes.is_none() && batch.is_known();
         match &batch.header {
             Err(message) => {
-                return Err(refusal(ErrorCode::CorruptMessage, message.clone()));
+                return Err(error(ErrorCode::CorruptMessage, message.clone()));
             }
             Ok(Some(header)) if header.is_transactional => {
                 if !may_use_id() {
                     let code = ErrorCode::TransactionalIdAuthorizationFailed;
-                    return Err(refusal(code, String::new()));
+                    return Err(error(code, String::new()));
                 }
                 break;
             }
@@ -84,34 +84,34 @@ fn check_whole(topics: &[IncomingTopic], may_use_id: impl Fn() -> bool) -> Resul
         }
     }
     // Apache Kafka fails the whole request if a records field is null.
-    if has_null { Err(refusal(ErrorCode::UnknownServerError, String::new())) } else { Ok(()) }
+    if has_null { Err(error(ErrorCode::UnknownServerError, String::new())) } else { Ok(()) }
 }
 
 /// Returns the request's partitions that the leader is not serving yet.
-fn withheld(topics: &[IncomingTopic]) -> impl Iterator<Item = &Arc<Partition>> {
+fn withheld_partitions(topics: &[IncomingTopic]) -> impl Iterator<Item = &Arc<Partition>> {
     let batches = topics.iter().flat_map(|topic| &topic.batches);
-    batches.filter_map(|batch| batch.partition.as_ref().ok()).filter(|each| each.is_withheld())
+    batches.filter_map(|batch| batch.partition.as_ref().ok()).filter(|entry| entry.is_serving_blocked())
 }
 
 /// Waits briefly for partitions that are being recovered from object storage. Otherwise a new
 /// diskless topic would reject its first records, and could accept later records before the first
 /// are retried.
 async fn wait_for_failovers(topics: &[IncomingTopic], timeout_ms: i32) {
-    let begun = Instant::now();
-    let time_max = Duration::from_millis(u64::try_from(timeout_ms).unwrap_or(0));
+    let started_at = Instant::now();
+    let timeout = Duration::from_millis(u64::try_from(timeout_ms).unwrap_or(0));
     let partitions: Vec<_> =
-        withheld(topics).map(|each| (each, each.remaining_failover_wait().min(time_max))).collect();
+        withheld_partitions(topics).map(|entry| (entry, entry.remaining_failover_wait().min(timeout))).collect();
     for (partition, wait_limit) in partitions {
-        let _ = timeout_at(begun + wait_limit, partition.released()).await;
+        let _ = timeout_at(started_at + wait_limit, partition.serving_unblocked()).await;
     }
 }
 
 /// Builds a response with the same error for every partition.
-fn refused(topics: &[IncomingTopic], refusal: &Refusal) -> ProduceResponse {
-    let message = (!refusal.message.is_empty()).then_some(&refusal.message);
+fn error_response(topics: &[IncomingTopic], error: &AppendRejection) -> ProduceResponse {
+    let message = (!error.message.is_empty()).then_some(&error.message);
     let partition = |batch: &IncomingBatch| PartitionProduceResponse {
         error_message: message.cloned(),
-        ..failed(batch.index, refusal.code)
+        ..error_result(batch.index, error.code)
     };
     let topics = topics.iter().map(|topic| TopicProduceResponse {
         name: topic.name.clone(),
@@ -129,18 +129,18 @@ fn append_all(
     topics: Vec<IncomingTopic>,
     appended: PendingProduce,
 ) -> PendingProduce {
-    let (response, entries) = sort_out(context.version, topics);
-    let mut appended = appended.answered_with(response);
+    let (response, entries) = split_valid(context.version, topics);
+    let mut appended = appended.with_response(response);
     let internal_allowed = context.client_id() == ADMIN_CLIENT_ID;
     let now_ms = broker.clock.now_ms();
-    for Entry { at, topic, batch } in entries {
+    for ValidBatch { response_index, topic, batch } in entries {
         let outcome = match batch.verification {
             _ if !(-1..=1).contains(&acks) => {
-                Err(AppendFailure::of(ErrorCode::InvalidRequiredAcks))
+                Err(PartitionAppendError::from_code(ErrorCode::InvalidRequiredAcks))
             }
             Err(code) => Err(verification_failure(context.version, code)),
             Ok(verification) => {
-                let append = Append {
+                let append = AppendOptions {
                     origin: AppendOrigin::Client,
                     required_acks: acks,
                     now_ms,
@@ -150,43 +150,43 @@ fn append_all(
                 append_batch(broker, &topic, batch, append, internal_allowed)
             }
         };
-        appended.note(at, outcome);
+        appended.record_append(response_index, outcome);
     }
     appended
 }
 
 /// A batch that can be appended.
-struct Entry {
-    at: ResponseIndex,
+struct ValidBatch {
+    response_index: ResponseIndex,
     topic: Arc<str>,
     batch: IncomingBatch,
 }
 
 /// Prepares the response, with errors for invalid batches, and lists the batches to append. If a
 /// partition is listed twice, only its last records are appended and it gets one result.
-fn sort_out(version: i16, topics: Vec<IncomingTopic>) -> (ProduceResponse, Vec<Entry>) {
+fn split_valid(version: i16, topics: Vec<IncomingTopic>) -> (ProduceResponse, Vec<ValidBatch>) {
     let mut response = ProduceResponse::default();
-    let mut entries: Vec<Entry> = Vec::new();
-    let is_alone = matches!(&topics[..], [topic] if topic.batches.len() == 1);
+    let mut entries: Vec<ValidBatch> = Vec::new();
+    let is_single_batch = matches!(&topics[..], [topic] if topic.batches.len() == 1);
     let mut seen: HashMap<TopicIdPartition, usize, foldhash::fast::RandomState> =
         HashMap::default();
-    for IncomingTopic { name, topic_id, known, batches } in merged(topics) {
-        let mut answers = Vec::with_capacity(batches.len());
+    for IncomingTopic { name, topic_id, metadata: known, batches } in merge_duplicates(topics) {
+        let mut results = Vec::with_capacity(batches.len());
         for batch in batches {
             let index = batch.index;
             let known = match &known {
                 Ok(known) => known,
                 Err(code) => {
-                    answers.push(failed(index, *code));
+                    results.push(error_result(index, *code));
                     continue;
                 }
             };
             if let Err(code) = check_batch(version, &batch) {
-                answers.push(failed(index, code));
+                results.push(error_result(index, code));
                 continue;
             }
             let next = entries.len();
-            let entry = if is_alone {
+            let entry = if is_single_batch {
                 next
             } else {
                 *seen.entry(TopicIdPartition::new(known.id, index)).or_insert(next)
@@ -195,14 +195,14 @@ fn sort_out(version: i16, topics: Vec<IncomingTopic>) -> (ProduceResponse, Vec<E
                 earlier.batch = batch;
                 continue;
             }
-            let at = ResponseIndex { topic: response.responses.len(), partition: answers.len() };
-            entries.push(Entry { at, topic: Arc::clone(&known.name), batch });
-            answers.push(failed(index, ErrorCode::None));
+            let response_index = ResponseIndex { topic: response.responses.len(), partition: results.len() };
+            entries.push(ValidBatch { response_index, topic: Arc::clone(&known.name), batch });
+            results.push(error_result(index, ErrorCode::None));
         }
         response.responses.push(TopicProduceResponse {
             name,
             topic_id,
-            partition_responses: answers,
+            partition_responses: results,
             ..TopicProduceResponse::default()
         });
     }
@@ -210,18 +210,18 @@ fn sort_out(version: i16, topics: Vec<IncomingTopic>) -> (ProduceResponse, Vec<E
 }
 
 /// Merges duplicate topic entries.
-fn merged(topics: Vec<IncomingTopic>) -> Vec<IncomingTopic> {
+fn merge_duplicates(topics: Vec<IncomingTopic>) -> Vec<IncomingTopic> {
     if topics.len() < 2 {
         return topics;
     }
     let mut merged: Vec<IncomingTopic> = Vec::with_capacity(topics.len());
-    let mut places: HashMap<(Uuid, String), usize, foldhash::fast::RandomState> =
+    let mut indexes: HashMap<(Uuid, String), usize, foldhash::fast::RandomState> =
         HashMap::default();
     for topic in topics {
-        match places.entry((topic.topic_id, topic.name.clone())) {
+        match indexes.entry((topic.topic_id, topic.name.clone())) {
             Occupied(earlier) => merged[*earlier.get()].batches.extend(topic.batches),
-            Vacant(place) => {
-                place.insert(merged.len());
+            Vacant(slot) => {
+                slot.insert(merged.len());
                 merged.push(topic);
             }
         }
@@ -255,18 +255,18 @@ fn append_batch(
     broker: &Broker,
     topic: &str,
     batch: IncomingBatch,
-    append: Append,
+    append: AppendOptions,
     internal_allowed: bool,
-) -> Result<(Arc<Partition>, Appended), AppendFailure> {
+) -> Result<(Arc<Partition>, AppendInfo), PartitionAppendError> {
     let counters = match &batch.partition {
         Ok(partition) => partition.counters(),
         Err(_) => broker.replicas.unknown_partitions(),
     };
     Counters::add(&counters.produce_requests, 1);
     if crate::internal_topics::is_internal(topic) && !internal_allowed {
-        return Err(AppendFailure::of(ErrorCode::InvalidTopicException));
+        return Err(PartitionAppendError::from_code(ErrorCode::InvalidTopicException));
     }
-    let partition = batch.partition.map_err(AppendFailure::of)?;
+    let partition = batch.partition.map_err(PartitionAppendError::from_code)?;
     let records = batch.bytes.unwrap_or_default();
     let len = records.len();
     match partition.append(records, append) {
@@ -278,7 +278,7 @@ fn append_batch(
     }
 }
 
-fn count_failure(counters: &Counters, failure: &AppendFailure, bytes: usize) {
+fn count_failure(counters: &Counters, failure: &PartitionAppendError, bytes: usize) {
     match failure.code {
         ErrorCode::MessageTooLarge | ErrorCode::RecordListTooLarge => {
             Counters::add(&counters.bytes_rejected, bytes as u64);

@@ -6,8 +6,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use ottla_log::Appended;
-use ottla_replicas::{AppendFailure, Partition, Registration, Until, Waiter};
+use ottla_log::AppendInfo;
+use ottla_replicas::{PartitionAppendError, Partition, Registration, WakeCondition, Waiter};
 use ottla_wire::ErrorCode;
 use ottla_wire::messages::ProduceResponse;
 use ottla_wire::messages::produce_response::{
@@ -17,7 +17,7 @@ use ottla_wire::messages::produce_response::{
 use tokio::time::Instant;
 
 use super::incoming_batch::FIRST_VERSION_WITH_TOPIC_IDS;
-use super::leaders::Leaders;
+use super::leaders::LeaderHints;
 use crate::broker::Broker;
 
 /// The outcome of a produce request.
@@ -25,7 +25,7 @@ use crate::broker::Broker;
 pub(crate) enum ProduceOutcome {
     Response(ProduceResponse),
     /// An `acks=0` request succeeded, so there is no response.
-    Silent,
+    NoResponse,
     /// An `acks=0` request failed. Closing the connection is the only way to tell the producer.
     Close(String),
 }
@@ -40,11 +40,11 @@ pub(super) struct ResponseIndex {
 /// An append that can't be acknowledged yet.
 #[derive(Debug)]
 struct UnacknowledgedAppend {
-    at: ResponseIndex,
+    response_index: ResponseIndex,
     partition: Arc<Partition>,
-    appended: Appended,
+    appended: AppendInfo,
     /// Deadline for the new leader to commit the records. Set when this broker loses leadership.
-    handover_ends: Option<Instant>,
+    handover_deadline: Option<Instant>,
 }
 
 /// How long a former leader waits for the new leader to commit its copy of the records. An error
@@ -61,25 +61,25 @@ impl UnacknowledgedAppend {
             return outcome;
         }
         let now = Instant::now();
-        let ends = *self.handover_ends.get_or_insert(now + HANDOVER_TIMEOUT);
-        if now < ends { Ok(false) } else { outcome }
+        let deadline = *self.handover_deadline.get_or_insert(now + HANDOVER_TIMEOUT);
+        if now < deadline { Ok(false) } else { outcome }
     }
 }
 
 /// Waits until records that the broker itself appended are replicated, as with `acks=all`.
-pub(crate) async fn replicated(
+pub(crate) async fn wait_for_replication(
     partition: Arc<Partition>,
-    appended: Appended,
+    appended: AppendInfo,
     timeout_ms: i32,
 ) -> ErrorCode {
-    let partition_responses = vec![failed(partition.index(), ErrorCode::None)];
+    let partition_responses = vec![error_result(partition.index(), ErrorCode::None)];
     let topic = TopicProduceResponse { partition_responses, ..TopicProduceResponse::default() };
     let response = ProduceResponse { responses: vec![topic], ..ProduceResponse::default() };
-    let mut pending = PendingProduce::new(-1, 0, timeout_ms).answered_with(response);
-    let at = ResponseIndex { topic: 0, partition: 0 };
-    pending.note(at, Ok((partition, appended)));
-    pending.settled().await;
-    ErrorCode::from_code(pending.answer_at(at).error_code)
+    let mut pending = PendingProduce::new(-1, 0, timeout_ms).with_response(response);
+    let response_index = ResponseIndex { topic: 0, partition: 0 };
+    pending.record_append(response_index, Ok((partition, appended)));
+    pending.completed().await;
+    ErrorCode::from_code(pending.partition_response_mut(response_index).error_code)
 }
 
 /// A produce request whose records are in the log.
@@ -109,47 +109,47 @@ impl PendingProduce {
 
     /// Sets the initial response, which applies to every partition whose outcome is not recorded
     /// later.
-    pub(super) fn answered_with(self, response: ProduceResponse) -> PendingProduce {
+    pub(super) fn with_response(self, response: ProduceResponse) -> PendingProduce {
         PendingProduce { response, ..self }
     }
 
-    fn answer_at(&mut self, at: ResponseIndex) -> &mut PartitionProduceResponse {
-        &mut self.response.responses[at.topic].partition_responses[at.partition]
+    fn partition_response_mut(&mut self, response_index: ResponseIndex) -> &mut PartitionProduceResponse {
+        &mut self.response.responses[response_index.topic].partition_responses[response_index.partition]
     }
 
     /// Records the outcome of one partition's append.
-    pub(super) fn note(
+    pub(super) fn record_append(
         &mut self,
-        at: ResponseIndex,
-        outcome: Result<(Arc<Partition>, Appended), AppendFailure>,
+        response_index: ResponseIndex,
+        outcome: Result<(Arc<Partition>, AppendInfo), PartitionAppendError>,
     ) {
         let acks = self.acks;
-        let answer = self.answer_at(at);
+        let response = self.partition_response_mut(response_index);
         match outcome {
             Ok((partition, appended)) => {
-                answer.base_offset = appended.base_offset;
-                answer.log_append_time_ms = appended.log_append_time_ms;
-                answer.log_start_offset = appended.log_start_offset;
+                response.base_offset = appended.base_offset;
+                response.log_append_time_ms = appended.log_append_time_ms;
+                response.log_start_offset = appended.log_start_offset;
                 // Even `acks=0` waits while the disk is lagging, to keep unflushed data bounded.
-                let waits = acks != 0 || partition.is_behind();
+                let waits = acks != 0 || partition.is_backlogged();
                 // With a single replica and no flush to wait for, the append is usually durable
                 // already.
                 if waits && partition.is_acknowledged(&appended, acks) != Ok(true) {
                     self.deadline.get_or_insert_with(|| Instant::now() + self.timeout);
-                    let handover_ends = None;
+                    let handover_deadline = None;
                     let unacknowledged =
-                        UnacknowledgedAppend { at, partition, appended, handover_ends };
+                        UnacknowledgedAppend { response_index, partition, appended, handover_deadline };
                     self.unacknowledged.push(unacknowledged);
                 }
             }
             Err(failure) => {
-                *answer = failed(answer.index, failure.code);
+                *response = error_result(response.index, failure.code);
                 if !is_expected(failure.code) {
-                    answer.log_start_offset = failure.log_start_offset;
+                    response.log_start_offset = failure.log_start_offset;
                 }
-                answer.error_message = failure.includes_message.then_some(failure.message);
+                response.error_message = failure.includes_message.then_some(failure.message);
                 let errors = failure.record_errors.into_iter();
-                answer.record_errors = errors
+                response.record_errors = errors
                     .map(|error| BatchIndexAndErrorMessage {
                         batch_index: error.batch_index,
                         batch_index_error_message: Some(error.message),
@@ -161,7 +161,7 @@ impl PendingProduce {
     }
 
     /// Returns true if the producer expects a response.
-    pub(crate) fn is_acknowledged(&self) -> bool {
+    pub(crate) fn expects_response(&self) -> bool {
         self.acks != 0
     }
 
@@ -171,22 +171,22 @@ impl PendingProduce {
     }
 
     /// Returns true if there is nothing left to wait for.
-    pub(crate) fn is_settled(&self) -> bool {
+    pub(crate) fn is_complete(&self) -> bool {
         self.unacknowledged.is_empty()
     }
 
     /// Returns true while a disk is lagging so much that producers should pause.
-    pub(crate) fn is_behind(&self) -> bool {
-        self.unacknowledged.iter().any(|each| each.partition.is_behind())
+    pub(crate) fn is_disk_lagging(&self) -> bool {
+        self.unacknowledged.iter().any(|entry| entry.partition.is_backlogged())
     }
 
     /// Removes every append that is durable or has failed. Returns true if none remain.
-    pub(crate) fn settle(&mut self) -> bool {
+    pub(crate) fn try_complete(&mut self) -> bool {
         let mut unacknowledged = std::mem::take(&mut self.unacknowledged);
-        unacknowledged.retain_mut(|each| match each.is_acknowledged(self.acks) {
+        unacknowledged.retain_mut(|entry| match entry.is_acknowledged(self.acks) {
             Ok(is_acknowledged) => !is_acknowledged,
             Err(code) => {
-                self.answer_at(each.at).error_code = code.code();
+                self.partition_response_mut(entry.response_index).error_code = code.code();
                 false
             }
         });
@@ -196,19 +196,19 @@ impl PendingProduce {
 
     /// Waits until the records are as durable as `acks` requires or the request times out. The
     /// future is cancel-safe.
-    pub(crate) async fn settled(&mut self) {
+    pub(crate) async fn completed(&mut self) {
         let Some(deadline) = self.deadline else { return };
-        while !self.settle() {
+        while !self.try_complete() {
             let waiter = Waiter::for_commit();
-            let _joined: Vec<Registration> = self.join(&waiter);
+            let _registrations: Vec<Registration> = self.register_waiter(&waiter);
             // An append that became durable before the waiter registered would not have woken it.
-            if self.settle() {
+            if self.try_complete() {
                 return;
             }
-            let handovers = self.unacknowledged.iter().filter_map(|each| each.handover_ends);
+            let handovers = self.unacknowledged.iter().filter_map(|entry| entry.handover_deadline);
             let until = handovers.fold(deadline, Instant::min);
             if tokio::time::timeout_at(until, waiter.woken()).await.is_err()
-                && !self.settle()
+                && !self.try_complete()
                 && Instant::now() >= deadline
             {
                 self.time_out();
@@ -216,55 +216,55 @@ impl PendingProduce {
         }
     }
 
-    fn join(&self, waiter: &Waiter) -> Vec<Registration> {
-        let join = |each: &UnacknowledgedAppend| {
-            let end = each.appended.last_offset + 1;
-            each.partition.waiters().join(waiter, Until::Committed(end))
+    fn register_waiter(&self, waiter: &Waiter) -> Vec<Registration> {
+        let join = |entry: &UnacknowledgedAppend| {
+            let end = entry.appended.last_offset + 1;
+            entry.partition.waiters().register(waiter, WakeCondition::Committed(end))
         };
         self.unacknowledged.iter().map(join).collect()
     }
 
     fn time_out(&mut self) {
-        for each in std::mem::take(&mut self.unacknowledged) {
+        for entry in std::mem::take(&mut self.unacknowledged) {
             if self.acks != 0 {
-                self.answer_at(each.at).error_code = ErrorCode::RequestTimedOut.code();
+                self.partition_response_mut(entry.response_index).error_code = ErrorCode::RequestTimedOut.code();
             }
         }
     }
 
     /// Builds the outcome of a settled request. `listener` is the listener that received it.
-    pub(crate) fn answer(&mut self, broker: &Broker, listener: &str) -> ProduceOutcome {
-        assert!(self.is_settled(), "only a settled request is answered");
+    pub(crate) fn take_outcome(&mut self, broker: &Broker, listener: &str) -> ProduceOutcome {
+        assert!(self.is_complete(), "only a settled request is answered");
         if self.acks == 0 {
-            return self.silent_answer();
+            return self.acks_zero_outcome();
         }
-        self.name_leaders(broker, listener);
+        self.add_leader_hints(broker, listener);
         ProduceOutcome::Response(std::mem::take(&mut self.response))
     }
 
     /// Adds leader hints for partitions that are led by other brokers (KIP-951).
-    fn name_leaders(&mut self, broker: &Broker, listener: &str) {
+    fn add_leader_hints(&mut self, broker: &Broker, listener: &str) {
         if self.version < 10 {
             return;
         }
         let not_leader = ErrorCode::NotLeaderOrFollower.code();
-        let mut answers = self.response.responses.iter().flat_map(|each| &each.partition_responses);
-        if !answers.any(|answer| answer.error_code == not_leader) {
+        let mut results = self.response.responses.iter().flat_map(|entry| &entry.partition_responses);
+        if !results.any(|response| response.error_code == not_leader) {
             return;
         }
         let image = broker.image();
-        let mut leaders = Leaders::new(&broker.replicas, &image, listener);
+        let mut leaders = LeaderHints::new(&broker.replicas, &image, listener);
         for topic in &mut self.response.responses {
-            for answer in &mut topic.partition_responses {
-                if answer.error_code == not_leader {
+            for response in &mut topic.partition_responses {
+                if response.error_code == not_leader {
                     let found = if self.version >= FIRST_VERSION_WITH_TOPIC_IDS {
                         image.topics.by_id(topic.topic_id)
                     } else {
                         image.topics.by_name(&topic.name)
                     };
                     let Some(found) = found else { continue };
-                    let (leader_id, leader_epoch) = leaders.leader(&found.name, answer.index);
-                    answer.current_leader = LeaderIdAndEpoch {
+                    let (leader_id, leader_epoch) = leaders.leader(&found.name, response.index);
+                    response.current_leader = LeaderIdAndEpoch {
                         leader_id: leader_id.0,
                         leader_epoch: leader_epoch.0,
                         ..Default::default()
@@ -285,19 +285,19 @@ impl PendingProduce {
             .collect();
     }
 
-    fn silent_answer(&self) -> ProduceOutcome {
+    fn acks_zero_outcome(&self) -> ProduceOutcome {
         let mut failures = Vec::new();
         for topic in &self.response.responses {
-            for answer in &topic.partition_responses {
-                if let Some(code) = ErrorCode::try_from_code(answer.error_code)
+            for response in &topic.partition_responses {
+                if let Some(code) = ErrorCode::try_from_code(response.error_code)
                     && code != ErrorCode::None
                 {
-                    failures.push(format!("{}-{}: {}", topic.name, answer.index, code.name()));
+                    failures.push(format!("{}-{}: {}", topic.name, response.index, code.name()));
                 }
             }
         }
         if failures.is_empty() {
-            ProduceOutcome::Silent
+            ProduceOutcome::NoResponse
         } else {
             ProduceOutcome::Close(format!(
                 "a produce request with acks=0 failed: {}",
@@ -308,7 +308,7 @@ impl PendingProduce {
 }
 
 /// Builds the result for a partition whose records were not appended.
-pub(super) fn failed(index: i32, code: ErrorCode) -> PartitionProduceResponse {
+pub(super) fn error_result(index: i32, code: ErrorCode) -> PartitionProduceResponse {
     PartitionProduceResponse {
         index,
         error_code: code.code(),

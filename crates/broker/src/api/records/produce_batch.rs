@@ -9,9 +9,9 @@ use ottla_wire::records::{CompressionType, ProducerIdAndEpoch};
 const OVERHEAD_BYTES: usize = 12;
 /// Size of the smallest magic 0 message, excluding the offset and length fields.
 const LENGTH_MIN: i32 = 14;
-const MAGIC_AT: usize = 16;
-const ATTRIBUTES_AT: usize = 21;
-const PRODUCER_AT: usize = 43;
+const MAGIC_OFFSET: usize = 16;
+const ATTRIBUTES_OFFSET: usize = 21;
+const PRODUCER_OFFSET: usize = 43;
 const PRODUCER_END: usize = 57;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -35,7 +35,7 @@ pub(super) struct TransactionalProducer {
 
 impl TransactionalProducer {
     fn read(batch: &[u8]) -> Option<Self> {
-        let fields = batch.get(PRODUCER_AT..PRODUCER_END)?;
+        let fields = batch.get(PRODUCER_OFFSET..PRODUCER_END)?;
         let (producer_id, rest) = fields.split_first_chunk::<8>()?;
         let (producer_epoch, rest) = rest.split_first_chunk::<2>()?;
         let base_sequence = rest.first_chunk::<4>()?;
@@ -60,7 +60,7 @@ pub(super) fn first_header(records: &[u8]) -> Result<Option<BatchHeader>, String
             "Record size {length} is less than the minimum record overhead ({LENGTH_MIN})"
         ));
     }
-    let Some(magic) = records.get(MAGIC_AT).map(|byte| byte.cast_signed()) else {
+    let Some(magic) = records.get(MAGIC_OFFSET).map(|byte| byte.cast_signed()) else {
         return Ok(None);
     };
     if !(0..=2).contains(&magic) {
@@ -70,7 +70,7 @@ pub(super) fn first_header(records: &[u8]) -> Result<Option<BatchHeader>, String
     if records.len() < len {
         return Ok(None);
     }
-    let attributes = if magic == 2 { records.get(ATTRIBUTES_AT..ATTRIBUTES_AT + 2) } else { None };
+    let attributes = if magic == 2 { records.get(ATTRIBUTES_OFFSET..ATTRIBUTES_OFFSET + 2) } else { None };
     let attributes = attributes.map_or(0, |pair| i16::from_be_bytes([pair[0], pair[1]]));
     let is_transactional = attributes & 0x10 != 0;
     Ok(Some(BatchHeader {

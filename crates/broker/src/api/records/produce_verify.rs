@@ -7,22 +7,22 @@
 use std::collections::BTreeSet;
 
 use ottla_ids::ProducerEpoch;
-use ottla_log::Refusal;
-use ottla_replicas::AppendFailure;
+use ottla_log::AppendRejection;
+use ottla_replicas::PartitionAppendError;
 use ottla_transaction_coordinator::Producer;
 use ottla_wire::ErrorCode;
 use ottla_wire::records::ProducerIdAndEpoch;
 
 use super::incoming_batch::{IncomingBatch, IncomingTopic};
-use crate::api::transactions::verification::{ClientSupport, Wanted, verify};
+use crate::api::transactions::verification::{ClientSupport, VerificationTarget, verify};
 use crate::broker::Broker;
 
 const FIRST_VERSION_WITH_ABORTABLE: i16 = 11;
-const FIRST_VERSION_THAT_ADDS: i16 = 12;
+const FIRST_VERSION_WITH_IMPLICIT_ADD: i16 = 12;
 
 fn client_support(version: i16) -> ClientSupport {
     match version {
-        FIRST_VERSION_THAT_ADDS.. => ClientSupport::ImplicitPartitions,
+        FIRST_VERSION_WITH_IMPLICIT_ADD.. => ClientSupport::ImplicitPartitions,
         FIRST_VERSION_WITH_ABORTABLE.. => ClientSupport::AbortableError,
         _ => ClientSupport::None,
     }
@@ -39,15 +39,15 @@ pub(super) async fn verify_batches(
     version: i16,
     transactional_id: &str,
     topics: &mut [IncomingTopic],
-) -> Result<(), Refusal> {
-    let batches = topics.iter().filter(|topic| topic.known.is_ok());
+) -> Result<(), AppendRejection> {
+    let batches = topics.iter().filter(|topic| topic.metadata.is_ok());
     let transactions = batches
         .flat_map(|topic| &topic.batches)
         .filter_map(|batch| batch.header.as_ref().ok()?.as_ref()?.transaction);
-    let producers: BTreeSet<ProducerIdAndEpoch> = transactions.map(|each| each.producer).collect();
+    let producers: BTreeSet<ProducerIdAndEpoch> = transactions.map(|entry| entry.producer).collect();
     let Some(producer) = producers.first() else { return Ok(()) };
     if producers.len() > 1 {
-        return Err(Refusal {
+        return Err(AppendRejection {
             code: ErrorCode::InvalidProducerIdMapping,
             message: "Transactional records contained more than one producer ID".to_owned(),
             record_errors: Vec::new(),
@@ -63,34 +63,34 @@ pub(super) async fn verify_batches(
         .flat_map(|topic| &mut topic.batches)
         .filter(|batch| to_verify(batch).is_some())
         .collect();
-    let wanted: Vec<Wanted<'_>> = batches.iter().filter_map(|batch| to_verify(batch)).collect();
-    let outcomes = verify(broker, &producer, &wanted, client_support(version)).await;
+    let targets: Vec<VerificationTarget<'_>> = batches.iter().filter_map(|batch| to_verify(batch)).collect();
+    let outcomes = verify(broker, &producer, &targets, client_support(version)).await;
     for (batch, outcome) in batches.iter_mut().zip(outcomes) {
         batch.verification = outcome;
     }
     Ok(())
 }
 
-fn to_verify(batch: &IncomingBatch) -> Option<Wanted<'_>> {
+fn to_verify(batch: &IncomingBatch) -> Option<VerificationTarget<'_>> {
     let transaction = batch.header.as_ref().ok()?.as_ref()?.transaction?;
     let partition = batch.partition.as_ref().ok()?;
-    Some(Wanted { partition, base_sequence: transaction.base_sequence })
+    Some(VerificationTarget { partition, base_sequence: transaction.base_sequence })
 }
 
 /// Maps a coordinator error to an error that the producer can handle. Older producers do not expect
 /// the coordinator's retriable errors in a produce response.
-pub(super) fn verification_failure(version: i16, code: ErrorCode) -> AppendFailure {
+pub(super) fn verification_failure(version: i16, code: ErrorCode) -> PartitionAppendError {
     let knows_concurrent = client_support(version) == ClientSupport::ImplicitPartitions;
-    let with_message = |code, message: String| AppendFailure {
+    let with_message = |code, message: String| PartitionAppendError {
         message,
         includes_message: true,
-        ..AppendFailure::of(code)
+        ..PartitionAppendError::from_code(code)
     };
     match code {
         ErrorCode::InvalidTxnState => {
             with_message(code, "Partition was not added to the transaction".to_owned())
         }
-        ErrorCode::ConcurrentTransactions if knows_concurrent => AppendFailure::of(code),
+        ErrorCode::ConcurrentTransactions if knows_concurrent => PartitionAppendError::from_code(code),
         ErrorCode::ConcurrentTransactions
         | ErrorCode::CoordinatorLoadInProgress
         | ErrorCode::CoordinatorNotAvailable
@@ -102,6 +102,6 @@ pub(super) fn verification_failure(version: i16, code: ErrorCode) -> AppendFailu
                 code.name()
             ),
         ),
-        code => AppendFailure::of(code),
+        code => PartitionAppendError::from_code(code),
     }
 }

@@ -10,25 +10,25 @@ use ottla_replicas::ReadableFollower;
 
 /// The inputs to rack-aware replica selection for one consumer.
 #[derive(Clone, Copy)]
-pub(super) struct Selection<'a> {
+pub(super) struct ReplicaSelector<'a> {
     pub image: &'a MetadataImage,
     /// The listener that the consumer uses.
     pub listener: &'a str,
     pub rack: &'a str,
 }
 
-impl Selection<'_> {
+impl ReplicaSelector<'_> {
     /// Returns the follower to read from, or `None` to read from the leader.
     pub fn choose(&self, leader: NodeId, followers: &[ReadableFollower]) -> Option<NodeId> {
-        if self.is_near(leader) {
+        if self.is_in_rack(leader) {
             return None;
         }
-        let near = followers.iter().filter(|follower| self.is_near(follower.broker));
-        let best = near.max_by_key(|each| (each.log_end, Reverse(each.lag), each.broker));
+        let in_rack = followers.iter().filter(|follower| self.is_in_rack(follower.broker));
+        let best = in_rack.max_by_key(|follower| (follower.log_end, Reverse(follower.lag), follower.broker));
         best.map(|follower| follower.broker)
     }
 
-    fn is_near(&self, broker: NodeId) -> bool {
+    fn is_in_rack(&self, broker: NodeId) -> bool {
         self.image.broker(broker).is_some_and(|broker| {
             broker.rack.as_deref() == Some(self.rack) && broker.endpoint(self.listener).is_some()
         })
@@ -80,10 +80,10 @@ mod tests {
             topics: vec![topic],
             ..FetchRequest::default()
         };
-        let answer = fetch(&fixture.broker, &context(12), request).await;
-        let found = &answer.response.responses[0].partitions[0];
+        let response = fetch(&fixture.broker, &context(12), request).await;
+        let found = &response.response.responses[0].partitions[0];
         assert_eq!(found.error_code, 0);
-        (found.preferred_read_replica, !answer.slices.is_empty())
+        (found.preferred_read_replica, !response.slices.is_empty())
     }
 
     #[tokio::test]
@@ -117,7 +117,7 @@ mod tests {
         let followers =
             [follower(NodeId(2), 9, 5), follower(NodeId(3), 9, 2), follower(NodeId(4), 8, 0)];
         let choose = |listener, rack| {
-            Selection { image: &image, listener, rack }.choose(NodeId(1), &followers)
+            ReplicaSelector { image: &image, listener, rack }.choose(NodeId(1), &followers)
         };
         assert_eq!(choose("PLAINTEXT", "a"), None, "the leader is there");
         assert_eq!(choose("PLAINTEXT", "b"), Some(NodeId(3)), "as much as 2, and sooner");

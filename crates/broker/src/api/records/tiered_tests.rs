@@ -10,7 +10,7 @@ use ottla_wire::messages::{FetchRequest, ListOffsetsRequest};
 use ottla_wire::records::{BatchBuilder, BatchOptions};
 use tokio::time::Instant;
 
-use super::data_tests::{fetch_request, offsets, parts};
+use super::data_tests::{fetch_request, offsets, fetched_partitions};
 use super::{fetch, list_offsets};
 use crate::fixture::{Fixture, START_MS, append, batch, context, metrics};
 
@@ -34,9 +34,9 @@ async fn tiered(bucket: &Bucket) -> (Fixture, i64) {
 
 /// Returns the error code and batch base offsets of each partition.
 async fn fetched(fixture: &Fixture, request: FetchRequest) -> Vec<(i16, Vec<i64>)> {
-    let answer = fetch(&fixture.broker, &context(12), request).await;
+    let response = fetch(&fixture.broker, &context(12), request).await;
     let bases = |records: &[u8]| offsets(records).into_iter().map(|(base, _)| base).collect();
-    parts(&answer).iter().map(|(_, data, records)| (data.error_code, bases(records))).collect()
+    fetched_partitions(&response).iter().map(|(_, data, records)| (data.error_code, bases(records))).collect()
 }
 
 async fn listed(fixture: &Fixture, timestamp: i64) -> (ErrorCode, i64) {
@@ -54,7 +54,7 @@ async fn listed(fixture: &Fixture, timestamp: i64) -> (ErrorCode, i64) {
 }
 
 #[tokio::test(start_paused = true)]
-async fn fetch_without_a_wait_of_its_own_gets_remote_records() {
+async fn fetch_with_zero_max_wait_gets_remote_records() {
     let (fixture, _) = tiered(&Bucket::default()).await;
     let mut seen: Vec<i64> = Vec::new();
     while seen.len() < 20 {
@@ -74,23 +74,23 @@ async fn fetch_without_a_wait_of_its_own_gets_remote_records() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn store_that_is_away_holds_up_no_local_partition_and_is_no_error() {
+async fn storage_outage_neither_blocks_local_partitions_nor_fails_fetches() {
     let bucket = Bucket::default();
     let (mut fixture, _) = tiered(&bucket).await;
     fixture.create("b", 1, &[]);
     fixture.partition("b", 0).append(batch(&["x"]), append(1)).expect("a leader");
     bucket.store.start_outage(Duration::from_secs(60));
-    let begun = Instant::now();
+    let started_at = Instant::now();
     let both = fetched(&fixture, fetch_request(&[("a", 0), ("b", 0)])).await;
-    assert_eq!((both, begun.elapsed()), (vec![(0, vec![]), (0, vec![0])], Duration::ZERO));
-    let patient = || FetchRequest { max_wait_ms: 30_000, ..fetch_request(&[("a", 0)]) };
-    assert_eq!(fetched(&fixture, patient()).await, [(0, vec![])]);
-    assert_eq!(begun.elapsed(), Duration::from_millis(500));
+    assert_eq!((both, started_at.elapsed()), (vec![(0, vec![]), (0, vec![0])], Duration::ZERO));
+    let long_poll = || FetchRequest { max_wait_ms: 30_000, ..fetch_request(&[("a", 0)]) };
+    assert_eq!(fetched(&fixture, long_poll()).await, [(0, vec![])]);
+    assert_eq!(started_at.elapsed(), Duration::from_millis(500));
     assert_eq!(listed(&fixture, START_MS).await.0, ErrorCode::KafkaStorageError);
-    while fetched(&fixture, patient()).await == [(0, vec![])] {
-        assert!(begun.elapsed() < Duration::from_secs(62));
+    while fetched(&fixture, long_poll()).await == [(0, vec![])] {
+        assert!(started_at.elapsed() < Duration::from_secs(62));
     }
-    assert_eq!(fetched(&fixture, patient()).await[0].1[0], 0);
+    assert_eq!(fetched(&fixture, long_poll()).await[0].1[0], 0);
 }
 
 #[tokio::test(start_paused = true)]
@@ -112,13 +112,13 @@ async fn offsets_are_listed_over_both_tiers() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn search_ends_with_its_time_limit_while_the_segments_are_unknown() {
+async fn lookup_times_out_while_the_segments_are_unknown() {
     let bucket = Bucket::default();
     let (fixture, _) = tiered(&bucket).await;
     fixture.partitions().stop_remote_storage().await;
-    Bucket { catalogue: Default::default(), ..bucket }.attach(fixture.partitions(), &[]);
-    let begun = Instant::now();
+    Bucket { catalog: Default::default(), ..bucket }.attach(fixture.partitions(), &[]);
+    let started_at = Instant::now();
     assert_eq!(listed(&fixture, START_MS).await, (ErrorCode::RequestTimedOut, -1));
-    assert_eq!(begun.elapsed(), Duration::from_secs(2));
+    assert_eq!(started_at.elapsed(), Duration::from_secs(2));
     assert_eq!(fetched(&fixture, fetch_request(&[("a", 0)])).await, [(0, vec![])]);
 }

@@ -19,13 +19,13 @@ pub(crate) async fn share_group_state<R: StateRequest>(
     request: R,
 ) -> R::Response {
     if context.is_allowed_on_cluster(broker, Operation::ClusterAction) {
-        return broker.shares.answer(request).await;
+        return broker.shares.handle(request).await;
     }
     let code = ErrorCode::ClusterAuthorizationFailed;
     let (group_id, parts) = request.into_parts();
-    let refused = parts.into_iter().map(|(topic_id, part)| {
+    let rejected = parts.into_iter().map(|(topic_id, part)| {
         let partition = R::key(&group_id, topic_id, &part).partition;
-        (topic_id, R::refused(partition, code, code.message().to_owned()))
+        (topic_id, R::error_outcome(partition, code, code.message().to_owned()))
     });
-    R::response(refused.collect())
+    R::response(rejected.collect())
 }

@@ -24,10 +24,10 @@ pub(crate) fn get_telemetry_subscriptions(
 ) -> GetTelemetrySubscriptionsResponse {
     let client_instance_id = match request.client_instance_id {
         Uuid::ZERO => new_instance_id(broker.random.as_ref()),
-        given => given,
+        id => id,
     };
     let metrics = &broker.client_metrics;
-    match metrics.subscribe(&Client::new(client_instance_id, context), broker.monotonic()) {
+    match metrics.subscribe(&Client::new(client_instance_id, context), broker.monotonic_time()) {
         Ok(requested) => GetTelemetrySubscriptionsResponse {
             client_instance_id,
             subscription_id: requested.subscription_id(client_instance_id),

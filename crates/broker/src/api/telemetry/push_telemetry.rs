@@ -16,7 +16,7 @@ pub(crate) fn push_telemetry(
     request: &PushTelemetryRequest,
 ) -> PushTelemetryResponse {
     let client = Client::new(request.client_instance_id, context);
-    let pushed = broker.client_metrics.push(client, request, broker.monotonic());
+    let pushed = broker.client_metrics.push(client, request, broker.monotonic_time());
     let error_code = pushed.err().unwrap_or(ErrorCode::None).code();
     PushTelemetryResponse { error_code, ..PushTelemetryResponse::default() }
 }

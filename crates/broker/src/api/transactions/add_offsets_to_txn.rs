@@ -14,7 +14,7 @@ use ottla_transaction_coordinator::{Body, Partitions, Producer, Response};
 use ottla_wire::ErrorCode;
 use ottla_wire::messages::{AddOffsetsToTxnRequest, AddOffsetsToTxnResponse};
 
-use super::transaction_call::{ask, is_allowed, without_fenced};
+use super::transaction_call::{call_coordinator, is_allowed, downgrade_fenced_error};
 use crate::broker::Broker;
 use crate::internal_topics::OFFSETS_TOPIC;
 use crate::request::RequestContext;
@@ -26,24 +26,24 @@ pub(crate) async fn add_offsets_to_txn(
     context: &RequestContext,
     request: AddOffsetsToTxnRequest,
 ) -> AddOffsetsToTxnResponse {
-    let answer = |code: ErrorCode| AddOffsetsToTxnResponse {
+    let respond = |code: ErrorCode| AddOffsetsToTxnResponse {
         error_code: code.code(),
         ..AddOffsetsToTxnResponse::default()
     };
     if !is_allowed(broker, context, Operation::Write, &request.transactional_id) {
-        return answer(ErrorCode::TransactionalIdAuthorizationFailed);
+        return respond(ErrorCode::TransactionalIdAuthorizationFailed);
     }
     if !context.is_allowed(broker, Operation::Read, ResourceType::Group, &request.group_id) {
-        return answer(ErrorCode::GroupAuthorizationFailed);
+        return respond(ErrorCode::GroupAuthorizationFailed);
     }
     // A group's partition can be computed even before the offsets topic exists.
     let index = broker.groups.partition_of(&request.group_id).unwrap_or_else(|| {
         partition_for(&request.group_id, broker.settings().offsets_partitions.max(1))
     });
     let code = add(broker, request, index).await;
-    let is_old = context.version < FIRST_VERSION_WITH_FENCED;
-    let code = if is_old { without_fenced(code) } else { code };
-    answer(code)
+    let is_old_client = context.version < FIRST_VERSION_WITH_FENCED;
+    let code = if is_old_client { downgrade_fenced_error(code) } else { code };
+    respond(code)
 }
 
 async fn add(broker: &Broker, request: AddOffsetsToTxnRequest, index: i32) -> ErrorCode {
@@ -57,7 +57,7 @@ async fn add(broker: &Broker, request: AddOffsetsToTxnRequest, index: i32) -> Er
     // Clients using `transaction.version` 2 do not send this request, because the offset commit
     // adds the partition.
     let body = Body::AddPartitions { producer, partitions, client_version: 0 };
-    match ask(broker, &transactional_id, body).await {
+    match call_coordinator(broker, &transactional_id, body).await {
         Ok(Response::Added(code)) | Err(code) => code,
         Ok(other) => unreachable!("unexpected coordinator response: {other:?}"),
     }

@@ -24,20 +24,20 @@ use ottla_wire::messages::add_partitions_to_txn_response::{
 use ottla_wire::messages::{AddPartitionsToTxnRequest, AddPartitionsToTxnResponse};
 use tokio::time::timeout;
 
-use super::transaction_call::{ask, is_allowed, partitions, without_fenced};
+use super::transaction_call::{call_coordinator, is_allowed, partitions, downgrade_fenced_error};
 use crate::broker::Broker;
 use crate::internal_topics::is_internal;
 use crate::request::RequestContext;
 
 /// Timeout for each transaction in a broker's request. It is short because other clients' produce
 /// requests are queued behind this request. A transaction that times out gets a retriable error.
-const ANSWER_TIMEOUT: Duration = Duration::from_secs(1);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(1);
 
 const FIRST_VERSION_WITH_FENCED: i16 = 2;
 const FIRST_VERSION_WITH_TRANSACTIONS: i16 = 4;
 
 /// An error code for each partition, by topic.
-type Codes = BTreeMap<String, BTreeMap<i32, ErrorCode>>;
+type ErrorCodes = BTreeMap<String, BTreeMap<i32, ErrorCode>>;
 
 pub(crate) async fn add_partitions_to_txn(
     broker: &Broker,
@@ -53,11 +53,11 @@ pub(crate) async fn add_partitions_to_txn(
             topics: request.v3_and_below_topics,
             ..AddPartitionsToTxnTransaction::default()
         };
-        let answer = one(broker, Sender::Client(context), &transaction).await;
-        let is_old = context.version < FIRST_VERSION_WITH_FENCED;
-        let spoken = |code| if is_old { without_fenced(code) } else { code };
+        let outcome = handle_transaction(broker, Sender::Client(context), &transaction).await;
+        let is_old_client = context.version < FIRST_VERSION_WITH_FENCED;
+        let translate = |code| if is_old_client { downgrade_fenced_error(code) } else { code };
         return AddPartitionsToTxnResponse {
-            results_by_topic_v3_and_below: results(answer, &transaction.topics, spoken),
+            results_by_topic_v3_and_below: results(outcome, &transaction.topics, translate),
             ..AddPartitionsToTxnResponse::default()
         };
     }
@@ -65,23 +65,23 @@ pub(crate) async fn add_partitions_to_txn(
         let error_code = ErrorCode::ClusterAuthorizationFailed.code();
         return AddPartitionsToTxnResponse { error_code, ..AddPartitionsToTxnResponse::default() };
     }
-    let answers = request.transactions.iter().map(async |transaction| {
-        let answer = timeout(ANSWER_TIMEOUT, one(broker, Sender::Broker, transaction))
+    let outcomes = request.transactions.iter().map(async |transaction| {
+        let outcome = timeout(RESPONSE_TIMEOUT, handle_transaction(broker, Sender::Broker, transaction))
             .await
-            .unwrap_or(Answer::All(late(transaction.verify_only)));
+            .unwrap_or(TransactionResult::All(timeout_error(transaction.verify_only)));
         AddPartitionsToTxnResult {
             transactional_id: transaction.transactional_id.clone(),
-            topic_results: results(answer, &transaction.topics, |code| code),
+            topic_results: results(outcome, &transaction.topics, |code| code),
             ..AddPartitionsToTxnResult::default()
         }
     });
-    let results_by_transaction = join_all(answers).await;
+    let results_by_transaction = join_all(outcomes).await;
     AddPartitionsToTxnResponse { results_by_transaction, ..AddPartitionsToTxnResponse::default() }
 }
 
 /// Returns the error for a transaction that timed out. Older clients, whose partitions are only
 /// verified, do not expect `CONCURRENT_TRANSACTIONS`.
-fn late(verify_only: bool) -> ErrorCode {
+fn timeout_error(verify_only: bool) -> ErrorCode {
     if verify_only {
         ErrorCode::CoordinatorLoadInProgress
     } else {
@@ -97,26 +97,26 @@ enum Sender<'a> {
 }
 
 /// The outcome of one transaction.
-enum Answer {
+enum TransactionResult {
     /// The same error code for all partitions.
     All(ErrorCode),
     /// A separate error code for each partition.
-    Each(Codes),
+    PerPartition(ErrorCodes),
 }
 
-async fn one(
+async fn handle_transaction(
     broker: &Broker,
     sender: Sender<'_>,
     transaction: &AddPartitionsToTxnTransaction,
-) -> Answer {
+) -> TransactionResult {
     if let Sender::Client(context) = sender
         && !is_allowed(broker, context, Operation::Write, &transaction.transactional_id)
     {
-        return Answer::All(ErrorCode::TransactionalIdAuthorizationFailed);
+        return TransactionResult::All(ErrorCode::TransactionalIdAuthorizationFailed);
     }
     let partitions = partitions(&transaction.topics);
-    if let Some(refused) = refused(broker, sender, &partitions) {
-        return Answer::Each(refused);
+    if let Some(rejected) = partition_errors(broker, sender, &partitions) {
+        return TransactionResult::PerPartition(rejected);
     }
     let producer = Producer {
         transactional_id: transaction.transactional_id.clone(),
@@ -132,16 +132,16 @@ async fn one(
     } else {
         Body::AddPartitions { producer, partitions, client_version }
     };
-    match ask(broker, &transaction.transactional_id, body).await {
-        Ok(Response::Verified(codes)) => Answer::Each(codes),
-        Ok(Response::Added(code)) | Err(code) => Answer::All(code),
+    match call_coordinator(broker, &transaction.transactional_id, body).await {
+        Ok(Response::Verified(codes)) => TransactionResult::PerPartition(codes),
+        Ok(Response::Added(code)) | Err(code) => TransactionResult::All(code),
         Ok(other) => unreachable!("unexpected coordinator response: {other:?}"),
     }
 }
 
 /// Returns per-partition errors if any partition cannot be added. No partition is added in that
 /// case.
-fn refused(broker: &Broker, sender: Sender<'_>, partitions: &Partitions) -> Option<Codes> {
+fn partition_errors(broker: &Broker, sender: Sender<'_>, partitions: &Partitions) -> Option<ErrorCodes> {
     let image = broker.image();
     let may_write = |topic: &str, count| match sender {
         Sender::Client(context) => {
@@ -150,7 +150,7 @@ fn refused(broker: &Broker, sender: Sender<'_>, partitions: &Partitions) -> Opti
         }
         Sender::Broker => true,
     };
-    let refusal = |topic: &str, index: i32, is_writable: bool| {
+    let error_for = |topic: &str, index: i32, is_writable: bool| {
         if !is_writable {
             return ErrorCode::TopicAuthorizationFailed;
         }
@@ -161,32 +161,32 @@ fn refused(broker: &Broker, sender: Sender<'_>, partitions: &Partitions) -> Opti
     };
     let topics = partitions.iter().map(|(topic, indices)| {
         let is_writable = may_write(topic, indices.len());
-        let codes = indices.iter().map(|index| (*index, refusal(topic, *index, is_writable)));
+        let codes = indices.iter().map(|index| (*index, error_for(topic, *index, is_writable)));
         (topic.clone(), codes.collect())
     });
-    let codes: Codes = topics.collect();
-    let is_refusal = |code: &ErrorCode| *code != ErrorCode::OperationNotAttempted;
-    codes.values().flat_map(BTreeMap::values).any(is_refusal).then_some(codes)
+    let codes: ErrorCodes = topics.collect();
+    let is_error = |code: &ErrorCode| *code != ErrorCode::OperationNotAttempted;
+    codes.values().flat_map(BTreeMap::values).any(is_error).then_some(codes)
 }
 
-/// Builds the per-partition results, translating each error code with `spoken`.
+/// Builds the per-partition results, translating each error code with `translate`.
 fn results(
-    answer: Answer,
-    asked: &[AddPartitionsToTxnTopic],
-    spoken: impl Fn(ErrorCode) -> ErrorCode,
+    outcome: TransactionResult,
+    requested: &[AddPartitionsToTxnTopic],
+    translate: impl Fn(ErrorCode) -> ErrorCode,
 ) -> Vec<AddPartitionsToTxnTopicResult> {
-    match answer {
-        Answer::All(code) => asked
+    match outcome {
+        TransactionResult::All(code) => requested
             .iter()
             .map(|topic| {
-                let codes = topic.partitions.iter().map(|index| (*index, spoken(code)));
+                let codes = topic.partitions.iter().map(|index| (*index, translate(code)));
                 result(topic.name.clone(), codes)
             })
             .collect(),
-        Answer::Each(codes) => codes
+        TransactionResult::PerPartition(codes) => codes
             .into_iter()
             .map(|(name, codes)| {
-                result(name, codes.into_iter().map(|(index, code)| (index, spoken(code))))
+                result(name, codes.into_iter().map(|(index, code)| (index, translate(code))))
             })
             .collect(),
     }

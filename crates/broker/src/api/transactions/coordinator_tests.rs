@@ -54,12 +54,12 @@ async fn init(fixture: &Fixture) -> Client {
     };
     loop {
         let broker = &fixture.broker;
-        let answer =
+        let response =
             api::transactions::init_producer_id(broker, &context(5), request.clone()).await;
-        match ErrorCode::try_from_code(answer.error_code) {
+        match ErrorCode::try_from_code(response.error_code) {
             Some(ErrorCode::None) => {
-                let producer_id = answer.producer_id;
-                let epoch = answer.producer_epoch;
+                let producer_id = response.producer_id;
+                let epoch = response.producer_epoch;
                 return Client { producer_id, epoch, sequences: [0; 2] };
             }
             Some(ErrorCode::CoordinatorLoadInProgress | ErrorCode::ConcurrentTransactions) => {
@@ -97,14 +97,14 @@ impl Client {
         let broker = &fixture.broker;
         let context = context(version);
         let mut appended = api::records::produce(broker, &context, request).await;
-        appended.settled().await;
+        appended.completed().await;
         let listener = &context.connection.listener;
-        let ProduceOutcome::Response(answer) = appended.answer(broker, listener) else {
+        let ProduceOutcome::Response(response) = appended.take_outcome(broker, listener) else {
             panic!("not answered")
         };
-        let code = code(answer.responses[0].partition_responses[0].error_code);
-        let place = usize::try_from(index).expect("an index");
-        self.sequences[place] += i32::from(code == ErrorCode::None);
+        let code = code(response.responses[0].partition_responses[0].error_code);
+        let position = usize::try_from(index).expect("an index");
+        self.sequences[position] += i32::from(code == ErrorCode::None);
         code
     }
 
@@ -122,8 +122,8 @@ impl Client {
         };
         let broker = &fixture.broker;
         let context = context(version);
-        let answer = api::transactions::add_partitions_to_txn(broker, &context, request).await;
-        let topic = &answer.results_by_topic_v3_and_below[0];
+        let response = api::transactions::add_partitions_to_txn(broker, &context, request).await;
+        let topic = &response.results_by_topic_v3_and_below[0];
         code(topic.results_by_partition[0].partition_error_code)
     }
 
@@ -147,9 +147,9 @@ impl Client {
         loop {
             let broker = &fixture.broker;
             let context = context(version);
-            let answer =
+            let response =
                 api::transactions::txn_offset_commit(broker, &context, request.clone()).await;
-            match code(answer.topics[0].partitions[0].error_code) {
+            match code(response.topics[0].partitions[0].error_code) {
                 // The group coordinator may still be loading.
                 ErrorCode::CoordinatorLoadInProgress => tokio::task::yield_now().await,
                 code => return code,
@@ -165,13 +165,13 @@ impl Client {
             committed,
             ..EndTxnRequest::default()
         };
-        let answer = api::transactions::end_txn(&fixture.broker, &context(version), request).await;
-        if answer.producer_epoch >= 0 {
-            self.producer_id = answer.producer_id;
-            self.epoch = answer.producer_epoch;
+        let response = api::transactions::end_txn(&fixture.broker, &context(version), request).await;
+        if response.producer_epoch >= 0 {
+            self.producer_id = response.producer_id;
+            self.epoch = response.producer_epoch;
             self.sequences = [0; 2];
         }
-        code(answer.error_code)
+        code(response.error_code)
     }
 }
 
@@ -192,11 +192,11 @@ async fn offset(fixture: &Fixture, require_stable: bool) -> Result<i64, ErrorCod
     };
     let request =
         OffsetFetchRequest { groups: vec![group], require_stable, ..OffsetFetchRequest::default() };
-    let answer = api::groups::offset_fetch(&fixture.broker, &context(8), request).await;
-    if answer.groups[0].error_code != 0 {
-        return Err(code(answer.groups[0].error_code));
+    let response = api::groups::offset_fetch(&fixture.broker, &context(8), request).await;
+    if response.groups[0].error_code != 0 {
+        return Err(code(response.groups[0].error_code));
     }
-    let partition = &answer.groups[0].topics[0].partitions[0];
+    let partition = &response.groups[0].topics[0].partitions[0];
     match code(partition.error_code) {
         ErrorCode::None => Ok(partition.committed_offset),
         error => Err(error),
@@ -211,8 +211,8 @@ async fn completed(fixture: &Fixture) -> String {
             ..DescribeTransactionsRequest::default()
         };
         let broker = &fixture.broker;
-        let answer = api::transactions::describe_transactions(broker, &context(0), request).await;
-        let state = answer.transaction_states[0].transaction_state.clone();
+        let response = api::transactions::describe_transactions(broker, &context(0), request).await;
+        let state = response.transaction_states[0].transaction_state.clone();
         if !state.starts_with("Prepare") {
             return state;
         }
@@ -271,7 +271,7 @@ async fn offsets_committed_by_topic_name_do_not_apply_to_a_recreated_topic() {
     assert_eq!(client.commit_offset(&fixture, 5, 7).await, ErrorCode::None);
     assert_eq!(client.end(&fixture, 5, true).await, ErrorCode::None);
     assert_eq!(completed(&fixture).await, "CompleteCommit");
-    fixture.broker.stop_coordinating();
+    fixture.broker.stop_coordinators();
     fixture.partitions().shutdown(BrokerEpoch(1), 0);
 
     // The coordinator never sees the deletion.
@@ -282,9 +282,9 @@ async fn offsets_committed_by_topic_name_do_not_apply_to_a_recreated_topic() {
     drop(broker);
     disk.crash();
     let fixture = Fixture::on(disk, clock, &["/data"], later.image.as_ref().clone());
-    let begun = std::time::Instant::now();
+    let started_at = std::time::Instant::now();
     while offset(&fixture, true).await != Ok(-1) {
-        assert!(begun.elapsed().as_secs() < 20, "{:?}", offset(&fixture, true).await);
+        assert!(started_at.elapsed().as_secs() < 20, "{:?}", offset(&fixture, true).await);
         tokio::task::yield_now().await;
     }
 }
@@ -306,8 +306,8 @@ async fn older_clients_must_add_partitions_first() {
         group_id: "group".to_owned(),
         ..AddOffsetsToTxnRequest::default()
     };
-    let answer = api::transactions::add_offsets_to_txn(&fixture.broker, &context(3), request).await;
-    assert_eq!(answer.error_code, 0);
+    let response = api::transactions::add_offsets_to_txn(&fixture.broker, &context(3), request).await;
+    assert_eq!(response.error_code, 0);
     assert_eq!(client.commit_offset(&fixture, 3, 5).await, ErrorCode::None);
     assert_eq!(client.end(&fixture, 3, true).await, ErrorCode::None);
     assert_eq!(completed(&fixture).await, "CompleteCommit");
@@ -317,12 +317,12 @@ async fn older_clients_must_add_partitions_first() {
 /// A follower of `__transaction_state` hangs. Kafka 3.x producers would treat
 /// `CONCURRENT_TRANSACTIONS` as fatal.
 #[tokio::test(start_paused = true)]
-async fn partitions_that_are_verified_late_have_a_coordinator_that_loads() {
+async fn verification_timeout_reports_coordinator_loading() {
     let mut fixture = Fixture::new();
     fixture.create("data", 1, &[]);
     let replicas = [BROKER, BROKER + 1];
     fixture.create_replicated("__transaction_state", 1, &[], &replicas, &replicas);
-    let ask = async |verify_only| {
+    let send = async |verify_only| {
         let topic = AddPartitionsToTxnTopic {
             name: "data".to_owned(),
             partitions: vec![0],
@@ -338,22 +338,22 @@ async fn partitions_that_are_verified_late_have_a_coordinator_that_loads() {
             AddPartitionsToTxnRequest { transactions: vec![transaction], ..Default::default() };
         let broker = &fixture.broker;
         let context = context(4);
-        let answer = api::transactions::add_partitions_to_txn(broker, &context, request).await;
-        let topic = &answer.results_by_transaction[0].topic_results[0];
+        let response = api::transactions::add_partitions_to_txn(broker, &context, request).await;
+        let topic = &response.results_by_transaction[0].topic_results[0];
         code(topic.results_by_partition[0].partition_error_code)
     };
-    let asked = async {
-        while ask(false).await != ErrorCode::ConcurrentTransactions {}
-        ask(true).await
+    let pending = async {
+        while send(false).await != ErrorCode::ConcurrentTransactions {}
+        send(true).await
     };
     tokio::select! {
         _ = init(&fixture) => panic!("the follower has not fetched"),
-        code = asked => assert_eq!(code, ErrorCode::CoordinatorLoadInProgress),
+        code = pending => assert_eq!(code, ErrorCode::CoordinatorLoadInProgress),
     }
 }
 
 #[tokio::test]
-async fn fenced_producers_are_refused() {
+async fn fenced_producers_are_rejected() {
     let fixture = fixture();
     let mut old = init(&fixture).await;
     assert_eq!(old.produce(&fixture, 12, 0).await, ErrorCode::None);
@@ -361,8 +361,8 @@ async fn fenced_producers_are_refused() {
     assert_eq!((new.producer_id, new.epoch), (old.producer_id, old.epoch + 2));
     assert_eq!(readable(&fixture, 0), 2, "what it left is aborted");
     for index in [0, 1] {
-        let refused = old.produce(&fixture, 12, index).await;
-        assert_eq!(refused, ErrorCode::InvalidProducerEpoch);
+        let rejected = old.produce(&fixture, 12, index).await;
+        assert_eq!(rejected, ErrorCode::InvalidProducerEpoch);
     }
     assert_eq!(old.commit_offset(&fixture, 5, 5).await, ErrorCode::InvalidProducerEpoch);
     let old_epoch = old.epoch;
@@ -398,9 +398,9 @@ async fn operators_can_write_abort_markers() {
     for (epoch, expected) in [(3, ErrorCode::None), (2, ErrorCode::TransactionCoordinatorFenced)] {
         let marker = WritableTxnMarker { coordinator_epoch: epoch, ..marker.clone() };
         let request = WriteTxnMarkersRequest { markers: vec![marker], ..Default::default() };
-        let answer =
+        let response =
             api::transactions::write_txn_markers(&fixture.broker, &context(1), request).await;
-        let codes: Vec<ErrorCode> = answer.markers[0]
+        let codes: Vec<ErrorCode> = response.markers[0]
             .topics
             .iter()
             .map(|topic| code(topic.partitions[0].error_code))
@@ -452,7 +452,7 @@ async fn ended_transactions_are_counted() {
     assert_eq!(count(&format!("{VERIFICATION}time_seconds_count")).await, "3");
     assert_eq!(count(&format!("{VERIFICATION}failure_total")).await, "0");
     client.epoch -= 1;
-    let refused = client.produce(&fixture, 12, 1).await;
-    assert_eq!(refused, ErrorCode::InvalidProducerEpoch);
+    let rejected = client.produce(&fixture, 12, 1).await;
+    assert_eq!(rejected, ErrorCode::InvalidProducerEpoch);
     assert_eq!(count(&format!("{VERIFICATION}failure_total")).await, "1");
 }

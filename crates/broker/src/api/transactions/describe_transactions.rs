@@ -9,13 +9,13 @@ use ottla_wire::ErrorCode;
 use ottla_wire::messages::describe_transactions_response::TransactionState;
 use ottla_wire::messages::{DescribeTransactionsRequest, DescribeTransactionsResponse};
 
-use super::transaction_call::{ask, is_allowed};
+use super::transaction_call::{call_coordinator, is_allowed};
 use crate::broker::Broker;
 use crate::request::RequestContext;
 
 /// Maximum number of concurrent coordinator lookups. A lookup can wait for a commit, so running
 /// them concurrently overlaps the waits.
-const AT_ONCE_MAX: usize = 1_000;
+const CONCURRENCY_MAX: usize = 1_000;
 
 /// Describes the state of each transactional id in the request.
 pub(crate) async fn describe_transactions(
@@ -25,7 +25,7 @@ pub(crate) async fn describe_transactions(
 ) -> DescribeTransactionsResponse {
     let ids = request.transactional_ids.into_iter();
     let described = stream::iter(ids.map(|id| describe(broker, context, id)));
-    let transaction_states = described.buffered(AT_ONCE_MAX).collect().await;
+    let transaction_states = described.buffered(CONCURRENCY_MAX).collect().await;
     DescribeTransactionsResponse { transaction_states, ..Default::default() }
 }
 
@@ -36,14 +36,14 @@ async fn describe(
 ) -> TransactionState {
     let body = Body::Describe { transactional_id: transactional_id.clone() };
     let described = if is_allowed(broker, context, Operation::Describe, &transactional_id) {
-        ask(broker, &transactional_id, body).await
+        call_coordinator(broker, &transactional_id, body).await
     } else {
         Err(ErrorCode::TransactionalIdAuthorizationFailed)
     };
     match described {
         Ok(Response::Described(mut state)) => {
             state.topics.retain(|topic| {
-                context.may(broker, Operation::Describe, ResourceType::Topic, &topic.topic)
+                context.is_allowed_quietly(broker, Operation::Describe, ResourceType::Topic, &topic.topic)
             });
             state
         }

@@ -12,7 +12,7 @@ use ottla_wire::ErrorCode;
 use ottla_wire::messages::{EndTxnRequest, EndTxnResponse};
 use ottla_wire::records::ProducerIdAndEpoch;
 
-use super::transaction_call::{ask, is_allowed, without_fenced};
+use super::transaction_call::{call_coordinator, is_allowed, downgrade_fenced_error};
 use crate::broker::Broker;
 use crate::request::RequestContext;
 
@@ -38,7 +38,7 @@ pub(crate) async fn end_txn(
         is_commit: request.committed,
         client_version: if has_epochs { EPOCH_PER_TRANSACTION } else { 0 },
     };
-    let ended = match ask(broker, &request.transactional_id, body).await {
+    let ended = match call_coordinator(broker, &request.transactional_id, body).await {
         Ok(Response::Producer(ended)) => ended,
         Err(code) => Err(code),
         Ok(other) => unreachable!("unexpected coordinator response: {other:?}"),
@@ -47,8 +47,8 @@ pub(crate) async fn end_txn(
         Ok(producer) => (ErrorCode::None, producer),
         Err(code) => (code, ProducerIdAndEpoch::NONE),
     };
-    let is_old = context.version < FIRST_VERSION_WITH_FENCED;
-    let code = if is_old { without_fenced(code) } else { code };
+    let is_old_client = context.version < FIRST_VERSION_WITH_FENCED;
+    let code = if is_old_client { downgrade_fenced_error(code) } else { code };
     EndTxnResponse {
         error_code: code.code(),
         producer_id: producer.producer_id,

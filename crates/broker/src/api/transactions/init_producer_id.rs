@@ -14,7 +14,7 @@ use ottla_wire::ErrorCode;
 use ottla_wire::messages::{InitProducerIdRequest, InitProducerIdResponse};
 use ottla_wire::records::ProducerIdAndEpoch;
 
-use super::transaction_call::{ask, is_allowed, without_fenced};
+use super::transaction_call::{call_coordinator, is_allowed, downgrade_fenced_error};
 use crate::broker::Broker;
 use crate::request::RequestContext;
 
@@ -26,12 +26,12 @@ pub(crate) async fn init_producer_id(
     context: &RequestContext,
     request: InitProducerIdRequest,
 ) -> InitProducerIdResponse {
-    let initialized = match refusal(broker, context, &request) {
+    let initialized = match authorization_error(broker, context, &request) {
         Some(code) => Err(code),
-        None => producer(broker, request).await,
+        None => init_producer(broker, request).await,
     };
     match initialized {
-        Ok(Initialized { producer, ongoing }) => InitProducerIdResponse {
+        Ok(InitializedProducer { producer, ongoing }) => InitProducerIdResponse {
             producer_id: producer.producer_id,
             producer_epoch: producer.producer_epoch,
             ongoing_txn_producer_id: ongoing.producer_id,
@@ -39,8 +39,8 @@ pub(crate) async fn init_producer_id(
             ..InitProducerIdResponse::default()
         },
         Err(code) => {
-            let is_old = context.version < FIRST_VERSION_WITH_FENCED;
-            let code = if is_old { without_fenced(code) } else { code };
+            let is_old_client = context.version < FIRST_VERSION_WITH_FENCED;
+            let code = if is_old_client { downgrade_fenced_error(code) } else { code };
             InitProducerIdResponse {
                 error_code: code.code(),
                 producer_id: -1,
@@ -53,14 +53,14 @@ pub(crate) async fn init_producer_id(
 
 /// Returns an authorization error if the client may not get a producer ID. For a non-transactional
 /// producer, Write permission on at least one topic is enough (KIP-679).
-fn refusal(
+fn authorization_error(
     broker: &Broker,
     context: &RequestContext,
     request: &InitProducerIdRequest,
 ) -> Option<ErrorCode> {
     let Some(id) = &request.transactional_id else {
-        let is_allowed = context.may_on_cluster(broker, Operation::IdempotentWrite)
-            || context.may_write_somewhere(broker);
+        let is_allowed = context.is_allowed_on_cluster_quietly(broker, Operation::IdempotentWrite)
+            || context.may_write_any_topic(broker);
         return (!is_allowed).then_some(ErrorCode::ClusterAuthorizationFailed);
     };
     let is_allowed = is_allowed(broker, context, Operation::Write, id)
@@ -70,21 +70,21 @@ fn refusal(
 
 /// The producer's new ID and epoch, plus the ID and epoch of its prepared transaction if that was
 /// kept.
-struct Initialized {
+struct InitializedProducer {
     producer: ProducerIdAndEpoch,
     ongoing: ProducerIdAndEpoch,
 }
 
-impl From<ProducerIdAndEpoch> for Initialized {
+impl From<ProducerIdAndEpoch> for InitializedProducer {
     fn from(producer: ProducerIdAndEpoch) -> Self {
         Self { producer, ongoing: ProducerIdAndEpoch::NONE }
     }
 }
 
-async fn producer(
+async fn init_producer(
     broker: &Broker,
     request: InitProducerIdRequest,
-) -> Result<Initialized, ErrorCode> {
+) -> Result<InitializedProducer, ErrorCode> {
     let producer_id = request.producer_id;
     let producer_epoch = request.producer_epoch;
     let expected = match (producer_id, producer_epoch) {
@@ -106,9 +106,9 @@ async fn producer(
         enable_two_phase_commit: request.enable2_pc,
         keep_prepared: request.keep_prepared_txn,
     });
-    match ask(broker, &transactional_id, body).await? {
-        Response::Producer(answer) => answer.map(Initialized::from),
-        Response::Kept { producer, ongoing } => Ok(Initialized { producer, ongoing }),
+    match call_coordinator(broker, &transactional_id, body).await? {
+        Response::Producer(response) => response.map(InitializedProducer::from),
+        Response::KeptPrepared { producer, ongoing } => Ok(InitializedProducer { producer, ongoing }),
         other => unreachable!("unexpected coordinator response: {other:?}"),
     }
 }

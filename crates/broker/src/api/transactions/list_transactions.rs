@@ -18,8 +18,8 @@ pub(crate) async fn list_transactions(
     request: ListTransactionsRequest,
 ) -> ListTransactionsResponse {
     let mut response = listing_without_coordinator(&request);
-    for answer in broker.transactions.ask_all(|| Body::List(request.clone()).into()).await {
-        match answer {
+    for result in broker.transactions.call_all(|| Body::List(request.clone()).into()).await {
+        match result {
             // Each coordinator would repeat the same validation errors, so only the states are
             // merged.
             Ok(Response::Listed(part)) => {
@@ -35,7 +35,7 @@ pub(crate) async fn list_transactions(
     response.transaction_states.retain(|state| {
         let resource = ResourceType::TransactionalId;
         let id = &state.transactional_id;
-        context.may(broker, Operation::Describe, resource, id)
+        context.is_allowed_quietly(broker, Operation::Describe, resource, id)
     });
     response
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
-use ottla_coordinator_runtime::{GatheredRequest, GatheredRequests, partition_for};
+use ottla_coordinator_runtime::{BatchedRequest, RequestBatcher, partition_for};
 use ottla_ids::NodeId;
 use ottla_transaction_coordinator::{Partitions, Producer};
 use ottla_wire::ErrorCode;
@@ -22,7 +22,7 @@ const CONNECTION: &str = "partitions of transactions";
 
 /// The operation requested from the coordinator.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Asked {
+pub(super) enum PartitionAction {
     /// Add the partitions to the transaction.
     Add,
     /// Check that the partitions are already in the transaction.
@@ -30,16 +30,16 @@ pub(super) enum Asked {
 }
 
 /// A transaction coordinator on another broker.
-pub(super) struct OtherCoordinator<'a> {
+pub(super) struct RemoteCoordinator<'a> {
     broker: NodeId,
-    requests: &'a Arc<GatheredRequests<TransactionPartitions>>,
+    requests: &'a Arc<RequestBatcher<TransactionPartitions>>,
 }
 
 /// Batches the partitions of all producers with the same coordinator into shared AddPartitionsToTxn
 /// requests.
 pub(crate) struct TransactionPartitions;
 
-impl GatheredRequest for TransactionPartitions {
+impl BatchedRequest for TransactionPartitions {
     type Request = AddPartitionsToTxnRequest;
     type Part = AddPartitionsToTxnTransaction;
     type Answer = CoordinatorResult;
@@ -61,20 +61,20 @@ impl GatheredRequest for TransactionPartitions {
         is_new
     }
 
-    fn answer(
+    fn extract_result(
         response: &AddPartitionsToTxnResponse,
         transaction: &AddPartitionsToTxnTransaction,
     ) -> CoordinatorResult {
-        answer(response, &transaction.transactional_id)
+        parse_response(response, &transaction.transactional_id)
     }
 }
 
 /// Returns the coordinator for a transactional ID, or `None` if the coordinator is local or
 /// unavailable.
-pub(super) fn other_coordinator<'a>(
+pub(super) fn remote_coordinator<'a>(
     broker: &'a Broker,
     transactional_id: &str,
-) -> Option<OtherCoordinator<'a>> {
+) -> Option<RemoteCoordinator<'a>> {
     broker.replicas.broker_connections()?;
     let image = broker.image();
     let topic = image.topics.by_name(TRANSACTIONS_TOPIC)?;
@@ -82,26 +82,26 @@ pub(super) fn other_coordinator<'a>(
     let leader = topic.partition(partition_for(transactional_id, count))?.leader;
     let requests = &broker.transaction_partitions;
     (leader.is_valid() && leader != broker.node_id)
-        .then_some(OtherCoordinator { broker: leader, requests })
+        .then_some(RemoteCoordinator { broker: leader, requests })
 }
 
-impl OtherCoordinator<'_> {
-    pub(super) async fn ask(
+impl RemoteCoordinator<'_> {
+    pub(super) async fn send(
         &self,
         producer: &Producer,
         partitions: &Partitions,
-        asked: Asked,
+        action: PartitionAction,
     ) -> CoordinatorResult {
-        let transaction = transaction(producer, partitions, asked);
-        let answer = self.requests.ask((self.broker, CONNECTION), transaction).await;
-        answer.unwrap_or(CoordinatorResult::All(ErrorCode::NetworkException))
+        let transaction = transaction(producer, partitions, action);
+        let response = self.requests.request((self.broker, CONNECTION), transaction).await;
+        response.unwrap_or(CoordinatorResult::All(ErrorCode::NetworkException))
     }
 }
 
 fn transaction(
     producer: &Producer,
     partitions: &Partitions,
-    asked: Asked,
+    action: PartitionAction,
 ) -> AddPartitionsToTxnTransaction {
     let topic =
         |(name, indices): (&String, &std::collections::BTreeSet<i32>)| AddPartitionsToTxnTopic {
@@ -113,14 +113,14 @@ fn transaction(
         transactional_id: producer.transactional_id.clone(),
         producer_id: producer.producer_id,
         producer_epoch: producer.producer_epoch.0,
-        verify_only: asked == Asked::Verify,
+        verify_only: action == PartitionAction::Verify,
         topics: partitions.iter().map(topic).collect(),
         ..AddPartitionsToTxnTransaction::default()
     }
 }
 
 /// Extracts a transaction's per-partition error codes. A top-level error applies to all partitions.
-fn answer(response: &AddPartitionsToTxnResponse, transactional_id: &str) -> CoordinatorResult {
+fn parse_response(response: &AddPartitionsToTxnResponse, transactional_id: &str) -> CoordinatorResult {
     match ErrorCode::from_code(response.error_code) {
         ErrorCode::None => {}
         // The authorization failure is this broker's, so do not report it as the client's.
@@ -141,7 +141,7 @@ fn answer(response: &AddPartitionsToTxnResponse, transactional_id: &str) -> Coor
             (result.partition_index, ErrorCode::from_code(result.partition_error_code))
         }));
     }
-    CoordinatorResult::Each(codes)
+    CoordinatorResult::PerPartition(codes)
 }
 
 #[cfg(test)]
@@ -157,34 +157,34 @@ mod tests {
         AddPartitionsToTxnPartitionResult, AddPartitionsToTxnResult, AddPartitionsToTxnTopicResult,
     };
 
-    use super::{Asked, CoordinatorResult, answer, transaction};
+    use super::{PartitionAction, CoordinatorResult, parse_response, transaction};
 
     #[test]
-    fn only_a_check_leaves_the_transaction_as_it_is() {
+    fn verify_only_is_set_only_for_verification() {
         let producer = Producer {
             transactional_id: "id".to_owned(),
             producer_id: 7,
             producer_epoch: ProducerEpoch(2),
         };
         let partitions = Partitions::from([("a".to_owned(), BTreeSet::from([0, 2]))]);
-        let adds = transaction(&producer, &partitions, Asked::Add);
+        let adds = transaction(&producer, &partitions, PartitionAction::Add);
         assert!(!adds.verify_only);
         assert_eq!((&*adds.topics[0].name, &*adds.topics[0].partitions), ("a", &[0, 2][..]));
-        assert!(transaction(&producer, &partitions, Asked::Verify).verify_only);
+        assert!(transaction(&producer, &partitions, PartitionAction::Verify).verify_only);
     }
 
     #[test]
-    fn refused_broker_is_not_the_clients_fault() {
-        let refusal = |code: ErrorCode| {
+    fn broker_authorization_failure_is_not_blamed_on_the_client() {
+        let error = |code: ErrorCode| {
             let response =
                 AddPartitionsToTxnResponse { error_code: code.code(), ..Default::default() };
-            match answer(&response, "id") {
+            match parse_response(&response, "id") {
                 CoordinatorResult::All(code) => code,
-                CoordinatorResult::Each(codes) => panic!("one code for all, not {codes:?}"),
+                CoordinatorResult::PerPartition(codes) => panic!("one code for all, not {codes:?}"),
             }
         };
-        assert_eq!(refusal(ErrorCode::ClusterAuthorizationFailed), ErrorCode::InvalidTxnState);
-        assert_eq!(refusal(ErrorCode::NotCoordinator), ErrorCode::NotCoordinator);
+        assert_eq!(error(ErrorCode::ClusterAuthorizationFailed), ErrorCode::InvalidTxnState);
+        assert_eq!(error(ErrorCode::NotCoordinator), ErrorCode::NotCoordinator);
     }
 
     #[test]
@@ -208,8 +208,8 @@ mod tests {
             results_by_transaction: vec![result],
             ..Default::default()
         };
-        assert!(answer(&response, "id").has(ErrorCode::InvalidTxnState));
-        assert!(!answer(&response, "id").has(ErrorCode::None));
-        assert!(!answer(&response, "other").has(ErrorCode::InvalidTxnState));
+        assert!(parse_response(&response, "id").contains(ErrorCode::InvalidTxnState));
+        assert!(!parse_response(&response, "id").contains(ErrorCode::None));
+        assert!(!parse_response(&response, "other").contains(ErrorCode::InvalidTxnState));
     }
 }

@@ -50,14 +50,14 @@ pub(crate) async fn allocate_producer_ids(broker: &Broker) -> Result<Range<i64>,
         ..AllocateProducerIdsRequest::default()
     };
     let request = RequestBody::AllocateProducerIds(Box::new(request));
-    let answer = broker.controller.ask(request, VERSION, Requester::BROKER).await?;
-    let ResponseBody::AllocateProducerIds(answer) = answer else {
+    let response = broker.controller.send(request, VERSION, Requester::BROKER).await?;
+    let ResponseBody::AllocateProducerIds(response) = response else {
         return Err(ErrorCode::UnknownServerError);
     };
-    match ErrorCode::try_from_code(answer.error_code) {
+    match ErrorCode::try_from_code(response.error_code) {
         Some(ErrorCode::None) => {
-            let start = answer.producer_id_start;
-            Ok(start..start.saturating_add(i64::from(answer.producer_id_len)))
+            let start = response.producer_id_start;
+            Ok(start..start.saturating_add(i64::from(response.producer_id_len)))
         }
         Some(code) => Err(code),
         None => Err(ErrorCode::UnknownServerError),

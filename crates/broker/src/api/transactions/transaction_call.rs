@@ -20,7 +20,7 @@ pub(super) fn is_allowed(
 }
 
 /// Sends a request to the coordinator of `transactional_id`.
-pub(super) async fn ask(
+pub(super) async fn call_coordinator(
     broker: &Broker,
     transactional_id: &str,
     body: Body,
@@ -28,7 +28,7 @@ pub(super) async fn ask(
     let mut fresh_producer_id = None;
     loop {
         let request = Request { body: body.clone(), fresh_producer_id };
-        match broker.transactions.ask(transactional_id, request).await? {
+        match broker.transactions.call(transactional_id, request).await? {
             Response::NeedsProducerId => {
                 fresh_producer_id = Some(broker.producer_ids.next(broker).await?);
             }
@@ -38,7 +38,7 @@ pub(super) async fn ask(
 }
 
 /// Translates an error code for clients that predate `PRODUCER_FENCED`.
-pub(super) fn without_fenced(code: ErrorCode) -> ErrorCode {
+pub(super) fn downgrade_fenced_error(code: ErrorCode) -> ErrorCode {
     match code {
         ErrorCode::ProducerFenced => ErrorCode::InvalidProducerEpoch,
         code => code,

@@ -23,57 +23,57 @@ use ottla_wire::messages::txn_offset_commit_response::{
 use ottla_wire::messages::{TxnOffsetCommitRequest, TxnOffsetCommitResponse};
 
 use crate::api::transactions::transaction_call::is_allowed;
-use crate::api::transactions::verification::{ClientSupport, Wanted, verify};
+use crate::api::transactions::verification::{ClientSupport, VerificationTarget, verify};
 use crate::broker::Broker;
 use crate::internal_topics::OFFSETS_TOPIC;
 use crate::request::RequestContext;
 
 const FIRST_VERSION_WITH_IDS: i16 = 6;
-const FIRST_VERSION_THAT_LOADS: i16 = 2;
+const FIRST_VERSION_WITH_LOAD_IN_PROGRESS: i16 = 2;
 const FIRST_VERSION_WITH_ABORTABLE: i16 = 4;
-const FIRST_VERSION_THAT_ADDS: i16 = 5;
+const FIRST_VERSION_WITH_IMPLICIT_ADD: i16 = 5;
 
 pub(crate) async fn txn_offset_commit(
     broker: &Broker,
     context: &RequestContext,
     mut request: TxnOffsetCommitRequest,
 ) -> TxnOffsetCommitResponse {
-    let refusal = if !is_allowed(broker, context, Operation::Write, &request.transactional_id) {
+    let error = if !is_allowed(broker, context, Operation::Write, &request.transactional_id) {
         Some(ErrorCode::TransactionalIdAuthorizationFailed)
     } else if !context.is_allowed(broker, Operation::Read, ResourceType::Group, &request.group_id) {
         Some(ErrorCode::GroupAuthorizationFailed)
     } else {
         None
     };
-    if let Some(code) = refusal {
-        let topics = request.topics.iter().map(|topic| refused(topic, code)).collect();
+    if let Some(code) = error {
+        let topics = request.topics.iter().map(|topic| error_result(topic, code)).collect();
         return TxnOffsetCommitResponse { topics, ..TxnOffsetCommitResponse::default() };
     }
-    let mut answered = ResponseTopics::default();
+    let mut results = ResponseTopics::default();
     let mut accepted = Vec::new();
     for topic in std::mem::take(&mut request.topics) {
-        sort(broker, context, topic, &mut accepted, &mut answered);
+        validate_topic(broker, context, topic, &mut accepted, &mut results);
     }
     if !accepted.is_empty() {
         request.topics.clone_from(&accepted);
         match commit(broker, context, request).await {
-            Ok(topics) => topics.into_iter().for_each(|topic| answered.add(topic)),
+            Ok(topics) => topics.into_iter().for_each(|topic| results.add(topic)),
             Err(code) => {
                 let code = for_client_version(code, context.version);
-                accepted.iter().for_each(|topic| answered.add(refused(topic, code)));
+                accepted.iter().for_each(|topic| results.add(error_result(topic, code)));
             }
         }
     }
-    TxnOffsetCommitResponse { topics: answered.topics, ..TxnOffsetCommitResponse::default() }
+    TxnOffsetCommitResponse { topics: results.topics, ..TxnOffsetCommitResponse::default() }
 }
 
 /// Resolves a topic's name and ID, and splits its partitions into accepted and rejected.
-fn sort(
+fn validate_topic(
     broker: &Broker,
     context: &RequestContext,
     mut topic: TxnOffsetCommitRequestTopic,
     accepted: &mut Vec<TxnOffsetCommitRequestTopic>,
-    answered: &mut ResponseTopics,
+    results: &mut ResponseTopics,
 ) {
     let by_id = context.version >= FIRST_VERSION_WITH_IDS;
     let image = broker.image();
@@ -84,12 +84,12 @@ fn sort(
     if (!by_id || found.is_some())
         && !context.is_allowed(broker, Operation::Read, ResourceType::Topic, name)
     {
-        return answered.add(refused(&topic, ErrorCode::TopicAuthorizationFailed));
+        return results.add(error_result(&topic, ErrorCode::TopicAuthorizationFailed));
     }
     let Some(found) = found else {
         let code =
             if by_id { ErrorCode::UnknownTopicId } else { ErrorCode::UnknownTopicOrPartition };
-        return answered.add(refused(&topic, code));
+        return results.add(error_result(&topic, code));
     };
     topic.name = found.name.to_string();
     // Offsets are stored with the topic ID, so that they do not apply to a recreated topic with the
@@ -100,7 +100,7 @@ fn sort(
         .partition(|partition| found.partition(partition.partition_index).is_some());
     let unknown = TxnOffsetCommitRequestTopic { partitions: unknown, ..topic.clone() };
     if !unknown.partitions.is_empty() {
-        answered.add(refused(&unknown, ErrorCode::UnknownTopicOrPartition));
+        results.add(error_result(&unknown, ErrorCode::UnknownTopicOrPartition));
     }
     topic.partitions = known;
     if !topic.partitions.is_empty() {
@@ -126,20 +126,20 @@ async fn commit(
         producer_epoch: ProducerEpoch(request.producer_epoch),
     };
     let support = match context.version {
-        FIRST_VERSION_THAT_ADDS.. => ClientSupport::ImplicitPartitions,
+        FIRST_VERSION_WITH_IMPLICIT_ADD.. => ClientSupport::ImplicitPartitions,
         FIRST_VERSION_WITH_ABORTABLE.. => ClientSupport::AbortableError,
         _ => ClientSupport::None,
     };
-    let wanted = [Wanted { partition: &partition, base_sequence: 0 }];
-    let verified = verify(broker, &producer, &wanted, support).await;
+    let targets = [VerificationTarget { partition: &partition, base_sequence: 0 }];
+    let verified = verify(broker, &producer, &targets, support).await;
     let verification = verified
         .into_iter()
         .next()
         .unwrap_or(Err(ErrorCode::UnknownServerError))
-        .map_err(|code| of_coordinator(code, context.version))?;
+        .map_err(|code| to_coordinator_error(code, context.version))?;
     let group_id = request.group_id.clone();
-    let asked = context.group_request(broker, Body::TxnOffsetCommit(request));
-    match broker.groups.ask_in_transaction(&group_id, asked, verification).await? {
+    let group_request = context.group_request(broker, Body::TxnOffsetCommit(request));
+    match broker.groups.call_in_transaction(&group_id, group_request, verification).await? {
         Response::TxnOffsetCommit(response) => Ok(response.topics),
         other => unreachable!("unexpected coordinator response: {other:?}"),
     }
@@ -147,9 +147,9 @@ async fn commit(
 
 /// Maps an error from the offsets log or the transaction coordinator to a group coordinator error.
 /// With the original code, the client would either fail or not rediscover its coordinator.
-fn of_coordinator(code: ErrorCode, version: i16) -> ErrorCode {
+fn to_coordinator_error(code: ErrorCode, version: i16) -> ErrorCode {
     match code {
-        ErrorCode::ConcurrentTransactions if version < FIRST_VERSION_THAT_ADDS => {
+        ErrorCode::ConcurrentTransactions if version < FIRST_VERSION_WITH_IMPLICIT_ADD => {
             ErrorCode::CoordinatorLoadInProgress
         }
         ErrorCode::NotLeaderOrFollower | ErrorCode::KafkaStorageError => ErrorCode::NotCoordinator,
@@ -161,14 +161,14 @@ fn of_coordinator(code: ErrorCode, version: i16) -> ErrorCode {
 /// Translates `COORDINATOR_LOAD_IN_PROGRESS` for clients before version 2, which do not handle it.
 fn for_client_version(code: ErrorCode, version: i16) -> ErrorCode {
     match code {
-        ErrorCode::CoordinatorLoadInProgress if version < FIRST_VERSION_THAT_LOADS => {
+        ErrorCode::CoordinatorLoadInProgress if version < FIRST_VERSION_WITH_LOAD_IN_PROGRESS => {
             ErrorCode::CoordinatorNotAvailable
         }
         code => code,
     }
 }
 
-fn refused(topic: &TxnOffsetCommitRequestTopic, code: ErrorCode) -> TxnOffsetCommitResponseTopic {
+fn error_result(topic: &TxnOffsetCommitRequestTopic, code: ErrorCode) -> TxnOffsetCommitResponseTopic {
     let partitions = topic.partitions.iter().map(|known| TxnOffsetCommitResponsePartition {
         partition_index: known.partition_index,
         error_code: code.code(),
@@ -186,7 +186,7 @@ fn refused(topic: &TxnOffsetCommitRequestTopic, code: ErrorCode) -> TxnOffsetCom
 #[derive(Default)]
 struct ResponseTopics {
     topics: Vec<TxnOffsetCommitResponseTopic>,
-    places: HashMap<String, usize>,
+    indexes: HashMap<String, usize>,
 }
 
 impl ResponseTopics {
@@ -194,11 +194,11 @@ impl ResponseTopics {
     /// one.
     fn add(&mut self, topic: TxnOffsetCommitResponseTopic) {
         if !topic.name.is_empty() {
-            if let Some(at) = self.places.get(&topic.name) {
-                self.topics[*at].partitions.extend(topic.partitions);
+            if let Some(index) = self.indexes.get(&topic.name) {
+                self.topics[*index].partitions.extend(topic.partitions);
                 return;
             }
-            self.places.insert(topic.name.clone(), self.topics.len());
+            self.indexes.insert(topic.name.clone(), self.topics.len());
         }
         self.topics.push(topic);
     }
@@ -210,7 +210,7 @@ mod tests {
 
     /// Kafka 3.x producers treat any unexpected error code as fatal.
     #[test]
-    fn older_producers_get_codes_after_which_they_commit_again() {
+    fn older_producers_get_retriable_errors() {
         let cases = [
             (ErrorCode::ConcurrentTransactions, ErrorCode::CoordinatorLoadInProgress),
             (ErrorCode::CoordinatorLoadInProgress, ErrorCode::CoordinatorLoadInProgress),
@@ -222,13 +222,13 @@ mod tests {
         ];
         for version in [3, 4] {
             for (code, expected) in cases {
-                assert_eq!(of_coordinator(code, version), expected, "version {version}");
+                assert_eq!(to_coordinator_error(code, version), expected, "version {version}");
             }
         }
         let code = ErrorCode::ConcurrentTransactions;
-        assert_eq!(of_coordinator(code, FIRST_VERSION_THAT_ADDS), code);
+        assert_eq!(to_coordinator_error(code, FIRST_VERSION_WITH_IMPLICIT_ADD), code);
         assert_eq!(
-            for_client_version(of_coordinator(code, 1), 1),
+            for_client_version(to_coordinator_error(code, 1), 1),
             ErrorCode::CoordinatorNotAvailable,
             "version 1"
         );

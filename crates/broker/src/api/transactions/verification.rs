@@ -25,7 +25,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ottla_log::{Verification, VerificationGuard, Verifying};
+use ottla_log::{Verification, VerificationGuard, VerificationRequest};
 use ottla_replicas::Partition;
 use ottla_transaction_coordinator::{
     Body, EPOCH_PER_TRANSACTION, Partitions, Producer, Request, Response,
@@ -33,7 +33,7 @@ use ottla_transaction_coordinator::{
 use ottla_wire::ErrorCode;
 use tokio::time::Instant;
 
-use super::other_coordinator::{Asked, other_coordinator};
+use super::other_coordinator::{PartitionAction, remote_coordinator};
 use crate::broker::Broker;
 use crate::internal_topics::TRANSACTIONS_TOPIC;
 
@@ -49,7 +49,7 @@ pub(crate) enum ClientSupport {
 }
 
 /// A partition that a transaction is about to write to.
-pub(crate) struct Wanted<'a> {
+pub(crate) struct VerificationTarget<'a> {
     pub partition: &'a Arc<Partition>,
     pub base_sequence: i32,
 }
@@ -58,96 +58,96 @@ pub(crate) struct Wanted<'a> {
 type GuardResult = Result<Option<VerificationGuard>, ErrorCode>;
 
 /// Verifies the partitions. Returns the evidence to pass to each append, or an error, in the order
-/// of `wanted`.
+/// of `targets`.
 pub(crate) async fn verify(
     broker: &Broker,
     producer: &Producer,
-    wanted: &[Wanted<'_>],
+    targets: &[VerificationTarget<'_>],
     support: ClientSupport,
 ) -> Vec<Result<Verification, ErrorCode>> {
     let adds = support == ClientSupport::ImplicitPartitions;
     if !adds && !broker.settings().transactions.verifies_partitions {
-        return wanted.iter().map(|_| Ok(Verification::NotRequired)).collect();
+        return targets.iter().map(|_| Ok(Verification::NotRequired)).collect();
     }
     let guards = || -> Vec<GuardResult> {
         let now_ms = broker.clock.now_ms();
-        let guard = |each: &Wanted<'_>| {
-            let verifying = Verifying {
+        let guard = |target: &VerificationTarget<'_>| {
+            let verifying = VerificationRequest {
                 producer_id: producer.producer_id,
                 producer_epoch: producer.producer_epoch,
-                base_sequence: each.base_sequence,
+                base_sequence: target.base_sequence,
                 starts_at_zero: adds,
             };
-            each.partition.verify(verifying, now_ms)
+            target.partition.verify(verifying, now_ms)
         };
-        wanted.iter().map(guard).collect()
+        targets.iter().map(guard).collect()
     };
-    let mut given = guards();
-    let mut asked = Partitions::new();
-    for (each, guard) in wanted.iter().zip(&given) {
+    let mut guard_results = guards();
+    let mut unverified = Partitions::new();
+    for (target, guard) in targets.iter().zip(&guard_results) {
         if let Ok(Some(_)) = guard {
-            let topic = asked.entry(each.partition.topic().to_string()).or_default();
-            topic.insert(each.partition.index());
+            let topic = unverified.entry(target.partition.topic().to_string()).or_default();
+            topic.insert(target.partition.index());
         }
     }
-    let begun = broker.clock.monotonic_time();
-    let asks = !asked.is_empty();
+    let started_at = broker.clock.monotonic_time();
+    let needs_coordinator = !unverified.is_empty();
     let is_missing = broker.image().topics.by_name(TRANSACTIONS_TOPIC).is_none();
-    let answer = match (asked.is_empty(), adds) {
+    let response = match (unverified.is_empty(), adds) {
         (true, _) => CoordinatorResult::All(ErrorCode::None),
         (false, _) if is_missing => CoordinatorResult::All(ErrorCode::CoordinatorNotAvailable),
         (false, true) => {
-            let answer = add(broker, producer, asked).await;
+            let response = add(broker, producer, unverified).await;
             // The previous transaction's marker may have cleared the guards in the meantime, so
             // take them again. A marker for the current transaction would have bumped the producer
             // epoch, which fences the append.
-            for (before, now) in given.iter_mut().zip(guards()) {
+            for (before, now) in guard_results.iter_mut().zip(guards()) {
                 if let Ok(Some(_)) = before {
                     *before = now;
                 }
             }
-            answer
+            response
         }
-        (false, false) => confirm(broker, producer, asked).await,
+        (false, false) => confirm(broker, producer, unverified).await,
     };
-    if asks {
-        let is_refused = |(each, guard): &(&Wanted<'_>, &GuardResult)| {
-            matches!(guard, Ok(Some(_))) && answer.of(each.partition) != ErrorCode::None
+    if needs_coordinator {
+        let is_rejected = |(target, guard): &(&VerificationTarget<'_>, &GuardResult)| {
+            matches!(guard, Ok(Some(_))) && response.code_for(target.partition) != ErrorCode::None
         };
-        let refused = wanted.iter().zip(&given).filter(is_refused).count();
-        let took = broker.clock.monotonic_time().duration_since(begun);
-        broker.transactions.markers().metrics().verified(took, refused);
+        let rejected = targets.iter().zip(&guard_results).filter(is_rejected).count();
+        let elapsed = broker.clock.monotonic_time().duration_since(started_at);
+        broker.transactions.markers().metrics().record_verification(elapsed, rejected);
     }
-    let judge = |(each, guard): (&Wanted<'_>, GuardResult)| {
+    let resolve = |(target, guard): (&VerificationTarget<'_>, GuardResult)| {
         let Some(guard) = guard? else { return Ok(Verification::Required(None)) };
-        match answer.of(each.partition) {
+        match response.code_for(target.partition) {
             ErrorCode::None => Ok(Verification::Required(Some(guard))),
-            code => Err(log_error(code, support)),
+            code => Err(to_append_error(code, support)),
         }
     };
-    wanted.iter().zip(given).map(judge).collect()
+    targets.iter().zip(guard_results).map(resolve).collect()
 }
 
 /// The coordinator's result, either for all partitions or per partition.
 pub(crate) enum CoordinatorResult {
     All(ErrorCode),
-    Each(BTreeMap<String, BTreeMap<i32, ErrorCode>>),
+    PerPartition(BTreeMap<String, BTreeMap<i32, ErrorCode>>),
 }
 
 impl CoordinatorResult {
-    pub(super) fn has(&self, wanted: ErrorCode) -> bool {
+    pub(super) fn contains(&self, expected: ErrorCode) -> bool {
         match self {
-            Self::All(code) => *code == wanted,
-            Self::Each(codes) => {
-                codes.values().flat_map(BTreeMap::values).any(|code| *code == wanted)
+            Self::All(code) => *code == expected,
+            Self::PerPartition(codes) => {
+                codes.values().flat_map(BTreeMap::values).any(|code| *code == expected)
             }
         }
     }
 
-    fn of(&self, partition: &Partition) -> ErrorCode {
+    fn code_for(&self, partition: &Partition) -> ErrorCode {
         match self {
             Self::All(code) => *code,
-            Self::Each(codes) => codes
+            Self::PerPartition(codes) => codes
                 .get(&**partition.topic())
                 .and_then(|codes| codes.get(&partition.index()))
                 .copied()
@@ -159,21 +159,21 @@ impl CoordinatorResult {
 /// Adds the partitions to the transaction, retrying while the previous transaction completes. A
 /// short wait is cheaper than making the producer resend its records.
 async fn add(broker: &Broker, producer: &Producer, partitions: Partitions) -> CoordinatorResult {
-    let (pause, time) = {
+    let (backoff, timeout) = {
         let settings = broker.settings();
         (settings.transactions.add_retry_ms, settings.transactions.add_retry_max_ms)
     };
-    let deadline = Instant::now() + Duration::from_millis(time);
+    let deadline = Instant::now() + Duration::from_millis(timeout);
     loop {
-        let answer = match other_coordinator(broker, &producer.transactional_id) {
-            Some(coordinator) => coordinator.ask(producer, &partitions, Asked::Add).await,
+        let response = match remote_coordinator(broker, &producer.transactional_id) {
+            Some(coordinator) => coordinator.send(producer, &partitions, PartitionAction::Add).await,
             None => {
                 let body = Body::AddPartitions {
                     producer: producer.clone(),
                     partitions: partitions.clone(),
                     client_version: EPOCH_PER_TRANSACTION,
                 };
-                match broker.transactions.ask(&producer.transactional_id, body.into()).await {
+                match broker.transactions.call(&producer.transactional_id, body.into()).await {
                     Ok(Response::Added(code)) | Err(code) => CoordinatorResult::All(code),
                     Ok(other) => {
                         unreachable!("unexpected coordinator response: {other:?}")
@@ -181,10 +181,10 @@ async fn add(broker: &Broker, producer: &Producer, partitions: Partitions) -> Co
                 }
             }
         };
-        if !answer.has(ErrorCode::ConcurrentTransactions) || Instant::now() >= deadline {
-            return answer;
+        if !response.contains(ErrorCode::ConcurrentTransactions) || Instant::now() >= deadline {
+            return response;
         }
-        tokio::time::sleep(Duration::from_millis(pause)).await;
+        tokio::time::sleep(Duration::from_millis(backoff)).await;
     }
 }
 
@@ -193,20 +193,20 @@ async fn confirm(
     producer: &Producer,
     partitions: Partitions,
 ) -> CoordinatorResult {
-    if let Some(coordinator) = other_coordinator(broker, &producer.transactional_id) {
-        return coordinator.ask(producer, &partitions, Asked::Verify).await;
+    if let Some(coordinator) = remote_coordinator(broker, &producer.transactional_id) {
+        return coordinator.send(producer, &partitions, PartitionAction::Verify).await;
     }
     let body = Body::VerifyPartitions { producer: producer.clone(), partitions };
     let request = Request::from(body);
-    match broker.transactions.ask(&producer.transactional_id, request).await {
-        Ok(Response::Verified(codes)) => CoordinatorResult::Each(codes),
+    match broker.transactions.call(&producer.transactional_id, request).await {
+        Ok(Response::Verified(codes)) => CoordinatorResult::PerPartition(codes),
         Ok(other) => unreachable!("unexpected coordinator response: {other:?}"),
         Err(code) => CoordinatorResult::All(code),
     }
 }
 
 /// Maps a coordinator error to the equivalent append error.
-fn log_error(code: ErrorCode, support: ClientSupport) -> ErrorCode {
+fn to_append_error(code: ErrorCode, support: ClientSupport) -> ErrorCode {
     match code {
         ErrorCode::ProducerFenced => ErrorCode::InvalidProducerEpoch,
         ErrorCode::TransactionAbortable if support == ClientSupport::None => {

@@ -24,33 +24,33 @@ use crate::broker::Broker;
 use crate::request::RequestContext;
 
 /// Sentinels for a missing producer ID and epoch.
-const NOBODY: i64 = -1;
+const NO_PRODUCER_ID: i64 = -1;
 const NO_EPOCH: i16 = -1;
 
 /// Error codes by producer ID, topic and partition. A producer that is listed twice gets one
 /// result.
-type Codes = BTreeMap<i64, BTreeMap<String, BTreeMap<i32, ErrorCode>>>;
+type ErrorCodes = BTreeMap<i64, BTreeMap<String, BTreeMap<i32, ErrorCode>>>;
 
 pub(crate) async fn write_txn_markers(
     broker: &Broker,
     context: &RequestContext,
     request: WriteTxnMarkersRequest,
 ) -> WriteTxnMarkersResponse {
-    let is_allowed = context.may_on_cluster(broker, Operation::Alter)
+    let is_allowed = context.is_allowed_on_cluster_quietly(broker, Operation::Alter)
         || context.is_allowed_on_cluster(broker, Operation::ClusterAction);
-    let mut codes = Codes::new();
-    let mut wanted = Vec::new();
+    let mut codes = ErrorCodes::new();
+    let mut requested = Vec::new();
     for marker in request.markers {
-        if is_allowed { wanted.extend(markers(marker)) } else { refuse(marker, &mut codes) }
+        if is_allowed { requested.extend(markers(marker)) } else { deny(marker, &mut codes) }
     }
-    let (wanted, impossible): (Vec<_>, Vec<_>) = wanted.into_iter().partition(is_possible);
-    for marker in impossible {
+    let (requested, invalid): (Vec<_>, Vec<_>) = requested.into_iter().partition(is_valid);
+    for marker in invalid {
         let found = broker.replicas.find(&marker.topic, marker.partition, &broker.image());
-        note(marker, found.err().unwrap_or(ErrorCode::UnknownServerError), &mut codes);
+        record_result(marker, found.err().unwrap_or(ErrorCode::UnknownServerError), &mut codes);
     }
-    let written = broker.transactions.markers().write_together(wanted.clone()).await;
-    for (marker, outcome) in wanted.into_iter().zip(written) {
-        note(marker, outcome.err().unwrap_or(ErrorCode::None), &mut codes);
+    let written = broker.transactions.markers().write_batch(requested.clone()).await;
+    for (marker, outcome) in requested.into_iter().zip(written) {
+        record_result(marker, outcome.err().unwrap_or(ErrorCode::None), &mut codes);
     }
     WriteTxnMarkersResponse {
         markers: codes
@@ -62,14 +62,14 @@ pub(crate) async fn write_txn_markers(
 }
 
 /// Records an authorization error for each of the marker's partitions.
-fn refuse(marker: WritableTxnMarker, codes: &mut Codes) {
+fn deny(marker: WritableTxnMarker, codes: &mut ErrorCodes) {
     let topics = codes.entry(marker.producer_id).or_default();
     for topic in marker.topics {
-        let refused = topic
+        let rejected = topic
             .partition_indexes
             .into_iter()
             .map(|index| (index, ErrorCode::ClusterAuthorizationFailed));
-        topics.entry(topic.name).or_default().extend(refused);
+        topics.entry(topic.name).or_default().extend(rejected);
     }
 }
 
@@ -95,13 +95,13 @@ fn markers(marker: WritableTxnMarker) -> impl Iterator<Item = TransactionMarker>
     )
 }
 
-fn is_possible(TransactionMarker { ended, .. }: &TransactionMarker) -> bool {
-    ended.producer.producer_id != NOBODY
+fn is_valid(TransactionMarker { ended, .. }: &TransactionMarker) -> bool {
+    ended.producer.producer_id != NO_PRODUCER_ID
         && ended.producer.producer_epoch != NO_EPOCH
         && ended.transaction_version >= 0
 }
 
-fn note(marker: TransactionMarker, code: ErrorCode, codes: &mut Codes) {
+fn record_result(marker: TransactionMarker, code: ErrorCode, codes: &mut ErrorCodes) {
     let TransactionMarker { topic, partition, ended } = marker;
     let topics = codes.entry(ended.producer.producer_id).or_default();
     topics.entry(topic).or_default().insert(partition, code);

@@ -14,22 +14,22 @@ use crate::fixture::{batch, batch_with};
 
 /// A required permission, and the error returned when it is missing.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Need {
+pub(super) struct Requirement {
     pub operation: Operation,
     pub resource: ResourceType,
     pub name: &'static str,
-    pub refusal: ErrorCode,
+    pub error: ErrorCode,
 }
 
 /// A request and all the permissions that it needs.
 pub(super) struct Case {
     pub version: i16,
     pub request: RequestBody,
-    pub needs: Vec<Need>,
+    pub requirements: Vec<Requirement>,
 }
 
 /// APIs that need no permission, or that filter their response instead of failing.
-pub(super) const OPEN: &[ApiKey] = &[
+pub(super) const UNRESTRICTED_APIS: &[ApiKey] = &[
     ApiKey::ApiVersions,
     ApiKey::DescribeCluster,
     ApiKey::DescribeDelegationToken,
@@ -50,38 +50,38 @@ macro_rules! with {
     };
 }
 
-fn case(version: i16, request: impl Into<RequestBody>, needs: &[Need]) -> Case {
-    Case { version, request: request.into(), needs: needs.to_vec() }
+fn case(version: i16, request: impl Into<RequestBody>, requirements: &[Requirement]) -> Case {
+    Case { version, request: request.into(), requirements: requirements.to_vec() }
 }
 
 const fn named(
     operation: Operation,
     resource: ResourceType,
     name: &'static str,
-    refusal: ErrorCode,
-) -> Need {
-    Need { operation, resource, name, refusal }
+    error: ErrorCode,
+) -> Requirement {
+    Requirement { operation, resource, name, error }
 }
 
-const fn topic(operation: Operation) -> Need {
+const fn topic(operation: Operation) -> Requirement {
     named(operation, ResourceType::Topic, "t", ErrorCode::TopicAuthorizationFailed)
 }
 
-const fn group(operation: Operation) -> Need {
+const fn group(operation: Operation) -> Requirement {
     named(operation, ResourceType::Group, "g", ErrorCode::GroupAuthorizationFailed)
 }
 
 /// A permission on a share group that is empty once the earlier cases have run.
-const fn share_group(operation: Operation) -> Need {
+const fn share_group(operation: Operation) -> Requirement {
     named(operation, ResourceType::Group, "s", ErrorCode::GroupAuthorizationFailed)
 }
 
-const fn transaction(operation: Operation) -> Need {
+const fn transaction(operation: Operation) -> Requirement {
     let code = ErrorCode::TransactionalIdAuthorizationFailed;
     named(operation, ResourceType::TransactionalId, "x", code)
 }
 
-const fn cluster(operation: Operation) -> Need {
+const fn cluster(operation: Operation) -> Requirement {
     let code = ErrorCode::ClusterAuthorizationFailed;
     named(operation, ResourceType::Cluster, CLUSTER_NAME, code)
 }
@@ -131,7 +131,7 @@ fn records(id: Uuid) -> Vec<Case> {
         name: text("t"),
         partitions: vec![with!(list_offsets_request::ListOffsetsPartition { timestamp: -1 })],
     });
-    let of_epoch = with!(offset_for_leader_epoch_request::OffsetForLeaderTopic {
+    let epoch_topic = with!(offset_for_leader_epoch_request::OffsetForLeaderTopic {
         topic: text("t"),
         partitions: vec![Default::default()],
     });
@@ -170,14 +170,14 @@ fn records(id: Uuid) -> Vec<Case> {
         case(
             12,
             fetch(false, 2),
-            &[Need { refusal: ErrorCode::TopicAuthorizationFailed, ..cluster(ClusterAction) }],
+            &[Requirement { error: ErrorCode::TopicAuthorizationFailed, ..cluster(ClusterAction) }],
         ),
         case(
             7,
             with!(ListOffsetsRequest { replica_id: -1, topics: vec![listed] }),
             &[topic(Describe)],
         ),
-        case(4, with!(OffsetForLeaderEpochRequest { topics: vec![of_epoch] }), &[topic(Describe)]),
+        case(4, with!(OffsetForLeaderEpochRequest { topics: vec![epoch_topic] }), &[topic(Describe)]),
         case(
             2,
             with!(DeleteRecordsRequest { topics: vec![deleted], timeout_ms: 1000 }),
@@ -206,7 +206,7 @@ fn groups(id: Uuid) -> Vec<Case> {
         name: text("t"),
         partition_indexes: vec![0],
     });
-    let fetched_of_group = |by_id| {
+    let group_fetch = |by_id| {
         let partition_indexes = vec![0];
         let mut topic = with!(offset_fetch_request::OffsetFetchRequestTopics { partition_indexes });
         if by_id {
@@ -227,7 +227,7 @@ fn groups(id: Uuid) -> Vec<Case> {
     let find = |key_type, key: &str| {
         with!(FindCoordinatorRequest { key_type, coordinator_keys: vec![text(key)] })
     };
-    let beat = with!(ConsumerGroupHeartbeatRequest {
+    let heartbeat = with!(ConsumerGroupHeartbeatRequest {
         group_id: text("g"),
         member_id: text("m"),
         rebalance_timeout_ms: 1000,
@@ -238,7 +238,7 @@ fn groups(id: Uuid) -> Vec<Case> {
         subtopology_id: text("0"),
         source_topics: vec![text("t")],
     });
-    let streams_beat = with!(StreamsGroupHeartbeatRequest {
+    let streams_heartbeat = with!(StreamsGroupHeartbeatRequest {
         group_id: text("g"),
         member_id: text("m"),
         rebalance_timeout_ms: 1000,
@@ -274,8 +274,8 @@ fn groups(id: Uuid) -> Vec<Case> {
             with!(OffsetFetchRequest { group_id: text("g"), topics: Some(vec![fetched]) }),
             &[group(Describe), topic(Describe)],
         ),
-        case(8, fetched_of_group(false), &[group(Describe), topic(Describe)]),
-        case(10, fetched_of_group(true), &[group(Describe), topic(Describe)]),
+        case(8, group_fetch(false), &[group(Describe), topic(Describe)]),
+        case(10, group_fetch(true), &[group(Describe), topic(Describe)]),
         case(
             0,
             OffsetDeleteRequest { group_id: text("g"), topics: vec![forgotten] },
@@ -288,8 +288,8 @@ fn groups(id: Uuid) -> Vec<Case> {
             &[group(Describe)],
         ),
         case(2, with!(DeleteGroupsRequest { groups_names: vec![text("g")] }), &[group(Delete)]),
-        case(1, beat, &[group(Read), topic(Describe)]),
-        case(1, streams_beat, &[group(Read), topic(Describe)]),
+        case(1, heartbeat, &[group(Read), topic(Describe)]),
+        case(1, streams_heartbeat, &[group(Read), topic(Describe)]),
         case(
             1,
             with!(StreamsGroupDescribeRequest { group_ids: vec![text("g")] }),
@@ -304,7 +304,7 @@ fn groups(id: Uuid) -> Vec<Case> {
 }
 
 fn share_groups() -> Vec<Case> {
-    let beat = |member_epoch, topics: Option<Vec<String>>| {
+    let heartbeat = |member_epoch, topics: Option<Vec<String>>| {
         with!(ShareGroupHeartbeatRequest {
             group_id: text("s"),
             member_id: text("m"),
@@ -329,8 +329,8 @@ fn share_groups() -> Vec<Case> {
         topic_name: text("t"),
     });
     vec![
-        case(1, beat(0, Some(vec![text("t")])), &[share_group(Read), topic(Describe)]),
-        case(1, beat(-1, None), &[share_group(Read)]),
+        case(1, heartbeat(0, Some(vec![text("t")])), &[share_group(Read), topic(Describe)]),
+        case(1, heartbeat(-1, None), &[share_group(Read)]),
         case(
             1,
             with!(ShareGroupDescribeRequest { group_ids: vec![text("s")] }),
@@ -361,7 +361,7 @@ fn transactions() -> Vec<Case> {
             partitions: vec![0],
         })]
     };
-    let of_broker = with!(add_partitions_to_txn_request::AddPartitionsToTxnTransaction {
+    let broker_transaction = with!(add_partitions_to_txn_request::AddPartitionsToTxnTransaction {
         transactional_id: text("x"),
         topics: added(),
     });
@@ -393,7 +393,7 @@ fn transactions() -> Vec<Case> {
         ),
         case(
             4,
-            with!(AddPartitionsToTxnRequest { transactions: vec![of_broker] }),
+            with!(AddPartitionsToTxnRequest { transactions: vec![broker_transaction] }),
             &[cluster(ClusterAction)],
         ),
         case(
@@ -451,7 +451,7 @@ fn topics(id: Uuid) -> Vec<Case> {
             with!(metadata_request::MetadataRequestTopic { name: name.map(text), topic_id });
         with!(MetadataRequest { topics: Some(vec![topic]), allow_auto_topic_creation })
     };
-    let new = |operation| Need { name: "new", ..topic(operation) };
+    let new = |operation| Requirement { name: "new", ..topic(operation) };
     let described = with!(describe_topic_partitions_request::TopicRequest { name: text("t") });
     let created = with!(create_topics_request::CreatableTopic { name: text("new") });
     let more =

@@ -24,16 +24,16 @@ use ottla_wire::messages::{
 use ottla_wire::{ApiKey, ErrorCode, Uuid};
 use ottla_world::memory::{ManualClock, MemoryDisk};
 
-use self::cases::{Case, Need, OPEN, cases};
-use super::gate_operations::needed_on_cluster;
-use crate::api::{SERVED, node_error};
+use self::cases::{Case, Requirement, UNRESTRICTED_APIS, cases};
+use super::gate_operations::required_cluster_operation;
+use crate::api::{BROKER_APIS, node_error};
 use crate::fixture::{BROKER, Fixture, START_MS, context};
 use crate::forward::Requester;
 use crate::internal_topics::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
-use crate::request::{Answer, Connection, Outcome, Piece};
+use crate::request::{Completion, Connection, RequestOutcome, ResponseChunk};
 
 /// The authorization error codes.
-const REFUSALS: [ErrorCode; 5] = [
+const AUTHORIZATION_ERRORS: [ErrorCode; 5] = [
     ErrorCode::TopicAuthorizationFailed,
     ErrorCode::GroupAuthorizationFailed,
     ErrorCode::ClusterAuthorizationFailed,
@@ -100,19 +100,19 @@ fn fixture(acls: Vec<MetadataRecord>) -> Fixture {
 }
 
 /// Sends a request as `user`, retrying until the coordinators have loaded.
-async fn ask(fixture: &Fixture, user: &str, request: &RequestBody, version: i16) -> ResponseBody {
-    let begun = Instant::now();
+async fn send(fixture: &Fixture, user: &str, request: &RequestBody, version: i16) -> ResponseBody {
+    let started_at = Instant::now();
     loop {
-        let response = ask_once(fixture, user, request, version).await;
+        let response = send_once(fixture, user, request, version).await;
         if !codes(&response, version).contains(&ErrorCode::CoordinatorLoadInProgress.code()) {
             return response;
         }
-        assert!(begun.elapsed() < Duration::from_secs(20), "{response:?}");
+        assert!(started_at.elapsed() < Duration::from_secs(20), "{response:?}");
         tokio::task::yield_now().await;
     }
 }
 
-async fn ask_once(
+async fn send_once(
     fixture: &Fixture,
     user: &str,
     request: &RequestBody,
@@ -125,16 +125,16 @@ async fn ask_once(
     encode_request_header(&mut writer, api, version, 0, None).expect("a small header");
     request.encode(&mut writer, version).expect("fields of that version");
     let outcome = match fixture.broker.handle(&connection, writer.into_bytes()).await {
-        Answer::Now(outcome) => outcome,
-        Answer::Later(mut produced) => produced.answer(&fixture.broker).await,
+        Completion::Ready(outcome) => outcome,
+        Completion::Delayed(mut produced) => produced.complete(&fixture.broker).await,
     };
-    let Outcome::Reply { pieces, .. } = outcome else { panic!("{api}: {outcome:?}") };
+    let RequestOutcome::Reply { chunks: pieces, .. } = outcome else { panic!("{api}: {outcome:?}") };
     let mut response = BytesMut::new();
     for piece in pieces {
         match piece {
-            Piece::Bytes(bytes) => response.put(bytes),
+            ResponseChunk::Bytes(bytes) => response.put(bytes),
             // The tests do not inspect the records.
-            Piece::File(slice) => response.put_bytes(0, slice.len()),
+            ResponseChunk::File(slice) => response.put_bytes(0, slice.len()),
         }
     }
     let response = response.freeze();
@@ -156,17 +156,17 @@ fn codes(response: &ResponseBody, version: i16) -> BTreeSet<i16> {
 
 /// Returns ACLs that grant `user` every permission that a case needs except `missing`.
 fn all_but(missing: Option<usize>, case: &Case, user: &str) -> Vec<MetadataRecord> {
-    let given = case.needs.iter().enumerate().filter(|(at, _)| Some(*at) != missing).map(
-        |(_, Need { operation, resource, name, .. })| allow(user, *operation, *resource, name),
+    let granted = case.requirements.iter().enumerate().filter(|(index, _)| Some(*index) != missing).map(
+        |(_, Requirement { operation, resource, name, .. })| allow(user, *operation, *resource, name),
     );
-    given.collect()
+    granted.collect()
 }
 
 #[tokio::test]
 async fn each_api_needs_each_of_its_permissions() {
     let cases = cases(TOPIC_ID);
     let user = |number: usize, missing: Option<usize>| format!("{number}-{missing:?}");
-    let without = |case: &Case| (0..case.needs.len()).map(Some).chain([None]).collect::<Vec<_>>();
+    let without = |case: &Case| (0..case.requirements.len()).map(Some).chain([None]).collect::<Vec<_>>();
     let mut acls = Vec::new();
     for (number, case) in cases.iter().enumerate() {
         for missing in without(case) {
@@ -177,19 +177,19 @@ async fn each_api_needs_each_of_its_permissions() {
     for (number, case) in cases.iter().enumerate() {
         for missing in without(case) {
             let user = user(number, missing);
-            let response = ask(&fixture, &user, &case.request, case.version).await;
+            let response = send(&fixture, &user, &case.request, case.version).await;
             let found = codes(&response, case.version);
             let found: Vec<ErrorCode> =
-                REFUSALS.into_iter().filter(|code| found.contains(&code.code())).collect();
-            let missing = missing.map(|at| case.needs[at]);
-            let expected: Vec<ErrorCode> = missing.iter().map(|need| need.refusal).collect();
+                AUTHORIZATION_ERRORS.into_iter().filter(|code| found.contains(&code.code())).collect();
+            let missing = missing.map(|index| case.requirements[index]);
+            let expected: Vec<ErrorCode> = missing.iter().map(|requirement| requirement.error).collect();
             assert_eq!(found, expected, "{:?} without {missing:?}: {response:?}", case.request);
         }
     }
 }
 
 #[tokio::test]
-async fn controllers_check_who_asks_them_for_a_token() {
+async fn controllers_authorize_token_requesters() {
     let fixture =
         fixture(vec![allow("carol", Operation::CreateTokens, ResourceType::User, "User:bob")]);
     let for_bob = CreateDelegationTokenRequest {
@@ -197,33 +197,33 @@ async fn controllers_check_who_asks_them_for_a_token() {
         owner_principal_name: Some("bob".to_owned()),
         ..CreateDelegationTokenRequest::default()
     };
-    let refusals = [
+    let denials = [
         ErrorCode::DelegationTokenAuthorizationFailed,
         ErrorCode::DelegationTokenRequestNotAllowed,
     ];
     for (principal, is_delegated, expected) in [
-        ("User:alice", false, Some(refusals[0])),
+        ("User:alice", false, Some(denials[0])),
         ("User:bob", false, None),
         ("User:carol", false, None),
-        ("User:bob", true, Some(refusals[1])),
-        ("User:ANONYMOUS", false, Some(refusals[1])),
+        ("User:bob", true, Some(denials[1])),
+        ("User:ANONYMOUS", false, Some(denials[1])),
     ] {
         let requester = Requester { principal, is_delegated, is_node: false, ..Requester::BROKER };
-        let answer = fixture.broker.controller.ask(for_bob.clone().into(), 3, requester).await;
-        let found = answer.map_or_else(|code| BTreeSet::from([code.code()]), |it| codes(&it, 3));
-        let found = refusals.into_iter().find(|code| found.contains(&code.code()));
+        let response = fixture.broker.controller.send(for_bob.clone().into(), 3, requester).await;
+        let found = response.map_or_else(|code| BTreeSet::from([code.code()]), |it| codes(&it, 3));
+        let found = denials.into_iter().find(|code| found.contains(&code.code()));
         assert_eq!(found, expected, "{principal}, by token: {is_delegated}");
     }
 }
 
 #[test]
-fn table_has_every_served_api() {
+fn cases_cover_every_supported_api() {
     let tested: BTreeSet<ApiKey> =
         cases(TOPIC_ID).iter().map(|case| case.request.api_key()).collect();
-    let missing = SERVED.iter().filter(|api| !tested.contains(api) && !OPEN.contains(api));
+    let missing = BROKER_APIS.iter().filter(|api| !tested.contains(api) && !UNRESTRICTED_APIS.contains(api));
     assert_eq!(missing.collect::<Vec<_>>(), Vec::<&ApiKey>::new());
     // APIs that only nodes and controller tools use.
-    let others = ApiKey::ALL.iter().filter(|api| needed_on_cluster(**api).is_some());
+    let others = ApiKey::ALL.iter().filter(|api| required_cluster_operation(**api).is_some());
     for api in others.filter(|api| !tested.contains(api) && **api != ApiKey::DescribeCluster) {
         assert!(node_error(*api, ErrorCode::ClusterAuthorizationFailed).is_some(), "{api}");
     }

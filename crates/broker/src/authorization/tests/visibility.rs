@@ -13,7 +13,7 @@ const EVERYTHING: [(ResourceType, &str); 4] = [
 
 /// Creates two topics, two groups and two transactions. `User:admin` may do everything, and
 /// `User:guest` can see the first of each.
-async fn furnished() -> Fixture {
+async fn populated_fixture() -> Fixture {
     let all = EVERYTHING.map(|(resource, name)| allow("admin", Operation::All, resource, name));
     let some = [
         (ResourceType::Topic, "t"),
@@ -35,7 +35,7 @@ async fn furnished() -> Fixture {
             topics: vec![topic("t"), topic("u")],
             ..OffsetCommitRequest::default()
         };
-        let response = ask(&fixture, "admin", &request.into(), 8).await;
+        let response = send(&fixture, "admin", &request.into(), 8).await;
         assert_eq!(codes(&response, 8), BTreeSet::from([0]));
     }
     for id in ["x", "y"] {
@@ -44,7 +44,7 @@ async fn furnished() -> Fixture {
             transaction_timeout_ms: 1000,
             ..InitProducerIdRequest::default()
         };
-        let response = ask(&fixture, "admin", &request.into(), 4).await;
+        let response = send(&fixture, "admin", &request.into(), 4).await;
         assert_eq!(codes(&response, 4), BTreeSet::from([0]));
     }
     fixture
@@ -63,7 +63,7 @@ fn names(response: &ResponseBody, version: i16, fields: &[&str]) -> Vec<String> 
 
 #[tokio::test]
 async fn lists_leave_out_what_a_client_may_not_describe() {
-    let fixture = furnished().await;
+    let fixture = populated_fixture().await;
     let offsets =
         OffsetFetchRequest { group_id: "g".to_owned(), topics: None, ..Default::default() };
     let page = DescribeTopicPartitionsRequest { response_partition_limit: 1, ..Default::default() };
@@ -84,7 +84,7 @@ async fn lists_leave_out_what_a_client_may_not_describe() {
     ];
     for (request, version, field, some, all) in requests {
         for (user, expected) in [("guest", some), ("admin", all)] {
-            let response = ask(&fixture, user, &request, version).await;
+            let response = send(&fixture, user, &request, version).await;
             let mut found = names(&response, version, &[field]);
             found.sort_unstable();
             assert_eq!(found, expected, "{user}: {response:?}");
@@ -93,33 +93,33 @@ async fn lists_leave_out_what_a_client_may_not_describe() {
 }
 
 #[tokio::test]
-async fn authorized_operations_are_those_of_the_client() {
-    let fixture = furnished().await;
+async fn authorized_operations_depend_on_the_client() {
+    let fixture = populated_fixture().await;
     let bits = |operations: &[u8]| operations.iter().fold(0, |bits, code| bits | 1 << code);
     let topic =
         metadata_request::MetadataRequestTopic { name: Some("t".to_owned()), ..Default::default() };
-    let of_topic = MetadataRequest {
+    let topic_request = MetadataRequest {
         topics: Some(vec![topic]),
         include_topic_authorized_operations: true,
         ..MetadataRequest::default()
     };
-    let of_group = DescribeGroupsRequest {
+    let group_request = DescribeGroupsRequest {
         groups: vec!["g".to_owned()],
         include_authorized_operations: true,
         ..DescribeGroupsRequest::default()
     };
-    let of_cluster = DescribeClusterRequest {
+    let cluster_request = DescribeClusterRequest {
         include_cluster_authorized_operations: true,
         ..DescribeClusterRequest::default()
     };
     let requests: [(RequestBody, i16, &str, &[u8], &[u8]); 3] = [
-        (of_topic.into(), 9, "topicAuthorizedOperations", &[8], &[3, 4, 5, 6, 7, 8, 10, 11]),
-        (of_group.into(), 5, "authorizedOperations", &[8], &[3, 6, 8, 10, 11]),
-        (of_cluster.into(), 1, "clusterAuthorizedOperations", &[], &[5, 7, 8, 9, 10, 11, 12]),
+        (topic_request.into(), 9, "topicAuthorizedOperations", &[8], &[3, 4, 5, 6, 7, 8, 10, 11]),
+        (group_request.into(), 5, "authorizedOperations", &[8], &[3, 6, 8, 10, 11]),
+        (cluster_request.into(), 1, "clusterAuthorizedOperations", &[], &[5, 7, 8, 9, 10, 11, 12]),
     ];
     for (request, version, field, guest, admin) in requests {
         for (user, operations) in [("guest", guest), ("admin", admin)] {
-            let response = ask(&fixture, user, &request, version).await.tree(version);
+            let response = send(&fixture, user, &request, version).await.tree(version);
             let leaves = response.leaves().into_iter();
             let found = leaves.filter(|(path, _)| path.ends_with(field)).map(|(_, value)| value);
             let expected = Tree::Integer(bits(operations));
@@ -147,7 +147,7 @@ async fn acl_apis_need_an_authorizer() {
     };
     let created = CreateAclsRequest { creations: vec![creation], ..Default::default() };
     for request in [RequestBody::from(filter), created.into()] {
-        let response = ask(&fixture, "guest", &request, 3).await;
+        let response = send(&fixture, "guest", &request, 3).await;
         let expected = BTreeSet::from([ErrorCode::SecurityDisabled.code()]);
         assert_eq!(codes(&response, 3), expected, "{response:?}");
     }

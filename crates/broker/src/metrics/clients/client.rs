@@ -4,7 +4,7 @@ use std::net::IpAddr;
 
 use ottla_wire::Uuid;
 
-use crate::request::{ClientSoftware, RequestContext, shortened};
+use crate::request::{ClientSoftware, RequestContext, truncate_name};
 
 /// Kafka's placeholder for a client that did not report its software.
 const UNKNOWN: &str = "unknown";
@@ -29,16 +29,16 @@ impl Client {
         Self {
             instance_id,
             connection: connection.id,
-            id: context.client_id.as_deref().map(shortened),
+            id: context.client_id.as_deref().map(truncate_name),
             software: software.unwrap_or_else(|| ClientSoftware::new(UNKNOWN, UNKNOWN)),
             address: connection.peer,
             port: connection.peer_port,
-            principal: shortened(connection.principal.as_str()),
+            principal: truncate_name(connection.principal.as_str()),
         }
     }
 
     /// Returns the value that a selector's pattern is matched against.
-    pub(super) fn selected(&self, selector: &str) -> Option<String> {
+    pub(super) fn selector_value(&self, selector: &str) -> Option<String> {
         match selector {
             "client_instance_id" => Some(self.instance_id.to_string()),
             "client_id" => self.id.clone(),
@@ -59,7 +59,7 @@ impl Client {
             "client_software_version",
             "client_source_address",
         ];
-        let selected = selectors.map(|name| (name, self.selected(name).unwrap_or_default()));
+        let selected = selectors.map(|name| (name, self.selector_value(name).unwrap_or_default()));
         selected.into_iter().chain([("principal", self.principal.clone())]).collect()
     }
 }

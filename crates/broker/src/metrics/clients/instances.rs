@@ -21,7 +21,7 @@ use super::subscriptions::Subscriptions;
 pub(super) const INSTANCES_MAX: usize = 16_384;
 
 /// Minimum time for which an idle instance is kept.
-const SILENCE_MS_MIN: i64 = 60_000;
+const IDLE_MS_MIN: i64 = 60_000;
 
 /// The instances of one broker.
 #[derive(Default)]
@@ -46,13 +46,13 @@ struct Instance {
     version: u64,
     requested: Arc<RequestedMetrics>,
     last_request_at: i64,
-    pace: Pace,
+    throttle: ThrottleState,
     series: Option<Arc<ClientSeries>>,
 }
 
 /// The state used to throttle an instance's requests.
 #[derive(Default)]
-struct Pace {
+struct ThrottleState {
     subscribed_at: Option<i64>,
     pushed_at: Option<i64>,
     /// The first push after subscribing may arrive at any time, because clients add jitter to it.
@@ -63,7 +63,7 @@ struct Pace {
 }
 
 /// A push that has passed validation and can be parsed.
-pub(super) struct Admitted {
+pub(super) struct AdmittedPush {
     pub(super) codec: CompressionType,
     pub(super) requested: Arc<RequestedMetrics>,
 }
@@ -85,14 +85,14 @@ impl Instances {
         client: &Client,
         now: i64,
     ) -> Result<Arc<RequestedMetrics>, ErrorCode> {
-        let Instance { requested, pace, .. } = self.instance(client, now);
-        if has_passed(pace.subscribed_at.max(pace.pushed_at), requested, now) {
-            pace.subscribed_at = Some(now);
-            pace.is_first_push = true;
-        } else if !pace.may_subscribe {
+        let Instance { requested, throttle, .. } = self.instance(client, now);
+        if has_interval_elapsed(throttle.subscribed_at.max(throttle.pushed_at), requested, now) {
+            throttle.subscribed_at = Some(now);
+            throttle.is_first_push = true;
+        } else if !throttle.may_subscribe {
             return Err(ErrorCode::ThrottlingQuotaExceeded);
         }
-        pace.may_subscribe = false;
+        throttle.may_subscribe = false;
         Ok(Arc::clone(requested))
     }
 
@@ -102,7 +102,7 @@ impl Instances {
         client: &Client,
         request: &PushTelemetryRequest,
         now: i64,
-    ) -> Result<Admitted, ErrorCode> {
+    ) -> Result<AdmittedPush, ErrorCode> {
         if [Uuid::ZERO, Uuid::ONE].contains(&client.instance_id) {
             return Err(ErrorCode::InvalidRequest);
         }
@@ -110,28 +110,28 @@ impl Instances {
         let instance = self.instance(client, now);
         let checked = instance.check_push(request, bytes_max, now);
         // As in Kafka, even a rejected push sets this.
-        instance.pace.is_terminating = request.terminating;
-        instance.pace.may_subscribe = matches!(
+        instance.throttle.is_terminating = request.terminating;
+        instance.throttle.may_subscribe = matches!(
             checked,
             Err(ErrorCode::UnknownSubscriptionId | ErrorCode::UnsupportedCompressionType)
         );
-        Ok(Admitted { codec: checked?, requested: Arc::clone(&instance.requested) })
+        Ok(AdmittedPush { codec: checked?, requested: Arc::clone(&instance.requested) })
     }
 
     /// Replaces a client's series with the pushed series, or removes them if the client is
     /// terminating. Returns the number of values that did not fit.
-    pub(super) fn show(&mut self, client: Client, update: Update) -> u64 {
+    pub(super) fn update_series(&mut self, client: Client, update: Update) -> u64 {
         let Some(mut instance) = self.remove(client.instance_id) else { return 0 };
         let before = instance.series.take();
-        let mut left_out = 0;
-        if !instance.pace.is_terminating {
-            let room = PAGE_BYTES_MAX.saturating_sub(self.page_bytes);
+        let mut omitted = 0;
+        if !instance.throttle.is_terminating {
+            let bytes_left = PAGE_BYTES_MAX.saturating_sub(self.page_bytes);
             let series;
-            (series, left_out) = update.apply(client, before.as_deref(), room);
+            (series, omitted) = update.apply(client, before.as_deref(), bytes_left);
             instance.series = series.map(Arc::new);
         }
         self.insert(instance);
-        left_out
+        omitted
     }
 
     pub(super) fn disconnected(&mut self, connection: u64) {
@@ -155,7 +155,7 @@ impl Instances {
             Some(known) if known.version == self.version => known,
             outdated => {
                 self.by_connection.insert(client.connection, client.instance_id);
-                self.matched(client, outdated)
+                self.new_instance(client, outdated)
             }
         };
         instance.last_request_at = now;
@@ -169,16 +169,16 @@ impl Instances {
 
     /// Creates an instance that may subscribe and push immediately. It keeps the outdated
     /// instance's series if the requested metrics are unchanged.
-    fn matched(&self, client: &Client, outdated: Option<Instance>) -> Instance {
+    fn new_instance(&self, client: &Client, outdated: Option<Instance>) -> Instance {
         let client = outdated.as_ref().map_or(client, |known| &known.client).clone();
-        let requested = self.subscriptions.requested_of(&client);
+        let requested = self.subscriptions.requested_metrics(&client);
         let same = outdated.filter(|known| known.requested.prefixes == requested.prefixes);
         Instance {
             client,
             version: self.version,
             requested: Arc::new(requested),
             last_request_at: 0,
-            pace: Pace::default(),
+            throttle: ThrottleState::default(),
             series: same.and_then(|known| known.series),
         }
     }
@@ -215,13 +215,13 @@ impl Instance {
         bytes_max: usize,
         now: i64,
     ) -> Result<CompressionType, ErrorCode> {
-        let pace = &mut self.pace;
-        if pace.is_terminating {
+        let throttle = &mut self.throttle;
+        if throttle.is_terminating {
             return Err(ErrorCode::InvalidRequest);
         }
-        if pace.is_first_push || has_passed(pace.pushed_at, &self.requested, now) {
-            pace.pushed_at = Some(now);
-            pace.is_first_push = false;
+        if throttle.is_first_push || has_interval_elapsed(throttle.pushed_at, &self.requested, now) {
+            throttle.pushed_at = Some(now);
+            throttle.is_first_push = false;
         } else if !request.terminating {
             return Err(ErrorCode::ThrottlingQuotaExceeded);
         }
@@ -237,8 +237,8 @@ impl Instance {
     }
 
     fn expires_at(&self) -> i64 {
-        let silence_ms = SILENCE_MS_MIN.max(3 * i64::from(self.requested.interval_ms));
-        self.last_request_at.saturating_add(silence_ms)
+        let idle_ms = IDLE_MS_MIN.max(3 * i64::from(self.requested.interval_ms));
+        self.last_request_at.saturating_add(idle_ms)
     }
 
     fn page_bytes(&self) -> usize {
@@ -248,6 +248,6 @@ impl Instance {
 
 /// Returns true if a push interval has elapsed since the previous request, or if there was no
 /// previous request.
-fn has_passed(since: Option<i64>, requested: &RequestedMetrics, now: i64) -> bool {
+fn has_interval_elapsed(since: Option<i64>, requested: &RequestedMetrics, now: i64) -> bool {
     since.is_none_or(|since| now - since >= i64::from(requested.interval_ms))
 }

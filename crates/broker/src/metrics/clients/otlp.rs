@@ -8,7 +8,7 @@ use std::borrow::Cow;
 
 use bytes::Bytes;
 
-use super::protobuf::{Malformed, Value, fields, repeated, single, text, write};
+use super::protobuf::{ProtobufError, Value, fields, repeated, single, text, write};
 
 // Protobuf field numbers, prefixed with the name of their message.
 const DATA_RESOURCES: u64 = 1;
@@ -29,7 +29,7 @@ const POINT_INTEGER: u64 = 6;
 const POINT_ATTRIBUTES: u64 = 7;
 const ATTRIBUTE_KEY: u64 = 1;
 const ATTRIBUTE_VALUE: u64 = 2;
-const VALUE_TEXT: u64 = 1;
+const VALUE_STRING: u64 = 1;
 const VALUE_BOOLEAN: u64 = 2;
 const VALUE_INTEGER: u64 = 3;
 const VALUE_DOUBLE: u64 = 4;
@@ -43,7 +43,7 @@ pub(super) const ATTRIBUTES_MAX: usize = 32;
 
 /// How to interpret a metric's values. The default is a gauge.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) struct Kind {
+pub(super) struct MetricKind {
     /// Whether the metric is monotonic.
     pub(super) is_counter: bool,
     /// Whether each value is the change since the previous push.
@@ -54,14 +54,14 @@ pub(super) struct Kind {
 #[derive(Debug)]
 pub(super) struct Point<'a> {
     pub(super) name: &'a str,
-    pub(super) kind: Kind,
+    pub(super) kind: MetricKind,
     pub(super) attributes: Vec<(&'a str, Cow<'a, str>)>,
     /// NaN if the point has no value.
     pub(super) value: f64,
 }
 
 /// Visits the points of all gauges and sums.
-pub(super) fn read_points(data: &[u8], visit: &mut dyn FnMut(&Point<'_>)) -> Result<(), Malformed> {
+pub(super) fn read_points(data: &[u8], visit: &mut dyn FnMut(&Point<'_>)) -> Result<(), ProtobufError> {
     for resource in repeated(data, DATA_RESOURCES) {
         for scope in repeated(resource?, RESOURCE_SCOPES) {
             for metric in repeated(scope?, SCOPE_METRICS) {
@@ -72,19 +72,19 @@ pub(super) fn read_points(data: &[u8], visit: &mut dyn FnMut(&Point<'_>)) -> Res
     Ok(())
 }
 
-fn read_metric(metric: &[u8], visit: &mut dyn FnMut(&Point<'_>)) -> Result<(), Malformed> {
+fn read_metric(metric: &[u8], visit: &mut dyn FnMut(&Point<'_>)) -> Result<(), ProtobufError> {
     let name = text(single(metric, METRIC_NAME)?)?;
     let gauge = single(metric, METRIC_GAUGE)?;
     let sum = single(metric, METRIC_SUM)?;
-    let mut of_sum = Kind::default();
+    let mut sum_kind = MetricKind::default();
     for field in fields(sum) {
         match field? {
-            (SUM_TEMPORALITY, Value::Varint(temporality)) => of_sum.is_delta = temporality == DELTA,
-            (SUM_IS_MONOTONIC, Value::Varint(flag)) => of_sum.is_counter = flag != 0,
+            (SUM_TEMPORALITY, Value::Varint(temporality)) => sum_kind.is_delta = temporality == DELTA,
+            (SUM_IS_MONOTONIC, Value::Varint(flag)) => sum_kind.is_counter = flag != 0,
             _ => {}
         }
     }
-    for (points, kind) in [(gauge, Kind::default()), (sum, of_sum)] {
+    for (points, kind) in [(gauge, MetricKind::default()), (sum, sum_kind)] {
         for point in repeated(points, POINTS) {
             visit(&read_point(name, kind, point?)?);
         }
@@ -92,7 +92,7 @@ fn read_metric(metric: &[u8], visit: &mut dyn FnMut(&Point<'_>)) -> Result<(), M
     Ok(())
 }
 
-fn read_point<'a>(name: &'a str, kind: Kind, bytes: &'a [u8]) -> Result<Point<'a>, Malformed> {
+fn read_point<'a>(name: &'a str, kind: MetricKind, bytes: &'a [u8]) -> Result<Point<'a>, ProtobufError> {
     let mut point = Point { name, kind, attributes: Vec::new(), value: f64::NAN };
     for field in fields(bytes) {
         match field? {
@@ -109,9 +109,9 @@ fn read_point<'a>(name: &'a str, kind: Kind, bytes: &'a [u8]) -> Result<Point<'a
 }
 
 /// Converts an attribute value to a string. Lists, maps and bytes become the empty string.
-fn attribute_value(value: &[u8]) -> Result<Cow<'_, str>, Malformed> {
+fn attribute_value(value: &[u8]) -> Result<Cow<'_, str>, ProtobufError> {
     Ok(match fields(value).last().transpose()? {
-        Some((VALUE_TEXT, Value::Bytes(bytes))) => text(bytes)?.into(),
+        Some((VALUE_STRING, Value::Bytes(bytes))) => text(bytes)?.into(),
         Some((VALUE_BOOLEAN, Value::Varint(flag))) => (flag != 0).to_string().into(),
         Some((VALUE_INTEGER, Value::Varint(number))) => number.cast_signed().to_string().into(),
         Some((VALUE_DOUBLE, Value::Fixed64(bits))) => f64::from_le_bytes(bits).to_string().into(),
@@ -128,7 +128,7 @@ pub(super) fn with_attributes(
     data: &[u8],
     added: &[(&str, String)],
     bytes_max: usize,
-) -> Result<Option<Bytes>, Malformed> {
+) -> Result<Option<Bytes>, ProtobufError> {
     let mut encoded = Vec::new();
     for (key, value) in added {
         write(&mut encoded, DESCRIPTION_ATTRIBUTES, &attribute(key, value));
@@ -154,7 +154,7 @@ pub(super) fn with_attributes(
 pub(super) fn attribute(key: &str, value: &str) -> Vec<u8> {
     let mut pair = Vec::new();
     let mut any = Vec::new();
-    write(&mut any, VALUE_TEXT, value.as_bytes());
+    write(&mut any, VALUE_STRING, value.as_bytes());
     write(&mut pair, ATTRIBUTE_KEY, key.as_bytes());
     write(&mut pair, ATTRIBUTE_VALUE, &any);
     pair
@@ -170,7 +170,7 @@ struct Resource<'a> {
 
 impl<'a> Resource<'a> {
     /// Parses a resource, dropping attributes whose key is in `replaced`.
-    fn read(bytes: &'a [u8], replaced: &[(&str, String)]) -> Result<Self, Malformed> {
+    fn read(bytes: &'a [u8], replaced: &[(&str, String)]) -> Result<Self, ProtobufError> {
         let mut resource = Self { schema: single(bytes, RESOURCE_SCHEMA)?, ..Self::default() };
         for pair in repeated(single(bytes, RESOURCE_DESCRIPTION)?, DESCRIPTION_ATTRIBUTES) {
             let pair = pair?;

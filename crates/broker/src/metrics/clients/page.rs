@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 
-use ottla_coordinator_runtime::metrics::Families;
+use ottla_coordinator_runtime::metrics::MetricsWriter;
 
-use super::series::{CLIENT_LABELS, ClientSeries, Key, printable};
+use super::series::{CLIENT_LABELS, ClientSeries, SeriesKey, printable};
 
 /// Prefix for every name, so that a client cannot spoof the broker's metrics.
 const PREFIX: &str = "kafka_client_";
@@ -16,10 +16,10 @@ const HELP: &str = "Pushed by clients";
 type Labels = Vec<(&'static str, String)>;
 
 /// Series by family name, each with its client's attributes.
-type ByName<'a> = BTreeMap<&'a str, Vec<(&'a Labels, &'a Key, f64)>>;
+type ByName<'a> = BTreeMap<&'a str, Vec<(&'a Labels, &'a SeriesKey, f64)>>;
 
 /// Writes an info series that identifies each client, followed by the pushed series.
-pub(super) fn write(metrics: &mut Families<'_>, clients: &[Arc<ClientSeries>]) -> fmt::Result {
+pub(super) fn write(metrics: &mut MetricsWriter<'_>, clients: &[Arc<ClientSeries>]) -> fmt::Result {
     if clients.is_empty() {
         return Ok(());
     }
@@ -54,7 +54,7 @@ pub(super) fn write(metrics: &mut Families<'_>, clients: &[Arc<ClientSeries>]) -
 }
 
 fn labelled<'a>(
-    (client, key, value): (&'a Labels, &'a Key, f64),
+    (client, key, value): (&'a Labels, &'a SeriesKey, f64),
 ) -> (Vec<(&'a str, &'a str)>, f64) {
     let own = client.iter().filter(|(name, _)| CLIENT_LABELS.contains(name));
     let mut labels: Vec<(&str, &str)> = own.map(|(name, value)| (*name, value.as_str())).collect();

@@ -6,7 +6,7 @@ use std::fmt;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::Bytes;
-use ottla_coordinator_runtime::metrics::Families;
+use ottla_coordinator_runtime::metrics::MetricsWriter;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
@@ -17,14 +17,14 @@ pub(super) const QUEUE_BYTES_MAX: usize = 16 << 20;
 /// pushes.
 #[derive(Debug, Default)]
 pub struct ExportQueue {
-    waiting: Mutex<Waiting>,
+    pending: Mutex<PendingPushes>,
     added: Notify,
     forwarded: AtomicU64,
     dropped: AtomicU64,
 }
 
 #[derive(Debug, Default)]
-struct Waiting {
+struct PendingPushes {
     pushes: VecDeque<Bytes>,
     bytes: usize,
 }
@@ -32,12 +32,12 @@ struct Waiting {
 impl ExportQueue {
     /// Adds a push if there is room.
     pub fn add(&self, push: Bytes) {
-        let mut waiting = self.waiting.lock();
-        if waiting.bytes + push.len() > QUEUE_BYTES_MAX {
+        let mut pending = self.pending.lock();
+        if pending.bytes + push.len() > QUEUE_BYTES_MAX {
             self.count_dropped(1);
         } else if !push.is_empty() {
-            waiting.bytes += push.len();
-            waiting.pushes.push_back(push);
+            pending.bytes += push.len();
+            pending.pushes.push_back(push);
             self.added.notify_one();
         }
     }
@@ -45,7 +45,7 @@ impl ExportQueue {
     /// Waits for at least one push, then dequeues further pushes up to a total of `bytes_max`.
     pub async fn take(&self, bytes_max: usize) -> Vec<Bytes> {
         loop {
-            let taken = self.waiting.lock().take(bytes_max);
+            let taken = self.pending.lock().take(bytes_max);
             if !taken.is_empty() {
                 return taken;
             }
@@ -63,7 +63,7 @@ impl ExportQueue {
         self.dropped.fetch_add(pushes as u64, Ordering::Relaxed);
     }
 
-    pub(super) fn write(&self, metrics: &mut Families<'_>) -> fmt::Result {
+    pub(super) fn write(&self, metrics: &mut MetricsWriter<'_>) -> fmt::Result {
         let outcomes = [("forwarded", &self.forwarded), ("dropped", &self.dropped)];
         let outcomes =
             outcomes.map(|(name, count)| ([("outcome", name)], count.load(Ordering::Relaxed)));
@@ -72,7 +72,7 @@ impl ExportQueue {
             "Pushes for the collector",
             outcomes,
         )?;
-        let bytes = self.waiting.lock().bytes;
+        let bytes = self.pending.lock().bytes;
         metrics.gauge(
             "ottla_client_metrics_otlp_queue_bytes",
             "Bytes of pushes queued for the collector",
@@ -81,7 +81,7 @@ impl ExportQueue {
     }
 }
 
-impl Waiting {
+impl PendingPushes {
     fn take(&mut self, bytes_max: usize) -> Vec<Bytes> {
         let mut taken = Vec::new();
         let mut bytes = 0;

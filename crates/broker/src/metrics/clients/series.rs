@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 
 use super::client::Client;
-use super::otlp::{ATTRIBUTES_MAX, Kind, Point};
+use super::otlp::{ATTRIBUTES_MAX, MetricKind, Point};
 
 /// Size limit for all clients' series, approximately as rendered on the page.
 pub(super) const PAGE_BYTES_MAX: usize = 16 << 20;
@@ -29,12 +29,12 @@ const SEPARATOR: char = '\0';
 
 /// A metric name followed by its sorted label names and values.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Key(Box<str>);
+pub(super) struct SeriesKey(Box<str>);
 
 /// The value of a series.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Sample {
-    pub(super) kind: Kind,
+    pub(super) kind: MetricKind,
     pub(super) value: f64,
 }
 
@@ -42,7 +42,7 @@ pub(super) struct Sample {
 pub(super) struct ClientSeries {
     /// The sender of the last push.
     pub(super) client: Client,
-    pub(super) samples: BTreeMap<Key, Sample>,
+    pub(super) samples: BTreeMap<SeriesKey, Sample>,
     /// Size charged for `samples`.
     pub(super) bytes: usize,
 }
@@ -50,9 +50,9 @@ pub(super) struct ClientSeries {
 /// The points from one push that fit within the per-client limit.
 #[derive(Default)]
 pub(super) struct Update {
-    samples: Vec<(Key, Sample)>,
+    samples: Vec<(SeriesKey, Sample)>,
     bytes: usize,
-    left_out: u64,
+    omitted: u64,
 }
 
 impl Update {
@@ -61,25 +61,25 @@ impl Update {
         if !point.value.is_finite() || point.kind.is_counter && point.value < 0.0 {
             return;
         }
-        match (self.bytes < CLIENT_BYTES_MAX).then(|| Key::of(point)).flatten() {
+        match (self.bytes < CLIENT_BYTES_MAX).then(|| SeriesKey::from_point(point)).flatten() {
             Some(key) => {
                 self.bytes += key.0.len() + SERIES_BYTES;
                 self.samples.push((key, Sample { kind: point.kind, value: point.value }));
             }
-            None => self.left_out += 1,
+            None => self.omitted += 1,
         }
     }
 
-    /// Returns the client's series after this push, limited to `room` bytes, and the number of
+    /// Returns the client's series after this push, limited to `bytes_left` bytes, and the number of
     /// points omitted.
     pub(super) fn apply(
         self,
         client: Client,
         before: Option<&ClientSeries>,
-        room: usize,
+        bytes_left: usize,
     ) -> (Option<ClientSeries>, u64) {
-        let Self { samples, mut left_out, .. } = self;
-        let room = room.min(CLIENT_BYTES_MAX);
+        let Self { samples, mut omitted, .. } = self;
+        let bytes_left = bytes_left.min(CLIENT_BYTES_MAX);
         let mut series = ClientSeries { client, samples: BTreeMap::new(), bytes: 0 };
         for (key, mut sample) in samples {
             let last = series.samples.get(&key).or_else(|| before?.samples.get(&key));
@@ -87,23 +87,23 @@ impl Update {
             {
                 sample.value = (sample.value + last.value).clamp(f64::MIN, f64::MAX);
             }
-            left_out += u64::from(!series.insert(key, sample, room));
+            omitted += u64::from(!series.insert(key, sample, bytes_left));
         }
         for (key, sample) in before.iter().flat_map(|before| &before.samples) {
             if sample.kind.is_delta && !series.samples.contains_key(key) {
-                series.insert(key.clone(), *sample, room);
+                series.insert(key.clone(), *sample, bytes_left);
             }
         }
-        (Some(series).filter(|series| !series.samples.is_empty()), left_out)
+        (Some(series).filter(|series| !series.samples.is_empty()), omitted)
     }
 }
 
 impl ClientSeries {
     /// Returns false if there is no room.
-    fn insert(&mut self, key: Key, sample: Sample, room: usize) -> bool {
+    fn insert(&mut self, key: SeriesKey, sample: Sample, bytes_left: usize) -> bool {
         if !self.samples.contains_key(&key) {
             let bytes = key.0.len() + SERIES_BYTES + self.client.id.as_ref().map_or(0, String::len);
-            if self.bytes + bytes > room {
+            if self.bytes + bytes > bytes_left {
                 return false;
             }
             self.bytes += bytes;
@@ -113,9 +113,9 @@ impl ClientSeries {
     }
 }
 
-impl Key {
+impl SeriesKey {
     /// Builds the key for a point. Returns `None` if it is too long.
-    fn of(point: &Point<'_>) -> Option<Self> {
+    fn from_point(point: &Point<'_>) -> Option<Self> {
         let attributes = point.attributes.iter().map(|(name, value)| name.len() + value.len());
         if point.name.len() + attributes.sum::<usize>() > KEY_BYTES_MAX
             || point.attributes.len() > ATTRIBUTES_MAX

@@ -15,7 +15,7 @@ impl Subscriptions {
     pub(super) fn new(subscriptions: Vec<Subscription>) -> Self {
         let compiled = subscriptions.into_iter().filter_map(|subscription| {
             let patterns = subscription.patterns.iter().map(|(selector, pattern)| {
-                let regex = whole_match(pattern).inspect_err(|error| {
+                let regex = compile_anchored(pattern).inspect_err(|error| {
                     tracing::warn!(
                         subscription = subscription.name, pattern, %error,
                         "ignoring a client metrics subscription: its pattern is not supported"
@@ -30,19 +30,19 @@ impl Subscriptions {
     }
 
     /// Returns the union of the subscriptions that match a client.
-    pub(super) fn requested_of(&self, client: &Client) -> RequestedMetrics {
+    pub(super) fn requested_metrics(&self, client: &Client) -> RequestedMetrics {
         // A pattern that exceeds the backtracking limit is treated as not matching.
         let matches = |(selector, regex): &(String, Regex)| {
-            client.selected(selector).is_some_and(|text| regex.is_match(&*text).unwrap_or(false))
+            client.selector_value(selector).is_some_and(|text| regex.is_match(&*text).unwrap_or(false))
         };
         let matching = self.0.iter().filter(|(_, patterns)| patterns.iter().all(matches));
-        RequestedMetrics::of(&matching.map(|(subscription, _)| subscription).collect::<Vec<_>>())
+        RequestedMetrics::from_subscriptions(&matching.map(|(subscription, _)| subscription).collect::<Vec<_>>())
     }
 }
 
 /// Compiles a Java pattern, in which text between `\Q` and `\E` is literal, to match the whole
 /// input.
-fn whole_match(pattern: &str) -> Result<Regex, Box<dyn std::error::Error>> {
+fn compile_anchored(pattern: &str) -> Result<Regex, Box<dyn std::error::Error>> {
     let escapes = Regex::new(r"\\Q(.*?)(?:\\E|$)|\\.")?;
     let plain = escapes.replace_all(pattern, |found: &Captures<'_, str>| match found.get(1) {
         Some(quoted) => fancy_regex::escape(quoted.as_str()).into_owned(),

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use ottla_coordinator_runtime::metrics::page;
+use ottla_coordinator_runtime::metrics::render_page;
 use ottla_ids::NodeId;
 use ottla_metadata::MetadataImage;
 use ottla_metadata::config::client_metrics::Subscription;
@@ -84,7 +84,7 @@ impl Harness {
         self.metrics.instances.lock().set_subscriptions(subscriptions);
     }
 
-    fn pass(&mut self, milliseconds: u64) {
+    fn advance(&mut self, milliseconds: u64) {
         self.now += Duration::from_millis(milliseconds);
     }
 
@@ -94,22 +94,22 @@ impl Harness {
         Ok(self.metrics.subscribe(&client, self.now)?.subscription_id(client.instance_id))
     }
 
-    fn ask(&self, number: u64, request: &PushTelemetryRequest) -> Result<(), ErrorCode> {
+    fn send(&self, number: u64, request: &PushTelemetryRequest) -> Result<(), ErrorCode> {
         self.metrics.push(client(number), request, self.now)
     }
 
     /// Advances time by one interval, then pushes with the current subscription ID.
     fn push(&mut self, number: u64, data: &[u8]) -> Result<(), ErrorCode> {
-        self.pass(INTERVAL_MS);
+        self.advance(INTERVAL_MS);
         let subscription_id = self.subscribe(number)?;
         let metrics = Bytes::copy_from_slice(data);
-        self.ask(number, &PushTelemetryRequest { subscription_id, metrics, ..Default::default() })
+        self.send(number, &PushTelemetryRequest { subscription_id, metrics, ..Default::default() })
     }
 
     fn page(&self) -> String {
         let metrics = Arc::clone(&self.metrics);
         let now = self.now;
-        page(move |families| metrics.write(families, now))
+        render_page(move |families| metrics.write(families, now))
     }
 
     /// Returns the lines of the pushed series, without their prefix or instance 1's labels.
@@ -120,7 +120,7 @@ impl Harness {
     }
 
     #[track_caller]
-    fn shows(&self, line: &str) {
+    fn assert_has_line(&self, line: &str) {
         let page = self.page();
         assert!(page.lines().any(|found| found == line), "{line} is not in\n{page}");
     }
@@ -131,7 +131,7 @@ impl Harness {
 }
 
 #[test]
-fn clients_match_by_all_selectors_and_whole_texts() {
+fn clients_must_fully_match_every_selector() {
     let harness = Harness::new("a.");
     let instance = format!(r"client_instance_id=\Q{}\E", client(1).instance_id);
     for (patterns, expected) in [
@@ -157,26 +157,26 @@ fn clients_match_by_all_selectors_and_whole_texts() {
 }
 
 #[test]
-fn requests_are_throttled_to_one_in_an_interval() {
+fn requests_are_throttled_to_one_per_interval() {
     let mut harness = Harness::new("*");
     let subscription_id = harness.subscribe(1).expect("the first");
     let push = PushTelemetryRequest { subscription_id, ..Default::default() };
     assert_eq!(harness.subscribe(1), Err(ErrorCode::ThrottlingQuotaExceeded));
-    harness.pass(500);
-    assert_eq!(harness.ask(1, &push), Ok(()), "the first push may come at any time");
-    harness.pass(INTERVAL_MS - 1);
-    assert_eq!(harness.ask(1, &push), Err(ErrorCode::ThrottlingQuotaExceeded));
+    harness.advance(500);
+    assert_eq!(harness.send(1, &push), Ok(()), "the first push may come at any time");
+    harness.advance(INTERVAL_MS - 1);
+    assert_eq!(harness.send(1, &push), Err(ErrorCode::ThrottlingQuotaExceeded));
     assert_eq!(harness.subscribe(1), Err(ErrorCode::ThrottlingQuotaExceeded));
-    harness.pass(1);
-    assert_eq!(harness.ask(1, &push), Ok(()));
+    harness.advance(1);
+    assert_eq!(harness.send(1, &push), Ok(()));
     harness.configure("other.", "");
-    assert_eq!(harness.ask(1, &push), Err(ErrorCode::UnknownSubscriptionId));
+    assert_eq!(harness.send(1, &push), Err(ErrorCode::UnknownSubscriptionId));
     let subscription_id = harness.subscribe(1).expect("at once after an unknown subscription");
     let last = PushTelemetryRequest { subscription_id, terminating: true, ..push };
-    assert_eq!(harness.ask(1, &last), Ok(()));
-    assert_eq!(harness.ask(1, &last), Err(ErrorCode::InvalidRequest));
-    harness.shows("kafka_server_client_metrics_throttle_total 3");
-    harness.shows("kafka_server_client_metrics_unknown_subscription_request_total 1");
+    assert_eq!(harness.send(1, &last), Ok(()));
+    assert_eq!(harness.send(1, &last), Err(ErrorCode::InvalidRequest));
+    harness.assert_has_line("kafka_server_client_metrics_throttle_total 3");
+    harness.assert_has_line("kafka_server_client_metrics_unknown_subscription_request_total 1");
 }
 
 #[test]
@@ -186,30 +186,30 @@ fn pushes_are_decompressed_up_to_the_limit() {
     let small = point("a", DELTA, &[], 1.0);
     let large = [small.clone(), message(9, &vec![0; 1 << 20])].concat();
     for codec in CompressionType::ALL {
-        let refusal = match codec {
+        let error = match codec {
             CompressionType::None => ErrorCode::TelemetryTooLarge,
             _ => ErrorCode::InvalidRecord,
         };
-        for (data, expected) in [(&small, Ok(())), (&large, Err(refusal))] {
+        for (data, expected) in [(&small, Ok(())), (&large, Err(error))] {
             let mut metrics = Vec::new();
-            compress(Compression::of(codec), data, &mut metrics).expect("a codec");
+            compress(Compression::new(codec), data, &mut metrics).expect("a codec");
             let request = PushTelemetryRequest {
                 subscription_id,
                 compression_type: codec.id().cast_signed(),
                 metrics: metrics.into(),
                 ..Default::default()
             };
-            harness.pass(INTERVAL_MS);
-            assert_eq!(harness.ask(1, &request), expected, "{codec}");
+            harness.advance(INTERVAL_MS);
+            assert_eq!(harness.send(1, &request), expected, "{codec}");
         }
     }
     assert_eq!(harness.series(), ["a_total{} 5"]);
-    harness.shows("kafka_server_client_metrics_plugin_export_total 5");
-    harness.shows("kafka_server_client_metrics_plugin_error_total 4");
+    harness.assert_has_line("kafka_server_client_metrics_plugin_export_total 5");
+    harness.assert_has_line("kafka_server_client_metrics_plugin_error_total 4");
 }
 
 #[test]
-fn changes_are_added_up_and_other_values_replaced() {
+fn deltas_accumulate_and_other_values_are_replaced() {
     let mut harness = Harness::new("org.apache.kafka.");
     let push = |value: f64| {
         let points = [
@@ -231,10 +231,10 @@ fn changes_are_added_up_and_other_values_replaced() {
 }
 
 #[test]
-fn series_leave_with_their_client_or_its_subscription() {
+fn series_are_removed_with_their_client_or_subscription() {
     let ends: [fn(&mut Harness); 4] = [
         |harness| harness.metrics.disconnected(1),
-        |harness| harness.pass(1),
+        |harness| harness.advance(1),
         |harness| {
             harness.configure("", "");
             harness.subscribe(1).expect("at once after a change");
@@ -243,14 +243,14 @@ fn series_leave_with_their_client_or_its_subscription() {
             let subscription_id = harness.subscribe(1).expect("an interval later");
             let last =
                 PushTelemetryRequest { subscription_id, terminating: true, ..Default::default() };
-            harness.ask(1, &last).expect("valid");
+            harness.send(1, &last).expect("valid");
         },
     ];
     for (index, end) in ends.into_iter().enumerate() {
         let mut harness = Harness::new("*");
         harness.push(1, &point("a", DELTA, &[], 1.0)).expect("valid");
         harness.metrics.disconnected(2);
-        harness.pass(59_999);
+        harness.advance(59_999);
         assert_eq!(harness.series(), ["a_total{} 1"]);
         end(&mut harness);
         assert!(harness.series().is_empty(), "end {index}");
@@ -262,17 +262,17 @@ fn series_leave_with_their_client_or_its_subscription() {
 fn too_many_instances_displace_the_least_recently_used() {
     let mut harness = Harness::new("*");
     harness.subscribe(0).expect("new");
-    harness.pass(1);
+    harness.advance(1);
     for number in 1..=INSTANCES_MAX as u64 {
         harness.subscribe(number).expect("new");
     }
-    harness.shows(&format!("kafka_server_client_metrics_instance_count {INSTANCES_MAX}"));
+    harness.assert_has_line(&format!("kafka_server_client_metrics_instance_count {INSTANCES_MAX}"));
     assert_eq!(harness.subscribe(1), Err(ErrorCode::ThrottlingQuotaExceeded));
     assert!(harness.subscribe(0).is_ok(), "it was forgotten");
 }
 
 #[test]
-fn names_and_labels_of_a_client_cannot_spoil_the_page() {
+fn client_names_and_labels_are_sanitized() {
     let mut harness = Harness::new("*");
     let labels = [
         ("client.id", "x"),
@@ -296,7 +296,7 @@ fn names_and_labels_of_a_client_cannot_spoil_the_page() {
     harness.push(1, &points.concat()).expect("valid");
     let expected = ["both_total{} 1", "twice{,k=\"v\"} 2", r#"up__1___EOF{,a_b="\"  \\"} 1"#];
     assert_eq!(harness.series(), expected);
-    harness.shows("ottla_client_metrics_left_out_total 2");
+    harness.assert_has_line("ottla_client_metrics_left_out_total 2");
 }
 
 #[test]
@@ -306,35 +306,35 @@ fn series_are_bounded_for_each_client_and_for_all() {
     let points: Vec<u8> = (0..700)
         .flat_map(|index| point(&format!("m{index}"), DELTA, &[("k", &wide)], 1.0))
         .collect();
-    let room = |harness: &Harness| -> Vec<usize> {
+    let sizes = |harness: &Harness| -> Vec<usize> {
         let (_, clients) = harness.metrics.instances.lock().snapshot(0);
         clients.iter().map(|series| series.bytes).collect()
     };
     for number in 1..=35 {
         harness.push(number, &points).expect("valid");
     }
-    let taken = room(&harness);
+    let taken = sizes(&harness);
     assert!(taken.iter().all(|bytes| *bytes <= CLIENT_BYTES_MAX), "{taken:?}");
     let all: usize = taken.iter().sum();
     assert!((PAGE_BYTES_MAX - 2_000..=PAGE_BYTES_MAX).contains(&all), "{all}");
     harness.metrics.disconnected(1);
     harness.push(35, &points).expect("valid");
-    assert_eq!(room(&harness).len(), taken.len(), "the room of one client goes to another");
+    assert_eq!(sizes(&harness).len(), taken.len(), "the room of one client goes to another");
 }
 
 #[test]
-fn spoiled_pushes_are_read_or_refused() {
+fn corrupted_pushes_are_parsed_or_rejected() {
     let mut harness = Harness::new("*");
     let valid = point("a.b", DELTA, &[("k", "v")], 1.0);
     for end in 1..valid.len() {
         assert_eq!(harness.push(1, &valid[..end]), Err(ErrorCode::InvalidRecord), "cut at {end}");
     }
-    for at in 0..valid.len() {
+    for index in 0..valid.len() {
         for byte in [0x00, 0x0b, 0x7f, 0x80, 0xff] {
-            let mut spoiled = valid.clone();
-            spoiled[at] = byte;
-            let pushed = harness.push(1, &spoiled);
-            assert!(matches!(pushed, Ok(()) | Err(ErrorCode::InvalidRecord)), "{byte} at {at}");
+            let mut corrupted = valid.clone();
+            corrupted[index] = byte;
+            let pushed = harness.push(1, &corrupted);
+            assert!(matches!(pushed, Ok(()) | Err(ErrorCode::InvalidRecord)), "{byte} at {index}");
         }
     }
     let endless = [&[0x0a][..], &[0xff; 9], &[0x01]].concat();
@@ -375,16 +375,16 @@ async fn forwarded_pushes_have_the_attributes_that_the_broker_knows() {
 }
 
 #[tokio::test]
-async fn pushes_without_room_in_the_queue_are_dropped_and_answered() {
+async fn full_queue_drops_pushes_without_an_error() {
     let mut harness = Harness::new("*");
     let growing = [described("k", "a"), described("k", "b")].concat().repeat(5_000);
     assert_eq!(harness.push(1, &growing), Ok(()));
-    harness.shows("ottla_client_metrics_otlp_queue_bytes 0");
+    harness.assert_has_line("ottla_client_metrics_otlp_queue_bytes 0");
     harness.queue().add(vec![0; QUEUE_BYTES_MAX].into());
     assert_eq!(harness.push(1, &described("k", "a")), Ok(()));
-    harness.shows("ottla_client_metrics_otlp_pushes_total{outcome=\"dropped\"} 2");
+    harness.assert_has_line("ottla_client_metrics_otlp_pushes_total{outcome=\"dropped\"} 2");
     assert_eq!(harness.queue().take(1).await.len(), 1);
     harness.configure("", "");
     assert_eq!(harness.push(1, &described("k", "a")), Ok(()));
-    harness.shows("ottla_client_metrics_otlp_queue_bytes 0");
+    harness.assert_has_line("ottla_client_metrics_otlp_queue_bytes 0");
 }

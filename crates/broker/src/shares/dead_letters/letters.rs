@@ -2,11 +2,11 @@
 //! and value are either copied or null. Performs no I/O.
 
 use bytes::Bytes;
-use ottla_share_partition::{Cause, GivenUp};
+use ottla_share_partition::{DeadLetterCause, UndeliverableRange};
 use ottla_wire::records::{BatchBuilder, BatchOptions, BuildError, HeaderView, Record};
 
 /// Size at which a batch is considered full, even if the topic allows larger batches.
-const BATCH_BYTES_ENOUGH: usize = 1 << 20;
+const BATCH_BYTES_TARGET: usize = 1 << 20;
 
 /// The share partition that the dead-letter records come from.
 #[derive(Clone, Copy, Debug)]
@@ -18,12 +18,12 @@ pub(super) struct Origin<'a> {
 
 /// The result of adding a dead-letter record to a batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Added {
+pub(super) enum AddResult {
     Whole,
     /// The key and value were omitted because they exceed the topic's batch size limit.
     HeadersOnly,
     /// The batch is full, so the record must go in the next batch.
-    No,
+    BatchFull,
 }
 
 /// A batch of dead-letter records.
@@ -42,13 +42,13 @@ impl<'a> DeadLetterBatch<'a> {
     /// Adds the dead-letter record for one offset in a range. An empty batch always accepts it.
     pub fn add(
         &mut self,
-        range: &GivenUp,
+        range: &UndeliverableRange,
         offset: i64,
         copy: Option<&Record>,
-    ) -> Result<Added, BuildError> {
+    ) -> Result<AddResult, BuildError> {
         let message = match range.cause {
-            Cause::Rejected => "Offset rejected by client.",
-            Cause::DeliveryLimit => "Offset delivery count exceeded the threshold.",
+            DeadLetterCause::Rejected => "Offset rejected by client.",
+            DeadLetterCause::DeliveryLimit => "Offset delivery count exceeded the threshold.",
         };
         let partition = self.origin.partition.to_string();
         let offset = offset.to_string();
@@ -66,15 +66,15 @@ impl<'a> DeadLetterBatch<'a> {
         let value = copy.and_then(|record| record.value.as_deref());
         let bytes = self.builder.uncompressed_bytes()
             + self.builder.next_record_bytes(self.now_ms, key, value, &headers);
-        if !self.builder.is_empty() && bytes > self.bytes_max.min(BATCH_BYTES_ENOUGH) {
-            return Ok(Added::No);
+        if !self.builder.is_empty() && bytes > self.bytes_max.min(BATCH_BYTES_TARGET) {
+            return Ok(AddResult::BatchFull);
         }
         if bytes > self.bytes_max && copy.is_some() {
             self.builder.append(self.now_ms, None, None, &headers)?;
-            return Ok(Added::HeadersOnly);
+            return Ok(AddResult::HeadersOnly);
         }
         self.builder.append(self.now_ms, key, value, &headers)?;
-        Ok(Added::Whole)
+        Ok(AddResult::Whole)
     }
 
     pub fn build(self) -> Result<Bytes, BuildError> {

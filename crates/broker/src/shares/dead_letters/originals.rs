@@ -7,10 +7,10 @@ use ottla_wire::records::{BatchError, Record, RecordReader};
 
 use crate::shares::ShareLeader;
 use crate::shares::acquire::read;
-use crate::shares::unpack::{unpack, unreadable};
+use crate::shares::unpack::{open_batch, read_error};
 
 /// Reads records in ascending offset order, holding one record in memory at a time.
-pub(super) struct Originals<'a> {
+pub(super) struct SourceRecords<'a> {
     leader: &'a ShareLeader,
     /// The rest of the current batch.
     records: Option<RecordReader>,
@@ -20,8 +20,8 @@ pub(super) struct Originals<'a> {
     end: i64,
 }
 
-impl<'a> Originals<'a> {
-    pub fn of(leader: &'a ShareLeader) -> Self {
+impl<'a> SourceRecords<'a> {
+    pub fn new(leader: &'a ShareLeader) -> Self {
         Self { leader, records: None, current: None, end: 0 }
     }
 
@@ -51,15 +51,15 @@ impl<'a> Originals<'a> {
         // A read always returns at least one batch.
         let slice = match read(self.leader, offset, Isolation::HighWatermark, 1) {
             Err(ErrorCode::OffsetOutOfRange) => None,
-            Ok((_, Tier::Awaited)) => return Err(ErrorCode::OffsetMovedToTieredStorage),
+            Ok((_, Tier::Pending)) => return Err(ErrorCode::OffsetMovedToTieredStorage),
             found => found?.0.slice,
         };
         let Some(slice) = slice else { return Ok(()) };
-        let Some(location) = slice.batches().next().transpose().map_err(unreadable)? else {
+        let Some(location) = slice.batches().next().transpose().map_err(read_error)? else {
             return Ok(());
         };
         self.end = location.header.next_offset();
-        match unpack(&slice, &location)? {
+        match open_batch(&slice, &location)? {
             Ok(records) => self.records = Some(records),
             Err(error) => self.warn(offset, &error),
         }

@@ -32,10 +32,10 @@ impl DeadLetterSettings {
                 return None;
             }
             let problem =
-                match ShareGroupConfig::of(&group.name, image, broker.layers()).dead_letters {
+                match ShareGroupConfig::for_group(&group.name, image, broker.layers()).dead_letters {
                     None => Some("dead-letter topics need share.version=2".to_owned()),
                     Some(_) => {
-                        destination(topic, 0, image, broker).err().map(|unfit| unfit.to_string())
+                        destination(topic, 0, image, broker).err().map(|error| error.to_string())
                     }
                 };
             Some((group.name.clone(), Setting { topic: topic.to_owned(), problem }))

@@ -24,18 +24,18 @@ pub(super) struct Destination {
 
 /// The reason why a topic cannot be used as a dead-letter queue.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Unfit {
+pub(super) enum DestinationError {
     Internal,
-    WithoutPrefix(String),
+    MissingPrefix(String),
     NotEnabled,
     Missing,
 }
 
-impl fmt::Display for Unfit {
+impl fmt::Display for DestinationError {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Internal => write!(formatter, "its name begins with __"),
-            Self::WithoutPrefix(prefix) => {
+            Self::MissingPrefix(prefix) => {
                 write!(formatter, "its name does not begin with \"{prefix}\" ({PREFIX})")
             }
             Self::NotEnabled => write!(formatter, "it does not have {ENABLE}=true"),
@@ -51,19 +51,19 @@ pub(super) fn destination(
     source_partition: i32,
     image: &MetadataImage,
     broker: &BrokerValues,
-) -> Result<Option<Destination>, Unfit> {
+) -> Result<Option<Destination>, DestinationError> {
     if name.starts_with("__") {
-        return Err(Unfit::Internal);
+        return Err(DestinationError::Internal);
     }
     if let Some(prefix) = broker.text(PREFIX).filter(|prefix| !name.starts_with(prefix)) {
-        return Err(Unfit::WithoutPrefix(prefix));
+        return Err(DestinationError::MissingPrefix(prefix));
     }
     let Some(topic) = image.topics.by_name(name) else {
-        return if broker.flag(AUTO_CREATE) { Ok(None) } else { Err(Unfit::Missing) };
+        return if broker.flag(AUTO_CREATE) { Ok(None) } else { Err(DestinationError::Missing) };
     };
     let own = |key: &str| Some(image.configs.topic(name)?.get(key)?.trim());
     if !own(ENABLE).is_some_and(|value| value.eq_ignore_ascii_case("true")) {
-        return Err(Unfit::NotEnabled);
+        return Err(DestinationError::NotEnabled);
     }
     let partition = source_partition % i32::try_from(topic.partitions.len().max(1)).unwrap_or(1);
     let leader = topic.partition(partition).map_or(NodeId::NONE, |partition| partition.leader);

@@ -13,20 +13,20 @@ use std::time::Duration;
 use ottla_ids::NodeId;
 use ottla_metadata::MetadataImage;
 use ottla_metadata::config::{BrokerValues, DeadLetterConfig};
-use ottla_replicas::{ReplicaManager, Until, Waiter};
-use ottla_share_partition::GivenUp;
+use ottla_replicas::{ReplicaManager, WakeCondition, Waiter};
+use ottla_share_partition::UndeliverableRange;
 use ottla_supervision::{Job, JobKind, JobMonitor};
 use ottla_wire::ErrorCode;
 use ottla_wire::records::BuildError;
 use ottla_world::{Clock, Random};
 use parking_lot::Mutex;
 
-use super::letters::{Added, DeadLetterBatch, Origin};
-use super::originals::Originals;
+use super::letters::{AddResult, DeadLetterBatch, Origin};
+use super::originals::SourceRecords;
 use super::settings::DeadLetterSettings;
-use super::topic::{Destination, ENABLE, Unfit, destination};
+use super::topic::{Destination, ENABLE, DestinationError, destination};
 use crate::internal_topics::TopicCreator;
-use crate::producer::{OutgoingBatch, Producer};
+use crate::producer::{OutgoingBatch, InternalProducer};
 use crate::shares::ShareLeader;
 use crate::shares::retries;
 
@@ -56,7 +56,7 @@ const DROPS: JobKind = JobKind {
 /// Writes the dead-letter records for all share partitions on a broker.
 pub(crate) struct DeadLetterWriter {
     node_id: NodeId,
-    producer: Producer,
+    producer: InternalProducer,
     topics: TopicCreator,
     clock: Arc<dyn Clock>,
     random: Arc<dyn Random>,
@@ -69,24 +69,24 @@ pub(crate) struct DeadLetterWriter {
 }
 
 /// The reason why dead-letter records were not written.
-enum Failure {
-    Unfit(Unfit),
-    Refused(ErrorCode),
-    Unbuildable(BuildError),
+enum WriteError {
+    Destination(DestinationError),
+    Rejected(ErrorCode),
+    Build(BuildError),
 }
 
-impl Failure {
+impl WriteError {
     fn is_retriable(&self) -> bool {
-        matches!(self, Self::Refused(code) if code.is_retriable())
+        matches!(self, Self::Rejected(code) if code.is_retriable())
     }
 }
 
-impl fmt::Display for Failure {
+impl fmt::Display for WriteError {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Unfit(unfit) => unfit.fmt(formatter),
-            Self::Refused(code) => write!(formatter, "{}: {}", code.name(), code.message()),
-            Self::Unbuildable(error) => error.fmt(formatter),
+            Self::Destination(error) => error.fmt(formatter),
+            Self::Rejected(code) => write!(formatter, "{}: {}", code.name(), code.message()),
+            Self::Build(error) => error.fmt(formatter),
         }
     }
 }
@@ -101,7 +101,7 @@ impl DeadLetterWriter {
     ) -> Self {
         Self {
             node_id,
-            producer: Producer::new(node_id, replicas, "dead letters"),
+            producer: InternalProducer::new(node_id, replicas, "dead letters"),
             topics,
             clock,
             random,
@@ -131,21 +131,21 @@ impl DeadLetterWriter {
 
     /// Writes a share partition's dead-letter records one batch at a time, until this broker is no
     /// longer the leader.
-    pub(in crate::shares) async fn serve(&self, leader: &ShareLeader) {
+    pub(in crate::shares) async fn run(&self, leader: &ShareLeader) {
         let job = self.jobs.job(&WRITES);
         let mut backoff = retries::BACKOFF;
         loop {
             // Each attempt uses the group's current settings.
-            let (given_up, config) = leader.given_up(RANGES_MAX).await;
+            let (undeliverable, config) = leader.undeliverable(RANGES_MAX).await;
             let Some(config) = &config.dead_letters else {
                 // The group's dead-letter topic was unset after it gave up on these records.
-                leader.archive(&given_up);
+                leader.archive(&undeliverable);
                 job.succeeded(leader);
                 continue;
             };
             let waiter = Waiter::for_commit();
-            let joined = leader.partition().waiters().join(&waiter, Until::Committed(i64::MAX));
-            match self.attempt(leader, &given_up, config).await {
+            let registration = leader.partition().waiters().register(&waiter, WakeCondition::Committed(i64::MAX));
+            match self.write_batch(leader, &undeliverable, config).await {
                 Ok(written) => {
                     self.written.fetch_add(count(&written), Ordering::Relaxed);
                     self.drops.succeeded(leader.group_id());
@@ -153,26 +153,26 @@ impl DeadLetterWriter {
                 }
                 // The next leader will write them.
                 Err(_) if !leader.is_led_by(self.node_id) => {
-                    leader.end(ErrorCode::NotLeaderOrFollower);
+                    leader.close(ErrorCode::NotLeaderOrFollower);
                     return;
                 }
-                Err(Failure::Refused(ErrorCode::OffsetMovedToTieredStorage)) => {
+                Err(WriteError::Rejected(ErrorCode::OffsetMovedToTieredStorage)) => {
                     job.failed(leader, "the records to copy have not arrived from object storage");
                     let _ = tokio::time::timeout(REMOTE_WAIT_MAX, waiter.woken()).await;
                     continue;
                 }
                 Err(failure) if failure.is_retriable() => {
-                    drop(joined);
+                    drop(registration);
                     let error = format!("cannot write to topic {}: {failure}", config.topic);
                     tracing::warn!(
                         group = %leader.group_id(), topic = %leader.partition().topic(), partition = leader.id().partition,
                         "dead-letter records are delayed, will retry: {error}"
                     );
                     job.failed(leader, error);
-                    retries::pause(&mut backoff, self.random.as_ref()).await;
+                    retries::back_off(&mut backoff, self.random.as_ref()).await;
                     continue;
                 }
-                Err(failure) => self.drop_records(leader, &given_up, config, &failure),
+                Err(failure) => self.drop_records(leader, &undeliverable, config, &failure),
             }
             job.succeeded(leader);
             backoff.reset();
@@ -183,90 +183,90 @@ impl DeadLetterWriter {
     fn drop_records(
         &self,
         leader: &ShareLeader,
-        given_up: &[GivenUp],
+        undeliverable: &[UndeliverableRange],
         config: &DeadLetterConfig,
-        failure: &Failure,
+        failure: &WriteError,
     ) {
         let error = format!("cannot write to topic {}: {failure}", config.topic);
         let topic = leader.partition().topic();
         let partition = leader.id().partition;
         tracing::error!(
-            group = %leader.group_id(), %topic, partition, offsets = %offsets(given_up),
+            group = %leader.group_id(), %topic, partition, offsets = %offsets(undeliverable),
             "records are archived without dead-letter records: {error}"
         );
-        self.failed.fetch_add(count(given_up), Ordering::Relaxed);
+        self.failed.fetch_add(count(undeliverable), Ordering::Relaxed);
         self.drops.failed(leader.group_id(), error);
-        leader.archive(given_up);
+        leader.archive(undeliverable);
     }
 
     /// Writes one batch of dead-letter records and returns the ranges that it covers.
-    async fn attempt(
+    async fn write_batch(
         &self,
         leader: &ShareLeader,
-        given_up: &[GivenUp],
+        undeliverable: &[UndeliverableRange],
         config: &DeadLetterConfig,
-    ) -> Result<Vec<GivenUp>, Failure> {
+    ) -> Result<Vec<UndeliverableRange>, WriteError> {
         let Destination { partition, leader: broker, batch_bytes_max } =
             self.destination(&config.topic, leader.id().partition).await?;
         let group_id = leader.group_id();
         let topic = leader.partition().topic();
         let origin = Origin { group_id, topic, partition: leader.id().partition };
         let now_ms = self.clock.now_ms();
-        let mut letters = DeadLetterBatch::new(origin, now_ms, batch_bytes_max);
-        let taken = fill(&mut letters, leader, given_up, config)?;
-        let batch = letters.build().map_err(Failure::Unbuildable)?;
-        let parcel = OutgoingBatch { topic: config.topic.clone(), partition, batch };
-        self.producer.send(broker, parcel, now_ms).await.map_err(Failure::Refused)?;
+        let mut dead_letters = DeadLetterBatch::new(origin, now_ms, batch_bytes_max);
+        let taken = fill(&mut dead_letters, leader, undeliverable, config)?;
+        let batch = dead_letters.build().map_err(WriteError::Build)?;
+        let outgoing = OutgoingBatch { topic: config.topic.clone(), partition, batch };
+        self.producer.send(broker, outgoing, now_ms).await.map_err(WriteError::Rejected)?;
         Ok(taken)
     }
 
     /// Finds the destination partition, creating the topic if auto-creation is enabled.
-    async fn destination(&self, topic: &str, source: i32) -> Result<Destination, Failure> {
+    async fn destination(&self, topic: &str, source: i32) -> Result<Destination, WriteError> {
         let find = || {
             let image = self.topics.image.load();
             let settings = self.topics.settings.load();
-            destination(topic, source, &image, &settings.values).map_err(Failure::Unfit)
+            destination(topic, source, &image, &settings.values).map_err(WriteError::Destination)
         };
         if let Some(found) = find()? {
             return Ok(found);
         }
         let configs = [(ENABLE, "true"), ("message.timestamp.type", "CreateTime")];
         self.topics.create_with(topic, &configs).await;
-        find()?.ok_or(Failure::Refused(ErrorCode::UnknownTopicOrPartition))
+        find()?.ok_or(WriteError::Rejected(ErrorCode::UnknownTopicOrPartition))
     }
 }
 
 /// Adds dead-letter records until the batch is full or a remote read is pending. Returns the ranges
 /// that were added.
 fn fill(
-    letters: &mut DeadLetterBatch<'_>,
+    dead_letters: &mut DeadLetterBatch<'_>,
     leader: &ShareLeader,
-    given_up: &[GivenUp],
+    undeliverable: &[UndeliverableRange],
     config: &DeadLetterConfig,
-) -> Result<Vec<GivenUp>, Failure> {
-    let mut originals = Originals::of(leader);
+) -> Result<Vec<UndeliverableRange>, WriteError> {
+    let mut originals = SourceRecords::new(leader);
     let mut taken = Vec::new();
-    for range in given_up {
+    for range in undeliverable {
         for offset in range.first_offset..=range.last_offset {
             let is_first = taken.is_empty() && offset == range.first_offset;
             let added = match config.copies_records.then(|| originals.get(offset)) {
-                Some(Err(ErrorCode::OffsetMovedToTieredStorage)) if !is_first => Added::No,
+                Some(Err(ErrorCode::OffsetMovedToTieredStorage)) if !is_first => AddResult::BatchFull,
                 copy => {
-                    let copy = copy.transpose().map_err(Failure::Refused)?.flatten();
-                    letters.add(range, offset, copy).map_err(Failure::Unbuildable)?
+                    let copy = copy.transpose().map_err(WriteError::Rejected)?.flatten();
+                    dead_letters.add(range, offset, copy).map_err(WriteError::Build)?
                 }
             };
             match added {
-                Added::Whole => {}
-                Added::HeadersOnly => tracing::warn!(
+                AddResult::Whole => {}
+                AddResult::HeadersOnly => tracing::warn!(
                     topic = %leader.partition().topic(), partition = leader.id().partition, offset,
                     "a dead-letter record has headers only: the original exceeds \
                      max.message.bytes of topic {}",
                     config.topic
                 ),
-                Added::No => {
-                    let begun = GivenUp { last_offset: offset - 1, ..*range };
-                    taken.extend((offset > range.first_offset).then_some(begun));
+                AddResult::BatchFull => {
+                    let partial = UndeliverableRange { last_offset: offset - 1, ..*range };
+                    taken.extend((offset > range.first_offset).then_some(partial));
                     return Ok(taken);
                 }
             }
@@ -276,13 +276,13 @@ fn fill(
     Ok(taken)
 }
 
-fn count(ranges: &[GivenUp]) -> u64 {
+fn count(ranges: &[UndeliverableRange]) -> u64 {
     ranges.iter().map(|range| range.last_offset.abs_diff(range.first_offset) + 1).sum()
 }
 
 /// Formats offsets for a log message, such as `3,7-9`.
-fn offsets(ranges: &[GivenUp]) -> String {
-    let text = |range: &GivenUp| match (range.first_offset, range.last_offset) {
+fn offsets(ranges: &[UndeliverableRange]) -> String {
+    let text = |range: &UndeliverableRange| match (range.first_offset, range.last_offset) {
         (first, last) if first == last => first.to_string(),
         (first, last) => format!("{first}-{last}"),
     };

@@ -64,7 +64,7 @@ impl LogLevels for FaultyLevels {
 
 fn run_node(directory: &Path) -> ! {
     let output = Output::start().expect("an output thread");
-    let _levels = log_levels::begin(&output);
+    let _levels = log_levels::init(&output);
     let clock = FaultyClock { clock: SystemClock::default(), victim: directory.join("victim") };
     let environment =
         Environment { clock: Arc::new(clock), ..Environment::real(Arc::new(FaultyLevels)) };
@@ -79,10 +79,10 @@ fn run_node(directory: &Path) -> ! {
     std::process::exit(0);
 }
 
-fn until<T>(what: &str, mut look: impl FnMut() -> Option<T>) -> T {
+fn wait_for<T>(what: &str, mut poll: impl FnMut() -> Option<T>) -> T {
     let deadline = Instant::now() + Duration::from_secs(60);
     loop {
-        if let Some(found) = look() {
+        if let Some(found) = poll() {
             return found;
         }
         assert!(Instant::now() < deadline, "timed out waiting until {what}");
@@ -111,7 +111,7 @@ impl NodeProcess {
             .spawn()
             .expect("a process");
         let node = Self { child, directory };
-        until("the node serves", || node.log().contains("stop with").then_some(()));
+        wait_for("the node serves", || node.log().contains("stop with").then_some(()));
         node
     }
 
@@ -138,7 +138,7 @@ impl Drop for NodeProcess {
 fn panic_ends_the_process(thread: &str) {
     let mut node = NodeProcess::start();
     fs::write(node.directory.path().join("victim"), thread).expect("written");
-    let status = until("the node exits", || node.child.try_wait().expect("a child"));
+    let status = wait_for("the node exits", || node.child.try_wait().expect("a child"));
 
     let log = node.log();
     assert_eq!(status.code(), Some(EXIT_STATUS), "{log}");
@@ -175,5 +175,5 @@ fn panic_in_a_connection_ends_only_that_connection() {
     let mut page = String::new();
     scraper.read_to_string(&mut page).expect("a page");
     assert!(page.contains("ottla_panics_total{scope=\"connection\"} 1\n"), "{page}");
-    until("the panic is logged", || node.log().contains("the log levels have a bug").then_some(()));
+    wait_for("the panic is logged", || node.log().contains("the log levels have a bug").then_some(()));
 }

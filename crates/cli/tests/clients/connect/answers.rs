@@ -10,7 +10,7 @@ use crate::node::Node;
 
 /// Messages specific to Java or its JSON parser. For these, only the status and error code are
 /// compared.
-const OWN_WORDS: [&str; 8] = [
+const JAVA_SPECIFIC_MESSAGES: [&str; 8] = [
     "Unrecognized token",
     "Cannot invoke",
     "Cannot deserialize",
@@ -69,8 +69,8 @@ fn comparable(name: &str, json: Json) -> Json {
 }
 
 /// Sends the requests in a file, and compares the responses with the Apache worker's.
-fn check(worker: &Worker, folder: &Path, cases: &[u8]) {
-    let directory = folder.display().to_string();
+fn check(worker: &Worker, dir: &Path, cases: &[u8]) {
+    let directory = dir.display().to_string();
     let Json::Array(cases) = Json::parse(cases).expect("valid JSON") else { panic!("a list") };
     let mut differences = Vec::new();
     for case in &cases {
@@ -90,17 +90,17 @@ fn check(worker: &Worker, folder: &Path, cases: &[u8]) {
         let send = || {
             worker.try_send(method, path, body.as_deref(), &headers).expect("the server responds")
         };
-        let answer = match text("wait") {
+        let response = match text("wait") {
             None => send(),
-            Some(wanted) => wait(|| {
-                let answer = send();
+            Some(expected) => wait(|| {
+                let response = send();
                 // The condition is either a list of states or a substring of the response.
                 let is_met = if path.ends_with("/status") {
-                    states_in(&answer.body) == wanted
+                    states_in(&response.body) == expected
                 } else {
-                    answer.body.contains(wanted)
+                    response.body.contains(expected)
                 };
-                is_met.then_some(answer)
+                is_met.then_some(response)
             }),
         };
         // This response depends on timing.
@@ -119,28 +119,28 @@ fn check(worker: &Worker, folder: &Path, cases: &[u8]) {
         };
         let theirs = comparable("", case.get("answer").cloned().unwrap_or(Json::Null));
         let theirs = without_tasks(theirs);
-        let ours = normal(&answer.body);
+        let ours = normal(&response.body);
         let plain = if ours.is_empty() { Json::Null } else { ours.as_str().into() };
         let ours = comparable("", Json::parse(ours.as_bytes()).unwrap_or(plain));
         let ours = without_tasks(ours);
         let message = theirs.get("message").and_then(Json::as_str).unwrap_or_default();
-        let has_own_words = OWN_WORDS.iter().any(|words| message.contains(words))
+        let is_java_specific = JAVA_SPECIFIC_MESSAGES.iter().any(|words| message.contains(words))
             || theirs.as_str().is_some_and(|page| page.starts_with("<html>"));
         let status = case.get("status").and_then(Json::as_i64);
-        let kind = text("type").filter(|_| !has_own_words);
+        let kind = text("type").filter(|_| !is_java_specific);
         let kind = kind.map(|kind| format!("content-type: {kind}"));
         let location =
             text("location").map(|location| format!("location: {}", location.to_lowercase()));
-        let head = normal(&answer.head).to_lowercase();
-        let is_same = Some(i64::from(answer.status)) == status
+        let head = normal(&response.head).to_lowercase();
+        let is_same = Some(i64::from(response.status)) == status
             && kind.is_none_or(|kind| head.contains(&kind))
             && location.is_none_or(|location| head.contains(&location))
-            && (ours == theirs || has_own_words);
+            && (ours == theirs || is_java_specific);
         let body = body.unwrap_or_default();
         if !is_same {
             differences.push(format!(
                 "{method} {path} {body}\n  ours   {} {}\n  theirs {status:?} {theirs}",
-                answer.status, ours
+                response.status, ours
             ));
         }
     }
@@ -149,51 +149,51 @@ fn check(worker: &Worker, folder: &Path, cases: &[u8]) {
     assert!(differences.is_empty(), "{count} differences\n{shown}");
 }
 
-fn folder() -> TempDir {
-    let folder = TempDir::new().expect("temp dir is created");
-    std::fs::write(folder.path().join("in.txt"), "one\ntwo\nthree\n").expect("the write succeeds");
-    folder
+fn directory() -> TempDir {
+    let directory = TempDir::new().expect("temp dir is created");
+    std::fs::write(directory.path().join("in.txt"), "one\ntwo\nthree\n").expect("the write succeeds");
+    directory
 }
 
 #[test]
-fn standalone_workers_answer_as_apaches() {
+fn standalone_workers_respond_like_apache_kafka() {
     let node = Node::start();
-    let folder = folder();
-    let worker = Worker::start(&node, folder.path(), &[], &[]);
+    let dir = directory();
+    let worker = Worker::start(&node, dir.path(), &[], &[]);
     let cases = include_bytes!("../../../../../tests/golden/connect/standalone.json");
-    check(&worker, folder.path(), cases);
+    check(&worker, dir.path(), cases);
     worker.stop();
 }
 
 #[test]
-fn workers_of_a_group_answer_as_apaches() {
+fn workers_of_a_group_respond_like_apache_kafka() {
     let node = Node::start();
-    let folder = folder();
+    let dir = directory();
     let once = ["exactly.once.source.support=enabled"];
-    let worker = Worker::join(&node, folder.path(), "worker", &once);
-    check(&worker, folder.path(), include_bytes!("../../../../../tests/golden/connect/group.json"));
+    let worker = Worker::join(&node, dir.path(), "worker", &once);
+    check(&worker, dir.path(), include_bytes!("../../../../../tests/golden/connect/group.json"));
     worker.stop();
 }
 
 #[test]
 fn error_responses_match_apaches_worker() {
     let node = Node::start();
-    let folder = folder();
+    let dir = directory();
     let once = ["exactly.once.source.support=enabled"];
     // The Apache worker was also started with this log level.
     let worker =
-        Worker::join_with(&node, folder.path(), "worker", &once, &[("OTTLA_LOG", "error")]);
+        Worker::join_with(&node, dir.path(), "worker", &once, &[("OTTLA_LOG", "error")]);
     let cases = include_bytes!("../../../../../tests/golden/connect/mistakes.json");
-    check(&worker, folder.path(), cases);
+    check(&worker, dir.path(), cases);
     worker.stop();
 }
 
 #[test]
 fn plugins_are_described_and_configured_as_apaches() {
     let node = Node::start();
-    let folder = folder();
-    let worker = Worker::start(&node, folder.path(), &[], &[]);
+    let dir = directory();
+    let worker = Worker::start(&node, dir.path(), &[], &[]);
     let cases = include_bytes!("../../../../../tests/golden/connect/plugins.json");
-    check(&worker, folder.path(), cases);
+    check(&worker, dir.path(), cases);
     worker.stop();
 }

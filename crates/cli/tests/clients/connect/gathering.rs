@@ -9,37 +9,37 @@ use ottla_connect::Plugins;
 use ottla_connect::api::config::Properties;
 use ottla_connect::api::record::ConnectRecord;
 use ottla_connect::api::{
-    BoxFuture, ConnectError, RecordPlace, SinkConnector, SinkOffsets, SinkPartition, SinkTask,
+    BoxFuture, ConnectError, RecordPosition, SinkConnector, SinkOffsets, SinkPartition, SinkTask,
 };
 use tempfile::TempDir;
 
-use super::own::{own_connector, own_worker};
-use super::worker::{ask, wait};
+use super::own::{own_connector, in_process_worker};
+use super::worker::{request, wait};
 use crate::node::Node;
 
 /// The number of records per write.
-const TOGETHER: usize = 3;
+const BATCH_SIZE: usize = 3;
 
 /// The sink's destination, which outlives the worker.
 #[derive(Clone, Default)]
 struct Target {
     written: Arc<Mutex<Vec<String>>>,
     /// When true, buffered records are written even if the batch is not full.
-    is_time: Arc<AtomicBool>,
+    should_flush: Arc<AtomicBool>,
 }
 
 /// Buffered values by partition, each with the offset that follows it.
 #[derive(Default)]
-struct Gathering {
+struct BufferingTask {
     target: Target,
-    gathered: BTreeMap<SinkPartition, Vec<(String, i64)>>,
+    buffered: BTreeMap<SinkPartition, Vec<(String, i64)>>,
     written: SinkOffsets,
 }
 
-impl Gathering {
+impl BufferingTask {
     /// Writes the number of buffered records that `due` returns.
     fn write(&mut self, due: impl Fn(usize) -> usize) {
-        for (key, texts) in &mut self.gathered {
+        for (key, texts) in &mut self.buffered {
             let texts: Vec<_> = texts.drain(..due(texts.len())).collect();
             self.written.extend(texts.last().map(|(_, next)| (key.clone(), *next)));
             let texts = texts.into_iter().map(|(text, _)| text);
@@ -55,12 +55,12 @@ impl SinkConnector for Target {
         &'a self,
         _: &'a Properties,
     ) -> BoxFuture<'a, Result<Box<dyn SinkTask>, ConnectError>> {
-        let task = Gathering { target: self.clone(), ..Gathering::default() };
+        let task = BufferingTask { target: self.clone(), ..BufferingTask::default() };
         Box::pin(async { Ok(Box::new(task) as Box<dyn SinkTask>) })
     }
 }
 
-impl SinkTask for Gathering {
+impl SinkTask for BufferingTask {
     fn put<'a>(&'a mut self, _: &'a [ConnectRecord]) -> BoxFuture<'a, Result<(), ConnectError>> {
         unreachable!("the worker calls put_from instead")
     }
@@ -68,31 +68,31 @@ impl SinkTask for Gathering {
     fn put_from<'a>(
         &'a mut self,
         records: &'a [ConnectRecord],
-        places: &'a [RecordPlace],
+        positions: &'a [RecordPosition],
     ) -> BoxFuture<'a, Result<(), ConnectError>> {
-        for (record, place) in records.iter().zip(places) {
+        for (record, position) in records.iter().zip(positions) {
             assert_eq!(record.topic, "renamed");
-            let key = SinkPartition { topic: Arc::clone(&place.topic), partition: place.partition };
-            let texts = self.gathered.get_mut(&key).expect("the partition is assigned");
-            texts.push((record.value.value.to_string(), place.offset + 1));
+            let key = SinkPartition { topic: Arc::clone(&position.topic), partition: position.partition };
+            let texts = self.buffered.get_mut(&key).expect("the partition is assigned");
+            texts.push((record.value.value.to_string(), position.offset + 1));
         }
-        self.write(|len| len - len % TOGETHER);
+        self.write(|len| len - len % BATCH_SIZE);
         Box::pin(async { Ok(()) })
     }
 
     fn assigned<'a>(
         &'a mut self,
-        given: &'a [SinkPartition],
-        taken: &'a [SinkPartition],
+        assigned: &'a [SinkPartition],
+        revoked: &'a [SinkPartition],
     ) -> BoxFuture<'a, Result<(), ConnectError>> {
-        self.gathered.retain(|key, _| !taken.contains(key));
-        self.written.retain(|key, _| !taken.contains(key));
-        self.gathered.extend(given.iter().map(|key| (key.clone(), Vec::new())));
+        self.buffered.retain(|key, _| !revoked.contains(key));
+        self.written.retain(|key, _| !revoked.contains(key));
+        self.buffered.extend(assigned.iter().map(|key| (key.clone(), Vec::new())));
         Box::pin(async { Ok(()) })
     }
 
     fn tick(&mut self) -> BoxFuture<'_, Result<(), ConnectError>> {
-        if self.target.is_time.load(Ordering::Relaxed) {
+        if self.target.should_flush.load(Ordering::Relaxed) {
             self.write(|len| len);
         }
         Box::pin(async { Ok(()) })
@@ -109,15 +109,15 @@ impl SinkTask for Gathering {
 #[test]
 fn gathered_records_are_committed_once_they_are_written() {
     let node = Node::start();
-    let folder = TempDir::new().expect("temp dir is created");
+    let directory = TempDir::new().expect("temp dir is created");
     let runtime = tokio::runtime::Runtime::new().expect("the runtime starts");
     let target = Target::default();
     let start = || {
         let plugins = Plugins::default().with_sink(target.clone());
-        let worker = runtime.block_on(own_worker(&node, folder.path(), plugins));
+        let worker = runtime.block_on(in_process_worker(&node, directory.path(), plugins));
         let config = r#"{"connector.class":"com.acme.GatheringConnector","topics":"t","transforms":"r","transforms.r.type":"RegexRouter","transforms.r.regex":".*","transforms.r.replacement":"renamed"}"#;
-        let answer = ask(worker.address(), "PUT", "/connectors/g/config", Some(config), &[]);
-        assert_eq!(answer.expect("the server responds").status, 201);
+        let response = request(worker.address(), "PUT", "/connectors/g/config", Some(config), &[]);
+        assert_eq!(response.expect("the server responds").status, 201);
         worker
     };
     let send = |numbers: std::ops::Range<i32>| {
@@ -144,8 +144,8 @@ fn gathered_records_are_committed_once_they_are_written() {
     written_to(3);
     let committed = |offset: i32| {
         let expected = format!(r#""offset":{{"kafka_offset":{offset}}}"#);
-        let asked = || ask(worker.address(), "GET", "/connectors/g/offsets", None, &[]);
-        wait(|| asked().filter(|answer| answer.body.contains(&expected)).map(|_| ()));
+        let requested = || request(worker.address(), "GET", "/connectors/g/offsets", None, &[]);
+        wait(|| requested().filter(|response| response.body.contains(&expected)).map(|_| ()));
     };
     committed(3);
     // Two buffered records are lost with the task.
@@ -153,7 +153,7 @@ fn gathered_records_are_committed_once_they_are_written() {
     let worker = start();
     send(5..7);
     written_to(6);
-    target.is_time.store(true, Ordering::Relaxed);
+    target.should_flush.store(true, Ordering::Relaxed);
     written_to(7);
     runtime.block_on(worker.stop());
 }

@@ -42,9 +42,9 @@ pub async fn committed(node: &Node, topic: &str) -> Vec<String> {
 #[test]
 fn committed_lines_arrive_once_across_crashes() {
     let node = Node::start_with(&["group.min.session.timeout.ms=100"]);
-    let folder = TempDir::new().expect("temp dir is created");
+    let directory = TempDir::new().expect("temp dir is created");
     let runtime = tokio::runtime::Runtime::new().expect("the runtime starts");
-    let input = folder.path().join("in");
+    let input = directory.path().join("in");
     std::fs::create_dir(&input).expect("creation succeeds");
     let mut expected = Vec::new();
     let mut append = |round: usize| {
@@ -66,11 +66,11 @@ fn committed_lines_arrive_once_across_crashes() {
             "session.timeout.ms=1000",
             "value.converter=org.apache.kafka.connect.storage.StringConverter",
         ];
-        Worker::join(&node, folder.path(), &format!("worker-{number}"), &settings)
+        Worker::join(&node, directory.path(), &format!("worker-{number}"), &settings)
     };
-    let config = |topic: &str, tasks: usize, more: &str| {
+    let config = |topic: &str, tasks: usize, extra: &str| {
         format!(
-            r#"{{"connector.class":"FileStreamSource","file":"{}","topic":"{topic}","tasks.max":{tasks},"batch.size":50{more}}}"#,
+            r#"{{"connector.class":"FileStreamSource","file":"{}","topic":"{topic}","tasks.max":{tasks},"batch.size":50{extra}}}"#,
             input.display()
         )
     };
@@ -79,11 +79,11 @@ fn committed_lines_arrive_once_across_crashes() {
     let mut worker = start(0);
     for round in 1..4 {
         // Changing the number of tasks fences the previous tasks.
-        for (topic, more) in [("polls", ""), ("intervals", own)] {
+        for (topic, extra) in [("polls", ""), ("intervals", own)] {
             let path = format!("/connectors/{topic}/config");
-            let config = config(topic, 1 + round % 2, more);
-            let (status, answer) = worker.send("PUT", &path, Some(&config));
-            assert!(status < 300, "{answer}");
+            let config = config(topic, 1 + round % 2, extra);
+            let (status, response) = worker.send("PUT", &path, Some(&config));
+            assert!(status < 300, "{response}");
         }
         wait(|| {
             let known = worker.send("GET", "/connectors/polls/offsets", None).1;
@@ -124,24 +124,24 @@ async fn leave_open(node: &Node, id: &str, topic: &str) -> Producer {
 #[test]
 fn workers_start_despite_open_transactions_of_a_dead_worker() {
     let node = Node::start();
-    let folder = TempDir::new().expect("temp dir is created");
+    let directory = TempDir::new().expect("temp dir is created");
     let runtime = tokio::runtime::Runtime::new().expect("the runtime starts");
     let once = ["exactly.once.source.support=enabled"];
-    Worker::join(&node, folder.path(), "first", &once).stop();
+    Worker::join(&node, directory.path(), "first", &once).stop();
     let _left = runtime.block_on(async {
         let leader = leave_open(&node, "connect-cluster-workers", "connect-configs").await;
         (leader, leave_open(&node, "workers-lines-0", "connect-offsets").await)
     });
     // The coordinator would not abort these transactions for a minute.
-    let worker = Worker::join(&node, folder.path(), "second", &once);
-    let input = folder.path().join("in.txt");
+    let worker = Worker::join(&node, directory.path(), "second", &once);
+    let input = directory.path().join("in.txt");
     std::fs::write(&input, "one\ntwo\n").expect("the write succeeds");
     let config = format!(
         r#"{{"connector.class":"FileStreamSource","file":"{}","topic":"lines"}}"#,
         input.display()
     );
-    let (status, answer) = worker.send("PUT", "/connectors/lines/config", Some(&config));
-    assert_eq!(status, 201, "{answer}");
+    let (status, response) = worker.send("PUT", "/connectors/lines/config", Some(&config));
+    assert_eq!(status, 201, "{response}");
     worker.wait_for_states("lines", "RUNNING,RUNNING");
     let offsets = || worker.send("GET", "/connectors/lines/offsets", None).1;
     wait(|| offsets().contains(r#""position":8"#).then_some(()));
@@ -160,12 +160,12 @@ fn workers_start_despite_open_transactions_of_a_dead_worker() {
 #[test]
 fn only_workers_with_support_take_sources_that_require_it() {
     let node = Node::start();
-    let folder = TempDir::new().expect("temp dir is created");
-    let worker = Worker::join(&node, folder.path(), "worker", &[]);
+    let directory = TempDir::new().expect("temp dir is created");
+    let worker = Worker::join(&node, directory.path(), "worker", &[]);
     let config = r#"{"connector.class":"FileStreamSource","file":"/dev/null","topic":"t","exactly.once.support":"required"}"#;
-    let (status, answer) = worker.send("PUT", "/connectors/x/config", Some(config));
-    assert_eq!(status, 400, "{answer}");
+    let (status, response) = worker.send("PUT", "/connectors/x/config", Some(config));
+    assert_eq!(status, 400, "{response}");
     let reason = "This worker does not have exactly-once source support enabled.";
-    assert!(answer.contains(reason), "{answer}");
+    assert!(response.contains(reason), "{response}");
     worker.stop();
 }

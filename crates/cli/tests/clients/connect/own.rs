@@ -53,10 +53,10 @@ impl LogLevels for NoLoggers {
     fn set(&self, _: &str, _: &str) {}
 }
 
-/// Starts a standalone worker that stores its offsets in `folder` and uses string records.
-pub async fn own_worker(node: &Node, folder: &Path, plugins: Plugins) -> ottla_connect::Worker {
+/// Starts a standalone worker that stores its offsets in `directory` and uses string records.
+pub async fn in_process_worker(node: &Node, directory: &Path, plugins: Plugins) -> ottla_connect::Worker {
     let converter = "org.apache.kafka.connect.storage.StringConverter";
-    let offsets = folder.join("offsets").display().to_string();
+    let offsets = directory.join("offsets").display().to_string();
     let properties = [
         ("bootstrap.servers", node.address.as_str()),
         ("listeners", "http://127.0.0.1:0"),

@@ -44,8 +44,8 @@ echo '{"class":"com.acme.HangingConnector","type":"source","version":"1","config
 "#;
 
 fn put(worker: &Worker, name: &str, config: &str) {
-    let (status, answer) = worker.send("PUT", &format!("/connectors/{name}/config"), Some(config));
-    assert_eq!(status, 201, "{answer}");
+    let (status, response) = worker.send("PUT", &format!("/connectors/{name}/config"), Some(config));
+    assert_eq!(status, 201, "{response}");
 }
 
 fn read(path: &Path) -> String {
@@ -55,8 +55,8 @@ fn read(path: &Path) -> String {
 #[test]
 fn a_connector_can_be_a_program() {
     let node = Node::start();
-    let folder = TempDir::new().expect("temp dir is created");
-    let programs = folder.path().join("plugins");
+    let directory = TempDir::new().expect("temp dir is created");
+    let programs = directory.path().join("plugins");
     std::fs::create_dir(&programs).expect("creation succeeds");
     let program = programs.join("ottla-connector-counter");
     std::fs::write(&program, COUNTER).expect("the write succeeds");
@@ -66,14 +66,14 @@ fn a_connector_can_be_a_program() {
         "value.converter=org.apache.kafka.connect.storage.StringConverter".to_owned(),
     ];
     let settings = [settings[0].as_str(), &settings[1]];
-    let worker = Worker::start(&node, folder.path(), &settings, &[]);
+    let worker = Worker::start(&node, directory.path(), &settings, &[]);
     let plugins = worker.send("GET", "/connector-plugins", None).1;
     assert!(
         plugins.contains(r#"{"class":"com.acme.CounterConnector","type":"source","version":"7"}"#)
     );
 
     put(&worker, "steady", r#"{"connector.class":"Counter","end":"wait"}"#);
-    let out = folder.path().join("out.txt");
+    let out = directory.path().join("out.txt");
     let sink = format!(
         r#"{{"connector.class":"FileStreamSink","topics":"numbers","file":"{}"}}"#,
         out.display()
@@ -102,18 +102,18 @@ fn a_connector_can_be_a_program() {
 }
 
 #[test]
-fn a_program_that_does_not_divide_its_work_in_time_is_told() {
+fn program_that_times_out_generating_tasks_is_reported() {
     let node = Node::start();
-    let folder = TempDir::new().expect("temp dir is created");
-    let program = folder.path().join("ottla-connector-hanging");
+    let directory = TempDir::new().expect("temp dir is created");
+    let program = directory.path().join("ottla-connector-hanging");
     std::fs::write(&program, HANGING).expect("the write succeeds");
     std::fs::set_permissions(&program, Permissions::from_mode(0o755)).expect("the change succeeds");
-    let setting = format!("plugin.path={}", folder.path().display());
-    let worker = Worker::start(&node, folder.path(), &[&setting], &[]);
+    let setting = format!("plugin.path={}", directory.path().display());
+    let worker = Worker::start(&node, directory.path(), &[&setting], &[]);
     let config = r#"{"connector.class":"Hanging"}"#;
-    let (status, answer) = worker.send("PUT", "/connectors/hanging/config", Some(config));
-    assert!(status == 500 && answer.contains("did not respond to `tasks`"), "{status} {answer}");
-    assert!(answer.contains("hint: run `"), "{answer}");
+    let (status, response) = worker.send("PUT", "/connectors/hanging/config", Some(config));
+    assert!(status == 500 && response.contains("did not respond to `tasks`"), "{status} {response}");
+    assert!(response.contains("hint: run `"), "{response}");
     assert_eq!(worker.send("GET", "/connectors", None).1, "[]", "nothing has changed");
     worker.stop();
 }
@@ -121,10 +121,10 @@ fn a_program_that_does_not_divide_its_work_in_time_is_told() {
 #[test]
 fn the_registrys_converters_keep_schemas() {
     let node = Node::start();
-    let folder = TempDir::new().expect("temp dir is created");
+    let directory = TempDir::new().expect("temp dir is created");
     let registry = Registry::start(&node, &[]).expect("startup succeeds");
-    let worker = Worker::start(&node, folder.path(), &[], &[]);
-    let input = folder.path().join("in.txt");
+    let worker = Worker::start(&node, directory.path(), &[], &[]);
+    let input = directory.path().join("in.txt");
     std::fs::write(&input, "one\ntwo\n").expect("the write succeeds");
     for (name, converter) in [
         ("avro", "io.confluent.connect.avro.AvroConverter"),
@@ -140,7 +140,7 @@ fn the_registrys_converters_keep_schemas() {
             input.display()
         );
         put(&worker, &format!("{name}-source"), &source);
-        let out = folder.path().join(name);
+        let out = directory.path().join(name);
         let sink = format!(
             r#"{{"connector.class":"FileStreamSink","file":"{}","topics":"{name}",{converter}}}"#,
             out.display()

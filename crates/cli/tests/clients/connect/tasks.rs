@@ -10,15 +10,15 @@ use ottla_connect::api::{
 };
 use tempfile::TempDir;
 
-use super::own::{own_connector, own_worker};
-use super::worker::{Worker, ask, states_in, wait};
+use super::own::{own_connector, in_process_worker};
+use super::worker::{Worker, request, states_in, wait};
 use crate::node::Node;
 
 #[test]
 fn lines_go_through_a_topic_once_over_restarts() {
     let node = Node::start();
-    let folder = TempDir::new().expect("temp dir is created");
-    let path = |name: &str| folder.path().join(name);
+    let directory = TempDir::new().expect("temp dir is created");
+    let path = |name: &str| directory.path().join(name);
     let source = format!(
         "name=source\nconnector.class=FileStreamSource\ntopic=lines\nfile={}\n",
         path("in.txt").display()
@@ -37,16 +37,16 @@ fn lines_go_through_a_topic_once_over_restarts() {
     };
     let lines = || std::fs::read_to_string(path("out.txt")).unwrap_or_default();
     append("one\ntwo é\nhal");
-    let worker = Worker::start(&node, folder.path(), &[], &[&source, &sink]);
+    let worker = Worker::start(&node, directory.path(), &[], &[&source, &sink]);
     wait(|| (lines() == "one\ntwo é\n").then_some(()));
     worker.stop();
     append("f\nthree\n");
-    let worker = Worker::start(&node, folder.path(), &[], &[&source, &sink]);
+    let worker = Worker::start(&node, directory.path(), &[], &[&source, &sink]);
     wait(|| (lines() == "one\ntwo é\nhalf\nthree\n").then_some(()));
     // A crash loses nothing, but lines since the last commit may be duplicated.
     drop(worker);
     append("four\n");
-    let worker = Worker::start(&node, folder.path(), &[], &[&source, &sink]);
+    let worker = Worker::start(&node, directory.path(), &[], &[&source, &sink]);
     wait(|| lines().ends_with("four\n").then_some(()));
     let all = lines();
     let different: BTreeSet<&str> = all.lines().collect();
@@ -55,41 +55,41 @@ fn lines_go_through_a_topic_once_over_restarts() {
 }
 
 #[test]
-fn pages_of_other_sites_get_no_answer() {
+fn cross_origin_requests_are_rejected() {
     let node = Node::start();
-    let folder = TempDir::new().expect("temp dir is created");
-    let worker = Worker::start(&node, folder.path(), &[], &[]);
+    let directory = TempDir::new().expect("temp dir is created");
+    let worker = Worker::start(&node, directory.path(), &[], &[]);
     for (name, value) in [("Host", "example.org:8083"), ("Origin", "http://example.org")] {
         let header = [(name.to_owned(), value.to_owned())];
-        let answer =
+        let response =
             worker.try_send("GET", "/connectors", None, &header).expect("the server responds");
-        assert_eq!(answer.status, 403, "{name}: {}", answer.body);
+        assert_eq!(response.status, 403, "{name}: {}", response.body);
     }
     assert_eq!(worker.send("GET", "/connectors", None), (200, "[]".to_owned()));
 }
 
 #[test]
-fn pages_of_named_sites_may_read_answers() {
+fn allowed_origins_get_cors_headers() {
     let node = Node::start();
-    let folder = TempDir::new().expect("temp dir is created");
+    let directory = TempDir::new().expect("temp dir is created");
     let settings = [
         "access.control.allow.origin=http://console.example",
         "access.control.allow.methods=GET,PUT",
     ];
-    let worker = Worker::start(&node, folder.path(), &settings, &[]);
+    let worker = Worker::start(&node, directory.path(), &settings, &[]);
     let ask = |method: &str, headers: &[(&str, &str)]| {
         let headers: Vec<(String, String)> =
             headers.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect();
         worker.try_send(method, "/connectors", None, &headers).expect("the server responds")
     };
     let site = ("Origin", "http://console.example");
-    let answer = ask("GET", &[site]);
-    assert_eq!(answer.status, 200, "{}", answer.body);
+    let response = ask("GET", &[site]);
+    assert_eq!(response.status, 200, "{}", response.body);
     let allowed = "access-control-allow-origin: http://console.example";
-    assert!(answer.head.contains(allowed), "{}", answer.head);
-    let answer = ask("OPTIONS", &[site, ("Access-Control-Request-Method", "PUT")]);
-    assert_eq!(answer.status, 200);
-    assert!(answer.head.contains("access-control-allow-methods: get,put"), "{}", answer.head);
+    assert!(response.head.contains(allowed), "{}", response.head);
+    let response = ask("OPTIONS", &[site, ("Access-Control-Request-Method", "PUT")]);
+    assert_eq!(response.status, 200);
+    assert!(response.head.contains("access-control-allow-methods: get,put"), "{}", response.head);
     assert_eq!(ask("GET", &[("Origin", "http://other.example")]).status, 403);
     worker.stop();
 }
@@ -97,9 +97,9 @@ fn pages_of_named_sites_may_read_answers() {
 #[test]
 fn source_and_sink_continue_when_their_topic_is_deleted() {
     let node = Node::start();
-    let folder = TempDir::new().expect("temp dir is created");
+    let directory = TempDir::new().expect("temp dir is created");
     let runtime = tokio::runtime::Runtime::new().expect("the runtime starts");
-    let path = |name: &str| folder.path().join(name);
+    let path = |name: &str| directory.path().join(name);
     let source = format!(
         "name=source\nconnector.class=FileStreamSource\ntopic=lines\nfile={}\n",
         path("in.txt").display()
@@ -115,7 +115,7 @@ fn source_and_sink_continue_when_their_topic_is_deleted() {
     };
     let lines = || std::fs::read_to_string(path("out.txt")).unwrap_or_default();
     append("one\ntwo\nthree\n");
-    let worker = Worker::start(&node, folder.path(), &[], &[&source, &sink]);
+    let worker = Worker::start(&node, directory.path(), &[], &[&source, &sink]);
     wait(|| (lines() == "one\ntwo\nthree\n").then_some(()));
     runtime.block_on(node.delete("lines"));
     // The new topic has more records than the sink had read from the old topic.
@@ -130,8 +130,8 @@ fn source_and_sink_continue_when_their_topic_is_deleted() {
 #[test]
 fn a_rejected_record_fails_the_source_and_only_earlier_offsets_are_committed() {
     let node = Node::start();
-    let folder = TempDir::new().expect("temp dir is created");
-    let input = folder.path().join("in.txt");
+    let directory = TempDir::new().expect("temp dir is created");
+    let input = directory.path().join("in.txt");
     // The topic's limit is below the producer's, so it is the broker that rejects the second line.
     std::fs::write(&input, format!("one\n{}\nthree\n", "x".repeat(100_000)))
         .expect("the write succeeds");
@@ -141,7 +141,7 @@ fn a_rejected_record_fails_the_source_and_only_earlier_offsets_are_committed() {
          topic.creation.default.max.message.bytes=50000\n",
         input.display()
     );
-    let worker = Worker::start(&node, folder.path(), &[], &[&source]);
+    let worker = Worker::start(&node, directory.path(), &[], &[&source]);
     let status = worker.wait_for_states("source", "RUNNING,FAILED");
     assert!(status.contains("producer send callback") && !status.contains("panicked"), "{status}");
     assert!(status.contains("larger than the max message size"), "{status}");
@@ -153,17 +153,17 @@ fn a_rejected_record_fails_the_source_and_only_earlier_offsets_are_committed() {
 #[test]
 fn failed_records_become_dead_letters_and_leave_other_tasks_alone() {
     let node = Node::start();
-    let folder = TempDir::new().expect("temp dir is created");
-    let input = folder.path().join("in.txt");
+    let directory = TempDir::new().expect("temp dir is created");
+    let input = directory.path().join("in.txt");
     std::fs::write(&input, "{\"a\":1}\nno json\n{\"a\":2}\n").expect("the write succeeds");
     let worker =
-        Worker::start(&node, folder.path(), &["value.converter.schemas.enable=false"], &[]);
+        Worker::start(&node, directory.path(), &["value.converter.schemas.enable=false"], &[]);
     let create = |name: &str, config: &str| {
         let body = format!(r#"{{"name":"{name}","config":{{{config}}}}}"#);
-        let (status, answer) = worker.send("POST", "/connectors", Some(&body));
-        assert_eq!(status, 201, "{answer}");
+        let (status, response) = worker.send("POST", "/connectors", Some(&body));
+        assert_eq!(status, 201, "{response}");
     };
-    let out = |name: &str| folder.path().join(name).display().to_string();
+    let out = |name: &str| directory.path().join(name).display().to_string();
     let text = r#""value.converter":"org.apache.kafka.connect.storage.StringConverter""#;
     create(
         "source",
@@ -203,15 +203,15 @@ fn failed_records_become_dead_letters_and_leave_other_tasks_alone() {
 #[test]
 fn tasks_move_when_a_worker_dies() {
     let node = Node::start();
-    let folder = TempDir::new().expect("temp dir is created");
-    let first = Worker::join(&node, folder.path(), "first", &[]);
-    let second = Worker::join(&node, folder.path(), "second", &[]);
+    let directory = TempDir::new().expect("temp dir is created");
+    let first = Worker::join(&node, directory.path(), "first", &[]);
+    let second = Worker::join(&node, directory.path(), "second", &[]);
     let config = r#""connector.class":"Datagen","kafka.topic":"views","tasks.max":4"#;
     // Either worker accepts the request, because the follower forwards it to the leader.
     for (worker, name) in [(&first, "a"), (&second, "b")] {
         let body = format!(r#"{{"name":"{name}","config":{{{config}}}}}"#);
-        let (status, answer) = worker.send("POST", "/connectors", Some(&body));
-        assert_eq!(status, 201, "{answer}");
+        let (status, response) = worker.send("POST", "/connectors", Some(&body));
+        assert_eq!(status, 201, "{response}");
     }
     let workers_of = |status: &str| {
         let ids =
@@ -219,40 +219,40 @@ fn tasks_move_when_a_worker_dies() {
         ids.map(str::to_owned).collect::<BTreeSet<String>>()
     };
     let running = "RUNNING,RUNNING,RUNNING,RUNNING,RUNNING";
-    let of_both = |worker: &Worker| {
+    let worker_ids = |worker: &Worker| {
         let statuses = ["a", "b"].map(|name| worker.wait_for_states(name, running));
         workers_of(&statuses.concat())
     };
     let both = BTreeSet::from([first.address.clone(), second.address.clone()]);
-    wait(|| (of_both(&second) == both).then_some(()));
+    wait(|| (worker_ids(&second) == both).then_some(()));
     assert_eq!(second.send("PUT", "/connectors/b/pause", None).0, 202);
     first.wait_for_states("b", "PAUSED,PAUSED,PAUSED,PAUSED,PAUSED");
     assert_eq!(first.send("PUT", "/connectors/b/resume", None).0, 202);
     let survivor = BTreeSet::from([second.address.clone()]);
     drop(first);
-    wait(|| (of_both(&second) == survivor).then_some(()));
+    wait(|| (worker_ids(&second) == survivor).then_some(()));
     assert_eq!(second.send("DELETE", "/connectors/a", None).0, 204);
     wait(|| (second.send("GET", "/connectors/a/status", None).0 == 404).then_some(()));
     second.stop();
 }
 
 #[test]
-fn workers_that_share_a_group_alone_say_so() {
+fn mismatched_config_topics_in_a_group_are_reported() {
     let node = Node::start();
-    let folder = TempDir::new().expect("temp dir is created");
-    let first = Worker::join(&node, folder.path(), "first", &[]);
+    let directory = TempDir::new().expect("temp dir is created");
+    let first = Worker::join(&node, directory.path(), "first", &[]);
     let other = ["config.storage.topic=other-configs"];
-    let second = Worker::join(&node, folder.path(), "second", &other);
+    let second = Worker::join(&node, directory.path(), "second", &other);
     let new = |name: &str| {
         let config = r#""connector.class":"Datagen","kafka.topic":"views","tasks.max":2"#;
         format!(r#"{{"name":"{name}","config":{{{config}}}}}"#)
     };
     // The leader would store the connector where this worker never reads it.
-    let refused = wait(|| {
-        let (status, answer) = second.send("POST", "/connectors", Some(&new("lost")));
-        (status == 500).then_some(answer)
+    let error = wait(|| {
+        let (status, response) = second.send("POST", "/connectors", Some(&new("lost")));
+        (status == 500).then_some(response)
     });
-    assert!(refused.contains("topic other-configs") && refused.contains("group.id"), "{refused}");
+    assert!(error.contains("topic other-configs") && error.contains("group.id"), "{error}");
     for name in ["a", "b"] {
         assert_eq!(first.send("POST", "/connectors", Some(&new(name))).0, 201);
         first.wait_for_states(name, "RUNNING,RUNNING,RUNNING");
@@ -264,14 +264,14 @@ fn workers_that_share_a_group_alone_say_so() {
 #[test]
 fn a_full_disk_fails_the_task_that_writes_to_it() {
     let node = Node::start();
-    let folder = TempDir::new().expect("temp dir is created");
+    let directory = TempDir::new().expect("temp dir is created");
     let source = "name=source\nconnector.class=Datagen\nkafka.topic=views\n";
     let sink = |name: &str, file: &str| {
         format!("name={name}\nconnector.class=FileStreamSink\ntopics=views\nfile={file}\n")
     };
-    let out = folder.path().join("out.txt").display().to_string();
+    let out = directory.path().join("out.txt").display().to_string();
     let connectors = [source, &sink("full", "/dev/full"), &sink("healthy", &out)];
-    let worker = Worker::start(&node, folder.path(), &[], &connectors);
+    let worker = Worker::start(&node, directory.path(), &[], &connectors);
     let status = worker.wait_for_states("full", "RUNNING,FAILED");
     assert!(status.contains("No space left on device"), "{status}");
     wait(|| std::fs::metadata(&out).is_ok_and(|file| file.len() > 0).then_some(()));
@@ -303,11 +303,11 @@ impl SourceTask for Panicking {
 #[test]
 fn a_panic_fails_only_its_task() {
     let node = Node::start();
-    let folder = TempDir::new().expect("temp dir is created");
+    let directory = TempDir::new().expect("temp dir is created");
     let runtime = tokio::runtime::Runtime::new().expect("the runtime starts");
     let plugins = Plugins::default().with_source(Panicking);
-    let worker = runtime.block_on(own_worker(&node, folder.path(), plugins));
-    let send = |method, path, body| ask(worker.address(), method, path, body, &[]);
+    let worker = runtime.block_on(in_process_worker(&node, directory.path(), plugins));
+    let send = |method, path, body| request(worker.address(), method, path, body, &[]);
     let created = r#"{"name":"p","config":{"connector.class":"Panicking"}}"#;
     assert_eq!(
         send("POST", "/connectors", Some(created)).expect("the server responds").status,

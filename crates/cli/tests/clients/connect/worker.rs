@@ -40,52 +40,52 @@ pub struct Response {
 }
 
 impl Worker {
-    /// Starts a standalone worker with its files in `folder`.
-    pub fn start(node: &Node, folder: &Path, settings: &[&str], connectors: &[&str]) -> Worker {
-        Worker::launch(node, folder, settings, connectors).awaited()
+    /// Starts a standalone worker with its files in `directory`.
+    pub fn start(node: &Node, directory: &Path, settings: &[&str], connectors: &[&str]) -> Worker {
+        Worker::launch(node, directory, settings, connectors).wait_until_ready()
     }
 
     /// Starts a standalone worker without waiting until it responds.
-    pub fn launch(node: &Node, folder: &Path, settings: &[&str], connectors: &[&str]) -> Worker {
+    pub fn launch(node: &Node, directory: &Path, settings: &[&str], connectors: &[&str]) -> Worker {
         let offsets =
-            format!("offset.storage.file.filename={}", folder.join("connect.offsets").display());
+            format!("offset.storage.file.filename={}", directory.join("connect.offsets").display());
         let settings = [settings, &[&offsets]].concat();
-        Worker::spawn("connect-standalone", node, folder, &settings, connectors, &[])
+        Worker::spawn("connect-standalone", node, directory, &settings, connectors, &[])
     }
 
     /// Starts a worker of the group `workers`, with additional settings.
-    pub fn join(node: &Node, folder: &Path, name: &str, more: &[&str]) -> Worker {
-        Worker::join_with(node, folder, name, more, &[])
+    pub fn join(node: &Node, directory: &Path, name: &str, extra: &[&str]) -> Worker {
+        Worker::join_with(node, directory, name, extra, &[])
     }
 
     /// Like `join`, for settings that make the worker listen on `address`.
-    pub fn join_at(node: &Node, folder: &Path, name: &str, more: &[&str], address: &str) -> Worker {
-        let folder = folder.join(name);
-        std::fs::create_dir_all(&folder).expect("creation succeeds");
-        let settings = [&GROUP[..], more].concat();
-        let mut worker = Worker::spawn("connect-distributed", node, &folder, &settings, &[], &[]);
+    pub fn join_at(node: &Node, directory: &Path, name: &str, extra: &[&str], address: &str) -> Worker {
+        let directory = directory.join(name);
+        std::fs::create_dir_all(&directory).expect("creation succeeds");
+        let settings = [&GROUP[..], extra].concat();
+        let mut worker = Worker::spawn("connect-distributed", node, &directory, &settings, &[], &[]);
         address.clone_into(&mut worker.address);
-        worker.awaited()
+        worker.wait_until_ready()
     }
 
     /// Like `join`, with additional environment variables.
     pub fn join_with(
         node: &Node,
-        folder: &Path,
+        directory: &Path,
         name: &str,
-        more: &[&str],
+        extra: &[&str],
         environment: &[(&str, &str)],
     ) -> Worker {
-        let folder = folder.join(name);
-        std::fs::create_dir_all(&folder).expect("creation succeeds");
-        let settings = [&GROUP[..], more].concat();
-        Worker::spawn("connect-distributed", node, &folder, &settings, &[], environment).awaited()
+        let directory = directory.join(name);
+        std::fs::create_dir_all(&directory).expect("creation succeeds");
+        let settings = [&GROUP[..], extra].concat();
+        Worker::spawn("connect-distributed", node, &directory, &settings, &[], environment).wait_until_ready()
     }
 
     fn spawn(
-        verb: &str,
+        subcommand: &str,
         node: &Node,
-        folder: &Path,
+        directory: &Path,
         settings: &[&str],
         connectors: &[&str],
         environment: &[(&str, &str)],
@@ -101,12 +101,12 @@ impl Worker {
             node.address
         );
         settings.iter().for_each(|setting| properties.push_str(&format!("{setting}\n")));
-        let file = folder.join("worker.properties");
+        let file = directory.join("worker.properties");
         std::fs::write(&file, properties).expect("the write succeeds");
         let mut command = ottla();
-        command.arg(verb).arg(&file).envs(environment.iter().copied());
+        command.arg(subcommand).arg(&file).envs(environment.iter().copied());
         for (number, connector) in connectors.iter().enumerate() {
-            let path = folder.join(format!("connector-{number}"));
+            let path = directory.join(format!("connector-{number}"));
             std::fs::write(&path, connector).expect("the write succeeds");
             command.arg(path);
         }
@@ -114,8 +114,8 @@ impl Worker {
         Worker { child, address }
     }
 
-    fn awaited(self) -> Worker {
-        wait(|| self.try_send("GET", "/health", None, &[]).filter(|answer| answer.status == 200));
+    fn wait_until_ready(self) -> Worker {
+        wait(|| self.try_send("GET", "/health", None, &[]).filter(|response| response.status == 200));
         self
     }
 
@@ -127,13 +127,13 @@ impl Worker {
         body: Option<&str>,
         headers: &[(String, String)],
     ) -> Option<Response> {
-        ask(&self.address, method, path, body, headers)
+        request(&self.address, method, path, body, headers)
     }
 
     /// Sends a request and returns the status and body of the response.
     pub fn send(&self, method: &str, path: &str, body: Option<&str>) -> (u16, String) {
-        let answer = self.try_send(method, path, body, &[]).expect("the server responds");
-        (answer.status, answer.body)
+        let response = self.try_send(method, path, body, &[]).expect("the server responds");
+        (response.status, response.body)
     }
 
     /// Waits until a connector reports these states: the connector's state, followed by the state
@@ -161,12 +161,12 @@ impl Drop for Worker {
 
 /// Waits until `condition` returns a value.
 pub fn wait<T>(mut condition: impl FnMut() -> Option<T>) -> T {
-    let begun = Instant::now();
+    let started_at = Instant::now();
     loop {
         if let Some(found) = condition() {
             return found;
         }
-        assert!(begun.elapsed() < WAIT_TIMEOUT, "timed out waiting for the condition");
+        assert!(started_at.elapsed() < WAIT_TIMEOUT, "timed out waiting for the condition");
         std::thread::park_timeout(Duration::from_millis(20));
     }
 }
@@ -178,7 +178,7 @@ pub fn states_in(status: &str) -> String {
 }
 
 /// Sends a request to the worker at `address`. Returns `None` if there is no response.
-pub fn ask(
+pub fn request(
     address: &str,
     method: &str,
     path: &str,
@@ -201,9 +201,9 @@ pub fn ask(
         request.push_str("\r\n");
     }
     stream.write_all(request.as_bytes()).ok()?;
-    let mut answer = String::new();
-    stream.read_to_string(&mut answer).ok()?;
-    let (head, body) = answer.split_once("\r\n\r\n")?;
+    let mut response = String::new();
+    stream.read_to_string(&mut response).ok()?;
+    let (head, body) = response.split_once("\r\n\r\n")?;
     let status = head.split(' ').nth(1)?.parse().ok()?;
     Some(Response { status, head: head.to_lowercase(), body: body.to_owned() })
 }

@@ -15,7 +15,7 @@ const HOST: &str = "127.0.80.1";
 
 /// A request and the status of its response.
 #[derive(Clone, Debug)]
-pub struct Seen {
+pub struct RecordedRequest {
     pub method: String,
     pub target: String,
     headers: BTreeMap<String, String>,
@@ -24,7 +24,7 @@ pub struct Seen {
     pub at: Instant,
 }
 
-impl Seen {
+impl RecordedRequest {
     /// Returns the value of a header, or an empty string. `name` must be lowercase.
     pub fn header(&self, name: &str) -> &str {
         self.headers.get(name).map_or("", String::as_str)
@@ -33,48 +33,48 @@ impl Seen {
 
 /// Returns the status and body for a request, given the earlier requests. A 429 response asks the
 /// client to wait two seconds.
-type Script = dyn Fn(&Seen, &[Seen]) -> (u16, String) + Send + Sync;
+type Script = dyn Fn(&RecordedRequest, &[RecordedRequest]) -> (u16, String) + Send + Sync;
 
 pub struct HttpServer {
     address: String,
     script: Arc<Script>,
-    seen: Arc<Mutex<Vec<Seen>>>,
+    requests: Arc<Mutex<Vec<RecordedRequest>>>,
     running: Option<(Arc<AtomicBool>, JoinHandle<()>)>,
 }
 
 impl HttpServer {
     pub fn start(
-        script: impl Fn(&Seen, &[Seen]) -> (u16, String) + Send + Sync + 'static,
+        script: impl Fn(&RecordedRequest, &[RecordedRequest]) -> (u16, String) + Send + Sync + 'static,
     ) -> HttpServer {
         let address = format!("{HOST}:0");
         let script = Arc::new(script);
-        let mut server = HttpServer { address, script, seen: Arc::default(), running: None };
-        server.start_again();
+        let mut server = HttpServer { address, script, requests: Arc::default(), running: None };
+        server.restart();
         server
     }
 
     /// Listens on the same port as before.
-    pub fn start_again(&mut self) {
+    pub fn restart(&mut self) {
         let listener = wait(|| TcpListener::bind(&self.address).ok());
         self.address = listener.local_addr().expect("the socket is bound").to_string();
         let script = Arc::clone(&self.script);
-        let seen = Arc::clone(&self.seen);
-        let stops = Arc::new(AtomicBool::new(false));
-        let has_stopped = Arc::clone(&stops);
+        let requests = Arc::clone(&self.requests);
+        let should_stop = Arc::new(AtomicBool::new(false));
+        let has_stopped = Arc::clone(&should_stop);
         let thread = std::thread::spawn(move || {
             let streams = listener.incoming().flatten();
             for stream in streams.take_while(|_| !has_stopped.load(Ordering::SeqCst)) {
                 // A client may be killed at any time.
-                let _ = answer(stream, &*script, &seen);
+                let _ = handle_connection(stream, &*script, &requests);
             }
         });
-        self.running = Some((stops, thread));
+        self.running = Some((should_stop, thread));
     }
 
     /// Closes the port.
     pub fn stop(&mut self) {
-        let Some((stops, thread)) = self.running.take() else { return };
-        stops.store(true, Ordering::SeqCst);
+        let Some((should_stop, thread)) = self.running.take() else { return };
+        should_stop.store(true, Ordering::SeqCst);
         // Connect to wake the thread, unless another connection already has.
         let _ = TcpStream::connect(&self.address);
         let _ = thread.join();
@@ -86,11 +86,11 @@ impl HttpServer {
 
     /// Waits for at least `count` requests whose target starts with `path`, and returns all such
     /// requests.
-    pub fn seen(&self, path: &str, count: usize) -> Vec<Seen> {
+    pub fn wait_for_requests(&self, path: &str, count: usize) -> Vec<RecordedRequest> {
         wait(|| {
-            let mut seen = self.seen.lock().expect("no thread panicked").clone();
-            seen.retain(|request| request.target.starts_with(path));
-            (seen.len() >= count).then_some(seen)
+            let mut requests = self.requests.lock().expect("no thread panicked").clone();
+            requests.retain(|request| request.target.starts_with(path));
+            (requests.len() >= count).then_some(requests)
         })
     }
 }
@@ -99,12 +99,12 @@ impl Drop for HttpServer {
     fn drop(&mut self) {
         self.stop();
         if std::thread::panicking() {
-            eprintln!("requests: {:?}", self.seen);
+            eprintln!("requests: {:?}", self.requests);
         }
     }
 }
 
-fn answer(mut stream: TcpStream, script: &Script, seen: &Mutex<Vec<Seen>>) -> Option<()> {
+fn handle_connection(mut stream: TcpStream, script: &Script, requests: &Mutex<Vec<RecordedRequest>>) -> Option<()> {
     let mut reader = BufReader::new(&stream);
     let lines = reader.by_ref().lines().map_while(Result::ok);
     let head: Vec<String> = lines.take_while(|line| !line.is_empty()).collect();
@@ -121,10 +121,10 @@ fn answer(mut stream: TcpStream, script: &Script, seen: &Mutex<Vec<Seen>>) -> Op
     let method = words.next()?;
     let target = words.next()?;
     let body = String::from_utf8(body).ok()?;
-    let request = Seen { method, target, headers, body, status: 0, at: Instant::now() };
-    let mut seen = seen.lock().expect("no thread panicked");
-    let (status, body) = script(&request, &seen);
-    seen.push(Seen { status, ..request });
+    let request = RecordedRequest { method, target, headers, body, status: 0, at: Instant::now() };
+    let mut requests = requests.lock().expect("no thread panicked");
+    let (status, body) = script(&request, &requests);
+    requests.push(RecordedRequest { status, ..request });
     let pause = if status == 429 { "Retry-After: 2\r\n" } else { "" };
     let length = body.len();
     let text = format!(

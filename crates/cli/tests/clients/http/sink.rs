@@ -6,7 +6,7 @@ use ottla_connect::Plugins;
 use ottla_connectors::{AivenHttpSink, ConfluentHttpSink};
 use serde_json::{Value, json};
 
-use super::server::{HttpServer, Seen};
+use super::server::{HttpServer, RecordedRequest};
 use super::{Platform, with};
 
 const TEXT: &str = "org.apache.kafka.connect.storage.StringConverter";
@@ -27,12 +27,12 @@ fn confluent(topic: &str, url: &str) -> Value {
     })
 }
 
-fn bodies(seen: &[Seen]) -> Vec<&str> {
+fn bodies(seen: &[RecordedRequest]) -> Vec<&str> {
     seen.iter().map(|request| request.body.as_str()).collect()
 }
 
-fn in_short(seen: &[Seen]) -> Vec<String> {
-    let line = |one: &Seen| format!("{} {} {} {}", one.method, one.target, one.body, one.status);
+fn summarize(seen: &[RecordedRequest]) -> Vec<String> {
+    let line = |one: &RecordedRequest| format!("{} {} {} {}", one.method, one.target, one.body, one.status);
     seen.iter().map(line).collect()
 }
 
@@ -52,7 +52,7 @@ fn quick_starts_of_both_sinks_work_as_pasted() {
     let users = users.map(|user| with_schema(&user));
     platform.write("domain_a.users", &users.each_ref().map(|user| ("ann", user.as_str())));
     platform.write("http-messages", &[("", "1"), ("", ""), ("", "2")]);
-    let of_aiven = json!({
+    let aiven_config = json!({
         "connector.class": "io.aiven.kafka.connect.http.HttpSinkConnector",
         "topics.regex": "domain_a.*",
         "http.authorization.type": "none",
@@ -63,8 +63,8 @@ fn quick_starts_of_both_sinks_work_as_pasted() {
         "key.converter": "org.apache.kafka.connect.storage.StringConverter",
         "value.converter": "org.apache.kafka.connect.json.JsonConverter"
     });
-    platform.create("http-sink-test", &of_aiven);
-    let of_confluent = json!({
+    platform.create("http-sink-test", &aiven_config);
+    let confluent_config = json!({
         "topics": "http-messages",
         "tasks.max": "1",
         "connector.class": "io.confluent.connect.http.HttpSinkConnector",
@@ -78,14 +78,14 @@ fn quick_starts_of_both_sinks_work_as_pasted() {
         "reporter.error.topic.name": "error-responses",
         "reporter.error.topic.replication.factor": "1"
     });
-    platform.create("HttpSink", &of_confluent);
+    platform.create("HttpSink", &confluent_config);
     let batches = ["{\"a\":\"1\"}\n{\"a\":\"2\",\"b\":\"x\"}\n", "{\"b\":\"y\"}\n"];
-    assert_eq!(bodies(&server.seen("/aiven", 2)), batches);
+    assert_eq!(bodies(&server.wait_for_requests("/aiven", 2)), batches);
     let expected = ["POST /api/messages 1 201", "POST /api/messages 2 201"];
-    assert_eq!(in_short(&server.seen("/api", 2)), expected);
+    assert_eq!(summarize(&server.wait_for_requests("/api", 2)), expected);
     assert_eq!(platform.values("success-responses", 2), ["\"got 1\"", "\"got 2\""]);
 
-    for (more, words) in [
+    for (extra, words) in [
         (json!({"connector.class": "HttpSink"}), "More than one connector matches alias HttpSink."),
         (json!({"connector.class": "HttpSinkConnector"}), "name='io.aiven.kafka.connect.http."),
         (json!({"connector.class": "HttpSinkConnector"}), "name='io.confluent.connect.http."),
@@ -96,12 +96,12 @@ fn quick_starts_of_both_sinks_work_as_pasted() {
         (json!({"http.api.url": server.url("${key}")}), "only in the path and query"),
         (json!({"http.api.url": server.url("").replace("//", "//u:xyzzy@")}), "their own settings"),
     ] {
-        let (status, answer) = platform.try_create("refused", &with(&of_confluent, more));
-        assert!(status == 400 && answer.contains(words) && !answer.contains("xyzzy"), "{answer}");
+        let (status, response) = platform.try_create("refused", &with(&confluent_config, extra));
+        assert!(status == 400 && response.contains(words) && !response.contains("xyzzy"), "{response}");
     }
     for (name, key) in [("JdbcSink", "pk.mode"), ("JdbcSourceConnector", "topic.prefix")] {
         let (status, keys) =
-            platform.ask("GET", &format!("/connector-plugins/{name}/config"), None);
+            platform.request("GET", &format!("/connector-plugins/{name}/config"), None);
         assert!(status == 200 && keys.contains(&format!("\"{key}\"")), "{keys}");
     }
 }
@@ -118,7 +118,7 @@ fn a_connector_that_is_added_later_goes_before_fallbacks() {
 }
 
 #[test]
-fn refused_batches_are_sent_record_by_record_in_order() {
+fn rejected_batches_are_sent_record_by_record_in_order() {
     let server = HttpServer::start(|request, before| {
         let is_first = !before.iter().any(|one| one.body == request.body);
         match request.body.as_str() {
@@ -133,7 +133,7 @@ fn refused_batches_are_sent_record_by_record_in_order() {
     platform.write("a-b", &records);
     platform.write("strict", &[("", "first"), ("", "bad"), ("", "never")]);
     platform.write("poison", &[("", "poison"), ("", "next")]);
-    let more = json!({
+    let extra = json!({
         "request.method": "put", "request.body.format": "json", "batch.max.size": 10,
         "behavior.on.null.values": "delete", "headers": "A: 1|B:2",
         "auth.type": "BASIC", "connection.user": "admin", "connection.password": "password",
@@ -141,12 +141,12 @@ fn refused_batches_are_sent_record_by_record_in_order() {
         "reporter.bootstrap.servers": platform.node.address, "reporter.result.topic.name": "",
     });
     let url = server.url("/all/${topic}/${key}");
-    platform.create("all", &with(&confluent("a-b", &url), more));
+    platform.create("all", &with(&confluent("a-b", &url), extra));
     platform.create("strict", &aiven("strict", &server.url("/strict")));
-    let more = json!({"max.retries": 1, "behavior.on.error": "log"});
-    platform.create("poison", &with(&confluent("poison", &server.url("/poison")), more));
+    let extra = json!({"max.retries": 1, "behavior.on.error": "log"});
+    platform.create("poison", &with(&confluent("poison", &server.url("/poison")), extra));
 
-    let seen = server.seen("/all", 6);
+    let seen = server.wait_for_requests("/all", 6);
     let expected = [
         r#"PUT /all/a-b/k%2F1 ["1","bad","3"] 422"#,
         r#"PUT /all/a-b/k%2F1 ["1"] 200"#,
@@ -155,7 +155,7 @@ fn refused_batches_are_sent_record_by_record_in_order() {
         r#"PUT /all/a-b/k%2F1 ["3"] 200"#,
         "DELETE /all/a-b/k%2F1  200",
     ];
-    assert_eq!(in_short(&seen), expected);
+    assert_eq!(summarize(&seen), expected);
     assert!(seen[4].at - seen[3].at >= Duration::from_secs(2), "Retry-After");
     let headers = ["authorization", "content-type", "a", "b"].map(|name| seen[0].header(name));
     assert_eq!(headers, ["Basic YWRtaW46cGFzc3dvcmQ=", "application/json", "1", "2"]);
@@ -166,12 +166,12 @@ fn refused_batches_are_sent_record_by_record_in_order() {
 
     let status = platform.status("strict", "RUNNING,FAILED");
     assert!(status.contains("at topic strict, partition 0, offset 1"), "{status}");
-    assert_eq!(bodies(&server.seen("/strict", 2)), ["first", "bad"]);
-    assert_eq!(bodies(&server.seen("/poison", 3)), ["poison", "poison", "next"]);
+    assert_eq!(bodies(&server.wait_for_requests("/strict", 2)), ["first", "bad"]);
+    assert_eq!(bodies(&server.wait_for_requests("/poison", 3)), ["poison", "poison", "next"]);
 }
 
 #[test]
-fn tokens_are_renewed_and_refused_logins_make_no_dead_letters() {
+fn tokens_are_renewed_and_rejected_logins_make_no_dead_letters() {
     let server = HttpServer::start(|request, before| {
         let login = request.header("authorization");
         let earlier = before.iter().filter(|one| one.target == request.target).count();
@@ -193,28 +193,28 @@ fn tokens_are_renewed_and_refused_logins_make_no_dead_letters() {
     let client = json!({"oauth2.client.id": "id", "oauth2.client.secret": "xyzzy&"});
     let client = with(&client, json!({"errors.tolerance": "all"}));
     let by_aiven = |token: &str, path: &str| {
-        let more = json!({
+        let extra = json!({
             "http.authorization.type": "oauth2", "oauth2.access.token.url": server.url(token),
             "oauth2.client.authorization.mode": "URL",
         });
-        with(&aiven("t", &server.url(path)), with(&client, more))
+        with(&aiven("t", &server.url(path)), with(&client, extra))
     };
     platform.create("aiven", &by_aiven("/token/aiven", "/aiven"));
     platform.create("wrong", &by_aiven("/token/wrong", "/wrong"));
-    let more = json!({"auth.type": "OAUTH2", "oauth2.token.url": server.url("/token/confluent")});
-    let config = with(&confluent("t", &server.url("/confluent")), with(&client, more));
+    let extra = json!({"auth.type": "OAUTH2", "oauth2.token.url": server.url("/token/confluent")});
+    let config = with(&confluent("t", &server.url("/confluent")), with(&client, extra));
     platform.create("confluent", &config);
-    let more =
+    let extra =
         json!({"http.authorization.type": "static", "http.headers.authorization": "Key xyzzy"});
-    platform.create("static", &with(&aiven("t", &server.url("/static")), with(&client, more)));
+    platform.create("static", &with(&aiven("t", &server.url("/static")), with(&client, extra)));
 
     for (path, form, login) in [
         ("/aiven", "&client_id=id&client_secret=xyzzy%26", ""),
         ("/confluent", "&scope=any", "Basic aWQ6eHl6enkm"),
     ] {
         let expected = ["1 200", "2 401", "2 200", "3 200"].map(|end| format!("POST {path} {end}"));
-        assert_eq!(in_short(&server.seen(path, 4)), expected);
-        let tokens = server.seen(&format!("/token{path}"), 2);
+        assert_eq!(summarize(&server.wait_for_requests(path, 4)), expected);
+        let tokens = server.wait_for_requests(&format!("/token{path}"), 2);
         let form = format!("grant_type=client_credentials{form}");
         assert_eq!(bodies(&tokens), [form.as_str(); 2]);
         assert_eq!(tokens[0].header("authorization"), login);
@@ -223,8 +223,8 @@ fn tokens_are_renewed_and_refused_logins_make_no_dead_letters() {
         let status = platform.status(name, "RUNNING,FAILED");
         assert!(status.contains(words) && !status.contains("xyzzy"), "{status}");
     }
-    let refused = server.seen("/static", 1);
-    assert_eq!((refused.len(), refused[0].header("authorization")), (1, "Key xyzzy"));
+    let error = server.wait_for_requests("/static", 1);
+    assert_eq!((error.len(), error[0].header("authorization")), (1, "Key xyzzy"));
 }
 
 #[test]
@@ -251,7 +251,7 @@ fn no_record_is_lost_over_crashes_of_server_and_worker() {
     platform.restart_worker();
     platform.create("sink", &config);
     platform.status("sink", "RUNNING,RUNNING");
-    server.start_again();
+    server.restart();
     platform.wait_for_offset("sink", "\"kafka_offset\":5");
-    assert_eq!(bodies(&server.seen("/", 6)), ["1", "2", "3", "3", "4", "5"]);
+    assert_eq!(bodies(&server.wait_for_requests("/", 6)), ["1", "2", "3", "3", "4", "5"]);
 }

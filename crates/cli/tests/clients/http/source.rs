@@ -21,14 +21,14 @@ fn payloads(values: &[String]) -> Vec<Value> {
 /// inclusive, so each page repeats the end of the previous page. Later documents have an additional
 /// field.
 fn search(body: &str, documents: i64) -> String {
-    let asked =
+    let requested =
         serde_json::from_str::<Value>(body).expect("valid JSON")["search_after"][0].as_i64();
     let time = |number: i64| BEGIN_MS + 1000 * (1 + number / 2);
     let hit = |number: i64| {
         let source = if number < 5 { json!({"n": number}) } else { json!({"n": number, "z": [1]}) };
         json!({"_id": number.to_string(), "_source": source, "sort": [time(number)]})
     };
-    let found = (0..documents).filter(|number| Some(time(*number)) >= asked);
+    let found = (0..documents).filter(|number| Some(time(*number)) >= requested);
     json!({"hits": {"hits": found.take(3).map(hit).collect::<Vec<Value>>()}}).to_string()
 }
 
@@ -61,14 +61,14 @@ fn each_document_comes_once_over_crashes_of_server_and_worker() {
     platform.wait_for_offset("source", "\"key\":\"4\"");
     platform.wait_for_offset("source", "\"timestamp\":\"2020-01-01T00:00:03Z\"");
     server.stop();
-    let before = server.seen("/", 1).len();
+    let before = server.wait_for_requests("/", 1).len();
     documents.store(9, Ordering::SeqCst);
     platform.restart_worker();
     platform.create("source", &config);
     platform.status("source", "RUNNING,RUNNING");
-    server.start_again();
+    server.restart();
     platform.wait_for_offset("source", "\"key\":\"8\"");
-    let first = &server.seen("/", before + 1)[before];
+    let first = &server.wait_for_requests("/", before + 1)[before];
     assert!(first.body.contains(&format!("[{}]", BEGIN_MS + 3000)), "{first:?}");
     let mut records = payloads(&platform.values("topic", 9));
     records.sort_by_key(|record| record["key"].to_string());
@@ -110,7 +110,7 @@ fn the_example_for_jira_works_as_pasted_and_a_bad_element_follows_the_tolerance(
     let tolerant = json!({"errors.tolerance": "all", "kafka.topic": "tolerant"});
     platform.create("tolerant", &with(&bad, tolerant));
 
-    let seen = server.seen("/rest", 2);
+    let seen = server.wait_for_requests("/rest", 2);
     for (request, minute) in seen.iter().zip([55, 56]) {
         let query =
             format!("updated%3E=%222020/05/08%2007:{minute}%22%20ORDER%20BY%20updated%20ASC");

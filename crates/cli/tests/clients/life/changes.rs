@@ -2,10 +2,10 @@
 
 use std::fmt::Write as _;
 
-use ottla_sim::Dice;
+use ottla_sim::SimRng;
 
-use super::Subject;
-use super::kinds::Kind;
+use super::TestDatabase;
+use super::kinds::ColumnType;
 
 /// Repeatedly changed rows have IDs below this value. Other rows get fresh IDs.
 const IDS: u64 = 40;
@@ -20,13 +20,13 @@ pub struct Table {
     /// The names of the non-key columns, each prefixed with the name of its kind.
     pub columns: Vec<String>,
     /// All column kinds that the database supports.
-    pub known: &'static [Kind],
+    pub known: &'static [ColumnType],
 }
 
 impl Table {
     /// Returns the non-key columns with their kinds.
-    pub fn kinds(&self) -> impl Iterator<Item = (&str, &'static Kind)> {
-        self.columns.iter().map(|name| (name.as_str(), Kind::of(self.known, name)))
+    pub fn kinds(&self) -> impl Iterator<Item = (&str, &'static ColumnType)> {
+        self.columns.iter().map(|name| (name.as_str(), ColumnType::for_column(self.known, name)))
     }
 
     /// Returns the statement that creates the table.
@@ -39,8 +39,8 @@ impl Table {
     }
 
     /// Returns a statement that writes all columns of a row.
-    pub fn write<S: Subject>(&self, dice: &Dice, id: u64) -> String {
-        let region = dice.below(REGIONS).to_string();
+    pub fn write<S: TestDatabase>(&self, rng: &SimRng, id: u64) -> String {
+        let region = rng.below(REGIONS).to_string();
         let mut names = self.key.join(", ");
         let mut values = id.to_string();
         if self.key.len() > 1 {
@@ -48,7 +48,7 @@ impl Table {
         }
         for (name, kind) in self.kinds() {
             let _ = write!(names, ", {name}");
-            let _ = write!(values, ", {}", kind.value(dice));
+            let _ = write!(values, ", {}", kind.value(rng));
         }
         format!("INSERT INTO {} ({names}) VALUES ({values}) {}", self.name, S::conflict(self))
     }
@@ -56,13 +56,13 @@ impl Table {
 
 /// Generates scripts, and tracks which IDs have been used.
 pub struct Writer {
-    pub dice: Dice,
+    pub rng: SimRng,
     next: u64,
 }
 
 impl Writer {
-    pub fn new(dice: Dice) -> Writer {
-        Writer { dice, next: 1000 }
+    pub fn new(rng: SimRng) -> Writer {
+        Writer { rng, next: 1000 }
     }
 
     /// Returns a number that no row or column has used yet.
@@ -73,7 +73,7 @@ impl Writer {
 
     /// Returns a script of transactions, each followed by a row in `progress`. Unless `deletes` is
     /// true, no row is deleted or changes its key.
-    pub fn script<S: Subject>(
+    pub fn script<S: TestDatabase>(
         &mut self,
         tables: &mut [Table],
         transactions: u64,
@@ -81,18 +81,18 @@ impl Writer {
     ) -> String {
         let mut script = String::new();
         for _ in 0..transactions {
-            let is_kept = !self.dice.one_in(8);
+            let is_kept = !self.rng.one_in(8);
             script.push_str("BEGIN;\n");
-            for _ in 0..=self.dice.below(12) {
-                let place = self.dice.below(tables.len() as u64) as usize;
-                let table = &mut tables[place];
-                if is_kept && self.dice.one_in(30) {
+            for _ in 0..=self.rng.below(12) {
+                let index = self.rng.below(tables.len() as u64) as usize;
+                let table = &mut tables[index];
+                if is_kept && self.rng.one_in(30) {
                     let statement = self.alter::<S>(table);
                     let _ = writeln!(script, "{statement};{}", S::AFTER_ALTER);
                     continue;
                 }
                 let statement = self.statement::<S>(table, deletes);
-                let _ = match self.dice.below(10) {
+                let _ = match self.rng.below(10) {
                     0 => writeln!(script, "SAVEPOINT s; {statement};\nROLLBACK TO s;"),
                     1 => writeln!(script, "SAVEPOINT s; {statement};\nRELEASE SAVEPOINT s;"),
                     _ => writeln!(script, "{statement};"),
@@ -104,17 +104,17 @@ impl Writer {
         script
     }
 
-    fn statement<S: Subject>(&mut self, table: &Table, deletes: bool) -> String {
+    fn statement<S: TestDatabase>(&mut self, table: &Table, deletes: bool) -> String {
         let name = table.name;
-        let id = self.dice.below(IDS);
+        let id = self.rng.below(IDS);
         // One row, or several at once.
-        let rows = if self.dice.one_in(4) {
-            format!("id % 9 = {}", self.dice.below(9))
+        let rows = if self.rng.one_in(4) {
+            format!("id % 9 = {}", self.rng.below(9))
         } else {
             format!("id = {id}")
         };
-        match self.dice.below(if deletes { 12 } else { 9 }) {
-            0..=2 => table.write::<S>(&self.dice, id),
+        match self.rng.below(if deletes { 12 } else { 9 }) {
+            0..=2 => table.write::<S>(&self.rng, id),
             3 => {
                 let first = self.next + 1;
                 self.next += 5;
@@ -122,7 +122,7 @@ impl Writer {
                 let mut values = if table.key.len() > 1 { ", 1" } else { "" }.to_owned();
                 for (column, kind) in table.kinds().filter(|(_, kind)| kind.is_required()) {
                     let _ = write!(names, ", {column}");
-                    let _ = write!(values, ", {}", kind.value(&self.dice));
+                    let _ = write!(values, ", {}", kind.value(&self.rng));
                 }
                 let rows: Vec<String> =
                     (first..=self.next).map(|id| format!("({id}{values})")).collect();
@@ -131,11 +131,11 @@ impl Writer {
             4..=8 => {
                 let columns: Vec<_> = table.kinds().collect();
                 let set = |_| {
-                    let (column, kind) = columns[self.dice.below(columns.len() as u64) as usize];
-                    (column, kind.value(&self.dice))
+                    let (column, kind) = columns[self.rng.below(columns.len() as u64) as usize];
+                    (column, kind.value(&self.rng))
                 };
                 let set: std::collections::BTreeMap<_, _> =
-                    (0..=self.dice.below(3)).map(set).collect();
+                    (0..=self.rng.below(3)).map(set).collect();
                 let set: Vec<String> =
                     set.into_iter().map(|(column, value)| format!("{column} = {value}")).collect();
                 format!("UPDATE {name} SET {} WHERE {rows}", set.join(", "))
@@ -151,15 +151,15 @@ impl Writer {
     }
 
     /// Adds or drops a column.
-    fn alter<S: Subject>(&mut self, table: &mut Table) -> String {
+    fn alter<S: TestDatabase>(&mut self, table: &mut Table) -> String {
         let name = table.name;
-        if table.columns.len() > 4 && self.dice.one_in(2) {
-            let place = self.dice.below(table.columns.len() as u64) as usize;
-            return format!("ALTER TABLE {name} DROP COLUMN {}", table.columns.remove(place));
+        if table.columns.len() > 4 && self.rng.one_in(2) {
+            let index = self.rng.below(table.columns.len() as u64) as usize;
+            return format!("ALTER TABLE {name} DROP COLUMN {}", table.columns.remove(index));
         }
         // Existing rows would have no value for a required column.
         let kinds: Vec<_> = S::KINDS.iter().filter(|kind| !kind.is_required()).collect();
-        let kind = self.dice.pick(&kinds);
+        let kind = self.rng.pick(&kinds);
         let column = format!("{}_{}", kind.name, self.fresh());
         let add = format!("ALTER TABLE {name} ADD COLUMN {column} {}", kind.definition);
         let storage = S::storage(name, &column, kind);

@@ -3,13 +3,13 @@
 use std::process::Child;
 use std::time::{Duration, Instant};
 
-use ottla_sim::{Dice, Seed};
+use ottla_sim::{SimRng, SeedGuard};
 use tempfile::TempDir;
 
 use super::changes::{Table, Writer};
 use super::judge;
-use super::kinds::Kind;
-use super::subject::{Subject, sink};
+use super::kinds::ColumnType;
+use super::subject::{TestDatabase, sink};
 use crate::connect::{Worker, wait};
 use crate::node::Node;
 use crate::stores::json;
@@ -41,10 +41,10 @@ const EVENTS: [Event; 8] = [
 ];
 
 /// Returns all events in an order determined by the seed.
-fn shuffled(dice: &Dice) -> Vec<Event> {
+fn shuffled(rng: &SimRng) -> Vec<Event> {
     let mut events = EVENTS.to_vec();
     for end in (1..events.len()).rev() {
-        events.swap(end, dice.below(end as u64 + 1) as usize);
+        events.swap(end, rng.below(end as u64 + 1) as usize);
     }
     events
 }
@@ -56,22 +56,22 @@ pub fn duration() -> Option<Duration> {
 }
 
 /// Repeats all events for the [`duration`], or runs only a few events if no duration is set.
-pub fn copies_are_equal<S: Subject>(start: impl FnOnce(&Dice) -> Option<S>) {
-    let seed = Seed(ottla_sim::seed());
+pub fn copies_are_equal<S: TestDatabase>(start: impl FnOnce(&SimRng) -> Option<S>) {
+    let seed = SeedGuard(ottla_sim::seed());
     println!("repeat with OTTLA_TEST_SEED={}", seed.0);
-    let dice = Dice::new(seed.0);
-    let begun = Instant::now();
-    let Some(database) = start(&dice) else { return };
-    let mut life = Life::begin(database, dice);
+    let rng = SimRng::new(seed.0);
+    let started_at = Instant::now();
+    let Some(database) = start(&rng) else { return };
+    let mut life = CrashTest::begin(database, rng);
     loop {
-        let events = shuffled(&life.changes.writer.dice);
+        let events = shuffled(&life.changes.writer.rng);
         for event in events.into_iter().take(duration().map_or(SHORT, |_| usize::MAX)) {
-            life.happen(event);
+            life.inject(event);
             let worker = life.worker.as_ref().expect("it is running");
             judge::copy(&life.database, &life.changes.tables, worker, &format!("{event:?}"));
-            println!("{:6.1} s: {event:?}, all rows are equal", begun.elapsed().as_secs_f64());
+            println!("{:6.1} s: {event:?}, all rows are equal", started_at.elapsed().as_secs_f64());
         }
-        if duration().is_none_or(|duration| begun.elapsed() >= duration) {
+        if duration().is_none_or(|duration| started_at.elapsed() >= duration) {
             break;
         }
     }
@@ -80,7 +80,7 @@ pub fn copies_are_equal<S: Subject>(start: impl FnOnce(&Dice) -> Option<S>) {
 }
 
 /// All running components.
-struct Life<S> {
+struct CrashTest<S> {
     worker: Option<Worker>,
     workers: usize,
     node: Node,
@@ -88,12 +88,12 @@ struct Life<S> {
     changes: Changes,
 }
 
-impl<S: Subject> Life<S> {
-    fn begin(database: S, dice: Dice) -> Life<S> {
+impl<S: TestDatabase> CrashTest<S> {
+    fn begin(database: S, rng: SimRng) -> CrashTest<S> {
         let node = Node::start_with(&["group.min.session.timeout.ms=100", "num.partitions=3"]);
-        let folder = TempDir::new().expect("temp dir is created");
-        let some = |dice: &Dice| S::KINDS.iter().filter(|_| dice.one_in(3)).collect::<Vec<_>>();
-        let table = |name, key, kinds: Vec<&Kind>| Table {
+        let directory = TempDir::new().expect("temp dir is created");
+        let some = |rng: &SimRng| S::KINDS.iter().filter(|_| rng.one_in(3)).collect::<Vec<_>>();
+        let table = |name, key, kinds: Vec<&ColumnType>| Table {
             name,
             key,
             columns: kinds.iter().map(|kind| format!("{}_0", kind.name)).collect(),
@@ -101,8 +101,8 @@ impl<S: Subject> Life<S> {
         };
         let tables = vec![
             table("items", &["id"], S::KINDS.iter().collect()),
-            table("pairs", &["region", "id"], some(&dice)),
-            table("parted", &["id", "region"], some(&dice)),
+            table("pairs", &["region", "id"], some(&rng)),
+            table("parted", &["id", "region"], some(&rng)),
         ];
         let created: String = tables.iter().map(S::create).collect();
         database.rows(&format!("CREATE TABLE progress (n int); {created}"));
@@ -113,16 +113,16 @@ impl<S: Subject> Life<S> {
         let sink = sink(&database.connection(), &topics.join(","))
             + "tasks.max=2\nconsumer.override.session.timeout.ms=3000\n\
                consumer.override.heartbeat.interval.ms=300\nconsumer.override.metadata.max.age.ms=1000\n";
-        let changes = Changes { folder, writer: Writer::new(dice), tables };
-        let mut life = Life { worker: None, workers: 0, node, database, changes };
+        let changes = Changes { directory, writer: Writer::new(rng), tables };
+        let mut life = CrashTest { worker: None, workers: 0, node, database, changes };
         life.start_worker();
         // Write rows before and during the initial snapshot.
         let client = life.changes.begin(&life.database, true);
         for (name, config) in [("source", source), ("sink", sink)] {
             let worker = life.worker.as_ref().expect("it is running");
             let path = format!("/connectors/{name}/config");
-            let (status, answer) = worker.send("PUT", &path, Some(&json(name, &config)));
-            assert_eq!(status, 201, "{answer}");
+            let (status, response) = worker.send("PUT", &path, Some(&json(name, &config)));
+            assert_eq!(status, 201, "{response}");
         }
         life.changes.complete(&life.database, client, true);
         // A source without an offset starts from scratch and does not know which rows it has
@@ -141,10 +141,10 @@ impl<S: Subject> Life<S> {
             "offset.flush.interval.ms=300",
         ];
         let name = format!("worker-{}", self.workers);
-        self.worker = Some(Worker::join(&self.node, self.changes.folder.path(), &name, &settings));
+        self.worker = Some(Worker::join(&self.node, self.changes.directory.path(), &name, &settings));
     }
 
-    fn happen(&mut self, event: Event) {
+    fn inject(&mut self, event: Event) {
         if event == Event::ChangesLost {
             return self.lose_changes();
         }
@@ -161,10 +161,10 @@ impl<S: Subject> Life<S> {
             }
         }
         if matches!(event, Event::DatabaseKilled | Event::AllKilled) {
-            self.database.start_again();
+            self.database.restart();
         }
         if matches!(event, Event::NodeKilled | Event::AllKilled) {
-            self.node.start_again();
+            self.node.restart();
         }
         if self.worker.is_none() {
             self.start_worker();
@@ -179,8 +179,8 @@ impl<S: Subject> Life<S> {
         let worker = self.worker.as_ref().expect("it is running");
         judge::copy(&self.database, &self.changes.tables, worker, "the changes that are kept");
         self.worker.take().expect("it is running").stop();
-        let dice = Dice::new(self.changes.writer.dice.below(u64::MAX));
-        self.database.lose_changes(&dice, || {
+        let rng = SimRng::new(self.changes.writer.rng.below(u64::MAX));
+        self.database.lose_changes(&rng, || {
             let client = self.changes.begin(&self.database, false);
             self.changes.complete(&self.database, client, true);
         });
@@ -192,22 +192,22 @@ impl<S: Subject> Life<S> {
 
 /// The tables and their script generator.
 struct Changes {
-    folder: TempDir,
+    directory: TempDir,
     writer: Writer,
     tables: Vec<Table>,
 }
 
 impl Changes {
     /// Starts random changes, and waits until some of them are done.
-    fn begin<S: Subject>(&mut self, database: &S, deletes: bool) -> Child {
+    fn begin<S: TestDatabase>(&mut self, database: &S, deletes: bool) -> Child {
         let script = self.writer.script::<S>(&mut self.tables, TRANSACTIONS, deletes);
-        let file = self.folder.path().join("changes.sql");
+        let file = self.directory.path().join("changes.sql");
         std::fs::write(&file, script).expect("the write succeeds");
         let count =
             || database.rows("SELECT count(*) FROM progress").parse::<u64>().expect("a number");
-        let wanted = count() + self.writer.dice.below(TRANSACTIONS);
+        let expected = count() + self.writer.rng.below(TRANSACTIONS);
         let mut client = database.script(&file);
-        wait(|| (count() >= wanted).then_some(()));
+        wait(|| (count() >= expected).then_some(()));
         if let Ok(Some(status)) = client.try_wait() {
             assert!(status.success(), "the client ended with {status}");
         }
@@ -215,14 +215,14 @@ impl Changes {
     }
 
     /// Waits for the changes to finish. They are cut short if the database was killed.
-    fn complete<S: Subject>(&mut self, database: &S, mut client: Child, is_whole: bool) {
+    fn complete<S: TestDatabase>(&mut self, database: &S, mut client: Child, is_whole: bool) {
         let status = client.wait().expect("the client ends");
         assert!(status.success() || !is_whole, "the client ended with {status}");
         for table in &mut self.tables {
             table.columns =
                 database.rows(&S::columns(table.name)).lines().map(str::to_owned).collect();
             // The copy learns about a new column only from the next row.
-            database.rows(&table.write::<S>(&self.writer.dice, 0));
+            database.rows(&table.write::<S>(&self.writer.rng, 0));
         }
     }
 }

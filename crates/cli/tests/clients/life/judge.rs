@@ -7,8 +7,8 @@ use tempfile::TempDir;
 use tokio::runtime::Runtime;
 
 use super::changes::Table;
-use super::kinds::Kind;
-use super::subject::{Side, Subject, sink};
+use super::kinds::ColumnType;
+use super::subject::{Side, TestDatabase, sink};
 use super::topics;
 use crate::connect::Worker;
 use crate::node::Node;
@@ -17,7 +17,7 @@ use crate::node::Node;
 const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Waits until the target database has the same rows as the source database.
-pub fn copy(database: &impl Subject, tables: &[Table], worker: &Worker, event: &str) {
+pub fn copy(database: &impl TestDatabase, tables: &[Table], worker: &Worker, event: &str) {
     for table in tables {
         let key = table.key.join(", ");
         let values = table
@@ -33,7 +33,7 @@ pub fn copy(database: &impl Subject, tables: &[Table], worker: &Worker, event: &
 }
 
 /// Compares the rows reconstructed from the topics with the tables.
-pub fn topics<S: Subject>(database: &S, tables: &[Table], node: &Node) {
+pub fn topics<S: TestDatabase>(database: &S, tables: &[Table], node: &Node) {
     let runtime = Runtime::new().expect("the runtime starts");
     for table in tables {
         let topic = format!("{}{}", S::TOPICS, table.name);
@@ -61,7 +61,7 @@ pub fn topics<S: Subject>(database: &S, tables: &[Table], node: &Node) {
             for (name, value) in columns {
                 // A column that was added after the row's last event is missing from that event.
                 let Some(found) = row.get(&name) else { continue };
-                let found = topics::text(Kind::of(S::KINDS, &name), found);
+                let found = topics::text(ColumnType::for_column(S::KINDS, &name), found);
                 assert_eq!(Some(&*found), value.as_str(), "{topic} {key}: {name}");
             }
         }
@@ -69,13 +69,13 @@ pub fn topics<S: Subject>(database: &S, tables: &[Table], node: &Node) {
 }
 
 /// Copies every value of every kind, using a separate table and sink per kind.
-pub fn every_kind_is_copied<S: Subject>(database: &S) {
+pub fn every_kind_is_copied<S: TestDatabase>(database: &S) {
     let node = Node::start();
-    let folder = TempDir::new().expect("temp dir is created");
+    let directory = TempDir::new().expect("temp dir is created");
     let nulls = "value.converter=JsonConverter\nvalue.converter.replace.null.with.default=false\n";
     let mut sql = String::new();
     let mut connectors = vec![database.source(&node) + nulls];
-    for Kind { name, definition, values, .. } in S::KINDS {
+    for ColumnType { name, definition, values, .. } in S::KINDS {
         sql += &format!("CREATE TABLE of_{name} (id int PRIMARY KEY, v {definition});");
         for (id, value) in values.iter().enumerate() {
             sql += &format!("INSERT INTO of_{name} VALUES ({id}, {});", value.replace("{n}", "7"));
@@ -85,8 +85,8 @@ pub fn every_kind_is_copied<S: Subject>(database: &S) {
     }
     database.rows(&sql);
     let connectors: Vec<&str> = connectors.iter().map(String::as_str).collect();
-    let worker = Worker::start(&node, folder.path(), &[], &connectors);
-    for Kind { name, text, .. } in S::KINDS {
+    let worker = Worker::start(&node, directory.path(), &[], &connectors);
+    for ColumnType { name, text, .. } in S::KINDS {
         let sql =
             format!("SELECT id, shown({}) FROM of_{name} ORDER BY id", text.replace("{}", "v"));
         equal(database, &sql, &worker, name, name);
@@ -95,18 +95,18 @@ pub fn every_kind_is_copied<S: Subject>(database: &S) {
 }
 
 /// Waits until a query returns the same result in both databases.
-fn equal(database: &impl Subject, sql: &str, worker: &Worker, sink: &str, title: &str) {
+fn equal(database: &impl TestDatabase, sql: &str, worker: &Worker, sink: &str, title: &str) {
     let original = database.rows(sql);
-    let begun = Instant::now();
+    let started_at = Instant::now();
     loop {
-        let copy = database.try_rows(Side::Copy, sql).unwrap_or_else(|refusal| refusal);
+        let copy = database.try_rows(Side::Copy, sql).unwrap_or_else(|error| error);
         if copy == original {
             return;
         }
         let state = |name| worker.send("GET", &format!("/connectors/{name}/status"), None).1;
         let states = ["source", sink].map(state).join("\n");
         assert!(
-            begun.elapsed() < WAIT_TIMEOUT && !states.contains("FAILED"),
+            started_at.elapsed() < WAIT_TIMEOUT && !states.contains("FAILED"),
             "{title} differs:\n{}\n{states}",
             differences(&original, &copy)
         );

@@ -1,10 +1,10 @@
 //! Column types, with values that have been lost or corrupted when copied to other databases.
 
-use ottla_sim::Dice;
+use ottla_sim::SimRng;
 
 /// A column type. In its SQL fragments, `{}` stands for the column and `{n}` for a varying number.
 #[derive(Debug)]
-pub struct Kind {
+pub struct ColumnType {
     /// The prefix of its column names.
     pub name: &'static str,
     /// The SQL type and any column constraints.
@@ -24,13 +24,13 @@ pub const fn kind(
     values: &'static [&'static str],
     text: &'static str,
     event: Option<&'static str>,
-) -> Kind {
-    Kind { name, definition, values, text, event }
+) -> ColumnType {
+    ColumnType { name, definition, values, text, event }
 }
 
-impl Kind {
+impl ColumnType {
     /// Finds the kind of a column by its name.
-    pub fn of(all: &'static [Kind], column: &str) -> &'static Kind {
+    pub fn for_column(all: &'static [ColumnType], column: &str) -> &'static ColumnType {
         let name = column.rsplit_once('_').map(|(name, _)| name);
         all.iter().find(|kind| Some(kind.name) == name).expect("a known kind")
     }
@@ -41,7 +41,7 @@ impl Kind {
     }
 
     /// Returns a random value as a SQL expression.
-    pub fn value(&self, dice: &Dice) -> String {
-        dice.pick(self.values).replace("{n}", &dice.below(200).to_string())
+    pub fn value(&self, rng: &SimRng) -> String {
+        rng.pick(self.values).replace("{n}", &rng.below(200).to_string())
     }
 }

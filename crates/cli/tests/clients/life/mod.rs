@@ -23,5 +23,5 @@ mod topics;
 pub use changes::Table;
 pub use events::{copies_are_equal, duration};
 pub use judge::every_kind_is_copied;
-pub use kinds::{Kind, kind};
-pub use subject::{Side, Subject, sink};
+pub use kinds::{ColumnType, kind};
+pub use subject::{Side, TestDatabase, sink};

@@ -3,10 +3,10 @@
 use std::path::Path;
 use std::process::Child;
 
-use ottla_sim::Dice;
+use ottla_sim::SimRng;
 
 use super::changes::Table;
-use super::kinds::Kind;
+use super::kinds::ColumnType;
 use crate::node::Node;
 
 /// One of the two databases of a server.
@@ -18,8 +18,8 @@ pub enum Side {
 
 /// A server with two databases. Both define the function `shown`, which abbreviates a string to one
 /// short line and returns `-` for null.
-pub trait Subject {
-    const KINDS: &'static [Kind];
+pub trait TestDatabase {
+    const KINDS: &'static [ColumnType];
     /// The prefix of the tables' topic names.
     const TOPICS: &'static str;
     /// The SQL function that builds a JSON object from names and values.
@@ -31,7 +31,7 @@ pub trait Subject {
     fn conflict(table: &Table) -> String;
 
     /// Returns the statement, if any, to run after defining a column.
-    fn storage(table: &str, column: &str, kind: &Kind) -> Option<String>;
+    fn storage(table: &str, column: &str, kind: &ColumnType) -> Option<String>;
 
     /// Returns the statements that create a table.
     fn create(table: &Table) -> String;
@@ -53,11 +53,11 @@ pub trait Subject {
 
     fn kill(&mut self);
 
-    fn start_again(&mut self);
+    fn restart(&mut self);
 
     /// Makes the server discard the log of the changes that `change` makes while no source is
     /// running.
-    fn lose_changes(&self, dice: &Dice, change: impl FnOnce());
+    fn lose_changes(&self, rng: &SimRng, change: impl FnOnce());
 
     /// Runs a query in the original database.
     fn rows(&self, sql: &str) -> String {

@@ -10,7 +10,7 @@ use ottla_client::consumer::{Consumer, ConsumerConfig, OffsetReset};
 use ottla_connect::api::data::long_decimal;
 use ottla_connect::api::json::Json;
 
-use super::kinds::Kind;
+use super::kinds::ColumnType;
 use crate::node::Node;
 
 /// The placeholder for a large value that an update did not change.
@@ -60,7 +60,7 @@ fn apply(rows: &mut BTreeMap<String, Row>, key: String, event: &Json) {
     let known = rows.remove(&key).unwrap_or_default();
     let value = |(column, value): &(String, Json)| {
         let value = match known.get(column) {
-            Some(known) if is_left_alone(value) => known,
+            Some(known) if is_unchanged_placeholder(value) => known,
             _ => value,
         };
         (column.clone(), value.clone())
@@ -68,19 +68,19 @@ fn apply(rows: &mut BTreeMap<String, Row>, key: String, event: &Json) {
     rows.insert(key, after.iter().map(value).collect());
 }
 
-fn is_left_alone(value: &Json) -> bool {
+fn is_unchanged_placeholder(value: &Json) -> bool {
     match value {
         Json::String(text) => *text == PLACEHOLDER || *text == BASE64_STANDARD.encode(PLACEHOLDER),
         Json::Array(items) => {
-            let letters = PLACEHOLDER.bytes().map(|byte| Some(i64::from(byte)));
-            items.len() == PLACEHOLDER.len() && items.iter().map(Json::as_i64).eq(letters)
+            let placeholder_bytes = PLACEHOLDER.bytes().map(|byte| Some(i64::from(byte)));
+            items.len() == PLACEHOLDER.len() && items.iter().map(Json::as_i64).eq(placeholder_bytes)
         }
         _ => false,
     }
 }
 
-/// Formats a value to match [`Kind::event`].
-pub fn text(kind: &Kind, value: &Json) -> String {
+/// Formats a value to match [`ColumnType::event`].
+pub fn text(kind: &ColumnType, value: &Json) -> String {
     match value {
         Json::Null => "-".to_owned(),
         // Events encode the decimal as bytes.

@@ -11,7 +11,7 @@ mod state;
 use std::process::Command;
 use std::time::Duration;
 
-use ottla_sim::{Seed, seeds};
+use ottla_sim::{SeedGuard, seeds};
 use tooling::Clients;
 
 use self::input::Input;
@@ -32,9 +32,9 @@ const TRANSLATION_TIMEOUT: Duration = Duration::from_secs(30);
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "takes minutes, and needs a JDK and Maven"]
 async fn both_mirror_makers_produce_the_same_target() {
-    let cache = tooling::cache_folder().expect("a cache");
+    let cache = tooling::cache_directory().expect("a cache");
     let clients = Clients { root: tooling::root().to_owned(), cache };
-    for seed in seeds(2).map(Seed) {
+    for seed in seeds(2).map(SeedGuard) {
         println!("seed {}: Apache's MirrorMaker", seed.0);
         replicate(seed.0, || clients.mirror_maker().expect("Apache's MirrorMaker")).await;
         println!("seed {}: Ottla's MirrorMaker", seed.0);

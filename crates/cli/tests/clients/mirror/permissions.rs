@@ -81,15 +81,15 @@ async fn a_denied_group_or_topic_does_not_stop_the_others() {
     for group in [groups[0], groups[3]] {
         until(group, async || committed_offset(&b, group, &target).await == Some(10)).await;
         read_until(&b, "a.checkpoints.internal", 0, |records| {
-            let of_group = records.iter().filter(|record| {
+            let group_records = records.iter().filter(|record| {
                 String::from_utf8_lossy(record.key.as_deref().unwrap_or_default()).contains(group)
             });
-            of_group.count() >= 2
+            group_records.count() >= 2
         })
         .await;
     }
-    maker.logs(groups[1]).await;
-    maker.logs(groups[2]).await;
+    maker.wait_for_log(groups[1]).await;
+    maker.wait_for_log(groups[2]).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -110,7 +110,7 @@ async fn a_group_is_not_rewound_when_its_offset_on_the_target_cannot_be_read() {
     // The group has moved to the target and continued there.
     commit(&b, "moved", &target, 25).await;
     deny(&b, ResourceType::Topic, "a.orders", Describe).await;
-    maker.logs("cannot read an offset on the target cluster").await;
+    maker.wait_for_log("cannot read an offset on the target cluster").await;
     drop(maker);
     b.admin().delete_acls(&[AclFilter::ANY]).await.expect("the server responds");
     until("the group's own offset", async || {

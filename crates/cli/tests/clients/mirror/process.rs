@@ -25,7 +25,7 @@ pub const SUPER_USER: &str = "super.users=User:ANONYMOUS";
 /// A running MirrorMaker. Its log is printed if the test fails.
 pub struct MirrorMaker {
     child: Child,
-    folder: TempDir,
+    directory: TempDir,
 }
 
 impl MirrorMaker {
@@ -42,19 +42,19 @@ impl MirrorMaker {
 
     /// Runs a MirrorMaker with a file that contains `properties`.
     pub fn run(mut command: Command, properties: &str) -> MirrorMaker {
-        let folder = TempDir::new().expect("temp dir is created");
-        let path = folder.path().join("mm2.properties");
+        let directory = TempDir::new().expect("temp dir is created");
+        let path = directory.path().join("mm2.properties");
         std::fs::write(&path, properties).expect("the write succeeds");
-        let child = tooling::spawn_logged(command.arg(path), &folder.path().join("log"));
-        MirrorMaker { child: child.expect("the program starts"), folder }
+        let child = tooling::spawn_logged(command.arg(path), &directory.path().join("log"));
+        MirrorMaker { child: child.expect("the program starts"), directory }
     }
 
     pub fn log(&self) -> String {
-        std::fs::read_to_string(self.folder.path().join("log")).expect("the read succeeds")
+        std::fs::read_to_string(self.directory.path().join("log")).expect("the read succeeds")
     }
 
     /// Waits until the log contains `text`.
-    pub async fn logs(&self, text: &str) {
+    pub async fn wait_for_log(&self, text: &str) {
         until(text, async || self.log().contains(text)).await;
     }
 
@@ -75,7 +75,7 @@ impl Drop for MirrorMaker {
         if std::thread::panicking() {
             println!(
                 "MirrorMaker's log:\n{}",
-                tooling::last_lines(&self.folder.path().join("log"), 200)
+                tooling::last_lines(&self.directory.path().join("log"), 200)
             );
         }
     }
@@ -111,10 +111,10 @@ pub fn exactly_once_on(host: &str) -> (String, String) {
 
 /// Returns whether `condition` became true within `timeout`.
 pub async fn within(timeout: Duration, mut condition: impl AsyncFnMut() -> bool) -> bool {
-    let begun = Instant::now();
+    let started_at = Instant::now();
     let mut ticks = tokio::time::interval(Duration::from_millis(200));
     ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
-    while begun.elapsed() < timeout {
+    while started_at.elapsed() < timeout {
         ticks.tick().await;
         if condition().await {
             return true;

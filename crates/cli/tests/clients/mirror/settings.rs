@@ -38,10 +38,10 @@ async fn exactly_once_processes_reach_each_other_at_their_listeners() {
     a.create("orders", 4).await;
     let (settings, leader) = exactly_once_on("127.0.0.2");
     let first = MirrorMaker::start(&a, &b, &settings);
-    first.logs("MirrorMaker started").await;
+    first.wait_for_log("MirrorMaker started").await;
     let (settings, follower) = exactly_once_on("127.0.0.3");
     let second = MirrorMaker::start(&a, &b, &settings);
-    second.logs("MirrorMaker started").await;
+    second.wait_for_log("MirrorMaker started").await;
     assert!(second.log().contains(&format!("http://{leader}/a/b/")));
     // A task runs only after the leader has answered its request to fence earlier producers.
     read_until(&b, "mm2-status.a.internal", 0, |statuses| {

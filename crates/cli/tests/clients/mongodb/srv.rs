@@ -2,7 +2,7 @@
 
 use super::{Mongo, SINK};
 use crate::dns::{self, Record};
-use crate::stores::{Platform, TEXTS, fixture};
+use crate::stores::{Platform, STRING_CONVERTERS, fixture};
 
 #[test]
 fn srv_records_name_the_hosts_and_tls_is_the_default() {
@@ -26,7 +26,7 @@ fn srv_records_name_the_hosts_and_tls_is_the_default() {
     let keys = fixture("keystore.p12");
     let sink = |name: &str, rest: &str| {
         let lines = format!(
-            "{SINK}\n{TEXTS}\ntopics=t\ndatabase=d\ncollection={name}\nconnection.dns.servers={dns}
+            "{SINK}\n{STRING_CONVERTERS}\ntopics=t\ndatabase=d\ncollection={name}\nconnection.dns.servers={dns}
             connection.uri=mongodb+srv://ann:xyzzy@{rest}
             connection.ssl.truststore={root}\nconnection.ssl.keystore={keys}\nconnection.ssl.keystorePassword=secret
             document.id.strategy=com.mongodb.kafka.connect.sink.processor.id.strategy.ProvidedInValueStrategy"

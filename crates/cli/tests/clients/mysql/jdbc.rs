@@ -40,9 +40,9 @@ fn mysql_is_read_and_written_whatever_happens() {
 fn read_and_write(mut database: Database) {
     database.sql("CREATE DATABASE shop; GRANT ALL ON shop.* TO mysqluser");
     let mut platform = Platform::start(&["orders", ACCOUNTS, "notes", "dead", "of-kinds", "names"]);
-    quick_starts_go_on_after_crashes(&mut database, &mut platform);
-    refused_rows_become_dead_letters(&database, &platform);
-    keys_of_text_stay_different(&database, &platform);
+    quick_starts_resume_after_crashes(&mut database, &mut platform);
+    rejected_rows_become_dead_letters(&database, &platform);
+    string_keys_stay_distinct(&database, &platform);
     columns_have_the_types_of_confluent(&database, &platform);
 }
 
@@ -77,7 +77,7 @@ fn expect(database: &Database, platform: &Platform, connector: &str, sql: &str, 
     let found = || {
         let status = platform.worker().send("GET", &path, None).1;
         assert!(!status.contains("FAILED"), "{status}");
-        database.try_sql(sql).unwrap_or_else(|refusal| refusal)
+        database.try_sql(sql).unwrap_or_else(|error| error)
     };
     until(found, |found| found == expected);
 }
@@ -87,7 +87,7 @@ fn payload(record: &ConsumerRecord) -> Json {
     value.get("payload").expect("a payload").clone()
 }
 
-fn quick_starts_go_on_after_crashes(database: &mut Database, platform: &mut Platform) {
+fn quick_starts_resume_after_crashes(database: &mut Database, platform: &mut Platform) {
     database.sql(
         "CREATE TABLE accounts (id integer PRIMARY KEY AUTO_INCREMENT NOT NULL, name varchar(255))",
     );
@@ -115,7 +115,7 @@ fn quick_starts_go_on_after_crashes(database: &mut Database, platform: &mut Plat
 
     database.kill();
     platform.write("orders", order("998"));
-    database.start_again();
+    database.restart();
     database.sql("INSERT INTO accounts (name) VALUES ('bob')");
     expect(database, platform, "sink", orders, "999\tfoo\t100\t50\n998\tfoo\t100\t50");
     accounts(platform, &names[..2]);
@@ -132,7 +132,7 @@ fn quick_starts_go_on_after_crashes(database: &mut Database, platform: &mut Plat
 
 /// The table has no key, so a duplicated row would be visible. Duplicates are a risk because
 /// altering a table commits the preceding rows.
-fn refused_rows_become_dead_letters(database: &Database, platform: &Platform) {
+fn rejected_rows_become_dead_letters(database: &Database, platform: &Platform) {
     database.sql("CREATE TABLE shop.kept (id int, word varchar(5), note longtext, gone int NOT NULL COMMENT 'it''s old')");
     let note = format!("\"{}\"", "n".repeat(1000));
     let large = format!("\"{}\"", "n".repeat(70_000));
@@ -161,7 +161,7 @@ fn refused_rows_become_dead_letters(database: &Database, platform: &Platform) {
 }
 
 /// The rows do not fit in a single statement.
-fn keys_of_text_stay_different(database: &Database, platform: &Platform) {
+fn string_keys_stay_distinct(database: &Database, platform: &Platform) {
     let note = format!("\"{}\"", "n".repeat(30_000));
     let row = |(name, number): (&str, &str)| {
         let name = format!("\"{name}\"");

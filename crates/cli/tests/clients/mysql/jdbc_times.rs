@@ -2,7 +2,7 @@
 //! suit the `mode`.
 
 use super::Database;
-use crate::jdbc::Subject;
+use crate::jdbc::TestDatabase;
 
 /// A time zone that matches New York's from November 2023, and stays on standard time after
 /// November 2024.
@@ -29,7 +29,7 @@ fn mysql_keeps_the_meaning_of_times_and_checks_the_columns_of_the_mode() {
 
 fn check(database: &Database) {
     database.sql(ZONE);
-    let subject = Subject {
+    let subject = TestDatabase {
         sql: &|sql| database.sql(sql),
         connection: format!(
             "connection.url={}\nconnection.user=mysqluser\nconnection.password=mysqlpw",

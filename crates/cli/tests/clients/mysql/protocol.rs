@@ -17,7 +17,7 @@ const FIXTURES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../security/fixture
 /// Larger than a single protocol packet.
 const LARGE_BYTES: usize = 17 << 20;
 
-/// A column type, a literal, and the value as formatted by [`shown`].
+/// A column type, a literal, and the value as formatted by [`format_value`].
 type Case = (&'static str, &'static str, &'static str);
 
 const TYPES: &[Case] = &[
@@ -105,11 +105,11 @@ async fn client_reads_mysql() {
     failures(&mut database).await;
 }
 
-fn started(start: fn(&[&str]) -> Option<Database>, more: &[&str]) -> Option<Database> {
+fn started(start: fn(&[&str]) -> Option<Database>, extra: &[&str]) -> Option<Database> {
     let files = [("ca", "root"), ("cert", "chain"), ("key", "key")]
         .map(|(option, file)| format!("--ssl-{option}={FIXTURES}/{file}.pem"));
     let mut options = vec!["--binlog-row-metadata=FULL", "--max-allowed-packet=20M"];
-    options.extend(files.iter().map(String::as_str).chain(more.iter().copied()));
+    options.extend(files.iter().map(String::as_str).chain(extra.iter().copied()));
     start(&options)
 }
 
@@ -125,7 +125,7 @@ async fn value(connection: &mut Connection, query: &str) -> Option<String> {
 async fn sha2_logins(database: &Database) {
     let error = open(database, "useSSL=false").await.expect_err("no key");
     assert!(error.to_string().contains("allowPublicKeyRetrieval"), "{error}");
-    let file = database.server.folder().join("data/public_key.pem");
+    let file = database.server.directory().join("data/public_key.pem");
     let by_file = format!("useSSL=false&serverRSAPublicKeyFile={}", file.display());
     for options in ["useSSL=false&allowPublicKeyRetrieval=true", &by_file, "sslMode=REQUIRED"] {
         // Clear the server's password cache.
@@ -186,11 +186,11 @@ async fn statements(database: &Database, modes: &[&str]) {
         "INSERT INTO t (v) VALUES ('')",
     ] {
         let error = connection.execute(wrong).await.expect_err(wrong);
-        assert!(error.is_about_row() && !error.is_transient(), "{error}");
+        assert!(error.is_row_error() && !error.is_transient(), "{error}");
     }
     let load = format!("LOAD DATA LOCAL INFILE '{FIXTURES}/names.txt' INTO TABLE t");
-    for refused in [&load, "SELECT 1; SELECT 2"] {
-        assert_ne!(connection.execute(refused).await.expect_err(refused).code(), 0);
+    for statement in [&load, "SELECT 1; SELECT 2"] {
+        assert_ne!(connection.execute(statement).await.expect_err(statement).code(), 0);
     }
     // Neither unread rows nor a dropped future disturb the next statement.
     let columns = connection.select("SELECT id AS a, v FROM t ORDER BY id").await.expect("rows");
@@ -205,15 +205,15 @@ async fn statements(database: &Database, modes: &[&str]) {
     let size = connection.statement_bytes_max();
     let largest = |size: usize| format!("SELECT LENGTH('{}')", "x".repeat(size - 17));
     assert_eq!(value(&mut connection, &largest(size)).await, Some((size - 17).to_string()));
-    assert!(connection.execute(&largest(size + 1)).await.expect_err("too large").is_about_row());
+    assert!(connection.execute(&largest(size + 1)).await.expect_err("too large").is_row_error());
     let large = value(&mut connection, &format!("SELECT REPEAT('x', {LARGE_BYTES})")).await;
     assert_eq!(large.map(|text| text.len()), Some(LARGE_BYTES));
     let collations =
         "SELECT id, character_set_name FROM information_schema.collations WHERE id > 0";
     for row in connection.query(collations).await.expect("collations") {
         let [Some(id), Some(name)] = &row[..] else { panic!("{row:?}") };
-        let by_id = Charset::of_collation(id.parse().expect("a number"));
-        assert_eq!(format!("{by_id:?}"), format!("{:?}", Charset::named(name)), "{row:?}");
+        let by_id = Charset::from_collation(id.parse().expect("a number"));
+        assert_eq!(format!("{by_id:?}"), format!("{:?}", Charset::from_name(name)), "{row:?}");
     }
 }
 
@@ -261,7 +261,7 @@ fn images(events: &[Body]) -> Vec<Vec<String>> {
         let mut images = rows.images();
         let mut values = Vec::new();
         while images.read(&mut values).expect("an image") {
-            all.push(values.iter().zip(&rows.table.columns).map(shown).collect());
+            all.push(values.iter().zip(&rows.table.columns).map(format_value).collect());
         }
     };
     for event in events {
@@ -272,7 +272,7 @@ fn images(events: &[Body]) -> Vec<Vec<String>> {
     all
 }
 
-fn shown((value, column): (&Value<'_>, &TableColumn)) -> String {
+fn format_value((value, column): (&Value<'_>, &TableColumn)) -> String {
     let hex = |bytes: &[u8]| bytes.iter().map(|byte| format!("{byte:02x}")).collect::<String>();
     match *value {
         Value::Integer { unsigned, .. } if column.is_unsigned == Some(true) => unsigned.to_string(),
@@ -280,7 +280,7 @@ fn shown((value, column): (&Value<'_>, &TableColumn)) -> String {
         Value::Decimal(number) => format!("{} {}", number.text(), hex(&number.unscaled_bytes())),
         Value::Date(date) => format!("{:?}", date.days()),
         Value::DateTime(moment) => format!("{:?}", moment.epoch_us()),
-        Value::Bytes(bytes) => match Charset::of_collation(column.collation.expect("logged")) {
+        Value::Bytes(bytes) => match Charset::from_collation(column.collation.expect("logged")) {
             Ok(Charset::Binary) => hex(bytes),
             charset => charset.expect("the charset is supported").decode(bytes).into_owned(),
         },
@@ -374,7 +374,7 @@ async fn failures(database: &mut Database) {
         }
     });
     assert!(errors.iter().all(MySqlError::is_transient), "{errors:?}");
-    database.start_again();
+    database.restart();
     let mut connection = open(database, "").await.expect("a login");
     assert_eq!(value(&mut connection, "SELECT COUNT(*) FROM t").await.as_deref(), Some("2"));
 }

@@ -13,12 +13,12 @@ const EXAMPLE: &str = r#"INSERT INTO db1.debezium_signal (id, type, data)
     "additional-conditions":[{"data-collection": "db1.table1" ,"filter":"color=\'blue\'"}]}');"#;
 
 /// Creates the tables and returns the source connector's settings.
-fn prepare(database: &Database, more: &str) -> String {
+fn prepare(database: &Database, extra: &str) -> String {
     let [first, second] = COLUMNS;
     database.sql(&format!(
         "CREATE DATABASE db1; CREATE TABLE db1.debezium_signal {SIGNAL_COLUMNS}; \
          GRANT INSERT, DELETE ON db1.debezium_signal TO debezium; \
-         CREATE TABLE db1.table1 {first}; CREATE TABLE db1.table2 {second};\n{more}"
+         CREATE TABLE db1.table1 {first}; CREATE TABLE db1.table2 {second};\n{extra}"
     ));
     format!(
         "name=source\nconnector.class=io.debezium.connector.mysql.MySqlConnector\n\
@@ -70,11 +70,11 @@ fn takes_signals_from_a_topic(database: Option<Database>) {
 }
 
 #[test]
-fn signals_of_a_topic_are_carried_out_once_on_mariadb() {
+fn signals_of_a_topic_are_executed_once_on_mariadb() {
     takes_signals_from_a_topic(Database::mariadb(&[]));
 }
 
 #[test]
-fn signals_of_a_topic_are_carried_out_once_on_mysql() {
+fn signals_of_a_topic_are_executed_once_on_mysql() {
     takes_signals_from_a_topic(Database::mysql(&[]));
 }

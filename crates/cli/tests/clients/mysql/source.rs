@@ -53,7 +53,7 @@ impl Database {
 }
 
 /// Returns the configuration of a connector whose name is also its topic prefix.
-fn config(database: &Database, node: &Node, name: &str, more: &[(&str, &str)]) -> Json {
+fn config(database: &Database, node: &Node, name: &str, extra: &[(&str, &str)]) -> Json {
     let class = if database.is_mariadb { "mariadb.MariaDb" } else { "mysql.MySql" };
     let id = name.bytes().fold(1_u32, |sum, byte| sum.wrapping_mul(31).wrapping_add(byte.into()));
     let base = [
@@ -70,15 +70,15 @@ fn config(database: &Database, node: &Node, name: &str, more: &[(&str, &str)]) -
     ];
     let base = base
         .into_iter()
-        .filter(|(key, _)| more.iter().all(|(other, _)| other != key))
+        .filter(|(key, _)| extra.iter().all(|(other, _)| other != key))
         .map(|(key, value)| (key, Json::from(value)));
-    Json::object(base.chain(more.iter().map(|(key, value)| (*key, Json::from(*value)))))
+    Json::object(base.chain(extra.iter().map(|(key, value)| (*key, Json::from(*value)))))
 }
 
 /// Sends a request that has to succeed.
 fn request(worker: &Worker, method: &str, path: &str, body: Option<&Json>) {
-    let (status, answer) = worker.send(method, path, body.map(Json::to_string).as_deref());
-    assert!(status < 300, "{method} {path}: {answer}");
+    let (status, response) = worker.send(method, path, body.map(Json::to_string).as_deref());
+    assert!(status < 300, "{method} {path}: {response}");
 }
 
 /// Creates or reconfigures a connector.
@@ -103,7 +103,7 @@ struct Events {
 }
 
 impl Events {
-    fn of(node: &Node, prefix: &str) -> Events {
+    fn new(node: &Node, prefix: &str) -> Events {
         let config = ConsumerConfig::from_pairs([
             ("bootstrap.servers", node.address.as_str()),
             ("group.id", prefix),
@@ -122,9 +122,9 @@ impl Events {
 
     /// Reads until the condition holds.
     async fn until(&mut self, worker: &Worker, condition: impl Fn(&Events) -> bool) {
-        let begun = Instant::now();
+        let started_at = Instant::now();
         while !condition(self) {
-            if begun.elapsed() > WAIT_TIMEOUT {
+            if started_at.elapsed() > WAIT_TIMEOUT {
                 let status = worker.send("GET", "/connectors?expand=status", None).1;
                 let last: Vec<String> = self.all.iter().rev().take(12).map(summary).collect();
                 panic!("{} events, the last first: {last:#?}\n{status}", self.all.len());
@@ -158,7 +158,7 @@ impl Events {
     async fn expect(&mut self, worker: &Worker, summaries: &[&str]) {
         let has_all = |events: &Events| {
             let all: Vec<String> = events.all.iter().map(summary).collect();
-            summaries.iter().all(|wanted| all.iter().any(|summary| summary == wanted))
+            summaries.iter().all(|expected| all.iter().any(|summary| summary == expected))
         };
         self.until(worker, has_all).await;
     }

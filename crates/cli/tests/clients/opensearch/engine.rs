@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use serde_json::{Map, Value};
 
-use crate::connect::worker::ask;
+use crate::connect::worker::request;
 use crate::server::{Server, program};
 
 /// The server's user and group if the tests run as root, which OpenSearch does not allow.
@@ -27,17 +27,17 @@ impl Engine {
         let script = found.canonicalize().expect("a file");
         let installed = script.ancestors().nth(2).expect("the path has a parent");
         let mut server = Server::prepare();
-        let home = server.folder().to_owned();
+        let home = server.directory().to_owned();
         let is_root = home.metadata().expect("the directory exists").uid() == 0;
-        for folder in
+        for directory in
             ["", "config", "logs", "modules", "plugins", "tmp"].map(|name| home.join(name))
         {
-            fs::create_dir_all(&folder).expect("creation succeeds");
+            fs::create_dir_all(&directory).expect("creation succeeds");
             if is_root {
-                chown(&folder, Some(NOBODY), Some(NOBODY)).expect("the change succeeds");
+                chown(&directory, Some(NOBODY), Some(NOBODY)).expect("the change succeeds");
             }
         }
-        furnish(&home, installed, server.port);
+        set_up_home(&home, installed, server.port);
         let mut arguments = vec![
             format!("OPENSEARCH_HOME={}", home.display()),
             format!("OPENSEARCH_PATH_CONF={}/config", home.display()),
@@ -64,14 +64,14 @@ impl Engine {
     }
 
     /// Sends a request and returns the JSON response, or `None` if there is no response.
-    pub fn ask(&self, method: &str, path: &str, body: Option<&str>) -> Option<Value> {
-        serde_json::from_str(&ask(&self.address(), method, path, body, &[])?.body).ok()
+    pub fn request(&self, method: &str, path: &str, body: Option<&str>) -> Option<Value> {
+        serde_json::from_str(&request(&self.address(), method, path, body, &[])?.body).ok()
     }
 
     /// Returns the documents of an index or data stream by ID.
     pub fn documents(&self, index: &str) -> Option<Value> {
-        self.ask("POST", &format!("/{index}/_refresh"), None)?;
-        let found = self.ask("GET", &format!("/{index}/_search?size=1000"), None)?;
+        self.request("POST", &format!("/{index}/_refresh"), None)?;
+        let found = self.request("GET", &format!("/{index}/_search?size=1000"), None)?;
         let hits = found["hits"]["hits"].as_array()?.iter();
         let by_id = hits.map(|hit| Some((hit["_id"].as_str()?.to_owned(), hit["_source"].clone())));
         by_id.collect::<Option<Map<String, Value>>>().map(Value::Object)
@@ -79,14 +79,14 @@ impl Engine {
 
     /// Waits until an index has these documents and no others. `state` explains a failure.
     pub fn wait_for(&self, index: &str, expected: &Value, state: impl Fn() -> String) {
-        let begun = Instant::now();
+        let started_at = Instant::now();
         loop {
             let found = self.documents(index).unwrap_or_default();
             if found == *expected {
                 return;
             }
             assert!(
-                begun.elapsed() < WAIT_TIMEOUT,
+                started_at.elapsed() < WAIT_TIMEOUT,
                 "{index} has\n{found}\nand not\n{expected}\n{}",
                 state()
             );
@@ -97,7 +97,7 @@ impl Engine {
 
 /// Sets up a separate home directory with only the network module, so that the server starts
 /// faster.
-fn furnish(home: &Path, installed: &Path, port: u16) {
+fn set_up_home(home: &Path, installed: &Path, port: u16) {
     for part in ["bin", "lib", "modules/transport-netty4"] {
         symlink(installed.join(part), home.join(part)).expect("linked");
     }

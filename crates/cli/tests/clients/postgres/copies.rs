@@ -19,20 +19,20 @@ use crate::node::Node;
 const NULLS: &str =
     "value.converter=JsonConverter\nvalue.converter.replace.null.with.default=false\n";
 
-fn sink(database: &Database, topics: &str, more: &str) -> String {
+fn sink(database: &Database, topics: &str, extra: &str) -> String {
     format!(
         "name=sink\nconnector.class=JdbcSink\ntopics={topics}\n\
          connection.url=jdbc:postgresql:///copy?host={}\nconnection.user=admin\nconnection.password={PASSWORD}\n\
-         retry.backoff.ms=200\n{more}",
-        database.folder.path().display()
+         retry.backoff.ms=200\n{extra}",
+        database.directory.path().display()
     )
 }
 
 #[test]
-fn copies_have_what_updates_left_alone() {
+fn copies_keep_unchanged_toast_values() {
     let Some(database) = Database::start() else { return };
     let node = Node::start();
-    let folder = TempDir::new().expect("temp dir is created");
+    let directory = TempDir::new().expect("temp dir is created");
     database.query("postgres", "CREATE DATABASE copy");
     database.query(
         "postgres",
@@ -54,16 +54,16 @@ fn copies_have_what_updates_left_alone() {
              auto.evolve=true\nreplace.null.with.default=false\n{NULLS}"
         ),
     );
-    let worker = Worker::start(&node, folder.path(), &[], &[&source, &sink]);
+    let worker = Worker::start(&node, directory.path(), &[], &[&source, &sink]);
     let rows = |name: &str| {
         let sql = "SELECT id, n, md5(note), md5(list::text), md5(parts::text), kind, amount, any_amount, at, day, clock \
                    FROM orders ORDER BY id";
         String::from_utf8(database.try_query(name, sql).stdout).expect("valid text")
     };
     let is_equal = || {
-        let begun = Instant::now();
+        let started_at = Instant::now();
         while rows("postgres") != rows("copy") {
-            assert!(begun.elapsed() < WAIT_TIMEOUT, "{}\n{}", rows("postgres"), rows("copy"));
+            assert!(started_at.elapsed() < WAIT_TIMEOUT, "{}\n{}", rows("postgres"), rows("copy"));
             std::thread::park_timeout(Duration::from_millis(100));
         }
     };
@@ -81,7 +81,7 @@ fn copies_have_what_updates_left_alone() {
 async fn gaps_and_tables_that_were_added_are_noticed() {
     let Some(database) = Database::start() else { return };
     let node = Node::start();
-    let folder = TempDir::new().expect("temp dir is created");
+    let directory = TempDir::new().expect("temp dir is created");
     database.query(
         "postgres",
         "CREATE TABLE a (id int PRIMARY KEY); CREATE TABLE b (id int UNIQUE NOT NULL, v text); INSERT INTO a VALUES (1); \
@@ -89,22 +89,22 @@ async fn gaps_and_tables_that_were_added_are_noticed() {
          CREATE TABLE o1 PARTITION OF o FOR VALUES FROM (0) TO (10); INSERT INTO o VALUES (1)",
     );
     let source = |tables: &str| {
-        let more = format!(
+        let extra = format!(
             "publication.autocreate.mode=filtered\ntable.include.list={tables}\nstatus.update.interval.ms=100\n"
         );
-        database.source("postgres", &more)
+        database.source("postgres", &extra)
     };
     let mut consumer = events(&node);
     let mut records = Vec::new();
     // Rows of a partitioned table use the parent table's name, both in the snapshot and afterward.
-    let worker = Worker::start(&node, folder.path(), &[], &[&source("public.a,public.o")]);
+    let worker = Worker::start(&node, directory.path(), &[], &[&source("public.a,public.o")]);
     read(&mut consumer, &mut records, 2).await;
     database.query("postgres", "INSERT INTO o VALUES (2)");
     read(&mut consumer, &mut records, 3).await;
     assert_eq!(records.iter().filter(|record| &*record.topic == "srv.public.o").count(), 2);
     worker.stop();
 
-    let worker = Worker::start(&node, folder.path(), &[], &[&source("public.a,public.b,public.o")]);
+    let worker = Worker::start(&node, directory.path(), &[], &[&source("public.a,public.b,public.o")]);
     worker.wait_for_states("source", "RUNNING,RUNNING");
     let has_added = "SELECT count(*) FROM pg_publication_tables WHERE tablename = 'b'";
     wait(|| (database.query("postgres", has_added) == "1").then_some(()));
@@ -128,7 +128,7 @@ async fn gaps_and_tables_that_were_added_are_noticed() {
     });
     database.query("postgres", "INSERT INTO a VALUES (100)");
     database.query("postgres", "SELECT pg_create_logical_replication_slot('debezium', 'pgoutput')");
-    let worker = Worker::start(&node, folder.path(), &[], &[&source("public.a,public.b,public.o")]);
+    let worker = Worker::start(&node, directory.path(), &[], &[&source("public.a,public.b,public.o")]);
     let status = worker.wait_for_states("source", "RUNNING,FAILED");
     assert!(
         status.contains("was recreated") && status.contains("snapshot.mode=when_needed"),
@@ -140,17 +140,17 @@ async fn gaps_and_tables_that_were_added_are_noticed() {
 async fn restarted_snapshots_report_intervening_deletions() {
     let Some(database) = Database::start() else { return };
     let node = Node::start();
-    let folder = TempDir::new().expect("temp dir is created");
+    let directory = TempDir::new().expect("temp dir is created");
     database.query(
         "postgres",
         "CREATE TABLE a (id int PRIMARY KEY, n int); INSERT INTO a SELECT i, 0 FROM generate_series(1, 4) i",
     );
-    let more = "snapshot.mode=always\nvalue.converter=JsonConverter\nvalue.converter.schemas.enable=false\n\
+    let extra = "snapshot.mode=always\nvalue.converter=JsonConverter\nvalue.converter.schemas.enable=false\n\
                 key.converter=JsonConverter\nkey.converter.schemas.enable=false\n";
-    let source = database.source("postgres", more);
+    let source = database.source("postgres", extra);
     let mut consumer = events(&node);
     let mut records = Vec::new();
-    let worker = Worker::start(&node, folder.path(), &[], &[&source]);
+    let worker = Worker::start(&node, directory.path(), &[], &[&source]);
     read(&mut consumer, &mut records, 4).await;
     worker.stop();
     records.clear();
@@ -160,7 +160,7 @@ async fn restarted_snapshots_report_intervening_deletions() {
         "DELETE FROM a WHERE id = 2; UPDATE a SET id = 5 WHERE id = 3; UPDATE a SET n = 1 WHERE id = 1; \
          DELETE FROM a WHERE id = 4; INSERT INTO a VALUES (4, 2)",
     );
-    let worker = Worker::start(&node, folder.path(), &[], &[&source]);
+    let worker = Worker::start(&node, directory.path(), &[], &[&source]);
     read(&mut consumer, &mut records, 7).await;
     database.query("postgres", "INSERT INTO a VALUES (6, 0)");
     read(&mut consumer, &mut records, 8).await;
@@ -183,18 +183,18 @@ async fn restarted_snapshots_report_intervening_deletions() {
 async fn partitions_and_keys_may_change_while_they_are_read() {
     let Some(database) = Database::start() else { return };
     let node = Node::start();
-    let folder = TempDir::new().expect("temp dir is created");
+    let directory = TempDir::new().expect("temp dir is created");
     database.query(
         "postgres",
         "CREATE TABLE o (id int PRIMARY KEY) PARTITION BY RANGE (id); \
          CREATE TABLE o1 PARTITION OF o FOR VALUES FROM (0) TO (10); INSERT INTO o VALUES (1); \
          CREATE TABLE k (id int PRIMARY KEY, n int); INSERT INTO k VALUES (1, 1)",
     );
-    let more = "publication.autocreate.mode=filtered\ntable.include.list=public.*\n";
-    let source = database.source("postgres", more);
+    let extra = "publication.autocreate.mode=filtered\ntable.include.list=public.*\n";
+    let source = database.source("postgres", extra);
     let mut consumer = events(&node);
     let mut records = Vec::new();
-    let worker = Worker::start(&node, folder.path(), &[], &[&source]);
+    let worker = Worker::start(&node, directory.path(), &[], &[&source]);
     read(&mut consumer, &mut records, 2).await;
     database.query(
         "postgres",
@@ -205,7 +205,7 @@ async fn partitions_and_keys_may_change_while_they_are_read() {
     worker.stop();
     // Changes keep the key that they were written with.
     database.query("postgres", "INSERT INTO k VALUES (2, 2); ALTER TABLE k RENAME id TO code");
-    let worker = Worker::start(&node, folder.path(), &[], &[&source]);
+    let worker = Worker::start(&node, directory.path(), &[], &[&source]);
     read(&mut consumer, &mut records, 4).await;
     let key = records[3].key_str().unwrap_or_default();
     assert!(key.contains(r#""payload":{"id":2}"#), "{key}");
@@ -213,25 +213,25 @@ async fn partitions_and_keys_may_change_while_they_are_read() {
 }
 
 #[test]
-fn slots_follow_a_log_of_other_tables_and_restarts_go_on() {
+fn slots_follow_a_log_of_other_tables_and_restarts_continue() {
     let Some(database) = Database::start() else { return };
     let node = Node::start();
-    let folder = TempDir::new().expect("temp dir is created");
+    let directory = TempDir::new().expect("temp dir is created");
     database.query("postgres", "CREATE TABLE a (id int PRIMARY KEY); CREATE TABLE other (id int); INSERT INTO a VALUES (1)");
-    let more = "publication.autocreate.mode=filtered\ntable.include.list=public.a\nstatus.update.interval.ms=100\n";
-    let source = database.source("postgres", more);
+    let extra = "publication.autocreate.mode=filtered\ntable.include.list=public.a\nstatus.update.interval.ms=100\n";
+    let source = database.source("postgres", extra);
     for _ in 0..2 {
         let worker =
-            Worker::start(&node, folder.path(), &["offset.flush.interval.ms=100"], &[&source]);
+            Worker::start(&node, directory.path(), &["offset.flush.interval.ms=100"], &[&source]);
         worker.wait_for_states("source", "RUNNING,RUNNING");
         // A slot that is created after the insert would be past it without ever advancing.
         wait(|| (database.query("postgres", STREAMING_READERS) == "1").then_some(()));
-        let behind = database.query(
+        let end_lsn = database.query(
             "postgres",
             "INSERT INTO other SELECT generate_series(1, 1000); SELECT pg_current_wal_lsn()",
         );
         let sql = format!(
-            "SELECT count(*) FROM pg_replication_slots WHERE confirmed_flush_lsn >= '{behind}'"
+            "SELECT count(*) FROM pg_replication_slots WHERE confirmed_flush_lsn >= '{end_lsn}'"
         );
         wait(|| (database.query("postgres", &sql) == "1").then_some(()));
         worker.stop();
@@ -239,10 +239,10 @@ fn slots_follow_a_log_of_other_tables_and_restarts_go_on() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn columns_are_masked_and_settings_that_would_protect_are_refused() {
+async fn columns_are_masked_and_unsupported_masks_are_rejected() {
     let Some(database) = Database::start() else { return };
     let node = Node::start();
-    let folder = TempDir::new().expect("temp dir is created");
+    let directory = TempDir::new().expect("temp dir is created");
     database.query(
         "postgres",
         "CREATE TABLE users (id int PRIMARY KEY, email text, name varchar(10), note text); \
@@ -258,9 +258,9 @@ async fn columns_are_masked_and_settings_that_would_protect_are_refused() {
         "name=query\nconnector.class=JdbcSource\nconnection.url=jdbc:postgresql:///postgres?host={}\n\
          connection.user=admin\nconnection.password={PASSWORD}\nmode=incrementing\nincrementing.column.name=id\n\
          topic.prefix=srv.query\nquery=SELECT id, upper(name) AS big FROM users WHERE id < 5\n",
-        database.folder.path().display()
+        database.directory.path().display()
     );
-    let worker = Worker::start(&node, folder.path(), &[], &[&source, &query]);
+    let worker = Worker::start(&node, directory.path(), &[], &[&source, &query]);
     let mut consumer = events(&node);
     let mut records = Vec::new();
     read(&mut consumer, &mut records, 2).await;
@@ -275,17 +275,17 @@ async fn columns_are_masked_and_settings_that_would_protect_are_refused() {
     for secret in ["example.com", "\"Ann\"", "out"] {
         assert!(!seen.contains(secret), "{secret}: {seen}");
     }
-    let refused = r#"{"connector.class":"JdbcSink","topics":"t","connection.url":"jdbc:postgresql:///x?user=u","field.mask.list":"a"}"#;
-    let (status, answer) = worker.send("PUT", "/connectors/refused/config", Some(refused));
-    assert!(status == 400 && answer.contains("field.mask.list"), "{status} {answer}");
+    let error = r#"{"connector.class":"JdbcSink","topics":"t","connection.url":"jdbc:postgresql:///x?user=u","field.mask.list":"a"}"#;
+    let (status, response) = worker.send("PUT", "/connectors/refused/config", Some(error));
+    assert!(status == 400 && response.contains("field.mask.list"), "{status} {response}");
     worker.stop();
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn rows_that_the_database_refuses_become_dead_letters() {
+async fn rows_that_the_database_rejects_become_dead_letters() {
     let Some(database) = Database::start() else { return };
     let node = Node::start();
-    let folder = TempDir::new().expect("temp dir is created");
+    let directory = TempDir::new().expect("temp dir is created");
     database.query("postgres", "CREATE DATABASE copy");
     // One constraint is checked for each row, and the other at commit.
     database.query(
@@ -305,7 +305,7 @@ async fn rows_that_the_database_refuses_become_dead_letters() {
          errors.deadletterqueue.topic.name=dead\nerrors.deadletterqueue.topic.replication.factor=1\n\
          errors.deadletterqueue.context.headers.enable=true\n",
     );
-    let worker = Worker::start(&node, folder.path(), &[], &[&source, &sink]);
+    let worker = Worker::start(&node, directory.path(), &[], &[&source, &sink]);
     wait(|| (database.query("copy", "SELECT count(*) FROM kept") == "5").then_some(()));
     let config = ConsumerConfig::from_pairs([
         ("bootstrap.servers", node.address.as_str()),
@@ -314,14 +314,14 @@ async fn rows_that_the_database_refuses_become_dead_letters() {
     ]);
     let mut consumer = Consumer::new(config.expect("the config is valid")).expect("an address");
     consumer.subscribe(["dead"]).await.expect("subscribed");
-    let mut letters: Vec<ConsumerRecord> = Vec::new();
-    read(&mut consumer, &mut letters, 4).await;
-    let ids = letters.iter().map(|letter| {
-        let key = Json::parse(letter.key.as_ref().expect("a key")).expect("valid JSON");
+    let mut dead_letters: Vec<ConsumerRecord> = Vec::new();
+    read(&mut consumer, &mut dead_letters, 4).await;
+    let ids = dead_letters.iter().map(|dead_letter| {
+        let key = Json::parse(dead_letter.key.as_ref().expect("a key")).expect("valid JSON");
         key.get("payload").and_then(|key| key.get("id")).and_then(Json::as_i64)
     });
     assert_eq!(ids.collect::<Vec<_>>(), [Some(1), Some(2), Some(3), Some(9)]);
-    let reason = letters[0]
+    let reason = dead_letters[0]
         .headers
         .iter()
         .find(|header| header.key.ends_with(b"exception.message"))
@@ -330,16 +330,16 @@ async fn rows_that_the_database_refuses_become_dead_letters() {
     assert!(
         reason.is_some_and(|reason| reason.contains("kept_n_check")),
         "{:?}",
-        letters[0].headers
+        dead_letters[0].headers
     );
     worker.stop();
 }
 
 #[test]
-fn a_first_copy_ends_no_transaction_that_changes_tables() {
+fn initial_snapshot_does_not_deadlock_with_ddl() {
     let Some(database) = Database::start() else { return };
     let node = Node::start();
-    let folder = TempDir::new().expect("temp dir is created");
+    let directory = TempDir::new().expect("temp dir is created");
     database.query(
         "postgres",
         "CREATE TABLE a (id int PRIMARY KEY); CREATE TABLE b (id int PRIMARY KEY); INSERT INTO a VALUES (1); \
@@ -348,15 +348,15 @@ fn a_first_copy_ends_no_transaction_that_changes_tables() {
     let mut psql = database.psql("postgres").stdin(Stdio::piped()).spawn().expect("psql runs");
     let mut change = psql.stdin.take().expect("stdio is piped");
     change.write_all(b"BEGIN; LOCK TABLE b;\n").expect("the write is accepted");
-    let locks = |table: &str, more: &str| {
+    let locks = |table: &str, extra: &str| {
         let sql =
-            format!("SELECT count(*) FROM pg_locks WHERE relation = '{table}'::regclass {more}");
+            format!("SELECT count(*) FROM pg_locks WHERE relation = '{table}'::regclass {extra}");
         database.query("postgres", &sql)
     };
     wait(|| (locks("b", "AND granted") == "1").then_some(()));
     // Creating a slot would wait for the transaction to finish.
     let source = database.source("postgres", "snapshot.mode=initial_only\n");
-    let worker = Worker::start(&node, folder.path(), &[], &[&source]);
+    let worker = Worker::start(&node, directory.path(), &[], &[&source]);
     // The snapshot is waiting for one table, and has already read or locked the other.
     wait(|| (locks("b", "AND NOT granted") == "1").then_some(()));
     change.write_all(b"ALTER TABLE a ADD n int; COMMIT;\n").expect("the write is accepted");
@@ -373,13 +373,13 @@ fn a_first_copy_ends_no_transaction_that_changes_tables() {
 async fn a_new_key_has_its_large_values_though_queries_see_the_commit_late() {
     let Some(database) = Database::start() else { return };
     let node = Node::start();
-    let folder = TempDir::new().expect("temp dir is created");
+    let directory = TempDir::new().expect("temp dir is created");
     let sql = |statements: &str| database.query("postgres", statements);
     sql(
         "CREATE TABLE t (id int PRIMARY KEY, note text); ALTER TABLE t ALTER note SET STORAGE EXTERNAL; \
          INSERT INTO t VALUES (1, repeat('x', 5000))",
     );
-    let worker = Worker::start(&node, folder.path(), &[], &[&database.source("postgres", "")]);
+    let worker = Worker::start(&node, directory.path(), &[], &[&database.source("postgres", "")]);
     let mut consumer = events(&node);
     let mut records = Vec::new();
     read(&mut consumer, &mut records, 1).await;

@@ -12,13 +12,13 @@ use crate::node::Node;
 fn examples_run_with_other_addresses_and_passwords() {
     let Some(database) = Database::start() else { return };
     let node = Node::start();
-    let folder = TempDir::new().expect("temp dir is created");
+    let directory = TempDir::new().expect("temp dir is created");
     database.query(
         "postgres",
         "CREATE TABLE inventory (id int PRIMARY KEY, name text); INSERT INTO inventory VALUES (1, 'x'); \
          CREATE TABLE accounts (id int PRIMARY KEY, amount numeric(9,0)); INSERT INTO accounts VALUES (1, 5)",
     );
-    let host = database.folder.path().display().to_string();
+    let host = database.directory.path().display().to_string();
     let url = format!("jdbc:postgresql://localhost:5432/postgres?host={host}");
     let debezium = format!(
         r#"{{"name": "fulfillment-connector", "config": {{
@@ -41,7 +41,7 @@ fn examples_run_with_other_addresses_and_passwords() {
             "connection.password": "{PASSWORD}", "insert.mode": "upsert", "table.name.format": "kafka_${{topic}}",
             "pk.mode": "record_value", "pk.fields": "id", "auto.create": "true"}}}}"#
     );
-    let worker = Worker::start(&node, folder.path(), &[], &[&debezium, &source, &sink]);
+    let worker = Worker::start(&node, directory.path(), &[], &[&debezium, &source, &sink]);
     for (name, topic) in [
         ("fulfillment-connector", "fulfillment.public.inventory"),
         ("jdbc_source", "postgres-accounts"),
@@ -60,7 +60,7 @@ fn examples_run_with_other_addresses_and_passwords() {
 async fn settings_narrow_what_is_copied() {
     let Some(database) = Database::start() else { return };
     let node = Node::start();
-    let folder = TempDir::new().expect("temp dir is created");
+    let directory = TempDir::new().expect("temp dir is created");
     database.query(
         "postgres",
         "CREATE TABLE a (id int PRIMARY KEY, v text, hidden int); CREATE TABLE b (id int PRIMARY KEY); \
@@ -78,9 +78,9 @@ async fn settings_narrow_what_is_copied() {
         "name=query\nconnector.class=JdbcSource\nconnection.url=jdbc:postgresql:///postgres?host={}\n\
          connection.user=admin\nconnection.password={PASSWORD}\nconnection.currentSchema=shop\nmode=incrementing\n\
          incrementing.column.name=id\ntopic.prefix=srv.query\nquery.masked=SELECT id FROM b\n",
-        database.folder.path().display()
+        database.directory.path().display()
     );
-    let worker = Worker::start(&node, folder.path(), &[], &[&source]);
+    let worker = Worker::start(&node, directory.path(), &[], &[&source]);
     let mut consumer = events(&node);
     let mut records = Vec::new();
     read(&mut consumer, &mut records, 1).await;
@@ -91,8 +91,8 @@ async fn settings_narrow_what_is_copied() {
         "UPDATE a SET hidden = 2; UPDATE a SET v = 'new'; INSERT INTO b VALUES (2)",
     );
     read(&mut consumer, &mut records, 3).await;
-    let (status, answer) = worker.send("PUT", "/connectors/query/config", Some(&json(&query)));
-    assert_eq!(status, 201, "{answer}");
+    let (status, response) = worker.send("PUT", "/connectors/query/config", Some(&json(&query)));
+    assert_eq!(status, 201, "{response}");
     read(&mut consumer, &mut records, 4).await;
     let mut shown: Vec<String> = records
         .iter()

@@ -17,15 +17,15 @@ pub(super) const STREAMING_READERS: &str =
     "SELECT count(*) FROM pg_stat_replication WHERE state IN ('catchup', 'streaming')";
 
 #[test]
-fn changes_come_once_while_workers_are_killed() {
+fn changes_arrive_exactly_once_while_workers_are_killed() {
     let Some(database) = Database::start() else { return };
     let node = Node::start_with(&["group.min.session.timeout.ms=100"]);
-    let folder = TempDir::new().expect("temp dir is created");
+    let directory = TempDir::new().expect("temp dir is created");
     let runtime = tokio::runtime::Runtime::new().expect("the runtime starts");
     database.query("postgres", "CREATE TABLE a (id int PRIMARY KEY, n int)");
     let start = |number: u32| {
         let settings = ["exactly.once.source.support=enabled", "session.timeout.ms=1000"];
-        Worker::join(&node, folder.path(), &format!("worker-{number}"), &settings)
+        Worker::join(&node, directory.path(), &format!("worker-{number}"), &settings)
     };
     let source = database.source(
         "postgres",
@@ -33,8 +33,8 @@ fn changes_come_once_while_workers_are_killed() {
          value.converter.schemas.enable=false\nstatus.update.interval.ms=100",
     );
     let mut worker = start(0);
-    let (status, answer) = worker.send("PUT", "/connectors/source/config", Some(&json(&source)));
-    assert_eq!(status, 201, "{answer}");
+    let (status, response) = worker.send("PUT", "/connectors/source/config", Some(&json(&source)));
+    assert_eq!(status, 201, "{response}");
     // An interrupted initial snapshot restarts from scratch; only changes are delivered exactly
     // once.
     wait(|| (database.query("postgres", STREAMING_READERS) == "1").then_some(()));
@@ -78,15 +78,15 @@ fn changes_come_once_while_workers_are_killed() {
 fn a_second_reader_of_a_slot_gets_an_error() {
     let Some(database) = Database::start() else { return };
     let node = Node::start();
-    let folder = TempDir::new().expect("temp dir is created");
+    let directory = TempDir::new().expect("temp dir is created");
     database.query("postgres", "CREATE TABLE a (id int PRIMARY KEY); INSERT INTO a VALUES (1)");
-    let more = "status.update.interval.ms=100\nslot.max.retries=2\nslot.retry.delay.ms=100";
-    let first = database.source("postgres", more);
-    let worker = Worker::start(&node, folder.path(), &[], &[&first]);
+    let extra = "status.update.interval.ms=100\nslot.max.retries=2\nslot.retry.delay.ms=100";
+    let first = database.source("postgres", extra);
+    let worker = Worker::start(&node, directory.path(), &[], &[&first]);
     wait(|| (database.query("postgres", STREAMING_READERS) == "1").then_some(()));
     let second = first.replace("name=source", "name=second").replace("prefix=srv", "prefix=other");
-    let (status, answer) = worker.send("PUT", "/connectors/second/config", Some(&json(&second)));
-    assert_eq!(status, 201, "{answer}");
+    let (status, response) = worker.send("PUT", "/connectors/second/config", Some(&json(&second)));
+    assert_eq!(status, 201, "{response}");
     let status = worker.wait_for_states("second", "RUNNING,FAILED");
     assert!(
         status.contains("is reading from the replication slot debezium")

@@ -69,7 +69,7 @@ fn wait_until_connector_waits_for(database: &Database, name: &str) {
 async fn snapshot_survives_a_table_swap_and_ignores_statement_timeout() {
     let Some(database) = Database::start() else { return };
     let node = Node::start();
-    let folder = TempDir::new().expect("temp dir is created");
+    let directory = TempDir::new().expect("temp dir is created");
     database.query(
         "postgres",
         "CREATE TABLE orders (id int PRIMARY KEY); INSERT INTO orders VALUES (1), (2), (3), (4); \
@@ -84,7 +84,7 @@ async fn snapshot_survives_a_table_swap_and_ignores_statement_timeout() {
     );
     // Creating a slot waits for two generations of transactions. The third is still open when the snapshot is taken.
     let first = Session::begin(&database, "first", "");
-    let worker = Worker::start(&node, folder.path(), &[], &[&source]);
+    let worker = Worker::start(&node, directory.path(), &[], &[&source]);
     wait_until_connector_waits_for(&database, "first");
     let second = Session::begin(&database, "second", "");
     first.commit();
@@ -105,7 +105,7 @@ async fn snapshot_survives_a_table_swap_and_ignores_statement_timeout() {
 
 /// Starts the stopped server as a standby, and promotes it.
 fn promote(database: &mut Database) {
-    std::fs::write(database.folder.path().join("data/standby.signal"), "")
+    std::fs::write(database.directory.path().join("data/standby.signal"), "")
         .expect("the write succeeds");
     database.resume();
     assert_eq!(database.query("postgres", "SELECT pg_promote()"), "t");
@@ -115,12 +115,12 @@ fn promote(database: &mut Database) {
 async fn failover_continues_unless_the_standby_lacks_changes_that_were_read() {
     let Some(mut database) = Database::start() else { return };
     let node = Node::start();
-    let folder = TempDir::new().expect("temp dir is created");
+    let directory = TempDir::new().expect("temp dir is created");
     let mut consumer = events(&node);
     let mut records = Vec::new();
     database.query("postgres", "CREATE TABLE t (id int PRIMARY KEY); INSERT INTO t VALUES (1)");
     let source = database.source("postgres", "");
-    let worker = Worker::start(&node, folder.path(), &[], &[&source]);
+    let worker = Worker::start(&node, directory.path(), &[], &[&source]);
     keys_until(&mut consumer, &mut records, 1).await;
 
     // The first standby has everything.
@@ -131,8 +131,8 @@ async fn failover_continues_unless_the_standby_lacks_changes_that_were_read() {
 
     // The second standby is a copy from this moment, and lacks the next transaction.
     database.crash();
-    let data = database.folder.path().join("data");
-    let standby = database.folder.path().join("standby");
+    let data = database.directory.path().join("data");
+    let standby = database.directory.path().join("standby");
     let copied = Command::new("cp").arg("-a").args([&data, &standby]).status();
     assert!(copied.expect("cp runs").success());
     database.resume();
@@ -146,7 +146,7 @@ async fn failover_continues_unless_the_standby_lacks_changes_that_were_read() {
     std::fs::rename(&standby, &data).expect("moved");
     promote(&mut database);
     database.query("postgres", "INSERT INTO t VALUES (3)");
-    let worker = Worker::start(&node, folder.path(), &[], &[&source]);
+    let worker = Worker::start(&node, directory.path(), &[], &[&source]);
     let status = worker.wait_for_states("source", "RUNNING,FAILED");
     assert!(
         status.contains("after a failover") && status.contains("snapshot.mode=when_needed"),
@@ -155,7 +155,7 @@ async fn failover_continues_unless_the_standby_lacks_changes_that_were_read() {
     worker.stop();
 
     let source = database.source("postgres", "snapshot.mode=when_needed");
-    let worker = Worker::start(&node, folder.path(), &[], &[&source]);
+    let worker = Worker::start(&node, directory.path(), &[], &[&source]);
     keys_until(&mut consumer, &mut records, 3).await;
     database.query("postgres", "INSERT INTO t VALUES (4)");
     keys_until(&mut consumer, &mut records, 4).await;

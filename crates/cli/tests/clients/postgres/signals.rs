@@ -12,12 +12,12 @@ const EXAMPLE: &str = r#"INSERT INTO myschema.debezium_signal (id, type, data)
     "type":"incremental",
     "additional-conditions":[{"data-collection": "schema1.table1" ,"filter":"color=''blue''"}]}');"#;
 
-fn database(more: &str) -> Option<Database> {
+fn database(extra: &str) -> Option<Database> {
     let database = Database::start()?;
     let [first, second] = COLUMNS;
     let tables = format!(
         "CREATE SCHEMA myschema; CREATE TABLE myschema.debezium_signal {SIGNAL_COLUMNS}; CREATE SCHEMA schema1; \
-         CREATE TABLE schema1.table1 {first}; CREATE TABLE schema1.table2 {second}; {more}"
+         CREATE TABLE schema1.table1 {first}; CREATE TABLE schema1.table2 {second}; {extra}"
     );
     database.query("postgres", &tables);
     Some(database)
@@ -46,7 +46,7 @@ fn a_table_that_is_added_later_is_read_while_it_changes_and_workers_are_killed()
 }
 
 #[test]
-fn signals_of_a_topic_are_carried_out_once_without_a_write_to_the_database() {
+fn signals_of_a_topic_are_executed_once_without_a_write_to_the_database() {
     let Some(database) = database(
         "CREATE TYPE size AS ENUM ('small', 'large'); \
          CREATE TABLE schema1.ordered (n int, size size, at timestamptz, bytes bytea, amount numeric, \

@@ -13,7 +13,7 @@ fn types_of_postgresql_reach_columns_of_mariadb() {
     let Some(database) = Database::start() else { return };
     let Some(copy) = mysql::Database::mariadb(&[]) else { return };
     let node = Node::start();
-    let folder = TempDir::new().expect("temp dir is created");
+    let directory = TempDir::new().expect("temp dir is created");
     database.query(
         "postgres",
         "CREATE TABLE t (id uuid PRIMARY KEY, n int, note text NOT NULL, flag boolean, amount numeric, at timestamptz, \
@@ -28,12 +28,12 @@ fn types_of_postgresql_reach_columns_of_mariadb() {
     );
     let sink = format!("name=sink\n{}", life::sink(&login, "srv.public.t"));
     let worker =
-        Worker::start(&node, folder.path(), &[], &[&database.source("postgres", ""), &sink]);
+        Worker::start(&node, directory.path(), &[], &[&database.source("postgres", ""), &sink]);
     let expect = |sql: &str, expected: &str| {
         let found = || {
             let status = worker.send("GET", "/connectors/sink/status", None).1;
             assert!(!status.contains("FAILED"), "{status}");
-            copy.try_sql(sql).unwrap_or_else(|refusal| refusal)
+            copy.try_sql(sql).unwrap_or_else(|error| error)
         };
         until(found, |found| found == expected);
     };

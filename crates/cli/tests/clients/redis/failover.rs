@@ -4,7 +4,7 @@ use std::ops::Range;
 
 use super::{CLASS, Redis};
 use crate::server::{Server, program};
-use crate::stores::{DEAD_LETTERS, Platform, TEXTS, fixture, headers, until};
+use crate::stores::{DEAD_LETTERS, Platform, STRING_CONVERTERS, fixture, headers, until};
 
 const FAST_SYNC: &str = "repl-diskless-sync-delay 0";
 
@@ -14,7 +14,7 @@ impl Redis {
     }
 
     fn await_text(&self, command: &str, text: &str) {
-        until(|| self.ask(command), |answer| answer.contains(text));
+        until(|| self.query(command), |response| response.contains(text));
     }
 }
 
@@ -40,7 +40,7 @@ fn writes_follow_the_primary_that_a_sentinel_promotes() {
         "bind 127.0.0.1\nport {}\nsentinel monitor main 127.0.0.1 {} 1\nuser watcher on >plugh +@all\n",
         sentinel.port, primary.0.port
     );
-    std::fs::write(sentinel.folder().join("sentinel.conf"), config).expect("the write succeeds");
+    std::fs::write(sentinel.directory().join("sentinel.conf"), config).expect("the write succeeds");
     let program = program("redis-server", "apt-get install redis-server").expect("installed");
     sentinel.start(&program, &["sentinel.conf", "--sentinel"].map(str::to_owned));
     let sentinel = Redis(sentinel);
@@ -48,7 +48,7 @@ fn writes_follow_the_primary_that_a_sentinel_promotes() {
     let platform = Platform::start(&["t"]);
     let absent = Server::prepare();
     let sink = format!(
-        "{CLASS}\ntopics=t\nredis.type=STRING\n{TEXTS}\nredis.sentinel.username=watcher\nredis.sentinel.password=plugh
+        "{CLASS}\ntopics=t\nredis.type=STRING\n{STRING_CONVERTERS}\nredis.sentinel.username=watcher\nredis.sentinel.password=plugh
         redis.uri=redis-sentinel://ann:xyzzy@127.0.0.1:{},{}/2#main",
         absent.port,
         sentinel.address()
@@ -62,8 +62,8 @@ fn writes_follow_the_primary_that_a_sentinel_promotes() {
     primary.0.kill();
     write_keys(&platform, 25..100, "after");
     until(
-        || sentinel.ask("SENTINEL FAILOVER main"),
-        |answer| answer == "OK" || answer.contains("INPROG"),
+        || sentinel.query("SENTINEL FAILOVER main"),
+        |response| response == "OK" || response.contains("INPROG"),
     );
     replica.expect("-n 2 DBSIZE", "100");
     replica.expect("-n 2 MGET t:24 t:25", "before after");
@@ -91,14 +91,14 @@ fn writes_leave_a_running_primary_as_soon_as_the_sentinel_names_another() {
         "bind 127.0.0.1\nport {}\nsentinel monitor main 127.0.0.1 {} 1\n",
         sentinel.port, primary.0.port
     );
-    std::fs::write(sentinel.folder().join("sentinel.conf"), config).expect("the write succeeds");
+    std::fs::write(sentinel.directory().join("sentinel.conf"), config).expect("the write succeeds");
     let program = program("redis-server", "apt-get install redis-server").expect("installed");
     sentinel.start(&program, &["sentinel.conf", "--sentinel"].map(str::to_owned));
     let sentinel = Redis(sentinel);
 
     let platform = Platform::start(&["t"]);
     let sink = format!(
-        "{CLASS}\ntopics=t\nredis.type=STRING\n{TEXTS}\nredis.uri=redis-sentinel://{}#main",
+        "{CLASS}\ntopics=t\nredis.type=STRING\n{STRING_CONVERTERS}\nredis.uri=redis-sentinel://{}#main",
         sentinel.address()
     );
     platform.configure("sink", &sink);
@@ -107,8 +107,8 @@ fn writes_leave_a_running_primary_as_soon_as_the_sentinel_names_another() {
 
     sentinel.await_text("SENTINEL REPLICAS main", "master-link-status ok");
     until(
-        || sentinel.ask("SENTINEL FAILOVER main"),
-        |answer| answer == "OK" || answer.contains("INPROG"),
+        || sentinel.query("SENTINEL FAILOVER main"),
+        |response| response == "OK" || response.contains("INPROG"),
     );
     sentinel.await_text("SENTINEL get-master-addr-by-name main", &replica.0.port.to_string());
     // The old primary still accepts writes, but no longer replicates them.
@@ -135,7 +135,7 @@ impl ClusterNode {
             tls_port(tls.port),
             bus.port
         ))?;
-        let id = redis.ask("CLUSTER MYID");
+        let id = redis.query("CLUSTER MYID");
         Some(ClusterNode { redis, id, tls, bus })
     }
 
@@ -177,7 +177,7 @@ fn writes_follow_the_slots_of_a_cluster_through_a_migration_and_a_failover() {
     );
     platform.configure("sink", &sink);
     let await_keys = |nodes: [&ClusterNode; 2], count: u32| {
-        let size = |node: &ClusterNode| node.redis.ask("DBSIZE").parse::<u32>().expect("a number");
+        let size = |node: &ClusterNode| node.redis.query("DBSIZE").parse::<u32>().expect("a number");
         until(|| nodes.map(size).iter().sum::<u32>().to_string(), |sum| sum == count.to_string());
     };
     // The tag `a` is in slot 15495, and the tag `b` in slot 3300.
@@ -215,7 +215,7 @@ fn writes_follow_the_slots_of_a_cluster_through_a_migration_and_a_failover() {
 
     platform.write("plain", [("{c}", "text")]);
     platform
-        .configure("plain", &format!("{}\nredis.type=STRING\n{TEXTS}", second.redis.sink("plain")));
+        .configure("plain", &format!("{}\nredis.type=STRING\n{STRING_CONVERTERS}", second.redis.sink("plain")));
     let status = platform.worker().wait_for_states("plain", "RUNNING,FAILED");
     assert!(status.contains("redis.cluster=true"), "{status}");
 }

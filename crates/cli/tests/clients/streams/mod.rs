@@ -73,7 +73,7 @@ async fn node() -> Node {
     node_with(&[]).await
 }
 
-async fn node_with(more: &[&str]) -> Node {
+async fn node_with(extra: &[&str]) -> Node {
     let settings = [
         "group.min.session.timeout.ms=100",
         "transaction.state.log.num.partitions=2",
@@ -82,7 +82,7 @@ async fn node_with(more: &[&str]) -> Node {
         // Some tests write records with timestamps from 1970.
         "log.retention.ms=-1",
     ];
-    let node = Node::start_with(&[&settings[..], more].concat());
+    let node = Node::start_with(&[&settings[..], extra].concat());
     node.create("lines", 2).await;
     node.create("words", 1).await;
     node
@@ -110,7 +110,7 @@ struct Counts {
 }
 
 impl Counts {
-    async fn of(node: &Node) -> Self {
+    async fn new(node: &Node) -> Self {
         let config = ConsumerConfig {
             offset_reset: OffsetReset::Earliest,
             isolation: IsolationLevel::ReadCommitted,
@@ -123,7 +123,7 @@ impl Counts {
     }
 
     /// Reads any records that arrive within a short time.
-    async fn read_on(&mut self) {
+    async fn read_more(&mut self) {
         for record in
             self.consumer.poll(Duration::from_millis(100)).await.expect("the poll succeeds")
         {
@@ -135,10 +135,10 @@ impl Counts {
     }
 
     async fn read_until(&mut self, is_enough: impl Fn(&BTreeMap<String, Vec<i64>>) -> bool) {
-        let begun = Instant::now();
+        let started_at = Instant::now();
         while !is_enough(&self.words) {
-            assert!(begun.elapsed() < WAIT_TIMEOUT, "{:?}", self.words);
-            self.read_on().await;
+            assert!(started_at.elapsed() < WAIT_TIMEOUT, "{:?}", self.words);
+            self.read_more().await;
         }
     }
 
@@ -170,7 +170,7 @@ async fn started(topology: &Topology, config: StreamsConfig) -> KafkaStreams {
 async fn word_counts_continue_across_restarts() {
     let node = node().await;
     let state = TempDir::new().expect("temp dir is created");
-    let mut counts = Counts::of(&node).await;
+    let mut counts = Counts::new(&node).await;
     write(&node, ["a b a", "c a"]).await;
     let streams = running(&node, &state, &[]).await;
     counts.read_to(&[("a", 3), ("b", 1), ("c", 1)]).await;
@@ -228,7 +228,7 @@ async fn killed_instances_count_exactly_once() {
     let node = node().await;
     let state = TempDir::new().expect("temp dir is created");
     let config = config(&node, &state, &[("processing.guarantee", "exactly_once_v2")]);
-    let mut counts = Counts::of(&node).await;
+    let mut counts = Counts::new(&node).await;
     let mut total = 0;
     for _ in 0..3 {
         let instance = Instance::start(&config);
@@ -259,18 +259,18 @@ fn tasks(streams: &KafkaStreams) -> BTreeSet<TaskId> {
 #[tokio::test]
 async fn instances_share_tasks_and_take_over() {
     let node = node().await;
-    let folders = [(); 2].map(|()| TempDir::new().expect("temp dir is created"));
-    let mut counts = Counts::of(&node).await;
-    let first = running(&node, &folders[0], &[]).await;
+    let directories = [(); 2].map(|()| TempDir::new().expect("temp dir is created"));
+    let mut counts = Counts::new(&node).await;
+    let first = running(&node, &directories[0], &[]).await;
     write(&node, ["a b c d"]).await;
     counts.read_to(&[("a", 1), ("b", 1), ("c", 1), ("d", 1)]).await;
     assert_eq!(tasks(&first).len(), 4);
 
-    let second = running(&node, &folders[1], &[]).await;
-    let begun = Instant::now();
+    let second = running(&node, &directories[1], &[]).await;
+    let started_at = Instant::now();
     while tasks(&first).len() != 2 || tasks(&second).len() != 2 {
-        assert!(begun.elapsed() < WAIT_TIMEOUT, "{:?} {:?}", tasks(&first), tasks(&second));
-        counts.read_on().await;
+        assert!(started_at.elapsed() < WAIT_TIMEOUT, "{:?} {:?}", tasks(&first), tasks(&second));
+        counts.read_more().await;
     }
     let all: BTreeSet<_> = tasks(&first).into_iter().chain(tasks(&second)).collect();
     assert_eq!(all.len(), 4);
@@ -286,16 +286,16 @@ async fn instances_share_tasks_and_take_over() {
 #[tokio::test]
 async fn standbys_have_the_rows_of_active_tasks() {
     let node = node().await;
-    let folders = [(); 2].map(|()| TempDir::new().expect("temp dir is created"));
+    let directories = [(); 2].map(|()| TempDir::new().expect("temp dir is created"));
     let settings = |server| [("num.standby.replicas", "1"), ("application.server", server)];
-    let first = running(&node, &folders[0], &settings("first:1")).await;
-    let second = running(&node, &folders[1], &settings("second:2")).await;
-    let mut counts = Counts::of(&node).await;
+    let first = running(&node, &directories[0], &settings("first:1")).await;
+    let second = running(&node, &directories[1], &settings("second:2")).await;
+    let mut counts = Counts::new(&node).await;
     write(&node, ["a b c d e f"; 10]).await;
     counts.read_to(&[("a", 10), ("f", 10)]).await;
-    let begun = Instant::now();
+    let started_at = Instant::now();
     loop {
-        assert!(begun.elapsed() < WAIT_TIMEOUT, "{:?}", second.metadata_for_local_threads());
+        assert!(started_at.elapsed() < WAIT_TIMEOUT, "{:?}", second.metadata_for_local_threads());
         let threads = [&first, &second].map(KafkaStreams::metadata_for_local_threads).concat();
         let standbys: BTreeSet<_> =
             threads.iter().flat_map(|thread| &thread.standby_tasks).collect();
@@ -307,7 +307,7 @@ async fn standbys_have_the_rows_of_active_tasks() {
         {
             break;
         }
-        counts.read_on().await;
+        counts.read_more().await;
     }
     let key = Value::new("a".to_owned());
     let found = first
@@ -328,12 +328,12 @@ async fn standbys_have_the_rows_of_active_tasks() {
     assert!(first.close(WAIT_TIMEOUT).await && second.close(WAIT_TIMEOUT).await);
 }
 
-fn refuse_bad(line: &str) -> Result<String, String> {
+fn reject_bad(line: &str) -> Result<String, String> {
     if line == "bad" { Err("a bad line".to_owned()) } else { Ok(line.to_owned()) }
 }
 
 #[tokio::test]
-async fn refused_records_become_dead_letters() {
+async fn rejected_records_become_dead_letters() {
     let node = node().await;
     let state = TempDir::new().expect("temp dir is created");
     node.create("dead", 1).await;
@@ -347,22 +347,22 @@ async fn refused_records_become_dead_letters() {
         ],
     );
     write(&node, ["good", "bad", "good"]).await;
-    let streams = KafkaStreams::new(&checked_word_count(&config, refuse_bad), config)
+    let streams = KafkaStreams::new(&checked_word_count(&config, reject_bad), config)
         .expect("the config is valid");
     streams.start().expect("startup succeeds");
-    let mut counts = Counts::of(&node).await;
+    let mut counts = Counts::new(&node).await;
     counts.read_to(&[("good", 2)]).await;
     let mut dead =
         Consumer::new(ConsumerConfig::new(&node.address, None)).expect("the config is valid");
     let partition = [TopicPartition::new("dead", 0)];
     dead.assign(&partition).await.expect("assign succeeds");
     dead.seek_to_beginning(&partition).expect("assigned");
-    let letter = tokio::time::timeout(WAIT_TIMEOUT, dead.recv())
+    let dead_letter = tokio::time::timeout(WAIT_TIMEOUT, dead.recv())
         .await
         .expect("no timeout")
         .expect("the read succeeds");
-    assert_eq!(letter.value_str(), Some("bad"));
-    assert!(letter.headers.iter().any(|header| header.key_text() == "__streams.errors.message"));
+    assert_eq!(dead_letter.value_str(), Some("bad"));
+    assert!(dead_letter.headers.iter().any(|header| header.key_text() == "__streams.errors.message"));
     assert!(streams.close(WAIT_TIMEOUT).await);
 }
 
@@ -381,7 +381,7 @@ async fn threads_that_panic_are_replaced_and_others_come_and_go() {
     streams.set_uncaught_exception_handler(replace).expect("not started");
     streams.start().expect("startup succeeds");
     write(&node, ["good", "bad", "good"]).await;
-    let mut counts = Counts::of(&node).await;
+    let mut counts = Counts::new(&node).await;
     counts.read_to(&[("good", 2), ("bad", 1)]).await;
     assert!(streams.add_stream_thread().expect("startup succeeds").is_some());
     assert_eq!(streams.metadata_for_local_threads().len(), 2);
@@ -394,11 +394,11 @@ async fn threads_that_panic_are_replaced_and_others_come_and_go() {
 #[tokio::test]
 async fn instances_end_together_if_a_handler_asks_for_it() {
     let node = node().await;
-    let folders = [(); 2].map(|()| TempDir::new().expect("temp dir is created"));
+    let directories = [(); 2].map(|()| TempDir::new().expect("temp dir is created"));
     let mut instances = Vec::new();
-    for state in &folders {
+    for state in &directories {
         let config = config(&node, state, &[]);
-        let streams = KafkaStreams::new(&checked_word_count(&config, refuse_bad), config)
+        let streams = KafkaStreams::new(&checked_word_count(&config, reject_bad), config)
             .expect("the config is valid");
         let end_all = |_: &ottla_streams::Error| ExceptionResponse::ShutdownApplication;
         streams.set_uncaught_exception_handler(end_all).expect("not started");
@@ -441,7 +441,7 @@ async fn global_tables_are_read_by_all_tasks() {
     let streams = KafkaStreams::new(&builder.build().expect("the topology is valid"), config)
         .expect("the config is valid");
     streams.start().expect("startup succeeds");
-    let mut counts = Counts::of(&node).await;
+    let mut counts = Counts::new(&node).await;
     counts
         .read_until(|words| {
             words.get("Ada").is_some_and(|found| found.len() == 2) && words.contains_key("Bob")

@@ -3,7 +3,7 @@
 use super::*;
 
 /// Timeouts that are shorter than [`OUTAGE`].
-const IMPATIENT: [(&str, &str); 5] = [
+const SHORT_TIMEOUTS: [(&str, &str); 5] = [
     ("request.timeout.ms", "200"),
     ("delivery.timeout.ms", "300"),
     ("default.api.timeout.ms", "300"),
@@ -12,20 +12,20 @@ const IMPATIENT: [(&str, &str); 5] = [
 ];
 const OUTAGE: Duration = Duration::from_secs(4);
 /// How often the state is checked.
-const LOOK: Duration = Duration::from_millis(50);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Waits out an outage, asserting that the state satisfies `is_right` throughout.
-async fn lasts(streams: &KafkaStreams, is_right: impl Fn(State) -> bool) {
-    let mut looks = tokio::time::interval(LOOK);
-    let begun = Instant::now();
-    while begun.elapsed() < OUTAGE {
+async fn assert_state_during_outage(streams: &KafkaStreams, is_right: impl Fn(State) -> bool) {
+    let mut looks = tokio::time::interval(POLL_INTERVAL);
+    let started_at = Instant::now();
+    while started_at.elapsed() < OUTAGE {
         looks.tick().await;
         assert!(is_right(streams.state()), "{}", streams.state());
     }
 }
 
 /// Stops the node while words are being counted, and starts it again later. Returns the number of lines.
-async fn outlast(node: &mut Node, streams: &KafkaStreams, counts: &mut Counts) -> i64 {
+async fn run_outages(node: &mut Node, streams: &KafkaStreams, counts: &mut Counts) -> i64 {
     let mut total = 0;
     for _ in 0..2 {
         write(node, ["a b"; 200]).await;
@@ -36,8 +36,8 @@ async fn outlast(node: &mut Node, streams: &KafkaStreams, counts: &mut Counts) -
             .read_until(|words| words.get("a").is_some_and(|counts| counts.last() >= Some(&first)))
             .await;
         node.stop();
-        lasts(streams, State::is_running_or_rebalancing).await;
-        node.start_again();
+        assert_state_during_outage(streams, State::is_running_or_rebalancing).await;
+        node.restart();
     }
     write(node, ["a b"]).await;
     total + 1
@@ -47,9 +47,9 @@ async fn outlast(node: &mut Node, streams: &KafkaStreams, counts: &mut Counts) -
 async fn outages_end_no_application() {
     let mut node = node().await;
     let state = TempDir::new().expect("temp dir is created");
-    let streams = running(&node, &state, &IMPATIENT).await;
-    let mut counts = Counts::of(&node).await;
-    let total = outlast(&mut node, &streams, &mut counts).await;
+    let streams = running(&node, &state, &SHORT_TIMEOUTS).await;
+    let mut counts = Counts::new(&node).await;
+    let total = run_outages(&mut node, &streams, &mut counts).await;
     // Records may be counted twice, but none is lost.
     counts
         .read_until(|words| {
@@ -64,14 +64,14 @@ async fn outages_end_no_application() {
 async fn transactions_resume_after_an_outage() {
     let mut node = node().await;
     let state = TempDir::new().expect("temp dir is created");
-    let settings: Vec<_> = [&IMPATIENT[..], &[("processing.guarantee", "exactly_once_v2")]]
+    let settings: Vec<_> = [&SHORT_TIMEOUTS[..], &[("processing.guarantee", "exactly_once_v2")]]
         .concat()
         .into_iter()
         .filter(|(key, _)| *key != "delivery.timeout.ms")
         .collect();
     let streams = running(&node, &state, &settings).await;
-    let mut counts = Counts::of(&node).await;
-    let total = outlast(&mut node, &streams, &mut counts).await;
+    let mut counts = Counts::new(&node).await;
+    let total = run_outages(&mut node, &streams, &mut counts).await;
     counts.read_to(&[("a", total), ("b", total)]).await;
     let expected: Vec<i64> = (1..=total).collect();
     assert_eq!(counts.words["a"], expected);
@@ -92,7 +92,7 @@ async fn applications_can_start_before_the_cluster() {
         write(&node, ["a"]).await;
         node.stop();
 
-        let settings: Vec<_> = [&IMPATIENT[..], &[("processing.guarantee", guarantee)]]
+        let settings: Vec<_> = [&SHORT_TIMEOUTS[..], &[("processing.guarantee", guarantee)]]
             .concat()
             .into_iter()
             .filter(|(key, _)| guarantee == "at_least_once" || *key != "delivery.timeout.ms")
@@ -110,9 +110,9 @@ async fn applications_can_start_before_the_cluster() {
         let streams = KafkaStreams::new(&builder.build().expect("the topology is valid"), config)
             .expect("the config is valid");
         streams.start().expect("startup succeeds");
-        lasts(&streams, |state| state == State::Rebalancing).await;
-        node.start_again();
-        Counts::of(&node).await.read_to(&[("Ada", 1)]).await;
+        assert_state_during_outage(&streams, |state| state == State::Rebalancing).await;
+        node.restart();
+        Counts::new(&node).await.read_to(&[("Ada", 1)]).await;
         assert!(streams.close(WAIT_TIMEOUT).await);
     }
 }

@@ -15,7 +15,7 @@ async fn running_tasks_follow_the_topics_of_their_pattern() {
         builder.stream(TopicSelection::Pattern("in-.*".to_owned()));
     all.map(|_, number| (number.to_owned(), 1_i64)).to("words");
     let streams = started(&builder.build().expect("the topology is valid"), config).await;
-    let mut counts = Counts::of(&node).await;
+    let mut counts = Counts::new(&node).await;
     // No topic matches yet.
     assert!(tasks(&streams).is_empty());
     node.create("in-a", 2).await;

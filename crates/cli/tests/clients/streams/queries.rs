@@ -27,7 +27,7 @@ async fn stores_and_metrics_can_be_read_while_the_instance_runs() {
     let state = TempDir::new().expect("temp dir is created");
     let streams = running(&node, &state, &[("metrics.recording.level", "DEBUG")]).await;
     write(&node, ["a b a", "c a"]).await;
-    Counts::of(&node).await.read_to(&[("a", 3), ("b", 1), ("c", 1)]).await;
+    Counts::new(&node).await.read_to(&[("a", 3), ("b", 1), ("c", 1)]).await;
 
     let counts: ReadOnlyKeyValueStore<String, i64> = streams.get_store("counts").expect("a store");
     assert_eq!(counts.get("a").expect("the read succeeds"), Some(3));
@@ -42,8 +42,8 @@ async fn stores_and_metrics_can_be_read_while_the_instance_runs() {
     let request = StateQueryRequest::in_store("counts", KeyQuery::<String, i64>::with_key("a"));
     let found = streams.query(&request.clone().require_active()).expect("the server responds");
     assert_eq!(found.partition_results.len(), 2);
-    let answers = found.partition_results.values().filter_map(|answer| answer.clone().ok()?);
-    assert_eq!(answers.collect::<Vec<_>>(), [3]);
+    let responses = found.partition_results.values().filter_map(|result| result.clone().ok()?);
+    assert_eq!(responses.collect::<Vec<_>>(), [3]);
     let bound = PositionBound::at(found.position.clone());
     let again =
         streams.query(&request.clone().with_position_bound(bound)).expect("the server responds");
@@ -54,8 +54,8 @@ async fn stores_and_metrics_can_be_read_while_the_instance_runs() {
     });
     let ahead =
         request.clone().with_position_bound(PositionBound::at(later)).with_partitions([0, 7]);
-    let refused = streams.query(&ahead).expect("the server responds").partition_results;
-    let reasons = refused.values().map(|answer| answer.as_ref().expect_err("no answer").reason);
+    let error = streams.query(&ahead).expect("the server responds").partition_results;
+    let reasons = error.values().map(|result| result.as_ref().expect_err("no answer").reason);
     assert_eq!(
         reasons.collect::<Vec<_>>(),
         [FailureReason::NotUpToBound, FailureReason::NotPresent]
@@ -97,7 +97,7 @@ async fn thread_keeps_processing_while_rows_are_iterated() {
             .map(String::as_str),
     )
     .await;
-    let mut counts = Counts::of(&node).await;
+    let mut counts = Counts::new(&node).await;
     counts.read_until(|counts| counts.len() == words.len()).await;
 
     let store = streams.store("counts").expect("a store");
@@ -119,19 +119,19 @@ async fn thread_keeps_processing_while_rows_are_iterated() {
 
 /// Counts the records restored to active and standby stores.
 #[derive(Clone, Default)]
-struct Seen {
+struct RestoreCounter {
     restored: Arc<AtomicU64>,
     copied: Arc<AtomicU64>,
 }
 
-impl StateRestoreListener for Seen {
+impl StateRestoreListener for RestoreCounter {
     fn on_restore_end(&self, changelog: &TopicPartition, store: &str, records: u64) {
         assert_eq!(*changelog.topic, format!("word-count-{store}-changelog"));
         self.restored.fetch_add(records, Ordering::Relaxed);
     }
 }
 
-impl StandbyUpdateListener for Seen {
+impl StandbyUpdateListener for RestoreCounter {
     fn on_batch_loaded(&self, _: &TopicPartition, _: &str, _: i64, records: u64) {
         self.copied.fetch_add(records, Ordering::Relaxed);
     }
@@ -140,21 +140,21 @@ impl StandbyUpdateListener for Seen {
 #[tokio::test]
 async fn copies_of_stores_can_be_read_and_followed() {
     let node = node().await;
-    let folders = [(); 2].map(|()| TempDir::new().expect("temp dir is created"));
-    let first = running(&node, &folders[0], &[("num.standby.replicas", "1")]).await;
+    let directories = [(); 2].map(|()| TempDir::new().expect("temp dir is created"));
+    let first = running(&node, &directories[0], &[("num.standby.replicas", "1")]).await;
     write(&node, ["a b c d"; 5]).await;
-    let mut counts = Counts::of(&node).await;
+    let mut counts = Counts::new(&node).await;
     counts.read_to(&[("a", 5), ("b", 5), ("c", 5), ("d", 5)]).await;
 
-    let config = config(&node, &folders[1], &[("num.standby.replicas", "1")]);
+    let config = config(&node, &directories[1], &[("num.standby.replicas", "1")]);
     let second = KafkaStreams::new(&word_count(&config), config).expect("the config is valid");
-    let seen = Seen::default();
+    let seen = RestoreCounter::default();
     second.set_global_state_restore_listener(seen.clone()).expect("not started");
     second.set_standby_update_listener(seen.clone()).expect("not started");
     second.start().expect("startup succeeds");
     second.wait_for(State::Running).await.expect("it is running");
     let stale = StoreQueryParameters::from_name("counts").enable_stale_stores();
-    let begun = Instant::now();
+    let started_at = Instant::now();
     loop {
         // Together, the active and standby tasks of an instance have all rows.
         let store = second.get_store::<ReadOnlyKeyValueStore<String, i64>>(stale.clone());
@@ -164,8 +164,8 @@ async fn copies_of_stores_can_be_read_and_followed() {
         if rows.len() == 4 && rows.iter().all(|(_, count)| *count == 5) && reported >= 20 {
             break;
         }
-        assert!(begun.elapsed() < WAIT_TIMEOUT, "{reported} records reported, rows: {rows:?}");
-        counts.read_on().await;
+        assert!(started_at.elapsed() < WAIT_TIMEOUT, "{reported} records reported, rows: {rows:?}");
+        counts.read_more().await;
     }
 
     assert!(first.close(WAIT_TIMEOUT).await && second.close(WAIT_TIMEOUT).await);

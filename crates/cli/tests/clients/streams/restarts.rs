@@ -14,24 +14,24 @@ use ottla_streams::{
 
 use super::*;
 
-const STEADY: (&str, &str) = ("commit.interval.ms", "600000");
+const RARE_COMMITS: (&str, &str) = ("commit.interval.ms", "600000");
 
 #[tokio::test]
-async fn offsets_of_tasks_that_stay_outlast_a_rebalance() {
+async fn offsets_of_tasks_that_stay_survive_a_rebalance() {
     let node = node().await;
-    let folders = [(); 2].map(|()| TempDir::new().expect("temp dir is created"));
-    let mut counts = Counts::of(&node).await;
+    let directories = [(); 2].map(|()| TempDir::new().expect("temp dir is created"));
+    let mut counts = Counts::new(&node).await;
     // Commits happen only during the rebalance and at shutdown.
-    let first = running(&node, &folders[0], &[STEADY]).await;
+    let first = running(&node, &directories[0], &[RARE_COMMITS]).await;
     node.write("lines", 0, 0..1).await;
     node.write("lines", 1, 1..2).await;
     counts.read_to(&[("0", 1), ("1", 1)]).await;
 
-    let second = running(&node, &folders[1], &[STEADY]).await;
-    let begun = Instant::now();
+    let second = running(&node, &directories[1], &[RARE_COMMITS]).await;
+    let started_at = Instant::now();
     while tasks(&first).len() != 2 || tasks(&second).len() != 2 {
-        assert!(begun.elapsed() < WAIT_TIMEOUT, "{:?} {:?}", tasks(&first), tasks(&second));
-        counts.read_on().await;
+        assert!(started_at.elapsed() < WAIT_TIMEOUT, "{:?} {:?}", tasks(&first), tasks(&second));
+        counts.read_more().await;
     }
     assert!(first.close(WAIT_TIMEOUT).await);
     node.write("lines", 0, 0..2).await;
@@ -67,13 +67,13 @@ async fn suppressed_results_come_after_a_restart() {
                 .expect("the config is valid"),
         )
     });
-    let mut counts = Counts::of(&node).await;
+    let mut counts = Counts::new(&node).await;
     let streams = started(&topology, config.clone()).await;
     node.write("lines", 0, 0..5).await;
-    let begun = Instant::now();
+    let started_at = Instant::now();
     while committed(&node).await < 5 {
-        assert!(begun.elapsed() < WAIT_TIMEOUT);
-        counts.read_on().await;
+        assert!(started_at.elapsed() < WAIT_TIMEOUT);
+        counts.read_more().await;
     }
     assert!(streams.close(WAIT_TIMEOUT).await);
 
@@ -98,13 +98,13 @@ async fn committed(node: &Node) -> i64 {
 }
 
 #[tokio::test]
-async fn final_results_come_once_across_restarts() {
+async fn final_results_arrive_exactly_once_across_restarts() {
     let node = node().await;
     let state = TempDir::new().expect("temp dir is created");
     let interval = ("__emit.interval.ms.kstreams.windowed.aggregation__", "0");
     let config = config(&node, &state, &[interval]);
     let topology = windowed(&config, EmitStrategy::OnWindowClose, |counts| counts);
-    let mut counts = Counts::of(&node).await;
+    let mut counts = Counts::new(&node).await;
     let steps = [(0..12, ("0", 9)), (12..22, ("10000", 10)), (22..32, ("20000", 10))];
     for (numbers, last) in steps {
         let streams = started(&topology, config.clone()).await;
@@ -141,7 +141,7 @@ async fn in_memory_global_stores_are_reloaded() {
             .to("words");
     }
     let topology = builder.build().expect("the topology is valid");
-    let mut counts = Counts::of(&node).await;
+    let mut counts = Counts::new(&node).await;
     for run in 1..=2 {
         let streams = started(&topology, config.clone()).await;
         write(&node, ["a"]).await;
@@ -196,7 +196,7 @@ async fn global_stores_are_reset_when_their_topic_is_recreated() {
         }
     };
     let wait_for = async |streams: &KafkaStreams, key: &str| {
-        let begun = Instant::now();
+        let started_at = Instant::now();
         for (topic, _) in TOPICS {
             let keys = || -> Vec<String> {
                 let rows =
@@ -204,7 +204,7 @@ async fn global_stores_are_reset_when_their_topic_is_recreated() {
                 rows.iter().filter_map(|(key, _)| key.get::<String>().cloned()).collect()
             };
             while keys() != [key] {
-                assert!(begun.elapsed() < WAIT_TIMEOUT, "{topic}: {:?} instead of {key}", keys());
+                assert!(started_at.elapsed() < WAIT_TIMEOUT, "{topic}: {:?} instead of {key}", keys());
                 tokio::task::yield_now().await;
             }
         }
@@ -249,7 +249,7 @@ async fn stores_have_the_last_transaction_of_an_earlier_owner() {
     let node = node().await;
     let state = TempDir::new().expect("temp dir is created");
     let settings = [("processing.guarantee", "exactly_once_v2")];
-    let mut counts = Counts::of(&node).await;
+    let mut counts = Counts::new(&node).await;
     let streams = running(&node, &state, &settings).await;
     write(&node, ["a"]).await;
     counts.read_to(&[("a", 1)]).await;
@@ -263,7 +263,7 @@ async fn stores_have_the_last_transaction_of_an_earlier_owner() {
     streams.start().expect("startup succeeds");
     write(&node, ["a"]).await;
     for _ in 0..10 {
-        counts.read_on().await;
+        counts.read_more().await;
     }
     owner.commit_transaction().await.expect("the commit succeeds");
     counts.read_to(&[("a", 42)]).await;
@@ -274,7 +274,7 @@ async fn stores_have_the_last_transaction_of_an_earlier_owner() {
 #[tokio::test]
 async fn promoted_standbys_have_the_last_transaction_of_the_active_task() {
     let node = node().await;
-    let folders = [(); 2].map(|()| TempDir::new().expect("temp dir is created"));
+    let directories = [(); 2].map(|()| TempDir::new().expect("temp dir is created"));
     let settings = |server| {
         [
             ("processing.guarantee", "exactly_once_v2"),
@@ -282,16 +282,16 @@ async fn promoted_standbys_have_the_last_transaction_of_the_active_task() {
             ("application.server", server),
         ]
     };
-    let first = running(&node, &folders[0], &settings("first:1")).await;
-    let second = running(&node, &folders[1], &settings("second:2")).await;
-    let mut counts = Counts::of(&node).await;
+    let first = running(&node, &directories[0], &settings("first:1")).await;
+    let second = running(&node, &directories[1], &settings("second:2")).await;
+    let mut counts = Counts::new(&node).await;
     write(&node, ["a"]).await;
     counts.read_to(&[("a", 1)]).await;
-    let begun = Instant::now();
+    let started_at = Instant::now();
     let key = Value::new("a".to_owned());
     let active = loop {
-        assert!(begun.elapsed() < WAIT_TIMEOUT);
-        counts.read_on().await;
+        assert!(started_at.elapsed() < WAIT_TIMEOUT);
+        counts.read_more().await;
         let found =
             first.query_metadata_for_key("counts", &key).await.expect("the server responds");
         if let Some(found) = found.filter(|found| found.standby_hosts.len() == 1) {
@@ -303,7 +303,7 @@ async fn promoted_standbys_have_the_last_transaction_of_the_active_task() {
     assert!(active.close(WAIT_TIMEOUT).await);
     write(&node, ["a"]).await;
     for _ in 0..10 {
-        counts.read_on().await;
+        counts.read_more().await;
     }
     owner.commit_transaction().await.expect("the commit succeeds");
     counts.read_to(&[("a", 42)]).await;
@@ -331,9 +331,9 @@ impl Processor<Option<String>, String, String, i64> for Clock {
 #[tokio::test]
 async fn promoted_standbys_keep_the_stream_time() {
     let node = node().await;
-    let folders = [(); 2].map(|()| TempDir::new().expect("temp dir is created"));
+    let directories = [(); 2].map(|()| TempDir::new().expect("temp dir is created"));
     let mut instances = Vec::new();
-    for state in &folders {
+    for state in &directories {
         let config = config(&node, state, &[("num.standby.replicas", "1")]);
         let builder = StreamsBuilder::new(&config);
         let times = Stores::persistent_key_value_store("times");
@@ -342,14 +342,14 @@ async fn promoted_standbys_keep_the_stream_time() {
         lines.process(|| Clock, &["times"]).to("words");
         instances.push(started(&builder.build().expect("the topology is valid"), config).await);
     }
-    let mut counts = Counts::of(&node).await;
+    let mut counts = Counts::new(&node).await;
     node.write("lines", 0, 49..50).await;
     counts.read_to(&[("49", 50_000)]).await;
     let task = TaskId::new(0, 0);
-    let begun = Instant::now();
+    let started_at = Instant::now();
     let active = loop {
-        assert!(begun.elapsed() < WAIT_TIMEOUT);
-        counts.read_on().await;
+        assert!(started_at.elapsed() < WAIT_TIMEOUT);
+        counts.read_more().await;
         let threads = instances.iter().flat_map(KafkaStreams::metadata_for_local_threads);
         if threads.flat_map(|thread| thread.standby_tasks).any(|standby| standby == task)
             && let Some(active) =
@@ -369,7 +369,7 @@ async fn promoted_standbys_keep_the_stream_time() {
 #[tokio::test]
 async fn threads_that_miss_a_rebalance_count_exactly_once() {
     let node = node().await;
-    let folders = [(); 2].map(|()| TempDir::new().expect("temp dir is created"));
+    let directories = [(); 2].map(|()| TempDir::new().expect("temp dir is created"));
     let exactly_once = ("processing.guarantee", "exactly_once_v2");
     let settings = [
         exactly_once,
@@ -377,14 +377,14 @@ async fn threads_that_miss_a_rebalance_count_exactly_once() {
         ("producer.transaction.timeout.ms", "60000"),
         ("max.poll.interval.ms", "1000"),
     ];
-    let slow_config = config(&node, &folders[0], &settings);
+    let slow_config = config(&node, &directories[0], &settings);
     let lines = Arc::new(AtomicUsize::new(0));
-    let goes_on = Arc::new(AtomicBool::new(false));
+    let may_continue = Arc::new(AtomicBool::new(false));
     let read = Arc::clone(&lines);
-    let may_go_on = Arc::clone(&goes_on);
+    let is_released = Arc::clone(&may_continue);
     let topology = checked_word_count(&slow_config, move |line| {
         read.fetch_add(1, Ordering::Relaxed);
-        while line == "slow" && !may_go_on.load(Ordering::Relaxed) {
+        while line == "slow" && !is_released.load(Ordering::Relaxed) {
             std::thread::park_timeout(Duration::from_millis(10));
         }
         Ok(line.to_owned())
@@ -392,26 +392,26 @@ async fn threads_that_miss_a_rebalance_count_exactly_once() {
     let slow = started(&topology, slow_config).await;
     // Their words are in the transaction that the thread has open when it loses its tasks.
     write(&node, ["a"; 10]).await;
-    let begun = Instant::now();
+    let started_at = Instant::now();
     while lines.load(Ordering::Relaxed) < 10 {
-        assert!(begun.elapsed() < WAIT_TIMEOUT);
+        assert!(started_at.elapsed() < WAIT_TIMEOUT);
         tokio::task::yield_now().await;
     }
     write(&node, ["slow"]).await;
 
-    let config = config(&node, &folders[1], &[exactly_once]);
+    let config = config(&node, &directories[1], &[exactly_once]);
     let other = KafkaStreams::new(&word_count(&config), config).expect("the config is valid");
     other.start().expect("startup succeeds");
     while tasks(&other).len() != 4 {
-        assert!(begun.elapsed() < WAIT_TIMEOUT, "{:?}", tasks(&other));
+        assert!(started_at.elapsed() < WAIT_TIMEOUT, "{:?}", tasks(&other));
         tokio::task::yield_now().await;
     }
-    goes_on.store(true, Ordering::Relaxed);
-    let mut counts = Counts::of(&node).await;
+    may_continue.store(true, Ordering::Relaxed);
+    let mut counts = Counts::new(&node).await;
     // The slow thread rejoins, and later hands over all of its tasks cleanly.
     while tasks(&slow).len() != 2 || tasks(&other).len() != 2 {
-        assert!(begun.elapsed() < WAIT_TIMEOUT, "{:?} {:?}", tasks(&slow), tasks(&other));
-        counts.read_on().await;
+        assert!(started_at.elapsed() < WAIT_TIMEOUT, "{:?} {:?}", tasks(&slow), tasks(&other));
+        counts.read_more().await;
     }
     assert!(slow.close(WAIT_TIMEOUT).await);
     write(&node, ["a"; 10]).await;
@@ -425,8 +425,8 @@ async fn threads_that_miss_a_rebalance_count_exactly_once() {
 async fn latest_is_decided_once() {
     let node = node().await;
     let state = TempDir::new().expect("temp dir is created");
-    let settings = [("auto.offset.reset", "latest"), STEADY];
-    let mut counts = Counts::of(&node).await;
+    let settings = [("auto.offset.reset", "latest"), RARE_COMMITS];
+    let mut counts = Counts::new(&node).await;
     assert!(running(&node, &state, &settings).await.close(WAIT_TIMEOUT).await);
     node.write("lines", 0, 0..1).await;
     node.write("lines", 1, 1..2).await;
@@ -437,7 +437,7 @@ async fn latest_is_decided_once() {
 }
 
 /// Forwards each line as a word with a count of 1, starting from the earliest offset.
-fn passed_on(config: &StreamsConfig) -> Topology {
+fn passthrough_topology(config: &StreamsConfig) -> Topology {
     let builder = StreamsBuilder::new(config);
     let earliest =
         Consumed { offset_reset_policy: Some(AutoOffsetReset::Earliest), ..Consumed::default() };
@@ -464,11 +464,11 @@ async fn first_offsets_are_waited_for_while_their_transaction_is_open() {
     owner.send_offsets_to_transaction(&offsets, &group).await.expect("the write is accepted");
 
     let config = config(&node, &state, &[("processing.guarantee", "exactly_once_v2")]);
-    let streams = KafkaStreams::new(&passed_on(&config), config).expect("the config is valid");
+    let streams = KafkaStreams::new(&passthrough_topology(&config), config).expect("the config is valid");
     streams.start().expect("startup succeeds");
-    let mut counts = Counts::of(&node).await;
+    let mut counts = Counts::new(&node).await;
     for _ in 0..10 {
-        counts.read_on().await;
+        counts.read_more().await;
     }
     owner.commit_transaction().await.expect("the commit succeeds");
     node.write("lines", 0, 3..4).await;
@@ -480,28 +480,28 @@ async fn first_offsets_are_waited_for_while_their_transaction_is_open() {
 #[tokio::test]
 async fn instances_work_on_while_the_group_waits_for_a_dead_one() {
     let node = node().await;
-    let folders = [(); 3].map(|()| TempDir::new().expect("temp dir is created"));
+    let directories = [(); 3].map(|()| TempDir::new().expect("temp dir is created"));
     let settings = [
         ("processing.guarantee", "exactly_once_v2"),
         ("producer.transaction.timeout.ms", "1500"),
         ("session.timeout.ms", "8000"),
     ];
-    let configs = folders.each_ref().map(|state| config(&node, state, &settings));
+    let configs = directories.each_ref().map(|state| config(&node, state, &settings));
     let [first, second] = [0, 1].map(|number: usize| {
-        KafkaStreams::new(&passed_on(&configs[number]), configs[number].clone())
+        KafkaStreams::new(&passthrough_topology(&configs[number]), configs[number].clone())
             .expect("the config is valid")
     });
     first.start().expect("startup succeeds");
     second.start().expect("startup succeeds");
-    let mut counts = Counts::of(&node).await;
-    let begun = Instant::now();
+    let mut counts = Counts::new(&node).await;
+    let started_at = Instant::now();
     while tasks(&first).len() != 1 || tasks(&second).len() != 1 {
-        assert!(begun.elapsed() < WAIT_TIMEOUT, "{:?} {:?}", tasks(&first), tasks(&second));
-        counts.read_on().await;
+        assert!(started_at.elapsed() < WAIT_TIMEOUT, "{:?} {:?}", tasks(&first), tasks(&second));
+        counts.read_more().await;
     }
     // The instance closes without leaving the group.
     assert!(second.close_with(CloseOptions::timeout(WAIT_TIMEOUT).remain_in_group()).await);
-    let third = KafkaStreams::new(&passed_on(&configs[2]), configs[2].clone())
+    let third = KafkaStreams::new(&passthrough_topology(&configs[2]), configs[2].clone())
         .expect("the config is valid");
     third.start().expect("startup succeeds");
     let admin = node.admin();
@@ -511,7 +511,7 @@ async fn instances_work_on_while_the_group_waits_for_a_dead_one() {
         if groups.iter().any(|group| group.state == "PreparingRebalance") {
             break;
         }
-        assert!(begun.elapsed() < WAIT_TIMEOUT, "{groups:?}");
+        assert!(started_at.elapsed() < WAIT_TIMEOUT, "{groups:?}");
     }
     // Each line needs a commit, and together the commits take longer than the transaction timeout.
     let partition = tasks(&first).first().expect("a task").partition;

@@ -17,7 +17,7 @@ use ottla_streams::handlers::{ErrorHandler, Failure, HandlerResponse};
 use super::*;
 
 /// Starts an instance that is expected to fail, and returns its error.
-async fn refusal(node: &Node, state: &TempDir) -> ottla_streams::Error {
+async fn startup_error(node: &Node, state: &TempDir) -> ottla_streams::Error {
     let config = config(node, state, &[]);
     let streams = KafkaStreams::new(&word_count(&config), config).expect("the config is valid");
     streams.start().expect("startup succeeds");
@@ -31,8 +31,8 @@ async fn a_state_directory_serves_one_instance() {
     let state = TempDir::new().expect("temp dir is created");
     let streams = running(&node, &state, &[]).await;
     let config = config(&node, &state, &[]);
-    let refused = KafkaStreams::new(&word_count(&config), config).err().expect("in use");
-    assert!(refused.message().contains("multiple instances"), "{refused}");
+    let error = KafkaStreams::new(&word_count(&config), config).err().expect("in use");
+    assert!(error.message().contains("multiple instances"), "{error}");
     assert!(streams.close(WAIT_TIMEOUT).await);
 }
 
@@ -41,7 +41,7 @@ async fn internal_topics_with_wrong_partitions_are_named() {
     let node = node().await;
     let state = TempDir::new().expect("temp dir is created");
     node.create("word-count-counts-changelog", 5).await;
-    let error = refusal(&node, &state).await;
+    let error = startup_error(&node, &state).await;
     let expected = "word-count-counts-changelog has invalid partitions: expected: 2; actual: 5";
     assert!(error.message().contains(expected), "{error:?}");
 }
@@ -51,7 +51,7 @@ async fn missing_source_topics_are_named() {
     let node = node().await;
     let state = TempDir::new().expect("temp dir is created");
     node.delete("lines").await;
-    let error = refusal(&node, &state).await;
+    let error = startup_error(&node, &state).await;
     assert_eq!(error.kind(), ErrorKind::MissingSourceTopic);
     assert!(error.message().contains("[lines]"), "{error:?}");
 }
@@ -109,7 +109,7 @@ async fn instances_wait_for_the_sessions_of_stopped_ones_of_the_jvm() {
     jvm(&node).await.close_and_remain_in_group(WAIT_TIMEOUT).await.expect("close succeeds");
     write(&node, ["b"]).await;
     let streams = running(&node, &state, &[]).await;
-    let mut counts = Counts::of(&node).await;
+    let mut counts = Counts::new(&node).await;
     counts.read_to(&[("b", 1)]).await;
     assert!(!counts.words.contains_key("a"), "the offsets of the JVM are gone");
     assert!(streams.close(WAIT_TIMEOUT).await);
@@ -121,7 +121,7 @@ async fn instances_of_the_jvm_keep_their_group() {
     let state = TempDir::new().expect("temp dir is created");
     let mut jvm = jvm(&node).await;
 
-    let error = refusal(&node, &state).await;
+    let error = startup_error(&node, &state).await;
     assert!(error.message().contains("Kafka Streams for the JVM"), "{error:?}");
     write(&node, ["b"]).await;
     let record = tokio::time::timeout(WAIT_TIMEOUT, jvm.recv()).await.expect("no timeout");
@@ -145,8 +145,8 @@ async fn idle_tasks_wait_for_the_records_of_all_topics() {
     streams.wait_for(State::Running).await.expect("it is running");
     // Each value is the record's number; timestamps follow from it.
     node.write("merged", 0, 1..2).await;
-    let mut counts = Counts::of(&node).await;
-    counts.read_on().await;
+    let mut counts = Counts::new(&node).await;
+    counts.read_more().await;
     assert!(counts.words.is_empty(), "the task does not wait");
     node.write("other", 0, 0..3).await;
     node.write("merged", 0, 3..4).await;
@@ -162,7 +162,7 @@ async fn offsets_are_committed_in_their_interval_and_when_the_instance_closes() 
     let settings = [("commit.interval.ms", "600000"), ("statestore.cache.max.bytes", "1000000")];
     let streams = running(&node, &state, &settings).await;
     write(&node, ["a a a"]).await;
-    let begun = Instant::now();
+    let started_at = Instant::now();
     let store = streams.store("counts").expect("a store");
     let key = Value::new("a".to_owned());
     // The cache holds the counts back until the commit.
@@ -171,11 +171,11 @@ async fn offsets_are_committed_in_their_interval_and_when_the_instance_closes() 
         .expect("the read succeeds")
         .is_none_or(|row| row.value.get() != Some(&3_i64))
     {
-        assert!(begun.elapsed() < WAIT_TIMEOUT);
+        assert!(started_at.elapsed() < WAIT_TIMEOUT);
         tokio::task::yield_now().await;
     }
-    let mut counts = Counts::of(&node).await;
-    counts.read_on().await;
+    let mut counts = Counts::new(&node).await;
+    counts.read_more().await;
     assert!(counts.words.is_empty(), "{:?}", counts.words);
     assert!(streams.close(WAIT_TIMEOUT).await);
     counts.read_to(&[("a", 3)]).await;
@@ -189,11 +189,11 @@ async fn paused_instances_stay_in_the_group_and_process_nothing() {
     let streams = running(&node, &state, &[]).await;
     streams.pause();
     write(&node, ["a"]).await;
-    let mut counts = Counts::of(&node).await;
+    let mut counts = Counts::new(&node).await;
     // Wait longer than the session timeout.
-    let begun = Instant::now();
-    while begun.elapsed() < Duration::from_millis(1500) {
-        counts.read_on().await;
+    let started_at = Instant::now();
+    while started_at.elapsed() < Duration::from_millis(1500) {
+        counts.read_more().await;
     }
     assert!(counts.words.is_empty() && streams.is_paused());
     assert_eq!(streams.state(), State::Running);
@@ -257,7 +257,7 @@ async fn topics_can_be_read_from_an_age_on() {
     let streams = KafkaStreams::new(&builder.build().expect("the topology is valid"), config)
         .expect("the config is valid");
     streams.start().expect("startup succeeds");
-    let mut counts = Counts::of(&node).await;
+    let mut counts = Counts::new(&node).await;
     counts.read_to(&[("new", 1)]).await;
     write(&node, ["newer"]).await;
     counts.read_to(&[("newer", 1)]).await;
@@ -266,9 +266,9 @@ async fn topics_can_be_read_from_an_age_on() {
 }
 
 /// Skips records that cannot be written.
-struct LeaveOut;
+struct SkipRecord;
 
-impl ErrorHandler for LeaveOut {
+impl ErrorHandler for SkipRecord {
     fn handle(&self, _failure: &Failure<'_>) -> HandlerResponse {
         HandlerResponse::resume()
     }
@@ -280,22 +280,22 @@ async fn handlers_decide_about_records_that_are_too_large() {
     let state = TempDir::new().expect("temp dir is created");
     let settings = [("production.exception.handler", "LeaveOut"), ("max.request.size", "1000")];
     let mut config = config(&node, &state, &settings);
-    config.register_handler("LeaveOut", Arc::new(LeaveOut));
+    config.register_handler("LeaveOut", Arc::new(SkipRecord));
     let builder = StreamsBuilder::new(&config);
     let lines: KStream<Option<String>, String> = builder.stream("lines");
     lines.map(|_, line| (line.to_owned(), 1_i64)).to("words");
     let streams = started(&builder.build().expect("the topology is valid"), config).await;
     write(&node, ["a", &"long".repeat(1000), "b"]).await;
-    let mut counts = Counts::of(&node).await;
+    let mut counts = Counts::new(&node).await;
     counts.read_to(&[("a", 1), ("b", 1)]).await;
     assert_eq!(counts.words.len(), 2);
     assert!(streams.close(WAIT_TIMEOUT).await);
 }
 
 /// Continues processing, and sends records that cannot be written to the dead-letter topic.
-struct KeepAsLetter;
+struct SendToDeadLetterQueue;
 
-impl ErrorHandler for KeepAsLetter {
+impl ErrorHandler for SendToDeadLetterQueue {
     fn handle(&self, failure: &Failure<'_>) -> HandlerResponse {
         let dead_letters = failure.dead_letter().into_iter().collect();
         HandlerResponse { dead_letters, ..HandlerResponse::resume() }
@@ -324,7 +324,7 @@ async fn dead_letters_of_the_last_records_are_written() {
         ("commit.interval.ms", "600000"),
     ];
     let mut config = config(&node, &state, &settings);
-    config.register_handler("KeepAsLetter", Arc::new(KeepAsLetter));
+    config.register_handler("KeepAsLetter", Arc::new(SendToDeadLetterQueue));
     let builder = StreamsBuilder::new(&config);
     let lines: KStream<Option<String>, String> = builder.stream("lines");
     let read = Arc::new(AtomicUsize::new(0));
@@ -339,18 +339,18 @@ async fn dead_letters_of_the_last_records_are_written() {
     let long = "long".repeat(100);
     let longer = "long".repeat(2000);
     write(&node, [&long[..], &longer]).await;
-    let begun = Instant::now();
+    let started_at = Instant::now();
     while read.load(Ordering::Relaxed) < 2 {
-        assert!(begun.elapsed() < WAIT_TIMEOUT);
+        assert!(started_at.elapsed() < WAIT_TIMEOUT);
         tokio::task::yield_now().await;
     }
     assert!(streams.close(WAIT_TIMEOUT).await);
-    let mut letters =
+    let mut dead_letters =
         Consumer::new(ConsumerConfig::new(&node.address, None)).expect("the config is valid");
     let partition = [TopicPartition::new("dead", 0)];
-    assert_eq!(letters.end_offsets(&partition).await.expect("the server responds")[0].1, 1);
-    letters.assign(&partition).await.expect("assign succeeds");
-    letters.seek_to_beginning(&partition).expect("assigned");
-    let letter = tokio::time::timeout(WAIT_TIMEOUT, letters.recv()).await.expect("no timeout");
-    assert_eq!(letter.expect("the read succeeds").value_str(), Some(&long[..]));
+    assert_eq!(dead_letters.end_offsets(&partition).await.expect("the server responds")[0].1, 1);
+    dead_letters.assign(&partition).await.expect("assign succeeds");
+    dead_letters.seek_to_beginning(&partition).expect("assigned");
+    let dead_letter = tokio::time::timeout(WAIT_TIMEOUT, dead_letters.recv()).await.expect("no timeout");
+    assert_eq!(dead_letter.expect("the read succeeds").value_str(), Some(&long[..]));
 }

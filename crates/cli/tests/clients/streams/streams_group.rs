@@ -27,7 +27,7 @@ async fn node(settings: &[&str]) -> Node {
     node_with(&[&prompt[..], settings].concat()).await
 }
 
-fn folders<const COUNT: usize>() -> [TempDir; COUNT] {
+fn directories<const COUNT: usize>() -> [TempDir; COUNT] {
     [(); COUNT].map(|()| TempDir::new().expect("temp dir is created"))
 }
 
@@ -37,17 +37,17 @@ async fn described(node: &Node) -> DescribedGroup {
 }
 
 /// Reads counts until the instances are running with the given numbers of active tasks.
-async fn settle(counts: &mut Counts, wanted: &[(&KafkaStreams, usize)]) {
-    let begun = Instant::now();
-    let found = || wanted.iter().map(|(streams, _)| (streams.state(), tasks(streams).len()));
-    while !found().eq(wanted.iter().map(|(_, count)| (State::Running, *count))) {
-        assert!(begun.elapsed() < WAIT_TIMEOUT, "{:?}", found().collect::<Vec<_>>());
-        counts.read_on().await;
+async fn settle(counts: &mut Counts, expected: &[(&KafkaStreams, usize)]) {
+    let started_at = Instant::now();
+    let found = || expected.iter().map(|(streams, _)| (streams.state(), tasks(streams).len()));
+    while !found().eq(expected.iter().map(|(_, count)| (State::Running, *count))) {
+        assert!(started_at.elapsed() < WAIT_TIMEOUT, "{:?}", found().collect::<Vec<_>>());
+        counts.read_more().await;
     }
 }
 
 /// Starts an instance that is expected to fail, and returns its error.
-async fn refusal(topology: &Topology, config: StreamsConfig) -> ottla_streams::Error {
+async fn startup_error(topology: &Topology, config: StreamsConfig) -> ottla_streams::Error {
     let streams = KafkaStreams::new(topology, config).expect("the config is valid");
     streams.start().expect("startup succeeds");
     let ended = tokio::time::timeout(WAIT_TIMEOUT, streams.wait_for(State::Running));
@@ -63,8 +63,8 @@ fn assert_counted_once(counts: &Counts, total: i64) {
 #[tokio::test]
 async fn tasks_are_committed_before_they_move() {
     let node = node(&LONG_SESSIONS).await;
-    let [one, two] = folders();
-    let mut counts = Counts::of(&node).await;
+    let [one, two] = directories();
+    let mut counts = Counts::new(&node).await;
     let first = running(&node, &one, &[STREAMS, RARE_COMMITS]).await;
     let mut total = 0;
     let mut count_on = async |counts: &mut Counts| {
@@ -94,9 +94,9 @@ async fn tasks_are_committed_before_they_move() {
 async fn standbys_are_found_by_queries_and_take_over() {
     let settings = [&LONG_SESSIONS[..], &["group.streams.num.standby.replicas=1"]].concat();
     let node = node(&settings).await;
-    let [one, two] = folders();
+    let [one, two] = directories();
     let settings = |server| [STREAMS, ("application.server", server), ("client.tag.zone", server)];
-    let mut counts = Counts::of(&node).await;
+    let mut counts = Counts::new(&node).await;
     let first = running(&node, &one, &settings("first:1")).await;
     write(&node, ["a b c d e f"; 10]).await;
     counts.read_to(&[("a", 10), ("f", 10)]).await;
@@ -104,7 +104,7 @@ async fn standbys_are_found_by_queries_and_take_over() {
     settle(&mut counts, &[(&first, 2), (&second, 2)]).await;
 
     let key = Value::new("a".to_owned());
-    let begun = Instant::now();
+    let started_at = Instant::now();
     let rows = |streams: &KafkaStreams| {
         let stale = ottla_streams::StoreQueryParameters::from_name("counts").enable_stale_stores();
         let row = streams.store_with(stale).ok()?.get(&key).ok()??;
@@ -118,8 +118,8 @@ async fn standbys_are_found_by_queries_and_take_over() {
         if ports == [1, 2].into() && [&first, &second].map(rows) == [Some(10); 2] {
             break;
         }
-        assert!(begun.elapsed() < WAIT_TIMEOUT, "{found:?}");
-        counts.read_on().await;
+        assert!(started_at.elapsed() < WAIT_TIMEOUT, "{found:?}");
+        counts.read_more().await;
     }
     // Task offsets reach the coordinator with a later heartbeat.
     let members = loop {
@@ -127,8 +127,8 @@ async fn standbys_are_found_by_queries_and_take_over() {
         if members.iter().any(|member| !member.task_offsets.is_empty()) {
             break members;
         }
-        assert!(begun.elapsed() < WAIT_TIMEOUT, "no task offsets were reported: {members:?}");
-        counts.read_on().await;
+        assert!(started_at.elapsed() < WAIT_TIMEOUT, "no task offsets were reported: {members:?}");
+        counts.read_more().await;
     };
     assert!(members.iter().all(|member| member.client_tags.len() == 1), "{members:?}");
 
@@ -137,8 +137,8 @@ async fn standbys_are_found_by_queries_and_take_over() {
     counts.read_to(&["a", "b", "c", "d", "e", "f"].map(|word| (word, 11))).await;
     assert_counted_once(&counts, 11);
     while second.metadata_for_all_streams_clients().expect("the lookup succeeds").len() != 1 {
-        assert!(begun.elapsed() < WAIT_TIMEOUT);
-        counts.read_on().await;
+        assert!(started_at.elapsed() < WAIT_TIMEOUT);
+        counts.read_more().await;
     }
     assert!(second.close(WAIT_TIMEOUT).await);
 }
@@ -156,29 +156,29 @@ async fn count_half(node: &Node, counts: &mut Counts, total: &mut i64) {
 #[tokio::test]
 async fn kills_of_instances_and_of_the_node_count_exactly_once() {
     let mut node = node(&SHORT_SESSIONS).await;
-    let [one, two] = folders();
+    let [one, two] = directories();
     let settings = [STREAMS, EXACTLY_ONCE, ("transaction.timeout.ms", "3000")];
     // The successor of a killed static member has to wait until the instance ID is released.
     let own = [("group.instance.id", "counter"), ("session.timeout.ms", "60000")];
-    let of_static = config(&node, &one, &[&settings[..], &own].concat());
-    let mut counts = Counts::of(&node).await;
+    let static_config = config(&node, &one, &[&settings[..], &own].concat());
+    let mut counts = Counts::new(&node).await;
     let mut total = 0;
     let dynamic = Instance::start(&config(&node, &two, &settings));
-    let mut instance = Instance::start(&of_static);
+    let mut instance = Instance::start(&static_config);
     count_half(&node, &mut counts, &mut total).await;
-    let begun = Instant::now();
+    let started_at = Instant::now();
     while described(&node).await.members.len() < 2 {
-        assert!(begun.elapsed() < WAIT_TIMEOUT);
-        counts.read_on().await;
+        assert!(started_at.elapsed() < WAIT_TIMEOUT);
+        counts.read_more().await;
     }
     count_half(&node, &mut counts, &mut total).await;
     node.stop();
-    node.start_again();
+    node.restart();
     count_half(&node, &mut counts, &mut total).await;
     drop(dynamic);
     count_half(&node, &mut counts, &mut total).await;
     drop(instance);
-    instance = Instance::start(&of_static);
+    instance = Instance::start(&static_config);
     count_half(&node, &mut counts, &mut total).await;
     counts.read_to(&[("a", total), ("b", total)]).await;
     assert_counted_once(&counts, total);
@@ -188,58 +188,58 @@ async fn kills_of_instances_and_of_the_node_count_exactly_once() {
 #[tokio::test]
 async fn instances_that_were_fenced_join_again() {
     let node = node(&SHORT_SESSIONS).await;
-    let [state] = folders();
+    let [state] = directories();
     let instance = Instance::start(&config(&node, &state, &[STREAMS]));
     let signal = |name: &str| {
         let sent = Command::new("kill").args([name, &instance.0.id().to_string()]).status();
         assert!(sent.expect("kill runs").success());
     };
-    let mut counts = Counts::of(&node).await;
+    let mut counts = Counts::new(&node).await;
     write(&node, ["a"]).await;
     counts.read_to(&[("a", 1)]).await;
     signal("-STOP");
     await_no_members(&node, &mut counts).await;
     signal("-CONT");
-    let begun = Instant::now();
+    let started_at = Instant::now();
     while described(&node).await.members.is_empty() {
-        assert!(begun.elapsed() < WAIT_TIMEOUT);
-        counts.read_on().await;
+        assert!(started_at.elapsed() < WAIT_TIMEOUT);
+        counts.read_more().await;
     }
     write(&node, ["b"]).await;
     counts.read_until(|words| words.contains_key("b")).await;
 }
 
 async fn await_no_members(node: &Node, counts: &mut Counts) {
-    let begun = Instant::now();
+    let started_at = Instant::now();
     while !described(node).await.members.is_empty() {
-        assert!(begun.elapsed() < WAIT_TIMEOUT);
-        counts.read_on().await;
+        assert!(started_at.elapsed() < WAIT_TIMEOUT);
+        counts.read_more().await;
     }
 }
 
 #[tokio::test]
 async fn threads_that_lose_their_tasks_join_again() {
     let node = node(&LONG_SESSIONS).await;
-    let [one, two] = folders();
+    let [one, two] = directories();
     let settings = [STREAMS, EXACTLY_ONCE, ("max.poll.interval.ms", "1000")];
     let slow_config = config(&node, &one, &settings);
-    let goes_on = Arc::new(AtomicBool::new(false));
-    let may_go_on = Arc::clone(&goes_on);
+    let may_continue = Arc::new(AtomicBool::new(false));
+    let is_released = Arc::clone(&may_continue);
     let topology = checked_word_count(&slow_config, move |line| {
-        while !may_go_on.load(Ordering::Relaxed) {
+        while !is_released.load(Ordering::Relaxed) {
             std::thread::park_timeout(Duration::from_millis(10));
         }
         Ok(line.to_owned())
     });
     let slow = started(&topology, slow_config).await;
-    let mut counts = Counts::of(&node).await;
+    let mut counts = Counts::new(&node).await;
     write(&node, ["a b"; 10]).await;
     await_no_members(&node, &mut counts).await;
     let other = running(&node, &two, &[STREAMS, EXACTLY_ONCE]).await;
     counts.read_to(&[("a", 10), ("b", 10)]).await;
 
     // The slow thread wakes up holding records that the other instance has already counted.
-    goes_on.store(true, Ordering::Relaxed);
+    may_continue.store(true, Ordering::Relaxed);
     settle(&mut counts, &[(&slow, 2), (&other, 2)]).await;
     write(&node, ["a b"; 10]).await;
     counts.read_to(&[("a", 20), ("b", 20)]).await;
@@ -250,8 +250,8 @@ async fn threads_that_lose_their_tasks_join_again() {
 #[tokio::test]
 async fn static_members_get_their_tasks_back_without_a_rebalance() {
     let node = node(&LONG_SESSIONS).await;
-    let [one, two] = folders();
-    let mut counts = Counts::of(&node).await;
+    let [one, two] = directories();
+    let mut counts = Counts::new(&node).await;
     let settings = [STREAMS, ("group.instance.id", "counter")];
     let first = running(&node, &one, &settings).await;
     let other = running(&node, &two, &[STREAMS]).await;
@@ -267,15 +267,15 @@ async fn static_members_get_their_tasks_back_without_a_rebalance() {
 #[tokio::test]
 async fn applications_change_their_protocol_with_offsets_and_state() {
     let node = node(&LONG_SESSIONS).await;
-    let [state, other] = folders();
-    let mut counts = Counts::of(&node).await;
+    let [state, other] = directories();
+    let mut counts = Counts::new(&node).await;
     for (total, protocol) in (1..).zip(["classic", "streams", "classic"]) {
         write(&node, ["a b"]).await;
         let streams = running(&node, &state, &[("group.protocol", protocol)]).await;
         counts.read_to(&[("a", total), ("b", total)]).await;
         if total == 1 {
             let config = config(&node, &other, &[STREAMS]);
-            let error = refusal(&word_count(&config), config).await;
+            let error = startup_error(&word_count(&config), config).await;
             assert!(error.message().contains("not a streams group"), "{error:?}");
         }
         assert!(streams.close(WAIT_TIMEOUT).await);
@@ -286,7 +286,7 @@ async fn applications_change_their_protocol_with_offsets_and_state() {
 #[tokio::test]
 async fn tasks_follow_topics_with_fewer_partitions_as_they_grow() {
     let node = node(&LONG_SESSIONS).await;
-    let [state] = folders();
+    let [state] = directories();
     node.create("more", 1).await;
     let config = config(&node, &state, &[STREAMS]);
     let builder = StreamsBuilder::new(&config);
@@ -294,7 +294,7 @@ async fn tasks_follow_topics_with_fewer_partitions_as_they_grow() {
     let all = lines.merge(&builder.stream("more"));
     all.select_key(|_, line| line.to_owned()).map_values(|_| 1_i64).to("words");
     let streams = started(&builder.build().expect("the topology is valid"), config).await;
-    let mut counts = Counts::of(&node).await;
+    let mut counts = Counts::new(&node).await;
     node.grow("more", 3).await;
     let producer = Producer::new(ProducerConfig::new(&node.address)).expect("the config is valid");
     for (partition, word) in (0..).zip(["a", "b", "c"]) {
@@ -313,21 +313,21 @@ async fn tasks_follow_topics_with_fewer_partitions_as_they_grow() {
 #[tokio::test]
 async fn problems_of_topics_and_topologies_end_the_instance() {
     let node = node(&LONG_SESSIONS).await;
-    let [state] = folders();
-    let refused = async |settings: &[(&str, &str)]| {
+    let [state] = directories();
+    let rejected = async |settings: &[(&str, &str)]| {
         let config = config(&node, &state, &[&[STREAMS], settings].concat());
-        refusal(&word_count(&config), config).await
+        startup_error(&word_count(&config), config).await
     };
     node.create("word-count-counts-changelog", 5).await;
-    let error = refused(&[]).await;
+    let error = rejected(&[]).await;
     assert_eq!(error.kind(), ErrorKind::Topology, "{error:?}");
     assert!(error.message().contains("word-count-counts-changelog"), "{error:?}");
 
-    let error = refused(&[("topic.segment.bytes", "2000000")]).await;
+    let error = rejected(&[("topic.segment.bytes", "2000000")]).await;
     assert!(error.message().contains("keeps its first topology"), "{error:?}");
 
     node.delete("lines").await;
-    let error = refused(&[]).await;
+    let error = rejected(&[]).await;
     assert_eq!(error.kind(), ErrorKind::MissingSourceTopic, "{error:?}");
     assert!(error.message().contains("lines"), "{error:?}");
 }
@@ -336,7 +336,7 @@ async fn problems_of_topics_and_topologies_end_the_instance() {
 async fn brokers_without_the_protocol_are_named() {
     let without = ["group.coordinator.rebalance.protocols=classic,consumer"];
     let node = node(&without).await;
-    let [state] = folders();
+    let [state] = directories();
     let config = config(&node, &state, &[STREAMS]);
     let streams = KafkaStreams::new(&word_count(&config), config).expect("the config is valid");
     // The thread that should notify the group is also rejected.
@@ -351,15 +351,15 @@ async fn brokers_without_the_protocol_are_named() {
 #[tokio::test]
 async fn a_handler_ends_all_instances_of_the_group() {
     let node = node(&LONG_SESSIONS).await;
-    let [one, two] = folders();
+    let [one, two] = directories();
     let config = config(&node, &one, &[STREAMS]);
-    let failing = KafkaStreams::new(&checked_word_count(&config, refuse_bad), config)
+    let failing = KafkaStreams::new(&checked_word_count(&config, reject_bad), config)
         .expect("the config is valid");
     let end_all = |_: &ottla_streams::Error| ExceptionResponse::ShutdownApplication;
     failing.set_uncaught_exception_handler(end_all).expect("not started");
     failing.start().expect("startup succeeds");
     let other = running(&node, &two, &[STREAMS]).await;
-    settle(&mut Counts::of(&node).await, &[(&failing, 2), (&other, 2)]).await;
+    settle(&mut Counts::new(&node).await, &[(&failing, 2), (&other, 2)]).await;
     let read = tasks(&failing).into_iter().find(|task| task.subtopology == 0);
     let record =
         ProducerRecord::new("lines", "bad").with_partition(read.expect("a task").partition);

@@ -23,7 +23,7 @@ use crate::cluster::pool::{Peer, Purpose};
 use crate::connection::Connection;
 use crate::error::Error;
 use crate::metrics::otlp::{Period, metrics_data};
-use crate::metrics::{Point, Totals};
+use crate::metrics::{DataPoint, Totals};
 
 /// The push interval until a broker specifies one, as in Kafka.
 const INTERVAL_DEFAULT: Duration = Duration::from_mins(5);
@@ -32,7 +32,7 @@ const INTERVAL_DEFAULT: Duration = Duration::from_mins(5);
 const INTERVAL_MIN: Duration = Duration::from_millis(100);
 
 /// Maximum backoff after a request that got no response.
-const FAILURE_PAUSE: Duration = Duration::from_secs(5);
+const FAILURE_BACKOFF: Duration = Duration::from_secs(5);
 
 pub(super) struct Pusher {
     telemetry: Arc<Telemetry>,
@@ -42,13 +42,13 @@ pub(super) struct Pusher {
     interval: Duration,
     /// The current subscription, or `None` if no metrics are requested.
     subscription: Option<GetTelemetrySubscriptionsResponse>,
-    began_ms: i64,
-    pushed: Pushed,
+    started_ms: i64,
+    last_push: LastPush,
 }
 
 /// The counter totals that may already have reached a broker.
 #[derive(Clone)]
-struct Pushed {
+struct LastPush {
     totals: Totals,
     at: Instant,
     at_ms: i64,
@@ -57,12 +57,12 @@ struct Pushed {
 impl Pusher {
     /// Returns `None` if the cluster has been dropped.
     pub(super) fn new(telemetry: Arc<Telemetry>, owner: Arc<Owner>) -> Option<Self> {
-        let began_ms = owner.cluster.upgrade()?.clock.now_ms();
-        let pushed = Pushed { totals: Totals::new(), at: Instant::now(), at_ms: began_ms };
+        let started_ms = owner.cluster.upgrade()?.clock.now_ms();
+        let last_push = LastPush { totals: Totals::new(), at: Instant::now(), at_ms: started_ms };
         let address = None;
         let interval = INTERVAL_DEFAULT;
         let subscription = None;
-        Some(Self { telemetry, owner, address, interval, subscription, began_ms, pushed })
+        Some(Self { telemetry, owner, address, interval, subscription, started_ms, last_push })
     }
 
     /// Pushes metrics until the client closes or a broker rejects them with a fatal error.
@@ -75,33 +75,33 @@ impl Pusher {
                     tracing::debug!(%error, "the final metrics push failed");
                 }
             }
-            code = self.repeat() => {
+            code = self.push_loop() => {
                 tracing::warn!(error = code.name(), "a broker rejected this client's metrics; metrics push is now disabled");
             }
         }
-        telemetry.recorder.switch(false);
+        telemetry.recorder.set_enabled(false);
     }
 
     /// Pushes metrics in a loop, and returns the fatal error that ends it.
-    async fn repeat(&mut self) -> ErrorCode {
+    async fn push_loop(&mut self) -> ErrorCode {
         use ErrorCode::*;
         loop {
-            let pause = match self.step().await {
-                Ok(pause) => pause,
-                Err(Error::Api(refusal)) => {
+            let delay = match self.step().await {
+                Ok(delay) => delay,
+                Err(Error::Api(error)) => {
                     let was_push = self.subscription.take().is_some();
-                    match refusal.code {
-                        InvalidRequest | InvalidRecord | UnsupportedVersion => return refusal.code,
+                    match error.code {
+                        InvalidRequest | InvalidRecord | UnsupportedVersion => return error.code,
                         UnknownSubscriptionId | UnsupportedCompressionType if was_push => continue,
                         _ => self.interval,
                     }
                 }
                 Err(error) => {
                     tracing::debug!(%error, "a request for client metrics failed");
-                    self.interval.min(FAILURE_PAUSE)
+                    self.interval.min(FAILURE_BACKOFF)
                 }
             };
-            tokio::time::sleep(pause).await;
+            tokio::time::sleep(delay).await;
         }
     }
 
@@ -119,10 +119,10 @@ impl Pusher {
     async fn connection(&self) -> Result<Connection, Error> {
         loop {
             let cluster = self.cluster()?;
-            if let Some(open) = cluster.inner.pool.taking_metrics(self.address.as_deref()) {
+            if let Some(open) = cluster.inner.pool.telemetry_connection(self.address.as_deref()) {
                 return Ok(open);
             }
-            if self.telemetry.recorder.is_on() {
+            if self.telemetry.recorder.is_enabled() {
                 return cluster.any_connection().await;
             }
             drop(cluster);
@@ -143,7 +143,7 @@ impl Pusher {
             Ok(milliseconds) => Duration::from_millis(milliseconds).max(INTERVAL_MIN),
         };
         self.subscription = Some(response).filter(|it| !it.requested_metrics.is_empty());
-        self.telemetry.recorder.switch(self.subscription.is_some());
+        self.telemetry.recorder.set_enabled(self.subscription.is_some());
         if self.subscription.is_none() {
             return Ok(self.interval);
         }
@@ -156,7 +156,7 @@ impl Pusher {
     /// avoid waiting for a long poll.
     async fn terminate(&mut self) -> Result<(), Error> {
         let cluster = self.cluster()?;
-        let open = cluster.inner.pool.taking_metrics(self.address.as_deref());
+        let open = cluster.inner.pool.telemetry_connection(self.address.as_deref());
         let Some(mut connection) = open.filter(|_| self.subscription.is_some()) else {
             return Ok(());
         };
@@ -169,9 +169,9 @@ impl Pusher {
 
     async fn push(&mut self, connection: &Connection, terminating: bool) -> Result<(), Error> {
         let Some(subscription) = self.subscription.clone() else { return Ok(()) };
-        let before = self.pushed.clone();
+        let before = self.last_push.clone();
         let data = self.read(&subscription)?;
-        let (codec, metrics) = compressed(data, &subscription.accepted_compression_types);
+        let (codec, metrics) = compress_metrics(data, &subscription.accepted_compression_types);
         let request = PushTelemetryRequest {
             client_instance_id: *self.telemetry.instance_id.borrow(),
             subscription_id: subscription.subscription_id,
@@ -183,7 +183,7 @@ impl Pusher {
         let response = self.call(connection, &request).await?;
         // If the push is rejected, carry its counts over to the next push. Do not do so if there
         // was no response, because the push may have arrived.
-        check(response.error_code).inspect_err(|_| self.pushed = before)
+        check(response.error_code).inspect_err(|_| self.last_push = before)
     }
 
     /// Reads the metrics that the subscription requests and marks the counts as pushed.
@@ -192,17 +192,17 @@ impl Pusher {
         let image = cluster.metadata();
         let end_ms = cluster.now_ms();
         let is_delta = subscription.delta_temporality;
-        let start_ms = if is_delta { self.pushed.at_ms } else { self.began_ms };
+        let start_ms = if is_delta { self.last_push.at_ms } else { self.started_ms };
         let node_at = |address: &str| {
             image.nodes.values().find(|node| node.address() == address).map(|node| node.id)
         };
         let mut meters = self.telemetry.recorder.meters.lock();
-        let mut points = meters.counts(&self.pushed.totals, self.pushed.at.elapsed(), is_delta);
+        let mut points = meters.counts(&self.last_push.totals, self.last_push.at.elapsed(), is_delta);
         points.extend(meters.take_gauges(self.owner.kind, node_at));
-        self.pushed = Pushed { totals: meters.totals().clone(), at: Instant::now(), at_ms: end_ms };
+        self.last_push = LastPush { totals: meters.totals().clone(), at: Instant::now(), at_ms: end_ms };
         drop(meters);
-        let asks = |point: &Point, prefix: &str| prefix == "*" || point.name.starts_with(prefix);
-        points.retain(|point| subscription.requested_metrics.iter().any(|it| asks(point, it)));
+        let matches_prefix = |point: &DataPoint, prefix: &str| prefix == "*" || point.name.starts_with(prefix);
+        points.retain(|point| subscription.requested_metrics.iter().any(|it| matches_prefix(point, it)));
         Ok(metrics_data(&self.owner.attributes, &points, Period { start_ms, end_ms, is_delta }))
     }
 
@@ -227,11 +227,11 @@ fn check(error_code: i16) -> Result<(), Error> {
 }
 
 /// Compresses `data` with the first codec in `accepted` that this client supports, if any.
-fn compressed(data: Bytes, accepted: &[i8]) -> (CompressionType, Bytes) {
+fn compress_metrics(data: Bytes, accepted: &[i8]) -> (CompressionType, Bytes) {
     let mut out = Vec::new();
     let mut codecs = accepted.iter().filter_map(|id| CompressionType::from_id(id.cast_unsigned()));
-    match codecs.find(|codec| Compression::of(*codec).unsupported_reason().is_none()) {
-        Some(codec) if compress(Compression::of(codec), &data, &mut out).is_ok() => {
+    match codecs.find(|codec| Compression::new(*codec).unsupported_reason().is_none()) {
+        Some(codec) if compress(Compression::new(codec), &data, &mut out).is_ok() => {
             (codec, out.into())
         }
         _ => (CompressionType::None, data),

@@ -19,7 +19,7 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, DuplexStream};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, timeout};
 
-use super::CLOSE_WAIT;
+use super::CLOSE_TIMEOUT;
 use crate::connection::{Connecting, Network, Stream};
 use crate::metrics::ClientKind;
 use crate::{ClientConfig, Cluster, ErrorKind, Target};
@@ -39,8 +39,8 @@ enum ScriptedResponse {
 /// A broker that handles ApiVersions and forwards all other requests to the test.
 #[derive(Clone)]
 struct Broker {
-    takes_metrics: bool,
-    asked: mpsc::UnboundedSender<ReceivedRequest>,
+    supports_telemetry: bool,
+    requests: mpsc::UnboundedSender<ReceivedRequest>,
 }
 
 impl Network for Broker {
@@ -65,18 +65,18 @@ impl Broker {
             let version = start.header.request_api_version;
             let correlation_id = start.header.correlation_id;
             let response = if api == ApiKey::ApiVersions {
-                framed(api, version, correlation_id, &self.versions())
+                encode_frame(api, version, correlation_id, &self.versions())
             } else {
                 let request = RequestBody::decode(api, &mut reader, version).expect("a request");
-                let (answer, answered) = oneshot::channel();
-                self.asked.send((request, answer)).ok()?;
-                match answered.await.ok()? {
+                let (responder, receiver) = oneshot::channel();
+                self.requests.send((request, responder)).ok()?;
+                match receiver.await.ok()? {
                     ScriptedResponse::Subscription(response) => {
-                        framed(api, version, correlation_id, &response)
+                        encode_frame(api, version, correlation_id, &response)
                     }
                     ScriptedResponse::Push(code) => {
                         let error_code = code.code();
-                        framed(
+                        encode_frame(
                             api,
                             version,
                             correlation_id,
@@ -92,25 +92,25 @@ impl Broker {
     fn versions(&self) -> ApiVersionsResponse {
         let apis = [ApiKey::GetTelemetrySubscriptions, ApiKey::PushTelemetry];
         let listed = apis.map(|api| ApiVersion { api_key: api.number(), ..Default::default() });
-        let api_keys = if self.takes_metrics { listed.to_vec() } else { Vec::new() };
+        let api_keys = if self.supports_telemetry { listed.to_vec() } else { Vec::new() };
         ApiVersionsResponse { api_keys, ..Default::default() }
     }
 }
 
-fn framed(api: ApiKey, version: i16, correlation_id: i32, response: &impl Message) -> Bytes {
+fn encode_frame(api: ApiKey, version: i16, correlation_id: i32, response: &impl Message) -> Bytes {
     let mut writer = Writer::contiguous(64);
     write_response(&mut writer, response, api, version, correlation_id).expect("a response");
     writer.into_bytes()
 }
 
-struct Scene {
+struct Fixture {
     cluster: Cluster,
-    asked: mpsc::UnboundedReceiver<ReceivedRequest>,
+    requests: mpsc::UnboundedReceiver<ReceivedRequest>,
 }
 
-impl Scene {
+impl Fixture {
     /// Creates a connected client.
-    async fn new(kind: ClientKind, pushes: Option<&str>, takes_metrics: bool) -> Self {
+    async fn new(kind: ClientKind, pushes: Option<&str>, supports_telemetry: bool) -> Self {
         let pushes = pushes.map(|value| ("enable.metrics.push", value));
         let pairs = [("bootstrap.servers", "broker:1")].into_iter().chain(pushes);
         let values = pairs.map(|(key, value)| (key.to_owned(), value.to_owned())).collect();
@@ -121,40 +121,40 @@ impl Scene {
                 ClientConfig { metrics_push: true, ..ClientConfig::new("") },
             ),
         };
-        let (sender, asked) = mpsc::unbounded_channel();
-        let network = Arc::new(Broker { takes_metrics, asked: sender });
+        let (sender, requests) = mpsc::unbounded_channel();
+        let network = Arc::new(Broker { supports_telemetry, requests: sender });
         let clock = Arc::new(SystemClock::new());
         let random = Arc::new(OsRandom);
         let cluster =
             Cluster::in_world(config.expect("valid"), clock, random, network).expect("valid");
         cluster.push_metrics(kind, cluster.config(), &[]);
         cluster.connection(&Target::Any).await.expect("a connection");
-        Self { cluster, asked }
+        Self { cluster, requests }
     }
 
     /// Creates a producer whose broker subscribes to its record count.
     async fn subscribed() -> Self {
-        let mut scene = Self::new(ClientKind::Producer, None, true).await;
-        assert_eq!(scene.subscribe(1, &[SENT]).await, Uuid::ZERO);
+        let mut fixture = Self::new(ClientKind::Producer, None, true).await;
+        assert_eq!(fixture.subscribe(1, &[SENT]).await, Uuid::ZERO);
         assert_eq!(
-            scene.cluster.client_instance_id(INTERVAL).await.expect("the broker assigns an ID"),
+            fixture.cluster.client_instance_id(INTERVAL).await.expect("the broker assigns an ID"),
             INSTANCE
         );
-        scene
+        fixture
     }
 
     /// Returns the next request, or `None` if none arrives within an hour.
     async fn next(&mut self) -> Option<ReceivedRequest> {
-        timeout(Duration::from_hours(1), self.asked.recv()).await.ok().flatten()
+        timeout(Duration::from_hours(1), self.requests.recv()).await.ok().flatten()
     }
 
     /// Responds to a subscription request and returns the request's instance ID.
     async fn subscribe(&mut self, subscription_id: i32, prefixes: &[&str]) -> Uuid {
-        let Some((RequestBody::GetTelemetrySubscriptions(request), answer)) = self.next().await
+        let Some((RequestBody::GetTelemetrySubscriptions(request), responder)) = self.next().await
         else {
             panic!("expected a subscription request");
         };
-        let _ = answer.send(ScriptedResponse::Subscription(GetTelemetrySubscriptionsResponse {
+        let _ = responder.send(ScriptedResponse::Subscription(GetTelemetrySubscriptionsResponse {
             client_instance_id: INSTANCE,
             subscription_id,
             accepted_compression_types: vec![99, 1],
@@ -169,7 +169,7 @@ impl Scene {
     /// Responds to a push, which must report `records` records. Returns its subscription ID and
     /// whether it is the final push.
     async fn take_push(&mut self, records: f64, code: ErrorCode) -> (i32, bool) {
-        let Some((RequestBody::PushTelemetry(request), answer)) = self.next().await else {
+        let Some((RequestBody::PushTelemetry(request), responder)) = self.next().await else {
             panic!("expected a push request");
         };
         let data = decompress(CompressionType::Gzip, &request.metrics, 1 << 16).expect("gzip");
@@ -177,7 +177,7 @@ impl Scene {
         assert!(has(SENT.as_bytes()) && !has(b"record.send.rate"), "{data:?}");
         assert!(has(&[&[0x21][..], &records.to_le_bytes()].concat()), "{records}: {data:?}");
         assert_eq!(request.client_instance_id, INSTANCE);
-        let _ = answer.send(ScriptedResponse::Push(code));
+        let _ = responder.send(ScriptedResponse::Push(code));
         (request.subscription_id, request.terminating)
     }
 
@@ -192,82 +192,82 @@ impl Scene {
 
 #[tokio::test(start_paused = true)]
 async fn nothing_is_sent_unless_client_and_broker_both_want_it() {
-    for (kind, pushes, takes_metrics, refusal) in [
+    for (kind, pushes, supports_telemetry, rejection) in [
         (ClientKind::Producer, None, false, Some(ErrorKind::Unsupported)),
         (ClientKind::Producer, Some("false"), true, Some(ErrorKind::InvalidArgument)),
         (ClientKind::Admin, None, true, Some(ErrorKind::InvalidArgument)),
         (ClientKind::Admin, Some("true"), true, None),
         (ClientKind::Consumer, None, true, None),
     ] {
-        let mut scene = Scene::new(kind, pushes, takes_metrics).await;
-        let asked = scene.next().await;
-        assert_eq!(asked.is_some(), refusal.is_none(), "{kind:?} {pushes:?}");
-        assert_eq!(scene.cluster.meters().is_some(), refusal.is_none());
-        let error = scene
+        let mut fixture = Fixture::new(kind, pushes, supports_telemetry).await;
+        let requests = fixture.next().await;
+        assert_eq!(requests.is_some(), rejection.is_none(), "{kind:?} {pushes:?}");
+        assert_eq!(fixture.cluster.meters().is_some(), rejection.is_none());
+        let error = fixture
             .cluster
             .client_instance_id(INTERVAL)
             .await
             .expect_err("the broker does not respond");
-        assert_eq!(error.kind(), refusal.unwrap_or(ErrorKind::Timeout));
+        assert_eq!(error.kind(), rejection.unwrap_or(ErrorKind::Timeout));
     }
 }
 
 #[tokio::test(start_paused = true)]
 async fn each_record_is_counted_once_across_rejected_and_final_pushes() {
-    let mut scene = Scene::subscribed().await;
-    let began = Instant::now();
-    scene.send_records(5);
-    assert_eq!(scene.take_push(5.0, ErrorCode::None).await, (1, false));
-    let first = began.elapsed();
+    let mut fixture = Fixture::subscribed().await;
+    let started_at = Instant::now();
+    fixture.send_records(5);
+    assert_eq!(fixture.take_push(5.0, ErrorCode::None).await, (1, false));
+    let first = started_at.elapsed();
     assert!((INTERVAL / 2..=INTERVAL * 3 / 2).contains(&first), "{first:?}");
-    scene.send_records(3);
-    scene.take_push(3.0, ErrorCode::UnknownSubscriptionId).await;
-    assert_eq!(scene.subscribe(2, &[SENT]).await, INSTANCE);
-    assert_eq!(began.elapsed(), first + INTERVAL, "the client sends the request immediately");
-    scene.send_records(4);
-    assert_eq!(scene.take_push(7.0, ErrorCode::None).await, (2, false));
-    scene.send_records(2);
-    let cluster = scene.cluster.clone();
-    let ((), last) = tokio::join!(cluster.close(), scene.take_push(2.0, ErrorCode::None));
+    fixture.send_records(3);
+    fixture.take_push(3.0, ErrorCode::UnknownSubscriptionId).await;
+    assert_eq!(fixture.subscribe(2, &[SENT]).await, INSTANCE);
+    assert_eq!(started_at.elapsed(), first + INTERVAL, "the client sends the request immediately");
+    fixture.send_records(4);
+    assert_eq!(fixture.take_push(7.0, ErrorCode::None).await, (2, false));
+    fixture.send_records(2);
+    let cluster = fixture.cluster.clone();
+    let ((), last) = tokio::join!(cluster.close(), fixture.take_push(2.0, ErrorCode::None));
     assert_eq!(last, (2, true));
-    assert!(scene.next().await.is_none());
+    assert!(fixture.next().await.is_none());
 }
 
 #[tokio::test(start_paused = true)]
-async fn client_that_is_asked_for_nothing_measures_nothing_and_closes_at_once() {
-    let mut scene = Scene::new(ClientKind::Producer, None, true).await;
-    scene.subscribe(1, &[]).await;
-    let began = Instant::now();
-    assert_eq!(scene.subscribe(1, &[]).await, INSTANCE);
-    assert!(scene.cluster.meters().is_none());
-    scene.cluster.close().await;
-    assert_eq!(began.elapsed(), INTERVAL);
-    assert!(scene.next().await.is_none());
+async fn client_without_requested_metrics_records_nothing_and_closes_immediately() {
+    let mut fixture = Fixture::new(ClientKind::Producer, None, true).await;
+    fixture.subscribe(1, &[]).await;
+    let started_at = Instant::now();
+    assert_eq!(fixture.subscribe(1, &[]).await, INSTANCE);
+    assert!(fixture.cluster.meters().is_none());
+    fixture.cluster.close().await;
+    assert_eq!(started_at.elapsed(), INTERVAL);
+    assert!(fixture.next().await.is_none());
 }
 
 #[tokio::test(start_paused = true)]
-async fn last_push_passes_a_long_poll_and_a_silent_broker_does_not_hold_up_the_close() {
-    let mut scene = Scene::subscribed().await;
-    let connection = scene.cluster.connection(&Target::Any).await.expect("a connection");
+async fn final_push_bypasses_a_long_poll_and_does_not_block_close() {
+    let mut fixture = Fixture::subscribed().await;
+    let connection = fixture.cluster.connection(&Target::Any).await.expect("a connection");
     let _poll = connection.start(&ListGroupsRequest::default(), 0).await.expect("queued");
-    let _unanswered = scene.next().await.expect("the long poll");
-    let began = Instant::now();
-    scene.cluster.close().await;
-    assert_eq!(began.elapsed(), CLOSE_WAIT);
-    let last = scene.next().await.map(|(request, _)| request);
+    let _pending = fixture.next().await.expect("the long poll");
+    let started_at = Instant::now();
+    fixture.cluster.close().await;
+    assert_eq!(started_at.elapsed(), CLOSE_TIMEOUT);
+    let last = fixture.next().await.map(|(request, _)| request);
     assert!(matches!(last, Some(RequestBody::PushTelemetry(push)) if push.terminating));
 }
 
 #[tokio::test(start_paused = true)]
 async fn pushes_survive_a_disconnect_and_stop_on_rejection_or_drop() {
-    let mut scene = Scene::subscribed().await;
-    scene.send_records(1);
-    drop(scene.next().await.expect("a push"));
-    scene.send_records(6);
-    scene.take_push(6.0, ErrorCode::InvalidRecord).await;
-    assert!(scene.next().await.is_none() && scene.cluster.meters().is_none());
+    let mut fixture = Fixture::subscribed().await;
+    fixture.send_records(1);
+    drop(fixture.next().await.expect("a push"));
+    fixture.send_records(6);
+    fixture.take_push(6.0, ErrorCode::InvalidRecord).await;
+    assert!(fixture.next().await.is_none() && fixture.cluster.meters().is_none());
 
-    let Scene { cluster, mut asked } = Scene::subscribed().await;
+    let Fixture { cluster, mut requests } = Fixture::subscribed().await;
     drop(cluster);
-    assert!(asked.recv().await.is_none(), "the connection is closed");
+    assert!(requests.recv().await.is_none(), "the connection is closed");
 }

@@ -5,53 +5,53 @@ use std::collections::BTreeMap;
 use ottla_client::admin::{AclOperation, ResourceType};
 
 use crate::activity::{Event, EventKind};
-use crate::figures::{count, counted, duration};
+use crate::figures::{count, pluralize, duration};
 use crate::health::{Facts, Finding, Subject, Urgency};
 use crate::traffic::MINUTE_MS;
-use crate::transactions::{ALL_IDS, QuietTransaction};
+use crate::transactions::{ALL_IDS, IdleTransaction};
 
 /// Grace period for a coordinator to abort a timed-out transaction. Coordinators check every ten
 /// seconds.
 const ABORT_GRACE_MS: i64 = 30_000;
 /// A client is reported after this many denials, if the latest was recent.
-const REFUSALS_MIN: i64 = 20;
-const REFUSAL_AGE_MS_MAX: i64 = 10 * MINUTE_MS;
+const DENIALS_MIN: i64 = 20;
+const DENIAL_AGE_MS_MAX: i64 = 10 * MINUTE_MS;
 
 pub(super) fn stuck_transactions(facts: &Facts) -> Vec<Finding> {
-    let finding = |open: &QuietTransaction| {
-        let partition = &open.part.partition;
-        let offset = open.part.start_offset;
-        let (name, cause, next_step) = match &open.coordinated {
-            Some(whole) if !whole.is_overdue(facts.now_ms - ABORT_GRACE_MS) => return None,
-            Some(whole) if whole.is_ongoing() => (
-                whole.transactional_id.clone(),
+    let finding = |open: &IdleTransaction| {
+        let partition = &open.transaction.partition;
+        let offset = open.transaction.start_offset;
+        let (name, cause, next_step) = match &open.coordinator_view {
+            Some(transaction) if !transaction.is_overdue(facts.now_ms - ABORT_GRACE_MS) => return None,
+            Some(transaction) if transaction.is_ongoing() => (
+                transaction.transactional_id.clone(),
                 format!(
                     "it began {} ago and was not aborted after its timeout",
-                    duration(whole.age_ms(facts.now_ms))
+                    duration(transaction.age_ms(facts.now_ms))
                 ),
                 "abort it in the console, or with ottla transactions forceTerminateTransaction"
                     .to_owned(),
             ),
             // Aborting in one partition would break the atomicity of a transaction that commits in
             // the others.
-            Some(whole) => (
-                whole.transactional_id.clone(),
+            Some(transaction) => (
+                transaction.transactional_id.clone(),
                 format!(
                     "its outcome is decided ({}), but its coordinator has not written the \
                      marker to this partition",
-                    whole.state
+                    transaction.state
                 ),
                 format!(
                     "check that {partition} has enough in-sync replicas, and read the log of \
                      broker {}",
-                    whole.coordinator
+                    transaction.coordinator
                 ),
             ),
             None => (
-                format!("of producer {}", open.part.producer.producer_id),
+                format!("of producer {}", open.transaction.producer.producer_id),
                 format!(
                     "its last write was {} ago, and no coordinator has it open",
-                    duration(open.part.quiet_ms(facts.now_ms))
+                    duration(open.transaction.idle_ms(facts.now_ms))
                 ),
                 format!(
                     "run ottla transactions abort --topic {} --partition {} --start-offset {offset}",
@@ -65,9 +65,9 @@ pub(super) fn stuck_transactions(facts: &Facts) -> Vec<Finding> {
             subject: Subject::Transaction(name),
             summary: format!("blocks consumers of {partition}"),
             cause,
-            stake: format!(
+            impact: format!(
                 "read_committed consumers cannot read {}",
-                counted(open.end_offset - offset, "record")
+                pluralize(open.end_offset - offset, "record")
             ),
             next_step,
             record: Some((partition.clone(), offset)),
@@ -90,24 +90,24 @@ pub(super) fn throttled(facts: &Facts) -> Vec<Finding> {
         *delay_ms = client.delay_ms.max(*delay_ms);
     }
     let finding = |((name, quota), delay_ms): ((String, &str), i64)| Finding {
-        urgency: Urgency::Look,
+        urgency: Urgency::Info,
         rule: "throttled",
         subject: Subject::Client(name),
         summary: "is throttled by a quota".to_owned(),
         cause: format!("it exceeds its {quota}"),
-        stake: format!("its requests wait for up to {}", duration(delay_ms)),
+        impact: format!("its requests wait for up to {}", duration(delay_ms)),
         next_step: "raise the quota if this traffic is expected".to_owned(),
         record: None,
     };
     longest.into_iter().map(finding).collect()
 }
 
-pub(super) fn refused(facts: &Facts) -> Vec<Finding> {
+pub(super) fn denied(facts: &Facts) -> Vec<Finding> {
     let is_recent = |event: &&Event| {
-        event.kind != EventKind::Change && facts.now_ms - event.last_ms < REFUSAL_AGE_MS_MAX
+        event.kind != EventKind::Change && facts.now_ms - event.last_ms < DENIAL_AGE_MS_MAX
     };
     // The console sends these requests for every user.
-    let is_look = |event: &Event| {
+    let is_read_only = |event: &Event| {
         let is_general = match ResourceType::from_code(event.resource_type) {
             Some(ResourceType::TransactionalId) => event.resource == ALL_IDS,
             kind => kind == Some(ResourceType::Cluster),
@@ -116,12 +116,12 @@ pub(super) fn refused(facts: &Facts) -> Vec<Finding> {
     };
     let mut clients: BTreeMap<&str, (i64, &Event)> = BTreeMap::new();
     // Events are sorted newest first.
-    for event in facts.events.iter().filter(is_recent).filter(|event| !is_look(event)) {
+    for event in facts.events.iter().filter(is_recent).filter(|event| !is_read_only(event)) {
         let name = if event.principal.is_empty() { &event.address } else { &event.principal };
         clients.entry(name).or_insert((0, event)).0 += event.count;
     }
     let finding = |(name, (times, last)): (&str, (i64, &Event))| Finding {
-        urgency: Urgency::Look,
+        urgency: Urgency::Info,
         rule: "refused",
         subject: Subject::Client(name.to_owned()),
         summary: format!("was denied {} times", count(times)),
@@ -129,11 +129,11 @@ pub(super) fn refused(facts: &Facts) -> Vec<Finding> {
             EventKind::RefusedLogin => format!("the last was a login from {}", last.address),
             _ => format!("the last was {} on {}", last.request, last.resource),
         },
-        stake: "an application is failing, or someone is attempting unauthorized access".to_owned(),
+        impact: "an application is failing, or someone is attempting unauthorized access".to_owned(),
         next_step: "see Activity in the console, or the ottla_audit log lines".to_owned(),
         record: None,
     };
-    clients.into_iter().filter(|(_, (times, _))| *times >= REFUSALS_MIN).map(finding).collect()
+    clients.into_iter().filter(|(_, (times, _))| *times >= DENIALS_MIN).map(finding).collect()
 }
 
 #[cfg(test)]
@@ -146,10 +146,10 @@ mod tests {
     use super::*;
     use crate::health::facts::examples::{NOW_MS, cluster, lines, node};
     use crate::traffic::{NodeReport, ThrottledClient};
-    use crate::transactions::{OpenTransaction, Part};
+    use crate::transactions::{OpenTransaction, PartitionTransaction};
 
     #[test]
-    fn only_a_transaction_without_a_coordinator_is_to_be_aborted_in_its_partition() {
+    fn partition_abort_is_suggested_only_for_hanging_transactions() {
         let next_step = |coordinated: Option<(&str, i64)>| {
             let producer = ActiveProducer {
                 producer_id: 7,
@@ -159,7 +159,7 @@ mod tests {
                 coordinator_epoch: None,
                 transaction_start_offset: Some(5),
             };
-            let whole = |(state, overdue_ms): (&str, i64)| OpenTransaction {
+            let transaction = |(state, overdue_ms): (&str, i64)| OpenTransaction {
                 transactional_id: "pay".to_owned(),
                 coordinator: 1,
                 state: state.to_owned(),
@@ -168,10 +168,10 @@ mod tests {
                 timeout_ms: 1000,
                 partitions: Vec::new(),
             };
-            let open = QuietTransaction {
-                part: Part { partition: TopicPartition::new("t", 0), producer, start_offset: 5 },
+            let open = IdleTransaction {
+                transaction: PartitionTransaction { partition: TopicPartition::new("t", 0), producer, start_offset: 5 },
                 end_offset: 9,
-                coordinated: coordinated.map(whole).map(Arc::new),
+                coordinator_view: coordinated.map(transaction).map(Arc::new),
             };
             let facts = Facts { transactions: vec![open], ..cluster(1) };
             stuck_transactions(&facts).pop().map(|finding| finding.next_step)
@@ -183,7 +183,7 @@ mod tests {
     }
 
     #[test]
-    fn client_that_several_brokers_throttle_is_named_once() {
+    fn client_throttled_by_several_brokers_is_reported_once() {
         let mut facts = cluster(2);
         let client = ThrottledClient {
             user: "bob".to_owned(),
@@ -201,7 +201,7 @@ mod tests {
     }
 
     #[test]
-    fn only_frequent_and_recent_refusals_are_named() {
+    fn only_frequent_and_recent_denials_are_reported() {
         let event = |principal: &str, count, last_ms| Event {
             kind: EventKind::Refusal,
             principal: principal.to_owned(),

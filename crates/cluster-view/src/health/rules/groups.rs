@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use ottla_client::wire::group_explanation::Cause;
 
-use super::listed;
-use crate::figures::{count, counted, duration, rate};
+use super::format_names;
+use crate::figures::{count, pluralize, duration, rate};
 use crate::groups::{Group, Position, Trend};
 use crate::health::{Facts, Finding, Subject, Urgency};
 use crate::traffic::{DAY_MS, MINUTE_MS};
@@ -29,16 +29,16 @@ pub(super) fn falling_behind(facts: &Facts) -> Vec<Finding> {
         }
         let falling: Vec<&Position> =
             group.positions.iter().filter(|position| is_falling_behind(position)).collect();
-        let Trend::FallingBehind(growth) = Trend::of(falling.iter().copied())? else { return None };
+        let Trend::FallingBehind(growth) = Trend::from_positions(falling.iter().copied())? else { return None };
         let read: f64 = falling.iter().filter_map(|position| position.read_rate).sum();
         let mut members: Vec<&str> =
-            falling.iter().filter_map(|one| Some(group.member_of(one)?.name())).collect();
+            falling.iter().filter_map(|item| Some(group.member_of(item)?.name())).collect();
         members.sort_unstable();
         members.dedup();
-        let readers = if members.is_empty() { "its consumers".to_owned() } else { listed(members) };
-        let partitions = listed(falling.iter().map(|position| &position.partition));
+        let readers = if members.is_empty() { "its consumers".to_owned() } else { format_names(members) };
+        let partitions = format_names(falling.iter().map(|position| &position.partition));
         Some(Finding {
-            urgency: Urgency::Behind,
+            urgency: Urgency::Lagging,
             rule: "falls-back",
             subject: Subject::Group(group.id.clone()),
             summary: format!("is falling behind by {}/s", rate(growth)),
@@ -47,7 +47,7 @@ pub(super) fn falling_behind(facts: &Facts) -> Vec<Finding> {
                 rate(read + growth),
                 rate(read)
             ),
-            stake: waiting(group),
+            impact: describe_lag(group),
             next_step: if read > 0.0 {
                 "add members, or make them faster"
             } else {
@@ -63,11 +63,11 @@ pub(super) fn falling_behind(facts: &Facts) -> Vec<Finding> {
 /// Returns whether a position is falling behind. Stale offsets for a topic that the group no longer
 /// consumes are ignored.
 fn is_falling_behind(position: &Position) -> bool {
-    let Some(Trend::FallingBehind(growth)) = Trend::of([position]) else { return false };
+    let Some(Trend::FallingBehind(growth)) = Trend::from_positions([position]) else { return false };
     let is_read = position.member.is_some() || position.read_rate > Some(0.0);
-    let least = (growth * FALLING_SECONDS_MIN)
+    let min = (growth * FALLING_SECONDS_MIN)
         .max(position.write_rate.unwrap_or_default() * WAITING_SECONDS_MIN);
-    is_read && position.lag().is_some_and(|lag| lag as f64 >= least)
+    is_read && position.lag().is_some_and(|lag| lag as f64 >= min)
 }
 
 pub(super) fn unstable(facts: &Facts) -> Vec<Finding> {
@@ -95,7 +95,7 @@ pub(super) fn unstable(facts: &Facts) -> Vec<Finding> {
         let last = causes.last()?;
         let reason = if last.reason.is_empty() { &last.kind } else { &last.reason };
         Some(Finding {
-            urgency: Urgency::Behind,
+            urgency: Urgency::Lagging,
             rule: "unstable",
             subject: Subject::Group(group.id.clone()),
             summary: format!(
@@ -108,7 +108,7 @@ pub(super) fn unstable(facts: &Facts) -> Vec<Finding> {
                 last.client_id,
                 last.host.trim_start_matches('/')
             ),
-            stake: "each rebalance pauses reading, and records are read twice".to_owned(),
+            impact: "each rebalance pauses reading, and records are read twice".to_owned(),
             next_step: "check whether that client is crashing or exceeding max.poll.interval.ms"
                 .to_owned(),
             record: None,
@@ -128,18 +128,18 @@ pub(super) fn overtaken_by_retention(facts: &Facts) -> Vec<Finding> {
     let at_risk = |position: &Position| {
         let deletion =
             facts.deletions.get(&position.partition).filter(|_| position.member.is_some())?;
-        let doomed = deletion.before_offset - position.committed?.max(position.log.as_ref()?.start);
+        let expiring_records = deletion.before_offset - position.committed?.max(position.log.as_ref()?.start);
         // Without a rate, a group that reads old records quickly is indistinguishable from a stuck
         // group.
         let read = position.read_rate? * deletion.within_ms as f64 / 1e3;
         // Some clients never commit past a trailing transaction marker.
-        (doomed > 1 && doomed as f64 > read)
-            .then(|| (position.partition.clone(), doomed, *deletion))
+        (expiring_records > 1 && expiring_records as f64 > read)
+            .then(|| (position.partition.clone(), expiring_records, *deletion))
     };
     let finding = |group: &Group| {
         let risks: Vec<_> = group.positions.iter().filter_map(at_risk).collect();
         let (partition, _, deletion) = risks.first()?;
-        let doomed: i64 = risks.iter().map(|(_, doomed, _)| doomed).sum();
+        let expiring_records: i64 = risks.iter().map(|(_, expiring_records, _)| expiring_records).sum();
         Some(Finding {
             urgency: Urgency::Soon,
             rule: "retention",
@@ -150,9 +150,9 @@ pub(super) fn overtaken_by_retention(facts: &Facts) -> Vec<Finding> {
                 partition.topic,
                 duration(deletion.retention_ms)
             ),
-            stake: format!(
+            impact: format!(
                 "{} may be deleted unread within {}",
-                counted(doomed, "record"),
+                pluralize(expiring_records, "record"),
                 duration(deletion.within_ms)
             ),
             next_step: format!(
@@ -175,51 +175,51 @@ pub(super) fn expiring(facts: &Facts) -> Vec<Finding> {
         };
         Some(Finding {
             // Nothing is at risk yet if there is no lag.
-            urgency: if group.lag() > Some(0) { Urgency::Soon } else { Urgency::Look },
+            urgency: if group.lag() > Some(0) { Urgency::Soon } else { Urgency::Info },
             rule: "offsets-expire",
             subject: Subject::Group(group.id.clone()),
             summary,
             cause: "the offsets of an empty group expire after offsets.retention.minutes"
                 .to_owned(),
-            stake: format!(
+            impact: format!(
                 "{}; the group would start over according to auto.offset.reset",
-                waiting(group)
+                describe_lag(group)
             ),
             next_step: "start a consumer, or delete the group if it is not needed".to_owned(),
             record: None,
         })
     };
-    facts.groups.iter().filter(|group| is_resting(group)).filter_map(finding).collect()
+    facts.groups.iter().filter(|group| is_inactive(group)).filter_map(finding).collect()
 }
 
 /// Reports groups without members. The finding is informational, because a group may have been
 /// stopped on purpose.
 pub(super) fn stopped(facts: &Facts) -> Vec<Finding> {
     let finding = |group: &Group| {
-        let quiet_ms =
-            facts.now_ms - group.positions.iter().filter_map(|one| one.committed_at_ms).max()?;
+        let idle_ms =
+            facts.now_ms - group.positions.iter().filter_map(|item| item.committed_at_ms).max()?;
         let Trend::FallingBehind(growth) = group.trend()? else { return None };
-        (5 * MINUTE_MS..DAY_MS).contains(&quiet_ms).then(|| Finding {
-            urgency: Urgency::Look,
+        (5 * MINUTE_MS..DAY_MS).contains(&idle_ms).then(|| Finding {
+            urgency: Urgency::Info,
             rule: "no-members",
             subject: Subject::Group(group.id.clone()),
             summary: format!("has no members while {}/s are written", rate(growth)),
-            cause: format!("its last commit was {} ago", duration(quiet_ms)),
-            stake: waiting(group),
+            cause: format!("its last commit was {} ago", duration(idle_ms)),
+            impact: describe_lag(group),
             next_step: "start its application, or delete the group if it is not needed".to_owned(),
             record: None,
         })
     };
-    facts.groups.iter().filter(|group| is_resting(group)).filter_map(finding).collect()
+    facts.groups.iter().filter(|group| is_inactive(group)).filter_map(finding).collect()
 }
 
 /// Returns whether a group has no members, ignoring throwaway groups created by command-line tools.
-fn is_resting(group: &Group) -> bool {
+fn is_inactive(group: &Group) -> bool {
     !group.is_active()
-        && !["console-consumer-", "perf-consumer-"].iter().any(|made| group.id.starts_with(made))
+        && !["console-consumer-", "perf-consumer-"].iter().any(|prefix| group.id.starts_with(prefix))
 }
 
-fn waiting(group: &Group) -> String {
+fn describe_lag(group: &Group) -> String {
     match group.lag().unwrap_or_default() {
         1 => "1 record is waiting".to_owned(),
         lag => format!("{} records are waiting", count(lag)),
@@ -312,7 +312,7 @@ mod tests {
     }
 
     #[test]
-    fn members_that_go_again_and_again_differ_from_a_rolling_restart() {
+    fn flapping_members_differ_from_a_rolling_restart() {
         let found = |kind, clients: &[&str], ago_ms| {
             lines(&rebalanced(reading(0, 100.0), kind, clients, ago_ms))
         };
@@ -326,7 +326,7 @@ mod tests {
     }
 
     #[test]
-    fn retention_is_named_if_the_group_will_not_get_there_in_time() {
+    fn retention_risk_is_reported_if_the_group_cannot_catch_up() {
         let found = |before_offset| {
             let deletion =
                 Deletion { before_offset, within_ms: MINUTE_MS, retention_ms: 4 * MINUTE_MS };

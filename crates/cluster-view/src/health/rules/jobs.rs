@@ -3,7 +3,7 @@
 use ottla_client::wire::additions::JobFailure;
 
 use super::{JOB_RULE, NAMES_MAX};
-use crate::figures::{count, counted, duration};
+use crate::figures::{count, pluralize, duration};
 use crate::health::{Facts, Finding, Subject, Urgency};
 
 pub(super) fn failing(facts: &Facts) -> Vec<Finding> {
@@ -25,10 +25,10 @@ fn finding(facts: &Facts, job: &JobFailure) -> Finding {
             "has a failing background job{location}, {} (for {}, {})",
             job.name,
             duration(job.failing_for_ms),
-            counted(job.attempts, "attempt")
+            pluralize(job.attempts, "attempt")
         ),
         cause: job.last_error.split_whitespace().collect::<Vec<_>>().join(" "),
-        stake: format!("{}{}", clause(&job.summary), subjects(job)),
+        impact: format!("{}{}", clause(&job.summary), subjects(job)),
         next_step: clause(&job.hint),
         record: None,
     }
@@ -79,7 +79,7 @@ mod tests {
         };
         let mut facts = cluster(1);
         facts.failing_jobs.insert((job.name.clone(), node_id), job);
-        Health::of(facts)
+        Health::from_facts(facts)
     }
 
     #[test]
@@ -93,7 +93,7 @@ mod tests {
             "has a failing background job, remote-copy (for 1 min, 4 attempts)"
         );
         assert_eq!(finding.cause, "access denied");
-        assert_eq!(finding.stake, "segments cannot be copied (t-0, t-1 and 28 more)");
+        assert_eq!(finding.impact, "segments cannot be copied (t-0, t-1 and 28 more)");
         assert_eq!(finding.next_step, "check the bucket. The disk fills up");
     }
 
@@ -105,7 +105,7 @@ mod tests {
             let job = JobFailure { node_id, hint, ..JobFailure::default() };
             facts.failing_jobs.insert((name.to_owned(), node_id), job);
         }
-        let sizes: Vec<usize> = Health::of(facts).by_rule().map(<[Finding]>::len).collect();
+        let sizes: Vec<usize> = Health::from_facts(facts).by_rule().map(<[Finding]>::len).collect();
         assert_eq!(sizes, [2, 1]);
     }
 

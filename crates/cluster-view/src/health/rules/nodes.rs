@@ -1,12 +1,12 @@
 //! Health rules for controllers, brokers and their disks. No I/O.
 
-use super::listed;
-use crate::figures::{bytes, counted, duration};
+use super::format_names;
+use crate::figures::{bytes, pluralize, duration};
 use crate::health::{Facts, Finding, NodeFacts, Subject, Urgency};
-use crate::traffic::{DAY_MS, full_in_ms};
+use crate::traffic::{DAY_MS, time_until_full_ms};
 
 /// A volume is considered full when its free space is below both this value and 1% of its size.
-const ROOM_BYTES_MIN: i64 = 256_000_000;
+const FREE_BYTES_MIN: i64 = 256_000_000;
 const CERTIFICATE_NOTICE_MS: i64 = 14 * DAY_MS;
 
 pub(super) fn controllers(facts: &Facts) -> Vec<Finding> {
@@ -16,7 +16,7 @@ pub(super) fn controllers(facts: &Facts) -> Vec<Finding> {
         subject: Subject::Quorum,
         summary: "has no majority available".to_owned(),
         cause,
-        stake: "topics and settings cannot be changed, and partitions cannot fail over if a \
+        impact: "topics and settings cannot be changed, and partitions cannot fail over if a \
              broker fails"
             .to_owned(),
         next_step: "start the controllers that are down".to_owned(),
@@ -25,14 +25,14 @@ pub(super) fn controllers(facts: &Facts) -> Vec<Finding> {
     let (voters, absent) = match &facts.quorum {
         None => return Vec::new(),
         Some(Err(reason)) => return vec![no_majority(reason.clone())],
-        Some(Ok(quorum)) => (quorum.voters.len(), facts.absent_voters()),
+        Some(Ok(quorum)) => (quorum.voters.len(), facts.unavailable_voters()),
     };
     if absent.is_empty() {
         return Vec::new();
     }
     let finding = no_majority(format!(
         "the active controller has not heard from controller {}",
-        listed(&absent)
+        format_names(&absent)
     ));
     let present = voters - absent.len();
     let Some(spare) = present.checked_sub(voters / 2 + 1) else { return vec![finding] };
@@ -40,39 +40,39 @@ pub(super) fn controllers(facts: &Facts) -> Vec<Finding> {
         urgency: Urgency::Soon,
         rule: "controller-away",
         summary: format!("has {present} of its {voters} voters"),
-        stake: match spare {
+        impact: match spare {
             0 => "there is no spare: one more failure loses the majority".to_owned(),
-            spare => format!("the quorum can tolerate {}", counted(spare, "more failure")),
+            spare => format!("the quorum can tolerate {}", pluralize(spare, "more failure")),
         },
         ..finding
     }]
 }
 
-pub(super) fn absent_brokers(facts: &Facts) -> Vec<Finding> {
+pub(super) fn unavailable_brokers(facts: &Facts) -> Vec<Finding> {
     let mut findings = Vec::new();
     for (id, node) in facts.nodes.iter().filter(|(_, node)| node.is_down()) {
-        let held =
+        let hosted =
             facts.partitions().filter(|(_, partition)| partition.replicas.contains(id)).count();
-        let unheard = facts
-            .unheard_ms(*id)
+        let last_contact = facts
+            .since_last_fetch_ms(*id)
             .filter(|ms| *ms >= 1000)
             .map(|ms| format!(" for {}", duration(ms)));
-        let cause = node.silence.clone().unwrap_or_else(|| match unheard {
-            Some(unheard) => format!("the controllers have not heard from it{unheard}"),
+        let cause = node.request_error.clone().unwrap_or_else(|| match last_contact {
+            Some(last_contact) => format!("the controllers have not heard from it{last_contact}"),
             None => "it is down, is starting, has a full disk, or cannot reach the controllers"
                 .to_owned(),
         });
         findings.push(Finding {
-            urgency: Urgency::Behind,
+            urgency: Urgency::Lagging,
             rule: "broker-away",
             subject: Subject::Broker(*id),
             summary: if node.is_fenced { "is fenced" } else { "does not answer" }.to_owned(),
             cause,
-            stake: match held {
+            impact: match hosted {
                 0 => "it holds no replicas and is assigned no new ones".to_owned(),
-                held => format!("a replica is missing in {}", counted(held, "partition")),
+                hosted => format!("a replica is missing in {}", pluralize(hosted, "partition")),
             },
-            next_step: match held {
+            next_step: match hosted {
                 0 => format!(
                     "start it; if it was removed permanently, run ottla cluster unregister \
                      --id {id}"
@@ -95,7 +95,7 @@ pub(super) fn offline_directories(facts: &Facts) -> Vec<Finding> {
                 subject: Subject::Broker(*id),
                 summary: "has a log directory offline".to_owned(),
                 cause: format!("{path} has failed ({})", error.code.name()),
-                stake: "the replicas in it cannot be read or written".to_owned(),
+                impact: "the replicas in it cannot be read or written".to_owned(),
                 next_step: "repair or replace the disk, then restart the broker".to_owned(),
                 record: None,
             }));
@@ -107,9 +107,9 @@ pub(super) fn offline_directories(facts: &Facts) -> Vec<Finding> {
 pub(super) fn disks(facts: &Facts) -> Vec<Finding> {
     let mut findings = Vec::new();
     for (id, node) in &facts.nodes {
-        let Some((free, total)) = node.room() else { continue };
-        let (urgency, rule, summary) = match node.report.as_ref().and_then(full_in_ms) {
-            _ if free < ROOM_BYTES_MIN.min(total / 100) => {
+        let Some((free, total)) = node.disk_space() else { continue };
+        let (urgency, rule, summary) = match node.report.as_ref().and_then(time_until_full_ms) {
+            _ if free < FREE_BYTES_MIN.min(total / 100) => {
                 (Urgency::Now, "disk-full", "has a full disk".to_owned())
             }
             Some(ms @ ..DAY_MS) => (
@@ -125,7 +125,7 @@ pub(super) fn disks(facts: &Facts) -> Vec<Finding> {
             subject: Subject::Broker(*id),
             summary,
             cause: format!("{} of {} are free", bytes(free), bytes(total)),
-            stake: "its partitions reject writes once the disk is full".to_owned(),
+            impact: "its partitions reject writes once the disk is full".to_owned(),
             next_step:
                 "lower retention.ms or retention.bytes of the largest topics, or add disk space"
                     .to_owned(),
@@ -152,7 +152,7 @@ pub(super) fn certificates(facts: &Facts) -> Vec<Finding> {
                 subject: Subject::Broker(*id),
                 summary,
                 cause: format!("the certificate belongs to listener {}", certificate.listener),
-                stake: "clients reject an expired certificate, so new connections fail".to_owned(),
+                impact: "clients reject an expired certificate, so new connections fail".to_owned(),
                 next_step: "replace the key store file; the node reloads it without a restart"
                     .to_owned(),
                 record: None,
@@ -169,12 +169,12 @@ pub(super) fn cordoned(facts: &Facts) -> Vec<Finding> {
         online.peek().is_some() && online.all(|directory| directory.is_cordoned)
     };
     let finding = |(id, _): (&i32, &NodeFacts)| Finding {
-        urgency: Urgency::Look,
+        urgency: Urgency::Info,
         rule: "cordoned",
         subject: Subject::Broker(*id),
         summary: "is cordoned".to_owned(),
         cause: "cordoned.log.dirs covers all its log directories, as after a drain".to_owned(),
-        stake: "it receives no new replicas".to_owned(),
+        impact: "it receives no new replicas".to_owned(),
         next_step: format!(
             "decommission it, or run ottla configs --alter --entity-type brokers --entity-name {id} \
              --delete-config cordoned.log.dirs"
@@ -184,19 +184,19 @@ pub(super) fn cordoned(facts: &Facts) -> Vec<Finding> {
     facts.nodes.iter().filter(|(_, node)| is_cordoned(node)).map(finding).collect()
 }
 
-pub(super) fn idle_keys(facts: &Facts) -> Vec<Finding> {
+pub(super) fn unused_settings(facts: &Facts) -> Vec<Finding> {
     let mut findings = Vec::new();
     for (id, node) in &facts.nodes {
         let keys =
             node.report.as_ref().map(|report| &report.idle_keys).filter(|keys| !keys.is_empty());
         findings.extend(keys.map(|keys| {
             Finding {
-                urgency: Urgency::Look,
+                urgency: Urgency::Info,
                 rule: "idle-keys",
                 subject: Subject::Broker(*id),
-                summary: format!("ignores {} in its configuration", counted(keys.len(), "setting")),
-                cause: listed(keys),
-                stake: "the node may not do what the file suggests".to_owned(),
+                summary: format!("ignores {} in its configuration", pluralize(keys.len(), "setting")),
+                cause: format_names(keys),
+                impact: "the node may not do what the file suggests".to_owned(),
                 next_step:
                     "correct or remove them; the startup log explains why they have no effect"
                         .to_owned(),
@@ -216,7 +216,7 @@ mod tests {
     use crate::health::facts::examples::{NOW_MS, cluster, lines, node};
     use crate::traffic::{Certificate, DAY_MS, NodeReport, Point};
 
-    fn silence(facts: &mut Facts, index: usize) {
+    fn make_unresponsive(facts: &mut Facts, index: usize) {
         let Some(Ok(quorum)) = &mut facts.quorum else { panic!("no quorum") };
         quorum.voters[index].last_fetch_ms = Some(NOW_MS - 60_000);
     }
@@ -227,11 +227,11 @@ mod tests {
     }
 
     #[test]
-    fn absent_controllers_cost_the_spare_and_then_the_majority() {
+    fn losing_controllers_loses_redundancy_and_then_quorum() {
         let mut facts = cluster(3);
-        silence(&mut facts, 2);
+        make_unresponsive(&mut facts, 2);
         assert!(lines(&facts)[0].starts_with("soon quorum of controllers has 2 of its 3 voters"));
-        silence(&mut facts, 1);
+        make_unresponsive(&mut facts, 1);
         assert!(
             lines(&facts)[0].starts_with("now quorum")
                 && lines(&facts)[0].ends_with("controller 2, 3")
@@ -241,10 +241,10 @@ mod tests {
     }
 
     #[test]
-    fn silent_and_fenced_brokers_are_named() {
+    fn unresponsive_and_fenced_brokers_are_reported() {
         let mut facts = cluster(3);
-        silence(&mut facts, 2);
-        node(&mut facts, 2).silence = Some("refused".to_owned());
+        make_unresponsive(&mut facts, 2);
+        node(&mut facts, 2).request_error = Some("refused".to_owned());
         node(&mut facts, 3).is_fenced = true;
         let fenced = "behind broker 3 is fenced: the controllers have not heard from it for 1 min";
         assert_eq!(lines(&facts)[..2], ["behind broker 2 does not answer: refused", fenced]);
@@ -252,8 +252,8 @@ mod tests {
     }
 
     #[test]
-    fn disks_are_named_when_offline_full_or_filling() {
-        let with_room = |free: i64, grown_a_day: i64| {
+    fn offline_full_and_filling_disks_are_reported() {
+        let with_free_bytes = |free: i64, daily_growth: i64| {
             let mut facts = cluster(1);
             let total_bytes = Some(1_000_000_000_000);
             let usable_bytes = Some(free);
@@ -264,19 +264,19 @@ mod tests {
                 is_cordoned: false,
                 replicas: Vec::new(),
             };
-            let then = Point { free_bytes: free + grown_a_day, ..Point::default() };
-            let now = Point { at_ms: DAY_MS, stored_bytes: grown_a_day, free_bytes: free, ..then };
+            let then = Point { free_bytes: free + daily_growth, ..Point::default() };
+            let now = Point { at_ms: DAY_MS, stored_bytes: daily_growth, free_bytes: free, ..then };
             node(&mut facts, 1).directories = vec![("/a".into(), Ok(directory))];
             node(&mut facts, 1).report =
                 Some(NodeReport { history: vec![then, now], ..NodeReport::default() });
             lines(&facts)
         };
-        assert!(with_room(2_000_000_000, 1_000_000_000).is_empty());
+        assert!(with_free_bytes(2_000_000_000, 1_000_000_000).is_empty());
         assert!(
-            with_room(2_000_000_000, 4_000_000_000)[0]
+            with_free_bytes(2_000_000_000, 4_000_000_000)[0]
                 .starts_with("soon broker 1 will fill its disk in 12 h")
         );
-        assert_eq!(with_room(5000, 0), ["now broker 1 has a full disk: 5.0 KB of 1.0 TB are free"]);
+        assert_eq!(with_free_bytes(5000, 0), ["now broker 1 has a full disk: 5.0 KB of 1.0 TB are free"]);
         let mut facts = cluster(1);
         node(&mut facts, 1).directories =
             vec![("/b".into(), Err(ErrorCode::KafkaStorageError.into()))];
@@ -306,7 +306,7 @@ mod tests {
     }
 
     #[test]
-    fn certificates_are_named_two_weeks_ahead_and_idle_keys_can_wait() {
+    fn expiring_certificates_and_unused_settings_are_reported() {
         let mut facts = cluster(1);
         let certificate = |days: i64| Certificate {
             listener: "SSL".to_owned(),

@@ -5,14 +5,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use ottla_client::TopicPartition;
 use ottla_client::cluster::{PartitionMetadata, TopicMetadata};
 
-use super::listed;
-use crate::figures::counted;
+use super::format_names;
+use crate::figures::pluralize;
 use crate::health::{Facts, Finding, Subject, Urgency};
 
 pub(super) fn without_leader(facts: &Facts) -> Vec<Finding> {
     let finding = |(topic, partitions): (&str, Vec<&PartitionMetadata>)| {
         let holders: BTreeSet<i32> =
-            partitions.iter().flat_map(|one| one.replicas.iter().copied()).collect();
+            partitions.iter().flat_map(|item| item.replicas.iter().copied()).collect();
         let is_down = |id: &i32| facts.nodes.get(id).is_none_or(|node| node.is_down());
         let down: Vec<i32> = holders.into_iter().filter(is_down).collect();
         let (cause, next_step) = if down.is_empty() {
@@ -24,24 +24,24 @@ pub(super) fn without_leader(facts: &Facts) -> Vec<Finding> {
             )
         } else {
             (
-                format!("broker {} is unavailable", listed(&down)),
-                format!("start broker {}", listed(&down)),
+                format!("broker {} is unavailable", format_names(&down)),
+                format!("start broker {}", format_names(&down)),
             )
         };
         Finding {
             urgency: Urgency::Now,
             rule: "no-leader",
             subject: Subject::Topic(topic.to_owned()),
-            summary: format!("has {} without a leader", counted(partitions.len(), "partition")),
+            summary: format!("has {} without a leader", pluralize(partitions.len(), "partition")),
             cause,
-            stake: match topic {
+            impact: match topic {
                 "__consumer_offsets" => {
                     "the groups stored in those partitions cannot consume and are not listed"
                         .to_owned()
                 }
                 _ => format!(
                     "partition {} can be neither written nor read",
-                    listed(partitions.iter().map(|one| one.partition))
+                    format_names(partitions.iter().map(|item| item.partition))
                 ),
             },
             next_step,
@@ -51,15 +51,15 @@ pub(super) fn without_leader(facts: &Facts) -> Vec<Finding> {
     by_topic(facts, |_, partition| partition.leader.is_none()).into_iter().map(finding).collect()
 }
 
-pub(super) fn short_of_replicas(facts: &Facts) -> Vec<Finding> {
+pub(super) fn under_min_isr(facts: &Facts) -> Vec<Finding> {
     let is_short = |topic: &TopicMetadata, partition: &PartitionMetadata| {
         // Brokers cap the minimum ISR at the partition's replica count, excluding replicas that are
         // being added.
         let key = TopicPartition::new(&*topic.name, partition.partition);
         let adding = facts.moving.get(&key).copied().unwrap_or(0);
         let replicas = partition.replicas.len().saturating_sub(adding);
-        let least = facts.min_in_sync.get(&*topic.name).map_or(1, |least| replicas.min(*least));
-        partition.leader.is_some() && partition.in_sync.len() < least
+        let min = facts.min_in_sync.get(&*topic.name).map_or(1, |min| replicas.min(*min));
+        partition.leader.is_some() && partition.in_sync.len() < min
     };
     let finding = |(topic, partitions): (&str, Vec<&PartitionMetadata>)| {
         let mut missing = BTreeSet::new();
@@ -74,11 +74,11 @@ pub(super) fn short_of_replicas(facts: &Facts) -> Vec<Finding> {
             subject: Subject::Topic(topic.to_owned()),
             summary: format!(
                 "has {} below min.insync.replicas",
-                counted(partitions.len(), "partition")
+                pluralize(partitions.len(), "partition")
             ),
-            cause: format!("broker {} is not in sync", listed(&missing)),
-            stake: "writes with acks=all are rejected, and consumers see no new records".to_owned(),
-            next_step: format!("bring back broker {}", listed(&missing)),
+            cause: format!("broker {} is not in sync", format_names(&missing)),
+            impact: "writes with acks=all are rejected, and consumers see no new records".to_owned(),
+            next_step: format!("bring back broker {}", format_names(&missing)),
             record: None,
         }
     };
@@ -91,14 +91,14 @@ pub(super) fn out_of_sync(facts: &Facts) -> Vec<Finding> {
     let lagging =
         present.map(|(id, _)| (*id, facts.out_of_sync(*id))).filter(|(_, replicas)| *replicas > 0);
     let finding = |(id, replicas): (i32, usize)| Finding {
-        urgency: Urgency::Behind,
+        urgency: Urgency::Lagging,
         rule: "out-of-sync",
         subject: Subject::Broker(id),
-        summary: format!("has {} out of sync", counted(replicas, "replica")),
+        summary: format!("has {} out of sync", pluralize(replicas, "replica")),
         cause:
             "it is catching up after a restart, or replicates more slowly than the leaders write"
                 .to_owned(),
-        stake: "those partitions can tolerate one fewer failure".to_owned(),
+        impact: "those partitions can tolerate one fewer failure".to_owned(),
         next_step: "if the number does not decrease, check its disk, network and log".to_owned(),
         record: None,
     };
@@ -108,12 +108,12 @@ pub(super) fn out_of_sync(facts: &Facts) -> Vec<Finding> {
 pub(super) fn single_replicas(facts: &Facts) -> Vec<Finding> {
     let brokers = facts.nodes.values().filter(|node| node.address.is_some()).count();
     let finding = |topic: &str| Finding {
-        urgency: Urgency::Look,
+        urgency: Urgency::Info,
         rule: "single-replica",
         subject: Subject::Topic(topic.to_owned()),
         summary: "has one replica".to_owned(),
         cause: format!("its replication factor is 1 in a cluster of {brokers} brokers"),
-        stake:
+        impact:
             "it is unavailable while its broker is down, and is lost if that broker's disk fails"
                 .to_owned(),
         next_step: "add replicas with ottla reassign-partitions".to_owned(),
@@ -172,7 +172,7 @@ mod tests {
     }
 
     #[test]
-    fn replica_out_of_sync_is_named_unless_it_is_being_added() {
+    fn out_of_sync_replica_is_reported_unless_it_is_being_added() {
         let mut facts = cluster(3);
         topic(&mut facts, "t", &[1, 2], &[1]);
         assert!(lines(&facts)[0].starts_with("behind broker 2 has 1 replica out of sync"));
@@ -190,7 +190,7 @@ mod tests {
     }
 
     #[test]
-    fn one_replica_is_worth_a_look_only_among_several_brokers() {
+    fn single_replica_is_reported_only_with_several_brokers() {
         for (brokers, findings) in [(1, 0), (3, 1)] {
             let mut facts = cluster(brokers);
             topic(&mut facts, "t", &[1], &[1]);

@@ -2,7 +2,7 @@
 
 use ottla_client::TopicPartition;
 
-use crate::figures::{count, counted};
+use crate::figures::{count, pluralize};
 use crate::groups::Group;
 use crate::health::facts::SkippedRecords;
 use crate::health::{Facts, Finding, Subject, Urgency};
@@ -12,7 +12,7 @@ use crate::services::sql::Query;
 pub(super) fn failed_connectors(facts: &Facts) -> Vec<Finding> {
     let finding = |connector: &Connector| {
         let (task, failure) = connector.failures().next()?;
-        let record = failure.records.first().filter(|_| failure.is_of_one_record());
+        let record = failure.records.first().filter(|_| failure.is_single_record());
         let summary = match (task, connector.failures().count()) {
             (Some(_), failed) if failed < connector.tasks.len() => {
                 format!("has failed in {failed} of {} tasks", connector.tasks.len())
@@ -25,11 +25,11 @@ pub(super) fn failed_connectors(facts: &Facts) -> Vec<Finding> {
             subject: Subject::Connector(connector.name.clone()),
             summary,
             cause: failure.cause.clone(),
-            stake: waiting(facts, connector.group.as_deref())
+            impact: describe_lag(facts, connector.group.as_deref())
                 .unwrap_or_else(|| "records are not copied".to_owned()),
             next_step: "fix the cause, then restart the connector and its tasks".to_owned(),
-            record: record.map(|one| {
-                (TopicPartition::new(one.topic.as_str(), one.partition), *one.offsets.start())
+            record: record.map(|item| {
+                (TopicPartition::new(item.topic.as_str(), item.partition), *item.offsets.start())
             }),
         })
     };
@@ -48,7 +48,7 @@ pub(super) fn failed_queries(facts: &Facts) -> Vec<Finding> {
             .and_then(|cause| cause.lines().next())
             .unwrap_or("the server gives no reason")
             .to_owned(),
-        stake: waiting(facts, Some(&query.group))
+        impact: describe_lag(facts, Some(&query.group))
             .unwrap_or_else(|| "its results are not written".to_owned()),
         next_step: "fix the cause; the server retries the query automatically".to_owned(),
         record: None,
@@ -62,27 +62,27 @@ fn with_repair(failed: Finding) -> Finding {
     Finding {
         summary: "needs repair".to_owned(),
         cause: cause.to_owned(),
-        stake: "its results are incomplete".to_owned(),
+        impact: "its results are incomplete".to_owned(),
         next_step: repair.to_owned(),
         ..failed
     }
 }
 
 pub(super) fn skipped_records(facts: &Facts) -> Vec<Finding> {
-    let finding = |(query, passed): (&String, &SkippedRecords)| Finding {
-        urgency: Urgency::Look,
+    let finding = |(query, skipped): (&String, &SkippedRecords)| Finding {
+        urgency: Urgency::Info,
         rule: "records-passed-over",
         subject: Subject::Query(query.clone()),
-        summary: format!("has skipped {} within the last hour", counted(passed.count, "record")),
-        cause: passed.reason.clone(),
-        stake: "the skipped records are missing from its results".to_owned(),
+        summary: format!("has skipped {} within the last hour", pluralize(skipped.count, "record")),
+        cause: skipped.reason.clone(),
+        impact: "the skipped records are missing from its results".to_owned(),
         next_step: "correct the producer, or the columns of the stream".to_owned(),
-        record: passed.record.clone(),
+        record: skipped.record.clone(),
     };
-    facts.passed_over.iter().map(finding).collect()
+    facts.skipped_records.iter().map(finding).collect()
 }
 
-fn waiting(facts: &Facts, group: Option<&str>) -> Option<String> {
+fn describe_lag(facts: &Facts, group: Option<&str>) -> Option<String> {
     let lag =
         facts.groups.iter().find(|known| Some(known.id.as_str()) == group).and_then(Group::lag)?;
     (lag > 1).then(|| format!("{} records are waiting", count(lag)))
@@ -118,9 +118,9 @@ mod tests {
             ..Query::default()
         };
         let failed = Query { cause: Some("no topic\ntrace".to_owned()), ..query("A", "ERROR") };
-        let passed = SkippedRecords { count: 2, reason: "no JSON".to_owned(), record: None };
+        let skipped = SkippedRecords { count: 2, reason: "no JSON".to_owned(), record: None };
         let queries = vec![failed, query("B", "RUNNING"), query("C", "PAUSED")];
-        let facts = Facts { queries, passed_over: [("B".to_owned(), passed)].into(), ..cluster(1) };
+        let facts = Facts { queries, skipped_records: [("B".to_owned(), skipped)].into(), ..cluster(1) };
         let look = "look query B has skipped 2 records within the last hour: no JSON";
         assert_eq!(lines(&facts), ["failed query A has failed: no topic", look]);
     }

@@ -1,8 +1,8 @@
 use super::*;
-use crate::moves::fixture::{LOG_BYTES, begin, broker, cluster, directory, key, partition};
+use crate::moves::fixture::{LOG_BYTES, start_reassignment, broker, cluster, directory, key, partition};
 
 fn targets(plan: &Plan) -> Vec<(i32, &[i32])> {
-    plan.moves.iter().map(|one| (one.partition.partition, &one.to[..])).collect()
+    plan.moves.iter().map(|item| (item.partition.partition, &item.to[..])).collect()
 }
 
 fn spread(placement: &Placement, brokers: &[i32]) -> Result<Plan, ReassignmentError> {
@@ -11,7 +11,7 @@ fn spread(placement: &Placement, brokers: &[i32]) -> Result<Plan, ReassignmentEr
 }
 
 #[test]
-fn drain_gives_each_replica_its_place_on_the_least_loaded_broker_and_moves_nothing_else() {
+fn drain_moves_only_the_brokers_replicas_to_the_least_loaded_brokers() {
     let placement = cluster(&[""; 4], &[("t", &[&[4, 1], &[1, 4], &[1, 2], &[4, 2], &[2, 1]])]);
     let plan = Plan::drain(&placement, 4).expect("possible");
     assert_eq!(targets(&plan), [(0, &[3, 1][..]), (1, &[1, 3]), (3, &[3, 2])]);
@@ -34,7 +34,7 @@ fn rack_diversity_outranks_load_and_a_lost_rack_is_reported() {
 }
 
 #[test]
-fn refusal_names_the_topics_that_are_too_wide_and_the_brokers_that_cannot_help() {
+fn error_lists_unplaceable_topics_and_ineligible_brokers() {
     let topics: [(&str, &[&[i32]]); 3] =
         [("__consumer_offsets", &[&[1, 2, 3]]), ("narrow", &[&[3]]), ("t", &[&[3, 2, 1]])];
     let mut placement = cluster(&[""; 6], &topics);
@@ -50,19 +50,19 @@ fn refusal_names_the_topics_that_are_too_wide_and_the_brokers_that_cannot_help()
 }
 
 #[test]
-fn a_disk_that_would_be_full_is_refused() {
+fn plan_that_would_fill_a_disk_is_rejected() {
     let mut placement = cluster(&[""; 2], &[("t", &[&[2], &[2]])]);
     directory(&mut placement, 1).usable_bytes = Some(150);
-    let refusal = Plan::drain(&placement, 2).expect_err("no room");
-    assert_eq!(refusal.to_string(), "broker 1 would receive 200 B but has only 150 B free");
+    let error = Plan::drain(&placement, 2).expect_err("no room");
+    assert_eq!(error.to_string(), "broker 1 would receive 200 B but has only 150 B free");
 }
 
 #[test]
-fn moves_under_way_are_left_awaited_or_taken_back() {
+fn ongoing_moves_are_kept_awaited_or_canceled() {
     let mut placement = cluster(&[""; 3], &[("t", &[&[3], &[1], &[3, 1], &[3]])]);
-    begin(&mut placement, &key(0), 3, 1);
-    begin(&mut placement, &key(1), 1, 3);
-    begin(&mut placement, &key(2), 1, 2);
+    start_reassignment(&mut placement, &key(0), 3, 1);
+    start_reassignment(&mut placement, &key(1), 1, 3);
+    start_reassignment(&mut placement, &key(2), 1, 2);
     partition(&mut placement, &key(3)).leader = None;
     let expected = Plan {
         moves: Vec::new(),

@@ -8,7 +8,7 @@ use ottla_client::admin::{AlterConfigOp, ConfigAlteration, ConfigResourceKind};
 use super::alteration;
 
 /// One of a topic's throttled replica lists.
-pub(super) struct List {
+pub(super) struct ThrottledReplicas {
     pub(super) topic: String,
     pub(super) key: String,
     /// Comma-separated `partition:broker` pairs, or `*` for all replicas.
@@ -21,24 +21,24 @@ pub(super) struct Removal {
     /// One alteration per changed topic.
     pub(super) topics: Vec<ConfigAlteration>,
     /// Brokers that appear in the remaining lists.
-    named: BTreeSet<i32>,
+    remaining_brokers: BTreeSet<i32>,
     /// Whether a topic throttles all its replicas. Reassignments never set this wildcard.
     has_wildcard: bool,
 }
 
 impl Removal {
-    /// Removes the partitions that match `go` from `lists`, which must be grouped by topic.
-    pub(super) fn of(lists: &[List], go: impl Fn(&TopicPartition) -> bool) -> Self {
+    /// Removes the partitions that match `should_remove` from `lists`, which must be grouped by topic.
+    pub(super) fn new(lists: &[ThrottledReplicas], should_remove: impl Fn(&TopicPartition) -> bool) -> Self {
         let mut removal = Self::default();
-        for List { topic, key, value } in lists {
+        for ThrottledReplicas { topic, key, value } in lists {
             let entries: Vec<&str> = value.split(',').map(str::trim).collect();
-            let goes = |entry: &str| {
+            let is_removed = |entry: &str| {
                 replica(entry)
-                    .is_some_and(|(index, _)| go(&TopicPartition::new(topic.as_str(), index)))
+                    .is_some_and(|(index, _)| should_remove(&TopicPartition::new(topic.as_str(), index)))
             };
-            let kept: Vec<&str> = entries.iter().copied().filter(|entry| !goes(entry)).collect();
+            let kept: Vec<&str> = entries.iter().copied().filter(|entry| !is_removed(entry)).collect();
             removal.has_wildcard |= kept.contains(&"*");
-            removal.named.extend(kept.iter().filter_map(|entry| Some(replica(entry)?.1)));
+            removal.remaining_brokers.extend(kept.iter().filter_map(|entry| Some(replica(entry)?.1)));
             let change = match kept.len() {
                 left if left == entries.len() => continue,
                 0 => AlterConfigOp::Delete,
@@ -59,7 +59,7 @@ impl Removal {
 
     /// Returns whether a broker's rate still applies to a replica after the removal.
     pub(super) fn needs_rate(&self, broker: i32) -> bool {
-        self.has_wildcard || self.named.contains(&broker)
+        self.has_wildcard || self.remaining_brokers.contains(&broker)
     }
 }
 
@@ -73,14 +73,14 @@ fn replica(entry: &str) -> Option<(i32, i32)> {
 mod tests {
     use super::*;
 
-    fn list(topic: &str, key: &str, value: &str) -> List {
-        List { topic: topic.to_owned(), key: key.to_owned(), value: value.to_owned() }
+    fn list(topic: &str, key: &str, value: &str) -> ThrottledReplicas {
+        ThrottledReplicas { topic: topic.to_owned(), key: key.to_owned(), value: value.to_owned() }
     }
 
     #[test]
     fn other_partitions_keep_their_entries_and_their_brokers_their_rates() {
         let lists = [list("t", "a", "0:1,1:2"), list("t", "b", "0:3"), list("u", "a", "0:4")];
-        let removal = Removal::of(&lists, |key| *key == TopicPartition::new("t", 0));
+        let removal = Removal::new(&lists, |key| *key == TopicPartition::new("t", 0));
         let [topic] = &removal.topics[..] else { panic!("{removal:?}") };
         let changes: Vec<_> = topic.changes.iter().map(|(_, change)| change.clone()).collect();
         assert_eq!(changes, [AlterConfigOp::Set("1:2".to_owned()), AlterConfigOp::Delete]);
@@ -89,7 +89,7 @@ mod tests {
 
     #[test]
     fn a_topic_that_throttles_all_replicas_keeps_its_list_and_all_rates() {
-        let removal = Removal::of(&[list("t", "a", "0:1"), list("u", "a", "*")], |_| true);
+        let removal = Removal::new(&[list("t", "a", "0:1"), list("u", "a", "*")], |_| true);
         assert!(removal.topics.len() == 1 && removal.needs_rate(1));
     }
 }

@@ -22,7 +22,7 @@ pub struct Plugin {
 
 /// The definition of a plugin setting.
 #[derive(Clone, Debug)]
-pub struct Key {
+pub struct SettingDefinition {
     pub name: String,
     pub is_required: bool,
     pub is_password: bool,
@@ -35,7 +35,7 @@ pub struct Key {
 /// # Errors
 /// Fails if the worker does not respond or rejects the request.
 pub async fn plugins(service: &Service) -> Result<Vec<Plugin>, ServiceError> {
-    let plugin = |one: &Value| Plugin { class: text(&one["class"]), kind: text(&one["type"]) };
+    let plugin = |item: &Value| Plugin { class: text(&item["class"]), kind: text(&item["type"]) };
     Ok(elements(&service.get("/connector-plugins").await?).map(plugin).collect())
 }
 
@@ -43,21 +43,21 @@ pub async fn plugins(service: &Service) -> Result<Vec<Plugin>, ServiceError> {
 ///
 /// # Errors
 /// Same as [`plugins`].
-pub async fn keys(service: &Service, class: &str) -> Result<Vec<Key>, ServiceError> {
-    let key = |key: &Value| Key {
+pub async fn setting_definitions(service: &Service, class: &str) -> Result<Vec<SettingDefinition>, ServiceError> {
+    let key = |key: &Value| SettingDefinition {
         name: text(&key["name"]),
         is_required: key["required"] == true,
         is_password: key["type"] == "PASSWORD",
         default: text(&key["default_value"]),
         documentation: text(&key["documentation"]),
     };
-    let answer = service.get(&format!("/connector-plugins/{}/config", escaped(class))).await;
-    Ok(elements(&crate::services::found(answer)?.unwrap_or_default()).map(key).collect())
+    let response = service.get(&format!("/connector-plugins/{}/config", escaped(class))).await;
+    Ok(elements(&crate::services::optional(response)?.unwrap_or_default()).map(key).collect())
 }
 
 /// Returns the settings that a plugin declares as passwords.
 #[must_use]
-pub fn secrets(keys: &[Key]) -> Secrets {
+pub fn secrets(keys: &[SettingDefinition]) -> Secrets {
     Secrets(keys.iter().filter(|key| key.is_password).map(|key| key.name.clone()).collect())
 }
 
@@ -66,8 +66,8 @@ pub fn secrets(keys: &[Key]) -> Secrets {
 /// # Errors
 /// Same as [`plugins`]. Also fails if the connector does not exist.
 pub async fn stored(service: &Service, name: &str) -> Result<Properties, ServiceError> {
-    let answer = service.get(&path(name, "/config")).await?;
-    let members = answer.as_object().into_iter().flatten();
+    let response = service.get(&path(name, "/config")).await?;
+    let members = response.as_object().into_iter().flatten();
     Ok(members.filter_map(|(key, value)| Some((key.clone(), value.as_str()?.to_owned()))).collect())
 }
 
@@ -76,9 +76,9 @@ pub async fn stored(service: &Service, name: &str) -> Result<Properties, Service
 ///
 /// # Errors
 /// Returns a user-facing message that describes the error.
-pub fn parse(typed: &str) -> Result<Properties, String> {
-    let json = Json::parse_as_texts(typed.as_bytes())
-        .map_err(|mistake| format!("The configuration is not JSON: {mistake}"))?;
+pub fn parse(submitted: &str) -> Result<Properties, String> {
+    let json = Json::parse_as_texts(submitted.as_bytes())
+        .map_err(|error| format!("The configuration is not JSON: {error}"))?;
     let inner = json.get("config").filter(|inner| matches!(inner, Json::Object(_)));
     let mut config = Properties::new();
     for (key, value) in inner.unwrap_or(&json).members() {
@@ -117,9 +117,9 @@ pub async fn check(
 ) -> Result<Vec<(String, String)>, ServiceError> {
     let class = config.get(CLASS).map_or("", |class| class.trim());
     let path = format!("/connector-plugins/{}/config/validate", escaped(class));
-    let answer = service.send(Method::PUT, &path, Some(&json!(config))).await?;
+    let response = service.send(Method::PUT, &path, Some(&json!(config))).await?;
     let mut validation_errors = Vec::new();
-    for value in elements(&answer["configs"]).map(|checked| &checked["value"]) {
+    for value in elements(&response["configs"]).map(|checked| &checked["value"]) {
         validation_errors
             .extend(elements(&value["errors"]).map(|error| (text(&value["name"]), text(error))));
     }
@@ -157,13 +157,13 @@ mod tests {
         let nested =
             r#"{"name": "a", "config": {"connector.class": "C", "n": "1.10", "b": "true"}}"#;
         assert_eq!(parse(nested), Ok(flat));
-        for (wrong, named) in [
+        for (invalid, named) in [
             ("a=b", "JSON"),
             ("[]", CLASS),
             (r#"{"connector.class": "C", "topics": ["a"]}"#, "topics"),
             (r#"{"config": {"connector.class": "C"}, "initial_state": "PAUSED"}"#, "initial_state"),
         ] {
-            assert!(parse(wrong).is_err_and(|mistake| mistake.contains(named)), "{wrong}");
+            assert!(parse(invalid).is_err_and(|mistake| mistake.contains(named)), "{invalid}");
         }
     }
 }

@@ -19,8 +19,8 @@ pub struct Secrets(pub BTreeSet<String>);
 impl Secrets {
     /// Returns the configuration with secrets redacted.
     #[must_use]
-    pub fn hide(&self, config: &Properties) -> Properties {
-        config.iter().map(|(key, value)| (key.clone(), self.shown(key, value))).collect()
+    pub fn redact(&self, config: &Properties) -> Properties {
+        config.iter().map(|(key, value)| (key.clone(), self.redact_value(key, value))).collect()
     }
 
     /// Restores the `stored` values of redacted settings that the user left unchanged.
@@ -31,40 +31,40 @@ impl Secrets {
     /// as a password, which would expose the value.
     pub fn restore(
         &self,
-        mut typed: Properties,
+        mut submitted: Properties,
         stored: &Properties,
     ) -> Result<Properties, String> {
-        let is_same_plugin = typed.get(CLASS) == stored.get(CLASS);
-        for (key, value) in typed.iter_mut().filter(|(_, value)| value.contains(HIDDEN)) {
+        let is_same_plugin = submitted.get(CLASS) == stored.get(CLASS);
+        for (key, value) in submitted.iter_mut().filter(|(_, value)| value.contains(HIDDEN)) {
             let stored = stored
                 .get(key)
-                .filter(|stored| is_same_plugin && self.shown(key, stored) == *value);
-            let mistake = || {
+                .filter(|stored| is_same_plugin && self.redact_value(key, stored) == *value);
+            let error = || {
                 format!(
                     "{key} contains {HIDDEN}, but its value or the plugin has changed. Type \
                      the whole value."
                 )
             };
-            value.clone_from(stored.ok_or_else(mistake)?);
+            value.clone_from(stored.ok_or_else(error)?);
         }
-        Ok(typed)
+        Ok(submitted)
     }
 
     /// Redacts secrets in a worker's message, which may quote any value of `config`.
     #[must_use]
-    pub fn hide_in(&self, message: &str, config: &Properties) -> String {
+    pub fn redact_message(&self, message: &str, config: &Properties) -> String {
         let mut values: Vec<_> = config.iter().filter(|(_, value)| !value.is_empty()).collect();
         // Replace the longest values first, because one secret may contain another.
         values.sort_by_key(|(_, value)| Reverse(value.len()));
         let hide = |text: String, (key, value): (&String, &String)| {
-            text.replace(value, &self.shown(key, value))
+            text.replace(value, &self.redact_value(key, value))
         };
         without_secrets(&values.into_iter().fold(message.to_owned(), hide))
     }
 
-    fn shown(&self, key: &str, value: &str) -> String {
+    fn redact_value(&self, key: &str, value: &str) -> String {
         let is_hidden = self.0.contains(key)
-            || names_secret(key)
+            || is_secret_name(key)
             || has_secret_member(value)
             || may_be_secret(key, value);
         if is_hidden && !value.is_empty() { HIDDEN.to_owned() } else { without_secrets(value) }
@@ -73,8 +73,8 @@ impl Secrets {
 
 /// Returns whether `name` looks like a secret's name in any naming style: `api.key`, `API_KEY`,
 /// `apiKey`.
-fn names_secret(name: &str) -> bool {
-    const ENDS: [&str; 13] = [
+fn is_secret_name(name: &str) -> bool {
+    const SUFFIXES: [&str; 13] = [
         "pwd",
         "passwd",
         "apikey",
@@ -90,7 +90,7 @@ fn names_secret(name: &str) -> bool {
         "keyfile",
     ];
     let name = name.to_lowercase().replace(['_', '-'], ".");
-    is_secret(&name) || ENDS.iter().any(|end| name.ends_with(end))
+    is_secret(&name) || SUFFIXES.iter().any(|end| name.ends_with(end))
 }
 
 /// Returns true for settings that hold keys or HTTP headers, unless they are known to be harmless.
@@ -157,7 +157,7 @@ fn is_harmless_header(name: &str) -> bool {
 /// Returns true for JSON such as `{"private_key": …}` and headers such as `Authorization: …`.
 fn has_secret_member(value: &str) -> bool {
     let is_secret_member = |before: &str| {
-        before.trim_end().strip_suffix('"').is_some_and(|name| names_secret(last_name(name)))
+        before.trim_end().strip_suffix('"').is_some_and(|name| is_secret_name(last_name(name)))
             || ["authorization", "api-key"].iter().any(|end| before.to_lowercase().ends_with(end))
     };
     value.rsplit(':').skip(1).any(is_secret_member)
@@ -165,8 +165,8 @@ fn has_secret_member(value: &str) -> bool {
 
 /// Returns the identifier at the end of `text`.
 fn last_name(text: &str) -> &str {
-    let is_of_name = |character: char| character.is_alphanumeric() || "._-".contains(character);
-    text.trim_end().rsplit(|character| !is_of_name(character)).next().unwrap_or_default()
+    let is_name_character = |character: char| character.is_alphanumeric() || "._-".contains(character);
+    text.trim_end().rsplit(|character| !is_name_character(character)).next().unwrap_or_default()
 }
 
 /// Redacts credentials in URLs and secret parameters such as `?password=…`.
@@ -184,7 +184,7 @@ fn without_parameters(line: &str) -> String {
         // These names are secrets only as parameters of a URL.
         let is_url_secret = matches!(name, "key" | "sig" | "auth" | "code")
             && before.strip_suffix(name).is_some_and(|start| start.ends_with(['?', '&']));
-        if is_url_secret || names_secret(name) {
+        if is_url_secret || is_secret_name(name) {
             let value = after.trim_start_matches(' ');
             let end = match value.chars().next() {
                 Some(quote @ ('"' | '\'')) => value[1..].find(quote).map(|end| end + 2),
@@ -212,7 +212,7 @@ mod tests {
         let url = "jdbc:x://ann:xyzzy@h/d?a=1&Password=xyzzy&b=2";
         let stored =
             config(&[("pin", "xyzzy"), ("db.Password", "xyzzy"), ("url", url), ("a", "b")]);
-        let mut shown = secrets.hide(&stored);
+        let mut shown = secrets.redact(&stored);
         assert!(!format!("{shown:?}").contains("xyzzy"), "{shown:?}");
         assert_eq!(shown["url"], "jdbc:x://[hidden]@h/d?a=1&Password=[hidden]&b=2");
         assert_eq!(secrets.restore(shown.clone(), &stored), Ok(stored.clone()));
@@ -222,7 +222,7 @@ mod tests {
         shown.insert("url".to_owned(), "jdbc:x://[hidden]@other/d".to_owned());
         assert!(secrets.restore(shown, &stored).is_err());
         assert!(secrets.restore(config(&[("a", HIDDEN)]), &stored).is_err());
-        assert_eq!(secrets.hide_in("bad: xyzzy", &stored), "bad: [hidden]");
+        assert_eq!(secrets.redact_message("bad: xyzzy", &stored), "bad: [hidden]");
     }
 
     #[test]
@@ -233,7 +233,7 @@ mod tests {
     }
 
     #[test]
-    fn secrets_are_known_in_other_spellings_and_inside_values() {
+    fn secrets_are_detected_in_other_spellings_and_inside_values() {
         let stored = config(&[
             ("API_KEY", "xyzzy"),
             ("aws.accessKey", "xyzzy"),
@@ -242,10 +242,10 @@ mod tests {
             ("keyfile", r#"{"type": "a", "private_key" : "xyzzy"}"#),
             ("headers", "Accept:a|Authorization: Bearer xyzzy"),
         ]);
-        assert!(Secrets::default().hide(&stored).values().all(|value| value == HIDDEN));
+        assert!(Secrets::default().redact(&stored).values().all(|value| value == HIDDEN));
         let open =
             config(&[("key.converter", "a"), ("url", "http://secrets:80"), ("b", r#"{"key": 1}"#)]);
-        assert_eq!(Secrets::default().hide(&open), open);
+        assert_eq!(Secrets::default().redact(&open), open);
     }
 
     #[test]
@@ -262,7 +262,7 @@ mod tests {
             ("azure.connection.string", "AccountName=a;AccountKey=xyzzy==;b=c"),
             ("http.url", "https://host/hook?v=1&sig=xyzzy"),
         ]);
-        let shown = Secrets::default().hide(&stored);
+        let shown = Secrets::default().redact(&stored);
         assert!(!format!("{shown:?}").contains("xyzzy"), "{shown:?}");
         assert_eq!(Secrets::default().restore(shown, &stored), Ok(stored));
         let open = config(&[
@@ -274,17 +274,17 @@ mod tests {
             ("transforms.drop.headers", "a,b"),
             ("table.primary.key", "id"),
         ]);
-        assert_eq!(Secrets::default().hide(&open), open);
+        assert_eq!(Secrets::default().redact(&open), open);
     }
 
     #[test]
-    fn stored_secrets_go_to_no_other_plugin_and_into_no_message() {
+    fn stored_secrets_do_not_leak_to_other_plugins_or_messages() {
         let secrets = Secrets(["pin".to_owned()].into());
         let stored =
             config(&[(CLASS, "A"), ("pin", "xyzzy"), ("password", "xyzzy-2"), ("url", "h")]);
         assert!(secrets.restore(config(&[(CLASS, "B"), ("pin", HIDDEN)]), &stored).is_err());
         assert_eq!(
-            secrets.hide_in("h refuses xyzzy-2, xyzzy", &stored),
+            secrets.redact_message("h refuses xyzzy-2, xyzzy", &stored),
             "h refuses [hidden], [hidden]"
         );
     }

@@ -35,7 +35,7 @@ impl Failure {
         let causes = trace.lines().filter_map(|line| line.strip_prefix("Caused by: "));
         let exceptions = || trace.lines().take(1).chain(causes.clone());
         let mut messages: Vec<_> = exceptions().filter_map(message).collect();
-        while messages.len() > 1 && WRAPPERS.iter().any(|one| messages[0].starts_with(one)) {
+        while messages.len() > 1 && WRAPPERS.iter().any(|item| messages[0].starts_with(item)) {
             messages.remove(0);
         }
         let cause = match messages[..] {
@@ -57,7 +57,7 @@ impl Failure {
 
     /// Returns whether the failure is attributed to a single record rather than a batch.
     #[must_use]
-    pub fn is_of_one_record(&self) -> bool {
+    pub fn is_single_record(&self) -> bool {
         matches!(&self.records[..], [only] if only.offsets.start() == only.offsets.end())
     }
 }
@@ -110,21 +110,21 @@ mod tests {
                      Caused by: java.lang.NullPointerException\n\t... 3 more\n";
         let failure = Failure::read(trace);
         assert_eq!((&*failure.cause, &failure.records[..]), ("Insert failed: no column", &[][..]));
-        let of_key = Failure::read("a.B: no JSON\n\tat stage KEY_CONVERTER, class a.C\n");
-        assert_eq!(of_key.cause, "no JSON (in the key)");
+        let key_failure = Failure::read("a.B: no JSON\n\tat stage KEY_CONVERTER, class a.C\n");
+        assert_eq!(key_failure.cause, "no JSON (in the key)");
         assert_eq!(Failure::read("java.lang.Error\n").cause, "java.lang.Error");
         assert_eq!(Failure::read("").cause, "the worker gives no reason");
     }
 
     #[test]
     fn records_are_read_from_the_last_lines_only() {
-        let one = Failure::read(
+        let item = Failure::read(
             "a.B: in\n\tat topic x, partition 0, offset 1\nthe value\n\tat topic a, partition 2, offset 7\n",
         );
-        assert!(one.is_of_one_record());
-        assert_eq!(one.records[0].to_string(), "a 2, offset 7");
+        assert!(item.is_single_record());
+        assert_eq!(item.records[0].to_string(), "a 2, offset 7");
         let batch = Failure::read("a.B: no\n\tat topic a, partition 1, offsets 5 to 9\n");
-        assert!(!batch.is_of_one_record());
+        assert!(!batch.is_single_record());
         assert_eq!(batch.records[0].offsets, 5..=9);
     }
 }

@@ -19,7 +19,7 @@ pub enum Line<'a> {
 /// Returns the diff from `old` to `new` with context, or an empty list if their lines are
 /// identical.
 #[must_use]
-pub fn between<'a>(old: &'a str, new: &'a str) -> Vec<Line<'a>> {
+pub fn diff<'a>(old: &'a str, new: &'a str) -> Vec<Line<'a>> {
     let old: Vec<_> = old.lines().collect();
     let new: Vec<_> = new.lines().collect();
     if old == new {
@@ -39,7 +39,7 @@ pub fn between<'a>(old: &'a str, new: &'a str) -> Vec<Line<'a>> {
         }
     }
     lines.extend(old[old.len() - tail..].iter().copied().map(Line::Same));
-    folded(&lines)
+    collapse_unchanged(&lines)
 }
 
 /// Finds a minimal diff. `reached[edits][removals]` is the furthest position in `old` that can be
@@ -101,7 +101,7 @@ fn backtrack<'a>(
     lines
 }
 
-fn folded<'a>(lines: &[Line<'a>]) -> Vec<Line<'a>> {
+fn collapse_unchanged<'a>(lines: &[Line<'a>]) -> Vec<Line<'a>> {
     let mut shown = Vec::new();
     for (index, line) in lines.iter().enumerate() {
         let near = index.saturating_sub(CONTEXT_LINES)..lines.len().min(index + CONTEXT_LINES + 1);
@@ -122,7 +122,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_difference_of_short_texts_gives_both_back() {
+    fn diff_reconstructs_both_inputs() {
         // Each bit after the leading 1 selects a line.
         let text = |bits: u32| -> Vec<&str> {
             (0..bits.ilog2()).map(|bit| if bits >> bit & 1 == 0 { "a" } else { "b" }).collect()
@@ -144,16 +144,16 @@ mod tests {
     }
 
     #[test]
-    fn long_texts_show_only_the_surroundings_of_changes() {
+    fn long_diffs_show_only_context_around_changes() {
         let old: String = (0..12_000).map(|number| number.to_string() + "\n").collect();
         let new = old.replace("\n5\n", "\nfive\n").replace("\n11990\n", "\n");
-        let lines = between(&old, &new);
+        let lines = diff(&old, &new);
         assert_eq!(
             lines[..6],
             [Skipped(2), Same("2"), Same("3"), Same("4"), Removed("5"), Added("five")]
         );
         assert_eq!((lines.len(), lines[9]), (18, Skipped(11_978)));
-        assert_eq!(between(&old, &old.replace('\n', ",\n")).len(), 24_000);
-        assert_eq!(between(&old, &old), []);
+        assert_eq!(diff(&old, &old.replace('\n', ",\n")).len(), 24_000);
+        assert_eq!(diff(&old, &old), []);
     }
 }

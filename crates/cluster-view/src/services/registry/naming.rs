@@ -44,8 +44,8 @@ async fn associated(
     member: &str,
     mut names: Vec<String>,
 ) -> Vec<String> {
-    let answer = service.get(path).await.unwrap_or_default();
-    names.extend(elements(&answer).map(|association| text(&association[member])));
+    let response = service.get(path).await.unwrap_or_default();
+    names.extend(elements(&response).map(|association| text(&association[member])));
     names.sort();
     names.dedup();
     names

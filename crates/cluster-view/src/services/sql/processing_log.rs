@@ -10,10 +10,10 @@ use serde_json::Value;
 
 use super::{Catalog, Query};
 use crate::Properties;
-use crate::records::Reader;
+use crate::records::RecordReader;
 use crate::services::text;
-use crate::timeouts::within;
-use crate::topics::{led_partitions, offsets};
+use crate::timeouts::with_timeout;
+use crate::topics::{online_partitions, offsets};
 
 /// Number of entries read from the end of the log, across all queries.
 pub const ENTRIES_MAX: i64 = 1000;
@@ -21,7 +21,7 @@ const POLL_TIMEOUT: Duration = Duration::from_millis(100);
 
 /// A record that a query could not read, or for which an expression has failed.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct PassedOver {
+pub struct SkippedRecord {
     /// Id of the query.
     pub query: String,
     pub time_ms: i64,
@@ -35,23 +35,23 @@ pub struct PassedOver {
 ///
 /// # Errors
 /// Fails if the user may not read the log, or if its leader does not respond in time.
-pub async fn passed_over(
+pub async fn skipped_records(
     admin: &Admin,
     client: &Properties,
     catalog: &Catalog,
-) -> Result<Option<Vec<PassedOver>>, Error> {
-    within("reading the processing log", read(admin, client, catalog)).await
+) -> Result<Option<Vec<SkippedRecord>>, Error> {
+    with_timeout("reading the processing log", read(admin, client, catalog)).await
 }
 
 async fn read(
     admin: &Admin,
     client: &Properties,
     catalog: &Catalog,
-) -> Result<Option<Vec<PassedOver>>, Error> {
+) -> Result<Option<Vec<SkippedRecord>>, Error> {
     let names = [catalog.processing_log.as_str()];
     let image = admin.cluster().refresh(Topics::Named { names: &names, create: false }).await?;
     let Some(topic) = image.topic(names[0]) else { return Ok(None) };
-    let partitions: Vec<_> = led_partitions(topic).collect();
+    let partitions: Vec<_> = online_partitions(topic).collect();
     let mut unread: BTreeMap<_, _> = offsets(admin, &partitions).await?;
     unread.retain(|_, range| !range.is_empty());
     if unread.is_empty() || catalog.queries.is_empty() {
@@ -63,7 +63,7 @@ async fn read(
         settings.insert(key.to_owned(), value.to_owned());
     }
     // `Reader` closes its fetch sessions even if this future is canceled.
-    let mut reader = Reader::of(Consumer::new(ConsumerConfig::from_properties(&settings)?.config)?);
+    let mut reader = RecordReader::from_consumer(Consumer::new(ConsumerConfig::from_properties(&settings)?.config)?);
     let consumer = reader.consumer();
     let partitions: Vec<_> = unread.keys().cloned().collect();
     consumer.assign(&partitions).await?;
@@ -76,7 +76,7 @@ async fn read(
         while consumer.position(&partition).await? < range.end {
             for record in consumer.poll(POLL_TIMEOUT).await? {
                 let entry = serde_json::from_slice(&record.value.unwrap_or_default());
-                found.extend(PassedOver::read(&entry.unwrap_or_default(), &catalog.queries));
+                found.extend(SkippedRecord::read(&entry.unwrap_or_default(), &catalog.queries));
             }
         }
     }
@@ -85,15 +85,15 @@ async fn read(
     Ok(Some(found))
 }
 
-impl PassedOver {
+impl SkippedRecord {
     fn read(entry: &Value, queries: &[Query]) -> Option<Self> {
         // ksqlDB appends the step name to the query ID.
         let logger = entry["logger"].as_str()?.strip_prefix("processing.")?;
-        let is_of = |query: &&Query| {
+        let is_source_query = |query: &&Query| {
             let step = logger.strip_prefix(&query.id);
             step.is_some_and(|step| step.is_empty() || step.starts_with('.'))
         };
-        let query = queries.iter().find(is_of)?;
+        let query = queries.iter().find(is_source_query)?;
         let detail = entry["message"].as_object()?.values().find(|detail| detail.is_object())?;
         let only_source = match &query.sources[..] {
             [only] => Some(only.topic.as_str()),
@@ -127,7 +127,7 @@ mod tests {
         let read = |logger: &str, detail: Value| {
             let message =
                 json!({"deserializationError": null, "recordProcessingError": detail, "type": 1});
-            PassedOver::read(&json!({"logger": logger, "time": 5, "message": message}), &queries)
+            SkippedRecord::read(&json!({"logger": logger, "time": 5, "message": message}), &queries)
         };
         let placed =
             read("processing.Q_1", json!({"errorMessage": "no", "partition": 2, "offset": 7}));

@@ -9,16 +9,16 @@ use ottla_java::json::Json;
 pub(super) const ROWS_MAX: usize = 500;
 
 /// Fields that only repeat the statement or are meant for programs.
-const LEFT_OUT: [&str; 5] =
+const OMITTED_FIELDS: [&str; 5] =
     ["@type", "commandId", "commandSequenceNumber", "statusCount", "extended"];
 
 /// Result of one statement.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Outcome {
+pub struct StatementResult {
     pub statement: String,
     pub tables: Vec<Table>,
     /// Messages from the server, and the reason why the rows ended.
-    pub remarks: Vec<String>,
+    pub notes: Vec<String>,
     /// ID of the persistent query that the statement started.
     pub query: Option<String>,
 }
@@ -31,14 +31,14 @@ pub struct Table {
     pub rows: Vec<Vec<String>>,
 }
 
-impl Outcome {
+impl StatementResult {
     /// Adds one entity from a `/ksql` response.
     pub(super) fn add(&mut self, entity: &Json) {
         let warnings = entity.get("warnings").map_or(&[][..], Json::elements);
         let status = entity.get("commandStatus").unwrap_or(entity);
         let messages =
-            warnings.iter().chain([status]).filter_map(|one| one.get("message")?.as_str());
-        self.remarks.extend(messages.map(str::to_owned));
+            warnings.iter().chain([status]).filter_map(|item| item.get("message")?.as_str());
+        self.notes.extend(messages.map(str::to_owned));
         if let Some(id) = status.get("queryId").and_then(Json::as_str) {
             self.query = Some(id.to_owned());
         }
@@ -53,7 +53,7 @@ impl Outcome {
     fn add_members<'a>(&mut self, members: impl Iterator<Item = &'a (String, Json)>) {
         let first = self.tables.len();
         let mut rows = Vec::new();
-        for (name, value) in members.filter(|(name, _)| !LEFT_OUT.contains(&&**name)) {
+        for (name, value) in members.filter(|(name, _)| !OMITTED_FIELDS.contains(&&**name)) {
             match value {
                 Json::Object(members) if name.ends_with("Description") => {
                     self.add_members(members.iter())
@@ -62,7 +62,7 @@ impl Outcome {
                     self.add_list(name, items)
                 }
                 value if is_empty(value) => {}
-                value => rows.push(vec![words(name), brief(value)]),
+                value => rows.push(vec![humanize(name), brief(value)]),
             }
         }
         if !rows.is_empty() {
@@ -75,21 +75,21 @@ impl Outcome {
 
     fn add_list(&mut self, name: &str, items: &[Json]) {
         if items.len() > ROWS_MAX {
-            self.remarks.push(format!("The first {ROWS_MAX} of {} are shown.", items.len()));
+            self.notes.push(format!("The first {ROWS_MAX} of {} are shown.", items.len()));
         }
         let items = &items[..items.len().min(ROWS_MAX)];
         let mut names: Vec<&str> = Vec::new();
         for (name, value) in items.iter().flat_map(Json::members) {
-            if !is_empty(value) && !LEFT_OUT.contains(&&**name) && !names.contains(&&**name) {
+            if !is_empty(value) && !OMITTED_FIELDS.contains(&&**name) && !names.contains(&&**name) {
                 names.push(name);
             }
         }
         let row = |item: &Json| -> Vec<String> {
             names.iter().map(|name| item.get(name).map(brief).unwrap_or_default()).collect()
         };
-        let columns = names.iter().copied().map(words).collect();
+        let columns = names.iter().copied().map(humanize).collect();
         self.tables.push(Table {
-            name: words(name),
+            name: humanize(name),
             columns,
             rows: items.iter().map(row).collect(),
         });
@@ -134,7 +134,7 @@ fn is_empty(value: &Json) -> bool {
 }
 
 /// Converts `keyFormat` to `Key format`.
-fn words(name: &str) -> String {
+fn humanize(name: &str) -> String {
     let mut words = String::new();
     for character in name.chars() {
         match character {
@@ -150,8 +150,8 @@ fn words(name: &str) -> String {
 mod tests {
     use super::*;
 
-    fn outcome(entity: &str) -> Outcome {
-        let mut outcome = Outcome::default();
+    fn outcome(entity: &str) -> StatementResult {
+        let mut outcome = StatementResult::default();
         outcome.add(&Json::parse_exact(entity).unwrap());
         outcome
     }
@@ -172,6 +172,6 @@ mod tests {
     fn commands_report_their_message_and_query() {
         let created = outcome(r#"{"commandStatus": {"message": "Created", "queryId": "Q"}}"#);
         assert_eq!((created.query.as_deref(), created.tables.len()), (Some("Q"), 0));
-        assert_eq!(created.remarks, ["Created"]);
+        assert_eq!(created.notes, ["Created"]);
     }
 }

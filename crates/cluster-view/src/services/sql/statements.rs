@@ -11,11 +11,11 @@ use ottla_java::json::Json;
 use ottla_sql::parser::request::{Command, Request};
 pub use ottla_sql::parser::statement_heads;
 use ottla_sql::parser::syntax::Statement;
-use ottla_sql::parser::{script, statements};
+use ottla_sql::parser::{parse_script, statement_ranges};
 use serde_json::json;
 use tokio::time::{Instant, timeout_at};
 
-use super::results::{Outcome, ROWS_MAX, Table, cell};
+use super::results::{StatementResult, ROWS_MAX, Table, cell};
 use crate::Properties;
 use crate::figures::{bytes, duration};
 use crate::services::{Service, ServiceError};
@@ -31,7 +31,7 @@ const TIMEOUT: Duration = Duration::from_secs(30);
 #[derive(Clone, Copy, Debug)]
 pub struct Options {
     /// How long a push query runs.
-    pub push_time: Duration,
+    pub push_duration: Duration,
     /// Whether to read streams from the earliest offset.
     pub is_from_oldest: bool,
 }
@@ -51,7 +51,7 @@ struct Session<'a> {
 /// A response body that is read line by line.
 struct Lines {
     body: OpenBody,
-    read: Vec<u8>,
+    buffer: Vec<u8>,
     deadline: Instant,
 }
 
@@ -59,7 +59,7 @@ struct Lines {
 enum Line {
     Text(String),
     End,
-    Late,
+    TimedOut,
     TooLarge,
 }
 
@@ -68,7 +68,7 @@ pub async fn run(
     service: &Service,
     text: &str,
     options: Options,
-) -> (Vec<Outcome>, Option<ServiceError>) {
+) -> (Vec<StatementResult>, Option<ServiceError>) {
     let mut session = Session {
         service,
         options,
@@ -77,20 +77,20 @@ pub async fn run(
         command: None,
         bytes_left: BYTES_MAX,
     };
-    let places = statements(text);
-    if places.len() > STATEMENTS_MAX {
+    let ranges = statement_ranges(text);
+    if ranges.len() > STATEMENTS_MAX {
         let message = format!(
             "nothing was run: the script has more than {STATEMENTS_MAX} statements. Use ottla \
              sql --file"
         );
-        return (Vec::new(), Some(session.refusal(message)));
+        return (Vec::new(), Some(session.rejection(message)));
     }
     let mut outcomes = Vec::new();
-    for (start, end) in places {
+    for (start, end) in ranges {
         let mut outcome =
-            Outcome { statement: text[start..end].trim().to_owned(), ..Outcome::default() };
+            StatementResult { statement: text[start..end].trim().to_owned(), ..StatementResult::default() };
         let result = session.statement(&mut outcome).await;
-        if outcome.tables.len() + outcome.remarks.len() > 0 {
+        if outcome.tables.len() + outcome.notes.len() > 0 {
             outcomes.push(outcome);
         }
         if let Err(error) = result {
@@ -101,8 +101,8 @@ pub async fn run(
 }
 
 impl Session<'_> {
-    async fn statement(&mut self, outcome: &mut Outcome) -> Result<(), ServiceError> {
-        let parse = |text: &str| script(text, &self.variables, &mut HashMap::new());
+    async fn statement(&mut self, outcome: &mut StatementResult) -> Result<(), ServiceError> {
+        let parse = |text: &str| parse_script(text, &self.variables, &mut HashMap::new());
         if parse(&outcome.statement).is_ok_and(|commands| commands.is_empty()) {
             return Ok(());
         }
@@ -116,13 +116,13 @@ impl Session<'_> {
             // The server may support syntax that this parser does not, and it reports better
             // errors.
             None if text.get(..6).is_some_and(|word| word.eq_ignore_ascii_case("select")) => {
-                return self.select(&text, self.options.push_time, outcome).await;
+                return self.select(&text, self.options.push_duration, outcome).await;
             }
             _ => return self.send(&text, outcome).await,
         };
         match statement {
             Statement::Select(query) => {
-                let time = if query.emit.is_some() { self.options.push_time } else { TIMEOUT };
+                let time = if query.emit.is_some() { self.options.push_duration } else { TIMEOUT };
                 return self.select(&text, time, outcome).await;
             }
             Statement::Set(key, value) => drop(self.properties.insert(key, value)),
@@ -132,31 +132,31 @@ impl Session<'_> {
             _ => return self.send(&text, outcome).await,
         }
         outcome
-            .remarks
+            .notes
             .push("This applies to the statements that follow it in this script.".to_owned());
         Ok(())
     }
 
-    async fn send(&mut self, text: &str, outcome: &mut Outcome) -> Result<(), ServiceError> {
+    async fn send(&mut self, text: &str, outcome: &mut StatementResult) -> Result<(), ServiceError> {
         let mut lines = self.open_with_ksql("/ksql", text, TIMEOUT).await?;
-        let mut answer = String::new();
+        let mut response = String::new();
         loop {
             match self.next(&mut lines).await? {
-                Line::Text(line) => answer.push_str(&line),
+                Line::Text(line) => response.push_str(&line),
                 Line::End => break,
-                Line::Late => return Err(self.service.unreadable("it timed out")),
-                Line::TooLarge => return Err(self.service.unreadable("it is too large")),
+                Line::TimedOut => return Err(self.service.invalid_response("it timed out")),
+                Line::TooLarge => return Err(self.service.invalid_response("it is too large")),
             }
         }
-        let answer = Json::parse_exact(answer).map_err(|error| self.service.unreadable(error))?;
-        for entity in answer.elements() {
+        let response = Json::parse_exact(response).map_err(|error| self.service.invalid_response(error))?;
+        for entity in response.elements() {
             let command = entity.get("commandSequenceNumber").and_then(Json::as_i64);
             self.command = command.filter(|number| *number >= 0).or(self.command);
             outcome.add(entity);
         }
-        if outcome.tables.is_empty() && outcome.remarks.is_empty() {
-            let remark = if answer.elements().is_empty() { "Done." } else { "There are none." };
-            outcome.remarks.push(remark.to_owned());
+        if outcome.tables.is_empty() && outcome.notes.is_empty() {
+            let note = if response.elements().is_empty() { "Done." } else { "There are none." };
+            outcome.notes.push(note.to_owned());
         }
         Ok(())
     }
@@ -165,7 +165,7 @@ impl Session<'_> {
         &mut self,
         text: &str,
         time: Duration,
-        outcome: &mut Outcome,
+        outcome: &mut StatementResult,
     ) -> Result<(), ServiceError> {
         let mut properties = self.properties.clone();
         if !properties.keys().any(|key| key.ends_with("auto.offset.reset")) {
@@ -174,30 +174,30 @@ impl Session<'_> {
         }
         let body =
             json!({ "sql": text, "properties": properties, "sessionVariables": self.variables });
-        let answer = self.service.open("/query-stream?warnings=true", &body).await?;
-        let mut lines = Lines::new(answer, time);
+        let response = self.service.open("/query-stream?warnings=true", &body).await?;
+        let mut lines = Lines::new(response, time);
         let mut table = Table::default();
         let mut failure = None;
         let mut warning = None;
         while let Some(line) = self.next_row(&mut lines, &table, time, outcome).await? {
-            let json = Json::parse_exact(&line).map_err(|error| self.service.unreadable(error))?;
+            let json = Json::parse_exact(&line).map_err(|error| self.service.invalid_response(error))?;
             match (&json, json.get("columnNames"), json.get("message")) {
                 (Json::Array(row), ..) => table.rows.push(row.iter().map(cell).collect()),
                 (_, Some(names), _) => table.columns = names.elements().iter().map(cell).collect(),
-                (_, _, Some(message)) => failure = Some(self.refusal(cell(message))),
+                (_, _, Some(message)) => failure = Some(self.rejection(cell(message))),
                 _ => {
                     let latest = json.get("warning").and_then(|warning| warning.get("message"));
                     warning = latest.map(cell).or(warning);
                 }
             }
         }
-        outcome.remarks.extend(warning);
+        outcome.notes.extend(warning);
         outcome.tables.push(table);
         failure.map_or(Ok(()), Err)
     }
 
-    async fn print(&mut self, text: &str, outcome: &mut Outcome) -> Result<(), ServiceError> {
-        let time = self.options.push_time;
+    async fn print(&mut self, text: &str, outcome: &mut StatementResult) -> Result<(), ServiceError> {
+        let time = self.options.push_duration;
         let mut lines = self.open_with_ksql("/query", text, time).await?;
         let mut table = Table { columns: vec!["Line".to_owned()], ..Table::default() };
         while let Some(line) = self.next_row(&mut lines, &table, time, outcome).await? {
@@ -229,7 +229,7 @@ impl Session<'_> {
         lines: &mut Lines,
         table: &Table,
         time: Duration,
-        outcome: &mut Outcome,
+        outcome: &mut StatementResult,
     ) -> Result<Option<String>, ServiceError> {
         let bound = loop {
             match self.next(lines).await? {
@@ -237,41 +237,41 @@ impl Session<'_> {
                 Line::Text(_) if table.rows.len() == ROWS_MAX => break format!("{ROWS_MAX} rows"),
                 Line::Text(line) => return Ok(Some(line)),
                 Line::End => return Ok(None),
-                Line::Late => break duration(time.as_millis() as i64),
+                Line::TimedOut => break duration(time.as_millis() as i64),
                 Line::TooLarge => break bytes(BYTES_MAX as i64),
             }
         };
-        outcome.remarks.push(format!("The query was ended after {bound}."));
+        outcome.notes.push(format!("The query was ended after {bound}."));
         Ok(None)
     }
 
     async fn next(&mut self, lines: &mut Lines) -> Result<Line, ServiceError> {
         let mut searched = 0;
         loop {
-            if let Some(end) = lines.read[searched..].iter().position(|byte| *byte == b'\n') {
-                let line: Vec<u8> = lines.read.drain(..=searched + end).collect();
+            if let Some(end) = lines.buffer[searched..].iter().position(|byte| *byte == b'\n') {
+                let line: Vec<u8> = lines.buffer.drain(..=searched + end).collect();
                 return Ok(Line::Text(String::from_utf8_lossy(&line).trim_end().to_owned()));
             }
-            searched = lines.read.len();
-            let Ok(piece) = timeout_at(lines.deadline, lines.body.next()).await else {
-                return Ok(Line::Late);
+            searched = lines.buffer.len();
+            let Ok(chunk) = timeout_at(lines.deadline, lines.body.next()).await else {
+                return Ok(Line::TimedOut);
             };
-            match piece
-                .map_err(|source| ServiceError::Away { kind: self.service.kind(), source })?
+            match chunk
+                .map_err(|source| ServiceError::Unavailable { kind: self.service.kind(), source })?
             {
-                Some(piece) if piece.len() > self.bytes_left => return Ok(Line::TooLarge),
-                Some(piece) => {
-                    self.bytes_left -= piece.len();
-                    lines.read.extend_from_slice(&piece);
+                Some(chunk) if chunk.len() > self.bytes_left => return Ok(Line::TooLarge),
+                Some(chunk) => {
+                    self.bytes_left -= chunk.len();
+                    lines.buffer.extend_from_slice(&chunk);
                 }
-                None if lines.read.is_empty() => return Ok(Line::End),
-                None => lines.read.push(b'\n'),
+                None if lines.buffer.is_empty() => return Ok(Line::End),
+                None => lines.buffer.push(b'\n'),
             }
         }
     }
 
-    fn refusal(&self, message: String) -> ServiceError {
-        ServiceError::Refused {
+    fn rejection(&self, message: String) -> ServiceError {
+        ServiceError::Rejected {
             kind: self.service.kind(),
             status: StatusCode::BAD_REQUEST,
             message,
@@ -281,6 +281,6 @@ impl Session<'_> {
 
 impl Lines {
     fn new(body: OpenBody, time: Duration) -> Self {
-        Self { body, read: Vec::new(), deadline: Instant::now() + time }
+        Self { body, buffer: Vec::new(), deadline: Instant::now() + time }
     }
 }

@@ -61,13 +61,13 @@ mod tests {
     use crate::convert::Converter as _;
 
     #[test]
-    fn text_is_that_of_the_tree() {
-        let given = r#"{"schema":{"type":"struct","fields":[{"type":"string","field":"é"},{"type":"string","field":"a\"b"},
+    fn streamed_json_matches_the_tree() {
+        let provided = r#"{"schema":{"type":"struct","fields":[{"type":"string","field":"é"},{"type":"string","field":"a\"b"},
             {"type":"int32","field":"n"},{"type":"int64","optional":true,"default":7,"field":"d"},{"type":"string","field":"s"},
             {"type":"struct","optional":true,"fields":[{"type":"double","field":"x"}],"field":"inner"}]},
             "payload":{"é":"€\u007f","a\"b":"\\\n","n":-1,"d":null,"s":"😀","inner":{"x":1e30}}}"#;
         let converter = JsonConverter::with_schemas();
-        let read = converter.to_value("", Some(&Bytes::from(given))).expect("a value");
+        let read = converter.to_value("", Some(&Bytes::from(provided))).expect("a value");
         let schema = read.schema.as_deref();
         let mut text = String::new();
         converter.write(&mut text, schema, &read.value).expect("the write succeeds");

@@ -78,11 +78,11 @@ fn create_with(
             "key.field.replacement must be non-empty if key.field.regex is set.",
         ));
     }
-    let is_kept_apart = settings.flag("key.enforce.uniqueness");
+    let enforces_uniqueness = settings.flag("key.enforce.uniqueness");
     Ok(Box::new(LogicalTable {
         regex: whole_match(&settings.string("topic.regex"))?,
         replacement: settings.string("topic.replacement"),
-        field: is_kept_apart.then(|| settings.string("key.field.name")),
+        field: enforces_uniqueness.then(|| settings.string("key.field.name")),
         field_value: if field_regex.is_empty() {
             None
         } else {
@@ -97,7 +97,7 @@ fn replaced(regex: &Regex, replacement: &str, text: &str) -> Result<Option<Strin
 }
 
 /// Sanitizes a topic name as `schema.name.adjustment.mode=avro` does in schema names.
-fn adjusted(topic: &str) -> String {
+fn sanitize(topic: &str) -> String {
     let is_valid = |c: char| c.is_ascii_alphanumeric() || matches!(c, '_' | '.');
     topic.chars().map(|c| if is_valid(c) { c } else { '_' }).collect()
 }
@@ -109,7 +109,7 @@ fn renamed(schema: &Arc<Schema>, former: &str, topic: &str) -> Arc<Schema> {
         let rest = own?.strip_prefix(former).filter(|rest| rest.starts_with('.'))?;
         Some(format!("{topic}{rest}"))
     };
-    let name = replaced(former, topic).or_else(|| replaced(&adjusted(former), &adjusted(topic)));
+    let name = replaced(former, topic).or_else(|| replaced(&sanitize(former), &sanitize(topic)));
     let fields: Vec<Field> = schema
         .fields
         .iter()
@@ -122,11 +122,11 @@ fn renamed(schema: &Arc<Schema>, former: &str, topic: &str) -> Arc<Schema> {
 }
 
 /// Rebuilds a value with the renamed schemas.
-fn under(schema: &Arc<Schema>, value: Value) -> Value {
+fn with_schema(schema: &Arc<Schema>, value: Value) -> Value {
     match value {
         Value::Struct(record) => {
             let fields = schema.fields.iter().zip(record.values);
-            let values = fields.map(|(field, value)| under(&field.schema, value)).collect();
+            let values = fields.map(|(field, value)| with_schema(&field.schema, value)).collect();
             Value::Struct(Struct { schema: Arc::clone(schema), values })
         }
         other => other,
@@ -143,7 +143,7 @@ impl Transform for LogicalTable {
         for part in [&mut record.key, &mut record.value] {
             let Some(schema) = part.schema.take() else { continue };
             let schema = renamed(&schema, &former, &record.topic);
-            let value = under(&schema, std::mem::replace(&mut part.value, Value::Null));
+            let value = with_schema(&schema, std::mem::replace(&mut part.value, Value::Null));
             *part = SchemaAndValue { schema: Some(schema), value };
         }
         if let (Some(name), Value::Struct(key)) = (&self.field, &record.key.value) {

@@ -62,15 +62,15 @@ enum Deletion {
 }
 
 /// An event field to add to the row or the headers.
-struct Added {
+struct AddedField {
     /// The nested struct that contains the field; `None` for a top-level field.
     part: Option<String>,
     field: String,
     name: String,
 }
 
-impl Added {
-    fn new(prefix: &str, item: &str) -> Added {
+impl AddedField {
+    fn new(prefix: &str, item: &str) -> AddedField {
         let (path, alias) =
             item.split_once(':').map_or((item, None), |(path, name)| (path, Some(name)));
         let (part, field) =
@@ -83,11 +83,11 @@ impl Added {
             (None, _) => Some("source"),
         };
         let part = part.map(str::to_owned);
-        Added { part, field: field.to_owned(), name: format!("{prefix}{name}") }
+        AddedField { part, field: field.to_owned(), name: format!("{prefix}{name}") }
     }
 
     /// Returns the field's schema and value, or `None` if the event has no such field.
-    fn of(&self, event: &Struct) -> Option<(Schema, Value)> {
+    fn extract(&self, event: &Struct) -> Option<(Schema, Value)> {
         let part = self.part.as_deref();
         let schema = match part {
             None => Some(&event.schema),
@@ -106,8 +106,8 @@ impl Added {
 struct NewState {
     deletion: Deletion,
     keeps_tombstones: bool,
-    fields: Vec<Added>,
-    headers: Vec<Added>,
+    fields: Vec<AddedField>,
+    headers: Vec<AddedField>,
     topic_field: Option<String>,
     replace_null: bool,
 }
@@ -117,7 +117,7 @@ pub fn create(_side: Side, properties: &Properties) -> Result<Box<dyn Transform>
     let added = |name: &str| {
         let prefix = settings.string(&format!("{name}.prefix"));
         let items = settings.list(name).iter().filter(|item| !item.is_empty());
-        items.map(|item| Added::new(&prefix, item)).collect()
+        items.map(|item| AddedField::new(&prefix, item)).collect()
     };
     let former = (settings.string("delete.handling.mode"), settings.string("drop.tombstones"));
     let drops_tombstones = !former.1.eq_ignore_ascii_case("false");
@@ -155,8 +155,8 @@ impl NewState {
             let text = Value::String(is_deleted.to_string());
             more.push((DELETED.to_owned(), Schema::optional(SchemaType::String), text));
         }
-        let added = |added: &Added| {
-            let (schema, value) = added.of(event)?;
+        let added = |added: &AddedField| {
+            let (schema, value) = added.extract(event)?;
             Some((added.name.clone(), schema, value))
         };
         more.extend(self.fields.iter().filter_map(added));
@@ -190,7 +190,7 @@ impl Transform for NewState {
             // The event that the tombstone belongs to is gone: only its operation is known.
             let operations =
                 self.headers.iter().filter(|added| added.part.is_none() && added.field == "op");
-            let header = |added: &Added| Header {
+            let header = |added: &AddedField| Header {
                 key: added.name.clone(),
                 value: SchemaAndValue::string("d"),
             };
@@ -217,7 +217,7 @@ impl Transform for NewState {
             .headers
             .iter()
             .filter_map(|added| {
-                let (schema, value) = added.of(event)?;
+                let (schema, value) = added.extract(event)?;
                 Some(Header { key: added.name.clone(), value: SchemaAndValue::new(schema, value) })
             })
             .collect();
@@ -301,7 +301,7 @@ mod tests {
     }
 
     #[test]
-    fn deletions_become_what_the_mode_says() {
+    fn deletions_follow_the_handling_mode() {
         let text = |text: &str| Some(text.to_owned());
         for (mode, deleted, dead, has_schema) in [
             ("drop", None, None, false),

@@ -90,9 +90,9 @@ enum Placement {
 fn placement(item: &str) -> Option<(String, Placement)> {
     let mut parts = item.split(':').map(str::trim);
     let column = parts.next().filter(|column| !column.is_empty())?.to_owned();
-    let place = parts.next()?;
+    let placement_name = parts.next()?;
     let name = parts.next().unwrap_or(&column).to_owned();
-    let placement = match place.to_ascii_lowercase().as_str() {
+    let placement = match placement_name.to_ascii_lowercase().as_str() {
         "header" => Placement::Header(name),
         "envelope" => Placement::Envelope(name),
         "partition" => Placement::Partition,
@@ -118,12 +118,12 @@ struct Outbox {
     route: String,
     regex: Regex,
     replacement: String,
-    more: Vec<(String, Placement)>,
+    additional_fields: Vec<(String, Placement)>,
     needs_all: bool,
     /// Reads JSON in the payload.
     json: Option<PayloadReader>,
     has_tombstones: bool,
-    refuses_updates: bool,
+    rejects_updates: bool,
 }
 
 pub fn create(_side: Side, properties: &Properties) -> Result<Box<dyn Transform>, ConnectError> {
@@ -136,7 +136,7 @@ pub fn create(_side: Side, properties: &Properties) -> Result<Box<dyn Transform>
         route: settings.string("route.by.field"),
         regex: whole_match(&settings.string("route.topic.regex"))?,
         replacement: settings.string("route.topic.replacement"),
-        more: settings
+        additional_fields: settings
             .list("table.fields.additional.placement")
             .iter()
             .filter_map(|item| placement(item))
@@ -149,7 +149,7 @@ pub fn create(_side: Side, properties: &Properties) -> Result<Box<dyn Transform>
                 != "ignore",
         }),
         has_tombstones: settings.flag("route.tombstone.on.empty.payload"),
-        refuses_updates: settings.string("table.op.invalid.behavior") == "fatal",
+        rejects_updates: settings.string("table.op.invalid.behavior") == "fatal",
     }))
 }
 
@@ -231,7 +231,7 @@ impl Outbox {
         let is_empty = payload.value.is_null()
             || payload.value.as_str().is_some_and(|text| text.trim().is_empty());
         let mut fields = vec![("payload".to_owned(), payload)];
-        for (name, placement) in &self.more {
+        for (name, placement) in &self.additional_fields {
             let found = match field(row, name) {
                 Some(found) => part(found),
                 None if self.needs_all => return Err(missing(name)),
@@ -257,7 +257,7 @@ impl Outbox {
             }
         }
         let has_envelope =
-            self.more.iter().any(|(_, placement)| matches!(placement, Placement::Envelope(_)));
+            self.additional_fields.iter().any(|(_, placement)| matches!(placement, Placement::Envelope(_)));
         record.value = if is_empty && self.has_tombstones {
             SchemaAndValue::NULL
         } else if has_envelope {
@@ -289,7 +289,7 @@ impl Transform for Outbox {
         let Some(found) = event(&record).cloned() else { return Ok(Some(record)) };
         match (operation(&found), row(&found, "after")) {
             ("c" | "r", Some(row)) => self.message(&found, row, record).map(Some),
-            ("u", _) if self.refuses_updates => Err(ConnectError::data(format!(
+            ("u", _) if self.rejects_updates => Err(ConnectError::data(format!(
                 "Unexpected update message received in {}",
                 record.topic
             ))),
@@ -373,7 +373,7 @@ mod tests {
     }
 
     #[test]
-    fn what_follows_a_message_is_none() {
+    fn updates_and_deletes_produce_no_message() {
         let row = ["e1", "order", "7", "OrderMade", "x"];
         let deletion = row_record("s.public.outbox", &COLUMNS, "d", Some(&row), None);
         let update = || row_record("s.public.outbox", &COLUMNS, "u", Some(&row), Some(&row));

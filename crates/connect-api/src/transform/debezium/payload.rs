@@ -56,7 +56,7 @@ impl PayloadReader {
                     return plain(SchemaType::String, Value::String(json.to_string()));
                 };
                 let value = |item: Option<(Schema, Value)>| {
-                    item.map_or(Value::Null, |(_, value)| under(&element, value))
+                    item.map_or(Value::Null, |(_, value)| with_schema(&element, value))
                 };
                 let values = items.into_iter().map(value).collect();
                 let schema = Schema { optional: true, ..Schema::array(element.into()) };
@@ -108,19 +108,19 @@ fn merged(left: &Schema, right: &Schema) -> Option<Schema> {
 }
 
 /// Converts a value to the merged schema.
-fn under(schema: &Schema, value: Value) -> Value {
+fn with_schema(schema: &Schema, value: Value) -> Value {
     match value {
         Value::Struct(row) => {
             let value = |field: &Field| {
                 let own = row.get(&field.name).cloned().unwrap_or(Value::Null);
-                under(&field.schema, own)
+                with_schema(&field.schema, own)
             };
             let values = schema.fields.iter().map(value).collect();
             Value::Struct(Struct { schema: schema.clone().into(), values })
         }
         Value::Array(items) => {
             let element = schema.element.as_deref().unwrap_or(schema);
-            Value::Array(items.into_iter().map(|item| under(element, item)).collect())
+            Value::Array(items.into_iter().map(|item| with_schema(element, item)).collect())
         }
         Value::Int32(number) if schema.kind == SchemaType::Int64 => Value::Int64(number.into()),
         Value::Int32(number) if schema.kind == SchemaType::Float64 => Value::Float64(number.into()),
@@ -146,7 +146,7 @@ mod tests {
     }
 
     #[test]
-    fn nulls_and_empty_arrays_are_left_out_unless_they_are_asked_for() {
+    fn nulls_and_empty_arrays_are_omitted_by_default() {
         let reader = |keeps| PayloadReader { keeps_nulls: keeps, keeps_empty_arrays: keeps };
         let names = |keeps| {
             let payload = SchemaAndValue::string(r#"{"a":null,"b":[],"c":1}"#);

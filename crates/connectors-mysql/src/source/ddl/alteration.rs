@@ -3,7 +3,7 @@
 //! Clauses refer to columns by the names they had before the statement, so two columns can swap
 //! names. `AFTER` and new keys use the new names.
 
-use super::column::{Declared, Place, default};
+use super::column::{DeclaredColumn, ColumnPosition, default};
 use super::table::{Clause, DeclaredKey};
 use super::tokens::Cursor;
 use crate::source::definition::{Column, DataType, Definition, Key, PRIMARY, is_same};
@@ -19,7 +19,7 @@ struct Columns(Vec<(Option<String>, Column)>);
 ///
 /// # Errors
 /// The clauses cannot be applied, which means that the definition differs from the server's.
-pub fn altered(
+pub fn apply_clauses(
     table: &Definition,
     clauses: &[Clause],
     database_charset: Option<&str>,
@@ -53,9 +53,9 @@ pub fn altered(
         }
     }
     keys.retain_mut(|key| {
-        let is_of_expressions = key.columns.is_empty();
+        let is_functional = key.columns.is_empty();
         key.columns = key.columns.iter().filter_map(|name| columns.new_name(name)).collect();
-        is_of_expressions || !key.columns.is_empty()
+        is_functional || !key.columns.is_empty()
     });
     let charset = charset.or(database_charset.map(str::to_owned));
     let mut columns: Vec<Column> = columns.0.into_iter().map(|(_, column)| column).collect();
@@ -116,17 +116,17 @@ impl Columns {
         &mut self,
         before: Option<&Definition>,
         clause: &'a Clause,
-    ) -> Result<Option<&'a Declared>, String> {
+    ) -> Result<Option<&'a DeclaredColumn>, String> {
         let (index, declared) = match clause {
             Clause::Add { declared, is_lenient } => {
                 let name = &declared.column.name;
-                let is_there = self.by_new_name(name).is_some();
+                let exists = self.by_new_name(name).is_some();
                 if *is_lenient
-                    && (is_there || before.and_then(|table| table.column(name)).is_some())
+                    && (exists || before.and_then(|table| table.column(name)).is_some())
                 {
                     return Ok(None);
                 }
-                if is_there {
+                if exists {
                     return Err(format!("the table already has a column {name}"));
                 }
                 self.0.push((None, declared.column.clone()));
@@ -153,11 +153,11 @@ impl Columns {
             }
             _ => return Ok(None),
         };
-        if let Some(place) = &declared.place {
+        if let Some(position) = &declared.position {
             let moved = self.0.remove(index);
-            let index = match place {
-                Place::First => 0,
-                Place::After(name) => self.by_new_name(name).ok_or_else(|| unknown(name))? + 1,
+            let index = match position {
+                ColumnPosition::First => 0,
+                ColumnPosition::After(name) => self.by_new_name(name).ok_or_else(|| unknown(name))? + 1,
             };
             self.0.insert(index, moved);
         }
@@ -179,7 +179,7 @@ fn unknown(column: &str) -> String {
 }
 
 /// Returns the key declared inline in a column definition.
-fn key_of(declared: &Declared) -> Option<DeclaredKey> {
+fn key_of(declared: &DeclaredColumn) -> Option<DeclaredKey> {
     (declared.is_primary || declared.is_unique).then(|| DeclaredKey {
         name: declared.is_primary.then(|| PRIMARY.to_owned()),
         parts: vec![(declared.column.name.clone(), true)],

@@ -8,16 +8,16 @@ const EPOCH: &str = "1970-01-01 00:00:00";
 
 /// A column as a statement declares it.
 #[derive(Clone, Debug)]
-pub struct Declared {
+pub struct DeclaredColumn {
     pub column: Column,
     pub is_primary: bool,
     pub is_unique: bool,
-    pub place: Option<Place>,
+    pub position: Option<ColumnPosition>,
 }
 
 /// The position to which a column is moved.
 #[derive(Clone, Debug)]
-pub enum Place {
+pub enum ColumnPosition {
     First,
     After(String),
 }
@@ -26,12 +26,12 @@ pub enum Place {
 ///
 /// # Errors
 /// The type is unknown.
-pub fn declared(mut cursor: Cursor<'_>) -> Result<Declared, String> {
+pub fn parse_column(mut cursor: Cursor<'_>) -> Result<DeclaredColumn, String> {
     let name = cursor.name().ok_or("a column has no name")?;
     let is_serial = cursor.is_at(&["SERIAL"]);
-    let column = typed(name, &mut cursor)
+    let column = parse_type(name, &mut cursor)
         .ok_or_else(|| format!("the type of column {name} is not known"))?;
-    let mut declared = Declared { column, is_primary: false, is_unique: false, place: None };
+    let mut declared = DeclaredColumn { column, is_primary: false, is_unique: false, position: None };
     if is_serial {
         declared.make_serial();
     }
@@ -42,19 +42,19 @@ pub fn declared(mut cursor: Cursor<'_>) -> Result<Declared, String> {
     Ok(declared)
 }
 
-fn typed(name: &str, cursor: &mut Cursor<'_>) -> Option<Column> {
+fn parse_type(name: &str, cursor: &mut Cursor<'_>) -> Option<Column> {
     let base = type_names().filter(|name| cursor.is_at(&[name])).max_by_key(|name| name.len())?;
     cursor.eat(base);
     let parts: Vec<Cursor<'_>> = cursor.group().into_iter().flat_map(Cursor::parts).collect();
     let number = |index: usize| parts.get(index).copied()?.name()?.parse::<u32>().ok();
     let mut is_unsigned = base == "SERIAL";
-    let mut is_filled = false;
+    let mut is_zerofill = false;
     while cursor.is_at(&["SIGNED", "UNSIGNED", "ZEROFILL"]) {
         cursor.eat("SIGNED");
         is_unsigned |= cursor.eat("UNSIGNED");
-        is_filled |= cursor.eat("ZEROFILL");
+        is_zerofill |= cursor.eat("ZEROFILL");
     }
-    let suffix = match (is_unsigned, is_filled) {
+    let suffix = match (is_unsigned, is_zerofill) {
         (_, true) => " UNSIGNED ZEROFILL",
         (true, _) => " UNSIGNED",
         _ => "",
@@ -77,7 +77,7 @@ fn label(cursor: Cursor<'_>) -> Option<String> {
     Some(text.trim_end_matches(' ').to_owned())
 }
 
-impl Declared {
+impl DeclaredColumn {
     fn make_serial(&mut self) {
         self.column.is_optional = false;
         self.column.is_auto_increment = true;
@@ -111,9 +111,9 @@ impl Declared {
         } else if cursor.eat_any(&["PRIMARY KEY", "KEY"]) {
             self.is_primary = true;
         } else if cursor.eat("FIRST") {
-            self.place = Some(Place::First);
+            self.position = Some(ColumnPosition::First);
         } else if cursor.eat("AFTER") {
-            self.place = cursor.name().map(|name| Place::After(name.to_owned()));
+            self.position = cursor.name().map(|name| ColumnPosition::After(name.to_owned()));
         } else if cursor.eat_any(&["REFERENCES", "CONSTRAINT"]) || cursor.symbol('.') {
             // A name may look like an attribute.
             cursor.name();
@@ -147,10 +147,10 @@ pub fn default(cursor: &mut Cursor<'_>, column: &Column) -> Option<String> {
             _ => Some(text.clone()),
         };
     }
-    let is_moment = matches!(column.data_type, DataType::DateTime | DataType::Timestamp);
+    let is_timestamp = matches!(column.data_type, DataType::DateTime | DataType::Timestamp);
     match (lower.as_str(), lower.split_at_checked(2)) {
         ("current_timestamp" | "now" | "localtime" | "localtimestamp", _) => {
-            is_moment.then(|| EPOCH.to_owned())
+            is_timestamp.then(|| EPOCH.to_owned())
         }
         ("true" | "false", _) => Some(word.clone()),
         (_, Some(("0b", digits))) => bits(digits, 2),

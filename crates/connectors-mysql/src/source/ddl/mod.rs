@@ -16,7 +16,7 @@ mod statement;
 mod table;
 mod tokens;
 
-pub use alteration::altered;
+pub use alteration::apply_clauses;
 pub use statement::{Body, Statement};
 pub use table::Clause;
 pub use tokens::{Dialect, Token, tokens};

@@ -44,17 +44,17 @@ pub enum Statement {
     CreateDatabase {
         name: String,
         charset: Option<String>,
-        keeps: bool,
+        if_not_exists: bool,
     },
     AlterDatabase {
         name: String,
         charset: Option<String>,
     },
     DropDatabase(String),
-    /// `keeps` means `IF NOT EXISTS`.
+    /// `if_not_exists` means `IF NOT EXISTS`.
     CreateTable {
         name: TableName,
-        keeps: bool,
+        if_not_exists: bool,
         body: Body,
     },
     AlterTable {
@@ -164,12 +164,12 @@ impl Parser<'_> {
         let cursor = &mut self.cursor;
         while cursor.eat_any(&MODIFIERS) {}
         if cursor.eat_any(&["DATABASE", "SCHEMA"]) {
-            let keeps = cursor.eat("IF NOT EXISTS");
+            let if_not_exists = cursor.eat("IF NOT EXISTS");
             let name = cursor.name()?.to_owned();
             return Some(Statement::CreateDatabase {
                 name,
                 charset: cursor.charset_option(),
-                keeps,
+                keeps: if_not_exists,
             });
         }
         let index = *cursor;
@@ -186,14 +186,14 @@ impl Parser<'_> {
         if !is_sequence && !cursor.eat("TABLE") {
             return None;
         }
-        let keeps = cursor.eat("IF NOT EXISTS");
+        let if_not_exists = cursor.eat("IF NOT EXISTS");
         let name = self.table()?;
         let body = if is_sequence {
             Body::Clauses(table::parts(Cursor(&tokens(SEQUENCE, Dialect::default())), false))
         } else {
             self.body()?
         };
-        Some(Statement::CreateTable { name, keeps, body })
+        Some(Statement::CreateTable { name, keeps: if_not_exists, body })
     }
 
     fn body(&mut self) -> Option<Body> {

@@ -1,6 +1,6 @@
 //! Parses the clauses of `CREATE TABLE` and `ALTER TABLE`. Pure.
 
-use super::column::{Declared, declared};
+use super::column::{DeclaredColumn, parse_column};
 use super::tokens::{Cursor, Token};
 use crate::source::definition::{PRIMARY, TableName};
 
@@ -21,12 +21,12 @@ const OTHER_PARTS: [&str; 9] = [
 #[derive(Clone, Debug)]
 pub enum Clause {
     Add {
-        declared: Declared,
+        declared: DeclaredColumn,
         is_lenient: bool,
     },
     Change {
         name: String,
-        declared: Declared,
+        declared: DeclaredColumn,
         is_lenient: bool,
     },
     Rename {
@@ -95,7 +95,7 @@ fn part(mut cursor: Cursor<'_>, is_lenient: bool) -> Result<Option<Clause>, Stri
     if cursor.is_at(&OTHER_PARTS) {
         return Ok(None);
     }
-    Ok(Some(Clause::Add { declared: declared(cursor)?, is_lenient }))
+    Ok(Some(Clause::Add { declared: parse_column(cursor)?, is_lenient }))
 }
 
 /// Parses an index definition, starting at its name. `fallback` is used if it has no name.
@@ -135,7 +135,7 @@ pub fn clause(mut cursor: Cursor<'_>) -> Result<Vec<Clause>, String> {
     if cursor.is_at(&others) || cursor.is_at(&["ALTER INDEX", "ALTER KEY", "ALTER CHECK"]) {
         return Ok(Vec::new());
     }
-    let one = if cursor.eat_any(&["ADD COLUMN", "ADD"]) {
+    let clause = if cursor.eat_any(&["ADD COLUMN", "ADD"]) {
         let is_lenient = cursor.eat("IF NOT EXISTS");
         return parts(cursor.group().unwrap_or(cursor), is_lenient);
     } else if cursor.eat("DROP PRIMARY KEY") {
@@ -148,10 +148,10 @@ pub fn clause(mut cursor: Cursor<'_>) -> Result<Vec<Clause>, String> {
         Clause::Drop { name: name(&mut cursor)?, is_lenient }
     } else if cursor.eat_any(&["CHANGE COLUMN", "CHANGE"]) {
         let is_lenient = cursor.eat("IF EXISTS");
-        Clause::Change { name: name(&mut cursor)?, declared: declared(cursor)?, is_lenient }
+        Clause::Change { name: name(&mut cursor)?, declared: parse_column(cursor)?, is_lenient }
     } else if cursor.eat_any(&["MODIFY COLUMN", "MODIFY"]) {
         let is_lenient = cursor.eat("IF EXISTS");
-        let declared = declared(cursor)?;
+        let declared = parse_column(cursor)?;
         Clause::Change { name: declared.column.name.clone(), declared, is_lenient }
     } else if cursor.is_at(&["RENAME COLUMN", "RENAME INDEX", "RENAME KEY"]) {
         let is_column = cursor.eat("RENAME COLUMN");
@@ -175,5 +175,5 @@ pub fn clause(mut cursor: Cursor<'_>) -> Result<Vec<Clause>, String> {
         let Some(name) = cursor.charset_option() else { return Ok(Vec::new()) };
         Clause::Charset { name, converts }
     };
-    Ok(vec![one])
+    Ok(vec![clause])
 }

@@ -28,32 +28,32 @@ pub enum Token {
     Group(Vec<Token>),
 }
 
-type Letters<'a> = Peekable<Chars<'a>>;
+type Characters<'a> = Peekable<Chars<'a>>;
 
 /// Tokenizes a statement, including the contents of executable comments such as `/*!50100 … */`.
 pub fn tokens(sql: &str, dialect: Dialect) -> Vec<Token> {
-    let mut letters = sql.chars().peekable();
+    let mut characters = sql.chars().peekable();
     let mut tokens = Vec::new();
     let mut outer = Vec::<Vec<Token>>::new();
     let mut too_deep = 0_usize;
     let mut is_in_code_comment = false;
-    while let Some(letter) = letters.next() {
-        match letter {
-            _ if letter.is_ascii_whitespace() => {}
-            '#' => skip_line(&mut letters),
-            '-' if is_dash_comment(letters.clone()) => skip_line(&mut letters),
-            '/' if letters.next_if_eq(&'*').is_some() => {
-                is_in_code_comment |= begin_comment(&mut letters, dialect);
+    while let Some(character) = characters.next() {
+        match character {
+            _ if character.is_ascii_whitespace() => {}
+            '#' => skip_line(&mut characters),
+            '-' if is_dash_comment(characters.clone()) => skip_line(&mut characters),
+            '/' if characters.next_if_eq(&'*').is_some() => {
+                is_in_code_comment |= begin_comment(&mut characters, dialect);
             }
-            '*' if is_in_code_comment && letters.next_if_eq(&'/').is_some() => {
+            '*' if is_in_code_comment && characters.next_if_eq(&'/').is_some() => {
                 is_in_code_comment = false;
             }
-            '`' => tokens.push(Token::Name(quoted(&mut letters, letter, false))),
+            '`' => tokens.push(Token::Name(quoted(&mut characters, character, false))),
             '"' if dialect.has_ansi_quotes => {
-                tokens.push(Token::Name(quoted(&mut letters, letter, false)));
+                tokens.push(Token::Name(quoted(&mut characters, character, false)));
             }
             '\'' | '"' => {
-                let text = quoted(&mut letters, letter, !dialect.has_plain_backslashes);
+                let text = quoted(&mut characters, character, !dialect.has_plain_backslashes);
                 tokens.push(Token::Text(text));
             }
             '(' if outer.len() == DEPTH_MAX => too_deep += 1,
@@ -65,49 +65,49 @@ pub fn tokens(sql: &str, dialect: Dialect) -> Vec<Token> {
                     tokens.push(Token::Group(group));
                 }
             }
-            _ if is_of_word(letter) => tokens.push(Token::Word(word(letter, &mut letters))),
-            _ => tokens.push(Token::Symbol(letter)),
+            _ if is_word_character(character) => tokens.push(Token::Word(word(character, &mut characters))),
+            _ => tokens.push(Token::Symbol(character)),
         }
     }
     outer.into_iter().next().unwrap_or(tokens)
 }
 
-fn is_of_word(letter: char) -> bool {
-    letter.is_ascii_alphanumeric() || matches!(letter, '_' | '$') || !letter.is_ascii()
+fn is_word_character(character: char) -> bool {
+    character.is_ascii_alphanumeric() || matches!(character, '_' | '$') || !character.is_ascii()
 }
 
 /// Reads a word, or a number including its decimal point and exponent.
-fn word(first: char, letters: &mut Letters<'_>) -> String {
+fn word(first: char, characters: &mut Characters<'_>) -> String {
     let mut word = String::from(first);
     let is_number = |text: &str| text.chars().all(|digit| digit.is_ascii_digit() || digit == '.');
-    while let Some(letter) = letters.next_if(|letter| match letter {
+    while let Some(character) = characters.next_if(|character| match character {
         '.' => is_number(&word),
         '+' | '-' => word.len() > 1 && word.strip_suffix(['e', 'E']).is_some_and(is_number),
-        _ => is_of_word(*letter),
+        _ => is_word_character(*character),
     }) {
-        word.push(letter);
+        word.push(character);
     }
     word
 }
 
-fn is_dash_comment(mut letters: Letters<'_>) -> bool {
-    letters.next() == Some('-') && letters.next().is_none_or(|letter| letter <= ' ')
+fn is_dash_comment(mut characters: Characters<'_>) -> bool {
+    characters.next() == Some('-') && characters.next().is_none_or(|character| character <= ' ')
 }
 
-fn skip_line(letters: &mut Letters<'_>) {
-    while letters.next_if(|letter| *letter != '\n').is_some() {}
+fn skip_line(characters: &mut Characters<'_>) {
+    while characters.next_if(|character| *character != '\n').is_some() {}
 }
 
 /// Skips a comment, or returns true at the start of an executable comment. In the binlog, the
 /// server removes the `!` from comments meant for later versions.
-fn begin_comment(letters: &mut Letters<'_>, dialect: Dialect) -> bool {
-    letters.next_if(|letter| dialect.is_mariadb && *letter == 'M');
-    if letters.next_if_eq(&'!').is_some() {
-        while letters.next_if(char::is_ascii_digit).is_some() {}
+fn begin_comment(characters: &mut Characters<'_>, dialect: Dialect) -> bool {
+    characters.next_if(|character| dialect.is_mariadb && *character == 'M');
+    if characters.next_if_eq(&'!').is_some() {
+        while characters.next_if(char::is_ascii_digit).is_some() {}
         return true;
     }
-    while let Some(letter) = letters.next() {
-        if letter == '*' && letters.next_if_eq(&'/').is_some() {
+    while let Some(character) = characters.next() {
+        if character == '*' && characters.next_if_eq(&'/').is_some() {
             break;
         }
     }
@@ -115,11 +115,11 @@ fn begin_comment(letters: &mut Letters<'_>, dialect: Dialect) -> bool {
 }
 
 /// Reads up to the closing quote. A doubled quote is a literal quote.
-fn quoted(letters: &mut Letters<'_>, quote: char, has_escapes: bool) -> String {
+fn quoted(characters: &mut Characters<'_>, quote: char, has_escapes: bool) -> String {
     let mut text = String::new();
-    while let Some(letter) = letters.next() {
-        match letter {
-            '\\' if has_escapes => match letters.next() {
+    while let Some(character) = characters.next() {
+        match character {
+            '\\' if has_escapes => match characters.next() {
                 Some('0') => text.push('\0'),
                 Some('b') => text.push('\u{8}'),
                 Some('n') => text.push('\n'),
@@ -129,8 +129,8 @@ fn quoted(letters: &mut Letters<'_>, quote: char, has_escapes: bool) -> String {
                 Some(wildcard @ ('%' | '_')) => text.extend(['\\', wildcard]),
                 other => text.extend(other),
             },
-            _ if letter == quote && letters.next_if_eq(&quote).is_none() => break,
-            _ => text.push(letter),
+            _ if character == quote && characters.next_if_eq(&quote).is_none() => break,
+            _ => text.push(character),
         }
     }
     text

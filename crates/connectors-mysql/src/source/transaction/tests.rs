@@ -2,9 +2,9 @@ use super::*;
 use crate::source::config::config;
 
 /// Assembles statements. An `INSERT` stands for an event with rows.
-fn assemble(statements: &[&str], held_bytes_max: usize) -> Vec<Ended> {
+fn assemble(statements: &[&str], buffered_bytes_max: usize) -> Vec<EndedTransaction> {
     let config = config(&[]).expect("valid");
-    let mut assembler = Assembler::new(Dialect::default(), held_bytes_max);
+    let mut assembler = Assembler::new(Dialect::default(), buffered_bytes_max);
     let push = |sql: &&str| {
         let body = match *sql {
             "rotate" => Body::Rotate { file: "b.2".to_owned(), position: 4 },
@@ -38,7 +38,7 @@ fn rollback_to_a_savepoint_undoes_the_events_since_its_latest_definition() {
         ("INSERT;SAVEPOINT a;INSERT;ROLLBACK TO a;INSERT;ROLLBACK", &[]),
     ] {
         let statements: Vec<&str> = ["BEGIN"].into_iter().chain(script.split(';')).collect();
-        let mut ended = assemble(&statements, HELD_BYTES_MAX);
+        let mut ended = assemble(&statements, BUFFERED_BYTES_MAX);
         assert_eq!(ended.len(), 1, "{script}");
         assert_eq!(effective(&mut ended[0].transaction), expected, "{script}");
     }
@@ -54,27 +54,27 @@ fn large_transaction_releases_its_items_and_keeps_its_rollbacks() {
 
 #[test]
 fn transaction_that_a_crash_cut_off_is_dropped() {
-    let mut ended = assemble(&["BEGIN", "INSERT", "rotate", "BEGIN", "COMMIT"], HELD_BYTES_MAX);
+    let mut ended = assemble(&["BEGIN", "INSERT", "rotate", "BEGIN", "COMMIT"], BUFFERED_BYTES_MAX);
     assert_eq!(ended.len(), 1);
     assert!(effective(&mut ended[0].transaction).is_empty());
 }
 
 #[test]
 fn outcomes_of_xa_transactions_name_the_xid_as_the_prepare_event_does() {
-    let ended = assemble(&["XA COMMIT X'6A',X'',1", "XA ROLLBACK X'61',X'62',7"], HELD_BYTES_MAX);
-    assert_eq!(ended[0].outcome, Outcome::CommitPrepared("X'6a',X'',1".to_owned()));
-    assert_eq!(ended[1].outcome, Outcome::RollBackPrepared("X'61',X'62',7".to_owned()));
+    let ended = assemble(&["XA COMMIT X'6A',X'',1", "XA ROLLBACK X'61',X'62',7"], BUFFERED_BYTES_MAX);
+    assert_eq!(ended[0].outcome, TransactionOutcome::CommitPrepared("X'6a',X'',1".to_owned()));
+    assert_eq!(ended[1].outcome, TransactionOutcome::RollBackPrepared("X'61',X'62',7".to_owned()));
 }
 
 #[test]
 fn prepared_transactions_share_one_memory_bound() {
-    let half = || Transaction { held_bytes: HELD_BYTES_MAX / 2, ..Transaction::default() };
-    let mut prepared = Prepared::default();
+    let half = || Transaction { buffered_bytes: BUFFERED_BYTES_MAX / 2, ..Transaction::default() };
+    let mut prepared = PreparedTransactions::default();
     for xid in ["a", "b", "c"] {
         prepared.insert(xid.to_owned(), half());
     }
     let is_held =
         ["a", "b", "c"].map(|xid| prepared.remove(xid).expect("known").take_items().is_some());
     assert_eq!(is_held, [true, true, false]);
-    assert_eq!(prepared.held_bytes, 0);
+    assert_eq!(prepared.buffered_bytes, 0);
 }

@@ -8,26 +8,26 @@ use ottla_connect_api::data::calendar::DateTime;
 use ottla_connect_api::data::{Decimal, SchemaType, Struct, Value, long_decimal};
 use ottla_connectors_cdc::forms::DecimalMode;
 
-use super::{Form, Kind};
+use super::{Conversion, ColumnConverter};
 use crate::binlog::{Value as Cell, json_text, patched_json_text};
 
-impl Kind {
+impl ColumnConverter {
     /// Converts a cell. Returns `None` if the cell is absent or has the wrong type.
-    pub fn of_log(&self, cell: Cell<'_>) -> Option<Value> {
+    pub fn convert_cell(&self, cell: Cell<'_>) -> Option<Value> {
         let string = |text: String| Some(Value::String(text));
         match (&self.form, cell) {
             (_, Cell::Null) => Some(Value::Null),
-            (Form::Boolean, Cell::Integer { signed, .. }) => Some(Value::Boolean(signed != 0)),
-            (Form::Integer { is_unsigned }, Cell::Integer { signed, unsigned }) => {
+            (Conversion::Boolean, Cell::Integer { signed, .. }) => Some(Value::Boolean(signed != 0)),
+            (Conversion::Integer { is_unsigned }, Cell::Integer { signed, unsigned }) => {
                 self.integer(if *is_unsigned { unsigned.cast_signed() } else { signed })
             }
-            (Form::Integer { .. }, Cell::Year(year)) => self.integer(year.into()),
-            (Form::Float, Cell::Float(number)) => Some(self.float(number.into())),
-            (Form::Float, Cell::Double(number)) => Some(self.float(number)),
-            (Form::Decimal(..), Cell::Integer { unsigned, .. }) => {
+            (Conversion::Integer { .. }, Cell::Year(year)) => self.integer(year.into()),
+            (Conversion::Float, Cell::Float(number)) => Some(self.float(number.into())),
+            (Conversion::Float, Cell::Double(number)) => Some(self.float(number)),
+            (Conversion::Decimal(..), Cell::Integer { unsigned, .. }) => {
                 Some(Value::Decimal(Decimal { unscaled: unsigned.into(), scale: 0 }))
             }
-            (Form::Decimal(mode, scale), Cell::Decimal(decimal)) => match mode {
+            (Conversion::Decimal(mode, scale), Cell::Decimal(decimal)) => match mode {
                 DecimalMode::Precise => match decimal.unscaled() {
                     Some(unscaled) => Some(Value::Decimal(Decimal { unscaled, scale: *scale })),
                     None => long_decimal::from_bytes(&decimal.unscaled_bytes(), *scale),
@@ -35,53 +35,53 @@ impl Kind {
                 DecimalMode::Double => decimal.text().parse().ok().map(Value::Float64),
                 DecimalMode::String => string(decimal.text()),
             },
-            (Form::Bits(0), Cell::Bits(bits)) => Some(Value::Boolean(bits != 0)),
-            (Form::Bits(len), Cell::Bits(bits)) => {
+            (Conversion::Bits(0), Cell::Bits(bits)) => Some(Value::Boolean(bits != 0)),
+            (Conversion::Bits(len), Cell::Bits(bits)) => {
                 Some(Value::Bytes(Bytes::copy_from_slice(bits.to_le_bytes().get(..*len)?)))
             }
-            (Form::Date(unit), Cell::Date(date)) => match date.days() {
+            (Conversion::Date(unit), Cell::Date(date)) => match date.days() {
                 None if self.schema.optional => Some(Value::Null),
                 days => unit.date(days.unwrap_or(0).into()),
             },
-            (Form::Time(unit), Cell::Time(us)) => unit.time(us),
-            (Form::DateTime(unit), Cell::DateTime(moment)) => match moment.epoch_us() {
+            (Conversion::Time(unit), Cell::Time(us)) => unit.time(us),
+            (Conversion::DateTime(unit), Cell::DateTime(date_time)) => match date_time.epoch_us() {
                 None if self.schema.optional => Some(Value::Null),
                 us => Some(unit.timestamp(us.unwrap_or(0))),
             },
-            (Form::Timestamp(_), Cell::Timestamp(0)) if self.schema.optional => Some(Value::Null),
-            (Form::Timestamp(digits), Cell::Timestamp(us)) => string(zoned(us, *digits)),
-            (Form::Enum(_), Cell::Enum(0)) => string(String::new()),
-            (Form::Enum(labels), Cell::Enum(index)) => {
+            (Conversion::Timestamp(_), Cell::Timestamp(0)) if self.schema.optional => Some(Value::Null),
+            (Conversion::Timestamp(digits), Cell::Timestamp(us)) => string(zoned(us, *digits)),
+            (Conversion::Enum(_), Cell::Enum(0)) => string(String::new()),
+            (Conversion::Enum(labels), Cell::Enum(index)) => {
                 string(labels.get(usize::from(index) - 1)?.clone())
             }
-            (Form::Set(labels), Cell::Set(bits)) => {
+            (Conversion::Set(labels), Cell::Set(bits)) => {
                 let set = (0..u64::BITS as usize)
                     .filter(|index| (bits >> index) & 1 == 1)
                     .map(|index| labels.get(index).map(String::as_str));
                 string(set.collect::<Option<Vec<_>>>()?.join(","))
             }
-            (Form::Json, Cell::Json(binary)) => string(json_text(binary).ok()?),
-            (Form::Json, Cell::JsonDiff { before, diff }) => {
+            (Conversion::Json, Cell::Json(binary)) => string(json_text(binary).ok()?),
+            (Conversion::Json, Cell::JsonDiff { before, diff }) => {
                 string(patched_json_text(before, diff).ok()?)
             }
-            (Form::Shape { is_point }, Cell::Geometry { srid, wkb }) => {
-                self.shape(*is_point, srid, wkb)
+            (Conversion::Geometry { is_point }, Cell::Geometry { srid, wkb }) => {
+                self.geometry(*is_point, srid, wkb)
             }
-            (_, Cell::Bytes(bytes) | Cell::Vector(bytes)) => self.of_bytes(bytes),
+            (_, Cell::Bytes(bytes) | Cell::Vector(bytes)) => self.convert_bytes(bytes),
             _ => None,
         }
     }
 
-    fn of_bytes(&self, bytes: &[u8]) -> Option<Value> {
+    fn convert_bytes(&self, bytes: &[u8]) -> Option<Value> {
         let text = match &self.form {
-            Form::Text(charset) => charset.decode(bytes).into_owned(),
+            Conversion::Text(charset) => charset.decode(bytes).into_owned(),
             // MariaDB stores JSON as text.
-            Form::Json => String::from_utf8_lossy(bytes).into_owned(),
-            Form::Binary(mode, len) if bytes.len() < *len => {
-                return Some(mode.value(filled::<255>(bytes)?.get(..*len)?));
+            Conversion::Json => String::from_utf8_lossy(bytes).into_owned(),
+            Conversion::Binary(mode, len) if bytes.len() < *len => {
+                return Some(mode.value(zero_padded::<255>(bytes)?.get(..*len)?));
             }
-            Form::Binary(mode, _) => return Some(mode.value(bytes)),
-            Form::Vector => {
+            Conversion::Binary(mode, _) => return Some(mode.value(bytes)),
+            Conversion::Vector => {
                 let numbers = bytes
                     .as_chunks::<4>()
                     .0
@@ -89,13 +89,13 @@ impl Kind {
                     .map(|number| Value::Float32(f32::from_le_bytes(*number)));
                 return Some(Value::Array(numbers.collect()));
             }
-            Form::Uuid => {
-                let mut text = format!("{:032x}", u128::from_be_bytes(filled(bytes)?));
+            Conversion::Uuid => {
+                let mut text = format!("{:032x}", u128::from_be_bytes(zero_padded(bytes)?));
                 [20, 16, 12, 8].into_iter().for_each(|at| text.insert(at, '-'));
                 text
             }
-            Form::Inet4 => Ipv4Addr::from(filled::<4>(bytes)?).to_string(),
-            Form::Inet6 => Ipv6Addr::from(filled::<16>(bytes)?).to_string(),
+            Conversion::Inet4 => Ipv4Addr::from(zero_padded::<4>(bytes)?).to_string(),
+            Conversion::Inet6 => Ipv6Addr::from(zero_padded::<16>(bytes)?).to_string(),
             _ => return None,
         };
         Some(Value::String(text))
@@ -117,23 +117,23 @@ impl Kind {
         }
     }
 
-    fn shape(&self, is_point: bool, srid: u32, wkb: &[u8]) -> Option<Value> {
-        let system = if srid == 0 { Value::Null } else { Value::Int32(srid.cast_signed()) };
+    fn geometry(&self, is_point: bool, srid: u32, wkb: &[u8]) -> Option<Value> {
+        let srid_value = if srid == 0 { Value::Null } else { Value::Int32(srid.cast_signed()) };
         let binary = Value::Bytes(Bytes::copy_from_slice(wkb));
         // The server stores geometries in little-endian order.
         let number =
             |at: usize| Some(Value::Float64(f64::from_le_bytes(*wkb.get(at..)?.first_chunk()?)));
         let values = if is_point {
-            vec![number(5)?, number(13)?, binary, system]
+            vec![number(5)?, number(13)?, binary, srid_value]
         } else {
-            vec![binary, system, Value::Null]
+            vec![binary, srid_value, Value::Null]
         };
         Some(Value::Struct(Struct { schema: Arc::clone(&self.schema), values }))
     }
 }
 
 /// Restores the trailing zeros that the binlog omits.
-fn filled<const N: usize>(bytes: &[u8]) -> Option<[u8; N]> {
+fn zero_padded<const N: usize>(bytes: &[u8]) -> Option<[u8; N]> {
     let mut whole = [0; N];
     whole.get_mut(..bytes.len())?.copy_from_slice(bytes);
     Some(whole)

@@ -5,50 +5,50 @@ use std::str::{FromStr, from_utf8};
 use ottla_connect_api::data::{Decimal, Value, long_decimal};
 use ottla_connectors_cdc::forms::DecimalMode;
 
-use super::{Form, Kind};
+use super::{Conversion, ColumnConverter};
 use crate::binlog::{Date, DateTime, Value as Cell};
 
-impl Kind {
+impl ColumnConverter {
     /// Returns the select expression for a quoted column name.
     pub fn expression(&self, column: &str) -> String {
         match self.form {
             // Otherwise the server rounds to six digits or to the declared precision.
-            Form::Float => format!("{column} + 0e0"),
-            Form::Uuid | Form::Inet4 | Form::Inet6 => format!("UNHEX(HEX({column}))"),
+            Conversion::Float => format!("{column} + 0e0"),
+            Conversion::Uuid | Conversion::Inet4 | Conversion::Inet6 => format!("UNHEX(HEX({column}))"),
             _ => column.to_owned(),
         }
     }
 
     /// Parses a result of that expression. Returns `None` if it is invalid for this type.
-    pub fn of_text(&self, text: &[u8]) -> Option<Value> {
+    pub fn convert_text(&self, text: &[u8]) -> Option<Value> {
         let cell = match &self.form {
-            Form::Json => return Some(Value::String(compact(&String::from_utf8_lossy(text)))),
-            Form::Text(_) | Form::Enum(_) | Form::Set(_) => {
+            Conversion::Json => return Some(Value::String(compact(&String::from_utf8_lossy(text)))),
+            Conversion::Text(_) | Conversion::Enum(_) | Conversion::Set(_) => {
                 let whole = from_utf8(text).map(str::to_owned);
                 let text = whole.unwrap_or_else(|_| String::from_utf8_lossy(text).into_owned());
                 return Some(Value::String(text));
             }
-            Form::Boolean => return Some(Value::Boolean(number::<i64>(text)? != 0)),
-            Form::Integer { is_unsigned: false } => return self.integer(number(text)?),
-            Form::Integer { .. } => return self.integer(number::<u64>(text)?.cast_signed()),
-            Form::Float => return Some(self.float(number(text)?)),
-            Form::Decimal(mode, scale) => return decimal(from_utf8(text).ok()?, *mode, *scale),
-            Form::Bits(_) => {
+            Conversion::Boolean => return Some(Value::Boolean(number::<i64>(text)? != 0)),
+            Conversion::Integer { is_unsigned: false } => return self.integer(number(text)?),
+            Conversion::Integer { .. } => return self.integer(number::<u64>(text)?.cast_signed()),
+            Conversion::Float => return Some(self.float(number(text)?)),
+            Conversion::Decimal(mode, scale) => return decimal(from_utf8(text).ok()?, *mode, *scale),
+            Conversion::Bits(_) => {
                 Cell::Bits(text.iter().fold(0, |bits, byte| (bits << 8) | u64::from(*byte)))
             }
-            Form::Date(_) => Cell::Date(Date::parse(text)?),
-            Form::Time(_) => Cell::Time(time_us(from_utf8(text).ok()?)?),
-            Form::DateTime(_) => Cell::DateTime(DateTime::parse(text)?),
-            Form::Timestamp(_) => Cell::Timestamp(DateTime::parse(text)?.epoch_us().unwrap_or(0)),
-            Form::Shape { .. } => {
+            Conversion::Date(_) => Cell::Date(Date::parse(text)?),
+            Conversion::Time(_) => Cell::Time(time_us(from_utf8(text).ok()?)?),
+            Conversion::DateTime(_) => Cell::DateTime(DateTime::parse(text)?),
+            Conversion::Timestamp(_) => Cell::Timestamp(DateTime::parse(text)?.epoch_us().unwrap_or(0)),
+            Conversion::Geometry { .. } => {
                 let (srid, wkb) = text.split_first_chunk()?;
                 Cell::Geometry { srid: u32::from_le_bytes(*srid), wkb }
             }
-            Form::Binary(..) | Form::Vector | Form::Uuid | Form::Inet4 | Form::Inet6 => {
+            Conversion::Binary(..) | Conversion::Vector | Conversion::Uuid | Conversion::Inet4 | Conversion::Inet6 => {
                 Cell::Bytes(text)
             }
         };
-        self.of_log(cell)
+        self.convert_cell(cell)
     }
 
     /// Converts a column default, if it can be represented in events.
@@ -59,16 +59,16 @@ impl Kind {
             _ => text.trim(),
         };
         let value = match self.form {
-            Form::Text(_) | Form::Enum(_) | Form::Set(_) | Form::Binary(..) => {
-                self.of_text(text.as_bytes())
+            Conversion::Text(_) | Conversion::Enum(_) | Conversion::Set(_) | Conversion::Binary(..) => {
+                self.convert_text(text.as_bytes())
             }
-            Form::Json | Form::Shape { .. } | Form::Vector => None,
-            Form::Uuid | Form::Inet4 | Form::Inet6 => None,
-            Form::Bits(_) => self.of_log(Cell::Bits(u64::from_str_radix(digits, 2).ok()?)),
-            Form::DateTime(_) | Form::Timestamp(_) if !digits.contains(' ') => {
-                self.of_text(format!("{digits} 00:00:00").as_bytes())
+            Conversion::Json | Conversion::Geometry { .. } | Conversion::Vector => None,
+            Conversion::Uuid | Conversion::Inet4 | Conversion::Inet6 => None,
+            Conversion::Bits(_) => self.convert_cell(Cell::Bits(u64::from_str_radix(digits, 2).ok()?)),
+            Conversion::DateTime(_) | Conversion::Timestamp(_) if !digits.contains(' ') => {
+                self.convert_text(format!("{digits} 00:00:00").as_bytes())
             }
-            _ => self.of_text(digits.as_bytes()),
+            _ => self.convert_text(digits.as_bytes()),
         };
         value.filter(|value| !value.is_null())
     }
@@ -83,10 +83,10 @@ fn number<T: FromStr>(text: &[u8]) -> Option<T> {
 fn compact(json: &str) -> String {
     let mut is_text = false;
     let mut is_escaped = false;
-    let is_kept = |letter: &char| {
-        is_text ^= *letter == '"' && !is_escaped;
-        is_escaped = *letter == '\\' && !is_escaped;
-        is_text || *letter != ' '
+    let is_kept = |character: &char| {
+        is_text ^= *character == '"' && !is_escaped;
+        is_escaped = *character == '\\' && !is_escaped;
+        is_text || *character != ' '
     };
     json.chars().filter(is_kept).collect()
 }

@@ -8,10 +8,10 @@ use ottla_connect_api::json::Json;
 use ottla_connectors_common::hex::from_hex;
 use ottla_connectors_common::time::{self, Interval};
 
-use super::{DecimalMode, Form, Kind};
+use super::{DecimalMode, Conversion, ColumnConverter};
 use crate::source::{arrays, shapes, vectors};
 
-impl Kind {
+impl ColumnConverter {
     /// Parses a value.
     ///
     /// # Errors
@@ -22,29 +22,29 @@ impl Kind {
 
     /// Returns true for NaN or infinity in an exact decimal column. Such values need another mode,
     /// such as `decimal.handling.mode=string`.
-    pub fn is_beyond_decimals(&self, text: &str) -> bool {
-        matches!(self.form, Form::Decimal(_) | Form::VariableDecimal) && !has_digits(text)
+    pub fn is_non_finite(&self, text: &str) -> bool {
+        matches!(self.form, Conversion::Decimal(_) | Conversion::VariableDecimal) && !has_digits(text)
     }
 
     pub(super) fn parse(&self, text: &str) -> Option<Value> {
         let string = |text: String| Some(Value::String(text));
         Some(match &self.form {
-            Form::Boolean => Value::Boolean(matches!(text, "t" | "true" | "1")),
-            Form::Int16 => Value::Int16(text.parse().ok()?),
-            Form::Int32 => Value::Int32(text.parse().ok()?),
-            Form::Int64 => Value::Int64(text.parse().ok()?),
-            Form::Float32 => Value::Float32(text.parse().ok()?),
-            Form::Float64 => Value::Float64(text.parse().ok()?),
-            Form::Text if self.schema.kind == SchemaType::Bytes => {
+            Conversion::Boolean => Value::Boolean(matches!(text, "t" | "true" | "1")),
+            Conversion::Int16 => Value::Int16(text.parse().ok()?),
+            Conversion::Int32 => Value::Int32(text.parse().ok()?),
+            Conversion::Int64 => Value::Int64(text.parse().ok()?),
+            Conversion::Float32 => Value::Float32(text.parse().ok()?),
+            Conversion::Float64 => Value::Float64(text.parse().ok()?),
+            Conversion::Text if self.schema.kind == SchemaType::Bytes => {
                 Value::Bytes(Bytes::copy_from_slice(text.as_bytes()))
             }
-            Form::Text => Value::String(text.to_owned()),
-            Form::Binary(mode) => mode.value(&from_hex(text.strip_prefix("\\x")?)?),
+            Conversion::Text => Value::String(text.to_owned()),
+            Conversion::Binary(mode) => mode.value(&from_hex(text.strip_prefix("\\x")?)?),
             // Debezium also emits null for NaN and infinity.
-            Form::Decimal(_) | Form::VariableDecimal if !has_digits(text) => Value::Null,
-            Form::Decimal(scale) => long_decimal::value(text, *scale)?,
-            Form::VariableDecimal => self.variable_decimal(text)?,
-            Form::Money(mode, digits) => {
+            Conversion::Decimal(_) | Conversion::VariableDecimal if !has_digits(text) => Value::Null,
+            Conversion::Decimal(scale) => long_decimal::value(text, *scale)?,
+            Conversion::VariableDecimal => self.variable_decimal(text)?,
+            Conversion::Money(mode, digits) => {
                 let plain: String =
                     text.chars().filter(|c| c.is_ascii_digit() || *c == '.').collect();
                 let is_negative = text.contains(['-', '(']);
@@ -55,18 +55,18 @@ impl Kind {
                     DecimalMode::String => return string(number),
                 }
             }
-            Form::Date(unit) => unit.date(time::days(text)?)?,
-            Form::Time(unit) => unit.time(time::time_us(text)?)?,
-            Form::Timestamp(unit) => unit.timestamp(time::timestamp_us(text)?),
-            Form::ZonedTimestamp(digits) => return string(time::zoned_timestamp(text, *digits)?),
-            Form::ZonedTime => return string(time::zoned_time(text)?),
-            Form::Interval => Value::Int64(Interval::parse(text)?.to_us()?),
-            Form::IntervalText => return string(Interval::parse(text)?.iso_text()),
-            Form::Bits => Value::Bytes(bits(text)?),
-            Form::Shape => shapes::value(&self.name, &self.schema, text)?,
-            Form::Vector => vectors::value(&self.schema, text)?,
-            Form::Hstore => return string(Json::Object(hstore(text)?).to_string()),
-            Form::HstoreMap => {
+            Conversion::Date(unit) => unit.date(time::days(text)?)?,
+            Conversion::Time(unit) => unit.time(time::time_us(text)?)?,
+            Conversion::Timestamp(unit) => unit.timestamp(time::timestamp_us(text)?),
+            Conversion::ZonedTimestamp(digits) => return string(time::zoned_timestamp(text, *digits)?),
+            Conversion::ZonedTime => return string(time::zoned_time(text)?),
+            Conversion::Interval => Value::Int64(Interval::parse(text)?.to_us()?),
+            Conversion::IntervalText => return string(Interval::parse(text)?.iso_text()),
+            Conversion::Bits => Value::Bytes(bits(text)?),
+            Conversion::Geometry => shapes::value(&self.name, &self.schema, text)?,
+            Conversion::Vector => vectors::value(&self.schema, text)?,
+            Conversion::Hstore => return string(Json::Object(hstore(text)?).to_string()),
+            Conversion::HstoreMap => {
                 let value = |value: Json| match value {
                     Json::String(text) => Value::String(text),
                     _ => Value::Null,
@@ -74,7 +74,7 @@ impl Kind {
                 let entries = hstore(text)?.into_iter();
                 Value::Map(entries.map(|(key, text)| (Value::String(key), value(text))).collect())
             }
-            Form::Array(element) => {
+            Conversion::Array(element) => {
                 let items = arrays::parse(text, shapes::separator(&element.name))?.into_iter().map(
                     |item| match item {
                         Some(item) => element.parse(&item),

@@ -2,48 +2,48 @@
 
 use bytes::Bytes;
 use ottla_connect_api::data::{SchemaType, Value};
-use ottla_connectors_common::marks::Marks;
+use ottla_connectors_common::marks::Placeholders;
 
-use super::{BinaryMode, Form, Kind};
+use super::{BinaryMode, Conversion, ColumnConverter};
 use crate::source::shapes;
 
-impl Kind {
+impl ColumnConverter {
     /// Returns the value to use when a row lacks a required column. A deleted row, for example, has
     /// only its key.
     pub(crate) fn filler(&self) -> Value {
         match &self.form {
-            Form::Boolean => Value::Boolean(false),
-            Form::Int16 => Value::Int16(0),
-            Form::Int32 => Value::Int32(0),
-            Form::Int64 | Form::Interval => Value::Int64(0),
-            Form::Float32 => Value::Float32(0.0),
-            Form::Float64 => Value::Float64(0.0),
-            Form::Binary(BinaryMode::Bytes) | Form::Bits => Value::Bytes(Bytes::new()),
-            Form::Text if self.schema.kind == SchemaType::Bytes => Value::Bytes(Bytes::new()),
-            Form::ZonedTimestamp(_) => Value::String("1970-01-01T00:00:00Z".to_owned()),
-            Form::ZonedTime => Value::String("00:00:00Z".to_owned()),
-            Form::Array(_) => Value::Array(Vec::new()),
-            Form::Decimal(_) | Form::VariableDecimal | Form::Money(..) => {
+            Conversion::Boolean => Value::Boolean(false),
+            Conversion::Int16 => Value::Int16(0),
+            Conversion::Int32 => Value::Int32(0),
+            Conversion::Int64 | Conversion::Interval => Value::Int64(0),
+            Conversion::Float32 => Value::Float32(0.0),
+            Conversion::Float64 => Value::Float64(0.0),
+            Conversion::Binary(BinaryMode::Bytes) | Conversion::Bits => Value::Bytes(Bytes::new()),
+            Conversion::Text if self.schema.kind == SchemaType::Bytes => Value::Bytes(Bytes::new()),
+            Conversion::ZonedTimestamp(_) => Value::String("1970-01-01T00:00:00Z".to_owned()),
+            Conversion::ZonedTime => Value::String("00:00:00Z".to_owned()),
+            Conversion::Array(_) => Value::Array(Vec::new()),
+            Conversion::Decimal(_) | Conversion::VariableDecimal | Conversion::Money(..) => {
                 self.parse("0").unwrap_or(Value::Null)
             }
-            Form::Date(_) => self.parse("1970-01-01").unwrap_or(Value::Null),
-            Form::Time(_) => self.parse("00:00:00").unwrap_or(Value::Null),
-            Form::Timestamp(_) => self.parse("1970-01-01 00:00:00").unwrap_or(Value::Null),
-            Form::IntervalText => self.parse("00:00:00").unwrap_or(Value::Null),
-            Form::Shape | Form::Vector => {
-                let texts = ["(0,0)", "(0,0,0)", "(0,0),(0,0)", shapes::NOTHING, "[]", "{}/0"];
+            Conversion::Date(_) => self.parse("1970-01-01").unwrap_or(Value::Null),
+            Conversion::Time(_) => self.parse("00:00:00").unwrap_or(Value::Null),
+            Conversion::Timestamp(_) => self.parse("1970-01-01 00:00:00").unwrap_or(Value::Null),
+            Conversion::IntervalText => self.parse("00:00:00").unwrap_or(Value::Null),
+            Conversion::Geometry | Conversion::Vector => {
+                let texts = ["(0,0)", "(0,0,0)", "(0,0),(0,0)", shapes::EMPTY_COLLECTION, "[]", "{}/0"];
                 texts.into_iter().find_map(|text| self.parse(text)).unwrap_or(Value::Null)
             }
-            Form::HstoreMap => Value::Map(Vec::new()),
-            Form::Text | Form::Binary(_) | Form::Hstore => Value::String(String::new()),
+            Conversion::HstoreMap => Value::Map(Vec::new()),
+            Conversion::Text | Conversion::Binary(_) | Conversion::Hstore => Value::String(String::new()),
         }
     }
 
     /// Returns the placeholder for an unchanged TOAST value that the server did not send.
     pub fn unavailable(&self, placeholder: &str) -> Value {
         match &self.form {
-            Form::Binary(mode) => mode.value(placeholder.as_bytes()),
-            _ => Marks::new(placeholder).of(&self.schema).unwrap_or_else(|| self.filler()),
+            Conversion::Binary(mode) => mode.value(placeholder.as_bytes()),
+            _ => Placeholders::new(placeholder).for_schema(&self.schema).unwrap_or_else(|| self.filler()),
         }
     }
 
@@ -55,7 +55,7 @@ impl Kind {
                 .iter()
                 .any(|name| expression.eq_ignore_ascii_case(name));
         let is_function = is_clock || is_call(expression);
-        let stand_in = match declared {
+        let fallback = match declared {
             "bool" => "false",
             "bpchar" | "varchar" | "text" | "xml" => "",
             "numeric" | "float4" | "float8" | "int2" | "int4" | "int8" => "0",
@@ -69,7 +69,7 @@ impl Kind {
             _ => return None,
         };
         let text = if is_function {
-            stand_in.to_owned()
+            fallback.to_owned()
         } else if expression.starts_with("NULL::") {
             return None;
         } else {

@@ -18,9 +18,9 @@ const MODES: Modes = Modes {
     money_digits: 2,
 };
 
-fn kind(name: &str, modifier: i32) -> Kind {
+fn kind(name: &str, modifier: i32) -> ColumnConverter {
     let named = PgType { name: name.to_owned(), ..PgType::default() };
-    Kind::new(&PgTypes::from([(1, named)]), 1, modifier, MODES).expect("a known type")
+    ColumnConverter::new(&PgTypes::from([(1, named)]), 1, modifier, MODES).expect("a known type")
 }
 
 #[test]
@@ -48,14 +48,14 @@ fn numbers_of_any_length_have_javas_bytes() {
 }
 
 #[test]
-fn numbers_without_a_decimal_form_are_told() {
+fn non_finite_decimals_are_reported() {
     // numeric(10,2)
     let price = kind("numeric", (10 << 16 | 2) + 4);
     for text in ["NaN", "Infinity", "-Infinity"] {
-        assert!(price.is_beyond_decimals(text), "{text}");
-        assert!(kind("numeric", -1).is_beyond_decimals(text), "{text}");
+        assert!(price.is_non_finite(text), "{text}");
+        assert!(kind("numeric", -1).is_non_finite(text), "{text}");
     }
-    assert!(!price.is_beyond_decimals("1.25") && !kind("float8", -1).is_beyond_decimals("NaN"));
+    assert!(!price.is_non_finite("1.25") && !kind("float8", -1).is_non_finite("NaN"));
     // numeric(65,30)
     let amount = kind("numeric", (65 << 16 | 30) + 4);
     let long = "170141184.000000000000000000000000000000";
@@ -63,16 +63,16 @@ fn numbers_without_a_decimal_form_are_told() {
 }
 
 #[test]
-fn large_values_that_were_not_sent_are_marked() {
+fn unchanged_toast_values_become_placeholders() {
     let numbers = PgType { name: "_int4".to_owned(), element: 1, ..PgType::default() };
     let number = PgType { name: "int4".to_owned(), ..PgType::default() };
     let types = PgTypes::from([(1, number), (2, numbers)]);
-    let kind = Kind::new(&types, 2, -1, MODES).expect("a known type");
+    let kind = ColumnConverter::new(&types, 2, -1, MODES).expect("a known type");
     assert_eq!(kind.unavailable("ab"), Value::Array([97, 98].map(Value::Int32).into()));
 }
 
 #[test]
-fn defaults_are_literals_or_stand_ins() {
+fn defaults_are_literals_or_fallbacks() {
     let default = |name: &str, expression: &str| kind(name, -1).default(expression, name);
     assert_eq!(default("text", "'it''s'::text"), Some(Value::String("it's".to_owned())));
     assert_eq!(default("int4", "nextval('plain_id_seq'::regclass)"), Some(Value::Int32(0)));
@@ -92,7 +92,7 @@ fn hstore_becomes_json() {
     assert_eq!(hstore("a"), None);
     let hstore = PgType { name: "hstore".to_owned(), ..PgType::default() };
     let modes = Modes { maps_hstore: true, ..MODES };
-    let kind = Kind::new(&PgTypes::from([(1, hstore)]), 1, -1, modes).expect("a known type");
+    let kind = ColumnConverter::new(&PgTypes::from([(1, hstore)]), 1, -1, modes).expect("a known type");
     let map = kind.read(text).expect("a map");
     assert_eq!(map.entry("a").and_then(Value::as_str), Some("1"));
     assert_eq!(map.entry("b"), Some(&Value::Null));

@@ -7,17 +7,17 @@ use ottla_connect_api::config::{ConfigDef, ConfigKey, ConfigType, Properties, Se
 use ottla_connect_api::convert::JsonConverter;
 use ottla_connect_api::{BoxFuture, ConnectError, Connector, SinkConnector, SinkTask};
 use ottla_connectors_common::keys::{
-    self, flag, given, is, mistake, needed, number, required, text, unsupported,
+    self, flag, non_empty_text, is_set_to, invalid_setting, required_text, number, required, text, unsupported,
 };
 use ottla_connectors_common::outbound::{TlsKeys, client_tls};
 use ottla_http_client::header::{AUTHORIZATION, CONTENT_TYPE, HeaderMap};
 use ottla_http_client::{HttpClient, Method};
 
-use super::api::{Api, Grant, Tokens};
+use super::api::{Api, Grant, TokenSource};
 use super::config::{OnError, SinkConfig, common_keys};
 use super::requests::{BodyFormat, Format, Frame, OnNull};
 use super::task::HttpTask;
-use crate::http::text::{StatusCodes, header_value, headers, url_rule};
+use crate::http::text::{StatusCodes, header_value, headers, validate_url};
 
 const TLS: TlsKeys = TlsKeys("http.ssl.");
 const RENEW_ON: &str = "oauth2.token.renew.on.status.codes";
@@ -61,11 +61,11 @@ impl SinkConnector for AivenHttpSink {
             let config = SinkConfig {
                 api: api(&settings)?,
                 format: format(&settings, properties),
-                retry_pause: keys::duration(&settings, "retry.backoff.ms"),
+                retry_backoff: keys::duration(&settings, "retry.backoff.ms"),
                 retries_max: settings.number("max.retries").map(i64::unsigned_abs),
                 retry_on: None,
                 on_error: OnError::Fail,
-                tolerates: keys::tolerates_errors(properties),
+                tolerates_errors: keys::tolerates_errors(properties),
             };
             Ok(Box::new(HttpTask::new(config, None)) as Box<dyn SinkTask>)
         })
@@ -75,7 +75,7 @@ impl SinkConnector for AivenHttpSink {
 fn own_keys() -> Vec<ConfigKey> {
     let list = |name, documentation| ConfigKey::new(name, ConfigType::List, documentation);
     vec![
-        required("http.url", "URL to send records to.").check(url_rule),
+        required("http.url", "URL to send records to.").check(validate_url),
         required("http.authorization.type", "Authentication type: none, static or oauth2.").check(
             |name, value| checks::one_of_any_case(name, value, &["none", "static", "oauth2"]),
         ),
@@ -90,7 +90,7 @@ fn own_keys() -> Vec<ConfigKey> {
             .check(checks::at_least_one),
         flag("http.ssl.trust.all.certs", "Accept any server certificate."),
         unsupported!("http.proxy.host", "proxies are not supported"),
-        text("oauth2.access.token.url", "URL of the token endpoint.").check(url_rule),
+        text("oauth2.access.token.url", "URL of the token endpoint.").check(validate_url),
         text(
             "oauth2.client.authorization.mode",
             "How to send the client ID and secret: HEADER, or URL to send them in the form body.",
@@ -131,19 +131,19 @@ fn own_keys() -> Vec<ConfigKey> {
 fn api(settings: &Settings) -> Result<Api, ConnectError> {
     const ADDITIONAL: &str = "http.headers.additional";
     let mut headers =
-        headers(settings.list(ADDITIONAL)).map_err(|reason| mistake(ADDITIONAL, &reason))?;
-    let value_of =
-        |key: &str| header_value(needed(settings, key)?).map_err(|reason| mistake(key, &reason));
-    if given(settings, "http.headers.content.type").is_some() {
-        headers.insert(CONTENT_TYPE, value_of("http.headers.content.type")?);
+        headers(settings.list(ADDITIONAL)).map_err(|reason| invalid_setting(ADDITIONAL, &reason))?;
+    let lookup =
+        |key: &str| header_value(required_text(settings, key)?).map_err(|reason| invalid_setting(key, &reason));
+    if non_empty_text(settings, "http.headers.content.type").is_some() {
+        headers.insert(CONTENT_TYPE, lookup("http.headers.content.type")?);
     }
-    if is(settings, "http.authorization.type", "static") {
-        headers.insert(AUTHORIZATION, value_of("http.headers.authorization")?);
+    if is_set_to(settings, "http.authorization.type", "static") {
+        headers.insert(AUTHORIZATION, lookup("http.headers.authorization")?);
     }
-    let has_tokens = is(settings, "http.authorization.type", "oauth2");
-    let of_tls = |key: &str| given(settings, &format!("http.{key}")).map(str::to_owned);
+    let has_tokens = is_set_to(settings, "http.authorization.type", "oauth2");
+    let tls_setting = |key: &str| non_empty_text(settings, &format!("http.{key}")).map(str::to_owned);
     let tls = if settings.flag("http.ssl.trust.all.certs") {
-        client_tls(TLS.0, &of_tls, false)?
+        client_tls(TLS.0, &tls_setting, false)?
     } else {
         TLS.load(settings)?
     };
@@ -155,20 +155,20 @@ fn api(settings: &Settings) -> Result<Api, ConnectError> {
     })
 }
 
-fn tokens(settings: &Settings) -> Result<Tokens, ConnectError> {
-    let of = |name: &str| needed(settings, name);
-    let login_names =
-        (of("oauth2.request.client.id.property")?, of("oauth2.request.client.secret.property")?);
+fn tokens(settings: &Settings) -> Result<TokenSource, ConnectError> {
+    let setting = |name: &str| required_text(settings, name);
+    let credential_fields =
+        (setting("oauth2.request.client.id.property")?, setting("oauth2.request.client.secret.property")?);
     let renew_on = StatusCodes::parse(&settings.list(RENEW_ON).join(","));
     let grant = Grant {
-        url: of("oauth2.access.token.url")?,
+        url: setting("oauth2.access.token.url")?,
         headers: HeaderMap::new(),
-        grant_type: (of("oauth2.request.grant.type.property")?, of("oauth2.grant.type")?),
-        login_names: is(settings, "oauth2.client.authorization.mode", "URL").then_some(login_names),
-        token_name: of("oauth2.response.token.property")?,
-        renew_on: renew_on.map_err(|reason| mistake(RENEW_ON, &reason))?,
+        grant_type: (setting("oauth2.request.grant.type.property")?, setting("oauth2.grant.type")?),
+        credential_fields: is_set_to(settings, "oauth2.client.authorization.mode", "URL").then_some(credential_fields),
+        token_name: setting("oauth2.response.token.property")?,
+        renew_on: renew_on.map_err(|reason| invalid_setting(RENEW_ON, &reason))?,
     };
-    Tokens::new(settings, grant)
+    TokenSource::new(settings, grant)
 }
 
 fn format(settings: &Settings, properties: &Properties) -> Format {
@@ -193,7 +193,7 @@ fn format(settings: &Settings, properties: &Properties) -> Format {
         batch_max,
         frame,
         body: BodyFormat::TextOrJson,
-        json: JsonConverter::without_schemas(is(settings, "decimal.format", "NUMERIC")),
+        json: JsonConverter::without_schemas(is_set_to(settings, "decimal.format", "NUMERIC")),
         on_null: OnNull::Fail,
     }
 }

@@ -21,13 +21,13 @@ pub enum OnError {
 pub struct SinkConfig {
     pub api: Api,
     pub format: Format,
-    pub retry_pause: Duration,
+    pub retry_backoff: Duration,
     pub retries_max: Option<u64>,
     /// The status codes to retry; `None` retries the usual transient errors.
     pub retry_on: Option<StatusCodes>,
     pub on_error: OnError,
     /// `errors.tolerance=all`
-    pub tolerates: bool,
+    pub tolerates_errors: bool,
 }
 
 /// Returns the settings that both connectors define.

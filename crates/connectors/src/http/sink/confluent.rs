@@ -5,18 +5,18 @@ use ottla_connect_api::config::{ConfigDef, ConfigKey, Properties, Settings, chec
 use ottla_connect_api::convert::JsonConverter;
 use ottla_connect_api::{BoxFuture, ConnectError, Connector, SinkConnector, SinkTask};
 use ottla_connectors_common::keys::{
-    self, flag, given, is, mistake, needed, number, required, text, unsupported,
+    self, flag, non_empty_text, is_set_to, invalid_setting, required_text, number, required, text, unsupported,
 };
 use ottla_connectors_common::outbound::TlsKeys;
 use ottla_http_client::header::{AUTHORIZATION, CONTENT_TYPE, HeaderMap, HeaderValue};
 use ottla_http_client::{HttpClient, Method, authorization};
 
-use super::api::{Api, Grant, Tokens};
+use super::api::{Api, Grant, TokenSource};
 use super::config::{OnError, SinkConfig, common_keys};
 use super::reporter::{self, Reporter};
 use super::requests::{BodyFormat, Format, Frame, OnNull};
 use super::task::HttpTask;
-use crate::http::text::{StatusCodes, headers, url_rule};
+use crate::http::text::{StatusCodes, headers, validate_url};
 
 const TLS: TlsKeys = TlsKeys("https.ssl.");
 const RETRY_ON: &str = "retry.on.status.codes";
@@ -42,7 +42,7 @@ impl Connector for ConfluentHttpSink {
     }
 
     fn config(&self) -> ConfigDef {
-        let keys = request_keys().into_iter().chain(login_keys()).chain(common_keys());
+        let keys = request_keys().into_iter().chain(auth_keys()).chain(common_keys());
         ConfigDef::new(keys.chain(reporter::keys()).chain(TLS.keys()))
     }
 
@@ -89,7 +89,7 @@ fn request_keys() -> Vec<ConfigKey> {
             "URL to send records to. ${topic}, ${key} and ${FIELD} are replaced with values from \
              the record.",
         )
-        .check(url_rule),
+        .check(validate_url),
         text("request.method", "HTTP method: POST, PUT or PATCH.")
             .or("POST")
             .check(|name, value| checks::one_of_any_case(name, value, &["POST", "PUT", "PATCH"])),
@@ -143,14 +143,14 @@ fn request_keys() -> Vec<ConfigKey> {
     ]
 }
 
-fn login_keys() -> Vec<ConfigKey> {
+fn auth_keys() -> Vec<ConfigKey> {
     vec![
         text("auth.type", "Authentication type: NONE, BASIC or OAUTH2.").or("NONE").check(
             |name, value| checks::one_of_any_case(name, value, &["NONE", "BASIC", "OAUTH2"]),
         ),
         text("connection.user", "Username for BASIC authentication."),
         text("connection.password", "Password for authentication."),
-        text("oauth2.token.url", "URL of the token endpoint.").check(url_rule),
+        text("oauth2.token.url", "URL of the token endpoint.").check(validate_url),
         text(
             "oauth2.token.property",
             "Field of the token response that contains the access token.",
@@ -184,15 +184,15 @@ fn login_keys() -> Vec<ConfigKey> {
 }
 
 fn sink_config(settings: &Settings, properties: &Properties) -> Result<SinkConfig, ConnectError> {
-    let retry_on = given(settings, RETRY_ON)
+    let retry_on = non_empty_text(settings, RETRY_ON)
         .map(StatusCodes::parse)
         .transpose()
-        .map_err(|reason| mistake(RETRY_ON, &reason))?;
+        .map_err(|reason| invalid_setting(RETRY_ON, &reason))?;
     let retries_max = settings.number("max.retries").map(i64::unsigned_abs);
     Ok(SinkConfig {
         api: api(settings)?,
         format: format(settings, properties),
-        retry_pause: keys::duration(settings, "retry.backoff.ms"),
+        retry_backoff: keys::duration(settings, "retry.backoff.ms"),
         retries_max: retries_max.or(retry_on.is_some().then_some(DEFAULT_RETRIES_MAX)),
         retry_on,
         on_error: match settings.string("behavior.on.error").to_ascii_lowercase().as_str() {
@@ -200,24 +200,24 @@ fn sink_config(settings: &Settings, properties: &Properties) -> Result<SinkConfi
             "ignore" => OnError::Ignore,
             _ => OnError::Fail,
         },
-        tolerates: keys::tolerates_errors(properties),
+        tolerates_errors: keys::tolerates_errors(properties),
     })
 }
 
 fn headers_of(settings: &Settings, name: &str, separator: &str) -> Result<HeaderMap, ConnectError> {
     let list = settings.string(name);
     let separator = settings.string(separator);
-    headers(list.split(separator.as_str())).map_err(|reason| mistake(name, &reason))
+    headers(list.split(separator.as_str())).map_err(|reason| invalid_setting(name, &reason))
 }
 
 fn api(settings: &Settings) -> Result<Api, ConnectError> {
     let mut headers = headers_of(settings, "headers", "header.separator")?;
     headers.extend(headers_of(settings, "sensitive.headers", "header.separator")?);
-    let is_json = is(settings, "request.body.format", "json");
+    let is_json = is_set_to(settings, "request.body.format", "json");
     let kind = if is_json { "application/json" } else { "text/plain; charset=UTF-8" };
     headers.entry(CONTENT_TYPE).or_insert(HeaderValue::from_static(kind));
-    if is(settings, "auth.type", "BASIC") {
-        let user = needed(settings, "connection.user")?;
+    if is_set_to(settings, "auth.type", "BASIC") {
+        let user = required_text(settings, "connection.user")?;
         let password = settings.secret("connection.password");
         headers.insert(AUTHORIZATION, authorization(&format!("{user}:{}", password.reveal())));
     }
@@ -226,21 +226,21 @@ fn api(settings: &Settings) -> Result<Api, ConnectError> {
         timeout: keys::duration(settings, "http.connect.timeout.ms")
             + keys::duration(settings, "http.request.timeout.ms"),
         headers,
-        tokens: is(settings, "auth.type", "OAUTH2").then(|| tokens(settings)).transpose()?,
+        tokens: is_set_to(settings, "auth.type", "OAUTH2").then(|| tokens(settings)).transpose()?,
     })
 }
 
-fn tokens(settings: &Settings) -> Result<Tokens, ConnectError> {
-    let is_in_form = is(settings, "oauth2.client.auth.mode", "url");
+fn tokens(settings: &Settings) -> Result<TokenSource, ConnectError> {
+    let is_in_form = is_set_to(settings, "oauth2.client.auth.mode", "url");
     let grant = Grant {
-        url: needed(settings, "oauth2.token.url")?,
+        url: required_text(settings, "oauth2.token.url")?,
         headers: headers_of(settings, "oauth2.client.headers", "oauth2.client.header.separator")?,
         grant_type: ("grant_type", "client_credentials"),
-        login_names: is_in_form.then_some(("client_id", "client_secret")),
-        token_name: needed(settings, "oauth2.token.property")?,
+        credential_fields: is_in_form.then_some(("client_id", "client_secret")),
+        token_name: required_text(settings, "oauth2.token.property")?,
         renew_on: StatusCodes::parse("401").map_err(ConnectError::config)?,
     };
-    Tokens::new(settings, grant)
+    TokenSource::new(settings, grant)
 }
 
 fn format(settings: &Settings, properties: &Properties) -> Format {
@@ -249,7 +249,7 @@ fn format(settings: &Settings, properties: &Properties) -> Format {
     let prefix = untrimmed("batch.prefix");
     let suffix = untrimmed("batch.suffix");
     let separator = properties.get("batch.separator").map_or(",", String::as_str).to_owned();
-    let is_json = is(settings, "request.body.format", "json");
+    let is_json = is_set_to(settings, "request.body.format", "json");
     let frame = if is_json && settings.flag("batch.json.as.array") {
         let prefix = format!("{prefix}[");
         let suffix = format!("]{suffix}");

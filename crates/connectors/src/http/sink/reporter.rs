@@ -9,8 +9,8 @@ use ottla_connect_api::config::{ConfigKey, ConfigType, ConfigValue, Properties, 
 use ottla_connect_api::convert::{self, Converter};
 use ottla_connect_api::data::SchemaAndValue;
 use ottla_connect_api::record::ConnectRecord;
-use ottla_connect_api::{ConnectError, RecordPlace};
-use ottla_connectors_common::keys::{given, is, number, text};
+use ottla_connect_api::{ConnectError, RecordPosition};
+use ottla_connectors_common::keys::{non_empty_text, is_set_to, number, text};
 use ottla_connectors_common::topics;
 use ottla_http_client::Response;
 
@@ -87,13 +87,13 @@ pub fn has_key(name: &str) -> bool {
 }
 
 /// Outcome of one record.
-pub struct Outcome<'a> {
+pub struct RecordOutcome<'a> {
     pub record: &'a ConnectRecord,
-    pub place: &'a RecordPlace,
+    pub position: &'a RecordPosition,
     /// The record's part of the body.
     pub payload: Option<&'a Bytes>,
     /// `None` for a record that was not sent.
-    pub answer: Option<&'a Response<Bytes>>,
+    pub response: Option<&'a Response<Bytes>>,
     pub error: Option<&'a ConnectError>,
 }
 
@@ -102,7 +102,7 @@ pub struct Reporter {
     producer: Producer,
     results: Option<ReportTopic>,
     errors: Option<ReportTopic>,
-    reports_errors_as_answers: bool,
+    reports_errors_as_responses: bool,
     /// In-flight reports, at most one per record in the current batch.
     unacknowledged: Vec<Delivery>,
 }
@@ -122,7 +122,7 @@ impl Reporter {
         settings: &Settings,
         properties: &Properties,
     ) -> Result<Option<Reporter>, ConnectError> {
-        let Some(servers) = given(settings, SERVERS) else {
+        let Some(servers) = non_empty_text(settings, SERVERS) else {
             let is_named = |key: &str| properties.get(key).is_some_and(|name| !name.is_empty());
             return if is_named("reporter.result.topic.name")
                 || is_named("reporter.error.topic.name")
@@ -140,7 +140,7 @@ impl Reporter {
             return Ok(None);
         }
         let client = |prefix: &str| {
-            let mut client = behind(prefix, properties);
+            let mut client = with_prefix_stripped(prefix, properties);
             client.entry("bootstrap.servers".to_owned()).or_insert_with(|| servers.to_owned());
             client
         };
@@ -154,7 +154,7 @@ impl Reporter {
             producer: Producer::new(producer).map_err(failed)?,
             results,
             errors,
-            reports_errors_as_answers: is(settings, "report.errors.as", "http_response"),
+            reports_errors_as_responses: is_set_to(settings, "report.errors.as", "http_response"),
             unacknowledged: Vec::new(),
         }))
     }
@@ -163,7 +163,7 @@ impl Reporter {
     ///
     /// # Errors
     /// Fails if the record's key cannot be converted or the producer rejects the report.
-    pub async fn report(&mut self, outcome: Outcome<'_>) -> Result<(), ConnectError> {
+    pub async fn report(&mut self, outcome: RecordOutcome<'_>) -> Result<(), ConnectError> {
         let Some(report) = self.record(&outcome)? else { return Ok(()) };
         let delivery = self.producer.send(report).await.map_err(failed)?;
         self.unacknowledged.push(delivery);
@@ -181,29 +181,29 @@ impl Reporter {
         Ok(())
     }
 
-    fn record(&self, outcome: &Outcome<'_>) -> Result<Option<ProducerRecord>, ConnectError> {
-        let Outcome { record, place, payload, answer, error } = *outcome;
+    fn record(&self, outcome: &RecordOutcome<'_>) -> Result<Option<ProducerRecord>, ConnectError> {
+        let RecordOutcome { record, position, payload, response, error } = *outcome;
         let to = if error.is_some() { &self.errors } else { &self.results };
         let Some(ReportTopic { topic, key, value }) = to else { return Ok(None) };
-        let content = answer.map(|answer| beginning(answer.body()));
+        let content = response.map(|response| truncated_text(response.body()));
         let text = match error {
-            Some(error) if content.is_none() || !self.reports_errors_as_answers => {
+            Some(error) if content.is_none() || !self.reports_errors_as_responses => {
                 error.message.clone()
             }
             _ => content.clone().unwrap_or_default(),
         };
         let mut headers = vec![
-            ("input_record_offset", Some(place.offset.to_string())),
+            ("input_record_offset", Some(position.offset.to_string())),
             ("input_record_timestamp", record.timestamp.map(|ms| ms.to_string())),
-            ("input_record_partition", Some(place.partition.to_string())),
-            ("input_record_topic", Some(place.topic.to_string())),
+            ("input_record_partition", Some(position.partition.to_string())),
+            ("input_record_topic", Some(position.topic.to_string())),
         ];
         if error.is_some() {
-            let status = answer.map(Response::status);
+            let status = response.map(Response::status);
             headers.extend([
                 ("response_content", content),
                 ("status_code", status.map(|status| status.as_str().to_owned())),
-                ("payload", payload.map(beginning)),
+                ("payload", payload.map(truncated_text)),
                 ("reason_phrase", status.and_then(|it| it.canonical_reason()).map(str::to_owned)),
             ]);
         }
@@ -229,13 +229,13 @@ impl ReportTopic {
         settings: &Settings,
         properties: &Properties,
     ) -> Result<Option<ReportTopic>, ConnectError> {
-        let Some(name) = given(settings, &format!("{prefix}.name")) else { return Ok(None) };
+        let Some(name) = non_empty_text(settings, &format!("{prefix}.name")) else { return Ok(None) };
         let number = |end: &str| settings.number(&format!("{prefix}.{end}"));
         let converter = |side: &str| {
             let key = format!("{prefix}.{side}.format");
             let class =
-                if is(settings, &key, "json") { "JsonConverter" } else { "StringConverter" };
-            let mut own = behind(&format!("{key}."), properties);
+                if is_set_to(settings, &key, "json") { "JsonConverter" } else { "StringConverter" };
+            let mut own = with_prefix_stripped(&format!("{key}."), properties);
             own.entry("schemas.enable".to_owned()).or_insert_with(|| "false".to_owned());
             own.insert("converter.type".to_owned(), side.to_owned());
             convert::find(class)
@@ -253,12 +253,12 @@ impl ReportTopic {
 }
 
 /// Returns the properties that start with `prefix`, with the prefix removed.
-fn behind(prefix: &str, properties: &Properties) -> Properties {
+fn with_prefix_stripped(prefix: &str, properties: &Properties) -> Properties {
     let own = properties.iter().filter_map(|(key, value)| Some((key.strip_prefix(prefix)?, value)));
     own.map(|(key, value)| (key.to_owned(), value.clone())).collect()
 }
 
-fn beginning(bytes: &Bytes) -> String {
+fn truncated_text(bytes: &Bytes) -> String {
     String::from_utf8_lossy(&bytes[..bytes.len().min(REPORTED_BYTES_MAX)]).into_owned()
 }
 

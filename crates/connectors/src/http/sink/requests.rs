@@ -7,7 +7,7 @@ use ottla_connect_api::data::Value;
 use ottla_connect_api::record::ConnectRecord;
 use ottla_http_client::Method;
 
-use crate::http::text::encoded;
+use crate::http::text::percent_encode;
 
 /// How a value is serialized in a body. Bytes are sent unchanged, except with `Json`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -89,12 +89,12 @@ impl Format {
             Some(text) if ["", ".", ".."].contains(&text.as_str()) => Err(ConnectError::data(
                 format!("${{{name}}} is \"{text}\", which is not a valid path segment"),
             )),
-            Some(text) => Ok(encoded(&text)),
+            Some(text) => Ok(percent_encode(&text)),
             None => Err(ConnectError::data(format!("the record has no ${{{name}}} for the URL"))),
         };
-        let url = if self.has_variables { filled(&self.url, in_url)? } else { self.url.clone() };
+        let url = if self.has_variables { render(&self.url, in_url)? } else { self.url.clone() };
         let batch_key =
-            filled(&self.batch_key, |name| Ok(variable(record, name).unwrap_or_default()))?;
+            render(&self.batch_key, |name| Ok(variable(record, name).unwrap_or_default()))?;
         Ok(Some(Part { url, batch_key, value }))
     }
 
@@ -138,16 +138,16 @@ fn variable(record: &ConnectRecord, name: &str) -> Option<String> {
 }
 
 /// Replaces each `${NAME}` in a template with its value.
-fn filled(
+fn render(
     mut rest: &str,
-    value_of: impl Fn(&str) -> Result<String, ConnectError>,
+    lookup: impl Fn(&str) -> Result<String, ConnectError>,
 ) -> Result<String, ConnectError> {
     let mut text = String::new();
     while let Some((before, remainder)) = rest.split_once("${")
         && let Some((name, remainder)) = remainder.split_once('}')
     {
         text.push_str(before);
-        text.push_str(&value_of(name)?);
+        text.push_str(&lookup(name)?);
         rest = remainder;
     }
     text.push_str(rest);
@@ -161,7 +161,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn keys_stay_within_their_part_of_the_address() {
+    fn keys_are_escaped_in_urls() {
         let format = Format {
             method: Method::PUT,
             url: "http://h.invalid/${topic}/${key}".to_owned(),

@@ -8,14 +8,14 @@ use std::time::Duration;
 use bytes::Bytes;
 use ottla_connect_api::record::ConnectRecord;
 use ottla_connect_api::{
-    BoxFuture, ConnectError, RecordPlace, SinkOffsets, SinkPartition, SinkTask,
+    BoxFuture, ConnectError, RecordPosition, SinkOffsets, SinkPartition, SinkTask,
 };
-use ottla_connectors_common::outbound::{Backoff, Failure, passes};
+use ottla_connectors_common::outbound::{Backoff, AttemptError, is_transient_status};
 use ottla_http_client::{Response, StatusCode};
 use tokio::time::Instant;
 
 use super::config::{OnError, SinkConfig};
-use super::reporter::{Outcome, Reporter};
+use super::reporter::{RecordOutcome, Reporter};
 use super::requests::{OnNull, Part};
 use crate::http::text::server;
 
@@ -24,7 +24,7 @@ use crate::http::text::server;
 const CALL_MAX: Duration = Duration::from_secs(60);
 
 /// A record and its original position.
-type PositionedRecord<'a> = (&'a ConnectRecord, &'a RecordPlace);
+type PositionedRecord<'a> = (&'a ConnectRecord, &'a RecordPosition);
 
 /// A task of either HTTP sink.
 pub struct HttpTask {
@@ -35,18 +35,18 @@ pub struct HttpTask {
     done: SinkOffsets,
     /// The number of upcoming records to send individually, because the server rejected them as a
     /// batch.
-    alone: usize,
+    unbatched_count: usize,
     /// The rejected records in the current batch.
-    refused: Vec<(RecordPlace, ConnectError)>,
+    rejected: Vec<(RecordPosition, ConnectError)>,
     /// The rejected records of the last completed batch, by index.
-    for_worker: Vec<(usize, ConnectError)>,
+    rejected_by_index: Vec<(usize, ConnectError)>,
 }
 
 /// The outcome of a request.
-enum Verdict {
+enum RequestOutcome {
     Accepted(Response<Bytes>),
     /// Rejected because of its records. There is no response if the request could not be sent.
-    Refused(Option<Response<Bytes>>, ConnectError),
+    Rejected(Option<Response<Bytes>>, ConnectError),
 }
 
 impl SinkTask for HttpTask {
@@ -61,32 +61,32 @@ impl SinkTask for HttpTask {
     fn put_from<'a>(
         &'a mut self,
         records: &'a [ConnectRecord],
-        places: &'a [RecordPlace],
+        positions: &'a [RecordPosition],
     ) -> BoxFuture<'a, Result<(), ConnectError>> {
         Box::pin(async move {
             self.backoff.ready().await?;
-            let mut open: Vec<PositionedRecord<'_>> = records.iter().zip(places).collect();
-            open.retain(|(_, place)| {
-                self.done.get(&partition_of(place)).is_none_or(|next| place.offset >= *next)
+            let mut pending: Vec<PositionedRecord<'_>> = records.iter().zip(positions).collect();
+            pending.retain(|(_, position)| {
+                self.done.get(&partition_of(position)).is_none_or(|next| position.offset >= *next)
             });
-            let sent = self.send_all(&open).await;
+            let sent = self.send_all(&pending).await;
             if let Some(reporter) = &mut self.reporter {
                 reporter.flush().await?;
             }
             sent?;
             self.done.clear();
             // Both lists are in the same order, so a single pass is enough.
-            let mut indexed = places.iter().enumerate();
-            for (place, error) in std::mem::take(&mut self.refused) {
-                let found = indexed.find(|(_, known)| **known == place);
-                self.for_worker.extend(found.map(|(index, _)| (index, error)));
+            let mut indexed = positions.iter().enumerate();
+            for (position, error) in std::mem::take(&mut self.rejected) {
+                let found = indexed.find(|(_, known)| **known == position);
+                self.rejected_by_index.extend(found.map(|(index, _)| (index, error)));
             }
             Ok(())
         })
     }
 
     fn refused_records(&mut self) -> Vec<(usize, ConnectError)> {
-        std::mem::take(&mut self.for_worker)
+        std::mem::take(&mut self.rejected_by_index)
     }
 
     fn assigned<'a>(
@@ -95,7 +95,7 @@ impl SinkTask for HttpTask {
         taken: &'a [SinkPartition],
     ) -> BoxFuture<'a, Result<(), ConnectError>> {
         self.done.retain(|partition, _| !taken.contains(partition));
-        self.refused.retain(|(place, _)| !taken.contains(&partition_of(place)));
+        self.rejected.retain(|(position, _)| !taken.contains(&partition_of(position)));
         Box::pin(async { Ok(()) })
     }
 }
@@ -104,72 +104,72 @@ impl HttpTask {
     /// Creates a task.
     pub fn new(config: SinkConfig, reporter: Option<Reporter>) -> HttpTask {
         HttpTask {
-            backoff: Backoff::new(config.retry_pause, config.retries_max),
+            backoff: Backoff::new(config.retry_backoff, config.retries_max),
             config,
             reporter,
             done: SinkOffsets::new(),
-            alone: 0,
-            refused: Vec::new(),
-            for_worker: Vec::new(),
+            unbatched_count: 0,
+            rejected: Vec::new(),
+            rejected_by_index: Vec::new(),
         }
     }
 
-    async fn send_all(&mut self, mut open: &[PositionedRecord<'_>]) -> Result<(), ConnectError> {
-        let begun = Instant::now();
+    async fn send_all(&mut self, mut pending: &[PositionedRecord<'_>]) -> Result<(), ConnectError> {
+        let started_at = Instant::now();
         // A rejection that is not tolerated fails the task, so no later record may be sent.
-        while !open.is_empty() && (self.config.tolerates || self.refused.is_empty()) {
-            if begun.elapsed() > CALL_MAX {
+        while !pending.is_empty() && (self.config.tolerates_errors || self.rejected.is_empty()) {
+            if started_at.elapsed() > CALL_MAX {
                 let message =
-                    format!("the server is slow: {} records are still waiting", open.len());
+                    format!("the server is slow: {} records are still waiting", pending.len());
                 return Err(ConnectError::retriable(message));
             }
-            let count = self.send_first(open).await?;
-            for (_, place) in &open[..count] {
-                self.done.insert(partition_of(place), place.offset + 1);
+            let count = self.send_first(pending).await?;
+            for (_, position) in &pending[..count] {
+                self.done.insert(partition_of(position), position.offset + 1);
             }
-            self.alone = self.alone.saturating_sub(count);
-            open = &open[count..];
+            self.unbatched_count = self.unbatched_count.saturating_sub(count);
+            pending = &pending[count..];
         }
         Ok(())
     }
 
     /// Sends the first record along with any that can share its request. Returns the number of
     /// records completed.
-    async fn send_first(&mut self, open: &[PositionedRecord<'_>]) -> Result<usize, ConnectError> {
-        let (record, place) = open[0];
+    async fn send_first(&mut self, pending: &[PositionedRecord<'_>]) -> Result<usize, ConnectError> {
+        let (record, position) = pending[0];
         let mut parts = match self.config.format.part(record) {
             Ok(Some(part)) => vec![part],
             Ok(None) => {
                 if self.config.format.on_null == OnNull::Log {
-                    tracing::info!(topic = %place.topic, partition = place.partition, offset = place.offset, "skipped a record with a null value");
+                    tracing::info!(topic = %position.topic, partition = position.partition, offset = position.offset, "skipped a record with a null value");
                 }
                 return Ok(1);
             }
-            Err(error) => return self.refuse(open[0], None, None, error).await.map(|()| 1),
+            Err(error) => return self.reject(pending[0], None, None, error).await.map(|()| 1),
         };
-        let count_max = if self.alone > 0 { 1 } else { self.config.format.batch_max };
-        for (record, _) in open.iter().take(count_max).skip(1) {
+        let count_max = if self.unbatched_count > 0 { 1 } else { self.config.format.batch_max };
+        for (record, _) in pending.iter().take(count_max).skip(1) {
             match self.config.format.part(record) {
                 Ok(Some(part)) if part.can_batch_with(&parts[0]) => parts.push(part),
                 _ => break,
             }
         }
         match self.request(&parts).await? {
-            Verdict::Accepted(answer) => {
+            RequestOutcome::Accepted(response) => {
                 let Some(reporter) = &mut self.reporter else { return Ok(parts.len()) };
-                for &(record, place) in &open[..parts.len()] {
-                    let answer = Some(&answer);
+                for &(record, position) in &pending[..parts.len()] {
+                    let response = Some(&response);
                     reporter
-                        .report(Outcome { record, place, payload: None, answer, error: None })
+                        .report(RecordOutcome { record, position, payload: None, response, error: None })
                         .await?;
                 }
             }
-            Verdict::Refused(..) if parts.len() > 1 => {
-                self.alone = parts.len();
+            RequestOutcome::Rejected(..) if parts.len() > 1 => {
+                self.unbatched_count = parts.len();
                 return Ok(0);
             }
-            Verdict::Refused(answer, error) => {
-                self.refuse(open[0], parts[0].value.as_ref(), answer.as_ref(), error).await?;
+            RequestOutcome::Rejected(response, error) => {
+                self.reject(pending[0], parts[0].value.as_ref(), response.as_ref(), error).await?;
             }
         }
         Ok(parts.len())
@@ -180,54 +180,54 @@ impl HttpTask {
     /// # Errors
     /// Returns failures that the records did not cause. Transient failures are retriable while
     /// attempts remain.
-    async fn request(&mut self, parts: &[Part]) -> Result<Verdict, ConnectError> {
+    async fn request(&mut self, parts: &[Part]) -> Result<RequestOutcome, ConnectError> {
         let (method, body) = self.config.format.method_and_body(parts);
         let url = parts[0].url.as_str();
-        let answer = match self.config.api.send(&method, url, &body).await {
-            Ok(answer) => answer,
+        let response = match self.config.api.send(&method, url, &body).await {
+            Ok(response) => response,
             // A record key can make the URL too long.
-            Err(Failure { error, .. }) if error.class == ConnectError::data("").class => {
-                return Ok(Verdict::Refused(None, error));
+            Err(AttemptError { error, .. }) if error.class == ConnectError::data("").class => {
+                return Ok(RequestOutcome::Rejected(None, error));
             }
             Err(failure) => return Err(self.backoff.failed(failure)),
         };
-        let status = answer.status();
+        let status = response.status();
         if status.is_success() {
             self.backoff.succeeded();
-            return Ok(Verdict::Accepted(answer));
+            return Ok(RequestOutcome::Accepted(response));
         }
-        let Failure { error, retry_after } = Failure::from_response(server(url), &answer);
+        let AttemptError { error, retry_after } = AttemptError::from_response(server(url), &response);
         let retry_on = self.config.retry_on.as_ref();
-        let error = if retry_on.map_or(passes(status), |codes| codes.has(status)) {
+        let error = if retry_on.map_or(is_transient_status(status), |codes| codes.contains(status)) {
             ConnectError::retriable(error.message)
         } else {
             ConnectError::connect(error.message)
         };
-        let error = self.backoff.failed(Failure { error, retry_after });
-        if error.is_retriable() || is_about_all_records(status) {
+        let error = self.backoff.failed(AttemptError { error, retry_after });
+        if error.is_retriable() || affects_all_records(status) {
             return Err(error);
         }
         self.backoff.succeeded();
-        Ok(Verdict::Refused(Some(answer), ConnectError::data(error.message)))
+        Ok(RequestOutcome::Rejected(Some(response), ConnectError::data(error.message)))
     }
 
-    async fn refuse(
+    async fn reject(
         &mut self,
-        (record, place): PositionedRecord<'_>,
+        (record, position): PositionedRecord<'_>,
         payload: Option<&Bytes>,
-        answer: Option<&Response<Bytes>>,
+        response: Option<&Response<Bytes>>,
         error: ConnectError,
     ) -> Result<(), ConnectError> {
         if let Some(reporter) = &mut self.reporter {
             reporter
-                .report(Outcome { record, place, payload, answer, error: Some(&error) })
+                .report(RecordOutcome { record, position, payload, response, error: Some(&error) })
                 .await?;
         }
         if self.config.on_error == OnError::Log {
-            tracing::warn!(topic = %place.topic, partition = place.partition, offset = place.offset, %error, "record skipped by behavior.on.error");
+            tracing::warn!(topic = %position.topic, partition = position.partition, offset = position.offset, %error, "record skipped by behavior.on.error");
         }
-        if self.config.on_error == OnError::Fail || self.config.tolerates {
-            self.refused.push((place.clone(), error));
+        if self.config.on_error == OnError::Fail || self.config.tolerates_errors {
+            self.rejected.push((position.clone(), error));
         }
         Ok(())
     }
@@ -236,10 +236,10 @@ impl HttpTask {
 /// Returns whether any record would get this status, as with a redirect, an authentication failure,
 /// or an unavailable or busy server. Treating these as record errors would drain the topic into the
 /// dead-letter queue.
-fn is_about_all_records(status: StatusCode) -> bool {
+fn affects_all_records(status: StatusCode) -> bool {
     matches!(status.as_u16(), 100..=399 | 401 | 407 | 408 | 429 | 502..=504)
 }
 
-fn partition_of(place: &RecordPlace) -> SinkPartition {
-    SinkPartition { topic: place.topic.clone(), partition: place.partition }
+fn partition_of(position: &RecordPosition) -> SinkPartition {
+    SinkPartition { topic: position.topic.clone(), partition: position.partition }
 }

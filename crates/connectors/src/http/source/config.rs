@@ -7,7 +7,7 @@ use ottla_connect_api::config::{
     ConfigDef, ConfigKey, ConfigValue, Importance, Properties, Settings, checks, invalid,
 };
 use ottla_connectors_common::keys::{
-    self, duration, given, is, mistake, number, required, text, unsupported,
+    self, duration, non_empty_text, is_set_to, invalid_setting, number, required, text, unsupported,
 };
 use ottla_connectors_common::outbound::client_tls;
 use ottla_http_client::{HttpClient, Method, authorization};
@@ -17,7 +17,7 @@ use super::offset::Offset;
 use super::page::{self, Filter, Order, PageFormat};
 use super::requests::RequestFormat;
 use super::template::Template;
-use crate::http::text::{StatusCodes, server, url_rule};
+use crate::http::text::{StatusCodes, server, validate_url};
 
 const PACKAGE: &str = "com.github.castorm.kafka.connect.";
 const PARSER: &str = "http.response.record.timestamp.parser";
@@ -70,10 +70,10 @@ const CLASSES: [(&str, &[&str]); 14] = [
 
 /// Returns the definitions of all settings.
 pub fn definition() -> ConfigDef {
-    let classes = CLASSES.iter().map(|(name, served)| {
+    let classes = CLASSES.iter().map(|(name, supported)| {
         let documentation = format!(
             "Fully qualified name of a class in castorm's connector: {}.",
-            served.join(", ")
+            supported.join(", ")
         );
         let key = text(name, "").importance(Importance::Low).check(is_supported_class);
         ConfigKey { documentation: documentation.into(), ..key }
@@ -89,7 +89,7 @@ fn request_keys() -> Vec<ConfigKey> {
             "http.request.url",
             "URL to poll. ${offset.NAME} is replaced with a field of the offset.",
         )
-        .check(url_rule),
+        .check(validate_url),
         text("http.request.method", "HTTP method: GET, HEAD, POST, PUT or PATCH.")
             .or("GET")
             .check(|name, value| checks::one_of(name, value, &METHODS)),
@@ -177,13 +177,13 @@ fn response_keys() -> Vec<ConfigKey> {
 
 fn is_supported_class(name: &str, value: &ConfigValue) -> Result<(), String> {
     let ConfigValue::Text(class) = value else { return Ok(()) };
-    let served =
-        CLASSES.iter().find(|(key, _)| *key == name).map_or(&[][..], |(_, served)| *served);
-    if class.is_empty() || (class.starts_with(PACKAGE) && served.contains(&simple_name(class))) {
+    let supported =
+        CLASSES.iter().find(|(key, _)| *key == name).map_or(&[][..], |(_, supported)| *supported);
+    if class.is_empty() || (class.starts_with(PACKAGE) && supported.contains(&simple_name(class))) {
         return Ok(());
     }
     let reason =
-        format!("Java classes do not run here; the supported classes are {}", served.join(", "));
+        format!("Java classes do not run here; the supported classes are {}", supported.join(", "));
     Err(invalid(name, class, &reason))
 }
 
@@ -192,7 +192,7 @@ fn simple_name(class: &str) -> &str {
 }
 
 fn has_class(settings: &Settings, name: &str, class: &str) -> bool {
-    settings.text(name).is_some_and(|given| simple_name(given) == class)
+    settings.text(name).is_some_and(|configured| simple_name(configured) == class)
 }
 
 fn is_pointer(name: &str, value: &ConfigValue) -> Result<(), String> {
@@ -219,7 +219,7 @@ pub struct SourceConfig {
     pub interval: Duration,
     pub catch_up_interval: Duration,
     /// `errors.tolerance=all`
-    pub tolerates: bool,
+    pub tolerates_errors: bool,
 }
 
 impl SourceConfig {
@@ -230,17 +230,17 @@ impl SourceConfig {
     pub fn new(properties: &Properties) -> Result<SourceConfig, ConnectError> {
         let settings = definition().parse(properties)?;
         let codes = |name: &str| {
-            StatusCodes::parse(&settings.string(name)).map_err(|reason| mistake(name, &reason))
+            StatusCodes::parse(&settings.string(name)).map_err(|reason| invalid_setting(name, &reason))
         };
-        let pause = |end: &str| {
+        let delay = |end: &str| {
             let name = format!("http.timer.{end}");
-            let older = format!("http.throttler.{end}");
-            let is_older = properties.contains_key(&older) && !properties.contains_key(&name);
-            duration(&settings, if is_older { &older } else { &name })
+            let legacy = format!("http.throttler.{end}");
+            let is_legacy = properties.contains_key(&legacy) && !properties.contains_key(&name);
+            duration(&settings, if is_legacy { &legacy } else { &name })
         };
         let is_fixed = has_class(&settings, "http.timer", "FixedIntervalTimer");
-        let store = given(&settings, "http.client.keystore");
-        let of_tls = |key: &str| match key {
+        let store = non_empty_text(&settings, "http.client.keystore");
+        let tls_setting = |key: &str| match key {
             "ssl.keystore.location" => store.map(str::to_owned),
             "ssl.keystore.type" => store.map(|_| "PKCS12".to_owned()),
             "ssl.keystore.password" => {
@@ -250,7 +250,7 @@ impl SourceConfig {
         };
         let read_timeout = duration(&settings, "http.client.read.timeout.millis");
         Ok(SourceConfig {
-            client: HttpClient::new(Some(client_tls("http.client.keystore", &of_tls, true)?)),
+            client: HttpClient::new(Some(client_tls("http.client.keystore", &tls_setting, true)?)),
             server: server(&settings.string("http.request.url")).to_owned(),
             connect_timeout: duration(&settings, "http.client.connection.timeout.millis"),
             read_timeout: if read_timeout.is_zero() { Duration::MAX } else { read_timeout },
@@ -259,13 +259,13 @@ impl SourceConfig {
             initial_offset: Offset::new(pairs(&settings, "http.offset.initial")?.into_iter())?,
             processed: codes("http.response.policy.codes.process")?,
             skipped: codes("http.response.policy.codes.skip")?,
-            interval: pause("interval.millis"),
-            catch_up_interval: pause(if is_fixed {
+            interval: delay("interval.millis"),
+            catch_up_interval: delay(if is_fixed {
                 "interval.millis"
             } else {
                 "catchup.interval.millis"
             }),
-            tolerates: keys::tolerates_errors(properties),
+            tolerates_errors: keys::tolerates_errors(properties),
         })
     }
 }
@@ -275,11 +275,11 @@ fn request_format(settings: &Settings) -> Result<RequestFormat, ConnectError> {
         if has_class(settings, TEMPLATES, "NoTemplateFactory") {
             Ok(Template::fixed(&settings.string(name)))
         } else {
-            Template::parse(&settings.string(name)).map_err(|reason| mistake(name, &reason))
+            Template::parse(&settings.string(name)).map_err(|reason| invalid_setting(name, &reason))
         }
     };
-    let has_login = has_class(settings, "http.auth", "BasicHttpAuthenticator")
-        || (is(settings, "http.auth.type", "Basic")
+    let has_credentials = has_class(settings, "http.auth", "BasicHttpAuthenticator")
+        || (is_set_to(settings, "http.auth.type", "Basic")
             && !has_class(settings, "http.auth", "NoneHttpAuthenticator"));
     let user = settings.string("http.auth.user");
     let password = settings.secret("http.auth.password");
@@ -290,7 +290,7 @@ fn request_format(settings: &Settings) -> Result<RequestFormat, ConnectError> {
         parameters: template("http.request.params")?,
         headers: template("http.request.headers")?,
         body: template("http.request.body")?,
-        login: has_login.then(|| authorization(&format!("{user}:{}", password.reveal()))),
+        authorization: has_credentials.then(|| authorization(&format!("{user}:{}", password.reveal()))),
     })
 }
 
@@ -316,7 +316,7 @@ pub fn page_format(properties: &Properties) -> Result<PageFormat, ConnectError> 
         list_pointer: settings.string("http.response.list.pointer"),
         value_pointer: settings.string("http.response.record.pointer"),
         key_pointers: key_pointers.map(str::to_owned).collect(),
-        timestamp_pointer: given(&settings, "http.response.record.timestamp.pointer")
+        timestamp_pointer: non_empty_text(&settings, "http.response.record.timestamp.pointer")
             .map(str::to_owned),
         offset_pointers,
         reads_milliseconds: !has_class(&settings, PARSER, "DateTimeFormatterTimestampParser"),
@@ -340,7 +340,7 @@ pub fn page_format(properties: &Properties) -> Result<PageFormat, ConnectError> 
 fn pairs(settings: &Settings, name: &str) -> Result<Vec<(String, String)>, ConnectError> {
     let pair = |item: &str| match item.split_once('=') {
         Some((name, value)) => Ok((name.trim().to_owned(), value.trim().to_owned())),
-        None => Err(mistake(name, "An item is not of the form NAME=VALUE")),
+        None => Err(invalid_setting(name, "An item is not of the form NAME=VALUE")),
     };
     settings.string(name).split(',').filter(|item| !item.trim().is_empty()).map(pair).collect()
 }

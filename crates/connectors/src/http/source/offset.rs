@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use ottla_connect_api::ConnectError;
 use ottla_connect_api::json::Json;
-use ottla_connectors_common::instants::read_instant;
+use ottla_connectors_common::instants::parse_instant;
 
 /// The offset field that holds the record's key.
 pub const KEY: &str = "key";
@@ -28,7 +28,7 @@ impl Offset {
     pub fn new(members: impl Iterator<Item = (String, String)>) -> Result<Offset, ConnectError> {
         let offset = Offset(members.collect());
         match offset.0.get(TIMESTAMP) {
-            Some(text) if read_instant(text).is_none() => Err(ConnectError::config(format!(
+            Some(text) if parse_instant(text).is_none() => Err(ConnectError::config(format!(
                 "The offset's timestamp {text} is not of the form 2020-01-01T00:00:00Z"
             ))),
             _ => Ok(offset),
@@ -39,7 +39,7 @@ impl Offset {
     ///
     /// # Errors
     /// The same as for [`new`](Self::new).
-    pub fn of_json(json: &Json) -> Result<Offset, ConnectError> {
+    pub fn from_json(json: &Json) -> Result<Offset, ConnectError> {
         Offset::new(json.members().iter().map(|(name, value)| (name.clone(), text_of(value))))
     }
 
@@ -50,7 +50,7 @@ impl Offset {
 
     /// Returns the record's timestamp in milliseconds since the Unix epoch.
     pub fn timestamp(&self) -> Option<i64> {
-        read_instant(self.0.get(TIMESTAMP)?)
+        parse_instant(self.0.get(TIMESTAMP)?)
     }
 }
 

@@ -8,7 +8,7 @@ use ottla_connect_api::data::{Field, Schema, SchemaAndValue, SchemaType, Struct,
 use ottla_connect_api::json::Json;
 use ottla_connect_api::record::ConnectRecord;
 use ottla_connect_api::{ConnectError, SourceRecord};
-use ottla_connectors_common::instants::{instant_text, read_instant};
+use ottla_connectors_common::instants::{format_instant, parse_instant};
 use ottla_java::date_pattern::Pattern;
 
 use super::offset::{self, KEY, Offset, TIMESTAMP, text_of};
@@ -65,7 +65,7 @@ pub struct Element {
 
 impl PageFormat {
     /// Returns whether the filter drops exactly the records that were already seen.
-    pub fn knows_seen_records(&self) -> bool {
+    pub fn deduplicates_exactly(&self) -> bool {
         let is_in_offset = self.offset_pointers.iter().any(|(name, _)| name == TIMESTAMP);
         self.filter == Filter::Offset && (is_in_offset || self.timestamp_pointer.is_some())
     }
@@ -84,7 +84,7 @@ impl PageFormat {
         let json = Json::parse_exact(body).map_err(|reason| {
             ConnectError::data(format!("the response is not valid JSON: {reason}"))
         })?;
-        let list = match at(&json, &self.list_pointer) {
+        let list = match resolve_pointer(&json, &self.list_pointer) {
             Some(Json::Array(elements)) => elements.as_slice(),
             Some(Json::Null) => &[],
             Some(only) => std::slice::from_ref(only),
@@ -94,16 +94,16 @@ impl PageFormat {
             }
         };
         let element = |(index, json): (usize, &Json)| {
-            let mistake =
+            let invalid =
                 |reason| ConnectError::data(format!("element {index} of the response {reason}"));
-            self.element(json).map_err(mistake)
+            self.element(json).map_err(invalid)
         };
         Ok(list.iter().enumerate().map(element).collect())
     }
 
     fn element(&self, json: &Json) -> Result<Element, String> {
         let text_at = |pointer: &str| {
-            at(json, pointer).map(text_of).ok_or_else(|| format!("has nothing at {pointer}"))
+            resolve_pointer(json, pointer).map(text_of).ok_or_else(|| format!("has nothing at {pointer}"))
         };
         let value = text_at(&self.value_pointer)?;
         let mut offset = Offset::default();
@@ -124,14 +124,14 @@ impl PageFormat {
             None => offset.0.get(TIMESTAMP).cloned(),
         };
         let timestamp = time.map(|text| self.timestamp(&text)).transpose()?;
-        offset.0.extend(timestamp.map(|ms| (TIMESTAMP.to_owned(), instant_text(ms))));
+        offset.0.extend(timestamp.map(|ms| (TIMESTAMP.to_owned(), format_instant(ms))));
         Ok(Element { offset, timestamp, value })
     }
 
     fn timestamp(&self, text: &str) -> Result<i64, String> {
         let number = text.parse::<i64>().ok().filter(|_| self.reads_milliseconds);
         let by_pattern = || self.timestamp_pattern.parse(text).ok()?.utc_ms();
-        let ms = number.or_else(by_pattern).or_else(|| read_instant(text));
+        let ms = number.or_else(by_pattern).or_else(|| parse_instant(text));
         // Kafka does not support timestamps before 1970.
         ms.filter(|ms| (0..=TIMESTAMP_MAX).contains(ms)).ok_or_else(|| {
             format!("has the timestamp {text:.50}, which is invalid or earlier than 1970")
@@ -141,8 +141,8 @@ impl PageFormat {
     /// Returns the elements after an offset, oldest first.
     pub fn unseen(&self, mut elements: Vec<Element>, offset: &Offset) -> Vec<Element> {
         let time = |element: Option<&Element>| element.and_then(|element| element.timestamp);
-        let falls = time(elements.first()) > time(elements.last());
-        if self.order == Order::Descending || (self.order == Order::Implicit && falls) {
+        let is_descending = time(elements.first()) > time(elements.last());
+        if self.order == Order::Descending || (self.order == Order::Implicit && is_descending) {
             elements.reverse();
         }
         let last_time = offset.timestamp();
@@ -166,10 +166,10 @@ impl PageFormat {
             SchemaAndValue::new(Arc::clone(schema), Value::Struct(fields))
         };
         let (key, value) = match &self.schemas {
-            Some((of_key, of_value)) => {
+            Some((key_schema, value_schema)) => {
                 let key = Value::String(key);
                 let values = vec![Value::String(value), key.clone(), Value::Int64(timestamp)];
-                (structure(of_key, vec![key]), structure(of_value, values))
+                (structure(key_schema, vec![key]), structure(value_schema, values))
             }
             None => {
                 let text = |text| {
@@ -200,7 +200,7 @@ pub fn schemas() -> (Arc<Schema>, Arc<Schema>) {
 }
 
 /// Resolves an RFC 6901 JSON pointer. As in castorm's connector, `/` refers to the whole document.
-fn at<'a>(json: &'a Json, pointer: &str) -> Option<&'a Json> {
+fn resolve_pointer<'a>(json: &'a Json, pointer: &str) -> Option<&'a Json> {
     if pointer == "/" {
         return Some(json);
     }
@@ -238,7 +238,7 @@ mod tests {
     }
 
     #[test]
-    fn lists_are_put_in_order_and_filtered() {
+    fn lists_are_sorted_and_filtered() {
         let pointers = ("http.response.record.offset.pointer", "key=/a~1b, timestamp=/at/0");
         let element = |(key, at): (&str, i64)| format!(r#"{{"a/b":"{key}","at":[{at}]}}"#);
         let newest_first = [("d", 3000), ("c", 2000), ("b", 2000), ("bad", -1), ("a", 2000)];

@@ -17,7 +17,7 @@ pub struct RequestFormat {
     /// `A: 1, B: 2`, with `\,` for a comma in a value.
     pub headers: Template,
     pub body: Template,
-    pub login: Option<HeaderValue>,
+    pub authorization: Option<HeaderValue>,
 }
 
 impl RequestFormat {
@@ -26,8 +26,8 @@ impl RequestFormat {
     /// # Errors
     /// Fails if a template cannot be rendered, or produces an invalid URL or header.
     pub fn request(&self, offset: &Offset) -> Result<Request<Bytes>, String> {
-        let mut url = self.url.fill(offset)?;
-        let parameters = self.parameters.fill(offset)?;
+        let mut url = self.url.render(offset)?;
+        let parameters = self.parameters.render(offset)?;
         for parameter in parameters.split('&').filter(|parameter| !parameter.trim().is_empty()) {
             let pair = parameter.split_once('=');
             let (name, value) = pair.ok_or("A parameter is not of the form NAME=VALUE")?;
@@ -35,13 +35,13 @@ impl RequestFormat {
             url = format!("{url}{separator}{}={}", name.trim(), value.trim());
         }
         // NUL cannot occur in a header, so it can stand in for escaped commas.
-        let lines = self.headers.fill(offset)?.replace("\\,", "\0");
+        let lines = self.headers.render(offset)?.replace("\\,", "\0");
         let mut headers = headers(lines.split(',').map(|line| line.replace('\0', ",")))?;
-        if let Some(login) = &self.login {
-            headers.insert(AUTHORIZATION, login.clone());
+        if let Some(authorization) = &self.authorization {
+            headers.insert(AUTHORIZATION, authorization.clone());
         }
         let has_body = self.method != Method::GET && self.method != Method::HEAD;
-        let body = if has_body { self.body.fill(offset)?.into() } else { Bytes::new() };
+        let body = if has_body { self.body.render(offset)?.into() } else { Bytes::new() };
         request(self.method.clone(), &url, headers, body)
     }
 }

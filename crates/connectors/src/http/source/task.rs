@@ -7,7 +7,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use bytes::{Bytes, BytesMut};
 use ottla_connect_api::{BoxFuture, ConnectError, SourceRecord, SourceTask};
-use ottla_connectors_common::outbound::{Backoff, Failure};
+use ottla_connectors_common::outbound::{Backoff, AttemptError};
 use ottla_http_client::Response;
 use ottla_http_client::header::LOCATION;
 use tokio::time::{Instant, sleep_until, timeout};
@@ -19,7 +19,7 @@ use super::offset::Offset;
 const RESPONSE_BYTES_MAX: usize = 32 * 1024 * 1024;
 
 /// An in-flight request.
-type Exchange = BoxFuture<'static, Result<Response<Bytes>, Failure>>;
+type Exchange = BoxFuture<'static, Result<Response<Bytes>, AttemptError>>;
 
 /// The only task of a source.
 pub struct HttpTask {
@@ -37,12 +37,12 @@ impl SourceTask for HttpTask {
             if self.exchange.is_none() {
                 sleep_until(self.due).await;
                 self.backoff.wait().await;
-                self.exchange = Some(self.begin()?);
+                self.exchange = Some(self.start_request()?);
             }
-            let answer = self.exchange.as_mut().expect("it has begun").await;
+            let response = self.exchange.as_mut().expect("it has begun").await;
             self.exchange = None;
-            let records = answer
-                .and_then(|answer| self.take(answer))
+            let records = response
+                .and_then(|response| self.handle_response(response))
                 .map_err(|failure| self.backoff.failed(failure))?;
             self.backoff.succeeded();
             Ok(records)
@@ -57,7 +57,7 @@ impl HttpTask {
         HttpTask { config, offset, due: Instant::now(), backoff, exchange: None }
     }
 
-    fn begin(&self) -> Result<Exchange, ConnectError> {
+    fn start_request(&self) -> Result<Exchange, ConnectError> {
         let request = self.config.request.request(&self.offset).map_err(ConnectError::connect)?;
         let client = self.config.client.clone();
         let server = self.config.server.clone();
@@ -65,16 +65,16 @@ impl HttpTask {
         let head_timeout = self.config.connect_timeout.saturating_add(read_timeout);
         Ok(Box::pin(async move {
             let (head, mut body) = client.open(request, head_timeout).await?.into_parts();
-            let silent = |_| {
+            let timed_out = |_| {
                 ConnectError::retriable(format!("{server} did not finish its response in time"))
             };
             let mut read = BytesMut::new();
-            while let Some(bytes) = timeout(read_timeout, body.next()).await.map_err(silent)?? {
+            while let Some(bytes) = timeout(read_timeout, body.next()).await.map_err(timed_out)?? {
                 if read.len() + bytes.len() > RESPONSE_BYTES_MAX {
                     let message = format!(
                         "the response from {server} has more than {RESPONSE_BYTES_MAX} bytes"
                     );
-                    return Err(Failure::from(ConnectError::connect(message)));
+                    return Err(AttemptError::from(ConnectError::connect(message)));
                 }
                 read.extend_from_slice(&bytes);
             }
@@ -84,49 +84,49 @@ impl HttpTask {
 
     /// Extracts the new records from a response, advances the offset, and schedules the next
     /// request.
-    fn take(&mut self, answer: Response<Bytes>) -> Result<Vec<SourceRecord>, Failure> {
-        let body = self.body(answer)?;
-        let SourceConfig { page, server, interval, catch_up_interval, tolerates, .. } =
+    fn handle_response(&mut self, response: Response<Bytes>) -> Result<Vec<SourceRecord>, AttemptError> {
+        let body = self.body(response)?;
+        let SourceConfig { page, server, interval, catch_up_interval, tolerates_errors, .. } =
             &self.config;
         let mut elements = Vec::new();
         for element in page.elements(&body)? {
             match element {
                 Ok(element) => elements.push(element),
-                Err(error) if *tolerates => tracing::warn!(%server, %error, "element skipped"),
+                Err(error) if *tolerates_errors => tracing::warn!(%server, %error, "element skipped"),
                 Err(error) => return Err(error.into()),
             }
         }
         let elements = page.unseen(elements, &self.offset);
         let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-        let mut pause = *interval;
+        let mut delay = *interval;
         if let Some(last) = elements.last().filter(|last| last.offset != self.offset) {
             let time = last.timestamp.map(|ms| Duration::from_millis(ms.unsigned_abs()));
             if time.is_some_and(|time| time + *interval < now) {
-                pause = *catch_up_interval;
+                delay = *catch_up_interval;
             }
             self.offset = last.offset.clone();
         }
-        self.due = Instant::now() + pause;
+        self.due = Instant::now() + delay;
         let now_ms = now.as_millis() as i64;
         Ok(elements.into_iter().map(|element| page.record(element, now_ms)).collect())
     }
 
     /// Returns the body of a response, or an empty body if the response is skipped.
-    fn body(&self, answer: Response<Bytes>) -> Result<Bytes, Failure> {
-        let status = answer.status();
+    fn body(&self, response: Response<Bytes>) -> Result<Bytes, AttemptError> {
+        let status = response.status();
         let server = &self.config.server;
-        if self.config.processed.has(status) {
-            return Ok(answer.into_body());
+        if self.config.processed.contains(status) {
+            return Ok(response.into_body());
         }
         // Skipping a redirect would hide the fact that no records ever arrive.
-        if status.is_redirection() && answer.headers().contains_key(LOCATION) {
+        if status.is_redirection() && response.headers().contains_key(LOCATION) {
             let message = format!("{server} answered {status}, and redirects are not followed");
             return Err(ConnectError::connect(message).into());
         }
-        if self.config.skipped.has(status) {
+        if self.config.skipped.contains(status) {
             tracing::info!(%server, %status, "response skipped by http.response.policy.codes.skip");
             return Ok(Bytes::new());
         }
-        Err(Failure::from_response(server, &answer))
+        Err(AttemptError::from_response(server, &response))
     }
 }

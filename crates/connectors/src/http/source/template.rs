@@ -4,21 +4,21 @@
 //! A variable is `${offset.NAME}` or `${NAME}`, optionally with a default (`!'text'`) or built-ins
 //! such as `?datetime.iso?long`.
 
-use ottla_connectors_common::instants::read_instant;
+use ottla_connectors_common::instants::parse_instant;
 use ottla_java::date_pattern::{Pattern, ZonedTime};
 
 use super::offset::Offset;
-use crate::http::text::encoded;
+use crate::http::text::percent_encode;
 
 const SUPPORTED_SYNTAX: &str = "the supported FreeMarker syntax is ${offset.NAME}, optionally with a default as !'TEXT' or \
      with ?url, ?number, ?c, ?datetime.iso?long or ?datetime.iso?string['PATTERN']";
 
 /// A parsed template.
 #[derive(Debug)]
-pub struct Template(Vec<Piece>);
+pub struct Template(Vec<Segment>);
 
 #[derive(Debug)]
-enum Piece {
+enum Segment {
     Text(String),
     Variable { name: String, form: Form },
 }
@@ -35,7 +35,7 @@ enum Form {
 impl Template {
     /// Creates a literal template with no variables.
     pub fn fixed(text: &str) -> Template {
-        Template(vec![Piece::Text(text.to_owned())])
+        Template(vec![Segment::Text(text.to_owned())])
     }
 
     /// Parses a template.
@@ -46,28 +46,28 @@ impl Template {
         if rest.contains("<#") || rest.contains("<@") {
             return Err(format!("Directives are not supported; {SUPPORTED_SYNTAX}"));
         }
-        let mut pieces = Vec::new();
+        let mut segments = Vec::new();
         while let Some((before, remainder)) = rest.split_once("${") {
             let (expression, remainder) = remainder.split_once('}').ok_or("A ${ has no }")?;
             let variable = variable(expression.trim());
-            pieces.push(Piece::Text(before.to_owned()));
-            pieces.push(variable.ok_or_else(|| {
+            segments.push(Segment::Text(before.to_owned()));
+            segments.push(variable.ok_or_else(|| {
                 format!("${{{expression}}} is not supported; {SUPPORTED_SYNTAX}")
             })?);
             rest = remainder;
         }
-        pieces.push(Piece::Text(rest.to_owned()));
-        Ok(Template(pieces))
+        segments.push(Segment::Text(rest.to_owned()));
+        Ok(Template(segments))
     }
 
     /// Renders the template for an offset.
     ///
     /// # Errors
     /// Fails if the offset lacks a field, or a field used as a timestamp is invalid.
-    pub fn fill(&self, offset: &Offset) -> Result<String, String> {
-        let text = |piece: &Piece| match piece {
-            Piece::Text(text) => Ok(text.clone()),
-            Piece::Variable { name, form } => form.text(name, offset.0.get(name)),
+    pub fn render(&self, offset: &Offset) -> Result<String, String> {
+        let text = |segment: &Segment| match segment {
+            Segment::Text(text) => Ok(text.clone()),
+            Segment::Variable { name, form } => form.text(name, offset.0.get(name)),
         };
         self.0.iter().map(text).collect()
     }
@@ -85,19 +85,19 @@ impl Form {
             }
         };
         let ms = || {
-            read_instant(value)
+            parse_instant(value)
                 .ok_or_else(|| format!("The offset's {name} is not a valid timestamp"))
         };
         Ok(match self {
             Form::Plain | Form::OrElse(_) => value.clone(),
-            Form::Encoded => encoded(value),
+            Form::Encoded => percent_encode(value),
             Form::Milliseconds => ms()?.to_string(),
             Form::Time(pattern) => pattern.format(&ZonedTime::utc(ms()?)),
         })
     }
 }
 
-fn variable(expression: &str) -> Option<Piece> {
+fn variable(expression: &str) -> Option<Segment> {
     let expression = expression.strip_prefix("offset.").unwrap_or(expression);
     let steps = expression.trim_start_matches(|next: char| next.is_alphanumeric() || next == '_');
     let name = &expression[..expression.len() - steps.len()];
@@ -118,7 +118,7 @@ fn variable(expression: &str) -> Option<Piece> {
             }
         },
     };
-    (!name.is_empty()).then(|| Piece::Variable { name: name.to_owned(), form })
+    (!name.is_empty()).then(|| Segment::Variable { name: name.to_owned(), form })
 }
 
 /// Returns the contents of a single string literal that has no escapes.
@@ -133,22 +133,22 @@ mod tests {
     use super::*;
 
     #[test]
-    fn expressions_are_filled_in_or_refused() {
+    fn expressions_are_rendered_or_rejected() {
         let members = [("key", "a+b"), ("timestamp", "2020-05-08T07:55:44Z")];
         let offset = Offset(members.map(|(name, text)| (name.to_owned(), text.to_owned())).into());
-        let fill = |text: &str| Template::parse(text).and_then(|template| template.fill(&offset));
+        let render = |text: &str| Template::parse(text).and_then(|template| template.render(&offset));
         for (template, expected) in [
             ("{\"a\":[${offset.timestamp?datetime.iso?long}]}", "{\"a\":[1588924544000]}"),
             ("${timestamp?datetime.iso?string['yyyy/MM/dd HH:mm']}", "2020/05/08 07:55"),
             ("${timestamp?datetime.iso?string(\"yyyy-MM-dd'T'HH\")}", "2020-05-08T07"),
             ("${offset.key} ${key?url} ${offset.page!1} ${page!'x'}", "a+b a%2Bb 1 x"),
         ] {
-            assert_eq!(fill(template).as_deref(), Ok(expected));
+            assert_eq!(render(template).as_deref(), Ok(expected));
         }
-        for wrong in
+        for invalid in
             ["${offset.page}", "${key?number + 1}", "<#if a>", "${key", "${key?datetime.iso?long}"]
         {
-            assert!(fill(wrong).is_err(), "{wrong}");
+            assert!(render(invalid).is_err(), "{invalid}");
         }
     }
 }

@@ -5,7 +5,7 @@ use ottla_tool_options::connect::Properties;
 use ottla_wire::records::TimestampType;
 
 use super::internal_topics::InternalTopic;
-use super::plain::Plain;
+use super::plain::DefaultFormatter;
 use super::schema::SchemaFormatter;
 use crate::schema_formats;
 
@@ -17,20 +17,20 @@ const PACKAGE: &str = "org.apache.kafka.tools.consumer.";
 
 /// A failure to format a record, as a Java exception class and message.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(in crate::console_consumer) struct Unwritable(pub(in crate::console_consumer) String);
+pub(in crate::console_consumer) struct FormatError(pub(in crate::console_consumer) String);
 
 /// The output formats.
 #[derive(Debug)]
 pub(in crate::console_consumer) enum Formatter {
-    Plain(Plain),
+    Plain(DefaultFormatter),
     /// Like `Plain`, but also logs each record.
-    Logging(Plain),
+    Logging(DefaultFormatter),
     /// Prints nothing.
-    Nothing,
+    NoOp,
     Internal(InternalTopic),
     Schema(Box<SchemaFormatter>),
     /// Fails for every record, because a property is invalid.
-    Impossible(Unwritable),
+    Misconfigured(FormatError),
 }
 
 impl Formatter {
@@ -39,16 +39,16 @@ impl Formatter {
         if schema_formats::is_formatter(class) {
             return Some(match SchemaFormatter::new(properties) {
                 Ok(formatter) => Self::Schema(Box::new(formatter)),
-                Err(unwritable) => Self::Impossible(unwritable),
+                Err(error) => Self::Misconfigured(error),
             });
         }
         // Kafka 3 had these classes in a different package, which the Apache tools still accept.
         let name = class.strip_prefix(PACKAGE).or_else(|| class.strip_prefix("kafka.tools."));
         Some(match name? {
-            "DefaultMessageFormatter" => Self::Plain(Plain::new(properties)),
-            "LoggingMessageFormatter" => Self::Logging(Plain::new(properties)),
-            "NoOpMessageFormatter" => Self::Nothing,
-            other => Self::Internal(InternalTopic::of_class(other)?),
+            "DefaultMessageFormatter" => Self::Plain(DefaultFormatter::new(properties)),
+            "LoggingMessageFormatter" => Self::Logging(DefaultFormatter::new(properties)),
+            "NoOpMessageFormatter" => Self::NoOp,
+            other => Self::Internal(InternalTopic::from_class_name(other)?),
         })
     }
 
@@ -59,7 +59,7 @@ impl Formatter {
         record: &ConsumerRecord,
         delivery_count: Option<i16>,
         out: &mut Vec<u8>,
-    ) -> Result<(), Unwritable> {
+    ) -> Result<(), FormatError> {
         match self {
             Self::Plain(plain) => plain.write(record, delivery_count, out),
             Self::Logging(plain) => {
@@ -67,10 +67,10 @@ impl Formatter {
                 log(record);
                 Ok(())
             }
-            Self::Nothing => Ok(()),
+            Self::NoOp => Ok(()),
             Self::Internal(topic) => topic.write(record, out),
             Self::Schema(formatter) => formatter.write(record, out).await,
-            Self::Impossible(unwritable) => Err(unwritable.clone()),
+            Self::Misconfigured(error) => Err(error.clone()),
         }
     }
 }

@@ -7,7 +7,7 @@ use ottla_java::number::{double_text, float_text};
 use ottla_tool_options::connect::Properties;
 use ottla_tool_options::output;
 
-use super::Unwritable;
+use super::FormatError;
 use super::windowed::Windowed;
 
 pub(super) const PACKAGE: &str = "org.apache.kafka.common.serialization.";
@@ -46,13 +46,13 @@ pub(super) enum Encoding {
     Utf8,
     Latin1,
     Ascii,
-    Utf16 { is_little: bool },
+    Utf16 { is_little_endian: bool },
 }
 
 impl Deserializer {
     /// Returns the deserializer configured for `field`. For an unknown class, logs an error and
     /// falls back to raw bytes.
-    pub(super) fn of(field: Field, properties: &Properties) -> Self {
+    pub(super) fn for_field(field: Field, properties: &Properties) -> Self {
         let key = match field {
             Field::Key => "key.deserializer",
             Field::Value => "value.deserializer",
@@ -60,12 +60,12 @@ impl Deserializer {
         };
         let Some(class) = properties.get(key) else { return Self::Raw };
         let encoding = encoding(field, key, properties);
-        let made = match Windowed::of_class(class, key, properties) {
+        let created = match Windowed::from_class_name(class, key, properties) {
             Some(windowed) => windowed.map(Self::Windowed),
-            None => Self::of_class(class, encoding)
+            None => Self::from_class_name(class, encoding)
                 .ok_or_else(|| format!("java.lang.ClassNotFoundException: {class}")),
         };
-        made.unwrap_or_else(|exception| {
+        created.unwrap_or_else(|exception| {
             output::log_error(
                 format_args!("Unable to instantiate a deserializer from {class}"),
                 "org.apache.kafka.tools.consumer.DefaultMessageFormatter",
@@ -77,10 +77,10 @@ impl Deserializer {
 
     /// Returns the deserializer for a class name, with default settings.
     pub(super) fn plain(class: &str) -> Option<Self> {
-        Self::of_class(class, Encoding::Utf8)
+        Self::from_class_name(class, Encoding::Utf8)
     }
 
-    fn of_class(class: &str, encoding: Encoding) -> Option<Self> {
+    fn from_class_name(class: &str, encoding: Encoding) -> Option<Self> {
         Some(match class.strip_prefix(PACKAGE)?.strip_suffix("Deserializer")? {
             "String" => Self::Text(encoding),
             "Short" => Self::Short,
@@ -99,27 +99,27 @@ impl Deserializer {
     }
 
     /// Appends the value as Java's `toString()` would format it.
-    pub(super) fn write(&self, bytes: &[u8], out: &mut Vec<u8>) -> Result<(), Unwritable> {
+    pub(super) fn write(&self, bytes: &[u8], out: &mut Vec<u8>) -> Result<(), FormatError> {
         // Writing to memory does not fail.
         let _ = match self {
             Self::Raw => out.write_all(bytes),
             Self::Text(encoding) => out.write_all(encoding.decode(bytes).as_bytes()),
-            Self::Short => write!(out, "{}", i16::from_be_bytes(sized(bytes, "Short")?)),
-            Self::Integer => write!(out, "{}", i32::from_be_bytes(sized(bytes, "Integer")?)),
-            Self::Long => write!(out, "{}", i64::from_be_bytes(sized(bytes, "Long")?)),
+            Self::Short => write!(out, "{}", i16::from_be_bytes(fixed_size(bytes, "Short")?)),
+            Self::Integer => write!(out, "{}", i32::from_be_bytes(fixed_size(bytes, "Integer")?)),
+            Self::Long => write!(out, "{}", i64::from_be_bytes(fixed_size(bytes, "Long")?)),
             Self::Float => {
-                let value = f32::from_be_bytes(sized(bytes, "Float")?);
+                let value = f32::from_be_bytes(fixed_size(bytes, "Float")?);
                 out.write_all(float_text(value).as_bytes())
             }
             Self::Double => {
-                let value = f64::from_be_bytes(sized(bytes, "Double")?);
+                let value = f64::from_be_bytes(fixed_size(bytes, "Double")?);
                 out.write_all(double_text(value).as_bytes())
             }
-            Self::Boolean => match sized(bytes, "Boolean")? {
+            Self::Boolean => match fixed_size(bytes, "Boolean")? {
                 [0] => out.write_all(b"false"),
                 [1] => out.write_all(b"true"),
                 [other] => {
-                    return Err(serialization(&format!(
+                    return Err(serialization_error(&format!(
                         "Unexpected byte received by BooleanDeserializer: {}",
                         other.cast_signed()
                     )));
@@ -128,7 +128,7 @@ impl Deserializer {
             Self::Uuid => out.write_all(uuid(bytes)?.as_bytes()),
             Self::Windowed(windowed) => return windowed.write(bytes, out),
             Self::Void => {
-                return Err(Unwritable(
+                return Err(FormatError(
                     "java.lang.IllegalArgumentException: Data should be null for a VoidDeserializer."
                         .to_owned(),
                 ));
@@ -151,11 +151,11 @@ fn encoding(field: Field, prefix: &str, properties: &Properties) -> Encoding {
     let own = if field == Field::Key { "key" } else { "value" };
     let specific = properties.get(&format!("{prefix}.{own}.deserializer.encoding"));
     let name = specific.or_else(|| properties.get(&format!("{prefix}.deserializer.encoding")));
-    name.and_then(|name| Encoding::of_name(name)).unwrap_or(Encoding::Utf8)
+    name.and_then(|name| Encoding::from_name(name)).unwrap_or(Encoding::Utf8)
 }
 
 impl Encoding {
-    fn of_name(name: &str) -> Option<Self> {
+    fn from_name(name: &str) -> Option<Self> {
         Some(match name.to_ascii_uppercase().as_str() {
             "UTF-8" | "UTF8" => Self::Utf8,
             "ISO-8859-1" | "ISO8859_1" | "LATIN1" => Self::Latin1,
@@ -175,9 +175,9 @@ impl Encoding {
                     |byte: &u8| if byte.is_ascii() { char::from(*byte) } else { '\u{fffd}' };
                 bytes.iter().map(ascii).collect()
             }
-            Self::Utf16 { is_little } => {
+            Self::Utf16 { is_little_endian } => {
                 let unit = |pair: &[u8]| match pair {
-                    [first, second] if is_little => u16::from_le_bytes([*first, *second]),
+                    [first, second] if is_little_endian => u16::from_le_bytes([*first, *second]),
                     [first, second] => u16::from_be_bytes([*first, *second]),
                     _ => 0xfffd,
                 };
@@ -188,70 +188,70 @@ impl Encoding {
     }
 }
 
-fn serialization(message: &str) -> Unwritable {
-    Unwritable(format!("org.apache.kafka.common.errors.SerializationException: {message}"))
+fn serialization_error(message: &str) -> FormatError {
+    FormatError(format!("org.apache.kafka.common.errors.SerializationException: {message}"))
 }
 
-fn sized<const N: usize>(bytes: &[u8], name: &str) -> Result<[u8; N], Unwritable> {
+fn fixed_size<const N: usize>(bytes: &[u8], name: &str) -> Result<[u8; N], FormatError> {
     bytes.try_into().map_err(|_| {
-        let of = if name == "Float" || name == "Double" { "Deserializer" } else { name };
-        let name = if of == "Deserializer" { of.to_owned() } else { format!("{name}Deserializer") };
-        serialization(&format!("Size of data received by {name} is not {N}"))
+        let subject = if name == "Float" || name == "Double" { "Deserializer" } else { name };
+        let name = if subject == "Deserializer" { subject.to_owned() } else { format!("{name}Deserializer") };
+        serialization_error(&format!("Size of data received by {name} is not {N}"))
     })
 }
 
 /// Parses five hexadecimal groups like Java's `UUID.fromString`, and formats them like `toString`.
-fn uuid(bytes: &[u8]) -> Result<String, Unwritable> {
-    let wrong = || serialization("Error parsing data into UUID");
-    let text = std::str::from_utf8(bytes).map_err(|_| wrong())?;
+fn uuid(bytes: &[u8]) -> Result<String, FormatError> {
+    let invalid = || serialization_error("Error parsing data into UUID");
+    let text = std::str::from_utf8(bytes).map_err(|_| invalid())?;
     let parts: Vec<&str> = text.split('-').collect();
     if parts.len() != 5 || text.len() > 36 {
-        return Err(wrong());
+        return Err(invalid());
     }
     let widths = [8, 4, 4, 4, 12];
-    let mut shown = String::new();
+    let mut formatted = String::new();
     for (index, (part, width)) in parts.iter().zip(widths).enumerate() {
-        let number = u64::from_str_radix(part, 16).map_err(|_| wrong())?;
+        let number = u64::from_str_radix(part, 16).map_err(|_| invalid())?;
         let kept = number & ((1 << (4 * width)) - 1);
         let dash = if index == 0 { "" } else { "-" };
         // Writing to a string does not fail.
-        let _ = write!(shown, "{dash}{kept:0width$x}");
+        let _ = write!(formatted, "{dash}{kept:0width$x}");
     }
-    Ok(shown)
+    Ok(formatted)
 }
 
 /// Formats bytes like Kafka's `Bytes` class: printable ASCII unchanged, and everything else in
 /// hexadecimal.
 fn escaped(bytes: &[u8]) -> String {
-    let mut shown = String::new();
+    let mut formatted = String::new();
     for byte in bytes {
         match byte {
-            b' '..=b'~' if *byte != b'\\' => shown.push(char::from(*byte)),
+            b' '..=b'~' if *byte != b'\\' => formatted.push(char::from(*byte)),
             // Writing to a string does not fail.
             _ => {
-                let _ = write!(shown, "\\x{byte:02X}");
+                let _ = write!(formatted, "\\x{byte:02X}");
             }
         }
     }
-    shown
+    formatted
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn shown(class: &str, bytes: &[u8]) -> Result<String, String> {
-        let deserializer = Deserializer::of_class(&format!("{PACKAGE}{class}"), Encoding::Utf8);
+    fn format_value(class: &str, bytes: &[u8]) -> Result<String, String> {
+        let deserializer = Deserializer::from_class_name(&format!("{PACKAGE}{class}"), Encoding::Utf8);
         let mut out = Vec::new();
-        let outcome = deserializer.expect("a known class").write(bytes, &mut out);
-        let told = |Unwritable(text): Unwritable| {
+        let result = deserializer.expect("a known class").write(bytes, &mut out);
+        let convert_error = |FormatError(text): FormatError| {
             text.rsplit_once(": ").map_or(text.clone(), |(_, message)| message.to_owned())
         };
-        outcome.map_err(told).map(|()| String::from_utf8_lossy(&out).into_owned())
+        result.map_err(convert_error).map(|()| String::from_utf8_lossy(&out).into_owned())
     }
 
     #[test]
-    fn values_read_as_java_shows_them() {
+    fn values_are_formatted_like_java() {
         let cases: [(&str, &[u8], Result<&str, &str>); 14] = [
             ("StringDeserializer", b"a\xff", Ok("a\u{fffd}")),
             ("ShortDeserializer", b"v1", Ok("30257")),
@@ -270,12 +270,12 @@ mod tests {
         ];
         for (class, bytes, expected) in cases {
             let expected = expected.map(str::to_owned).map_err(str::to_owned);
-            assert_eq!(shown(class, bytes), expected, "{class} {bytes:?}");
+            assert_eq!(format_value(class, bytes), expected, "{class} {bytes:?}");
         }
     }
 
     #[test]
-    fn encodings_are_javas() {
+    fn encodings_match_java() {
         let cases = [
             ("ISO-8859-1", &b"\xe9"[..], "é"),
             ("us-ascii", b"a\xe9", "a\u{fffd}"),
@@ -283,8 +283,8 @@ mod tests {
             ("UTF-16LE", b"a\x00", "a"),
         ];
         for (name, bytes, expected) in cases {
-            assert_eq!(Encoding::of_name(name).expect("known").decode(bytes), expected, "{name}");
+            assert_eq!(Encoding::from_name(name).expect("known").decode(bytes), expected, "{name}");
         }
-        assert_eq!(Encoding::of_name("klingon"), None);
+        assert_eq!(Encoding::from_name("klingon"), None);
     }
 }

@@ -11,7 +11,7 @@ use ottla_wire::messages::{
     TransactionRecordValue,
 };
 
-use super::Unwritable;
+use super::FormatError;
 
 /// The kind of records to print. All other records are skipped.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -30,7 +30,7 @@ pub(in crate::console_consumer) enum InternalTopic {
 type Decoded = (i16, Tree, Option<(Tree, i16)>);
 
 impl InternalTopic {
-    pub(super) fn of_class(name: &str) -> Option<Self> {
+    pub(super) fn from_class_name(name: &str) -> Option<Self> {
         Some(match name {
             "OffsetsMessageFormatter" => Self::Offsets,
             "GroupMetadataMessageFormatter" => Self::GroupMetadata,
@@ -45,7 +45,7 @@ impl InternalTopic {
         self,
         record: &ConsumerRecord,
         out: &mut Vec<u8>,
-    ) -> Result<(), Unwritable> {
+    ) -> Result<(), FormatError> {
         let Some(key) = &record.key else { return Ok(()) };
         let (record_type, key, value) = match self.decode(key, record.value.as_ref()) {
             Ok(decoded) => decoded,
@@ -56,7 +56,7 @@ impl InternalTopic {
                     "java.lang.RuntimeException: Could not read record at offset {} due to: {error}",
                     record.offset
                 );
-                return Err(Unwritable(text));
+                return Err(FormatError(text));
             }
         };
         if !self.shows(record_type) {

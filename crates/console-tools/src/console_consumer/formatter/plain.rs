@@ -7,7 +7,7 @@ use ottla_client::consumer::ConsumerRecord;
 use ottla_tool_options::connect::Properties;
 use ottla_wire::records::TimestampType;
 
-use super::Unwritable;
+use super::FormatError;
 use super::deserializer::{Deserializer, Field};
 
 /// Printed fields, in this order.
@@ -36,7 +36,7 @@ const PARTS: [(Part, &str); 8] = [
 
 /// Kafka's `DefaultMessageFormatter`.
 #[derive(Debug)]
-pub(in crate::console_consumer) struct Plain {
+pub(in crate::console_consumer) struct DefaultFormatter {
     parts: Vec<Part>,
     separator: Vec<u8>,
     line_separator: Vec<u8>,
@@ -47,7 +47,7 @@ pub(in crate::console_consumer) struct Plain {
     headers: Deserializer,
 }
 
-impl Plain {
+impl DefaultFormatter {
     pub(super) fn new(properties: &Properties) -> Self {
         let flag = |key: &str, default: bool| {
             let text = properties.get(key);
@@ -63,9 +63,9 @@ impl Plain {
             line_separator: bytes("line.separator", "\n"),
             headers_separator: bytes("headers.separator", ","),
             null_literal: bytes("null.literal", "null"),
-            key: Deserializer::of(Field::Key, properties),
-            value: Deserializer::of(Field::Value, properties),
-            headers: Deserializer::of(Field::Headers, properties),
+            key: Deserializer::for_field(Field::Key, properties),
+            value: Deserializer::for_field(Field::Value, properties),
+            headers: Deserializer::for_field(Field::Headers, properties),
         }
     }
 
@@ -74,7 +74,7 @@ impl Plain {
         record: &ConsumerRecord,
         delivery_count: Option<i16>,
         out: &mut Vec<u8>,
-    ) -> Result<(), Unwritable> {
+    ) -> Result<(), FormatError> {
         for (index, part) in self.parts.iter().enumerate() {
             self.part(*part, record, delivery_count, out)?;
             let is_last = index + 1 == self.parts.len();
@@ -89,7 +89,7 @@ impl Plain {
         record: &ConsumerRecord,
         delivery_count: Option<i16>,
         out: &mut Vec<u8>,
-    ) -> Result<(), Unwritable> {
+    ) -> Result<(), FormatError> {
         // Writing to memory does not fail.
         let _ = match part {
             Part::Timestamp => match record.timestamp_type {
@@ -111,7 +111,7 @@ impl Plain {
         Ok(())
     }
 
-    fn all_headers(&self, record: &ConsumerRecord, out: &mut Vec<u8>) -> Result<(), Unwritable> {
+    fn all_headers(&self, record: &ConsumerRecord, out: &mut Vec<u8>) -> Result<(), FormatError> {
         if record.headers.is_empty() {
             out.extend_from_slice(b"NO_HEADERS");
         }
@@ -163,7 +163,7 @@ mod tests {
     }
 
     #[test]
-    fn parts_stand_in_kafkas_order() {
+    fn fields_are_printed_in_kafkas_order() {
         let cases = [
             ("", "null\n"),
             ("print.value=false", ""),
@@ -178,12 +178,12 @@ mod tests {
         ];
         for (settings, expected) in cases {
             let mut out = Vec::new();
-            Plain::new(&properties(settings)).write(&record(), None, &mut out).expect("plain");
+            DefaultFormatter::new(&properties(settings)).write(&record(), None, &mut out).expect("plain");
             assert_eq!(String::from_utf8_lossy(&out), expected, "{settings}");
         }
         let mut out = Vec::new();
         let bare = ConsumerRecord { headers: Vec::new(), ..record() };
-        let plain = Plain::new(&properties("print.headers=true print.delivery=true"));
+        let plain = DefaultFormatter::new(&properties("print.headers=true print.delivery=true"));
         plain.write(&bare, Some(2), &mut out).expect("plain");
         assert_eq!(out, b"Delivery:2\tNO_HEADERS\tnull\n");
     }

@@ -9,7 +9,7 @@ use ottla_serializers::ReaderSettings;
 use ottla_tool_options::connect::Properties;
 use ottla_wire::records::TimestampType;
 
-use super::Unwritable;
+use super::FormatError;
 use super::deserializer::{Deserializer, Field};
 use crate::schema_formats;
 
@@ -34,7 +34,7 @@ pub(in crate::console_consumer) struct SchemaFormatter {
 }
 
 impl SchemaFormatter {
-    pub(super) fn new(properties: &Properties) -> Result<Self, Unwritable> {
+    pub(super) fn new(properties: &Properties) -> Result<Self, FormatError> {
         let flag = |key: &str| {
             properties.get(key).is_some_and(|text| text.trim().eq_ignore_ascii_case("true"))
         };
@@ -42,7 +42,7 @@ impl SchemaFormatter {
             properties.get(key).map_or(default, String::as_str).as_bytes().to_vec()
         };
         let invalid = |error: serializers::ConfigError| {
-            Unwritable(format!("org.apache.kafka.common.config.ConfigException: {error}"))
+            FormatError(format!("org.apache.kafka.common.config.ConfigException: {error}"))
         };
         let registry = Arc::new(schema_formats::registry(properties).map_err(invalid)?);
         let deserializer = |field| {
@@ -61,8 +61,8 @@ impl SchemaFormatter {
             line_separator: bytes("line.separator", "\n"),
             headers_separator: bytes("headers.separator", "\n"),
             id_separator: bytes("schema.id.separator", "\t"),
-            plain_key: has_plain_key.then(|| Deserializer::of(Field::Key, properties)),
-            headers: Deserializer::of(Field::Headers, properties),
+            plain_key: has_plain_key.then(|| Deserializer::for_field(Field::Key, properties)),
+            headers: Deserializer::for_field(Field::Headers, properties),
             key: deserializer(serializers::Field::Key)?,
             value: deserializer(serializers::Field::Value)?,
         })
@@ -72,7 +72,7 @@ impl SchemaFormatter {
         &self,
         record: &ConsumerRecord,
         out: &mut Vec<u8>,
-    ) -> Result<(), Unwritable> {
+    ) -> Result<(), FormatError> {
         self.write_position(record, out)?;
         if self.prints_key {
             match (&self.plain_key, record.key.as_deref()) {
@@ -86,7 +86,7 @@ impl SchemaFormatter {
         Ok(())
     }
 
-    fn write_position(&self, record: &ConsumerRecord, out: &mut Vec<u8>) -> Result<(), Unwritable> {
+    fn write_position(&self, record: &ConsumerRecord, out: &mut Vec<u8>) -> Result<(), FormatError> {
         let timestamp = match record.timestamp_type {
             TimestampType::CreateTime => "CreateTime",
             TimestampType::LogAppendTime => "LogAppendTime",
@@ -125,14 +125,14 @@ impl SchemaFormatter {
         record: &ConsumerRecord,
         bytes: Option<&[u8]>,
         out: &mut Vec<u8>,
-    ) -> Result<(), Unwritable> {
+    ) -> Result<(), FormatError> {
         let headers = &record.headers;
         let Some(bytes) = bytes else {
             out.extend_from_slice(b"null");
             return Ok(());
         };
         let failed = |error: serializers::Error| {
-            Unwritable(format!("org.apache.kafka.common.errors.SerializationException: {error}"))
+            FormatError(format!("org.apache.kafka.common.errors.SerializationException: {error}"))
         };
         let json = deserializer.deserialize_json_with_headers(&record.topic, headers, bytes).await;
         out.extend_from_slice(json.map_err(failed)?.as_bytes());

@@ -5,7 +5,7 @@ use std::io::Write as _;
 
 use ottla_tool_options::connect::Properties;
 
-use super::Unwritable;
+use super::FormatError;
 use super::deserializer::{Deserializer, PACKAGE};
 
 const CLASSES: &str = "org.apache.kafka.streams.kstream.";
@@ -36,7 +36,7 @@ enum Window {
 impl Windowed {
     /// Creates the deserializer for `class` from the settings under `prefix`. Returns `None` if the
     /// class is not a windowed deserializer.
-    pub(super) fn of_class(
+    pub(super) fn from_class_name(
         class: &str,
         prefix: &str,
         properties: &Properties,
@@ -58,7 +58,7 @@ impl Windowed {
         };
         let inner = INNER.iter().find_map(|name| Some((*name, setting(name)?)));
         let inner = match inner {
-            Some((name, class)) => inner_of(class).ok_or_else(|| {
+            Some((name, class)) => inner_deserializer(class).ok_or_else(|| {
                 format!(
                     "org.apache.kafka.common.config.ConfigException: Invalid value {class} for configuration {name}: \
                      Serde class {class} could not be found."
@@ -72,15 +72,15 @@ impl Windowed {
     }
 
     /// Appends `[key@start/end]`.
-    pub(super) fn write(&self, bytes: &[u8], out: &mut Vec<u8>) -> Result<(), Unwritable> {
+    pub(super) fn write(&self, bytes: &[u8], out: &mut Vec<u8>) -> Result<(), FormatError> {
         let times = if self.window == Window::Session { 16 } else { 8 };
         let Some(length) = bytes.len().checked_sub(times) else {
             let missing = times - bytes.len();
-            return Err(Unwritable(format!("java.lang.NegativeArraySizeException: -{missing}")));
+            return Err(FormatError(format!("java.lang.NegativeArraySizeException: -{missing}")));
         };
         let (key, times) = bytes.split_at(length);
-        let time = |at: usize| {
-            let bytes = times[at..at + 8].try_into().expect("eight bytes");
+        let time = |index: usize| {
+            let bytes = times[index..index + 8].try_into().expect("eight bytes");
             i64::from_be_bytes(bytes)
         };
         let (start, end) = match self.window {
@@ -96,7 +96,7 @@ impl Windowed {
 }
 
 /// Returns the deserializer for a class such as `…Serdes$StringSerde` or `…StringDeserializer`.
-fn inner_of(class: &str) -> Option<Deserializer> {
+fn inner_deserializer(class: &str) -> Option<Deserializer> {
     let serde = class.strip_prefix(PACKAGE)?.strip_prefix("Serdes$");
     match serde.and_then(|serde| serde.strip_suffix("Serde")) {
         Some(name) => Deserializer::plain(&format!("{PACKAGE}{name}Deserializer")),
@@ -115,7 +115,7 @@ mod tests {
     }
 
     #[test]
-    fn windowed_keys_read_as_kafka_streams_shows_them() {
+    fn windowed_keys_are_formatted_like_kafka_streams() {
         let start = 1_500_000_000_000;
         let session = key(&[start + 9_000, start]);
         let string = "Serdes$StringSerde";
@@ -157,13 +157,13 @@ mod tests {
                 properties.insert(size_name, size.to_owned());
             }
             let class = format!("{CLASSES}{class}WindowedDeserializer");
-            let made = Windowed::of_class(&class, "key.deserializer", &properties);
+            let created = Windowed::from_class_name(&class, "key.deserializer", &properties);
             let mut out = Vec::new();
-            let written = made.expect("a known class").expect("complete").write(&bytes, &mut out);
-            let shown = written
+            let written = created.expect("a known class").expect("complete").write(&bytes, &mut out);
+            let formatted = written
                 .map(|()| String::from_utf8_lossy(&out).into_owned())
-                .unwrap_or_else(|Unwritable(error)| error);
-            assert_eq!(shown, expected, "{class} {name}");
+                .unwrap_or_else(|FormatError(error)| error);
+            assert_eq!(formatted, expected, "{class} {name}");
         }
     }
 
@@ -171,10 +171,10 @@ mod tests {
     fn windowed_keys_need_a_class_for_the_key() {
         let class = format!("{CLASSES}TimeWindowedDeserializer");
         let mut properties = Properties::new();
-        let made = |properties: &Properties| Windowed::of_class(&class, "p", properties);
-        assert!(matches!(made(&properties), Some(Err(_))), "none is named");
+        let created = |properties: &Properties| Windowed::from_class_name(&class, "p", properties);
+        assert!(matches!(created(&properties), Some(Err(_))), "none is named");
         properties.insert(format!("p.{}", INNER[0]), "x.Y".to_owned());
-        let error = made(&properties).expect("known").expect_err("no such class");
+        let error = created(&properties).expect("known").expect_err("no such class");
         assert!(error.ends_with("Serde class x.Y could not be found."), "{error}");
     }
 }

@@ -2,9 +2,9 @@
 
 use ottla_client::AcknowledgeType;
 use ottla_tool_options::connect::Properties;
-use ottla_tool_options::options::{Argument, Command, Stop};
+use ottla_tool_options::options::{Argument, Command, EarlyExit};
 
-use crate::verifiable_consumer::declared::connecting;
+use crate::verifiable_consumer::declared::with_connection_options;
 use crate::verifiable_options;
 
 /// The acknowledgment types by their Java names.
@@ -15,12 +15,12 @@ pub(super) const TYPES: [(&str, AcknowledgeType); 4] = [
     ("RENEW", AcknowledgeType::Renew),
 ];
 
-const COMMITS: [(&str, Commit); 3] =
-    [("AUTO", Commit::Auto), ("ASYNC", Commit::Async), ("SYNC", Commit::Sync)];
+const COMMITS: [(&str, CommitMode); 3] =
+    [("AUTO", CommitMode::Auto), ("ASYNC", CommitMode::Async), ("SYNC", CommitMode::Sync)];
 
 /// The call that sends acknowledgements.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Commit {
+pub(super) enum CommitMode {
     /// The next poll.
     Auto,
     Async,
@@ -29,13 +29,13 @@ pub(super) enum Commit {
 
 /// Parsed command line.
 #[derive(Debug)]
-pub(super) struct Declared {
+pub(super) struct Args {
     pub(super) topic: String,
     /// The number of acknowledged records after which the tool exits, or `None` for no limit.
     pub(super) message_count: Option<u64>,
     /// Whether to report each record.
     pub(super) is_verbose: bool,
-    pub(super) commit: Commit,
+    pub(super) commit: CommitMode,
     /// A cycle of acknowledgment types, indexed by offset. Empty for implicit acknowledgment.
     pub(super) pattern: Vec<AcknowledgeType>,
     /// The `share.auto.offset.reset` value to set on the group.
@@ -99,44 +99,44 @@ fn command() -> Command {
             .placeholder("OFFSET-RESET-STRATEGY")
             .default(""),
         );
-    connecting(command)
+    with_connection_options(command)
 }
 
-impl Declared {
-    pub(super) fn read(arguments: &[String]) -> Result<Self, Stop> {
+impl Args {
+    pub(super) fn read(arguments: &[String]) -> Result<Self, EarlyExit> {
         let command = command();
         // This tool never had `--consumer.config`, so the parser rejects that option.
         let (parsed, mut consumer) =
             verifiable_options::read(&command, arguments, "consumer.config")?;
-        let given = |name| parsed.text(name).filter(|text| !text.is_empty());
+        let specified = |name| parsed.value(name).filter(|text| !text.is_empty());
         let class = "tools.VerifiableShareConsumer.AcknowledgementMode";
-        let commit = constant(class, &COMMITS, given("acknowledgement-mode").unwrap_or("auto"))?;
-        let names = given("ack-pattern").into_iter().flat_map(|text| text.split_terminator(','));
+        let commit = constant(class, &COMMITS, specified("acknowledgement-mode").unwrap_or("auto"))?;
+        let names = specified("ack-pattern").into_iter().flat_map(|text| text.split_terminator(','));
         let pattern: Vec<AcknowledgeType> = names
             .map(|name| constant("clients.consumer.AcknowledgeType", &TYPES, name))
             .collect::<Result<_, _>>()?;
         if !pattern.is_empty() {
-            check_pattern(&pattern, commit).map_err(|refusal| command.refuse(refusal))?;
+            check_pattern(&pattern, commit).map_err(|message| command.usage_error(message))?;
             consumer.insert("share.acknowledgement.mode".to_owned(), "explicit".to_owned());
         }
         for (key, option) in [("group.id", "group-id"), ("bootstrap.servers", "bootstrap-server")] {
-            consumer.extend(parsed.text(option).map(|value| (key.to_owned(), value.to_owned())));
+            consumer.extend(parsed.value(option).map(|value| (key.to_owned(), value.to_owned())));
         }
         let count = parsed.number::<i32>("max-messages").unwrap_or(-1);
         Ok(Self {
-            topic: parsed.text("topic").unwrap_or_default().to_owned(),
+            topic: parsed.value("topic").unwrap_or_default().to_owned(),
             message_count: u64::try_from(count).ok(),
             is_verbose: parsed.has("verbose"),
             commit,
             pattern,
-            offset_reset: given("offset-reset-strategy").map(str::to_lowercase),
+            offset_reset: specified("offset-reset-strategy").map(str::to_lowercase),
             consumer,
         })
     }
 }
 
-fn check_pattern(pattern: &[AcknowledgeType], commit: Commit) -> Result<(), &'static str> {
-    if commit == Commit::Auto {
+fn check_pattern(pattern: &[AcknowledgeType], commit: CommitMode) -> Result<(), &'static str> {
+    if commit == CommitMode::Auto {
         return Err(
             "--ack-pattern requires --acknowledgement-mode to be 'sync' or 'async', not 'auto'",
         );
@@ -151,8 +151,8 @@ fn check_pattern(pattern: &[AcknowledgeType], commit: Commit) -> Result<(), &'st
 }
 
 /// Looks up a constant of a Kafka enum by name, ignoring case.
-fn constant<T: Copy>(class: &str, constants: &[(&str, T)], text: &str) -> Result<T, Stop> {
+fn constant<T: Copy>(class: &str, constants: &[(&str, T)], text: &str) -> Result<T, EarlyExit> {
     let name = text.trim().to_uppercase();
     let found = constants.iter().find(|(known, _)| *known == name).map(|(_, value)| *value);
-    found.ok_or_else(|| Stop::refused(format!("No enum constant org.apache.kafka.{class}.{name}")))
+    found.ok_or_else(|| EarlyExit::error(format!("No enum constant org.apache.kafka.{class}.{name}")))
 }

@@ -37,7 +37,7 @@ fn members(racks: &[&str], subscriptions: &[&str], owned: &[&str]) -> Vec<Member
     members.collect()
 }
 
-fn shown(assignment: &Assignment) -> Vec<String> {
+fn describe(assignment: &Assignment) -> Vec<String> {
     let text = |partitions: &Vec<TopicPartition>| {
         partitions.iter().map(ToString::to_string).collect::<Vec<_>>().join(" ")
     };
@@ -47,10 +47,10 @@ fn shown(assignment: &Assignment) -> Vec<String> {
 /// Counts the partitions that have no replica in their member's rack.
 fn mismatches(members: &[Member], topics: &Topics, assignment: &Assignment) -> usize {
     let count = |member: &Member| {
-        let is_off = |key: &&TopicPartition| {
-            member.is_off(&topics[&*key.topic][usize::try_from(key.partition).expect("an index")])
+        let is_outside_racks = |key: &&TopicPartition| {
+            member.is_outside_racks(&topics[&*key.topic][usize::try_from(key.partition).expect("an index")])
         };
-        assignment[&member.id].iter().filter(is_off).count()
+        assignment[&member.id].iter().filter(is_outside_racks).count()
     };
     members.iter().map(count).sum()
 }
@@ -141,7 +141,7 @@ fn range_matches_racks_as_kafka_does() {
         let members = members(racks, subscriptions, &[]);
         let found = Assignor::Range.assign_partitions(&members, &topics);
         assert_eq!(
-            shown(&found),
+            describe(&found),
             expected,
             "{counts}, {replicas} replicas on {broker_racks:?}, members on {racks:?}"
         );
@@ -180,7 +180,7 @@ fn sticky_keeps_mismatches_that_the_balance_needs() {
     let subscriptions = ["t"; 2];
     let first =
         Assignor::Sticky.assign_partitions(&members(&["a", "b"], &subscriptions, &[]), &topics);
-    let owned = shown(&first);
+    let owned = describe(&first);
     let owned: Vec<&str> = owned.iter().map(String::as_str).collect();
     let members = members(&["a", "b"], &subscriptions, &owned);
     assert_eq!(mismatches(&members, &topics, &first), 1, "{first:?}");
@@ -194,7 +194,7 @@ fn cooperative_sticky_withholds_partitions_that_move_to_another_rack() {
         ["t1-0 t1-1 t1-2 t1-3 t1-4", "t1-5 t2-0 t2-1 t2-2 t2-3", "t2-4 t2-5 t2-6 t3-0 t3-1"];
     let members = members(&ABC, &["t1 t2 t3"; 3], &owned);
     let found = Assignor::CooperativeSticky.assign_partitions(&members, &topics);
-    assert_eq!(shown(&found), ["t1-0 t1-3", "t2-1", "t2-5 t3-1"]);
+    assert_eq!(describe(&found), ["t1-0 t1-3", "t2-1", "t2-5 t3-1"]);
     let assigned: BTreeSet<&TopicPartition> = found.values().flatten().collect();
     assert!(!assigned.contains(&key("t1-1")), "revoked first");
 }

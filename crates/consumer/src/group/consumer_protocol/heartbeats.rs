@@ -128,7 +128,7 @@ impl HeartbeatProtocol for HeartbeatTask {
         });
         let mut state = self.member.state.lock();
         let response = checked.inspect_err(|_| state.0.heartbeat_failed())?;
-        self.membership.joined(metadata.member_id, response.member_epoch);
+        self.membership.mark_joined(metadata.member_id, response.member_epoch);
         state.0.heartbeat_succeeded(response.member_epoch, assignment(&response));
         if state.0.target().is_some() {
             // Wake a waiting poll. If the queue is full, the events already in it will do so.
@@ -142,9 +142,9 @@ impl HeartbeatProtocol for HeartbeatTask {
     }
 
     fn unsupported(error: &Error) -> &'static str {
-        let serves_older =
+        let supports_older =
             matches!(error, Error::UnsupportedVersion { detail, .. } if !detail.is_empty());
-        if serves_older { REGEX_UNSUPPORTED } else { PROTOCOL_UNSUPPORTED }
+        if supports_older { REGEX_UNSUPPORTED } else { PROTOCOL_UNSUPPORTED }
     }
 }
 

@@ -152,8 +152,8 @@ mod tests {
         let (request, is_full) = member.next_heartbeat();
         let names = request.subscribed_topic_names.map_or("-".to_owned(), |names| names.join(","));
         let owned = request.topic_partitions.map_or("-".to_owned(), |topics| {
-            let of = |topic: &TopicPartitions| format!("{:?}", topic.partitions);
-            format!("{{{}}}", topics.iter().map(of).collect::<String>())
+            let format_topic = |topic: &TopicPartitions| format!("{:?}", topic.partitions);
+            format!("{{{}}}", topics.iter().map(format_topic).collect::<String>())
         });
         format!("{} {names} {owned}{}", request.member_epoch, if is_full { " full" } else { "" })
     }

@@ -12,4 +12,4 @@ mod owned;
 pub(crate) use super::heartbeat_loop::MembershipEnd;
 pub(crate) use heartbeats::{HeartbeatTask, MemberHandle, leave};
 pub(crate) use member::TopicSelection;
-pub(crate) use owned::{Owned, Reconciliation};
+pub(crate) use owned::{OwnedPartitions, Reconciliation};

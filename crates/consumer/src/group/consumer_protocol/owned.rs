@@ -13,13 +13,13 @@ use super::member::Partitions;
 
 /// Owned partitions, with the topic names from the time of their assignment.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Owned(BTreeMap<Uuid, (Arc<str>, BTreeSet<i32>)>);
+pub(crate) struct OwnedPartitions(BTreeMap<Uuid, (Arc<str>, BTreeSet<i32>)>);
 
 /// The changes needed to reach a target assignment.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Reconciliation {
     /// The owned partitions after the reconciliation.
-    pub(crate) owned: Owned,
+    pub(crate) owned: OwnedPartitions,
     /// Partitions to stop reading.
     pub(crate) revoked: Vec<TopicPartition>,
     /// Partitions to start reading.
@@ -28,7 +28,7 @@ pub(crate) struct Reconciliation {
     pub(crate) unresolved: Vec<Uuid>,
 }
 
-impl Owned {
+impl OwnedPartitions {
     /// Returns the partitions by topic ID, for use in heartbeats.
     pub(crate) fn partitions(&self) -> Partitions {
         self.0.iter().map(|(id, (_, partitions))| (*id, partitions.clone())).collect()
@@ -57,15 +57,15 @@ impl Owned {
 
     /// Returns the partitions that are not in `other`, sorted by name.
     fn difference(&self, other: &Self) -> Vec<TopicPartition> {
-        let mut lacking = Vec::new();
+        let mut missing = Vec::new();
         for (id, (name, partitions)) in &self.0 {
             let has =
-                |partition: &i32| other.0.get(id).is_some_and(|(_, of)| of.contains(partition));
+                |partition: &i32| other.0.get(id).is_some_and(|(_, indexes)| indexes.contains(partition));
             let partitions = partitions.iter().filter(|partition| !has(partition));
-            lacking.extend(partitions.map(|one| TopicPartition::new(Arc::clone(name), *one)));
+            missing.extend(partitions.map(|one| TopicPartition::new(Arc::clone(name), *one)));
         }
-        lacking.sort();
-        lacking
+        missing.sort();
+        missing
     }
 }
 
@@ -84,7 +84,7 @@ mod tests {
         topics.iter().map(entry).collect()
     }
 
-    fn shown(change: &Reconciliation) -> String {
+    fn describe(change: &Reconciliation) -> String {
         let list = |keys: &[TopicPartition]| {
             keys.iter().map(ToString::to_string).collect::<Vec<_>>().join(" ")
         };
@@ -100,7 +100,7 @@ mod tests {
 
     #[test]
     fn reconciliation_lists_revoked_and_added_partitions() {
-        let mut owned = Owned::default();
+        let mut owned = OwnedPartitions::default();
         // target, expected changes
         let cases: [(&[(u8, &[i32])], &str); 7] = [
             (&[(1, &[0, 1])], "-[] +[a-0 a-1] ?0"),
@@ -111,18 +111,18 @@ mod tests {
             (&[(3, &[])], "-[a-1] +[] ?0"),
             (&[], "-[] +[] ?0"),
         ];
-        for (wanted, expected) in cases {
-            let change = owned.reconcile_with(&target(wanted), name_of);
-            assert_eq!(shown(&change), expected, "{wanted:?}");
+        for (requested, expected) in cases {
+            let change = owned.reconcile_with(&target(requested), name_of);
+            assert_eq!(describe(&change), expected, "{requested:?}");
             owned = change.owned;
         }
     }
 
     #[test]
     fn owned_topics_keep_their_name_without_metadata() {
-        let owned = Owned::default().reconcile_with(&target(&[(1, &[0])]), name_of).owned;
+        let owned = OwnedPartitions::default().reconcile_with(&target(&[(1, &[0])]), name_of).owned;
         let change = owned.reconcile_with(&target(&[(1, &[0, 1])]), |_| None);
-        assert_eq!(shown(&change), "-[] +[a-1] ?0");
+        assert_eq!(describe(&change), "-[] +[a-1] ?0");
         assert_eq!(change.owned.partitions(), target(&[(1, &[0, 1])]));
     }
 }

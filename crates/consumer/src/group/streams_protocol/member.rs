@@ -63,7 +63,7 @@ struct Shared {
 impl StreamsMember {
     /// Creates a member that has not joined yet. Fails unless the consumer has a `group.id`, uses
     /// `group.protocol=consumer` (so that it generates its member ID) and has no subscription.
-    pub fn of(consumer: &Consumer) -> Result<Self, Error> {
+    pub fn new(consumer: &Consumer) -> Result<Self, Error> {
         let membership =
             consumer.membership.clone().filter(|own| own.protocol == GroupProtocol::Consumer);
         let Some(membership) = membership.filter(|_| consumer.subscribed.is_none()) else {
@@ -77,11 +77,15 @@ impl StreamsMember {
         Ok(Self { sender: Sender { cluster, config, membership }, joined: None, has_joined: false })
     }
 
+/// The former name of [`Self::new`].
+#[deprecated(note = "use `new`")]
+pub fn of(consumer: &Consumer) -> Result<Self, Error> { Self::new(consumer) }
+
     /// Starts joining the group with no tasks. [`poll`](Self::poll) returns the result. A static
     /// member that has joined before must call [`suspend`](Self::suspend) first.
     pub fn join(&mut self, config: StreamsMemberConfig, offsets: TaskOffsets) {
         self.stop_heartbeats();
-        self.sender.membership.polled();
+        self.sender.membership.record_poll();
         let shared = Arc::new(Shared {
             state: Mutex::new(MemberState::new(config, &self.sender.config, offsets)),
             changed: Notify::new(),
@@ -98,7 +102,7 @@ impl StreamsMember {
     ///
     /// Cancel-safe.
     pub async fn poll(&mut self) -> Result<StreamsEvent, Error> {
-        self.sender.membership.polled();
+        self.sender.membership.record_poll();
         let event = loop {
             let Some((shared, _)) = &self.joined else {
                 return Err(misuse("the member has not joined its streams group".to_owned()));
@@ -152,7 +156,7 @@ impl StreamsMember {
 
     fn stop_heartbeats(&mut self) {
         self.joined = None;
-        self.sender.membership.left();
+        self.sender.membership.mark_left();
     }
 }
 
@@ -189,7 +193,7 @@ impl Sender {
         if let Err(error) = self.send(&request).await {
             // The coordinator removes the member when its session times out.
             tracing::debug!(%error, group = %request.group_id, "leaving the streams group failed");
-            self.cluster.suspect(&self.membership.target(), &error);
+            self.cluster.invalidate_on_error(&self.membership.target(), &error);
         }
     }
 }
@@ -207,7 +211,7 @@ impl HeartbeatTask {
             HeartbeatLoop { cluster, config, membership, changed: &self.shared.changed };
         let event = match heartbeats.run(&self).await {
             MembershipEnd::Fenced | MembershipEnd::PollTimeout => Ok(StreamsEvent::Lost),
-            MembershipEnd::Refused(error) => Err(error),
+            MembershipEnd::Rejected(error) => Err(error),
         };
         self.publish_event(event);
     }
@@ -233,7 +237,7 @@ impl HeartbeatProtocol for HeartbeatTask {
                 request.member_epoch > 0 && error.code() == Some(ErrorCode::GroupIdNotFound);
             if is_gone { ErrorCode::UnknownMemberId.into() } else { error }
         })?;
-        self.sender.membership.joined(metadata.member_id.clone(), response.member_epoch);
+        self.sender.membership.mark_joined(metadata.member_id.clone(), response.member_epoch);
         let view = self.shared.state.lock().heartbeat_succeeded(metadata, response);
         let interval = view.heartbeat_interval;
         self.publish_event(Ok(StreamsEvent::Heartbeat(Box::new(view))));

@@ -56,7 +56,7 @@ impl StreamsMemberConfig {
 #[derive(Debug)]
 pub(super) struct MemberState {
     /// Fields of the first heartbeat.
-    joining: StreamsGroupHeartbeatRequest,
+    join_request: StreamsGroupHeartbeatRequest,
     /// Member epoch; 0 until the coordinator has assigned one.
     epoch: i32,
     assigned: StreamsTasks,
@@ -100,7 +100,7 @@ impl MemberState {
             ..StreamsGroupHeartbeatRequest::default()
         };
         Self {
-            joining,
+            join_request: joining,
             epoch: 0,
             assigned: StreamsTasks::default(),
             state: ReportedState { owned: StreamsTasks::default(), offsets },
@@ -135,7 +135,7 @@ impl MemberState {
         metadata: &GroupMetadata,
     ) -> StreamsGroupHeartbeatRequest {
         let mut request = match self.epoch {
-            0 => self.joining.clone(),
+            0 => self.join_request.clone(),
             _ => StreamsGroupHeartbeatRequest::default(),
         };
         request.group_id.clone_from(&metadata.group_id);
@@ -143,16 +143,16 @@ impl MemberState {
         request.instance_id.clone_from(&metadata.instance_id);
         request.member_epoch = self.epoch;
         request.endpoint_information_epoch = self.endpoint_epoch;
-        request.shutdown_application = self.joining.shutdown_application;
+        request.shutdown_application = self.join_request.shutdown_application;
         let ReportedState { owned, offsets } = &self.state;
         if self.epoch == 0 || self.has_unreported_changes() {
-            request.active_tasks = Some(listed(&owned.active));
-            request.standby_tasks = Some(listed(&owned.standby));
-            request.warmup_tasks = Some(listed(&owned.warmup));
+            request.active_tasks = Some(to_task_ids(&owned.active));
+            request.standby_tasks = Some(to_task_ids(&owned.standby));
+            request.warmup_tasks = Some(to_task_ids(&owned.warmup));
         }
         if self.acknowledged.as_ref().is_none_or(|known| known.offsets != *offsets) {
-            request.task_offsets = Some(listed_offsets(&offsets.positions));
-            request.task_end_offsets = Some(listed_offsets(&offsets.ends));
+            request.task_offsets = Some(to_task_offsets(&offsets.positions));
+            request.task_end_offsets = Some(to_task_offsets(&offsets.ends));
         }
         self.in_flight = Some(self.state.clone());
         request
@@ -168,9 +168,9 @@ impl MemberState {
         self.epoch = response.member_epoch;
         if response.active_tasks.is_some() {
             self.assigned = StreamsTasks {
-                active: tasks_of(response.active_tasks),
-                standby: tasks_of(response.standby_tasks),
-                warmup: tasks_of(response.warmup_tasks),
+                active: parse_tasks(response.active_tasks),
+                standby: parse_tasks(response.standby_tasks),
+                warmup: parse_tasks(response.warmup_tasks),
             };
             self.state.owned = self.state.owned.union(&self.assigned);
         }
@@ -182,7 +182,7 @@ impl MemberState {
             .status
             .into_iter()
             .flatten()
-            .map(|one| (StreamsStatus::of(one.status_code), one.status_detail));
+            .map(|one| (StreamsStatus::from_code(one.status_code), one.status_detail));
         let duration = |ms: i32| Duration::from_millis(u64::try_from(ms).unwrap_or(0));
         StreamsGroupView {
             metadata: GroupMetadata { generation: self.epoch, ..metadata },
@@ -204,7 +204,7 @@ impl MemberState {
     }
 }
 
-fn listed(tasks: &BTreeSet<StreamsTask>) -> Vec<TaskIds> {
+fn to_task_ids(tasks: &BTreeSet<StreamsTask>) -> Vec<TaskIds> {
     let mut subtopologies: BTreeMap<&str, Vec<i32>> = BTreeMap::new();
     for (subtopology, partition) in tasks {
         subtopologies.entry(subtopology).or_default().push(*partition);
@@ -217,7 +217,7 @@ fn listed(tasks: &BTreeSet<StreamsTask>) -> Vec<TaskIds> {
     ids.collect()
 }
 
-fn listed_offsets(offsets: &BTreeMap<StreamsTask, i64>) -> Vec<TaskOffset> {
+fn to_task_offsets(offsets: &BTreeMap<StreamsTask, i64>) -> Vec<TaskOffset> {
     let offsets = offsets.iter().map(|((subtopology, partition), offset)| TaskOffset {
         subtopology_id: subtopology.clone(),
         partition: *partition,
@@ -227,7 +227,7 @@ fn listed_offsets(offsets: &BTreeMap<StreamsTask, i64>) -> Vec<TaskOffset> {
     offsets.collect()
 }
 
-fn tasks_of(assigned: Option<Vec<AssignedIds>>) -> BTreeSet<StreamsTask> {
+fn parse_tasks(assigned: Option<Vec<AssignedIds>>) -> BTreeSet<StreamsTask> {
     let mut tasks = BTreeSet::new();
     for AssignedIds { subtopology_id, partitions, .. } in assigned.into_iter().flatten() {
         tasks.extend(partitions.into_iter().map(|partition| (subtopology_id.clone(), partition)));
@@ -260,7 +260,7 @@ mod tests {
     }
 
     /// Responds with an epoch and, optionally, the partitions of the active and standby tasks.
-    fn answer(member: &mut MemberState, epoch: i32, tasks: Option<[&[i32]; 2]>) -> StreamsTasks {
+    fn respond(member: &mut MemberState, epoch: i32, tasks: Option<[&[i32]; 2]>) -> StreamsTasks {
         let ids = |partitions: &[i32]| {
             let subtopology_id = "0".to_owned();
             let partitions = partitions.to_vec();
@@ -281,11 +281,11 @@ mod tests {
         assert_eq!(next(&mut member), "0 [] [] topology offsets");
         member.heartbeat_failed();
         assert_eq!(next(&mut member), "0 [] [] topology offsets");
-        let assigned = answer(&mut member, 1, Some([&[0, 1], &[2]]));
+        let assigned = respond(&mut member, 1, Some([&[0, 1], &[2]]));
         assert_eq!(next(&mut member), "1 [0, 1] [2]");
-        assert_eq!(answer(&mut member, 1, None), assigned);
+        assert_eq!(respond(&mut member, 1, None), assigned);
         assert_eq!(next(&mut member), "1 - -");
-        answer(&mut member, 2, None);
+        respond(&mut member, 2, None);
 
         let positions = [(("0".to_owned(), 2), 7)].into();
         member.set_offsets(TaskOffsets { positions, ..TaskOffsets::default() });
@@ -296,29 +296,29 @@ mod tests {
     }
 
     #[test]
-    fn tasks_are_owned_from_their_assignment_until_they_are_given_up() {
+    fn tasks_are_owned_from_assignment_until_release() {
         let mut member = member();
         next(&mut member);
-        let first = answer(&mut member, 1, Some([&[0, 1], &[]]));
+        let first = respond(&mut member, 1, Some([&[0, 1], &[]]));
         next(&mut member);
         // The caller is still creating the first tasks when one of them is reassigned as a standby.
-        let second = answer(&mut member, 1, Some([&[0], &[1]]));
+        let second = respond(&mut member, 1, Some([&[0], &[1]]));
         member.set_held(&first);
         assert!(!member.has_unreported_changes());
         member.heartbeat_failed();
         assert_eq!(next(&mut member), "1 [0, 1] [] offsets");
-        answer(&mut member, 1, None);
+        respond(&mut member, 1, None);
         member.set_held(&second);
         assert_eq!(next(&mut member), "1 [0] [1]");
     }
 
     #[test]
-    fn tasks_that_the_caller_never_saw_are_given_up_too() {
+    fn tasks_that_the_caller_never_saw_are_released() {
         let mut member = member();
         next(&mut member);
-        answer(&mut member, 1, Some([&[0], &[]]));
+        respond(&mut member, 1, Some([&[0], &[]]));
         next(&mut member);
-        let none = answer(&mut member, 1, Some([&[], &[]]));
+        let none = respond(&mut member, 1, Some([&[], &[]]));
         member.set_held(&none);
         assert_eq!(next(&mut member), "1 [] []");
     }

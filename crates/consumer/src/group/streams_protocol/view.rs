@@ -67,7 +67,7 @@ pub enum StreamsStatus {
 }
 
 impl StreamsStatus {
-    pub(super) fn of(code: i8) -> Self {
+    pub(super) fn from_code(code: i8) -> Self {
         match code {
             0 => Self::StaleTopology,
             1 => Self::MissingSourceTopics,
@@ -102,8 +102,8 @@ pub struct StreamsGroupView {
 impl StreamsGroupView {
     /// Returns the coordinator's detail message for a status, or `None` if the group does not have
     /// that status.
-    pub fn status(&self, wanted: StreamsStatus) -> Option<&str> {
-        let found = self.statuses.iter().find(|(status, _)| *status == wanted);
+    pub fn status(&self, requested: StreamsStatus) -> Option<&str> {
+        let found = self.statuses.iter().find(|(status, _)| *status == requested);
         found.map(|(_, detail)| detail.as_str())
     }
 }

@@ -1,15 +1,15 @@
 use ottla_wire::Uuid;
 use ottla_wire::messages::share_fetch_response::AcquiredRecords;
 
-use super::super::acknowledgements::Decision;
+use super::super::acknowledgements::AckRange;
 use super::super::record::AcknowledgeType::{self, Accept, Release};
 use super::*;
 use crate::fetched::samples::{batch, compressed};
 
 const TOPIC_ID: Uuid = Uuid::from_bytes([7; 16]);
 
-fn sessions(acquire_mode: AcquireMode) -> Sessions {
-    Sessions::new(&ShareConsumerConfig { acquire_mode, ..ShareConsumerConfig::new("a:1", "g") })
+fn sessions(acquire_mode: AcquireMode) -> ShareSessions {
+    ShareSessions::new(&ShareConsumerConfig { acquire_mode, ..ShareConsumerConfig::new("a:1", "g") })
 }
 
 /// Builds the leader map from pairs of broker ID and partition index.
@@ -25,15 +25,15 @@ fn leaders(pairs: &[(i32, i32)]) -> BTreeMap<i32, Partitions> {
 }
 
 /// Builds an acknowledgement for one offset acquired in the first session with broker 1.
-fn decided(index: i32, offset: i64, kind: AcknowledgeType, cause: Cause) -> Acknowledgements {
+fn decided(index: i32, offset: i64, kind: AcknowledgeType, trigger: AckTrigger) -> Acknowledgements {
     let partition = TopicPartition::new("t", index);
-    let origin = Origin { partition, topic_id: TOPIC_ID, node: 1, session: 0 };
-    let decisions = vec![Decision { first_offset: offset, last_offset: offset, kind: Some(kind) }];
-    Acknowledgements { origin, decisions, renewed: None, cause }
+    let origin = RecordOrigin { partition, topic_id: TOPIC_ID, node: 1, session: 0 };
+    let acks = vec![AckRange { first_offset: offset, last_offset: offset, kind: Some(kind) }];
+    Acknowledgements { origin, acks, renewed: None, trigger }
 }
 
 /// Responds successfully to a poll's requests and returns a description of them.
-fn poll(sessions: &mut Sessions, pairs: &[(i32, i32)], now: Instant) -> String {
+fn poll(sessions: &mut ShareSessions, pairs: &[(i32, i32)], now: Instant) -> String {
     let mut requests = sessions.fetches(leaders(pairs), now);
     requests.extend(sessions.acknowledgements());
     let mut words = Vec::new();
@@ -45,11 +45,11 @@ fn poll(sessions: &mut Sessions, pairs: &[(i32, i32)], now: Instant) -> String {
             words.extend(fetch.forgotten.iter().map(|id| format!("-{}", id.partition)));
         }
         let mut response = Response::default();
-        for (id, decisions) in acknowledged.0 {
-            words.push(format!("{}:{:?}", id.partition, decisions.keys()));
+        for (id, acks) in acknowledged.0 {
+            words.push(format!("{}:{:?}", id.partition, acks.keys()));
             response.acknowledged.insert(id, Ok(()));
         }
-        sessions.responded(node, epoch, Ok(response), now);
+        sessions.handle_response(node, epoch, Ok(response), now);
     }
     words.join(" ")
 }
@@ -59,12 +59,12 @@ fn acknowledgements_of_a_poll_go_with_the_fetch_where_they_can() {
     let mut sessions = sessions(AcquireMode::BatchOptimized);
     let now = Instant::now();
     assert_eq!(poll(&mut sessions, &[(1, 0), (1, 1)], now), "1@0 wait=500 +0 +1");
-    sessions.queue(decided(0, 5, Accept, Cause::Poll));
-    sessions.queue(decided(0, 4, Release, Cause::Unreadable));
+    sessions.queue(decided(0, 5, Accept, AckTrigger::Poll));
+    sessions.queue(decided(0, 4, Release, AckTrigger::Unreadable));
     assert_eq!(poll(&mut sessions, &[(1, 0), (1, 1)], now), "1@1 wait=500 0:[4, 5]");
-    sessions.queue(decided(0, 6, Accept, Cause::Commit));
+    sessions.queue(decided(0, 6, Accept, AckTrigger::Commit));
     assert_eq!(poll(&mut sessions, &[(1, 0), (1, 1)], now), "1@2 0:[6]");
-    sessions.queue(decided(1, 0, Release, Cause::Unreadable));
+    sessions.queue(decided(1, 0, Release, AckTrigger::Unreadable));
     assert_eq!(poll(&mut sessions, &[(1, 0)], now), "1@3 1:[0]", "no longer assigned");
     assert_eq!(poll(&mut sessions, &[(1, 0)], now), "1@4 wait=500 -1");
     assert_eq!(
@@ -79,8 +79,8 @@ fn two_decisions_on_one_offset_go_in_two_requests() {
     let mut sessions = sessions(AcquireMode::BatchOptimized);
     let now = Instant::now();
     poll(&mut sessions, &[(1, 0)], now);
-    sessions.queue(decided(0, 5, Release, Cause::Poll));
-    sessions.queue(decided(0, 5, Accept, Cause::Poll));
+    sessions.queue(decided(0, 5, Release, AckTrigger::Poll));
+    sessions.queue(decided(0, 5, Accept, AckTrigger::Poll));
     assert_eq!(poll(&mut sessions, &[(1, 0)], now), "1@1 0:[5]");
     assert_eq!(poll(&mut sessions, &[(1, 0)], now), "1@2 wait=500 0:[5]");
 }
@@ -90,14 +90,14 @@ fn lost_session_fails_its_acknowledgements_and_is_opened_after_a_backoff() {
     let mut sessions = sessions(AcquireMode::BatchOptimized);
     let now = Instant::now();
     poll(&mut sessions, &[(1, 0)], now);
-    sessions.queue(decided(0, 1, Accept, Cause::Commit));
+    sessions.queue(decided(0, 1, Accept, AckTrigger::Commit));
     assert_eq!(sessions.acknowledgements().len(), 1);
-    sessions.queue(decided(0, 2, Accept, Cause::Commit));
-    sessions.responded(1, 1, Err(ErrorCode::InvalidShareSessionEpoch.into()), now);
+    sessions.queue(decided(0, 2, Accept, AckTrigger::Commit));
+    sessions.handle_response(1, 1, Err(ErrorCode::InvalidShareSessionEpoch.into()), now);
     assert_eq!(poll(&mut sessions, &[(1, 0)], now), "");
     let later = sessions.resumes_at(now).expect("a backoff");
     assert_eq!(poll(&mut sessions, &[(1, 0)], later), "1@0 wait=500 +0");
-    sessions.queue(decided(0, 3, Accept, Cause::Commit));
+    sessions.queue(decided(0, 3, Accept, AckTrigger::Commit));
     let completed = sessions.take_completed().into_iter();
     let codes: Vec<_> = completed.map(|(_, result)| result.expect_err("lost").code()).collect();
     let lost = Some(ErrorCode::ShareSessionNotFound);
@@ -117,7 +117,7 @@ fn close_sends_what_is_queued_and_then_the_final_epoch() {
     let mut sessions = sessions(AcquireMode::BatchOptimized);
     let now = Instant::now();
     poll(&mut sessions, &[(1, 0)], now);
-    sessions.queue(decided(0, 4, Release, Cause::Unreadable));
+    sessions.queue(decided(0, 4, Release, AckTrigger::Unreadable));
     sessions.close();
     assert_eq!([(); 3].map(|()| poll(&mut sessions, &[], now)), ["1@1 0:[4]", "1@-1", ""]);
     assert!(!sessions.is_closing());
@@ -137,17 +137,17 @@ fn response(index: i32, bytes: Vec<u8>, last_offset: i64) -> Response {
 
 /// Creates sessions with brokers 1 and 2, which have delivered one record from partitions 1 and 2
 /// respectively.
-fn with_two_responses(now: Instant) -> Sessions {
+fn with_two_responses(now: Instant) -> ShareSessions {
     let mut sessions = sessions(AcquireMode::BatchOptimized);
     for Request { node, epoch, .. } in sessions.fetches(leaders(&[(1, 1), (2, 2)]), now) {
-        sessions.responded(node, epoch, Ok(response(node, batch(0, 1, -1), 0)), now);
+        sessions.handle_response(node, epoch, Ok(response(node, batch(0, 1, -1), 0)), now);
     }
     sessions
 }
 
 /// Takes the next records for a poll and returns the broker that they came from.
-fn take(sessions: &mut Sessions, now: Instant) -> Option<i32> {
-    sessions.refresh_waiting(now);
+fn take(sessions: &mut ShareSessions, now: Instant) -> Option<i32> {
+    sessions.refresh_buffer(now);
     sessions.take_acquired().map(|acquired| acquired.origin.node)
 }
 
@@ -171,16 +171,16 @@ fn records_whose_renewal_is_rejected_are_returned_only_while_they_are_locked() {
         assert_eq!(take(&mut sessions, start), Some(1));
         assert_eq!(take(&mut sessions, start + age), None);
         assert_eq!(sessions.acknowledgements().len(), 1);
-        sessions.responded(2, 1, Ok(Response::default()), start + age);
+        sessions.handle_response(2, 1, Ok(Response::default()), start + age);
         assert_eq!(take(&mut sessions, start + age), expected);
-        assert!(sessions.waiting.is_empty());
+        assert!(sessions.buffer.is_empty());
     }
 }
 
 #[test]
 fn records_beyond_the_budget_of_a_poll_are_renewed_and_released_on_close() {
-    fn offsets(sessions: &mut Sessions, now: Instant) -> Vec<i64> {
-        sessions.refresh_waiting(now);
+    fn offsets(sessions: &mut ShareSessions, now: Instant) -> Vec<i64> {
+        sessions.refresh_buffer(now);
         let Some(acquired) = sessions.take_acquired() else { return Vec::new() };
         let (records, _) = sessions.decode(acquired, &mut PollBudget::new(usize::MAX));
         records.iter().map(|record| record.offset).collect()
@@ -189,7 +189,7 @@ fn records_beyond_the_budget_of_a_poll_are_renewed_and_released_on_close() {
     let start = Instant::now();
     let mut sessions = sessions(AcquireMode::BatchOptimized);
     assert_eq!(sessions.fetches(leaders(&[(1, 0)]), start).len(), 1);
-    sessions.responded(1, 0, Ok(response(0, compressed(&[1 << 20; 10]), 9)), start);
+    sessions.handle_response(1, 0, Ok(response(0, compressed(&[1 << 20; 10]), 9)), start);
     assert_eq!(offsets(&mut sessions, start), [0, 1, 2, 3]);
     assert_eq!(poll(&mut sessions, &[(1, 0)], start), "", "nothing is fetched while records wait");
 
@@ -200,5 +200,5 @@ fn records_beyond_the_budget_of_a_poll_are_renewed_and_released_on_close() {
 
     sessions.close();
     assert_eq!(poll(&mut sessions, &[], later), "1@-1");
-    assert!(sessions.waiting.is_empty());
+    assert!(sessions.buffer.is_empty());
 }

@@ -12,13 +12,13 @@ const ON: (&str, &str) = (DISKLESS_ENABLE, "true");
 const OFF: (&str, &str) = (DISKLESS_ENABLE, "false");
 const SNAPSHOTS: (&str, &str) = (SNAPSHOT_ENABLE, "true");
 
-fn refusal(code: i16, message: Option<&String>) -> String {
+fn error_message(code: i16, message: Option<&String>) -> String {
     assert_eq!(code, message.map_or(ErrorCode::None, |_| ErrorCode::InvalidConfig).code());
     message.cloned().unwrap_or_default()
 }
 
 /// Creates a topic and returns the error message.
-fn create(lab: &mut TestController, name: &str, factor: i16, values: &[(&str, &str)]) -> String {
+fn create(fixture: &mut TestController, name: &str, factor: i16, values: &[(&str, &str)]) -> String {
     let configs = values.iter().map(|(name, value)| CreatableTopicConfig {
         name: (*name).to_owned(),
         value: Some((*value).to_owned()),
@@ -32,12 +32,12 @@ fn create(lab: &mut TestController, name: &str, factor: i16, values: &[(&str, &s
         ..Default::default()
     };
     let request = CreateTopicsRequest { topics: vec![topic], ..Default::default() };
-    let ResponseBody::CreateTopics(answer) = lab.call(request, 7).1 else { panic!() };
-    refusal(answer.topics[0].error_code, answer.topics[0].error_message.as_ref())
+    let ResponseBody::CreateTopics(response) = fixture.call(request, 7).1 else { panic!() };
+    error_message(response.topics[0].error_code, response.topics[0].error_message.as_ref())
 }
 
 /// Replaces the configuration of topic `t` and returns the error message.
-fn replace(lab: &mut TestController, values: &[(&str, &str)]) -> String {
+fn replace(fixture: &mut TestController, values: &[(&str, &str)]) -> String {
     let configs = values.iter().map(|(name, value)| alter_configs_request::AlterableConfig {
         name: (*name).to_owned(),
         value: Some((*value).to_owned()),
@@ -50,16 +50,16 @@ fn replace(lab: &mut TestController, values: &[(&str, &str)]) -> String {
         ..Default::default()
     };
     let request = AlterConfigsRequest { resources: vec![resource], ..Default::default() };
-    let ResponseBody::AlterConfigs(answer) = lab.call(request, 2).1 else { panic!() };
-    refusal(answer.responses[0].error_code, answer.responses[0].error_message.as_ref())
+    let ResponseBody::AlterConfigs(response) = fixture.call(request, 2).1 else { panic!() };
+    error_message(response.responses[0].error_code, response.responses[0].error_message.as_ref())
 }
 
 #[test]
-fn keys_need_a_store_on_every_node() {
+fn diskless_settings_need_object_storage_on_every_node() {
     let mut without = TestController::with_brokers(&[1]);
     let mut mixed = TestController::with_store(&[1], true);
     assert_eq!(create(&mut mixed, "t", 1, &[ON, SNAPSHOTS]), "");
-    mixed.marks.clear();
+    mixed.extra_features.clear();
     mixed.add_brokers(&[2]);
     for key in [ON, SNAPSHOTS] {
         assert!(create(&mut without, "a", 1, &[key]).contains("needs an object store. Set"));
@@ -70,38 +70,38 @@ fn keys_need_a_store_on_every_node() {
 }
 
 #[test]
-fn keys_are_refused_where_they_would_not_work() {
-    let mut lab = TestController::with_store(&[1], true);
+fn keys_are_rejected_where_they_would_not_work() {
+    let mut fixture = TestController::with_store(&[1], true);
     for name in INTERNAL_TOPICS {
-        assert!(create(&mut lab, name, 1, &[ON]).contains("writes to internal topics"));
+        assert!(create(&mut fixture, name, 1, &[ON]).contains("writes to internal topics"));
     }
-    assert!(create(&mut lab, SEGMENTS_TOPIC, 1, &[SNAPSHOTS]).contains("Leave the setting unset"));
-    assert_eq!(create(&mut lab, "__consumer_offsets", 1, &[SNAPSHOTS]), "");
-    assert_eq!(create(&mut lab, "t", 1, &[ON, ("cleanup.policy", "compact")]), "");
-    assert!(replace(&mut lab, &[ON, (SNAPSHOT_ENABLE, "false")]).contains("cannot be combined"));
+    assert!(create(&mut fixture, SEGMENTS_TOPIC, 1, &[SNAPSHOTS]).contains("Leave the setting unset"));
+    assert_eq!(create(&mut fixture, "__consumer_offsets", 1, &[SNAPSHOTS]), "");
+    assert_eq!(create(&mut fixture, "t", 1, &[ON, ("cleanup.policy", "compact")]), "");
+    assert!(replace(&mut fixture, &[ON, (SNAPSHOT_ENABLE, "false")]).contains("cannot be combined"));
 }
 
 #[test]
 fn diskless_topics_have_one_replica_unless_they_name_more() {
-    let mut lab = TestController::with_store(&[1, 2, 3], true);
+    let mut fixture = TestController::with_store(&[1, 2, 3], true);
     for (name, factor, key, expected) in [("a", -1, ON, 1), ("b", 3, ON, 3), ("t", -1, OFF, 2)] {
-        assert_eq!(create(&mut lab, name, factor, &[key]), "");
-        assert_eq!(lab.partition(name, 1).replicas.len(), expected, "{name}");
+        assert_eq!(create(&mut fixture, name, factor, &[key]), "");
+        assert_eq!(fixture.partition(name, 1).replicas.len(), expected, "{name}");
     }
-    let before = lab.partition("t", 1);
-    assert_eq!(replace(&mut lab, &[ON]), "");
-    assert_eq!(lab.partition("t", 1), before);
+    let before = fixture.partition("t", 1);
+    assert_eq!(replace(&mut fixture, &[ON]), "");
+    assert_eq!(fixture.partition("t", 1), before);
 }
 
 #[test]
 fn switching_off_begins_leader_epochs() {
-    let mut lab = TestController::with_store(&[1, 2], true);
-    lab.topic("t", &[&[1, 2], &[2, 1]]);
+    let mut fixture = TestController::with_store(&[1, 2], true);
+    fixture.topic("t", &[&[1, 2], &[2, 1]]);
     for (epoch, values) in [(1, &[OFF][..]), (3, &[])] {
-        assert_eq!(replace(&mut lab, &[ON]), "");
-        assert_eq!(replace(&mut lab, values), "");
-        assert_eq!(replace(&mut lab, &[]), "");
-        let found = [0, 1].map(|index| lab.partition("t", index));
+        assert_eq!(replace(&mut fixture, &[ON]), "");
+        assert_eq!(replace(&mut fixture, values), "");
+        assert_eq!(replace(&mut fixture, &[]), "");
+        let found = [0, 1].map(|index| fixture.partition("t", index));
         assert_eq!(
             found.map(|each| (each.leader.0, each.leader_epoch.0)),
             [(1, epoch), (2, epoch)]
@@ -111,24 +111,24 @@ fn switching_off_begins_leader_epochs() {
 
 #[test]
 fn switching_off_waits_until_all_partitions_are_served() {
-    let mut lab = TestController::with_store(&[1, 2], true);
-    lab.topic("t", &[&[1], &[2]]);
-    assert_eq!(replace(&mut lab, &[ON]), "");
-    lab.now += 9_000;
-    lab.register(2, 2, -1);
+    let mut fixture = TestController::with_store(&[1, 2], true);
+    fixture.topic("t", &[&[1], &[2]]);
+    assert_eq!(replace(&mut fixture, &[ON]), "");
+    fixture.now += 9_000;
+    fixture.register(2, 2, -1);
     for state in ["t-1 has no leader", "t-1 is being recovered"] {
-        assert!(replace(&mut lab, &[OFF]).contains(state));
-        assert!(replace(&mut lab, &[]).contains(state));
-        lab.heartbeat(2, false);
+        assert!(replace(&mut fixture, &[OFF]).contains(state));
+        assert!(replace(&mut fixture, &[]).contains(state));
+        fixture.heartbeat(2, false);
     }
 }
 
 #[test]
 fn switching_off_waits_for_a_follower_that_was_elected_cleanly() {
-    let mut lab = TestController::with_store(&[1, 2], true);
-    lab.topic("t", &[&[1, 2]]);
-    assert_eq!(replace(&mut lab, &[ON]), "");
-    lab.heartbeat(1, true);
-    assert_eq!(lab.partition("t", 0).leader, NodeId(2));
-    assert!(replace(&mut lab, &[OFF]).contains("t-0 is being recovered"));
+    let mut fixture = TestController::with_store(&[1, 2], true);
+    fixture.topic("t", &[&[1, 2]]);
+    assert_eq!(replace(&mut fixture, &[ON]), "");
+    fixture.heartbeat(1, true);
+    assert_eq!(fixture.partition("t", 0).leader, NodeId(2));
+    assert!(replace(&mut fixture, &[OFF]).contains("t-0 is being recovered"));
 }

@@ -1,7 +1,7 @@
 use ottla_ids::NodeId;
 use ottla_metadata::config::ServerConfig;
 use ottla_metadata::config::properties::parse;
-use ottla_metadata::version::{OWN_GROUP_KEYS_MARK, TIERING_MARK};
+use ottla_metadata::version::{OTTLA_GROUP_CONFIGS_FEATURE, TIERING_FEATURE};
 use ottla_wire::messages::MetadataRecord;
 use ottla_wire::messages::register_broker_record::BrokerFeature;
 
@@ -17,21 +17,21 @@ fn values(text: &str) -> Values {
     parse(&text.replace(' ', "\n")).into_iter().map(|each| (each.key, each.value)).collect()
 }
 
-fn lab(file: &str) -> TestController {
+fn new_fixture(file: &str) -> TestController {
     let (server, _) = ServerConfig::new(parse(&file.replace(' ', "\n"))).expect("valid");
-    let mut lab = TestController::begun_with(Settings::new("cluster", NodeId(1), server));
-    lab.add_brokers(&[1]);
-    lab
+    let mut fixture = TestController::with_settings(Settings::new("cluster", NodeId(1), server));
+    fixture.add_brokers(&[1]);
+    fixture
 }
 
-fn refusal(lab: &TestController, before: &str, after: &str) -> String {
-    let checked = lab.controller.check_object_storage(&values(before), &values(after));
-    checked.err().and_then(|refusal| refusal.message).unwrap_or_default()
+fn error_message(fixture: &TestController, before: &str, after: &str) -> String {
+    let checked = fixture.controller.check_object_storage(&values(before), &values(after));
+    checked.err().and_then(|error| error.message).unwrap_or_default()
 }
 
 #[test]
 fn invalid_tiered_topics_return_kafkas_error_messages() {
-    let lab = lab(&format!("{SYSTEM} log.retention.hours=1"));
+    let fixture = new_fixture(&format!("{SYSTEM} log.retention.hours=1"));
     for (set, expected) in [
         ("", ""),
         ("cleanup.policy=", ""),
@@ -52,60 +52,60 @@ fn invalid_tiered_topics_return_kafkas_error_messages() {
         ("remote.log.copy.disable=true local.retention.ms=3600000", ""),
         ("remote.log.copy.disable=true local.retention.ms=1", "the `local.retention.ms` and"),
     ] {
-        let found = refusal(&lab, "", &format!("{ON} {set}"));
+        let found = error_message(&fixture, "", &format!("{ON} {set}"));
         assert!(
             found.contains(expected) && found.is_empty() == expected.is_empty(),
             "{set}: {found}"
         );
     }
-    assert_eq!(refusal(&lab, "", "local.retention.ms=3600001"), "", "not tiered");
+    assert_eq!(error_message(&fixture, "", "local.retention.ms=3600001"), "", "not tiered");
 }
 
 #[test]
 fn tiering_ends_only_with_its_remote_segments() {
-    let mut lab = lab(SYSTEM);
-    lab.topic("a", &[&[1]]);
-    let is_tiered = |lab: &TestController| {
-        lab.controller.image.configs.topic("a").is_some_and(|own| tiering::is_enabled(own))
+    let mut fixture = new_fixture(SYSTEM);
+    fixture.topic("a", &[&[1]]);
+    let is_tiered = |fixture: &TestController| {
+        fixture.controller.image.configs.topic("a").is_some_and(|own| tiering::is_enabled(own))
     };
     for value in ["true", "false"] {
-        lab.set_topic_config("a", "remote.storage.enable", value);
-        assert!(is_tiered(&lab));
+        fixture.set_topic_config("a", "remote.storage.enable", value);
+        assert!(is_tiered(&fixture));
     }
-    assert!(refusal(&lab, ON, "").starts_with("It is invalid to disable remote storage"));
-    lab.set_topic_config("a", "remote.log.delete.on.disable", "true");
-    lab.set_topic_config("a", "remote.storage.enable", "false");
-    assert!(!is_tiered(&lab));
+    assert!(error_message(&fixture, ON, "").starts_with("It is invalid to disable remote storage"));
+    fixture.set_topic_config("a", "remote.log.delete.on.disable", "true");
+    fixture.set_topic_config("a", "remote.storage.enable", "false");
+    assert!(!is_tiered(&fixture));
 }
 
 #[test]
 fn broker_without_tiering_keeps_topics_from_being_tiered() {
-    let mut lab = lab(SYSTEM);
-    let group_keys = OWN_GROUP_KEYS_MARK.0;
-    let tiering = TIERING_MARK.0;
-    for (id, marks) in [(2, vec![group_keys, tiering]), (3, vec![group_keys])] {
-        assert_eq!(refusal(&lab, "", ON), "");
+    let mut fixture = new_fixture(SYSTEM);
+    let group_keys = OTTLA_GROUP_CONFIGS_FEATURE.0;
+    let tiering = TIERING_FEATURE.0;
+    for (id, extra_features) in [(2, vec![group_keys, tiering]), (3, vec![group_keys])] {
+        assert_eq!(error_message(&fixture, "", ON), "");
         let mut record = broker_record(id, None, false);
         let MetadataRecord::RegisterBroker(broker) = &mut record else { unreachable!() };
         let feature = |name: &str| BrokerFeature { name: name.to_owned(), ..Default::default() };
-        broker.features.extend(marks.into_iter().map(feature));
-        lab.controller.image.apply(&record).expect("a new broker");
+        broker.features.extend(extra_features.into_iter().map(feature));
+        fixture.controller.image.apply(&record).expect("a new broker");
     }
-    assert!(refusal(&lab, "", ON).contains("broker 3 has no tiered storage"));
-    assert_eq!(refusal(&lab, ON, &format!("{ON} retention.ms=5")), "");
+    assert!(error_message(&fixture, "", ON).contains("broker 3 has no tiered storage"));
+    assert_eq!(error_message(&fixture, ON, &format!("{ON} retention.ms=5")), "");
 }
 
 #[test]
 fn tables_need_a_store() {
     let raw = "ottla.iceberg.mode=raw";
-    let without = lab("");
-    assert!(refusal(&without, "", raw).contains("Set ottla.remote.storage.url"));
-    assert_eq!(refusal(&without, raw, "ottla.iceberg.mode=off"), "");
-    assert_eq!(refusal(&lab("ottla.remote.storage.url=file:///a"), "", raw), "");
+    let without = new_fixture("");
+    assert!(error_message(&without, "", raw).contains("Set ottla.remote.storage.url"));
+    assert_eq!(error_message(&without, raw, "ottla.iceberg.mode=off"), "");
+    assert_eq!(error_message(&new_fixture("ottla.remote.storage.url=file:///a"), "", raw), "");
 }
 
 #[test]
-fn limits_of_brokers_fit_each_other() {
+fn broker_retention_limits_must_be_consistent() {
     let check = |file: &str, set: &str| {
         let file = values(file);
         let set = values(set);

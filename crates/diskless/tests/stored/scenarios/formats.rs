@@ -4,7 +4,7 @@ use ottla_diskless::Error;
 use ottla_object_store::ObjectStore;
 use ottla_wire::records::crc32c;
 
-use super::{broker, journal_one, lead, take_over};
+use super::{broker, journal_one, lead, fail_over};
 use crate::node::{Kind, World, partition};
 
 /// Returns an object's length and a checksum that excludes the trailing CRC. Including it would
@@ -19,9 +19,9 @@ async fn manifests_entries_and_fences_keep_their_bytes() {
     let world = World::new(1, &[Kind::Plain], 1000);
     let first = broker(&world, 1);
     let second = broker(&world, 2);
-    let _former = take_over(&first, 0, 3).await;
+    let _former = fail_over(&first, 0, 3).await;
     journal_one(&first, 0).await;
-    let _leader = take_over(&second, 0, 4).await;
+    let _leader = fail_over(&second, 0, 4).await;
     let manifests = world.keys("/manifest-");
     let journal = world.keys("wal/1/1/0");
     let mut found = Vec::new();
@@ -39,5 +39,5 @@ async fn a_manifest_of_a_later_version_is_neither_read_nor_replaced() {
     let key = format!("snapshots/{}/0/manifest-{:020}", partition(0).topic_id, 1);
     world.store.put(&key, bytes.into()).await.unwrap();
     let outcome = lead(&broker(&world, 1), 0).snapshot().await;
-    assert!(matches!(outcome, Err(Error::Version { version: 2, .. })));
+    assert!(matches!(outcome, Err(Error::UnsupportedVersion { version: 2, .. })));
 }

@@ -3,7 +3,7 @@
 //! # Layout
 //! - `formats`: the encoding of version 1
 //! - `snapshots`: pieces and the manifest chain
-//! - `take_over`: fencing and corruption
+//! - `fail_over`: fencing and corruption
 //! - `journal`: uploads
 //! - `sweep`: garbage collection
 mod formats;
@@ -41,9 +41,9 @@ fn lead(node: &Node, epoch: i32) -> Leader<Handle> {
 }
 
 /// A diskless leader whose log was checked against the history.
-async fn take_over(node: &Node, index: usize, epoch: i32) -> (Leader<Handle>, Arc<Handle>) {
+async fn fail_over(node: &Node, index: usize, epoch: i32) -> (Leader<Handle>, Arc<Handle>) {
     let (mut leader, handle) = node.lead(index, LeaderEpoch(epoch), 10, true);
-    leader.take_over().await.unwrap();
+    leader.fail_over().await.unwrap();
     handle.serve();
     (leader, handle)
 }

@@ -2,14 +2,14 @@
 use ottla_diskless::Error;
 use ottla_ids::{BrokerEpoch, LeaderEpoch};
 
-use super::{PRODUCER, broker, damage, journal_one, lead, produce, rebuilt, take_over};
+use super::{PRODUCER, broker, damage, journal_one, lead, produce, rebuilt, fail_over};
 use crate::node::{Kind, World, partition};
 
 #[tokio::test(start_paused = true)]
 async fn an_unchanged_log_costs_no_request() {
     let world = World::new(1, &[Kind::Compacted], 1000);
     let node = broker(&world, 1);
-    let (mut leader, _) = take_over(&node, 0, 0).await;
+    let (mut leader, _) = fail_over(&node, 0, 0).await;
     produce(&node, 0, 0, 30);
     assert!(leader.snapshot().await.unwrap().is_written);
     node.journal.trim().await.unwrap();
@@ -79,13 +79,13 @@ async fn a_producer_whose_batches_have_expired_is_known_to_the_next_leader() {
     let world = World::new(1, &[Kind::Expiring], 300);
     let first = broker(&world, 1);
     let second = broker(&world, 2);
-    let (mut leader, _) = take_over(&first, 0, 0).await;
+    let (mut leader, _) = fail_over(&first, 0, 0).await;
     first.produce(0, 2, &[(0, Some(0)), (0, Some(1))]);
     produce(&first, 0, 0, 40);
     leader.snapshot().await.unwrap();
     first.maintain(0);
     leader.snapshot().await.unwrap();
-    let _leader = take_over(&second, 0, 1).await;
+    let _leader = fail_over(&second, 0, 1).await;
     assert!(second.log(0, |log| log.log_start_offset()) > 2);
     let expected = first.log(0, |log| log.active_producers());
     assert_eq!(second.log(0, |log| log.active_producers()), expected);
@@ -93,7 +93,7 @@ async fn a_producer_whose_batches_have_expired_is_known_to_the_next_leader() {
     journal_one(&second, 0).await;
     second.disk.kill();
     let third = second.restart(BrokerEpoch(5));
-    take_over(&third, 0, 2).await;
+    fail_over(&third, 0, 2).await;
     assert_eq!(third.log(0, |log| log.active_producers())[1..], expected[1..]);
 }
 

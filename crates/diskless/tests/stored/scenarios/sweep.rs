@@ -2,17 +2,17 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use ottla_diskless::{LogStore, Parts, SWEEP_GRACE};
+use ottla_diskless::{LogStore, LogStoreDependencies, SWEEP_GRACE};
 use ottla_ids::{BrokerEpoch, LeaderEpoch, NodeId};
 use ottla_object_store::ObjectStore;
 
-use super::{broker, journal_one, lead, produce, rebuilt, take_over};
+use super::{broker, journal_one, lead, produce, rebuilt, fail_over};
 use crate::node::{HOUR, Kind, View, World, partition};
-use crate::topic::pass;
+use crate::topic::advance_time;
 
 /// Returns an image without brokers. Leaders in these tests use the image at offset 10.
-fn view(offset: i64, wants_snapshots: Option<bool>) -> View {
-    let topics = wants_snapshots.map(|wants| (partition(0).topic_id, wants)).into_iter().collect();
+fn view(offset: i64, snapshots_enabled: Option<bool>) -> View {
+    let topics = snapshots_enabled.map(|wants| (partition(0).topic_id, wants)).into_iter().collect();
     View { offset, topics, ..View::default() }
 }
 
@@ -21,7 +21,7 @@ async fn swept(world: &World, view: View) -> u64 {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_deleted_topic_goes_at_once_but_by_no_stale_or_foreign_image() {
+async fn deleted_topic_is_swept_immediately_unless_the_image_is_stale_or_foreign() {
     let world = World::new(1, &[Kind::Plain], 1000);
     let node = broker(&world, 1);
     let mut leader = lead(&node, 0);
@@ -30,7 +30,7 @@ async fn a_deleted_topic_goes_at_once_but_by_no_stale_or_foreign_image() {
     assert_eq!(swept(&world, view(11, Some(false))).await, 0, "the grace is not over");
     assert_eq!(swept(&world, view(9, None)).await, 0);
     let foreign =
-        LogStore::simulated(Parts { cluster_id: "theirs".to_owned(), ..world.parts() }, 1000);
+        LogStore::simulated(LogStoreDependencies { cluster_id: "theirs".to_owned(), ..world.parts() }, 1000);
     assert_eq!(foreign.sweep(&view(11, None), Duration::ZERO).await.unwrap().objects, 0);
     assert_eq!(swept(&world, view(11, None)).await, 2);
     assert_eq!(world.store.keys(), [""; 0]);
@@ -43,7 +43,7 @@ async fn a_leader_does_not_build_on_the_pieces_of_a_swept_snapshot() {
     let mut leader = lead(&node, 0);
     produce(&node, 0, 0, 10);
     leader.snapshot().await.unwrap();
-    pass(2 * HOUR).await;
+    advance_time(2 * HOUR).await;
     swept(&world, view(11, Some(false))).await;
     assert_eq!(world.store.keys().len(), 1);
     assert_eq!(world.log_store().describe(&partition(0)).await.unwrap(), None);
@@ -53,7 +53,7 @@ async fn a_leader_does_not_build_on_the_pieces_of_a_swept_snapshot() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_unlisted_piece_goes_once_its_manifest_can_no_longer_be_written() {
+async fn orphaned_piece_is_deleted_once_its_manifest_cannot_be_written() {
     let world = World::new(1, &[Kind::Plain], 1000);
     let node = broker(&world, 1);
     lead(&node, 0).snapshot().await.unwrap();
@@ -72,15 +72,15 @@ async fn a_dead_journal_stays_while_it_is_claimed_and_its_fence_a_day_longer() {
     let world = World::new(1, &[Kind::Plain], 1000);
     let first = broker(&world, 1);
     let second = broker(&world, 2);
-    let _former = take_over(&first, 0, 0).await;
+    let _former = fail_over(&first, 0, 0).await;
     journal_one(&first, 0).await;
-    pass(100 * HOUR).await;
+    advance_time(100 * HOUR).await;
     assert_eq!(swept(&world, view(11, Some(true))).await, 0);
-    let _leader = take_over(&second, 0, 1).await;
+    let _leader = fail_over(&second, 0, 1).await;
     swept(&world, view(11, Some(true))).await;
     let left = ["wal/1/1/00000000000000000001", "wal/1/1/start-00000000000000000001"];
     assert_eq!(world.keys("wal/1/"), left);
-    pass(25 * HOUR).await;
+    advance_time(25 * HOUR).await;
     swept(&world, View { brokers: [(NodeId(1), BrokerEpoch(1))].into(), ..view(11, Some(true)) })
         .await;
     assert_eq!(world.keys("wal/1/"), left);
@@ -93,15 +93,15 @@ async fn records_of_a_registered_broker_that_never_returns_are_deleted() {
     let world = World::new(1, &[Kind::Plain], 1000);
     let first = broker(&world, 1);
     let second = broker(&world, 2);
-    let _former = take_over(&first, 0, 0).await;
+    let _former = fail_over(&first, 0, 0).await;
     journal_one(&first, 0).await;
-    let _leader = take_over(&second, 0, 1).await;
+    let _leader = fail_over(&second, 0, 1).await;
     let registered = || View {
         brokers: [(NodeId(1), BrokerEpoch(1)), (NodeId(2), BrokerEpoch(2))].into(),
         ..view(11, Some(true))
     };
     assert_eq!(swept(&world, registered()).await, 0, "the grace is not over");
-    pass(2 * HOUR).await;
+    advance_time(2 * HOUR).await;
     swept(&world, registered()).await;
     let left = ["wal/1/1/00000000000000000001", "wal/1/1/start-00000000000000000001"];
     assert_eq!(world.keys("wal/1/"), left);
@@ -112,7 +112,7 @@ async fn records_of_a_registered_broker_that_never_returns_are_deleted() {
 async fn pieces_and_journal_stay_when_the_manifest_is_lost() {
     let world = World::new(1, &[Kind::Plain], 1000);
     let node = broker(&world, 1);
-    let (mut leader, _handle) = take_over(&node, 0, 0).await;
+    let (mut leader, _handle) = fail_over(&node, 0, 0).await;
     journal_one(&node, 0).await;
     leader.snapshot().await.unwrap();
     journal_one(&node, 0).await;
@@ -120,7 +120,7 @@ async fn pieces_and_journal_stay_when_the_manifest_is_lost() {
         world.store.delete(&key).await.unwrap();
     }
     let before = world.store.keys();
-    pass(100 * HOUR).await;
+    advance_time(100 * HOUR).await;
     let error = world.log_store().sweep(&view(11, Some(true)), SWEEP_GRACE).await.unwrap_err();
     assert!(error.to_string().contains("no manifest"), "{error}");
     assert_eq!(world.store.keys(), before);
@@ -131,7 +131,7 @@ async fn lost_object_with_the_last_records_of_a_partition_is_reported_until_it_i
     let world = World::new(1, &[Kind::Plain, Kind::Plain], 1000);
     let first = broker(&world, 1);
     let second = broker(&world, 2);
-    let _former = (take_over(&first, 0, 0).await, take_over(&first, 1, 0).await);
+    let _former = (fail_over(&first, 0, 0).await, fail_over(&first, 1, 0).await);
     for index in [0, 0, 1] {
         journal_one(&first, index).await;
     }
@@ -144,11 +144,11 @@ async fn lost_object_with_the_last_records_of_a_partition_is_reported_until_it_i
     assert_eq!(log.log_end_offset(), 1);
     assert_eq!(store.missing_journal_object(&partition(0)), Some(world.store.url(lost)));
     let (mut leader, _handle) = second.lead(0, LeaderEpoch(1), 10, true);
-    let error = leader.take_over().await.unwrap_err();
+    let error = leader.fail_over().await.unwrap_err();
     assert!(error.to_string().contains(lost), "{error}");
 
     world.store.put(lost, Bytes::new()).await.unwrap();
-    leader.take_over().await.unwrap();
+    leader.fail_over().await.unwrap();
     assert_eq!(second.log(0, |log| log.log_end_offset()), 1);
 }
 
@@ -160,7 +160,7 @@ async fn rebuilds_of_all_partitions_read_the_journal_once() {
     let node = broker(&world, 1);
     let mut leaders = Vec::new();
     for index in 0..PARTITIONS {
-        leaders.push(take_over(&node, index, 0).await);
+        leaders.push(fail_over(&node, index, 0).await);
     }
     for _ in 0..OBJECTS {
         journal_one(&node, 0).await;

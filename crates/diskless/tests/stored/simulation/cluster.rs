@@ -5,13 +5,13 @@ use std::time::Duration;
 use ottla_diskless::{JournalId, SWEEP_GRACE};
 use ottla_ids::{BrokerEpoch, LeaderEpoch, NodeId};
 use ottla_object_store::Faults;
-use ottla_sim::Dice;
+use ottla_sim::SimRng;
 use tokio::task::JoinHandle;
 
-use super::Seen;
-use super::process::{Opening, Process, assert_expected_error};
+use super::Coverage;
+use super::process::{FirstOperation, Process, assert_expected_error};
 use crate::node::{HOUR, Kind, Node, View, World, partition};
-use crate::topic::pass;
+use crate::topic::advance_time;
 
 pub const BROKERS: usize = 3;
 
@@ -22,7 +22,7 @@ pub struct Assignment {
     pub leader: Option<usize>,
     pub epoch: LeaderEpoch,
     pub is_diskless: bool,
-    pub wants_snapshots: bool,
+    pub snapshots_enabled: bool,
     /// True if every acknowledged record is in object storage.
     pub is_in_store: bool,
     /// The leader's disk may lack acknowledged records.
@@ -30,7 +30,7 @@ pub struct Assignment {
 }
 
 pub struct Cluster<'a> {
-    pub dice: Dice,
+    pub rng: SimRng,
     pub world: World,
     /// The current process of each broker, followed by the zombie processes.
     pub processes: Vec<Process>,
@@ -38,30 +38,30 @@ pub struct Cluster<'a> {
     /// All images so far.
     pub views: Vec<View>,
     pub sweeps: Vec<JoinHandle<()>>,
-    pub seen: &'a mut Seen,
+    pub coverage: &'a mut Coverage,
     values: u64,
 }
 
 impl<'a> Cluster<'a> {
-    pub fn new(seed: u64, seen: &'a mut Seen) -> Self {
-        let dice = Dice::new(seed);
+    pub fn new(seed: u64, coverage: &'a mut Coverage) -> Self {
+        let rng = SimRng::new(seed);
         let all = [Kind::Plain, Kind::Expiring, Kind::Compacted, Kind::Compacted, Kind::Tiered];
-        let kinds: Vec<Kind> = (0..=dice.below(3)).map(|_| dice.pick(&all)).collect();
-        let world = World::new(seed, &kinds, dice.pick(&[150, 600, 4000]));
-        let one_in = dice.pick(&[0, 100, 25]);
+        let kinds: Vec<Kind> = (0..=rng.below(3)).map(|_| rng.pick(&all)).collect();
+        let world = World::new(seed, &kinds, rng.pick(&[150, 600, 4000]));
+        let one_in = rng.pick(&[0, 100, 25]);
         world.store.set_faults(Faults {
-            delay_max: Duration::from_millis(dice.pick(&[2, 30, 200])),
+            delay_max: Duration::from_millis(rng.pick(&[2, 30, 200])),
             lost_request: one_in * 2,
             lost_response: one_in * 2,
             late: one_in * 2,
             repeated: one_in / 2,
-            late_max: Duration::from_secs(dice.pick(&[1, 20, 900])),
+            late_max: Duration::from_secs(rng.pick(&[1, 20, 900])),
         });
         let assignment = |_| Assignment {
             leader: Some(0),
             epoch: LeaderEpoch::NONE,
-            is_diskless: !dice.one_in(4),
-            wants_snapshots: true,
+            is_diskless: !rng.one_in(4),
+            snapshots_enabled: true,
             is_in_store: false,
             needs_store: false,
         };
@@ -70,55 +70,55 @@ impl<'a> Cluster<'a> {
         let views = vec![View::default()];
         let sweeps = Vec::new();
         let mut cluster =
-            Self { dice, world, processes, assignments, views, sweeps, seen, values: 0 };
+            Self { rng, world, processes, assignments, views, sweeps, coverage, values: 0 };
         for broker in 0..BROKERS {
             let process = cluster.start(broker);
             cluster.processes.push(process);
         }
-        (0..kinds.len()).for_each(|index| cluster.appoint(index));
+        (0..kinds.len()).for_each(|index| cluster.start_epoch(index));
         cluster
     }
 
-    pub async fn step(&mut self, is_told: bool) {
-        let index = self.dice.below(self.assignments.len() as u64) as usize;
-        let any = self.dice.below(self.processes.len() as u64) as usize;
-        let broker = self.dice.below(BROKERS as u64) as usize;
-        let choice = self.dice.below(100);
-        if is_told {
-            self.tell(choice, index, any, broker);
+    pub async fn step(&mut self, is_verbose: bool) {
+        let index = self.rng.below(self.assignments.len() as u64) as usize;
+        let any = self.rng.below(self.processes.len() as u64) as usize;
+        let broker = self.rng.below(BROKERS as u64) as usize;
+        let choice = self.rng.below(100);
+        if is_verbose {
+            self.print_state(choice, index, any, broker);
         }
         match choice {
             0..36 => self.produce_everywhere(index).await,
-            36..46 => self.ask_for_snapshots(index),
-            46..56 => self.awake().for_each(|process| process.node.maintain(index)),
+            36..46 => self.request_snapshots(index),
+            46..56 => self.running().for_each(|process| process.node.maintain(index)),
             56..64 => {
                 for process in &mut self.processes {
                     process.begin_trim().await;
                 }
             }
-            64..72 => self.give_away(index, (!self.dice.one_in(8)).then_some(broker)).await,
-            72..75 => self.hear_of_leaders(any).await,
+            64..72 => self.move_leadership(index, (!self.rng.one_in(8)).then_some(broker)).await,
+            72..75 => self.learn_leaders(any).await,
             75..77 => self.pause(any),
             77..82 => self.processes.iter().for_each(wake),
             82..85 => self.crash(broker).await,
-            85 => self.processes[broker].node.disk.stop_after(self.dice.below(60)),
+            85 => self.processes[broker].node.disk.stop_after(self.rng.below(60)),
             86..88 => self.replace(broker).await,
             88..91 => self.switch(index).await,
             91..93 => self.bump(index).await,
             93 => self.delete_records(index),
             94..96 => self.check_rebuild(index).await,
             96..98 => self.begin_sweep(),
-            98 => self.world.store.start_outage(Duration::from_secs(self.dice.pick(&[2, 40]))),
+            98 => self.world.store.start_outage(Duration::from_secs(self.rng.pick(&[2, 40]))),
             _ => {
-                tokio::time::advance(HOUR * self.dice.pick(&[2, 13, 30])).await;
+                tokio::time::advance(HOUR * self.rng.pick(&[2, 13, 30])).await;
                 self.begin_sweep();
             }
         }
-        pass(Duration::from_millis(self.dice.pick(&[1, 20, 300, 2000]))).await;
+        advance_time(Duration::from_millis(self.rng.pick(&[1, 20, 300, 2000]))).await;
         self.restart_stopped().await;
     }
 
-    fn tell(&self, choice: u64, index: usize, any: usize, broker: usize) {
+    fn print_state(&self, choice: u64, index: usize, any: usize, broker: usize) {
         for (index, assignment) in self.assignments.iter().enumerate() {
             let end = self.world.histories[index].lock().end();
             println!("  {index} {:?}, acknowledged {end}: {assignment:?}", self.world.kinds[index]);
@@ -134,7 +134,7 @@ impl<'a> Cluster<'a> {
         println!("step {choice}: partition {index}, process {any}, broker {broker}");
     }
 
-    fn awake(&self) -> impl Iterator<Item = &Process> {
+    fn running(&self) -> impl Iterator<Item = &Process> {
         self.processes.iter().filter(|process| !process.is_paused())
     }
 
@@ -171,78 +171,78 @@ impl<'a> Cluster<'a> {
     }
 
     /// Starts a partition's next epoch on its leader, which must have no task for the partition.
-    pub fn appoint(&mut self, index: usize) {
+    pub fn start_epoch(&mut self, index: usize) {
         self.assignments[index].epoch = self.assignments[index].epoch.next();
-        let Assignment { leader, epoch, is_diskless, wants_snapshots, needs_store, .. } =
+        let Assignment { leader, epoch, is_diskless, snapshots_enabled, needs_store, .. } =
             self.assignments[index];
         let offset = self.publish(|view| {
-            _ = view.topics.insert(partition(index).topic_id, wants_snapshots || needs_store)
+            _ = view.topics.insert(partition(index).topic_id, snapshots_enabled || needs_store)
         });
         let Some(process) = leader.map(|leader| &mut self.processes[leader]) else { return };
         let is_serving = process.node.replicas[index].lock().is_serving;
-        let opening = match (is_diskless, is_serving, needs_store) {
-            (true, true, _) => Opening::Claim,
-            (true, false, _) => Opening::TakeOver,
-            (false, false, true) => Opening::Recover,
-            (false, ..) => Opening::Snapshot,
+        let first_operation = match (is_diskless, is_serving, needs_store) {
+            (true, true, _) => FirstOperation::Claim,
+            (true, false, _) => FirstOperation::Failover,
+            (false, false, true) => FirstOperation::Recover,
+            (false, ..) => FirstOperation::Snapshot,
         };
         let (leader, handle) = process.node.lead(index, epoch, offset, is_diskless);
-        if opening == Opening::Snapshot {
+        if first_operation == FirstOperation::Snapshot {
             handle.serve();
         }
-        process.run(index, (leader, handle), opening, wants_snapshots);
+        process.run(index, (leader, handle), first_operation, snapshots_enabled);
     }
 
     /// Appends a few times, with short waits, on every process that believes it is the leader.
     pub async fn produce_everywhere(&mut self, index: usize) {
-        for _ in 0..=self.dice.below(4) {
+        for _ in 0..=self.rng.below(4) {
             for process in self.processes.iter().filter(|process| !process.is_paused()) {
                 let record = |_| {
                     self.values += 1;
-                    (self.dice.below(6) as u8, (!self.dice.one_in(3)).then_some(self.values))
+                    (self.rng.below(6) as u8, (!self.rng.one_in(3)).then_some(self.values))
                 };
-                let records: Vec<_> = (0..=self.dice.below(3)).map(record).collect();
-                process.node.produce(index, self.dice.between(1, 6), &records);
-                if self.dice.one_in(2) {
-                    process.node.end_transaction(index, self.dice.one_in(2));
+                let records: Vec<_> = (0..=self.rng.below(3)).map(record).collect();
+                process.node.produce(index, self.rng.between(1, 6), &records);
+                if self.rng.one_in(2) {
+                    process.node.end_transaction(index, self.rng.one_in(2));
                 }
-                if !self.dice.one_in(4) {
+                if !self.rng.one_in(4) {
                     process.node.commit(index);
                 }
             }
-            pass(Duration::from_millis(self.dice.pick(&[0, 15, 60]))).await;
+            advance_time(Duration::from_millis(self.rng.pick(&[0, 15, 60]))).await;
         }
     }
 
-    pub fn ask_for_snapshots(&self, index: usize) {
+    pub fn request_snapshots(&self, index: usize) {
         for (handle, _) in self.processes.iter().filter_map(|it| it.leaders[index].as_ref()) {
-            handle.wants_snapshot.notify_one();
+            handle.snapshot_requested.notify_one();
         }
     }
 
     /// Moves a partition to another broker or leaves it leaderless, without notifying the previous
     /// leader.
-    pub async fn give_away(&mut self, index: usize, taker: Option<usize>) {
+    pub async fn move_leadership(&mut self, index: usize, new_leader: Option<usize>) {
         self.observe(index);
         let assignment = &mut self.assignments[index];
-        if !assignment.is_in_store || assignment.leader == taker {
+        if !assignment.is_in_store || assignment.leader == new_leader {
             return;
         }
-        assignment.leader = taker;
+        assignment.leader = new_leader;
         assignment.needs_store = true;
-        if let Some(taker) = taker {
-            self.seen.moves += 1;
-            self.resign(taker, index).await;
+        if let Some(new_leader) = new_leader {
+            self.coverage.moves += 1;
+            self.resign(new_leader, index).await;
         }
-        self.appoint(index);
+        self.start_epoch(index);
     }
 
     async fn resign(&mut self, process: usize, index: usize) {
         self.processes[process].node.resign(index);
-        self.seen.fenced_leaders += u64::from(self.processes[process].drop_leader(index).await);
+        self.coverage.fenced_leaders += u64::from(self.processes[process].drop_leader(index).await);
     }
 
-    pub async fn hear_of_leaders(&mut self, process: usize) {
+    pub async fn learn_leaders(&mut self, process: usize) {
         for index in 0..self.assignments.len() {
             if self.assignments[index].leader != Some(process) {
                 self.resign(process, index).await;
@@ -252,7 +252,7 @@ impl<'a> Cluster<'a> {
 
     fn pause(&self, process: usize) {
         let link = &self.processes[process].node.link;
-        if self.dice.one_in(2) {
+        if self.rng.one_in(2) {
             link.pauses_at_journal.store(true, Ordering::Relaxed)
         } else {
             _ = link.is_paused.send_replace(true);
@@ -274,17 +274,17 @@ impl<'a> Cluster<'a> {
     }
 
     async fn crash(&mut self, broker: usize) {
-        self.seen.crashes += 1;
+        self.coverage.crashes += 1;
         let led = self.lose_leader(broker);
         let node = self.processes.remove(broker).kill().await;
-        if self.dice.one_in(2) {
+        if self.rng.one_in(2) {
             node.disk.crash()
         } else {
             node.disk.kill()
         }
         let process = Process::new(node.restart(self.register(broker).broker_epoch));
         self.processes.insert(broker, process);
-        led.into_iter().for_each(|index| self.appoint(index));
+        led.into_iter().for_each(|index| self.start_epoch(index));
     }
 
     /// Starts a broker on an empty disk while its previous process keeps running.
@@ -293,12 +293,12 @@ impl<'a> Cluster<'a> {
         if self.assignments.iter().any(|it| it.leader == Some(broker) && !it.is_in_store) {
             return;
         }
-        self.seen.lost_disks += 1;
+        self.coverage.lost_disks += 1;
         let led = self.lose_leader(broker);
         let process = self.start(broker);
         let former = std::mem::replace(&mut self.processes[broker], process);
         self.processes.push(former);
-        led.into_iter().for_each(|index| self.appoint(index));
+        led.into_iter().for_each(|index| self.start_epoch(index));
         if self.processes.len() > BROKERS + 2 {
             self.processes.remove(BROKERS).kill().await;
         }
@@ -316,7 +316,7 @@ impl<'a> Cluster<'a> {
         let Some(leader) = self.assignments[index].leader else { return };
         self.processes[leader].drop_leader(index).await;
         self.observe(index);
-        self.seen.switches += 1;
+        self.coverage.switches += 1;
         let assignment = &mut self.assignments[index];
         // The disk becomes the source of truth, so it must have all records.
         if assignment.is_diskless
@@ -327,15 +327,15 @@ impl<'a> Cluster<'a> {
         assignment.is_diskless = !assignment.is_diskless;
         assignment.is_in_store = false;
         self.world.histories[index].lock().deleted_before = (0, assignment.epoch.next());
-        assignment.wants_snapshots = assignment.is_diskless || self.dice.one_in(2);
-        self.appoint(index);
+        assignment.snapshots_enabled = assignment.is_diskless || self.rng.one_in(2);
+        self.start_epoch(index);
     }
 
     async fn bump(&mut self, index: usize) {
         let Some(leader) = self.assignments[index].leader else { return };
         self.processes[leader].drop_leader(index).await;
         self.observe(index);
-        self.appoint(index);
+        self.start_epoch(index);
     }
 
     fn delete_records(&self, index: usize) {
@@ -345,17 +345,17 @@ impl<'a> Cluster<'a> {
         if node.replicas[index].lock().is_serving {
             node.delete_records(
                 index,
-                self.dice.between(offsets.log_start, offsets.high_watermark + 1),
+                self.rng.between(offsets.log_start, offsets.high_watermark + 1),
             );
         }
     }
 
     /// Starts a sweep with a randomly chosen, possibly stale, image.
     fn begin_sweep(&mut self) {
-        let age = if self.dice.one_in(2) { 0 } else { self.dice.below(self.views.len() as u64) };
+        let age = if self.rng.one_in(2) { 0 } else { self.rng.below(self.views.len() as u64) };
         let view = self.views[self.views.len() - 1 - age as usize].clone();
         let store = self.world.log_store();
-        let grace = self.dice.pick(&[SWEEP_GRACE, Duration::ZERO]);
+        let grace = self.rng.pick(&[SWEEP_GRACE, Duration::ZERO]);
         self.sweeps.push(tokio::spawn(async move {
             store
                 .sweep(&view, grace)

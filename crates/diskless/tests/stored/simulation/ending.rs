@@ -1,14 +1,14 @@
 //! Checks of a restore, and of a cluster that has healed.
 use std::time::Duration;
 
-use ottla_diskless::{SWEEP_GRACE, Stored};
+use ottla_diskless::{SWEEP_GRACE, StoredLog};
 use ottla_log::Log;
 use ottla_object_store::Faults;
 
 use super::cluster::{BROKERS, Cluster, wake};
 use super::process::{assert_expected_error, stop};
 use crate::node::{HOUR, partition};
-use crate::topic::pass;
+use crate::topic::advance_time;
 
 impl Cluster<'_> {
     /// Rebuilds a log from object storage only, which must work at any point in a run.
@@ -18,13 +18,13 @@ impl Cluster<'_> {
         }
     }
 
-    async fn rebuild(&mut self, index: usize) -> ottla_diskless::Result<Option<(Stored, Log)>> {
+    async fn rebuild(&mut self, index: usize) -> ottla_diskless::Result<Option<(StoredLog, Log)>> {
         let mut log = self.world.new_log(index);
         let Some(stored) = self.world.log_store().rebuild(&partition(index), &mut log).await?
         else {
             return Ok(None);
         };
-        self.seen.rebuilds += 1;
+        self.coverage.rebuilds += 1;
         assert_eq!(
             (stored.log_start, stored.log_end),
             (log.log_start_offset(), log.high_watermark())
@@ -57,22 +57,22 @@ impl Cluster<'_> {
         self.restart_stopped().await;
         for index in 0..self.assignments.len() {
             if self.assignments[index].leader.is_none() {
-                self.give_away(index, Some(0)).await;
+                self.move_leadership(index, Some(0)).await;
             }
-            if !self.assignments[index].wants_snapshots {
+            if !self.assignments[index].snapshots_enabled {
                 self.switch(index).await;
             }
         }
-        pass(HOUR).await;
+        advance_time(HOUR).await;
         for index in 0..self.assignments.len() {
             self.produce_everywhere(index).await;
         }
-        pass(HOUR).await;
+        advance_time(HOUR).await;
         for former in self.processes.split_off(BROKERS) {
             former.kill().await;
         }
         for broker in 0..BROKERS {
-            self.hear_of_leaders(broker).await;
+            self.learn_leaders(broker).await;
         }
         for sweep in std::mem::take(&mut self.sweeps) {
             stop(sweep).await;
@@ -90,23 +90,23 @@ impl Cluster<'_> {
             (end, end),
             "partition {index} is stuck"
         );
-        self.seen.records += end as u64;
+        self.coverage.records += end as u64;
         node.feed.read_to_end();
         if self.assignments[index].is_diskless {
             assert_eq!(self.rebuild(index).await.unwrap().unwrap().0.log_end, end);
         }
-        self.ask_for_snapshots(index);
-        pass(HOUR).await;
+        self.request_snapshots(index);
+        advance_time(HOUR).await;
         let (stored, log) = self.rebuild(index).await.unwrap().unwrap();
         assert_eq!((stored.log_start, stored.log_end), (offsets.log_start, end));
         let segments = self.world.log_store().remote_segments(&partition(index)).await.unwrap();
-        self.seen.remote_segments += segments.len() as u64;
-        let reach = |reach: i64, it: &ottla_tiered::RemoteSegment| {
-            if it.start_offset <= reach { reach.max(it.next_offset()) } else { reach }
+        self.coverage.remote_segments += segments.len() as u64;
+        let covered_end = |covered_end: i64, it: &ottla_tiered::RemoteSegment| {
+            if it.start_offset <= covered_end { covered_end.max(it.next_offset()) } else { covered_end }
         };
         // A crash may have undone an advance of the log start offset.
         let start = stored.log_start.max(self.world.histories[index].lock().floor);
-        assert!(segments.iter().fold(start, reach) >= log.local_log_start_offset());
+        assert!(segments.iter().fold(start, covered_end) >= log.local_log_start_offset());
     }
 
     async fn check_only_needed_objects_are_left(&mut self) {
@@ -130,7 +130,7 @@ impl Cluster<'_> {
 
     async fn sweep_for_days(&self) {
         for _ in 0..3 {
-            pass(25 * HOUR + Duration::from_secs(1)).await;
+            advance_time(25 * HOUR + Duration::from_secs(1)).await;
             self.world.log_store().sweep(self.views.last().unwrap(), SWEEP_GRACE).await.unwrap();
         }
     }

@@ -12,7 +12,7 @@ mod cluster;
 mod ending;
 mod process;
 
-use ottla_sim::{Seed, seeds};
+use ottla_sim::{SeedGuard, seeds};
 
 use cluster::Cluster;
 
@@ -21,7 +21,7 @@ const STEPS: usize = 150;
 
 /// Counts of the situations that a run has covered.
 #[derive(Debug, Default)]
-struct Seen {
+struct Coverage {
     records: u64,
     moves: u64,
     fenced_leaders: u64,
@@ -33,23 +33,23 @@ struct Seen {
 }
 
 #[test]
-fn no_acknowledged_record_is_lost_doubled_or_reordered_and_no_object_is_left() {
-    let mut seen = Seen::default();
+fn no_acknowledged_record_is_lost_duplicated_or_reordered_and_no_object_is_left() {
+    let mut coverage = Coverage::default();
     for seed in seeds(SEEDS) {
-        let _seed = Seed(seed);
+        let _seed = SeedGuard(seed);
         let runtime =
             tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build();
         runtime.unwrap().block_on(async {
-            let mut cluster = Cluster::new(seed, &mut seen);
+            let mut cluster = Cluster::new(seed, &mut coverage);
             for _ in 0..STEPS {
                 cluster.step(seeds(SEEDS).count() == 1).await;
             }
             cluster.finish().await;
         });
     }
-    println!("{} seeds: {seen:?}", seeds(SEEDS).count());
-    let Seen { moves, fenced_leaders, crashes, lost_disks, switches, rebuilds, .. } = seen;
+    println!("{} seeds: {coverage:?}", seeds(SEEDS).count());
+    let Coverage { moves, fenced_leaders, crashes, lost_disks, switches, rebuilds, .. } = coverage;
     let counts = [moves, fenced_leaders, crashes, lost_disks, switches, rebuilds];
-    let is_wild = counts.iter().chain([&seen.records, &seen.remote_segments]).all(|it| *it > 20);
-    assert!(seeds(SEEDS).count() < SEEDS as usize || is_wild, "too tame: {seen:?}");
+    let covers_all_cases = counts.iter().chain([&coverage.records, &coverage.remote_segments]).all(|it| *it > 20);
+    assert!(seeds(SEEDS).count() < SEEDS as usize || covers_all_cases, "too tame: {coverage:?}");
 }

@@ -8,7 +8,7 @@ use ottla_world::memory::MemoryDisk;
 use tokio::task::JoinHandle;
 
 use crate::node::{Handle, Kind, Node, partition};
-use crate::topic::pass;
+use crate::topic::advance_time;
 
 const BACKOFF: Duration = Duration::from_millis(700);
 
@@ -22,8 +22,8 @@ pub struct Process {
 
 /// A leader's first operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Opening {
-    TakeOver,
+pub enum FirstOperation {
+    Failover,
     Recover,
     Claim,
     Snapshot,
@@ -39,8 +39,8 @@ pub async fn stop(task: JoinHandle<()>) {
 
 /// Fails on an error that no fault of the simulation explains.
 pub fn assert_expected_error(error: &Error, disk: Option<&MemoryDisk>) {
-    use Error::{Contended, NotLoaded, Over, Store, Superseded};
-    let is_usual = matches!(error, Over | Superseded { .. } | Store(_) | Contended | NotLoaded);
+    use Error::{Conflict, NotLoaded, Cancelled, Store, Superseded};
+    let is_usual = matches!(error, Cancelled | Superseded { .. } | Store(_) | Conflict | NotLoaded);
     assert!(is_usual || disk.is_some_and(MemoryDisk::is_stopped), "{error}");
 }
 
@@ -52,7 +52,7 @@ impl Process {
                 journal.wait().await;
                 let outcome =
                     journal.upload().await.inspect_err(|error| assert_expected_error(error, None));
-                pass(if outcome.is_ok() { Duration::from_millis(10) } else { BACKOFF }).await;
+                advance_time(if outcome.is_ok() { Duration::from_millis(10) } else { BACKOFF }).await;
             }
         });
         Self { leaders: node.replicas.iter().map(|_| None).collect(), node, uploads, trim: None }
@@ -67,8 +67,8 @@ impl Process {
         &mut self,
         index: usize,
         leader: (Leader<Handle>, Arc<Handle>),
-        opening: Opening,
-        wants_snapshots: bool,
+        first_operation: FirstOperation,
+        snapshots_enabled: bool,
     ) {
         let (mut leader, handle) = leader;
         let node = &self.node;
@@ -78,32 +78,32 @@ impl Process {
         let epoch = node.replicas[index].lock().epoch.unwrap();
         let mut copier = (node.world.kinds[index] == Kind::Tiered)
             .then(|| ottla_tiered::Leader::new(Arc::clone(&node.remote), partition(index), epoch));
-        if opening == Opening::TakeOver {
-            leader.expect_take_over();
+        if first_operation == FirstOperation::Failover {
+            leader.register_failover();
         }
         let task = tokio::spawn(async move {
-            let mut call = opening;
-            while wants_snapshots || call == Opening::Recover {
+            let mut call = first_operation;
+            while snapshots_enabled || call == FirstOperation::Recover {
                 let outcome = match call {
-                    Opening::TakeOver => leader.take_over().await.map(|()| log.serve()),
-                    Opening::Recover => leader.recover().await.map(|()| log.serve()),
-                    Opening::Claim => leader.claim().await,
-                    Opening::Snapshot => leader.snapshot().await.map(drop),
+                    FirstOperation::Failover => leader.fail_over().await.map(|()| log.serve()),
+                    FirstOperation::Recover => leader.recover().await.map(|()| log.serve()),
+                    FirstOperation::Claim => leader.claim().await,
+                    FirstOperation::Snapshot => leader.snapshot().await.map(drop),
                 };
                 match outcome.inspect_err(|error| assert_expected_error(error, Some(&disk))) {
-                    Ok(()) if !wants_snapshots => return,
-                    Ok(()) => call = Opening::Snapshot,
-                    Err(Error::Over | Error::Superseded { .. }) => return,
+                    Ok(()) if !snapshots_enabled => return,
+                    Ok(()) => call = FirstOperation::Snapshot,
+                    Err(Error::Cancelled | Error::Superseded { .. }) => return,
                     Err(_) => {
                         feed.read_to_end();
-                        pass(BACKOFF).await;
+                        advance_time(BACKOFF).await;
                         continue;
                     }
                 }
                 if let Some(copier) = &mut copier {
                     let _ = copier.copy(log.as_ref()).await;
                 }
-                log.wants_snapshot.notified().await;
+                log.snapshot_requested.notified().await;
             }
         });
         self.leaders[index] = Some((handle, task));

@@ -108,7 +108,7 @@ fn non_empty_groups_are_not_deleted() {
         response.results.iter().map(|result| code(result.error_code)).collect::<Vec<_>>()
     };
     assert_eq!(delete(&mut harness), [ErrorCode::NonEmptyGroup, ErrorCode::GroupIdNotFound]);
-    harness.pass(10_000);
+    harness.advance(10_000);
     assert_eq!(harness.state(), "Empty");
     assert_eq!(harness.committed().len(), 1);
     assert_eq!(delete(&mut harness), [ErrorCode::None, ErrorCode::GroupIdNotFound]);
@@ -120,11 +120,11 @@ fn non_empty_groups_are_not_deleted() {
 }
 
 #[test]
-fn refused_first_join_creates_an_empty_group() {
+fn rejected_first_join_creates_an_empty_group() {
     let mut harness = Harness::new(Config::default());
     let mut request = join_request("");
     request.protocols.clear();
-    harness.ask(9, Body::JoinGroup(request));
+    harness.send_request(9, Body::JoinGroup(request));
     assert_eq!(harness.state(), "Empty");
     harness.reload();
     assert_eq!(harness.state(), "Empty", "a record says that it exists");

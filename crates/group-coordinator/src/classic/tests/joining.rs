@@ -10,13 +10,13 @@ fn join_error(
     version: i16,
     request: JoinGroupRequest,
 ) -> (ErrorCode, String) {
-    let token = harness.ask(version, Body::JoinGroup(request));
+    let token = harness.send_request(version, Body::JoinGroup(request));
     let response = harness.joined(token);
     (code(response.error_code), response.member_id)
 }
 
 #[test]
-fn invalid_joins_are_refused() {
+fn invalid_joins_are_rejected() {
     let base = join_request("");
     let cases: [(&str, JoinGroupRequest, ErrorCode); 8] = [
         (
@@ -58,16 +58,16 @@ fn invalid_joins_are_refused() {
     for (name, request, expected) in cases {
         let member_id = request.member_id.clone();
         let mut harness = Harness::new(Config::default());
-        let (error, answered) = join_error(&mut harness, 9, request);
+        let (error, returned_id) = join_error(&mut harness, 9, request);
         assert_eq!(error, expected, "{name}");
         if expected != ErrorCode::MemberIdRequired {
-            assert_eq!(answered, member_id, "{name}");
+            assert_eq!(returned_id, member_id, "{name}");
         }
     }
 }
 
 #[test]
-fn member_with_other_protocols_is_refused() {
+fn member_with_other_protocols_is_rejected() {
     let (mut harness, _) = Harness::stable(1);
     let base = join_request("");
     for (name, request) in [
@@ -99,13 +99,13 @@ fn member_id_is_the_client_id_and_a_random_uuid() {
 fn new_group_waits_for_more_members() {
     let mut harness = Harness::new(Config::default());
     let (first, first_join) = harness.join_new();
-    harness.pass(2_999);
+    harness.advance(2_999);
     let (_, second_join) = harness.join_new();
     assert_eq!(harness.state(), "PreparingRebalance");
     // The second member joined during the delay, so another delay follows.
-    harness.pass(1);
-    assert!(harness.answer(first_join).is_none());
-    harness.pass(3_000);
+    harness.advance(1);
+    assert!(harness.take_response(first_join).is_none());
+    harness.advance(3_000);
     let response = harness.joined(first_join);
     assert_eq!(response.generation_id, 1);
     assert_eq!(response.protocol_name.as_deref(), Some("range"));
@@ -121,11 +121,11 @@ fn initial_delay_ends_at_the_rebalance_timeout() {
     let config = Config { group_initial_rebalance_delay_ms: 50_000, ..Config::default() };
     let mut harness = Harness::new(config);
     let (_, first) = harness.join_new();
-    harness.pass(49_999);
+    harness.advance(49_999);
     harness.join_new();
-    harness.pass(10_000);
-    assert!(harness.answer(first).is_none());
-    harness.pass(1);
+    harness.advance(10_000);
+    assert!(harness.take_response(first).is_none());
+    harness.advance(1);
     assert_eq!(harness.joined(first).generation_id, 1);
 }
 
@@ -142,28 +142,28 @@ fn old_versions_join_without_a_member_id() {
     for (version, no_protocol) in [(0, Some("")), (3, Some("")), (7, None)] {
         let mut harness = Harness::new(Config::default());
         if version < 4 {
-            let token = harness.ask(version, Body::JoinGroup(join_request("")));
-            harness.pass(3_000);
+            let token = harness.send_request(version, Body::JoinGroup(join_request("")));
+            harness.advance(3_000);
             let response = harness.joined(token);
             assert_eq!(code(response.error_code), ErrorCode::None);
             assert_eq!(response.members.len(), 1);
         }
-        let token = harness.ask(version, Body::JoinGroup(join_request("absent")));
-        let refusal = harness.joined(token);
-        assert_eq!(refusal.protocol_name.as_deref(), no_protocol, "version {version}");
+        let token = harness.send_request(version, Body::JoinGroup(join_request("absent")));
+        let error = harness.joined(token);
+        assert_eq!(error.protocol_name.as_deref(), no_protocol, "version {version}");
     }
 }
 
 #[test]
 fn version_0_uses_the_session_timeout_for_rebalances() {
     let mut harness = Harness::new(Config::default());
-    let token = harness.ask(0, Body::JoinGroup(join_request("")));
-    harness.pass(3_000);
+    let token = harness.send_request(0, Body::JoinGroup(join_request("")));
+    harness.advance(3_000);
     let old = harness.joined(token);
     harness.sync(&old.member_id, 1, &[]);
     let (_, joining) = harness.join_new();
     // The old member is removed no later than its session timeout.
-    harness.pass(SESSION_MS);
+    harness.advance(SESSION_MS);
     assert_eq!(harness.joined(joining).members.len(), 1);
 }
 
@@ -181,10 +181,10 @@ fn common_protocol_with_most_votes_is_chosen() {
             .map(|names| {
                 let protocols = names.iter().map(|name| protocol(name, Bytes::new())).collect();
                 let request = JoinGroupRequest { protocols, ..join_request("") };
-                harness.ask(3, Body::JoinGroup(request))
+                harness.send_request(3, Body::JoinGroup(request))
             })
             .collect();
-        harness.await_answer(joins[0]);
+        harness.await_response(joins[0]);
         for join in joins {
             assert_eq!(harness.joined(join).protocol_name.as_deref(), Some(expected));
         }
@@ -192,28 +192,28 @@ fn common_protocol_with_most_votes_is_chosen() {
 }
 
 #[test]
-fn full_group_refuses_new_members() {
+fn full_group_rejects_new_members() {
     let config = Config { group_max_size: 2, ..Config::default() };
     let mut harness = Harness::new(config);
     let (first, first_join) = harness.join_new();
     let (second, second_join) = harness.join_new();
-    let refused = |harness: &mut Harness| {
+    let rejected = |harness: &mut Harness| {
         assert_eq!(
             join_error(harness, 3, join_request("")),
             (ErrorCode::GroupMaxSizeReached, String::new())
         );
     };
-    refused(&mut harness);
-    harness.await_answer(first_join);
+    rejected(&mut harness);
+    harness.await_response(first_join);
     assert_eq!(harness.joined(first_join).generation_id, 1);
     assert_eq!(harness.joined(second_join).generation_id, 1);
-    refused(&mut harness);
+    rejected(&mut harness);
     harness.sync_all(&[first, second], 1);
-    refused(&mut harness);
+    rejected(&mut harness);
 }
 
 #[test]
-fn loaded_group_above_its_size_limit_refuses_the_last_members() {
+fn loaded_group_above_its_size_limit_rejects_the_last_members() {
     let (big, members) = Harness::stable(3);
     let mut harness = Harness::new(Config { group_max_size: 2, ..Config::default() });
     harness.rewrite(|log| log.clone_from(&big.log));
@@ -246,7 +246,7 @@ fn rejoin_of_the_leader_or_with_changes_causes_a_rebalance() {
 
     let mut request = join_request(&members[1]);
     request.protocols.push(protocol("sticky", Bytes::new()));
-    harness.ask(9, Body::JoinGroup(request));
+    harness.send_request(9, Body::JoinGroup(request));
     assert_eq!(harness.state(), "PreparingRebalance");
 }
 
@@ -279,7 +279,7 @@ fn repeated_join_replaces_the_waiting_one() {
 fn new_member_causes_a_rebalance() {
     let (mut harness, members) = Harness::stable(2);
     let (_, new_member) = harness.join_new();
-    assert!(harness.answer(new_member).is_none());
+    assert!(harness.take_response(new_member).is_none());
     let joins: Vec<_> = members.iter().map(|member_id| harness.rejoin(member_id)).collect();
     let sizes: Vec<usize> =
         joins.into_iter().map(|join| harness.joined(join).members.len()).collect();
@@ -288,20 +288,20 @@ fn new_member_causes_a_rebalance() {
 }
 
 #[test]
-fn rebalance_waits_for_given_out_member_ids() {
+fn rebalance_waits_for_pending_members() {
     let (mut harness, members) = Harness::stable(1);
     let (error, pending) = join_error(&mut harness, 9, join_request(""));
     assert_eq!(error, ErrorCode::MemberIdRequired);
     assert_eq!(harness.state(), "Stable", "an id alone changes nothing");
     let rejoin = harness.rejoin(&members[0]);
-    assert!(harness.answer(rejoin).is_none());
+    assert!(harness.take_response(rejoin).is_none());
     let join = harness.rejoin(&pending);
     assert_eq!(harness.joined(rejoin).members.len(), 2);
     assert_eq!(harness.joined(join).generation_id, 2);
 }
 
 #[test]
-fn given_out_member_id_is_refused_for_static_members() {
+fn pending_member_id_is_rejected_for_static_members() {
     let mut harness = Harness::new(Config::default());
     let (_, pending) = join_error(&mut harness, 9, join_request(""));
     let request =
@@ -318,8 +318,8 @@ fn join_during_the_sync_phase_ends_waiting_syncs() {
     for member_id in &members {
         harness.rejoin(member_id);
     }
-    let waiting = harness.ask(5, Body::SyncGroup(sync_request(&members[1], 2, &[])));
-    assert!(harness.answer(waiting).is_none());
+    let waiting = harness.send_request(5, Body::SyncGroup(sync_request(&members[1], 2, &[])));
+    assert!(harness.take_response(waiting).is_none());
     harness.join_new();
     assert_eq!(code(harness.synced(waiting).error_code), ErrorCode::RebalanceInProgress);
     assert_eq!(harness.state(), "PreparingRebalance");

@@ -33,10 +33,10 @@ fn static_group(instances: &[&str]) -> (Harness, Vec<String>) {
         .map(|instance| {
             let mut request = join_request("");
             request.group_instance_id = Some((*instance).to_owned());
-            harness.ask(9, Body::JoinGroup(request))
+            harness.send_request(9, Body::JoinGroup(request))
         })
         .collect();
-    harness.await_answer(joins[0]);
+    harness.await_response(joins[0]);
     let responses: Vec<_> = joins.into_iter().map(|join| harness.joined(join)).collect();
     let leader = responses[0].leader.clone();
     harness.sync(&leader, 1, &[]);
@@ -100,12 +100,12 @@ fn leaving_completes_the_rebalance_of_the_others() {
 }
 
 #[test]
-fn given_out_member_id_can_leave() {
+fn pending_member_can_leave() {
     let (mut harness, members) = Harness::stable(1);
-    let token = harness.ask(9, Body::JoinGroup(join_request("")));
+    let token = harness.send_request(9, Body::JoinGroup(join_request("")));
     let pending = harness.joined(token).member_id;
     let waiting = harness.rejoin(&members[0]);
-    assert!(harness.answer(waiting).is_none());
+    assert!(harness.take_response(waiting).is_none());
     assert_eq!(errors(&mut harness, &[(&pending, None)]), [ErrorCode::None]);
     assert_eq!(harness.joined(waiting).members.len(), 1);
 }

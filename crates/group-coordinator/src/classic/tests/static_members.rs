@@ -10,7 +10,7 @@ use crate::{Body, Config, Response};
 fn join_as(harness: &mut Harness, version: i16, instance: &str, member_id: &str) -> Token {
     let mut request = join_request(member_id);
     request.group_instance_id = Some(instance.to_owned());
-    harness.ask(version, Body::JoinGroup(request))
+    harness.send_request(version, Body::JoinGroup(request))
 }
 
 /// Creates a stable group of static members. Returns their join responses, with the leader's first.
@@ -18,7 +18,7 @@ fn stable(instances: &[&str]) -> (Harness, Vec<JoinGroupResponse>) {
     let mut harness = Harness::new(Config::default());
     let joins: Vec<_> =
         instances.iter().map(|instance| join_as(&mut harness, 9, instance, "")).collect();
-    harness.await_answer(joins[0]);
+    harness.await_response(joins[0]);
     let mut members: Vec<_> = joins.into_iter().map(|join| harness.joined(join)).collect();
     members.sort_by_key(|member| member.member_id != member.leader);
     let ids: Vec<String> = members.iter().map(|member| member.member_id.clone()).collect();
@@ -74,7 +74,7 @@ fn changed_protocol_choice_causes_a_rebalance() {
     let mut request = join_request("");
     request.group_instance_id = Some(instance_of(&members[0]));
     request.protocols.insert(0, protocol("sticky", Bytes::new()));
-    let join = harness.ask(9, Body::JoinGroup(request));
+    let join = harness.send_request(9, Body::JoinGroup(request));
     let response = harness.joined(join);
     assert_eq!((response.generation_id, response.protocol_name.as_deref()), (2, Some("sticky")));
 }
@@ -108,7 +108,7 @@ fn waiting_join_of_a_replaced_static_member_is_fenced() {
     let fenced = harness.joined(first);
     assert_eq!(code(fenced.error_code), ErrorCode::FencedInstanceId);
     assert!(fenced.member_id.starts_with("a-"));
-    harness.pass(3_000);
+    harness.advance(3_000);
     assert_eq!(harness.joined(second).members.len(), 1);
 }
 
@@ -134,8 +134,8 @@ fn wait_for_static_members_is_not_a_busy_loop() {
         request.group_instance_id = Some(instance.to_owned());
     }
     let joins: Vec<_> =
-        requests.into_iter().map(|join| harness.ask(9, Body::JoinGroup(join))).collect();
-    harness.await_answer(joins[0]);
+        requests.into_iter().map(|join| harness.send_request(9, Body::JoinGroup(join))).collect();
+    harness.await_response(joins[0]);
     let leader = harness.joined(joins[0]).leader;
     harness.sync(&leader, 1, &[]);
     // A third member leaves, and the others send nothing.
@@ -146,13 +146,13 @@ fn wait_for_static_members_is_not_a_busy_loop() {
         members: vec![MemberIdentity { member_id: dynamic, ..MemberIdentity::default() }],
         ..LeaveGroupRequest::default()
     });
-    let mut looks = 0;
+    let mut wakeups = 0;
     while harness.state() != "Empty" {
         let deadline = harness.runner.next_deadline().expect("sessions end");
-        assert!(looks < 200, "looks again and again");
+        assert!(wakeups < 200, "looks again and again");
         let left = deadline.millis_since(harness.now).max(0) as i32;
-        harness.pass(left);
-        looks += 1;
+        harness.advance(left);
+        wakeups += 1;
     }
 }
 
@@ -162,9 +162,9 @@ fn static_members_stay_until_their_session_expires() {
     let mut request = join_request(&members[0].member_id);
     request.group_instance_id = Some(instance_of(&members[0]));
     request.rebalance_timeout_ms = 5_000;
-    let join = harness.ask(9, Body::JoinGroup(request));
-    harness.pass(SESSION_MS - 1);
-    assert!(harness.answer(join).is_none(), "the other one has 60 s to join");
-    harness.pass(1);
+    let join = harness.send_request(9, Body::JoinGroup(request));
+    harness.advance(SESSION_MS - 1);
+    assert!(harness.take_response(join).is_none(), "the other one has 60 s to join");
+    harness.advance(1);
     assert_eq!(harness.joined(join).members.len(), 1, "its session has ended");
 }

@@ -5,7 +5,7 @@ use crate::Body;
 use crate::harness::{Harness, code, sync_request};
 
 #[test]
-fn invalid_syncs_are_refused() {
+fn invalid_syncs_are_rejected() {
     let (mut harness, members) = Harness::stable(1);
     let base = sync_request(&members[0], 1, &[]);
     let text = |text: &str| Some(text.to_owned());
@@ -67,7 +67,7 @@ fn invalid_syncs_are_refused() {
         ),
     ];
     for (name, version, request, expected) in cases {
-        let token = harness.ask(version, Body::SyncGroup(request));
+        let token = harness.send_request(version, Body::SyncGroup(request));
         assert_eq!(code(harness.synced(token).error_code), expected, "{name}");
     }
 }
@@ -121,7 +121,7 @@ fn repeated_sync_replaces_the_waiting_one() {
 }
 
 #[test]
-fn sync_during_the_join_phase_is_refused() {
+fn sync_during_the_join_phase_is_rejected() {
     let (mut harness, members) = Harness::stable(2);
     harness.rejoin(&members[0]);
     let sync = harness.sync(&members[1], 1, &[]);

@@ -6,10 +6,10 @@ use crate::{Body, Config};
 #[test]
 fn expired_member_is_removed_and_the_others_rebalance() {
     let (mut harness, members) = Harness::stable(2);
-    harness.pass(SESSION_MS - 1);
+    harness.advance(SESSION_MS - 1);
     assert_eq!(harness.heartbeat(&members[0], 1), ErrorCode::None);
     assert_eq!(harness.state(), "Stable");
-    harness.pass(1);
+    harness.advance(1);
     assert_eq!(harness.state(), "PreparingRebalance");
     assert_eq!(harness.heartbeat(&members[1], 1), ErrorCode::UnknownMemberId);
     let join = harness.rejoin(&members[0]);
@@ -21,7 +21,7 @@ fn expired_member_is_removed_and_the_others_rebalance() {
 fn heartbeats_keep_a_group_stable() {
     let (mut harness, members) = Harness::stable(3);
     for _ in 0..100 {
-        harness.pass(3_000);
+        harness.advance(3_000);
         for member_id in &members {
             assert_eq!(harness.heartbeat(member_id, 1), ErrorCode::None);
         }
@@ -32,7 +32,7 @@ fn heartbeats_keep_a_group_stable() {
 #[test]
 fn group_is_empty_when_all_sessions_expire() {
     let (mut harness, _) = Harness::stable(3);
-    harness.pass(SESSION_MS);
+    harness.advance(SESSION_MS);
     assert_eq!(harness.state(), "Empty");
 }
 
@@ -40,7 +40,7 @@ fn group_is_empty_when_all_sessions_expire() {
 fn commits_renew_the_session() {
     let (mut harness, members) = Harness::stable(1);
     for offset in 0..5 {
-        harness.pass(SESSION_MS - 1);
+        harness.advance(SESSION_MS - 1);
         assert_eq!(harness.commit(&members[0], 1, offset), ErrorCode::None);
     }
     assert_eq!(harness.state(), "Stable");
@@ -53,8 +53,8 @@ fn member_that_misses_the_join_phase_is_removed() {
     let follower = harness.rejoin(&members[1]);
     for _ in 0..(REBALANCE_MS / 5_000) {
         assert_eq!(harness.heartbeat(&members[2], 1), ErrorCode::RebalanceInProgress);
-        assert!(harness.answer(leader).is_none());
-        harness.pass(5_000);
+        assert!(harness.take_response(leader).is_none());
+        harness.advance(5_000);
     }
     assert_eq!(harness.joined(leader).members.len(), 2);
     assert_eq!(harness.joined(follower).generation_id, 2);
@@ -66,7 +66,7 @@ fn leader_that_misses_the_join_phase_is_replaced() {
     let (mut harness, members) = Harness::stable(2);
     let (_, new_member) = harness.join_new();
     let follower = harness.rejoin(&members[1]);
-    harness.pass(REBALANCE_MS);
+    harness.advance(REBALANCE_MS);
     let response = harness.joined(follower);
     assert_ne!(response.leader, members[0]);
     let sizes = response.members.len() + harness.joined(new_member).members.len();
@@ -78,14 +78,14 @@ fn waiting_join_keeps_the_member_alive() {
     let (mut harness, members) = Harness::stable(2);
     let join = harness.rejoin(&members[0]);
     for _ in 0..5 {
-        harness.pass(SESSION_MS - 1);
+        harness.advance(SESSION_MS - 1);
         harness.heartbeat(&members[1], 1);
     }
-    assert!(harness.answer(join).is_none());
+    assert!(harness.take_response(join).is_none());
     harness.rejoin(&members[1]);
     assert_eq!(harness.joined(join).members.len(), 2);
     // The session restarts with the response.
-    harness.pass(SESSION_MS - 1);
+    harness.advance(SESSION_MS - 1);
     assert_eq!(harness.heartbeat(&members[0], 2), ErrorCode::None);
 }
 
@@ -95,10 +95,10 @@ fn new_member_waits_for_five_minutes() {
     let mut harness = Harness::new(config);
     let mut request = join_request("");
     request.rebalance_timeout_ms = 1_000_000;
-    let join = harness.ask(3, Body::JoinGroup(request));
-    harness.pass(299_999);
-    assert!(harness.answer(join).is_none());
-    harness.pass(1);
+    let join = harness.send_request(3, Body::JoinGroup(request));
+    harness.advance(299_999);
+    assert!(harness.take_response(join).is_none());
+    harness.advance(1);
     assert_eq!(code(harness.joined(join).error_code), ErrorCode::UnknownMemberId);
 }
 
@@ -115,7 +115,7 @@ fn member_that_misses_the_sync_phase_is_removed() {
         for member_id in &members {
             assert_eq!(harness.heartbeat(member_id, 2), ErrorCode::None);
         }
-        harness.pass(5_000);
+        harness.advance(5_000);
     }
     assert_eq!(harness.state(), "PreparingRebalance");
     assert_eq!(harness.heartbeat(&members[0], 2), ErrorCode::RebalanceInProgress);
@@ -129,7 +129,7 @@ fn leader_that_never_syncs_is_removed() {
         harness.rejoin(member_id);
     }
     let follower = harness.sync(&members[1], 2, &[]);
-    harness.pass(SESSION_MS);
+    harness.advance(SESSION_MS);
     assert_eq!(code(harness.synced(follower).error_code), ErrorCode::RebalanceInProgress);
     let join = harness.rejoin(&members[1]);
     let response = harness.joined(join);
@@ -139,12 +139,12 @@ fn leader_that_never_syncs_is_removed() {
 #[test]
 fn unused_member_id_expires() {
     let (mut harness, members) = Harness::stable(1);
-    let token = harness.ask(9, Body::JoinGroup(join_request("")));
+    let token = harness.send_request(9, Body::JoinGroup(join_request("")));
     let pending = harness.joined(token).member_id;
     let waiting = harness.rejoin(&members[0]);
-    harness.pass(SESSION_MS - 1);
-    assert!(harness.answer(waiting).is_none());
-    harness.pass(1);
+    harness.advance(SESSION_MS - 1);
+    assert!(harness.take_response(waiting).is_none());
+    harness.advance(1);
     assert_eq!(harness.joined(waiting).members.len(), 1);
     let late = harness.rejoin(&pending);
     assert_eq!(code(harness.joined(late).error_code), ErrorCode::UnknownMemberId);

@@ -21,7 +21,7 @@ use ottla_wire::messages::{
 };
 
 use super::embedded::{self, PROTOCOL_TYPE};
-use crate::config::Migration;
+use crate::config::MigrationPolicy;
 use crate::consumer::heartbeat::random_member_id;
 use crate::consumer::state::{ConsumerGroup, Draft, Member};
 use crate::coordinator::GroupCoordinator;
@@ -33,8 +33,8 @@ use crate::request::{Caller, Response};
 const FIRST_VERSION_WITH_REQUIRED_MEMBER_ID: i16 = 4;
 
 /// Result of a join.
-pub(crate) enum Joined {
-    Answer(JoinGroupResponse),
+pub(crate) enum JoinOutcome {
+    Response(JoinGroupResponse),
     /// A member ID was issued and nothing else changed.
     MemberId(String),
 }
@@ -46,23 +46,23 @@ impl GroupCoordinator {
         caller: &Caller,
         request: &JoinGroupRequest,
         now: MonotonicMillis,
-    ) -> Result<(Decision<Self>, Joined), ErrorCode> {
-        if self.config().consumer.migration == Migration::Disabled {
+    ) -> Result<(Decision<Self>, JoinOutcome), ErrorCode> {
+        if self.config().consumer.migration == MigrationPolicy::Disabled {
             return Err(ErrorCode::InconsistentGroupProtocol);
         }
         let is_new = request.member_id.is_empty();
         let member_id = if is_new { random_member_id(caller) } else { request.member_id.clone() };
         let mut draft = Draft::new(self, now, group.clone());
         group
-            .check_room(&member_id, self.config().consumer.max_size)
-            .map_err(|refusal| refusal.code)?;
+            .check_capacity(&member_id, self.config().consumer.max_size)
+            .map_err(|error| error.code)?;
         let names = request.protocols.iter().map(|protocol| protocol.name.as_str());
         if request.protocol_type != PROTOCOL_TYPE || !group.supports_classic(names) {
             return Err(ErrorCode::InconsistentGroupProtocol);
         }
         let needs_id = caller.api_version >= FIRST_VERSION_WITH_REQUIRED_MEMBER_ID;
         if is_new && needs_id && request.group_instance_id.is_none() {
-            return Ok((Decision::nothing(), Joined::MemberId(member_id)));
+            return Ok((Decision::nothing(), JoinOutcome::MemberId(member_id)));
         }
         let (member, downgrades) = draft.join_classic(&member_id, caller, request)?;
         let response = JoinGroupResponse {
@@ -73,7 +73,7 @@ impl GroupCoordinator {
             ..JoinGroupResponse::default()
         };
         let decision = if downgrades { draft.downgrade() } else { draft.into_decision() };
-        Ok((decision, Joined::Answer(response)))
+        Ok((decision, JoinOutcome::Response(response)))
     }
 
     pub(crate) fn sync_consumer_group(
@@ -169,12 +169,12 @@ impl GroupCoordinator {
             }
             if leaving.insert(member.id.clone()) {
                 let reason = identity.reason.as_deref().unwrap_or_default();
-                draft.note_member(CauseKind::MemberLeft, member, reason);
+                draft.add_member_cause(CauseKind::MemberLeft, member, reason);
             }
             Ok(())
         };
         let results = members.iter().map(leave).collect();
-        (results, draft.without(leaving))
+        (results, draft.decide_removal(leaving))
     }
 }
 
@@ -184,7 +184,7 @@ impl ConsumerGroup {
         member_id: &str,
         instance_id: Option<&str>,
     ) -> Result<Arc<Member>, ErrorCode> {
-        let member = self.known_member(member_id, instance_id).map_err(|refusal| refusal.code)?;
+        let member = self.known_member(member_id, instance_id).map_err(|error| error.code)?;
         if member.uses_classic_protocol() {
             Ok(Arc::clone(member))
         } else {
@@ -209,10 +209,10 @@ impl Draft<'_> {
         let mut updated = before.clone();
         update(&mut updated, caller, request, &subscription);
         let joins = !self.group.members.contains_key(member_id);
-        let change = self.subscribe(&before, &updated).map_err(|refusal| refusal.code)?;
+        let change = self.subscribe(&before, &updated).map_err(|error| error.code)?;
         if joins || change.has_changed {
             let kind = if joins { CauseKind::MemberJoined } else { CauseKind::SubscriptionChanged };
-            self.note_member(kind, &updated, request.reason.as_deref().unwrap_or_default());
+            self.add_member_cause(kind, &updated, request.reason.as_deref().unwrap_or_default());
         }
         if change.has_changed || self.is_metadata_stale() {
             self.update_metadata(change.has_changed);
@@ -229,10 +229,10 @@ impl Draft<'_> {
             Arc::new(updated)
         } else {
             self.reconcile(member_id, change.has_changed, Some(&claimed))
-                .map_err(|refusal| refusal.code)?
+                .map_err(|error| error.code)?
         };
-        let session = self.after(request.session_timeout_ms);
-        let sync = self.after(request.rebalance_timeout_ms);
+        let session = self.deadline_after(request.session_timeout_ms);
+        let sync = self.deadline_after(request.rebalance_timeout_ms);
         self.group.soft.set(member_id, |timers| {
             timers.session = Some(session);
             timers.sync = Some(sync);
@@ -252,7 +252,7 @@ impl Draft<'_> {
         };
         if !request.member_id.is_empty() {
             let known = self.group.known_member(member_id, Some(instance_id)).cloned();
-            return known.map(Arc::unwrap_or_clone).map_err(|refusal| refusal.code);
+            return known.map(Arc::unwrap_or_clone).map_err(|error| error.code);
         }
         match self.group.static_member(instance_id).cloned() {
             Some(former) => Ok(self.replace_static(&former, member_id)),
@@ -274,14 +274,14 @@ impl Draft<'_> {
 
     /// Starts the member's rejoin timer, unless it is already running.
     fn expect_join(&mut self, member: &Member) {
-        let deadline = self.after(member.rebalance_timeout_ms);
+        let deadline = self.deadline_after(member.rebalance_timeout_ms);
         self.group.soft.set(&member.id, |timers| {
             timers.join.get_or_insert(deadline);
         });
     }
 
     fn classic_session(&self, member: &Member) -> MonotonicMillis {
-        self.after(member.details.classic.as_ref().map_or(0, |classic| classic.session_timeout_ms))
+        self.deadline_after(member.details.classic.as_ref().map_or(0, |classic| classic.session_timeout_ms))
     }
 }
 

@@ -16,10 +16,10 @@ use ottla_wire::messages::{ConsumerProtocolAssignment, ConsumerProtocolSubscript
 
 use super::embedded;
 use crate::classic::{self, ClassicGroup};
-use crate::consumer::state::{Consumer, ConsumerDetails, ConsumerGroup, Draft, Member, State};
+use crate::consumer::state::{Consumer, ConsumerDetails, ConsumerGroup, Draft, Member, ConsumerGroupState};
 use crate::coordinator::GroupCoordinator;
 use crate::group::CauseKind;
-use crate::modern::{Assignment, GroupEpoch, Refusal, TopicProtocol};
+use crate::modern::{Assignment, GroupEpoch, GroupError, TopicProtocol};
 use crate::record::Record;
 
 impl GroupCoordinator {
@@ -29,7 +29,7 @@ impl GroupCoordinator {
         &self,
         classic: &ClassicGroup,
         now: MonotonicMillis,
-    ) -> Result<Draft<'_>, Refusal> {
+    ) -> Result<Draft<'_>, GroupError> {
         let mut draft = Draft::new(self, now, ConsumerGroup::new(classic.id.clone()));
         draft.records.push(Record::group_tombstone(&classic.id));
         if classic.is_empty() {
@@ -37,7 +37,7 @@ impl GroupCoordinator {
         }
         self.check_upgrade(classic)?;
         let reason = "a member using the consumer protocol joined a classic group";
-        draft.note(CauseKind::Upgraded, reason);
+        draft.add_cause(CauseKind::Upgraded, reason);
         let generation = GroupEpoch(classic.generation());
         let mut members = Vec::new();
         for member in classic.members() {
@@ -56,10 +56,10 @@ impl GroupCoordinator {
             draft.write_current(member);
             let session_ms =
                 member.details.classic.as_ref().map_or(0, |classic| classic.session_timeout_ms);
-            let session = draft.after(session_ms);
+            let session = draft.deadline_after(session_ms);
             draft.group.soft.set(&member.id, |timers| timers.session = Some(session));
         }
-        draft.answers.extend(classic.refuse_all(ErrorCode::RebalanceInProgress));
+        draft.replies.extend(classic.fail_pending(ErrorCode::RebalanceInProgress));
         Ok(draft)
     }
 
@@ -68,7 +68,7 @@ impl GroupCoordinator {
     fn assigned_topics_hash(&self, group: &ConsumerGroup, members: &[(Member, Assignment)]) -> i64 {
         let metadata = self.metadata();
         let topics = Consumer::subscribed_topics(group);
-        let is_whole = topics.iter().filter_map(|topic| metadata.id_of(topic)).all(|topic| {
+        let is_complete = topics.iter().filter_map(|topic| metadata.id_of(topic)).all(|topic| {
             let assigned: BTreeSet<i32> = members
                 .iter()
                 .filter_map(|(_, target)| target.get(&topic))
@@ -77,10 +77,10 @@ impl GroupCoordinator {
                 .collect();
             (0..metadata.partition_count(topic)).all(|partition| assigned.contains(&partition))
         });
-        if is_whole { metadata.hash_of(&topics) } else { 0 }
+        if is_complete { metadata.hash_of(&topics) } else { 0 }
     }
 
-    fn check_upgrade(&self, classic: &ClassicGroup) -> Result<(), Refusal> {
+    fn check_upgrade(&self, classic: &ClassicGroup) -> Result<(), GroupError> {
         let config = &self.config().consumer;
         let size_max = usize::try_from(config.max_size).unwrap_or(0);
         let reason = if !config.migration.upgrades() {
@@ -96,10 +96,10 @@ impl GroupCoordinator {
     }
 }
 
-fn cannot_upgrade(group_id: &str, reason: &str) -> Refusal {
+fn cannot_upgrade(group_id: &str, reason: &str) -> GroupError {
     let message =
         format!("Cannot upgrade classic group {group_id} to consumer group because {reason}.");
-    Refusal::new(ErrorCode::GroupIdNotFound, message)
+    GroupError::new(ErrorCode::GroupIdNotFound, message)
 }
 
 impl Draft<'_> {
@@ -107,7 +107,7 @@ impl Draft<'_> {
         &self,
         classic: &ClassicGroup,
         member: &classic::Member,
-    ) -> Result<(Member, Assignment), Refusal> {
+    ) -> Result<(Member, Assignment), GroupError> {
         let malformed =
             |_| cannot_upgrade(&classic.id, "the embedded consumer protocol is malformed");
         let generation = GroupEpoch(classic.generation());
@@ -189,7 +189,7 @@ impl Draft<'_> {
     /// each has exactly its target assignment, because a member could otherwise receive partitions
     /// that another has not yet revoked.
     pub(in crate::consumer) fn downgrade(self) -> Decision<GroupCoordinator> {
-        let must_rebalance = self.group.state() != State::Stable;
+        let must_rebalance = self.group.state() != ConsumerGroupState::Stable;
         self.downgrade_to(&BTreeSet::new(), must_rebalance)
     }
 
@@ -226,8 +226,8 @@ impl Draft<'_> {
         }
         self.records.extend(self.group.tombstones());
         let mut draft = classic::Draft::new(self.config, self.now, self.wall_time, classic);
-        self.causes.into_iter().for_each(|cause| draft.note(cause));
-        draft.note(
+        self.causes.into_iter().for_each(|cause| draft.add_cause(cause));
+        draft.add_cause(
             CauseKind::Downgraded.without_member("only members using the classic protocol remain"),
         );
         if must_rebalance {
@@ -237,7 +237,7 @@ impl Draft<'_> {
         }
         draft.write_group();
         let mut decision =
-            Decision { records: self.records, touches: Vec::new(), answers: self.answers };
+            Decision { records: self.records, touches: Vec::new(), answers: self.replies };
         decision.extend(draft.into_decision());
         decision
     }
@@ -261,7 +261,7 @@ impl Draft<'_> {
                 .collect(),
             assignment: Bytes::new(),
             is_new: false,
-            session_deadline: Some(self.after(session_timeout_ms)),
+            session_deadline: Some(self.deadline_after(session_timeout_ms)),
             awaiting_join: None,
             awaiting_sync: None,
         }

@@ -8,4 +8,4 @@ mod embedded;
 mod members;
 mod migration;
 
-pub(crate) use members::Joined;
+pub(crate) use members::JoinOutcome;

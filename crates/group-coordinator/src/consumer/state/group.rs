@@ -13,7 +13,7 @@ use crate::request::VisibleTopics;
 
 /// Consumer group state, as in Kafka.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum State {
+pub enum ConsumerGroupState {
     /// No members; offsets may remain.
     Empty,
     /// The group has a newer epoch than its target assignment.
@@ -24,7 +24,7 @@ pub enum State {
     Stable,
 }
 
-impl State {
+impl ConsumerGroupState {
     /// Returns the state name used in responses.
     #[must_use]
     pub fn name(self) -> &'static str {
@@ -39,7 +39,7 @@ impl State {
 
 /// Topics that match a regular expression.
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) struct Resolved {
+pub(crate) struct ResolvedRegex {
     pub(crate) topics: BTreeSet<String>,
     /// The metadata version that the expression was resolved against.
     pub(crate) version: i64,
@@ -56,7 +56,7 @@ pub(crate) type ConsumerGroup = ModernGroup<Consumer>;
 pub(crate) struct Consumer {
     /// Owner of each partition, including partitions pending revocation.
     pub(in crate::consumer) owners: OrdMap<TopicIdPartition, Arc<str>>,
-    pub(in crate::consumer) resolved: OrdMap<String, Arc<Resolved>>,
+    pub(in crate::consumer) resolved: OrdMap<String, Arc<ResolvedRegex>>,
     /// Subscriptions by topic name.
     pub(in crate::consumer) topics: Counts,
     /// Subscriptions by regular expression.
@@ -78,20 +78,20 @@ pub(crate) struct ConsumerSoftState {
 }
 
 impl ConsumerGroup {
-    pub(crate) fn state(&self) -> State {
+    pub(crate) fn state(&self) -> ConsumerGroupState {
         if self.members.is_empty() {
-            State::Empty
+            ConsumerGroupState::Empty
         } else if self.is_assigning() {
-            State::Assigning
+            ConsumerGroupState::Assigning
         } else if self.is_reconciled() {
-            State::Stable
+            ConsumerGroupState::Stable
         } else {
-            State::Reconciling
+            ConsumerGroupState::Reconciling
         }
     }
 
     /// Returns true if a member other than `member_id` owns the partition.
-    pub(in crate::consumer) fn is_taken(
+    pub(in crate::consumer) fn is_owned_by_other(
         &self,
         topic: Uuid,
         partition: i32,
@@ -132,8 +132,8 @@ impl ConsumerGroup {
 
     /// Returns the assignor requested by the most members. Ties are broken alphabetically.
     pub(in crate::consumer) fn preferred_assignor(&self) -> Option<&str> {
-        let most = self.details.assignors.values().copied().max()?;
-        let winner = self.details.assignors.iter().find(|(_, count)| **count == most)?;
+        let max = self.details.assignors.values().copied().max()?;
+        let winner = self.details.assignors.iter().find(|(_, count)| **count == max)?;
         Some(winner.0)
     }
 

@@ -13,7 +13,7 @@ use crate::modern::{self, Assignment, GroupEpoch, MemberDetails, MemberState};
 
 /// A member's partitions by topic, each with the epoch in which it was assigned. Topics with no
 /// partitions are omitted.
-pub(crate) type Owned = BTreeMap<Uuid, BTreeMap<i32, GroupEpoch>>;
+pub(crate) type OwnedPartitions = BTreeMap<Uuid, BTreeMap<i32, GroupEpoch>>;
 
 /// The code of [`MemberState::Stable`] in records.
 const STABLE: i8 = 0;
@@ -39,7 +39,7 @@ impl Default for ConsumerDetails {
 }
 
 impl MemberDetails for ConsumerDetails {
-    type Owned = Owned;
+    type Owned = OwnedPartitions;
     type MetadataValue = ConsumerGroupMemberMetadataValue;
     type AssignmentValue = ConsumerGroupCurrentMemberAssignmentValue;
 
@@ -58,7 +58,7 @@ impl MemberDetails for ConsumerDetails {
     fn read_assignment(member: &mut Member, value: &Self::AssignmentValue) {
         member.epoch = GroupEpoch(value.member_epoch);
         member.previous_epoch = GroupEpoch(value.previous_member_epoch);
-        member.state = MemberState::of_code(value.state, STABLE);
+        member.state = MemberState::from_code(value.state, STABLE);
         member.assigned = read_owned(&value.assigned_partitions, member.epoch);
         member.revoking = read_owned(&value.partitions_pending_revocation, member.epoch);
     }
@@ -109,7 +109,7 @@ impl Member {
     /// Returns the epoch in which a partition was assigned to the member, or `None` if the member
     /// does not own it.
     pub(crate) fn assignment_epoch(&self, topic: Uuid, partition: i32) -> Option<GroupEpoch> {
-        let epoch_in = |owned: &Owned| owned.get(&topic)?.get(&partition).copied();
+        let epoch_in = |owned: &OwnedPartitions| owned.get(&topic)?.get(&partition).copied();
         epoch_in(&self.assigned).or_else(|| epoch_in(&self.revoking))
     }
 
@@ -131,7 +131,7 @@ impl Member {
 
     /// Returns the assignment to reserve while a static member is away. Its epochs are reset, because
     /// the replacement member starts at the join epoch.
-    pub(in crate::consumer) fn reserved(&self) -> Owned {
+    pub(in crate::consumer) fn reserved(&self) -> OwnedPartitions {
         let mut reserved = self.assigned.clone();
         for epoch in reserved.values_mut().flat_map(BTreeMap::values_mut) {
             *epoch = GroupEpoch::JOIN;
@@ -151,7 +151,7 @@ fn detached(classic: &ClassicMemberMetadata) -> ClassicMemberMetadata {
 
 /// Reads the partitions in a record. Records from before Kafka 4.3 have no assignment epochs, so
 /// the member epoch is used instead.
-fn read_owned(topics: &[TopicPartitions], member_epoch: GroupEpoch) -> Owned {
+fn read_owned(topics: &[TopicPartitions], member_epoch: GroupEpoch) -> OwnedPartitions {
     let topics = topics.iter().filter(|topic| !topic.partitions.is_empty()).map(|topic| {
         let epochs = topic.assignment_epochs.as_deref();
         let epochs = epochs.filter(|epochs| epochs.len() == topic.partitions.len());
@@ -166,7 +166,7 @@ fn read_owned(topics: &[TopicPartitions], member_epoch: GroupEpoch) -> Owned {
     topics.collect()
 }
 
-fn write_owned(owned: &Owned) -> Vec<TopicPartitions> {
+fn write_owned(owned: &OwnedPartitions) -> Vec<TopicPartitions> {
     let topics = owned.iter().map(|(topic, partitions)| TopicPartitions {
         topic_id: *topic,
         partitions: partitions.keys().copied().collect(),

@@ -3,9 +3,9 @@ mod group;
 mod member;
 mod protocol;
 
-pub(in crate::consumer) use group::Resolved;
-pub use group::State;
+pub(in crate::consumer) use group::ResolvedRegex;
+pub use group::ConsumerGroupState;
 pub(crate) use group::{Consumer, ConsumerGroup};
 pub(crate) use member::ConsumerDetails;
-pub(in crate::consumer) use member::{Member, Owned};
+pub(in crate::consumer) use member::{Member, OwnedPartitions};
 pub(in crate::consumer) use protocol::Draft;

@@ -14,15 +14,15 @@ use ottla_wire::messages::{
     ConsumerGroupTargetAssignmentMemberValue,
 };
 
-use super::group::{Consumer, ConsumerGroup, ConsumerSoftState, Counts, Resolved, State};
+use super::group::{Consumer, ConsumerGroup, ConsumerSoftState, Counts, ResolvedRegex, ConsumerGroupState};
 use super::member::{ConsumerDetails, Member};
 use crate::config::Config;
-use crate::coordinator::Touch;
+use crate::coordinator::SoftStateUpdate;
 use crate::group::{Group, GroupSettings, Metadata};
 use crate::modern::{
     self, Assignment, GroupEpoch, Protocol, SoftState, TopicProtocol, read_partitions,
 };
-use crate::record::{ConsumerRecord, Entry, Record};
+use crate::record::{ConsumerRecord, KeyedRecord, Record};
 
 pub(in crate::consumer) type Draft<'a> = modern::Draft<'a, Consumer>;
 
@@ -39,8 +39,8 @@ impl Protocol for Consumer {
         if let Group::Consumer(group) = group { Some(group) } else { None }
     }
 
-    fn touch(group_id: String, soft: SoftState<Self>) -> Touch {
-        Touch::consumer(group_id, soft)
+    fn soft_state_update(group_id: String, soft: SoftState<Self>) -> SoftStateUpdate {
+        SoftStateUpdate::consumer(group_id, soft)
     }
 
     fn settings(metadata: &Metadata, group_id: &str, config: &Config) -> GroupSettings {
@@ -53,7 +53,7 @@ impl Protocol for Consumer {
     }
 
     fn is_rebalancing(group: &ConsumerGroup) -> bool {
-        !matches!(group.state(), State::Stable | State::Empty)
+        !matches!(group.state(), ConsumerGroupState::Stable | ConsumerGroupState::Empty)
     }
 
     fn apply(group: &mut ConsumerGroup, record: &ConsumerRecord) -> bool {
@@ -164,14 +164,14 @@ impl ConsumerGroup {
 
     pub(in crate::consumer) fn partition_metadata_tombstone(&self) -> ConsumerRecord {
         let key = ConsumerGroupPartitionMetadataKey { group_id: self.id.clone() };
-        ConsumerRecord::PartitionMetadata(Entry { key, value: None })
+        ConsumerRecord::PartitionMetadata(KeyedRecord { key, value: None })
     }
 
     /// Returns the record of a regular expression, or its tombstone if `resolved` is `None`.
     pub(in crate::consumer) fn regex_record(
         &self,
         regex: &str,
-        resolved: Option<Resolved>,
+        resolved: Option<ResolvedRegex>,
     ) -> ConsumerRecord {
         let key = ConsumerGroupRegularExpressionKey {
             group_id: self.id.clone(),
@@ -183,7 +183,7 @@ impl ConsumerGroup {
             timestamp: resolved.resolved_at,
             ..Default::default()
         });
-        ConsumerRecord::RegularExpression(Entry { key, value })
+        ConsumerRecord::RegularExpression(KeyedRecord { key, value })
     }
 }
 
@@ -191,7 +191,7 @@ impl Consumer {
     fn apply_regex(&mut self, regex: &str, value: Option<&ConsumerGroupRegularExpressionValue>) {
         match value {
             Some(value) => {
-                let resolved = Resolved {
+                let resolved = ResolvedRegex {
                     topics: value.topics.iter().cloned().collect(),
                     version: value.version,
                     resolved_at: value.timestamp,

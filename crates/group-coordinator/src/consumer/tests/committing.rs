@@ -71,7 +71,7 @@ fn older_epoch_is_valid_for_partitions_of_that_epoch() {
     let mut one = Consumer::new("one", &["a"]);
     let mut two = Consumer::new("two", &["a"]);
     harness.join(&mut one);
-    harness.pass(1_000);
+    harness.advance(1_000);
     harness.join(&mut two);
     harness.settle(&mut [&mut one, &mut two]);
     assert_eq!((one.epoch, one.owns("a")[0]), (3, 0));
@@ -119,7 +119,7 @@ fn consumer_groups_are_listed_and_deleted_when_empty() {
     );
     assert_eq!(group.error_message.as_deref(), Some("Group group is not a classic group."));
     assert_eq!(delete(&mut harness), ErrorCode::NonEmptyGroup);
-    harness.pass(46_000);
+    harness.advance(46_000);
     assert_eq!(delete(&mut harness), ErrorCode::None);
     assert!(harness.runner.machine().group(GROUP).is_none());
     harness.check_reload();

@@ -12,7 +12,7 @@ fn join(member_id: &str) -> ConsumerGroupHeartbeatRequest {
 
 /// The error codes and messages match Apache Kafka 4.3.1.
 #[test]
-fn invalid_heartbeats_are_refused() {
+fn invalid_heartbeats_are_rejected() {
     let request = join("m");
     let without_id = ConsumerGroupHeartbeatRequest { member_id: " ".to_owned(), ..request.clone() };
     let cases = [
@@ -95,8 +95,8 @@ fn invalid_heartbeats_are_refused() {
     ];
     for (version, request, expected, message) in cases {
         let mut harness = harness();
-        let answer = harness.call(version, Body::ConsumerGroupHeartbeat(request));
-        let Response::ConsumerGroupHeartbeat(response) = answer else { panic!("{answer:?}") };
+        let reply = harness.call(version, Body::ConsumerGroupHeartbeat(request));
+        let Response::ConsumerGroupHeartbeat(response) = reply else { panic!("{reply:?}") };
         assert_eq!(code(response.error_code), expected, "{message}");
         assert_eq!(response.error_message.as_deref(), Some(message));
         assert!(harness.log.is_empty(), "{message}");
@@ -133,7 +133,7 @@ fn partitions_are_assigned_only_after_revocation() {
     let mut one = Consumer::new("one", &["a"]);
     let mut two = Consumer::new("two", &["a"]);
     harness.join(&mut one);
-    harness.pass(1_000);
+    harness.advance(1_000);
     harness.join(&mut two);
     assert_eq!(two.owns("a"), [0; 0], "the first one still has them");
     assert_eq!(harness.describe().group_state, "Reconciling");
@@ -158,11 +158,11 @@ fn heartbeat_interval_is_shorter_until_the_group_is_stable() {
     let mut one = Consumer::new("one", &["a"]);
     let mut two = Consumer::new("two", &["a"]);
     harness.join(&mut one);
-    harness.pass(1_000);
+    harness.advance(1_000);
     let waits = harness.consumer_heartbeat(two.full());
     two.take(&waits);
     assert_eq!(waits.heartbeat_interval_ms, 200, "the rebalance has just begun");
-    harness.pass(6_000);
+    harness.advance(6_000);
     let response = harness.consumer_heartbeat(one.short());
     one.take(&response);
     assert_eq!(response.heartbeat_interval_ms, 3_000, "the rebalance has taken six seconds");
@@ -210,18 +210,18 @@ fn member_is_removed_when_its_session_expires() {
     let mut one = Consumer::new("one", &["a"]);
     let mut two = Consumer::new("two", &["a"]);
     harness.join(&mut one);
-    harness.pass(1_000);
+    harness.advance(1_000);
     harness.join(&mut two);
     harness.settle(&mut [&mut one, &mut two]);
-    harness.pass(44_000);
+    harness.advance(44_000);
     one.take(&harness.consumer_heartbeat(one.short()));
-    harness.pass(2_000);
+    harness.advance(2_000);
     let members = harness.describe().members;
     assert_eq!(members.len(), 1);
     harness.settle(&mut [&mut one]);
     assert_eq!(one.owns("a").len(), 6);
     harness.check_reload();
-    harness.pass(600_000);
+    harness.advance(600_000);
     assert!(harness.runner.machine().group(GROUP).is_none(), "no members, no offsets, no group");
     let is_tombstone = |record: &&Record| record.is_tombstone();
     assert!(harness.log.iter().filter(is_tombstone).count() > 5);
@@ -233,15 +233,15 @@ fn member_that_does_not_revoke_in_time_is_fenced() {
     let mut one = Consumer::new("one", &["a"]);
     let mut two = Consumer::new("two", &["a"]);
     harness.join(&mut one);
-    harness.pass(1_000);
+    harness.advance(1_000);
     harness.join(&mut two);
     one.take(&harness.consumer_heartbeat(one.short()));
     for _ in 0..5 {
-        harness.pass(11_000);
+        harness.advance(11_000);
         one.take(&harness.consumer_heartbeat(one.short()));
         two.take(&harness.consumer_heartbeat(two.short()));
     }
-    harness.pass(6_000);
+    harness.advance(6_000);
     let response = harness.consumer_heartbeat(one.short());
     assert_eq!(code(response.error_code), ErrorCode::UnknownMemberId);
     harness.settle(&mut [&mut two]);
@@ -253,11 +253,11 @@ fn reload_gives_every_member_a_fresh_session() {
     let mut harness = harness();
     let mut member = Consumer::new("m", &["a"]);
     harness.join(&mut member);
-    harness.pass(40_000);
+    harness.advance(40_000);
     harness.reload();
-    harness.pass(40_000);
+    harness.advance(40_000);
     assert!(!member.take(&harness.consumer_heartbeat(member.short())));
-    harness.pass(46_000);
+    harness.advance(46_000);
     assert_eq!(harness.describe().group_state, "Empty");
 }
 
@@ -306,16 +306,16 @@ fn assignment_interval_delays_the_next_assignment() {
     harness.join(&mut two);
     assert_eq!(harness.describe().group_state, "Assigning");
     assert_eq!(two.epoch, 2, "it has the epoch of the previous assignment");
-    harness.pass(999);
+    harness.advance(999);
     two.take(&harness.consumer_heartbeat(two.short()));
     assert_eq!(harness.describe().assignment_epoch, 2);
-    harness.pass(1);
+    harness.advance(1);
     two.take(&harness.consumer_heartbeat(two.short()));
     assert_eq!(harness.describe().assignment_epoch, 3);
 }
 
 #[test]
-fn full_group_refuses_new_members() {
+fn full_group_rejects_new_members() {
     let consumer = ConsumerConfig { max_size: 1, ..ConsumerConfig::default() };
     let mut harness = harness_with(Config { consumer, ..Config::default() });
     harness.join(&mut Consumer::new("one", &["a"]));

@@ -9,7 +9,7 @@ use ottla_wire::messages::{
 };
 
 use super::{Consumer, harness, harness_with};
-use crate::config::{ConsumerConfig, Migration};
+use crate::config::{ConsumerConfig, MigrationPolicy};
 use crate::harness::{GROUP, Harness, code, join_request, protocol, sync_request};
 use crate::{Body, Config, Response};
 
@@ -43,20 +43,20 @@ fn owned(bytes: &Bytes) -> Vec<i32> {
 impl Harness {
     /// Creates a stable classic group with one member, which owns all partitions of topic `a`.
     fn classic_group(&mut self) -> String {
-        let token = self.ask(9, Body::JoinGroup(classic_join("", &["a"])));
+        let token = self.send_request(9, Body::JoinGroup(classic_join("", &["a"])));
         let member_id = self.joined(token).member_id;
-        let token = self.ask(9, Body::JoinGroup(classic_join(&member_id, &["a"])));
-        self.await_answer(token);
+        let token = self.send_request(9, Body::JoinGroup(classic_join(&member_id, &["a"])));
+        self.await_response(token);
         assert_eq!(self.joined(token).generation_id, 1);
         let mut request = sync_request(&member_id, 1, &[(&member_id, "")]);
         request.assignments[0].assignment = assigned(&[0, 1, 2, 3, 4, 5]);
-        let token = self.ask(5, Body::SyncGroup(request));
+        let token = self.send_request(5, Body::SyncGroup(request));
         assert_eq!(owned(&self.synced(token).assignment).len(), 6);
         member_id
     }
 
     fn join_as_classic(&mut self, member_id: &str, topics: &[&str]) -> JoinGroupResponse {
-        let token = self.ask(9, Body::JoinGroup(classic_join(member_id, topics)));
+        let token = self.send_request(9, Body::JoinGroup(classic_join(member_id, topics)));
         self.joined(token)
     }
 
@@ -109,12 +109,12 @@ fn classic_group_is_upgraded_and_downgraded_online() {
     // The consumer's partitions have no owner: another coordinator must not consider the group stable.
     harness.reload();
     assert_eq!(harness.state(), "PreparingRebalance");
-    let token = harness.ask(9, Body::JoinGroup(classic_join(&classic, &["a"])));
+    let token = harness.send_request(9, Body::JoinGroup(classic_join(&classic, &["a"])));
     let joined = harness.joined(token);
     assert_eq!((joined.leader.as_str(), joined.members.len()), (classic.as_str(), 1));
     let mut request = sync_request(&classic, joined.generation_id, &[(&classic, "")]);
     request.assignments[0].assignment = assigned(&[0, 1, 2, 3, 4, 5]);
-    let token = harness.ask(5, Body::SyncGroup(request));
+    let token = harness.send_request(5, Body::SyncGroup(request));
     assert_eq!(owned(&harness.synced(token).assignment).len(), 6);
     assert_eq!(harness.state(), "Stable");
     harness.check_reload();
@@ -145,10 +145,10 @@ fn empty_group_takes_the_protocol_of_the_next_member() {
 #[test]
 fn migration_policy_limits_upgrades_and_downgrades() {
     for (policy, up, down) in [
-        (Migration::Bidirectional, true, true),
-        (Migration::Upgrade, true, false),
-        (Migration::Downgrade, false, true),
-        (Migration::Disabled, false, false),
+        (MigrationPolicy::Bidirectional, true, true),
+        (MigrationPolicy::Upgrade, true, false),
+        (MigrationPolicy::Downgrade, false, true),
+        (MigrationPolicy::Disabled, false, false),
     ] {
         let consumer = ConsumerConfig { migration: policy, ..ConsumerConfig::default() };
         let config = Config { consumer, ..Config::default() };
@@ -168,7 +168,7 @@ fn migration_policy_limits_upgrades_and_downgrades() {
         let mut member = Consumer::new("new", &["a"]);
         harness.join(&mut member);
         let joined = harness.join_as_classic("classic", &["a"]);
-        let may_join = policy != Migration::Disabled;
+        let may_join = policy != MigrationPolicy::Disabled;
         assert_eq!(joined.error_code == 0, may_join, "{policy:?}");
         let leaving = ConsumerGroupHeartbeatRequest { member_epoch: -1, ..member.short() };
         harness.consumer_heartbeat(leaving);
@@ -187,21 +187,21 @@ impl Harness {
 }
 
 #[test]
-fn invalid_requests_of_classic_members_are_refused() {
+fn invalid_requests_of_classic_members_are_rejected() {
     let mut harness = harness();
     let mut consumer = Consumer::new("new", &["a"]);
     harness.join(&mut consumer);
-    let token = harness.ask(9, Body::JoinGroup(classic_join("", &["a"])));
+    let token = harness.send_request(9, Body::JoinGroup(classic_join("", &["a"])));
     assert_eq!(code(harness.joined(token).error_code), ErrorCode::MemberIdRequired);
     let connect =
         JoinGroupRequest { protocol_type: "connect".to_owned(), ..classic_join("c", &["a"]) };
-    let token = harness.ask(9, Body::JoinGroup(connect));
+    let token = harness.send_request(9, Body::JoinGroup(connect));
     assert_eq!(code(harness.joined(token).error_code), ErrorCode::InconsistentGroupProtocol);
     let garbled = JoinGroupRequest {
         protocols: vec![protocol("range", Bytes::from_static(b"\0"))],
         ..classic_join("c", &["a"])
     };
-    let token = harness.ask(9, Body::JoinGroup(garbled));
+    let token = harness.send_request(9, Body::JoinGroup(garbled));
     assert_eq!(code(harness.joined(token).error_code), ErrorCode::InconsistentGroupProtocol);
     assert_eq!(
         harness.heartbeat("new", 2),
@@ -214,7 +214,7 @@ fn invalid_requests_of_classic_members_are_refused() {
     assert_eq!(error, ErrorCode::IllegalGeneration);
     let mut request = sync_request("c", joined.generation_id, &[]);
     request.protocol_name = Some("roundrobin".to_owned());
-    let token = harness.ask(5, Body::SyncGroup(request));
+    let token = harness.send_request(5, Body::SyncGroup(request));
     assert_eq!(code(harness.synced(token).error_code), ErrorCode::InconsistentGroupProtocol);
 }
 
@@ -226,7 +226,7 @@ fn classic_member_that_does_not_sync_is_removed() {
     let joined = harness.join_as_classic("c", &["a"]);
     for _ in 0..7 {
         assert_ne!(harness.heartbeat("c", joined.generation_id), ErrorCode::UnknownMemberId);
-        harness.pass(9_000);
+        harness.advance(9_000);
         consumer.take(&harness.consumer_heartbeat(consumer.full()));
     }
     assert_eq!(harness.heartbeat("c", joined.generation_id), ErrorCode::UnknownMemberId);
@@ -243,13 +243,13 @@ fn static_member_returns_with_the_classic_protocol() {
         group_instance_id: Some("instance".to_owned()),
         ..classic_join("", &["a"])
     };
-    let token = harness.ask(9, Body::JoinGroup(request));
+    let token = harness.send_request(9, Body::JoinGroup(request));
     let joined = harness.joined(token);
     assert_eq!(code(joined.error_code), ErrorCode::None);
     assert_eq!(harness.state(), "Stable", "the group is downgraded without a rebalance");
     let mut request = sync_request(&joined.member_id, joined.generation_id, &[]);
     request.group_instance_id = Some("instance".to_owned());
-    let token = harness.ask(5, Body::SyncGroup(request));
+    let token = harness.send_request(5, Body::SyncGroup(request));
     assert_eq!(owned(&harness.synced(token).assignment).len(), 6);
     assert!(matches!(harness.call(4, Body::Heartbeat(Default::default())), Response::Heartbeat(_)));
     harness.check_reload();
@@ -268,11 +268,11 @@ fn changed_subscription_during_a_downgrade_fences_no_member() {
         group_instance_id: Some("instance".to_owned()),
         ..classic_join(member_id, &["b"])
     };
-    let token = harness.ask(9, Body::JoinGroup(request("")));
+    let token = harness.send_request(9, Body::JoinGroup(request("")));
     let member_id = harness.joined(token).member_id;
     assert_eq!(harness.state(), "PreparingRebalance");
     assert_eq!(harness.heartbeat(&member_id, epoch), ErrorCode::RebalanceInProgress);
-    let token = harness.ask(9, Body::JoinGroup(request(&member_id)));
+    let token = harness.send_request(9, Body::JoinGroup(request(&member_id)));
     assert_eq!(harness.joined(token).generation_id, epoch + 1);
 }
 
@@ -285,14 +285,14 @@ fn downgrade_of_an_unreconciled_group_causes_a_rebalance() {
     harness.join(&mut consumer);
     assert_eq!(consumer.owns("a").len(), 6);
     harness.join_as_classic("c", &["a"]);
-    harness.pass(1_500);
+    harness.advance(1_500);
     harness.consumer_heartbeat(consumer.short());
     assert_eq!(harness.describe().group_state, "Reconciling");
     let request = JoinGroupRequest {
         group_instance_id: Some("instance".to_owned()),
         ..classic_join("", &["a"])
     };
-    let token = harness.ask(9, Body::JoinGroup(request));
+    let token = harness.send_request(9, Body::JoinGroup(request));
     assert_eq!(code(harness.joined(token).error_code), ErrorCode::None);
     assert_eq!(harness.state(), "PreparingRebalance");
     let (error, _) = harness.sync_as_classic("c", 1);
@@ -307,14 +307,14 @@ fn upgrade_assigns_partitions_that_the_leader_did_not_know() {
         request.group_instance_id = Some("instance".to_owned());
         Body::JoinGroup(request)
     };
-    let token = harness.ask(9, is_static(classic_join("", &["a"])));
-    harness.await_answer(token);
+    let token = harness.send_request(9, is_static(classic_join("", &["a"])));
+    harness.await_response(token);
     let joined = harness.joined(token);
     let mut request =
         sync_request(&joined.member_id, joined.generation_id, &[(&joined.member_id, "")]);
     request.group_instance_id = Some("instance".to_owned());
     request.assignments[0].assignment = assigned(&[0, 1, 2, 3]);
-    let token = harness.ask(5, Body::SyncGroup(request));
+    let token = harness.send_request(5, Body::SyncGroup(request));
     assert_eq!(owned(&harness.synced(token).assignment).len(), 4);
     let mut consumer =
         Consumer { instance: Some("instance".to_owned()), ..Consumer::new("new", &["a"]) };

@@ -127,7 +127,7 @@ impl Harness {
     /// Sends heartbeats from all members until the group is stable.
     pub(super) fn settle(&mut self, consumers: &mut [&mut Consumer]) {
         for _ in 0..20 {
-            self.pass(1_000);
+            self.advance(1_000);
             let mut is_quiet = true;
             for consumer in consumers.iter_mut() {
                 let before = (consumer.epoch, consumer.owned.clone());
@@ -144,8 +144,8 @@ impl Harness {
 
     /// Checks that a reload restores the hard state.
     pub(super) fn check_reload(&mut self) {
-        let (living, loaded) = self.running_and_replayed();
-        assert_eq!(hard_state(loaded), hard_state(living));
+        let (running, loaded) = self.running_and_replayed();
+        assert_eq!(hard_state(loaded), hard_state(running));
     }
 }
 

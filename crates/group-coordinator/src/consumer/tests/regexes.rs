@@ -24,7 +24,7 @@ fn expression_is_matched_after_the_response() {
     harness.set_topics(&[("a", 6), ("b", 2), ("cc", 1)]);
     member.take(&harness.consumer_heartbeat(member.short()));
     assert!(member.owns("cc").is_empty());
-    harness.pass(10_000);
+    harness.advance(10_000);
     harness.settle(&mut [&mut member]);
     assert_eq!(member.owns("cc"), [0]);
     // Deleted topics are dropped.
@@ -44,7 +44,7 @@ fn expression_matches_topics_that_its_member_may_describe() {
 }
 
 #[test]
-fn invalid_expression_is_refused() {
+fn invalid_expression_is_rejected() {
     let mut harness = harness();
     let response = harness.consumer_heartbeat(matching("m", "(a").full());
     assert_eq!(code(response.error_code), ErrorCode::InvalidRegularExpression);
@@ -66,7 +66,7 @@ fn expression_is_dropped_with_its_last_subscriber() {
     assert_eq!(one.owns("a").len(), 3);
     one.regex = Some("b".to_owned());
     harness.settle(&mut [&mut one, &mut two]);
-    harness.pass(10_000);
+    harness.advance(10_000);
     harness.settle(&mut [&mut one, &mut two]);
     assert_eq!((one.owns("b").len(), two.owns("a").len()), (2, 6));
     let leaving = ConsumerGroupHeartbeatRequest { member_epoch: -1, ..two.short() };

@@ -28,7 +28,7 @@ fn static_member_returns_under_another_member_id() {
     let epoch = harness.describe().group_epoch;
     assert_eq!(harness.consumer_heartbeat(at(&first, -2)).member_epoch, -2);
     harness.check_reload();
-    harness.pass(20_000);
+    harness.advance(20_000);
     let mut second = static_consumer("second");
     harness.join(&mut second);
     assert_eq!(second.owns("a"), owned, "it has the partitions of the former member");
@@ -48,13 +48,13 @@ fn absent_static_member_is_removed_when_its_session_expires() {
     let mut first = static_consumer("first");
     harness.join(&mut first);
     harness.consumer_heartbeat(at(&first, -2));
-    harness.pass(46_000);
+    harness.advance(46_000);
     assert_eq!(harness.describe().group_state, "Empty");
     harness.check_reload();
 }
 
 #[test]
-fn instance_id_in_use_is_refused() {
+fn instance_id_in_use_is_rejected() {
     let mut harness = harness();
     let mut first = static_consumer("first");
     harness.join(&mut first);

@@ -54,8 +54,8 @@ fn end(harness: &mut Harness, producer_id: i64, is_commit: bool) {
     let ended =
         EndedTransaction { producer, is_commit, coordinator_epoch: 0, transaction_version: 0 };
     assert_eq!(harness.call(1, Body::EndTransaction(ended)), Response::TransactionEnded);
-    let (living, loaded) = harness.running_and_replayed();
-    assert_eq!(hard_state(loaded), hard_state(living), "a reload changes nothing");
+    let (running, loaded) = harness.running_and_replayed();
+    assert_eq!(hard_state(loaded), hard_state(running), "a reload changes nothing");
 }
 
 fn fetch(harness: &mut Harness, require_stable: bool) -> Result<i64, ErrorCode> {
@@ -145,36 +145,36 @@ fn deleted_offsets_are_not_restored_by_a_marker() {
 fn pending_offsets_do_not_expire() {
     let mut harness = Harness::new(Config { offsets_retention_minutes: 1, ..Config::default() });
     assert_eq!(commit(&mut harness, request(1, 5)), ErrorCode::None);
-    harness.pass(3_600_000);
+    harness.advance(3_600_000);
     assert_eq!(fetch(&mut harness, true), Err(ErrorCode::UnstableOffsetCommit));
     end(&mut harness, 1, true);
     assert_eq!(fetch(&mut harness, true), Ok(5));
-    harness.pass(3_600_000);
+    harness.advance(3_600_000);
     assert_eq!(fetch(&mut harness, true), Ok(-1));
 }
 
 #[test]
 fn named_members_are_checked() {
     let (mut harness, members) = Harness::stable(1);
-    let of = |member_id: &str, generation: i32| TxnOffsetCommitRequest {
+    let member_request = |member_id: &str, generation: i32| TxnOffsetCommitRequest {
         group_id: crate::harness::GROUP.to_owned(),
         member_id: member_id.to_owned(),
         generation_id_or_member_epoch: generation,
         ..request(1, 5)
     };
     for (request, expected) in [
-        (of(&members[0], 1), ErrorCode::None),
-        (of("", -1), ErrorCode::None),
-        (of(&members[0], 0), ErrorCode::IllegalGeneration),
-        (of("absent", 1), ErrorCode::UnknownMemberId),
+        (member_request(&members[0], 1), ErrorCode::None),
+        (member_request("", -1), ErrorCode::None),
+        (member_request(&members[0], 0), ErrorCode::IllegalGeneration),
+        (member_request("absent", 1), ErrorCode::UnknownMemberId),
         (
-            TxnOffsetCommitRequest { group_id: "new".to_owned(), ..of("", 3) },
+            TxnOffsetCommitRequest { group_id: "new".to_owned(), ..member_request("", 3) },
             ErrorCode::IllegalGeneration,
         ),
         (
             TxnOffsetCommitRequest {
                 group_instance_id: Some("i".to_owned()),
-                ..of(&members[0], 1)
+                ..member_request(&members[0], 1)
             },
             ErrorCode::UnknownMemberId,
         ),

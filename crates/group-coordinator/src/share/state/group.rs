@@ -11,14 +11,14 @@ use crate::modern::ModernGroup;
 
 /// Share group state, as in Kafka.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum State {
+pub enum ShareGroupState {
     /// No members.
     Empty,
     /// The group has members. They always move directly to their target assignment.
     Stable,
 }
 
-impl State {
+impl ShareGroupState {
     /// Returns the state name used in responses.
     #[must_use]
     pub fn name(self) -> &'static str {
@@ -46,8 +46,8 @@ pub(crate) struct ShareSoftState {
 }
 
 impl ShareGroup {
-    pub(crate) fn state(&self) -> State {
-        if self.is_empty() { State::Empty } else { State::Stable }
+    pub(crate) fn state(&self) -> ShareGroupState {
+        if self.is_empty() { ShareGroupState::Empty } else { ShareGroupState::Stable }
     }
 
     /// Returns true if all members subscribe to the same topics.

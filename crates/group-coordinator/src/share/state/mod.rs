@@ -4,7 +4,7 @@ mod member;
 mod protocol;
 mod state_partitions;
 
-pub use group::State;
+pub use group::ShareGroupState;
 pub(crate) use group::{Share, ShareGroup};
 pub(in crate::share) use member::Member;
 pub(in crate::share) use protocol::Draft;

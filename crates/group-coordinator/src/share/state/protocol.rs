@@ -13,12 +13,12 @@ use super::group::{Share, ShareGroup, ShareSoftState};
 use super::member::ShareDetails;
 use super::state_partitions::StatePartitions;
 use crate::config::Config;
-use crate::coordinator::Touch;
+use crate::coordinator::SoftStateUpdate;
 use crate::group::{Group, GroupSettings, Metadata};
 use crate::modern::{
     self, Assignment, GroupEpoch, Protocol, SoftState, TopicProtocol, read_partitions,
 };
-use crate::record::{Entry, Record, ShareRecord};
+use crate::record::{KeyedRecord, Record, ShareRecord};
 
 pub(in crate::share) type Draft<'a> = modern::Draft<'a, Share>;
 
@@ -37,8 +37,8 @@ impl Protocol for Share {
         if let Group::Share(group) = group { Some(group) } else { None }
     }
 
-    fn touch(group_id: String, soft: SoftState<Self>) -> Touch {
-        Touch::share(group_id, soft)
+    fn soft_state_update(group_id: String, soft: SoftState<Self>) -> SoftStateUpdate {
+        SoftStateUpdate::share(group_id, soft)
     }
 
     fn settings(metadata: &Metadata, group_id: &str, config: &Config) -> GroupSettings {
@@ -109,7 +109,7 @@ impl ShareGroup {
     /// Returns the tombstones that delete the group.
     pub(crate) fn tombstones(&self) -> Vec<Record> {
         let key = ShareGroupStatePartitionMetadataKey { group_id: self.id.clone() };
-        let partitions = ShareRecord::StatePartitions(Entry { key, value: None });
+        let partitions = ShareRecord::StatePartitions(KeyedRecord { key, value: None });
         // After a broker crash, the log may still hold target assignments for removed members.
         self.tombstones_with(self.target.keys(), [partitions])
     }
@@ -123,7 +123,7 @@ impl Draft<'_> {
     pub(in crate::share) fn write_state_partitions(&mut self, partitions: &StatePartitions) {
         let key = ShareGroupStatePartitionMetadataKey { group_id: self.group.id.clone() };
         let value = Some(partitions.record());
-        self.write(ShareRecord::StatePartitions(Entry { key, value }));
+        self.write(ShareRecord::StatePartitions(KeyedRecord { key, value }));
     }
 }
 

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use ottla_sim::{Crash, Dice};
+use ottla_sim::{Crash, SimRng};
 use ottla_state_machine::Millis;
 use ottla_transaction_coordinator::{Config, Partitions};
 use ottla_wire::records::ProducerIdAndEpoch;
@@ -11,7 +11,7 @@ use ottla_wire::records::ProducerIdAndEpoch;
 use super::coordinator::CoordinatorHarness;
 use super::group_offsets::GroupOffsets;
 use super::in_flight::InFlightBatch;
-use super::invariants::{Message, Outcome};
+use super::invariants::{Message, TransactionOutcome};
 use super::markers::InFlightMarker;
 use super::partition_log::PartitionLog;
 use super::producer::{Producer, Tag};
@@ -25,7 +25,7 @@ pub(super) const IDS: u64 = 2;
 /// The simulated cluster. The targets that transactions write to are numbered with groups first,
 /// then partitions.
 pub(in crate::simulation) struct Cluster {
-    pub(super) dice: Dice,
+    pub(super) rng: SimRng,
     /// `transaction.version` of all clients and brokers.
     pub(super) version: i16,
     /// Set if unused transactional ids expire.
@@ -40,17 +40,17 @@ pub(in crate::simulation) struct Cluster {
     pub(super) markers: Vec<InFlightMarker>,
     /// Sent messages, indexed by message number.
     pub(super) messages: Vec<Message>,
-    pub(super) outcomes: Vec<Outcome>,
+    pub(super) outcomes: Vec<TransactionOutcome>,
     /// Groups whose offset commits were acknowledged, by transaction.
     pub(super) written_groups: BTreeMap<Tag, BTreeSet<usize>>,
     /// The transaction for each producer ID and epoch, used when a producer resumes a prepared
     /// transaction.
     pub(super) tags: BTreeMap<ProducerIdAndEpoch, Tag>,
-    pub(super) lives: u64,
+    pub(super) incarnations: u64,
     /// Producer incarnations whose transactional ID now belongs to another producer. All their
     /// writes must be rejected.
     pub(super) superseded: BTreeSet<u64>,
-    pub(super) lives_of: BTreeMap<u64, BTreeSet<u64>>,
+    pub(super) incarnations_by_id: BTreeMap<u64, BTreeSet<u64>>,
     pub(in crate::simulation) commits: usize,
     pub(in crate::simulation) fenced: usize,
     pub(in crate::simulation) kept: usize,
@@ -61,17 +61,17 @@ pub(in crate::simulation) struct Cluster {
 
 impl Cluster {
     pub(in crate::simulation) fn new(seed: u64) -> Self {
-        let dice = Dice::new(seed);
-        let version = if dice.one_in(2) { 2 } else { dice.below(2) as i16 };
+        let rng = SimRng::new(seed);
+        let version = if rng.one_in(2) { 2 } else { rng.below(2) as i16 };
         let mut config = Config { transaction_version: version, ..Config::default() };
-        let forgets_ids = dice.one_in(4);
+        let forgets_ids = rng.one_in(4);
         if forgets_ids {
             config.id_expiration_ms = 15_000;
             config.expiry_interval_ms = 5_000;
         }
         let mut coordinator = CoordinatorHarness::new(config);
-        for id in (0..IDS).filter(|_| dice.one_in(4)) {
-            coordinator.create_at_epoch(&name(id), i16::MAX - 2 - dice.below(10) as i16);
+        for id in (0..IDS).filter(|_| rng.one_in(4)) {
+            coordinator.create_at_epoch(&name(id), i16::MAX - 2 - rng.below(10) as i16);
         }
         let now = coordinator.now.0;
         let mut world = Self {
@@ -86,9 +86,9 @@ impl Cluster {
             outcomes: Vec::new(),
             written_groups: BTreeMap::new(),
             tags: BTreeMap::new(),
-            lives: 0,
+            incarnations: 0,
             superseded: BTreeSet::new(),
-            lives_of: BTreeMap::new(),
+            incarnations_by_id: BTreeMap::new(),
             commits: 0,
             fenced: 0,
             kept: 0,
@@ -96,22 +96,22 @@ impl Cluster {
             forged: 0,
             leaders: 0,
             coordinator,
-            dice,
+            rng,
         };
-        for _ in 0..2 + world.dice.below(3) {
-            let id = world.dice.below(IDS);
-            let life = world.new_life(Some(id));
-            world.producers.push(Producer::new(Some(id), life));
+        for _ in 0..2 + world.rng.below(3) {
+            let id = world.rng.below(IDS);
+            let incarnation = world.new_incarnation(Some(id));
+            world.producers.push(Producer::new(Some(id), incarnation));
         }
-        let life = world.new_life(None);
-        world.producers.push(Producer::new(None, life));
+        let incarnation = world.new_incarnation(None);
+        world.producers.push(Producer::new(None, incarnation));
         world
     }
 
     /// Returns the number of leader changes.
     pub(in crate::simulation) fn crashes(&self) -> usize {
-        let of_groups = self.groups.iter().map(|group| group.harness.crashes).sum::<usize>();
-        self.coordinator.crashes + of_groups + self.leaders
+        let group_crashes = self.groups.iter().map(|group| group.harness.crashes).sum::<usize>();
+        self.coordinator.crashes + group_crashes + self.leaders
     }
 
     pub(in crate::simulation) fn groups(&mut self) -> impl Iterator<Item = &mut Harness> {
@@ -127,22 +127,22 @@ impl Cluster {
     }
 
     pub(in crate::simulation) fn step_with_faults(&mut self) {
-        self.pass(self.dice.below(800) as i32);
-        if self.dice.one_in(12) {
+        self.advance(self.rng.below(800) as i32);
+        if self.rng.one_in(12) {
             self.fail_somewhere();
         }
         self.lag_or_commit();
-        for _ in 0..self.dice.below(4) {
+        for _ in 0..self.rng.below(4) {
             self.deliver_marker(true);
         }
-        for _ in 0..self.dice.below(4) {
+        for _ in 0..self.rng.below(4) {
             self.deliver(true);
         }
-        let index = self.dice.below(self.producers.len() as u64) as usize;
+        let index = self.rng.below(self.producers.len() as u64) as usize;
         if self.producers[index].asleep_until <= self.coordinator.now {
-            match self.dice.below(50) {
+            match self.rng.below(50) {
                 0 => {
-                    let until = self.coordinator.now + self.dice.below(30_000) as Millis;
+                    let until = self.coordinator.now + self.rng.below(30_000) as Millis;
                     self.producers[index].asleep_until = until;
                 }
                 1 => self.restart(index),
@@ -151,7 +151,7 @@ impl Cluster {
             }
         }
         // Reloading and reading whole logs is too slow to do at every step.
-        if self.dice.one_in(50) {
+        if self.rng.one_in(50) {
             self.check();
         }
     }
@@ -162,7 +162,7 @@ impl Cluster {
         self.groups.iter_mut().for_each(|group| group.harness.crash = None);
         for round in 0.. {
             assert!(round < 500, "transactions never completed: {:?}", self.producers);
-            self.pass(1_000);
+            self.advance(1_000);
             self.commit_all();
             while self.deliver_marker(false) {}
             while self.deliver(false) {}
@@ -184,9 +184,9 @@ impl Cluster {
         self.check_end_state();
     }
 
-    fn pass(&mut self, duration_ms: i32) {
-        self.coordinator.pass(duration_ms);
-        self.groups.iter_mut().for_each(|group| group.pass(duration_ms));
+    fn advance(&mut self, duration_ms: i32) {
+        self.coordinator.advance(duration_ms);
+        self.groups.iter_mut().for_each(|group| group.advance(duration_ms));
         let now = self.coordinator.now.0;
         self.partitions.iter_mut().for_each(|partition| partition.set_now(now));
     }
@@ -194,17 +194,17 @@ impl Cluster {
     /// Crashes a broker at an upcoming append, or moves a partition's leadership immediately.
     fn fail_somewhere(&mut self) {
         let crash =
-            Crash { after: self.dice.below(4), kept: self.dice.pick(&[0, 1, 2, usize::MAX]) };
-        let is_now = self.dice.one_in(3);
-        match self.dice.below(1 + TARGETS as u64) as usize {
-            0 if is_now => self.coordinator.depose(crash.kept),
+            Crash { after: self.rng.below(4), kept: self.rng.pick(&[0, 1, 2, usize::MAX]) };
+        let is_now = self.rng.one_in(3);
+        match self.rng.below(1 + TARGETS as u64) as usize {
+            0 if is_now => self.coordinator.change_leader(crash.kept),
             0 => self.coordinator.crash = Some(crash),
             target @ 1..=GROUPS if is_now => self.groups[target - 1].depose(crash.kept),
             target @ 1..=GROUPS => self.groups[target - 1].harness.crash = Some(crash),
             target => {
                 self.leaders += 1;
-                let kept = self.dice.below(4) as i64;
-                let restarts = self.dice.one_in(2);
+                let kept = self.rng.below(4) as i64;
+                let restarts = self.rng.one_in(2);
                 // Batches that were verified but not yet appended are lost with the broker.
                 let partition = target - 1 - GROUPS;
                 self.batches.retain(|batch| {
@@ -217,17 +217,17 @@ impl Cluster {
 
     /// Makes the replicas of one log fall behind or catch up.
     fn lag_or_commit(&mut self) {
-        let lags = self.dice.one_in(3);
-        match self.dice.below(1 + TARGETS as u64) as usize {
+        let lags = self.rng.one_in(3);
+        match self.rng.below(1 + TARGETS as u64) as usize {
             0 => {
-                self.coordinator.lags = lags;
+                self.coordinator.defers_commits = lags;
                 if !lags {
                     self.coordinator.commit_all();
                 }
             }
             target @ 1..=GROUPS => {
                 let harness = &mut self.groups[target - 1].harness;
-                harness.lags = lags;
+                harness.defers_commits = lags;
                 if !lags {
                     harness.commit_all();
                 }
@@ -243,10 +243,10 @@ impl Cluster {
     }
 
     fn commit_all(&mut self) {
-        self.coordinator.lags = false;
+        self.coordinator.defers_commits = false;
         self.coordinator.commit_all();
         for group in &mut self.groups {
-            group.harness.lags = false;
+            group.harness.defers_commits = false;
             group.harness.commit_all();
         }
         for partition in &mut self.partitions {
@@ -255,17 +255,17 @@ impl Cluster {
         }
     }
 
-    pub(super) fn new_life(&mut self, id: Option<u64>) -> u64 {
-        self.lives += 1;
+    pub(super) fn new_incarnation(&mut self, id: Option<u64>) -> u64 {
+        self.incarnations += 1;
         if let Some(id) = id {
-            self.lives_of.entry(id).or_default().insert(self.lives);
+            self.incarnations_by_id.entry(id).or_default().insert(self.incarnations);
         }
-        self.lives
+        self.incarnations
     }
 
     pub(super) fn restart(&mut self, index: usize) {
-        let life = self.new_life(self.producers[index].id);
-        self.producers[index].restart(life);
+        let incarnation = self.new_incarnation(self.producers[index].id);
+        self.producers[index].restart(incarnation);
     }
 
     /// Gives the transactional id to this producer, which fences the others.
@@ -273,9 +273,9 @@ impl Cluster {
         let producer = &mut self.producers[index];
         producer.took_over = false;
         let Some(id) = producer.id else { return };
-        let others = self.lives_of[&id].iter().filter(|life| **life != producer.life);
+        let others = self.incarnations_by_id[&id].iter().filter(|incarnation| **incarnation != producer.incarnation);
         self.superseded.extend(others);
-        self.superseded.remove(&producer.life);
+        self.superseded.remove(&producer.incarnation);
     }
 }
 

@@ -8,7 +8,7 @@ use ottla_state_machine::{Machine, Token};
 use ottla_time::MonotonicMillis;
 use ottla_wire::messages::{TransactionLogKey, TransactionLogValue};
 
-use crate::harness::BEGIN;
+use crate::harness::START_MS;
 use ottla_transaction_coordinator::request::InitProducerId;
 use ottla_transaction_coordinator::{
     Body, Config, Markers, Partitions, Record, Request, Response, TransactionCoordinator,
@@ -23,23 +23,23 @@ impl Subject for Transactions {
         TransactionCoordinator::new(self.0.clone())
     }
 
-    fn reread(record: &Record) -> Record {
+    fn round_trip(record: &Record) -> Record {
         let (key, value) = record.encode().expect("records encode");
         Record::decode(key, value).expect("records decode")
     }
 }
 
 pub(super) struct CoordinatorHarness {
-    harness: ottla_sim::Trial<Transactions>,
+    harness: ottla_sim::MachineHarness<Transactions>,
     next_producer_id: i64,
     /// In this leader epoch, markers have been dispatched for all transactions prepared before this
     /// offset.
-    handed_out: i64,
+    dispatched: i64,
     term: i32,
 }
 
 impl Deref for CoordinatorHarness {
-    type Target = ottla_sim::Trial<Transactions>;
+    type Target = ottla_sim::MachineHarness<Transactions>;
 
     fn deref(&self) -> &Self::Target {
         &self.harness
@@ -54,8 +54,8 @@ impl DerefMut for CoordinatorHarness {
 
 impl CoordinatorHarness {
     pub(super) fn new(config: Config) -> Self {
-        let harness = ottla_sim::Trial::new(Transactions(config), MonotonicMillis(BEGIN));
-        Self { harness, next_producer_id: 1_000, handed_out: 0, term: 0 }
+        let harness = ottla_sim::MachineHarness::new(Transactions(config), MonotonicMillis(START_MS));
+        Self { harness, next_producer_id: 1_000, dispatched: 0, term: 0 }
     }
 
     pub(super) fn log_bytes(&self) -> Vec<(Bytes, Option<Bytes>)> {
@@ -90,17 +90,17 @@ impl CoordinatorHarness {
 
     /// Sends a request. Returns `None` if the coordinator crashed or is waiting for replication.
     pub(super) fn request(&mut self, body: Body) -> Option<Response> {
-        let answer = self.submit(Request::from(body.clone()))?;
-        if answer != Response::NeedsProducerId {
-            return Some(answer);
+        let response = self.submit(Request::from(body.clone()))?;
+        if response != Response::NeedsProducerId {
+            return Some(response);
         }
         let fresh_producer_id = Some(self.fresh_producer_id());
         self.submit(Request { body, fresh_producer_id })
     }
 
     fn submit(&mut self, request: Request) -> Option<Response> {
-        let token = self.harness.ask(|_| request);
-        self.harness.answer(token)
+        let token = self.harness.submit(|_| request);
+        self.harness.take_response(token)
     }
 
     /// Returns the markers that are ready to write and have not been dispatched in this leader
@@ -108,11 +108,11 @@ impl CoordinatorHarness {
     pub(super) fn take_markers(&mut self) -> Vec<Markers> {
         if self.term != self.epoch() {
             self.term = self.epoch();
-            self.handed_out = 0;
+            self.dispatched = 0;
         }
         let end = self.committed_end() as i64;
-        let markers = self.machine().markers(self.handed_out, end);
-        self.handed_out = end;
+        let markers = self.machine().markers(self.dispatched, end);
+        self.dispatched = end;
         markers
     }
 
@@ -142,8 +142,8 @@ impl CoordinatorHarness {
     /// coordinator.
     pub(super) fn check_reload(&mut self, ids: u64) {
         let now = self.now;
-        let (living, loaded) = self.running_and_replayed();
-        assert_eq!(living.transactions_by_state(), loaded.transactions_by_state());
+        let (running, loaded) = self.running_and_replayed();
+        assert_eq!(running.transactions_by_state(), loaded.transactions_by_state());
         let init = |id: &str, keep_prepared| {
             Body::InitProducerId(InitProducerId {
                 transactional_id: id.to_owned(),
@@ -162,7 +162,7 @@ impl CoordinatorHarness {
                     let decision = machine.decide(Token(0), request, now);
                     (decision.records, decision.answers)
                 };
-                assert_eq!(decide(loaded), decide(living), "a reload changes nothing");
+                assert_eq!(decide(loaded), decide(running), "a reload changes nothing");
             }
         }
     }

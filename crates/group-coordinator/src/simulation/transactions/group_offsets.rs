@@ -11,34 +11,34 @@ use ottla_wire::messages::txn_offset_commit_request::{
 };
 use ottla_wire::records::{EndedTransaction, ProducerIdAndEpoch};
 
-use super::partition_log::{PartitionLog, Sent};
+use super::partition_log::{PartitionLog, ProducerBatch};
 use super::producer::Tag;
 use crate::harness::{GROUP, Harness, code};
 use crate::{Body, Config, Record, Response};
 
 /// Result of an offset commit.
-pub(super) enum Write {
+pub(super) enum WriteOutcome {
     Done,
     /// The broker crashed or is waiting for replication, so the commit may or may not be in the
     /// log.
     Unknown,
-    Refused(ErrorCode),
+    Rejected(ErrorCode),
 }
 
 pub(super) struct GroupOffsets {
     pub(super) harness: Harness,
     /// A real partition log that mirrors the records and validates their producers.
-    judge: PartitionLog,
-    /// Number of the coordinator's records that have been appended to `judge`.
-    judged: usize,
+    mirror: PartitionLog,
+    /// Number of the coordinator's records that have been appended to `mirror`.
+    mirrored: usize,
     crashes: usize,
     /// Summary of these records.
-    account: Account,
+    ledger: Ledger,
 }
 
 /// Transactions in the log.
 #[derive(Debug, Default)]
-pub(super) struct Account {
+pub(super) struct Ledger {
     pub(super) open: BTreeMap<i64, BTreeSet<(u64, Tag)>>,
     pub(super) committed: BTreeSet<Tag>,
     pub(super) aborted: BTreeSet<Tag>,
@@ -49,31 +49,31 @@ pub(super) struct Account {
 impl GroupOffsets {
     pub(super) fn new() -> Self {
         let harness = Harness::new(Config::default());
-        let mut judge = PartitionLog::new(harness.now.0);
-        judge.lags = true;
-        Self { harness, judge, judged: 0, crashes: 0, account: Account::default() }
+        let mut mirror = PartitionLog::new(harness.now.0);
+        mirror.lags = true;
+        Self { harness, mirror, mirrored: 0, crashes: 0, ledger: Ledger::default() }
     }
 
-    pub(super) fn pass(&mut self, duration_ms: i32) {
-        self.harness.pass(duration_ms);
-        self.judge.set_now(self.harness.now.0);
-        self.judge_log();
+    pub(super) fn advance(&mut self, duration_ms: i32) {
+        self.harness.advance(duration_ms);
+        self.mirror.set_now(self.harness.now.0);
+        self.sync_mirror();
     }
 
     pub(super) fn depose(&mut self, kept: usize) {
-        self.harness.depose(kept);
-        self.judge_log();
+        self.harness.change_leader(kept);
+        self.sync_mirror();
     }
 
     /// Returns the mirrored partition log.
     pub(super) fn log(&self) -> &PartitionLog {
-        &self.judge
+        &self.mirror
     }
 
     /// Returns a guard for verification with the transaction coordinator, or `None` if the
     /// transaction is already open on this partition.
     pub(super) fn verify(&mut self, producer: ProducerIdAndEpoch) -> Option<VerificationGuard> {
-        self.judge.verify(&sent(producer), false)
+        self.mirror.verify(&sent(producer), false)
     }
 
     /// Commits the transaction's number as the offset of its transactional id.
@@ -82,20 +82,20 @@ impl GroupOffsets {
         producer: ProducerIdAndEpoch,
         written: (u64, Tag),
         guard: Option<VerificationGuard>,
-    ) -> Write {
+    ) -> WriteOutcome {
         let verification = Verification::Required(guard);
-        if let Err(code) = self.judge.would_append(&sent(producer), verification) {
-            return Write::Refused(code);
+        if let Err(code) = self.mirror.would_append(&sent(producer), verification) {
+            return WriteOutcome::Rejected(code);
         }
         let (id, tag) = written;
-        let token = self.harness.ask(5, Body::TxnOffsetCommit(commit(producer, id, tag)));
-        self.judge_log();
-        match self.harness.answer(token) {
-            None => Write::Unknown,
+        let token = self.harness.send_request(5, Body::TxnOffsetCommit(commit(producer, id, tag)));
+        self.sync_mirror();
+        match self.harness.take_response(token) {
+            None => WriteOutcome::Unknown,
             Some(Response::TxnOffsetCommit(response)) => {
                 match code(response.topics[0].partitions[0].error_code) {
-                    ErrorCode::None => Write::Done,
-                    code => Write::Refused(code),
+                    ErrorCode::None => WriteOutcome::Done,
+                    code => WriteOutcome::Rejected(code),
                 }
             }
             Some(other) => panic!("expected a commit response: {other:?}"),
@@ -103,35 +103,35 @@ impl GroupOffsets {
     }
 
     /// Writes a marker. Returns false if the outcome is unknown.
-    pub(super) fn mark(&mut self, ended: EndedTransaction) -> Result<bool, ErrorCode> {
-        self.judge.would_mark(ended)?;
-        let token = self.harness.ask(0, Body::EndTransaction(ended));
-        self.judge_log();
-        Ok(self.harness.answer(token).is_some())
+    pub(super) fn write_marker(&mut self, ended: EndedTransaction) -> Result<bool, ErrorCode> {
+        self.mirror.would_mark(ended)?;
+        let token = self.harness.send_request(0, Body::EndTransaction(ended));
+        self.sync_mirror();
+        Ok(self.harness.take_response(token).is_some())
     }
 
     /// Brings the broker's log up to date: drops truncated records and appends new ones.
-    fn judge_log(&mut self) {
+    fn sync_mirror(&mut self) {
         if self.harness.crashes > self.crashes {
             self.crashes = self.harness.crashes;
-            self.judged = self.judged.min(self.harness.cut);
-            self.judge.cut(self.judged as i64);
-            self.account = Account::default();
-            self.harness.log[..self.judged].iter().for_each(|record| self.account.take_in(record));
+            self.mirrored = self.mirrored.min(self.harness.leader_change_offset);
+            self.mirror.truncate(self.mirrored as i64);
+            self.ledger = Ledger::default();
+            self.harness.log[..self.mirrored].iter().for_each(|record| self.ledger.apply(record));
         }
-        for record in &self.harness.log[self.judged..] {
-            judge(&mut self.judge, record);
-            self.account.take_in(record);
+        for record in &self.harness.log[self.mirrored..] {
+            append_to_mirror(&mut self.mirror, record);
+            self.ledger.apply(record);
         }
-        let has_news = self.judged < self.harness.log.len();
-        self.judged = self.harness.log.len();
-        if has_news {
+        let has_new_records = self.mirrored < self.harness.log.len();
+        self.mirrored = self.harness.log.len();
+        if has_new_records {
             self.check_offsets();
         }
     }
 
-    pub(super) fn account(&self) -> &Account {
-        &self.account
+    pub(super) fn ledger(&self) -> &Ledger {
+        &self.ledger
     }
 
     /// Checks that each committed offset is that of the last committed transaction.
@@ -142,24 +142,24 @@ impl GroupOffsets {
             .committed_offsets()
             .map(|each| (each.partition as u64, each.offset as Tag))
             .collect();
-        assert_eq!(committed, self.account.latest);
+        assert_eq!(committed, self.ledger.latest);
     }
 
     /// Checks that no transaction is open.
-    pub(super) fn check_rest(&self) {
-        let open = &self.account.open;
+    pub(super) fn check_quiescent(&self) {
+        let open = &self.ledger.open;
         assert!(open.is_empty(), "open transactions remain: {open:?}");
         let machine = self.harness.machine();
         assert_eq!(
-            machine.offsets().pending().of_group(GROUP).next(),
+            machine.offsets().pending().for_group(GROUP).next(),
             None,
             "open transactions remain"
         );
     }
 }
 
-impl Account {
-    fn take_in(&mut self, record: &Record) {
+impl Ledger {
+    fn apply(&mut self, record: &Record) {
         match record {
             Record::TransactionalOffset { producer, key, value: Some(value) } => {
                 let written = (key.partition as u64, value.offset as Tag);
@@ -184,25 +184,25 @@ impl Account {
 }
 
 /// Appends a record to the broker's log, which must accept it.
-fn judge(judge: &mut PartitionLog, record: &Record) {
-    let judged = match record {
-        Record::EndTransaction(ended) => judge.mark(*ended),
+fn append_to_mirror(mirror: &mut PartitionLog, record: &Record) {
+    let result = match record {
+        Record::EndTransaction(ended) => mirror.write_marker(*ended),
         Record::TransactionalOffset { producer, .. } => {
-            judge.append_for_coordinator(&sent(*producer))
+            mirror.append_for_coordinator(&sent(*producer))
         }
         _ => {
             let none = sent(ProducerIdAndEpoch::NONE);
-            judge.append_for_coordinator(&Sent { is_transactional: false, ..none })
+            mirror.append_for_coordinator(&ProducerBatch { is_transactional: false, ..none })
         }
     };
-    judged.unwrap_or_else(|code| {
+    result.unwrap_or_else(|code| {
         panic!("the log rejected coordinator record {record:?} with {code:?}")
     });
 }
 
 /// Describes a batch that the coordinator writes on behalf of a producer.
-fn sent(producer: ProducerIdAndEpoch) -> Sent {
-    Sent { producer, sequence: -1, is_transactional: true, message: 0 }
+fn sent(producer: ProducerIdAndEpoch) -> ProducerBatch {
+    ProducerBatch { producer, sequence: -1, is_transactional: true, message: 0 }
 }
 
 /// Builds a commit that uses the transaction number as the offset and the transactional ID as the

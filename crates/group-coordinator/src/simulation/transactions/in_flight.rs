@@ -5,7 +5,7 @@ use ottla_log::Verification;
 use ottla_wire::ErrorCode;
 
 use super::cluster::{Cluster, GROUPS, partition};
-use super::partition_log::Sent;
+use super::partition_log::ProducerBatch;
 use super::producer_steps::{named, single};
 use ottla_transaction_coordinator::{Body, Response};
 
@@ -13,10 +13,10 @@ use ottla_transaction_coordinator::{Body, Response};
 #[derive(Clone, Debug)]
 pub(super) struct InFlightBatch {
     pub(super) index: usize,
-    pub(super) life: u64,
+    pub(super) incarnation: u64,
     pub(super) id: Option<u64>,
     pub(super) partition: usize,
-    pub(super) sent: Sent,
+    pub(super) sent: ProducerBatch,
     /// Set once the batch has been verified with the transaction coordinator.
     pub(super) verification: Option<Verification>,
 }
@@ -27,12 +27,12 @@ impl Cluster {
         if self.batches.is_empty() {
             return false;
         }
-        let at = self.dice.below(self.batches.len() as u64) as usize;
-        if faults && self.dice.one_in(15) {
+        let at = self.rng.below(self.batches.len() as u64) as usize;
+        if faults && self.rng.one_in(15) {
             self.batches.swap_remove(at);
             return true;
         }
-        let is_repeated = faults && self.dice.one_in(10);
+        let is_repeated = faults && self.rng.one_in(10);
         let mut batch =
             if is_repeated { self.batches[at].clone() } else { self.batches.swap_remove(at) };
         let verification = match batch.verification {
@@ -40,13 +40,13 @@ impl Cluster {
             None => match self.verify(&batch, faults) {
                 Some(Ok(verification)) => verification,
                 Some(Err(code)) => {
-                    self.refused(&batch, code);
+                    self.handle_rejection(&batch, code);
                     return true;
                 }
                 None => return true,
             },
         };
-        if batch.verification.is_none() && faults && self.dice.one_in(3) {
+        if batch.verification.is_none() && faults && self.rng.one_in(3) {
             // Other events may come before the append.
             batch.verification = Some(verification);
             self.batches.push(batch);
@@ -72,14 +72,14 @@ impl Cluster {
         let producer = named(id, batch.sent.producer);
         if !adds {
             let body = Body::VerifyPartitions { producer, partitions };
-            let Some(Response::Verified(codes)) = self.ask(body, faults) else { return None };
+            let Some(Response::Verified(codes)) = self.send_request(body, faults) else { return None };
             return Some(match single(&codes) {
                 ErrorCode::None => Ok(Verification::Required(guard)),
                 code => Err(code),
             });
         }
         let body = Body::AddPartitions { producer, partitions, client_version: 2 };
-        match self.ask(body, faults) {
+        match self.send_request(body, faults) {
             Some(Response::Added(ErrorCode::None)) => {}
             Some(Response::Added(code)) => return Some(Err(code)),
             _ => return None,
@@ -94,31 +94,31 @@ impl Cluster {
 
     fn append(&mut self, batch: &InFlightBatch, verification: Verification, faults: bool) {
         match self.partitions[batch.partition].append(&batch.sent, verification) {
-            Ok(taken) => {
+            Ok(appended) => {
                 let message = &mut self.messages[batch.sent.message as usize];
-                if taken.is_duplicate {
+                if appended.is_duplicate {
                     self.duplicates += 1;
                     assert_eq!(
                         message.offset,
-                        Some(taken.offset),
+                        Some(appended.offset),
                         "duplicate {batch:?} has a different offset"
                     );
                 }
-                message.offset = Some(taken.offset);
-                let is_fenced = self.superseded.contains(&batch.life);
-                assert!(taken.is_duplicate || !is_fenced, "a fenced producer wrote {batch:?}");
-                if taken.is_committed && !(faults && self.dice.one_in(12)) {
+                message.offset = Some(appended.offset);
+                let is_fenced = self.superseded.contains(&batch.incarnation);
+                assert!(appended.is_duplicate || !is_fenced, "a fenced producer wrote {batch:?}");
+                if appended.is_committed && !(faults && self.rng.one_in(12)) {
                     self.acknowledge(batch);
                 }
             }
-            Err(code) => self.refused(batch, code),
+            Err(code) => self.handle_rejection(batch, code),
         }
     }
 
     /// Returns true if the sender has not restarted and still has the same epoch.
     fn is_current(&self, batch: &InFlightBatch) -> bool {
         let own = &self.producers[batch.index];
-        own.life == batch.life && own.producer == Some(batch.sent.producer)
+        own.incarnation == batch.incarnation && own.producer == Some(batch.sent.producer)
     }
 
     fn acknowledge(&mut self, batch: &InFlightBatch) {
@@ -132,7 +132,7 @@ impl Cluster {
     }
 
     /// Handles a rejected batch. Errors for an already acknowledged batch are ignored.
-    fn refused(&mut self, batch: &InFlightBatch, code: ErrorCode) {
+    fn handle_rejection(&mut self, batch: &InFlightBatch, code: ErrorCode) {
         if !self.is_current(batch) {
             return;
         }

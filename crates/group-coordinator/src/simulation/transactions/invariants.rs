@@ -5,12 +5,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use ottla_wire::records::ProducerIdAndEpoch;
 
 use super::cluster::{Cluster, GROUPS, IDS};
-use super::partition_log::Found;
+use super::partition_log::ConsumedMessage;
 use super::producer::Tag;
 
 /// The outcome of a transaction, as seen by the application.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Outcome {
+pub(super) enum TransactionOutcome {
     /// The application never asked to commit.
     NotCommitted,
     /// The application asked to commit, and the response never came.
@@ -40,8 +40,8 @@ impl Cluster {
             let outcomes = &self.outcomes;
             for found in partition.committed() {
                 let tag = self.messages[found.message as usize].tag;
-                let outcome = tag.map_or(Outcome::Committed, |tag| outcomes[tag as usize]);
-                let may_be = matches!(outcome, Outcome::Committed | Outcome::Unknown);
+                let outcome = tag.map_or(TransactionOutcome::Committed, |tag| outcomes[tag as usize]);
+                let may_be = matches!(outcome, TransactionOutcome::Committed | TransactionOutcome::Unknown);
                 assert!(may_be, "{found:?} of {tag:?} is read: {outcome:?}");
             }
         }
@@ -49,23 +49,23 @@ impl Cluster {
 
     /// Checks the invariants that must hold at the end of the run.
     pub(super) fn check_end_state(&mut self) {
-        self.groups.iter().for_each(super::group_offsets::GroupOffsets::check_rest);
-        self.partitions.iter().for_each(super::partition_log::PartitionLog::check_rest);
+        self.groups.iter().for_each(super::group_offsets::GroupOffsets::check_quiescent);
+        self.partitions.iter().for_each(super::partition_log::PartitionLog::check_quiescent);
         let read: Vec<BTreeSet<u64>> = self.partitions.iter_mut().map(read).collect();
-        let there: Vec<BTreeSet<u64>> =
+        let present: Vec<BTreeSet<u64>> =
             self.partitions.iter().map(|each| numbers(&each.all())).collect();
         for (number, message) in (0..).zip(&self.messages) {
-            let is_there = there[message.partition].contains(&number);
-            assert!(is_there || !message.is_acknowledged, "message {number} is lost: {message:?}");
+            let is_present = present[message.partition].contains(&number);
+            assert!(is_present || !message.is_acknowledged, "message {number} is lost: {message:?}");
             let is_read = read[message.partition].contains(&number);
             let is_free = message.tag.is_none();
             assert!(
-                !is_free || is_read == is_there,
+                !is_free || is_read == is_present,
                 "message {number} is neither visible nor lost"
             );
         }
         for (tag, outcome) in (0..).zip(&self.outcomes) {
-            self.check_outcome(tag, *outcome, &read, &there);
+            self.check_outcome(tag, *outcome, &read, &present);
         }
     }
 
@@ -74,27 +74,27 @@ impl Cluster {
     fn check_outcome(
         &self,
         tag: Tag,
-        outcome: Outcome,
+        outcome: TransactionOutcome,
         read: &[BTreeSet<u64>],
-        there: &[BTreeSet<u64>],
+        present: &[BTreeSet<u64>],
     ) {
         let mut committed = Vec::new();
         let mut aborted = Vec::new();
         for group in 0..GROUPS {
-            let account = self.groups[group].account();
-            if account.committed.contains(&tag) {
+            let ledger = self.groups[group].ledger();
+            if ledger.committed.contains(&tag) {
                 committed.push(format!("group {group}"));
             }
-            if account.aborted.contains(&tag) {
+            if ledger.aborted.contains(&tag) {
                 aborted.push(format!("group {group}"));
             }
             let is_acknowledged =
                 self.written_groups.get(&tag).is_some_and(|all| all.contains(&group));
-            let is_lost = outcome == Outcome::Committed && is_acknowledged;
-            assert!(!is_lost || account.committed.contains(&tag), "{tag} is lost in {group}");
+            let is_lost = outcome == TransactionOutcome::Committed && is_acknowledged;
+            assert!(!is_lost || ledger.committed.contains(&tag), "{tag} is lost in {group}");
         }
         for (number, message) in (0..).zip(&self.messages) {
-            if message.tag == Some(tag) && there[message.partition].contains(&number) {
+            if message.tag == Some(tag) && present[message.partition].contains(&number) {
                 let is_read = read[message.partition].contains(&number);
                 let side = if is_read { &mut committed } else { &mut aborted };
                 side.push(format!("message {number}"));
@@ -103,11 +103,11 @@ impl Cluster {
         let is_whole = committed.is_empty() || aborted.is_empty();
         assert!(is_whole, "transaction {tag}: {committed:?} are committed, {aborted:?} are not");
         match outcome {
-            Outcome::Committed => assert!(aborted.is_empty(), "{tag} was committed: {aborted:?}"),
-            Outcome::Aborted | Outcome::NotCommitted => {
+            TransactionOutcome::Committed => assert!(aborted.is_empty(), "{tag} was committed: {aborted:?}"),
+            TransactionOutcome::Aborted | TransactionOutcome::NotCommitted => {
                 assert!(committed.is_empty(), "{tag} was not committed: {committed:?}");
             }
-            Outcome::Unknown => {}
+            TransactionOutcome::Unknown => {}
         }
     }
 }
@@ -116,7 +116,7 @@ fn read(partition: &mut super::partition_log::PartitionLog) -> BTreeSet<u64> {
     numbers(partition.committed())
 }
 
-fn numbers(found: &[Found]) -> BTreeSet<u64> {
+fn numbers(found: &[ConsumedMessage]) -> BTreeSet<u64> {
     let numbers: BTreeSet<u64> = found.iter().map(|found| found.message).collect();
     assert_eq!(numbers.len(), found.len(), "duplicate message: {found:?}");
     numbers
@@ -124,8 +124,8 @@ fn numbers(found: &[Found]) -> BTreeSet<u64> {
 
 /// Checks that each producer's sequence numbers start at 0 with no gaps or duplicates, and that its
 /// messages are in order.
-fn check_sequences(found: &[Found]) {
-    let mut last: BTreeMap<ProducerIdAndEpoch, Found> = BTreeMap::new();
+fn check_sequences(found: &[ConsumedMessage]) {
+    let mut last: BTreeMap<ProducerIdAndEpoch, ConsumedMessage> = BTreeMap::new();
     for found in found {
         let before = last.insert(found.producer, *found);
         let expected = before.map_or(0, |before| before.sequence + 1);

@@ -42,13 +42,13 @@ impl Cluster {
         if self.markers.is_empty() {
             return false;
         }
-        let at = self.dice.below(self.markers.len() as u64) as usize;
+        let at = self.rng.below(self.markers.len() as u64) as usize;
         if faults && self.markers[at].repeated_at.is_some_and(|at| at > self.coordinator.now) {
             return true;
         }
-        let is_repeated = faults && self.dice.one_in(8);
+        let is_repeated = faults && self.rng.one_in(8);
         let marker = if is_repeated {
-            let later = self.coordinator.now + self.dice.below(20_000) as Millis;
+            let later = self.coordinator.now + self.rng.below(20_000) as Millis;
             let marker = self.markers[at].clone();
             self.markers[at].repeated_at = Some(later);
             marker
@@ -64,7 +64,7 @@ impl Cluster {
         if is_over && !self.knows_newer(&marker) {
             return true;
         }
-        if self.mark(&marker) {
+        if self.write_marker(&marker) {
             // A former coordinator does not wait for this result.
             if is_ours {
                 self.coordinator.written(&marker.markers, partition(marker.target));
@@ -87,7 +87,7 @@ impl Cluster {
     }
 
     /// Returns true if the target has this marker, or a later one.
-    fn mark(&mut self, marker: &InFlightMarker) -> bool {
+    fn write_marker(&mut self, marker: &InFlightMarker) -> bool {
         let markers = &marker.markers;
         let ended = EndedTransaction {
             producer: ProducerIdAndEpoch {
@@ -99,8 +99,8 @@ impl Cluster {
             transaction_version: markers.transaction_version,
         };
         let marked = match marker.target {
-            group @ 0..GROUPS => self.groups[group].mark(ended),
-            target => self.partitions[target - GROUPS].mark(ended).map(|taken| taken.is_committed),
+            group @ 0..GROUPS => self.groups[group].write_marker(ended),
+            target => self.partitions[target - GROUPS].write_marker(ended).map(|appended| appended.is_committed),
         };
         match marked {
             Ok(is_committed) => is_committed,

@@ -6,8 +6,8 @@ use std::sync::Arc;
 use bytes::{Bytes, BytesMut};
 use ottla_ids::{LeaderEpoch, ProducerEpoch};
 use ottla_log::{
-    AppendError, AppendOrigin, Isolation, LeaderAppend, Log, LogConfig, OpenLog, ReadOptions,
-    Verification, VerificationGuard, Verifying,
+    AppendError, AppendOrigin, Isolation, LeaderAppendOptions, Log, LogConfig, OpenLogOptions, ReadOptions,
+    Verification, VerificationGuard, VerificationRequest,
 };
 use ottla_state_machine::Millis;
 use ottla_wire::ErrorCode;
@@ -22,7 +22,7 @@ const READ_BYTES: usize = 2_000;
 
 /// A producer batch that holds a single numeric message.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Sent {
+pub(super) struct ProducerBatch {
     pub(super) producer: ProducerIdAndEpoch,
     pub(super) sequence: i32,
     pub(super) is_transactional: bool,
@@ -31,7 +31,7 @@ pub(super) struct Sent {
 
 /// Result of an append.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Taken {
+pub(super) struct AppendResult {
     pub(super) offset: i64,
     pub(super) is_duplicate: bool,
     /// Set if the acknowledgement may be sent.
@@ -40,7 +40,7 @@ pub(super) struct Taken {
 
 /// A message as a consumer reads it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Found {
+pub(super) struct ConsumedMessage {
     pub(super) producer: ProducerIdAndEpoch,
     pub(super) sequence: i32,
     pub(super) message: u64,
@@ -54,7 +54,7 @@ pub(super) struct PartitionLog {
     /// Set while appended records wait for [`PartitionLog::commit`].
     pub(super) lags: bool,
     /// Messages that a consumer with `read_committed` has read.
-    seen: Vec<Found>,
+    seen: Vec<ConsumedMessage>,
 }
 
 fn open(disk: &MemoryDisk, now: Millis) -> Log {
@@ -64,7 +64,7 @@ fn open(disk: &MemoryDisk, now: Millis) -> Log {
         index_interval_bytes: 300,
         ..LogConfig::default()
     };
-    let options = OpenLog::new(DIRECTORY, Arc::new(config), now);
+    let options = OpenLogOptions::new(DIRECTORY, Arc::new(config), now);
     Log::open(Arc::new(disk.clone()) as Arc<dyn Disk>, options).expect("a log")
 }
 
@@ -81,32 +81,32 @@ impl PartitionLog {
 
     pub(super) fn verify(
         &mut self,
-        sent: &Sent,
+        sent: &ProducerBatch,
         starts_at_zero: bool,
     ) -> Option<VerificationGuard> {
-        let wanted = Verifying {
+        let request = VerificationRequest {
             producer_id: sent.producer.producer_id,
             producer_epoch: ProducerEpoch(sent.producer.producer_epoch),
             base_sequence: sent.sequence,
             starts_at_zero,
         };
-        self.log.verify(wanted, self.now)
+        self.log.verify(request, self.now)
     }
 
     pub(super) fn append(
         &mut self,
-        sent: &Sent,
+        sent: &ProducerBatch,
         verification: Verification,
-    ) -> Result<Taken, ErrorCode> {
-        let options = LeaderAppend { verification, ..self.options(0) };
+    ) -> Result<AppendResult, ErrorCode> {
+        let options = LeaderAppendOptions { verification, ..self.options(0) };
         self.take(batch(sent, self.now), AppendOrigin::Client, options)
     }
 
-    pub(super) fn append_for_coordinator(&mut self, sent: &Sent) -> Result<Taken, ErrorCode> {
+    pub(super) fn append_for_coordinator(&mut self, sent: &ProducerBatch) -> Result<AppendResult, ErrorCode> {
         self.take(batch(sent, self.now), AppendOrigin::Coordinator, self.options(0))
     }
 
-    pub(super) fn mark(&mut self, ended: EndedTransaction) -> Result<Taken, ErrorCode> {
+    pub(super) fn write_marker(&mut self, ended: EndedTransaction) -> Result<AppendResult, ErrorCode> {
         let options = self.options(ended.transaction_version);
         self.take(marker(ended, self.now), AppendOrigin::Coordinator, options)
     }
@@ -121,10 +121,10 @@ impl PartitionLog {
     /// Checks whether a coordinator's batch would be appended.
     pub(super) fn would_append(
         &mut self,
-        sent: &Sent,
+        sent: &ProducerBatch,
         verification: Verification,
     ) -> Result<(), ErrorCode> {
-        let options = LeaderAppend { verification, ..self.options(0) };
+        let options = LeaderAppendOptions { verification, ..self.options(0) };
         self.would_take(batch(sent, self.now), options)
     }
 
@@ -132,17 +132,17 @@ impl PartitionLog {
         self.would_take(marker(ended, self.now), self.options(ended.transaction_version))
     }
 
-    fn would_take(&mut self, batch: Bytes, options: LeaderAppend) -> Result<(), ErrorCode> {
+    fn would_take(&mut self, batch: Bytes, options: LeaderAppendOptions) -> Result<(), ErrorCode> {
         let policy = self.log.append_policy();
         let batch = policy.validate(batch, AppendOrigin::Coordinator, self.now);
-        let judged = batch
+        let result = batch
             .map_err(AppendError::from)
             .and_then(|batch| self.log.would_append(&batch, options));
-        judged.map_err(refused)
+        result.map_err(error_code)
     }
 
-    fn options(&self, transaction_version: i16) -> LeaderAppend {
-        LeaderAppend {
+    fn options(&self, transaction_version: i16) -> LeaderAppendOptions {
+        LeaderAppendOptions {
             leader_epoch: self.leader_epoch,
             now_ms: self.now,
             transaction_version,
@@ -154,13 +154,13 @@ impl PartitionLog {
         &mut self,
         batch: Bytes,
         origin: AppendOrigin,
-        options: LeaderAppend,
-    ) -> Result<Taken, ErrorCode> {
-        let appended = self.log.append(batch, origin, options).map_err(refused)?;
+        options: LeaderAppendOptions,
+    ) -> Result<AppendResult, ErrorCode> {
+        let appended = self.log.append(batch, origin, options).map_err(error_code)?;
         if !self.lags {
             self.commit();
         }
-        Ok(Taken {
+        Ok(AppendResult {
             offset: appended.base_offset,
             is_duplicate: appended.duplicate,
             is_committed: appended.last_offset < self.log.high_watermark(),
@@ -188,18 +188,18 @@ impl PartitionLog {
     }
 
     /// Truncates the log after a leader change.
-    pub(super) fn cut(&mut self, end: i64) {
+    pub(super) fn truncate(&mut self, end: i64) {
         self.log.truncate_to(end, self.now).expect("the disk is sound");
     }
 
     /// Returns all messages in the log.
-    pub(super) fn all(&self) -> Vec<Found> {
+    pub(super) fn all(&self) -> Vec<ConsumedMessage> {
         self.read(Isolation::LogEnd)
     }
 
     /// Returns the messages visible to a `read_committed` consumer, and checks that previously read
     /// messages are still present.
-    pub(super) fn committed(&mut self) -> &[Found] {
+    pub(super) fn committed(&mut self) -> &[ConsumedMessage] {
         let found = self.read(Isolation::TransactionCommitted);
         assert!(found.starts_with(&self.seen), "{:?} became {found:?}", self.seen);
         self.seen = found;
@@ -207,7 +207,7 @@ impl PartitionLog {
     }
 
     /// Checks that no transaction is open.
-    pub(super) fn check_rest(&self) {
+    pub(super) fn check_quiescent(&self) {
         assert_eq!(
             self.log.last_stable_offset(),
             self.log.log_end_offset(),
@@ -216,7 +216,7 @@ impl PartitionLog {
     }
 
     /// Reads the log as a consumer does, skipping aborted messages.
-    fn read(&self, isolation: Isolation) -> Vec<Found> {
+    fn read(&self, isolation: Isolation) -> Vec<ConsumedMessage> {
         let end = match isolation {
             Isolation::LogEnd => self.log.log_end_offset(),
             Isolation::HighWatermark => self.log.high_watermark(),
@@ -257,10 +257,10 @@ impl PartitionLog {
     }
 }
 
-fn refused(error: AppendError) -> ErrorCode {
+fn error_code(error: AppendError) -> ErrorCode {
     match error {
-        AppendError::Refused(refusal) => refusal.code,
-        AppendError::Fault(fault) => panic!("unexpected disk fault: {fault}"),
+        AppendError::Rejected(rejection) => rejection.code,
+        AppendError::Storage(fault) => panic!("unexpected disk fault: {fault}"),
     }
 }
 
@@ -270,7 +270,7 @@ fn marker(ended: EndedTransaction, now: Millis) -> Bytes {
     batch.map(BytesMut::freeze).expect("a marker")
 }
 
-fn batch(sent: &Sent, now: Millis) -> Bytes {
+fn batch(sent: &ProducerBatch, now: Millis) -> Bytes {
     let mut builder = BatchBuilder::new(BatchOptions {
         producer_id: sent.producer.producer_id,
         producer_epoch: sent.producer.producer_epoch,
@@ -283,11 +283,11 @@ fn batch(sent: &Sent, now: Millis) -> Bytes {
     builder.build().expect("a batch").freeze()
 }
 
-fn message(view: &ottla_wire::records::BatchView<'_>) -> Found {
+fn message(view: &ottla_wire::records::BatchView<'_>) -> ConsumedMessage {
     let contents = view.records(1 << 10).expect("records");
     let record = contents.views().next().expect("one record").expect("a complete record");
     let value = record.value.expect("a value").try_into().expect("eight bytes");
-    Found {
+    ConsumedMessage {
         producer: ProducerIdAndEpoch {
             producer_id: view.producer_id,
             producer_epoch: view.producer_epoch,

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use ottla_time::MonotonicMillis;
 use ottla_wire::records::ProducerIdAndEpoch;
 
-use super::partition_log::Sent;
+use super::partition_log::ProducerBatch;
 
 /// Number of a transaction in this simulation.
 pub(super) type Tag = u64;
@@ -16,7 +16,7 @@ const IN_FLIGHT_MAX: i32 = 5;
 
 /// Open transaction of a producer.
 #[derive(Clone, Debug)]
-pub(super) struct Open {
+pub(super) struct OpenTransaction {
     pub(super) tag: Tag,
     /// Targets that the transaction has written to. All of them are registered with the transaction
     /// coordinator.
@@ -29,14 +29,14 @@ pub(super) struct Open {
 #[derive(Clone, Debug, Default)]
 pub(super) struct Sender {
     next_sequence: i32,
-    pub(super) unacknowledged: VecDeque<Sent>,
+    pub(super) unacknowledged: VecDeque<ProducerBatch>,
 }
 
 impl Sender {
     pub(super) fn has_room(&self) -> bool {
         // As in Kafka, a log with no state for the producer accepts any initial sequence number, so
         // no batch may overtake the first.
-        let follows = |oldest: &Sent| {
+        let follows = |oldest: &ProducerBatch| {
             oldest.sequence > 0 && self.next_sequence - oldest.sequence < IN_FLIGHT_MAX
         };
         self.unacknowledged.front().is_none_or(follows)
@@ -47,22 +47,22 @@ impl Sender {
         producer: ProducerIdAndEpoch,
         message: u64,
         is_transactional: bool,
-    ) -> Sent {
-        let sent = Sent { producer, sequence: self.next_sequence, is_transactional, message };
+    ) -> ProducerBatch {
+        let sent = ProducerBatch { producer, sequence: self.next_sequence, is_transactional, message };
         self.next_sequence += 1;
         self.unacknowledged.push_back(sent);
         sent
     }
 
-    pub(super) fn is_oldest(&self, sent: &Sent) -> bool {
+    pub(super) fn is_oldest(&self, sent: &ProducerBatch) -> bool {
         self.unacknowledged.front().is_some_and(|oldest| oldest.message == sent.message)
     }
 
-    pub(super) fn waits_for(&self, sent: &Sent) -> bool {
+    pub(super) fn waits_for(&self, sent: &ProducerBatch) -> bool {
         self.unacknowledged.iter().any(|waiting| waiting.message == sent.message)
     }
 
-    pub(super) fn acknowledge(&mut self, sent: &Sent) {
+    pub(super) fn acknowledge(&mut self, sent: &ProducerBatch) {
         self.unacknowledged.retain(|waiting| waiting.message != sent.message);
     }
 }
@@ -72,13 +72,13 @@ pub(super) struct Producer {
     /// Transactional id; `None` for a producer that is idempotent only.
     pub(super) id: Option<u64>,
     /// The incarnation number, which is unique across all producers.
-    pub(super) life: u64,
+    pub(super) incarnation: u64,
     pub(super) producer: Option<ProducerIdAndEpoch>,
     /// Id and epoch before an error that the producer recovers from (KIP-360).
     pub(super) expected: Option<ProducerIdAndEpoch>,
     /// Set if the producer keeps running even though another producer owns its transactional ID.
     pub(super) is_fenced: bool,
-    pub(super) open: Option<Open>,
+    pub(super) open: Option<OpenTransaction>,
     pub(super) senders: BTreeMap<usize, Sender>,
     pub(super) asleep_until: MonotonicMillis,
     /// Set after resuming a prepared transaction. The previous producer can still write to the
@@ -88,10 +88,10 @@ pub(super) struct Producer {
 }
 
 impl Producer {
-    pub(super) fn new(id: Option<u64>, life: u64) -> Self {
+    pub(super) fn new(id: Option<u64>, incarnation: u64) -> Self {
         Self {
             id,
-            life,
+            incarnation,
             producer: None,
             expected: None,
             is_fenced: false,
@@ -103,8 +103,8 @@ impl Producer {
     }
 
     /// Restarts the application.
-    pub(super) fn restart(&mut self, life: u64) {
-        *self = Self { asleep_until: self.asleep_until, ..Self::new(self.id, life) };
+    pub(super) fn restart(&mut self, incarnation: u64) {
+        *self = Self { asleep_until: self.asleep_until, ..Self::new(self.id, incarnation) };
     }
 
     /// Switches to a new producer ID or epoch and resets the sequence numbers to 0.

@@ -9,21 +9,21 @@ use ottla_wire::ErrorCode;
 use ottla_wire::records::ProducerIdAndEpoch;
 
 use super::cluster::{Cluster, GROUPS, TARGETS, name, partition};
-use super::group_offsets::Write;
+use super::group_offsets::WriteOutcome;
 use super::in_flight::InFlightBatch;
-use super::invariants::{Message, Outcome};
-use super::producer::{Open, Tag};
+use super::invariants::{Message, TransactionOutcome};
+use super::producer::{OpenTransaction, Tag};
 
 const TIMEOUT_MS: i32 = 20_000;
 
 impl Cluster {
     /// Sends a request to the transaction coordinator. The response may be lost, and the request may arrive twice.
-    pub(super) fn ask(&mut self, body: Body, faults: bool) -> Option<Response> {
-        if faults && self.dice.one_in(12) {
+    pub(super) fn send_request(&mut self, body: Body, faults: bool) -> Option<Response> {
+        if faults && self.rng.one_in(12) {
             self.coordinator.request(body.clone());
         }
-        let answer = self.coordinator.request(body)?;
-        (!(faults && self.dice.one_in(15))).then_some(answer)
+        let response = self.coordinator.request(body)?;
+        (!(faults && self.rng.one_in(15))).then_some(response)
     }
 
     pub(super) fn act(&mut self, index: usize, faults: bool) {
@@ -33,18 +33,18 @@ impl Cluster {
         };
         let Some(open) = &self.producers[index].open else {
             let tag = self.outcomes.len() as Tag;
-            self.outcomes.push(Outcome::NotCommitted);
-            self.producers[index].open = Some(Open { tag, added: BTreeSet::new(), ending: None });
+            self.outcomes.push(TransactionOutcome::NotCommitted);
+            self.producers[index].open = Some(OpenTransaction { tag, added: BTreeSet::new(), ending: None });
             return;
         };
         match open.ending {
             Some(is_commit) => self.end(index, producer, is_commit, faults),
-            None if open.added.is_empty() || (faults && !self.dice.one_in(3)) => {
-                let target = self.dice.below(TARGETS as u64) as usize;
+            None if open.added.is_empty() || (faults && !self.rng.one_in(3)) => {
+                let target = self.rng.below(TARGETS as u64) as usize;
                 self.write(index, producer, target, faults);
             }
             None => {
-                let is_commit = !self.dice.one_in(3);
+                let is_commit = !self.rng.one_in(3);
                 let waits = self.producers[index].waits_for();
                 match waits.filter(|_| is_commit) {
                     Some(partition) => self.send(index, producer, partition, faults),
@@ -62,13 +62,13 @@ impl Cluster {
                 .begin(ProducerIdAndEpoch { producer_id, producer_epoch: 0 });
         };
         let waits = self.producers[index].waits_for();
-        let any = self.dice.below((TARGETS - GROUPS) as u64) as usize;
+        let any = self.rng.below((TARGETS - GROUPS) as u64) as usize;
         self.send(index, producer, waits.filter(|_| !faults).unwrap_or(any), faults);
     }
 
     fn init(&mut self, index: usize, id: u64, faults: bool) {
         let expected = self.producers[index].expected;
-        let keep_prepared = self.version >= 2 && expected.is_none() && self.dice.one_in(4);
+        let keep_prepared = self.version >= 2 && expected.is_none() && self.rng.one_in(4);
         let request = InitProducerId {
             transactional_id: name(id),
             timeout_ms: TIMEOUT_MS,
@@ -76,16 +76,16 @@ impl Cluster {
             enable_two_phase_commit: false,
             keep_prepared,
         };
-        match self.ask(Body::InitProducerId(request), faults) {
-            Some(Response::Kept { producer, ongoing }) => {
+        match self.send_request(Body::InitProducerId(request), faults) {
+            Some(Response::KeptPrepared { producer, ongoing }) => {
                 self.kept += 1;
                 self.producers[index].begin(producer);
                 self.producers[index].took_over = true;
-                let life = self.producers[index].life;
-                self.superseded.remove(&life);
+                let incarnation = self.producers[index].incarnation;
+                self.superseded.remove(&incarnation);
                 // The application has decided the transaction's outcome externally.
-                let ending = Some(self.dice.one_in(2));
-                let open = Open { tag: self.tags[&ongoing], added: BTreeSet::new(), ending };
+                let ending = Some(self.rng.one_in(2));
+                let open = OpenTransaction { tag: self.tags[&ongoing], added: BTreeSet::new(), ending };
                 self.producers[index].open = Some(open);
             }
             Some(Response::Producer(Ok(producer))) => {
@@ -131,7 +131,7 @@ impl Cluster {
             partitions: partition(target),
             client_version: if self.version >= 2 { 2 } else { 0 },
         };
-        match self.ask(body, faults) {
+        match self.send_request(body, faults) {
             Some(Response::Added(ErrorCode::None)) => {
                 if self.producers[index].took_over {
                     self.supersede(index);
@@ -157,7 +157,7 @@ impl Cluster {
         let (Some(id), Some(tag)) = (own.id, own.open.as_ref().map(|open| open.tag)) else {
             return;
         };
-        let life = own.life;
+        let incarnation = own.incarnation;
         let mut guard = self.groups[group].verify(producer);
         if guard.is_some() && self.version >= 2 {
             if !self.add(index, group, faults) {
@@ -167,7 +167,7 @@ impl Cluster {
         } else if guard.is_some() {
             let producer = named(id, producer);
             let partitions = partition(group);
-            match self.ask(Body::VerifyPartitions { producer, partitions }, faults) {
+            match self.send_request(Body::VerifyPartitions { producer, partitions }, faults) {
                 Some(Response::Verified(codes)) => match single(&codes) {
                     ErrorCode::None => {}
                     code => return self.failed(index, code),
@@ -176,12 +176,12 @@ impl Cluster {
             }
         }
         match self.groups[group].write(producer, (id, tag), guard) {
-            Write::Done => {
-                assert!(!self.superseded.contains(&life), "a fenced producer commits offsets");
+            WriteOutcome::Done => {
+                assert!(!self.superseded.contains(&incarnation), "a fenced producer commits offsets");
                 self.written_groups.entry(tag).or_default().insert(group);
             }
-            Write::Unknown => {}
-            Write::Refused(code) => self.failed(index, code),
+            WriteOutcome::Unknown => {}
+            WriteOutcome::Rejected(code) => self.failed(index, code),
         }
     }
 
@@ -192,18 +192,18 @@ impl Cluster {
         let tag = own.open.as_ref().map(|open| open.tag);
         let sender = own.senders.entry(partition).or_default();
         let waiting = sender.unacknowledged.len();
-        let is_new = sender.has_room() && (waiting == 0 || (faults && !self.dice.one_in(3)));
+        let is_new = sender.has_room() && (waiting == 0 || (faults && !self.rng.one_in(3)));
         let sent = if is_new {
             self.messages.push(Message { tag, partition, offset: None, is_acknowledged: false });
             sender.add(producer, number, tag.is_some())
-        } else if faults && self.dice.one_in(4) {
-            sender.unacknowledged[self.dice.below(waiting as u64) as usize]
+        } else if faults && self.rng.one_in(4) {
+            sender.unacknowledged[self.rng.below(waiting as u64) as usize]
         } else {
             sender.unacknowledged[0]
         };
         let id = own.id;
-        let life = own.life;
-        self.batches.push(InFlightBatch { index, life, id, partition, sent, verification: None });
+        let incarnation = own.incarnation;
+        self.batches.push(InFlightBatch { index, incarnation, id, partition, sent, verification: None });
     }
 
     fn end(&mut self, index: usize, producer: ProducerIdAndEpoch, is_commit: bool, faults: bool) {
@@ -212,14 +212,14 @@ impl Cluster {
         open.ending = Some(is_commit);
         let tag = open.tag as usize;
         if is_commit {
-            self.outcomes[tag] = Outcome::Unknown;
+            self.outcomes[tag] = TransactionOutcome::Unknown;
         }
         let client_version = if self.version >= 2 { 2 } else { 0 };
         let body = Body::End { producer: named(id, producer), is_commit, client_version };
-        match self.ask(body, faults) {
+        match self.send_request(body, faults) {
             Some(Response::Producer(Ok(next))) => {
                 self.commits += usize::from(is_commit);
-                self.outcomes[tag] = if is_commit { Outcome::Committed } else { Outcome::Aborted };
+                self.outcomes[tag] = if is_commit { TransactionOutcome::Committed } else { TransactionOutcome::Aborted };
                 let own = &mut self.producers[index];
                 own.open = None;
                 if client_version >= 2 {
@@ -249,10 +249,10 @@ impl Cluster {
                 self.fenced += 1;
                 let own = &self.producers[index];
                 let before = own.producer;
-                let is_fenced = self.superseded.contains(&own.life);
-                let goes_on = self.dice.one_in(if is_fenced { 4 } else { 2 });
+                let is_fenced = self.superseded.contains(&own.incarnation);
+                let continues = self.rng.one_in(if is_fenced { 4 } else { 2 });
                 self.restart(index);
-                if goes_on {
+                if continues {
                     let own = &mut self.producers[index];
                     own.expected = before;
                     own.is_fenced = is_fenced;

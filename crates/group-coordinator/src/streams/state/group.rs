@@ -8,11 +8,11 @@ use ottla_time::MonotonicMillis;
 
 use crate::modern::ModernGroup;
 use crate::streams::tasks::TaskId;
-use crate::streams::topology::{Configured, Topology};
+use crate::streams::topology::{ConfiguredTopology, Topology};
 
 /// Streams group state, as in Kafka.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum State {
+pub enum StreamsGroupState {
     /// No members; offsets may remain.
     Empty,
     /// Some of the topology's topics are missing or incorrectly partitioned.
@@ -25,7 +25,7 @@ pub enum State {
     Stable,
 }
 
-impl State {
+impl StreamsGroupState {
     /// Returns the state name used in responses.
     #[must_use]
     pub fn name(self) -> &'static str {
@@ -78,7 +78,7 @@ impl Default for Streams {
 /// The soft state that is specific to streams groups.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct StreamsSoftState {
-    pub(in crate::streams) configured: Option<Arc<Configured>>,
+    pub(in crate::streams) configured: Option<Arc<ConfiguredTopology>>,
     /// When internal topics were first found to be missing.
     pub(in crate::streams) missing_since: Option<MonotonicMillis>,
     pub(in crate::streams) task_offsets: OrdMap<String, Arc<TaskOffsets>>,
@@ -96,18 +96,18 @@ pub(in crate::streams) struct TaskOffsets {
 }
 
 impl StreamsGroup {
-    pub(crate) fn state(&self) -> State {
+    pub(crate) fn state(&self) -> StreamsGroupState {
         let topology = self.details.topology.as_ref().map(|topology| topology.epoch);
         if self.members.is_empty() {
-            State::Empty
+            StreamsGroupState::Empty
         } else if topology != Some(self.details.validated_topology) {
-            State::NotReady
+            StreamsGroupState::NotReady
         } else if self.is_assigning() {
-            State::Assigning
+            StreamsGroupState::Assigning
         } else if self.is_reconciled() {
-            State::Stable
+            StreamsGroupState::Stable
         } else {
-            State::Reconciling
+            StreamsGroupState::Reconciling
         }
     }
 

@@ -9,7 +9,7 @@ use ottla_wire::messages::{
 };
 
 use crate::modern::{self, GroupEpoch, MemberDetails, MemberState};
-use crate::streams::tasks::{Owned, TaskId, by_subtopology, task_ids};
+use crate::streams::tasks::{OwnedTasks, TaskId, by_subtopology, task_ids};
 
 /// The code of [`MemberState::Stable`] in records.
 const STABLE: i8 = 1;
@@ -42,7 +42,7 @@ impl Default for StreamsDetails {
 impl MemberDetails for StreamsDetails {
     const INITIAL_PREVIOUS_EPOCH: GroupEpoch = GroupEpoch::JOIN;
 
-    type Owned = Owned;
+    type Owned = OwnedTasks;
     type MetadataValue = StreamsGroupMemberMetadataValue;
     type AssignmentValue = StreamsGroupCurrentMemberAssignmentValue;
 
@@ -62,13 +62,13 @@ impl MemberDetails for StreamsDetails {
     fn read_assignment(member: &mut Member, value: &Self::AssignmentValue) {
         member.epoch = GroupEpoch(value.member_epoch);
         member.previous_epoch = GroupEpoch(value.previous_member_epoch);
-        member.state = MemberState::of_code(value.state, STABLE);
-        member.assigned = Owned {
+        member.state = MemberState::from_code(value.state, STABLE);
+        member.assigned = OwnedTasks {
             active: read_active(&value.active_tasks, member.epoch),
             standby: read_tasks(&value.standby_tasks),
             warmup: read_tasks(&value.warmup_tasks),
         };
-        member.revoking = Owned {
+        member.revoking = OwnedTasks {
             active: read_active(&value.active_tasks_pending_revocation, member.epoch),
             standby: read_tasks(&value.standby_tasks_pending_revocation),
             warmup: read_tasks(&value.warmup_tasks_pending_revocation),
@@ -120,9 +120,9 @@ impl Member {
 
     /// Returns the assignment to reserve while a static member is away. Its epochs are reset, because
     /// the replacement member starts at the join epoch.
-    pub(in crate::streams) fn reserved(&self) -> Owned {
+    pub(in crate::streams) fn reserved(&self) -> OwnedTasks {
         let active = self.assigned.active.keys().map(|task| (task.clone(), GroupEpoch::JOIN));
-        Owned { active: active.collect(), ..self.assigned.clone() }
+        OwnedTasks { active: active.collect(), ..self.assigned.clone() }
     }
 }
 

@@ -3,7 +3,7 @@ mod group;
 mod member;
 mod protocol;
 
-pub use group::State;
+pub use group::StreamsGroupState;
 pub(in crate::streams) use group::TaskOffsets;
 pub(crate) use group::{Streams, StreamsGroup};
 pub(in crate::streams) use member::Member;

@@ -14,13 +14,13 @@ use ottla_wire::messages::{
     StreamsGroupTopologyValue,
 };
 
-use super::group::{Holders, State, Streams, StreamsGroup, StreamsSoftState};
+use super::group::{Holders, StreamsGroupState, Streams, StreamsGroup, StreamsSoftState};
 use super::member::{Member, StreamsDetails};
 use crate::config::Config;
-use crate::coordinator::Touch;
+use crate::coordinator::SoftStateUpdate;
 use crate::group::{Group, Metadata};
 use crate::modern::{self, GroupEpoch, Protocol, SoftState};
-use crate::record::{Entry, GroupRecord, Record, StreamsRecord};
+use crate::record::{KeyedRecord, GroupRecord, Record, StreamsRecord};
 use crate::streams::settings::StreamsSettings;
 use crate::streams::tasks::{TaskId, Tasks, by_subtopology, task_ids};
 use crate::streams::topology::Topology;
@@ -41,16 +41,16 @@ impl Protocol for Streams {
         if let Group::Streams(group) = group { Some(group) } else { None }
     }
 
-    fn touch(group_id: String, soft: SoftState<Self>) -> Touch {
-        Touch::streams(group_id, soft)
+    fn soft_state_update(group_id: String, soft: SoftState<Self>) -> SoftStateUpdate {
+        SoftStateUpdate::streams(group_id, soft)
     }
 
     fn settings(metadata: &Metadata, group_id: &str, config: &Config) -> StreamsSettings {
-        StreamsSettings::of(metadata, group_id, config)
+        StreamsSettings::from_config(metadata, group_id, config)
     }
 
     fn is_rebalancing(group: &StreamsGroup) -> bool {
-        !matches!(group.state(), State::Stable | State::Empty)
+        !matches!(group.state(), StreamsGroupState::Stable | StreamsGroupState::Empty)
     }
 
     fn apply(group: &mut StreamsGroup, record: &StreamsRecord) -> bool {
@@ -126,7 +126,7 @@ impl StreamsGroup {
         // The topology is deleted before the group metadata. Apache Kafka writes them in the
         // opposite order, which leaves it tracking the deleted group's topics.
         let key = StreamsGroupTopologyKey { group_id: self.id.clone() };
-        let topology = StreamsRecord::Topology(Entry { key, value: None });
+        let topology = StreamsRecord::Topology(KeyedRecord { key, value: None });
         self.tombstones_with(self.members.keys(), [topology])
     }
 }
@@ -159,7 +159,7 @@ impl Draft<'_> {
 
     pub(in crate::streams) fn write_topology(&mut self, value: StreamsGroupTopologyValue) {
         let key = StreamsGroupTopologyKey { group_id: self.group.id.clone() };
-        self.write(StreamsRecord::Topology(Entry { key, value: Some(value) }));
+        self.write(StreamsRecord::Topology(KeyedRecord { key, value: Some(value) }));
     }
 }
 

@@ -38,21 +38,21 @@ pub(in crate::streams) struct SubtopologySpec<'a> {
 
 /// Assigns all tasks. Every member is in the result.
 pub(in crate::streams) fn assign(spec: &GroupSpec<'_>) -> BTreeMap<String, Tasks> {
-    let mut sharing = Sharing::new(spec);
-    sharing.assign_active(tasks_of(&spec.subtopologies, |_| true));
+    let mut assignor = StickyAssignor::new(spec);
+    assignor.assign_active(tasks_of(&spec.subtopologies, |_| true));
     if spec.standby_replicas > 0 {
         let stateful = tasks_of(&spec.subtopologies, |subtopology| subtopology.is_stateful);
-        sharing.assign_standby(stateful, spec.standby_replicas);
+        assignor.assign_standby(stateful, spec.standby_replicas);
     }
-    sharing.members.into_iter().map(|member| (member.id.to_owned(), member.tasks)).collect()
+    assignor.members.into_iter().map(|member| (member.id.to_owned(), member.tasks)).collect()
 }
 
 fn tasks_of(
     subtopologies: &[SubtopologySpec<'_>],
-    is_wanted: impl Fn(&SubtopologySpec<'_>) -> bool,
+    predicate: impl Fn(&SubtopologySpec<'_>) -> bool,
 ) -> Vec<TaskId> {
-    let wanted = subtopologies.iter().filter(|subtopology| is_wanted(subtopology));
-    let tasks = wanted.flat_map(|subtopology| {
+    let selected = subtopologies.iter().filter(|subtopology| predicate(subtopology));
+    let tasks = selected.flat_map(|subtopology| {
         let id: Arc<str> = Arc::from(subtopology.id);
         (0..subtopology.tasks)
             .map(move |partition| TaskId { subtopology: Arc::clone(&id), partition })
@@ -60,7 +60,7 @@ fn tasks_of(
     tasks.collect()
 }
 
-struct Sharing<'a> {
+struct StickyAssignor<'a> {
     members: Vec<Member<'a>>,
     /// In Java `HashMap` iteration order.
     processes: Vec<Process>,
@@ -71,7 +71,7 @@ struct Sharing<'a> {
     state_holders: BTreeMap<TaskId, Vec<usize>>,
 }
 
-impl<'a> Sharing<'a> {
+impl<'a> StickyAssignor<'a> {
     fn new(spec: &GroupSpec<'a>) -> Self {
         let mut ordered: Vec<&MemberSpec<'a>> = spec.members.iter().collect();
         sort_as_hash_map(&mut ordered, |member| member.id);
@@ -132,8 +132,8 @@ impl<'a> Sharing<'a> {
             let process = &mut self.processes[least];
             let count = process.add_to_least_loaded(&mut self.members, &task, Role::Active);
             by_load.push(process.load(), least);
-            self.active_quota.note(count);
-            self.total_quota.note(count);
+            self.active_quota.update(count);
+            self.total_quota.update(count);
         }
     }
 
@@ -144,8 +144,8 @@ impl<'a> Sharing<'a> {
             return false;
         }
         let count = self.processes[member.process].add(member, task, Role::Active);
-        self.active_quota.note(count);
-        self.total_quota.note(count);
+        self.active_quota.update(count);
+        self.total_quota.update(count);
         true
     }
 
@@ -175,7 +175,7 @@ impl<'a> Sharing<'a> {
         let Some(chosen) = chosen else { return false };
         let member = &mut self.members[chosen];
         let count = self.processes[member.process].add(member, task, Role::Standby);
-        self.total_quota.note(count);
+        self.total_quota.update(count);
         true
     }
 
@@ -194,7 +194,7 @@ impl<'a> Sharing<'a> {
         let process = &mut self.processes[least];
         let count = process.add_to_least_loaded(&mut self.members, task, Role::Standby);
         by_load.push(process.load(), least);
-        self.total_quota.note(count);
+        self.total_quota.update(count);
         true
     }
 

@@ -20,7 +20,7 @@ impl Quota {
     }
 
     /// Updates the quota after a member's task count has reached `tasks`.
-    pub(super) fn note(&mut self, tasks: usize) {
+    pub(super) fn update(&mut self, tasks: usize) {
         if tasks == self.per_member {
             self.members = self.members.saturating_sub(1);
             self.tasks = self.tasks.saturating_sub(tasks);

@@ -65,13 +65,13 @@ fn comparable_records(mut records: Vec<Record>) -> Vec<Record> {
 }
 
 #[test]
-fn conversation_equals_that_with_kafka() {
+fn recorded_exchange_matches_kafka() {
     let text = include_str!("../../../../../tests/golden/streams-groups/conversation.txt");
     let mut harness = harness();
     harness.set_topics(&[]);
     let mut written = 0;
     let mut expected = Vec::new();
-    let mut answer = None;
+    let mut reply = None;
     for (number, line) in text.lines().chain(["topics "]).enumerate() {
         let (kind, rest) = line.split_once(' ').expect("a kind");
         match kind {
@@ -93,12 +93,12 @@ fn conversation_equals_that_with_kafka() {
             "ask" => {
                 let request = StreamsGroupHeartbeatRequest::decode_exact(&bytes(rest), 1);
                 let heartbeat = harness.streams_heartbeat(request.expect("a request"));
-                answer = Some(comparable(heartbeat.response));
+                reply = Some(comparable(heartbeat.response));
             }
             "answer" => {
                 let response = StreamsGroupHeartbeatResponse::decode_exact(&bytes(rest), 1);
                 let response = comparable(response.expect("a response"));
-                assert_eq!(answer.take(), Some(response), "line {}", number + 1);
+                assert_eq!(reply.take(), Some(response), "line {}", number + 1);
             }
             "record" => {
                 let (key, value) = rest.split_once(' ').expect("a key and a value");

@@ -9,13 +9,13 @@ fn active_tasks_move_only_after_revocation() {
     let mut two = Thread::new("two", "p2");
     harness.settle_threads(&mut [&mut one]);
     assert_eq!(one.active.len(), 8);
-    harness.beat(&mut two);
+    harness.send_heartbeat(&mut two);
     assert_eq!(two.active.len(), 0, "the other thread still has all tasks");
     // The thread is told to revoke tasks but keeps running them for a while.
-    let told = harness.streams_heartbeat(one.full());
-    harness.beat(&mut two);
+    let response = harness.streams_heartbeat(one.full());
+    harness.send_heartbeat(&mut two);
     assert_eq!(two.active.len(), 0);
-    one.take(&told);
+    one.take(&response);
     assert_eq!(one.active.len(), 4);
     harness.settle_threads(&mut [&mut one, &mut two]);
     assert_eq!((one.active.len(), two.active.len()), (4, 4));
@@ -28,14 +28,14 @@ fn members_that_keep_tasks_too_long_are_removed() {
     let mut one = Thread::new("one", "p1");
     let mut two = Thread::new("two", "p2");
     harness.settle_threads(&mut [&mut one]);
-    harness.beat(&mut two);
+    harness.send_heartbeat(&mut two);
     for _ in 0..=REBALANCE_MS / 10_000 {
         harness.streams_heartbeat(Thread { ..one.clone() }.short());
-        harness.beat(&mut two);
-        harness.pass(10_000);
+        harness.send_heartbeat(&mut two);
+        harness.advance(10_000);
     }
-    let refused = harness.refused_heartbeat(one.full());
-    assert_eq!(refused.0, ErrorCode::UnknownMemberId);
+    let rejected = harness.rejected_heartbeat(one.full());
+    assert_eq!(rejected.0, ErrorCode::UnknownMemberId);
     harness.settle_threads(&mut [&mut two]);
     assert_eq!(two.active.len(), 8);
 }
@@ -66,17 +66,17 @@ fn static_members_return_to_their_tasks() {
     harness.settle_threads(&mut [&mut one, &mut two]);
     let mut returned = Thread { id: "again".to_owned(), ..one.clone() };
     returned.epoch = 0;
-    let refused = harness.refused_heartbeat(returned.joining());
-    assert_eq!(refused.0, ErrorCode::UnreleasedInstanceId);
+    let rejected = harness.rejected_heartbeat(returned.joining());
+    assert_eq!(rejected.0, ErrorCode::UnreleasedInstanceId);
     let epoch = harness.describe_streams().group_epoch;
     one.epoch = -2;
     let left = harness.streams_heartbeat(one.short());
     assert_eq!(left.response.member_epoch, -2);
-    harness.beat(&mut returned);
+    harness.send_heartbeat(&mut returned);
     assert_eq!(returned.active, one.active);
     assert_eq!(harness.describe_streams().group_epoch, epoch, "no rebalance");
     one.epoch = 1;
-    assert_eq!(harness.refused_heartbeat(one.short()).0, ErrorCode::FencedInstanceId);
+    assert_eq!(harness.rejected_heartbeat(one.short()).0, ErrorCode::FencedInstanceId);
     harness.settle_threads(&mut [&mut returned, &mut two]);
 }
 
@@ -86,12 +86,12 @@ fn the_first_assignment_waits_for_more_members() {
     harness.set_topics(&TOPICS);
     let mut one = Thread::new("one", "p1");
     let mut two = Thread::new("two", "p2");
-    assert_eq!((harness.beat(&mut one), one.active.len()), (vec![5], 0));
-    harness.pass(2_999);
-    assert_eq!((harness.beat(&mut two), two.active.len()), (vec![5], 0));
-    harness.pass(1);
+    assert_eq!((harness.send_heartbeat(&mut one), one.active.len()), (vec![5], 0));
+    harness.advance(2_999);
+    assert_eq!((harness.send_heartbeat(&mut two), two.active.len()), (vec![5], 0));
+    harness.advance(1);
     assert_eq!(harness.describe_streams().group_state, "Reconciling");
-    assert_eq!((harness.beat(&mut one), harness.beat(&mut two)), (vec![], vec![]));
+    assert_eq!((harness.send_heartbeat(&mut one), harness.send_heartbeat(&mut two)), (vec![], vec![]));
     assert_eq!((one.active.len(), two.active.len()), (4, 4));
 }
 
@@ -104,12 +104,12 @@ fn an_application_shuts_down_together() {
     one.epoch = -1;
     let request = StreamsGroupHeartbeatRequest { shutdown_application: true, ..one.short() };
     harness.streams_heartbeat(request);
-    assert_eq!(harness.beat(&mut two), [4]);
+    assert_eq!(harness.send_heartbeat(&mut two), [4]);
     two.epoch = -1;
     harness.streams_heartbeat(two.short());
     assert_eq!(harness.describe_streams().group_state, "Empty");
     two.epoch = 0;
-    assert_eq!(harness.beat(&mut two), []);
+    assert_eq!(harness.send_heartbeat(&mut two), []);
 }
 
 #[test]
@@ -118,19 +118,19 @@ fn lost_responses_cost_no_tasks() {
     let mut one = Thread::new("one", "p1");
     let mut two = Thread::new("two", "p2");
     harness.settle_threads(&mut [&mut one]);
-    harness.beat(&mut two);
+    harness.send_heartbeat(&mut two);
     // Each thread misses the response that changes its tasks.
     harness.streams_heartbeat(one.full());
-    harness.beat(&mut one);
+    harness.send_heartbeat(&mut one);
     assert_eq!(one.active.len(), 4);
-    harness.beat(&mut one);
+    harness.send_heartbeat(&mut one);
     harness.streams_heartbeat(two.full());
     harness.settle_threads(&mut [&mut one, &mut two]);
     assert_eq!((one.active.len(), two.active.len()), (4, 4));
 }
 
 #[test]
-fn invalid_requests_are_refused_in_the_order_of_kafka() {
+fn invalid_requests_are_rejected_in_the_order_of_kafka() {
     let mut harness = harness();
     let mut thread = Thread::new("m", "p");
     harness.settle_threads(&mut [&mut thread]);
@@ -222,18 +222,18 @@ fn invalid_requests_are_refused_in_the_order_of_kafka() {
         ),
     ];
     for (request, code, message) in cases {
-        assert_eq!(harness.refused_heartbeat(request), (code, message.to_owned()));
+        assert_eq!(harness.rejected_heartbeat(request), (code, message.to_owned()));
     }
     thread.active.insert("1_4".to_owned());
     let message = "Task 4 for subtopology 1 is invalid. Number of tasks for this subtopology: 4";
-    assert_eq!(harness.refused_heartbeat(thread.full()), (invalid, message.to_owned()));
+    assert_eq!(harness.rejected_heartbeat(thread.full()), (invalid, message.to_owned()));
     thread.active = BTreeSet::from(["7_0".to_owned()]);
     let message = "Subtopology 7 does not exist in the topology.";
-    assert_eq!(harness.refused_heartbeat(thread.full()), (invalid, message.to_owned()));
+    assert_eq!(harness.rejected_heartbeat(thread.full()), (invalid, message.to_owned()));
 }
 
 #[test]
-fn classic_groups_give_way_without_members() {
+fn empty_classic_group_is_replaced() {
     let mut harness = harness();
     assert_eq!(harness.commit("", -1, 5), ErrorCode::None);
     let mut thread = Thread::new("m", "p");
@@ -243,7 +243,7 @@ fn classic_groups_give_way_without_members() {
     harness.streams_heartbeat(thread.short());
     harness.join_new();
     thread.epoch = 0;
-    let refused = harness.refused_heartbeat(thread.joining());
+    let rejected = harness.rejected_heartbeat(thread.joining());
     let message = "Group group is not a streams group.".to_owned();
-    assert_eq!(refused, (ErrorCode::GroupIdNotFound, message));
+    assert_eq!(rejected, (ErrorCode::GroupIdNotFound, message));
 }

@@ -133,7 +133,7 @@ impl Harness {
     }
 
     /// Sends a heartbeat that must be rejected, and returns the error.
-    fn refused_heartbeat(&mut self, request: StreamsGroupHeartbeatRequest) -> (ErrorCode, String) {
+    fn rejected_heartbeat(&mut self, request: StreamsGroupHeartbeatRequest) -> (ErrorCode, String) {
         let written = self.log.len();
         let response = self.streams_heartbeat(request).response;
         assert_eq!(self.log.len(), written, "a refused request writes nothing");
@@ -141,7 +141,7 @@ impl Harness {
     }
 
     /// Sends a heartbeat and returns the status codes in the response.
-    fn beat(&mut self, thread: &mut Thread) -> Vec<i8> {
+    fn send_heartbeat(&mut self, thread: &mut Thread) -> Vec<i8> {
         let request = if thread.epoch <= 0 { thread.joining() } else { thread.full() };
         let heartbeat = self.streams_heartbeat(request);
         thread.take(&heartbeat);
@@ -163,16 +163,16 @@ impl Harness {
     /// Sends heartbeats from all threads until the group is stable.
     fn settle_threads(&mut self, threads: &mut [&mut Thread]) {
         for _ in 0..20 {
-            self.pass(1_000);
+            self.advance(1_000);
             let mut is_quiet = true;
             for thread in threads.iter_mut() {
                 let before = (thread.epoch, thread.active.clone(), thread.standby.clone());
-                self.beat(thread);
+                self.send_heartbeat(thread);
                 is_quiet &= before == (thread.epoch, thread.active.clone(), thread.standby.clone());
             }
             if is_quiet && self.describe_streams().group_state == "Stable" {
-                let (living, loaded) = self.running_and_replayed();
-                assert_eq!(hard_state(loaded), hard_state(living));
+                let (running, loaded) = self.running_and_replayed();
+                assert_eq!(hard_state(loaded), hard_state(running));
                 return;
             }
         }

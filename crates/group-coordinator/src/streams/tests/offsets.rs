@@ -33,8 +33,8 @@ fn members_commit_with_the_epoch_in_which_they_got_the_task() {
         (&owner.id, first - 1, "in"),
         (&owner.id, first, "unknown"),
     ] {
-        let refused = commit(&mut harness, id, epoch, topic);
-        assert_eq!(refused, ErrorCode::StaleMemberEpoch, "{id} {epoch} {topic}");
+        let rejected = commit(&mut harness, id, epoch, topic);
+        assert_eq!(rejected, ErrorCode::StaleMemberEpoch, "{id} {epoch} {topic}");
     }
     assert_eq!(commit(&mut harness, "three", 1, "in"), ErrorCode::UnknownMemberId);
 }
@@ -49,11 +49,11 @@ fn offsets_of_source_topics_stay_while_there_are_members() {
     for topic in ["in", "other"] {
         assert_eq!(commit(&mut harness, "m", thread.epoch, topic), ErrorCode::None);
     }
-    harness.pass(8 * DAY_MS);
+    harness.advance(8 * DAY_MS);
     assert_eq!(harness.committed(), [("in".to_owned(), 0, 5)]);
-    harness.pass(8 * DAY_MS);
-    harness.pass(8 * DAY_MS);
+    harness.advance(8 * DAY_MS);
+    harness.advance(8 * DAY_MS);
     assert_eq!(harness.committed(), []);
-    let (living, _) = harness.running_and_replayed();
-    assert_eq!(living.groups().count(), 0, "the group is gone with its last offset");
+    let (running, _) = harness.running_and_replayed();
+    assert_eq!(running.groups().count(), 0, "the group is gone with its last offset");
 }

@@ -58,20 +58,20 @@ fn members_share_one_topology() {
     let topology = request.topology.as_mut().expect("a topology");
     topology.epoch = 3;
     topology.subtopologies = vec![Subtopology::default()];
-    let refused = harness.refused_heartbeat(request);
+    let rejected = harness.rejected_heartbeat(request);
     let message = "Topology updates are not supported yet.".to_owned();
-    assert_eq!(refused, (ErrorCode::InvalidRequest, message));
+    assert_eq!(rejected, (ErrorCode::InvalidRequest, message));
 }
 
 #[test]
-fn copartition_groups_with_unknown_topics_are_refused() {
+fn copartition_groups_with_unknown_topics_are_rejected() {
     use ottla_wire::messages::streams_group_heartbeat_request::CopartitionGroup;
     let mut harness = harness();
-    for place in [-1, 1, i16::MAX] {
+    for index in [-1, 1, i16::MAX] {
         let mut request = Thread::new("m", "p").joining();
         let topology = request.topology.as_mut().expect("a topology");
-        let group = CopartitionGroup { source_topics: vec![place], ..CopartitionGroup::default() };
+        let group = CopartitionGroup { source_topics: vec![index], ..CopartitionGroup::default() };
         topology.subtopologies[0].copartition_groups.push(group);
-        assert_eq!(harness.refused_heartbeat(request).0, ErrorCode::UnknownServerError);
+        assert_eq!(harness.rejected_heartbeat(request).0, ErrorCode::UnknownServerError);
     }
 }

@@ -14,17 +14,17 @@ use ottla_wire::messages::streams_group_topology_value::{Subtopology, TopicInfo}
 use super::partition_counts::PartitionCounts;
 use super::stored::Topology;
 use crate::group::Metadata;
-use crate::modern::Refusal;
-use crate::streams::status::{MISSING_INTERNAL_TOPICS, MISSING_SOURCE_TOPICS, Problem, status};
+use crate::modern::GroupError;
+use crate::streams::status::{MISSING_INTERNAL_TOPICS, MISSING_SOURCE_TOPICS, TopologyError, status};
 
 /// Maximum number of topics listed in a status.
-const NAMED_MAX: usize = 3;
+const LISTED_MAX: usize = 3;
 /// The replication factor that selects the broker's default.
 const DEFAULT_REPLICAS: i16 = -1;
 
 /// A topology resolved against the topics in the cluster.
 #[derive(Clone, Debug, PartialEq)]
-pub(in crate::streams) struct Configured {
+pub(in crate::streams) struct ConfiguredTopology {
     /// Keyed by ID. Empty while source topics are missing or incorrectly partitioned.
     pub(in crate::streams) subtopologies: BTreeMap<String, ConfiguredSubtopology>,
     /// Internal topics that have to be created.
@@ -54,7 +54,7 @@ impl ConfiguredSubtopology {
     }
 }
 
-impl Configured {
+impl ConfiguredTopology {
     /// Returns true if tasks can run.
     pub(in crate::streams) fn is_ready(&self) -> bool {
         self.problem.is_none()
@@ -68,27 +68,27 @@ impl Configured {
 pub(in crate::streams) fn configure(
     topology: &Topology,
     metadata: &Metadata,
-) -> Result<Configured, Refusal> {
-    let unready = |status| Configured {
+) -> Result<ConfiguredTopology, GroupError> {
+    let unready = |status| ConfiguredTopology {
         subtopologies: BTreeMap::new(),
         missing: Vec::new(),
         problem: Some(status),
     };
     match try_configure(topology, metadata) {
         Ok(configured) => Ok(configured),
-        Err(Problem::Topics(status)) => Ok(unready(status)),
-        Err(Problem::Refused(refusal)) => Err(refusal),
+        Err(TopologyError::Topics(status)) => Ok(unready(status)),
+        Err(TopologyError::Invalid(error)) => Err(error),
     }
 }
 
-fn try_configure(topology: &Topology, metadata: &Metadata) -> Result<Configured, Problem> {
+fn try_configure(topology: &Topology, metadata: &Metadata) -> Result<ConfiguredTopology, TopologyError> {
     require_sources(topology, metadata)?;
     let counts = PartitionCounts::decide(topology, metadata)?;
     let mut subtopologies = BTreeMap::new();
     for subtopology in &topology.subtopologies {
         let configured = ConfiguredSubtopology {
             tasks: counts.tasks_of(subtopology)?,
-            described: described(subtopology, &counts)?,
+            described: describe(subtopology, &counts)?,
         };
         subtopologies.insert(subtopology.subtopology_id.clone(), configured);
     }
@@ -97,10 +97,10 @@ fn try_configure(topology: &Topology, metadata: &Metadata) -> Result<Configured,
         let names: Vec<&str> = missing.iter().map(|topic| topic.name.as_str()).collect();
         status(MISSING_INTERNAL_TOPICS, format!("Internal topics are missing: {}", summary(&names)))
     });
-    Ok(Configured { subtopologies, missing, problem })
+    Ok(ConfiguredTopology { subtopologies, missing, problem })
 }
 
-fn require_sources(topology: &Topology, metadata: &Metadata) -> Result<(), Problem> {
+fn require_sources(topology: &Topology, metadata: &Metadata) -> Result<(), TopologyError> {
     let sources = topology.subtopologies.iter().flat_map(|subtopology| &subtopology.source_topics);
     let missing: BTreeSet<&str> = sources
         .filter(|topic| metadata.partition_count_of(topic).is_none())
@@ -111,25 +111,25 @@ fn require_sources(topology: &Topology, metadata: &Metadata) -> Result<(), Probl
     }
     let names: Vec<&str> = missing.into_iter().collect();
     let detail = format!("Source topics {} are missing.", summary(&names));
-    Err(Problem::Topics(status(MISSING_SOURCE_TOPICS, detail)))
+    Err(TopologyError::Topics(status(MISSING_SOURCE_TOPICS, detail)))
 }
 
 fn summary(names: &[&str]) -> String {
-    let named = names[..names.len().min(NAMED_MAX)].join(", ");
-    match names.len().checked_sub(NAMED_MAX) {
+    let named = names[..names.len().min(LISTED_MAX)].join(", ");
+    match names.len().checked_sub(LISTED_MAX) {
         None | Some(0) => named,
         Some(more) => format!("{named} and {more} additional topics"),
     }
 }
 
 /// Describes the subtopology for members and tools, with lists sorted by name.
-fn described(
+fn describe(
     subtopology: &Subtopology,
     counts: &PartitionCounts<'_>,
-) -> Result<Described, Problem> {
-    let topics = |topics: &[TopicInfo]| -> Result<Vec<DescribedTopic>, Problem> {
+) -> Result<Described, TopologyError> {
+    let topics = |topics: &[TopicInfo]| -> Result<Vec<DescribedTopic>, TopologyError> {
         let mut topics: Vec<DescribedTopic> =
-            topics.iter().map(|topic| described_topic(topic, counts)).collect::<Result<_, _>>()?;
+            topics.iter().map(|topic| describe_topic(topic, counts)).collect::<Result<_, _>>()?;
         topics.sort_by(|one, other| one.name.cmp(&other.name));
         Ok(topics)
     };
@@ -148,18 +148,18 @@ fn sorted(names: &[String]) -> Vec<String> {
     names.into_iter().cloned().collect()
 }
 
-fn described_topic(
+fn describe_topic(
     topic: &TopicInfo,
     counts: &PartitionCounts<'_>,
-) -> Result<DescribedTopic, Problem> {
+) -> Result<DescribedTopic, TopologyError> {
     let partitions = match topic.partitions {
         0 => counts.decided(&topic.name).unwrap_or(0),
-        given => given,
+        provided => provided,
     };
     if partitions < 1 {
         // Kafka also fails in this case.
         let message = "Number of partitions must be at least 1.";
-        return Err(Problem::Refused(Refusal::new(ErrorCode::UnknownServerError, message)));
+        return Err(TopologyError::Invalid(GroupError::new(ErrorCode::UnknownServerError, message)));
     }
     let mut configs: Vec<KeyValue> = topic
         .topic_configs
@@ -185,7 +185,7 @@ fn described_topic(
 fn missing_topics(
     subtopologies: &BTreeMap<String, ConfiguredSubtopology>,
     metadata: &Metadata,
-) -> Result<Vec<CreatableTopic>, Problem> {
+) -> Result<Vec<CreatableTopic>, TopologyError> {
     let internal: BTreeMap<&str, &DescribedTopic> = subtopologies
         .values()
         .flat_map(|subtopology| {
@@ -201,7 +201,7 @@ fn missing_topics(
             Some(found) if found == topic.partitions => {}
             Some(found) => {
                 let expected = topic.partitions;
-                return Err(Problem::wrongly_partitioned(format!(
+                return Err(TopologyError::incorrectly_partitioned(format!(
                     "Existing topic {name} has different number of partitions: expected {expected}, found {found}"
                 )));
             }
@@ -224,7 +224,7 @@ fn creatable(topic: &DescribedTopic) -> CreatableTopic {
         num_partitions: topic.partitions,
         replication_factor: match topic.replication_factor {
             0 => DEFAULT_REPLICAS,
-            given => given,
+            provided => provided,
         },
         configs: configs.collect(),
         ..CreatableTopic::default()

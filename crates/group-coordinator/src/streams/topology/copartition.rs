@@ -7,11 +7,11 @@ use ottla_wire::messages::streams_group_topology_value::{CopartitionGroup, Subto
 
 use super::partition_counts::{PartitionCounts, invalid, repartition_names};
 use super::stored::Topology;
-use crate::modern::Refusal;
-use crate::streams::status::Problem;
+use crate::modern::GroupError;
+use crate::streams::status::TopologyError;
 
 /// Returns the topic names in each copartition group.
-pub(super) fn copartition_groups(topology: &Topology) -> Result<Vec<BTreeSet<&str>>, Problem> {
+pub(super) fn copartition_groups(topology: &Topology) -> Result<Vec<BTreeSet<&str>>, TopologyError> {
     let groups = topology.subtopologies.iter().flat_map(|subtopology| {
         subtopology.copartition_groups.iter().map(move |group| names(subtopology, group))
     });
@@ -22,7 +22,7 @@ pub(super) fn copartition_groups(topology: &Topology) -> Result<Vec<BTreeSet<&st
 fn names<'a>(
     subtopology: &'a Subtopology,
     group: &CopartitionGroup,
-) -> Result<BTreeSet<&'a str>, Problem> {
+) -> Result<BTreeSet<&'a str>, TopologyError> {
     let to_index = |index: &i16| usize::try_from(*index).ok();
     let sources = group
         .source_topics
@@ -37,7 +37,7 @@ fn names<'a>(
         let message =
             format!("A copartition group of subtopology {id} names a topic that it does not have.");
         // Kafka also fails in this case.
-        Problem::Refused(Refusal::new(ErrorCode::UnknownServerError, message))
+        TopologyError::Invalid(GroupError::new(ErrorCode::UnknownServerError, message))
     })
 }
 
@@ -46,13 +46,13 @@ pub(super) fn enforce(
     group: &BTreeSet<&str>,
     topology: &Topology,
     counts: &PartitionCounts<'_>,
-) -> Result<BTreeMap<String, i32>, Problem> {
+) -> Result<BTreeMap<String, i32>, TopologyError> {
     if group.is_empty() {
         return Ok(BTreeMap::new());
     }
     let fixed = repartition_names(topology, true);
     let flexible = repartition_names(topology, false);
-    let count = |topic: &&str| (topic.to_string(), counts.of(topic).unwrap_or(0));
+    let count = |topic: &&str| (topic.to_string(), counts.get(topic).unwrap_or(0));
     let is_repartitioned = |topic: &&&str| fixed.contains(**topic) || flexible.contains(**topic);
     let repartitioned: BTreeMap<String, i32> =
         group.iter().filter(is_repartitioned).map(count).collect();
@@ -63,7 +63,7 @@ pub(super) fn enforce(
     } else if !fixed.is_empty() {
         // Kafka compares all repartition topics with a fixed partition count, even those outside
         // the group.
-        let numbers: Vec<i32> = fixed.iter().filter_map(|topic| counts.of(topic)).collect();
+        let numbers: Vec<i32> = fixed.iter().filter_map(|topic| counts.get(topic)).collect();
         common_count(numbers.iter(), &repartitioned)?
     } else {
         repartitioned.values().copied().max().unwrap_or(0)
@@ -78,7 +78,7 @@ pub(super) fn enforce(
     let differs =
         |(topic, own): &(&String, &i32)| fixed.contains(topic.as_str()) && **own != partitions;
     if let Some((topic, own)) = repartitioned.iter().find(differs) {
-        return Err(Problem::wrongly_partitioned(format!(
+        return Err(TopologyError::incorrectly_partitioned(format!(
             "Number of partitions [{own}] of repartition topic [{topic}] doesn't match number of partitions \
              [{partitions}] of the source topic."
         )));
@@ -90,14 +90,14 @@ pub(super) fn enforce(
 fn common_count<'a>(
     mut numbers: impl Iterator<Item = &'a i32>,
     topics: &BTreeMap<String, i32>,
-) -> Result<i32, Problem> {
+) -> Result<i32, TopologyError> {
     let first = numbers.next().copied().unwrap_or(0);
     if numbers.all(|number| *number == first) {
         return Ok(first);
     }
     let topics: Vec<String> =
         topics.iter().map(|(topic, count)| format!("{topic}={count}")).collect();
-    Err(Problem::wrongly_partitioned(format!(
+    Err(TopologyError::incorrectly_partitioned(format!(
         "Following topics do not have the same number of partitions: [{{{}}}]",
         topics.join(", ")
     )))

@@ -13,5 +13,5 @@ mod stored;
 #[cfg(test)]
 mod tests;
 
-pub(in crate::streams) use configured::{Configured, configure};
-pub(in crate::streams) use stored::{Topology, recorded};
+pub(in crate::streams) use configured::{ConfiguredTopology, configure};
+pub(in crate::streams) use stored::{Topology, topology_record};

@@ -12,8 +12,8 @@ use ottla_wire::messages::streams_group_topology_value::Subtopology;
 use super::copartition::{copartition_groups, enforce};
 use super::stored::{Topology, sources};
 use crate::group::Metadata;
-use crate::modern::Refusal;
-use crate::streams::status::Problem;
+use crate::modern::GroupError;
+use crate::streams::status::TopologyError;
 
 /// The partition counts of existing topics and internal topics.
 pub(super) struct PartitionCounts<'a> {
@@ -23,7 +23,7 @@ pub(super) struct PartitionCounts<'a> {
 
 impl<'a> PartitionCounts<'a> {
     /// Computes the partition counts of all internal topics.
-    pub(super) fn decide(topology: &Topology, metadata: &'a Metadata) -> Result<Self, Problem> {
+    pub(super) fn decide(topology: &Topology, metadata: &'a Metadata) -> Result<Self, TopologyError> {
         let groups = copartition_groups(topology)?;
         let mut counts = Self { metadata, decided: BTreeMap::new() };
         counts.decided = counts.repartition_topics(topology)?;
@@ -40,7 +40,7 @@ impl<'a> PartitionCounts<'a> {
     }
 
     /// Returns a topic's actual partition count, or the computed count if the topic does not exist.
-    pub(super) fn of(&self, topic: &str) -> Option<i32> {
+    pub(super) fn get(&self, topic: &str) -> Option<i32> {
         self.metadata.partition_count_of(topic).or_else(|| self.decided.get(topic).copied())
     }
 
@@ -51,18 +51,18 @@ impl<'a> PartitionCounts<'a> {
 
     /// Returns the number of tasks, which is the largest partition count among the subtopology's
     /// source topics.
-    pub(super) fn tasks_of(&self, subtopology: &Subtopology) -> Result<i32, Problem> {
-        let largest = sources(subtopology).filter_map(|topic| self.of(topic)).max();
+    pub(super) fn tasks_of(&self, subtopology: &Subtopology) -> Result<i32, TopologyError> {
+        let largest = sources(subtopology).filter_map(|topic| self.get(topic)).max();
         largest.ok_or_else(|| {
             let id = &subtopology.subtopology_id;
             invalid(format!("No source topics found for subtopology {id}"))
         })
     }
 
-    fn repartition_topics(&self, topology: &Topology) -> Result<BTreeMap<String, i32>, Problem> {
-        let given = topology.repartition_topics().filter(|topic| topic.partitions != 0);
+    fn repartition_topics(&self, topology: &Topology) -> Result<BTreeMap<String, i32>, TopologyError> {
+        let provided = topology.repartition_topics().filter(|topic| topic.partitions != 0);
         let mut counts: BTreeMap<String, i32> =
-            given.map(|topic| (topic.name.clone(), topic.partitions)).collect();
+            provided.map(|topic| (topic.name.clone(), topic.partitions)).collect();
         // Iterate, because a subtopology may itself read repartition topics whose counts must be
         // computed first.
         loop {
@@ -118,8 +118,8 @@ impl<'a> PartitionCounts<'a> {
 }
 
 /// Returns the error for a topology that is invalid regardless of which topics exist.
-pub(super) fn invalid(message: impl Into<String>) -> Problem {
-    Problem::Refused(Refusal::new(ErrorCode::StreamsInvalidTopology, message))
+pub(super) fn invalid(message: impl Into<String>) -> TopologyError {
+    TopologyError::Invalid(GroupError::new(ErrorCode::StreamsInvalidTopology, message))
 }
 
 /// Returns the repartition topics that have a fixed partition count or, if `is_fixed` is false,

@@ -56,15 +56,15 @@ pub(super) fn sources(subtopology: &Subtopology) -> impl Iterator<Item = &str> {
 }
 
 /// Converts a topology sent by a member into its record.
-pub(in crate::streams) fn recorded(sent: &Sent) -> StreamsGroupTopologyValue {
+pub(in crate::streams) fn topology_record(sent: &Sent) -> StreamsGroupTopologyValue {
     StreamsGroupTopologyValue {
         epoch: sent.epoch,
-        subtopologies: sent.subtopologies.iter().map(recorded_subtopology).collect(),
+        subtopologies: sent.subtopologies.iter().map(subtopology_record).collect(),
         ..StreamsGroupTopologyValue::default()
     }
 }
 
-fn recorded_subtopology(sent: &SentSubtopology) -> Subtopology {
+fn subtopology_record(sent: &SentSubtopology) -> Subtopology {
     let groups = sent.copartition_groups.iter().map(|group| CopartitionGroup {
         source_topics: group.source_topics.clone(),
         source_topic_regex: group.source_topic_regex.clone(),
@@ -75,19 +75,19 @@ fn recorded_subtopology(sent: &SentSubtopology) -> Subtopology {
         subtopology_id: sent.subtopology_id.clone(),
         source_topics: sent.source_topics.clone(),
         source_topic_regex: sent.source_topic_regex.clone(),
-        state_changelog_topics: sent.state_changelog_topics.iter().map(recorded_topic).collect(),
+        state_changelog_topics: sent.state_changelog_topics.iter().map(topic_record).collect(),
         repartition_sink_topics: sent.repartition_sink_topics.clone(),
         repartition_source_topics: sent
             .repartition_source_topics
             .iter()
-            .map(recorded_topic)
+            .map(topic_record)
             .collect(),
         copartition_groups: groups.collect(),
         ..Subtopology::default()
     }
 }
 
-fn recorded_topic(sent: &SentTopic) -> TopicInfo {
+fn topic_record(sent: &SentTopic) -> TopicInfo {
     let configs = sent.topic_configs.iter().map(|config| TopicConfig {
         key: config.key.clone(),
         value: config.value.clone(),

@@ -54,11 +54,11 @@ fn read(case: &str) -> (Metadata, Topology) {
                 last.state_changelog_topics.push(topic(name, partitions, replicas, configs));
             }
             ["copartition", sources, repartitioned] => {
-                let places =
-                    |text| items(text).map(|place: &str| place.parse().expect("a place")).collect();
+                let indexes =
+                    |text| items(text).map(|index: &str| index.parse().expect("a place")).collect();
                 last.copartition_groups.push(CopartitionGroup {
-                    source_topics: places(sources),
-                    repartition_source_topics: places(repartitioned),
+                    source_topics: indexes(sources),
+                    repartition_source_topics: indexes(repartitioned),
                     ..Default::default()
                 });
             }
@@ -73,7 +73,7 @@ fn read(case: &str) -> (Metadata, Topology) {
 fn printed(metadata: &Metadata, topology: &Topology) -> Vec<String> {
     let configured = match configure(topology, metadata) {
         Ok(configured) => configured,
-        Err(refusal) => return vec![format!("refused {}", refusal.message)],
+        Err(error) => return vec![format!("refused {}", error.message)],
     };
     let mut lines = Vec::new();
     if let Some(status) = &configured.problem {

@@ -81,7 +81,7 @@ async fn epoch_end(
 }
 
 /// The result of [`scan`].
-pub(super) struct Scanned {
+pub(super) struct ScanResult {
     /// The log has every offset from the start of the scan to this one.
     pub complete_until: i64,
     /// True if compaction has removed records at `complete_until`.
@@ -95,8 +95,8 @@ pub(super) async fn scan(
     cluster: &Cluster,
     partition: &TopicPartition,
     offset: i64,
-) -> Result<Scanned, Error> {
-    let wanted = FetchPartition {
+) -> Result<ScanResult, Error> {
+    let fetch_partition = FetchPartition {
         partition: partition.partition,
         fetch_offset: offset,
         partition_max_bytes: SCAN_BYTES,
@@ -104,7 +104,7 @@ pub(super) async fn scan(
     };
     let topic = FetchTopic {
         topic: partition.topic.to_string(),
-        partitions: vec![wanted],
+        partitions: vec![fetch_partition],
         ..FetchTopic::default()
     };
     let request =
@@ -118,9 +118,9 @@ pub(super) async fn scan(
     for batch in BatchViews::new(&bytes).map_while(Result::ok) {
         let header = batch.header();
         if header.base_offset > complete_until || header.count <= header.last_offset_delta {
-            return Ok(Scanned { complete_until, ends_at_removal: true });
+            return Ok(ScanResult { complete_until, ends_at_removal: true });
         }
         complete_until = complete_until.max(header.next_offset());
     }
-    Ok(Scanned { complete_until, ends_at_removal: false })
+    Ok(ScanResult { complete_until, ends_at_removal: false })
 }

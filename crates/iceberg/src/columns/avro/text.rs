@@ -6,10 +6,10 @@ use ottla_registry::json::Json;
 use ottla_registry::schema::avro::{Kind, TypeId};
 use serde_json::Number;
 
-use super::{Decoder, Invalid};
+use super::{Decoder, DecodeError};
 
 impl Decoder<'_, '_> {
-    pub(super) fn json(&mut self, id: TypeId) -> Result<Json, Invalid> {
+    pub(super) fn json(&mut self, id: TypeId) -> Result<Json, DecodeError> {
         self.reader.enter()?;
         let json = match self.schema.kind(id) {
             Kind::Primitive(primitive) => scalar(self.primitive(*primitive)?),
@@ -28,7 +28,7 @@ impl Decoder<'_, '_> {
                 let members = record.fields.iter().map(|field| {
                     Ok((self.reader.copy(&field.name)?.to_owned(), self.json(field.schema)?))
                 });
-                Json::Object(members.collect::<Result<_, Invalid>>()?)
+                Json::Object(members.collect::<Result<_, DecodeError>>()?)
             }
         };
         self.reader.leave();

@@ -6,13 +6,13 @@ use std::mem::discriminant;
 use indexmap::IndexMap;
 use ottla_registry::model::{Kind, Model, Record, Type, TypeId};
 
-use super::{DEPTH_MAX, Planned, Planner, Primitive, Step, is_string_or_null};
+use super::{DEPTH_MAX, PlannedType, Planner, Primitive, DecodeStep, is_string_or_null};
 
 impl Planner<'_> {
     /// Plans a union. It is JSON text if a legacy column already holds it in that form.
-    pub(super) fn alternatives(&mut self, id: TypeId) -> Result<Planned, String> {
+    pub(super) fn alternatives(&mut self, id: TypeId) -> Result<PlannedType, String> {
         if self.has_legacy_string() {
-            return Ok(Planned::json(id));
+            return Ok(PlannedType::json(id));
         }
         self.common_type(id, &flatten(self.model, &[id]))
     }
@@ -31,7 +31,7 @@ impl Planner<'_> {
     }
 
     /// Plans a value of any of the `types`, which are not unions. `id` stands for the value if it is kept as JSON text.
-    fn common_type(&mut self, id: TypeId, types: &[TypeId]) -> Result<Planned, String> {
+    fn common_type(&mut self, id: TypeId, types: &[TypeId]) -> Result<PlannedType, String> {
         let model = self.model;
         if let [first, others @ ..] = types
             && others.iter().all(|other| is_same_scalar(model.get(*first), model.get(*other)))
@@ -39,27 +39,27 @@ impl Planner<'_> {
             return self.plan(*first);
         }
         if are_strings(model, types) {
-            return Ok(Planned::new(Primitive::String, Step::String));
+            return Ok(PlannedType::new(Primitive::String, DecodeStep::String));
         }
         let records: Option<Vec<&Record>> = types.iter().map(|id| object(model.get(*id))).collect();
         let records = records.unwrap_or_default();
         // Parquet has no empty struct.
         let has_fields = records.iter().any(|record| !record.fields.is_empty());
-        let is_recursive = self.around.contains(&id)
-            || types.iter().any(|branch| self.around.contains(&model.origin(*branch)));
-        if !self.merges_objects || !has_fields || is_recursive || self.around.len() >= DEPTH_MAX {
-            return Ok(Planned::json(id));
+        let is_recursive = self.ancestors.contains(&id)
+            || types.iter().any(|branch| self.ancestors.contains(&model.origin(*branch)));
+        if !self.merges_objects || !has_fields || is_recursive || self.ancestors.len() >= DEPTH_MAX {
+            return Ok(PlannedType::json(id));
         }
         let was_merged = std::mem::replace(&mut self.is_merged, true);
-        self.around.push(id);
+        self.ancestors.push(id);
         let planned = self.merge(&records);
-        self.around.pop();
+        self.ancestors.pop();
         self.is_merged = was_merged;
         planned
     }
 
     /// Plans a struct with the members of all records.
-    fn merge(&mut self, records: &[&Record]) -> Result<Planned, String> {
+    fn merge(&mut self, records: &[&Record]) -> Result<PlannedType, String> {
         let mut declarations: IndexMap<&str, Vec<TypeId>> = IndexMap::new();
         for field in records.iter().flat_map(|record| &record.fields) {
             declarations.entry(field.name.as_str()).or_default().push(field.id);

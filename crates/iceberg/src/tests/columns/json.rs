@@ -3,19 +3,19 @@
 use ottla_registry::schema::SchemaType;
 use serde_json::{Value as Json, json};
 
-use super::{bench, json_decimal};
+use super::{schema_fixture, json_decimal};
 use crate::metadata::{Field, Primitive};
-use crate::tests::bench::Bench;
+use crate::tests::bench::Fixture;
 
 /// Commits the values with this schema, and restarts the writer.
-fn write(bench: &mut Bench, schema: &Json, values: &[Json]) {
-    let prefix = bench.register(SchemaType::Json, &schema.to_string());
+fn write(fixture: &mut Fixture, schema: &Json, values: &[Json]) {
+    let prefix = fixture.register(SchemaType::Json, &schema.to_string());
     for value in values {
-        bench.send_parts(&[&prefix, value.to_string().as_bytes()]);
+        fixture.send_parts(&[&prefix, value.to_string().as_bytes()]);
     }
-    bench.commit();
-    assert_eq!(bench.writer.bad_records(), (0, None));
-    bench.restart();
+    fixture.commit();
+    assert_eq!(fixture.writer.bad_records(), (0, None));
+    fixture.restart();
 }
 
 fn object(properties: Json) -> Json {
@@ -24,47 +24,47 @@ fn object(properties: Json) -> Json {
 
 #[test]
 fn field_that_becomes_a_decimal_gets_a_new_column() {
-    let mut bench = bench();
+    let mut fixture = schema_fixture();
     let plain = object(json!({"a": {"type": "string"}, "b": {"type": "number"}}));
-    write(&mut bench, &plain, &[json!({"a": "12.34", "b": 1.5})]);
+    write(&mut fixture, &plain, &[json!({"a": "12.34", "b": 1.5})]);
     let decimal = |kind| json_decimal(kind, json!({"scale": "2"}));
     let decimals = object(json!({"a": decimal("string"), "b": decimal("number")}));
-    write(&mut bench, &decimals, &[json!({"a": "BNI=", "b": 1.25})]);
-    assert_eq!(bench.columns(), "a string, b double, a__2 decimal(38, 2), b__2 decimal(38, 2)");
-    assert_eq!(bench.values()[1], json!({"a__2": "1234", "b__2": "125"}));
-    assert_eq!(bench.table.properties["ottla.last-legacy-column-id"], "9");
+    write(&mut fixture, &decimals, &[json!({"a": "BNI=", "b": 1.25})]);
+    assert_eq!(fixture.columns(), "a string, b double, a__2 decimal(38, 2), b__2 decimal(38, 2)");
+    assert_eq!(fixture.values()[1], json!({"a__2": "1234", "b__2": "125"}));
+    assert_eq!(fixture.table.properties["ottla.last-legacy-column-id"], "9");
 }
 
 /// Returns a table with legacy string columns of these names.
-fn legacy_bench(names: &[&str]) -> Bench {
-    let mut bench = bench();
+fn legacy_fixture(names: &[&str]) -> Fixture {
+    let mut fixture = schema_fixture();
     for name in names {
-        bench.table.last_column_id += 1;
-        let id = bench.table.last_column_id;
-        bench.table.schemas[0]
+        fixture.table.last_column_id += 1;
+        let id = fixture.table.last_column_id;
+        fixture.table.schemas[0]
             .fields
             .push(Field { id, ..Field::optional(name, Primitive::String) });
     }
-    bench.restart();
-    bench
+    fixture.restart();
+    fixture
 }
 
 #[test]
 fn json_text_and_plain_strings_share_only_legacy_columns() {
-    let mut bench = legacy_bench(&["old"]);
+    let mut fixture = legacy_fixture(&["old"]);
     let plain = json!({"type": "string"});
     let mixed = json!({"type": ["string", "integer"]});
     let first = object(json!({"old": mixed, "x": plain, "y": mixed}));
     let second = object(json!({"old": mixed, "x": mixed, "y": plain}));
     for schema in [first, second] {
-        write(&mut bench, &schema, &[json!({"old": 1, "x": "a", "y": "b"})]);
+        write(&mut fixture, &schema, &[json!({"old": 1, "x": "a", "y": "b"})]);
     }
     let rows = json!([
         {"old": "1", "x": "a", "y": "\"b\""},
         {"old": "1", "x__2": "\"a\"", "y__2": "b"},
     ]);
-    assert_eq!(bench.values(), rows);
-    assert_eq!(bench.table.current_schema().unwrap().fields[3].other["doc"], "JSON text");
+    assert_eq!(fixture.values(), rows);
+    assert_eq!(fixture.table.current_schema().unwrap().fields[3].other["doc"], "JSON text");
 }
 
 #[test]
@@ -80,23 +80,23 @@ fn conditional_member_of_another_type_is_kept_as_an_additional_member() {
     ] {
         schema["type"] = json!("object");
         schema["properties"] = json!({"country": {"type": "string"}});
-        let mut bench = bench();
+        let mut fixture = schema_fixture();
         let us = json!({"country": "US", "zip": 10001});
-        write(&mut bench, &schema, &[us.clone(), json!({"country": "CA", "zip": "K1A 0B1"})]);
+        write(&mut fixture, &schema, &[us.clone(), json!({"country": "CA", "zip": "K1A 0B1"})]);
         let canada = json!({"country": "CA", "additional_properties": r#"{"zip":"K1A 0B1"}"#});
-        assert_eq!(bench.values(), json!([us, canada]), "{schema}");
+        assert_eq!(fixture.values(), json!([us, canada]), "{schema}");
     }
 }
 
 #[test]
 fn conditional_member_that_cannot_be_converted_is_kept_as_an_additional_member() {
-    let mut bench = bench();
+    let mut fixture = schema_fixture();
     let zoned = json!({"type": "string", "title": "io.debezium.time.ZonedTimestamp"});
     let mut schema = object(json!({"id": {"type": "integer"}}));
     schema["if"] = object(json!({"at": {"type": "array", "items": zoned}}));
-    write(&mut bench, &schema, &[json!({"at": ["1970-01-01T00:00:01Z"]}), json!({"at": ["soon"]})]);
+    write(&mut fixture, &schema, &[json!({"at": ["1970-01-01T00:00:01Z"]}), json!({"at": ["soon"]})]);
     let rows = json!([{"at": [1_000_000]}, {"additional_properties": r#"{"at":["soon"]}"#}]);
-    assert_eq!(bench.values(), rows);
+    assert_eq!(fixture.values(), rows);
 }
 
 fn payment_schema() -> Json {
@@ -114,29 +114,29 @@ fn strings_schema() -> Json {
 
 #[test]
 fn unions_of_objects_are_merged_and_unions_of_strings_are_plain() {
-    let mut bench = bench();
+    let mut fixture = schema_fixture();
     let payments = [json!({"card": "4111", "kind": "card"}), json!({"iban": "AT", "kind": "iban"})];
     let strings = json!({"c": "A", "d": "2020-01-01", "k": "K"});
-    write(&mut bench, &payment_schema(), &payments);
-    write(&mut bench, &strings_schema(), std::slice::from_ref(&strings));
-    assert_eq!(bench.values(), json!([payments[0], payments[1], strings]));
+    write(&mut fixture, &payment_schema(), &payments);
+    write(&mut fixture, &strings_schema(), std::slice::from_ref(&strings));
+    assert_eq!(fixture.values(), json!([payments[0], payments[1], strings]));
 }
 
 #[test]
 fn legacy_columns_of_unions_and_constants_keep_json_text() {
-    let mut bench = legacy_bench(&["value", "c", "k"]);
-    write(&mut bench, &payment_schema(), &[json!({"card": "4111"})]);
-    write(&mut bench, &strings_schema(), &[json!({"c": "A", "d": "2020-01-01", "k": "K"})]);
-    assert_eq!(bench.columns(), "value string, c string, k string, d string");
+    let mut fixture = legacy_fixture(&["value", "c", "k"]);
+    write(&mut fixture, &payment_schema(), &[json!({"card": "4111"})]);
+    write(&mut fixture, &strings_schema(), &[json!({"c": "A", "d": "2020-01-01", "k": "K"})]);
+    assert_eq!(fixture.columns(), "value string, c string, k string, d string");
     let strings = json!({"c": "\"A\"", "d": "2020-01-01", "k": "\"K\""});
-    assert_eq!(bench.values(), json!([{"value": r#"{"card":"4111"}"#}, strings]));
+    assert_eq!(fixture.values(), json!([{"value": r#"{"card":"4111"}"#}, strings]));
 }
 
 #[test]
 fn recursive_union_of_objects_is_json_text_inside_itself() {
-    let mut bench = bench();
+    let mut fixture = schema_fixture();
     let leaf = object(json!({"n": {"type": "integer"}}));
     let schema = json!({"oneOf": [leaf, object(json!({"not": {"$ref": "#"}}))]});
-    write(&mut bench, &schema, &[json!({"not": {"n": 1}})]);
-    assert_eq!(bench.values(), json!([{"not": r#"{"n":1}"#}]));
+    write(&mut fixture, &schema, &[json!({"not": {"n": 1}})]);
+    assert_eq!(fixture.values(), json!([{"not": r#"{"n":1}"#}]));
 }

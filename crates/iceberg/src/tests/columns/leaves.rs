@@ -8,18 +8,18 @@ use base64::engine::general_purpose::STANDARD;
 use ottla_registry::schema::SchemaType;
 
 use self::generated::{Case, Leaf, check_leaves, unscaled_bytes};
-use crate::tests::bench::Bench;
+use crate::tests::bench::Fixture;
 use crate::{Mode, WriteMode};
 
 #[test]
 fn every_leaf_of_a_generated_value_is_in_its_row() {
     let row = |case: &Case| {
-        let mut bench = Bench::new(Mode::Schema, WriteMode::Append);
-        let prefix = bench.register(case.format, &case.schema);
+        let mut fixture = Fixture::new(Mode::Schema, WriteMode::Append);
+        let prefix = fixture.register(case.format, &case.schema);
         let index: &[u8] = if case.format == SchemaType::Protobuf { &[0] } else { &[] };
-        bench.send_parts(&[&prefix, index, &case.data]);
-        bench.commit();
-        let row = bench.values().to_string();
+        fixture.send_parts(&[&prefix, index, &case.data]);
+        fixture.commit();
+        let row = fixture.values().to_string();
         assert!(!row.contains("kafka_error"), "{row}\nof\n{}", case.schema);
         row
     };

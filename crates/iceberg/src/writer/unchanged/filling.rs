@@ -4,25 +4,25 @@ use std::collections::BTreeMap;
 
 use ottla_file_formats::parquet::Value;
 
-use super::Filled;
+use super::FilledRow;
 use crate::columns::ERROR;
-use crate::data_file::{self, Rows};
+use crate::data_file::{self, RowIter};
 use crate::error::Error;
-use crate::files::Files;
+use crate::files::FileIo;
 use crate::metadata::Field;
 use crate::writer::placeholder::Placeholder;
 
-pub struct Filling {
+pub struct RowFiller {
     placeholder: Placeholder,
     /// Rows that have no previous row.
-    without_origin: Vec<Unfilled>,
+    without_origin: Vec<UnfilledRow>,
     /// The other rows, by the location and the position of their previous row.
-    by_origin: BTreeMap<String, BTreeMap<i64, Unfilled>>,
-    reading: Option<Reading>,
+    by_origin: BTreeMap<String, BTreeMap<i64, UnfilledRow>>,
+    cursor: Option<FileCursor>,
 }
 
 /// One key's rows with placeholders, and the partition and offset of its newest record.
-pub(super) struct Unfilled {
+pub(super) struct UnfilledRow {
     pub key: u128,
     pub partition: i32,
     pub offset: i64,
@@ -37,19 +37,19 @@ pub(super) struct Change {
     pub written: Vec<usize>,
 }
 
-struct Reading {
+struct FileCursor {
     location: String,
-    rows: Rows,
+    rows: RowIter,
     next_position: i64,
-    waiting: BTreeMap<i64, Unfilled>,
+    waiting: BTreeMap<i64, UnfilledRow>,
 }
 
-impl Filling {
+impl RowFiller {
     pub(super) fn new(placeholder: Placeholder) -> Self {
-        Self { placeholder, without_origin: Vec::new(), by_origin: BTreeMap::new(), reading: None }
+        Self { placeholder, without_origin: Vec::new(), by_origin: BTreeMap::new(), cursor: None }
     }
 
-    pub(super) fn add(&mut self, origin: Option<(&String, i64)>, row: Unfilled) {
+    pub(super) fn add(&mut self, origin: Option<(&String, i64)>, row: UnfilledRow) {
         match origin {
             Some((location, position)) => {
                 self.by_origin.entry(location.clone()).or_default().insert(position, row);
@@ -61,36 +61,36 @@ impl Filling {
     /// Returns the next completed row.
     pub async fn next(
         &mut self,
-        files: &dyn Files,
+        files: &dyn FileIo,
         columns: &[Field],
-    ) -> Result<Option<Filled>, Error> {
+    ) -> Result<Option<FilledRow>, Error> {
         if let Some(unfilled) = self.without_origin.pop() {
             return Ok(Some(self.fill(vec![Value::Null; columns.len()], unfilled, columns)));
         }
         loop {
-            if let Some(reading) = &mut self.reading
-                && let Some((position, unfilled)) = reading.waiting.pop_first()
+            if let Some(cursor) = &mut self.cursor
+                && let Some((position, unfilled)) = cursor.waiting.pop_first()
             {
-                let previous = reading.row_at(position)?;
+                let previous = cursor.row_at(position)?;
                 return Ok(Some(self.fill(previous, unfilled, columns)));
             }
-            self.reading = None;
+            self.cursor = None;
             let Some((location, waiting)) = self.by_origin.pop_first() else { return Ok(None) };
             let bytes = files.read(&location).await?;
             let rows = data_file::rows(&location, bytes, columns)?;
-            self.reading = Some(Reading { location, rows, next_position: 0, waiting });
+            self.cursor = Some(FileCursor { location, rows, next_position: 0, waiting });
         }
     }
 
     /// Applies the changes in order, so that the row does not depend on where commits fall between them.
-    fn fill(&self, mut row: Vec<Value>, unfilled: Unfilled, columns: &[Field]) -> Filled {
-        let Unfilled { key, partition, offset, changes } = unfilled;
+    fn fill(&self, mut row: Vec<Value>, unfilled: UnfilledRow, columns: &[Field]) -> FilledRow {
+        let UnfilledRow { key, partition, offset, changes } = unfilled;
         let mut missing = Vec::new();
         for mut change in changes {
             missing = self.overlay(row, &mut change, columns);
             row = change.row;
         }
-        Filled { key, partition, offset, row, missing }
+        FilledRow { key, partition, offset, row, missing }
     }
 
     /// Replaces the placeholders of a change by the values of the previous row. A value that was left out is never null, so
@@ -126,7 +126,7 @@ impl Filling {
     }
 }
 
-impl Reading {
+impl FileCursor {
     /// Reads forward to a row.
     fn row_at(&mut self, position: i64) -> Result<Vec<Value>, Error> {
         for row in &mut self.rows {

@@ -14,13 +14,13 @@ use ottla_world::{Disk, Random};
 
 use super::*;
 use crate::fixture::{NOW, disk, everything, in_transaction, leader, marker};
-use crate::{AppendOrigin, CleanupPolicy, Isolation, Log, LogConfig, OpenLog, ReadOptions};
+use crate::{AppendOrigin, CleanupPolicy, Isolation, Log, LogConfig, OpenLogOptions, ReadOptions};
 
 const DIRECTORY: &str = "/data/compacted-0";
 
 type Pair = (String, Option<String>);
 /// Offset, key, value.
-type Found = (i64, String, Option<String>);
+type ReadRecord = (i64, String, Option<String>);
 
 fn config() -> LogConfig {
     LogConfig {
@@ -36,7 +36,7 @@ fn config() -> LogConfig {
 }
 
 fn open(disk: &MemoryDisk, clean: bool, recovery_point: i64) -> Log {
-    let mut options = OpenLog::new(DIRECTORY, Arc::new(config()), NOW);
+    let mut options = OpenLogOptions::new(DIRECTORY, Arc::new(config()), NOW);
     options.clean = clean;
     options.recovery_point = recovery_point;
     Log::open(Arc::new(disk.clone()), options).unwrap()
@@ -66,7 +66,7 @@ fn put(log: &mut Log, pairs: &[Pair]) -> i64 {
 }
 
 /// Reads the whole log and returns every record except transaction markers.
-fn records(log: &Log) -> Vec<Found> {
+fn records(log: &Log) -> Vec<ReadRecord> {
     let mut found = Vec::new();
     let mut next = log.log_start_offset();
     while next < log.log_end_offset() {
@@ -95,15 +95,15 @@ fn records(log: &Log) -> Vec<Found> {
 fn compact(log: &mut Log, cleaned_to: Option<i64>, now_ms: i64) -> Option<i64> {
     log.flush(now_ms).unwrap();
     let plan = log.plan_compaction(cleaned_to, now_ms).unwrap()?;
-    let cleaned = plan.run(&CleanerMemory::default(), now_ms, &FullSpeed).unwrap();
+    let cleaned = plan.run(&CleanerMemory::default(), now_ms, &Unthrottled).unwrap();
     let to = cleaned.cleaned_to();
     assert!(log.install_compaction(cleaned, now_ms).unwrap());
     log.remove_deleted_files(now_ms).unwrap();
     Some(to)
 }
 
-fn latest(records: &[Found]) -> BTreeMap<String, (i64, Option<String>)> {
-    let by_key = |(offset, key, value): &Found| (key.clone(), (*offset, value.clone()));
+fn latest(records: &[ReadRecord]) -> BTreeMap<String, (i64, Option<String>)> {
+    let by_key = |(offset, key, value): &ReadRecord| (key.clone(), (*offset, value.clone()));
     records.iter().map(by_key).collect()
 }
 
@@ -114,7 +114,7 @@ fn compaction_keeps_last_value_of_every_key_at_its_offset() {
         let disk = disk(seed);
         let mut log = open(&disk, false, 0);
         let mut cleaned_to = None;
-        let mut all: Vec<Found> = Vec::new();
+        let mut all: Vec<ReadRecord> = Vec::new();
         for _ in 0..120 {
             match random.below(12) {
                 0 => cleaned_to = compact(&mut log, cleaned_to, NOW).or(cleaned_to),
@@ -133,7 +133,7 @@ fn compaction_keeps_last_value_of_every_key_at_its_offset() {
                         .collect();
                     let kinds = CompressionType::ALL;
                     let kind = kinds[random.below(kinds.len() as u64) as usize];
-                    let compression = Compression::of(kind);
+                    let compression = Compression::new(kind);
                     let options = BatchOptions { compression, ..BatchOptions::default() };
                     let base = append(&mut log, AppendOrigin::Client, batch(options, &pairs));
                     all.extend(
@@ -159,7 +159,7 @@ fn compaction_keeps_last_value_of_every_key_at_its_offset() {
 }
 
 #[test]
-fn tombstones_go_after_a_while() {
+fn tombstones_are_removed_after_delete_retention() {
     let mut log = open(&disk(1), false, 0);
     put(&mut log, &[pair("a", Some("1")), pair("b", Some("1"))]);
     put(&mut log, &[pair("a", None)]);
@@ -220,11 +220,11 @@ fn aborted_records_are_removed_before_their_markers() {
 }
 
 #[test]
-fn aborts_count_wherever_their_marker_lies() {
+fn aborts_apply_regardless_of_marker_segment() {
     let mut log = open(&disk(1), false, 0);
     put(&mut log, &[pair("a", Some("kept"))]);
-    let void = batch(in_transaction(5, 0), &[pair("a", Some("void"))]);
-    append(&mut log, AppendOrigin::Client, void);
+    let aborted_batch = batch(in_transaction(5, 0), &[pair("a", Some("void"))]);
+    append(&mut log, AppendOrigin::Client, aborted_batch);
     log.roll(NOW).unwrap();
     // In the active segment, which is not compacted.
     append(&mut log, AppendOrigin::Coordinator, marker(5, false));
@@ -263,7 +263,7 @@ fn full_offset_map_leaves_the_rest_for_the_next_run() {
     let memory =
         CleanerMemory { dedupe_bytes: 24 * 7, load_factor: 1.0, ..CleanerMemory::default() };
     while let Some(plan) = log.plan_compaction(cleaned_to, NOW).unwrap() {
-        let cleaned = plan.run(&memory, NOW, &FullSpeed).unwrap();
+        let cleaned = plan.run(&memory, NOW, &Unthrottled).unwrap();
         assert!(Some(cleaned.cleaned_to()) > cleaned_to, "a run that gets nowhere");
         cleaned_to = Some(cleaned.cleaned_to());
         assert!(log.install_compaction(cleaned, NOW).unwrap());
@@ -284,7 +284,7 @@ fn compaction_starts_by_dirty_ratio_or_lag() {
     log.roll(NOW).unwrap();
     assert!(log.plan_compaction(None, NOW).unwrap().is_none(), "nothing is on disk");
     log.flush(NOW).unwrap();
-    assert_eq!(log.compaction_need(None, NOW).unwrap().unwrap().ratio(), 1.0);
+    assert_eq!(log.dirty_stats(None, NOW).unwrap().unwrap().ratio(), 1.0);
     assert!(log.plan_compaction(Some(10), NOW).unwrap().is_none(), "nothing is dirty");
     let with = |change: fn(&mut LogConfig)| {
         let mut changed = config();
@@ -316,7 +316,7 @@ fn compaction_of_truncated_log_is_discarded() {
     let plan = log.plan_compaction(None, NOW).unwrap().unwrap();
     log.truncate_to(3, NOW).unwrap();
     let before = records(&log);
-    let cleaned = plan.run(&CleanerMemory::default(), NOW, &FullSpeed);
+    let cleaned = plan.run(&CleanerMemory::default(), NOW, &Unthrottled);
     if let Ok(cleaned) = cleaned {
         assert!(!log.install_compaction(cleaned, NOW).unwrap());
     }
@@ -327,7 +327,7 @@ fn compaction_of_truncated_log_is_discarded() {
 fn compaction_obeys_the_limit_of_decompressed_records() {
     let disk = disk(1);
     let mut log = open(&disk, false, 0);
-    let compression = Compression::of(CompressionType::Zstd);
+    let compression = Compression::new(CompressionType::Zstd);
     let options = BatchOptions { compression, ..BatchOptions::default() };
     let long = "1".repeat(100);
     append(&mut log, AppendOrigin::Client, batch(options, &[pair("a", Some(&long))]));
@@ -337,11 +337,11 @@ fn compaction_obeys_the_limit_of_decompressed_records() {
     let lowered = LogConfig { max_decompressed_message_bytes: 50, ..config() };
     log.update_config(Arc::new(lowered));
     let plan = log.plan_compaction(None, NOW).unwrap().unwrap();
-    let failed = plan.run(&CleanerMemory::default(), NOW, &FullSpeed).unwrap_err();
+    let failed = plan.run(&CleanerMemory::default(), NOW, &Unthrottled).unwrap_err();
     assert!(matches!(failed, crate::Error::RecordTooLarge { maximum: 50, .. }), "{failed}");
     // The batch is in the clean section, so it is not read until it is rewritten.
     let plan = log.plan_compaction(Some(1), NOW).unwrap().unwrap();
-    let failed = plan.run(&CleanerMemory::default(), NOW, &FullSpeed).unwrap_err();
+    let failed = plan.run(&CleanerMemory::default(), NOW, &Unthrottled).unwrap_err();
     assert!(matches!(failed, crate::Error::RecordTooLarge { maximum: 50, .. }), "{failed}");
     log.update_config(Arc::new(config()));
     assert!(compact(&mut log, None, NOW).is_some());
@@ -350,8 +350,8 @@ fn compaction_obeys_the_limit_of_decompressed_records() {
 /// Aborts a run after a given number of bytes.
 struct StopAfter(std::cell::Cell<u64>);
 
-impl Pace for StopAfter {
-    fn spend(&self, bytes: u64) -> bool {
+impl IoThrottle for StopAfter {
+    fn acquire(&self, bytes: u64) -> bool {
         let left = self.0.get().checked_sub(bytes);
         self.0.set(left.unwrap_or(0));
         left.is_some()
@@ -376,8 +376,8 @@ fn stopped_compaction_leaves_no_files() {
     let mut stopped = 0;
     for bytes in (0..).step_by(97) {
         let plan = log.plan_compaction(None, NOW).unwrap().unwrap();
-        let pace = StopAfter(std::cell::Cell::new(bytes));
-        match plan.run(&CleanerMemory::default(), NOW, &pace) {
+        let throttle = StopAfter(std::cell::Cell::new(bytes));
+        match plan.run(&CleanerMemory::default(), NOW, &throttle) {
             Err(crate::Error::Stopped { .. }) => stopped += 1,
             Err(error) => panic!("{error}"),
             Ok(_) => break,
@@ -390,7 +390,7 @@ fn stopped_compaction_leaves_no_files() {
 
 /// The latest value of each key survives a power failure at any point during compaction.
 #[test]
-fn crashes() {
+fn compaction_survives_crashes() {
     for seed in 0..200 {
         let random = SeededRandom::new(seed);
         let disk = disk(seed);
@@ -404,7 +404,7 @@ fn crashes() {
         log.flush(NOW).unwrap();
         let recovery_point = log.recovery_point();
         let plan = log.plan_compaction(None, NOW).unwrap().unwrap();
-        let cleaned = plan.run(&CleanerMemory::default(), NOW, &FullSpeed).unwrap();
+        let cleaned = plan.run(&CleanerMemory::default(), NOW, &Unthrottled).unwrap();
         if random.below(3) > 0 {
             log.install_compaction(cleaned, NOW).unwrap();
             if random.below(2) == 0 {

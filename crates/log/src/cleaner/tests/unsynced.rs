@@ -22,7 +22,7 @@ fn end(log: &mut Log, epoch: i16, is_commit: bool) {
 /// Compacts the part of the log that is on disk.
 fn compact_flushed(log: &mut Log, now_ms: i64) -> Option<i64> {
     let plan = log.plan_compaction(None, now_ms).unwrap()?;
-    let cleaned = plan.run(&CleanerMemory::default(), now_ms, &FullSpeed).unwrap();
+    let cleaned = plan.run(&CleanerMemory::default(), now_ms, &Unthrottled).unwrap();
     let to = cleaned.cleaned_to();
     assert!(log.install_compaction(cleaned, now_ms).unwrap());
     Some(to)
@@ -49,9 +49,9 @@ fn transaction_counts_as_open_until_its_marker_is_synced() {
         end(&mut log, 0, is_commit);
         assert_eq!(compact_flushed(&mut log, NOW), None, "a crash may take the marker");
         assert!(log.has_closed_unflushed(), "nobody would flush the marker");
-        let under_way = log.prepare_flush().unwrap().expect("a marker to sync");
+        let in_progress = log.prepare_flush().unwrap().expect("a marker to sync");
         assert_eq!(compact_flushed(&mut log, NOW), None, "the flush is under way");
-        log.finish_flush(under_way.run(), NOW).unwrap();
+        log.finish_flush(in_progress.run(), NOW).unwrap();
         assert!(!log.has_closed_unflushed());
         assert_eq!(compact_flushed(&mut log, NOW), Some(2));
         let left = if is_commit { "second" } else { "first" };
@@ -185,7 +185,7 @@ fn compacted_files_do_not_outlive_their_segments() {
         put(&mut log, &[pair("b", Some("x"))]);
         log.flush(NOW).unwrap();
         let plan = log.plan_compaction(None, NOW).unwrap().expect("something to compact");
-        plan.run(&CleanerMemory::default(), NOW, &FullSpeed).unwrap();
+        plan.run(&CleanerMemory::default(), NOW, &Unthrottled).unwrap();
         change(&mut log);
         drop(log);
         disk.kill();

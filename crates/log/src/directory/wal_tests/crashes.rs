@@ -14,38 +14,38 @@ struct Model {
 
 /// Runs a deterministic workload of appends, commits, flushes and rolls on two logs until the
 /// machine stops.
-fn live(place: &mut TestDirectory, model: &mut Model, random: &SeededRandom) {
+fn run_workload(fixture: &mut TestDirectory, model: &mut Model, random: &SeededRandom) {
     for step in 0..24 {
-        for log in 0..place.logs.len() {
+        for log in 0..fixture.logs.len() {
             for _ in 0..random.below(4) {
                 let value = format!("{}-{step}-{}", log, "x".repeat(random.below(600) as usize));
                 model.sent[log].push(value.clone());
                 let origin = AppendOrigin::Client;
-                if place.logs[log].append(batch(&value), origin, leader(0)).is_err() {
+                if fixture.logs[log].append(batch(&value), origin, leader(0)).is_err() {
                     return;
                 }
             }
         }
-        let Ok(commit) = place.journal.commit() else { return };
-        place.tell(&commit);
+        let Ok(commit) = fixture.wal.commit() else { return };
+        fixture.apply_commit(&commit);
         let idle = random.below(2) as usize;
-        for (number, log) in place.logs.iter_mut().enumerate() {
-            let is_pressed = commit.pressed.contains(&log.journal_key().expect("it has an id"));
-            if (is_pressed || (random.below(6) == 0 && number == idle)) && log.flush(NOW).is_err() {
+        for (number, log) in fixture.logs.iter_mut().enumerate() {
+            let needs_flush = commit.logs_to_flush.contains(&log.wal_key().expect("it has an id"));
+            if (needs_flush || (random.below(6) == 0 && number == idle)) && log.flush(NOW).is_err() {
                 return;
             }
             if random.below(9) == 0 && log.roll(NOW).is_err() {
                 return;
             }
         }
-        for (number, log) in place.logs.iter().enumerate() {
+        for (number, log) in fixture.logs.iter().enumerate() {
             model.acknowledged[number] = log.durable_end() as usize;
         }
     }
 }
 
-fn check(place: &TestDirectory, model: &Model, what: &str) {
-    for (log, sent) in place.logs.iter().zip(&model.sent) {
+fn check(fixture: &TestDirectory, model: &Model, what: &str) {
+    for (log, sent) in fixture.logs.iter().zip(&model.sent) {
         let number = log.partition().partition as usize;
         let found: Vec<String> = values(log).into_iter().map(|(_, value)| value).collect();
         let acknowledged = model.acknowledged[number];
@@ -61,17 +61,17 @@ fn check(place: &TestDirectory, model: &Model, what: &str) {
 /// Returns a disk with two durably created logs.
 fn prepared(seed: u64) -> MemoryDisk {
     let disk = new_disk(seed);
-    let mut place = TestDirectory::open(&disk);
-    place.create(0);
-    place.create(1);
+    let mut fixture = TestDirectory::open(&disk);
+    fixture.create(0);
+    fixture.create(1);
     disk
 }
 
 fn operations(seed: u64) -> u64 {
     let disk = prepared(seed);
-    let mut place = TestDirectory::open(&disk);
+    let mut fixture = TestDirectory::open(&disk);
     let before = disk.operations();
-    live(&mut place, &mut Model::default(), &SeededRandom::new(seed));
+    run_workload(&mut fixture, &mut Model::default(), &SeededRandom::new(seed));
     disk.operations() - before
 }
 
@@ -84,11 +84,11 @@ fn records_survive_a_stop_in_any_operation() {
         for stop in (seed % step..all).step_by(step as usize) {
             let what = format!("seed {seed}, stopped in operation {stop}");
             let disk = prepared(seed);
-            let mut place = TestDirectory::open(&disk);
+            let mut fixture = TestDirectory::open(&disk);
             let mut model = Model::default();
             disk.stop_after(stop);
-            live(&mut place, &mut model, &SeededRandom::new(seed));
-            drop(place);
+            run_workload(&mut fixture, &mut model, &SeededRandom::new(seed));
+            drop(fixture);
             disk.crash();
             check(&TestDirectory::open(&disk), &model, &what);
         }
@@ -103,17 +103,17 @@ fn restoration_survives_a_second_stop() {
         loop {
             let what = format!("seed {seed}, stopped again in operation {stop}");
             let disk = prepared(seed);
-            let mut place = TestDirectory::open(&disk);
+            let mut fixture = TestDirectory::open(&disk);
             let mut model = Model::default();
             disk.stop_after(first_stop);
-            live(&mut place, &mut model, &SeededRandom::new(seed));
-            drop(place);
+            run_workload(&mut fixture, &mut model, &SeededRandom::new(seed));
+            drop(fixture);
             disk.crash();
             disk.stop_after(stop);
-            let is_over = reopens(&disk);
+            let is_complete = reopens(&disk);
             disk.crash();
             check(&TestDirectory::open(&disk), &model, &what);
-            if is_over {
+            if is_complete {
                 break;
             }
             stop += 1;
@@ -126,7 +126,7 @@ fn restoration_survives_a_second_stop() {
 fn reopens(disk: &MemoryDisk) -> bool {
     let shared: Arc<dyn Disk> = Arc::new(disk.clone());
     if let Ok(mut directory) = LogDirectory::open(shared, Path::new("/data"))
-        && directory.open_journal(DIRECTORY_ID, SMALL).is_ok()
+        && directory.open_wal(DIRECTORY_ID, SMALL).is_ok()
     {
         let options = LoadOptions { config_for: &|_| config(), threads: 1, now_ms: NOW };
         let _ = directory.load(&options);
@@ -140,17 +140,17 @@ fn log_survives_many_restarts() {
         let random = SeededRandom::new(seed);
         let disk = prepared(seed);
         let mut model = Model::default();
-        for life in 0..5 {
-            let mut place = TestDirectory::open(&disk);
-            check(&place, &model, &format!("seed {seed}, life {life}"));
-            for (number, log) in place.logs.iter().enumerate() {
+        for restart in 0..5 {
+            let mut fixture = TestDirectory::open(&disk);
+            check(&fixture, &model, &format!("seed {seed}, life {restart}"));
+            for (number, log) in fixture.logs.iter().enumerate() {
                 // Forget unacknowledged records that were lost.
                 model.sent[number].truncate(log.log_end_offset() as usize);
                 model.acknowledged[number] = log.log_end_offset() as usize;
             }
             disk.stop_after(random.below(120));
-            live(&mut place, &mut model, &random);
-            drop(place);
+            run_workload(&mut fixture, &mut model, &random);
+            drop(fixture);
             if random.below(3) == 0 { disk.kill() } else { disk.crash() }
         }
         check(&TestDirectory::open(&disk), &model, &format!("seed {seed}, at the end"));

@@ -17,19 +17,19 @@ use ottla_world::memory::MemoryDisk;
 use crate::directory::LoadOptions;
 use crate::fixture::{NOW, disk as new_disk, everything, in_transaction, leader, marker};
 use crate::{
-    AppendOrigin, CleanupPolicy, Commit, Durability, Journal, JournalSize, Log, LogConfig,
+    AppendOrigin, CleanupPolicy, CommitOutcome, Durability, Wal, WalSize, Log, LogConfig,
     LogDirectory,
 };
 
 const DIRECTORY_ID: Uuid = Uuid::from_halves(7, 7);
 const TOPIC: Uuid = Uuid::from_halves(1, 1);
-const SMALL: JournalSize = JournalSize { files: 3, file_bytes: 8 * 4096 };
+const SMALL: WalSize = WalSize { files: 3, file_bytes: 8 * 4096 };
 
 /// A log directory whose logs use `ottla.durability=fsync`.
 struct TestDirectory {
     disk: MemoryDisk,
     directory: LogDirectory,
-    journal: Arc<Journal>,
+    wal: Arc<Wal>,
     logs: Vec<Log>,
 }
 
@@ -54,12 +54,12 @@ impl TestDirectory {
     fn open_with(disk: &MemoryDisk, id: Uuid, config: Arc<LogConfig>) -> TestDirectory {
         let shared: Arc<dyn Disk> = Arc::new(disk.clone());
         let mut directory = LogDirectory::open(shared, Path::new("/data")).expect("a free lock");
-        let journal = directory.open_journal(id, SMALL).expect("a disk that works");
+        let wal = directory.open_wal(id, SMALL).expect("a disk that works");
         let config_for = |_: &TopicPartition| Arc::clone(&config);
         let options = LoadOptions { config_for: &config_for, threads: 1, now_ms: NOW };
         let loaded = directory.load(&options).expect("a directory that can be listed");
         assert!(loaded.failed.is_empty(), "{:?}", loaded.failed);
-        TestDirectory { disk: disk.clone(), directory, journal, logs: loaded.logs }
+        TestDirectory { disk: disk.clone(), directory, wal, logs: loaded.logs }
     }
 
     /// Creates a log and syncs its directory entries, so that its records depend only on the WAL.
@@ -85,36 +85,36 @@ impl TestDirectory {
         }
     }
 
-    fn commit(&mut self) -> Commit {
-        let commit = self.journal.commit().expect("a disk that works");
-        self.tell(&commit);
+    fn commit(&mut self) -> CommitOutcome {
+        let commit = self.wal.commit().expect("a disk that works");
+        self.apply_commit(&commit);
         commit
     }
 
-    fn tell(&mut self, commit: &Commit) {
+    fn apply_commit(&mut self, commit: &CommitOutcome) {
         for (key, committed) in &commit.logs {
-            let log = self.logs.iter_mut().find(|log| log.journal_key() == Some(*key));
+            let log = self.logs.iter_mut().find(|log| log.wal_key() == Some(*key));
             if let Some(log) = log {
-                log.journaled(*committed);
+                log.on_wal_commit(*committed);
             }
         }
     }
 
     /// Simulates a power failure and reopens the directory.
     fn crash(self) -> TestDirectory {
-        let disk = self.leave();
+        let disk = self.into_disk();
         disk.crash();
         TestDirectory::open(&disk)
     }
 
     /// Kills the process, which preserves the page cache, and reopens the directory.
     fn kill(self) -> TestDirectory {
-        let disk = self.leave();
+        let disk = self.into_disk();
         disk.kill();
         TestDirectory::open(&disk)
     }
 
-    fn leave(self) -> MemoryDisk {
+    fn into_disk(self) -> MemoryDisk {
         self.disk.clone()
     }
 }
@@ -165,141 +165,141 @@ fn numbered(range: std::ops::Range<i64>) -> Vec<(i64, String)> {
 fn committed_records_are_restored_into_torn_segment() {
     let mut lost = 0;
     for seed in 0..50 {
-        let mut place = TestDirectory::open(&new_disk(seed));
-        let log = place.create(0);
-        place.put(log, 0..10);
-        assert_eq!(place.logs[log].durable_end(), 0, "nothing waited for the disk");
-        let commit = place.commit();
-        assert_eq!((commit.entries, place.journal.stats().commits), (10, 1), "one sync for all");
-        assert_eq!(place.logs[log].durable_end(), 10);
-        let disk = place.leave();
+        let mut fixture = TestDirectory::open(&new_disk(seed));
+        let log = fixture.create(0);
+        fixture.put(log, 0..10);
+        assert_eq!(fixture.logs[log].durable_end(), 0, "nothing waited for the disk");
+        let commit = fixture.commit();
+        assert_eq!((commit.entries, fixture.wal.stats().commits), (10, 1), "one sync for all");
+        assert_eq!(fixture.logs[log].durable_end(), 10);
+        let disk = fixture.into_disk();
         disk.crash();
-        lost += usize::from(without_journal(&disk).log_end_offset() < 10);
-        let place = TestDirectory::open(&disk);
-        assert_eq!(values(&place.logs[0]), numbered(0..10), "seed {seed}");
+        lost += usize::from(without_wal(&disk).log_end_offset() < 10);
+        let fixture = TestDirectory::open(&disk);
+        assert_eq!(values(&fixture.logs[0]), numbered(0..10), "seed {seed}");
         // A second recovery has nothing to restore.
-        let place = place.crash();
-        assert_eq!(values(&place.logs[0]), numbered(0..10), "seed {seed}, again");
+        let fixture = fixture.crash();
+        assert_eq!(values(&fixture.logs[0]), numbered(0..10), "seed {seed}, again");
     }
     assert!(lost > 10, "the segments lost hardly anything: the journal had nothing to show");
 }
 
 /// Opens the log without replaying the WAL, leaving the disk unchanged.
-fn without_journal(disk: &MemoryDisk) -> Log {
-    let options = crate::OpenLog::new("/data/topic-0", config(), NOW);
+fn without_wal(disk: &MemoryDisk) -> Log {
+    let options = crate::OpenLogOptions::new("/data/topic-0", config(), NOW);
     let found = crate::UnopenedLog::find(Arc::new(disk.clone()), options).expect("a log");
-    found.open(&crate::RecoveryWatch::default()).expect("a disk that works")
+    found.open(&crate::RecoveryProgress::default()).expect("a disk that works")
 }
 
 #[test]
-fn log_is_flushed_before_its_journaled_appends_count() {
+fn log_is_flushed_before_its_wal_appends_are_durable() {
     let disk = new_disk(1);
-    let mut place = TestDirectory::open(&disk);
+    let mut fixture = TestDirectory::open(&disk);
     let name = TopicPartition::new("topic", 0);
-    let log = place.directory.create_log(&name, Some(TOPIC), config(), NOW).expect("a new log");
-    place.logs.push(log);
-    place.put(0, 0..3);
-    place.commit();
-    let log = &mut place.logs[0];
+    let log = fixture.directory.create_log(&name, Some(TOPIC), config(), NOW).expect("a new log");
+    fixture.logs.push(log);
+    fixture.put(0, 0..3);
+    fixture.commit();
+    let log = &mut fixture.logs[0];
     assert!(log.waits_for_flush(), "its names may not be on disk");
     assert_eq!(log.durable_end(), 0);
     log.flush(NOW).expect("a disk that works");
     assert_eq!((log.durable_end(), log.waits_for_flush()), (3, false));
-    place.put(0, 3..5);
-    assert_eq!(place.logs[0].durable_end(), 3);
-    place.commit();
-    assert_eq!((place.logs[0].durable_end(), place.logs[0].recovery_point()), (5, 3));
+    fixture.put(0, 3..5);
+    assert_eq!(fixture.logs[0].durable_end(), 3);
+    fixture.commit();
+    assert_eq!((fixture.logs[0].durable_end(), fixture.logs[0].recovery_point()), (5, 3));
 }
 
 #[test]
-fn batches_too_large_for_the_journal_are_flushed() {
-    let mut place = TestDirectory::open(&new_disk(1));
-    let log = place.create(0);
+fn batches_too_large_for_the_wal_are_flushed() {
+    let mut fixture = TestDirectory::open(&new_disk(1));
+    let log = fixture.create(0);
     let large = "x".repeat(SMALL.file_bytes as usize / 2);
-    let size = JournalSize { files: 3, file_bytes: 4 * 4096 };
-    let replay = crate::Replay::read(&place.disk, Path::new("/data"), DIRECTORY_ID, true)
+    let size = WalSize { files: 3, file_bytes: 4 * 4096 };
+    let replay = crate::Replay::read(&fixture.disk, Path::new("/data"), DIRECTORY_ID, true)
         .expect("a disk that works");
-    let disk: Arc<dyn Disk> = Arc::new(place.disk.clone());
-    let small = Arc::new(Journal::new(disk, Path::new("/data"), DIRECTORY_ID, size, &replay));
-    small.begin(&replay).expect("a disk that works");
-    place.logs[log].attach_journal(Arc::clone(&small));
-    place.append(log, LeaderEpoch(0), &large);
-    assert!(place.logs[log].waits_for_flush());
+    let disk: Arc<dyn Disk> = Arc::new(fixture.disk.clone());
+    let small = Arc::new(Wal::new(disk, Path::new("/data"), DIRECTORY_ID, size, &replay));
+    small.start(&replay).expect("a disk that works");
+    fixture.logs[log].attach_wal(Arc::clone(&small));
+    fixture.append(log, LeaderEpoch(0), &large);
+    assert!(fixture.logs[log].waits_for_flush());
     assert_eq!(small.commit().expect("a disk that works").entries, 0);
-    place.logs[log].flush(NOW).expect("a disk that works");
-    assert_eq!(place.logs[log].durable_end(), 1);
-    place.append(log, LeaderEpoch(0), "small");
-    assert!(!place.logs[log].waits_for_flush(), "it goes on after what was flushed");
+    fixture.logs[log].flush(NOW).expect("a disk that works");
+    assert_eq!(fixture.logs[log].durable_end(), 1);
+    fixture.append(log, LeaderEpoch(0), "small");
+    assert!(!fixture.logs[log].waits_for_flush(), "it goes on after what was flushed");
 }
 
 #[test]
-fn full_journal_waits_for_segments() {
-    let mut place = TestDirectory::open(&new_disk(1));
-    let busy = place.create(0);
-    let idle = place.create(1);
-    place.put(idle, 0..1);
+fn full_wal_waits_for_segments() {
+    let mut fixture = TestDirectory::open(&new_disk(1));
+    let busy = fixture.create(0);
+    let idle = fixture.create(1);
+    fixture.put(idle, 0..1);
     let mut acknowledged = 0;
-    let pressed = loop {
-        place.put(busy, acknowledged..acknowledged + 1);
-        let commit = place.commit();
+    let logs_to_flush = loop {
+        fixture.put(busy, acknowledged..acknowledged + 1);
+        let commit = fixture.commit();
         assert!(acknowledged < 100, "it is never full");
-        if place.logs[busy].durable_end() == acknowledged {
-            break commit.pressed;
+        if fixture.logs[busy].durable_end() == acknowledged {
+            break commit.logs_to_flush;
         }
         acknowledged += 1;
         // Only the busy log is flushed.
-        place.logs[busy].flush(NOW).expect("a disk that works");
+        fixture.logs[busy].flush(NOW).expect("a disk that works");
     };
-    assert_eq!(pressed, [place.logs[idle].journal_key().expect("it has an id")]);
-    assert_eq!(place.journal.stats().waits, 1);
-    place.commit();
-    assert_eq!(place.logs[busy].durable_end(), acknowledged, "nothing is written over");
-    place.logs[idle].flush(NOW).expect("a disk that works");
-    place.commit();
-    assert_eq!(place.logs[busy].durable_end(), acknowledged + 1);
-    let place = place.crash();
-    assert_eq!(values(&place.logs[0]), numbered(0..acknowledged + 1));
-    assert_eq!(values(&place.logs[1]), numbered(0..1));
+    assert_eq!(logs_to_flush, [fixture.logs[idle].wal_key().expect("it has an id")]);
+    assert_eq!(fixture.wal.stats().waits, 1);
+    fixture.commit();
+    assert_eq!(fixture.logs[busy].durable_end(), acknowledged, "nothing is written over");
+    fixture.logs[idle].flush(NOW).expect("a disk that works");
+    fixture.commit();
+    assert_eq!(fixture.logs[busy].durable_end(), acknowledged + 1);
+    let fixture = fixture.crash();
+    assert_eq!(values(&fixture.logs[0]), numbered(0..acknowledged + 1));
+    assert_eq!(values(&fixture.logs[1]), numbered(0..1));
 }
 
 #[test]
 fn truncated_and_deleted_records_are_not_restored() {
     type Change = fn(&mut TestDirectory);
-    let truncate: Change = |place| {
-        place.logs[0].truncate_to(6, NOW).expect("a disk that works");
+    let truncate: Change = |fixture| {
+        fixture.logs[0].truncate_to(6, NOW).expect("a disk that works");
     };
-    let raise: Change = |place| {
-        place.logs[0].update_high_watermark(10).expect("online");
-        place.logs[0].increment_log_start_offset(7).expect("below the high watermark");
+    let raise: Change = |fixture| {
+        fixture.logs[0].update_high_watermark(10).expect("online");
+        fixture.logs[0].increment_log_start_offset(7).expect("below the high watermark");
     };
-    let start_over: Change = |place| {
-        place.logs[0].truncate_fully_and_start_at(20, NOW).expect("a disk that works");
+    let truncate_fully: Change = |fixture| {
+        fixture.logs[0].truncate_fully_and_start_at(20, NOW).expect("a disk that works");
     };
-    let recreate: Change = |place| {
-        let log = place.logs.remove(0);
-        let gone = place.directory.delete_log(log, "0123").expect("a disk that works");
-        place.directory.remove(&gone).expect("a disk that works");
-        place.create_with_id(0, Uuid::from_halves(2, 2));
+    let recreate: Change = |fixture| {
+        let log = fixture.logs.remove(0);
+        let gone = fixture.directory.delete_log(log, "0123").expect("a disk that works");
+        fixture.directory.remove(&gone).expect("a disk that works");
+        fixture.create_with_id(0, Uuid::from_halves(2, 2));
     };
-    let again: Change = |place| {
-        let log = place.logs.remove(0);
-        let gone = place.directory.delete_log(log, "0123").expect("a disk that works");
-        place.directory.remove(&gone).expect("a disk that works");
-        place.create(0);
+    let again: Change = |fixture| {
+        let log = fixture.logs.remove(0);
+        let gone = fixture.directory.delete_log(log, "0123").expect("a disk that works");
+        fixture.directory.remove(&gone).expect("a disk that works");
+        fixture.create(0);
     };
     for (change, left) in
-        [(truncate, 0..6), (raise, 7..10), (start_over, 20..20), (recreate, 0..0), (again, 0..0)]
+        [(truncate, 0..6), (raise, 7..10), (truncate_fully, 20..20), (recreate, 0..0), (again, 0..0)]
     {
         for seed in 0..20 {
-            let mut place = TestDirectory::open(&new_disk(seed));
-            let log = place.create(0);
-            place.put(log, 0..10);
-            place.commit();
-            change(&mut place);
-            place.commit();
-            let place = if seed % 2 == 0 { place.crash() } else { place.kill() };
-            assert_eq!(values(&place.logs[0]), numbered(left.clone()), "seed {seed}");
-            assert_eq!(place.logs[0].log_end_offset(), left.end, "seed {seed}");
+            let mut fixture = TestDirectory::open(&new_disk(seed));
+            let log = fixture.create(0);
+            fixture.put(log, 0..10);
+            fixture.commit();
+            change(&mut fixture);
+            fixture.commit();
+            let fixture = if seed % 2 == 0 { fixture.crash() } else { fixture.kill() };
+            assert_eq!(values(&fixture.logs[0]), numbered(left.clone()), "seed {seed}");
+            assert_eq!(fixture.logs[0].log_end_offset(), left.end, "seed {seed}");
         }
     }
 }
@@ -307,20 +307,20 @@ fn truncated_and_deleted_records_are_not_restored() {
 #[test]
 fn new_records_replace_truncated_ones_after_crash() {
     for seed in 0..50 {
-        let mut place = TestDirectory::open(&new_disk(seed));
-        let log = place.create(0);
-        place.put(log, 0..10);
-        place.commit();
-        place.logs[log].truncate_to(4, NOW).expect("a disk that works");
+        let mut fixture = TestDirectory::open(&new_disk(seed));
+        let log = fixture.create(0);
+        fixture.put(log, 0..10);
+        fixture.commit();
+        fixture.logs[log].truncate_to(4, NOW).expect("a disk that works");
         for value in ["new 4", "new 5"] {
-            place.append(log, LeaderEpoch(1), value);
+            fixture.append(log, LeaderEpoch(1), value);
         }
-        place.commit();
-        let place = place.crash();
+        fixture.commit();
+        let fixture = fixture.crash();
         let mut expected = numbered(0..4);
         expected.extend([(4, "new 4".to_owned()), (5, "new 5".to_owned())]);
-        assert_eq!(values(&place.logs[0]), expected, "seed {seed}");
-        assert_eq!(place.logs[0].epoch_for_offset(5), Some(LeaderEpoch(1)), "seed {seed}");
+        assert_eq!(values(&fixture.logs[0]), expected, "seed {seed}");
+        assert_eq!(fixture.logs[0].epoch_for_offset(5), Some(LeaderEpoch(1)), "seed {seed}");
     }
 }
 
@@ -328,96 +328,96 @@ fn new_records_replace_truncated_ones_after_crash() {
 /// the end of the file.
 #[test]
 fn records_after_truncation_within_a_gap_are_restored() {
-    let replicate = |place: &mut TestDirectory, base_offset: i64| {
+    let replicate = |fixture: &mut TestDirectory, base_offset: i64| {
         let options =
             BatchOptions { base_offset, partition_leader_epoch: 0, ..BatchOptions::default() };
         let mut builder = BatchBuilder::new(options);
         builder.append(NOW, None, Some(b"value"), &[]).expect("a small record");
         let records = builder.build().expect("a batch").freeze();
-        place.logs[0].append_as_follower(records, LeaderEpoch(0), NOW).expect("accepted");
+        fixture.logs[0].append_as_follower(records, LeaderEpoch(0), NOW).expect("accepted");
     };
     for seed in 0..50 {
-        let mut place = TestDirectory::open(&new_disk(seed));
-        let log = place.create(0);
+        let mut fixture = TestDirectory::open(&new_disk(seed));
+        let log = fixture.create(0);
         for base_offset in [0, 10] {
-            replicate(&mut place, base_offset);
-            place.commit();
+            replicate(&mut fixture, base_offset);
+            fixture.commit();
         }
-        place.logs[log].truncate_to(10, NOW).expect("a disk that works");
-        replicate(&mut place, 10);
-        place.commit();
-        assert_eq!(place.logs[log].durable_end(), 11);
-        let place = place.crash();
-        let offsets: Vec<i64> = values(&place.logs[0]).iter().map(|(offset, _)| *offset).collect();
+        fixture.logs[log].truncate_to(10, NOW).expect("a disk that works");
+        replicate(&mut fixture, 10);
+        fixture.commit();
+        assert_eq!(fixture.logs[log].durable_end(), 11);
+        let fixture = fixture.crash();
+        let offsets: Vec<i64> = values(&fixture.logs[0]).iter().map(|(offset, _)| *offset).collect();
         assert_eq!(offsets, [0, 10], "seed {seed}");
     }
 }
 
 #[test]
-fn unjournaled_records_stay_after_journaled_ones() {
-    let mut place = TestDirectory::open(&new_disk(1));
-    let log = place.create(0);
-    place.put(log, 0..5);
-    place.commit();
+fn records_outside_the_wal_stay_after_replayed_records() {
+    let mut fixture = TestDirectory::open(&new_disk(1));
+    let log = fixture.create(0);
+    fixture.put(log, 0..5);
+    fixture.commit();
     let relaxed = LogConfig { durability: Durability::Os, ..(*config()).clone() };
-    place.logs[log].update_config(Arc::new(relaxed));
-    place.put(log, 5..8);
-    assert_eq!(place.logs[log].durable_end(), 8, "the page cache is enough");
-    place.logs[log].update_config(config());
-    place.put(log, 8..9);
-    place.commit();
-    assert!(place.logs[log].waits_for_flush(), "the journal has a gap");
-    assert_eq!(place.logs[log].durable_end(), 0);
-    place.logs[log].flush(NOW).expect("a disk that works");
-    assert_eq!(place.logs[log].durable_end(), 9);
-    let place = place.kill();
-    assert_eq!(values(&place.logs[0]), numbered(0..9));
+    fixture.logs[log].update_config(Arc::new(relaxed));
+    fixture.put(log, 5..8);
+    assert_eq!(fixture.logs[log].durable_end(), 8, "the page cache is enough");
+    fixture.logs[log].update_config(config());
+    fixture.put(log, 8..9);
+    fixture.commit();
+    assert!(fixture.logs[log].waits_for_flush(), "the journal has a gap");
+    assert_eq!(fixture.logs[log].durable_end(), 0);
+    fixture.logs[log].flush(NOW).expect("a disk that works");
+    assert_eq!(fixture.logs[log].durable_end(), 9);
+    let fixture = fixture.kill();
+    assert_eq!(values(&fixture.logs[0]), numbered(0..9));
 }
 
 #[test]
-fn clean_shutdown_empties_the_journal() {
+fn clean_shutdown_empties_the_wal() {
     let disk = new_disk(1);
-    let mut place = TestDirectory::open(&disk);
-    let log = place.create(0);
-    place.put(log, 0..10);
-    place.commit();
-    place.logs[log].close(NOW).expect("a disk that works");
-    place.journal.close().expect("every log is closed");
-    place.directory.mark_clean_shutdown(BrokerEpoch(1)).expect("a disk that works");
-    drop(place);
+    let mut fixture = TestDirectory::open(&disk);
+    let log = fixture.create(0);
+    fixture.put(log, 0..10);
+    fixture.commit();
+    fixture.logs[log].close(NOW).expect("a disk that works");
+    fixture.wal.close().expect("every log is closed");
+    fixture.directory.mark_clean_shutdown(BrokerEpoch(1)).expect("a disk that works");
+    drop(fixture);
     // A process that does not use the WAL truncates the log and leaves no clean shutdown marker.
-    let mut log = without_journal(&disk);
+    let mut log = without_wal(&disk);
     log.truncate_to(3, NOW).expect("a disk that works");
     drop(log);
     disk.remove_file(Path::new("/data/.kafka_cleanshutdown")).expect("it is there");
-    let place = TestDirectory::open(&disk);
-    assert_eq!(values(&place.logs[0]), numbered(0..3));
+    let fixture = TestDirectory::open(&disk);
+    assert_eq!(values(&fixture.logs[0]), numbered(0..3));
 }
 
 #[test]
-fn needed_journal_is_not_emptied() {
-    let mut place = TestDirectory::open(&new_disk(1));
-    let log = place.create(0);
-    place.put(log, 0..10);
-    place.commit();
-    place.journal.close().expect_err("a log is still open");
+fn needed_wal_is_not_emptied() {
+    let mut fixture = TestDirectory::open(&new_disk(1));
+    let log = fixture.create(0);
+    fixture.put(log, 0..10);
+    fixture.commit();
+    fixture.wal.close().expect_err("a log is still open");
 }
 
 #[test]
 fn backlog_is_reported() {
-    let mut place = TestDirectory::open(&new_disk(1));
-    let log = place.create(0);
+    let mut fixture = TestDirectory::open(&new_disk(1));
+    let log = fixture.create(0);
     let large = "x".repeat(SMALL.file_bytes as usize / 2);
     let mut count = 0;
-    while !place.logs[log].is_behind() {
-        place.append(log, LeaderEpoch(0), &large);
+    while !fixture.logs[log].is_backlogged() {
+        fixture.append(log, LeaderEpoch(0), &large);
         count += 1;
         assert!(count < 10_000, "it is never behind");
     }
-    while place.journal.commit().expect("a disk that works").entries > 0 {
-        place.logs[log].flush(NOW).expect("a disk that works");
+    while fixture.wal.commit().expect("a disk that works").entries > 0 {
+        fixture.logs[log].flush(NOW).expect("a disk that works");
     }
-    assert!(!place.logs[log].is_behind());
+    assert!(!fixture.logs[log].is_backlogged());
 }
 
 /// A gap left by a crash looks like a compaction gap, and this one is below the log start offset.
@@ -426,25 +426,25 @@ fn backlog_is_reported() {
 #[test]
 fn end_of_a_deleted_transaction_is_restored() {
     for seed in 0..100 {
-        let disk = new_disk(seed).with_names_in_order();
-        let mut place = TestDirectory::open(&disk);
-        let log = place.create(0);
+        let disk = new_disk(seed).with_ordered_directory_ops();
+        let mut fixture = TestDirectory::open(&disk);
+        let log = fixture.create(0);
         let mut builder = BatchBuilder::new(in_transaction(5, 0));
         builder.append(NOW, Some(b"key"), Some(b"value"), &[]).expect("a small record");
         let records = builder.build().expect("a batch").freeze();
-        let log = &mut place.logs[log];
+        let log = &mut fixture.logs[log];
         log.append(records, AppendOrigin::Client, leader(0)).expect("accepted");
         log.append(marker(5, true), AppendOrigin::Coordinator, leader(0)).expect("accepted");
         log.roll(NOW).expect("a disk that works");
         log.update_high_watermark(2).expect("online");
         log.increment_log_start_offset(2).expect("below the high watermark");
-        place.commit();
-        drop(place);
+        fixture.commit();
+        drop(fixture);
         disk.crash();
         let cleanup_policy = CleanupPolicy { delete: false, compact: true };
         let compacted = LogConfig { cleanup_policy, ..LogConfig::clone(&config()) };
-        let place = TestDirectory::open_with(&disk, DIRECTORY_ID, Arc::new(compacted));
-        let log = &place.logs[0];
+        let fixture = TestDirectory::open_with(&disk, DIRECTORY_ID, Arc::new(compacted));
+        let log = &fixture.logs[0];
         assert_eq!((log.log_start_offset(), log.log_end_offset()), (2, 2), "seed {seed}");
         assert!(!log.has_open_transaction(5, ProducerEpoch(0)), "seed {seed}");
     }

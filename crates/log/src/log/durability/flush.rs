@@ -11,12 +11,12 @@ use ottla_world::{Disk, File, OpenMode};
 
 use crate::error::{Error, Result};
 use crate::log::Log;
-use crate::log::condition::Needs;
+use crate::log::condition::Requirement;
 use crate::segment::{FileName, LazyFile};
 
 /// Changes that may not be on disk.
 #[derive(Clone, Debug, Default)]
-pub(in crate::log) struct Unsynced {
+pub(in crate::log) struct UnsyncedChanges {
     /// Bytes of records since the last flush began.
     pub(in crate::log) bytes: u64,
     /// True if the log's directory has unsynced entries.
@@ -30,27 +30,27 @@ pub(in crate::log) struct Unsynced {
     /// First offset of the transactions whose markers are not synced.
     pub(in crate::log) ended_from: Option<i64>,
     /// The changes covered by the latest flush, kept until it succeeds.
-    pub(in crate::log) in_progress: Option<Box<Unsynced>>,
+    pub(in crate::log) in_progress: Option<Box<UnsyncedChanges>>,
     /// Number of flushes started.
     pub(in crate::log) flushes: u64,
 }
 
-impl Unsynced {
+impl UnsyncedChanges {
     /// Takes the changes for a new flush. Includes the changes of any flush in progress, because
     /// that flush may fail.
-    fn begin(&mut self) -> Unsynced {
-        let mut taken = Unsynced {
+    fn begin(&mut self) -> UnsyncedChanges {
+        let mut taken = UnsyncedChanges {
             names: std::mem::take(&mut self.names),
             directory: std::mem::take(&mut self.directory),
             paths: std::mem::take(&mut self.paths),
             ended_from: self.ended_from.take(),
-            ..Unsynced::default()
+            ..UnsyncedChanges::default()
         };
         if let Some(before) = self.in_progress.take() {
             taken.names |= before.names;
             taken.directory |= before.directory;
             taken.paths.extend(before.paths);
-            taken.ended_from = first_of([taken.ended_from, before.ended_from]);
+            taken.ended_from = min_offset([taken.ended_from, before.ended_from]);
         }
         self.in_progress = Some(Box::new(taken.clone()));
         self.bytes = 0;
@@ -59,7 +59,7 @@ impl Unsynced {
     }
 
     /// Returns true until a flush has successfully synced the directory entries.
-    pub(super) fn has_names(&self) -> bool {
+    pub(super) fn has_directory_changes(&self) -> bool {
         self.names || self.in_progress.as_ref().is_some_and(|taken| taken.names)
     }
 
@@ -71,7 +71,7 @@ impl Unsynced {
     }
 }
 
-fn first_of<const N: usize>(offsets: [Option<i64>; N]) -> Option<i64> {
+fn min_offset<const N: usize>(offsets: [Option<i64>; N]) -> Option<i64> {
     offsets.into_iter().flatten().min()
 }
 
@@ -82,7 +82,7 @@ fn first_of<const N: usize>(offsets: [Option<i64>; N]) -> Option<i64> {
 pub struct PendingFlush {
     disk: Arc<dyn Disk>,
     files: Vec<(Arc<dyn File>, FileName)>,
-    unsynced: Unsynced,
+    unsynced: UnsyncedChanges,
     directory: PathBuf,
     flushed: FlushedTo,
     #[expect(dead_code, reason = "held until the outcome is known")]
@@ -105,14 +105,14 @@ impl PendingFlush {
     pub fn run(self) -> Result<FlushedTo> {
         let outcome = self.sync();
         if outcome.is_err() {
-            super::doubt::raise(self.disk.as_ref(), &self.directory);
+            super::doubt::set_marker(self.disk.as_ref(), &self.directory);
         }
         outcome.map(|()| self.flushed)
     }
 
     fn sync(&self) -> Result<()> {
         for (file, name) in &self.files {
-            file.sync_data().map_err(name.fault("sync"))?;
+            file.sync_data().map_err(name.io_error("sync"))?;
         }
         for path in &self.unsynced.paths {
             let file = self.disk.open(path, OpenMode::Write);
@@ -148,7 +148,7 @@ impl Log {
 
     /// Returns true if `flush.messages` or `flush.ms` requires a flush, or if a segment has been
     /// rolled since the last flush.
-    pub fn flush_is_due(&self, now_ms: i64) -> bool {
+    pub fn is_flush_due(&self, now_ms: i64) -> bool {
         let unflushed = self.log_end - self.recovery_point;
         unflushed > 0
             && (unflushed >= self.config.flush_messages
@@ -169,17 +169,17 @@ impl Log {
     /// Returns the first offset of the transactions whose markers could be lost in a crash.
     pub(in crate::log) fn first_unsynced_end(&self) -> Option<i64> {
         let in_progress = self.unsynced.in_progress.as_ref().and_then(|before| before.ended_from);
-        first_of([self.producers.ended_from(), self.unsynced.ended_from, in_progress])
+        min_offset([self.producers.ended_from(), self.unsynced.ended_from, in_progress])
     }
 
     /// Prepares a flush up to the log end offset. Returns `None` if there is nothing to sync.
     pub fn prepare_flush(&mut self) -> Result<Option<PendingFlush>> {
         if self.recovery_point >= self.log_end && !self.unsynced.names {
-            self.require(Needs::Records)?;
+            self.require(Requirement::IntactRecords)?;
             self.report_flushed();
             return Ok(None);
         }
-        self.change(Needs::Records, |log| log.collect(false, |_| true)).map(Some)
+        self.mutate(Requirement::IntactRecords, |log| log.collect(false, |_| true)).map(Some)
     }
 
     /// Syncs records, indexes and directory entries.
@@ -191,9 +191,9 @@ impl Log {
     }
 
     /// Syncs everything, except files that this process has not changed.
-    fn sync_touched(&mut self) -> Result<FlushedTo> {
+    fn sync_modified(&mut self) -> Result<FlushedTo> {
         self.unsynced.names |= std::mem::take(&mut self.unsynced.has_deleted_files);
-        let is_flushed = self.recovery_point >= self.log_end && !self.doubt.is_raised();
+        let is_flushed = self.recovery_point >= self.log_end && !self.recovery_marker.is_set();
         let flushed = self.collect(true, |file| !is_flushed || file.is_written())?.run()?;
         self.unsynced.end(flushed.number);
         Ok(flushed)
@@ -211,8 +211,8 @@ impl Log {
         let from = self.floor_base(self.recovery_point().saturating_sub(1));
         let mut files = Vec::new();
         for (base_offset, segment) in self.segments.range_mut(from..) {
-            let of_segment = segment.files_to_sync(everything || *base_offset != active)?;
-            for file in of_segment.into_iter().filter(|file| is_needed(file)) {
+            let segment_files = segment.files_to_sync(everything || *base_offset != active)?;
+            for file in segment_files.into_iter().filter(|file| is_needed(file)) {
                 files.push((file.handle()?, file.name().clone()));
             }
         }
@@ -221,7 +221,7 @@ impl Log {
         }
         self.unsynced.names |= !self.unsynced.paths.is_empty();
         self.unsynced.ended_from =
-            first_of([self.unsynced.ended_from, self.producers.take_ended()]);
+            min_offset([self.unsynced.ended_from, self.producers.take_ended()]);
         let unsynced = self.unsynced.begin();
         let has_work = !files.is_empty() || unsynced.names || unsynced.directory;
         Ok(PendingFlush {
@@ -234,24 +234,24 @@ impl Log {
                 truncations: self.truncations,
                 number: self.unsynced.flushes,
             },
-            in_progress: has_work.then(|| self.doubt.raise_for_sync()),
+            in_progress: has_work.then(|| self.recovery_marker.set_for_sync()),
         })
     }
 
     /// Applies the result of [`PendingFlush::run`], either advancing the recovery point or taking
     /// the log offline.
     pub fn finish_flush(&mut self, outcome: Result<FlushedTo>, now_ms: i64) -> Result<()> {
-        self.change(Needs::Records, |log| {
+        self.mutate(Requirement::IntactRecords, |log| {
             let flushed = outcome?;
             log.unsynced.end(flushed.number);
             // The flushed records may have been truncated and replaced in the meantime.
             if flushed.truncations == log.truncations {
-                log.flushed_to(flushed.offset)?;
+                log.on_flushed(flushed.offset)?;
                 log.last_flush_ms = now_ms;
                 return Ok(());
             }
             let recovery_point = log.recovery_point();
-            log.doubt.settle(recovery_point)
+            log.recovery_marker.on_synced(recovery_point)
         })
     }
 
@@ -266,16 +266,16 @@ impl Log {
     /// Flushes, trims and closes the log, and returns the recovery point. Nothing may be appended
     /// afterward.
     pub fn close(&mut self, now_ms: i64) -> Result<i64> {
-        self.change(Needs::Records, |log| {
-            log.write_doubted_files()?;
+        self.mutate(Requirement::IntactRecords, |log| {
+            log.rewrite_metadata_files()?;
             log.active_mut().seal()?;
             log.producers.set_end_offset(log.log_end);
             if let Some(snapshot) = log.producers.take_snapshot()? {
                 log.unsynced.paths.push(snapshot);
             }
-            let flushed = log.sync_touched()?;
-            log.flushed_to(flushed.offset)?;
-            log.closed_to_journal();
+            let flushed = log.sync_modified()?;
+            log.on_flushed(flushed.offset)?;
+            log.release_wal_entries();
             log.last_flush_ms = now_ms;
             log.remove_all_retired()?;
             log.segments.values().for_each(|segment| segment.release());

@@ -10,8 +10,8 @@ mod flush;
 mod wal;
 mod whole;
 
-pub use doubt::DOUBT_FILE;
-pub(super) use doubt::{Doubt, raise as raise_doubt};
-pub(super) use flush::Unsynced;
+pub use doubt::RECOVERY_MARKER_FILE;
+pub(super) use doubt::{RecoveryMarker, set_marker as create_recovery_marker};
+pub(super) use flush::UnsyncedChanges;
 pub use flush::{FlushedTo, PendingFlush};
-pub(super) use wal::Journaling;
+pub(super) use wal::WalState;

@@ -7,7 +7,7 @@
 //! segment, and a compacted log also syncs its records.
 use crate::error::{Error, Result};
 use crate::log::Log;
-use crate::log::condition::Needs;
+use crate::log::condition::Requirement;
 
 /// Unsynced bytes at which a compacted log is flushed. This bounds the amount that a roll must sync
 /// under the log's lock.
@@ -15,15 +15,15 @@ const UNSYNCED_BYTES_MAX: u64 = 16 << 20;
 
 impl Log {
     /// Enables the prefix guarantee for segments rolled from now on, until the log is reopened.
-    pub fn keep_whole(&mut self) {
-        self.is_kept_whole = true;
+    pub fn enable_prefix_guarantee(&mut self) {
+        self.has_prefix_guarantee = true;
     }
 
-    /// Like `keep_whole`, but also syncs earlier segments if necessary.
-    pub fn make_whole(&mut self) -> Result<()> {
-        self.keep_whole();
+    /// Like `enable_prefix_guarantee`, but also syncs earlier segments if necessary.
+    pub fn ensure_prefix_guarantee(&mut self) -> Result<()> {
+        self.enable_prefix_guarantee();
         if self.recovery_point < self.active().base_offset() {
-            self.change(Needs::Records, Log::sync_to_stay_whole)
+            self.mutate(Requirement::IntactRecords, Log::sync_for_prefix_guarantee)
         } else {
             Ok(())
         }
@@ -31,17 +31,17 @@ impl Log {
 
     /// Returns true if the next roll would be slow unless the log is flushed first.
     pub fn needs_flush_before_roll(&self) -> bool {
-        self.is_kept_whole
+        self.has_prefix_guarantee
             && self.config.cleanup_policy.compact
             && self.unsynced.bytes >= UNSYNCED_BYTES_MAX
     }
 
-    pub(in crate::log) fn sync_to_stay_whole(&mut self) -> Result<()> {
+    pub(in crate::log) fn sync_for_prefix_guarantee(&mut self) -> Result<()> {
         if self.config.cleanup_policy.compact {
             let flushed = self.sync_everything()?;
-            return self.flushed_to(flushed.offset);
+            return self.on_flushed(flushed.offset);
         }
-        if self.unsynced.has_names() {
+        if self.unsynced.has_directory_changes() {
             self.disk.sync_dir(&self.directory).map_err(Error::io("sync", &self.directory))?;
         }
         Ok(())

@@ -7,11 +7,11 @@ use std::sync::Arc;
 use ottla_wire::TopicPartition;
 use ottla_world::Disk;
 
-use super::OpenLog;
+use super::OpenLogOptions;
 use crate::error::{Error, Result};
 use crate::log::Log;
-use crate::log::durability::{DOUBT_FILE, Doubt};
-use crate::log::truncate::finish_start_over;
+use crate::log::durability::{RECOVERY_MARKER_FILE, RecoveryMarker};
+use crate::log::truncate::finish_full_truncation;
 use crate::names::{CLEANED_SUFFIX, DELETED_SUFFIX, FileKind, SWAP_SUFFIX, parse_directory_name};
 use crate::segment::{Segment, SegmentLocation};
 
@@ -19,15 +19,15 @@ use crate::segment::{Segment, SegmentLocation};
 /// recoveries can run first.
 #[derive(Debug)]
 pub struct UnopenedLog {
-    pub(super) options: OpenLog,
+    pub(super) options: OpenLogOptions,
     pub(super) partition: TopicPartition,
-    pub(super) home: Arc<SegmentLocation>,
+    pub(super) location: Arc<SegmentLocation>,
     pub(super) is_new: bool,
     pub(super) segments: BTreeMap<i64, Box<Segment>>,
     /// Segments with a missing or invalid index.
     pub(super) unindexed: BTreeSet<i64>,
     pub(super) snapshots: BTreeSet<i64>,
-    pub(super) doubt: Doubt,
+    pub(super) recovery_marker: RecoveryMarker,
 }
 
 impl UnopenedLog {
@@ -43,43 +43,43 @@ impl UnopenedLog {
 
     /// Lists the directory, creating it if necessary, and cleans up after interrupted deletions and
     /// compactions.
-    pub fn find(disk: Arc<dyn Disk>, mut options: OpenLog) -> Result<UnopenedLog> {
-        let partition = partition_of(&options.directory)?;
-        let home = Arc::new(SegmentLocation {
+    pub fn find(disk: Arc<dyn Disk>, mut options: OpenLogOptions) -> Result<UnopenedLog> {
+        let partition = parse_partition(&options.directory)?;
+        let location = Arc::new(SegmentLocation {
             disk,
             descriptors: Arc::clone(&options.descriptors),
             directory: options.directory.clone(),
             suffix: "",
         });
-        let listed = names_in(&home)?;
-        let is_in_doubt = listed.iter().flatten().any(|name| name == DOUBT_FILE);
-        let told = options.recovery_point;
-        let doubt = Doubt::find(&home.disk, &home.directory, is_in_doubt, told)?;
-        options.recovery_point = doubt.cap_recovery_point(told);
+        let listed = list_files(&location)?;
+        let has_marker = listed.iter().flatten().any(|name| name == RECOVERY_MARKER_FILE);
+        let checkpointed = options.recovery_point;
+        let recovery_marker = RecoveryMarker::load(&location.disk, &location.directory, has_marker, checkpointed)?;
+        options.recovery_point = recovery_marker.cap_recovery_point(checkpointed);
         let is_new = listed.is_none();
         let mut names = listed.unwrap_or_default();
-        if let Some(offset) = doubt.starts_over_at() {
+        if let Some(offset) = recovery_marker.full_truncation_offset() {
             tracing::warn!(%partition, offset, "finishing an interrupted truncation of the whole log");
-            finish_start_over(&home, &names)?;
-            names = names_in(&home)?.unwrap_or_default();
+            finish_full_truncation(&location, &names)?;
+            names = list_files(&location)?.unwrap_or_default();
             options.log_start_offset = offset;
         }
-        let names = settle_files(&home, is_new, names)?;
+        let names = clean_up_files(&location, is_new, names)?;
         let mut found = UnopenedLog {
             options,
             partition,
-            home,
+            location,
             is_new,
             segments: BTreeMap::new(),
             unindexed: BTreeSet::new(),
             snapshots: BTreeSet::new(),
-            doubt,
+            recovery_marker,
         };
-        found.sort(&names)?;
+        found.classify_files(&names)?;
         Ok(found)
     }
 
-    fn sort(&mut self, names: &[String]) -> Result<()> {
+    fn classify_files(&mut self, names: &[String]) -> Result<()> {
         let files: BTreeSet<(i64, FileKind)> =
             names.iter().filter_map(|name| FileKind::parse(name)).collect();
         let mut segments = Vec::new();
@@ -88,15 +88,15 @@ impl UnopenedLog {
                 FileKind::Records => {
                     let config = &self.options.config;
                     let now_ms = self.options.now_ms;
-                    let mut segment = Segment::open(&self.home, *base_offset, config, now_ms)?;
+                    let mut segment = Segment::open(&self.location, *base_offset, config, now_ms)?;
                     let has = |kind| files.contains(&(*base_offset, kind));
-                    let is_ragged = if has(FileKind::TransactionIndex) {
+                    let has_partial_entry = if has(FileKind::TransactionIndex) {
                         segment.transaction_index_is_torn()?
                     } else {
-                        segment.has_no_aborted();
+                        segment.mark_no_aborts();
                         false
                     };
-                    if is_ragged || !has(FileKind::OffsetIndex) || !has(FileKind::TimeIndex) {
+                    if has_partial_entry || !has(FileKind::OffsetIndex) || !has(FileKind::TimeIndex) {
                         self.unindexed.insert(*base_offset);
                     }
                     segments.push((*base_offset, Box::new(segment)));
@@ -152,7 +152,7 @@ impl UnopenedLog {
     }
 }
 
-fn partition_of(directory: &Path) -> Result<TopicPartition> {
+fn parse_partition(directory: &Path) -> Result<TopicPartition> {
     let name = directory.file_name().and_then(|name| name.to_str()).unwrap_or_default();
     parse_directory_name(name)
         .ok_or_else(|| Error::corrupt(directory, "its name is not <topic>-<partition>"))
@@ -160,12 +160,12 @@ fn partition_of(directory: &Path) -> Result<TopicPartition> {
 
 /// Removes leftover deleted files and orphaned indexes, and completes or rolls back an interrupted
 /// compaction. Returns the remaining file names.
-fn settle_files(
-    home: &SegmentLocation,
+fn clean_up_files(
+    location: &SegmentLocation,
     is_new: bool,
     mut names: Vec<String>,
 ) -> Result<Vec<String>> {
-    let SegmentLocation { disk, directory, .. } = home;
+    let SegmentLocation { disk, directory, .. } = location;
     let remove = |name: &str| {
         let path = directory.join(name);
         disk.remove_file(&path).map_err(Error::io("remove", &path))
@@ -174,8 +174,8 @@ fn settle_files(
         disk.create_dir_all(directory).map_err(Error::io("create", directory))?;
     }
     if names.iter().any(|name| name.ends_with(SWAP_SUFFIX)) {
-        crate::cleaner::complete_swap(home, &names)?;
-        names = names_in(home)?.unwrap_or_default();
+        crate::cleaner::complete_swap(location, &names)?;
+        names = list_files(location)?.unwrap_or_default();
     }
     let mut kept = Vec::new();
     let segments: BTreeSet<i64> = (names.iter())
@@ -198,21 +198,21 @@ fn settle_files(
 }
 
 /// Lists the files in the log's directory, or returns `None` if the directory does not exist.
-fn names_in(home: &SegmentLocation) -> Result<Option<Vec<String>>> {
-    match home.disk.read_dir(&home.directory) {
+fn list_files(location: &SegmentLocation) -> Result<Option<Vec<String>>> {
+    match location.disk.read_dir(&location.directory) {
         Ok(entries) => {
             let files = entries.into_iter().filter(|entry| !entry.is_dir);
             Ok(Some(files.map(|entry| entry.name).collect()))
         }
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
-        Err(error) => Err(Error::io("list", &home.directory)(error)),
+        Err(error) => Err(Error::io("list", &location.directory)(error)),
     }
 }
 
 impl Log {
     /// Opens or creates the log, recovering it unless it was closed cleanly. The high watermark
     /// stays at the log start offset until [`Log::update_high_watermark`] is called.
-    pub fn open(disk: Arc<dyn Disk>, options: OpenLog) -> Result<Log> {
-        UnopenedLog::find(disk, options)?.open(&super::RecoveryWatch::default())
+    pub fn open(disk: Arc<dyn Disk>, options: OpenLogOptions) -> Result<Log> {
+        UnopenedLog::find(disk, options)?.open(&super::RecoveryProgress::default())
     }
 }

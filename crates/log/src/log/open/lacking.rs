@@ -7,7 +7,7 @@ use ottla_wire::records::{BatchView, BatchViews};
 use crate::append::AppendOrigin;
 use crate::error::{Error, Result};
 use crate::log::Log;
-use crate::log::condition::Needs;
+use crate::log::condition::Requirement;
 
 impl Log {
     /// Appends the WAL records that are missing from the segments, flushes, and returns the number
@@ -16,7 +16,7 @@ impl Log {
     /// `synced_to` is the recovery point that the previous process recorded. Gaps below it come
     /// from compaction, and only gaps at or above it can come from a crash.
     pub(crate) fn replay(&mut self, replay: &Replay, synced_to: i64, now_ms: i64) -> Result<usize> {
-        let Some(plan) = self.journal_key().and_then(|key| replay.log(key)) else { return Ok(0) };
+        let Some(plan) = self.wal_key().and_then(|key| replay.log(key)) else { return Ok(0) };
         let mut restored = 0;
         self.restore_start(plan, now_ms)?;
         let log_start = self.log_start;
@@ -34,7 +34,7 @@ impl Log {
         }
         // The first restored batch may begin below the log start offset.
         if self.log_start < log_start.min(self.log_end) {
-            self.change(Needs::Names, |log| log.move_log_start(log_start.min(log.log_end)))?;
+            self.mutate(Requirement::DirectoryEntries, |log| log.move_log_start(log_start.min(log.log_end)))?;
         }
         if restored > 0 {
             let batches = restored;
@@ -42,8 +42,8 @@ impl Log {
             tracing::info!(partition = %self.name, batches, log_end, "records restored from the write-ahead log");
         }
         // The WAL is about to be emptied.
-        let flushed = self.change(Needs::Records, Log::sync_everything)?;
-        self.flushed_to(flushed.offset)?;
+        let flushed = self.mutate(Requirement::IntactRecords, Log::sync_everything)?;
+        self.on_flushed(flushed.offset)?;
         Ok(restored)
     }
 
@@ -51,9 +51,9 @@ impl Log {
         let Some(offset) = plan.log_start.filter(|offset| *offset > self.log_start) else {
             return Ok(());
         };
-        self.change(Needs::Records, |log| {
+        self.mutate(Requirement::IntactRecords, |log| {
             if offset > log.log_end {
-                log.start_over_at(offset, now_ms)
+                log.truncate_fully_at(offset, now_ms)
             } else {
                 log.move_log_start(offset)
             }
@@ -68,11 +68,11 @@ impl Log {
         synced_to: i64,
         now_ms: i64,
     ) -> Result<usize> {
-        if append.follows > self.log_end {
+        if append.previous_end_offset > self.log_end {
             // The records in between never reached the disk, so nothing after them was
             // acknowledged.
-            let PlannedAppend { follows, base_offset, .. } = *append;
-            tracing::warn!(partition = %self.name, follows, base_offset, log_end = self.log_end, "cannot restore records from the write-ahead log: earlier records are missing");
+            let PlannedAppend { previous_end_offset, base_offset, .. } = *append;
+            tracing::warn!(partition = %self.name, previous_end_offset, base_offset, log_end = self.log_end, "cannot restore records from the write-ahead log: earlier records are missing");
             return Ok(0);
         }
         let records = replay.records(append.records)?;
@@ -83,14 +83,14 @@ impl Log {
                 batch.map_err(|error| Error::corrupt(&self.directory, error.to_string()))?;
             let range = position..position + batch.size();
             position = range.end;
-            if batch.base_offset >= append.cut_at || !self.lacks(&batch, synced_to, now_ms)? {
+            if batch.base_offset >= append.truncated_at || !self.is_batch_missing(&batch, synced_to, now_ms)? {
                 continue;
             }
             let policy = self.append_policy();
             let records = records.slice(range);
             let batches = policy
                 .validate(records, AppendOrigin::Replication, now_ms)
-                .map_err(|refusal| Error::corrupt(&self.directory, refusal.message))?;
+                .map_err(|rejection| Error::corrupt(&self.directory, rejection.message))?;
             self.append_restored(&batches)?;
             restored += 1;
         }
@@ -101,7 +101,7 @@ impl Log {
     /// offset and leader epoch. If the log has a different batch or a gap there, a segment lost its
     /// tail while the next segment survived. The log is then truncated, since the WAL has all later
     /// records.
-    fn lacks(&mut self, batch: &BatchView<'_>, synced_to: i64, now_ms: i64) -> Result<bool> {
+    fn is_batch_missing(&mut self, batch: &BatchView<'_>, synced_to: i64, now_ms: i64) -> Result<bool> {
         let offset = batch.base_offset;
         let epoch = LeaderEpoch(batch.partition_leader_epoch);
         if batch.last_offset() < self.first_base() {

@@ -6,14 +6,14 @@ use std::sync::Arc;
 use ottla_world::Disk;
 
 use super::recover::Recovery;
-use super::{OpenLog, RecoveryWatch, UnopenedLog};
+use super::{OpenLogOptions, RecoveryProgress, UnopenedLog};
 use crate::epochs::LeaderEpochs;
 use crate::error::{Error, Result};
 use crate::log::TablePosition;
-use crate::log::condition::Condition;
-use crate::log::durability::{Unsynced, raise_doubt};
+use crate::log::condition::LogStatus;
+use crate::log::durability::{UnsyncedChanges, create_recovery_marker};
 use crate::log::recent::RecentBatches;
-use crate::log::tiering::Remote;
+use crate::log::tiering::RemoteState;
 use crate::log::{Log, replay};
 use crate::producers::Producers;
 use crate::segment::Segment;
@@ -28,21 +28,21 @@ struct RecoveryScope<'a> {
     unindexed: BTreeSet<i64>,
     /// True if a failed sync may have left records in the page cache only.
     sync_may_have_failed: bool,
-    watch: &'a RecoveryWatch,
+    progress: &'a RecoveryProgress,
 }
 
 impl UnopenedLog {
     /// Opens the log like [`Log::open`], recovering it unless it was closed cleanly.
     ///
     /// # Errors
-    /// Returns [`Error::Stopped`] if recovery was canceled through `watch`. The next startup
+    /// Returns [`Error::Stopped`] if recovery was canceled through `progress`. The next startup
     /// resumes it.
-    pub fn open(self, watch: &RecoveryWatch) -> Result<Log> {
+    pub fn open(self, progress: &RecoveryProgress) -> Result<Log> {
         let remaining = self.segments_to_recover();
         let torn_from = self.torn_from();
-        let UnopenedLog { options, partition, home, is_new, segments, unindexed, snapshots, doubt } =
+        let UnopenedLog { options, partition, location, is_new, segments, unindexed, snapshots, recovery_marker } =
             self;
-        let disk = Arc::clone(&home.disk);
+        let disk = Arc::clone(&location.disk);
         let directory = options.directory.clone();
         let (epochs, epochs_are_lost) = open_epochs(&disk, &directory, &segments)?;
         let expiration_ms = options.config.producer_id_expiration_ms;
@@ -51,14 +51,14 @@ impl UnopenedLog {
             producers: Producers::open(Arc::clone(&disk), &directory, expiration_ms, snapshots),
             disk,
             directory,
-            home,
+            location,
             partition,
             topic_id: None,
             config: Arc::clone(&options.config),
             segments,
             epochs,
             log_start: options.log_start_offset.max(0),
-            remote: Remote::default(),
+            remote: RemoteState::default(),
             table_position: TablePosition::default(),
             high_watermark: 0,
             log_end: 0,
@@ -67,30 +67,30 @@ impl UnopenedLog {
             last_flush_ms: options.now_ms,
             // A killed process may have left unsynced directory entries. For a new log, creating
             // the first segment sets `names`.
-            unsynced: Unsynced {
+            unsynced: UnsyncedChanges {
                 directory: is_new || !options.clean,
                 names: !options.clean,
-                ..Unsynced::default()
+                ..UnsyncedChanges::default()
             },
             truncations: 0,
             compactions: 0,
             recent: RecentBatches::default(),
             retired: Vec::new(),
-            is_settled: options.clean,
-            is_kept_whole: false,
-            journaling: None,
+            is_directory_durable: options.clean,
+            has_prefix_guarantee: false,
+            wal_state: None,
             inventory: None,
-            doubt,
-            doubted_files: None,
-            condition: Condition::Online,
+            recovery_marker,
+            pending_metadata_rewrite: None,
+            status: LogStatus::Online,
         };
-        watch.set_remaining(remaining);
+        progress.set_remaining(remaining);
         let cleaned_to = options.cleaned_to;
-        let sync_may_have_failed = log.doubt.is_raised() && !options.clean;
-        let doubts =
-            RecoveryScope { torn_from, cleaned_to, unindexed, sync_may_have_failed, watch };
-        let loaded = log.load(&options, epochs_are_lost, &doubts);
-        watch.set_remaining(0);
+        let sync_may_have_failed = log.recovery_marker.is_set() && !options.clean;
+        let scope =
+            RecoveryScope { torn_from, cleaned_to, unindexed, sync_may_have_failed, progress };
+        let loaded = log.load(&options, epochs_are_lost, &scope);
+        progress.set_remaining(0);
         loaded.map(|()| log)
     }
 }
@@ -98,18 +98,18 @@ impl UnopenedLog {
 impl Log {
     fn load(
         &mut self,
-        options: &OpenLog,
+        options: &OpenLogOptions,
         epochs_are_lost: bool,
-        doubts: &RecoveryScope<'_>,
+        scope: &RecoveryScope<'_>,
     ) -> Result<()> {
         self.read_topic_id(options.clean)?;
-        if doubts.sync_may_have_failed {
+        if scope.sync_may_have_failed {
             tracing::warn!(
                 partition = %self.name, recovery_point = self.recovery_point,
                 "a sync may have failed: rewriting the records after the recovery point"
             );
-            self.doubt_small_files();
-            let written = self.write_doubted_files();
+            self.mark_metadata_for_rewrite();
+            let written = self.rewrite_metadata_files();
             self.tolerate_full_disk(written)?;
         }
         let base_offsets: BTreeSet<i64> = self.segments.keys().copied().collect();
@@ -117,20 +117,20 @@ impl Log {
         if !options.clean {
             // A snapshot may have survived a crash that lost its records, which were then replaced
             // by others.
-            self.producers.remove_snapshots_after(doubts.torn_from)?;
+            self.producers.remove_snapshots_after(scope.torn_from)?;
         }
         if epochs_are_lost {
             // The recovery scan reads the epochs of the remaining segments.
-            for segment in self.segments.range(..doubts.torn_from).map(|(_, segment)| segment) {
+            for segment in self.segments.range(..scope.torn_from).map(|(_, segment)| segment) {
                 Recovery::read_epochs(&mut self.epochs, segment)?;
             }
-            self.epochs.write_announced_unless_full()?;
+            self.epochs.write_pending_unless_full()?;
         }
         let synced_to = if options.clean { i64::MAX } else { self.recovery_point };
         self.producers.set_synced_to(synced_to);
         let had_snapshots = self.producers.has_snapshots();
-        let was_cut = self.recover_segments(doubts, options.now_ms)?;
-        self.settle_offsets(options)?;
+        let was_truncated = self.recover_segments(scope, options.now_ms)?;
+        self.init_offsets(options)?;
         if options.clean && !had_snapshots && self.log_end > self.log_start {
             // A clean shutdown without a snapshot means that the log was written by a version
             // without producer state.
@@ -143,21 +143,21 @@ impl Log {
             let taken = self.producers.take_snapshot();
             self.tolerate_full_disk(taken)?;
         }
-        if was_cut || doubts.sync_may_have_failed || self.doubt.starts_over_at().is_some() {
+        if was_truncated || scope.sync_may_have_failed || self.recovery_marker.full_truncation_offset().is_some() {
             // Otherwise, another crash could bring back the truncated records in place of newer
             // records.
             let flushed = self.sync_everything();
             if let Some(flushed) = self.tolerate_full_disk(flushed)? {
                 self.recovery_point = flushed.offset;
-                self.doubt.has_started_over()?;
+                self.recovery_marker.finish_full_truncation()?;
             }
         }
         // This recovery point may be checkpointed before the first flush.
-        self.doubt.may_checkpoint(self.recovery_point());
+        self.recovery_marker.on_checkpointable(self.recovery_point());
         // On a full disk nothing was synced, so the marker must stay.
-        if !self.is_out_of_room() && (was_cut || doubts.sync_may_have_failed || options.clean) {
+        if !self.is_disk_full() && (was_truncated || scope.sync_may_have_failed || options.clean) {
             let recovery_point = self.recovery_point();
-            let settled = self.doubt.settle(recovery_point);
+            let settled = self.recovery_marker.on_synced(recovery_point);
             self.tolerate_full_disk(settled)?;
         }
         let config = Arc::clone(&self.config);
@@ -170,8 +170,8 @@ impl Log {
     /// # Errors
     /// [`Error::Corrupt`] when a segment lacks records: the page cache has dropped them.
     pub(in crate::log) fn recover_unsynced(&mut self, now_ms: i64) -> Result<()> {
-        self.doubt_small_files();
-        self.write_doubted_files()?;
+        self.mark_metadata_for_rewrite();
+        self.rewrite_metadata_files()?;
         let floor = self
             .segments
             .range(..self.recovery_point().max(1))
@@ -184,15 +184,15 @@ impl Log {
         let before = sizes(self);
         self.producers.remove_snapshots_after(torn_from)?;
         self.producers.set_synced_to(self.recovery_point);
-        let watch = RecoveryWatch::default();
-        let doubts = RecoveryScope {
+        let progress = RecoveryProgress::default();
+        let scope = RecoveryScope {
             torn_from,
             cleaned_to: i64::MAX,
             unindexed: BTreeSet::new(),
             sync_may_have_failed: true,
-            watch: &watch,
+            progress: &progress,
         };
-        if self.recover_segments(&doubts, now_ms)? || sizes(self) != before {
+        if self.recover_segments(&scope, now_ms)? || sizes(self) != before {
             let detail = "records were lost when a sync failed on the full disk";
             return Err(Error::corrupt(&self.directory, detail));
         }
@@ -205,34 +205,34 @@ impl Log {
 
     /// Scans the segments that may be torn or lack usable indexes. Returns true if the log was
     /// truncated.
-    fn recover_segments(&mut self, doubts: &RecoveryScope<'_>, now_ms: i64) -> Result<bool> {
+    fn recover_segments(&mut self, scope: &RecoveryScope<'_>, now_ms: i64) -> Result<bool> {
         let base_offsets: Vec<i64> = self.segments.keys().copied().collect();
         let newest = base_offsets.last().copied();
         for base_offset in base_offsets {
-            let is_torn = base_offset >= doubts.torn_from;
+            let is_torn = base_offset >= scope.torn_from;
             // The indexes of older segments are checked lazily.
-            let is_usable = !doubts.unindexed.contains(&base_offset)
+            let is_usable = !scope.unindexed.contains(&base_offset)
                 && (newest != Some(base_offset)
                     || self.segments[&base_offset].indexes_are_plausible()?);
             if !is_torn && is_usable {
                 continue;
             }
-            if doubts.watch.is_stopped() {
+            if scope.progress.is_stopped() {
                 return Err(Error::Stopped { path: self.directory.clone() });
             }
             let cut = self.recover_segment(base_offset, now_ms)?;
-            if doubts.sync_may_have_failed {
-                self.write_again(base_offset)?;
+            if scope.sync_may_have_failed {
+                self.rewrite(base_offset)?;
             }
             if !is_torn {
                 self.sync_segment(base_offset)?;
             }
-            doubts.watch.on_segment_recovered();
+            scope.progress.on_segment_recovered();
             if newest != Some(base_offset) {
                 self.segments[&base_offset].release();
             }
             // In a segment that is known to be intact, gaps can only come from compaction.
-            let cleaned_to = if is_torn { doubts.cleaned_to } else { i64::MAX };
+            let cleaned_to = if is_torn { scope.cleaned_to } else { i64::MAX };
             if self.is_broken_after(base_offset, cut, cleaned_to)? {
                 self.drop_segments_after(base_offset)?;
                 return Ok(true);
@@ -244,7 +244,7 @@ impl Log {
     fn recover_segment(&mut self, base_offset: i64, now_ms: i64) -> Result<u64> {
         tracing::debug!(partition = %self.name, base_offset, "recovering segment");
         if self.producers.end_offset() != base_offset {
-            let log_start = self.kept_start().min(base_offset);
+            let log_start = self.retained_start_offset().min(base_offset);
             self.producers.reload(log_start, base_offset, now_ms)?;
             let from = self.floor_base(self.producers.end_offset());
             for segment in self.segments.range(from..base_offset).map(|(_, segment)| segment) {
@@ -257,7 +257,7 @@ impl Log {
             epochs: &mut self.epochs,
             producers: &mut self.producers,
             config: &self.config,
-            doubt: &mut self.doubt,
+            recovery_marker: &mut self.recovery_marker,
             recovery_point: self.recovery_point,
         };
         let cut = recovery.run(segment)?;
@@ -274,24 +274,24 @@ impl Log {
     /// Syncs a segment below the recovery point, which a flush would skip.
     fn sync_segment(&mut self, base_offset: i64) -> Result<()> {
         let segment = self.segments.get_mut(&base_offset).expect("listed from these segments");
-        let was_raised = self.doubt.is_raised();
-        let under_way = self.doubt.raise_for_sync();
+        let was_set = self.recovery_marker.is_set();
+        let in_progress = self.recovery_marker.set_for_sync();
         let mut synced = Ok(());
         for file in segment.files_to_sync(true)? {
-            synced = synced.and(file.handle()?.sync_data().map_err(file.name().fault("sync")));
+            synced = synced.and(file.handle()?.sync_data().map_err(file.name().io_error("sync")));
         }
-        drop(under_way);
+        drop(in_progress);
         if synced.is_err() {
-            raise_doubt(self.disk.as_ref(), &self.directory);
-        } else if !was_raised {
-            self.doubt.settle(self.recovery_point)?;
+            create_recovery_marker(self.disk.as_ref(), &self.directory);
+        } else if !was_set {
+            self.recovery_marker.on_synced(self.recovery_point)?;
         }
         synced
     }
 
-    fn write_again(&mut self, base_offset: i64) -> Result<()> {
+    fn rewrite(&mut self, base_offset: i64) -> Result<()> {
         let segment = self.segments.get_mut(&base_offset).expect("listed from these segments");
-        segment.write_again()
+        segment.rewrite()
     }
 
     /// Returns true if a crash lost the tail of this segment while the next segment survived.
@@ -310,7 +310,7 @@ impl Log {
     /// records.
     fn drop_segments_after(&mut self, base_offset: i64) -> Result<()> {
         let end = self.segments[&base_offset].next_offset()?;
-        self.doubt.raise_for_truncation(self.recovery_point.min(end))?;
+        self.recovery_marker.set_for_truncation(self.recovery_point.min(end))?;
         let later: Vec<i64> =
             self.segments.range(base_offset + 1..).map(|(base, _)| *base).collect();
         for base_offset in later.into_iter().rev() {
@@ -320,7 +320,7 @@ impl Log {
         Ok(())
     }
 
-    fn settle_offsets(&mut self, options: &OpenLog) -> Result<()> {
+    fn init_offsets(&mut self, options: &OpenLogOptions) -> Result<()> {
         if let Some(segment) = self.segments.values().next_back() {
             self.log_end = segment.next_offset()?;
             self.records_end = self.log_end;
@@ -336,7 +336,7 @@ impl Log {
             let log_start = self.log_start;
             let log_end = self.log_end;
             tracing::warn!(partition = %self.name, log_start, log_end, "the log end offset is below the log start offset; truncating the whole log");
-            self.start_over_at(log_start, options.now_ms)?;
+            self.truncate_fully_at(log_start, options.now_ms)?;
         }
         self.recovery_point = if options.clean {
             // A cleanly closed log is fully flushed.
@@ -347,7 +347,7 @@ impl Log {
         self.high_watermark = self.log_start;
         self.epochs.truncate_from_end(self.log_end)?;
         self.find_remote_start(options.log_start_offset);
-        self.epochs.truncate_from_start(self.kept_start())
+        self.epochs.truncate_from_start(self.retained_start_offset())
     }
 }
 

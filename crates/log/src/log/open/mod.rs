@@ -16,15 +16,15 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 pub use files::UnopenedLog;
-pub use watch::RecoveryWatch;
+pub use watch::RecoveryProgress;
 
-use ottla_world::Descriptors;
+use ottla_world::DescriptorCache;
 
 use crate::config::LogConfig;
 
 /// Options for opening a log.
 #[derive(Clone, Debug)]
-pub struct OpenLog {
+pub struct OpenLogOptions {
     /// The partition's directory, `<topic>-<partition>` (created when absent).
     pub directory: PathBuf,
     /// The log's settings.
@@ -40,13 +40,13 @@ pub struct OpenLog {
     /// Wall-clock time in milliseconds since the Unix epoch.
     pub now_ms: i64,
     /// The open file limit, shared with the broker's other logs.
-    pub descriptors: Arc<Descriptors>,
+    pub descriptors: Arc<DescriptorCache>,
 }
 
-impl OpenLog {
+impl OpenLogOptions {
     /// Creates options for a log in `directory` that has no checkpoints.
-    pub fn new(directory: impl Into<PathBuf>, config: Arc<LogConfig>, now_ms: i64) -> OpenLog {
-        OpenLog {
+    pub fn new(directory: impl Into<PathBuf>, config: Arc<LogConfig>, now_ms: i64) -> OpenLogOptions {
+        OpenLogOptions {
             directory: directory.into(),
             config,
             recovery_point: 0,

@@ -7,9 +7,9 @@ use crate::append::transaction_marker;
 use crate::config::LogConfig;
 use crate::epochs::LeaderEpochs;
 use crate::error::Result;
-use crate::log::durability::Doubt;
+use crate::log::durability::RecoveryMarker;
 use crate::producers::Producers;
-use crate::segment::{AppendedBatch, Found, LazyFile, Located, Scan, Segment};
+use crate::segment::{AppendedBatch, ScanResult, LazyFile, LocatedBatch, Scan, Segment};
 
 /// State that the scan of a segment rebuilds.
 pub(super) struct Recovery<'a> {
@@ -17,7 +17,7 @@ pub(super) struct Recovery<'a> {
     /// State as of the segment's base offset.
     pub(super) producers: &'a mut Producers,
     pub(super) config: &'a LogConfig,
-    pub(super) doubt: &'a mut Doubt,
+    pub(super) recovery_marker: &'a mut RecoveryMarker,
     /// Recovery point before the scan.
     pub(super) recovery_point: i64,
 }
@@ -32,9 +32,9 @@ impl Recovery<'_> {
         let mut expected = segment.base_offset();
         let broken = loop {
             let located = match scan.find()? {
-                Found::End => break None,
-                Found::Broken(error) => break Some(error),
-                Found::Batch(located) => located,
+                ScanResult::End => break None,
+                ScanResult::Invalid(error) => break Some(error),
+                ScanResult::Batch(located) => located,
             };
             let bytes = scan.borrow(&located)?;
             let whole = BatchView::first(bytes).and_then(|batch| batch.check_crc().map(|()| batch));
@@ -49,7 +49,7 @@ impl Recovery<'_> {
                 }
                 Ok(batch) => {
                     expected = batch.next_offset();
-                    self.take(segment, &located, &batch)?;
+                    self.apply_batch(segment, &located, &batch)?;
                 }
                 Err(error) => break Some(error),
             }
@@ -69,16 +69,16 @@ impl Recovery<'_> {
                 file = %records.path().display(), position = segment.bytes(), cut, %error,
                 "truncating incomplete or corrupt data at the end of a segment"
             );
-            self.doubt.raise_for_truncation(self.recovery_point.min(expected))?;
+            self.recovery_marker.set_for_truncation(self.recovery_point.min(expected))?;
         }
         segment.truncate_to_tracked_size()?;
         Ok(cut)
     }
 
-    fn take(
+    fn apply_batch(
         &mut self,
         segment: &mut Segment,
-        located: &Located,
+        located: &LocatedBatch,
         batch: &BatchView<'_>,
     ) -> Result<()> {
         let header = &located.header;
@@ -95,7 +95,7 @@ impl Recovery<'_> {
             bytes: header.size() as u64,
         };
         let interval = u64::try_from(self.config.index_interval_bytes).unwrap_or(0);
-        segment.note(&appended, interval)?;
+        segment.index_batch(&appended, interval)?;
         let epoch = LeaderEpoch(header.partition_leader_epoch);
         let known = self.epochs.latest().map_or(LeaderEpoch::NONE, |latest| latest.leader_epoch);
         if epoch > known {
@@ -118,7 +118,7 @@ impl Recovery<'_> {
             let epoch = LeaderEpoch(located.header.partition_leader_epoch);
             let known = epochs.latest().map_or(LeaderEpoch::NONE, |latest| latest.leader_epoch);
             if epoch > known {
-                epochs.announce(epoch, located.header.base_offset);
+                epochs.assign_in_memory(epoch, located.header.base_offset);
             }
         }
         Ok(())

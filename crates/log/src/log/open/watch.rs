@@ -3,12 +3,12 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
 /// Tracks the recovery of one log at a time.
 #[derive(Debug, Default)]
-pub struct RecoveryWatch {
+pub struct RecoveryProgress {
     remaining_segments: AtomicUsize,
     is_stopped: AtomicBool,
 }
 
-impl RecoveryWatch {
+impl RecoveryProgress {
     /// Returns the number of segments left to scan in the current log.
     pub fn remaining_segments(&self) -> usize {
         self.remaining_segments.load(Ordering::Relaxed)

@@ -48,7 +48,7 @@ fn largest_timestamp_matches_the_records() {
 }
 
 #[test]
-fn codec_of_the_broker_wins() {
+fn broker_codec_overrides_producer_codec() {
     let kinds = [
         (BrokerCompression::Producer, CompressionType::Gzip, CompressionType::Gzip),
         (BrokerCompression::Uncompressed, CompressionType::Zstd, CompressionType::None),
@@ -61,7 +61,7 @@ fn codec_of_the_broker_wins() {
         let mut log = log_with(|config| config.compression = setting);
         append(&mut log, batch(&[NOW]));
         let options =
-            BatchOptions { compression: Compression::of(sent), ..BatchOptions::default() };
+            BatchOptions { compression: Compression::new(sent), ..BatchOptions::default() };
         append(&mut log, batch_with(options, &[NOW, NOW + 1]));
         let bytes = log.read(everything(1)).unwrap().slice.read().unwrap();
         let found = first_batch(&bytes);
@@ -77,8 +77,8 @@ fn records_with_bad_offsets_are_rewritten() {
     // All records have the same size, and begin with length, attributes, timestamp delta and offset
     // delta.
     let record = (records.len() - HEADER_BYTES) / 3;
-    for (place, number) in [(1, 0), (2, 2)] {
-        records[HEADER_BYTES + place * record + 3] = 2 * number;
+    for (index, number) in [(1, 0), (2, 2)] {
+        records[HEADER_BYTES + index * record + 3] = 2 * number;
     }
     // Changing the maximum timestamp recomputes the checksum.
     BatchMut::first(&mut records).unwrap().set_max_timestamp(TimestampType::CreateTime, NOW + 1);
@@ -98,7 +98,7 @@ fn offsets(batch: &Bytes) -> Vec<i64> {
 }
 
 #[test]
-fn refusals() {
+fn invalid_batches_are_rejected() {
     type Change = fn(&mut LogConfig);
     let two: Bytes = [&batch(&[NOW])[..], &batch(&[NOW])[..]].concat().into();
     let corrupt = {
@@ -146,17 +146,17 @@ fn refusals() {
     ];
     for (records, change, code, message) in cases {
         let mut log = log_with(change);
-        let refusal = refused(&mut log, records);
-        assert_eq!(refusal.code, code, "{refusal:?}");
-        assert!(refusal.message.starts_with(message), "{refusal:?}");
+        let rejection = expect_rejection(&mut log, records);
+        assert_eq!(rejection.code, code, "{rejection:?}");
+        assert!(rejection.message.starts_with(message), "{rejection:?}");
         assert_eq!((log.log_end_offset(), log.is_offline()), (0, false));
     }
 }
 
 #[test]
-fn compressed_batches_with_too_large_records_are_refused() {
+fn compressed_batches_with_too_large_records_are_rejected() {
     let compressed = || {
-        let compression = Compression::of(CompressionType::Gzip);
+        let compression = Compression::new(CompressionType::Gzip);
         batch_with(BatchOptions { compression, ..BatchOptions::default() }, &[NOW])
     };
     // The record in this batch is 28 bytes long.
@@ -164,19 +164,19 @@ fn compressed_batches_with_too_large_records_are_refused() {
     append(&mut log, compressed());
     let mut log = log_with(|config| config.max_decompressed_message_bytes = 27);
     append(&mut log, batch(&[NOW]));
-    let refusal = refused(&mut log, compressed());
-    assert_eq!(refusal.code, ErrorCode::InvalidRecord);
-    assert!(refusal.message.contains("28 exceeds the configured maximum record size of 27"));
+    let rejection = expect_rejection(&mut log, compressed());
+    assert_eq!(rejection.code, ErrorCode::InvalidRecord);
+    assert!(rejection.message.contains("28 exceeds the configured maximum record size of 27"));
 }
 
 #[test]
-fn refusal_names_timestamp_out_of_range() {
+fn rejection_names_timestamp_out_of_range() {
     let mut log = log_with(|config| config.timestamp_before_max_ms = 10);
-    let refusal = refused(&mut log, batch(&[NOW, NOW - 11]));
-    assert_eq!(refusal.record_errors.len(), 1);
-    assert_eq!(refusal.record_errors[0].batch_index, 1);
+    let rejection = expect_rejection(&mut log, batch(&[NOW, NOW - 11]));
+    assert_eq!(rejection.record_errors.len(), 1);
+    assert_eq!(rejection.record_errors[0].batch_index, 1);
     assert_eq!(
-        refusal.record_errors[0].message,
+        rejection.record_errors[0].message,
         format!(
             "Timestamp {} of message with offset 1 is out of range. The timestamp should be within [{}, {}]",
             NOW - 11,
@@ -187,7 +187,7 @@ fn refusal_names_timestamp_out_of_range() {
 }
 
 #[test]
-fn sequences_of_a_producer() {
+fn producer_sequences_are_validated() {
     let mut log = log_with(|_| {});
     for number in 0..6 {
         let appended = append(&mut log, produced(9, 0, number * 2, 2));
@@ -205,10 +205,10 @@ fn sequences_of_a_producer() {
         (produced(9, 1, 12, 1), ErrorCode::OutOfOrderSequenceNumber),
     ];
     for (records, code) in cases {
-        assert_eq!(refused(&mut log, records).code, code);
+        assert_eq!(expect_rejection(&mut log, records).code, code);
     }
     append(&mut log, produced(9, 1, 0, 1));
-    let fenced = refused(&mut log, produced(9, 0, 12, 1));
+    let fenced = expect_rejection(&mut log, produced(9, 0, 12, 1));
     assert_eq!(fenced.code, ErrorCode::InvalidProducerEpoch);
     assert_eq!(
         fenced.message,
@@ -234,7 +234,7 @@ fn sequences_wrap() {
 }
 
 #[test]
-fn silent_producers_are_forgotten() {
+fn idle_producers_expire() {
     let mut log = log_with(|_| {});
     append(&mut log, produced(1, 0, 0, 1));
     log.expire_producers(NOW + 86_399_999);
@@ -244,7 +244,7 @@ fn silent_producers_are_forgotten() {
 }
 
 #[test]
-fn followers_take_offsets_as_given() {
+fn followers_keep_the_leaders_offsets() {
     let mut leaders = log_with(|_| {});
     for _ in 0..5 {
         leaders.append(batch(&[NOW, NOW]), AppendOrigin::Client, leader(2)).unwrap();
@@ -265,7 +265,7 @@ fn followers_take_offsets_as_given() {
 }
 
 #[test]
-fn empty_follower_begins_with_the_batch_that_its_start_lies_in() {
+fn empty_follower_starts_with_the_batch_containing_its_start_offset() {
     let mut leaders = log_with(|_| {});
     append(&mut leaders, batch(&[NOW; 10]));
     append(&mut leaders, batch(&[NOW; 2]));
@@ -303,10 +303,10 @@ fn failed_write_takes_the_log_offline() {
     append(&mut log, batch(&[NOW]));
     disk.set_faults(Faults { write_error_one_in: 1, ..Faults::default() });
     let failed = log.append(batch(&[NOW; 10]), AppendOrigin::Client, leader(0));
-    assert!(matches!(failed, Err(AppendError::Fault(Error::Io { .. }))), "{failed:?}");
+    assert!(matches!(failed, Err(AppendError::Storage(Error::Io { .. }))), "{failed:?}");
     disk.set_faults(Faults::default());
     let failed = log.append(batch(&[NOW]), AppendOrigin::Client, leader(0));
-    assert!(matches!(failed, Err(AppendError::Fault(Error::Offline { .. }))), "{failed:?}");
+    assert!(matches!(failed, Err(AppendError::Storage(Error::Offline { .. }))), "{failed:?}");
     assert!(!log.try_resume(NOW).unwrap(), "only a start recovers it");
     // Earlier records can still be read.
     assert_eq!(ranges(&log, 0), [(0, 0)]);

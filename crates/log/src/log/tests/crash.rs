@@ -9,9 +9,9 @@ const SEEDS: u64 = 300;
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Kind {
     Plain,
-    /// With [`Log::make_whole`].
-    Whole,
-    WholeCompacted,
+    /// With [`Log::ensure_prefix_guarantee`].
+    PrefixGuaranteed,
+    PrefixGuaranteedCompacted,
 }
 
 struct Model {
@@ -26,36 +26,36 @@ fn run(seed: u64, kind: Kind) {
     let random = SeededRandom::new(seed);
     let mut disk = crate::fixture::disk(seed);
     if kind == Kind::Plain {
-        disk = disk.with_names_in_order();
+        disk = disk.with_ordered_directory_ops();
     }
     let mut model = Model { appended: Vec::new(), flushed: 0, checkpointed: 0 };
     let mut sequence = 0;
-    for life in 0..4 {
+    for restart in 0..4 {
         let recovery_point = model.checkpointed;
         let mut log = open_with(&disk, |options, config| {
             options.recovery_point = recovery_point;
             config.segment_bytes = 700;
-            config.cleanup_policy.compact = kind == Kind::WholeCompacted;
+            config.cleanup_policy.compact = kind == Kind::PrefixGuaranteedCompacted;
         });
         if kind != Kind::Plain {
-            log.make_whole().unwrap();
+            log.ensure_prefix_guarantee().unwrap();
         }
-        check(&log, &mut model, seed, life);
+        check(&log, &mut model, seed, restart);
         sequence = restored_sequence(&log, sequence);
-        live(&mut log, &mut model, &mut sequence, &random, &disk);
+        run_workload(&mut log, &mut model, &mut sequence, &random, &disk);
         disk.set_faults(Faults::default());
         disk.crash();
     }
 }
 
-fn live(
+fn run_workload(
     log: &mut Log,
     model: &mut Model,
     sequence: &mut i32,
     random: &SeededRandom,
     disk: &MemoryDisk,
 ) {
-    let may_fail_at_roll = log.is_kept_whole;
+    let may_fail_at_roll = log.has_prefix_guarantee;
     for _ in 0..random.below(40) {
         match random.below(10) {
             0 => {
@@ -90,18 +90,18 @@ fn live(
     }
 }
 
-fn check(log: &Log, model: &mut Model, seed: u64, life: i32) {
+fn check(log: &Log, model: &mut Model, seed: u64, restart: i32) {
     let found = ranges(log, 0);
-    let place = format!("seed {seed}, life {life}");
-    assert!(log.log_end_offset() >= model.flushed, "{place}: flushed to {} lost", model.flushed);
-    assert_eq!(found, model.appended[..found.len()], "{place}: not a prefix");
+    let context = format!("seed {seed}, life {restart}");
+    assert!(log.log_end_offset() >= model.flushed, "{context}: flushed to {} lost", model.flushed);
+    assert_eq!(found, model.appended[..found.len()], "{context}: not a prefix");
     model.appended.truncate(found.len());
     model.flushed = log.log_end_offset();
     for (base_offset, _) in &found {
         let epoch = log.epoch_for_offset(*base_offset);
         assert!(
             epoch.is_some_and(|epoch| i64::from(epoch.0) <= base_offset / 50),
-            "{place}: epoch {epoch:?}"
+            "{context}: epoch {epoch:?}"
         );
     }
 }
@@ -122,15 +122,15 @@ fn flushed_records_survive_and_survivors_are_a_prefix() {
 }
 
 #[test]
-fn survivors_of_a_log_that_is_kept_whole_are_a_prefix_whatever_the_order_of_names() {
+fn prefix_guarantee_holds_when_directory_changes_are_reordered() {
     for seed in 0..SEEDS {
-        run(seed, Kind::Whole);
-        run(seed, Kind::WholeCompacted);
+        run(seed, Kind::PrefixGuaranteed);
+        run(seed, Kind::PrefixGuaranteedCompacted);
     }
 }
 
 #[test]
-fn a_compacted_log_that_is_kept_whole_leaves_little_for_its_roll_to_sync() {
+fn compacted_log_with_prefix_guarantee_bounds_unsynced_bytes() {
     let mut log = log_with(|config| {
         config.segment_bytes = 1 << 30;
         config.segment_index_bytes = 1 << 16;
@@ -140,10 +140,10 @@ fn a_compacted_log_that_is_kept_whole_leaves_little_for_its_roll_to_sync() {
     while log.size() < 20 << 20 {
         append(&mut log, records.clone());
     }
-    assert!(!log.flush_is_due(NOW));
-    log.keep_whole();
-    assert!(log.flush_is_due(NOW));
+    assert!(!log.is_flush_due(NOW));
+    log.enable_prefix_guarantee();
+    assert!(log.is_flush_due(NOW));
     log.flush(NOW).unwrap();
     append(&mut log, records);
-    assert!(!log.flush_is_due(NOW));
+    assert!(!log.is_flush_due(NOW));
 }

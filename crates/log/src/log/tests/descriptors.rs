@@ -2,8 +2,8 @@
 use ottla_world::memory::MemoryDisk;
 
 use super::*;
-use crate::cleaner::{CleanerMemory, FullSpeed};
-use crate::{CleanupPolicy, Descriptors, RecoveryWatch, UnopenedLog};
+use crate::cleaner::{CleanerMemory, Unthrottled};
+use crate::{CleanupPolicy, DescriptorCache, RecoveryProgress, UnopenedLog};
 
 /// Configures two batches per segment.
 fn many_segments(config: &mut LogConfig) {
@@ -14,7 +14,7 @@ fn many_segments(config: &mut LogConfig) {
 #[test]
 fn log_works_with_two_open_files() {
     let disk = MemoryDisk::new(1);
-    let descriptors = Arc::new(Descriptors::new(2));
+    let descriptors = Arc::new(DescriptorCache::new(2));
     let start = |clean| {
         open_with(&disk, |options, config| {
             many_segments(config);
@@ -50,10 +50,10 @@ fn log_works_with_two_open_files() {
     // Retention may rename the source segments before the compaction runs. They are still found.
     assert!(log.increment_log_start_offset(30).unwrap());
     assert!(log.delete_old_segments(NOW).unwrap() > 2);
-    let cleaned = plan.run(&CleanerMemory::default(), NOW, &FullSpeed).unwrap();
+    let cleaned = plan.run(&CleanerMemory::default(), NOW, &Unthrottled).unwrap();
     assert!(!log.install_compaction(cleaned, NOW).unwrap(), "its segments are gone");
     let plan = log.plan_compaction(None, NOW).unwrap().expect("all of it is dirty");
-    let cleaned = plan.run(&CleanerMemory::default(), NOW, &FullSpeed).unwrap();
+    let cleaned = plan.run(&CleanerMemory::default(), NOW, &Unthrottled).unwrap();
     assert!(log.install_compaction(cleaned, NOW).unwrap());
     assert!(log.segment_count() < segments);
     log.delete_old_segments(NOW + log.config().retention_ms + 1).unwrap();
@@ -63,14 +63,14 @@ fn log_works_with_two_open_files() {
 }
 
 #[test]
-fn clean_start_reads_the_newest_segment_alone() {
+fn clean_start_reads_only_the_newest_segment() {
     let disk = MemoryDisk::new(1);
     let mut log = open_with(&disk, |_, config| many_segments(config));
     for number in 0..60 {
         append(&mut log, produced(4, 0, number * 2, 2));
     }
     log.close(NOW).unwrap();
-    let descriptors = Arc::new(Descriptors::default());
+    let descriptors = Arc::new(DescriptorCache::default());
     let log = open_with(&disk, |options, config| {
         many_segments(config);
         options.descriptors = Arc::clone(&descriptors);
@@ -91,7 +91,7 @@ fn unopened_log_shows_how_much_recovery_reads() {
     let segments = log.segment_count();
     log.close(NOW).unwrap();
     let find = |recovery_point, clean| {
-        let mut options = OpenLog::new(DIRECTORY, Arc::new(small()), NOW);
+        let mut options = OpenLogOptions::new(DIRECTORY, Arc::new(small()), NOW);
         options.recovery_point = recovery_point;
         options.clean = clean;
         UnopenedLog::find(Arc::new(disk.clone()), options).unwrap()
@@ -113,12 +113,12 @@ fn stopped_recovery_continues_at_the_next_start() {
     let mut log = open(&disk);
     append(&mut log, batch(&[NOW; 3]));
     drop(log);
-    let options = || OpenLog::new(DIRECTORY, Arc::new(small()), NOW);
-    let watch = RecoveryWatch::default();
-    watch.stop();
+    let options = || OpenLogOptions::new(DIRECTORY, Arc::new(small()), NOW);
+    let progress = RecoveryProgress::default();
+    progress.stop();
     let unopened = UnopenedLog::find(Arc::new(disk.clone()), options()).unwrap();
-    assert!(matches!(unopened.open(&watch), Err(crate::Error::Stopped { .. })));
-    assert_eq!(watch.remaining_segments(), 0);
+    assert!(matches!(unopened.open(&progress), Err(crate::Error::Stopped { .. })));
+    assert_eq!(progress.remaining_segments(), 0);
     assert_eq!(open(&disk).log_end_offset(), 3);
 }
 

@@ -6,7 +6,7 @@ use ottla_world::memory::{Faults, MemoryDisk};
 
 use super::simulated::disk;
 use super::*;
-use crate::DOUBT_FILE;
+use crate::RECOVERY_MARKER_FILE;
 
 fn small_segments(disk: &MemoryDisk, recovery_point: i64) -> Log {
     open_with(disk, |options, config| {
@@ -15,8 +15,8 @@ fn small_segments(disk: &MemoryDisk, recovery_point: i64) -> Log {
     })
 }
 
-fn is_doubted(disk: &MemoryDisk) -> bool {
-    names(disk).iter().any(|name| name == DOUBT_FILE)
+fn has_recovery_marker(disk: &MemoryDisk) -> bool {
+    names(disk).iter().any(|name| name == RECOVERY_MARKER_FILE)
 }
 
 fn append_in(log: &mut Log, leader_epoch: i32) {
@@ -34,7 +34,7 @@ fn batches(log: &Log) -> Vec<(i64, i32)> {
 
 /// Runs `act` on a log of eight batches, stopping the machine at each disk operation in turn, and
 /// checks the result with `look`. Returns the number of stops.
-fn stopped_everywhere(
+fn crash_at_each_operation(
     seed: u64,
     is_flushed: bool,
     act: impl Fn(&mut Log) -> bool,
@@ -49,12 +49,12 @@ fn stopped_everywhere(
             log.flush(NOW).unwrap();
         }
         disk.stop_after(stop);
-        let is_over = act(&mut log);
+        let is_complete = act(&mut log);
         // The broker writes checkpoints of logs that are offline as well.
         let checkpoint = log.recovery_point();
         drop(log);
         look(&disk, stop, checkpoint);
-        if is_over {
+        if is_complete {
             return stop;
         }
         stop += 1;
@@ -79,9 +79,9 @@ fn records_of_failed_sync_are_written_again_after_kill() {
         }
         drop(log);
         disk.kill();
-        assert!(is_doubted(&disk), "seed {seed}");
+        assert!(has_recovery_marker(&disk), "seed {seed}");
         let mut log = small_segments(&disk, recovery_point);
-        assert!(!is_doubted(&disk), "seed {seed}: nothing is doubted once it is synced");
+        assert!(!has_recovery_marker(&disk), "seed {seed}: nothing is doubted once it is synced");
         append_in(&mut log, 9);
         log.flush(NOW).unwrap();
         let expected = batches(&log);
@@ -100,26 +100,26 @@ fn records_of_failed_sync_are_written_again_after_kill() {
 }
 
 #[test]
-fn full_disk_takes_the_doubt_file() {
+fn recovery_marker_can_be_created_on_a_full_disk() {
     let disk = disk(1);
     let mut log = open(&disk);
     append(&mut log, batch(&[NOW]));
     // On a full disk, creating an empty file sometimes fails, and writing data always fails.
-    while !is_doubted(&disk) {
+    while !has_recovery_marker(&disk) {
         disk.set_faults(Faults { capacity_bytes: 1, ..Faults::default() });
-        crate::log::durability::raise_doubt(&disk, Path::new(DIRECTORY));
+        crate::log::durability::create_recovery_marker(&disk, Path::new(DIRECTORY));
     }
     drop(log);
     disk.kill();
     assert_eq!(open(&disk).log_end_offset(), 1);
-    assert!(!is_doubted(&disk));
+    assert!(!has_recovery_marker(&disk));
 }
 
 #[test]
 fn unsynced_truncation_of_killed_process_is_kept() {
     for seed in 0..40 {
         let cut = |log: &mut Log| log.truncate_to(3, NOW).is_ok();
-        let stops = stopped_everywhere(seed, true, cut, |disk, stop, _| {
+        let stops = crash_at_each_operation(seed, true, cut, |disk, stop, _| {
             disk.kill();
             // The checkpoint predates the truncation.
             let mut log = small_segments(disk, 8);
@@ -148,7 +148,7 @@ fn checkpoint_from_before_a_truncation_is_ignored() {
         let checkpoint = log.recovery_point();
         log.truncate_to(1, NOW).unwrap();
         (0..11).for_each(|_| append_in(&mut log, 7));
-        assert!(is_doubted(&disk), "the checkpoint has {checkpoint}");
+        assert!(has_recovery_marker(&disk), "the checkpoint has {checkpoint}");
         let expected = batches(&log);
         drop(log);
         disk.crash();
@@ -161,7 +161,7 @@ fn checkpoint_from_before_a_truncation_is_ignored() {
             append_in(&mut log, 8);
         }
         log.flush(NOW).unwrap();
-        assert!(!is_doubted(&disk), "seed {seed}");
+        assert!(!has_recovery_marker(&disk), "seed {seed}");
     }
     assert!(found_torn > 20, "{found_torn}");
 }
@@ -192,10 +192,10 @@ fn checkpoint_from_a_recovery_is_ignored_after_a_truncation() {
 }
 
 #[test]
-fn interrupted_start_over_is_recognized() {
+fn interrupted_full_truncation_is_detected() {
     for seed in 0..20 {
-        let start_over = |log: &mut Log| log.truncate_fully_and_start_at(50, NOW).is_ok();
-        stopped_everywhere(seed, false, start_over, |disk, stop, checkpoint| {
+        let truncate_fully = |log: &mut Log| log.truncate_fully_and_start_at(50, NOW).is_ok();
+        crash_at_each_operation(seed, false, truncate_fully, |disk, stop, checkpoint| {
             disk.crash();
             let log = small_segments(disk, checkpoint);
             let found = ranges(&log, log.log_start_offset());
@@ -207,10 +207,10 @@ fn interrupted_start_over_is_recognized() {
 }
 
 #[test]
-fn starting_over_is_all_or_nothing() {
+fn full_truncation_is_atomic() {
     for (seed, is_killed) in (0..40).map(|seed| (seed, seed % 2 == 0)) {
-        let start_over = |log: &mut Log| log.truncate_fully_and_start_at(50, NOW).is_ok();
-        let stops = stopped_everywhere(seed, true, start_over, |disk, stop, checkpoint| {
+        let truncate_fully = |log: &mut Log| log.truncate_fully_and_start_at(50, NOW).is_ok();
+        let stops = crash_at_each_operation(seed, true, truncate_fully, |disk, stop, checkpoint| {
             if is_killed {
                 disk.kill()
             } else {
@@ -267,7 +267,7 @@ fn emptied_transaction_index_stays_empty() {
 }
 
 #[test]
-fn clean_shutdown_syncs_changed_files_alone() {
+fn clean_shutdown_syncs_only_changed_files() {
     let disk = disk(1);
     let mut log = small_segments(&disk, 0);
     (0..8).for_each(|_| append_in(&mut log, 0));
@@ -380,27 +380,27 @@ fn topic_id_of_failed_sync_is_written_again() {
 }
 
 #[test]
-fn doubt_file_exists_during_a_sync() {
+fn recovery_marker_exists_during_a_sync() {
     let disk = disk(1);
     let mut log = small_segments(&disk, 0);
     (0..2).for_each(|_| append_in(&mut log, 0));
-    let under_way = log.prepare_flush().unwrap().expect("something to sync");
-    assert!(is_doubted(&disk));
+    let in_progress = log.prepare_flush().unwrap().expect("something to sync");
+    assert!(has_recovery_marker(&disk));
     log.truncate_to(1, NOW).unwrap();
-    assert!(is_doubted(&disk), "what a cut has synced does not tell how that ends");
-    log.finish_flush(under_way.run(), NOW).unwrap();
-    assert!(!is_doubted(&disk));
+    assert!(has_recovery_marker(&disk), "what a cut has synced does not tell how that ends");
+    log.finish_flush(in_progress.run(), NOW).unwrap();
+    assert!(!has_recovery_marker(&disk));
     append_in(&mut log, 1);
-    let under_way = log.prepare_flush().unwrap().expect("something to sync");
+    let in_progress = log.prepare_flush().unwrap().expect("something to sync");
     append_in(&mut log, 1);
     log.flush(NOW).unwrap();
-    assert!(is_doubted(&disk), "the first one may fail yet");
-    log.finish_flush(under_way.run(), NOW).unwrap();
-    assert!(!is_doubted(&disk));
+    assert!(has_recovery_marker(&disk), "the first one may fail yet");
+    log.finish_flush(in_progress.run(), NOW).unwrap();
+    assert!(!has_recovery_marker(&disk));
     // An abandoned flush is no longer in progress.
     append_in(&mut log, 1);
     drop(log.prepare_flush().unwrap().expect("something to sync"));
-    assert!(is_doubted(&disk));
+    assert!(has_recovery_marker(&disk));
     log.close(NOW).unwrap();
-    assert!(!is_doubted(&disk));
+    assert!(!has_recovery_marker(&disk));
 }

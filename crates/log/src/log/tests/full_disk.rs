@@ -3,7 +3,7 @@ use ottla_wire::Uuid;
 use ottla_world::memory::{Faults, MemoryDisk};
 
 use super::*;
-use crate::{CleanupPolicy, DOUBT_FILE, Error};
+use crate::{CleanupPolicy, RECOVERY_MARKER_FILE, Error};
 
 fn used_bytes(disk: &MemoryDisk) -> u64 {
     let space = disk.space(Path::new("/")).unwrap();
@@ -30,27 +30,27 @@ fn segments_of(disk: &MemoryDisk, segment_bytes: i32, batches: usize) -> Log {
 }
 
 /// Retries `attempt`, because creating a file on a full disk fails intermittently.
-fn soon(mut attempt: impl FnMut() -> bool) -> bool {
+fn eventually(mut attempt: impl FnMut() -> bool) -> bool {
     (0..30).any(|_| attempt())
 }
 
 fn fail(log: &mut Log, records: Bytes) -> Error {
     match log.append(records, AppendOrigin::Client, leader(0)) {
-        Err(AppendError::Fault(error)) => error,
+        Err(AppendError::Storage(error)) => error,
         other => panic!("expected a fault, got {other:?}"),
     }
 }
 
 #[test]
-fn full_disk_refuses_appends_and_serves_reads_until_it_has_room() {
+fn full_disk_rejects_appends_and_serves_reads_until_it_has_space() {
     for free_bytes in [0, 1, 60, 100] {
         let disk = MemoryDisk::new(1);
         let mut log = segments_of(&disk, 10_000, 3);
         fill(&disk, free_bytes);
         let first = fail(&mut log, batch(&[NOW, NOW]));
-        assert!(matches!(first, Error::Io { .. }) && first.is_out_of_room(), "{first}");
-        assert!(matches!(fail(&mut log, batch(&[NOW])), Error::OutOfRoom { .. }));
-        assert_eq!((log.is_out_of_room(), log.is_offline()), (true, false));
+        assert!(matches!(first, Error::Io { .. }) && first.is_disk_full(), "{first}");
+        assert!(matches!(fail(&mut log, batch(&[NOW])), Error::DiskFull { .. }));
+        assert_eq!((log.is_disk_full(), log.is_offline()), (true, false));
         assert_eq!(ranges(&log, 0), [(0, 1), (2, 3), (4, 5)]);
         assert!(!log.try_resume(NOW).unwrap(), "nothing was freed");
 
@@ -91,17 +91,17 @@ fn retention_frees_full_disk_so_that_log_resumes() {
         log.update_config(Arc::new(config));
         let is_empty =
             |log: &mut Log| log.delete_old_segments(NOW + 2_000).is_ok() && log.size() == 0;
-        assert!(soon(|| is_empty(&mut log)));
+        assert!(eventually(|| is_empty(&mut log)));
         assert_eq!((log.log_start_offset(), log.log_end_offset()), (40, 40));
         // The simulated disk frees the space of deleted files only when their directory is synced.
         disk.sync_dir(Path::new(DIRECTORY)).unwrap();
-        assert!(soon(|| log.try_resume(NOW).unwrap()), "{:?}", names(&disk));
+        assert!(eventually(|| log.try_resume(NOW).unwrap()), "{:?}", names(&disk));
         assert_eq!(append(&mut log, batch(&[NOW])).base_offset, 40);
     }
 }
 
 #[test]
-fn old_segments_go_even_if_full_disk_has_no_place_for_a_new_file() {
+fn old_segments_are_deleted_even_if_no_file_can_be_created() {
     for seed in 0..20 {
         let disk = MemoryDisk::new(seed);
         let mut log = segments_of(&disk, 300, 20);
@@ -122,9 +122,9 @@ fn deleted_records_free_full_disk_even_from_the_only_segment() {
     fill(&disk, 0);
     fail(&mut log, batch(&[NOW]));
     assert!(log.increment_log_start_offset(20).unwrap());
-    assert!(soon(|| log.delete_old_segments(NOW).is_ok() && log.size() == 0));
+    assert!(eventually(|| log.delete_old_segments(NOW).is_ok() && log.size() == 0));
     fill(&disk, 3_000);
-    assert!(soon(|| log.try_resume(NOW).unwrap()));
+    assert!(eventually(|| log.try_resume(NOW).unwrap()));
     append(&mut log, batch(&[NOW]));
     drop(log);
     disk.kill();
@@ -132,7 +132,7 @@ fn deleted_records_free_full_disk_even_from_the_only_segment() {
 }
 
 #[test]
-fn compaction_and_truncation_go_on_with_full_disk() {
+fn compaction_and_truncation_work_on_a_full_disk() {
     let disk = MemoryDisk::new(1);
     let mut log = segments_of(&disk, 300, 20);
     let mut config = LogConfig::clone(log.config());
@@ -143,22 +143,22 @@ fn compaction_and_truncation_go_on_with_full_disk() {
     log.flush(NOW).unwrap();
     assert!(log.plan_compaction(None, NOW).unwrap().is_some());
     assert!(log.truncate_to(30, NOW).unwrap());
-    assert_eq!((log.log_end_offset(), log.is_out_of_room()), (30, true));
+    assert_eq!((log.log_end_offset(), log.is_disk_full()), (30, true));
     disk.set_faults(Faults::default());
     assert!(log.try_resume(NOW).unwrap());
     assert_eq!(append(&mut log, batch(&[NOW])).base_offset, 30);
 }
 
 #[test]
-fn failed_sync_of_full_disk_is_made_up_for_before_the_log_resumes() {
+fn failed_sync_on_full_disk_is_repaired_before_the_log_resumes() {
     let mut resumed = 0;
     let mut lost = 0;
     for seed in 0..40 {
         let disk = crate::fixture::disk(seed);
         let mut log = segments_of(&disk, 300, 10);
-        disk.set_faults(Faults { sync_error_one_in: 1, sync_says_full: true, ..Faults::default() });
+        disk.set_faults(Faults { sync_error_one_in: 1, sync_reports_full: true, ..Faults::default() });
         assert!(log.flush(NOW).is_err());
-        assert_eq!((log.is_out_of_room(), log.is_offline()), (true, true), "reads may find gaps");
+        assert_eq!((log.is_disk_full(), log.is_offline()), (true, true), "reads may find gaps");
         disk.set_faults(Faults::default());
         assert!(log.prepare_flush().is_err(), "it would succeed and keep nothing");
         match log.try_resume(NOW) {
@@ -177,7 +177,7 @@ fn failed_sync_of_full_disk_is_made_up_for_before_the_log_resumes() {
             Err(error) => {
                 lost += 1;
                 assert!(matches!(error, Error::Corrupt { .. }), "seed {seed}: {error}");
-                assert_eq!((log.is_out_of_room(), log.is_offline()), (false, true));
+                assert_eq!((log.is_disk_full(), log.is_offline()), (false, true));
             }
             Ok(false) => panic!("seed {seed}: there is room"),
         }
@@ -186,20 +186,20 @@ fn failed_sync_of_full_disk_is_made_up_for_before_the_log_resumes() {
 }
 
 #[test]
-fn recovery_that_finds_no_room_does_not_make_up_for_a_failed_sync() {
+fn recovery_on_full_disk_does_not_clear_a_failed_sync() {
     let disk = MemoryDisk::new(1);
     let mut log = segments_of(&disk, 10_000, 1);
-    disk.set_faults(Faults { sync_error_one_in: 1, sync_says_full: true, ..Faults::default() });
+    disk.set_faults(Faults { sync_error_one_in: 1, sync_reports_full: true, ..Faults::default() });
     assert!(log.flush(NOW).is_err());
-    let full = Error::OutOfRoom { path: DIRECTORY.into() };
+    let full = Error::DiskFull { path: DIRECTORY.into() };
     assert_eq!(log.tolerate_full_disk::<()>(Err(full)).unwrap(), None);
-    assert_eq!((log.is_out_of_room(), log.is_offline()), (true, true));
+    assert_eq!((log.is_disk_full(), log.is_offline()), (true, true));
 }
 
 /// The process may have been killed during a sync whose outcome is unknown.
 #[test]
 fn log_opens_on_full_disk_after_a_crash_and_resumes() {
-    for (seed, is_doubted) in (0..30).flat_map(|seed| [(seed, false), (seed, true)]) {
+    for (seed, has_recovery_marker) in (0..30).flat_map(|seed| [(seed, false), (seed, true)]) {
         let disk = MemoryDisk::new(seed);
         let mut log = segments_of(&disk, 2_000, 40);
         log.assign_topic_id(Uuid::from_halves(1, 2)).unwrap();
@@ -210,8 +210,8 @@ fn log_opens_on_full_disk_after_a_crash_and_resumes() {
         let recovery_point = log.recovery_point();
         drop(log);
         disk.kill();
-        if is_doubted {
-            crate::log::durability::raise_doubt(&disk, Path::new(DIRECTORY));
+        if has_recovery_marker {
+            crate::log::durability::create_recovery_marker(&disk, Path::new(DIRECTORY));
         }
         fill(&disk, 0);
         let mut log = open_with(&disk, |options, config| {
@@ -220,8 +220,8 @@ fn log_opens_on_full_disk_after_a_crash_and_resumes() {
         });
         assert_eq!((log.log_end_offset(), log.is_offline()), (100, false), "seed {seed}");
         assert_eq!(ranges(&log, 0).len(), 60);
-        let is_marked = || names(&disk).iter().any(|name| name == DOUBT_FILE);
-        if is_doubted {
+        let is_marked = || names(&disk).iter().any(|name| name == RECOVERY_MARKER_FILE);
+        if has_recovery_marker {
             log.flush(NOW).unwrap();
             assert!(is_marked(), "seed {seed}: not everything is on disk");
             assert!(log.close(NOW).is_err(), "the next start has to look at it again");

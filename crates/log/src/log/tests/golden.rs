@@ -75,8 +75,8 @@ fn appended_files_equal_kafkas() {
     check_contents(&mut log);
     log.close(NOW).unwrap();
     for name in FILES {
-        let made = read_file(&disk, &Path::new(DIRECTORY).join(name), 1 << 20).unwrap();
-        assert_eq!(made, golden(name), "{name}");
+        let created = read_file(&disk, &Path::new(DIRECTORY).join(name), 1 << 20).unwrap();
+        assert_eq!(created, golden(name), "{name}");
     }
     assert_eq!(names(&disk), FILES);
 }
@@ -94,7 +94,7 @@ fn appending_makes_kafkas_files() {
         let origin =
             if batch.is_control() { AppendOrigin::Coordinator } else { AppendOrigin::Client };
         let now_ms = batch.max_timestamp;
-        let options = LeaderAppend {
+        let options = LeaderAppendOptions {
             leader_epoch: LeaderEpoch(0),
             now_ms,
             transaction_version: 2,
@@ -104,7 +104,7 @@ fn appending_makes_kafkas_files() {
     }
     log.close(NOW).unwrap();
     for name in FILES.into_iter().filter(|name| *name != "partition.metadata") {
-        let made = read_file(&disk, &Path::new(DIRECTORY).join(name), 1 << 20).unwrap();
-        assert_eq!(made, golden(name), "{name}");
+        let created = read_file(&disk, &Path::new(DIRECTORY).join(name), 1 << 20).unwrap();
+        assert_eq!(created, golden(name), "{name}");
     }
 }

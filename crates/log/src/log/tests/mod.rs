@@ -25,8 +25,8 @@ use ottla_world::memory::MemoryDisk;
 
 pub(super) use crate::fixture::{NOW, everything, in_transaction, leader, marker};
 use crate::{
-    AppendError, AppendOrigin, Appended, Isolation, LeaderAppend, Log, LogConfig, OpenLog,
-    ReadOptions, Refusal, Verification,
+    AppendError, AppendOrigin, AppendInfo, Isolation, LeaderAppendOptions, Log, LogConfig, OpenLogOptions,
+    ReadOptions, AppendRejection, Verification,
 };
 
 pub(super) const DIRECTORY: &str = "/data/topic-0";
@@ -43,10 +43,10 @@ pub(super) fn small() -> LogConfig {
 
 pub(super) fn open_with(
     disk: &MemoryDisk,
-    change: impl FnOnce(&mut OpenLog, &mut LogConfig),
+    change: impl FnOnce(&mut OpenLogOptions, &mut LogConfig),
 ) -> Log {
     let mut config = small();
-    let mut options = OpenLog::new(DIRECTORY, Arc::new(LogConfig::default()), NOW);
+    let mut options = OpenLogOptions::new(DIRECTORY, Arc::new(LogConfig::default()), NOW);
     change(&mut options, &mut config);
     options.config = Arc::new(config);
     Log::open(Arc::new(disk.clone()) as Arc<dyn Disk>, options).unwrap()
@@ -87,13 +87,13 @@ pub(super) fn produced(
     batch_with(options, &vec![NOW; count])
 }
 
-pub(super) fn append(log: &mut Log, records: Bytes) -> Appended {
+pub(super) fn append(log: &mut Log, records: Bytes) -> AppendInfo {
     log.append(records, AppendOrigin::Client, leader(0)).unwrap()
 }
 
-pub(super) fn refused(log: &mut Log, records: Bytes) -> Refusal {
+pub(super) fn expect_rejection(log: &mut Log, records: Bytes) -> AppendRejection {
     match log.append(records, AppendOrigin::Client, leader(0)) {
-        Err(AppendError::Refused(refusal)) => refusal,
+        Err(AppendError::Rejected(rejection)) => rejection,
         other => panic!("expected a refusal, got {other:?}"),
     }
 }

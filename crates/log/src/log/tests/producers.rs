@@ -27,9 +27,9 @@ fn write(log: &mut Log, rolls: &[i32]) {
 
 /// Asserts that the `known` batches return their original offsets, the previous batch is rejected,
 /// and the next batch is appended.
-fn knows(log: &mut Log, known: std::ops::Range<i32>, when: &str) {
+fn assert_duplicates_detected(log: &mut Log, known: std::ops::Range<i32>, when: &str) {
     let before = sent(known.start - 1);
-    let code = refused(log, before.clone()).code;
+    let code = expect_rejection(log, before.clone()).code;
     assert_eq!(code, ErrorCode::OutOfOrderSequenceNumber, "{when}");
     for number in known.clone() {
         let again = append(log, sent(number));
@@ -39,7 +39,7 @@ fn knows(log: &mut Log, known: std::ops::Range<i32>, when: &str) {
     let end = log.log_end_offset();
     let next = append(log, sent(known.end));
     assert_eq!((next.duplicate, next.base_offset), (false, end), "{when}");
-    assert_eq!(refused(log, before).code, ErrorCode::OutOfOrderSequenceNumber, "{when}");
+    assert_eq!(expect_rejection(log, before).code, ErrorCode::OutOfOrderSequenceNumber, "{when}");
 }
 
 #[test]
@@ -53,7 +53,7 @@ fn last_five_batches_are_known_after_clean_restart() {
         disk.kill();
         let mut log =
             open_with(&disk, |options, _| (options.clean, options.recovery_point) = (true, 18));
-        knows(&mut log, 1..6, &format!("rolled after {rolls:?}"));
+        assert_duplicates_detected(&mut log, 1..6, &format!("rolled after {rolls:?}"));
     }
 }
 
@@ -67,7 +67,7 @@ fn batches_across_segments_are_known_after_crash() {
     drop(log);
     disk.kill();
     let mut log = open_with(&disk, |options, _| options.recovery_point = recovery_point);
-    knows(&mut log, 1..6, "killed");
+    assert_duplicates_detected(&mut log, 1..6, "killed");
 }
 
 #[test]
@@ -112,7 +112,7 @@ fn non_contiguous_batches_are_not_duplicates() {
     append(&mut log, produced(PRODUCER, 1, 2, 2));
     let mut log = reopen(log, 0);
     assert_eq!(append(&mut log, produced(PRODUCER, 1, 0, 2)).base_offset, 18);
-    assert_eq!(refused(&mut log, sent(5)).code, ErrorCode::InvalidProducerEpoch);
+    assert_eq!(expect_rejection(&mut log, sent(5)).code, ErrorCode::InvalidProducerEpoch);
     // Other producers are known by their last batch, and start from scratch once they expire.
     for base_sequence in [0, 1, 2] {
         append(&mut log, produced(9, 0, base_sequence, 1));
@@ -121,7 +121,7 @@ fn non_contiguous_batches_are_not_duplicates() {
     log.expire_producers(i64::MAX);
     append(&mut log, produced(9, 0, 7, 1));
     let mut log = reopen(log, 0);
-    assert_eq!(refused(&mut log, produced(9, 0, 2, 1)).code, ErrorCode::OutOfOrderSequenceNumber);
+    assert_eq!(expect_rejection(&mut log, produced(9, 0, 2, 1)).code, ErrorCode::OutOfOrderSequenceNumber);
     // No producer state is rebuilt from deleted records.
     append(&mut log, produced(9, 0, 8, 1));
     append(&mut log, produced(9, 0, 9, 1));
@@ -130,7 +130,7 @@ fn non_contiguous_batches_are_not_duplicates() {
     log.increment_log_start_offset(start).unwrap();
     let mut log = reopen(log, start);
     assert_eq!(append(&mut log, produced(9, 0, 8, 1)).base_offset, start);
-    assert_eq!(refused(&mut log, produced(9, 0, 7, 1)).code, ErrorCode::OutOfOrderSequenceNumber);
+    assert_eq!(expect_rejection(&mut log, produced(9, 0, 7, 1)).code, ErrorCode::OutOfOrderSequenceNumber);
 }
 
 #[test]
@@ -192,9 +192,9 @@ fn failed_producer_read_back_is_retried() {
         open_with(&disk, |options, _| (options.clean, options.recovery_point) = (true, 18));
     disk.set_faults(Faults { read_error_one_in: 1, ..Faults::default() });
     let failed = log.append(sent(1), AppendOrigin::Client, leader(0));
-    assert!(matches!(failed, Err(AppendError::Fault(_))), "{failed:?}");
+    assert!(matches!(failed, Err(AppendError::Storage(_))), "{failed:?}");
     disk.set_faults(Faults::default());
-    knows(&mut log, 1..6, "readable again");
+    assert_duplicates_detected(&mut log, 1..6, "readable again");
 }
 
 #[test]
@@ -210,6 +210,6 @@ fn damaged_records_do_not_block_producers() {
     file.write_at(&[std::io::IoSlice::new(&[0; 61])], 0).unwrap();
     let mut log =
         open_with(&disk, |options, _| (options.clean, options.recovery_point) = (true, 18));
-    assert_eq!(refused(&mut log, sent(1)).code, ErrorCode::OutOfOrderSequenceNumber);
+    assert_eq!(expect_rejection(&mut log, sent(1)).code, ErrorCode::OutOfOrderSequenceNumber);
     assert_eq!(append(&mut log, sent(6)).base_offset, 18);
 }

@@ -5,7 +5,7 @@ use super::*;
 use crate::{Error, ReadError};
 
 /// Creates ten batches of two records across several segments, 10 ms apart.
-fn ten() -> Log {
+fn ten_batches() -> Log {
     let mut log = log_with(|config| config.segment_bytes = 400);
     for number in 0..10 {
         append(&mut log, batch(&[NOW + number * 10, NOW + number * 10 + 1]));
@@ -17,7 +17,7 @@ fn ten() -> Log {
 
 #[test]
 fn every_offset_finds_its_batch() {
-    let log = ten();
+    let log = ten_batches();
     for offset in 0..20 {
         let read = log.read(everything(offset)).unwrap();
         let bytes = read.slice.read().unwrap();
@@ -35,7 +35,7 @@ fn every_offset_finds_its_batch() {
 
 #[test]
 fn isolation_bounds_the_slice() {
-    let log = ten();
+    let log = ten_batches();
     for (start, expected) in [(0, true), (11, true), (12, false), (13, false), (14, false)] {
         let read =
             log.read(ReadOptions { isolation: Isolation::HighWatermark, ..everything(start) });
@@ -48,8 +48,8 @@ fn isolation_bounds_the_slice() {
 }
 
 #[test]
-fn limits() {
-    let log = ten();
+fn reads_respect_size_limits() {
+    let log = ten_batches();
     let size = log.read(everything(0)).unwrap().slice.read().unwrap();
     let one = first_batch(&size).bytes().len();
     for (max_bytes, min_one_batch, expected) in
@@ -65,8 +65,8 @@ fn limits() {
 }
 
 #[test]
-fn offsets_by_time() {
-    let mut log = ten();
+fn offsets_are_found_by_timestamp() {
+    let mut log = ten_batches();
     for (timestamp, expected) in [
         (0, Some(0)),
         (NOW, Some(0)),
@@ -90,8 +90,8 @@ fn offsets_by_time() {
 }
 
 #[test]
-fn look_ups_by_time_obey_the_limit_of_decompressed_records() {
-    let compression = Compression::of(CompressionType::Gzip);
+fn timestamp_lookups_respect_the_decompression_limit() {
+    let compression = Compression::new(CompressionType::Gzip);
     let options = BatchOptions { compression, ..BatchOptions::default() };
     let mut log = log_with(|_| {});
     // The later timestamp needs one more byte, so the records are 28 and 29 bytes long.

@@ -67,7 +67,7 @@ fn batches_in_flight_are_known_after_crash() {
         assert_eq!((again.duplicate, again.base_offset), (true, i64::from(number) * 2));
     }
     assert_eq!(
-        refused(&mut log, produced(4, 0, 2, 2)).code,
+        expect_rejection(&mut log, produced(4, 0, 2, 2)).code,
         ottla_wire::ErrorCode::OutOfOrderSequenceNumber
     );
     assert_eq!(append(&mut log, produced(4, 0, 14, 2)).base_offset, 14);
@@ -184,7 +184,7 @@ fn records_of_formats_before_2017_are_not_cut_off() {
     old[16] = 1;
     old[26..].fill(0xff);
     overwrite(&disk, "00000000000000000000.log", 0, &old);
-    let options = OpenLog::new(DIRECTORY, Arc::new(small()), NOW);
+    let options = OpenLogOptions::new(DIRECTORY, Arc::new(small()), NOW);
     let failed = Log::open(Arc::new(disk.clone()), options.clone());
     assert!(matches!(failed, Err(Error::Corrupt { .. })));
     // A header that a crash partly zeroed also has the magic byte of an old format.
@@ -193,7 +193,7 @@ fn records_of_formats_before_2017_are_not_cut_off() {
 }
 
 #[test]
-fn topic_ids() {
+fn topic_id_is_persisted_and_validated() {
     let id = ottla_wire::Uuid::from_bytes([7; 16]);
     let disk = MemoryDisk::new(1);
     let mut log = open(&disk);
@@ -215,13 +215,13 @@ fn topic_ids() {
 fn log_start_comes_from_the_checkpoint() {
     let disk = MemoryDisk::new(1);
     closed(&disk);
-    for (told, expected) in [(0, 0), (7, 7), (60, 60), (61, 61)] {
+    for (checkpointed, expected) in [(0, 0), (7, 7), (60, 60), (61, 61)] {
         let log =
-            open_with(&disk, |options, _| (options.clean, options.log_start_offset) = (true, told));
+            open_with(&disk, |options, _| (options.clean, options.log_start_offset) = (true, checkpointed));
         assert_eq!(
             (log.log_start_offset(), log.log_end_offset()),
             (expected, expected.max(60)),
-            "{told}"
+            "{checkpointed}"
         );
     }
 }

@@ -5,7 +5,7 @@ use super::*;
 use crate::CleanupPolicy;
 
 /// Creates twelve single-record batches, one second apart, with four per segment.
-fn twelve(disk: &MemoryDisk, change: impl FnOnce(&mut LogConfig)) -> Log {
+fn twelve_batches(disk: &MemoryDisk, change: impl FnOnce(&mut LogConfig)) -> Log {
     let mut log = open_with(disk, |_, config| {
         config.segment_bytes = 90 * 4;
         config.segment_index_bytes = 4096;
@@ -46,7 +46,7 @@ fn segments_roll() {
 }
 
 #[test]
-fn retention() {
+fn retention_deletes_by_time_and_size() {
     type Change = fn(&mut LogConfig);
     let cases: [(&str, Change, i64, i64); 7] = [
         ("young", |_| {}, NOW, 0),
@@ -67,7 +67,7 @@ fn retention() {
     ];
     for (name, change, now_ms, log_start) in cases {
         let disk = MemoryDisk::new(1);
-        let mut log = twelve(&disk, change);
+        let mut log = twelve_batches(&disk, change);
         log.delete_old_segments(now_ms).unwrap();
         assert_eq!(log.log_start_offset(), log_start, "{name}");
         assert_eq!(log.log_end_offset(), 12, "{name}");
@@ -79,7 +79,7 @@ fn retention() {
 #[test]
 fn nothing_uncommitted_is_deleted() {
     let disk = MemoryDisk::new(1);
-    let mut log = twelve(&disk, |config| config.retention_bytes = 0);
+    let mut log = twelve_batches(&disk, |config| config.retention_bytes = 0);
     log.update_high_watermark(7).unwrap();
     assert_eq!(log.delete_old_segments(NOW).unwrap(), 1);
     assert_eq!(log.log_start_offset(), 4);
@@ -88,7 +88,7 @@ fn nothing_uncommitted_is_deleted() {
 #[test]
 fn deleted_files_stay_for_a_while() {
     let disk = MemoryDisk::new(1);
-    let mut log = twelve(&disk, |_| {});
+    let mut log = twelve_batches(&disk, |_| {});
     let slice = log.read(everything(0)).unwrap().slice;
     assert!(log.increment_log_start_offset(5).unwrap());
     assert!(!log.increment_log_start_offset(5).unwrap());
@@ -105,12 +105,12 @@ fn deleted_files_stay_for_a_while() {
 }
 
 #[test]
-fn truncation() {
+fn truncation_removes_later_records_and_segments() {
     for (offset, end, segments) in
         [(12, 12, 3), (11, 11, 3), (8, 8, 3), (7, 7, 2), (4, 4, 2), (0, 0, 1)]
     {
         let disk = MemoryDisk::new(1);
-        let mut log = twelve(&disk, |_| {});
+        let mut log = twelve_batches(&disk, |_| {});
         assert_eq!(log.truncate_to(offset, NOW).unwrap(), offset < 12);
         assert_eq!((log.log_end_offset(), log.segment_count()), (end, segments), "{offset}");
         assert_eq!(ranges(&log, 0).len() as i64, end, "{offset}");
@@ -126,7 +126,7 @@ fn truncation() {
 #[test]
 fn truncation_to_a_later_start_empties_the_log() {
     let disk = MemoryDisk::new(1);
-    let mut log = twelve(&disk, |_| {});
+    let mut log = twelve_batches(&disk, |_| {});
     log.truncate_fully_and_start_at(100, NOW).unwrap();
     let offsets = log.offsets();
     assert_eq!((offsets.log_start, offsets.high_watermark, offsets.log_end), (100, 100, 100));
@@ -138,7 +138,7 @@ fn truncation_to_a_later_start_empties_the_log() {
 #[test]
 fn flush_does_not_cover_records_rewritten_meanwhile() {
     let disk = MemoryDisk::new(1);
-    let mut log = twelve(&disk, |_| {});
+    let mut log = twelve_batches(&disk, |_| {});
     let pending = log.prepare_flush().unwrap().unwrap();
     log.truncate_to(3, NOW).unwrap();
     for _ in 0..9 {

@@ -4,7 +4,7 @@ use ottla_world::memory::{Faults, MemoryDisk};
 use super::*;
 use crate::names::FileKind;
 
-const ROOM: u64 = 64 * 1024;
+const PADDING_BYTES: u64 = 64 * 1024;
 
 fn fast(disk: &MemoryDisk) -> Log {
     open_with(disk, |_, config| config.segment_bytes = 1 << 20)
@@ -28,18 +28,18 @@ fn offsets(count: i64) -> Vec<(i64, i64)> {
 fn grown(disk: &MemoryDisk) -> (Log, u64) {
     let mut log = fast(disk);
     let bytes = (0..5).map(|_| append(&mut log, value(30_000)).bytes).sum();
-    assert!(log.has_room());
-    assert_eq!((file_bytes(disk) % ROOM, file_bytes(disk) > bytes), (0, true));
+    assert!(log.has_padding());
+    assert_eq!((file_bytes(disk) % PADDING_BYTES, file_bytes(disk) > bytes), (0, true));
     (log, bytes)
 }
 
 #[test]
-fn zeros_behind_records_are_cut_when_log_is_quiet_rolled_or_closed() {
+fn padding_is_trimmed_when_log_is_idle_rolled_or_closed() {
     let ends: [fn(&mut Log); 3] = [
         |log| {
-            assert!(log.trim_room(NOW + 1).unwrap(), "it is still written");
-            assert!(log.has_room());
-            assert!(!log.trim_room(NOW + 250).unwrap());
+            assert!(log.trim_padding(NOW + 1).unwrap(), "it is still written");
+            assert!(log.has_padding());
+            assert!(!log.trim_padding(NOW + 250).unwrap());
         },
         |log| log.roll(NOW).unwrap(),
         |log| {
@@ -51,22 +51,22 @@ fn zeros_behind_records_are_cut_when_log_is_quiet_rolled_or_closed() {
         let (mut log, bytes) = grown(&disk);
         assert_eq!(ranges(&log, 0), offsets(5));
         end(&mut log);
-        assert_eq!((file_bytes(&disk), log.has_room()), (bytes, false));
+        assert_eq!((file_bytes(&disk), log.has_padding()), (bytes, false));
         assert_eq!(ranges(&log, 0), offsets(5));
     }
 }
 
 #[test]
-fn append_after_the_cut_follows_the_records() {
+fn append_after_trim_follows_the_records() {
     let disk = MemoryDisk::new(1);
     let (mut log, bytes) = grown(&disk);
-    assert!(!log.trim_room(NOW + 250).unwrap());
+    assert!(!log.trim_padding(NOW + 250).unwrap());
     let more = append(&mut log, value(10)).bytes;
     assert_eq!((file_bytes(&disk), ranges(&log, 0)), (bytes + more, offsets(6)));
 }
 
 #[test]
-fn recovery_cuts_zeros_of_killed_process() {
+fn recovery_trims_padding_after_a_kill() {
     let disk = MemoryDisk::new(1);
     let (log, bytes) = grown(&disk);
     drop(log);
@@ -76,7 +76,7 @@ fn recovery_cuts_zeros_of_killed_process() {
 }
 
 #[test]
-fn records_fit_where_zeros_ahead_do_not() {
+fn records_are_written_when_padding_does_not_fit() {
     let disk = MemoryDisk::new(1);
     let mut log = fast(&disk);
     for _ in 0..3 {
@@ -87,6 +87,6 @@ fn records_fit_where_zeros_ahead_do_not() {
     // The records need 30,000 bytes, and padding to the next multiple of 64 KiB would need 41,000.
     disk.set_faults(Faults { capacity_bytes: used + 40_000, ..Faults::default() });
     append(&mut log, value(30_000));
-    assert!(log.has_room());
+    assert!(log.has_padding());
     assert_eq!(ranges(&log, 0), offsets(4));
 }

@@ -7,7 +7,7 @@ use ottla_world::memory::{Faults, MemoryDisk};
 use super::*;
 
 pub(super) fn disk(seed: u64) -> MemoryDisk {
-    crate::fixture::disk(seed).with_names_in_order()
+    crate::fixture::disk(seed).with_ordered_directory_ops()
 }
 
 #[test]
@@ -44,7 +44,7 @@ fn gap_at_segment_end_is_not_a_torn_tail() {
 }
 
 #[test]
-fn flush_syncs_names_of_the_flush_under_way() {
+fn flush_syncs_directory_entries_of_a_pending_flush() {
     for seed in 0..30 {
         let disk = disk(seed);
         let mut log = open(&disk);
@@ -59,7 +59,7 @@ fn flush_syncs_names_of_the_flush_under_way() {
 }
 
 #[test]
-fn flush_syncs_names_of_killed_process() {
+fn flush_syncs_directory_entries_after_a_kill() {
     for seed in 0..30 {
         let disk = disk(seed);
         append(&mut open(&disk), batch(&[NOW]));
@@ -94,7 +94,7 @@ fn truncated_records_do_not_come_back() {
 }
 
 #[test]
-fn zeros_behind_closed_segment_are_not_a_torn_tail() {
+fn padding_in_closed_segment_is_not_a_torn_tail() {
     let disk = disk(1);
     let mut log = open(&disk);
     append(&mut log, batch(&[NOW]));
@@ -177,7 +177,7 @@ fn flush_syncs_topic_id_of_killed_process() {
 #[test]
 fn interrupted_rebuild_of_epochs_is_repeated() {
     let recover = |disk: &MemoryDisk| {
-        let mut options = OpenLog::new(DIRECTORY, Arc::new(small()), NOW);
+        let mut options = OpenLogOptions::new(DIRECTORY, Arc::new(small()), NOW);
         options.recovery_point = 12;
         Log::open(Arc::new(disk.clone()), options)
     };
@@ -195,7 +195,7 @@ fn interrupted_rebuild_of_epochs_is_repeated() {
             let path = Path::new(DIRECTORY).join("leader-epoch-checkpoint");
             ottla_world::disk::replace_file(&disk, &path, b"").unwrap();
             disk.stop_after(stop);
-            let is_over = recover(&disk).is_ok();
+            let is_complete = recover(&disk).is_ok();
             disk.crash();
             let log = recover(&disk).unwrap();
             let epochs: Vec<Option<LeaderEpoch>> =
@@ -205,7 +205,7 @@ fn interrupted_rebuild_of_epochs_is_repeated() {
                 (0..12).map(LeaderEpoch).map(Some).collect::<Vec<_>>(),
                 "seed {seed}, stop {stop}"
             );
-            if is_over {
+            if is_complete {
                 break;
             }
             stop += 1;
@@ -264,13 +264,13 @@ fn torn_transaction_index_is_rebuilt() {
 }
 
 #[test]
-fn log_that_failed_to_start_over_answers_offsets() {
+fn log_reports_offsets_after_failed_full_truncation() {
     let disk = disk(1);
     let mut log = open(&disk);
     append(&mut log, batch(&[NOW]));
-    disk.set_faults(Faults { name_error_one_in: 1, ..Faults::default() });
+    disk.set_faults(Faults { directory_error_one_in: 1, ..Faults::default() });
     log.truncate_fully_and_start_at(5, NOW).unwrap_err();
-    assert!(log.is_offline() && !log.has_room());
-    assert!(!log.flush_is_due(NOW), "{:?}", log.offsets());
+    assert!(log.is_offline() && !log.has_padding());
+    assert!(!log.is_flush_due(NOW), "{:?}", log.offsets());
     assert_eq!(log.segment_count(), 1);
 }

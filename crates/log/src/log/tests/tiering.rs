@@ -7,10 +7,10 @@ use ottla_world::memory::MemoryDisk;
 
 use super::{DIRECTORY, NOW, append, batch, everything, leader, names, open, open_with, produced};
 use crate::fixture::disk;
-use crate::{AppendOrigin, EpochEnd, EpochStart, Log, ReadError, Tiering};
+use crate::{AppendOrigin, EpochEnd, EpochStart, Log, ReadError, TieringConfig};
 
-fn tiering() -> Option<Tiering> {
-    Some(Tiering { local_retention_ms: 1000, ..Tiering::default() })
+fn tiering() -> Option<TieringConfig> {
+    Some(TieringConfig { local_retention_ms: 1000, ..TieringConfig::default() })
 }
 
 /// Creates segments at 0, 2, 4 and 6, each with a different producer and epoch. The log end offset
@@ -50,8 +50,8 @@ fn only_remote_segments_leave_the_disk() {
         (starts(&log), log.offsets().log_start, log.earliest_epoch()),
         ((0, 2), 0, Some(LeaderEpoch(0)))
     );
-    let refused = log.read(everything(1));
-    assert!(matches!(refused, Err(ReadError::OutOfRange { log_start_offset: 0, .. })));
+    let rejected = log.read(everything(1));
+    assert!(matches!(rejected, Err(ReadError::OutOfRange { log_start_offset: 0, .. })));
     assert!(log.log_start_needs_checkpoint());
 }
 

@@ -6,7 +6,7 @@ use ottla_wire::records::{BatchOptions, EndTransactionMarker};
 use ottla_world::memory::MemoryDisk;
 
 use super::*;
-use crate::{AbortedTransaction, VerificationGuard, Verifying};
+use crate::{AbortedTransaction, VerificationGuard, VerificationRequest};
 
 fn transactional(producer_id: i64, base_sequence: i32) -> Bytes {
     batch_with(in_transaction(producer_id, base_sequence), &[NOW, NOW])
@@ -84,35 +84,35 @@ fn transactions_survive_clean_and_unclean_restarts() {
 fn markers_are_fenced() {
     let mut log = log_with(|_| {});
     history(&mut log);
-    let refuse = |log: &mut Log, coordinator_epoch, producer_epoch, transaction_version| {
+    let reject = |log: &mut Log, coordinator_epoch, producer_epoch, transaction_version| {
         let marker = EndTransactionMarker { is_commit: true, coordinator_epoch };
         let records = marker.batch(2, producer_epoch, NOW).unwrap().freeze();
-        let options = LeaderAppend { transaction_version, ..leader(0) };
+        let options = LeaderAppendOptions { transaction_version, ..leader(0) };
         match log.append(records, AppendOrigin::Coordinator, options) {
-            Err(AppendError::Refused(refusal)) => Some(refusal.code),
-            Err(AppendError::Fault(error)) => panic!("{error}"),
+            Err(AppendError::Rejected(rejection)) => Some(rejection.code),
+            Err(AppendError::Storage(error)) => panic!("{error}"),
             Ok(_) => None,
         }
     };
-    assert_eq!(refuse(&mut log, 5, 0, 2), Some(ErrorCode::InvalidProducerEpoch));
-    assert_eq!(refuse(&mut log, 5, 1, 2), None);
-    assert_eq!(refuse(&mut log, 5, 1, 2), None, "the same marker again");
-    assert_eq!(refuse(&mut log, 4, 1, 2), Some(ErrorCode::TransactionCoordinatorFenced));
-    assert_eq!(refuse(&mut log, 5, 0, 0), Some(ErrorCode::InvalidProducerEpoch));
+    assert_eq!(reject(&mut log, 5, 0, 2), Some(ErrorCode::InvalidProducerEpoch));
+    assert_eq!(reject(&mut log, 5, 1, 2), None);
+    assert_eq!(reject(&mut log, 5, 1, 2), None, "the same marker again");
+    assert_eq!(reject(&mut log, 4, 1, 2), Some(ErrorCode::TransactionCoordinatorFenced));
+    assert_eq!(reject(&mut log, 5, 0, 0), Some(ErrorCode::InvalidProducerEpoch));
 }
 
 #[test]
-fn plain_batch_within_a_transaction_is_refused() {
+fn plain_batch_within_a_transaction_is_rejected() {
     let mut log = log_with(|_| {});
     append(&mut log, transactional(1, 0));
-    assert_eq!(refused(&mut log, produced(1, 0, 2, 1)).code, ErrorCode::InvalidTxnState);
+    assert_eq!(expect_rejection(&mut log, produced(1, 0, 2, 1)).code, ErrorCode::InvalidTxnState);
     let marker = EndTransactionMarker { is_commit: true, coordinator_epoch: 0 };
     let control = marker.batch(1, 0, NOW).unwrap().freeze();
-    assert_eq!(refused(&mut log, control).code, ErrorCode::InvalidRecord);
+    assert_eq!(expect_rejection(&mut log, control).code, ErrorCode::InvalidRecord);
 }
 
-fn verifying(producer_epoch: i16, base_sequence: i32) -> Verifying {
-    Verifying {
+fn verifying(producer_epoch: i16, base_sequence: i32) -> VerificationRequest {
+    VerificationRequest {
         producer_id: 9,
         producer_epoch: ProducerEpoch(producer_epoch),
         base_sequence,
@@ -134,11 +134,11 @@ fn try_append(
         ..BatchOptions::default()
     };
     let verification = Verification::Required(guard);
-    let options = (batch_with(options, &[NOW]), LeaderAppend { verification, ..leader(0) });
+    let options = (batch_with(options, &[NOW]), LeaderAppendOptions { verification, ..leader(0) });
     match log.append(options.0, AppendOrigin::Client, options.1) {
         Ok(appended) => Ok(appended.duplicate),
-        Err(AppendError::Refused(refusal)) => Err(refusal.code),
-        Err(AppendError::Fault(error)) => panic!("{error}"),
+        Err(AppendError::Rejected(rejection)) => Err(rejection.code),
+        Err(AppendError::Storage(error)) => panic!("{error}"),
     }
 }
 
@@ -157,7 +157,7 @@ fn transaction_begins_with_a_guard() {
 
     let marker = EndTransactionMarker { is_commit: true, coordinator_epoch: 5 };
     let records = marker.batch(9, 1, NOW).unwrap().freeze();
-    let options = LeaderAppend { transaction_version: 2, ..leader(0) };
+    let options = LeaderAppendOptions { transaction_version: 2, ..leader(0) };
     log.append(records.clone(), AppendOrigin::Coordinator, options).unwrap();
     assert_eq!(try_append(&mut log, 1, 0, guard), Err(ErrorCode::InvalidTxnState));
     let next = log.verify(verifying(1, 0), NOW);
@@ -176,10 +176,10 @@ fn marker_ends_a_verification_of_its_own_transaction() {
         (1, 3, Err(ErrorCode::InvalidTxnState)),
     ] {
         let mut log = log_with(|_| {});
-        let guard = log.verify(Verifying { starts_at_zero: version == 2, ..verifying(3, 0) }, NOW);
+        let guard = log.verify(VerificationRequest { starts_at_zero: version == 2, ..verifying(3, 0) }, NOW);
         let marker = EndTransactionMarker { is_commit: true, coordinator_epoch: 5 };
         let records = marker.batch(9, epoch, NOW).unwrap().freeze();
-        let options = LeaderAppend { transaction_version: version, ..leader(0) };
+        let options = LeaderAppendOptions { transaction_version: version, ..leader(0) };
         log.append(records, AppendOrigin::Coordinator, options).unwrap();
         assert_eq!(try_append(&mut log, 3, 0, guard), expected, "{version} {epoch}");
     }

@@ -75,14 +75,14 @@ impl Log {
         let segments = self.segments.range(..=summary.base_offset);
         Ok(Some(ClosedSegment {
             summary,
-            max_timestamp: segment.age_timestamp()?,
+            max_timestamp: segment.retention_timestamp()?,
             epochs: epochs_within(self.epochs.entries(), 0..summary.next_offset),
             transaction_index: segment.transaction_index_bytes()?,
             records: segment.records().handle()?,
             segments: segments
-                .map(|(_, segment)| segment.duplicate(&self.home, &self.config))
+                .map(|(_, segment)| segment.duplicate(&self.location, &self.config))
                 .collect(),
-            producers: self.producers.beginning_at(0),
+            producers: self.producers.empty_at(0),
         }))
     }
 }
@@ -112,7 +112,7 @@ impl ClosedSegment {
     pub fn read(&self, range: Range<u64>) -> Result<Bytes> {
         let mut bytes = vec![0; (range.end - range.start) as usize];
         read_exact_at(self.records.as_ref(), &mut bytes, range.start)
-            .map_err(self.segment().records().name().fault("read"))?;
+            .map_err(self.segment().records().name().io_error("read"))?;
         Ok(bytes.into())
     }
 
@@ -136,7 +136,7 @@ impl ClosedSegment {
     /// latest valid snapshot.
     fn producer_snapshot(&self) -> Result<Bytes> {
         let end = self.summary.next_offset;
-        let mut producers = self.producers.beginning_at(0);
+        let mut producers = self.producers.empty_at(0);
         for offset in [end].into_iter().chain(self.segments.iter().rev().map(Segment::base_offset))
         {
             if producers.read_snapshot_at(offset)? {

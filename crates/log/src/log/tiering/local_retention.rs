@@ -5,16 +5,16 @@ use std::path::Path;
 use ottla_world::OpenMode;
 
 use crate::error::{Error, Result};
-use crate::log::durability::raise_doubt;
-use crate::log::retention::Reason;
-use crate::log::{Log, Tiering};
+use crate::log::durability::create_recovery_marker;
+use crate::log::retention::DeletionReason;
+use crate::log::{Log, TieringConfig};
 use crate::names::FileKind;
 
 impl Log {
     /// Deletes copied segments that exceed `local.retention.*`, and returns their number.
     pub(in crate::log) fn delete_copied(
         &mut self,
-        tiering: &Tiering,
+        tiering: &TieringConfig,
         now_ms: i64,
     ) -> Result<usize> {
         let Some(highest) = self.remote.highest_offset else { return Ok(0) };
@@ -22,22 +22,22 @@ impl Log {
         if let Ok(kept) = u64::try_from(tiering.effective_local_retention_bytes(&self.config))
             && let Some(excess_bytes) = self.size().checked_sub(kept)
         {
-            deleted += self.delete_copied_for(Reason::Size { excess_bytes }, highest, now_ms)?;
+            deleted += self.delete_copied_for(DeletionReason::Size { excess_bytes }, highest, now_ms)?;
         }
         let retention_ms = tiering.effective_local_retention_ms(&self.config);
         if retention_ms >= 0 {
-            let reason = Reason::Time { now_ms, retention_ms };
+            let reason = DeletionReason::Time { now_ms, retention_ms };
             deleted += self.delete_copied_for(reason, highest, now_ms)?;
         }
         Ok(deleted)
     }
 
-    fn delete_copied_for(&mut self, reason: Reason, highest: i64, now_ms: i64) -> Result<usize> {
+    fn delete_copied_for(&mut self, reason: DeletionReason, highest: i64, now_ms: i64) -> Result<usize> {
         let mut deleted = 0;
         for base_offset in self.deletable(reason)? {
             let Some((&next, _)) = self.segments.range(base_offset + 1..).next() else {
                 // Only closed segments can be copied.
-                if !self.is_out_of_room() {
+                if !self.is_disk_full() {
                     self.roll_at(self.next_base(), now_ms)?;
                 }
                 break;
@@ -68,12 +68,12 @@ impl Log {
     /// lost the snapshot, and the earlier batches, which include the starts of open transactions,
     /// are about to be deleted.
     fn keep_producers_at(&mut self, offset: i64, now_ms: i64) -> Result<()> {
-        if !self.producers.beginning_at(offset).read_snapshot_at(offset)? {
+        if !self.producers.empty_at(offset).read_snapshot_at(offset)? {
             let snapshot = self.producers_at(offset, None)?.read(now_ms)?;
             match self.producers.add_snapshot(offset, &snapshot) {
                 Ok(_) => self.sync_directory_entries()?,
                 // Continue on a full disk, because deleting segments frees space.
-                Err(error) if error.is_out_of_room() => {}
+                Err(error) if error.is_disk_full() => {}
                 Err(error) => return Err(error),
             }
         }
@@ -87,7 +87,7 @@ impl Log {
             opened => opened.map_err(Error::io("open", path))?,
         };
         let synced = file.sync_all().map_err(Error::io("sync", path));
-        synced.inspect_err(|_| raise_doubt(self.disk.as_ref(), &self.directory))
+        synced.inspect_err(|_| create_recovery_marker(self.disk.as_ref(), &self.directory))
     }
 
     pub(in crate::log) fn sync_directory_entries(&self) -> Result<()> {

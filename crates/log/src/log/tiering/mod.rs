@@ -23,5 +23,5 @@ mod state;
 
 pub use closed::{ClosedSegment, SegmentIndexes, SegmentSummary};
 pub use remote_part::RemotePart;
-pub use settings::Tiering;
-pub(super) use state::Remote;
+pub use settings::TieringConfig;
+pub(super) use state::RemoteState;

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use crate::epochs::{EpochStart, epochs_within};
 use crate::error::Result;
 use crate::log::Log;
-use crate::log::condition::Needs;
+use crate::log::condition::Requirement;
 
 /// Metadata about the remote-only part of a tiered log.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -28,7 +28,7 @@ impl Log {
         if log_start == local_start {
             return Ok(None);
         }
-        let mut producers = self.producers.beginning_at(local_start);
+        let mut producers = self.producers.empty_at(local_start);
         producers.read_snapshot_at(local_start)?;
         Ok(Some(RemotePart {
             log_start,
@@ -50,8 +50,8 @@ impl Log {
             return self.truncate_fully_and_start_at(part.local_start, now_ms);
         }
         self.producers.check_snapshot(part.local_start, &part.producer_snapshot)?;
-        self.change(Needs::Records, |log| {
-            log.start_over(part.local_start, Some(part), now_ms)?;
+        self.mutate(Requirement::IntactRecords, |log| {
+            log.truncate_fully(part.local_start, Some(part), now_ms)?;
             log.sync_truncation()
         })
     }
@@ -66,14 +66,14 @@ impl Log {
     pub fn restore_remote_epochs(&mut self, epochs: &[EpochStart]) -> Result<()> {
         let epochs = epochs_within(epochs, self.log_start_offset()..self.log_start);
         let Some(start) = epochs.first().map(|first| first.start_offset) else { return Ok(()) };
-        self.change(Needs::Names, |log| {
+        self.mutate(Requirement::DirectoryEntries, |log| {
             log.epochs.prepend(&epochs, start)?;
             log.move_log_start(start)
         })
     }
 
     /// Initializes the remote part of a fully truncated log.
-    pub(in crate::log) fn take_remote_part(
+    pub(in crate::log) fn init_remote_part(
         &mut self,
         part: &RemotePart,
         now_ms: i64,
@@ -84,7 +84,7 @@ impl Log {
         let epochs = epochs_within(&part.leader_epochs, log_start..local_start);
         self.epochs.prepend(&epochs, local_start)?;
         // `prepend` skips the write on a full disk.
-        self.epochs.write_announced()?;
+        self.epochs.write_pending()?;
         let snapshot = self.producers.add_snapshot(local_start, &part.producer_snapshot)?;
         self.unsynced.paths.push(snapshot);
         self.producers.reload(log_start, local_start, now_ms)

@@ -2,11 +2,11 @@
 use crate::config::LogConfig;
 
 /// The value of `local.retention.*` that means to use `retention.*`.
-const AS_TOTAL: i64 = -2;
+const USE_TOTAL_RETENTION: i64 = -2;
 
 /// Tiered log settings for [`crate::Log::set_tiering`], with Kafka's values and defaults.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Tiering {
+pub struct TieringConfig {
     /// `local.retention.ms`: -2 uses `retention.ms`, and -1 means no limit.
     pub local_retention_ms: i64,
     /// `local.retention.bytes`: -2 uses `retention.bytes`, and -1 means no limit.
@@ -20,11 +20,11 @@ pub struct Tiering {
     pub is_copy_disabled: bool,
 }
 
-impl Default for Tiering {
-    fn default() -> Tiering {
-        Tiering {
-            local_retention_ms: AS_TOTAL,
-            local_retention_bytes: AS_TOTAL,
+impl Default for TieringConfig {
+    fn default() -> TieringConfig {
+        TieringConfig {
+            local_retention_ms: USE_TOTAL_RETENTION,
+            local_retention_bytes: USE_TOTAL_RETENTION,
             copy_lag_ms: 0,
             copy_lag_bytes: -1,
             is_copy_disabled: false,
@@ -32,12 +32,12 @@ impl Default for Tiering {
     }
 }
 
-impl Tiering {
+impl TieringConfig {
     /// Returns the age at which a copied segment is deleted locally. A negative value means no
     /// limit.
     pub fn effective_local_retention_ms(&self, config: &LogConfig) -> i64 {
         match self.local_retention_ms {
-            AS_TOTAL => config.retention_ms,
+            USE_TOTAL_RETENTION => config.retention_ms,
             own => own,
         }
     }
@@ -46,7 +46,7 @@ impl Tiering {
     /// limit.
     pub fn effective_local_retention_bytes(&self, config: &LogConfig) -> i64 {
         match self.local_retention_bytes {
-            AS_TOTAL => config.retention_bytes,
+            USE_TOTAL_RETENTION => config.retention_bytes,
             own => own,
         }
     }

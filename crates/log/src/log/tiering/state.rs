@@ -3,14 +3,14 @@ use ottla_ids::LeaderEpoch;
 
 use crate::epochs::EpochStart;
 use crate::error::Result;
-use crate::log::condition::Needs;
-use crate::log::{AbortedTransaction, Log, Tiering};
+use crate::log::condition::Requirement;
+use crate::log::{AbortedTransaction, Log, TieringConfig};
 use crate::segment::Scan;
 
 /// A log's tiered storage state.
 #[derive(Debug, Default)]
-pub(in crate::log) struct Remote {
-    pub(in crate::log) tiering: Option<Tiering>,
+pub(in crate::log) struct RemoteState {
+    pub(in crate::log) tiering: Option<TieringConfig>,
     /// The log start offset, if it is below the local log start offset. Without `tiering` it is
     /// retained but hidden, because the settings may not be known yet.
     pub(in crate::log) start: Option<i64>,
@@ -19,7 +19,7 @@ pub(in crate::log) struct Remote {
 
 impl Log {
     /// Returns the tiered storage settings, or `None` if the log is not tiered.
-    pub fn tiering(&self) -> Option<&Tiering> {
+    pub fn tiering(&self) -> Option<&TieringConfig> {
         self.remote.tiering.as_ref()
     }
 
@@ -32,7 +32,7 @@ impl Log {
     ///
     /// # Errors
     /// Fails on an I/O error, but the settings still take effect.
-    pub fn set_tiering(&mut self, tiering: Option<Tiering>) -> Result<()> {
+    pub fn set_tiering(&mut self, tiering: Option<TieringConfig>) -> Result<()> {
         let was_tiered = std::mem::replace(&mut self.remote.tiering, tiering).is_some();
         if tiering.is_none() {
             self.remote.highest_offset = None;
@@ -52,7 +52,7 @@ impl Log {
         if self.remote.start.is_none() {
             return Ok(());
         }
-        self.change(Needs::Names, |log| log.move_log_start(log.log_start))
+        self.mutate(Requirement::DirectoryEntries, |log| log.move_log_start(log.log_start))
     }
 
     /// Returns the first offset that [`Log::read`] can read. Lower offsets, down to
@@ -114,14 +114,14 @@ impl Log {
     }
 
     /// Returns the offset from which epochs and producer snapshots are retained.
-    pub(in crate::log) fn kept_start(&self) -> i64 {
+    pub(in crate::log) fn retained_start_offset(&self) -> i64 {
         let may_be_tiered = self.remote.tiering.is_some() || self.has_remote_epochs();
         self.remote.start.filter(|_| may_be_tiered).unwrap_or(self.log_start)
     }
 
     /// Returns true if the log has remote records that are currently hidden.
     pub(in crate::log) fn hides_remote_start(&self) -> bool {
-        self.remote.tiering.is_none() && self.kept_start() < self.log_start
+        self.remote.tiering.is_none() && self.retained_start_offset() < self.log_start
     }
 
     pub(super) fn has_remote_epochs(&self) -> bool {
@@ -146,7 +146,7 @@ impl Log {
         if known_from <= self.log_start {
             return Ok(());
         }
-        self.change(Needs::Names, |log| {
+        self.mutate(Requirement::DirectoryEntries, |log| {
             let mut found: Vec<EpochStart> = Vec::new();
             for (_, segment) in log.segments.range(..known_from) {
                 let mut scan = Scan::headers(segment.records(), 0, segment.bytes());

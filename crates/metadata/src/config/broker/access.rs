@@ -2,7 +2,7 @@
 
 use ottla_settings::{Effect, Kind, Rule};
 
-use super::{BrokerKey, Update, key};
+use super::{BrokerKey, UpdateMode, key};
 
 const BUILDERS: &[&str] =
     &["org.apache.kafka.common.security.authenticator.DefaultKafkaPrincipalBuilder"];
@@ -14,7 +14,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Kind::List,
         Some(""),
         Rule::Any,
-        Update::ClusterWide,
+        UpdateMode::ClusterWide,
         Effect::Full,
         "The providers that resolve values such as ${file:/run/secrets/kafka:password} at \
          startup, each defined by config.providers.NAME.class.",
@@ -24,7 +24,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Kind::Int,
         Some("100"),
         Rule::AtLeast(0),
-        Update::ReadOnly,
+        UpdateMode::ReadOnly,
         Effect::Full,
         "How long the broker delays its response to a failed authentication.",
     ),
@@ -33,7 +33,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Kind::Class,
         Some("org.apache.kafka.common.security.authenticator.DefaultKafkaPrincipalBuilder"),
         Rule::OneOf(BUILDERS),
-        Update::PerBroker,
+        UpdateMode::PerBroker,
         Effect::Full,
         "The class that builds principals; only Kafka's default class is supported.",
     ),

@@ -2,7 +2,7 @@
 
 use ottla_settings::{Effect, Kind, Rule};
 
-use super::{BrokerKey, Update, key};
+use super::{BrokerKey, UpdateMode, key};
 
 /// The setting that selects the authorizer.
 pub const AUTHORIZER: &str = "authorizer.class.name";
@@ -21,7 +21,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Kind::Boolean,
         Some("false"),
         Rule::Any,
-        Update::ReadOnly,
+        UpdateMode::ReadOnly,
         Effect::Full,
         "Whether everyone can access resources that have no matching ACL.",
     ),
@@ -30,7 +30,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Kind::String,
         Some(""),
         Rule::Any,
-        Update::ReadOnly,
+        UpdateMode::ReadOnly,
         Effect::Full,
         "The authorizer: org.apache.kafka.metadata.authorizer.StandardAuthorizer, or empty to \
          allow all operations.",
@@ -40,7 +40,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Kind::String,
         Some(""),
         Rule::Any,
-        Update::ReadOnly,
+        UpdateMode::ReadOnly,
         Effect::Full,
         "The principals that are allowed to perform all operations, such as \
          User:admin;User:CN=broker-1.",

@@ -2,7 +2,7 @@
 
 use ottla_settings::{Effect, Kind, Rule};
 
-use super::{BrokerKey, Update, key};
+use super::{BrokerKey, UpdateMode, key};
 
 /// The settings in this category.
 pub(super) static KEYS: &[BrokerKey] = &[
@@ -11,7 +11,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Kind::String,
         None,
         Rule::Any,
-        Update::ReadOnly,
+        UpdateMode::ReadOnly,
         Effect::Full,
         "The URL of an OpenTelemetry collector that receives client metrics over OTLP/HTTP; \
          the path defaults to /v1/metrics.",
@@ -21,7 +21,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Kind::Int,
         Some("1048576"),
         Rule::AtLeast(1),
-        Update::ReadOnly,
+        UpdateMode::ReadOnly,
         Effect::Full,
         "The maximum size of a client metrics push, both before and after decompression.",
     ),

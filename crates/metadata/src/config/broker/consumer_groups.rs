@@ -2,15 +2,15 @@
 
 use ottla_settings::{Effect, Kind, Rule};
 
-use super::{BrokerKey, Update, key};
+use super::{BrokerKey, UpdateMode, key};
 
 const fn number(
     name: &'static str,
     default: &'static str,
-    least: i64,
+    min: i64,
     doc: &'static str,
 ) -> BrokerKey {
-    key(name, Kind::Int, Some(default), Rule::AtLeast(least), Update::ReadOnly, Effect::Full, doc)
+    key(name, Kind::Int, Some(default), Rule::AtLeast(min), UpdateMode::ReadOnly, Effect::Full, doc)
 }
 
 /// The settings in this category.
@@ -20,7 +20,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Kind::Int,
         Some("1000"),
         Rule::AtLeast(0),
-        Update::ClusterWide,
+        UpdateMode::ClusterWide,
         Effect::Full,
         "The minimum time between assignment updates for a consumer group.",
     ),
@@ -37,7 +37,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
             ],
             empty: false,
         },
-        Update::ReadOnly,
+        UpdateMode::ReadOnly,
         Effect::Full,
         "The server-side assignors that members can request; the first is the default.",
     ),
@@ -76,7 +76,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Kind::String,
         Some("bidirectional"),
         Rule::OneOfAnyCase(&["bidirectional", "disabled", "downgrade", "upgrade"]),
-        Update::ReadOnly,
+        UpdateMode::ReadOnly,
         Effect::Full,
         "The protocol migrations allowed for a non-empty group: upgrade converts classic to \
          consumer, and downgrade does the reverse.",
@@ -118,7 +118,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Kind::List,
         Some("classic,consumer,streams"),
         Rule::ListOf { items: &["consumer", "classic", "share", "streams"], empty: false },
-        Update::ReadOnly,
+        UpdateMode::ReadOnly,
         Effect::Full,
         "The enabled group protocols, which must include classic.",
     ),

@@ -2,7 +2,7 @@
 
 use ottla_settings::{Effect, Kind, Rule};
 
-use super::{BrokerKey, Update, key};
+use super::{BrokerKey, UpdateMode, key};
 
 /// The settings in this category.
 pub(super) static KEYS: &[BrokerKey] = &[
@@ -11,7 +11,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Kind::Long,
         Some("3600000"),
         Rule::AtLeast(1),
-        Update::ReadOnly,
+        UpdateMode::ReadOnly,
         Effect::Full,
         "How often the controller removes delegation tokens that have expired.",
     ),
@@ -20,7 +20,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Kind::Long,
         Some("86400000"),
         Rule::AtLeast(1),
-        Update::ReadOnly,
+        UpdateMode::ReadOnly,
         Effect::Full,
         "How long a delegation token is valid after it is created or renewed.",
     ),
@@ -29,7 +29,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Kind::Long,
         Some("604800000"),
         Rule::AtLeast(1),
-        Update::ReadOnly,
+        UpdateMode::ReadOnly,
         Effect::Full,
         "The maximum lifetime of a delegation token, including renewals.",
     ),
@@ -38,7 +38,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Kind::Password,
         None,
         Rule::Any,
-        Update::ReadOnly,
+        UpdateMode::ReadOnly,
         Effect::Full,
         "The secret used to generate and verify delegation tokens, which must be the same on \
          every node; tokens are disabled if it is not set.",

@@ -11,7 +11,7 @@ use crate::config::topic::{Synonym, Unit};
 
 /// The dynamic update mode of a broker setting (KIP-226).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Update {
+pub enum UpdateMode {
     ReadOnly,
     PerBroker,
     ClusterWide,
@@ -21,20 +21,20 @@ pub enum Update {
 #[derive(Clone, Copy, Debug)]
 pub struct BrokerKey {
     pub key: Key,
-    pub update: Update,
+    pub update: UpdateMode,
 }
 
 /// Why thread counts and queue sizes have no effect.
-pub(super) const TASKS: &str = "all connections run as tasks on one scheduler that uses every core";
+pub(super) const THREAD_SETTINGS_REASON: &str = "all connections run as tasks on one scheduler that uses every core";
 /// Why listeners cannot be started early.
-pub(super) const AT_ONCE: &str = "a listener opens once the node has read its metadata log";
+pub(super) const EARLY_START_REASON: &str = "a listener opens once the node has read its metadata log";
 
 pub(super) const fn key(
     name: &'static str,
     kind: Kind,
     default: Option<&'static str>,
     rule: Rule,
-    update: Update,
+    update: UpdateMode,
     effect: Effect,
     doc: &'static str,
 ) -> BrokerKey {
@@ -87,7 +87,7 @@ pub const QUOTAS: [&str; 3] = [
 #[must_use]
 pub fn dynamic() -> Vec<&'static str> {
     let own = all()
-        .filter(|entry| entry.update != Update::ReadOnly)
+        .filter(|entry| entry.update != UpdateMode::ReadOnly)
         .map(|entry| entry.key.name)
         .filter(|name| !name.starts_with("ottla."));
     let others = [absent::DYNAMIC, &DYNAMIC_IN_KAFKA, &QUOTAS].concat();
@@ -104,7 +104,7 @@ const fn same(name: &'static str) -> Synonym {
 /// Returns true for authorizer settings, which Kafka's broker configuration does not define.
 /// DescribeConfigs lists them only if they are set, and hides their values.
 #[must_use]
-pub fn is_of_plug_in(name: &str) -> bool {
+pub fn is_plugin_setting(name: &str) -> bool {
     ["allow.everyone.if.no.acl.found", "super.users"].contains(&name)
 }
 

@@ -29,7 +29,7 @@ mod streams_groups;
 mod tls;
 mod transactions;
 
-pub use keys::{BrokerKey, QUOTAS, Update, all, dynamic, find, is_of_plug_in, synonyms};
+pub use keys::{BrokerKey, QUOTAS, UpdateMode, all, dynamic, find, is_plugin_setting, synonyms};
 
 pub(super) use keys::PROTOCOLS;
-use keys::{AT_ONCE, TASKS, key};
+use keys::{EARLY_START_REASON, THREAD_SETTINGS_REASON, key};

@@ -2,7 +2,7 @@
 
 use ottla_settings::{Effect, Kind, Rule};
 
-use super::{BrokerKey, Update, key};
+use super::{BrokerKey, UpdateMode, key};
 
 /// The settings in this category.
 pub(super) static KEYS: &[BrokerKey] = &[
@@ -11,7 +11,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Kind::Int,
         Some("11"),
         Rule::AtLeast(1),
-        Update::ReadOnly,
+        UpdateMode::ReadOnly,
         Effect::Full,
         "The number of windows for controller mutation quotas, which determines how many \
          partitions a client can create or delete in a burst.",
@@ -21,7 +21,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Kind::Int,
         Some("1"),
         Rule::AtLeast(1),
-        Update::ReadOnly,
+        UpdateMode::ReadOnly,
         Effect::Full,
         "The length of each window for controller mutation quotas.",
     ),
@@ -30,7 +30,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Kind::Int,
         Some("2147483647"),
         Rule::AtLeast(0),
-        Update::ClusterWide,
+        UpdateMode::ClusterWide,
         Effect::Full,
         "The maximum number of new connections that the broker accepts per second.",
     ),
@@ -39,7 +39,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Kind::Int,
         Some("11"),
         Rule::AtLeast(1),
-        Update::ReadOnly,
+        UpdateMode::ReadOnly,
         Effect::Full,
         "The number of windows over which rates are measured for client quotas.",
     ),
@@ -48,7 +48,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Kind::Int,
         Some("1"),
         Rule::AtLeast(1),
-        Update::ReadOnly,
+        UpdateMode::ReadOnly,
         Effect::Full,
         "The length of each window for client quotas.",
     ),

@@ -2,7 +2,7 @@
 
 use ottla_settings::{Effect, Kind, Rule};
 
-use super::{BrokerKey, Update, key};
+use super::{BrokerKey, UpdateMode, key};
 
 /// Defines an integer setting that is read only at startup.
 const fn fixed(
@@ -11,7 +11,7 @@ const fn fixed(
     rule: Rule,
     doc: &'static str,
 ) -> BrokerKey {
-    key(name, Kind::Int, Some(default), rule, Update::ReadOnly, Effect::Full, doc)
+    key(name, Kind::Int, Some(default), rule, UpdateMode::ReadOnly, Effect::Full, doc)
 }
 
 /// Kafka's built-in replica selectors for consumer fetches.
@@ -25,7 +25,7 @@ const fn rate(name: &'static str, doc: &'static str) -> BrokerKey {
         Kind::Long,
         Some("9223372036854775807"),
         Rule::AtLeast(0),
-        Update::ClusterWide,
+        UpdateMode::ClusterWide,
         Effect::Full,
         doc,
     )
@@ -45,7 +45,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Kind::Boolean,
         Some("false"),
         Rule::Any,
-        Update::ReadOnly,
+        UpdateMode::ReadOnly,
         Effect::Full,
         "Whether a controller that is not a voter automatically joins the quorum.",
     ),
@@ -110,7 +110,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Kind::Int,
         Some("1"),
         Rule::AtLeast(1),
-        Update::ClusterWide,
+        UpdateMode::ClusterWide,
         Effect::Full,
         "The number of connections used to replicate from each source broker.",
     ),
@@ -151,7 +151,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Kind::String,
         None,
         Rule::OneOf(&[LEADER_SELECTOR, RACK_AWARE_SELECTOR]),
-        Update::ReadOnly,
+        UpdateMode::ReadOnly,
         Effect::Full,
         "Which replica consumers read from: the leader or, with RackAwareReplicaSelector, a \
          replica in the consumer's client.rack.",

@@ -2,7 +2,7 @@
 
 use ottla_settings::{Effect, Kind, Rule};
 
-use super::{BrokerKey, Update, key};
+use super::{BrokerKey, UpdateMode, key};
 
 /// The settings in this category.
 pub(super) static KEYS: &[BrokerKey] = &[
@@ -11,7 +11,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Kind::Int,
         Some("-1"),
         Rule::AtLeast(-1),
-        Update::ReadOnly,
+        UpdateMode::ReadOnly,
         Effect::Full,
         "How long the share coordinator accumulates records before appending them as a batch; \
          -1 appends them once the queued requests have been processed.",
@@ -21,7 +21,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Kind::Int,
         Some("300000"),
         Rule::AtLeast(1),
-        Update::ReadOnly,
+        UpdateMode::ReadOnly,
         Effect::Full,
         "How long a share partition can go without a snapshot before a new snapshot is written \
          so that older records can be pruned.",
@@ -31,7 +31,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Kind::Int,
         Some("5242880"),
         Rule::AtLeast(1),
-        Update::ReadOnly,
+        UpdateMode::ReadOnly,
         Effect::Full,
         "How many bytes are read at a time while the state of share partitions is loaded.",
     ),
@@ -40,7 +40,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Kind::Int,
         Some("500"),
         Rule::Between(0, 500),
-        Update::ReadOnly,
+        UpdateMode::ReadOnly,
         Effect::Full,
         "The number of update records written for a share partition between snapshots.",
     ),
@@ -49,7 +49,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Kind::Int,
         Some("0"),
         Rule::Any,
-        Update::ReadOnly,
+        UpdateMode::ReadOnly,
         Effect::Full,
         "The codec of the share group state topic: 0 none, 1 gzip, 2 snappy, 3 lz4, 4 zstd.",
     ),
@@ -58,7 +58,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Kind::Short,
         Some("2"),
         Rule::AtLeast(1),
-        Update::ReadOnly,
+        UpdateMode::ReadOnly,
         Effect::Full,
         "The min.insync.replicas of the share group state topic.",
     ),
@@ -67,7 +67,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Kind::Int,
         Some("50"),
         Rule::AtLeast(1),
-        Update::ReadOnly,
+        UpdateMode::ReadOnly,
         Effect::Full,
         "How many partitions the share group state topic is created with.",
     ),
@@ -76,7 +76,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Kind::Int,
         Some("300000"),
         Rule::AtLeast(1),
-        Update::ReadOnly,
+        UpdateMode::ReadOnly,
         Effect::Full,
         "How often obsolete records are pruned from the share group state topic.",
     ),
@@ -85,7 +85,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Kind::Short,
         Some("3"),
         Rule::AtLeast(1),
-        Update::ReadOnly,
+        UpdateMode::ReadOnly,
         Effect::Full,
         "How many replicas the share group state topic is created with.",
     ),
@@ -94,7 +94,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Kind::Int,
         Some("104857600"),
         Rule::AtLeast(1),
-        Update::ReadOnly,
+        UpdateMode::ReadOnly,
         Effect::Full,
         "The segment size of the share group state topic.",
     ),
@@ -103,7 +103,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Kind::Int,
         Some("5000"),
         Rule::AtLeast(1),
-        Update::ReadOnly,
+        UpdateMode::ReadOnly,
         Effect::Full,
         "How long a write to the share group state topic waits to be replicated.",
     ),

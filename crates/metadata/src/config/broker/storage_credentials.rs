@@ -2,7 +2,7 @@
 
 use ottla_settings::{Effect, Kind, Rule};
 
-use super::{BrokerKey, Update, key};
+use super::{BrokerKey, UpdateMode, key};
 
 pub(super) static KEYS: &[BrokerKey] = &[
     key(
@@ -10,7 +10,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Kind::Password,
         None,
         Rule::Any,
-        Update::ReadOnly,
+        UpdateMode::ReadOnly,
         Effect::Full,
         "The key of the Azure storage account; without it or a SAS token, the AZURE_ variables or the managed identity apply.",
     ),
@@ -19,7 +19,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Kind::Password,
         None,
         Rule::Any,
-        Update::ReadOnly,
+        UpdateMode::ReadOnly,
         Effect::Full,
         "A shared access signature for the Azure container, with the permissions racwdl.",
     ),
@@ -28,7 +28,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Kind::String,
         None,
         Rule::Any,
-        Update::ReadOnly,
+        UpdateMode::ReadOnly,
         Effect::Full,
         "The JSON key file of a service account for Google Cloud Storage; the application default credentials apply when not set.",
     ),

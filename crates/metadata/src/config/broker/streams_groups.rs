@@ -2,15 +2,15 @@
 
 use ottla_settings::{Effect, Kind, Rule};
 
-use super::{BrokerKey, Update, key};
+use super::{BrokerKey, UpdateMode, key};
 
 const fn number(
     name: &'static str,
     default: &'static str,
-    least: i64,
+    min: i64,
     doc: &'static str,
 ) -> BrokerKey {
-    key(name, Kind::Int, Some(default), Rule::AtLeast(least), Update::ReadOnly, Effect::Full, doc)
+    key(name, Kind::Int, Some(default), Rule::AtLeast(min), UpdateMode::ReadOnly, Effect::Full, doc)
 }
 
 /// The settings in this category.
@@ -20,7 +20,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Kind::Int,
         Some("1000"),
         Rule::AtLeast(0),
-        Update::ClusterWide,
+        UpdateMode::ClusterWide,
         Effect::Full,
         "The minimum time between assignment updates for a streams group.",
     ),
@@ -29,7 +29,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Kind::List,
         Some("sticky"),
         Rule::ListOf { items: &["sticky"], empty: false },
-        Update::ReadOnly,
+        UpdateMode::ReadOnly,
         Effect::Full,
         "The task assignors that streams groups can use.",
     ),
@@ -104,7 +104,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Kind::List,
         Some(""),
         Rule::Any,
-        Update::ReadOnly,
+        UpdateMode::ReadOnly,
         Effect::Full,
         "The client tags that streams group members must have; members are notified of missing \
          tags.",

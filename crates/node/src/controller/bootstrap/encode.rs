@@ -11,7 +11,7 @@ use ottla_wire::messages::{
 };
 use ottla_wire::records::{BatchBuilder, BatchOptions, ControlType, control_batch};
 
-type Outcome<T> = Result<T, Box<dyn std::error::Error>>;
+type EncodeResult<T> = Result<T, Box<dyn std::error::Error>>;
 
 /// A voter in the controller quorum and its address.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -27,12 +27,12 @@ pub struct Voter {
 ///
 /// # Errors
 /// A name is too long for a record.
-pub fn first_records<'a>(
+pub fn bootstrap_checkpoint<'a>(
     levels: impl IntoIterator<Item = (&'a str, i16)>,
     credentials: &[UserScramCredentialRecord],
     now_ms: i64,
-) -> Outcome<Bytes> {
-    let mut file = Checkpoint::begin(now_ms);
+) -> EncodeResult<Bytes> {
+    let mut file = Checkpoint::new(now_ms);
     file.control(&[(ControlType::SnapshotHeader, header(0)?)])?;
     let mut records = BatchBuilder::new(file.options());
     let level = |(name, feature_level): (&str, i16)| {
@@ -48,7 +48,7 @@ pub fn first_records<'a>(
         file.next_offset += 1;
     }
     file.bytes.extend_from_slice(&records.build()?);
-    file.end()
+    file.finish()
 }
 
 /// Encodes the initial snapshot of the metadata log, which holds the voter set. `listener` is the
@@ -56,7 +56,7 @@ pub fn first_records<'a>(
 ///
 /// # Errors
 /// A name is too long for a record.
-pub fn voters(kraft_version: i16, voters: &[Voter], listener: &str, now_ms: i64) -> Outcome<Bytes> {
+pub fn voters(kraft_version: i16, voters: &[Voter], listener: &str, now_ms: i64) -> EncodeResult<Bytes> {
     let version =
         KRaftVersionRecord { k_raft_version: kraft_version, ..KRaftVersionRecord::default() };
     let record = |voter: &Voter| VoterRecord {
@@ -77,16 +77,16 @@ pub fn voters(kraft_version: i16, voters: &[Voter], listener: &str, now_ms: i64)
     };
     let set =
         VotersRecord { voters: voters.iter().map(record).collect(), ..VotersRecord::default() };
-    let mut file = Checkpoint::begin(now_ms);
+    let mut file = Checkpoint::new(now_ms);
     file.control(&[
         (ControlType::SnapshotHeader, header(now_ms)?),
         (ControlType::KRaftVersion, version.encode_to_bytes(0)?),
         (ControlType::KRaftVoters, set.encode_to_bytes(0)?),
     ])?;
-    file.end()
+    file.finish()
 }
 
-fn header(last_contained_log_timestamp: i64) -> Outcome<Bytes> {
+fn header(last_contained_log_timestamp: i64) -> EncodeResult<Bytes> {
     let record = SnapshotHeaderRecord { last_contained_log_timestamp, ..Default::default() };
     Ok(record.encode_to_bytes(0)?)
 }
@@ -99,7 +99,7 @@ struct Checkpoint {
 }
 
 impl Checkpoint {
-    fn begin(now_ms: i64) -> Self {
+    fn new(now_ms: i64) -> Self {
         Self { bytes: BytesMut::new(), next_offset: 0, now_ms }
     }
 
@@ -111,7 +111,7 @@ impl Checkpoint {
         }
     }
 
-    fn control(&mut self, records: &[(ControlType, Bytes)]) -> Outcome<()> {
+    fn control(&mut self, records: &[(ControlType, Bytes)]) -> EncodeResult<()> {
         let records: Vec<(ControlType, &[u8])> =
             records.iter().map(|(kind, value)| (*kind, value.as_ref())).collect();
         self.bytes.extend_from_slice(&control_batch(self.options(), self.now_ms, &records)?);
@@ -119,7 +119,7 @@ impl Checkpoint {
         Ok(())
     }
 
-    fn end(mut self) -> Outcome<Bytes> {
+    fn finish(mut self) -> EncodeResult<Bytes> {
         let footer = SnapshotFooterRecord::default().encode_to_bytes(0)?;
         self.control(&[(ControlType::SnapshotFooter, footer)])?;
         Ok(self.bytes.freeze())

@@ -9,7 +9,7 @@ mod encode;
 mod format;
 mod read;
 
-pub use encode::{Voter, first_records, voters};
+pub use encode::{Voter, bootstrap_checkpoint, voters};
 pub(crate) use format::KRAFT_VERSION;
 pub use format::{FIRST_SNAPSHOT, MetadataFormat, listener_name, own_voter};
 pub use read::BootstrapRecords;

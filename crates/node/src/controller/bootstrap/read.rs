@@ -17,7 +17,7 @@ use crate::error::StartError;
 use crate::metadata_log::DIRECTORY;
 use crate::metadata_log::log::decode;
 
-const FORMER_FILE_NAME: &str = "bootstrap.checkpoint";
+const LEGACY_FILE_NAME: &str = "bootstrap.checkpoint";
 
 /// Far more than feature levels and the credentials of a few users need.
 const FILE_BYTES_MAX: u64 = 16 << 20;
@@ -39,7 +39,7 @@ impl BootstrapRecords {
     pub fn read(disk: &dyn Disk, directory: &Path) -> Result<Self, StartError> {
         let first = read_records(disk, &directory.join(DIRECTORY).join(FIRST_SNAPSHOT))?;
         let records = if first.is_empty() {
-            read_records(disk, &directory.join(FORMER_FILE_NAME))?
+            read_records(disk, &directory.join(LEGACY_FILE_NAME))?
         } else {
             first
         };
@@ -63,16 +63,16 @@ fn read_records(disk: &dyn Disk, path: &Path) -> Result<Vec<MetadataRecord>, Sta
         Err(error) if error.kind() == ErrorKind::NotFound => return Ok(Vec::new()),
         Err(error) => return Err(StartError::directory_failed(path, &error)),
     };
-    let damaged = |detail: String| {
+    let corrupt = |detail: String| {
         StartError::directory(path, detail)
             .hint("format the directory again: `ottla storage format`")
     };
     let mut records = Vec::new();
     for batch in Batches::new(bytes.into()) {
-        let batch = batch.map_err(|error| damaged(error.to_string()))?;
-        batch.check_crc().map_err(|error| damaged(error.to_string()))?;
+        let batch = batch.map_err(|error| corrupt(error.to_string()))?;
+        batch.check_crc().map_err(|error| corrupt(error.to_string()))?;
         if !batch.view().header().attributes.is_control() {
-            let decoded = decode(&batch).map_err(damaged)?;
+            let decoded = decode(&batch).map_err(corrupt)?;
             records.extend(decoded.into_iter().map(|(_, record)| record));
         }
     }

@@ -16,26 +16,26 @@ const API_VERSIONS_REQUEST: [u8; 14] = [0, 0, 0, 10, 0, 18, 0, 0, 0, 0, 0, 0, 25
 
 /// The reaction that proves a listener's process alive.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Sign {
+pub(super) enum Probe {
     /// An accepted connection.
     Connection,
     /// A response within this timeout.
-    Answer(Duration),
+    Response(Duration),
 }
 
 /// Returns true if any of the broker's listeners passes the probe, or if the broker has no
 /// listeners.
-pub(super) async fn passes_probe(broker: &BrokerImage, sign: Sign) -> bool {
+pub(super) async fn passes_probe(broker: &BrokerImage, probe: Probe) -> bool {
     for endpoint in &broker.endpoints {
         let connecting = TcpStream::connect((endpoint.host.as_str(), endpoint.port));
-        let is_there = match (timeout(CONNECT_TIMEOUT, connecting).await, sign) {
+        let is_alive = match (timeout(CONNECT_TIMEOUT, connecting).await, probe) {
             (Ok(Err(error)), _) if error.kind() == ErrorKind::ConnectionRefused => false,
-            (Ok(Ok(stream)), Sign::Answer(wait_max)) => answers(stream, wait_max).await,
+            (Ok(Ok(stream)), Probe::Response(wait_max)) => responds(stream, wait_max).await,
             (Ok(_), _) => true,
             // The host is unreachable or powered off.
-            (Err(_), sign) => sign == Sign::Connection,
+            (Err(_), probe) => probe == Probe::Connection,
         };
-        if is_there {
+        if is_alive {
             return true;
         }
     }
@@ -43,12 +43,12 @@ pub(super) async fn passes_probe(broker: &BrokerImage, sign: Sign) -> bool {
 }
 
 /// Returns true if the peer reacts in any way.
-async fn answers(mut stream: TcpStream, wait_max: Duration) -> bool {
-    let asking = async {
+async fn responds(mut stream: TcpStream, wait_max: Duration) -> bool {
+    let exchange = async {
         stream.write_all(&API_VERSIONS_REQUEST).await?;
         stream.read(&mut [0]).await
     };
-    timeout(wait_max, asking).await.is_ok()
+    timeout(wait_max, exchange).await.is_ok()
 }
 
 /// Connects to the first of the broker's listeners that accepts a connection.
@@ -63,7 +63,7 @@ pub(super) async fn connection_to(broker: &BrokerImage) -> Option<TcpStream> {
 }
 
 /// Waits until the connection is closed.
-pub(super) async fn ended(mut stream: TcpStream) {
+pub(super) async fn wait_for_close(mut stream: TcpStream) {
     // A listener sends nothing unsolicited.
     while matches!(stream.read(&mut [0; 64]).await, Ok(count) if count > 0) {}
 }
@@ -96,17 +96,17 @@ mod tests {
             let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
             listener.local_addr().expect("bound").port()
         };
-        assert!(passes_probe(&broker(&[closed, port]), Sign::Connection).await);
-        assert!(!passes_probe(&broker(&[closed]), Sign::Connection).await);
-        let answer = Sign::Answer(CONNECT_TIMEOUT);
-        assert!(passes_probe(&broker(&[]), answer).await, "nothing is known of it");
+        assert!(passes_probe(&broker(&[closed, port]), Probe::Connection).await);
+        assert!(!passes_probe(&broker(&[closed]), Probe::Connection).await);
+        let probe = Probe::Response(CONNECT_TIMEOUT);
+        assert!(passes_probe(&broker(&[]), probe).await, "nothing is known of it");
         // The operating system accepts connections for a suspended process, which never responds.
-        assert!(!passes_probe(&broker(&[port]), answer).await);
+        assert!(!passes_probe(&broker(&[port]), probe).await);
         let closing = TcpListener::bind("127.0.0.1:0").await.expect("a port");
         let port = closing.local_addr().expect("bound").port();
         tokio::spawn(async move { drop(closing.accept().await) });
         assert!(
-            passes_probe(&broker(&[port]), answer).await,
+            passes_probe(&broker(&[port]), probe).await,
             "the end of a connection is an answer"
         );
     }

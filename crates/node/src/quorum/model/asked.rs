@@ -4,7 +4,7 @@ use ottla_controller::Request;
 use ottla_ids::{BrokerEpoch, NodeId};
 use ottla_metadata::image::VersionRange;
 use ottla_metadata::version::SUPPORTED_FEATURES;
-use ottla_sim::Dice;
+use ottla_sim::SimRng;
 use ottla_wire::Uuid;
 use ottla_wire::messages::broker_registration_request::{Feature, Listener};
 use ottla_wire::messages::{BrokerHeartbeatRequest, BrokerRegistrationRequest, RequestBody};
@@ -12,7 +12,7 @@ use ottla_wire::messages::{BrokerHeartbeatRequest, BrokerRegistrationRequest, Re
 use super::hosts::CLUSTER_ID;
 
 /// A request and its version.
-pub type Asked = (RequestBody, i16);
+pub type VersionedRequest = (RequestBody, i16);
 
 /// The process that registers.
 #[derive(Clone, Copy, Debug)]
@@ -24,7 +24,7 @@ pub struct Registrant {
     pub previous_epoch: BrokerEpoch,
 }
 
-pub fn registration(registrant: Registrant) -> Asked {
+pub fn registration(registrant: Registrant) -> VersionedRequest {
     let feature = |(name, range): &(&str, VersionRange)| Feature {
         name: (*name).to_owned(),
         min_supported_version: range.min,
@@ -45,17 +45,17 @@ pub fn registration(registrant: Registrant) -> Asked {
     (request.into(), 4)
 }
 
-/// Builds a heartbeat for a broker that has read the metadata up to `read_up_to`.
+/// Builds a heartbeat for a broker that has read the metadata up to `metadata_offset`.
 pub fn heartbeat(
     broker_id: NodeId,
     epoch: BrokerEpoch,
-    read_up_to: i64,
+    metadata_offset: i64,
     want_shut_down: bool,
-) -> Asked {
+) -> VersionedRequest {
     let request = BrokerHeartbeatRequest {
         broker_id: broker_id.0,
         broker_epoch: epoch.0,
-        current_metadata_offset: read_up_to,
+        current_metadata_offset: metadata_offset,
         want_shut_down,
         ..BrokerHeartbeatRequest::default()
     };
@@ -63,6 +63,6 @@ pub fn heartbeat(
 }
 
 /// Converts a wire request to a controller request.
-pub fn request((body, version): Asked, dice: &Dice) -> Request {
-    Request::call(body, version, [dice.below(u64::MAX), dice.below(u64::MAX)])
+pub fn request((body, version): VersionedRequest, rng: &SimRng) -> Request {
+    Request::call(body, version, [rng.below(u64::MAX), rng.below(u64::MAX)])
 }

@@ -15,11 +15,11 @@ use ottla_wire::messages::assign_replicas_to_dirs_request::DirectoryData;
 use ottla_wire::messages::{AlterPartitionRequest, ResponseBody};
 use tokio::sync::oneshot::error::TryRecvError;
 
-use super::asked::{Asked, Registrant, heartbeat, registration};
+use super::asked::{VersionedRequest, Registrant, heartbeat, registration};
 use super::brokers::TOPIC;
-use super::clients::Answer;
+use super::clients::ResponseReceiver;
 use super::network::{Exchange, ProcessId};
-use crate::membership::in_sync_changes::{Proposals, settle, topics};
+use crate::membership::in_sync_changes::{Proposals, apply_decisions, topics};
 
 /// Time after which a request counts as lost.
 const REQUEST_TIMEOUT_MS: i64 = 700;
@@ -33,19 +33,19 @@ const SHRINK_MS: i64 = 500;
 /// A request to the controller.
 pub enum BrokerRequest {
     Register(Registrant),
-    Heartbeat { broker_id: NodeId, epoch: BrokerEpoch, read_up_to: i64, leaves: bool },
-    ChangeInSyncSets { broker_id: NodeId, epoch: BrokerEpoch, proposals: Proposals },
+    Heartbeat { broker_id: NodeId, epoch: BrokerEpoch, metadata_offset: i64, wants_shutdown: bool },
+    AlterPartition { broker_id: NodeId, epoch: BrokerEpoch, proposals: Proposals },
     AssignDirectories { broker_id: NodeId, epoch: BrokerEpoch, directories: Vec<DirectoryData> },
 }
 
 impl BrokerRequest {
-    pub fn request(&self) -> Asked {
+    pub fn request(&self) -> VersionedRequest {
         match self {
             Self::Register(registrant) => registration(*registrant),
-            Self::Heartbeat { broker_id, epoch, read_up_to, leaves } => {
-                heartbeat(*broker_id, *epoch, *read_up_to, *leaves)
+            Self::Heartbeat { broker_id, epoch, metadata_offset, wants_shutdown } => {
+                heartbeat(*broker_id, *epoch, *metadata_offset, *wants_shutdown)
             }
-            Self::ChangeInSyncSets { broker_id, epoch, proposals } => {
+            Self::AlterPartition { broker_id, epoch, proposals } => {
                 let request = AlterPartitionRequest {
                     broker_id: broker_id.0,
                     broker_epoch: epoch.0,
@@ -64,12 +64,12 @@ impl BrokerRequest {
 /// An in-flight request.
 struct InFlightRequest {
     broker_request: BrokerRequest,
-    answer: Answer,
+    response: ResponseReceiver,
     since: i64,
 }
 
 /// An in-flight fetch for a partition.
-struct Fetching {
+struct InFlightFetch {
     number: u64,
     leader_epoch: LeaderEpoch,
     since: i64,
@@ -81,17 +81,17 @@ pub struct BrokerProcess {
     /// The broker epoch, once registered.
     pub epoch: Option<BrokerEpoch>,
     /// True once a controlled shutdown has been requested.
-    pub leaves: bool,
+    pub wants_shutdown: bool,
     /// True once leadership has moved to other brokers.
-    pub has_left: bool,
+    pub may_shut_down: bool,
     registrant: Registrant,
     /// Replicas with missing logs that have not been reported to the controller yet.
     lost: Vec<DirectoryData>,
     /// True once all lost replicas are reported. The broker participates only after that.
     has_reported_lost: bool,
     image: Arc<MetadataImage>,
-    under_way: Vec<InFlightRequest>,
-    fetching: BTreeMap<i32, Fetching>,
+    in_flight: Vec<InFlightRequest>,
+    fetching: BTreeMap<i32, InFlightFetch>,
     fetches: u64,
     heartbeat_at: i64,
     shrink_at: i64,
@@ -99,8 +99,8 @@ pub struct BrokerProcess {
 
 impl fmt::Debug for BrokerProcess {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let read_up_to = self.image.provenance.offset;
-        write!(formatter, "{:?} of epoch {:?} at {read_up_to}", self.id, self.epoch)
+        let metadata_offset = self.image.provenance.offset;
+        write!(formatter, "{:?} of epoch {:?} at {metadata_offset}", self.id, self.epoch)
     }
 }
 
@@ -125,13 +125,13 @@ impl BrokerProcess {
             id: (broker.id, number),
             partitions,
             epoch: None,
-            leaves: false,
-            has_left: false,
+            wants_shutdown: false,
+            may_shut_down: false,
             registrant,
             lost: Vec::new(),
             has_reported_lost: false,
             image: Arc::new(MetadataImage::empty()),
-            under_way: Vec::new(),
+            in_flight: Vec::new(),
             fetching: BTreeMap::new(),
             fetches: 0,
             heartbeat_at: 0,
@@ -145,7 +145,7 @@ impl BrokerProcess {
 
     /// Applies a newer image. As in a real node, the first image applied includes the broker's
     /// registration.
-    pub fn follow(&mut self, image: &Arc<MetadataImage>, now_ms: i64) {
+    pub fn apply_image(&mut self, image: &Arc<MetadataImage>, now_ms: i64) {
         let offset = image.provenance.offset;
         let is_registered = self.epoch.is_some_and(|epoch| epoch.0 <= offset);
         let known = self.image.provenance.offset;
@@ -168,70 +168,70 @@ impl BrokerProcess {
     }
 
     /// Processes the controller responses that were not lost, and returns the next requests.
-    pub fn next_requests(&mut self, now: i64, hears: bool) -> Vec<BrokerRequest> {
-        self.take_answers(now, hears);
+    pub fn next_requests(&mut self, now: i64, can_receive: bool) -> Vec<BrokerRequest> {
+        self.take_responses(now, can_receive);
         let broker_id = self.id.0;
         let Some(epoch) = self.epoch else {
-            let registers = !self.under_way.is_empty();
+            let registers = !self.in_flight.is_empty();
             return if registers {
                 Vec::new()
             } else {
                 vec![BrokerRequest::Register(self.registrant)]
             };
         };
-        let mut errands = Vec::new();
+        let mut requests = Vec::new();
         let is_assigning = self.is_in_flight(|broker_request| {
             matches!(broker_request, BrokerRequest::AssignDirectories { .. })
         });
         if !self.has_reported_lost {
             if !is_assigning && !self.lost.is_empty() {
                 let directories = std::mem::take(&mut self.lost);
-                errands.push(BrokerRequest::AssignDirectories { broker_id, epoch, directories });
+                requests.push(BrokerRequest::AssignDirectories { broker_id, epoch, directories });
             }
-            return errands;
+            return requests;
         }
         if !is_assigning && let Some(directories) = self.partitions.next_assignments() {
-            errands.push(BrokerRequest::AssignDirectories { broker_id, epoch, directories });
+            requests.push(BrokerRequest::AssignDirectories { broker_id, epoch, directories });
         }
         if now >= self.heartbeat_at {
             self.heartbeat_at = now + HEARTBEAT_MS;
-            let read_up_to = self.image.provenance.offset;
-            errands.push(BrokerRequest::Heartbeat {
+            let metadata_offset = self.image.provenance.offset;
+            requests.push(BrokerRequest::Heartbeat {
                 broker_id,
                 epoch,
-                read_up_to,
-                leaves: self.leaves,
+                read_up_to: metadata_offset,
+                leaves: self.wants_shutdown,
             });
         }
         if now >= self.shrink_at {
             self.shrink_at = now + SHRINK_MS;
-            self.partitions.shrink_in_sync_sets();
+            self.partitions.maybe_shrink_isrs();
         }
         if !self.is_in_flight(|broker_request| {
-            matches!(broker_request, BrokerRequest::ChangeInSyncSets { .. })
+            matches!(broker_request, BrokerRequest::AlterPartition { .. })
         }) {
-            let proposals = self.partitions.take_in_sync_proposals();
+            let proposals = self.partitions.take_isr_proposals();
             if !proposals.is_empty() {
-                errands.push(BrokerRequest::ChangeInSyncSets { broker_id, epoch, proposals });
+                requests.push(BrokerRequest::AlterPartition { broker_id, epoch, proposals });
             }
         }
-        errands
+        requests
     }
 
-    fn is_in_flight(&self, is_meant: impl Fn(&BrokerRequest) -> bool) -> bool {
-        self.under_way.iter().any(|under_way| is_meant(&under_way.broker_request))
+    fn is_in_flight(&self, predicate: impl Fn(&BrokerRequest) -> bool) -> bool {
+        self.in_flight.iter().any(|in_flight| predicate(&in_flight.broker_request))
     }
 
     /// Records a sent request.
-    pub fn asked(&mut self, broker_request: BrokerRequest, answer: Answer, now: i64) {
-        self.under_way.push(InFlightRequest { broker_request, answer, since: now });
+    pub fn record_sent(&mut self, broker_request: BrokerRequest, response: ResponseReceiver, now: i64) {
+        self.in_flight.push(InFlightRequest { broker_request, response, since: now });
     }
 
     /// Handles a request that failed or reached no controller.
     pub fn failed(&self, broker_request: &BrokerRequest) {
-        if let BrokerRequest::ChangeInSyncSets { proposals, .. } = broker_request {
+        if let BrokerRequest::AlterPartition { proposals, .. } = broker_request {
             for (partition, _) in proposals {
-                self.partitions.propose_again(partition);
+                self.partitions.requeue_isr_proposal(partition);
             }
         }
     }
@@ -240,7 +240,7 @@ impl BrokerProcess {
     pub fn fetch(&mut self, index: i32, now: i64) -> Option<(NodeId, Exchange)> {
         let partition = self.partition(index)?;
         let (leader, leader_epoch) = partition.leader();
-        let is_awaited = |known: &Fetching| {
+        let is_awaited = |known: &InFlightFetch| {
             known.leader_epoch == leader_epoch && now < known.since + REQUEST_TIMEOUT_MS
         };
         if !leader.is_valid()
@@ -252,7 +252,7 @@ impl BrokerProcess {
         let fetch = next_fetch(&partition, leader_epoch)?;
         self.fetches += 1;
         let number = self.fetches;
-        self.fetching.insert(index, Fetching { number, leader_epoch, since: now });
+        self.fetching.insert(index, InFlightFetch { number, leader_epoch, since: now });
         let follower = self.id;
         let epoch = self.epoch?;
         Some((leader, Exchange { number, follower, epoch, partition: index, fetch }))
@@ -267,32 +267,32 @@ impl BrokerProcess {
         Some((self.partition(partition)?, fetch))
     }
 
-    fn take_answers(&mut self, now: i64, hears: bool) {
-        for mut under_way in std::mem::take(&mut self.under_way) {
-            let is_late = now >= under_way.since + REQUEST_TIMEOUT_MS;
-            match under_way.answer.try_recv() {
-                Err(TryRecvError::Empty) if !is_late => self.under_way.push(under_way),
-                Ok(Ok(Response::Body(response))) if hears => {
-                    self.answered(&under_way.broker_request, response);
+    fn take_responses(&mut self, now: i64, can_receive: bool) {
+        for mut in_flight in std::mem::take(&mut self.in_flight) {
+            let is_late = now >= in_flight.since + REQUEST_TIMEOUT_MS;
+            match in_flight.response.try_recv() {
+                Err(TryRecvError::Empty) if !is_late => self.in_flight.push(in_flight),
+                Ok(Ok(Response::Body(response))) if can_receive => {
+                    self.handle_response(&in_flight.broker_request, response);
                 }
-                _ => self.failed(&under_way.broker_request),
+                _ => self.failed(&in_flight.broker_request),
             }
         }
     }
 
-    fn answered(&mut self, broker_request: &BrokerRequest, response: ResponseBody) {
+    fn handle_response(&mut self, broker_request: &BrokerRequest, response: ResponseBody) {
         match (broker_request, response) {
             (BrokerRequest::Register(_), ResponseBody::BrokerRegistration(response)) => {
                 self.epoch =
                     (response.error_code == 0).then_some(BrokerEpoch(response.broker_epoch));
             }
-            (BrokerRequest::Heartbeat { leaves, .. }, ResponseBody::BrokerHeartbeat(response)) => {
-                self.has_left |= *leaves && response.should_shut_down;
+            (BrokerRequest::Heartbeat { wants_shutdown, .. }, ResponseBody::BrokerHeartbeat(response)) => {
+                self.may_shut_down |= *wants_shutdown && response.should_shut_down;
             }
             (
-                BrokerRequest::ChangeInSyncSets { proposals, .. },
+                BrokerRequest::AlterPartition { proposals, .. },
                 ResponseBody::AlterPartition(response),
-            ) if response.error_code == 0 => settle(&self.partitions, proposals, *response),
+            ) if response.error_code == 0 => apply_decisions(&self.partitions, proposals, *response),
             (
                 BrokerRequest::AssignDirectories { directories, .. },
                 ResponseBody::AssignReplicasToDirs(response),

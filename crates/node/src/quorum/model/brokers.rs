@@ -7,14 +7,14 @@ use std::sync::Arc;
 use ottla_ids::{BrokerEpoch, NodeId};
 use ottla_metadata::{MetadataImage, PartitionImage};
 use ottla_replicas::Partition;
-use ottla_replicas::fixture::replication::{SimulatedBroker, answer, take_in};
-use ottla_sim::Dice;
+use ottla_replicas::fixture::replication::{SimulatedBroker, handle_fetch, apply_response};
+use ottla_sim::SimRng;
 use ottla_wire::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
 use ottla_wire::messages::{CreateTopicsRequest, RequestBody, UnregisterBrokerRequest};
 use ottla_world::Clock as _;
 use ottla_world::memory::MemoryDisk;
 
-use super::asked::Asked;
+use super::asked::VersionedRequest;
 use super::broker_process::BrokerProcess;
 use super::hosts::Hosts;
 use super::ledger::Ledger;
@@ -41,7 +41,7 @@ struct Machine {
     /// The earliest time at which the process starts or resumes.
     idle_until: i64,
     /// True after a disk replacement, until the controller has unregistered the broker.
-    is_to_unregister: bool,
+    needs_unregistration: bool,
 }
 
 /// All brokers, and their clients.
@@ -60,14 +60,14 @@ pub struct Brokers {
 }
 
 impl Brokers {
-    pub fn new(hosts: &Hosts, dice: &Dice) -> Self {
+    pub fn new(hosts: &Hosts, rng: &SimRng) -> Self {
         let settings: BTreeMap<String, String> =
             SETTINGS.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect();
         let settings = Arc::new(settings);
         let machine = |id: NodeId| {
             let broker = SimulatedBroker {
                 id,
-                disk: MemoryDisk::new(dice.below(u64::MAX)),
+                disk: MemoryDisk::new(rng.below(u64::MAX)),
                 clock: hosts.clock(),
                 settings: Arc::clone(&settings),
             };
@@ -76,7 +76,7 @@ impl Brokers {
                 process: None,
                 starts: 0,
                 idle_until: 0,
-                is_to_unregister: false,
+                needs_unregistration: false,
             };
             (id, machine)
         };
@@ -92,22 +92,22 @@ impl Brokers {
     }
 
     /// Steps every broker and the producer after time has advanced.
-    pub fn go_on(&mut self, hosts: &mut Hosts, dice: &Dice) {
+    pub fn step(&mut self, hosts: &mut Hosts, rng: &SimRng) {
         let now = hosts.now();
-        create_topic(hosts, dice);
+        create_topic(hosts, rng);
         while let Some(message) = self.network.next(now) {
-            self.deliver(message, now, dice);
+            self.deliver(message, now, rng);
         }
         for id in BROKERS {
-            self.run(id, hosts, dice);
+            self.run(id, hosts, rng);
         }
         if self.is_producing
-            && let Some((process, partition)) = self.pick(now, dice)
+            && let Some((process, partition)) = self.pick(now, rng)
         {
-            self.ledger.send(process, &partition, dice);
+            self.ledger.send(process, &partition, rng);
         }
         let running = self.running().map(|process| process.id).collect();
-        self.ledger.take_answers(&running);
+        self.ledger.take_responses(&running);
         if now >= self.check_at {
             self.check_at = now + CHECK_MS;
             self.check();
@@ -120,28 +120,28 @@ impl Brokers {
 
     /// Injects a fault. No broker crashes while another is recovering lost records, because that
     /// could lose all copies.
-    pub fn fail(&mut self, hosts: &Hosts, dice: &Dice) {
-        let id = dice.pick(&BROKERS);
+    pub fn inject_fault(&mut self, hosts: &Hosts, rng: &SimRng) {
+        let id = rng.pick(&BROKERS);
         let now = hosts.now();
-        let may_end = self.recovering.is_none();
+        let may_kill = self.recovering.is_none();
         // A stopped disk is about to crash its broker too.
         let has_stopped = self.machines.values().any(|machine| machine.broker.disk.is_stopped());
-        let may_lose = may_end && !has_stopped && self.are_in_sync(hosts);
+        let may_lose = may_kill && !has_stopped && self.are_in_sync(hosts);
         let may_replace =
-            may_end && !self.is_replacing && !has_stopped && self.others_lead(hosts, id);
-        match dice.below(11) {
-            0 | 1 if may_end => self.end(id, now, dice),
+            may_kill && !self.is_replacing && !has_stopped && self.others_lead(hosts, id);
+        match rng.below(11) {
+            0 | 1 if may_kill => self.kill(id, now, rng),
             // Stop during a write or between writes.
-            2 if may_end => self.machine(id).broker.disk.stop_after(dice.below(20)),
-            3 if may_end => {
+            2 if may_kill => self.machine(id).broker.disk.stop_after(rng.below(20)),
+            3 if may_kill => {
                 if let Some(process) = &mut self.machine(id).process {
-                    process.leaves = true;
+                    process.wants_shutdown = true;
                 }
             }
-            4 | 5 if may_lose => self.lose_records(id, now, dice),
-            6 => self.machine(id).idle_until = now + dice.between(0, IDLE_MS),
-            7 if may_replace => self.replace_disk(id, now, dice),
-            _ => self.network.fail(&[CONTROLLERS, NodeId(1), NodeId(2), NodeId(3)], dice),
+            4 | 5 if may_lose => self.lose_records(id, now, rng),
+            6 => self.machine(id).idle_until = now + rng.between(0, IDLE_MS),
+            7 if may_replace => self.replace_disk(id, now, rng),
+            _ => self.network.inject_fault(&[CONTROLLERS, NodeId(1), NodeId(2), NodeId(3)], rng),
         }
     }
 
@@ -151,11 +151,11 @@ impl Brokers {
     }
 
     /// Heals all faults.
-    pub fn heal(&mut self, hosts: &Hosts, dice: &Dice) {
+    pub fn heal(&mut self, hosts: &Hosts, rng: &SimRng) {
         self.reconnect();
         for id in BROKERS {
             if self.machine(id).broker.disk.is_stopped() {
-                self.end(id, hosts.now(), dice);
+                self.kill(id, hosts.now(), rng);
             }
             let machine = self.machine(id);
             machine.broker.disk.stop_after(u64::MAX);
@@ -206,10 +206,10 @@ impl Brokers {
     }
 
     /// Picks a process that is not paused, and one of its partitions.
-    fn pick(&self, now: i64, dice: &Dice) -> Option<(ProcessId, Arc<Partition>)> {
-        let machine = &self.machines[&dice.pick(&BROKERS)];
+    fn pick(&self, now: i64, rng: &SimRng) -> Option<(ProcessId, Arc<Partition>)> {
+        let machine = &self.machines[&rng.pick(&BROKERS)];
         let process = machine.process.as_ref().filter(|_| now >= machine.idle_until)?;
-        let index = i32::try_from(dice.below(PARTITIONS.unsigned_abs().into())).ok()?;
+        let index = i32::try_from(rng.below(PARTITIONS.unsigned_abs().into())).ok()?;
         Some((process.id, process.partition(index)?))
     }
 
@@ -242,18 +242,18 @@ impl Brokers {
         BROKERS.iter().all(is_registered)
     }
 
-    fn run(&mut self, id: NodeId, hosts: &mut Hosts, dice: &Dice) {
+    fn run(&mut self, id: NodeId, hosts: &mut Hosts, rng: &SimRng) {
         let now = hosts.now();
         let machine = self.machines.get_mut(&id).expect("a known broker");
         if now < machine.idle_until {
             return;
         }
         if machine.broker.disk.is_stopped() {
-            return self.end(id, now, dice);
+            return self.kill(id, now, rng);
         }
-        if machine.is_to_unregister {
-            if is_unregistered(id, hosts, dice) {
-                machine.is_to_unregister = false;
+        if machine.needs_unregistration {
+            if is_unregistered(id, hosts, rng) {
+                machine.needs_unregistration = false;
                 self.recovering = None;
                 self.is_replacing = true;
             }
@@ -270,31 +270,31 @@ impl Brokers {
             return;
         };
         if let Some(image) = metadata_of(id, hosts) {
-            process.follow(&image, hosts.clock().now_ms());
+            process.apply_image(&image, hosts.clock().now_ms());
         }
-        let hears = !self.network.is_cut(CONTROLLERS, id);
-        let is_heard = !self.network.is_cut(id, CONTROLLERS);
-        for errand in process.next_requests(now, hears) {
-            match active_controller(hosts, dice).filter(|_| is_heard) {
+        let can_receive = !self.network.is_cut(CONTROLLERS, id);
+        let can_send = !self.network.is_cut(id, CONTROLLERS);
+        for request in process.next_requests(now, can_receive) {
+            match active_controller(hosts, rng).filter(|_| can_send) {
                 Some(controller) => {
-                    let answer = hosts.ask(controller, errand.request(), dice);
-                    process.asked(errand, answer, now);
+                    let response = hosts.send_request(controller, request.request(), rng);
+                    process.record_sent(request, response, now);
                 }
-                None => process.failed(&errand),
+                None => process.failed(&request),
             }
         }
-        if process.has_left {
+        if process.may_shut_down {
             let epoch = process.epoch.unwrap_or(BrokerEpoch::NONE);
             process.partitions.shutdown(epoch, hosts.clock().now_ms());
-            return self.end(id, now, dice);
+            return self.kill(id, now, rng);
         }
         for index in 0..PARTITIONS {
             let Some((leader, exchange)) = process.fetch(index, now) else { continue };
-            self.network.send(id, Message::Fetch { leader, exchange }, now, dice);
+            self.network.send(id, Message::Fetch { leader, exchange }, now, rng);
         }
     }
 
-    fn deliver(&mut self, message: Message, now: i64, dice: &Dice) {
+    fn deliver(&mut self, message: Message, now: i64, rng: &SimRng) {
         let id = message.receiver();
         let machine = self.machines.get_mut(&id).expect("a known broker");
         if now < machine.idle_until && machine.process.is_some() {
@@ -306,52 +306,52 @@ impl Brokers {
             Message::Fetch { exchange, .. } => {
                 let Some(partition) = process.partition(exchange.partition) else { return };
                 let follower = (exchange.follower.0, exchange.epoch);
-                let answer = answer(&partition, &exchange.fetch, follower);
-                self.network.send(id, Message::Answer { exchange, answer }, now, dice);
+                let response = handle_fetch(&partition, &exchange.fetch, follower);
+                self.network.send(id, Message::Response { exchange, answer: response }, now, rng);
             }
-            Message::Answer { exchange, answer } if exchange.follower == process.id => {
+            Message::Response { exchange, response } if exchange.follower == process.id => {
                 if let Some((partition, fetch)) = process.fetched(exchange) {
-                    take_in(&partition, &fetch, answer, now_ms);
+                    apply_response(&partition, &fetch, response, now_ms);
                 }
             }
             // A response to a previous incarnation.
-            Message::Answer { .. } => {}
+            Message::Response { .. } => {}
         }
     }
 
     /// Kills a process. The page cache survives.
-    fn end(&mut self, id: NodeId, now: i64, dice: &Dice) {
+    fn kill(&mut self, id: NodeId, now: i64, rng: &SimRng) {
         let machine = self.machine(id);
         machine.broker.disk.kill();
         machine.process = None;
-        machine.idle_until = now + dice.between(0, IDLE_MS);
+        machine.idle_until = now + rng.between(0, IDLE_MS);
     }
 
     /// Cancels scheduled disk faults.
-    fn let_disks_work(&self) {
+    fn clear_disk_faults(&self) {
         for machine in self.machines.values() {
             machine.broker.disk.stop_after(u64::MAX);
         }
     }
 
     /// Kills a broker, unregisters it, and restarts it with an empty disk.
-    fn replace_disk(&mut self, id: NodeId, now: i64, dice: &Dice) {
-        self.let_disks_work();
-        self.end(id, now, dice);
+    fn replace_disk(&mut self, id: NodeId, now: i64, rng: &SimRng) {
+        self.clear_disk_faults();
+        self.kill(id, now, rng);
         let machine = self.machine(id);
-        machine.broker.disk = MemoryDisk::new(dice.below(u64::MAX));
-        machine.is_to_unregister = true;
+        machine.broker.disk = MemoryDisk::new(rng.below(u64::MAX));
+        machine.needs_unregistration = true;
         // Until it is unregistered, the broker could be elected if another broker crashes.
         self.recovering = Some(id);
     }
 
     /// Simulates a power failure or the loss of all files on a machine.
-    fn lose_records(&mut self, id: NodeId, now: i64, dice: &Dice) {
-        self.let_disks_work();
-        self.end(id, now, dice);
+    fn lose_records(&mut self, id: NodeId, now: i64, rng: &SimRng) {
+        self.clear_disk_faults();
+        self.kill(id, now, rng);
         let machine = self.machine(id);
-        if dice.one_in(3) {
-            machine.broker.disk = MemoryDisk::new(dice.below(u64::MAX));
+        if rng.one_in(3) {
+            machine.broker.disk = MemoryDisk::new(rng.below(u64::MAX));
         } else {
             machine.broker.disk.crash()
         }
@@ -372,14 +372,14 @@ fn newest(hosts: &Hosts) -> Option<Arc<MetadataImage>> {
 }
 
 /// Asks the controller to unregister a broker. Returns true once no node's metadata lists it.
-fn is_unregistered(id: NodeId, hosts: &mut Hosts, dice: &Dice) -> bool {
+fn is_unregistered(id: NodeId, hosts: &mut Hosts, rng: &SimRng) -> bool {
     let is_known = |(_, image): (NodeId, Arc<MetadataImage>)| image.broker(id).is_some();
     if newest(hosts).is_some() && !hosts.images().any(is_known) {
         return true;
     }
     let request = UnregisterBrokerRequest { broker_id: id.0, ..UnregisterBrokerRequest::default() };
     for controller in hosts.active().collect::<Vec<_>>() {
-        drop(hosts.ask(controller, (request.clone().into(), 0), dice));
+        drop(hosts.send_request(controller, (request.clone().into(), 0), rng));
     }
     false
 }
@@ -391,12 +391,12 @@ fn partitions(image: &MetadataImage) -> Vec<PartitionImage> {
 }
 
 /// Picks a node that believes it is the active controller.
-fn active_controller(hosts: &Hosts, dice: &Dice) -> Option<NodeId> {
+fn active_controller(hosts: &Hosts, rng: &SimRng) -> Option<NodeId> {
     let active: Vec<NodeId> = hosts.active().collect();
-    (!active.is_empty()).then(|| dice.pick(&active))
+    (!active.is_empty()).then(|| rng.pick(&active))
 }
 
-fn create_topic(hosts: &mut Hosts, dice: &Dice) {
+fn create_topic(hosts: &mut Hosts, rng: &SimRng) {
     let needs_topic = |image: &MetadataImage| {
         image.topics.by_name(TOPIC).is_none()
             && image.brokers.values().filter(|broker| broker.is_active()).count() == BROKERS.len()
@@ -417,8 +417,8 @@ fn create_topic(hosts: &mut Hosts, dice: &Dice) {
         ..CreatableTopic::default()
     };
     let request = CreateTopicsRequest { topics: vec![topic], ..CreateTopicsRequest::default() };
-    let asked: Asked = (RequestBody::from(request), 7);
+    let versioned: VersionedRequest = (RequestBody::from(request), 7);
     for id in hosts.active().collect::<Vec<_>>() {
-        drop(hosts.ask(id, asked.clone(), dice));
+        drop(hosts.send_request(id, versioned.clone(), rng));
     }
 }

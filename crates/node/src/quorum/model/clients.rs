@@ -5,27 +5,27 @@ use std::collections::BTreeSet;
 use ottla_controller::Response;
 use ottla_ids::{BrokerEpoch, NodeId};
 use ottla_metadata::MetadataImage;
-use ottla_sim::Dice;
+use ottla_sim::SimRng;
 use ottla_wire::messages::create_topics_request::CreatableTopic;
 use ottla_wire::messages::{CreateTopicsRequest, ResponseBody};
 use ottla_wire::{ErrorCode, Uuid};
 use tokio::sync::oneshot;
 
-use super::asked::{Asked, Registrant, heartbeat, registration};
+use super::asked::{VersionedRequest, Registrant, heartbeat, registration};
 use super::hosts::Hosts;
 
 const BROKERS: [i32; 3] = [1, 2, 3];
 
 /// A pending controller response.
-pub type Answer = oneshot::Receiver<Result<Response, ErrorCode>>;
+pub type ResponseReceiver = oneshot::Receiver<Result<Response, ErrorCode>>;
 
 /// All clients and their pending requests.
 #[derive(Default)]
 pub struct Clients {
     /// Epochs of the brokers' registrations.
     epochs: [Option<i64>; BROKERS.len()],
-    broker_requests: Vec<(usize, Answer)>,
-    topic_requests: Vec<(String, Answer)>,
+    broker_requests: Vec<(usize, ResponseReceiver)>,
+    topic_requests: Vec<(String, ResponseReceiver)>,
     next_topic: u64,
     created: BTreeSet<String>,
 }
@@ -38,13 +38,13 @@ impl Clients {
 
     /// Processes responses and sends the next requests to every controller that believes it is
     /// active.
-    pub fn go_on(&mut self, hosts: &mut Hosts, dice: &Dice) {
-        self.take_answers();
+    pub fn step(&mut self, hosts: &mut Hosts, rng: &SimRng) {
+        self.take_responses();
         let active: Vec<NodeId> = hosts.active().collect();
         for id in active {
             for broker in 0..BROKERS.len() {
-                let answer = hosts.ask(id, self.broker_request(broker), dice);
-                self.broker_requests.push((broker, answer));
+                let response = hosts.send_request(id, self.broker_request(broker), rng);
+                self.broker_requests.push((broker, response));
             }
             self.next_topic += 1;
             let name = format!("topic-{}", self.next_topic);
@@ -55,8 +55,8 @@ impl Clients {
                 ..CreatableTopic::default()
             };
             let request = CreateTopicsRequest { topics: vec![topic], ..Default::default() };
-            let answer = hosts.ask(id, (request.into(), 7), dice);
-            self.topic_requests.push((name, answer));
+            let response = hosts.send_request(id, (request.into(), 7), rng);
+            self.topic_requests.push((name, response));
         }
     }
 
@@ -68,11 +68,11 @@ impl Clients {
         }
     }
 
-    fn take_answers(&mut self) {
-        for (broker, mut answer) in std::mem::take(&mut self.broker_requests) {
-            let response = match answer.try_recv() {
+    fn take_responses(&mut self) {
+        for (broker, mut result) in std::mem::take(&mut self.broker_requests) {
+            let response = match result.try_recv() {
                 Err(oneshot::error::TryRecvError::Empty) => {
-                    self.broker_requests.push((broker, answer));
+                    self.broker_requests.push((broker, result));
                     continue;
                 }
                 Ok(Ok(response)) => response.into_body(),
@@ -88,10 +88,10 @@ impl Clients {
                 _ => {}
             }
         }
-        for (name, mut answer) in std::mem::take(&mut self.topic_requests) {
-            match answer.try_recv() {
+        for (name, mut result) in std::mem::take(&mut self.topic_requests) {
+            match result.try_recv() {
                 Err(oneshot::error::TryRecvError::Empty) => {
-                    self.topic_requests.push((name, answer))
+                    self.topic_requests.push((name, result))
                 }
                 Ok(Ok(Response::Body(ResponseBody::CreateTopics(response))))
                     if response.topics.iter().all(|topic| topic.error_code == 0) =>
@@ -103,7 +103,7 @@ impl Clients {
         }
     }
 
-    fn broker_request(&self, broker: usize) -> Asked {
+    fn broker_request(&self, broker: usize) -> VersionedRequest {
         let broker_id = BROKERS[broker];
         match self.epochs[broker] {
             Some(epoch) => heartbeat(NodeId(broker_id), BrokerEpoch(epoch), i64::MAX, false),

@@ -11,14 +11,14 @@ pub struct History {
     /// Digests of the metadata by the offset of their last record.
     digests: BTreeMap<i64, u32>,
     /// The last offset of each node.
-    noted: BTreeMap<NodeId, i64>,
+    last_offsets: BTreeMap<NodeId, i64>,
 }
 
 impl History {
     /// Records a node's metadata and compares it with the other nodes' metadata.
-    pub fn note(&mut self, node: NodeId, image: &MetadataImage) {
+    pub fn record(&mut self, node: NodeId, image: &MetadataImage) {
         let offset = image.provenance.offset;
-        if self.noted.insert(node, offset) == Some(offset) {
+        if self.last_offsets.insert(node, offset) == Some(offset) {
             return;
         }
         let records = image.to_records();

@@ -13,9 +13,9 @@ use ottla_metadata::MetadataImage;
 use ottla_metadata::config::ServerConfig;
 use ottla_metadata::config::properties::parse;
 use ottla_raft::{
-    Address, Endpoints, QuorumConfig, ReplicaKey, SendFailure, Timeouts, VersionRange, VoterSet,
+    Address, Endpoints, QuorumConfig, ReplicaKey, SendError, Timeouts, VersionRange, VoterSet,
 };
-use ottla_sim::Dice;
+use ottla_sim::SimRng;
 use ottla_supervision::JobMonitor;
 use ottla_wire::messages::{RequestBody, ResponseBody};
 use ottla_wire::{ErrorCode, Uuid};
@@ -25,28 +25,28 @@ use ottla_world::{Clock as _, Disk, SteadyClock};
 use parking_lot::Mutex;
 use tokio::sync::{oneshot, watch};
 
-use super::asked::{Asked, request};
+use super::asked::{VersionedRequest, request};
 use super::history::History;
 use crate::controller::bootstrap::{self, FIRST_SNAPSHOT, Voter};
 use crate::metadata_log::DIRECTORY as METADATA_LOG;
 use crate::quorum::inbox::{ControllerRequest, Message, QuorumRequest};
 use crate::quorum::replica::{QuorumChannels, Replica, ReplicaParts};
-use crate::quorum::requests::{Messenger, ResponseCallback};
+use crate::quorum::requests::{RaftTransport, ResponseCallback};
 use crate::quorum::state::QuorumState;
 
 pub const CLUSTER_ID: &str = "simulated";
 const LISTENER: &str = "CONTROLLER";
 const PORT: u16 = 9093;
-const BEGIN_MS: i64 = 1_700_000_000_000;
+const START_MS: i64 = 1_700_000_000_000;
 
 /// Requests that a replica has sent and the network has not picked up yet.
 #[derive(Default)]
 struct Outbox(Mutex<Vec<(NodeId, RequestBody, ResponseCallback)>>);
 
-impl Messenger for Outbox {
-    fn send(&self, to: &Address, request: RequestBody, answered: ResponseCallback) {
+impl RaftTransport for Outbox {
+    fn send(&self, to: &Address, request: RequestBody, on_response: ResponseCallback) {
         let id = to.host.strip_prefix('n').and_then(|id| id.parse().ok());
-        self.0.lock().push((id.expect("a host of the model"), request, answered));
+        self.0.lock().push((id.expect("a host of the model"), request, on_response));
     }
 }
 
@@ -59,7 +59,7 @@ struct Host {
 
 struct Process {
     replica: Replica,
-    surroundings: QuorumChannels,
+    channels: QuorumChannels,
     outbox: Arc<Outbox>,
     /// Received requests that still await a response.
     received: Vec<(NodeId, oneshot::Receiver<ResponseBody>, ResponseCallback)>,
@@ -75,11 +75,11 @@ enum SimEvent {
         from: NodeId,
         to: NodeId,
         request: RequestBody,
-        answered: ResponseCallback,
+        on_response: ResponseCallback,
     },
-    Answer {
-        answered: ResponseCallback,
-        outcome: Result<ResponseBody, SendFailure>,
+    Response {
+        on_response: ResponseCallback,
+        outcome: Result<ResponseBody, SendError>,
     },
     Start(NodeId),
 }
@@ -98,20 +98,20 @@ pub struct Hosts {
 
 impl Hosts {
     /// Formats the voters and schedules them to start at staggered times.
-    pub fn new(dice: &Dice, count: i32) -> Self {
-        let clock = Arc::new(ManualClock::new(BEGIN_MS));
+    pub fn new(rng: &SimRng, count: i32) -> Self {
+        let clock = Arc::new(ManualClock::new(START_MS));
         let ids: Vec<NodeId> = (1..=count).map(NodeId).collect();
         let voters: Vec<Voter> = ids.iter().map(|id| voter(*id)).collect();
-        let snapshot = bootstrap::voters(1, &voters, LISTENER, BEGIN_MS).expect("short names");
+        let snapshot = bootstrap::voters(1, &voters, LISTENER, START_MS).expect("short names");
         let host = |id: &NodeId| {
-            let disk = MemoryDisk::new(dice.below(u64::MAX));
+            let disk = MemoryDisk::new(rng.below(u64::MAX));
             let log = Path::new("/data").join(METADATA_LOG);
             disk.create_dir_all(&log).expect("a directory");
             replace_file(&disk, &log.join(FIRST_SNAPSHOT), &snapshot).expect("written");
-            for folder in ["/data", "/"] {
-                disk.sync_dir(Path::new(folder)).expect("synced");
+            for directory in ["/data", "/"] {
+                disk.sync_dir(Path::new(directory)).expect("synced");
             }
-            let parts = Arc::new(parts(*id, &disk, &clock, dice));
+            let parts = Arc::new(parts(*id, &disk, &clock, rng));
             (*id, Host { disk, parts, process: None })
         };
         let mut hosts = Self {
@@ -124,14 +124,14 @@ impl Hosts {
             history: History::default(),
         };
         for id in ids {
-            hosts.schedule(dice.between(0, 1000), SimEvent::Start(id));
+            hosts.schedule(rng.between(0, 1000), SimEvent::Start(id));
         }
         hosts
     }
 
     /// Returns the milliseconds since the simulation started.
     pub fn now(&self) -> i64 {
-        self.clock.now_ms() - BEGIN_MS
+        self.clock.now_ms() - START_MS
     }
 
     /// Returns the shared clock.
@@ -140,14 +140,14 @@ impl Hosts {
     }
 
     /// Advances time and processes the events that become due.
-    pub fn pass(&mut self, duration_ms: i64, dice: &Dice) {
+    pub fn advance(&mut self, duration_ms: i64, rng: &SimRng) {
         let end = self.now() + duration_ms;
         while let Some(entry) =
             self.scheduled_events.first_entry().filter(|entry| entry.key().0 <= end)
         {
             let ((at, _), sim_event) = entry.remove_entry();
             self.advance_to(at);
-            self.handle_event(sim_event, dice);
+            self.handle_event(sim_event, rng);
         }
         self.advance_to(end);
     }
@@ -155,7 +155,7 @@ impl Hosts {
     /// Returns the controllers that believe they are active.
     pub fn active(&self) -> impl Iterator<Item = NodeId> + '_ {
         let is_active = |id: NodeId, process: &Process| {
-            let state = process.surroundings.state.borrow();
+            let state = process.channels.state.borrow();
             state.controller.as_ref().is_some_and(|controller| controller.id == id)
         };
         let running =
@@ -164,39 +164,39 @@ impl Hosts {
     }
 
     /// Sends a request to a controller.
-    pub fn ask(
+    pub fn send_request(
         &mut self,
         id: NodeId,
-        asked: Asked,
-        dice: &Dice,
+        versioned: VersionedRequest,
+        rng: &SimRng,
     ) -> oneshot::Receiver<Result<Response, ErrorCode>> {
-        let (caller, answer) = oneshot::channel();
+        let (responder, response) = oneshot::channel();
         if let Some(process) = &self.hosts[&id].process {
-            let request = ControllerRequest { request: request(asked, dice), caller };
-            process.surroundings.inbox.ask(request).expect("room");
+            let request = ControllerRequest { request: request(versioned, rng), responder };
+            process.channels.inbox.send_request(request).expect("room");
             self.schedule(0, SimEvent::Wake(id));
         }
-        answer
+        response
     }
 
     /// Injects a random fault.
-    pub fn fail(&mut self, dice: &Dice) {
+    pub fn inject_fault(&mut self, rng: &SimRng) {
         let ids: Vec<NodeId> = self.hosts.keys().copied().collect();
-        let id = dice.pick(&ids);
-        let other = dice.pick(&ids);
-        match dice.below(8) {
-            0 | 1 => self.crash(id, dice.one_in(2), dice),
+        let id = rng.pick(&ids);
+        let other = rng.pick(&ids);
+        match rng.below(8) {
+            0 | 1 => self.crash(id, rng.one_in(2), rng),
             2 => {
                 // Stop during a write or between writes.
-                self.hosts[&id].disk.stop_after(dice.below(30));
+                self.hosts[&id].disk.stop_after(rng.below(30));
             }
             3 => drop(self.cut.insert((id, other))),
             4 => self.cut.extend(ids.iter().flat_map(|other| [(id, *other), (*other, id)])),
             5 => self.cut.clear(),
-            6 => self.delay_max_ms = dice.pick(&[1, 10, 100, 700]),
+            6 => self.delay_max_ms = rng.pick(&[1, 10, 100, 700]),
             _ => {
                 if let Some(process) = &self.hosts[&id].process {
-                    process.surroundings.inbox.stop();
+                    process.channels.inbox.stop();
                     self.schedule(0, SimEvent::Wake(id));
                 }
             }
@@ -210,21 +210,21 @@ impl Hosts {
     }
 
     /// Heals all faults.
-    pub fn heal(&mut self, dice: &Dice) {
+    pub fn heal(&mut self, rng: &SimRng) {
         self.reconnect();
         for id in self.hosts.keys().copied().collect::<Vec<_>>() {
-            if self.hosts[&id].disk.is_stopped() || dice.one_in(5) {
-                self.crash(id, true, dice);
+            if self.hosts[&id].disk.is_stopped() || rng.one_in(5) {
+                self.crash(id, true, rng);
             }
             self.hosts[&id].disk.stop_after(u64::MAX);
-            self.start(id, dice);
+            self.start(id, rng);
         }
     }
 
     /// Returns a node's committed metadata, unless the node is down.
     pub fn image(&self, id: NodeId) -> Option<Arc<MetadataImage>> {
         let process = self.hosts.get(&id)?.process.as_ref()?;
-        Some(process.surroundings.image.load_full())
+        Some(process.channels.image.load_full())
     }
 
     /// Returns the IDs of all nodes, running or not.
@@ -241,7 +241,7 @@ impl Hosts {
 
     /// Returns the committed metadata of each running node.
     pub fn images(&self) -> impl Iterator<Item = (NodeId, Arc<MetadataImage>)> + '_ {
-        let image = |process: &Process| process.surroundings.image.load_full();
+        let image = |process: &Process| process.channels.image.load_full();
         self.hosts.iter().filter_map(move |(id, host)| Some((*id, image(host.process.as_ref()?))))
     }
 
@@ -254,8 +254,8 @@ impl Hosts {
         let nodes = self.hosts.iter().map(|(id, host)| match &host.process {
             None => format!("node {id} is down"),
             Some(process) => {
-                let controller = process.surroundings.state.borrow().controller.clone();
-                let at = process.surroundings.image.load().provenance;
+                let controller = process.channels.state.borrow().controller.clone();
+                let at = process.channels.image.load().provenance;
                 format!("node {id} is at {at:?} and follows {controller:?}")
             }
         });
@@ -272,135 +272,135 @@ impl Hosts {
         self.scheduled_events.insert((self.now() + delay_ms, self.count), sim_event);
     }
 
-    fn handle_event(&mut self, sim_event: SimEvent, dice: &Dice) {
+    fn handle_event(&mut self, sim_event: SimEvent, rng: &SimRng) {
         match sim_event {
-            SimEvent::Wake(id) => self.turn(id, dice),
+            SimEvent::Wake(id) => self.run_once(id, rng),
             SimEvent::Timer(id, number) => {
                 let process = self.hosts.get(&id).and_then(|host| host.process.as_ref());
                 if process.is_some_and(|process| process.timer == number) {
-                    self.turn(id, dice);
+                    self.run_once(id, rng);
                 }
             }
-            SimEvent::Start(id) => self.start(id, dice),
-            SimEvent::Answer { answered, outcome } => answered(outcome),
-            SimEvent::Request { from, to, request, answered } => {
+            SimEvent::Start(id) => self.start(id, rng),
+            SimEvent::Response { on_response, outcome } => on_response(outcome),
+            SimEvent::Request { from, to, request, on_response } => {
                 let Some(process) = self.hosts.get_mut(&to).and_then(|host| host.process.as_mut())
                 else {
-                    let outcome = Err(SendFailure::Refused);
-                    self.schedule(0, SimEvent::Answer { answered, outcome });
+                    let outcome = Err(SendError::ConnectionRefused);
+                    self.schedule(0, SimEvent::Response { answered: on_response, outcome });
                     return self.schedule(0, SimEvent::Wake(from));
                 };
-                let (answer, response) = oneshot::channel();
+                let (result, response) = oneshot::channel();
                 let version = *request.api_key().versions().end();
                 let listener = LISTENER.to_owned();
-                let request = QuorumRequest { body: request, version, listener, answer };
-                let _ = process.surroundings.inbox.send(Message::Request(request));
-                process.received.push((from, response, answered));
-                self.turn(to, dice);
+                let request = QuorumRequest { body: request, version, listener, responder: result };
+                let _ = process.channels.inbox.send(Message::Request(request));
+                process.received.push((from, response, on_response));
+                self.run_once(to, rng);
             }
         }
     }
 
-    fn start(&mut self, id: NodeId, dice: &Dice) {
+    fn start(&mut self, id: NodeId, rng: &SimRng) {
         let host = self.hosts.get_mut(&id).expect("a known host");
         if host.process.is_some() {
             return;
         }
         let outbox = Arc::<Outbox>::default();
-        let surroundings = QuorumChannels {
+        let channels = QuorumChannels {
             inbox: Arc::default(),
             state: Arc::new(watch::channel(QuorumState::default()).0),
             image: Arc::new(ArcSwap::from_pointee(MetadataImage::empty())),
-            messenger: Arc::clone(&outbox) as _,
+            transport: Arc::clone(&outbox) as _,
         };
         let opened = host.parts.open_log();
         let loaded =
-            opened.and_then(|opened| Replica::load(&host.parts, surroundings.clone(), opened, 0));
+            opened.and_then(|opened| Replica::load(&host.parts, channels.clone(), opened, 0));
         let (mut replica, first) = match loaded {
             Ok(loaded) => loaded,
             Err(error) if host.disk.is_stopped() => {
                 println!("node {id} does not start: {error}");
-                return self.crash(id, true, dice);
+                return self.crash(id, true, rng);
             }
             Err(error) => panic!("node {id} can't start any more: {error}"),
         };
-        let begun = replica.begin(first);
+        let started = replica.join(first);
         host.process =
-            Some(Process { replica, surroundings, outbox, received: Vec::new(), timer: 0 });
-        match begun {
-            Ok(()) => self.after_turn(id, dice),
-            Err(error) => self.failed(id, &error, dice),
+            Some(Process { replica, channels, outbox, received: Vec::new(), timer: 0 });
+        match started {
+            Ok(()) => self.dispatch_output(id, rng),
+            Err(error) => self.failed(id, &error, rng),
         }
     }
 
-    fn turn(&mut self, id: NodeId, dice: &Dice) {
+    fn run_once(&mut self, id: NodeId, rng: &SimRng) {
         let Some(process) = self.hosts.get_mut(&id).and_then(|host| host.process.as_mut()) else {
             return;
         };
-        let woken = process.surroundings.inbox.wait(Duration::ZERO);
-        match process.replica.turn(woken) {
+        let wakeup = process.channels.inbox.wait(Duration::ZERO);
+        match process.replica.run_once(wakeup) {
             Ok(()) if process.replica.has_stopped() => {
-                self.crash(id, false, dice);
+                self.crash(id, false, rng);
             }
-            Ok(()) => self.after_turn(id, dice),
-            Err(error) => self.failed(id, &error, dice),
+            Ok(()) => self.dispatch_output(id, rng),
+            Err(error) => self.failed(id, &error, rng),
         }
     }
 
-    fn failed(&mut self, id: NodeId, error: &dyn std::fmt::Display, dice: &Dice) {
+    fn failed(&mut self, id: NodeId, error: &dyn std::fmt::Display, rng: &SimRng) {
         assert!(self.hosts[&id].disk.is_stopped(), "node {id} failed: {error}");
-        self.crash(id, true, dice);
+        self.crash(id, true, rng);
     }
 
     /// Sends the replica's outgoing messages and schedules its next wakeup.
-    fn after_turn(&mut self, id: NodeId, dice: &Dice) {
+    fn dispatch_output(&mut self, id: NodeId, rng: &SimRng) {
         let process = self.hosts.get_mut(&id).and_then(|host| host.process.as_mut());
         let Some(process) = process else { return };
-        self.history.note(id, &process.surroundings.image.load());
+        self.history.record(id, &process.channels.image.load());
         let sent = std::mem::take(&mut *process.outbox.0.lock());
-        let mut answers = Vec::new();
-        for (from, mut response, answered) in std::mem::take(&mut process.received) {
+        let mut responses = Vec::new();
+        for (from, mut response, on_response) in std::mem::take(&mut process.received) {
             match response.try_recv() {
                 Err(oneshot::error::TryRecvError::Empty) => {
-                    process.received.push((from, response, answered));
+                    process.received.push((from, response, on_response));
                 }
                 other => {
-                    answers.push((from, answered, other.map_err(|_| SendFailure::Disconnected)));
+                    responses.push((from, on_response, other.map_err(|_| SendError::Disconnected)));
                 }
             }
         }
-        let sleep = i64::try_from(process.replica.sleep().as_millis()).unwrap_or(i64::MAX);
+        let sleep = i64::try_from(process.replica.sleep_duration().as_millis()).unwrap_or(i64::MAX);
         process.timer = self.count + 1;
         self.schedule(sleep.max(1), SimEvent::Timer(id, self.count + 1));
-        for (to, request, answered) in sent {
+        for (to, request, on_response) in sent {
             if self.cut.contains(&(id, to)) {
-                self.lose(id, answered);
+                self.drop_message(id, on_response);
                 continue;
             }
-            let delay_ms = self.delay_ms(dice);
-            self.schedule(delay_ms, SimEvent::Request { from: id, to, request, answered });
+            let delay_ms = self.delay_ms(rng);
+            self.schedule(delay_ms, SimEvent::Request { from: id, to, request, answered: on_response });
         }
-        for (to, answered, outcome) in answers {
+        for (to, on_response, outcome) in responses {
             if self.cut.contains(&(id, to)) {
-                self.lose(to, answered);
+                self.drop_message(to, on_response);
                 continue;
             }
-            let delay_ms = self.delay_ms(dice);
-            self.schedule(delay_ms, SimEvent::Answer { answered, outcome });
+            let delay_ms = self.delay_ms(rng);
+            self.schedule(delay_ms, SimEvent::Response { answered: on_response, outcome });
             self.schedule(delay_ms, SimEvent::Wake(to));
         }
     }
 
     /// Drops a message, so that the request times out at its sender.
-    fn lose(&mut self, sender: NodeId, answered: ResponseCallback) {
-        let outcome = Err(SendFailure::Disconnected);
+    fn drop_message(&mut self, sender: NodeId, on_response: ResponseCallback) {
+        let outcome = Err(SendError::Disconnected);
         let request_timeout_ms = Timeouts::default().request_ms;
-        self.schedule(request_timeout_ms, SimEvent::Answer { answered, outcome });
+        self.schedule(request_timeout_ms, SimEvent::Response { answered: on_response, outcome });
         self.schedule(request_timeout_ms, SimEvent::Wake(sender));
     }
 
     /// Kills a process or cuts its host's power, and schedules a restart.
-    fn crash(&mut self, id: NodeId, loses_power: bool, dice: &Dice) {
+    fn crash(&mut self, id: NodeId, loses_power: bool, rng: &SimRng) {
         let host = self.hosts.get_mut(&id).expect("a known host");
         let process = host.process.take();
         if loses_power {
@@ -408,18 +408,18 @@ impl Hosts {
         } else {
             host.disk.kill()
         }
-        for (to, _, answered) in process.into_iter().flat_map(|process| process.received) {
+        for (to, _, on_response) in process.into_iter().flat_map(|process| process.received) {
             self.schedule(
                 0,
-                SimEvent::Answer { answered, outcome: Err(SendFailure::Disconnected) },
+                SimEvent::Response { answered: on_response, outcome: Err(SendError::Disconnected) },
             );
             self.schedule(0, SimEvent::Wake(to));
         }
-        self.schedule(dice.between(0, 4000), SimEvent::Start(id));
+        self.schedule(rng.between(0, 4000), SimEvent::Start(id));
     }
 
-    fn delay_ms(&self, dice: &Dice) -> i64 {
-        i64::try_from(dice.below(self.delay_max_ms + 1)).unwrap_or(0)
+    fn delay_ms(&self, rng: &SimRng) -> i64 {
+        i64::try_from(rng.below(self.delay_max_ms + 1)).unwrap_or(0)
     }
 }
 
@@ -431,7 +431,7 @@ fn directory(id: NodeId) -> Uuid {
     Uuid::from_halves(5, id.0.unsigned_abs().into())
 }
 
-fn parts(id: NodeId, disk: &MemoryDisk, clock: &Arc<ManualClock>, dice: &Dice) -> ReplicaParts {
+fn parts(id: NodeId, disk: &MemoryDisk, clock: &Arc<ManualClock>, rng: &SimRng) -> ReplicaParts {
     let lines = "metadata.log.max.snapshot.interval.ms=0\nlog.dirs=/data\n\
                  metadata.log.max.record.bytes.between.snapshots=4000\nbroker.session.timeout.ms=1500\n";
     let (config, _) = ServerConfig::new(parse(lines)).expect("valid");
@@ -452,11 +452,11 @@ fn parts(id: NodeId, disk: &MemoryDisk, clock: &Arc<ManualClock>, dice: &Dice) -
             timeouts: Timeouts { append_linger_ms: 0, ..Timeouts::default() },
         },
         static_voters: VoterSet::default(),
-        is_by_itself: false,
+        is_standalone: false,
         controller: Some(Settings::new(CLUSTER_ID, id, config)),
-        steady: SteadyClock::new(Arc::clone(&clock)),
+        monotonic: SteadyClock::new(Arc::clone(&clock)),
         jobs: JobMonitor::new(Arc::clone(&clock)),
         clock,
-        random: Arc::new(SeededRandom::new(dice.below(u64::MAX))),
+        random: Arc::new(SeededRandom::new(rng.below(u64::MAX))),
     }
 }

@@ -5,27 +5,27 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use ottla_ids::LeaderEpoch;
-use ottla_log::{Appended, Isolation};
+use ottla_log::{AppendInfo, Isolation};
 use ottla_replicas::Partition;
 use ottla_replicas::fixture::replication::{SimulatedRecord, records};
 use ottla_replicas::fixture::{append, batch};
-use ottla_sim::Dice;
+use ottla_sim::SimRng;
 
 use super::network::ProcessId;
 use super::producer::{IdempotentProducer, check_sequences};
 
 /// A record that awaits acknowledgment.
-struct Sent {
+struct SentRecord {
     process: ProcessId,
     partition: Arc<Partition>,
-    appended: Appended,
+    appended: AppendInfo,
     value: Bytes,
     /// Set for records from the idempotent producer.
     sequence: Option<i32>,
 }
 
 /// An acknowledged record, and the leader epoch at that time.
-struct Acknowledged {
+struct AcknowledgedRecord {
     epoch: LeaderEpoch,
     value: Bytes,
 }
@@ -35,9 +35,9 @@ pub struct Ledger {
     count: u64,
     /// By partition.
     idempotent: BTreeMap<i32, IdempotentProducer>,
-    sent: Vec<Sent>,
+    sent: Vec<SentRecord>,
     /// By partition and offset.
-    acknowledged: BTreeMap<(i32, i64), Acknowledged>,
+    acknowledged: BTreeMap<(i32, i64), AcknowledgedRecord>,
     /// The process that appended in each leader epoch of a partition.
     writers: BTreeMap<(i32, LeaderEpoch), ProcessId>,
     /// Records below a high watermark, by partition and offset.
@@ -52,11 +52,11 @@ impl Ledger {
     }
 
     /// Sends a record to a broker that may lead the partition.
-    pub fn send(&mut self, process: ProcessId, partition: &Arc<Partition>, dice: &Dice) {
+    pub fn send(&mut self, process: ProcessId, partition: &Arc<Partition>, rng: &SimRng) {
         let index = partition.index();
-        let (sequence, value, appended) = if dice.one_in(2) {
+        let (sequence, value, appended) = if rng.one_in(2) {
             let producer = self.idempotent.entry(index).or_default();
-            let Some((sequence, value, appended)) = producer.send(partition, dice) else { return };
+            let Some((sequence, value, appended)) = producer.send(partition, rng) else { return };
             (Some(sequence), value, appended)
         } else {
             self.count += 1;
@@ -69,11 +69,11 @@ impl Ledger {
         assert_eq!(writer, process, "two leaders of partition {index} in epoch {epoch}");
         let partition = Arc::clone(partition);
         let value = value.into();
-        self.sent.push(Sent { process, partition, appended, value, sequence });
+        self.sent.push(SentRecord { process, partition, appended, value, sequence });
     }
 
     /// Collects acknowledgments from the leaders.
-    pub fn take_answers(&mut self, running: &BTreeSet<ProcessId>) {
+    pub fn take_responses(&mut self, running: &BTreeSet<ProcessId>) {
         for sent in std::mem::take(&mut self.sent) {
             if !running.contains(&sent.process) {
                 continue;
@@ -88,12 +88,12 @@ impl Ledger {
         }
     }
 
-    fn acknowledge(&mut self, Sent { partition, appended, value, sequence, .. }: Sent) {
+    fn acknowledge(&mut self, SentRecord { partition, appended, value, sequence, .. }: SentRecord) {
         let index = partition.index();
         let (_, epoch) = partition.leader();
         let at = (index, appended.base_offset);
         match (self.acknowledged.get(&at), sequence) {
-            (None, _) => drop(self.acknowledged.insert(at, Acknowledged { epoch, value })),
+            (None, _) => drop(self.acknowledged.insert(at, AcknowledgedRecord { epoch, value })),
             // Both the original and a retry may be acknowledged.
             (Some(known), Some(_)) if known.value == value => {}
             (Some(_), _) => panic!("two records were acknowledged at {at:?}"),

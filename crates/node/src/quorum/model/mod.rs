@@ -36,7 +36,7 @@ mod network;
 mod producer;
 
 use ottla_ids::LeaderEpoch;
-use ottla_sim::{Dice, Seed, seeds};
+use ottla_sim::{SimRng, SeedGuard, seeds};
 
 use self::brokers::Brokers;
 use self::clients::Clients;
@@ -57,7 +57,7 @@ const BURST_MS: i64 = 2_500;
 const RECOVERY_MS: i64 = 30_000;
 
 /// Interval of the clients' requests.
-const PACE_MS: i64 = 250;
+const REQUEST_INTERVAL_MS: i64 = 250;
 
 /// Interval at which brokers fetch and a producer sends.
 const FETCH_MS: i64 = 20;
@@ -67,7 +67,7 @@ fn controllers_agree_and_keep_their_word_under_faults() {
     let mut topics = 0;
     let mut terms = 0;
     for seed in seeds(SEEDS) {
-        let _printed = Seed(seed);
+        let _printed = SeedGuard(seed);
         let (created, epochs) = run(seed);
         topics += created;
         terms += epochs.0;
@@ -78,17 +78,17 @@ fn controllers_agree_and_keep_their_word_under_faults() {
 
 /// Runs a seed. Returns the number of topics that were created, and the last epoch.
 fn run(seed: u64) -> (usize, LeaderEpoch) {
-    let dice = Dice::new(seed);
-    let mut hosts = Hosts::new(&dice, dice.pick(&[1, 3, 3, 3, 5]));
+    let rng = SimRng::new(seed);
+    let mut hosts = Hosts::new(&rng, rng.pick(&[1, 3, 3, 3, 5]));
     let mut clients = Clients::default();
     while hosts.now() < FAULTS_MS {
-        hosts.pass(PACE_MS, &dice);
-        clients.go_on(&mut hosts, &dice);
-        if dice.one_in(4) {
-            hosts.fail(&dice);
+        hosts.advance(REQUEST_INTERVAL_MS, &rng);
+        clients.step(&mut hosts, &rng);
+        if rng.one_in(4) {
+            hosts.inject_fault(&rng);
         }
     }
-    hosts.heal(&dice);
+    hosts.heal(&rng);
     let healed = hosts.now();
     let known = clients.created();
     while clients.created() == known || !hosts.agree() {
@@ -97,8 +97,8 @@ fn run(seed: u64) -> (usize, LeaderEpoch) {
             "no topic can be created: {}",
             hosts.describe()
         );
-        hosts.pass(PACE_MS, &dice);
-        clients.go_on(&mut hosts, &dice);
+        hosts.advance(REQUEST_INTERVAL_MS, &rng);
+        clients.step(&mut hosts, &rng);
     }
     clients.check(&hosts);
     (clients.created(), hosts.epoch())
@@ -108,7 +108,7 @@ fn run(seed: u64) -> (usize, LeaderEpoch) {
 fn acknowledged_records_outlive_faults() {
     let acknowledged: usize = seeds(SEEDS)
         .map(|seed| {
-            let _printed = Seed(seed);
+            let _printed = SeedGuard(seed);
             replicate(seed)
         })
         .sum();
@@ -118,26 +118,26 @@ fn acknowledged_records_outlive_faults() {
 
 /// Runs a seed with brokers. Returns the number of acknowledged records.
 fn replicate(seed: u64) -> usize {
-    let dice = Dice::new(seed);
-    let mut hosts = Hosts::new(&dice, dice.pick(&[1, 3]));
-    let mut brokers = Brokers::new(&hosts, &dice);
+    let rng = SimRng::new(seed);
+    let mut hosts = Hosts::new(&rng, rng.pick(&[1, 3]));
+    let mut brokers = Brokers::new(&hosts, &rng);
     while hosts.now() < 2 * FAULTS_MS {
-        hosts.pass(FETCH_MS, &dice);
-        brokers.go_on(&mut hosts, &dice);
+        hosts.advance(FETCH_MS, &rng);
+        brokers.step(&mut hosts, &rng);
         if hosts.now() / BURST_MS % 2 == 0 {
             hosts.reconnect();
             brokers.reconnect();
             continue;
         }
-        if dice.one_in(15) {
-            brokers.fail(&hosts, &dice);
+        if rng.one_in(15) {
+            brokers.inject_fault(&hosts, &rng);
         }
-        if dice.one_in(60) {
-            hosts.fail(&dice);
+        if rng.one_in(60) {
+            hosts.inject_fault(&rng);
         }
     }
-    hosts.heal(&dice);
-    brokers.heal(&hosts, &dice);
+    hosts.heal(&rng);
+    brokers.heal(&hosts, &rng);
     let healed = hosts.now();
     let known = brokers.ledger.acknowledged();
     while brokers.is_producing || !brokers.are_equal(&hosts) {
@@ -147,8 +147,8 @@ fn replicate(seed: u64) -> usize {
             hosts.describe(),
             brokers.describe(&hosts)
         );
-        hosts.pass(FETCH_MS, &dice);
-        brokers.go_on(&mut hosts, &dice);
+        hosts.advance(FETCH_MS, &rng);
+        brokers.step(&mut hosts, &rng);
         brokers.is_producing &= brokers.ledger.acknowledged() == known;
     }
     brokers.check();

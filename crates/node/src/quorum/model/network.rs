@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use ottla_ids::{BrokerEpoch, NodeId};
 use ottla_replicas::fixture::replication::{FollowerFetch, LeaderResponse};
-use ottla_sim::Dice;
+use ottla_sim::SimRng;
 
 /// The network address that stands for all controllers.
 pub const CONTROLLERS: NodeId = NodeId(0);
@@ -27,14 +27,14 @@ pub struct Exchange {
 #[derive(Clone, Debug)]
 pub enum Message {
     Fetch { leader: NodeId, exchange: Exchange },
-    Answer { exchange: Exchange, answer: LeaderResponse },
+    Response { exchange: Exchange, response: LeaderResponse },
 }
 
 impl Message {
     pub fn receiver(&self) -> NodeId {
         match self {
             Self::Fetch { leader, .. } => *leader,
-            Self::Answer { exchange, .. } => exchange.follower.0,
+            Self::Response { exchange, .. } => exchange.follower.0,
         }
     }
 }
@@ -50,14 +50,14 @@ pub struct Network {
 }
 
 impl Network {
-    pub fn send(&mut self, from: NodeId, message: Message, now: i64, dice: &Dice) {
+    pub fn send(&mut self, from: NodeId, message: Message, now: i64, rng: &SimRng) {
         if self.is_cut(from, message.receiver()) {
             return;
         }
-        if dice.one_in(30) {
-            self.deliver_at(now + self.delay_ms(dice), message.clone());
+        if rng.one_in(30) {
+            self.deliver_at(now + self.delay_ms(rng), message.clone());
         }
-        self.deliver_at(now + self.delay_ms(dice), message);
+        self.deliver_at(now + self.delay_ms(rng), message);
     }
 
     pub fn deliver_at(&mut self, at: i64, message: Message) {
@@ -76,14 +76,14 @@ impl Network {
     }
 
     /// Injects a random network fault among the given nodes.
-    pub fn fail(&mut self, places: &[NodeId], dice: &Dice) {
-        let one = dice.pick(places);
-        let other = dice.pick(places);
-        match dice.below(4) {
+    pub fn inject_fault(&mut self, nodes: &[NodeId], rng: &SimRng) {
+        let one = rng.pick(nodes);
+        let other = rng.pick(nodes);
+        match rng.below(4) {
             0 => drop(self.cut.insert((one, other))),
-            1 => self.cut.extend(places.iter().flat_map(|other| [(one, *other), (*other, one)])),
+            1 => self.cut.extend(nodes.iter().flat_map(|other| [(one, *other), (*other, one)])),
             2 => self.cut.clear(),
-            _ => self.delay_max_ms = dice.pick(&[1, 20, 200, 900]),
+            _ => self.delay_max_ms = rng.pick(&[1, 20, 200, 900]),
         }
     }
 
@@ -92,7 +92,7 @@ impl Network {
         self.delay_max_ms = 1;
     }
 
-    fn delay_ms(&self, dice: &Dice) -> i64 {
-        i64::try_from(dice.below(self.delay_max_ms + 1)).unwrap_or(0)
+    fn delay_ms(&self, rng: &SimRng) -> i64 {
+        i64::try_from(rng.below(self.delay_max_ms + 1)).unwrap_or(0)
     }
 }

@@ -4,16 +4,16 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use ottla_ids::LeaderEpoch;
-use ottla_log::Appended;
+use ottla_log::AppendInfo;
 use ottla_replicas::Partition;
 use ottla_replicas::fixture::replication::SimulatedRecord;
 use ottla_replicas::fixture::{append, batch_with};
-use ottla_sim::Dice;
+use ottla_sim::SimRng;
 use ottla_wire::ErrorCode;
 use ottla_wire::records::BatchOptions;
 
 /// Number of batches per producer that a broker remembers for deduplication.
-const REMEMBERED: usize = 5;
+const RETAINED_BATCHES: usize = 5;
 
 /// Prefix of each record value, followed by the sequence number.
 const PREFIX: &str = "sequence-";
@@ -34,8 +34,8 @@ impl IdempotentProducer {
     pub fn send(
         &mut self,
         partition: &Arc<Partition>,
-        dice: &Dice,
-    ) -> Option<(i32, String, Appended)> {
+        rng: &SimRng,
+    ) -> Option<(i32, String, AppendInfo)> {
         // Clients do not go back to a leader with an older epoch.
         if partition.leader().1 < self.epoch {
             return None;
@@ -43,10 +43,10 @@ impl IdempotentProducer {
         let known = self.acknowledged.len();
         let open = (0..known).filter(|index| !self.acknowledged[*index]);
         // A broker accepts any initial sequence number from an unknown producer.
-        let most = if self.first == 0 { 1 } else { REMEMBERED };
-        let next = (known < most).then_some(known);
+        let max = if self.first == 0 { 1 } else { RETAINED_BATCHES };
+        let next = (known < max).then_some(known);
         let choices: Vec<usize> = open.chain(next).collect();
-        let index = dice.pick(&choices);
+        let index = rng.pick(&choices);
         let sequence = self.first + i32::try_from(index).ok()?;
         if index == known {
             self.acknowledged.push_back(false);

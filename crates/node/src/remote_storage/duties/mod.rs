@@ -9,4 +9,4 @@ mod running;
 mod sweep;
 mod take_over;
 
-pub(crate) use running::ControllerDuties;
+pub(crate) use running::ControllerTasks;

@@ -3,14 +3,14 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use ottla_diskless::{LogStore, Parts};
+use ottla_diskless::{LogStore, LogStoreDependencies};
 use ottla_metadata::{MetadataDelta, MetadataImage, TopicChangeKind};
 use ottla_object_store::ObjectStore;
 use tokio::sync::{Notify, watch};
 use tokio::task::JoinSet;
 
 use super::sweep::Sweeper;
-use super::take_over::TakeOvers;
+use super::take_over::Failovers;
 use super::take_over::leader_epochs::LeaderEpochs;
 use crate::metadata_log::Publish;
 use crate::node::{NodeContext, millis};
@@ -21,14 +21,14 @@ use crate::quorum::QuorumHandle;
 const GRACE_MAX: Duration = Duration::from_secs(9);
 
 /// Handle to the tasks, which are aborted on drop.
-pub(crate) struct ControllerDuties {
+pub(crate) struct ControllerTasks {
     /// Receives each new image while the cluster has diskless topics.
     images: watch::Sender<Arc<MetadataImage>>,
     topic_deleted: Arc<Notify>,
     _tasks: JoinSet<()>,
 }
 
-impl ControllerDuties {
+impl ControllerTasks {
     /// Starts the tasks. They are idle unless this node is the active controller.
     pub(crate) fn start(
         node: NodeContext<'_>,
@@ -38,12 +38,12 @@ impl ControllerDuties {
     ) -> Self {
         let NodeContext { config, environment, node_id, membership } = node;
         let objects = Arc::clone(&store);
-        let store = Arc::new(LogStore::new(Parts {
+        let store = Arc::new(LogStore::new(LogStoreDependencies {
             store,
             clock: Arc::clone(&environment.clock),
             random: Arc::clone(&environment.random),
             cluster_id: cluster_id.to_owned(),
-            catalogue: None,
+            catalog: None,
         }));
         let images = watch::Sender::default();
         let mut tasks = JoinSet::new();
@@ -57,10 +57,10 @@ impl ControllerDuties {
         };
         tasks.spawn(leader_epochs.run());
         if membership.may_have_peers {
-            let take_overs =
-                TakeOvers::new(node_id, Arc::clone(&store), Arc::clone(quorum), &environment.jobs);
-            let grace = millis(config.whole("broker.session.timeout.ms")).min(GRACE_MAX);
-            tasks.spawn(take_overs.run(images.subscribe(), grace));
+            let failovers =
+                Failovers::new(node_id, Arc::clone(&store), Arc::clone(quorum), &environment.jobs);
+            let grace = millis(config.long("broker.session.timeout.ms")).min(GRACE_MAX);
+            tasks.spawn(failovers.run(images.subscribe(), grace));
         }
         let file = config.values().clone();
         let quorum = Arc::clone(quorum);
@@ -72,7 +72,7 @@ impl ControllerDuties {
 
     /// Wraps `publish` to notify the tasks of changes that may leave a diskless partition
     /// leaderless or snapshots orphaned.
-    pub(crate) fn noticing(&self, mut publish: Publish) -> Publish {
+    pub(crate) fn wrap_publish(&self, mut publish: Publish) -> Publish {
         let images = self.images.clone();
         let mut has_diskless = false;
         let topic_deleted = Arc::clone(&self.topic_deleted);
@@ -85,7 +85,7 @@ impl ControllerDuties {
             if (has_diskless || had_diskless) && !changes.is_empty() {
                 images.send_replace(Arc::clone(image));
             }
-            if changes.topics.values().any(|topic| topic.fate == TopicChangeKind::Deleted) {
+            if changes.topics.values().any(|topic| topic.kind == TopicChangeKind::Deleted) {
                 topic_deleted.notify_one();
             }
             publish(image, delta);

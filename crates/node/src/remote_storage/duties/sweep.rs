@@ -4,7 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use ottla_diskless::{ClusterView, LogStore, SWEEP_GRACE, Swept};
+use ottla_diskless::{ClusterView, LogStore, SWEEP_GRACE, SweepStats};
 use ottla_ids::{BrokerEpoch, NodeId};
 use ottla_metadata::config::{Layers, Values, tiering};
 use ottla_metadata::{ConfigResource, MetadataImage};
@@ -18,13 +18,13 @@ use crate::quorum::{QuorumHandle, QuorumState};
 
 /// Delay before an active controller's first sweep, and the time allowed for a deleted topic's
 /// leaders to stop writing. Also the initial retry backoff, which doubles after each failure.
-const FIRST_PAUSE: Duration = Duration::from_secs(3);
+const INITIAL_DELAY: Duration = Duration::from_secs(3);
 
 /// Interval between sweeps, unless a topic is deleted. Each sweep reads one manifest per partition.
-const PAUSE: Duration = Duration::from_secs(30 * 60);
+const SWEEP_INTERVAL: Duration = Duration::from_secs(30 * 60);
 
 /// Minimum pause after a sweep, as a multiple of its duration, regardless of topic deletions.
-const REST_FACTOR: u32 = 5;
+const IDLE_FACTOR: u32 = 5;
 
 const SWEEP: JobKind = JobKind {
     name: "bucket-sweep",
@@ -72,22 +72,22 @@ impl Sweeper {
 
     async fn keep_sweeping(&self, jobs: &JobMonitor) {
         let job = jobs.job(&SWEEP);
-        let mut backoff = ExponentialBackoff::new(FIRST_PAUSE, PAUSE);
+        let mut backoff = ExponentialBackoff::new(INITIAL_DELAY, SWEEP_INTERVAL);
         loop {
             sleep(backoff.next_delay()).await;
-            let begun = Instant::now();
+            let started_at = Instant::now();
             let cluster = Cluster { file: &self.file, image: self.quorum.image() };
             let swept = self.store.sweep(&cluster, SWEEP_GRACE).await;
             drop(cluster);
             job.report("", &swept);
             match swept {
-                Ok(Swept { objects, .. }) => {
+                Ok(SweepStats { objects, .. }) => {
                     if objects > 0 {
                         tracing::info!(objects, "deleted unused snapshots and journals");
                     }
-                    let rest = (begun.elapsed() * REST_FACTOR).min(PAUSE);
+                    let rest = (started_at.elapsed() * IDLE_FACTOR).min(SWEEP_INTERVAL);
                     sleep(rest).await;
-                    let _ = timeout(PAUSE - rest, self.topic_deleted.notified()).await;
+                    let _ = timeout(SWEEP_INTERVAL - rest, self.topic_deleted.notified()).await;
                     backoff.reset();
                 }
                 Err(error) => {
@@ -104,7 +104,7 @@ impl ClusterView for Cluster<'_> {
     }
 
     /// Returns true if any broker's configuration enables snapshots for the topic.
-    fn wants_snapshots(&self, topic_id: Uuid) -> Option<bool> {
+    fn snapshots_enabled(&self, topic_id: Uuid) -> Option<bool> {
         let Self { file, image } = self;
         let name = &image.topics.by_id(topic_id)?.name;
         let set = |resource: ConfigResource| image.configs.get(&resource).map(Arc::as_ref);
@@ -112,7 +112,7 @@ impl ClusterView for Cluster<'_> {
         let cluster = set(ConfigResource::all_brokers());
         let brokers = image.brokers.keys().map(|id| set(ConfigResource::broker(*id)));
         let mut layers = brokers.chain([None]).map(|broker| Layers { broker, cluster, file });
-        Some(layers.any(|layers| tiering::gets_snapshots(name, own, layers)))
+        Some(layers.any(|layers| tiering::snapshots_enabled(name, own, layers)))
     }
 
     fn broker_epoch(&self, node_id: NodeId) -> Option<BrokerEpoch> {

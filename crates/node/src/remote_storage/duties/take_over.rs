@@ -20,7 +20,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ottla_controller::{TAKE_OVER_VERSION, is_whole_in_store, may_take_over};
+use ottla_controller::{FAILOVER_VERSION, is_complete_in_storage, is_failover_target};
 use ottla_diskless::{LogStore, PartitionId};
 use ottla_ids::{LeaderEpoch, NodeId};
 use ottla_metadata::{LeaderRecovery, MetadataImage, PartitionImage};
@@ -39,10 +39,10 @@ use crate::quorum::QuorumHandle;
 const PARTITIONS_PER_STEP_MAX: usize = 32;
 
 /// Backoff before retrying a partition after a failure or rejection.
-const RETRY_PAUSE: Duration = Duration::from_secs(1);
+const RETRY_BACKOFF: Duration = Duration::from_secs(1);
 
 /// Backoff for a partition without a valid claim. Its fenced leader may still be writing a claim.
-const CLAIM_PAUSE: Duration = Duration::from_secs(20);
+const CLAIM_BACKOFF: Duration = Duration::from_secs(20);
 
 const NO_BROKER: &str =
     "no broker can take over; hint: start or uncordon a broker that has object storage configured";
@@ -54,40 +54,40 @@ const FAILOVER: JobKind = JobKind {
     grace: JobKind::GRACE,
 };
 
-pub(super) struct TakeOvers {
+pub(super) struct Failovers {
     node_id: NodeId,
     store: Arc<LogStore>,
     quorum: Arc<QuorumHandle>,
-    waiting: BTreeMap<TopicIdPartition, Waiting>,
+    waiting: BTreeMap<TopicIdPartition, LeaderlessPartition>,
     /// Leader epochs created by this task's failovers, kept while the new leaders recover. Such an
     /// epoch is treated as claimed.
-    given: BTreeMap<TopicIdPartition, LeaderEpoch>,
+    granted_epochs: BTreeMap<TopicIdPartition, LeaderEpoch>,
     /// True from the warning that no broker is available until a broker returns.
     lacks_brokers: bool,
     job: Job,
 }
 
 /// A diskless partition without a leader.
-struct Waiting {
+struct LeaderlessPartition {
     id: PartitionId,
     partition: PartitionImage,
     /// Time of the next attempt.
     due: Instant,
     /// The obstacle that was logged last.
-    logged_obstacle: Option<Obstacle>,
+    logged_blocker: Option<Blocker>,
     /// The reason why the last attempt failed.
     failure: Option<String>,
 }
 
 /// Why a partition cannot fail over yet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Obstacle {
+enum Blocker {
     NoBroker,
     Store,
     NoClaim,
 }
 
-impl TakeOvers {
+impl Failovers {
     pub(super) fn new(
         node_id: NodeId,
         store: Arc<LogStore>,
@@ -95,13 +95,13 @@ impl TakeOvers {
         jobs: &JobMonitor,
     ) -> Self {
         let waiting = BTreeMap::new();
-        let given = BTreeMap::new();
+        let granted_epochs = BTreeMap::new();
         Self {
             node_id,
             store,
             quorum,
             waiting,
-            given,
+            granted_epochs,
             lacks_brokers: false,
             job: jobs.job(&FAILOVER),
         }
@@ -123,7 +123,7 @@ impl TakeOvers {
             let active = state.borrow_and_update().controller.as_ref().map(|active| active.id);
             let image = Arc::clone(&images.borrow_and_update());
             if active == Some(self.node_id) {
-                self.follow(&image, earliest);
+                self.update(&image, earliest);
                 if self.has_eligible_brokers(&image) {
                     self.step().await;
                 }
@@ -154,8 +154,8 @@ impl TakeOvers {
     }
 
     /// Updates the set of leaderless partitions from the image.
-    fn follow(&mut self, image: &MetadataImage, earliest: Instant) {
-        self.given.retain(|key, epoch| {
+    fn update(&mut self, image: &MetadataImage, earliest: Instant) {
+        self.granted_epochs.retain(|key, epoch| {
             image.partition(key.topic_id, key.partition).is_some_and(|partition| {
                 partition.leader_epoch < *epoch
                     || partition.leader_recovery == LeaderRecovery::Recovering
@@ -170,7 +170,7 @@ impl TakeOvers {
                 let known = before.remove(&key);
                 let known =
                     known.filter(|known| known.partition.leader_epoch == partition.leader_epoch);
-                let waiting = known.unwrap_or_else(|| Waiting {
+                let waiting = known.unwrap_or_else(|| LeaderlessPartition {
                     id: PartitionId {
                         topic_id: topic.id,
                         partition: *index,
@@ -178,7 +178,7 @@ impl TakeOvers {
                     },
                     partition: PartitionImage::clone(partition),
                     due,
-                    logged_obstacle: None,
+                    logged_blocker: None,
                     failure: None,
                 });
                 self.waiting.insert(key, waiting);
@@ -191,8 +191,8 @@ impl TakeOvers {
     fn has_eligible_brokers(&mut self, image: &MetadataImage) -> bool {
         let now = Instant::now();
         let partitions = self.waiting.values().filter(|waiting| waiting.due <= now).count();
-        let has_takers = image.brokers.values().any(|broker| may_take_over(broker));
-        let had_lacked = std::mem::replace(&mut self.lacks_brokers, partitions > 0 && !has_takers);
+        let has_candidates = image.brokers.values().any(|broker| is_failover_target(broker));
+        let had_lacked = std::mem::replace(&mut self.lacks_brokers, partitions > 0 && !has_candidates);
         if self.lacks_brokers && !had_lacked {
             tracing::warn!(partitions, "diskless partitions stay without a leader: {NO_BROKER}");
         }
@@ -212,34 +212,34 @@ impl TakeOvers {
         let mut reads = JoinSet::new();
         for (_, key) in due.into_iter().take(PARTITIONS_PER_STEP_MAX) {
             let Some(waiting) = self.waiting.get_mut(&key) else { continue };
-            waiting.due = now + RETRY_PAUSE;
+            waiting.due = now + RETRY_BACKOFF;
             let store = Arc::clone(&self.store);
             let id = waiting.id.clone();
             reads.spawn(async move { (key, store.claimed_epoch(&id).await) });
         }
-        let mut whole = Vec::new();
+        let mut complete = Vec::new();
         while let Some(read) = reads.join_next().await {
             let Ok((key, claimed)) = read else { continue };
             let Some(waiting) = self.waiting.get_mut(&key) else { continue };
-            let is_valid = |epoch| is_whole_in_store(&waiting.partition, epoch);
+            let is_valid = |epoch| is_complete_in_storage(&waiting.partition, epoch);
             match claimed {
-                Err(error) => waiting.hold(Obstacle::Store, &error.to_string()),
+                Err(error) => waiting.postpone(Blocker::Store, &error.to_string()),
                 Ok(Some(epoch))
-                    if is_valid(epoch) || self.given.get(&key).copied().is_some_and(is_valid) =>
+                    if is_valid(epoch) || self.granted_epochs.get(&key).copied().is_some_and(is_valid) =>
                 {
-                    whole.push((key, waiting.partition.leader_epoch));
+                    complete.push((key, waiting.partition.leader_epoch));
                 }
-                Ok(_) => waiting.hold(Obstacle::NoClaim, ""),
+                Ok(_) => waiting.postpone(Blocker::NoClaim, ""),
             }
         }
-        if !whole.is_empty() {
-            self.ask(&whole).await;
+        if !complete.is_empty() {
+            self.request_failover(&complete).await;
         }
     }
 
     /// Asks the controller to fail over the partitions, provided that their leader epochs are
     /// unchanged. A partition that has changed is reevaluated with the next image.
-    async fn ask(&mut self, partitions: &[(TopicIdPartition, LeaderEpoch)]) {
+    async fn request_failover(&mut self, partitions: &[(TopicIdPartition, LeaderEpoch)]) {
         let topics = partitions.iter().map(|&(key, leader_epoch)| {
             let partition = PartitionData {
                 partition_index: key.partition,
@@ -249,34 +249,34 @@ impl TakeOvers {
             TopicData { topic_id: key.topic_id, partitions: vec![partition], ..Default::default() }
         });
         let request = AlterPartitionRequest { topics: topics.collect(), ..Default::default() };
-        let answer = self.quorum.decide(request.into(), TAKE_OVER_VERSION).await;
-        let Ok(ResponseBody::AlterPartition(answer)) = answer else { return };
-        let answers = answer.topics.iter().flat_map(|topic| &topic.partitions);
-        for ((key, _), answer) in partitions.iter().zip(answers) {
+        let response = self.quorum.call_controller(request.into(), FAILOVER_VERSION).await;
+        let Ok(ResponseBody::AlterPartition(response)) = response else { return };
+        let responses = response.topics.iter().flat_map(|topic| &topic.partitions);
+        for ((key, _), response) in partitions.iter().zip(responses) {
             let Some(waiting) = self.waiting.get_mut(key) else { continue };
-            if answer.error_code == ErrorCode::None.code() {
+            if response.error_code == ErrorCode::None.code() {
                 let partition = &waiting.id;
-                let broker = answer.leader_id;
+                let broker = response.leader_id;
                 tracing::info!(%partition, broker, "diskless partition without a leader is taken over");
-                self.given.insert(*key, LeaderEpoch(answer.leader_epoch));
-            } else if answer.error_code == ErrorCode::EligibleLeadersNotAvailable.code() {
-                waiting.hold(Obstacle::NoBroker, "");
+                self.granted_epochs.insert(*key, LeaderEpoch(response.leader_epoch));
+            } else if response.error_code == ErrorCode::EligibleLeadersNotAvailable.code() {
+                waiting.postpone(Blocker::NoBroker, "");
             }
         }
     }
 }
 
-impl Waiting {
+impl LeaderlessPartition {
     /// Postpones the next attempt, and logs the obstacle if it has changed.
-    fn hold(&mut self, obstacle: Obstacle, detail: &str) {
-        let pause = if obstacle == Obstacle::NoClaim { CLAIM_PAUSE } else { RETRY_PAUSE };
-        self.due = Instant::now() + pause;
-        let reason = match obstacle {
-            Obstacle::NoBroker => NO_BROKER,
-            Obstacle::Store => {
+    fn postpone(&mut self, blocker: Blocker, detail: &str) {
+        let delay = if blocker == Blocker::NoClaim { CLAIM_BACKOFF } else { RETRY_BACKOFF };
+        self.due = Instant::now() + delay;
+        let reason = match blocker {
+            Blocker::NoBroker => NO_BROKER,
+            Blocker::Store => {
                 "its claim in object storage cannot be read; hint: check access to the bucket"
             }
-            Obstacle::NoClaim => {
+            Blocker::NoClaim => {
                 "its last leader may have acknowledged records that are not in object storage; \
                  hint: start that broker; if it is permanently lost, reassign the partition \
                  and run an unclean leader election"
@@ -284,7 +284,7 @@ impl Waiting {
         };
         self.failure =
             Some(if detail.is_empty() { reason.to_owned() } else { format!("{detail}: {reason}") });
-        if self.logged_obstacle.replace(obstacle) == Some(obstacle) {
+        if self.logged_blocker.replace(blocker) == Some(blocker) {
             return;
         }
         tracing::warn!(

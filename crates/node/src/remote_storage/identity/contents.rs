@@ -8,14 +8,14 @@ use ottla_metadata::MetadataImage;
 use ottla_object_store::{StoreError, list_all};
 
 use super::history::{Relation, relation};
-use super::ownership::Claimant;
+use super::ownership::OwnershipChecker;
 use crate::remote_storage::images::{SNAPSHOTS, SnapshotObject, StoredImage};
 use crate::remote_storage::requests::with_request_timeout;
 use crate::remote_storage::tiering::tiered_topics;
 
 /// The cluster that has written the objects of a bucket.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Contents {
+pub(super) enum BucketOwner {
     /// No object identifies an owner.
     Unclaimed,
     Own,
@@ -25,10 +25,10 @@ pub(super) enum Contents {
     Successor,
 }
 
-impl Claimant {
-    pub(super) async fn contents(&self) -> Result<Contents, StoreError> {
-        let by_images = self.contents_by_images().await?;
-        if let Some(contents) = by_images.clone().filter(|found| *found != Contents::Unclaimed) {
+impl OwnershipChecker {
+    pub(super) async fn owner(&self) -> Result<BucketOwner, StoreError> {
+        let by_images = self.owner_by_images().await?;
+        if let Some(contents) = by_images.clone().filter(|found| *found != BucketOwner::Unclaimed) {
             return Ok(contents);
         }
         let store = self.store.as_ref();
@@ -43,22 +43,22 @@ impl Claimant {
             [&self.first, &now].iter().any(|image| image.topics.by_id(object.topic_id).is_some())
         };
         if manifests.iter().any(is_known) || self.has_segments(&now).await? {
-            return Ok(Contents::Own);
+            return Ok(BucketOwner::Own);
         }
         // If the image has no topics, these are snapshots of deleted topics that have not been
         // swept yet.
         if manifests.is_empty() || by_images.is_some() {
-            return Ok(Contents::Unclaimed);
+            return Ok(BucketOwner::Unclaimed);
         }
-        Ok(Contents::Foreign("a cluster with other topics".to_owned()))
+        Ok(BucketOwner::Foreign("a cluster with other topics".to_owned()))
     }
 
     /// Infers the owner from the latest readable image. Returns `None` if there is no such image.
-    async fn contents_by_images(&self) -> Result<Option<Contents>, StoreError> {
+    async fn owner_by_images(&self) -> Result<Option<BucketOwner>, StoreError> {
         let store = self.store.as_ref();
         let images = StoredImage::list(store).await?;
         if let Some(other) = images.iter().find(|image| image.cluster_id != self.cluster_id) {
-            return Ok(Some(Contents::Foreign(self.other_cluster(&other.cluster_id))));
+            return Ok(Some(BucketOwner::Foreign(self.other_cluster(&other.cluster_id))));
         }
         for image in images.iter().rev() {
             let stored = match image.read(store).await? {
@@ -74,25 +74,25 @@ impl Claimant {
                 self.catch_up(stored.provenance.offset).await;
             }
             return Ok(Some(match compare() {
-                Relation::Own => Contents::Own,
-                Relation::Unproven => Contents::Unclaimed,
-                Relation::Foreign => Contents::Foreign(SAME_ID.to_owned()),
-                Relation::Successor => Contents::Successor,
+                Relation::Own => BucketOwner::Own,
+                Relation::Unproven => BucketOwner::Unclaimed,
+                Relation::Foreign => BucketOwner::Foreign(SAME_ID.to_owned()),
+                Relation::Successor => BucketOwner::Successor,
             }));
         }
         // Without a readable image, only the offset can be compared.
         let next = self.quorum.image().provenance.offset + 1;
         let is_ahead = images.last().is_some_and(|newest| newest.id.offset > next);
         let owner = "a cluster whose metadata images are damaged and ahead of this cluster";
-        Ok(is_ahead.then(|| Contents::Foreign(owner.to_owned())))
+        Ok(is_ahead.then(|| BucketOwner::Foreign(owner.to_owned())))
     }
 
     async fn has_segments(&self, image: &MetadataImage) -> Result<bool, StoreError> {
         let store = self.store.as_ref();
-        let folders: Vec<String> =
+        let directories: Vec<String> =
             tiered_topics(image).map(|topic| format!("{}-{}/", topic.name, topic.id)).collect();
-        for folder in folders {
-            if !with_request_timeout(store, &folder, store.list(&folder, None)).await?.is_empty() {
+        for directory in directories {
+            if !with_request_timeout(store, &directory, store.list(&directory, None)).await?.is_empty() {
                 return Ok(true);
             }
         }

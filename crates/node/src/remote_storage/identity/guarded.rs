@@ -21,14 +21,14 @@ use super::ownership::Ownership;
 use crate::remote_storage::images::NewPartitions;
 
 /// How long a request waits for the identity check.
-const CHECK_TIME_MAX: Duration = Duration::from_secs(10);
+const CHECK_TIMEOUT: Duration = Duration::from_secs(10);
 
 pub(super) const CREATION_PENDING: &str = "the identity of the bucket is not confirmed yet; the active controller creates it, and needs \
      the same object storage settings and credentials as the brokers";
 
 /// The result of the identity check, shared by all object stores of a node.
 #[derive(Debug)]
-pub(crate) struct Guard {
+pub(crate) struct IdentityGuard {
     store: Arc<dyn ObjectStore>,
     is_directory: bool,
     ownership: watch::Receiver<Ownership>,
@@ -39,14 +39,14 @@ pub(crate) struct Guard {
 
 /// An object store in the bucket that `guard` checks.
 #[derive(Debug)]
-pub(crate) struct Guarded {
+pub(crate) struct GuardedStore {
     pub store: Arc<dyn ObjectStore>,
-    pub guard: Arc<Guard>,
+    pub guard: Arc<IdentityGuard>,
     /// Set for the object store that holds partition snapshots.
     pub new_partitions: Option<NewPartitions>,
 }
 
-impl Guard {
+impl IdentityGuard {
     pub(super) fn new(store: Arc<dyn ObjectStore>, ownership: watch::Receiver<Ownership>) -> Self {
         let is_directory = store.url("").starts_with("file:");
         Self {
@@ -76,9 +76,9 @@ impl Guard {
         if matched_at.is_some_and(|at| at > called_at) {
             return Ok(true);
         }
-        let began_at = Instant::now();
+        let started_at = Instant::now();
         let matches = Identity::read(self.store.as_ref()).await?.as_ref() == Some(expected);
-        *matched_at = matches.then_some(began_at);
+        *matched_at = matches.then_some(started_at);
         Ok(matches)
     }
 
@@ -88,13 +88,13 @@ impl Guard {
             let mut changes = self.ownership.clone();
             let checked =
                 changes.wait_for(|now| matches!(now, Ownership::Own(_) | Ownership::Rejected(_)));
-            let _ = tokio::time::timeout(CHECK_TIME_MAX, checked).await.map(drop);
+            let _ = tokio::time::timeout(CHECK_TIMEOUT, checked).await.map(drop);
         }
         let failed = |detail| StoreError::Failed { url: self.store.url(key), detail };
         match self.ownership.borrow().clone() {
             Ownership::Own(identity) => Ok(identity),
             Ownership::Rejected(rejection) => {
-                Err(StoreError::Refused { url: self.store.url(key), detail: rejection.detail })
+                Err(StoreError::Rejected { url: self.store.url(key), detail: rejection.detail })
             }
             Ownership::Unreachable(detail) => Err(failed(detail)),
             Ownership::Pending => Err(failed(CREATION_PENDING.to_owned())),
@@ -113,11 +113,11 @@ impl Guard {
         }
         self.mismatch.notify_one();
         let detail = format!("{} has disappeared or changed", self.store.url(IDENTITY));
-        Err(StoreError::Refused { url: self.store.url(key), detail })
+        Err(StoreError::Rejected { url: self.store.url(key), detail })
     }
 }
 
-impl Guarded {
+impl GuardedStore {
     async fn read<T>(
         &self,
         key: &str,
@@ -133,7 +133,7 @@ impl Guarded {
 }
 
 #[async_trait]
-impl ObjectStore for Guarded {
+impl ObjectStore for GuardedStore {
     fn url(&self, key: &str) -> String {
         self.store.url(key)
     }
@@ -221,7 +221,7 @@ mod tests {
     use super::*;
 
     /// Returns a guarded store whose check has passed and is never repeated.
-    async fn checked(store: Arc<dyn ObjectStore>) -> Guarded {
+    async fn checked(store: Arc<dyn ObjectStore>) -> GuardedStore {
         let identity = Identity {
             id: "bucket".to_owned(),
             cluster_id: "cluster".to_owned(),
@@ -229,8 +229,8 @@ mod tests {
         };
         identity.create(store.as_ref()).await.expect("written");
         let (_, ownership) = watch::channel(Ownership::Own(Some(Arc::new(identity))));
-        let guard = Arc::new(Guard::new(Arc::clone(&store), ownership));
-        Guarded { store, guard, new_partitions: None }
+        let guard = Arc::new(IdentityGuard::new(Arc::clone(&store), ownership));
+        GuardedStore { store, guard, new_partitions: None }
     }
 
     #[tokio::test]
@@ -240,7 +240,7 @@ mod tests {
         assert!(matches!(guarded.get("a").await, Err(StoreError::NotFound { .. })));
 
         guarded.store.delete(IDENTITY).await.expect("deleted");
-        assert!(matches!(guarded.list("wal/", None).await, Err(StoreError::Refused { .. })));
-        assert!(matches!(guarded.get("a").await, Err(StoreError::Refused { .. })));
+        assert!(matches!(guarded.list("wal/", None).await, Err(StoreError::Rejected { .. })));
+        assert!(matches!(guarded.get("a").await, Err(StoreError::Rejected { .. })));
     }
 }

@@ -70,16 +70,16 @@ mod tests {
         let mut records = vec![MetadataRecord::RegisterBroker(broker)];
         records.extend(topic.map(MetadataRecord::Topic));
         let mut replayer = Replayer::default();
-        replayer.snapshot(&records, Provenance { offset, ..Provenance::EMPTY }).expect("valid");
+        replayer.load_snapshot(&records, Provenance { offset, ..Provenance::EMPTY }).expect("valid");
         replayer.image().clone()
     }
 
     #[test]
-    fn images_are_own_by_shared_ids_and_not_by_offsets() {
+    fn image_ownership_depends_on_ids_and_not_offsets() {
         let stored = image(50, 1, Some(1));
         let empty = image(50, 1, None);
         let restored = image(50 + RESTORE_GAP, 2, Some(1));
-        for (what, stored, own, expected) in [
+        for (label, stored, own, expected) in [
             ("restarted", &stored, image(90, 2, Some(1)), Relation::Own),
             ("topics deleted", &stored, image(90, 1, None), Relation::Own),
             ("a follower that lags", &stored, image(40, 1, None), Relation::Own),
@@ -90,7 +90,7 @@ mod tests {
             ("the lost cluster returns", &restored, image(90, 1, Some(1)), Relation::Successor),
             ("the restored one starts", &stored, restored.clone(), Relation::Own),
         ] {
-            assert_eq!(relation(stored, &own, &own), expected, "{what}");
+            assert_eq!(relation(stored, &own, &own), expected, "{label}");
         }
     }
 }

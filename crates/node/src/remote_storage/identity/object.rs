@@ -26,7 +26,7 @@ impl Identity {
             Err(StoreError::NotFound { .. }) => return Ok(None),
             read => read?,
         };
-        Self::decode(&bytes).map(Some).ok_or_else(|| StoreError::Refused {
+        Self::decode(&bytes).map(Some).ok_or_else(|| StoreError::Rejected {
             url: store.url(IDENTITY),
             detail: "the object is damaged, or was written by a later release".to_owned(),
         })

@@ -7,10 +7,10 @@ use ottla_metadata::MetadataImage;
 use ottla_metadata::config::tiering::STORE_URL;
 use ottla_object_store::{ObjectStore, StoreError};
 
-use super::contents::{Contents, SAME_ID};
+use super::contents::{BucketOwner, SAME_ID};
 use super::history::is_restored;
 use super::object::{IDENTITY, Identity};
-use super::recorded::Recorded;
+use super::recorded::RecordedIdentity;
 use crate::quorum::QuorumHandle;
 use crate::remote_storage::images::{IMAGES, StoredImage};
 use crate::remote_storage::tiering::needs_bucket;
@@ -23,7 +23,7 @@ const NO_ID: &str = "none";
 
 /// Time allowed for this node's metadata to catch up with an object that the active controller has
 /// just written.
-const CATCH_UP_TIME: Duration = Duration::from_secs(30);
+const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(30);
 const CATCH_UP_INTERVAL: Duration = Duration::from_millis(20);
 
 /// The state of the check.
@@ -56,25 +56,25 @@ pub(super) enum Step {
 }
 
 /// The node that performs the check.
-pub(super) struct Claimant {
+pub(super) struct OwnershipChecker {
     pub store: Arc<dyn ObjectStore>,
     pub cluster_id: String,
     /// The node's metadata at startup.
     pub first: Arc<MetadataImage>,
     pub quorum: Arc<QuorumHandle>,
-    pub is_by_itself: bool,
+    pub is_standalone: bool,
     /// The value of [`REPLACE_ID`].
     pub replaces: Option<String>,
 }
 
-impl Claimant {
+impl OwnershipChecker {
     /// Compares the bucket with the metadata.
     pub(super) async fn check(
         &self,
         is_active: bool,
     ) -> Result<(Ownership, Option<Step>), StoreError> {
         // An id is confirmed after its object is written, so a missing object is compared with older metadata.
-        let mut recorded = Recorded::of(&self.quorum.image());
+        let mut recorded = RecordedIdentity::from_image(&self.quorum.image());
         let found = Identity::read(self.store.as_ref()).await?.map(Arc::new);
         if let Some(found) = &found {
             if found.cluster_id != self.cluster_id {
@@ -83,38 +83,38 @@ impl Claimant {
             // An id is chosen before its object is written, so an existing object is compared with newer metadata.
             if recorded.id() != Some(&found.id) {
                 self.catch_up(found.metadata_offset).await;
-                recorded = Recorded::of(&self.quorum.image());
+                recorded = RecordedIdentity::from_image(&self.quorum.image());
             }
             if recorded.id() == Some(&found.id) {
                 return self.check_matching(found, &recorded).await;
             }
         }
-        let is_given_up = self.replaces.as_deref() == Some(recorded.id().unwrap_or(NO_ID));
-        if let Recorded::Confirmed(id) = &recorded
-            && !is_given_up
+        let is_abandoned = self.replaces.as_deref() == Some(recorded.id().unwrap_or(NO_ID));
+        if let RecordedIdentity::Confirmed(id) = &recorded
+            && !is_abandoned
         {
             return Ok((self.mismatch(id, found.as_deref()), None));
         }
         let step = match (&found, &recorded) {
             (Some(found), _) => Step::Confirm(found.id.clone()),
-            (None, Recorded::Creating(id)) => Step::WriteObject(id.clone()),
+            (None, RecordedIdentity::Creating(id)) => Step::WriteObject(id.clone()),
             (None, _) => Step::ChooseId,
         };
-        let is_unrecorded = recorded == Recorded::Nothing;
-        Ok(match self.contents().await? {
-            Contents::Own => (Ownership::Own(found), Some(step)),
-            Contents::Foreign(owner) => (self.foreign(&owner), None),
-            Contents::Successor => (self.superseded(), None),
-            Contents::Unclaimed if found.is_some() => (self.foreign(SAME_ID), None),
-            Contents::Unclaimed if is_unrecorded && needs_bucket(&self.first) && !is_given_up => {
+        let is_unrecorded = recorded == RecordedIdentity::Nothing;
+        Ok(match self.owner().await? {
+            BucketOwner::Own => (Ownership::Own(found), Some(step)),
+            BucketOwner::Foreign(owner) => (self.foreign(&owner), None),
+            BucketOwner::Successor => (self.superseded(), None),
+            BucketOwner::Unclaimed if found.is_some() => (self.foreign(SAME_ID), None),
+            BucketOwner::Unclaimed if is_unrecorded && needs_bucket(&self.first) && !is_abandoned => {
                 let detail = "has no objects of this cluster's tiered and diskless topics";
                 (self.lost(detail, NO_ID), None)
             }
             // The active controller may be one that never creates an identity.
-            Contents::Unclaimed if is_unrecorded && !is_active => {
+            BucketOwner::Unclaimed if is_unrecorded && !is_active => {
                 (Ownership::Own(None), Some(step))
             }
-            Contents::Unclaimed => (Ownership::Pending, Some(step)),
+            BucketOwner::Unclaimed => (Ownership::Pending, Some(step)),
         })
     }
 
@@ -123,25 +123,25 @@ impl Claimant {
     async fn check_matching(
         &self,
         found: &Arc<Identity>,
-        recorded: &Recorded,
+        recorded: &RecordedIdentity,
     ) -> Result<(Ownership, Option<Step>), StoreError> {
         let images = StoredImage::list(self.store.as_ref()).await?;
         if images.last().is_some_and(|newest| is_restored(newest.id.offset, &self.quorum.image())) {
             return Ok((self.superseded(), None));
         }
         let step =
-            matches!(recorded, Recorded::Creating(_)).then(|| Step::Confirm(found.id.clone()));
+            matches!(recorded, RecordedIdentity::Creating(_)).then(|| Step::Confirm(found.id.clone()));
         Ok((Ownership::Own(Some(Arc::clone(found))), step))
     }
 
     /// Waits a limited time until this node has read the metadata up to `offset`.
     pub(super) async fn catch_up(&self, offset: i64) {
         let caught_up = async {
-            while !self.is_by_itself && self.quorum.image().provenance.offset < offset {
+            while !self.is_standalone && self.quorum.image().provenance.offset < offset {
                 tokio::time::sleep(CATCH_UP_INTERVAL).await;
             }
         };
-        let _ = tokio::time::timeout(CATCH_UP_TIME, caught_up).await;
+        let _ = tokio::time::timeout(CATCH_UP_TIMEOUT, caught_up).await;
     }
 
     pub(super) fn other_cluster(&self, cluster_id: &str) -> String {

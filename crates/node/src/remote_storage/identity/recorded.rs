@@ -16,7 +16,7 @@ const ALTER_CONFIGS_VERSION: i16 = 1;
 
 /// The bucket identity as recorded in the metadata.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Recorded {
+pub(crate) enum RecordedIdentity {
     Nothing,
     /// The controller has chosen this id, and may have written it to the bucket.
     Creating(String),
@@ -24,8 +24,8 @@ pub(crate) enum Recorded {
     Confirmed(String),
 }
 
-impl Recorded {
-    pub(crate) fn of(image: &MetadataImage) -> Self {
+impl RecordedIdentity {
+    pub(crate) fn from_image(image: &MetadataImage) -> Self {
         let values = image.configs.get(&ConfigResource::all_brokers());
         let Some(value) = values.and_then(|values| values.get(STORE_ID)) else {
             return Self::Nothing;
@@ -67,7 +67,7 @@ impl Recorded {
         // A newly elected controller may not have published its predecessor's last records yet. A
         // validate-only request completes only after they are published.
         self.request(quorum, true).await?;
-        if Self::of(&quorum.image()) != *previous {
+        if Self::from_image(&quorum.image()) != *previous {
             return Ok(false);
         }
         self.request(quorum, false).await.map(|()| true)
@@ -79,7 +79,7 @@ impl Recorded {
         let resources = vec![AlterConfigsResource { resource_type, configs, ..Default::default() }];
         let request =
             IncrementalAlterConfigsRequest { resources, validate_only, ..Default::default() };
-        let reason = match quorum.decide(request.into(), ALTER_CONFIGS_VERSION).await {
+        let reason = match quorum.call_controller(request.into(), ALTER_CONFIGS_VERSION).await {
             Ok(ResponseBody::IncrementalAlterConfigs(response)) => {
                 let mut results = response.responses.into_iter();
                 match results.find(|result| result.error_code != ErrorCode::None.code()) {

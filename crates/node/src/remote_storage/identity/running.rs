@@ -14,15 +14,15 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
-use super::guarded::{CREATION_PENDING, Guard};
+use super::guarded::{CREATION_PENDING, IdentityGuard};
 use super::object::Identity;
-use super::ownership::{Claimant, Ownership, REPLACE_ID, Rejection, Step};
-use super::recorded::Recorded;
+use super::ownership::{OwnershipChecker, Ownership, REPLACE_ID, Rejection, Step};
+use super::recorded::RecordedIdentity;
 use crate::error::StartError;
 use crate::fatal_error::{FatalError, NodeStopper};
 use crate::node::NodeContext;
 use crate::quorum::QuorumHandle;
-use crate::remote_storage::requests::{POLL_INTERVAL, RETRY_PAUSE, Reminder, is_active};
+use crate::remote_storage::requests::{POLL_INTERVAL, RETRY_BACKOFF, LogThrottle, is_active};
 use crate::remote_storage::tiering::needs_bucket;
 use crate::storage::random_id;
 
@@ -42,24 +42,24 @@ const VERIFY_INTERVAL: Duration = Duration::from_secs(10);
 const REJECTED_INTERVAL: Duration = Duration::from_secs(3);
 
 /// How long a starting broker waits for the first result.
-const START_TIME_MAX: Duration = Duration::from_secs(5);
+const START_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Handle to the task, which is aborted on drop.
 pub(crate) struct IdentityCheck {
-    pub guard: Arc<Guard>,
+    pub guard: Arc<IdentityGuard>,
     ownership: watch::Receiver<Ownership>,
     _task: JoinSet<()>,
 }
 
 struct Task {
-    guard: Arc<Guard>,
+    guard: Arc<IdentityGuard>,
     node_id: NodeId,
     random: Arc<dyn Random>,
     ownership: watch::Sender<Ownership>,
     /// `None` on a node that uses the bucket only for Iceberg tables.
     stopper: Option<NodeStopper>,
     job: Job,
-    reminder: Reminder,
+    log_throttle: LogThrottle,
 }
 
 impl IdentityCheck {
@@ -71,7 +71,7 @@ impl IdentityCheck {
         stopper: &NodeStopper,
     ) -> Self {
         let (sender, ownership) = watch::channel(Ownership::Pending);
-        let guard = Arc::new(Guard::new(Arc::clone(&store), ownership.clone()));
+        let guard = Arc::new(IdentityGuard::new(Arc::clone(&store), ownership.clone()));
         let task = Task {
             guard: Arc::clone(&guard),
             node_id: node.node_id,
@@ -79,11 +79,11 @@ impl IdentityCheck {
             ownership: sender,
             stopper: node.config.flag(SYSTEM_ENABLE).then(|| stopper.clone()),
             job: node.environment.jobs.job(&CHECK),
-            reminder: Reminder::default(),
+            log_throttle: LogThrottle::default(),
         };
         let cluster_id = cluster_id.to_owned();
         let quorum = Arc::clone(quorum);
-        let is_by_itself = node.membership.is_by_itself;
+        let is_standalone = node.membership.is_standalone;
         let replaces = node.config.text(REPLACE_ID).map(str::to_owned);
         let mut tasks = JoinSet::new();
         tasks.spawn(async move {
@@ -93,7 +93,7 @@ impl IdentityCheck {
             let Some(first) = loaded.ok().and_then(|state| state.first_image.clone()) else {
                 return;
             };
-            task.run(Claimant { store, cluster_id, first, quorum, is_by_itself, replaces }).await;
+            task.run(OwnershipChecker { store, cluster_id, first, quorum, is_standalone, replaces }).await;
         });
         Self { guard, ownership, _task: tasks }
     }
@@ -106,7 +106,7 @@ impl IdentityCheck {
     pub(crate) async fn admit_broker(&self, first: &MetadataImage) -> Result<(), StartError> {
         let mut ownership = self.ownership.clone();
         let decided = ownership.wait_for(|now| *now != Ownership::Pending);
-        let _ = timeout(START_TIME_MAX, decided).await.map(drop);
+        let _ = timeout(START_TIMEOUT, decided).await.map(drop);
         match &*ownership.borrow() {
             Ownership::Rejected(rejection)
                 if rejection.stops_node || needs_bucket(first) || first.topics.is_empty() =>
@@ -120,20 +120,20 @@ impl IdentityCheck {
 }
 
 impl Task {
-    async fn run(mut self, claimant: Claimant) {
+    async fn run(mut self, checker: OwnershipChecker) {
         let node_id = self.node_id;
-        let quorum = &claimant.quorum;
-        let inputs = || (Recorded::of(&quorum.image()), is_active(quorum, node_id));
+        let quorum = &checker.quorum;
+        let inputs = || (RecordedIdentity::from_image(&quorum.image()), is_active(quorum, node_id));
         // The inputs of the last check, if it passed and left nothing to do.
         let mut settled = None;
         loop {
             let current = inputs();
-            let pause = if settled.as_ref() == Some(&current) && self.still_matches().await {
+            let delay = if settled.as_ref() == Some(&current) && self.still_matches().await {
                 VERIFY_INTERVAL
             } else {
-                let pause = self.attempt(&claimant, &current.0, current.1).await;
-                settled = pause.is_none().then(|| current.clone());
-                pause.unwrap_or(VERIFY_INTERVAL)
+                let delay = self.attempt(&checker, &current.0, current.1).await;
+                settled = delay.is_none().then(|| current.clone());
+                delay.unwrap_or(VERIFY_INTERVAL)
             };
             let changed = async {
                 while inputs() == current {
@@ -141,7 +141,7 @@ impl Task {
                 }
             };
             tokio::select! {
-                () = sleep(pause) => {}
+                () = sleep(delay) => {}
                 () = changed => {}
                 () = self.guard.mismatch_seen(), if settled.is_some() => {}
             }
@@ -158,15 +158,15 @@ impl Task {
     /// `None` if no retry is needed.
     async fn attempt(
         &mut self,
-        claimant: &Claimant,
-        recorded: &Recorded,
+        checker: &OwnershipChecker,
+        recorded: &RecordedIdentity,
         is_active: bool,
     ) -> Option<Duration> {
         // This does not wait for the bucket: once a tiered or diskless topic exists, an empty bucket is suspect.
-        if is_active && *recorded == Recorded::Nothing && !needs_bucket(&claimant.first) {
-            return Some(self.take(claimant, recorded, Step::ChooseId).await);
+        if is_active && *recorded == RecordedIdentity::Nothing && !needs_bucket(&checker.first) {
+            return Some(self.perform(checker, recorded, Step::ChooseId).await);
         }
-        let (ownership, step) = match claimant.check(is_active).await {
+        let (ownership, step) = match checker.check(is_active).await {
             Ok(checked) => checked,
             Err(error) => {
                 // An outage says nothing about the owner, so an earlier result stays in force.
@@ -183,34 +183,34 @@ impl Task {
         match (ownership, step.filter(|_| is_active)) {
             (Ownership::Rejected(rejection), _) => {
                 if !matches!(previous, Ownership::Rejected(_)) {
-                    self.reminder = Reminder::default();
+                    self.log_throttle = LogThrottle::default();
                 }
                 self.rejected(rejection);
                 Some(REJECTED_INTERVAL)
             }
-            (_, Some(step)) => Some(self.take(claimant, recorded, step).await),
+            (_, Some(step)) => Some(self.perform(checker, recorded, step).await),
             (Ownership::Own(_), None) => {
                 if matches!(previous, Ownership::Rejected(_)) {
                     tracing::info!("the bucket belongs to this cluster again");
                 }
                 self.job.succeeded("");
-                self.reminder = Reminder::default();
+                self.log_throttle = LogThrottle::default();
                 None
             }
             (Ownership::Pending | Ownership::Unreachable(_), None) => {
                 self.job.failed("", CREATION_PENDING);
-                Some(RETRY_PAUSE)
+                Some(RETRY_BACKOFF)
             }
         }
     }
 
     /// Performs a step and returns the delay before the next check.
-    async fn take(&mut self, claimant: &Claimant, recorded: &Recorded, step: Step) -> Duration {
-        let Claimant { store, quorum, cluster_id, .. } = claimant;
+    async fn perform(&mut self, checker: &OwnershipChecker, recorded: &RecordedIdentity, step: Step) -> Duration {
+        let OwnershipChecker { store, quorum, cluster_id, .. } = checker;
         let outcome = match step {
             Step::ChooseId => {
                 let id = Uuid::from_bytes(random_id(self.random.as_ref())).to_string();
-                Recorded::Creating(id).replace(recorded, quorum).await.map(drop)
+                RecordedIdentity::Creating(id).replace(recorded, quorum).await.map(drop)
             }
             Step::WriteObject(id) => {
                 let metadata_offset = quorum.image().provenance.offset;
@@ -218,7 +218,7 @@ impl Task {
                 identity.create(store.as_ref()).await.map_err(|error| error.to_string())
             }
             Step::Confirm(id) => {
-                let replaced = Recorded::Confirmed(id.clone()).replace(recorded, quorum).await;
+                let replaced = RecordedIdentity::Confirmed(id.clone()).replace(recorded, quorum).await;
                 if replaced == Ok(true) {
                     tracing::info!(id, "recorded the identity of the bucket");
                 }
@@ -233,17 +233,17 @@ impl Task {
 
     fn failed(&mut self, error: &str) -> Duration {
         self.job.failed("", error);
-        if self.reminder.is_due() {
+        if self.log_throttle.is_due() {
             tracing::warn!(error, "cannot check the identity of the bucket, will retry");
         }
-        RETRY_PAUSE
+        RETRY_BACKOFF
     }
 
     fn rejected(&mut self, Rejection { detail, hint, stops_node }: Rejection) {
         self.job.failed("", format_args!("{detail}; hint: {hint}"));
         if let Some(stopper) = self.stopper.take_if(|_| stops_node) {
             stopper.stop(FatalError::ForeignStore { detail, hint });
-        } else if self.reminder.is_due() {
+        } else if self.log_throttle.is_due() {
             tracing::error!(
                 "{detail}: this node writes no snapshots, remote segments or tables, and serves no diskless topics; \
                  hint: {hint}"

@@ -16,13 +16,13 @@ use ottla_wire::Uuid;
 use tokio::sync::Mutex;
 
 use super::stored::SnapshotObject;
-use super::writer::{WriteError, Writer};
+use super::writer::{WriteError, ImageWriter};
 use crate::node::NodeContext;
 use crate::quorum::QuorumHandle;
 
 /// Timeout and polling interval while waiting for the quorum's image to include a partition that
 /// the broker already has.
-const PUBLISH_TIME_MAX: Duration = Duration::from_secs(10);
+const PUBLISH_TIMEOUT: Duration = Duration::from_secs(10);
 const PUBLISH_INTERVAL: Duration = Duration::from_millis(2);
 
 pub(crate) struct NewPartitions {
@@ -30,7 +30,7 @@ pub(crate) struct NewPartitions {
     node_id: NodeId,
     file: Arc<Values>,
     /// The writer, and an image that is no newer than the latest image in the bucket.
-    stored: Mutex<(Writer, Arc<MetadataImage>)>,
+    stored: Mutex<(ImageWriter, Arc<MetadataImage>)>,
 }
 
 impl std::fmt::Debug for NewPartitions {
@@ -50,7 +50,7 @@ impl NewPartitions {
             quorum: Arc::clone(quorum),
             node_id: node.node_id,
             file: Arc::new(node.config.values().clone()),
-            stored: Mutex::new((Writer::new(store, cluster_id.to_owned()), Arc::default())),
+            stored: Mutex::new((ImageWriter::new(store, cluster_id.to_owned()), Arc::default())),
         }
     }
 
@@ -59,7 +59,7 @@ impl NewPartitions {
     pub(crate) async fn admit(&self, key: &str) -> Result<(), String> {
         let first = SnapshotObject::parse(key).filter(|object| object.manifest == Some(1));
         let Some(SnapshotObject { topic_id, index, .. }) = first else { return Ok(()) };
-        let image = tokio::time::timeout(PUBLISH_TIME_MAX, self.image_with(topic_id, index))
+        let image = tokio::time::timeout(PUBLISH_TIMEOUT, self.image_with(topic_id, index))
             .await
             .map_err(|_| "the metadata has no such partition")?;
         let own = image.topics.by_id(topic_id).and_then(|topic| image.configs.topic(&topic.name));
@@ -75,7 +75,7 @@ impl NewPartitions {
         // One upload serves all partitions that have waited for the lock.
         let image = self.quorum.image();
         match writer.write(Arc::clone(&image)).await {
-            Ok(_) | Err(WriteError::Behind { .. }) => *stored = image,
+            Ok(_) | Err(WriteError::Stale { .. }) => *stored = image,
             Err(error) => return Err(format!("the metadata has to be written first: {error}")),
         }
         Ok(())

@@ -15,11 +15,11 @@ use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::heartbeat;
-use super::writer::{WriteError, Writer};
+use super::writer::{WriteError, ImageWriter};
 use crate::node::NodeContext;
 use crate::quorum::QuorumHandle;
-use crate::remote_storage::identity::Guard;
-use crate::remote_storage::requests::{POLL_INTERVAL, RETRY_PAUSE, Reminder, is_active};
+use crate::remote_storage::identity::IdentityGuard;
+use crate::remote_storage::requests::{POLL_INTERVAL, RETRY_BACKOFF, LogThrottle, is_active};
 
 const IMAGE: JobKind = JobKind {
     name: "metadata-image",
@@ -33,7 +33,7 @@ const IMAGE: JobKind = JobKind {
 const PURGE_INTERVAL: Duration = Duration::from_secs(5 * 60);
 
 /// Timeout for uploading the final image at shutdown.
-const STOP_TIME_MAX: Duration = Duration::from_secs(10);
+const STOP_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Handle to the task, which stops on drop.
 pub(crate) struct Images {
@@ -43,11 +43,11 @@ pub(crate) struct Images {
 
 struct Task {
     store: Arc<dyn ObjectStore>,
-    guard: Arc<Guard>,
+    guard: Arc<IdentityGuard>,
     quorum: Arc<QuorumHandle>,
     clock: Arc<dyn Clock>,
     node_id: NodeId,
-    is_by_itself: bool,
+    is_standalone: bool,
     file: Arc<Values>,
     images_job: Job,
     heartbeat_job: Job,
@@ -70,18 +70,18 @@ impl Images {
         node: NodeContext<'_>,
         cluster_id: &str,
         store: Arc<dyn ObjectStore>,
-        guard: &Arc<Guard>,
+        guard: &Arc<IdentityGuard>,
         quorum: &Arc<QuorumHandle>,
     ) -> Self {
         let (stop, stopped) = oneshot::channel();
-        let writer = Writer::new(Arc::clone(&store), cluster_id.to_owned());
+        let writer = ImageWriter::new(Arc::clone(&store), cluster_id.to_owned());
         let task = Task {
             store,
             guard: Arc::clone(guard),
             quorum: Arc::clone(quorum),
             clock: Arc::clone(&node.environment.clock),
             node_id: node.node_id,
-            is_by_itself: node.membership.is_by_itself,
+            is_standalone: node.membership.is_standalone,
             file: Arc::new(node.config.values().clone()),
             images_job: node.environment.jobs.job(&IMAGE),
             heartbeat_job: node.environment.jobs.job(&IMAGE),
@@ -97,7 +97,7 @@ impl Images {
 }
 
 impl Task {
-    async fn run(self, mut writer: Writer, stopped: oneshot::Receiver<()>) {
+    async fn run(self, mut writer: ImageWriter, stopped: oneshot::Receiver<()>) {
         let is_clean = tokio::select! {
             stopped = stopped => stopped.is_ok(),
             () = self.keep_images(&mut writer) => false,
@@ -109,15 +109,15 @@ impl Task {
         let finish = async {
             writer.write(self.quorum.image()).await?;
             // No other controller continues the heartbeat, so a restore does not have to wait for one.
-            if self.is_by_itself {
+            if self.is_standalone {
                 heartbeat::delete(self.store.as_ref()).await?;
             }
             Ok::<(), WriteError>(())
         };
-        let failure = match timeout(STOP_TIME_MAX, finish).await {
+        let failure = match timeout(STOP_TIMEOUT, finish).await {
             Ok(Ok(())) => return,
             Ok(Err(error)) => error.to_string(),
-            Err(_) => format!("no response within {} s", STOP_TIME_MAX.as_secs()),
+            Err(_) => format!("no response within {} s", STOP_TIMEOUT.as_secs()),
         };
         tracing::warn!(
             error = failure,
@@ -125,8 +125,8 @@ impl Task {
         );
     }
 
-    async fn keep_images(&self, writer: &mut Writer) {
-        let mut reminder = Reminder::default();
+    async fn keep_images(&self, writer: &mut ImageWriter) {
+        let mut log_throttle = LogThrottle::default();
         let mut purged_at = None;
         loop {
             let outcome = match self.duty() {
@@ -138,31 +138,31 @@ impl Task {
                 Duty::Write(interval) => {
                     purged_at = None;
                     // The other half of the interval is for the upload.
-                    writer.write(self.quorum.image()).await.map(|pause| pause.min(interval / 2))
+                    writer.write(self.quorum.image()).await.map(|delay| delay.min(interval / 2))
                 }
                 Duty::Purge => self.purge(writer, &mut purged_at).await.map(|()| Duration::ZERO),
             };
             self.images_job.report("", &outcome);
-            let pause = match outcome {
-                Ok(pause) => {
-                    reminder = Reminder::default();
-                    pause
+            let delay = match outcome {
+                Ok(delay) => {
+                    log_throttle = LogThrottle::default();
+                    delay
                 }
                 Err(error) => {
-                    if reminder.is_due() {
+                    if log_throttle.is_due() {
                         tracing::warn!(%error, "cannot write the metadata to object storage yet: a restore would miss \
                              recent changes");
                     }
-                    RETRY_PAUSE
+                    RETRY_BACKOFF
                 }
             };
-            sleep(pause.max(POLL_INTERVAL)).await;
+            sleep(delay.max(POLL_INTERVAL)).await;
         }
     }
 
     async fn purge(
         &self,
-        writer: &mut Writer,
+        writer: &mut ImageWriter,
         purged_at: &mut Option<Instant>,
     ) -> Result<(), WriteError> {
         if purged_at.is_some_and(|at| at.elapsed() < PURGE_INTERVAL) {
@@ -192,7 +192,7 @@ impl Task {
                 Duty::Idle | Duty::Purge => Ok(POLL_INTERVAL),
             };
             self.heartbeat_job.report("", &outcome);
-            sleep(outcome.unwrap_or(RETRY_PAUSE)).await;
+            sleep(outcome.unwrap_or(RETRY_BACKOFF)).await;
         }
     }
 

@@ -12,15 +12,15 @@ use crate::metadata_log::snapshot_file::{self, SnapshotId};
 use crate::remote_storage::requests::with_request_timeout;
 
 /// Number of images to retain. Older images are a fallback if the latest is corrupt.
-const KEPT: usize = 3;
+const RETAINED_IMAGES: usize = 3;
 
 /// Average time between uploads while the metadata keeps changing, unless the snapshot interval
 /// requires less.
-const PAUSE_MIN: Duration = Duration::from_secs(1);
+const UPLOAD_INTERVAL_MIN: Duration = Duration::from_secs(1);
 
 /// Burst allowance that an idle cluster accumulates, so that a few consecutive changes are each
 /// uploaded immediately.
-const SAVED_MAX: Duration = Duration::from_secs(30);
+const BURST_MAX: Duration = Duration::from_secs(30);
 
 /// Upload rate limit, which lengthens the pause after a large image.
 const BYTES_PER_SECOND: u64 = 100_000;
@@ -33,12 +33,12 @@ pub(super) enum WriteError {
     Encoding(String),
     #[error(
         "{url} is ahead of this controller's metadata; hint: if the cluster was restored from \
-         a backup, delete {folder}"
+         a backup, delete {directory}"
     )]
-    Behind { url: String, folder: String },
+    Stale { url: String, directory: String },
 }
 
-pub(super) struct Writer {
+pub(super) struct ImageWriter {
     store: Arc<dyn ObjectStore>,
     cluster_id: String,
     /// The latest image in the bucket, as far as this controller knows.
@@ -47,7 +47,7 @@ pub(super) struct Writer {
     paid_until: Instant,
 }
 
-impl Writer {
+impl ImageWriter {
     pub(super) fn new(store: Arc<dyn ObjectStore>, cluster_id: String) -> Self {
         Self { store, cluster_id, written: None, paid_until: Instant::now() }
     }
@@ -71,32 +71,32 @@ impl Writer {
         // An upload that fails may still arrive.
         self.written = None;
         let store = self.store.as_ref();
-        let id = SnapshotId::of(image.provenance);
+        let id = SnapshotId::from_provenance(image.provenance);
         let own = StoredImage { id, cluster_id: self.cluster_id.clone() };
         let mut older = StoredImage::list(store).await?;
         older.retain(|other| other.cluster_id == own.cluster_id && *other != own);
         if let Some(newest) = older.last().filter(|newest| **newest > own) {
             let url = store.url(&newest.key());
-            let folder = store.url(IMAGES);
-            return Err(WriteError::Behind { url, folder });
+            let directory = store.url(IMAGES);
+            return Err(WriteError::Stale { url, folder: directory });
         }
         let encoded = Arc::clone(&image);
         let bytes = tokio::task::spawn_blocking(move || snapshot_file::to_bytes(&encoded))
             .await
             .map_err(|error| WriteError::Encoding(error.to_string()))?
             .map_err(|error| WriteError::Encoding(error.to_string()))?;
-        let pause = Duration::from_secs(bytes.len() as u64 / BYTES_PER_SECOND).max(PAUSE_MIN);
+        let delay = Duration::from_secs(bytes.len() as u64 / BYTES_PER_SECOND).max(UPLOAD_INTERVAL_MIN);
         let key = own.key();
         with_request_timeout(store, &key, store.put(&key, bytes)).await?;
-        for old in older.iter().rev().skip(KEPT - 1) {
+        for old in older.iter().rev().skip(RETAINED_IMAGES - 1) {
             let key = old.key();
             with_request_timeout(store, &key, store.delete(&key)).await?;
         }
         self.written = Some(image);
         // A short interval may have cut earlier pauses short.
-        let owed = self.paid_until.saturating_duration_since(Instant::now()).min(SAVED_MAX) + pause;
+        let owed = self.paid_until.saturating_duration_since(Instant::now()).min(BURST_MAX) + delay;
         self.paid_until = Instant::now() + owed;
-        Ok(owed.saturating_sub(SAVED_MAX))
+        Ok(owed.saturating_sub(BURST_MAX))
     }
 
     /// Deletes all images of this cluster and returns how many there were. The oldest is deleted
@@ -133,15 +133,15 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn changes_are_written_few_are_kept_and_a_deposed_controller_hides_none() {
+    async fn newest_images_are_kept_and_a_deposed_controller_is_rejected() {
         let store: Arc<dyn ObjectStore> = MemoryStore::new(1, 0);
-        let writer = || Writer::new(Arc::clone(&store), "cluster".to_owned());
+        let writer = || ImageWriter::new(Arc::clone(&store), "cluster".to_owned());
         let mut active = writer();
         for (offset, content) in [(9, 1), (19, 2), (29, 3), (39, 4), (49, 4)] {
             active.write(image(offset, content)).await.expect("written");
         }
-        let refused = writer().write(image(34, 3)).await;
-        assert!(matches!(refused, Err(WriteError::Behind { .. })), "{refused:?}");
+        let error = writer().write(image(34, 3)).await;
+        assert!(matches!(error, Err(WriteError::Stale { .. })), "{error:?}");
         let stored = StoredImage::list(store.as_ref()).await.expect("listed");
         assert_eq!(stored.iter().map(|image| image.id.offset).collect::<Vec<_>>(), [20, 30, 40]);
         let newest = stored[2].read(store.as_ref()).await.expect("there").expect("whole");

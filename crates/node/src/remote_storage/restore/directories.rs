@@ -8,25 +8,25 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use ottla_ids::{BrokerEpoch, NodeId};
-use ottla_log::{Descriptors, Log, LogDirectory, OffsetsByPartition};
+use ottla_log::{DescriptorCache, Log, LogDirectory, OffsetsByPartition};
 use ottla_metadata::config::ServerConfig;
 use ottla_wire::Uuid;
-use ottla_world::disk::{Entry, read_file, replace_file};
+use ottla_world::disk::{DirEntry, read_file, replace_file};
 use ottla_world::{Disk, Random};
 use parking_lot::Mutex;
 
-use super::records::Failure;
+use super::records::BoxError;
 use crate::error::StartError;
 use crate::network::descriptors_for_logs;
 use crate::properties::MetaProperties;
-use crate::storage::{configured_paths, explained, random_id};
+use crate::storage::{configured_paths, directory_error, random_id};
 
 const UNFINISHED: &str = "ottla-restore-unfinished";
 const UNFINISHED_BYTES_MAX: u64 = 1 << 20;
 
 /// Entries allowed in an empty directory, created by the file system or by a restore that has just
 /// started.
-const HARMLESS: [&str; 2] = ["lost+found", ".lock"];
+const IGNORED_ENTRIES: [&str; 2] = ["lost+found", ".lock"];
 
 /// The directories of the node, locked.
 pub(super) struct Directories {
@@ -46,7 +46,7 @@ pub(super) struct Directory {
 
 impl Directory {
     /// Syncs and closes a log, all of whose records are committed.
-    pub(super) fn close(&self, mut log: Log, now_ms: i64) -> Result<(), Failure> {
+    pub(super) fn close(&self, mut log: Log, now_ms: i64) -> Result<(), BoxError> {
         let end = log.log_end_offset();
         log.update_high_watermark(end)?;
         if log.log_start_needs_checkpoint() {
@@ -85,12 +85,12 @@ impl Directories {
         {
             require_empty(disk.as_ref(), path, &paths)?;
         }
-        let open_files_max = descriptors_for_logs(config.whole("ottla.log.open.files.max"));
-        let descriptors = Arc::new(Descriptors::new(open_files_max));
+        let open_files_max = descriptors_for_logs(config.long("ottla.log.open.files.max"));
+        let descriptors = Arc::new(DescriptorCache::new(open_files_max));
         let mut all = Vec::new();
         for path in &paths {
             let opened = LogDirectory::open(Arc::clone(disk), path);
-            let mut open = opened.map_err(|error| explained(path, &error))?;
+            let mut open = opened.map_err(|error| directory_error(path, &error))?;
             open.share_descriptors(&descriptors);
             let id = Uuid::from_bytes(random_id(random));
             all.push(Directory { open, id, ends: Mutex::default(), starts: Mutex::default() });
@@ -98,7 +98,7 @@ impl Directories {
         let named: String = paths.iter().map(|path| format!("{}\n", path.display())).collect();
         replace_file(disk.as_ref(), &marker, named.as_bytes()).map_err(failed(&marker))?;
         for path in &paths {
-            empty(disk.as_ref(), path, &paths).map_err(failed(path))?;
+            clear(disk.as_ref(), path, &paths).map_err(failed(path))?;
         }
         Ok(Self { all, for_logs, metadata })
     }
@@ -143,7 +143,7 @@ impl Directories {
                 }
                 properties.write(open.disk().as_ref(), open.path())
             };
-            write().map_err(|error| explained(open.path(), &error))?;
+            write().map_err(|error| directory_error(open.path(), &error))?;
         }
         let disk = self.metadata().open.disk();
         let path = self.metadata().open.path();
@@ -156,7 +156,7 @@ impl Directories {
 ///
 /// # Errors
 /// A restore into this metadata directory has not finished, or the marker file cannot be checked.
-pub(crate) fn refuse_unfinished(disk: &dyn Disk, directory: &Path) -> Result<(), StartError> {
+pub(crate) fn reject_unfinished(disk: &dyn Disk, directory: &Path) -> Result<(), StartError> {
     match disk.exists(&directory.join(UNFINISHED)) {
         Ok(false) => Ok(()),
         Ok(true) => Err(StartError::directory(directory, "a restore into it has not finished")
@@ -170,7 +170,7 @@ pub(crate) fn refuse_unfinished(disk: &dyn Disk, directory: &Path) -> Result<(),
 }
 
 fn require_empty(disk: &dyn Disk, path: &Path, own: &[PathBuf]) -> Result<(), StartError> {
-    let Some(Entry { name, .. }) = contents(disk, path, own).map_err(failed(path))?.pop() else {
+    let Some(DirEntry { name, .. }) = contents(disk, path, own).map_err(failed(path))?.pop() else {
         return Ok(());
     };
     let primary = format!("cannot restore into {}", path.display());
@@ -178,8 +178,8 @@ fn require_empty(disk: &dyn Disk, path: &Path, own: &[PathBuf]) -> Result<(), St
         .hint("stop its node and move its contents away, or set log.dirs to an empty directory"))
 }
 
-fn empty(disk: &dyn Disk, path: &Path, own: &[PathBuf]) -> io::Result<()> {
-    for Entry { name, is_dir, .. } in contents(disk, path, own)? {
+fn clear(disk: &dyn Disk, path: &Path, own: &[PathBuf]) -> io::Result<()> {
+    for DirEntry { name, is_dir, .. } in contents(disk, path, own)? {
         if is_dir {
             disk.remove_dir_all(&path.join(name))?
         } else {
@@ -191,14 +191,14 @@ fn empty(disk: &dyn Disk, path: &Path, own: &[PathBuf]) -> io::Result<()> {
 
 /// Lists the entries that make a directory non-empty. The node's `own` directories are skipped,
 /// because they may be nested.
-fn contents(disk: &dyn Disk, path: &Path, own: &[PathBuf]) -> io::Result<Vec<Entry>> {
+fn contents(disk: &dyn Disk, path: &Path, own: &[PathBuf]) -> io::Result<Vec<DirEntry>> {
     let mut entries = match disk.read_dir(path) {
         Err(error) if error.kind() == ErrorKind::NotFound => Vec::new(),
         read => read?,
     };
-    entries.retain(|Entry { name, .. }| {
+    entries.retain(|DirEntry { name, .. }| {
         let is_own = own.iter().any(|own| own.starts_with(path.join(name)));
-        !is_own && !HARMLESS.contains(&name.as_str()) && !name.starts_with(UNFINISHED)
+        !is_own && !IGNORED_ENTRIES.contains(&name.as_str()) && !name.starts_with(UNFINISHED)
     });
     Ok(entries)
 }

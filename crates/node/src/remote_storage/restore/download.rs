@@ -5,9 +5,9 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ottla_diskless::{LogStore, Stored};
+use ottla_diskless::{LogStore, StoredLog};
 use ottla_ids::LeaderEpoch;
-use ottla_log::{Log, LogDirectory, Tiering};
+use ottla_log::{Log, LogDirectory, TieringConfig};
 use ottla_metadata::MetadataImage;
 use ottla_metadata::config::tiering::is_enabled;
 use ottla_object_store::{ObjectStore, StoreError};
@@ -16,13 +16,13 @@ use ottla_tiered::{FoundSegment, FoundSegments, PartitionId, RemoteSegment};
 use ottla_wire::TopicPartition;
 
 use super::gaps::gaps;
-use super::listing::SnapshotFolders;
-use super::records::Failure;
+use super::listing::SnapshotDirectories;
+use super::records::BoxError;
 
 /// Maximum attempts per partition on transient object storage errors, and the backoff between
 /// attempts.
 const ATTEMPTS: usize = 5;
-const RETRY_PAUSE: Duration = Duration::from_secs(1);
+const RETRY_BACKOFF: Duration = Duration::from_secs(1);
 
 /// Tolerance for comparing a broker's clock with object timestamps, which have one-second
 /// resolution.
@@ -32,7 +32,7 @@ const CLOCK_SLACK_MS: i64 = 2_000;
 pub(super) struct Source<'a> {
     pub store: Arc<dyn ObjectStore>,
     pub logs: LogStore,
-    pub folders: SnapshotFolders,
+    pub snapshot_dirs: SnapshotDirectories,
     pub lost: &'a MetadataImage,
     pub settings: SettingsSource,
     pub now_ms: i64,
@@ -43,7 +43,7 @@ pub(super) struct Source<'a> {
 pub(super) struct Downloaded {
     /// `None` in a dry run.
     pub log: Option<Log>,
-    pub snapshot: Option<Stored>,
+    pub snapshot: Option<StoredLog>,
     pub segments: FoundSegments,
     /// A message about the earliest segments, if they no longer exist.
     pub expired: Option<String>,
@@ -57,7 +57,7 @@ enum DownloadError {
     Retriable(StoreError),
     /// An object is damaged or missing.
     Damage(String),
-    Other(Failure),
+    Other(BoxError),
 }
 
 impl Source<'_> {
@@ -66,7 +66,7 @@ impl Source<'_> {
         &self,
         partition: &PartitionId,
         directory: Option<&LogDirectory>,
-    ) -> Result<Downloaded, Failure> {
+    ) -> Result<Downloaded, BoxError> {
         let mut log = directory.map(|directory| self.create(partition, directory)).transpose()?;
         let mut attempts = 1;
         loop {
@@ -80,7 +80,7 @@ impl Source<'_> {
                 Err(DownloadError::Damage(error)) => return Err(error.into()),
                 Err(DownloadError::Other(error)) => return Err(error),
             }
-            tokio::time::sleep(RETRY_PAUSE).await;
+            tokio::time::sleep(RETRY_BACKOFF).await;
             log = downloaded.log;
             attempts += 1;
         }
@@ -91,11 +91,11 @@ impl Source<'_> {
         &self,
         partition: &PartitionId,
         directory: &LogDirectory,
-    ) -> Result<Log, Failure> {
+    ) -> Result<Log, BoxError> {
         let name = TopicPartition::new(partition.topic.as_str(), partition.partition);
         let config = self.settings.topic(self.lost, &partition.topic).log;
         let mut log = directory.create_log(&name, Some(partition.topic_id), config, self.now_ms)?;
-        log.set_tiering(self.is_tiered(partition).then(Tiering::default))?;
+        log.set_tiering(self.is_tiered(partition).then(TieringConfig::default))?;
         Ok(log)
     }
 
@@ -108,7 +108,7 @@ impl Source<'_> {
         partition: &PartitionId,
         into: &mut Downloaded,
     ) -> Result<(), DownloadError> {
-        let described = match self.folders.has_manifest(partition) {
+        let described = match self.snapshot_dirs.has_manifest(partition) {
             Ok(true) => self.logs.describe(partition).await.map_err(DownloadError::from),
             Ok(false) => Ok(None),
             Err(key) => Err(DownloadError::Damage(format!(
@@ -150,7 +150,7 @@ impl Source<'_> {
             into.damaged.extend(into.segments.damaged.iter().map(ToString::to_string));
             let adopted = self.adopt(partition, into).await;
             into.tolerate_damage(adopted)?;
-            self.note_gaps(partition, into);
+            self.record_gaps(partition, into);
         }
         Ok(())
     }
@@ -168,7 +168,7 @@ impl Source<'_> {
             return;
         };
         let known: BTreeSet<_> = known.iter().map(|segment| segment.id).collect();
-        let mut kept = into.segments.whole.clone();
+        let mut kept = into.segments.complete.clone();
         kept.retain(|found| {
             known.contains(&found.segment.id)
                 || found.written_ms >= snapshot.as_of_ms.saturating_sub(CLOCK_SLACK_MS)
@@ -181,14 +181,14 @@ impl Source<'_> {
             let segments = segments.iter().map(|found| &found.segment);
             gaps(snapshot.log_start..end, segments.map(|one| one.start_offset..one.next_offset()))
         };
-        let segments = into.segments.whole.len() - kept.len();
+        let segments = into.segments.complete.len() - kept.len();
         // The snapshot's list may be incomplete, so a segment that nothing replaces is never left out.
-        if segments > 0 && gaps_in(&kept) == gaps_in(&into.segments.whole) {
+        if segments > 0 && gaps_in(&kept) == gaps_in(&into.segments.complete) {
             tracing::warn!(
-                %partition, segments, folder = self.store.url(&partition.folder()),
+                %partition, segments, folder = self.store.url(&partition.key_prefix()),
                 "remote segments are older than the last snapshot, which does not use them; they stay in the bucket, unused"
             );
-            into.segments.whole = kept;
+            into.segments.complete = kept;
         }
     }
 
@@ -199,13 +199,13 @@ impl Source<'_> {
         partition: &PartitionId,
         into: &mut Downloaded,
     ) -> Result<(), DownloadError> {
-        let segments = into.segments.whole.iter().map(|found| &found.segment);
+        let segments = into.segments.complete.iter().map(|found| &found.segment);
         let last = segments.max_by_key(|segment| (last_epoch(segment), segment.end_offset));
         let (Some(log), Some(last)) = (&mut into.log, last) else { return Ok(()) };
         if last.next_offset() <= log.log_end_offset() || last_epoch(last) < log.latest_epoch() {
             return Ok(());
         }
-        let part = last.part_up_to(self.store.as_ref(), partition, log.log_start_offset()).await?;
+        let part = last.download_remote_part(self.store.as_ref(), partition, log.log_start_offset()).await?;
         log.start_after_remote(&part, self.now_ms).map_err(|error| match error {
             ottla_log::Error::Corrupt { .. } => {
                 let [_, indexes, _] = partition.object_keys(last);
@@ -215,10 +215,10 @@ impl Source<'_> {
         })
     }
 
-    fn note_gaps(&self, partition: &PartitionId, into: &mut Downloaded) {
+    fn record_gaps(&self, partition: &PartitionId, into: &mut Downloaded) {
         let segments = into
             .segments
-            .whole
+            .complete
             .iter()
             .map(|found| found.segment.start_offset..found.segment.next_offset());
         let start = into.snapshot.as_ref().map_or(0, |snapshot| snapshot.log_start);
@@ -227,21 +227,21 @@ impl Source<'_> {
             None => segments.clone().map(|offsets| offsets.end).max().unwrap_or(start),
         };
         let gaps = gaps(start..end, segments);
-        let sentence = |gap: std::ops::Range<i64>| {
+        let message = |gap: std::ops::Range<i64>| {
             let first = gap.start;
             let last = gap.end - 1;
-            let folder = self.store.url(&partition.folder());
-            format!("no complete segment in {folder} has the offsets {first} to {last}")
+            let directory = self.store.url(&partition.key_prefix());
+            format!("no complete segment in {directory} has the offsets {first} to {last}")
         };
-        into.expired = gaps.before.filter(|_| into.snapshot.is_some()).map(sentence);
-        into.damaged.extend(gaps.within.into_iter().map(sentence));
+        into.expired = gaps.before.filter(|_| into.snapshot.is_some()).map(message);
+        into.damaged.extend(gaps.within.into_iter().map(message));
     }
 }
 
 impl Downloaded {
     /// Returns the highest leader epoch found in object storage.
     pub(super) fn leader_epoch(&self) -> Option<LeaderEpoch> {
-        let segments = self.segments.whole.iter().map(|found| last_epoch(&found.segment));
+        let segments = self.segments.complete.iter().map(|found| last_epoch(&found.segment));
         let snapshot = self.snapshot.as_ref().map(|snapshot| snapshot.leader_epoch);
         segments.chain([snapshot, self.log.as_ref().and_then(Log::latest_epoch)]).max().flatten()
     }
@@ -252,8 +252,8 @@ impl Downloaded {
         read: Result<T, impl Into<DownloadError>>,
     ) -> Result<Option<T>, DownloadError> {
         match read.map_err(Into::into) {
-            Err(DownloadError::Damage(sentence)) => {
-                self.damaged.push(sentence);
+            Err(DownloadError::Damage(message)) => {
+                self.damaged.push(message);
                 Ok(None)
             }
             read => read.map(Some),

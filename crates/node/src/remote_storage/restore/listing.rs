@@ -11,18 +11,18 @@ use ottla_wire::{TopicIdPartition, Uuid};
 use crate::remote_storage::images::{SNAPSHOTS, SnapshotObject};
 
 /// Whether each snapshot directory has a manifest, by topic ID and partition.
-pub(super) struct SnapshotFolders(BTreeMap<TopicIdPartition, bool>);
+pub(super) struct SnapshotDirectories(BTreeMap<TopicIdPartition, bool>);
 
-impl SnapshotFolders {
+impl SnapshotDirectories {
     pub(super) async fn list(store: &dyn ObjectStore) -> Result<Self, StoreError> {
-        let mut folders = BTreeMap::new();
+        let mut snapshot_dirs = BTreeMap::new();
         for object in list_all(store, SNAPSHOTS).await? {
             if let Some(object) = SnapshotObject::parse(&object.key) {
-                let folder = folders.entry(TopicIdPartition::new(object.topic_id, object.index));
-                *folder.or_default() |= object.manifest.is_some();
+                let directory = snapshot_dirs.entry(TopicIdPartition::new(object.topic_id, object.index));
+                *directory.or_default() |= object.manifest.is_some();
             }
         }
-        Ok(Self(folders))
+        Ok(Self(snapshot_dirs))
     }
 
     /// Returns true if a partition has a manifest. A leader writes a manifest before its first

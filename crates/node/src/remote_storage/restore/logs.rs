@@ -7,14 +7,14 @@ use futures_util::{StreamExt as _, stream};
 use ottla_coordinator_runtime::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
 use ottla_ids::LeaderEpoch;
 use ottla_metadata::TopicImage;
-use ottla_tiered::{Event, METADATA_TOPIC, PartitionId};
+use ottla_tiered::{SegmentEvent, METADATA_TOPIC, PartitionId};
 use ottla_wire::{TopicIdPartition, TopicPartition, Uuid};
 
 use super::directories::{Directories, Directory};
 use super::download::{Downloaded, Source};
 use super::metadata::EPOCH_GAP;
 use super::offsets::GroupOffsets;
-use super::records::{Failure, RestoredLog};
+use super::records::{BoxError, RestoredLog};
 use super::report::RestoreReport;
 use super::transactions::Commits;
 use crate::error::StartError;
@@ -35,10 +35,10 @@ pub(super) struct Logs<'a> {
     offsets: GroupOffsets,
     /// The `__consumer_offsets` logs, kept open for appending offset resets.
     coordinators: BTreeMap<i32, (RestoredLog, &'a Directory)>,
-    groups_set_back: BTreeSet<String>,
+    reset_groups: BTreeSet<String>,
     /// Partitions with no data in object storage, by topic.
     empty: BTreeMap<String, Vec<i32>>,
-    events: Vec<Event>,
+    events: Vec<SegmentEvent>,
 }
 
 impl<'a> Logs<'a> {
@@ -57,7 +57,7 @@ impl<'a> Logs<'a> {
             commits: Commits::default(),
             offsets: GroupOffsets::default(),
             coordinators: BTreeMap::new(),
-            groups_set_back: BTreeSet::new(),
+            reset_groups: BTreeSet::new(),
             empty: BTreeMap::new(),
             events: Vec::new(),
         }
@@ -87,7 +87,7 @@ impl<'a> Logs<'a> {
         let mut downloads = stream::iter(downloads).buffered(DOWNLOADS_MAX);
         while let Some((partition, directory, downloaded)) = downloads.next().await {
             let mut downloaded = downloaded.map_err(|error| failed(&partition, &error))?;
-            self.note(&partition, &mut downloaded)?;
+            self.record(&partition, &mut downloaded)?;
             if let Some(directory) = directory {
                 let completed = self.complete(&partition, downloaded, directory);
                 completed.map_err(|error| failed(&partition, &error))?;
@@ -97,7 +97,7 @@ impl<'a> Logs<'a> {
             directory.close(log.log, log.now_ms).map_err(|error| failed(OFFSETS_TOPIC, &error))?;
         }
         self.list_segments().map_err(|error| failed(METADATA_TOPIC, &error))?;
-        self.report.groups_set_back = self.groups_set_back.into_iter().collect();
+        self.report.reset_groups = self.reset_groups.into_iter().collect();
         for (topic, indexes) in self.empty {
             let count = source.lost.topics.by_name(&topic).map_or(0, |all| all.partitions.len());
             if indexes.len() == count {
@@ -113,11 +113,11 @@ impl<'a> Logs<'a> {
     }
 
     /// Adds a partition to the report.
-    fn note(&mut self, partition: &PartitionId, found: &mut Downloaded) -> Result<(), StartError> {
+    fn record(&mut self, partition: &PartitionId, found: &mut Downloaded) -> Result<(), StartError> {
         if !found.damaged.is_empty() && !self.skips_damaged {
-            let refused =
+            let error =
                 StartError::new(format!("cannot restore {partition}"), found.damaged.join("; "));
-            return Err(refused.hint(
+            return Err(error.hint(
                 "restore the object from a copy or an earlier version, and make sure that no \
                  node is using the bucket; --skip-damaged continues without its records",
             ));
@@ -125,14 +125,14 @@ impl<'a> Logs<'a> {
         let report = &mut *self.report;
         report.damaged.append(&mut found.damaged);
         report.expired.extend(found.expired.take());
-        report.remote_segments += found.segments.whole.len();
+        report.remote_segments += found.segments.complete.len();
         if let Some(snapshot) = &found.snapshot {
             let (oldest, newest) = report.snapshots_ms.unwrap_or((i64::MAX, i64::MIN));
             report.snapshots_ms =
                 Some((oldest.min(snapshot.as_of_ms), newest.max(snapshot.as_of_ms)));
             report.snapshots += 1;
             report.journaled += usize::from(snapshot.is_claimed);
-        } else if found.segments.whole.is_empty() {
+        } else if found.segments.complete.is_empty() {
             self.empty.entry(partition.topic.clone()).or_default().push(partition.partition);
         }
         Ok(())
@@ -144,13 +144,13 @@ impl<'a> Logs<'a> {
         partition: &PartitionId,
         found: Downloaded,
         directory: &'a Directory,
-    ) -> Result<(), Failure> {
-        let leader_epoch = self.place(partition, directory, found.leader_epoch());
+    ) -> Result<(), BoxError> {
+        let leader_epoch = self.assign(partition, directory, found.leader_epoch());
         self.events.extend(found.segments.events(partition, self.report.node_id));
         let Some(log) = found.log else { return Ok(()) };
         let mut log = RestoredLog { log, leader_epoch, now_ms: self.source.now_ms };
         let as_of_ms = found.snapshot.map_or(0, |snapshot| snapshot.as_of_ms);
-        self.commits.end_open(&mut log, as_of_ms, self.report)?;
+        self.commits.end_open_transactions(&mut log, as_of_ms, self.report)?;
         match partition.topic.as_str() {
             TRANSACTIONS_TOPIC => self.commits.take_from(&mut log)?,
             OFFSETS_TOPIC => {
@@ -164,7 +164,7 @@ impl<'a> Logs<'a> {
     }
 
     /// Records a partition's directory and returns its new leader epoch.
-    fn place(
+    fn assign(
         &mut self,
         partition: &PartitionId,
         directory: &Directory,
@@ -180,7 +180,7 @@ impl<'a> Logs<'a> {
     }
 
     /// Ensures that no committed offset is beyond the log end offset.
-    fn reconcile_group_offsets(&mut self, restored: &mut RestoredLog) -> Result<(), Failure> {
+    fn reconcile_group_offsets(&mut self, restored: &mut RestoredLog) -> Result<(), BoxError> {
         let name = restored.log.partition().clone();
         let log = &mut restored.log;
         let highest = self.offsets.highest(&name).unwrap_or(0);
@@ -190,14 +190,14 @@ impl<'a> Logs<'a> {
         for correction in self.offsets.corrections(&name, log.log_end_offset())? {
             if let Some((coordinator, _)) = self.coordinators.get_mut(&correction.coordinator) {
                 coordinator.append([correction.record])?;
-                self.groups_set_back.insert(correction.group);
+                self.reset_groups.insert(correction.group);
             }
         }
         Ok(())
     }
 
     /// Rebuilds `__remote_log_metadata` from scratch.
-    fn list_segments(&mut self) -> Result<(), Failure> {
+    fn list_segments(&mut self) -> Result<(), BoxError> {
         let topic = self.source.lost.topics.by_name(METADATA_TOPIC);
         let (Some(directories), Some(topic)) = (self.directories, topic) else { return Ok(()) };
         let count = i32::try_from(topic.partitions.len())?.max(1);
@@ -208,7 +208,7 @@ impl<'a> Logs<'a> {
         }
         for (number, partition) in partitions_of(topic).enumerate() {
             let directory = directories.for_log(number);
-            let leader_epoch = self.place(&partition, directory, None);
+            let leader_epoch = self.assign(&partition, directory, None);
             let log = self.source.create(&partition, &directory.open)?;
             let mut log = RestoredLog { log, leader_epoch, now_ms: self.source.now_ms };
             log.append(records.remove(&partition.partition).unwrap_or_default())?;
@@ -226,7 +226,7 @@ fn partitions_of(topic: &TopicImage) -> impl Iterator<Item = PartitionId> {
     })
 }
 
-fn failed(name: impl std::fmt::Display, error: &Failure) -> StartError {
-    StartError::caused(format!("cannot restore {name}"), error.as_ref())
+fn failed(name: impl std::fmt::Display, error: &BoxError) -> StartError {
+    StartError::caused_by(format!("cannot restore {name}"), error.as_ref())
         .hint("check object storage and the free disk space, then run the command again")
 }

@@ -19,11 +19,11 @@ use ottla_wire::messages::{
 use ottla_wire::{TopicIdPartition, Uuid};
 
 use super::directories::Directory;
-use super::records::Failure;
+use super::records::BoxError;
 use crate::controller::bootstrap::{self, listener_name, own_voter};
 use crate::metadata_log::DIRECTORY;
 use crate::metadata_log::snapshot_file::{self, QuorumRecords, SnapshotId};
-use crate::remote_storage::identity::Recorded;
+use crate::remote_storage::identity::RecordedIdentity;
 use crate::remote_storage::images::RESTORE_GAP;
 
 /// Amount added to leader and partition epochs. Clients ignore metadata with epochs lower than they
@@ -40,7 +40,7 @@ pub(super) struct SingleNode {
     /// Directory and leader epoch, by topic id and partition.
     pub replicas: HashMap<TopicIdPartition, (Uuid, LeaderEpoch)>,
     /// The bucket's actual identity, which may be newer than the image.
-    pub bucket: Recorded,
+    pub bucket: RecordedIdentity,
 }
 
 impl SingleNode {
@@ -53,8 +53,8 @@ impl SingleNode {
     ) -> Result<MetadataImage, ApplyError> {
         // Including the elapsed time makes a second restore from the same image jump past the
         // first.
-        let leap = RESTORE_GAP + (now_ms - lost.provenance.timestamp_ms).max(0);
-        let offset = lost.provenance.offset + leap;
+        let gap = RESTORE_GAP + (now_ms - lost.provenance.timestamp_ms).max(0);
+        let offset = lost.provenance.offset + gap;
         let own = RegisterBrokerRecord {
             broker_id: self.node_id.0,
             broker_epoch: offset,
@@ -62,19 +62,19 @@ impl SingleNode {
             log_dirs: self.directories.clone(),
             ..Default::default()
         };
-        let mut records: Vec<_> = lost.records().filter_map(|record| self.kept(record)).collect();
+        let mut records: Vec<_> = lost.records().filter_map(|record| self.restore_record(record)).collect();
         records.push(MetadataRecord::RegisterBroker(own));
-        if self.bucket != Recorded::Nothing {
+        if self.bucket != RecordedIdentity::Nothing {
             records.push(MetadataRecord::Config(self.bucket.to_record()));
         }
         let epoch = LeaderEpoch(lost.provenance.epoch.0.saturating_add(1));
         let mut replayer = Replayer::default();
-        replayer.snapshot(&records, Provenance { offset, epoch, timestamp_ms: now_ms })?;
-        let next_producer_id = lost.next_producer_id.saturating_add(leap * PRODUCER_ID_BLOCK);
+        replayer.load_snapshot(&records, Provenance { offset, epoch, timestamp_ms: now_ms })?;
+        let next_producer_id = lost.next_producer_id.saturating_add(gap * PRODUCER_ID_BLOCK);
         Ok(MetadataImage { next_producer_id, ..replayer.image().clone() })
     }
 
-    fn kept(&self, record: MetadataRecord) -> Option<MetadataRecord> {
+    fn restore_record(&self, record: MetadataRecord) -> Option<MetadataRecord> {
         match record {
             MetadataRecord::RegisterBroker(_) | MetadataRecord::RegisterController(_) => None,
             MetadataRecord::Config(config) if !keeps_setting(&config, self.node_id) => None,
@@ -103,9 +103,9 @@ impl SingleNode {
 /// Returns false for other brokers' settings, and for cordons, which refer to directories on the
 /// lost machine.
 fn keeps_setting(config: &ConfigRecord, node_id: NodeId) -> bool {
-    let is_of_one_broker =
+    let is_per_broker =
         config.resource_type == ResourceType::Broker.code() && !config.resource_name.is_empty();
-    !is_of_one_broker
+    !is_per_broker
         || (config.resource_name == node_id.to_string() && config.name != "cordoned.log.dirs")
 }
 
@@ -144,7 +144,7 @@ pub(super) fn with_segments_topic(
         })
     }));
     let mut replayer = Replayer::new(lost.clone());
-    replayer.batch(&records, lost.provenance)?;
+    replayer.apply_batch(&records, lost.provenance)?;
     Ok(replayer.image().clone())
 }
 
@@ -154,13 +154,13 @@ pub(super) fn write_log(
     config: &ServerConfig,
     node_id: NodeId,
     image: &MetadataImage,
-) -> Result<(), Failure> {
+) -> Result<(), BoxError> {
     let mut quorum = QuorumRecords::default();
     if config.list("controller.quorum.voters").is_empty() {
         let voters = [own_voter(config, node_id, directory.id)];
         let first = bootstrap::voters(bootstrap::KRAFT_VERSION, &voters, &listener_name(config), 0)
             .map_err(|error| error.to_string())?;
-        quorum = snapshot_file::parse(first, SnapshotId::of(Provenance::EMPTY))?.quorum;
+        quorum = snapshot_file::parse(first, SnapshotId::from_provenance(Provenance::EMPTY))?.quorum;
     }
     let disk = directory.open.disk().as_ref();
     let directory = directory.open.path();

@@ -25,6 +25,6 @@ mod report;
 mod run;
 mod transactions;
 
-pub(crate) use directories::refuse_unfinished;
+pub(crate) use directories::reject_unfinished;
 pub use report::RestoreReport;
 pub use run::Restore;

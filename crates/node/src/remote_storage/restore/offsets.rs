@@ -12,15 +12,15 @@ use ottla_wire::TopicPartition;
 use ottla_wire::messages::{OffsetCommitKey, OffsetCommitValue};
 use ottla_wire::records::EndTransactionMarker;
 
-use super::records::{Failure, RestoredLog};
+use super::records::{BoxError, RestoredLog};
 
 /// The committed offsets in `__consumer_offsets`, by topic partition and group.
 #[derive(Default)]
-pub(super) struct GroupOffsets(HashMap<TopicPartition, BTreeMap<String, Committed>>);
+pub(super) struct GroupOffsets(HashMap<TopicPartition, BTreeMap<String, CommittedOffset>>);
 
-struct Committed {
+struct CommittedOffset {
     /// The partition and offset of the commit record in `__consumer_offsets`.
-    place: (i32, i64),
+    position: (i32, i64),
     /// `None` for a tombstone.
     value: Option<OffsetCommitValue>,
 }
@@ -35,34 +35,34 @@ pub(super) struct Correction {
 
 impl GroupOffsets {
     /// Reads a partition of `__consumer_offsets` that has no open transaction.
-    pub(super) fn read(&mut self, log: &RestoredLog) -> Result<(), Failure> {
+    pub(super) fn read(&mut self, log: &RestoredLog) -> Result<(), BoxError> {
         let coordinator = log.log.partition().partition;
-        let mut pending: HashMap<i64, Vec<(OffsetCommitKey, Committed)>> = HashMap::new();
+        let mut pending: HashMap<i64, Vec<(OffsetCommitKey, CommittedOffset)>> = HashMap::new();
         log.read(|header, record| {
             if header.is_control() {
                 let marker =
                     EndTransactionMarker::read(record.key.as_deref(), record.value.as_deref());
                 let ended = pending.remove(&header.producer_id).unwrap_or_default();
                 if marker?.is_commit {
-                    ended.into_iter().for_each(|(key, committed)| self.note(key, committed));
+                    ended.into_iter().for_each(|(key, committed)| self.record(key, committed));
                 }
                 return Ok(());
             }
             let decoded = Record::decode(record.key.unwrap_or_default(), record.value)?;
             let Record::OffsetCommit { key, value } = decoded else { return Ok(()) };
-            let committed = Committed { place: (coordinator, record.offset), value };
+            let committed = CommittedOffset { position: (coordinator, record.offset), value };
             if header.is_transactional() {
                 pending.entry(header.producer_id).or_default().push((key, committed))
             } else {
-                self.note(key, committed)
+                self.record(key, committed)
             }
             Ok(())
         })
     }
 
-    fn note(&mut self, key: OffsetCommitKey, committed: Committed) {
+    fn record(&mut self, key: OffsetCommitKey, committed: CommittedOffset) {
         let groups = self.0.entry(TopicPartition::new(key.topic, key.partition)).or_default();
-        if groups.get(&key.group).is_none_or(|known| known.place < committed.place) {
+        if groups.get(&key.group).is_none_or(|known| known.position < committed.position) {
             groups.insert(key.group, committed);
         }
     }
@@ -78,9 +78,9 @@ impl GroupOffsets {
         &self,
         partition: &TopicPartition,
         end: i64,
-    ) -> Result<Vec<Correction>, Failure> {
+    ) -> Result<Vec<Correction>, BoxError> {
         let mut corrections = Vec::new();
-        for (group, Committed { place, value }) in self.0.get(partition).into_iter().flatten() {
+        for (group, CommittedOffset { position, value }) in self.0.get(partition).into_iter().flatten() {
             let Some(value) = value.as_ref().filter(|value| value.offset > end) else { continue };
             let key = OffsetCommitKey {
                 group: group.clone(),
@@ -89,7 +89,7 @@ impl GroupOffsets {
             };
             let value = Some(OffsetCommitValue { offset: end, leader_epoch: -1, ..value.clone() });
             let (key, value) = Record::OffsetCommit { key, value }.encode()?;
-            let coordinator = place.0;
+            let coordinator = position.0;
             let group = group.clone();
             corrections.push(Correction { coordinator, group, record: (Some(key), value) });
         }

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use ottla_ids::LeaderEpoch;
-use ottla_log::{AppendOrigin, Isolation, LeaderAppend, Log, ReadOptions, Verification};
+use ottla_log::{AppendOrigin, Isolation, LeaderAppendOptions, Log, ReadOptions, Verification};
 use ottla_wire::records::{BatchBuilder, BatchHeader, BatchOptions, Batches, Record};
 
 use crate::metadata_log::log::BATCH_BYTES_MAX;
@@ -13,7 +13,7 @@ const READ_BYTES: usize = 1 << 20;
 /// A batch is closed at this size, far below the limits that topics usually have.
 const APPEND_BYTES: usize = 16 << 10;
 
-pub(super) type Failure = Box<dyn std::error::Error + Send + Sync>;
+pub(super) type BoxError = Box<dyn std::error::Error + Send + Sync>;
 
 /// A log that is being restored, and the leader epoch for records that the restore appends.
 pub(super) struct RestoredLog {
@@ -26,8 +26,8 @@ impl RestoredLog {
     /// Calls `take` with every local record, in order.
     pub(super) fn read(
         &self,
-        mut take: impl FnMut(&BatchHeader, Record) -> Result<(), Failure>,
-    ) -> Result<(), Failure> {
+        mut take: impl FnMut(&BatchHeader, Record) -> Result<(), BoxError>,
+    ) -> Result<(), BoxError> {
         let mut next = self.log.local_log_start_offset();
         while next < self.log.log_end_offset() {
             let start_offset = next;
@@ -57,7 +57,7 @@ impl RestoredLog {
     pub(super) fn append(
         &mut self,
         records: impl IntoIterator<Item = (Option<Bytes>, Option<Bytes>)>,
-    ) -> Result<(), Failure> {
+    ) -> Result<(), BoxError> {
         let mut records = records.into_iter().peekable();
         while records.peek().is_some() {
             let mut batch = BatchBuilder::new(BatchOptions::default());
@@ -71,8 +71,8 @@ impl RestoredLog {
         Ok(())
     }
 
-    pub(super) fn append_batch(&mut self, batch: Bytes) -> Result<(), Failure> {
-        let options = LeaderAppend {
+    pub(super) fn append_batch(&mut self, batch: Bytes) -> Result<(), BoxError> {
+        let options = LeaderAppendOptions {
             leader_epoch: self.leader_epoch,
             now_ms: self.now_ms,
             transaction_version: 0,

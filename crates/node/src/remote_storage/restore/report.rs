@@ -31,7 +31,7 @@ pub struct RestoreReport {
     /// partitions that a group had consumed from.
     pub empty_topics: Vec<String>,
     /// Groups that had a committed offset beyond the log end offset. Empty in a dry run.
-    pub groups_set_back: Vec<String>,
+    pub reset_groups: Vec<String>,
     /// Per-broker settings that do not apply to this node.
     pub dropped_settings: Vec<String>,
     /// Topic ids with snapshots of partitions that are not in the metadata.

@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use ottla_diskless::{LogStore, Parts};
+use ottla_diskless::{LogStore, LogStoreDependencies};
 use ottla_ids::{BrokerEpoch, NodeId};
 use ottla_metadata::MetadataImage;
 use ottla_metadata::config::ServerConfig;
@@ -16,7 +16,7 @@ use ottla_world::{Clock, Disk, Random};
 
 use super::directories::Directories;
 use super::download::Source;
-use super::listing::SnapshotFolders;
+use super::listing::SnapshotDirectories;
 use super::logs::Logs;
 use super::metadata::{SingleNode, dropped_settings, with_segments_topic, write_log};
 use super::report::RestoreReport;
@@ -24,7 +24,7 @@ use crate::error::StartError;
 use crate::membership::{Membership, node_id};
 use crate::metadata_log::feature_check::first_unsupported;
 use crate::network::Endpoints;
-use crate::remote_storage::identity::{IDENTITY, Identity, Recorded};
+use crate::remote_storage::identity::{IDENTITY, Identity, RecordedIdentity};
 use crate::remote_storage::images::{StoredImage, running_controller};
 use crate::remote_storage::store::segment_store;
 use crate::remote_storage::tiering::tiered_topics;
@@ -83,7 +83,7 @@ impl<'a> Restore<'a> {
         }
         let (cluster_id, lost) = newest_image(store.as_ref()).await?;
         let lost = self.completed(lost)?;
-        let folders = SnapshotFolders::list(store.as_ref()).await.map_err(unreachable)?;
+        let snapshot_dirs = SnapshotDirectories::list(store.as_ref()).await.map_err(unreachable)?;
         let mut report = RestoreReport {
             cluster_id: cluster_id.clone(),
             url: store.url("").trim_end_matches('/').to_owned(),
@@ -94,23 +94,23 @@ impl<'a> Restore<'a> {
             credentials: lost.security.scram.len(),
             acls: lost.security.acls.len(),
             dropped_settings: dropped_settings(&lost, node_id),
-            unknown_topics: folders.unknown_topics(&lost),
+            unknown_topics: snapshot_dirs.unknown_topics(&lost),
             ..RestoreReport::default()
         };
         let bucket = self.identity(store.as_ref(), &lost, &mut report).await?;
         let claim = || Directories::claim(config, &self.disk, self.random.as_ref());
         let directories = (!self.is_dry_run).then(claim).transpose()?;
-        let logs = LogStore::new(Parts {
+        let logs = LogStore::new(LogStoreDependencies {
             store: Arc::clone(&store),
             clock: Arc::clone(&self.clock),
             random: Arc::clone(&self.random),
             cluster_id: cluster_id.clone(),
-            catalogue: None,
+            catalog: None,
         });
         let settings =
             SettingsSource { broker_id: node_id, file: Arc::new(config.values().clone()) };
         let source =
-            Source { store, logs, folders, lost: &lost, settings, now_ms: self.clock.now_ms() };
+            Source { store, logs, snapshot_dirs, lost: &lost, settings, now_ms: self.clock.now_ms() };
         let logs = Logs::new(&source, directories.as_ref(), self.skips_damaged, &mut report);
         let replicas = logs.restore().await?;
         let Some(directories) = directories else { return Ok(report) };
@@ -118,7 +118,7 @@ impl<'a> Restore<'a> {
             SingleNode { node_id, directories: directories.ids_for_logs(), replicas, bucket };
         let image = node.image(&lost, source.now_ms).map_err(|error| unusable(&error))?;
         write_log(directories.metadata(), config, node_id, &image).map_err(|error| {
-            StartError::caused("cannot write the metadata log", error.as_ref())
+            StartError::caused_by("cannot write the metadata log", error.as_ref())
                 .hint("check the free disk space, then run the command again")
         })?;
         directories.finish(&cluster_id, node_id, BrokerEpoch(image.provenance.offset))?;
@@ -131,9 +131,9 @@ impl<'a> Restore<'a> {
         store: &dyn ObjectStore,
         lost: &MetadataImage,
         report: &mut RestoreReport,
-    ) -> Result<Recorded, StartError> {
+    ) -> Result<RecordedIdentity, StartError> {
         let url = store.url(IDENTITY);
-        match (Identity::read(store).await.map_err(unreachable)?, Recorded::of(lost)) {
+        match (Identity::read(store).await.map_err(unreachable)?, RecordedIdentity::from_image(lost)) {
             (Some(found), _) if found.cluster_id != report.cluster_id => {
                 let detail = format!(
                     "{url} belongs to cluster {}, but the metadata belongs to cluster {}",
@@ -143,19 +143,19 @@ impl<'a> Restore<'a> {
                     "copy the objects of one cluster to an empty prefix, and restore from there",
                 ))
             }
-            (Some(found), _) => Ok(Recorded::Confirmed(found.id)),
-            (None, Recorded::Confirmed(_)) if self.skips_damaged => {
+            (Some(found), _) => Ok(RecordedIdentity::Confirmed(found.id)),
+            (None, RecordedIdentity::Confirmed(_)) if self.skips_damaged => {
                 report.damaged.push(format!("{url} does not exist"));
-                Ok(Recorded::Nothing)
+                Ok(RecordedIdentity::Nothing)
             }
-            (None, Recorded::Confirmed(_)) => {
+            (None, RecordedIdentity::Confirmed(_)) => {
                 let detail = format!("{url} does not exist, so other objects may be missing too");
                 Err(StartError::new("cannot restore from an incomplete bucket", detail).hint(
                     "copy all objects under the prefix; --skip-damaged continues without this \
                      object",
                 ))
             }
-            (None, _) => Ok(Recorded::Nothing),
+            (None, _) => Ok(RecordedIdentity::Nothing),
         }
     }
 
@@ -171,8 +171,8 @@ impl<'a> Restore<'a> {
 }
 
 fn require_single_node(config: &ServerConfig, node_id: NodeId) -> Result<(), StartError> {
-    let membership = Membership::of(config, node_id, &Endpoints::from_config(config)?)?;
-    if membership.is_by_itself && membership.is_broker {
+    let membership = Membership::from_config(config, node_id, &Endpoints::from_config(config)?)?;
+    if membership.is_standalone && membership.is_broker {
         return Ok(());
     }
     let detail = "a restore creates a single node, but this configuration needs other nodes";
@@ -235,6 +235,6 @@ fn unreachable(error: StoreError) -> StartError {
 }
 
 fn unusable(error: &dyn std::error::Error) -> StartError {
-    StartError::caused("cannot use the metadata in object storage", error)
+    StartError::caused_by("cannot use the metadata in object storage", error)
         .hint("restore with the version that the lost cluster had")
 }

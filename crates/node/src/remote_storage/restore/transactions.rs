@@ -13,11 +13,11 @@ use std::collections::{BTreeSet, HashMap};
 
 use ottla_ids::{LeaderEpoch, ProducerEpoch};
 use ottla_log::ActiveProducer;
-use ottla_transaction_coordinator::{EPOCH_PER_TRANSACTION, Record, State};
+use ottla_transaction_coordinator::{EPOCH_PER_TRANSACTION, Record, TxnState};
 use ottla_wire::messages::{TransactionLogKey, TransactionLogValue};
 use ottla_wire::records::EndTransactionMarker;
 
-use super::records::{Failure, RestoredLog};
+use super::records::{BoxError, RestoredLog};
 use super::report::RestoreReport;
 
 /// Commits in `__transaction_state`, by producer id.
@@ -37,13 +37,13 @@ struct Commit {
 impl Commits {
     /// Collects the commits in a `__transaction_state` partition and appends tombstones for its
     /// transactional IDs.
-    pub(super) fn take_from(&mut self, log: &mut RestoredLog) -> Result<(), Failure> {
+    pub(super) fn take_from(&mut self, log: &mut RestoredLog) -> Result<(), BoxError> {
         let mut ids = BTreeSet::new();
         log.read(|_, record| {
             let record = Record::decode(record.key.unwrap_or_default(), record.value)?;
             match record {
                 Record::Transaction { key, value: Some(value), .. } => {
-                    self.note(&value);
+                    self.record(&value);
                     ids.insert(key.transactional_id);
                 }
                 Record::Transaction { key, value: None, .. } => {
@@ -59,12 +59,12 @@ impl Commits {
                 Record::Transaction { key, value: None, value_version: 0 }.encode()?;
             Ok((Some(key), value))
         });
-        log.append(tombstones.collect::<Result<Vec<_>, Failure>>()?)
+        log.append(tombstones.collect::<Result<Vec<_>, BoxError>>()?)
     }
 
-    fn note(&mut self, value: &TransactionLogValue) {
-        let state = State::from_id(value.transaction_status);
-        if matches!(state, Some(State::PrepareCommit | State::CompleteCommit)) {
+    fn record(&mut self, value: &TransactionLogValue) {
+        let state = TxnState::from_id(value.transaction_status);
+        if matches!(state, Some(TxnState::PrepareCommit | TxnState::CompleteCommit)) {
             self.0.entry(value.producer_id).or_default().push(Commit {
                 producer_epoch: ProducerEpoch(value.producer_epoch),
                 is_bumped: value.client_transaction_version >= EPOCH_PER_TRANSACTION,
@@ -75,12 +75,12 @@ impl Commits {
     }
 
     /// Writes a marker for every open transaction of a log, whose snapshot was taken at `as_of_ms`.
-    pub(super) fn end_open(
+    pub(super) fn end_open_transactions(
         &self,
         log: &mut RestoredLog,
         as_of_ms: i64,
         report: &mut RestoreReport,
-    ) -> Result<(), Failure> {
+    ) -> Result<(), BoxError> {
         let producers = log.log.active_producers();
         for open in producers.iter().filter(|one| one.current_transaction_start_offset >= 0) {
             let is_commit = self.has_committed(open, as_of_ms);
@@ -125,19 +125,19 @@ mod tests {
             coordinator_epoch: LeaderEpoch::NONE,
             current_transaction_start_offset: 0,
         };
-        for (what, state, (version, epoch), (started, updated), expected) in [
-            ("decided", State::PrepareCommit, (2, 5), (0, 0), true),
-            ("complete", State::CompleteCommit, (2, 5), (0, 0), true),
-            ("aborted", State::CompleteAbort, (2, 5), (0, 200), false),
-            ("open", State::Ongoing, (2, 4), (0, 200), false),
-            ("the one before", State::CompleteCommit, (2, 4), (0, 200), false),
-            ("the one after", State::CompleteCommit, (2, 6), (0, 200), false),
-            ("an older client's", State::CompleteCommit, (0, 4), (40, 110), true),
-            ("its one before", State::CompleteCommit, (0, 4), (10, 90), false),
-            ("its one after", State::CompleteCommit, (0, 4), (110, 120), false),
+        for (label, state, (version, epoch), (started, updated), expected) in [
+            ("decided", TxnState::PrepareCommit, (2, 5), (0, 0), true),
+            ("complete", TxnState::CompleteCommit, (2, 5), (0, 0), true),
+            ("aborted", TxnState::CompleteAbort, (2, 5), (0, 200), false),
+            ("open", TxnState::Ongoing, (2, 4), (0, 200), false),
+            ("the one before", TxnState::CompleteCommit, (2, 4), (0, 200), false),
+            ("the one after", TxnState::CompleteCommit, (2, 6), (0, 200), false),
+            ("an older client's", TxnState::CompleteCommit, (0, 4), (40, 110), true),
+            ("its one before", TxnState::CompleteCommit, (0, 4), (10, 90), false),
+            ("its one after", TxnState::CompleteCommit, (0, 4), (110, 120), false),
         ] {
             let mut commits = Commits::default();
-            commits.note(&TransactionLogValue {
+            commits.record(&TransactionLogValue {
                 producer_id: 7,
                 producer_epoch: epoch,
                 transaction_status: state.id(),
@@ -146,7 +146,7 @@ mod tests {
                 transaction_last_update_timestamp_ms: updated,
                 ..TransactionLogValue::default()
             });
-            assert_eq!(commits.has_committed(&open, 100), expected, "{what}");
+            assert_eq!(commits.has_committed(&open, 100), expected, "{label}");
         }
     }
 }

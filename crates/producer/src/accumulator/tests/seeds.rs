@@ -11,7 +11,7 @@ use ottla_wire::records::{Batch, RECORDS_BYTES_MAX};
 
 use super::*;
 use crate::delivery::{BatchResult, Delivery};
-use crate::judge::{BatchContext, Verdict, is_unwritten, judge};
+use crate::judge::{BatchContext, BatchAction, is_unwritten, next_action};
 
 const SEEDS: std::ops::Range<u64> = 0..2_000;
 const STEPS: u32 = 400;
@@ -21,7 +21,7 @@ const REQUESTS_MAX: usize = 5;
 const RECOVERY_STEPS_MAX: u32 = 2_000;
 
 /// A batch in the log.
-struct Written {
+struct LoggedBatch {
     epoch: i16,
     first: i32,
     last: i32,
@@ -31,7 +31,7 @@ struct Written {
 /// The log shared by all replicas, with a broker's sequence checks.
 #[derive(Default)]
 struct Log {
-    batches: Vec<Written>,
+    batches: Vec<LoggedBatch>,
     /// Number of batches acknowledged to the producer. The next leader may lack any later batches.
     committed: usize,
 }
@@ -63,7 +63,7 @@ impl Log {
         let values = records
             .views()
             .map(|record| value(record.expect("readable").value.expect("the record has a value")));
-        self.batches.push(Written { epoch, first, last, values: values.collect() });
+        self.batches.push(LoggedBatch { epoch, first, last, values: values.collect() });
         ErrorCode::None
     }
 
@@ -73,48 +73,48 @@ impl Log {
 }
 
 /// An in-flight request, and its response once the broker has handled it.
-struct Flight {
+struct InFlightRequest {
     batch: SealedBatch,
-    answer: Option<ErrorCode>,
+    response: Option<ErrorCode>,
 }
 
 struct Run {
-    dice: SeededRandom,
+    rng: SeededRandom,
     accumulator: Accumulator,
-    identity: Identity,
+    identity: ProducerIdentity,
     now: Millis,
     log: Log,
     leader: i32,
     /// The leader that the producer knows.
     known_leader: i32,
     /// Requests to each node, in order.
-    flights: [VecDeque<Flight>; NODES as usize],
+    in_flight: [VecDeque<InFlightRequest>; NODES as usize],
     /// Requests from closed connections that their broker may still read.
     late: Vec<(i32, Bytes)>,
-    outcomes: Vec<PendingDelivery>,
+    completions: Vec<PendingDelivery>,
 }
 
 impl Run {
-    fn chance(&self, hundredths: u64) -> bool {
-        self.dice.below(100) < hundredths
+    fn chance(&self, percent: u64) -> bool {
+        self.rng.below(100) < percent
     }
 
     fn any_node(&self) -> i32 {
-        i32::try_from(self.dice.below(NODES as u64)).expect("within the size limit")
+        i32::try_from(self.rng.below(NODES as u64)).expect("within the size limit")
     }
 
     fn send(&mut self) {
         let known_leader = self.known_leader;
         let leader = |_: &TopicPartition| Some(known_leader);
-        let requests = self.flights.each_ref().map(VecDeque::len);
+        let requests = self.in_flight.each_ref().map(VecDeque::len);
         let may_send = |node: i32| requests[node as usize] < REQUESTS_MAX;
-        let routes = Routes { may_send: &may_send, ..routes(&leader, Some(self.identity)) };
+        let routes = DrainContext { may_send: &may_send, ..drain_context(&leader, Some(self.identity)) };
         let drained = self.accumulator.drain(self.now, &routes);
         if drained.needs_new_epoch {
             self.identity = self.identity.next().expect("the epoch is not exhausted");
         }
         for batch in drained.by_leader.into_values().flatten() {
-            self.flights[known_leader as usize].push_back(Flight { batch, answer: None });
+            self.in_flight[known_leader as usize].push_back(InFlightRequest { batch, response: None });
         }
     }
 
@@ -122,10 +122,10 @@ impl Run {
     fn serve(&mut self, node: i32) {
         let is_leader = node == self.leader;
         let is_moved = self.chance(10);
-        let unread = self.flights[node as usize].iter_mut().find(|flight| flight.answer.is_none());
-        let Some(flight) = unread else { return };
-        flight.answer = Some(if is_leader {
-            match self.log.append(&flight.batch.bytes) {
+        let unread = self.in_flight[node as usize].iter_mut().find(|request| request.response.is_none());
+        let Some(request) = unread else { return };
+        request.response = Some(if is_leader {
+            match self.log.append(&request.batch.bytes) {
                 // The batch is written, but leadership moves before it is replicated, or
                 // replication is slow.
                 ErrorCode::None if is_moved && self.now.is_multiple_of(2) => {
@@ -136,7 +136,7 @@ impl Run {
                     self.log.committed = self.log.batches.len();
                     ErrorCode::None
                 }
-                refused => refused,
+                rejected => rejected,
             }
         } else {
             ErrorCode::NotLeaderOrFollower
@@ -144,54 +144,54 @@ impl Run {
     }
 
     /// Delivers the node's next response to the producer.
-    fn hear(&mut self, node: i32) {
-        let flights = &mut self.flights[node as usize];
-        let Some(Flight { mut batch, answer: Some(code) }) =
-            flights.pop_front_if(|flight| flight.answer.is_some())
+    fn deliver_response(&mut self, node: i32) {
+        let in_flight = &mut self.in_flight[node as usize];
+        let Some(InFlightRequest { mut batch, response: Some(code) }) =
+            in_flight.pop_front_if(|request| request.response.is_some())
         else {
             return;
         };
         batch.may_be_written |= code.is_error() && !is_unwritten(code);
-        let facts = BatchContext {
+        let context = BatchContext {
             code,
             record_count: 1,
-            retries_left: !batch.outcome.is_settled(),
+            retries_left: !batch.completion.is_complete(),
             is_next: Some(self.accumulator.is_next(&batch)),
             is_transactional: false,
         };
-        match judge(&facts) {
-            Verdict::Done | Verdict::Duplicate => {
-                self.accumulator.settled(&batch);
-                batch.outcome.settle(BatchResult::Appended { base_offset: 0, append_time: None });
+        match next_action(&context) {
+            BatchAction::Done | BatchAction::Duplicate => {
+                self.accumulator.complete(&batch);
+                batch.completion.complete(BatchResult::Appended { base_offset: 0, append_time: None });
             }
-            Verdict::Again => self.send_again(batch),
-            Verdict::RetryWithNewEpoch => {
-                self.accumulator.sequences_differ(&batch.partition);
-                self.send_again(batch);
+            BatchAction::Retry => self.retry_batch(batch),
+            BatchAction::RetryWithNewEpoch => {
+                self.accumulator.mark_sequence_mismatch(&batch.partition);
+                self.retry_batch(batch);
             }
-            Verdict::Split | Verdict::Refused => {
-                self.accumulator.abandoned(&batch);
-                batch.outcome.fail(code.into());
+            BatchAction::Split | BatchAction::Fail => {
+                self.accumulator.abandon(&batch);
+                batch.completion.fail(code.into());
             }
         }
     }
 
-    fn send_again(&mut self, batch: SealedBatch) {
-        if batch.outcome.is_settled() {
-            self.accumulator.abandoned(&batch);
+    fn retry_batch(&mut self, batch: SealedBatch) {
+        if batch.completion.is_complete() {
+            self.accumulator.abandon(&batch);
         } else {
-            self.accumulator.returned(&batch.order.clone(), vec![batch]);
+            self.accumulator.requeue(&batch.order.clone(), vec![batch]);
         }
     }
 
     /// Closes the connection to a node, which may still handle the requests it has received.
     fn disconnect(&mut self, node: i32) {
-        for Flight { mut batch, answer } in std::mem::take(&mut self.flights[node as usize]) {
-            if answer.is_none() && self.chance(50) {
+        for InFlightRequest { mut batch, response } in std::mem::take(&mut self.in_flight[node as usize]) {
+            if response.is_none() && self.chance(50) {
                 self.late.push((node, batch.bytes.clone()));
             }
             batch.may_be_written = true;
-            self.send_again(batch);
+            self.retry_batch(batch);
         }
     }
 
@@ -200,7 +200,7 @@ impl Run {
         self.leader = NODES - 1 - self.leader;
         let uncertain = self.log.batches.len() - self.log.committed;
         if self.chance(30) && uncertain > 0 {
-            let kept = self.log.committed + self.dice.below(uncertain as u64) as usize;
+            let kept = self.log.committed + self.rng.below(uncertain as u64) as usize;
             self.log.batches.truncate(kept);
         }
     }
@@ -215,28 +215,28 @@ impl Run {
     }
 
     fn add(&mut self) {
-        let number = u32::try_from(self.outcomes.len()).expect("the count fits in a u32");
+        let number = u32::try_from(self.completions.len()).expect("the count fits in a u32");
         let value = [number.to_be_bytes(); 10].concat();
-        let content = Content { timestamp: 1, key: None, value: Some(&value), headers: &[] };
+        let content = RecordContent { timestamp: 1, key: None, value: Some(&value), headers: &[] };
         let memory = Arc::new(Semaphore::new(1)).try_acquire_owned().ok();
         let key = TopicPartition::new("t", 0);
         let added = self.accumulator.add(&key, &content, &mut { memory }, self.now);
-        self.outcomes.push(added.expect("valid").expect("memory was reserved").delivery);
+        self.completions.push(added.expect("valid").expect("memory was reserved").delivery);
     }
 
     fn step(&mut self) {
         let node = self.any_node();
-        match self.dice.below(100) {
+        match self.rng.below(100) {
             0..25 => self.add(),
             25..50 => self.send(),
             50..70 => self.serve(node),
-            70..88 => self.hear(node),
+            70..88 => self.deliver_response(node),
             88..90 => self.disconnect(node),
             90..91 => self.elect(),
             91..94 => self.known_leader = self.leader,
             94..96 => self.read_late(),
             _ => {
-                self.now += self.dice.below(60);
+                self.now += self.rng.below(60);
                 self.accumulator.expire(self.now);
             }
         }
@@ -252,7 +252,7 @@ impl Run {
             self.send();
             for node in 0..NODES {
                 self.serve(node);
-                self.hear(node);
+                self.deliver_response(node);
             }
         }
         panic!("batches are left: {:?}", self.accumulator);
@@ -262,18 +262,18 @@ impl Run {
 #[tokio::test]
 async fn records_are_written_once_and_in_order_whatever_fails() {
     for seed in SEEDS {
-        let rules = Rules { batch_size: 200, linger: 0, ..rules() };
+        let batch_config = BatchConfig { batch_size: 200, linger: 0, ..config() };
         let mut run = Run {
-            dice: SeededRandom::new(seed),
-            accumulator: Accumulator::new(rules),
+            rng: SeededRandom::new(seed),
+            accumulator: Accumulator::new(batch_config),
             identity: IDENTITY,
             now: 0,
             log: Log::default(),
             leader: 0,
             known_leader: 0,
-            flights: Default::default(),
+            in_flight: Default::default(),
             late: Vec::new(),
-            outcomes: Vec::new(),
+            completions: Vec::new(),
         };
         for _ in 0..STEPS {
             run.step();
@@ -281,8 +281,8 @@ async fn records_are_written_once_and_in_order_whatever_fails() {
         run.finish();
         let values = run.log.values();
         assert!(values.is_sorted_by(|one, next| one < next), "seed {seed}: {values:?}");
-        for (number, pending) in (0..).zip(run.outcomes) {
-            assert!(pending.outcome.is_settled(), "seed {seed}: {number}");
+        for (number, pending) in (0..).zip(run.completions) {
+            assert!(pending.completion.is_complete(), "seed {seed}: {number}");
             let written = Delivery::from(pending).await;
             assert!(written.is_err() || values.contains(&number), "seed {seed}: {number} is lost");
         }

@@ -7,20 +7,20 @@ use ottla_client_core::{ApiError, Error, TopicPartition};
 use ottla_wire::ErrorCode;
 
 use super::{TransactionManager, producer_failed, transaction_failed};
-use crate::sequences::Identity;
-use crate::transactions::call::Call;
-use crate::transactions::consequence::{self, Consequence};
-use crate::transactions::request::{Answer, Answered, OffsetsOfGroup, Request};
-use crate::transactions::state::State;
+use crate::sequences::ProducerIdentity;
+use crate::transactions::call::TransactionalCall;
+use crate::transactions::consequence::{self, ErrorAction};
+use crate::transactions::request::{CoordinatorResponse, CompletedRequest, GroupOffsets, Request};
+use crate::transactions::state::TransactionState;
 
 /// Maximum backoff before retrying a transaction's first AddPartitionsToTxn. It is short because
 /// the coordinator only needs to finish the previous transaction.
-const FIRST_PARTITION_PAUSE: Duration = Duration::from_millis(20);
+const FIRST_PARTITION_BACKOFF: Duration = Duration::from_millis(20);
 
 impl TransactionManager {
     /// Handles the result of the in-flight request.
-    pub(crate) fn answered(&mut self, answered: Answered) {
-        let Answered { request, call, outcome, versions } = answered;
+    pub(crate) fn handle_response(&mut self, completed: CompletedRequest) {
+        let CompletedRequest { request, call, result, versions } = completed;
         self.is_in_flight = false;
         if let Some(versions) = versions
             && self.versions.is_none_or(|known| known.features_epoch <= versions.features_epoch)
@@ -28,36 +28,36 @@ impl TransactionManager {
             self.versions = Some(versions);
         }
         if let Some(error) = self.fatal_error() {
-            call.settle(Err(producer_failed(error)));
+            call.complete(Err(producer_failed(error)));
             return;
         }
-        match (request, outcome) {
-            (request, Err(error)) => self.refused(request, call, error),
-            (_, Ok(Answer::Identified(identity))) => self.identified(identity, &call),
-            (Request::AddPartitions { .. }, Ok(Answer::Partitions(results))) => {
-                self.partitions_added(results, call);
+        match (request, result) {
+            (request, Err(error)) => self.handle_error(request, call, error),
+            (_, Ok(CoordinatorResponse::ProducerId(identity))) => self.handle_init_producer_id(identity, &call),
+            (Request::AddPartitions { .. }, Ok(CoordinatorResponse::Partitions(results))) => {
+                self.handle_add_partitions(results, call);
             }
-            (Request::CommitOffsets { commit }, Ok(Answer::Partitions(results))) => {
-                self.offsets_committed(commit, results, call);
+            (Request::CommitOffsets { commit }, Ok(CoordinatorResponse::Partitions(results))) => {
+                self.handle_offset_commit(commit, results, call);
             }
             (Request::AddOffsets { commit }, Ok(_)) => {
-                self.has_begun = true;
+                self.has_started = true;
                 self.enqueue(Request::CommitOffsets { commit }, call, None);
             }
-            (_, Ok(Answer::Ended(next))) => {
+            (_, Ok(CoordinatorResponse::Ended(next))) => {
                 if next.is_some() {
                     self.identity = next;
                     self.needs_new_epoch = false;
                 }
-                self.transaction_ended(call);
+                self.handle_end_txn(call);
             }
             (request, Ok(_)) => {
-                self.refused(request, call, ErrorCode::UnknownServerError.into());
+                self.handle_error(request, call, ErrorCode::UnknownServerError.into());
             }
         }
     }
 
-    fn identified(&mut self, identity: Identity, call: &Call) {
+    fn handle_init_producer_id(&mut self, identity: ProducerIdentity, call: &TransactionalCall) {
         tracing::debug!(
             transactional_id = %self.transactional_id,
             producer_id = identity.producer_id,
@@ -66,25 +66,25 @@ impl TransactionManager {
         );
         self.identity = Some(identity);
         self.is_implicit = self.uses_implicit();
-        self.state = State::Ready;
+        self.state = TransactionState::Ready;
         self.cause = None;
-        call.settle(Ok(()));
+        call.complete(Ok(()));
     }
 
-    fn partitions_added(&mut self, results: Vec<(TopicPartition, ErrorCode)>, call: Arc<Call>) {
+    fn handle_add_partitions(&mut self, results: Vec<(TopicPartition, ErrorCode)>, call: Arc<TransactionalCall>) {
         let partitions: Vec<TopicPartition> = results.iter().map(|(key, _)| key.clone()).collect();
         let request = Request::AddPartitions { partitions };
-        let refused = || results.iter().filter(|(_, code)| code.is_error());
+        let failures = || results.iter().filter(|(_, code)| code.is_error());
         // Errors that concern the whole transaction take precedence over per-partition errors.
-        let decisive = refused().find(|(_, code)| {
-            consequence::of_code(&request, *code) != Consequence::Abortable
+        let decisive = failures().find(|(_, code)| {
+            consequence::classify_code(&request, *code) != ErrorAction::Abortable
                 || *code == ErrorCode::TransactionAbortable
         });
         if let Some((_, code)) = decisive {
-            self.refused(request, call, (*code).into());
+            self.handle_error(request, call, (*code).into());
             return;
         }
-        let mut unauthorized: Vec<&str> = refused()
+        let mut unauthorized: Vec<&str> = failures()
             .filter(|(_, code)| *code == ErrorCode::TopicAuthorizationFailed)
             .map(|(key, _)| &*key.topic)
             .collect();
@@ -93,7 +93,7 @@ impl TransactionManager {
             let topics = unauthorized.join(", ");
             let message = format!("Not authorized to access topics: [{topics}]");
             ApiError { code: ErrorCode::TopicAuthorizationFailed, message: Some(message) }
-        } else if let Some((_, code)) = refused().next() {
+        } else if let Some((_, code)) = failures().next() {
             let errors: Vec<String> =
                 results.iter().map(|(key, code)| format!("{key}={code}")).collect();
             let errors = errors.join(", ");
@@ -101,19 +101,19 @@ impl TransactionManager {
                 format!("Could not add partitions to transaction due to errors: {{{errors}}}");
             ApiError { code: *code, message: Some(message) }
         } else {
-            self.has_begun = true;
+            self.has_started = true;
             self.added_partitions.extend(results.into_iter().map(|(key, _)| key));
-            call.settle(Ok(()));
+            call.complete(Ok(()));
             return;
         };
-        self.refused(request, call, error.into());
+        self.handle_error(request, call, error.into());
     }
 
-    fn offsets_committed(
+    fn handle_offset_commit(
         &mut self,
-        mut commit: OffsetsOfGroup,
+        mut commit: GroupOffsets,
         results: Vec<(TopicPartition, ErrorCode)>,
-        call: Arc<Call>,
+        call: Arc<TransactionalCall>,
     ) {
         let mut last = None;
         for (key, code) in results {
@@ -122,79 +122,79 @@ impl TransactionManager {
                 continue;
             }
             let request = Request::CommitOffsets { commit: commit.clone() };
-            if consequence::of_code(&request, code) != Consequence::Retry {
-                self.refused(request, call, code.into());
+            if consequence::classify_code(&request, code) != ErrorAction::Retry {
+                self.handle_error(request, call, code.into());
                 return;
             }
             last = Some(code);
         }
         if commit.offsets.is_empty() {
-            call.settle(Ok(()));
+            call.complete(Ok(()));
             return;
         }
         let error = last.unwrap_or(ErrorCode::UnknownServerError).into();
         self.retry(Request::CommitOffsets { commit }, call, error);
     }
 
-    pub(super) fn transaction_ended(&mut self, call: Arc<Call>) {
+    pub(super) fn handle_end_txn(&mut self, call: Arc<TransactionalCall>) {
         let is_implicit = self.uses_implicit();
         // Bump the epoch when upgrading to version 2. With the old epoch, a partition from the
         // previous transaction could appear to have been added to the next.
         self.needs_new_epoch |= is_implicit && !self.is_implicit;
         self.is_implicit = is_implicit;
-        self.has_begun = false;
+        self.has_started = false;
         self.partitions.clear();
         self.added_partitions.clear();
         self.new_partitions.clear();
         self.cause = None;
         let needs_new_epoch = std::mem::take(&mut self.needs_new_epoch);
         if needs_new_epoch && self.identity.is_some() {
-            self.state = State::Initializing;
+            self.state = TransactionState::Initializing;
             let current = self.identity;
-            self.enqueue(Request::Identify { current }, call, None);
+            self.enqueue(Request::InitProducerId { current }, call, None);
         } else {
-            self.state = State::Ready;
-            call.settle(Ok(()));
+            self.state = TransactionState::Ready;
+            call.complete(Ok(()));
         }
     }
 
-    fn refused(&mut self, request: Request, call: Arc<Call>, error: Error) {
+    fn handle_error(&mut self, request: Request, call: Arc<TransactionalCall>, error: Error) {
         tracing::debug!(
             transactional_id = %self.transactional_id, request = request.name(), %error, "refused"
         );
-        let consequence = consequence::of_error(&request, &error);
-        let error = consequence::explained(&request, error);
+        let consequence = consequence::classify_error(&request, &error);
+        let error = consequence::with_java_message(&request, error);
         match consequence {
-            Consequence::Retry => return self.retry(request, call, error),
-            Consequence::Abortable => self.fail_transaction(error.clone(), false),
-            Consequence::AbortableWithNewEpoch => self.fail_transaction(error.clone(), true),
-            Consequence::Fatal => {
+            ErrorAction::Retry => return self.retry(request, call, error),
+            ErrorAction::Abortable => self.fail_transaction(error.clone(), false),
+            ErrorAction::AbortableWithNewEpoch => self.fail_transaction(error.clone(), true),
+            ErrorAction::Fatal => {
                 let name = request.name();
                 if !matches!(error, Error::Closed) {
                     tracing::warn!(transactional_id = %self.transactional_id, request = name, %error, "a transactional request failed with a fatal error");
                 }
                 self.fail(error.clone());
             }
-            Consequence::Uninitialized => {
-                self.state = State::Uninitialized;
-                call.settle(Err(error));
+            ErrorAction::Uninitialized => {
+                self.state = TransactionState::Uninitialized;
+                call.complete(Err(error));
                 return;
             }
         }
-        let is_fatal = self.state == State::FatalError;
-        call.settle(Err(if is_fatal { producer_failed(error) } else { transaction_failed(error) }));
+        let is_fatal = self.state == TransactionState::FatalError;
+        call.complete(Err(if is_fatal { producer_failed(error) } else { transaction_failed(error) }));
     }
 
-    fn retry(&mut self, request: Request, call: Arc<Call>, error: Error) {
+    fn retry(&mut self, request: Request, call: Arc<TransactionalCall>, error: Error) {
         tracing::debug!(transactional_id = %self.transactional_id, %error, "trying again");
-        let is_first = matches!(request, Request::AddPartitions { .. }) && !self.has_begun;
+        let is_first = matches!(request, Request::AddPartitions { .. }) && !self.has_started;
         let is_concurrent = error.code() == Some(ErrorCode::ConcurrentTransactions);
-        let pause = if is_first && is_concurrent {
-            self.retry_pause.min(FIRST_PARTITION_PAUSE)
+        let backoff = if is_first && is_concurrent {
+            self.retry_backoff.min(FIRST_PARTITION_BACKOFF)
         } else {
-            self.retry_pause
+            self.retry_backoff
         };
         self.last_failure = Some(error);
-        self.enqueue(request, call, Some(pause));
+        self.enqueue(request, call, Some(backoff));
     }
 }

@@ -17,26 +17,26 @@ impl<'a> Comparison<'a> {
         &mut self,
         original: Array<'a>,
         update: Array<'a>,
-        found: &mut Differences,
+        differences: &mut Differences,
     ) {
         let old = original.1;
         let new = update.1;
-        self.optional(original.0, old.all, update.0, new.all, "/items", found);
+        self.optional(original.0, old.all, update.0, new.all, "/items", differences);
         for index in 0..old.first.len().max(new.first.len()) {
             match (old.first.get(index), new.first.get(index)) {
                 (Some(old), Some(new)) => {
-                    self.below(
+                    self.compare_nested(
                         &format!("/items/{index}"),
                         original.0.at(*old),
                         update.0.at(*new),
-                        found,
+                        differences,
                     );
                 }
-                (None, _) => self.item_added(index, original, update, found),
-                (_, None) => self.item_removed(index, original, update, found),
+                (None, _) => self.item_added(index, original, update, differences),
+                (_, None) => self.item_removed(index, original, update, differences),
             }
         }
-        self.rest(original, update, found);
+        self.rest(original, update, differences);
         self.unevaluated(
             original.0,
             old.unevaluated,
@@ -44,18 +44,18 @@ impl<'a> Comparison<'a> {
             new.unevaluated,
             &changes::UNEVALUATED_ITEMS,
             "/unevaluatedItems",
-            found,
+            differences,
         );
-        limit(old.max_items, new.max_items, &changes::MAX_ITEMS, "/maxItems", found);
-        limit(old.min_items, new.min_items, &changes::MIN_ITEMS, "/minItems", found);
+        limit(old.max_items, new.max_items, &changes::MAX_ITEMS, "/maxItems", differences);
+        limit(old.min_items, new.min_items, &changes::MIN_ITEMS, "/minItems", differences);
         match (old.unique, new.unique) {
-            (false, true) => found.add(changes::UNIQUE_ITEMS_ADDED, "/uniqueItems"),
-            (true, false) => found.add(changes::UNIQUE_ITEMS_REMOVED, "/uniqueItems"),
+            (false, true) => differences.add(changes::UNIQUE_ITEMS_ADDED, "/uniqueItems"),
+            (true, false) => differences.add(changes::UNIQUE_ITEMS_REMOVED, "/uniqueItems"),
             _ => {}
         }
         // The schema of `contains` is not compared, only how many items match it.
-        limit(old.max_contains, new.max_contains, &changes::MAX_CONTAINS, "/maxContains", found);
-        limit(old.min_contains, new.min_contains, &changes::MIN_CONTAINS, "/minContains", found);
+        limit(old.max_contains, new.max_contains, &changes::MAX_CONTAINS, "/maxContains", differences);
+        limit(old.min_contains, new.min_contains, &changes::MIN_CONTAINS, "/minContains", differences);
     }
 
     fn item_added(
@@ -63,7 +63,7 @@ impl<'a> Comparison<'a> {
         index: usize,
         original: Array<'a>,
         update: Array<'a>,
-        found: &mut Differences,
+        differences: &mut Differences,
     ) {
         let path = format!("/items/{index}");
         let added = update.0.at(update.1.first[index]);
@@ -74,16 +74,16 @@ impl<'a> Comparison<'a> {
             Rest::Allowed => changes::ITEM_ADDED_TO_OPEN_CONTENT_MODEL,
             Rest::Denied => changes::ITEM_ADDED_TO_CLOSED_CONTENT_MODEL,
             Rest::Schema(cover) => {
-                let below = self.compare(original.0.at(cover), added);
-                found.add_below(&path, &below);
-                if below.are_compatible(self.policy) {
+                let nested = self.compare(original.0.at(cover), added);
+                differences.add_nested(&path, &nested);
+                if nested.are_compatible(self.policy) {
                     changes::ITEM_ADDED_IS_COVERED_BY_PARTIALLY_OPEN_CONTENT_MODEL
                 } else {
                     changes::ITEM_ADDED_NOT_COVERED_BY_PARTIALLY_OPEN_CONTENT_MODEL
                 }
             }
         };
-        found.add(change, path);
+        differences.add(change, path);
     }
 
     fn item_removed(
@@ -91,7 +91,7 @@ impl<'a> Comparison<'a> {
         index: usize,
         original: Array<'a>,
         update: Array<'a>,
-        found: &mut Differences,
+        differences: &mut Differences,
     ) {
         let path = format!("/items/{index}");
         let removed = original.0.at(original.1.first[index]);
@@ -102,33 +102,33 @@ impl<'a> Comparison<'a> {
             }
             Rest::Denied => changes::ITEM_REMOVED_FROM_CLOSED_CONTENT_MODEL,
             Rest::Schema(cover) => {
-                let below = self.compare(removed, update.0.at(cover));
-                found.add_below(&path, &below);
-                if below.are_compatible(self.policy) {
+                let nested = self.compare(removed, update.0.at(cover));
+                differences.add_nested(&path, &nested);
+                if nested.are_compatible(self.policy) {
                     changes::ITEM_REMOVED_IS_COVERED_BY_PARTIALLY_OPEN_CONTENT_MODEL
                 } else {
                     changes::ITEM_REMOVED_NOT_COVERED_BY_PARTIALLY_OPEN_CONTENT_MODEL
                 }
             }
         };
-        found.add(change, path);
+        differences.add(change, path);
     }
 
-    fn rest(&mut self, original: Array<'a>, update: Array<'a>, found: &mut Differences) {
+    fn rest(&mut self, original: Array<'a>, update: Array<'a>, differences: &mut Differences) {
         const ADDITIONAL: &str = "/additionalItems";
         match (original.1.rest, update.1.rest) {
             (Rest::Allowed, Rest::Allowed) | (Rest::Denied, Rest::Denied) => {}
             (Rest::Schema(old), Rest::Schema(new)) => {
-                self.below(ADDITIONAL, original.0.at(old), update.0.at(new), found);
+                self.compare_nested(ADDITIONAL, original.0.at(old), update.0.at(new), differences);
             }
             (Rest::Allowed, Rest::Schema(_)) => {
-                found.add(changes::ADDITIONAL_ITEMS_NARROWED, ADDITIONAL)
+                differences.add(changes::ADDITIONAL_ITEMS_NARROWED, ADDITIONAL)
             }
             (Rest::Schema(_), Rest::Allowed) => {
-                found.add(changes::ADDITIONAL_ITEMS_EXTENDED, ADDITIONAL)
+                differences.add(changes::ADDITIONAL_ITEMS_EXTENDED, ADDITIONAL)
             }
-            (_, Rest::Denied) => found.add(changes::ADDITIONAL_ITEMS_REMOVED, ADDITIONAL),
-            (Rest::Denied, _) => found.add(changes::ADDITIONAL_ITEMS_ADDED, ADDITIONAL),
+            (_, Rest::Denied) => differences.add(changes::ADDITIONAL_ITEMS_REMOVED, ADDITIONAL),
+            (Rest::Denied, _) => differences.add(changes::ADDITIONAL_ITEMS_ADDED, ADDITIONAL),
         }
     }
 }

@@ -2,11 +2,11 @@
 
 use crate::compatibility::change::Change;
 
-const fn fits(name: &'static str) -> Change {
+const fn compatible(name: &'static str) -> Change {
     Change::compatible(name)
 }
 
-const fn breaks(name: &'static str, description: &'static str) -> Change {
+const fn incompatible(name: &'static str, description: &'static str) -> Change {
     Change::incompatible(name, description)
 }
 
@@ -28,10 +28,10 @@ impl Limit {
     const fn upper(names: [&'static str; 4]) -> Self {
         let [added, removed, increased, decreased] = names;
         Self {
-            added: breaks(added, ADDED),
-            removed: fits(removed),
-            increased: fits(increased),
-            decreased: breaks(decreased, NARROWER),
+            added: incompatible(added, ADDED),
+            removed: compatible(removed),
+            increased: compatible(increased),
+            decreased: incompatible(decreased, NARROWER),
         }
     }
 
@@ -40,37 +40,37 @@ impl Limit {
     const fn lower(names: [&'static str; 4]) -> Self {
         let [added, removed, increased, decreased] = names;
         Self {
-            added: breaks(added, ADDED),
-            removed: fits(removed),
-            increased: breaks(increased, NARROWER),
-            decreased: fits(decreased),
+            added: incompatible(added, ADDED),
+            removed: compatible(removed),
+            increased: incompatible(increased, NARROWER),
+            decreased: compatible(decreased),
         }
     }
 }
 
-pub const ID_CHANGED: Change = fits("ID_CHANGED");
-pub const TITLE_CHANGED: Change = fits("TITLE_CHANGED");
-pub const DESCRIPTION_CHANGED: Change = fits("DESCRIPTION_CHANGED");
-pub const DEFAULT_CHANGED: Change = fits("DEFAULT_CHANGED");
+pub const ID_CHANGED: Change = compatible("ID_CHANGED");
+pub const TITLE_CHANGED: Change = compatible("TITLE_CHANGED");
+pub const DESCRIPTION_CHANGED: Change = compatible("DESCRIPTION_CHANGED");
+pub const DEFAULT_CHANGED: Change = compatible("DEFAULT_CHANGED");
 
-pub const TYPE_CHANGED: Change = breaks(
+pub const TYPE_CHANGED: Change = incompatible(
     "TYPE_CHANGED",
     "The type at path '{path}' in the {reader} schema is different from the {writer} schema",
 );
-pub const TYPE_EXTENDED: Change = fits("TYPE_EXTENDED");
-pub const TYPE_NARROWED: Change = breaks(
+pub const TYPE_EXTENDED: Change = compatible("TYPE_EXTENDED");
+pub const TYPE_NARROWED: Change = incompatible(
     "TYPE_NARROWED",
     "The type at path '{path}' in the {reader} schema is narrower than in the {writer} schema",
 );
-pub const SCHEMA_ADDED: Change = breaks(
+pub const SCHEMA_ADDED: Change = incompatible(
     "SCHEMA_ADDED",
     "The {reader} schema has a schema at path '{path}' which the {writer} schema does not have",
 );
-pub const TOO_MANY_COMPARISONS: Change = breaks(
+pub const TOO_MANY_COMPARISONS: Change = incompatible(
     "TOO_MANY_COMPARISONS",
     "The schemas at path '{path}' have too many choices to be compared",
 );
-pub const SCHEMA_REMOVED: Change = fits("SCHEMA_REMOVED");
+pub const SCHEMA_REMOVED: Change = compatible("SCHEMA_REMOVED");
 
 pub const MAX_LENGTH: Limit = Limit::upper([
     "MAX_LENGTH_ADDED",
@@ -84,9 +84,9 @@ pub const MIN_LENGTH: Limit = Limit::lower([
     "MIN_LENGTH_INCREASED",
     "MIN_LENGTH_DECREASED",
 ]);
-pub const PATTERN_ADDED: Change = breaks("PATTERN_ADDED", ADDED);
-pub const PATTERN_REMOVED: Change = fits("PATTERN_REMOVED");
-pub const PATTERN_CHANGED: Change = breaks(
+pub const PATTERN_ADDED: Change = incompatible("PATTERN_ADDED", ADDED);
+pub const PATTERN_REMOVED: Change = compatible("PATTERN_REMOVED");
+pub const PATTERN_CHANGED: Change = incompatible(
     "PATTERN_CHANGED",
     "The pattern at path '{path}' in the {reader} schema is different from the {writer} schema",
 );
@@ -107,22 +107,22 @@ pub const EXCLUSIVE_MINIMUM: Limit = Limit::lower([
     "EXCLUSIVE_MINIMUM_INCREASED",
     "EXCLUSIVE_MINIMUM_DECREASED",
 ]);
-pub const MULTIPLE_OF_ADDED: Change = breaks("MULTIPLE_OF_ADDED", ADDED);
-pub const MULTIPLE_OF_REMOVED: Change = fits("MULTIPLE_OF_REMOVED");
-pub const MULTIPLE_OF_REDUCED: Change = fits("MULTIPLE_OF_REDUCED");
-pub const MULTIPLE_OF_EXPANDED: Change = breaks("MULTIPLE_OF_EXPANDED", NARROWER);
-pub const MULTIPLE_OF_CHANGED: Change = breaks(
+pub const MULTIPLE_OF_ADDED: Change = incompatible("MULTIPLE_OF_ADDED", ADDED);
+pub const MULTIPLE_OF_REMOVED: Change = compatible("MULTIPLE_OF_REMOVED");
+pub const MULTIPLE_OF_REDUCED: Change = compatible("MULTIPLE_OF_REDUCED");
+pub const MULTIPLE_OF_EXPANDED: Change = incompatible("MULTIPLE_OF_EXPANDED", NARROWER);
+pub const MULTIPLE_OF_CHANGED: Change = incompatible(
     "MULTIPLE_OF_CHANGED",
     "The multipleOf at path '{path}' in the {reader} schema does not divide that of the {writer} schema",
 );
 
-pub const REQUIRED_ATTRIBUTE_ADDED: Change = breaks(
+pub const REQUIRED_ATTRIBUTE_ADDED: Change = incompatible(
     "REQUIRED_ATTRIBUTE_ADDED",
     "The {reader} schema requires the property at path '{path}' which the {writer} schema does not require",
 );
 pub const REQUIRED_ATTRIBUTE_WITH_DEFAULT_ADDED: Change =
-    fits("REQUIRED_ATTRIBUTE_WITH_DEFAULT_ADDED");
-pub const REQUIRED_ATTRIBUTE_REMOVED: Change = fits("REQUIRED_ATTRIBUTE_REMOVED");
+    compatible("REQUIRED_ATTRIBUTE_WITH_DEFAULT_ADDED");
+pub const REQUIRED_ATTRIBUTE_REMOVED: Change = compatible("REQUIRED_ATTRIBUTE_REMOVED");
 pub const MAX_PROPERTIES: Limit = Limit::upper([
     "MAX_PROPERTIES_ADDED",
     "MAX_PROPERTIES_REMOVED",
@@ -149,33 +149,33 @@ const UNEVALUATED: &str =
     "The {reader} schema allows less at path '{path}' than the {writer} schema";
 
 pub const UNEVALUATED_PROPERTIES: Unevaluated = Unevaluated {
-    added: fits("UNEVALUATED_PROPERTIES_ADDED"),
-    extended: fits("UNEVALUATED_PROPERTIES_EXTENDED"),
+    added: compatible("UNEVALUATED_PROPERTIES_ADDED"),
+    extended: compatible("UNEVALUATED_PROPERTIES_EXTENDED"),
     removed: Change::compatible_if_lenient("UNEVALUATED_PROPERTIES_REMOVED", UNEVALUATED),
     narrowed: Change::compatible_if_lenient("UNEVALUATED_PROPERTIES_NARROWED", UNEVALUATED),
 };
 
-pub const ADDITIONAL_PROPERTIES_ADDED: Change = fits("ADDITIONAL_PROPERTIES_ADDED");
+pub const ADDITIONAL_PROPERTIES_ADDED: Change = compatible("ADDITIONAL_PROPERTIES_ADDED");
 pub const ADDITIONAL_PROPERTIES_REMOVED: Change = Change::compatible_if_lenient(
     "ADDITIONAL_PROPERTIES_REMOVED",
     "The {reader} schema allows no additional properties at path '{path}' which the {writer} schema allows",
 );
-pub const ADDITIONAL_PROPERTIES_EXTENDED: Change = fits("ADDITIONAL_PROPERTIES_EXTENDED");
+pub const ADDITIONAL_PROPERTIES_EXTENDED: Change = compatible("ADDITIONAL_PROPERTIES_EXTENDED");
 pub const ADDITIONAL_PROPERTIES_NARROWED: Change = Change::compatible_if_lenient(
     "ADDITIONAL_PROPERTIES_NARROWED",
     "The {reader} schema allows fewer additional properties at path '{path}' than the {writer} schema",
 );
 
-pub const DEPENDENCY_ARRAY_ADDED: Change = breaks("DEPENDENCY_ARRAY_ADDED", ADDED);
-pub const DEPENDENCY_ARRAY_REMOVED: Change = fits("DEPENDENCY_ARRAY_REMOVED");
-pub const DEPENDENCY_ARRAY_EXTENDED: Change = breaks("DEPENDENCY_ARRAY_EXTENDED", NARROWER);
-pub const DEPENDENCY_ARRAY_NARROWED: Change = fits("DEPENDENCY_ARRAY_NARROWED");
-pub const DEPENDENCY_ARRAY_CHANGED: Change = breaks(
+pub const DEPENDENCY_ARRAY_ADDED: Change = incompatible("DEPENDENCY_ARRAY_ADDED", ADDED);
+pub const DEPENDENCY_ARRAY_REMOVED: Change = compatible("DEPENDENCY_ARRAY_REMOVED");
+pub const DEPENDENCY_ARRAY_EXTENDED: Change = incompatible("DEPENDENCY_ARRAY_EXTENDED", NARROWER);
+pub const DEPENDENCY_ARRAY_NARROWED: Change = compatible("DEPENDENCY_ARRAY_NARROWED");
+pub const DEPENDENCY_ARRAY_CHANGED: Change = incompatible(
     "DEPENDENCY_ARRAY_CHANGED",
     "The dependency at path '{path}' in the {reader} schema is different from the {writer} schema",
 );
-pub const DEPENDENCY_SCHEMA_ADDED: Change = breaks("DEPENDENCY_SCHEMA_ADDED", ADDED);
-pub const DEPENDENCY_SCHEMA_REMOVED: Change = fits("DEPENDENCY_SCHEMA_REMOVED");
+pub const DEPENDENCY_SCHEMA_ADDED: Change = incompatible("DEPENDENCY_SCHEMA_ADDED", ADDED);
+pub const DEPENDENCY_SCHEMA_REMOVED: Change = compatible("DEPENDENCY_SCHEMA_REMOVED");
 
 const ADDED_TO_OPEN: &str = "The {reader} schema has a property or item at path '{path}' which is missing in the \
                              {writer} schema, whose content model is open";
@@ -188,36 +188,36 @@ const REQUIRED: &str = "The {reader} schema requires a property at path '{path}'
 pub const OPTIONAL_PROPERTY_ADDED_TO_OPEN_CONTENT_MODEL: Change =
     Change::compatible_if_lenient("OPTIONAL_PROPERTY_ADDED_TO_OPEN_CONTENT_MODEL", ADDED_TO_OPEN);
 pub const REQUIRED_PROPERTY_ADDED_TO_OPEN_CONTENT_MODEL: Change =
-    breaks("REQUIRED_PROPERTY_ADDED_TO_OPEN_CONTENT_MODEL", REQUIRED);
+    incompatible("REQUIRED_PROPERTY_ADDED_TO_OPEN_CONTENT_MODEL", REQUIRED);
 pub const REQUIRED_PROPERTY_WITH_DEFAULT_ADDED_TO_OPEN_CONTENT_MODEL: Change =
     Change::compatible_if_lenient(
         "REQUIRED_PROPERTY_WITH_DEFAULT_ADDED_TO_OPEN_CONTENT_MODEL",
         ADDED_TO_OPEN,
     );
 pub const PROPERTY_WITH_EMPTY_SCHEMA_ADDED_TO_OPEN_CONTENT_MODEL: Change =
-    fits("PROPERTY_WITH_EMPTY_SCHEMA_ADDED_TO_OPEN_CONTENT_MODEL");
+    compatible("PROPERTY_WITH_EMPTY_SCHEMA_ADDED_TO_OPEN_CONTENT_MODEL");
 pub const OPTIONAL_PROPERTY_ADDED_TO_UNOPEN_CONTENT_MODEL: Change =
-    fits("OPTIONAL_PROPERTY_ADDED_TO_UNOPEN_CONTENT_MODEL");
+    compatible("OPTIONAL_PROPERTY_ADDED_TO_UNOPEN_CONTENT_MODEL");
 pub const REQUIRED_PROPERTY_ADDED_TO_UNOPEN_CONTENT_MODEL: Change =
-    breaks("REQUIRED_PROPERTY_ADDED_TO_UNOPEN_CONTENT_MODEL", REQUIRED);
+    incompatible("REQUIRED_PROPERTY_ADDED_TO_UNOPEN_CONTENT_MODEL", REQUIRED);
 pub const REQUIRED_PROPERTY_WITH_DEFAULT_ADDED_TO_UNOPEN_CONTENT_MODEL: Change =
-    fits("REQUIRED_PROPERTY_WITH_DEFAULT_ADDED_TO_UNOPEN_CONTENT_MODEL");
+    compatible("REQUIRED_PROPERTY_WITH_DEFAULT_ADDED_TO_UNOPEN_CONTENT_MODEL");
 pub const PROPERTY_ADDED_IS_COVERED_BY_PARTIALLY_OPEN_CONTENT_MODEL: Change =
-    fits("PROPERTY_ADDED_IS_COVERED_BY_PARTIALLY_OPEN_CONTENT_MODEL");
+    compatible("PROPERTY_ADDED_IS_COVERED_BY_PARTIALLY_OPEN_CONTENT_MODEL");
 pub const PROPERTY_ADDED_NOT_COVERED_BY_PARTIALLY_OPEN_CONTENT_MODEL: Change =
-    breaks("PROPERTY_ADDED_NOT_COVERED_BY_PARTIALLY_OPEN_CONTENT_MODEL", NOT_COVERED);
+    incompatible("PROPERTY_ADDED_NOT_COVERED_BY_PARTIALLY_OPEN_CONTENT_MODEL", NOT_COVERED);
 pub const PROPERTY_REMOVED_FROM_OPEN_CONTENT_MODEL: Change =
-    fits("PROPERTY_REMOVED_FROM_OPEN_CONTENT_MODEL");
+    compatible("PROPERTY_REMOVED_FROM_OPEN_CONTENT_MODEL");
 pub const PROPERTY_WITH_FALSE_REMOVED_FROM_CLOSED_CONTENT_MODEL: Change =
-    fits("PROPERTY_WITH_FALSE_REMOVED_FROM_CLOSED_CONTENT_MODEL");
+    compatible("PROPERTY_WITH_FALSE_REMOVED_FROM_CLOSED_CONTENT_MODEL");
 pub const PROPERTY_REMOVED_FROM_CLOSED_CONTENT_MODEL: Change = Change::compatible_if_lenient(
     "PROPERTY_REMOVED_FROM_CLOSED_CONTENT_MODEL",
     REMOVED_FROM_CLOSED,
 );
 pub const PROPERTY_REMOVED_IS_COVERED_BY_PARTIALLY_OPEN_CONTENT_MODEL: Change =
-    fits("PROPERTY_REMOVED_IS_COVERED_BY_PARTIALLY_OPEN_CONTENT_MODEL");
+    compatible("PROPERTY_REMOVED_IS_COVERED_BY_PARTIALLY_OPEN_CONTENT_MODEL");
 pub const PROPERTY_REMOVED_NOT_COVERED_BY_PARTIALLY_OPEN_CONTENT_MODEL: Change =
-    breaks("PROPERTY_REMOVED_NOT_COVERED_BY_PARTIALLY_OPEN_CONTENT_MODEL", NOT_COVERED);
+    incompatible("PROPERTY_REMOVED_NOT_COVERED_BY_PARTIALLY_OPEN_CONTENT_MODEL", NOT_COVERED);
 
 pub const MAX_ITEMS: Limit = Limit::upper([
     "MAX_ITEMS_ADDED",
@@ -243,75 +243,75 @@ pub const MIN_CONTAINS: Limit = Limit::lower([
     "MIN_CONTAINS_INCREASED",
     "MIN_CONTAINS_DECREASED",
 ]);
-pub const UNIQUE_ITEMS_ADDED: Change = breaks("UNIQUE_ITEMS_ADDED", ADDED);
-pub const UNIQUE_ITEMS_REMOVED: Change = fits("UNIQUE_ITEMS_REMOVED");
-pub const ADDITIONAL_ITEMS_ADDED: Change = fits("ADDITIONAL_ITEMS_ADDED");
-pub const ADDITIONAL_ITEMS_REMOVED: Change = breaks(
+pub const UNIQUE_ITEMS_ADDED: Change = incompatible("UNIQUE_ITEMS_ADDED", ADDED);
+pub const UNIQUE_ITEMS_REMOVED: Change = compatible("UNIQUE_ITEMS_REMOVED");
+pub const ADDITIONAL_ITEMS_ADDED: Change = compatible("ADDITIONAL_ITEMS_ADDED");
+pub const ADDITIONAL_ITEMS_REMOVED: Change = incompatible(
     "ADDITIONAL_ITEMS_REMOVED",
     "The {reader} schema allows no additional items at path '{path}' which the {writer} schema allows",
 );
-pub const ADDITIONAL_ITEMS_EXTENDED: Change = fits("ADDITIONAL_ITEMS_EXTENDED");
-pub const ADDITIONAL_ITEMS_NARROWED: Change = breaks(
+pub const ADDITIONAL_ITEMS_EXTENDED: Change = compatible("ADDITIONAL_ITEMS_EXTENDED");
+pub const ADDITIONAL_ITEMS_NARROWED: Change = incompatible(
     "ADDITIONAL_ITEMS_NARROWED",
     "The {reader} schema allows fewer additional items at path '{path}' than the {writer} schema",
 );
 pub const UNEVALUATED_ITEMS: Unevaluated = Unevaluated {
-    added: fits("UNEVALUATED_ITEMS_ADDED"),
-    extended: fits("UNEVALUATED_ITEMS_EXTENDED"),
-    removed: breaks("UNEVALUATED_ITEMS_REMOVED", UNEVALUATED),
-    narrowed: breaks("UNEVALUATED_ITEMS_NARROWED", UNEVALUATED),
+    added: compatible("UNEVALUATED_ITEMS_ADDED"),
+    extended: compatible("UNEVALUATED_ITEMS_EXTENDED"),
+    removed: incompatible("UNEVALUATED_ITEMS_REMOVED", UNEVALUATED),
+    narrowed: incompatible("UNEVALUATED_ITEMS_NARROWED", UNEVALUATED),
 };
 pub const ITEM_WITH_EMPTY_SCHEMA_ADDED_TO_OPEN_CONTENT_MODEL: Change =
-    fits("ITEM_WITH_EMPTY_SCHEMA_ADDED_TO_OPEN_CONTENT_MODEL");
+    compatible("ITEM_WITH_EMPTY_SCHEMA_ADDED_TO_OPEN_CONTENT_MODEL");
 pub const ITEM_ADDED_TO_OPEN_CONTENT_MODEL: Change =
-    breaks("ITEM_ADDED_TO_OPEN_CONTENT_MODEL", ADDED_TO_OPEN);
-pub const ITEM_ADDED_TO_CLOSED_CONTENT_MODEL: Change = fits("ITEM_ADDED_TO_CLOSED_CONTENT_MODEL");
+    incompatible("ITEM_ADDED_TO_OPEN_CONTENT_MODEL", ADDED_TO_OPEN);
+pub const ITEM_ADDED_TO_CLOSED_CONTENT_MODEL: Change = compatible("ITEM_ADDED_TO_CLOSED_CONTENT_MODEL");
 pub const ITEM_ADDED_IS_COVERED_BY_PARTIALLY_OPEN_CONTENT_MODEL: Change =
-    fits("ITEM_ADDED_IS_COVERED_BY_PARTIALLY_OPEN_CONTENT_MODEL");
+    compatible("ITEM_ADDED_IS_COVERED_BY_PARTIALLY_OPEN_CONTENT_MODEL");
 pub const ITEM_ADDED_NOT_COVERED_BY_PARTIALLY_OPEN_CONTENT_MODEL: Change =
-    breaks("ITEM_ADDED_NOT_COVERED_BY_PARTIALLY_OPEN_CONTENT_MODEL", NOT_COVERED);
+    incompatible("ITEM_ADDED_NOT_COVERED_BY_PARTIALLY_OPEN_CONTENT_MODEL", NOT_COVERED);
 pub const ITEM_REMOVED_FROM_OPEN_CONTENT_MODEL: Change =
-    fits("ITEM_REMOVED_FROM_OPEN_CONTENT_MODEL");
+    compatible("ITEM_REMOVED_FROM_OPEN_CONTENT_MODEL");
 pub const ITEM_WITH_FALSE_REMOVED_FROM_CLOSED_CONTENT_MODEL: Change =
-    fits("ITEM_WITH_FALSE_REMOVED_FROM_CLOSED_CONTENT_MODEL");
+    compatible("ITEM_WITH_FALSE_REMOVED_FROM_CLOSED_CONTENT_MODEL");
 pub const ITEM_REMOVED_FROM_CLOSED_CONTENT_MODEL: Change =
-    breaks("ITEM_REMOVED_FROM_CLOSED_CONTENT_MODEL", REMOVED_FROM_CLOSED);
+    incompatible("ITEM_REMOVED_FROM_CLOSED_CONTENT_MODEL", REMOVED_FROM_CLOSED);
 pub const ITEM_REMOVED_IS_COVERED_BY_PARTIALLY_OPEN_CONTENT_MODEL: Change =
-    fits("ITEM_REMOVED_IS_COVERED_BY_PARTIALLY_OPEN_CONTENT_MODEL");
+    compatible("ITEM_REMOVED_IS_COVERED_BY_PARTIALLY_OPEN_CONTENT_MODEL");
 pub const ITEM_REMOVED_NOT_COVERED_BY_PARTIALLY_OPEN_CONTENT_MODEL: Change =
-    breaks("ITEM_REMOVED_NOT_COVERED_BY_PARTIALLY_OPEN_CONTENT_MODEL", NOT_COVERED);
+    incompatible("ITEM_REMOVED_NOT_COVERED_BY_PARTIALLY_OPEN_CONTENT_MODEL", NOT_COVERED);
 
-pub const ENUM_ARRAY_EXTENDED: Change = fits("ENUM_ARRAY_EXTENDED");
-pub const ENUM_ARRAY_NARROWED: Change = breaks(
+pub const ENUM_ARRAY_EXTENDED: Change = compatible("ENUM_ARRAY_EXTENDED");
+pub const ENUM_ARRAY_NARROWED: Change = incompatible(
     "ENUM_ARRAY_NARROWED",
     "The enum at path '{path}' in the {reader} schema is missing values of the {writer} schema",
 );
-pub const ENUM_ARRAY_CHANGED: Change = breaks(
+pub const ENUM_ARRAY_CHANGED: Change = incompatible(
     "ENUM_ARRAY_CHANGED",
     "The enum at path '{path}' in the {reader} schema is different from the {writer} schema",
 );
 
-pub const COMBINED_TYPE_EXTENDED: Change = fits("COMBINED_TYPE_EXTENDED");
-pub const COMBINED_TYPE_CHANGED: Change = breaks(
+pub const COMBINED_TYPE_EXTENDED: Change = compatible("COMBINED_TYPE_EXTENDED");
+pub const COMBINED_TYPE_CHANGED: Change = incompatible(
     "COMBINED_TYPE_CHANGED",
     "The {reader} schema combines its subschemas at path '{path}' in another way than the {writer} schema",
 );
-pub const COMBINED_TYPE_SUBSCHEMAS_CHANGED: Change = breaks(
+pub const COMBINED_TYPE_SUBSCHEMAS_CHANGED: Change = incompatible(
     "COMBINED_TYPE_SUBSCHEMAS_CHANGED",
     "The subschemas at path '{path}' in the {reader} schema do not match those of the {writer} schema",
 );
-pub const PRODUCT_TYPE_EXTENDED: Change = breaks(
+pub const PRODUCT_TYPE_EXTENDED: Change = incompatible(
     "PRODUCT_TYPE_EXTENDED",
     "The {reader} schema has more rules for all values at path '{path}' than the {writer} schema",
 );
-pub const PRODUCT_TYPE_NARROWED: Change = fits("PRODUCT_TYPE_NARROWED");
-pub const SUM_TYPE_EXTENDED: Change = fits("SUM_TYPE_EXTENDED");
-pub const SUM_TYPE_NARROWED: Change = breaks(
+pub const PRODUCT_TYPE_NARROWED: Change = compatible("PRODUCT_TYPE_NARROWED");
+pub const SUM_TYPE_EXTENDED: Change = compatible("SUM_TYPE_EXTENDED");
+pub const SUM_TYPE_NARROWED: Change = incompatible(
     "SUM_TYPE_NARROWED",
     "The {reader} schema has fewer choices at path '{path}' than the {writer} schema",
 );
-pub const NOT_TYPE_EXTENDED: Change = breaks(
+pub const NOT_TYPE_EXTENDED: Change = incompatible(
     "NOT_TYPE_EXTENDED",
     "The {reader} schema excludes values at path '{path}' which the {writer} schema does not exclude",
 );
-pub const NOT_TYPE_NARROWED: Change = fits("NOT_TYPE_NARROWED");
+pub const NOT_TYPE_NARROWED: Change = compatible("NOT_TYPE_NARROWED");

@@ -14,7 +14,7 @@ impl<'a> Comparison<'a> {
         update: Side<'a>,
         new_criterion: Criterion,
         new: &[NodeId],
-        found: &mut Differences,
+        differences: &mut Differences,
     ) {
         if old_criterion != new_criterion {
             // With a single subschema, all criteria are equivalent.
@@ -22,43 +22,43 @@ impl<'a> Comparison<'a> {
                 || old.len() == 1 && (new.len() == 1 || new_criterion == Criterion::One)
                 || old_criterion == Criterion::All && new.len() == 1;
             if !extended {
-                found.add(changes::COMBINED_TYPE_CHANGED, "");
+                differences.add(changes::COMBINED_TYPE_CHANGED, "");
                 return;
             }
-            found.add(changes::COMBINED_TYPE_EXTENDED, "");
+            differences.add(changes::COMBINED_TYPE_EXTENDED, "");
         }
         if old.len() < new.len() {
             let all = new_criterion == Criterion::All;
-            found.add(
+            differences.add(
                 if all { changes::PRODUCT_TYPE_EXTENDED } else { changes::SUM_TYPE_EXTENDED },
                 "",
             );
         } else if old.len() > new.len() {
             let all = old_criterion == Criterion::All;
-            found.add(
+            differences.add(
                 if all { changes::PRODUCT_TYPE_NARROWED } else { changes::SUM_TYPE_NARROWED },
                 "",
             );
         }
         let mut compatible: Vec<Vec<usize>> = Vec::with_capacity(old.len());
         for old in old {
-            let below: Vec<_> =
+            let nested: Vec<_> =
                 new.iter().map(|new| self.compare(original.at(*old), update.at(*new))).collect();
             let mut fitting: Vec<usize> =
-                (0..new.len()).filter(|index| below[*index].are_compatible(self.policy)).collect();
+                (0..new.len()).filter(|index| nested[*index].are_compatible(self.policy)).collect();
             // Prefer an identical subschema.
-            fitting.sort_by_key(|index| below[*index].iter().next().is_some());
+            fitting.sort_by_key(|index| nested[*index].iter().next().is_some());
             compatible.push(fitting);
         }
-        let partners = match_up(&compatible, new.len());
+        let partners = maximum_matching(&compatible, new.len());
         for (index, partner) in partners.iter().enumerate() {
             if let Some(partner) = partner {
                 let path = format!("/{}/{index}", old_criterion.keyword());
-                self.below(&path, original.at(old[index]), update.at(new[*partner]), found);
+                self.compare_nested(&path, original.at(old[index]), update.at(new[*partner]), differences);
             }
         }
         if partners.iter().flatten().count() < old.len().min(new.len()) {
-            found.add(changes::COMBINED_TYPE_SUBSCHEMAS_CHANGED, "");
+            differences.add(changes::COMBINED_TYPE_SUBSCHEMAS_CHANGED, "");
         }
     }
 
@@ -69,15 +69,15 @@ impl<'a> Comparison<'a> {
         update: Side<'a>,
         criterion: Criterion,
         new: &[NodeId],
-        found: &mut Differences,
+        differences: &mut Differences,
     ) -> bool {
         if new.len() > 1 && criterion == Criterion::All {
             return false;
         }
         let pairs = new.iter().map(|new| (original, update.at(*new)));
-        let is_covered = self.one_fits(pairs, found);
+        let is_covered = self.any_compatible(pairs, differences);
         if is_covered && new.len() > 1 {
-            found.add(changes::SUM_TYPE_EXTENDED, "");
+            differences.add(changes::SUM_TYPE_EXTENDED, "");
         }
         is_covered
     }
@@ -89,31 +89,31 @@ impl<'a> Comparison<'a> {
         criterion: Criterion,
         old: &[NodeId],
         update: Side<'a>,
-        found: &mut Differences,
+        differences: &mut Differences,
     ) -> bool {
         if old.len() > 1 && criterion != Criterion::All {
             return false;
         }
         let pairs = old.iter().map(|old| (original.at(*old), update));
-        let is_covered = self.one_fits(pairs, found);
+        let is_covered = self.any_compatible(pairs, differences);
         if is_covered && old.len() > 1 {
-            found.add(changes::PRODUCT_TYPE_NARROWED, "");
+            differences.add(changes::PRODUCT_TYPE_NARROWED, "");
         }
         is_covered
     }
 
     /// Adds the differences of the first pair that is compatible.
-    fn one_fits(
+    fn any_compatible(
         &mut self,
         mut pairs: impl Iterator<Item = (Side<'a>, Side<'a>)>,
-        found: &mut Differences,
+        differences: &mut Differences,
     ) -> bool {
         let fitting = pairs.find_map(|(original, update)| {
-            let below = self.compare(original, update);
-            below.are_compatible(self.policy).then_some(below)
+            let nested = self.compare(original, update);
+            nested.are_compatible(self.policy).then_some(nested)
         });
-        if let Some(below) = &fitting {
-            found.extend(below);
+        if let Some(nested) = &fitting {
+            differences.extend(nested);
         }
         fitting.is_some()
     }
@@ -121,10 +121,10 @@ impl<'a> Comparison<'a> {
 
 /// Computes a maximum bipartite matching. `choices[i]` lists the partners that element `i` accepts,
 /// in order of preference. Each partner is used at most once.
-fn match_up(choices: &[Vec<usize>], partners: usize) -> Vec<Option<usize>> {
+fn maximum_matching(choices: &[Vec<usize>], partners: usize) -> Vec<Option<usize>> {
     let mut taken_by = vec![None; partners];
     for chooser in 0..choices.len() {
-        take(chooser, choices, &mut taken_by, &mut vec![false; partners]);
+        augment(chooser, choices, &mut taken_by, &mut vec![false; partners]);
     }
     let mut matched = vec![None; choices.len()];
     for (partner, chooser) in taken_by.iter().enumerate() {
@@ -137,7 +137,7 @@ fn match_up(choices: &[Vec<usize>], partners: usize) -> Vec<Option<usize>> {
 
 /// Searches for an augmenting path: assigns a free partner to `chooser`, or a partner whose current
 /// owner can be reassigned.
-fn take(
+fn augment(
     chooser: usize,
     choices: &[Vec<usize>],
     taken_by: &mut [Option<usize>],
@@ -147,7 +147,7 @@ fn take(
         if std::mem::replace(&mut tried[partner], true) {
             continue;
         }
-        if taken_by[partner].is_none_or(|owner| take(owner, choices, taken_by, tried)) {
+        if taken_by[partner].is_none_or(|owner| augment(owner, choices, taken_by, tried)) {
             taken_by[partner] = Some(chooser);
             return true;
         }
@@ -157,12 +157,12 @@ fn take(
 
 #[cfg(test)]
 mod tests {
-    use super::match_up;
+    use super::maximum_matching;
 
     #[test]
     fn partner_moves_when_another_has_no_other_choice() {
-        assert_eq!(match_up(&[vec![0, 1], vec![0]], 2), [Some(1), Some(0)]);
-        assert_eq!(match_up(&[vec![0], vec![0]], 1), [Some(0), None]);
-        assert_eq!(match_up(&[vec![], vec![1]], 2), [None, Some(1)]);
+        assert_eq!(maximum_matching(&[vec![0, 1], vec![0]], 2), [Some(1), Some(0)]);
+        assert_eq!(maximum_matching(&[vec![0], vec![0]], 1), [Some(0), None]);
+        assert_eq!(maximum_matching(&[vec![], vec![1]], 2), [None, Some(1)]);
     }
 }

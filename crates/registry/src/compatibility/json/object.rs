@@ -17,7 +17,7 @@ impl<'a> Comparison<'a> {
         &mut self,
         original: Object<'a>,
         update: Object<'a>,
-        found: &mut Differences,
+        differences: &mut Differences,
     ) {
         let old = original.1;
         let new = update.1;
@@ -26,20 +26,20 @@ impl<'a> Comparison<'a> {
             match (old.properties.get(name), new.properties.get(name)) {
                 (Some(old_property), Some(new_property)) => {
                     let path = format!("/properties/{name}");
-                    self.below(
+                    self.compare_nested(
                         &path,
                         original.0.at(*old_property),
                         update.0.at(*new_property),
-                        found,
+                        differences,
                     );
-                    required(name, old, update.0, new, *new_property, found);
+                    required(name, old, update.0, new, *new_property, differences);
                 }
-                (None, Some(property)) => self.added(name, *property, original, update, found),
-                (Some(property), None) => self.removed(name, *property, original, update, found),
+                (None, Some(property)) => self.added(name, *property, original, update, differences),
+                (Some(property), None) => self.removed(name, *property, original, update, differences),
                 (None, None) => {}
             }
         }
-        self.additional(original, update, found);
+        self.additional(original, update, differences);
         self.unevaluated(
             original.0,
             old.unevaluated,
@@ -47,22 +47,22 @@ impl<'a> Comparison<'a> {
             new.unevaluated,
             &changes::UNEVALUATED_PROPERTIES,
             "/unevaluatedProperties",
-            found,
+            differences,
         );
-        self.dependencies(original, update, found);
+        self.dependencies(original, update, differences);
         limit(
             old.max_properties,
             new.max_properties,
             &changes::MAX_PROPERTIES,
             "/maxProperties",
-            found,
+            differences,
         );
         limit(
             old.min_properties,
             new.min_properties,
             &changes::MIN_PROPERTIES,
             "/minProperties",
-            found,
+            differences,
         );
     }
 
@@ -72,7 +72,7 @@ impl<'a> Comparison<'a> {
         property: NodeId,
         original: Object<'a>,
         update: Object<'a>,
-        found: &mut Differences,
+        differences: &mut Differences,
     ) {
         let path = format!("/properties/{name}");
         let added = update.0.at(property);
@@ -80,7 +80,7 @@ impl<'a> Comparison<'a> {
         let has_default = added.node().has_default;
         let cover = cover(original, name);
         if cover == Rest::Allowed {
-            found.add(
+            differences.add(
                 match (required, has_default) {
                     (true, true) => {
                         changes::REQUIRED_PROPERTY_WITH_DEFAULT_ADDED_TO_OPEN_CONTENT_MODEL
@@ -96,10 +96,10 @@ impl<'a> Comparison<'a> {
             return;
         }
         if let Rest::Schema(cover) = cover {
-            let below = self.compare(original.0.at(cover), added);
-            found.add_below(&path, &below);
-            let covered = below.are_compatible(self.policy);
-            found.add(
+            let nested = self.compare(original.0.at(cover), added);
+            differences.add_nested(&path, &nested);
+            let covered = nested.are_compatible(self.policy);
+            differences.add(
                 if covered {
                     changes::PROPERTY_ADDED_IS_COVERED_BY_PARTIALLY_OPEN_CONTENT_MODEL
                 } else {
@@ -108,7 +108,7 @@ impl<'a> Comparison<'a> {
                 path.clone(),
             );
         }
-        found.add(
+        differences.add(
             match (required, has_default) {
                 (true, true) => {
                     changes::REQUIRED_PROPERTY_WITH_DEFAULT_ADDED_TO_UNOPEN_CONTENT_MODEL
@@ -126,7 +126,7 @@ impl<'a> Comparison<'a> {
         property: NodeId,
         original: Object<'a>,
         update: Object<'a>,
-        found: &mut Differences,
+        differences: &mut Differences,
     ) {
         let path = format!("/properties/{name}");
         let removed = original.0.at(property);
@@ -137,37 +137,37 @@ impl<'a> Comparison<'a> {
             }
             Rest::Denied => changes::PROPERTY_REMOVED_FROM_CLOSED_CONTENT_MODEL,
             Rest::Schema(cover) => {
-                let below = self.compare(removed, update.0.at(cover));
-                found.add_below(&path, &below);
-                if below.are_compatible(self.policy) {
+                let nested = self.compare(removed, update.0.at(cover));
+                differences.add_nested(&path, &nested);
+                if nested.are_compatible(self.policy) {
                     changes::PROPERTY_REMOVED_IS_COVERED_BY_PARTIALLY_OPEN_CONTENT_MODEL
                 } else {
                     changes::PROPERTY_REMOVED_NOT_COVERED_BY_PARTIALLY_OPEN_CONTENT_MODEL
                 }
             }
         };
-        found.add(change, path);
+        differences.add(change, path);
     }
 
-    fn additional(&mut self, original: Object<'a>, update: Object<'a>, found: &mut Differences) {
+    fn additional(&mut self, original: Object<'a>, update: Object<'a>, differences: &mut Differences) {
         const PATH: &str = "/additionalProperties";
         match (original.1.additional, update.1.additional) {
             (Rest::Allowed, Rest::Allowed) | (Rest::Denied, Rest::Denied) => {}
-            (_, Rest::Denied) => found.add(changes::ADDITIONAL_PROPERTIES_REMOVED, PATH),
-            (Rest::Denied, _) => found.add(changes::ADDITIONAL_PROPERTIES_ADDED, PATH),
+            (_, Rest::Denied) => differences.add(changes::ADDITIONAL_PROPERTIES_REMOVED, PATH),
+            (Rest::Denied, _) => differences.add(changes::ADDITIONAL_PROPERTIES_ADDED, PATH),
             (Rest::Allowed, Rest::Schema(_)) => {
-                found.add(changes::ADDITIONAL_PROPERTIES_NARROWED, PATH)
+                differences.add(changes::ADDITIONAL_PROPERTIES_NARROWED, PATH)
             }
             (Rest::Schema(_), Rest::Allowed) => {
-                found.add(changes::ADDITIONAL_PROPERTIES_EXTENDED, PATH)
+                differences.add(changes::ADDITIONAL_PROPERTIES_EXTENDED, PATH)
             }
             (Rest::Schema(old), Rest::Schema(new)) => {
-                self.below(PATH, original.0.at(old), update.0.at(new), found);
+                self.compare_nested(PATH, original.0.at(old), update.0.at(new), differences);
             }
         }
     }
 
-    fn dependencies(&mut self, original: Object<'a>, update: Object<'a>, found: &mut Differences) {
+    fn dependencies(&mut self, original: Object<'a>, update: Object<'a>, differences: &mut Differences) {
         let old = &original.1.dependencies;
         let new = &update.1.dependencies;
         for name in keys(&old.members, &new.members) {
@@ -179,15 +179,15 @@ impl<'a> Comparison<'a> {
                 (Some(old), Some(new)) if new.is_subset(old) => changes::DEPENDENCY_ARRAY_NARROWED,
                 _ => changes::DEPENDENCY_ARRAY_CHANGED,
             };
-            found.add(change, format!("/dependencies/{name}"));
+            differences.add(change, format!("/dependencies/{name}"));
         }
         for name in keys(&old.schemas, &new.schemas) {
             let path = format!("/dependencies/{name}");
             match (old.schemas.get(name), new.schemas.get(name)) {
-                (None, _) => found.add(changes::DEPENDENCY_SCHEMA_ADDED, path),
-                (_, None) => found.add(changes::DEPENDENCY_SCHEMA_REMOVED, path),
+                (None, _) => differences.add(changes::DEPENDENCY_SCHEMA_ADDED, path),
+                (_, None) => differences.add(changes::DEPENDENCY_SCHEMA_REMOVED, path),
                 (Some(old), Some(new)) => {
-                    self.below(&path, original.0.at(*old), update.0.at(*new), found)
+                    self.compare_nested(&path, original.0.at(*old), update.0.at(*new), differences)
                 }
             }
         }
@@ -205,15 +205,15 @@ fn required(
     update: Side<'_>,
     new: &ObjectRules,
     property: NodeId,
-    found: &mut Differences,
+    differences: &mut Differences,
 ) {
     let path = format!("/required/{name}");
     match (old.required.contains(name), new.required.contains(name)) {
-        (true, false) => found.add(changes::REQUIRED_ATTRIBUTE_REMOVED, path),
+        (true, false) => differences.add(changes::REQUIRED_ATTRIBUTE_REMOVED, path),
         (false, true) if update.at(property).node().has_default => {
-            found.add(changes::REQUIRED_ATTRIBUTE_WITH_DEFAULT_ADDED, path);
+            differences.add(changes::REQUIRED_ATTRIBUTE_WITH_DEFAULT_ADDED, path);
         }
-        (false, true) => found.add(changes::REQUIRED_ATTRIBUTE_ADDED, path),
+        (false, true) => differences.add(changes::REQUIRED_ATTRIBUTE_ADDED, path),
         _ => {}
     }
 }

@@ -11,48 +11,48 @@ pub(super) fn limit(
     new: Option<f64>,
     limit: &Limit,
     path: &str,
-    found: &mut Differences,
+    differences: &mut Differences,
 ) {
     match (old, new) {
-        (None, Some(_)) => found.add(limit.added, path),
-        (Some(_), None) => found.add(limit.removed, path),
-        (Some(old), Some(new)) if new > old => found.add(limit.increased, path),
-        (Some(old), Some(new)) if new < old => found.add(limit.decreased, path),
+        (None, Some(_)) => differences.add(limit.added, path),
+        (Some(_), None) => differences.add(limit.removed, path),
+        (Some(old), Some(new)) if new > old => differences.add(limit.increased, path),
+        (Some(old), Some(new)) if new < old => differences.add(limit.decreased, path),
         _ => {}
     }
 }
 
-pub(super) fn text(old: &TextRules, new: &TextRules, found: &mut Differences) {
-    limit(old.max_length, new.max_length, &changes::MAX_LENGTH, "/maxLength", found);
-    limit(old.min_length, new.min_length, &changes::MIN_LENGTH, "/minLength", found);
+pub(super) fn text(old: &TextRules, new: &TextRules, differences: &mut Differences) {
+    limit(old.max_length, new.max_length, &changes::MAX_LENGTH, "/maxLength", differences);
+    limit(old.min_length, new.min_length, &changes::MIN_LENGTH, "/minLength", differences);
     match (&old.pattern, &new.pattern) {
-        (None, Some(_)) => found.add(changes::PATTERN_ADDED, "/pattern"),
-        (Some(_), None) => found.add(changes::PATTERN_REMOVED, "/pattern"),
-        (old, new) if old != new => found.add(changes::PATTERN_CHANGED, "/pattern"),
+        (None, Some(_)) => differences.add(changes::PATTERN_ADDED, "/pattern"),
+        (Some(_), None) => differences.add(changes::PATTERN_REMOVED, "/pattern"),
+        (old, new) if old != new => differences.add(changes::PATTERN_CHANGED, "/pattern"),
         _ => {}
     }
 }
 
-pub(super) fn number(old: &NumberRules, new: &NumberRules, found: &mut Differences) {
-    limit(old.maximum, new.maximum, &changes::MAXIMUM, "/maximum", found);
-    limit(old.minimum, new.minimum, &changes::MINIMUM, "/minimum", found);
+pub(super) fn number(old: &NumberRules, new: &NumberRules, differences: &mut Differences) {
+    limit(old.maximum, new.maximum, &changes::MAXIMUM, "/maximum", differences);
+    limit(old.minimum, new.minimum, &changes::MINIMUM, "/minimum", differences);
     limit(
         old.exclusive_maximum,
         new.exclusive_maximum,
         &changes::EXCLUSIVE_MAXIMUM,
         "/exclusiveMaximum",
-        found,
+        differences,
     );
     limit(
         old.exclusive_minimum,
         new.exclusive_minimum,
         &changes::EXCLUSIVE_MINIMUM,
         "/exclusiveMinimum",
-        found,
+        differences,
     );
     match (old.multiple_of, new.multiple_of) {
-        (None, Some(_)) => found.add(changes::MULTIPLE_OF_ADDED, "/multipleOf"),
-        (Some(_), None) => found.add(changes::MULTIPLE_OF_REMOVED, "/multipleOf"),
+        (None, Some(_)) => differences.add(changes::MULTIPLE_OF_ADDED, "/multipleOf"),
+        (Some(_), None) => differences.add(changes::MULTIPLE_OF_REMOVED, "/multipleOf"),
         (Some(old), Some(new)) if old != new => {
             let change = if divides(new, old) {
                 changes::MULTIPLE_OF_REDUCED
@@ -61,13 +61,13 @@ pub(super) fn number(old: &NumberRules, new: &NumberRules, found: &mut Differenc
             } else {
                 changes::MULTIPLE_OF_CHANGED
             };
-            found.add(change, "/multipleOf");
+            differences.add(change, "/multipleOf");
         }
         _ => {}
     }
     match (old.integer, new.integer) {
-        (false, true) => found.add(changes::TYPE_NARROWED, ""),
-        (true, false) => found.add(changes::TYPE_EXTENDED, ""),
+        (false, true) => differences.add(changes::TYPE_NARROWED, ""),
+        (true, false) => differences.add(changes::TYPE_EXTENDED, ""),
         _ => {}
     }
 }
@@ -79,19 +79,19 @@ fn divides(divisor: f64, number: f64) -> bool {
     (quotient - quotient.round()).abs() < 1e-9 * quotient.abs().max(1.0)
 }
 
-pub(super) fn constant(old: &[Value], new: &[Value], found: &mut Differences) {
+pub(super) fn constant(old: &[Value], new: &[Value], differences: &mut Differences) {
     if old != new {
-        found.add(changes::ENUM_ARRAY_CHANGED, "/const");
+        differences.add(changes::ENUM_ARRAY_CHANGED, "/const");
     }
 }
 
-pub(super) fn enumeration(old: &[Value], new: &[Value], found: &mut Differences) {
+pub(super) fn enumeration(old: &[Value], new: &[Value], differences: &mut Differences) {
     let kept = old.iter().all(|value| new.contains(value));
     let known = new.iter().all(|value| old.contains(value));
     match (kept, known) {
         (true, true) => {}
-        (true, false) => found.add(changes::ENUM_ARRAY_EXTENDED, "/enum"),
-        (false, true) => found.add(changes::ENUM_ARRAY_NARROWED, "/enum"),
-        (false, false) => found.add(changes::ENUM_ARRAY_CHANGED, "/enum"),
+        (true, false) => differences.add(changes::ENUM_ARRAY_EXTENDED, "/enum"),
+        (false, true) => differences.add(changes::ENUM_ARRAY_NARROWED, "/enum"),
+        (false, false) => differences.add(changes::ENUM_ARRAY_CHANGED, "/enum"),
     }
 }

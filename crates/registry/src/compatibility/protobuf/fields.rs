@@ -8,7 +8,7 @@ use std::rc::Rc;
 
 use super::{Comparison, Pair, Scopes, changes};
 use crate::compatibility::change::{Differences, Policy};
-use crate::schema::protobuf::source::names::{Names, Scope, Target, is_scalar, map_of};
+use crate::schema::protobuf::source::names::{Names, Scope, Target, is_scalar, map_types};
 use crate::schema::protobuf::source::{Field, Label, Message, Type};
 
 /// Maximum recursion depth for imported messages. Deeper pairs are postponed.
@@ -22,7 +22,7 @@ struct Members<'s> {
 }
 
 impl<'s> Members<'s> {
-    fn of(message: &'s Message) -> Self {
+    fn new(message: &'s Message) -> Self {
         let top = message.fields.iter().map(|field| (field.number, (field, None)));
         let inside = message.oneofs.iter().flat_map(|oneof| {
             oneof.fields.iter().map(|field| (field.number, (field, Some(oneof.name.as_str()))))
@@ -41,54 +41,54 @@ impl<'s> Comparison<'s> {
         new: &'s Message,
         at: &Scopes<'_>,
         path: &str,
-        found: &mut Differences,
+        differences: &mut Differences,
     ) {
-        let old = Members::of(old);
-        let new = Members::of(new);
+        let old = Members::new(old);
+        let new = Members::new(new);
         for (name, numbers) in &new.oneofs {
-            gathered(numbers, &old, &format!("{path}/{name}"), found);
+            check_moved_to_oneof(numbers, &old, &format!("{path}/{name}"), differences);
         }
         for name in old.oneofs.keys().filter(|name| !new.oneofs.contains_key(*name)) {
-            found.add(changes::ONEOF_REMOVED, format!("{path}/{name}"));
+            differences.add(changes::ONEOF_REMOVED, format!("{path}/{name}"));
         }
         for name in new.oneofs.keys().filter(|name| !old.oneofs.contains_key(*name)) {
-            found.add(changes::ONEOF_ADDED, format!("{path}/{name}"));
+            differences.add(changes::ONEOF_ADDED, format!("{path}/{name}"));
         }
         let numbers: BTreeSet<i32> = old.fields.keys().chain(new.fields.keys()).copied().collect();
         for number in numbers {
-            let of = |oneof: Option<&str>| match oneof {
+            let field_path = |oneof: Option<&str>| match oneof {
                 Some(oneof) => format!("{path}/{oneof}/{number}"),
                 None => format!("{path}/{number}"),
             };
             match (old.fields.get(&number), new.fields.get(&number)) {
                 (Some((field, from)), Some((update, to))) => {
                     if from.is_some() && to.is_none() {
-                        found.add(changes::ONEOF_FIELD_MOVED_TO_TOP_LEVEL, of(None));
+                        differences.add(changes::ONEOF_FIELD_MOVED_TO_TOP_LEVEL, field_path(None));
                     }
-                    self.field(field, update, at, &of(*to), found);
+                    self.field(field, update, at, &field_path(*to), differences);
                 }
                 (Some((field, None)), None) => {
                     let is_required = field.label == Some(Label::Required);
                     let required = changes::REQUIRED_FIELD_REMOVED;
                     let other = changes::FIELD_REMOVED;
-                    found.add(if is_required { required } else { other }, of(None));
+                    differences.add(if is_required { required } else { other }, field_path(None));
                 }
                 (Some((_, Some(oneof))), None) => {
                     // Removing a whole oneof is compatible. If part of it remains, data that sets a
                     // removed field would be read as if the oneof were unset.
                     let is_left = |number| new.fields.contains_key(number);
                     if new.oneofs.contains_key(oneof) || old.oneofs[oneof].iter().any(is_left) {
-                        found.add(changes::ONEOF_FIELD_REMOVED, of(Some(oneof)));
+                        differences.add(changes::ONEOF_FIELD_REMOVED, field_path(Some(oneof)));
                     }
                 }
                 (None, Some((_, Some(oneof)))) => {
-                    found.add(changes::ONEOF_FIELD_ADDED, of(Some(oneof)));
+                    differences.add(changes::ONEOF_FIELD_ADDED, field_path(Some(oneof)));
                 }
                 (None, Some((field, None))) => {
                     let is_required = field.label == Some(Label::Required);
                     let required = changes::REQUIRED_FIELD_ADDED;
                     let other = changes::FIELD_ADDED;
-                    found.add(if is_required { required } else { other }, of(None));
+                    differences.add(if is_required { required } else { other }, field_path(None));
                 }
                 (None, None) => {}
             }
@@ -101,12 +101,12 @@ impl<'s> Comparison<'s> {
         new: &Field,
         at: &Scopes<'_>,
         path: &str,
-        found: &mut Differences,
+        differences: &mut Differences,
     ) {
         if old.name != new.name {
-            found.add(changes::FIELD_NAME_CHANGED, path);
+            differences.add(changes::FIELD_NAME_CHANGED, path);
         }
-        self.kinds(&old.kind, old.label, &new.kind, new.label, at, path, found);
+        self.kinds(&old.kind, old.label, &new.kind, new.label, at, path, differences);
     }
 
     fn kinds(
@@ -117,19 +117,19 @@ impl<'s> Comparison<'s> {
         new_label: Option<Label>,
         at: &Scopes<'_>,
         path: &str,
-        found: &mut Differences,
+        differences: &mut Differences,
     ) {
-        let shapes = (Shape::of(old, self.names.0, &at.old), Shape::of(new, self.names.1, &at.new));
+        let shapes = (Shape::resolve(old, self.names.0, &at.old), Shape::resolve(new, self.names.1, &at.new));
         match shapes {
             (Shape::Scalar(old_kind), Shape::Scalar(new_kind)) => {
                 // A field without a label is compatible with every label.
                 let is_relabelled =
                     old_label.is_some() && new_label.is_some() && old_label != new_label;
                 if old_kind != new_kind {
-                    found.add(changes::FIELD_SCALAR_KIND_CHANGED, path);
+                    differences.add(changes::FIELD_SCALAR_KIND_CHANGED, path);
                 } else if is_relabelled {
                     let is_text = new_kind == ScalarKind::StringOrBytes;
-                    found.add(
+                    differences.add(
                         if is_text {
                             changes::FIELD_STRING_OR_BYTES_LABEL_CHANGED
                         } else {
@@ -140,18 +140,18 @@ impl<'s> Comparison<'s> {
                 }
             }
             (Shape::Map(old_key, old_value), Shape::Map(new_key, new_value)) => {
-                self.kinds(&old_key, None, &new_key, None, at, path, found);
-                self.kinds(&old_value, None, &new_value, None, at, path, found);
+                self.kinds(&old_key, None, &new_key, None, at, path, differences);
+                self.kinds(&old_value, None, &new_value, None, at, path, differences);
             }
             (Shape::Message(Some((old_name, old))), Shape::Message(Some((new_name, new)))) => {
-                self.named_type(old_name, old, new_name, new, path, found);
+                self.named_type(old_name, old, new_name, new, path, differences);
             }
             (Shape::Message(_), Shape::Message(_)) => {
                 if old != new {
-                    found.add(changes::FIELD_NAMED_TYPE_CHANGED, path);
+                    differences.add(changes::FIELD_NAMED_TYPE_CHANGED, path);
                 }
             }
-            _ => found.add(changes::FIELD_KIND_CHANGED, path),
+            _ => differences.add(changes::FIELD_KIND_CHANGED, path),
         }
     }
 
@@ -165,12 +165,12 @@ impl<'s> Comparison<'s> {
         new_name: String,
         new: Target<'s>,
         path: &str,
-        found: &mut Differences,
+        differences: &mut Differences,
     ) {
         let name = local(&old_name, old.package);
         let new_name = local(&new_name, new.package);
         if name != new_name {
-            found.add(changes::FIELD_NAMED_TYPE_CHANGED, path);
+            differences.add(changes::FIELD_NAMED_TYPE_CHANGED, path);
             return;
         }
         let (Type::Message(old_message), Type::Message(new_message)) = (old.kind, new.kind) else {
@@ -187,39 +187,39 @@ impl<'s> Comparison<'s> {
         if self.depth == DEPTH_MAX {
             self.postponed.push((pair, path.to_owned()));
         } else {
-            self.imported(&pair, path, found);
+            self.imported(&pair, path, differences);
         }
     }
 
     /// Compares imported messages of the field at `path`.
-    pub(super) fn imported(&mut self, pair: &Pair<'s>, path: &str, found: &mut Differences) {
+    pub(super) fn imported(&mut self, pair: &Pair<'s>, path: &str, differences: &mut Differences) {
         let (old, new) = pair.messages;
         let key = (std::ptr::from_ref(old) as usize, std::ptr::from_ref(new) as usize);
-        let known = self.known.get(&key).cloned();
-        let below = known.unwrap_or_else(|| {
+        let known = self.cache.get(&key).cloned();
+        let nested = known.unwrap_or_else(|| {
             // Assume that the pair is equal while it is being compared.
-            self.known.insert(key, Rc::default());
+            self.cache.insert(key, Rc::default());
             let messages: Vec<&str> = pair.name.split('.').collect();
             let scope = |package| Scope { package, messages: messages.clone() };
             let at = Scopes { old: scope(pair.packages.0), new: scope(pair.packages.1) };
-            let mut below = Differences::default();
+            let mut nested = Differences::default();
             self.depth += 1;
             let path = format!("/{}", pair.name.replace('.', "/"));
-            self.message(old, new, &at, &path, &mut below);
+            self.message(old, new, &at, &path, &mut nested);
             self.depth -= 1;
-            let below = Rc::new(below);
-            self.known.insert(key, Rc::clone(&below));
-            below
+            let nested = Rc::new(nested);
+            self.cache.insert(key, Rc::clone(&nested));
+            nested
         });
-        found.extend(&below);
-        if !below.are_compatible(Policy::Strict) {
-            found.add(changes::FIELD_NAMED_TYPE_CHANGED, path);
+        differences.extend(&nested);
+        if !nested.are_compatible(Policy::Strict) {
+            differences.add(changes::FIELD_NAMED_TYPE_CHANGED, path);
         }
     }
 }
 
 /// Reports a oneof that contains fields that could previously be set together.
-fn gathered(numbers: &[i32], old: &Members<'_>, path: &str, found: &mut Differences) {
+fn check_moved_to_oneof(numbers: &[i32], old: &Members<'_>, path: &str, differences: &mut Differences) {
     let mut origins = BTreeSet::new();
     let mut from_top_level = 0;
     for number in numbers {
@@ -236,7 +236,7 @@ fn gathered(numbers: &[i32], old: &Members<'_>, path: &str, found: &mut Differen
     }
     if origins.len() > 1 {
         let several = from_top_level > 1;
-        found.add(
+        differences.add(
             if several {
                 changes::MULTIPLE_FIELDS_MOVED_TO_ONEOF
             } else {
@@ -274,20 +274,20 @@ enum ScalarKind {
 }
 
 impl<'s> Shape<'s> {
-    fn of(kind: &str, names: &Names<'s>, scope: &Scope<'_>) -> Self {
-        if let Some((key, value)) = map_of(kind) {
+    fn resolve(kind: &str, names: &Names<'s>, scope: &Scope<'_>) -> Self {
+        if let Some((key, value)) = map_types(kind) {
             return Self::Map(key.to_owned(), value.to_owned());
         }
         if !is_scalar(kind) {
-            let found = names.resolve(scope, kind);
-            return match found {
+            let differences = names.resolve(scope, kind);
+            return match differences {
                 Some((_, Target { kind: Type::Enumeration(_), .. })) => {
                     Self::Scalar(ScalarKind::Integer)
                 }
                 Some((_, target)) if let Some((key, value)) = target.map_entry() => {
                     Self::Map(key.kind.clone(), value.kind.clone())
                 }
-                found => Self::Message(found),
+                differences => Self::Message(differences),
             };
         }
         Self::Scalar(match kind {

@@ -181,7 +181,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn data_that_lies_about_its_size_is_refused() {
+    fn data_with_a_wrong_size_is_rejected() {
         let mut long = Vec::new();
         write_count(1 << 40, &mut long);
         assert_eq!(Reader::new(&long).sized(), Err(InvalidData::Part("length")));

@@ -17,8 +17,8 @@ impl AvroSchema {
         for field in records.flat_map(|record| &record.fields) {
             let Some(default) = &field.default else { continue };
             if !self.fits(field.schema, default, 0) {
-                let of_field = Self { root: field.schema, ..self.clone() };
-                let expected = print::text(&of_field, false);
+                let field_schema = Self { root: field.schema, ..self.clone() };
+                let expected = print::text(&field_schema, false);
                 return Err(InvalidSchema::new(format!(
                     "Invalid default for field {}: {default} not a {expected}",
                     field.name

@@ -7,9 +7,9 @@ use crate::json::{Json, Members};
 use crate::schema::InvalidSchema;
 
 /// The reserved attributes of types and of fields. All other attributes are preserved unchanged.
-const OF_TYPES: [&str; 10] =
+const TYPE_ATTRIBUTES: [&str; 10] =
     ["doc", "fields", "items", "name", "namespace", "size", "symbols", "values", "type", "aliases"];
-const OF_FIELDS: [&str; 6] = ["default", "doc", "name", "order", "type", "aliases"];
+const FIELD_ATTRIBUTES: [&str; 6] = ["default", "doc", "name", "order", "type", "aliases"];
 
 /// The types parsed so far. A forward reference reserves a slot, which the declaration fills later.
 #[derive(Default)]
@@ -21,7 +21,7 @@ pub(super) struct Parser {
     checks_names: bool,
 }
 
-fn refuse<T>(reason: impl Into<String>) -> Result<T, InvalidSchema> {
+fn fail<T>(reason: impl Into<String>) -> Result<T, InvalidSchema> {
     Err(InvalidSchema::new(reason))
 }
 
@@ -45,7 +45,7 @@ impl Parser {
         let missing =
             names.iter().filter(|(_, id)| types[id.0].is_none()).map(|(name, _)| name).min();
         if let Some(name) = missing {
-            return refuse(format!("Undefined name: \"{name}\""));
+            return fail(format!("Undefined name: \"{name}\""));
         }
         Ok(types.into_iter().flatten().collect())
     }
@@ -55,7 +55,7 @@ impl Parser {
             Json::Text(name) => Ok(self.reference(name, namespace)),
             Json::Array(types) => self.union(json, types, namespace),
             Json::Object(members) => self.object(json, members, namespace),
-            _ => refuse(format!("Schema not yet supported: {json}")),
+            _ => fail(format!("Schema not yet supported: {json}")),
         }
     }
 
@@ -66,7 +66,7 @@ impl Parser {
         let full = Name::new(name, namespace).full();
         // An unqualified name is looked up in the enclosing namespace, then in the null namespace.
         let known = self.names.get(&full).or_else(|| self.names.get(name)).copied();
-        known.unwrap_or_else(|| self.place(&full))
+        known.unwrap_or_else(|| self.reserve_slot(&full))
     }
 
     fn add(&mut self, kind: Kind, attributes: Members) -> TypeId {
@@ -84,12 +84,12 @@ impl Parser {
         let mut words = Vec::new();
         for branch in types {
             if matches!(branch, Json::Array(_)) {
-                return refuse(format!("Nested union: {json}"));
+                return fail(format!("Nested union: {json}"));
             }
             let id = self.schema(branch, namespace)?;
             let word = self.word(id);
             if words.contains(&word) {
-                return refuse(format!("Duplicate in union:{word}"));
+                return fail(format!("Duplicate in union:{word}"));
             }
             words.push(word);
             branches.push(id);
@@ -121,7 +121,7 @@ impl Parser {
         namespace: Option<&str>,
     ) -> Result<TypeId, InvalidSchema> {
         let Some(word) = members.get("type").and_then(Json::as_text) else {
-            return refuse(format!("No type: {json}"));
+            return fail(format!("No type: {json}"));
         };
         let part = |name: &str, what: &str| {
             members.get(name).ok_or_else(|| InvalidSchema::new(format!("{what}: {json}")))
@@ -139,7 +139,7 @@ impl Parser {
                 None => return Ok(self.reference(word, namespace)),
             },
         };
-        Ok(self.add(kind, others(members, &OF_TYPES)))
+        Ok(self.add(kind, custom_attributes(members, &TYPE_ATTRIBUTES)))
     }
 
     fn named(
@@ -150,7 +150,7 @@ impl Parser {
         namespace: Option<&str>,
     ) -> Result<TypeId, InvalidSchema> {
         let text = |name: &str| members.get(name).and_then(Json::as_text);
-        let Some(name) = text("name") else { return refuse(format!("No name in schema: {json}")) };
+        let Some(name) = text("name") else { return fail(format!("No name in schema: {json}")) };
         let name = Name::new(name, text("namespace").or(namespace));
         self.check_name(&name.simple)?;
         if let Some(namespace) = name.namespace.as_ref().filter(|_| self.checks_names) {
@@ -161,7 +161,7 @@ impl Parser {
             }
         }
         if name.namespace.is_none() && Primitive::named(&name.simple).is_some() {
-            return refuse(format!("Schemas may not be named after primitives: {}", name.simple));
+            return fail(format!("Schemas may not be named after primitives: {}", name.simple));
         }
         let namespace = name.namespace.clone();
         let aliases = aliases(json, members)?;
@@ -170,7 +170,7 @@ impl Parser {
         aliases.iter().try_for_each(|alias| self.check_name(&alias.simple))?;
         let id = self.declare(&name.full())?;
         let named = Named { name, documentation: text("doc").map(str::to_owned), aliases };
-        let mut attributes = others(members, &OF_TYPES);
+        let mut attributes = custom_attributes(members, &TYPE_ATTRIBUTES);
         let kind = match word {
             "enum" => {
                 attributes.shift_remove("default");
@@ -181,14 +181,14 @@ impl Parser {
                     Kind::Fixed(named, size.as_u64().unwrap_or_default())
                 }
                 Some(Json::Number(size)) if size.is_i64() => {
-                    return refuse(format!("Malformed data. Length is negative: {size}"));
+                    return fail(format!("Malformed data. Length is negative: {size}"));
                 }
-                _ => return refuse(format!("Invalid or no size: {json}")),
+                _ => return fail(format!("Invalid or no size: {json}")),
             },
             _ => {
                 let fields = members.get("fields").and_then(Json::as_array);
                 let Some(fields) = fields else {
-                    return refuse(format!("Record has no fields: {json}"));
+                    return fail(format!("Record has no fields: {json}"));
                 };
                 let fields = self.fields(&named.name, fields, namespace.as_deref())?;
                 Kind::Record(named, Record { is_error: word == "error", fields })
@@ -201,15 +201,15 @@ impl Parser {
     /// Returns the slot for a type declaration. The type may already have been referenced, but must
     /// not have been declared.
     fn declare(&mut self, full_name: &str) -> Result<TypeId, InvalidSchema> {
-        let id = self.place(full_name);
+        let id = self.reserve_slot(full_name);
         if self.declared.insert(id) {
             Ok(id)
         } else {
-            refuse(format!("Can't redefine: {full_name}"))
+            fail(format!("Can't redefine: {full_name}"))
         }
     }
 
-    fn place(&mut self, full_name: &str) -> TypeId {
+    fn reserve_slot(&mut self, full_name: &str) -> TypeId {
         if let Some(id) = self.names.get(full_name) {
             return *id;
         }
@@ -232,10 +232,10 @@ impl Parser {
             let name = members.get("name").and_then(Json::as_text).ok_or_else(no_name)?;
             self.check_name(name)?;
             let Some(schema) = members.get("type") else {
-                return refuse(format!("No field type: {json}"));
+                return fail(format!("No field type: {json}"));
             };
             if found.iter().any(|field| field.name == name) {
-                return refuse(format!("Duplicate field {name} in record {}", record.full()));
+                return fail(format!("Duplicate field {name} in record {}", record.full()));
             }
             let order = match members
                 .get("order")
@@ -247,7 +247,7 @@ impl Parser {
                 Some("descending") => Some("descending"),
                 Some("ignore") => Some("ignore"),
                 Some(other) => {
-                    return refuse(format!("Field {name} has an unknown order: {other}"));
+                    return fail(format!("Field {name} has an unknown order: {other}"));
                 }
             };
             found.push(Field {
@@ -257,7 +257,7 @@ impl Parser {
                 default: members.get("default").cloned(),
                 order,
                 aliases: aliases(json, members)?,
-                attributes: others(members, &OF_FIELDS),
+                attributes: custom_attributes(members, &FIELD_ATTRIBUTES),
             });
         }
         Ok(found)
@@ -265,7 +265,7 @@ impl Parser {
 
     fn symbols(&self, json: &Json, members: &Members) -> Result<Symbols, InvalidSchema> {
         let Some(list) = members.get("symbols").and_then(Json::as_array) else {
-            return refuse(format!("Enum has no symbols: {json}"));
+            return fail(format!("Enum has no symbols: {json}"));
         };
         let mut symbols: Vec<String> = Vec::new();
         for symbol in list {
@@ -274,14 +274,14 @@ impl Parser {
                 .ok_or_else(|| InvalidSchema::new(format!("Enum has no symbols: {json}")))?;
             self.check_name(symbol)?;
             if symbols.iter().any(|known| known == symbol) {
-                return refuse(format!("Duplicate enum symbol: {symbol}"));
+                return fail(format!("Duplicate enum symbol: {symbol}"));
             }
             symbols.push(symbol.to_owned());
         }
         let default = members.get("default").and_then(Json::as_text).map(str::to_owned);
         if let Some(default) = default.as_ref().filter(|default| !symbols.contains(default)) {
             let symbols = symbols.join(", ");
-            return refuse(format!(
+            return fail(format!(
                 "The Enum Default: {default} is not in the enum symbol set: [{symbols}]"
             ));
         }
@@ -291,13 +291,13 @@ impl Parser {
     fn check_name(&self, name: &str) -> Result<(), InvalidSchema> {
         let is_letter = |character: char| character.is_alphabetic() || character == '_';
         match name.chars().next() {
-            None => refuse("Empty name"),
+            None => fail("Empty name"),
             _ if !self.checks_names => Ok(()),
             Some(first) if !is_letter(first) => {
-                refuse(format!("Illegal initial character: {name}"))
+                fail(format!("Illegal initial character: {name}"))
             }
             _ if !name.chars().all(|other| is_letter(other) || other.is_numeric()) => {
-                refuse(format!("Illegal character in: {name}"))
+                fail(format!("Illegal character in: {name}"))
             }
             _ => Ok(()),
         }
@@ -307,7 +307,7 @@ impl Parser {
 fn aliases(json: &Json, members: &Members) -> Result<Vec<String>, InvalidSchema> {
     let Some(aliases) = members.get("aliases") else { return Ok(Vec::new()) };
     let Some(list) = aliases.as_array() else {
-        return refuse(format!("aliases not an array: {json}"));
+        return fail(format!("aliases not an array: {json}"));
     };
     let text = |alias: &Json| alias.as_text().map(str::to_owned);
     list.iter()
@@ -317,7 +317,7 @@ fn aliases(json: &Json, members: &Members) -> Result<Vec<String>, InvalidSchema>
         .collect()
 }
 
-fn others(members: &Members, reserved: &[&str]) -> Members {
+fn custom_attributes(members: &Members, reserved: &[&str]) -> Members {
     let others = members.iter().filter(|(name, _)| !reserved.contains(&name.as_str()));
     others.map(|(name, value)| (name.clone(), value.clone())).collect()
 }

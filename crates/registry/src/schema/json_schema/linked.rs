@@ -95,8 +95,8 @@ impl<'r> Linker<'r> {
     }
 
     fn number(&mut self, target: &'r Value) -> usize {
-        let is_it = |known: &&Value| std::ptr::eq(*known, target);
-        self.targets.iter().position(is_it).unwrap_or_else(|| {
+        let is_target = |known: &&Value| std::ptr::eq(*known, target);
+        self.targets.iter().position(is_target).unwrap_or_else(|| {
             self.targets.push(target);
             self.targets.len() - 1
         })

@@ -61,7 +61,7 @@ pub(super) fn load(
     dependencies: &[Dependency],
 ) -> Result<(Vec<Node>, NodeId), InvalidSchema> {
     let root = parse(text)?;
-    let draft = Draft::of(&root);
+    let draft = Draft::detect(&root);
     let others: Vec<Value> =
         dependencies.iter().map(|other| parse(&other.schema)).collect::<Result<_, _>>()?;
     let mut documents = Documents::new(draft.id_keyword(), &root);
@@ -73,7 +73,7 @@ pub(super) fn load(
         draft,
         documents,
         nodes: Vec::new(),
-        known: HashMap::new(),
+        loaded: HashMap::new(),
         path,
         referenced: Vec::new(),
     };
@@ -86,7 +86,7 @@ pub(super) fn load(
 
 /// Returns the keyword that declares a schema's URI in the draft of `root`.
 pub(super) fn id_keyword(root: &Value) -> &'static str {
-    Draft::of(root).id_keyword()
+    Draft::detect(root).id_keyword()
 }
 
 pub(super) fn parse(text: &str) -> Result<Value, InvalidSchema> {
@@ -105,7 +105,7 @@ enum Draft {
 
 impl Draft {
     /// Returns the draft declared in `$schema`. An unknown draft is treated as draft 7.
-    fn of(schema: &Value) -> Self {
+    fn detect(schema: &Value) -> Self {
         let name = schema.get("$schema").and_then(Value::as_str).unwrap_or_default();
         match name.split_once("json-schema.org/").map(|(_, draft)| draft.trim_end_matches('#')) {
             Some("draft-04/schema") => Self::Draft4,
@@ -126,7 +126,7 @@ struct Loader<'r> {
     nodes: Vec<Node>,
     /// Nodes by the address of their value, so that each value is loaded once and recursion
     /// terminates.
-    known: HashMap<usize, NodeId>,
+    loaded: HashMap<usize, NodeId>,
     path: Vec<String>,
     /// Reference targets that remain to be loaded. They are loaded iteratively, because a chain of
     /// references can be arbitrarily long.
@@ -135,7 +135,7 @@ struct Loader<'r> {
 
 impl<'r> Loader<'r> {
     fn schema(&mut self, value: &'r Value) -> Result<NodeId, InvalidSchema> {
-        let (id, is_new) = self.place(value);
+        let (id, is_new) = self.node_for(value);
         if is_new {
             self.fill(id, value)?;
         }
@@ -143,13 +143,13 @@ impl<'r> Loader<'r> {
     }
 
     /// Returns the node for `value`, and whether the node was just created.
-    fn place(&mut self, value: &Value) -> (NodeId, bool) {
+    fn node_for(&mut self, value: &Value) -> (NodeId, bool) {
         let address = std::ptr::from_ref(value) as usize;
-        if let Some(id) = self.known.get(&address) {
+        if let Some(id) = self.loaded.get(&address) {
             return (*id, false);
         }
         let id = self.add(Kind::Empty);
-        self.known.insert(address, id);
+        self.loaded.insert(address, id);
         (id, true)
     }
 
@@ -161,7 +161,7 @@ impl<'r> Loader<'r> {
                 return Ok(());
             }
             Value::Object(members) => members,
-            other => return Err(self.wrong("JsonObject or Boolean", other)),
+            other => return Err(self.type_error("JsonObject or Boolean", other)),
         };
         let (mut parts, constant) = self.parts(value, members)?;
         let is_constant = parts.len() == 1 && constant == Some(0);
@@ -227,7 +227,7 @@ impl<'r> Loader<'r> {
         }
         if let Some(values) = schema.get("enum") {
             let values =
-                values.as_array().ok_or_else(|| self.wrong_at("enum", "JsonArray", values))?;
+                values.as_array().ok_or_else(|| self.type_error_at("enum", "JsonArray", values))?;
             parts.push(Kind::Enum(values.clone()));
         }
         if let Some(value) = schema.get("const").filter(|_| self.draft != Draft::Draft4) {
@@ -267,7 +267,7 @@ impl<'r> Loader<'r> {
                 self.path.join("/")
             ))
         })?;
-        let (id, is_new) = self.place(target);
+        let (id, is_new) = self.node_for(target);
         if is_new {
             self.referenced.push((target, id));
         }
@@ -291,14 +291,14 @@ impl<'r> Loader<'r> {
                 let mut kinds = Vec::new();
                 for name in list {
                     let name =
-                        name.as_str().ok_or_else(|| self.wrong_at("type", "String", name))?;
+                        name.as_str().ok_or_else(|| self.type_error_at("type", "String", name))?;
                     let kind = self.typed(name, schema)?;
                     kinds.push(self.add(kind));
                     names.push(name);
                 }
                 parts.push(Kind::Combined(Criterion::Any, kinds));
             }
-            Some(other) => return Err(self.wrong_at("type", "String or JsonArray", other)),
+            Some(other) => return Err(self.type_error_at("type", "String or JsonArray", other)),
         }
         Ok(names)
     }
@@ -329,9 +329,9 @@ impl<'r> Loader<'r> {
     ) -> Result<(), InvalidSchema> {
         let draft = self.draft;
         let has = |keywords: &Keywords| {
-            let mut known =
+            let mut loaded =
                 keywords.iter().filter(|(_, first, last)| (first..=last).contains(&&draft));
-            known.any(|(keyword, _, _)| schema.contains_key(*keyword))
+            loaded.any(|(keyword, _, _)| schema.contains_key(*keyword))
         };
         if has(ARRAY) && !typed.contains(&"array") {
             parts.push(Kind::Array(Box::new(self.array(schema)?)));
@@ -360,7 +360,7 @@ impl<'r> Loader<'r> {
     }
 
     fn list(&mut self, keyword: &str, list: &'r Value) -> Result<Vec<NodeId>, InvalidSchema> {
-        let list = list.as_array().ok_or_else(|| self.wrong_at(keyword, "JsonArray", list))?;
+        let list = list.as_array().ok_or_else(|| self.type_error_at(keyword, "JsonArray", list))?;
         list.iter()
             .enumerate()
             .map(|(index, value)| self.within(&[keyword, &index.to_string()], value))

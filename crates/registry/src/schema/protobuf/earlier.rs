@@ -34,16 +34,16 @@ const FIELD_NUMBER_END: i32 = 536_870_912;
 pub(super) fn written(file: &FileDescriptorProto) -> String {
     let locations = file.source_code_info.iter().flat_map(|info| &info.location);
     let begin = |span: &[i32]| Some((*span.first()?, *span.get(1)?));
-    let places =
+    let positions =
         locations.filter_map(|location| Some((&*location.path, begin(&location.span)?))).collect();
-    Printer { file, resolved: None, sorted: false, places }.file()
+    Printer { file, resolved: None, sorted: false, positions }.file()
 }
 
 /// Prints the file with fully qualified type names. If `sorted` is set, imports and options are
 /// sorted by name.
 pub(super) fn resolved(file: &FileDescriptor, sorted: bool) -> String {
     let proto = file.file_descriptor_proto();
-    Printer { file: proto, resolved: Some(file), sorted, places: HashMap::new() }.file()
+    Printer { file: proto, resolved: Some(file), sorted, positions: HashMap::new() }.file()
 }
 
 struct Printer<'a> {
@@ -52,7 +52,7 @@ struct Printer<'a> {
     resolved: Option<&'a FileDescriptor>,
     sorted: bool,
     /// The line and column of each type, by source location path.
-    places: HashMap<&'a [i32], (i32, i32)>,
+    positions: HashMap<&'a [i32], (i32, i32)>,
 }
 
 impl Printer<'_> {
@@ -113,21 +113,21 @@ impl Printer<'_> {
         let path = |tag: i32, index: usize| {
             [path, &[tag, i32::try_from(index).unwrap_or(i32::MAX)]].concat()
         };
-        let place = |path: &[i32]| self.places.get(path).copied().unwrap_or_default();
+        let position = |path: &[i32]| self.positions.get(path).copied().unwrap_or_default();
         let mut types = Vec::new();
         for (index, message) in
             messages.iter().enumerate().filter(|(_, message)| !is_map_entry(message))
         {
             let path = path(tags.message, index);
-            types.push((place(&path), self.message(message, scope, &path)));
+            types.push((position(&path), self.message(message, scope, &path)));
         }
         for (index, enumeration) in enums.iter().enumerate() {
             types.push((
-                place(&path(tags.enumeration, index)),
+                position(&path(tags.enumeration, index)),
                 self.enumeration(enumeration, scope),
             ));
         }
-        types.sort_by_key(|(place, _)| *place);
+        types.sort_by_key(|(position, _)| *position);
         types.into_iter().map(|(_, text)| text).collect()
     }
 

@@ -265,14 +265,14 @@ impl Message {
 }
 
 /// Merges the `extend` blocks of each message, in order of first appearance.
-fn together(extends: impl Iterator<Item = Extend>) -> Vec<Extend> {
+fn merge_extends(extends: impl Iterator<Item = Extend>) -> Vec<Extend> {
     let mut found = Vec::<Extend>::new();
-    let mut places = HashMap::<String, usize>::new();
+    let mut indexes = HashMap::<String, usize>::new();
     for extend in extends {
-        match places.get(&extend.name) {
-            Some(place) => found[*place].fields.extend(extend.fields),
+        match indexes.get(&extend.name) {
+            Some(index) => found[*index].fields.extend(extend.fields),
             None => {
-                places.insert(extend.name.clone(), found.len());
+                indexes.insert(extend.name.clone(), found.len());
                 found.push(extend);
             }
         }

@@ -7,8 +7,8 @@ use crate::schema::InvalidSchema;
 use crate::schema::tags::{Entity, EntityKind, EntityTags, TagChanges};
 
 const META_FILE: &str = "confluent/meta.proto";
-const OF_MESSAGES: &str = "confluent.message_meta";
-const OF_FIELDS: &str = "confluent.field_meta";
+const MESSAGE_META: &str = "confluent.message_meta";
+const FIELD_META: &str = "confluent.field_meta";
 const TAGS: &str = "tags";
 const PARAMS: &str = "params";
 
@@ -64,16 +64,16 @@ impl ProtobufSchema {
         else {
             return Vec::new();
         };
-        let params = meta(&field.options, OF_FIELDS).into_iter().filter(|(name, _)| name == PARAMS);
+        let params = meta(&field.options, FIELD_META).into_iter().filter(|(name, _)| name == PARAMS);
         let entries = params.flat_map(|(_, value)| match value {
             Value::List(items) => items,
             one => vec![one],
         });
         let pair = |entry: Value| {
             let Value::Map(members) = entry else { return None };
-            let text = |wanted: &str| {
+            let text = |expected: &str| {
                 members.iter().find_map(|(name, value)| match value {
-                    Value::Text(text) if name == wanted => Some(text.clone()),
+                    Value::Text(text) if name == expected => Some(text.clone()),
                     _ => None,
                 })
             };
@@ -89,11 +89,11 @@ impl ProtobufSchema {
         next.reverse();
         while let Some((scope, message)) = next.pop() {
             let path = format!("{scope}{}", message.name);
-            let tags = tags_of(&meta(&message.options, OF_MESSAGES));
+            let tags = tags_of(&meta(&message.options, MESSAGE_META));
             found.push(EntityTags::new(EntityKind::Record, path.clone(), tags));
             let inside = message.oneofs.iter().flat_map(|oneof| &oneof.fields);
             for field in message.fields.iter().chain(inside) {
-                let tags = tags_of(&meta(&field.options, OF_FIELDS));
+                let tags = tags_of(&meta(&field.options, FIELD_META));
                 let path = format!("{path}.{}", field.name);
                 found.push(EntityTags::new(EntityKind::Field, path, tags));
             }
@@ -148,9 +148,9 @@ fn options_of<'s>(
     for name in inner {
         message = message.message_mut(name)?;
     }
-    let Some(field) = field else { return Some((&mut message.options, OF_MESSAGES)) };
+    let Some(field) = field else { return Some((&mut message.options, MESSAGE_META)) };
     let inside = message.oneofs.iter_mut().flat_map(|oneof| &mut oneof.fields);
     let mut fields = message.fields.iter_mut().chain(inside);
     let field = fields.find(|known| known.name == field)?;
-    Some((&mut field.options, OF_FIELDS))
+    Some((&mut field.options, FIELD_META))
 }

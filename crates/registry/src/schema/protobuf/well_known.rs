@@ -11,7 +11,7 @@ use protox::prost_reflect::prost::Message as _;
 use super::source::{Source, describe, read};
 
 /// The files that are bundled with the compiler.
-const OF_COMPILER: [&str; 11] = [
+const BUNDLED_FILES: [&str; 11] = [
     "google/protobuf/any.proto",
     "google/protobuf/api.proto",
     "google/protobuf/descriptor.proto",
@@ -30,7 +30,7 @@ pub(super) fn sources() -> &'static [(&'static str, Source)] {
     static SOURCES: OnceLock<Vec<(&str, Source)>> = OnceLock::new();
     SOURCES.get_or_init(|| {
         let compiler = GoogleFileResolver::new();
-        let basic = OF_COMPILER.into_iter().filter_map(|name| {
+        let basic = BUNDLED_FILES.into_iter().filter_map(|name| {
             let file = compiler.open_file(name).ok()?;
             let bytes = file.file_descriptor_proto().encode_to_vec();
             Some((name, describe::source(&bytes)?))
@@ -171,12 +171,12 @@ const FILES: [(&str, &str); 20] = [
 
 #[cfg(test)]
 mod tests {
-    use super::{FILES, OF_COMPILER, sources};
+    use super::{FILES, BUNDLED_FILES, sources};
     use crate::schema::protobuf::ProtobufSchema;
 
     #[test]
     fn every_file_has_a_source() {
-        assert_eq!(sources().len(), FILES.len() + OF_COMPILER.len());
+        assert_eq!(sources().len(), FILES.len() + BUNDLED_FILES.len());
     }
 
     #[test]

@@ -45,7 +45,7 @@ struct WorkingCopy {
 }
 
 impl WorkingCopy {
-    fn of(registry: &Registry) -> Self {
+    fn new(registry: &Registry) -> Self {
         Self { registry: registry.clone(), entries: Vec::new() }
     }
 
@@ -55,7 +55,7 @@ impl WorkingCopy {
     }
 
     /// Decides and applies a request, skipping the association checks.
-    fn carry_out(&mut self, request: Request) -> Result<Response, RequestError> {
+    fn execute(&mut self, request: Request) -> Result<Response, RequestError> {
         let (response, records) = self.registry.decide_request(request)?;
         let entries = self.registry.with_contexts(records);
         self.add(entries);
@@ -65,7 +65,7 @@ impl WorkingCopy {
 
 /// A requested association, paired with the existing association, if any.
 struct Change<'a> {
-    wanted: AssociationRequest,
+    requested: AssociationRequest,
     subject: Subject,
     lifecycle: Lifecycle,
     old: Option<&'a Association>,
@@ -105,8 +105,8 @@ impl Registry {
     ) -> Result<(AssociationsResponse, Vec<Entry>), RequestError> {
         let request = request.completed(is_create, dry_run)?;
         let mut changes = Vec::new();
-        for wanted in request.associations.clone() {
-            changes.push(self.change(context, &request, wanted, is_create)?);
+        for requested in request.associations.clone() {
+            changes.push(self.change(context, &request, requested, is_create)?);
         }
         self.check_same_lifecycle(&request, &changes)?;
         for change in &changes {
@@ -119,9 +119,9 @@ impl Registry {
             resource_type: request.resource_type.clone().unwrap_or_default(),
             associations: Vec::new(),
         };
-        let mut working_copy = WorkingCopy::of(self);
+        let mut working_copy = WorkingCopy::new(self);
         for change in &changes {
-            let registered = match &change.wanted.schema {
+            let registered = match &change.requested.schema {
                 Some(schema) => Some(register(&mut working_copy, &change.subject, schema)?),
                 None => None,
             };
@@ -160,7 +160,7 @@ impl Registry {
                 return Err(refusals::frozen(&association.association_type, &association.subject));
             }
         }
-        let mut working_copy = WorkingCopy::of(self);
+        let mut working_copy = WorkingCopy::new(self);
         for association in found {
             working_copy.add(vec![Entry::Association { key: association.key(), value: None }]);
             let subject = Subject::parse(&association.subject);
@@ -168,7 +168,7 @@ impl Registry {
             if cascade && association.lifecycle == Lifecycle::Strong && !imports {
                 for permanent in [false, true] {
                     let subject = subject.clone();
-                    working_copy.carry_out(Request::DeleteSubject { subject, permanent })?;
+                    working_copy.execute(Request::DeleteSubject { subject, permanent })?;
                 }
             }
         }
@@ -196,7 +196,7 @@ impl Registry {
         if request.operations.is_empty() {
             return Err(invalid("associations", "cannot be null or empty"));
         }
-        let mut working_copy = WorkingCopy::of(self);
+        let mut working_copy = WorkingCopy::new(self);
         let mut registered: BTreeMap<String, (Subject, i32)> = BTreeMap::new();
         let mut operations = request.operations.into_iter().peekable();
         while let Some(operation) = operations.next() {
@@ -257,26 +257,26 @@ impl Registry {
         &'a self,
         context: &str,
         request: &AssociationsRequest,
-        mut wanted: AssociationRequest,
+        mut requested: AssociationRequest,
         is_create: bool,
     ) -> Result<Change<'a>, RequestError> {
-        let own = request.own_subject(wanted.kind());
-        let old = self.association_of(request, wanted.kind());
-        if let Some(name) = &wanted.subject {
+        let own = request.own_subject(requested.kind());
+        let old = self.association_of(request, requested.kind());
+        if let Some(name) = &requested.subject {
             let subject = self.resolve(&Subject::parse_within(name, context));
             self.check_writable(Some(&subject))?;
-            wanted.subject = Some(subject.to_string());
+            requested.subject = Some(subject.to_string());
         }
         if old.is_none() && !is_create {
-            if wanted.schema.is_some() {
+            if requested.schema.is_some() {
                 let detail = "cannot be provided when adding an association to an existing topic";
                 return Err(invalid("schema", detail));
             }
-            wanted.decide_lifecycle()?;
+            requested.decide_lifecycle()?;
         }
         let lifecycle =
-            wanted.lifecycle.or(old.map(|old| old.lifecycle)).unwrap_or(Lifecycle::Weak);
-        let name = match (&wanted.subject, old, lifecycle) {
+            requested.lifecycle.or(old.map(|old| old.lifecycle)).unwrap_or(Lifecycle::Weak);
+        let name = match (&requested.subject, old, lifecycle) {
             (Some(name), ..) => name.clone(),
             (None, Some(old), _) => old.subject.clone(),
             (None, None, Lifecycle::Strong) => own.clone(),
@@ -288,7 +288,7 @@ impl Registry {
             let detail = format!("WEAK associations cannot use subject '{own}'");
             return Err(invalid("subject", detail));
         }
-        check_frozen(lifecycle, wanted.frozen.or(old.map(|old| old.frozen)))?;
+        check_frozen(lifecycle, requested.frozen.or(old.map(|old| old.frozen)))?;
         if lifecycle == Lifecycle::Strong && name != own {
             let detail = format!("frozen associations must use subject '{own}'");
             return Err(invalid("subject", detail));
@@ -296,14 +296,14 @@ impl Registry {
         let subject = Subject::parse(&name);
         let is_same = old.is_some_and(|old| {
             old.subject == name
-                && wanted.lifecycle.is_none_or(|lifecycle| lifecycle == old.lifecycle)
-                && wanted.frozen.is_none_or(|frozen| frozen == old.frozen)
+                && requested.lifecycle.is_none_or(|lifecycle| lifecycle == old.lifecycle)
+                && requested.frozen.is_none_or(|frozen| frozen == old.frozen)
         });
-        let change = Change { wanted, subject, lifecycle, old, is_same };
+        let change = Change { requested, subject, lifecycle, old, is_same };
         match old {
             None => self.check_new(&change, is_create)?,
             Some(old) if is_same => {
-                let schema = change.wanted.schema.clone().filter(|_| is_create);
+                let schema = change.requested.schema.clone().filter(|_| is_create);
                 if schema.is_some_and(|schema| self.lookup(&change.subject, schema, false).is_err())
                 {
                     return Err(refusals::of_resource_exists(
@@ -333,7 +333,7 @@ impl Registry {
                           STRONG associations must be created with the topic";
             return Err(invalid("lifecycle", detail));
         }
-        let Some(schema) = &change.wanted.schema else {
+        let Some(schema) = &change.requested.schema else {
             let detail = "schema must be provided when creating a frozen association";
             return Err(invalid("schema", detail));
         };
@@ -361,7 +361,7 @@ impl Registry {
                 lifecycles.insert(kind, old.lifecycle);
             }
         }
-        lifecycles.extend(changes.iter().map(|change| (change.wanted.kind(), change.lifecycle)));
+        lifecycles.extend(changes.iter().map(|change| (change.requested.kind(), change.lifecycle)));
         let mut kinds = lifecycles.values();
         let first = kinds.next();
         if kinds.all(|kind| Some(kind) == first) {
@@ -379,11 +379,11 @@ impl Registry {
     ) -> Result<(), RequestError> {
         let subject = &change.subject;
         let name = subject.to_string();
-        if change.wanted.schema.is_some() && self.mode_in_scope(Some(subject)) == Mode::Import {
+        if change.requested.schema.is_some() && self.mode_in_scope(Some(subject)) == Mode::Import {
             let detail = format!("cannot be provided while subject '{name}' is in IMPORT mode");
             return Err(invalid("schema", detail));
         }
-        if change.wanted.schema.is_none() && self.versions(subject, false).is_err() {
+        if change.requested.schema.is_none() && self.versions(subject, false).is_err() {
             return Err(refusals::no_version(&name));
         }
         let mut others = self.associations_of_subject(subject);
@@ -421,7 +421,7 @@ fn check_changed(
     if is_create {
         return Err(refusals::of_resource_exists(&old.association_type, &old.resource_name));
     }
-    if change.wanted.lifecycle.is_none() && change.wanted.schema.is_none() {
+    if change.requested.lifecycle.is_none() && change.requested.schema.is_none() {
         let detail = "at least lifecycle or schema must be provided for update";
         return Err(invalid("lifecycle", detail));
     }
@@ -431,7 +431,7 @@ fn check_changed(
             format!("subject of association cannot be changed from '{}' to '{name}'", old.subject);
         return Err(invalid("subject", detail));
     }
-    if change.wanted.frozen.is_some_and(|frozen| frozen != old.frozen) {
+    if change.requested.frozen.is_some_and(|frozen| frozen != old.frozen) {
         return Err(invalid("frozen", "frozen attribute of association cannot be changed"));
     }
     if old.frozen {
@@ -446,20 +446,20 @@ impl Change<'_> {
         if let Some(old) = self.old {
             return Association {
                 lifecycle: self.lifecycle,
-                frozen: self.wanted.frozen.unwrap_or(old.frozen),
+                frozen: self.requested.frozen.unwrap_or(old.frozen),
                 ..old.clone()
             };
         }
         let resource_id = request.resource_id.clone().unwrap_or_default();
         Association {
             subject: self.subject.to_string(),
-            guid: guid(&resource_id, self.wanted.kind()),
+            guid: guid(&resource_id, self.requested.kind()),
             tenant: TENANT.to_owned(),
             resource_name: request.resource_name.clone(),
             resource_namespace: request.resource_namespace.clone(),
             resource_id,
             resource_type: request.resource_type.clone().unwrap_or_default(),
-            association_type: self.wanted.kind().to_owned(),
+            association_type: self.requested.kind().to_owned(),
             lifecycle: self.lifecycle,
             frozen: self.lifecycle == Lifecycle::Strong,
         }
@@ -488,7 +488,7 @@ fn register(
     let subject = subject.clone();
     let schema = schema.clone();
     let request = Request::Register { subject: subject.clone(), schema, id: None, version: None };
-    match working_copy.carry_out(request)? {
+    match working_copy.execute(request)? {
         Response::Registered { version, .. } => Ok((subject, version)),
         _ => unreachable!("a registration returns its version"),
     }

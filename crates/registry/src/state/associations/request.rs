@@ -207,8 +207,8 @@ pub(super) fn check_frozen(lifecycle: Lifecycle, frozen: Option<bool>) -> Result
     }
 }
 
-pub(super) fn association_type(given: Option<String>) -> Result<String, RequestError> {
-    match given.filter(|name| !name.is_empty()) {
+pub(super) fn association_type(provided: Option<String>) -> Result<String, RequestError> {
+    match provided.filter(|name| !name.is_empty()) {
         None => Ok("value".to_owned()),
         Some(name) if name == "key" || name == "value" => Ok(name),
         Some(_) => Err(invalid("associationType", "must be either 'key' or 'value'")),

@@ -11,7 +11,7 @@ use ottla_world::memory::MemoryDisk;
 use tokio::time::sleep;
 
 use super::{DISKLESS, Host, OUTAGE};
-use crate::fixture::remote::{TIERED, offload, until};
+use crate::fixture::remote::{TIERED, offload, wait_until};
 use crate::fixture::{BROKER, config};
 use crate::{Fetch, PartitionRequest};
 
@@ -40,7 +40,7 @@ impl Host {
     }
 
     fn copied_segments(&self) -> usize {
-        let segments = self.bucket.catalogue.segments(&self.partition.remote_id());
+        let segments = self.bucket.catalog.segments(&self.partition.remote_id());
         segments.iter().filter(|(_, state)| *state == SegmentState::CopyFinished).count()
     }
 
@@ -84,7 +84,7 @@ async fn failover_does_not_serve_without_its_claim() {
         host.fail_over_to(BROKER);
         host.partition = host.fixture.partition("t", 0);
         sleep(OUTAGE).await;
-        assert_eq!(host.partition.is_withheld(), loses_claim);
+        assert_eq!(host.partition.is_serving_blocked(), loses_claim);
         assert_eq!(host.failing_jobs().contains(&"partition-recovery"), loses_claim);
     }
 }
@@ -97,14 +97,14 @@ async fn partition_whose_manifest_is_missing_is_not_served_empty() {
     host.lose_objects("manifest-").await;
     let next = host.successor(MemoryDisk::new(2), &[]);
     sleep(OUTAGE).await;
-    assert!(next.partition.is_withheld());
+    assert!(next.partition.is_serving_blocked());
 }
 
 #[tokio::test(start_paused = true)]
 async fn remote_segments_are_deleted_only_after_a_snapshot_has_their_local_records() {
     let mut host = Host::tiered().await;
     host.end_tiering();
-    until(|| host.copied_segments() == 0).await;
+    wait_until(|| host.copied_segments() == 0).await;
     assert_eq!(host.offsets_after_failover().await, (0, 30));
 }
 

@@ -9,9 +9,9 @@ use ottla_world::memory::MemoryDisk;
 use tokio::time::{sleep, timeout};
 
 use super::{DISKLESS, Host, OUTAGE};
-use crate::fixture::remote::until;
+use crate::fixture::remote::wait_until;
 use crate::fixture::{BROKER, append, batch, config, follow};
-use crate::{Until, Waiter};
+use crate::{WakeCondition, Waiter};
 
 #[tokio::test(start_paused = true)]
 async fn nothing_is_acknowledged_or_read_before_the_store_has_it() {
@@ -34,7 +34,7 @@ async fn journal_wakes_acks_1_while_the_high_watermark_waits_for_followers() {
     host.served().await;
     let appended = host.append();
     let waiter = Waiter::for_commit();
-    let _joined = host.partition.waiters().join(&waiter, Until::Committed(1));
+    let _registration = host.partition.waiters().register(&waiter, WakeCondition::Committed(1));
     timeout(OUTAGE, waiter.woken()).await.expect("the upload wakes it");
     let is_acknowledged = |acks| host.partition.is_acknowledged(&appended, acks);
     assert_eq!((is_acknowledged(1), is_acknowledged(-1)), (Ok(true), Ok(false)));
@@ -43,35 +43,35 @@ async fn journal_wakes_acks_1_while_the_high_watermark_waits_for_followers() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn producers_are_slowed_and_then_refused_while_the_store_is_away() {
+async fn producers_are_throttled_and_then_rejected_during_a_storage_outage() {
     let host = Host::new(&DISKLESS);
     host.served().await;
     host.bucket.store.start_outage(OUTAGE);
     let large = batch(&[&"x".repeat(1_000_000)]);
     let send = || host.partition.append(large.clone(), append(0)).map_err(|failure| failure.code);
-    let refusal = (0..200).find_map(|_| send().err());
-    assert_eq!((refusal, host.partition.is_behind()), (Some(ErrorCode::NotEnoughReplicas), true));
+    let error = (0..200).find_map(|_| send().err());
+    assert_eq!((error, host.partition.is_backlogged()), (Some(ErrorCode::NotEnoughReplicas), true));
 }
 
 #[tokio::test(start_paused = true)]
-async fn uploads_keep_to_their_interval() {
+async fn uploads_respect_their_interval() {
     let host = Host::new(&DISKLESS);
     host.served().await;
     for _ in 0..100 {
         host.append();
         sleep(Duration::from_millis(1)).await;
     }
-    until(|| host.high_watermark() == 100).await;
+    wait_until(|| host.high_watermark() == 100).await;
     let counts = host.fixture.partitions().log_store_report().expect("there is a store").counts;
     assert!((1..=12).contains(&counts.uploads), "{counts:?}");
 }
 
 #[tokio::test(start_paused = true)]
-async fn deletion_of_records_is_answered_once_a_take_over_keeps_it() {
+async fn delete_records_completes_once_it_would_survive_a_failover() {
     let host = Host::new(&DISKLESS);
     host.produce(3).await;
     assert_eq!(host.partition.delete_records(2).expect("a leader").low_watermark, 0);
-    until(|| host.partition.low_watermark() == Ok(2)).await;
+    wait_until(|| host.partition.low_watermark() == Ok(2)).await;
     let next = host.successor(MemoryDisk::new(2), &[]);
     next.served().await;
     assert_eq!(next.partition.log_offsets().expect("open").log_start, 2);
@@ -86,7 +86,7 @@ async fn switch_on_acknowledges_by_the_disk_until_the_store_has_caught_up() {
     sleep(OUTAGE / 2).await;
     assert_eq!(host.partition.is_acknowledged(&host.append(), -1), Ok(true));
     assert_eq!((host.report().unclaimed, host.report().claimed), (1, 0));
-    until(|| host.report().claimed == 1).await;
+    wait_until(|| host.report().claimed == 1).await;
     let appended = host.append();
     assert_eq!(host.partition.is_acknowledged(&appended, 1), Ok(false));
     host.acknowledged(&appended).await;
@@ -111,7 +111,7 @@ async fn switch_off_releases_waiters_with_the_next_epoch_and_needs_no_store() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn records_between_off_and_on_outlast_the_old_claim() {
+async fn records_between_off_and_on_survive_the_old_claim() {
     let mut host = Host::new(&DISKLESS);
     host.produce(2).await;
     host.switch_off();
@@ -124,17 +124,17 @@ async fn records_between_off_and_on_outlast_the_old_claim() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn same_leader_claims_again_in_a_new_epoch_and_goes_on_serving() {
+async fn same_leader_reclaims_in_a_new_epoch_and_keeps_serving() {
     let mut host = Host::new(&DISKLESS);
     host.produce(1).await;
     let before = host.append();
-    host.fixture.lead_elsewhere(host.id, BROKER);
+    host.fixture.move_leadership(host.id, BROKER);
     let after = host.append();
     assert_eq!(host.partition.is_acknowledged(&after, 1), Ok(false));
     host.acknowledged(&before).await;
     host.acknowledged(&after).await;
     // A controlled shutdown gives up leadership before the final snapshot.
-    host.fixture.lead_elsewhere(host.id, -1);
+    host.fixture.move_leadership(host.id, -1);
     host.fixture.partitions().write_last_snapshots().await;
     let stored = host.stored().await.expect("a snapshot");
     assert_eq!((stored.leader_epoch, stored.is_claimed, stored.log_end), (LeaderEpoch(1), true, 3));

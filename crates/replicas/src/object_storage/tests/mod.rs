@@ -13,9 +13,9 @@ mod take_over;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ottla_diskless::{LogStore, Parts, Stored};
+use ottla_diskless::{LogStore, LogStoreDependencies, StoredLog};
 use ottla_ids::BrokerEpoch;
-use ottla_log::Appended;
+use ottla_log::AppendInfo;
 use ottla_metadata::MetadataDelta;
 use ottla_metadata::config::tiering::DISKLESS_ENABLE;
 use ottla_wire::Uuid;
@@ -24,11 +24,11 @@ use ottla_world::memory::{ManualClock, MemoryDisk, SeededRandom};
 
 use super::StoredTopicReport;
 use crate::Partition;
-use crate::fixture::remote::{Bucket, until};
+use crate::fixture::remote::{Bucket, wait_until};
 use crate::fixture::{BROKER, Fixture, START_MS, append, batch, config};
 
 const DISKLESS: [(&str, &str); 1] = [(DISKLESS_ENABLE, "true")];
-/// Longer than every timeout, but shorter than the limit of [`until`].
+/// Longer than every timeout, but shorter than the limit of [`wait_until`].
 const OUTAGE: Duration = Duration::from_secs(1200);
 
 /// A broker that has topic `t` with one partition.
@@ -95,10 +95,10 @@ impl Host {
     }
 
     async fn served(&self) {
-        until(|| !self.partition.is_withheld()).await;
+        wait_until(|| !self.partition.is_serving_blocked()).await;
     }
 
-    fn append(&self) -> Appended {
+    fn append(&self) -> AppendInfo {
         self.partition.append(batch(&["value"]), append(1)).expect("a leader that serves")
     }
 
@@ -110,8 +110,8 @@ impl Host {
         }
     }
 
-    async fn acknowledged(&self, appended: &Appended) {
-        until(|| self.partition.is_acknowledged(appended, 1).expect("still the leader")).await;
+    async fn acknowledged(&self, appended: &AppendInfo) {
+        wait_until(|| self.partition.is_acknowledged(appended, 1).expect("still the leader")).await;
     }
 
     fn high_watermark(&self) -> i64 {
@@ -130,13 +130,13 @@ impl Host {
     }
 
     /// Describes the latest snapshot.
-    async fn stored(&self) -> Option<Stored> {
-        let store = LogStore::new(Parts {
+    async fn stored(&self) -> Option<StoredLog> {
+        let store = LogStore::new(LogStoreDependencies {
             store: self.bucket.store.clone(),
             clock: self.fixture.clock.clone(),
             random: Arc::new(SeededRandom::new(1)),
             cluster_id: "cluster".to_owned(),
-            catalogue: None,
+            catalog: None,
         });
         store.describe(&self.partition.remote_id()).await.expect("the store is there")
     }

@@ -7,7 +7,7 @@ use tokio::time::{Instant, sleep};
 
 use super::{Host, OUTAGE};
 use crate::fixture::config;
-use crate::fixture::remote::until;
+use crate::fixture::remote::wait_until;
 
 const SNAPSHOTS: [(&str, &str); 1] = [(SNAPSHOT_ENABLE, "true")];
 /// Slightly longer than the default interval.
@@ -30,7 +30,7 @@ async fn changes_are_uploaded_within_the_interval_and_idle_logs_cost_nothing() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn key_of_the_topic_starts_and_ends_snapshots() {
+async fn topic_setting_enables_and_disables_snapshots() {
     let mut host = Host::new(&[]);
     host.append();
     sleep(INTERVAL).await;
@@ -48,19 +48,19 @@ async fn outage_shows_as_lag_and_holds_no_producer_up() {
     let host = Host::new(&SNAPSHOTS);
     host.bucket.store.start_outage(OUTAGE);
     assert_eq!(host.partition.is_acknowledged(&host.append(), -1), Ok(true));
-    until(|| host.report().snapshot_lag > OUTAGE / 2).await;
-    until(|| host.report().snapshot_lag.is_zero()).await;
+    wait_until(|| host.report().snapshot_lag > OUTAGE / 2).await;
+    wait_until(|| host.report().snapshot_lag.is_zero()).await;
     assert_eq!(host.stored_end().await, Some(1));
 }
 
 #[tokio::test(start_paused = true)]
-async fn orderly_stop_writes_a_last_snapshot_unless_another_broker_leads() {
+async fn clean_shutdown_writes_a_last_snapshot_unless_another_broker_leads() {
     for (next_leader, expected) in [(-1, 2), (2, 1)] {
         let mut host = Host::new(&SNAPSHOTS);
         host.append();
         sleep(INTERVAL).await;
         host.append();
-        host.fixture.lead_elsewhere(host.id, next_leader);
+        host.fixture.move_leadership(host.id, next_leader);
         host.fixture.partitions().write_last_snapshots().await;
         assert_eq!(host.stored_end().await, Some(expected));
     }
@@ -76,12 +76,12 @@ async fn snapshots_catch_up_before_a_handover() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn orderly_stop_does_not_wait_for_a_store_that_is_away() {
+async fn clean_shutdown_does_not_wait_for_unavailable_storage() {
     let host = Host::new(&SNAPSHOTS);
-    let begun = Instant::now();
+    let started_at = Instant::now();
     host.bucket.store.start_outage(OUTAGE);
     host.append();
     host.fixture.partitions().write_last_snapshots().await;
     host.fixture.partitions().stop_remote_storage().await;
-    assert!(begun.elapsed() <= Duration::from_secs(10));
+    assert!(started_at.elapsed() <= Duration::from_secs(10));
 }

@@ -13,10 +13,10 @@ use ottla_world::memory::MemoryDisk;
 use tokio::time::sleep;
 
 use super::{DISKLESS, Host, OUTAGE};
-use crate::fixture::remote::{TIERED, offload, until};
+use crate::fixture::remote::{TIERED, offload, wait_until};
 use crate::fixture::{BROKER, START_MS, append, batch, config};
-use crate::partition::LedLog;
-use crate::{Fetch, InSyncDecision, OffsetQuery, Partition, PartitionRequest, timestamp};
+use crate::partition::LeaderLogHandle;
+use crate::{Fetch, IsrDecision, OffsetQuery, Partition, PartitionRequest, timestamp};
 
 /// Returns the errors of Produce, Fetch, ListOffsets, OffsetForLeaderEpoch, DeleteRecords and
 /// DescribeProducers.
@@ -52,7 +52,7 @@ fn errors(partition: &Arc<Partition>) -> [Option<ErrorCode>; 6] {
     ]
 }
 
-const REFUSED: [Option<ErrorCode>; 6] = [Some(ErrorCode::NotLeaderOrFollower); 6];
+const REJECTED: [Option<ErrorCode>; 6] = [Some(ErrorCode::NotLeaderOrFollower); 6];
 
 #[tokio::test(start_paused = true)]
 async fn empty_disk_serves_nothing_until_it_has_all_and_then_reports_its_recovery() {
@@ -61,23 +61,23 @@ async fn empty_disk_serves_nothing_until_it_has_all_and_then_reports_its_recover
     host.bucket.store.start_outage(OUTAGE);
     let next = host.successor(MemoryDisk::new(2), &[]);
     sleep(OUTAGE / 2).await;
-    assert_eq!((errors(&next.partition), next.report().taking_over), (REFUSED, 1));
-    assert_eq!(next.partition.in_sync_proposal(), None);
-    next.partition.released().await;
+    assert_eq!((errors(&next.partition), next.report().recovering), (REJECTED, 1));
+    assert_eq!(next.partition.isr_proposal(), None);
+    next.partition.serving_unblocked().await;
     assert_eq!(next.high_watermark(), 3);
     let former_end =
         next.partition.epoch_end(None, LeaderEpoch(0)).expect("serves").expect("a known epoch");
     assert_eq!(former_end.end_offset, 3);
-    let (_, proposal) = next.fixture.partitions().take_in_sync_proposals().pop().expect("a report");
+    let (_, proposal) = next.fixture.partitions().take_isr_proposals().pop().expect("a report");
     let partition_epoch = proposal.partition_epoch.next();
-    let decision = InSyncDecision::Current {
+    let decision = IsrDecision::Current {
         isr: vec![NodeId(BROKER)],
         leader_epoch: LeaderEpoch(2),
         partition_epoch,
     };
-    next.partition.in_sync_decided(&proposal, decision);
-    next.fixture.partitions().shrink_in_sync_sets();
-    assert_eq!(next.partition.in_sync_proposal(), None, "it is reported once");
+    next.partition.on_isr_decision(&proposal, decision);
+    next.fixture.partitions().maybe_shrink_isrs();
+    assert_eq!(next.partition.isr_proposal(), None, "it is reported once");
     assert_eq!(errors(&next.partition), [None; 6]);
 }
 
@@ -95,14 +95,14 @@ async fn acknowledged_records_are_readable_again_with_too_few_replicas_in_sync()
 }
 
 #[tokio::test(start_paused = true)]
-async fn cleaner_hears_of_a_log_that_begins_anew() {
+async fn cleaner_is_notified_of_a_rebuilt_log() {
     let host = Host::new(&DISKLESS);
     host.produce(3).await;
     let host = host.restart().await;
     host.served().await;
     assert!(host.partition.take_rebuilt(), "the last process may have replaced the log");
     assert!(!host.partition.take_rebuilt(), "the log has stayed since");
-    let log = LedLog::in_epoch(&host.partition, host.partition.leader().1);
+    let log = LeaderLogHandle::in_epoch(&host.partition, host.partition.leader().1);
     log.with_log(|log| log.truncate_fully_and_start_at(0, START_MS).expect("a disk that works"));
     assert!(host.partition.take_rebuilt() && !host.partition.take_rebuilt());
 }
@@ -114,13 +114,13 @@ async fn fenced_leader_acknowledges_nothing_more() {
     let next = host.successor(MemoryDisk::new(2), &[]);
     next.served().await;
     let lost = host.append();
-    until(|| host.partition.is_acknowledged(&lost, 1) != Ok(false)).await;
+    wait_until(|| host.partition.is_acknowledged(&lost, 1) != Ok(false)).await;
     assert_eq!(host.partition.is_acknowledged(&lost, 1), Err(ErrorCode::NotLeaderOrFollower));
-    assert_eq!((errors(&host.partition), host.high_watermark()), (REFUSED, 1));
+    assert_eq!((errors(&host.partition), host.high_watermark()), (REJECTED, 1));
 }
 
 #[tokio::test(start_paused = true)]
-async fn leader_that_has_missed_an_epoch_takes_over_again() {
+async fn leader_that_has_missed_an_epoch_fails_over_again() {
     let mut host = Host::new(&DISKLESS);
     host.produce(1).await;
     let between = host.successor(MemoryDisk::new(2), &[]);
@@ -134,7 +134,7 @@ async fn leader_that_has_missed_an_epoch_takes_over_again() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn take_over_ends_although_the_key_is_turned_off() {
+async fn failover_completes_after_diskless_is_disabled() {
     for is_off_before in [false, true] {
         let host = Host::new(&DISKLESS);
         host.produce(3).await;
@@ -150,7 +150,7 @@ async fn take_over_ends_although_the_key_is_turned_off() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn unfinished_switch_of_a_large_log_goes_on_while_it_serves() {
+async fn unfinished_switch_of_a_large_log_continues_while_serving() {
     let mut host = Host::new(&[]);
     let large = batch(&[&"x".repeat(1_000_000)]);
     for _ in 0..34 {
@@ -159,9 +159,9 @@ async fn unfinished_switch_of_a_large_log_goes_on_while_it_serves() {
     host.fixture.apply([config("t", DISKLESS_ENABLE, Some("true"))]);
     let host = host.restart().await;
     host.bucket.store.set_faults(Faults { delay_max: OUTAGE / 1000, ..Faults::default() });
-    host.partition.released().await;
+    host.partition.serving_unblocked().await;
     assert_eq!(host.partition.is_acknowledged(&host.append(), -1), Ok(true));
-    until(|| host.report().claimed == 1).await;
+    wait_until(|| host.report().claimed == 1).await;
 }
 
 #[tokio::test(start_paused = true)]
@@ -171,12 +171,12 @@ async fn empty_leader_leaves_remote_segments_alone() {
     offload(host.fixture.partitions(), &host.partition).await;
     sleep(OUTAGE).await;
     host.fixture.partitions().stop_remote_storage().await;
-    let segments = || host.bucket.catalogue.segment_count(&host.partition.remote_id());
+    let segments = || host.bucket.catalog.segment_count(&host.partition.remote_id());
     let before = segments();
     host.bucket.store.start_outage(OUTAGE);
     let next = host.successor(MemoryDisk::new(2), &[]);
     sleep(OUTAGE / 2).await;
-    assert_eq!(next.partition.remote_duty(), None);
+    assert_eq!(next.partition.tiering_task_spec(), None);
     next.produce(1).await;
     sleep(OUTAGE).await;
     let offsets = next.partition.log_offsets().expect("open");
@@ -185,7 +185,7 @@ async fn empty_leader_leaves_remote_segments_alone() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn acknowledged_records_outlast_leaders_on_a_store_that_fails() {
+async fn acknowledged_records_survive_leaders_on_a_store_that_fails() {
     let mut host = Host::new(&DISKLESS);
     let delay_max = OUTAGE / 10_000;
     let late_max = OUTAGE / 100;

@@ -22,9 +22,9 @@ impl ReplicaManager {
     /// Takes all partitions in a directory offline and returns their number. Their requests fail
     /// with `KAFKA_STORAGE_ERROR` until the node restarts.
     pub fn take_offline(&self, directory: usize) -> usize {
-        let _changing = self.changing.lock();
+        let _state_change_guard = self.state_change_lock.lock();
         let topics: Vec<Arc<TopicReplicas>> = self.topics.all();
-        let unopened = self.loading.give_up(directory);
+        let unopened = self.loading.abandon_directory(directory);
         let mut count = 0;
         for topic in topics {
             for partition in topic.online() {

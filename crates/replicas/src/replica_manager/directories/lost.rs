@@ -48,7 +48,7 @@ impl ReplicaManager {
     pub fn previous_epoch(&self, image: &MetadataImage) -> BrokerEpoch {
         let has_lost = |topic: &TopicImage| {
             let mut counting =
-                topic.partitions.iter().filter(|(_, partition)| self.counts(partition));
+                topic.partitions.iter().filter(|(_, partition)| self.is_in_isr_or_elr(partition));
             counting.any(|(index, partition)| self.is_lost(topic, *index, partition))
         };
         if image.topics.iter().any(|topic| has_lost(topic)) {
@@ -58,28 +58,28 @@ impl ReplicaManager {
     }
 
     /// Returns true if this broker is in the ISR, the ELR or the last known ELR.
-    fn counts(&self, partition: &PartitionImage) -> bool {
+    fn is_in_isr_or_elr(&self, partition: &PartitionImage) -> bool {
         let PartitionImage { isr, elr, last_known_elr, .. } = partition;
         [isr, elr, last_known_elr].iter().any(|ids| ids.contains(&self.settings.broker_id))
     }
 
     fn is_lost(&self, topic: &TopicImage, index: i32, partition: &PartitionImage) -> bool {
         let known = partition.directory_of(self.settings.broker_id);
-        let counts = self.counts(partition);
+        let is_in_isr_or_elr = self.is_in_isr_or_elr(partition);
         if !partition.replicas.contains(&self.settings.broker_id)
-            || !counts && partition.has_leader()
+            || !is_in_isr_or_elr && partition.has_leader()
             || partition.replicas.len() < 2
             || known == Some(directory::LOST)
         {
             return false;
         }
         let name = TopicPartition::new(&*topic.name, index);
-        if self.has_log(&name, topic.id, known) || self.places(&name, known).is_empty() {
+        if self.has_log(&name, topic.id, known) || self.candidate_directories(&name, known).is_empty() {
             return false;
         }
         // A replica outside those sets can win only an unclean election, which should prefer any
         // replica that has a log.
-        !counts || self.may_have_had_records(&name, topic.id, known)
+        !is_in_isr_or_elr || self.may_have_had_records(&name, topic.id, known)
     }
 
     /// Returns true if this partition has a log on disk, ignoring the log of an earlier topic with
@@ -92,7 +92,7 @@ impl ReplicaManager {
             let open = &self.directories[directory];
             // The assigned directory cannot have held the logs of two topics under one name, so its file need not be read.
             return Some(open.id) == assigned
-                || is_own(open.log_directory.topic_id_of(name).ok().flatten());
+                || is_own(open.log_directory.read_topic_id(name).ok().flatten());
         }
         let failed = self.failed.lock().get(name).map(|failed| failed.topic_id);
         let unclaimed =

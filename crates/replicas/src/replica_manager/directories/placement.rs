@@ -7,7 +7,7 @@
 
 use std::collections::HashMap;
 
-use ottla_log::JournalSize;
+use ottla_log::WalSize;
 use ottla_metadata::config::cordoned::cordons;
 use ottla_metadata::config::{BrokerValues, list_items};
 use ottla_metadata::image::directory;
@@ -33,7 +33,7 @@ pub struct DirectorySettings {
     /// `ottla.log.dir.placement`.
     pub placement: Placement,
     /// `ottla.journal.files` and `ottla.journal.file.bytes`.
-    pub journal: JournalSize,
+    pub wal: WalSize,
     /// `num.recovery.threads.per.data.dir`.
     pub recovery_threads: usize,
 }
@@ -41,13 +41,13 @@ pub struct DirectorySettings {
 impl DirectorySettings {
     /// Reads the settings. Dynamic changes take effect at the next restart.
     #[must_use]
-    pub fn of(values: &BrokerValues) -> Self {
+    pub fn from_config(values: &BrokerValues) -> Self {
         Self {
             placement: match values.text("ottla.log.dir.placement").as_deref() {
                 Some("bytes") => Placement::Bytes,
                 _ => Placement::Logs,
             },
-            journal: JournalSize {
+            wal: WalSize {
                 files: values.size("ottla.journal.files"),
                 file_bytes: values.size("ottla.journal.file.bytes") as u64,
             },
@@ -90,7 +90,7 @@ impl ReplicaManager {
     /// Returns the candidate directories for a new log, best first. The list is empty if the log
     /// may already exist in an offline directory, because an empty log elsewhere would hide its
     /// records.
-    pub(in crate::replica_manager) fn places(
+    pub(in crate::replica_manager) fn candidate_directories(
         &self,
         name: &TopicPartition,
         assigned: Option<Uuid>,
@@ -109,15 +109,15 @@ impl ReplicaManager {
             }
             None => {}
         }
-        let mut places: Vec<usize> = (0..self.directories.len()).filter(is_online).collect();
+        let mut candidates: Vec<usize> = (0..self.directories.len()).filter(is_online).collect();
         let is_open = |directory: &usize| !self.states.is_cordoned(*directory);
-        if places.iter().any(is_open) {
-            places.retain(is_open);
+        if candidates.iter().any(is_open) {
+            candidates.retain(is_open);
         }
-        if places.len() > 1 {
-            self.sort(&mut places);
+        if candidates.len() > 1 {
+            self.sort(&mut candidates);
         }
-        places
+        candidates
     }
 
     /// Returns true if a log without a known directory may be in an offline directory. That is
@@ -161,14 +161,14 @@ impl ReplicaManager {
         cordoned.map(|(_, open)| open.id).collect()
     }
 
-    fn sort(&self, places: &mut [usize]) {
+    fn sort(&self, candidates: &mut [usize]) {
         match self.placement {
             Placement::Logs => {
-                places.sort_by_key(|directory| self.states.logs(*directory));
+                candidates.sort_by_key(|directory| self.states.logs(*directory));
             }
             Placement::Bytes => {
                 let free = |directory| self.space(directory).map_or(0, |space| space.free_bytes);
-                places.sort_by_cached_key(|directory| {
+                candidates.sort_by_cached_key(|directory| {
                     (std::cmp::Reverse(free(*directory)), self.states.logs(*directory))
                 });
             }

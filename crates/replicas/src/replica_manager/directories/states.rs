@@ -40,7 +40,7 @@ struct State {
 pub(crate) struct DirectoryStates {
     disk: Arc<dyn Disk>,
     states: Vec<State>,
-    news: Sender<DirectoryEvent>,
+    events: Sender<DirectoryEvent>,
     waiting: Mutex<Option<Receiver<DirectoryEvent>>>,
 }
 
@@ -63,8 +63,8 @@ impl DirectoryStates {
             is_cordoned: AtomicBool::new(false),
             logs: AtomicUsize::new(0),
         };
-        let (news, waiting) = channel();
-        Self { disk, states: paths.map(state).collect(), news, waiting: Mutex::new(Some(waiting)) }
+        let (events, waiting) = channel();
+        Self { disk, states: paths.map(state).collect(), events, waiting: Mutex::new(Some(waiting)) }
     }
 
     /// Takes the event receiver. Returns `None` if it has already been taken.
@@ -74,24 +74,24 @@ impl DirectoryStates {
         self.waiting.lock().take()
     }
 
-    pub(in crate::replica_manager) fn notify(&self, news: DirectoryEvent) {
-        if self.news.send(news).is_err() {
+    pub(in crate::replica_manager) fn notify(&self, event: DirectoryEvent) {
+        if self.events.send(event).is_err() {
             // The node is shutting down, and the event thread has exited.
-            tracing::debug!(?news, "log directory event dropped: the node is shutting down");
+            tracing::debug!(?event, "log directory event dropped: the node is shutting down");
         }
     }
 
     /// Reports a storage error. The directory goes offline if its disk is the cause.
     pub(crate) fn report(&self, directory: usize, error: &Error) {
         // A log that has moved may still fail on the disk that it came from.
-        let directory = error.path().and_then(|path| self.holder(path)).unwrap_or(directory);
+        let directory = error.path().and_then(|path| self.directory_containing(path)).unwrap_or(directory);
         if error.is_disk_failure() || (error.is_path_error() && self.is_gone(directory)) {
             self.fail(directory, error);
         }
     }
 
     /// Returns the log directory that contains `path`.
-    fn holder(&self, path: &Path) -> Option<usize> {
+    fn directory_containing(&self, path: &Path) -> Option<usize> {
         let holds = |directory: &usize| path.starts_with(&self.states[*directory].path);
         let depth = |directory: &usize| self.states[*directory].path.components().count();
         (0..self.states.len()).filter(holds).max_by_key(depth)
@@ -165,7 +165,7 @@ impl DirectorySlot {
     }
 
     /// Releases the slot, decrementing the directory's log count.
-    pub(crate) fn give_up(&self) {
+    pub(crate) fn release(&self) {
         if self.is_taken.swap(false, Ordering::Relaxed) {
             self.states.states[self.directory].logs.fetch_sub(1, Ordering::Relaxed);
         }
@@ -174,7 +174,7 @@ impl DirectorySlot {
 
 impl Drop for DirectorySlot {
     fn drop(&mut self) {
-        self.give_up();
+        self.release();
     }
 }
 
@@ -201,7 +201,7 @@ mod tests {
     #[test]
     fn broken_disks_fail_their_directory_once_and_full_ones_never() {
         let states = states();
-        let news = states.take_event_receiver().expect("taken for the first time");
+        let receiver = states.take_event_receiver().expect("taken for the first time");
         states.report(0, &error("/a/t-0/0.log", 28));
         states.report(0, &error("/a/t-0/0.log", 2));
         assert!(!states.is_offline(0), "the directory is there");
@@ -211,12 +211,12 @@ mod tests {
         states.report(1, &error("/b/t-0/0.log", 2));
         assert!(states.is_offline(0) && states.is_offline(1), "there is no /b");
         assert_eq!(states.offline_count(), 2);
-        let events: Vec<_> = news.try_iter().collect();
+        let events: Vec<_> = receiver.try_iter().collect();
         assert_eq!(events, [DirectoryEvent::Failed(0), DirectoryEvent::Failed(1)]);
     }
 
     #[test]
-    fn logs_are_counted_until_their_slot_is_given_up() {
+    fn logs_are_counted_until_their_slot_is_released() {
         let states = states();
         let slots = [states.slot(0), states.slot(1), states.slot(1)];
         assert_eq!((states.logs(0), states.logs(1)), (1, 2));

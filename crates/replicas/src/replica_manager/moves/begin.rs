@@ -27,7 +27,7 @@ struct State {
     waiting: VecDeque<Weak<Partition>>,
     is_stopped: bool,
     /// Future logs left by the previous process, held until their partitions are hosted.
-    found: HashMap<TopicPartition, (usize, FutureLog)>,
+    leftovers: HashMap<TopicPartition, (usize, FutureLog)>,
 }
 
 impl Moves {
@@ -59,29 +59,29 @@ impl Moves {
         self.changed.notify_all();
     }
 
-    /// Waits up to `most` for the stop signal, and returns true if it has been given.
-    pub(in crate::replica_manager) fn is_stopped_within(&self, most: std::time::Duration) -> bool {
+    /// Waits up to `limit` for the stop signal, and returns true if it has been given.
+    pub(in crate::replica_manager) fn is_stopped_within(&self, limit: std::time::Duration) -> bool {
         let mut state = self.state.lock();
-        if !state.is_stopped && !most.is_zero() {
-            self.changed.wait_for(&mut state, most);
+        if !state.is_stopped && !limit.is_zero() {
+            self.changed.wait_for(&mut state, limit);
         }
         state.is_stopped
     }
 
-    pub(in crate::replica_manager) fn found(&self, directory: usize, futures: Vec<FutureLog>) {
+    pub(in crate::replica_manager) fn add_leftovers(&self, directory: usize, futures: Vec<FutureLog>) {
         let mut state = self.state.lock();
         let futures = futures.into_iter().map(|each| (each.partition.clone(), (directory, each)));
-        state.found.extend(futures);
+        state.leftovers.extend(futures);
     }
 
     /// Returns true if a directory has an unopened future log from the previous process.
-    pub(in crate::replica_manager) fn has_found_in(&self, directory: usize) -> bool {
-        self.state.lock().found.values().any(|(found, _)| *found == directory)
+    pub(in crate::replica_manager) fn has_leftover_in(&self, directory: usize) -> bool {
+        self.state.lock().leftovers.values().any(|(found, _)| *found == directory)
     }
 
-    fn take_found(&self, name: &TopicPartition) -> Option<(usize, FutureLog)> {
+    fn take_leftover(&self, name: &TopicPartition) -> Option<(usize, FutureLog)> {
         let mut state = self.state.lock();
-        if state.found.is_empty() { None } else { state.found.remove(name) }
+        if state.leftovers.is_empty() { None } else { state.leftovers.remove(name) }
     }
 }
 
@@ -126,16 +126,16 @@ impl ReplicaManager {
             ReplicaState::Online(partition) => partition,
         };
         // Serialize requests so that they cannot create two future logs.
-        let _changing = self.changing.lock();
+        let _state_change_guard = self.state_change_lock.lock();
         if let Some((copy, directory)) = partition.take_future(|known| known != destination) {
             self.jobs.moves.succeeded(name);
-            self.delete_copy(copy, directory, now_ms);
+            self.delete_future_log(copy, directory, now_ms);
         }
         if partition.log_offsets().is_err() {
             return Err(ErrorCode::KafkaStorageError);
         }
-        let is_there = partition.directory() == destination;
-        if is_there || partition.future_directory().is_some() {
+        let is_present = partition.directory() == destination;
+        if is_present || partition.future_directory().is_some() {
             return Ok(());
         }
         if self.offline_directory_count() > 0 {
@@ -174,7 +174,7 @@ impl ReplicaManager {
         let log_directory = &self.directories[destination].log_directory;
         let settings = partition.settings();
         let id = partition.topic_id();
-        let unique = self.unique();
+        let unique = self.unique_suffix();
         let config = Arc::clone(&settings.log);
         self.wait_for_checkpoints();
         let created = log_directory.create_future(name, id, &unique, config, now_ms);
@@ -193,13 +193,13 @@ impl ReplicaManager {
     /// Resumes a move that the previous process started, if any.
     pub(in crate::replica_manager) fn resume_move(&self, partition: &Arc<Partition>, now_ms: i64) {
         let name = partition.name();
-        let Some((directory, future)) = self.moves.take_found(&name) else { return };
+        let Some((directory, future)) = self.moves.take_leftover(&name) else { return };
         let log_directory = &self.directories[directory].log_directory;
         let config = Arc::clone(&partition.settings().log);
-        match self.open_copy(directory, &future, partition.topic_id(), config, now_ms) {
+        match self.open_future_log(directory, &future, partition.topic_id(), config, now_ms) {
             Ok(Some(log)) => {
                 if partition.directory() == directory {
-                    return self.delete_copy(log, directory, now_ms);
+                    return self.delete_future_log(log, directory, now_ms);
                 }
                 tracing::info!(partition = %name, "continuing to move a log to another directory");
                 partition.begin_future(log, self.states.slot(directory));
@@ -220,7 +220,7 @@ impl ReplicaManager {
             Err(error) => {
                 tracing::error!(partition = %name, %error, "cannot open the copy of a log that was being moved");
                 self.states.report(directory, &error);
-                self.moves.found(directory, vec![future]);
+                self.moves.add_leftovers(directory, vec![future]);
             }
         }
     }
@@ -228,7 +228,7 @@ impl ReplicaManager {
     /// Promotes a future log that had caught up when the previous process exited. In that case the
     /// metadata already names its directory, because Apache Kafka reports the move to the
     /// controller before renaming.
-    pub(in crate::replica_manager) fn adopt_copy(
+    pub(in crate::replica_manager) fn adopt_future_log(
         &self,
         name: &TopicPartition,
         topic_id: Uuid,
@@ -236,13 +236,13 @@ impl ReplicaManager {
         config: Arc<LogConfig>,
         now_ms: i64,
     ) -> Option<Log> {
-        let (found, future) = self.moves.take_found(name)?;
+        let (found, future) = self.moves.take_leftover(name)?;
         if found != directory {
-            self.moves.found(found, vec![future]);
+            self.moves.add_leftovers(found, vec![future]);
             return None;
         }
         let log_directory = &self.directories[directory].log_directory;
-        let opened = self.open_copy(directory, &future, topic_id, config, now_ms).transpose()?;
+        let opened = self.open_future_log(directory, &future, topic_id, config, now_ms).transpose()?;
         let adopted = opened.and_then(|log| log_directory.promote(log, now_ms));
         adopted.map_or_else(
             |error| {
@@ -263,7 +263,7 @@ impl ReplicaManager {
     /// # Errors
     /// Also returns [`Error::Corrupt`] if it has no topic ID, since it could belong to any topic
     /// with that name.
-    fn open_copy(
+    fn open_future_log(
         &self,
         directory: usize,
         future: &FutureLog,
@@ -272,12 +272,12 @@ impl ReplicaManager {
         now_ms: i64,
     ) -> Result<Option<Log>, Error> {
         let log_directory = &self.directories[directory].log_directory;
-        match log_directory.topic_id_of_future(future)? {
+        match log_directory.read_future_topic_id(future)? {
             Some(id) if id == topic_id => {
                 log_directory.open_future(future, config, now_ms).map(Some)
             }
             Some(_) => {
-                self.remove_copy(directory, future, now_ms);
+                self.remove_future_log(directory, future, now_ms);
                 Ok(None)
             }
             None => {
@@ -288,26 +288,26 @@ impl ReplicaManager {
     }
 
     /// Removes a replica's future log left by the previous process, if any.
-    pub(in crate::replica_manager) fn remove_found_copy(&self, name: &TopicPartition, now_ms: i64) {
-        if let Some((directory, future)) = self.moves.take_found(name) {
-            self.remove_copy(directory, &future, now_ms);
+    pub(in crate::replica_manager) fn remove_leftover_future_log(&self, name: &TopicPartition, now_ms: i64) {
+        if let Some((directory, future)) = self.moves.take_leftover(name) {
+            self.remove_future_log(directory, &future, now_ms);
         }
     }
 
-    fn remove_copy(&self, directory: usize, future: &FutureLog, now_ms: i64) {
+    fn remove_future_log(&self, directory: usize, future: &FutureLog, now_ms: i64) {
         tracing::warn!(path = %future.path.display(), "removing the copy from an interrupted move: its log no longer exists");
         self.remove_at(now_ms, directory, future.path.clone());
     }
 
     /// Removes future logs whose partitions are not hosted here.
-    pub(in crate::replica_manager) fn forget_copies(&self, now_ms: i64) {
+    pub(in crate::replica_manager) fn remove_orphaned_future_logs(&self, now_ms: i64) {
         // A partition that is still loading will resume its move, and an offline partition may need
         // the future log when its disk returns.
         let mut state = self.moves.state.lock();
-        let gone: Vec<_> = state.found.extract_if(|name, _| !self.hosts(name)).collect();
+        let gone: Vec<_> = state.leftovers.extract_if(|name, _| !self.hosts(name)).collect();
         drop(state);
         for (_, (directory, future)) in gone {
-            self.remove_copy(directory, &future, now_ms);
+            self.remove_future_log(directory, &future, now_ms);
         }
     }
 }

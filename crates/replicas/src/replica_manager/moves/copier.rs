@@ -17,7 +17,7 @@ use ottla_world::Clock;
 use parking_lot::Mutex;
 
 use crate::cleaner::Throttle;
-use crate::partition::{CleaningGuard, Copied, CopyFailure, Partition, Promoted};
+use crate::partition::{CleaningGuard, CopyOutcome, CopyError, Partition, PromoteOutcome};
 use crate::replica_manager::ReplicaManager;
 
 /// Number of bytes copied per step.
@@ -64,8 +64,8 @@ impl Copiers {
     /// # Errors
     /// Fails if a thread cannot be spawned.
     pub fn start(&self, threads: Option<usize>) -> io::Result<()> {
-        let wanted = threads.unwrap_or_else(|| self.shared.partitions.directories.len());
-        for number in 0..wanted {
+        let thread_count = threads.unwrap_or_else(|| self.shared.partitions.directories.len());
+        for number in 0..thread_count {
             let shared = Arc::clone(&self.shared);
             let thread = std::thread::Builder::new()
                 .name(format!("log-mover-{number}"))
@@ -96,13 +96,13 @@ impl Copiers {
 impl Shared {
     fn run(&self) {
         while let Some(partition) = self.partitions.moves.next() {
-            let Some(turn) = self.begin(&partition) else { continue };
-            if let Err(failure) = self.fill(&partition, &turn) {
+            let Some(cleaning_guard) = self.begin(&partition) else { continue };
+            if let Err(failure) = self.fill(&partition, &cleaning_guard) {
                 let topic = partition.topic();
                 let index = partition.index();
                 let error = &failure as &dyn std::error::Error;
                 tracing::error!(%topic, partition = index, error, "cannot move a log: it stays in its directory");
-                if !turn.is_over() {
+                if !cleaning_guard.is_cancelled() {
                     self.partitions.jobs.moves.failed(partition.name(), error);
                 }
             }
@@ -113,8 +113,8 @@ impl Shared {
     /// stopping.
     fn begin<'a>(&self, partition: &'a Partition) -> Option<CleaningGuard<'a>> {
         loop {
-            if let Some(turn) = partition.begin_cleaning() {
-                return Some(turn);
+            if let Some(cleaning_guard) = partition.begin_cleaning() {
+                return Some(cleaning_guard);
             }
             let is_over = !partition.is_being_cleaned();
             if is_over || self.partitions.moves.is_stopped_within(CHECK_INTERVAL) {
@@ -124,13 +124,13 @@ impl Shared {
     }
 
     /// Fills the future log and promotes it.
-    fn fill(&self, partition: &Partition, turn: &CleaningGuard<'_>) -> Result<(), CopyFailure> {
-        while !turn.is_over() && !self.partitions.moves.is_stopped_within(Duration::ZERO) {
+    fn fill(&self, partition: &Partition, cleaning_guard: &CleaningGuard<'_>) -> Result<(), CopyError> {
+        while !cleaning_guard.is_cancelled() && !self.partitions.moves.is_stopped_within(Duration::ZERO) {
             let now_ms = self.clock.now_ms();
-            match partition.copy_some(STEP_BYTES, now_ms)? {
-                Copied::Over => return Ok(()),
-                Copied::Bytes(bytes) => self.rest(bytes, turn),
-                Copied::CaughtUp => {
+            match partition.copy_chunk(STEP_BYTES, now_ms)? {
+                CopyOutcome::Cancelled => return Ok(()),
+                CopyOutcome::Bytes(bytes) => self.throttle_copy(bytes, cleaning_guard),
+                CopyOutcome::CaughtUp => {
                     partition.flush_future(now_ms)?;
                     if self.partitions.finish_move(partition, LAST_STEP_BYTES, now_ms)? {
                         return Ok(());
@@ -142,29 +142,29 @@ impl Shared {
     }
 
     /// Sleeps as long as the throttle requires, returning early if the rate changes.
-    fn rest(&self, bytes: u64, turn: &CleaningGuard<'_>) {
+    fn throttle_copy(&self, bytes: u64, cleaning_guard: &CleaningGuard<'_>) {
         let mut left = bytes;
         loop {
-            let most = self.bytes_per_second_max.load(Ordering::Relaxed);
-            if most == NO_LIMIT {
+            let limit = self.bytes_per_second_max.load(Ordering::Relaxed);
+            if limit == NO_LIMIT {
                 return;
             }
-            let rest = match most {
+            let rest = match limit {
                 0 => CHECK_INTERVAL,
-                most => {
+                limit => {
                     let now = self.clock.monotonic_time();
-                    self.throttle.lock().spend(std::mem::take(&mut left), most as f64, now)
+                    self.throttle.lock().record_bytes(std::mem::take(&mut left), limit as f64, now)
                 }
             };
             let until = self.clock.monotonic_time().saturating_add(rest);
             while self.clock.monotonic_time() < until {
-                let is_changed = self.bytes_per_second_max.load(Ordering::Relaxed) != most;
+                let is_changed = self.bytes_per_second_max.load(Ordering::Relaxed) != limit;
                 let left = until.duration_since(self.clock.monotonic_time()).min(CHECK_INTERVAL);
-                if is_changed || turn.is_over() || self.partitions.moves.is_stopped_within(left) {
+                if is_changed || cleaning_guard.is_cancelled() || self.partitions.moves.is_stopped_within(left) {
                     return;
                 }
             }
-            if most != 0 {
+            if limit != 0 {
                 return;
             }
         }
@@ -178,7 +178,7 @@ impl ReplicaManager {
         partition: &Partition,
         bytes_max: usize,
         now_ms: i64,
-    ) -> Result<bool, CopyFailure> {
+    ) -> Result<bool, CopyError> {
         let Some(destination) = partition.future_directory() else { return Ok(true) };
         if partition.start_to_checkpoint().is_some() {
             // Deleted records must not reappear from the future log.
@@ -190,9 +190,9 @@ impl ReplicaManager {
             tracing::info!(partition = %old.partition(), %to, "log moved to another directory");
             self.jobs.moves.succeeded(old.partition());
             self.report_assignment(partition.key(), open.id);
-            self.delete_copy(old, directory, now_ms);
+            self.delete_future_log(old, directory, now_ms);
         };
         let promoted = partition.promote_future(&open.log_directory, retire, bytes_max, now_ms)?;
-        Ok(promoted != Promoted::Behind)
+        Ok(promoted != PromoteOutcome::Lagging)
     }
 }

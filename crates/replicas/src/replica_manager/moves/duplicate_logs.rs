@@ -7,7 +7,7 @@
 
 use std::collections::BTreeMap;
 
-use ottla_log::{Listing, LogContents};
+use ottla_log::{DirectoryListing, LogContents};
 use ottla_metadata::directory;
 use ottla_wire::TopicPartition;
 
@@ -15,12 +15,12 @@ use crate::partition::KnownReplica;
 use crate::replica_manager::{LoadError, OpenDirectory};
 
 /// The directory index and contents of one duplicate log.
-type Found = (usize, LogContents);
+type DuplicateLog = (usize, LogContents);
 
 /// Removes duplicates so that `listings`, which is indexed by directory, has one log per partition.
-pub(in crate::replica_manager) fn settle(
+pub(in crate::replica_manager) fn resolve_duplicates(
     directories: &[OpenDirectory],
-    listings: &mut [Listing],
+    listings: &mut [DirectoryListing],
     known: impl Fn(&TopicPartition) -> Option<KnownReplica>,
     unique: impl Fn() -> String,
 ) -> Result<(), LoadError> {
@@ -31,17 +31,17 @@ pub(in crate::replica_manager) fn settle(
         }
     }
     for (name, holders) in holders.into_iter().filter(|(_, holders)| holders.len() > 1) {
-        let look = |holder: usize| -> Result<Found, LoadError> {
-            Ok((holder, directories[holder].log_directory.contents_of(&name)?))
+        let inspect = |holder: usize| -> Result<DuplicateLog, LoadError> {
+            Ok((holder, directories[holder].log_directory.read_contents(&name)?))
         };
-        let found: Vec<Found> = holders.into_iter().map(look).collect::<Result<_, _>>()?;
+        let found: Vec<DuplicateLog> = holders.into_iter().map(inspect).collect::<Result<_, _>>()?;
         let Some(kept) = choose(directories, &found, known(&name)) else {
             let path = directories[found[1].0].log_directory.path().join(name.to_string());
             return Err(LoadError::DuplicateLog { path });
         };
         for (holder, contents) in found.into_iter().filter(|(holder, _)| *holder != kept) {
             let log_directory = &directories[holder].log_directory;
-            let path = log_directory.set_aside_unopened(&name, &unique())?;
+            let path = log_directory.mark_unopened_stray(&name, &unique())?;
             listings[holder].partitions.retain(|listed| *listed != name);
             if contents.has_records {
                 let kept = directories[kept].log_directory.path().display();
@@ -61,13 +61,13 @@ pub(in crate::replica_manager) fn settle(
 /// be current.
 fn choose(
     directories: &[OpenDirectory],
-    found: &[Found],
+    found: &[DuplicateLog],
     known: Option<KnownReplica>,
 ) -> Option<usize> {
-    let is_of_topic = |contents: &LogContents| {
+    let belongs_to_topic = |contents: &LogContents| {
         contents.topic_id.is_none_or(|id| known.is_none_or(|known| known.topic_id == id))
     };
-    let has_records = |(_, contents): &&Found| contents.has_records && is_of_topic(contents);
+    let has_records = |(_, contents): &&DuplicateLog| contents.has_records && belongs_to_topic(contents);
     let with_records: Vec<usize> = found.iter().filter(has_records).map(|found| found.0).collect();
     let is_named =
         |holder: &usize| known.is_some_and(|known| known.directory == directories[*holder].id);

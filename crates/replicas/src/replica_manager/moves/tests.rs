@@ -13,7 +13,7 @@ use ottla_world::memory::{ManualClock, MemoryDisk};
 use ottla_world::{Disk, OpenMode};
 
 use crate::fixture::{BROKER, Fixture, START_MS, append, batch, batch_with, config};
-use crate::partition::Copied;
+use crate::partition::CopyOutcome;
 use crate::replica_manager::Copiers;
 
 /// Two directories and a topic `t` in `/a` with a few records.
@@ -32,7 +32,7 @@ fn name() -> TopicPartition {
     TopicPartition::new("t", 0)
 }
 
-fn ask(fixture: &Fixture, path: &str) -> Result<(), ErrorCode> {
+fn request_move(fixture: &Fixture, path: &str) -> Result<(), ErrorCode> {
     fixture.partitions().move_to(&name(), path, &fixture.image, START_MS)
 }
 
@@ -75,7 +75,7 @@ async fn moved_logs_keep_their_offsets_and_report_their_directory() {
     let before = partition.log_offsets().expect("online");
     let assignments = fixture.partitions().next_assignments().expect("a new log");
     fixture.partitions().assignments_accepted(&assignments);
-    assert_eq!(ask(&fixture, "/b"), Ok(()));
+    assert_eq!(request_move(&fixture, "/b"), Ok(()));
     assert_eq!(
         partition.future_usage().map(|copy| (copy.directory, copy.offset_lag)),
         Some((1, 3))
@@ -83,8 +83,8 @@ async fn moved_logs_keep_their_offsets_and_report_their_directory() {
     copy(&fixture);
     assert_eq!(partition.directory(), 1);
     assert_eq!(partition.log_offsets().expect("online"), before);
-    assert_eq!(fixture.folders("/b"), ["t-0"]);
-    let left = fixture.folders("/a");
+    assert_eq!(fixture.subdirectories("/b"), ["t-0"]);
+    let left = fixture.subdirectories("/a");
     assert!(left.len() == 1 && left[0].ends_with("-delete"), "{left:?}");
     let assignments = fixture.partitions().next_assignments().expect("it lies elsewhere");
     assert_eq!(assignments[0].id, fixture.partitions().directory_ids()[1]);
@@ -111,7 +111,7 @@ async fn records_that_waited_for_a_sync_are_committed_by_the_move() {
     let appended =
         partition.with_log(|log| log.append_as_follower(record, LeaderEpoch(i32::MAX), START_MS));
     appended.expect("open").expect("appended");
-    assert_eq!(ask(&fixture, "/b"), Ok(()));
+    assert_eq!(request_move(&fixture, "/b"), Ok(()));
     copy(&fixture);
     assert_eq!(partition.log_offsets().expect("online").high_watermark, 4);
 }
@@ -120,11 +120,11 @@ async fn records_that_waited_for_a_sync_are_committed_by_the_move() {
 async fn copies_are_truncated_with_their_log() {
     let mut fixture = fixture();
     let partition = fixture.partition("t", 0);
-    assert_eq!(ask(&fixture, "/b"), Ok(()));
-    partition.copy_some(1 << 20, START_MS).expect("copied");
+    assert_eq!(request_move(&fixture, "/b"), Ok(()));
+    partition.copy_chunk(1 << 20, START_MS).expect("copied");
     // Truncate the log as a follower of a new leader would.
     partition.with_log(|log| log.truncate_to(1, START_MS)).expect("open").expect("cut");
-    fixture.lead_elsewhere(partition.topic_id(), BROKER);
+    fixture.move_leadership(partition.topic_id(), BROKER);
     for value in ["other", "records", "altogether"] {
         partition.append(batch(&[value]), append(1)).expect("appended");
     }
@@ -142,10 +142,10 @@ async fn move_starts_the_current_epoch_only_on_the_leader() {
         let mut fixture = fixture();
         let partition = fixture.partition("t", 0);
         let written_epoch = partition.leader().1;
-        fixture.lead_elsewhere(partition.topic_id(), leader);
+        fixture.move_leadership(partition.topic_id(), leader);
         let current_epoch = partition.leader().1;
         assert!(current_epoch > written_epoch);
-        assert_eq!(ask(&fixture, "/b"), Ok(()));
+        assert_eq!(request_move(&fixture, "/b"), Ok(()));
         copy(&fixture);
         assert_eq!(partition.directory(), 1);
         if leader == BROKER {
@@ -168,8 +168,8 @@ async fn deleted_records_do_not_come_back_from_a_copy_with_older_segments() {
     }
     assert_eq!(partition.with_log(|log| log.segment_count()), Some(2));
     partition.flush(START_MS);
-    assert_eq!(ask(&fixture, "/b"), Ok(()));
-    while partition.copy_some(1 << 20, START_MS).expect("copied") != Copied::CaughtUp {}
+    assert_eq!(request_move(&fixture, "/b"), Ok(()));
+    while partition.copy_chunk(1 << 20, START_MS).expect("copied") != CopyOutcome::CaughtUp {}
     partition.delete_records(4).expect("below the high watermark");
     fixture.partitions().run_retention(START_MS);
     assert_eq!(partition.with_log(|log| log.segment_count()), Some(1));
@@ -190,18 +190,18 @@ async fn impossible_moves_get_kafkas_error_codes() {
     let mut fixture = fixture();
     let unknown = TopicPartition::new("u", 0);
     let image = Arc::clone(&fixture.image);
-    let ask_for = |name: &TopicPartition, path: &str| {
+    let request_move_of = |name: &TopicPartition, path: &str| {
         fixture.partitions().move_to(name, path, &image, START_MS)
     };
-    assert_eq!(ask_for(&name(), "/c"), Err(ErrorCode::LogDirNotFound));
-    assert_eq!(ask_for(&unknown, "/b"), Err(ErrorCode::UnknownTopicOrPartition));
+    assert_eq!(request_move_of(&name(), "/c"), Err(ErrorCode::LogDirNotFound));
+    assert_eq!(request_move_of(&unknown, "/b"), Err(ErrorCode::UnknownTopicOrPartition));
     let long = TopicPartition::new("l".repeat(249), 0);
-    assert_eq!(ask_for(&long, "/c"), Err(ErrorCode::InvalidTopicException));
+    assert_eq!(request_move_of(&long, "/c"), Err(ErrorCode::InvalidTopicException));
     fixture.partitions().cordon(&["/b".to_owned()]);
-    assert_eq!(ask_for(&name(), "/b"), Err(ErrorCode::InvalidReplicaAssignment));
+    assert_eq!(request_move_of(&name(), "/b"), Err(ErrorCode::InvalidReplicaAssignment));
     fixture.partitions().cordon(&[]);
     // The directory is used once the log is created.
-    assert_eq!(ask_for(&unknown, "/a"), Err(ErrorCode::UnknownTopicOrPartition));
+    assert_eq!(request_move_of(&unknown, "/a"), Err(ErrorCode::UnknownTopicOrPartition));
     fixture.create("u", 1, &[]);
     assert_eq!(fixture.partition("u", 0).directory(), 0);
     fixture.partitions().take_offline(1);
@@ -211,8 +211,8 @@ async fn impossible_moves_get_kafkas_error_codes() {
         cause: std::io::Error::from_raw_os_error(5),
     };
     fixture.partitions().states.report(1, &error);
-    assert_eq!(ask(&fixture, "/b"), Err(ErrorCode::KafkaStorageError));
-    assert_eq!(ask(&fixture, "/a"), Ok(()), "where it is");
+    assert_eq!(request_move(&fixture, "/b"), Err(ErrorCode::KafkaStorageError));
+    assert_eq!(request_move(&fixture, "/a"), Ok(()), "where it is");
 }
 
 /// A crash between the two renames that end a move leaves the log in both directories.
@@ -225,7 +225,7 @@ async fn duplicate_logs_are_resolved_by_the_metadata() {
     let after = restarted(before, known);
     assert_eq!(after.partition("t", 0).directory(), 0);
     assert_eq!(after.partition("t", 0).log_offsets().expect("online").log_end, 3);
-    let left = after.folders("/b");
+    let left = after.subdirectories("/b");
     assert!(left.len() == 1 && left[0].ends_with("-stray"), "{left:?}");
 }
 
@@ -240,7 +240,7 @@ async fn log_with_records_replaces_an_empty_one() {
         let after = restarted(before, known);
         assert_eq!(after.partition("t", 0).directory(), 0);
         assert_eq!(after.partition("t", 0).log_offsets().expect("online").log_end, 3);
-        assert!(after.folders("/b").is_empty(), "{:?}", after.folders("/b"));
+        assert!(after.subdirectories("/b").is_empty(), "{:?}", after.subdirectories("/b"));
     }
 }
 
@@ -265,10 +265,10 @@ async fn preallocated_log_is_considered_empty() {
 #[tokio::test]
 async fn corrupt_future_logs_are_recreated() {
     let before = fixture();
-    assert_eq!(ask(&before, "/b"), Ok(()));
-    before.partition("t", 0).copy_some(1 << 20, START_MS).expect("copied");
-    let folder = before.folders("/b").pop().expect("a copy");
-    let path = Path::new("/b").join(folder).join("00000000000000000000.log");
+    assert_eq!(request_move(&before, "/b"), Ok(()));
+    before.partition("t", 0).copy_chunk(1 << 20, START_MS).expect("copied");
+    let directory = before.subdirectories("/b").pop().expect("a copy");
+    let path = Path::new("/b").join(directory).join("00000000000000000000.log");
     let segment = before.disk.open(&path, OpenMode::Write).expect("a segment");
     // The checksum of a batch does not cover its offset.
     let offset = (1_i64 << 40).to_be_bytes();
@@ -280,7 +280,7 @@ async fn corrupt_future_logs_are_recreated() {
     copy(&after);
     assert_eq!(after.partition("t", 0).directory(), 1);
     assert_eq!(after.partition("t", 0).log_offsets().expect("online").log_end, 3);
-    assert_eq!(after.folders("/b"), ["t-0"]);
+    assert_eq!(after.subdirectories("/b"), ["t-0"]);
     after.partitions().shutdown(BrokerEpoch(7), START_MS);
     let last = restarted(after, known);
     assert_eq!(
@@ -291,11 +291,11 @@ async fn corrupt_future_logs_are_recreated() {
 }
 
 /// Copies the only segment of `t-0` into another directory.
-fn copy_to(fixture: &Fixture, folder: &str) {
-    fixture.disk.create_dir_all(Path::new(folder)).expect("a free name");
+fn copy_to(fixture: &Fixture, directory: &str) {
+    fixture.disk.create_dir_all(Path::new(directory)).expect("a free name");
     let segment = "00000000000000000000.log";
     let from = Path::new("/a/t-0").join(segment);
     let records = ottla_world::disk::read_file(&fixture.disk, &from, 10_000).expect("a segment");
-    let to = Path::new(folder).join(segment);
+    let to = Path::new(directory).join(segment);
     ottla_world::disk::replace_file(&fixture.disk, &to, &records).expect("written");
 }

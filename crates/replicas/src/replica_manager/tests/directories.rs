@@ -30,10 +30,10 @@ fn directories(fixture: &Fixture, topic: &str, count: i32) -> Vec<usize> {
 #[tokio::test]
 async fn new_logs_go_to_the_directory_with_the_fewest_and_are_reported() {
     let mut fixture = fixture(&["/a", "/b", "/c"]);
-    let news = fixture.partitions().directory_events().expect("taken for the first time");
+    let events = fixture.partitions().directory_events().expect("taken for the first time");
     let id = fixture.create("t", 5, &[]);
     assert_eq!(directories(&fixture, "t", 5), [0, 1, 2, 0, 1]);
-    assert_eq!(news.try_iter().collect::<Vec<_>>(), [DirectoryEvent::Assignments], "sent once");
+    assert_eq!(events.try_iter().collect::<Vec<_>>(), [DirectoryEvent::Assignments], "sent once");
     let assignments = fixture.partitions().next_assignments().expect("three directories");
     let reported: Vec<(Uuid, Uuid, usize)> = assignments
         .iter()
@@ -61,14 +61,14 @@ async fn placement_by_bytes_prefers_the_most_free_space() {
     for (path, capacity_bytes) in [("/a", little), ("/b", much), ("/c", little)] {
         room(path, capacity_bytes);
     }
-    let places = Directories {
+    let layout = Directories {
         directories: &["/a", "/b", "/c"],
         placement: Placement::Bytes,
         ..Directories::default()
     };
     let clock = Arc::new(ManualClock::new(START_MS));
     let mut fixture =
-        Fixture::with_directories(disk.clone(), clock, places, MetadataImage::empty());
+        Fixture::with_directories(disk.clone(), clock, layout, MetadataImage::empty());
     fixture.create("t", 3, &[]);
     assert_eq!(directories(&fixture, "t", 3), [1, 1, 1]);
     // With equal free space, the directory with the fewest logs is chosen. Cordoned directories are
@@ -90,10 +90,10 @@ async fn failed_directories_take_only_their_own_partitions_offline() {
     fixture.create("t", 4, &[]);
     let waiting = fixture.partition("t", 1);
     let partitions = fixture.partitions();
-    let news = partitions.directory_events().expect("taken for the first time");
+    let events = partitions.directory_events().expect("taken for the first time");
     waiting.report(&broken());
     waiting.report(&broken());
-    assert!(news.try_iter().any(|news| news == DirectoryEvent::Failed(1)));
+    assert!(events.try_iter().any(|events| events == DirectoryEvent::Failed(1)));
     assert_eq!(partitions.take_offline(1), 2);
     for (index, expected) in [(0, true), (1, false), (2, true), (3, false)] {
         let found = partitions.find("t", index, &fixture.image);
@@ -123,8 +123,8 @@ async fn logs_that_may_be_in_an_offline_directory_are_not_recreated() {
     let Fixture { disk, clock, image, broker, .. } = before;
     drop(broker);
     let image = Arc::unwrap_or_clone(image);
-    let places = Directories { directories: &["/a"], absent: &["/b"], ..Directories::default() };
-    let after = Fixture::with_directories(disk, clock, places, image);
+    let layout = Directories { directories: &["/a"], absent: &["/b"], ..Directories::default() };
+    let after = Fixture::with_directories(disk, clock, layout, image);
     let partitions = after.partitions();
     assert!(partitions.find("t", 0, &after.image).is_ok());
     assert_eq!(partitions.find("t", 1, &after.image).err(), Some(ErrorCode::KafkaStorageError));
@@ -144,8 +144,8 @@ async fn broker_without_a_directory_or_a_log_claims_no_clean_shutdown() {
     drop(before);
     let epoch = |directories: &[&str], absent: &[&str]| {
         let clock = Arc::new(ManualClock::new(START_MS));
-        let places = Directories { directories, absent, ..Directories::default() };
-        let fixture = Fixture::built_on(disk.clone(), clock, places, image.clone());
+        let layout = Directories { directories, absent, ..Directories::default() };
+        let fixture = Fixture::built_on(disk.clone(), clock, layout, image.clone());
         fixture.load();
         let epoch = fixture.partitions().previous_epoch(&image);
         fixture.partitions().shutdown(BrokerEpoch(7), START_MS);
@@ -181,7 +181,7 @@ async fn replica_whose_directory_comes_back_is_reported_with_it() {
         let clock = Arc::new(ManualClock::new(START_MS));
         let fixture = Fixture::on(disk.clone(), clock, paths, image.clone());
         let reported = fixture.partitions().next_assignments().unwrap_or_default();
-        let of_lost: Vec<Uuid> = reported
+        let lost_directories: Vec<Uuid> = reported
             .into_iter()
             .filter(|directory| {
                 directory.topics[0]
@@ -193,7 +193,7 @@ async fn replica_whose_directory_comes_back_is_reported_with_it() {
             .collect();
         let end = fixture.partition("t", 1).log_offsets().expect("online").log_end;
         fixture.partitions().shutdown(BrokerEpoch(1), START_MS);
-        (of_lost, end)
+        (lost_directories, end)
     };
     assert_eq!(reported(&["/a"]), (vec![], 0), "it stays lost");
     assert_eq!(reported(&["/a", "/b"]), (vec![Uuid::from_halves(0xd1, 1)], 1));

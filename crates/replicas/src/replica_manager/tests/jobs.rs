@@ -73,7 +73,7 @@ async fn failed_retention_and_removal_are_listed() {
     fixture.create("a", 1, &[("retention.ms", "1000")]);
     fixture.partition("a", 0).append(batch(&["x"]), append(1)).expect("appended");
     let deleted = fixture.create("b", 1, &[]);
-    fixture.disk.set_faults(Faults { name_error_one_in: 1, ..Faults::default() });
+    fixture.disk.set_faults(Faults { directory_error_one_in: 1, ..Faults::default() });
     fixture.partitions().run_retention(START_MS + 60_000);
     fixture.delete(deleted);
     assert_eq!(failing(&fixture), ["log-deletion: b-0", "log-retention: a-0"]);

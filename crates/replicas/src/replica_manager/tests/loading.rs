@@ -14,7 +14,7 @@ use ottla_world::memory::{ManualClock, MemoryDisk};
 use crate::fixture::{Directories, Fixture, START_MS, append, batch};
 
 /// The disk of a killed broker: two topics with two records each, everything checkpointed.
-fn left_behind() -> (MemoryDisk, Arc<ManualClock>, MetadataImage, [Uuid; 2]) {
+fn killed_broker_disk() -> (MemoryDisk, Arc<ManualClock>, MetadataImage, [Uuid; 2]) {
     let mut fixture = Fixture::new();
     let ids = ["a", "b"].map(|topic| fixture.create(topic, 1, &[]));
     for topic in ["a", "b"] {
@@ -31,7 +31,7 @@ fn left_behind() -> (MemoryDisk, Arc<ManualClock>, MetadataImage, [Uuid; 2]) {
     (disk, clock, image.as_ref().clone(), ids)
 }
 
-fn refusal(fixture: &Fixture, topic: &str) -> Option<ErrorCode> {
+fn error_code(fixture: &Fixture, topic: &str) -> Option<ErrorCode> {
     fixture.partitions().find(topic, 0, &fixture.image).err()
 }
 
@@ -66,10 +66,10 @@ fn removed(topic_id: Uuid) -> MetadataRecord {
 
 #[tokio::test]
 async fn partitions_have_no_leader_until_their_log_is_open() {
-    let (disk, clock, image, _) = left_behind();
+    let (disk, clock, image, _) = killed_broker_disk();
     let mut fixture = Fixture::loading_on(disk, clock, image);
-    assert_eq!(refusal(&fixture, "a"), Some(ErrorCode::NotLeaderOrFollower));
-    assert_eq!(refusal(&fixture, "missing"), Some(ErrorCode::UnknownTopicOrPartition));
+    assert_eq!(error_code(&fixture, "a"), Some(ErrorCode::NotLeaderOrFollower));
+    assert_eq!(error_code(&fixture, "missing"), Some(ErrorCode::UnknownTopicOrPartition));
     assert_eq!(fixture.partitions().offline_count(), 0, "it is not broken");
     let remaining = |fixture: &Fixture| {
         fixture.partitions().loading_progress().map(|each| each.remaining_logs).collect::<Vec<_>>()
@@ -89,7 +89,7 @@ async fn partitions_have_no_leader_until_their_log_is_open() {
 
 #[tokio::test]
 async fn unopened_logs_keep_checkpoints_and_block_the_clean_shutdown_marker() {
-    let (disk, clock, image, _) = left_behind();
+    let (disk, clock, image, _) = killed_broker_disk();
     let fixture = Fixture::loading_on(disk, clock, image);
     let expected = ["0\n2\na 0 2\nb 0 2\n"; 2];
     let log_starts = "0\n2\na 0 1\nb 0 1\n";
@@ -105,7 +105,7 @@ async fn unopened_logs_keep_checkpoints_and_block_the_clean_shutdown_marker() {
 /// The broker may shut down before its logs have been matched to the metadata.
 #[tokio::test]
 async fn unclaimed_logs_keep_their_checkpoints() {
-    let (disk, clock, image, _) = left_behind();
+    let (disk, clock, image, _) = killed_broker_disk();
     let directories = Directories { directories: &["/data"], ..Directories::default() };
     let fixture = Fixture::built_on(disk, clock, directories, image);
     let before = checkpoints(&fixture);
@@ -117,7 +117,7 @@ async fn unclaimed_logs_keep_their_checkpoints() {
 
 #[tokio::test]
 async fn checkpoints_of_closed_logs_are_final() {
-    let (disk, clock, image, _) = left_behind();
+    let (disk, clock, image, _) = killed_broker_disk();
     let fixture = Fixture::on(disk, clock, &["/data"], image);
     fixture.partitions().shutdown(BrokerEpoch(5), START_MS);
     let last = checkpoints(&fixture);
@@ -130,10 +130,10 @@ async fn checkpoints_of_closed_logs_are_final() {
 
 #[tokio::test]
 async fn logs_of_topics_deleted_while_loading_are_removed_once_open() {
-    let (disk, clock, image, [id, _]) = left_behind();
+    let (disk, clock, image, [id, _]) = killed_broker_disk();
     let mut fixture = Fixture::loading_on(disk, clock, image);
     fixture.apply([removed(id)]);
-    assert_eq!(refusal(&fixture, "a"), Some(ErrorCode::UnknownTopicOrPartition));
+    assert_eq!(error_code(&fixture, "a"), Some(ErrorCode::UnknownTopicOrPartition));
     // The name is reused immediately, and the new topic has none of the old records.
     fixture.create("a", 1, &[]);
     fixture.load();
@@ -146,8 +146,8 @@ async fn logs_of_topics_deleted_while_loading_are_removed_once_open() {
 }
 
 #[tokio::test]
-async fn logs_of_unknown_topics_are_set_aside() {
-    let (disk, clock, image, _) = left_behind();
+async fn logs_of_unknown_topics_are_marked_stray() {
+    let (disk, clock, image, _) = killed_broker_disk();
     let mut image = image;
     let [a, _] = ["a", "b"].map(|name| image.topics.by_name(name).expect("a topic").id);
     image.apply(&removed(a)).expect("a topic");
@@ -160,12 +160,12 @@ async fn logs_of_unknown_topics_are_set_aside() {
 
 #[tokio::test]
 async fn partitions_of_damaged_logs_are_offline() {
-    let (disk, clock, image, _) = left_behind();
+    let (disk, clock, image, _) = killed_broker_disk();
     damage(&disk, "/data/a-0");
     let fixture = Fixture::loading_on(disk, clock, image);
     fixture.load();
-    assert_eq!(refusal(&fixture, "a"), Some(ErrorCode::KafkaStorageError));
-    assert_eq!(refusal(&fixture, "b"), None);
+    assert_eq!(error_code(&fixture, "a"), Some(ErrorCode::KafkaStorageError));
+    assert_eq!(error_code(&fixture, "b"), None);
     assert_eq!(fixture.partitions().offline_count(), 1);
 
     // The log is not considered cleanly closed, and its deleted records stay deleted.
@@ -182,7 +182,7 @@ async fn partitions_of_damaged_logs_are_offline() {
 /// The log's files may be permanently corrupt.
 #[tokio::test]
 async fn corrupt_logs_of_deleted_topics_do_not_prevent_clean_shutdown() {
-    let (disk, clock, image, [id, _]) = left_behind();
+    let (disk, clock, image, [id, _]) = killed_broker_disk();
     damage(&disk, "/data/a-0");
     let mut fixture = Fixture::loading_on(disk, clock, image);
     fixture.load();
@@ -193,10 +193,10 @@ async fn corrupt_logs_of_deleted_topics_do_not_prevent_clean_shutdown() {
 
 #[tokio::test]
 async fn unopened_logs_of_a_failed_directory_are_offline() {
-    let (disk, clock, image, _) = left_behind();
+    let (disk, clock, image, _) = killed_broker_disk();
     let fixture = Fixture::loading_on(disk, clock, image);
     assert_eq!(fixture.partitions().take_offline(0), 2);
     fixture.load();
-    assert_eq!(refusal(&fixture, "a"), Some(ErrorCode::KafkaStorageError));
+    assert_eq!(error_code(&fixture, "a"), Some(ErrorCode::KafkaStorageError));
     assert_eq!(fixture.partitions().offline_count(), 2);
 }

@@ -86,6 +86,6 @@ async fn log_of_an_earlier_topic_does_not_stand_in_for_a_lost_one() {
 async fn leaderless_partitions_of_other_brokers_are_not_lost() {
     let (mut fixture, _) = running();
     let theirs = fixture.create_replicated("theirs", 1, &[], &[2, 3], &[2]);
-    fixture.lead_elsewhere(theirs, ottla_metadata::NO_LEADER.0);
+    fixture.move_leadership(theirs, ottla_metadata::NO_LEADER.0);
     assert!(lost_without(fixture, &[]).is_empty());
 }

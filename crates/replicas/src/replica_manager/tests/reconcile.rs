@@ -17,7 +17,7 @@ use crate::fixture::{BROKER, Fixture, START_MS, append, batch, config};
 async fn topics_are_created_grown_and_deleted() {
     let mut fixture = Fixture::new();
     let id = fixture.create("a", 2, &[]);
-    assert_eq!(fixture.folders("/data"), ["a-0", "a-1"]);
+    assert_eq!(fixture.subdirectories("/data"), ["a-0", "a-1"]);
     assert!(fixture.partition("a", 1).is_leader());
     assert_eq!(
         fixture.partitions().topic_by_id(id).map(|topic| topic.name.to_string()),
@@ -42,17 +42,17 @@ async fn topics_are_created_grown_and_deleted() {
         held.append(batch(&["x"]), append(1)).map_err(|failure| failure.code),
         Err(ErrorCode::NotLeaderOrFollower)
     );
-    let left = fixture.folders("/data");
+    let left = fixture.subdirectories("/data");
     assert!(left.len() == 3 && left.iter().all(|name| name.ends_with("-delete")), "{left:?}");
     // The name can be reused immediately, and the files are removed a minute later.
     fixture.create("a", 1, &[]);
     fixture.clock.advance(Duration::from_secs(61));
     fixture.partitions().remove_deleted(fixture.clock.now_ms());
-    assert_eq!(fixture.folders("/data"), ["a-0"]);
+    assert_eq!(fixture.subdirectories("/data"), ["a-0"]);
 }
 
 #[tokio::test]
-async fn replicas_are_deleted_when_others_have_taken_their_place() {
+async fn reassigned_replicas_are_deleted() {
     let mut fixture = Fixture::new();
     let topic_id = fixture.create_replicated("a", 1, &[], &[BROKER, 2], &[BROKER, 2]);
     let change = PartitionChangeRecord {
@@ -65,12 +65,12 @@ async fn replicas_are_deleted_when_others_have_taken_their_place() {
     };
     fixture.apply([MetadataRecord::PartitionChange(change)]);
     assert!(fixture.partitions().get("a", 0).is_none());
-    let left = fixture.folders("/data");
+    let left = fixture.subdirectories("/data");
     assert!(left.len() == 1 && left[0].ends_with("-delete"), "{left:?}");
 }
 
 #[tokio::test]
-async fn topic_created_again_while_the_broker_was_away_is_another_one() {
+async fn topic_recreated_during_downtime_gets_a_new_log() {
     let mut fixture = Fixture::new();
     fixture.create("a", 1, &[]);
     fixture.partition("a", 0).append(batch(&["old"]), append(1)).expect("leads");
@@ -84,7 +84,7 @@ async fn topic_created_again_while_the_broker_was_away_is_another_one() {
     let fixture = Fixture::on(disk, clock, &["/data"], others.image.as_ref().clone());
     assert_eq!(fixture.partition("a", 0).log_offsets().expect("open").log_end, 0);
     // The old log is set aside: only an operator knows that nobody needs it.
-    assert_eq!(fixture.folders("/data").len(), 3, "{:?}", fixture.folders("/data"));
+    assert_eq!(fixture.subdirectories("/data").len(), 3, "{:?}", fixture.subdirectories("/data"));
 }
 
 #[tokio::test]
@@ -111,8 +111,8 @@ async fn changed_configurations_reach_the_partitions() {
     fixture.create("a", 1, &[("max.message.bytes", "100")]);
     let partition = fixture.partition("a", 0);
     let long = "x".repeat(200);
-    let refused = partition.append(batch(&[&long]), append(1)).map_err(|failure| failure.code);
-    assert_eq!(refused.err(), Some(ErrorCode::MessageTooLarge));
+    let rejected = partition.append(batch(&[&long]), append(1)).map_err(|failure| failure.code);
+    assert_eq!(rejected.err(), Some(ErrorCode::MessageTooLarge));
     fixture.apply([config("a", "max.message.bytes", Some("1000"))]);
     assert!(partition.append(batch(&[&long]), append(1)).is_ok());
     fixture.apply([config("a", "max.message.bytes", None)]);
@@ -136,7 +136,7 @@ async fn records_and_offsets_survive_a_clean_restart() {
     let fixture = Fixture::on(disk, clock, &["/data"], image);
     let offsets = fixture.partition("a", 0).log_offsets().expect("online");
     assert_eq!((offsets.high_watermark, offsets.log_end), (2, 2));
-    let left = fixture.folders("/data");
+    let left = fixture.subdirectories("/data");
     assert!(left.iter().any(|name| name == "a-0"), "{left:?}");
     assert!(!left.iter().any(|name| name == "gone-0"), "{left:?}");
     // No metadata record deleted the topic, so the log is set aside.
@@ -145,7 +145,7 @@ async fn records_and_offsets_survive_a_clean_restart() {
     drop(broker);
     let fixture = Fixture::on(disk, clock, &["/data"], image.as_ref().clone());
     fixture.partitions().remove_deleted(START_MS + 60_000);
-    let left = fixture.folders("/data");
+    let left = fixture.subdirectories("/data");
     assert!(left.iter().any(|name| name.starts_with("gone-0.") && name.ends_with("-stray")));
     assert_eq!(left.len(), 2, "{left:?}");
 }
@@ -183,7 +183,7 @@ async fn failed_writes_take_the_partition_offline() {
 }
 
 #[tokio::test]
-async fn full_disks_stop_appends_until_there_is_room() {
+async fn full_disks_stop_appends_until_there_is_space() {
     let mut fixture = Fixture::new();
     let small = [("segment.bytes", "100"), ("segment.index.bytes", "48")];
     fixture.create("a", 1, &small);
@@ -219,7 +219,7 @@ fn fill(fixture: &Fixture) {
 }
 
 #[tokio::test]
-async fn logs_are_created_once_the_disk_has_room() {
+async fn logs_are_created_once_the_disk_has_space() {
     let mut fixture = Fixture::new();
     fixture.create("a", 1, &[]);
     fill(&fixture);
@@ -244,8 +244,8 @@ async fn new_logs_go_to_the_directory_with_the_fewest() {
     let mut fixture = Fixture::on(disk, clock, &["/one", "/two"], MetadataImage::empty());
     fixture.create("a", 3, &[]);
     fixture.create("b", 1, &[]);
-    let one = fixture.folders("/one");
-    let two = fixture.folders("/two");
+    let one = fixture.subdirectories("/one");
+    let two = fixture.subdirectories("/two");
     assert_eq!((one.len(), two.len()), (2, 2), "{one:?} {two:?}");
 }
 
@@ -276,7 +276,7 @@ async fn log_start_offsets_within_a_segment_are_checkpointed() {
 }
 
 #[tokio::test]
-async fn silent_producers_expire() {
+async fn idle_producers_expire() {
     let mut fixture = Fixture::new();
     fixture.create("a", 1, &[]);
     let options = ottla_wire::records::BatchOptions {

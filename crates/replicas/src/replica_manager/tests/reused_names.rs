@@ -13,7 +13,7 @@ use ottla_world::disk::replace_file;
 use ottla_world::memory::{ManualClock, MemoryDisk};
 
 use crate::fixture::{BROKER, Fixture, START_MS, append, batch};
-use crate::partition::Copied;
+use crate::partition::CopyOutcome;
 
 const CHECKPOINTS: [&str; 4] = [
     "log-start-offset-checkpoint",
@@ -120,7 +120,7 @@ async fn offline_replica_reassigned_away_and_back_is_created_again() {
     let mut fixture = restarted(fixture, &["/a"], None);
     assert_eq!(fixture.partitions().offline_count(), 1);
     reassign(&mut fixture, id, 2);
-    assert!(fixture.folders("/a").iter().all(|name| name.ends_with("-delete")));
+    assert!(fixture.subdirectories("/a").iter().all(|name| name.ends_with("-delete")));
     reassign(&mut fixture, id, BROKER);
     fixture.partitions().checkpoint_log_starts();
     assert_new_record_survives_a_kill(fixture);
@@ -128,7 +128,7 @@ async fn offline_replica_reassigned_away_and_back_is_created_again() {
 
 /// After a clean shutdown the damaged log cannot be opened. After a crash it opens without a topic id.
 #[tokio::test]
-async fn log_with_a_damaged_topic_id_is_not_given_to_a_later_topic() {
+async fn log_with_a_corrupt_topic_id_is_not_adopted_by_a_later_topic() {
     for is_clean in [true, false] {
         let (fixture, _) = with_old_topic(&["/a"]);
         if is_clean {
@@ -136,7 +136,7 @@ async fn log_with_a_damaged_topic_id_is_not_given_to_a_later_topic() {
         }
         damage_topic_id(&fixture);
         let fixture = restarted(fixture, &["/a"], Some(recreated_image()));
-        assert!(fixture.folders("/a").iter().any(|name| name.ends_with("-stray")), "{is_clean}");
+        assert!(fixture.subdirectories("/a").iter().any(|name| name.ends_with("-stray")), "{is_clean}");
         assert_new_record_survives_a_kill(fixture);
     }
 }
@@ -181,7 +181,7 @@ async fn copy_of_a_topic_that_was_recreated_while_the_broker_was_down_is_removed
         .partitions()
         .move_to(&partition.name(), "/b", &fixture.image, START_MS)
         .expect("a move");
-    while partition.copy_some(1 << 20, START_MS).expect("copied") != Copied::CaughtUp {}
+    while partition.copy_chunk(1 << 20, START_MS).expect("copied") != CopyOutcome::CaughtUp {}
     let mut image = recreated_image();
     let change = PartitionChangeRecord {
         topic_id: image.topics.id_of("t").expect("a topic"),
@@ -193,7 +193,7 @@ async fn copy_of_a_topic_that_was_recreated_while_the_broker_was_down_is_removed
     let fixture = restarted(fixture, &["/a", "/b"], Some(image));
     assert_eq!(offsets(&fixture), (0, 0));
     fixture.partitions().remove_deleted(START_MS);
-    assert_eq!(fixture.folders("/b"), ["t-0"]);
+    assert_eq!(fixture.subdirectories("/b"), ["t-0"]);
 }
 
 #[tokio::test]

@@ -43,8 +43,8 @@ impl AssertionSigner {
         claims.extend(part("payload"));
         let now_s = now_ms / 1000;
         claims.insert("iat".to_owned(), now_s.into());
-        claims.insert("exp".to_owned(), (now_s + self.life_s).into());
-        claims.insert("nbf".to_owned(), (now_s - self.early_s).into());
+        claims.insert("exp".to_owned(), (now_s + self.lifetime_s).into());
+        claims.insert("nbf".to_owned(), (now_s - self.not_before_skew_s).into());
         if self.has_id {
             claims.insert("jti".to_owned(), id.into());
         }
@@ -64,23 +64,23 @@ impl AssertionSigner {
         message: &[u8],
         random: &dyn randomness::SecureRandom,
     ) -> Result<Vec<u8>, JaasError> {
-        let refused = |reason: &dyn fmt::Display| {
+        let invalid = |reason: &dyn fmt::Display| {
             JaasError(format!("the private key in {} can't sign: {reason}", self.key_file))
         };
         if self.passphrase.is_none() && key.contains("ENCRYPTED") {
-            return Err(refused(&format_args!("it is encrypted; hint: set {PASSPHRASE}")));
+            return Err(invalid(&format_args!("it is encrypted; hint: set {PASSPHRASE}")));
         }
-        let key = private_key(key, self.passphrase.as_deref()).map_err(|error| refused(&error))?;
+        let key = private_key(key, self.passphrase.as_deref()).map_err(|error| invalid(&error))?;
         if self.is_elliptic {
             let algorithm = &ECDSA_P256_SHA256_FIXED_SIGNING;
             let pair = EcdsaKeyPair::from_pkcs8(algorithm, &key.0, random);
-            let signature = pair.map_err(|error| refused(&error))?.sign(random, message);
-            return Ok(signature.map_err(|error| refused(&error))?.as_ref().to_vec());
+            let signature = pair.map_err(|error| invalid(&error))?.sign(random, message);
+            return Ok(signature.map_err(|error| invalid(&error))?.as_ref().to_vec());
         }
-        let pair = RsaKeyPair::from_pkcs8(&key.0).map_err(|error| refused(&error))?;
+        let pair = RsaKeyPair::from_pkcs8(&key.0).map_err(|error| invalid(&error))?;
         let mut signature = vec![0; pair.public().modulus_len()];
         let signed = pair.sign(&RSA_PKCS1_SHA256, random, message, &mut signature);
-        signed.map_err(|error| refused(&error))?;
+        signed.map_err(|error| invalid(&error))?;
         Ok(signature)
     }
 }

@@ -57,7 +57,7 @@ enum WindowKind {
 
 impl Format {
     /// The format that a stream or table declares for its keys, if it has key columns.
-    pub fn of_keys(source: &Source) -> Option<Self> {
+    pub fn for_keys(source: &Source) -> Option<Self> {
         let window = source.format.window.map(|window| match window {
             KeyWindow::Session => WindowKind::Session,
             KeyWindow::Hopping(_) => WindowKind::Hopping,
@@ -68,7 +68,7 @@ impl Format {
     }
 
     /// The format that a stream or table declares for its values.
-    pub fn of_values(source: &Source) -> Option<Self> {
+    pub fn for_values(source: &Source) -> Option<Self> {
         let encoding = Encoding::declared(source.format.value.kind, source.value().next()?)?;
         Some(Self { encoding, window: None })
     }
@@ -88,15 +88,15 @@ impl Format {
     }
 
     /// Formats a key or value, or returns `None` if the data is not in this format.
-    pub fn show(self, data: Data<'_>) -> Option<String> {
-        let Some(window) = self.window else { return self.encoding.show(data) };
+    pub fn render(self, data: Data<'_>) -> Option<String> {
+        let Some(window) = self.window else { return self.encoding.render(data) };
         let (rest, start) = split_time(data.bytes)?;
         // Only the key of a session contains the end of its window.
         let (bytes, end) = match window {
             WindowKind::Session => split_time(rest).map(|(key, end)| (key, end.to_string()))?,
             _ => (rest, "-".to_owned()),
         };
-        let key = self.encoding.show(Data { bytes, ..data })?;
+        let key = self.encoding.render(Data { bytes, ..data })?;
         Some(format!("[{key}@{start}/{end}]"))
     }
 
@@ -153,7 +153,7 @@ impl Encoding {
     fn registered(data: Data<'_>) -> Option<Self> {
         let schema = match Framed::read(data.id_header, data.bytes)?.id {
             SchemaId::Id(id) => data.schemas.by_id(id.cast_unsigned())?,
-            SchemaId::Guid(guid) => data.schemas.ask_by_guid(guid).ok()??,
+            SchemaId::Guid(guid) => data.schemas.try_by_guid(guid).ok()??,
         };
         Some(match schema.kind {
             SchemaType::Avro => Self::Avro,
@@ -177,7 +177,7 @@ impl Encoding {
         }
     }
 
-    fn show(self, data: Data<'_>) -> Option<String> {
+    fn render(self, data: Data<'_>) -> Option<String> {
         let bytes = data.bytes;
         let framed = || Framed::read(data.id_header, bytes);
         let decoded = |value: Result<Datum, String>| match value {

@@ -7,11 +7,11 @@ use std::time::Duration;
 use ottla_client::admin::IsolationLevel;
 use ottla_client::consumer::OffsetReset;
 use ottla_client::{Consumer, ConsumerConfig, ConsumerRecord, Error, TopicPartition};
-use ottla_sql::engine::{ClientQuery, ReadTopic};
+use ottla_sql::engine::{ClientQuery, InputTopic};
 use ottla_streams::topology::PartitionCounts;
 use tokio::time::Instant;
 
-use crate::error::{BAD_REQUEST, Refusal};
+use crate::error::{BAD_REQUEST, ApiError};
 use crate::select::partitions_of;
 use crate::server::Server;
 
@@ -53,9 +53,9 @@ impl Inputs {
         server: &Server,
         query: &ClientQuery,
         is_bounded: bool,
-    ) -> Result<Self, Refusal> {
+    ) -> Result<Self, ApiError> {
         let setting = |key| {
-            query.config.number(key).map_err(|error| Refusal::new(BAD_REQUEST, error.message()))
+            query.config.number(key).map_err(|error| ApiError::new(BAD_REQUEST, error.message()))
         };
         let buffered_max = setting("buffered.records.per.partition")?.unwrap_or(BUFFERED_RECORDS);
         let idle_ms = u64::try_from(setting("max.task.idle.ms")?.unwrap_or(0)).ok();
@@ -103,12 +103,12 @@ impl Inputs {
     /// Adds the partitions of a topic, and returns their start offsets.
     async fn add_topic(
         &mut self,
-        topic: &ReadTopic,
-    ) -> Result<BTreeMap<TopicPartition, i64>, Refusal> {
+        topic: &InputTopic,
+    ) -> Result<BTreeMap<TopicPartition, i64>, ApiError> {
         let partitions = partitions_of(self.consumer.cluster(), &topic.name).await?;
         if partitions.is_empty() {
             let message = format!("Topic '{}' does not exist.", topic.name);
-            return Err(Refusal::new(BAD_REQUEST, message));
+            return Err(ApiError::new(BAD_REQUEST, message));
         }
         let ends = self.consumer.end_offsets(&partitions).await?;
         let starts = if topic.is_from_beginning {
@@ -147,7 +147,7 @@ impl Inputs {
             return Ok(false);
         }
         let image = self.consumer.cluster().metadata();
-        let known = self.partitions.len();
+        let known_count = self.partitions.len();
         for (topic, count) in &mut self.counts {
             let current = image.topic(topic).map_or(0, |topic| topic.partitions.len());
             let current = i32::try_from(current).unwrap_or(i32::MAX);
@@ -157,7 +157,7 @@ impl Inputs {
             }
             *count = current.max(*count);
         }
-        if self.partitions.len() == known {
+        if self.partitions.len() == known_count {
             return Ok(false);
         }
         self.assign().await?;
@@ -166,7 +166,7 @@ impl Inputs {
 
     /// Updates each partition's count of unprocessed records, and pauses partitions whose buffer is
     /// full.
-    pub fn note_buffered(
+    pub fn update_buffered(
         &mut self,
         buffered: impl Fn(&TopicPartition) -> usize,
     ) -> Result<(), Error> {
@@ -183,8 +183,8 @@ impl Inputs {
                 input.empty_since.get_or_insert_with(Instant::now);
             }
             let is_finished = self.is_bounded && input.backlog_end.is_none();
-            let is_held = self.is_loading && !input.is_read_first;
-            if is_finished || is_held || buffered >= self.buffered_max {
+            let is_deferred = self.is_loading && !input.is_read_first;
+            if is_finished || is_deferred || buffered >= self.buffered_max {
                 paused.push(partition.clone());
             } else {
                 resumed.push(partition.clone());

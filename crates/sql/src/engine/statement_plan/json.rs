@@ -10,26 +10,26 @@ use crate::catalog::{KeyWindow, Source, TimestampColumn, TopicFormat};
 use crate::formats::{Format, FormatKind};
 use crate::json::{Json, map, number, object, text};
 use crate::parser::syntax::SourceKind;
-use crate::schemas::{Refusals, RegisteredSchema};
+use crate::schemas::{SchemaRestrictions, RegisteredSchema};
 use crate::time::UTC;
 use crate::types::{Column, ColumnRole, SqlType};
 
-type Outcome<T> = Result<T, String>;
+type DecodeResult<T> = Result<T, String>;
 
-fn list<T>(items: impl IntoIterator<Item = T>, one: impl Fn(T) -> Json) -> Json {
-    Json::Array(items.into_iter().map(one).collect())
+fn list<T>(items: impl IntoIterator<Item = T>, to_json: impl Fn(T) -> Json) -> Json {
+    Json::Array(items.into_iter().map(to_json).collect())
 }
 
-fn member<'j>(json: &'j Json, name: &str) -> Outcome<&'j Json> {
+fn member<'j>(json: &'j Json, name: &str) -> DecodeResult<&'j Json> {
     json.get(name).ok_or_else(|| format!("{name} is missing"))
 }
 
-fn word(json: &Json, name: &str) -> Outcome<String> {
-    let word = member(json, name)?.as_str().map(str::to_owned);
-    word.ok_or_else(|| format!("{name} is not a string"))
+fn string_member(json: &Json, name: &str) -> DecodeResult<String> {
+    let value = member(json, name)?.as_str().map(str::to_owned);
+    value.ok_or_else(|| format!("{name} is not a string"))
 }
 
-fn whole<T: TryFrom<i64>>(json: &Json, what: &str) -> Outcome<T> {
+fn integer<T: TryFrom<i64>>(json: &Json, what: &str) -> DecodeResult<T> {
     let number = json.as_i64().and_then(|number| T::try_from(number).ok());
     number.ok_or_else(|| format!("{what} is not an integer"))
 }
@@ -38,19 +38,19 @@ fn is_true(json: &Json, name: &str) -> bool {
     json.get(name) == Some(&Json::Boolean(true))
 }
 
-fn texts(json: Option<&Json>) -> Vec<String> {
+fn strings(json: Option<&Json>) -> Vec<String> {
     let elements = json.map_or(&[][..], Json::elements).iter();
     elements.filter_map(|element| element.as_str().map(str::to_owned)).collect()
 }
 
-fn text_map(json: Option<&Json>) -> BTreeMap<String, String> {
+fn string_map(json: Option<&Json>) -> BTreeMap<String, String> {
     let members = json.map_or(&[][..], Json::members).iter();
     members.filter_map(|(key, value)| Some((key.clone(), value.as_str()?.to_owned()))).collect()
 }
 
-fn number_map(json: Option<&Json>) -> Outcome<BTreeMap<String, u32>> {
+fn number_map(json: Option<&Json>) -> DecodeResult<BTreeMap<String, u32>> {
     let members = json.map_or(&[][..], Json::members).iter();
-    members.map(|(key, value)| Ok((key.clone(), whole(value, key)?))).collect()
+    members.map(|(key, value)| Ok((key.clone(), integer(value, key)?))).collect()
 }
 
 fn numbers(items: &BTreeMap<String, u32>) -> Json {
@@ -69,13 +69,13 @@ impl StatementPlan {
         add("source", self.source.as_ref().map(source_json));
         add("query", self.query.as_ref().map(query_json));
         add("schemas", Some(schemas_json(&self.schemas)).filter(|_| !self.schemas.is_empty()));
-        add("refusal", self.refusal.as_ref().map(text));
+        add("refusal", self.rejection.as_ref().map(text));
         Json::Object(members)
     }
 
     /// Parses a plan from JSON. The error explains why this release cannot read the plan.
-    pub fn from_json(json: &Json) -> Outcome<Self> {
-        let version = match whole::<u32>(member(json, "version")?, "version")? {
+    pub fn from_json(json: &Json) -> DecodeResult<Self> {
+        let version = match integer::<u32>(member(json, "version")?, "version")? {
             1 => PlanVersion::V1,
             2 => PlanVersion::V2,
             other => {
@@ -87,12 +87,12 @@ impl StatementPlan {
         };
         Ok(Self {
             version,
-            settings: text_map(json.get("settings")),
+            settings: string_map(json.get("settings")),
             zone: json.get("zone").and_then(Json::as_str).unwrap_or(UTC).to_owned(),
-            source: json.get("source").map(source_of).transpose()?,
-            query: json.get("query").map(query_of).transpose()?,
-            schemas: json.get("schemas").map(schemas_of).transpose()?.unwrap_or_default(),
-            refusal: json.get("refusal").and_then(Json::as_str).map(str::to_owned),
+            source: json.get("source").map(source_from_json).transpose()?,
+            query: json.get("query").map(query_from_json).transpose()?,
+            schemas: json.get("schemas").map(schemas_from_json).transpose()?.unwrap_or_default(),
+            rejection: json.get("refusal").and_then(Json::as_str).map(str::to_owned),
         })
     }
 }
@@ -102,16 +102,16 @@ fn query_json(query: &QueryPlan) -> Json {
         ("id", text(&query.id)),
         ("reads", list(&query.reads, text)),
         ("writes", text(&query.writes)),
-        ("numbers", numbers(&query.numbers)),
+        ("numbers", numbers(&query.node_numbers)),
     ])
 }
 
-fn query_of(json: &Json) -> Outcome<QueryPlan> {
+fn query_from_json(json: &Json) -> DecodeResult<QueryPlan> {
     Ok(QueryPlan {
-        id: word(json, "id")?,
-        reads: texts(json.get("reads")),
-        writes: word(json, "writes")?,
-        numbers: number_map(json.get("numbers"))?,
+        id: string_member(json, "id")?,
+        reads: strings(json.get("reads")),
+        writes: string_member(json, "writes")?,
+        node_numbers: number_map(json.get("numbers"))?,
     })
 }
 
@@ -126,7 +126,7 @@ fn schemas_json(schemas: &PlannedSchemas) -> Json {
             ("schema", text(&schema.text)),
             ("dependencies", list(&schema.dependencies, dependency)),
         ]);
-        let Refusals { writes, reads } = &schema.refusals;
+        let SchemaRestrictions { writes, reads } = &schema.restrictions;
         for (name, reason) in [("refusesWrites", writes), ("refusesReads", reads)] {
             if let (Json::Object(members), Some(reason)) = (&mut json, reason) {
                 members.push((name.to_owned(), text(reason)));
@@ -140,23 +140,23 @@ fn schemas_json(schemas: &PlannedSchemas) -> Json {
     ])
 }
 
-fn schemas_of(json: &Json) -> Outcome<PlannedSchemas> {
+fn schemas_from_json(json: &Json) -> DecodeResult<PlannedSchemas> {
     let dependency = |json: &Json| {
-        Ok::<_, String>(Dependency { name: word(json, "name")?, schema: word(json, "schema")? })
+        Ok::<_, String>(Dependency { name: string_member(json, "name")?, schema: string_member(json, "schema")? })
     };
     let schema = |json: &Json| {
-        let kind = word(json, "schemaType")?;
+        let kind = string_member(json, "schemaType")?;
         let schema = RegisteredSchema {
-            id: whole(member(json, "id")?, "id")?,
+            id: integer(member(json, "id")?, "id")?,
             kind: SchemaType::named(&kind).ok_or_else(|| format!("Unknown schema type {kind}"))?,
-            text: word(json, "schema")?,
+            text: string_member(json, "schema")?,
             dependencies: json
                 .get("dependencies")
                 .map_or(&[][..], Json::elements)
                 .iter()
                 .map(dependency)
-                .collect::<Outcome<_>>()?,
-            refusals: Refusals {
+                .collect::<DecodeResult<_>>()?,
+            restrictions: SchemaRestrictions {
                 writes: json.get("refusesWrites").and_then(Json::as_str).map(str::to_owned),
                 reads: json.get("refusesReads").and_then(Json::as_str).map(str::to_owned),
             },
@@ -166,12 +166,12 @@ fn schemas_of(json: &Json) -> Outcome<PlannedSchemas> {
     let schemas = json.get("schemas").map_or(&[][..], Json::elements);
     Ok(PlannedSchemas {
         subjects: number_map(json.get("subjects"))?,
-        schemas: schemas.iter().map(schema).collect::<Outcome<_>>()?,
+        schemas: schemas.iter().map(schema).collect::<DecodeResult<_>>()?,
     })
 }
 
 fn source_json(source: &Source) -> Json {
-    let TopicFormat { topic, key, value, has_bare_key, has_bare_value, window } = &source.format;
+    let TopicFormat { topic, key, value, is_key_unwrapped, is_value_unwrapped, window } = &source.format;
     let mut members = vec![
         ("name", text(&source.name)),
         ("type", text(source.kind.name())),
@@ -181,8 +181,8 @@ fn source_json(source: &Source) -> Json {
         ("replicas", number(source.replicas)),
         ("keyFormat", format_json(key)),
         ("valueFormat", format_json(value)),
-        ("hasBareKey", Json::Boolean(*has_bare_key)),
-        ("hasBareValue", Json::Boolean(*has_bare_value)),
+        ("hasBareKey", Json::Boolean(*is_key_unwrapped)),
+        ("hasBareValue", Json::Boolean(*is_value_unwrapped)),
         ("isReadOnly", Json::Boolean(source.is_read_only)),
     ];
     members.extend(window.map(|window| ("window", window_json(window))));
@@ -194,31 +194,31 @@ fn source_json(source: &Source) -> Json {
     Json::Object(members.into_iter().map(|(name, value)| (name.to_owned(), value)).collect())
 }
 
-fn source_of(json: &Json) -> Outcome<Source> {
+fn source_from_json(json: &Json) -> DecodeResult<Source> {
     let optional = |name: &str| json.get(name).and_then(Json::as_str).map(str::to_owned);
-    let columns = member(json, "columns")?.elements().iter().map(column_of);
+    let columns = member(json, "columns")?.elements().iter().map(column_from_json);
     Ok(Source {
-        name: word(json, "name")?,
-        kind: match &word(json, "type")?[..] {
+        name: string_member(json, "name")?,
+        kind: match &string_member(json, "type")?[..] {
             "stream" => SourceKind::Stream,
             "table" => SourceKind::Table,
             other => return Err(format!("{other} is neither a stream nor a table")),
         },
-        columns: columns.collect::<Outcome<_>>()?,
+        columns: columns.collect::<DecodeResult<_>>()?,
         format: TopicFormat {
-            topic: word(json, "topic")?,
-            key: format_of(member(json, "keyFormat")?)?,
-            value: format_of(member(json, "valueFormat")?)?,
-            has_bare_key: is_true(json, "hasBareKey"),
-            has_bare_value: is_true(json, "hasBareValue"),
-            window: json.get("window").map(window_of).transpose()?,
+            topic: string_member(json, "topic")?,
+            key: format_from_json(member(json, "keyFormat")?)?,
+            value: format_from_json(member(json, "valueFormat")?)?,
+            is_key_unwrapped: is_true(json, "hasBareKey"),
+            is_value_unwrapped: is_true(json, "hasBareValue"),
+            window: json.get("window").map(window_from_json).transpose()?,
         },
         timestamp: optional("timestamp")
             .map(|name| TimestampColumn { name, format: optional("timestampFormat") }),
         is_read_only: is_true(json, "isReadOnly"),
         query: optional("query"),
-        partitions: whole(member(json, "partitions")?, "partitions")?,
-        replicas: whole(member(json, "replicas")?, "replicas")?,
+        partitions: integer(member(json, "partitions")?, "partitions")?,
+        replicas: integer(member(json, "replicas")?, "replicas")?,
     })
 }
 
@@ -231,9 +231,9 @@ fn window_json(window: KeyWindow) -> Json {
     }
 }
 
-fn window_of(json: &Json) -> Outcome<KeyWindow> {
-    let size = || whole(member(json, "size")?, "size");
-    match &word(json, "type")?[..] {
+fn window_from_json(json: &Json) -> DecodeResult<KeyWindow> {
+    let size = || integer(member(json, "size")?, "size");
+    match &string_member(json, "type")?[..] {
         "SESSION" => Ok(KeyWindow::Session),
         "HOPPING" => size().map(KeyWindow::Hopping),
         "TUMBLING" => size().map(KeyWindow::Tumbling),
@@ -245,9 +245,9 @@ fn format_json(format: &Format) -> Json {
     object([("format", text(format.kind.name())), ("properties", map(&format.properties))])
 }
 
-fn format_of(json: &Json) -> Outcome<Format> {
-    let kind = FormatKind::named(&word(json, "format")?).map_err(|error| error.message)?;
-    Ok(Format { kind, properties: text_map(json.get("properties")) })
+fn format_from_json(json: &Json) -> DecodeResult<Format> {
+    let kind = FormatKind::from_name(&string_member(json, "format")?).map_err(|error| error.message)?;
+    Ok(Format { kind, properties: string_map(json.get("properties")) })
 }
 
 fn column_json(column: &Column) -> Json {
@@ -263,7 +263,7 @@ fn column_json(column: &Column) -> Json {
     Json::Object(members.into_iter().map(|(name, value)| (name.to_owned(), value)).collect())
 }
 
-fn column_of(json: &Json) -> Outcome<Column> {
+fn column_from_json(json: &Json) -> DecodeResult<Column> {
     let role = match json.get("role").and_then(Json::as_str) {
         None => ColumnRole::Value,
         Some("key") => ColumnRole::Key,
@@ -272,7 +272,7 @@ fn column_of(json: &Json) -> Outcome<Column> {
         }
         Some(other) => return Err(format!("Unknown column role: {other}")),
     };
-    Ok(Column { name: word(json, "name")?, kind: type_of(member(json, "type")?)?, role })
+    Ok(Column { name: string_member(json, "name")?, kind: type_from_json(member(json, "type")?)?, role })
 }
 
 /// Serializes a simple type as its name, and a parameterized type as an object that maps the name
@@ -285,27 +285,27 @@ fn type_json(kind: &SqlType) -> Json {
         SqlType::Struct(fields) => {
             list(fields, |(name, kind)| Json::Array(vec![text(name), type_json(kind)]))
         }
-        simple => return text(simple.base()),
+        simple => return text(simple.base_type_name()),
     };
-    object([(kind.base(), parameters)])
+    object([(kind.base_type_name(), parameters)])
 }
 
-fn type_of(json: &Json) -> Outcome<SqlType> {
+fn type_from_json(json: &Json) -> DecodeResult<SqlType> {
     let unknown = || format!("Unknown type {json}");
     let Some(name) = json.as_str() else {
         let [(name, parameters)] = json.members() else { return Err(unknown()) };
         return match (&name[..], parameters.elements()) {
             ("DECIMAL", [precision, scale]) => {
-                Ok(SqlType::Decimal(whole(precision, "precision")?, whole(scale, "scale")?))
+                Ok(SqlType::Decimal(integer(precision, "precision")?, integer(scale, "scale")?))
             }
-            ("ARRAY", _) => type_of(parameters).map(SqlType::array),
-            ("MAP", [key, value]) => Ok(SqlType::map(type_of(key)?, type_of(value)?)),
+            ("ARRAY", _) => type_from_json(parameters).map(SqlType::array),
+            ("MAP", [key, value]) => Ok(SqlType::map(type_from_json(key)?, type_from_json(value)?)),
             ("STRUCT", fields) => {
                 let field = |field: &Json| match field.elements() {
-                    [Json::String(name), kind] => Ok((name.clone(), type_of(kind)?)),
+                    [Json::String(name), kind] => Ok((name.clone(), type_from_json(kind)?)),
                     _ => Err(unknown()),
                 };
-                fields.iter().map(field).collect::<Outcome<_>>().map(SqlType::Struct)
+                fields.iter().map(field).collect::<DecodeResult<_>>().map(SqlType::Struct)
             }
             _ => Err(unknown()),
         };
@@ -321,7 +321,7 @@ fn type_of(json: &Json) -> Outcome<SqlType> {
         SqlType::Time,
         SqlType::Timestamp,
     ];
-    SIMPLE.into_iter().find(|simple| simple.base() == name).ok_or_else(unknown)
+    SIMPLE.into_iter().find(|simple| simple.base_type_name() == name).ok_or_else(unknown)
 }
 
 #[cfg(test)]
@@ -356,8 +356,8 @@ mod tests {
                 topic: "clicks".to_owned(),
                 key: FormatKind::Avro.into(),
                 value: delimited,
-                has_bare_key: true,
-                has_bare_value: false,
+                is_key_unwrapped: true,
+                is_value_unwrapped: false,
                 window: Some(KeyWindow::Hopping(10_000)),
             },
             timestamp: Some(TimestampColumn { name: "V".to_owned(), format: Some("yyyy".into()) }),
@@ -369,9 +369,9 @@ mod tests {
         let dependencies = vec![Dependency { name: "a".to_owned(), schema: "{}".to_owned() }];
         let id = 7;
         let kind = SchemaType::Avro;
-        let refusals = Refusals { writes: Some("no key".to_owned()), reads: None };
+        let restrictions = SchemaRestrictions { writes: Some("no key".to_owned()), reads: None };
         let text = "\"string\"".to_owned();
-        let schema = RegisteredSchema { id, kind, text, dependencies, refusals };
+        let schema = RegisteredSchema { id, kind, text, dependencies, restrictions };
         StatementPlan {
             settings: [("topology.optimization".to_owned(), "all".to_owned())].into(),
             zone: "Europe/Berlin".to_owned(),
@@ -380,13 +380,13 @@ mod tests {
                 id: "CST_CLICKS_3".to_owned(),
                 reads: vec!["A".to_owned(), "B".to_owned()],
                 writes: "Clicks".to_owned(),
-                numbers: [("join-0".to_owned(), 12)].into(),
+                node_numbers: [("join-0".to_owned(), 12)].into(),
             }),
             schemas: PlannedSchemas {
                 subjects: [("clicks-key".to_owned(), 7)].into(),
                 schemas: [(7, schema)].into(),
             },
-            refusal: Some("no".to_owned()),
+            rejection: Some("no".to_owned()),
             ..StatementPlan::default()
         }
     }
@@ -405,13 +405,13 @@ mod tests {
         let text = plan().to_json().to_string();
         for (known, unknown) in [("AVRO", "CBOR"), ("DATE", "INTERVAL"), ("HOPPING", "CALENDAR")] {
             let json = Json::parse_exact(text.replacen(known, unknown, 1)).expect("JSON");
-            let refusal = StatementPlan::from_json(&json).expect_err(unknown);
-            assert!(refusal.contains(unknown), "{refusal}");
+            let error = StatementPlan::from_json(&json).expect_err(unknown);
+            assert!(error.contains(unknown), "{error}");
         }
         // A newer version means that the plan's unknown fields must not be ignored.
         let later = Json::parse_exact(r#"{"version":3,"source":{}}"#).expect("JSON");
-        let refusal = StatementPlan::from_json(&later).expect_err("a later version");
-        assert_eq!(refusal, "its version is 3, but the highest supported version is 2");
+        let error = StatementPlan::from_json(&later).expect_err("a later version");
+        assert_eq!(error, "its version is 3, but the highest supported version is 2");
         assert!(StatementPlan::from_json(&Json::Null).is_err());
     }
 }

@@ -11,8 +11,8 @@ use crate::schemas::{RegisteredSchema, Schemas};
 
 /// A registry wrapper that records the schemas that planning looks up, and any outage.
 pub(in crate::engine) struct RecordingRegistry {
-    real: Arc<dyn Schemas>,
-    asked: Mutex<RecordedLookups>,
+    inner: Arc<dyn Schemas>,
+    lookups: Mutex<RecordedLookups>,
 }
 
 #[derive(Default)]
@@ -24,83 +24,83 @@ struct RecordedLookups {
 }
 
 impl RecordingRegistry {
-    pub fn over(real: Arc<dyn Schemas>) -> Self {
-        Self { real, asked: Mutex::default() }
+    pub fn new(inner: Arc<dyn Schemas>) -> Self {
+        Self { inner, lookups: Mutex::default() }
     }
 
-    fn asked(&self) -> MutexGuard<'_, RecordedLookups> {
-        self.asked.lock().unwrap_or_else(PoisonError::into_inner)
+    fn lookups(&self) -> MutexGuard<'_, RecordedLookups> {
+        self.lookups.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Returns the schemas that were looked up.
     pub fn schemas(&self) -> PlannedSchemas {
-        self.asked().schemas.clone()
+        self.lookups().schemas.clone()
     }
 
     /// Returns why the registry was unavailable, if there was an outage.
     pub fn outage(&self) -> Option<String> {
-        self.asked().outage.clone()
+        self.lookups().outage.clone()
     }
 
-    fn keep(
+    fn record(
         &self,
         subject: Option<&str>,
-        answer: Result<Option<RegisteredSchema>, String>,
+        result: Result<Option<RegisteredSchema>, String>,
     ) -> Result<Option<RegisteredSchema>, String> {
-        let mut asked = self.asked();
-        match &answer {
+        let mut lookups = self.lookups();
+        match &result {
             Ok(Some(schema)) => {
-                asked.schemas.schemas.insert(schema.id, schema.clone());
+                lookups.schemas.schemas.insert(schema.id, schema.clone());
                 if let Some(subject) = subject {
-                    asked.schemas.subjects.insert(subject.to_owned(), schema.id);
+                    lookups.schemas.subjects.insert(subject.to_owned(), schema.id);
                 }
             }
             Ok(None) => {}
-            Err(reason) => asked.outage = Some(reason.clone()),
+            Err(reason) => lookups.outage = Some(reason.clone()),
         }
-        answer
+        result
     }
 }
 
 impl Schemas for RecordingRegistry {
     fn latest(&self, subject: &str) -> Option<RegisteredSchema> {
-        self.ask_latest(subject).ok().flatten()
+        self.try_latest(subject).ok().flatten()
     }
 
     fn by_id(&self, id: u32) -> Option<RegisteredSchema> {
-        self.ask_by_id(id).ok().flatten()
+        self.try_by_id(id).ok().flatten()
     }
 
     fn register(&self, subject: &str, kind: SchemaType, text: &str) -> Result<u32, String> {
-        let id = self.real.register(subject, kind, text).inspect_err(|_| {
+        let id = self.inner.register(subject, kind, text).inspect_err(|_| {
             // Distinguish a rejected schema from an outage: after a rejection, other requests still
             // succeed.
-            let _ = self.ask_latest(subject);
+            let _ = self.try_latest(subject);
         })?;
         // The subject may have newer schemas that do not match the columns.
-        self.keep(Some(subject), self.real.ask_by_id(id))?;
-        self.asked().registered.insert(subject.to_owned(), id);
+        self.record(Some(subject), self.inner.try_by_id(id))?;
+        self.lookups().registered.insert(subject.to_owned(), id);
         Ok(id)
     }
 
     fn delete(&self, subject: &str) -> Result<(), String> {
-        self.real.delete(subject)
+        self.inner.delete(subject)
     }
 
-    fn ask_latest(&self, subject: &str) -> Result<Option<RegisteredSchema>, String> {
-        let own = self.asked().registered.get(subject).copied();
-        match own {
-            Some(id) => self.keep(Some(subject), self.real.ask_by_id(id)),
-            None => self.keep(Some(subject), self.real.ask_latest(subject)),
+    fn try_latest(&self, subject: &str) -> Result<Option<RegisteredSchema>, String> {
+        let registered_id = self.lookups().registered.get(subject).copied();
+        match registered_id {
+            Some(id) => self.record(Some(subject), self.inner.try_by_id(id)),
+            None => self.record(Some(subject), self.inner.try_latest(subject)),
         }
     }
 
-    fn ask_by_id(&self, id: u32) -> Result<Option<RegisteredSchema>, String> {
-        self.keep(None, self.real.ask_by_id(id))
+    fn try_by_id(&self, id: u32) -> Result<Option<RegisteredSchema>, String> {
+        self.record(None, self.inner.try_by_id(id))
     }
 
-    fn ask_by_guid(&self, guid: Guid) -> Result<Option<RegisteredSchema>, String> {
-        self.real.ask_by_guid(guid)
+    fn try_by_guid(&self, guid: Guid) -> Result<Option<RegisteredSchema>, String> {
+        self.inner.try_by_guid(guid)
     }
 }
 
@@ -108,7 +108,7 @@ impl Schemas for RecordingRegistry {
 /// a record's schema that is not in the plan.
 pub(in crate::engine) struct PlannedRegistry {
     pub planned: PlannedSchemas,
-    pub real: Arc<dyn Schemas>,
+    pub inner: Arc<dyn Schemas>,
 }
 
 impl Schemas for PlannedRegistry {
@@ -117,7 +117,7 @@ impl Schemas for PlannedRegistry {
     }
 
     fn by_id(&self, id: u32) -> Option<RegisteredSchema> {
-        self.ask_by_id(id).ok().flatten()
+        self.try_by_id(id).ok().flatten()
     }
 
     fn register(&self, subject: &str, _: SchemaType, _: &str) -> Result<u32, String> {
@@ -126,14 +126,14 @@ impl Schemas for PlannedRegistry {
         ))
     }
 
-    fn ask_by_id(&self, id: u32) -> Result<Option<RegisteredSchema>, String> {
+    fn try_by_id(&self, id: u32) -> Result<Option<RegisteredSchema>, String> {
         match self.planned.schemas.get(&id) {
             Some(schema) => Ok(Some(schema.clone())),
-            None => self.real.ask_by_id(id),
+            None => self.inner.try_by_id(id),
         }
     }
 
-    fn ask_by_guid(&self, guid: Guid) -> Result<Option<RegisteredSchema>, String> {
-        self.real.ask_by_guid(guid)
+    fn try_by_guid(&self, guid: Guid) -> Result<Option<RegisteredSchema>, String> {
+        self.inner.try_by_guid(guid)
     }
 }

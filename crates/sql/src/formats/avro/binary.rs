@@ -32,7 +32,7 @@ fn decimal_scale(schema: &AvroSchema, id: TypeId) -> Option<i32> {
 }
 
 /// Converts a number or a numeric string to an integer.
-fn whole(value: &Datum) -> Option<i64> {
+fn to_integer(value: &Datum) -> Option<i64> {
     match value {
         Datum::String(text) => Decimal::parse(text.trim()).map(|number| number.to_bigint()),
         Datum::Decimal(number) => Some(number.to_bigint()),
@@ -47,10 +47,10 @@ pub(super) fn encode(
     value: &Datum,
     out: &mut Vec<u8>,
 ) -> std::result::Result<(), String> {
-    let wrong = || format!("Invalid value for type {}: {value}", schema.kind(id).word());
+    let invalid = || format!("Invalid value for type {}: {value}", schema.kind(id).word());
     match (schema.kind(id), value) {
         (Kind::Union(branches), _) => {
-            if let Some((index, value)) = unions::selected(schema, branches, value) {
+            if let Some((index, value)) = unions::selected_branch(schema, branches, value) {
                 write_count(index, out);
                 return encode(schema, branches[index], value, out);
             }
@@ -62,20 +62,20 @@ pub(super) fn encode(
                 }
                 out.truncate(start);
             }
-            return Err(wrong());
+            return Err(invalid());
         }
         (Kind::Primitive(Primitive::Null), Datum::Null) => {}
-        (_, Datum::Null) => return Err(wrong()),
+        (_, Datum::Null) => return Err(invalid()),
         (Kind::Primitive(Primitive::Boolean), Datum::Boolean(value)) => out.push(u8::from(*value)),
         (Kind::Primitive(Primitive::Int | Primitive::Long), _) => {
-            write_number(whole(value).ok_or_else(wrong)?, out)
+            write_number(to_integer(value).ok_or_else(invalid)?, out)
         }
         (Kind::Primitive(primitive @ (Primitive::Float | Primitive::Double)), _) => {
             let number = match value {
                 Datum::String(text) => text.parse().ok(),
                 other => other.as_f64(),
             };
-            let number: f64 = number.ok_or_else(wrong)?;
+            let number: f64 = number.ok_or_else(invalid)?;
             match primitive {
                 #[expect(clippy::cast_possible_truncation, reason = "the schema requires a float")]
                 Primitive::Float => out.extend((number as f32).to_le_bytes()),
@@ -88,21 +88,21 @@ pub(super) fn encode(
                 other => other.as_decimal(),
             };
             let scale = decimal_scale(schema, id).unwrap_or(0);
-            let fitted = number.ok_or_else(wrong)?.with_scale(scale, Rounding::HalfUp);
+            let fitted = number.ok_or_else(invalid)?.with_scale(scale, Rounding::HalfUp);
             write_sized(&fitted.unscaled.to_signed_bytes_be(), out);
         }
         (Kind::Primitive(Primitive::Bytes), Datum::Bytes(bytes)) => write_sized(bytes, out),
         (Kind::Primitive(Primitive::Bytes), Datum::String(text)) => {
-            write_sized(&STANDARD.decode(&**text).map_err(|_| wrong())?, out);
+            write_sized(&STANDARD.decode(&**text).map_err(|_| invalid())?, out);
         }
         (
             Kind::Primitive(Primitive::String),
             Datum::Array(_) | Datum::Map(_) | Datum::Struct(_),
-        ) => return Err(wrong()),
+        ) => return Err(invalid()),
         (Kind::Primitive(Primitive::String), _) => write_sized(value.to_string().as_bytes(), out),
         (Kind::Enum(_, symbols), Datum::String(text)) => {
-            let place = symbols.symbols.iter().position(|symbol| **symbol == **text);
-            write_count(place.ok_or_else(wrong)?, out);
+            let index = symbols.symbols.iter().position(|symbol| **symbol == **text);
+            write_count(index.ok_or_else(invalid)?, out);
         }
         (Kind::Array(element), Datum::Array(elements)) => {
             begin_block(elements.len(), out);
@@ -110,7 +110,7 @@ pub(super) fn encode(
             out.push(0);
         }
         (Kind::Array(entry), Datum::Map(_) | Datum::Struct(_)) if schema.is_map_entry(*entry) => {
-            let entries = entries_of(value);
+            let entries = map_entries(value);
             begin_block(entries.len(), out);
             for (key, value) in entries {
                 let fields = [(Arc::from("key"), key), (Arc::from("value"), value)];
@@ -119,7 +119,7 @@ pub(super) fn encode(
             out.push(0);
         }
         (Kind::Map(value_id), Datum::Map(_) | Datum::Struct(_)) => {
-            let entries = entries_of(value);
+            let entries = map_entries(value);
             begin_block(entries.len(), out);
             for (key, value) in entries {
                 write_sized(key.to_string().as_bytes(), out);
@@ -142,18 +142,18 @@ pub(super) fn encode(
                 written.map_err(|error| format!("{error} in field {}", field.name))?;
             }
         }
-        _ => return Err(wrong()),
+        _ => return Err(invalid()),
     }
     Ok(())
 }
 
-fn entries_of(value: &Datum) -> Vec<(Datum, Datum)> {
+fn map_entries(value: &Datum) -> Vec<(Datum, Datum)> {
     match value {
         Datum::Map(entries) => {
             entries.iter().map(|(key, value)| (key.clone(), value.clone())).collect()
         }
         Datum::Struct(fields) => {
-            fields.iter().map(|(key, value)| (Datum::text(key), value.clone())).collect()
+            fields.iter().map(|(key, value)| (Datum::string(key), value.clone())).collect()
         }
         _ => Vec::new(),
     }
@@ -166,7 +166,7 @@ fn default_value(default: &SchemaJson) -> Datum {
         SchemaJson::Number(number) => {
             Decimal::parse(&number.to_string()).map_or(Datum::Null, Datum::Decimal)
         }
-        SchemaJson::Text(text) => Datum::text(text),
+        SchemaJson::Text(text) => Datum::string(text),
         SchemaJson::Array(elements) => Datum::array(elements.iter().map(default_value)),
         SchemaJson::Object(members) => {
             let fields =
@@ -223,7 +223,7 @@ impl Decoder<'_> {
                 self.primitive(id, promoted.unwrap_or(*primitive))?
             }
             Kind::Fixed(_, size) => bytes(schema, id, self.reader.fixed(*size)?),
-            Kind::Enum(_, symbols) => Datum::text(self.reader.symbol(&symbols.symbols)?),
+            Kind::Enum(_, symbols) => Datum::string(self.reader.symbol(&symbols.symbols)?),
             Kind::Union(branches) => {
                 let index = usize::try_from(self.reader.number()?).ok();
                 let index = index
@@ -285,7 +285,7 @@ impl Decoder<'_> {
     }
 
     fn text(&mut self) -> Result<Datum, InvalidData> {
-        Ok(Datum::text(String::from_utf8_lossy(self.reader.sized()?)))
+        Ok(Datum::string(String::from_utf8_lossy(self.reader.sized()?)))
     }
 
     /// Reads the items of an array or a map.

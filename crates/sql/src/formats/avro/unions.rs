@@ -39,10 +39,10 @@ impl Resolution {
 }
 
 /// Resolves a writer's schema against the columns of a key or a value.
-pub fn resolve(schema: &AvroSchema, columns: &[Field], is_bare: bool) -> Option<Arc<Resolution>> {
+pub fn resolve(schema: &AvroSchema, columns: &[Field], is_unwrapped: bool) -> Option<Arc<Resolution>> {
     let mut resolver = Resolver { schema, resolved: HashMap::new(), fitting: HashMap::new() };
     match columns {
-        [(_, column)] if is_bare => resolver.resolve(schema.root(), column),
+        [(_, column)] if is_unwrapped => resolver.resolve(schema.root(), column),
         // A single column takes every value that is not a record, whatever the column's name is.
         _ => resolver.resolve_struct(schema.root(), columns, columns.len() > 1),
     }
@@ -284,7 +284,7 @@ fn is_recursive(schema: &AvroSchema, record: TypeId) -> bool {
 }
 
 /// Returns the index of the branch and the value, if a value is a struct of the branches of a union with several types.
-pub fn selected<'a>(
+pub fn selected_branch<'a>(
     schema: &AvroSchema,
     branches: &[TypeId],
     value: &'a Datum,

@@ -11,7 +11,7 @@ use crate::types::SqlType;
 const MESSAGE: &str = "ConnectDefault1";
 
 /// Generates the Protobuf schema for the columns.
-pub fn text(layout: &Layout<'_>, format: &Format) -> String {
+pub fn generate_schema(layout: &Layout<'_>, format: &Format) -> String {
     let mut writer =
         MessageWriter { nullable: format.property(NULLABLE), next: 2, imports: Vec::new() };
     let name = format.property(FULL_SCHEMA_NAME).unwrap_or(MESSAGE);

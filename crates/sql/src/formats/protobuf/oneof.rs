@@ -36,10 +36,10 @@ impl StructNames {
         }
         let Some(current) = current else { return structs };
         for message in current.parent_pool().all_messages() {
-            let wanted: Vec<_> =
+            let matching: Vec<_> =
                 oneofs(&message).filter(|(name, _)| structs.contains(name)).collect();
-            if !wanted.is_empty() {
-                structs.current.insert(message.full_name().to_owned(), wanted);
+            if !matching.is_empty() {
+                structs.current.insert(message.full_name().to_owned(), matching);
             }
         }
         structs

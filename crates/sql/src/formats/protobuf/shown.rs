@@ -5,7 +5,7 @@ use std::fmt::Write;
 use crate::types::SqlType;
 
 /// Generates the schema for rows with the given columns. Maps are represented as lists of entries.
-pub fn client_text(columns: &[(String, SqlType)]) -> String {
+pub fn client_schema(columns: &[(String, SqlType)]) -> String {
     let mut next = 2;
     format!("syntax = \"proto3\";\n\n{}", message("ConnectDefault1", columns, "", &mut next))
 }
@@ -68,7 +68,7 @@ fn type_name(kind: &SqlType, indent: &str, next: &mut usize, nested: &mut Vec<St
 
 #[cfg(test)]
 mod tests {
-    use super::client_text;
+    use super::client_schema;
     use crate::types::SqlType;
 
     #[test]
@@ -77,8 +77,8 @@ mod tests {
             ("ID".to_owned(), SqlType::Bigint),
             ("M".to_owned(), SqlType::map(SqlType::String, SqlType::Integer)),
         ];
-        let wanted = "syntax = \"proto3\";\n\nmessage ConnectDefault1 {\n  int64 ID = 1;\n  repeated ConnectDefault2Entry M \
+        let expected = "syntax = \"proto3\";\n\nmessage ConnectDefault1 {\n  int64 ID = 1;\n  repeated ConnectDefault2Entry M \
                       = 2;\n\n  message ConnectDefault2Entry {\n    string key = 1;\n    int32 value = 2;\n  }\n}\n";
-        assert_eq!(client_text(&columns), wanted);
+        assert_eq!(client_schema(&columns), expected);
     }
 }

@@ -14,7 +14,7 @@ use protox::prost_reflect::{
 
 use super::super::registered::{decimal, member};
 use super::oneof::{StructNames, oneofs};
-use super::{COLLECTION, LIST_VALUE, Outcome};
+use super::{COLLECTION, LIST_VALUE, CodecResult};
 use crate::datum::Datum;
 use crate::time::DAY;
 
@@ -28,8 +28,8 @@ fn meaning(message: &MessageDescriptor) -> Option<Meaning> {
 fn collection(message: &MessageDescriptor) -> Option<FieldDescriptor> {
     let mut fields = message.fields();
     let field = fields.next().filter(|field| field.is_list() || field.is_map())?;
-    let is_alone = fields.next().is_none() && message.name().starts_with(COLLECTION);
-    is_alone.then_some(field)
+    let is_only_field = fields.next().is_none() && message.name().starts_with(COLLECTION);
+    is_only_field.then_some(field)
 }
 
 fn is_wrapper(message: &MessageDescriptor) -> bool {
@@ -37,21 +37,21 @@ fn is_wrapper(message: &MessageDescriptor) -> bool {
 }
 
 /// Converts a value to a message.
-pub(super) fn encode(message: &MessageDescriptor, value: &Datum) -> Outcome<DynamicMessage> {
+pub(super) fn encode(message: &MessageDescriptor, value: &Datum) -> CodecResult<DynamicMessage> {
     let mut encoded = DynamicMessage::new(message.clone());
-    let wrong = || format!("Invalid value for message {}: {value}", message.full_name());
-    if let Some(fields) = special(message, value)? {
+    let invalid = || format!("Invalid value for message {}: {value}", message.full_name());
+    if let Some(fields) = well_known_fields(message, value)? {
         for (name, value) in fields {
             encoded.set_field_by_name(name, value);
         }
         return Ok(encoded);
     }
     if is_wrapper(message) || !matches!(value, Datum::Struct(_)) {
-        let field = message.fields().next().ok_or_else(wrong)?;
+        let field = message.fields().next().ok_or_else(invalid)?;
         encoded.set_field(&field, field_value(&field, value)?);
         return Ok(encoded);
     }
-    let Datum::Struct(fields) = value else { return Err(wrong()) };
+    let Datum::Struct(fields) = value else { return Err(invalid()) };
     set_fields(&mut encoded, message.fields(), fields)?;
     for (name, oneof) in oneofs(message) {
         if let Some(Datum::Struct(members)) = member(fields, &name)
@@ -67,7 +67,7 @@ fn set_fields(
     message: &mut DynamicMessage,
     fields: impl Iterator<Item = FieldDescriptor>,
     values: &[(Arc<str>, Datum)],
-) -> Outcome<()> {
+) -> CodecResult<()> {
     for field in fields {
         if let Some(value) = member(values, field.name()).filter(|value| !value.is_null()) {
             message.set_field(&field, field_value(&field, value)?);
@@ -77,36 +77,36 @@ fn set_fields(
 }
 
 /// Returns the fields of the well-known messages for dates, times, timestamps and decimals.
-fn special(
+fn well_known_fields(
     message: &MessageDescriptor,
     value: &Datum,
-) -> Outcome<Option<Vec<(&'static str, Value)>>> {
-    let whole = || match value {
+) -> CodecResult<Option<Vec<(&'static str, Value)>>> {
+    let integer = || match value {
         Datum::Decimal(number) => Some(number.to_bigint()),
         Datum::String(text) => text.parse().ok(),
         other => other.as_i64(),
     };
-    let small = |number: i64| Value::I32(i32::try_from(number).unwrap_or_default());
-    let wrong = || format!("Invalid value for message {}: {value}", message.full_name());
+    let int32 = |number: i64| Value::I32(i32::try_from(number).unwrap_or_default());
+    let invalid = || format!("Invalid value for message {}: {value}", message.full_name());
     Ok(Some(match meaning(message) {
         Some(Meaning::Timestamp(_)) => {
-            let time = whole().ok_or_else(wrong)?;
+            let time = integer().ok_or_else(invalid)?;
             vec![
                 ("seconds", Value::I64(time.div_euclid(1000))),
-                ("nanos", small(time.rem_euclid(1000) * 1_000_000)),
+                ("nanos", int32(time.rem_euclid(1000) * 1_000_000)),
             ]
         }
         Some(Meaning::Date) => {
-            let date = DateTime::from_ms(whole().ok_or_else(wrong)?.saturating_mul(DAY));
-            vec![("year", small(date.year)), ("month", small(date.month)), ("day", small(date.day))]
+            let date = DateTime::from_ms(integer().ok_or_else(invalid)?.saturating_mul(DAY));
+            vec![("year", int32(date.year)), ("month", int32(date.month)), ("day", int32(date.day))]
         }
         Some(Meaning::Time(_)) => {
-            let time = whole().ok_or_else(wrong)?.rem_euclid(DAY);
+            let time = integer().ok_or_else(invalid)?.rem_euclid(DAY);
             vec![
-                ("hours", small(time / 3_600_000)),
-                ("minutes", small(time / 60_000 % 60)),
-                ("seconds", small(time / 1000 % 60)),
-                ("nanos", small(time % 1000 * 1_000_000)),
+                ("hours", int32(time / 3_600_000)),
+                ("minutes", int32(time / 60_000 % 60)),
+                ("seconds", int32(time / 1000 % 60)),
+                ("nanos", int32(time % 1000 * 1_000_000)),
             ]
         }
         Some(Meaning::Decimal { .. }) => {
@@ -114,7 +114,7 @@ fn special(
                 Datum::String(text) => Decimal::parse(text.trim()),
                 other => other.as_decimal(),
             };
-            let number = number.ok_or_else(wrong)?;
+            let number = number.ok_or_else(invalid)?;
             vec![
                 ("value", Value::Bytes(number.unscaled.to_signed_bytes_be().into())),
                 ("precision", Value::U32(number.precision())),
@@ -125,38 +125,38 @@ fn special(
     }))
 }
 
-fn field_value(field: &FieldDescriptor, value: &Datum) -> Outcome<Value> {
-    let wrong = || format!("Invalid value for field {}: {value}", field.name());
+fn field_value(field: &FieldDescriptor, value: &Datum) -> CodecResult<Value> {
+    let invalid = || format!("Invalid value for field {}: {value}", field.name());
     if let (true, Kind::Message(entry)) = (field.is_map(), field.kind()) {
         let entries: Vec<(Datum, Datum)> = match value {
             Datum::Map(entries) => {
                 entries.iter().map(|(key, value)| (key.clone(), value.clone())).collect()
             }
             Datum::Struct(fields) => {
-                fields.iter().map(|(key, value)| (Datum::text(key), value.clone())).collect()
+                fields.iter().map(|(key, value)| (Datum::string(key), value.clone())).collect()
             }
-            _ => return Err(wrong()),
+            _ => return Err(invalid()),
         };
         let kind = entry.map_entry_value_field().kind();
         let entry = |(key, value): &(Datum, Datum)| {
             Ok::<_, String>((MapKey::String(key.to_string()), kind_value(&kind, value)?))
         };
-        return Ok(Value::Map(entries.iter().map(entry).collect::<Outcome<_>>()?));
+        return Ok(Value::Map(entries.iter().map(entry).collect::<CodecResult<_>>()?));
     }
     if field.is_list() {
-        let Datum::Array(elements) = value else { return Err(wrong()) };
+        let Datum::Array(elements) = value else { return Err(invalid()) };
         return Ok(Value::List(
             elements
                 .iter()
                 .map(|value| kind_value(&field.kind(), value))
-                .collect::<Outcome<_>>()?,
+                .collect::<CodecResult<_>>()?,
         ));
     }
     kind_value(&field.kind(), value)
 }
 
-fn kind_value(kind: &Kind, value: &Datum) -> Outcome<Value> {
-    let wrong = || format!("Invalid value for type {kind:?}: {value}");
+fn kind_value(kind: &Kind, value: &Datum) -> CodecResult<Value> {
+    let invalid = || format!("Invalid value for type {kind:?}: {value}");
     if value.is_null() {
         return Ok(Value::default_value(kind));
     }
@@ -164,41 +164,41 @@ fn kind_value(kind: &Kind, value: &Datum) -> Outcome<Value> {
         Datum::String(text) => Decimal::parse(text.trim()),
         other => other.as_decimal(),
     };
-    let whole = || number().map(|number| number.to_bigint()).ok_or_else(wrong);
+    let integer = || number().map(|number| number.to_bigint()).ok_or_else(invalid);
     #[expect(
         clippy::cast_possible_truncation,
         clippy::cast_sign_loss,
         reason = "numbers wrap as in Java"
     )]
     Ok(match (kind, value) {
-        (Kind::Double, Datum::String(text)) => Value::F64(text.parse().map_err(|_| wrong())?),
-        (Kind::Double, _) => Value::F64(value.as_f64().ok_or_else(wrong)?),
-        (Kind::Float, _) => Value::F32(value.as_f64().ok_or_else(wrong)? as f32),
-        (Kind::Int32 | Kind::Sint32 | Kind::Sfixed32, _) => Value::I32(whole()? as i32),
-        (Kind::Int64 | Kind::Sint64 | Kind::Sfixed64, _) => Value::I64(whole()?),
-        (Kind::Uint32 | Kind::Fixed32, _) => Value::U32(whole()? as u32),
-        (Kind::Uint64 | Kind::Fixed64, _) => Value::U64(whole()? as u64),
+        (Kind::Double, Datum::String(text)) => Value::F64(text.parse().map_err(|_| invalid())?),
+        (Kind::Double, _) => Value::F64(value.as_f64().ok_or_else(invalid)?),
+        (Kind::Float, _) => Value::F32(value.as_f64().ok_or_else(invalid)? as f32),
+        (Kind::Int32 | Kind::Sint32 | Kind::Sfixed32, _) => Value::I32(integer()? as i32),
+        (Kind::Int64 | Kind::Sint64 | Kind::Sfixed64, _) => Value::I64(integer()?),
+        (Kind::Uint32 | Kind::Fixed32, _) => Value::U32(integer()? as u32),
+        (Kind::Uint64 | Kind::Fixed64, _) => Value::U64(integer()? as u64),
         (Kind::Bool, Datum::Boolean(value)) => Value::Bool(*value),
         (Kind::String, _) => Value::String(value.to_string()),
         (Kind::Bytes, Datum::Bytes(bytes)) => Value::Bytes(bytes.clone()),
         (Kind::Bytes, Datum::String(text)) => {
-            Value::Bytes(STANDARD.decode(&**text).map_err(|_| wrong())?.into())
+            Value::Bytes(STANDARD.decode(&**text).map_err(|_| invalid())?.into())
         }
         (Kind::Enum(symbols), Datum::String(text)) => {
-            Value::EnumNumber(symbols.get_value_by_name(text).ok_or_else(wrong)?.number())
+            Value::EnumNumber(symbols.get_value_by_name(text).ok_or_else(invalid)?.number())
         }
         // A recursive message that was read as a string cannot be converted back.
         (Kind::Message(message), Datum::String(_))
             if message.fields().len() > 1 && meaning(message).is_none() =>
         {
-            return Err(wrong());
+            return Err(invalid());
         }
         (Kind::Message(message), _) => Value::Message(encode(message, value)?),
-        _ => return Err(wrong()),
+        _ => return Err(invalid()),
     })
 }
 
-fn whole_field(message: &DynamicMessage, name: &str) -> i64 {
+fn integer_field(message: &DynamicMessage, name: &str) -> i64 {
     match message.get_field_by_name(name).as_deref() {
         Some(Value::I32(number)) => i64::from(*number),
         Some(Value::I64(number)) => *number,
@@ -209,8 +209,8 @@ fn whole_field(message: &DynamicMessage, name: &str) -> i64 {
 /// Converts a message to a value.
 pub(super) fn decode(message: &DynamicMessage, structs: &StructNames) -> Datum {
     let descriptor = message.descriptor();
-    let part = |name: &str| whole_field(message, name);
-    let small = |number: i64| i32::try_from(number).unwrap_or_default();
+    let part = |name: &str| integer_field(message, name);
+    let int32 = |number: i64| i32::try_from(number).unwrap_or_default();
     match meaning(&descriptor) {
         Some(Meaning::Timestamp(_)) => {
             let whole_ms = part("seconds").saturating_mul(1000);
@@ -219,18 +219,18 @@ pub(super) fn decode(message: &DynamicMessage, structs: &StructNames) -> Datum {
         Some(Meaning::Date) => {
             let month = part("month").max(1);
             let day = part("day").max(1);
-            return Datum::Date(small(days(part("year"), month, day)));
+            return Datum::Date(int32(days(part("year"), month, day)));
         }
         Some(Meaning::Time(_)) => {
             let seconds = (part("hours") * 60 + part("minutes")) * 60 + part("seconds");
-            return Datum::Time(small(seconds * 1000 + part("nanos") / 1_000_000));
+            return Datum::Time(int32(seconds * 1000 + part("nanos") / 1_000_000));
         }
         Some(Meaning::Decimal { .. }) => {
             let unscaled = match message.get_field_by_name("value").as_deref() {
                 Some(Value::Bytes(bytes)) => BigInt::from_signed_bytes_be(bytes),
                 _ => BigInt::default(),
             };
-            return decimal(unscaled, small(part("scale")));
+            return decimal(unscaled, int32(part("scale")));
         }
         _ if is_wrapper(&descriptor) => {
             return descriptor
@@ -268,12 +268,12 @@ fn datum(field: &FieldDescriptor, value: &Value, structs: &StructNames) -> Datum
         Value::U64(number) => Datum::Bigint(number.cast_signed()),
         Value::F32(number) => Datum::Double(f64::from(*number)),
         Value::F64(number) => Datum::Double(*number),
-        Value::String(text) => Datum::text(text),
+        Value::String(text) => Datum::string(text),
         Value::Bytes(bytes) => Datum::Bytes(bytes.clone()),
         Value::EnumNumber(number) => match field.kind() {
             Kind::Enum(symbols) => match symbols.get_value(*number) {
-                Some(symbol) => Datum::text(symbol.name()),
-                None => Datum::text(number.to_string()),
+                Some(symbol) => Datum::string(symbol.name()),
+                None => Datum::string(number.to_string()),
             },
             _ => Datum::Integer(*number),
         },
@@ -290,7 +290,7 @@ fn datum(field: &FieldDescriptor, value: &Value, structs: &StructNames) -> Datum
                 _ => field.clone(),
             };
             let key = |key: &MapKey| match key {
-                MapKey::String(text) => Datum::text(text),
+                MapKey::String(text) => Datum::string(text),
                 MapKey::Bool(value) => Datum::Boolean(*value),
                 MapKey::I32(number) => Datum::Integer(*number),
                 MapKey::I64(number) => Datum::Bigint(*number),

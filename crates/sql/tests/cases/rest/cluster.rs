@@ -52,7 +52,7 @@ pub struct Cluster {
     pub producer: Producer,
     pub broker: String,
     node: Node,
-    folder: TempDir,
+    directory: TempDir,
 }
 
 /// A SQL server with its own schema registry.
@@ -66,8 +66,8 @@ impl Cluster {
     pub fn start() -> Self {
         let runtime =
             tokio::runtime::Builder::new_multi_thread().enable_all().build().expect("a runtime");
-        let folder = TempDir::new().expect("a temporary directory");
-        let data = ("log.dirs", folder.path().join("data").display().to_string());
+        let directory = TempDir::new().expect("a temporary directory");
+        let data = ("log.dirs", directory.path().join("data").display().to_string());
         let settings = SETTINGS
             .map(|(key, value)| (key, value.to_owned()))
             .into_iter()
@@ -81,7 +81,7 @@ impl Cluster {
             let client = Client::new(ClientConfig::new(&broker)).expect("an address");
             (Admin::new(client), Producer::new(ProducerConfig::new(&broker)).expect("valid"))
         });
-        Self { runtime, admin, producer, broker, node, folder }
+        Self { runtime, admin, producer, broker, node, directory }
     }
 
     pub fn stop(self) {
@@ -109,12 +109,12 @@ impl Cluster {
         Server { sql, registry, service }
     }
 
-    /// Returns the configuration for a server that keeps its state stores in `folder`.
-    pub fn config(&self, service: &str, registry: &str, folder: &str) -> SqlConfig {
+    /// Returns the configuration for a server that keeps its state stores in `directory`.
+    pub fn config(&self, service: &str, registry: &str, directory: &str) -> SqlConfig {
         let mut sql = SqlConfig::new(&self.broker);
         sql.listeners = vec!["127.0.0.1:0".to_owned()];
         sql.registry_url = Some(registry.to_owned());
-        let state = self.folder.path().join(folder).display().to_string();
+        let state = self.directory.path().join(directory).display().to_string();
         let settings = [
             ("ksql.service.id", service),
             ("ksql.output.topic.name.prefix", service),

@@ -31,8 +31,8 @@ pub fn run_all(cases: &[Case]) -> Vec<Option<String>> {
                     let Some(case) = cases.get(number) else { break };
                     let run = || run::run(&cluster, case, number).err();
                     let outcome = catch_unwind(AssertUnwindSafe(run));
-                    let problem = outcome.unwrap_or_else(|_| Some("panicked".to_owned()));
-                    results.lock().unwrap_or_else(PoisonError::into_inner)[number] = problem;
+                    let error = outcome.unwrap_or_else(|_| Some("panicked".to_owned()));
+                    results.lock().unwrap_or_else(PoisonError::into_inner)[number] = error;
                 }
             });
         }

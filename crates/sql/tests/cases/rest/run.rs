@@ -22,14 +22,14 @@ use crate::records::{Record, record};
 const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
 /// Timeout for a result once the inputs are consumed.
 const RESULT_TIMEOUT: Duration = Duration::from_secs(10);
-const PAUSE: Duration = Duration::from_millis(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 const OBJECTS: &str = "application/vnd.ksql.v1+json";
 
 fn list<'j>(json: &'j Json, name: &str) -> &'j [Json] {
     json.get(name).map_or(&[], Json::elements)
 }
 
-fn word<'j>(json: &'j Json, name: &str) -> &'j str {
+fn string_member<'j>(json: &'j Json, name: &str) -> &'j str {
     json.get(name).and_then(Json::as_str).unwrap_or_default()
 }
 
@@ -49,7 +49,7 @@ struct Run<'c> {
 
 pub fn run(cluster: &Cluster, case: &Case, number: usize) -> Result<(), String> {
     let server = cluster.server(number);
-    let outcome = Run::new(cluster, &server, case).and_then(|run| run.all());
+    let outcome = Run::new(cluster, &server, case).and_then(|run| run.run_all());
     cluster.runtime.block_on(async {
         server.sql.stop().await;
         server.registry.stop().await;
@@ -63,12 +63,12 @@ impl<'c> Run<'c> {
         let mut name = |topic: &str| {
             topics.insert(topic.to_owned(), format!("{topic}-{}", server.service));
         };
-        list(&case.json, "inputs").iter().for_each(|record| name(word(record, "topic")));
-        list(&case.json, "topics").iter().for_each(|topic| name(word(topic, "name")));
+        list(&case.json, "inputs").iter().for_each(|record| name(string_member(record, "topic")));
+        list(&case.json, "topics").iter().for_each(|topic| name(string_member(topic, "name")));
         for statement in &case.statements {
             let upper = statement.to_uppercase();
-            if let Some(place) = upper.find("KAFKA_TOPIC") {
-                let mut parts = statement[place..].split('\'');
+            if let Some(index) = upper.find("KAFKA_TOPIC") {
+                let mut parts = statement[index..].split('\'');
                 parts.next();
                 parts.next().into_iter().for_each(&mut name);
             }
@@ -103,7 +103,7 @@ impl<'c> Run<'c> {
         let listed = list(&self.case.json, "topics");
         let mut new = Vec::new();
         for (old, topic) in &self.topics {
-            let known = listed.iter().find(|topic| word(topic, "name") == old);
+            let known = listed.iter().find(|topic| string_member(topic, "name") == old);
             let has_size = self.statements.iter().any(|statement| {
                 statement.contains(&format!("'{topic}'"))
                     && statement.to_uppercase().contains("PARTITIONS")
@@ -129,7 +129,7 @@ impl<'c> Run<'c> {
 
     fn register_schemas(&self) -> Result<(), String> {
         let registry = self.server.registry.addresses[0].to_string();
-        let ask = |method: Method, path: String, body: String| {
+        let send = |method: Method, path: String, body: String| {
             let (status, text) = self.cluster.send(&registry, method, &path, "*/*", body);
             if status < 300 { Ok(()) } else { Err(format!("{path}: {text}")) }
         };
@@ -147,15 +147,15 @@ impl<'c> Run<'c> {
                 };
                 let mut references = Vec::new();
                 for reference in list(topic, &format!("{part}SchemaReferences")) {
-                    let name = word(reference, "name");
-                    let kind = kind(word(reference, "format"));
+                    let name = string_member(reference, "name");
+                    let kind = kind(string_member(reference, "format"));
                     let schema = text(reference.get("schema").unwrap_or(&Json::Null), kind);
                     let body = format!(
                         r#"{{"schemaType":"{kind}","schema":{},"references":[{}]}}"#,
                         quoted(&schema),
                         references.join(",")
                     );
-                    ask(
+                    send(
                         Method::POST,
                         format!("/subjects/{}/versions", name.replace('/', "%2F")),
                         body,
@@ -163,25 +163,25 @@ impl<'c> Run<'c> {
                     references
                         .push(format!(r#"{{"name":{0},"subject":{0},"version":1}}"#, quoted(name)));
                 }
-                let subject = format!("{}-{part}", self.topic(word(topic, "name")));
-                let kind = kind(word(topic, &format!("{part}Format")));
+                let subject = format!("{}-{part}", self.topic(string_member(topic, "name")));
+                let kind = kind(string_member(topic, &format!("{part}Format")));
                 let mut id = String::new();
-                if let Some(wanted) = topic.get(&format!("{part}SchemaId")).and_then(Json::as_i64) {
-                    ask(
+                if let Some(expected) = topic.get(&format!("{part}SchemaId")).and_then(Json::as_i64) {
+                    send(
                         Method::PUT,
                         format!("/mode/{subject}"),
                         r#"{"mode":"IMPORT"}"#.to_owned(),
                     )?;
-                    id = format!(r#","id":{wanted},"version":1"#);
+                    id = format!(r#","id":{expected},"version":1"#);
                 }
                 let body = format!(
                     r#"{{"schemaType":"{kind}","schema":{},"references":[{}]{id}}}"#,
                     quoted(&text(schema, kind)),
                     references.join(",")
                 );
-                ask(Method::POST, format!("/subjects/{subject}/versions"), body)?;
+                send(Method::POST, format!("/subjects/{subject}/versions"), body)?;
                 if !id.is_empty() {
-                    ask(
+                    send(
                         Method::PUT,
                         format!("/mode/{subject}"),
                         r#"{"mode":"READWRITE"}"#.to_owned(),
@@ -202,30 +202,30 @@ impl<'c> Run<'c> {
         format!(r#"{{"{member}":{},"{properties}":{{{}}}}}"#, quoted(statement), settings.join(","))
     }
 
-    fn all(&self) -> Result<(), String> {
+    fn run_all(&self) -> Result<(), String> {
         let is_query =
             |statement: &&String| statement.trim_start().to_uppercase().starts_with("SELECT ");
         let first = self.statements.iter().position(|statement| is_query(&statement));
         let (before, queries) = self.statements.split_at(first.unwrap_or(self.statements.len()));
-        let mut answers = Vec::new();
+        let mut responses = Vec::new();
         if !before.is_empty() {
             let body = self.body("ksql", "streamsProperties", &before.join("\n"));
             let (status, text) = self.cluster.post(self.server, "/ksql", OBJECTS, body);
             if status != 200 {
-                return self.check_refusal(status, &text, before.last().map_or("", String::as_str));
+                return self.check_rejection(status, &text, before.last().map_or("", String::as_str));
             }
-            answers.extend(Json::parse_exact(&text)?.elements().iter().cloned());
+            responses.extend(Json::parse_exact(&text)?.elements().iter().cloned());
         }
-        let wanted = |kind: &'static str| {
+        let target = |kind: &'static str| {
             list(&self.case.json, "responses").iter().filter_map(move |response| response.get(kind))
         };
-        for expected in wanted("admin") {
-            if answers.is_empty() {
+        for expected in target("admin") {
+            if responses.is_empty() {
                 return Err(format!("no answer like {expected}"));
             } else {
-                let found = answers.remove(0);
-                if !matches(&found, expected) {
-                    return Err(format!("{found} instead of {expected}"));
+                let actual = responses.remove(0);
+                if !matches(&actual, expected) {
+                    return Err(format!("{actual} instead of {expected}"));
                 }
             }
         }
@@ -235,49 +235,49 @@ impl<'c> Run<'c> {
             .get("inputConditions")
             .and_then(|conditions| conditions.get("waitForActivePushQuery"));
         if waits == Some(&Json::Boolean(true)) {
-            return self.push(queries, &mut wanted("query"));
+            return self.push(queries, &mut target("query"));
         }
         self.write_inputs()?;
-        let mut expected = wanted("query");
+        let mut expected = target("query");
         for query in queries {
             let expected = expected.next();
-            let is_refused =
+            let is_rejected =
                 self.query(query, expected, "ksql", "streamsProperties", "/query", OBJECTS)?;
-            if is_refused {
+            if is_rejected {
                 return Ok(());
             }
         }
         if self.case.json.get("testPullWithProtoFormat") == Some(&Json::Boolean(true)) {
             let protobuf = "application/vnd.ksql.v1+protobuf";
-            for (query, expected) in queries.iter().zip(wanted("queryProto")) {
+            for (query, expected) in queries.iter().zip(target("queryProto")) {
                 self.query(query, Some(expected), "sql", "properties", "/query-stream", protobuf)?;
             }
         }
         if let Some(expected) = self.case.json.get("expectedError") {
-            return Err(format!("not refused: {}", word(expected, "message")));
+            return Err(format!("not refused: {}", string_member(expected, "message")));
         }
         self.check_outputs()
     }
 
-    fn check_refusal(&self, status: u16, text: &str, statement: &str) -> Result<(), String> {
+    fn check_rejection(&self, status: u16, text: &str, statement: &str) -> Result<(), String> {
         let Some(expected) = self.case.json.get("expectedError") else {
             return Err(format!("refused with {status}: {text}"));
         };
-        let found = Json::parse_exact(text)?;
-        if !word(&found, "message").contains(word(expected, "message")) {
+        let actual = Json::parse_exact(text)?;
+        if !string_member(&actual, "message").contains(string_member(expected, "message")) {
             return Err(format!(
                 "refused with other words: {}\n    instead of: {}",
-                word(&found, "message"),
-                word(expected, "message")
+                string_member(&actual, "message"),
+                string_member(expected, "message")
             ));
         }
-        let is_statement = word(expected, "type").ends_with("KsqlStatementErrorMessage");
-        let text = word(&found, "statementText").replace(char::is_whitespace, "");
+        let is_statement = string_member(expected, "type").ends_with("KsqlStatementErrorMessage");
+        let text = string_member(&actual, "statementText").replace(char::is_whitespace, "");
         if is_statement && !text.contains(&statement.replace(char::is_whitespace, "")) {
-            return Err(format!("the refusal has another statement: {found}"));
+            return Err(format!("the refusal has another statement: {actual}"));
         }
         match expected.get("status").and_then(Json::as_i64) {
-            Some(wanted) if wanted != i64::from(status) => Err(format!("status {status}")),
+            Some(target) if target != i64::from(status) => Err(format!("status {status}")),
             _ => Ok(()),
         }
     }
@@ -298,7 +298,7 @@ impl<'c> Run<'c> {
             let body = self.body(member, properties, query);
             let (status, text) = self.cluster.post(self.server, path, accept, body);
             if status != 200 {
-                return self.check_refusal(status, &text, query).map(|()| true);
+                return self.check_rejection(status, &text, query).map(|()| true);
             }
             let Some(expected) = expected else { return Ok(false) };
             let mut parts = Json::parse_exact(&text)?.elements().to_vec();
@@ -307,10 +307,10 @@ impl<'c> Run<'c> {
             }
             match check_rows(&parts, expected.elements(), self.is_ordered()) {
                 Ok(()) => return Ok(false),
-                Err(problem) if Instant::now() >= deadline => {
-                    return Err(format!("{query}: {problem}"));
+                Err(error) if Instant::now() >= deadline => {
+                    return Err(format!("{query}: {error}"));
                 }
-                Err(_) => std::thread::park_timeout(PAUSE),
+                Err(_) => std::thread::park_timeout(POLL_INTERVAL),
             }
         }
     }
@@ -330,17 +330,17 @@ impl<'c> Run<'c> {
         let query = queries.first().ok_or("there is no query")?;
         let body = self.body("ksql", "streamsProperties", query);
         std::thread::scope(|scope| {
-            let asked = scope.spawn(|| self.cluster.post(self.server, "/query", OBJECTS, body));
-            let is_ready = || self.server.sql.client_queries() > 0 && self.server.sql.is_running();
-            while !asked.is_finished() && !is_ready() {
-                std::thread::park_timeout(PAUSE);
+            let request = scope.spawn(|| self.cluster.post(self.server, "/query", OBJECTS, body));
+            let is_ready = || self.server.sql.client_query_count() > 0 && self.server.sql.is_running();
+            while !request.is_finished() && !is_ready() {
+                std::thread::park_timeout(POLL_INTERVAL);
             }
-            if !asked.is_finished() {
+            if !request.is_finished() {
                 self.write_inputs()?;
             }
-            let (status, text) = asked.join().map_err(|_| "the request has failed")?;
+            let (status, text) = request.join().map_err(|_| "the request has failed")?;
             if status != 200 {
-                return self.check_refusal(status, &text, query);
+                return self.check_rejection(status, &text, query);
             }
             let parts = Json::parse_exact(&text)?;
             let expected = expected.next().ok_or("not refused")?;
@@ -363,25 +363,25 @@ impl<'c> Run<'c> {
         for input in inputs {
             let input = self.renamed(input);
             let Record { key, value, timestamp, headers } =
-                record(&engine, &input).map_err(|problem| format!("input {input}: {problem}"))?;
+                record(&engine, &input).map_err(|error| format!("input {input}: {error}"))?;
             let header = |(key, value): (String, Option<bytes::Bytes>)| RecordHeader {
                 key: key.into(),
                 value,
             };
             let record = ProducerRecord {
-                topic: word(&input, "topic").to_owned(),
+                topic: string_member(&input, "topic").to_owned(),
                 partition: None,
                 timestamp: Some(timestamp),
                 key,
                 value,
                 headers: headers.into_iter().map(header).collect(),
             };
-            let place = self
+            let index = self
                 .cluster
                 .runtime
                 .block_on(async { self.cluster.producer.send(record).await?.await })
                 .map_err(|error| error.to_string())?;
-            written.insert(place.partition, place.offset + 1);
+            written.insert(index.partition, index.offset + 1);
         }
         for id in engine.running.keys() {
             self.wait_for(id, &written)?;
@@ -392,7 +392,7 @@ impl<'c> Run<'c> {
     /// Waits until a query has committed the offsets of its inputs.
     fn wait_for(&self, query: &str, written: &BTreeMap<TopicPartition, i64>) -> Result<(), String> {
         let group = format!("_confluent-ksql-{}query_{query}", self.server.service);
-        let source_topics = self.server.sql.topics_of(query);
+        let source_topics = self.server.sql.source_topics(query);
         let deadline = Instant::now() + WAIT_TIMEOUT;
         loop {
             let committed = self.cluster.admin.list_group_offsets(&group, None);
@@ -412,7 +412,7 @@ impl<'c> Run<'c> {
                 let (_, queries) = self.cluster.post(self.server, "/ksql", OBJECTS, body);
                 return Err(format!("{query} has not read its inputs: {committed:?}\n{queries}"));
             }
-            std::thread::park_timeout(PAUSE);
+            std::thread::park_timeout(POLL_INTERVAL);
         }
     }
 
@@ -421,25 +421,25 @@ impl<'c> Run<'c> {
         let mut expected: BTreeMap<String, Vec<Json>> = BTreeMap::new();
         for output in outputs {
             let output = self.renamed(output);
-            expected.entry(word(&output, "topic").to_owned()).or_default().push(output);
+            expected.entry(string_member(&output, "topic").to_owned()).or_default().push(output);
         }
         if expected.is_empty() {
             return Ok(());
         }
         let engine = self.engine()?;
         for (topic, expected) in expected {
-            let found = self.cluster.runtime.block_on(self.read(&topic, expected.len()))?;
-            let mut left = found;
-            for wanted in &expected {
+            let actual = self.cluster.runtime.block_on(self.read(&topic, expected.len()))?;
+            let mut left = actual;
+            for target in &expected {
                 // Records are not ordered across partitions.
-                let mut problem = "there is no record".to_owned();
-                let place = left.iter().position(|record| {
-                    let outcome = check_record(&engine, &topic, record, wanted, true, false);
-                    outcome.map_err(|error| problem = error).is_ok()
+                let mut message = "there is no record".to_owned();
+                let index = left.iter().position(|record| {
+                    let outcome = check_record(&engine, &topic, record, target, true, false);
+                    outcome.map_err(|error| message = error).is_ok()
                 });
-                match place {
-                    Some(place) => drop(left.remove(place)),
-                    None => return Err(format!("output {wanted}: {problem}")),
+                match index {
+                    Some(index) => drop(left.remove(index)),
+                    None => return Err(format!("output {target}: {message}")),
                 }
             }
         }
@@ -456,16 +456,16 @@ impl<'c> Run<'c> {
         let partitions = consumer.partitions_for(topic).await.map_err(|error| error.to_string())?;
         consumer.assign(&partitions).await.map_err(|error| error.to_string())?;
         let deadline = Instant::now() + WAIT_TIMEOUT;
-        let mut found = Vec::new();
-        while found.len() < count && Instant::now() < deadline {
-            let records = consumer.poll(PAUSE).await.map_err(|error| error.to_string())?;
-            found.extend(records.into_iter().map(|record| Record {
+        let mut actual = Vec::new();
+        while actual.len() < count && Instant::now() < deadline {
+            let records = consumer.poll(POLL_INTERVAL).await.map_err(|error| error.to_string())?;
+            actual.extend(records.into_iter().map(|record| Record {
                 key: record.key,
                 value: record.value,
                 timestamp: record.timestamp,
                 headers: Vec::new(),
             }));
         }
-        Ok(found)
+        Ok(actual)
     }
 }

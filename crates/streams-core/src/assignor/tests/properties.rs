@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use ottla_sim::{Dice, Seed, seeds};
+use ottla_sim::{SimRng, SeedGuard, seeds};
 
 use super::super::*;
 use crate::task::TaskId;
@@ -17,7 +17,7 @@ const REBALANCES_MAX: usize = 200;
 const END_OFFSET: i64 = 1_000;
 
 struct Group {
-    dice: Dice,
+    dice: SimRng,
     tasks: GroupedTasks,
     config: AssignmentConfig,
     members: Vec<Member>,
@@ -25,8 +25,8 @@ struct Group {
 }
 
 impl Group {
-    fn draw(seed: u64) -> Group {
-        let dice = Dice::new(seed);
+    fn random(seed: u64) -> Group {
+        let dice = SimRng::new(seed);
         let mut parts = Vec::new();
         let mut counts = BTreeMap::new();
         for id in 0..dice.between(1, 4) as i32 {
@@ -88,7 +88,7 @@ impl Group {
         let mut used = BTreeSet::new();
         for member in &mut self.members {
             let assigned = &assignment.members[&member.id];
-            follow(member, assigned);
+            apply_assignment(member, assigned);
             let tasks = assigned.info.active_tasks.iter().chain(assigned.info.standby_tasks.keys());
             used.extend(
                 tasks.map(|task| (member.subscription.process_id, *task, member.id.clone())),
@@ -99,7 +99,7 @@ impl Group {
         for member in &mut self.members {
             let process = member.subscription.process_id;
             member.subscription.task_offset_sums.retain(|task, _| {
-                let mut users = used.iter().filter(|(one, of, _)| (one, of) == (&process, task));
+                let mut users = used.iter().filter(|(one, other_task, _)| (one, other_task) == (&process, task));
                 users.next().is_none_or(|(_, _, id)| *id == member.id)
             });
         }
@@ -172,7 +172,7 @@ impl Group {
 }
 
 /// Applies an assignment: revokes tasks, runs the active tasks and restores the standby tasks.
-fn follow(member: &mut Member, assigned: &MemberAssignment) {
+fn apply_assignment(member: &mut Member, assigned: &MemberAssignment) {
     member.owned.clone_from(&assigned.partitions);
     let sums = &mut member.subscription.task_offset_sums;
     for sum in sums.values_mut().filter(|sum| **sum == RUNNING) {
@@ -183,10 +183,10 @@ fn follow(member: &mut Member, assigned: &MemberAssignment) {
 }
 
 #[test]
-fn every_task_runs_once_and_a_group_comes_to_rest() {
+fn every_task_runs_once_and_the_group_converges() {
     for seed in seeds(SEEDS) {
-        let _seed = Seed(seed);
-        let mut group = Group::draw(seed);
+        let _seed = SeedGuard(seed);
+        let mut group = Group::random(seed);
         for _ in 0..6 {
             if group.dice.one_in(2) {
                 group.add_process();
@@ -208,8 +208,8 @@ fn every_task_runs_once_and_a_group_comes_to_rest() {
 #[test]
 fn stateful_tasks_run_only_where_their_state_is() {
     for seed in seeds(SEEDS) {
-        let _seed = Seed(seed);
-        let mut group = Group::draw(seed);
+        let _seed = SeedGuard(seed);
+        let mut group = Group::random(seed);
         group.converge();
         group.add_process();
         let new = group.members.last().expect("a member").subscription.process_id;
@@ -224,7 +224,7 @@ fn stateful_tasks_run_only_where_their_state_is() {
 
 #[test]
 fn members_without_known_lags_keep_their_tasks() {
-    let mut group = Group::draw(7);
+    let mut group = Group::random(7);
     let rest = group.converge();
     for task in group.tasks.tasks.values_mut() {
         task.end_offset_sum = None;

@@ -23,7 +23,7 @@ fn recorded(name: &str) -> Bytes {
     let lines = include_str!("../../../../../tests/golden/streams-assignor/bytes.txt").lines();
     let named = lines.filter_map(|line| line.split_once(' ')).find(|(found, _)| *found == name);
     let (_, digits) = named.expect("a recorded name");
-    let byte = |at: usize| u8::from_str_radix(&digits[at..at + 2], 16).expect("digits");
+    let byte = |index: usize| u8::from_str_radix(&digits[index..index + 2], 16).expect("digits");
     (0..digits.len()).step_by(2).map(byte).collect()
 }
 
@@ -68,14 +68,14 @@ fn assignments_have_kafkas_bytes() {
         next_rebalance_ms: Some(1_700_000_000_000),
         ..AssignmentInfo::default()
     };
-    let refused = AssignmentInfo {
+    let rejected = AssignmentInfo {
         error_code: error_code::INCOMPLETE_SOURCE_TOPIC_METADATA,
         ..AssignmentInfo::default()
     };
     let infos = [
         ("assignment.empty", AssignmentInfo::default()),
         ("assignment.full", full),
-        ("assignment.error", refused),
+        ("assignment.error", rejected),
     ];
     for (name, info) in infos {
         let bytes = recorded(name);
@@ -94,21 +94,21 @@ fn tasks_are_assigned_as_kafka_assigns_them() {
     assert!(cases.len() >= 100);
     let mut different = String::new();
     for case in &cases {
-        let (given, expected) = case.split_at(case.find("probing").expect("a result"));
-        let found = replay(given);
+        let (input, expected) = case.split_at(case.find("probing").expect("a result"));
+        let found = replay(input);
         let mut expected: Vec<&str> = expected.lines().collect();
         expected.sort_unstable();
         let expected = expected.join("\n");
         if found != expected {
-            let _ = write!(different, "case {given}expected\n{expected}\nfound\n{found}\n\n");
+            let _ = write!(different, "case {input}expected\n{expected}\nfound\n{found}\n\n");
         }
     }
     assert!(different.is_empty(), "{different}");
 }
 
 /// Assigns the tasks of a recorded case and returns the result in the recording's format.
-fn replay(given: &str) -> String {
-    let mut lines = given.lines();
+fn replay(input: &str) -> String {
+    let mut lines = input.lines();
     let first = lines.next().expect("settings");
     let settings: BTreeMap<&str, &str> =
         first.split(' ').filter_map(|setting| setting.split_once('=')).collect();
@@ -126,9 +126,9 @@ fn replay(given: &str) -> String {
     let assignment = assign(&tasks, &ClientState::of_members(members), &config);
     let mut found = vec![format!("probing {}", assignment.needs_rebalance)];
     for (id, member) in assignment.members {
-        let active = shown(member.info.active_tasks);
+        let active = format_tasks(member.info.active_tasks);
         found
-            .push(format!("member {id} {active} {}", shown(member.info.standby_tasks.into_keys())));
+            .push(format!("member {id} {active} {}", format_tasks(member.info.standby_tasks.into_keys())));
     }
     found.sort_unstable();
     found.join("\n")
@@ -139,7 +139,7 @@ fn list(text: &str) -> impl Iterator<Item = &str> {
     text.split(',').filter(|entry| *entry != "-")
 }
 
-fn shown(tasks: impl IntoIterator<Item = TaskId>) -> String {
+fn format_tasks(tasks: impl IntoIterator<Item = TaskId>) -> String {
     let names: Vec<String> = tasks.into_iter().map(|task| task.to_string()).collect();
     if names.is_empty() { "-".to_owned() } else { names.join(",") }
 }

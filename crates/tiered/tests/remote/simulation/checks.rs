@@ -9,8 +9,8 @@ use ottla_world::Clock;
 
 use super::cluster::{Cluster, HOUR, SEGMENT_BYTES_MAX};
 use super::history::{Batch, is_aborted, last_of};
-use crate::node::{Raised, partition};
-use crate::topic::pass;
+use crate::node::{RaisedLogStart, partition};
+use crate::topic::advance_time;
 
 impl Cluster<'_> {
     /// Checks that no log start offset has passed records other than those removed by
@@ -19,11 +19,11 @@ impl Cluster<'_> {
         for index in 0..3 {
             let config = self.node(index).log(|log| log.config().clone());
             let raised = std::mem::take(&mut self.node(index).replica.lock().raised);
-            for Raised { offsets, latest_epoch } in raised {
+            for RaisedLogStart { offsets, latest_epoch } in raised {
                 let batches = self.history.before(latest_epoch, offsets.log_end);
                 let from = self
                     .history
-                    .promised_from(self.history.before(latest_epoch, offsets.high_watermark));
+                    .guaranteed_from(self.history.before(latest_epoch, offsets.high_watermark));
                 let (gone, kept) = batches.split_at(
                     batches
                         .partition_point(|batch| batch.header.next_offset() <= offsets.log_start),
@@ -42,7 +42,7 @@ impl Cluster<'_> {
                     is_by_size || lost.is_none(),
                     "broker {index} at {offsets:?} has dropped {lost:?}"
                 );
-                self.seen.expiries += u64::from(offsets.log_start > from);
+                self.coverage.expiries += u64::from(offsets.log_start > from);
                 self.history.floor = self.history.floor.max(offsets.log_start);
             }
         }
@@ -58,7 +58,7 @@ impl Cluster<'_> {
     /// local records.
     pub fn check_producers(&self) {
         let batches = &self.history.by_epoch[&self.epoch];
-        let from = self.history.promised_from(batches);
+        let from = self.history.guaranteed_from(batches);
         let known = self.node(self.leader).log(|log| log.active_producers());
         for batch in
             batches.iter().filter(|batch| batch.transaction.is_some_and(|first| first >= from))
@@ -79,7 +79,7 @@ impl Cluster<'_> {
     pub async fn check_read(&mut self, index: usize) {
         self.node(index).feed.read_to_end();
         let offsets = self.node(index).log(|log| log.offsets());
-        let mut offset = Some(self.dice.between(offsets.log_start, offsets.last_stable));
+        let mut offset = Some(self.rng.between(offsets.log_start, offsets.last_stable));
         for _ in 0..3 {
             let Some(from) = offset else { break };
             offset = self.check_fetch(index, from).await;
@@ -90,11 +90,11 @@ impl Cluster<'_> {
     /// Returns the next offset, unless the read has failed or found nothing.
     async fn check_fetch(&mut self, index: usize, offset: i64) -> Option<i64> {
         let isolation =
-            self.dice.pick(&[Isolation::HighWatermark, Isolation::TransactionCommitted]);
+            self.rng.pick(&[Isolation::HighWatermark, Isolation::TransactionCommitted]);
         let (before, local_start) =
             self.node(index).log(|log| (log.offsets(), log.local_log_start_offset()));
-        let read = self.node(index).read(offset, self.dice.pick(&[1, 300, 5000]), isolation).await;
-        let (batches, from) = self.promised(index)?;
+        let read = self.node(index).read(offset, self.rng.pick(&[1, 300, 5000]), isolation).await;
+        let (batches, from) = self.guaranteed_batches(index)?;
         let RemoteRecords { records, aborted_transactions } = match read {
             _ if offset < from => return Some(from),
             Err(Error::Store(StoreError::Failed { .. })) => return None,
@@ -112,7 +112,7 @@ impl Cluster<'_> {
             let batch = expected.next().expect("no more than was committed");
             assert_eq!(found.header(), &batch.header, "broker {index} at {offset}");
             assert!(found.bytes() == batch.bytes && batch.header.base_offset < bound);
-            self.seen.remote_batches += u64::from(offset < local_start);
+            self.coverage.remote_batches += u64::from(offset < local_start);
             if let Some((aborted, first_offset)) = aborted_transactions
                 .as_ref()
                 .zip(batch.transaction)
@@ -123,7 +123,7 @@ impl Cluster<'_> {
                     first_offset,
                 });
                 assert_eq!(is_listed, is_aborted(&batches, batch), "broker {index}: {batch:?}");
-                self.seen.remote_aborted += u64::from(is_listed && offset < local_start);
+                self.coverage.remote_aborted += u64::from(is_listed && offset < local_start);
             }
             next = Some(batch.header.next_offset());
         }
@@ -138,11 +138,11 @@ impl Cluster<'_> {
         let partition = partition();
         let log = node.handle();
         let log_start = node.log(|log| log.log_start_offset());
-        let batches = node.log(|log| self.history.of(log));
-        let Some(any) = batches.get(self.dice.below(batches.len() as u64 + 1) as usize) else {
+        let batches = node.log(|log| self.history.for_log(log));
+        let Some(any) = batches.get(self.rng.below(batches.len() as u64 + 1) as usize) else {
             return;
         };
-        let timestamp = any.header.max_timestamp - self.dice.between(0, 2);
+        let timestamp = any.header.max_timestamp - self.rng.between(0, 2);
         let records: Vec<(i64, i64)> = batches
             .iter()
             .flat_map(|batch| (batch.header.base_offset..).zip(batch.timestamps.clone()))
@@ -150,7 +150,7 @@ impl Cluster<'_> {
             .collect();
         let first = node.storage.offset_for_timestamp(&partition, &log, timestamp).await;
         let largest = node.storage.max_timestamp_offset(&partition, &log).await;
-        if self.promised(index).is_none_or(|(_, from)| from > log_start) {
+        if self.guaranteed_batches(index).is_none_or(|(_, from)| from > log_start) {
             return;
         }
         let expected_first = records.iter().find(|(_, found)| *found >= timestamp);
@@ -170,29 +170,29 @@ impl Cluster<'_> {
 
     /// Returns a broker's batches and the offset from which they must be readable, or `None` if its
     /// disk has failed.
-    fn promised(&mut self, index: usize) -> Option<(Vec<Rc<Batch>>, i64)> {
+    fn guaranteed_batches(&mut self, index: usize) -> Option<(Vec<Rc<Batch>>, i64)> {
         self.check_log_starts();
         let node = self.node(index);
         let history = &self.history;
         let from = node.log(|log| {
-            history.promised_from(history.before(log.latest_epoch(), log.high_watermark()))
+            history.guaranteed_from(history.before(log.latest_epoch(), log.high_watermark()))
         });
-        (!node.disk.is_stopped()).then(|| (node.log(|log| history.of(log).to_vec()), from))
+        (!node.disk.is_stopped()).then(|| (node.log(|log| history.for_log(log).to_vec()), from))
     }
 
     /// Ends the run by deleting either the topic or all records, and checks that the bucket is
     /// empty.
     pub async fn finish(&mut self) {
-        if self.dice.one_in(2) {
+        if self.rng.one_in(2) {
             self.delete_topic().await
         } else {
             self.heal_and_delete_records().await
         }
-        pass(HOUR).await;
+        advance_time(HOUR).await;
         self.node(0).feed.read_to_end();
         assert_eq!(self.world.store.keys(), [""; 0]);
         assert_eq!(self.world.store.unfinished_uploads(), [""; 0]);
-        assert_eq!(self.node(0).feed.catalogue.segments(&partition()), []);
+        assert_eq!(self.node(0).feed.catalog.segments(&partition()), []);
     }
 
     fn heal(&mut self) {
@@ -205,11 +205,11 @@ impl Cluster<'_> {
     async fn delete_topic(&mut self) {
         self.begin_round(self.leader).await;
         let node = self.node((self.leader + 1) % 3);
-        let mut deleter = Deleter::of_deleted_topic(node.storage.clone(), partition());
+        let mut deleter = Deleter::for_deleted_topic(node.storage.clone(), partition());
         let feed = node.feed.clone();
         feed.read_to_end();
         let _ = deleter.delete_all().await;
-        pass(HOUR / self.dice.pick(&[1, 1000, 10_000])).await;
+        advance_time(HOUR / self.rng.pick(&[1, 1000, 10_000])).await;
         self.brokers
             .iter_mut()
             .filter_map(|broker| broker.round.take())
@@ -218,9 +218,9 @@ impl Cluster<'_> {
         for _ in 0..3 {
             feed.read_to_end();
             deleter.delete_all().await.unwrap();
-            pass(HOUR).await;
+            advance_time(HOUR).await;
         }
-        assert_eq!(feed.catalogue.partitions(), []);
+        assert_eq!(feed.catalog.partitions(), []);
     }
 
     async fn heal_and_delete_records(&mut self) {
@@ -229,7 +229,7 @@ impl Cluster<'_> {
             self.node(index).disk.stop_after(u64::MAX / 2);
         }
         self.restart_stopped();
-        pass(HOUR / 4).await;
+        advance_time(HOUR / 4).await;
         // Followers can bootstrap from the segment with these records, even if an unclean election
         // truncated the other segments.
         (0..8).for_each(|_| self.produce(self.leader));
@@ -249,24 +249,24 @@ impl Cluster<'_> {
                 self.node(index).disk.stop_after(u64::MAX / 2);
                 self.restart_stopped();
                 self.begin_round(index).await;
-                pass(HOUR / 10).await;
+                advance_time(HOUR / 10).await;
                 self.maintain(index);
             }
             if round > 0 && is_done(self) {
                 break;
             }
         }
-        self.check_whole(self.dice.below(3) as usize, end).await;
+        self.check_all_readable(self.rng.below(3) as usize, end).await;
         self.history.floor = self.history.floor.max(end);
         self.node(self.leader).log(|log| log.increment_log_start_offset(end)).unwrap();
         for _ in 0..3 {
             self.begin_round(self.leader).await;
-            pass(HOUR).await;
+            advance_time(HOUR).await;
         }
     }
 
     /// Checks that every record is readable and that the local log is within its size limit.
-    async fn check_whole(&mut self, index: usize, end: i64) {
+    async fn check_all_readable(&mut self, index: usize, end: i64) {
         let mut offset = self.node(index).log(|log| log.log_start_offset());
         while offset < end {
             offset = self.check_fetch(index, offset).await.expect("the store is healed");
@@ -277,7 +277,7 @@ impl Cluster<'_> {
             size <= leader.tiering.local_retention_bytes + 2 * SEGMENT_BYTES_MAX,
             "the leader keeps {size} bytes"
         );
-        let segments = leader.feed.catalogue.segments(&partition());
+        let segments = leader.feed.catalog.segments(&partition());
         assert!(
             segments.iter().all(|(_, state)| *state != SegmentState::CopyStarted),
             "{segments:?}"

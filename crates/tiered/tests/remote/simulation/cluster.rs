@@ -6,18 +6,18 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ottla_ids::LeaderEpoch;
-use ottla_log::{AppendError, AppendOrigin, LogConfig, Tiering};
+use ottla_log::{AppendError, AppendOrigin, LogConfig, TieringConfig};
 use ottla_object_store::Faults;
-use ottla_sim::Dice;
+use ottla_sim::SimRng;
 use ottla_tiered::{Error, Leader};
 use ottla_wire::records::{BatchHeader, BatchOptions, EndTransactionMarker, HEADER_BYTES};
 use ottla_world::Clock;
 use tokio::task::JoinHandle;
 
-use super::Seen;
+use super::Coverage;
 use super::history::{Batch, History, last_of};
 use crate::node::{Checkpoint, Node, World, batch, config, partition};
-use crate::topic::pass;
+use crate::topic::advance_time;
 
 pub const SEGMENT_BYTES_MAX: i64 = 600;
 pub const HOUR: Duration = Duration::from_secs(3600);
@@ -30,13 +30,13 @@ pub struct Broker {
 }
 
 pub struct Cluster<'a> {
-    pub dice: Dice,
+    pub rng: SimRng,
     pub world: World,
     pub brokers: Vec<Broker>,
     pub leader: usize,
     pub epoch: LeaderEpoch,
     pub history: History,
-    pub seen: &'a mut Seen,
+    pub coverage: &'a mut Coverage,
     /// Whether to print the state before each step.
     pub is_verbose: bool,
     allows_unclean: bool,
@@ -44,47 +44,47 @@ pub struct Cluster<'a> {
 }
 
 impl<'a> Cluster<'a> {
-    pub fn new(seed: u64, seen: &'a mut Seen) -> Self {
-        let dice = Dice::new(seed);
+    pub fn new(seed: u64, coverage: &'a mut Coverage) -> Self {
+        let rng = SimRng::new(seed);
         let world = World::new(seed);
         let (retention_ms, retention_bytes) =
-            dice.pick(&[(-1, -1), (-1, -1), (3_600_000, -1), (-1, 2000)]);
-        let tiering = Tiering {
-            local_retention_ms: dice.pick(&[-2, 5000]),
-            local_retention_bytes: dice.pick(&[0, 0, 600]),
-            copy_lag_ms: dice.pick(&[0, 0, -1]),
-            ..Tiering::default()
+            rng.pick(&[(-1, -1), (-1, -1), (3_600_000, -1), (-1, 2000)]);
+        let tiering = TieringConfig {
+            local_retention_ms: rng.pick(&[-2, 5000]),
+            local_retention_bytes: rng.pick(&[0, 0, 600]),
+            copy_lag_ms: rng.pick(&[0, 0, -1]),
+            ..TieringConfig::default()
         };
         let broker = |_| {
-            let segment_bytes = dice.between(250, SEGMENT_BYTES_MAX) as i32;
+            let segment_bytes = rng.between(250, SEGMENT_BYTES_MAX) as i32;
             let config = LogConfig { retention_ms, retention_bytes, ..config(segment_bytes) };
             Broker {
-                node: Node::new(&world, dice.below(u64::MAX), config, tiering),
+                node: Node::new(&world, rng.below(u64::MAX), config, tiering),
                 leader: None,
                 round: None,
             }
         };
         let brokers = (0..3).map(broker).collect();
-        let one_in = dice.pick(&[0, 60, 15]);
+        let one_in = rng.pick(&[0, 60, 15]);
         world.store.set_faults(Faults {
-            delay_max: Duration::from_millis(dice.pick(&[0, 300, 2000])),
+            delay_max: Duration::from_millis(rng.pick(&[0, 300, 2000])),
             lost_request: one_in * 2,
             lost_response: one_in * 2,
             late: one_in * 2,
             repeated: one_in,
-            late_max: Duration::from_secs(dice.pick(&[5, 900])),
+            late_max: Duration::from_secs(rng.pick(&[5, 900])),
         });
-        *world.topic.failure_one_in.lock() = dice.pick(&[0, 1000, 12]);
+        *world.topic.failure_one_in.lock() = rng.pick(&[0, 1000, 12]);
         let history = History::default();
-        let allows_unclean = dice.one_in(3);
+        let allows_unclean = rng.one_in(3);
         let mut cluster = Self {
-            dice,
+            rng,
             world,
             brokers,
             leader: 0,
             epoch: LeaderEpoch::NONE,
             history,
-            seen,
+            coverage,
             is_verbose: false,
             allows_unclean,
             producers: 0,
@@ -94,17 +94,17 @@ impl<'a> Cluster<'a> {
     }
 
     pub async fn step(&mut self) {
-        let any = self.dice.below(3) as usize;
-        let choice = self.dice.below(100);
+        let any = self.rng.below(3) as usize;
+        let choice = self.rng.below(100);
         if self.is_verbose {
-            self.tell(any, choice);
+            self.print_state(any, choice);
         }
         match choice {
-            0..24 => (0..=self.dice.below(3)).for_each(|_| self.produce(self.leader)),
+            0..24 => (0..=self.rng.below(3)).for_each(|_| self.produce(self.leader)),
             24..26 => self.produce(any),
             // The last broker falls behind.
             26..46 => {
-                self.fetch(if self.dice.one_in(4) { any } else { (self.leader + 1) % 2 }).await
+                self.fetch(if self.rng.one_in(4) { any } else { (self.leader + 1) % 2 }).await
             }
             46..60 => self.begin_round(self.leader).await,
             60..66 => self.begin_round(any).await,
@@ -113,19 +113,19 @@ impl<'a> Cluster<'a> {
             81..89 => self.check_read(any).await,
             89..93 => self.elect(),
             93..95 => self.crash(any),
-            95 => self.brokers[any].node.disk.stop_after(self.dice.below(40)),
-            96 if self.dice.one_in(2) => self.delete_records(any),
-            97 if self.dice.one_in(3) => {
-                self.world.store.start_outage(HOUR * self.dice.pick(&[1, 2, 3]))
+            95 => self.brokers[any].node.disk.stop_after(self.rng.below(40)),
+            96 if self.rng.one_in(2) => self.delete_records(any),
+            97 if self.rng.one_in(3) => {
+                self.world.store.start_outage(HOUR * self.rng.pick(&[1, 2, 3]))
             }
-            _ => pass(HOUR * self.dice.pick(&[1, 20, 100]) / 60).await,
+            _ => advance_time(HOUR * self.rng.pick(&[1, 20, 100]) / 60).await,
         }
-        pass(Duration::from_millis(self.dice.pick(&[1, 100, 1000, 4000]))).await;
+        advance_time(Duration::from_millis(self.rng.pick(&[1, 100, 1000, 4000]))).await;
         self.restart_stopped();
         self.check_log_starts();
     }
 
-    fn tell(&self, any: usize, choice: u64) {
+    fn print_state(&self, any: usize, choice: u64) {
         let leader = self.leader;
         let epoch = self.epoch;
         let floor = self.history.floor;
@@ -152,21 +152,21 @@ impl<'a> Cluster<'a> {
         }
         let producers = self.node(index).log(|log| log.active_producers());
         let open = producers.iter().find(|producer| producer.current_transaction_start_offset >= 0);
-        if let Some(open) = open.filter(|_| self.dice.one_in(2)) {
+        if let Some(open) = open.filter(|_| self.rng.one_in(2)) {
             return self.end_transaction(index, open.producer_id);
         }
         self.producers += 1;
-        let batches = self.node(index).log(|log| self.history.of(log));
-        let promised_from = self.history.promised_from(batches);
+        let batches = self.node(index).log(|log| self.history.for_log(log));
+        let guaranteed_from = self.history.guaranteed_from(batches);
         let recent = batches
             .iter()
             .rev()
             .filter(|batch| !batch.header.is_control())
-            .nth(self.dice.below(8) as usize);
+            .nth(self.rng.below(8) as usize);
         // A producer whose records were discarded may be unknown.
         let is_known = |id: &i64| {
             batches.iter().all(|batch| {
-                batch.header.producer_id != *id || batch.header.base_offset >= promised_from
+                batch.header.producer_id != *id || batch.header.base_offset >= guaranteed_from
             })
         };
         let producer_id =
@@ -181,17 +181,17 @@ impl<'a> Cluster<'a> {
             is_transactional: producer_id % 3 == 0,
             ..BatchOptions::default()
         };
-        let begun = last_of(batches, producer_id).and_then(|last| last.transaction);
-        let first = begun.unwrap_or(self.node(index).log(|log| log.log_end_offset()));
+        let transaction_start = last_of(batches, producer_id).and_then(|last| last.transaction);
+        let first = transaction_start.unwrap_or(self.node(index).log(|log| log.log_end_offset()));
         let now_ms = self.world.now_ms();
         let timestamps: Vec<i64> =
-            (0..=self.dice.below(3)).map(|_| now_ms - self.dice.between(0, 9000)).collect();
+            (0..=self.rng.below(3)).map(|_| now_ms - self.rng.between(0, 9000)).collect();
         let records = batch(options, &timestamps, &self.producers.to_be_bytes());
         self.append(index, records, timestamps, (producer_id % 3 == 0).then_some(first), false);
     }
 
     pub fn end_transaction(&mut self, index: usize, producer_id: i64) {
-        let marker = EndTransactionMarker { is_commit: self.dice.one_in(2), coordinator_epoch: 0 };
+        let marker = EndTransactionMarker { is_commit: self.rng.one_in(2), coordinator_epoch: 0 };
         let now_ms = self.world.now_ms();
         let records = marker.batch(producer_id, 0, now_ms).unwrap().freeze();
         self.append(index, records, vec![now_ms], None, !marker.is_commit);
@@ -216,11 +216,11 @@ impl<'a> Cluster<'a> {
         }
         match node.append(records.clone(), origin) {
             Ok(base_offset) => assert_eq!(base_offset, header.base_offset),
-            Err(AppendError::Refused(refusal)) => {
-                panic!("the leader has lost a producer: {refusal}")
+            Err(AppendError::Rejected(error)) => {
+                panic!("the leader has lost a producer: {error}")
             }
             // The batch may have reached the disk anyway.
-            Err(AppendError::Fault(_)) => {}
+            Err(AppendError::Storage(_)) => {}
         }
         let bytes = [&header.encode()[..], &records[HEADER_BYTES..]].concat().into();
         let is_forfeited = Cell::new(LeaderEpoch(header.partition_leader_epoch) < self.epoch);
@@ -245,19 +245,19 @@ impl<'a> Cluster<'a> {
         let log = broker.node.handle();
         let storage = Arc::clone(&broker.node.storage);
         let disk = broker.node.disk.clone();
-        let judge = move |outcome| match outcome {
+        let check_outcome = move |outcome| match outcome {
             Ok(())
-            | Err(Error::Over | Error::Store(_) | Error::Metadata(_) | Error::NotCopied { .. }) => {
+            | Err(Error::Cancelled | Error::Store(_) | Error::Metadata(_) | Error::NotCopied { .. }) => {
             }
             Err(error) => assert!(disk.is_stopped(), "{error}"),
         };
         broker.round = Some(tokio::spawn(async move {
             let Some(leader) = leader else {
-                return judge(storage.follow(&partition(), &log).await);
+                return check_outcome(storage.follow(&partition(), &log).await);
             };
             let mut leader = leader.lock().await;
-            judge(leader.copy(&log).await.map(drop));
-            judge(leader.expire(&log).await);
+            check_outcome(leader.copy(&log).await.map(drop));
+            check_outcome(leader.expire(&log).await);
         }));
     }
 
@@ -269,7 +269,7 @@ impl<'a> Cluster<'a> {
         let _ = node.log(|log| {
             log.delete_old_segments(now_ms).and_then(|_| log.remove_deleted_files(now_ms))
         });
-        if self.dice.one_in(2) && node.log(|log| log.flush(now_ms)).is_ok() {
+        if self.rng.one_in(2) && node.log(|log| log.flush(now_ms)).is_ok() {
             node.checkpoint = node.log(|log| Checkpoint {
                 recovery_point: log.recovery_point(),
                 log_start: log.log_start_offset(),
@@ -281,7 +281,7 @@ impl<'a> Cluster<'a> {
     fn delete_records(&mut self, index: usize) {
         let offsets = self.node(index).log(|log| log.offsets());
         if self.brokers[index].leader.is_some() {
-            let offset = self.dice.between(offsets.log_start, offsets.high_watermark + 1);
+            let offset = self.rng.between(offsets.log_start, offsets.high_watermark + 1);
             self.history.floor = self.history.floor.max(offset);
             let _ = self.node(index).log(|log| log.increment_log_start_offset(offset));
         }
@@ -298,7 +298,7 @@ impl<'a> Cluster<'a> {
 
     fn elect_with(&mut self, committed: Option<Rc<Batch>>) {
         let has_all = |index: &usize| {
-            let batches = self.node(*index).log(|log| self.history.of(log));
+            let batches = self.node(*index).log(|log| self.history.for_log(log));
             committed
                 .as_ref()
                 .is_none_or(|last| batches.iter().any(|batch| Rc::ptr_eq(batch, last)))
@@ -306,9 +306,9 @@ impl<'a> Cluster<'a> {
         let online: Vec<usize> =
             (0..3).filter(|index| !self.node(*index).log(|log| log.is_offline())).collect();
         let clean: Vec<usize> = online.iter().copied().filter(has_all).collect();
-        let is_free = clean.is_empty() || (self.allows_unclean && self.dice.one_in(2));
-        self.leader = self.dice.pick(if is_free { &online } else { &clean });
-        self.seen.unclean_elections += u64::from(!clean.contains(&self.leader));
+        let is_free = clean.is_empty() || (self.allows_unclean && self.rng.one_in(2));
+        self.leader = self.rng.pick(if is_free { &online } else { &clean });
+        self.coverage.unclean_elections += u64::from(!clean.contains(&self.leader));
         self.epoch = self.epoch.next();
         let broker = &mut self.brokers[self.leader];
         broker.node.log(|log| self.history.elect(self.epoch, log));
@@ -326,19 +326,19 @@ impl<'a> Cluster<'a> {
 
     pub fn crash(&mut self, index: usize) {
         self.check_log_starts();
-        self.seen.crashes += 1;
+        self.coverage.crashes += 1;
         let committed = self.node(index).log(|log| {
             self.history.before(log.latest_epoch(), log.high_watermark()).last().cloned()
         });
         let broker = &mut self.brokers[index];
         broker.round.take().inspect(|round| round.abort());
         broker.leader = None;
-        if self.dice.one_in(2) {
+        if self.rng.one_in(2) {
             broker.node.disk.crash()
         } else {
             broker.node.disk.kill()
         }
-        if self.dice.one_in(4) {
+        if self.rng.one_in(4) {
             broker.node.checkpoint = Checkpoint::default();
         }
         broker.node.restart();

@@ -31,7 +31,7 @@ pub struct History {
 
 impl History {
     /// Returns a log's full history, including batches that it no longer stores.
-    pub fn of(&self, log: &Log) -> &[Rc<Batch>] {
+    pub fn for_log(&self, log: &Log) -> &[Rc<Batch>] {
         self.before(log.latest_epoch(), log.log_end_offset())
     }
 
@@ -42,7 +42,7 @@ impl History {
 
     /// Begins an epoch with the log of its leader.
     pub fn elect(&mut self, epoch: LeaderEpoch, log: &Log) {
-        let kept = self.of(log).to_vec();
+        let kept = self.for_log(log).to_vec();
         for batch in self.by_epoch.values().flatten() {
             let index =
                 kept.partition_point(|own| own.header.base_offset < batch.header.base_offset);
@@ -54,7 +54,7 @@ impl History {
     }
 
     /// Returns the offset from which all of these committed batches must be readable.
-    pub fn promised_from(&self, committed: &[Rc<Batch>]) -> i64 {
+    pub fn guaranteed_from(&self, committed: &[Rc<Batch>]) -> i64 {
         let forfeited = committed.iter().rfind(|batch| batch.is_forfeited.get());
         forfeited.map_or(0, |batch| batch.header.next_offset()).max(self.floor)
     }

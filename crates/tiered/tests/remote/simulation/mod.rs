@@ -13,7 +13,7 @@ mod cluster;
 mod history;
 mod replication;
 
-use ottla_sim::{Seed, seeds};
+use ottla_sim::{SeedGuard, seeds};
 
 use cluster::Cluster;
 
@@ -22,24 +22,24 @@ const STEPS: usize = 90;
 
 /// Counts of the cases that a run has covered.
 #[derive(Debug, Default)]
-struct Seen {
+struct Coverage {
     remote_batches: u64,
     remote_aborted: u64,
-    starts_from_store: u64,
+    follower_bootstraps: u64,
     unclean_elections: u64,
     expiries: u64,
     crashes: u64,
 }
 
 #[test]
-fn no_record_is_lost_doubled_or_reordered_and_no_object_is_left() {
-    let mut seen = Seen::default();
+fn no_record_is_lost_duplicated_or_reordered_and_no_object_is_left() {
+    let mut coverage = Coverage::default();
     for seed in seeds(SEEDS) {
-        let _seed = Seed(seed);
+        let _seed = SeedGuard(seed);
         let runtime =
             tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build();
         runtime.unwrap().block_on(async {
-            let mut cluster = Cluster::new(seed, &mut seen);
+            let mut cluster = Cluster::new(seed, &mut coverage);
             cluster.is_verbose = seeds(SEEDS).count() == 1;
             for _ in 0..STEPS {
                 cluster.step().await;
@@ -47,17 +47,17 @@ fn no_record_is_lost_doubled_or_reordered_and_no_object_is_left() {
             cluster.finish().await;
         });
     }
-    println!("{} seeds: {seen:?}", seeds(SEEDS).count());
-    let Seen {
+    println!("{} seeds: {coverage:?}", seeds(SEEDS).count());
+    let Coverage {
         remote_batches,
         remote_aborted,
-        starts_from_store,
+        follower_bootstraps,
         unclean_elections,
         expiries,
         crashes,
-    } = seen;
+    } = coverage;
     let counts =
-        [remote_batches, remote_aborted, starts_from_store, unclean_elections, expiries, crashes];
+        [remote_batches, remote_aborted, follower_bootstraps, unclean_elections, expiries, crashes];
     assert!(
         seeds(SEEDS).count() < SEEDS as usize || counts.iter().all(|count| *count > 20),
         "too tame: {counts:?}"

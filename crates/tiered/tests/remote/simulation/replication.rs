@@ -32,7 +32,7 @@ impl Cluster<'_> {
             {
                 let _ = self.node(index).log(|log| log.truncate_to(offset, now_ms));
             } else if end < self.node(self.leader).log(|log| log.local_log_start_offset()) {
-                self.start_from_store(index).await;
+                self.bootstrap_follower(index).await;
             } else if !self.append_fetched(index, end) {
                 return;
             }
@@ -50,11 +50,11 @@ impl Cluster<'_> {
         Some(own.map_or(end, |own: EpochEnd| own.end_offset).min(theirs.end_offset))
     }
 
-    async fn start_from_store(&mut self, index: usize) {
+    async fn bootstrap_follower(&mut self, index: usize) {
         self.check_log_starts();
         let leader = self.node(self.leader);
         let follower = self.node(index);
-        let from_pending = self.dice.one_in(3);
+        let from_pending = self.rng.one_in(3);
         let start = leader.log(|log| {
             let pending = log
                 .highest_remote_offset()
@@ -65,19 +65,19 @@ impl Cluster<'_> {
                 fetch_from: pending.max(log.local_log_start_offset()),
             }
         });
-        if self.dice.one_in(10) {
-            follower.disk.stop_after(self.dice.below(50));
+        if self.rng.one_in(10) {
+            follower.disk.stop_after(self.rng.below(50));
         }
         let epoch_end =
             |epoch| std::future::ready(Ok(leader.log(|log| log.end_offset_for_epoch(epoch))));
         match follower
             .storage
-            .start_from_store(&partition(), &follower.handle(), start, epoch_end)
+            .bootstrap_follower(&partition(), &follower.handle(), start, epoch_end)
             .await
         {
             Ok(end) => {
                 assert!(end >= start.fetch_from);
-                self.seen.starts_from_store += 1;
+                self.coverage.follower_bootstraps += 1;
             }
             Err(Error::Store(_) | Error::OutOfRange { .. }) => {}
             Err(error) => assert!(follower.disk.is_stopped(), "{error}"),
@@ -106,8 +106,8 @@ impl Cluster<'_> {
                 log.update_high_watermark(leader.high_watermark.max(log.high_watermark()))?;
             log.increment_log_start_offset(leader.log_start.min(high_watermark))
         };
-        if let Err(AppendError::Refused(refusal)) = self.node(index).log(append) {
-            panic!("the follower refuses the leader's records: {refusal}");
+        if let Err(AppendError::Rejected(error)) = self.node(index).log(append) {
+            panic!("the follower refuses the leader's records: {error}");
         }
         has_records
     }

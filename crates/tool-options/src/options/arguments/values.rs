@@ -13,7 +13,7 @@ pub struct Arguments {
 }
 
 impl Arguments {
-    pub(super) fn keep(&mut self, argument: &Argument, values: Vec<String>) {
+    pub(super) fn insert(&mut self, argument: &Argument, values: Vec<String>) {
         let kept = self.values.entry(argument.name()).or_default();
         if argument.action == Action::Append {
             kept.extend(values);
@@ -28,17 +28,17 @@ impl Arguments {
     }
 
     /// Returns the value of a flag, if given.
-    pub fn text(&self, name: &str) -> Option<&str> {
-        self.texts(name).last().map(String::as_str)
+    pub fn value(&self, name: &str) -> Option<&str> {
+        self.values(name).last().map(String::as_str)
     }
 
     /// Returns all values of a flag.
-    pub fn texts(&self, name: &str) -> &[String] {
+    pub fn values(&self, name: &str) -> &[String] {
         self.values.get(name).map(Vec::as_slice).unwrap_or_default()
     }
 
     /// Returns the value of a flag that was declared as a number of type `T`.
     pub fn number<T: std::str::FromStr>(&self, name: &str) -> Option<T> {
-        self.text(name).and_then(|text| text.parse().ok())
+        self.value(name).and_then(|text| text.parse().ok())
     }
 }

@@ -5,25 +5,25 @@ use std::time::Duration;
 
 use ottla_client::admin::Admin;
 use ottla_client::{Error, Uuid};
-use ottla_cluster_view::figures::{bytes, counted};
+use ottla_cluster_view::figures::{bytes, pluralize};
 use ottla_cluster_view::moves::{
-    self, BrokerState, CORDONED, Drain, Placement, Plan, ReassignmentError, Step, some_of, throttle,
+    self, BrokerState, CORDONED, Drain, Placement, Plan, ReassignmentError, Step, format_names, throttle,
 };
-use ottla_cluster_view::text::shell_word;
-use ottla_cluster_view::timeouts::within;
-use ottla_tool_options::options::{Argument, Arguments, Command, Stop};
+use ottla_cluster_view::text::shell_quote;
+use ottla_cluster_view::timeouts::with_timeout;
+use ottla_tool_options::options::{Argument, Arguments, Command, EarlyExit};
 use ottla_tool_options::{connect, output};
 use tokio::time::{Instant, sleep};
 
 /// How often to poll the cluster, since there are no events for reassignment progress.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// How often progress is printed even if it has not changed.
-const SILENCE_MAX: Duration = Duration::from_secs(30);
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(30);
 /// The number of consecutive polls that may fail, for example during a controller election.
 const FAILED_POLLS_MAX: u32 = 3;
 
 /// The parameters of a drain.
-struct Order<'a> {
+struct DrainCommand<'a> {
     admin: &'a Admin,
     id: i32,
     /// The throttle in bytes per second.
@@ -52,74 +52,74 @@ pub(super) fn with_options(command: Command) -> Command {
 }
 
 /// Runs the command.
-pub(super) async fn drain(admin: &Admin, arguments: &Arguments) -> Result<(), Stop> {
+pub(super) async fn drain(admin: &Admin, arguments: &Arguments) -> Result<(), EarlyExit> {
     if admin.cluster().config().asks_controllers() {
-        return Err(refused(
+        return Err(error_with_hint(
             "drain must connect to a broker, not a controller",
             "specify a broker with --bootstrap-server",
         ));
     }
-    let no_rate = |text| {
-        refused(
+    let invalid_rate = |text| {
+        error_with_hint(
             format!("--throttle {text} is not a valid rate"),
             "specify bytes per second, such as 50MB",
         )
     };
     let rate =
-        arguments.text("throttle").map(|text| throttle::rate(text).ok_or_else(|| no_rate(text)));
+        arguments.value("throttle").map(|text| throttle::rate(text).ok_or_else(|| invalid_rate(text)));
     let id = arguments.number("id").unwrap_or(-1);
-    let order = Order { admin, id, rate: rate.transpose()?, connection: connection(arguments) };
-    let placement = Placement::read(admin).await.map_err(failed)?;
-    order.check_nothing_is_hidden(&placement).await?;
+    let command = DrainCommand { admin, id, rate: rate.transpose()?, connection: connection(arguments) };
+    let placement = Placement::read(admin).await.map_err(client_error)?;
+    command.check_nothing_is_hidden(&placement).await?;
     if arguments.has("dry-run") {
-        return order.print_plan(&placement);
+        return command.print_plan(&placement);
     }
     let mut drain = Drain::new(id);
-    let placement = order.follow(&mut drain, placement).await?;
-    order.check_nothing_is_hidden(&placement).await?;
-    order.remove_throttle(&drain).await;
+    let placement = command.run_until_empty(&mut drain, placement).await?;
+    command.check_nothing_is_hidden(&placement).await?;
+    command.remove_throttle(&drain).await;
     output::line(format_args!("100%: broker {id} holds no replica."))?;
-    order.print_next_steps(&placement).await
+    command.print_next_steps(&placement).await
 }
 
 /// Warns if replicas are still assigned to a broker that was unregistered.
-pub(super) async fn warn_of_replicas(admin: &Admin, arguments: &Arguments, id: i32) {
+pub(super) async fn warn_about_remaining_replicas(admin: &Admin, arguments: &Arguments, id: i32) {
     // Controllers do not serve topic metadata.
     if admin.cluster().config().asks_controllers() {
         return;
     }
-    let Ok(placement) = within("Metadata", Placement::outline(admin)).await else { return };
+    let Ok(placement) = with_timeout("Metadata", Placement::read_metadata(admin)).await else { return };
     let mut topics: Vec<&str> = placement.on_broker(id).map(|(key, _)| &*key.topic).collect();
-    let replicas = counted(topics.len(), "replica");
+    let replicas = pluralize(topics.len(), "replica");
     topics.dedup();
     if !topics.is_empty() {
         output::warn(format_args!(
             "broker {id} still has {replicas}, of {}; those partitions are now \
              under-replicated\n  hint: `ottla cluster drain {} --id {id}` reassigns the \
              replicas to other brokers",
-            some_of(topics),
+            format_names(topics),
             connection(arguments)
         ));
     }
 }
 
-impl Order<'_> {
-    async fn check_nothing_is_hidden(&self, placement: &Placement) -> Result<(), Stop> {
-        let hidden = placement.hidden_topics(self.admin, self.id).await.map_err(failed)?;
+impl DrainCommand<'_> {
+    async fn check_nothing_is_hidden(&self, placement: &Placement) -> Result<(), EarlyExit> {
+        let hidden = placement.hidden_topics(self.admin, self.id).await.map_err(client_error)?;
         if hidden.is_empty() {
             Ok(())
         } else {
-            Err(self.hindered(&ReassignmentError::Hidden(hidden)))
+            Err(self.reassignment_error(&ReassignmentError::Hidden(hidden)))
         }
     }
 
-    fn print_plan(&self, placement: &Placement) -> Result<(), Stop> {
-        let plan = Plan::drain(placement, self.id).map_err(|obstacle| self.hindered(&obstacle))?;
-        for one in &plan.moves {
-            let size = bytes(one.bytes);
+    fn print_plan(&self, placement: &Placement) -> Result<(), EarlyExit> {
+        let plan = Plan::drain(placement, self.id).map_err(|error| self.reassignment_error(&error))?;
+        for planned_move in &plan.moves {
+            let size = bytes(planned_move.bytes);
             output::line(format_args!(
                 "{}: {:?} -> {:?}, {size}",
-                one.partition, one.from, one.to
+                planned_move.partition, planned_move.from, planned_move.to
             ))?;
         }
         self.announce(placement, &plan, "Would move")?;
@@ -128,27 +128,27 @@ impl Order<'_> {
 
     /// Starts reassignments and reports their progress until the broker is empty. Returns the final
     /// placement.
-    async fn follow(&self, drain: &mut Drain, mut placement: Placement) -> Result<Placement, Stop> {
+    async fn run_until_empty(&self, drain: &mut Drain, mut placement: Placement) -> Result<Placement, EarlyExit> {
         let mut printed = String::new();
         let mut printed_at = Instant::now();
         loop {
-            match drain.look(&placement) {
-                Err(obstacle) => {
+            match drain.next_step(&placement) {
+                Err(error) => {
                     if !printed.is_empty() {
                         self.remove_throttle(drain).await;
                     }
-                    return Err(self.hindered(&obstacle));
+                    return Err(self.reassignment_error(&error));
                 }
                 Ok(Step::Done) => return Ok(placement),
                 Ok(Step::Wait) => {}
                 Ok(Step::Start(plan)) => {
                     self.cordon(&placement).await?;
-                    moves::start(self.admin, &placement, &plan, self.rate).await.map_err(failed)?;
+                    moves::start(self.admin, &placement, &plan, self.rate).await.map_err(client_error)?;
                     self.announce(&placement, &plan, "Moving")?;
                 }
             }
             if let Some(line) = self.progress(drain, &placement)
-                && (line != printed || printed_at.elapsed() >= SILENCE_MAX)
+                && (line != printed || printed_at.elapsed() >= PROGRESS_INTERVAL)
             {
                 output::line(&line)?;
                 printed = line;
@@ -160,13 +160,13 @@ impl Order<'_> {
 
     /// Cordons the broker, so that neither new topics nor other drains place replicas on it. The
     /// drain continues even if cordoning fails.
-    async fn cordon(&self, placement: &Placement) -> Result<(), Stop> {
+    async fn cordon(&self, placement: &Placement) -> Result<(), EarlyExit> {
         let id = self.id;
-        if placement.brokers.get(&id).is_none_or(|broker| !broker.answers() || broker.is_cordoned())
+        if placement.brokers.get(&id).is_none_or(|broker| !broker.is_responsive() || broker.is_cordoned())
         {
             return Ok(());
         }
-        match within("IncrementalAlterConfigs", moves::cordon(self.admin, id, true)).await {
+        match with_timeout("IncrementalAlterConfigs", moves::cordon(self.admin, id, true)).await {
             Ok(()) => output::line(format_args!("Cordoned broker {id}: new topics avoid it.")),
             Err(error) => {
                 output::warn(format_args!(
@@ -177,31 +177,31 @@ impl Order<'_> {
         }
     }
 
-    fn announce(&self, placement: &Placement, plan: &Plan, verb: &str) -> Result<(), Stop> {
+    fn announce(&self, placement: &Placement, plan: &Plan, action: &str) -> Result<(), EarlyExit> {
         let id = self.id;
         if !plan.moves.is_empty() {
-            let replicas = counted(plan.moves.len(), "replica");
+            let replicas = pluralize(plan.moves.len(), "replica");
             let size = bytes(plan.bytes());
-            let pace = self.rate.map(|rate| format!(", at {}/s", bytes(rate))).unwrap_or_default();
-            output::line(format_args!("{verb} {replicas} with {size} off broker {id}{pace}."))?;
+            let rate_text = self.rate.map(|rate| format!(", at {}/s", bytes(rate))).unwrap_or_default();
+            output::line(format_args!("{action} {replicas} with {size} off broker {id}{rate_text}."))?;
         }
         let leaving = placement.moving().filter(|(_, partition)| partition.removing.contains(&id));
         let lists = [
-            ("Already in progress", some_of(leaving.map(|(key, _)| key))),
-            ("Moves to this broker, which a drain cancels", some_of(&plan.cancelled)),
-            ("Waiting for their current moves to finish", some_of(&plan.awaited)),
+            ("Already in progress", format_names(leaving.map(|(key, _)| key))),
+            ("Moves to this broker, which a drain cancels", format_names(&plan.cancelled)),
+            ("Waiting for their current moves to finish", format_names(&plan.awaited)),
         ];
         for (title, names) in lists.iter().filter(|(_, names)| !names.is_empty()) {
             output::line(format_args!("{title}: {names}"))?;
         }
-        let closer = plan.moves.iter().filter(|one| one.loses_rack).map(|one| &one.partition);
+        let losing_racks = plan.moves.iter().filter(|planned_move| planned_move.loses_rack).map(|planned_move| &planned_move.partition);
         let warnings = [
             (
                 "these partitions will span fewer racks, because no broker in another rack is \
                  available",
-                some_of(closer),
+                format_names(losing_racks),
             ),
-            ("these partitions have no leader and cannot be moved", some_of(&plan.leaderless)),
+            ("these partitions have no leader and cannot be moved", format_names(&plan.leaderless)),
         ];
         for (title, names) in warnings.iter().filter(|(_, names)| !names.is_empty()) {
             output::warn(format_args!("{title}: {names}"));
@@ -211,20 +211,20 @@ impl Order<'_> {
 
     /// Returns a progress line, or `None` once the broker has no replicas.
     fn progress(&self, drain: &Drain, placement: &Placement) -> Option<String> {
-        let held: Vec<_> = placement.on_broker(self.id).map(|(_, partition)| partition).collect();
+        let hosted: Vec<_> = placement.on_broker(self.id).map(|(_, partition)| partition).collect();
         let progress = drain.progress(placement);
-        let left = counted(held.len(), "replica");
+        let left = pluralize(hosted.len(), "replica");
         let percent = progress.percent();
         let total = bytes(progress.total_bytes);
         let line = format!("{percent}% of {total}, {left} left");
-        let absent = placement.absent_destinations(held.iter().copied());
-        (!held.is_empty()).then(|| match absent.first() {
+        let absent = placement.unavailable_destinations(hosted.iter().copied());
+        (!hosted.is_empty()).then(|| match absent.first() {
             Some(absent) => format!("{line}; waiting for broker {absent}, which is down"),
             None => line,
         })
     }
 
-    async fn poll_placement(&self) -> Result<Placement, Stop> {
+    async fn poll_placement(&self) -> Result<Placement, EarlyExit> {
         let mut failures = 0;
         loop {
             sleep(POLL_INTERVAL).await;
@@ -234,7 +234,7 @@ impl Order<'_> {
                 Err(error) => {
                     let hint =
                         "the moves continue; repeat this command to monitor them until they finish";
-                    return Err(refused(connect::message(&error), hint));
+                    return Err(error_with_hint(connect::message(&error), hint));
                 }
             }
         }
@@ -243,7 +243,7 @@ impl Order<'_> {
     /// Removes the throttle, which an earlier run may have set. Other reassignments stay throttled.
     async fn remove_throttle(&self, drain: &Drain) {
         let again = "repeat this command later to remove it";
-        match throttle::remove_ended(self.admin, &drain.partitions()).await {
+        match throttle::remove_completed(self.admin, &drain.partitions()).await {
             Ok(true) => {}
             Ok(false) => output::warn(format_args!(
                 "the throttle for earlier moves remains in place while other moves are in \
@@ -255,7 +255,7 @@ impl Order<'_> {
         }
     }
 
-    async fn print_next_steps(&self, placement: &Placement) -> Result<(), Stop> {
+    async fn print_next_steps(&self, placement: &Placement) -> Result<(), EarlyExit> {
         let Self { id, connection, .. } = self;
         let state = placement.brokers.get(id).map(|broker| broker.state);
         let mut steps = Vec::new();
@@ -300,27 +300,27 @@ impl Order<'_> {
 
     /// Returns the node's directory ID if it is a voter. The ID is zero in a static quorum.
     async fn voter_directory(&self) -> Option<Uuid> {
-        let quorum = within("DescribeQuorum", self.admin.describe_metadata_quorum()).await.ok()?;
+        let quorum = with_timeout("DescribeQuorum", self.admin.describe_metadata_quorum()).await.ok()?;
         quorum.voters.iter().find(|voter| voter.id == self.id).map(|voter| voter.directory_id)
     }
 
-    fn hindered(&self, obstacle: &ReassignmentError) -> Stop {
-        refused(format!("cannot drain broker {}: {obstacle}", self.id), obstacle.hint())
+    fn reassignment_error(&self, error: &ReassignmentError) -> EarlyExit {
+        error_with_hint(format!("cannot drain broker {}: {error}", self.id), error.hint())
     }
 }
 
 /// Returns the connection options from the command line, quoted for a shell.
 fn connection(arguments: &Arguments) -> String {
-    let given = |name| Some(format!("--{name} {}", shell_word(arguments.text(name)?)));
+    let format_option = |name| Some(format!("--{name} {}", shell_quote(arguments.value(name)?)));
     let options: Vec<_> =
-        ["bootstrap-server", "command-config"].into_iter().filter_map(given).collect();
+        ["bootstrap-server", "command-config"].into_iter().filter_map(format_option).collect();
     options.join(" ")
 }
 
-fn refused(reason: impl Display, hint: &str) -> Stop {
-    Stop::refused(format!("error: {reason}\n  hint: {hint}"))
+fn error_with_hint(reason: impl Display, hint: &str) -> EarlyExit {
+    EarlyExit::error(format!("error: {reason}\n  hint: {hint}"))
 }
 
-fn failed(error: Error) -> Stop {
-    Stop::refused(connect::message(&error))
+fn client_error(error: Error) -> EarlyExit {
+    EarlyExit::error(connect::message(&error))
 }

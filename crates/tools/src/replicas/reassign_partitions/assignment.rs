@@ -7,7 +7,7 @@
 
 use std::collections::BTreeMap;
 
-use super::trouble::Trouble;
+use super::trouble::ReassignCommandError;
 
 /// A broker, with its rack if placement is rack-aware.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -17,34 +17,34 @@ pub(super) struct Broker {
 }
 
 /// Returns a random number below its argument, which must not be zero.
-pub(super) type Draw<'a> = dyn Fn(usize) -> usize + 'a;
+pub(super) type RandomBelow<'a> = dyn Fn(usize) -> usize + 'a;
 
 /// Returns the replicas for each partition.
 pub(super) fn assign(
     brokers: &[Broker],
     partitions: usize,
-    factor: usize,
-    draw: &Draw<'_>,
-) -> Result<Vec<Vec<i32>>, Trouble> {
-    if factor == 0 {
-        return Err(Trouble::failed(
+    replication_factor: usize,
+    random_below: &RandomBelow<'_>,
+) -> Result<Vec<Vec<i32>>, ReassignCommandError> {
+    if replication_factor == 0 {
+        return Err(ReassignCommandError::failed(
             "Invalid replication factor 0: the replication factor must be positive.",
         ));
     }
     if brokers.is_empty() {
-        return Err(Trouble::failed(
+        return Err(ReassignCommandError::failed(
             "All brokers are currently fenced, or have all their log directories cordoned.",
         ));
     }
-    if factor > brokers.len() {
-        return Err(Trouble::failed(format!(
-            "The target replication factor of {factor} cannot be reached because only {} broker(s) are \
+    if replication_factor > brokers.len() {
+        return Err(ReassignCommandError::failed(format!(
+            "The target replication factor of {replication_factor} cannot be reached because only {} broker(s) are \
              registered or some brokers have all their log directories cordoned.",
             brokers.len()
         )));
     }
-    let mut stripes = Stripes::new(brokers, draw);
-    Ok((0..partitions).map(|_| stripes.next(factor, draw)).collect())
+    let mut stripes = StripedPlacer::new(brokers, random_below);
+    Ok((0..partitions).map(|_| stripes.next(replication_factor, random_below)).collect())
 }
 
 /// The brokers of one rack, used round-robin.
@@ -77,7 +77,7 @@ impl Rack {
 }
 
 #[derive(Debug)]
-struct Stripes {
+struct StripedPlacer {
     racks: Vec<Rack>,
     brokers: usize,
     /// The number of partitions placed since the last shuffle.
@@ -86,8 +86,8 @@ struct Stripes {
     first: usize,
 }
 
-impl Stripes {
-    fn new(brokers: &[Broker], draw: &Draw<'_>) -> Self {
+impl StripedPlacer {
+    fn new(brokers: &[Broker], random_below: &RandomBelow<'_>) -> Self {
         let mut by_rack: BTreeMap<&Option<String>, Vec<i32>> = BTreeMap::new();
         for broker in brokers {
             by_rack.entry(&broker.rack).or_default().push(broker.id);
@@ -96,39 +96,39 @@ impl Stripes {
             .into_values()
             .map(|mut brokers| {
                 brokers.sort_unstable();
-                let start = draw(brokers.len());
+                let start = random_below(brokers.len());
                 Rack { brokers, start, taken: 0, round: 0 }
             })
             .collect();
-        let first = draw(racks.len());
+        let first = random_below(racks.len());
         Self { racks, brokers: brokers.len(), round: 0, first }
     }
 
-    /// Returns the replicas for the next partition. Requires at least `factor` brokers.
-    fn next(&mut self, factor: usize, draw: &Draw<'_>) -> Vec<i32> {
+    /// Returns the replicas for the next partition. Requires at least `replication_factor` brokers.
+    fn next(&mut self, replication_factor: usize, random_below: &RandomBelow<'_>) -> Vec<i32> {
         if self.round == self.brokers && self.brokers > 1 {
-            self.shuffle(draw);
+            self.shuffle(random_below);
         }
         let count = self.racks.len();
         let begin = self.first % count;
-        let mut replicas = Vec::with_capacity(factor);
-        let mut at = begin;
+        let mut replicas = Vec::with_capacity(replication_factor);
+        let mut index = begin;
         while replicas.is_empty() {
-            replicas.extend(self.racks[at].next(self.round));
+            replicas.extend(self.racks[index].next(self.round));
             if replicas.is_empty() {
-                at = (at + 1) % count;
+                index = (index + 1) % count;
             }
         }
         // Skip the leader's rack once, because it already has a replica in the first pass.
-        let mut leaders = Some(at);
-        at = begin;
-        while replicas.len() < factor {
-            if leaders == Some(at) {
+        let mut leaders = Some(index);
+        index = begin;
+        while replicas.len() < replication_factor {
+            if leaders == Some(index) {
                 leaders = None;
             } else {
-                replicas.extend(self.racks[at].next(self.round));
+                replicas.extend(self.racks[index].next(self.round));
             }
-            at = (at + 1) % count;
+            index = (index + 1) % count;
         }
         self.round += 1;
         self.first = begin + 1;
@@ -137,18 +137,18 @@ impl Stripes {
 
     /// Shuffles the racks and brokers once every broker has been a leader, so that assignments do
     /// not repeat.
-    fn shuffle(&mut self, draw: &Draw<'_>) {
-        shuffle(&mut self.racks, draw);
+    fn shuffle(&mut self, random_below: &RandomBelow<'_>) {
+        shuffle(&mut self.racks, random_below);
         for rack in &mut self.racks {
-            shuffle(&mut rack.brokers, draw);
+            shuffle(&mut rack.brokers, random_below);
         }
         self.round = 0;
     }
 }
 
-fn shuffle<T>(items: &mut [T], draw: &Draw<'_>) {
+fn shuffle<T>(items: &mut [T], random_below: &RandomBelow<'_>) {
     for left in (2..=items.len()).rev() {
-        items.swap(left - 1, draw(left));
+        items.swap(left - 1, random_below(left));
     }
 }
 
@@ -166,7 +166,7 @@ mod tests {
     }
 
     #[test]
-    fn racks_and_their_brokers_take_turns() {
+    fn replicas_are_assigned_round_robin_across_racks() {
         // These are the results of Kafka's placer with all offsets at 0. In the three-rack case,
         // the middle rack is small.
         let cases: [(&[Option<&str>], usize, &[&[i32]]); 3] = [
@@ -182,22 +182,22 @@ mod tests {
                 &[&[0, 2, 3, 1], &[2, 4, 1, 3], &[3, 0, 2, 4], &[1, 2, 4, 0]],
             ),
         ];
-        for (racks, factor, expected) in cases {
-            let found = assign(&brokers(racks), expected.len(), factor, &|_| 0).expect("possible");
+        for (racks, replication_factor, expected) in cases {
+            let found = assign(&brokers(racks), expected.len(), replication_factor, &|_| 0).expect("possible");
             assert_eq!(found, expected, "{racks:?}");
         }
     }
 
     #[test]
-    fn racks_are_kept_apart_and_brokers_lead_as_often_whatever_is_drawn() {
+    fn racks_are_distinct_and_leaders_balanced_for_any_seed() {
         let racks = ["a", "b", "c", "a", "b", "c"].map(Some);
         for seed in 0..100_usize {
             let state = Cell::new(seed);
-            let draw = |bound: usize| {
+            let random_below = |bound: usize| {
                 state.set(state.get().wrapping_mul(6_364_136_223_846_793_005).wrapping_add(11));
                 (state.get() >> 33) % bound
             };
-            let found = assign(&brokers(&racks), 12, 3, &draw).expect("possible");
+            let found = assign(&brokers(&racks), 12, 3, &random_below).expect("possible");
             let mut leads = [0; 6];
             for replicas in &found {
                 let index = |id: &i32| usize::try_from(*id).expect("small");
@@ -207,17 +207,17 @@ mod tests {
             }
             assert_eq!(leads, [2; 6], "seed {seed}: {found:?}");
             // With more replicas than racks, each replica is still on a different broker.
-            let found = assign(&brokers(&racks), 12, 5, &draw).expect("possible");
+            let found = assign(&brokers(&racks), 12, 5, &random_below).expect("possible");
             assert!(found.iter().all(|of| of.iter().collect::<BTreeSet<_>>().len() == 5));
         }
     }
 
     #[test]
-    fn more_replicas_than_brokers_are_refused() {
-        let refused = assign(&brokers(&[None]), 1, 2, &|_| 0).expect_err("one broker");
-        let told = "The target replication factor of 2 cannot be reached because only 1 broker(s) are \
+    fn more_replicas_than_brokers_are_rejected() {
+        let errors = assign(&brokers(&[None]), 1, 2, &|_| 0).expect_err("one broker");
+        let error_message = "The target replication factor of 2 cannot be reached because only 1 broker(s) are \
                     registered or some brokers have all their log directories cordoned.";
-        assert!(matches!(refused, Trouble::Failed(message) if message == told));
+        assert!(matches!(errors, ReassignCommandError::Failed(message) if message == error_message));
         assert_eq!(assign(&brokers(&[None]), 2, 1, &|_| 0).expect("possible"), [[0], [0]]);
     }
 }

@@ -1,6 +1,6 @@
 //! The options of `kafka-reassign-partitions.sh` and their valid combinations.
 
-use ottla_tool_options::options::{Options, Parser, Stop};
+use ottla_tool_options::options::{Options, Parser, EarlyExit};
 
 const ACTIONS: [&str; 5] = ["generate", "execute", "verify", "cancel", "list"];
 
@@ -51,10 +51,10 @@ fn action_options(action: &str) -> (&'static [&'static str], &'static [&'static 
 }
 
 /// Returns the requested action, after checking its required and forbidden options.
-pub(super) fn action(options: &Options<'_>) -> Result<&'static str, Stop> {
-    let asked: Vec<&'static str> =
+pub(super) fn action(options: &Options<'_>) -> Result<&'static str, EarlyExit> {
+    let actions: Vec<&'static str> =
         ACTIONS.into_iter().filter(|action| options.has(action)).collect();
-    let [action] = asked[..] else {
+    let [action] = actions[..] else {
         let names: Vec<String> = ACTIONS.iter().map(|action| format!("--{action}")).collect();
         let names = names.join(", ");
         return Err(options.usage(&format!("Command must include exactly one action: {names}")));
@@ -71,14 +71,14 @@ pub(super) fn action(options: &Options<'_>) -> Result<&'static str, Stop> {
         }
         _ => {}
     }
-    let (needed, taken) = action_options(action);
-    options.require(needed)?;
+    let (required, optional) = action_options(action);
+    options.require(required)?;
     let always = [action, "bootstrap-server", "command-config"];
-    let foreign = options
+    let forbidden = options
         .in_order(&ALL)
         .into_iter()
-        .find(|(name, _)| ![&always[..], needed, taken].iter().any(|names| names.contains(name)));
-    match foreign {
+        .find(|(name, _)| ![&always[..], required, optional].iter().any(|names| names.contains(name)));
+    match forbidden {
         None => Ok(action),
         Some((name, _)) => {
             Err(options
@@ -91,7 +91,7 @@ pub(super) fn action(options: &Options<'_>) -> Result<&'static str, Stop> {
 pub(super) fn parser() -> Parser {
     let mut parser = Parser::new();
     actions(&mut parser);
-    places(&mut parser);
+    declare_location_options(&mut parser);
     behavior_options(&mut parser);
     parser
 }
@@ -116,12 +116,12 @@ fn actions(parser: &mut Parser) {
     parser.flag("list", "List all active partition reassignments.");
 }
 
-fn places(parser: &mut Parser) {
+fn declare_location_options(parser: &mut Parser) {
     parser
-        .perhaps_value("bootstrap-server", "the server(s) to use for bootstrapping.")
+        .optional_value("bootstrap-server", "the server(s) to use for bootstrapping.")
         .described_as("Server(s) to use for bootstrapping");
     parser
-        .perhaps_value(
+        .optional_value(
             "bootstrap-controller",
             "The controller to use for reassignment. By default, the tool will get the quorum controller. \
              This option supports the actions --cancel and --list.",
@@ -173,7 +173,7 @@ fn behavior_options(parser: &mut Parser) {
             ),
         )
         .described_as("throttle")
-        .of_type("Long")
+        .value_type("Long")
         .defaults_to(-1);
     parser
         .value(
@@ -184,7 +184,7 @@ fn behavior_options(parser: &mut Parser) {
             ),
         )
         .described_as("replicaAlterLogDirsThrottle")
-        .of_type("Long")
+        .value_type("Long")
         .defaults_to(-1);
     parser
         .value(
@@ -192,7 +192,7 @@ fn behavior_options(parser: &mut Parser) {
             "The maximum time in ms to wait for log directory replica assignment to begin.",
         )
         .described_as("timeout")
-        .of_type("Long")
+        .value_type("Long")
         .defaults_to(10_000);
     parser.flag(
         "additional",

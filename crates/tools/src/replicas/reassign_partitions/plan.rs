@@ -3,7 +3,7 @@
 use ottla_client::TopicPartition;
 use serde_json::Value;
 
-use super::trouble::Trouble;
+use super::trouble::ReassignCommandError;
 use crate::json::{array, expected, field, integer, object, text};
 
 /// Lets the broker choose the log directory.
@@ -21,7 +21,7 @@ pub(super) struct Replica {
 
 impl Replica {
     /// Returns a sort key that orders by broker, then by partition.
-    pub(super) fn order(&self) -> (i32, TopicPartition) {
+    pub(super) fn sort_key(&self) -> (i32, TopicPartition) {
         (self.broker, self.partition.clone())
     }
 }
@@ -42,14 +42,14 @@ pub(super) struct Plan {
 
 impl Plan {
     /// Parses the contents of a file.
-    pub(super) fn read(source: &str) -> Result<Self, Trouble> {
+    pub(super) fn read(source: &str) -> Result<Self, ReassignCommandError> {
         let file: Value = serde_json::from_str(source).map_err(|error| malformed(&error))?;
         let mut plan = Self::default();
-        let Some(listed) = versioned(&file, "partitions").map_err(Trouble::Failed)? else {
+        let Some(listed) = versioned(&file, "partitions").map_err(ReassignCommandError::Failed)? else {
             return Ok(plan);
         };
-        for entry in array(listed).map_err(Trouble::Failed)? {
-            plan.add(entry).map_err(Trouble::Failed)?;
+        for entry in array(listed).map_err(ReassignCommandError::Failed)? {
+            plan.add(entry).map_err(ReassignCommandError::Failed)?;
         }
         Ok(plan)
     }
@@ -64,7 +64,7 @@ impl Plan {
             None => vec![ANY.to_owned(); replicas.len()],
             Some(listed) => array(listed)?
                 .iter()
-                .map(|one| one.as_str().map(str::to_owned).ok_or_else(|| expected("String", one)))
+                .map(|item| item.as_str().map(str::to_owned).ok_or_else(|| expected("String", item)))
                 .collect::<Result<_, _>>()?,
         };
         if replicas.len() != directories.len() {
@@ -83,35 +83,35 @@ impl Plan {
     }
 
     /// Rejects plans that are empty or contain empty replica lists or duplicates.
-    pub(super) fn check(&self) -> Result<(), Trouble> {
+    pub(super) fn check(&self) -> Result<(), ReassignCommandError> {
         if self.assignments.is_empty() {
-            return Err(Trouble::failed("Partition reassignment list cannot be empty"));
+            return Err(ReassignCommandError::failed("Partition reassignment list cannot be empty"));
         }
         if self.assignments.iter().any(|(_, replicas)| replicas.is_empty()) {
-            return Err(Trouble::failed("Partition replica list cannot be empty"));
+            return Err(ReassignCommandError::failed("Partition replica list cannot be empty"));
         }
         let keys: Vec<&TopicPartition> = self.assignments.iter().map(|(key, _)| key).collect();
-        let twice = repeated(&keys);
-        if !twice.is_empty() {
-            let twice = joined(&twice, ",");
-            let told =
-                format!("Partition reassignment contains duplicate topic partitions: {twice}");
-            return Err(Trouble::Failed(told));
+        let duplicates = find_duplicates(&keys);
+        if !duplicates.is_empty() {
+            let duplicates = join(&duplicates, ",");
+            let message =
+                format!("Partition reassignment contains duplicate topic partitions: {duplicates}");
+            return Err(ReassignCommandError::Failed(message));
         }
         let entries: Vec<String> = self
             .assignments
             .iter()
             .filter_map(|(key, replicas)| {
-                let twice = repeated(replicas);
-                let told =
-                    || format!("{key} contains multiple entries for {}", joined(&twice, ","));
-                (!twice.is_empty()).then(told)
+                let duplicates = find_duplicates(replicas);
+                let message =
+                    || format!("{key} contains multiple entries for {}", join(&duplicates, ","));
+                (!duplicates.is_empty()).then(message)
             })
             .collect();
         if entries.is_empty() {
             return Ok(());
         }
-        Err(Trouble::Failed(format!(
+        Err(ReassignCommandError::Failed(format!(
             "Partition replica lists may not contain duplicate entries: {}",
             entries.join(". ")
         )))
@@ -127,12 +127,12 @@ impl Plan {
 }
 
 /// Parses the topics in a `--topics-to-move-json-file`.
-pub(super) fn topics(source: &str) -> Result<Vec<String>, Trouble> {
+pub(super) fn topics(source: &str) -> Result<Vec<String>, ReassignCommandError> {
     let file: Value = serde_json::from_str(source).map_err(|error| malformed(&error))?;
-    let listed = versioned(&file, "topics").map_err(Trouble::Failed)?;
-    let entries = listed.map_or(Ok(&[][..]), array).map_err(Trouble::Failed)?;
+    let listed = versioned(&file, "topics").map_err(ReassignCommandError::Failed)?;
+    let entries = listed.map_or(Ok(&[][..]), array).map_err(ReassignCommandError::Failed)?;
     let name = |entry: &Value| text(field(object(entry)?, "topic")?).map(str::to_owned);
-    entries.iter().map(name).collect::<Result<_, _>>().map_err(Trouble::Failed)
+    entries.iter().map(name).collect::<Result<_, _>>().map_err(ReassignCommandError::Failed)
 }
 
 /// Returns the field `list` after checking that the file has version 1, the only version.
@@ -146,43 +146,43 @@ fn versioned<'a>(file: &'a Value, list: &str) -> Result<Option<&'a Value>, Strin
 }
 
 /// Returns the items that appear more than once.
-pub(super) fn repeated<T: PartialEq + Clone>(items: &[T]) -> Vec<T> {
-    let mut repeated: Vec<T> = Vec::new();
-    for (at, item) in items.iter().enumerate() {
-        if items[..at].contains(item) && !repeated.contains(item) {
-            repeated.push(item.clone());
+pub(super) fn find_duplicates<T: PartialEq + Clone>(items: &[T]) -> Vec<T> {
+    let mut duplicates: Vec<T> = Vec::new();
+    for (index, item) in items.iter().enumerate() {
+        if items[..index].contains(item) && !duplicates.contains(item) {
+            duplicates.push(item.clone());
         }
     }
-    repeated
+    duplicates
 }
 
-pub(super) fn joined<T: ToString>(items: &[T], separator: &str) -> String {
+pub(super) fn join<T: ToString>(items: &[T], separator: &str) -> String {
     items.iter().map(ToString::to_string).collect::<Vec<_>>().join(separator)
 }
 
 /// Formats assignments as a reassignment file, sorted by partition, including each replica's log
 /// directory if it is known.
-pub(super) fn as_json(assignments: &Assignments, directories: &[(Replica, String)]) -> String {
+pub(super) fn to_json(assignments: &Assignments, directories: &[(Replica, String)]) -> String {
     let mut sorted: Vec<&(TopicPartition, Vec<i32>)> = assignments.iter().collect();
     sorted.sort();
     let directory = |key: &TopicPartition, broker: i32| {
-        let is_it = |(replica, _): &&(Replica, String)| {
+        let is_match = |(replica, _): &&(Replica, String)| {
             replica.broker == broker && replica.partition == *key
         };
-        let found = directories.iter().find(is_it).map(|(_, directory)| directory.as_str());
+        let found = directories.iter().find(is_match).map(|(_, directory)| directory.as_str());
         Value::from(found.unwrap_or(ANY)).to_string()
     };
     let entries: Vec<String> = sorted
         .iter()
         .map(|(key, replicas)| {
             let topic = Value::from(&*key.topic);
-            let places: Vec<String> =
+            let log_dirs: Vec<String> =
                 replicas.iter().map(|broker| directory(key, *broker)).collect();
             format!(
                 "{{\"topic\":{topic},\"partition\":{},\"replicas\":[{}],\"log_dirs\":[{}]}}",
                 key.partition,
-                joined(replicas, ","),
-                places.join(",")
+                join(replicas, ","),
+                log_dirs.join(",")
             )
         })
         .collect();
@@ -190,12 +190,12 @@ pub(super) fn as_json(assignments: &Assignments, directories: &[(Replica, String
 }
 
 /// Reports a syntax error, formatting its location as the Apache tool's parser does.
-fn malformed(error: &serde_json::Error) -> Trouble {
+fn malformed(error: &serde_json::Error) -> ReassignCommandError {
     let line = error.line();
     let column = error.column();
     let message = error.to_string();
     let problem = message.split(" at line ").next().unwrap_or_default();
-    Trouble::failed(format!(
+    ReassignCommandError::failed(format!(
         "{problem}\n at [Source: REDACTED (`StreamReadFeature.INCLUDE_SOURCE_IN_LOCATION` disabled); line: {line}, column: {column}]"
     ))
 }
@@ -204,9 +204,9 @@ fn malformed(error: &serde_json::Error) -> Trouble {
 mod tests {
     use super::*;
 
-    fn refusal(outcome: Result<Plan, Trouble>) -> String {
-        match outcome.and_then(|plan| plan.check().map(|()| plan)) {
-            Err(Trouble::Failed(message)) => message,
+    fn error_message(result: Result<Plan, ReassignCommandError>) -> String {
+        match result.and_then(|plan| plan.check().map(|()| plan)) {
+            Err(ReassignCommandError::Failed(message)) => message,
             other => format!("{other:?}"),
         }
     }
@@ -216,7 +216,7 @@ mod tests {
         let assignments =
             vec![(TopicPartition::new("b", 0), vec![2]), (TopicPartition::new("a", 1), vec![1, 2])];
         let replica = Replica { partition: TopicPartition::new("b", 0), broker: 2 };
-        let json = as_json(&assignments, &[(replica, "/x".to_owned())]);
+        let json = to_json(&assignments, &[(replica, "/x".to_owned())]);
         assert_eq!(
             json,
             "{\"version\":1,\"partitions\":[\
@@ -230,13 +230,13 @@ mod tests {
 
     #[test]
     fn invalid_plans_return_kafkas_error_message() {
-        let one = r#"{"topic":"a","partition":0,"replicas":[1],"log_dirs":["/x"]}"#;
-        let plan = Plan::read(&format!(r#"{{"partitions":[{one}]}}"#)).expect("valid");
+        let item = r#"{"topic":"a","partition":0,"replicas":[1],"log_dirs":["/x"]}"#;
+        let plan = Plan::read(&format!(r#"{{"partitions":[{item}]}}"#)).expect("valid");
         assert_eq!(plan.directories[0].0.to_string(), "a-0-1");
-        for (entries, wrong) in [
+        for (entries, expected) in [
             (String::new(), "Partition reassignment list cannot be empty"),
             (
-                format!("{one},{one}"),
+                format!("{item},{item}"),
                 "Partition reassignment contains duplicate topic partitions: a-0",
             ),
             (
@@ -254,9 +254,9 @@ mod tests {
             (r#"{"topic":"a"}"#.to_owned(), "No such field exists: `partition`"),
         ] {
             let text = format!(r#"{{"version":1,"partitions":[{entries}]}}"#);
-            assert_eq!(refusal(Plan::read(&text)), wrong, "{text}");
+            assert_eq!(error_message(Plan::read(&text)), expected, "{text}");
         }
-        assert_eq!(refusal(Plan::read(r#"{"version":2}"#)), "Not supported version field value 2");
+        assert_eq!(error_message(Plan::read(r#"{"version":2}"#)), "Not supported version field value 2");
         assert_eq!(topics(r#"{"topics":[{"topic":"a"}]}"#).expect("valid"), ["a"]);
     }
 }

@@ -8,29 +8,29 @@ use ottla_cluster_view::moves::throttle::{RATES, REPLICAS, Transfers, alter, alt
 use ottla_java::order::sort_as_hash_map;
 use ottla_tool_options::output;
 
-use super::plan::{Assignments, joined};
-use super::trouble::Trouble;
+use super::plan::{Assignments, join};
+use super::trouble::ReassignCommandError;
 
 const LOG_DIRS_RATE: &str = "replica.alter.log.dirs.io.max.bytes.per.second";
 
 /// Throttles inter-broker replication for these reassignments.
-pub(super) async fn limit_brokers(
+pub(super) async fn throttle_brokers(
     admin: &Admin,
     transfers: &Transfers,
     rate: i64,
-) -> Result<(), Trouble> {
-    alter(admin, &transfers.of_topics()).await?;
+) -> Result<(), ReassignCommandError> {
+    alter(admin, &transfers.topic_alterations()).await?;
     alter_brokers(admin, transfers.brokers(), &RATES, AlterConfigOp::Set(rate.to_string())).await?;
     output::line(format_args!("The inter-broker throttle limit was set to {rate} B/s"))?;
     Ok(())
 }
 
 /// Throttles moves between log directories on these brokers.
-pub(super) async fn limit_directories(
+pub(super) async fn throttle_log_dirs(
     admin: &Admin,
     brokers: BTreeSet<i32>,
     rate: i64,
-) -> Result<(), Trouble> {
+) -> Result<(), ReassignCommandError> {
     alter_brokers(admin, brokers, &[LOG_DIRS_RATE], AlterConfigOp::Set(rate.to_string())).await?;
     output::line(format_args!("The replica-alter-dir throttle limit was set to {rate} B/s"))?;
     Ok(())
@@ -38,14 +38,14 @@ pub(super) async fn limit_directories(
 
 /// Clears the throttles on every broker, because the source brokers of the reassignment are no
 /// longer known.
-pub(super) async fn clear(admin: &Admin, targets: &Assignments) -> Result<(), Trouble> {
+pub(super) async fn clear(admin: &Admin, targets: &Assignments) -> Result<(), ReassignCommandError> {
     let cluster = admin.describe_cluster(DescribeClusterOptions::default()).await?;
     let mut brokers: BTreeSet<i32> = cluster.nodes.iter().map(|node| node.node.id).collect();
     brokers.extend(targets.iter().flat_map(|(_, replicas)| replicas));
-    let shown: Vec<i32> = brokers.iter().copied().collect();
-    let plural = if shown.len() == 1 { "" } else { "s" };
-    let shown = joined(&shown, ",");
-    output::line(format_args!("Clearing broker-level throttles on broker{plural} {shown}"))?;
+    let broker_ids: Vec<i32> = brokers.iter().copied().collect();
+    let plural = if broker_ids.len() == 1 { "" } else { "s" };
+    let broker_ids = join(&broker_ids, ",");
+    output::line(format_args!("Clearing broker-level throttles on broker{plural} {broker_ids}"))?;
     let keys = [RATES[0], RATES[1], LOG_DIRS_RATE];
     alter_brokers(admin, brokers, &keys, AlterConfigOp::Delete).await?;
 
@@ -54,8 +54,8 @@ pub(super) async fn clear(admin: &Admin, targets: &Assignments) -> Result<(), Tr
     topics.dedup();
     sort_as_hash_map(&mut topics, |topic| topic);
     let plural = if topics.len() == 1 { "" } else { "s" };
-    let shown = topics.join(",");
-    output::line(format_args!("Clearing topic-level throttles on topic{plural} {shown}"))?;
+    let broker_ids = topics.join(",");
+    output::line(format_args!("Clearing topic-level throttles on topic{plural} {broker_ids}"))?;
     let removal =
         |topic| alteration(ConfigResourceKind::Topic, topic, &REPLICAS, &AlterConfigOp::Delete);
     Ok(alter(admin, &topics.into_iter().map(removal).collect::<Vec<_>>()).await?)
@@ -67,6 +67,6 @@ async fn alter_brokers(
     keys: &[&str],
     change: AlterConfigOp,
 ) -> Result<(), Error> {
-    let of_broker = |id| alteration(ConfigResourceKind::Broker, id, keys, &change);
-    alter(admin, &brokers.into_iter().map(of_broker).collect::<Vec<_>>()).await
+    let broker_alteration = |id| alteration(ConfigResourceKind::Broker, id, keys, &change);
+    alter(admin, &brokers.into_iter().map(broker_alteration).collect::<Vec<_>>()).await
 }

@@ -1,53 +1,53 @@
 //! The tool's errors. As in the Apache tool, they are printed to standard output.
 
 use ottla_client::{ApiError, Error};
-use ottla_tool_options::failure::Failure;
+use ottla_tool_options::failure::ToolError;
 use ottla_tool_options::mode::Mode;
-use ottla_tool_options::options::Stop;
+use ottla_tool_options::options::EarlyExit;
 
 /// The reason the tool stopped.
 #[derive(Debug)]
-pub(super) enum Trouble {
+pub(super) enum ReassignCommandError {
     /// A message that is printed verbatim.
     Terse(String),
     /// The message of a Java exception, printed after `Error:`.
     Failed(String),
     /// A usage error, or standard output was closed.
-    Stopped(Stop),
+    Stopped(EarlyExit),
 }
 
-impl Trouble {
+impl ReassignCommandError {
     pub(super) fn failed(message: impl Into<String>) -> Self {
         Self::Failed(message.into())
     }
 
-    pub(super) fn into_stop(self) -> Stop {
-        let told = match self {
+    pub(super) fn into_stop(self) -> EarlyExit {
+        let message = match self {
             Self::Terse(message) => message,
             Self::Failed(message) => format!("Error: {message}"),
-            Self::Stopped(stop) => return stop,
+            Self::Stopped(exit) => return exit,
         };
         match Mode::current() {
-            Mode::Apache => Stop { out: format!("{told}\n"), err: String::new(), code: 1 },
-            _ => Stop::refused(told),
+            Mode::Apache => EarlyExit { out: format!("{message}\n"), err: String::new(), code: 1 },
+            _ => EarlyExit::error(message),
         }
     }
 }
 
-impl From<Error> for Trouble {
+impl From<Error> for ReassignCommandError {
     fn from(error: Error) -> Self {
-        Self::Failed(Failure::from(error).exception)
+        Self::Failed(ToolError::from(error).exception)
     }
 }
 
-impl From<ApiError> for Trouble {
+impl From<ApiError> for ReassignCommandError {
     fn from(error: ApiError) -> Self {
-        Self::Failed(Failure::from(error).exception)
+        Self::Failed(ToolError::from(error).exception)
     }
 }
 
-impl From<Stop> for Trouble {
-    fn from(stop: Stop) -> Self {
-        Self::Stopped(stop)
+impl From<EarlyExit> for ReassignCommandError {
+    fn from(exit: EarlyExit) -> Self {
+        Self::Stopped(exit)
     }
 }

@@ -7,60 +7,60 @@ use ottla_client::admin::{Admin, DescribeClusterOptions, PartitionReassignment, 
 use ottla_tool_options::output;
 use ottla_wire::ErrorCode;
 
-use super::plan::{Assignments, Plan, Replica, joined};
+use super::plan::{Assignments, Plan, Replica, join};
 use super::throttle;
-use super::trouble::Trouble;
+use super::trouble::ReassignCommandError;
 
 /// The maximum number of partitions per describe response.
-const PAGE: i32 = 2000;
+const PAGE_SIZE: i32 = 2000;
 
 /// Runs `--verify`.
 pub(super) async fn verify(
     admin: &Admin,
     file: &str,
-    keeps_throttles: bool,
-) -> Result<(), Trouble> {
+    preserve_throttles: bool,
+) -> Result<(), ReassignCommandError> {
     let plan = Plan::read(file)?;
-    let under_way = admin.list_partition_reassignments(None).await?;
-    output::line(joined(&partition_states(admin, &plan.assignments, &under_way).await?, "\n"))?;
+    let in_progress = admin.list_partition_reassignments(None).await?;
+    output::line(join(&partition_states(admin, &plan.assignments, &in_progress).await?, "\n"))?;
     let states = directory_states(admin, &plan.directories).await?;
-    let shown: Vec<String> = states.iter().map(DirectoryState::shown).collect();
-    output::line(shown.join("\n"))?;
-    let moves = states.iter().any(|state| matches!(state.found, Found::Moving { .. }));
-    if under_way.is_empty() && !moves && !keeps_throttles {
+    let formatted: Vec<String> = states.iter().map(DirectoryState::describe).collect();
+    output::line(formatted.join("\n"))?;
+    let moves = states.iter().any(|state| matches!(state.location, ReplicaLocation::Moving { .. }));
+    if in_progress.is_empty() && !moves && !preserve_throttles {
         throttle::clear(admin, &plan.assignments).await?;
     }
     Ok(())
 }
 
 /// Runs `--list`.
-pub(super) async fn list(admin: &Admin) -> Result<(), Trouble> {
-    let under_way = admin.list_partition_reassignments(None).await?;
-    let shown: Vec<String> = under_way.iter().map(|(key, one)| listed(key, one)).collect();
-    Ok(output::line(if shown.is_empty() {
+pub(super) async fn list(admin: &Admin) -> Result<(), ReassignCommandError> {
+    let in_progress = admin.list_partition_reassignments(None).await?;
+    let formatted: Vec<String> = in_progress.iter().map(|(key, item)| format_reassignment(key, item)).collect();
+    Ok(output::line(if formatted.is_empty() {
         "No partition reassignments found.".to_owned()
     } else {
-        format!("Current partition reassignments:\n{}", shown.join("\n"))
+        format!("Current partition reassignments:\n{}", formatted.join("\n"))
     })?)
 }
 
-fn listed(key: &TopicPartition, reassignment: &PartitionReassignment) -> String {
+fn format_reassignment(key: &TopicPartition, reassignment: &PartitionReassignment) -> String {
     let part = |name: &str, brokers: &[i32]| match brokers {
         [] => String::new(),
-        _ => format!(" {name}: {}.", joined(brokers, ",")),
+        _ => format!(" {name}: {}.", join(brokers, ",")),
     };
     let PartitionReassignment { replicas, adding, removing } = reassignment;
     let adding = part("adding", adding);
     let removing = part("removing", removing);
-    format!("{key}: replicas: {}.{adding}{removing}", joined(replicas, ","))
+    format!("{key}: replicas: {}.{adding}{removing}", join(replicas, ","))
 }
 
 async fn partition_states(
     admin: &Admin,
     targets: &Assignments,
-    under_way: &[(TopicPartition, PartitionReassignment)],
-) -> Result<Vec<String>, Trouble> {
-    let moves = |key: &TopicPartition| under_way.iter().any(|(moving, _)| moving == key);
+    in_progress: &[(TopicPartition, PartitionReassignment)],
+) -> Result<Vec<String>, ReassignCommandError> {
+    let moves = |key: &TopicPartition| in_progress.iter().any(|(moving, _)| moving == key);
     let rest = targets.iter().filter(|(key, _)| !moves(key));
     let mut topics: Vec<String> = rest.map(|(key, _)| key.topic.to_string()).collect();
     topics.sort();
@@ -69,43 +69,43 @@ async fn partition_states(
     let replicas_of = |key: &TopicPartition| {
         let topic = described.iter().find(|(name, _)| **name == *key.topic);
         let replicas = topic.and_then(|(_, partitions)| partitions.as_ref());
-        let at = usize::try_from(key.partition).unwrap_or(usize::MAX);
-        replicas.and_then(|partitions| partitions.get(at).cloned()).unwrap_or_default()
+        let index = usize::try_from(key.partition).unwrap_or(usize::MAX);
+        replicas.and_then(|partitions| partitions.get(index).cloned()).unwrap_or_default()
     };
     // If a partition is listed twice, the last entry wins.
     let mut sorted: BTreeMap<&TopicPartition, &Vec<i32>> = BTreeMap::new();
     sorted.extend(targets.iter().map(|(key, replicas)| (key, replicas)));
-    let mut shown = vec!["Status of partition reassignment:".to_owned()];
-    shown.extend(sorted.into_iter().map(|(key, target)| {
+    let mut formatted = vec!["Status of partition reassignment:".to_owned()];
+    formatted.extend(sorted.into_iter().map(|(key, target)| {
         if moves(key) {
             return format!("Reassignment of partition {key} is still in progress.");
         }
-        let present = replicas_of(key);
-        if present == *target {
+        let current = replicas_of(key);
+        if current == *target {
             return format!("Reassignment of partition {key} is completed.");
         }
         format!(
             "There is no active reassignment of partition {key}, but replica set is {} rather than {}.",
-            joined(&present, ","),
-            joined(target, ",")
+            join(&current, ","),
+            join(target, ",")
         )
     }));
-    Ok(shown)
+    Ok(formatted)
 }
 
 /// Returns the replicas of each topic's partitions, or `None` for a topic that does not exist.
 pub(super) async fn describe(
     admin: &Admin,
     topics: &[String],
-) -> Result<Vec<(String, Option<Vec<Vec<i32>>>)>, Trouble> {
-    let wanted: Vec<TopicRef> = topics.iter().cloned().map(TopicRef::Name).collect();
-    if wanted.is_empty() {
+) -> Result<Vec<(String, Option<Vec<Vec<i32>>>)>, ReassignCommandError> {
+    let requested: Vec<TopicRef> = topics.iter().cloned().map(TopicRef::Name).collect();
+    if requested.is_empty() {
         return Ok(Vec::new());
     }
     let mut described = Vec::new();
-    let found = admin.describe_topics(&wanted, PAGE).await?;
-    for (name, (_, outcome)) in topics.iter().zip(found) {
-        let partitions = match outcome {
+    let found = admin.describe_topics(&requested, PAGE_SIZE).await?;
+    for (name, (_, result)) in topics.iter().zip(found) {
+        let partitions = match result {
             Ok(topic) => Some(
                 topic
                     .partitions
@@ -113,8 +113,8 @@ pub(super) async fn describe(
                     .map(|partition| partition.replicas.iter().map(|node| node.id).collect())
                     .collect(),
             ),
-            Err(refusal) if refusal.code == ErrorCode::UnknownTopicOrPartition => None,
-            Err(refusal) => return Err(refusal.into()),
+            Err(error) if error.code == ErrorCode::UnknownTopicOrPartition => None,
+            Err(error) => return Err(error.into()),
         };
         described.push((name.clone(), partitions));
     }
@@ -124,41 +124,41 @@ pub(super) async fn describe(
 /// A replica's target log directory and its actual location.
 pub(super) struct DirectoryState {
     pub(super) replica: Replica,
-    wanted: String,
-    pub(super) found: Found,
+    target: String,
+    pub(super) location: ReplicaLocation,
 }
 
 /// The actual location of a replica.
-pub(super) enum Found {
+pub(super) enum ReplicaLocation {
     /// Not found, possibly because a log directory is offline.
-    Nowhere,
+    Missing,
     /// In this directory and not being moved.
-    In(String),
+    InDirectory(String),
     /// Being moved between directories.
     Moving { from: String, to: String },
 }
 
 impl DirectoryState {
-    fn shown(&self) -> String {
-        let Self { replica, wanted, found } = self;
+    fn describe(&self) -> String {
+        let Self { replica, target, location } = self;
         let Replica { partition, broker } = replica;
-        match found {
-            Found::Nowhere => format!(
+        match location {
+            ReplicaLocation::Missing => format!(
                 "Partition {partition} is not found in any live log dir on broker {broker}. There is \
                  likely an offline log directory on the broker."
             ),
-            Found::In(directory) if directory == wanted => {
+            ReplicaLocation::InDirectory(directory) if directory == target => {
                 format!("Reassignment of replica {replica} completed successfully.")
             }
-            Found::In(directory) => format!(
+            ReplicaLocation::InDirectory(directory) => format!(
                 "Partition {partition} on broker {broker} is not being moved from log dir {directory} to \
-                 {wanted}."
+                 {target}."
             ),
-            Found::Moving { to, .. } if to == wanted => {
+            ReplicaLocation::Moving { to, .. } if to == target => {
                 format!("Reassignment of replica {replica} is still in progress.")
             }
-            Found::Moving { to, .. } => format!(
-                "Partition {partition} on broker {broker} is being moved to log dir {to} instead of {wanted}."
+            ReplicaLocation::Moving { to, .. } => format!(
+                "Partition {partition} on broker {broker} is being moved to log dir {to} instead of {target}."
             ),
         }
     }
@@ -177,12 +177,12 @@ async fn log_locations(
     admin: &Admin,
     brokers: &BTreeSet<i32>,
     keys: &[TopicPartition],
-) -> Result<Vec<LogLocation>, Trouble> {
+) -> Result<Vec<LogLocation>, ReassignCommandError> {
     let cluster = admin.describe_cluster(DescribeClusterOptions::default()).await?;
     let known = cluster.nodes.iter().map(|node| node.node.id);
-    let asked: Vec<i32> = known.filter(|id| brokers.contains(id)).collect();
+    let broker_ids: Vec<i32> = known.filter(|id| brokers.contains(id)).collect();
     let mut found = Vec::new();
-    for (broker, directories) in admin.describe_log_dirs(&asked, Some(keys)).await? {
+    for (broker, directories) in admin.describe_log_dirs(&broker_ids, Some(keys)).await? {
         for (path, directory) in directories? {
             let Ok(directory) = directory else { continue };
             found.extend(directory.replicas.into_iter().map(|log| LogLocation {
@@ -196,12 +196,12 @@ async fn log_locations(
 }
 
 /// Returns the current log directory of each replica.
-pub(super) async fn directories_of(
+pub(super) async fn current_log_dirs(
     admin: &Admin,
-    present: &Assignments,
-) -> Result<Vec<(Replica, String)>, Trouble> {
-    let brokers = present.iter().flat_map(|(_, replicas)| replicas).copied().collect();
-    let keys: Vec<TopicPartition> = present.iter().map(|(key, _)| key.clone()).collect();
+    current: &Assignments,
+) -> Result<Vec<(Replica, String)>, ReassignCommandError> {
+    let brokers = current.iter().flat_map(|(_, replicas)| replicas).copied().collect();
+    let keys: Vec<TopicPartition> = current.iter().map(|(key, _)| key.clone()).collect();
     let found = log_locations(admin, &brokers, &keys).await?;
     let now = found.into_iter().filter(|log| !log.is_future);
     Ok(now.map(|log| (log.replica, log.path)).collect())
@@ -210,29 +210,29 @@ pub(super) async fn directories_of(
 /// Returns the location of each replica that has a target directory, sorted by broker.
 pub(super) async fn directory_states(
     admin: &Admin,
-    wanted: &[(Replica, String)],
-) -> Result<Vec<DirectoryState>, Trouble> {
-    if wanted.is_empty() {
+    requested: &[(Replica, String)],
+) -> Result<Vec<DirectoryState>, ReassignCommandError> {
+    if requested.is_empty() {
         return Ok(Vec::new());
     }
-    let brokers = wanted.iter().map(|(replica, _)| replica.broker).collect();
-    let keys: Vec<_> = wanted.iter().map(|(replica, _)| replica.partition.clone()).collect();
+    let brokers = requested.iter().map(|(replica, _)| replica.broker).collect();
+    let keys: Vec<_> = requested.iter().map(|(replica, _)| replica.partition.clone()).collect();
     let found = log_locations(admin, &brokers, &keys).await?;
-    let place = |replica: &Replica, is_future: bool| {
-        let is_it = |log: &&LogLocation| log.replica == *replica && log.is_future == is_future;
-        found.iter().find(is_it).map(|log| log.path.clone())
+    let find_directory = |replica: &Replica, is_future: bool| {
+        let is_match = |log: &&LogLocation| log.replica == *replica && log.is_future == is_future;
+        found.iter().find(is_match).map(|log| log.path.clone())
     };
-    let mut states: Vec<DirectoryState> = wanted
+    let mut states: Vec<DirectoryState> = requested
         .iter()
         .map(|(replica, directory)| {
-            let found = match (place(replica, false), place(replica, true)) {
-                (None, _) => Found::Nowhere,
-                (Some(present), None) => Found::In(present),
-                (Some(from), Some(to)) => Found::Moving { from, to },
+            let found = match (find_directory(replica, false), find_directory(replica, true)) {
+                (None, _) => ReplicaLocation::Missing,
+                (Some(current), None) => ReplicaLocation::InDirectory(current),
+                (Some(from), Some(to)) => ReplicaLocation::Moving { from, to },
             };
-            DirectoryState { replica: replica.clone(), wanted: directory.clone(), found }
+            DirectoryState { replica: replica.clone(), target: directory.clone(), location: found }
         })
         .collect();
-    states.sort_by_key(|state| state.replica.order());
+    states.sort_by_key(|state| state.replica.sort_key());
     Ok(states)
 }

@@ -22,7 +22,7 @@ pub(super) enum Difference {
 
 /// The outcome of a comparison.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(super) struct Compared {
+pub(super) struct Comparison {
     /// The offset after the last batch that all replicas have.
     pub(super) next_offset: i64,
     pub(super) differences: Vec<Difference>,
@@ -33,36 +33,36 @@ pub(super) struct Compared {
 ///
 /// # Errors
 /// Returns the broker ID and the error if a batch is corrupt.
-pub(super) fn compare(replicas: &[Replica], offset: i64) -> Result<Compared, (i32, BatchError)> {
-    let mut compared = Compared { next_offset: offset, differences: Vec::new() };
+pub(super) fn compare(replicas: &[Replica], offset: i64) -> Result<Comparison, (i32, BatchError)> {
+    let mut comparison = Comparison { next_offset: offset, differences: Vec::new() };
     let mut all: Vec<Batches> =
         replicas.iter().map(|replica| Batches::new(replica.records.clone())).collect();
     loop {
         let mut round = Vec::with_capacity(replicas.len());
         for (replica, batches) in replicas.iter().zip(&mut all) {
-            let Some(batch) = batches.next() else { return Ok(compared) };
+            let Some(batch) = batches.next() else { return Ok(comparison) };
             let batch = batch.map_err(|error| (replica.broker, error))?;
             let last_offset = batch.next_offset() - 1;
             if last_offset >= replica.high_watermark {
-                return Ok(compared);
+                return Ok(comparison);
             }
             round.push((replica.broker, last_offset, batch.crc));
         }
-        let Some(&(first, offset, crc)) = round.first() else { return Ok(compared) };
+        let Some(&(first, offset, crc)) = round.first() else { return Ok(comparison) };
         for &(other, other_offset, other_crc) in &round[1..] {
             if offset != other_offset {
                 let difference =
                     Difference::Offsets { first: (first, offset), other: (other, other_offset) };
-                compared.differences.push(difference);
-                return Ok(compared);
+                comparison.differences.push(difference);
+                return Ok(comparison);
             }
             if crc != other_crc {
                 let first = (first, crc);
                 let other = (other, other_crc);
-                compared.differences.push(Difference::Checksums { offset, first, other });
+                comparison.differences.push(Difference::Checksums { offset, first, other });
             }
         }
-        compared.next_offset = offset + 1;
+        comparison.next_offset = offset + 1;
     }
 }
 
@@ -87,8 +87,8 @@ mod tests {
     }
 
     fn differences(replicas: &[Replica]) -> (i64, usize) {
-        let compared = compare(replicas, 5).expect("readable");
-        (compared.next_offset, compared.differences.len())
+        let comparison = compare(replicas, 5).expect("readable");
+        (comparison.next_offset, comparison.differences.len())
     }
 
     #[test]
@@ -101,13 +101,13 @@ mod tests {
     }
 
     #[test]
-    fn other_records_and_other_offsets_are_differences() {
-        let one = replica(1, 9, &[(5, &["a"]), (6, &["b"])]);
+    fn checksum_and_offset_mismatches_are_detected() {
+        let item = replica(1, 9, &[(5, &["a"]), (6, &["b"])]);
         let other = replica(2, 9, &[(5, &["x"]), (6, &["b"])]);
-        assert_eq!(differences(&[one.clone(), other]), (7, 1));
+        assert_eq!(differences(&[item.clone(), other]), (7, 1));
         let longer = replica(3, 9, &[(5, &["a", "b"])]);
-        let compared = compare(&[one, longer], 5).expect("readable");
+        let comparison = compare(&[item, longer], 5).expect("readable");
         let expected = Difference::Offsets { first: (1, 5), other: (3, 6) };
-        assert_eq!((compared.next_offset, compared.differences), (5, vec![expected]));
+        assert_eq!((comparison.next_offset, comparison.differences), (5, vec![expected]));
     }
 }

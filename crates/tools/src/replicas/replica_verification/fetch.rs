@@ -13,21 +13,21 @@ use ottla_wire::{Message, Uuid};
 use super::compare::Replica;
 
 /// The replica ID of debugging tools, whose fetches are also served by followers.
-const DEBUGGING: i32 = -2;
+const DEBUGGING_REPLICA_ID: i32 = -2;
 /// The first Fetch version that carries the replica ID in `ReplicaState`.
-const STATE_FROM: i16 = 15;
+const REPLICA_STATE_MIN_VERSION: i16 = 15;
 /// The first Fetch version that uses topic IDs.
-const IDS_FROM: i16 = 13;
+const TOPIC_IDS_MIN_VERSION: i16 = 13;
 
 /// Limits of a request.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Limits {
+pub(super) struct FetchLimits {
     pub(super) partition_bytes_max: i32,
     pub(super) wait_ms: i32,
 }
 
 /// A broker's response for one partition.
-pub(super) type Part = (TopicPartition, Result<Replica, ErrorCode>);
+pub(super) type PartitionResult = (TopicPartition, Result<Replica, ErrorCode>);
 
 /// Fetches each partition from its given offset. `ids` maps topic names to topic IDs.
 pub(super) async fn fetch(
@@ -35,8 +35,8 @@ pub(super) async fn fetch(
     broker: i32,
     partitions: Vec<(TopicPartition, i64)>,
     ids: BTreeMap<String, Uuid>,
-    limits: Limits,
-) -> Result<Vec<Part>, Error> {
+    limits: FetchLimits,
+) -> Result<Vec<PartitionResult>, Error> {
     let mut by_topic: BTreeMap<&str, Vec<FetchPartition>> = BTreeMap::new();
     for (key, fetch_offset) in &partitions {
         by_topic.entry(&key.topic).or_default().push(FetchPartition {
@@ -62,11 +62,11 @@ pub(super) async fn fetch(
     };
     let build = |version| {
         let mut request = request.clone();
-        if version >= STATE_FROM {
+        if version >= REPLICA_STATE_MIN_VERSION {
             request.replica_state =
-                ReplicaState { replica_id: DEBUGGING, ..ReplicaState::default() };
+                ReplicaState { replica_id: DEBUGGING_REPLICA_ID, ..ReplicaState::default() };
         } else {
-            request.replica_id = DEBUGGING;
+            request.replica_id = DEBUGGING_REPLICA_ID;
         }
         request
     };
@@ -77,7 +77,7 @@ pub(super) async fn fetch(
     let name = |id: Uuid| ids.iter().find(|(_, known)| **known == id).map(|(name, _)| name.clone());
     let mut parts = Vec::new();
     for topic in response.responses {
-        let named = if version >= IDS_FROM { name(topic.topic_id) } else { Some(topic.topic) };
+        let named = if version >= TOPIC_IDS_MIN_VERSION { name(topic.topic_id) } else { Some(topic.topic) };
         let Some(topic_name) = named else { continue };
         parts.extend(topic.partitions.into_iter().map(|data| {
             let key = TopicPartition::new(topic_name.as_str(), data.partition_index);

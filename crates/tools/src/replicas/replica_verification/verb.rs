@@ -7,36 +7,36 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 use ottla_client::admin::{Admin, IsolationLevel, OffsetSpec, TopicRef};
 use ottla_client::{ErrorCode, TopicPartition};
 use ottla_tool_options::connect;
-use ottla_tool_options::failure::Failure;
-use ottla_tool_options::options::{Options, Parser, Stop, end};
+use ottla_tool_options::failure::ToolError;
+use ottla_tool_options::options::{Options, Parser, EarlyExit, finish};
 use ottla_tool_options::output;
 use ottla_wire::Uuid;
 use tokio::task::JoinSet;
 
 use super::compare::{Difference, Replica, compare};
-use super::fetch::{Limits, fetch};
-use crate::local_time::moment;
+use super::fetch::{FetchLimits, fetch};
+use crate::local_time::log_timestamp;
 use crate::topic_filter::TopicFilter;
 
 const ABOUT: &str = "Validate that all replicas for a set of topics have the same data.";
 const CLASS: &str = "org.apache.kafka.tools.ReplicaVerificationTool";
 /// The maximum number of partitions per describe response.
-const PAGE: i32 = 2_000;
+const PAGE_SIZE: i32 = 2_000;
 
 /// Runs the subcommand.
 pub fn run(arguments: &[String]) -> ExitCode {
-    end(replica_verification(arguments))
+    finish(replica_verification(arguments))
 }
 
-fn replica_verification(arguments: &[String]) -> Result<(), Stop> {
+fn replica_verification(arguments: &[String]) -> Result<(), EarlyExit> {
     let parser = parser();
     let options = parser.parse(arguments)?;
     options.help_or_version(ABOUT)?;
     options.require(&["broker-list"])?;
-    let properties = connect::command_config(options.text("command-config")?)?;
-    let topics = TopicFilter::new(options.text("topics-include")?.unwrap_or_default())
-        .map_err(|failure| Stop::refused(failure.message))?;
-    let limits = Limits {
+    let properties = connect::command_config(options.value("command-config")?)?;
+    let topics = TopicFilter::new(options.value("topics-include")?.unwrap_or_default())
+        .map_err(|failure| EarlyExit::error(failure.message))?;
+    let limits = FetchLimits {
         partition_bytes_max: options.number("fetch-size")?.unwrap_or_default(),
         wait_ms: options.number("max-wait-ms")?.unwrap_or_default(),
     };
@@ -47,18 +47,18 @@ fn replica_verification(arguments: &[String]) -> Result<(), Stop> {
     };
     let interval = interval(&options)?;
     connect::block_on(async {
-        let admin = connect::admin(options.text("broker-list")?, properties)?;
-        let told = |failure: Failure| Stop::refused(failure.exception);
-        let begun = Verification::begin(&admin, &topics, spec).await.map_err(told)?;
+        let admin = connect::admin(options.value("broker-list")?, properties)?;
+        let convert_error = |failure: ToolError| EarlyExit::error(failure.exception);
+        let started = Verification::begin(&admin, &topics, spec).await.map_err(convert_error)?;
         let mut verification =
-            begun.ok_or(Stop { out: String::new(), err: String::new(), code: 1 })?;
-        let begun = moment(now_ms());
-        output::line(format_args!("{begun}: verification process is started"))?;
+            started.ok_or(EarlyExit { out: String::new(), err: String::new(), code: 1 })?;
+        let started = log_timestamp(now_ms());
+        output::line(format_args!("{started}: verification process is started"))?;
         verification.run(&admin, limits, interval).await
     })
 }
 
-fn interval(options: &Options<'_>) -> Result<Duration, Stop> {
+fn interval(options: &Options<'_>) -> Result<Duration, EarlyExit> {
     let interval_ms: i64 = options.number("report-interval-ms")?.unwrap_or_default();
     Ok(Duration::from_millis(u64::try_from(interval_ms).unwrap_or(0)))
 }
@@ -77,12 +77,12 @@ fn parser() -> Parser {
     parser
         .value("fetch-size", "The fetch size of each request.")
         .described_as("bytes")
-        .of_type("Integer")
+        .value_type("Integer")
         .defaults_to(1_048_576);
     parser
         .value("max-wait-ms", "The max amount of time each fetch request waits.")
         .described_as("ms")
-        .of_type("Integer")
+        .value_type("Integer")
         .defaults_to(1_000);
     parser
         .value("topics-include", "List of topics to verify replica consistency.")
@@ -91,12 +91,12 @@ fn parser() -> Parser {
     parser
         .value("time", "Timestamp for getting the initial offsets.")
         .described_as("timestamp/-1(latest)/-2(earliest)")
-        .of_type("Long")
+        .value_type("Long")
         .defaults_to(-1);
     parser
         .value("report-interval-ms", "The reporting interval.")
         .described_as("ms")
-        .of_type("Long")
+        .value_type("Long")
         .defaults_to(30_000);
     parser
 }
@@ -114,9 +114,9 @@ struct Verification {
     partitions: BTreeMap<TopicPartition, Progress>,
     by_broker: BTreeMap<i32, Vec<TopicPartition>>,
     /// Failures that were printed already.
-    told: HashSet<(i32, TopicPartition, ErrorCode)>,
+    reported_errors: HashSet<(i32, TopicPartition, ErrorCode)>,
     /// Brokers that were reported as unreachable already.
-    silent: HashSet<i32>,
+    unreachable_brokers: HashSet<i32>,
 }
 
 impl Verification {
@@ -126,46 +126,46 @@ impl Verification {
         admin: &Admin,
         topics: &TopicFilter,
         spec: OffsetSpec,
-    ) -> Result<Option<Self>, Failure> {
+    ) -> Result<Option<Self>, ToolError> {
         let listed = admin.list_topics(true).await?.into_iter().map(|topic| topic.name);
         let named: Vec<TopicRef> =
             listed.filter(|name| topics.allows(name, false)).map(TopicRef::Name).collect();
-        let mut begun = Self {
+        let mut started = Self {
             ids: BTreeMap::new(),
             partitions: BTreeMap::new(),
             by_broker: BTreeMap::new(),
-            told: HashSet::new(),
-            silent: HashSet::new(),
+            reported_errors: HashSet::new(),
+            unreachable_brokers: HashSet::new(),
         };
         let mut queries = Vec::new();
-        for (_, topic) in admin.describe_topics(&named, PAGE).await? {
+        for (_, topic) in admin.describe_topics(&named, PAGE_SIZE).await? {
             let topic = topic?;
             for partition in &topic.partitions {
                 let key = TopicPartition::new(topic.name.as_str(), partition.partition);
                 for replica in &partition.replicas {
-                    begun.by_broker.entry(replica.id).or_default().push(key.clone());
+                    started.by_broker.entry(replica.id).or_default().push(key.clone());
                 }
                 let replica_count = partition.replicas.len();
-                begun.partitions.insert(key.clone(), Progress { offset: 0, replica_count });
+                started.partitions.insert(key.clone(), Progress { offset: 0, replica_count });
                 queries.push((key, spec));
             }
-            begun.ids.insert(topic.name, topic.topic_id);
+            started.ids.insert(topic.name, topic.topic_id);
         }
         if queries.is_empty() {
-            let told = "No topics found. --topics-include, if specified, is either filtering out all topics or \
+            let convert_error = "No topics found. --topics-include, if specified, is either filtering out all topics or \
                         there is no topic.";
-            output::logged_error(told, CLASS);
+            output::logged_error(convert_error, CLASS);
             return Ok(None);
         }
         for (key, found) in admin.list_offsets(&queries, IsolationLevel::ReadUncommitted).await? {
             let offset = found?.offset.max(0);
-            begun.partitions.entry(key).and_modify(|progress| progress.offset = offset);
+            started.partitions.entry(key).and_modify(|progress| progress.offset = offset);
         }
-        Ok(Some(begun))
+        Ok(Some(started))
     }
 
     /// Verifies in a loop, and returns only once replicas have permanently diverged.
-    async fn run(&mut self, admin: &Admin, limits: Limits, interval: Duration) -> Result<(), Stop> {
+    async fn run(&mut self, admin: &Admin, limits: FetchLimits, interval: Duration) -> Result<(), EarlyExit> {
         let mut reported = Instant::now();
         let count = self.partitions.len();
         loop {
@@ -179,14 +179,14 @@ impl Verification {
                     progress.offset = verify(key, &replicas, progress.offset)?;
                 }
                 let lag = end.unwrap_or(-1) - progress.offset;
-                if slowest.is_none_or(|(most, _, _)| lag > most) {
+                if slowest.is_none_or(|(max, _, _)| lag > max) {
                     slowest = Some((lag, key, progress.offset));
                 }
             }
             if reported.elapsed() > interval
                 && let Some((lag, key, offset)) = slowest
             {
-                let now = moment(now_ms());
+                let now = log_timestamp(now_ms());
                 output::line(format_args!(
                     "{now}: max lag is {lag} for partition {key} at offset {offset} among {count} partitions"
                 ))?;
@@ -199,25 +199,25 @@ impl Verification {
     async fn fetch(
         &mut self,
         admin: &Admin,
-        limits: Limits,
+        limits: FetchLimits,
     ) -> BTreeMap<TopicPartition, Vec<Replica>> {
-        let mut asked = JoinSet::new();
+        let mut fetches = JoinSet::new();
         for (broker, keys) in &self.by_broker {
             let partitions =
                 keys.iter().map(|key| (key.clone(), self.partitions[key].offset)).collect();
             let cluster = admin.cluster().clone();
             let ids = self.ids.clone();
             let broker = *broker;
-            asked.spawn(
+            fetches.spawn(
                 async move { (broker, fetch(cluster, broker, partitions, ids, limits).await) },
             );
         }
         let mut replicas: BTreeMap<TopicPartition, Vec<Replica>> = BTreeMap::new();
         let mut has_failed = false;
-        while let Some(Ok((broker, answered))) = asked.join_next().await {
-            let parts = answered.unwrap_or_else(|error| {
+        while let Some(Ok((broker, result))) = fetches.join_next().await {
+            let parts = result.unwrap_or_else(|error| {
                 has_failed = true;
-                if self.silent.insert(broker) {
+                if self.unreachable_brokers.insert(broker) {
                     let reason = connect::message(&error);
                     output::warn(format_args!("broker {broker} can't be read: {reason}"));
                 }
@@ -228,7 +228,7 @@ impl Verification {
                     Ok(replica) => replicas.entry(key).or_default().push(replica),
                     Err(code) => {
                         has_failed = true;
-                        if self.told.insert((broker, key.clone(), code)) {
+                        if self.reported_errors.insert((broker, key.clone(), code)) {
                             let reason = code.message();
                             output::warn(format_args!(
                                 "{key} can't be read at broker {broker}: {reason}"
@@ -239,8 +239,8 @@ impl Verification {
             }
         }
         if has_failed {
-            let pause = u64::try_from(limits.wait_ms).unwrap_or(0);
-            tokio::time::sleep(Duration::from_millis(pause)).await;
+            let backoff_ms = u64::try_from(limits.wait_ms).unwrap_or(0);
+            tokio::time::sleep(Duration::from_millis(backoff_ms)).await;
         }
         for replicas in replicas.values_mut() {
             replicas.sort_by_key(|replica| replica.broker);
@@ -250,21 +250,21 @@ impl Verification {
 }
 
 /// Prints the differences between a partition's replicas and returns the next offset to verify.
-fn verify(key: &TopicPartition, replicas: &[Replica], offset: i64) -> Result<i64, Stop> {
-    let compared = compare(replicas, offset).map_err(|(broker, error)| {
-        Stop::refused(format_args!(
+fn verify(key: &TopicPartition, replicas: &[Replica], offset: i64) -> Result<i64, EarlyExit> {
+    let comparison = compare(replicas, offset).map_err(|(broker, error)| {
+        EarlyExit::error(format_args!(
             "Error in processing replica {broker} in partition {key} at offset {offset}: {error}"
         ))
     })?;
-    for difference in compared.differences {
-        let now = moment(now_ms());
+    for difference in comparison.differences {
+        let now = log_timestamp(now_ms());
         match difference {
             Difference::Offsets { first: (first, ends), other: (other, other_ends) } => {
                 let out = format!(
                     "{now}: partition {key}: replica {first}'s offset {ends} doesn't match replica {other}'s offset \
                      {other_ends}\n"
                 );
-                return Err(Stop { out, err: String::new(), code: 1 });
+                return Err(EarlyExit { out, err: String::new(), code: 1 });
             }
             Difference::Checksums { offset, first: (first, crc), other: (other, other_crc) } => {
                 output::line(format_args!(
@@ -274,7 +274,7 @@ fn verify(key: &TopicPartition, replicas: &[Replica], offset: i64) -> Result<i64
             }
         }
     }
-    Ok(compared.next_offset)
+    Ok(comparison.next_offset)
 }
 
 fn now_ms() -> i64 {

@@ -12,7 +12,7 @@ pub(super) struct DeadLetterRecords {
 
 impl DeadLetterRecords {
     /// Selects the records of `group`, since other groups may share the dead-letter topic.
-    pub fn of(group: &str, records: Vec<ConsumerRecord>) -> Self {
+    pub fn for_group(group: &str, records: Vec<ConsumerRecord>) -> Self {
         let mut by_partition = BTreeMap::<_, BTreeMap<_, _>>::new();
         for record in records {
             if let Some((partition, offset)) = origin(group, &record) {
@@ -23,9 +23,9 @@ impl DeadLetterRecords {
     }
 }
 
-fn origin(group: &str, letter: &ConsumerRecord) -> Option<(TopicPartition, i64)> {
+fn origin(group: &str, dead_letter: &ConsumerRecord) -> Option<(TopicPartition, i64)> {
     let header = |name: &str| {
-        let found = letter.headers.iter().find(|header| header.key == name.as_bytes())?;
+        let found = dead_letter.headers.iter().find(|header| header.key == name.as_bytes())?;
         std::str::from_utf8(found.value.as_deref()?).ok()
     };
     let topic = header("__dlq.errors.topic")?;
@@ -36,18 +36,18 @@ fn origin(group: &str, letter: &ConsumerRecord) -> Option<(TopicPartition, i64)>
 
 /// Returns the record to resend: preferably the original, which still has its headers, and
 /// otherwise the copy in the dead-letter record.
-pub(super) fn returned(
+pub(super) fn record_to_resend(
     partition: &TopicPartition,
-    letter: ConsumerRecord,
+    dead_letter: ConsumerRecord,
     original: Option<ConsumerRecord>,
 ) -> Option<ProducerRecord> {
-    let is_copy = letter.key.is_some() || letter.value.is_some();
+    let is_copy = dead_letter.key.is_some() || dead_letter.value.is_some();
     // A recreated topic has different records at the same offsets.
     let is_same =
-        |it: &ConsumerRecord| !is_copy || (it.key == letter.key && it.value == letter.value);
+        |it: &ConsumerRecord| !is_copy || (it.key == dead_letter.key && it.value == dead_letter.value);
     let (key, value, headers) = match original.filter(is_same) {
         Some(original) => (original.key, original.value, original.headers),
-        None if is_copy => (letter.key, letter.value, Vec::new()),
+        None if is_copy => (dead_letter.key, dead_letter.value, Vec::new()),
         None => return None,
     };
     let topic = partition.topic.to_string();

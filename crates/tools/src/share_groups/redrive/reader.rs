@@ -7,22 +7,22 @@ use ottla_client::admin::Admin;
 use ottla_client::consumer::OffsetReset;
 use ottla_client::{Consumer, ConsumerConfig, ConsumerRecord, TopicPartition};
 
-use crate::consumer_groups::failure::Failure;
+use crate::consumer_groups::failure::GroupCommandError;
 
-const POLL: Duration = Duration::from_millis(100);
+const POLL_TIMEOUT: Duration = Duration::from_millis(100);
 /// The timeout for reading from a partition, long enough to cover a leader election.
 const READ_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Reads one partition at a time.
-pub(super) struct Reader {
+pub(super) struct PartitionReader {
     consumer: Consumer,
     /// The partition and the offsets of the last poll, and its records.
     polled: Option<(TopicPartition, Range<i64>)>,
     records: Vec<ConsumerRecord>,
 }
 
-impl Reader {
-    pub fn over(admin: &Admin) -> Self {
+impl PartitionReader {
+    pub fn new(admin: &Admin) -> Self {
         let config = ConsumerConfig {
             offset_reset: OffsetReset::Earliest,
             create_topics: false,
@@ -30,7 +30,7 @@ impl Reader {
             fetch_wait_max: Duration::from_millis(10),
             ..ConsumerConfig::new("", None)
         };
-        let consumer = Consumer::over(admin.cluster().clone(), config);
+        let consumer = Consumer::with_cluster(admin.cluster().clone(), config);
         Self { consumer, polled: None, records: Vec::new() }
     }
 
@@ -39,9 +39,9 @@ impl Reader {
     pub async fn read(
         &mut self,
         partition: &TopicPartition,
-        wanted: Range<i64>,
-    ) -> Result<(Vec<ConsumerRecord>, i64), Failure> {
-        let end = self.poll_from(partition, wanted.start).await?.min(wanted.end);
+        requested: Range<i64>,
+    ) -> Result<(Vec<ConsumerRecord>, i64), GroupCommandError> {
+        let end = self.poll_from(partition, requested.start).await?.min(requested.end);
         let records = self.records.iter().filter(|record| record.offset < end);
         Ok((records.cloned().collect(), end))
     }
@@ -52,7 +52,7 @@ impl Reader {
         &mut self,
         partition: &TopicPartition,
         offset: i64,
-    ) -> Result<Option<ConsumerRecord>, Failure> {
+    ) -> Result<Option<ConsumerRecord>, GroupCommandError> {
         let polled = self.polled.as_ref();
         if !polled.is_some_and(|(known, offsets)| known == partition && offsets.contains(&offset)) {
             self.poll_from(partition, offset).await?;
@@ -61,21 +61,21 @@ impl Reader {
     }
 
     /// Polls until the position has passed an offset, and returns the position.
-    async fn poll_from(&mut self, partition: &TopicPartition, offset: i64) -> Result<i64, Failure> {
+    async fn poll_from(&mut self, partition: &TopicPartition, offset: i64) -> Result<i64, GroupCommandError> {
         let polled = self.polled.take();
         if !polled.is_some_and(|(known, offsets)| known == *partition && offsets.end == offset) {
-            self.consumer.assign(std::slice::from_ref(partition)).await.map_err(Failure::plain)?;
-            self.consumer.seek(partition, offset).map_err(Failure::plain)?;
+            self.consumer.assign(std::slice::from_ref(partition)).await.map_err(GroupCommandError::plain)?;
+            self.consumer.seek(partition, offset).map_err(GroupCommandError::plain)?;
         }
-        let begun = Instant::now();
-        while begun.elapsed() < READ_TIMEOUT {
-            self.records = self.consumer.poll(POLL).await.map_err(Failure::plain)?;
-            let position = self.consumer.position(partition).await.map_err(Failure::plain)?;
+        let started_at = Instant::now();
+        while started_at.elapsed() < READ_TIMEOUT {
+            self.records = self.consumer.poll(POLL_TIMEOUT).await.map_err(GroupCommandError::plain)?;
+            let position = self.consumer.position(partition).await.map_err(GroupCommandError::plain)?;
             if position > offset {
                 self.polled = Some((partition.clone(), offset..position));
                 return Ok(position);
             }
         }
-        Err(Failure::Work(format!("offset {offset} of {partition} was not read within a minute")))
+        Err(GroupCommandError::Runtime(format!("offset {offset} of {partition} was not read within a minute")))
     }
 }

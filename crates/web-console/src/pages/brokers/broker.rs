@@ -4,21 +4,21 @@ use std::cmp::Reverse;
 
 use maud::{Markup, html};
 use ottla_client::admin::{AclOperation, ConfigResource, ConfigResourceKind, LogDirDescription};
-use ottla_cluster_view::figures::{bytes, count, counted};
+use ottla_cluster_view::figures::{bytes, count, pluralize};
 use ottla_cluster_view::moves::{self, Broker, BrokerState, CORDONED, Partition, Placement};
-use ottla_cluster_view::rights::Rights;
+use ottla_cluster_view::rights::AuthorizedOperations;
 use ottla_cluster_view::text::visible;
-use ottla_cluster_view::timeouts::{WAIT_TIMEOUT, within};
+use ottla_cluster_view::timeouts::{WAIT_TIMEOUT, with_timeout};
 use tokio::time::timeout;
 
 use super::{ids, plans, state};
-use crate::parts::form::settle;
-use crate::parts::layout::{later, tabs};
+use crate::parts::form::wait_until_visible;
+use crate::parts::layout::{deferred_fragment, tabs};
 use crate::parts::settings;
 use crate::parts::table::{LIST, table};
 use crate::parts::values::{link, or_dash};
-use crate::refusal::Refusal;
-use crate::visit::{Answer, Visit};
+use crate::refusal::PageError;
+use crate::visit::{PageResult, RequestContext};
 
 pub(super) const CORDON: &str = "cordon";
 pub(super) const UNCORDON: &str = "uncordon";
@@ -33,43 +33,43 @@ const TABS: [(&str, &str, Option<AclOperation>); 4] = [
     ("Drain", "drain", Some(AclOperation::Alter)),
 ];
 
-pub(super) async fn show(visit: &Visit, id: i32, rights: Rights) -> Answer {
-    let mut placement = Placement::outline(visit.admin()).await?;
-    let unknown = || Refusal::not_found(format!("The cluster has no broker {id}."));
+pub(super) async fn show(context: &RequestContext, id: i32, authorized: AuthorizedOperations) -> PageResult {
+    let mut placement = Placement::read_metadata(context.admin()).await?;
+    let unknown = || PageError::not_found(format!("The cluster has no broker {id}."));
     let is_live = placement.brokers.get(&id).ok_or_else(unknown)?.state == BrokerState::Live;
     let (current, tab, _) =
-        TABS.into_iter().find(|(_, tab, _)| *tab == visit.text(TAB)).unwrap_or(TABS[0]);
+        TABS.into_iter().find(|(_, tab, _)| *tab == context.text(TAB)).unwrap_or(TABS[0]);
     let content = match tab {
-        "" => contents(visit, &mut placement, id, rights).await,
-        "drain" => later(
-            visit,
+        "" => contents(context, &mut placement, id, authorized).await,
+        "drain" => deferred_fragment(
+            context,
             "plan",
             "the plan",
-            visit.in_time(plans::drain_preview(visit, id, rights)).await,
+            context.with_deadline(plans::drain_preview(context, id, authorized)).await,
         ),
         _ if is_live => {
-            later(visit, "settings", "the broker", visit.in_time(keys(visit, id, rights)).await)
+            deferred_fragment(context, "settings", "the broker", context.with_deadline(settings_tab(context, id, authorized)).await)
         }
         _ => html! { p.empty { "This is available only while the broker is running." } },
     };
     let offered =
-        TABS.into_iter().filter(|(_, _, needed)| needed.is_none_or(|needed| rights.offers(needed)));
+        TABS.into_iter().filter(|(_, _, needed)| needed.is_none_or(|needed| authorized.may_allow(needed)));
     let links: Vec<_> = offered
         .map(|(name, tab, _)| match tab {
-            "" => (name, visit.to().broker(id)),
-            tab => (name, visit.to().broker(id).with(TAB, tab)),
+            "" => (name, context.urls().broker(id)),
+            tab => (name, context.urls().broker(id).with(TAB, tab)),
         })
         .collect();
     let broker = &placement.brokers[&id];
     let load = placement.loads()[&id];
-    visit.page(
+    context.page(
         &format!("Broker {id}"),
         html! {
             p.facts {
                 @if !is_live { (state(broker)) }
                 @if broker.node.port >= 0 { span { (visible(&broker.node.address())) } }
                 @if let Some(rack) = &broker.node.rack { span { "rack " (visible(rack)) } }
-                span { (counted(load.replicas, "replica")) }
+                span { (pluralize(load.replicas, "replica")) }
                 span { "leads " (count(load.leaders)) }
             }
             (tabs("Broker", &links, current))
@@ -78,16 +78,16 @@ pub(super) async fn show(visit: &Visit, id: i32, rights: Rights) -> Answer {
     )
 }
 
-pub(super) async fn save(visit: &Visit, id: i32) -> Answer {
-    settings::save(visit, resource(visit, id)).await
+pub(super) async fn save(context: &RequestContext, id: i32) -> PageResult {
+    settings::save(context, resource(context, id)).await
 }
 
-pub(super) async fn cordon(visit: &Visit, id: i32, is_cordoned: bool) -> Answer {
-    within("IncrementalAlterConfigs", moves::cordon(visit.admin(), id, is_cordoned)).await?;
-    settle(|| async {
+pub(super) async fn cordon(context: &RequestContext, id: i32, is_cordoned: bool) -> PageResult {
+    with_timeout("IncrementalAlterConfigs", moves::cordon(context.admin(), id, is_cordoned)).await?;
+    wait_until_visible(|| async {
         // Request no partitions, because only the directories are needed.
-        let answers = visit.admin().describe_log_dirs(&[id], Some(&[])).await.unwrap_or_default();
-        let directories = answers.into_iter().filter_map(|(_, answer)| answer.ok()).flatten();
+        let results = context.admin().describe_log_dirs(&[id], Some(&[])).await.unwrap_or_default();
+        let directories = results.into_iter().filter_map(|(_, response)| response.ok()).flatten();
         directories
             .filter_map(|(_, found)| found.ok())
             .all(|found| found.is_cordoned == is_cordoned)
@@ -103,24 +103,24 @@ pub(super) async fn cordon(visit: &Visit, id: i32, is_cordoned: bool) -> Answer 
         ("accepts new replicas again", "--delete-config", CORDONED.to_owned())
     };
     let command =
-        visit.command("configs", &["--alter", "--broker", &id.to_string(), option, &value]);
-    visit.done(&visit.here(), format!("Broker {id} {result}."), Some(command))
+        context.command("configs", &["--alter", "--broker", &id.to_string(), option, &value]);
+    context.redirect_with_notice(&context.current_url(), format!("Broker {id} {result}."), Some(command))
 }
 
 /// Returns the config resource for the current tab: the broker or its loggers.
-fn resource(visit: &Visit, id: i32) -> ConfigResource {
-    let kind = match visit.text(TAB) {
+fn resource(context: &RequestContext, id: i32) -> ConfigResource {
+    let kind = match context.text(TAB) {
         "logs" => ConfigResourceKind::BrokerLogger,
         _ => ConfigResourceKind::Broker,
     };
     ConfigResource { kind, name: id.to_string() }
 }
 
-async fn keys(visit: &Visit, id: i32, rights: Rights) -> Result<Markup, Refusal> {
-    let resource = resource(visit, id);
-    let entries = settings::show(visit, &resource, rights.offers(AclOperation::AlterConfigs));
-    let silent = |_| Refusal::mistake(format!("Broker {id} does not answer."));
-    let entries = timeout(WAIT_TIMEOUT, entries).await.map_err(silent)??;
+async fn settings_tab(context: &RequestContext, id: i32, authorized: AuthorizedOperations) -> Result<Markup, PageError> {
+    let resource = resource(context, id);
+    let entries = settings::show(context, &resource, authorized.may_allow(AclOperation::AlterConfigs));
+    let timed_out = |_| PageError::invalid_input(format!("Broker {id} does not answer."));
+    let entries = timeout(WAIT_TIMEOUT, entries).await.map_err(timed_out)??;
     Ok(html! {
         @if resource.kind == ConfigResourceKind::BrokerLogger {
             p.soft { "Levels are TRACE, DEBUG, INFO, WARN, ERROR and FATAL. Changes last until the \
@@ -131,25 +131,25 @@ async fn keys(visit: &Visit, id: i32, rights: Rights) -> Result<Markup, Refusal>
 }
 
 /// Renders the log directories and replicas.
-async fn contents(visit: &Visit, placement: &mut Placement, id: i32, rights: Rights) -> Markup {
-    let is_late = match placement.brokers.get_mut(&id) {
+async fn contents(context: &RequestContext, placement: &mut Placement, id: i32, authorized: AuthorizedOperations) -> Markup {
+    let is_loading = match placement.brokers.get_mut(&id) {
         Some(broker)
-            if broker.state == BrokerState::Live && rights.offers(AclOperation::Describe) =>
+            if broker.state == BrokerState::Live && authorized.may_allow(AclOperation::Describe) =>
         {
-            visit.in_time(broker.add_directories(visit.admin())).await.is_none()
+            context.with_deadline(broker.add_directories(context.admin())).await.is_none()
         }
         _ => false,
     };
     let broker = &placement.brokers[&id];
     html! {
-        div #directories data-late[is_late] {
-            @if is_late { p.soft { "Waiting for the broker's disks." } }
-            @if let Some(error) = &broker.silence { p.warn { "Disk information is unavailable: " (visible(&error.to_string())) } }
-            @if broker.answers() { (directories(broker)) (cordon_form(visit, broker, rights)) }
+        div #directories data-late[is_loading] {
+            @if is_loading { p.soft { "Waiting for the broker's disks." } }
+            @if let Some(error) = &broker.request_error { p.warn { "Disk information is unavailable: " (visible(&error.to_string())) } }
+            @if broker.is_responsive() { (directories(broker)) (cordon_form(context, broker, authorized)) }
         }
         h2 { "Replicas" }
-        div.bar { (visit.filter_box("Filter replicas", &["id", "sort"])) }
-        div id=(LIST) data-late[is_late] { (replicas(visit, placement, id)) }
+        div.bar { (context.filter_box("Filter replicas", &["id", "sort"])) }
+        div id=(LIST) data-late[is_loading] { (replicas(context, placement, id)) }
     }
 }
 
@@ -186,7 +186,7 @@ fn directory_cells(directory: &LogDirDescription) -> Markup {
     }
 }
 
-fn cordon_form(visit: &Visit, broker: &Broker, rights: Rights) -> Markup {
+fn cordon_form(context: &RequestContext, broker: &Broker, authorized: AuthorizedOperations) -> Markup {
     let (action, button, effect) = if broker.online().any(|directory| directory.is_cordoned) {
         (UNCORDON, "Uncordon", "Allows new replicas in all of this broker's directories again.")
     } else {
@@ -194,29 +194,29 @@ fn cordon_form(visit: &Visit, broker: &Broker, rights: Rights) -> Markup {
     };
     let fields = html! { button { (button) } span.soft { (effect) } };
     html! {
-        @if rights.offers(AclOperation::AlterConfigs) {
-            (visit.form(&visit.to().broker(broker.node.id), action, fields))
+        @if authorized.may_allow(AclOperation::AlterConfigs) {
+            (context.form(&context.urls().broker(broker.node.id), action, fields))
         }
     }
 }
 
-fn replicas(visit: &Visit, placement: &Placement, id: i32) -> Markup {
-    let mut held: Vec<_> = placement.on_broker(id).collect();
-    let is_empty = held.is_empty();
-    held.retain(|(key, _)| visit.passes_filter(&key.topic));
-    if visit.text("sort") == "bytes" {
-        held.sort_by_key(|(key, _)| Reverse(placement.size_on(id, key)));
+fn replicas(context: &RequestContext, placement: &Placement, id: i32) -> Markup {
+    let mut hosted: Vec<_> = placement.on_broker(id).collect();
+    let is_empty = hosted.is_empty();
+    hosted.retain(|(key, _)| context.passes_filter(&key.topic));
+    if context.text("sort") == "bytes" {
+        hosted.sort_by_key(|(key, _)| Reverse(placement.size_on(id, key)));
     }
-    let (shown, pager) = visit.paged(&held);
+    let (shown, pager) = context.paged(&hosted);
     let head = html! {
-        (visit.sorting_head("Topic", "", ""))
+        (context.sortable_header("Topic", "", ""))
         th.number { "Partition" } th { "Role" } th.wide { "Replicas" }
-        (visit.sorting_head("Size", "bytes", "number"))
+        (context.sortable_header("Size", "bytes", "number"))
     };
     let rows = html! {
         @for (key, partition) in shown {
             tr {
-                td.name { (link(&visit.to().page(&["topics", &key.topic, "partitions"]), &key.topic)) }
+                td.name { (link(&context.urls().page(&["topics", &key.topic, "partitions"]), &key.topic)) }
                 td.number { (key.partition) }
                 td { (role(partition, id)) }
                 td.wide { (ids(&partition.replicas)) }

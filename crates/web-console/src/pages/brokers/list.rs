@@ -6,17 +6,17 @@ use futures_util::future::{OptionFuture, join, join3};
 use maud::{Markup, html};
 use ottla_client::Error;
 use ottla_client::admin::{AclOperation, QuorumInfo};
-use ottla_cluster_view::figures::{bytes, count, counted};
+use ottla_cluster_view::figures::{bytes, count, pluralize};
 use ottla_cluster_view::moves::{Broker, BrokerState, Placement, throttle};
-use ottla_cluster_view::rights::Rights;
+use ottla_cluster_view::rights::AuthorizedOperations;
 use ottla_cluster_view::text::visible;
-use ottla_cluster_view::timeouts::{for_controllers, within};
+use ottla_cluster_view::timeouts::{controller_client, with_timeout};
 
 use super::{quorum, state, under_way};
 use crate::parts::table::table;
 use crate::parts::values::or_dash;
-use crate::refusal::Refusal;
-use crate::visit::{Answer, Visit};
+use crate::refusal::PageError;
+use crate::visit::{PageResult, RequestContext};
 
 /// Page refresh interval while replicas are moving.
 const REFRESH_SECONDS: u8 = 2;
@@ -29,41 +29,41 @@ struct Details {
     rates: BTreeMap<i32, i64>,
 }
 
-pub(super) async fn show(visit: &Visit, rights: Rights) -> Answer {
-    let mut placement = Placement::outline(visit.admin()).await?;
-    let may_ask = rights.offers(AclOperation::Describe);
+pub(super) async fn show(context: &RequestContext, authorized: AuthorizedOperations) -> PageResult {
+    let mut placement = Placement::read_metadata(context.admin()).await?;
+    let may_describe = authorized.may_allow(AclOperation::Describe);
     let details =
-        if may_ask { visit.in_time(details(visit, &mut placement, rights)).await } else { None };
+        if may_describe { context.with_deadline(details(context, &mut placement, authorized)).await } else { None };
     let quorum = details.as_ref().and_then(|details| details.quorum.as_ref().ok());
     let is_changing = placement.moving().next().is_some()
         || details.as_ref().is_some_and(|details| !details.rates.is_empty());
     let down =
         placement.brokers.values().filter(|broker| broker.state != BrokerState::Live).count();
-    visit.page("Brokers", html! {
-        div #brokers data-late[may_ask && details.is_none()] data-refresh=[is_changing.then_some(REFRESH_SECONDS)] {
+    context.page("Brokers", html! {
+        div #brokers data-late[may_describe && details.is_none()] data-refresh=[is_changing.then_some(REFRESH_SECONDS)] {
             p.facts {
-                span { (counted(placement.brokers.len(), "broker")) }
+                span { (pluralize(placement.brokers.len(), "broker")) }
                 @if down > 0 { span.bad { (count(down)) " down" } }
-                span { (counted(placement.partitions.len(), "partition")) }
+                span { (pluralize(placement.partitions.len(), "partition")) }
             }
-            (brokers(visit, &placement, quorum))
+            (brokers(context, &placement, quorum))
             @for broker in placement.brokers.values() {
-                @if let Some(error) = &broker.silence {
+                @if let Some(error) = &broker.request_error {
                     p.warn { "Disk information for broker " (broker.node.id) " is unavailable: " (visible(&error.to_string())) }
                 }
             }
             @if let Some(Details { moves, quorum, rates }) = &details {
                 h2 { "Moves" }
                 @match moves {
-                    Ok(()) => { (under_way::show(visit, &placement, rates, rights)) }
-                    Err(error) => { (Refusal::from(error.clone())) }
+                    Ok(()) => { (under_way::show(context, &placement, rates, authorized)) }
+                    Err(error) => { (PageError::from(error.clone())) }
                 }
                 h2 { "Quorum" }
                 @match quorum {
-                    Ok(quorum) => { (quorum::show(visit, quorum)) }
-                    Err(error) => { (Refusal::from(error.clone())) }
+                    Ok(quorum) => { (quorum::show(context, quorum)) }
+                    Err(error) => { (PageError::from(error.clone())) }
                 }
-            } @else if may_ask {
+            } @else if may_describe {
                 p.soft { "Waiting for disks, moves and the quorum." }
             } @else {
                 p.soft {
@@ -75,27 +75,27 @@ pub(super) async fn show(visit: &Visit, rights: Rights) -> Answer {
     })
 }
 
-async fn details(visit: &Visit, placement: &mut Placement, rights: Rights) -> Details {
-    let admin = visit.admin();
+async fn details(context: &RequestContext, placement: &mut Placement, authorized: AuthorizedOperations) -> Details {
+    let admin = context.admin();
     let live: Vec<i32> = placement
         .brokers
         .values()
         .filter(|broker| broker.state == BrokerState::Live)
         .map(|broker| broker.node.id)
         .collect();
-    let rates = rights.offers(AclOperation::DescribeConfigs).then(|| throttle::rates(admin, &live));
-    let of_controllers = async {
-        let own = for_controllers(admin).await;
-        let moves = within("ListPartitionReassignments", own.list_partition_reassignments(None));
-        join(moves, within("DescribeQuorum", own.describe_metadata_quorum())).await
+    let rates = authorized.may_allow(AclOperation::DescribeConfigs).then(|| throttle::rates(admin, &live));
+    let controller_requests = async {
+        let own = controller_client(admin).await;
+        let moves = with_timeout("ListPartitionReassignments", own.list_partition_reassignments(None));
+        join(moves, with_timeout("DescribeQuorum", own.describe_metadata_quorum())).await
     };
     let ((moves, quorum), rates, ()) =
-        join3(of_controllers, OptionFuture::from(rates), placement.add_directories(admin)).await;
+        join3(controller_requests, OptionFuture::from(rates), placement.add_directories(admin)).await;
     let moves = moves.map(|moves| placement.add_moves(moves));
     Details { moves, quorum, rates: rates.unwrap_or_default() }
 }
 
-fn brokers(visit: &Visit, placement: &Placement, quorum: Option<&QuorumInfo>) -> Markup {
+fn brokers(context: &RequestContext, placement: &Placement, quorum: Option<&QuorumInfo>) -> Markup {
     let loads = placement.loads();
     let leaders: usize = loads.values().map(|load| load.leaders).sum();
     let replicas: usize = loads.values().map(|load| load.replicas).sum();
@@ -107,14 +107,14 @@ fn brokers(visit: &Visit, placement: &Placement, quorum: Option<&QuorumInfo>) ->
         @for (id, broker) in &placement.brokers {
             @let load = loads.get(id).copied().unwrap_or_default();
             tr {
-                td { a href=(visit.to().broker(*id)) { "Broker " (id) } }
+                td { a href=(context.urls().broker(*id)) { "Broker " (id) } }
                 td { (state(broker)) }
                 td.wide.mono { @if broker.node.port >= 0 { (visible(&broker.node.address())) } }
                 td.wide { (visible(broker.node.rack.as_deref().unwrap_or("–"))) }
                 td.wide { (roles(*id, quorum)) }
                 td.number { (with_skew(placement, broker, load.leaders, leaders)) }
                 td.number { (with_skew(placement, broker, load.replicas, replicas)) }
-                td.number.wide { (or_dash(broker.answers().then(|| bytes(broker.sizes.values().sum())))) }
+                td.number.wide { (or_dash(broker.is_responsive().then(|| bytes(broker.sizes.values().sum())))) }
                 td.number.wide { (or_dash(broker.online().filter_map(|disk| disk.usable_bytes).min().map(bytes))) }
             }
         }

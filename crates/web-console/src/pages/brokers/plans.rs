@@ -9,31 +9,31 @@ use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use maud::{Markup, html};
 use ottla_client::TopicPartition;
 use ottla_client::admin::AclOperation;
-use ottla_cluster_view::figures::{bytes, counted};
+use ottla_cluster_view::figures::{bytes, pluralize};
 use ottla_cluster_view::moves::{
-    self, Broker, BrokerState, Placement, Plan, ReassignmentError, some_of, throttle,
+    self, Broker, BrokerState, Placement, Plan, ReassignmentError, format_names, throttle,
 };
-use ottla_cluster_view::rights::Rights;
-use ottla_cluster_view::timeouts::within;
+use ottla_cluster_view::rights::AuthorizedOperations;
+use ottla_cluster_view::timeouts::with_timeout;
 
 use super::{ids, under_way};
-use crate::parts::layout::later;
+use crate::parts::layout::deferred_fragment;
 use crate::parts::table::table;
 use crate::parts::values::link;
-use crate::refusal::Refusal;
-use crate::visit::{Answer, Visit};
+use crate::refusal::PageError;
+use crate::visit::{PageResult, RequestContext};
 
 pub(super) const DRAIN: &str = "drain";
 pub(super) const MOVE: &str = "move";
 /// Form field with the digest of the previewed plan.
-const SHOWN: &str = "shown";
+const PLAN_DIGEST: &str = "shown";
 
 pub(super) async fn drain_preview(
-    visit: &Visit,
+    context: &RequestContext,
     id: i32,
-    rights: Rights,
-) -> Result<Markup, Refusal> {
-    let (placement, plan) = plan_drain(visit, id).await?;
+    authorized: AuthorizedOperations,
+) -> Result<Markup, PageError> {
+    let (placement, plan) = plan_drain(context, id).await?;
     let leaving =
         placement.moving().filter(|(_, partition)| partition.removing.contains(&id)).count();
     Ok(html! {
@@ -44,18 +44,18 @@ pub(super) async fn drain_preview(
         }
         @if placement.on_broker(id).next().is_none() { p.empty { "This broker holds no replica." } }
         @if leaving > 0 {
-            p { a href=(visit.to().page(&["brokers"])) { "Already in progress: " (counted(leaving, "move")) } }
+            p { a href=(context.urls().page(&["brokers"])) { "Already in progress: " (pluralize(leaving, "move")) } }
         }
-        (preview(visit, &plan, rights, DRAIN, &format!("Drain broker {id}")))
+        (preview(context, &plan, authorized, DRAIN, &format!("Drain broker {id}")))
     })
 }
 
-pub(super) async fn drain(visit: &Visit, id: i32) -> Answer {
-    let rate = rate(visit)?;
-    let (placement, plan) = plan_drain(visit, id).await?;
-    let mut result = start(visit, &placement, &plan, rate).await?;
-    if placement.brokers.get(&id).is_some_and(Broker::answers) {
-        result += &match within("IncrementalAlterConfigs", moves::cordon(visit.admin(), id, true))
+pub(super) async fn drain(context: &RequestContext, id: i32) -> PageResult {
+    let rate = rate(context)?;
+    let (placement, plan) = plan_drain(context, id).await?;
+    let mut result = start(context, &placement, &plan, rate).await?;
+    if placement.brokers.get(&id).is_some_and(Broker::is_responsive) {
+        result += &match with_timeout("IncrementalAlterConfigs", moves::cordon(context.admin(), id, true))
             .await
         {
             Ok(()) => format!(" Broker {id} is cordoned."),
@@ -68,15 +68,15 @@ pub(super) async fn drain(visit: &Visit, id: i32) -> Answer {
     let rate = rate.map(|rate| rate.to_string());
     let mut options = vec!["--id", &id];
     options.extend(rate.iter().flat_map(|rate| ["--throttle", rate.as_str()]));
-    visit.done(
-        &visit.to().page(&["brokers"]),
+    context.redirect_with_notice(
+        &context.urls().page(&["brokers"]),
         result,
-        Some(visit.command("cluster drain", &options)),
+        Some(context.command("cluster drain", &options)),
     )
 }
 
-pub(super) async fn show_topic(visit: &Visit, topic: &str, rights: Rights) -> Answer {
-    let placement = Placement::outline(visit.admin()).await?;
+pub(super) async fn show_topic(context: &RequestContext, topic: &str, authorized: AuthorizedOperations) -> PageResult {
+    let placement = Placement::read_metadata(context.admin()).await?;
     let partitions = partitions_of(&placement, topic)?;
     let live: Vec<i32> = placement
         .brokers
@@ -86,27 +86,27 @@ pub(super) async fn show_topic(visit: &Visit, topic: &str, rights: Rights) -> An
         .collect();
     let holders: BTreeSet<i32> =
         partitions.iter().flat_map(|key| &placement.partitions[key].replicas).copied().collect();
-    let plan = match visit.given("brokers") {
-        Some(_) => later(
-            visit,
+    let plan = match context.parameter("brokers") {
+        Some(_) => deferred_fragment(
+            context,
             "plan",
             "the plan",
-            visit.in_time(topic_preview(visit, topic, rights)).await,
+            context.with_deadline(topic_preview(context, topic, authorized)).await,
         ),
         None => html! {},
     };
-    visit.page(&format!("Move partitions of {topic}"), html! {
+    context.page(&format!("Move partitions of {topic}"), html! {
         p.facts {
-            span { (link(&visit.to().page(&["topics", topic, "partitions"]), &counted(partitions.len(), "partition"))) }
-            span { "on broker" @if holders.len() > 1 { "s" } " " (some_of(&holders)) }
+            span { (link(&context.urls().page(&["topics", topic, "partitions"]), &pluralize(partitions.len(), "partition"))) }
+            span { "on broker" @if holders.len() > 1 { "s" } " " (format_names(&holders)) }
         }
-        @if rights.offers(AclOperation::Alter) {
+        @if authorized.may_allow(AclOperation::Alter) {
             p { "The partitions are spread evenly across the brokers that you list, with replicas \
                  in different racks where possible." }
             form {
                 input type="hidden" name="topic" value=(topic);
-                (visit.field("Partitions: 0, 4-7; empty for all", "partitions", ""))
-                (visit.field("Brokers", "brokers", &ids(&live)))
+                (context.field("Partitions: 0, 4-7; empty for all", "partitions", ""))
+                (context.field("Brokers", "brokers", &ids(&live)))
                 button { "Preview" }
             }
             (plan)
@@ -114,34 +114,34 @@ pub(super) async fn show_topic(visit: &Visit, topic: &str, rights: Rights) -> An
     })
 }
 
-pub(super) async fn move_topic(visit: &Visit, topic: &str) -> Answer {
-    let rate = rate(visit)?;
-    let (placement, plan) = plan_topic(visit, topic).await?;
-    let result = start(visit, &placement, &plan, rate).await?;
+pub(super) async fn move_topic(context: &RequestContext, topic: &str) -> PageResult {
+    let rate = rate(context)?;
+    let (placement, plan) = plan_topic(context, topic).await?;
+    let result = start(context, &placement, &plan, rate).await?;
     let rate = rate.map(|rate| rate.to_string());
     let mut options = vec!["--execute", "--additional"];
     options.extend(rate.iter().flat_map(|rate| ["--throttle", rate.as_str()]));
-    let assignments: Vec<_> = plan.moves.iter().map(|one| (&one.partition, &one.to[..])).collect();
-    visit.done(
-        &visit.to().page(&["brokers"]),
+    let assignments: Vec<_> = plan.moves.iter().map(|item| (&item.partition, &item.to[..])).collect();
+    context.redirect_with_notice(
+        &context.urls().page(&["brokers"]),
         result,
-        under_way::command(visit, &options, &assignments),
+        under_way::command(context, &options, &assignments),
     )
 }
 
-async fn topic_preview(visit: &Visit, topic: &str, rights: Rights) -> Result<Markup, Refusal> {
-    let (_, plan) = plan_topic(visit, topic).await?;
+async fn topic_preview(context: &RequestContext, topic: &str, authorized: AuthorizedOperations) -> Result<Markup, PageError> {
+    let (_, plan) = plan_topic(context, topic).await?;
     Ok(html! {
         @if plan.is_empty() && plan.leaderless.is_empty() {
             p.empty { "Nothing has to move: the partitions are spread over these brokers already." }
         }
-        (preview(visit, &plan, rights, MOVE, "Move"))
+        (preview(context, &plan, authorized, MOVE, "Move"))
     })
 }
 
-async fn plan_drain(visit: &Visit, id: i32) -> Result<(Placement, Plan), Refusal> {
-    let placement = Placement::read(visit.admin()).await?;
-    let hidden = placement.hidden_topics(visit.admin(), id).await?;
+async fn plan_drain(context: &RequestContext, id: i32) -> Result<(Placement, Plan), PageError> {
+    let placement = Placement::read(context.admin()).await?;
+    let hidden = placement.hidden_topics(context.admin(), id).await?;
     let plan = if hidden.is_empty() {
         Plan::drain(&placement, id)
     } else {
@@ -150,81 +150,81 @@ async fn plan_drain(visit: &Visit, id: i32) -> Result<(Placement, Plan), Refusal
     Ok((placement, plan?))
 }
 
-async fn plan_topic(visit: &Visit, topic: &str) -> Result<(Placement, Plan), Refusal> {
-    let placement = Placement::read(visit.admin()).await?;
+async fn plan_topic(context: &RequestContext, topic: &str) -> Result<(Placement, Plan), PageError> {
+    let placement = Placement::read(context.admin()).await?;
     let mut partitions = partitions_of(&placement, topic)?;
-    let chosen = numbers(visit.text("partitions"), "Partitions")?;
+    let chosen = numbers(context.text("partitions"), "Partitions")?;
     if !chosen.is_empty() {
         partitions = chosen.into_iter().map(|index| TopicPartition::new(topic, index)).collect();
     }
-    let brokers = numbers(visit.text("brokers"), "Brokers")?;
+    let brokers = numbers(context.text("brokers"), "Brokers")?;
     let plan = Plan::spread(&placement, &partitions, &brokers)?;
     Ok((placement, plan))
 }
 
 /// Starts a plan and returns a confirmation message.
 async fn start(
-    visit: &Visit,
+    context: &RequestContext,
     placement: &Placement,
     plan: &Plan,
     rate: Option<i64>,
-) -> Result<String, Refusal> {
+) -> Result<String, PageError> {
     if plan.is_empty() {
-        return Err(Refusal::mistake("Nothing was started: there is no replica to move."));
+        return Err(PageError::invalid_input("Nothing was started: there is no replica to move."));
     }
-    if visit.given(SHOWN).is_some_and(|shown| shown != digest(plan)) {
-        return Err(Refusal::mistake(
+    if context.parameter(PLAN_DIGEST).is_some_and(|shown| shown != digest(plan)) {
+        return Err(PageError::invalid_input(
             "Nothing was started: the plan has changed. Review it again.",
         ));
     }
-    moves::start(visit.admin(), placement, plan, rate).await?;
+    moves::start(context.admin(), placement, plan, rate).await?;
     if rate.is_some() {
-        under_way::remove_throttle_at_end(visit);
+        under_way::remove_throttle_at_end(context);
     }
-    let pace = rate.map(|rate| format!(", at {}/s", bytes(rate))).unwrap_or_default();
-    Ok(format!("Started {} with {}{pace}.", counted(plan.moves.len(), "move"), bytes(plan.bytes())))
+    let rate_text = rate.map(|rate| format!(", at {}/s", bytes(rate))).unwrap_or_default();
+    Ok(format!("Started {} with {}{rate_text}.", pluralize(plan.moves.len(), "move"), bytes(plan.bytes())))
 }
 
 /// Renders a plan's moves, its warnings, and the form that starts it.
-fn preview(visit: &Visit, plan: &Plan, rights: Rights, action: &str, button: &str) -> Markup {
-    let closer = plan.moves.iter().filter(|one| one.loses_rack).map(|one| &one.partition);
+fn preview(context: &RequestContext, plan: &Plan, authorized: AuthorizedOperations, action: &str, button: &str) -> Markup {
+    let losing_racks = plan.moves.iter().filter(|item| item.loses_rack).map(|item| &item.partition);
     let warnings = [
         (
             "These partitions will span fewer racks, because no broker is available in another rack",
-            some_of(closer),
+            format_names(losing_racks),
         ),
-        ("These partitions have no leader and cannot move", some_of(&plan.leaderless)),
+        ("These partitions have no leader and cannot move", format_names(&plan.leaderless)),
         (
             "These partitions are moving to this broker, and their moves will be canceled",
-            some_of(&plan.cancelled),
+            format_names(&plan.cancelled),
         ),
         (
             "Drain again after the current moves of these partitions have finished",
-            some_of(&plan.awaited),
+            format_names(&plan.awaited),
         ),
     ];
-    let (shown, pager) = visit.paged(&plan.moves);
+    let (shown, pager) = context.paged(&plan.moves);
     let head = html! { th { "Partition" } th { "From" } th { "To" } th.number { "To copy" } };
     let rows = html! {
-        @for one in shown {
+        @for item in shown {
             tr {
-                td.name { (one.partition.to_string()) } td { (ids(&one.from)) } td { (ids(&one.to)) }
-                td.number { (bytes(one.bytes)) }
+                td.name { (item.partition.to_string()) } td { (ids(&item.from)) } td { (ids(&item.to)) }
+                td.number { (bytes(item.bytes)) }
             }
         }
     };
     let fields = html! {
-        @if rights.offers(AclOperation::AlterConfigs) {
-            (visit.field("Throttle per second, such as 50MB; empty for none", "throttle", ""))
+        @if authorized.may_allow(AclOperation::AlterConfigs) {
+            (context.field("Throttle per second, such as 50MB; empty for none", "throttle", ""))
         }
-        input type="hidden" name=(SHOWN) value=(digest(plan));
+        input type="hidden" name=(PLAN_DIGEST) value=(digest(plan));
         button.primary { (button) }
     };
     html! {
         @for (warning, names) in &warnings { @if !names.is_empty() { p.warn { (warning) ": " (names) "." } } }
         @if !plan.is_empty() {
-            h2 { (counted(plan.moves.len(), "move")) ", " (bytes(plan.bytes())) " to copy" }
-            @if rights.offers(AclOperation::Alter) { (visit.form(&visit.here(), action, fields)) }
+            h2 { (pluralize(plan.moves.len(), "move")) ", " (bytes(plan.bytes())) " to copy" }
+            @if authorized.may_allow(AclOperation::Alter) { (context.form(&context.current_url(), action, fields)) }
             (table("Planned moves", head, rows))
             (pager)
         }
@@ -235,41 +235,41 @@ fn preview(visit: &Visit, plan: &Plan, rights: Rights, action: &str, button: &st
 fn digest(plan: &Plan) -> String {
     let mut hasher = DefaultHasher::new();
     plan.cancelled.hash(&mut hasher);
-    for one in &plan.moves {
-        (&one.partition, &one.from, &one.to).hash(&mut hasher);
+    for item in &plan.moves {
+        (&item.partition, &item.from, &item.to).hash(&mut hasher);
     }
     hasher.finish().to_string()
 }
 
-fn partitions_of(placement: &Placement, topic: &str) -> Result<BTreeSet<TopicPartition>, Refusal> {
+fn partitions_of(placement: &Placement, topic: &str) -> Result<BTreeSet<TopicPartition>, PageError> {
     let all: BTreeSet<TopicPartition> =
         placement.partitions.keys().filter(|key| &*key.topic == topic).cloned().collect();
     let unknown =
-        || Refusal::not_found(format!("There is no topic {topic} that you may describe."));
+        || PageError::not_found(format!("There is no topic {topic} that you may describe."));
     if all.is_empty() { Err(unknown()) } else { Ok(all) }
 }
 
-fn rate(visit: &Visit) -> Result<Option<i64>, Refusal> {
-    let text = visit.text("throttle").trim();
-    let mistake =
-        || Refusal::mistake(format!("Throttle: {text} is not a valid rate, such as 50MB."));
-    (!text.is_empty()).then(|| throttle::rate(text).ok_or_else(mistake)).transpose()
+fn rate(context: &RequestContext) -> Result<Option<i64>, PageError> {
+    let text = context.text("throttle").trim();
+    let invalid =
+        || PageError::invalid_input(format!("Throttle: {text} is not a valid rate, such as 50MB."));
+    (!text.is_empty()).then(|| throttle::rate(text).ok_or_else(invalid)).transpose()
 }
 
 /// Parses a list such as `0, 4-7`. `label` is the field name for error messages.
-fn numbers(text: &str, label: &str) -> Result<BTreeSet<i32>, Refusal> {
+fn numbers(text: &str, label: &str) -> Result<BTreeSet<i32>, PageError> {
     const NUMBERS_MAX: usize = 100_000;
     let mut numbers = BTreeSet::new();
-    let mut room = NUMBERS_MAX;
+    let mut remaining = NUMBERS_MAX;
     for item in text.split([',', ' ']).filter(|item| !item.is_empty()) {
         let (first, last) = item.split_once('-').unwrap_or((item, item));
         match (first.parse::<i32>(), last.parse::<i32>()) {
-            (Ok(first), Ok(last)) if first <= last && (last.abs_diff(first) as usize) < room => {
-                room -= last.abs_diff(first) as usize + 1;
+            (Ok(first), Ok(last)) if first <= last && (last.abs_diff(first) as usize) < remaining => {
+                remaining -= last.abs_diff(first) as usize + 1;
                 numbers.extend(first..=last);
             }
             _ => {
-                return Err(Refusal::mistake(format!(
+                return Err(PageError::invalid_input(format!(
                     "{label}: {item} is not a valid number or range."
                 )));
             }
@@ -278,10 +278,10 @@ fn numbers(text: &str, label: &str) -> Result<BTreeSet<i32>, Refusal> {
     Ok(numbers)
 }
 
-impl From<ReassignmentError> for Refusal {
-    fn from(obstacle: ReassignmentError) -> Self {
-        let hint = obstacle.hint().replace('`', "");
-        Self::mistake(format!("Cannot move replicas: {obstacle}."))
+impl From<ReassignmentError> for PageError {
+    fn from(error: ReassignmentError) -> Self {
+        let hint = error.hint().replace('`', "");
+        Self::invalid_input(format!("Cannot move replicas: {error}."))
             .hint(format!("Next step: {hint}."))
     }
 }
@@ -295,8 +295,8 @@ mod tests {
         let read = |text| numbers(text, "Partitions").ok().map(Vec::from_iter);
         assert_eq!(read(" 7,0, 4-5 4"), Some(vec![0, 4, 5, 7]));
         assert_eq!(read(""), Some(Vec::new()));
-        for wrong in ["a", "-1", "3-1", "1-", "0-2147483647"] {
-            assert_eq!(read(wrong), None, "{wrong}");
+        for invalid in ["a", "-1", "3-1", "1-", "0-2147483647"] {
+            assert_eq!(read(invalid), None, "{invalid}");
         }
     }
 }

@@ -3,23 +3,23 @@
 use maud::{Markup, html};
 use ottla_client::Uuid;
 use ottla_client::admin::{QuorumInfo, QuorumReplica};
-use ottla_cluster_view::figures::{count, counted, duration};
+use ottla_cluster_view::figures::{count, pluralize, duration};
 
 use crate::parts::table::table;
 use crate::parts::values::or_dash;
-use crate::visit::Visit;
+use crate::visit::RequestContext;
 
 /// Time without a fetch after which a replica is flagged. A healthy replica fetches twice per
 /// second.
-const SILENCE_MS: i64 = 10_000;
+const FETCH_TIMEOUT_MS: i64 = 10_000;
 
-pub(super) fn show(visit: &Visit, quorum: &QuorumInfo) -> Markup {
+pub(super) fn show(context: &RequestContext, quorum: &QuorumInfo) -> Markup {
     let leader = quorum.voters.iter().find(|voter| voter.id == quorum.leader_id);
     let end = leader.map_or(quorum.high_watermark, |leader| leader.log_end_offset);
     // The timestamps come from the leader's clock.
-    let now_ms = leader.and_then(|leader| leader.last_fetch_ms).unwrap_or_else(|| visit.now_ms());
+    let now_ms = leader.and_then(|leader| leader.last_fetch_ms).unwrap_or_else(|| context.now_ms());
     let row = |replica: &QuorumReplica, role: &str| {
-        let silence_ms = replica.last_fetch_ms.map(|fetch_ms| now_ms - fetch_ms);
+        let since_fetch_ms = replica.last_fetch_ms.map(|fetch_ms| now_ms - fetch_ms);
         let lag =
             (replica.log_end_offset >= 0).then(|| count((end - replica.log_end_offset).max(0)));
         let directory =
@@ -30,9 +30,9 @@ pub(super) fn show(visit: &Visit, quorum: &QuorumInfo) -> Markup {
                 td { (role) }
                 td.number { (or_dash(lag)) }
                 td.number {
-                    @match silence_ms {
+                    @match since_fetch_ms {
                         _ if replica.id == quorum.leader_id => { "–" }
-                        Some(ms) if ms < SILENCE_MS => { (duration(ms)) " ago" }
+                        Some(ms) if ms < FETCH_TIMEOUT_MS => { (duration(ms)) " ago" }
                         Some(ms) => { span.bad { "silent for " (duration(ms)) } }
                         None => { span.bad { "never" } }
                     }
@@ -50,7 +50,7 @@ pub(super) fn show(visit: &Visit, quorum: &QuorumInfo) -> Markup {
     };
     html! {
         p.facts {
-            span { (counted(quorum.voters.len(), "voter")) }
+            span { (pluralize(quorum.voters.len(), "voter")) }
             span { "epoch " (count(quorum.leader_epoch)) }
             span { "high watermark " (count(quorum.high_watermark)) }
         }

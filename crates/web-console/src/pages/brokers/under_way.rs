@@ -7,20 +7,20 @@ use std::time::Duration;
 use maud::{Markup, html};
 use ottla_client::admin::AclOperation;
 use ottla_client::{Error, TopicPartition};
-use ottla_cluster_view::figures::{bytes, counted};
-use ottla_cluster_view::moves::{self, Partition, Placement, Progress, some_of, throttle};
-use ottla_cluster_view::rights::Rights;
-use ottla_cluster_view::text::shell_word;
+use ottla_cluster_view::figures::{bytes, pluralize};
+use ottla_cluster_view::moves::{self, Partition, Placement, Progress, format_names, throttle};
+use ottla_cluster_view::rights::AuthorizedOperations;
+use ottla_cluster_view::text::shell_quote;
 use serde_json::json;
 use tokio::sync::Semaphore;
 use tokio::time::sleep;
 
 use super::ids;
-use crate::parts::form::settle;
+use crate::parts::form::wait_until_visible;
 use crate::parts::table::table;
 use crate::parts::values::link;
-use crate::refusal::Refusal;
-use crate::visit::{Answer, Visit};
+use crate::refusal::PageError;
+use crate::visit::{PageResult, RequestContext};
 
 pub(super) const CANCEL: &str = "cancel";
 pub(super) const UNTHROTTLE: &str = "unthrottle";
@@ -28,31 +28,31 @@ pub(super) const UNTHROTTLE: &str = "unthrottle";
 const PARTITION: &str = "partition";
 
 /// Maximum number of partitions for which a notice shows the equivalent command.
-const PARTITIONS_OF_COMMAND_MAX: usize = 20;
+const COMMAND_PARTITIONS_MAX: usize = 20;
 /// Maximum number of tasks that wait for moves to finish, and their poll interval. A single task is
 /// enough to remove all throttles.
 const WATCHERS_MAX: usize = 16;
-const LOOK_INTERVAL: Duration = Duration::from_secs(2);
+const POLL_INTERVAL: Duration = Duration::from_secs(2);
 
 static WATCHERS: Semaphore = Semaphore::const_new(WATCHERS_MAX);
 
 pub(super) fn show(
-    visit: &Visit,
+    context: &RequestContext,
     placement: &Placement,
     rates: &BTreeMap<i32, i64>,
-    rights: Rights,
+    authorized: AuthorizedOperations,
 ) -> Markup {
     let moving: Vec<_> = placement.moving().collect();
     let all: Progress =
         moving.iter().map(|(key, partition)| placement.progress(key, partition)).sum();
-    let absent = placement.absent_destinations(moving.iter().map(|(_, partition)| *partition));
-    let may_cancel = rights.offers(AclOperation::Alter);
-    let (shown, pager) = visit.paged(&moving);
+    let absent = placement.unavailable_destinations(moving.iter().map(|(_, partition)| *partition));
+    let may_cancel = authorized.may_allow(AclOperation::Alter);
+    let (shown, pager) = context.paged(&moving);
     let head = html! {
         th { "Partition" } th.wide { "From" } th { "To" } th.number { "Copied" } th.number.wide { "Total" }
         @if may_cancel { th { span.unseen { "Action" } } }
     };
-    let rows = html! { @for (key, partition) in shown { (row(visit, placement, key, partition, may_cancel)) } };
+    let rows = html! { @for (key, partition) in shown { (row(context, placement, key, partition, may_cancel)) } };
     let cancel_all = html! {
         p.full { "All moving partitions keep their original replicas. The data copied so far is deleted." }
         button.danger { "Cancel all moves" }
@@ -63,65 +63,65 @@ pub(super) fn show(
                  topic's Partitions tab." }
         } @else {
             p {
-                (counted(moving.len(), "move")) " under way: "
+                (pluralize(moving.len(), "move")) " under way: "
                 b { (all.percent()) "%" } " of " (bytes(all.total_bytes)) " copied."
             }
             @for id in &absent { p.bad { "Moves to broker " (id) " are stalled because it is down." } }
             div.rows-with-buttons { (table("Moves", head, rows)) }
             (pager)
-            @if may_cancel && moving.len() > 1 { (visit.folded_form("Cancel all", CANCEL, cancel_all)) }
+            @if may_cancel && moving.len() > 1 { (context.collapsed_form("Cancel all", CANCEL, cancel_all)) }
         }
-        @if !rates.is_empty() { (throttles(visit, rates, rights)) }
+        @if !rates.is_empty() { (throttles(context, rates, authorized)) }
     }
 }
 
-pub(super) async fn cancel(visit: &Visit) -> Answer {
-    let mut moving = visit.admin().list_partition_reassignments(None).await?;
-    if let Some(named) = visit.given(PARTITION) {
+pub(super) async fn cancel(context: &RequestContext) -> PageResult {
+    let mut moving = context.admin().list_partition_reassignments(None).await?;
+    if let Some(named) = context.parameter(PARTITION) {
         moving.retain(|(key, _)| key.to_string() == named);
     }
     if moving.is_empty() {
-        return Err(Refusal::mistake("Nothing was cancelled: the move has ended."));
+        return Err(PageError::invalid_input("Nothing was cancelled: the move has ended."));
     }
     let keys: Vec<TopicPartition> = moving.iter().map(|(key, _)| key.clone()).collect();
-    moves::cancel(visit.admin(), &keys).await?;
-    let unthrottled = throttle::remove_ended(visit.admin(), &keys.iter().cloned().collect()).await;
-    let assignments: Vec<_> = moving.iter().map(|(key, one)| (key, &one.replicas[..])).collect();
-    let mut result = format!("Cancelled the move of {}.", some_of(&keys));
+    moves::cancel(context.admin(), &keys).await?;
+    let unthrottled = throttle::remove_completed(context.admin(), &keys.iter().cloned().collect()).await;
+    let assignments: Vec<_> = moving.iter().map(|(key, item)| (key, &item.replicas[..])).collect();
+    let mut result = format!("Cancelled the move of {}.", format_names(&keys));
     if let Err(error) = unthrottled {
         result += &format!(" Its throttle may still be set: {error}");
     }
-    visit.done(&visit.here(), result, command(visit, &["--cancel"], &assignments))
+    context.redirect_with_notice(&context.current_url(), result, command(context, &["--cancel"], &assignments))
 }
 
-pub(super) async fn remove_throttle(visit: &Visit) -> Answer {
-    let admin = visit.admin();
+pub(super) async fn remove_throttle(context: &RequestContext) -> PageResult {
+    let admin = context.admin();
     throttle::remove(admin).await?;
     let brokers: Vec<i32> = admin.cluster().metadata().nodes.keys().copied().collect();
-    settle(|| async { throttle::rates(admin, &brokers).await.is_empty() }).await;
+    wait_until_visible(|| async { throttle::rates(admin, &brokers).await.is_empty() }).await;
     let keys = throttle::RATES.join(",");
-    let of_broker = |id: &i32| {
-        visit
+    let broker_command = |id: &i32| {
+        context
             .command("configs", &["--alter", "--broker", &id.to_string(), "--delete-config", &keys])
     };
-    let commands: Vec<String> = brokers.iter().map(of_broker).collect();
-    visit.done(&visit.here(), "Removed the throttle.", Some(commands.join("; ")))
+    let commands: Vec<String> = brokers.iter().map(broker_command).collect();
+    context.redirect_with_notice(&context.current_url(), "Removed the throttle.", Some(commands.join("; ")))
 }
 
 /// Spawns a task that removes the throttle, with the user's credentials, once all moves have
 /// finished. If the session ends first, the throttle can be removed from the page.
-pub(super) fn remove_throttle_at_end(visit: &Visit) {
+pub(super) fn remove_throttle_at_end(context: &RequestContext) {
     let Ok(permit) = WATCHERS.try_acquire() else { return };
-    let session = Arc::clone(&visit.session);
+    let session = Arc::clone(&context.session);
     tokio::spawn(async move {
         let watching = async {
             loop {
-                sleep(LOOK_INTERVAL).await;
+                sleep(POLL_INTERVAL).await;
                 match throttle::remove_if_idle(&session.admin).await {
                     Ok(true) => return,
-                    Err(Error::Api(refusal)) if !refusal.code.is_retriable() => {
+                    Err(Error::Api(error)) if !error.code.is_retriable() => {
                         return tracing::warn!(
-                            "cannot remove the reassignment throttle: {refusal}"
+                            "cannot remove the reassignment throttle: {error}"
                         );
                     }
                     Ok(false) | Err(_) => {}
@@ -139,11 +139,11 @@ pub(super) fn remove_throttle_at_end(visit: &Visit) {
 /// Returns the equivalent `ottla reassign-partitions` command with its JSON file, or `None` if
 /// there are too many partitions.
 pub(super) fn command(
-    visit: &Visit,
+    context: &RequestContext,
     options: &[&str],
     assignments: &[(&TopicPartition, &[i32])],
 ) -> Option<String> {
-    if assignments.len() > PARTITIONS_OF_COMMAND_MAX {
+    if assignments.len() > COMMAND_PARTITIONS_MAX {
         return None;
     }
     let entry = |(key, replicas): &(&TopicPartition, &[i32])| {
@@ -154,12 +154,12 @@ pub(super) fn command(
     let file =
         json!({"version": 1, "partitions": assignments.iter().map(entry).collect::<Vec<_>>()});
     let arguments = [&["--reassignment-json-file", "moves.json"][..], options].concat();
-    let command = visit.command("reassign-partitions", &arguments);
-    Some(format!("echo {} > moves.json; {command}", shell_word(&file.to_string())))
+    let command = context.command("reassign-partitions", &arguments);
+    Some(format!("echo {} > moves.json; {command}", shell_quote(&file.to_string())))
 }
 
 fn row(
-    visit: &Visit,
+    context: &RequestContext,
     placement: &Placement,
     key: &TopicPartition,
     partition: &Partition,
@@ -173,9 +173,9 @@ fn row(
     };
     html! {
         tr {
-            td.name { (link(&visit.to().page(&["topics", &key.topic, "partitions"]), &name)) }
-            td.wide { (ids(&partition.origin())) }
-            td { (ids(&partition.target())) }
+            td.name { (link(&context.urls().page(&["topics", &key.topic, "partitions"]), &name)) }
+            td.wide { (ids(&partition.original_replicas())) }
+            td { (ids(&partition.target_replicas())) }
             td.number {
                 @if partition.leader.is_none() { span.bad { "no leader" } } @else {
                     progress.wide value=(progress.percent()) max="100" aria-label={ "Progress of " (name) } {}
@@ -183,12 +183,12 @@ fn row(
                 }
             }
             td.number.wide { (bytes(progress.total_bytes)) }
-            @if may_cancel { td { (visit.form(&visit.here(), CANCEL, cancel)) } }
+            @if may_cancel { td { (context.form(&context.current_url(), CANCEL, cancel)) } }
         }
     }
 }
 
-fn throttles(visit: &Visit, rates: &BTreeMap<i32, i64>, rights: Rights) -> Markup {
+fn throttles(context: &RequestContext, rates: &BTreeMap<i32, i64>, authorized: AuthorizedOperations) -> Markup {
     let mut by_rate: BTreeMap<i64, Vec<i32>> = BTreeMap::new();
     for (id, rate) in rates {
         by_rate.entry(*rate).or_default().push(*id);
@@ -205,8 +205,8 @@ fn throttles(visit: &Visit, rates: &BTreeMap<i32, i64>, rights: Rights) -> Marku
         @for (rate, brokers) in &by_rate {
             p { "Throttled to " (bytes(*rate)) "/s on broker" @if brokers.len() > 1 { "s" } " " (ids(brokers)) "." }
         }
-        @if rights.offers(AclOperation::AlterConfigs) {
-            (visit.folded_form("Remove the throttle", UNTHROTTLE, removal))
+        @if authorized.may_allow(AclOperation::AlterConfigs) {
+            (context.collapsed_form("Remove the throttle", UNTHROTTLE, removal))
         }
     }
 }

@@ -4,8 +4,8 @@
 use futures_util::future::try_join;
 use maud::{Markup, html};
 use ottla_cluster_view::Properties;
-use ottla_cluster_view::figures::counted;
-use ottla_cluster_view::services::connect::configuration::{self, CLASS, Key};
+use ottla_cluster_view::figures::pluralize;
+use ottla_cluster_view::services::connect::configuration::{self, CLASS, SettingDefinition};
 use ottla_cluster_view::services::connect::secrets::HIDDEN;
 use ottla_cluster_view::services::connect::{self, Connector, RUNNING};
 use ottla_cluster_view::services::{Service, ServiceError};
@@ -13,11 +13,11 @@ use ottla_cluster_view::text::{visible, visible_lines};
 use ottla_http_client::Method;
 
 use super::{WATCH, has_state};
-use crate::parts::form::settle;
+use crate::parts::form::wait_until_visible;
 use crate::parts::services::curl;
 use crate::parts::table::table;
-use crate::refusal::Refusal;
-use crate::visit::{Answer, Visit};
+use crate::refusal::PageError;
+use crate::visit::{PageResult, RequestContext};
 
 pub(super) const CREATE: &str = "create";
 pub(super) const SAVE: &str = "save";
@@ -26,35 +26,35 @@ const CONFIG: &str = "config";
 const NAME: &str = "name";
 
 pub(super) async fn show(
-    visit: &Visit,
+    context: &RequestContext,
     service: &Service,
     connector: &Connector,
-) -> Result<Markup, Refusal> {
+) -> Result<Markup, PageError> {
     let stored = configuration::stored(service, &connector.name);
-    let (stored, keys) = try_join(stored, configuration::keys(service, &connector.class)).await?;
-    let shown = configuration::secrets(&keys).hide(&stored);
+    let (stored, keys) = try_join(stored, configuration::setting_definitions(service, &connector.class)).await?;
+    let shown = configuration::secrets(&keys).redact(&stored);
     let rows = html! {
         @for (key, value) in &shown { tr { th scope="row" { (visible(key)) } td { code { (visible_lines(value)) } } } }
     };
     let fields = html! {
-        (editor(visit, &shown))
+        (editor(context, &shown))
         button.primary { "Save" }
         span.soft { "Values with " (HIDDEN) " are kept unchanged. Saving restarts the tasks." }
     };
     Ok(html! {
         div.settings { (table("Settings", html! { th { "Setting" } th { "Value" } }, rows)) }
-        (visit.folded_form("Edit", SAVE, fields))
+        (context.collapsed_form("Edit", SAVE, fields))
     })
 }
 
-pub(super) async fn show_new(visit: &Visit, service: &Service, class: &str) -> Answer {
+pub(super) async fn show_new(context: &RequestContext, service: &Service, class: &str) -> PageResult {
     let plugins = configuration::plugins(service).await?;
     let chosen = plugins
         .iter()
         .find(|plugin| plugin.class == class)
         .or(plugins.first())
-        .ok_or_else(|| Refusal::not_found("The worker has no connector plugins."))?;
-    let keys = configuration::keys(service, &chosen.class).await?;
+        .ok_or_else(|| PageError::not_found("The worker has no connector plugins."))?;
+    let keys = configuration::setting_definitions(service, &chosen.class).await?;
     let needed = keys
         .iter()
         .filter(|key| key.is_required)
@@ -67,13 +67,13 @@ pub(super) async fn show_new(visit: &Visit, service: &Service, class: &str) -> A
         format!("{} ({kind})", class.rsplit('.').next().unwrap_or_default())
     };
     let options: Vec<_> =
-        plugins.iter().map(|one| (&one.class, label(&one.class, &one.kind))).collect();
-    visit.page(
+        plugins.iter().map(|item| (&item.class, label(&item.class, &item.kind))).collect();
+    context.page(
         "New connector",
         html! {
-            form { (visit.select("Plugin", "new", &options)) button { "Show its settings" } }
-            (visit.form(&visit.here(), CREATE, html! {
-                (editor(visit, &template))
+            form { (context.select("Plugin", "new", &options)) button { "Show its settings" } }
+            (context.form(&context.current_url(), CREATE, html! {
+                (editor(context, &template))
                 button.primary { "Create" }
                 span.soft { "The worker validates the configuration first." }
             }))
@@ -82,66 +82,66 @@ pub(super) async fn show_new(visit: &Visit, service: &Service, class: &str) -> A
     )
 }
 
-pub(super) async fn create(visit: &Visit, service: &Service) -> Answer {
-    let config = checked(service, typed(visit)?, &Properties::new()).await?;
+pub(super) async fn create(context: &RequestContext, service: &Service) -> PageResult {
+    let config = validate(service, parse_form(context)?, &Properties::new()).await?;
     let name = config.get(NAME).map_or("", |name| name.trim());
     configuration::create(service, name, &config).await?;
-    settle(|| has_state(service, name, Some(RUNNING))).await;
-    done(visit, service, name, format!("Created the connector {name}."))
+    wait_until_visible(|| has_state(service, name, Some(RUNNING))).await;
+    done(context, service, name, format!("Created the connector {name}."))
 }
 
-pub(super) async fn save(visit: &Visit, service: &Service, name: &str) -> Answer {
-    let mut typed = typed(visit)?;
-    if *typed.entry(NAME.to_owned()).or_insert_with(|| name.to_owned()) != name {
-        return Err(Refusal::mistake("A connector cannot be renamed.")
+pub(super) async fn save(context: &RequestContext, service: &Service, name: &str) -> PageResult {
+    let mut submitted = parse_form(context)?;
+    if *submitted.entry(NAME.to_owned()).or_insert_with(|| name.to_owned()) != name {
+        return Err(PageError::invalid_input("A connector cannot be renamed.")
             .hint("Create a new connector with the new name."));
     }
-    let config = checked(service, typed, &configuration::stored(service, name).await?).await?;
+    let config = validate(service, submitted, &configuration::stored(service, name).await?).await?;
     configuration::save(service, name, &config).await?;
-    done(visit, service, name, format!("Saved the configuration of {name}."))
+    done(context, service, name, format!("Saved the configuration of {name}."))
 }
 
-fn typed(visit: &Visit) -> Result<Properties, Refusal> {
-    configuration::parse(visit.text(CONFIG)).map_err(Refusal::mistake)
+fn parse_form(context: &RequestContext) -> Result<Properties, PageError> {
+    configuration::parse(context.text(CONFIG)).map_err(PageError::invalid_input)
 }
 
 /// Restores the `stored` secrets, validates the configuration on the worker, and returns it.
-async fn checked(
+async fn validate(
     service: &Service,
-    typed: Properties,
+    submitted: Properties,
     stored: &Properties,
-) -> Result<Properties, Refusal> {
+) -> Result<Properties, PageError> {
     // The form redacted passwords according to the plugin that it was rendered for.
-    let class = stored.get(CLASS).or(typed.get(CLASS)).map_or("", |class| class.trim());
-    let secrets = configuration::secrets(&configuration::keys(service, class).await?);
-    let config = secrets.restore(typed, stored).map_err(Refusal::mistake)?;
+    let class = stored.get(CLASS).or(submitted.get(CLASS)).map_or("", |class| class.trim());
+    let secrets = configuration::secrets(&configuration::setting_definitions(service, class).await?);
+    let config = secrets.restore(submitted, stored).map_err(PageError::invalid_input)?;
     let mut checked = configuration::check(service, &config).await;
-    if let Err(ServiceError::Refused { message, .. }) = &mut checked {
-        *message = secrets.hide_in(message, &config);
+    if let Err(ServiceError::Rejected { message, .. }) = &mut checked {
+        *message = secrets.redact_message(message, &config);
     }
-    let mistakes = checked?;
-    if mistakes.is_empty() {
+    let errors = checked?;
+    if errors.is_empty() {
         return Ok(config);
     }
     let mut lines =
-        vec![format!("Nothing was saved: the worker found {}.", counted(mistakes.len(), "error"))];
+        vec![format!("Nothing was saved: the worker found {}.", pluralize(errors.len(), "error"))];
     lines.extend(
-        mistakes
+        errors
             .iter()
-            .map(|(key, message)| format!("{key}: {}", secrets.hide_in(message, &config))),
+            .map(|(key, message)| format!("{key}: {}", secrets.redact_message(message, &config))),
     );
-    Err(Refusal::mistake(lines.join("\n")))
+    Err(PageError::invalid_input(lines.join("\n")))
 }
 
-fn done(visit: &Visit, service: &Service, name: &str, result: String) -> Answer {
+fn done(context: &RequestContext, service: &Service, name: &str, result: String) -> PageResult {
     let command =
         curl(service, &Method::PUT, &connect::path(name, "/config"), Some("@config.json"));
-    visit.done(&visit.to().connector(name).with(WATCH, ""), result, Some(command))
+    context.redirect_with_notice(&context.urls().connector(name).with(WATCH, ""), result, Some(command))
 }
 
-fn editor(visit: &Visit, config: &Properties) -> Markup {
+fn editor(context: &RequestContext, config: &Properties) -> Markup {
     let rows = (config.len() + 4).clamp(10, 30) as u8;
-    visit.text_area(
+    context.text_area(
         "Configuration as JSON",
         CONFIG,
         &format!("{:#}", serde_json::json!(config)),
@@ -149,7 +149,7 @@ fn editor(visit: &Visit, config: &Properties) -> Markup {
     )
 }
 
-fn documentation(keys: &[Key]) -> Markup {
+fn documentation(keys: &[SettingDefinition]) -> Markup {
     let head = html! { th { "Setting" } th.wide { "Default" } th { "Description" } };
     let rows = html! {
         @for key in keys {

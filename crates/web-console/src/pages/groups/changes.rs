@@ -5,119 +5,119 @@ use std::collections::BTreeSet;
 
 use maud::{Markup, html};
 use ottla_client::admin::AclOperation;
-use ottla_cluster_view::figures::{counted, moment};
-use ottla_cluster_view::groups::reset::{self, Place, Plan};
+use ottla_cluster_view::figures::{pluralize, format_timestamp};
+use ottla_cluster_view::groups::reset::{self, ResetTarget, ResetPlan};
 use ottla_cluster_view::groups::{Group, GroupKind, Position};
 
 use super::group::page;
-use crate::refusal::Refusal;
-use crate::visit::{Answer, Visit};
+use crate::refusal::PageError;
+use crate::visit::{PageResult, RequestContext};
 
 const RESET: &str = "reset";
 const DELETE_OFFSETS: &str = "delete-offsets";
 const DELETE: &str = "delete";
 
 /// Values and labels of the radio buttons.
-const PLACES: [(&str, &str); 4] =
+const RESET_TARGETS: [(&str, &str); 4] =
     [("oldest", "Oldest"), ("newest", "Newest"), ("time", "Time"), ("offset", "Offset")];
 
 /// Renders the forms that the user is authorized to submit.
-pub(super) async fn forms(visit: &Visit, group: &Group, preview: Option<&Plan>) -> Markup {
+pub(super) async fn forms(context: &RequestContext, group: &Group, preview: Option<&ResetPlan>) -> Markup {
     let with_offset = group.positions.iter().filter(|position| position.committed.is_some());
     let topics: BTreeSet<&str> = with_offset.map(|position| &*position.partition.topic).collect();
     let preview = match preview {
         Some(plan) => effect(plan),
-        None => first_preview(visit, group).await,
+        None => first_preview(context, group).await,
     };
-    let may_read = group.rights.offers(AclOperation::Read);
-    let may_delete = group.rights.offers(AclOperation::Delete);
+    let may_read = group.authorized_operations.may_allow(AclOperation::Read);
+    let may_delete = group.authorized_operations.may_allow(AclOperation::Delete);
     let deletion = html! {
         p.full { "This deletes the group and its offsets. A consumer that joins later starts according \
              to auto.offset.reset." }
-        (visit.confirmation(&group.id, "Delete the group"))
+        (context.confirmation(&group.id, "Delete the group"))
     };
     html! {
         @if may_read && !topics.is_empty() {
             h2 { "Reset offsets" }
-            div.reset { (visit.form(&visit.here(), RESET, reset_fields(visit, group, &topics, &preview))) }
+            div.reset { (context.form(&context.current_url(), RESET, reset_fields(context, group, &topics, &preview))) }
         }
         @if may_delete && !group.is_active() {
             div.bar {
                 @if !topics.is_empty() {
-                    (visit.folded_form("Delete offsets", DELETE_OFFSETS, offsets_fields(visit, group, &topics)))
+                    (context.collapsed_form("Delete offsets", DELETE_OFFSETS, offsets_fields(context, group, &topics)))
                 }
-                (visit.folded_form("Delete", DELETE, deletion))
+                (context.collapsed_form("Delete", DELETE, deletion))
             }
         }
     }
 }
 
-fn reset_fields(visit: &Visit, group: &Group, topics: &BTreeSet<&str>, preview: &str) -> Markup {
+fn reset_fields(context: &RequestContext, group: &Group, topics: &BTreeSet<&str>, preview: &str) -> Markup {
     let options: Vec<_> =
         [("", "All topics")].into_iter().chain(topics.iter().map(|name| (*name, *name))).collect();
     html! {
         fieldset {
             legend { "Reset to" }
-            @for (value, name) in PLACES {
+            @for (value, name) in RESET_TARGETS {
                 label.choice {
-                    input type="radio" name="to" value=(value) checked[visit.text("to") == value] required;
+                    input type="radio" name="to" value=(value) checked[context.text("to") == value] required;
                     (name)
                 }
             }
         }
         label.field.of-time {
             span { "Date and time" }
-            input name="time" value=(visit.text("time")) placeholder="2026-03-01 14:30"
+            input name="time" value=(context.text("time")) placeholder="2026-03-01 14:30"
                 autocomplete="off" data-local-time;
         }
-        div.of-offset { (visit.field("Next offset to read", "offset", "")) }
-        (visit.select("Topic", "topic", &options))
-        (visit.field("Partitions, such as 0,2; empty for all", "partitions", ""))
+        div.of-offset { (context.field("Next offset to read", "offset", "")) }
+        (context.select("Topic", "topic", &options))
+        (context.field("Partitions, such as 0,2; empty for all", "partitions", ""))
         // Pressing Enter in a field triggers the first button.
         button name="preview" value="" { "Preview" }
         button.primary disabled[group.is_active()] { "Reset offsets" }
         p.preview.soft role="status" { (preview) }
-        @if group.is_active() { p.preview { (has_members(group)) } }
+        @if group.is_active() { p.preview { (active_members_message(group)) } }
     }
 }
 
-fn offsets_fields(visit: &Visit, group: &Group, topics: &BTreeSet<&str>) -> Markup {
+fn offsets_fields(context: &RequestContext, group: &Group, topics: &BTreeSet<&str>) -> Markup {
     let options: Vec<_> = topics.iter().map(|name| (*name, *name)).collect();
     html! {
         p.full { "This deletes the group's offsets for a topic. A consumer that reads the topic later \
              starts according to auto.offset.reset." }
-        (visit.select("Offsets in", "offsets-topic", &options))
-        (visit.confirmation(&group.id, "Delete the offsets"))
+        (context.select("Offsets in", "offsets-topic", &options))
+        (context.confirmation(&group.id, "Delete the offsets"))
     }
 }
 
 /// Describes the effects of Oldest and Newest, which need no further input.
-async fn first_preview(visit: &Visit, group: &Group) -> String {
-    let positions = reset::scope(visit.admin(), group, None).await;
-    let oldest = reset::plan(visit.admin(), &positions, Place::Oldest).await;
-    match oldest.ok().zip(reset::plan(visit.admin(), &positions, Place::Newest).await.ok()) {
+async fn first_preview(context: &RequestContext, group: &Group) -> String {
+    let positions = reset::scope(context.admin(), group, None).await;
+    let oldest = reset::plan(context.admin(), &positions, ResetTarget::Oldest).await;
+    match oldest.ok().zip(reset::plan(context.admin(), &positions, ResetTarget::Newest).await.ok()) {
         Some((oldest, newest)) => format!(
             "In all topics, Oldest reads {} again, and Newest skips {}.",
-            counted(oldest.again, "record"),
-            counted(newest.skipped, "record")
+            pluralize(oldest.reprocessed, "record"),
+            pluralize(newest.skipped, "record")
         ),
         None => "The leader of a partition does not answer.".to_owned(),
     }
 }
 
-fn effect(plan: &Plan) -> String {
-    let again = counted(plan.again, "record");
-    let skipped = counted(plan.skipped, "record");
+fn effect(plan: &ResetPlan) -> String {
+    let reprocessed = pluralize(plan.reprocessed, "record");
+    let skipped = pluralize(plan.skipped, "record");
     format!(
-        "{}: {again} to read again, {skipped} skipped.",
-        counted(plan.offsets.len(), "partition")
+        "{}: {reprocessed} to read again, {skipped} skipped.",
+        pluralize(plan.offsets.len(), "partition")
     )
 }
 
-fn has_members(group: &Group) -> String {
+fn active_members_message(group: &Group) -> String {
     let members = match group.members.len() {
         0 => "members".to_owned(),
-        members => counted(members, "member"),
+        members => pluralize(members, "member"),
     };
     format!(
         "The group has {members}. Stop its consumers first: Kafka rejects this change while a \
@@ -125,66 +125,66 @@ fn has_members(group: &Group) -> String {
     )
 }
 
-pub(super) async fn change(visit: &Visit, group: &Group) -> Answer {
-    match visit.action() {
-        RESET if visit.given("preview").is_some() => {
-            page(visit, group, Some(&planned(visit, group).await?.1)).await
+pub(super) async fn submit(context: &RequestContext, group: &Group) -> PageResult {
+    match context.action() {
+        RESET if context.parameter("preview").is_some() => {
+            page(context, group, Some(&plan_reset(context, group).await?.1)).await
         }
         RESET | DELETE_OFFSETS | DELETE if group.is_active() => {
-            Err(Refusal::mistake(has_members(group)))
+            Err(PageError::invalid_input(active_members_message(group)))
         }
-        RESET => reset(visit, group).await,
-        DELETE_OFFSETS => delete_offsets(visit, group).await,
-        DELETE => delete(visit, group).await,
-        _ => Err(Refusal::no_action()),
+        RESET => reset(context, group).await,
+        DELETE_OFFSETS => delete_offsets(context, group).await,
+        DELETE => delete(context, group).await,
+        _ => Err(PageError::unknown_action()),
     }
 }
 
-async fn planned(visit: &Visit, group: &Group) -> Result<(Place, Plan), Refusal> {
-    let place = match visit.text("to") {
-        "oldest" => Place::Oldest,
-        "newest" => Place::Newest,
-        "time" => Place::at(visit.text("time"))
-            .ok_or_else(|| Refusal::mistake("Enter a time such as 2026-03-01 14:30."))?,
+async fn plan_reset(context: &RequestContext, group: &Group) -> Result<(ResetTarget, ResetPlan), PageError> {
+    let target = match context.text("to") {
+        "oldest" => ResetTarget::Oldest,
+        "newest" => ResetTarget::Newest,
+        "time" => ResetTarget::parse_time(context.text("time"))
+            .ok_or_else(|| PageError::invalid_input("Enter a time such as 2026-03-01 14:30."))?,
         "offset" => {
-            let offset = visit.number("offset", "Offset")?.filter(|offset| *offset >= 0);
-            Place::Offset(
-                offset.ok_or_else(|| Refusal::mistake("Enter an offset of 0 or greater."))?,
+            let offset = context.number("offset", "Offset")?.filter(|offset| *offset >= 0);
+            ResetTarget::Offset(
+                offset.ok_or_else(|| PageError::invalid_input("Enter an offset of 0 or greater."))?,
             )
         }
-        _ => return Err(Refusal::mistake("Choose what to reset the offsets to.")),
+        _ => return Err(PageError::invalid_input("Choose what to reset the offsets to.")),
     };
-    let topic = Some(visit.text("topic")).filter(|topic| !topic.is_empty());
+    let topic = Some(context.text("topic")).filter(|topic| !topic.is_empty());
     let positions =
-        chosen(reset::scope(visit.admin(), group, topic).await, visit.text("partitions"))?;
-    Ok((place, reset::plan(visit.admin(), &positions, place).await?))
+        select_positions(reset::scope(context.admin(), group, topic).await, context.text("partitions"))?;
+    Ok((target, reset::plan(context.admin(), &positions, target).await?))
 }
 
 /// Returns the positions in the listed partitions, or all positions if the list is empty.
-fn chosen(mut positions: Vec<Position>, numbers: &str) -> Result<Vec<Position>, Refusal> {
-    let mut wanted = BTreeSet::new();
+fn select_positions(mut positions: Vec<Position>, numbers: &str) -> Result<Vec<Position>, PageError> {
+    let mut requested = BTreeSet::new();
     for number in numbers.split([',', ' ']).filter(|number| !number.is_empty()) {
-        let is_there =
+        let exists =
             |index: &i32| positions.iter().any(|position| position.partition.partition == *index);
-        let index = number.parse().ok().filter(is_there);
-        wanted.insert(index.ok_or_else(|| {
-            Refusal::mistake(format!("Partitions: there is no partition {number}."))
+        let index = number.parse().ok().filter(exists);
+        requested.insert(index.ok_or_else(|| {
+            PageError::invalid_input(format!("Partitions: there is no partition {number}."))
         })?);
     }
     positions
-        .retain(|position| wanted.is_empty() || wanted.contains(&position.partition.partition));
+        .retain(|position| requested.is_empty() || requested.contains(&position.partition.partition));
     if positions.is_empty() {
-        return Err(Refusal::mistake("The group has no offsets there."));
+        return Err(PageError::invalid_input("The group has no offsets there."));
     }
     Ok(positions)
 }
 
-async fn reset(visit: &Visit, group: &Group) -> Answer {
-    let (place, plan) = planned(visit, group).await?;
-    reset::apply(visit.admin(), group, &plan).await?;
+async fn reset(context: &RequestContext, group: &Group) -> PageResult {
+    let (target, plan) = plan_reset(context, group).await?;
+    reset::apply(context.admin(), group, &plan).await?;
     let mut arguments = vec!["--reset-offsets".to_owned()];
     let option = topic_option(group);
-    match (visit.text("topic"), visit.text("partitions").trim()) {
+    match (context.text("topic"), context.text("partitions").trim()) {
         ("", "") => arguments.push(format!("--all-{option}s")),
         (topic, "") => arguments.extend([format!("--{option}"), topic.to_owned()]),
         _ => {
@@ -198,40 +198,40 @@ async fn reset(visit: &Visit, group: &Group) -> Answer {
             }
         }
     }
-    arguments.extend(match place {
-        Place::Oldest => vec!["--to-earliest".to_owned()],
-        Place::Newest => vec!["--to-latest".to_owned()],
-        Place::Time(time_ms) => {
-            vec!["--to-datetime".to_owned(), moment(time_ms).unwrap_or_default()]
+    arguments.extend(match target {
+        ResetTarget::Oldest => vec!["--to-earliest".to_owned()],
+        ResetTarget::Newest => vec!["--to-latest".to_owned()],
+        ResetTarget::Time(time_ms) => {
+            vec!["--to-datetime".to_owned(), format_timestamp(time_ms).unwrap_or_default()]
         }
-        Place::Offset(offset) => vec!["--to-offset".to_owned(), offset.to_string()],
+        ResetTarget::Offset(offset) => vec!["--to-offset".to_owned(), offset.to_string()],
     });
     arguments.push("--execute".to_owned());
     let result = format!("Reset the offsets of {}", effect(&plan));
-    visit.done(&visit.to().group(&group.id), result, Some(command(visit, group, &arguments)))
+    context.redirect_with_notice(&context.urls().group(&group.id), result, Some(command(context, group, &arguments)))
 }
 
-async fn delete_offsets(visit: &Visit, group: &Group) -> Answer {
-    let topic = visit.text("offsets-topic");
+async fn delete_offsets(context: &RequestContext, group: &Group) -> PageResult {
+    let topic = context.text("offsets-topic");
     if !group.positions.iter().any(|position| *position.partition.topic == *topic) {
-        return Err(Refusal::mistake("The group has no offsets there."));
+        return Err(PageError::invalid_input("The group has no offsets there."));
     }
-    visit.confirmed(&group.id)?;
-    reset::delete_offsets(visit.admin(), group, topic).await?;
+    context.check_confirmation(&group.id)?;
+    reset::delete_offsets(context.admin(), group, topic).await?;
     let arguments =
         ["--delete-offsets".to_owned(), format!("--{}", topic_option(group)), topic.to_owned()];
     let result = format!("Deleted the offsets of {} in {topic}.", group.id);
-    visit.done(&visit.to().group(&group.id), result, Some(command(visit, group, &arguments)))
+    context.redirect_with_notice(&context.urls().group(&group.id), result, Some(command(context, group, &arguments)))
 }
 
-async fn delete(visit: &Visit, group: &Group) -> Answer {
-    visit.confirmed(&group.id)?;
-    for (_, deleted) in visit.admin().delete_groups(std::slice::from_ref(&group.id)).await? {
+async fn delete(context: &RequestContext, group: &Group) -> PageResult {
+    context.check_confirmation(&group.id)?;
+    for (_, deleted) in context.admin().delete_groups(std::slice::from_ref(&group.id)).await? {
         deleted?;
     }
-    let command = command(visit, group, &["--delete".to_owned()]);
-    visit.done(
-        &visit.to().page(&["groups"]),
+    let command = command(context, group, &["--delete".to_owned()]);
+    context.redirect_with_notice(
+        &context.urls().page(&["groups"]),
         format!("Deleted the group {}.", group.id),
         Some(command),
     )
@@ -241,9 +241,9 @@ fn topic_option(group: &Group) -> &'static str {
     if group.kind == GroupKind::Streams { "input-topic" } else { "topic" }
 }
 
-fn command(visit: &Visit, group: &Group, arguments: &[String]) -> String {
+fn command(context: &RequestContext, group: &Group, arguments: &[String]) -> String {
     // The `=` keeps an ID that starts with a dash from being parsed as an option.
     let named = format!("--group={}", group.id);
     let words: Vec<&str> = arguments.iter().chain([&named]).map(String::as_str).collect();
-    visit.command(group.kind.verb(), &words)
+    context.command(group.kind.subcommand(), &words)
 }

@@ -1,32 +1,32 @@
 //! The page for one group: lag per partition, members, and offset expiration.
 
 use maud::{Markup, html};
-use ottla_cluster_view::figures::{count, counted, duration, rate};
-use ottla_cluster_view::groups::reset::Plan;
-use ottla_cluster_view::groups::{Group, Position, waiting_times};
+use ottla_cluster_view::figures::{count, pluralize, duration, rate};
+use ottla_cluster_view::groups::reset::ResetPlan;
+use ottla_cluster_view::groups::{Group, Position, time_lags};
 use ottla_cluster_view::text::visible;
 
 use super::{REFRESH_SECONDS, changes, kind, lag, rebalances, trend};
 use crate::parts::table::table;
 use crate::parts::values::{link, or_dash, time};
-use crate::refusal::Refusal;
-use crate::visit::{Answer, Visit};
+use crate::refusal::PageError;
+use crate::visit::{PageResult, RequestContext};
 
 /// Maximum number of members listed, highest lag first.
 const MEMBERS_MAX: usize = 100;
 
 /// Renders the page, including the `preview` of a reset if one was requested.
-pub(super) async fn page(visit: &Visit, group: &Group, preview: Option<&Plan>) -> Answer {
-    let partitions = partitions(visit, group).await;
-    let forms = changes::forms(visit, group, preview).await;
+pub(super) async fn page(context: &RequestContext, group: &Group, preview: Option<&ResetPlan>) -> PageResult {
+    let partitions = partitions(context, group).await;
+    let forms = changes::forms(context, group, preview).await;
     // After a form submission, reloading the URL would not reproduce this page.
-    let refresh = (!visit.asked.is_change).then_some(REFRESH_SECONDS);
-    visit.page(
+    let refresh = (!context.request.is_post).then_some(REFRESH_SECONDS);
+    context.page(
         &group.id,
         html! {
             div #group data-refresh=[refresh] {
-                (facts(visit, group))
-                @if let Some(refusal) = &group.refusal { (Refusal::from(refusal.clone())) }
+                (facts(context, group))
+                @if let Some(refusal) = &group.error { (PageError::from(refusal.clone())) }
                 (partitions)
                 (members(group))
                 (rebalances::rebalances(group))
@@ -37,16 +37,16 @@ pub(super) async fn page(visit: &Visit, group: &Group, preview: Option<&Plan>) -
     )
 }
 
-fn facts(visit: &Visit, group: &Group) -> Markup {
+fn facts(context: &RequestContext, group: &Group) -> Markup {
     let has_offsets = group.positions.iter().any(|position| position.committed_at_ms.is_some());
     html! {
         p.facts {
             @if group.lag().is_some() { span { "lag " b { (lag(group)) } } }
             @if group.trend().is_some() { span { (trend(group.trend())) } }
-            span { (counted(group.members.len(), "member")) ", " b { (visible(&group.state)) } }
+            span { (pluralize(group.members.len(), "member")) ", " b { (visible(&group.state)) } }
             span { (kind(group)) @if !group.assignor.is_empty() { ", " (visible(&group.assignor)) } }
-            span { "coordinator " a href=(visit.to().broker(group.coordinator)) { "broker " (group.coordinator) } }
-            @match group.expires_at_ms().map(|at_ms| at_ms.saturating_sub(visit.now_ms())) {
+            span { "coordinator " a href=(context.urls().broker(group.coordinator)) { "broker " (group.coordinator) } }
+            @match group.expires_at_ms().map(|at_ms| at_ms.saturating_sub(context.now_ms())) {
                 Some(left_ms) if left_ms > 0 => { span { "offsets expire in " b { (duration(left_ms)) } } }
                 Some(_) => { span.warn { "offsets are about to expire" } }
                 None => { @if has_offsets { span { "offsets are kept while the group is active" } } }
@@ -55,9 +55,9 @@ fn facts(visit: &Visit, group: &Group) -> Markup {
     }
 }
 
-async fn partitions(visit: &Visit, group: &Group) -> Markup {
-    let (shown, pager) = visit.paged(&group.positions);
-    let ages = visit.in_time(waiting_times(visit.admin(), shown)).await;
+async fn partitions(context: &RequestContext, group: &Group) -> Markup {
+    let (shown, pager) = context.paged(&group.positions);
+    let ages = context.with_deadline(time_lags(context.admin(), shown)).await;
     let head = html! {
         th { "Topic" } th.number { "Partition" } th.number.wide { "Offset" } th.number.wide { "End" }
         th.number { "Lag" } th.number { "Time lag" } th.number.wide { "Reads/s" } th.wide { "Committed" }
@@ -65,7 +65,7 @@ async fn partitions(visit: &Visit, group: &Group) -> Markup {
     };
     let age = |position: &Position| ages.as_ref()?.get(&position.partition).copied();
     let rows =
-        html! { @for position in shown { (partition(visit, group, position, age(position))) } };
+        html! { @for position in shown { (partition(context, group, position, age(position))) } };
     html! {
         h2 { "Partitions" }
         div #partitions data-late[ages.is_none()] {
@@ -75,7 +75,7 @@ async fn partitions(visit: &Visit, group: &Group) -> Markup {
     }
 }
 
-fn partition(visit: &Visit, group: &Group, position: &Position, age_ms: Option<i64>) -> Markup {
+fn partition(context: &RequestContext, group: &Group, position: &Position, age_ms: Option<i64>) -> Markup {
     let key = &position.partition;
     // The search is not precise enough to show smaller values.
     let age = age_ms
@@ -83,11 +83,11 @@ fn partition(visit: &Visit, group: &Group, position: &Position, age_ms: Option<i
     let next = position.committed.filter(|_| position.lag() > Some(0) && position.missed() == 0);
     html! {
         tr {
-            td.name { (link(&visit.to().topic(&key.topic), &key.topic)) }
+            td.name { (link(&context.urls().topic(&key.topic), &key.topic)) }
             td.number { (key.partition) }
             td.number.wide {
                 @match next {
-                    Some(offset) => { (link(&visit.to().record(&key.topic, key.partition, offset), &count(offset))) }
+                    Some(offset) => { (link(&context.urls().record(&key.topic, key.partition, offset), &count(offset))) }
                     None => { (or_dash(position.committed.map(count))) }
                 }
             }

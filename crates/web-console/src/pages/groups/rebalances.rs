@@ -2,7 +2,7 @@
 
 use maud::{Markup, html};
 use ottla_client::wire::group_explanation::{Cause, Rebalance};
-use ottla_cluster_view::figures::{counted, duration};
+use ottla_cluster_view::figures::{pluralize, duration};
 use ottla_cluster_view::groups::{Group, GroupKind};
 use ottla_cluster_view::text::visible;
 
@@ -11,7 +11,7 @@ use crate::parts::values::time;
 pub(super) fn rebalances(group: &Group) -> Markup {
     html! {
         // Share groups do not rebalance.
-        @if group.kind != GroupKind::Share && group.refusal.is_none() {
+        @if group.kind != GroupKind::Share && group.error.is_none() {
             h2 { "Why it rebalanced" }
             @match &group.history {
                 None => { p.soft { "This broker does not report rebalances." } }
@@ -25,16 +25,16 @@ pub(super) fn rebalances(group: &Group) -> Markup {
 }
 
 fn rebalance(rebalance: &Rebalance) -> Markup {
-    let untold = i64::from(rebalance.cause_count) - rebalance.causes.len() as i64;
+    let omitted = i64::from(rebalance.cause_count) - rebalance.causes.len() as i64;
     html! {
         li {
             @for one in &rebalance.causes { (cause(one)) }
-            @if untold > 0 { p { "And " (counted(untold, "more cause")) "." } }
+            @if omitted > 0 { p { "And " (pluralize(omitted, "more cause")) "." } }
             p.soft {
                 (time(rebalance.began_at_ms)) " · "
                 @if rebalance.is_superseded { "superseded by the next rebalance" }
                 @else if rebalance.took_ms < 0 { "under way" }
-                @else { "took " (duration(rebalance.took_ms)) ", then " (counted(rebalance.members, "member")) }
+                @else { "took " (duration(rebalance.took_ms)) ", then " (pluralize(rebalance.members, "member")) }
             }
         }
     }

@@ -5,24 +5,24 @@ use ottla_cluster_view::figures::count;
 use ottla_cluster_view::health::{Finding, Health, Subject, Urgency};
 use ottla_cluster_view::text::visible;
 
-use crate::parts::address::Address;
+use crate::parts::address::PageUrl;
 use crate::parts::values::{link, time};
-use crate::visit::Visit;
+use crate::visit::RequestContext;
 
 /// Number of findings per rule that are shown in full. The rest are listed by name only.
-const WHOLE_MAX: usize = 3;
+const DETAILED_MAX: usize = 3;
 const NAMES_MAX: usize = 20;
 
-pub(super) fn findings(visit: &Visit, health: &Health) -> Markup {
+pub(super) fn findings(context: &RequestContext, health: &Health) -> Markup {
     let (urgent, other): (Vec<_>, Vec<_>) =
-        health.by_rule().partition(|same| same[0].urgency < Urgency::Look);
-    let looked = html! { span.soft { " · checked " (time(health.facts.now_ms)) } };
+        health.by_rule().partition(|same| same[0].urgency < Urgency::Info);
+    let checked_at = html! { span.soft { " · checked " (time(health.facts.now_ms)) } };
     html! {
-        @if health.needs_attention() { h2 { "Needs attention" (looked) } }
-        @else { p.verdict { b.good[health.facts.gaps.is_empty()] { (health.verdict()) } (looked) } }
+        @if health.needs_attention() { h2 { "Needs attention" (checked_at) } }
+        @else { p.verdict { b.good[health.facts.gaps.is_empty()] { (health.verdict()) } (checked_at) } }
         @if !urgent.is_empty() || !health.facts.gaps.is_empty() {
             ul.findings {
-                @for same in urgent { (of_rule(visit, same, WHOLE_MAX)) }
+                @for same in urgent { (rule_findings(context, same, DETAILED_MAX)) }
                 @for gap in &health.facts.gaps {
                     li {
                         span.urgency.warn[gap.is_fault] { "Not checked" }
@@ -33,20 +33,20 @@ pub(super) fn findings(visit: &Visit, health: &Health) -> Markup {
         }
         @if !other.is_empty() {
             h2 { "Worth a look" }
-            ul.findings { @for same in other { (of_rule(visit, same, 1)) } }
+            ul.findings { @for same in other { (rule_findings(context, same, 1)) } }
         }
     }
 }
 
-fn of_rule(visit: &Visit, findings: &[Finding], whole_max: usize) -> Markup {
-    let (whole, others) = findings.split_at(findings.len().min(whole_max));
+fn rule_findings(context: &RequestContext, findings: &[Finding], detailed_max: usize) -> Markup {
+    let (detailed, others) = findings.split_at(findings.len().min(detailed_max));
     // Failed connectors are always listed, regardless of the limit.
-    let named = others.iter().enumerate().take_while(|(index, one)| {
-        *index < NAMES_MAX || matches!(one.subject, Subject::Connector(_))
+    let named = others.iter().enumerate().take_while(|(index, item)| {
+        *index < NAMES_MAX || matches!(item.subject, Subject::Connector(_))
     });
-    let names: Vec<Markup> = named.map(|(_, finding)| name(visit, &finding.subject)).collect();
+    let names: Vec<Markup> = named.map(|(_, finding)| name(context, &finding.subject)).collect();
     html! {
-        @for finding in whole { (line(visit, finding)) }
+        @for finding in detailed { (line(context, finding)) }
         @if let Some(first) = others.first() {
             li {
                 (label(first))
@@ -60,26 +60,26 @@ fn of_rule(visit: &Visit, findings: &[Finding], whole_max: usize) -> Markup {
     }
 }
 
-fn line(visit: &Visit, finding: &Finding) -> Markup {
-    let Finding { subject, summary, cause, stake, next_step, record, .. } = finding;
+fn line(context: &RequestContext, finding: &Finding) -> Markup {
+    let Finding { subject, summary, cause, impact, next_step, record, .. } = finding;
     html! {
         li {
             (label(finding))
             div {
-                p { b { (capital(subject.kind())) " " (name(visit, subject)) " " (visible(summary)) } }
+                p { b { (capitalize(subject.kind())) " " (name(context, subject)) " " (visible(summary)) } }
                 p {
                     "Cause: " (visible(cause.trim_end_matches('.')))
                     @if let Some((key, offset)) = record {
-                        ", at " a href=(visit.to().record(&key.topic, key.partition, *offset)) {
+                        ", at " a href=(context.urls().record(&key.topic, key.partition, *offset)) {
                             (visible(&key.topic)) " " (key.partition) ", offset " (offset)
                         }
                     }
-                    ". Impact: " (visible(stake)) "."
+                    ". Impact: " (visible(impact)) "."
                 }
                 p.soft { "Next: " (visible(next_step)) "." }
             }
             @if let Subject::Connector(name) = subject {
-                (visit.form(&visit.to().connector(name), "restart", html! {
+                (context.form(&context.urls().connector(name), "restart", html! {
                     button aria-label={ "Restart " (visible(name)) } { "Restart" }
                 }))
             }
@@ -88,16 +88,16 @@ fn line(visit: &Visit, finding: &Finding) -> Markup {
 }
 
 fn label(finding: &Finding) -> Markup {
-    let is_warning = matches!(finding.urgency, Urgency::Behind | Urgency::Soon);
-    html! { span.urgency.bad[finding.urgency == Urgency::Now].warn[is_warning] { (capital(finding.label())) } }
+    let is_warning = matches!(finding.urgency, Urgency::Lagging | Urgency::Soon);
+    html! { span.urgency.bad[finding.urgency == Urgency::Now].warn[is_warning] { (capitalize(finding.label())) } }
 }
 
-fn name(visit: &Visit, subject: &Subject) -> Markup {
-    link(&address(visit, subject), &subject.name())
+fn name(context: &RequestContext, subject: &Subject) -> Markup {
+    link(&address(context, subject), &subject.name())
 }
 
-fn address(visit: &Visit, subject: &Subject) -> Address {
-    let to = visit.to();
+fn address(context: &RequestContext, subject: &Subject) -> PageUrl {
+    let to = context.urls();
     match subject {
         Subject::Quorum => to.page(&["brokers"]),
         Subject::Broker(id) => to.broker(*id),
@@ -110,6 +110,6 @@ fn address(visit: &Visit, subject: &Subject) -> Address {
     }
 }
 
-fn capital(word: &'static str) -> String {
+fn capitalize(word: &'static str) -> String {
     word[..1].to_uppercase() + &word[1..]
 }

@@ -4,13 +4,13 @@ use maud::{Markup, html};
 use ottla_cluster_view::figures::{bytes, count, rate};
 use ottla_cluster_view::health::{Facts, NodeFacts};
 use ottla_cluster_view::text::visible;
-use ottla_cluster_view::topics::{is_internal, led_partitions};
+use ottla_cluster_view::topics::{is_internal, online_partitions};
 use ottla_cluster_view::traffic::{DAY_MS, Point, rates, rates_by_topic, series};
 
 use crate::parts::chart::{Chart, chart};
 use crate::parts::table::table;
 use crate::parts::values::{link, or_dash};
-use crate::visit::Visit;
+use crate::visit::RequestContext;
 
 const CHART_MINUTES: usize = 120;
 const GROWING_TOPICS_MAX: usize = 5;
@@ -19,11 +19,11 @@ const GROWING_TOPICS_MAX: usize = 5;
 /// rates.
 pub(super) fn charts(facts: &Facts) -> Markup {
     let reports: Vec<_> = facts.nodes.values().filter_map(|node| node.report.as_ref()).collect();
-    let of = |title: &str, figure: fn(&Point) -> f64, text: fn(f64) -> String| {
+    let metric_chart = |title: &str, metric: fn(&Point) -> f64, text: fn(f64) -> String| {
         let [mut values, yesterday] =
-            [0, DAY_MS].map(|ago| series(&reports, figure, facts.now_ms - ago, CHART_MINUTES));
+            [0, DAY_MS].map(|ago| series(&reports, metric, facts.now_ms - ago, CHART_MINUTES));
         // The chart labels its last value, which should match the table below.
-        values[CHART_MINUTES - 1] = Some(reports.iter().map(|report| figure(&report.now)).sum());
+        values[CHART_MINUTES - 1] = Some(reports.iter().map(|report| metric(&report.now)).sum());
         chart(&Chart { title, since: "2 h ago", values: &values, yesterday: &yesterday, text })
     };
     let records = |records: f64| format!("{}/s", rate(records));
@@ -31,24 +31,24 @@ pub(super) fn charts(facts: &Facts) -> Markup {
         @if !reports.is_empty() {
             h2 { "Last two hours" }
             div.charts {
-                (of("Records in", |point| point.rates.records_in, records))
-                (of("Bytes in", |point| point.rates.bytes_in, byte_rate))
-                (of("Bytes out", |point| point.rates.bytes_out, byte_rate))
+                (metric_chart("Records in", |point| point.rates.records_in, records))
+                (metric_chart("Bytes in", |point| point.rates.bytes_in, byte_rate))
+                (metric_chart("Bytes out", |point| point.rates.bytes_out, byte_rate))
             }
         }
     }
 }
 
-pub(super) fn nodes(visit: &Visit, facts: &Facts) -> Markup {
+pub(super) fn nodes(context: &RequestContext, facts: &Facts) -> Markup {
     let head = html! {
         th { "Node" } th { "Role" } th.number { "Leaders" } th.number.wide { "Out of sync" } th.number { "Disk free" }
         th.number.wide { "In" } th.number.wide { "Out" } th.number.wide { "Produce p99 (ms)" }
     };
-    let rows = html! { @for (id, known) in &facts.nodes { (node(visit, facts, *id, known)) } };
+    let rows = html! { @for (id, known) in &facts.nodes { (node(context, facts, *id, known)) } };
     html! { h2 { "Nodes" } (table("Nodes", head, rows)) }
 }
 
-fn node(visit: &Visit, facts: &Facts, id: i32, node: &NodeFacts) -> Markup {
+fn node(context: &RequestContext, facts: &Facts, id: i32, node: &NodeFacts) -> Markup {
     let now = node.report.as_ref().map(|report| report.now);
     let slow_write_ms = now.map(|now| now.slow_write_ms).filter(|ms| *ms > 0.0);
     html! {
@@ -56,16 +56,16 @@ fn node(visit: &Visit, facts: &Facts, id: i32, node: &NodeFacts) -> Markup {
             td.name {
                 @match &node.address {
                     Some(address) => {
-                        (link(&visit.to().broker(id), &format!("Broker {id}"))) " " span.soft.wide { (visible(address)) }
+                        (link(&context.urls().broker(id), &format!("Broker {id}"))) " " span.soft.wide { (visible(address)) }
                     }
                     None => { (id) }
                 }
                 @if let Some(rack) = &node.rack { " " span.soft { (visible(rack)) } }
             }
             td.bad[node.is_down()] { (facts.role(id)) }
-            td.number { (count(facts.led_by(id))) }
+            td.number { (count(facts.leader_count(id))) }
             td.number.wide { (count(facts.out_of_sync(id))) }
-            td.number { (or_dash(node.room().map(|(free, _)| bytes(free)))) }
+            td.number { (or_dash(node.disk_space().map(|(free, _)| bytes(free)))) }
             td.number.wide { (or_dash(now.map(|now| byte_rate(now.rates.bytes_in)))) }
             td.number.wide { (or_dash(now.map(|now| byte_rate(now.rates.bytes_out)))) }
             td.number.wide { (or_dash(slow_write_ms.map(rate))) }
@@ -75,8 +75,8 @@ fn node(visit: &Visit, facts: &Facts, id: i32, node: &NodeFacts) -> Markup {
 
 /// Renders the topics with the highest write rate in bytes per second, or nothing if there are no
 /// writes.
-pub(super) async fn growth(visit: &Visit, facts: &Facts) -> Markup {
-    let answers = |leader: Option<i32>| {
+pub(super) async fn growth(context: &RequestContext, facts: &Facts) -> Markup {
+    let is_responsive = |leader: Option<i32>| {
         leader.and_then(|id| facts.nodes.get(&id)).is_some_and(|node| !node.is_down())
     };
     let mut partitions: Vec<_> = facts
@@ -84,13 +84,13 @@ pub(super) async fn growth(visit: &Visit, facts: &Facts) -> Markup {
         .topics
         .values()
         .filter(|topic| !is_internal(topic))
-        .flat_map(led_partitions)
+        .flat_map(online_partitions)
         .collect();
     partitions.retain(|key| {
-        answers(facts.image.partition(&key.topic, key.partition).and_then(|known| known.leader))
+        is_responsive(facts.image.partition(&key.topic, key.partition).and_then(|known| known.leader))
     });
     let mut topics: Vec<_> =
-        rates_by_topic(&rates(visit.admin(), &partitions).await).into_iter().collect();
+        rates_by_topic(&rates(context.admin(), &partitions).await).into_iter().collect();
     topics.retain(|(_, rates)| rates.bytes_in > 0.0);
     topics.sort_by(|left, right| {
         right.1.bytes_in.total_cmp(&left.1.bytes_in).then_with(|| left.0.cmp(&right.0))
@@ -99,7 +99,7 @@ pub(super) async fn growth(visit: &Visit, facts: &Facts) -> Markup {
     let rows = html! {
         @for (name, rates) in topics.iter().take(GROWING_TOPICS_MAX) {
             tr {
-                td.name { (link(&visit.to().topic(name), name)) }
+                td.name { (link(&context.urls().topic(name), name)) }
                 td.number { (rate(rates.records_in)) }
                 td.number.wide { (byte_rate(rates.bytes_in)) }
                 td.number { (bytes((rates.bytes_in * (DAY_MS / 1000) as f64) as i64)) }

@@ -4,16 +4,16 @@
 use std::time::Duration;
 
 use maud::{Markup, html};
-use ottla_cluster_view::figures::{count, counted};
+use ottla_cluster_view::figures::{count, pluralize};
 use ottla_cluster_view::services::Service;
 use ottla_cluster_view::services::sql::statements::{self, Options};
-use ottla_cluster_view::services::sql::{Outcome, Table};
+use ottla_cluster_view::services::sql::{StatementResult, Table};
 use ottla_cluster_view::text::{visible, visible_lines};
 
-use crate::parts::address::Address;
+use crate::parts::address::PageUrl;
 use crate::parts::table::table;
-use crate::refusal::Refusal;
-use crate::visit::Visit;
+use crate::refusal::PageError;
+use crate::visit::RequestContext;
 
 pub(super) const RUN: &str = "run";
 const STATEMENT: &str = "statement";
@@ -24,35 +24,35 @@ const PUSH_SECONDS: [u64; 3] = [5, 15, 60];
 const CELL_CHARACTERS_MAX: usize = 2000;
 
 /// Returns the URL of the editor, prefilled with `statement`.
-pub(super) fn with_statement(visit: &Visit, statement: &str) -> Address {
-    visit.to().page(&["queries"]).with(STATEMENT, statement)
+pub(super) fn with_statement(context: &RequestContext, statement: &str) -> PageUrl {
+    context.urls().page(&["queries"]).with(STATEMENT, statement)
 }
 
-pub(super) fn form(visit: &Visit) -> Markup {
+pub(super) fn form(context: &RequestContext) -> Markup {
     let times = PUSH_SECONDS.map(|seconds| (seconds.to_string(), format!("{seconds} s")));
-    visit.form(&visit.to().page(&["queries"]), RUN, html! {
-        (visit.text_area("Statement", STATEMENT, "", 6))
+    context.form(&context.urls().page(&["queries"]), RUN, html! {
+        (context.text_area("Statement", STATEMENT, "", 6))
         button.primary { "Run" }
-        (visit.select("SELECT reads from", "from", &[("oldest", "the oldest record"), ("newest", "now on")]))
-        (visit.select("Push queries end after", "seconds", &times))
+        (context.select("SELECT reads from", "from", &[("oldest", "the oldest record"), ("newest", "now on")]))
+        (context.select("Push queries end after", "seconds", &times))
     })
 }
 
 /// Runs the submitted statements and renders their results, followed by the error if a statement
 /// failed.
-pub(super) async fn run(visit: &Visit, service: &Service) -> Result<Markup, Refusal> {
+pub(super) async fn run(context: &RequestContext, service: &Service) -> Result<Markup, PageError> {
     let seconds =
-        visit.number("seconds", "Seconds")?.filter(|seconds| PUSH_SECONDS.contains(seconds));
+        context.number("seconds", "Seconds")?.filter(|seconds| PUSH_SECONDS.contains(seconds));
     let options = Options {
-        push_time: Duration::from_secs(seconds.unwrap_or(PUSH_SECONDS[0])),
-        is_from_oldest: visit.text("from") != "newest",
+        push_duration: Duration::from_secs(seconds.unwrap_or(PUSH_SECONDS[0])),
+        is_from_oldest: context.text("from") != "newest",
     };
-    let text = visit.text(STATEMENT).replace("\r\n", "\n");
+    let text = context.text(STATEMENT).replace("\r\n", "\n");
     let (outcomes, failure) = statements::run(service, &text, options).await;
-    let failure = failure.map(Refusal::from);
+    let failure = failure.map(PageError::from);
     if outcomes.is_empty() {
         return Err(
-            failure.unwrap_or_else(|| Refusal::mistake("Type a statement, such as SHOW STREAMS;"))
+            failure.unwrap_or_else(|| PageError::invalid_input("Type a statement, such as SHOW STREAMS;"))
         );
     }
     let names_each = outcomes.len() > 1 || failure.is_some();
@@ -61,7 +61,7 @@ pub(super) async fn run(visit: &Visit, service: &Service) -> Result<Markup, Refu
         h2 { "Result" }
         @for outcome in &outcomes {
             @if names_each { pre.statement { (visible_lines(&outcome.statement)) } }
-            (result(visit, outcome, &mut tables))
+            (result(context, outcome, &mut tables))
         }
         @if let Some(failure) = failure { (failure.hint("The statements after this one were not run.")) }
     })
@@ -69,7 +69,7 @@ pub(super) async fn run(visit: &Visit, service: &Service) -> Result<Markup, Refu
 
 /// Renders one statement's result. `tables` counts the page's tables, so that each gets a unique
 /// label.
-fn result(visit: &Visit, outcome: &Outcome, tables: &mut usize) -> Markup {
+fn result(context: &RequestContext, outcome: &StatementResult, tables: &mut usize) -> Markup {
     let first = *tables + 1;
     *tables += outcome.tables.len();
     html! {
@@ -77,10 +77,10 @@ fn result(visit: &Visit, outcome: &Outcome, tables: &mut usize) -> Markup {
             @if outcome.tables.len() > 1 && !one.name.is_empty() { h3 { (visible(&one.name)) } }
             (rows(one, first + index))
         }
-        @if !outcome.remarks.is_empty() {
+        @if !outcome.notes.is_empty() {
             div role="status" {
-                @for remark in &outcome.remarks { p { (visible_lines(remark)) } }
-                @if let Some(id) = &outcome.query { p { a href=(visit.to().query(id)) { "Open the query" } } }
+                @for remark in &outcome.notes { p { (visible_lines(remark)) } }
+                @if let Some(id) = &outcome.query { p { a href=(context.urls().query(id)) { "Open the query" } } }
             }
         }
     }
@@ -92,7 +92,7 @@ fn rows(result: &Table, number: usize) -> Markup {
         html! { @for row in &result.rows { tr { @for value in row { td { (cell(value)) } } } } };
     html! {
         @if !result.rows.is_empty() { div.result { (table(&format!("Result {number}"), head, rows)) } }
-        p.soft { (counted(result.rows.len(), "row")) }
+        p.soft { (pluralize(result.rows.len(), "row")) }
     }
 }
 

@@ -8,15 +8,15 @@ use ottla_cluster_view::flow;
 use ottla_cluster_view::groups::Position;
 use ottla_cluster_view::services::Service;
 use ottla_cluster_view::services::sql::{
-    self, Catalog, ENTRIES_MAX, PAUSED, PassedOver, Query, Source,
+    self, Catalog, ENTRIES_MAX, PAUSED, SkippedRecord, Query, Source,
 };
-use ottla_cluster_view::text::{shell_word, visible, visible_lines};
+use ottla_cluster_view::text::{shell_quote, visible, visible_lines};
 
 use crate::parts::services::{backlog, state};
 use crate::parts::table::table;
 use crate::parts::values::{link, time};
-use crate::refusal::Refusal;
-use crate::visit::{Answer, Visit};
+use crate::refusal::PageError;
+use crate::visit::{PageResult, RequestContext};
 
 /// Form actions.
 const PAUSE: &str = "pause";
@@ -24,72 +24,72 @@ const RESUME: &str = "resume";
 const TERMINATE: &str = "terminate";
 
 /// Maximum number of skipped records listed.
-const PASSED_MAX: usize = 50;
+const SKIPPED_MAX: usize = 50;
 const REFRESH_SECONDS: u8 = 10;
 
-pub(super) async fn show(visit: &Visit, catalog: &Catalog, id: &str) -> Answer {
+pub(super) async fn show(context: &RequestContext, catalog: &Catalog, id: &str) -> PageResult {
     let query = find(catalog, id)?;
     let topics = query.topics();
-    let (positions, passed) = join(
-        visit.in_time(flow::backlog(visit.admin(), &query.group, &topics)),
-        visit.in_time(sql::passed_over(visit.admin(), visit.client(), catalog)),
+    let (positions, skipped) = join(
+        context.with_deadline(flow::backlog(context.admin(), &query.group, &topics)),
+        context.with_deadline(sql::skipped_records(context.admin(), context.client(), catalog)),
     )
     .await;
     let (action, name) = if query.state == PAUSED { (RESUME, "Resume") } else { (PAUSE, "Pause") };
-    visit.page(id, html! {
-        p.facts { (sources(visit, "reads", &query.sources)) (sources(visit, "writes", &query.sinks)) }
+    context.page(id, html! {
+        p.facts { (sources(context, "reads", &query.sources)) (sources(context, "writes", &query.sinks)) }
         pre.statement { (visible_lines(&query.statement)) }
-        div #status data-late[positions.is_none() || passed.is_none()] data-refresh=(REFRESH_SECONDS) {
+        div #status data-late[positions.is_none() || skipped.is_none()] data-refresh=(REFRESH_SECONDS) {
             div.bar {
                 span { (state(&query.state)) }
-                (visit.form(&visit.here(), action, html! { button { (name) } }))
+                (context.form(&context.current_url(), action, html! { button { (name) } }))
             }
             (failures(query))
             h2 { "Skipped records" }
-            (passed_over(visit, id, passed))
-            (backlog(visit, &query.group, positions, Position::lag))
+            (skipped_records(context, id, skipped))
+            (backlog(context, &query.group, positions, Position::lag))
         }
-        (visit.folded_form("Terminate", TERMINATE, html! {
+        (context.collapsed_form("Terminate", TERMINATE, html! {
             p.full {
                 "This permanently stops the query and deletes its state and offsets. The \
                  stream or table that it "
                 "writes to is kept, but receives no more rows from it."
             }
-            (visit.confirmation(id, "Terminate the query"))
+            (context.confirmation(id, "Terminate the query"))
         }))
     })
 }
 
-pub(super) async fn change(visit: &Visit, service: &Service, id: &str) -> Answer {
-    let (verb, result, next) = match visit.action() {
-        PAUSE => ("PAUSE", "Paused", visit.here()),
-        RESUME => ("RESUME", "Resumed", visit.here()),
+pub(super) async fn submit(context: &RequestContext, service: &Service, id: &str) -> PageResult {
+    let (keyword, result, next) = match context.action() {
+        PAUSE => ("PAUSE", "Paused", context.current_url()),
+        RESUME => ("RESUME", "Resumed", context.current_url()),
         TERMINATE => {
-            visit.confirmed(id)?;
-            ("TERMINATE", "Terminated", visit.to().page(&["queries"]))
+            context.check_confirmation(id)?;
+            ("TERMINATE", "Terminated", context.urls().page(&["queries"]))
         }
-        _ => return Err(Refusal::no_action()),
+        _ => return Err(PageError::unknown_action()),
     };
     // Check that the query exists, because an ID of `ALL` would affect every query.
     find(&sql::catalog(service).await?, id)?;
-    let statement = sql::order(verb, id);
+    let statement = sql::control_statement(keyword, id);
     sql::send(service, &statement).await?;
     let urls = service.urls();
-    let url = shell_word(urls.split(',').next().unwrap_or_default());
-    let command = format!("ottla sql {url} --execute {}", shell_word(&statement));
-    visit.done(&next, format!("{result} the query {id}."), Some(command))
+    let url = shell_quote(urls.split(',').next().unwrap_or_default());
+    let command = format!("ottla sql {url} --execute {}", shell_quote(&statement));
+    context.redirect_with_notice(&next, format!("{result} the query {id}."), Some(command))
 }
 
-fn find<'a>(catalog: &'a Catalog, id: &str) -> Result<&'a Query, Refusal> {
+fn find<'a>(catalog: &'a Catalog, id: &str) -> Result<&'a Query, PageError> {
     let query = catalog.queries.iter().find(|query| query.id == id);
-    query.ok_or_else(|| Refusal::not_found(format!("There is no query {id}.")))
+    query.ok_or_else(|| PageError::not_found(format!("There is no query {id}.")))
 }
 
-fn sources(visit: &Visit, verb: &str, sources: &[Source]) -> Markup {
+fn sources(context: &RequestContext, relation: &str, sources: &[Source]) -> Markup {
     html! {
         @for source in sources {
-            @let topic = link(&visit.to().topic(&source.topic), &source.topic);
-            span { (verb) " " b { (visible(&source.name)) } " in " (topic) }
+            @let topic = link(&context.urls().topic(&source.topic), &source.topic);
+            span { (relation) " " b { (visible(&source.name)) } " in " (topic) }
         }
     }
 }
@@ -97,11 +97,11 @@ fn sources(visit: &Visit, verb: &str, sources: &[Source]) -> Markup {
 fn failures(query: &Query) -> Markup {
     let rows = html! {
         @for (time_ms, message) in &query.errors {
-            tr { td { (time(*time_ms)) } td.name { (folded(message)) } }
+            tr { td { (time(*time_ms)) } td.name { (collapsed(message)) } }
         }
     };
     html! {
-        @if let Some(cause) = &query.cause { div.failure { (folded(cause)) } }
+        @if let Some(cause) = &query.cause { div.failure { (collapsed(cause)) } }
         @if !query.errors.is_empty() {
             h2 { "Failures" }
             (table("Failures", html! { th { "Time" } th { "Reason" } }, rows))
@@ -110,7 +110,7 @@ fn failures(query: &Query) -> Markup {
 }
 
 /// Renders the first line of a message, with the remaining lines collapsed.
-fn folded(message: &str) -> Markup {
+fn collapsed(message: &str) -> Markup {
     let (first, rest) = message.trim().split_once('\n').unwrap_or((message, ""));
     html! {
         p { (visible_lines(first)) }
@@ -118,13 +118,13 @@ fn folded(message: &str) -> Markup {
     }
 }
 
-fn passed_over(
-    visit: &Visit,
+fn skipped_records(
+    context: &RequestContext,
     id: &str,
-    log: Option<Result<Option<Vec<PassedOver>>, Error>>,
+    log: Option<Result<Option<Vec<SkippedRecord>>, Error>>,
 ) -> Markup {
-    let mut passed = match log {
-        Some(Ok(Some(passed))) => passed,
+    let mut skipped = match log {
+        Some(Ok(Some(skipped))) => skipped,
         Some(Ok(None)) => {
             return html! {
                 p.soft {
@@ -133,17 +133,17 @@ fn passed_over(
                 }
             };
         }
-        Some(Err(error)) => return html! { (Refusal::from(error)) },
+        Some(Err(error)) => return html! { (PageError::from(error)) },
         None => return html! { p.soft { "Waiting for the processing log." } },
     };
-    passed.retain(|entry| entry.query == id);
+    skipped.retain(|entry| entry.query == id);
     let rows = html! {
-        @for entry in passed.iter().take(PASSED_MAX) {
+        @for entry in skipped.iter().take(SKIPPED_MAX) {
             tr {
                 td.wide { (time(entry.time_ms)) }
                 td.name {
                     @if let Some((key, offset)) = &entry.record {
-                        a href=(visit.to().record(&key.topic, key.partition, *offset)) {
+                        a href=(context.urls().record(&key.topic, key.partition, *offset)) {
                             (visible(&key.topic)) " " (key.partition) ", offset " (offset)
                         }
                     } @else { span.soft { "not reported" } }
@@ -155,10 +155,10 @@ fn passed_over(
     let head = html! { th.wide { "Time" } th { "Record" } th { "Reason" } };
     html! {
         p.soft {
-            @if passed.is_empty() { "None" } @else { (count(passed.len())) }
+            @if skipped.is_empty() { "None" } @else { (count(skipped.len())) }
             " among the last " (count(ENTRIES_MAX)) " entries of the processing log."
-            @if passed.len() > PASSED_MAX { " The latest " (PASSED_MAX) " are shown." }
+            @if skipped.len() > SKIPPED_MAX { " The latest " (SKIPPED_MAX) " are shown." }
         }
-        @if !passed.is_empty() { (table("Skipped records", head, rows)) }
+        @if !skipped.is_empty() { (table("Skipped records", head, rows)) }
     }
 }

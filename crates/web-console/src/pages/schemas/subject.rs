@@ -3,20 +3,20 @@
 use futures_util::future::{join, try_join};
 use maud::{Markup, html};
 use ottla_client::cluster::Topics;
-use ottla_cluster_view::figures::{count, counted};
+use ottla_cluster_view::figures::{count, pluralize};
 use ottla_cluster_view::services::Service;
 use ottla_cluster_view::services::registry::difference::{self, Line};
-use ottla_cluster_view::services::registry::{self, LEVELS, Level, Version, naming};
+use ottla_cluster_view::services::registry::{self, LEVELS, CompatibilityLevel, Version, naming};
 use ottla_cluster_view::text::{visible, visible_lines};
-use ottla_cluster_view::timeouts::within;
+use ottla_cluster_view::timeouts::with_timeout;
 use ottla_http_client::Method;
 
 use super::{SUBJECT, registration};
-use crate::parts::layout::later;
+use crate::parts::layout::deferred_fragment;
 use crate::parts::services::{curl, topic_links};
 use crate::parts::values::link;
-use crate::refusal::Refusal;
-use crate::visit::{Answer, Visit};
+use crate::refusal::PageError;
+use crate::visit::{PageResult, RequestContext};
 
 /// Form actions.
 pub(super) const LEVEL: &str = "level";
@@ -29,104 +29,104 @@ const ALL_LINES: &str = "all";
 const VERSIONS_MAX: usize = 500;
 
 pub(super) async fn show(
-    visit: &Visit,
+    context: &RequestContext,
     service: &Service,
     subject: &str,
     result: Markup,
-) -> Answer {
+) -> PageResult {
     let (numbers, level) =
         try_join(registry::versions(service, subject), registry::level(service, subject)).await?;
-    let version = registry::version(service, subject, visit.number("version", "Version")?).await?;
+    let version = registry::version(service, subject, context.number("version", "Version")?).await?;
     let before = numbers.iter().copied().rfind(|number| *number < version.number);
     let other = async {
-        match visit.number("against", "Compare with")?.or(before) {
+        match context.number("against", "Compare with")?.or(before) {
             Some(number) => Ok(Some(registry::version(service, subject, Some(number)).await?)),
-            None => Ok::<_, Refusal>(None),
+            None => Ok::<_, PageError>(None),
         }
     };
-    let (other, topics) = join(other, visit.in_time(topics(visit, service, subject))).await;
+    let (other, topics) = join(other, context.with_deadline(topics(context, service, subject))).await;
     let other = other?;
-    visit.page(subject, html! {
+    context.page(subject, html! {
         p.facts {
-            span { (visible(&version.schema.kind)) } span { (counted(numbers.len(), "version")) }
-            span { "compatibility " b { (visible(&level.name)) } @if !level.is_own { ", inherited" } }
+            span { (visible(&version.schema.kind)) } span { (pluralize(numbers.len(), "version")) }
+            span { "compatibility " b { (visible(&level.name)) } @if !level.is_override { ", inherited" } }
         }
         (result)
-        (later(visit, "topics", "its topics", topics))
+        (deferred_fragment(context, "topics", "its topics", topics))
         div.bar {
-            (registration::form(visit, "New version", &version.schema))
-            (level_form(visit, &level))
-            (deletion(visit, subject, version.number, numbers.len()))
+            (registration::form(context, "New version", &version.schema))
+            (level_form(context, &level))
+            (deletion_form(context, subject, version.number, numbers.len()))
         }
-        @if numbers.len() > 1 { (choice(visit, subject, &numbers)) }
+        @if numbers.len() > 1 { (choice(context, subject, &numbers)) }
         @if let Some(other) = &other { (changes(other, &version)) }
         h2 { "Version " (version.number) " " span.soft { "id " (version.id) } }
-        (text(visit, &version))
+        (text(context, &version))
     })
 }
 
-pub(super) async fn set_level(visit: &Visit, service: &Service) -> Answer {
-    let subject = visit.text(SUBJECT);
-    let level = visit.text("compatibility");
+pub(super) async fn set_level(context: &RequestContext, service: &Service) -> PageResult {
+    let subject = context.text(SUBJECT);
+    let level = context.text("compatibility");
     // Check that the subject exists, because an empty subject would set the global level.
     registry::versions(service, subject).await?;
     registry::set_level(service, subject, level).await?;
     let body = serde_json::json!({ "compatibility": level }).to_string();
     let command = curl(service, &Method::PUT, &registry::level_path(subject), Some(&body));
-    visit.done(&visit.here(), format!("The compatibility of {subject} is {level}."), Some(command))
+    context.redirect_with_notice(&context.current_url(), format!("The compatibility of {subject} is {level}."), Some(command))
 }
 
-pub(super) async fn delete(visit: &Visit, service: &Service) -> Answer {
-    let subject = visit.text(SUBJECT);
-    let number = visit.number::<i64>("only", "Version")?;
-    visit.confirmed(subject)?;
+pub(super) async fn delete(context: &RequestContext, service: &Service) -> PageResult {
+    let subject = context.text(SUBJECT);
+    let number = context.number::<i64>("only", "Version")?;
+    context.check_confirmation(subject)?;
     registry::delete(service, subject, number).await?;
     let next = match registry::versions(service, subject).await {
-        Ok(_) => visit.to().subject(subject),
-        Err(_) => visit.to().page(&["schemas"]),
+        Ok(_) => context.urls().subject(subject),
+        Err(_) => context.urls().page(&["schemas"]),
     };
     let deleted =
         number.map_or_else(|| "all versions".to_owned(), |number| format!("version {number}"));
     let command = curl(service, &Method::DELETE, &registry::path(subject, number), None);
-    visit.done(&next, format!("Deleted {deleted} of {subject}."), Some(command))
+    context.redirect_with_notice(&next, format!("Deleted {deleted} of {subject}."), Some(command))
 }
 
 /// Renders a version's schema with links to its references.
-pub(in crate::pages) fn text(visit: &Visit, version: &Version) -> Markup {
+pub(in crate::pages) fn text(context: &RequestContext, version: &Version) -> Markup {
     let text = version.schema.lines();
     let end = text
         .match_indices('\n')
         .nth(LINES_MAX - 1)
         .map(|(end, _)| end)
-        .filter(|_| visit.given(ALL_LINES).is_none());
+        .filter(|_| context.parameter(ALL_LINES).is_none());
     html! {
         @for reference in &version.schema.references {
             @let subject = reference["subject"].as_str().unwrap_or_default();
             p {
-                "Refers to " (link(&visit.to().subject(subject).with("version", &reference["version"]), subject))
+                "Refers to " (link(&context.urls().subject(subject).with("version", &reference["version"]), subject))
                 ", version " (reference["version"].to_string())
             }
         }
         pre { (visible_lines(&text[..end.unwrap_or(text.len())])) }
         @if end.is_some() {
-            p { a href=(visit.here().with(ALL_LINES, "")) { "Show all " (count(text.lines().count())) " lines" } }
+            p { a href=(context.current_url().with(ALL_LINES, "")) { "Show all " (count(text.lines().count())) " lines" } }
         }
     }
 }
 
-async fn topics(visit: &Visit, service: &Service, subject: &str) -> Result<Markup, Refusal> {
+async fn topics(context: &RequestContext, service: &Service, subject: &str) -> Result<Markup, PageError> {
     let named = naming::topics_of(service, subject).await;
     let names: Vec<&str> = named.iter().map(String::as_str).collect();
-    let refreshed = visit.admin().cluster().refresh(Topics::Named { names: &names, create: false });
-    let image = within("Metadata", refreshed).await?;
+    let refreshed = context.admin().cluster().refresh(Topics::Named { names: &names, create: false });
+    let image = with_timeout("Metadata", refreshed).await?;
     let topics: Vec<_> = named.iter().filter(|name| image.topic(name).is_some()).cloned().collect();
     Ok(html! {
         @if topics.is_empty() { p.soft { "No topic that you can see matches this subject by name or association." } }
-        @else { p { "Used by " (topic_links(visit, &topics, "")) } }
+        @else { p { "Used by " (topic_links(context, &topics, "")) } }
     })
 }
 
-fn choice(visit: &Visit, subject: &str, numbers: &[i64]) -> Markup {
+fn choice(context: &RequestContext, subject: &str, numbers: &[i64]) -> Markup {
     let latest = numbers.iter().rev().take(VERSIONS_MAX);
     let versions: Vec<_> = latest.map(|number| (number.to_string(), number.to_string())).collect();
     let others =
@@ -134,8 +134,8 @@ fn choice(visit: &Visit, subject: &str, numbers: &[i64]) -> Markup {
     html! {
         form {
             input type="hidden" name=(SUBJECT) value=(subject);
-            (visit.select("Version", "version", &versions))
-            (visit.select("Compare with", "against", &others))
+            (context.select("Version", "version", &versions))
+            (context.select("Compare with", "against", &others))
             button { "Show" }
         }
     }
@@ -143,13 +143,13 @@ fn choice(visit: &Visit, subject: &str, numbers: &[i64]) -> Markup {
 
 fn changes(old: &Version, new: &Version) -> Markup {
     let texts = [old, new].map(|version| version.schema.lines());
-    let lines = difference::between(&texts[0], &texts[1]);
+    let lines = difference::diff(&texts[0], &texts[1]);
     let added = lines.iter().filter(|line| matches!(line, Line::Added(_))).count();
     let removed = lines.iter().filter(|line| matches!(line, Line::Removed(_))).count();
     html! {
         h2 {
             "Difference from version " (old.number) " to " (new.number) " "
-            span.soft { (counted(added, "line")) " added, " (count(removed)) " removed" }
+            span.soft { (pluralize(added, "line")) " added, " (count(removed)) " removed" }
         }
         @if lines.is_empty() { p.soft { "The schemas are the same." } } @else {
             pre.difference {
@@ -158,19 +158,19 @@ fn changes(old: &Version, new: &Version) -> Markup {
                         Line::Same(text) => { span { "  " (visible_lines(text)) } },
                         Line::Removed(text) => { del { "- " (visible_lines(text)) } },
                         Line::Added(text) => { ins { "+ " (visible_lines(text)) } },
-                        Line::Skipped(same) => { span.soft { "  … " (counted(*same, "line")) } },
+                        Line::Skipped(same) => { span.soft { "  … " (pluralize(*same, "line")) } },
                     }
                 }
             }
         }
-        @if lines.len() > LINES_MAX { p.soft { (counted(lines.len() - LINES_MAX, "more line")) " not shown." } }
+        @if lines.len() > LINES_MAX { p.soft { (pluralize(lines.len() - LINES_MAX, "more line")) " not shown." } }
     }
 }
 
-fn level_form(visit: &Visit, level: &Level) -> Markup {
+fn level_form(context: &RequestContext, level: &CompatibilityLevel) -> Markup {
     let mut levels = LEVELS.map(|name| (name, name));
     levels.sort_by_key(|(name, _)| *name != level.name);
-    visit.folded_form(
+    context.collapsed_form(
         "Compatibility",
         LEVEL,
         html! {
@@ -179,16 +179,16 @@ fn level_form(visit: &Visit, level: &Level) -> Markup {
                  previous version can read records of the "
                 "new version. FULL: both. TRANSITIVE: checked against all earlier versions."
             }
-            (visit.select("Level", "compatibility", &levels))
+            (context.select("Level", "compatibility", &levels))
             button.primary { "Save" }
         },
     )
 }
 
-fn deletion(visit: &Visit, subject: &str, number: i64, versions: usize) -> Markup {
+fn deletion_form(context: &RequestContext, subject: &str, number: i64, versions: usize) -> Markup {
     let options = [
         (number.to_string(), format!("Version {number}")),
-        (String::new(), format!("The subject with {}", counted(versions, "version"))),
+        (String::new(), format!("The subject with {}", pluralize(versions, "version"))),
     ];
     let fields = html! {
         p.full { "Records that were written with a deleted version can still be read, because its \
@@ -198,12 +198,12 @@ fn deletion(visit: &Visit, subject: &str, number: i64, versions: usize) -> Marku
             @for (index, (value, label)) in options.iter().enumerate() {
                 label.choice {
                     input type="radio" name="only" value=(value)
-                        checked[visit.given("only").map_or(index == 0, |given| given == value.as_str())];
+                        checked[context.parameter("only").map_or(index == 0, |given| given == value.as_str())];
                     (label)
                 }
             }
         }
-        (visit.confirmation(subject, "Delete it"))
+        (context.confirmation(subject, "Delete it"))
     };
-    visit.folded_form("Delete", DELETE, fields)
+    context.collapsed_form("Delete", DELETE, fields)
 }

@@ -4,65 +4,65 @@
 use maud::{Markup, html};
 use ottla_client::admin::{Acl, AclOperation, ResourceType};
 use ottla_cluster_view::permissions::{
-    ALLOW_WITHOUT_ACL, CLUSTER_NAME, Decision, Question, SUPER_USERS, set_keys, title,
+    ALLOW_WITHOUT_ACL, CLUSTER_NAME, Decision, AccessCheck, SUPER_USERS, configured_settings, operation_name,
 };
 use ottla_cluster_view::text::visible;
 
-use super::acls::{check_operation, chosen, operations, principal, resource_types, sentence};
-use crate::refusal::Refusal;
-use crate::visit::Visit;
+use super::acls::{check_operation, selected_option, operations, principal, resource_types, describe_acl};
+use crate::refusal::PageError;
+use crate::visit::RequestContext;
 
 /// Renders the form and, if it was submitted, the decision for `acls`. If `topic` is set, the check
 /// applies to that topic.
 pub(in crate::pages) async fn show(
-    visit: &Visit,
+    context: &RequestContext,
     acls: &[Acl],
     topic: Option<&str>,
-) -> Result<Markup, Refusal> {
-    let answer = match question(visit, topic) {
+) -> Result<Markup, PageError> {
+    let result = match parse_check(context, topic) {
         Ok(None) => html! {},
-        Ok(Some(question)) => {
-            let set = set_keys(visit.admin()).await.ok();
-            answer(&question, &question.decide(acls), set.as_deref())
+        Ok(Some(check)) => {
+            let set = configured_settings(context.admin()).await.ok();
+            render_decision(&check, &check.decide(acls), set.as_deref())
         }
-        Err(refusal) => html! { (refusal) },
+        Err(error) => html! { (error) },
     };
     Ok(html! {
         h2 { "Check a permission" }
         form {
-            (visit.field("May the user", "may", ""))
-            (visit.select("Do", "do", &operations(topic)))
+            (context.field("May the user", "may", ""))
+            (context.select("Do", "do", &operations(topic)))
             @if topic.is_none() {
-                (visit.select("On", "on", &resource_types()))
-                (visit.field("Named", "named", ""))
+                (context.select("On", "on", &resource_types()))
+                (context.field("Named", "named", ""))
             }
-            (visit.field("From the address", "from", ""))
+            (context.field("From the address", "from", ""))
             button { "Check" }
         }
-        (answer)
+        (result)
     })
 }
 
-fn question(visit: &Visit, topic: Option<&str>) -> Result<Option<Question>, Refusal> {
-    let Some(user) = visit.given("may").map(str::trim) else { return Ok(None) };
+fn parse_check(context: &RequestContext, topic: Option<&str>) -> Result<Option<AccessCheck>, PageError> {
+    let Some(user) = context.parameter("may").map(str::trim) else { return Ok(None) };
     let (resource, name) = match topic {
         Some(topic) => (ResourceType::Topic, topic),
-        None => match chosen(visit, "on", ResourceType::ALL)? {
+        None => match selected_option(context, "on", ResourceType::ALL)? {
             ResourceType::Cluster => (ResourceType::Cluster, CLUSTER_NAME),
-            resource => (resource, visit.text("named").trim()),
+            resource => (resource, context.text("named").trim()),
         },
     };
     if user.is_empty() || name.is_empty() {
-        return Err(Refusal::mistake("Enter a user and a resource name."));
+        return Err(PageError::invalid_input("Enter a user and a resource name."));
     }
-    let operation = chosen(visit, "do", AclOperation::ALL)?;
+    let operation = selected_option(context, "do", AclOperation::ALL)?;
     check_operation(operation, resource)?;
-    let address = visit.text("from").trim();
+    let address = context.text("from").trim();
     let parsed = (!address.is_empty()).then(|| address.parse()).transpose();
     let address = parsed.map_err(|_| {
-        Refusal::mistake(format!("From the address: {address} is not a valid IP address."))
+        PageError::invalid_input(format!("From the address: {address} is not a valid IP address."))
     })?;
-    Ok(Some(Question {
+    Ok(Some(AccessCheck {
         principal: principal(user),
         address,
         operation,
@@ -72,11 +72,11 @@ fn question(visit: &Visit, topic: Option<&str>) -> Result<Option<Question>, Refu
 }
 
 /// Renders the decision. `set` lists the authorizer settings that are set on the broker, if known.
-fn answer(question: &Question, decision: &Decision, set: Option<&[String]>) -> Markup {
+fn render_decision(check: &AccessCheck, decision: &Decision, set: Option<&[String]>) -> Markup {
     let may_be_set = |key: &str| set.is_none_or(|set| set.iter().any(|known| known == key));
-    let is_uncertain = decision.is_unguarded && may_be_set(ALLOW_WITHOUT_ACL);
-    let Question { principal, resource, name, .. } = question;
-    let deed = format!("{} on {} {name}", title(question.operation), resource.title());
+    let is_uncertain = decision.has_no_acls && may_be_set(ALLOW_WITHOUT_ACL);
+    let AccessCheck { principal, resource, name, .. } = check;
+    let attempt = format!("{} on {} {name}", operation_name(check.operation), resource.title());
     let (class, word, verb) = if decision.is_allowed {
         ("good", "Yes", "may")
     } else if is_uncertain {
@@ -91,9 +91,9 @@ fn answer(question: &Question, decision: &Decision, set: Option<&[String]>) -> M
     };
     html! {
         div.decision role="status" {
-            p { b class=(class) { (word) ":" } " " (visible(principal)) " " (verb) " " (visible(&deed)) "." }
+            p { b class=(class) { (word) ":" } " " (visible(principal)) " " (verb) " " (visible(&attempt)) "." }
             @if let Some(acl) = &decision.acl {
-                p { "This ACL decides: " (visible(&sentence(acl))) "." }
+                p { "This ACL decides: " (visible(&describe_acl(acl))) "." }
             } @else if is_uncertain {
                 p { "No ACL matches this resource, so the answer depends on " code { (ALLOW_WITHOUT_ACL) } ", " (hidden) "." }
             } @else { p { "No ACL allows it." } }

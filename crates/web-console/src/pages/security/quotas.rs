@@ -4,14 +4,14 @@ use maud::{Markup, html};
 use ottla_client::admin::{AclOperation, QuotaAlteration, QuotaEntity, QuotaFilter};
 use ottla_cluster_view::figures::{bytes, rate};
 use ottla_cluster_view::moves::throttle;
-use ottla_cluster_view::rights::Rights;
+use ottla_cluster_view::rights::AuthorizedOperations;
 use ottla_cluster_view::text::visible;
 
 use super::first_rows;
-use crate::parts::form::settle;
+use crate::parts::form::wait_until_visible;
 use crate::parts::table::table;
-use crate::refusal::Refusal;
-use crate::visit::{Answer, Visit};
+use crate::refusal::PageError;
+use crate::visit::{PageResult, RequestContext};
 
 pub(super) const SET: &str = "set-quota";
 pub(super) const REMOVE: &str = "remove-quota";
@@ -35,32 +35,32 @@ const DEFAULT: &str = "<default>";
 /// One limit of an entity.
 type Quota = (QuotaEntity, String, f64);
 
-pub(super) async fn show(visit: &Visit, rights: Rights) -> Result<Markup, Refusal> {
-    if !rights.offers(AclOperation::DescribeConfigs) {
+pub(super) async fn show(context: &RequestContext, authorized: AuthorizedOperations) -> Result<Markup, PageError> {
+    if !authorized.may_allow(AclOperation::DescribeConfigs) {
         return Ok(html! { p.soft { "Quotas need DescribeConfigs on the cluster." } });
     }
-    let mut quotas = read(visit).await?;
-    let has_none = quotas.is_empty();
-    quotas.retain(|(entity, ..)| visit.passes_filter(&words(entity)));
+    let mut quotas = read(context).await?;
+    let is_empty = quotas.is_empty();
+    quotas.retain(|(entity, ..)| context.passes_filter(&describe(entity)));
     let (shown, more) = first_rows(&quotas);
-    let may_alter = rights.offers(AclOperation::AlterConfigs);
+    let may_alter = authorized.may_allow(AclOperation::AlterConfigs);
     let head = html! {
         th { "For" } th { "Quota" } th.number { "Limit" } @if may_alter { th { span.unseen { "Action" } } }
     };
     let rows = html! {
         @for (entity, key, value) in shown {
             tr {
-                td.name { (visible(&words(entity))) }
+                td.name { (visible(&describe(entity))) }
                 td.name.mono { (visible(key)) }
                 td.number { (limit(key, *value)) }
-                @if may_alter { td { (visit.form(&visit.here(), REMOVE, removal(entity, key))) } }
+                @if may_alter { td { (context.form(&context.current_url(), REMOVE, removal_form(entity, key))) } }
             }
         }
     };
     let fields = html! {
-        @for (kind, label, _) in TYPES { (visit.field(label, &format!("for-{kind}"), "")) }
-        (visit.select("Quota", "quota", &KEYS.map(|key| (key, key))))
-        (visit.field("Limit", "limit", ""))
+        @for (kind, label, _) in TYPES { (context.field(label, &format!("for-{kind}"), "")) }
+        (context.select("Quota", "quota", &KEYS.map(|key| (key, key))))
+        (context.field("Limit", "limit", ""))
         button.primary { "Set the quota" }
         p.full.soft {
             "Enter a user, a client ID, both, or an IP address. " code { (DEFAULT) } " applies to each entity without a quota "
@@ -68,62 +68,62 @@ pub(super) async fn show(visit: &Visit, rights: Rights) -> Result<Markup, Refusa
         }
     };
     Ok(html! {
-        @if has_none { p.soft { "No quotas are set." } }
+        @if is_empty { p.soft { "No quotas are set." } }
         @else if shown.is_empty() { p.soft { "No quota matches the filter." } }
         @else { div.rows-with-buttons { (table("Quotas", head, rows)) } (more) }
-        @if may_alter { (visit.folded_form("New quota", SET, fields)) }
+        @if may_alter { (context.collapsed_form("New quota", SET, fields)) }
     })
 }
 
-pub(super) async fn set(visit: &Visit) -> Answer {
-    let named = |(kind, ..): (&str, &str, &str)| match visit.text(&format!("for-{kind}")).trim() {
+pub(super) async fn set(context: &RequestContext) -> PageResult {
+    let named = |(kind, ..): (&str, &str, &str)| match context.text(&format!("for-{kind}")).trim() {
         "" => None,
         name => Some((kind.to_owned(), (name != DEFAULT).then(|| name.to_owned()))),
     };
     let entity: QuotaEntity = TYPES.into_iter().filter_map(named).collect();
     if entity.is_empty() {
-        return Err(Refusal::mistake("A quota needs a user, a client id or an IP address."));
+        return Err(PageError::invalid_input("A quota needs a user, a client id or an IP address."));
     }
-    let key = visit.text("quota");
-    let typed = visit.text("limit").trim();
+    let key = context.text("quota");
+    let submitted = context.text("limit").trim();
     let value = if key.ends_with("byte_rate") {
-        throttle::rate(typed).map(|rate| rate as f64)
+        throttle::rate(submitted).map(|rate| rate as f64)
     } else {
-        typed.parse().ok().filter(|value: &f64| value.is_finite())
+        submitted.parse().ok().filter(|value: &f64| value.is_finite())
     };
     let value =
-        value.ok_or_else(|| Refusal::mistake(format!("Limit: {typed} is not a valid number.")))?;
-    alter(visit, entity, key, Some(value)).await
+        value.ok_or_else(|| PageError::invalid_input(format!("Limit: {submitted} is not a valid number.")))?;
+    alter(context, entity, key, Some(value)).await
 }
 
-pub(super) async fn remove(visit: &Visit) -> Answer {
+pub(super) async fn remove(context: &RequestContext) -> PageResult {
     let part = |part: &str| match part.split_once('=') {
         Some((kind, name)) => (kind.to_owned(), Some(name.to_owned())),
         None => (part.to_owned(), None),
     };
-    let entity = visit.asked.values("old.entity").map(part).collect();
-    alter(visit, entity, visit.text("old.quota"), None).await
+    let entity = context.request.values("old.entity").map(part).collect();
+    alter(context, entity, context.text("old.quota"), None).await
 }
 
-async fn alter(visit: &Visit, entity: QuotaEntity, key: &str, value: Option<f64>) -> Answer {
+async fn alter(context: &RequestContext, entity: QuotaEntity, key: &str, value: Option<f64>) -> PageResult {
     let alteration =
         QuotaAlteration { entity: entity.clone(), changes: vec![(key.to_owned(), value)] };
-    for (_, outcome) in visit.admin().alter_client_quotas(&[alteration], false).await? {
+    for (_, outcome) in context.admin().alter_client_quotas(&[alteration], false).await? {
         outcome?;
     }
-    let shows = |quotas: Vec<Quota>| {
+    let is_visible = |quotas: Vec<Quota>| {
         quotas.iter().find(|quota| quota.0 == entity && quota.1 == key).map(|quota| quota.2)
             == value
     };
-    settle(|| async { read(visit).await.is_ok_and(shows) }).await;
+    wait_until_visible(|| async { read(context).await.is_ok_and(is_visible) }).await;
     let (result, option, config) = match value {
         Some(value) => (
-            format!("Set {key} of {} to {}.", words(&entity), limit(key, value)),
+            format!("Set {key} of {} to {}.", describe(&entity), limit(key, value)),
             "--add-config",
             format!("{key}={value}"),
         ),
         None => {
-            (format!("Removed {key} of {}.", words(&entity)), "--delete-config", key.to_owned())
+            (format!("Removed {key} of {}.", describe(&entity)), "--delete-config", key.to_owned())
         }
     };
     let mut arguments = vec!["--alter", option, &config];
@@ -135,13 +135,13 @@ async fn alter(visit: &Visit, entity: QuotaEntity, key: &str, value: Option<f64>
             None => arguments.push("--entity-default"),
         }
     }
-    visit.done(&visit.here(), result, Some(visit.command("configs", &arguments)))
+    context.redirect_with_notice(&context.current_url(), result, Some(context.command("configs", &arguments)))
 }
 
 /// Fetches all quotas, sorted by entity. An entity's components are in the order of [`TYPES`].
-async fn read(visit: &Visit) -> Result<Vec<Quota>, Refusal> {
+async fn read(context: &RequestContext) -> Result<Vec<Quota>, PageError> {
     let mut quotas = Vec::new();
-    for mut found in visit.admin().describe_client_quotas(&QuotaFilter::default()).await? {
+    for mut found in context.admin().describe_client_quotas(&QuotaFilter::default()).await? {
         found.entity.sort_by_key(|(kind, _)| TYPES.iter().position(|(known, ..)| known == kind));
         quotas.extend(
             found.values.into_iter().map(|(key, value)| (found.entity.clone(), key, value)),
@@ -151,18 +151,18 @@ async fn read(visit: &Visit) -> Result<Vec<Quota>, Refusal> {
     Ok(quotas)
 }
 
-fn removal(entity: &QuotaEntity, key: &str) -> Markup {
+fn removal_form(entity: &QuotaEntity, key: &str) -> Markup {
     html! {
         @for (kind, name) in entity {
             input type="hidden" name="old.entity" value={ (kind) @if let Some(name) = name { "=" (name) } };
         }
         input type="hidden" name="old.quota" value=(key);
-        button aria-label={ "Remove " (visible(key)) " of " (visible(&words(entity))) } { "Remove" }
+        button aria-label={ "Remove " (visible(key)) " of " (visible(&describe(entity))) } { "Remove" }
     }
 }
 
 /// Describes an entity: `user bob, client-id <default>`.
-fn words(entity: &QuotaEntity) -> String {
+fn describe(entity: &QuotaEntity) -> String {
     let parts =
         entity.iter().map(|(kind, name)| format!("{kind} {}", name.as_deref().unwrap_or(DEFAULT)));
     parts.collect::<Vec<_>>().join(", ")

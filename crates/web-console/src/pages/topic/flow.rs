@@ -7,37 +7,37 @@ use futures_util::future::join;
 use maud::{Markup, html};
 use ottla_client::admin::AclOperation;
 use ottla_client::{ConsumerRecord, Error};
-use ottla_cluster_view::figures::{count, counted, duration};
+use ottla_cluster_view::figures::{count, pluralize, duration};
 use ottla_cluster_view::flow::{
     DerivedRecords, Evidence, Flow, Neighbor, NeighborKind, RecordStatus,
 };
-use ottla_cluster_view::services::sql::{self, PassedOver};
+use ottla_cluster_view::services::sql::{self, SkippedRecord};
 use ottla_cluster_view::text::visible;
-use ottla_cluster_view::timeouts::within;
-use ottla_cluster_view::topics::led_partitions;
+use ottla_cluster_view::timeouts::with_timeout;
+use ottla_cluster_view::topics::online_partitions;
 
 use super::Topic;
-use crate::parts::layout::later;
+use crate::parts::layout::deferred_fragment;
 use crate::parts::services::{state, topic_links};
 use crate::parts::values::{exact_time, link, time};
-use crate::visit::{Answer, Visit};
+use crate::visit::{PageResult, RequestContext};
 
 /// Maximum number of writers or readers listed, and of producers listed.
 const NEIGHBORS_MAX: usize = 100;
 const PRODUCERS_MAX: usize = 5;
 
-pub(super) async fn show(visit: &Visit, topic: &Topic) -> Answer {
-    let picture = visit.in_time(picture(visit, topic)).await;
-    topic.page(visit, later(visit, "flow", "groups, queries and connectors", picture.map(Ok)))
+pub(super) async fn show(context: &RequestContext, topic: &Topic) -> PageResult {
+    let rendered = context.with_deadline(diagram(context, topic)).await;
+    topic.page(context, deferred_fragment(context, "flow", "groups, queries and connectors", rendered.map(Ok)))
 }
 
 /// Renders a record's path through the groups, queries and connectors that read its topic, followed
 /// by its derived records. The caller adds the heading.
-pub(super) async fn way(visit: &Visit, topic: &Topic, record: &ConsumerRecord) -> Markup {
-    let mut flow = flow(visit, topic).await;
-    let (passed, derived) =
-        join(passed_over(visit, &flow), flow.derived(visit.admin(), record)).await;
-    let passed = passed.unwrap_or_else(|error| {
+pub(super) async fn record_path(context: &RequestContext, topic: &Topic, record: &ConsumerRecord) -> Markup {
+    let mut flow = flow(context, topic).await;
+    let (skipped, derived) =
+        join(skipped_records(context, &flow), flow.derived(context.admin(), record)).await;
+    let skipped = skipped.unwrap_or_else(|error| {
         flow.gaps.push(format!(
             "A query may have skipped this record, but the processing log cannot be read: \
              {error}."
@@ -48,15 +48,15 @@ pub(super) async fn way(visit: &Visit, topic: &Topic, record: &ConsumerRecord) -
     let mut steps: Vec<_> = flow
         .readers
         .iter()
-        .map(|one| (one, one.fate(&partition, record.offset, &passed)))
+        .map(|item| (item, item.record_status(&partition, record.offset, &skipped)))
         .collect();
-    steps.sort_by_key(|(_, fate)| {
-        !matches!(fate, RecordStatus::Failed { .. } | RecordStatus::PassedOver { .. })
+    steps.sort_by_key(|(_, status)| {
+        !matches!(status, RecordStatus::Failed { .. } | RecordStatus::Skipped { .. })
     });
-    if !visit.config().masks.of(&topic.name).is_empty() {
-        for (_, fate) in &mut steps {
+    if !context.config().masks.for_topic(&topic.name).is_empty() {
+        for (_, status) in &mut steps {
             if let RecordStatus::Failed { cause: reason, .. }
-            | RecordStatus::PassedOver { reason } = fate
+            | RecordStatus::Skipped { reason } = status
             {
                 "the reason is hidden because it may quote masked fields".clone_into(reason);
             }
@@ -66,28 +66,28 @@ pub(super) async fn way(visit: &Visit, topic: &Topic, record: &ConsumerRecord) -
     html! {
         ol.way {
             li { "Written" @if timestamp_ms >= 0 { small { "with timestamp " (exact_time(timestamp_ms)) } } }
-            @for (reader, fate) in steps.iter().take(NEIGHBORS_MAX) { (step(visit, reader, fate)) }
+            @for (reader, status) in steps.iter().take(NEIGHBORS_MAX) { (step(context, reader, status)) }
         }
         @if steps.is_empty() { p.soft { "No group, query or connector that you may see reads this topic." } }
         (rest(steps.len()))
         (gaps(&flow))
-        (derived_records(visit, &derived))
+        (derived_records(context, &derived))
     }
 }
 
-async fn passed_over(visit: &Visit, flow: &Flow) -> Result<Vec<PassedOver>, Error> {
+async fn skipped_records(context: &RequestContext, flow: &Flow) -> Result<Vec<SkippedRecord>, Error> {
     if flow.readers.iter().all(|reader| reader.kind != NeighborKind::Query) {
         return Ok(Vec::new());
     }
-    Ok(sql::passed_over(visit.admin(), visit.client(), &flow.catalog).await?.unwrap_or_default())
+    Ok(sql::skipped_records(context.admin(), context.client(), &flow.catalog).await?.unwrap_or_default())
 }
 
-fn derived_records(visit: &Visit, DerivedRecords { found, remarks }: &DerivedRecords) -> Markup {
+fn derived_records(context: &RequestContext, DerivedRecords { found, notes: remarks }: &DerivedRecords) -> Markup {
     html! {
         @if found.len() + remarks.len() > 0 { h3 { "Derived records" } }
         @for one in found {
             p {
-                a href=(visit.to().record(&one.topic, one.partition, one.offset)) {
+                a href=(context.urls().record(&one.topic, one.partition, one.offset)) {
                     (visible(&one.topic)) " " (one.partition) ", offset " (count(one.offset))
                 }
                 " " span.soft {
@@ -102,12 +102,12 @@ fn derived_records(visit: &Visit, DerivedRecords { found, remarks }: &DerivedRec
     }
 }
 
-async fn flow(visit: &Visit, topic: &Topic) -> Flow {
-    Flow::ask(visit.admin(), &visit.services().await, &topic.name).await
+async fn flow(context: &RequestContext, topic: &Topic) -> Flow {
+    Flow::fetch(context.admin(), &context.services().await, &topic.name).await
 }
 
-async fn picture(visit: &Visit, topic: &Topic) -> Markup {
-    let (flow, producers) = join(flow(visit, topic), producers(visit, topic)).await;
+async fn diagram(context: &RequestContext, topic: &Topic) -> Markup {
+    let (flow, producers) = join(flow(context, topic), producers(context, topic)).await;
     html! {
         div.flow {
             section {
@@ -115,9 +115,9 @@ async fn picture(visit: &Visit, topic: &Topic) -> Markup {
                 ul {
                     @for writer in flow.writers.iter().take(NEIGHBORS_MAX) {
                         li {
-                            (name(visit, writer)) " " (state(&writer.state))
+                            (name(context, writer)) " " (state(&writer.state))
                             @if !writer.inputs.is_empty() {
-                                small { "from " (topic_links(visit, &writer.inputs, "flow")) }
+                                small { "from " (topic_links(context, &writer.inputs, "flow")) }
                             }
                         }
                     }
@@ -129,7 +129,7 @@ async fn picture(visit: &Visit, topic: &Topic) -> Markup {
             section {
                 h2 { "Readers" }
                 ul {
-                    @for one in flow.readers.iter().take(NEIGHBORS_MAX) { (reader(visit, one)) }
+                    @for one in flow.readers.iter().take(NEIGHBORS_MAX) { (reader(context, one)) }
                     @if flow.readers.is_empty() { li.soft { "No group, query or connector that you may see." } }
                 }
                 (rest(flow.readers.len()))
@@ -140,30 +140,30 @@ async fn picture(visit: &Visit, topic: &Topic) -> Markup {
 }
 
 /// Renders the producers known to the partition leaders, most recently active first.
-async fn producers(visit: &Visit, topic: &Topic) -> Markup {
-    if !topic.rights.offers(AclOperation::Read) {
+async fn producers(context: &RequestContext, topic: &Topic) -> Markup {
+    if !topic.authorized.may_allow(AclOperation::Read) {
         return html! { span.soft { "Producers are shown to users with Read on the topic." } };
     }
-    let partitions: Vec<_> = led_partitions(&topic.metadata).collect();
-    let told = match within(
+    let partitions: Vec<_> = online_partitions(&topic.metadata).collect();
+    let described = match with_timeout(
         "DescribeProducers",
-        visit.admin().describe_producers(&partitions, None),
+        context.admin().describe_producers(&partitions, None),
     )
     .await
     {
-        Ok(told) => told,
+        Ok(described) => described,
         Err(error) => {
             return html! { span.soft { "Cannot list producers: " (visible(&error.to_string())) } };
         }
     };
-    let all = told.into_iter().filter_map(|(_, producers)| producers.ok()).flatten();
+    let all = described.into_iter().filter_map(|(_, producers)| producers.ok()).flatten();
     let mut producers: Vec<_> =
-        all.map(|one| (one.producer_id, Reverse(one.last_timestamp))).collect();
+        all.map(|item| (item.producer_id, Reverse(item.last_timestamp))).collect();
     producers.sort_unstable();
     producers.dedup_by_key(|(id, _)| *id);
     producers.sort_by_key(|(_, last_ms)| *last_ms);
     html! {
-        (counted(producers.len(), "idempotent producer"))
+        (pluralize(producers.len(), "idempotent producer"))
         @for (id, Reverse(last_ms)) in producers.iter().take(PRODUCERS_MAX) {
             small { "id " (id) @if *last_ms >= 0 { ", last record at " (time(*last_ms)) } }
         }
@@ -171,29 +171,29 @@ async fn producers(visit: &Visit, topic: &Topic) -> Markup {
     }
 }
 
-fn reader(visit: &Visit, reader: &Neighbor) -> Markup {
+fn reader(context: &RequestContext, reader: &Neighbor) -> Markup {
     html! {
         li {
-            (name(visit, reader)) " " (state(&reader.state))
+            (name(context, reader)) " " (state(&reader.state))
             @if let Some(lag) = reader.lag() { small { "lag " (count(lag)) } }
-            @if !reader.outputs.is_empty() { small { "to " (topic_links(visit, &reader.outputs, "flow")) } }
+            @if !reader.outputs.is_empty() { small { "to " (topic_links(context, &reader.outputs, "flow")) } }
         }
     }
 }
 
-fn step(visit: &Visit, reader: &Neighbor, fate: &RecordStatus) -> Markup {
-    let (class, told) = match fate {
+fn step(context: &RequestContext, reader: &Neighbor, status: &RecordStatus) -> Markup {
+    let (class, message) = match status {
         RecordStatus::Read { committed_at_ms } => (
             "read",
             html! { "has read it" @if let Some(at_ms) = committed_at_ms { "; last commit at " (time(*at_ms)) } },
         ),
-        RecordStatus::Waits { before: 0, .. } => {
+        RecordStatus::Pending { before: 0, .. } => {
             ("waits", html! { "it is the next record after the last commit" })
         }
-        RecordStatus::Waits { before, in_ms } => (
+        RecordStatus::Pending { before, eta_ms: in_ms } => (
             "waits",
             html! {
-                (counted(*before, "record")) " before it"
+                (pluralize(*before, "record")) " before it"
                 @if let Some(in_ms) = in_ms { ", in about " (duration(*in_ms)) }
             },
         ),
@@ -203,26 +203,26 @@ fn step(visit: &Visit, reader: &Neighbor, fate: &RecordStatus) -> Markup {
         RecordStatus::Failed { cause, .. } => {
             ("failed", html! { "failed on a batch that contains it: " (visible(cause)) })
         }
-        RecordStatus::PassedOver { reason } => {
+        RecordStatus::Skipped { reason } => {
             ("failed", html! { "skipped it: " (visible(reason)) })
         }
         RecordStatus::Unknown => ("waits", html! { "has committed no offset in this partition" }),
     };
     html! {
         li class=(class) {
-            (name(visit, reader)) @if reader.has_failed { " " (state(&reader.state)) }
-            small { (told) }
+            (name(context, reader)) @if reader.has_failed { " " (state(&reader.state)) }
+            small { (message) }
         }
     }
 }
 
-fn name(visit: &Visit, neighbour: &Neighbor) -> Markup {
-    let (kind, address) = match neighbour.kind {
-        NeighborKind::Group => ("Group ", visit.to().group(&neighbour.name)),
-        NeighborKind::Query => ("Query ", visit.to().query(&neighbour.name)),
-        NeighborKind::Connector => ("Connector ", visit.to().connector(&neighbour.name)),
+fn name(context: &RequestContext, neighbor: &Neighbor) -> Markup {
+    let (kind, address) = match neighbor.kind {
+        NeighborKind::Group => ("Group ", context.urls().group(&neighbor.name)),
+        NeighborKind::Query => ("Query ", context.urls().query(&neighbor.name)),
+        NeighborKind::Connector => ("Connector ", context.urls().connector(&neighbor.name)),
     };
-    html! { (kind) (link(&address, &neighbour.name)) }
+    html! { (kind) (link(&address, &neighbor.name)) }
 }
 
 fn rest(all: usize) -> Markup {

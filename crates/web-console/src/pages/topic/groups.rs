@@ -2,8 +2,8 @@
 
 use super::Topic;
 use crate::pages::groups::list;
-use crate::visit::{Answer, Visit};
+use crate::visit::{PageResult, RequestContext};
 
-pub(super) async fn show(visit: &Visit, topic: &Topic) -> Answer {
-    topic.page(visit, list(visit, Some(&*topic.name)).await)
+pub(super) async fn show(context: &RequestContext, topic: &Topic) -> PageResult {
+    topic.page(context, list(context, Some(&*topic.name)).await)
 }

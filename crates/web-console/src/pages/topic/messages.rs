@@ -24,34 +24,34 @@ mod timeline;
 use futures_util::FutureExt as _;
 
 use super::Topic;
-use crate::parts::address::Address;
-use crate::refusal::Refusal;
-use crate::visit::{Answer, Visit};
+use crate::parts::address::PageUrl;
+use crate::refusal::PageError;
+use crate::visit::{PageResult, RequestContext};
 
-pub(super) async fn show(visit: &Visit, topic: &Topic, page: &str) -> Answer {
+pub(super) async fn show(context: &RequestContext, topic: &Topic, page: &str) -> PageResult {
     let shown = match page {
-        "" => list::show(visit, topic).boxed(),
-        "events" => events::show(visit, topic).boxed(),
-        "record" => record::show(visit, topic).boxed(),
-        "export" => export::show(visit, topic).boxed(),
-        "delete" => delete::show(visit, topic).boxed(),
-        _ => return Err(Refusal::not_found("A topic has no such page.")),
+        "" => list::show(context, topic).boxed(),
+        "events" => events::show(context, topic).boxed(),
+        "record" => record::show(context, topic).boxed(),
+        "export" => export::show(context, topic).boxed(),
+        "delete" => delete::show(context, topic).boxed(),
+        _ => return Err(PageError::not_found("A topic has no such page.")),
     };
     // A stream holds the permit only until it starts, because streams have their own limit.
-    let _permit = visit.console.record_pages.acquire().await;
+    let _permit = context.console.record_pages.acquire().await;
     shown.await
 }
 
-pub(super) async fn change(visit: &Visit, topic: &Topic, page: &str) -> Answer {
-    match (page, visit.action()) {
-        ("", produce::PRODUCE) => produce::send(visit, topic).boxed().await,
-        ("record", produce::REPEAT) => produce::repeat(visit, topic).boxed().await,
-        ("delete", delete::DELETE) => delete::change(visit, topic).boxed().await,
-        _ => Err(Refusal::no_action()),
+pub(super) async fn submit(context: &RequestContext, topic: &Topic, page: &str) -> PageResult {
+    match (page, context.action()) {
+        ("", produce::PRODUCE) => produce::send(context, topic).boxed().await,
+        ("record", produce::REPEAT) => produce::repeat(context, topic).boxed().await,
+        ("delete", delete::DELETE) => delete::submit(context, topic).boxed().await,
+        _ => Err(PageError::unknown_action()),
     }
 }
 
 /// Returns the URL of a subpage.
-fn step(visit: &Visit, topic: &Topic, step: &str) -> Address {
-    visit.to().page(&["topics", &topic.name, step])
+fn subpage_url(context: &RequestContext, topic: &Topic, segment: &str) -> PageUrl {
+    context.urls().page(&["topics", &topic.name, segment])
 }

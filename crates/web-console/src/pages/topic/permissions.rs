@@ -3,26 +3,26 @@
 
 use maud::{Markup, html};
 use ottla_client::admin::{AclFilter, AclOperation, ResourceType};
-use ottla_cluster_view::permissions::{applying_to, title};
-use ottla_cluster_view::rights::Rights;
+use ottla_cluster_view::permissions::{matching_filter, operation_name};
+use ottla_cluster_view::rights::AuthorizedOperations;
 
 use super::Topic;
 use crate::pages::security::{acls, question};
-use crate::parts::layout::later;
-use crate::refusal::Refusal;
-use crate::visit::{Answer, Visit};
+use crate::parts::layout::deferred_fragment;
+use crate::refusal::PageError;
+use crate::visit::{PageResult, RequestContext};
 
-pub(super) async fn show(visit: &Visit, topic: &Topic) -> Answer {
-    let rights = Rights::on_cluster(visit.admin()).await?;
-    let entries = if rights.offers(AclOperation::Describe) {
-        entries(visit, &topic.name, rights).await?
+pub(super) async fn show(context: &RequestContext, topic: &Topic) -> PageResult {
+    let authorized = AuthorizedOperations::for_cluster(context.admin()).await?;
+    let entries = if authorized.may_allow(AclOperation::Describe) {
+        entries(context, &topic.name, authorized).await?
     } else {
         html! { p.soft { "The ACLs need Describe on the cluster." } }
     };
     let operations = ResourceType::Topic.operations().iter().copied();
-    let own: Vec<String> = operations.filter(|one| topic.rights.grants(*one)).map(title).collect();
+    let own: Vec<String> = operations.filter(|item| topic.authorized.allows(*item)).map(operation_name).collect();
     topic.page(
-        visit,
+        context,
         html! {
             @if !own.is_empty() { p { "You may: " (own.join(", ")) "." } }
             (entries)
@@ -30,27 +30,27 @@ pub(super) async fn show(visit: &Visit, topic: &Topic) -> Answer {
     )
 }
 
-pub(super) async fn change(visit: &Visit, topic: &Topic) -> Answer {
-    acls::change(visit, Some(&topic.name)).await
+pub(super) async fn submit(context: &RequestContext, topic: &Topic) -> PageResult {
+    acls::submit(context, Some(&topic.name)).await
 }
 
-async fn entries(visit: &Visit, name: &str, rights: Rights) -> Result<Markup, Refusal> {
-    let applying = applying_to(ResourceType::Topic, name);
+async fn entries(context: &RequestContext, name: &str, authorized: AuthorizedOperations) -> Result<Markup, PageError> {
+    let applying = matching_filter(ResourceType::Topic, name);
     // A permission check can also be decided by a cluster ACL.
-    let needed = if visit.given("may").is_some() { AclFilter::ANY } else { applying.clone() };
-    let Some(mut found) = acls::read(visit, &needed).await? else {
+    let needed = if context.parameter("may").is_some() { AclFilter::ANY } else { applying.clone() };
+    let Some(mut found) = acls::read(context, &needed).await? else {
         return Ok(html! {
             p.empty {
                 "The brokers have no authorizer: any client can do anything with this topic. "
-                a href=(visit.to().page(&["security"])) { "How to secure this cluster" }
+                a href=(context.urls().page(&["security"])) { "How to secure this cluster" }
             }
         });
     };
-    let question = visit.in_time(question::show(visit, &found, Some(name))).await;
+    let question = context.with_deadline(question::show(context, &found, Some(name))).await;
     found.retain(|acl| applying.matches(acl));
     Ok(html! {
         h2 { "ACLs" }
-        (acls::show(visit, found, Some(name), rights))
-        (later(visit, "question", "the brokers' settings", question))
+        (acls::show(context, found, Some(name), authorized))
+        (deferred_fragment(context, "question", "the brokers' settings", question))
     })
 }

@@ -9,25 +9,25 @@ use ottla_cluster_view::text::visible;
 use super::Topic;
 use crate::pages::schemas;
 use crate::parts::values::link;
-use crate::refusal::Refusal;
-use crate::visit::{Answer, Visit};
+use crate::refusal::PageError;
+use crate::visit::{PageResult, RequestContext};
 
 /// Maximum number of subjects shown in full, and of additional subjects listed by name.
 const TEXTS_MAX: usize = 10;
 const NAMES_MAX: usize = 200;
 
-pub(super) async fn show(visit: &Visit, topic: &Topic) -> Answer {
-    let service = &visit.service(ServiceKind::Registry).await?;
+pub(super) async fn show(context: &RequestContext, topic: &Topic) -> PageResult {
+    let service = &context.service(ServiceKind::Registry).await?;
     let all = registry::subjects(service).await?;
     let subjects = naming::subjects_of(service, &topic.name, &all).await;
     let (shown, named) = subjects.split_at(subjects.len().min(TEXTS_MAX));
-    let mut asking = Vec::new();
+    let mut requests = Vec::new();
     for subject in shown {
-        asking.push(latest(visit, service, subject));
+        requests.push(latest(context, service, subject));
     }
-    let parts = try_join_all(asking).await?;
-    let new = visit.to().page(&["schemas"]).with("new", format!("{}-value", topic.name));
-    topic.page(visit, html! {
+    let parts = try_join_all(requests).await?;
+    let new = context.urls().page(&["schemas"]).with("new", format!("{}-value", topic.name));
+    topic.page(context, html! {
         @if subjects.is_empty() {
             p.empty {
                 "The registry has no subject for this topic. Producers register their own \
@@ -36,21 +36,21 @@ pub(super) async fn show(visit: &Visit, topic: &Topic) -> Answer {
             }
         }
         @for part in parts { (part) }
-        @for subject in named.iter().take(NAMES_MAX) { p { (link(&visit.to().subject(subject), subject)) } }
+        @for subject in named.iter().take(NAMES_MAX) { p { (link(&context.urls().subject(subject), subject)) } }
         @if named.len() > NAMES_MAX { p.soft { "The Schemas page lists " (named.len() - NAMES_MAX) " more." } }
     })
 }
 
-async fn latest(visit: &Visit, service: &Service, subject: &str) -> Result<Markup, Refusal> {
+async fn latest(context: &RequestContext, service: &Service, subject: &str) -> Result<Markup, PageError> {
     let (version, level) =
         try_join(registry::version(service, subject, None), registry::level(service, subject))
             .await?;
     Ok(html! {
-        h2 { (link(&visit.to().subject(subject), subject)) }
+        h2 { (link(&context.urls().subject(subject), subject)) }
         p.facts {
             span { (visible(&version.schema.kind)) } span { "version " b { (version.number) } }
             span { "id " (version.id) } span { "compatibility " (visible(&level.name)) }
         }
-        (schemas::text(visit, &version))
+        (schemas::text(context, &version))
     })
 }

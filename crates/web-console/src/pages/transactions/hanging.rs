@@ -5,49 +5,49 @@ use maud::{Markup, html};
 use ottla_client::admin::AclOperation;
 use ottla_client::cluster::Topics;
 use ottla_client::{Error, TopicPartition};
-use ottla_cluster_view::figures::{count, counted};
-use ottla_cluster_view::rights::Rights;
-use ottla_cluster_view::timeouts::within;
-use ottla_cluster_view::topics::led_partitions;
-use ottla_cluster_view::transactions::{Part, QuietTransaction, quiet};
+use ottla_cluster_view::figures::{count, pluralize};
+use ottla_cluster_view::rights::AuthorizedOperations;
+use ottla_cluster_view::timeouts::with_timeout;
+use ottla_cluster_view::topics::online_partitions;
+use ottla_cluster_view::transactions::{PartitionTransaction, IdleTransaction, find_idle};
 
-use crate::parts::form::settle;
+use crate::parts::form::wait_until_visible;
 use crate::parts::table::table;
 use crate::parts::values::{link, time};
-use crate::refusal::Refusal;
-use crate::visit::{Answer, Visit};
+use crate::refusal::PageError;
+use crate::visit::{PageResult, RequestContext};
 
 pub(super) const ABORT: &str = "abort-hanging";
 
 /// Maximum number of transactions listed. The rest appear as these are aborted.
 const LISTED_MAX: usize = 100;
 
-pub(super) async fn list(visit: &Visit) -> Result<Markup, Refusal> {
-    let image = visit.admin().cluster().refresh(Topics::All).await?;
-    let partitions = image.topics.values().flat_map(led_partitions).collect();
-    let mut found = quiet(visit.admin(), partitions).await?;
-    found.transactions.retain(|one| one.coordinated.is_none());
+pub(super) async fn list(context: &RequestContext) -> Result<Markup, PageError> {
+    let image = context.admin().cluster().refresh(Topics::All).await?;
+    let partitions = image.topics.values().flat_map(online_partitions).collect();
+    let mut found = find_idle(context.admin(), partitions).await?;
+    found.transactions.retain(|item| item.coordinator_view.is_none());
     let hanging = found.transactions;
     let head = html! {
         th { "Partition" } th.number { "From offset" } th.number { "Held back" } th.wide { "Last record" }
         th.number.wide { "Producer id" }
     };
-    let rows = html! { @for one in hanging.iter().take(LISTED_MAX) { (row(visit, one)) } };
+    let rows = html! { @for item in hanging.iter().take(LISTED_MAX) { (row(context, item)) } };
     Ok(html! {
         @if !hanging.is_empty() { (table("Hanging transactions", head, rows)) }
         @if hanging.len() > LISTED_MAX { p.soft { "And " (count(hanging.len() - LISTED_MAX)) " more." } }
-        @if let Some(gap) = found.gap { (unsure(gap)) }
+        @if let Some(gap) = found.gap { (incomplete_check_error(gap)) }
         @else if hanging.is_empty() { p.empty { "No hanging transactions in the partitions whose leaders responded." } }
     })
 }
 
-pub(super) async fn preview(visit: &Visit) -> Result<Markup, Refusal> {
-    let Some(QuietTransaction { part, end_offset, .. }) = named(visit).await? else {
+pub(super) async fn preview(context: &RequestContext) -> Result<Markup, PageError> {
+    let Some(IdleTransaction { transaction: part, end_offset, .. }) = find_hanging(context).await? else {
         return Ok(html! { p.empty { "No transaction is hanging at this offset." } });
     };
-    let Part { partition: key, producer, start_offset } = &part;
-    let may_abort = Rights::on_cluster(visit.admin()).await?.offers(AclOperation::Alter);
-    let first = visit.to().record(&key.topic, key.partition, *start_offset);
+    let PartitionTransaction { partition: key, producer, start_offset } = &part;
+    let may_abort = AuthorizedOperations::for_cluster(context.admin()).await?.may_allow(AclOperation::Alter);
+    let first = context.urls().record(&key.topic, key.partition, *start_offset);
     let abort = html! {
         p.full {
             "This discards what the transaction has written to " (key.to_string()) " and unblocks consumers. "
@@ -58,65 +58,65 @@ pub(super) async fn preview(visit: &Visit) -> Result<Markup, Refusal> {
     };
     Ok(html! {
         dl.spaced {
-            dt { "Partition" } dd { (link(&visit.to().topic(&key.topic), &key.to_string())) }
+            dt { "Partition" } dd { (link(&context.urls().topic(&key.topic), &key.to_string())) }
             dt { "From offset" } dd { (link(&first, &count(*start_offset))) }
-            dt { "Held back" } dd { (counted(end_offset - start_offset, "record")) }
+            dt { "Held back" } dd { (pluralize(end_offset - start_offset, "record")) }
             dt { "Last record" } dd { (time(producer.last_timestamp)) }
             dt { "Producer id" } dd { (producer.producer_id) }
         }
-        @if may_abort { (visit.folded_form("Abort", ABORT, abort)) }
+        @if may_abort { (context.collapsed_form("Abort", ABORT, abort)) }
         @else { p.soft { "Aborting it needs Alter on the cluster." } }
     })
 }
 
-pub(super) async fn abort(visit: &Visit) -> Answer {
+pub(super) async fn abort(context: &RequestContext) -> PageResult {
     let ended =
-        || Refusal::mistake("Nothing was aborted: no transaction is hanging at this offset.");
-    let part = named(visit).await?.ok_or_else(ended)?.part;
-    within("WriteTxnMarkers", visit.admin().abort_transaction(&part.to_abort())).await?;
-    settle(|| async { matches!(named(visit).await, Ok(None)) }).await;
+        || PageError::invalid_input("Nothing was aborted: no transaction is hanging at this offset.");
+    let part = find_hanging(context).await?.ok_or_else(ended)?.transaction;
+    with_timeout("WriteTxnMarkers", context.admin().abort_transaction(&part.to_abort())).await?;
+    wait_until_visible(|| async { matches!(find_hanging(context).await, Ok(None)) }).await;
     let key = &part.partition;
     let index = key.partition.to_string();
     let offset = part.start_offset.to_string();
     let arguments: [&str; 7] =
         ["abort", "--topic", &key.topic, "--partition", &index, "--start-offset", &offset];
     let result = format!("Aborted the transaction that hung in {key} from offset {offset}.");
-    let command = visit.command("transactions", &arguments);
-    visit.done(&visit.to().page(&["transactions"]), result, Some(command))
+    let command = context.command("transactions", &arguments);
+    context.redirect_with_notice(&context.urls().page(&["transactions"]), result, Some(command))
 }
 
 /// Returns the transaction that the URL identifies, if it is still hanging.
-async fn named(visit: &Visit) -> Result<Option<QuietTransaction>, Refusal> {
-    let index = visit.number::<i32>("partition", "Partition")?;
-    let Some((index, offset)) = index.zip(visit.number::<i64>("offset", "Offset")?) else {
+async fn find_hanging(context: &RequestContext) -> Result<Option<IdleTransaction>, PageError> {
+    let index = context.number::<i32>("partition", "Partition")?;
+    let Some((index, offset)) = index.zip(context.number::<i64>("offset", "Offset")?) else {
         return Ok(None);
     };
     // The search also needs the metadata of `__transaction_state`.
-    visit.admin().cluster().refresh(Topics::All).await?;
-    let found = quiet(visit.admin(), vec![TopicPartition::new(visit.text("topic"), index)]).await?;
+    context.admin().cluster().refresh(Topics::All).await?;
+    let found = find_idle(context.admin(), vec![TopicPartition::new(context.text("topic"), index)]).await?;
     let is_named =
-        |one: &QuietTransaction| one.coordinated.is_none() && one.part.start_offset == offset;
+        |item: &IdleTransaction| item.coordinator_view.is_none() && item.transaction.start_offset == offset;
     let hanging = found.transactions.into_iter().find(is_named);
-    found.gap.map_or(Ok(hanging), |gap| Err(unsure(gap)))
+    found.gap.map_or(Ok(hanging), |gap| Err(incomplete_check_error(gap)))
 }
 
-fn row(visit: &Visit, one: &QuietTransaction) -> Markup {
-    let Part { partition: key, producer, start_offset } = &one.part;
-    let page = visit.to().page(&["transactions"]).with("topic", &key.topic);
+fn row(context: &RequestContext, item: &IdleTransaction) -> Markup {
+    let PartitionTransaction { partition: key, producer, start_offset } = &item.transaction;
+    let page = context.urls().page(&["transactions"]).with("topic", &key.topic);
     let page = page.with("partition", key.partition).with("offset", start_offset);
     html! {
         tr {
             td.name { (link(&page, &key.to_string())) }
             td.number { (count(*start_offset)) }
-            td.number { (count(one.end_offset - start_offset)) }
+            td.number { (count(item.end_offset - start_offset)) }
             td.wide { (time(producer.last_timestamp)) }
             td.number.wide { (producer.producer_id) }
         }
     }
 }
 
-fn unsure(gap: Error) -> Refusal {
-    Refusal::from(gap).hint(
+fn incomplete_check_error(gap: Error) -> PageError {
+    PageError::from(gap).hint(
         "Detecting a hanging transaction requires Read on its topic, Describe on all \
          transactional ids, and a response from every coordinator.",
     )

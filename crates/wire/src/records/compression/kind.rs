@@ -104,13 +104,17 @@ impl Compression {
     pub const NONE: Compression = Compression { kind: CompressionType::None, level: 0 };
 
     /// Selects a codec at its default level.
-    pub const fn of(kind: CompressionType) -> Self {
+    pub const fn new(kind: CompressionType) -> Self {
         let level = match kind.levels() {
             Some(levels) => levels.default,
             None => 0,
         };
         Compression { kind, level }
     }
+
+/// The former name of [`Self::new`].
+#[deprecated(note = "use `new`")]
+pub const fn of(kind: CompressionType) -> Self { Self::new(kind) }
 
     /// Selects a codec and level. Returns `None` if the level is not valid for the codec.
     pub fn with_level(kind: CompressionType, level: i32) -> Option<Self> {

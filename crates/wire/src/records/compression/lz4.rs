@@ -47,7 +47,7 @@ pub(super) fn compress_blocks(
     level: i32,
     out: &mut Vec<u8>,
 ) -> Result<(), CompressionError> {
-    let mut blocks = BlockCompressor::of_level(level);
+    let mut blocks = BlockCompressor::for_level(level);
     for block in input.chunks(BLOCK_BYTES) {
         let length_at = out.len();
         let block_at = length_at + 4;
@@ -72,7 +72,7 @@ enum BlockCompressor {
 }
 
 impl BlockCompressor {
-    fn of_level(level: i32) -> Self {
+    fn for_level(level: i32) -> Self {
         match level {
             FAST_LEVEL => BlockCompressor::Fast(CompressTable::large()),
             _ => BlockCompressor::High(level),
@@ -126,9 +126,9 @@ impl<I: Buf + Clone> Read for Decoder<I> {
 /// Returns the length of the first frame. This looks for the end mark itself, because the library
 /// treats a truncated frame as complete.
 fn frame_length(input: &[u8]) -> io::Result<usize> {
-    let cut_off = || corrupt("stream ended prematurely");
+    let truncated = || corrupt("stream ended prematurely");
     let Some((magic, [flags, ..])) = input.split_first_chunk::<4>() else {
-        return Err(cut_off());
+        return Err(truncated());
     };
     if *magic != MAGIC {
         return Err(corrupt("stream unsupported (invalid magic bytes)"));
@@ -150,13 +150,13 @@ fn frame_length(input: &[u8]) -> io::Result<usize> {
     let mut at = 4 + 1 + 1 + size_field + 1;
     loop {
         let (length, _) =
-            input.get(at..).and_then(|rest| rest.split_first_chunk()).ok_or_else(cut_off)?;
+            input.get(at..).and_then(|rest| rest.split_first_chunk()).ok_or_else(truncated)?;
         // The highest bit flags an uncompressed block.
         let length = (u32::from_le_bytes(*length) & !UNCOMPRESSED) as usize;
         at += 4;
         if length == 0 {
             at += checksum(CONTENT_CHECKSUM);
-            return if at <= input.len() { Ok(at) } else { Err(cut_off()) };
+            return if at <= input.len() { Ok(at) } else { Err(truncated()) };
         }
         at += length + checksum(BLOCK_CHECKSUM);
     }

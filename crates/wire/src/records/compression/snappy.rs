@@ -88,13 +88,13 @@ impl<I: Buf> Decoder<I> {
         if !self.rest.has_remaining() {
             return Ok(false);
         }
-        let cut_off = || corrupt("a snappy block is cut off");
+        let truncated = || corrupt("a snappy block is cut off");
         let length = if self.is_framed {
-            self.rest.try_get_u32().map_err(|_| cut_off())? as usize
+            self.rest.try_get_u32().map_err(|_| truncated())? as usize
         } else {
             self.rest.remaining()
         };
-        let block = self.rest.chunk().get(..length).ok_or_else(cut_off)?;
+        let block = self.rest.chunk().get(..length).ok_or_else(truncated)?;
         let claimed = snap::raw::decompress_len(block).map_err(io::Error::other)?;
         if claimed > block.len().saturating_mul(EXPANSION_MAX) {
             return Err(corrupt(format!(

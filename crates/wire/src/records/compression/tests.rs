@@ -2,7 +2,7 @@ use super::*;
 
 fn compressed(kind: CompressionType, input: &[u8]) -> Vec<u8> {
     let mut out = Vec::new();
-    compress(Compression::of(kind), input, &mut out).expect("memory takes every byte");
+    compress(Compression::new(kind), input, &mut out).expect("memory takes every byte");
     out
 }
 
@@ -92,8 +92,8 @@ fn truncated_streams_are_rejected() {
     for kind in CompressionType::ALL.into_iter().skip(1) {
         let stream = compressed(kind, &text);
         for cut in [1, 2, 5, stream.len() / 2] {
-            let outcome = decompress(kind, &stream[..stream.len() - cut], text.len());
-            assert!(outcome.is_err(), "{kind} without its last {cut} bytes");
+            let result = decompress(kind, &stream[..stream.len() - cut], text.len());
+            assert!(result.is_err(), "{kind} without its last {cut} bytes");
         }
     }
 }
@@ -106,7 +106,7 @@ fn bare_snappy_is_read() {
 }
 
 #[test]
-fn snappy_blocks_that_claim_too_much_are_refused() {
+fn snappy_blocks_that_claim_too_much_are_rejected() {
     // A varint for 4 GiB minus one, followed by a single byte.
     let bare = [0xff, 0xff, 0xff, 0xff, 0x0f, 0x00];
     let framed = [&compressed(CompressionType::Snappy, b"")[..], &[0, 0, 0, 6], &bare].concat();
@@ -124,7 +124,7 @@ fn the_densest_snappy_block_is_read() {
 }
 
 #[test]
-fn lz4_frames_that_kafka_cannot_read_are_refused() {
+fn lz4_frames_that_kafka_cannot_read_are_rejected() {
     let good = compressed(CompressionType::Lz4, b"text");
     // flags, and what is wrong with them
     for (flags, reason) in

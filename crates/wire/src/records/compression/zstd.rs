@@ -17,7 +17,7 @@ use super::{CompressionError, corrupt};
 /// default limit and the window size of level 22.
 const WINDOW_LOG_MAX: u32 = 27;
 /// A context that has grown beyond this is not kept.
-const KEPT_BYTES_MAX: usize = 4 << 20;
+const CACHED_CONTEXT_BYTES_MAX: usize = 4 << 20;
 
 /// Writes one frame from input that arrives in pieces.
 pub(super) type Encoder = zstd::stream::write::Encoder<'static, Vec<u8>>;
@@ -43,7 +43,7 @@ pub(super) fn compress(
     out.resize(start + compress_bound(input.len()), 0);
     let length = context.compress2(&mut out[start..], input).map_err(failed)?;
     out.truncate(start + length);
-    if context.sizeof() <= KEPT_BYTES_MAX {
+    if context.sizeof() <= CACHED_CONTEXT_BYTES_MAX {
         COMPRESSOR.set(Some(context));
     }
     Ok(())
@@ -96,7 +96,7 @@ impl<I: Buf> Read for Decoder<I> {
 impl<I> Drop for Decoder<I> {
     fn drop(&mut self) {
         if let Some(context) = self.context.take()
-            && context.sizeof() <= KEPT_BYTES_MAX
+            && context.sizeof() <= CACHED_CONTEXT_BYTES_MAX
         {
             DECOMPRESSOR.set(Some(context));
         }

@@ -36,7 +36,7 @@ pub fn plain(count: i64) -> Bytes {
 
 /// Returns a compressed batch.
 pub fn compressed(kind: CompressionType, count: i64) -> Bytes {
-    batch(count, BatchOptions { compression: Compression::of(kind), ..Default::default() })
+    batch(count, BatchOptions { compression: Compression::new(kind), ..Default::default() })
 }
 
 /// Returns a batch from an idempotent producer.
@@ -81,7 +81,7 @@ pub fn timed(time: i64) -> Bytes {
 }
 
 /// Returns a copy of the batch with `bytes` written at position `at`.
-pub fn spoiled(batch: &Bytes, at: usize, bytes: &[u8]) -> Bytes {
+pub fn corrupted(batch: &Bytes, at: usize, bytes: &[u8]) -> Bytes {
     let mut spoiled = BytesMut::from(&batch[..]);
     spoiled[at..at + bytes.len()].copy_from_slice(bytes);
     spoiled.freeze()
@@ -89,9 +89,9 @@ pub fn spoiled(batch: &Bytes, at: usize, bytes: &[u8]) -> Bytes {
 
 /// Like `spoiled`, but recomputes the checksum.
 pub fn changed(batch: &Bytes, at: usize, bytes: &[u8]) -> Bytes {
-    let changed = spoiled(batch, at, bytes);
+    let changed = corrupted(batch, at, bytes);
     let crc = crc32c(&changed[ATTRIBUTES_AT..]);
-    spoiled(&changed, CRC_AT, &crc.to_be_bytes())
+    corrupted(&changed, CRC_AT, &crc.to_be_bytes())
 }
 
 /// Concatenates two buffers.

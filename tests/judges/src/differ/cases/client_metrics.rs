@@ -29,11 +29,11 @@ pub fn cases() -> Vec<Case> {
 }
 
 fn without_subscriptions() -> Case {
-    let mut case = Case::under(SETTINGS, "client metrics without subscriptions");
-    case.ask(0, "the APIs are listed", |_| ApiVersionsRequest::default());
+    let mut case = Case::with_settings(SETTINGS, "client metrics without subscriptions");
+    case.request(0, "the APIs are listed", |_| ApiVersionsRequest::default());
     for (name, id) in [("no id", Uuid::ZERO), ("no id again", Uuid::ZERO), ("id 1", Uuid::ONE)] {
-        case.ask(0, name, move |_| asking(id));
-        case.ask(0, name, move |_| PushTelemetryRequest {
+        case.request(0, name, move |_| subscriptions_request(id));
+        case.request(0, name, move |_| PushTelemetryRequest {
             client_instance_id: id,
             ..Default::default()
         });
@@ -49,9 +49,9 @@ fn without_subscriptions() -> Case {
 }
 
 fn subscriptions() -> Case {
-    let mut case = Case::under(SETTINGS, "client metrics by subscription");
+    let mut case = Case::with_settings(SETTINGS, "client metrics by subscription");
     watch(&mut case);
-    case.ask(3, "names its software", |_| ApiVersionsRequest {
+    case.request(3, "names its software", |_| ApiVersionsRequest {
         client_software_name: text("judge"),
         client_software_version: text("1.2.3"),
         ..Default::default()
@@ -86,13 +86,13 @@ fn subscriptions() -> Case {
     for pattern in patterns {
         change(&mut case, "all", &[("metrics", SET, Some("x,*")), ("match", SET, Some(pattern))]);
         ask(&mut case, pattern, 2).on("named");
-        case.ask_as("other", 0, pattern, |_| asking(instance(3))).on("other");
+        case.request_as("other", 0, pattern, |_| subscriptions_request(instance(3))).on("other");
     }
     case
 }
 
 fn order_of_errors() -> Case {
-    let mut case = Case::under(SETTINGS, "client metrics that are refused");
+    let mut case = Case::with_settings(SETTINGS, "client metrics that are refused");
     watch(&mut case);
     change(&mut case, "pushed", &[("metrics", SET, Some("a"))]);
     let faults: [(&str, fn(&mut PushTelemetryRequest)); 5] = [
@@ -132,7 +132,7 @@ fn order_of_errors() -> Case {
 }
 
 fn payloads() -> Case {
-    let mut case = Case::under(SETTINGS, "client metrics in every codec");
+    let mut case = Case::with_settings(SETTINGS, "client metrics in every codec");
     // An unknown field pads the payload up to the limit, and beyond it.
     let filled =
         |bytes: u8| [&[0x7a, bytes, 0x07][..], &vec![0; usize::from(bytes & 0x7f) + 896]].concat();
@@ -147,7 +147,7 @@ fn payloads() -> Case {
     for codec in CompressionType::ALL {
         let compressed = payloads.iter().map(|(name, payload)| {
             let mut bytes = Vec::new();
-            compress(Compression::of(codec), payload, &mut bytes).expect("it compresses");
+            compress(Compression::new(codec), payload, &mut bytes).expect("it compresses");
             (*name, bytes)
         });
         for (name, bytes) in compressed.chain([("empty", Vec::new()), ("plain", GAUGE.to_vec())]) {
@@ -168,12 +168,12 @@ fn instance(number: u64) -> Uuid {
     Uuid::from_halves(7, number)
 }
 
-fn asking(client_instance_id: Uuid) -> GetTelemetrySubscriptionsRequest {
+fn subscriptions_request(client_instance_id: Uuid) -> GetTelemetrySubscriptionsRequest {
     GetTelemetrySubscriptionsRequest { client_instance_id, ..Default::default() }
 }
 
 fn ask<'a>(case: &'a mut Case, name: &str, number: u64) -> &'a mut Step {
-    case.ask(0, name, move |_| asking(instance(number)))
+    case.request(0, name, move |_| subscriptions_request(instance(number)))
 }
 
 /// Requests the subscriptions, and remembers the subscription ID for later pushes.
@@ -188,10 +188,10 @@ fn push(
     number: u64,
     alter: impl Fn(&mut PushTelemetryRequest) + 'static,
 ) {
-    case.ask(0, name, move |known| {
+    case.request(0, name, move |variables| {
         let mut request = PushTelemetryRequest {
             client_instance_id: instance(number),
-            subscription_id: known.number(&format!("subscription {number}")),
+            subscription_id: variables.number(&format!("subscription {number}")),
             metrics: Bytes::from_static(GAUGE),
             ..Default::default()
         };
@@ -209,6 +209,6 @@ fn watch(case: &mut Case) {
 fn change(case: &mut Case, name: &'static str, changes: &[Change]) {
     let step = format!("{changes:?} of {name}");
     let changes = changes.to_vec();
-    case.ask(1, &step, move |_| alter(CLIENT_METRICS, name, &changes, false));
+    case.request(1, &step, move |_| alter(CLIENT_METRICS, name, &changes, false));
     ask(case, &step, WATCHER).on("watcher").until("errorCode", "0");
 }

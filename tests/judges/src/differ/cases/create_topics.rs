@@ -95,13 +95,13 @@ fn names() -> Case {
     for name in names {
         let name = name.to_owned();
         let shown: String = name.chars().take(20).collect();
-        case.ask(NEWEST, &format!("{shown:?}, {} bytes", name.len()), move |_| {
+        case.request(NEWEST, &format!("{shown:?}, {} bytes", name.len()), move |_| {
             request(vec![topic(&name, 1, 1)], true)
         });
     }
     case.topic("col.li_sion", 1, &[]);
     for name in ["col_li_sion", "col_li.sion", "col.li.sion", "col.li_sion", "col-li-sion"] {
-        case.ask(NEWEST, &format!("{name} beside col.li_sion"), move |_| {
+        case.request(NEWEST, &format!("{name} beside col.li_sion"), move |_| {
             request(vec![topic(name, 1, 1)], true)
         });
     }
@@ -129,7 +129,7 @@ fn numbers() -> Case {
         (100_000, 1),
     ];
     for (partitions, replicas) in numbers {
-        case.ask(NEWEST, &format!("{partitions} partitions, {replicas} replicas"), move |_| {
+        case.request(NEWEST, &format!("{partitions} partitions, {replicas} replicas"), move |_| {
             request(vec![topic("numbers", partitions, replicas)], true)
         });
     }
@@ -138,20 +138,20 @@ fn numbers() -> Case {
 
 fn several() -> Case {
     let mut case = Case::new("several topics in one request");
-    case.ask(NEWEST, "the same name twice", |_| {
+    case.request(NEWEST, "the same name twice", |_| {
         request(vec![topic("twice", 1, 1), topic("twice", 1, 1)], false)
     });
-    case.ask(NEWEST, "the same name twice and a good one", |_| {
+    case.request(NEWEST, "the same name twice and a good one", |_| {
         request(vec![topic("twice", 1, 1), topic("twice", 2, 1), topic("once", 1, 1)], false)
     });
-    case.ask(NEWEST, "good and bad ones", |_| {
+    case.request(NEWEST, "good and bad ones", |_| {
         request(vec![topic("mixed-a", 1, 1), topic("b/d", 1, 1), topic("mixed-c", 0, 1)], false)
     });
-    case.ask(NEWEST, "a bad one and more than one request may make", |_| {
+    case.request(NEWEST, "a bad one and more than one request may make", |_| {
         let many = ["many-a", "many-b"].map(|name| topic(name, 5_000, 1));
         request([vec![topic("b/d", 1, 1)], many.into()].concat(), true)
     });
-    case.ask(NEWEST, "names that collide with each other", |_| {
+    case.request(NEWEST, "names that collide with each other", |_| {
         request(vec![topic("col.lide", 1, 1), topic("col_lide", 1, 1)], false)
     });
     case
@@ -176,7 +176,7 @@ fn placement() -> Case {
         ("with both numbers", 1, 1, &[(0, &[1])]),
     ];
     for (name, partitions, replicas, assignments) in placements {
-        case.ask(NEWEST, name, move |_| {
+        case.request(NEWEST, name, move |_| {
             let mut topic = topic("placed", *partitions, *replicas);
             for (partition_index, broker_ids) in *assignments {
                 topic.assignments.push(CreatableReplicaAssignment {
@@ -196,7 +196,7 @@ fn delete() -> Case {
     let by_name = |name: &str| DeleteTopicState { name: some(name), ..Default::default() };
     for version in 1..=5 {
         case.topic(["del-1", "del-2", "del-3", "del-4", "del-5"][version as usize - 1], 1, &[]);
-        case.ask(version, "by name, with one unknown", move |_| DeleteTopicsRequest {
+        case.request(version, "by name, with one unknown", move |_| DeleteTopicsRequest {
             topic_names: vec![format!("del-{version}"), "no-such-topic".to_owned()],
             timeout_ms: 10_000,
             ..Default::default()
@@ -206,7 +206,7 @@ fn delete() -> Case {
     case.topic("del-b", 1, &[]);
     case.topic("del-c", 1, &[]);
     let mut ask = |name: &str, topics: Vec<DeleteTopicState>| {
-        case.ask(6, name, move |_| DeleteTopicsRequest {
+        case.request(6, name, move |_| DeleteTopicsRequest {
             topics: topics.clone(),
             timeout_ms: 10_000,
             ..Default::default()
@@ -229,20 +229,20 @@ fn delete() -> Case {
     ask("an unknown name twice", vec![by_name("no-such-topic"), by_name("no-such-topic")]);
     ask("by name", vec![by_name("del-b")]);
     ask("by name again", vec![by_name("del-b")]);
-    case.ask(6, "by id and by name, the same topic", |known| DeleteTopicsRequest {
+    case.request(6, "by id and by name, the same topic", |variables| DeleteTopicsRequest {
         topics: vec![
-            DeleteTopicState { topic_id: known.id("del-c"), ..Default::default() },
+            DeleteTopicState { topic_id: variables.id("del-c"), ..Default::default() },
             DeleteTopicState { name: some("del-c"), ..Default::default() },
         ],
         timeout_ms: 10_000,
         ..Default::default()
     });
-    case.ask(6, "by id", |known| DeleteTopicsRequest {
-        topics: vec![DeleteTopicState { topic_id: known.id("del-c"), ..Default::default() }],
+    case.request(6, "by id", |variables| DeleteTopicsRequest {
+        topics: vec![DeleteTopicState { topic_id: variables.id("del-c"), ..Default::default() }],
         timeout_ms: 10_000,
         ..Default::default()
     });
-    case.ask(6, "no time", |_| DeleteTopicsRequest {
+    case.request(6, "no time", |_| DeleteTopicsRequest {
         topics: vec![DeleteTopicState { name: some("no-such-topic"), ..Default::default() }],
         timeout_ms: -1,
         ..Default::default()
@@ -283,7 +283,7 @@ fn add_partitions() -> Case {
     ];
     case.topic("grow", 2, &[]);
     for (name, topic) in topics {
-        case.ask(3, name, move |_| CreatePartitionsRequest {
+        case.request(3, name, move |_| CreatePartitionsRequest {
             topics: vec![topic.clone()],
             timeout_ms: 10_000,
             validate_only: true,
@@ -300,7 +300,7 @@ fn add_partitions() -> Case {
         validate_only: false,
         ..Default::default()
     });
-    case.ask(3, "the same topic twice", |_| {
+    case.request(3, "the same topic twice", |_| {
         let topic =
             |count| CreatePartitionsTopic { name: "grow".to_owned(), count, ..Default::default() };
         CreatePartitionsRequest {

@@ -44,13 +44,13 @@ fn metadata() -> Case {
         ..Default::default()
     });
     for version in [12, 13] {
-        case.ask(version, "by id", |known| {
-            let ids = [known.id(TOPIC), unknown_id(), known.id(TOPIC), unknown_id()];
+        case.request(version, "by id", |variables| {
+            let ids = [variables.id(TOPIC), unknown_id(), variables.id(TOPIC), unknown_id()];
             let of = |topic_id| MetadataRequestTopic { topic_id, name: None, ..Default::default() };
             MetadataRequest { topics: Some(ids.map(of).to_vec()), ..Default::default() }
         });
     }
-    case.ask(0, "in pages", |_| DescribeTopicPartitionsRequest {
+    case.request(0, "in pages", |_| DescribeTopicPartitionsRequest {
         topics: [TOPIC, "no-such-topic", TOPIC, "no-such-topic"]
             .map(|name| describe_topic_partitions_request::TopicRequest {
                 name: text(name),
@@ -66,7 +66,7 @@ fn metadata() -> Case {
 fn lookups() -> Case {
     let mut case = Case::new("partitions asked for twice");
     for version in [2, 3, 4] {
-        case.ask(version, "leader epochs", move |_| {
+        case.request(version, "leader epochs", move |_| {
             let topic = OffsetForLeaderTopic {
                 topic: text(TOPIC),
                 partitions: [0, 0, 1, 9, 9]
@@ -86,7 +86,7 @@ fn lookups() -> Case {
             }
         });
     }
-    case.ask(0, "producers", |_| {
+    case.request(0, "producers", |_| {
         let topic = describe_producers_request::TopicRequest {
             name: text(TOPIC),
             partition_indexes: vec![0, 0, 9, 9],
@@ -94,7 +94,7 @@ fn lookups() -> Case {
         };
         DescribeProducersRequest { topics: vec![topic.clone(), topic], ..Default::default() }
     });
-    case.ask(0, "reassignments", |_| {
+    case.request(0, "reassignments", |_| {
         let topic = ListPartitionReassignmentsTopics {
             name: text(TOPIC),
             partition_indexes: vec![0, 0, 9],
@@ -107,7 +107,7 @@ fn lookups() -> Case {
         }
     });
     for (kind, name) in [(2_i8, TOPIC), (4, "1"), (4, ""), (16, "m"), (32, "g"), (64, "x")] {
-        case.ask(4, &format!("configs of type {kind}, {name:?}"), move |_| {
+        case.request(4, &format!("configs of type {kind}, {name:?}"), move |_| {
             let resource = DescribeConfigsResource {
                 resource_type: kind,
                 resource_name: text(name),
@@ -162,7 +162,7 @@ fn changes() -> Case {
         }
     });
     for version in [0, 1] {
-        case.ask(version, "partitions are reassigned", |_| {
+        case.request(version, "partitions are reassigned", |_| {
             let topic = ReassignableTopic {
                 name: text(TOPIC),
                 partitions: vec![

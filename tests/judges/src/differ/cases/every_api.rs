@@ -39,26 +39,26 @@ fn every(empty: &mut Case, wrong: &mut Case, cut: &mut Case, long: &mut Case) {
             }
         };
     }
-    all!(ask_empty, empty);
+    all!(send_empty, empty);
     empty.versions("Produce", |_, _| ProduceRequest { acks: 1, ..Default::default() });
     empty.versions("Produce of all replicas", |_, _| ProduceRequest {
         acks: -1,
         timeout_ms: 1_000,
         ..Default::default()
     });
-    all!(ask_wrong_versions, wrong);
-    ask_wrong_versions::<ProduceRequest>(wrong);
+    all!(send_unsupported_versions, wrong);
+    send_unsupported_versions::<ProduceRequest>(wrong);
     all!(cut_short, cut);
     cut_short::<ProduceRequest>(cut);
     all!(too_long, long);
 }
 
-fn ask_empty<R: Request>(case: &mut Case) {
+fn send_empty<R: Request>(case: &mut Case) {
     case.versions(R::API_KEY.name(), |_, _| R::default());
 }
 
 /// Sends the versions just outside the supported range, and the extreme `i16` values.
-fn ask_wrong_versions<R: Request>(case: &mut Case) {
+fn send_unsupported_versions<R: Request>(case: &mut Case) {
     let first = *R::VERSIONS.start();
     let last = *R::VERSIONS.end();
     for version in [first - 1, last + 1, i16::MAX, i16::MIN] {

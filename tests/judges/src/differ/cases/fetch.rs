@@ -2,7 +2,7 @@
 
 use super::batches::{compressed, plain, timed};
 use crate::differ::book::{Case, Step, unknown_id};
-use crate::differ::known::Known;
+use crate::differ::known::Variables;
 use bytes::Bytes;
 use ottla_wire::messages::fetch_request::{
     FetchPartition, FetchTopic, ForgottenTopic, ReplicaState,
@@ -16,12 +16,12 @@ use ottla_wire::{Records, Uuid};
 const BY_NAME: i16 = 12;
 
 pub fn cases() -> Vec<Case> {
-    vec![good(), every_codec(), positions(), limits(), wrong_places(), sessions(), session_faults()]
+    vec![good(), every_codec(), positions(), limits(), invalid_partitions(), sessions(), session_faults()]
 }
 
 /// Produces a batch to a partition, regardless of the response.
 fn fill(case: &mut Case, topic: &'static str, index: i32, batch: Bytes) {
-    case.ask(BY_NAME, "set up records", move |_| ProduceRequest {
+    case.request(BY_NAME, "set up records", move |_| ProduceRequest {
         acks: -1,
         timeout_ms: 5_000,
         topic_data: vec![TopicProduceData {
@@ -61,16 +61,16 @@ fn request(topics: Vec<FetchTopic>) -> FetchRequest {
 fn fetch<'a>(
     case: &'a mut Case,
     name: &str,
-    request: impl Fn(&Known) -> FetchRequest + 'static,
+    request: impl Fn(&Variables) -> FetchRequest + 'static,
 ) -> &'a mut Step {
-    case.ask(BY_NAME, name, request)
+    case.request(BY_NAME, name, request)
 }
 
 /// Switches to topic IDs in the versions that require them.
-fn fitted(known: &Known, version: i16, mut request: FetchRequest) -> FetchRequest {
+fn fitted(variables: &Variables, version: i16, mut request: FetchRequest) -> FetchRequest {
     if version > BY_NAME {
         for topic in &mut request.topics {
-            topic.topic_id = known.id(&topic.topic);
+            topic.topic_id = variables.id(&topic.topic);
             topic.topic = String::new();
         }
     }
@@ -89,22 +89,22 @@ fn good() -> Case {
     fill(&mut case, "fetch-a", 0, plain(3));
     fill(&mut case, "fetch-a", 0, plain(2));
     fill(&mut case, "fetch-a", 1, timed(5));
-    case.versions("two partitions", |known, version| {
+    case.versions("two partitions", |variables, version| {
         let partitions = vec![partition(0, 0), partition(1, 0)];
-        fitted(known, version, request(vec![named("fetch-a", partitions)]))
+        fitted(variables, version, request(vec![named("fetch-a", partitions)]))
     });
-    case.versions("from within a batch", |known, version| {
-        fitted(known, version, request(vec![named("fetch-a", vec![partition(0, 4)])]))
+    case.versions("from within a batch", |variables, version| {
+        fitted(variables, version, request(vec![named("fetch-a", vec![partition(0, 4)])]))
     });
-    case.versions("read committed", |known, version| FetchRequest {
+    case.versions("read committed", |variables, version| FetchRequest {
         isolation_level: 1,
-        ..fitted(known, version, request(vec![named("fetch-a", vec![partition(0, 0)])]))
+        ..fitted(variables, version, request(vec![named("fetch-a", vec![partition(0, 0)])]))
     });
-    case.versions("beyond the end", |known, version| {
-        fitted(known, version, request(vec![named("fetch-a", vec![partition(0, 6)])]))
+    case.versions("beyond the end", |variables, version| {
+        fitted(variables, version, request(vec![named("fetch-a", vec![partition(0, 6)])]))
     });
-    case.versions("at the end", |known, version| {
-        fitted(known, version, request(vec![named("fetch-a", vec![partition(0, 5)])]))
+    case.versions("at the end", |variables, version| {
+        fitted(variables, version, request(vec![named("fetch-a", vec![partition(0, 5)])]))
     });
     case
 }
@@ -122,7 +122,7 @@ fn every_codec() -> Case {
     for (index, kind) in (0..).zip(codecs) {
         fill(&mut case, "fetch-codecs", index, compressed(kind, 10));
         for version in [4, 9, 10, BY_NAME] {
-            case.ask(version, &format!("{kind:?}"), move |_| {
+            case.request(version, &format!("{kind:?}"), move |_| {
                 request(vec![named("fetch-codecs", vec![partition(index, 0)])])
             });
         }
@@ -172,9 +172,9 @@ fn positions() -> Case {
     }
     for (replica_id, replica_epoch) in [(-2, -1), (9, 0), (9, -1)] {
         let name = format!("replica {replica_id} with epoch {replica_epoch}");
-        case.ask(16, &name, move |known| FetchRequest {
+        case.request(16, &name, move |variables| FetchRequest {
             replica_state: ReplicaState { replica_id, replica_epoch, ..Default::default() },
-            ..fitted(known, 16, request(vec![named("positions", vec![partition(0, 0)])]))
+            ..fitted(variables, 16, request(vec![named("positions", vec![partition(0, 0)])]))
         });
     }
     for isolation_level in [2, -1] {
@@ -246,7 +246,7 @@ fn limits() -> Case {
     case
 }
 
-fn wrong_places() -> Case {
+fn invalid_partitions() -> Case {
     let mut case = Case::new("fetch from what is not there");
     case.topic("there", 1, &[]);
     for version in [4, 7, BY_NAME] {
@@ -258,36 +258,36 @@ fn wrong_places() -> Case {
             ("there", -1),
             ("there", i32::MIN),
         ] {
-            case.ask(version, &format!("partition {index} of {topic:?}"), move |_| {
+            case.request(version, &format!("partition {index} of {topic:?}"), move |_| {
                 request(vec![named(topic, vec![partition(index, 0)])])
             });
         }
-        case.ask(version, "a topic without partitions", |_| {
+        case.request(version, "a topic without partitions", |_| {
             request(vec![named("there", Vec::new())])
         });
     }
     for version in [13, 15, 17] {
         for (name, id) in [("an unknown id", unknown_id()), ("the id of zeros", Uuid::ZERO)] {
-            case.ask(version, name, move |known| {
+            case.request(version, name, move |variables| {
                 let unknown = FetchTopic {
                     topic_id: id,
                     partitions: vec![partition(0, 0)],
                     ..Default::default()
                 };
-                let known = FetchTopic {
-                    topic_id: known.id("there"),
+                let variables = FetchTopic {
+                    topic_id: variables.id("there"),
                     partitions: vec![partition(0, 0)],
                     ..Default::default()
                 };
-                request(vec![unknown, known])
+                request(vec![unknown, variables])
             });
         }
     }
     case
 }
 
-fn in_session(known: &Known, session: &str, epoch: i32, topics: Vec<FetchTopic>) -> FetchRequest {
-    let session_id = if session.is_empty() { 0 } else { known.number(session) };
+fn in_session(variables: &Variables, session: &str, epoch: i32, topics: Vec<FetchTopic>) -> FetchRequest {
+    let session_id = if session.is_empty() { 0 } else { variables.number(session) };
     FetchRequest { session_id, session_epoch: epoch, ..request(topics) }
 }
 
@@ -296,43 +296,43 @@ fn sessions() -> Case {
     case.topic("session-a", 3, &[]);
     case.topic("session-b", 1, &[]);
     fill(&mut case, "session-a", 0, plain(2));
-    fetch(&mut case, "a new session", |known| {
+    fetch(&mut case, "a new session", |variables| {
         let partitions = vec![partition(0, 0), partition(1, 0)];
-        in_session(known, "", 0, vec![named("session-a", partitions)])
+        in_session(variables, "", 0, vec![named("session-a", partitions)])
     })
     .learn("session", "sessionId");
-    fetch(&mut case, "nothing new", |known| in_session(known, "session", 1, Vec::new()));
-    fetch(&mut case, "a new position", |known| {
-        in_session(known, "session", 2, vec![named("session-a", vec![partition(0, 2)])])
+    fetch(&mut case, "nothing new", |variables| in_session(variables, "session", 1, Vec::new()));
+    fetch(&mut case, "a new position", |variables| {
+        in_session(variables, "session", 2, vec![named("session-a", vec![partition(0, 2)])])
     });
     fill(&mut case, "session-a", 1, plain(1));
-    fetch(&mut case, "what came in", |known| in_session(known, "session", 3, Vec::new()));
-    fetch(&mut case, "a partition more", |known| {
-        let more = vec![
+    fetch(&mut case, "what came in", |variables| in_session(variables, "session", 3, Vec::new()));
+    fetch(&mut case, "a partition more", |variables| {
+        let extra = vec![
             named("session-b", vec![partition(0, 0)]),
             named("session-a", vec![partition(2, 0), partition(7, 0)]),
         ];
-        in_session(known, "session", 4, more)
+        in_session(variables, "session", 4, extra)
     });
-    fetch(&mut case, "a partition less", |known| FetchRequest {
+    fetch(&mut case, "a partition less", |variables| FetchRequest {
         forgotten_topics_data: vec![ForgottenTopic {
             topic: "session-a".to_owned(),
             partitions: vec![1, 7, 99],
             ..Default::default()
         }],
-        ..in_session(known, "session", 5, Vec::new())
+        ..in_session(variables, "session", 5, Vec::new())
     });
-    fetch(&mut case, "a wrong position", |known| {
-        in_session(known, "session", 6, vec![named("session-a", vec![partition(0, 99)])])
+    fetch(&mut case, "a wrong position", |variables| {
+        in_session(variables, "session", 6, vec![named("session-a", vec![partition(0, 99)])])
     });
-    fetch(&mut case, "an old epoch", |known| in_session(known, "session", 6, Vec::new()));
-    fetch(&mut case, "an epoch too new", |known| in_session(known, "session", 9, Vec::new()));
-    fetch(&mut case, "a repaired position", |known| {
-        in_session(known, "session", 7, vec![named("session-a", vec![partition(0, 1)])])
+    fetch(&mut case, "an old epoch", |variables| in_session(variables, "session", 6, Vec::new()));
+    fetch(&mut case, "an epoch too new", |variables| in_session(variables, "session", 9, Vec::new()));
+    fetch(&mut case, "a repaired position", |variables| {
+        in_session(variables, "session", 7, vec![named("session-a", vec![partition(0, 1)])])
     });
-    case.ask(13, "the session by ids", |known| in_session(known, "session", 8, Vec::new()));
-    fetch(&mut case, "closed", |known| in_session(known, "session", -1, Vec::new()));
-    fetch(&mut case, "after its end", |known| in_session(known, "session", 8, Vec::new()));
+    case.request(13, "the session by ids", |variables| in_session(variables, "session", 8, Vec::new()));
+    fetch(&mut case, "closed", |variables| in_session(variables, "session", -1, Vec::new()));
+    fetch(&mut case, "after its end", |variables| in_session(variables, "session", 8, Vec::new()));
     case
 }
 
@@ -349,9 +349,9 @@ fn session_faults() -> Case {
             }
         });
     }
-    case.ask(13, "by id, a new session", |known| {
+    case.request(13, "by id, a new session", |variables| {
         let topic = FetchTopic {
-            topic_id: known.id("session-a"),
+            topic_id: variables.id("session-a"),
             partitions: vec![partition(0, 0)],
             ..Default::default()
         };
@@ -360,20 +360,20 @@ fn session_faults() -> Case {
             partitions: vec![partition(0, 0)],
             ..Default::default()
         };
-        in_session(known, "", 0, vec![topic, unknown])
+        in_session(variables, "", 0, vec![topic, unknown])
     })
     .learn("by-id", "sessionId");
-    case.ask(13, "by id, goes on", |known| in_session(known, "by-id", 1, Vec::new()));
-    fetch(&mut case, "by name, the session by ids", |known| {
-        in_session(known, "by-id", 2, Vec::new())
+    case.request(13, "by id, goes on", |variables| in_session(variables, "by-id", 1, Vec::new()));
+    fetch(&mut case, "by name, the session by ids", |variables| {
+        in_session(variables, "by-id", 2, Vec::new())
     });
-    case.ask(13, "by id, forgets", |known| FetchRequest {
+    case.request(13, "by id, forgets", |variables| FetchRequest {
         forgotten_topics_data: vec![ForgottenTopic {
             topic_id: unknown_id(),
             partitions: vec![0],
             ..Default::default()
         }],
-        ..in_session(known, "by-id", 2, Vec::new())
+        ..in_session(variables, "by-id", 2, Vec::new())
     });
     case
 }

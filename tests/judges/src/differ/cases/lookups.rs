@@ -22,7 +22,7 @@ pub fn cases() -> Vec<Case> {
 }
 
 fn fill(case: &mut Case, topic: &'static str, batch: Bytes) {
-    case.ask(12, "set up records", move |_| ProduceRequest {
+    case.request(12, "set up records", move |_| ProduceRequest {
         acks: -1,
         timeout_ms: 5_000,
         topic_data: vec![TopicProduceData {
@@ -77,30 +77,30 @@ fn list_offsets() -> Case {
         });
     }
     for epoch in [0, 1, -2, i32::MAX] {
-        case.ask(7, &format!("leader epoch {epoch}"), move |_| {
+        case.request(7, &format!("leader epoch {epoch}"), move |_| {
             offsets("list", vec![ListOffsetsPartition { current_leader_epoch: epoch, ..at(0, -1) }])
         });
     }
     for replica_id in [-2, -3, 0, 1, 9] {
-        case.ask(7, &format!("replica {replica_id}"), move |_| ListOffsetsRequest {
+        case.request(7, &format!("replica {replica_id}"), move |_| ListOffsetsRequest {
             replica_id,
             ..offsets("list", vec![at(0, -1)])
         });
     }
     case.versions("wrong partitions", |_, _| offsets("list", vec![at(1, -1), at(-1, -1)]));
     case.versions("an unknown topic", |_, _| offsets("no-such-topic", vec![at(0, -1)]));
-    case.ask(7, "an invalid name", |_| offsets("a/b", vec![at(0, -1)]));
-    case.ask(7, "an empty name", |_| offsets("", vec![at(0, -1)]));
-    case.ask(7, "a partition twice", |_| offsets("list", vec![at(0, -1), at(0, -2)]));
-    case.ask(7, "a partition twice and another", |_| {
+    case.request(7, "an invalid name", |_| offsets("a/b", vec![at(0, -1)]));
+    case.request(7, "an empty name", |_| offsets("", vec![at(0, -1)]));
+    case.request(7, "a partition twice", |_| offsets("list", vec![at(0, -1), at(0, -2)]));
+    case.request(7, "a partition twice and another", |_| {
         offsets("list", vec![at(0, -1), at(0, -2), at(1, -2)])
     });
-    case.ask(7, "a topic twice", |_| {
+    case.request(7, "a topic twice", |_| {
         let mut request = offsets("list", vec![at(0, -1)]);
         request.topics.extend(offsets("list", vec![at(0, -2)]).topics);
         request
     });
-    case.ask(7, "isolation level 7", |_| ListOffsetsRequest {
+    case.request(7, "isolation level 7", |_| ListOffsetsRequest {
         isolation_level: 7,
         ..offsets("list", vec![at(0, -1)])
     });
@@ -136,7 +136,7 @@ fn leader_epochs() -> Case {
         });
     }
     for (topic, partition) in [("list", 7), ("list", -1), ("no-such-topic", 0), ("a/b", 0)] {
-        case.ask(4, &format!("partition {partition} of {topic}"), move |_| {
+        case.request(4, &format!("partition {partition} of {topic}"), move |_| {
             ask(topic, partition, -1, 0)
         });
     }
@@ -166,9 +166,9 @@ fn delete_records() -> Case {
         ..Default::default()
     };
     for version in [0, 1, 2] {
-        case.ask(version, "up to a record", move |_| ask("cut", 0, i64::from(version) + 1));
+        case.request(version, "up to a record", move |_| ask("cut", 0, i64::from(version) + 1));
         for timestamp in [-1, -2, -3, TIME, TIME + 3, TIME + 9] {
-            case.ask(8, &format!("what is left, timestamp {timestamp}"), move |_| {
+            case.request(8, &format!("what is left, timestamp {timestamp}"), move |_| {
                 ListOffsetsRequest { timeout_ms: 0, ..offsets("cut", vec![at(0, timestamp)]) }
             });
         }
@@ -191,17 +191,17 @@ fn delete_records() -> Case {
         ("cut-neither", 0, 1),
         ("__consumer_offsets", 0, 0),
     ] {
-        case.ask(2, &format!("partition {partition} of {topic:?} to {offset}"), move |_| {
+        case.request(2, &format!("partition {partition} of {topic:?} to {offset}"), move |_| {
             ask(topic, partition, offset)
         });
     }
-    case.ask(2, "a partition twice", move |_| {
+    case.request(2, "a partition twice", move |_| {
         let mut request = ask("cut", 0, 5);
         request.topics.extend(ask("cut", 0, 4).topics);
         request
     });
     for timestamp in [-1, -2, -3, -4, TIME] {
-        case.ask(8, &format!("the log afterwards, timestamp {timestamp}"), move |_| {
+        case.request(8, &format!("the log afterwards, timestamp {timestamp}"), move |_| {
             ListOffsetsRequest { timeout_ms: 0, ..offsets("cut", vec![at(0, timestamp)]) }
         });
     }
@@ -224,10 +224,10 @@ fn log_dirs() -> Case {
         ..Default::default()
     };
     case.versions("a partition", move |_, _| ask(&[("list", &[0])]));
-    case.ask(4, "partitions that are not there", move |_| ask(&[("list", &[0, 1, -1])]));
-    case.ask(4, "a topic that is not there", move |_| ask(&[("no-such-topic", &[0])]));
-    case.ask(4, "a topic without partitions", move |_| ask(&[("list", &[])]));
-    case.ask(4, "a topic twice", move |_| ask(&[("list", &[0]), ("list", &[0])]));
+    case.request(4, "partitions that are not there", move |_| ask(&[("list", &[0, 1, -1])]));
+    case.request(4, "a topic that is not there", move |_| ask(&[("no-such-topic", &[0])]));
+    case.request(4, "a topic without partitions", move |_| ask(&[("list", &[])]));
+    case.request(4, "a topic twice", move |_| ask(&[("list", &[0]), ("list", &[0])]));
     case.versions("everything", |_, _| DescribeLogDirsRequest {
         topics: None,
         ..Default::default()

@@ -49,10 +49,10 @@ fn metadata() -> Case {
         ..request(Some(vec![by_name("meta-a")]))
     });
     for version in [4, 9, 13] {
-        case.ask(version, "a topic twice", |_| {
+        case.request(version, "a topic twice", |_| {
             request(Some(vec![by_name("meta-a"), by_name("meta-a"), by_name("meta-b")]))
         });
-        case.ask(version, "an unknown topic twice", |_| {
+        case.request(version, "an unknown topic twice", |_| {
             request(Some(vec![by_name("no-such-topic"), by_name("no-such-topic")]))
         });
     }
@@ -63,43 +63,43 @@ fn by_id() -> Case {
     let mut case = Case::new("metadata by id");
     case.topic("meta-id", 2, &[]);
     for version in [10, 11, 12, 13] {
-        case.ask(version, "a known id", |known| {
+        case.request(version, "a known id", |variables| {
             request(Some(vec![MetadataRequestTopic {
-                topic_id: known.id("meta-id"),
+                topic_id: variables.id("meta-id"),
                 name: None,
                 ..Default::default()
             }]))
         });
-        case.ask(version, "an unknown id", |_| {
+        case.request(version, "an unknown id", |_| {
             request(Some(vec![MetadataRequestTopic {
                 topic_id: unknown_id(),
                 name: None,
                 ..Default::default()
             }]))
         });
-        case.ask(version, "neither id nor name", |_| {
+        case.request(version, "neither id nor name", |_| {
             request(Some(vec![MetadataRequestTopic { name: None, ..Default::default() }]))
         });
-        case.ask(version, "id and name", |known| {
+        case.request(version, "id and name", |variables| {
             request(Some(vec![MetadataRequestTopic {
-                topic_id: known.id("meta-id"),
+                topic_id: variables.id("meta-id"),
                 ..by_name("meta-id")
             }]))
         });
-        case.ask(version, "an id and a name", |known| {
+        case.request(version, "an id and a name", |variables| {
             request(Some(vec![
                 MetadataRequestTopic {
-                    topic_id: known.id("meta-id"),
+                    topic_id: variables.id("meta-id"),
                     name: None,
                     ..Default::default()
                 },
                 by_name("meta-id"),
             ]))
         });
-        case.ask(version, "a known and an unknown id", |known| {
+        case.request(version, "a known and an unknown id", |variables| {
             request(Some(vec![
                 MetadataRequestTopic {
-                    topic_id: known.id("meta-id"),
+                    topic_id: variables.id("meta-id"),
                     name: None,
                     ..Default::default()
                 },
@@ -112,23 +112,23 @@ fn by_id() -> Case {
 
 fn auto_creation() -> Case {
     let mut case = Case::new("metadata creates topics");
-    case.ask(12, "a new name", |_| MetadataRequest {
+    case.request(12, "a new name", |_| MetadataRequest {
         allow_auto_topic_creation: true,
         ..request(Some(vec![by_name("auto-new")]))
     });
-    case.ask(12, "the name again", |_| MetadataRequest {
+    case.request(12, "the name again", |_| MetadataRequest {
         allow_auto_topic_creation: true,
         ..request(Some(vec![by_name("auto-new")]))
     });
-    case.ask(12, "an invalid name", |_| MetadataRequest {
+    case.request(12, "an invalid name", |_| MetadataRequest {
         allow_auto_topic_creation: true,
         ..request(Some(vec![by_name("auto/new")]))
     });
-    case.ask(12, "a name that collides", |_| MetadataRequest {
+    case.request(12, "a name that collides", |_| MetadataRequest {
         allow_auto_topic_creation: true,
         ..request(Some(vec![by_name("col_li.sion")]))
     });
-    case.ask(12, "an empty name", |_| MetadataRequest {
+    case.request(12, "an empty name", |_| MetadataRequest {
         allow_auto_topic_creation: true,
         ..request(Some(vec![by_name("")]))
     });
@@ -171,7 +171,7 @@ fn partitions() -> Case {
         ("of the whole cluster, with a limit", &[], 3, None),
     ];
     for (name, topics, limit, cursor) in asks {
-        case.ask(0, name, move |_| DescribeTopicPartitionsRequest {
+        case.request(0, name, move |_| DescribeTopicPartitionsRequest {
             topics: topics
                 .iter()
                 .map(|name| TopicRequest { name: text(name), ..Default::default() })

@@ -26,14 +26,14 @@ use super::book::Case;
 const UNSTABLE: &str = "unstable.api.versions.enable=true\ntransaction.two.phase.commit.enable=true\n\
     transaction.abort.timed.out.transaction.cleanup.interval.ms=50\n";
 /// Settings that check for expired offsets frequently.
-const FORGETFUL: &str = "offsets.retention.check.interval.ms=50\n";
+const FAST_OFFSET_EXPIRY: &str = "offsets.retention.check.interval.ms=50\n";
 /// Like `FORGETFUL`, with a linger time for group coordinator writes.
 const LINGERING: &str =
     "offsets.retention.check.interval.ms=50\ngroup.coordinator.append.linger.ms=50\n";
 
 /// Returns the cases that take minutes, which run only when selected by name.
 pub fn when_named() -> Vec<Case> {
-    let subjects = [groups::migrations(), access::all_refusals()];
+    let subjects = [groups::migrations(), access::all_denied_cases()];
     subjects.into_iter().flatten().collect()
 }
 
@@ -68,7 +68,7 @@ pub fn all() -> Vec<Case> {
     let subjects = [
         short(),
         transactions::unstable::cases(UNSTABLE),
-        groups::expiry::cases(FORGETFUL),
+        groups::expiry::cases(FAST_OFFSET_EXPIRY),
         groups::expiry::cases(LINGERING),
         transactions::worn_out(),
         client_metrics::cases(),

@@ -1,11 +1,11 @@
 //! Produce, including the sequence numbers of idempotent producers.
 
 use super::batches::{
-    self, Producer, TIME, changed, compressed, joined, old_message, plain, sequenced, spoiled,
+    self, Producer, TIME, changed, compressed, joined, old_message, plain, sequenced, corrupted,
     timed,
 };
 use crate::differ::book::{Case, Step, unknown_id};
-use crate::differ::known::Known;
+use crate::differ::known::Variables;
 use bytes::Bytes;
 use ottla_wire::messages::describe_producers_request::TopicRequest;
 use ottla_wire::messages::produce_request::{PartitionProduceData, TopicProduceData};
@@ -20,7 +20,7 @@ pub fn cases() -> Vec<Case> {
     vec![
         good(),
         acks(),
-        wrong_places(),
+        invalid_partitions(),
         codecs(),
         corrupt(),
         limits(),
@@ -54,19 +54,19 @@ fn produce<'a>(
     case: &'a mut Case,
     name: &str,
     topic: &'static str,
-    batch: impl Fn(&Known) -> Bytes + 'static,
+    batch: impl Fn(&Variables) -> Bytes + 'static,
 ) -> &'a mut Step {
-    case.ask(BY_NAME, name, move |known| request(topic, 0, Some(batch(known))))
+    case.request(BY_NAME, name, move |variables| request(topic, 0, Some(batch(variables))))
 }
 
 fn good() -> Case {
     let mut case = Case::new("produce");
     case.topic("produce-a", 2, &[]);
-    case.versions("two records", |known, version| {
+    case.versions("two records", |variables, version| {
         let mut request = request("produce-a", 1, Some(plain(2)));
         if version >= 13 {
             request.topic_data[0].name = String::new();
-            request.topic_data[0].topic_id = known.id("produce-a");
+            request.topic_data[0].topic_id = variables.id("produce-a");
         }
         request
     });
@@ -81,7 +81,7 @@ fn good() -> Case {
         builder.append(TIME, Some(b""), Some(b""), &[]).expect("a small record");
         builder.build().expect("the batch is uncompressed").freeze()
     });
-    case.ask(BY_NAME, "two partitions", |_| {
+    case.request(BY_NAME, "two partitions", |_| {
         let mut request = request("produce-a", 1, Some(plain(1)));
         request.topic_data[0].partition_data.push(PartitionProduceData {
             index: 0,
@@ -97,39 +97,39 @@ fn acks() -> Case {
     let mut case = Case::new("acks");
     case.topic("acks", 1, &[]);
     for acks in [1_i16, -1, 2, -2, i16::MAX, i16::MIN] {
-        case.ask(BY_NAME, &format!("acks {acks}"), move |_| ProduceRequest {
+        case.request(BY_NAME, &format!("acks {acks}"), move |_| ProduceRequest {
             acks,
             ..request("acks", 0, Some(plain(1)))
         });
     }
-    case.ask(BY_NAME, "acks 0", |_| ProduceRequest {
+    case.request(BY_NAME, "acks 0", |_| ProduceRequest {
         acks: 0,
         ..request("acks", 0, Some(plain(1)))
     })
     .probe();
-    case.ask(BY_NAME, "acks 0 to an unknown topic", |_| ProduceRequest {
+    case.request(BY_NAME, "acks 0 to an unknown topic", |_| ProduceRequest {
         acks: 0,
         ..request("no-such-topic", 0, Some(plain(1)))
     })
     .probe();
-    case.ask(BY_NAME, "acks 0 with a corrupt batch", |_| ProduceRequest {
+    case.request(BY_NAME, "acks 0 with a corrupt batch", |_| ProduceRequest {
         acks: 0,
-        ..request("acks", 0, Some(spoiled(&plain(1), 17, &[0; 4])))
+        ..request("acks", 0, Some(corrupted(&plain(1), 17, &[0; 4])))
     })
     .probe();
-    case.ask(BY_NAME, "acks 0 without topics", |_| ProduceRequest {
+    case.request(BY_NAME, "acks 0 without topics", |_| ProduceRequest {
         acks: 0,
         ..Default::default()
     })
     .probe();
-    case.ask(BY_NAME, "no time", |_| ProduceRequest {
+    case.request(BY_NAME, "no time", |_| ProduceRequest {
         timeout_ms: -1,
         ..request("acks", 0, Some(plain(1)))
     });
     case
 }
 
-fn wrong_places() -> Case {
+fn invalid_partitions() -> Case {
     let mut case = Case::new("produce to what is not there");
     case.topic("places", 1, &[]);
     for (topic, partition) in [
@@ -142,31 +142,31 @@ fn wrong_places() -> Case {
         ("__consumer_offsets", 0),
     ] {
         for version in [3, 7, 8, 10, BY_NAME] {
-            case.ask(version, &format!("partition {partition} of {topic:?}"), move |_| {
+            case.request(version, &format!("partition {partition} of {topic:?}"), move |_| {
                 request(topic, partition, Some(plain(1)))
             });
         }
     }
     for (name, id) in [("an unknown id", unknown_id()), ("the id of zeros", Uuid::ZERO)] {
-        case.ask(13, name, move |_| {
+        case.request(13, name, move |_| {
             let mut request = request("", 0, Some(plain(1)));
             request.topic_data[0].topic_id = id;
             request
         });
     }
-    case.ask(BY_NAME, "the same partition twice", |_| {
+    case.request(BY_NAME, "the same partition twice", |_| {
         let mut request = request("places", 0, Some(plain(1)));
         let again = request.topic_data[0].partition_data[0].clone();
         request.topic_data[0].partition_data.push(again);
         request
     });
-    case.ask(BY_NAME, "the same topic twice", |_| {
+    case.request(BY_NAME, "the same topic twice", |_| {
         let mut request = request("places", 0, Some(plain(1)));
         let again = request.topic_data[0].clone();
         request.topic_data.push(again);
         request
     });
-    case.ask(BY_NAME, "good and bad partitions", |_| {
+    case.request(BY_NAME, "good and bad partitions", |_| {
         let mut request = request("places", 7, Some(plain(1)));
         request.topic_data.extend(self::request("places", 0, Some(plain(1))).topic_data);
         request.topic_data.extend(self::request("no-such-topic", 0, Some(plain(1))).topic_data);
@@ -175,10 +175,10 @@ fn wrong_places() -> Case {
     for (name, records) in [("null records", None), ("empty records", Some(Bytes::new()))] {
         for version in [3, 8, BY_NAME] {
             let records = records.clone();
-            case.ask(version, name, move |_| request("places", 0, records.clone()));
+            case.request(version, name, move |_| request("places", 0, records.clone()));
         }
     }
-    case.ask(BY_NAME, "a transactional id without a transaction", |_| ProduceRequest {
+    case.request(BY_NAME, "a transactional id without a transaction", |_| ProduceRequest {
         transactional_id: Some("t".to_owned()),
         ..request("places", 0, Some(plain(1)))
     });
@@ -203,7 +203,7 @@ fn codecs() -> Case {
             produce(&mut case, &format!("{name} to {topic}"), topic, move |_| compressed(kind, 20));
         }
         for version in [3, 6, 7] {
-            case.ask(version, &format!("{name} in an old version"), move |_| {
+            case.request(version, &format!("{name} in an old version"), move |_| {
                 request("codecs", 0, Some(compressed(kind, 2)))
             });
         }
@@ -231,17 +231,17 @@ fn corrupt() -> Case {
     let int = |number: i32| number.to_be_bytes().to_vec();
     let long = |number: i64| number.to_be_bytes().to_vec();
     let broken: Vec<(&str, Bytes)> = vec![
-        ("a wrong checksum", spoiled(&good, 17, &[1, 2, 3, 4])),
-        ("a flipped bit in a record", spoiled(&good, 64, &[0xff])),
-        ("magic 3", spoiled(&good, 16, &[3])),
-        ("magic -1", spoiled(&good, 16, &[0xff])),
+        ("a wrong checksum", corrupted(&good, 17, &[1, 2, 3, 4])),
+        ("a flipped bit in a record", corrupted(&good, 64, &[0xff])),
+        ("magic 3", corrupted(&good, 16, &[3])),
+        ("magic -1", corrupted(&good, 16, &[0xff])),
         ("magic 0", old_message(0)),
         ("magic 1", old_message(1)),
-        ("a length of -1", spoiled(&good, 8, &int(-1))),
-        ("a length of 0", spoiled(&good, 8, &int(0))),
-        ("a length one too short", spoiled(&good, 8, &int(good.len() as i32 - 13))),
-        ("a length one too long", spoiled(&good, 8, &int(good.len() as i32 - 11))),
-        ("a length far too long", spoiled(&good, 8, &int(i32::MAX))),
+        ("a length of -1", corrupted(&good, 8, &int(-1))),
+        ("a length of 0", corrupted(&good, 8, &int(0))),
+        ("a length one too short", corrupted(&good, 8, &int(good.len() as i32 - 13))),
+        ("a length one too long", corrupted(&good, 8, &int(good.len() as i32 - 11))),
+        ("a length far too long", corrupted(&good, 8, &int(i32::MAX))),
         ("cut short", good.slice(..good.len() - 1)),
         ("the header alone", good.slice(..61)),
         ("a few bytes", good.slice(..11)),
@@ -254,9 +254,9 @@ fn corrupt() -> Case {
         ("an offset delta too large", changed(&good, 23, &int(9))),
         ("an offset delta too small", changed(&good, 23, &int(0))),
         ("a negative offset delta", changed(&good, 23, &int(-1))),
-        ("a base offset of 100", spoiled(&good, 0, &long(100))),
-        ("a negative base offset", spoiled(&good, 0, &long(-5))),
-        ("a leader epoch of 9", spoiled(&good, 12, &int(9))),
+        ("a base offset of 100", corrupted(&good, 0, &long(100))),
+        ("a negative base offset", corrupted(&good, 0, &long(-5))),
+        ("a leader epoch of 9", corrupted(&good, 12, &int(9))),
         ("a control batch", changed(&good, 22, &[0x20])),
         ("a transactional batch", changed(&good, 22, &[0x10])),
         ("LogAppendTime", changed(&good, 22, &[0x08])),
@@ -316,7 +316,7 @@ fn times() -> Case {
             [("now long ago", TIME), ("-1", -1), ("0", 0), ("the far future", i64::MAX)]
         {
             for version in [3, 8, BY_NAME] {
-                case.ask(version, &format!("{name} to {topic}"), move |_| {
+                case.request(version, &format!("{name} to {topic}"), move |_| {
                     request(topic, 0, Some(timed(time)))
                 });
             }
@@ -337,7 +337,7 @@ fn compacted() -> Case {
     for (name, kind) in [("plain", CompressionType::None), ("gzip", CompressionType::Gzip)] {
         produce(&mut case, &format!("a record without a key, {name}"), "compacted", move |_| {
             let options = BatchOptions {
-                compression: ottla_wire::records::Compression::of(kind),
+                compression: ottla_wire::records::Compression::new(kind),
                 ..Default::default()
             };
             let mut builder = BatchBuilder::new(options);
@@ -351,7 +351,7 @@ fn compacted() -> Case {
 }
 
 fn init(case: &mut Case, name: &str) {
-    case.ask(5, "a producer id", |_| InitProducerIdRequest {
+    case.request(5, "a producer id", |_| InitProducerIdRequest {
         transaction_timeout_ms: 60_000,
         ..Default::default()
     })
@@ -381,12 +381,12 @@ fn sequences() -> Case {
         ("third, still remembered", 1, 0, 5),
     ];
     for (name, count, epoch, sequence) in steps {
-        produce(&mut case, name, "seq", move |known| {
-            sequenced(count, Producer { id: known.number("producer"), epoch, sequence })
+        produce(&mut case, name, "seq", move |variables| {
+            sequenced(count, Producer { id: variables.number("producer"), epoch, sequence })
         });
     }
-    produce(&mut case, "two batches in one request", "seq", |known| {
-        let id = known.number("producer");
+    produce(&mut case, "two batches in one request", "seq", |variables| {
+        let id = variables.number("producer");
         joined(
             &sequenced(1, Producer { id, epoch: 0, sequence: 10 }),
             &sequenced(1, Producer { id, epoch: 0, sequence: 11 }),
@@ -412,8 +412,8 @@ fn epochs() -> Case {
         ("the largest epoch", 1, i16::MAX, 0),
     ];
     for (name, count, epoch, sequence) in steps {
-        produce(&mut case, name, "epochs", move |known| {
-            sequenced(count, Producer { id: known.number("fenced"), epoch, sequence })
+        produce(&mut case, name, "epochs", move |variables| {
+            sequenced(count, Producer { id: variables.number("fenced"), epoch, sequence })
         });
     }
     describe_producers(&mut case, "epochs");
@@ -421,8 +421,8 @@ fn epochs() -> Case {
     for (name, count, sequence) in
         [("near the end", 1, i32::MAX - 1), ("over the end", 3, i32::MAX), ("after the end", 1, 2)]
     {
-        produce(&mut case, name, "epochs", move |known| {
-            sequenced(count, Producer { id: known.number("wrapping"), epoch: 0, sequence })
+        produce(&mut case, name, "epochs", move |variables| {
+            sequenced(count, Producer { id: variables.number("wrapping"), epoch: 0, sequence })
         });
     }
     produce(&mut case, "a producer id that nobody gave out", "epochs", |_| {
@@ -433,7 +433,7 @@ fn epochs() -> Case {
 
 fn describe_producers(case: &mut Case, topic: &'static str) {
     let name = format!("producers of {topic}");
-    case.ask(0, &name, move |_| DescribeProducersRequest {
+    case.request(0, &name, move |_| DescribeProducersRequest {
         topics: vec![
             TopicRequest {
                 name: topic.to_owned(),
@@ -461,7 +461,7 @@ fn producer_ids() -> Case {
         [("a known id and epoch", 0_i64, 0_i16), ("an id alone", 5, -1), ("an epoch alone", -1, 3)]
     {
         for version in [3, 4, 5] {
-            case.ask(version, name, move |_| InitProducerIdRequest {
+            case.request(version, name, move |_| InitProducerIdRequest {
                 transaction_timeout_ms: 60_000,
                 producer_id,
                 producer_epoch,
@@ -474,7 +474,7 @@ fn producer_ids() -> Case {
         transaction_timeout_ms: 60_000,
         ..Default::default()
     });
-    case.ask(5, "a time-out of -1", |_| InitProducerIdRequest {
+    case.request(5, "a time-out of -1", |_| InitProducerIdRequest {
         transaction_timeout_ms: -1,
         ..Default::default()
     });

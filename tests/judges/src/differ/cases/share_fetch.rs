@@ -3,7 +3,7 @@
 use super::batches::plain;
 use crate::differ::book::{Case, unknown_id};
 use crate::differ::cases::terms::{some, text};
-use crate::differ::known::Known;
+use crate::differ::known::Variables;
 use ottla_wire::messages::initialize_share_group_state_request::{
     InitializeStateData, PartitionData,
 };
@@ -25,7 +25,7 @@ type AcknowledgedRange = (i64, i64, &'static [i8]);
 const TOPIC: &str = "shared-a";
 
 pub fn cases() -> Vec<Case> {
-    vec![refusals(), life()]
+    vec![rejections(), lifecycle()]
 }
 
 fn fetch(epoch: i32, topic_id: Uuid, given: &[AcknowledgedRange]) -> ShareFetchRequest {
@@ -72,7 +72,7 @@ fn acknowledge(epoch: i32, topic_id: Uuid, given: AcknowledgedRange) -> ShareAck
     }
 }
 
-fn refusals() -> Case {
+fn rejections() -> Case {
     let mut case = Case::new("requests of share groups that are refused");
     let id = unknown_id();
     let requests = [
@@ -91,15 +91,15 @@ fn refusals() -> Case {
     for (name, request) in requests {
         for version in [1, 2] {
             let request = request.clone();
-            case.ask(version, name, move |_| request.clone());
+            case.request(version, name, move |_| request.clone());
         }
     }
-    case.ask(2, "a renewal that fetches", move |_| ShareFetchRequest {
+    case.request(2, "a renewal that fetches", move |_| ShareFetchRequest {
         is_renew_ack: true,
         ..fetch(1, id, &[])
     });
     for epoch in [0, 7, -1] {
-        case.ask(2, &format!("acknowledges in epoch {epoch}"), move |_| ShareAcknowledgeRequest {
+        case.request(2, &format!("acknowledges in epoch {epoch}"), move |_| ShareAcknowledgeRequest {
             member_id: some("n"),
             ..acknowledge(epoch, id, (0, 0, &[1]))
         });
@@ -107,11 +107,11 @@ fn refusals() -> Case {
     case
 }
 
-fn life() -> Case {
+fn lifecycle() -> Case {
     let mut case = Case::new("a member of a share group");
     case.topic(TOPIC, 1, &[]);
     for count in [3, 2] {
-        case.ask(12, "set up records", move |_| ProduceRequest {
+        case.request(12, "set up records", move |_| ProduceRequest {
             acks: -1,
             timeout_ms: 5_000,
             topic_data: vec![TopicProduceData {
@@ -125,10 +125,10 @@ fn life() -> Case {
             ..Default::default()
         });
     }
-    case.ask(0, "set up the share partition", |known| InitializeShareGroupStateRequest {
+    case.request(0, "set up the share partition", |variables| InitializeShareGroupStateRequest {
         group_id: text("share-g"),
         topics: vec![InitializeStateData {
-            topic_id: known.id(TOPIC),
+            topic_id: variables.id(TOPIC),
             partitions: vec![PartitionData {
                 state_epoch: 1,
                 start_offset: 0,
@@ -146,9 +146,9 @@ fn life() -> Case {
         // When records are expected, wait long enough even for a busy machine.
         let releases = given.iter().any(|(.., types)| types.contains(&2));
         let max_wait_ms = if epoch == 0 || releases { 5_000 } else { 200 };
-        case.ask(2, name, move |known: &Known| ShareFetchRequest {
+        case.request(2, name, move |variables: &Variables| ShareFetchRequest {
             max_wait_ms,
-            ..fetch(epoch, known.id(TOPIC), given)
+            ..fetch(epoch, variables.id(TOPIC), given)
         });
     };
     ask(&mut case, "acquires all records", &[]);
@@ -163,25 +163,25 @@ fn life() -> Case {
     ask(&mut case, "a renewal that is not announced", &[(2, 2, &[4])]);
     ask(&mut case, "ranges out of order", &[(4, 4, &[1]), (2, 2, &[1])]);
     ask(&mut case, "a range that ends before it begins", &[(4, 2, &[1])]);
-    case.ask(2, "another member acknowledges", |known| ShareAcknowledgeRequest {
+    case.request(2, "another member acknowledges", |variables| ShareAcknowledgeRequest {
         member_id: some("n"),
-        ..acknowledge(1, known.id(TOPIC), (2, 2, &[1]))
+        ..acknowledge(1, variables.id(TOPIC), (2, 2, &[1]))
     });
     let epoch = next;
-    case.ask(2, "forgets the partition", move |known| ShareFetchRequest {
+    case.request(2, "forgets the partition", move |variables| ShareFetchRequest {
         topics: Vec::new(),
         forgotten_topics_data: vec![ForgottenTopic {
-            topic_id: known.id(TOPIC),
+            topic_id: variables.id(TOPIC),
             partitions: vec![0],
             ..Default::default()
         }],
-        ..fetch(epoch, known.id(TOPIC), &[])
+        ..fetch(epoch, variables.id(TOPIC), &[])
     });
-    case.ask(2, "renews a lock", move |known| ShareAcknowledgeRequest {
+    case.request(2, "renews a lock", move |variables| ShareAcknowledgeRequest {
         is_renew_ack: true,
-        ..acknowledge(epoch + 1, known.id(TOPIC), (4, 4, &[4]))
+        ..acknowledge(epoch + 1, variables.id(TOPIC), (4, 4, &[4]))
     });
-    case.ask(2, "closes the session", |known| acknowledge(-1, known.id(TOPIC), (4, 4, &[1])));
-    case.ask(2, "goes on with it", move |known| fetch(epoch + 2, known.id(TOPIC), &[]));
+    case.request(2, "closes the session", |variables| acknowledge(-1, variables.id(TOPIC), (4, 4, &[1])));
+    case.request(2, "goes on with it", move |variables| fetch(epoch + 2, variables.id(TOPIC), &[]));
     case
 }

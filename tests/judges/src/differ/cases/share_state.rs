@@ -2,7 +2,7 @@
 
 use super::terms::text;
 use crate::differ::book::{Case, unknown_id};
-use crate::differ::known::Known;
+use crate::differ::known::Variables;
 use ottla_wire::Uuid;
 use ottla_wire::messages::write_share_group_state_request::{self as write, StateBatch};
 use ottla_wire::messages::{
@@ -19,12 +19,12 @@ pub fn cases() -> Vec<Case> {
     let mut case = Case::new("state of share partitions");
     case.topic(TOPIC, 2, &[]);
     // Any ID works, and a fixed ID is printed identically for both servers.
-    let find = |_: &Known| FindCoordinatorRequest {
+    let find = |_: &Variables| FindCoordinatorRequest {
         key_type: 2,
         coordinator_keys: vec![format!("{GROUP}:{}:0", unknown_id())],
         ..Default::default()
     };
-    case.ask(6, "the coordinator", find).until("coordinators[0].errorCode", "0");
+    case.request(6, "the coordinator", find).until("coordinators[0].errorCode", "0");
     summarize(&mut case, "before there is any");
     read(&mut case, "before there is any", 0);
     write(&mut case, "before there is any", 0, 0, 0);
@@ -43,13 +43,13 @@ pub fn cases() -> Vec<Case> {
     read(&mut case, "by the leader before", 2);
     read(&mut case, "by a leader below 0", -1);
     case.restart();
-    case.ask(6, "the coordinator", find).until("coordinators[0].errorCode", "0");
+    case.request(6, "the coordinator", find).until("coordinators[0].errorCode", "0");
     read(&mut case, "after a start", 3);
     summarize(&mut case, "after a start");
     for name in ["once", "twice"] {
-        case.ask(0, &format!("deletes {name}"), |known| DeleteShareGroupStateRequest {
+        case.request(0, &format!("deletes {name}"), |variables| DeleteShareGroupStateRequest {
             group_id: text(GROUP),
-            topics: vec![deleted(known.id(TOPIC))],
+            topics: vec![deleted(variables.id(TOPIC))],
             ..Default::default()
         })
         .retry_while_busy();
@@ -67,7 +67,7 @@ fn deleted(topic_id: Uuid) -> delete::DeleteStateData {
 }
 
 fn initialize(case: &mut Case, name: &str, partition: i32, state_epoch: i32, start_offset: i64) {
-    case.ask(0, &format!("initializes {name}"), move |known| {
+    case.request(0, &format!("initializes {name}"), move |variables| {
         let part = initialize::PartitionData {
             partition,
             state_epoch,
@@ -75,7 +75,7 @@ fn initialize(case: &mut Case, name: &str, partition: i32, state_epoch: i32, sta
             ..Default::default()
         };
         let topic = initialize::InitializeStateData {
-            topic_id: known.id(TOPIC),
+            topic_id: variables.id(TOPIC),
             partitions: vec![part],
             ..Default::default()
         };
@@ -89,10 +89,10 @@ fn initialize(case: &mut Case, name: &str, partition: i32, state_epoch: i32, sta
 }
 
 fn read(case: &mut Case, name: &str, leader_epoch: i32) {
-    case.ask(0, &format!("reads {name}"), move |known| ReadShareGroupStateRequest {
+    case.request(0, &format!("reads {name}"), move |variables| ReadShareGroupStateRequest {
         group_id: text(GROUP),
         topics: vec![read::ReadStateData {
-            topic_id: known.id(TOPIC),
+            topic_id: variables.id(TOPIC),
             partitions: vec![read::PartitionData { leader_epoch, ..Default::default() }],
             ..Default::default()
         }],
@@ -102,7 +102,7 @@ fn read(case: &mut Case, name: &str, leader_epoch: i32) {
 }
 
 fn write(case: &mut Case, name: &str, state_epoch: i32, leader_epoch: i32, start_offset: i64) {
-    case.versions(&format!("writes {name}"), move |known, version| {
+    case.versions(&format!("writes {name}"), move |variables, version| {
         let batch = StateBatch {
             first_offset: start_offset + 2,
             last_offset: start_offset + 8,
@@ -119,7 +119,7 @@ fn write(case: &mut Case, name: &str, state_epoch: i32, leader_epoch: i32, start
             ..Default::default()
         };
         let topic = write::WriteStateData {
-            topic_id: known.id(TOPIC),
+            topic_id: variables.id(TOPIC),
             partitions: vec![part],
             ..Default::default()
         };
@@ -132,11 +132,11 @@ fn write(case: &mut Case, name: &str, state_epoch: i32, leader_epoch: i32, start
 }
 
 fn summarize(case: &mut Case, name: &str) {
-    case.versions(&format!("summary {name}"), |known, _| {
+    case.versions(&format!("summary {name}"), |variables, _| {
         let partitions = [0, 1]
             .map(|partition| summary::PartitionData { partition, ..Default::default() })
             .to_vec();
-        let topic_id = known.id(TOPIC);
+        let topic_id = variables.id(TOPIC);
         ReadShareGroupStateSummaryRequest {
             group_id: text(GROUP),
             topics: vec![summary::ReadStateSummaryData {

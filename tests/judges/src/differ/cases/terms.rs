@@ -15,15 +15,15 @@ pub fn some(text: &str) -> Option<String> {
 
 /// Kinds of coordinators.
 #[derive(Clone, Copy, Debug)]
-pub enum Coordinated {
+pub enum CoordinatorType {
     Group = 0,
     Transaction = 1,
 }
 
 /// Triggers creation of the coordinator's internal topic on fresh servers, and waits for the
 /// coordinator.
-pub fn coordinated(case: &mut Case, kind: Coordinated, key: &'static str) {
-    case.ask(6, &format!("{key} has a coordinator"), move |_| FindCoordinatorRequest {
+pub fn wait_for_coordinator(case: &mut Case, kind: CoordinatorType, key: &'static str) {
+    case.request(6, &format!("{key} has a coordinator"), move |_| FindCoordinatorRequest {
         coordinator_keys: vec![text(key)],
         key_type: kind as i8,
         ..Default::default()

@@ -17,7 +17,7 @@ use crate::broker::Broker;
 use crate::request::RequestContext;
 
 /// First version in which a consumer can send its rack and fetch from followers.
-const FIRST_WITH_RACK: i16 = 11;
+const FIRST_VERSION_WITH_RACK: i16 = 11;
 
 /// The parameters that apply to all partitions in the request.
 pub(super) struct FetchParams {
@@ -37,7 +37,7 @@ pub(super) struct FetchParams {
 
 impl FetchParams {
     /// Returns `None` if the isolation level is unknown.
-    pub(super) fn of(
+    pub(super) fn from_request(
         broker: &Broker,
         context: &RequestContext,
         request: &FetchRequest,
@@ -63,7 +63,7 @@ impl FetchParams {
             bytes_max = bytes_max.min(burst as i32);
         }
         let selects_by_rack = broker.settings().selects_by_rack;
-        let may_select = selects_by_rack && replica.is_none() && context.version >= FIRST_WITH_RACK;
+        let may_select = selects_by_rack && replica.is_none() && context.version >= FIRST_VERSION_WITH_RACK;
         let rack = Some(&request.rack_id).filter(|rack| may_select && !rack.is_empty());
         let wait = u64::try_from(request.max_wait_ms).unwrap_or(0);
         Some(Self {
@@ -84,7 +84,7 @@ impl FetchParams {
             replica: self.replica,
             replica_epoch: self.replica_epoch,
             // Since version 11 consumers may read from followers.
-            only_from_leader: self.replica.is_some() || self.version < FIRST_WITH_RACK,
+            only_from_leader: self.replica.is_some() || self.version < FIRST_VERSION_WITH_RACK,
             isolation: self.isolation,
             bytes_left,
             min_one_batch,
@@ -98,7 +98,7 @@ pub(super) fn session_request(request: FetchRequest, version: i16) -> SessionReq
     let key = |name: &str, id: Uuid| {
         if uses_topic_ids { TopicKey::Id(id) } else { TopicKey::Name(name.into()) }
     };
-    let wanted = |topic: &FetchTopic| {
+    let requested = |topic: &FetchTopic| {
         let topic_key = key(&topic.topic, topic.topic_id);
         let partitions = topic.partitions.iter().map(move |partition| {
             let key = PartitionKey { topic: topic_key.clone(), partition: partition.partition };
@@ -125,7 +125,7 @@ pub(super) fn session_request(request: FetchRequest, version: i16) -> SessionReq
         epoch: request.session_epoch,
         uses_topic_ids,
         is_from_follower: request.replica_id >= 0 || request.replica_state.replica_id >= 0,
-        partitions: request.topics.iter().flat_map(wanted).collect(),
+        partitions: request.topics.iter().flat_map(requested).collect(),
         forgotten: request.forgotten_topics_data.iter().flat_map(forgotten).collect(),
     }
 }
@@ -135,7 +135,7 @@ fn epoch(raw: i32) -> Option<LeaderEpoch> {
 }
 
 /// Resolves a topic name or ID to a name.
-pub(super) fn name_of(topic: &TopicKey, image: &MetadataImage) -> Option<Arc<str>> {
+pub(super) fn topic_name(topic: &TopicKey, image: &MetadataImage) -> Option<Arc<str>> {
     match topic {
         TopicKey::Name(name) => Some(Arc::clone(name)),
         TopicKey::Id(id) => image.topics.by_id(*id).map(|topic| Arc::clone(&topic.name)),

@@ -1,6 +1,6 @@
 //! Throttles consumers that exceed their quota (KIP-219).
 
-use ottla_replicas::fetch_session::{Opened, PartitionKey};
+use ottla_replicas::fetch_session::{FetchContext, PartitionKey};
 use ottla_wire::messages::FetchResponse;
 use ottla_wire::{ApiKey, ErrorCode};
 
@@ -10,21 +10,21 @@ use crate::request::RequestContext;
 
 /// Estimated response overhead per partition, excluding records. Also used for the top-level
 /// fields.
-const PARTITION_BYTES: usize = 64;
+const PARTITION_OVERHEAD_BYTES: usize = 64;
 
 /// Records a consumer's request against its quotas and returns the throttle time in milliseconds.
 pub(super) fn throttle(
     broker: &Broker,
     context: &RequestContext,
-    answers: &[(PartitionKey, PartitionResponse)],
+    results: &[(PartitionKey, PartitionResponse)],
 ) -> i32 {
-    let of_time = broker.count_request_time(context);
+    let time_delay = broker.record_request_time(context);
     let quota = &broker.quotas.fetched_bytes;
-    let mut delay = of_time;
+    let mut delay = time_delay;
     if quota.is_set() {
-        let records = answers.iter().filter_map(|(_, part)| Some(part.slice.as_ref()?.len()));
-        let bytes = PARTITION_BYTES * (1 + answers.len()) + records.sum::<usize>();
-        let now = broker.monotonic();
+        let records = results.iter().filter_map(|(_, part)| Some(part.slice.as_ref()?.len()));
+        let bytes = PARTITION_OVERHEAD_BYTES * (1 + results.len()) + records.sum::<usize>();
+        let now = broker.monotonic_time();
         delay = delay.max(quota.record(context, bytes as f64, now));
         if delay > 0 {
             // A throttled response is empty, so these bytes are never sent.
@@ -35,10 +35,10 @@ pub(super) fn throttle(
 }
 
 /// Builds the response to a throttled consumer, with a throttle time and no records.
-pub(super) fn over_quota(opened: Opened, throttle_time_ms: i32) -> FetchOutput {
-    let (error, session_id) = match opened.hold_back() {
+pub(super) fn throttled_response(opened: FetchContext, throttle_time_ms: i32) -> FetchOutput {
+    let (error, session_id) = match opened.finish_throttled() {
         Ok(session_id) => (ErrorCode::None, session_id),
-        Err(refused) => refused,
+        Err(rejected) => rejected,
     };
     let response = FetchResponse {
         error_code: error.code(),

@@ -6,16 +6,16 @@ use ottla_ids::NodeId;
 use ottla_metadata::MetadataImage;
 use ottla_replicas::fetch_session::TopicKey;
 use ottla_replicas::fetch_session::context::PartitionToRead;
-use ottla_replicas::{Counters, Fetch, Fetched, Partition, Tier};
+use ottla_replicas::{Counters, Fetch, FetchResult, Partition, Tier};
 use ottla_wire::ErrorCode;
 
 use super::params::FetchParams;
-use crate::api::records::read_replica::Selection;
+use crate::api::records::read_replica::ReplicaSelector;
 use crate::broker::Broker;
 
 /// One partition to read.
 pub(super) struct PartitionRead {
-    pub asked: PartitionToRead,
+    pub requested: PartitionToRead,
     pub topic: Arc<str>,
     pub outcome: Result<FoundRecords, ErrorCode>,
 }
@@ -23,7 +23,7 @@ pub(super) struct PartitionRead {
 /// The result of successfully reading a partition.
 pub(super) struct FoundRecords {
     pub partition: Arc<Partition>,
-    pub fetched: Fetched,
+    pub fetched: FetchResult,
     pub tier: Tier,
     /// The follower that the consumer should read from instead.
     pub preferred_replica: Option<NodeId>,
@@ -34,19 +34,19 @@ pub(super) fn read_all(
     broker: &Broker,
     listener: &str,
     params: &FetchParams,
-    readings: &mut [PartitionRead],
+    reads: &mut [PartitionRead],
     is_first: bool,
 ) -> usize {
     let image = broker.image();
     let mut bytes_left = params.bytes_max;
     let mut min_one_batch = true;
     let mut bytes = 0;
-    for reading in readings {
+    for partition_read in reads {
         let fetch = params.fetch(bytes_left, min_one_batch);
         let selection =
-            params.rack.as_deref().map(|rack| Selection { image: &image, listener, rack });
-        reading.outcome = read_one(broker, &image, reading, &fetch, selection, is_first);
-        let found = reading.outcome.as_ref().map_or(0, |read| read.fetched.len());
+            params.rack.as_deref().map(|rack| ReplicaSelector { image: &image, listener, rack });
+        partition_read.outcome = read_one(broker, &image, partition_read, &fetch, selection, is_first);
+        let found = partition_read.outcome.as_ref().map_or(0, |read| read.fetched.len());
         // Only the first batch in the response may exceed the limits (KIP-74).
         min_one_batch &= found == 0;
         bytes_left = bytes_left.saturating_sub(found);
@@ -58,13 +58,13 @@ pub(super) fn read_all(
 fn read_one(
     broker: &Broker,
     image: &MetadataImage,
-    reading: &PartitionRead,
+    partition_read: &PartitionRead,
     fetch: &Fetch,
-    selection: Option<Selection<'_>>,
+    selection: Option<ReplicaSelector<'_>>,
     is_first: bool,
 ) -> Result<FoundRecords, ErrorCode> {
-    let PartitionToRead { key, request, .. } = &reading.asked;
-    let found = broker.replicas.find(&reading.topic, key.partition, image);
+    let PartitionToRead { key, request, .. } = &partition_read.requested;
+    let found = broker.replicas.find(&partition_read.topic, key.partition, image);
     let counters = match &found {
         Ok(partition) => partition.counters(),
         Err(_) => broker.replicas.unknown_partitions(),
@@ -84,7 +84,7 @@ fn read_one(
         let (offsets, followers) = partition.readable_followers(offset, epoch)?;
         if let Some(replica) = selection.choose(broker.node_id, &followers) {
             let fetched =
-                Fetched { slice: None, offsets, aborted_transactions: None, diverging: None };
+                FetchResult { slice: None, offsets, aborted_transactions: None, diverging: None };
             let tier = Tier::Local;
             let preferred_replica = Some(replica);
             return Ok(FoundRecords { partition, fetched, tier, preferred_replica });

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use ottla_ids::NodeId;
 use ottla_log::FileSlice;
 use ottla_replicas::fetch_session::{PartitionKey, ReportedState, TopicKey};
-use ottla_replicas::{Counters, Fetched, Partition};
+use ottla_replicas::{Counters, FetchResult, Partition};
 use ottla_wire::messages::fetch_response::{
     AbortedTransaction, EpochEndOffset, FetchableTopicResponse, LeaderIdAndEpoch, NodeEndpoint,
     PartitionData,
@@ -16,7 +16,7 @@ use ottla_wire::{ErrorCode, Records, Uuid};
 
 use super::params::FetchParams;
 use super::read::{FoundRecords, PartitionRead};
-use crate::api::records::leaders::Leaders;
+use crate::api::records::leaders::LeaderHints;
 use crate::broker::Broker;
 use crate::request::RequestContext;
 
@@ -36,12 +36,12 @@ pub(super) struct PartitionResponse {
 }
 
 /// Converts a partition read into its result.
-pub(super) fn part(
-    reading: PartitionRead,
+pub(super) fn partition_response(
+    partition_read: PartitionRead,
     params: &FetchParams,
 ) -> (PartitionKey, PartitionResponse) {
-    let PartitionRead { asked, topic, outcome } = reading;
-    let partition_index = asked.key.partition;
+    let PartitionRead { requested, topic, outcome } = partition_read;
+    let partition_index = requested.key.partition;
     let (data, slice, partition) = match outcome {
         Err(error) => {
             let error = match error {
@@ -55,11 +55,11 @@ pub(super) fn part(
             (PartitionData { aborted_transactions: None, ..data }, None, None)
         }
         Ok(FoundRecords { partition, fetched, preferred_replica, .. }) => {
-            let Fetched { slice, offsets, aborted_transactions, diverging } = fetched;
+            let FetchResult { slice, offsets, aborted_transactions, diverging } = fetched;
             let aborted = aborted_transactions.map(|aborted| {
-                let aborted = aborted.into_iter().map(|each| AbortedTransaction {
-                    producer_id: each.producer_id,
-                    first_offset: each.first_offset,
+                let aborted = aborted.into_iter().map(|entry| AbortedTransaction {
+                    producer_id: entry.producer_id,
+                    first_offset: entry.first_offset,
                     ..AbortedTransaction::default()
                 });
                 aborted.collect()
@@ -83,7 +83,7 @@ pub(super) fn part(
             (data, slice.filter(|slice| !slice.is_empty()), Some(partition))
         }
     };
-    (asked.key, PartitionResponse { topic: Some(topic), data, slice, partition })
+    (requested.key, PartitionResponse { topic: Some(topic), data, slice, partition })
 }
 
 /// Builds the result for a partition that cannot be read.
@@ -114,14 +114,14 @@ pub(super) fn assemble(
     context: &RequestContext,
     params: &FetchParams,
     session_id: i32,
-    answers: Vec<(PartitionKey, PartitionResponse)>,
+    results: Vec<(PartitionKey, PartitionResponse)>,
 ) -> FetchOutput {
     let image = broker.image();
-    let mut leaders = Leaders::new(&broker.replicas, &image, &context.connection.listener);
+    let mut leaders = LeaderHints::new(&broker.replicas, &image, &context.connection.listener);
     let mut slices: Vec<FileSlice> = Vec::new();
     let mut responses: Vec<FetchableTopicResponse> = Vec::new();
-    for (key, mut part) in answers {
-        if params.version >= 16 && names_leader(part.data.error_code) {
+    for (key, mut part) in results {
+        if params.version >= 16 && needs_leader_hint(part.data.error_code) {
             let name = part.topic.as_deref().unwrap_or_default();
             let (leader_id, leader_epoch) = leaders.leader(name, key.partition);
             part.data.current_leader = LeaderIdAndEpoch {
@@ -131,7 +131,7 @@ pub(super) fn assemble(
             };
         }
         if let Some(slice) = part.slice {
-            count_out(part.partition.as_deref(), params, slice.len());
+            record_bytes_out(part.partition.as_deref(), params, slice.len());
             let index = u32::try_from(slices.len()).expect("a response has less than 2^32 parts");
             let len = u32::try_from(slice.len()).expect("bytes_max is an i32");
             part.data.records = Some(Records::Slot { index, len });
@@ -173,21 +173,21 @@ pub(super) fn assemble(
     FetchOutput { response, slices }
 }
 
-fn names_leader(error_code: i16) -> bool {
+fn needs_leader_hint(error_code: i16) -> bool {
     error_code == ErrorCode::NotLeaderOrFollower.code()
         || error_code == ErrorCode::FencedLeaderEpoch.code()
 }
 
-fn count_out(partition: Option<&Partition>, params: &FetchParams, bytes: usize) {
+fn record_bytes_out(partition: Option<&Partition>, params: &FetchParams, bytes: usize) {
     let Some(partition) = partition else { return };
     match params.replica {
-        Some(_) => partition.sent_to_follower(bytes),
+        Some(_) => partition.record_bytes_replicated(bytes),
         None => Counters::add(&partition.counters().bytes_out, bytes as u64),
     }
 }
 
 /// Builds the response for a request-level error.
-pub(super) fn failed(request: &FetchRequest, version: i16, code: ErrorCode) -> FetchOutput {
+pub(super) fn request_error(request: &FetchRequest, version: i16, code: ErrorCode) -> FetchOutput {
     // From version 13 the error is only at the top level. Earlier versions repeat it for each
     // partition.
     let topics = request.topics.iter().filter(|_| version < 13);

@@ -15,20 +15,20 @@ use crate::request::RequestContext;
 
 /// Topics that the client may not read. Consumers are authorized per topic, and followers once for
 /// the whole cluster.
-pub(super) enum Unreadable {
+pub(super) enum UnauthorizedTopics {
     All,
     Topics(HashSet<Arc<str>>),
 }
 
-impl Unreadable {
-    pub(super) fn of(
+impl UnauthorizedTopics {
+    pub(super) fn new(
         broker: &Broker,
         context: &RequestContext,
         is_follower: bool,
-        asked: &[PartitionToRead],
+        requested: &[PartitionToRead],
     ) -> Self {
         let mut topics = HashSet::new();
-        if !broker.permissions.are_checked() {
+        if !broker.permissions.has_authorizer() {
             return Self::Topics(topics);
         }
         if is_follower {
@@ -38,7 +38,7 @@ impl Unreadable {
                 Self::All
             };
         }
-        for same in asked.chunk_by(|one, next| one.topic == next.topic) {
+        for same in requested.chunk_by(|entry, next| entry.topic == next.topic) {
             if let Some(topic) = &same[0].topic
                 && !context.is_allowed_on_topic(broker, Operation::Read, topic, same.len())
             {
@@ -48,7 +48,7 @@ impl Unreadable {
         Self::Topics(topics)
     }
 
-    fn has(&self, topic: Option<&Arc<str>>) -> bool {
+    fn contains(&self, topic: Option<&Arc<str>>) -> bool {
         match self {
             Self::All => true,
             Self::Topics(topics) => topic.is_some_and(|topic| topics.contains(topic)),
@@ -57,31 +57,31 @@ impl Unreadable {
 }
 
 /// Splits the request into partitions to read and partitions with an error.
-pub(super) fn sort_out(
+pub(super) fn split_valid(
     broker: &Broker,
-    asked: Vec<PartitionToRead>,
-    unreadable: &Unreadable,
+    requested: Vec<PartitionToRead>,
+    unauthorized: &UnauthorizedTopics,
 ) -> (Vec<PartitionRead>, Vec<(PartitionKey, PartitionResponse)>) {
     let image = broker.image();
-    let mut readings = Vec::with_capacity(asked.len());
+    let mut reads = Vec::with_capacity(requested.len());
     let mut parts = Vec::new();
-    for asked in asked {
-        let error = match &asked.topic {
-            topic if unreadable.has(topic.as_ref()) => ErrorCode::TopicAuthorizationFailed,
+    for requested in requested {
+        let error = match &requested.topic {
+            topic if unauthorized.contains(topic.as_ref()) => ErrorCode::TopicAuthorizationFailed,
             None => ErrorCode::UnknownTopicId,
             Some(name) => {
                 let known = image.topics.by_name(name);
-                if known.is_some_and(|known| known.partition(asked.key.partition).is_some()) {
+                if known.is_some_and(|known| known.partition(requested.key.partition).is_some()) {
                     let topic = Arc::clone(name);
-                    readings.push(PartitionRead { asked, topic, outcome: Err(ErrorCode::None) });
+                    reads.push(PartitionRead { requested, topic, outcome: Err(ErrorCode::None) });
                     continue;
                 }
                 ErrorCode::UnknownTopicOrPartition
             }
         };
-        let data = error_data(asked.key.partition, error);
-        let part = PartitionResponse { topic: asked.topic, data, slice: None, partition: None };
-        parts.push((asked.key, part));
+        let data = error_data(requested.key.partition, error);
+        let part = PartitionResponse { topic: requested.topic, data, slice: None, partition: None };
+        parts.push((requested.key, part));
     }
-    (readings, parts)
+    (reads, parts)
 }

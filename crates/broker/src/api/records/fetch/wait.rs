@@ -1,7 +1,7 @@
 //! Delays a fetch until enough records are available.
 
 use ottla_log::{FileSlice, Isolation};
-use ottla_replicas::{Fetched, Registration, Tier, Until, Waiter};
+use ottla_replicas::{FetchResult, Registration, Tier, WakeCondition, Waiter};
 use tokio::time::Instant;
 
 use super::params::FetchParams;
@@ -13,42 +13,42 @@ pub(super) async fn read_enough(
     broker: &Broker,
     listener: &str,
     params: &FetchParams,
-    mut readings: Vec<PartitionRead>,
+    mut reads: Vec<PartitionRead>,
 ) -> Vec<PartitionRead> {
-    if readings.is_empty() {
-        return readings;
+    if reads.is_empty() {
+        return reads;
     }
     let mut first_high_watermarks = None;
     loop {
         let is_first = first_high_watermarks.is_none();
-        let bytes = read_all(broker, listener, params, &mut readings, is_first);
-        let committed = high_watermarks(&readings);
+        let bytes = read_all(broker, listener, params, &mut reads, is_first);
+        let committed = high_watermarks(&reads);
         let known = *first_high_watermarks.get_or_insert(committed);
-        let has_news = (params.sends_high_watermark && committed > known) || is_urgent(&readings);
-        if readings.iter().any(|reading| tier(reading) != Tier::Local) {
-            if awaits_remote(&readings, bytes, params) {
-                read_remote(broker, listener, params, &mut readings).await;
+        let has_update = (params.sends_high_watermark && committed > known) || is_urgent(&reads);
+        if reads.iter().any(|partition_read| tier(partition_read) != Tier::Local) {
+            if awaits_remote(&reads, bytes, params) {
+                read_remote(broker, listener, params, &mut reads).await;
             }
-            return readings;
+            return reads;
         }
         let Some(deadline) = params.deadline.filter(|deadline| *deadline > Instant::now()) else {
-            return readings;
+            return reads;
         };
-        if bytes >= params.bytes_min || has_news {
-            return readings;
+        if bytes >= params.bytes_min || has_update {
+            return reads;
         }
         let missing = i64::try_from(params.bytes_min - bytes).unwrap_or(i64::MAX);
         let waiter = Waiter::for_bytes(missing);
-        let _joined = join(&readings, &waiter, params);
+        let _registrations = register_waiter(&reads, &waiter, params);
         // An append between the read and the registration would not have woken this request.
-        if readings.iter().any(|reading| has_moved(reading, params)) {
+        if reads.iter().any(|partition_read| has_advanced(partition_read, params)) {
             continue;
         }
         if params.replica.is_none() {
             // After a timeout, the next iteration does a final read.
             let _ = tokio::time::timeout_at(deadline, waiter.woken()).await;
         } else if has_more_to_fetch(broker, &waiter, deadline).await {
-            return readings;
+            return reads;
         }
     }
 }
@@ -59,14 +59,14 @@ async fn read_remote(
     broker: &Broker,
     listener: &str,
     params: &FetchParams,
-    readings: &mut [PartitionRead],
+    reads: &mut [PartitionRead],
 ) {
     let deadline = Instant::now() + broker.replicas.remote_fetch_wait_max();
     let waiter = Waiter::for_bytes(1);
-    let _joined = join(readings, &waiter, params);
+    let _registrations = register_waiter(reads, &waiter, params);
     loop {
-        let bytes = read_all(broker, listener, params, readings, false);
-        if !awaits_remote(readings, bytes, params) || Instant::now() >= deadline {
+        let bytes = read_all(broker, listener, params, reads, false);
+        if !awaits_remote(reads, bytes, params) || Instant::now() >= deadline {
             return;
         }
         let _ = tokio::time::timeout_at(deadline, waiter.woken()).await;
@@ -74,20 +74,20 @@ async fn read_remote(
 }
 
 /// Returns true if a remote read is in progress and there is no other reason to respond yet.
-fn awaits_remote(readings: &[PartitionRead], bytes: usize, params: &FetchParams) -> bool {
+fn awaits_remote(reads: &[PartitionRead], bytes: usize, params: &FetchParams) -> bool {
     bytes < params.bytes_min.max(1)
-        && !is_urgent(readings)
-        && readings.iter().any(|reading| tier(reading) == Tier::Awaited)
+        && !is_urgent(reads)
+        && reads.iter().any(|partition_read| tier(partition_read) == Tier::Pending)
 }
 
-fn tier(reading: &PartitionRead) -> Tier {
-    reading.outcome.as_ref().map_or(Tier::Local, |read| read.tier)
+fn tier(partition_read: &PartitionRead) -> Tier {
+    partition_read.outcome.as_ref().map_or(Tier::Local, |read| read.tier)
 }
 
 /// Returns true if the client must act on an error, a diverging epoch or a preferred replica
 /// without waiting.
-fn is_urgent(readings: &[PartitionRead]) -> bool {
-    readings.iter().any(|reading| match &reading.outcome {
+fn is_urgent(reads: &[PartitionRead]) -> bool {
+    reads.iter().any(|partition_read| match &partition_read.outcome {
         Ok(read) => read.fetched.diverging.is_some() || read.preferred_replica.is_some(),
         Err(_) => true,
     })
@@ -106,41 +106,41 @@ async fn has_more_to_fetch(broker: &Broker, waiter: &Waiter, deadline: Instant) 
     }
 }
 
-fn join(readings: &[PartitionRead], waiter: &Waiter, params: &FetchParams) -> Vec<Registration> {
-    let until = if params.isolation == Isolation::LogEnd { Until::Appended } else { Until::Bytes };
-    let waiting = readings.iter().filter(|reading| !is_throttled(reading, params));
-    let read = waiting.filter_map(|reading| reading.outcome.as_ref().ok());
-    let join = |read: &FoundRecords, until| read.partition.waiters().join(waiter, until);
-    let mut joined: Vec<Registration> = read.clone().map(|read| join(read, until)).collect();
+fn register_waiter(reads: &[PartitionRead], waiter: &Waiter, params: &FetchParams) -> Vec<Registration> {
+    let until = if params.isolation == Isolation::LogEnd { WakeCondition::Appended } else { WakeCondition::Bytes };
+    let waiting = reads.iter().filter(|partition_read| !is_throttled(partition_read, params));
+    let read = waiting.filter_map(|partition_read| partition_read.outcome.as_ref().ok());
+    let join = |read: &FoundRecords, until| read.partition.waiters().register(waiter, until);
+    let mut registrations: Vec<Registration> = read.clone().map(|read| join(read, until)).collect();
     if params.sends_high_watermark {
-        let next = |read: &FoundRecords| Until::Committed(read.fetched.offsets.high_watermark + 1);
-        joined.extend(read.map(|read| join(read, next(read))));
+        let next = |read: &FoundRecords| WakeCondition::Committed(read.fetched.offsets.high_watermark + 1);
+        registrations.extend(read.map(|read| join(read, next(read))));
     }
-    joined
+    registrations
 }
 
 /// Returns the sum of the high watermarks, which increases whenever any of them does.
-fn high_watermarks(readings: &[PartitionRead]) -> i64 {
-    let read = readings.iter().filter_map(|reading| reading.outcome.as_ref().ok());
+fn high_watermarks(reads: &[PartitionRead]) -> i64 {
+    let read = reads.iter().filter_map(|partition_read| partition_read.outcome.as_ref().ok());
     read.map(|read| read.fetched.offsets.high_watermark).sum()
 }
 
 /// Returns true if replication throttling withheld all records from a follower, so that new appends
 /// make no difference.
-fn is_throttled(reading: &PartitionRead, params: &FetchParams) -> bool {
-    let is_throttled = |fetched: &Fetched| {
+fn is_throttled(partition_read: &PartitionRead, params: &FetchParams) -> bool {
+    let is_throttled = |fetched: &FetchResult| {
         fetched.slice.as_ref().is_some_and(FileSlice::is_empty)
-            && reading.asked.request.fetch_offset < fetched.offsets.log_end
+            && partition_read.requested.request.fetch_offset < fetched.offsets.log_end
     };
     params.replica.is_some()
-        && reading.outcome.as_ref().is_ok_and(|read| is_throttled(&read.fetched))
+        && partition_read.outcome.as_ref().is_ok_and(|read| is_throttled(&read.fetched))
 }
 
-fn has_moved(reading: &PartitionRead, params: &FetchParams) -> bool {
-    if is_throttled(reading, params) {
+fn has_advanced(partition_read: &PartitionRead, params: &FetchParams) -> bool {
+    if is_throttled(partition_read, params) {
         return false;
     }
-    let Ok(read) = &reading.outcome else { return true };
+    let Ok(read) = &partition_read.outcome else { return true };
     let offsets = &read.fetched.offsets;
     if params.sends_high_watermark
         && read.partition.readable_end(Isolation::HighWatermark) != Ok(offsets.high_watermark)

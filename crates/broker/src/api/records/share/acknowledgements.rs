@@ -1,12 +1,12 @@
 //! Validates and applies the acknowledgments in a request, and collects their results.
 
-use ottla_share_partition::{AcknowledgeType, Acknowledgement, Refusal};
+use ottla_share_partition::{AcknowledgeType, Acknowledgement, AcknowledgeError};
 use ottla_wire::{ErrorCode, TopicIdPartition};
 use tokio::sync::oneshot;
 
-use super::topics::Topics;
+use super::topics::TopicCache;
 use crate::broker::Broker;
-use crate::shares::{Acknowledged, Member};
+use crate::shares::{AcknowledgeOutcome, Member};
 
 /// A contiguous offset range with either one acknowledgment type or one type per offset.
 pub(super) struct AcknowledgedRange<'a> {
@@ -29,72 +29,72 @@ pub(super) struct AcknowledgeResult {
 }
 
 /// Acknowledgment results, some of which may still be waiting to be persisted.
-pub(super) struct Acknowledging(Vec<(TopicIdPartition, Pending)>);
+pub(super) struct PendingAcknowledgements(Vec<(TopicIdPartition, PendingResult)>);
 
-enum Pending {
+enum PendingResult {
     Done(ErrorCode, Option<String>),
-    Storing(oneshot::Receiver<ErrorCode>),
+    Persisting(oneshot::Receiver<ErrorCode>),
 }
 
 /// Applies acknowledgments to the share partitions, atomically per partition.
 pub(super) fn acknowledge(
     broker: &Broker,
-    topics: &mut Topics<'_>,
+    topics: &mut TopicCache<'_>,
     member: &Member,
     partitions: Vec<PartitionAcknowledgements<'_>>,
     may_renew: bool,
-) -> Acknowledging {
+) -> PendingAcknowledgements {
     let results = partitions.into_iter().map(|PartitionAcknowledgements { id, batches }| {
-        let given = match topics.find(id) {
+        let acknowledgements = match topics.find(id) {
             Err(ErrorCode::UnknownTopicId) => Err(ErrorCode::UnknownTopicId),
-            found => read(&batches, may_renew).and_then(|given| found.map(|_| given)),
+            found => parse(&batches, may_renew).and_then(|acknowledgements| found.map(|_| acknowledgements)),
         };
-        let pending = match given {
-            Ok(given) => take_in(broker, member, id, &given),
-            Err(code) => Pending::Done(code, None),
+        let pending = match acknowledgements {
+            Ok(acknowledgements) => apply(broker, member, id, &acknowledgements),
+            Err(code) => PendingResult::Done(code, None),
         };
         (id, pending)
     });
-    Acknowledging(results.collect())
+    PendingAcknowledgements(results.collect())
 }
 
-fn take_in(
+fn apply(
     broker: &Broker,
     member: &Member,
     id: TopicIdPartition,
-    given: &[Acknowledgement],
-) -> Pending {
-    let failed = |code: ErrorCode| Pending::Done(code, Some(code.message().to_owned()));
+    acknowledgements: &[Acknowledgement],
+) -> PendingResult {
+    let failed = |code: ErrorCode| PendingResult::Done(code, Some(code.message().to_owned()));
     let Some(leader) = broker.share_groups.find(&member.group_id, id) else {
         return failed(ErrorCode::UnknownTopicOrPartition);
     };
-    let outcome = leader.acknowledge(&member.member_id, given);
-    if matches!(outcome, Acknowledged::Now | Acknowledged::Later(_)) {
-        broker.share_groups.count(given);
+    let outcome = leader.acknowledge(&member.member_id, acknowledgements);
+    if matches!(outcome, AcknowledgeOutcome::Done | AcknowledgeOutcome::Pending(_)) {
+        broker.share_groups.count(acknowledgements);
     }
     match outcome {
-        Acknowledged::Now => Pending::Done(ErrorCode::None, None),
-        Acknowledged::Later(answer) => Pending::Storing(answer),
-        Acknowledged::Failed(code) => failed(code),
-        Acknowledged::Refused(refusal) => {
-            let code = match refusal {
-                Refusal::PastAcquired | Refusal::EndPastAcquired => ErrorCode::InvalidRequest,
+        AcknowledgeOutcome::Done => PendingResult::Done(ErrorCode::None, None),
+        AcknowledgeOutcome::Pending(receiver) => PendingResult::Persisting(receiver),
+        AcknowledgeOutcome::Failed(code) => failed(code),
+        AcknowledgeOutcome::Rejected(error) => {
+            let code = match error {
+                AcknowledgeError::PastAcquired | AcknowledgeError::EndPastAcquired => ErrorCode::InvalidRequest,
                 _ => ErrorCode::InvalidRecordState,
             };
-            Pending::Done(code, Some(refusal.to_string()))
+            PendingResult::Done(code, Some(error.to_string()))
         }
     }
 }
 
-impl Acknowledging {
+impl PendingAcknowledgements {
     /// Waits until all acknowledgments are persisted and returns the results.
     pub async fn results(self) -> Vec<AcknowledgeResult> {
         let mut results = Vec::with_capacity(self.0.len());
         for (id, pending) in self.0 {
             let (code, message) = match pending {
-                Pending::Done(code, message) => (code, message),
-                Pending::Storing(answer) => {
-                    let code = answer.await.unwrap_or(ErrorCode::NotLeaderOrFollower);
+                PendingResult::Done(code, message) => (code, message),
+                PendingResult::Persisting(receiver) => {
+                    let code = receiver.await.unwrap_or(ErrorCode::NotLeaderOrFollower);
                     let is_failed = code != ErrorCode::None;
                     (code, is_failed.then(|| code.message().to_owned()))
                 }
@@ -107,11 +107,11 @@ impl Acknowledging {
 
 /// Validates and converts a partition's acknowledgments. The checks run in the same order as in
 /// Kafka.
-fn read(
+fn parse(
     batches: &[AcknowledgedRange<'_>],
     may_renew: bool,
 ) -> Result<Vec<Acknowledgement>, ErrorCode> {
-    let mut given: Vec<Acknowledgement> = Vec::with_capacity(batches.len());
+    let mut acknowledgements: Vec<Acknowledgement> = Vec::with_capacity(batches.len());
     let mut previous_end = -1;
     for &AcknowledgedRange { first_offset, last_offset, types } in batches {
         let count = last_offset.saturating_sub(first_offset).saturating_add(1);
@@ -121,14 +121,14 @@ fn read(
         }
         previous_end = last_offset;
         let mut next = first_offset;
-        for same in types.chunk_by(|one, other| one == other) {
+        for same in types.chunk_by(|entry, other| entry == other) {
             let kind = kind(same[0], may_renew).ok_or(ErrorCode::InvalidRequest)?;
             let end = if types.len() == 1 { last_offset } else { next + same.len() as i64 - 1 };
-            given.push(Acknowledgement { first_offset: next, last_offset: end, kind });
+            acknowledgements.push(Acknowledgement { first_offset: next, last_offset: end, kind });
             next = end + 1;
         }
     }
-    Ok(given)
+    Ok(acknowledgements)
 }
 
 fn kind(number: i8, may_renew: bool) -> Option<AcknowledgeType> {
@@ -147,7 +147,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn malformed_acknowledgements_are_refused() {
+    fn malformed_acknowledgements_are_rejected() {
         let read = |batches: &[(i64, i64, &[i8])], may_renew| {
             let batches: Vec<AcknowledgedRange<'_>> = batches
                 .iter()
@@ -157,8 +157,8 @@ mod tests {
                     types,
                 })
                 .collect();
-            let given = read(&batches, may_renew).map_err(|code| code.name())?.into_iter();
-            Ok(given.map(|one| (one.first_offset, one.last_offset, one.kind)).collect::<Vec<_>>())
+            let acknowledgements = parse(&batches, may_renew).map_err(|code| code.name())?.into_iter();
+            Ok(acknowledgements.map(|entry| (entry.first_offset, entry.last_offset, entry.kind)).collect::<Vec<_>>())
         };
         let accept = AcknowledgeType::Accept;
         let release = AcknowledgeType::Release;
@@ -167,7 +167,7 @@ mod tests {
             Ok(vec![(0, 9, accept), (10, 10, release)])
         );
         assert_eq!(read(&[(4, 6, &[1, 1, 2])], false), Ok(vec![(4, 5, accept), (6, 6, release)]));
-        let refused: [&[(i64, i64, &[i8])]; 7] = [
+        let rejected: [&[(i64, i64, &[i8])]; 7] = [
             &[(3, 2, &[1])],
             &[(5, 6, &[1]), (3, 4, &[1])],
             &[(0, 1, &[])],
@@ -176,7 +176,7 @@ mod tests {
             &[(0, 0, &[-1])],
             &[(0, 0, &[4])],
         ];
-        for batches in refused {
+        for batches in rejected {
             assert_eq!(read(batches, false), Err("INVALID_REQUEST"), "{batches:?}");
         }
         assert_eq!(read(&[(0, 0, &[4])], true), Ok(vec![(0, 0, AcknowledgeType::Renew)]));

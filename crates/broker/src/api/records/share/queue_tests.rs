@@ -15,7 +15,7 @@ use ottla_wire::records::{BatchBuilder, BatchOptions, Batches, Compression, Comp
 use tokio::time::Instant;
 
 use super::share_fetch;
-use super::tests::{ACCEPT, RELEASE, acquired, fixture, initialize, on_connection, put, request};
+use super::tests::{ACCEPT, RELEASE, acquired, fixture, initialize, on_connection, append_records, request};
 use crate::fixture::{Fixture, START_MS, append, config, metrics};
 use crate::internal_topics::SHARE_STATE_TOPIC;
 
@@ -32,7 +32,7 @@ struct Queue {
 }
 
 impl Queue {
-    async fn with(settings: &[(&str, &str)]) -> Self {
+    async fn with_settings(settings: &[(&str, &str)]) -> Self {
         let (fixture, topic_id) = fixture().await;
         let mut queue = Self { fixture, topic_id, epoch: 0 };
         queue.configure(settings);
@@ -60,26 +60,26 @@ impl Queue {
     }
 
     /// Acknowledges records and waits for more.
-    async fn next(&mut self, given: &[(i64, i64, i8)]) -> Vec<(i64, i64, i16)> {
-        self.fetch(given, 10_000).await
+    async fn next(&mut self, acknowledgements: &[(i64, i64, i8)]) -> Vec<(i64, i64, i16)> {
+        self.fetch(acknowledgements, 10_000).await
     }
 
-    async fn fetch(&mut self, given: &[(i64, i64, i8)], max_wait_ms: i32) -> Vec<(i64, i64, i16)> {
+    async fn fetch(&mut self, acknowledgements: &[(i64, i64, i8)], max_wait_ms: i32) -> Vec<(i64, i64, i16)> {
         let request =
-            ShareFetchRequest { max_wait_ms, ..request("m", self.epoch, self.topic_id, given) };
+            ShareFetchRequest { max_wait_ms, ..request("m", self.epoch, self.topic_id, acknowledgements) };
         self.epoch += 1;
-        let answer = share_fetch(&self.fixture.broker, &on_connection(1), request).await;
-        if answer.response.responses.is_empty() { Vec::new() } else { acquired(&answer) }
+        let output = share_fetch(&self.fixture.broker, &on_connection(1), request).await;
+        if output.response.responses.is_empty() { Vec::new() } else { acquired(&output) }
     }
 
     /// Waits until no records are in flight.
     async fn until_done(&self) {
         let groups = &self.fixture.broker.share_groups;
-        until(|| groups.in_flight().iter().all(|(_, count)| *count == 0)).await;
+        wait_until(|| groups.in_flight().iter().all(|(_, count)| *count == 0)).await;
     }
 
     /// Returns the value and header values of each dead-letter record.
-    fn letters(&self) -> Vec<String> {
+    fn dead_letters(&self) -> Vec<String> {
         let request = PartitionRequest {
             fetch_offset: 0,
             log_start_offset: -1,
@@ -97,7 +97,7 @@ impl Queue {
         };
         let found = self.fixture.partition("dlq.a", 0).fetch(&request, &fetch).expect("a leader");
         let bytes = found.slice.map(|slice| slice.read().expect("readable")).unwrap_or_default();
-        let mut letters = Vec::new();
+        let mut dead_letters = Vec::new();
         for batch in Batches::new(bytes) {
             for record in batch.expect("a batch").records(usize::MAX).expect("records").iter() {
                 let record = record.expect("a record");
@@ -106,26 +106,26 @@ impl Queue {
                     value
                         .map_or("null".into(), |value| String::from_utf8_lossy(&value).into_owned())
                 });
-                letters.push(texts.collect::<Vec<_>>().join(" "));
+                dead_letters.push(texts.collect::<Vec<_>>().join(" "));
             }
         }
-        letters
+        dead_letters
     }
 }
 
-async fn until(mut holds: impl FnMut() -> bool) {
-    let begun = std::time::Instant::now();
-    while !holds() {
-        assert!(begun.elapsed() < Duration::from_secs(30), "it never held");
+async fn wait_until(mut condition: impl FnMut() -> bool) {
+    let started_at = std::time::Instant::now();
+    while !condition() {
+        assert!(started_at.elapsed() < Duration::from_secs(30), "it never held");
         tokio::task::yield_now().await;
     }
 }
 
 #[tokio::test]
 async fn rejected_and_exhausted_records_become_dead_letters() {
-    let mut queue = Queue::with(&[TO_TOPIC, COPIED, ("share.delivery.count.limit", "2")]).await;
+    let mut queue = Queue::with_settings(&[TO_TOPIC, COPIED, ("share.delivery.count.limit", "2")]).await;
     queue.fixture.create("dlq.a", 1, &[ENABLED]);
-    put(&queue.fixture, &["good", "rejected", "released"]);
+    append_records(&queue.fixture, &["good", "rejected", "released"]);
     assert_eq!(queue.next(&[]).await, [(0, 2, 1)]);
     assert_eq!(queue.next(&[(0, 0, ACCEPT), (1, 1, REJECT), (2, 2, RELEASE)]).await, [(2, 2, 2)]);
     assert_eq!(queue.fetch(&[(2, 2, RELEASE)], 0).await, []);
@@ -134,57 +134,57 @@ async fn rejected_and_exhausted_records_become_dead_letters() {
         "rejected a 0 1 g 1 Offset rejected by client.",
         "released a 0 2 g 2 Offset delivery count exceeded the threshold.",
     ];
-    assert_eq!(queue.letters(), expected);
+    assert_eq!(queue.dead_letters(), expected);
 }
 
 #[tokio::test]
-async fn letters_fit_the_batches_of_their_topic() {
-    let mut queue = Queue::with(&[TO_TOPIC, COPIED]).await;
+async fn dead_letters_respect_the_topic_batch_limit() {
+    let mut queue = Queue::with_settings(&[TO_TOPIC, COPIED]).await;
     queue.fixture.create("dlq.a", 1, &[ENABLED, ("max.message.bytes", "500")]);
-    put(&queue.fixture, &["one", "two", &"large".repeat(100), "three"]);
+    append_records(&queue.fixture, &["one", "two", &"large".repeat(100), "three"]);
     assert_eq!(queue.next(&[]).await, [(0, 3, 1)]);
     queue.fetch(&[(0, 3, REJECT)], 0).await;
     queue.until_done().await;
     let expected = ["one a 0 0", "two a 0 1", "null a 0 2", "three a 0 3"];
-    assert_eq!(queue.letters(), expected.map(|it| format!("{it} g 1 Offset rejected by client.")));
+    assert_eq!(queue.dead_letters(), expected.map(|it| format!("{it} g 1 Offset rejected by client.")));
 }
 
 #[tokio::test]
 async fn dead_letter_topic_without_opt_in_is_skipped_without_blocking_the_queue() {
-    let mut queue = Queue::with(&[TO_TOPIC]).await;
+    let mut queue = Queue::with_settings(&[TO_TOPIC]).await;
     queue.fixture.create("dlq.a", 1, &[]);
-    put(&queue.fixture, &["x"]);
+    append_records(&queue.fixture, &["x"]);
     assert_eq!(queue.next(&[]).await, [(0, 0, 1)]);
     queue.fetch(&[(0, 0, REJECT)], 0).await;
     queue.until_done().await;
-    assert!(queue.letters().is_empty());
+    assert!(queue.dead_letters().is_empty());
     assert!(metrics(&queue.fixture).await.contains("deadletterqueuefailedrecordcount_total 1"));
 }
 
 #[tokio::test]
-async fn the_next_leader_writes_letters_that_the_former_one_could_not() {
-    let mut queue = Queue::with(&[TO_TOPIC]).await;
-    let letters = queue.fixture.create("dlq.a", 1, &[ENABLED]);
-    queue.fixture.lead_elsewhere(letters, 7);
-    put(&queue.fixture, &["x"]);
+async fn new_leader_writes_pending_dead_letters() {
+    let mut queue = Queue::with_settings(&[TO_TOPIC]).await;
+    let dead_letters = queue.fixture.create("dlq.a", 1, &[ENABLED]);
+    queue.fixture.move_leadership(dead_letters, 7);
+    append_records(&queue.fixture, &["x"]);
     assert_eq!(queue.next(&[]).await, [(0, 0, 1)]);
     queue.fetch(&[(0, 0, REJECT)], 0).await;
     let node_id = queue.fixture.broker.node_id.0;
-    for (topic_id, leader) in [(queue.topic_id, 7), (letters, node_id), (queue.topic_id, node_id)] {
-        queue.fixture.lead_elsewhere(topic_id, leader);
+    for (topic_id, leader) in [(queue.topic_id, 7), (dead_letters, node_id), (queue.topic_id, node_id)] {
+        queue.fixture.move_leadership(topic_id, leader);
     }
-    put(&queue.fixture, &["y"]);
+    append_records(&queue.fixture, &["y"]);
     assert_eq!(queue.next(&[]).await, [(1, 1, 1)]);
     queue.fetch(&[(1, 1, ACCEPT)], 0).await;
     queue.until_done().await;
-    assert_eq!(queue.letters(), ["null a 0 0 g 1 Offset rejected by client."]);
+    assert_eq!(queue.dead_letters(), ["null a 0 0 g 1 Offset rejected by client."]);
 }
 
 #[tokio::test]
-async fn records_of_a_key_are_given_out_one_after_the_other() {
-    let mut queue = Queue::with(&[("share.ordering", "key")]).await;
+async fn records_with_the_same_key_are_delivered_one_at_a_time() {
+    let mut queue = Queue::with_settings(&[("share.ordering", "key")]).await;
     for (keys, kind) in [("aab", CompressionType::Lz4), ("bc", CompressionType::None)] {
-        let options = BatchOptions { compression: Compression::of(kind), ..Default::default() };
+        let options = BatchOptions { compression: Compression::new(kind), ..Default::default() };
         let mut builder = BatchBuilder::new(options);
         for key in keys.as_bytes().chunks(1) {
             builder.append(START_MS, Some(key), Some(b"x"), &[]).expect("a small record");
@@ -199,13 +199,13 @@ async fn records_of_a_key_are_given_out_one_after_the_other() {
 }
 
 #[tokio::test]
-async fn a_pause_outlasts_the_last_member_of_its_group() {
-    let mut queue = Queue::with(&[("share.release.backoff.ms", "300")]).await;
-    put(&queue.fixture, &["x"]);
+async fn backoff_survives_the_last_member_leaving() {
+    let mut queue = Queue::with_settings(&[("share.release.backoff.ms", "300")]).await;
+    append_records(&queue.fixture, &["x"]);
     assert_eq!(queue.next(&[]).await, [(0, 0, 1)]);
     let released = Instant::now();
     queue.fixture.broker.disconnected(1);
-    until(|| queue.fixture.broker.share_groups.in_flight().is_empty()).await;
+    wait_until(|| queue.fixture.broker.share_groups.in_flight().is_empty()).await;
     queue.epoch = 0;
     assert_eq!(queue.next(&[]).await, [(0, 0, 2)]);
     assert!(released.elapsed() >= Duration::from_millis(300));
@@ -213,13 +213,13 @@ async fn a_pause_outlasts_the_last_member_of_its_group() {
 
 #[tokio::test(start_paused = true)]
 async fn remote_records_are_delivered_and_become_dead_letters_after_an_outage() {
-    let mut queue = Queue::with(&[TO_TOPIC, COPIED]).await;
+    let mut queue = Queue::with_settings(&[TO_TOPIC, COPIED]).await;
     let bucket = Bucket::default();
     let replicas = std::sync::Arc::clone(queue.fixture.partitions());
     bucket.attach(&replicas, &[]);
     queue.fixture.create("dlq.a", 1, &[ENABLED]);
     queue.fixture.apply(TIERED.map(|(name, value)| config("a", name, Some(value))));
-    (0..12).for_each(|number| put(&queue.fixture, &[&number.to_string()]));
+    (0..12).for_each(|number| append_records(&queue.fixture, &[&number.to_string()]));
     assert!(offload(&replicas, &queue.fixture.partition("a", 0)).await > 4);
     bucket.store.start_outage(Duration::from_secs(5));
     let mut delivered = Vec::new();
@@ -234,31 +234,31 @@ async fn remote_records_are_delivered_and_become_dead_letters_after_an_outage() 
     bucket.attach(&replicas, &[]);
     bucket.store.start_outage(Duration::from_secs(100));
     assert_eq!(queue.fetch(&[(0, 11, REJECT)], 0).await, []);
-    ottla_replicas::fixture::remote::until(|| queue.letters().len() == 12).await;
-    let letter = |number| format!("{number} a 0 {number} g 1 Offset rejected by client.");
-    assert_eq!(queue.letters(), (0..12).map(letter).collect::<Vec<_>>());
+    ottla_replicas::fixture::remote::wait_until(|| queue.dead_letters().len() == 12).await;
+    let dead_letter = |number| format!("{number} a 0 {number} g 1 Offset rejected by client.");
+    assert_eq!(queue.dead_letters(), (0..12).map(dead_letter).collect::<Vec<_>>());
 }
 
 #[tokio::test(start_paused = true)]
 async fn dead_letters_are_retried_and_listed_while_their_topic_is_unavailable() {
-    let mut queue = Queue::with(&[TO_TOPIC]).await;
-    let letters = queue.fixture.create("dlq.a", 1, &[ENABLED]);
-    queue.fixture.lead_elsewhere(letters, 7);
-    put(&queue.fixture, &["x"]);
+    let mut queue = Queue::with_settings(&[TO_TOPIC]).await;
+    let dead_letters = queue.fixture.create("dlq.a", 1, &[ENABLED]);
+    queue.fixture.move_leadership(dead_letters, 7);
+    append_records(&queue.fixture, &["x"]);
     assert_eq!(queue.next(&[]).await, [(0, 0, 1)]);
     assert_eq!(queue.fetch(&[(0, 0, REJECT)], 120_000).await, []);
     assert_eq!(queue.failing_jobs(), ["dead-letter-write g (a-0)"]);
-    queue.fixture.lead_elsewhere(letters, queue.fixture.broker.node_id.0);
+    queue.fixture.move_leadership(dead_letters, queue.fixture.broker.node_id.0);
     assert_eq!(queue.fetch(&[], 20_000).await, []);
-    assert_eq!(queue.letters(), ["null a 0 0 g 1 Offset rejected by client."]);
+    assert_eq!(queue.dead_letters(), ["null a 0 0 g 1 Offset rejected by client."]);
     assert!(queue.failing_jobs().is_empty());
 }
 
 #[tokio::test]
 async fn dropped_records_are_listed_until_the_setting_changes_or_a_write_succeeds() {
-    let mut queue = Queue::with(&[(TO_TOPIC.0, "a-dlq")]).await;
+    let mut queue = Queue::with_settings(&[(TO_TOPIC.0, "a-dlq")]).await;
     for offset in 0..3 {
-        put(&queue.fixture, &["x"]);
+        append_records(&queue.fixture, &["x"]);
         assert_eq!(queue.next(&[]).await, [(offset, offset, 1)]);
         queue.fetch(&[(offset, offset, REJECT)], 0).await;
         queue.until_done().await;
@@ -280,16 +280,16 @@ async fn dropped_records_are_listed_until_the_setting_changes_or_a_write_succeed
 
 #[tokio::test(start_paused = true)]
 async fn unavailable_share_coordinator_is_listed_until_it_is_back() {
-    let mut queue = Queue::with(&[]).await;
+    let mut queue = Queue::with_settings(&[]).await;
     let states = queue.fixture.partition(SHARE_STATE_TOPIC, 0).topic_id();
     let node_id = queue.fixture.broker.node_id.0;
-    put(&queue.fixture, &["x"]);
+    append_records(&queue.fixture, &["x"]);
     // First the load fails, then a write.
-    for (given, expected) in [(&[][..], (0, 0, 1)), (&[(0, 0, ACCEPT)][..], (0, 0, 2))] {
-        queue.fixture.lead_elsewhere(states, 7);
-        assert_eq!(queue.fetch(given, 20_000).await, []);
+    for (acknowledgements, expected) in [(&[][..], (0, 0, 1)), (&[(0, 0, ACCEPT)][..], (0, 0, 2))] {
+        queue.fixture.move_leadership(states, 7);
+        assert_eq!(queue.fetch(acknowledgements, 20_000).await, []);
         assert_eq!(queue.failing_jobs(), ["share-state g (a-0)"]);
-        queue.fixture.lead_elsewhere(states, node_id);
+        queue.fixture.move_leadership(states, node_id);
         assert_eq!(queue.fetch(&[], 60_000).await, [expected]);
     }
     assert_eq!(queue.fetch(&[(0, 0, ACCEPT)], 20_000).await, []);
@@ -298,8 +298,8 @@ async fn unavailable_share_coordinator_is_listed_until_it_is_back() {
 
 #[tokio::test(start_paused = true)]
 async fn reset_with_the_same_state_epoch_reaches_a_session_that_stays_open() {
-    let mut queue = Queue::with(&[]).await;
-    put(&queue.fixture, &["x"]);
+    let mut queue = Queue::with_settings(&[]).await;
+    append_records(&queue.fixture, &["x"]);
     assert_eq!(queue.next(&[]).await, [(0, 0, 1)]);
     assert_eq!(queue.fetch(&[(0, 0, ACCEPT)], 0).await, []);
     initialize(&queue.fixture, queue.topic_id).await;
@@ -312,24 +312,24 @@ async fn reset_with_the_same_state_epoch_reaches_a_session_that_stays_open() {
 
 #[tokio::test]
 async fn recreated_topic_has_none_of_the_state_of_the_deleted_one() {
-    let mut queue = Queue::with(&[]).await;
-    put(&queue.fixture, &["x", "y"]);
+    let mut queue = Queue::with_settings(&[]).await;
+    append_records(&queue.fixture, &["x", "y"]);
     assert_eq!(queue.next(&[]).await, [(0, 1, 1)]);
     queue.fetch(&[(0, 0, ACCEPT)], 0).await;
     queue.fixture.delete(queue.topic_id);
     queue.topic_id = queue.fixture.create("a", 1, &[]);
     initialize(&queue.fixture, queue.topic_id).await;
-    put(&queue.fixture, &["z"]);
+    append_records(&queue.fixture, &["z"]);
     queue.epoch = 0;
     assert_eq!(queue.next(&[]).await, [(0, 0, 1)]);
 }
 
 #[tokio::test]
 async fn offsets_set_in_a_later_leader_epoch_are_not_taken_for_a_truncated_log() {
-    let mut queue = Queue::with(&[]).await;
-    queue.fixture.lead_elsewhere(queue.topic_id, queue.fixture.broker.node_id.0);
+    let mut queue = Queue::with_settings(&[]).await;
+    queue.fixture.move_leadership(queue.topic_id, queue.fixture.broker.node_id.0);
     for round in 0..3 {
-        put(&queue.fixture, &["x"]);
+        append_records(&queue.fixture, &["x"]);
         // After the reset, the state has leader epoch 0 even though it contains batches from the
         // current epoch.
         let expected = if round == 1 { (0, 1, 1) } else { (round, round, 1) };
@@ -337,7 +337,7 @@ async fn offsets_set_in_a_later_leader_epoch_are_not_taken_for_a_truncated_log()
         assert_eq!(queue.next(&[]).await, [expected]);
         queue.fetch(&[(expected.0, expected.1, ACCEPT)], 0).await;
         queue.fixture.broker.disconnected(1);
-        until(|| queue.fixture.broker.share_groups.in_flight().is_empty()).await;
+        wait_until(|| queue.fixture.broker.share_groups.in_flight().is_empty()).await;
         if round == 0 {
             initialize(&queue.fixture, queue.topic_id).await;
         }

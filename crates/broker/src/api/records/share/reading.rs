@@ -3,12 +3,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use ottla_replicas::{Counters, Registration, Until, Waiter};
+use ottla_replicas::{Counters, Registration, WakeCondition, Waiter};
 use ottla_wire::messages::ShareFetchRequest;
 use ottla_wire::{ErrorCode, TopicIdPartition};
 use tokio::time::Instant;
 
-use super::topics::Topics;
+use super::topics::TopicCache;
 use crate::broker::Broker;
 use crate::request::RequestContext;
 use crate::shares::{AcquiredRecords, Member, OpenedSession, ShareFetch, ShareLeader};
@@ -17,7 +17,7 @@ use crate::shares::{AcquiredRecords, Member, OpenedSession, ShareFetch, ShareLea
 const EXACT: i8 = 1;
 
 /// The limits that apply to the whole request.
-pub(super) struct Wanted {
+pub(super) struct FetchLimits {
     bytes_min: usize,
     bytes_max: usize,
     records_max: i64,
@@ -27,13 +27,13 @@ pub(super) struct Wanted {
 }
 
 /// The outcome for one partition, which is `Ok(None)` if there are no records.
-pub(super) struct Reading {
+pub(super) struct PartitionRead {
     pub id: TopicIdPartition,
     pub outcome: Result<Option<AcquiredRecords>, ErrorCode>,
 }
 
-impl Wanted {
-    pub fn of(broker: &Broker, context: &RequestContext, request: &ShareFetchRequest) -> Self {
+impl FetchLimits {
+    pub fn from_request(broker: &Broker, context: &RequestContext, request: &ShareFetchRequest) -> Self {
         let mut bytes_max = request.max_bytes.min(broker.settings().fetch_bytes_max);
         let quota = &broker.quotas.fetched_bytes;
         if quota.is_set()
@@ -60,42 +60,42 @@ pub(super) async fn read(
     context: &RequestContext,
     member: &Member,
     opened: &OpenedSession,
-    wanted: &Wanted,
-) -> Vec<Reading> {
-    if opened.partitions.is_empty() || wanted.records_max <= 0 || wanted.bytes_max == 0 {
+    limits: &FetchLimits,
+) -> Vec<PartitionRead> {
+    if opened.partitions.is_empty() || limits.records_max <= 0 || limits.bytes_max == 0 {
         return Vec::new();
     }
     let leaders = leaders(broker, context, member, &opened.partitions);
-    let fetch = wanted.of_partition(member, opened);
+    let fetch = limits.for_partition(member, opened);
     let waiter = Waiter::for_bytes(1);
-    let mut joined = None;
+    let mut registrations = None;
     loop {
-        let is_over = Instant::now() >= wanted.deadline;
-        let readings = if is_over || has_enough(&leaders, wanted, &fetch) {
+        let is_expired = Instant::now() >= limits.deadline;
+        let reads = if is_expired || has_enough(&leaders, limits, &fetch) {
             acquire(&leaders, &fetch)
         } else {
             let without = leaders.iter().map(|(id, leader)| {
                 let outcome = leader.as_ref().map(|_| None).map_err(|code| *code);
-                Reading { id: *id, outcome }
+                PartitionRead { id: *id, outcome }
             });
             without.collect()
         };
-        if is_over || is_complete(&readings) {
-            return readings;
+        if is_expired || is_complete(&reads) {
+            return reads;
         }
-        if joined.is_some() {
+        if registrations.is_some() {
             // After a timeout, the next iteration makes a final attempt.
-            let _ = tokio::time::timeout_at(wanted.deadline, waiter.woken()).await;
+            let _ = tokio::time::timeout_at(limits.deadline, waiter.woken()).await;
         } else {
             // Changes between the attempt and the registration would not wake this request, so try
             // once more before sleeping.
-            joined = Some(join(&leaders, &waiter));
+            registrations = Some(register_waiter(&leaders, &waiter));
         }
     }
 }
 
 /// A share partition, or the reason why the member can't read it here.
-type Led = (TopicIdPartition, Result<Arc<ShareLeader>, ErrorCode>);
+type LeaderLookup = (TopicIdPartition, Result<Arc<ShareLeader>, ErrorCode>);
 
 /// Looks up the request's share partitions, and starts loading any that have not been fetched from
 /// yet.
@@ -104,9 +104,9 @@ fn leaders(
     context: &RequestContext,
     member: &Member,
     partitions: &[TopicIdPartition],
-) -> Vec<Led> {
+) -> Vec<LeaderLookup> {
     let image = broker.image();
-    let mut topics = Topics::new(broker, context, &image);
+    let mut topics = TopicCache::new(broker, context, &image);
     let mut leader = |id: TopicIdPartition| {
         let partition = topics.find(id)?;
         broker.share_leader(&member.group_id, id.topic_id, &partition)
@@ -115,29 +115,29 @@ fn leaders(
 }
 
 /// Registers a waiter to be woken by appends and by released records.
-fn join(leaders: &[Led], waiter: &Waiter) -> Vec<Registration> {
+fn register_waiter(leaders: &[LeaderLookup], waiter: &Waiter) -> Vec<Registration> {
     let found = leaders.iter().filter_map(|(_, leader)| leader.as_ref().ok());
     let waiters = found.flat_map(|leader| [leader.partition().waiters(), leader.waiters()]);
-    waiters.map(|waiters| waiters.join(waiter, Until::Bytes)).collect()
+    waiters.map(|waiters| waiters.register(waiter, WakeCondition::Bytes)).collect()
 }
 
 /// Returns true if the partitions have `min_bytes` available in total, or if this broker no longer
 /// leads one of them.
-fn has_enough(leaders: &[Led], wanted: &Wanted, fetch: &ShareFetch) -> bool {
-    if wanted.bytes_min <= 1 {
+fn has_enough(leaders: &[LeaderLookup], limits: &FetchLimits, fetch: &ShareFetch) -> bool {
+    if limits.bytes_min <= 1 {
         return true;
     }
     let found = leaders.iter().filter_map(|(_, leader)| leader.as_ref().ok());
     if found.clone().any(|leader| !leader.leads_in(leader.leader_epoch())) {
         return true;
     }
-    found.map(|leader| leader.readable_bytes(fetch)).sum::<usize>() >= wanted.bytes_min
+    found.map(|leader| leader.readable_bytes(fetch)).sum::<usize>() >= limits.bytes_min
 }
 
 /// Acquires records from each partition in turn, within the limits.
-fn acquire(leaders: &[Led], fetch: &ShareFetch) -> Vec<Reading> {
+fn acquire(leaders: &[LeaderLookup], fetch: &ShareFetch) -> Vec<PartitionRead> {
     let mut records_left = fetch.records_max;
-    let readings = leaders.iter().map(|(id, leader)| {
+    let reads = leaders.iter().map(|(id, leader)| {
         let outcome = match leader {
             Err(code) => Err(*code),
             Ok(_) if records_left <= 0 => Ok(None),
@@ -149,14 +149,14 @@ fn acquire(leaders: &[Led], fetch: &ShareFetch) -> Vec<Reading> {
             records_left -= records.sum::<i64>();
             Counters::add(&leader.partition().counters().bytes_out, found.slice.len() as u64);
         }
-        Reading { id: *id, outcome }
+        PartitionRead { id: *id, outcome }
     });
-    readings.collect()
+    reads.collect()
 }
 
-impl Wanted {
+impl FetchLimits {
     /// Returns the limits for one of the session's partitions. The byte limit is split evenly.
-    fn of_partition(&self, member: &Member, opened: &OpenedSession) -> ShareFetch {
+    fn for_partition(&self, member: &Member, opened: &OpenedSession) -> ShareFetch {
         ShareFetch {
             member_id: Arc::clone(&member.member_id),
             session_opened_at: opened.opened_at,
@@ -170,12 +170,12 @@ impl Wanted {
 
 /// Returns true if the response should be sent now: there are records, the client must find a new
 /// leader, or no partition is left to wait for.
-fn is_complete(readings: &[Reading]) -> bool {
+fn is_complete(reads: &[PartitionRead]) -> bool {
     let is_moved = |code: &ErrorCode| {
         matches!(code, ErrorCode::NotLeaderOrFollower | ErrorCode::FencedLeaderEpoch)
     };
-    readings.iter().any(|reading| match &reading.outcome {
+    reads.iter().any(|partition_read| match &partition_read.outcome {
         Ok(found) => found.is_some(),
         Err(code) => is_moved(code),
-    }) || readings.iter().all(|reading| reading.outcome.is_err())
+    }) || reads.iter().all(|partition_read| partition_read.outcome.is_err())
 }

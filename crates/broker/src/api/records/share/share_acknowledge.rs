@@ -11,8 +11,8 @@ use ottla_wire::{ErrorCode, TopicIdPartition};
 
 use super::acknowledgements::{AcknowledgedRange, PartitionAcknowledgements, acknowledge};
 use super::caller::member;
-use super::topics::Topics;
-use crate::api::records::leaders::Leaders;
+use super::topics::TopicCache;
+use crate::api::records::leaders::LeaderHints;
 use crate::broker::Broker;
 use crate::request::RequestContext;
 use crate::shares::FINAL_EPOCH;
@@ -23,7 +23,7 @@ pub(crate) async fn share_acknowledge(
     context: &RequestContext,
     request: ShareAcknowledgeRequest,
 ) -> ShareAcknowledgeResponse {
-    let refused = |code: ErrorCode| ShareAcknowledgeResponse {
+    let error_response = |code: ErrorCode| ShareAcknowledgeResponse {
         error_code: code.code(),
         ..ShareAcknowledgeResponse::default()
     };
@@ -31,22 +31,22 @@ pub(crate) async fn share_acknowledge(
     let member_id = request.member_id.as_deref();
     let member = match member(broker, context, group_id, member_id) {
         Ok(member) => member,
-        Err(code) => return refused(code),
+        Err(code) => return error_response(code),
     };
     if let Err(code) = broker.share_groups.acknowledge(&member, request.share_session_epoch) {
-        return refused(code);
+        return error_response(code);
     }
-    let acknowledging = {
+    let pending = {
         let image = broker.image();
-        let mut topics = Topics::new(broker, context, &image);
-        acknowledge(broker, &mut topics, &member, given(&request), request.is_renew_ack)
+        let mut topics = TopicCache::new(broker, context, &image);
+        acknowledge(broker, &mut topics, &member, acknowledgements(&request), request.is_renew_ack)
     };
     if request.share_session_epoch == FINAL_EPOCH {
         broker.share_groups.close(&member);
     }
-    let results = acknowledging.results().await;
+    let results = pending.results().await;
     let image = broker.image();
-    let mut leaders = Leaders::new(&broker.replicas, &image, &context.connection.listener);
+    let mut leaders = LeaderHints::new(&broker.replicas, &image, &context.connection.listener);
     let mut responses: Vec<ShareAcknowledgeTopicResponse> = Vec::new();
     for result in results {
         let TopicIdPartition { topic_id, partition: partition_index } = result.id;
@@ -56,7 +56,7 @@ pub(crate) async fn share_acknowledge(
             error_message: result.message,
             ..PartitionData::default()
         };
-        if let Some((leader_id, leader_epoch)) = leaders.named(result.code, result.id) {
+        if let Some((leader_id, leader_epoch)) = leaders.leader_for_error(result.code, result.id) {
             data.current_leader = LeaderIdAndEpoch {
                 leader_id: leader_id.0,
                 leader_epoch: leader_epoch.0,
@@ -87,7 +87,7 @@ pub(crate) async fn share_acknowledge(
     }
 }
 
-fn given(request: &ShareAcknowledgeRequest) -> Vec<PartitionAcknowledgements<'_>> {
+fn acknowledgements(request: &ShareAcknowledgeRequest) -> Vec<PartitionAcknowledgements<'_>> {
     let partitions = request.topics.iter().flat_map(|topic| {
         topic.partitions.iter().map(|partition| PartitionAcknowledgements {
             id: TopicIdPartition::new(topic.topic_id, partition.partition_index),

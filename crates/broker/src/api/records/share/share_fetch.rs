@@ -18,9 +18,9 @@ use super::acknowledgements::{
     AcknowledgeResult, AcknowledgedRange, PartitionAcknowledgements, acknowledge,
 };
 use super::caller::member;
-use super::reading::{Reading, Wanted, read};
-use super::topics::Topics;
-use crate::api::records::leaders::Leaders;
+use super::reading::{PartitionRead, FetchLimits, read};
+use super::topics::TopicCache;
+use crate::api::records::leaders::LeaderHints;
 use crate::broker::Broker;
 use crate::request::RequestContext;
 use crate::shares::{FINAL_EPOCH, OpenedSession, SessionRequest};
@@ -33,7 +33,7 @@ pub(crate) struct ShareFetchOutput {
 }
 
 impl ShareFetchOutput {
-    fn refused(code: ErrorCode) -> Self {
+    fn from_error(code: ErrorCode) -> Self {
         let response =
             ShareFetchResponse { error_code: code.code(), ..ShareFetchResponse::default() };
         Self { response, slices: Vec::new() }
@@ -50,45 +50,45 @@ pub(crate) async fn share_fetch(
     let member_id = request.member_id.as_deref();
     let member = match member(broker, context, group_id, member_id) {
         Ok(member) => member,
-        Err(code) => return ShareFetchOutput::refused(code),
+        Err(code) => return ShareFetchOutput::from_error(code),
     };
     let limits = [request.max_wait_ms, request.min_bytes, request.max_bytes, request.max_records];
     if request.is_renew_ack && limits != [0; 4] {
-        return ShareFetchOutput::refused(ErrorCode::InvalidRequest);
+        return ShareFetchOutput::from_error(ErrorCode::InvalidRequest);
     }
     let sessions_max = broker.settings().share_sessions_max;
     let open =
         || broker.share_groups.fetch(&member, session_request(context, &request), sessions_max);
-    let wanted = Wanted::of(broker, context, &request);
+    let fetch_limits = FetchLimits::from_request(broker, context, &request);
     let mut opened = open();
     if matches!(opened, Err(ErrorCode::ShareSessionLimitReached)) {
         // Delay the error, because the client would retry immediately. A slot may also free up in
         // the meantime, if the client has closed an earlier connection.
-        tokio::time::sleep_until(wanted.deadline).await;
+        tokio::time::sleep_until(fetch_limits.deadline).await;
         opened = open();
     }
     let opened = match opened {
         Ok(opened) => opened,
-        Err(code) => return ShareFetchOutput::refused(code),
+        Err(code) => return ShareFetchOutput::from_error(code),
     };
-    let acknowledging = {
+    let pending = {
         let image = broker.image();
-        let mut topics = Topics::new(broker, context, &image);
-        acknowledge(broker, &mut topics, &member, given(&request), request.is_renew_ack)
+        let mut topics = TopicCache::new(broker, context, &image);
+        acknowledge(broker, &mut topics, &member, acknowledgements(&request), request.is_renew_ack)
     };
-    let readings = if request.is_renew_ack {
+    let reads = if request.is_renew_ack {
         Vec::new()
     } else {
-        read(broker, context, &member, &opened, &wanted).await
+        read(broker, context, &member, &opened, &fetch_limits).await
     };
     if request.share_session_epoch == FINAL_EPOCH {
         broker.share_groups.close(&member);
     }
-    let acknowledged = acknowledging.results().await;
-    let mut answer = assemble(broker, context, &opened, readings, acknowledged);
-    answer.response.acquisition_lock_timeout_ms = broker.share_lock_ms(&member.group_id);
-    answer.response.throttle_time_ms = throttle(broker, context, &answer.slices);
-    answer
+    let acknowledged = pending.results().await;
+    let mut output = assemble(broker, context, &opened, reads, acknowledged);
+    output.response.acquisition_lock_timeout_ms = broker.share_lock_ms(&member.group_id);
+    output.response.throttle_time_ms = throttle(broker, context, &output.slices);
+    output
 }
 
 fn session_request(context: &RequestContext, request: &ShareFetchRequest) -> SessionRequest {
@@ -106,14 +106,14 @@ fn session_request(context: &RequestContext, request: &ShareFetchRequest) -> Ses
         connection: context.connection.id,
         added: added.collect(),
         forgotten: forgotten.collect(),
-        acknowledges: !given(request).is_empty(),
+        has_acknowledgements: !acknowledgements(request).is_empty(),
     }
 }
 
-fn given(request: &ShareFetchRequest) -> Vec<PartitionAcknowledgements<'_>> {
+fn acknowledgements(request: &ShareFetchRequest) -> Vec<PartitionAcknowledgements<'_>> {
     let partitions = request.topics.iter().flat_map(|topic| {
         let partitions = topic.partitions.iter();
-        let acknowledged = partitions.filter(|each| !each.acknowledgement_batches.is_empty());
+        let acknowledged = partitions.filter(|entry| !entry.acknowledgement_batches.is_empty());
         acknowledged.map(|partition| PartitionAcknowledgements {
             id: TopicIdPartition::new(topic.topic_id, partition.partition_index),
             batches: partition
@@ -136,14 +136,14 @@ fn assemble(
     broker: &Broker,
     context: &RequestContext,
     opened: &OpenedSession,
-    readings: Vec<Reading>,
+    reads: Vec<PartitionRead>,
     acknowledged: Vec<AcknowledgeResult>,
 ) -> ShareFetchOutput {
     let image = broker.image();
-    let mut leaders = Leaders::new(&broker.replicas, &image, &context.connection.listener);
+    let mut leaders = LeaderHints::new(&broker.replicas, &image, &context.connection.listener);
     let mut slices = Vec::new();
     let mut parts: Vec<(TopicIdPartition, PartitionData)> = Vec::new();
-    for Reading { id, outcome } in readings {
+    for PartitionRead { id, outcome } in reads {
         let mut data = empty(id);
         match outcome {
             Err(code) => data.error_code = code.code(),
@@ -166,21 +166,21 @@ fn assemble(
         }
         parts.push((id, data));
     }
-    let mut places: HashMap<TopicIdPartition, usize> =
-        parts.iter().enumerate().map(|(at, (id, _))| (*id, at)).collect();
+    let mut indexes: HashMap<TopicIdPartition, usize> =
+        parts.iter().enumerate().map(|(index, (id, _))| (*id, index)).collect();
     for AcknowledgeResult { id, code, message } in acknowledged {
-        let at = *places.entry(id).or_insert_with(|| {
+        let index = *indexes.entry(id).or_insert_with(|| {
             parts.push((id, empty(id)));
             parts.len() - 1
         });
-        let data = &mut parts[at].1;
+        let data = &mut parts[index].1;
         data.acknowledge_error_code = code.code();
         data.acknowledge_error_message = message;
     }
     let mut responses: Vec<ShareFetchableTopicResponse> = Vec::new();
     for (id, mut data) in parts {
         let codes = [data.error_code, data.acknowledge_error_code].map(ErrorCode::from_code);
-        let leader = codes.into_iter().find_map(|code| leaders.named(code, id));
+        let leader = codes.into_iter().find_map(|code| leaders.leader_for_error(code, id));
         if let Some((leader_id, leader_epoch)) = leader {
             data.current_leader = LeaderIdAndEpoch {
                 leader_id: leader_id.0,
@@ -223,11 +223,11 @@ fn empty(id: TopicIdPartition) -> PartitionData {
 /// Records the request against its quotas and returns the throttle time in milliseconds. A
 /// throttled response still contains the records, because they are already locked for the member.
 fn throttle(broker: &Broker, context: &RequestContext, slices: &[FileSlice]) -> i32 {
-    let mut delay = broker.count_request_time(context);
+    let mut delay = broker.record_request_time(context);
     let quota = &broker.quotas.fetched_bytes;
     if quota.is_set() {
         let bytes: usize = slices.iter().map(FileSlice::len).sum();
-        delay = delay.max(quota.record(context, bytes as f64, broker.monotonic()));
+        delay = delay.max(quota.record(context, bytes as f64, broker.monotonic_time()));
     }
     broker.throttle(context, ApiKey::ShareFetch, delay)
 }

@@ -57,7 +57,7 @@ pub(super) async fn initialize(fixture: &Fixture, topic_id: Uuid) {
 }
 
 /// Appends a batch of values.
-pub(super) fn put(fixture: &Fixture, values: &[&str]) {
+pub(super) fn append_records(fixture: &Fixture, values: &[&str]) {
     fixture.partition("a", 0).append(batch(values), append(1)).expect("a valid batch");
 }
 
@@ -106,50 +106,50 @@ pub(super) fn request(
     }
 }
 
-fn only(answer: &ShareFetchOutput) -> &PartitionData {
-    let [topic] = &answer.response.responses[..] else { panic!("one topic, not {answer:?}") };
-    let [partition] = &topic.partitions[..] else { panic!("one partition, not {answer:?}") };
+fn only_partition(output: &ShareFetchOutput) -> &PartitionData {
+    let [topic] = &output.response.responses[..] else { panic!("one topic, not {output:?}") };
+    let [partition] = &topic.partitions[..] else { panic!("one partition, not {output:?}") };
     partition
 }
 
 /// Returns the first offset, last offset and delivery count of each acquired range.
-pub(super) fn acquired(answer: &ShareFetchOutput) -> Vec<(i64, i64, i16)> {
-    let ranges = only(answer).acquired_records.iter();
+pub(super) fn acquired(output: &ShareFetchOutput) -> Vec<(i64, i64, i16)> {
+    let ranges = only_partition(output).acquired_records.iter();
     ranges.map(|range| (range.first_offset, range.last_offset, range.delivery_count)).collect()
 }
 
 #[tokio::test]
 async fn records_go_to_one_member_until_it_releases_them() {
     let (fixture, topic) = fixture().await;
-    put(&fixture, &["x", "y"]);
-    put(&fixture, &["z"]);
+    append_records(&fixture, &["x", "y"]);
+    append_records(&fixture, &["z"]);
     let broker = &fixture.broker;
     let first = on_connection(1);
     let second = on_connection(2);
-    let answer = share_fetch(broker, &first, request("m", 0, topic, &[])).await;
-    assert_eq!(acquired(&answer), [(0, 2, 1)]);
-    assert_eq!(answer.response.acquisition_lock_timeout_ms, 30_000);
-    let Some(Records::Slot { index: 0, .. }) = only(&answer).records else { panic!("{answer:?}") };
-    let bytes = answer.slices[0].read().expect("a readable slice");
+    let output = share_fetch(broker, &first, request("m", 0, topic, &[])).await;
+    assert_eq!(acquired(&output), [(0, 2, 1)]);
+    assert_eq!(output.response.acquisition_lock_timeout_ms, 30_000);
+    let Some(Records::Slot { index: 0, .. }) = only_partition(&output).records else { panic!("{output:?}") };
+    let bytes = output.slices[0].read().expect("a readable slice");
     assert_eq!(BatchViews::new(&bytes).count(), 2);
 
     let no_wait = ShareFetchRequest { max_wait_ms: 0, ..request("n", 0, topic, &[]) };
     let nothing = share_fetch(broker, &second, no_wait).await;
     assert_eq!(acquired(&nothing), []);
     // One record is accepted, one released, one kept.
-    let given = [(0, 0, ACCEPT), (1, 1, RELEASE)];
-    let renewed = share_fetch(broker, &first, request("m", 1, topic, &given)).await;
+    let acknowledgements = [(0, 0, ACCEPT), (1, 1, RELEASE)];
+    let renewed = share_fetch(broker, &first, request("m", 1, topic, &acknowledgements)).await;
     assert_eq!(acquired(&renewed), [(1, 1, 2)]);
-    assert_eq!(only(&renewed).acknowledge_error_code, 0);
+    assert_eq!(only_partition(&renewed).acknowledge_error_code, 0);
     // A departed member's unacknowledged records go to the next member.
-    let begun = Instant::now();
+    let started_at = Instant::now();
     let waiting = share_fetch(broker, &second, request("n", 1, topic, &[]));
     let (rest, ()) = tokio::join!(waiting, async {
         until_waiting(&fixture).await;
         broker.disconnected(1);
     });
     assert_eq!(acquired(&rest), [(1, 1, 3), (2, 2, 2)]);
-    assert!(begun.elapsed() < Duration::from_secs(5), "a release wakes those that wait");
+    assert!(started_at.elapsed() < Duration::from_secs(5), "a release wakes those that wait");
     let gone = share_fetch(broker, &first, request("m", 2, topic, &[])).await;
     assert_eq!(gone.response.error_code, ErrorCode::ShareSessionNotFound.code());
 }
@@ -159,27 +159,27 @@ async fn fetches_wait_for_records_and_for_a_change_of_leadership() {
     let (mut fixture, topic) = fixture().await;
     let member = on_connection(1);
     let broker = Arc::clone(&fixture.broker);
-    let begun = Instant::now();
-    let (answer, ()) =
+    let started_at = Instant::now();
+    let (output, ()) =
         tokio::join!(share_fetch(&broker, &member, request("m", 0, topic, &[])), async {
             until_waiting(&fixture).await;
-            put(&fixture, &["x"]);
+            append_records(&fixture, &["x"]);
         });
-    assert_eq!(acquired(&answer), [(0, 0, 1)]);
-    let (answer, ()) =
+    assert_eq!(acquired(&output), [(0, 0, 1)]);
+    let (output, ()) =
         tokio::join!(share_fetch(&broker, &member, request("m", 1, topic, &[])), async {
             until_waiting(&fixture).await;
-            fixture.lead_elsewhere(topic, 7);
+            fixture.move_leadership(topic, 7);
         });
-    assert_eq!(only(&answer).error_code, ErrorCode::NotLeaderOrFollower.code(), "{answer:?}");
-    assert_eq!(only(&answer).current_leader.leader_id, 7);
-    assert!(begun.elapsed() < Duration::from_secs(5));
+    assert_eq!(only_partition(&output).error_code, ErrorCode::NotLeaderOrFollower.code(), "{output:?}");
+    assert_eq!(only_partition(&output).current_leader.leader_id, 7);
+    assert!(started_at.elapsed() < Duration::from_secs(5));
 }
 
 #[tokio::test]
-async fn acknowledgements_are_stored_before_they_are_answered() {
+async fn acknowledgements_are_persisted_before_the_response() {
     let (fixture, topic_id) = fixture().await;
-    put(&fixture, &["x", "y", "z"]);
+    append_records(&fixture, &["x", "y", "z"]);
     let broker = &fixture.broker;
     let member = &on_connection(1);
     share_fetch(broker, member, request("m", 0, topic_id, &[])).await;

@@ -12,14 +12,14 @@ use crate::broker::Broker;
 use crate::request::RequestContext;
 
 /// The topics of a request, each looked up once.
-pub(super) struct Topics<'a> {
+pub(super) struct TopicCache<'a> {
     broker: &'a Broker,
     context: &'a RequestContext,
     image: &'a MetadataImage,
     known: HashMap<Uuid, Result<Arc<str>, ErrorCode>>,
 }
 
-impl<'a> Topics<'a> {
+impl<'a> TopicCache<'a> {
     pub fn new(broker: &'a Broker, context: &'a RequestContext, image: &'a MetadataImage) -> Self {
         Self { broker, context, image, known: HashMap::new() }
     }

@@ -9,7 +9,7 @@ use ottla_client::admin::{
 };
 use ottla_client::producer::{Producer, ProducerConfig, ProducerRecord};
 use ottla_client::{Bytes, RecordHeader, TopicPartition};
-use ottla_sim::Dice;
+use ottla_sim::SimRng;
 
 use super::super::process::{create_acls, topic_acl};
 use super::state::{Position, Record, State};
@@ -41,7 +41,7 @@ const CONFIGS: [(&str, [&str; 2], bool); 7] = [
 /// The source cluster.
 pub struct Input<'a> {
     node: &'a Node,
-    dice: Dice,
+    rng: SimRng,
     /// True with `IdentityReplicationPolicy`.
     keeps_names: bool,
     phase: usize,
@@ -54,7 +54,7 @@ impl<'a> Input<'a> {
     pub fn new(node: &'a Node, seed: u64) -> Input<'a> {
         Input {
             node,
-            dice: Dice::new(seed),
+            rng: SimRng::new(seed),
             keeps_names: seed % 2 == 1,
             phase: 0,
             topics: BTreeMap::new(),
@@ -73,13 +73,13 @@ impl<'a> Input<'a> {
     /// Begins the next phase: adds topics and partitions, changes settings and ACLs, and writes records.
     pub async fn change(&mut self) {
         for (topic, (partitions, _)) in &mut self.topics {
-            if self.dice.one_in(2) {
+            if self.rng.one_in(2) {
                 *partitions += 1;
                 self.node.grow(topic, *partitions).await;
             }
         }
         for (topic, is_replicated) in TOPICS[self.phase] {
-            let partitions = self.dice.pick(&[1, 2, 3]);
+            let partitions = self.rng.pick(&[1, 2, 3]);
             self.node.create(topic, partitions).await;
             let prefix = if self.keeps_names { "" } else { "a." };
             let copy = is_replicated.then(|| format!("{prefix}{topic}"));
@@ -145,7 +145,7 @@ impl<'a> Input<'a> {
         let mut changes = Vec::new();
         let mut replicated = BTreeMap::new();
         for (name, values, is_replicated) in CONFIGS {
-            let value = self.dice.one_in(2).then(|| self.dice.pick(&values).to_owned());
+            let value = self.rng.one_in(2).then(|| self.rng.pick(&values).to_owned());
             if is_replicated && let Some(value) = &value {
                 replicated.insert(name.to_owned(), value.clone());
             }
@@ -171,16 +171,16 @@ impl<'a> Input<'a> {
         use AclPermission::{Allow, Deny};
 
         for _ in 0..4 {
-            let user = self.dice.pick(&["ann", "bob", "*"]);
-            let permission = self.dice.pick(&[Allow, Allow, Deny]);
-            let operation = self.dice.pick(&[All, Create, Describe, Read, Write]);
+            let user = self.rng.pick(&["ann", "bob", "*"]);
+            let permission = self.rng.pick(&[Allow, Allow, Deny]);
+            let operation = self.rng.pick(&[All, Create, Describe, Read, Write]);
             let acl = Acl {
-                pattern: if self.dice.one_in(5) {
+                pattern: if self.rng.one_in(5) {
                     PatternType::Prefixed
                 } else {
                     PatternType::Literal
                 },
-                host: self.dice.pick(&["*", "127.0.0.9"]).into(),
+                host: self.rng.pick(&["*", "127.0.0.9"]).into(),
                 ..topic_acl(topic, user, permission, operation)
             };
             create_acls(self.node, std::slice::from_ref(&acl)).await;
@@ -207,7 +207,7 @@ impl<'a> Input<'a> {
             producer.begin_transaction().expect("the transaction begins");
             for (partition, copy) in self.partitions() {
                 let records: Vec<Record> =
-                    (0..self.dice.below(30)).map(|_| self.draw_record()).collect();
+                    (0..self.rng.below(30)).map(|_| self.draw_record()).collect();
                 for record in &records {
                     drop(
                         producer
@@ -232,21 +232,21 @@ impl<'a> Input<'a> {
     fn draw_record(&self) -> Record {
         let now = SystemTime::now().duration_since(UNIX_EPOCH).expect("after 1970");
         let header = |_| RecordHeader {
-            key: Bytes::from_static(self.dice.pick(&["trace", "trace", "größe", ""]).as_bytes()),
+            key: Bytes::from_static(self.rng.pick(&["trace", "trace", "größe", ""]).as_bytes()),
             value: self.draw_bytes(),
         };
         Record {
-            timestamp: now.as_millis() as i64 - self.dice.between(0, 3_600_000),
+            timestamp: now.as_millis() as i64 - self.rng.between(0, 3_600_000),
             key: self.draw_bytes(),
             value: self.draw_bytes(),
-            headers: (0..self.dice.below(4)).map(header).collect(),
+            headers: (0..self.rng.below(4)).map(header).collect(),
         }
     }
 
     /// Randomly returns null, an empty array or arbitrary bytes.
     fn draw_bytes(&self) -> Option<Bytes> {
-        let length = self.dice.pick(&[None, Some(0), Some(1), Some(8), Some(8), Some(200)])?;
-        Some((0..length).map(|_| self.dice.below(256) as u8).collect())
+        let length = self.rng.pick(&[None, Some(0), Some(1), Some(8), Some(8), Some(200)])?;
+        Some((0..length).map(|_| self.rng.below(256) as u8).collect())
     }
 }
 

@@ -1,13 +1,13 @@
 //! The column types of MariaDB and MySQL.
 
-use crate::life::{Kind, kind};
+use crate::life::{ColumnType, kind};
 
 const TEXT: &str = "cast({} as char)";
 const SAME: Option<&str> = Some(TEXT);
 const NUMBER: &str = "cast({} + 0 as char)";
 const BASE64: Option<&str> = Some(r"replace(to_base64({}), '\n', '')");
 
-pub const KINDS: [Kind; 27] = [
+pub const KINDS: [ColumnType; 27] = [
     kind("int", "int", &["{n}", "-{n}", "NULL"], TEXT, SAME),
     kind("big", "bigint", &["{n}", "9223372036854775807", "NULL"], TEXT, SAME),
     kind("small", "smallint NOT NULL DEFAULT 7", &["{n} % 9", "-32768"], TEXT, SAME),

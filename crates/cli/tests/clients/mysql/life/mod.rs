@@ -10,11 +10,11 @@ use std::fs::File;
 use std::path::Path;
 use std::process::{Child, Stdio};
 
-use ottla_sim::Dice;
+use ottla_sim::SimRng;
 
-use super::{Database, answer};
+use super::{Database, run_client};
 use crate::connect::wait;
-use crate::life::{self, Kind, Side, Subject, Table};
+use crate::life::{self, ColumnType, Side, TestDatabase, Table};
 use crate::node::Node;
 
 /// Formats a value for display, abbreviating a long value to a prefix and a hash.
@@ -25,7 +25,7 @@ const SHOWN: &str = r"CREATE FUNCTION shown(v longtext CHARSET utf8mb4) RETURNS 
 struct Pair(Database);
 
 impl Pair {
-    fn of(database: Database) -> Pair {
+    fn new(database: Database) -> Pair {
         database.sql(&format!(
             "{SHOWN}; CREATE DATABASE copy; GRANT ALL ON copy.* TO mysqluser; USE copy; {SHOWN}"
         ));
@@ -33,8 +33,8 @@ impl Pair {
     }
 }
 
-impl Subject for Pair {
-    const KINDS: &'static [Kind] = &kinds::KINDS;
+impl TestDatabase for Pair {
+    const KINDS: &'static [ColumnType] = &kinds::KINDS;
     const TOPICS: &'static str = "srv.inventory.";
     const OBJECT: &'static str = "json_object";
     const AFTER_ALTER: &'static str = " BEGIN;";
@@ -44,7 +44,7 @@ impl Subject for Pair {
         format!("ON DUPLICATE KEY UPDATE id = id{}", set.collect::<String>())
     }
 
-    fn storage(_table: &str, _column: &str, _kind: &Kind) -> Option<String> {
+    fn storage(_table: &str, _column: &str, _kind: &ColumnType) -> Option<String> {
         None
     }
 
@@ -81,7 +81,7 @@ impl Subject for Pair {
     fn try_rows(&self, side: Side, sql: &str) -> Result<String, String> {
         let mut client = self.0.client(if side == Side::Copy { "copy" } else { "inventory" });
         let sql = format!("SET time_zone = '+00:00'; {sql}");
-        answer(client.args(["--raw", "--execute", &sql]).stdin(Stdio::null()))
+        run_client(client.args(["--raw", "--execute", &sql]).stdin(Stdio::null()))
     }
 
     fn script(&self, file: &Path) -> Child {
@@ -93,11 +93,11 @@ impl Subject for Pair {
         self.0.kill();
     }
 
-    fn start_again(&mut self) {
-        self.0.start_again();
+    fn restart(&mut self) {
+        self.0.restart();
     }
 
-    fn lose_changes(&self, _dice: &Dice, change: impl FnOnce()) {
+    fn lose_changes(&self, _dice: &SimRng, change: impl FnOnce()) {
         change();
         let logs = self.rows("FLUSH BINARY LOGS; SHOW BINARY LOGS");
         let last = logs.lines().last().and_then(|line| line.split('\t').next()).expect("a log");
@@ -111,17 +111,17 @@ impl Subject for Pair {
 fn values_of_every_kind_are_the_same_in_the_copy() {
     for start in [Database::mariadb, Database::mysql] {
         if let Some(database) = start(&[]) {
-            life::every_kind_is_copied(&Pair::of(database));
+            life::every_kind_is_copied(&Pair::new(database));
         }
     }
 }
 
 #[test]
 fn copies_are_equal_whatever_happens() {
-    life::copies_are_equal(|dice| {
-        let metadata = format!("--binlog-row-metadata={}", dice.pick(&["NO_LOG", "FULL"]));
+    life::copies_are_equal(|rng| {
+        let metadata = format!("--binlog-row-metadata={}", rng.pick(&["NO_LOG", "FULL"]));
         // The copy keeps the columns that the original drops, so its maximum row size can exceed
         // InnoDB's limit.
-        Database::mariadb(&[&metadata, "--innodb-strict-mode=0"]).map(Pair::of)
+        Database::mariadb(&[&metadata, "--innodb-strict-mode=0"]).map(Pair::new)
     });
 }

@@ -73,11 +73,11 @@ impl Random {
     }
 }
 
-async fn follow(database: Database) {
+async fn run_scenario(database: Database) {
     let mut random = Random(SEED);
     let node = Node::start();
-    let folder = TempDir::new().expect("temp dir is created");
-    let worker = Worker::start(&node, folder.path(), &[], &[]);
+    let directory = TempDir::new().expect("temp dir is created");
+    let worker = Worker::start(&node, directory.path(), &[], &[]);
     // MyISAM alters a table without waiting for the disk.
     database.sql("CREATE TABLE t (a INT, b INT, c INT, d INT, PRIMARY KEY (b, a)) ENGINE = MyISAM");
     let mut history = vec![(String::new(), database.sql(DEFINITION))];
@@ -91,7 +91,7 @@ async fn follow(database: Database) {
         }
     }
     put(&worker, "srv", &config(&database, &node, "srv", &[("snapshot.mode", "never")]));
-    let mut events = Events::of(&node, "srv");
+    let mut events = Events::new(&node, "srv");
     events.until(&worker, |events| events.all.iter().filter_map(definition).count() >= COUNT).await;
     for (ours, pair) in events.all.iter().filter_map(definition).zip(history.windows(2)) {
         assert_eq!(ours, pair[1].1, "{} on {}", pair[1].0, pair[0].1);
@@ -99,13 +99,13 @@ async fn follow(database: Database) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn altered_tables_are_those_of_mariadb() {
+async fn altered_tables_match_mariadb() {
     let Some(database) = Database::mariadb(&[]) else { return };
-    follow(database).await;
+    run_scenario(database).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn altered_tables_are_those_of_mysql() {
+async fn altered_tables_match_mysql() {
     let Some(database) = Database::mysql(&[]) else { return };
-    follow(database).await;
+    run_scenario(database).await;
 }

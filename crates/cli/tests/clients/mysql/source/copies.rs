@@ -17,7 +17,7 @@ const LOST: &str =
     r#"{"offsets":[{"partition":{"server":"srv"},"offset":{"file":"mysql-bin.000000","pos":4}}]}"#;
 
 /// Returns the operations and keys of the events for `a`, excluding tombstones: `r1 d1`.
-fn story(events: &Events) -> String {
+fn operation_summary(events: &Events) -> String {
     let word = |event: &Json| {
         let operation = at(event, "value.payload.op").as_str()?;
         Some(format!("{operation}{}", at(event, "key.payload.id")))
@@ -25,10 +25,10 @@ fn story(events: &Events) -> String {
     events.all.iter().filter_map(word).collect::<Vec<_>>().join(" ")
 }
 
-async fn follow(mut database: Database) {
+async fn run_scenario(mut database: Database) {
     let node = Node::start();
-    let folder = TempDir::new().expect("temp dir is created");
-    let worker = Worker::start(&node, folder.path(), &[], &[]);
+    let directory = TempDir::new().expect("temp dir is created");
+    let worker = Worker::start(&node, directory.path(), &[], &[]);
     database.sql(
         "CREATE TABLE a (id INT PRIMARY KEY); INSERT INTO a VALUES (1), (2), (3), (4);
          CREATE TABLE b (id INT PRIMARY KEY)",
@@ -40,11 +40,11 @@ async fn follow(mut database: Database) {
          UPDATE a SET id = 5 WHERE id = 3",
     );
     // The next snapshot's position is in a file without transactions.
-    database.start_again();
+    database.restart();
     put(&worker, "srv", &config(&database, &node, "srv", &[("snapshot.mode", "when_needed")]));
-    let mut events = Events::of(&node, "srv.inventory.a");
+    let mut events = Events::new(&node, "srv.inventory.a");
     events.expect(&worker, &[r#"a r {"n":null,"id":5}"#]).await;
-    assert_eq!(story(&events), "r1 r2 r3 d1 d2 c2 d3 c5 r2 r4 r5");
+    assert_eq!(operation_summary(&events), "r1 r2 r3 d1 d2 c2 d3 c5 r2 r4 r5");
     assert!(events.all.iter().any(|event| summary(event) == r#"a d {"id":1}"#));
 
     // Simulate a worker that was killed before it committed a snapshot offset, although the schema
@@ -55,18 +55,18 @@ async fn follow(mut database: Database) {
     request(&worker, "PATCH", "/connectors/srv/offsets", Some(&lost));
     database.sql("DELETE FROM a WHERE id = 4");
     request(&worker, "PUT", "/connectors/srv/resume", None);
-    events.until(&worker, |events| story(events).ends_with("d4 r2 r5")).await;
+    events.until(&worker, |events| operation_summary(events).ends_with("d4 r2 r5")).await;
     worker.stop();
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn rows_that_are_deleted_between_two_copies_have_events_on_mariadb() {
     let Some(database) = Database::mariadb(&[]) else { return };
-    follow(database).await;
+    run_scenario(database).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn rows_that_are_deleted_between_two_copies_have_events_on_mysql() {
     let Some(database) = Database::mysql(&[]) else { return };
-    follow(database).await;
+    run_scenario(database).await;
 }

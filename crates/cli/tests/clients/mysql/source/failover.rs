@@ -28,7 +28,7 @@ fn resume_inside(worker: &Worker, gtids: &str, more_members: &str) {
 async fn resume_on_another_server(database: &Database, node: &Node, worker: &Worker) -> Events {
     let variable = if database.is_mariadb { "gtid_binlog_pos" } else { "gtid_executed" };
     let executed = || database.sql(&format!("SELECT @@global.{variable}"));
-    let mut events = Events::of(node, "srv.inventory.t");
+    let mut events = Events::new(node, "srv.inventory.t");
     database.sql("CREATE TABLE t (id INT PRIMARY KEY); INSERT INTO t VALUES (1)");
     put(worker, "srv", &config(database, node, "srv", &[]));
     events.ids_until(worker, 1).await;
@@ -47,8 +47,8 @@ async fn resume_on_another_server(database: &Database, node: &Node, worker: &Wor
 async fn offset_inside_a_transaction_skips_no_other_rows_on_mariadb() {
     let Some(database) = Database::mariadb(&[]) else { return };
     let node = Node::start();
-    let folder = TempDir::new().expect("temp dir is created");
-    let worker = Worker::start(&node, folder.path(), &[], &[]);
+    let directory = TempDir::new().expect("temp dir is created");
+    let worker = Worker::start(&node, directory.path(), &[], &[]);
     let mut events = resume_on_another_server(&database, &node, &worker).await;
 
     // The new primary has the transaction, at another position.
@@ -70,8 +70,8 @@ async fn offset_inside_a_transaction_skips_no_other_rows_on_mariadb() {
 async fn offset_inside_a_transaction_skips_no_other_rows_on_mysql() {
     let Some(database) = Database::mysql(&GTIDS) else { return };
     let node = Node::start();
-    let folder = TempDir::new().expect("temp dir is created");
-    let worker = Worker::start(&node, folder.path(), &[], &[]);
+    let directory = TempDir::new().expect("temp dir is created");
+    let worker = Worker::start(&node, directory.path(), &[], &[]);
     resume_on_another_server(&database, &node, &worker).await;
 }
 
@@ -79,9 +79,9 @@ async fn offset_inside_a_transaction_skips_no_other_rows_on_mysql() {
 async fn reconnecting_during_a_semi_synchronous_commit_waits_for_the_commit() {
     let Some(database) = Database::mysql(&GTIDS) else { return };
     let node = Node::start();
-    let folder = TempDir::new().expect("temp dir is created");
-    let worker = Worker::start(&node, folder.path(), &[], &[]);
-    let mut events = Events::of(&node, "srv.inventory.t");
+    let directory = TempDir::new().expect("temp dir is created");
+    let worker = Worker::start(&node, directory.path(), &[], &[]);
+    let mut events = Events::new(&node, "srv.inventory.t");
     database.sql("CREATE TABLE t (id INT PRIMARY KEY); INSERT INTO t VALUES (1)");
     put(&worker, "srv", &config(&database, &node, "srv", &[]));
     events.ids_until(&worker, 1).await;

@@ -127,7 +127,7 @@ fn on_this_server(offset: &Json, database: &Database) -> Json {
 async fn compare(database: &Database, node: &Node, worker: &Worker, golden: &[Json]) {
     database.sql(&file("tables.sql"));
     put(worker, "golden", &config(database, node, "golden", &[("skipped.operations", "none")]));
-    let mut events = Events::of(node, "golden");
+    let mut events = Events::new(node, "golden");
     events.expect(worker, &[r#"uniques r {"note":"a","code":1}"#]).await;
     database.sql(&file("changes.sql"));
     events.until(worker, |events| events.all.len() >= golden.len()).await;
@@ -139,12 +139,12 @@ async fn compare(database: &Database, node: &Node, worker: &Worker, golden: &[Js
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn events_of_mysql_are_those_of_debezium() {
+async fn events_of_mysql_match_debezium() {
     let options = ["--gtid-mode=ON", "--enforce-gtid-consistency=ON"];
     let Some(database) = Database::mysql(&options) else { return };
     let node = Node::start();
-    let folder = TempDir::new().expect("temp dir is created");
-    let worker = Worker::start(&node, folder.path(), &[], &[]);
+    let directory = TempDir::new().expect("temp dir is created");
+    let worker = Worker::start(&node, directory.path(), &[], &[]);
     compare(&database, &node, &worker, &lines("mysql.jsonl")).await;
     // After a restart, the connector requests the log by GTID.
     let executed = Json::from(database.sql("SELECT @@gtid_executed")).to_string();
@@ -153,7 +153,7 @@ async fn events_of_mysql_are_those_of_debezium() {
     });
     request(&worker, "POST", "/connectors/golden/tasks/0/restart", None);
     database.sql("FLUSH BINARY LOGS; INSERT INTO uniques VALUES ('more', 3)");
-    let mut events = Events::of(&node, "golden.inventory.uniques");
+    let mut events = Events::new(&node, "golden.inventory.uniques");
     events.expect(&worker, &[r#"uniques c {"note":"more","code":3}"#]).await;
     assert_eq!(events.all.len(), 4);
 
@@ -168,17 +168,17 @@ async fn events_of_mysql_are_those_of_debezium() {
         "ALTER TABLE uniques ADD INDEX ((code + 1)), ADD last INT; SET binlog_transaction_compression = ON;
          INSERT INTO uniques VALUES ('late', 4, 5)",
     );
-    let mut events = Events::of(&node, "late.");
+    let mut events = Events::new(&node, "late.");
     events.expect(&worker, &[r#"uniques c {"note":"late","code":4,"last":5}"#]).await;
     assert_eq!(events.all.len(), 1);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn events_of_mariadb_are_those_of_debezium_whose_offsets_and_history_are_taken_over() {
+async fn events_of_mariadb_match_debezium_whose_offsets_and_history_are_taken_over() {
     let Some(database) = Database::mariadb(&[]) else { return };
     let node = Node::start();
-    let folder = TempDir::new().expect("temp dir is created");
-    let worker = Worker::start(&node, folder.path(), &[], &[]);
+    let directory = TempDir::new().expect("temp dir is created");
+    let worker = Worker::start(&node, directory.path(), &[], &[]);
     let golden = lines("mariadb.jsonl");
     compare(&database, &node, &worker, &golden).await;
     let producer = ProducerConfig::from_pairs([("bootstrap.servers", node.address.as_str())]);
@@ -196,8 +196,8 @@ async fn events_of_mariadb_are_those_of_debezium_whose_offsets_and_history_are_t
         }
         let last =
             golden.iter().position(|event| summary(event).starts_with(last)).expect("an event");
-        let more = [("skipped.operations", "none"), ("include.schema.changes", "false")];
-        let config = config(&database, &node, name, &more);
+        let extra = [("skipped.operations", "none"), ("include.schema.changes", "false")];
+        let config = config(&database, &node, name, &extra);
         let stopped =
             [("name", name.into()), ("config", config), ("initial_state", "STOPPED".into())];
         request(&worker, "POST", "/connectors", Some(&Json::object(stopped)));
@@ -211,7 +211,7 @@ async fn events_of_mariadb_are_those_of_debezium_whose_offsets_and_history_are_t
         request(&worker, "PUT", &format!("/connectors/{name}/resume"), None);
         let is_row = |event: &&Json| at(event, "topic").as_str() != Some("golden");
         let rest: Vec<Json> = golden[last + 1..].iter().filter(is_row).cloned().collect();
-        let mut events = Events::of(&node, name);
+        let mut events = Events::new(&node, name);
         events.until(&worker, |events| events.all.len() >= rest.len()).await;
         let summaries =
             |events: &[Json]| by_topic(events).into_iter().map(summary).collect::<Vec<_>>();

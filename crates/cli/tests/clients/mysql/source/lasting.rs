@@ -41,9 +41,9 @@ fn rows(events: &Events) -> String {
     rows.into_values().filter(|row| !row.is_empty()).collect::<Vec<_>>().join("\n")
 }
 
-async fn follow(mut database: Database) {
+async fn run_scenario(mut database: Database) {
     let node = Node::start();
-    let folder = TempDir::new().expect("temp dir is created");
+    let directory = TempDir::new().expect("temp dir is created");
     database.sql(
         "CREATE TABLE customers (id INTEGER NOT NULL AUTO_INCREMENT PRIMARY KEY, first_name VARCHAR(255) NOT NULL,
            email VARCHAR(255) NOT NULL UNIQUE KEY) AUTO_INCREMENT=1001;
@@ -53,7 +53,7 @@ async fn follow(mut database: Database) {
         TUTORIAL.replace("kafka:9092", &node.address).replace("\"mysql\"", "\"127.0.0.1\"");
     let pasted = pasted.replace("\"3306\"", &format!("\"{}\"", database.port()));
     let start = || {
-        let worker = Worker::start(&node, folder.path(), &[], &[]);
+        let worker = Worker::start(&node, directory.path(), &[], &[]);
         request(
             &worker,
             "POST",
@@ -63,7 +63,7 @@ async fn follow(mut database: Database) {
         worker
     };
     let worker = start();
-    let mut events = Events::of(&node, "dbserver1");
+    let mut events = Events::new(&node, "dbserver1");
     events
         .expect(
             &worker,
@@ -98,7 +98,7 @@ async fn follow(mut database: Database) {
     database.sql(&format!(
         "INSERT INTO customers (email, name) SELECT 'x', CONCAT(a.n, b.n, c.n, d.n) FROM {digits} a, {digits} b, {digits} c, {digits} d"
     ));
-    database.start_again();
+    database.restart();
     database.sql(
         "UPDATE customers SET id = -id WHERE id % 7 = 0; DELETE FROM customers WHERE id % 5 = 0",
     );
@@ -116,29 +116,29 @@ async fn follow(mut database: Database) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn tutorial_works_on_mariadb_and_outlasts_crashes() {
+async fn tutorial_works_on_mariadb_and_survives_crashes() {
     let Some(database) = Database::mariadb(&[]) else { return };
-    follow(database).await;
+    run_scenario(database).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn tutorial_works_on_mysql_and_outlasts_crashes() {
+async fn tutorial_works_on_mysql_and_survives_crashes() {
     let Some(database) = Database::mysql(&[]) else { return };
-    follow(database).await;
+    run_scenario(database).await;
 }
 
 #[test]
-fn changes_come_once_while_workers_are_killed_within_transactions() {
+fn changes_arrive_exactly_once_while_workers_are_killed_within_transactions() {
     const ROWS: usize = 1500;
     let Some(database) = Database::mariadb(&[]) else { return };
     let node = Node::start_with(&["group.min.session.timeout.ms=100"]);
-    let folder = TempDir::new().expect("temp dir is created");
+    let directory = TempDir::new().expect("temp dir is created");
     let runtime = tokio::runtime::Runtime::new().expect("the runtime starts");
     let start = |number: usize| {
         let settings = ["exactly.once.source.support=enabled", "session.timeout.ms=3000"];
-        Worker::join(&node, folder.path(), &format!("worker-{number}"), &settings)
+        Worker::join(&node, directory.path(), &format!("worker-{number}"), &settings)
     };
-    let more = [
+    let extra = [
         ("exactly.once.support", "required"),
         ("max.batch.size", "50"),
         ("value.converter", "JsonConverter"),
@@ -146,7 +146,7 @@ fn changes_come_once_while_workers_are_killed_within_transactions() {
     ];
     database.sql("CREATE TABLE a (id INT PRIMARY KEY, n INT); INSERT INTO a VALUES (0, 0)");
     let mut worker = start(0);
-    put(&worker, "srv", &config(&database, &node, "srv", &more));
+    put(&worker, "srv", &config(&database, &node, "srv", &extra));
     let events = |least: usize| {
         let events = || runtime.block_on(committed(&node, "srv.inventory.a"));
         wait(|| Some(events()).filter(|events| events.len() >= least))

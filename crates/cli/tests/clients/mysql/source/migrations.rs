@@ -8,8 +8,8 @@ use crate::node::Node;
 
 async fn cut_over_during_snapshots(database: Database) {
     let node = Node::start();
-    let folder = TempDir::new().expect("temp dir is created");
-    let worker = Worker::start(&node, folder.path(), &[], &[]);
+    let directory = TempDir::new().expect("temp dir is created");
+    let worker = Worker::start(&node, directory.path(), &[], &[]);
     let time_limit = if database.is_mariadb { "max_statement_time" } else { "max_execution_time" };
     database.sql(&format!(
         "CREATE TABLE first (id INT PRIMARY KEY); INSERT INTO first VALUES (1);
@@ -43,10 +43,10 @@ async fn cut_over_during_snapshots(database: Database) {
     gate.wait().expect("the client ends");
     assert!(cutover.wait().expect("the client ends").success());
     assert_eq!(
-        Events::of(&node, "srv.inventory.orders").ids_until(&worker, 5).await,
+        Events::new(&node, "srv.inventory.orders").ids_until(&worker, 5).await,
         [1, 2, 3, 4, 5]
     );
-    Events::of(&node, "srv.inventory.first").ids_until(&worker, 1).await;
+    Events::new(&node, "srv.inventory.first").ids_until(&worker, 1).await;
 
     // An incremental snapshot is held up before its second chunk, and continues in the table that has taken the name.
     database.sql(
@@ -75,7 +75,7 @@ async fn cut_over_during_snapshots(database: Database) {
     wait(|| database.session("state = 'User lock'"));
     database.sql(&format!("RENAME TABLE orders TO older, next TO orders; KILL {gate_id}"));
     gate.wait().expect("the client ends");
-    let mut events = Events::of(&node, "chunks.inventory.orders");
+    let mut events = Events::new(&node, "chunks.inventory.orders");
     assert_eq!(events.ids_until(&worker, 5).await, [1, 2, 3, 4, 5]);
     events.expect(&worker, &[r#"orders r {"added":7,"id":3}"#]).await;
 }

@@ -17,11 +17,11 @@ fn large_inserts(first_id: usize) -> String {
     (first_id..first_id + 3).map(insert).collect::<Vec<_>>().join("; ")
 }
 
-async fn follow(database: Database) {
+async fn run_scenario(database: Database) {
     let node = Node::start();
-    let folder = TempDir::new().expect("temp dir is created");
-    let worker = Worker::start(&node, folder.path(), &[], &[]);
-    let mut events = Events::of(&node, "srv.inventory.t");
+    let directory = TempDir::new().expect("temp dir is created");
+    let worker = Worker::start(&node, directory.path(), &[], &[]);
+    let mut events = Events::new(&node, "srv.inventory.t");
     database.sql("CREATE TABLE t (id INT PRIMARY KEY, padding LONGBLOB); CREATE TABLE audit (id INT) ENGINE=MyISAM");
 
     // This transaction is neither in the snapshot nor in the log that follows it. Its XID has been used before.
@@ -66,11 +66,11 @@ async fn follow(database: Database) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn only_committed_rows_have_events_on_mariadb() {
     let Some(database) = Database::mariadb(&[]) else { return };
-    follow(database).await;
+    run_scenario(database).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn only_committed_rows_have_events_on_mysql() {
     let Some(database) = Database::mysql(&[]) else { return };
-    follow(database).await;
+    run_scenario(database).await;
 }

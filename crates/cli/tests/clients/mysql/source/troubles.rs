@@ -7,7 +7,7 @@ use crate::connect::{Worker, wait};
 use crate::node::Node;
 
 /// Waits until the task fails with an error that contains `words` but not the password.
-fn fails(worker: &Worker, name: &str, words: &[&str]) {
+fn assert_fails(worker: &Worker, name: &str, words: &[&str]) {
     let status = || worker.send("GET", &format!("/connectors/{name}/status"), None).1;
     let status = wait(|| {
         Some(status()).filter(|status| status.contains("FAILED") && status.contains(words[0]))
@@ -16,7 +16,7 @@ fn fails(worker: &Worker, name: &str, words: &[&str]) {
 }
 
 /// Waits until the offset is past all transactions.
-fn catches_up(worker: &Worker, name: &str, database: &Database) {
+fn wait_until_caught_up(worker: &Worker, name: &str, database: &Database) {
     let gtids = format!("\"{}\"", database.sql("SELECT @@gtid_binlog_pos"));
     let offsets = || worker.send("GET", &format!("/connectors/{name}/offsets"), None).1;
     wait(|| offsets().contains(&gtids).then_some(()));
@@ -26,45 +26,45 @@ fn catches_up(worker: &Worker, name: &str, database: &Database) {
 async fn failures_name_the_setting_that_ends_them() {
     let Some(database) = Database::mariadb(&[]) else { return };
     let node = Node::start();
-    let folder = TempDir::new().expect("temp dir is created");
-    let worker = Worker::start(&node, folder.path(), &[], &[]);
-    let set = |more: &[(&str, &str)]| put(&worker, "srv", &config(&database, &node, "srv", more));
-    let mut events = Events::of(&node, "srv");
+    let directory = TempDir::new().expect("temp dir is created");
+    let worker = Worker::start(&node, directory.path(), &[], &[]);
+    let set = |extra: &[(&str, &str)]| put(&worker, "srv", &config(&database, &node, "srv", extra));
+    let mut events = Events::new(&node, "srv");
     database.sql("CREATE TABLE t (id INT PRIMARY KEY); INSERT INTO t VALUES (1); SET GLOBAL binlog_row_image = MINIMAL");
     set(&[]);
-    fails(&worker, "srv", &["binlog_row_image is 'MINIMAL' but must be 'FULL'"]);
+    assert_fails(&worker, "srv", &["binlog_row_image is 'MINIMAL' but must be 'FULL'"]);
     database.sql("SET GLOBAL binlog_row_image = FULL");
     set(&[("snapshot.locking.mode", "none")]);
     events.expect(&worker, &[r#"t r {"id":1}"#]).await;
 
     // A column change that is not written to the log.
     database.sql("SET sql_log_bin = 0; ALTER TABLE t ADD a INT; SET sql_log_bin = 1; INSERT INTO t VALUES (2, 2)");
-    fails(
+    assert_fails(
         &worker,
         "srv",
         &["inventory.t whose schema isn't known", "have 2 columns", "snapshot.mode=recovery"],
     );
     set(&[("snapshot.mode", "recovery")]);
     events.expect(&worker, &[r#"t c {"id":2,"a":2}"#]).await;
-    catches_up(&worker, "srv", &database);
+    wait_until_caught_up(&worker, "srv", &database);
 
     // A missing schema history.
-    let anew = ("schema.history.internal.kafka.topic", "history-anew");
-    set(&[anew]);
-    fails(
+    let new_history = ("schema.history.internal.kafka.topic", "history-anew");
+    set(&[new_history]);
+    assert_fails(
         &worker,
         "srv",
         &["schema history in topic history-anew is missing", "snapshot.mode=recovery"],
     );
     database.sql("INSERT INTO t VALUES (3, 3)");
-    set(&[anew, ("snapshot.mode", "recovery")]);
+    set(&[new_history, ("snapshot.mode", "recovery")]);
     events.expect(&worker, &[r#"t c {"id":3,"a":3}"#]).await;
 
     // A row with missing values. Column names in the log also substitute for a table definition.
-    set(&[anew]);
+    set(&[new_history]);
     database.sql("SET binlog_row_image = MINIMAL; UPDATE t SET a = 0 WHERE id = 3");
-    fails(&worker, "srv", &["column inventory.t.a: the binary log lacks its value"]);
-    set(&[anew, ("event.processing.failure.handling.mode", "warn")]);
+    assert_fails(&worker, "srv", &["column inventory.t.a: the binary log lacks its value"]);
+    set(&[new_history, ("event.processing.failure.handling.mode", "warn")]);
     database.sql(
         "SET GLOBAL binlog_row_metadata = FULL; SET sql_log_bin = 0; ALTER TABLE t CHANGE a b INT UNSIGNED, ADD c ENUM('x', 'y');
          SET sql_log_bin = 1; INSERT INTO t VALUES (4, 4000000000, 'y')",
@@ -76,15 +76,15 @@ async fn failures_name_the_setting_that_ends_them() {
     database.sql(
         "CREATE DATABASE other; CREATE TABLE other.t (id INT); INSERT INTO other.t VALUES (1)",
     );
-    catches_up(&worker, "srv", &database);
+    wait_until_caught_up(&worker, "srv", &database);
     request(&worker, "PUT", "/connectors/srv/stop", None);
     worker.wait_for_states("srv", "STOPPED");
     database.sql("KILL USER debezium; INSERT INTO t (id) VALUES (5); FLUSH BINARY LOGS");
     let purge = "PURGE BINARY LOGS TO 'mysql-bin.000002'; SHOW BINARY LOGS";
     wait(|| (!database.sql(purge).contains("000001")).then_some(()));
     request(&worker, "PUT", "/connectors/srv/resume", None);
-    fails(&worker, "srv", &["binary log cannot be resumed from", "snapshot.mode=when_needed"]);
-    set(&[anew, ("snapshot.mode", "when_needed")]);
+    assert_fails(&worker, "srv", &["binary log cannot be resumed from", "snapshot.mode=when_needed"]);
+    set(&[new_history, ("snapshot.mode", "when_needed")]);
     events.expect(&worker, &[r#"t r {"id":5,"b":null,"c":null}"#]).await;
     worker.stop();
 }
@@ -97,8 +97,8 @@ async fn unusual_tables_and_users_are_read() {
         return;
     };
     let node = Node::start();
-    let folder = TempDir::new().expect("temp dir is created");
-    let worker = Worker::start(&node, folder.path(), &[], &[]);
+    let directory = TempDir::new().expect("temp dir is created");
+    let worker = Worker::start(&node, directory.path(), &[], &[]);
     let own = "'123e4567-e89b-12d3-a456-426614174000', '2001:db8::', '10.0.0.0', 'long', 16777217";
     database.sql(&format!(
         "CREATE USER hosted IDENTIFIED BY 'h'; GRANT SELECT, LOCK TABLES, REPLICATION SLAVE, REPLICATION CLIENT ON *.* TO hosted;
@@ -119,7 +119,7 @@ async fn unusual_tables_and_users_are_read() {
         ("topic.heartbeat.name", "srv-beats"),
     ];
     put(&worker, "srv", &config(&database, &node, "srv", &hosted));
-    let mut events = Events::of(&node, "srv");
+    let mut events = Events::new(&node, "srv");
     let row = r#""u":"123e4567-e89b-12d3-a456-426614174000","six":"2001:db8::","four":"10.0.0.0","note":"long","f":1.6777216E7}"#;
     events.expect(&worker, &[&format!(r#"t r {{"id":1,{row}"#), "srv-beats - null"]).await;
     database.sql(
@@ -137,6 +137,6 @@ async fn unusual_tables_and_users_are_read() {
 
     // Without a snapshot, all table definitions come from the oldest log.
     put(&worker, "old", &config(&database, &node, "old", &[("snapshot.mode", "never")]));
-    Events::of(&node, "old").expect(&worker, &expected).await;
+    Events::new(&node, "old").expect(&worker, &expected).await;
     worker.stop();
 }

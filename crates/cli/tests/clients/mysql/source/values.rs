@@ -45,7 +45,7 @@ fn compare_character_sets(database: &Database) {
              WHERE LENGTH(code) <= {length_max} AND HEX(CONVERT(code USING {name})) = HEX(code)
              AND CHAR_LENGTH(CONVERT(code USING {name})) = 1"
         ));
-        let charset = Charset::named(name).expect("supported");
+        let charset = Charset::from_name(name).expect("supported");
         let mut all_codes = Vec::new();
         let mut all_characters = String::new();
         // The server converts a code that it has no character for to a question mark, or to nothing.
@@ -69,7 +69,7 @@ async fn follow_text(database: &Database, node: &Node, worker: &Worker) {
          INSERT INTO t VALUES (1, 'a👍', 'x,y🍎', 'Київ', '東京〜')",
     );
     put(worker, "text", &config(database, node, "text", &[]));
-    let mut events = Events::of(node, "text.inventory.t");
+    let mut events = Events::new(node, "text.inventory.t");
     let first = r#"{"id":1,"vote":"a👍","tags":"x,y🍎","city":"Київ","name":"東京〜"}"#;
     expect_rows(&mut events, worker, &[("t r", first)]).await;
     database.sql("DELETE FROM t; INSERT INTO t (id, vote, tags) VALUES (2, 'b👎', 'y🍎,z🍐'), (3, 'why?', '')");
@@ -85,8 +85,8 @@ async fn follow_text(database: &Database, node: &Node, worker: &Worker) {
 async fn text_and_labels_are_unchanged_on_mariadb() {
     let Some(database) = Database::mariadb(&[]) else { return };
     let node = Node::start();
-    let folder = TempDir::new().expect("temp dir is created");
-    let worker = Worker::start(&node, folder.path(), &[], &[]);
+    let directory = TempDir::new().expect("temp dir is created");
+    let worker = Worker::start(&node, directory.path(), &[], &[]);
     follow_text(&database, &node, &worker).await;
 }
 
@@ -94,8 +94,8 @@ async fn text_and_labels_are_unchanged_on_mariadb() {
 async fn text_and_labels_are_unchanged_on_mysql() {
     let Some(database) = Database::mysql(&[]) else { return };
     let node = Node::start();
-    let folder = TempDir::new().expect("temp dir is created");
-    let worker = Worker::start(&node, folder.path(), &[], &[]);
+    let directory = TempDir::new().expect("temp dir is created");
+    let worker = Worker::start(&node, directory.path(), &[], &[]);
     follow_text(&database, &node, &worker).await;
 
     // With this privilege, a label is known even if no row has it any more.
@@ -104,7 +104,7 @@ async fn text_and_labels_are_unchanged_on_mysql() {
          CREATE TABLE gone (id INT PRIMARY KEY, vote ENUM('👍', '👎')); INSERT INTO gone VALUES (1, NULL)",
     );
     put(&worker, "temporary", &config(&database, &node, "temporary", &[]));
-    let mut events = Events::of(&node, "temporary.inventory.gone");
+    let mut events = Events::new(&node, "temporary.inventory.gone");
     events.ids_until(&worker, 1).await;
     database.sql("BEGIN; INSERT INTO gone VALUES (2, '👎'); DELETE FROM gone; COMMIT");
     expect_rows(&mut events, &worker, &[("gone c", r#"{"id":2,"vote":"👎"}"#)]).await;
@@ -114,8 +114,8 @@ async fn text_and_labels_are_unchanged_on_mysql() {
 async fn partial_json_updates_give_the_documents_that_a_snapshot_reads() {
     let Some(database) = Database::mysql(&[]) else { return };
     let node = Node::start();
-    let folder = TempDir::new().expect("temp dir is created");
-    let worker = Worker::start(&node, folder.path(), &[], &[]);
+    let directory = TempDir::new().expect("temp dir is created");
+    let worker = Worker::start(&node, directory.path(), &[], &[]);
     // The table also has a generated primary key that the server hides by default.
     database.sql(
         r#"SET GLOBAL show_gipk_in_create_table_and_information_schema = OFF, SESSION sql_generate_invisible_primary_key = ON;
@@ -124,7 +124,7 @@ async fn partial_json_updates_give_the_documents_that_a_snapshot_reads() {
              'at', TIMESTAMP '2020-01-01 00:00:00', 'bytes', CAST(REPEAT('y', 60) AS BINARY)))"#,
     );
     put(&worker, "changes", &config(&database, &node, "changes", &[]));
-    let mut changes = Events::of(&node, "changes.inventory.t");
+    let mut changes = Events::new(&node, "changes.inventory.t");
     changes.ids_until(&worker, 0).await;
     database.sql(
         r#"SET binlog_row_value_options = PARTIAL_JSON;
@@ -136,7 +136,7 @@ async fn partial_json_updates_give_the_documents_that_a_snapshot_reads() {
     );
     changes.ids_until(&worker, 1).await;
     put(&worker, "snapshot", &config(&database, &node, "snapshot", &[]));
-    let mut snapshot = Events::of(&node, "snapshot.inventory.t");
+    let mut snapshot = Events::new(&node, "snapshot.inventory.t");
     snapshot.ids_until(&worker, 1).await;
     let rows = |events: &Events, image: &str| -> Vec<Json> {
         events

@@ -1,11 +1,11 @@
 //! The column types of PostgreSQL.
 
-use crate::life::{Kind, kind};
+use crate::life::{ColumnType, kind};
 
 const SAME: Option<&str> = Some("{}::text");
 const LIST: Option<&str> = Some("to_json({})::text");
 
-pub const KINDS: [Kind; 31] = [
+pub const KINDS: [ColumnType; 31] = [
     kind("int", "int", &["{n}", "-{n}", "NULL"], "{}::text", SAME),
     kind("big", "bigint", &["{n}", "9223372036854775807", "NULL"], "{}::text", SAME),
     kind("small", "smallint NOT NULL DEFAULT 7", &["{n} % 9", "-32768"], "{}::text", SAME),

@@ -9,11 +9,11 @@ mod kinds;
 use std::path::Path;
 use std::process::Child;
 
-use ottla_sim::Dice;
+use ottla_sim::SimRng;
 
 use super::{Database, PASSWORD};
 use crate::connect::wait;
-use crate::life::{self, Kind, Side, Subject, Table};
+use crate::life::{self, ColumnType, Side, TestDatabase, Table};
 use crate::node::Node;
 
 /// Formats a value for display, abbreviating a long value to a prefix and a hash.
@@ -34,8 +34,8 @@ impl Pair {
     }
 }
 
-impl Subject for Pair {
-    const KINDS: &'static [Kind] = &kinds::KINDS;
+impl TestDatabase for Pair {
+    const KINDS: &'static [ColumnType] = &kinds::KINDS;
     const TOPICS: &'static str = "srv.public.";
     const OBJECT: &'static str = "json_build_object";
     const AFTER_ALTER: &'static str = "";
@@ -51,7 +51,7 @@ impl Subject for Pair {
 
     /// Stores large values out of line and uncompressed, so that updates to other columns do not
     /// include them.
-    fn storage(table: &str, column: &str, kind: &Kind) -> Option<String> {
+    fn storage(table: &str, column: &str, kind: &ColumnType) -> Option<String> {
         let is_large = |value: &&str| ["repeat", "fill"].iter().any(|word| value.contains(word));
         let is_large = kind.values.iter().any(is_large);
         is_large.then(|| format!("ALTER TABLE {table} ALTER {column} SET STORAGE EXTERNAL"))
@@ -82,12 +82,12 @@ impl Subject for Pair {
     }
 
     fn source(&self, _node: &Node) -> String {
-        let more = "publish.via.partition.root=true\ninterval.handling.mode=string\nstatus.update.interval.ms=500";
-        self.0.source("postgres", more)
+        let extra = "publish.via.partition.root=true\ninterval.handling.mode=string\nstatus.update.interval.ms=500";
+        self.0.source("postgres", extra)
     }
 
     fn connection(&self) -> String {
-        let host = self.0.folder.path().display();
+        let host = self.0.directory.path().display();
         format!(
             "connection.url=jdbc:postgresql:///copy?host={host}\nconnection.user=admin\nconnection.password={PASSWORD}"
         )
@@ -107,14 +107,14 @@ impl Subject for Pair {
         self.0.crash();
     }
 
-    fn start_again(&mut self) {
+    fn restart(&mut self) {
         self.0.resume();
     }
 
-    fn lose_changes(&self, dice: &Dice, change: impl FnOnce()) {
+    fn lose_changes(&self, rng: &SimRng, change: impl FnOnce()) {
         wait(|| self.try_rows(Side::Original, "SELECT pg_drop_replication_slot('debezium')").ok());
         change();
-        if dice.one_in(2) {
+        if rng.one_in(2) {
             self.rows("SELECT pg_create_logical_replication_slot('debezium', 'pgoutput')");
         }
     }

@@ -26,8 +26,8 @@ use crate::quorum::{QuorumHandle, QuorumState};
 use crate::remote_storage::images::{RESTORE_GAP, StoredImage};
 
 /// Pause before the first attempt. It doubles after each failure to read object storage.
-const FIRST_PAUSE: Duration = Duration::from_secs(1);
-const PAUSE_MAX: Duration = Duration::from_secs(30);
+const INITIAL_BACKOFF: Duration = Duration::from_secs(1);
+const BACKOFF_MAX: Duration = Duration::from_secs(30);
 
 const PARTITIONS_PER_REQUEST_MAX: usize = 1_000;
 
@@ -45,9 +45,9 @@ enum RaiseError {
     Store(#[from] ottla_diskless::Error),
     #[error(
         "object storage is ahead of this cluster's metadata for {partitions} partitions; hint: if the cluster was \
-         restored from a backup and no other cluster uses the bucket, delete {folder}"
+         restored from a backup and no other cluster uses the bucket, delete {directory}"
     )]
-    ImagesAhead { partitions: usize, folder: String },
+    ImagesAhead { partitions: usize, directory: String },
     #[error("the controller returned {}", .0.name())]
     Controller(ErrorCode),
 }
@@ -90,7 +90,7 @@ impl LeaderEpochs {
     /// Returns once no partition's leader epoch is below that in object storage.
     async fn reconcile(&self) {
         let job = self.jobs.job(&LEADER_EPOCHS);
-        let mut backoff = ExponentialBackoff::new(FIRST_PAUSE, PAUSE_MAX);
+        let mut backoff = ExponentialBackoff::new(INITIAL_BACKOFF, BACKOFF_MAX);
         let stored = loop {
             sleep(backoff.next_delay()).await;
             let image = self.quorum.image();
@@ -119,7 +119,7 @@ impl LeaderEpochs {
             );
         }
         while !missing.is_empty() {
-            sleep(FIRST_PAUSE).await;
+            sleep(INITIAL_BACKOFF).await;
             let checked = missing.clone();
             self.retain_missing(&mut missing);
             self.raise_with_retries(&checked, &job).await;
@@ -143,7 +143,7 @@ impl LeaderEpochs {
                 has_warned = true;
             }
             job.failed("", error);
-            sleep(FIRST_PAUSE).await;
+            sleep(INITIAL_BACKOFF).await;
         }
         job.succeeded("");
     }
@@ -181,7 +181,7 @@ impl LeaderEpochs {
 
     async fn request(&self, topics: Vec<TopicData>) -> Result<(), ErrorCode> {
         let request = AlterPartitionRequest { topics, ..Default::default() };
-        let response = self.quorum.decide(request.into(), RAISE_EPOCHS_VERSION).await?;
+        let response = self.quorum.call_controller(request.into(), RAISE_EPOCHS_VERSION).await?;
         let ResponseBody::AlterPartition(response) = response else {
             return Err(ErrorCode::UnknownServerError);
         };

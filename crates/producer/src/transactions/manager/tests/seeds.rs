@@ -14,66 +14,66 @@ const RECOVERY_STEPS_MAX: u32 = 100;
 /// A transaction's coordinator, and the leaders of its partitions.
 struct Coordinator {
     version: i16,
-    identity: Identity,
+    identity: ProducerIdentity,
     /// Partitions of the open transaction.
     partitions: BTreeSet<TopicPartition>,
     has_offsets: bool,
     /// The identity and result of the last EndTxn, for handling retries.
-    ended: Option<(Identity, bool)>,
+    ended: Option<(ProducerIdentity, bool)>,
 }
 
 impl Coordinator {
-    fn serve(&mut self, outgoing: &Outgoing) -> Result<Answer, Error> {
-        let asks = outgoing.identity;
-        let is_current = asks == Some(self.identity);
+    fn serve(&mut self, outgoing: &OutgoingRequest) -> Result<CoordinatorResponse, Error> {
+        let identity = outgoing.identity;
+        let is_current = identity == Some(self.identity);
         match &outgoing.request {
-            Request::Identify { current } => {
+            Request::InitProducerId { current } => {
                 assert!(current.is_none_or(|current| current.epoch <= self.identity.epoch));
                 self.partitions.clear();
                 self.has_offsets = false;
                 self.identity = self.identity.next().expect("the epoch is not exhausted");
-                Ok(Answer::Identified(self.identity))
+                Ok(CoordinatorResponse::ProducerId(self.identity))
             }
             Request::AddPartitions { partitions } => {
                 assert!(is_current && self.version < 2);
                 self.partitions.extend(partitions.iter().cloned());
                 let results = partitions.iter().map(|key| (key.clone(), ErrorCode::None));
-                Ok(Answer::Partitions(results.collect()))
+                Ok(CoordinatorResponse::Partitions(results.collect()))
             }
             Request::AddOffsets { .. } => {
                 assert!(is_current && self.version < 2);
                 self.has_offsets = true;
-                Ok(Answer::OffsetsAdded)
+                Ok(CoordinatorResponse::OffsetsAdded)
             }
             Request::CommitOffsets { commit } => {
                 assert!(is_current && (self.has_offsets || self.version == 2));
                 self.has_offsets = true;
                 let results = commit.offsets.iter().map(|(key, _)| (key.clone(), ErrorCode::None));
-                Ok(Answer::Partitions(results.collect()))
+                Ok(CoordinatorResponse::Partitions(results.collect()))
             }
             Request::End { committed } => {
                 let is_open = !self.partitions.is_empty() || self.has_offsets;
-                let repeats = !is_open && asks.map(|asks| (asks, *committed)) == self.ended;
+                let repeats = !is_open && identity.map(|identity| (identity, *committed)) == self.ended;
                 assert!(
                     repeats || (is_current && (is_open || !committed)),
                     "EndTxn without an open transaction"
                 );
                 if !repeats {
-                    self.ended = asks.map(|asks| (asks, *committed));
+                    self.ended = identity.map(|identity| (identity, *committed));
                     self.partitions.clear();
                     self.has_offsets = false;
                     if self.version == 2 {
                         self.identity = self.identity.next().expect("the epoch is not exhausted");
                     }
                 }
-                Ok(Answer::Ended(Some(self.identity).filter(|_| self.version == 2)))
+                Ok(CoordinatorResponse::Ended(Some(self.identity).filter(|_| self.version == 2)))
             }
         }
     }
 }
 
 struct Run {
-    dice: SeededRandom,
+    rng: SeededRandom,
     manager: TransactionManager,
     coordinator: Coordinator,
     /// Partitions with an outstanding batch.
@@ -83,13 +83,13 @@ struct Run {
 }
 
 impl Run {
-    fn chance(&self, hundredths: u64) -> bool {
-        self.dice.below(100) < hundredths
+    fn chance(&self, percent: u64) -> bool {
+        self.rng.below(100) < percent
     }
 
     /// Advances batches and requests by one step.
     fn step(&mut self) {
-        if let Some(error) = self.manager.error_of_waiting_batches() {
+        if let Some(error) = self.manager.unsent_batch_error() {
             assert!(matches!(error, Error::Api(_) | Error::TransactionAborted));
             let manager = &self.manager;
             self.batches.retain(|key| manager.may_write(key));
@@ -113,20 +113,20 @@ impl Run {
         assert!(self.manager.next_request(has_batches).is_none(), "one at a time");
         assert!(!has_batches || !matches!(outgoing.request, Request::End { .. }));
         let lost = || Error::Disconnected { address: "c:1".to_owned(), detail: String::new() };
-        let outcome = if !self.chance(self.losses) {
+        let result = if !self.chance(self.losses) {
             self.coordinator.serve(&outgoing)
         } else if self.chance(50) {
             Err(ErrorCode::ConcurrentTransactions.into())
         } else {
             Err(lost())
         };
-        let outcome = if self.chance(self.losses) { Err(lost()) } else { outcome };
-        let Outgoing { request, call, .. } = outgoing;
+        let result = if self.chance(self.losses) { Err(lost()) } else { result };
+        let OutgoingRequest { request, call, .. } = outgoing;
         let versions = Some(versions(self.coordinator.version));
-        self.manager.answered(Answered { request, call, outcome, versions });
+        self.manager.handle_response(CompletedRequest { request, call, result, versions });
     }
 
-    fn finish(&mut self, call: &Call) -> Result<(), Error> {
+    fn finish(&mut self, call: &TransactionalCall) -> Result<(), Error> {
         for _ in 0..RECOVERY_STEPS_MAX {
             if let Some(result) = call.result() {
                 return result;
@@ -143,9 +143,9 @@ impl Run {
     fn transaction(&mut self) {
         self.manager.begin().expect("the last transaction has ended");
         let mut has_failed = false;
-        for _ in 0..self.dice.below(8) {
+        for _ in 0..self.rng.below(8) {
             let key =
-                key(i32::try_from(self.dice.below(PARTITIONS)).expect("within the size limit"));
+                key(i32::try_from(self.rng.below(PARTITIONS)).expect("within the size limit"));
             if self.manager.check_send(&key).is_err() {
                 assert!(has_failed);
                 break;
@@ -184,9 +184,9 @@ impl Run {
 #[test]
 fn transactions_complete_despite_message_loss() {
     for seed in SEEDS {
-        let dice = SeededRandom::new(seed);
-        let version = i16::try_from(dice.below(3)).expect("within the size limit");
-        let losses = dice.below(60);
+        let rng = SeededRandom::new(seed);
+        let version = i16::try_from(rng.below(3)).expect("within the size limit");
+        let losses = rng.below(60);
         let coordinator = Coordinator {
             version,
             identity: FIRST,
@@ -195,8 +195,8 @@ fn transactions_complete_despite_message_loss() {
             ended: None,
         };
         let manager = TransactionManager::new("id".into(), Duration::from_millis(100));
-        let mut run = Run { dice, manager, coordinator, batches: Vec::new(), losses };
-        let outcome = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| {
+        let mut run = Run { rng, manager, coordinator, batches: Vec::new(), losses };
+        let result = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| {
             let call = run.manager.init().expect("the transaction state allows the call");
             run.finish(&call).expect("InitProducerId succeeds");
             for _ in 0..5 {
@@ -204,6 +204,6 @@ fn transactions_complete_despite_message_loss() {
                 assert!(run.coordinator.partitions.is_empty() && !run.coordinator.has_offsets);
             }
         }));
-        assert!(outcome.is_ok(), "seed {seed}, transaction.version {version}");
+        assert!(result.is_ok(), "seed {seed}, transaction.version {version}");
     }
 }

@@ -12,7 +12,7 @@ impl<'r> Loader<'r> {
         let pattern = match schema.get("pattern") {
             None => None,
             Some(Value::String(pattern)) => Some(self.pattern(pattern)?.as_str().to_owned()),
-            Some(other) => return Err(self.wrong_at("pattern", "String", other)),
+            Some(other) => return Err(self.type_error_at("pattern", "String", other)),
         };
         Ok(TextRules {
             min_length: self.count(schema, "minLength")?,
@@ -170,7 +170,7 @@ impl<'r> Loader<'r> {
         match schema.get(keyword) {
             None => Ok(None.into_iter().flatten()),
             Some(Value::Object(members)) => Ok(Some(members.iter()).into_iter().flatten()),
-            Some(other) => Err(self.wrong_at(keyword, "JsonObject", other)),
+            Some(other) => Err(self.type_error_at(keyword, "JsonObject", other)),
         }
     }
 
@@ -180,13 +180,13 @@ impl<'r> Loader<'r> {
         keyword: &str,
     ) -> Result<C, InvalidSchema> {
         let Some(list) = list else { return Ok(C::default()) };
-        let items = list.as_array().ok_or_else(|| self.wrong_at(keyword, "JsonArray", list))?;
+        let items = list.as_array().ok_or_else(|| self.type_error_at(keyword, "JsonArray", list))?;
         items
             .iter()
             .map(|item| {
                 item.as_str()
                     .map(str::to_owned)
-                    .ok_or_else(|| self.wrong_at(keyword, "String", item))
+                    .ok_or_else(|| self.type_error_at(keyword, "String", item))
             })
             .collect()
     }
@@ -214,7 +214,7 @@ impl<'r> Loader<'r> {
         match schema.get(keyword) {
             None => Ok(None),
             Some(Value::Number(number)) => Ok(number.as_f64()),
-            Some(other) => Err(self.wrong_at(keyword, "Number", other)),
+            Some(other) => Err(self.type_error_at(keyword, "Number", other)),
         }
     }
 
@@ -227,7 +227,7 @@ impl<'r> Loader<'r> {
         })
     }
 
-    pub(super) fn wrong_at(&self, keyword: &str, expected: &str, found: &Value) -> InvalidSchema {
+    pub(super) fn type_error_at(&self, keyword: &str, expected: &str, found: &Value) -> InvalidSchema {
         InvalidSchema::new(format!(
             "{}/{keyword}: expected type: {expected}, found: {}",
             self.path.join("/"),
@@ -235,7 +235,7 @@ impl<'r> Loader<'r> {
         ))
     }
 
-    pub(super) fn wrong(&self, expected: &str, found: &Value) -> InvalidSchema {
+    pub(super) fn type_error(&self, expected: &str, found: &Value) -> InvalidSchema {
         let path = self.path.join("/");
         InvalidSchema::new(format!(
             "{path}: expected type: {expected}, found: {}",

@@ -8,12 +8,12 @@ use protox::prost_reflect::{
 
 use super::{
     Constant, Enumeration, Extend, Extensions, Field, Label, Message, Method, Oneof, Reserved,
-    Service, Setting, Source, Type, Value, together,
+    Service, Setting, Source, Type, Value, merge_extends,
 };
 use crate::schema::protobuf::compile;
 
 /// The options kept for each kind of element, in print order. Other options are dropped.
-const OF_FILES: [&str; 20] = [
+const FILE_OPTIONS: [&str; 20] = [
     "java_package",
     "java_outer_classname",
     "java_multiple_files",
@@ -35,9 +35,9 @@ const OF_FILES: [&str; 20] = [
     "ruby_package",
     "features",
 ];
-const OF_MESSAGES: [&str; 4] =
+const MESSAGE_OPTIONS: [&str; 4] =
     ["no_standard_descriptor_accessor", "deprecated", "map_entry", "features"];
-const OF_FIELDS: [&str; 10] = [
+const FIELD_OPTIONS: [&str; 10] = [
     "ctype",
     "packed",
     "jstype",
@@ -49,11 +49,11 @@ const OF_FIELDS: [&str; 10] = [
     "features",
     "feature_support",
 ];
-const OF_ENUMERATIONS: [&str; 3] = ["allow_alias", "deprecated", "features"];
-const OF_CONSTANTS: [&str; 4] = ["deprecated", "debug_redact", "features", "feature_support"];
-const OF_RANGES: [&str; 3] = ["declaration", "features", "verification"];
-const OF_METHODS: [&str; 3] = ["deprecated", "idempotency_level", "features"];
-const OF_SERVICES: [&str; 2] = ["deprecated", "features"];
+const ENUM_OPTIONS: [&str; 3] = ["allow_alias", "deprecated", "features"];
+const ENUM_VALUE_OPTIONS: [&str; 4] = ["deprecated", "debug_redact", "features", "feature_support"];
+const RANGE_OPTIONS: [&str; 3] = ["declaration", "features", "verification"];
+const METHOD_OPTIONS: [&str; 3] = ["deprecated", "idempotency_level", "features"];
+const SERVICE_OPTIONS: [&str; 2] = ["deprecated", "features"];
 
 /// Returns a pool with the descriptor types themselves and Confluent's options.
 fn pool() -> Option<&'static DescriptorPool> {
@@ -83,7 +83,7 @@ pub(in crate::schema::protobuf) fn source(bytes: &[u8]) -> Option<Source> {
         package: Some(file.text("package")).filter(|package| !package.is_empty()),
         imports,
         public_imports,
-        options: file.options(&OF_FILES),
+        options: file.options(&FILE_OPTIONS),
         types: file.types("message_type", is_proto3),
         extends: file.extends(is_proto3),
         services: file.parts("service").iter().map(service).collect(),
@@ -96,8 +96,8 @@ struct Part(DynamicMessage);
 
 impl Part {
     fn value(&self, name: &str) -> Option<Data> {
-        let is_there = self.0.has_field_by_name(name);
-        is_there.then(|| self.0.get_field_by_name(name).map(|value| value.into_owned()))?
+        let is_present = self.0.has_field_by_name(name);
+        is_present.then(|| self.0.get_field_by_name(name).map(|value| value.into_owned()))?
     }
 
     fn text(&self, name: &str) -> String {
@@ -180,7 +180,7 @@ impl Part {
             name: part.text("extendee"),
             fields: vec![field(&part, is_proto3, false)],
         };
-        together(self.parts("extension").into_iter().map(extend))
+        merge_extends(self.parts("extension").into_iter().map(extend))
     }
 
     /// Converts a range from `start` to `end`. `end` is exclusive, except in enums.
@@ -214,11 +214,11 @@ fn message(part: &Part, is_proto3: bool) -> Message {
     let extensions = part.parts("extension_range");
     let extensions = extensions.iter().map(|range| Extensions {
         ranges: vec![range.range(false)],
-        options: range.options(&OF_RANGES),
+        options: range.options(&RANGE_OPTIONS),
     });
     Message {
         name: part.text("name"),
-        options: part.options(&OF_MESSAGES),
+        options: part.options(&MESSAGE_OPTIONS),
         reserved: part.reserved(false),
         fields,
         oneofs,
@@ -242,15 +242,15 @@ fn field(part: &Part, is_proto3: bool, is_in_oneof: bool) -> Field {
         2 => Some(Label::Required),
         _ => Some(Label::Optional),
     };
-    let given = |name: &str| part.value(name).map(|_| part.text(name));
+    let optional_text = |name: &str| part.value(name).map(|_| part.text(name));
     Field {
         label,
-        kind: given("type_name").unwrap_or_else(|| scalar(part.number("type")).to_owned()),
+        kind: optional_text("type_name").unwrap_or_else(|| scalar(part.number("type")).to_owned()),
         name: part.text("name"),
         number: part.number("number"),
-        default: given("default_value").filter(|_| !is_proto3),
-        json_name: given("json_name"),
-        options: part.options(&OF_FIELDS),
+        default: optional_text("default_value").filter(|_| !is_proto3),
+        json_name: optional_text("json_name"),
+        options: part.options(&FIELD_OPTIONS),
         place: None,
     }
 }
@@ -269,11 +269,11 @@ fn enumeration(part: &Part) -> Enumeration {
     let constants = constants.iter().map(|value| Constant {
         name: value.text("name"),
         number: value.number("number"),
-        options: value.options(&OF_CONSTANTS),
+        options: value.options(&ENUM_VALUE_OPTIONS),
     });
     Enumeration {
         name: part.text("name"),
-        options: part.options(&OF_ENUMERATIONS),
+        options: part.options(&ENUM_OPTIONS),
         reserved: part.reserved(true),
         constants: constants.collect(),
     }
@@ -287,11 +287,11 @@ fn service(part: &Part) -> Service {
         response: method.text("output_type"),
         streams_requests: method.flag("client_streaming"),
         streams_responses: method.flag("server_streaming"),
-        options: method.options(&OF_METHODS),
+        options: method.options(&METHOD_OPTIONS),
     });
     Service {
         name: part.text("name"),
-        options: part.options(&OF_SERVICES),
+        options: part.options(&SERVICE_OPTIONS),
         methods: methods.collect(),
     }
 }
@@ -346,11 +346,11 @@ fn meta_value(meta: &Part) -> Value {
     add("tags", Some(Value::List(tags)).filter(|tags| *tags != Value::List(Vec::new())));
     let rules = meta.parts("rules");
     let rules = rules.iter().map(|rule| {
-        let given = ["name", "doc", "expr", "sql"].into_iter().filter_map(|name| {
+        let optional_text = ["name", "doc", "expr", "sql"].into_iter().filter_map(|name| {
             let text = rule.text(name);
             (!text.is_empty()).then(|| (name.to_owned(), Value::Text(text)))
         });
-        Value::Map(given.collect())
+        Value::Map(optional_text.collect())
     });
     let rules: Vec<Value> = rules.filter(|rule| *rule != Value::Map(Vec::new())).collect();
     add("rules", Some(Value::List(rules)).filter(|rules| *rules != Value::List(Vec::new())));

@@ -20,7 +20,7 @@ pub(crate) fn is_scalar(kind: &str) -> bool {
 }
 
 /// Returns the key and value types of `map<…>`.
-pub(crate) fn map_of(kind: &str) -> Option<(&str, &str)> {
+pub(crate) fn map_types(kind: &str) -> Option<(&str, &str)> {
     let (key, value) = kind.strip_prefix("map<")?.strip_suffix('>')?.split_once(',')?;
     Some((key.trim(), value.trim()))
 }
@@ -74,7 +74,7 @@ fn known() -> &'static Names<'static> {
 
 impl<'s> Names<'s> {
     /// Collects the names that are visible to a schema.
-    pub fn of(source: &'s Source, references: impl Iterator<Item = &'s Source>) -> Self {
+    pub fn value(source: &'s Source, references: impl Iterator<Item = &'s Source>) -> Self {
         let mut names = Self::default();
         references.for_each(|reference| names.add(reference, false));
         names.add(source, true);

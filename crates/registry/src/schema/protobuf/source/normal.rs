@@ -5,15 +5,15 @@
 
 use std::collections::HashMap;
 
-use super::names::{Names, Scope, is_scalar, map_of};
+use super::names::{Names, Scope, is_scalar, map_types};
 use super::read::position;
 use super::{
     Enumeration, Extend, Extensions, Field, Group, Label, Message, Method, Oneof, Reserved,
-    Service, Setting, Source, Type, Value, together,
+    Service, Setting, Source, Type, Value, merge_extends,
 };
 use crate::schema::InvalidSchema;
 
-type Outcome<T> = Result<T, InvalidSchema>;
+type ParseResult<T> = Result<T, InvalidSchema>;
 
 /// Returns the normalized file. Error messages refer to positions in `text`.
 ///
@@ -23,7 +23,7 @@ pub(in crate::schema::protobuf) fn source(
     source: &Source,
     text: &str,
     names: &Names<'_>,
-) -> Outcome<Source> {
+) -> ParseResult<Source> {
     let scope =
         Scope { package: source.package.as_deref().unwrap_or_default(), messages: Vec::new() };
     let at = Normalizer { names, text, scope };
@@ -36,7 +36,7 @@ pub(in crate::schema::protobuf) fn source(
         options: at.options(&source.options),
         types: at.types(&source.types)?,
         extends: at.extends(&source.extends)?,
-        services: services.collect::<Outcome<_>>()?,
+        services: services.collect::<ParseResult<_>>()?,
     })
 }
 
@@ -56,23 +56,23 @@ struct Normalizer<'n> {
 
 impl Normalizer<'_> {
     /// Rejects the schema with `problem`, prefixed with the line and column if the offset is known.
-    fn refuse<T>(&self, place: Option<usize>, problem: &str) -> Outcome<T> {
-        let place = place
-            .map(|place| position(self.text, place))
+    fn fail<T>(&self, offset: Option<usize>, problem: &str) -> ParseResult<T> {
+        let offset = offset
+            .map(|offset| position(self.text, offset))
             .map(|(line, column)| format!("{line}:{column}: "))
             .unwrap_or_default();
-        Err(InvalidSchema::new(format!("{place}{problem}")))
+        Err(InvalidSchema::new(format!("{offset}{problem}")))
     }
 
     /// Returns the fully qualified name of a type, with a leading dot.
-    fn full(&self, name: &str, place: Option<usize>) -> Outcome<String> {
+    fn full(&self, name: &str, offset: Option<usize>) -> ParseResult<String> {
         if let Some((full, _)) = self.names.resolve(&self.scope, name) {
             return Ok(format!(".{full}"));
         }
-        self.refuse(place, &format!("Could not resolve type: {name}"))
+        self.fail(offset, &format!("Could not resolve type: {name}"))
     }
 
-    fn types(&self, types: &[Type]) -> Outcome<Vec<Type>> {
+    fn types(&self, types: &[Type]) -> ParseResult<Vec<Type>> {
         let is_entry =
             |kind: &&Type| kind.message().is_some_and(|message| message.map_entry().is_some());
         let types = types.iter().filter(|kind| !is_entry(kind));
@@ -91,7 +91,7 @@ impl Normalizer<'_> {
             .collect()
     }
 
-    fn message(&self, message: &Message) -> Outcome<Message> {
+    fn message(&self, message: &Message) -> ParseResult<Message> {
         let mut oneofs = Vec::new();
         for oneof in message.oneofs.iter().filter(|oneof| !oneof.fields.is_empty()) {
             oneofs.push(Oneof {
@@ -125,35 +125,35 @@ impl Normalizer<'_> {
         })
     }
 
-    fn groups(&self, groups: &[Group]) -> Outcome<Vec<Group>> {
+    fn groups(&self, groups: &[Group]) -> ParseResult<Vec<Group>> {
         let with_fields =
             |group: &Group| Ok(Group { fields: self.fields(&group.fields)?, ..group.clone() });
-        let mut groups = groups.iter().map(with_fields).collect::<Outcome<Vec<_>>>()?;
+        let mut groups = groups.iter().map(with_fields).collect::<ParseResult<Vec<_>>>()?;
         groups.sort_by_key(|group| group.number);
         Ok(groups)
     }
 
-    fn fields(&self, fields: &[Field]) -> Outcome<Vec<Field>> {
+    fn fields(&self, fields: &[Field]) -> ParseResult<Vec<Field>> {
         let mut fields =
-            fields.iter().map(|field| self.field(field)).collect::<Outcome<Vec<_>>>()?;
+            fields.iter().map(|field| self.field(field)).collect::<ParseResult<Vec<_>>>()?;
         fields.sort_by_key(|field| field.number);
         Ok(fields)
     }
 
-    fn field(&self, field: &Field) -> Outcome<Field> {
+    fn field(&self, field: &Field) -> ParseResult<Field> {
         let mut kind = field.kind.clone();
         let mut label = field.label;
-        if !is_scalar(&kind) && map_of(&kind).is_none() {
+        if !is_scalar(&kind) && map_types(&kind).is_none() {
             kind = self.full(&kind, field.place)?;
             let target = self.names.resolve(&self.scope, &kind);
             if let Some((key, value)) = target.and_then(|(_, target)| target.map_entry()) {
                 kind = format!("map<{}, {}>", key.kind, value.kind);
             }
         }
-        if let Some((key, value)) = map_of(&kind) {
+        if let Some((key, value)) = map_types(&kind) {
             if !is_scalar(key) || ["bytes", "double", "float"].contains(&key) {
                 let problem = format!("map keys must be integers, booleans or strings, not {key}");
-                return self.refuse(field.place, &problem);
+                return self.fail(field.place, &problem);
             }
             // An unresolved value type is left as written.
             let value = match self.names.resolve(&self.scope, value) {
@@ -178,12 +178,12 @@ impl Normalizer<'_> {
     }
 
     /// Merges the `extend` blocks of each message.
-    fn extends(&self, extends: &[Extend]) -> Outcome<Vec<Extend>> {
+    fn extends(&self, extends: &[Extend]) -> ParseResult<Vec<Extend>> {
         let extends = extends.iter().filter(|extend| !extend.fields.is_empty());
         let named = extends.map(|extend| {
             Ok(Extend { name: self.full(&extend.name, None)?, fields: extend.fields.clone() })
         });
-        let mut found = together(named.collect::<Outcome<Vec<_>>>()?.into_iter());
+        let mut found = merge_extends(named.collect::<ParseResult<Vec<_>>>()?.into_iter());
         for extend in &mut found {
             extend.fields = self.fields(&extend.fields)?;
         }
@@ -204,7 +204,7 @@ impl Normalizer<'_> {
         }
     }
 
-    fn service(&self, service: &Service) -> Outcome<Service> {
+    fn service(&self, service: &Service) -> ParseResult<Service> {
         let method = |method: &Method| {
             Ok(Method {
                 request: self.full(&method.request, None)?,
@@ -216,7 +216,7 @@ impl Normalizer<'_> {
         Ok(Service {
             name: service.name.clone(),
             options: self.options(&service.options),
-            methods: service.methods.iter().map(method).collect::<Outcome<_>>()?,
+            methods: service.methods.iter().map(method).collect::<ParseResult<_>>()?,
         })
     }
 
@@ -278,15 +278,15 @@ impl Normalizer<'_> {
         after: Vec<(String, Value)>,
     ) -> Vec<(String, Value)> {
         let named = before.iter().enumerate().rev();
-        let mut places: HashMap<String, usize> =
-            named.map(|(place, (name, _))| (name.clone(), place)).collect();
+        let mut indexes: HashMap<String, usize> =
+            named.map(|(index, (name, _))| (name.clone(), index)).collect();
         for (name, value) in after {
-            let Some(place) = places.get(&name).copied() else {
-                places.insert(name.clone(), before.len());
+            let Some(index) = indexes.get(&name).copied() else {
+                indexes.insert(name.clone(), before.len());
                 before.push((name, value));
                 continue;
             };
-            let known = &mut before[place].1;
+            let known = &mut before[index].1;
             let field = container.and_then(|container| self.member(container, &name));
             let is_single = field.is_some_and(|field| field.label != Some(Label::Repeated));
             let first = std::mem::replace(known, Value::List(Vec::new()));

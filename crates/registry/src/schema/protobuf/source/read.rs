@@ -8,15 +8,15 @@ use super::{
 };
 use crate::schema::InvalidSchema;
 
-type Outcome<T> = Result<T, InvalidSchema>;
+type ParseResult<T> = Result<T, InvalidSchema>;
 
 /// Maximum nesting depth of messages, values and types. This is the limit that `protoc` applies to
 /// messages.
 const DEPTH_MAX: usize = 32;
 
 /// Parses a file.
-pub(in crate::schema::protobuf) fn source(text: &str) -> Outcome<Source> {
-    Reader { text, place: 0, is_proto3: false, depth: 0 }.source()
+pub(in crate::schema::protobuf) fn source(text: &str) -> ParseResult<Source> {
+    Reader { text, offset: 0, is_proto3: false, depth: 0 }.source()
 }
 
 /// Returns the 1-based line and column of a byte offset.
@@ -29,15 +29,15 @@ pub(super) fn position(text: &str, offset: usize) -> (usize, usize) {
 struct Reader<'t> {
     text: &'t str,
     /// Offset of the next character.
-    place: usize,
+    offset: usize,
     is_proto3: bool,
     depth: usize,
 }
 
 /// Tokens.
 impl<'t> Reader<'t> {
-    fn refuse<T>(&self, problem: impl std::fmt::Display) -> Outcome<T> {
-        let (line, column) = position(self.text, self.place);
+    fn fail<T>(&self, problem: impl std::fmt::Display) -> ParseResult<T> {
+        let (line, column) = position(self.text, self.offset);
         Err(InvalidSchema::new(format!("{line}:{column}: {problem}")))
     }
 
@@ -45,10 +45,10 @@ impl<'t> Reader<'t> {
     fn inside<T>(
         &mut self,
         levels: usize,
-        read: impl FnOnce(&mut Self) -> Outcome<T>,
-    ) -> Outcome<T> {
+        read: impl FnOnce(&mut Self) -> ParseResult<T>,
+    ) -> ParseResult<T> {
         if self.depth + levels > DEPTH_MAX {
-            return self.refuse("types or values are nested too deeply");
+            return self.fail("types or values are nested too deeply");
         }
         self.depth += levels;
         let found = read(self)?;
@@ -57,111 +57,111 @@ impl<'t> Reader<'t> {
     }
 
     fn rest(&self) -> &'t str {
-        &self.text[self.place..]
+        &self.text[self.offset..]
     }
 
     /// Skips whitespace and comments.
-    fn skip(&mut self) -> Outcome<()> {
+    fn skip(&mut self) -> ParseResult<()> {
         loop {
             let rest = self.rest();
             let blank = rest.len() - rest.trim_start_matches([' ', '\t', '\r', '\n']).len();
-            self.place += blank;
+            self.offset += blank;
             let rest = self.rest();
             if rest.starts_with("//") {
-                self.place += rest.find('\n').unwrap_or(rest.len());
+                self.offset += rest.find('\n').unwrap_or(rest.len());
             } else if let Some(comment) = rest.strip_prefix("/*") {
                 let Some(end) = comment.find("*/") else {
-                    return self.refuse("unterminated comment");
+                    return self.fail("unterminated comment");
                 };
-                self.place += end + 4;
+                self.offset += end + 4;
             } else {
                 return Ok(());
             }
         }
     }
 
-    fn is_at_end(&mut self) -> Outcome<bool> {
+    fn is_at_end(&mut self) -> ParseResult<bool> {
         self.skip()?;
         Ok(self.rest().is_empty())
     }
 
-    fn peek(&mut self) -> Outcome<char> {
+    fn peek(&mut self) -> ParseResult<char> {
         self.skip()?;
         match self.rest().chars().next() {
             Some(next) => Ok(next),
-            None => self.refuse("unexpected end of file"),
+            None => self.fail("unexpected end of file"),
         }
     }
 
-    fn next(&mut self) -> Outcome<char> {
+    fn next(&mut self) -> ParseResult<char> {
         let next = self.peek()?;
-        self.place += next.len_utf8();
+        self.offset += next.len_utf8();
         Ok(next)
     }
 
     /// Consumes the next character if it matches, and returns whether it did.
-    fn takes(&mut self, wanted: char) -> Outcome<bool> {
-        let is_next = self.peek()? == wanted;
+    fn eat(&mut self, expected: char) -> ParseResult<bool> {
+        let is_next = self.peek()? == expected;
         if is_next {
-            self.place += wanted.len_utf8();
+            self.offset += expected.len_utf8();
         }
         Ok(is_next)
     }
 
-    fn require(&mut self, wanted: char) -> Outcome<()> {
-        if self.takes(wanted)? {
+    fn require(&mut self, expected: char) -> ParseResult<()> {
+        if self.eat(expected)? {
             return Ok(());
         }
         let found = self.peek()?;
-        self.refuse(format_args!("expected '{wanted}', not '{found}'"))
+        self.fail(format_args!("expected '{expected}', not '{found}'"))
     }
 
-    fn word(&mut self) -> Outcome<&'t str> {
+    fn word(&mut self) -> ParseResult<&'t str> {
         self.characters(|other| other.is_ascii_alphanumeric() || matches!(other, '_' | '-' | '.'))
     }
 
-    fn characters(&mut self, belongs: impl Fn(char) -> bool) -> Outcome<&'t str> {
+    fn characters(&mut self, belongs: impl Fn(char) -> bool) -> ParseResult<&'t str> {
         let found = self.peek()?;
         let rest = self.rest();
         let word = &rest[..rest.find(|other| !belongs(other)).unwrap_or(rest.len())];
         if word.is_empty() {
-            return self.refuse(format_args!("expected a name, not '{found}'"));
+            return self.fail(format_args!("expected a name, not '{found}'"));
         }
-        self.place += word.len();
+        self.offset += word.len();
         Ok(word)
     }
 
     /// Reads the name of a field or enum constant, which cannot start with a digit.
-    fn own_name(&mut self) -> Outcome<&'t str> {
+    fn own_name(&mut self) -> ParseResult<&'t str> {
         if self.peek()?.is_ascii_digit() {
-            return self.refuse("names of fields and constants cannot begin with a digit");
+            return self.fail("names of fields and constants cannot begin with a digit");
         }
         self.word()
     }
 
-    fn number(&mut self) -> Outcome<i32> {
+    fn number(&mut self) -> ParseResult<i32> {
         let word = self.word()?;
         let hexadecimal = word.strip_prefix("0x").or_else(|| word.strip_prefix("0X"));
         let number = hexadecimal.map_or_else(|| word.parse(), |word| i32::from_str_radix(word, 16));
         match number {
             Ok(number) => Ok(number),
-            Err(_) => self.refuse(format_args!("expected a whole number, not {word}")),
+            Err(_) => self.fail(format_args!("expected a whole number, not {word}")),
         }
     }
 
     /// Reads a string literal. Adjacent literals are concatenated.
-    fn quoted(&mut self) -> Outcome<String> {
+    fn quoted(&mut self) -> ParseResult<String> {
         let mut text = String::new();
         loop {
             let quote = self.next()?;
             if !matches!(quote, '"' | '\'') {
-                return self.refuse("expected a quoted string");
+                return self.fail("expected a quoted string");
             }
             loop {
                 let Some(next) = self.rest().chars().next() else {
-                    return self.refuse("unterminated string");
+                    return self.fail("unterminated string");
                 };
-                self.place += next.len_utf8();
+                self.offset += next.len_utf8();
                 match next {
                     next if next == quote => break,
                     '\\' => text.push(self.escaped()?),
@@ -174,15 +174,15 @@ impl<'t> Reader<'t> {
         }
     }
 
-    fn escaped(&mut self) -> Outcome<char> {
+    fn escaped(&mut self) -> ParseResult<char> {
         let Some(next) = self.rest().chars().next() else {
-            return self.refuse("unterminated string");
+            return self.fail("unterminated string");
         };
         let (radix, digits_max) = match next {
             'x' | 'X' => (16, 2),
             '0'..='7' => (8, 3),
             _ => {
-                self.place += next.len_utf8();
+                self.offset += next.len_utf8();
                 return Ok(match next {
                     'a' => '\u{7}',
                     'b' => '\u{8}',
@@ -195,25 +195,25 @@ impl<'t> Reader<'t> {
                 });
             }
         };
-        self.place += usize::from(radix == 16);
+        self.offset += usize::from(radix == 16);
         let rest = self.rest();
         let digits = rest.bytes().take(digits_max);
         let count = digits.take_while(|digit| char::from(*digit).is_digit(radix)).count();
-        self.place += count;
+        self.offset += count;
         match u32::from_str_radix(&rest[..count], radix).ok().and_then(char::from_u32) {
             Some(character) => Ok(character),
-            None => self.refuse("expected a digit after \\x"),
+            None => self.fail("expected a digit after \\x"),
         }
     }
 
     /// Reads a type, such as `a.B` or `map<string, a.B>`.
-    fn kind(&mut self) -> Outcome<String> {
+    fn kind(&mut self) -> ParseResult<String> {
         let first = self.word()?;
         self.kind_from(first)
     }
 
     /// Reads the rest of a type whose first word has been consumed.
-    fn kind_from(&mut self, first: &str) -> Outcome<String> {
+    fn kind_from(&mut self, first: &str) -> ParseResult<String> {
         if first == "map" {
             self.require('<')?;
             return self.inside(1, |reader| {
@@ -225,7 +225,7 @@ impl<'t> Reader<'t> {
             });
         }
         let mut kind = first.to_owned();
-        while self.takes('.')? {
+        while self.eat('.')? {
             kind.push('.');
             kind.push_str(self.word()?);
         }
@@ -233,11 +233,11 @@ impl<'t> Reader<'t> {
     }
 
     /// Reads a block in braces, calling `one` for each declaration.
-    fn block(&mut self, mut one: impl FnMut(&mut Self) -> Outcome<()>) -> Outcome<()> {
+    fn block(&mut self, mut one: impl FnMut(&mut Self) -> ParseResult<()>) -> ParseResult<()> {
         self.require('{')?;
         self.inside(1, |reader| {
-            while !reader.takes('}')? {
-                if !reader.takes(';')? {
+            while !reader.eat('}')? {
+                if !reader.eat(';')? {
                     one(reader)?;
                 }
             }
@@ -248,23 +248,23 @@ impl<'t> Reader<'t> {
 
 /// Declarations.
 impl Reader<'_> {
-    fn source(mut self) -> Outcome<Source> {
+    fn source(mut self) -> ParseResult<Source> {
         let mut source = Source::default();
         let mut is_first = true;
         while !self.is_at_end()? {
             let was_first = std::mem::take(&mut is_first);
-            if self.takes(';')? {
+            if self.eat(';')? {
                 continue;
             }
             match self.word()? {
                 "syntax" => {
                     self.require('=')?;
                     if !was_first {
-                        return self.refuse("'syntax' must be the first declaration");
+                        return self.fail("'syntax' must be the first declaration");
                     }
                     let syntax = self.quoted()?;
                     if !["proto2", "proto3"].contains(&&*syntax) {
-                        return self.refuse(format_args!("unexpected syntax: {syntax}"));
+                        return self.fail(format_args!("unexpected syntax: {syntax}"));
                     }
                     self.is_proto3 = syntax == "proto3";
                     source.syntax = Some(syntax);
@@ -281,17 +281,17 @@ impl Reader<'_> {
                 "enum" => source.types.push(Type::Enumeration(self.enumeration()?)),
                 "service" => source.services.push(self.service()?),
                 "extend" => source.extends.push(self.extend()?),
-                other => return self.refuse(format_args!("unexpected word: {other}")),
+                other => return self.fail(format_args!("unexpected word: {other}")),
             }
         }
         let mut names = HashSet::new();
         if let Some(second) = source.types.iter().find(|found| !names.insert(found.name())) {
-            return self.refuse(format_args!("{} is declared twice", second.name()));
+            return self.fail(format_args!("{} is declared twice", second.name()));
         }
         Ok(source)
     }
 
-    fn import(&mut self, source: &mut Source) -> Outcome<()> {
+    fn import(&mut self, source: &mut Source) -> ParseResult<()> {
         let is_quoted = matches!(self.peek()?, '"' | '\'');
         let word = if is_quoted { "" } else { self.word()? };
         let file = normalize_path(&self.quoted()?);
@@ -300,16 +300,16 @@ impl Reader<'_> {
             "public" => source.public_imports.push(file),
             // Weak imports, which may be missing, are dropped.
             "weak" => {}
-            _ => return self.refuse("expected the name of a file in quotes"),
+            _ => return self.fail("expected the name of a file in quotes"),
         }
         self.require(';')
     }
 
-    fn message(&mut self) -> Outcome<Message> {
+    fn message(&mut self) -> ParseResult<Message> {
         let mut message = Message { name: self.word()?.to_owned(), ..Message::default() };
         self.block(|reader| {
             reader.skip()?;
-            let place = reader.place;
+            let offset = reader.offset;
             match reader.word()? {
                 "option" => message.options.push(reader.declared_setting()?),
                 "reserved" => message.reserved.push(reader.reserved()?),
@@ -318,7 +318,7 @@ impl Reader<'_> {
                 "extend" => message.extends.push(reader.extend()?),
                 "oneof" => message.oneofs.push(reader.oneof()?),
                 "extensions" => message.extensions.push(reader.extensions()?),
-                word => match reader.member(word, place)? {
+                word => match reader.member(word, offset)? {
                     Member::Field(field) => message.fields.push(field),
                     Member::Group(group) => message.groups.push(group),
                 },
@@ -329,10 +329,10 @@ impl Reader<'_> {
     }
 
     /// Reads a field or group whose first word has been consumed.
-    fn member(&mut self, word: &str, place: usize) -> Outcome<Member> {
+    fn member(&mut self, word: &str, offset: usize) -> ParseResult<Member> {
         let label = match word {
             "required" if self.is_proto3 => {
-                return self.refuse("'required' is not allowed in proto3");
+                return self.fail("'required' is not allowed in proto3");
             }
             "required" => Some(Label::Required),
             "optional" => Some(Label::Optional),
@@ -340,19 +340,19 @@ impl Reader<'_> {
             _ => None,
         };
         if label.is_none() && !self.is_proto3 && !(word == "map" && self.peek()? == '<') {
-            return self.refuse(format_args!("expected a field label, not {word}"));
+            return self.fail(format_args!("expected a field label, not {word}"));
         }
         let kind = if label.is_some() { self.kind()? } else { self.kind_from(word)? };
         if label.is_some() && kind.starts_with("map<") {
-            return self.refuse("a map cannot have a label");
+            return self.fail("a map cannot have a label");
         }
         if kind == "group" {
             return Ok(Member::Group(self.group(label)?));
         }
-        Ok(Member::Field(self.field(label, kind, place)?))
+        Ok(Member::Field(self.field(label, kind, offset)?))
     }
 
-    fn field(&mut self, label: Option<Label>, kind: String, place: usize) -> Outcome<Field> {
+    fn field(&mut self, label: Option<Label>, kind: String, offset: usize) -> ParseResult<Field> {
         let name = self.own_name()?.to_owned();
         self.require('=')?;
         let number = self.number()?;
@@ -368,49 +368,49 @@ impl Reader<'_> {
         };
         let default = take("default");
         let json_name = take("json_name");
-        Ok(Field { label, kind, name, number, default, json_name, options, place: Some(place) })
+        Ok(Field { label, kind, name, number, default, json_name, options, place: Some(offset) })
     }
 
-    fn group(&mut self, label: Option<Label>) -> Outcome<Group> {
+    fn group(&mut self, label: Option<Label>) -> ParseResult<Group> {
         let name = self.word()?.to_owned();
         self.require('=')?;
         let number = self.number()?;
         let mut fields = Vec::new();
         self.block(|reader| {
             reader.skip()?;
-            let place = reader.place;
+            let offset = reader.offset;
             let word = reader.word()?;
-            match reader.member(word, place)? {
+            match reader.member(word, offset)? {
                 Member::Field(field) => fields.push(field),
-                Member::Group(_) => return reader.refuse("expected a field"),
+                Member::Group(_) => return reader.fail("expected a field"),
             }
             Ok(())
         })?;
         Ok(Group { label, name, number, fields })
     }
 
-    fn oneof(&mut self) -> Outcome<Oneof> {
+    fn oneof(&mut self) -> ParseResult<Oneof> {
         let mut oneof = Oneof { name: self.word()?.to_owned(), ..Oneof::default() };
         self.block(|reader| {
             reader.skip()?;
-            let place = reader.place;
+            let offset = reader.offset;
             match &*reader.kind()? {
                 "option" => oneof.options.push(reader.declared_setting()?),
                 "group" => oneof.groups.push(reader.group(None)?),
-                kind => oneof.fields.push(reader.field(None, kind.to_owned(), place)?),
+                kind => oneof.fields.push(reader.field(None, kind.to_owned(), offset)?),
             }
             Ok(())
         })?;
         Ok(oneof)
     }
 
-    fn extend(&mut self) -> Outcome<Extend> {
+    fn extend(&mut self) -> ParseResult<Extend> {
         let mut extend = Extend { name: self.word()?.to_owned(), fields: Vec::new() };
         self.block(|reader| {
             reader.skip()?;
-            let place = reader.place;
+            let offset = reader.offset;
             let word = reader.word()?;
-            if let Member::Field(field) = reader.member(word, place)? {
+            if let Member::Field(field) = reader.member(word, offset)? {
                 extend.fields.push(field);
             }
             Ok(())
@@ -418,7 +418,7 @@ impl Reader<'_> {
         Ok(extend)
     }
 
-    fn enumeration(&mut self) -> Outcome<Enumeration> {
+    fn enumeration(&mut self) -> ParseResult<Enumeration> {
         let name = self.word()?.to_owned();
         let mut enumeration = Enumeration { name, ..Enumeration::default() };
         self.block(|reader| {
@@ -438,25 +438,25 @@ impl Reader<'_> {
         Ok(enumeration)
     }
 
-    fn service(&mut self) -> Outcome<Service> {
+    fn service(&mut self) -> ParseResult<Service> {
         let name = self.word()?.to_owned();
         let mut service = Service { name, options: Vec::new(), methods: Vec::new() };
         self.block(|reader| {
             match reader.word()? {
                 "option" => service.options.push(reader.declared_setting()?),
                 "rpc" => service.methods.push(reader.method()?),
-                other => return reader.refuse(format_args!("unexpected word: {other}")),
+                other => return reader.fail(format_args!("unexpected word: {other}")),
             }
             Ok(())
         })?;
         Ok(service)
     }
 
-    fn method(&mut self) -> Outcome<Method> {
+    fn method(&mut self) -> ParseResult<Method> {
         let name = self.word()?.to_owned();
         let (streams_requests, request) = self.streamed_type()?;
         if self.word()? != "returns" {
-            return self.refuse("expected 'returns'");
+            return self.fail("expected 'returns'");
         }
         let (streams_responses, response) = self.streamed_type()?;
         let mut options = Vec::new();
@@ -464,7 +464,7 @@ impl Reader<'_> {
             self.block(|reader| {
                 match reader.word()? {
                     "option" => options.push(reader.declared_setting()?),
-                    other => return reader.refuse(format_args!("unexpected word: {other}")),
+                    other => return reader.fail(format_args!("unexpected word: {other}")),
                 }
                 Ok(())
             })?;
@@ -474,7 +474,7 @@ impl Reader<'_> {
         Ok(Method { name, request, response, streams_requests, streams_responses, options })
     }
 
-    fn streamed_type(&mut self) -> Outcome<(bool, String)> {
+    fn streamed_type(&mut self) -> ParseResult<(bool, String)> {
         self.require('(')?;
         let word = self.word()?;
         let is_stream = word == "stream" && self.peek()? != ')';
@@ -483,7 +483,7 @@ impl Reader<'_> {
         Ok((is_stream, kind))
     }
 
-    fn reserved(&mut self) -> Outcome<Vec<Reserved>> {
+    fn reserved(&mut self) -> ParseResult<Vec<Reserved>> {
         let mut found = Vec::new();
         loop {
             if matches!(self.peek()?, '"' | '\'') {
@@ -491,20 +491,20 @@ impl Reader<'_> {
             } else {
                 found.push(self.range()?);
             }
-            if !self.takes(',')? {
+            if !self.eat(',')? {
                 self.require(';')?;
                 return Ok(found);
             }
         }
     }
 
-    fn range(&mut self) -> Outcome<Reserved> {
+    fn range(&mut self) -> ParseResult<Reserved> {
         let first = self.number()?;
         if matches!(self.peek()?, ',' | ';' | '[') {
             return Ok(Reserved::Number(first));
         }
         if self.word()? != "to" {
-            return self.refuse("expected ',', ';' or 'to'");
+            return self.fail("expected ',', ';' or 'to'");
         }
         self.skip()?;
         if self.rest().starts_with("max") {
@@ -514,11 +514,11 @@ impl Reader<'_> {
         Ok(Reserved::Range(first, self.number()?))
     }
 
-    fn extensions(&mut self) -> Outcome<Extensions> {
+    fn extensions(&mut self) -> ParseResult<Extensions> {
         let mut ranges = Vec::new();
         loop {
             ranges.push(self.range()?);
-            if !self.takes(',')? {
+            if !self.eat(',')? {
                 let options = self.settings()?;
                 self.require(';')?;
                 return Ok(Extensions { ranges, options });
@@ -544,21 +544,21 @@ enum Member {
 /// Options.
 impl Reader<'_> {
     /// Reads the rest of `option … = …;`.
-    fn declared_setting(&mut self) -> Outcome<Setting> {
+    fn declared_setting(&mut self) -> ParseResult<Setting> {
         let setting = self.setting('=')?;
         self.require(';')?;
         Ok(setting)
     }
 
     /// Reads a bracketed list of options, if present.
-    fn settings(&mut self) -> Outcome<Vec<Setting>> {
+    fn settings(&mut self) -> ParseResult<Vec<Setting>> {
         let mut found = Vec::new();
-        if !self.takes('[')? {
+        if !self.eat('[')? {
             return Ok(found);
         }
         loop {
             found.push(self.setting('=')?);
-            if self.takes(']')? {
+            if self.eat(']')? {
                 return Ok(found);
             }
             self.require(',')?;
@@ -567,7 +567,7 @@ impl Reader<'_> {
 
     /// Reads a name that may be in parentheses or brackets. Returns the name and the opening
     /// character, if any.
-    fn wrapped_name(&mut self, has_dots: bool) -> Outcome<(String, Option<char>)> {
+    fn wrapped_name(&mut self, has_dots: bool) -> ParseResult<(String, Option<char>)> {
         let opening = self.peek()?;
         let closing = match opening {
             '(' => ')',
@@ -587,11 +587,11 @@ impl Reader<'_> {
         Ok((name, Some(opening)))
     }
 
-    fn setting(&mut self, separator: char) -> Outcome<Setting> {
+    fn setting(&mut self, separator: char) -> ParseResult<Setting> {
         let (name, opening) = self.wrapped_name(true)?;
         let name = if opening == Some('[') { format!("[{name}]") } else { name };
         let mut parts = Vec::new();
-        while self.takes('.')? {
+        while self.eat('.')? {
             parts.push(self.wrapped_name(false)?);
         }
         // Inside a value, the separator is optional before a brace.
@@ -606,7 +606,7 @@ impl Reader<'_> {
         Ok(Setting { name, is_custom: opening == Some('('), value })
     }
 
-    fn value(&mut self) -> Outcome<Value> {
+    fn value(&mut self) -> ParseResult<Value> {
         Ok(match self.peek()? {
             '{' => self.map()?,
             '[' => self.list()?,
@@ -619,13 +619,13 @@ impl Reader<'_> {
         })
     }
 
-    fn map(&mut self) -> Outcome<Value> {
+    fn map(&mut self) -> ParseResult<Value> {
         let mut members = Vec::<(String, Value)>::new();
-        let mut places = HashMap::<String, usize>::new();
+        let mut indexes = HashMap::<String, usize>::new();
         self.block(|reader| {
             let Setting { name, value, .. } = reader.setting(':')?;
-            let place = *places.entry(name.clone()).or_insert(members.len());
-            match (members.get_mut(place), value) {
+            let index = *indexes.entry(name.clone()).or_insert(members.len());
+            match (members.get_mut(index), value) {
                 (None, Value::Part(part)) => members.push((name, part_of_map(*part))),
                 (Some((_, Value::Map(known))), Value::Part(part)) => {
                     if let Value::Map(added) = part_of_map(*part) {
@@ -648,22 +648,22 @@ impl Reader<'_> {
                     }
                 }
             }
-            if !reader.takes(',')? {
-                reader.takes(';')?;
+            if !reader.eat(',')? {
+                reader.eat(';')?;
             }
             Ok(())
         })?;
         Ok(Value::Map(members))
     }
 
-    fn list(&mut self) -> Outcome<Value> {
+    fn list(&mut self) -> ParseResult<Value> {
         self.require('[')?;
         self.inside(1, |reader| {
             let mut items = Vec::new();
-            while !reader.takes(']')? {
+            while !reader.eat(']')? {
                 items.push(reader.value()?);
-                if !reader.takes(',')? && reader.peek()? != ']' {
-                    return reader.refuse("expected ',' or ']'");
+                if !reader.eat(',')? && reader.peek()? != ']' {
+                    return reader.fail("expected ',' or ']'");
                 }
             }
             Ok(Value::List(items))

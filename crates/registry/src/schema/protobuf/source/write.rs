@@ -198,17 +198,17 @@ fn setting(setting: &Setting) -> String {
     }
 }
 
-fn value(of: &Value) -> String {
-    match of {
+fn value(option_value: &Value) -> String {
+    match option_value {
         Value::Text(text) => format!("\"{}\"", escaped(text)),
         Value::Word(text) | Value::Number(text) => text.clone(),
         Value::List(items) => list(items, false),
         Value::Part(part) => setting(part),
         Value::Map(members) => {
             let mut out = String::from("{\n");
-            for (index, (name, of)) in members.iter().enumerate() {
+            for (index, (name, option_value)) in members.iter().enumerate() {
                 let comma = if index + 1 < members.len() { "," } else { "" };
-                indent(&format!("{name}: {}{comma}", value(of)), &mut out);
+                indent(&format!("{name}: {}{comma}", value(option_value)), &mut out);
             }
             out + "}"
         }

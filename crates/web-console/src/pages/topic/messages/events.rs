@@ -5,16 +5,16 @@ use std::time::Duration;
 
 use futures_util::FutureExt as _;
 use maud::{Markup, html};
-use ottla_cluster_view::figures::{count, counted};
-use ottla_cluster_view::records::{Live, Sample, Tally};
+use ottla_cluster_view::figures::{count, pluralize};
+use ottla_cluster_view::records::{LiveReader, Sample, RecordCounts};
 use tokio::time::Instant;
 
 use super::query::{Query, is_live, position};
-use super::rows::{self, ONWARD, PROGRESS, ROWS, ROWS_MAX, Rows};
+use super::rows::{self, NEXT_PAGE, PROGRESS, ROWS, ROWS_MAX, Rows};
 use crate::pages::topic::Topic;
-use crate::refusal::Refusal;
-use crate::streams::{Edit, Outlet};
-use crate::visit::{Answer, Visit};
+use crate::refusal::PageError;
+use crate::streams::{Edit, ChunkSender};
+use crate::visit::{PageResult, RequestContext};
 
 /// Interval between events for a search and for the live view.
 const SEARCH_INTERVAL: Duration = Duration::from_millis(500);
@@ -24,42 +24,42 @@ const LIVE_ROWS_MAX: usize = 200;
 /// Minimum interval between updates of the live view's status line, which screen readers announce.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
 
-pub(super) async fn show(visit: &Visit, topic: &Topic) -> Answer {
-    let query = Query::of(visit, topic)?;
-    let rows = Rows::new(visit, topic);
-    if is_live(visit) {
-        visit.events(|outlet| follow(query, rows, outlet).boxed())
+pub(super) async fn show(context: &RequestContext, topic: &Topic) -> PageResult {
+    let query = Query::from_request(context, topic)?;
+    let rows = Rows::new(context, topic);
+    if is_live(context) {
+        context.events(|sender| follow(query, rows, sender).boxed())
     } else {
-        visit.events(|outlet| search(query, rows, outlet).boxed())
+        context.events(|sender| search(query, rows, sender).boxed())
     }
 }
 
 /// Renders the live view's status line.
-pub(super) fn live_progress(tally: Tally, lag: i64) -> Markup {
+pub(super) fn live_progress(counts: RecordCounts, lag: i64) -> Markup {
     html! {
         span {
             b { "Live" } ": "
-            @if tally.read == 0 { "waiting for new records" } @else { (counted(tally.read, "new record")) }
+            @if counts.read == 0 { "waiting for new records" } @else { (pluralize(counts.read, "new record")) }
         }
-        @if tally.matched < tally.read { " " span { (count(tally.matched)) " found" } }
+        @if counts.matched < counts.read { " " span { (count(counts.matched)) " found" } }
         @if lag > LIVE_ROWS_MAX as i64 { " " span { (count(lag)) " not read yet" } }
     }
 }
 
 /// Searches until the page is full or the topic is exhausted.
-async fn search(query: Query, rows: Rows, outlet: Outlet) -> Result<(), Refusal> {
+async fn search(query: Query, rows: Rows, sender: ChunkSender) -> Result<(), PageError> {
     let start = query.start;
     let (mut search, mut selector) = query.open().await?;
     loop {
-        let wanted = (ROWS_MAX as u64).saturating_sub(selector.tally.matched) as usize;
-        let records = search.step(&mut selector, wanted, SEARCH_INTERVAL).await?;
-        let is_last = search.is_done() || records.len() == wanted;
+        let remaining = (ROWS_MAX as u64).saturating_sub(selector.counts.matched) as usize;
+        let records = search.step(&mut selector, remaining, SEARCH_INTERVAL).await?;
+        let is_last = search.is_done() || records.len() == remaining;
         let mut edits = vec![
             Edit::Append(ROWS, rows.all(&records)),
             Edit::Fill(PROGRESS, rows::progress(&search, &selector, start)),
         ];
-        edits.extend(is_last.then(|| Edit::Fill(ONWARD, rows.onward(&search, &selector, start))));
-        outlet.edit(edits, Some(&position(selector.tally, &search.cursor()))).await;
+        edits.extend(is_last.then(|| Edit::Fill(NEXT_PAGE, rows.next_page_link(&search, &selector, start))));
+        sender.edit(edits, Some(&position(selector.counts, &search.cursor()))).await;
         if is_last {
             return Ok(());
         }
@@ -67,16 +67,16 @@ async fn search(query: Query, rows: Rows, outlet: Outlet) -> Result<(), Refusal>
 }
 
 /// Streams records as they arrive, newest on top, until the browser disconnects.
-async fn follow(query: Query, rows: Rows, outlet: Outlet) -> Result<(), Refusal> {
+async fn follow(query: Query, rows: Rows, sender: ChunkSender) -> Result<(), PageError> {
     let Query { source, cursor, mut selector, .. } = query;
-    let mut live = Live::open(&source, cursor).await?;
-    let mut last_status = live_progress(Tally::default(), 0).into_string();
+    let mut live = LiveReader::open(&source, cursor).await?;
+    let mut last_status = live_progress(RecordCounts::default(), 0).into_string();
     let mut last_status_at = None::<Instant>;
     loop {
-        let due = Instant::now() + LIVE_INTERVAL;
+        let deadline = Instant::now() + LIVE_INTERVAL;
         let mut sample = Sample::new(LIVE_ROWS_MAX);
-        while Instant::now() < due {
-            for consumed in live.poll(due - Instant::now()).await? {
+        while Instant::now() < deadline {
+            for consumed in live.poll(deadline - Instant::now()).await? {
                 if let Some(record) = selector.select(&consumed).await {
                     sample.offer(|| rows.row(&record));
                 }
@@ -85,16 +85,16 @@ async fn follow(query: Query, rows: Rows, outlet: Outlet) -> Result<(), Refusal>
         let mut edits = Vec::from_iter(
             (sample.offered > 0).then(|| Edit::Prepend(ROWS, newest_first(&sample))),
         );
-        let progress = html! { (live_progress(selector.tally, live.lag())) (rows::warnings(live.gaps(), &selector)) };
+        let progress = html! { (live_progress(selector.counts, live.lag())) (rows::warnings(live.gaps(), &selector)) };
         if progress.0 != last_status
-            && last_status_at.is_none_or(|at| at.elapsed() >= PROGRESS_INTERVAL)
+            && last_status_at.is_none_or(|instant| instant.elapsed() >= PROGRESS_INTERVAL)
         {
             last_status = progress.0.clone();
             last_status_at = Some(Instant::now());
             edits.push(Edit::Fill(PROGRESS, progress));
         }
         if !edits.is_empty() {
-            outlet.edit(edits, Some(&position(selector.tally, live.cursor()))).await;
+            sender.edit(edits, Some(&position(selector.counts, live.cursor()))).await;
         }
     }
 }
@@ -103,9 +103,9 @@ fn newest_first(sample: &Sample<Markup>) -> Markup {
     html! {
         @if sample.stride > 1 {
             tr { td.warn.record-value colspan="6" {
-                "1 of " (count(sample.stride)) " shown: " (counted(sample.offered, "record")) " arrived at once"
+                "1 of " (count(sample.stride)) " shown: " (pluralize(sample.offered, "record")) " arrived at once"
             } }
         }
-        @for row in sample.kept.iter().rev() { (row) }
+        @for row in sample.items.iter().rev() { (row) }
     }
 }

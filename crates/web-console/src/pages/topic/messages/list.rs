@@ -6,18 +6,18 @@ use std::time::Duration;
 use futures_util::future::join;
 use maud::{Markup, html};
 use ottla_client::admin::AclOperation;
-use ottla_cluster_view::figures::{count, moment};
-use ottla_cluster_view::records::{Search, Selector, Source, Start, Tally};
+use ottla_cluster_view::figures::{count, format_timestamp};
+use ottla_cluster_view::records::{Search, Selector, Source, StartPosition, RecordCounts};
 use tokio::time::Instant;
 
 use super::query::{self, CURSOR, Query, is_live, with_search};
-use super::rows::{self, ONWARD, PROGRESS, ROWS_MAX, Rows};
-use super::{events, produce, step, timeline};
+use super::rows::{self, NEXT_PAGE, PROGRESS, ROWS_MAX, Rows};
+use super::{events, produce, subpage_url, timeline};
 use crate::pages::topic::Topic;
-use crate::parts::layout::later;
+use crate::parts::layout::deferred_fragment;
 use crate::parts::values::time;
-use crate::refusal::Refusal;
-use crate::visit::{Answer, Visit};
+use crate::refusal::PageError;
+use crate::visit::{PageResult, RequestContext};
 
 /// Time budget for the initial rows, with and without a filter. Without a filter, only slow brokers
 /// exhaust the budget.
@@ -27,34 +27,34 @@ const LIST_TIMEOUT: Duration = Duration::from_secs(3);
 pub(super) const FORMATS: [(&str, &str); 4] =
     [("", "Automatic"), ("text", "Text"), ("json", "JSON"), ("hex", "Hex")];
 
-pub(super) async fn show(visit: &Visit, topic: &Topic) -> Answer {
-    let content = if topic.rights.offers(AclOperation::Read) {
+pub(super) async fn show(context: &RequestContext, topic: &Topic) -> PageResult {
+    let content = if topic.authorized.may_allow(AclOperation::Read) {
         let (bars, found) =
-            join(visit.in_time(timeline::bars(visit, topic)), found(visit, topic)).await;
+            join(context.with_deadline(timeline::bars(context, topic)), search_results(context, topic)).await;
         html! {
-            (later(visit, "timeline", "the records over time", bars))
+            (deferred_fragment(context, "timeline", "the records over time", bars))
             @match found { Ok(found) => (found), Err(refusal) => (refusal) }
         }
     } else {
         html! { p.empty { "You may not read this topic's records: that requires the Read permission." } }
     };
     let is_producing =
-        visit.given(produce::PRODUCE).is_some() || visit.action() == produce::PRODUCE;
-    topic.page(visit, html! {
-        (search_form(visit, topic))
-        @if is_producing && topic.rights.offers(AclOperation::Write) { (produce::form(visit, topic)) }
+        context.parameter(produce::PRODUCE).is_some() || context.action() == produce::PRODUCE;
+    topic.page(context, html! {
+        (search_form(context, topic))
+        @if is_producing && topic.authorized.may_allow(AclOperation::Write) { (produce::form(context, topic)) }
         (content)
-        (further(visit, topic))
+        (bulk_actions(context, topic))
     })
 }
 
-fn search_form(visit: &Visit, topic: &Topic) -> Markup {
-    let may_read = topic.rights.offers(AclOperation::Read);
-    let is_live = is_live(visit);
+fn search_form(context: &RequestContext, topic: &Topic) -> Markup {
+    let may_read = topic.authorized.may_allow(AclOperation::Read);
+    let is_live = is_live(context);
     html! {
-        form.record-search role="search" action=(visit.to().topic(&topic.name)) {
+        form.record-search role="search" action=(context.urls().topic(&topic.name)) {
             @if may_read {
-                input.mono type="search" name="filter" value=(visit.text("filter")) aria-label="Filter messages"
+                input.mono type="search" name="filter" value=(context.text("filter")) aria-label="Filter messages"
                     placeholder="words, or value.total > 200 and value.country = 'AT'"
                     autocomplete="off" spellcheck="false";
                 // Pressing Enter triggers the first button.
@@ -64,28 +64,28 @@ fn search_form(visit: &Visit, topic: &Topic) -> Markup {
                 // The button's own value comes first and takes precedence.
                 @if is_live { input type="hidden" name="live" value="on"; }
             }
-            @if topic.rights.offers(AclOperation::Write) {
+            @if topic.authorized.may_allow(AclOperation::Write) {
                 button.primary name=(produce::PRODUCE) value="" { "Produce" }
             }
-            @if may_read { div.record-choices.full { (choices(visit, topic)) } }
+            @if may_read { div.record-choices.full { (choices(context, topic)) } }
         }
     }
 }
 
-fn choices(visit: &Visit, topic: &Topic) -> Markup {
+fn choices(context: &RequestContext, topic: &Topic) -> Markup {
     html! {
-        @if !is_live(visit) {
+        @if !is_live(context) {
             label.field {
                 span { "From" }
-                input name="from" value=(visit.text("from")) list="starts" data-local-time autocomplete="off"
+                input name="from" value=(context.text("from")) list="starts" data-local-time autocomplete="off"
                     placeholder="10m, a time, an offset";
             }
             datalist #starts { @for start in ["newest", "oldest", "10m", "2h", "1d"] { option value=(start) {} } }
         }
-        (visit.select("Partition", "partition", &partitions(topic, "All")))
-        @if visit.config().masks.of(&topic.name).is_empty() { (visit.select("Show as", "format", &FORMATS)) }
+        (context.select("Partition", "partition", &partitions(topic, "All")))
+        @if context.config().masks.for_topic(&topic.name).is_empty() { (context.select("Show as", "format", &FORMATS)) }
         label.choice {
-            input type="checkbox" name="uncommitted" checked[!visit.text("uncommitted").is_empty()];
+            input type="checkbox" name="uncommitted" checked[!context.text("uncommitted").is_empty()];
             "Include uncommitted and aborted"
         }
     }
@@ -100,91 +100,91 @@ pub(super) fn partitions(topic: &Topic, none: &str) -> Vec<(String, String)> {
         .collect()
 }
 
-async fn found(visit: &Visit, topic: &Topic) -> Result<Markup, Refusal> {
-    let query = Query::of(visit, topic)?;
+async fn search_results(context: &RequestContext, topic: &Topic) -> Result<Markup, PageError> {
+    let query = Query::from_request(context, topic)?;
     let source = query.source.clone();
     let start = query.start;
     let (mut search, mut selector) = query.open().await?;
-    let rows = Rows::new(visit, topic);
+    let rows = Rows::new(context, topic);
     let mut shown = Vec::new();
-    let due = Instant::now() + if selector.filters() { SEARCH_TIMEOUT } else { LIST_TIMEOUT };
-    let wanted =
-        |selector: &Selector| (ROWS_MAX as u64).saturating_sub(selector.tally.matched) as usize;
-    while wanted(&selector) > 0 && !search.is_done() && Instant::now() < due {
-        let count_max = wanted(&selector);
-        shown.push(rows.all(&search.step(&mut selector, count_max, due - Instant::now()).await?));
+    let deadline = Instant::now() + if selector.has_filter() { SEARCH_TIMEOUT } else { LIST_TIMEOUT };
+    let remaining =
+        |selector: &Selector| (ROWS_MAX as u64).saturating_sub(selector.counts.matched) as usize;
+    while remaining(&selector) > 0 && !search.is_done() && Instant::now() < deadline {
+        let count_max = remaining(&selector);
+        shown.push(rows.all(&search.step(&mut selector, count_max, deadline - Instant::now()).await?));
     }
     let table = rows::table(html! { @for some in shown { (some) } });
-    let stream = with_search(visit, step(visit, topic, "events"));
-    if is_live(visit) {
+    let stream = with_search(context, subpage_url(context, topic, "events"));
+    if is_live(context) {
         let stream = stream
             .with("live", "on")
-            .with("resume", query::position(Tally::default(), search.ends()));
+            .with("resume", query::position(RecordCounts::default(), search.ends()));
         return Ok(html! {
-            p.facts id=(PROGRESS) role="status" data-events=(stream) { (events::live_progress(Tally::default(), 0)) }
+            p.facts id=(PROGRESS) role="status" data-events=(stream) { (events::live_progress(RecordCounts::default(), 0)) }
             noscript { p { "The live view requires JavaScript." } }
             (table)
         });
     }
-    if search.is_done() && selector.tally.read == 0 && search.gaps().is_empty() {
-        let reason = no_records(visit, topic, &source, start).await?;
+    if search.is_done() && selector.counts.read == 0 && search.gaps().is_empty() {
+        let reason = no_records(context, topic, &source, start).await?;
         return Ok(html! { p.empty { (reason) } });
     }
-    let is_searching = !search.is_done() && wanted(&selector) > 0;
+    let is_searching = !search.is_done() && remaining(&selector) > 0;
     let stream = is_searching
-        .then(|| stream.with("resume", query::position(selector.tally, &search.cursor())));
+        .then(|| stream.with("resume", query::position(selector.counts, &search.cursor())));
     Ok(html! {
         p.facts id=(PROGRESS) role="status" data-events=[stream] { (rows::progress(&search, &selector, start)) }
         (table)
-        div id=(ONWARD) { (rows.onward(&search, &selector, start)) }
+        div id=(NEXT_PAGE) { (rows.next_page_link(&search, &selector, start)) }
     })
 }
 
 /// Explains why there were no records to read.
 async fn no_records(
-    visit: &Visit,
+    context: &RequestContext,
     topic: &Topic,
     source: &Source,
-    start: Start,
-) -> Result<Markup, Refusal> {
-    let Some(last) = Search::first(source, Start::Newest).await? else {
+    start: StartPosition,
+) -> Result<Markup, PageError> {
+    let Some(last) = Search::first(source, StartPosition::Newest).await? else {
         return Ok(html! {
             "No records yet" @if source.partition.is_some() { " in this partition" } "."
-            @if topic.rights.offers(AclOperation::Write) {
+            @if topic.authorized.may_allow(AclOperation::Write) {
                 " Write one above, or in a terminal: "
-                code { (visit.command("console-producer", &["--topic", &topic.name])) }
+                code { (context.command("console-producer", &["--topic", &topic.name])) }
             }
         });
     };
     Ok(html! {
         @match start {
-            _ if visit.given(CURSOR).is_some() => { "No further records." }
-            Start::Time(start_ms) if moment(start_ms).is_some() => { "No records since " (time(start_ms)) "." }
-            Start::Offset(offset) => { "No records from offset " (count(offset)) " on." }
+            _ if context.parameter(CURSOR).is_some() => { "No further records." }
+            StartPosition::Time(start_ms) if format_timestamp(start_ms).is_some() => { "No records since " (time(start_ms)) "." }
+            StartPosition::Offset(offset) => { "No records from offset " (count(offset)) " on." }
             _ => { "No records." }
         }
         " The latest record is from "
-        a href=(visit.to().record(&topic.name, last.partition, last.offset)) { (time(last.timestamp)) } "."
+        a href=(context.urls().record(&topic.name, last.partition, last.offset)) { (time(last.timestamp)) } "."
     })
 }
 
 /// Renders links to bulk actions.
-fn further(visit: &Visit, topic: &Topic) -> Markup {
-    let may_read = topic.rights.offers(AclOperation::Read);
-    let file = |kind| with_search(visit, step(visit, topic, "export")).with("as", kind);
+fn bulk_actions(context: &RequestContext, topic: &Topic) -> Markup {
+    let may_read = topic.authorized.may_allow(AclOperation::Read);
+    let file = |kind| with_search(context, subpage_url(context, topic, "export")).with("as", kind);
     html! {
         p.facts.record-further {
-            @if may_read && visit.config().exports {
+            @if may_read && context.config().exports {
                 span {
                     "Save all that match as "
                     a href=(file("csv")) { "CSV" } " or " a href=(file("json")) { "JSON lines" }
                 }
             }
-            @if may_read && !visit.config().masks.of(&topic.name).is_empty() {
+            @if may_read && !context.config().masks.for_topic(&topic.name).is_empty() {
                 span { "Masks hide fields of this topic." }
             }
-            @if topic.rights.offers(AclOperation::Delete) {
-                span { a href=(step(visit, topic, "delete")) { "Delete old records" } }
+            @if topic.authorized.may_allow(AclOperation::Delete) {
+                span { a href=(subpage_url(context, topic, "delete")) { "Delete old records" } }
             }
         }
     }

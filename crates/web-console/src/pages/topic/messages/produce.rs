@@ -6,17 +6,17 @@ use bytes::Bytes;
 use maud::{Markup, html};
 use ottla_client::admin::{AclOperation, IsolationLevel};
 use ottla_client::{Cluster, Producer, ProducerConfig, ProducerRecord, RecordHeader};
-use ottla_cluster_view::figures::{count, counted};
+use ottla_cluster_view::figures::{count, pluralize};
 use ottla_cluster_view::records::{
-    EncodeError, Encoder, Field, Format, Record, Search, Source, Start, has_schema_id,
+    EncodeError, Encoder, Field, Format, Record, Search, Source, StartPosition, has_schema_id,
 };
 use ottla_cluster_view::text::visible;
 
 use super::query::is_live;
 use super::{list, record};
 use crate::pages::topic::Topic;
-use crate::refusal::Refusal;
-use crate::visit::{Answer, Visit};
+use crate::refusal::PageError;
+use crate::visit::{PageResult, RequestContext};
 
 pub(super) const PRODUCE: &str = "produce";
 pub(super) const REPEAT: &str = "repeat";
@@ -40,59 +40,59 @@ const DELIVERY_HEADER_PREFIXES: [&str; 8] = [
     "__dlq.errors.",
 ];
 
-pub(super) fn form(visit: &Visit, topic: &Topic) -> Markup {
-    let here = visit.here().without(PRODUCE);
+pub(super) fn form(context: &RequestContext, topic: &Topic) -> Markup {
+    let here = context.current_url().without(PRODUCE);
     let formats =
         [("", "The topic's schema, or text"), ("text", "Text"), ("json", "JSON"), ("hex", "Hex")];
     let fields = html! {
         label.field {
             span { "Key" }
-            input name="key" value=(visit.text("key")) autofocus autocomplete="off" spellcheck="false";
+            input name="key" value=(context.text("key")) autofocus autocomplete="off" spellcheck="false";
         }
-        (visit.select("Into partition", "into", &list::partitions(topic, "Any")))
-        (visit.select("Write as", "write-as", &formats))
-        label.choice { input type="checkbox" name="tombstone" checked[visit.given("tombstone").is_some()]; "Tombstone" }
-        (visit.text_area("Value", "value", "", 4))
-        (visit.text_area("Headers, one name=text per line", "headers", "", 2))
-        details.full open[!visit.text("lines").is_empty()] {
+        (context.select("Into partition", "into", &list::partitions(topic, "Any")))
+        (context.select("Write as", "write-as", &formats))
+        label.choice { input type="checkbox" name="tombstone" checked[context.parameter("tombstone").is_some()]; "Tombstone" }
+        (context.text_area("Value", "value", "", 4))
+        (context.text_area("Headers, one name=text per line", "headers", "", 2))
+        details.full open[!context.text("lines").is_empty()] {
             summary { "Many records" }
             label.field { span { "File" } input type="file" data-into="field-lines"; }
-            (visit.text_area("Lines, one record per line", "lines", "", 4))
+            (context.text_area("Lines, one record per line", "lines", "", 4))
         }
         button.primary { "Send" }
         a.button href=(here) { "Cancel" }
     };
-    html! { div.action { (visit.form(&here, PRODUCE, fields)) } }
+    html! { div.action { (context.form(&here, PRODUCE, fields)) } }
 }
 
-pub(super) async fn send(visit: &Visit, topic: &Topic) -> Answer {
-    let partition = visit.number("into", "Into partition")?;
-    if partition.is_some_and(|wanted| {
-        topic.metadata.partitions.iter().all(|known| known.partition != wanted)
+pub(super) async fn send(context: &RequestContext, topic: &Topic) -> PageResult {
+    let partition = context.number("into", "Into partition")?;
+    if partition.is_some_and(|requested| {
+        topic.metadata.partitions.iter().all(|known| known.partition != requested)
     }) {
-        return Err(Refusal::mistake("Into partition: the topic has no such partition."));
+        return Err(PageError::invalid_input("Into partition: the topic has no such partition."));
     }
-    let format = Format::parse(visit.text("write-as"))
-        .map_err(|reason| Refusal::mistake(format!("Write as: {reason}.")))?;
-    let key = match visit.text("key") {
+    let format = Format::parse(context.text("write-as"))
+        .map_err(|reason| PageError::invalid_input(format!("Write as: {reason}.")))?;
+    let key = match context.text("key") {
         "" => None,
         key => {
             // JSON and hex apply only to values. Any explicit format bypasses the registry.
             let format = if format == Format::Auto { format } else { Format::Text };
             Some(
-                encoder(visit, topic, Field::Key, format)
+                encoder(context, topic, Field::Key, format)
                     .await?
                     .encode(key)
-                    .map_err(|reason| unfit("Key", &reason))?,
+                    .map_err(|reason| invalid_field("Key", &reason))?,
             )
         }
     };
-    let encoder = encoder(visit, topic, Field::Value, format).await?;
-    let values = values(visit, &encoder)?;
-    let headers = headers(visit.text("headers"))?;
-    let shared = visit.text("key").len() + visit.text("headers").len() + size_of_val(&headers[..]);
+    let encoder = encoder(context, topic, Field::Value, format).await?;
+    let values = values(context, &encoder)?;
+    let headers = headers(context.text("headers"))?;
+    let shared = context.text("key").len() + context.text("headers").len() + size_of_val(&headers[..]);
     if values.len() > RECORDS_MAX || shared.saturating_mul(values.len()) > BYTES_MAX {
-        return Err(Refusal::mistake(
+        return Err(PageError::invalid_input(
             "Nothing was written: there are too many records for this form.",
         )
         .hint("ottla console-producer accepts files of any size."));
@@ -106,32 +106,32 @@ pub(super) async fn send(visit: &Visit, topic: &Topic) -> Answer {
     };
     let records =
         values.into_iter().map(|value| ProducerRecord { value, ..template.clone() }).collect();
-    let result = write(visit, records).await?;
+    let result = write(context, records).await?;
     let schema = encoder.schema().map(|name| format!(", using {name}")).unwrap_or_default();
-    let list = visit.to().topic(&topic.name);
+    let list = context.urls().topic(&topic.name);
     let command =
-        schema.is_empty().then(|| visit.command("console-producer", &["--topic", &topic.name]));
-    visit.done(
-        &if is_live(visit) { list.with("live", "on") } else { list },
+        schema.is_empty().then(|| context.command("console-producer", &["--topic", &topic.name]));
+    context.redirect_with_notice(
+        &if is_live(context) { list.with("live", "on") } else { list },
         format!("{result}{schema}."),
         command,
     )
 }
 
 /// Renders the form that produces a byte-for-byte copy of a record.
-pub(super) fn repeat_form(visit: &Visit, topic: &Topic, record: &Record) -> Markup {
-    let is_masked = !visit.config().masks.of(&topic.name).is_empty();
-    let may_write = topic.rights.offers(AclOperation::Write);
+pub(super) fn repeat_form(context: &RequestContext, topic: &Topic, record: &Record) -> Markup {
+    let is_masked = !context.config().masks.for_topic(&topic.name).is_empty();
+    let may_write = topic.authorized.may_allow(AclOperation::Write);
     if is_masked && !may_write {
         return html! {};
     }
-    let is_kept = |index: usize, name: &str| match visit.action() {
-        REPEAT => visit.asked.values("header").any(|kept| kept == index.to_string()),
+    let is_kept = |index: usize, name: &str| match context.action() {
+        REPEAT => context.request.values("header").any(|kept| kept == index.to_string()),
         _ => !DELIVERY_HEADER_PREFIXES.iter().any(|start| name.to_lowercase().starts_with(start)),
     };
-    visit.folded_form("Produce again", REPEAT, html! {
+    context.collapsed_form("Produce again", REPEAT, html! {
         @if is_masked { input type="hidden" name="topic" value=(&*topic.name); }
-        @else { (visit.field("Into topic", "topic", if may_write { &topic.name } else { "" })) }
+        @else { (context.field("Into topic", "topic", if may_write { &topic.name } else { "" })) }
         @if !record.headers.is_empty() {
             fieldset.full {
                 legend { "With the headers" }
@@ -148,22 +148,22 @@ pub(super) fn repeat_form(visit: &Visit, topic: &Topic, record: &Record) -> Mark
     })
 }
 
-pub(super) async fn repeat(visit: &Visit, topic: &Topic) -> Answer {
-    let target = visit.text("topic").trim();
+pub(super) async fn repeat(context: &RequestContext, topic: &Topic) -> PageResult {
+    let target = context.text("topic").trim();
     let is_same = target == &*topic.name;
-    if !is_same && !visit.config().masks.of(&topic.name).is_empty() {
-        return Err(Refusal::forbidden(
+    if !is_same && !context.config().masks.for_topic(&topic.name).is_empty() {
+        return Err(PageError::forbidden(
             "Nothing was written: another topic would show the fields that are masked here.",
         ));
     }
     if target.is_empty() {
-        return Err(Refusal::mistake("Into topic: the name is missing."));
+        return Err(PageError::invalid_input("Into topic: the name is missing."));
     }
     // The producer would wait for a topic that does not exist.
-    Topic::find(visit, target).await?;
-    let (record, _) = record::find(visit, topic).await?;
+    Topic::find(context, target).await?;
+    let (record, _) = record::find(context, topic).await?;
     let kept: Vec<usize> =
-        visit.asked.values("header").filter_map(|index| index.parse().ok()).collect();
+        context.request.values("header").filter_map(|index| index.parse().ok()).collect();
     let headers = record.headers.into_iter().enumerate().filter(|(index, _)| kept.contains(index));
     let copy = ProducerRecord {
         topic: target.to_owned(),
@@ -173,18 +173,18 @@ pub(super) async fn repeat(visit: &Visit, topic: &Topic) -> Answer {
         value: record.value,
         headers: headers.map(|(_, header)| header).collect(),
     };
-    let result = write(visit, vec![copy]).await?;
-    visit.done(&visit.to().topic(target), format!("{result}."), None)
+    let result = write(context, vec![copy]).await?;
+    context.redirect_with_notice(&context.urls().topic(target), format!("{result}."), None)
 }
 
 /// Returns an encoder for the chosen format or the topic's schema.
 async fn encoder(
-    visit: &Visit,
+    context: &RequestContext,
     topic: &Topic,
     field: Field,
     format: Format,
-) -> Result<Encoder, Refusal> {
-    let Some(registry) = visit.registry_for_records().filter(|_| format == Format::Auto) else {
+) -> Result<Encoder, PageError> {
+    let Some(registry) = context.registry_for_records().filter(|_| format == Format::Auto) else {
         return Ok(Encoder::plain(format));
     };
     let error = match Encoder::latest(registry.registry_config(), &topic.name, field).await {
@@ -195,30 +195,30 @@ async fn encoder(
     if matches!(error, EncodeError::RegistryUnavailable(_)) {
         let isolation = IsolationLevel::ReadCommitted;
         let source = Source {
-            admin: visit.admin().clone(),
+            admin: context.admin().clone(),
             topic: topic.metadata.clone(),
             partition: None,
             isolation,
         };
-        let last = Search::first(&source, Start::Newest).await;
+        let last = Search::first(&source, StartPosition::Newest).await;
         if last.is_ok_and(|last| last.is_none_or(|last| !has_schema_id(&last, field))) {
             return Ok(Encoder::plain(Format::Text));
         }
     }
-    Err(Refusal::mistake(format!("Nothing was written: {error}.")).hint(
+    Err(PageError::invalid_input(format!("Nothing was written: {error}.")).hint(
         "See the Schemas page for details, or to log in to the registry. To write without a \
              schema, choose Write as: Text.",
     ))
 }
 
 /// Encodes the submitted values. All values are validated before any is written.
-fn values(visit: &Visit, encoder: &Encoder) -> Result<Vec<Option<Bytes>>, Refusal> {
-    let value = visit.text("value").replace("\r\n", "\n");
-    let lines = visit.text("lines");
+fn values(context: &RequestContext, encoder: &Encoder) -> Result<Vec<Option<Bytes>>, PageError> {
+    let value = context.text("value").replace("\r\n", "\n");
+    let lines = context.text("lines");
     let encode = |label: &str, text: &str| {
-        encoder.encode(text).map(Some).map_err(|reason| unfit(label, &reason))
+        encoder.encode(text).map(Some).map_err(|reason| invalid_field(label, &reason))
     };
-    match (visit.given("tombstone"), value.is_empty(), lines.trim().is_empty()) {
+    match (context.parameter("tombstone"), value.is_empty(), lines.trim().is_empty()) {
         (Some(_), true, true) => Ok(vec![None]),
         (None, _, true) => Ok(vec![encode("Value", &value)?]),
         (None, true, false) => {
@@ -228,17 +228,17 @@ fn values(visit: &Visit, encoder: &Encoder) -> Result<Vec<Option<Bytes>>, Refusa
                 .take(RECORDS_MAX + 1);
             lines.map(|(number, line)| encode(&format!("Line {number}"), line)).collect()
         }
-        _ => Err(Refusal::mistake(
+        _ => Err(PageError::invalid_input(
             "Nothing was written: use only one of Value, Lines and Tombstone.",
         )),
     }
 }
 
-fn headers(lines: &str) -> Result<Vec<RecordHeader>, Refusal> {
+fn headers(lines: &str) -> Result<Vec<RecordHeader>, PageError> {
     let header = |line: &str| {
         let (name, text) = line
             .split_once(['=', ':'])
-            .ok_or_else(|| unfit("Headers", &format!("{line} is not name=text")))?;
+            .ok_or_else(|| invalid_field("Headers", &format!("{line} is not name=text")))?;
         Ok(RecordHeader {
             key: name.trim().to_owned().into(),
             value: Some(text.trim().to_owned().into()),
@@ -247,13 +247,13 @@ fn headers(lines: &str) -> Result<Vec<RecordHeader>, Refusal> {
     lines.lines().filter(|line| !line.trim().is_empty()).map(header).collect()
 }
 
-fn unfit(label: &str, reason: &str) -> Refusal {
-    Refusal::mistake(format!("{label}: {reason}.")).hint("Nothing was written.")
+fn invalid_field(label: &str, reason: &str) -> PageError {
+    PageError::invalid_input(format!("{label}: {reason}.")).hint("Nothing was written.")
 }
 
 /// Produces the records as the user. Returns a confirmation sentence without the final period.
-async fn write(visit: &Visit, records: Vec<ProducerRecord>) -> Result<String, Refusal> {
-    let client = visit.admin().cluster().config().clone();
+async fn write(context: &RequestContext, records: Vec<ProducerRecord>) -> Result<String, PageError> {
+    let client = context.admin().cluster().config().clone();
     let config = ProducerConfig {
         client: client.clone(),
         create_topics: false,
@@ -264,7 +264,7 @@ async fn write(visit: &Visit, records: Vec<ProducerRecord>) -> Result<String, Re
         buffer_memory: BYTES_MAX,
         ..ProducerConfig::new("")
     };
-    let producer = Producer::over(Cluster::new(client)?, config);
+    let producer = Producer::with_cluster(Cluster::new(client)?, config);
     let total = records.len();
     let mut deliveries = Vec::new();
     let mut failure = None;
@@ -280,7 +280,7 @@ async fn write(visit: &Visit, records: Vec<ProducerRecord>) -> Result<String, Re
     let mut written = Vec::new();
     for delivery in deliveries {
         match delivery.await {
-            Ok(place) => written.push(place),
+            Ok(metadata) => written.push(metadata),
             Err(error) => failure = failure.or(Some(error)),
         }
     }
@@ -288,16 +288,16 @@ async fn write(visit: &Visit, records: Vec<ProducerRecord>) -> Result<String, Re
     let _ = producer.close(WAIT_TIMEOUT).await;
     match (failure, &written[..]) {
         (Some(error), []) => Err(error.into()),
-        (Some(error), _) => Err(Refusal::from(error).hint(format!(
+        (Some(error), _) => Err(PageError::from(error).hint(format!(
             "{} of {} were written.",
             count(written.len()),
-            counted(total, "record")
+            pluralize(total, "record")
         ))),
         (None, [only]) => Ok(format!(
             "Wrote the record to partition {}, offset {}",
             only.partition.partition,
             count(only.offset)
         )),
-        (None, _) => Ok(format!("Wrote {}", counted(total, "record"))),
+        (None, _) => Ok(format!("Wrote {}", pluralize(total, "record"))),
     }
 }

@@ -1,13 +1,13 @@
 //! Parses a record search from the URL.
 
 use ottla_client::admin::IsolationLevel;
-use ottla_cluster_view::records::{Cursor, Filter, Format, Search, Selector, Source, Start, Tally};
+use ottla_cluster_view::records::{Cursor, Filter, Format, Search, Selector, Source, StartPosition, RecordCounts};
 use ottla_cluster_view::services::Service;
 
 use crate::pages::topic::Topic;
-use crate::parts::address::Address;
-use crate::refusal::Refusal;
-use crate::visit::Visit;
+use crate::parts::address::PageUrl;
+use crate::refusal::PageError;
+use crate::visit::RequestContext;
 
 /// Parameters that say which records are shown, and how.
 const PARAMETERS: [&str; 5] = ["filter", "from", "partition", "format", "uncommitted"];
@@ -17,96 +17,96 @@ pub(super) const CURSOR: &str = "cursor";
 /// A parsed search request.
 pub(super) struct Query {
     pub(super) source: Source,
-    pub(super) start: Start,
+    pub(super) start: StartPosition,
     pub(super) cursor: Cursor,
     pub(super) selector: Selector,
 }
 
 impl Query {
-    pub(super) fn of(visit: &Visit, topic: &Topic) -> Result<Self, Refusal> {
-        let filter = Filter::parse(visit.text("filter"), visit.now_ms()).map_err(|reason| {
-            Refusal::mistake(format!("Filter: {reason}.")).hint(
+    pub(super) fn from_request(context: &RequestContext, topic: &Topic) -> Result<Self, PageError> {
+        let filter = Filter::parse(context.text("filter"), context.now_ms()).map_err(|reason| {
+            PageError::invalid_input(format!("Filter: {reason}.")).hint(
                 "A condition looks like value.total > 200 and value.country = 'AT'. To search \
                  for the literal text, put it in double quotes.",
             )
         })?;
-        let start = Start::parse(visit.text("from"), visit.now_ms())
-            .map_err(|reason| Refusal::mistake(format!("From: {reason}.")))?;
+        let start = StartPosition::parse(context.text("from"), context.now_ms())
+            .map_err(|reason| PageError::invalid_input(format!("From: {reason}.")))?;
         let mut query = Self {
-            source: source(visit, topic)?,
+            source: source(context, topic)?,
             start,
-            cursor: Cursor::parse(visit.text(CURSOR)).ok_or_else(invalid_position)?,
-            selector: selector(visit, topic, filter)?,
+            cursor: Cursor::parse(context.text(CURSOR)).ok_or_else(invalid_position)?,
+            selector: selector(context, topic, filter)?,
         };
-        if is_live(visit) {
+        if is_live(context) {
             (query.start, query.cursor) = Default::default();
         }
-        if let Some(position) = visit.given("resume") {
-            (query.selector.tally, query.cursor) =
-                resumed(position).ok_or_else(invalid_position)?;
+        if let Some(position) = context.parameter("resume") {
+            (query.selector.counts, query.cursor) =
+                parse_position(position).ok_or_else(invalid_position)?;
         }
         Ok(query)
     }
 
     /// Opens the search and returns it with its selector.
-    pub(super) async fn open(self) -> Result<(Search, Selector), Refusal> {
+    pub(super) async fn open(self) -> Result<(Search, Selector), PageError> {
         Ok((Search::open(&self.source, self.start, &self.cursor).await?, self.selector))
     }
 }
 
-pub(super) fn is_live(visit: &Visit) -> bool {
-    !visit.text("live").is_empty()
+pub(super) fn is_live(context: &RequestContext) -> bool {
+    !context.text("live").is_empty()
 }
 
 /// Returns the partitions that the URL selects.
-pub(super) fn source(visit: &Visit, topic: &Topic) -> Result<Source, Refusal> {
-    let partition = visit.number("partition", "Partition")?;
-    let isolation = match visit.text("uncommitted") {
+pub(super) fn source(context: &RequestContext, topic: &Topic) -> Result<Source, PageError> {
+    let partition = context.number("partition", "Partition")?;
+    let isolation = match context.text("uncommitted") {
         "" => IsolationLevel::ReadCommitted,
         _ => IsolationLevel::ReadUncommitted,
     };
     let source = Source {
-        admin: visit.admin().clone(),
+        admin: context.admin().clone(),
         topic: topic.metadata.clone(),
         partition,
         isolation,
     };
     match partition {
         Some(partition) if source.partitions().next().is_none() => {
-            Err(Refusal::not_found(format!("The topic has no partition {partition}.")))
+            Err(PageError::not_found(format!("The topic has no partition {partition}.")))
         }
         _ => Ok(source),
     }
 }
 
 /// Builds a selector. All record pages use this function, so masks are always applied.
-pub(super) fn selector(visit: &Visit, topic: &Topic, filter: Filter) -> Result<Selector, Refusal> {
-    let format = Format::parse(visit.text("format"));
-    let format = format.map_err(|reason| Refusal::mistake(format!("Show as: {reason}.")))?;
-    let registry = visit.registry_for_records().as_ref().map(Service::registry_config);
-    Ok(Selector::new(&topic.name, registry, format, visit.config().masks.of(&topic.name), filter))
+pub(super) fn selector(context: &RequestContext, topic: &Topic, filter: Filter) -> Result<Selector, PageError> {
+    let format = Format::parse(context.text("format"));
+    let format = format.map_err(|reason| PageError::invalid_input(format!("Show as: {reason}.")))?;
+    let registry = context.registry_for_records().as_ref().map(Service::registry_config);
+    Ok(Selector::new(&topic.name, registry, format, context.config().masks.for_topic(&topic.name), filter))
 }
 
 /// Copies this request's search parameters to `address`.
-pub(super) fn with_search(visit: &Visit, address: Address) -> Address {
-    let given = PARAMETERS.into_iter().filter(|name| !visit.text(name).is_empty());
-    given.fold(address, |address, name| address.with(name, visit.text(name)))
+pub(super) fn with_search(context: &RequestContext, address: PageUrl) -> PageUrl {
+    let specified = PARAMETERS.into_iter().filter(|name| !context.text(name).is_empty());
+    specified.fold(address, |address, name| address.with(name, context.text(name)))
 }
 
 /// Encodes the position from which an event stream resumes.
-pub(super) fn position(Tally { read, matched, undecoded }: Tally, cursor: &Cursor) -> String {
+pub(super) fn position(RecordCounts { read, matched, undecoded }: RecordCounts, cursor: &Cursor) -> String {
     format!("{read}-{matched}-{undecoded}-{cursor}")
 }
 
-fn resumed(position: &str) -> Option<(Tally, Cursor)> {
+fn parse_position(position: &str) -> Option<(RecordCounts, Cursor)> {
     let mut parts = position.splitn(4, '-');
     // Parsing the counts as `i64` leaves headroom in the `u64`, so incrementing them cannot
     // overflow.
     let mut count = || parts.next()?.parse().ok().map(i64::unsigned_abs);
-    let tally = Tally { read: count()?, matched: count()?, undecoded: count()? };
-    Some((tally, Cursor::parse(parts.next()?)?))
+    let counts = RecordCounts { read: count()?, matched: count()?, undecoded: count()? };
+    Some((counts, Cursor::parse(parts.next()?)?))
 }
 
-fn invalid_position() -> Refusal {
-    Refusal::mistake("The URL has an invalid position in the topic.").hint("Search again.")
+fn invalid_position() -> PageError {
+    PageError::invalid_input("The URL has an invalid position in the topic.").hint("Search again.")
 }

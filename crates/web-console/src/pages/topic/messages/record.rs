@@ -5,52 +5,52 @@ use futures_util::future::join;
 use maud::{Markup, html};
 use ottla_client::admin::{AclOperation, IsolationLevel};
 use ottla_client::{ConsumerRecord, Error};
-use ottla_cluster_view::figures::{count, counted};
-use ottla_cluster_view::records::{Content, Field, Filter, Part, Record, Search, Source};
+use ottla_cluster_view::figures::{count, pluralize};
+use ottla_cluster_view::records::{Content, Field, Filter, Payload, Record, Search, Source};
 use ottla_cluster_view::text::{visible, visible_lines};
 
 use super::list::FORMATS;
 use super::query::{selector, source};
-use super::{produce, step};
+use super::{produce, subpage_url};
 use crate::pages::topic::{Topic, flow};
-use crate::parts::layout::later;
+use crate::parts::layout::deferred_fragment;
 use crate::parts::values::{exact_time, link};
-use crate::refusal::Refusal;
-use crate::visit::{Answer, Visit};
+use crate::refusal::PageError;
+use crate::visit::{PageResult, RequestContext};
 
-pub(super) async fn show(visit: &Visit, topic: &Topic) -> Answer {
-    let (consumed, is_committed) = find(visit, topic).await?;
-    let mut selector = selector(visit, topic, Filter::default())?;
+pub(super) async fn show(context: &RequestContext, topic: &Topic) -> PageResult {
+    let (consumed, is_committed) = find(context, topic).await?;
+    let mut selector = selector(context, topic, Filter::default())?;
     let record = selector.select(&consumed).await.expect("the empty filter lets all pass");
-    let way = visit.in_time(flow::way(visit, topic, &consumed));
+    let path_section = context.with_deadline(flow::record_path(context, topic, &consumed));
     let parts = join(
-        part(visit, topic, Field::Value, &record.value),
-        part(visit, topic, Field::Key, &record.key),
+        part(context, topic, Field::Value, &record.value),
+        part(context, topic, Field::Key, &record.key),
     );
-    let (way, (value, key)) = join(way, parts).await;
-    topic.page(visit, html! {
+    let (path_section, (value, key)) = join(path_section, parts).await;
+    topic.page(context, html! {
         h2 { "Partition " (record.partition) ", offset " (count(record.offset)) }
-        (facts(visit, topic, &record))
+        (facts(context, topic, &record))
         @if !is_committed {
             p.warn { "This record is not committed: its transaction was aborted, or it is blocked by an \
                  open transaction." }
         }
         div.record {
-            div { (value) (formats(visit, topic)) }
+            div { (value) (formats(context, topic)) }
             div { (key) (headers(&record)) }
         }
         h3 { "Record path" }
-        (later(visit, "way", "the record path", way.map(Ok)))
-        (produce::repeat_form(visit, topic, &record))
+        (deferred_fragment(context, "way", "the record path", path_section.map(Ok)))
+        (produce::repeat_form(context, topic, &record))
     })
 }
 
 /// Returns the record that the URL identifies, and whether `read_committed` consumers can see it.
-pub(super) async fn find(visit: &Visit, topic: &Topic) -> Result<(ConsumerRecord, bool), Refusal> {
-    let source = source(visit, topic)?;
-    let Some((partition, offset)) = source.partition.zip(visit.number::<i64>("offset", "Offset")?)
+pub(super) async fn find(context: &RequestContext, topic: &Topic) -> Result<(ConsumerRecord, bool), PageError> {
+    let source = source(context, topic)?;
+    let Some((partition, offset)) = source.partition.zip(context.number::<i64>("offset", "Offset")?)
     else {
-        return Err(Refusal::mistake("A record URL must have a partition and an offset."));
+        return Err(PageError::invalid_input("A record URL must have a partition and an offset."));
     };
     for isolation in [IsolationLevel::ReadCommitted, IsolationLevel::ReadUncommitted] {
         let source = Source { isolation, ..source.clone() };
@@ -58,52 +58,52 @@ pub(super) async fn find(visit: &Visit, topic: &Topic) -> Result<(ConsumerRecord
             Ok(Some(record)) => return Ok((record, isolation == IsolationLevel::ReadCommitted)),
             Ok(None) => {}
             Err(Error::Unreadable { detail, .. }) => {
-                let sentence = format!(
+                let message = format!(
                     "The record at offset {} of partition {partition} cannot be shown: {detail}.",
                     count(offset)
                 );
                 let hint = "The console does not decompress records above 16 MiB. Read such a record with ottla console-consumer.";
-                return Err(Refusal::new(StatusCode::UNPROCESSABLE_ENTITY, sentence).hint(hint));
+                return Err(PageError::new(StatusCode::UNPROCESSABLE_ENTITY, message).hint(hint));
             }
             Err(error) => return Err(error.into()),
         }
     }
     let hint = "It was deleted or compacted, has not been written yet, or the offset belongs to a \
          transaction marker.";
-    Err(Refusal::not_found(format!(
+    Err(PageError::not_found(format!(
         "Partition {partition} has no record at offset {}.",
         count(offset)
     ))
     .hint(hint))
 }
 
-fn facts(visit: &Visit, topic: &Topic, record: &Record) -> Markup {
-    let from_here = visit
-        .to()
+fn facts(context: &RequestContext, topic: &Topic, record: &Record) -> Markup {
+    let from_here = context
+        .urls()
         .topic(&topic.name)
         .with("partition", record.partition)
         .with("from", record.offset);
-    let deletion = step(visit, topic, "delete")
+    let deletion = subpage_url(context, topic, "delete")
         .with("partition", record.partition)
         .with("before", record.offset);
     html! {
         p.facts {
             span { (exact_time(record.timestamp_ms)) }
-            span { (counted(record.size(), "byte")) }
+            span { (pluralize(record.size(), "byte")) }
             span { a href=(from_here) { "Read on from here" } }
-            @if topic.rights.offers(AclOperation::Delete) { span { a href=(deletion) { "Delete all before it" } } }
+            @if topic.authorized.may_allow(AclOperation::Delete) { span { a href=(deletion) { "Delete all before it" } } }
         }
     }
 }
 
-async fn part(visit: &Visit, topic: &Topic, field: Field, part: &Part) -> Markup {
+async fn part(context: &RequestContext, topic: &Topic, field: Field, part: &Payload) -> Markup {
     let schema = match part.schema {
-        Some((_, id)) => schema(visit, &field.subject(&topic.name), id).await,
+        Some((_, id)) => schema(context, &field.subject(&topic.name), id).await,
         None => html! {},
     };
     html! {
         h3 { (if field == Field::Key { "Key" } else { "Value" }) " " span.soft { (part.format()) (schema) } }
-        @if let Some(problem) = &part.problem { p.warn { "Not decoded: " (visible(problem)) "." } }
+        @if let Some(problem) = &part.error { p.warn { "Not decoded: " (visible(problem)) "." } }
         @match &part.content {
             Content::Null => {}
             Content::Hidden => { p.soft { "The topic has masks, and data that cannot be masked field by field is hidden \
@@ -115,8 +115,8 @@ async fn part(visit: &Visit, topic: &Topic, field: Field, part: &Part) -> Markup
 }
 
 /// Renders a schema's subject and version, preferring the topic's own subject.
-async fn schema(visit: &Visit, own_subject: &str, id: i32) -> Markup {
-    let versions = match visit.registry_for_records() {
+async fn schema(context: &RequestContext, own_subject: &str, id: i32) -> Markup {
+    let versions = match context.registry_for_records() {
         Some(registry) => {
             registry.get(&format!("/schemas/ids/{id}/versions")).await.unwrap_or_default()
         }
@@ -129,20 +129,20 @@ async fn schema(visit: &Visit, own_subject: &str, id: i32) -> Markup {
     html! {
         ", schema " (id)
         @if let Some((subject, version)) = found {
-            ": " (link(&visit.to().subject(subject).with("version", version), subject)) ", version " (version)
+            ": " (link(&context.urls().subject(subject).with("version", version), subject)) ", version " (version)
         }
     }
 }
 
-fn formats(visit: &Visit, topic: &Topic) -> Markup {
+fn formats(context: &RequestContext, topic: &Topic) -> Markup {
     html! {
-        @if visit.config().masks.of(&topic.name).is_empty() {
+        @if context.config().masks.for_topic(&topic.name).is_empty() {
             p.facts {
                 span { "Show as" }
                 @for (format, name) in FORMATS {
                     span {
-                        @if visit.text("format") == format { b { (name) } }
-                        @else { a href=(visit.here().with("format", format)) { (name) } }
+                        @if context.text("format") == format { b { (name) } }
+                        @else { a href=(context.current_url().with("format", format)) { (name) } }
                     }
                 }
             }

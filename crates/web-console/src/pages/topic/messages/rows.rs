@@ -1,15 +1,15 @@
 //! Markup for record rows and status lines, shared by the page and its event stream.
 
 use maud::{Markup, html};
-use ottla_cluster_view::figures::{bytes, count, counted};
-use ottla_cluster_view::records::{Content, Part, Record, Search, Selector, Start};
+use ottla_cluster_view::figures::{bytes, count, pluralize};
+use ottla_cluster_view::records::{Content, Payload, Record, Search, Selector, StartPosition};
 use ottla_cluster_view::text::visible;
 
 use super::query::{CURSOR, with_search};
 use crate::pages::topic::Topic;
-use crate::parts::address::{Address, Addresses};
+use crate::parts::address::{PageUrl, UrlBuilder};
 use crate::parts::values::{exact_time, time};
-use crate::visit::Visit;
+use crate::visit::RequestContext;
 
 /// Maximum rows per page.
 pub(super) const ROWS_MAX: usize = 100;
@@ -19,25 +19,25 @@ const CELL_BYTES_MAX: usize = 2000;
 /// Ids of the elements that events change.
 pub(super) const ROWS: &str = "records";
 pub(super) const PROGRESS: &str = "progress";
-pub(super) const ONWARD: &str = "onward";
+pub(super) const NEXT_PAGE: &str = "onward";
 
 /// The request data needed to render rows. It is copied because an event stream outlives its
 /// request.
 pub(super) struct Rows {
-    to: Addresses,
+    urls: UrlBuilder,
     topic: String,
     format: String,
     /// The first page of this search.
-    list: Address,
+    list: PageUrl,
 }
 
 impl Rows {
-    pub(super) fn new(visit: &Visit, topic: &Topic) -> Self {
+    pub(super) fn new(context: &RequestContext, topic: &Topic) -> Self {
         Self {
-            to: visit.to().clone(),
+            urls: context.urls().clone(),
             topic: topic.name.to_string(),
-            format: visit.text("format").to_owned(),
-            list: with_search(visit, visit.to().topic(&topic.name)),
+            format: context.text("format").to_owned(),
+            list: with_search(context, context.urls().topic(&topic.name)),
         }
     }
 
@@ -46,33 +46,33 @@ impl Rows {
     }
 
     pub(super) fn row(&self, record: &Record) -> Markup {
-        let mut whole = self.to.record(&self.topic, record.partition, record.offset);
+        let mut record_url = self.urls.record(&self.topic, record.partition, record.offset);
         if !self.format.is_empty() {
-            whole = whole.with("format", &self.format);
+            record_url = record_url.with("format", &self.format);
         }
         html! {
             tr {
-                td { a href=(whole) { (exact_time(record.timestamp_ms)) } }
+                td { a href=(record_url) { (exact_time(record.timestamp_ms)) } }
                 td.number.wide { (record.partition) }
                 td.number.wide { (count(record.offset)) }
-                td { (cell(&record.key, &whole)) }
-                td.record-value { (cell(&record.value, &whole)) }
+                td { (cell(&record.key, &record_url)) }
+                td.record-value { (cell(&record.value, &record_url)) }
                 td.number.wide { (count(record.size())) }
             }
         }
     }
 
     /// Renders the link that continues a stopped or running search.
-    pub(super) fn onward(&self, search: &Search, selector: &Selector, start: Start) -> Markup {
-        let is_full = selector.tally.matched >= ROWS_MAX as u64;
+    pub(super) fn next_page_link(&self, search: &Search, selector: &Selector, start: StartPosition) -> Markup {
+        let is_full = selector.counts.matched >= ROWS_MAX as u64;
         let next = html! {
             a.button href=(self.list.clone().with(CURSOR, search.cursor())) {
-                @if !is_full { "Continue searching" } @else if start == Start::Newest { "Older" } @else { "Newer" }
+                @if !is_full { "Continue searching" } @else if start == StartPosition::Newest { "Older" } @else { "Newer" }
             }
         };
         html! {
             @if search.is_done() {
-                @if selector.tally.matched == 0 { p.empty { "No record matches." } }
+                @if selector.counts.matched == 0 { p.empty { "No record matches." } }
             } @else if is_full { p.pager { (next) } }
             @else { noscript { p.pager { (next) } } }
         }
@@ -93,17 +93,17 @@ pub(super) fn table(rows: Markup) -> Markup {
 }
 
 /// Renders a search's progress line.
-pub(super) fn progress(search: &Search, selector: &Selector, start: Start) -> Markup {
-    let tally = selector.tally;
-    let is_searching = !search.is_done() && tally.matched < ROWS_MAX as u64;
+pub(super) fn progress(search: &Search, selector: &Selector, start: StartPosition) -> Markup {
+    let counts = selector.counts;
+    let is_searching = !search.is_done() && counts.matched < ROWS_MAX as u64;
     html! {
-        @if selector.filters() { span { b { (count(tally.matched)) } " found" } " " }
+        @if selector.has_filter() { span { b { (count(counts.matched)) } " found" } " " }
         span {
             @if is_searching { "Searching: " }
-            (counted(tally.read, "record")) " read"
+            (pluralize(counts.read, "record")) " read"
             @if search.is_done() { ", to the end" }
             @else if let Some(reached_ms) = search.reached_ms() {
-                @if start == Start::Newest { ", back to " } @else { ", up to " } (time(reached_ms))
+                @if start == StartPosition::Newest { ", back to " } @else { ", up to " } (time(reached_ms))
             }
         }
         @if !search.is_done() { " " span { "about " (count(search.offsets_left())) " left" } }
@@ -113,26 +113,26 @@ pub(super) fn progress(search: &Search, selector: &Selector, start: Start) -> Ma
 
 /// Renders the reasons why records may be missing.
 pub(super) fn warnings(gaps: Vec<String>, selector: &Selector) -> Markup {
-    html! { @for sentence in gaps.into_iter().chain(selector.doubts()) { " " span.warn { (cut(&sentence)) } } }
+    html! { @for sentence in gaps.into_iter().chain(selector.warnings()) { " " span.warn { (truncate(&sentence)) } } }
 }
 
-fn cell(part: &Part, whole: &Address) -> Markup {
+fn cell(part: &Payload, record_url: &PageUrl) -> Markup {
     let text = part.content.text();
     html! {
-        @if let Some(problem) = &part.problem { span.warn title=(cut(problem)) { "not decoded" } " " }
+        @if let Some(problem) = &part.error { span.warn title=(truncate(problem)) { "not decoded" } " " }
         @if text.len() > CELL_BYTES_MAX {
-            a href=(whole) { "all " (bytes(part.size.try_into().unwrap_or(i64::MAX))) } " "
+            a href=(record_url) { "all " (bytes(part.size.try_into().unwrap_or(i64::MAX))) } " "
         }
         @match part.content {
             Content::Null | Content::Hidden => { i.soft { (part.format()) } }
-            Content::Bytes(_) => { i.soft { "hex" } " " (cut(&text)) }
-            _ => { (cut(&text)) }
+            Content::Bytes(_) => { i.soft { "hex" } " " (truncate(&text)) }
+            _ => { (truncate(&text)) }
         }
     }
 }
 
 /// Sanitizes user-supplied text and truncates it to one short line.
-fn cut(text: &str) -> String {
+fn truncate(text: &str) -> String {
     let end = (0..=CELL_BYTES_MAX).rfind(|end| text.is_char_boundary(*end)).unwrap_or_default();
     format!("{}{}", visible(&text[..end]), if end < text.len() { "…" } else { "" })
 }

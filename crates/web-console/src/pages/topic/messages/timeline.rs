@@ -1,45 +1,45 @@
 //! A histogram of records over time. Clicking a bar shows the records starting at that time.
 
 use maud::{Markup, html};
-use ottla_cluster_view::figures::{count, counted, duration, moment};
-use ottla_cluster_view::records::{Start, Timeline, timeline};
+use ottla_cluster_view::figures::{count, pluralize, duration, format_timestamp};
+use ottla_cluster_view::records::{StartPosition, Timeline, timeline};
 
 use super::query::{is_live, source, with_search};
 use crate::pages::topic::Topic;
 use crate::parts::values::time;
-use crate::refusal::Refusal;
-use crate::visit::Visit;
+use crate::refusal::PageError;
+use crate::visit::RequestContext;
 
 /// Width of a bar including its gap, and height of the tallest bar.
 const WIDTH: usize = 10;
 const HEIGHT: i64 = 40;
 
 /// Renders the histogram, or nothing if it is unavailable. The search below it reports any error.
-pub(super) async fn bars(visit: &Visit, topic: &Topic) -> Result<Markup, Refusal> {
-    let found = match source(visit, topic) {
-        Ok(source) if !is_live(visit) => timeline(&source, visit.now_ms()).await,
+pub(super) async fn bars(context: &RequestContext, topic: &Topic) -> Result<Markup, PageError> {
+    let found = match source(context, topic) {
+        Ok(source) if !is_live(context) => timeline(&source, context.now_ms()).await,
         _ => None,
     };
-    Ok(found.map_or_else(|| html! {}, |found| figure(visit, topic, &found)))
+    Ok(found.map_or_else(|| html! {}, |found| figure(context, topic, &found)))
 }
 
 fn figure(
-    visit: &Visit,
+    context: &RequestContext,
     topic: &Topic,
     Timeline { start_ms, step_ms, counts }: &Timeline,
 ) -> Markup {
-    let most = counts.iter().copied().max().unwrap_or_default().max(1);
-    let list = with_search(visit, visit.to().topic(&topic.name));
-    let chosen = Start::parse(visit.text("from"), visit.now_ms());
+    let max = counts.iter().copied().max().unwrap_or_default().max(1);
+    let list = with_search(context, context.urls().topic(&topic.name));
+    let chosen = StartPosition::parse(context.text("from"), context.now_ms());
     let bar = |(index, records): (usize, &i64)| {
         let from_ms = start_ms + index as i64 * step_ms;
         let is_chosen =
-            matches!(chosen, Ok(Start::Time(time)) if (from_ms..from_ms + step_ms).contains(&time));
-        let height = (records.saturating_mul(HEIGHT) / most).max(2);
+            matches!(chosen, Ok(StartPosition::Time(time)) if (from_ms..from_ms + step_ms).contains(&time));
+        let height = (records.saturating_mul(HEIGHT) / max).max(2);
         html! {
             // Keyboard users have the From field instead, which avoids a tab stop on every bar.
-            a href=(list.clone().with("from", moment(from_ms).unwrap_or_default())) tabindex="-1" {
-                title { (counted(*records, "record")) }
+            a href=(list.clone().with("from", format_timestamp(from_ms).unwrap_or_default())) tabindex="-1" {
+                title { (pluralize(*records, "record")) }
                 rect.column x=(index * WIDTH) width=(WIDTH) height=(HEIGHT) {}
                 rect.chosen[is_chosen] x=(index * WIDTH + 1) y=(HEIGHT - height) width=(WIDTH - 2) height=(height) {}
             }
@@ -53,7 +53,7 @@ fn figure(
             }
             figcaption {
                 span { (time(*start_ms)) } " "
-                span { (duration(*step_ms)) " per bar, peak " (count(most)) } " "
+                span { (duration(*step_ms)) " per bar, peak " (count(max)) } " "
                 span { "now" }
             }
         }

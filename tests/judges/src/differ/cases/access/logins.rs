@@ -40,7 +40,7 @@ pub fn cases(settings: &'static str) -> Vec<Case> {
 
 fn handshake(case: &mut Case, version: i16, mechanism: &'static str, connection: &str) {
     let request = move |_: &_| SaslHandshakeRequest { mechanism: text(mechanism) };
-    case.ask(version, &format!("handshake for {mechanism:?}"), request).on(connection);
+    case.request(version, &format!("handshake for {mechanism:?}"), request).on(connection);
 }
 
 fn authenticate(case: &mut Case, name: &str, message: &'static str, connection: &str) {
@@ -49,11 +49,11 @@ fn authenticate(case: &mut Case, name: &str, message: &'static str, connection: 
         auth_bytes: auth_bytes.clone(),
         ..Default::default()
     };
-    case.ask(2, name, request).on(connection);
+    case.request(2, name, request).on(connection);
 }
 
 fn handshakes(settings: &'static str) -> Case {
-    let mut case = Case::under(settings, "handshakes");
+    let mut case = Case::with_settings(settings, "handshakes");
     for mechanism in ["SCRAM-SHA-512", "GSSAPI", "", "plain", "PLAIN"] {
         for version in [0, 1] {
             handshake(&mut case, version, mechanism, &format!("{NEW} {mechanism} {version}"));
@@ -63,7 +63,7 @@ fn handshakes(settings: &'static str) -> Case {
 }
 
 fn messages(settings: &'static str) -> Case {
-    let mut case = Case::under(settings, "first messages");
+    let mut case = Case::with_settings(settings, "first messages");
     for (mechanism, messages) in [("PLAIN", PLAIN), ("SCRAM-SHA-256", SCRAM)] {
         for (name, message) in messages {
             let connection = format!("{NEW} {mechanism} {name}");
@@ -75,22 +75,22 @@ fn messages(settings: &'static str) -> Case {
 }
 
 fn order(settings: &'static str) -> Case {
-    let mut case = Case::under(settings, "requests around a login");
+    let mut case = Case::with_settings(settings, "requests around a login");
     let versions = |_: &_| ApiVersionsRequest::default();
     let metadata = |_: &_| MetadataRequest::default();
-    case.ask(0, "versions before a login", versions).on(NEW);
-    case.ask(12, "metadata before a login", metadata).on(NEW);
+    case.request(0, "versions before a login", versions).on(NEW);
+    case.request(12, "metadata before a login", metadata).on(NEW);
     authenticate(&mut case, "a message without a handshake", "\0main\0main", &format!("{NEW} 2"));
     let connection = format!("{NEW} 3");
     handshake(&mut case, 1, "PLAIN", &connection);
-    case.ask(0, "versions within a login", versions).on(&connection);
+    case.request(0, "versions within a login", versions).on(&connection);
     let connection = format!("{NEW} 4");
     handshake(&mut case, 1, "PLAIN", &connection);
     handshake(&mut case, 1, "PLAIN", &connection);
     let connection = format!("{NEW} 5");
     handshake(&mut case, 1, "PLAIN", &connection);
     authenticate(&mut case, "a login", "\0main\0main", &connection);
-    case.ask(0, "versions after a login", versions).on(&connection);
+    case.request(0, "versions after a login", versions).on(&connection);
     handshake(&mut case, 1, "PLAIN", &connection);
     authenticate(&mut case, "a message after a login", "\0main\0main", &connection);
     case

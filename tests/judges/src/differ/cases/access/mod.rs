@@ -12,7 +12,7 @@ use crate::differ::cases::cluster::acls;
 use crate::differ::cases::{every_api, newer_groups, usual};
 
 /// Every client uses its user name as its password. The controller listener stays unauthenticated.
-const GUARDED: &str = "listener.security.protocol.map=CONTROLLER:PLAINTEXT,PLAINTEXT:SASL_PLAINTEXT\n\
+const SECURED_SETTINGS: &str = "listener.security.protocol.map=CONTROLLER:PLAINTEXT,PLAINTEXT:SASL_PLAINTEXT\n\
     inter.broker.listener.name=PLAINTEXT\n\
     sasl.mechanism.inter.broker.protocol=PLAIN\n\
     sasl.enabled.mechanisms=PLAIN,SCRAM-SHA-256\n\
@@ -25,22 +25,22 @@ const GUARDED: &str = "listener.security.protocol.map=CONTROLLER:PLAINTEXT,PLAIN
 
 /// Returns all regular cases, run by users with few permissions. They take as long as all other
 /// cases together.
-pub fn all_refusals() -> Vec<Case> {
+pub fn all_denied_cases() -> Vec<Case> {
     let every_api: Vec<String> = every_api::cases().into_iter().map(|case| case.name).collect();
     let is_other = |case: &Case| !every_api.iter().any(|name| case.name.starts_with(name.as_str()));
-    let asked = || usual().into_iter().chain(newer_groups::cases()).collect();
-    refusals::cases(GUARDED, asked).into_iter().filter(is_other).collect()
+    let requested = || usual().into_iter().chain(newer_groups::cases()).collect();
+    refusals::cases(SECURED_SETTINGS, requested).into_iter().filter(is_other).collect()
 }
 
 /// Returns the remaining access control cases, in execution order.
 pub fn cases() -> Vec<Case> {
     let subjects = [
-        refusals::cases(GUARDED, every_api::cases),
-        acls::cases(GUARDED),
-        users::cases(GUARDED),
-        quotas::cases(GUARDED),
-        tokens::cases(GUARDED),
-        logins::cases(GUARDED),
+        refusals::cases(SECURED_SETTINGS, every_api::cases),
+        acls::cases(SECURED_SETTINGS),
+        users::cases(SECURED_SETTINGS),
+        quotas::cases(SECURED_SETTINGS),
+        tokens::cases(SECURED_SETTINGS),
+        logins::cases(SECURED_SETTINGS),
     ];
     subjects.into_iter().flatten().collect()
 }

@@ -95,11 +95,11 @@ fn alter(case: &mut Case, name: &str, entity: Entity, quotas: &'static [Quota]) 
             AlterClientQuotasRequest { entries: vec![entry], validate_only, ..Default::default() }
         });
     }
-    case.ask(1, &format!("all after {name}"), |_| DescribeClientQuotasRequest::default());
+    case.request(1, &format!("all after {name}"), |_| DescribeClientQuotasRequest::default());
 }
 
 fn entities(settings: &'static str) -> Case {
-    let mut case = Case::under(settings, "quotas of entities");
+    let mut case = Case::with_settings(settings, "quotas of entities");
     for (name, entity) in ENTITIES {
         alter(&mut case, name, entity, &[PRODUCE]);
     }
@@ -107,7 +107,7 @@ fn entities(settings: &'static str) -> Case {
 }
 
 fn values(settings: &'static str) -> Case {
-    let mut case = Case::under(settings, "quotas of all kinds");
+    let mut case = Case::with_settings(settings, "quotas of all kinds");
     for (name, quotas) in QUOTAS {
         alter(&mut case, name, &[("user", Some("a"))], quotas);
     }
@@ -115,7 +115,7 @@ fn values(settings: &'static str) -> Case {
 }
 
 fn addresses(settings: &'static str) -> Case {
-    let mut case = Case::under(settings, "quotas of addresses");
+    let mut case = Case::with_settings(settings, "quotas of addresses");
     let connections: &[Quota] = &[("connection_creation_rate", Some(100.0))];
     let fraction: &[Quota] = &[("connection_creation_rate", Some(0.5))];
     alter(&mut case, "an address", &[("ip", Some("127.0.0.7"))], connections);
@@ -133,7 +133,7 @@ fn addresses(settings: &'static str) -> Case {
 }
 
 fn filters(settings: &'static str) -> Case {
-    let mut case = Case::under(settings, "quotas by filters");
+    let mut case = Case::with_settings(settings, "quotas by filters");
     for (name, components) in FILTERS {
         for strict in [true, false] {
             case.versions(&format!("{name}, strict {strict}"), move |_, _| {

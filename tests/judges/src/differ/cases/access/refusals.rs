@@ -16,9 +16,9 @@ const DESCRIBE_CONFIGS: i8 = 10;
 const EVERYTHING: [(i8, &str); 4] = [(2, "*"), (3, "*"), (4, "kafka-cluster"), (5, "*")];
 
 /// Returns the given cases, run as each of the two users.
-pub fn cases(settings: &'static str, asked: fn() -> Vec<Case>) -> Vec<Case> {
-    let mut rights = Case::under(settings, "rights of the viewer");
-    rights.ask(3, "may see everything", |_| {
+pub fn cases(settings: &'static str, requested: fn() -> Vec<Case>) -> Vec<Case> {
+    let mut rights = Case::with_settings(settings, "rights of the viewer");
+    rights.request(3, "may see everything", |_| {
         let right = |(resource_type, name), operation| AclCreation {
             resource_type,
             resource_name: text(name),
@@ -36,7 +36,7 @@ pub fn cases(settings: &'static str, asked: fn() -> Vec<Case>) -> Vec<Case> {
             ..Default::default()
         }
     });
-    let refused = asked().into_iter().map(|case| case.by("nobody", settings));
-    let seen = asked().into_iter().map(|case| case.by("viewer", settings));
-    refused.chain([rights]).chain(seen).collect()
+    let error = requested().into_iter().map(|case| case.run_as("nobody", settings));
+    let seen = requested().into_iter().map(|case| case.run_as("viewer", settings));
+    error.chain([rights]).chain(seen).collect()
 }

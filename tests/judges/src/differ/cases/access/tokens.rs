@@ -3,7 +3,7 @@
 
 use crate::differ::book::Case;
 use crate::differ::cases::terms::{some, text};
-use crate::differ::known::Known;
+use crate::differ::known::Variables;
 use bytes::Bytes;
 use ottla_wire::messages::create_delegation_token_request::CreatableRenewers;
 use ottla_wire::messages::describe_delegation_token_request::DescribeDelegationTokenOwner;
@@ -16,7 +16,7 @@ const HOUR_MS: i64 = 60 * 60 * 1_000;
 const VERSION: i16 = 3;
 
 pub fn cases(settings: &'static str) -> Vec<Case> {
-    vec![created(settings), lived(settings)]
+    vec![created(settings), lifecycle(settings)]
 }
 
 fn create(
@@ -26,7 +26,7 @@ fn create(
     max_lifetime_ms: i64,
     renewer: Option<(&'static str, &'static str)>,
 ) {
-    let request = move |_: &Known| CreateDelegationTokenRequest {
+    let request = move |_: &Variables| CreateDelegationTokenRequest {
         renewers: renewer
             .into_iter()
             .map(|(kind, name)| CreatableRenewers {
@@ -38,11 +38,11 @@ fn create(
         max_lifetime_ms,
         ..Default::default()
     };
-    case.ask(VERSION, &format!("{name}, by {user}"), request).on(&format!("{user}@main"));
+    case.request(VERSION, &format!("{name}, by {user}"), request).on(&format!("{user}@main"));
 }
 
 fn created(settings: &'static str) -> Case {
-    let mut case = Case::under(settings, "tokens that are created");
+    let mut case = Case::with_settings(settings, "tokens that are created");
     for (name, lifetime_ms) in [
         ("for an hour", HOUR_MS),
         ("for ever", i64::MAX),
@@ -55,13 +55,13 @@ fn created(settings: &'static str) -> Case {
     create(&mut case, "nobody", "with a group for a renewer", -1, Some(("Group", "viewer")));
     for user in ["nobody", "main"] {
         for owner in [("User", "owner"), ("Group", "owner"), ("User", "")] {
-            let request = move |_: &Known| CreateDelegationTokenRequest {
+            let request = move |_: &Variables| CreateDelegationTokenRequest {
                 owner_principal_type: some(owner.0),
                 owner_principal_name: some(owner.1),
                 max_lifetime_ms: -1,
                 ..Default::default()
             };
-            case.ask(VERSION, &format!("for {owner:?} by {user}"), request)
+            case.request(VERSION, &format!("for {owner:?} by {user}"), request)
                 .on(&format!("{user}@main"));
         }
     }
@@ -71,15 +71,15 @@ fn created(settings: &'static str) -> Case {
 }
 
 fn describe(case: &mut Case, user: &str) {
-    let asked: [(&str, Option<&'static [(&str, &str)]>); 5] = [
+    let requested: [(&str, Option<&'static [(&str, &str)]>); 5] = [
         ("all", None),
         ("of nobody at all", Some(&[])),
         ("those of the owner", Some(&[("User", "owner")])),
         ("those of a stranger", Some(&[("User", "stranger")])),
         ("those of two", Some(&[("User", "owner"), ("User", "viewer")])),
     ];
-    for (name, owners) in asked {
-        let request = move |_: &Known| DescribeDelegationTokenRequest {
+    for (name, owners) in requested {
+        let request = move |_: &Variables| DescribeDelegationTokenRequest {
             owners: owners.map(|owners| {
                 let owner = |(kind, name): &(&str, &str)| DescribeDelegationTokenOwner {
                     principal_type: text(kind),
@@ -90,33 +90,33 @@ fn describe(case: &mut Case, user: &str) {
             }),
             ..Default::default()
         };
-        case.ask(VERSION, &format!("describe {name} to {user}"), request)
+        case.request(VERSION, &format!("describe {name} to {user}"), request)
             .on(&format!("{user}@main"));
     }
 }
 
-fn renew(case: &mut Case, user: &str, period_ms: i64, hmac: impl Fn(&Known) -> Bytes + 'static) {
-    let request = move |known: &Known| RenewDelegationTokenRequest {
-        hmac: hmac(known),
+fn renew(case: &mut Case, user: &str, period_ms: i64, hmac: impl Fn(&Variables) -> Bytes + 'static) {
+    let request = move |variables: &Variables| RenewDelegationTokenRequest {
+        hmac: hmac(variables),
         renew_period_ms: period_ms,
         ..Default::default()
     };
-    case.ask(2, &format!("renewed for {period_ms} ms by {user}"), request)
+    case.request(2, &format!("renewed for {period_ms} ms by {user}"), request)
         .on(&format!("{user}@main"));
 }
 
-fn expire(case: &mut Case, user: &str, period_ms: i64, hmac: impl Fn(&Known) -> Bytes + 'static) {
-    let request = move |known: &Known| ExpireDelegationTokenRequest {
-        hmac: hmac(known),
+fn expire(case: &mut Case, user: &str, period_ms: i64, hmac: impl Fn(&Variables) -> Bytes + 'static) {
+    let request = move |variables: &Variables| ExpireDelegationTokenRequest {
+        hmac: hmac(variables),
         expiry_time_period_ms: period_ms,
         ..Default::default()
     };
-    case.ask(2, &format!("expires in {period_ms} ms by {user}"), request)
+    case.request(2, &format!("expires in {period_ms} ms by {user}"), request)
         .on(&format!("{user}@main"));
 }
 
-fn lived(settings: &'static str) -> Case {
-    let mut case = Case::under(settings, "life of a token");
+fn lifecycle(settings: &'static str) -> Case {
+    let mut case = Case::with_settings(settings, "life of a token");
     create(
         &mut case,
         "viewer",
@@ -127,7 +127,7 @@ fn lived(settings: &'static str) -> Case {
     if let Some(step) = case.steps.last_mut() {
         step.learn("token", "hmac");
     }
-    let token = |known: &Known| known.bytes("token");
+    let token = |variables: &Variables| variables.bytes("token");
     // The broker learns about a new token shortly after the response.
     describe(&mut case, "viewer");
     for user in ["viewer", "owner", "nobody", "main"] {

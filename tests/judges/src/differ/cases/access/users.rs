@@ -45,10 +45,10 @@ const CHANGES: &[(&str, &[Deletion], &[Upsertion])] = &[
 ];
 
 pub fn cases(settings: &'static str) -> Vec<Case> {
-    let mut case = Case::under(settings, "users");
+    let mut case = Case::with_settings(settings, "users");
     describe(&mut case, "all of none", None);
     for (name, deletions, upsertions) in CHANGES {
-        case.ask(0, name, move |_| AlterUserScramCredentialsRequest {
+        case.request(0, name, move |_| AlterUserScramCredentialsRequest {
             deletions: deletions
                 .iter()
                 .map(|(name, mechanism)| ScramCredentialDeletion {
@@ -72,7 +72,7 @@ pub fn cases(settings: &'static str) -> Vec<Case> {
         });
         describe(&mut case, &format!("all after {name}"), None);
     }
-    let asked: [(&str, &'static [&str]); 6] = [
+    let requested: [(&str, &'static [&str]); 6] = [
         ("no user", &[]),
         ("one", &["a"]),
         ("one that is not there", &["a", "nobody"]),
@@ -80,14 +80,14 @@ pub fn cases(settings: &'static str) -> Vec<Case> {
         ("one twice", &["a", "a", "j"]),
         ("an unknown one twice", &["nobody", "nobody"]),
     ];
-    for (name, users) in asked {
+    for (name, users) in requested {
         describe(&mut case, name, Some(users));
     }
     vec![case]
 }
 
 fn describe(case: &mut Case, name: &str, users: Option<&'static [&'static str]>) {
-    case.ask(0, &format!("describe {name}"), move |_| DescribeUserScramCredentialsRequest {
+    case.request(0, &format!("describe {name}"), move |_| DescribeUserScramCredentialsRequest {
         users: users.map(|users| {
             users.iter().map(|name| UserName { name: text(name), ..Default::default() }).collect()
         }),

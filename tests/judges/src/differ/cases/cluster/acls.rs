@@ -38,7 +38,7 @@ pub fn cases(settings: &'static str) -> Vec<Case> {
 }
 
 fn describe(settings: &'static str) -> Case {
-    let mut case = Case::under(settings, "describe acls");
+    let mut case = Case::with_settings(settings, "describe acls");
     for (name, resource, pattern, operation, permission_type) in CODES {
         case.versions(name, move |_, _| DescribeAclsRequest {
             resource_type_filter: *resource,
@@ -76,7 +76,7 @@ fn creation(codes: (i8, i8, i8, i8), principal: &str, host: &str) -> AclCreation
 }
 
 fn create(settings: &'static str) -> Case {
-    let mut case = Case::under(settings, "create acls");
+    let mut case = Case::with_settings(settings, "create acls");
     let ask = |creations| CreateAclsRequest { creations, ..Default::default() };
     for (name, resource, pattern, operation, permission) in CODES {
         case.versions(name, move |_, _| {
@@ -87,7 +87,7 @@ fn create(settings: &'static str) -> Case {
     for (principal, host) in
         [("", "*"), ("a", "*"), ("User:", ""), (":", "nonsense"), ("User:*", "::1")]
     {
-        case.ask(3, &format!("principal {principal:?} of {host:?}"), move |_| {
+        case.request(3, &format!("principal {principal:?} of {host:?}"), move |_| {
             ask(vec![creation(good, principal, host)])
         });
     }
@@ -117,7 +117,7 @@ fn filter(codes: (i8, i8, i8, i8)) -> DeleteAclsFilter {
 }
 
 fn delete(settings: &'static str) -> Case {
-    let mut case = Case::under(settings, "delete acls");
+    let mut case = Case::with_settings(settings, "delete acls");
     let ask = |filters| DeleteAclsRequest { filters, ..Default::default() };
     for (name, resource, pattern, operation, permission) in CODES {
         case.versions(name, move |_, _| {

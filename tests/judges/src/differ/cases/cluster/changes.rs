@@ -31,7 +31,7 @@ fn quorum() -> Case {
     let mut case = Case::new("quorum");
     case.topic("no-quorum", 1, &[]);
     // Log offsets and controller endpoints are specific to each side.
-    let asked: [&'static [(&str, &[i32])]; 8] = [
+    let requested: [&'static [(&str, &[i32])]; 8] = [
         &[("__cluster_metadata", &[1])],
         &[("__cluster_metadata", &[-1])],
         &[("__cluster_metadata", &[0, 0])],
@@ -41,7 +41,7 @@ fn quorum() -> Case {
         &[("", &[0])],
         &[],
     ];
-    for topics in asked {
+    for topics in requested {
         case.versions(&format!("of {topics:?}"), move |_, _| DescribeQuorumRequest {
             topics: topics
                 .iter()
@@ -143,7 +143,7 @@ fn reassignments() -> Case {
     for (topic, partition, replicas) in replicas {
         for version in [0, 1] {
             let name = format!("partition {partition} of {topic:?} to {replicas:?}");
-            case.ask(version, &name, move |_| AlterPartitionReassignmentsRequest {
+            case.request(version, &name, move |_| AlterPartitionReassignmentsRequest {
                 timeout_ms: 5_000,
                 topics: vec![ReassignableTopic {
                     name: text(topic),
@@ -163,7 +163,7 @@ fn reassignments() -> Case {
 }
 
 fn more_reassignments(case: &mut Case) {
-    case.ask(1, "a factor that may not change", |_| AlterPartitionReassignmentsRequest {
+    case.request(1, "a factor that may not change", |_| AlterPartitionReassignmentsRequest {
         timeout_ms: 5_000,
         allow_replication_factor_change: false,
         topics: vec![ReassignableTopic {
@@ -183,7 +183,7 @@ fn more_reassignments(case: &mut Case) {
         ("of a topic", Some(vec![("move", vec![0, 1])])),
         ("of what is not there", Some(vec![("move", vec![9, -1]), ("no-such-topic", vec![0])])),
     ] {
-        case.ask(0, &format!("list {name}"), move |_| ListPartitionReassignmentsRequest {
+        case.request(0, &format!("list {name}"), move |_| ListPartitionReassignmentsRequest {
             topics: topics.as_ref().map(|topics| {
                 topics
                     .iter()
@@ -234,7 +234,7 @@ fn features() -> Case {
             }
         });
     }
-    case.ask(2, "kraft.version to 1", |_| UpdateFeaturesRequest {
+    case.request(2, "kraft.version to 1", |_| UpdateFeaturesRequest {
         timeout_ms: 5_000,
         feature_updates: vec![FeatureUpdateKey {
             feature: text("kraft.version"),
@@ -244,7 +244,7 @@ fn features() -> Case {
         validate_only: true,
         ..Default::default()
     });
-    case.ask(2, "a feature twice", |_| {
+    case.request(2, "a feature twice", |_| {
         let update = FeatureUpdateKey {
             feature: text("metadata.version"),
             max_version_level: 99,
@@ -270,7 +270,7 @@ fn features_changed() -> Case {
     ] {
         for validate_only in [true, false] {
             let name = format!("{feature} to {level}, type {upgrade_type}, trial {validate_only}");
-            case.ask(2, &name, move |_| UpdateFeaturesRequest {
+            case.request(2, &name, move |_| UpdateFeaturesRequest {
                 timeout_ms: 5_000,
                 feature_updates: vec![FeatureUpdateKey {
                     feature: text(feature),
@@ -283,7 +283,7 @@ fn features_changed() -> Case {
             });
         }
     }
-    case.ask(2, "one that may and one that may not", |_| {
+    case.request(2, "one that may and one that may not", |_| {
         let update = |feature: &str, max_version_level| FeatureUpdateKey {
             feature: text(feature),
             max_version_level,
@@ -295,7 +295,7 @@ fn features_changed() -> Case {
             ..Default::default()
         }
     });
-    case.ask(2, "no feature at all", |_| UpdateFeaturesRequest {
+    case.request(2, "no feature at all", |_| UpdateFeaturesRequest {
         timeout_ms: 5_000,
         ..Default::default()
     });
@@ -305,7 +305,7 @@ fn features_changed() -> Case {
 fn brokers() -> Case {
     let mut case = Case::new("brokers that leave");
     for broker_id in [9, 0, -1, i32::MAX] {
-        case.ask(0, &format!("broker {broker_id}"), move |_| UnregisterBrokerRequest {
+        case.request(0, &format!("broker {broker_id}"), move |_| UnregisterBrokerRequest {
             broker_id,
             ..Default::default()
         });

@@ -18,11 +18,11 @@ use ottla_wire::messages::{
 };
 
 /// An existing topic.
-const THERE: &str = "hurried";
+const EXISTING_TOPIC: &str = "hurried";
 
 pub fn cases() -> Vec<Case> {
     let mut setup = Case::new("a topic for those in a hurry");
-    setup.topic(THERE, 2, &[]);
+    setup.topic(EXISTING_TOPIC, 2, &[]);
     [0, -1, i32::MIN].into_iter().fold(vec![setup], |mut cases, timeout_ms| {
         cases.push(topics(timeout_ms));
         cases.push(deletions(timeout_ms));
@@ -43,7 +43,7 @@ fn topics(timeout_ms: i32) -> Case {
     };
     let lists = [
         ("one", vec![creatable("hurry", 1)]),
-        ("wrong ones", vec![creatable("a b", 1), creatable("hurry", 0), creatable(THERE, 1)]),
+        ("wrong ones", vec![creatable("a b", 1), creatable("hurry", 0), creatable(EXISTING_TOPIC, 1)]),
         ("one twice", vec![creatable("hurry", 1), creatable("hurry", 1)]),
         ("none", Vec::new()),
     ];
@@ -65,7 +65,7 @@ fn topics(timeout_ms: i32) -> Case {
 
 fn deletions(timeout_ms: i32) -> Case {
     let mut case = Case::new(&format!("deletions in {timeout_ms} ms"));
-    for names in [&["no-such-topic"] as &'static [&'static str], &[THERE], &[]] {
+    for names in [&["no-such-topic"] as &'static [&'static str], &[EXISTING_TOPIC], &[]] {
         case.versions(&format!("delete {names:?}"), move |_, version| {
             let by_name = || names.iter().map(|name| text(name));
             let topics = || {
@@ -79,20 +79,20 @@ fn deletions(timeout_ms: i32) -> Case {
             }
         });
     }
-    case.ask(6, "delete by an id", move |known| DeleteTopicsRequest {
-        topics: vec![DeleteTopicState { topic_id: known.id(THERE), ..Default::default() }],
+    case.request(6, "delete by an id", move |variables| DeleteTopicsRequest {
+        topics: vec![DeleteTopicState { topic_id: variables.id(EXISTING_TOPIC), ..Default::default() }],
         timeout_ms,
         ..Default::default()
     });
-    case.ask(6, "delete neither a name nor an id", move |_| DeleteTopicsRequest {
+    case.request(6, "delete neither a name nor an id", move |_| DeleteTopicsRequest {
         topics: vec![DeleteTopicState::default()],
         timeout_ms,
         ..Default::default()
     });
-    case.ask(6, "delete a name and an id", move |known| DeleteTopicsRequest {
+    case.request(6, "delete a name and an id", move |variables| DeleteTopicsRequest {
         topics: vec![DeleteTopicState {
-            name: some(THERE),
-            topic_id: known.id(THERE),
+            name: some(EXISTING_TOPIC),
+            topic_id: variables.id(EXISTING_TOPIC),
             ..Default::default()
         }],
         timeout_ms,
@@ -103,7 +103,7 @@ fn deletions(timeout_ms: i32) -> Case {
 
 fn more_partitions(timeout_ms: i32) -> Case {
     let mut case = Case::new(&format!("more partitions in {timeout_ms} ms"));
-    for (topic, count) in [(THERE, 3), (THERE, 1), ("no-such-topic", 3)] {
+    for (topic, count) in [(EXISTING_TOPIC, 3), (EXISTING_TOPIC, 1), ("no-such-topic", 3)] {
         for validate_only in [true, false] {
             let name = format!("{count} partitions of {topic}, trial {validate_only}");
             case.versions(&name, move |_, _| CreatePartitionsRequest {
@@ -132,7 +132,7 @@ fn partitions(timeout_ms: i32) -> Case {
         let lists = [
             ("all", None),
             ("none", Some(Vec::new())),
-            ("some", Some(vec![named(THERE, &[0, 9]), named("no-such-topic", &[0])])),
+            ("some", Some(vec![named(EXISTING_TOPIC, &[0, 9]), named("no-such-topic", &[0])])),
         ];
         for (name, topic_partitions) in lists {
             let name = format!("elections of {name}, type {election_type}");
@@ -151,8 +151,8 @@ fn partitions(timeout_ms: i32) -> Case {
     };
     let lists = [
         ("none", Vec::new()),
-        ("one", vec![reassign(THERE, 0, Some(vec![1]))]),
-        ("strangers", vec![reassign(THERE, 9, None), reassign("no-such-topic", 0, None)]),
+        ("one", vec![reassign(EXISTING_TOPIC, 0, Some(vec![1]))]),
+        ("strangers", vec![reassign(EXISTING_TOPIC, 9, None), reassign("no-such-topic", 0, None)]),
     ];
     for (name, topics) in lists {
         case.versions(&format!("reassignments of {name}"), move |_, _| {
@@ -166,13 +166,13 @@ fn partitions(timeout_ms: i32) -> Case {
     for topics in [
         None,
         Some(vec![ListPartitionReassignmentsTopics {
-            name: text(THERE),
+            name: text(EXISTING_TOPIC),
             partition_indexes: vec![0],
             ..Default::default()
         }]),
     ] {
         let name = format!("reassignments are listed, of all {}", topics.is_none());
-        case.ask(0, &name, move |_| ListPartitionReassignmentsRequest {
+        case.request(0, &name, move |_| ListPartitionReassignmentsRequest {
             timeout_ms,
             topics: topics.clone(),
             ..Default::default()

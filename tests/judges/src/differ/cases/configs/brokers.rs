@@ -15,7 +15,7 @@ fn many() -> Case {
     use ottla_wire::messages::incremental_alter_configs_request::AlterableConfig;
     let mut case = Case::new("alter many of the broker's configs");
     for count in [10_000, 10_001] {
-        case.ask(1, &format!("{count} values"), move |_| {
+        case.request(1, &format!("{count} values"), move |_| {
             let config = |index| AlterableConfig {
                 name: format!("listener.name.n{index}.value"),
                 value: Some(text("1")),
@@ -82,7 +82,7 @@ fn incremental_broker() -> Case {
             &[("log.flush.interval.ms", SET, Some("5000"))],
             false,
         );
-        case.ask(4, &format!("what is set of {name:?}"), move |_| DescribeConfigsRequest {
+        case.request(4, &format!("what is set of {name:?}"), move |_| DescribeConfigsRequest {
             include_synonyms: true,
             ..ask(vec![
                 resource(BROKER, "1", Some(&["log.flush.interval.ms"])),
@@ -121,7 +121,7 @@ fn sizes() -> Case {
     for (key, values) in keys {
         for value in *values {
             for name in ["1", ""] {
-                case.ask(1, &format!("{key}={value} of {name:?}"), move |_| {
+                case.request(1, &format!("{key}={value} of {name:?}"), move |_| {
                     alter(BROKER, name, &[(key, SET, Some(value))], true)
                 });
             }
@@ -200,7 +200,7 @@ fn bounds() -> Case {
     for (key, values) in keys {
         for value in *values {
             for name in ["1", ""] {
-                case.ask(1, &format!("{key}={value} of {name:?}"), move |_| {
+                case.request(1, &format!("{key}={value} of {name:?}"), move |_| {
                     alter(BROKER, name, &[(key, SET, Some(value))], true)
                 });
             }

@@ -24,15 +24,15 @@ fn describe() -> Case {
             include_synonyms: true,
             ..ask(vec![resource(kind, resource_name, None)])
         });
-        case.ask(4, &format!("{name}, with documentation"), move |_| DescribeConfigsRequest {
+        case.request(4, &format!("{name}, with documentation"), move |_| DescribeConfigsRequest {
             include_documentation: true,
             include_synonyms: true,
             ..ask(vec![resource(kind, resource_name, None)])
         });
-        case.ask(4, &format!("{name}, no key"), move |_| {
+        case.request(4, &format!("{name}, no key"), move |_| {
             ask(vec![resource(kind, resource_name, Some(&[]))])
         });
-        case.ask(4, &format!("{name}, some keys"), move |_| {
+        case.request(4, &format!("{name}, some keys"), move |_| {
             let keys = ["retention.ms", "nonsense", "log.dirs", "share.session.timeout.ms"];
             ask(vec![resource(kind, resource_name, Some(&keys))])
         });
@@ -43,7 +43,7 @@ fn describe() -> Case {
 /// Logger names differ between the servers, except for the root logger.
 fn loggers() -> Case {
     let mut case = Case::new("describe loggers");
-    case.ask(1, "the root is set up", |_| {
+    case.request(1, "the root is set up", |_| {
         alter(BROKER_LOGGER, "1", &[("root", SET, Some("WARN"))], false)
     });
     for name in ["1", "0001", "01"] {
@@ -52,29 +52,29 @@ fn loggers() -> Case {
         });
     }
     for level in ["DEBUG", "TRACE", "WARN", "ERROR", "FATAL", "INFO"] {
-        case.ask(1, &format!("the root gets {level}"), move |_| {
+        case.request(1, &format!("the root gets {level}"), move |_| {
             alter(BROKER_LOGGER, "1", &[("root", SET, Some(level))], true)
         });
     }
-    case.ask(1, "the root is reset", |_| {
+    case.request(1, "the root is reset", |_| {
         alter(BROKER_LOGGER, "1", &[("root", DELETE, None)], true)
     });
-    case.ask(1, "the root gets two levels", |_| {
+    case.request(1, "the root gets two levels", |_| {
         let changes = [("root", SET, Some("INFO")), ("root", SET, Some("WARN"))];
         alter(BROKER_LOGGER, "1", &changes, true)
     });
     for operation in [SUBTRACT, 4, -1] {
-        case.ask(1, &format!("operation {operation}"), move |_| {
+        case.request(1, &format!("operation {operation}"), move |_| {
             alter(BROKER_LOGGER, "1", &[("root", operation, Some("INFO"))], true)
         });
     }
     for level in ["", "info", "Off", "OFF", "ALL", " INFO "] {
-        case.ask(1, &format!("the root gets {level:?}"), move |_| {
+        case.request(1, &format!("the root gets {level:?}"), move |_| {
             alter(BROKER_LOGGER, "1", &[("root", SET, Some(level))], true)
         });
     }
-    case.ask(1, "no level", |_| alter(BROKER_LOGGER, "1", &[("root", SET, None)], true));
-    case.ask(4, "with synonyms and documentation", |_| DescribeConfigsRequest {
+    case.request(1, "no level", |_| alter(BROKER_LOGGER, "1", &[("root", SET, None)], true));
+    case.request(4, "with synonyms and documentation", |_| DescribeConfigsRequest {
         include_documentation: true,
         include_synonyms: true,
         ..ask(vec![resource(BROKER_LOGGER, "1", Some(&["root", "no.such.logger"]))])
@@ -103,14 +103,14 @@ fn wrong_describe() -> Case {
         (-1, "x"),
     ];
     for (kind, name) in resources {
-        case.ask(4, &format!("{name:?} of type {kind}"), move |_| {
+        case.request(4, &format!("{name:?} of type {kind}"), move |_| {
             ask(vec![resource(kind, name, None)])
         });
     }
-    case.ask(4, "a topic twice", |_| {
+    case.request(4, "a topic twice", |_| {
         ask(vec![resource(TOPIC, "conf", Some(&["x"])), resource(TOPIC, "conf", Some(&["x"]))])
     });
-    case.ask(4, "keys twice", |_| {
+    case.request(4, "keys twice", |_| {
         ask(vec![resource(TOPIC, "conf", Some(&["retention.ms", "retention.ms"]))])
     });
     case

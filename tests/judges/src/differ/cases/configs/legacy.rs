@@ -13,20 +13,20 @@ pub fn cases() -> Vec<Case> {
 
 fn duplicates() -> Case {
     let mut case = Case::new("resources twice");
-    case.ask(1, "a topic twice", |_| {
+    case.request(1, "a topic twice", |_| {
         let mut request = alter(TOPIC, "alter", &[("retention.ms", SET, Some("5"))], true);
         let again = request.resources[0].clone();
         request.resources.push(again);
         request
     });
-    case.ask(1, "a topic twice and another", |_| {
+    case.request(1, "a topic twice and another", |_| {
         let mut request = alter(TOPIC, "alter", &[("retention.ms", SET, Some("5"))], true);
         let again = request.resources[0].clone();
         request.resources.push(again);
         request.resources.extend(alter(TOPIC, "listed", &[], true).resources);
         request
     });
-    case.ask(1, "good and bad ones", |_| {
+    case.request(1, "good and bad ones", |_| {
         let mut request = alter(TOPIC, "alter", &[("retention.ms", SET, Some("5"))], true);
         request.resources.extend(alter(TOPIC, "no-such-topic", &[], true).resources);
         request.resources.extend(alter(BROKER, "x", &[], true).resources);
@@ -64,7 +64,7 @@ fn legacy() -> Case {
     case.versions("one value for all", move |_, _| {
         all(TOPIC, "legacy", &[("retention.ms", Some("7"))], false)
     });
-    case.ask(4, "what is set", |_| {
+    case.request(4, "what is set", |_| {
         ask(vec![resource(TOPIC, "legacy", Some(&["retention.ms", "segment.ms"]))])
     });
     for (kind, name, configs) in [
@@ -83,7 +83,7 @@ fn legacy() -> Case {
         (0, "x", &[]),
         (64, "x", &[]),
     ] {
-        case.ask(2, &format!("{configs:?} of {name:?}, type {kind}"), move |_| {
+        case.request(2, &format!("{configs:?} of {name:?}, type {kind}"), move |_| {
             all(kind, name, configs, true)
         });
     }
@@ -106,7 +106,7 @@ fn resources() -> Case {
         &[TOPIC, 64],
         &[BROKER, BROKER],
     ] {
-        case.ask(1, &format!("types {types:?}"), move |_| ListConfigResourcesRequest {
+        case.request(1, &format!("types {types:?}"), move |_| ListConfigResourcesRequest {
             resource_types: types.to_vec(),
             ..Default::default()
         });

@@ -69,7 +69,7 @@ fn incremental_others() -> Case {
         &[("consumer.session.timeout.ms", SET, Some("50000"))],
         false,
     );
-    case.ask(4, "what is set", |_| DescribeConfigsRequest {
+    case.request(4, "what is set", |_| DescribeConfigsRequest {
         include_synonyms: true,
         ..ask(vec![resource(CLIENT_METRICS, "kept", None), resource(GROUP, "kept-group", None)])
     });
@@ -134,7 +134,7 @@ fn incremental_text(
     key: &'static str,
     value: &'static str,
 ) {
-    case.ask(1, &format!("{key}={value}"), move |_| {
+    case.request(1, &format!("{key}={value}"), move |_| {
         alter(kind, name, &[(key, SET, Some(value))], true)
     });
 }

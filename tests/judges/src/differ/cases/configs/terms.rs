@@ -67,7 +67,7 @@ pub fn incremental(
     changes: &'static [Change],
     validate: bool,
 ) {
-    case.ask(1, &format!("{changes:?} of {name:?}, type {kind}"), move |_| {
+    case.request(1, &format!("{changes:?} of {name:?}, type {kind}"), move |_| {
         alter(kind, name, changes, validate)
     });
 }

@@ -59,7 +59,7 @@ fn topic_values() -> Case {
     let mut case = Case::new("values of topic configs");
     for (key, values) in TOPIC_VALUES {
         for value in *values {
-            case.ask(7, &format!("{key}={value}"), move |_| CreateTopicsRequest {
+            case.request(7, &format!("{key}={value}"), move |_| CreateTopicsRequest {
                 topics: vec![create_topics_request::CreatableTopic {
                     name: text("config-value"),
                     num_partitions: 1,
@@ -77,7 +77,7 @@ fn topic_values() -> Case {
             });
         }
     }
-    case.ask(7, "a null value", |_| CreateTopicsRequest {
+    case.request(7, "a null value", |_| CreateTopicsRequest {
         topics: vec![create_topics_request::CreatableTopic {
             name: text("config-value"),
             num_partitions: 1,
@@ -130,9 +130,9 @@ fn incremental_topic() -> Case {
     for name in ["no-such-topic", "a/b", "", "__consumer_offsets"] {
         incremental(&mut case, TOPIC, name, &[("retention.ms", SET, Some("5"))], true);
     }
-    case.ask(4, "what is set", |_| ask(vec![resource(TOPIC, "alter", None)]));
+    case.request(4, "what is set", |_| ask(vec![resource(TOPIC, "alter", None)]));
     incremental(&mut case, TOPIC, "alter", &[("retention.ms", DELETE, None)], false);
-    case.ask(4, "what is set no more", |_| ask(vec![resource(TOPIC, "alter", None)]));
+    case.request(4, "what is set no more", |_| ask(vec![resource(TOPIC, "alter", None)]));
     case
 }
 
@@ -148,8 +148,8 @@ fn lists() -> Case {
         ("append two", &[("cleanup.policy", APPEND, Some("delete,compact"))]),
     ];
     for (name, changes) in steps {
-        case.ask(1, name, move |_| alter(TOPIC, "listed", changes, false));
-        case.ask(4, &format!("after: {name}"), |_| {
+        case.request(1, name, move |_| alter(TOPIC, "listed", changes, false));
+        case.request(4, &format!("after: {name}"), |_| {
             ask(vec![resource(TOPIC, "listed", Some(&["cleanup.policy"]))])
         });
     }

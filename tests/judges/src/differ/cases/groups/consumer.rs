@@ -3,7 +3,7 @@
 
 use crate::differ::book::{Case, Step, unknown_id};
 use crate::differ::cases::terms::{some, text};
-use crate::differ::known::Known;
+use crate::differ::known::Variables;
 use bytes::Bytes;
 use ottla_wire::messages::consumer_group_heartbeat_request::TopicPartitions;
 use ottla_wire::messages::join_group_request::JoinGroupRequestProtocol;
@@ -27,7 +27,7 @@ use super::membership::{alone, join};
 const BEAT: i16 = 1;
 
 pub fn cases() -> Vec<Case> {
-    vec![wrong_beats(), life(), static_member(), expressions(), mixed(), descriptions()]
+    vec![invalid_heartbeats(), lifecycle(), static_member(), expressions(), mixed(), descriptions()]
 }
 
 fn first(group: &str, member: &str) -> ConsumerGroupHeartbeatRequest {
@@ -50,15 +50,15 @@ fn later(group: &str, member: &str, member_epoch: i32) -> ConsumerGroupHeartbeat
     }
 }
 
-fn beat<'a>(
+fn heartbeat<'a>(
     case: &'a mut Case,
     name: &str,
     request: ConsumerGroupHeartbeatRequest,
 ) -> &'a mut Step {
-    case.ask(BEAT, name, move |_| request.clone())
+    case.request(BEAT, name, move |_| request.clone())
 }
 
-fn wrong_beats() -> Case {
+fn invalid_heartbeats() -> Case {
     let mut case = Case::new("beats of the consumer protocol that are refused");
     let good = || first("wrong", "m");
     type Request = ConsumerGroupHeartbeatRequest;
@@ -98,47 +98,47 @@ fn wrong_beats() -> Case {
     for (name, request) in requests {
         for version in [0, BEAT] {
             let request = request.clone();
-            case.ask(version, name, move |_| request.clone()).retry_while_busy();
+            case.request(version, name, move |_| request.clone()).retry_while_busy();
         }
     }
-    case.ask(0, "a member id of the coordinator's", |_| first("made", ""))
+    case.request(0, "a member id of the coordinator's", |_| first("made", ""))
         .retry_while_busy()
         .learn("made", "memberId");
-    case.ask(0, "beats with it", |known| later("made", &known.text("made"), 1));
+    case.request(0, "beats with it", |variables| later("made", &variables.text("made"), 1));
     case
 }
 
-fn life() -> Case {
+fn lifecycle() -> Case {
     const GROUP: &str = "consumer-life";
     let mut case = Case::new("the life of a member of the consumer protocol");
     case.topic("consumed", 3, &[]);
-    beat(&mut case, "joins", first(GROUP, "m")).retry_while_busy();
-    beat(&mut case, "beats", later(GROUP, "m", 2));
-    beat(&mut case, "joins again", first(GROUP, "m"));
+    heartbeat(&mut case, "joins", first(GROUP, "m")).retry_while_busy();
+    heartbeat(&mut case, "beats", later(GROUP, "m", 2));
+    heartbeat(&mut case, "joins again", first(GROUP, "m"));
     for epoch in [1, 3] {
-        beat(&mut case, &format!("beats with epoch {epoch}"), later(GROUP, "m", epoch));
+        heartbeat(&mut case, &format!("beats with epoch {epoch}"), later(GROUP, "m", epoch));
     }
-    beat(&mut case, "a stranger beats", later(GROUP, "nobody", 2));
-    beat(&mut case, "a stranger leaves", later(GROUP, "nobody", -1));
-    let told = move |member_epoch| {
-        move |known: &Known| ConsumerGroupHeartbeatRequest {
+    heartbeat(&mut case, "a stranger beats", later(GROUP, "nobody", 2));
+    heartbeat(&mut case, "a stranger leaves", later(GROUP, "nobody", -1));
+    let output = move |member_epoch| {
+        move |variables: &Variables| ConsumerGroupHeartbeatRequest {
             member_epoch,
             topic_partitions: Some(vec![TopicPartitions {
-                topic_id: known.id("consumed"),
+                topic_id: variables.id("consumed"),
                 partitions: vec![0, 1, 2],
                 ..Default::default()
             }]),
             ..first(GROUP, "m")
         }
     };
-    case.ask(BEAT, "tells everything", told(2));
-    case.ask(BEAT, "tells everything with an old epoch", told(1));
+    case.request(BEAT, "tells everything", output(2));
+    case.request(BEAT, "tells everything with an old epoch", output(1));
     commits(&mut case, GROUP);
     tools(&mut case, GROUP);
-    beat(&mut case, "leaves", later(GROUP, "m", -1));
-    beat(&mut case, "beats after it left", later(GROUP, "m", 2));
+    heartbeat(&mut case, "leaves", later(GROUP, "m", -1));
+    heartbeat(&mut case, "beats after it left", later(GROUP, "m", 2));
     describe(&mut case, "an empty group", &[GROUP]);
-    case.ask(2, "an empty group is deleted", |_| DeleteGroupsRequest {
+    case.request(2, "an empty group is deleted", |_| DeleteGroupsRequest {
         groups_names: vec![text(GROUP)],
         ..Default::default()
     });
@@ -151,7 +151,7 @@ fn commits(case: &mut Case, group: &'static str) {
         [(9, "m", 2), (9, "m", 1), (9, "m", 3), (8, "m", 2), (9, "nobody", 2), (9, "", -1)]
     {
         let name = format!("{member:?} commits with epoch {epoch} v{version}");
-        case.ask(version, &name, move |_| OffsetCommitRequest {
+        case.request(version, &name, move |_| OffsetCommitRequest {
             group_id: text(group),
             member_id: text(member),
             generation_id_or_member_epoch: epoch,
@@ -170,7 +170,7 @@ fn commits(case: &mut Case, group: &'static str) {
         [(Some("m"), 2), (Some("m"), 1), (Some("nobody"), 2), (None, -1), (None, 2), (Some(""), -1)]
     {
         let name = format!("{member:?} fetches with epoch {epoch}");
-        case.ask(9, &name, move |_| OffsetFetchRequest {
+        case.request(9, &name, move |_| OffsetFetchRequest {
             groups: vec![OffsetFetchRequestGroup {
                 group_id: text(group),
                 member_id: member.map(text),
@@ -181,7 +181,7 @@ fn commits(case: &mut Case, group: &'static str) {
             ..Default::default()
         });
     }
-    case.ask(0, "offsets in use are not deleted", move |_| OffsetDeleteRequest {
+    case.request(0, "offsets in use are not deleted", move |_| OffsetDeleteRequest {
         group_id: text(group),
         topics: vec![OffsetDeleteRequestTopic {
             name: text("consumed"),
@@ -192,13 +192,13 @@ fn commits(case: &mut Case, group: &'static str) {
 
 fn tools(case: &mut Case, group: &'static str) {
     for version in [5, 6] {
-        case.ask(version, "is no classic group", move |_| DescribeGroupsRequest {
+        case.request(version, "is no classic group", move |_| DescribeGroupsRequest {
             groups: vec![text(group)],
             ..Default::default()
         });
     }
     for (states, types) in [("Stable", "consumer"), ("stable", "Consumer"), ("Empty", "consumer")] {
-        case.ask(5, &format!("groups in state {states} of type {types}"), move |_| {
+        case.request(5, &format!("groups in state {states} of type {types}"), move |_| {
             ListGroupsRequest {
                 states_filter: vec![text(states)],
                 types_filter: vec![text(types)],
@@ -211,17 +211,17 @@ fn tools(case: &mut Case, group: &'static str) {
         include_authorized_operations: true,
         ..Default::default()
     });
-    case.ask(2, "can't be deleted", move |_| DeleteGroupsRequest {
+    case.request(2, "can't be deleted", move |_| DeleteGroupsRequest {
         groups_names: vec![text(group)],
         ..Default::default()
     });
-    case.ask(4, "beats as a classic member", move |_| HeartbeatRequest {
+    case.request(4, "beats as a classic member", move |_| HeartbeatRequest {
         group_id: text(group),
         member_id: text("m"),
         generation_id: 2,
         ..Default::default()
     });
-    case.ask(5, "syncs as a classic member", move |_| SyncGroupRequest {
+    case.request(5, "syncs as a classic member", move |_| SyncGroupRequest {
         group_id: text(group),
         member_id: text("m"),
         generation_id: 2,
@@ -232,7 +232,7 @@ fn tools(case: &mut Case, group: &'static str) {
 }
 
 fn describe<'a>(case: &'a mut Case, name: &str, groups: &'static [&str]) -> &'a mut Step {
-    case.ask(1, name, move |_| ConsumerGroupDescribeRequest {
+    case.request(1, name, move |_| ConsumerGroupDescribeRequest {
         group_ids: groups.iter().map(|group| text(group)).collect(),
         ..Default::default()
     })
@@ -245,19 +245,19 @@ fn static_member() -> Case {
         instance_id: some("i"),
         ..request
     };
-    beat(&mut case, "joins", owned(first(GROUP, "one"))).retry_while_busy();
-    beat(&mut case, "another one takes its place too early", owned(first(GROUP, "two")));
-    beat(&mut case, "another one beats", owned(later(GROUP, "two", 2)));
-    beat(&mut case, "another one leaves", owned(later(GROUP, "two", -1)));
+    heartbeat(&mut case, "joins", owned(first(GROUP, "one"))).retry_while_busy();
+    heartbeat(&mut case, "another one takes its place too early", owned(first(GROUP, "two")));
+    heartbeat(&mut case, "another one beats", owned(later(GROUP, "two", 2)));
+    heartbeat(&mut case, "another one leaves", owned(later(GROUP, "two", -1)));
     let nobody = ConsumerGroupHeartbeatRequest { instance_id: some("j"), ..later(GROUP, "one", 2) };
-    beat(&mut case, "beats as an unknown instance", nobody);
-    beat(&mut case, "leaves for a while", owned(later(GROUP, "one", -2)));
+    heartbeat(&mut case, "beats as an unknown instance", nobody);
+    heartbeat(&mut case, "leaves for a while", owned(later(GROUP, "one", -2)));
     describe(&mut case, "it is away", &[GROUP]);
-    beat(&mut case, "beats while it is away", owned(later(GROUP, "one", 2)));
-    beat(&mut case, "another one takes its place", owned(first(GROUP, "two")));
+    heartbeat(&mut case, "beats while it is away", owned(later(GROUP, "one", 2)));
+    heartbeat(&mut case, "another one takes its place", owned(first(GROUP, "two")));
     describe(&mut case, "another one is there", &[GROUP]);
-    beat(&mut case, "the first one beats", owned(later(GROUP, "one", 2)));
-    case.ask(5, "is removed by its instance id", |_| LeaveGroupRequest {
+    heartbeat(&mut case, "the first one beats", owned(later(GROUP, "one", 2)));
+    case.request(5, "is removed by its instance id", |_| LeaveGroupRequest {
         group_id: text(GROUP),
         members: vec![MemberIdentity { group_instance_id: some("i"), ..Default::default() }],
         ..Default::default()
@@ -275,14 +275,14 @@ fn expressions() -> Case {
         ..first(GROUP, "m")
     };
     for wrong in ["(", "[a", "*", "a**", "a{2,1}", "\\k", "(?=a)", "a{1001}"] {
-        beat(&mut case, &format!("joins with {wrong:?}"), with(wrong)).retry_while_busy();
+        heartbeat(&mut case, &format!("joins with {wrong:?}"), with(wrong)).retry_while_busy();
     }
-    beat(&mut case, "joins", with("consum.d"));
+    heartbeat(&mut case, "joins", with("consum.d"));
     describe(&mut case, "the topics are found", &[GROUP])
         .until("groups[0].groupState", "Assigning");
-    beat(&mut case, "beats", later(GROUP, "m", 1)).until("memberEpoch", "2");
+    heartbeat(&mut case, "beats", later(GROUP, "m", 1)).until("memberEpoch", "2");
     describe(&mut case, "is described", &[GROUP]);
-    beat(&mut case, "leaves", later(GROUP, "m", -1));
+    heartbeat(&mut case, "leaves", later(GROUP, "m", -1));
     case
 }
 
@@ -305,61 +305,61 @@ fn mixed() -> Case {
         }],
         ..join(GROUP, member)
     };
-    beat(&mut case, "a consumer joins", first(GROUP, "m")).retry_while_busy();
-    case.ask(9, "a classic member asks for an id", move |_| classic(String::new()))
+    heartbeat(&mut case, "a consumer joins", first(GROUP, "m")).retry_while_busy();
+    case.request(9, "a classic member asks for an id", move |_| classic(String::new()))
         .learn("classic", "memberId");
-    case.ask(9, "a classic member of another type joins", move |_| JoinGroupRequest {
+    case.request(9, "a classic member of another type joins", move |_| JoinGroupRequest {
         protocol_type: text("connect"),
         ..classic(text("x"))
     });
-    case.ask(9, "a classic member without protocols joins", move |_| JoinGroupRequest {
+    case.request(9, "a classic member without protocols joins", move |_| JoinGroupRequest {
         protocols: Vec::new(),
         ..classic(text("x"))
     });
-    case.ask(9, "a classic member that can't be read joins", move |_| JoinGroupRequest {
+    case.request(9, "a classic member that can't be read joins", move |_| JoinGroupRequest {
         protocols: vec![JoinGroupRequestProtocol { name: text("range"), ..Default::default() }],
         ..classic(text("x"))
     });
-    case.ask(9, "a static member that nobody knows joins", move |_| JoinGroupRequest {
+    case.request(9, "a static member that nobody knows joins", move |_| JoinGroupRequest {
         group_instance_id: some("i"),
         ..classic(text("x"))
     });
-    case.ask(9, "a classic member joins", move |known| classic(known.text("classic")))
+    case.request(9, "a classic member joins", move |variables| classic(variables.text("classic")))
         .learn("generation", "generationId");
-    for more in [0, 1] {
-        case.ask(4, &format!("it beats, {more} ahead"), move |known| HeartbeatRequest {
+    for extra in [0, 1] {
+        case.request(4, &format!("it beats, {extra} ahead"), move |variables| HeartbeatRequest {
             group_id: text(GROUP),
-            member_id: known.text("classic"),
-            generation_id: known.number::<i32>("generation") + more,
+            member_id: variables.text("classic"),
+            generation_id: variables.number::<i32>("generation") + extra,
             ..Default::default()
         });
     }
-    case.ask(5, "a stranger syncs", |_| SyncGroupRequest {
+    case.request(5, "a stranger syncs", |_| SyncGroupRequest {
         group_id: text(GROUP),
         member_id: text("nobody"),
         protocol_type: some("consumer"),
         protocol_name: some("range"),
         ..Default::default()
     });
-    case.ask(5, "it syncs another protocol", |known| SyncGroupRequest {
+    case.request(5, "it syncs another protocol", |variables| SyncGroupRequest {
         group_id: text(GROUP),
-        member_id: known.text("classic"),
-        generation_id: known.number("generation"),
+        member_id: variables.text("classic"),
+        generation_id: variables.number("generation"),
         protocol_type: some("consumer"),
         protocol_name: some("roundrobin"),
         ..Default::default()
     });
-    beat(&mut case, "the consumer leaves", later(GROUP, "m", -1));
-    case.ask(6, "the group is a classic one", |_| DescribeGroupsRequest {
+    heartbeat(&mut case, "the consumer leaves", later(GROUP, "m", -1));
+    case.request(6, "the group is a classic one", |_| DescribeGroupsRequest {
         groups: vec![text(GROUP)],
         ..Default::default()
     });
-    case.ask(5, "the classic member leaves", |known| LeaveGroupRequest {
+    case.request(5, "the classic member leaves", |variables| LeaveGroupRequest {
         group_id: text(GROUP),
-        members: vec![MemberIdentity { member_id: known.text("classic"), ..Default::default() }],
+        members: vec![MemberIdentity { member_id: variables.text("classic"), ..Default::default() }],
         ..Default::default()
     });
-    beat(&mut case, "a consumer joins the empty group", first(GROUP, "m"));
+    heartbeat(&mut case, "a consumer joins the empty group", first(GROUP, "m"));
     case
 }
 
@@ -374,7 +374,7 @@ fn descriptions() -> Case {
         });
     }
     describe(&mut case, "no group", &[]);
-    beat(&mut case, "a beat to a classic group", later("described-classic", "m", 1));
-    beat(&mut case, "a leave from a classic group", later("described-classic", "m", -1));
+    heartbeat(&mut case, "a beat to a classic group", later("described-classic", "m", 1));
+    heartbeat(&mut case, "a leave from a classic group", later("described-classic", "m", -1));
     case
 }

@@ -25,7 +25,7 @@ const SYNC: i16 = 5;
 pub fn cases() -> Vec<Case> {
     vec![
         protocols(),
-        time_outs(),
+        timeouts(),
         assignments(),
         leavers(),
         states(),
@@ -54,39 +54,39 @@ fn protocols() -> Case {
     for (name, protocols) in lists {
         let group = format!("protocols {name}");
         let request = JoinGroupRequest { protocols, ..join(&group, String::new()) };
-        case.ask(3, name, move |_| request.clone()).learn("strange", "memberId");
-        let asked = group.clone();
-        case.ask(6, &format!("{name}, described"), move |_| DescribeGroupsRequest {
-            groups: vec![asked.clone()],
+        case.request(3, name, move |_| request.clone()).learn("strange", "memberId");
+        let requested = group.clone();
+        case.request(6, &format!("{name}, described"), move |_| DescribeGroupsRequest {
+            groups: vec![requested.clone()],
             ..Default::default()
         });
-        case.ask(SYNC, &format!("{name}, synced"), move |known| SyncGroupRequest {
+        case.request(SYNC, &format!("{name}, synced"), move |variables| SyncGroupRequest {
             protocol_name: None,
             protocol_type: None,
-            ..sync(&group, known.text("strange"), 1)
+            ..sync(&group, variables.text("strange"), 1)
         });
     }
     for kind in ["connect", "a b", "\u{e9}"] {
         let group = format!("type {kind}");
         let request = JoinGroupRequest { protocol_type: text(kind), ..join(&group, String::new()) };
-        case.ask(3, &format!("type {kind:?}"), move |_| request.clone());
-        case.ask(6, &format!("type {kind:?}, described"), move |_| DescribeGroupsRequest {
+        case.request(3, &format!("type {kind:?}"), move |_| request.clone());
+        case.request(6, &format!("type {kind:?}, described"), move |_| DescribeGroupsRequest {
             groups: vec![group.clone()],
             ..Default::default()
         });
     }
-    case.ask(JOIN, "a reason", |_| JoinGroupRequest {
+    case.request(JOIN, "a reason", |_| JoinGroupRequest {
         reason: some("because"),
         ..join("reasons", String::new())
     });
-    case.ask(JOIN, "a long reason", |_| JoinGroupRequest {
+    case.request(JOIN, "a long reason", |_| JoinGroupRequest {
         reason: Some("r".repeat(1_000)),
         ..join("reasons", String::new())
     });
     case
 }
 
-fn time_outs() -> Case {
+fn timeouts() -> Case {
     let mut case = Case::new("time-outs of joins");
     for (session, rebalance) in [
         (6_000, 1),
@@ -101,7 +101,7 @@ fn time_outs() -> Case {
         (i32::MAX, 1),
     ] {
         for version in [0, 3] {
-            case.ask(version, &format!("session {session}, rebalance {rebalance}"), move |_| {
+            case.request(version, &format!("session {session}, rebalance {rebalance}"), move |_| {
                 JoinGroupRequest {
                     session_timeout_ms: session,
                     rebalance_timeout_ms: if version == 0 { -1 } else { rebalance },
@@ -115,37 +115,37 @@ fn time_outs() -> Case {
 
 fn assignments() -> Case {
     let mut case = Case::new("strange assignments");
-    case.ask(3, "joins", |_| join("assigned", String::new())).learn("a", "memberId");
-    case.ask(SYNC, "gets two", |known| {
-        let mut request = sync("assigned", known.text("a"), 1);
+    case.request(3, "joins", |_| join("assigned", String::new())).learn("a", "memberId");
+    case.request(SYNC, "gets two", |variables| {
+        let mut request = sync("assigned", variables.text("a"), 1);
         request.assignments.push(SyncGroupRequestAssignment {
-            member_id: known.text("a"),
+            member_id: variables.text("a"),
             assignment: Bytes::from_static(b"another"),
             ..Default::default()
         });
         request
     });
-    case.ask(SYNC, "again, with another", |known| {
-        let mut request = sync("assigned", known.text("a"), 1);
+    case.request(SYNC, "again, with another", |variables| {
+        let mut request = sync("assigned", variables.text("a"), 1);
         request.assignments[0].assignment = Bytes::from_static(b"a third");
         request
     });
-    case.ask(6, "is described", |_| DescribeGroupsRequest {
+    case.request(6, "is described", |_| DescribeGroupsRequest {
         groups: vec![text("assigned")],
         ..Default::default()
     });
     for version in 0..=4 {
-        case.ask(version, "an old sync", |known| SyncGroupRequest {
+        case.request(version, "an old sync", |variables| SyncGroupRequest {
             protocol_name: None,
             protocol_type: None,
-            ..sync("assigned", known.text("a"), 1)
+            ..sync("assigned", variables.text("a"), 1)
         });
     }
     for (name, kind) in [(some("range"), None), (None, some("consumer")), (some(""), some(""))] {
-        case.ask(SYNC, &format!("protocol {name:?} of {kind:?}"), move |known| SyncGroupRequest {
+        case.request(SYNC, &format!("protocol {name:?} of {kind:?}"), move |variables| SyncGroupRequest {
             protocol_name: name.clone(),
             protocol_type: kind.clone(),
-            ..sync("assigned", known.text("a"), 1)
+            ..sync("assigned", variables.text("a"), 1)
         });
     }
     case
@@ -153,8 +153,8 @@ fn assignments() -> Case {
 
 fn leavers() -> Case {
     let mut case = Case::new("batches of leavers");
-    case.ask(3, "joins", |_| join("leaving", String::new())).learn("l", "memberId");
-    case.ask(SYNC, "syncs", |known| sync("leaving", known.text("l"), 1));
+    case.request(3, "joins", |_| join("leaving", String::new())).learn("l", "memberId");
+    case.request(SYNC, "syncs", |variables| sync("leaving", variables.text("l"), 1));
     let named = |member: &str, instance: Option<&str>| MemberIdentity {
         member_id: text(member),
         group_instance_id: instance.map(text),
@@ -162,7 +162,7 @@ fn leavers() -> Case {
         ..Default::default()
     };
     for version in [3, 4, 5] {
-        case.ask(version, "none of the group", move |_| LeaveGroupRequest {
+        case.request(version, "none of the group", move |_| LeaveGroupRequest {
             group_id: text("leaving"),
             members: vec![
                 named("x", None),
@@ -174,28 +174,28 @@ fn leavers() -> Case {
         });
     }
     for version in 0..=2 {
-        case.ask(version, "a stranger", |_| LeaveGroupRequest {
+        case.request(version, "a stranger", |_| LeaveGroupRequest {
             group_id: text("leaving"),
             member_id: text("x"),
             ..Default::default()
         });
-        case.ask(version, "nobody", |_| LeaveGroupRequest {
+        case.request(version, "nobody", |_| LeaveGroupRequest {
             group_id: text("leaving"),
             ..Default::default()
         });
     }
-    case.ask(5, "many of them and one that is there", move |known| LeaveGroupRequest {
+    case.request(5, "many of them and one that is there", move |variables| LeaveGroupRequest {
         group_id: text("leaving"),
         members: (0..50)
             .map(|at| named(&format!("x{at}"), None))
-            .chain([named(&known.text("l"), None)])
+            .chain([named(&variables.text("l"), None)])
             .collect(),
         ..Default::default()
     });
-    case.ask(4, "beats after it", |known| HeartbeatRequest {
+    case.request(4, "beats after it", |variables| HeartbeatRequest {
         group_id: text("leaving"),
         generation_id: 1,
-        member_id: known.text("l"),
+        member_id: variables.text("l"),
         ..Default::default()
     });
     case
@@ -203,13 +203,13 @@ fn leavers() -> Case {
 
 fn states() -> Case {
     let mut case = Case::new("groups in every state");
-    case.ask(3, "a group that waits for its assignment", |_| join("syncing", String::new()));
+    case.request(3, "a group that waits for its assignment", |_| join("syncing", String::new()));
     alone(&mut case, "stable-one", "s");
-    case.ask(3, "a group that was left", |_| join("left-one", String::new()))
+    case.request(3, "a group that was left", |_| join("left-one", String::new()))
         .learn("gone", "memberId");
-    case.ask(0, "leaves", |known| LeaveGroupRequest {
+    case.request(0, "leaves", |variables| LeaveGroupRequest {
         group_id: text("left-one"),
-        member_id: known.text("gone"),
+        member_id: variables.text("gone"),
         ..Default::default()
     });
     case.versions("are described", |_, version| DescribeGroupsRequest {
@@ -221,7 +221,7 @@ fn states() -> Case {
         ["CompletingRebalance", "Empty", "Stable", "PreparingRebalance", "Assigning", "Reconciling"]
     {
         for version in [4, 5] {
-            case.ask(version, &format!("those that are {state}"), move |_| ListGroupsRequest {
+            case.request(version, &format!("those that are {state}"), move |_| ListGroupsRequest {
                 states_filter: vec![text(state)],
                 ..Default::default()
             });
@@ -268,17 +268,17 @@ fn subscribed() -> Case {
     let mut case = Case::new("offsets of a subscription");
     case.topic("sub-a", 3, &[]);
     case.topic("sub-b", 1, &[]);
-    case.ask(9, "commits", |_| commit("reading", &[("sub-a", &[(0, 1)]), ("sub-b", &[(0, 1)])]));
-    case.ask(3, "joins", |_| JoinGroupRequest {
+    case.request(9, "commits", |_| commit("reading", &[("sub-a", &[(0, 1)]), ("sub-b", &[(0, 1)])]));
+    case.request(3, "joins", |_| JoinGroupRequest {
         protocols: vec![protocol("range", SUBSCRIBED)],
         ..join("reading", String::new())
     })
     .learn("r", "memberId");
-    case.ask(SYNC, "syncs", |known| sync("reading", known.text("r"), 1));
+    case.request(SYNC, "syncs", |variables| sync("reading", variables.text("r"), 1));
     for topics in
         [&["sub-a"] as &'static [&'static str], &["sub-b"], &["sub-a", "sub-b", "no-such-topic"]]
     {
-        case.ask(0, &format!("{topics:?} are deleted"), move |_| OffsetDeleteRequest {
+        case.request(0, &format!("{topics:?} are deleted"), move |_| OffsetDeleteRequest {
             group_id: text("reading"),
             topics: topics
                 .iter()
@@ -294,13 +294,13 @@ fn subscribed() -> Case {
 
 fn repeated_offsets() -> Case {
     let mut case = Case::new("offsets that are named twice");
-    case.versions("a topic twice", |known, version| {
+    case.versions("a topic twice", |variables, version| {
         let topics: &[(&str, &[(i32, i64)])] =
             &[("sub-a", &[(0, 1), (1, 1)]), ("sub-b", &[(0, 5)]), ("sub-a", &[(0, 2), (2, 2)])];
         let mut request = commit("twice", topics);
         if version >= 10 {
             for topic in &mut request.topics {
-                topic.topic_id = known.id(&topic.name);
+                topic.topic_id = variables.id(&topic.name);
                 topic.name = String::new();
             }
         }

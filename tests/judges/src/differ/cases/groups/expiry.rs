@@ -2,7 +2,7 @@
 
 use super::membership::alone_at_once;
 use crate::differ::book::Case;
-use crate::differ::cases::terms::{Coordinated, coordinated, some, text};
+use crate::differ::cases::terms::{CoordinatorType, wait_for_coordinator, some, text};
 use crate::differ::cases::transactions::terms::{add_offsets_request, end, init, own};
 use ottla_wire::messages::offset_commit_request::{
     OffsetCommitRequestPartition, OffsetCommitRequestTopic,
@@ -24,7 +24,7 @@ const COMMIT: i16 = 4;
 /// Returns the cases for servers that check for expired offsets frequently, and whose coordinators
 /// may batch their writes.
 pub fn cases(settings: &'static str) -> Vec<Case> {
-    vec![of_groups(settings), of_members(settings), of_transactions(settings)]
+    vec![group_expiry(settings), member_offsets(settings), transactional_expiry(settings)]
 }
 
 fn commit(group: &str, index: i32, retention_time_ms: i64) -> OffsetCommitRequest {
@@ -62,21 +62,21 @@ fn fetch(group: &str) -> OffsetFetchRequest {
 }
 
 /// Path of the committed offset of partition 0. Partition 1 has no offset that expires.
-const FADING: &str = "groups[0].topics[0].partitions[0].committedOffset";
+const EXPIRING_OFFSET: &str = "groups[0].topics[0].partitions[0].committedOffset";
 
-fn of_groups(settings: &'static str) -> Case {
+fn group_expiry(settings: &'static str) -> Case {
     const GROUP: &str = "fading";
-    let mut case = Case::under(settings, "offsets that expire");
-    coordinated(&mut case, Coordinated::Group, GROUP);
+    let mut case = Case::with_settings(settings, "offsets that expire");
+    wait_for_coordinator(&mut case, CoordinatorType::Group, GROUP);
     case.topic(TOPIC, 2, &[]);
-    case.ask(COMMIT, "one that is kept", |_| commit(GROUP, 1, -1)).retry_while_busy();
-    case.ask(COMMIT, "one that is kept for long", |_| commit(GROUP, 0, 3_600_000));
-    case.ask(8, "both are there", |_| fetch(GROUP));
-    case.ask(COMMIT, "one that goes", |_| commit(GROUP, 0, 1));
-    case.ask(8, "it is gone", |_| fetch(GROUP)).until(FADING, "-1");
-    case.ask(COMMIT, "one that was never there", |_| commit("faded", 0, 0));
-    case.ask(8, "it is gone at once", |_| fetch("faded")).until(FADING, "-1");
-    case.ask(6, "the group goes with its last offset", |_| DescribeGroupsRequest {
+    case.request(COMMIT, "one that is kept", |_| commit(GROUP, 1, -1)).retry_while_busy();
+    case.request(COMMIT, "one that is kept for long", |_| commit(GROUP, 0, 3_600_000));
+    case.request(8, "both are there", |_| fetch(GROUP));
+    case.request(COMMIT, "one that goes", |_| commit(GROUP, 0, 1));
+    case.request(8, "it is gone", |_| fetch(GROUP)).until(EXPIRING_OFFSET, "-1");
+    case.request(COMMIT, "one that was never there", |_| commit("faded", 0, 0));
+    case.request(8, "it is gone at once", |_| fetch("faded")).until(EXPIRING_OFFSET, "-1");
+    case.request(6, "the group goes with its last offset", |_| DescribeGroupsRequest {
         groups: vec![text("faded"), text(GROUP)],
         ..Default::default()
     })
@@ -85,34 +85,34 @@ fn of_groups(settings: &'static str) -> Case {
 }
 
 /// Expiration in a group with members, with and without a subscription to the topic.
-fn of_members(settings: &'static str) -> Case {
+fn member_offsets(settings: &'static str) -> Case {
     const GROUP: &str = "fading-live";
-    let mut case = Case::under(settings, "offsets that expire under a living group");
-    coordinated(&mut case, Coordinated::Group, GROUP);
+    let mut case = Case::with_settings(settings, "offsets that expire under a living group");
+    wait_for_coordinator(&mut case, CoordinatorType::Group, GROUP);
     alone_at_once(&mut case, GROUP, "f");
     let mine = |index, retention_time_ms| {
-        move |known: &crate::differ::known::Known| OffsetCommitRequest {
+        move |variables: &crate::differ::known::Variables| OffsetCommitRequest {
             generation_id_or_member_epoch: 1,
-            member_id: known.text("f"),
+            member_id: variables.text("f"),
             ..commit(GROUP, index, retention_time_ms)
         }
     };
-    case.ask(COMMIT, "one that goes", mine(0, 1));
-    case.ask(COMMIT, "one that stays", mine(1, -1));
-    case.ask(8, "it is gone", |_| fetch(GROUP)).until(FADING, "-1");
+    case.request(COMMIT, "one that goes", mine(0, 1));
+    case.request(COMMIT, "one that stays", mine(1, -1));
+    case.request(8, "it is gone", |_| fetch(GROUP)).until(EXPIRING_OFFSET, "-1");
     case
 }
 
-fn of_transactions(settings: &'static str) -> Case {
+fn transactional_expiry(settings: &'static str) -> Case {
     const GROUP: &str = "lingering";
-    let mut case = Case::under(settings, "offsets of a transaction that linger");
-    coordinated(&mut case, Coordinated::Group, GROUP);
-    coordinated(&mut case, Coordinated::Transaction, GROUP);
+    let mut case = Case::with_settings(settings, "offsets of a transaction that linger");
+    wait_for_coordinator(&mut case, CoordinatorType::Group, GROUP);
+    wait_for_coordinator(&mut case, CoordinatorType::Transaction, GROUP);
     init(&mut case, GROUP);
-    case.ask(4, "the group is added", |known| add_offsets_request(GROUP, own(known, GROUP), GROUP))
+    case.request(4, "the group is added", |variables| add_offsets_request(GROUP, own(variables, GROUP), GROUP))
         .retry_while_busy();
-    case.ask(3, "commits", |known| {
-        let (producer_id, producer_epoch) = own(known, GROUP);
+    case.request(3, "commits", |variables| {
+        let (producer_id, producer_epoch) = own(variables, GROUP);
         TxnOffsetCommitRequest {
             transactional_id: text(GROUP),
             group_id: text(GROUP),
@@ -131,8 +131,8 @@ fn of_transactions(settings: &'static str) -> Case {
             ..Default::default()
         }
     });
-    case.ask(8, "nothing is there yet", |_| fetch(GROUP));
+    case.request(8, "nothing is there yet", |_| fetch(GROUP));
     end(&mut case, GROUP, true);
-    case.ask(8, "the offset is there", |_| fetch(GROUP)).until(FADING, "9");
+    case.request(8, "the offset is there", |_| fetch(GROUP)).until(EXPIRING_OFFSET, "9");
     case
 }

@@ -2,9 +2,9 @@
 
 use super::membership::sync;
 use crate::differ::book::{Case, unknown_id};
-use crate::differ::cases::terms::{Coordinated, coordinated, some, text};
+use crate::differ::cases::terms::{CoordinatorType, wait_for_coordinator, some, text};
 use crate::differ::cases::transactions::terms::{add_offsets_request, end, init, own};
-use crate::differ::known::Known;
+use crate::differ::known::Variables;
 use ottla_wire::Uuid;
 use ottla_wire::messages::consumer_group_heartbeat_request::TopicPartitions;
 use ottla_wire::messages::leave_group_request::MemberIdentity;
@@ -27,7 +27,7 @@ const GROUP: &str = "foreigners";
 const TOPIC: &str = "foreign";
 
 pub fn cases() -> Vec<Case> {
-    vec![beats(), classic_requests(), commits(), fetches(), transactional_commits()]
+    vec![heartbeats(), classic_requests(), commits(), fetches(), transactional_commits()]
 }
 
 /// The member ID to send, and the amount by which its epoch is off.
@@ -46,8 +46,8 @@ const STRANGERS: [(&str, i32); 12] = [
     ("f ", 0),
 ];
 
-fn epoch(known: &Known, delta: i32) -> i32 {
-    known.number::<i32>("foreign.epoch").saturating_add(delta)
+fn epoch(variables: &Variables, delta: i32) -> i32 {
+    variables.number::<i32>("foreign.epoch").saturating_add(delta)
 }
 
 fn member(member: &str, member_epoch: i32) -> ConsumerGroupHeartbeatRequest {
@@ -61,9 +61,9 @@ fn member(member: &str, member_epoch: i32) -> ConsumerGroupHeartbeatRequest {
 }
 
 /// Joins two members, one of them static, and remembers the first member's epoch.
-fn beats() -> Case {
+fn heartbeats() -> Case {
     let mut case = Case::new("foreign beats");
-    coordinated(&mut case, Coordinated::Group, GROUP);
+    wait_for_coordinator(&mut case, CoordinatorType::Group, GROUP);
     case.topic(TOPIC, 2, &[]);
     let joins = |name: &'static str, instance: Option<&str>| ConsumerGroupHeartbeatRequest {
         instance_id: instance.map(text),
@@ -71,21 +71,21 @@ fn beats() -> Case {
         topic_partitions: Some(Vec::new()),
         ..member(name, 0)
     };
-    case.ask(1, "f joins", move |_| joins("f", None))
+    case.request(1, "f joins", move |_| joins("f", None))
         .retry_while_busy()
         .learn("foreign.epoch", "memberEpoch");
-    case.ask(1, "g joins", move |_| joins("g", some("instance").as_deref()));
+    case.request(1, "g joins", move |_| joins("g", some("instance").as_deref()));
     for (name, delta) in STRANGERS {
-        case.ask(1, &format!("{name:?} beats, {delta} off"), move |known| {
-            member(name, epoch(known, delta))
+        case.request(1, &format!("{name:?} beats, {delta} off"), move |variables| {
+            member(name, epoch(variables, delta))
         });
     }
     for instance in ["instance", "no-instance", "Instance"] {
         for name in ["f", "g", "nobody", ""] {
-            case.ask(1, &format!("{name:?} beats as {instance}"), move |known| {
+            case.request(1, &format!("{name:?} beats as {instance}"), move |variables| {
                 ConsumerGroupHeartbeatRequest {
                     instance_id: some(instance),
-                    ..member(name, epoch(known, 0))
+                    ..member(name, epoch(variables, 0))
                 }
             });
         }
@@ -98,16 +98,16 @@ fn beats() -> Case {
         ("the same twice", &[0, 0], true),
     ];
     for (name, partitions, is_there) in owned {
-        case.ask(1, &format!("f owns {name}"), move |known| ConsumerGroupHeartbeatRequest {
+        case.request(1, &format!("f owns {name}"), move |variables| ConsumerGroupHeartbeatRequest {
             topic_partitions: Some(vec![TopicPartitions {
-                topic_id: if is_there { known.id(TOPIC) } else { unknown_id() },
+                topic_id: if is_there { variables.id(TOPIC) } else { unknown_id() },
                 partitions: partitions.to_vec(),
                 ..Default::default()
             }]),
-            ..member("f", epoch(known, 0))
+            ..member("f", epoch(variables, 0))
         });
     }
-    case.ask(1, "the group is described", |_| ConsumerGroupDescribeRequest {
+    case.request(1, "the group is described", |_| ConsumerGroupDescribeRequest {
         group_ids: vec![text(GROUP)],
         ..Default::default()
     });
@@ -118,14 +118,14 @@ fn beats() -> Case {
 fn classic_requests() -> Case {
     let mut case = Case::new("foreign classic requests");
     for (name, delta) in STRANGERS {
-        case.versions(&format!("{name:?} beats, {delta} off"), move |known, _| HeartbeatRequest {
+        case.versions(&format!("{name:?} beats, {delta} off"), move |variables, _| HeartbeatRequest {
             group_id: text(GROUP),
             member_id: text(name),
-            generation_id: epoch(known, delta),
+            generation_id: epoch(variables, delta),
             ..Default::default()
         });
-        case.versions(&format!("{name:?} syncs, {delta} off"), move |known, version| {
-            let mut request = sync(GROUP, text(name), epoch(known, delta));
+        case.versions(&format!("{name:?} syncs, {delta} off"), move |variables, version| {
+            let mut request = sync(GROUP, text(name), epoch(variables, delta));
             if version < 5 {
                 request.protocol_type = None;
                 request.protocol_name = None;
@@ -133,9 +133,9 @@ fn classic_requests() -> Case {
             request
         });
     }
-    case.ask(5, "f syncs another type", |known| SyncGroupRequest {
+    case.request(5, "f syncs another type", |variables| SyncGroupRequest {
         protocol_type: some("connect"),
-        ..sync(GROUP, text("f"), epoch(known, 0))
+        ..sync(GROUP, text("f"), epoch(variables, 0))
     });
     let named = |member: &str, instance: Option<&str>| MemberIdentity {
         member_id: text(member),
@@ -143,7 +143,7 @@ fn classic_requests() -> Case {
         ..Default::default()
     };
     for version in [3, 4, 5] {
-        case.ask(version, "strangers leave", move |_| LeaveGroupRequest {
+        case.request(version, "strangers leave", move |_| LeaveGroupRequest {
             group_id: text(GROUP),
             members: vec![
                 named("nobody", None),
@@ -158,7 +158,7 @@ fn classic_requests() -> Case {
         });
     }
     for version in 0..=2 {
-        case.ask(version, "a stranger leaves", |_| LeaveGroupRequest {
+        case.request(version, "a stranger leaves", |_| LeaveGroupRequest {
             group_id: text(GROUP),
             member_id: text("nobody"),
             ..Default::default()
@@ -167,14 +167,14 @@ fn classic_requests() -> Case {
     case
 }
 
-fn commit(known: &Known, version: i16, name: &str, delta: i32) -> OffsetCommitRequest {
+fn commit(variables: &Variables, version: i16, name: &str, delta: i32) -> OffsetCommitRequest {
     OffsetCommitRequest {
         group_id: text(GROUP),
         member_id: text(name),
-        generation_id_or_member_epoch: epoch(known, delta),
+        generation_id_or_member_epoch: epoch(variables, delta),
         topics: vec![OffsetCommitRequestTopic {
             name: if version < 10 { text(TOPIC) } else { String::new() },
-            topic_id: if version < 10 { Uuid::ZERO } else { known.id(TOPIC) },
+            topic_id: if version < 10 { Uuid::ZERO } else { variables.id(TOPIC) },
             partitions: vec![OffsetCommitRequestPartition {
                 committed_offset: 5,
                 ..Default::default()
@@ -188,23 +188,23 @@ fn commit(known: &Known, version: i16, name: &str, delta: i32) -> OffsetCommitRe
 fn commits() -> Case {
     let mut case = Case::new("foreign commits");
     for (name, delta) in STRANGERS {
-        case.versions(&format!("{name:?} commits, {delta} off"), move |known, version| {
-            commit(known, version, name, delta)
+        case.versions(&format!("{name:?} commits, {delta} off"), move |variables, version| {
+            commit(variables, version, name, delta)
         });
     }
     for delta in [0, -1, 1] {
-        case.ask(9, &format!("f commits a long note, {delta} off"), move |known| {
-            let mut request = commit(known, 9, "f", delta);
+        case.request(9, &format!("f commits a long note, {delta} off"), move |variables| {
+            let mut request = commit(variables, 9, "f", delta);
             request.topics[0].partitions[0].committed_metadata = Some("n".repeat(5_000));
             request
         });
     }
     for instance in ["instance", "no-instance"] {
         for name in ["f", "g", ""] {
-            case.ask(9, &format!("{name:?} commits as {instance}"), move |known| {
+            case.request(9, &format!("{name:?} commits as {instance}"), move |variables| {
                 OffsetCommitRequest {
                     group_instance_id: some(instance),
-                    ..commit(known, 9, name, 0)
+                    ..commit(variables, 9, name, 0)
                 }
             });
         }
@@ -216,15 +216,15 @@ fn fetches() -> Case {
     let mut case = Case::new("foreign fetches of offsets");
     for (name, delta) in STRANGERS {
         for version in [9, 10] {
-            case.ask(version, &format!("{name:?} fetches, {delta} off"), move |known| {
+            case.request(version, &format!("{name:?} fetches, {delta} off"), move |variables| {
                 OffsetFetchRequest {
                     groups: vec![OffsetFetchRequestGroup {
                         group_id: text(GROUP),
                         member_id: some(name),
-                        member_epoch: epoch(known, delta),
+                        member_epoch: epoch(variables, delta),
                         topics: Some(vec![OffsetFetchRequestTopics {
                             name: if version < 10 { text(TOPIC) } else { String::new() },
-                            topic_id: if version < 10 { Uuid::ZERO } else { known.id(TOPIC) },
+                            topic_id: if version < 10 { Uuid::ZERO } else { variables.id(TOPIC) },
                             partition_indexes: vec![0, 1],
                             ..Default::default()
                         }]),
@@ -241,22 +241,22 @@ fn fetches() -> Case {
 
 fn transactional_commits() -> Case {
     let mut case = Case::new("foreign commits in a transaction");
-    coordinated(&mut case, Coordinated::Transaction, GROUP);
+    wait_for_coordinator(&mut case, CoordinatorType::Transaction, GROUP);
     init(&mut case, GROUP);
-    case.ask(4, "the group is added", |known| add_offsets_request(GROUP, own(known, GROUP), GROUP))
+    case.request(4, "the group is added", |variables| add_offsets_request(GROUP, own(variables, GROUP), GROUP))
         .retry_while_busy();
     for instance in [None, Some("instance"), Some("no-instance")] {
         for (name, delta) in STRANGERS {
             let what = format!("{name:?} commits as {instance:?}, {delta} off");
             for version in [3, 4, 5] {
-                case.ask(version, &what, move |known| {
-                    let (producer_id, producer_epoch) = own(known, GROUP);
+                case.request(version, &what, move |variables| {
+                    let (producer_id, producer_epoch) = own(variables, GROUP);
                     TxnOffsetCommitRequest {
                         transactional_id: text(GROUP),
                         group_id: text(GROUP),
                         producer_id,
                         producer_epoch,
-                        generation_id_or_member_epoch: epoch(known, delta),
+                        generation_id_or_member_epoch: epoch(variables, delta),
                         member_id: text(name),
                         group_instance_id: instance.map(text),
                         topics: vec![TxnOffsetCommitRequestTopic {

@@ -2,7 +2,7 @@
 
 use super::membership::{join, sync};
 use crate::differ::book::{Case, Step};
-use crate::differ::cases::terms::{Coordinated, coordinated, text};
+use crate::differ::cases::terms::{CoordinatorType, wait_for_coordinator, text};
 use crate::differ::cases::transactions::terms::{add_offsets_request, end, init, own};
 use bytes::Bytes;
 use ottla_wire::ApiKey;
@@ -26,7 +26,7 @@ const TOPIC: &str = "large";
 const MANY: i32 = 20_000;
 
 pub fn cases() -> Vec<Case> {
-    vec![partitions(), offsets(), notes(), members()]
+    vec![partitions(), offsets(), offset_metadata(), members()]
 }
 
 /// Returns a commit for partitions `0..count`, or for partition 0 repeated `count` times.
@@ -51,13 +51,13 @@ fn commit(count: i32, is_one: bool) -> OffsetCommitRequest {
 /// Most of the partitions do not exist.
 fn partitions() -> Case {
     let mut case = Case::new("offsets of many partitions");
-    coordinated(&mut case, Coordinated::Group, "large");
+    wait_for_coordinator(&mut case, CoordinatorType::Group, "large");
     case.topic(TOPIC, 2, &[]);
     for version in [2, 7, 9] {
-        case.ask(version, "are committed", |_| commit(MANY, false)).retry_while_busy();
+        case.request(version, "are committed", |_| commit(MANY, false)).retry_while_busy();
     }
     for version in [1, 7] {
-        case.ask(version, "are fetched", |_| OffsetFetchRequest {
+        case.request(version, "are fetched", |_| OffsetFetchRequest {
             group_id: text("large"),
             topics: Some(vec![OffsetFetchRequestTopic {
                 name: text(TOPIC),
@@ -67,7 +67,7 @@ fn partitions() -> Case {
             ..Default::default()
         });
     }
-    case.ask(9, "are fetched", |_| OffsetFetchRequest {
+    case.request(9, "are fetched", |_| OffsetFetchRequest {
         groups: vec![OffsetFetchRequestGroup {
             group_id: text("large"),
             topics: Some(vec![OffsetFetchRequestTopics {
@@ -87,7 +87,7 @@ fn partitions() -> Case {
 fn offsets() -> Case {
     let mut case = Case::new("many offsets");
     for count in [5_000, MANY] {
-        case.ask(9, &format!("{count} are committed"), move |_| commit(count, true));
+        case.request(9, &format!("{count} are committed"), move |_| commit(count, true));
         fetched(&mut case);
         committed_in_transaction(&mut case, count, true);
         fetched(&mut case);
@@ -96,14 +96,14 @@ fn offsets() -> Case {
 }
 
 fn committed_in_transaction(case: &mut Case, count: i32, is_one: bool) {
-    coordinated(case, Coordinated::Transaction, "large");
+    wait_for_coordinator(case, CoordinatorType::Transaction, "large");
     init(case, "large");
-    case.ask(4, "the group is added", |known| {
-        add_offsets_request("large", own(known, "large"), "large")
+    case.request(4, "the group is added", |variables| {
+        add_offsets_request("large", own(variables, "large"), "large")
     })
     .retry_while_busy();
-    case.ask(3, &format!("{count} are committed in a transaction"), move |known| {
-        let (producer_id, producer_epoch) = own(known, "large");
+    case.request(3, &format!("{count} are committed in a transaction"), move |variables| {
+        let (producer_id, producer_epoch) = own(variables, "large");
         let partition = |index| TxnOffsetCommitRequestPartition {
             partition_index: if is_one { 0 } else { index },
             committed_offset: i64::from(index),
@@ -127,7 +127,7 @@ fn committed_in_transaction(case: &mut Case, count: i32, is_one: bool) {
 }
 
 fn fetched(case: &mut Case) -> &mut Step {
-    case.ask(8, "what is there", |_| OffsetFetchRequest {
+    case.request(8, "what is there", |_| OffsetFetchRequest {
         groups: vec![OffsetFetchRequestGroup { group_id: text("large"), ..Default::default() }],
         ..Default::default()
     })
@@ -147,13 +147,13 @@ fn compact(text: &[u8]) -> Vec<u8> {
 }
 
 /// Offset metadata: up to 4,096 characters can be stored, while a protocol string can have 32,767.
-fn notes() -> Case {
+fn offset_metadata() -> Case {
     let mut case = Case::new("long notes of offsets");
     for length in [4_096, 4_097, 32_767] {
         for version in [2, 9] {
             let mut request = commit(1, true);
             request.topics[0].partitions[0].committed_metadata = Some("n".repeat(length));
-            case.ask(version, &format!("{length} letters"), move |_| request.clone());
+            case.request(version, &format!("{length} letters"), move |_| request.clone());
         }
         fetched(&mut case);
     }
@@ -185,20 +185,20 @@ fn members() -> Case {
             protocols: vec![protocol],
             ..join(&group, String::new())
         };
-        case.ask(3, &format!("{length} bytes of metadata"), move |_| request.clone())
+        case.request(3, &format!("{length} bytes of metadata"), move |_| request.clone())
             .learn("large", "memberId");
         for assigned in [0, length] {
-            let asked = group.clone();
-            case.ask(3, &format!("{assigned} bytes are assigned"), move |known| {
-                let mut request = sync(&asked, known.text("large"), 1);
+            let requested = group.clone();
+            case.request(3, &format!("{assigned} bytes are assigned"), move |variables| {
+                let mut request = sync(&requested, variables.text("large"), 1);
                 request.protocol_type = None;
                 request.protocol_name = None;
                 request.assignments[0].assignment = Bytes::from(vec![0; assigned]);
                 request
             });
-            let asked = group.clone();
-            case.ask(5, "the group is described", move |_| DescribeGroupsRequest {
-                groups: vec![asked.clone()],
+            let requested = group.clone();
+            case.request(5, "the group is described", move |_| DescribeGroupsRequest {
+                groups: vec![requested.clone()],
                 ..Default::default()
             });
         }

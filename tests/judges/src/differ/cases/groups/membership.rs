@@ -2,7 +2,7 @@
 
 use crate::differ::book::{Case, Step};
 use crate::differ::cases::terms::{some, text};
-use crate::differ::known::Known;
+use crate::differ::known::Variables;
 use bytes::Bytes;
 use ottla_wire::ApiKey;
 use ottla_wire::messages::join_group_request::JoinGroupRequestProtocol;
@@ -21,7 +21,7 @@ pub fn cases() -> Vec<Case> {
         coordinators(),
         every_version(),
         wrong_joins(),
-        life(),
+        lifecycle(),
         two_members(),
         static_members(),
         unknown_groups(),
@@ -64,7 +64,7 @@ pub fn sync(group: &str, member: String, generation_id: i32) -> SyncGroupRequest
     }
 }
 
-fn beat(group: &str, member: String, generation_id: i32) -> HeartbeatRequest {
+fn heartbeat(group: &str, member: String, generation_id: i32) -> HeartbeatRequest {
     HeartbeatRequest {
         group_id: text(group),
         generation_id,
@@ -75,32 +75,32 @@ fn beat(group: &str, member: String, generation_id: i32) -> HeartbeatRequest {
 
 /// Joins a group as its only member and receives the assignment.
 pub fn alone(case: &mut Case, group: &'static str, member: &'static str) {
-    ask_join(case, group, "asks for a member id", "").retry_while_busy().learn(member, "memberId");
-    ask_join(case, group, "joins", member);
-    case.ask(SYNC, "gets its assignment", move |known| sync(group, known.text(member), 1));
+    send_join(case, group, "asks for a member id", "").retry_while_busy().learn(member, "memberId");
+    send_join(case, group, "joins", member);
+    case.request(SYNC, "gets its assignment", move |variables| sync(group, variables.text(member), 1));
 }
 
 /// Like `alone`, but joins in one step, for groups that end up empty.
 pub fn alone_at_once(case: &mut Case, group: &'static str, member: &'static str) {
     let name = "joins without having asked for a member id";
-    case.ask(3, name, move |_| join(group, String::new()))
+    case.request(3, name, move |_| join(group, String::new()))
         .retry_while_busy()
         .learn(member, "memberId");
-    case.ask(SYNC, "gets its assignment", move |known| sync(group, known.text(member), 1));
+    case.request(SYNC, "gets its assignment", move |variables| sync(group, variables.text(member), 1));
 }
 
 /// Joins with the member ID remembered under `member`. An empty name joins as a new member.
-fn ask_join<'a>(
+fn send_join<'a>(
     case: &'a mut Case,
     group: &'static str,
     name: &str,
     member: &'static str,
 ) -> &'a mut Step {
-    case.ask(JOIN, name, move |known| join(group, known_member(known, member)))
+    case.request(JOIN, name, move |variables| join(group, known_member(variables, member)))
 }
 
-fn known_member(known: &Known, member: &str) -> String {
-    if member.is_empty() { String::new() } else { known.text(member) }
+fn known_member(variables: &Variables, member: &str) -> String {
+    if member.is_empty() { String::new() } else { variables.text(member) }
 }
 
 fn coordinators() -> Case {
@@ -124,7 +124,7 @@ fn coordinators() -> Case {
     }
     for key_type in [1_i8, 2] {
         for key in ["", "t", "g:AAAAAAAAAAAAAAAAAAAAAQ:0", "g:x:0", "g:AAAAAAAAAAAAAAAAAAAAAQ"] {
-            case.ask(6, &format!("key {key:?} of type {key_type}"), move |_| {
+            case.request(6, &format!("key {key:?} of type {key_type}"), move |_| {
                 FindCoordinatorRequest {
                     coordinator_keys: vec![text(key)],
                     key_type,
@@ -133,11 +133,11 @@ fn coordinators() -> Case {
             });
         }
     }
-    case.ask(6, "an empty key", |_| FindCoordinatorRequest {
+    case.request(6, "an empty key", |_| FindCoordinatorRequest {
         coordinator_keys: vec![String::new()],
         ..Default::default()
     });
-    case.ask(6, "a key twice", |_| FindCoordinatorRequest {
+    case.request(6, "a key twice", |_| FindCoordinatorRequest {
         coordinator_keys: vec![text("a"), text("a")],
         ..Default::default()
     });
@@ -148,23 +148,23 @@ fn every_version() -> Case {
     let mut case = Case::new("groups in every version");
     for version in 0..=9 {
         let group = format!("g-v{version}");
-        let asked = group.clone();
-        case.ask(version, "joins", move |_| JoinGroupRequest {
+        let requested = group.clone();
+        case.request(version, "joins", move |_| JoinGroupRequest {
             rebalance_timeout_ms: if version == 0 { -1 } else { 30_000 },
-            ..join(&asked, String::new())
+            ..join(&requested, String::new())
         })
         .learn(&format!("member-v{version}"), "memberId");
         if version >= 4 {
-            let asked = group.clone();
-            case.ask(version, "joins again", move |known| {
-                join(&asked, known.text(&format!("member-v{version}")))
+            let requested = group.clone();
+            case.request(version, "joins again", move |variables| {
+                join(&requested, variables.text(&format!("member-v{version}")))
             });
         }
         for sync_version in if version == 9 { 5..=5 } else { version.min(5)..=version.min(5) } {
-            let asked = group.clone();
-            case.ask(sync_version, "gets its assignment", move |known| {
-                let member = known.text(&format!("member-v{version}"));
-                let mut request = sync(&asked, member, 1);
+            let requested = group.clone();
+            case.request(sync_version, "gets its assignment", move |variables| {
+                let member = variables.text(&format!("member-v{version}"));
+                let mut request = sync(&requested, member, 1);
                 if sync_version < 5 {
                     request.protocol_type = None;
                     request.protocol_name = None;
@@ -172,18 +172,18 @@ fn every_version() -> Case {
                 request
             });
         }
-        let asked = group.clone();
-        case.ask(version.min(4), "beats", move |known| {
-            beat(&asked, known.text(&format!("member-v{version}")), 1)
+        let requested = group.clone();
+        case.request(version.min(4), "beats", move |variables| {
+            heartbeat(&requested, variables.text(&format!("member-v{version}")), 1)
         });
-        let asked = group.clone();
-        case.ask(version.min(6), "is described", move |_| DescribeGroupsRequest {
-            groups: vec![asked.clone()],
+        let requested = group.clone();
+        case.request(version.min(6), "is described", move |_| DescribeGroupsRequest {
+            groups: vec![requested.clone()],
             include_authorized_operations: version >= 3,
             ..Default::default()
         });
-        case.ask(version.min(5), "leaves", move |known| {
-            let member = known.text(&format!("member-v{version}"));
+        case.request(version.min(5), "leaves", move |variables| {
+            let member = variables.text(&format!("member-v{version}"));
             let mut request = LeaveGroupRequest { group_id: group.clone(), ..Default::default() };
             if version < 3 {
                 request.member_id = member;
@@ -232,47 +232,47 @@ fn wrong_joins() -> Case {
             if request.group_instance_id.is_some() {
                 request.group_id = format!("{name} v{version}");
             }
-            case.ask(version, name, move |_| request.clone());
+            case.request(version, name, move |_| request.clone());
         }
     }
     case
 }
 
-fn life() -> Case {
+fn lifecycle() -> Case {
     let mut case = Case::new("the life of a member");
     alone(&mut case, GROUP, "m");
-    case.ask(4, "beats", |known| beat(GROUP, known.text("m"), 1));
-    case.ask(4, "beats with an old generation", |known| beat(GROUP, known.text("m"), 0));
-    case.ask(4, "beats with a new generation", |known| beat(GROUP, known.text("m"), 2));
-    case.ask(4, "beats with generation -1", |known| beat(GROUP, known.text("m"), -1));
-    case.ask(4, "a stranger beats", |_| beat(GROUP, text("nobody"), 1));
-    case.ask(4, "nobody beats", |_| beat(GROUP, String::new(), 1));
-    case.ask(4, "beats as a static member", |known| HeartbeatRequest {
+    case.request(4, "beats", |variables| heartbeat(GROUP, variables.text("m"), 1));
+    case.request(4, "beats with an old generation", |variables| heartbeat(GROUP, variables.text("m"), 0));
+    case.request(4, "beats with a new generation", |variables| heartbeat(GROUP, variables.text("m"), 2));
+    case.request(4, "beats with generation -1", |variables| heartbeat(GROUP, variables.text("m"), -1));
+    case.request(4, "a stranger beats", |_| heartbeat(GROUP, text("nobody"), 1));
+    case.request(4, "nobody beats", |_| heartbeat(GROUP, String::new(), 1));
+    case.request(4, "beats as a static member", |variables| HeartbeatRequest {
         group_instance_id: some("i"),
-        ..beat(GROUP, known.text("m"), 1)
+        ..heartbeat(GROUP, variables.text("m"), 1)
     });
-    case.ask(SYNC, "syncs again", |known| sync(GROUP, known.text("m"), 1));
-    case.ask(SYNC, "syncs an old generation", |known| sync(GROUP, known.text("m"), 0));
-    case.ask(SYNC, "syncs a new generation", |known| sync(GROUP, known.text("m"), 2));
-    case.ask(SYNC, "a stranger syncs", |_| sync(GROUP, text("nobody"), 1));
-    case.ask(SYNC, "syncs another protocol", |known| SyncGroupRequest {
+    case.request(SYNC, "syncs again", |variables| sync(GROUP, variables.text("m"), 1));
+    case.request(SYNC, "syncs an old generation", |variables| sync(GROUP, variables.text("m"), 0));
+    case.request(SYNC, "syncs a new generation", |variables| sync(GROUP, variables.text("m"), 2));
+    case.request(SYNC, "a stranger syncs", |_| sync(GROUP, text("nobody"), 1));
+    case.request(SYNC, "syncs another protocol", |variables| SyncGroupRequest {
         protocol_name: some("roundrobin"),
-        ..sync(GROUP, known.text("m"), 1)
+        ..sync(GROUP, variables.text("m"), 1)
     });
-    case.ask(SYNC, "syncs another type", |known| SyncGroupRequest {
+    case.request(SYNC, "syncs another type", |variables| SyncGroupRequest {
         protocol_type: some("connect"),
-        ..sync(GROUP, known.text("m"), 1)
+        ..sync(GROUP, variables.text("m"), 1)
     });
-    case.ask(SYNC, "syncs without a protocol", |known| SyncGroupRequest {
+    case.request(SYNC, "syncs without a protocol", |variables| SyncGroupRequest {
         protocol_type: None,
         protocol_name: None,
-        ..sync(GROUP, known.text("m"), 1)
+        ..sync(GROUP, variables.text("m"), 1)
     });
-    case.ask(JOIN, "another type joins", |_| JoinGroupRequest {
+    case.request(JOIN, "another type joins", |_| JoinGroupRequest {
         protocol_type: text("connect"),
         ..join(GROUP, String::new())
     });
-    case.ask(JOIN, "another protocol joins", |_| JoinGroupRequest {
+    case.request(JOIN, "another protocol joins", |_| JoinGroupRequest {
         protocols: vec![JoinGroupRequestProtocol { name: text("sticky"), ..Default::default() }],
         ..join(GROUP, String::new())
     });
@@ -283,57 +283,57 @@ fn life() -> Case {
 const GROUP: &str = "life";
 
 fn end_of_life(case: &mut Case) {
-    case.ask(6, "is described", |_| DescribeGroupsRequest {
+    case.request(6, "is described", |_| DescribeGroupsRequest {
         groups: vec![text(GROUP)],
         include_authorized_operations: true,
         ..Default::default()
     });
-    case.ask(2, "can't be deleted", |_| DeleteGroupsRequest {
+    case.request(2, "can't be deleted", |_| DeleteGroupsRequest {
         groups_names: vec![text(GROUP)],
         ..Default::default()
     });
-    ask_join(case, GROUP, "joins unchanged", "m");
-    case.ask(4, "beats while it has to sync", |known| beat(GROUP, known.text("m"), 2));
-    case.ask(SYNC, "gets nothing", |known| SyncGroupRequest {
+    send_join(case, GROUP, "joins unchanged", "m");
+    case.request(4, "beats while it has to sync", |variables| heartbeat(GROUP, variables.text("m"), 2));
+    case.request(SYNC, "gets nothing", |variables| SyncGroupRequest {
         assignments: Vec::new(),
-        ..sync(GROUP, known.text("m"), 2)
+        ..sync(GROUP, variables.text("m"), 2)
     });
     let leave = |members: Vec<MemberIdentity>| LeaveGroupRequest {
         group_id: text(GROUP),
         members,
         ..Default::default()
     };
-    case.ask(5, "strangers leave", move |_| {
+    case.request(5, "strangers leave", move |_| {
         leave(vec![
             MemberIdentity { member_id: text("nobody"), ..Default::default() },
             MemberIdentity { group_instance_id: some("i"), ..Default::default() },
             MemberIdentity::default(),
         ])
     });
-    case.ask(5, "leaves as a static member", move |known| {
+    case.request(5, "leaves as a static member", move |variables| {
         leave(vec![MemberIdentity {
-            member_id: known.text("m"),
+            member_id: variables.text("m"),
             group_instance_id: some("i"),
             ..Default::default()
         }])
     });
-    case.ask(5, "leaves twice", move |known| {
-        let member = MemberIdentity { member_id: known.text("m"), ..Default::default() };
+    case.request(5, "leaves twice", move |variables| {
+        let member = MemberIdentity { member_id: variables.text("m"), ..Default::default() };
         leave(vec![member.clone(), member])
     });
-    case.ask(5, "nobody leaves", move |_| leave(Vec::new()));
-    case.ask(4, "beats after it left", |known| beat(GROUP, known.text("m"), 2));
-    ask_join(case, GROUP, "joins after it left", "m");
-    case.ask(SYNC, "syncs after it left", |known| sync(GROUP, known.text("m"), 2));
-    case.ask(6, "an empty group is described", |_| DescribeGroupsRequest {
+    case.request(5, "nobody leaves", move |_| leave(Vec::new()));
+    case.request(4, "beats after it left", |variables| heartbeat(GROUP, variables.text("m"), 2));
+    send_join(case, GROUP, "joins after it left", "m");
+    case.request(SYNC, "syncs after it left", |variables| sync(GROUP, variables.text("m"), 2));
+    case.request(6, "an empty group is described", |_| DescribeGroupsRequest {
         groups: vec![text(GROUP)],
         ..Default::default()
     });
-    case.ask(2, "an empty group is deleted", |_| DeleteGroupsRequest {
+    case.request(2, "an empty group is deleted", |_| DeleteGroupsRequest {
         groups_names: vec![text(GROUP)],
         ..Default::default()
     });
-    case.ask(6, "a deleted group is described", |_| DescribeGroupsRequest {
+    case.request(6, "a deleted group is described", |_| DescribeGroupsRequest {
         groups: vec![text(GROUP)],
         ..Default::default()
     });
@@ -343,22 +343,22 @@ fn two_members() -> Case {
     let mut case = Case::new("two members");
     const GROUP: &str = "pair";
     alone(&mut case, GROUP, "first");
-    ask_join(&mut case, GROUP, "the second asks for an id", "").on("b").learn("second", "memberId");
-    ask_join(&mut case, GROUP, "the second joins", "second").on("b").begin();
-    case.ask(4, "the first beats and hears of it", |known| beat(GROUP, known.text("first"), 1));
-    ask_join(&mut case, GROUP, "the first joins again", "first").begin();
+    send_join(&mut case, GROUP, "the second asks for an id", "").on("b").learn("second", "memberId");
+    send_join(&mut case, GROUP, "the second joins", "second").on("b").begin();
+    case.request(4, "the first beats and hears of it", |variables| heartbeat(GROUP, variables.text("first"), 1));
+    send_join(&mut case, GROUP, "the first joins again", "first").begin();
     case.finish(ApiKey::JoinGroup, JOIN, "main");
     case.finish(ApiKey::JoinGroup, JOIN, "b");
-    case.ask(SYNC, "the second waits", |known| SyncGroupRequest {
+    case.request(SYNC, "the second waits", |variables| SyncGroupRequest {
         assignments: Vec::new(),
-        ..sync(GROUP, known.text("second"), 2)
+        ..sync(GROUP, variables.text("second"), 2)
     })
     .on("b")
     .begin();
-    case.ask(SYNC, "the leader assigns", |known| {
-        let mut request = sync(GROUP, known.text("first"), 2);
+    case.request(SYNC, "the leader assigns", |variables| {
+        let mut request = sync(GROUP, variables.text("first"), 2);
         request.assignments.push(SyncGroupRequestAssignment {
-            member_id: known.text("second"),
+            member_id: variables.text("second"),
             assignment: Bytes::from_static(b"the rest"),
             ..Default::default()
         });
@@ -370,22 +370,22 @@ fn two_members() -> Case {
         request
     });
     case.finish(ApiKey::SyncGroup, SYNC, "b");
-    ask_join(&mut case, GROUP, "a follower joins unchanged", "second").on("b");
-    case.ask(4, "the second beats", |known| beat(GROUP, known.text("second"), 2)).on("b");
-    case.ask(5, "the leader leaves", |known| LeaveGroupRequest {
+    send_join(&mut case, GROUP, "a follower joins unchanged", "second").on("b");
+    case.request(4, "the second beats", |variables| heartbeat(GROUP, variables.text("second"), 2)).on("b");
+    case.request(5, "the leader leaves", |variables| LeaveGroupRequest {
         group_id: text(GROUP),
         members: vec![MemberIdentity {
-            member_id: known.text("first"),
+            member_id: variables.text("first"),
             reason: some("enough"),
             ..Default::default()
         }],
         ..Default::default()
     });
-    case.ask(4, "the second hears of it", |known| beat(GROUP, known.text("second"), 2)).on("b");
-    case.ask(SYNC, "the second is too early", |known| sync(GROUP, known.text("second"), 2)).on("b");
-    ask_join(&mut case, GROUP, "the second leads", "second").on("b");
-    case.ask(SYNC, "the second assigns", |known| sync(GROUP, known.text("second"), 3)).on("b");
-    case.ask(6, "is described", |_| DescribeGroupsRequest {
+    case.request(4, "the second hears of it", |variables| heartbeat(GROUP, variables.text("second"), 2)).on("b");
+    case.request(SYNC, "the second is too early", |variables| sync(GROUP, variables.text("second"), 2)).on("b");
+    send_join(&mut case, GROUP, "the second leads", "second").on("b");
+    case.request(SYNC, "the second assigns", |variables| sync(GROUP, variables.text("second"), 3)).on("b");
+    case.request(6, "is described", |_| DescribeGroupsRequest {
         groups: vec![text(GROUP)],
         ..Default::default()
     });
@@ -399,43 +399,43 @@ fn static_join(group: &str, instance: &str, member: String) -> JoinGroupRequest 
 fn static_members() -> Case {
     let mut case = Case::new("static members");
     const GROUP: &str = "static";
-    case.ask(JOIN, "joins", |_| static_join(GROUP, "one", String::new())).learn("s1", "memberId");
-    case.ask(SYNC, "gets its assignment", |known| SyncGroupRequest {
+    case.request(JOIN, "joins", |_| static_join(GROUP, "one", String::new())).learn("s1", "memberId");
+    case.request(SYNC, "gets its assignment", |variables| SyncGroupRequest {
         group_instance_id: some("one"),
-        ..sync(GROUP, known.text("s1"), 1)
+        ..sync(GROUP, variables.text("s1"), 1)
     });
-    case.ask(4, "beats", |known| HeartbeatRequest {
+    case.request(4, "beats", |variables| HeartbeatRequest {
         group_instance_id: some("one"),
-        ..beat(GROUP, known.text("s1"), 1)
+        ..heartbeat(GROUP, variables.text("s1"), 1)
     });
-    case.ask(4, "another instance beats", |known| HeartbeatRequest {
+    case.request(4, "another instance beats", |variables| HeartbeatRequest {
         group_instance_id: some("two"),
-        ..beat(GROUP, known.text("s1"), 1)
+        ..heartbeat(GROUP, variables.text("s1"), 1)
     });
-    case.ask(4, "an impostor beats", |_| HeartbeatRequest {
+    case.request(4, "an impostor beats", |_| HeartbeatRequest {
         group_instance_id: some("one"),
-        ..beat(GROUP, text("nobody"), 1)
+        ..heartbeat(GROUP, text("nobody"), 1)
     });
-    case.ask(JOIN, "comes back", |_| static_join(GROUP, "one", String::new()))
+    case.request(JOIN, "comes back", |_| static_join(GROUP, "one", String::new()))
         .learn("s2", "memberId");
-    case.ask(4, "the displaced one beats", |known| HeartbeatRequest {
+    case.request(4, "the displaced one beats", |variables| HeartbeatRequest {
         group_instance_id: some("one"),
-        ..beat(GROUP, known.text("s1"), 1)
+        ..heartbeat(GROUP, variables.text("s1"), 1)
     });
-    case.ask(SYNC, "the displaced one syncs", |known| SyncGroupRequest {
+    case.request(SYNC, "the displaced one syncs", |variables| SyncGroupRequest {
         group_instance_id: some("one"),
-        ..sync(GROUP, known.text("s1"), 1)
+        ..sync(GROUP, variables.text("s1"), 1)
     });
-    case.ask(JOIN, "the displaced one joins", |known| static_join(GROUP, "one", known.text("s1")));
-    case.ask(SYNC, "gets its assignment again", |known| SyncGroupRequest {
+    case.request(JOIN, "the displaced one joins", |variables| static_join(GROUP, "one", variables.text("s1")));
+    case.request(SYNC, "gets its assignment again", |variables| SyncGroupRequest {
         group_instance_id: some("one"),
-        ..sync(GROUP, known.text("s2"), 1)
+        ..sync(GROUP, variables.text("s2"), 1)
     });
-    case.ask(6, "is described", |_| DescribeGroupsRequest {
+    case.request(6, "is described", |_| DescribeGroupsRequest {
         groups: vec![text(GROUP)],
         ..Default::default()
     });
-    case.ask(5, "an impostor leaves", |_| LeaveGroupRequest {
+    case.request(5, "an impostor leaves", |_| LeaveGroupRequest {
         group_id: text(GROUP),
         members: vec![MemberIdentity {
             member_id: text("nobody"),
@@ -444,22 +444,22 @@ fn static_members() -> Case {
         }],
         ..Default::default()
     });
-    case.ask(5, "is removed by its instance", |_| LeaveGroupRequest {
+    case.request(5, "is removed by its instance", |_| LeaveGroupRequest {
         group_id: text(GROUP),
         members: vec![MemberIdentity { group_instance_id: some("one"), ..Default::default() }],
         ..Default::default()
     });
     for version in 5..=9 {
-        case.ask(version, "joins in an old version", move |_| {
+        case.request(version, "joins in an old version", move |_| {
             static_join(&format!("static-v{version}"), "one", String::new())
         })
         .learn("again", "memberId");
-        case.ask(version.min(5), "syncs in an old version", move |known| {
-            let mut request = sync(&format!("static-v{version}"), known.text("again"), 1);
+        case.request(version.min(5), "syncs in an old version", move |variables| {
+            let mut request = sync(&format!("static-v{version}"), variables.text("again"), 1);
             request.group_instance_id = some("one");
             request
         });
-        case.ask(version, "comes back in an old version", move |_| {
+        case.request(version, "comes back in an old version", move |_| {
             static_join(&format!("static-v{version}"), "one", String::new())
         });
     }
@@ -470,7 +470,7 @@ fn unknown_groups() -> Case {
     let mut case = Case::new("groups that are not there");
     for group in ["no-such-group", ""] {
         case.versions(&format!("heartbeat of {group:?}"), move |_, _| {
-            beat(group, text("nobody"), 1)
+            heartbeat(group, text("nobody"), 1)
         });
         case.versions(&format!("sync of {group:?}"), move |_, version| {
             let mut request = sync(group, text("nobody"), 1);
@@ -500,15 +500,15 @@ fn unknown_groups() -> Case {
             ..Default::default()
         });
     }
-    case.ask(6, "a group described twice", |_| DescribeGroupsRequest {
+    case.request(6, "a group described twice", |_| DescribeGroupsRequest {
         groups: vec![text("pair"), text("pair"), text("no-such-group")],
         ..Default::default()
     });
-    case.ask(2, "a group deleted twice", |_| DeleteGroupsRequest {
+    case.request(2, "a group deleted twice", |_| DeleteGroupsRequest {
         groups_names: vec![text("no-such-group"), text("no-such-group"), String::new()],
         ..Default::default()
     });
-    case.ask(SYNC, "sync without a protocol", |_| SyncGroupRequest {
+    case.request(SYNC, "sync without a protocol", |_| SyncGroupRequest {
         protocol_type: None,
         protocol_name: None,
         ..sync("no-such-group", text("nobody"), 1)
@@ -536,7 +536,7 @@ fn lists() -> Case {
     ];
     for (states, types) in filters {
         let owned = |texts: &[&str]| texts.iter().map(|text| (*text).to_owned()).collect();
-        case.ask(5, &format!("states {states:?}, types {types:?}"), move |_| ListGroupsRequest {
+        case.request(5, &format!("states {states:?}, types {types:?}"), move |_| ListGroupsRequest {
             states_filter: owned(states),
             types_filter: owned(types),
             ..Default::default()

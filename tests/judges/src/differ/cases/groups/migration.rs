@@ -5,9 +5,9 @@
 //! restart.
 
 use crate::differ::book::{Case, Step};
-use crate::differ::cases::terms::{Coordinated, coordinated, some, text};
+use crate::differ::cases::terms::{CoordinatorType, wait_for_coordinator, some, text};
 use crate::differ::cases::transactions::terms::fetch_request;
-use crate::differ::known::Known;
+use crate::differ::known::Variables;
 use bytes::Bytes;
 use ottla_wire::codec::encode_numbered;
 use ottla_wire::messages::consumer_group_heartbeat_request::TopicPartitions;
@@ -48,7 +48,7 @@ const COMMON: &str = "offsets.topic.num.partitions=1\ngroup.consumer.assignment.
 
 /// Returns the cases for each policy.
 pub fn cases() -> Vec<Case> {
-    let of_policy = |(policy, limits)| {
+    let policy_cases = |(policy, limits)| {
         // Leaking is fine, because cases live for the whole run.
         let settings: &'static str =
             format!("group.consumer.migration.policy={policy}\n{COMMON}{limits}").leak();
@@ -63,7 +63,7 @@ pub fn cases() -> Vec<Case> {
             late(settings),
         ]
     };
-    POLICIES.into_iter().flat_map(of_policy).collect()
+    POLICIES.into_iter().flat_map(policy_cases).collect()
 }
 
 /// Builds the steps of a group's members, whose IDs and epochs are remembered by name.
@@ -116,7 +116,7 @@ fn join(group: &str, member_id: String, metadata: Bytes) -> JoinGroupRequest {
     }
 }
 
-fn beat(group: &str, member: &str, member_epoch: i32) -> ConsumerGroupHeartbeatRequest {
+fn heartbeat(group: &str, member: &str, member_epoch: i32) -> ConsumerGroupHeartbeatRequest {
     ConsumerGroupHeartbeatRequest {
         group_id: text(group),
         member_id: text(member),
@@ -125,8 +125,8 @@ fn beat(group: &str, member: &str, member_epoch: i32) -> ConsumerGroupHeartbeatR
     }
 }
 
-fn epoch(known: &Known, member: &str) -> i32 {
-    known.number(&format!("{member}.epoch"))
+fn epoch(variables: &Variables, member: &str) -> i32 {
+    variables.number(&format!("{member}.epoch"))
 }
 
 impl Group<'_> {
@@ -134,29 +134,29 @@ impl Group<'_> {
     fn consumer(&mut self, member: &'static str, topic: &'static str) -> &mut Step {
         let group = self.id;
         self.case
-            .ask(1, &format!("{member} joins as a consumer"), move |_| {
+            .request(1, &format!("{member} joins as a consumer"), move |_| {
                 ConsumerGroupHeartbeatRequest {
                     rebalance_timeout_ms: LONG_MS,
                     subscribed_topic_names: Some(vec![text(topic)]),
                     topic_partitions: Some(Vec::new()),
-                    ..beat(group, member, 0)
+                    ..heartbeat(group, member, 0)
                 }
             })
             .retry_while_busy()
             .learn(&format!("{member}.epoch"), "memberEpoch")
     }
 
-    fn consumer_beats(&mut self, member: &'static str, owned: &'static [i32]) -> &mut Step {
+    fn consumer_heartbeat(&mut self, member: &'static str, owned: &'static [i32]) -> &mut Step {
         let group = self.id;
         self.case
-            .ask(1, &format!("{member} beats with {owned:?}"), move |known| {
+            .request(1, &format!("{member} beats with {owned:?}"), move |variables| {
                 ConsumerGroupHeartbeatRequest {
                     topic_partitions: Some(vec![TopicPartitions {
-                        topic_id: known.id(TOPIC),
+                        topic_id: variables.id(TOPIC),
                         partitions: owned.to_vec(),
                         ..Default::default()
                     }]),
-                    ..beat(group, member, epoch(known, member))
+                    ..heartbeat(group, member, epoch(variables, member))
                 }
             })
             .learn(&format!("{member}.epoch"), "memberEpoch")
@@ -164,14 +164,14 @@ impl Group<'_> {
 
     fn consumer_leaves(&mut self, member: &'static str) {
         let group = self.id;
-        self.case.ask(1, &format!("{member} leaves"), move |_| beat(group, member, -1));
+        self.case.request(1, &format!("{member} leaves"), move |_| heartbeat(group, member, -1));
     }
 
     /// Joins a new classic member, with a self-chosen ID or without one.
     fn classic(&mut self, member: &'static str, id: &'static str) -> &mut Step {
         let group = self.id;
         self.case
-            .ask(JOIN, &format!("{member} joins as {id:?}"), move |_| {
+            .request(JOIN, &format!("{member} joins as {id:?}"), move |_| {
                 join(group, text(id), subscription(TOPIC, &[]))
             })
             .learn(member, "memberId")
@@ -181,8 +181,8 @@ impl Group<'_> {
     fn classic_joins(&mut self, member: &'static str, owned: &'static [i32]) -> &mut Step {
         let group = self.id;
         self.case
-            .ask(JOIN, &format!("{member} joins with {owned:?}"), move |known| {
-                join(group, known.text(member), subscription(TOPIC, owned))
+            .request(JOIN, &format!("{member} joins with {owned:?}"), move |variables| {
+                join(group, variables.text(member), subscription(TOPIC, owned))
             })
             .learn(&format!("{member}.epoch"), "generationId")
     }
@@ -195,16 +195,16 @@ impl Group<'_> {
         shares: &'static [(&'static str, &'static [i32])],
     ) -> &mut Step {
         let group = self.id;
-        self.case.ask(SYNC, &format!("{member} syncs {shares:?}"), move |known| SyncGroupRequest {
+        self.case.request(SYNC, &format!("{member} syncs {shares:?}"), move |variables| SyncGroupRequest {
             group_id: text(group),
-            generation_id: epoch(known, member),
-            member_id: known.text(member),
+            generation_id: epoch(variables, member),
+            member_id: variables.text(member),
             protocol_type: some("consumer"),
             protocol_name: some("range"),
             assignments: shares
                 .iter()
                 .map(|(member, partitions)| SyncGroupRequestAssignment {
-                    member_id: known.text(member),
+                    member_id: variables.text(member),
                     assignment: assignment(partitions, None),
                     ..Default::default()
                 })
@@ -213,36 +213,36 @@ impl Group<'_> {
         })
     }
 
-    fn classic_beats(&mut self, member: &'static str) -> &mut Step {
+    fn classic_heartbeat(&mut self, member: &'static str) -> &mut Step {
         let group = self.id;
-        self.case.ask(4, &format!("{member} beats"), move |known| HeartbeatRequest {
+        self.case.request(4, &format!("{member} beats"), move |variables| HeartbeatRequest {
             group_id: text(group),
-            generation_id: epoch(known, member),
-            member_id: known.text(member),
+            generation_id: epoch(variables, member),
+            member_id: variables.text(member),
             ..Default::default()
         })
     }
 
     fn classic_leaves(&mut self, members: &'static [&'static str]) {
         let group = self.id;
-        let identity = |known: &Known, member: &str| MemberIdentity {
-            member_id: known.text(member),
+        let identity = |variables: &Variables, member: &str| MemberIdentity {
+            member_id: variables.text(member),
             reason: some("enough"),
             ..Default::default()
         };
-        self.case.ask(5, &format!("{members:?} leave"), move |known| LeaveGroupRequest {
+        self.case.request(5, &format!("{members:?} leave"), move |variables| LeaveGroupRequest {
             group_id: text(group),
-            members: members.iter().map(|member| identity(known, member)).collect(),
+            members: members.iter().map(|member| identity(variables, member)).collect(),
             ..Default::default()
         });
     }
 
-    fn commits(&mut self, member: &'static str, id: impl Fn(&Known) -> String + 'static) {
+    fn commits(&mut self, member: &'static str, id: impl Fn(&Variables) -> String + 'static) {
         let group = self.id;
-        self.case.ask(9, &format!("{member} commits"), move |known| OffsetCommitRequest {
+        self.case.request(9, &format!("{member} commits"), move |variables| OffsetCommitRequest {
             group_id: text(group),
-            generation_id_or_member_epoch: epoch(known, member),
-            member_id: id(known),
+            generation_id_or_member_epoch: epoch(variables, member),
+            member_id: id(variables),
             topics: vec![OffsetCommitRequestTopic {
                 name: text(TOPIC),
                 partitions: vec![OffsetCommitRequestPartition::default()],
@@ -255,23 +255,23 @@ impl Group<'_> {
     /// Describes the group as every client sees it.
     fn described(&mut self) {
         let group = self.id;
-        self.case.ask(6, "is described as a classic group", move |_| DescribeGroupsRequest {
+        self.case.request(6, "is described as a classic group", move |_| DescribeGroupsRequest {
             groups: vec![text(group)],
             ..Default::default()
         });
-        self.case.ask(1, "is described as a consumer group", move |_| {
+        self.case.request(1, "is described as a consumer group", move |_| {
             ConsumerGroupDescribeRequest { group_ids: vec![text(group)], ..Default::default() }
         });
-        self.case.ask(5, "is listed", |_| ListGroupsRequest::default());
+        self.case.request(5, "is listed", |_| ListGroupsRequest::default());
     }
 
     /// From here on the coordinators' records are compared by [`Group::written`].
     fn begin(&mut self) {
-        coordinated(self.case, Coordinated::Group, self.id);
+        wait_for_coordinator(self.case, CoordinatorType::Group, self.id);
         self.case.topic(TOPIC, 4, &[]);
         self.case.topic(OTHER_TOPIC, 2, &[]);
         self.case
-            .ask(7, "what was written before", |_| ListOffsetsRequest {
+            .request(7, "what was written before", |_| ListOffsetsRequest {
                 replica_id: -1,
                 topics: vec![ListOffsetsTopic {
                     name: text(LOG),
@@ -285,13 +285,13 @@ impl Group<'_> {
 
     fn written(&mut self) {
         self.case
-            .ask(12, "what was written", |known| fetch_request(LOG, 0, known.number("written"), 0));
+            .request(12, "what was written", |variables| fetch_request(LOG, 0, variables.number("written"), 0));
     }
 }
 
 /// A consumer joins a live classic group, and leaves it again.
 fn upgrade(settings: &'static str) -> Case {
-    let mut case = Case::under(settings, "a consumer in a classic group");
+    let mut case = Case::with_settings(settings, "a consumer in a classic group");
     let mut group = Group { case: &mut case, id: "up" };
     group.begin();
     group.classic("c", "").retry_while_busy();
@@ -299,25 +299,25 @@ fn upgrade(settings: &'static str) -> Case {
     group.classic_syncs("c", &[("c", &[0, 1, 2, 3])]);
     group.consumer("n", TOPIC);
     group.described();
-    group.classic_beats("c");
+    group.classic_heartbeat("c");
     group.classic_syncs("c", &[]);
     group.classic_joins("c", &[0, 1, 2, 3]);
     group.classic_syncs("c", &[]);
     group.described();
     group.classic_joins("c", &[0, 1]);
     group.classic_syncs("c", &[]);
-    group.classic_beats("c");
-    group.consumer_beats("n", &[]);
+    group.classic_heartbeat("c");
+    group.consumer_heartbeat("n", &[]);
     group.described();
-    group.commits("c", |known| known.text("c"));
+    group.commits("c", |variables| variables.text("c"));
     group.commits("n", |_| text("n"));
     group.consumer_leaves("n");
     group.described();
-    group.classic_beats("c");
+    group.classic_heartbeat("c");
     group.classic_syncs("c", &[]);
     group.classic_joins("c", &[0, 1]);
     group.classic_syncs("c", &[("c", &[0, 1, 2, 3])]);
-    group.classic_beats("c");
+    group.classic_heartbeat("c");
     group.described();
     group.written();
     case
@@ -326,28 +326,28 @@ fn upgrade(settings: &'static str) -> Case {
 /// Classic members join an active consumer group, and its consumer protocol member leaves before
 /// reconciliation is complete.
 fn downgrade(settings: &'static str) -> Case {
-    let mut case = Case::under(settings, "classic members in a consumer group");
+    let mut case = Case::with_settings(settings, "classic members in a consumer group");
     let mut group = Group { case: &mut case, id: "down" };
     group.begin();
     group.consumer("n", TOPIC);
     group.classic("b", "b");
     group.classic_syncs("b", &[]);
-    group.classic_beats("b");
-    group.consumer_beats("n", &[0, 1, 2, 3]);
-    group.consumer_beats("n", &[0, 1]);
-    group.classic_beats("b");
+    group.classic_heartbeat("b");
+    group.consumer_heartbeat("n", &[0, 1, 2, 3]);
+    group.consumer_heartbeat("n", &[0, 1]);
+    group.classic_heartbeat("b");
     group.classic_joins("b", &[]);
     group.classic_syncs("b", &[]);
     group.described();
     group.classic("d", "d");
     group.classic_syncs("d", &[]);
-    group.classic_beats("b");
+    group.classic_heartbeat("b");
     group.described();
     group.consumer_leaves("n");
     group.described();
     group.commits("b", |_| text("b"));
-    group.classic_beats("b");
-    group.classic_beats("d");
+    group.classic_heartbeat("b");
+    group.classic_heartbeat("d");
     group.classic_joins("b", &[2, 3]).on("b").begin();
     group.classic_joins("d", &[]).on("d").begin();
     group.case.finish(ottla_wire::ApiKey::JoinGroup, JOIN, "b").learn("b.epoch", "generationId");
@@ -364,7 +364,7 @@ fn downgrade(settings: &'static str) -> Case {
 
 /// Groups that are too large to migrate.
 fn sizes(settings: &'static str) -> Case {
-    let mut case = Case::under(settings, "groups too large for the other protocol");
+    let mut case = Case::with_settings(settings, "groups too large for the other protocol");
     let mut group = Group { case: &mut case, id: "large" };
     group.begin();
     group.consumer("n", TOPIC);
@@ -384,7 +384,7 @@ fn sizes(settings: &'static str) -> Case {
 /// The last consumer protocol member, which is static, rejoins as a classic member.
 fn replaced(settings: &'static str, name: &str, topic: &'static str) -> Case {
     let mut case =
-        Case::under(settings, &format!("a static consumer goes classic with {name} subscription"));
+        Case::with_settings(settings, &format!("a static consumer goes classic with {name} subscription"));
     let id = if topic == TOPIC { "replaced" } else { "replaced-too" };
     let mut group = Group { case: &mut case, id };
     group.begin();
@@ -393,31 +393,31 @@ fn replaced(settings: &'static str, name: &str, topic: &'static str) -> Case {
         rebalance_timeout_ms: LONG_MS,
         subscribed_topic_names: Some(vec![text(TOPIC)]),
         topic_partitions: Some(Vec::new()),
-        ..beat(id, "s", member_epoch)
+        ..heartbeat(id, "s", member_epoch)
     };
     let classic = move |member: String| JoinGroupRequest {
         group_instance_id: some("i"),
         ..join(id, member, subscription(topic, &[]))
     };
-    group.case.ask(1, "it joins", move |_| consumer(0)).learn("s.epoch", "memberEpoch");
-    group.case.ask(JOIN, "an impostor joins", move |_| classic(text("t")));
+    group.case.request(1, "it joins", move |_| consumer(0)).learn("s.epoch", "memberEpoch");
+    group.case.request(JOIN, "an impostor joins", move |_| classic(text("t")));
     group
         .case
-        .ask(JOIN, "it comes back", move |_| classic(String::new()))
+        .request(JOIN, "it comes back", move |_| classic(String::new()))
         .learn("t", "memberId")
         .learn("t.epoch", "generationId");
     group.described();
-    group.case.ask(1, "its former self beats", move |known| consumer(epoch(known, "s")));
-    group.case.ask(SYNC, "it syncs", move |known| SyncGroupRequest {
+    group.case.request(1, "its former self beats", move |variables| consumer(epoch(variables, "s")));
+    group.case.request(SYNC, "it syncs", move |variables| SyncGroupRequest {
         group_id: text(id),
-        generation_id: epoch(known, "t"),
-        member_id: known.text("t"),
+        generation_id: epoch(variables, "t"),
+        member_id: variables.text("t"),
         group_instance_id: some("i"),
         protocol_type: some("consumer"),
         protocol_name: some("range"),
         ..Default::default()
     });
-    group.case.ask(JOIN, "it joins again", move |known| classic(known.text("t")));
+    group.case.request(JOIN, "it joins again", move |variables| classic(variables.text("t")));
     group.described();
     group.written();
     case
@@ -425,7 +425,7 @@ fn replaced(settings: &'static str, name: &str, topic: &'static str) -> Case {
 
 /// A consumer protocol member joins while a classic group is rebalancing.
 fn waiting(settings: &'static str) -> Case {
-    let mut case = Case::under(settings, "a consumer among members that wait");
+    let mut case = Case::with_settings(settings, "a consumer among members that wait");
     let mut group = Group { case: &mut case, id: "waiting" };
     group.begin();
     group.classic("c", "").retry_while_busy();
@@ -447,7 +447,7 @@ fn waiting(settings: &'static str) -> Case {
 
 /// Classic groups that a consumer protocol member cannot join.
 fn foreign(settings: &'static str) -> Case {
-    let mut case = Case::under(settings, "classic groups that stay classic");
+    let mut case = Case::with_settings(settings, "classic groups that stay classic");
     let assignments: [(&str, &'static str, Bytes); 4] = [
         ("a custom assignor", "custom", assignment(&[0], Some(b"mine"))),
         ("no data of an assignor", "plain", assignment(&[0], Some(b""))),
@@ -459,14 +459,14 @@ fn foreign(settings: &'static str) -> Case {
         group.begin();
         group.classic("c", "").retry_while_busy();
         group.classic_joins("c", &[]);
-        group.case.ask(SYNC, name, move |known| SyncGroupRequest {
+        group.case.request(SYNC, name, move |variables| SyncGroupRequest {
             group_id: text(id),
-            generation_id: epoch(known, "c"),
-            member_id: known.text("c"),
+            generation_id: epoch(variables, "c"),
+            member_id: variables.text("c"),
             protocol_type: some("consumer"),
             protocol_name: some("range"),
             assignments: vec![SyncGroupRequestAssignment {
-                member_id: known.text("c"),
+                member_id: variables.text("c"),
                 assignment: assigned.clone(),
                 ..Default::default()
             }],
@@ -482,8 +482,8 @@ fn foreign(settings: &'static str) -> Case {
             ..join(id, member, Bytes::from_static(&[1]))
         };
         let name = format!("a group of type {protocol_type}");
-        case.ask(JOIN, &name, move |_| joins(String::new())).learn("c", "memberId");
-        case.ask(JOIN, &name, move |known| joins(known.text("c")));
+        case.request(JOIN, &name, move |_| joins(String::new())).learn("c", "memberId");
+        case.request(JOIN, &name, move |variables| joins(variables.text("c")));
         let mut group = Group { case: &mut case, id };
         group.consumer("n", TOPIC);
         group.described();
@@ -493,7 +493,7 @@ fn foreign(settings: &'static str) -> Case {
 
 /// Classic members that miss their deadlines in a consumer group.
 fn late(settings: &'static str) -> Case {
-    let mut case = Case::under(settings, "classic members that are late in a consumer group");
+    let mut case = Case::with_settings(settings, "classic members that are late in a consumer group");
     let mut group = Group { case: &mut case, id: "late" };
     group.begin();
     group.consumer("n", TOPIC);
@@ -501,8 +501,8 @@ fn late(settings: &'static str) -> Case {
         rebalance_timeout_ms: 300,
         ..join("late", text(member), subscription(TOPIC, &[]))
     };
-    group.case.ask(JOIN, "a joins, and never syncs", move |_| joins("a"));
-    let alone = group.case.ask(1, "n is alone", |_| ConsumerGroupDescribeRequest {
+    group.case.request(JOIN, "a joins, and never syncs", move |_| joins("a"));
+    let alone = group.case.request(1, "n is alone", |_| ConsumerGroupDescribeRequest {
         group_ids: vec![text("late")],
         ..Default::default()
     });

@@ -67,7 +67,7 @@ fn members() -> Case {
             protocol_name: some("range").filter(|_| version >= 5),
             ..sync(group, text("m"), 1)
         });
-        case.ask(5, &format!("syncs with {group:?} without a protocol"), move |_| {
+        case.request(5, &format!("syncs with {group:?} without a protocol"), move |_| {
             SyncGroupRequest {
                 protocol_type: None,
                 protocol_name: None,
@@ -125,13 +125,13 @@ fn committed(topic: &str, topic_id: Uuid, version: i16) -> OffsetCommitRequestTo
 fn offsets() -> Case {
     let mut case = Case::new("offsets without a coordinator");
     for group in GROUPS {
-        case.versions(&format!("commits for {group:?}"), move |known, version| {
+        case.versions(&format!("commits for {group:?}"), move |variables, version| {
             OffsetCommitRequest {
                 group_id: text(group),
                 generation_id_or_member_epoch: -1,
                 topics: vec![
                     committed("no-such-topic", unknown_id(), version),
-                    committed(TOPIC, known.id(TOPIC), version),
+                    committed(TOPIC, variables.id(TOPIC), version),
                 ],
                 ..Default::default()
             }
@@ -146,7 +146,7 @@ fn offsets() -> Case {
             &["no-such-topic"],
             &[],
         ] {
-            case.ask(0, &format!("deletes {topics:?} of {group:?}"), move |_| {
+            case.request(0, &format!("deletes {topics:?} of {group:?}"), move |_| {
                 OffsetDeleteRequest {
                     group_id: text(group),
                     topics: topics
@@ -172,7 +172,7 @@ fn fetches() -> Case {
     for group in GROUPS {
         for everything in [true, false] {
             let name = format!("fetches for {group:?}, everything {everything}");
-            case.versions(&name, move |known, version| {
+            case.versions(&name, move |variables, version| {
                 if version < 8 {
                     let topic = OffsetFetchRequestTopic {
                         name: text(TOPIC),
@@ -192,7 +192,7 @@ fn fetches() -> Case {
                     ..Default::default()
                 };
                 let topics =
-                    vec![topic(TOPIC, known.id(TOPIC)), topic("no-such-topic", unknown_id())];
+                    vec![topic(TOPIC, variables.id(TOPIC)), topic("no-such-topic", unknown_id())];
                 OffsetFetchRequest {
                     groups: vec![OffsetFetchRequestGroup {
                         group_id: text(group),
@@ -237,7 +237,7 @@ fn descriptions() -> Case {
             }
         });
     }
-    case.ask(2, "transactions are listed by a wrong pattern", |_| ListTransactionsRequest {
+    case.request(2, "transactions are listed by a wrong pattern", |_| ListTransactionsRequest {
         transactional_id_pattern: some("("),
         ..Default::default()
     });
@@ -268,9 +268,9 @@ fn transactions() -> Case {
             ("one that is not there", &[(TOPIC, &[0, 9])]),
             ("nothing", &[]),
         ];
-        for (name, places) in lists {
+        for (name, partitions) in lists {
             case.versions(&format!("adds {name}, {id:?}"), move |_, version| {
-                add_request(version, id, (7, 0), places)
+                add_request(version, id, (7, 0), partitions)
             });
         }
         for group in GROUPS {
@@ -292,7 +292,7 @@ fn commits() -> Case {
     for (group, id) in [("", ""), ("", "nowhere"), ("nowhere", ""), ("nowhere", "nowhere")] {
         for (topic, index) in [(TOPIC, 0), (TOPIC, 9), ("no-such-topic", 0)] {
             let name = format!("{topic} {index} for {group:?} of {id:?}");
-            case.versions(&name, move |known, version| TxnOffsetCommitRequest {
+            case.versions(&name, move |variables, version| TxnOffsetCommitRequest {
                 transactional_id: text(id),
                 group_id: text(group),
                 producer_id: 7,
@@ -302,7 +302,7 @@ fn commits() -> Case {
                     name: if version < 6 { text(topic) } else { String::new() },
                     topic_id: match (version, topic) {
                         (..6, _) => Uuid::ZERO,
-                        (_, TOPIC) => known.id(TOPIC),
+                        (_, TOPIC) => variables.id(TOPIC),
                         _ => unknown_id(),
                     },
                     partitions: vec![TxnOffsetCommitRequestPartition {
@@ -317,7 +317,7 @@ fn commits() -> Case {
     }
     for version in [PRODUCE_V1, PRODUCE_V2] {
         for id in GROUPS {
-            case.ask(version, &format!("a write of {id:?}"), move |_| {
+            case.request(version, &format!("a write of {id:?}"), move |_| {
                 let batch = transactional(2, Producer { id: 7, epoch: 0, sequence: 0 });
                 produce_request(Some(id), TOPIC, 0, batch)
             });

@@ -3,7 +3,7 @@
 use super::membership::alone;
 use crate::differ::book::{Case, unknown_id};
 use crate::differ::cases::terms::{some, text};
-use crate::differ::known::Known;
+use crate::differ::known::Variables;
 use ottla_wire::messages::offset_commit_request::{
     OffsetCommitRequestPartition, OffsetCommitRequestTopic,
 };
@@ -22,7 +22,7 @@ const COMMIT: i16 = 9;
 const FETCH: i16 = 9;
 
 pub fn cases() -> Vec<Case> {
-    vec![every_version(), by_id(), wrong_commits(), of_members(), fetches(), deletion()]
+    vec![every_version(), by_id(), wrong_commits(), member_offsets(), fetches(), deletion()]
 }
 
 fn partition(partition_index: i32, committed_offset: i64) -> OffsetCommitRequestPartition {
@@ -95,39 +95,39 @@ fn every_version() -> Case {
     let mut case = Case::new("offsets in every version");
     case.topic("off-a", 3, &[]);
     case.topic("off-b", 1, &[]);
-    case.versions("commits", |known, version| {
+    case.versions("commits", |variables, version| {
         let mut request =
             commit("offsets", "off-a", vec![partition(0, i64::from(version)), partition(2, 7)]);
         if version >= 10 {
             request.topics[0].name = String::new();
-            request.topics[0].topic_id = known.id("off-a");
+            request.topics[0].topic_id = variables.id("off-a");
         }
         request
     });
-    case.versions("commits with an epoch", |known, version| {
+    case.versions("commits with an epoch", |variables, version| {
         let epoch = OffsetCommitRequestPartition { committed_leader_epoch: 3, ..partition(1, 5) };
         let mut request = commit("offsets", "off-a", vec![epoch]);
         if version >= 10 {
             request.topics[0].name = String::new();
-            request.topics[0].topic_id = known.id("off-a");
+            request.topics[0].topic_id = variables.id("off-a");
         }
         request
     });
     for version in [2, 3, 4] {
-        case.ask(version, "a retention time", move |_| OffsetCommitRequest {
+        case.request(version, "a retention time", move |_| OffsetCommitRequest {
             retention_time_ms: 1_000,
             ..commit("offsets", "off-b", vec![partition(0, 1)])
         });
     }
-    let asked: &'static [(&str, &[i32])] = &[("off-a", &[2, 0, 1, 9]), ("off-b", &[0])];
-    case.versions("fetches", move |known, version| {
+    let requested: &'static [(&str, &[i32])] = &[("off-a", &[2, 0, 1, 9]), ("off-b", &[0])];
+    case.versions("fetches", move |variables, version| {
         if version < 8 {
-            return old_fetch("offsets", Some(asked));
+            return old_fetch("offsets", Some(requested));
         }
-        let mut topics = by_names(asked);
+        let mut topics = by_names(requested);
         if version >= 10 {
             for topic in &mut topics {
-                topic.topic_id = known.id(&topic.name);
+                topic.topic_id = variables.id(&topic.name);
                 topic.name = String::new();
             }
         }
@@ -140,7 +140,7 @@ fn every_version() -> Case {
     case.versions("fetches what is stable", move |_, version| OffsetFetchRequest {
         require_stable: true,
         ..match version {
-            0..8 => old_fetch("offsets", Some(asked)),
+            0..8 => old_fetch("offsets", Some(requested)),
             _ => fetch("offsets", None),
         }
     });
@@ -149,24 +149,24 @@ fn every_version() -> Case {
 
 fn by_id() -> Case {
     let mut case = Case::new("offsets by topic id");
-    case.ask(10, "commits to an unknown id", |known| {
+    case.request(10, "commits to an unknown id", |variables| {
         let mut request = commit("offsets-by-id", "", vec![partition(0, 1)]);
         request.topics[0].topic_id = unknown_id();
         request.topics.push(OffsetCommitRequestTopic {
-            topic_id: known.id("off-a"),
+            topic_id: variables.id("off-a"),
             partitions: vec![partition(0, 1), partition(9, 1)],
             ..Default::default()
         });
         request
     });
-    case.ask(10, "commits to no id", |_| commit("offsets-by-id", "off-a", vec![partition(0, 1)]));
-    case.ask(10, "fetches an unknown id", |known| {
+    case.request(10, "commits to no id", |_| commit("offsets-by-id", "off-a", vec![partition(0, 1)]));
+    case.request(10, "fetches an unknown id", |variables| {
         let mut topics = by_names(&[("", &[0]), ("", &[0, 1])]);
         topics[0].topic_id = unknown_id();
-        topics[1].topic_id = known.id("off-a");
+        topics[1].topic_id = variables.id("off-a");
         fetch("offsets-by-id", Some(topics))
     });
-    case.ask(10, "fetches all", |_| fetch("offsets-by-id", None));
+    case.request(10, "fetches all", |_| fetch("offsets-by-id", None));
     case
 }
 
@@ -175,7 +175,7 @@ fn wrong_commits() -> Case {
     let one = |group: &str, topic: &str, index| commit(group, topic, vec![partition(index, 1)]);
     for version in [2, 6, COMMIT] {
         let mut ask = |name: &str, request: OffsetCommitRequest| {
-            case.ask(version, name, move |_| request.clone());
+            case.request(version, name, move |_| request.clone());
         };
         ask("an unknown topic", one("wrong", "no-such-topic", 0));
         ask("an invalid topic", one("wrong", "a/b", 0));
@@ -232,45 +232,45 @@ fn wrong_commits() -> Case {
             },
         );
     }
-    case.ask(FETCH, "what was kept", |_| fetch("wrong", None));
+    case.request(FETCH, "what was kept", |_| fetch("wrong", None));
     case
 }
 
-fn of_members() -> Case {
+fn member_offsets() -> Case {
     let mut case = Case::new("commits of members");
     const GROUP: &str = "committing";
     alone(&mut case, GROUP, "c");
-    let as_member = |known: &Known, generation: i32| OffsetCommitRequest {
+    let as_member = |variables: &Variables, generation: i32| OffsetCommitRequest {
         generation_id_or_member_epoch: generation,
-        member_id: known.text("c"),
+        member_id: variables.text("c"),
         ..commit(GROUP, "off-a", vec![partition(0, 3)])
     };
     for generation in [1, 0, 2, -1] {
-        case.ask(COMMIT, &format!("generation {generation}"), move |known| {
-            as_member(known, generation)
+        case.request(COMMIT, &format!("generation {generation}"), move |variables| {
+            as_member(variables, generation)
         });
     }
-    case.ask(COMMIT, "nobody in particular", |_| commit(GROUP, "off-a", vec![partition(0, 3)]));
-    case.ask(COMMIT, "a stranger", |_| OffsetCommitRequest {
+    case.request(COMMIT, "nobody in particular", |_| commit(GROUP, "off-a", vec![partition(0, 3)]));
+    case.request(COMMIT, "a stranger", |_| OffsetCommitRequest {
         generation_id_or_member_epoch: 1,
         member_id: text("nobody"),
         ..commit(GROUP, "off-a", vec![partition(0, 3)])
     });
-    case.ask(COMMIT, "a static stranger", move |known| OffsetCommitRequest {
+    case.request(COMMIT, "a static stranger", move |variables| OffsetCommitRequest {
         group_instance_id: some("i"),
-        ..as_member(known, 1)
+        ..as_member(variables, 1)
     });
     for (member, epoch) in [(None, -1), (some("nobody"), 1), (some(""), 0)] {
-        case.ask(FETCH, &format!("fetches as {member:?} at {epoch}"), move |_| {
+        case.request(FETCH, &format!("fetches as {member:?} at {epoch}"), move |_| {
             let mut request = fetch(GROUP, None);
             request.groups[0].member_id.clone_from(&member);
             request.groups[0].member_epoch = epoch;
             request
         });
     }
-    case.ask(FETCH, "fetches as itself", move |known| {
+    case.request(FETCH, "fetches as itself", move |variables| {
         let mut request = fetch(GROUP, None);
-        request.groups[0].member_id = Some(known.text("c"));
+        request.groups[0].member_id = Some(variables.text("c"));
         request.groups[0].member_epoch = 1;
         request
     });
@@ -286,22 +286,22 @@ fn fetches() -> Case {
             _ => fetch(group, Some(by_names(&[("off-a", &[0])]))),
         });
     }
-    case.ask(FETCH, "several groups", |_| {
+    case.request(FETCH, "several groups", |_| {
         let mut request = fetch("offsets", Some(by_names(&[("off-a", &[0])])));
         request.groups.extend(fetch("no-such-group", None).groups);
         request.groups.extend(fetch("wrong", None).groups);
         request
     });
-    case.ask(FETCH, "a group twice", |_| {
+    case.request(FETCH, "a group twice", |_| {
         let mut request = fetch("offsets", Some(by_names(&[("off-a", &[0])])));
         request.groups.extend(fetch("offsets", Some(by_names(&[("off-a", &[2])]))).groups);
         request
     });
-    case.ask(FETCH, "a topic and a partition twice", |_| {
+    case.request(FETCH, "a topic and a partition twice", |_| {
         fetch("offsets", Some(by_names(&[("off-a", &[0, 0]), ("off-a", &[0])])))
     });
-    case.ask(FETCH, "no topic", |_| fetch("offsets", Some(Vec::new())));
-    case.ask(FETCH, "strange names", |_| {
+    case.request(FETCH, "no topic", |_| fetch("offsets", Some(Vec::new())));
+    case.request(FETCH, "strange names", |_| {
         fetch("offsets", Some(by_names(&[("no-such-topic", &[0]), ("a/b", &[0]), ("", &[-1])])))
     });
     case
@@ -322,21 +322,21 @@ fn deletion() -> Case {
             })
             .collect(),
     };
-    case.ask(0, "an unknown group", move |_| ask("no-such-group", &[("off-a", &[0])]));
-    case.ask(0, "no group", move |_| ask("", &[("off-a", &[0])]));
-    case.ask(0, "unknown topics", move |_| {
+    case.request(0, "an unknown group", move |_| ask("no-such-group", &[("off-a", &[0])]));
+    case.request(0, "no group", move |_| ask("", &[("off-a", &[0])]));
+    case.request(0, "unknown topics", move |_| {
         ask("offsets", &[("no-such-topic", &[0]), ("a/b", &[0]), ("off-b", &[0])])
     });
-    case.ask(0, "unknown partitions", move |_| ask("offsets", &[("off-a", &[9, -1])]));
-    case.ask(0, "no topic", move |_| ask("offsets", &[]));
-    case.ask(0, "a topic twice", move |_| ask("offsets", &[("off-a", &[0]), ("off-a", &[0])]));
-    case.ask(0, "a partition twice", move |_| ask("offsets", &[("off-a", &[2, 2])]));
-    case.ask(0, "a group with a member", move |_| ask("committing", &[("off-a", &[0])]));
-    case.ask(FETCH, "what is left", |_| fetch("offsets", None));
-    case.ask(2, "the group is deleted", |_| DeleteGroupsRequest {
+    case.request(0, "unknown partitions", move |_| ask("offsets", &[("off-a", &[9, -1])]));
+    case.request(0, "no topic", move |_| ask("offsets", &[]));
+    case.request(0, "a topic twice", move |_| ask("offsets", &[("off-a", &[0]), ("off-a", &[0])]));
+    case.request(0, "a partition twice", move |_| ask("offsets", &[("off-a", &[2, 2])]));
+    case.request(0, "a group with a member", move |_| ask("committing", &[("off-a", &[0])]));
+    case.request(FETCH, "what is left", |_| fetch("offsets", None));
+    case.request(2, "the group is deleted", |_| DeleteGroupsRequest {
         groups_names: vec![text("offsets"), text("committing"), text("wrong")],
         ..Default::default()
     });
-    case.ask(FETCH, "after the group", |_| fetch("offsets", None));
+    case.request(FETCH, "after the group", |_| fetch("offsets", None));
     case
 }

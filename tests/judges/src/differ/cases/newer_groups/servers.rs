@@ -3,7 +3,7 @@
 use super::{share_members, share_offsets, streams_members, streams_topologies, types};
 use crate::differ::book::{Case, unknown_id};
 use crate::differ::cases::share_fetch;
-use crate::differ::cases::terms::{Coordinated, coordinated};
+use crate::differ::cases::terms::{CoordinatorType, wait_for_coordinator};
 use ottla_wire::messages::FindCoordinatorRequest;
 
 /// One offsets partition for all groups, small groups, and no delays or timeouts while other cases
@@ -32,8 +32,8 @@ pub fn cases() -> Vec<Case> {
 /// Waits for the group coordinator and the share coordinator.
 fn prepared() -> Case {
     let mut case = Case::new("servers with share groups and streams groups");
-    coordinated(&mut case, Coordinated::Group, "any");
-    case.ask(6, "share partitions have a coordinator", |_| FindCoordinatorRequest {
+    wait_for_coordinator(&mut case, CoordinatorType::Group, "any");
+    case.request(6, "share partitions have a coordinator", |_| FindCoordinatorRequest {
         key_type: 2,
         coordinator_keys: vec![format!("any:{}:0", unknown_id())],
         ..Default::default()

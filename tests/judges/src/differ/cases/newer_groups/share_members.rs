@@ -9,7 +9,7 @@ use ottla_wire::messages::{
 };
 
 pub fn cases() -> Vec<Case> {
-    vec![refusals(), life(), growth()]
+    vec![rejections(), lifecycle(), growth()]
 }
 
 pub fn join(group: &str, member: &str, topics: &[&str]) -> ShareGroupHeartbeatRequest {
@@ -28,20 +28,20 @@ pub fn later(group: &str, member: &str, member_epoch: i32) -> ShareGroupHeartbea
     }
 }
 
-pub fn beat<'a>(
+pub fn heartbeat<'a>(
     case: &'a mut Case,
     name: &str,
     request: ShareGroupHeartbeatRequest,
 ) -> &'a mut Step {
-    case.ask(1, name, move |_| request.clone())
+    case.request(1, name, move |_| request.clone())
 }
 
 /// Sends a heartbeat with the member's latest epoch.
-fn goes_on(case: &mut Case, name: &str, request: ShareGroupHeartbeatRequest) {
+fn next_heartbeat(case: &mut Case, name: &str, request: ShareGroupHeartbeatRequest) {
     let epoch = format!("{}.{}", request.group_id, request.member_id);
     let known_as = epoch.clone();
-    case.ask(1, name, move |known| ShareGroupHeartbeatRequest {
-        member_epoch: known.number(&known_as),
+    case.request(1, name, move |variables| ShareGroupHeartbeatRequest {
+        member_epoch: variables.number(&known_as),
         ..request.clone()
     })
     .learn(&epoch, "memberEpoch");
@@ -49,21 +49,21 @@ fn goes_on(case: &mut Case, name: &str, request: ShareGroupHeartbeatRequest) {
 
 /// Waits until the group has state for a partition, which a heartbeat initializes asynchronously.
 pub fn initialized(case: &mut Case, group: &'static str, topic: usize, partition: usize) {
-    case.ask(1, "partitions are initialized", move |_| all_offsets(group)).until(
+    case.request(1, "partitions are initialized", move |_| all_offsets(group)).until(
         &format!("groups[0].topics[{topic}].partitions[{partition}].partitionIndex"),
         &partition.to_string(),
     );
 }
 
 fn described(case: &mut Case, group: &'static str) {
-    case.ask(1, "is described", move |_| ShareGroupDescribeRequest {
+    case.request(1, "is described", move |_| ShareGroupDescribeRequest {
         group_ids: vec![text(group)],
         include_authorized_operations: true,
         ..Default::default()
     });
 }
 
-fn refusals() -> Case {
+fn rejections() -> Case {
     type Request = ShareGroupHeartbeatRequest;
     let mut case = Case::new("heartbeats of share groups that are refused");
     let good = || join("unshared", "m", &["nowhere"]);
@@ -82,10 +82,10 @@ fn refusals() -> Case {
         ("leaves a group that is not there", Request { member_epoch: -1, ..good() }),
     ];
     for (name, request) in requests {
-        beat(&mut case, name, request).retry_while_busy();
+        heartbeat(&mut case, name, request).retry_while_busy();
     }
     for groups in [&[][..], &[""], &["unshared"], &["unshared", "", "unshared"]] {
-        case.ask(1, &format!("describes {groups:?}"), move |_| ShareGroupDescribeRequest {
+        case.request(1, &format!("describes {groups:?}"), move |_| ShareGroupDescribeRequest {
             group_ids: groups.iter().map(|group| text(group)).collect(),
             ..Default::default()
         });
@@ -95,40 +95,40 @@ fn refusals() -> Case {
 
 /// With a single partition, every member is assigned it, regardless of the assignor's iteration
 /// order.
-fn life() -> Case {
+fn lifecycle() -> Case {
     const GROUP: &str = "sharing";
     const TOPIC: &str = "shared-by-all";
     let mut case = Case::new("members of share groups");
     case.topic(TOPIC, 1, &[]);
     let first = ShareGroupHeartbeatRequest { rack_id: some("r"), ..join(GROUP, "a", &[TOPIC]) };
-    beat(&mut case, "a joins", first).learn("sharing.a", "memberEpoch");
+    heartbeat(&mut case, "a joins", first).learn("sharing.a", "memberEpoch");
     described(&mut case, GROUP);
     initialized(&mut case, GROUP, 0, 0);
-    goes_on(&mut case, "a gets the partition", later(GROUP, "a", 0));
-    goes_on(&mut case, "nothing has changed", later(GROUP, "a", 0));
-    goes_on(&mut case, "a names its topics again", join(GROUP, "a", &[TOPIC]));
+    next_heartbeat(&mut case, "a gets the partition", later(GROUP, "a", 0));
+    next_heartbeat(&mut case, "nothing has changed", later(GROUP, "a", 0));
+    next_heartbeat(&mut case, "a names its topics again", join(GROUP, "a", &[TOPIC]));
     for epoch in [1, 2, 4, i32::MAX] {
-        beat(&mut case, &format!("a has epoch {epoch}"), later(GROUP, "a", epoch));
+        heartbeat(&mut case, &format!("a has epoch {epoch}"), later(GROUP, "a", epoch));
     }
-    beat(&mut case, "a stranger", later(GROUP, "z", 3));
-    beat(&mut case, "a stranger leaves", later(GROUP, "z", -1));
-    beat(&mut case, "b joins", join(GROUP, "b", &[TOPIC])).learn("sharing.b", "memberEpoch");
-    beat(&mut case, "c joins for a topic that is not there", join(GROUP, "c", &["nowhere"]));
-    beat(&mut case, "one too many", join(GROUP, "d", &[TOPIC]));
-    beat(&mut case, "a stranger in a full group", later(GROUP, "z", 3));
+    heartbeat(&mut case, "a stranger", later(GROUP, "z", 3));
+    heartbeat(&mut case, "a stranger leaves", later(GROUP, "z", -1));
+    heartbeat(&mut case, "b joins", join(GROUP, "b", &[TOPIC])).learn("sharing.b", "memberEpoch");
+    heartbeat(&mut case, "c joins for a topic that is not there", join(GROUP, "c", &["nowhere"]));
+    heartbeat(&mut case, "one too many", join(GROUP, "d", &[TOPIC]));
+    heartbeat(&mut case, "a stranger in a full group", later(GROUP, "z", 3));
     described(&mut case, GROUP);
-    beat(&mut case, "a joins again", join(GROUP, "a", &[TOPIC])).learn("sharing.a", "memberEpoch");
+    heartbeat(&mut case, "a joins again", join(GROUP, "a", &[TOPIC])).learn("sharing.a", "memberEpoch");
     let moved = ShareGroupHeartbeatRequest { rack_id: some("s"), ..later(GROUP, "a", 0) };
-    goes_on(&mut case, "a has another rack", moved);
-    goes_on(&mut case, "b wants no topic", join(GROUP, "b", &[]));
+    next_heartbeat(&mut case, "a has another rack", moved);
+    next_heartbeat(&mut case, "b wants no topic", join(GROUP, "b", &[]));
     described(&mut case, GROUP);
     for member in ["c", "b"] {
-        beat(&mut case, &format!("{member} leaves"), later(GROUP, member, -1));
+        heartbeat(&mut case, &format!("{member} leaves"), later(GROUP, member, -1));
         described(&mut case, GROUP);
     }
-    goes_on(&mut case, "a is alone", later(GROUP, "a", 0));
-    beat(&mut case, "a leaves", later(GROUP, "a", -1));
-    beat(&mut case, "a leaves again", later(GROUP, "a", -1));
+    next_heartbeat(&mut case, "a is alone", later(GROUP, "a", 0));
+    heartbeat(&mut case, "a leaves", later(GROUP, "a", -1));
+    heartbeat(&mut case, "a leaves again", later(GROUP, "a", -1));
     described(&mut case, GROUP);
     case
 }
@@ -137,12 +137,12 @@ fn growth() -> Case {
     const GROUP: &str = "growing";
     const TOPIC: &str = "shared-growing";
     let mut case = Case::new("topics of share groups that come and grow");
-    beat(&mut case, "joins", join(GROUP, "a", &[TOPIC])).learn("growing.a", "memberEpoch");
+    heartbeat(&mut case, "joins", join(GROUP, "a", &[TOPIC])).learn("growing.a", "memberEpoch");
     case.topic(TOPIC, 2, &[]);
-    goes_on(&mut case, "finds the topic", later(GROUP, "a", 0));
+    next_heartbeat(&mut case, "finds the topic", later(GROUP, "a", 0));
     initialized(&mut case, GROUP, 0, 1);
-    goes_on(&mut case, "gets its partitions", later(GROUP, "a", 0));
-    case.ask(3, "a third partition", |_| CreatePartitionsRequest {
+    next_heartbeat(&mut case, "gets its partitions", later(GROUP, "a", 0));
+    case.request(3, "a third partition", |_| CreatePartitionsRequest {
         topics: vec![CreatePartitionsTopic {
             name: text(TOPIC),
             count: 3,
@@ -153,9 +153,9 @@ fn growth() -> Case {
         ..Default::default()
     });
     case.topic(TOPIC, 3, &[]);
-    goes_on(&mut case, "finds the third partition", later(GROUP, "a", 0));
+    next_heartbeat(&mut case, "finds the third partition", later(GROUP, "a", 0));
     initialized(&mut case, GROUP, 0, 2);
-    goes_on(&mut case, "gets the third partition", later(GROUP, "a", 0));
+    next_heartbeat(&mut case, "gets the third partition", later(GROUP, "a", 0));
     described(&mut case, GROUP);
     case
 }

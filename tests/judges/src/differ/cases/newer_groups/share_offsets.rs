@@ -1,6 +1,6 @@
 //! DescribeShareGroupOffsets, AlterShareGroupOffsets and DeleteShareGroupOffsets.
 
-use super::share_members::{beat, join, later};
+use super::share_members::{heartbeat, join, later};
 use crate::differ::book::Case;
 use crate::differ::cases::terms::text;
 use ottla_wire::messages::alter_share_group_offsets_request::{
@@ -47,10 +47,10 @@ pub fn cases() -> Vec<Case> {
         alter(&mut case, name, GROUP, offsets);
         describe(&mut case, &format!("after {name}"), GROUP);
     }
-    beat(&mut case, "a member joins", join(GROUP, "a", &[TOPIC]));
+    heartbeat(&mut case, "a member joins", join(GROUP, "a", &[TOPIC]));
     alter(&mut case, "beside a member", GROUP, &[(TOPIC, &[(0, 0)])]);
     delete(&mut case, "beside a member", GROUP, &[TOPIC]);
-    beat(&mut case, "the member leaves", later(GROUP, "a", -1));
+    heartbeat(&mut case, "the member leaves", later(GROUP, "a", -1));
     delete(&mut case, "nothing", GROUP, &[]);
     delete(&mut case, "a topic and one that is not there", GROUP, &["nowhere", TOPIC]);
     delete(&mut case, "the topic again", GROUP, &[TOPIC]);
@@ -107,7 +107,7 @@ pub fn alter(case: &mut Case, name: &str, group: &str, offsets: Offsets<'_>) {
         topics: topics.collect(),
         ..Default::default()
     };
-    case.ask(0, &format!("alters {name}"), move |_| request.clone());
+    case.request(0, &format!("alters {name}"), move |_| request.clone());
 }
 
 pub fn delete(case: &mut Case, name: &str, group: &str, topics: &[&str]) {
@@ -120,5 +120,5 @@ pub fn delete(case: &mut Case, name: &str, group: &str, topics: &[&str]) {
         topics: topics.collect(),
         ..Default::default()
     };
-    case.ask(0, &format!("deletes {name}"), move |_| request.clone());
+    case.request(0, &format!("deletes {name}"), move |_| request.clone());
 }

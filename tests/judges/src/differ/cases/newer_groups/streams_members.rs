@@ -1,7 +1,7 @@
 //! Members of streams groups: their epochs, tasks, commits and endpoints.
 
 use super::streams_requests::{
-    Heartbeat, beat, described, epoch_of, goes_on, internal, join, joins, later, owning, reading,
+    Heartbeat, send_heartbeat, described, epoch_of, next_heartbeat, internal, join, joins, later, owning, reading,
     tasks,
 };
 use crate::differ::book::Case;
@@ -17,7 +17,7 @@ use ottla_wire::messages::{OffsetCommitRequest, StreamsGroupTopologyDescriptionU
 const TOPIC: &str = "streamed-tasks";
 
 pub fn cases() -> Vec<Case> {
-    vec![life(), standby(), static_member(), details(), descriptions()]
+    vec![lifecycle(), standby(), static_member(), details(), descriptions()]
 }
 
 fn first(group: &str, member: &str) -> Heartbeat {
@@ -27,10 +27,10 @@ fn first(group: &str, member: &str) -> Heartbeat {
 /// Commits with an epoch that is lower than the member's epoch by `behind`.
 fn commits(case: &mut Case, member: Heartbeat, behind: i32) {
     let name = format!("{} commits {behind} epochs behind", member.member_id);
-    case.ask(9, &name, move |known| OffsetCommitRequest {
+    case.request(9, &name, move |variables| OffsetCommitRequest {
         group_id: member.group_id.clone(),
         member_id: member.member_id.clone(),
-        generation_id_or_member_epoch: known.number::<i32>(&epoch_of(&member)) - behind,
+        generation_id_or_member_epoch: variables.number::<i32>(&epoch_of(&member)) - behind,
         topics: vec![OffsetCommitRequestTopic {
             name: text(TOPIC),
             partitions: vec![OffsetCommitRequestPartition::default()],
@@ -40,42 +40,42 @@ fn commits(case: &mut Case, member: Heartbeat, behind: i32) {
     });
 }
 
-fn life() -> Case {
+fn lifecycle() -> Case {
     const GROUP: &str = "streaming";
     let mut case = Case::new("members of streams groups");
     case.topic(TOPIC, 2, &[]);
     let a = || later(GROUP, "a", 0);
     let b = || later(GROUP, "b", 0);
     joins(&mut case, "a joins", first(GROUP, "a"));
-    goes_on(&mut case, "a runs both tasks", owning(a(), &[0, 1]));
+    next_heartbeat(&mut case, "a runs both tasks", owning(a(), &[0, 1]));
     described(&mut case, "with one member", GROUP);
     for epoch in [1, 3, i32::MAX] {
-        beat(&mut case, &format!("a has epoch {epoch}"), later(GROUP, "a", epoch));
+        send_heartbeat(&mut case, &format!("a has epoch {epoch}"), later(GROUP, "a", epoch));
     }
-    beat(&mut case, "a stranger", later(GROUP, "z", 2));
-    beat(&mut case, "a stranger leaves", later(GROUP, "z", -1));
-    beat(&mut case, "a task that is not there", owning(later(GROUP, "a", 2), &[0, 1, 2]));
+    send_heartbeat(&mut case, "a stranger", later(GROUP, "z", 2));
+    send_heartbeat(&mut case, "a stranger leaves", later(GROUP, "z", -1));
+    send_heartbeat(&mut case, "a task that is not there", owning(later(GROUP, "a", 2), &[0, 1, 2]));
     joins(&mut case, "b joins", first(GROUP, "b"));
-    goes_on(&mut case, "a is to give a task up", a());
-    goes_on(&mut case, "b waits", b());
+    next_heartbeat(&mut case, "a is to give a task up", a());
+    next_heartbeat(&mut case, "b waits", b());
     described(&mut case, "while a task moves", GROUP);
-    goes_on(&mut case, "a has given it up", owning(a(), &[0]));
-    goes_on(&mut case, "b gets it", b());
+    next_heartbeat(&mut case, "a has given it up", owning(a(), &[0]));
+    next_heartbeat(&mut case, "b gets it", b());
     described(&mut case, "with two members", GROUP);
-    beat(&mut case, "a has its previous epoch", owning(later(GROUP, "a", 2), &[0]));
-    beat(&mut case, "a has its previous epoch and tasks", owning(later(GROUP, "a", 2), &[0, 1]));
+    send_heartbeat(&mut case, "a has its previous epoch", owning(later(GROUP, "a", 2), &[0]));
+    send_heartbeat(&mut case, "a has its previous epoch and tasks", owning(later(GROUP, "a", 2), &[0, 1]));
     for behind in [0, 1, 2, -1] {
         commits(&mut case, a(), behind);
         commits(&mut case, b(), behind);
     }
     joins(&mut case, "c joins", first(GROUP, "c"));
-    beat(&mut case, "one too many", first(GROUP, "d"));
-    beat(&mut case, "c leaves", later(GROUP, "c", -1));
+    send_heartbeat(&mut case, "one too many", first(GROUP, "d"));
+    send_heartbeat(&mut case, "c leaves", later(GROUP, "c", -1));
     described(&mut case, "before the next assignment", GROUP);
     joins(&mut case, "a joins again", first(GROUP, "a"));
-    beat(&mut case, "b leaves", Heartbeat { shutdown_application: true, ..later(GROUP, "b", -1) });
-    goes_on(&mut case, "a is to shut down", a());
-    beat(&mut case, "a leaves", later(GROUP, "a", -1));
+    send_heartbeat(&mut case, "b leaves", Heartbeat { shutdown_application: true, ..later(GROUP, "b", -1) });
+    next_heartbeat(&mut case, "a is to shut down", a());
+    send_heartbeat(&mut case, "a leaves", later(GROUP, "a", -1));
     described(&mut case, "without members", GROUP);
     joins(&mut case, "a begins anew", first(GROUP, "a"));
     case
@@ -93,13 +93,13 @@ fn standby() -> Case {
     let b = || later(GROUP, "b", 0);
     joins(&mut case, "a joins", join(GROUP, "a", vec![stateful()]));
     joins(&mut case, "b joins", join(GROUP, "b", vec![stateful()]));
-    goes_on(&mut case, "a runs the task", owning(later(GROUP, "a", 0), &[0]));
+    next_heartbeat(&mut case, "a runs the task", owning(later(GROUP, "a", 0), &[0]));
     let standing_by = Heartbeat { standby_tasks: Some(tasks(&[0])), ..owning(b(), &[]) };
-    goes_on(&mut case, "b stands by", standing_by.clone());
+    next_heartbeat(&mut case, "b stands by", standing_by.clone());
     described(&mut case, "with a standby task", GROUP);
-    beat(&mut case, "a leaves", later(GROUP, "a", -1));
-    goes_on(&mut case, "b takes the task over without giving it up first", standing_by);
-    goes_on(&mut case, "b runs the task", owning(b(), &[0]));
+    send_heartbeat(&mut case, "a leaves", later(GROUP, "a", -1));
+    next_heartbeat(&mut case, "b takes the task over without giving it up first", standing_by);
+    next_heartbeat(&mut case, "b runs the task", owning(b(), &[0]));
     described(&mut case, "without a standby task", GROUP);
     case
 }
@@ -109,17 +109,17 @@ fn static_member() -> Case {
     let mut case = Case::new("static members of streams groups");
     case.topic(TOPIC, 2, &[]);
     let named = |heartbeat| Heartbeat { instance_id: some("i"), ..heartbeat };
-    beat(&mut case, "a joins", named(first(GROUP, "a")));
-    beat(&mut case, "b wants its instance", named(first(GROUP, "b")));
-    beat(&mut case, "b goes on with its instance", named(later(GROUP, "b", 2)));
+    send_heartbeat(&mut case, "a joins", named(first(GROUP, "a")));
+    send_heartbeat(&mut case, "b wants its instance", named(first(GROUP, "b")));
+    send_heartbeat(&mut case, "b goes on with its instance", named(later(GROUP, "b", 2)));
     let other = Heartbeat { instance_id: some("j"), ..later(GROUP, "a", 2) };
-    beat(&mut case, "a has another instance", other);
-    beat(&mut case, "a leaves for a while", named(later(GROUP, "a", -2)));
+    send_heartbeat(&mut case, "a has another instance", other);
+    send_heartbeat(&mut case, "a leaves for a while", named(later(GROUP, "a", -2)));
     described(&mut case, "while a is away", GROUP);
-    beat(&mut case, "b takes its place", named(first(GROUP, "b")));
-    beat(&mut case, "a comes back", named(later(GROUP, "a", 2)));
+    send_heartbeat(&mut case, "b takes its place", named(first(GROUP, "b")));
+    send_heartbeat(&mut case, "a comes back", named(later(GROUP, "a", 2)));
     described(&mut case, "with b", GROUP);
-    beat(&mut case, "b leaves for good", named(later(GROUP, "b", -1)));
+    send_heartbeat(&mut case, "b leaves for good", named(later(GROUP, "b", -1)));
     described(&mut case, "without members", GROUP);
     case
 }
@@ -145,10 +145,10 @@ fn details() -> Case {
         ("offsets", Heartbeat { task_offsets: offsets(3), task_end_offsets: offsets(9), ..a() }),
     ];
     for (name, heartbeat) in changes {
-        goes_on(&mut case, &format!("tells {name}"), heartbeat);
+        next_heartbeat(&mut case, &format!("tells {name}"), heartbeat);
         described(&mut case, &format!("after {name}"), GROUP);
     }
-    case.ask(0, "an old version", |known| later(GROUP, "a", known.number("telling.a")));
+    case.request(0, "an old version", |variables| later(GROUP, "a", variables.number("telling.a")));
     case
 }
 
@@ -156,9 +156,9 @@ fn details() -> Case {
 fn descriptions() -> Case {
     let mut case = Case::new("descriptions of the topologies of streams groups");
     case.topic(TOPIC, 2, &[]);
-    beat(&mut case, "joins", first("depicted", "a"));
+    send_heartbeat(&mut case, "joins", first("depicted", "a"));
     for (group, member) in [("depicted", "a"), ("depicted", "z"), ("nowhere", "a"), ("", "")] {
-        case.ask(0, &format!("of {group:?} by {member:?}"), move |_| {
+        case.request(0, &format!("of {group:?} by {member:?}"), move |_| {
             StreamsGroupTopologyDescriptionUpdateRequest {
                 group_id: text(group),
                 member_id: text(member),

@@ -58,21 +58,21 @@ pub fn owning(heartbeat: Heartbeat, active: &[i32]) -> Heartbeat {
     }
 }
 
-pub fn beat<'a>(case: &'a mut Case, name: &str, heartbeat: Heartbeat) -> &'a mut Step {
-    case.ask(1, name, move |_| heartbeat.clone())
+pub fn send_heartbeat<'a>(case: &'a mut Case, name: &str, heartbeat: Heartbeat) -> &'a mut Step {
+    case.request(1, name, move |_| heartbeat.clone())
 }
 
-/// Sends a first heartbeat, and remembers the epoch for [`goes_on`].
+/// Sends a first heartbeat, and remembers the epoch for [`next_heartbeat`].
 pub fn joins(case: &mut Case, name: &str, heartbeat: Heartbeat) {
     let epoch = epoch_of(&heartbeat);
-    beat(case, name, heartbeat).learn(&epoch, "memberEpoch");
+    send_heartbeat(case, name, heartbeat).learn(&epoch, "memberEpoch");
 }
 
 /// Sends a heartbeat with the member's latest epoch.
-pub fn goes_on(case: &mut Case, name: &str, heartbeat: Heartbeat) {
+pub fn next_heartbeat(case: &mut Case, name: &str, heartbeat: Heartbeat) {
     let epoch = epoch_of(&heartbeat);
-    case.ask(1, name, move |known| Heartbeat {
-        member_epoch: known.number(&epoch_of(&heartbeat)),
+    case.request(1, name, move |variables| Heartbeat {
+        member_epoch: variables.number(&epoch_of(&heartbeat)),
         ..heartbeat.clone()
     })
     .learn(&epoch, "memberEpoch");

@@ -1,7 +1,7 @@
 //! StreamsGroupHeartbeat: rejected joins, and topologies whose topics are missing or incompatible.
 
 use super::streams_requests::{
-    Heartbeat, beat, described, goes_on, internal, join, joins, later, owning, reading, tasks,
+    Heartbeat, send_heartbeat, described, next_heartbeat, internal, join, joins, later, owning, reading, tasks,
 };
 use crate::differ::book::Case;
 use crate::differ::cases::terms::{some, text};
@@ -15,10 +15,10 @@ const TWO: &str = "streamed-2";
 const THREE: &str = "streamed-3";
 
 pub fn cases() -> Vec<Case> {
-    vec![refusals(), unfit(), internal_topics(), epochs()]
+    vec![rejections(), invalid_topologies(), internal_topics(), epochs()]
 }
 
-fn refusals() -> Case {
+fn rejections() -> Case {
     let mut case = Case::new("heartbeats of streams groups that are refused");
     case.topic(TWO, 2, &[]);
     let with = |subtopology| join("unstreamed", "m", vec![subtopology]);
@@ -74,7 +74,7 @@ fn refusals() -> Case {
     case
 }
 
-fn unfit() -> Case {
+fn invalid_topologies() -> Case {
     let mut case = Case::new("streams groups whose topics do not fit");
     case.topic(TWO, 2, &[]);
     case.topic(THREE, 3, &[]);
@@ -90,11 +90,11 @@ fn unfit() -> Case {
     ];
     for (group, subtopologies) in topologies {
         joins(&mut case, &format!("joins {group}"), join(group, "a", subtopologies));
-        goes_on(&mut case, &format!("goes on in {group}"), later(group, "a", 0));
+        next_heartbeat(&mut case, &format!("goes on in {group}"), later(group, "a", 0));
         described(&mut case, group, group);
     }
     case.topic("streamed-late", 1, &[]);
-    goes_on(&mut case, "finds the topic", later("early", "a", 0));
+    next_heartbeat(&mut case, "finds the topic", later("early", "a", 0));
     // Kafka's coordinator learns about a topic only after its partitions are available.
     case.steps.last_mut().expect("the heartbeat").until("memberEpoch", "3");
     described(&mut case, "with the topic", "early");
@@ -122,7 +122,7 @@ fn internal_topics() -> Case {
     ];
     joins(&mut case, "joins", join(GROUP, "a", subtopologies));
     for topic in ["keeping-repartition", "keeping-sums-changelog"] {
-        case.ask(12, &format!("{topic} is created"), move |_| MetadataRequest {
+        case.request(12, &format!("{topic} is created"), move |_| MetadataRequest {
             topics: Some(vec![MetadataRequestTopic { name: some(topic), ..Default::default() }]),
             allow_auto_topic_creation: false,
             ..Default::default()
@@ -131,7 +131,7 @@ fn internal_topics() -> Case {
     }
     // The coordinator learns about a topic shortly after the broker does.
     case.topic("keeping-afterwards", 1, &[]);
-    goes_on(&mut case, "gets its tasks", later(GROUP, "a", 0));
+    next_heartbeat(&mut case, "gets its tasks", later(GROUP, "a", 0));
     described(&mut case, "with its topics", GROUP);
     case
 }
@@ -148,10 +148,10 @@ fn epochs() -> Case {
         }),
         ..join(GROUP, member, Vec::new())
     };
-    beat(&mut case, "the first", with("a", 5, "streamed-never"));
-    beat(&mut case, "another with the same epoch", with("b", 5, TWO));
-    beat(&mut case, "another with a higher epoch", with("b", 6, TWO));
-    beat(&mut case, "another with a lower epoch", with("b", 4, TWO));
+    send_heartbeat(&mut case, "the first", with("a", 5, "streamed-never"));
+    send_heartbeat(&mut case, "another with the same epoch", with("b", 5, TWO));
+    send_heartbeat(&mut case, "another with a higher epoch", with("b", 6, TWO));
+    send_heartbeat(&mut case, "another with a lower epoch", with("b", 4, TWO));
     described(&mut case, "with a stale member", GROUP);
     case
 }

@@ -29,16 +29,16 @@ const GROUPS: [&str; 4] = [SHARE, STREAMS, CONSUMER, SIMPLE];
 pub fn cases() -> Vec<Case> {
     let mut case = Case::new("share groups and streams groups beside others");
     case.topic(TOPIC, 1, &[]);
-    share::beat(&mut case, "a share group", share::join(SHARE, "a", &[TOPIC]));
+    share::heartbeat(&mut case, "a share group", share::join(SHARE, "a", &[TOPIC]));
     share::initialized(&mut case, SHARE, 0, 0);
-    streams::beat(&mut case, "a streams group", streams_join(STREAMS));
-    case.ask(1, "a consumer group", |_| consumer_join(CONSUMER));
-    case.ask(9, "a group of offsets alone", |_| commit(SIMPLE));
+    streams::send_heartbeat(&mut case, "a streams group", streams_join(STREAMS));
+    case.request(1, "a consumer group", |_| consumer_join(CONSUMER));
+    case.request(9, "a group of offsets alone", |_| commit(SIMPLE));
     for group in [STREAMS, CONSUMER, SIMPLE] {
         as_share_group(&mut case, group);
     }
     for group in [SHARE, CONSUMER] {
-        streams::beat(&mut case, &format!("streams join {group}"), streams_join(group));
+        streams::send_heartbeat(&mut case, &format!("streams join {group}"), streams_join(group));
         streams::described(&mut case, &format!("{group} as streams"), group);
     }
     for group in [SHARE, STREAMS] {
@@ -48,24 +48,24 @@ pub fn cases() -> Vec<Case> {
     deleted(&mut case, "with members");
 
     case.restart();
-    case.ask(9, "the groups are loaded", |_| fetch(SIMPLE)).retry_while_busy().is_setup = true;
-    share::beat(&mut case, "the share group goes on", share::later(SHARE, "a", 2));
-    streams::beat(&mut case, "the streams group goes on", streams::later(STREAMS, "a", 2));
+    case.request(9, "the groups are loaded", |_| fetch(SIMPLE)).retry_while_busy().is_setup = true;
+    share::heartbeat(&mut case, "the share group goes on", share::later(SHARE, "a", 2));
+    streams::send_heartbeat(&mut case, "the streams group goes on", streams::later(STREAMS, "a", 2));
     streams::described(&mut case, "after a start", STREAMS);
     listed(&mut case);
 
-    share::beat(&mut case, "the share group is left", share::later(SHARE, "a", -1));
-    streams::beat(&mut case, "the streams group is left", streams::later(STREAMS, "a", -1));
-    case.ask(1, "consumers join the empty share group", |_| consumer_join(SHARE));
-    case.ask(9, "commits to the empty share group", |_| commit(SHARE));
-    case.ask(9, "commits to the empty streams group", |_| commit(STREAMS));
+    share::heartbeat(&mut case, "the share group is left", share::later(SHARE, "a", -1));
+    streams::send_heartbeat(&mut case, "the streams group is left", streams::later(STREAMS, "a", -1));
+    case.request(1, "consumers join the empty share group", |_| consumer_join(SHARE));
+    case.request(9, "commits to the empty share group", |_| commit(SHARE));
+    case.request(9, "commits to the empty streams group", |_| commit(STREAMS));
     deleted(&mut case, "without members");
     deleted(&mut case, "again");
     share_offsets::describe(&mut case, "a deleted group", SHARE);
-    case.ask(9, "offsets of the deleted streams group", |_| fetch(STREAMS));
-    case.ask(9, "a group of offsets alone once more", |_| commit(SIMPLE));
-    streams::beat(&mut case, "streams take it over", streams_join(SIMPLE));
-    case.ask(9, "its offsets", |_| fetch(SIMPLE));
+    case.request(9, "offsets of the deleted streams group", |_| fetch(STREAMS));
+    case.request(9, "a group of offsets alone once more", |_| commit(SIMPLE));
+    streams::send_heartbeat(&mut case, "streams take it over", streams_join(SIMPLE));
+    case.request(9, "its offsets", |_| fetch(SIMPLE));
     listed(&mut case);
     vec![case]
 }
@@ -105,9 +105,9 @@ fn fetch(group: &str) -> OffsetFetchRequest {
 }
 
 fn as_share_group(case: &mut Case, group: &'static str) {
-    share::beat(case, &format!("shares join {group}"), share::join(group, "s", &[TOPIC]));
-    share::beat(case, &format!("shares leave {group}"), share::later(group, "s", -1));
-    case.ask(1, &format!("{group} as a share group"), move |_| ShareGroupDescribeRequest {
+    share::heartbeat(case, &format!("shares join {group}"), share::join(group, "s", &[TOPIC]));
+    share::heartbeat(case, &format!("shares leave {group}"), share::later(group, "s", -1));
+    case.request(1, &format!("{group} as a share group"), move |_| ShareGroupDescribeRequest {
         group_ids: vec![text(group)],
         ..Default::default()
     });
@@ -117,8 +117,8 @@ fn as_share_group(case: &mut Case, group: &'static str) {
 }
 
 fn as_consumers(case: &mut Case, group: &'static str) {
-    case.ask(1, &format!("consumers join {group}"), move |_| consumer_join(group));
-    case.ask(9, &format!("classic members join {group}"), move |_| JoinGroupRequest {
+    case.request(1, &format!("consumers join {group}"), move |_| consumer_join(group));
+    case.request(9, &format!("classic members join {group}"), move |_| JoinGroupRequest {
         group_id: text(group),
         session_timeout_ms: 30_000,
         rebalance_timeout_ms: 30_000,
@@ -126,24 +126,24 @@ fn as_consumers(case: &mut Case, group: &'static str) {
         protocols: vec![JoinGroupRequestProtocol { name: text("range"), ..Default::default() }],
         ..Default::default()
     });
-    case.ask(4, &format!("a classic heartbeat in {group}"), move |_| HeartbeatRequest {
+    case.request(4, &format!("a classic heartbeat in {group}"), move |_| HeartbeatRequest {
         group_id: text(group),
         member_id: text("a"),
         ..Default::default()
     });
-    case.ask(1, &format!("{group} as consumers"), move |_| ConsumerGroupDescribeRequest {
+    case.request(1, &format!("{group} as consumers"), move |_| ConsumerGroupDescribeRequest {
         group_ids: vec![text(group)],
         ..Default::default()
     });
     for version in [5, 6] {
-        case.ask(version, &format!("{group} as a classic group"), move |_| DescribeGroupsRequest {
+        case.request(version, &format!("{group} as a classic group"), move |_| DescribeGroupsRequest {
             groups: vec![text(group)],
             ..Default::default()
         });
     }
-    case.ask(9, &format!("commits to {group}"), move |_| commit(group));
-    case.ask(9, &format!("offsets of {group}"), move |_| fetch(group));
-    case.ask(0, &format!("deletes offsets of {group}"), move |_| OffsetDeleteRequest {
+    case.request(9, &format!("commits to {group}"), move |_| commit(group));
+    case.request(9, &format!("offsets of {group}"), move |_| fetch(group));
+    case.request(0, &format!("deletes offsets of {group}"), move |_| OffsetDeleteRequest {
         group_id: text(group),
         topics: vec![OffsetDeleteRequestTopic {
             name: text(TOPIC),
@@ -162,7 +162,7 @@ fn listed(case: &mut Case) {
         (&[], &["NotReady", "not_ready"]),
     ];
     for (types, states) in filters {
-        case.ask(5, &format!("lists {types:?} {states:?}"), move |_| ListGroupsRequest {
+        case.request(5, &format!("lists {types:?} {states:?}"), move |_| ListGroupsRequest {
             types_filter: types.iter().map(|name| text(name)).collect(),
             states_filter: states.iter().map(|name| text(name)).collect(),
             ..Default::default()
@@ -172,7 +172,7 @@ fn listed(case: &mut Case) {
 
 fn deleted(case: &mut Case, name: &str) {
     let version = *ottla_wire::ApiKey::DeleteGroups.stable_versions().end();
-    case.ask(version, &format!("deletes them {name}"), |_| DeleteGroupsRequest {
+    case.request(version, &format!("deletes them {name}"), |_| DeleteGroupsRequest {
         groups_names: GROUPS.map(text).to_vec(),
         ..Default::default()
     });

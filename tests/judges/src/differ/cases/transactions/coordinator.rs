@@ -5,7 +5,7 @@ use crate::differ::book::Case;
 use crate::differ::cases::batches::{Producer, transactional};
 use crate::differ::cases::groups::alone;
 use crate::differ::cases::terms::text;
-use crate::differ::known::Known;
+use crate::differ::known::Variables;
 use ottla_wire::messages::{FindCoordinatorRequest, InitProducerIdRequest, TxnOffsetCommitRequest};
 
 pub fn cases() -> Vec<Case> {
@@ -32,7 +32,7 @@ fn coordinators() -> Case {
     });
     // The first requests create the internal topics for transactions and groups.
     init(&mut case, "first-of-all");
-    case.ask(6, "of a group", |_| FindCoordinatorRequest {
+    case.request(6, "of a group", |_| FindCoordinatorRequest {
         coordinator_keys: vec![text("first-of-all")],
         ..Default::default()
     })
@@ -46,14 +46,14 @@ pub fn before_groups() -> Case {
     let mut case = Case::new("transactions before there are groups");
     init(&mut case, "early");
     for version in 0..=4 {
-        case.ask(version, "adds a group", |known| {
-            add_offsets_request("early", own(known, "early"), "early-group")
+        case.request(version, "adds a group", |variables| {
+            add_offsets_request("early", own(variables, "early"), "early-group")
         })
         .retry_while_busy();
     }
     for version in [0, 3, 5] {
-        case.ask(version, "commits an offset", |known| {
-            let (producer_id, producer_epoch) = own(known, "early");
+        case.request(version, "commits an offset", |variables| {
+            let (producer_id, producer_epoch) = own(variables, "early");
             TxnOffsetCommitRequest {
                 transactional_id: text("early"),
                 group_id: text("early-group"),
@@ -74,7 +74,7 @@ fn producer_ids() -> Case {
     case.versions("a new transactional id", |_, version| init_request(&format!("new-v{version}")));
     case.versions("the same again", |_, version| init_request(&format!("new-v{version}")));
     for timeout in [0, -1, 1, 900_000, 900_001, i32::MAX, i32::MIN] {
-        case.ask(5, &format!("a time-out of {timeout}"), move |_| InitProducerIdRequest {
+        case.request(5, &format!("a time-out of {timeout}"), move |_| InitProducerIdRequest {
             transaction_timeout_ms: timeout,
             ..init_request(&format!("timeout{timeout}"))
         });
@@ -87,20 +87,20 @@ fn producer_ids() -> Case {
         ("the largest epoch", 7, i16::MAX),
     ] {
         for version in [3, 4, 5] {
-            case.ask(version, name, move |_| InitProducerIdRequest {
+            case.request(version, name, move |_| InitProducerIdRequest {
                 producer_id,
                 producer_epoch,
                 ..init_request(&format!("guess {name} {version}"))
             });
         }
     }
-    case.ask(5, "two phases", |_| InitProducerIdRequest {
+    case.request(5, "two phases", |_| InitProducerIdRequest {
         enable2_pc: true,
         ..init_request("two-phases")
     })
     .may_not_fit = true;
-    case.ask(5, "a long transactional id", |_| init_request(&"t".repeat(30_000)));
-    case.ask(5, "a transactional id of another alphabet", |_| init_request("\u{e9}\u{1f600}\n\0"));
+    case.request(5, "a long transactional id", |_| init_request(&"t".repeat(30_000)));
+    case.request(5, "a transactional id of another alphabet", |_| init_request("\u{e9}\u{1f600}\n\0"));
     case
 }
 
@@ -108,8 +108,8 @@ fn producer_ids() -> Case {
 fn returning() -> Case {
     let mut case = Case::new("a producer that comes back");
     init(&mut case, "back");
-    let with = |known: &Known, delta_id: i64, delta_epoch: i16| {
-        let (producer_id, producer_epoch) = own(known, "back");
+    let with = |variables: &Variables, delta_id: i64, delta_epoch: i16| {
+        let (producer_id, producer_epoch) = own(variables, "back");
         InitProducerIdRequest {
             producer_id: producer_id + delta_id,
             producer_epoch: producer_epoch + delta_epoch,
@@ -118,20 +118,20 @@ fn returning() -> Case {
     };
     for version in [2, 3, 4, 5] {
         let name = format!("with another producer id, version {version}");
-        case.ask(version, &name, move |known| match version {
+        case.request(version, &name, move |variables| match version {
             2 => init_request("back"),
-            _ => with(known, 1_000, 0),
+            _ => with(variables, 1_000, 0),
         });
     }
     init(&mut case, "back");
-    case.ask(5, "with an epoch to come", move |known| with(known, 0, 1));
-    case.ask(5, "with an epoch far ahead", move |known| with(known, 0, 50));
-    case.ask(5, "with its own", move |known| with(known, 0, 0)).retry_while_busy();
-    case.ask(3, "with the one before", move |known| with(known, 0, -1)).retry_while_busy();
-    case.ask(4, "with the one before", move |known| with(known, 0, -1)).retry_while_busy();
+    case.request(5, "with an epoch to come", move |variables| with(variables, 0, 1));
+    case.request(5, "with an epoch far ahead", move |variables| with(variables, 0, 50));
+    case.request(5, "with its own", move |variables| with(variables, 0, 0)).retry_while_busy();
+    case.request(3, "with the one before", move |variables| with(variables, 0, -1)).retry_while_busy();
+    case.request(4, "with the one before", move |variables| with(variables, 0, -1)).retry_while_busy();
     init(&mut case, "back");
-    case.ask(3, "with one long gone", move |known| with(known, 0, -2));
-    case.ask(4, "with one long gone", move |known| with(known, 0, -2));
+    case.request(3, "with one long gone", move |variables| with(variables, 0, -2));
+    case.request(4, "with one long gone", move |variables| with(variables, 0, -2));
     describe(&mut case, "back");
     case
 }
@@ -143,22 +143,22 @@ fn every_version() -> Case {
         let id: &'static str = EVERY[usize::from(version.unsigned_abs())];
         init(&mut case, id);
         describe(&mut case, id);
-        case.ask(version, "adds a partition", move |known| {
-            add_request(version, id, own(known, id), &[("txn-every", &[0])])
+        case.request(version, "adds a partition", move |variables| {
+            add_request(version, id, own(variables, id), &[("txn-every", &[0])])
         })
         .retry_while_busy();
-        let spot = Spot { topic: "txn-every", index: 0, sequence: 0 };
-        write(&mut case, version + 3, id, spot);
-        case.ask(version.min(4), "adds a group", move |known| {
-            add_offsets_request(id, own(known, id), "txn-every")
+        let position = WritePosition { topic: "txn-every", index: 0, sequence: 0 };
+        write(&mut case, version + 3, id, position);
+        case.request(version.min(4), "adds a group", move |variables| {
+            add_offsets_request(id, own(variables, id), "txn-every")
         })
         .retry_while_busy();
         describe(&mut case, id);
-        case.ask(version, "ends", move |known| end_request(id, own(known, id), version % 2 == 0))
+        case.request(version, "ends", move |variables| end_request(id, own(variables, id), version % 2 == 0))
             .retry_while_busy();
         ended(&mut case, id, version % 2 == 0);
         for isolation in [0, 1] {
-            case.ask(version + 4, &format!("is read, isolation {isolation}"), move |_| {
+            case.request(version + 4, &format!("is read, isolation {isolation}"), move |_| {
                 fetch_request("txn-every", 0, 0, isolation)
             });
         }
@@ -179,18 +179,18 @@ fn ends() -> Case {
         case.versions(&format!("of an empty id, {committed}"), move |_, _| {
             end_request("", (5, 0), committed)
         });
-        case.versions(&format!("of a stranger, {committed}"), move |known, _| {
-            let (id, epoch) = own(known, "ends");
+        case.versions(&format!("of a stranger, {committed}"), move |variables, _| {
+            let (id, epoch) = own(variables, "ends");
             end_request("ends", (id + 1_000, epoch), committed)
         });
         for epoch in [-1, 1, 9, i16::MAX, i16::MIN] {
-            case.versions(&format!("of epoch {epoch}, {committed}"), move |known, _| {
-                end_request("ends", (producer_id(known, "ends"), epoch), committed)
+            case.versions(&format!("of epoch {epoch}, {committed}"), move |variables, _| {
+                end_request("ends", (producer_id(variables, "ends"), epoch), committed)
             });
         }
         for version in 0..=END_V1 {
-            case.ask(version, &format!("before it began, {committed}"), move |known| {
-                end_request("ends", own(known, "ends"), committed)
+            case.request(version, &format!("before it began, {committed}"), move |variables| {
+                end_request("ends", own(variables, "ends"), committed)
             });
         }
     }
@@ -200,8 +200,8 @@ fn ends() -> Case {
         for again in [true, false] {
             for version in 0..=END_V1 {
                 let name = format!("{again} after {committed}");
-                case.ask(version, &name, move |known| {
-                    end_request("ends", own(known, "ends"), again)
+                case.request(version, &name, move |variables| {
+                    end_request("ends", own(variables, "ends"), again)
                 })
                 .retry_while_busy();
             }
@@ -217,39 +217,39 @@ fn bumping_ends() -> Case {
     init(&mut case, "bumps");
     for committed in [true, false] {
         let name = if committed { "commits nothing" } else { "aborts nothing" };
-        case.ask(END_V2, name, move |known| end_request("bumps", own(known, "bumps"), committed));
+        case.request(END_V2, name, move |variables| end_request("bumps", own(variables, "bumps"), committed));
     }
     init(&mut case, "bumps");
     for committed in [true, false] {
-        write(&mut case, PRODUCE_V2, "bumps", Spot { topic: "txn-bumps", index: 0, sequence: 0 });
+        write(&mut case, PRODUCE_V2, "bumps", WritePosition { topic: "txn-bumps", index: 0, sequence: 0 });
         describe(&mut case, "bumps");
         end_and_bump(&mut case, "bumps", committed);
         for again in [true, false] {
             let before = format!("the epoch before ends again, {again} after {committed}");
-            case.ask(END_V2, &before, move |known| {
-                let (id, epoch) = own(known, "bumps");
+            case.request(END_V2, &before, move |variables| {
+                let (id, epoch) = own(variables, "bumps");
                 end_request("bumps", (id, epoch - 1), again)
             })
             .retry_while_busy();
             let old = format!("the epoch before ends again, {again} after {committed}, old");
-            case.ask(END_V1, &old, move |known| {
-                let (id, epoch) = own(known, "bumps");
+            case.request(END_V1, &old, move |variables| {
+                let (id, epoch) = own(variables, "bumps");
                 end_request("bumps", (id, epoch - 1), again)
             })
             .retry_while_busy();
         }
         let new = format!("commits nothing after {committed}");
-        case.ask(END_V2, &new, move |known| end_request("bumps", own(known, "bumps"), true))
+        case.request(END_V2, &new, move |variables| end_request("bumps", own(variables, "bumps"), true))
             .retry_while_busy();
         init(&mut case, "bumps");
         let new = format!("aborts nothing after {committed}");
-        case.ask(END_V2, &new, move |known| end_request("bumps", own(known, "bumps"), false))
+        case.request(END_V2, &new, move |variables| end_request("bumps", own(variables, "bumps"), false))
             .retry_while_busy()
             .learn("bumps.epoch", "producerEpoch");
         describe(&mut case, "bumps");
     }
-    case.ask(3, "mixes the versions: adds", |known| {
-        add_request(3, "bumps", own(known, "bumps"), &[("txn-bumps", &[0])])
+    case.request(3, "mixes the versions: adds", |variables| {
+        add_request(3, "bumps", own(variables, "bumps"), &[("txn-bumps", &[0])])
     })
     .retry_while_busy();
     end_and_bump(&mut case, "bumps", true);
@@ -262,30 +262,30 @@ fn fencing() -> Case {
     case.topic("txn-fence", 1, &[]);
     init(&mut case, "fence");
     add(&mut case, "fence", &[("txn-fence", &[0])]);
-    write(&mut case, PRODUCE_V1, "fence", Spot { topic: "txn-fence", index: 0, sequence: 0 });
-    let old = |known: &Known| {
-        let (id, epoch) = own(known, "fence");
+    write(&mut case, PRODUCE_V1, "fence", WritePosition { topic: "txn-fence", index: 0, sequence: 0 });
+    let old = |variables: &Variables| {
+        let (id, epoch) = own(variables, "fence");
         (id, epoch - 1)
     };
-    case.ask(5, "the second comes while a transaction is open", |_| init_request("fence"));
+    case.request(5, "the second comes while a transaction is open", |_| init_request("fence"));
     init(&mut case, "fence");
     describe(&mut case, "fence");
     for version in 0..=5_i16 {
-        case.ask(version, "the first adds", move |known| {
-            add_request(version, "fence", old(known), &[("txn-fence", &[0])])
+        case.request(version, "the first adds", move |variables| {
+            add_request(version, "fence", old(variables), &[("txn-fence", &[0])])
         });
-        case.ask(version.min(4), "the first adds a group", move |known| {
-            add_offsets_request("fence", old(known), "fenced-group")
+        case.request(version.min(4), "the first adds a group", move |variables| {
+            add_offsets_request("fence", old(variables), "fenced-group")
         });
-        case.ask(version, "the first commits", move |known| end_request("fence", old(known), true));
-        case.ask(version + 3, "the first writes", move |known| {
-            let (id, epoch) = old(known);
+        case.request(version, "the first commits", move |variables| end_request("fence", old(variables), true));
+        case.request(version + 3, "the first writes", move |variables| {
+            let (id, epoch) = old(variables);
             let batch = transactional(1, Producer { id, epoch, sequence: 2 });
             produce_request(Some("fence"), "txn-fence", 0, batch)
         });
         if version >= 3 {
-            case.ask(version, "the first wants a new epoch", move |known| {
-                let (producer_id, producer_epoch) = own(known, "fence");
+            case.request(version, "the first wants a new epoch", move |variables| {
+                let (producer_id, producer_epoch) = own(variables, "fence");
                 InitProducerIdRequest {
                     producer_id,
                     producer_epoch: producer_epoch - 2,
@@ -295,7 +295,7 @@ fn fencing() -> Case {
         }
     }
     for isolation in [0, 1] {
-        case.ask(12, &format!("is read, isolation {isolation}"), move |_| {
+        case.request(12, &format!("is read, isolation {isolation}"), move |_| {
             fetch_request("txn-fence", 0, 0, isolation)
         });
     }

@@ -29,7 +29,7 @@ fn described() -> Case {
             end(&mut case, "described", true);
         }
         for ids in lists {
-            case.ask(0, &format!("{ids:?} {when}"), move |_| DescribeTransactionsRequest {
+            case.request(0, &format!("{ids:?} {when}"), move |_| DescribeTransactionsRequest {
                 transactional_ids: ids.iter().map(|id| text(id)).collect(),
                 ..Default::default()
             });
@@ -63,8 +63,8 @@ fn listed() -> Case {
             ..none()
         });
     }
-    case.versions("a producer id", move |known, _| ListTransactionsRequest {
-        producer_id_filters: vec![producer_id(known, "listed"), 99_999],
+    case.versions("a producer id", move |variables, _| ListTransactionsRequest {
+        producer_id_filters: vec![producer_id(variables, "listed"), 99_999],
         ..none()
     });
     for producer_id in [-1, 99_999] {
@@ -91,7 +91,7 @@ fn listed() -> Case {
         "\\Qlisted\\E",
         "*",
     ] {
-        case.ask(2, &format!("pattern {pattern:?}"), move |_| ListTransactionsRequest {
+        case.request(2, &format!("pattern {pattern:?}"), move |_| ListTransactionsRequest {
             transactional_id_pattern: Some(text(pattern)),
             ..none()
         });

@@ -3,7 +3,7 @@
 use super::terms::*;
 use crate::differ::book::Case;
 use crate::differ::cases::terms::text;
-use crate::differ::known::Known;
+use crate::differ::known::Variables;
 use ottla_wire::messages::WriteTxnMarkersRequest;
 use ottla_wire::messages::write_txn_markers_request::{WritableTxnMarker, WritableTxnMarkerTopic};
 
@@ -15,14 +15,14 @@ pub fn cases() -> Vec<Case> {
 
 fn marker(
     producer: (i64, i16),
-    places: PartitionsByTopic<'_>,
+    locations: PartitionsByTopic<'_>,
     committed: bool,
 ) -> WritableTxnMarker {
     WritableTxnMarker {
         producer_id: producer.0,
         producer_epoch: producer.1,
         transaction_result: committed,
-        topics: places
+        topics: locations
             .iter()
             .map(|(name, partitions)| WritableTxnMarkerTopic {
                 name: text(name),
@@ -41,7 +41,7 @@ fn request(markers: Vec<WritableTxnMarker>) -> WriteTxnMarkersRequest {
 /// Fetches the log, including its markers, at both isolation levels.
 fn log(case: &mut Case, when: &str) {
     for isolation in [0, 1] {
-        case.ask(12, &format!("{when}, isolation {isolation}"), move |_| {
+        case.request(12, &format!("{when}, isolation {isolation}"), move |_| {
             fetch_request(TOPIC, 0, 0, isolation)
         });
     }
@@ -52,30 +52,30 @@ fn markers() -> Case {
     case.topic(TOPIC, 2, &[]);
     init(&mut case, "marked");
     add(&mut case, "marked", &[(TOPIC, &[0])]);
-    write(&mut case, PRODUCE_V1, "marked", Spot { topic: TOPIC, index: 0, sequence: 0 });
-    let own_marker = |known: &Known, epoch: i16, committed: bool, coordinator_epoch: i32| {
-        let (id, own_epoch) = own(known, "marked");
+    write(&mut case, PRODUCE_V1, "marked", WritePosition { topic: TOPIC, index: 0, sequence: 0 });
+    let own_marker = |variables: &Variables, epoch: i16, committed: bool, coordinator_epoch: i32| {
+        let (id, own_epoch) = own(variables, "marked");
         let marker = marker((id, own_epoch + epoch), &[(TOPIC, &[0])], committed);
         request(vec![WritableTxnMarker { coordinator_epoch, ..marker }])
     };
     for version in [1, 2] {
-        case.ask(version, "of an older epoch", move |known| own_marker(known, -1, true, 5));
-        case.ask(version, "commits", move |known| own_marker(known, 0, true, 5));
+        case.request(version, "of an older epoch", move |variables| own_marker(variables, -1, true, 5));
+        case.request(version, "commits", move |variables| own_marker(variables, 0, true, 5));
         log(&mut case, &format!("after the commit, version {version}"));
-        case.ask(version, "commits again", move |known| own_marker(known, 0, true, 5));
-        case.ask(version, "aborts, too", move |known| own_marker(known, 0, false, 5));
-        case.ask(version, "of an older coordinator", move |known| own_marker(known, 0, true, 4));
-        case.ask(version, "of a newer coordinator", move |known| own_marker(known, 0, true, 6));
-        case.ask(version, "of a newer epoch", move |known| own_marker(known, 3, false, 6));
+        case.request(version, "commits again", move |variables| own_marker(variables, 0, true, 5));
+        case.request(version, "aborts, too", move |variables| own_marker(variables, 0, false, 5));
+        case.request(version, "of an older coordinator", move |variables| own_marker(variables, 0, true, 4));
+        case.request(version, "of a newer coordinator", move |variables| own_marker(variables, 0, true, 6));
+        case.request(version, "of a newer epoch", move |variables| own_marker(variables, 3, false, 6));
         log(&mut case, &format!("after all of them, version {version}"));
-        let spot = Spot { topic: TOPIC, index: 0, sequence: i32::from(version) * 2 };
-        write(&mut case, PRODUCE_V1, "marked", spot);
+        let position = WritePosition { topic: TOPIC, index: 0, sequence: i32::from(version) * 2 };
+        write(&mut case, PRODUCE_V1, "marked", position);
     }
     for transaction_version in [0_i8, 1, 2, 3, -1] {
         for epoch in [3_i16, 4] {
             let name = format!("of transaction version {transaction_version}, epoch {epoch}");
-            case.ask(2, &name, move |known| {
-                let mut request = own_marker(known, epoch, true, 6);
+            case.request(2, &name, move |variables| {
+                let mut request = own_marker(variables, epoch, true, 6);
                 request.markers[0].transaction_version = transaction_version;
                 request
             });
@@ -87,7 +87,7 @@ fn markers() -> Case {
 
 fn wrong_markers() -> Case {
     let mut case = Case::new("markers for what is not there");
-    let places: [PartitionsByTopic<'static>; 11] = [
+    let partitions: [PartitionsByTopic<'static>; 11] = [
         &[("no-such-topic", &[0])],
         &[(TOPIC, &[7])],
         &[(TOPIC, &[-1])],
@@ -100,33 +100,33 @@ fn wrong_markers() -> Case {
         &[("__transaction_state", &[0])],
         &[("__consumer_offsets", &[0])],
     ];
-    for places in places {
+    for partitions in partitions {
         for version in [1, 2] {
-            case.ask(version, &format!("{places:?}"), move |_| {
-                request(vec![marker((77_000, 0), places, true)])
+            case.request(version, &format!("{partitions:?}"), move |_| {
+                request(vec![marker((77_000, 0), partitions, true)])
             });
         }
     }
     for producer in [(-1, 0), (77_000, -1), (-1, -1), (i64::MIN, i16::MIN)] {
-        case.ask(2, &format!("of {producer:?}"), move |_| {
+        case.request(2, &format!("of {producer:?}"), move |_| {
             request(vec![marker(producer, &[(TOPIC, &[1])], false)])
         });
     }
     for coordinator_epoch in [-1, i32::MIN, i32::MAX] {
-        case.ask(2, &format!("of coordinator epoch {coordinator_epoch}"), move |_| {
+        case.request(2, &format!("of coordinator epoch {coordinator_epoch}"), move |_| {
             let marker = marker((77_001, 0), &[(TOPIC, &[1])], false);
             request(vec![WritableTxnMarker { coordinator_epoch, ..marker }])
         });
     }
-    case.ask(2, "none", |_| request(Vec::new()));
-    case.ask(2, "two of one producer", |_| {
+    case.request(2, "none", |_| request(Vec::new()));
+    case.request(2, "two of one producer", |_| {
         let one = marker((77_002, 0), &[(TOPIC, &[1])], true);
         request(vec![one.clone(), one])
     });
-    case.ask(2, "two of two producers", |_| {
+    case.request(2, "two of two producers", |_| {
         let both = [77_003, 77_004];
         request(both.map(|id| marker((id, 0), &[(TOPIC, &[1])], true)).to_vec())
     });
-    case.ask(12, "what they left", |_| fetch_request(TOPIC, 1, 0, 0));
+    case.request(12, "what they left", |_| fetch_request(TOPIC, 1, 0, 0));
     case
 }

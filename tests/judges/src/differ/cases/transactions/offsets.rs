@@ -4,7 +4,7 @@ use super::terms::*;
 use crate::differ::book::{Case, unknown_id};
 use crate::differ::cases::groups::alone;
 use crate::differ::cases::terms::{some, text};
-use crate::differ::known::Known;
+use crate::differ::known::Variables;
 use ottla_wire::messages::delete_topics_request::DeleteTopicState;
 use ottla_wire::messages::offset_delete_request::{
     OffsetDeleteRequestPartition, OffsetDeleteRequestTopic,
@@ -30,9 +30,9 @@ pub fn cases() -> Vec<Case> {
         every_version(),
         pending(),
         deleted(),
-        of_a_deleted_topic(),
-        refused(),
-        of_members(),
+        deleted_topic(),
+        rejected(),
+        member_offsets(),
         implicit(),
         by_id(),
     ]
@@ -72,7 +72,7 @@ fn commit(
 /// Fetches a group's committed offsets, with and without `require_stable`.
 fn committed(case: &mut Case, group: &'static str, when: &str) {
     for require_stable in [false, true] {
-        case.ask(9, &format!("{when}, only stable: {require_stable}"), move |_| {
+        case.request(9, &format!("{when}, only stable: {require_stable}"), move |_| {
             OffsetFetchRequest {
                 groups: vec![OffsetFetchRequestGroup {
                     group_id: text(group),
@@ -91,14 +91,14 @@ fn every_version() -> Case {
     case.topic(TOPIC, 3, &[]);
     init(&mut case, "offsets");
     for version in 0..=COMMIT_V1 {
-        case.ask(version.min(4), "the group is added", |known| {
-            add_offsets_request("offsets", own(known, "offsets"), "txn-group")
+        case.request(version.min(4), "the group is added", |variables| {
+            add_offsets_request("offsets", own(variables, "offsets"), "txn-group")
         })
         .retry_while_busy();
-        case.ask(version, "commits", move |known| {
+        case.request(version, "commits", move |variables| {
             let offset = i64::from(version) + 10;
             let partitions = vec![partition(0, offset), partition(2, offset)];
-            commit("offsets", "txn-group", own(known, "offsets"), TOPIC, partitions)
+            commit("offsets", "txn-group", own(variables, "offsets"), TOPIC, partitions)
         })
         .retry_while_busy();
         committed(&mut case, "txn-group", &format!("before the end, version {version}"));
@@ -112,17 +112,17 @@ fn every_version() -> Case {
 fn pending() -> Case {
     let mut case = Case::new("pending offsets");
     init(&mut case, "pending");
-    case.ask(4, "the group is added", |known| {
-        add_offsets_request("pending", own(known, "pending"), "pending-group")
+    case.request(4, "the group is added", |variables| {
+        add_offsets_request("pending", own(variables, "pending"), "pending-group")
     })
     .retry_while_busy();
-    case.ask(COMMIT_V1, "commits", |known| {
+    case.request(COMMIT_V1, "commits", |variables| {
         let partitions = vec![partition(0, 5), partition(1, 6)];
-        commit("pending", "pending-group", own(known, "pending"), TOPIC, partitions)
+        commit("pending", "pending-group", own(variables, "pending"), TOPIC, partitions)
     });
     committed(&mut case, "pending-group", "while it is open");
     for version in [6, 7, 8] {
-        case.ask(version, "some partitions", move |_| {
+        case.request(version, "some partitions", move |_| {
             use ottla_wire::messages::offset_fetch_request::{
                 OffsetFetchRequestTopic, OffsetFetchRequestTopics,
             };
@@ -150,7 +150,7 @@ fn pending() -> Case {
             request
         });
     }
-    case.ask(0, "can't be deleted", |_| OffsetDeleteRequest {
+    case.request(0, "can't be deleted", |_| OffsetDeleteRequest {
         group_id: text("pending-group"),
         topics: vec![OffsetDeleteRequestTopic {
             name: text(TOPIC),
@@ -159,7 +159,7 @@ fn pending() -> Case {
                 .to_vec(),
         }],
     });
-    case.ask(6, "the group", |_| DescribeGroupsRequest {
+    case.request(6, "the group", |_| DescribeGroupsRequest {
         groups: vec![text("pending-group")],
         ..Default::default()
     });
@@ -173,15 +173,15 @@ fn pending() -> Case {
 fn deleted() -> Case {
     let mut case = Case::new("pending offsets of a deleted group");
     init(&mut case, "pending");
-    case.ask(4, "another group is added", |known| {
-        add_offsets_request("pending", own(known, "pending"), "pending-too")
+    case.request(4, "another group is added", |variables| {
+        add_offsets_request("pending", own(variables, "pending"), "pending-too")
     })
     .retry_while_busy();
-    case.ask(COMMIT_V1, "commits again", |known| {
+    case.request(COMMIT_V1, "commits again", |variables| {
         let partitions = vec![partition(0, 5)];
-        commit("pending", "pending-too", own(known, "pending"), TOPIC, partitions)
+        commit("pending", "pending-too", own(variables, "pending"), TOPIC, partitions)
     });
-    case.ask(2, "the group is deleted", |_| DeleteGroupsRequest {
+    case.request(2, "the group is deleted", |_| DeleteGroupsRequest {
         groups_names: vec![text("pending-too")],
         ..Default::default()
     });
@@ -192,26 +192,26 @@ fn deleted() -> Case {
 }
 
 /// A topic is deleted while a transaction is about to commit offsets for it.
-fn of_a_deleted_topic() -> Case {
+fn deleted_topic() -> Case {
     const GONE: &str = "txn-offsets-gone";
     let mut case = Case::new("pending offsets of a deleted topic");
     case.topic(GONE, 2, &[]);
     init(&mut case, "topic-gone");
-    case.ask(4, "the group is added", |known| {
-        add_offsets_request("topic-gone", own(known, "topic-gone"), "topic-gone")
+    case.request(4, "the group is added", |variables| {
+        add_offsets_request("topic-gone", own(variables, "topic-gone"), "topic-gone")
     })
     .retry_while_busy();
-    case.ask(COMMIT_V1, "commits", |known| {
+    case.request(COMMIT_V1, "commits", |variables| {
         let partitions = vec![partition(0, 5), partition(1, 6)];
-        commit("topic-gone", "topic-gone", own(known, "topic-gone"), GONE, partitions)
+        commit("topic-gone", "topic-gone", own(variables, "topic-gone"), GONE, partitions)
     });
     committed(&mut case, "topic-gone", "while the topic is there");
-    case.ask(6, "the topic is deleted", |_| DeleteTopicsRequest {
+    case.request(6, "the topic is deleted", |_| DeleteTopicsRequest {
         topics: vec![DeleteTopicState { name: some(GONE), ..Default::default() }],
         timeout_ms: 10_000,
         ..Default::default()
     });
-    case.ask(9, "nothing is pending any longer", |_| OffsetFetchRequest {
+    case.request(9, "nothing is pending any longer", |_| OffsetFetchRequest {
         groups: vec![OffsetFetchRequestGroup {
             group_id: text("topic-gone"),
             topics: Some(vec![OffsetFetchRequestTopics {
@@ -231,20 +231,20 @@ fn of_a_deleted_topic() -> Case {
     case
 }
 
-fn refused() -> Case {
+fn rejected() -> Case {
     let mut case = Case::new("transactional offsets that are refused");
     init(&mut case, "refused");
     let open = |case: &mut Case| {
-        case.ask(4, "the group is added", |known| {
-            add_offsets_request("refused", own(known, "refused"), "refused-group")
+        case.request(4, "the group is added", |variables| {
+            add_offsets_request("refused", own(variables, "refused"), "refused-group")
         })
         .retry_while_busy();
     };
-    let good = |known: &Known| {
+    let good = |variables: &Variables| {
         let partitions = vec![partition(0, 1)];
-        commit("refused", "refused-group", own(known, "refused"), TOPIC, partitions)
+        commit("refused", "refused-group", own(variables, "refused"), TOPIC, partitions)
     };
-    case.ask(3, "no transaction is open", good);
+    case.request(3, "no transaction is open", good);
     open(&mut case);
     type Change = fn(&mut TxnOffsetCommitRequest);
     let changes: [(&str, Change); 17] = [
@@ -270,20 +270,20 @@ fn refused() -> Case {
     ];
     for (name, change) in changes {
         for version in [0, 2, COMMIT_V1, COMMIT_V2] {
-            case.ask(version, name, move |known| {
-                let mut request = good(known);
+            case.request(version, name, move |variables| {
+                let mut request = good(variables);
                 change(&mut request);
                 request
             });
         }
     }
-    case.ask(COMMIT_V1, "a partition twice", move |known| {
-        let mut request = good(known);
+    case.request(COMMIT_V1, "a partition twice", move |variables| {
+        let mut request = good(variables);
         request.topics[0].partitions.push(partition(0, 2));
         request
     });
-    case.ask(COMMIT_V1, "good and bad ones", move |known| {
-        let mut request = good(known);
+    case.request(COMMIT_V1, "good and bad ones", move |variables| {
+        let mut request = good(variables);
         request.topics[0].partitions.push(partition(9, 2));
         request.topics.push(TxnOffsetCommitRequestTopic {
             name: text("no-such-topic"),
@@ -295,49 +295,49 @@ fn refused() -> Case {
     committed(&mut case, "refused-group", "while it is open");
     end(&mut case, "refused", true);
     committed(&mut case, "refused-group", "at last");
-    case.ask(COMMIT_V1, "after the end", good);
+    case.request(COMMIT_V1, "after the end", good);
     committed(&mut case, "refused-group", "after the end");
     case
 }
 
 /// Transactional commits by group members, and by clients that claim to be members.
-fn of_members() -> Case {
+fn member_offsets() -> Case {
     let mut case = Case::new("transactional offsets of members");
     const GROUP: &str = "txn-members";
     alone(&mut case, GROUP, "m");
     init(&mut case, "member");
-    case.ask(4, "the group is added", |known| {
-        add_offsets_request("member", own(known, "member"), GROUP)
+    case.request(4, "the group is added", |variables| {
+        add_offsets_request("member", own(variables, "member"), GROUP)
     })
     .retry_while_busy();
-    let as_member = |known: &Known, generation: i32| TxnOffsetCommitRequest {
+    let as_member = |variables: &Variables, generation: i32| TxnOffsetCommitRequest {
         generation_id_or_member_epoch: generation,
-        member_id: known.text("m"),
-        ..commit("member", GROUP, own(known, "member"), TOPIC, vec![partition(0, 3)])
+        member_id: variables.text("m"),
+        ..commit("member", GROUP, own(variables, "member"), TOPIC, vec![partition(0, 3)])
     };
     for generation in [0, 2, -1, 1] {
         for version in [3, COMMIT_V1, COMMIT_V2] {
-            case.ask(version, &format!("generation {generation}"), move |known| {
-                as_member(known, generation)
+            case.request(version, &format!("generation {generation}"), move |variables| {
+                as_member(variables, generation)
             });
         }
     }
-    case.ask(COMMIT_V1, "a stranger", move |known| TxnOffsetCommitRequest {
+    case.request(COMMIT_V1, "a stranger", move |variables| TxnOffsetCommitRequest {
         member_id: text("nobody"),
-        ..as_member(known, 1)
+        ..as_member(variables, 1)
     });
-    case.ask(COMMIT_V1, "a static stranger", move |known| TxnOffsetCommitRequest {
+    case.request(COMMIT_V1, "a static stranger", move |variables| TxnOffsetCommitRequest {
         group_instance_id: some("i"),
-        ..as_member(known, 1)
+        ..as_member(variables, 1)
     });
-    case.ask(COMMIT_V1, "nobody in particular", move |known| TxnOffsetCommitRequest {
+    case.request(COMMIT_V1, "nobody in particular", move |variables| TxnOffsetCommitRequest {
         member_id: String::new(),
-        ..as_member(known, -1)
+        ..as_member(variables, -1)
     });
     for version in [COMMIT_V1, COMMIT_V2] {
-        case.ask(version, "a generation without a group", move |known| TxnOffsetCommitRequest {
+        case.request(version, "a generation without a group", move |variables| TxnOffsetCommitRequest {
             group_id: text("nothing-here"),
-            ..as_member(known, 1)
+            ..as_member(variables, 1)
         });
     }
     end(&mut case, "member", true);
@@ -349,19 +349,19 @@ fn of_members() -> Case {
 fn implicit() -> Case {
     let mut case = Case::new("transactional offsets that add their group");
     init(&mut case, "adding");
-    let good = |known: &Known, epoch: i16| {
-        let (id, own_epoch) = own(known, "adding");
+    let good = |variables: &Variables, epoch: i16| {
+        let (id, own_epoch) = own(variables, "adding");
         commit("adding", "adding-group", (id, own_epoch + epoch), TOPIC, vec![partition(0, 8)])
     };
-    case.ask(COMMIT_V2, "with an epoch too new", move |known| good(known, 1));
+    case.request(COMMIT_V2, "with an epoch too new", move |variables| good(variables, 1));
     describe(&mut case, "adding");
-    case.ask(COMMIT_V2, "commits", move |known| good(known, 0)).retry_while_busy();
+    case.request(COMMIT_V2, "commits", move |variables| good(variables, 0)).retry_while_busy();
     describe(&mut case, "adding");
     committed(&mut case, "adding-group", "while it is open");
     end_and_bump(&mut case, "adding", true);
     committed(&mut case, "adding-group", "at last");
-    case.ask(COMMIT_V2, "with the epoch before", move |known| good(known, -1));
-    case.ask(COMMIT_V2, "again", move |known| good(known, 0)).retry_while_busy();
+    case.request(COMMIT_V2, "with the epoch before", move |variables| good(variables, -1));
+    case.request(COMMIT_V2, "again", move |variables| good(variables, 0)).retry_while_busy();
     end_and_bump(&mut case, "adding", false);
     committed(&mut case, "adding-group", "after an abort");
     case
@@ -370,15 +370,15 @@ fn implicit() -> Case {
 fn by_id() -> Case {
     let mut case = Case::new("transactional offsets by topic id");
     init(&mut case, "by-id");
-    case.ask(6, "commits", |known| {
+    case.request(6, "commits", |variables| {
         let mut request =
-            commit("by-id", "by-id-group", own(known, "by-id"), "", vec![partition(0, 8)]);
-        request.topics[0].topic_id = known.id(TOPIC);
+            commit("by-id", "by-id-group", own(variables, "by-id"), "", vec![partition(0, 8)]);
+        request.topics[0].topic_id = variables.id(TOPIC);
         request
     });
-    case.ask(6, "commits to an unknown id", |known| {
+    case.request(6, "commits to an unknown id", |variables| {
         let mut request =
-            commit("by-id", "by-id-group", own(known, "by-id"), "", vec![partition(0, 8)]);
+            commit("by-id", "by-id-group", own(variables, "by-id"), "", vec![partition(0, 8)]);
         request.topics[0].topic_id = unknown_id();
         request
     });

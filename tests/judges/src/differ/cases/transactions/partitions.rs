@@ -2,16 +2,16 @@
 
 use super::terms::*;
 use crate::differ::book::Case;
-use crate::differ::known::Known;
+use crate::differ::known::Variables;
 use ottla_wire::messages::add_partitions_to_txn_request::AddPartitionsToTxnTransaction;
 
 pub fn cases() -> Vec<Case> {
-    vec![wrong_producers(), wrong_places(), several(), verification(), groups()]
+    vec![wrong_producers(), invalid_partitions(), several(), verification(), groups()]
 }
 
 /// Returns invalid combinations of transactional ID, producer ID and epoch.
-fn strangers(known: &Known, name: &str) -> Vec<(&'static str, String, (i64, i16))> {
-    let (id, epoch) = own(known, name);
+fn strangers(variables: &Variables, name: &str) -> Vec<(&'static str, String, (i64, i16))> {
+    let (id, epoch) = own(variables, name);
     let text = str::to_owned;
     vec![
         ("nobody", text("no-such-transaction"), (id, epoch)),
@@ -33,16 +33,16 @@ fn wrong_producers() -> Case {
     init(&mut case, "adds");
     init(&mut case, "adds");
     for index in 0..STRANGERS {
-        case.versions(&format!("partitions, wrong in way {index}"), move |known, version| {
-            let (_, id, producer) = strangers(known, "adds").remove(index);
+        case.versions(&format!("partitions, wrong in way {index}"), move |variables, version| {
+            let (_, id, producer) = strangers(variables, "adds").remove(index);
             add_request(version, &id, producer, &[("txn-add", &[0])])
         });
-        case.versions(&format!("a group, wrong in way {index}"), move |known, _| {
-            let (_, id, producer) = strangers(known, "adds").remove(index);
+        case.versions(&format!("a group, wrong in way {index}"), move |variables, _| {
+            let (_, id, producer) = strangers(variables, "adds").remove(index);
             add_offsets_request(&id, producer, "a-group")
         });
-        case.ask(5, &format!("verified, wrong in way {index}"), move |known| {
-            let (_, id, producer) = strangers(known, "adds").remove(index);
+        case.request(5, &format!("verified, wrong in way {index}"), move |variables| {
+            let (_, id, producer) = strangers(variables, "adds").remove(index);
             verify(vec![transaction(&id, producer, &[("txn-add", &[0])])])
         });
     }
@@ -50,10 +50,10 @@ fn wrong_producers() -> Case {
     case
 }
 
-fn wrong_places() -> Case {
+fn invalid_partitions() -> Case {
     let mut case = Case::new("partitions that can't be added");
     init(&mut case, "places");
-    let places: [PartitionsByTopic<'static>; 14] = [
+    let partitions: [PartitionsByTopic<'static>; 14] = [
         &[("no-such-topic", &[0])],
         &[("txn-add", &[2])],
         &[("txn-add", &[-1])],
@@ -69,9 +69,9 @@ fn wrong_places() -> Case {
         &[("txn-add", &[0, 0])],
         &[("txn-add", &[0]), ("txn-add", &[1]), ("txn-add", &[0])],
     ];
-    for places in places {
-        case.versions(&format!("{places:?}"), move |known, version| {
-            add_request(version, "places", own(known, "places"), places)
+    for partitions in partitions {
+        case.versions(&format!("{partitions:?}"), move |variables, version| {
+            add_request(version, "places", own(variables, "places"), partitions)
         });
         describe(&mut case, "places");
     }
@@ -85,24 +85,24 @@ fn several() -> Case {
     init(&mut case, "one");
     init(&mut case, "two");
     for version in [4, 5] {
-        case.ask(version, "two of them", |known| {
+        case.request(version, "two of them", |variables| {
             batched(vec![
-                transaction("one", own(known, "one"), &[("txn-several", &[0])]),
-                transaction("two", own(known, "two"), &[("txn-several", &[0])]),
+                transaction("one", own(variables, "one"), &[("txn-several", &[0])]),
+                transaction("two", own(variables, "two"), &[("txn-several", &[0])]),
             ])
         });
-        case.ask(version, "good and bad ones", |known| {
+        case.request(version, "good and bad ones", |variables| {
             batched(vec![
-                transaction("one", own(known, "one"), &[("txn-several", &[1])]),
-                transaction("two", own(known, "two"), &[("no-such-topic", &[1])]),
+                transaction("one", own(variables, "one"), &[("txn-several", &[1])]),
+                transaction("two", own(variables, "two"), &[("no-such-topic", &[1])]),
                 transaction("no-such-transaction", (1, 1), &[("txn-several", &[1])]),
             ])
         });
     }
-    case.ask(4, "one of them twice", |known| {
+    case.request(4, "one of them twice", |variables| {
         batched(vec![
-            transaction("one", own(known, "one"), &[("txn-several", &[1])]),
-            transaction("one", own(known, "one"), &[("txn-several", &[2])]),
+            transaction("one", own(variables, "one"), &[("txn-several", &[1])]),
+            transaction("one", own(variables, "one"), &[("txn-several", &[2])]),
         ])
     });
     describe(&mut case, "one");
@@ -122,7 +122,7 @@ fn verify(
 fn verification() -> Case {
     let mut case = Case::new("partitions that are verified");
     init(&mut case, "verify");
-    let places: [PartitionsByTopic<'static>; 6] = [
+    let partitions: [PartitionsByTopic<'static>; 6] = [
         &[("txn-several", &[0])],
         &[("txn-several", &[0, 1])],
         &[("no-such-topic", &[0])],
@@ -131,10 +131,10 @@ fn verification() -> Case {
         &[],
     ];
     let ask = |case: &mut Case, when: &str| {
-        for places in places {
+        for partitions in partitions {
             for version in [4, 5] {
-                case.ask(version, &format!("{places:?} {when}"), move |known| {
-                    verify(vec![transaction("verify", own(known, "verify"), places)])
+                case.request(version, &format!("{partitions:?} {when}"), move |variables| {
+                    verify(vec![transaction("verify", own(variables, "verify"), partitions)])
                 });
             }
         }
@@ -142,9 +142,9 @@ fn verification() -> Case {
     ask(&mut case, "before it began");
     add(&mut case, "verify", &[("txn-several", &[0])]);
     ask(&mut case, "while it is open");
-    case.ask(5, "twice", |known| {
-        let asked = transaction("verify", own(known, "verify"), &[("txn-several", &[0])]);
-        verify(vec![asked.clone(), asked])
+    case.request(5, "twice", |variables| {
+        let requested = transaction("verify", own(variables, "verify"), &[("txn-several", &[0])]);
+        verify(vec![requested.clone(), requested])
     });
     end(&mut case, "verify", true);
     ask(&mut case, "after its end");
@@ -155,14 +155,14 @@ fn groups() -> Case {
     let mut case = Case::new("groups that are added");
     init(&mut case, "grouped");
     for group in ["", "a-group", "a/b", "with a space"] {
-        case.versions(&format!("{group:?}"), move |known, _| {
-            add_offsets_request("grouped", own(known, "grouped"), group)
+        case.versions(&format!("{group:?}"), move |variables, _| {
+            add_offsets_request("grouped", own(variables, "grouped"), group)
         });
     }
-    case.ask(4, "a long one", |known| {
-        add_offsets_request("grouped", own(known, "grouped"), &"g".repeat(30_000))
+    case.request(4, "a long one", |variables| {
+        add_offsets_request("grouped", own(variables, "grouped"), &"g".repeat(30_000))
     });
-    case.ask(0, "what it has", |_| ottla_wire::messages::DescribeTransactionsRequest {
+    case.request(0, "what it has", |_| ottla_wire::messages::DescribeTransactionsRequest {
         transactional_ids: vec!["grouped".to_owned()],
         ..Default::default()
     });

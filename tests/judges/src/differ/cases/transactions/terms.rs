@@ -4,7 +4,7 @@
 use crate::differ::book::{Case, Step};
 use crate::differ::cases::batches::{Producer, transactional};
 use crate::differ::cases::terms::some;
-use crate::differ::known::Known;
+use crate::differ::known::Variables;
 use bytes::Bytes;
 use ottla_wire::Records;
 use ottla_wire::messages::add_partitions_to_txn_request::{
@@ -27,12 +27,12 @@ pub const END_V2: i16 = 5;
 /// Topics with some of their partitions.
 pub type PartitionsByTopic<'a> = &'a [(&'a str, &'a [i32])];
 
-pub fn producer_id(known: &Known, name: &str) -> i64 {
-    known.number(&format!("{name}.id"))
+pub fn producer_id(variables: &Variables, name: &str) -> i64 {
+    variables.number(&format!("{name}.id"))
 }
 
-pub fn epoch(known: &Known, name: &str) -> i16 {
-    known.number(&format!("{name}.epoch"))
+pub fn epoch(variables: &Variables, name: &str) -> i16 {
+    variables.number(&format!("{name}.epoch"))
 }
 
 /// Returns an InitProducerId request for a transactional ID.
@@ -48,7 +48,7 @@ pub fn init_request(transactional_id: &str) -> InitProducerIdRequest {
 
 /// Initializes the producer ID, retrying until any earlier transaction has completed.
 pub fn init(case: &mut Case, transactional_id: &'static str) {
-    case.ask(5, &format!("{transactional_id} gets its producer id"), move |_| {
+    case.request(5, &format!("{transactional_id} gets its producer id"), move |_| {
         init_request(transactional_id)
     })
     .retry_while_busy()
@@ -56,8 +56,8 @@ pub fn init(case: &mut Case, transactional_id: &'static str) {
     .learn(&format!("{transactional_id}.epoch"), "producerEpoch");
 }
 
-pub fn topics(places: PartitionsByTopic<'_>) -> Vec<AddPartitionsToTxnTopic> {
-    places
+pub fn topics(locations: PartitionsByTopic<'_>) -> Vec<AddPartitionsToTxnTopic> {
+    locations
         .iter()
         .map(|(name, partitions)| AddPartitionsToTxnTopic {
             name: (*name).to_owned(),
@@ -72,17 +72,17 @@ pub fn add_request(
     version: i16,
     transactional_id: &str,
     producer: (i64, i16),
-    places: PartitionsByTopic<'_>,
+    partitions: PartitionsByTopic<'_>,
 ) -> AddPartitionsToTxnRequest {
     let (producer_id, producer_epoch) = producer;
     if version >= 4 {
-        return batched(vec![transaction(transactional_id, producer, places)]);
+        return batched(vec![transaction(transactional_id, producer, partitions)]);
     }
     AddPartitionsToTxnRequest {
         v3_and_below_transactional_id: transactional_id.to_owned(),
         v3_and_below_producer_id: producer_id,
         v3_and_below_producer_epoch: producer_epoch,
-        v3_and_below_topics: topics(places),
+        v3_and_below_topics: topics(partitions),
         ..Default::default()
     }
 }
@@ -90,13 +90,13 @@ pub fn add_request(
 pub fn transaction(
     transactional_id: &str,
     (producer_id, producer_epoch): (i64, i16),
-    places: PartitionsByTopic<'_>,
+    partitions: PartitionsByTopic<'_>,
 ) -> AddPartitionsToTxnTransaction {
     AddPartitionsToTxnTransaction {
         transactional_id: transactional_id.to_owned(),
         producer_id,
         producer_epoch,
-        topics: topics(places),
+        topics: topics(partitions),
         ..Default::default()
     }
 }
@@ -106,14 +106,14 @@ pub fn batched(transactions: Vec<AddPartitionsToTxnTransaction>) -> AddPartition
 }
 
 /// Returns the producer's remembered ID and epoch.
-pub fn own(known: &Known, name: &str) -> (i64, i16) {
-    (producer_id(known, name), epoch(known, name))
+pub fn own(variables: &Variables, name: &str) -> (i64, i16) {
+    (producer_id(variables, name), epoch(variables, name))
 }
 
 /// Adds partitions to the transaction that is open, or opens one.
-pub fn add(case: &mut Case, transactional_id: &'static str, places: PartitionsByTopic<'static>) {
-    case.ask(3, &format!("{transactional_id} adds {places:?}"), move |known| {
-        add_request(3, transactional_id, own(known, transactional_id), places)
+pub fn add(case: &mut Case, transactional_id: &'static str, partitions: PartitionsByTopic<'static>) {
+    case.request(3, &format!("{transactional_id} adds {partitions:?}"), move |variables| {
+        add_request(3, transactional_id, own(variables, transactional_id), partitions)
     })
     .retry_while_busy();
 }
@@ -149,8 +149,8 @@ pub fn end_request(
 /// Ends a transaction under transaction version 1, and waits for its markers.
 pub fn end(case: &mut Case, transactional_id: &'static str, committed: bool) {
     let name = format!("{transactional_id} {}", if committed { "commits" } else { "aborts" });
-    case.ask(END_V1, &name, move |known| {
-        end_request(transactional_id, own(known, transactional_id), committed)
+    case.request(END_V1, &name, move |variables| {
+        end_request(transactional_id, own(variables, transactional_id), committed)
     })
     .retry_while_busy();
     ended(case, transactional_id, committed);
@@ -160,8 +160,8 @@ pub fn end(case: &mut Case, transactional_id: &'static str, committed: bool) {
 /// markers.
 pub fn end_and_bump(case: &mut Case, transactional_id: &'static str, committed: bool) {
     let name = format!("{transactional_id} {}", if committed { "commits" } else { "aborts" });
-    case.ask(END_V2, &name, move |known| {
-        end_request(transactional_id, own(known, transactional_id), committed)
+    case.request(END_V2, &name, move |variables| {
+        end_request(transactional_id, own(variables, transactional_id), committed)
     })
     .retry_while_busy()
     .learn(&format!("{transactional_id}.id"), "producerId")
@@ -177,9 +177,9 @@ pub fn ended<'a>(case: &'a mut Case, transactional_id: &str, committed: bool) ->
 
 /// Sends DescribeTransactions for a transactional ID.
 pub fn describe<'a>(case: &'a mut Case, transactional_id: &str) -> &'a mut Step {
-    let asked = transactional_id.to_owned();
-    case.ask(0, &format!("{transactional_id} is described"), move |_| DescribeTransactionsRequest {
-        transactional_ids: vec![asked.clone()],
+    let requested = transactional_id.to_owned();
+    case.request(0, &format!("{transactional_id} is described"), move |_| DescribeTransactionsRequest {
+        transactional_ids: vec![requested.clone()],
         ..Default::default()
     })
 }
@@ -209,7 +209,7 @@ pub fn produce_request(
 
 /// The topic, partition and next sequence number of a write.
 #[derive(Clone, Copy, Debug)]
-pub struct Spot {
+pub struct WritePosition {
     pub topic: &'static str,
     pub index: i32,
     pub sequence: i32,
@@ -220,12 +220,12 @@ pub fn write<'a>(
     case: &'a mut Case,
     version: i16,
     transactional_id: &'static str,
-    spot: Spot,
+    position: WritePosition,
 ) -> &'a mut Step {
-    let Spot { topic, index, sequence } = spot;
+    let WritePosition { topic, index, sequence } = position;
     let name = format!("{transactional_id} writes {sequence} to {topic} {index}");
-    case.ask(version, &name, move |known| {
-        let (id, epoch) = own(known, transactional_id);
+    case.request(version, &name, move |variables| {
+        let (id, epoch) = own(variables, transactional_id);
         let batch = transactional(2, Producer { id, epoch, sequence });
         produce_request(Some(transactional_id), topic, index, batch)
     })

@@ -2,8 +2,8 @@
 
 use super::terms::*;
 use crate::differ::book::Case;
-use crate::differ::cases::terms::{Coordinated, coordinated, text};
-use crate::differ::known::Known;
+use crate::differ::cases::terms::{CoordinatorType, wait_for_coordinator, text};
+use crate::differ::known::Variables;
 use ottla_wire::messages::txn_offset_commit_request::{
     TxnOffsetCommitRequestPartition, TxnOffsetCommitRequestTopic,
 };
@@ -21,7 +21,7 @@ pub fn cases(settings: &'static str) -> Vec<Case> {
 }
 
 fn listed(settings: &'static str) -> Case {
-    let mut case = Case::under(settings, "api versions with unstable ones");
+    let mut case = Case::with_settings(settings, "api versions with unstable ones");
     case.versions("are listed", |_, version| ApiVersionsRequest {
         client_software_name: if version < 3 { String::new() } else { text("differ") },
         client_software_version: if version < 3 { String::new() } else { text("1") },
@@ -31,33 +31,33 @@ fn listed(settings: &'static str) -> Case {
 }
 
 fn two_phases(settings: &'static str) -> Case {
-    let mut case = Case::under(settings, "transactions of two phases");
+    let mut case = Case::with_settings(settings, "transactions of two phases");
     case.topic(TOPIC, 1, &[]);
-    let asked = |id: &str, timeout_ms, enable2_pc, keep_prepared_txn| InitProducerIdRequest {
+    let requested = |id: &str, timeout_ms, enable2_pc, keep_prepared_txn| InitProducerIdRequest {
         transaction_timeout_ms: timeout_ms,
         enable2_pc,
         keep_prepared_txn,
         ..init_request(id)
     };
-    coordinated(&mut case, Coordinated::Transaction, "two");
+    wait_for_coordinator(&mut case, CoordinatorType::Transaction, "two");
     for (timeout_ms, two) in
         [(60_000, false), (60_000, true), (0, true), (i32::MAX, true), (i32::MAX, false)]
     {
         let name = format!("in {timeout_ms} ms, two phases {two}");
-        case.ask(INIT, &name, move |_| asked("two", timeout_ms, two, false)).retry_while_busy();
+        case.request(INIT, &name, move |_| requested("two", timeout_ms, two, false)).retry_while_busy();
     }
-    case.ask(INIT, "keeps what an empty id has", move |_| asked("", 60_000, true, true));
-    case.ask(INIT, "two phases", move |_| asked("two", 0, true, false))
+    case.request(INIT, "keeps what an empty id has", move |_| requested("", 60_000, true, true));
+    case.request(INIT, "two phases", move |_| requested("two", 0, true, false))
         .retry_while_busy()
         .learn("two.id", "producerId")
         .learn("two.epoch", "producerEpoch");
     describe(&mut case, "two");
-    write(&mut case, PRODUCE_V2, "two", Spot { topic: TOPIC, index: 0, sequence: 0 });
+    write(&mut case, PRODUCE_V2, "two", WritePosition { topic: TOPIC, index: 0, sequence: 0 });
     describe(&mut case, "two");
     end_and_bump(&mut case, "two", true);
-    write(&mut case, PRODUCE_V2, "two", Spot { topic: TOPIC, index: 0, sequence: 0 });
-    case.ask(INIT, "another comes", move |_| asked("two", 0, true, false));
-    case.ask(INIT, "another has come", move |_| asked("two", 0, true, false))
+    write(&mut case, PRODUCE_V2, "two", WritePosition { topic: TOPIC, index: 0, sequence: 0 });
+    case.request(INIT, "another comes", move |_| requested("two", 0, true, false));
+    case.request(INIT, "another has come", move |_| requested("two", 0, true, false))
         .retry_while_busy()
         .learn("two.epoch", "producerEpoch");
     describe(&mut case, "two");
@@ -66,17 +66,17 @@ fn two_phases(settings: &'static str) -> Case {
 
 /// KIP-588: after its transaction times out, a producer continues with a new epoch.
 fn late(settings: &'static str) -> Case {
-    let mut case = Case::under(settings, "transactions that take too long");
+    let mut case = Case::with_settings(settings, "transactions that take too long");
     case.topic(LATE, 1, &[]);
-    coordinated(&mut case, Coordinated::Transaction, "late-1");
-    coordinated(&mut case, Coordinated::Group, "late-group");
+    wait_for_coordinator(&mut case, CoordinatorType::Transaction, "late-1");
+    wait_for_coordinator(&mut case, CoordinatorType::Group, "late-group");
     for (id, version, init_version) in [
         ("late-1", PRODUCE_V1, 5),
         ("late-2", PRODUCE_V2, 5),
         ("late-3", PRODUCE_V1, 3),
         ("late-4", PRODUCE_V2, 4),
     ] {
-        case.ask(init_version, &format!("{id} gets its producer id"), move |_| {
+        case.request(init_version, &format!("{id} gets its producer id"), move |_| {
             InitProducerIdRequest { transaction_timeout_ms: 1_000, ..init_request(id) }
         })
         .retry_while_busy()
@@ -85,18 +85,18 @@ fn late(settings: &'static str) -> Case {
         if version == PRODUCE_V1 {
             add(&mut case, id, &[(LATE, &[0])]);
         } else {
-            write(&mut case, version, id, Spot { topic: LATE, index: 0, sequence: 0 });
+            write(&mut case, version, id, WritePosition { topic: LATE, index: 0, sequence: 0 });
         }
         ended(&mut case, id, false);
         too_late(&mut case, id, version);
-        goes_on(&mut case, id, version, init_version);
+        resume_with_new_epoch(&mut case, id, version, init_version);
     }
     for isolation in [0, 1] {
-        case.ask(12, &format!("is read, isolation {isolation}"), move |_| {
+        case.request(12, &format!("is read, isolation {isolation}"), move |_| {
             fetch_request(LATE, 0, 0, isolation)
         });
     }
-    case.ask(1, "what takes long", |_| ListTransactionsRequest {
+    case.request(1, "what takes long", |_| ListTransactionsRequest {
         duration_filter: 0,
         ..Default::default()
     });
@@ -109,17 +109,17 @@ const LATE: &str = "late";
 fn too_late(case: &mut Case, id: &'static str, version: i16) {
     let sequence = if version == PRODUCE_V1 { 0 } else { 2 };
     for version in [3, 9, PRODUCE_V1, PRODUCE_V2] {
-        write(case, version, id, Spot { topic: LATE, index: 0, sequence });
+        write(case, version, id, WritePosition { topic: LATE, index: 0, sequence });
     }
-    case.versions(&format!("{id} adds"), move |known, version| {
-        add_request(version, id, own(known, id), &[(LATE, &[0])])
+    case.versions(&format!("{id} adds"), move |variables, version| {
+        add_request(version, id, own(variables, id), &[(LATE, &[0])])
     });
-    case.versions(&format!("{id} adds a group"), move |known, _| {
-        add_offsets_request(id, own(known, id), "late-group")
+    case.versions(&format!("{id} adds a group"), move |variables, _| {
+        add_offsets_request(id, own(variables, id), "late-group")
     });
     for version in 0..=5 {
-        case.ask(version, &format!("{id} commits offsets"), move |known| {
-            let (producer_id, producer_epoch) = own(known, id);
+        case.request(version, &format!("{id} commits offsets"), move |variables| {
+            let (producer_id, producer_epoch) = own(variables, id);
             TxnOffsetCommitRequest {
                 transactional_id: text(id),
                 group_id: text("late-group"),
@@ -136,30 +136,30 @@ fn too_late(case: &mut Case, id: &'static str, version: i16) {
         });
     }
     for committed in [true, false] {
-        case.versions(&format!("{id} ends, {committed}"), move |known, _| {
-            end_request(id, own(known, id), committed)
+        case.versions(&format!("{id} ends, {committed}"), move |variables, _| {
+            end_request(id, own(variables, id), committed)
         });
     }
 }
 
 /// The producer gets a new epoch and writes. Requests with its old epoch are rejected.
-fn goes_on(case: &mut Case, id: &'static str, version: i16, init_version: i16) {
-    let with = move |known: &Known, behind: i16| {
-        let (producer_id, producer_epoch) = own(known, id);
+fn resume_with_new_epoch(case: &mut Case, id: &'static str, version: i16, init_version: i16) {
+    let with = move |variables: &Variables, behind: i16| {
+        let (producer_id, producer_epoch) = own(variables, id);
         InitProducerIdRequest {
             producer_id,
             producer_epoch: producer_epoch - behind,
             ..init_request(id)
         }
     };
-    case.ask(init_version, &format!("{id} goes on"), move |known| with(known, 0))
+    case.request(init_version, &format!("{id} goes on"), move |variables| with(variables, 0))
         .learn(&format!("{id}.id"), "producerId")
         .learn(&format!("{id}.epoch"), "producerEpoch");
     describe(case, id);
     if version == PRODUCE_V1 {
         add(case, id, &[(LATE, &[0])]);
     }
-    write(case, version, id, Spot { topic: LATE, index: 0, sequence: 0 });
+    write(case, version, id, WritePosition { topic: LATE, index: 0, sequence: 0 });
     if version == PRODUCE_V1 {
         end(case, id, true);
     } else {
@@ -167,8 +167,8 @@ fn goes_on(case: &mut Case, id: &'static str, version: i16, init_version: i16) {
     }
     for behind in [1, 2, 3] {
         for version in [3, 4, 5] {
-            case.ask(version, &format!("{id} with an epoch {behind} behind"), move |known| {
-                with(known, behind)
+            case.request(version, &format!("{id} with an epoch {behind} behind"), move |variables| {
+                with(variables, behind)
             });
         }
     }

@@ -6,8 +6,8 @@
 use super::terms::*;
 use crate::differ::book::Case;
 use crate::differ::cases::batches::single;
-use crate::differ::cases::terms::{Coordinated, coordinated, text};
-use crate::differ::known::Known;
+use crate::differ::cases::terms::{CoordinatorType, wait_for_coordinator, text};
+use crate::differ::known::Variables;
 use ottla_wire::messages::transaction_log_value::PartitionsSchema;
 use ottla_wire::messages::update_features_request::FeatureUpdateKey;
 use ottla_wire::messages::{
@@ -57,11 +57,11 @@ const ACTS: [Act; 12] = [
 
 /// Returns the cases for each level of `transaction.version`.
 pub fn cases() -> Vec<Case> {
-    [2_i16, 1, 0].into_iter().flat_map(of_level).collect()
+    [2_i16, 1, 0].into_iter().flat_map(cases_for_level).collect()
 }
 
 /// A transactional ID with its initial state and the action to test.
-struct Worn {
+struct ExhaustedProducer {
     id: &'static str,
     status: i8,
     epoch: i16,
@@ -69,22 +69,22 @@ struct Worn {
 }
 
 /// Returns the transactional IDs for one epoch and state.
-fn worn(level: i16, epoch: i16, state: &str, status: i8) -> Vec<Worn> {
+fn worn(level: i16, epoch: i16, state: &str, status: i8) -> Vec<ExhaustedProducer> {
     let id = |act| {
         // Leaking is fine, because cases live for the whole run.
         let id: &'static str = format!("{level} {epoch} {state} {act:?}").leak();
-        Worn { id, status, epoch, act }
+        ExhaustedProducer { id, status, epoch, act }
     };
     let served = if level == 0 { &ACTS[..8] } else { &ACTS[..] };
     served.iter().copied().map(id).collect()
 }
 
-fn of_level(level: i16) -> Vec<Case> {
+fn cases_for_level(level: i16) -> Vec<Case> {
     let name = format!("producer ids of transaction version {level} wear out");
-    let mut first = Case::under(SETTINGS, &name);
-    coordinated(&mut first, Coordinated::Transaction, TOPIC);
+    let mut first = Case::with_settings(SETTINGS, &name);
+    wait_for_coordinator(&mut first, CoordinatorType::Transaction, TOPIC);
     first.topic(TOPIC, 1, &[]);
-    first.ask(2, "the level", move |_| UpdateFeaturesRequest {
+    first.request(2, "the level", move |_| UpdateFeaturesRequest {
         timeout_ms: 5_000,
         feature_updates: vec![FeatureUpdateKey {
             feature: text("transaction.version"),
@@ -99,7 +99,7 @@ fn of_level(level: i16) -> Vec<Case> {
     for epoch in EPOCHS {
         for (state, status) in STATES {
             let name = format!("worn out producer ids: {level}, {epoch}, {state}");
-            let mut case = Case::under(SETTINGS, &name);
+            let mut case = Case::with_settings(SETTINGS, &name);
             for (worn, producer_id) in
                 worn(level, epoch, state, status).iter().zip(&mut producer_ids)
             {
@@ -119,7 +119,7 @@ fn of_level(level: i16) -> Vec<Case> {
 }
 
 /// Writes the records that the coordinator would have written for a transactional ID.
-fn written(case: &mut Case, worn: &Worn, producer_id: i64, level: i16) {
+fn written(case: &mut Case, worn: &ExhaustedProducer, producer_id: i64, level: i16) {
     let is_open = worn.status == 1;
     let partitions =
         PartitionsSchema { topic: text(TOPIC), partition_ids: vec![0], ..Default::default() };
@@ -138,46 +138,46 @@ fn written(case: &mut Case, worn: &Worn, producer_id: i64, level: i16) {
     let key = TransactionRecordKey::from(key).encode().expect("an id has bytes");
     let value = TransactionRecordValue::from(value).encode(i16::from(level > 0));
     let batch = single(&key, &value.expect("a state has bytes"));
-    case.ask_as(ADMIN_CLIENT, PRODUCE_V1, &format!("{} is written", worn.id), move |_| {
+    case.request_as(ADMIN_CLIENT, PRODUCE_V1, &format!("{} is written", worn.id), move |_| {
         produce_request(None, "__transaction_state", 0, batch.clone())
     });
 }
 
-fn acted(case: &mut Case, worn: &Worn) {
+fn acted(case: &mut Case, worn: &ExhaustedProducer) {
     let id = worn.id;
     match worn.act {
         Act::Taken => {
-            case.ask(5, "is taken", move |_| init_request(id));
+            case.request(5, "is taken", move |_| init_request(id));
         }
         Act::GoesOn(behind) => {
-            case.ask(5, "goes on", move |known| returning(known, id, behind));
+            case.request(5, "goes on", move |variables| returning(variables, id, behind));
         }
         Act::Ends(version, committed) => {
-            case.ask(version, "ends", move |known| end_request(id, own(known, id), committed));
+            case.request(version, "ends", move |variables| end_request(id, own(variables, id), committed));
         }
         Act::Writes(END_V1, committed) => {
-            case.ask(3, "adds", move |known| add_request(3, id, own(known, id), &[(TOPIC, &[0])]));
-            write(case, PRODUCE_V1, id, Spot { topic: TOPIC, index: 0, sequence: 0 });
-            case.ask(END_V1, "ends", move |known| end_request(id, own(known, id), committed));
+            case.request(3, "adds", move |variables| add_request(3, id, own(variables, id), &[(TOPIC, &[0])]));
+            write(case, PRODUCE_V1, id, WritePosition { topic: TOPIC, index: 0, sequence: 0 });
+            case.request(END_V1, "ends", move |variables| end_request(id, own(variables, id), committed));
         }
         Act::Writes(version, committed) => {
-            write(case, PRODUCE_V2, id, Spot { topic: TOPIC, index: 0, sequence: 0 });
-            case.ask(version, "ends", move |known| end_request(id, own(known, id), committed));
+            write(case, PRODUCE_V2, id, WritePosition { topic: TOPIC, index: 0, sequence: 0 });
+            case.request(version, "ends", move |variables| end_request(id, own(variables, id), committed));
         }
     }
     // The producer retries as if the response had been lost, and then another producer takes over.
     if let Act::Ends(version, committed) | Act::Writes(version, committed) = worn.act {
-        case.ask(version, "ends again", move |known| end_request(id, own(known, id), committed))
+        case.request(version, "ends again", move |variables| end_request(id, own(variables, id), committed))
             .retry_while_busy();
     }
     describe(case, id).retry_while_busy();
-    case.ask(5, "the next one comes", move |_| init_request(id)).retry_while_busy();
+    case.request(5, "the next one comes", move |_| init_request(id)).retry_while_busy();
     describe(case, id);
 }
 
 /// Returns an InitProducerId request with the producer's previous ID and epoch.
-fn returning(known: &Known, id: &str, behind: i16) -> InitProducerIdRequest {
-    let (producer_id, producer_epoch) = own(known, id);
+fn returning(variables: &Variables, id: &str, behind: i16) -> InitProducerIdRequest {
+    let (producer_id, producer_epoch) = own(variables, id);
     InitProducerIdRequest {
         producer_id,
         producer_epoch: producer_epoch - behind,
